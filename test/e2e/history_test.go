@@ -71,6 +71,8 @@ func bringHistory(t *testing.T, from string) {
 		compare(t, command, got, settled(command, want, old))
 	}
 	sameRecords(t, c, dir, lines)
+	c.Good(dir, "sacctmgr", "-i", "add", "user", "without-login", "account=root")
+	c.Good(dir, "sacct", "-u", "without-login") // as the users of the history may be on this host
 }
 
 const delimiter = "\x1f"

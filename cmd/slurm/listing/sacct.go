@@ -38,6 +38,7 @@ type acctOptions struct {
 	table          format.AcctTable
 	allUsers       bool
 	usersGiven     bool
+	strangers      []string // users of --user whom this host does not know
 	allocations    bool
 	noHeader       bool
 	arrays         bool
@@ -183,7 +184,7 @@ func (o *acctOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop b
 	case "state":
 		return o.setStates(in, v)
 	case "uid", "user":
-		return o.setUsers(in, v)
+		o.setUsers(v)
 	case "units":
 		return o.setUnits(in, v)
 	case "wckeys":
@@ -227,20 +228,19 @@ func (o *acctOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	return 0, false
 }
 
-func (o *acctOptions) setUsers(in *cli.Invocation, list string) (int, bool) {
+func (o *acctOptions) setUsers(list string) {
 	if list == "-1" {
 		o.allUsers = true
-		return 0, false
+		return
 	}
 	o.allUsers = false
 	for _, u := range cli.Words(list) {
 		if !cli.UserExists(u) {
-			return fail(in, "Invalid user id: %s", u)
+			o.strangers = append(o.strangers, u)
 		}
 		o.query.Filter.Users = append(o.query.Filter.Users, u)
 	}
 	o.usersGiven = true
-	return 0, false
 }
 
 func (o *acctOptions) setUnits(in *cli.Invocation, v string) (int, bool) {
@@ -410,6 +410,9 @@ func (o *acctOptions) load(in *cli.Invocation) (*api.JobList, int) {
 		return nil, in.LoadFailed("slurmdb_jobs_get", err)
 	}
 	defer c.Close()
+	if code := o.checkStrangers(in); code != 0 {
+		return nil, code
+	}
 	if code := o.checkQOS(in); code != 0 {
 		return nil, code
 	}

@@ -35,6 +35,29 @@ func (o *acctOptions) checkTogether(in *cli.Invocation) (code int, stop bool) {
 	return 0, false
 }
 
+// checkStrangers refuses a user whom neither this host nor the accounts know. Jobs outlive their
+// users' logins, and those of an imported history may never have had one here.
+func (o *acctOptions) checkStrangers(in *cli.Invocation) int {
+	if len(o.strangers) == 0 {
+		return 0
+	}
+	t, ok, code := in.FetchTable("user")
+	if !ok {
+		return code
+	}
+	at, known := cli.Column(t, "user"), map[string]bool{}
+	for _, r := range t.Rows {
+		known[r.Values[at]] = true
+	}
+	for _, name := range o.strangers {
+		if !known[name] {
+			in.Errorf("Invalid user id: %s", name)
+			return 1
+		}
+	}
+	return 0
+}
+
 // checkQOS refuses a name of --qos that there is none of.
 func (o *acctOptions) checkQOS(in *cli.Invocation) int {
 	if len(o.query.Filter.QOS) == 0 {
