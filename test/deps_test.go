@@ -111,6 +111,8 @@ func outsiders() map[string]string {
 		"golang.org/x/sys":                    "noded/... internal/... cmd/muster/... cmd/musterd ctld/schedule test/vm/init",
 		"golang.org/x/net":                    "ctld",
 		"github.com/prometheus/client_golang": "ctld/...",
+		"github.com/opencontainers/cgroups":   "noded/cgroup",
+		"github.com/moby/sys/userns":          "noded/cgroup",
 		"github.com/tidwall/btree":            "state sched sched/feed internal/...",
 		"github.com/klauspost/compress":       "sched/sim/trace sched/cyclelog accounting/ledger ctld/store",
 		"golang.org/x/tools":                  "test",

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/opencontainers/cgroups"
+	devices "github.com/opencontainers/cgroups/devices/config"
 	"golang.org/x/sys/unix"
 )
 
@@ -97,9 +99,9 @@ func open(t *testing.T) *Tree {
 		for _, line := range tree.Bases() {
 			kind, dir, _ := strings.Cut(line, " ")
 			if kind == "daemon" {
-				optional(filepath.Join(filepath.Dir(dir), "cgroup.procs"), "0")
+				_ = write(filepath.Join(filepath.Dir(dir), "cgroup.procs"), "0")
 				unix.Rmdir(dir)
-			} else if exists(dir) {
+			} else if cgroups.PathExists(dir) {
 				t.Errorf("%s is still there", dir)
 			}
 		}
@@ -384,7 +386,7 @@ func TestDeviceRulesOfV2(t *testing.T) {
 	if err := unix.Mknod(name, unix.S_IFCHR|0o600, int(unix.Mkdev(absent, 7))); err != nil {
 		t.Fatal(err)
 	}
-	if err := denyDevices(g.v2, []device{{block: true, major: absent, minor: 7}, {major: absent + 1, minor: 7}, {major: absent, minor: 6}}); err != nil {
+	if err := denyDevices(g.v2, []*devices.Rule{denial(devices.BlockDevice, absent, 7), denial(devices.CharDevice, absent+1, 7), denial(devices.CharDevice, absent, 6)}); err != nil {
 		t.Fatal(err)
 	}
 	m := join(t, g, "open "+name)
@@ -392,7 +394,7 @@ func TestDeviceRulesOfV2(t *testing.T) {
 		t.Errorf("with rules for others: %q", got)
 	}
 	m.signal()
-	if err := denyDevices(g.v2, devices([]string{name})); err != nil {
+	if err := denyDevices(g.v2, denials([]string{name})); err != nil {
 		t.Fatal(err)
 	}
 	m = join(t, g, "open "+name)

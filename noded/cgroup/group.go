@@ -6,21 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
+	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 )
-
-// Limits bound what a job may use. Zero is no limit.
-type Limits struct {
-	MemoryMB uint64
-	PIDs     uint64
-	CPUs     string   // list of the host's CPUs, as in 0-3,8
-	Deny     []string // device files that the job may not open
-	Devices  bool     // the job has device files, which its parts may be kept from
-}
 
 // Group is the control groups of one job.
 type Group struct {
@@ -30,7 +21,7 @@ type Group struct {
 	pure bool
 
 	files  kept
-	memory uint64 // limit in MB, 0: none yet
+	limits Limits // that were set last
 }
 
 // Create makes the groups of a job and sets their limits.
@@ -58,9 +49,6 @@ func (t *Tree) Create(name string, l Limits) (*Group, error) {
 	return g, nil
 }
 
-// rules tells whether the job has rules for devices, or a part of it may have some.
-func (l *Limits) rules() bool { return len(l.Deny) > 0 || l.Devices }
-
 // needed tells whether a job needs a group of a v1 controller. The v2 hierarchy
 // does the freezer's and the accountant's work for less.
 func (t *Tree) needed(controller string, l Limits) bool {
@@ -82,11 +70,11 @@ func (t *Tree) Find(name string) *Group {
 	g := &Group{name: name, dirs: map[string]string{}, pure: t.pure}
 	found := false
 	for c, base := range t.v1 {
-		if dir := filepath.Join(base, name); exists(dir) {
+		if dir := filepath.Join(base, name); cgroups.PathExists(dir) {
 			g.dirs[c], found = dir, true
 		}
 	}
-	if dir := filepath.Join(t.v2, name); t.v2 != "" && exists(dir) {
+	if dir := filepath.Join(t.v2, name); t.v2 != "" && cgroups.PathExists(dir) {
 		g.v2, found = dir, true
 	}
 	if !found {
@@ -112,96 +100,6 @@ func (t *Tree) List() []string {
 		}
 	}
 	return out
-}
-
-func exists(dir string) bool {
-	var st unix.Stat_t
-	return unix.Stat(dir, &st) == nil
-}
-
-// limit writes the limits, also over those of an earlier job.
-func (t *Tree) limit(g *Group, l Limits) error {
-	var err error
-	set := func(controller, file1, file2, value string) {
-		switch {
-		case err != nil:
-		case g.pure && file2 != "":
-			err = g.files.write(filepath.Join(g.v2, file2), value)
-		case !g.pure && file1 != "" && g.dirs[controller] != "":
-			err = g.files.write(filepath.Join(g.dirs[controller], file1), value)
-		}
-	}
-	if l.MemoryMB != 0 {
-		if err := g.limitMemory(l.MemoryMB); err != nil {
-			return err
-		}
-	}
-	if l.PIDs != 0 {
-		set("pids", "pids.max", "pids.max", strconv.FormatUint(l.PIDs, 10))
-	}
-	if l.CPUs != "" {
-		if dir := g.dirs["cpuset"]; dir != "" {
-			mems, rerr := os.ReadFile(filepath.Join(t.v1["cpuset"], "cpuset.mems"))
-			if rerr != nil {
-				return fmt.Errorf("control group of %s: %w", g.name, rerr)
-			}
-			set("cpuset", "cpuset.mems", "", strings.TrimSpace(string(mems)))
-		}
-		set("cpuset", "cpuset.cpus", "cpuset.cpus", l.CPUs)
-	}
-	if err != nil || len(l.Deny) == 0 || t.DeviceRules() != nil {
-		return err
-	}
-	return g.deny(l.Deny)
-}
-
-// deny keeps the group's processes from opening device files, for good.
-func (g *Group) deny(files []string) error {
-	deny := devices(files)
-	if g.pure {
-		return denyDevices(g.v2, deny)
-	}
-	for _, d := range deny {
-		if err := g.files.write(filepath.Join(g.dirs["devices"], "devices.deny"), d.rule1()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// limitMemory bounds memory, and on kernels that count it memory with swap, to
-// the same. The second may never be below the first, so it is raised before it.
-func (g *Group) limitMemory(mb uint64) error {
-	bytes := strconv.FormatUint(mb<<20, 10)
-	raised := g.memory != 0 && mb > g.memory
-	g.memory = mb
-	if g.pure {
-		g.files.write(filepath.Join(g.v2, "memory.swap.max"), "0") // not every kernel has it
-		return g.files.write(filepath.Join(g.v2, "memory.max"), bytes)
-	}
-	dir := g.dirs["memory"]
-	if dir == "" {
-		return nil
-	}
-	swap := filepath.Join(dir, "memory.memsw.limit_in_bytes") // not every kernel has it
-	if raised {
-		g.files.write(swap, bytes)
-	}
-	err := g.files.write(filepath.Join(dir, "memory.limit_in_bytes"), bytes)
-	if !raised {
-		g.files.write(swap, bytes)
-	}
-	return err
-}
-
-// optional writes a file that not every kernel has.
-func optional(name, value string) {
-	fd, err := unix.Open(name, unix.O_WRONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return
-	}
-	defer unix.Close(fd)
-	unix.Write(fd, []byte(value))
 }
 
 // Join1 lists the v1 directories that a process must be put into, and Join2 the
@@ -240,11 +138,17 @@ func (g *Group) tracker() string {
 
 // PIDs lists the processes of the job, also those in groups within its own.
 func (g *Group) PIDs() ([]int, error) {
-	out, err := procsBelow(g.tracker(), nil)
-	if err != nil {
+	pids, err := cgroups.GetAllPids(g.tracker())
+	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENODEV) { // else it has just gone
 		return nil, fmt.Errorf("processes of %s: %w", g.name, err)
 	}
-	return out, nil
+	return visible(pids), nil
+}
+
+// visible leaves out the processes of other PID namespaces. They are listed as 0, and a signal
+// to that would hit the daemon's own process group.
+func visible(pids []int) []int {
+	return slices.DeleteFunc(pids, func(pid int) bool { return pid <= 0 })
 }
 
 // Freezer is the file that stops all processes of the job; "" if there is none. That of

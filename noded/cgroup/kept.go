@@ -3,14 +3,13 @@ package cgroup
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
 )
 
-// kept keeps the files of a group open: a group that serves one job after the
+// kept keeps the counters of a group open: a group that serves one job after the
 // other has them looked up once. The zero value is ready.
 type kept struct {
 	mu    sync.Mutex
@@ -24,7 +23,7 @@ func (k *kept) read(name string) []byte {
 	if k.room == nil {
 		k.room = make([]byte, 4096) // all files that are read this way are shorter
 	}
-	fd, err := k.open(name, unix.O_RDWR)
+	fd, err := k.open(name, unix.O_RDONLY)
 	if err != nil {
 		return nil
 	}
@@ -58,20 +57,6 @@ func (k *kept) values(file string, into map[string]*uint64) {
 	}
 }
 
-// write writes a file in one call.
-func (k *kept) write(name, text string) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	fd, err := k.open(name, unix.O_RDWR)
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	if _, err := unix.Write(fd, []byte(text)); err != nil {
-		return fmt.Errorf("write %q to %s: %w", text, name, err)
-	}
-	return nil
-}
-
 // hasGroups tells whether a group's directory has others below it, or may have.
 func (k *kept) hasGroups(dir string) bool {
 	k.mu.Lock()
@@ -90,9 +75,6 @@ func (k *kept) open(name string, how int) (int, error) {
 		return fd, nil
 	}
 	fd, err := unix.Open(name, how|unix.O_CLOEXEC, 0)
-	if err == unix.EACCES { // one that is only to be read
-		fd, err = unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	}
 	if k.files == nil {
 		k.files = map[string]int{}
 	}

@@ -3,12 +3,10 @@ package cgroup
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
+	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 )
 
@@ -62,7 +60,7 @@ func (s *Slot) Part(name string, memoryMB uint64, deny []string, tasks bool) (*P
 	}
 	err := s.split()
 	if err == nil {
-		err = p.limitMemory(memoryMB)
+		err = p.bound(Limits{MemoryMB: memoryMB})
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.Remove())
@@ -95,7 +93,7 @@ func (p *Part) Task(name string, deny []string) (join1 []string, join2 string, e
 }
 
 // LimitsMemory tells whether the part has a limit of its own.
-func (p *Part) LimitsMemory() bool { return p.memory > 0 }
+func (p *Part) LimitsMemory() bool { return p.limits.MemoryMB > 0 }
 
 // split lets the parts of a version 2 group have limits of their own: for that no
 // process may be in the group itself. Such a group serves no further job.
@@ -111,12 +109,12 @@ func (s *Slot) split() error {
 	const tries = 100 // its processes may be forking
 	var err error
 	for range tries {
-		own, rerr := os.ReadFile(filepath.Join(s.v2, "cgroup.procs"))
+		own, rerr := cgroups.GetPids(s.v2)
 		if rerr != nil {
 			return fmt.Errorf("processes of %s: %w", s.name, rerr)
 		}
-		for _, pid := range strings.Fields(string(own)) {
-			optional(filepath.Join(leaf, "cgroup.procs"), pid) // it may have ended
+		for _, pid := range visible(own) {
+			_ = cgroups.WriteCgroupProc(leaf, pid) // it may have ended
 		}
 		if err = write(filepath.Join(s.v2, "cgroup.subtree_control"), "+memory"); err == nil {
 			return nil
@@ -131,18 +129,17 @@ func (p *Part) Join1() []string { return p.join1 }
 // Enter puts a process that runs already into the slot, which serves no further job.
 func (s *Slot) Enter(pid int) error {
 	s.spend()
-	id := strconv.Itoa(pid)
 	for _, dir := range s.Join1() {
-		if err := write(filepath.Join(dir, "cgroup.procs"), id); err != nil {
+		if err := cgroups.WriteCgroupProc(dir, pid); err != nil {
 			return err
 		}
 	}
 	if s.v2 == "" {
 		return nil
 	}
-	err := write(filepath.Join(s.v2, "cgroup.procs"), id)
+	err := cgroups.WriteCgroupProc(s.v2, pid)
 	if errors.Is(err, unix.EBUSY) { // its parts have limits
-		err = write(filepath.Join(s.v2, ownLeaf, "cgroup.procs"), id)
+		err = cgroups.WriteCgroupProc(filepath.Join(s.v2, ownLeaf), pid)
 	}
 	return err
 }
@@ -151,44 +148,8 @@ func (s *Slot) Enter(pid int) error {
 func (s *Slot) OwnPIDs() []int {
 	var out []int
 	for _, dir := range []string{s.tracker(), filepath.Join(s.tracker(), ownLeaf)} {
-		b, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs")) // there need not be one
-		for _, w := range strings.Fields(string(b)) {
-			if pid, err := strconv.Atoi(w); err == nil && pid > 0 {
-				out = append(out, pid)
-			}
-		}
+		pids, _ := cgroups.GetPids(dir) // there need not be one
+		out = append(out, visible(pids)...)
 	}
 	return out
-}
-
-// procsBelow lists the processes of a group and of those within it.
-func procsBelow(dir string, out []int) ([]int, error) {
-	b, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) {
-		return out, nil
-	}
-	if err != nil {
-		return out, err
-	}
-	for _, w := range strings.Fields(string(b)) {
-		if pid, err := strconv.Atoi(w); err == nil && pid > 0 {
-			out = append(out, pid)
-		}
-	}
-	var st unix.Stat_t
-	if unix.Stat(dir, &st) != nil || st.Nlink == 2 { // its own, and its entry: none is within it
-		return out, nil
-	}
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return out, nil // it has just gone
-	}
-	for _, e := range entries {
-		if e.IsDir() {
-			if out, err = procsBelow(filepath.Join(dir, e.Name()), out); err != nil {
-				return out, err
-			}
-		}
-	}
-	return out, nil
 }

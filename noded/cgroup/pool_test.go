@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 )
 
@@ -32,7 +33,7 @@ func take(t *testing.T, p *Pool, l Limits) *Slot {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if exists(s.v2) {
+		if cgroups.PathExists(s.v2) {
 			end(t, s.Group)
 			s.Group.Remove()
 		}
@@ -204,8 +205,8 @@ func TestSlotsAreFoundByTheNextDaemon(t *testing.T) {
 	if busy := later.Sweep([]string{mine.Mark()}); len(busy) != 1 || busy[0] != lost.name {
 		t.Errorf("busy %q, want %s", busy, lost.name)
 	}
-	if exists(free.v2) || !exists(mine.v2) {
-		t.Errorf("after the sweep: free one there %v, the job's there %v", exists(free.v2), exists(mine.v2))
+	if cgroups.PathExists(free.v2) || !cgroups.PathExists(mine.v2) {
+		t.Errorf("after the sweep: free one there %v, the job's there %v", cgroups.PathExists(free.v2), cgroups.PathExists(mine.v2))
 	}
 	p.free = nil // it was another's
 	fresh := take(t, later, Limits{MemoryMB: 64})

@@ -1,8 +1,8 @@
 // Package cgroup makes a control group for each job: cgroup v2, or v1 with the
 // bare v2 hierarchy beside it where the host has one, for tracking and killing.
 //
-// It writes the few files it needs itself: the general library costs 0.33 ms of
-// CPU for a job on v1, more than all the rest of a launch.
+// opencontainers/cgroups finds the hierarchies, sets limits and device rules, and lists and moves
+// processes. What is here is how the groups of jobs, steps and tasks are nested and used again.
 package cgroup
 
 import (
@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/opencontainers/cgroups"
+	"github.com/opencontainers/cgroups/fs2"
 	"golang.org/x/sys/unix"
 )
 
@@ -46,28 +48,31 @@ func Open(name string, saved []string) (*Tree, error) {
 	if os.Geteuid() != 0 {
 		return nil, fmt.Errorf("%w: not root", ErrNone)
 	}
-	own, err := ownGroups()
-	if err != nil {
-		return nil, err
-	}
-	mounts, err := mountPoints()
-	if err != nil {
-		return nil, err
+	if !cgroups.PathExists(fs2.UnifiedMountpoint) { // the library would panic
+		return nil, fmt.Errorf("%w: there is no %s", ErrNone, fs2.UnifiedMountpoint)
 	}
 	t := &Tree{v1: map[string]string{}}
 	for _, c := range controllers1 {
-		if mounts[c] == "" {
+		own, err := cgroups.GetOwnCgroupPath(c)
+		if cgroups.IsCgroup2UnifiedMode() || cgroups.IsNotFound(err) {
 			continue
 		}
-		dir := filepath.Join(mounts[c], own[c], name)
+		if err != nil {
+			return nil, fmt.Errorf("own control group of %s: %w", c, err)
+		}
+		dir := filepath.Join(own, name)
 		if err := makeBase(c, dir); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrNone, err)
 		}
 		t.v1[c] = dir
 	}
-	if mounts["2"] != "" {
+	if mount := mount2(); mount != "" {
+		own, err := cgroups.ParseCgroupFile("/proc/self/cgroup")
+		if err != nil {
+			return nil, fmt.Errorf("own control group: %w", err)
+		}
 		t.pure = len(t.v1) == 0
-		if err := t.openV2(mounts["2"], filepath.Join(mounts["2"], own["2"]), name); err != nil && t.pure {
+		if err := t.openV2(mount, filepath.Join(mount, own[""]), name); err != nil && t.pure {
 			return nil, fmt.Errorf("%w: %w", ErrNone, err)
 		}
 	}
@@ -146,7 +151,7 @@ func (t *Tree) giveUp(at string) {
 	unix.Rmdir(t.v2)
 	t.v2 = ""
 	if t.leaf != "" {
-		optional(filepath.Join(at, "cgroup.procs"), "0")
+		_ = write(filepath.Join(at, "cgroup.procs"), "0") // else the leaf stays
 		unix.Rmdir(t.leaf)
 		t.leaf = ""
 	}
@@ -206,8 +211,7 @@ func reopen(saved []string) *Tree {
 	return t
 }
 
-// makeBase makes a v1 directory. A cpuset starts empty and must be given what
-// its parent has before anything can be in it.
+// makeBase makes a v1 directory.
 func makeBase(controller, dir string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("make control group: %w", err)
@@ -215,74 +219,21 @@ func makeBase(controller, dir string) error {
 	if controller != "cpuset" {
 		return nil
 	}
-	for _, f := range []string{"cpuset.cpus", "cpuset.mems"} {
-		b, err := os.ReadFile(filepath.Join(filepath.Dir(dir), f))
-		if err != nil {
-			return fmt.Errorf("make control group: %w", err)
-		}
-		if err := write(filepath.Join(dir, f), strings.TrimSpace(string(b))); err != nil {
-			return err
-		}
-	}
-	return nil
+	return setCPUs(dir, &cgroups.Resources{})
 }
 
-// ownGroups is this process's group in each hierarchy, by v1 controller and "2".
-func ownGroups() (map[string]string, error) {
-	b, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return nil, fmt.Errorf("own control groups: %w", err)
+// mount2 is where the v2 hierarchy is mounted, "" if it is not.
+func mount2() string {
+	switch {
+	case cgroups.IsCgroup2UnifiedMode():
+		return fs2.UnifiedMountpoint
+	case cgroups.IsCgroup2HybridMode():
+		return filepath.Join(fs2.UnifiedMountpoint, "unified")
 	}
-	own := map[string]string{}
-	for line := range strings.Lines(string(b)) {
-		part := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(part) != 3 {
-			continue
-		}
-		if part[0] == "0" && part[1] == "" {
-			own["2"] = part[2]
-			continue
-		}
-		for _, c := range strings.Split(part[1], ",") {
-			own[c] = part[2]
-		}
-	}
-	return own, nil
+	return ""
 }
 
-// mountPoints says where the hierarchies are mounted, by v1 controller and "2".
-func mountPoints() (map[string]string, error) {
-	b, err := os.ReadFile("/proc/self/mounts")
-	if err != nil {
-		return nil, fmt.Errorf("mounted control groups: %w", err)
-	}
-	at := map[string]string{}
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line)
-		if len(f) < 4 {
-			continue
-		}
-		switch f[2] {
-		case "cgroup2":
-			at["2"] = f[1]
-		case "cgroup":
-			for _, o := range strings.Split(f[3], ",") {
-				at[o] = f[1]
-			}
-		}
-	}
-	return at, nil
-}
-
-// write writes a kernel file in one call.
+// write writes a file of a control group.
 func write(name, text string) error {
-	fd, err := unix.Open(name, unix.O_WRONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	defer unix.Close(fd)
-	if _, err := unix.Write(fd, []byte(text)); err != nil {
-		return fmt.Errorf("write %q to %s: %w", text, name, err)
-	}
-	return nil
+	return cgroups.WriteFile(filepath.Dir(name), filepath.Base(name), text)
 }
