@@ -1,149 +1,133 @@
 package gres
 
-import "slices"
+import (
+	"encoding/binary"
+	"slices"
+)
 
-// Board places requests over many rooms so that what stays free is of most use.
-// It is for requests of kinds that are known beforehand. Not safe for concurrent
-// use.
+// Board scores the rooms of many nodes for requests, by how useful what stays free will be to a
+// mix. Rooms that are equal are judged once, and most rooms of a cluster are equal to others. It
+// is not safe for concurrent use.
 type Board struct {
-	mix   *Mix
-	asks  []Ask
-	rooms []Room
-	loss  []int64
-	best  []option // by room, then kind of request
+	mix     *Mix
+	rooms   []Room  // by RoomID
+	loss    []int64 // of each
+	ids     map[string]RoomID
+	scorers map[Ask]*Scorer
+	key     []byte // working memory
+	// Judged counts the times that the loss of a room was worked out, which is nearly all of the work.
+	Judged int
 }
 
-// option is the best way to give a kind of request a place in one room.
-type option struct {
-	known, fits bool
-	device      int32 // for a share of one
-	score       int64
+// RoomID stands for all rooms of a board that are equal. The zero value is a room with nothing free.
+type RoomID int32
+
+// Option is the best way to place a request in one room.
+type Option struct {
+	Fits   bool
+	known  bool
+	Device int16 // for a request of one device: its place in Room.Free
+	Score  int32 // higher is better
 }
 
-// scoreStep is how much loss, in thousandths of a device, makes
-// a difference: below it the first room wins, so that rooms fill one by one.
+// scoreStep is how much loss, in thousandths of a device, makes a difference in scores. Below it
+// the caller's order of the rooms decides, so that they fill one by one.
 const scoreStep = 40
 
-// NewBoard makes a board over rooms, which it copies; asks are the kinds of
-// requests, with weights for how often each comes.
-func NewBoard(asks []Ask, rooms []Room) *Board {
-	b := &Board{mix: NewMix(asks, rooms), asks: asks, rooms: make([]Room, len(rooms)),
-		loss: make([]int64, len(rooms)), best: make([]option, len(rooms)*len(asks))}
-	for i := range rooms {
-		b.rooms[i] = rooms[i]
-		b.rooms[i].Free = append([]int32(nil), rooms[i].Free...)
-		b.loss[i] = b.mix.Loss(&b.rooms[i])
-	}
+// NewBoard makes a board that judges by a mix.
+func NewBoard(mix *Mix) *Board {
+	b := &Board{mix: mix, ids: map[string]RoomID{}, scorers: map[Ask]*Scorer{}}
+	b.ID(&Room{})
 	return b
 }
 
-// Best is the room that a request of a kind should take, and the devices of it.
-// It is false when no room has a place.
-func (b *Board) Best(ask int) (room int, devices []int, ok bool) {
-	room = -1
-	var best int64
-	for i := range b.rooms {
-		o := &b.best[i*len(b.asks)+ask]
-		if !o.known {
-			*o = b.judge(i, &b.asks[ask])
+// ID numbers a room as it is now; the board keeps a copy.
+func (b *Board) ID(r *Room) RoomID {
+	b.key = binary.AppendVarint(binary.AppendVarint(append(b.key[:0], byte(r.Type)), r.CPUs), r.Memory)
+	for _, free := range r.Free {
+		b.key = binary.AppendUvarint(b.key, uint64(free))
+	}
+	id, known := b.ids[string(b.key)]
+	if !known {
+		id = RoomID(len(b.rooms))
+		b.ids[string(b.key)] = id
+		own := *r
+		own.Free = slices.Clone(r.Free)
+		b.rooms, b.loss = append(b.rooms, own), append(b.loss, b.lossOf(r))
+	}
+	return id
+}
+
+func (b *Board) lossOf(r *Room) int64 {
+	b.Judged++
+	return b.mix.Loss(r)
+}
+
+// Scorer scores the rooms of a board for one kind of request.
+type Scorer struct {
+	board   *Board
+	ask     Ask
+	options []Option // by RoomID
+	after   Room     // working memory
+}
+
+// For is the scorer of a kind of request.
+func (b *Board) For(a Ask) *Scorer {
+	s := b.scorers[a]
+	if s == nil {
+		s = &Scorer{board: b, ask: a}
+		b.scorers[a] = s
+	}
+	return s
+}
+
+// In is the best way to place the request in a room.
+func (s *Scorer) In(id RoomID) Option {
+	if int(id) >= len(s.options) || !s.options[id].known {
+		s.judge(id)
+	}
+	return s.options[id]
+}
+
+// judge works out the option of a room.
+func (s *Scorer) judge(id RoomID) {
+	s.options = append(s.options, make([]Option, len(s.board.rooms)-len(s.options))...)
+	o, r := &s.options[id], &s.board.rooms[id]
+	if o.known = true; !r.Fits(&s.ask) {
+		return
+	}
+	if s.ask.Count != 1 {
+		o.Fits, o.Score = true, s.score(id, 0)
+		return
+	}
+	for i, free := range r.Free {
+		if int(free) < s.ask.Share || slices.Contains(r.Free[:i], free) {
+			continue
 		}
-		if o.fits && (room < 0 || o.score > best) {
-			room, best = i, o.score
-		}
-	}
-	if room < 0 {
-		return room, nil, false
-	}
-	return room, b.devices(room, ask), true
-}
-
-// Take gives a request its place; Give takes it back.
-func (b *Board) Take(room, ask int, devices []int) { b.change(room, ask, devices, 1) }
-
-// Give makes a place free again.
-func (b *Board) Give(room, ask int, devices []int) { b.change(room, ask, devices, -1) }
-
-// Frag is the expected fragmentation and what is free over all rooms, in
-// thousandths of a device.
-func (b *Board) Frag() (frag, free int64) {
-	for i := range b.rooms {
-		frag += b.mix.Frag(&b.rooms[i])
-		free += b.rooms[i].free()
-	}
-	return frag, free
-}
-
-func (b *Board) change(room, ask int, devices []int, sign int64) {
-	r, a := &b.rooms[room], &b.asks[ask]
-	r.take(a, devices, sign)
-	b.loss[room] = b.mix.Loss(r)
-	clear(b.best[room*len(b.asks) : (room+1)*len(b.asks)])
-}
-
-func (r *Room) take(a *Ask, devices []int, sign int64) {
-	r.CPUs -= sign * a.CPUs
-	r.Memory -= sign * a.Memory
-	for _, d := range devices {
-		r.Free[d] -= int32(sign) * int32(a.Share)
-	}
-}
-
-// judge finds the best device of a room for a share, and the score of the room.
-func (b *Board) judge(room int, a *Ask) option {
-	o := option{known: true, device: -1}
-	r := &b.rooms[room]
-	if !r.Fits(a) {
-		return o
-	}
-	try := func(devices []int) {
-		r.take(a, devices, 1)
-		gain := b.loss[room] - b.mix.Loss(r)
-		r.take(a, devices, -1)
-		if score := floorDiv(gain, scoreStep); !o.fits || score > o.score {
-			o.fits, o.score = true, score
-			if len(devices) == 1 {
-				o.device = int32(devices[0])
-			}
+		if score := s.score(id, i); !o.Fits || score > o.Score {
+			o.Fits, o.Score, o.Device = true, score, int16(i)
 		}
 	}
-	if a.Count != 1 {
-		try(r.fullest(a))
-		return o
-	}
-	one := make([]int, 1)
-	for i, f := range r.Free {
-		if int(f) >= a.Share && !slices.Contains(r.Free[:i], f) {
-			one[0] = i
-			try(one)
-		}
-	}
-	return o
 }
 
-// devices are those that the best option of a room takes.
-func (b *Board) devices(room, ask int) []int {
-	if o := &b.best[room*len(b.asks)+ask]; o.device >= 0 {
-		return []int{int(o.device)}
-	}
-	return b.rooms[room].fullest(&b.asks[ask])
+// score is by how many steps the loss of a room falls if the request is placed there.
+func (s *Scorer) score(id RoomID, device int) int32 {
+	r := &s.board.rooms[id]
+	s.after = Room{CPUs: r.CPUs, Memory: r.Memory, Type: r.Type, Free: append(s.after.Free[:0], r.Free...)}
+	s.after.Take(&s.ask, device)
+	return int32(floorDiv(s.board.loss[id]-s.board.lossOf(&s.after), scoreStep))
 }
 
-// fullest are the devices with the least free that have enough for a request.
-func (r *Room) fullest(a *Ask) []int {
-	var out []int
-	for len(out) < a.Count {
-		best := -1
-		for i, f := range r.Free {
-			if int(f) < a.Share || slices.Contains(out, i) {
-				continue
-			}
-			if best < 0 || f < r.Free[best] {
-				best = i
-			}
+// Take places a request that fits: on the first devices that have enough, from Option.Device on.
+func (r *Room) Take(a *Ask, device int) {
+	r.CPUs -= a.CPUs
+	r.Memory -= a.Memory
+	for left := a.Count; left > 0; device++ {
+		if int(r.Free[device]) >= a.Share {
+			r.Free[device] -= int32(a.Share)
+			left--
 		}
-		out = append(out, best)
 	}
-	return out
 }
 
 func floorDiv(a, b int64) int64 {

@@ -1,6 +1,7 @@
 package gres
 
 import (
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -48,60 +49,29 @@ func TestFragIsWhatTheMixCannotUse(t *testing.T) {
 	}
 }
 
-// TestBoardKeepsCount places and removes at random: nothing is given twice, and
-// what Best says is possible, whatever came before.
-func TestBoardKeepsCount(t *testing.T) {
+// Requests are placed at random: nothing is given twice, and what a board has remembered is what
+// a new one works out.
+func TestBoardRemembersRightly(t *testing.T) {
 	asks := []Ask{{CPUs: 4, Count: 1, Share: 500, Weight: 5}, {CPUs: 8, Count: 2, Share: Whole, Weight: 2},
 		{CPUs: 2, Weight: 1}, {CPUs: 1, Count: 1, Share: 810, Types: 1, Weight: 3}}
-	type place struct {
-		room, ask int
-		devices   []int
-	}
 	rapid.Check(t, func(t *rapid.T) {
-		b := NewBoard(asks, []Room{{CPUs: 16, Free: []int32{1000, 1000, 1000, 1000}}, {CPUs: 8, Type: 1, Free: []int32{1000}}})
-		var placed []place
+		rooms := []Room{{CPUs: 16, Free: []int32{1000, 1000, 1000, 1000}}, {CPUs: 8, Type: 1, Free: []int32{1000}}, {CPUs: 8, Free: []int32{1000}}}
+		mix := NewMix(asks, rooms)
+		b := NewBoard(mix)
 		for range rapid.IntRange(1, 40).Draw(t, "moves") {
-			if k := rapid.IntRange(-1, len(placed)-1).Draw(t, "remove"); k >= 0 {
-				p := placed[k]
-				b.Give(p.room, p.ask, p.devices)
-				placed = append(placed[:k], placed[k+1:]...)
+			ask, r := rapid.SampledFrom(asks).Draw(t, "ask"), &rooms[rapid.IntRange(0, 2).Draw(t, "room")]
+			fresh := NewBoard(mix)
+			got, want := b.For(ask).In(b.ID(r)), fresh.For(ask).In(fresh.ID(r))
+			if got != want || got.Fits != r.Fits(&ask) {
+				t.Fatalf("%+v in %+v: %+v, a new board says %+v", ask, r, got, want)
+			}
+			if !got.Fits {
 				continue
 			}
-			ask := rapid.IntRange(0, len(asks)-1).Draw(t, "ask")
-			room, devices, ok := b.Best(ask)
-			if !ok {
-				for i := range b.rooms {
-					if b.rooms[i].Fits(&asks[ask]) {
-						t.Fatalf("no place for %d, but room %d has one", ask, i)
-					}
-				}
-				continue
+			left := r.free() - ask.amount()
+			if r.Take(&ask, int(got.Device)); r.CPUs < 0 || slices.Min(r.Free) < 0 || r.free() != left {
+				t.Fatalf("%+v leaves %+v", ask, r)
 			}
-			if len(devices) != asks[ask].Count {
-				t.Fatalf("%d gets devices %v", ask, devices)
-			}
-			b.Take(room, ask, devices)
-			placed = append(placed, place{room, ask, devices})
-		}
-		for i := range b.rooms {
-			r := &b.rooms[i]
-			if r.CPUs < 0 {
-				t.Fatalf("room %d has %d CPUs free", i, r.CPUs)
-			}
-			for d, f := range r.Free {
-				if f < 0 || f > Whole {
-					t.Fatalf("device %d of room %d has %d free", d, i, f)
-				}
-			}
-			if b.loss[i] != b.mix.Loss(r) {
-				t.Fatalf("loss of room %d is stale", i)
-			}
-		}
-		for _, p := range placed {
-			b.Give(p.room, p.ask, p.devices)
-		}
-		if _, free := b.Frag(); free != 5000 {
-			t.Fatalf("%d free when all is given back", free)
 		}
 	})
 }

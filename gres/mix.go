@@ -15,6 +15,14 @@ type Mix struct {
 	wanted  [64]int64 // by type: see pressure
 }
 
+// maxTypical bounds the typical kinds of requests: judging a room takes time for each.
+const maxTypical = 128
+
+// singleWeight is what a request for one device counts among the typical ones; each further device
+// adds one. Counted alike, the rare large jobs wait longer for the sake of the small ones; counted by
+// devices, they keep nodes empty that small ones could have filled (docs/simulator.md).
+const singleWeight = 4
+
 // NewMix makes a mix of requests with weights and the empty rooms that they are
 // for. Requests of weight 0 and below do not count.
 func NewMix(asks []Ask, rooms []Room) *Mix {
@@ -25,12 +33,13 @@ func NewMix(asks []Ask, rooms []Room) *Mix {
 			continue
 		}
 		a.Weight = min(a.Weight, 1<<30)
-		m.typical = append(m.typical, a)
-		all += a.Weight
 		if n := a.amount(); n > 0 {
 			cpus += a.Weight * a.CPUs
 			devices += a.Weight * n
 		}
+		a.Weight *= singleWeight + int64(max(0, a.Count-1))
+		m.typical = append(m.typical, a)
+		all += a.Weight
 	}
 	if devices > 0 {
 		m.cpus = scaled(cpus, Whole*9/10, devices)
@@ -38,7 +47,7 @@ func NewMix(asks []Ask, rooms []Room) *Mix {
 	slices.SortStableFunc(m.typical, func(x, y Ask) int { return cmp.Compare(y.Weight, x.Weight) })
 	for i := range m.typical {
 		m.weight += m.typical[i].Weight
-		if m.weight*100 >= all*95 {
+		if m.weight*100 >= all*95 || i+1 == maxTypical {
 			m.typical = m.typical[:i+1]
 			break
 		}
@@ -62,21 +71,23 @@ func pressure(asks []Ask, rooms []Room) (out [64]int64) {
 	}
 	for i := range asks {
 		a := &asks[i]
-		n := min(max(0, a.Weight), 1<<30) * a.amount() / 10
-		wantAll += n
+		n := min(max(0, a.Weight), 1<<30) * a.amount()
+		if wantAll += n; a.Types == 0 {
+			continue
+		}
 		var named int64
 		for t, h := range have {
 			named += h * int64(a.Types>>t&1)
 		}
 		for t, h := range have {
 			if named > 0 && a.Types>>t&1 == 1 {
-				want[t] += n / named * h
+				want[t] += scaled(n, h, named)
 			}
 		}
 	}
 	for t, h := range have {
 		if h > 0 && wantAll > 0 {
-			out[t] = min(1000, want[t]/h*haveAll/max(1, wantAll/1000))
+			out[t] = min(1000, scaled(want[t], 1000*haveAll, wantAll)/h)
 		}
 	}
 	return out
@@ -86,7 +97,7 @@ func pressure(asks []Ask, rooms []Room) (out [64]int64) {
 // not to be able to use, in thousandths of a device: all of it when it cannot run
 // there, else what is free on devices that have too little for it. Divided by what
 // is free it is the measure of fragmentation, between 0 and 1. (Weng et al.,
-// "Beware of Fragmentation", USENIX ATC 2023.)
+// "Beware of Fragmentation", USENIX ATC 2023; but see singleWeight.)
 func (m *Mix) Frag(r *Room) int64 {
 	if m.weight == 0 {
 		return 0
@@ -115,7 +126,7 @@ func (m *Mix) Frag(r *Room) int64 {
 //   - what is free beyond its worth when devices are packed as well as can be;
 //   - half of the worth for which there will be no CPUs, if requests take as many
 //     as they do on average;
-//   - less half of what is free on types that others need, so that requests which
+//   - less what is free on types that others need, so that requests which
 //     take any type leave those alone.
 func (m *Mix) Loss(r *Room) int64 {
 	free, worth := int64(0), int64(0)
@@ -123,7 +134,7 @@ func (m *Mix) Loss(r *Room) int64 {
 		free += int64(f)
 		worth += m.worth[f/cell]
 	}
-	loss := m.Frag(r) + free - worth - m.wanted[r.Type&63]*free/(2*Whole)
+	loss := m.Frag(r) + free - worth - m.wanted[r.Type&63]*free/Whole
 	if m.cpus > 0 {
 		loss += max(0, worth-r.CPUs*Whole/m.cpus) / 2
 	}

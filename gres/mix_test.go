@@ -1,6 +1,7 @@
 package gres
 
 import (
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -68,10 +69,10 @@ func TestPressureIsWhatNamesAType(t *testing.T) {
 func TestLossSeesWhatFragDoesNot(t *testing.T) {
 	asks := []Ask{{CPUs: 10, Count: 1, Share: 470, Weight: 8}, {CPUs: 10, Count: 1, Share: 470, Weight: 2, Types: 2}}
 	m := NewMix(asks, []Room{{Type: 0, Free: make([]int32, 8)}, {Type: 1, Free: make([]int32, 8)}})
-	rise := func(r Room, devices ...int) int64 {
+	rise := func(r Room, device int) int64 {
 		before := m.Loss(&r)
 		r.Free = append([]int32(nil), r.Free...)
-		r.take(&asks[0], devices, 1)
+		r.Take(&asks[0], device)
 		return m.Loss(&r) - before
 	}
 	rich, poor := Room{CPUs: 80, Free: []int32{1000, 1000}}, Room{CPUs: 25, Free: []int32{1000, 1000}}
@@ -99,7 +100,11 @@ func TestBoardFillsBetterThanFrag(t *testing.T) {
 		}
 		rooms = append(rooms, r)
 	}
-	fill := func(b *Board) (placed int64) {
+	fill := func(m *Mix) (placed int64) {
+		b, rooms := NewBoard(m), slices.Clone(rooms)
+		for i := range rooms {
+			rooms[i].Free = slices.Clone(rooms[i].Free)
+		}
 		seed := uint32(1)
 		for range 700 {
 			seed = seed*1664525 + 1013904223
@@ -108,20 +113,32 @@ func TestBoardFillsBetterThanFrag(t *testing.T) {
 			for ; at >= asks[k].Weight; k++ {
 				at -= asks[k].Weight
 			}
-			if room, devices, ok := b.Best(k); ok {
-				b.Take(room, k, devices)
+			room, best := -1, Option{}
+			for i := range rooms {
+				if o := b.For(asks[k]).In(b.ID(&rooms[i])); o.Fits && (room < 0 || o.Score > best.Score) {
+					room, best = i, o
+				}
+			}
+			if room >= 0 {
+				rooms[room].Take(&asks[k], int(best.Device))
 				placed += asks[k].amount()
 			}
 		}
 		return placed
 	}
-	with := fill(NewBoard(asks, rooms))
-	plain := NewBoard(asks, rooms)
-	plain.mix.worth, plain.mix.cpus, plain.mix.wanted = newWorths(nil), 0, [64]int64{}
-	for i := range plain.rooms {
-		plain.loss[i] = plain.mix.Loss(&plain.rooms[i])
-	}
+	with := fill(NewMix(asks, rooms))
+	plain := NewMix(asks, rooms)
+	plain.worth, plain.cpus, plain.wanted = newWorths(nil), 0, [64]int64{}
 	if without := fill(plain); with <= without {
 		t.Errorf("%d placed, %d by expected fragmentation alone", with, without)
+	}
+}
+
+// A single request weighs as much on a large cluster as on a small one.
+func TestPressureOfFewRequests(t *testing.T) {
+	rooms := []Room{{Type: 0, Free: make([]int32, 4000)}, {Type: 1, Free: make([]int32, 4000)}}
+	got := pressure([]Ask{{Count: 1, Share: Whole, Weight: 3}, {Count: 1, Share: Whole, Weight: 1, Types: 2}}, rooms)
+	if got[0] != 0 || got[1] != 500 {
+		t.Errorf("pressure %v, want 0 and 500", got[:2])
 	}
 }

@@ -53,11 +53,10 @@ func (s *Shards) Bars(name string, index *bitset.Set) (other string, bars *bitse
 		return "", bars
 	}
 	for k, gpu := range s.GPUs {
-		own := bitset.Range(k*s.Per, (k+1)*s.Per)
 		switch {
 		case name == linked && index.Has(gpu):
-			bars.Union(own)
-		case name == Shard && own.Overlaps(index):
+			bars.AddRange(k*s.Per, (k+1)*s.Per)
+		case name == Shard && s.On(k, index) > 0:
 			bars.Add(gpu)
 		}
 	}
@@ -70,44 +69,32 @@ func (s *Shards) Bars(name string, index *bitset.Set) (other string, bars *bitse
 // Of is how many of some shards are of a GPU.
 func (s *Shards) Of(gpu int, index *bitset.Set) int {
 	if k := slices.Index(s.GPUs, gpu); k >= 0 {
-		return s.freeOn(k, index).Len()
+		return s.On(k, index)
 	}
 	return 0
 }
 
-// Most is the most shards that are free on one GPU.
-func (s *Shards) Most(free *bitset.Set) int {
-	most := 0
-	for k := range s.GPUs {
-		most = max(most, s.freeOn(k, free).Len())
-	}
-	return most
+// On is how many of some shards are of the k-th GPU.
+func (s *Shards) On(k int, index *bitset.Set) int { return index.LenRange(k*s.Per, (k+1)*s.Per) }
+
+// Within are those of some shards that are of the k-th GPU.
+func (s *Shards) Within(k int, index *bitset.Set) *bitset.Set {
+	here := bitset.Range(k*s.Per, (k+1)*s.Per)
+	here.Intersect(index)
+	return here
 }
 
 // Choose takes shards of the GPU that has the fewest free ones which suffice, the first of
 // equals; nil if none has enough.
 func (s *Shards) Choose(free *bitset.Set, count int) *bitset.Set {
-	var best *bitset.Set
+	best, fewest := -1, s.Per+1
 	for k := range s.GPUs {
-		if here := s.freeOn(k, free); here.Len() >= count && (best == nil || here.Len() < best.Len()) {
-			best = here
+		if n := s.On(k, free); count <= n && n < fewest {
+			best, fewest = k, n
 		}
 	}
-	if best == nil {
+	if best < 0 {
 		return nil
 	}
-	out := &bitset.Set{}
-	for i := range best.All {
-		if out.Len() < count {
-			out.Add(i)
-		}
-	}
-	return out
-}
-
-// freeOn are those of a set that are of the k-th GPU.
-func (s *Shards) freeOn(k int, free *bitset.Set) *bitset.Set {
-	here := bitset.Range(k*s.Per, (k+1)*s.Per)
-	here.Intersect(free)
-	return here
+	return s.Within(best, free).Lowest(count)
 }

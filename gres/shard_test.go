@@ -25,8 +25,8 @@ func TestShards(t *testing.T) {
 			t.Errorf("%d shards: %v, want %v", count, got.Slice(), want)
 		}
 	}
-	if s.Most(free) != 3 {
-		t.Errorf("%d shards are free on one GPU", s.Most(free))
+	if s.On(0, free) != 3 || s.On(1, free) != 2 {
+		t.Errorf("%d and %d shards are free on the GPUs", s.On(0, free), s.On(1, free))
 	}
 	kinds := v.Kinds()
 	if len(kinds) != 2 || kinds[1].Name != "shard" || kinds[1].Total != 8 || kinds[1].Index.Len() != 8 {

@@ -34,6 +34,11 @@ func (h *Host) ShardsOf(devices []int64) int64 {
 // ShardKind is the place of shards in Kinds, -1 if the node has none.
 func (h *Host) ShardKind() int { return h.shards }
 
+// KindOfShared is the place in Kinds of the GPU with a place in Shards.GPUs.
+func (h *Host) KindOfShared(gpu int) int {
+	return h.GPUs[slices.IndexFunc(h.GPUs, func(k int) bool { return h.Kinds[k].Index.Has(h.Shards.GPUs[gpu]) })]
+}
+
 // Keep notes devices as held, by kind, with those that they keep from others: shards those
 // of their GPU, and the other way round.
 func (h *Host) Keep(held []*bitset.Set, d *job.DeviceShare) {

@@ -15,10 +15,12 @@ import (
 type holdings struct {
 	view      *View
 	now       job.Time
-	busy      []*bitset.Set     // cores by place in view.Nodes; nil: as in the view
-	held      [][]*bitset.Set   // devices, the same
-	cores     []*bitset.Set     // memory for busy
-	open      *bitset.Set       // see openCores
+	busy      []*bitset.Set      // cores by place in view.Nodes; nil: as in the view
+	held      [][]*bitset.Set    // devices, the same
+	cores     []*bitset.Set      // memory for busy
+	open      *bitset.Set        // see openCores
+	shared    map[int][]job.Time // by node, see sharedUntil
+	packing   packing
 	partCores map[partNode]int  // cores that this plan's starts hold, by partition
 	lends     int               // counts this plan's starts that let others on their cores
 	lenders   map[int][]lender  // these starts by node
@@ -97,7 +99,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 				w.Cores = nil
 			}
 			if k == h.ShardKind() {
-				d.Index = hd.shards(p.At, free, int(count), s.Devices)
+				d.Index = hd.shards(p, free, int(count))
 			} else {
 				d.Index = kind.Layout.Choose(&w)
 			}
@@ -182,6 +184,19 @@ func (hd *holdings) busyCores(node int) *bitset.Set {
 	return hd.busy[node]
 }
 
+// heldOf is the devices of one kind that are held on a node; the caller must not change it.
+func (hd *holdings) heldOf(node, kind int) *bitset.Set {
+	held := hd.held[node]
+	if held == nil {
+		held = hd.view.Nodes[node].Held
+	}
+	if kind >= len(held) {
+		return nil
+	}
+	return held[kind]
+}
+
+// heldDevices is the devices held on a node, by kind; the caller may change them.
 func (hd *holdings) heldDevices(node int) []*bitset.Set {
 	n := &hd.view.Nodes[node]
 	if hd.held[node] == nil && len(n.Host.Kinds) > 0 {
@@ -211,6 +226,11 @@ func (hd *holdings) occupy(s *spot, a *job.Allocation) {
 			hd.partCores[partNode{at, a.Partition}] += share.Cores.Len()
 		}
 		hd.lend(at, a.Partition, share, s.end)
+		hd.packing.changed(at)
+		if gpu := sharedGPU(hd.view.Nodes[at].Host, share); gpu >= 0 {
+			until := hd.sharedUntil(at)
+			until[gpu] = max(until[gpu], s.end)
+		}
 		held := hd.heldDevices(at)
 		for k := range share.Devices {
 			hd.view.Nodes[at].Host.Keep(held, &share.Devices[k])

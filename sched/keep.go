@@ -76,10 +76,12 @@ func (c *cycle) pinNow(task uint32, t *trial, p *pin) (spot, bool) {
 	}
 	return c.carefully(func() (spot, bool) {
 		if !t.keptFailed {
-			if s, ok := c.at(t, c.now, t.limit, false); ok {
-				return s, true
+			s, ok := c.at(t, c.now, t.limit, false)
+			if !ok {
+				s, ok = c.shorter(t)
 			}
-			if s, ok := c.shorter(t); ok {
+			if ok {
+				c.pack(t, &s)
 				return s, true
 			}
 			t.keptFailed = true // the next of the class tries its own nodes only

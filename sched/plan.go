@@ -279,7 +279,9 @@ func (c *cycle) roomNow(task uint32, t *trial, p *pin) (spot, bool) {
 	if !fits {
 		s, fits = c.shorter(t)
 	}
-	t.failed = !fits
+	if t.failed = !fits; fits {
+		c.pack(t, &s)
+	}
 	return s, fits
 }
 

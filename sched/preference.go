@@ -6,17 +6,20 @@ import (
 	"slices"
 
 	"muster/partition"
+	"muster/sched/demand"
 )
 
 // Of several nodes that have room, a job gets those of the least weight (slurm.conf(5),
 // Weight), and of these the ones with the fewest GPUs free. So GPUs stay free together,
 // for jobs that want many on one node, and jobs without GPUs leave nodes with free ones
-// alone while others will do.
+// alone while others will do. A job that starts on a single node may then be moved to a better
+// one of the same weight: see pack.go.
 
 // preferences is what the order follows from.
 type preferences struct {
-	weights []int // where each weight begins in view.Nodes
-	gpus    bool  // some node has GPUs
+	weights []int         // where each weight begins in view.Nodes
+	gpus    bool          // some node has GPUs
+	fleet   *demand.Fleet // nil: none has any with numbers
 }
 
 func preferencesOf(v *View) preferences {
@@ -28,6 +31,10 @@ func preferencesOf(v *View) preferences {
 			p.weights = append(p.weights, i)
 		}
 	}
+	p.fleet = demand.NewFleet(func(yield func(*partition.Node) bool) {
+		for i := 0; i < len(v.Nodes) && yield(v.Nodes[i].Host.Node); i++ {
+		}
+	})
 	return p
 }
 

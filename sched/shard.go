@@ -1,51 +1,114 @@
 package sched
 
 import (
+	"slices"
+
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 )
 
-// Lines count shards, and whole GPUs: one with whole GPUs has their shards, too, and the
-// first job with shards of a GPU takes that from those who want it whole.
+// Lines count shards, and whole GPUs. A job with whole GPUs has their shards, too. A GPU of which
+// jobs have shards is taken from those who want it whole until the last of these jobs ends; so a
+// job that outlasts the others on its GPU needs a whole one on the line for the rest of its time.
+// GPUs are named here by their place in gres.Shards.GPUs.
 
-// onOneGPU bounds the shards that are free now by those of one GPU.
-func (hd *holdings) onOneGPU(node int, free *partition.Room) {
-	h := hd.view.Nodes[node].Host
-	k := h.ShardKind()
-	open := h.Shards.All()
-	open.Subtract(hd.heldDevices(node)[k])
-	free.Devices[k] = min(free.Devices[k], int64(h.Shards.Most(open)))
+// sharedUntil is, for each GPU of a node, when the last job with shards of it ends; now if there
+// is none. This plan's starts count.
+func (hd *holdings) sharedUntil(node int) []job.Time {
+	if until := hd.shared[node]; until != nil {
+		return until
+	}
+	n := &hd.view.Nodes[node]
+	until := slices.Repeat([]job.Time{hd.now}, len(n.Host.Shards.GPUs))
+	for i := range n.Holds {
+		if gpu := sharedGPU(n.Host, n.Holds[i].Share); gpu >= 0 {
+			until[gpu] = max(until[gpu], holdEnd(n.Holds[i].Until, hd.now))
+		}
+	}
+	if hd.shared == nil {
+		hd.shared = map[int][]job.Time{}
+	}
+	hd.shared[node] = until
+	return until
 }
 
-// shards chooses some for a job that has other devices of the node already.
-func (hd *holdings) shards(node int, free *bitset.Set, count int, others []job.DeviceShare) *bitset.Set {
-	h := hd.view.Nodes[node].Host
-	for i := range others {
-		if name, bars := h.Shards.Bars(others[i].Name, others[i].Index); name == gres.Shard {
-			free.Subtract(bars)
+// sharedGPU is the GPU of which a job has shards, -1 if there is none.
+func sharedGPU(h *partition.Host, s *job.Share) int {
+	if h.ShardKind() < 0 {
+		return -1
+	}
+	for i := range s.Devices {
+		if d := &s.Devices[i]; d.Name == gres.Shard && !d.Index.Empty() {
+			if gpu := d.Index.Next(0) / h.Shards.Per; gpu < len(h.Shards.GPUs) {
+				return gpu
+			}
 		}
+	}
+	return -1
+}
+
+// freeShards counts the shards of a GPU that no job holds now.
+func (hd *holdings) freeShards(node, gpu int) int {
+	h := hd.view.Nodes[node].Host
+	return h.Shards.Per - h.Shards.On(gpu, hd.heldOf(node, h.ShardKind()))
+}
+
+// mayShare tells whether a job of a trial may have shards of a GPU from now up to a time: nobody
+// is to get it whole before.
+func (f *finder) mayShare(t *trial, node, gpu int, to job.Time) bool {
+	from := f.holdings.sharedUntil(node)[gpu]
+	if from >= to || f.poolOf(t).hasParts() { // the GPUs of a pool are on no line
+		return true
+	}
+	f.line(node).least(from, to, &f.room)
+	return f.room.Devices[f.view.Nodes[node].Host.KindOfShared(gpu)] > 0
+}
+
+// onOneGPU bounds the shards that are free from now up to a time by those of one GPU.
+func (f *finder) onOneGPU(t *trial, node int, to job.Time, free *partition.Room) {
+	h := f.view.Nodes[node].Host
+	most := 0
+	for gpu := range h.Shards.GPUs {
+		if n := f.holdings.freeShards(node, gpu); n > most && f.mayShare(t, node, gpu, to) {
+			most = n
+		}
+	}
+	free.Devices[h.ShardKind()] = min(free.Devices[h.ShardKind()], int64(most))
+}
+
+// offerShards notes on each node of a spot that starts now which shards it may get.
+func (f *finder) offerShards(t *trial, s *spot) {
+	for i := range s.placed {
+		p := &s.placed[i]
+		shards := &f.view.Nodes[p.At].Host.Shards
+		p.Shards = &bitset.Set{}
+		for gpu := range shards.GPUs {
+			if f.mayShare(t, p.At, gpu, s.end) {
+				p.Shards.AddRange(gpu*shards.Per, (gpu+1)*shards.Per)
+			}
+		}
+	}
+}
+
+// shards chooses some of those that are free. It changes free.
+func (hd *holdings) shards(p *partition.Placed, free *bitset.Set, count int) *bitset.Set {
+	h := hd.view.Nodes[p.At].Host
+	if p.Shards != nil {
+		free.Intersect(p.Shards)
 	}
 	return h.Shards.Choose(free, count)
 }
 
-// openGPU has a start take the GPU of which it gets the first shards.
+// openGPU has a start take the GPU of which it gets shards, for as long as it outlasts the others there.
 func (hd *holdings) openGPU(s *spot, p *partition.Placed, share *job.Share) {
 	h := hd.view.Nodes[p.At].Host
-	for i := range share.Devices {
-		d := &share.Devices[i]
-		if d.Name != gres.Shard || h.ShardKind() < 0 {
-			continue
-		}
-		_, gpus := h.Shards.Bars(d.Name, d.Index)
-		for k := range h.Kinds {
-			if h.Kinds[k].Name == "gpu" {
-				gpus.Subtract(hd.heldDevices(p.At)[k])
-			}
-		}
-		one := partition.Placed{At: p.At, Take: partition.Take{Room: partition.Room{Devices: make([]int64, len(h.Kinds))}}}
-		h.AddGPUs(gpus, one.Devices)
-		s.later = append(s.later, spot{start: s.start, end: s.end, placed: []partition.Placed{one}})
+	gpu := sharedGPU(h, share)
+	if gpu < 0 || hd.sharedUntil(p.At)[gpu] >= s.end {
+		return
 	}
+	one := partition.Placed{At: p.At, Take: partition.Take{Room: partition.Room{Devices: make([]int64, len(h.Kinds))}}}
+	one.Devices[h.KindOfShared(gpu)] = 1
+	s.later = append(s.later, spot{start: hd.sharedUntil(p.At)[gpu], end: s.end, placed: []partition.Placed{one}})
 }

@@ -236,8 +236,8 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 			x.Free.Devices[k] = max(0, n)
 		}
 	}
-	if x.Host.ShardKind() >= 0 && from <= f.now && t.need.Shards() {
-		f.holdings.onOneGPU(node, &x.Free)
+	if x.Host.ShardKind() >= 0 && from <= f.now && t.need.Shards() && !t.need.Whole {
+		f.onOneGPU(t, node, to, &x.Free)
 	}
 	if p := f.poolOf(t); p.hasParts() {
 		p.parts[node].lend(&x.Free)

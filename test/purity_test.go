@@ -15,7 +15,7 @@ import (
 // pure are the packages that must do the same on every machine, at every time.
 // What they import of this module is held to the rules too.
 func pure() []string {
-	return []string{"./state", "./job", "./gres", "./partition", "./accounting", "./accounting/describe", "./sched", "./sched/limits", "./sched/priority", "./sched/feed"}
+	return []string{"./state", "./job", "./gres", "./partition", "./accounting", "./accounting/describe", "./sched", "./sched/demand", "./sched/limits", "./sched/priority", "./sched/feed"}
 }
 
 // excuse allows a range over a map, or a package variable that is filled once;

@@ -141,7 +141,11 @@ func rowValues(table string, r *published.Row) []string {
 	case "fgd":
 		out := []string{r.Workload, r.Policy, strconv.Itoa(r.Seeds)}
 		for _, x := range []string{"95", "100", "110", "120", "130"} {
-			out = append(out, real(r.Allocated[x], 2))
+			cell := "-"
+			if pct, measured := r.Allocated[x]; measured {
+				cell = real(pct, 2)
+			}
+			out = append(out, cell)
 		}
 		return append(out, real(r.Spread, 2))
 	case "rlscheduler":

@@ -126,14 +126,20 @@ func (s *submission) checkTimeMin(q *job.Request) error {
 	return nil
 }
 
-// checkDevices: every kind of device that is asked for must exist somewhere.
+// checkDevices: every kind of device that is asked for must exist somewhere, and GPUs are had
+// either whole or in shards.
 func (s *submission) checkDevices(q *job.Request) error {
+	whole, shards := false, false
 	for _, spec := range []gres.Spec{q.Gres.PerNode, q.Gres.PerJob, q.Gres.PerSocket, q.Gres.PerTask} {
 		for _, item := range spec {
 			if !s.root.HasDevices(item.Name) {
 				return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: fmt.Sprintf("no node of this cluster has %q", item.Name)}
 			}
 		}
+		whole, shards = whole || spec.Count("gpu") > 0, shards || spec.Count(gres.Shard) > 0
+	}
+	if whole && shards {
+		return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: "a job has whole GPUs or shards of one, not both; ask for one of them"}
 	}
 	return nil
 }

@@ -108,6 +108,19 @@ func (s *Set) Len() int {
 	return n
 }
 
+// LenRange is the number of members from lo up to, but without, hi; lo is not negative.
+func (s *Set) LenRange(lo, hi int) int {
+	n := 0
+	for w := lo / 64; s != nil && w < len(s.words) && w*64 < hi; w++ {
+		word := s.words[w] & (^uint64(0) << max(0, lo-w*64))
+		if end := hi - w*64; end < 64 {
+			word &= 1<<end - 1
+		}
+		n += bits.OnesCount64(word)
+	}
+	return n
+}
+
 // Empty tells whether there are no members.
 func (s *Set) Empty() bool { return s == nil || len(s.words) == 0 }
 

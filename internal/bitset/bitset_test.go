@@ -49,3 +49,15 @@ func TestLowest(t *testing.T) {
 		}
 	})
 }
+
+func TestLenRange(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := Of(rapid.SliceOf(rapid.IntRange(0, 300)).Draw(t, "members")...)
+		lo := rapid.IntRange(0, 350).Draw(t, "lo")
+		hi := rapid.IntRange(lo, 400).Draw(t, "hi")
+		want := Range(lo, hi)
+		if want.Intersect(s); s.LenRange(lo, hi) != want.Len() {
+			t.Fatalf("%v has %d members from %d to %d", s.Slice(), s.LenRange(lo, hi), lo, hi)
+		}
+	})
+}

@@ -110,6 +110,10 @@ func TestShards(t *testing.T) {
 	if got := s.read("more"); got != "2:0\n" {
 		t.Errorf("the job sees %s", got)
 	}
+	s.awaitRecord(s.submit("--exclusive", "--gres=shard:2", "-o", "/dev/null", "--wrap", "true"), "COMPLETED|0:0")
+	if out := s.Run(t.Context(), dir, "", "sbatch", "--gres=gpu:1,shard:2", "--wrap", "true"); !strings.Contains(out.Stderr, "whole GPUs or shards") {
+		t.Errorf("a job of both kinds, which can never start: %+v", out)
+	}
 }
 
 // suspending is a cluster in which jobs of one partition stand still for those of another.

@@ -22,6 +22,8 @@ func (o *Openb) FGDRun(policy string, seed int64) ([]float64, error) {
 	r := rand.New(rand.NewSource(seed))
 	p := &placing{Openb: o, nodes: o.empty(r), random: r}
 	switch policy {
+	case plannerPolicy:
+		return o.plannerRun(seed)
 	case "random":
 		p.pick = p.anywhere
 	case "bestfit":

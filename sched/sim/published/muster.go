@@ -15,8 +15,35 @@ type boardKind struct {
 	mib  int64
 }
 
-// board makes our own allocator over the nodes, and numbers its kinds of request.
-func (o *Openb) board(nodes []gpuNode) (*gres.Board, map[boardKind]int) {
+// allocator places pods by the planner's scores (gres.Board), without a planner around them. Like
+// FGD it is told the mix of pods beforehand.
+type allocator struct {
+	board  *gres.Board
+	asks   []gres.Ask
+	number map[boardKind]int // places in asks
+	rooms  []gres.Room
+	ids    []gres.RoomID // of rooms
+}
+
+// place gives a pod the node with the best score, the first of equals; false if it fits on none.
+func (a *allocator) place(p *gpuPod) bool {
+	ask := &a.asks[a.number[boardKind{p.kind, p.mib}]]
+	scorer := a.board.For(*ask)
+	at, best := -1, gres.Option{}
+	for i, id := range a.ids {
+		if o := scorer.In(id); o.Fits && (at < 0 || o.Score > best.Score) {
+			at, best = i, o
+		}
+	}
+	if at < 0 {
+		return false
+	}
+	a.rooms[at].Take(ask, int(best.Device))
+	a.ids[at] = a.board.ID(&a.rooms[at])
+	return true
+}
+
+func (o *Openb) allocator(nodes []gpuNode) *allocator {
 	number := map[boardKind]int{}
 	var asks []gres.Ask
 	for _, p := range o.pods {
@@ -41,33 +68,20 @@ func (o *Openb) board(nodes []gpuNode) (*gres.Board, map[boardKind]int) {
 		for g := range free {
 			free[g] = int32(n.free[g])
 		}
-		rooms[i] = gres.Room{CPUs: n.cpu, Memory: n.mib, Type: bitOf(n.model), Free: free}
+		rooms[i] = gres.Room{CPUs: n.cpu, Memory: n.mib, Type: bits.TrailingZeros64(n.model), Free: free}
 	}
-	return gres.NewBoard(asks, rooms), number
-}
-
-// bitOf is the number of the only bit that is set.
-func bitOf(mask uint64) int {
-	n := 0
-	for ; mask > 1; mask >>= 1 {
-		n++
+	a := &allocator{board: gres.NewBoard(gres.NewMix(asks, rooms)), asks: asks, number: number, rooms: rooms}
+	for i := range rooms {
+		a.ids = append(a.ids, a.board.ID(&rooms[i]))
 	}
-	return n
+	return a
 }
 
 // musterOneByOne places the pods of one seed, on the nodes in the order of a seed
 // of its own, with our own allocator as they arrive; what fits nowhere is
 // dropped. It returns a curve as FGDRun does.
 func (o *Openb) musterOneByOne(seed, order int64) []float64 {
-	board, number := o.board(o.empty(rand.New(rand.NewSource(order))))
-	return o.curve(o.arrivals(seed, fgdArrived), func(p *gpuPod) bool {
-		ask := number[boardKind{p.kind, p.mib}]
-		room, devices, ok := board.Best(ask)
-		if ok {
-			board.Take(room, ask, devices)
-		}
-		return ok
-	})
+	return o.curve(o.arrivals(seed, fgdArrived), o.allocator(o.empty(rand.New(rand.NewSource(order)))).place)
 }
 
 // musterQueue is what our own allocator gives away of the GPUs, in per cent, when
@@ -80,12 +94,10 @@ func (o *Openb) musterQueue(seed int64) float64 {
 	for _, order := range o.queueOrders() {
 		list := slices.Clone(queue)
 		slices.SortStableFunc(list, order)
-		board, number := o.board(nodes)
+		a := o.allocator(nodes)
 		allocated := int64(0)
 		for i := range list {
-			ask := number[boardKind{list[i].kind, list[i].mib}]
-			if room, devices, ok := board.Best(ask); ok {
-				board.Take(room, ask, devices)
+			if a.place(&list[i]) {
 				allocated += o.demand(&list[i])
 			}
 		}

@@ -195,7 +195,11 @@ const podList = "openb_pod_list_"
 
 // fgdTable has a row for each list of pods and policy.
 func fgdTable(o Options) ([]Row, error) {
-	policies, err := chosen("policy", o.Policy, append(FGDPolicies(), musterPolicy))
+	all := append(FGDPolicies(), musterPolicy)
+	if o.Policy != "" {
+		all = append(all, plannerPolicy) // it takes longer than all others together, so it has to be asked for
+	}
+	policies, err := chosen("policy", o.Policy, all)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,55 @@
+package demand
+
+import (
+	"slices"
+	"testing"
+
+	"muster/gres"
+	"muster/job"
+	"muster/partition"
+)
+
+// twoTypes is a fleet of a node with an a100 in four shards, and one with an h100 and the feature "new".
+func twoTypes() *Fleet {
+	return NewFleet(slices.Values([]*partition.Node{
+		{Gres: gres.Inventory{Devices: []gres.Device{{Name: "gpu", Type: "a100"}}, Counts: []gres.Item{{Name: gres.Shard, Count: 4}}}},
+		{Gres: gres.Inventory{Devices: []gres.Device{{Name: "gpu", Type: "h100"}}}, Features: []string{"new"}},
+	}))
+}
+
+func gpus(n uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: n}} }
+
+func TestAskOfOneNode(t *testing.T) {
+	cases := []struct {
+		name string
+		q    job.Request
+		want gres.Ask
+	}{
+		{"CPUs only", job.Request{Size: job.Size{Tasks: 4, CPUsPerTask: 2}}, gres.Ask{CPUs: 8, Share: gres.Whole}},
+		{"by node, with a type", job.Request{Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Type: "a100", Count: 2}, {Name: "nvme", Count: 5}}}},
+			gres.Ask{CPUs: 1, Count: 2, Share: gres.Whole, Types: 1}},
+		{"by task", job.Request{Size: job.Size{Tasks: 3}, Gres: job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}, gres.Ask{CPUs: 3, Count: 6, Share: gres.Whole}},
+		{"of several nodes, one node's part", job.Request{Size: job.Size{MinNodes: 2, Tasks: 8, TasksPerNode: 4}, Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 4}}}},
+			gres.Ask{CPUs: 4, Count: 4, Share: gres.Whole}},
+		{"memory by GPU", job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 100}, Gres: job.GresRequest{PerJob: gres.Spec{{Name: "gpu", Count: 3}}}},
+			gres.Ask{CPUs: 1, Memory: 300, Count: 3, Share: gres.Whole}},
+		{"GPUs of the job are dealt to its nodes", job.Request{Size: job.Size{MinNodes: 4}, Gres: job.GresRequest{PerJob: gpus(16), CPUsPerGPU: 3}},
+			gres.Ask{CPUs: 12, Count: 4, Share: gres.Whole}},
+		{"two lists of the same GPUs", job.Request{Gres: job.GresRequest{PerJob: gpus(2), PerNode: gpus(2)}}, gres.Ask{CPUs: 1, Count: 2, Share: gres.Whole}},
+		{"shards", job.Request{Gres: job.GresRequest{PerNode: gres.Spec{{Name: gres.Shard, Count: 3}}}}, gres.Ask{CPUs: 1, Count: 1, Share: 750}},
+		{"a type by a feature", job.Request{Gres: job.GresRequest{PerNode: gpus(1)}, Place: job.Placement{Constraint: "new"}},
+			gres.Ask{CPUs: 1, Count: 1, Share: gres.Whole, Types: 2}},
+	}
+	for _, c := range cases {
+		if got := twoTypes().Ask(&c.q); got != c.want {
+			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyRequestsForGPUsMakeTheMix(t *testing.T) {
+	mix := twoTypes().Mix(slices.Values([]*job.Request{{}, {}, {Gres: job.GresRequest{PerNode: gpus(1)}}, {Gres: job.GresRequest{PerNode: gpus(2)}}}))
+	if got := mix.Frag(&gres.Room{CPUs: 8, Free: []int32{gres.Whole, 0}}); got != gres.Whole*5/9 {
+		t.Errorf("%d thousandths of a single free GPU are of no use, want 5/9: the request for two counts 5, the other 4", got)
+	}
+}

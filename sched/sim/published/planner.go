@@ -1,0 +1,89 @@
+package published
+
+import (
+	"fmt"
+	"math/bits"
+	"math/rand"
+	"slices"
+	"strings"
+
+	"muster/gres"
+	"muster/job"
+	"muster/partition"
+	"muster/sched/sim"
+	"muster/sched/sim/trace"
+)
+
+// plannerPolicy names, in the table of FGD, state and planner as a controller runs them. Unlike
+// the other policies it is not told the mix of pods: it goes by those that have come so far.
+const plannerPolicy = "planner"
+
+// Pods ask for thousandths of CPUs and GPUs, jobs for whole cores and shards. Requests are
+// rounded up.
+const (
+	coreMilli  = 50 // a core stands for so many thousandths of a CPU
+	shardMilli = 10 // and a shard of a GPU
+	// podsPerPlan arrive between two plans. They are placed in the order of arrival.
+	podsPerPlan = 50
+)
+
+// plannerRun is FGDRun for plannerPolicy.
+func (o *Openb) plannerRun(seed int64) ([]float64, error) {
+	pods := o.arrivals(seed, fgdArrived)
+	requests := make([]job.Request, len(pods))
+	for i := range pods {
+		requests[i] = o.request(&pods[i])
+	}
+	cluster := shardedCluster(o.empty(rand.New(rand.NewSource(seed))))
+	started, err := sim.Fill(cluster, slices.Collect(slices.Chunk(requests, podsPerPlan)))
+	if err != nil {
+		return nil, err
+	}
+	next := -1
+	return o.curve(pods, func(*gpuPod) bool { next++; return started[next] }), nil
+}
+
+func shardedCluster(nodes []gpuNode) partition.Cluster {
+	list := make([]trace.GPUNode, len(nodes))
+	for i, n := range nodes {
+		list[i] = trace.GPUNode{Name: fmt.Sprint("n", i), CPU: n.cpu / coreMilli * 1000, MiB: n.mib, GPUs: len(n.free), Model: modelNames(n.model)}
+	}
+	c := sim.GPUCluster(list)
+	for i := range c.Nodes {
+		c.Nodes[i].Gres.Counts = []gres.Item{{Name: gres.Shard, Count: uint64(list[i].GPUs * gpuWhole / shardMilli)}}
+	}
+	return c
+}
+
+// modelNames is a set of models as a constraint.
+func modelNames(set uint64) string {
+	var names []string
+	for ; set != 0; set &= set - 1 {
+		names = append(names, fmt.Sprint("model", bits.TrailingZeros64(set)))
+	}
+	if names == nil {
+		return "none"
+	}
+	return strings.Join(names, "|")
+}
+
+func (o *Openb) request(p *gpuPod) job.Request {
+	k := &o.kinds[p.kind]
+	cores := max(1, (k.cpu+coreMilli-1)/coreMilli)
+	r := job.Request{
+		Size:   job.Size{Tasks: 1, CPUsPerTask: uint16(cores), MinCPUs: uint32(cores), MinNodes: 1, MaxNodes: 1},
+		Memory: job.Memory{Per: job.MemoryPerNode, MB: uint64(max(1, p.mib))},
+	}
+	switch {
+	case k.num == 0:
+		return r
+	case k.milli < gpuWhole:
+		r.Gres.PerNode = gres.Spec{{Name: gres.Shard, Count: uint64((k.milli + shardMilli - 1) / shardMilli)}}
+	default:
+		r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: uint64(k.num)}}
+	}
+	if k.models != ^uint64(0) {
+		r.Place.Constraint = modelNames(k.models)
+	}
+	return r
+}
