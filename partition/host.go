@@ -152,12 +152,17 @@ func (h *Host) CoresOf(s *job.Share) *bitset.Set {
 	return s.Cores.Clone()
 }
 
+// CountCores is how many these are.
+func (h *Host) CountCores(s *job.Share) int {
+	if s.Whole {
+		return h.Cores
+	}
+	return s.Cores.Len()
+}
+
 // Of counts what a share of an allocation holds on the node.
 func (h *Host) Of(s *job.Share) Room {
-	r := Room{Cores: s.Cores.Len(), MemoryMB: int64(s.MemoryMB)}
-	if s.Whole {
-		r.Cores = h.Cores
-	}
+	r := Room{Cores: h.CountCores(s), MemoryMB: int64(s.MemoryMB)}
 	if len(h.Kinds) == 0 {
 		return r
 	}

@@ -1,6 +1,11 @@
 package partition
 
-import "muster/gres"
+import (
+	"slices"
+	"sort"
+
+	"muster/gres"
+)
 
 // This file deals out devices that are asked for by job (--gpus=6) over its nodes.
 
@@ -16,86 +21,91 @@ func onHost(it gres.Item, c *Candidate) int64 {
 	return max(0, sum)
 }
 
-// jobDevices tells whether a candidate can give at least one of each item, which
-// each node of such a job must.
-func jobDevices(n *Need, c *Candidate) bool {
-	for _, it := range n.Gres.Job {
-		if it.Count > 0 && onHost(it, c) == 0 {
+// measureDevices notes how many of each item of the job a candidate can give, with the CPUs and
+// memory that go with them, and returns how many of some tasks it can take then. That is none
+// unless it can give one of each item, which each node of such a job must.
+func (pl *Placer) measureDevices(n *Need, c *Candidate, tasks int) int {
+	pl.share = append(pl.share[:0], n.Gres.Job...)
+	for i := range pl.share {
+		pl.share[i].Count = min(1, pl.share[i].Count)
+	}
+	for i, it := range n.Gres.Job {
+		most := int(min(uint64(onHost(it, c)), it.Count))
+		perGPU := 0
+		if it.Name == "gpu" && n.Tasks > 0 {
+			perGPU = n.TasksPerGPU
+		}
+		if perGPU > 0 && uint64(n.Tasks) >= it.Count*uint64(perGPU) { // each GPU has all of its tasks
+			most = min(most, tasks/perGPU)
+		}
+		most = sort.Search(most, func(less int) bool {
+			pl.share[i].Count = uint64(less + 1)
+			return tasks == 0 || !pl.gives(n, c, pl.share, 1, &pl.cost)
+		})
+		pl.share[i].Count = min(1, it.Count)
+		if pl.devices = append(pl.devices, most); it.Count > 0 && (most == 0 || perGPU > 0) {
+			tasks = min(tasks, most*perGPU)
+		}
+	}
+	return tasks
+}
+
+// devicesOf is what measureDevices has noted of a candidate, by item.
+func (pl *Placer) devicesOf(n *Need, cand int) []int {
+	return pl.devices[cand*len(n.Gres.Job):][:len(n.Gres.Job)]
+}
+
+// gives tells whether a candidate has room for so many tasks with a share of the job's devices,
+// and sets k to what they take.
+func (pl *Placer) gives(n *Need, c *Candidate, share gres.Spec, tasks int, k *Take) bool {
+	pl.extra = pl.extra[:0]
+	if !zero(share) {
+		pl.extra = append(pl.extra, make([]int64, len(c.Host.Kinds))...)
+	}
+	return share.Match(c.Host.Kinds, c.Free.Devices, pl.extra) && n.Cost(c.Host, &c.Free, tasks, pl.extra, k) && n.Inside(k, &c.Free)
+}
+
+// enoughDevices tells whether the picked nodes can give all devices of the job.
+func (pl *Placer) enoughDevices(n *Need) bool {
+	for item, it := range n.Gres.Job {
+		sum := 0
+		for _, i := range pl.picks {
+			sum += pl.devicesOf(n, i)[item]
+		}
+		if uint64(sum) < it.Count {
 			return false
 		}
 	}
 	return true
 }
 
-func jobDevicesEnough(n *Need, cands []Candidate, picks []int) bool {
-	for _, it := range n.Gres.Job {
-		var sum int64
-		for _, i := range picks {
-			sum += onHost(it, &cands[i])
-		}
-		if sum < int64(it.Count) {
-			return false
-		}
-	}
-	return true
-}
-
-// dealer keeps what of each item is still to be given.
-type dealer struct{ left gres.Spec }
-
-func newDealer(n *Need) *dealer {
+// dealDevices gives each picked node as many of each item as it can give while one is left for
+// each node after it. It is nil for a job that asks for none.
+func (pl *Placer) dealDevices(n *Need) []gres.Spec {
 	if zero(n.Gres.Job) {
-		return &dealer{}
+		return nil
 	}
-	d := &dealer{left: make(gres.Spec, len(n.Gres.Job))}
-	copy(d.left, n.Gres.Job)
-	return d
-}
-
-// give works out what a node gives to t tasks: of each item as many as it has
-// free while one is left for each of the nodes after it, and fewer if CPUs or
-// memory asked for by device do not suffice.
-func (d *dealer) give(n *Need, c *Candidate, t, after int) (Take, bool) {
-	var k Take
-	if len(d.left) == 0 {
-		ok := n.Cost(c.Host, &c.Free, t, nil, &k) && n.Inside(&k, &c.Free)
-		return k, ok
-	}
-	share := make(gres.Spec, len(d.left))
-	copy(share, d.left)
-	for i := range share {
-		most := min(onHost(share[i], c), int64(share[i].Count)-int64(after))
-		share[i].Count = uint64(max(0, most))
-	}
-	for {
-		extra := make([]int64, len(c.Host.Kinds))
-		if share.Match(c.Host.Kinds, c.Free.Devices, extra) &&
-			n.Cost(c.Host, &c.Free, t, extra, &k) && n.Inside(&k, &c.Free) {
-			break
-		}
-		if !shrink(share) {
-			return k, false
+	left, shares := slices.Clone(n.Gres.Job), make([]gres.Spec, len(pl.picks))
+	for k, i := range pl.picks {
+		shares[k] = slices.Clone(left)
+		after := uint64(len(pl.picks) - k - 1)
+		for item, most := range pl.devicesOf(n, i) {
+			count := min(uint64(most), left[item].Count-min(after, left[item].Count))
+			shares[k][item].Count = count
+			left[item].Count -= count
 		}
 	}
-	for i := range share {
-		d.left[i].Count -= share[i].Count
-	}
-	return k, true
+	return shares
 }
 
-// shrink takes one device off the largest item that has more than one.
-func shrink(s gres.Spec) bool {
-	best := -1
-	for i := range s {
-		if s[i].Count > 1 && (best < 0 || s[i].Count > s[best].Count) {
-			best = i
+// partOf is how much of a job a candidate can take, in thousandths: of its tasks or of its devices,
+// whichever is less.
+func (pl *Placer) partOf(n *Need, cand int) int64 {
+	part := int64(1000 * pl.caps[cand] / max(1, n.Tasks))
+	for item, most := range pl.devicesOf(n, cand) {
+		if count := n.Gres.Job[item].Count; count > 0 {
+			part = min(part, int64(1000*uint64(most)/count))
 		}
 	}
-	if best < 0 {
-		return false
-	}
-	s[best].Count--
-	return true
+	return part
 }
-
-func (d *dealer) done() bool { return zero(d.left) }

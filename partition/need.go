@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 
 	"muster/gres"
@@ -88,6 +89,9 @@ func NewNeed(r *job.Request, p *Partition, pol *Policy) *Need {
 	n.setNodes(s, len(r.Place.Nodes))
 	n.setLeast(s)
 	n.limitMemory(p, pol)
+	if !zero(n.Gres.Job) && n.MostNodes() == 1 { // what it has by job it has of its node, which is placed much sooner
+		n.Gres.Node, n.Gres.Job, n.MaxNodes = slices.Concat(n.Gres.Node, n.Gres.Job), nil, 1
+	}
 	return n
 }
 
@@ -204,6 +208,33 @@ func (n *Need) limitMemory(p *Partition, pol *Policy) {
 	n.Memory.MB = (n.Memory.MB + k - 1) / k
 }
 
+// Grows tells whether the job takes as many nodes as it can get, not as few as it needs.
+func (n *Need) Grows() bool { return n.MaxNodes > n.MinNodes && !n.Fewest || n.Spread }
+
+// MostNodes is the most nodes that the job can have a use for.
+func (n *Need) MostNodes() int {
+	most := max(1, n.MinNodes, n.usableNodes(n.MinNodes, n.MaxNodes))
+	for _, count := range n.Counts {
+		most = max(most, int(count))
+	}
+	return most
+}
+
+// usableNodes lowers the most nodes of a job (0: no limit) to those that it has a use for: each
+// gets a task, and one of each device that is asked for by job (sbatch(1), --gpus).
+func (n *Need) usableNodes(low, high int) int {
+	atMost := func(count int) {
+		if count > 0 && (high == 0 || count < high) {
+			high = max(low, count)
+		}
+	}
+	atMost(n.Tasks)
+	for _, it := range n.Gres.Job {
+		atMost(int(min(it.Count, math.MaxInt32)))
+	}
+	return high
+}
+
 // TotalTasks is the number of tasks on a given number of nodes.
 func (n *Need) TotalTasks(nodes int) int {
 	if n.Tasks > 0 {
@@ -228,12 +259,7 @@ func (n *Need) Cost(h *Host, free *Room, t int, extra []int64, k *Take) bool {
 	if !n.devices(h, free, t, extra, k) {
 		return false
 	}
-	gpus := 0
-	for i, c := range k.Devices {
-		if h.Kinds[i].Name == "gpu" {
-			gpus += int(c)
-		}
-	}
+	gpus := int(h.GPUsIn(&k.Room))
 	if n.TasksPerGPU > 0 && gpus > 0 && t > gpus*n.TasksPerGPU || n.TasksPerSocket > 0 && t > int(h.Size.Sockets)*n.TasksPerSocket {
 		return false
 	}
@@ -257,7 +283,7 @@ func (n *Need) Cost(h *Host, free *Room, t int, extra []int64, k *Take) bool {
 		k.Cores = max(k.Cores, (t+n.TasksPerCore-1)/n.TasksPerCore)
 	}
 	k.CPUs = cpus
-	if n.Cores || usable < h.Threads {
+	if n.Cores || usable < h.Threads || n.Alone && n.TasksPerCore > 0 { // one that is alone gets cores by its CPUs
 		k.CPUs = k.Cores * h.Threads
 	}
 	if n.Alone {
@@ -272,6 +298,8 @@ func (n *Need) Cost(h *Host, free *Room, t int, extra []int64, k *Take) bool {
 		}
 		k.Cores = h.Cores
 		k.CPUs = (h.Cores - n.coreSpec(h)) * h.Threads
+		copy(k.Devices, h.all.Devices)
+		gpus = int(h.GPUsIn(&k.Room))
 	}
 	k.MemoryMB = n.memory(h, k.CPUs, gpus)
 	return k.MemoryMB <= h.all.MemoryMB && (n.MaxMemory == 0 || k.MemoryMB <= n.MaxMemory)
@@ -289,10 +317,6 @@ func (n *Need) devices(h *Host, free *Room, t int, extra []int64, k *Take) bool 
 	}
 	k.Devices = k.Devices[:len(h.Kinds)]
 	clear(k.Devices)
-	if n.Whole && len(n.Gres.Node) == 0 && len(n.Gres.Task) == 0 && len(extra) == 0 {
-		copy(k.Devices, h.all.Devices)
-		return true
-	}
 	copy(k.Devices, extra)
 	if !n.Gres.Node.Match(h.Kinds, free.Devices, k.Devices) {
 		return false
@@ -309,11 +333,7 @@ func (n *Need) devices(h *Host, free *Room, t int, extra []int64, k *Take) bool 
 	if h.shards >= 0 && k.Devices[h.shards] > int64(h.Shards.Per) {
 		return false // they are of one GPU
 	}
-	if n.Whole {
-		copy(k.Devices, h.all.Devices)
-	} else {
-		h.coverShards(k.Devices)
-	}
+	h.coverShards(k.Devices)
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"muster/gres"
 	"muster/internal/bitset"
 )
 
@@ -32,6 +33,11 @@ type Placer struct {
 	order []int
 	picks []int
 	cost  Take
+	// For jobs that ask for devices by job:
+	devices []int // see devicesOf
+	share   gres.Spec
+	extra   []int64
+	room    []int // tasks that each picked node can take
 }
 
 // Place chooses nodes for a need from candidates that are in order of preference.
@@ -45,15 +51,35 @@ func (pl *Placer) Place(n *Need, cands []Candidate) (placed []Placed, fit int, o
 	for _, typ := range types {
 		of, some, ok := pl.place(ofType(n, typ), cands)
 		fit = max(fit, some)
-		switch {
-		case !ok:
-		case n.MaxNodes != 1:
-			return of, fit, true
-		case placed == nil || of[0].At < placed[0].At: // of single nodes the order decides, not the type
+		if ok && (placed == nil || rather(n, cands, of, placed)) {
 			placed = of
+		}
+		if n.MinNodes > 1 && !n.Grows() && placed != nil && heaviest(cands, placed) <= cands[0].Host.Node.Weight {
+			break // no other type can do better
 		}
 	}
 	return placed, fit, placed != nil
+}
+
+// rather tells whether a placement is better than one on GPUs of a type of which more are free.
+func rather(n *Need, cands []Candidate, a, b []Placed) bool {
+	switch {
+	case len(a) == 1 && len(b) == 1:
+		return a[0].At < b[0].At
+	case n.Grows() && len(a) != len(b):
+		return len(a) > len(b)
+	case len(a) == 1 || len(b) == 1:
+		return len(a) == 1
+	}
+	return heaviest(cands, a) < heaviest(cands, b)
+}
+
+// heaviest is the highest weight of the nodes of a placement.
+func heaviest(cands []Candidate, placed []Placed) (weight uint32) {
+	for i := range placed {
+		weight = max(weight, cands[placed[i].At].Host.Node.Weight)
+	}
+	return weight
 }
 
 // place is Place of a need that takes devices as they come.
@@ -113,16 +139,16 @@ func (pl *Placer) fitsWhole(n *Need, c *Candidate, want int) bool {
 
 // measure works out what each candidate can take and how many can take something.
 func (pl *Placer) measure(n *Need, cands []Candidate) int {
-	pl.caps = pl.caps[:0]
+	pl.caps, pl.devices = pl.caps[:0], pl.devices[:0]
 	fit := 0
 	want := n.Tasks
 	if want == 0 {
 		want = max(1, n.PerNode)
 	}
 	for i := range cands {
-		c := 0
-		if jobDevices(n, &cands[i]) {
-			c = n.Capacity(cands[i].Host, &cands[i].Free, want, &pl.cost)
+		c := n.Capacity(cands[i].Host, &cands[i].Free, want, &pl.cost)
+		if len(n.Gres.Job) > 0 {
+			c = pl.measureDevices(n, &cands[i], c)
 		}
 		if n.Tasks == 0 && c < want {
 			c = 0 // ntasks-per-node tasks on each node or none
@@ -137,6 +163,7 @@ func (pl *Placer) measure(n *Need, cands []Candidate) int {
 
 // placeOn places on at least low and at most high nodes (0: no limit).
 func (pl *Placer) placeOn(n *Need, cands []Candidate, low, high int) ([]Placed, bool) {
+	high = n.usableNodes(low, high)
 	if n.Contiguous {
 		return pl.contiguous(n, cands, low, high)
 	}
@@ -148,8 +175,10 @@ func (pl *Placer) placeOn(n *Need, cands []Candidate, low, high int) ([]Placed, 
 			return nil, false
 		}
 	}
-	if high == 1 {
-		return pl.one(n, cands)
+	if high == 1 || low == 1 && !n.Grows() && !zero(n.Gres.Job) { // devices are nearest on one node
+		if placed, ok := pl.one(n, cands); ok || high == 1 {
+			return placed, ok
+		}
 	}
 	prefer := func(better func(i int) int64) ([]Placed, bool) {
 		slices.SortStableFunc(pl.order, func(a, b int) int {
@@ -158,10 +187,13 @@ func (pl *Placer) placeOn(n *Need, cands []Candidate, low, high int) ([]Placed, 
 		return pl.pick(n, cands, low, high)
 	}
 	placed, ok := prefer(func(int) int64 { return 0 })
-	if !ok && high > 0 { // in order of preference the nodes were too small for so few
+	if !ok && high > 0 && high < len(pl.order) { // in order of preference the nodes were too small for so few
 		placed, ok = prefer(func(i int) int64 { return int64(pl.caps[i]) })
 		if !ok && !zero(n.Gres.Job) {
-			placed, ok = prefer(func(i int) int64 { return onHost(n.Gres.Job[0], &cands[i]) })
+			placed, ok = prefer(func(i int) int64 { return int64(pl.devicesOf(n, i)[0]) })
+			if !ok {
+				placed, ok = prefer(func(i int) int64 { return pl.partOf(n, i) })
+			}
 		}
 	}
 	return placed, ok
@@ -170,13 +202,14 @@ func (pl *Placer) placeOn(n *Need, cands []Candidate, low, high int) ([]Placed, 
 // one places on a single node: the first that suffices.
 func (pl *Placer) one(n *Need, cands []Candidate) ([]Placed, bool) {
 	required := slices.IndexFunc(cands, func(c Candidate) bool { return c.Required })
-	list := slices.Clone(pl.order)
-	for _, i := range list {
+	for _, i := range pl.order {
 		if required >= 0 && (i != required || slices.ContainsFunc(cands[i+1:], func(c Candidate) bool { return c.Required })) {
 			continue
 		}
-		pl.order = append(pl.order[:0], i)
-		if placed, ok := pl.pick(n, cands, 1, 1); ok {
+		if pl.picks = append(pl.picks[:0], i); pl.caps[i] < n.Tasks || !pl.enoughDevices(n) {
+			continue
+		}
+		if placed, ok := pl.deal(n, cands); ok {
 			return placed, true
 		}
 	}
@@ -224,15 +257,8 @@ func (pl *Placer) contiguous(n *Need, cands []Candidate, low, high int) ([]Place
 // the job's devices out.
 func (pl *Placer) pick(n *Need, cands []Candidate, low, high int) ([]Placed, bool) {
 	want := low
-	grow := high > low && !n.Fewest || n.Spread
-	if grow {
-		want = len(pl.order)
-		if high > 0 {
-			want = min(want, high)
-		}
-		if n.Tasks > 0 {
-			want = max(low, min(want, n.Tasks))
-		}
+	if n.Grows() {
+		want = max(low, min(len(pl.order), cmp.Or(high, len(pl.order))))
 	}
 	pl.picks = pl.picks[:0]
 	sum := 0
@@ -240,14 +266,14 @@ func (pl *Placer) pick(n *Need, cands []Candidate, low, high int) ([]Placed, boo
 		if high > 0 && len(pl.picks) == high {
 			break
 		}
-		enough := len(pl.picks) >= want && sum >= n.Tasks && jobDevicesEnough(n, cands, pl.picks)
+		enough := len(pl.picks) >= want && sum >= n.Tasks && pl.enoughDevices(n)
 		if enough && !cands[i].Required {
 			break
 		}
 		pl.picks = append(pl.picks, i)
 		sum += pl.caps[i]
 	}
-	if len(pl.picks) < low || sum < n.Tasks || !jobDevicesEnough(n, cands, pl.picks) {
+	if len(pl.picks) < low || sum < n.Tasks || !pl.enoughDevices(n) {
 		return nil, false
 	}
 	for _, i := range pl.order {
@@ -267,14 +293,20 @@ func (pl *Placer) deal(n *Need, cands []Candidate) ([]Placed, bool) {
 	nodes := len(pl.picks)
 	out := make([]Placed, 0, nodes)
 	rest := n.Tasks
+	shares := pl.dealDevices(n)
+	pl.room = pl.room[:0]
+	for k, i := range pl.picks {
+		pl.room = append(pl.room, pl.caps[i])
+		if shares != nil && n.Tasks > 0 && n.TasksPerGPU > 0 && shares[k].Count("gpu") > 0 {
+			pl.room[k] = min(pl.caps[i], int(shares[k].Count("gpu"))*n.TasksPerGPU)
+		}
+	}
 	var even []int
 	if n.Tasks > 0 && (n.Spread || n.PerNode > 0 || n.Overcommit || n.Whole) {
 		even = pl.evenly(n.Tasks)
 	}
-	devices := newDealer(n)
 	for k, i := range pl.picks {
-		c := &cands[i]
-		t := pl.caps[i]
+		t := pl.room[k]
 		if n.Tasks > 0 {
 			after := nodes - k - 1
 			if even != nil {
@@ -284,13 +316,17 @@ func (pl *Placer) deal(n *Need, cands []Candidate) ([]Placed, bool) {
 			}
 			rest -= t
 		}
-		take, ok := devices.give(n, c, t, nodes-k-1)
-		if !ok {
+		var share gres.Spec
+		if shares != nil {
+			share = shares[k]
+		}
+		var take Take
+		if !pl.gives(n, &cands[i], share, t, &take) {
 			return nil, false
 		}
 		out = append(out, Placed{At: i, Take: take})
 	}
-	return out, rest <= 0 && devices.done()
+	return out, rest <= 0
 }
 
 // evenly deals so many tasks out to the picked nodes in turn, none more than it takes, and at
@@ -303,8 +339,8 @@ func (pl *Placer) evenly(tasks int) []int {
 	}
 	for before := rest + 1; rest > 0 && rest < before; {
 		before = rest
-		for k, i := range pl.picks {
-			if rest > 0 && out[k] < pl.caps[i] {
+		for k, room := range pl.room {
+			if rest > 0 && out[k] < room {
 				out[k]++
 				rest--
 			}

@@ -73,16 +73,10 @@ func (f *finder) fitsKinds(t *trial, most int) bool {
 // matters which nodes of a kind they are. So many of each kind tell as much as all.
 func (t *trial) mostNodes() int {
 	n := t.need
-	if t.named || n.Contiguous || t.class.Request.Place.Segment > 0 || t.patient || t.inBlocks() || t.class.Features == nil || len(n.Gres.Job) > 0 {
+	if t.named || n.Contiguous || t.class.Request.Place.Segment > 0 || t.patient || t.inBlocks() || t.class.Features == nil {
 		return 0
 	}
-	most := max(1, n.MinNodes, n.MaxNodes)
-	if n.MaxNodes == 0 {
-		most = max(most, n.Tasks)
-	}
-	for _, k := range n.Counts {
-		most = max(most, int(k))
-	}
+	most := n.MostNodes()
 	for i := range t.class.Features.Groups {
 		most += t.class.Features.Groups[i].Count
 	}

@@ -241,7 +241,7 @@ func (s *submission) shaped(q *job.Request, p *partition.Partition) bool {
 // it names: they tell as much as all, on clusters of any size.
 func (s *submission) sample(q *job.Request, p *partition.Partition, need *partition.Need) (hosts []partition.Candidate, missing string) {
 	features, err := partition.ParseFeatures(q.Place.Constraint)
-	if err != nil || len(features.Groups) > 0 || need.Contiguous || len(need.Gres.Job) > 0 || s.reserved(q) != nil {
+	if err != nil || len(features.Groups) > 0 || need.Contiguous || s.reserved(q) != nil {
 		return s.candidates(q, p) // it matters which nodes they are
 	}
 	suits := func(h *partition.Host) bool {
@@ -274,13 +274,7 @@ func (s *submission) sample(q *job.Request, p *partition.Partition, need *partit
 	if picks {
 		return hosts, ""
 	}
-	most := max(need.MinNodes, need.MaxNodes)
-	if need.MaxNodes == 0 {
-		most = max(most, need.Tasks)
-	}
-	for _, n := range need.Counts {
-		most = max(most, int(n))
-	}
+	most := need.MostNodes()
 	for _, k := range s.root.Kinds(p) {
 		if suits(k.Host) {
 			for range min(most, k.Count-apart[k.Host.Model()]) {

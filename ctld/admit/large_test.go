@@ -46,6 +46,9 @@ func TestSampleTellsAsMuchAsAll(t *testing.T) {
 		}
 		if gpus := rapid.Uint64Range(0, 9).Draw(t, "GPUs"); gpus > 0 {
 			q.Gres.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
+			if rapid.Bool().Draw(t, "by job") {
+				q.Gres.PerNode, q.Gres.PerJob = nil, gres.Spec{{Name: "gpu", Count: 3 * gpus}}
+			}
 		}
 		some := rapid.SliceOfN(rapid.Map(rapid.IntRange(1, 100), func(i int) string { return fmt.Sprintf("n%d", i) }), 0, 20)
 		q.Place.Nodes = some.Draw(t, "named")
