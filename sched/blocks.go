@@ -40,7 +40,12 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 		}) {
 			continue // it must have a node elsewhere
 		}
-		if placed, ok := f.put(need, n.within(cands, take)); ok {
+		placed, ok := f.put(need, n.within(cands, slices.Clone(take)))
+		if !ok && need.MaxNodes == nodes && !t.named { // other nodes of these blocks may have more free
+			n.widen(take)
+			placed, ok = f.put(need, n.within(cands, take))
+		}
+		if ok {
 			return n.order(placed), true
 		}
 	}

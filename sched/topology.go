@@ -81,7 +81,7 @@ func (f *finder) patient(j *job.Job) bool {
 
 // spreads tells whether it matters to a trial where in the network its nodes are.
 func (t *trial) spreads() bool {
-	return t.network != nil && (t.need.MinNodes > 1 || t.need.Tasks > 1 && t.need.MaxNodes != 1)
+	return t.network != nil && (t.need.MinNodes > 1 || t.need.Tasks != 1 && t.need.MaxNodes != 1)
 }
 
 // strict tells whether a trial has no room where its nodes would not be near each other.
@@ -102,7 +102,7 @@ func (t *trial) segment(nodes int) int {
 // near places on candidates that are near each other, of the preferred ones if these suffice:
 // as in Slurm the weight of nodes goes before their network.
 func (f *finder) near(t *trial, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
-	if !t.named && t.class.Request.Place.Prefer == "" {
+	if !t.named && len(t.class.Features.Groups) == 0 && t.class.Request.Place.Prefer == "" { // else some candidates must not be left out
 		for n := range preferred(cands) {
 			if n < t.least {
 				continue
@@ -121,25 +121,102 @@ func (f *finder) nearAmong(t *trial, need *partition.Need, cands []partition.Can
 	if t.inBlocks() {
 		return f.amongBlocks(t, need, cands)
 	}
-	place := &t.class.Request.Place
+	n := t.network
 	s := partition.Spread{Nodes: max(1, need.MinNodes)}
 	s.Segment = t.segment(s.Nodes)
 	if t.patient {
-		s.Leaves = int(place.Switches)
+		s.Leaves = int(t.class.Request.Place.Switches)
 	}
-	strict := s.Segment > 0 || s.Leaves > 0
-	n := t.network
 	n.count(t, need, cands)
-	if take, ok := n.tree.Nearest(s, n.free); ok {
-		if placed, ok := f.put(need, n.within(cands, take)); ok {
-			return n.order(placed), true
+	if !need.Grows() || s.Segment > 0 {
+		if placed, ok := f.nearest(n, s, need, cands); ok || s.Segment > 0 {
+			return placed, ok
 		}
 	}
-	if strict {
+	// The count of nodes does not say it all: tasks or devices decide how many it takes, and which.
+	anywhere, ok := f.put(need, cands)
+	if !ok || len(anywhere) == 1 {
+		return anywhere, ok
+	}
+	if need.Grows() && s.Leaves == 0 {
+		s.Nodes = len(anywhere)
+	}
+	if placed, ok := f.inFewLeaves(n, s, need, cands); ok || s.Leaves > 0 {
+		return placed, ok
+	}
+	return n.order(anywhere), true
+}
+
+// nearest places on just as many candidates as a spread says.
+func (f *finder) nearest(n *network, s partition.Spread, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+	take, ok := n.tree.Nearest(s, n.free)
+	if !ok {
 		return nil, false
 	}
-	placed, ok := f.put(need, cands)
-	return t.network.order(placed), ok
+	placed, ok := f.put(need, n.within(cands, take))
+	return n.order(placed), ok
+}
+
+// inFewLeaves places on at least s.Nodes nodes: in the smallest leaf that suffices, else in the
+// nearest leaves for more and more nodes.
+func (f *finder) inFewLeaves(n *network, s partition.Spread, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+	least := s.Nodes
+	for _, leaf := range n.byLeaf(cands) {
+		if len(leaf) < least {
+			continue
+		}
+		if placed, ok := f.put(need, leaf); ok && len(placed) >= least {
+			return placed, true
+		}
+		s.Nodes = len(leaf) + 1
+	}
+	for {
+		take, ok := n.tree.Nearest(s, n.free)
+		if !ok {
+			return nil, false
+		}
+		offered := n.widen(take)
+		if placed, ok := f.put(need, n.within(cands, take)); ok && len(placed) >= least {
+			return n.order(placed), true
+		}
+		if s.Nodes = offered + 1; s.Leaves == 0 {
+			s.Nodes += offered / 8 // in strides, so that a large job takes few tries
+		}
+	}
+}
+
+// widen has each leaf that is to give some nodes give all that it has, and counts these.
+func (n *network) widen(take []int) (nodes int) {
+	for leaf := range take {
+		if take[leaf] > 0 {
+			take[leaf] = n.free[leaf]
+			nodes += take[leaf]
+		}
+	}
+	return nodes
+}
+
+// byLeaf groups the candidates that were counted, the smallest group first. Leaves are left out
+// that lack a node which the job must have.
+func (n *network) byLeaf(cands []partition.Candidate) [][]partition.Candidate {
+	groups, required := make([][]partition.Candidate, len(n.free)), -1
+	for k := range cands {
+		leaf := n.leaf[cands[k].Index]
+		if cands[k].Required {
+			if !n.able[k] || required >= 0 && required != leaf {
+				return nil
+			}
+			required = leaf
+		}
+		if n.able[k] {
+			groups[leaf] = append(slices.Grow(groups[leaf], max(0, n.free[leaf]-len(groups[leaf]))), cands[k])
+		}
+	}
+	if required >= 0 {
+		return groups[required : required+1]
+	}
+	slices.SortStableFunc(groups, func(a, b []partition.Candidate) int { return len(a) - len(b) })
+	return groups
 }
 
 // count counts the candidates of each leaf that can take a part of a job. If the job must

@@ -262,17 +262,7 @@ func (f *finder) choose(t *trial) ([]partition.Placed, bool) {
 		return f.lay(t, t.need, f.cands)
 	}
 	for i := range want.Any {
-		var cands []partition.Candidate
-		for _, x := range f.cands {
-			if want.Any[i].Matches(x.Host.Node.FeaturesOf()) {
-				cands = append(cands, x)
-			}
-		}
-		need, ok := f.counted(t.need, want.Groups, cands)
-		if !ok {
-			continue
-		}
-		if placed, ok := f.lay(t, need, cands); ok {
+		if placed, ok := f.withFeatures(t, &want.Any[i]); ok {
 			return placed, true
 		}
 	}
@@ -297,33 +287,4 @@ func (f *finder) put(need *partition.Need, cands []partition.Candidate) ([]parti
 	}
 	slices.SortFunc(placed, func(a, b partition.Placed) int { return f.view.Nodes[a.At].Place - f.view.Nodes[b.At].Place })
 	return placed, true
-}
-
-// counted marks for each counted feature so many nodes as required.
-func (f *finder) counted(need *partition.Need, groups []partition.Group, cands []partition.Candidate) (*partition.Need, bool) {
-	if len(groups) == 0 {
-		return need, true
-	}
-	var cost partition.Take
-	total := 0
-	for _, g := range groups {
-		left := g.Count
-		total += g.Count
-		for i := range cands {
-			x := &cands[i]
-			if left > 0 && !x.Required && g.Expr.Matches(x.Host.Node.FeaturesOf()) && need.Capacity(x.Host, &x.Free, 1, &cost) > 0 {
-				x.Required = true
-				left--
-			}
-		}
-		if left > 0 {
-			return nil, false
-		}
-	}
-	wider := *need
-	wider.MinNodes = max(need.MinNodes, total)
-	if wider.MaxNodes > 0 {
-		wider.MaxNodes = max(wider.MaxNodes, wider.MinNodes)
-	}
-	return &wider, true
 }

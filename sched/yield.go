@@ -176,7 +176,7 @@ func (pr *preemptor) makeRoom(t *trial, r *preemptable, before job.Time) (chosen
 	return chosen, s, ok
 }
 
-// onYielding is a trial on some nodes alone.
+// onYielding is a trial on some nodes alone, and on those that its job must have.
 func (t *trial) onYielding(nodes []yielding) *trial {
 	try := *t
 	w := *t.where
@@ -186,7 +186,7 @@ func (t *trial) onYielding(nodes []yielding) *trial {
 		w.bits[nodes[i].node/64] |= 1 << (nodes[i].node % 64)
 	}
 	for k, i := range t.nodes {
-		if w.bits[i/64]&(1<<(i%64)) != 0 {
+		if t.required[k] || w.bits[i/64]&(1<<(i%64)) != 0 {
 			w.nodes, w.required = append(w.nodes, i), append(w.required, t.required[k])
 		}
 	}
