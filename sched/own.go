@@ -17,6 +17,14 @@ type ownNode struct {
 	until job.Time // when the last job ends that keeps others off
 }
 
+// roomBesideOwn is besideOwn for a job that may have a promise: then it disturbs no other one.
+func (f *finder) roomBesideOwn(j *job.Job, t *trial, p *pin) (spot, bool) {
+	if p == nil {
+		return f.besideOwn(j, t)
+	}
+	return f.carefully(func() (spot, bool) { return f.besideOwn(j, t) })
+}
+
 // besideOwn finds room for a job now if it may use what its user's other jobs leave of
 // their nodes. One that wants a node for itself waits for an empty one.
 func (f *finder) besideOwn(j *job.Job, t *trial) (spot, bool) {
@@ -40,11 +48,49 @@ func (f *finder) besideOwn(j *job.Job, t *trial) (spot, bool) {
 	try, need := *t, *n
 	need.Alone = false
 	try.need, try.min.cores = &need, 1
+	try.where = f.keepable(t)
+	if try.where == nil {
+		return spot{}, false
+	}
 	s, ok := f.besideOthers(&try)
 	if ok {
 		f.keepWhole(&s)
 	}
 	return s, ok
+}
+
+// keepable is the part of a trial's nodes that nobody else has or is to get while its job runs;
+// nil if a node that it must have is not among them.
+func (f *finder) keepable(t *trial) *where {
+	w, end := *t.where, endOf(f.now, t.limit)
+	w.nodes, w.required = nil, nil
+	for k, node := range t.nodes {
+		from := f.ownUntil(node)
+		f.line(node).least(from, end, &f.room)
+		if from >= end || f.room.Cores == f.view.Nodes[node].Host.Cores {
+			w.nodes, w.required = append(w.nodes, node), append(w.required, t.required[k])
+		} else if t.required[k] {
+			return nil
+		}
+	}
+	return &w
+}
+
+// ownUntil is until when the user of the job that is placed has a node alone; now if not at all.
+func (f *finder) ownUntil(node int) job.Time {
+	if _, own := f.owned[node]; own {
+		return f.ownNodes[node].until
+	}
+	return f.now
+}
+
+// prolong notes that a start keeps others off its user's nodes until its end.
+func (f *finder) prolong(s *spot) {
+	for i := range s.placed {
+		if own, is := f.ownNodes[s.placed[i].At]; is {
+			f.ownNodes[s.placed[i].At] = ownNode{own.uid, max(own.until, s.end)}
+		}
+	}
 }
 
 // keepWhole has a job take all of its nodes from when the jobs that have them now are gone.
@@ -53,7 +99,7 @@ func (f *finder) keepWhole(s *spot) {
 	for i := range s.placed {
 		p := &s.placed[i]
 		p.Cores, p.Beside = 0, nil // the lines have none free; which ones it gets, its CPUs say
-		if until := f.ownNodes[p.At].until; until < s.end {
+		if until := f.ownUntil(p.At); until < s.end {
 			all := partition.Placed{At: p.At, Take: partition.Take{Room: partition.Room{Cores: f.view.Nodes[p.At].Host.Cores}}}
 			s.later = append(s.later, spot{start: until, end: s.end, placed: []partition.Placed{all}})
 		}

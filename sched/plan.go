@@ -232,7 +232,7 @@ func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bo
 	}
 	s, fits := c.spotNow(task, t, p)
 	if !fits {
-		if s, fits = c.besideOwn(j, t); fits {
+		if s, fits = c.roomBesideOwn(j, t, p); fits {
 			return c.startAt(j, task, t, &s, p)
 		}
 		return c.preemptor.startOverParked(j, task, t, p)
@@ -254,6 +254,9 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	}
 	c.take(s, -1)
 	c.holdings.occupy(s, &a)
+	if t.need.Alone {
+		c.prolong(s)
+	}
 	c.noteStart(j.ID, s, p)
 	c.started(Start{Job: j.ID, Task: task, Alloc: a, Limit: s.limit})
 	return Why{}, true

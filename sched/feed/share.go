@@ -19,6 +19,9 @@ func countShared(d *sched.Node) {
 		several = several || d.Holds[i].Parked || d.Holds[i].Share.Shared || len(d.Holds) > 1 && d.Holds[i].Share.Whole
 	}
 	if !several {
+		for i := range d.Holds { // some of its cores may have been counted for a job that has gone
+			d.Holds[i].Room.Cores = d.Host.CountCores(d.Holds[i].Share)
+		}
 		return
 	}
 	for i := range d.Holds {
