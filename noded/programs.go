@@ -1,7 +1,6 @@
 package noded
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 
 	"muster/api/pb"
 	"muster/api/slurm"
+	"muster/internal/capture"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
@@ -88,7 +88,7 @@ func runWithin(ctx context.Context, limit time.Duration, args []string, set func
 	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
 	cmd.WaitDelay = time.Second // what it left behind may hold its output open
 	set(cmd)
-	var said tail
+	said := capture.Tail{Max: programTail}
 	cmd.Stdout, cmd.Stderr = &said, &said
 	err := cmd.Start()
 	if err == nil && started != nil {
@@ -109,7 +109,7 @@ func runWithin(ctx context.Context, limit time.Duration, args []string, set func
 	case limited.Err() == context.DeadlineExceeded:
 		err = fmt.Errorf("not ended after %s, killed", limit)
 	}
-	if text := strings.TrimSpace(said.String()); text != "" {
+	if text := strings.TrimSpace(string(said.Bytes)); text != "" {
 		return fmt.Errorf("%w: %s", err, text)
 	}
 	return err
@@ -118,13 +118,17 @@ func runWithin(ctx context.Context, limit time.Duration, args []string, set func
 // programPath is where programs of the site find others.
 const programPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
+// maxVariable bounds a value in the environment of such a program. With one of 128 KiB it would
+// not start (execve(2)), and the node would be drained for what a user wrote.
+const maxVariable = 120 << 10
+
 // programEnvironment tells a program of the site what job it is about (the names
 // of Slurm's guide to prologs and epilogs).
 func (p *preparer) programEnvironment(l *pb.Launch) []string {
 	env := []string{programPath, "SLURMD_NODENAME=" + p.cfg.Name}
 	set := func(name, value string) {
 		if value != "" && !strings.ContainsRune(value, 0) {
-			env = append(env, name+"="+value)
+			env = append(env, name+"="+value[:min(len(value), maxVariable)])
 		}
 	}
 	count := func(name string, value uint64) { set(name, strconv.FormatUint(value, 10)) }
@@ -172,16 +176,4 @@ func (p *preparer) programEnvironment(l *pb.Launch) []string {
 		}
 	}
 	return env
-}
-
-// tail keeps the end of what is written to it.
-type tail struct{ bytes.Buffer }
-
-// Write never fails.
-func (t *tail) Write(b []byte) (int, error) {
-	t.Buffer.Write(b)
-	if more := t.Len() - programTail; more > 0 {
-		t.Next(more)
-	}
-	return len(b), nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"muster/api/slurm"
+	"muster/internal/capture"
 	"muster/job"
 	"muster/partition"
 )
@@ -60,21 +61,13 @@ func compose(c *partition.Cluster, e *job.MailEvent) *Message {
 // mostOutput bounds what is kept of a program's complaint, in bytes.
 const mostOutput = 1 << 10
 
-// tail keeps the first bytes that a program prints.
-type tail struct{ bytes.Buffer }
-
-func (t *tail) Write(b []byte) (int, error) {
-	t.Buffer.Write(b[:min(len(b), max(0, mostOutput-t.Len()))])
-	return len(b), nil
-}
-
 // runProgram hands a mail to its program and waits. When ctx ends, the program and
 // all that it started are killed.
 func runProgram(ctx context.Context, m *Message) error {
 	if m.To == "" || !slurm.ValidMailUser(m.To) {
 		return errors.New("the address is none that can be given to a program")
 	}
-	var said tail
+	said := capture.Head{Max: mostOutput}
 	c := exec.CommandContext(ctx, m.Program, "-s", m.Subject, m.To)
 	c.Env, c.Dir, c.Stdout, c.Stderr = m.Env, "/", &said, &said
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -84,5 +77,5 @@ func runProgram(ctx context.Context, m *Message) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(said.Bytes()))
+	return fmt.Errorf("%w: %s", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(said.Bytes))
 }

@@ -1,7 +1,6 @@
 package nss
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"muster/internal/capture"
 )
 
 // notFound is getent's exit status for a key that is not in the database (getent(1)).
@@ -148,30 +149,21 @@ func entries(ctx context.Context, database string, keys ...string) (string, erro
 	cmd := exec.CommandContext(ctx, "getent", append([]string{database}, keys...)...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}
 	cmd.WaitDelay = time.Second // a child of a name service module may hold the pipe
-	var out bounded
+	out := capture.Head{Max: lineMax * len(keys)}
 	cmd.Stdout = &out
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {
+	case out.Cut:
+		return "", fmt.Errorf("getent %s %s: more than %d bytes", database, keys[0], out.Max)
 	case errors.As(err, &exit) && exit.ExitCode() == notFound:
-		return out.String(), ErrUnknown
+		return string(out.Bytes), ErrUnknown
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], ErrSlow)
 	case err != nil:
 		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], err)
 	}
-	return out.String(), nil
-}
-
-// bounded keeps the first lineMax bytes.
-type bounded struct{ bytes.Buffer }
-
-// Write implements io.Writer.
-func (b *bounded) Write(p []byte) (int, error) {
-	if b.Len()+len(p) > lineMax {
-		return 0, fmt.Errorf("more than %d bytes", lineMax)
-	}
-	return b.Buffer.Write(p)
+	return string(out.Bytes), nil
 }
 
 // fromFile finds the line of /etc/passwd or /etc/group whose third field is key.

@@ -1,7 +1,6 @@
 package shepherd
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/capture"
 )
 
 // BecomeWord is the first argument of this program when it is to run prologs of a
@@ -81,7 +82,7 @@ func runProlog(path string, env *[]string) (status int) {
 	if !strings.Contains(path, "/") {
 		path = "./" + path
 	}
-	said := &head{}
+	said := &capture.Head{Max: prologOutput}
 	cmd := exec.Command(path)
 	cmd.Args = []string{filepath.Clean(path)}
 	cmd.Env = setVariable(*env, "SLURM_SCRIPT_CONTEXT", "prolog_task")
@@ -100,7 +101,7 @@ func runProlog(path string, env *[]string) (status int) {
 		fmt.Fprintf(os.Stderr, "slurmstepd: error: run_command: task_prolog can not be executed (%s) %s\n", path, describe(err))
 		return 1
 	}
-	*env = obey(said.Bytes(), *env, os.Stdout)
+	*env = obey(said.Bytes, *env, os.Stdout)
 	return status
 }
 
@@ -130,13 +131,4 @@ func obey(said []byte, env []string, out io.Writer) []string {
 func setVariable(env []string, name, value string) []string {
 	out := slices.DeleteFunc(slices.Clone(env), func(e string) bool { return strings.HasPrefix(e, name+"=") })
 	return append(out, name+"="+value)
-}
-
-// head keeps the beginning of what is written to it.
-type head struct{ bytes.Buffer }
-
-// Write never fails.
-func (h *head) Write(b []byte) (int, error) {
-	h.Buffer.Write(b[:min(len(b), prologOutput-min(prologOutput, h.Len()))])
-	return len(b), nil
 }

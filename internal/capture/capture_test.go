@@ -1,0 +1,18 @@
+package capture
+
+import (
+	"os/exec"
+	"testing"
+)
+
+func TestOutputOfAProgramIsBounded(t *testing.T) {
+	head, tail := Head{Max: 4}, Tail{Max: 7}
+	cmd := exec.Command("sh", "-c", "seq 100000; seq 100000 >&2")
+	cmd.Stdout, cmd.Stderr = &head, &tail
+	if err := cmd.Run(); err != nil {
+		t.Fatal(err)
+	}
+	if string(head.Bytes) != "1\n2\n" || !head.Cut || string(tail.Bytes) != "100000\n" {
+		t.Errorf("head %.20q (cut: %t), tail %.20q", head.Bytes, head.Cut, tail.Bytes)
+	}
+}
