@@ -84,7 +84,7 @@ func (t *thread) prepare(s *Spec, view int) (*streams, *Failure) {
 		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
 	}
 	if view >= 0 {
-		if err := unix.Setns(view, unix.CLONE_NEWNS); err != nil {
+		if err := t.enterView(s, view); err != nil {
 			files.close()
 			return nil, &Failure{s.Key, FaultNode, 0, "enter the job's mount name space: " + err.Error()}
 		}
@@ -114,9 +114,7 @@ func (t *thread) prepare(s *Spec, view int) (*streams, *Failure) {
 // fork starts the process as the user, in the thread's working directory and
 // with its umask. wire is its connection to the daemon, -1 for none.
 func (t *thread) fork(s *Spec, files *streams, wire int) (*child, *Failure) {
-	if t.root {
-		setFS(0, 0) // the child changes itself, and it needs root for that
-	}
+	t.regainRoot() // the child changes itself, and it needs root for that
 	c := &child{pidfd: -1}
 	sys := &syscall.SysProcAttr{Setsid: true, PidFD: &c.pidfd, Ptrace: true, Setctty: s.Terminal}
 	if t.root {
@@ -147,7 +145,7 @@ func (t *thread) fork(s *Spec, files *streams, wire int) (*child, *Failure) {
 		}
 	}
 	if err != nil {
-		return nil, forkFailure(s, files, err)
+		return nil, t.forkFailure(s, files, err)
 	}
 	if err := t.finish(s, c.pid, files, groups1); err != nil {
 		unix.Kill(c.pid, unix.SIGKILL)
@@ -160,11 +158,14 @@ func (t *thread) fork(s *Spec, files *streams, wire int) (*child, *Failure) {
 
 // forkFailure sorts the error of a fork: the node's fault, or a script that
 // can't be run, which Slurm turns into an exit code.
-func forkFailure(s *Spec, files *streams, err error) *Failure {
+func (t *thread) forkFailure(s *Spec, files *streams, err error) *Failure {
 	no, _ := err.(syscall.Errno)
 	switch no {
 	case 0, syscall.EAGAIN, syscall.ENOMEM, syscall.EBUSY, syscall.ENODEV, syscall.EOPNOTSUPP, syscall.EINVAL:
 		return &Failure{s.Key, FaultNode, uint32(no), fmt.Sprintf("start %s: %v", s.Path, err)}
+	}
+	if err := t.become(s); err != nil { // root opens nothing that the user names
+		return &Failure{s.Key, FaultNode, 0, err.Error()}
 	}
 	what := s.Path
 	if name, ok := interpreter(s.Path); ok && no == syscall.ENOENT {

@@ -36,7 +36,7 @@ func open(s *Spec) (*streams, error) {
 	if in == "" {
 		in = "/dev/null"
 	}
-	if f.in, err = unix.Open(in, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NOCTTY, 0); err != nil {
+	if f.in, err = openStream(in, unix.O_RDONLY); err != nil {
 		return nil, fmt.Errorf("could not open stdin file %s: %w", in, err)
 	}
 	if f.out, err = openOutput(s.Stdout, s.Append); err != nil {
@@ -59,23 +59,23 @@ func open(s *Spec) (*streams, error) {
 
 // openOutput opens a file for output and makes the directories that it lacks.
 func openOutput(name string, keep bool) (int, error) {
-	flags := unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND | unix.O_CLOEXEC | unix.O_NOCTTY
+	flags := unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND
 	if !keep {
 		flags |= unix.O_TRUNC
 	}
-	fd, err := unix.Open(name, flags, 0o666)
+	fd, err := openStream(name, flags)
 	if err != unix.ENOENT {
 		return fd, err
 	}
 	if err := makeDirs(filepath.Dir(name)); err != nil {
 		return -1, err
 	}
-	return unix.Open(name, flags, 0o666)
+	return openStream(name, flags)
 }
 
 // makeDirs is mkdir -p with the thread's own identity and umask.
 func makeDirs(dir string) error {
-	err := unix.Mkdir(dir, 0o777)
+	err := makeDir(dir, 0o777)
 	if err == nil || err == unix.EEXIST {
 		return nil
 	}
@@ -85,7 +85,7 @@ func makeDirs(dir string) error {
 	if err := makeDirs(filepath.Dir(dir)); err != nil {
 		return err
 	}
-	if err := unix.Mkdir(dir, 0o777); err != nil && err != unix.EEXIST {
+	if err := makeDir(dir, 0o777); err != nil && err != unix.EEXIST {
 		return err
 	}
 	return nil
@@ -94,7 +94,7 @@ func makeDirs(dir string) error {
 // enter changes to the working directory, or to /tmp as Slurm does; the text is
 // for the job's standard error.
 func enter(dir string) (string, error) {
-	err := unix.Chdir(dir)
+	err := changeDir(dir)
 	if err == nil {
 		return "", nil
 	}
@@ -114,7 +114,7 @@ func touchInterpreter(script string) {
 	if !ok {
 		return
 	}
-	fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
+	fd, err := openStream(name, unix.O_RDONLY|unix.O_NONBLOCK)
 	if err != nil {
 		return
 	}
@@ -124,7 +124,7 @@ func touchInterpreter(script string) {
 
 // interpreter is the program that a script's first line names.
 func interpreter(script string) (string, bool) {
-	fd, err := unix.Open(script, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	fd, err := openStream(script, unix.O_RDONLY)
 	if err != nil {
 		return "", false
 	}

@@ -23,7 +23,7 @@ func tempDir(env []byte) (changed []byte, text string) {
 		end = at + n
 	}
 	dir := string(env[at+len(name) : end])
-	err := unix.Mkdir(dir, 0o700)
+	err := makeDir(dir, 0o700)
 	var st unix.Stat_t
 	switch {
 	case err == nil:

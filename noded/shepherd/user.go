@@ -9,8 +9,8 @@ import (
 )
 
 // become gives the calling thread the user's identity for files: groups,
-// file-system ids and umask. The kernel takes root's power over files from a
-// thread whose file-system uid is not 0, and returns it with the uid.
+// file-system ids and umask. It has no effective capability from then on: with
+// CAP_SYS_PTRACE, say, it could look into the processes of all users.
 func (t *thread) become(s *Spec) error {
 	unix.Umask(int(s.Umask) & 0o777)
 	if !t.root {
@@ -26,13 +26,48 @@ func (t *thread) become(s *Spec) error {
 	if uid, err := unix.SetfsuidRetUid(-1); err != nil || uid != int(s.UID) {
 		return fmt.Errorf("become uid %d for files: the thread is uid %d", s.UID, uid)
 	}
-	return nil
+	return setCapabilities(s.UID == 0)
+}
+
+// regainRoot gives the thread root's ids for files and its capabilities back.
+func (t *thread) regainRoot() {
+	if !t.root {
+		return
+	}
+	if err := setCapabilities(true); err != nil {
+		panic(err) // they are permitted
+	}
+	setFS(0, 0)
+}
+
+// enterView takes a thread that has become the user into the job's mount name space.
+func (t *thread) enterView(s *Spec, view int) error {
+	t.regainRoot()
+	if err := unix.Setns(view, unix.CLONE_NEWNS); err != nil {
+		return err
+	}
+	return t.become(s)
+}
+
+// setCapabilities makes all permitted capabilities of the calling thread effective, or none.
+func setCapabilities(effective bool) error {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var sets [2]unix.CapUserData
+	if err := unix.Capget(&header, &sets[0]); err != nil {
+		return os.NewSyscallError("capget", err)
+	}
+	for i := range sets {
+		if sets[i].Effective = 0; effective {
+			sets[i].Effective = sets[i].Permitted
+		}
+	}
+	return os.NewSyscallError("capset", unix.Capset(&header, &sets[0]))
 }
 
 // unbecome makes the thread root again and lets go of the job's directory.
 func (t *thread) unbecome() {
+	t.regainRoot()
 	if t.root {
-		setFS(0, 0)
 		if err := setGroups(nil); err != nil {
 			panic(fmt.Sprintf("drop a user's groups: %v", err)) // root may always
 		}

@@ -1,0 +1,101 @@
+package shepherd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// succeeds runs a process as nobody, and tells whether it started and exited with 0.
+func succeeds(t *testing.T, script string, edit func(*Spec)) bool {
+	t.Helper()
+	c, _ := serve(t)
+	s := spec("/", 1, script)
+	s.UID, s.GID, s.Stdout = 65534, 65534, os.DevNull
+	edit(s)
+	c.Launch(s)
+	for {
+		switch e, err := c.Next(); {
+		case err != nil:
+			t.Fatal(err)
+		case e.Failed != nil:
+			return false
+		case e.Exited != nil:
+			return e.Exited.Status == 0
+		}
+	}
+}
+
+// privateFile makes a file that only a closed directory further up protects, as in a home.
+func privateFile(t *testing.T) (dir, file string) {
+	t.Helper()
+	if os.Getuid() != 0 {
+		t.Skip("needs root: jobs of another user")
+	}
+	home := t.TempDir()
+	dir, file = filepath.Join(home, "work"), filepath.Join(home, "work", "private-file")
+	if err := errors.Join(os.Chmod(home, 0o700), os.Mkdir(dir, 0), os.Chmod(dir, 0o777), os.WriteFile(file, nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	return dir, file
+}
+
+func TestPathsLeadToNothingOfOthers(t *testing.T) {
+	dir, file := privateFile(t)
+	held, err := os.Open(file) // as the shepherd holds the output of each job
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer held.Close()
+	other := exec.Command("sleep", "300")
+	other.Dir = dir
+	if err := other.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer other.Wait()
+	defer other.Process.Kill()
+	proc := fmt.Sprintf("/proc/%d/", other.Process.Pid)
+	for name, c := range map[string]struct {
+		script string
+		edit   func(*Spec)
+		want   bool
+	}{
+		"another's directory":    {"test -e private-file", func(s *Spec) { s.Dir = proc + "cwd" }, false},
+		"input from there":       {"true", func(s *Spec) { s.Stdin = proc + "cwd/private-file" }, false},
+		"output to there":        {"true", func(s *Spec) { s.Stdout = proc + "cwd/new/out" }, false},
+		"TMPDIR there":           {"test $TMPDIR != /tmp", func(s *Spec) { s.Env = []byte("TMPDIR=" + proc + "cwd/tmp") }, false},
+		"another's memory map":   {"true", func(s *Spec) { s.Stdin = proc + "maps" }, false},
+		"a file of the shepherd": {"true", func(s *Spec) { s.Stdin = fmt.Sprint("/dev/fd/", held.Fd()) }, false},
+		"a kernel setting":       {"true", func(s *Spec) { s.Stdout, s.Stderr = "/proc/sys/kernel/domainname", os.DevNull }, false},
+		"a device":               {"true", func(s *Spec) { s.Stdin = "/dev/ptmx" }, false},
+		"harmless devices":       {"true", func(s *Spec) { s.Stdin, s.Stdout = "/dev/zero", "/dev/stdout" }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got := succeeds(t, c.script, c.edit); got != c.want {
+				t.Errorf("the job succeeds: %t, want %t", got, c.want)
+			}
+		})
+	}
+}
+
+// To open a device, such as a watchdog, can be enough to do harm.
+func TestRootDoesNotOpenAProgramThatFails(t *testing.T) {
+	_, file := privateFile(t)
+	events, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(events)
+	if _, err := unix.InotifyAddWatch(events, file, unix.IN_OPEN); err != nil {
+		t.Fatal(err)
+	}
+	succeeds(t, "", func(s *Spec) { s.Path = file })
+	if _, err := unix.Read(events, make([]byte, 256)); err != unix.EAGAIN {
+		t.Errorf("a file that the user can't reach was opened (%v)", err)
+	}
+}
