@@ -90,7 +90,7 @@ lint:
 chaos-selftest: build
 	MUSTER_BIN=$(abspath $(BIN)) $(GO) test -tags full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
 
-# The protobuf code needs protoc, protoc-gen-go and protoc-gen-go-grpc.
+# The protobuf code needs protoc (27 or later), protoc-gen-go and protoc-gen-go-grpc.
 generate:
 	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash)$$' ./conf ./cmd/slurm ./state
 	@if command -v protoc >/dev/null; then \

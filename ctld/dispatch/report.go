@@ -126,13 +126,10 @@ func reportOf(node, boot string, r *pb.Report) *state.Report {
 	return out
 }
 
-// clip bounds a text that a node made. It stays one that other nodes can be sent.
+// clip bounds a text that a node made. It is UTF-8 from then on, as labels of metrics must be.
 func clip(s string) string {
 	const most = 1024
-	if len(s) > most {
-		return strings.ToValidUTF8(s[:most], "")
-	}
-	return s
+	return strings.ToValidUTF8(s[:min(len(s), most)], "")
 }
 
 func usageOf(u *pb.Usage) job.Usage {

@@ -193,11 +193,7 @@ func (j *Journal) commit(ctx context.Context, batch []journalWork) {
 func marshalReport(r *pb.Report) []byte {
 	b, err := proto.Marshal(r)
 	if err != nil {
-		// Only a text that is not UTF-8 can't be coded, and a report has one.
-		r.Detail = fmt.Sprintf("%+q", r.Detail)
-		if b, err = proto.Marshal(r); err != nil {
-			panic(fmt.Sprintf("report of job %d can't be coded: %v", r.GetAttempt().GetJob(), err))
-		}
+		panic(fmt.Sprintf("report of job %d can't be coded: %v", r.GetAttempt().GetJob(), err))
 	}
 	return b
 }
