@@ -256,9 +256,23 @@ func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 	n.tell(ctx, a, r)
 }
 
+// maxDetail bounds each text of a report. Users have a hand in them, and controllers end the
+// stream of a node at a report that is too long.
+const maxDetail = 1 << 10
+
+// shorten leaves out the middle of a long text: what failed is at its start, and why at its end.
+func shorten(text string) string {
+	const gap = " ... "
+	if half := (maxDetail - len(gap)) / 2; len(text) > maxDetail {
+		text = text[:half] + gap + text[len(text)-half:]
+	}
+	return strings.ToValidUTF8(text, "?")
+}
+
 // tell puts a report into the journal and, when it is there, sends it. What was
 // made for the attempt goes only when its last report is on disk.
 func (n *Node) tell(ctx context.Context, a *attempt, r *pb.Report) {
+	r.Detail, r.Drain = shorten(r.Detail), shorten(r.Drain)
 	n.log.Debug("report of a job", "job", a.key.Job, "attempt", a.key.Attempt, "ended", r.Ended, "code", r.ExitCode, "signal", r.ExitSignal,
 		"failed", r.Failed, "released", r.Released, "detail", r.Detail)
 	n.do(ctx, func() {

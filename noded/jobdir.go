@@ -10,16 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/internal/rmtree"
 	"muster/noded/shepherd"
 )
 
 // removeFiles removes what was made for an attempt.
 func (p *preparer) removeFiles(k shepherd.Key, batch bool) {
 	if batch {
-		p.disk.Lock()
-		err := removeJobDir(p.jobDir(k))
-		p.disk.Unlock()
-		if err != nil {
+		if err := p.removeJobDir(p.jobDir(k)); err != nil {
 			p.log.Warn("job directory stays", "job", k.Job, "err", err)
 		}
 	}
@@ -32,16 +30,19 @@ func (p *preparer) removeFiles(k shepherd.Key, batch bool) {
 const scriptName = "slurm_script"
 
 // removeJobDir removes a job's directory, which nearly always holds the script and
-// nothing else: to look through it costs twice as much.
-func removeJobDir(dir string) error {
-	if unix.Unlink(filepath.Join(dir, scriptName)) == nil && unix.Rmdir(dir) == nil {
+// nothing else: to look through it costs twice as much. But the user can nest anything there.
+func (p *preparer) removeJobDir(dir string) error {
+	p.disk.Lock()
+	gone := unix.Unlink(filepath.Join(dir, scriptName)) == nil && unix.Rmdir(dir) == nil
+	p.disk.Unlock()
+	if gone {
 		return nil
 	}
-	err := os.RemoveAll(dir)
+	err := rmtree.Remove(dir)
 	if errors.Is(err, os.ErrPermission) && os.Geteuid() != 0 {
 		// Without root the modes count that the job, our own user, has set.
 		if err = os.Chmod(dir, 0o700); err == nil {
-			err = os.RemoveAll(dir)
+			err = rmtree.Remove(dir)
 		}
 	}
 	return err
@@ -75,7 +76,7 @@ func (p *preparer) writeScript(l *pb.Launch, script []byte) (string, error) {
 			return "", fmt.Errorf("directory of job %s: %w", k, err)
 		}
 		// Left by an attempt that was never launched.
-		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+		if err := errors.Join(rmtree.Remove(dir), os.Mkdir(dir, 0o700)); err != nil {
 			return "", fmt.Errorf("directory of job %s: %w", k, err)
 		}
 	}

@@ -86,12 +86,12 @@ type ready struct {
 // nothing that the user named.
 func (p *preparer) prepare(ctx context.Context, a *attempt) (*ready, error) {
 	l := a.launch
-	if !l.Batch {
-		return p.prepareSteps(a)
-	}
 	user, err := p.knownUser(ctx, l.Uid)
 	if err != nil {
 		return nil, err
+	}
+	if !l.Batch {
+		return p.prepareSteps(a)
 	}
 	req := new(job.Request)
 	if err := wire.Decode(l.GetInfo().GetRequest(), req); err != nil {

@@ -26,6 +26,10 @@ type Names struct {
 // maxPad is the widest that a number is padded.
 const maxPad = 10
 
+// maxExpanded is where the expansion of a pattern stops: no file has so long a name (PATH_MAX), and
+// each %x would add the job's name once more.
+const maxExpanded = 2 * 4096
+
 // ExpandPattern replaces the patterns of a file name. A backslash anywhere
 // switches all replacements off; it is removed.
 func ExpandPattern(pattern string, n *Names) string {
@@ -36,7 +40,7 @@ func ExpandPattern(pattern string, n *Names) string {
 		return pattern
 	}
 	var b []byte
-	for i := 0; i < len(pattern); {
+	for i := 0; i < len(pattern) && len(b) <= maxExpanded; {
 		if pattern[i] != '%' {
 			b = append(b, pattern[i])
 			i++

@@ -1,0 +1,68 @@
+package noded
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"muster/api/pb"
+	"muster/job"
+)
+
+func TestAReportIsShortWhateverTheUserNames(t *testing.T) {
+	s := newSite(t)
+	s.launch(1, "true", stdout(strings.Repeat("%x", 30)), func(l *pb.Launch, _ *job.Request) { l.Info.Name = strings.Repeat("x", 1000) })
+	if r := s.released(1); len(r.Detail) > 1<<10 || !strings.HasSuffix(r.Detail, "file name too long") {
+		t.Errorf("a detail of %d bytes: %.100q", len(r.Detail), r.Detail)
+	}
+}
+
+func TestALongOptionFailsNoProlog(t *testing.T) {
+	s := newSite(t)
+	s.launch(1, "true", programs(&pb.Programs{Prolog: "/bin/true", TimeS: 60}),
+		func(l *pb.Launch, _ *job.Request) { l.Info.Licenses = strings.Repeat("l,", 100_000) })
+	if r := s.released(1); r.Drain != "" {
+		t.Errorf("the node is drained: %s", r.Detail)
+	}
+}
+
+// Users decide what the program for staging writes: --stage-out to /dev/stdout.
+func TestOutputOfASiteProgramIsBounded(t *testing.T) {
+	err := runWithin(t.Context(), time.Minute, []string{"sh", "-c", "seq 100000; false"}, func(*exec.Cmd) {}, nil)
+	if err == nil || len(err.Error()) > 2*programTail {
+		t.Errorf("want an error with the end of the output alone, got %.100v", err)
+	}
+}
+
+func TestUnknownUserIsRefusedOnANodeWithoutTheScript(t *testing.T) {
+	needRoot(t)
+	s := newSite(t)
+	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) { l.Uid, l.Batch = 3_999_999_111, false })
+	if r := s.released(1); !r.Failed || !strings.Contains(r.Detail, "3999999111") {
+		t.Errorf("reported %v", r)
+	}
+}
+
+// The directory of its script belongs to a job, which can nest deeper than the daemon has descriptors.
+func TestADeepJobDirectoryIsRemoved(t *testing.T) {
+	const descriptors = 512
+	dir := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, strings.Repeat("d/", 2*descriptors)), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	var old syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: descriptors, Max: old.Max}); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old)
+	if err := new(preparer).removeJobDir(dir); err != nil {
+		t.Errorf("%.200v", err)
+	}
+}
