@@ -178,7 +178,8 @@ func Write(dir string, authority, cert []byte, key *ecdsa.PrivateKey) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	// A controller that is not root has to pass through the directories above.
+	if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Clean(dir)), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
 	return errors.Join(

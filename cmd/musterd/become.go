@@ -63,7 +63,8 @@ func idsOf(name string) (uid, gid int, groups []int, err error) {
 // now the directory may be that of a user who wants more than his own: no link is
 // followed, and a file that has another name elsewhere stays root's.
 func give(dir string, uid, gid int) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	// The directories above stay root's, and the user has to pass through them.
+	if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Clean(dir)), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
 	root, err := os.OpenRoot(dir)

@@ -50,6 +50,9 @@ func Restore(backup io.Reader, dir, name string, log *slog.Logger) (*Restored, e
 	}
 	err = errors.Join(err, r.close())
 	if err == nil {
+		err = os.Chmod(tmp, 0o711) // a controller that is not root passes through it
+	}
+	if err == nil {
 		err = os.Rename(tmp, dir)
 	}
 	if err != nil {

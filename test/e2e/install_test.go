@@ -102,10 +102,10 @@ func TestInstallation(t *testing.T) {
 		t.Fatal(err)
 	}
 	i.run("", "muster", "certs", "init", "--cluster", "byhand", "--dir", "ca")
-	i.run("", "muster", "certs", "issue", "--ca", "ca", "--role", "controller", "--name", "c1", "--out", "c1-certs")
+	i.run("", "muster", "certs", "issue", "--ca", "ca", "--role", "controller", "--name", "c1", "--out", "etc/c1-certs")
 	address := fmt.Sprintf("127.0.0.1:%d", port)
-	ctld := i.daemon("ctld", "ctld", "--name", "c1", "--config", file, "--certs", "c1-certs", "--data", "c1-data")
-	i.daemon("agent", "noded", "--login", "--name", "c1", "--certs", "c1-certs", "--controllers", address, "--socket", i.socket, "--data", "agent-data")
+	ctld := i.daemon("ctld", "ctld", "--name", "c1", "--config", file, "--certs", "etc/c1-certs", "--data", "lib/c1-data")
+	i.daemon("agent", "noded", "--login", "--name", "c1", "--certs", "etc/c1-certs", "--controllers", address, "--socket", i.socket, "--data", "agent-data")
 	i.await("a controller leads", func() bool {
 		return exec.Command("env", "MUSTER_SOCKET="+i.socket, filepath.Join(i.bin, "scontrol"), "ping").Run() == nil
 	})
