@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"strconv"
 
 	"muster/api"
@@ -59,7 +61,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		reply.Same = true
 		return r.Answer(&reply)
 	}
-	p := preview{root: root, after: after}
+	p := preview{root: root, after: after, newControllers: req.Undo != 0 || namesMembers(after, core.Controllers())}
 	if err := p.make(); err != nil {
 		return api.Invalid(req.Name + ": " + err.Error())
 	}
@@ -88,6 +90,19 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	reply.Serial = now.Configuration().Serial
 	return r.Answer(&reply)
+}
+
+// namesMembers tells whether the controllers of a file are the cluster's present ones. The file
+// does not change them, but it has to follow when they were changed.
+func namesMembers(file *conf.File, members []service.Controller) bool {
+	for _, m := range members {
+		d, ok := file.Controller(m.Name)
+		at := func(host string) bool { return net.JoinHostPort(host, strconv.Itoa(int(d.Port))) == m.Address }
+		if !ok || d.Votes != m.Votes || !slices.ContainsFunc(d.Addresses, at) {
+			return false
+		}
+	}
+	return len(members) == len(file.Controllers)
 }
 
 // Revise makes another text of the cluster file the configuration, for a change that
@@ -144,5 +159,5 @@ func chooseText(root *state.Root, req *api.ConfigureRequest, reply *api.Configur
 // errFixed refuses what a live cluster cannot change.
 var (
 	errFixedName        = errors.New("the name of a cluster is in all its certificates and stays: write the old one")
-	errFixedControllers = errors.New("controllers are not changed by this; leave the [[controller]] tables as they are")
+	errFixedControllers = errors.New("controllers are not changed by this; change them with muster controllers first, and have the [[controller]] tables say what muster controllers list shows")
 )

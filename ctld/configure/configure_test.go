@@ -9,6 +9,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/admit"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -171,5 +172,16 @@ func TestConfigureAndUndo(t *testing.T) {
 	now := c.Root().Configuration()
 	if now.By.User != "bob" || now.Undo != 1 || now.Forced || c.Root().NodeNamed("n3").State != partition.NodeUnknown {
 		t.Errorf("in force: %+v", now)
+	}
+}
+
+// A controller that is added has to be in the cluster file, which is applied again later.
+func TestTheFileFollowsTheMembers(t *testing.T) {
+	c := calls.OfFile(t, fileInForce, Methods())
+	c.Members = []service.Controller{{Name: "c2", Address: "c2:6817", Votes: true}}
+	for table, ok := range map[string]bool{`"c1"`: true, `"c2"`: true, `"c3"`: false, "\"c2\"\nport = 7": false} {
+		if err := c.Call(t, 0, api.MethodConfigure, edited(`"c1"`, table), new(api.ConfigureReply)); (err == nil) != ok {
+			t.Errorf("controller %s: %v, want it accepted: %t", table, err, ok)
+		}
 	}
 }

@@ -17,6 +17,8 @@ import (
 type preview struct {
 	root  *state.Root
 	after *conf.File
+	// newControllers: the [[controller]] tables may differ from those in force.
+	newControllers bool
 
 	changes, effects, ends []string
 }
@@ -31,7 +33,7 @@ func (p *preview) make() error {
 		return errFixedName
 	}
 	for _, c := range conf.Diff(before, p.after) {
-		if c.Table == "controller" {
+		if c.Table == "controller" && !p.newControllers {
 			return fmt.Errorf("%s: %w", c, errFixedControllers)
 		}
 		p.changes = append(p.changes, c.String())

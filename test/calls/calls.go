@@ -31,6 +31,7 @@ type Core struct {
 	Methods []service.Method // the calls that it answers
 	Time    job.Time
 	Signals []service.Signal // that were sent to jobs
+	Members []service.Controller
 	index   uint64
 }
 
@@ -45,6 +46,9 @@ func (c *Core) Now() job.Time { return c.Time }
 
 // Ledger implements service.Core: nothing has ended yet.
 func (c *Core) Ledger() service.Ledger { return emptyLedger{} }
+
+// Controllers implements service.Core.
+func (c *Core) Controllers() []service.Controller { return c.Members }
 
 // Sign implements service.Core.
 func (c *Core) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }
