@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ type Outbox interface {
 type Mailbox struct {
 	mu     sync.Mutex
 	queue  []*pb.ToNode
+	bytes  int           // of the launches in its last message
 	ready  chan struct{} // has one element when there is something to take
 	later  *time.Timer   // gives it one when acknowledgements have waited long enough; nil: none wait
 	closed error
@@ -45,9 +47,11 @@ func (b *Mailbox) Send(m *pb.ToNode) {
 	if b.closed != nil {
 		return
 	}
-	if n := len(b.queue); n == 0 || !merge(b.queue[n-1], m) {
-		b.queue = append(b.queue, m)
+	bytes := launchBytes(m.GetDesired().GetLaunch()...)
+	if n := len(b.queue); n == 0 || b.bytes+bytes > maxLaunchBytes || !merge(b.queue[n-1], m) {
+		b.queue, b.bytes = append(b.queue, m), 0
 	}
+	b.bytes += bytes
 	if len(b.queue) > mailboxLimit {
 		b.queue, b.closed = nil, errSlow
 	}
@@ -118,6 +122,8 @@ func merge(last, m *pb.ToNode) bool {
 	d.Suspend = append(d.Suspend, m.Desired.Suspend...)
 	d.Resume = append(d.Resume, m.Desired.Resume...)
 	d.Notices = append(d.Notices, m.Desired.Notices...)
+	d.Begin = append(d.Begin, m.Desired.Begin...)
+	d.Reboot = cmp.Or(m.Desired.Reboot, d.Reboot)
 	return true
 }
 

@@ -94,3 +94,13 @@ func TestMailboxOfANodeThatDoesNotRead(t *testing.T) {
 		t.Errorf("%d messages, %v; want the stream to end", len(list), err)
 	}
 }
+
+func TestMergingLosesNothing(t *testing.T) {
+	b := NewMailbox()
+	b.Send(change(1, 10, launches(1)))
+	b.Send(change(1, 11, &pb.Desired{Begin: []*pb.Attempt{{Job: 2}}, Reboot: &pb.Reboot{Program: "reboot"}}))
+	list, _ := b.Take()
+	if d := list[len(list)-1].Desired; len(d.Begin) != 1 || d.Reboot == nil {
+		t.Errorf("merged to %v", list)
+	}
+}

@@ -127,7 +127,7 @@ func (s *Session) flush(root *state.Root) {
 	m := s.d.message(root)
 	m.Desired = s.pending
 	s.pending = nil
-	s.out.Send(m)
+	sendDesired(s.out, m)
 }
 
 // endMS is when the node ends the attempt by itself; 0: never. A suspended

@@ -231,7 +231,7 @@ func (s *Session) sync(root *state.Root) {
 	m := s.d.message(root)
 	m.Welcome = s.welcome(root)
 	m.Desired = full
-	s.out.Send(m)
+	sendDesired(s.out, m)
 }
 
 func (s *Session) welcome(root *state.Root) *pb.Welcome {
