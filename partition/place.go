@@ -302,11 +302,11 @@ func (pl *Placer) evenly(tasks int) []int {
 	}
 	for before := rest + 1; rest > 0 && rest < before; {
 		before = rest
+		rounds := max(1, rest/max(1, len(out))) // at once: with --overcommit there may be billions
 		for k, i := range pl.picks {
-			if rest > 0 && out[k] < pl.caps[i] {
-				out[k]++
-				rest--
-			}
+			more := max(0, min(rounds, rest, pl.caps[i]-out[k]))
+			out[k] += more
+			rest -= more
 		}
 	}
 	return out
