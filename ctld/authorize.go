@@ -1,9 +1,11 @@
 package ctld
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 
 	"muster/api"
 	"muster/api/identity"
@@ -35,6 +37,7 @@ func (c *Controller) authorize(ctx context.Context, peer identity.Peer, r *servi
 	}
 	switch {
 	case peer.Role == identity.Compute && r.Caller.UID == 0 && m.Leader:
+		r.Caller = api.Caller{User: rootName, Group: rootName, Host: peer.Name} // the audit names nobody else
 		return c.ownRoot(ctx, peer.Name, r)
 	case peer.Role == identity.Compute:
 		return c.userOfNode(ctx, peer.Name, r, m)
@@ -48,12 +51,16 @@ func denied(hint string) *api.Error {
 	return &api.Error{Kind: api.ErrDenied, Text: "Access/permission denied", Hint: hint}
 }
 
+func notFromNode(node string) *api.Error {
+	return denied("from compute node " + node + " nobody changes accounts, configuration or controllers, or gets a token; act from a login host or a controller's")
+}
+
 // userOfNode judges a call that a compute node makes for a user. It can speak for
 // the users whose jobs run on it, as those jobs know them; for all others, and
 // for root, it may only read what anybody may.
 func (c *Controller) userOfNode(ctx context.Context, node string, r *service.Request, m service.Method) *api.Error {
 	if m.Site { // a node's root could say that an administrator with a job there asks
-		return denied("from compute node " + node + " nobody changes accounts, configuration or controllers, or gets a token; act from a login host or a controller's")
+		return notFromNode(node)
 	}
 	known := new(knownUser)
 	if r.Caller.UID != 0 {
@@ -85,15 +92,16 @@ const (
 // knownUser is what the jobs of a user on a node say of the user. The first of
 // them came from a host that is believed.
 type knownUser struct {
-	jobs   int
-	names  map[string]bool
-	groups map[uint32]bool
-	named  map[string]bool // groups by name
+	jobs    int
+	names   map[string]bool
+	groups  map[uint32]bool
+	named   map[string]bool   // groups by name
+	primary map[uint32]string // names of the jobs' own groups
 }
 
 // knownOn gathers what is known of a user by the jobs that hold something on a node.
 func knownOn(root *state.Root, node string, uid uint32) *knownUser {
-	k := &knownUser{names: map[string]bool{}, groups: map[uint32]bool{}, named: map[string]bool{}}
+	k := &knownUser{names: map[string]bool{}, groups: map[uint32]bool{}, named: map[string]bool{}, primary: map[uint32]string{}}
 	n := root.NodeNamed(node)
 	if n == nil {
 		return k
@@ -104,7 +112,7 @@ func knownOn(root *state.Root, node string, uid uint32) *knownUser {
 		}
 		k.jobs++
 		k.names[j.Owner.User] = true
-		k.groups[j.Owner.GID] = true
+		k.groups[j.Owner.GID], k.primary[j.Owner.GID] = true, j.Owner.Group
 		for _, g := range j.Owner.Groups {
 			k.groups[g] = true
 		}
@@ -125,7 +133,8 @@ func (k *knownUser) vouchFor(who *api.Caller, node string) *api.Error {
 	if !k.groups[who.GID] {
 		return denied("the user's jobs on compute node " + node + " do not have the group of the caller; use newgrp with one that they have")
 	}
-	who.Groups = slices.DeleteFunc(slices.Clone(who.Groups), func(g uint32) bool { return !k.groups[g] })
+	who.Group = cmp.Or(k.primary[who.GID], strconv.FormatUint(uint64(who.GID), 10))
+	who.Groups = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(who.Groups))), func(g uint32) bool { return !k.groups[g] })
 	if len(k.named) == 0 {
 		who.GroupNames = nil // the submitting host did not say; this one is not asked
 		return nil

@@ -3,9 +3,11 @@ package ctld
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/state"
 )
@@ -62,6 +64,7 @@ func TestAStolenNodeKeyMakesNobodyElse(t *testing.T) {
 			{"the same from a compute node with a job of the administrator", identity.Compute, "n1", alice, api.MethodScript, &api.ScriptRequest{Job: other}, false},
 			{"a partition, by an administrator from a login host", identity.Login, "login", alice, api.MethodUpdatePart, part, true},
 			{"the same from a compute node", identity.Compute, "n1", alice, api.MethodUpdatePart, part, false},
+			{"the text of a configuration", identity.Compute, "n1", alice, api.MethodConfigs, &api.ConfigsRequest{Serial: 1}, false},
 			{"crontab of a user without a job", identity.Compute, "n1", bob, api.MethodCrontab, nil, false},
 		} {
 			n++
@@ -89,7 +92,7 @@ func TestGroupsAndHostOfANodeAreNotBelieved(t *testing.T) {
 	id, _ := cs.submit(1, leader.cfg.Name)
 	cs.wait("the job is launched on n1", func() bool { return n1.find(launched(id)) })
 	forged := alice
-	forged.Groups, forged.GroupNames, forged.Host = []uint32{0, 1001}, []string{"wheel"}, "c1"
+	forged.Group, forged.Groups, forged.GroupNames, forged.Host = "wheel", []uint32{0, 1001, 1001}, []string{"wheel"}, "c1"
 	for i, through := range []string{leader.cfg.Name, followers[0].cfg.Name} {
 		r, body := submission(byte(50 + i))
 		chunks, end := call(t, cs.client(identity.Compute, "n1", through), forged, r, body)
@@ -101,7 +104,7 @@ func TestGroupsAndHostOfANodeAreNotBelieved(t *testing.T) {
 			t.Fatal(err)
 		}
 		j := leader.Root().Job(reply.Jobs[0])
-		if j == nil || !slices.Equal(j.Owner.Groups, []uint32{1001}) || len(j.Owner.GroupNames) != 0 {
+		if j == nil || !slices.Equal(j.Owner.Groups, []uint32{1001}) || len(j.Owner.GroupNames) != 0 || j.Owner.Group == "wheel" {
 			t.Errorf("through %s the job has the owner %+v, want group 1001 only", through, j.Owner)
 		}
 	}
@@ -137,5 +140,24 @@ func TestVouchFor(t *testing.T) {
 	}
 	if k := knownOn(state.New().Root(), "n1", 1); k.jobs != 0 {
 		t.Errorf("%+v on a node that is not there", k)
+	}
+}
+
+func TestANodeBorrowsNoNameAndNoToken(t *testing.T) {
+	cs := newControllers(t, 1)
+	cs.start("c1")
+	c, _ := cs.leader()
+	n1 := identity.Peer{Role: identity.Compute, Name: "n1"}
+	note := &api.UpdateRequest{Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "Comment", Value: "x"}}}
+	r := &service.Request{Call: api.Call{Method: api.MethodUpdateNode, Body: wire.Encode(nil, note)}, Caller: api.Caller{User: "alice"}}
+	if err := c.authorize(t.Context(), n1, r, c.methods[r.Method]); err != nil || r.Actor().User != rootName {
+		t.Errorf("root of a node is recorded as %+v; %v", r.Actor(), err)
+	}
+	token, err := c.Authority().UserToken(&alice, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c.authorize(t.Context(), n1, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodBookChange]) == nil {
+		t.Error("a node changes accounts with a token that it has found")
 	}
 }

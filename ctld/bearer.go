@@ -15,6 +15,8 @@ func (c *Controller) bearer(peer identity.Peer, r *service.Request, m service.Me
 		return denied("only a controller makes this call, not the bearer of a token")
 	case m.Name == api.MethodUserToken:
 		return denied("a token makes no other token; log in to a host of the cluster")
+	case m.Site && peer.Role == identity.Compute:
+		return notFromNode(peer.Name)
 	case api.Steps(m.Name):
 		return denied("srun and salloc need a host of the cluster: log in there, or submit a script with sbatch")
 	}

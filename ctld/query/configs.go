@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/service"
@@ -30,7 +29,7 @@ func configs(_ context.Context, core service.Core, r *service.Request) error {
 			found, reply.Source = true, c.Source
 		}
 	}
-	if q.Serial != 0 && root.AdminLevel(r.Caller.UID, r.Caller.User) < accounting.Administrator {
+	if q.Serial != 0 && !r.Administers(root) {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser}
 	}
 	if !found {

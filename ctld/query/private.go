@@ -32,7 +32,7 @@ func sightOf(root *state.Root, r *service.Request, word string) *sight {
 	}
 	s := &sight{uid: r.Caller.UID, user: r.Caller.User}
 	book := root.Book()
-	if len(book.Coordinated(s.user)) == 0 {
+	if r.Caller.Plain || len(book.Coordinated(s.user)) == 0 {
 		return s
 	}
 	s.accounts = map[string]bool{}

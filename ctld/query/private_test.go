@@ -79,3 +79,17 @@ func TestPrivateData(t *testing.T) {
 		}
 	}
 }
+
+func TestACoordinatorSeesNoMoreFromAComputeNode(t *testing.T) {
+	c := sharedCore(t)
+	c.do(t, &state.Accounting{Seen: c.Root().Book().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
+	cluster := *c.Root().Cluster()
+	cluster.Policy.PrivateData = []string{"jobs"}
+	c.do(t, &state.Configure{Cluster: cluster})
+	for _, plain := range []bool{false, true} {
+		r := &service.Request{Caller: api.Caller{UID: 1002, User: "bob", Plain: plain}}
+		if sees := sightOf(c.Root(), r, "jobs").job(&job.Job{Owner: &job.Owner{}, Account: "phys"}); sees == plain {
+			t.Errorf("from a compute node: %t, sees another's job: %t", plain, sees)
+		}
+	}
+}
