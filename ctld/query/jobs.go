@@ -88,7 +88,7 @@ func (v *view) named(s *jobStream, f *filter, q *api.JobQuery) error {
 func (v *view) together(refs []api.JobRef) map[job.ID]*bitset.Set {
 	var of map[job.ID]*bitset.Set
 	for i := range refs {
-		if !refs[i].HasTask || len(refs) == 1 {
+		if !refs[i].HasTask || refs[i].Task == job.NoTask || len(refs) == 1 {
 			continue
 		}
 		if j := v.root.ArrayTask(refs[i].ID, refs[i].Task); j != nil && j.IsArrayRest() {
@@ -146,7 +146,7 @@ func (v *view) find(ref *api.JobRef) []*job.Job {
 	}
 	if ref.HasTask {
 		j := root.ArrayTask(ref.ID, ref.Task)
-		if j == nil {
+		if j == nil || ref.Task == job.NoTask { // which finds the array's rest, and a set with it has 512 MiB
 			return nil
 		}
 		return []*job.Job{oneTask(j, ref.Task)}

@@ -5,10 +5,12 @@ package query
 
 import (
 	"context"
+	"slices"
 
 	"muster/api"
 	"muster/ctld/service"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // Methods are the reading calls with their handlers. Every controller answers
@@ -64,10 +66,43 @@ func (s *jobStream) flush() error {
 	if err := s.ctx.Err(); err != nil {
 		return err
 	}
-	s.buf = wire.Encode(s.buf[:0], &s.list)
+	err := s.send(s.list.Jobs)
 	s.list.Jobs = s.list.Jobs[:0]
 	s.sent = true
+	return err
+}
+
+// send sends records in as many chunks as their length needs: those of one user must not make the
+// listings of all fail.
+func (s *jobStream) send(records []api.JobRecord) error {
+	list := s.list
+	list.Jobs = records
+	s.buf = wire.Encode(s.buf[:0], &list)
+	switch half := len(records) / 2; {
+	case len(s.buf) < api.MaxFrame:
+	case half > 0:
+		if err := s.send(records[:half]); err != nil {
+			return err
+		}
+		return s.send(records[half:])
+	default:
+		records[0].Steps = withShortTexts(records[0].Steps)
+		s.buf = wire.Encode(s.buf[:0], &list)
+	}
 	return s.r.Send(s.buf)
+}
+
+// withShortTexts cuts what a user wrote of steps, for a job whose record is longer than a frame.
+func withShortTexts(steps []job.Step) []job.Step {
+	const most = 32
+	steps = slices.Clone(steps)
+	for i := range steps {
+		s := &steps[i]
+		for _, text := range []*string{&s.Name, &s.Host, &s.Line, &s.Stdin, &s.Stdout, &s.Stderr} {
+			*text = (*text)[:min(len(*text), most)]
+		}
+	}
+	return steps
 }
 
 // close sends the rest; an answer has at least one chunk, so that the reader

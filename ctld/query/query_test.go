@@ -520,3 +520,18 @@ func TestAJobInAPartitionThatIsDownSaysSo(t *testing.T) {
 		delete(c.verdicts, id)
 	}
 }
+
+func TestLongRecordsFitIntoFrames(t *testing.T) {
+	var got api.JobList
+	s := &jobStream{ctx: t.Context(), r: &service.Request{Send: func(b []byte) error {
+		if len(b) >= api.MaxFrame {
+			t.Errorf("a chunk of %d bytes", len(b))
+		}
+		return wire.Decode(b, &got)
+	}}}
+	steps := slices.Repeat([]job.Step{{Line: strings.Repeat("x", 4096)}}, 5000)
+	s.list.Jobs = []api.JobRecord{{Steps: steps[:2500]}, {Steps: steps[:2500]}, {Steps: steps}}
+	if err := s.close(); err != nil || len(got.Jobs) != 3 || got.Jobs[1].Steps[0].Line != steps[0].Line || len(got.Jobs[2].Steps) != len(steps) {
+		t.Errorf("%d records, or not whole ones; %v", len(got.Jobs), err)
+	}
+}

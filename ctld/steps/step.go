@@ -224,7 +224,7 @@ const maxStepLine = 4096
 // step is the record of a plan.
 func (p *stepPlan) step() job.Step {
 	cut := func(text string) string { return text[:min(len(text), maxStepLine)] }
-	s := job.Step{Name: p.req.Name, Overlap: p.req.Overlap, Limit: p.req.Limit, Host: p.req.Host, PID: p.req.PID,
+	s := job.Step{Name: cut(p.req.Name), Overlap: p.req.Overlap, Limit: p.req.Limit, Host: p.req.Host, PID: p.req.PID,
 		Line: cut(p.req.Line), Stdin: cut(p.req.Stdin), Stdout: cut(p.req.Stdout), Stderr: cut(p.req.Stderr)}
 	if p.stride() > 0 {
 		s.Dist = p.req.Dist
