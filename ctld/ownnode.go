@@ -30,7 +30,7 @@ func ownBusiness(root *state.Root, node string, call *api.Call) bool {
 	if call.Method != api.MethodUpdateNode && call.Method != api.MethodUpdateJob {
 		return false
 	}
-	if wire.Decode(call.Body, &req) != nil || req.Action != "" && req.Action != "update" {
+	if wire.DecodeUntrusted(call.Body, &req) != nil || req.Action != "" && req.Action != "update" {
 		return false
 	}
 	named := false

@@ -20,7 +20,7 @@ const MaxText = 1024
 
 // Decode reads the request message of the call.
 func (r *Request) Decode(into wire.Message) error {
-	if err := wire.Decode(r.Body, into); err != nil {
+	if err := wire.DecodeUntrusted(r.Body, into); err != nil {
 		return api.Errorf(api.ErrInvalid, "%s: %v", r.Method, err)
 	}
 	return nil

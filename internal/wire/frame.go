@@ -29,5 +29,5 @@ func ReadFrame(r io.Reader, m Message, most int) error {
 	if _, err := io.ReadFull(r, b); err != nil {
 		return fmt.Errorf("message cut off: %w", err)
 	}
-	return Decode(b, m)
+	return DecodeUntrusted(b, m)
 }

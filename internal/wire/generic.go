@@ -1,5 +1,7 @@
 package wire
 
+import "unsafe"
+
 // ptr constrains P to be *T with a Code method.
 type ptr[T any] interface {
 	*T
@@ -79,7 +81,7 @@ func Pointer[T any, P ptr[T]](c *Coder, n int, v **T) {
 		}
 		return
 	}
-	if c.at(n, typeBytes) {
+	if c.at(n, typeBytes) && c.afford(unsafe.Sizeof(**v)) {
 		*v = new(T)
 		c.inner(P(*v))
 	}
@@ -96,7 +98,7 @@ func Slice[T any, P ptr[T]](c *Coder, n int, v *[]T) {
 		}
 		return
 	}
-	for c.at(n, typeBytes) {
+	for c.at(n, typeBytes) && c.afford(unsafe.Sizeof((*v)[0])) {
 		var none T
 		*v = append(*v, none)
 		c.inner(P(&(*v)[len(*v)-1])) // in its place: a T of its own would be as much memory again
@@ -111,7 +113,7 @@ func Pointers[T any, P ptr[T]](c *Coder, n int, v *[]*T) {
 		}
 		return
 	}
-	for c.at(n, typeBytes) {
+	for c.at(n, typeBytes) && c.afford(unsafe.Sizeof(*(*v)[0])) {
 		t := new(T)
 		c.inner(P(t))
 		*v = append(*v, t)
@@ -128,7 +130,7 @@ func Texts[T ~string](c *Coder, n int, v *[]T) {
 		}
 		return
 	}
-	for c.at(n, typeBytes) {
+	for c.at(n, typeBytes) && c.afford(unsafe.Sizeof((*v)[0])) {
 		*v = append(*v, T(c.text(c.take(c.varint()))))
 	}
 }
@@ -146,7 +148,7 @@ func Ints[T integer](c *Coder, n int, v *[]T) {
 	if c.at(n, typeBytes) {
 		b := c.take(c.varint())
 		in := Coder{buf: b, decoding: true}
-		for in.err == nil && in.pos < len(in.buf) {
+		for in.err == nil && in.pos < len(in.buf) && c.afford(unsafe.Sizeof((*v)[0])) {
 			u := in.varint()
 			i := int64(u>>1) ^ -int64(u&1)
 			t := T(i)

@@ -50,6 +50,8 @@ type Coder struct {
 	decoding bool
 	tag      uint64 // decoding: tag already read, 0 if none, ended if no field is left
 	err      error
+	// decoding: the memory that elements of lists may take, in bytes (0: any), and what they took
+	budget, spent uintptr
 	// Intern, if set, turns the bytes of short strings into strings when
 	// decoding; a restore of a million jobs shares names through it.
 	Intern func([]byte) string
@@ -72,6 +74,30 @@ func Encode(dst []byte, m Message) []byte {
 func Decode(b []byte, m Message) error {
 	c := Coder{buf: b, decoding: true}
 	return c.finish(m)
+}
+
+// What the lists of an untrusted message may take in memory, in bytes: a base, so much for each
+// byte of the message, and at most.
+const (
+	budgetBase    = 256 << 10
+	budgetPerByte = 32
+	budgetMax     = 32 << 20
+)
+
+// DecodeUntrusted is Decode for what a user or a node has written. It refuses a message whose lists
+// would take far more memory than it has bytes: an empty element has two, and may stand for a
+// struct of a thousand.
+func DecodeUntrusted(b []byte, m Message) error {
+	c := Coder{buf: b, decoding: true, budget: min(budgetBase+budgetPerByte*uintptr(len(b)), budgetMax)}
+	return c.finish(m)
+}
+
+// afford counts memory against the budget; false if that is used up.
+func (c *Coder) afford(bytes uintptr) bool {
+	if c.spent += bytes; c.budget != 0 && c.spent > c.budget {
+		c.Fail("its lists are too long; ask for less at a time")
+	}
+	return c.err == nil
 }
 
 // Next is Decode for the next of many messages that one coder reads, with its Intern.

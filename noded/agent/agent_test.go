@@ -419,3 +419,9 @@ func BenchmarkCall(b *testing.B) {
 		client.Close()
 	}
 }
+
+func TestLongCallsThatLastAreCounted(t *testing.T) {
+	if !counted(api.MethodWaitJob, largeFrame) || counted(api.MethodWaitJob, 100) || counted(api.MethodRun, largeFrame) {
+		t.Error("of calls that last, want those counted that have a controller keep a long request")
+	}
+}

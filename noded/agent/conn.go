@@ -114,7 +114,7 @@ func (c *conn) next(ctx context.Context) error {
 	if err := wire.Decode(payload, &call); err != nil || kind != api.FrameCall {
 		return c.refuse(api.Errorf(api.ErrInvalid, "the agent can not read the call (frame kind %d): %v", kind, err))
 	}
-	if !api.Lasts(call.method) {
+	if counted(call.method, len(payload)) {
 		if err := take(ctx, c.who.calls); err != nil {
 			return c.refuse(err)
 		}

@@ -119,7 +119,7 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	var call api.Call
 	r := &stepRun{c: c, start: new(api.StepStart), grant: new(api.Grant), over: map[uint32]bool{}}
-	err := errors.Join(wire.Decode(payload, &call), wire.Decode(call.Body, r.start))
+	err := errors.Join(wire.Decode(payload, &call), wire.DecodeUntrusted(call.Body, r.start))
 	// A daemon of root's connects only where a controller says.
 	if err == nil && (len(c.grant) == 0 || !bytes.Equal(c.grant, r.start.Grant)) {
 		err = c.agent.config.Identity.Verify(r.start.Grant, r.start.Signature, r.start.Certificate, identity.Controller)
@@ -249,7 +249,7 @@ func (r *stepRun) listen(b *branch, again bool, linked func()) (heard bool, err 
 			continue
 		}
 		var e api.StepEvent
-		if err := wire.Decode(m.Event, &e); err != nil {
+		if err := wire.DecodeUntrusted(m.Event, &e); err != nil {
 			return heard, fmt.Errorf("it sent something malformed: %w", err)
 		}
 		if m.Node != 0 {

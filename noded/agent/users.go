@@ -16,6 +16,15 @@ const (
 	largeFrame      = 1 << 20 // bytes
 )
 
+// lastingBytes is how long the request of a call that lasts may be without being one of userCalls.
+const lastingBytes = 64 << 10
+
+// counted tells whether a call is one of userCalls. Controllers keep only so many bytes for a host,
+// and one user must not have them all. A step that runs keeps nothing there.
+func counted(method string, bytes int) bool {
+	return !api.Lasts(method) || method != api.MethodRun && bytes > lastingBytes
+}
+
 // usersKept is how many users without a connection are remembered.
 const usersKept = 4096
 

@@ -71,7 +71,7 @@ func refused(stream pb.Node_StepServer, err error) error {
 // controller has signed.
 func (r *Runner) admitStep(m *pb.StepUp) (*step, error) {
 	st := &step{runner: r, number: m.Node, start: new(api.StepStart), grant: new(api.Grant), over: make(chan struct{}), feeding: make(chan []byte, 16), notices: make(chan string, 8)}
-	if err := wire.Decode(m.Start, st.start); err != nil {
+	if err := wire.DecodeUntrusted(m.Start, st.start); err != nil {
 		return nil, fmt.Errorf("malformed start of a step: %w", err)
 	}
 	g := st.grant

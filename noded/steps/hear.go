@@ -19,7 +19,7 @@ func (st *step) hear(daemon context.Context, stream pb.Node_StepServer) {
 			return
 		}
 		var in api.StepInput
-		if err := wire.Decode(m.Input, &in); err != nil {
+		if err := wire.DecodeUntrusted(m.Input, &in); err != nil {
 			return
 		}
 		if in.Leave {

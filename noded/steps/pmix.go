@@ -83,7 +83,7 @@ func hearPMIx(c net.Conn, m wire.Message) error {
 	if err != nil {
 		return err
 	}
-	return wire.Decode(payload, m)
+	return wire.DecodeUntrusted(payload, m)
 }
 
 // met implements mpiServer.
