@@ -56,7 +56,7 @@ func (s *server) call(in *pb.CallRequest, stream replies) error {
 		return status.Error(codes.Unauthenticated, "nobody knows who calls")
 	}
 	var r service.Request
-	if err := errors.Join(wire.Decode(in.Call, &r.Call), wire.Decode(in.Caller, &r.Caller)); err != nil {
+	if err := errors.Join(wire.Decode(in.Call, &r.Call), wire.DecodeUntrusted(in.Caller, &r.Caller)); err != nil {
 		return end(stream, &api.End{Err: api.Errorf(api.ErrInvalid, "malformed call: %v", err)})
 	}
 	m, ok := s.c.methods[r.Method]
@@ -73,6 +73,7 @@ func (s *server) call(in *pb.CallRequest, stream replies) error {
 		}
 	}()
 	if err := s.c.authorize(stream.Context(), peer, &r, m); err != nil {
+		r.Caller = api.Caller{UID: nobody, User: "nobody"} // no counter is kept for each user that a host makes up
 		rpc.Refuse(stream.Context())
 		return end(stream, &api.End{Err: err})
 	}
@@ -84,6 +85,12 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 	here, err := c.answersHere(ctx, r, m)
 	if err != nil {
 		return end(stream, &api.End{Err: apiError(err)})
+	}
+	if turn := rpc.ReadTurn(ctx); turn != nil && !m.Leader && !api.Lasts(m.Name) {
+		if stream, err = pace(stream, turn); err != nil {
+			return err
+		}
+		defer turn.End()
 	}
 	if !here {
 		return c.forward(ctx, in, &r.Caller, stream)

@@ -25,17 +25,28 @@ const callWorkers = 64
 // answersAtOnce is how many answers go into one message.
 const answersAtOnce = 64
 
+// maxUnanswered is how many calls of a stream are taken whose answers are not sent yet. A host that
+// does not read is not read from.
+const maxUnanswered = 8192
+
 // shared is a stream of calls that are answered shortly. Its goroutines end with it.
 type shared struct {
-	server  *server
-	ctx     context.Context
-	work    chan *pb.NumberedCall // to workers that have none
-	answers *funnel.Funnel[*pb.NumberedAnswer]
+	server     *server
+	ctx        context.Context
+	work       chan *pb.NumberedCall // to workers that have none
+	unanswered chan struct{}         // has an element for each
+	answers    *funnel.Funnel[*pb.NumberedAnswer]
 }
 
 // Calls implements pb.ControllerServer.
 func (s *server) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]) error {
-	c := &shared{server: s, ctx: stream.Context(), work: make(chan *pb.NumberedCall), answers: funnel.New[*pb.NumberedAnswer]()}
+	release, err := rpc.Share(stream.Context())
+	if err != nil {
+		return err
+	}
+	defer release()
+	c := &shared{server: s, ctx: stream.Context(), work: make(chan *pb.NumberedCall),
+		unanswered: make(chan struct{}, maxUnanswered), answers: funnel.New[*pb.NumberedAnswer]()}
 	ended := make(chan error, 1)
 	go func() { ended <- c.hear(stream.Recv) }()
 	for {
@@ -62,6 +73,9 @@ func (c *shared) answer(send func(*pb.CallsDown) error) error {
 		if err := send(&pb.CallsDown{Answers: list}); err != nil {
 			return err
 		}
+		for range list {
+			<-c.unanswered
+		}
 	}
 	return nil
 }
@@ -75,6 +89,11 @@ func (c *shared) hear(recv func() (*pb.CallsUp, error)) error {
 			return err
 		}
 		for _, call := range m.Calls {
+			select {
+			case c.unanswered <- struct{}{}:
+			case <-c.ctx.Done():
+				return c.ctx.Err()
+			}
 			select {
 			case c.work <- call:
 				continue
@@ -116,6 +135,10 @@ func (c *shared) take(call *pb.CallRequest, a *answer) error {
 	size := len(call.GetCall()) + len(call.GetCaller())
 	if call == nil || size > rpc.SharedBytes {
 		return status.Errorf(codes.InvalidArgument, "a call of %d bytes does not share a stream", size)
+	}
+	var head api.Call
+	if wire.Decode(call.Call, &head) == nil && head.Method != api.MethodSubmit { // the whole answer is kept in memory
+		return status.Error(codes.InvalidArgument, "only submits share a stream")
 	}
 	release, err := rpc.Hold(c.ctx, size)
 	if err != nil {

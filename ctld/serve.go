@@ -3,10 +3,12 @@ package ctld
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 
 	"muster/api/identity"
 	"muster/api/pb"
@@ -38,9 +40,19 @@ func onlyController(ctx context.Context, what string) (name string, err error) {
 	return peer.Name, nil
 }
 
+// refuseUnread refuses the unary calls, which are for controllers, before their messages are read:
+// the bounds of a host count streams only.
+func refuseUnread(ctx context.Context, call *tap.Info) (_ context.Context, err error) {
+	switch "/" + strings.TrimPrefix(call.FullMethodName, "/") {
+	case pb.Controller_Index_FullMethodName, pb.Controller_Hashes_FullMethodName:
+		_, err = onlyController(ctx, "calls "+call.FullMethodName)
+	}
+	return ctx, err
+}
+
 // serve answers other daemons until ctx ends, and then lets short calls finish.
 func (c *Controller) serve(ctx context.Context, port *rpc.Listener) error {
-	g := rpc.NewServer()
+	g := rpc.NewServer(grpc.InTapHandle(refuseUnread))
 	pb.RegisterControllerServer(g, &server{c: c, stop: ctx.Done(), busy: newAbreast()})
 	stopped := make(chan struct{})
 	go func() {

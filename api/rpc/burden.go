@@ -18,6 +18,7 @@ import (
 const (
 	hostStreams = 4096      // open at once: a login host has one for each srun and salloc
 	hostReading = 8         // first messages that are on their way, each of up to maxMessage
+	hostShared  = 8         // streams that calls share: an agent has one, and some that are dead
 	hostBytes   = 256 << 20 // of first messages whose calls are not answered yet
 	// refusedWait is between two calls that are refused to a host: those that it may not make are
 	// no work for others to wait for. Its other calls go past them.
@@ -40,13 +41,16 @@ type burden struct {
 	all      *burdens
 	reading  chan struct{} // has room for hostReading
 	refusing chan struct{} // has room for one
+	sharing  chan struct{} // has room for hostShared
+	lanes    lanes
 
 	// guarded by burdens.mu
 	streams, bytes int
 }
 
 func newBurden(who identity.Peer, all *burdens) *burden {
-	return &burden{who: who, all: all, reading: make(chan struct{}, hostReading), refusing: make(chan struct{}, 1)}
+	return &burden{who: who, all: all, reading: make(chan struct{}, hostReading), refusing: make(chan struct{}, 1),
+		sharing: make(chan struct{}, hostShared), lanes: newLanes()}
 }
 
 // refuse returns when another call of the host may be refused.
@@ -117,6 +121,20 @@ func Hold(ctx context.Context, bytes int) (release func(), err error) {
 		return nil, err
 	}
 	return func() { h.all.leave(h.who, h, bytes) }, nil
+}
+
+// Share counts a stream that calls share. release must be called at its end.
+func Share(ctx context.Context) (release func(), err error) {
+	h, ok := ctx.Value(refusal{}).(*burden)
+	if !ok {
+		return func() {}, nil
+	}
+	select {
+	case h.sharing <- struct{}{}:
+		return func() { <-h.sharing }, nil
+	default:
+		return nil, tooMuch(h.who)
+	}
 }
 
 func tooMuch(who identity.Peer) error {

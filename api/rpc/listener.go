@@ -29,6 +29,10 @@ const (
 	handshakesMax = 4096
 )
 
+// hostConnections is how many connections one host needs at most, with those that are dead and not
+// known to be. Each takes a descriptor, which raft's log needs, too.
+const hostConnections = 128
+
 // Listener is the port of a controller: it shakes hands, and hands each
 // connection to raft or to gRPC.
 type Listener struct {
@@ -37,6 +41,8 @@ type Listener struct {
 	config     *tls.Config
 	log        *slog.Logger
 	turns      turns
+	greeting   crowd // in their handshake, by address
+	hosts      crowd // after it, by certificate
 	raft, grpc *side
 	join       *side
 	stop       context.CancelFunc
@@ -112,6 +118,9 @@ func (l *Listener) accept(ctx context.Context) {
 				return
 			}
 		}
+		if len(slots) == cap(slots) {
+			l.greeting.evict(hostConnections)
+		}
 		select {
 		case slots <- struct{}{}:
 		case <-ctx.Done():
@@ -131,7 +140,10 @@ func (l *Listener) greet(ctx context.Context, raw net.Conn) {
 	conn := tls.Server(g, l.config)
 	within, cancel := context.WithTimeout(ctx, handshakeTime)
 	defer cancel()
+	address, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
+	shaken, _ := l.greeting.add(address, raw, handshakesMax)
 	err := conn.HandshakeContext(within)
+	shaken()
 	g.leave()
 	if errors.Is(err, errCrowded) {
 		l.log.Debug("connection refused", "from", raw.RemoteAddr().String(), "err", err)
@@ -154,6 +166,9 @@ func (l *Listener) greet(ctx context.Context, raw net.Conn) {
 		return
 	}
 	switch proto := conn.ConnectionState().NegotiatedProtocol; {
+	case !l.count(g, peer):
+		l.log.Warn("connection refused: the host has too many", "from", address, "peer", peer.String())
+		conn.Close()
 	case proto == protoGRPC:
 		l.grpc.hand(ctx, conn)
 	case proto == protoRaft && peer.Role == identity.Controller:
@@ -162,6 +177,15 @@ func (l *Listener) greet(ctx context.Context, raw net.Conn) {
 		l.log.Warn("connection refused", "from", raw.RemoteAddr().String(), "peer", peer.String(), "protocol", proto)
 		conn.Close()
 	}
+}
+
+// count counts a connection until it is closed; false if its host has too many.
+func (l *Listener) count(g *guest, who identity.Peer) (ok bool) {
+	if who.Role == identity.Controller {
+		return true
+	}
+	g.closed, ok = l.hosts.add(who.String(), g, hostConnections)
+	return ok
 }
 
 // DialRaft connects to another controller's raft.

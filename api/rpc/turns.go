@@ -34,7 +34,8 @@ type guest struct {
 	self    *identity.Identity // who is visited
 	turns   turns
 	came    time.Time
-	holding bool // belongs to the goroutine that shakes hands
+	closed  func() // is told of Close; nil: nobody
+	holding bool   // belongs to the goroutine that shakes hands
 }
 
 // enter waits for the first turn.
@@ -68,4 +69,12 @@ func (g *guest) Read(b []byte) (int, error) {
 	n, err := g.Conn.Read(b)
 	g.turns <- struct{}{}
 	return n, err
+}
+
+// Close implements net.Conn.
+func (g *guest) Close() error {
+	if g.closed != nil {
+		g.closed()
+	}
+	return g.Conn.Close()
 }
