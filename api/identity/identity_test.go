@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func authority(t *testing.T, cluster string) *Authority {
+func authority(t testing.TB, cluster string) *Authority {
 	t.Helper()
 	a, err := NewAuthority(cluster, time.Now())
 	if err != nil {
@@ -20,7 +20,7 @@ func authority(t *testing.T, cluster string) *Authority {
 	return a
 }
 
-func issue(t *testing.T, a *Authority, role Role, name string, now time.Time) *Identity {
+func issue(t testing.TB, a *Authority, role Role, name string, now time.Time) *Identity {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "certs")
 	if err := a.Issue(dir, role, name, now); err != nil {

@@ -49,3 +49,21 @@ func TestUserTokens(t *testing.T) {
 		}
 	}
 }
+
+func FuzzReadUserToken(f *testing.F) {
+	now := time.Now()
+	c1 := issue(f, authority(f, "ours"), Controller, "c1", now)
+	good, err := c1.UserToken(User{UID: 1001, Name: "alice"}, now, time.Hour)
+	if err != nil {
+		f.Fatal(err)
+	}
+	parts := strings.Split(good, ".")
+	header, _ := base64.RawURLEncoding.DecodeString(parts[0])
+	f.Add(header, parts[1]+"."+parts[2])
+	f.Fuzz(func(t *testing.T, header []byte, rest string) {
+		who, _, err := c1.ReadUserToken(base64.RawURLEncoding.EncodeToString(header)+"."+rest, now)
+		if err == nil && who.UID != 1001 {
+			t.Errorf("taken for a token of %+v", who)
+		}
+	})
+}
