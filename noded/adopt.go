@@ -51,7 +51,7 @@ func (n *Node) startShepherd() error {
 	}
 	go cmd.Wait() // takes its exit status whenever that comes
 	pid := strconv.Itoa(cmd.Process.Pid) + "\n"
-	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, "shepherd.pid"), []byte(pid), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, shepherd.PIDFile), []byte(pid), 0o600); err != nil {
 		return fmt.Errorf("process id of the shepherd: %w", err)
 	}
 	return nil

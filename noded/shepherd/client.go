@@ -15,10 +15,14 @@ import (
 // socketName is the shepherd's socket in the daemon's data directory.
 const socketName = "shepherd.sock"
 
+// PIDFile is where the daemon notes the process id of its shepherd, in its data directory.
+const PIDFile = "shepherd.pid"
+
 // Client is the daemon's end of the connection to its shepherd.
 type Client struct {
-	peer *peer
-	r    *bufio.Reader
+	peer  *peer
+	r     *bufio.Reader
+	watch *watchdog
 }
 
 // Connect connects to the shepherd that serves a data directory and returns all
@@ -38,17 +42,22 @@ func Connect(dataDir string) (*Client, *Welcome, error) {
 		c.Close()
 		return nil, nil, fmt.Errorf("connect to the shepherd: %w", err)
 	}
-	cl := &Client{peer: newPeer(c), r: bufio.NewReaderSize(c, 64<<10)}
+	cl := &Client{peer: newPeer(c), r: bufio.NewReaderSize(c, 64<<10), watch: newWatchdog(dataDir)}
+	cl.watch.expect(Key{})
 	var e Event
 	if err := readFrame(cl.r, &e); err != nil || e.Welcome == nil {
 		cl.Close()
 		return nil, nil, fmt.Errorf("the shepherd did not greet: %v", err)
 	}
+	cl.watch.heard(&e)
 	return cl, e.Welcome, nil
 }
 
 // Launch has a process started; a Started or Failed event answers.
-func (c *Client) Launch(s *Spec) { c.peer.send(&Request{Launch: s}) }
+func (c *Client) Launch(s *Spec) {
+	c.watch.expect(s.Key)
+	c.peer.send(&Request{Launch: s})
+}
 
 // Signal has a signal sent.
 func (c *Client) Signal(s *Signal) { c.peer.send(&Request{Signal: s}) }
@@ -84,11 +93,15 @@ func (c *Client) Next() (*Event, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.watch.heard(e)
 	return e, nil
 }
 
 // Close ends the connection; the shepherd and its processes live on.
-func (c *Client) Close() { c.peer.close() }
+func (c *Client) Close() {
+	c.watch.stop()
+	c.peer.close()
+}
 
 // Command says how a shepherd is started.
 type Command struct {
