@@ -113,7 +113,8 @@ func restoreCommand() *cli.Command {
 		UsageText: "muster restore --dir DIR --name NAME FILE\n\n" +
 			"No controller of the old cluster may run any more. Start the new one with --data DIR/data, --config\n" +
 			"DIR/cluster.toml and --certs DIR/certs; then start others with --join and add them. What ran when the backup was\n" +
-			"made is ended: it waits again if it may be requeued, else it is NODE_FAIL. What was submitted later is not known.",
+			"made is ended: it waits again if it may be requeued, else it is NODE_FAIL. What was submitted later is not known.\n" +
+			"When the nodes have connected and ended what they ran, start their daemons again: they remember job ids.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "dir", Usage: "directory to make", Required: true},
 			&cli.StringFlag{Name: "name", Usage: "of the controller, one of the cluster file's", Required: true},

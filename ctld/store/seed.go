@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -19,8 +20,10 @@ type Seed struct {
 	snaps raft.SnapshotStore
 }
 
-// seedTerm is raft's term of a state that no log of this cluster led to.
-const seedTerm = 1
+// seedTerm is raft's term of a state that no log of this cluster led to. Nodes pass over what a
+// leader says whose term is lower than one that they have heard, so it is above all terms of the
+// cluster that was lost, also if that was itself restored.
+func seedTerm() uint64 { return uint64(time.Now().Unix()) }
 
 // NewSeed begins a new directory, of a cluster with the members of cfg.
 func NewSeed(cfg Config) (*Seed, error) {
@@ -46,11 +49,12 @@ func (s *Seed) State(root *state.Root) error {
 	if err := s.s.blobs.flush(); err != nil {
 		return err
 	}
-	if err := s.s.bolt.SetUint64([]byte("CurrentTerm"), seedTerm); err != nil {
+	term := seedTerm()
+	if err := s.s.bolt.SetUint64([]byte("CurrentTerm"), term); err != nil {
 		return fmt.Errorf("raft log in %s: %w", s.s.cfg.Dir, err)
 	}
 	_, trans := raft.NewInmemTransport("") // it only writes addresses into the snapshot
-	sink, err := s.snaps.Create(raft.SnapshotVersionMax, root.Index(), seedTerm, configuration(s.s.cfg.Members), 1, trans)
+	sink, err := s.snaps.Create(raft.SnapshotVersionMax, root.Index(), term, configuration(s.s.cfg.Members), 1, trans)
 	if err != nil {
 		return err
 	}

@@ -70,6 +70,30 @@ func TestAClusterIsRestoredFromABackup(t *testing.T) {
 	waitFor(t, "the requeued job runs", func() bool { return states(c)[again] == "RUNNING" })
 }
 
+// A node that has heard of later terms than the backup obeys the restored controller.
+func TestANodeThatRanOnFollowsARestoredCluster(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root: a backup holds the scripts of all users")
+	}
+	c := cluster.Up(t, "--controllers", "3", "--nodes", "1")
+	held := strings.TrimSpace(c.Good(c.Dir, "sbatch", "--parsable", "-H", "-o", "/dev/null", "--wrap", "true"))
+	file, restored := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "restored")
+	c.Good(c.Dir, "muster", "backup", "--certs", filepath.Join(c.Dir, "ctld", "c1", "certs"), file)
+	controllers(t, c, "transfer")
+	c.Good(c.Dir, "sbatch", "--wait", "-o", "/dev/null", "--wrap", "true")
+	for _, name := range []string{"ctld/c1", "ctld/c2", "ctld/c3"} {
+		c.Kill(name)
+	}
+	c.Good(c.Dir, "muster", "restore", "--dir", restored, "--name", "c1", file)
+	if info, err := os.Stat(restored); err != nil || info.Mode()&0o001 == 0 {
+		t.Errorf("a controller that is not root can't reach what was restored (%v)", err)
+	}
+	begin(t, c, "c1", "ctld", "--name", "c1", "--data", filepath.Join(restored, "data"), "--certs", filepath.Join(restored, "certs"),
+		"--config", filepath.Join(restored, "cluster.toml"), "--allow-root")
+	c.Good(c.Dir, "scontrol", "release", held)
+	waitFor(t, "the job has run", func() bool { return states(c)[held] == "COMPLETED" })
+}
+
 // states are the states of all jobs by sacct.
 func states(c *cluster.Cluster) map[string]string {
 	out := map[string]string{}
