@@ -8,7 +8,7 @@ import (
 
 // FuzzStepMessages: what daemons that run as root read from srun and from the helpers of MPI.
 func FuzzStepMessages(f *testing.F) {
-	f.Add(wire.Encode(nil, &StepStart{Grant: []byte("g"), Resume: &StepResume{Over: []uint32{1}}}))
+	f.Add(wire.Encode(nil, &StepStart{Resume: &StepResume{Over: []uint32{1}}}))
 	f.Add(wire.Encode(nil, &StepEvent{Exit: &TaskExit{Task: 1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, m := range []wire.Message{new(StepStart), new(StepInput), new(StepEvent), new(Meeting), new(PMIxReady), new(AdoptRequest)} {
