@@ -519,6 +519,8 @@ type Output struct {
 	// End is how much the task has written to the stream with this; 0 for what a node has to
 	// say itself. A node's daemon that was started anew sends again what srun may not have.
 	End uint64
+	// EOF marks the end of a stream whose last line has no newline. The task's exit may come before it.
+	EOF bool
 }
 
 // Code implements wire.Message.
@@ -527,6 +529,7 @@ func (o *Output) Code(w *wire.Coder) {
 	w.Bool(2, &o.Error)
 	w.Bytes(3, &o.Data)
 	w.Uint64(4, &o.End)
+	w.Bool(5, &o.EOF)
 }
 
 // TaskStarted says that a task runs.

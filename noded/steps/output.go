@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -24,6 +25,10 @@ type output struct {
 	// direct: what is written goes through this daemon's memory, since there is no room for the file.
 	direct bool
 	end    uint64 // bytes that the task has written
+
+	midLine bool // the last byte sent was not a newline
+	overdue bool // the deadline of expire has been renewed
+	tail    int  // bytes read since then
 
 	mu   sync.Mutex // for what follows
 	kept int        // descriptor of the file; -1: none yet
@@ -94,10 +99,48 @@ func (o *output) relay() {
 		o.task.step.line.awaitRoom()
 		n, err = o.read(buf)
 		o.send(buf[:n], o.end)
+		if o.overdue {
+			o.tail += n
+		}
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			err = o.extend()
+		}
+	}
+	if o.midLine {
+		o.task.step.send(&api.StepEvent{Output: &api.Output{Task: o.task.rank, Error: o.error, EOF: true}})
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, os.ErrClosed) {
 		o.task.step.runner.cfg.Log.Warn("output of a task", "job", o.task.key.Job, "task", o.task.key.String(), "err", err)
 	}
+}
+
+// expire limits the wait for the end of the stream once the task has ended: a process that it left
+// behind may hold the pipe open.
+func (o *output) expire() {
+	if o != nil && o.pipe != nil {
+		o.pipe.SetReadDeadline(time.Now().Add(tailWait))
+	}
+}
+
+// tailBytes is more than a pipe and a terminal can hold. What follows it was not written by a task
+// that has ended.
+const tailBytes = 2 << 20
+
+// extend renews the deadline if the pipe still has data, since the time was then spent waiting for
+// srun. Otherwise it returns io.EOF.
+func (o *output) extend() error {
+	conn, err := o.pipe.SyscallConn()
+	if err != nil {
+		return err
+	}
+	pending := 0 // also for a pipe that has been closed
+	conn.Control(func(fd uintptr) { pending, _ = unix.IoctlGetInt(int(fd), unix.TIOCINQ) })
+	if pending == 0 || o.tail > tailBytes {
+		return io.EOF
+	}
+	o.overdue = true
+	o.expire()
+	return nil
 }
 
 // send gives a piece to srun, which ends so many bytes after the beginning of the stream.
@@ -108,6 +151,7 @@ func (o *output) send(piece []byte, end uint64) {
 	if o.direct {
 		end = 0
 	}
+	o.midLine = piece[len(piece)-1] != '\n'
 	o.task.step.sendOf(o, &api.StepEvent{Output: &api.Output{Task: o.task.rank, Error: o.error, Data: piece, End: end}})
 }
 
@@ -158,6 +202,9 @@ func (o *output) begin() error {
 			return err
 		}
 	})
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		ready[0].Revents, err = unix.POLLIN, o.extend()
+	}
 	if err != nil {
 		return err
 	}
@@ -234,7 +281,7 @@ func (o *output) confirmed(end uint64) {
 	}
 }
 
-// stop gives up on what processes that were left behind hold open.
+// stop closes the pipe.
 func (o *output) stop() {
 	if o != nil && o.pipe != nil {
 		o.pipe.Close()

@@ -214,12 +214,9 @@ func (st *step) prepare() error {
 
 // drain waits for the rest of the output.
 func (st *step) drain() {
-	late := time.AfterFunc(tailWait, func() {
-		for _, t := range st.tasks {
-			t.cut()
-		}
-	})
-	defer late.Stop()
+	for _, t := range st.tasks {
+		t.expire()
+	}
 	for _, t := range st.tasks {
 		t.reading.Wait()
 	}

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -180,9 +179,8 @@ func (t *task) failed(f *shepherd.Failure) {
 	if t.pid == 0 {
 		t.read()
 	}
-	late := time.AfterFunc(tailWait, t.cut) // muster-pmix may hold its error output open
+	t.expire() // muster-pmix may hold its error output open
 	t.reading.Wait()
-	late.Stop()
 	exit := &api.TaskExit{Task: t.rank, Status: f.Errno}
 	switch f.Fault {
 	case shepherd.FaultExec:
@@ -218,14 +216,15 @@ func (t *task) exited(ctx context.Context, e *shepherd.Exit) {
 	t.step.sendLater(&api.StepEvent{Exit: exit})
 }
 
-// cut gives up on output that processes left behind hold open.
-func (t *task) cut() {
-	t.out.stop()
-	t.err.stop()
+// expire limits the wait for output that processes left behind hold open.
+func (t *task) expire() {
+	t.out.expire()
+	t.err.expire()
 }
 
 // close closes all that is open.
 func (t *task) close() {
 	t.closeInput()
-	t.cut()
+	t.out.stop()
+	t.err.stop()
 }

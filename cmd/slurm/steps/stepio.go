@@ -222,13 +222,8 @@ func (s *stepIO) run() int {
 		}
 		s.event(&e)
 	}
-	for k, rest := range s.parts {
-		switch {
-		case len(rest) > 0 && s.c.o.Run.Label:
-			s.line(k, append(rest, '\n'))
-		case len(rest) > 0: // came after the task's end
-			s.raw(k, rest)
-		}
+	for k := range s.parts {
+		s.flush(k)
 	}
 	if s.ended < s.grant.Tasks && s.code == 0 {
 		return 1
@@ -281,7 +276,6 @@ func (s *stepIO) exit(node string, number uint32, x *api.TaskExit) {
 	s.back.end.Add(number, x)
 	s.mu.Unlock()
 	s.ended++
-	s.last(x.Task)
 	line := exitLine{node: node, step: s.id(), tasks: []uint32{x.Task}, status: x.Status<<8 | uint32(x.Signal)}
 	code := int(x.Status)
 	switch {

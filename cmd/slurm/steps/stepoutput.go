@@ -10,6 +10,10 @@ import (
 // write shows what a task wrote: whole lines, so that those of several tasks do not mix.
 func (s *stepIO) write(o *api.Output) {
 	k := partKey{o.Task, o.Error}
+	if o.EOF {
+		s.flush(k)
+		return
+	}
 	data := s.fresh(k, o)
 	at := 0
 	if o.Error {
@@ -55,15 +59,15 @@ func (s *stepIO) lines(k partKey, data []byte) {
 	s.parts[k] = append(s.parts[k][:0], data[end:]...)
 }
 
-// last shows what a task that has ended left without the end of a line. With labels that is done
-// when the step is over.
-func (s *stepIO) last(task uint32) {
-	for _, k := range []partKey{{task, false}, {task, true}} {
-		if !s.c.o.Run.Label {
-			s.raw(k, s.parts[k])
-			delete(s.parts, k)
-		}
+// flush shows the incomplete last line of a stream that has ended.
+func (s *stepIO) flush(k partKey) {
+	rest := s.parts[k]
+	delete(s.parts, k)
+	if len(rest) > 0 && s.c.o.Run.Label {
+		s.line(k, append(rest, '\n'))
+		return
 	}
+	s.raw(k, rest)
 }
 
 // fresh is what of a piece has not come before. A node whose daemon was killed sends again what it does not

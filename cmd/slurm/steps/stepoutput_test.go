@@ -31,7 +31,7 @@ func TestLinesOfTasksStayWhole(t *testing.T) {
 		for _, p := range c.pieces {
 			task := uint32(p[0] - '0')
 			if len(p) == 1 {
-				s.last(task)
+				s.write(&api.Output{Task: task, EOF: true})
 			} else {
 				s.write(&api.Output{Task: task, Data: []byte(p[1:])})
 			}

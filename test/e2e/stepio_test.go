@@ -1,0 +1,37 @@
+package e2e
+
+import (
+	"testing"
+
+	"muster/test/cluster"
+)
+
+// shellCase is a command line and its standard output.
+type shellCase struct{ name, command, want string }
+
+// runShellCases runs each case in a directory of its own, on one cluster of two nodes. A case that
+// hangs is killed.
+func runShellCases(t *testing.T, cases []shellCase) {
+	c := cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "8", "--mem", "4000", "--gres", "gpu:2")
+	for _, one := range cases {
+		t.Run(one.name, func(t *testing.T) {
+			s := &site{Cluster: c, t: t, dir: t.TempDir()}
+			stdout, stderr, code := s.srun("timeout", "-s", "KILL", "40", "sh", "-c", one.command)
+			if stdout != one.want || code != 0 {
+				t.Errorf("%s\nexit code %d, output %q, want %q\n%s", one.command, code, stdout, one.want, stderr)
+			}
+		})
+	}
+}
+
+// TestStepOutput: all that tasks write arrives, in whole lines and in the right place.
+func TestStepOutput(t *testing.T) {
+	runShellCases(t, []shellCase{
+		// The reader pauses for longer than a node waits for pipes that stay open.
+		{"slow reader", `srun -N1 -n64 -O sh -c 'head -c 65000 /dev/zero; touch done.$SLURM_PROCID' |
+(until [ $(ls | wc -l) = 64 ]; do sleep 0.1; done; sleep 3; wc -c)`, "4160000\n"},
+		{"exit overtakes output", `seq 100000 199999 >lines; srun -N1 -n32 -O cat lines | awk 'length != 6 {n++} END {print n+0, NR}'`, "0 3200000\n"},
+		{"last line without newline", `mkfifo seen; srun -N1 -n2 sh -c 'if [ $SLURM_PROCID = 0 ]; then printf a; else cat seen; fi' |
+(head -c1; echo b >seen; cat)`, "ab\n"},
+	})
+}
