@@ -324,6 +324,9 @@ type StepStart struct {
 	// Known are keys and values in turns that the processes of an MPI program find, which was started by
 	// another (MPI_Comm_spawn).
 	Known []string
+
+	// RelayStderr: standard error goes to srun even though Stdout names a file.
+	RelayStderr bool
 }
 
 // Who gets srun's standard input.
@@ -370,6 +373,7 @@ func (s *StepStart) Code(w *wire.Coder) {
 	w.String(36, &s.MemBind)
 	wire.Texts(w, 37, &s.Known)
 	w.Bool(38, &s.ShareDevices)
+	w.Bool(39, &s.RelayStderr)
 }
 
 // DirectNodes is a StepStart.Width with which no node is reached through another.

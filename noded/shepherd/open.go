@@ -39,7 +39,7 @@ func open(s *Spec) (*streams, error) {
 	if f.in, err = unix.Open(in, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NOCTTY, 0); err != nil {
 		return nil, fmt.Errorf("could not open stdin file %s: %w", in, err)
 	}
-	if f.out, err = openOutput(s.Stdout, s.Append); err != nil {
+	if f.out, err = s.files.open(s.Stdout, s.Append); err != nil {
 		f.close()
 		return nil, fmt.Errorf("could not open stdout file %s: %w", s.Stdout, err)
 	}
@@ -50,7 +50,7 @@ func open(s *Spec) (*streams, error) {
 		}
 		return f, nil
 	}
-	if f.err, err = openOutput(s.Stderr, s.Append); err != nil {
+	if f.err, err = s.files.open(s.Stderr, s.Append); err != nil {
 		f.close()
 		return nil, fmt.Errorf("could not open stderr file %s: %w", s.Stderr, err)
 	}

@@ -29,8 +29,9 @@ type Server struct {
 	procs    map[Key]*proc
 	exits    map[Key]Exit
 	failures map[Key]Failure
-	held     map[Key]*pipes // until the end of the process is taken
-	conn     *peer          // nil: nobody is connected
+	held     map[Key]*pipes     // until the end of the process is taken
+	files    map[Key]*stepFiles // by stepKey
+	conn     *peer              // nil: nobody is connected
 }
 
 // proc is a process that was asked for and has not been reaped.
@@ -53,8 +54,8 @@ func NewServer(log *slog.Logger) (*Server, error) {
 		procs:    map[Key]*proc{},
 		exits:    map[Key]Exit{},
 		failures: map[Key]Failure{},
-		held:     map[Key]*pipes{},
-		leases:   newLeases(log),
+		held:     map[Key]*pipes{}, files: map[Key]*stepFiles{},
+		leases: newLeases(log),
 	}
 	r, err := newReaper(s.ended)
 	if err != nil {
@@ -189,6 +190,7 @@ func (s *Server) do(q *Request) {
 			s.held[k].drop()
 			delete(s.held, k)
 		}
+		delete(s.files, k.stepKey()) // the tasks of a step are taken together
 		delete(s.exits, k)
 		delete(s.failures, k)
 	}
@@ -216,6 +218,7 @@ func (s *Server) launch(spec *Spec) {
 	}
 	p := &proc{pidfd: -1}
 	s.procs[spec.Key] = p
+	spec.files = s.filesOf(spec.Key)
 	err := s.threads.run(func(t *thread) {
 		c, fail := t.start(spec, func() bool { return s.wanted(spec.Key, p) })
 		switch {

@@ -89,6 +89,8 @@ type Spec struct {
 	// Wire is a socket of the daemon (ListenWire) to which the process has a connection
 	// as its descriptor WireFD. "": none.
 	Wire string
+
+	files *stepFiles // set by the shepherd
 }
 
 // Code implements wire.Message.

@@ -104,7 +104,7 @@ func (t *task) file(pattern string) string {
 	short, _, _ := strings.Cut(st.runner.cfg.Node, ".")
 	name := slurm.ExpandPattern(pattern, &slurm.Names{
 		Job: st.grant.Job, ArrayJob: st.start.ArrayJob, ArrayTask: st.start.ArrayTask, Name: st.start.JobName,
-		User: st.job.Launch.User, Node: short, NodeIndex: st.number, Rank: st.start.Before + t.rank, Step: stepName(st.grant.Step),
+		User: st.job.Launch.User, Node: short, NodeIndex: st.start.NodesBefore + st.number, Rank: st.start.Before + t.rank, Step: stepName(st.grant.Step),
 		SLUID: string(format.AppendSLUID(nil, st.job.Launch.GetInfo().GetSluid())),
 	})
 	if !filepath.IsAbs(name) {

@@ -58,7 +58,7 @@ func (t *task) open() error {
 	if failed == nil && (t.terminal || s.Stdout == "") {
 		t.out, failed = t.openOutput("out")
 	}
-	if failed == nil && !t.terminal && s.Stdout == "" && s.Stderr == "" {
+	if failed == nil && !t.terminal && (s.Stdout == "" || s.RelayStderr) && s.Stderr == "" {
 		t.err, failed = t.openOutput("err")
 	}
 	return failed

@@ -31,6 +31,10 @@ func TestStepOutput(t *testing.T) {
 		{"slow reader", `srun -N1 -n64 -O sh -c 'head -c 65000 /dev/zero; touch done.$SLURM_PROCID' |
 (until [ $(ls | wc -l) = 64 ]; do sleep 0.1; done; sleep 3; wc -c)`, "4160000\n"},
 		{"exit overtakes output", `seq 100000 199999 >lines; srun -N1 -n32 -O cat lines | awk 'length != 6 {n++} END {print n+0, NR}'`, "0 3200000\n"},
+		{"file for a node", `echo old >out0; srun -N1 -n32 -O -o out%n echo new; uniq -c out0 | xargs`, "32 new\n"},
+		{"file for a node of each component", `salloc -N2 srun -o out%n echo a : -o out%n echo b; cat out0 out1`, "a\nb\n"},
+		{"one error file beside files for tasks", `srun -n2 -o out%t -e err sh -c 'echo o; echo e >&2'; cat out0 out1 err`, "o\no\ne\ne\n"},
+		{"user name in a pattern", `env -u USER srun -o out.%u echo a; cat out.$(id -un)`, "a\n"},
 		{"last line without newline", `mkfifo seen; srun -N1 -n2 sh -c 'if [ $SLURM_PROCID = 0 ]; then printf a; else cat seen; fi' |
 (head -c1; echo b >seen; cat)`, "ab\n"},
 	})

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -71,6 +72,7 @@ func isNull(f *os.File) bool {
 func (s *stepIO) openOutputs(stdout, stderr string) error {
 	s.only = [2]int64{-1, -1}
 	s.out, s.err = os.Stdout, os.Stderr
+	s.start.RelayStderr = stderr != ""
 	for i, value := range []string{stdout, stderr} {
 		if task, ok := slurm.TaskNumber(value); ok && value != "" && task < s.grant.Tasks {
 			s.only[i] = int64(task)
@@ -154,7 +156,7 @@ func (s *stepIO) file(pattern string) string { return s.fileOf(pattern, 0) }
 func (s *stepIO) fileOf(pattern string, task uint32) string {
 	names := &slurm.Names{
 		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.Before + task,
-		User: s.c.In.Env("USER"), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: s.c.In.Env("SLURM_JOB_SLUID"),
+		User: cmp.Or(variable(s.environ, "SLURM_JOB_USER"), s.c.In.Env("USER")), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: variable(s.environ, "SLURM_JOB_SLUID"),
 	}
 	for i := range s.grant.Nodes {
 		if n := &s.grant.Nodes[i]; slices.Contains(n.Tasks, task) {
