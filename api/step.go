@@ -327,6 +327,8 @@ type StepStart struct {
 
 	// RelayStderr: standard error goes to srun even though Stdout names a file.
 	RelayStderr bool
+	// Unbuffered: standard output that goes to srun is a pseudo terminal (--unbuffered).
+	Unbuffered bool
 }
 
 // Who gets srun's standard input.
@@ -374,6 +376,7 @@ func (s *StepStart) Code(w *wire.Coder) {
 	wire.Texts(w, 37, &s.Known)
 	w.Bool(38, &s.ShareDevices)
 	w.Bool(39, &s.RelayStderr)
+	w.Bool(40, &s.Unbuffered)
 }
 
 // DirectNodes is a StepStart.Width with which no node is reached through another.

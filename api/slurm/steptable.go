@@ -122,7 +122,8 @@ func stepOptions() []Option {
 			_, err := number("threads", v, 1, 1<<16)
 			return err
 		}, "SLURM_THREADS").only(Srun),
-		runFlag("unbuffered", 'u', "output as it comes", func(r *Run) { r.Unbuffered = true }, "SLURM_UNBUFFEREDIO"),
+		runFlag("unbuffered", 'u', "output as it comes", func(r *Run) { r.Unbuffered = true }, "SLURM_UNBUFFEREDIO").
+			differs("with --label a line is shown when it is complete"),
 		req("wait", 'W', "end the others so many seconds after the first task has ended", setWait, "SLURM_WAIT").only(Srun),
 		no("x11", 0, OptionalArg, "use ssh -X to a node of the job, where the site lets its users in").only(Srun | Salloc),
 	}

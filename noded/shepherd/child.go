@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -82,6 +83,11 @@ func (t *thread) prepare(s *Spec, view int) (*streams, *Failure) {
 	if err != nil {
 		files.close()
 		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
+	}
+	if s.OutputTerminal && slices.Contains(s.HoldOut, s.Stdout) {
+		if files.held.terminal, err = openOutputTerminal(files); err != nil {
+			say(files.err, fmt.Sprintf("slurmstepd: error: --unbuffered: %v: using a pipe instead\n", err))
+		}
 	}
 	if view >= 0 {
 		if err := unix.Setns(view, unix.CLONE_NEWNS); err != nil {

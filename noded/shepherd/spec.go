@@ -89,6 +89,9 @@ type Spec struct {
 	// Wire is a socket of the daemon (ListenWire) to which the process has a connection
 	// as its descriptor WireFD. "": none.
 	Wire string
+	// OutputTerminal: a terminal stands between the process and Stdout, if that is a pipe of
+	// HoldOut, so that the C library flushes each line.
+	OutputTerminal bool
 
 	files *stepFiles // set by the shepherd
 }
@@ -123,6 +126,7 @@ func (s *Spec) Code(w *wire.Coder) {
 	wire.Uint(w, 26, &s.Columns)
 	w.String(27, &s.Wire)
 	wire.Struct(w, 28, &s.Memory)
+	w.Bool(29, &s.OutputTerminal)
 }
 
 // Memory is where the pages of a process are (set_mempolicy(2)).

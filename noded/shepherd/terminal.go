@@ -1,6 +1,7 @@
 package shepherd
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -12,54 +13,86 @@ import (
 // the task's two pipes, so that it notices nothing while the node's daemon is away.
 type terminal struct {
 	master  *os.File
-	in, out *os.File // the pipes
+	in, out *os.File // the pipes; in is nil if the terminal is for output only
 }
 
-// openTerminal makes a terminal of the thread's identity between the pipes of f, and puts
-// it in their place.
-func openTerminal(f *streams, rows, columns uint16) (*terminal, error) {
+// newTerminal makes a terminal of the thread's identity and opens its slave side so many times.
+func newTerminal(count int) (t *terminal, slaves []int, err error) {
 	master, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("terminal: %w", err)
+		return nil, nil, fmt.Errorf("terminal: %w", err)
 	}
-	t := &terminal{master: os.NewFile(uintptr(master), "/dev/ptmx")}
+	t = &terminal{master: os.NewFile(uintptr(master), "/dev/ptmx")}
 	number, err := unix.IoctlGetInt(master, unix.TIOCGPTN)
 	if err == nil {
 		err = unix.IoctlSetPointerInt(master, unix.TIOCSPTLCK, 0)
 	}
-	if err == nil && rows > 0 {
-		err = unix.IoctlSetWinsize(master, unix.TIOCSWINSZ, &unix.Winsize{Row: rows, Col: columns})
-	}
-	var ends [3]int
-	for i := range ends {
-		if err == nil {
-			ends[i], err = unix.Open("/dev/pts/"+strconv.Itoa(number), unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
-		}
-	}
-	for _, fd := range []int{f.in, f.out} {
-		if err == nil {
-			err = unix.SetNonblock(fd, true) // the runtime waits for them
+	for err == nil && len(slaves) < count {
+		var fd int
+		if fd, err = unix.Open("/dev/pts/"+strconv.Itoa(number), unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0); err == nil {
+			slaves = append(slaves, fd)
 		}
 	}
 	if err != nil {
-		t.master.Close() // with it goes the rest
-		return nil, fmt.Errorf("terminal: %w", err)
+		return nil, nil, t.discard(slaves, err)
 	}
+	return t, slaves, nil
+}
+
+// discard closes a terminal that could not be set up, and returns the error for that.
+func (t *terminal) discard(slaves []int, cause error) error {
+	for _, fd := range slaves {
+		unix.Close(fd)
+	}
+	t.master.Close()
+	return fmt.Errorf("terminal: %w", cause)
+}
+
+// openTerminal makes a terminal between the pipes of f, and puts it in their place.
+func openTerminal(f *streams, rows, columns uint16) (*terminal, error) {
+	t, slaves, err := newTerminal(3)
+	if err != nil {
+		return nil, err
+	}
+	// The runtime waits for the pipes.
+	if err := errors.Join(unix.SetNonblock(f.in, true), unix.SetNonblock(f.out, true)); err != nil {
+		return nil, t.discard(slaves, err)
+	}
+	t.resize(rows, columns)
 	t.in, t.out = os.NewFile(uintptr(f.in), "typed"), os.NewFile(uintptr(f.out), "shown")
 	unix.Close(f.err)
-	f.in, f.out, f.err = ends[0], ends[1], ends[2]
-	t.relay()
+	f.in, f.out, f.err = slaves[0], slaves[1], slaves[2]
+	go pass(t.master, t.in)
+	go t.relayOutput()
 	return t, nil
 }
 
-// relay passes on what is typed until nobody can type any more, and what is shown until
-// the last process has let go of the terminal.
-func (t *terminal) relay() {
-	go pass(t.master, t.in)
-	go func() {
-		pass(t.out, t.master)
-		t.close()
-	}()
+// openOutputTerminal does so for standard output alone. This terminal changes no byte.
+func openOutputTerminal(f *streams) (*terminal, error) {
+	t, slaves, err := newTerminal(1)
+	if err != nil {
+		return nil, err
+	}
+	modes, err := unix.IoctlGetTermios(slaves[0], unix.TCGETS)
+	if err == nil {
+		modes.Oflag &^= unix.OPOST
+		err = unix.IoctlSetTermios(slaves[0], unix.TCSETS, modes)
+	}
+	if err == nil {
+		err = unix.SetNonblock(f.out, true)
+	}
+	if err != nil {
+		return nil, t.discard(slaves, err)
+	}
+	t.out, f.out = os.NewFile(uintptr(f.out), "shown"), slaves[0]
+	go t.relayOutput()
+	return t, nil
+}
+
+// relayOutput passes on what is shown until the last process has let go of the terminal.
+func (t *terminal) relayOutput() {
+	pass(t.out, t.master)
+	t.close()
 }
 
 // pass copies until either side is closed.

@@ -46,6 +46,7 @@ func (t *task) describe() error {
 	}
 	if t.out != nil {
 		s.Stdout = t.pipe("out")
+		s.OutputTerminal = st.start.Unbuffered && !t.terminal
 		s.HoldOut = append(s.HoldOut, s.Stdout)
 	}
 	if t.err != nil {

@@ -35,6 +35,8 @@ func TestStepOutput(t *testing.T) {
 		{"file for a node of each component", `salloc -N2 srun -o out%n echo a : -o out%n echo b; cat out0 out1`, "a\nb\n"},
 		{"one error file beside files for tasks", `srun -n2 -o out%t -e err sh -c 'echo o; echo e >&2'; cat out0 out1 err`, "o\no\ne\ne\n"},
 		{"user name in a pattern", `env -u USER srun -o out.%u echo a; cat out.$(id -un)`, "a\n"},
+		{"unbuffered stdio", `mkfifo seen; (echo a; cat seen) | srun -u cut -c1 | (head -n1; echo b >seen; cat)`, "a\nb\n"},
+		{"unbuffered bytes", `head -c 3000000 /dev/urandom >data; srun -u cat data | cmp - data`, ""},
 		{"last line without newline", `mkfifo seen; srun -N1 -n2 sh -c 'if [ $SLURM_PROCID = 0 ]; then printf a; else cat seen; fi' |
 (head -c1; echo b >seen; cat)`, "ab\n"},
 	})
