@@ -385,6 +385,13 @@ const DirectNodes = 1<<32 - 1
 // ConfirmBytes is how much output srun takes before it tells the nodes what it has.
 const ConfirmBytes = 256 << 10
 
+// How many bytes of input srun may send beyond what all tasks have: at first, and when every node has
+// agreed to more (StepInput.Widen).
+const (
+	InputWindow     = 256 << 10
+	WideInputWindow = 64 << 20
+)
+
 // GotAll says that a node's last word on a step has come (StepInput.Got).
 const GotAll = math.MaxUint64
 
@@ -447,6 +454,7 @@ type StepInput struct {
 	Node    uint32   // with Got: which node is meant
 	Got     uint64   // srun has the events of Node up to this one
 	Leave   bool     // srun is gone for good: the tasks are to end
+	Widen   bool     // input is stalled: srun asks for WideInputWindow
 }
 
 // Why srun ends a step.
@@ -468,6 +476,7 @@ func (i *StepInput) Code(w *wire.Coder) {
 	wire.Uint(w, 9, &i.Node)
 	w.Uint64(10, &i.Got)
 	w.Bool(11, &i.Leave)
+	w.Bool(12, &i.Widen)
 }
 
 // StepEvent is something from a node for srun. Exactly one part is set.
@@ -485,6 +494,7 @@ type StepEvent struct {
 	Notice  string // for the user who looks at the job (scontrol notify)
 	Number  uint64 // counts the events of a node; 0: not one of those
 	Again   bool   // the node was reached anew: input that it has not taken is to come again
+	Widened bool   // the node has room for WideInputWindow
 }
 
 // Code implements wire.Message.
@@ -502,6 +512,7 @@ func (e *StepEvent) Code(w *wire.Coder) {
 	w.String(11, &e.Notice)
 	w.Uint64(12, &e.Number)
 	w.Bool(13, &e.Again)
+	w.Bool(14, &e.Widened)
 }
 
 // TaskUse is what a running task uses now: its processes together.

@@ -70,7 +70,7 @@ func refused(stream pb.Node_StepServer, err error) error {
 // admitStep checks what a step may do here. Nothing in it is believed but what a
 // controller has signed.
 func (r *Runner) admitStep(m *pb.StepUp) (*step, error) {
-	st := &step{runner: r, number: m.Node, start: new(api.StepStart), grant: new(api.Grant), over: make(chan struct{}), feeding: make(chan []byte, 16), notices: make(chan string, 8)}
+	st := &step{runner: r, number: m.Node, start: new(api.StepStart), grant: new(api.Grant), over: make(chan struct{}), notices: make(chan string, 8)}
 	if err := wire.Decode(m.Start, st.start); err != nil {
 		return nil, fmt.Errorf("malformed start of a step: %w", err)
 	}

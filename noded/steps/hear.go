@@ -13,6 +13,7 @@ import (
 
 // hear takes what srun sends until the connection ends.
 func (st *step) hear(daemon context.Context, stream pb.Node_StepServer) {
+	widened := false
 	for {
 		m, err := stream.Recv()
 		if err != nil {
@@ -41,29 +42,12 @@ func (st *step) hear(daemon context.Context, stream pb.Node_StepServer) {
 		if in.Rows > 0 {
 			st.resize(daemon, in.Rows, in.Columns)
 		}
-		if len(in.Data) > 0 || in.EOF {
-			st.accept(&in)
+		if in.Widen && !widened && st.input.widen() {
+			widened = true
+			go st.send(&api.StepEvent{Widened: true}) // srun may be slow to take it
 		}
-	}
-}
-
-// accept takes input for the tasks, but what came before. srun waits for Taken long
-// before the queue is full.
-func (st *step) accept(in *api.StepInput) {
-	st.hearing.Lock()
-	defer st.hearing.Unlock()
-	if in.From > st.heard {
-		return // what came before was lost with a connection, and comes again
-	}
-	data := in.Data[min(uint64(len(in.Data)), st.heard-min(st.heard, in.From)):]
-	st.heard += uint64(len(data))
-	for _, piece := range [][]byte{data, nil} {
-		if len(piece) > 0 || piece == nil && in.EOF {
-			select {
-			case st.feeding <- piece:
-			case <-st.over:
-				return
-			}
+		if len(in.Data) > 0 || in.EOF {
+			st.input.put(&in)
 		}
 	}
 }
@@ -77,29 +61,34 @@ func (st *step) feed(ctx context.Context) {
 	if st.again {
 		st.sayTaken()
 	}
-	for _, t := range st.tasks { // a pipe without a writer would not open for it
-		select {
-		case <-t.ready:
-		case <-ctx.Done():
-			return
-		}
+	for _, t := range st.tasks {
+		go t.feed(ctx)
 	}
 	for {
-		select {
-		case data := <-st.feeding:
-			for _, t := range st.tasks {
-				if t.wantsInput() {
-					t.write(ctx, data, st.taken.Load())
-				}
-			}
-			if ctx.Err() != nil {
-				return // the next daemon goes on by what the tasks have
-			}
-			st.taken.Add(uint64(len(data)))
-			st.sayTaken()
-		case <-ctx.Done():
+		taken, ok := st.input.awaitTaken(st.taken.Load())
+		if !ok || ctx.Err() != nil {
+			return // the next daemon goes on by what the tasks have
+		}
+		st.taken.Store(taken)
+		st.sayTaken()
+	}
+}
+
+// feed copies the step's input to the task until either ends.
+func (t *task) feed(ctx context.Context) {
+	q := t.step.input
+	defer q.advance(t.local, detached)
+	<-t.ready // a pipe without a writer would not open for it
+	for t.wantsInput() && ctx.Err() == nil {
+		data, from, ok := q.next(t.local)
+		if !ok {
 			return
 		}
+		t.write(ctx, data, from)
+		if data == nil {
+			return
+		}
+		q.advance(t.local, from+uint64(len(data)))
 	}
 }
 

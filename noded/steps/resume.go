@@ -87,7 +87,7 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 		st.leave()
 		return ctx.Err()
 	}
-	st.again, st.heard = true, back.Taken
+	st.again = true
 	st.taken.Store(back.Taken)
 	return s.launch(stream, st, back.Got)
 }
@@ -96,6 +96,7 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 // serves that.
 func (s *server) launch(stream pb.Node_StepServer, st *step, got uint64) error {
 	st.line = newLine(got)
+	st.input = newInputQueue(len(st.part.Tasks), st.taken.Load(), &s.runner.inputRoom)
 	if err := st.findMPI(s.ctx); err != nil {
 		st.leave()
 		return refused(stream, err)

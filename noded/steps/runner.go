@@ -97,8 +97,9 @@ type Runner struct {
 	wires   bool                         // the shepherd knows shepherd.Spec.Wire
 
 	// For all goroutines.
-	shows  *shows       // steps that run, for sattach
-	helped atomic.Int64 // bytes that may be kept for all helpers (mpiHelper)
+	shows     *shows       // steps that run, for sattach
+	helped    atomic.Int64 // bytes that may be kept for all helpers (mpiHelper)
+	inputRoom atomic.Int64 // what is left of inputBudget
 }
 
 // New makes what runs the steps of a node.
@@ -106,6 +107,7 @@ func New(cfg Config, node Node) *Runner {
 	r := &Runner{cfg: cfg, node: node, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan uint32{},
 		orphans: map[shepherd.Key]*orphan{}, awaited: map[shepherd.Key][]func(){}, shows: newShows()}
 	r.helped.Store(helpedBytes)
+	r.inputRoom.Store(inputBudget)
 	return r
 }
 

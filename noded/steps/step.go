@@ -41,14 +41,12 @@ type step struct {
 	notices     chan string // for srun to show
 	endSaid     atomic.Bool // its output says why it ends
 	viewers
-	line    *line         // to srun
-	ended   atomic.Bool   // only the last word to srun may be missing
-	over    chan struct{} // closed when the step has ended here, or the daemon ends
-	again   bool          // its tasks were started by the daemon before
-	feeding chan []byte   // input for the tasks; nil is its end
-	hearing sync.Mutex    // of heard
-	heard   uint64        // bytes of input that have come
-	taken   atomic.Uint64 // those that the tasks have
+	line  *line         // to srun
+	ended atomic.Bool   // only the last word to srun may be missing
+	over  chan struct{} // closed when the step has ended here, or the daemon ends
+	again bool          // its tasks were started by the daemon before
+	input *inputQueue
+	taken atomic.Uint64 // bytes of input that all tasks have
 }
 
 // send gives an event to srun and to those who look. It tells whether srun was there.
@@ -76,6 +74,7 @@ func (st *step) run(daemon context.Context) {
 	var telling sync.WaitGroup
 	defer telling.Wait()
 	defer end()
+	defer st.input.close()
 	telling.Go(func() { st.tell(life) })
 	if err := st.prepare(); err != nil {
 		if st.mpi != nil {

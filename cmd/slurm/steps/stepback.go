@@ -2,6 +2,7 @@ package steps
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,18 +16,21 @@ const backTime = time.Minute
 // resumption is what srun must say to go on with its step over another connection.
 type resumption struct {
 	nodes       []api.NodeResume
-	unconfirmed []int              // bytes of output since a node was last told what has come
+	widened     []bool             // the node has agreed to the wide input window, or is done
+	unconfirmed []int              // bytes of events since a node was last told what has come
 	end         api.StepEndRequest // of the tasks that have ended
 	since       time.Time          // when the connection was lost; zero: it is there
 }
 
 // sentInput is the input that not all nodes have taken yet.
 type sentInput struct {
-	mu    sync.Mutex
-	from  uint64
-	data  []byte // a part of room
-	room  []byte
-	ended bool
+	mu      sync.Mutex
+	from    uint64
+	data    []byte // a part of room
+	room    []byte
+	ended   bool
+	widen   bool // the wide window was asked for
+	warning sync.Once
 }
 
 // add keeps a piece. What is there is moved only when the end of the room is reached.
@@ -34,8 +38,8 @@ func (in *sentInput) add(piece []byte) {
 	whole := len(in.data) + len(piece)
 	if cap(in.data) < whole {
 		to := in.room[:0]
-		if cap(to) < whole {
-			to = make([]byte, 0, max(2*whole, 2*windowBytes))
+		if cap(to) < whole+whole/4 {
+			to = make([]byte, 0, max(2*whole, 2*api.InputWindow))
 		}
 		in.room = append(to, in.data...)
 		in.data = in.room
@@ -58,25 +62,33 @@ func (s *stepIO) received(e *api.StepEvent) {
 	n := &s.back.nodes[e.Node]
 	n.Got, n.Taken, n.Done = max(n.Got, e.Number), max(n.Taken, e.Taken), n.Done || e.Done || e.Lost != ""
 	got := n.Got
+	s.back.widened[e.Node] = s.back.widened[e.Node] || e.Widened || n.Done
 	s.mu.Unlock()
+	if s.back.confirmDue(e) {
+		s.send(&api.StepInput{Node: e.Node, Got: got})
+	}
+}
+
+// confirmDue counts an event, and tells whether its node is now to be told what has come. The node keeps
+// events of all kinds until then, and sends no output while it has too many.
+func (b *resumption) confirmDue(e *api.StepEvent) bool {
 	size := 64
 	switch {
-	case e.Number == 0:
-		return
+	case e.Number == 0, e.Done, e.Lost != "": // the agent confirms a node's last event
+		return false
 	case e.Output != nil:
 		size += len(e.Output.Data)
 	case e.Meeting != nil:
 		for _, text := range e.Meeting.Pairs {
 			size += len(text)
 		}
-	default:
-		return
 	}
-	at := &s.back.unconfirmed[e.Node]
-	if *at += size; *at > api.ConfirmBytes {
-		*at = 0
-		s.send(&api.StepInput{Node: e.Node, Got: got})
+	at := &b.unconfirmed[e.Node]
+	if *at += size + len(e.Notice); *at <= api.ConfirmBytes {
+		return false
 	}
+	*at = 0
+	return true
 }
 
 // comeBack connects srun to its step again; false if err is none of a connection, or
@@ -129,10 +141,13 @@ func (s *stepIO) send(in *api.StepInput) {
 	s.stream.Send(in) // the reader sees that the connection is lost
 }
 
+// inputPiece is the most input in one message.
+const inputPiece = 32 << 10
+
 // feed sends srun's input to the tasks, never more than they take.
 func (s *stepIO) feed() {
 	in := &s.input0
-	buf := make([]byte, 32<<10)
+	buf := make([]byte, inputPiece)
 	for s.input != nil {
 		n, err := s.input.Read(buf)
 		if n > 0 {
@@ -144,14 +159,66 @@ func (s *stepIO) feed() {
 		if err != nil {
 			break
 		}
-		for s.dropTaken() > windowBytes {
-			<-s.window
-		}
+		s.awaitWindow()
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.ended = true
 	s.send(&api.StepInput{EOF: true, From: in.from + uint64(len(in.data))})
+}
+
+// How long input may be stalled before srun asks for the wide window, and before it warns.
+const (
+	widenAfter = time.Second
+	warnAfter  = 30 * time.Second
+)
+
+// awaitWindow waits until more input may be sent. Often only one of several tasks reads it, while
+// the others wait for that one; then the nodes are asked to hold more.
+func (s *stepIO) awaitWindow() {
+	shared := s.start.Feed == api.FeedAll && max(s.grant.Tasks, s.start.All) > 1 && !s.grant.Hidden
+	for s.dropTaken() > s.windowSize() {
+		if !shared {
+			<-s.window
+			continue
+		}
+		if s.progressWithin(widenAfter) {
+			continue
+		}
+		s.askToWiden()
+		if !s.progressWithin(warnAfter) {
+			s.input0.warning.Do(func() {
+				s.say("warning: standard input is held up by a task that does not read it; if it is for one task, use --input=TASK")
+			})
+		}
+	}
+}
+
+// progressWithin waits for news of the input from a node; false if none comes in time.
+func (s *stepIO) progressWithin(limit time.Duration) bool {
+	select {
+	case <-s.window:
+		return true
+	case <-time.After(limit):
+		return false
+	}
+}
+
+// windowSize is how much input may be under way.
+func (s *stepIO) windowSize() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slices.Contains(s.back.widened, false) {
+		return api.InputWindow
+	}
+	return api.WideInputWindow
+}
+
+func (s *stepIO) askToWiden() {
+	s.input0.mu.Lock()
+	defer s.input0.mu.Unlock()
+	s.input0.widen = true
+	s.send(&api.StepInput{Widen: true})
 }
 
 // sendAgain sends the input that a node may have lost.
@@ -160,8 +227,13 @@ func (s *stepIO) sendAgain() {
 	in := &s.input0
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if len(in.data) > 0 || in.ended {
-		s.send(&api.StepInput{Data: in.data, From: in.from, EOF: in.ended})
+	from := in.from
+	for piece := range slices.Chunk(in.data, inputPiece) {
+		s.send(&api.StepInput{Data: piece, From: from, Widen: in.widen})
+		from += uint64(len(piece))
+	}
+	if in.ended || in.widen {
+		s.send(&api.StepInput{From: from, EOF: in.ended, Widen: in.widen})
 	}
 }
 

@@ -60,7 +60,7 @@ type stepIO struct {
 	sending sync.Mutex // of messages to the tasks
 	input0  sentInput
 	window  chan struct{}
-	mu      sync.Mutex // of back.nodes and over
+	mu      sync.Mutex // of back.nodes, back.widened and over
 }
 
 // partKey is a stream whose last line is not complete.
@@ -69,9 +69,6 @@ type partKey struct {
 	error bool
 }
 
-// windowBytes is how much input may be under way.
-const windowBytes = 256 << 10
-
 // prepare works out what the tasks are launched with.
 func (s *stepIO) prepare(environ []string) error {
 	s.start.Known, environ = known(environ)
@@ -79,6 +76,7 @@ func (s *stepIO) prepare(environ []string) error {
 	o, in, b := s.c.o, s.c.In, &s.c.o.Job.Batch
 	s.parts, s.had, s.window = map[partKey][]byte{}, map[partKey]uint64{}, make(chan struct{}, 1)
 	s.back = resumption{nodes: make([]api.NodeResume, len(s.grant.Nodes)), unconfirmed: make([]int, len(s.grant.Nodes))}
+	s.back.widened = make([]bool, len(s.grant.Nodes))
 	s.over, s.running = map[uint32]bool{}, make([]int, len(s.grant.Nodes))
 	s.width = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.All)-1), 10))
 	st := s.start
@@ -262,7 +260,7 @@ func (s *stepIO) event(e *api.StepEvent) {
 	case e.Done:
 		s.program.left(s.start.NodesBefore + e.Node)
 		s.wakeFeed()
-	case e.Taken > 0:
+	case e.Taken > 0, e.Widened:
 		s.wakeFeed()
 	case e.Again:
 		s.sendAgain()
