@@ -46,41 +46,9 @@ type program struct {
 	living   int             // of them
 	code     int             // the highest exit code of them
 	waiting  sync.WaitGroup  // for them
-}
 
-// end ends all steps of the program but one, once.
-func (p *program) end(but *stepIO) {
-	if p.aborted {
-		return
-	}
-	p.aborted = true
-	p.endChildren()
-	for _, s := range p.steps {
-		if s != but {
-			s.abort()
-		}
-	}
-}
-
-// begun tells whether the tasks are known to be processes of MPI, and not only allowed to be.
-func (p *program) begun() bool {
-	if p == nil {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.met
-}
-
-// failed ends the other steps of a program of which one ends for a task that failed: they
-// would wait for it.
-func (p *program) failed(s *stepIO) {
-	if p == nil || s.start.MPI == "" {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.end(s)
+	status    int       // the highest exit status of a task, signals aside
+	countdown sync.Once // of --wait
 }
 
 // meeting is what has been brought to one so far.
@@ -99,12 +67,13 @@ func (p *program) full(g *meeting) bool {
 }
 
 // newProgram joins steps, one for each component, to one program.
-func newProgram(steps ...*stepIO) {
+func newProgram(steps ...*stepIO) *program {
 	p := &program{count: len(steps), meetings: map[string]*meeting{}, had: map[uint32]uint64{}, spawns: map[string]bool{}}
 	for _, s := range steps {
 		s.program = p
 		p.nodes += uint32(len(s.grant.Nodes))
 	}
+	return p
 }
 
 // single tells whether the program is one step.
@@ -207,7 +176,7 @@ func (p *program) abort(why string) {
 	if !p.aborted {
 		p.steps[0].c.In.Errorf("%s", why)
 	}
-	p.end(nil)
+	p.terminate((*stepIO).abort)
 }
 
 // answer gives all nodes what was brought to a meeting.

@@ -112,7 +112,7 @@ func (p *program) awaitChild(cmd *exec.Cmd) {
 		return
 	}
 	p.code = max(p.code, cmd.ProcessState.ExitCode(), 1)
-	p.end(nil)
+	p.terminate((*stepIO).abort)
 }
 
 // endChildren ends the programs that this one has started; the caller holds the lock.

@@ -108,6 +108,7 @@ type StepCommand struct {
 	told     []string // notes of the controller about the allocation
 	// allocated: the job that the step runs in was asked for by this command.
 	allocated bool
+	launched  *program // nil until there is a step
 }
 
 // newStepCommand reads the command line; nil with an exit code if there is
@@ -320,7 +321,7 @@ func (c *StepCommand) allocateAndRun() int {
 		code = c.runStep(a.ID, env)
 	}
 	reply := api.CompleteRequest{Job: a.ID, ExitCode: uint32(code)}
-	if code > 128 {
+	if code > 128 && !c.launched.exitedWith(code) {
 		reply.ExitCode, reply.Signal = 0, uint8(code-128)
 	}
 	var done api.ChangeReply
@@ -360,7 +361,7 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 		return 1
 	}
 	defer c.Client.Close()
-	newProgram(s)
+	c.launched = newProgram(s)
 	var err error
 	if c.o.Run.Bcast {
 		err = s.broadcast()

@@ -56,7 +56,7 @@ func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
 		tasks += s.grant.Tasks
 		nodes += uint32(len(s.grant.Nodes))
 	}
-	newProgram(steps...)
+	c.launched = newProgram(steps...)
 	spreadOver(steps)
 	var whole *api.World
 	if shareMPI(steps) {

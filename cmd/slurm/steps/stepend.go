@@ -44,9 +44,64 @@ func (s *stepIO) endAfterFailure() {
 	s.say("Terminating %s", s.id())
 	s.ending.Store(true)
 	s.send(&api.StepInput{Signal: 15, Ends: api.EndsFailure})
-	s.later = append(s.later, time.AfterFunc(time.Duration(s.grant.KillWait)*time.Second, func() {
-		s.send(&api.StepInput{Signal: 9})
-	}))
+	time.AfterFunc(time.Duration(s.grant.KillWait)*time.Second, func() {
+		if s.active() {
+			s.send(&api.StepInput{Signal: 9})
+		}
+	})
+}
+
+// active tells whether a task of the step may still run.
+func (s *stepIO) active() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.over) < int(s.grant.Tasks) && slices.ContainsFunc(s.back.nodes, func(n api.NodeResume) bool { return !n.Done })
+}
+
+// taskExited applies --kill-on-bad-exit and --wait, which hold across all components.
+func (p *program) taskExited(s *stepIO, x *api.TaskExit) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.status = max(p.status, int(x.Status))
+	run := &s.c.o.Run
+	// The other processes of an MPI program would wait for one that has failed.
+	kill := run.KillOnBad != "0" && (run.KillOnBad != "" || p.met)
+	switch {
+	case kill && (x.Status != 0 || x.Signal != 0):
+		p.terminate((*stepIO).endAfterFailure)
+	case run.Wait > 0:
+		p.countdown.Do(func() {
+			time.AfterFunc(time.Duration(run.Wait)*time.Second, func() {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				p.terminate((*stepIO).endAfterFirst)
+			})
+		})
+	}
+}
+
+// terminate ends the steps that still run, and any that is yet to begin; the caller holds the lock.
+func (p *program) terminate(end func(*stepIO)) {
+	if p.aborted {
+		return
+	}
+	p.aborted = true
+	p.endChildren()
+	for _, s := range p.steps {
+		if s.active() && !s.ending.Load() {
+			end(s)
+		}
+	}
+}
+
+// exitedWith tells whether an exit code of srun is a task's own, rather than 128 plus a signal.
+func (p *program) exitedWith(code int) bool {
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.status == code
 }
 
 // endAfterFirst ends what still runs some time after the first task has ended
@@ -146,12 +201,9 @@ func (s *stepIO) startedOn(node uint32) {
 	}
 }
 
-// finish stops what waits and says the last word on a step that was ended by
+// finish says the last word on a step that was ended by
 // a signal.
 func (s *stepIO) finish() {
-	for _, t := range s.later {
-		t.Stop()
-	}
 	s.exits.flush(s.c.In)
 	if (s.code == 128+15 || s.code == 128+9) && !s.abortSaid.Load() {
 		s.say("Force Terminated %s", s.id())

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -39,7 +38,6 @@ type stepIO struct {
 	ended     uint32
 	ending    atomic.Bool     // the step was told to end
 	abortSaid atomic.Bool     // and the user that it was
-	later     []*time.Timer   // what ends it
 	running   []int           // tasks by node, with -v
 	over      map[uint32]bool // tasks that have ended
 	exits     exitLines
@@ -290,21 +288,8 @@ func (s *stepIO) exit(node string, number uint32, x *api.TaskExit) {
 		s.exits.add(s.c.In, line, s.verbose())
 	}
 	s.code = max(s.code, code)
-	kill := s.c.o.Run.KillOnBad
-	if kill == "" && s.program.begun() {
-		kill = "1" // the others would wait for it
-	}
-	switch {
-	case code != 0 && kill != "" && kill != "0" && s.ended < s.grant.Tasks && !s.ending.Load():
-		s.endAfterFailure()
-		s.program.failed(s)
-	case s.ended == 1 && s.c.o.Run.Wait > 0 && s.grant.Tasks > 1:
-		s.later = append(s.later, time.AfterFunc(time.Duration(s.c.o.Run.Wait)*time.Second, s.endAfterFirst))
-	}
-	if s.ended == s.grant.Tasks {
-		for _, t := range s.later {
-			t.Stop()
-		}
+	if s.program != nil {
+		s.program.taskExited(s, x)
 	}
 }
 
