@@ -128,7 +128,9 @@ func (j *BatchJob) identity(e *environ) {
 	e.set("HOSTNAME", j.Node)
 	e.set("ENVIRONMENT", "BATCH")
 	e.set("SLURM_PRIO_PROCESS", "0")
-	e.set("SLURM_OOM_KILL_STEP", "0")
+	if _, given := e.at["SLURM_OOM_KILL_STEP"]; !given {
+		e.set("SLURM_OOM_KILL_STEP", "0")
+	}
 	e.set("SLURM_JOB_OVERSUBSCRIBE", yesNo(j.Request.Place.Sharing == job.Oversubscribe))
 	exclusive := "NO"
 	switch {

@@ -22,7 +22,8 @@ func lifeOptions(table []Option) []Option {
 		opt("nice", 0, "lower the priority by 100 or by the value", setNice),
 		opt("no-kill", 'k', "go on when a node is lost", setNoKill, "SBATCH_NO_KILL"),
 		flag("no-requeue", 0, "never run the job again", func(o *Options) { o.setRequeue(false) }, "SBATCH_NO_REQUEUE").only(Sbatch),
-		opt("oom-kill-step", 0, "1: a step that runs out of memory ends on all its nodes, as always", setKillStep).but("a step that runs out of memory ends on all its nodes", "0"),
+		opt("oom-kill-step", 0, "1: end the whole step when a task runs out of memory; 0: the other tasks go on", setKillStep).
+			differs("the step ends when a task dies for lack of memory, not when a task survives such a death of its child"),
 		req("priority", 0, "fixed priority (operators only)", setPriority),
 		req("profile", 0, "what to keep of the use over time: none, as always", setProfile, "SBATCH_PROFILE").differs("profiles are not kept: others than none are warned of and without effect"),
 		req("qos", 'q', "quality of service", text(func(o *Options) *string { return &o.Job.QOS }), "SBATCH_QOS"),

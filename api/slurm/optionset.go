@@ -192,10 +192,11 @@ func setDelayBoot(_ *Options, v string) error {
 	return nil
 }
 
-func setKillStep(_ *Options, v string) error {
-	if v != "" && v != "1" {
+func setKillStep(o *Options, v string) error {
+	if v != "" && v != "0" && v != "1" {
 		return refuse("oom-kill-step")
 	}
+	o.Run.KillOnOOM = v != "0"
 	return nil
 }
 

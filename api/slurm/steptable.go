@@ -18,6 +18,7 @@ type Run struct {
 	MultiProg    bool
 	Terminal     bool   // --pty
 	KillOnBad    string // --kill-on-bad-exit: "" for not given, "0", or else yes
+	KillOnOOM    bool   // --oom-kill-step
 	TreeWidth    uint32 // api.StepStart.Width
 	Wait         uint32 // seconds after the first task's end; 0: for ever
 	Relative     int32  // -1: not given
@@ -252,7 +253,8 @@ var stepVariables = []struct{ option, name string }{
 	{"input", "SRUN_INPUT"}, {"output", "SRUN_OUTPUT"}, {"error", "SRUN_ERROR"}, {"export", "SRUN_EXPORT_ENV"},
 	{"dependency", "SLURM_DEPENDENCY"}, {"segment", "SRUN_SEGMENT_SIZE"}, {"gres", "SLURM_STEP_GRES"}, {"container", "SRUN_CONTAINER"},
 	{"container-id", "SRUN_CONTAINER_ID"}, {"container-type", "SRUN_CONTAINER_TYPE"}, {"resv-ports", "SLURM_RESV_PORTS"},
-	{"compress", "SLURM_COMPRESS"}, {"send-libs", "SLURM_SEND_LIBS"}, {"bcast-exclude", "SLURM_BCAST_EXCLUDE"}, {"oom-kill-step", "SLURM_OOMKILLSTEP"},
+	{"compress", "SLURM_COMPRESS"}, {"send-libs", "SLURM_SEND_LIBS"}, {"bcast-exclude", "SLURM_BCAST_EXCLUDE"},
+	{"oom-kill-step", "SLURM_OOM_KILL_STEP"}, {"oom-kill-step", "SLURM_OOMKILLSTEP"},
 }
 
 // Variables are the input variables that stand for an option of a program.

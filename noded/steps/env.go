@@ -126,7 +126,7 @@ func (t *task) environment(more []string) []byte {
 		"SLURM_PROCID=" + number(st.start.Before+t.rank), "SLURM_LOCALID=" + number(t.local), "SLURM_NODEID=" + number(st.start.NodesBefore+st.number),
 		"SLURM_GTIDS=" + strings.Join(ids, ","), "SLURMD_NODENAME=" + cfg.Node,
 		"SLURM_CPUS_ON_NODE=" + number(st.part.CPUs), "SLURM_TOPOLOGY_ADDR=" + cfg.Inventory().Address, "SLURM_TOPOLOGY_ADDR_PATTERN=" + cfg.Inventory().AddressPattern,
-		"SLURM_PRIO_PROCESS=0", "SLURM_OOM_KILL_STEP=0", "SLURMD_DEBUG=2",
+		"SLURM_PRIO_PROCESS=0", "SLURMD_DEBUG=2",
 		"MUSTER_SOCKET=" + cfg.Socket, "MUSTER_BOOT_ID=" + cfg.BootID,
 	}
 	set = append(set, st.job.Env...)

@@ -64,7 +64,7 @@ func judged() []entry {
 		{where: "stderr", key: `sbatch --external yes .*`, reason: "the script is read before the options are checked against it"},
 		{where: "code|stdout|stderr", key: `sbatch --get-user-env=yes .*`, reason: "a value is taken as scripts for older versions of Slurm have it, and not needed"},
 		{where: "record:Features", options: []string{"delay-boot"}, want: `.* DelayBoot=\S+`, reason: "nodes that are to boot for a job do so at once: nothing is kept of the option"},
-		{where: "record:OOMKillStep", options: []string{"oom-kill-step"}, want: "1", reason: "what holds always is not kept with the job"},
+		{where: "record:OOMKillStep", options: []string{"oom-kill-step"}, want: "0|1", reason: "it reaches the steps by the environment, and is not in the record of the job"},
 		{where: "record:QOS", key: "sbatch --qos=NORMAL .*", want: "NORMAL", got: "normal", reason: "shown as the QOS is named, not as it was typed"},
 		{where: "record:Reason", key: `sbatch --n(tasks|odes)=.*`, want: "PartitionConfig", got: "BeginTime|PartitionNodeLimit", reason: "what Slurm shows for a moment after the submit; then it shows what we do"},
 		{where: "record:Reason", want: "BeginTime", got: "PartitionNodeLimit|PartitionDown", reason: "what keeps a job from ever starting is said at once; Slurm names its begin time until it has looked"},

@@ -1,6 +1,9 @@
 package e2e
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
 // TestStepEndings: when a step ends, and with which exit code.
 func TestStepEndings(t *testing.T) {
@@ -9,5 +12,18 @@ func TestStepEndings(t *testing.T) {
 		{"signal", `id=$(srun sh -c 'echo $SLURM_JOB_ID; kill -9 $$'); sacct -XnP -j $id -o exitcode`, "0:9\n"},
 		{"-K across components", `mkfifo up; srun -K -n1 sh -c 'cat up; exit 3' : -n1 sh -c ': >up; exec sleep 100'; echo $?`, "143\n"},
 		{"-W across components", `srun -W1 -n1 true : -n1 sleep 100; echo $?`, "137\n"},
+	})
+}
+
+// TestOOMKillStep: the option of srun, or of its job, ends the tasks on other nodes.
+func TestOOMKillStep(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("memory limits need root")
+	}
+	const tasks = `echo '[ $SLURM_PROCID = 0 ] && exec tail /dev/zero; exec sleep 100' >task; `
+	runShellCases(t, []shellCase{
+		{"srun", tasks + `srun -N2 --mem=50 --oom-kill-step sh task; echo $?`, "253\n"},
+		{"salloc", tasks + `salloc -N2 --mem=50 --oom-kill-step=1 srun sh task; echo $?`, "253\n"},
+		{"sbatch", `sbatch -Q -W -o out --oom-kill-step --wrap 'for o in -n1 --oom-kill-step=0; do srun $o printenv SLURM_OOM_KILL_STEP; done'; cat out`, "1\n0\n"},
 	})
 }

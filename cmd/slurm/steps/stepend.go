@@ -58,7 +58,7 @@ func (s *stepIO) active() bool {
 	return len(s.over) < int(s.grant.Tasks) && slices.ContainsFunc(s.back.nodes, func(n api.NodeResume) bool { return !n.Done })
 }
 
-// taskExited applies --kill-on-bad-exit and --wait, which hold across all components.
+// taskExited applies --kill-on-bad-exit, --oom-kill-step and --wait, which hold across all components.
 func (p *program) taskExited(s *stepIO, x *api.TaskExit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,6 +67,8 @@ func (p *program) taskExited(s *stepIO, x *api.TaskExit) {
 	// The other processes of an MPI program would wait for one that has failed.
 	kill := run.KillOnBad != "0" && (run.KillOnBad != "" || p.met)
 	switch {
+	case run.KillOnOOM && x.Signal == outOfMemory:
+		p.terminate((*stepIO).abort)
 	case kill && (x.Status != 0 || x.Signal != 0):
 		p.terminate((*stepIO).endAfterFailure)
 	case run.Wait > 0:

@@ -56,6 +56,11 @@ func (c *StepCommand) placement(tasks uint32, nodes int) []string {
 	for _, s := range o.Job.Options {
 		set = append(set, slurm.OptionVariable(s.Name)+"="+s.Value)
 	}
+	if o.Run.KillOnOOM {
+		set = append(set, "SLURM_OOM_KILL_STEP=1")
+	} else {
+		set = append(set, "SLURM_OOM_KILL_STEP=0")
+	}
 	if o.Run.Label {
 		set = append(set, "SLURM_LABELIO=1")
 	}

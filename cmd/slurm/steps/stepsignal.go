@@ -121,9 +121,12 @@ func (s *stepIO) force() {
 	time.AfterFunc(signalTime, s.abort)
 }
 
+// outOfMemory is the signal that a node reports for a task that was killed for memory.
+const outOfMemory = 125
+
 // signalText is the C library's word for a signal, as srun prints it.
 func signalText(n uint8) string {
-	if n == 125 { // the node's word for it
+	if n == outOfMemory {
 		return "Out Of Memory"
 	}
 	text := syscall.Signal(n).String()

@@ -104,6 +104,9 @@ func ToldByOptions(o *slurm.Options) []string {
 	if o.WasSet("gpus-per-node") != slurm.Unset { // the node can't tell it from --gres
 		out = append(out, "SLURM_GPUS_PER_NODE="+slurm.GPUText(o.Job.Gres.PerNode))
 	}
+	if o.Run.KillOnOOM {
+		out = append(out, "SLURM_OOM_KILL_STEP=1")
+	}
 	if b := o.Run.MemBind; b != nil {
 		out = append(out, b.Variables()...)
 	}
