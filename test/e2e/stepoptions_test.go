@@ -27,3 +27,13 @@ func TestOOMKillStep(t *testing.T) {
 		{"sbatch", `sbatch -Q -W -o out --oom-kill-step --wrap 'for o in -n1 --oom-kill-step=0; do srun $o printenv SLURM_OOM_KILL_STEP; done'; cat out`, "1\n0\n"},
 	})
 }
+
+// TestStepRequests: options that say what a step runs, and when.
+func TestStepRequests(t *testing.T) {
+	runShellCases(t, []shellCase{
+		{"multi-prog gives the number of tasks", `echo '0-2 echo %t' >conf; srun --multi-prog conf | sort | xargs`, "0 1 2\n"},
+		{"multi-prog with tasks by node", `echo '* echo %t' >conf; srun -N2 --ntasks-per-node=2 --multi-prog conf | sort | xargs`, "0 1 2 3\n"},
+		{"immediate waits", `salloc -n1 sh -c 'srun sh -c "echo; sleep 1" | (read up; srun -I30 echo ran)'`, "ran\n"},
+		{"immediate gives up", `mkfifo end; salloc -n1 sh -c 'srun sh -c "echo; cat end" | (read up; srun -I2 true; echo $? >end; cat); srun echo next'`, "1\nnext\n"},
+	})
+}

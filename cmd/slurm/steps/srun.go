@@ -49,6 +49,10 @@ func Srun(in *cli.Invocation) int {
 			return in.Failure()
 		}
 	}
+	if err := c.readPrograms(); err != nil {
+		in.Errorf("%v", err)
+		return 1
+	}
 	id, err := c.currentJob()
 	if err != nil {
 		return fatal(in, "%v", err)
@@ -109,6 +113,8 @@ type StepCommand struct {
 	// allocated: the job that the step runs in was asked for by this command.
 	allocated bool
 	launched  *program // nil until there is a step
+
+	programLines []string // of the file of --multi-prog
 }
 
 // newStepCommand reads the command line; nil with an exit code if there is
@@ -439,7 +445,7 @@ func (c *StepCommand) beginStep(id job.ID) *stepIO {
 func (s *stepIO) begin(id job.ID) error {
 	request := s.c.stepRequest(id)
 	s.noDevices = request.NoDevices
-	if err := s.programs(request); err != nil {
+	if err := s.programs(request.Tasks); err != nil {
 		return badPrograms{err}
 	}
 	if err := s.ask(request); err != nil {
@@ -447,6 +453,11 @@ func (s *stepIO) begin(id job.ID) error {
 	}
 	if err := wire.Decode(s.start.Grant, s.grant); err != nil {
 		return fmt.Errorf("grant of the step: %w", err)
+	}
+	if s.c.o.Run.MultiProg && s.grant.Tasks != request.Tasks { // the layout has settled their number
+		if err := s.programs(s.grant.Tasks); err != nil {
+			return badPrograms{err}
+		}
 	}
 	return nil
 }
@@ -457,7 +468,7 @@ const patience = 2 * time.Minute
 
 // ask gets the step. Where it has to wait long for others of the job, srun says so.
 func (s *stepIO) ask(request *api.StepRequest) error {
-	patient := !request.Immediate
+	patient := !request.Immediate || s.c.o.Run.Immediate > 1
 	request.Immediate = true
 	_, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply)
 	var busy *api.Error
@@ -473,7 +484,7 @@ func (s *stepIO) ask(request *api.StepRequest) error {
 		}).Stop()
 	}
 	request.Immediate = false
-	if _, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply); err != nil {
+	if err := s.awaitStep(request, busy); err != nil {
 		return err
 	}
 	var g api.Grant
@@ -481,6 +492,25 @@ func (s *stepIO) ask(request *api.StepRequest) error {
 		s.say("Step created for StepId=%d.%d", g.Job, g.Step)
 	}
 	return nil
+}
+
+// awaitStep waits for the step's resources; it returns busy when the time of --immediate is over.
+func (s *stepIO) awaitStep(request *api.StepRequest, busy error) error {
+	var limit <-chan time.Time
+	if seconds := s.c.o.Run.Immediate; seconds > 0 {
+		limit = time.After(time.Duration(seconds) * time.Second)
+	}
+	done, client := make(chan error, 1), s.c.Client
+	go func() {
+		_, err := client.Ask(api.MethodStep, request, &s.start.StepReply)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-limit:
+		return busy
+	}
 }
 
 // stepRefused prints why there is no step.

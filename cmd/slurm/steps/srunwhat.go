@@ -40,21 +40,17 @@ func (c *StepCommand) program(name string) string {
 }
 
 // programs says what the tasks run: with --multi-prog, by the file.
-func (s *stepIO) programs(r *api.StepRequest) error {
+func (s *stepIO) programs(tasks uint32) error {
 	if !s.c.o.Run.MultiProg {
 		args := slices.Clone(s.c.args)
 		args[0] = s.c.program(args[0])
 		s.start.Programs = []api.Program{{Args: args}}
 		return nil
 	}
-	data, err := os.ReadFile(s.c.args[0])
-	if err != nil {
-		return fmt.Errorf("Could not open multi_prog config file %s", s.c.args[0])
-	}
+	s.start.Programs = nil
 	named := map[uint32]bool{}
 	all := false // a line was for all tasks that were left
-	// A line that ends with a backslash goes on in the next.
-	for n, line := range strings.Split(strings.ReplaceAll(string(data), "\\\n", " "), "\n") {
+	for n, line := range s.c.programLines {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
@@ -64,7 +60,7 @@ func (s *stepIO) programs(r *api.StepRequest) error {
 		if len(words) < 2 {
 			return invalid
 		}
-		ranks, err := rankList(words[0], r.Tasks, named)
+		ranks, err := rankList(words[0], tasks, named)
 		if all {
 			err = errors.New("Task range specification with asterisk must be last")
 		}
@@ -79,12 +75,53 @@ func (s *stepIO) programs(r *api.StepRequest) error {
 		}
 		s.start.Programs = append(s.start.Programs, api.Program{Ranks: ranks, Args: args})
 	}
-	for i := range max(1, r.Tasks) {
+	for i := range max(1, tasks) {
 		if !named[i] {
 			return fmt.Errorf("Configuration file %s invalid, no record for task id %d", s.c.args[0], i)
 		}
 	}
 	return nil
+}
+
+// programLines reads a --multi-prog file. A line that ends with a backslash goes on in the next.
+func programLines(name string) ([]string, error) {
+	data, err := os.ReadFile(name)
+	if err != nil {
+		return nil, fmt.Errorf("Could not open multi_prog config file %s", name)
+	}
+	return strings.Split(strings.ReplaceAll(string(data), "\\\n", " "), "\n"), nil
+}
+
+// readPrograms reads the file of --multi-prog. If no option gives the number of tasks, there are as
+// many as it names, unless the nodes that were asked for have more.
+func (c *StepCommand) readPrograms() (err error) {
+	if !c.o.Run.MultiProg {
+		return nil
+	}
+	if c.programLines, err = programLines(c.args[0]); err != nil || c.o.TaskCount {
+		return err
+	}
+	size := &c.o.Job.Size
+	if named := namedTasks(c.programLines); named > 1 {
+		c.o.TaskCount, size.Tasks = true, max(named, max(1, size.MinNodes)*max(1, uint32(size.TasksPerNode)))
+	}
+	return nil
+}
+
+// namedTasks is one more than the highest task number in the lines of a --multi-prog file.
+func namedTasks(lines []string) (count uint32) {
+	for _, line := range lines {
+		words := strings.Fields(line)
+		if len(words) == 0 || words[0][0] == '#' {
+			continue
+		}
+		for number := range strings.SplitSeq(strings.ReplaceAll(words[0], "-", ","), ",") {
+			if n, err := strconv.ParseUint(number, 10, 20); err == nil { // rankList refuses the rest
+				count = max(count, uint32(n)+1)
+			}
+		}
+	}
+	return count
 }
 
 // rankList reads the task numbers of a --multi-prog line: 0,2-3 or * for all that
