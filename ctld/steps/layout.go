@@ -35,6 +35,8 @@ type stepNode struct {
 	room  job.StepRoom // what other steps leave
 	// threads of a core.
 	threads uint32
+	// equipped: the job has the devices and the memory for the step there. available: no other step holds them.
+	equipped, available bool
 }
 
 // layOut places a step in its job. busy says which resource other steps hold
@@ -166,16 +168,41 @@ func (p *stepPlan) choose(all []stepNode) error {
 		want = min(want, p.fewest(all))
 	}
 	want = min(max(want, distinct(req.Nodes)), len(all))
-	each := p.cpusPerTask() * max(1, (req.Tasks+uint32(want)-1)/uint32(want))
+	tasks := max(1, (req.Tasks+uint32(want)-1)/uint32(want))
+	each := p.cpusPerTask() * tasks
+	for i := range all {
+		p.assess(&all[i], tasks, want)
+	}
 	slices.SortStableFunc(all, func(a, b stepNode) int { return p.better(&a, &b, each) })
 	p.nodes = slices.SortedFunc(slices.Values(all[:want]), func(a, b stepNode) int { return a.at - b.at })
 	return nil
 }
 
+// assess compares a node's devices and memory with what some tasks need there, of a step on so many nodes.
+func (p *stepPlan) assess(n *stepNode, tasks uint32, nodes int) {
+	n.equipped, n.available = true, true
+	if m := p.req.Memory; m.Per == job.MemoryPerNode && n.share.MemoryMB > 0 {
+		n.equipped, n.available = m.MB <= n.share.MemoryMB, m.MB <= n.room.MemoryMB
+	}
+	want, asked := p.wanted(nil, tasks)
+	if !asked {
+		for _, it := range p.req.Gres.PerJob {
+			it.Count = (it.Count + uint64(nodes) - 1) / uint64(nodes)
+			want = append(want, it)
+		}
+	}
+	for _, it := range want {
+		n.equipped = n.equipped && it.Count <= devicesOf(n.share, it)
+		if free := n.room.Devices[it.Name]; free != nil && uint64(free.Len()) < it.Count {
+			n.available = false
+		}
+	}
+}
+
 // fromNext puts the nodes after those of the job's last step first, as Slurm goes round them.
 func (p *stepPlan) fromNext(root *state.Root, j *job.Job, all []stepNode) []stepNode {
 	last := root.LastStep(j.ID)
-	if last == nil || p.req.Hidden || p.req.Relative > 0 {
+	if last == nil || p.req.Hidden || p.req.Relative >= 0 {
 		return all
 	}
 	had := func(at int) bool {
@@ -208,14 +235,16 @@ func (p *stepPlan) fewest(all []stepNode) int {
 }
 
 // better compares two nodes for a step whose nodes have tasks for some CPUs each. One that was
-// named comes first, then one that has so many, then one without another step, then one where so
-// many are free. So steps that are begun side by side go to nodes of their own, as in Slurm.
+// named comes first, then one that has so many and the devices and memory, then one without another step
+// (but --relative keeps the order), then one where all that is free.
+// So steps that are begun side by side go to nodes of their own, as in Slurm.
 func (p *stepPlan) better(a, b *stepNode, cpus uint32) int {
 	for _, good := range []func(*stepNode) bool{
 		func(n *stepNode) bool { return slices.Contains(p.req.Nodes, n.share.Name) },
 		func(n *stepNode) bool { return p.req.Overcommit || n.share.CPUs >= cpus },
-		func(n *stepNode) bool { return !n.busy },
-		func(n *stepNode) bool { return n.free >= cpus },
+		func(n *stepNode) bool { return n.equipped },
+		func(n *stepNode) bool { return !n.busy || p.req.Relative >= 0 },
+		func(n *stepNode) bool { return n.free >= cpus && n.available || p.req.Relative >= 0 && p.req.Overlap },
 	} {
 		if x, y := good(a), good(b); x != y {
 			if x {
@@ -252,16 +281,41 @@ func (p *stepPlan) fill(j *job.Job, perNode []uint32) error {
 		if p.req.Exact {
 			n.part.CPUs = min(n.share.CPUs, perNode[i]*p.cpusPerTask())
 		}
-		n.part.Cores = n.cores()
 		if err := p.devices(j, n); err != nil {
 			return err
 		}
+		if err := p.cpusForGPUs(n); err != nil {
+			return err
+		}
+		n.part.Cores = n.cores()
 		n.part.MemoryMB = p.memory(n)
 		if n.share.MemoryMB > 0 && n.part.MemoryMB > n.share.MemoryMB {
 			return &api.Error{Kind: api.ErrInvalid, Text: textMemory}
 		}
 	}
 	return nil
+}
+
+// cpusForGPUs gives a part the CPUs of --cpus-per-gpu, which implies --exact.
+func (p *stepPlan) cpusForGPUs(n *stepNode) error {
+	cpus := n.gpus() * uint64(p.req.Gres.CPUsPerGPU)
+	if cpus > uint64(n.share.CPUs) && !p.req.Overcommit {
+		return tooMany("--cpus-per-gpu comes to %d CPUs on node %s, where the job has %d", cpus, n.share.Name, n.share.CPUs)
+	}
+	if cpus > 0 {
+		n.part.CPUs = uint32(min(uint64(n.share.CPUs), max(cpus, uint64(n.part.Tasks))))
+	}
+	return nil
+}
+
+// gpus is how many GPUs the part has.
+func (n *stepNode) gpus() (count uint64) {
+	for _, d := range n.part.Devices {
+		if d.Name == "gpu" {
+			count += d.Count
+		}
+	}
+	return count
 }
 
 // cores are those of the part: all of the share's, or as many as its CPUs need,
@@ -292,13 +346,7 @@ func (p *stepPlan) memory(n *stepNode) uint64 {
 	case job.MemoryPerCPU:
 		return min(m.MB*uint64(n.part.CPUs), n.share.MemoryMB)
 	case job.MemoryPerGPU:
-		gpus := uint64(0)
-		for _, d := range n.part.Devices {
-			if d.Name == "gpu" {
-				gpus += d.Count
-			}
-		}
-		return min(m.MB*gpus, n.share.MemoryMB)
+		return min(m.MB*n.gpus(), n.share.MemoryMB)
 	}
 	return 0
 }

@@ -66,6 +66,8 @@ func TestLayout(t *testing.T) {
 		{"more nodes than there are", api.StepRequest{MinNodes: 3}, textStepNodes},
 		{"too much memory", api.StepRequest{Memory: job.Memory{Per: job.MemoryPerNode, MB: 401}}, textMemory},
 		{"too many GPUs", api.StepRequest{Tasks: 3, MinNodes: 1, MaxNodes: 1, Gres: perTask(1)}, textMoreCPUs},
+		{"CPUs by GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(1).PerTask, CPUsPerGPU: 2}}, "n1:[0]/2"},
+		{"too many CPUs by GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(2).PerTask, CPUsPerGPU: 3}}, textMoreCPUs},
 		{"tasks by GPU", api.StepRequest{Tasks: 1, TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
 	} {
 		if x.req.Relative == 0 {
@@ -91,6 +93,12 @@ func perTask(gpus uint64) job.GresRequest {
 	return job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: gpus}}}
 }
 
+// extendStep gives the job's first step a CPU of the second node.
+func extendStep(j *job.Job) {
+	s := &j.Steps[0]
+	s.Nodes, s.Parts = append(s.Nodes, j.Alloc.Nodes[1].Node), append(s.Parts, job.StepPart{CPUs: 1})
+}
+
 // TestStepsGoToFreeNodes: steps that are begun side by side go to nodes of their own, as those of
 // Slurm 26.05.3 do, and where their tasks find CPUs.
 func TestStepsGoToFreeNodes(t *testing.T) {
@@ -107,6 +115,18 @@ func TestStepsGoToFreeNodes(t *testing.T) {
 		{"named", func(_ *job.Job, r *api.StepRequest) { r.Nodes, r.Overlap = []string{"n1"}, true }, "n1:[0]/4"},
 		{"the other node is too small", func(j *job.Job, r *api.StepRequest) { j.Alloc.Nodes[1].CPUs, r.Tasks, r.Overlap = 1, 2, true }, "n1:[0 1]/4"},
 		{"the first one is too small", func(j *job.Job, r *api.StepRequest) { j.Steps, j.Alloc.Nodes[0].CPUs, r.Tasks = nil, 1, 2 }, "n2:[0 1]/4"},
+		{"relative", func(_ *job.Job, r *api.StepRequest) { r.Relative, r.Overlap = 0, true }, "n1:[0]/4"},
+		{"the other node has no GPU", func(j *job.Job, r *api.StepRequest) {
+			j.Alloc.Nodes[1].Devices, r.Exact, r.Gres = nil, true, perTask(1)
+		}, "n1:[0]/1"},
+		{"both are busy, one has a free GPU", func(j *job.Job, r *api.StepRequest) {
+			extendStep(j)
+			j.Steps[0].Parts[0].Devices, r.Exact, r.Gres = j.Alloc.Nodes[0].Devices, true, perTask(1)
+		}, "n2:[0]/1"},
+		{"both are busy, one has free memory", func(j *job.Job, r *api.StepRequest) {
+			extendStep(j)
+			j.Steps[0].Parts[0].MemoryMB, r.Exact, r.Memory = 400, true, job.Memory{Per: job.MemoryPerNode, MB: 1}
+		}, "n2:[0]/1"},
 		{"the step has ended", func(j *job.Job, _ *api.StepRequest) { j.Steps[0].State = job.Completed }, "n1:[0]/4"},
 	} {
 		j, req := stepJobOf(c), one
