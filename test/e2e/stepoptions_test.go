@@ -38,3 +38,16 @@ func TestStepRequests(t *testing.T) {
 		{"immediate gives up", `mkfifo end; salloc -n1 sh -c 'srun sh -c "echo; cat end" | (read up; srun -I2 true; echo $? >end; cat); srun echo next'`, "1\nnext\n"},
 	})
 }
+
+// TestBroadcastTargets: which nodes get a file. They share a directory here, so a dirname in PATH
+// reports each node that runs the receiving script.
+func TestBroadcastTargets(t *testing.T) {
+	const spy = `printf '#!/bin/sh\necho $SLURMD_NODENAME >>nodes; echo .' >dirname; chmod +x dirname; PATH=$PWD:$PATH; `
+	runShellCases(t, []shellCase{
+		{"all components", spy + `salloc -w n1 : -w n2 sbcast -f dirname copy; sort nodes`, "n1\nn2\n"},
+		{"one component", spy + `salloc -w n1 : -w n2 sh -c 'sbcast -j $SLURM_JOB_ID+0 dirname copy'; cat nodes`, "n1\n"},
+		{"a step", spy + `mkfifo end; salloc -N2 sh -c 'srun -N1 -n1 -w n2 sh -c "echo; cat end" |
+(read up; sbcast -f -j $SLURM_JOB_ID.0 dirname copy; : >end)'; cat nodes`, "n2\n"},
+		{"read error", `! salloc sbcast /proc/self/mem copy && ! test -e copy`, ""},
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -93,8 +94,9 @@ func Sbcast(in *cli.Invocation) int {
 		return 1
 	}
 	id, err := b.c.currentJob()
+	var targets []*api.StepRequest
 	if err == nil && id != 0 {
-		err = b.c.hasJob(id)
+		targets, err = b.targets(id)
 	}
 	if err == nil && id == 0 {
 		err = fmt.Errorf("Need a job id to run this command.  Run from within a Slurm job or use the --jobid option.")
@@ -103,7 +105,12 @@ func Sbcast(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	return b.send(id, rest[0], rest[1])
+	for _, target := range targets {
+		if code := b.send(target, rest[0], rest[1]); code != 0 {
+			return code
+		}
+	}
+	return 0
 }
 
 // take reads an option; stop says that the command is over.
@@ -149,7 +156,7 @@ func (b *broadcast) take(g *slurm.Given) (code int, stop bool) {
 }
 
 // send copies a file to the nodes of a job.
-func (b *broadcast) send(id job.ID, source, dest string) int {
+func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
 	in := b.c.In
 	f, err := os.Open(source)
 	if err != nil {
@@ -175,9 +182,8 @@ func (b *broadcast) send(id job.ID, source, dest string) int {
 	in.Stdin = f
 	if b.verbose {
 		fmt.Fprintf(in.Stderr, "sbcast: force      = %t\nsbcast: preserve   = %t\nsbcast: source     = %s\nsbcast: dest       = %s\n", b.force, b.preserve, source, dest)
-		fmt.Fprintf(in.Stderr, "sbcast: modes      = %04o\nsbcast: mtime      = %s\nsbcast: size       = %d\nsbcast: jobid      = %d\n", mode, st.ModTime().Format("2006-01-02T15:04:05"), st.Size(), id)
+		fmt.Fprintf(in.Stderr, "sbcast: modes      = %04o\nsbcast: mtime      = %s\nsbcast: size       = %d\nsbcast: jobid      = %d\n", mode, st.ModTime().Format("2006-01-02T15:04:05"), st.Size(), request.Job)
 	}
-	request := &api.StepRequest{Job: id, Name: "sbcast", TasksPerNode: 1, Nodes: b.nodes, Relative: -1, Overlap: true, Hidden: true}
 	if code := b.c.runHidden(request); code != 0 || !b.libraries {
 		return code
 	}
@@ -188,15 +194,75 @@ func (b *broadcast) send(id job.ID, source, dest string) int {
 	return 0
 }
 
-// hasJob refuses a job that the cluster does not know.
-func (c *StepCommand) hasJob(id job.ID) error {
-	if err := c.connect(); err != nil {
-		return err
+// targets are the hidden steps that receive the file: one for each component of a heterogeneous
+// job, unless --jobid names a component or a step.
+func (b *broadcast) targets(id job.ID) ([]*api.StepRequest, error) {
+	if err := b.c.connect(); err != nil {
+		return nil, err
 	}
-	if _, err := c.lookUp(id); err != nil && strings.HasSuffix(err.Error(), slurm.TextNoSuchJob) {
-		return fmt.Errorf("Failed to load JobId=%d: '%s'", id, slurm.TextNoSuchJob)
+	var ref api.JobRef
+	if refs, err := slurm.ParseJobRefs(b.c.o.Run.JobID); err == nil && len(refs) == 1 {
+		ref = refs[0]
 	}
-	return nil
+	r, err := b.c.lookUp(id)
+	switch {
+	case err != nil && strings.HasSuffix(err.Error(), slurm.TextNoSuchJob):
+		return nil, fmt.Errorf("Failed to load JobId=%d: '%s'", id, slurm.TextNoSuchJob)
+	case err != nil: // the step will be refused, with the reason
+	case ref.HasStep && len(b.nodes) == 0:
+		nodes, err := b.c.nodesOfStep(id, ref.Step)
+		return []*api.StepRequest{copyStep(id, nodes)}, err
+	case r.Het.Leader == id && !ref.HasHet:
+		return b.componentTargets(r.Het.IDs)
+	}
+	return []*api.StepRequest{copyStep(id, b.nodes)}, nil
+}
+
+// componentTargets covers each node of a heterogeneous job once, or each of --nodelist.
+func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, err error) {
+	covered := map[string]bool{}
+	for _, id := range ids {
+		r, err := b.c.lookUp(id)
+		if err != nil {
+			return nil, err
+		}
+		var nodes []string
+		for i := range r.Alloc.Nodes {
+			if name := r.Alloc.Nodes[i].Name; !covered[name] && (len(b.nodes) == 0 || slices.Contains(b.nodes, name)) {
+				covered[name], nodes = true, append(nodes, name)
+			}
+		}
+		if len(nodes) > 0 {
+			targets = append(targets, copyStep(id, nodes))
+		}
+	}
+	for _, name := range b.nodes {
+		if !covered[name] {
+			return nil, fmt.Errorf("node %s is not one of the job's: take it out of --nodelist", name)
+		}
+	}
+	return targets, nil
+}
+
+// copyStep asks for a hidden task on each of some nodes of a job; without names, on all.
+func copyStep(id job.ID, nodes []string) *api.StepRequest {
+	return &api.StepRequest{Job: id, Name: "sbcast", TasksPerNode: 1, Nodes: nodes, Relative: -1, Overlap: true, Hidden: true}
+}
+
+// nodesOfStep names the nodes of a running step.
+func (c *StepCommand) nodesOfStep(id job.ID, step job.StepID) (names []string, err error) {
+	var reply api.StepReply
+	var grant api.Grant
+	if _, err = c.Client.Ask(api.MethodStep, &api.StepRequest{Job: id, Attach: true, Step: step}, &reply); err == nil {
+		err = wire.Decode(reply.Grant, &grant)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("Slurm step %d.%d lookup error: %w", id, step, err)
+	}
+	for i := range grant.Nodes {
+		names = append(names, grant.Nodes[i].Name)
+	}
+	return names, nil
 }
 
 // runHidden runs a step that is no step of the job's own.

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"muster/api"
 	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 )
@@ -51,7 +50,7 @@ func (s *stepIO) broadcast() error {
 		target += fmt.Sprintf("slurm_bcast_%d.%d_", s.grant.Job, s.grant.Step)
 	}
 	send.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", target, "force", "0700", "", filepath.Base(source), strings.TrimPrefix(target, to)}
-	request := &api.StepRequest{Job: s.grant.Job, Name: "sbcast", TasksPerNode: 1, Relative: -1, Overlap: true, Hidden: true}
+	request := copyStep(s.grant.Job, nil)
 	for _, n := range s.grant.Nodes {
 		request.Nodes = append(request.Nodes, n.Name)
 	}

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"errors"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -155,6 +156,11 @@ func (s *stepIO) feed() {
 			in.add(buf[:n])
 			s.send(&api.StepInput{Data: buf[:n], From: in.from + uint64(len(in.data)-n)})
 			in.mu.Unlock()
+		}
+		if err != nil && err != io.EOF && s.grant.Hidden { // a part of a file must not pass for the whole
+			s.c.In.Errorf("reading the file to copy: %v", err)
+			s.send(&api.StepInput{Signal: 9})
+			return
 		}
 		if err != nil {
 			break
