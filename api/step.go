@@ -318,17 +318,23 @@ type StepStart struct {
 	Width uint32
 
 	MemBind string // --mem-bind
-	// ShareDevices: each task can open all devices of the step, not only those that it is bound to.
-	ShareDevices bool
+	TaskOptions
 
 	// Known are keys and values in turns that the processes of an MPI program find, which was started by
 	// another (MPI_Comm_spawn).
 	Known []string
+}
 
+// TaskOptions say how a node sets up each task of a step.
+type TaskOptions struct {
+	// ShareDevices: each task can open all devices of the step, not only those that it is bound to.
+	ShareDevices bool
 	// RelayStderr: standard error goes to srun even though Stdout names a file.
 	RelayStderr bool
 	// Unbuffered: standard output that goes to srun is a pseudo terminal (--unbuffered).
 	Unbuffered bool
+	// WaitForChildren: a task ends with its last descendant; with KillOnBadExit, at once if it fails.
+	WaitForChildren, KillOnBadExit bool
 }
 
 // Who gets srun's standard input.
@@ -377,6 +383,8 @@ func (s *StepStart) Code(w *wire.Coder) {
 	w.Bool(38, &s.ShareDevices)
 	w.Bool(39, &s.RelayStderr)
 	w.Bool(40, &s.Unbuffered)
+	w.Bool(41, &s.WaitForChildren)
+	w.Bool(42, &s.KillOnBadExit)
 }
 
 // DirectNodes is a StepStart.Width with which no node is reached through another.

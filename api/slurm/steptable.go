@@ -11,16 +11,14 @@ import (
 
 // Run is what the options come to that only srun and salloc have.
 type Run struct {
-	Label        bool
-	Unbuffered   bool
-	Exact        bool
-	Overlap      bool
-	MultiProg    bool
-	Terminal     bool   // --pty
-	KillOnBad    string // --kill-on-bad-exit: "" for not given, "0", or else yes
-	KillOnOOM    bool   // --oom-kill-step
+	Label      bool
+	Unbuffered bool
+	Exact      bool
+	Overlap    bool
+	MultiProg  bool
+	Terminal   bool // --pty
+	EndRules
 	TreeWidth    uint32 // api.StepStart.Width
-	Wait         uint32 // seconds after the first task's end; 0: for ever
 	Relative     int32  // -1: not given
 	Immediate    int32  // seconds; -1: not given, 0: at once
 	JobID        string // --jobid
@@ -48,7 +46,15 @@ type Run struct {
 	MemBind      *MemBind
 }
 
-// runOnly makes a line of the table of srun's own options.
+// EndRules say when tasks count as ended, and when their step is ended for them.
+type EndRules struct {
+	KillOnBad    string // --kill-on-bad-exit: "" for not given, "0", or else yes
+	KillOnOOM    bool   // --oom-kill-step
+	WaitChildren bool   // --wait-for-children
+	Wait         uint32 // seconds after the first task's end; 0: for ever
+}
+
+// runFlag makes a line of the table of srun's own options.
 func runFlag(name string, short byte, help string, set func(*Run), env ...string) Option {
 	return flag(name, short, help, func(o *Options) { set(&o.Run) }, env...).only(Srun)
 }
@@ -78,7 +84,7 @@ func stepOptions() []Option {
 		}, "SLURM_MSG_TIMEOUT").only(Srun),
 		runFlag("quit-on-interrupt", 0, "one SIGINT ends the step", func(r *Run) { r.Quit = true }, "SLURM_QUIT_ON_INTERRUPT"),
 		req("treewidth", 0, "how many nodes are reached at once, the others through them (16); off: all", setTreeWidth, "SLURM_TREE_WIDTH").only(Srun),
-		no("wait-for-children", 0, NoArg, "let the program wait for its children").only(Srun),
+		runFlag("wait-for-children", 0, "a task ends when all processes that it started have ended", func(r *Run) { r.WaitChildren = true }),
 		req("epilog", 0, "program that srun runs after the step, on its own host", func(o *Options, v string) error { o.Run.Epilog = v; return nil }, "SLURM_EPILOG").only(Srun).
 			differs("runs before an allocation that srun asked for is given back; with several components it runs once, for the first"),
 		runFlag("exact", 0, "only as many CPUs as the tasks need", func(r *Run) { r.Exact = true }, "SLURM_EXACT"),

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -46,7 +47,7 @@ func Become(args []string) (code int) {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: want: become NAME=PROLOG... -- PROGRAM [ARGUMENT...]; the node daemon calls it so")
 		return 2
 	}
-	env := os.Environ()
+	env := setVariable(os.Environ(), PIDVariable, strconv.Itoa(os.Getpid())) // it may be that of a supervisor
 	for _, p := range args[:at] {
 		name, path, _ := strings.Cut(p, "=")
 		if status := runProlog(path, &env); status != 0 {

@@ -70,6 +70,9 @@ func (t *task) describe() error {
 		return nil
 	}
 	WithProlog(s, st.runner.cfg.Shepherd, l.GetPrograms().GetTaskProlog(), st.start.TaskProlog)
+	if st.start.WaitForChildren {
+		s.Supervise(st.runner.cfg.Shepherd, st.start.KillOnBadExit)
+	}
 	return nil
 }
 

@@ -11,6 +11,9 @@ func TestStepEndings(t *testing.T) {
 		{"exit code above 128", `id=$(srun sh -c 'echo $SLURM_JOB_ID; exit 200'); sacct -XnP -j $id -o exitcode`, "200:0\n"},
 		{"signal", `id=$(srun sh -c 'echo $SLURM_JOB_ID; kill -9 $$'); sacct -XnP -j $id -o exitcode`, "0:9\n"},
 		{"-K across components", `mkfifo up; srun -K -n1 sh -c 'cat up; exit 3' : -n1 sh -c ': >up; exec sleep 100'; echo $?`, "143\n"},
+		{"wait for children", `srun --wait-for-children sh -c 'setsid sh -c "while kill -0 $$; do :; done; echo child" & exit 3'; echo $?`, "child\n3\n"},
+		{"wait for children, but -K", `srun -K --wait-for-children sh -c 'sleep 100 & exit 3'; echo $?`, "3\n"},
+		{"wait for children of a killed task", `srun --wait-for-children sh -c 'kill -SEGV $SLURM_TASK_PID' 2>&1 | grep -c 'Segmentation fault'`, "1\n"},
 		{"-W across components", `srun -W1 -n1 true : -n1 sleep 100; echo $?`, "137\n"},
 	})
 }

@@ -85,6 +85,7 @@ func (s *stepIO) prepare(environ []string) error {
 	st.Umask, st.Append, st.JobName = submit.Umask(in), b.Append == job.Yes, variable(environ, "SLURM_JOB_NAME")
 	st.Terminal = o.Run.Terminal && ownTerminal(in)
 	st.Unbuffered = o.Run.Unbuffered
+	st.WaitForChildren, st.KillOnBadExit = o.Run.WaitChildren, o.Run.KillOnBad != "" && o.Run.KillOnBad != "0"
 	st.Dist, st.CPUsPerTask = o.Job.Place.Dist, uint32(o.Job.Size.CPUsPerTask)
 	st.TaskProlog, st.TaskEpilog = o.Run.TaskProlog, o.Run.TaskEpilog
 	st.MPI, st.Width = s.mpi(), o.Run.TreeWidth
