@@ -78,14 +78,18 @@ const viewBuffer = 1024
 // viewers are those who look at the output of a step.
 type viewers struct {
 	mu    sync.Mutex
-	list  []chan []byte // coded events
+	list  []chan []byte   // coded events
+	exits []api.StepEvent // so far, for those who join later
 	ended bool
 }
 
 func (v *viewers) join() chan []byte {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	ch := make(chan []byte, viewBuffer)
+	ch := make(chan []byte, viewBuffer+len(v.exits))
+	for i := range v.exits {
+		ch <- wire.Encode(nil, &v.exits[i])
+	}
 	if v.ended {
 		close(ch)
 		return ch
@@ -112,6 +116,9 @@ func (v *viewers) show(e *api.StepEvent) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if e.Exit != nil {
+		v.exits = append(v.exits, *e)
+	}
 	if len(v.list) == 0 {
 		return
 	}
