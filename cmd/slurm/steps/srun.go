@@ -509,6 +509,7 @@ func (s *stepIO) awaitStep(request *api.StepRequest, busy error) error {
 	case err := <-done:
 		return err
 	case <-limit:
+		s.c.Client = api.New(client.Socket()) // the call keeps its connection until srun exits
 		return busy
 	}
 }
