@@ -19,7 +19,7 @@ func (o *Options) checkDevices() error {
 	}
 	o.countTasksByNode()
 	g := &o.Job.Gres
-	if !o.asksFor("gpu") {
+	if !o.asksFor("gpu") && !o.ofStep() { // a step has the GPUs of its job
 		if o.perGPU > 0 {
 			return badDevices("Requested mem_per_tres=gres/gpu:%d but did not request any GPU.", o.perGPU)
 		}

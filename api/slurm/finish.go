@@ -246,6 +246,7 @@ func unreadableNodes(name string, err error) error {
 }
 
 func (o *Options) checkArbitrary() error {
+	o.inheritArbitrary()
 	if o.in.Program == Srun && o.set["nodefile"] == FromEnvironment && o.set["distribution"] == Unset {
 		o.Job.Place.Dist = "arbitrary" // SLURM_HOSTFILE says so
 	}
@@ -259,6 +260,23 @@ func (o *Options) checkArbitrary() error {
 		return &OptionError{Text: "--nodes is incompatible with --distribution=arbitrary", Code: 1}
 	}
 	return nil
+}
+
+// inheritArbitrary gives a step the list of nodes that belongs to its job's arbitrary distribution.
+// A step that chooses a number of nodes does not inherit that distribution.
+func (o *Options) inheritArbitrary() {
+	place := &o.Job.Place
+	switch {
+	case !o.ofStep() || place.Dist != "arbitrary" || o.jobLayout == "":
+	case o.byHand("nodes") && o.set["distribution"] == FromEnvironment:
+		place.Dist = ""
+	case len(place.Nodes) == 0:
+		place.Nodes = strings.Split(o.jobLayout, ",")
+		if o.TaskCount {
+			place.Nodes = place.Nodes[:min(len(place.Nodes), int(o.Job.Size.Tasks))]
+		}
+		o.Job.Size.MinNodes, o.Job.Size.MaxNodes = 0, 0
+	}
 }
 
 // notSubmitted is a refusal in the words that the cluster would use.

@@ -65,6 +65,7 @@ type Options struct {
 	memory             map[string]job.Memory // of the three memory options
 	gresGPU            bool                  // --gres names gpu
 	perGPU             uint64                // MB for each GPU, if memory is asked for so
+	jobLayout          string                // the node of each task, in a job with --distribution=arbitrary
 	taskCPUs, taskGPUs bool                  // --tres-per-task names cpu, gres/gpu
 }
 
@@ -183,11 +184,17 @@ func (opt *Option) refusal(value string, uid uint32) error {
 // ApplyEnvironment sets the options that input variables stand for (sbatch(1),
 // INPUT ENVIRONMENT VARIABLES).
 func (o *Options) ApplyEnvironment(lookup func(string) (string, bool)) error {
+	o.jobLayout, _ = lookup("SLURM_ARBITRARY_NODELIST")
 	for opt := range optionsOf(o.in.Program) {
 		for _, name := range opt.Variables(o.in.Program) {
 			value, ok := lookup(name)
 			if !ok || opt.Arg == NoArg && !envFlag(value) {
 				continue
+			}
+			if opt.Name == "distribution" && value == "plane" {
+				if size, ok := lookup("SLURM_DIST_PLANESIZE"); ok {
+					value += "=" + size
+				}
 			}
 			if opt.Name == "switches" { // how long to wait for them has a variable of its own
 				if _, err := number("switches", value, 0, 1<<31-1); err != nil {

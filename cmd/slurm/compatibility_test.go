@@ -172,7 +172,7 @@ func unread() map[string]string {
 		"PMI_FANOUT":                    fanout, "PMI_FANOUT_OFF_HOST": fanout, "PMI_TIME": fanout, "SLURM_PMI_KVS_NO_DUP_KEYS": fanout,
 		"SBATCH_POWER": "without effect, as in Slurm 26.05, which has no option of that name", "SALLOC_POWER": "as SBATCH_POWER", "SLURM_POWER": "as SBATCH_POWER",
 		"SLURMD_DEBUG":         "not read: root gives --slurmd-debug",
-		"SLURM_DIST_PLANESIZE": "not read: --distribution=plane=SIZE", "SLURM_NTASKS_PER_GPU": option,
+		"SLURM_DIST_PLANESIZE": "read only beside SLURM_DISTRIBUTION=plane", "SLURM_NTASKS_PER_GPU": option,
 	}
 }
 

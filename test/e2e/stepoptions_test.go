@@ -54,3 +54,17 @@ func TestBroadcastTargets(t *testing.T) {
 		{"read error", `! salloc sbcast /proc/self/mem copy && ! test -e copy`, ""},
 	})
 }
+
+// TestStepsInheritFromTheirJob: srun accepts the variables that its job's options have set.
+func TestStepsInheritFromTheirJob(t *testing.T) {
+	const nodes = ` -l printenv SLURMD_NODENAME | sort | cut -c4- | xargs`
+	runShellCases(t, []shellCase{
+		{"CPUs by GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
+		{"memory by GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
+		{"CPUs by GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=6 srun true`, ""},
+		{"plane", `salloc -N2 --ntasks-per-node=3 -m plane=2 srun` + nodes, "n1 n1 n2 n2 n1 n2\n"},
+		{"arbitrary", `salloc -n3 -m arbitrary -w n2,n1,n2 srun` + nodes, "n2 n1 n2\n"},
+		{"arbitrary, fewer tasks", `salloc -n3 -m arbitrary -w n2,n1,n2 srun -n1` + nodes, "n2\n"},
+		{"arbitrary, one node", `salloc -n3 -m arbitrary -w n2,n1,n2 srun -N1 -n1 true`, ""},
+	})
+}

@@ -235,6 +235,9 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	if run.Launcher { // what it is to use is its own affair
 		r.CPUsPerTask, r.TasksPerNode, r.Memory, r.Gres, r.Exact = 0, 0, job.Memory{}, job.GresRequest{}, false
 	}
+	if c.o.WasSet("cpus-per-gpu") == slurm.FromEnvironment && !r.Exact {
+		r.Gres.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
+	}
 	if n := q.Size.TasksPerGPU; n > 0 && r.Gres.Bind == "" {
 		r.Gres.Bind = "single:" + strconv.Itoa(int(n)) // srun(1), --ntasks-per-gpu
 	}
