@@ -79,6 +79,8 @@ func (t *thread) prepare(s *Spec, view int) (*streams, *Failure) {
 	}
 	if files.held, err = hold(s); err == nil && s.Terminal {
 		files.held.terminal, err = openTerminal(files, s.Rows, s.Columns)
+	} else if err == nil && s.RelayInput && s.HoldIn != "" {
+		err = relayInput(files)
 	}
 	if err != nil {
 		files.close()

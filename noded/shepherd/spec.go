@@ -92,6 +92,8 @@ type Spec struct {
 	// OutputTerminal: a terminal stands between the process and Stdout, if that is a pipe of
 	// HoldOut, so that the C library flushes each line.
 	OutputTerminal bool
+	// RelayInput: the process reads HoldIn through an anonymous pipe.
+	RelayInput bool
 
 	files *stepFiles // set by the shepherd
 }
@@ -127,6 +129,7 @@ func (s *Spec) Code(w *wire.Coder) {
 	w.String(27, &s.Wire)
 	wire.Struct(w, 28, &s.Memory)
 	w.Bool(29, &s.OutputTerminal)
+	w.Bool(30, &s.RelayInput)
 }
 
 // Memory is where the pages of a process are (set_mempolicy(2)).

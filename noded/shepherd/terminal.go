@@ -97,7 +97,7 @@ func (t *terminal) relayOutput() {
 
 // pass copies until either side is closed.
 func pass(to, from *os.File) {
-	buf := make([]byte, 4096)
+	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
 		if n > 0 {

@@ -41,7 +41,7 @@ func (t *task) describe() error {
 	}
 	if t.in != nil {
 		s.Stdin = t.pipe("in")
-		s.HoldIn = s.Stdin
+		s.HoldIn, s.RelayInput = s.Stdin, !st.grant.Hidden
 		s.HoldOut = append(s.HoldOut, s.Stdin+besideSuffix)
 	}
 	if t.out != nil {

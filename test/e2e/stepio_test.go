@@ -47,6 +47,7 @@ func TestStepInput(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"one task reads before the others", `head -c 20000000 /dev/urandom >data
 srun -N2 -n4 --ntasks-per-node=2 sh -c 'until [ $SLURM_PROCID = 0 -o -e read ]; do sleep 0.1; done; cmp - data && touch read' <data`, ""},
+		{"opened by name after its end", `echo a | srun sh -c 'cat; cat /dev/stdin; echo b'`, "a\nb\n"},
 		// One process for each line, so that srun sends them one by one.
 		{"many short lines that nobody reads", `mkfifo begun sent; (cat begun; seq 1500 | xargs -n1 echo; : >sent) |
 srun sh -c ': >begun; cat sent; head -c 9000000 /dev/zero' | wc -c`, "9000000\n"},
