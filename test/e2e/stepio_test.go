@@ -34,6 +34,8 @@ func TestStepOutput(t *testing.T) {
 		{"file for a node", `echo old >out0; srun -N1 -n32 -O -o out%n echo new; uniq -c out0 | xargs`, "32 new\n"},
 		{"file for a node of each component", `salloc -N2 srun -o out%n echo a : -o out%n echo b; cat out0 out1`, "a\nb\n"},
 		{"one error file beside files for tasks", `srun -n2 -o out%t -e err sh -c 'echo o; echo e >&2'; cat out0 out1 err`, "o\no\ne\ne\n"},
+		{"file of a later component", `echo old >b; srun -o a echo a : -o b echo b; cat a b`, "a\nb\n"},
+		{"labelled files of silent tasks", `echo old >out0; srun -n2 -l -o out%t true; cat out0 out1`, ""},
 		{"user name in a pattern", `env -u USER srun -o out.%u echo a; cat out.$(id -un)`, "a\n"},
 		{"unbuffered stdio", `mkfifo seen; (echo a; cat seen) | srun -u cut -c1 | (head -n1; echo b >seen; cat)`, "a\nb\n"},
 		{"unbuffered bytes", `head -c 3000000 /dev/urandom >data; srun -u cat data | cmp - data`, ""},
@@ -47,6 +49,7 @@ func TestStepInput(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"one task reads before the others", `head -c 20000000 /dev/urandom >data
 srun -N2 -n4 --ntasks-per-node=2 sh -c 'until [ $SLURM_PROCID = 0 -o -e read ]; do sleep 0.1; done; cmp - data && touch read' <data`, ""},
+		{"typed for two components", `echo a | script -qec 'srun -l -o out head -n1 : head -n1' /dev/null >&2; sort out`, "0: a\n1: a\n"},
 		{"opened by name after its end", `echo a | srun sh -c 'cat; cat /dev/stdin; echo b'`, "a\nb\n"},
 		// One process for each line, so that srun sends them one by one.
 		{"many short lines that nobody reads", `mkfifo begun sent; (cat begun; seq 1500 | xargs -n1 echo; : >sent) |

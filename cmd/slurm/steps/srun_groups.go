@@ -62,9 +62,8 @@ func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
 	if shareMPI(steps) {
 		whole = world(steps)
 	}
-	for i, s := range steps {
+	for _, s := range steps {
 		s.start.All, s.start.AllNodes, s.start.World = tasks, nodes, whole
-		s.keepFiles = i > 0
 		var err error
 		if s.c.o.Run.Bcast {
 			err = s.broadcast()
@@ -201,10 +200,12 @@ func (c *StepCommand) fitTo(r *api.JobRecord) {
 func runTogether(steps []*stepIO) int {
 	codes := make([]int, len(steps))
 	var shared []*io.PipeWriter
+	var source io.Reader
 	var running sync.WaitGroup
 	for i, s := range steps {
 		var in *io.PipeReader
-		if s.input == io.Reader(os.Stdin) {
+		if _, typed := s.input.(keyboard); typed || s.input == io.Reader(os.Stdin) {
+			source = s.input
 			var w *io.PipeWriter
 			in, w = io.Pipe()
 			s.input, shared = in, append(shared, w)
@@ -217,17 +218,17 @@ func runTogether(steps []*stepIO) int {
 		})
 	}
 	if len(shared) > 0 {
-		go copyToAll(shared)
+		go copyToAll(shared, source)
 	}
 	running.Wait()
 	return slices.Max(codes)
 }
 
 // copyToAll copies standard input to all that still read.
-func copyToAll(to []*io.PipeWriter) {
+func copyToAll(to []*io.PipeWriter, from io.Reader) {
 	buf := make([]byte, 32<<10)
 	for {
-		n, err := os.Stdin.Read(buf)
+		n, err := from.Read(buf)
 		for _, w := range to {
 			w.Write(buf[:n]) // a step that has ended takes nothing
 		}

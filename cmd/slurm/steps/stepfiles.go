@@ -109,13 +109,26 @@ func (s *stepIO) openOutputs(stdout, stderr string) error {
 			s.err = f
 		}
 	}
+	return s.createLabelled()
+}
+
+// createLabelled creates the files that srun writes for single tasks or nodes, also for those that will
+// print nothing. So all components have truncated their files before any of them runs.
+func (s *stepIO) createLabelled() error {
+	for task := range s.grant.Tasks {
+		for _, stderr := range []bool{false, true} {
+			if _, err := s.outputOf(partKey{task, stderr}); err != nil {
+				return fmt.Errorf("Could not open output file: %w", err)
+			}
+		}
+	}
 	return nil
 }
 
 // create opens a file for output, and makes its directory as a batch job does.
 func (s *stepIO) create(name string) (*os.File, error) {
 	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
-	if !s.start.Append && !s.keepFiles {
+	if !s.start.Append {
 		flags |= os.O_TRUNC
 	}
 	f, err := os.OpenFile(name, flags, 0o666)

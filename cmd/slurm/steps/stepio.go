@@ -21,17 +21,15 @@ import (
 
 // stepIO is a running step as srun sees it.
 type stepIO struct {
-	c      *StepCommand
-	start  *api.StepStart
-	grant  *api.Grant
-	stream *api.StepStream
-	input  io.Reader // nil: none
-	out    io.Writer
-	err    io.Writer
-	only   [2]int64 // the one task whose output is shown; -1: all
-	width  int      // of a task number in a label
-	// keepFiles: an earlier component of the step has emptied the output files.
-	keepFiles bool
+	c         *StepCommand
+	start     *api.StepStart
+	grant     *api.Grant
+	stream    *api.StepStream
+	input     io.Reader // nil: none
+	out       io.Writer
+	err       io.Writer
+	only      [2]int64 // the one task whose output is shown; -1: all
+	width     int      // of a task number in a label
 	parts     map[partKey][]byte
 	had       map[partKey]uint64 // how much each stream has brought
 	code      int                // highest exit code
