@@ -87,6 +87,9 @@ func ReasonOf(err error) string {
 func (c *StepCommand) beside(a *Allocation) int {
 	in := c.In
 	cmd := exec.Command(c.args[0], c.args[1:]...)
+	if errors.Is(cmd.Err, exec.ErrDot) { // the user's own PATH names this directory
+		cmd.Err = nil
+	}
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(a.Environment(in.Environ), submit.ToldByOptions(c.o)...), os.Stdin, os.Stdout, os.Stderr
 	if d := c.o.Job.Batch.WorkDir; d != "" {
 		cmd.Dir = d
