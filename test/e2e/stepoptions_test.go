@@ -14,6 +14,7 @@ func TestStepEndings(t *testing.T) {
 		{"wait for children", `srun --wait-for-children sh -c 'setsid sh -c "while kill -0 $$; do :; done; echo child" & exit 3'; echo $?`, "child\n3\n"},
 		{"wait for children, but -K", `srun -K --wait-for-children sh -c 'sleep 100 & exit 3'; echo $?`, "3\n"},
 		{"wait for children of a killed task", `srun --wait-for-children sh -c 'kill -SEGV $SLURM_TASK_PID' 2>&1 | grep -c 'Segmentation fault'`, "1\n"},
+		{"salloc hung up", `mkfifo end; salloc sh -c 'trap "" HUP; kill -HUP $PPID; cat end'; echo left >end`, "left\n"},
 		{"-W across components", `srun -W1 -n1 true : -n1 sleep 100; echo $?`, "137\n"},
 	})
 }

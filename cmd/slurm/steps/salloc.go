@@ -104,18 +104,29 @@ func (c *StepCommand) beside(a *Allocation) int {
 	}
 	var revoked, over atomic.Bool
 	go c.watchEnd(a.ID, cmd.Process, &revoked, &over)
+	ended, hungUp := make(chan error, 1), make(chan struct{})
+	go func() { ended <- cmd.Wait() }()
 	go func() {
 		for sig := range signals {
 			switch sig {
 			case syscall.SIGINT, syscall.SIGQUIT: // the terminal sends them to the command itself
 			case syscall.SIGHUP:
 				cmd.Process.Signal(sig)
+				close(hungUp)
+				return
 			default: // the allocation is given back, which watchEnd sees
 				c.revoke(a.ID)
 			}
 		}
 	}()
-	err := cmd.Wait()
+	var err error
+	select {
+	case err = <-ended:
+	case <-hungUp: // salloc(1), SIGNALS: the command is not waited for
+		over.Store(true)
+		c.relinquish(a.ID, 0, uint8(syscall.SIGHUP))
+		return 0
+	}
 	status := cmd.ProcessState.Sys().(syscall.WaitStatus)
 	code, sig := status.ExitStatus(), uint8(0)
 	if err != nil && status.Signaled() {
