@@ -243,7 +243,9 @@ func (s *stepIO) event(e *api.StepEvent) {
 		s.c.In.Errorf("Node failure on %s: %s", name, e.Lost)
 		s.code = max(s.code, 1)
 		s.wakeFeed()
-		s.abort()
+		if !s.c.o.Job.NoKill || s.start.MPI != "" {
+			s.abort()
+		}
 	case e.Started != nil:
 		s.startedOn(e.Node)
 	case e.Notice != "":
