@@ -276,6 +276,7 @@ func (o *Options) inheritArbitrary() {
 			place.Nodes = place.Nodes[:min(len(place.Nodes), int(o.Job.Size.Tasks))]
 		}
 		o.Job.Size.MinNodes, o.Job.Size.MaxNodes = 0, 0
+		delete(o.set, "nodes")
 	}
 }
 
@@ -313,7 +314,11 @@ func (o *Options) checkPlane() error {
 	if o.in.Program == Srun || !plane || !ok || n < 1 || o.set["nodes"] == Unset {
 		return nil
 	}
-	if uint64(max(1, o.Job.Size.Tasks)) <= uint64(n)*uint64(max(1, o.Job.Size.MinNodes)-1) {
+	tasks := uint64(o.Job.Size.Tasks)
+	if !o.TaskCount {
+		tasks = max(tasks, uint64(o.Job.Size.TasksPerNode)*uint64(o.Job.Size.MinNodes))
+	}
+	if max(1, tasks) <= uint64(n)*uint64(max(1, o.Job.Size.MinNodes)-1) {
 		return &OptionError{Text: "Too few processes for the requested {plane,node} distribution", Code: 1}
 	}
 	return nil

@@ -63,7 +63,7 @@ func TestStepsInheritFromTheirJob(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"CPUs by GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
 		{"memory by GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
-		{"CPUs by GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=6 srun true`, ""},
+		{"CPUs by GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "8\n"},
 		{"plane", `salloc -N2 --ntasks-per-node=3 -m plane=2 srun` + nodes, "n1 n1 n2 n2 n1 n2\n"},
 		{"arbitrary", `salloc -n3 -m arbitrary -w n2,n1,n2 srun` + nodes, "n2 n1 n2\n"},
 		{"arbitrary, fewer tasks", `salloc -n3 -m arbitrary -w n2,n1,n2 srun -n1` + nodes, "n2\n"},
