@@ -37,6 +37,7 @@ func TestStepOutput(t *testing.T) {
 		{"file of a later component", `echo old >b; srun -o a echo a : -o b echo b; cat a b`, "a\nb\n"},
 		{"labelled files of silent tasks", `echo old >out0; srun -n2 -l -o out%t true; cat out0 out1`, ""},
 		{"user name in a pattern", `env -u USER srun -o out.%u echo a; cat out.$(id -un)`, "a\n"},
+		{"pty shows task 0 only", `script -qec 'srun -n2 --pty printenv SLURM_PROCID' /dev/null | tr -cd 0-9`, "0"},
 		{"unbuffered stdio", `mkfifo seen; (echo a; cat seen) | srun -u cut -c1 | (head -n1; echo b >seen; cat)`, "a\nb\n"},
 		{"unbuffered bytes", `head -c 3000000 /dev/urandom >data; srun -u cat data | cmp - data`, ""},
 		{"last line without newline", `mkfifo seen; srun -N1 -n2 sh -c 'if [ $SLURM_PROCID = 0 ]; then printf a; else cat seen; fi' |

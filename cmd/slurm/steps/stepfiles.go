@@ -71,6 +71,9 @@ func isNull(f *os.File) bool {
 // where standard output does if that is a file.
 func (s *stepIO) openOutputs(stdout, stderr string) error {
 	s.only = [2]int64{-1, -1}
+	if s.start.Terminal && stdout == "" && stderr == "" { // srun(1), --pty
+		s.only = [2]int64{0, 0}
+	}
 	s.out, s.err = os.Stdout, os.Stderr
 	s.start.RelayStderr = stderr != ""
 	for i, value := range []string{stdout, stderr} {
