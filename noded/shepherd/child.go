@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -78,10 +79,17 @@ func (t *thread) prepare(s *Spec, view int) (*streams, *Failure) {
 	}
 	if files.held, err = hold(s); err == nil && s.Terminal {
 		files.held.terminal, err = openTerminal(files, s.Rows, s.Columns)
+	} else if err == nil && s.RelayInput && s.HoldIn != "" {
+		err = relayInput(files)
 	}
 	if err != nil {
 		files.close()
 		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
+	}
+	if s.OutputTerminal && slices.Contains(s.HoldOut, s.Stdout) {
+		if files.held.terminal, err = openOutputTerminal(files); err != nil {
+			say(files.err, fmt.Sprintf("slurmstepd: error: --unbuffered: %v: using a pipe instead\n", err))
+		}
 	}
 	if view >= 0 {
 		if err := t.enterView(s, view); err != nil {

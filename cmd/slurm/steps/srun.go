@@ -49,6 +49,10 @@ func Srun(in *cli.Invocation) int {
 			return in.Failure()
 		}
 	}
+	if err := c.readPrograms(); err != nil {
+		in.Errorf("%v", err)
+		return 1
+	}
 	id, err := c.currentJob()
 	if err != nil {
 		return fatal(in, "%v", err)
@@ -108,6 +112,9 @@ type StepCommand struct {
 	told     []string // notes of the controller about the allocation
 	// allocated: the job that the step runs in was asked for by this command.
 	allocated bool
+	launched  *program // nil until there is a step
+
+	programLines []string // of the file of --multi-prog
 }
 
 // newStepCommand reads the command line; nil with an exit code if there is
@@ -228,6 +235,9 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	if run.Launcher { // what it is to use is its own affair
 		r.CPUsPerTask, r.TasksPerNode, r.Memory, r.Gres, r.Exact = 0, 0, job.Memory{}, job.GresRequest{}, false
 	}
+	if c.o.WasSet("cpus-per-gpu") == slurm.FromEnvironment && !r.Exact {
+		r.Gres.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
+	}
 	if n := q.Size.TasksPerGPU; n > 0 && r.Gres.Bind == "" {
 		r.Gres.Bind = "single:" + strconv.Itoa(int(n)) // srun(1), --ntasks-per-gpu
 	}
@@ -320,7 +330,7 @@ func (c *StepCommand) allocateAndRun() int {
 		code = c.runStep(a.ID, env)
 	}
 	reply := api.CompleteRequest{Job: a.ID, ExitCode: uint32(code)}
-	if code > 128 {
+	if code > 128 && !c.launched.exitedWith(code) {
 		reply.ExitCode, reply.Signal = 0, uint8(code-128)
 	}
 	var done api.ChangeReply
@@ -360,7 +370,7 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 		return 1
 	}
 	defer c.Client.Close()
-	newProgram(s)
+	c.launched = newProgram(s)
 	var err error
 	if c.o.Run.Bcast {
 		err = s.broadcast()
@@ -438,7 +448,7 @@ func (c *StepCommand) beginStep(id job.ID) *stepIO {
 func (s *stepIO) begin(id job.ID) error {
 	request := s.c.stepRequest(id)
 	s.noDevices = request.NoDevices
-	if err := s.programs(request); err != nil {
+	if err := s.programs(request.Tasks); err != nil {
 		return badPrograms{err}
 	}
 	if err := s.ask(request); err != nil {
@@ -446,6 +456,11 @@ func (s *stepIO) begin(id job.ID) error {
 	}
 	if err := wire.Decode(s.start.Grant, s.grant); err != nil {
 		return fmt.Errorf("grant of the step: %w", err)
+	}
+	if s.c.o.Run.MultiProg && s.grant.Tasks != request.Tasks { // the layout has settled their number
+		if err := s.programs(s.grant.Tasks); err != nil {
+			return badPrograms{err}
+		}
 	}
 	return nil
 }
@@ -456,7 +471,7 @@ const patience = 2 * time.Minute
 
 // ask gets the step. Where it has to wait long for others of the job, srun says so.
 func (s *stepIO) ask(request *api.StepRequest) error {
-	patient := !request.Immediate
+	patient := !request.Immediate || s.c.o.Run.Immediate > 1
 	request.Immediate = true
 	_, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply)
 	var busy *api.Error
@@ -472,7 +487,7 @@ func (s *stepIO) ask(request *api.StepRequest) error {
 		}).Stop()
 	}
 	request.Immediate = false
-	if _, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply); err != nil {
+	if err := s.awaitStep(request, busy); err != nil {
 		return err
 	}
 	var g api.Grant
@@ -480,6 +495,26 @@ func (s *stepIO) ask(request *api.StepRequest) error {
 		s.say("Step created for StepId=%d.%d", g.Job, g.Step)
 	}
 	return nil
+}
+
+// awaitStep waits for the step's resources; it returns busy when the time of --immediate is over.
+func (s *stepIO) awaitStep(request *api.StepRequest, busy error) error {
+	var limit <-chan time.Time
+	if seconds := s.c.o.Run.Immediate; seconds > 0 {
+		limit = time.After(time.Duration(seconds) * time.Second)
+	}
+	done, client := make(chan error, 1), s.c.Client
+	go func() {
+		_, err := client.Ask(api.MethodStep, request, &s.start.StepReply)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-limit:
+		s.c.Client = api.New(client.Socket()) // the call keeps its connection until srun exits
+		return busy
+	}
 }
 
 // stepRefused prints why there is no step.

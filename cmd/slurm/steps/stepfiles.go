@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -70,7 +71,11 @@ func isNull(f *os.File) bool {
 // where standard output does if that is a file.
 func (s *stepIO) openOutputs(stdout, stderr string) error {
 	s.only = [2]int64{-1, -1}
+	if s.start.Terminal && stdout == "" && stderr == "" { // srun(1), --pty
+		s.only = [2]int64{0, 0}
+	}
 	s.out, s.err = os.Stdout, os.Stderr
+	s.start.RelayStderr = stderr != ""
 	for i, value := range []string{stdout, stderr} {
 		if task, ok := slurm.TaskNumber(value); ok && value != "" && task < s.grant.Tasks {
 			s.only[i] = int64(task)
@@ -107,13 +112,26 @@ func (s *stepIO) openOutputs(stdout, stderr string) error {
 			s.err = f
 		}
 	}
+	return s.createLabelled()
+}
+
+// createLabelled creates the files that srun writes for single tasks or nodes, also for those that will
+// print nothing. So all components have truncated their files before any of them runs.
+func (s *stepIO) createLabelled() error {
+	for task := range s.grant.Tasks {
+		for _, stderr := range []bool{false, true} {
+			if _, err := s.outputOf(partKey{task, stderr}); err != nil {
+				return fmt.Errorf("Could not open output file: %w", err)
+			}
+		}
+	}
 	return nil
 }
 
 // create opens a file for output, and makes its directory as a batch job does.
 func (s *stepIO) create(name string) (*os.File, error) {
 	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
-	if !s.start.Append && !s.keepFiles {
+	if !s.start.Append {
 		flags |= os.O_TRUNC
 	}
 	f, err := os.OpenFile(name, flags, 0o666)
@@ -154,7 +172,7 @@ func (s *stepIO) file(pattern string) string { return s.fileOf(pattern, 0) }
 func (s *stepIO) fileOf(pattern string, task uint32) string {
 	names := &slurm.Names{
 		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.Before + task,
-		User: s.c.In.Env("USER"), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: s.c.In.Env("SLURM_JOB_SLUID"),
+		User: cmp.Or(variable(s.environ, "SLURM_JOB_USER"), s.c.In.Env("USER")), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: variable(s.environ, "SLURM_JOB_SLUID"),
 	}
 	for i := range s.grant.Nodes {
 		if n := &s.grant.Nodes[i]; slices.Contains(n.Tasks, task) {
