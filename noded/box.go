@@ -2,6 +2,9 @@ package noded
 
 import (
 	"context"
+	"io/fs"
+	"strconv"
+	"strings"
 
 	"muster/noded/cgroup"
 	"muster/noded/journal"
@@ -62,4 +65,17 @@ func (p *preparer) findBox(r journal.Record) box {
 		return s
 	}
 	return nil
+}
+
+// defaultMaxPIDs is how many processes and threads a job may have: 32,768, and no more than half
+// of what the kernel's settings allow the whole machine, so that a fork bomb leaves some to others.
+func defaultMaxPIDs(kernel fs.FS) uint64 {
+	most := uint64(32_768)
+	for _, name := range []string{"pid_max", "threads-max"} {
+		text, _ := fs.ReadFile(kernel, name) // what can't be read bounds nothing
+		if n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil {
+			most = min(most, n/2)
+		}
+	}
+	return most
 }

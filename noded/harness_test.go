@@ -29,6 +29,9 @@ import (
 // The test program is its own shepherd: it is started again under that name.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "muster-shepherd" {
+		if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserWord {
+			os.Exit(shepherd.AsUser(os.Args[2:]))
+		}
 		if err := shepherd.Main(os.Args[1:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)

@@ -53,7 +53,7 @@ type Config struct {
 	Addresses []string
 	Port      uint32
 	Version   string // as scontrol show node has it; "" for that of the commands
-	MaxPIDs   uint64 // processes of one job, 0: 32768
+	MaxPIDs   uint64 // processes of one job, 0: see defaultMaxPIDs
 	// Steps accepts the connections of agents that bring steps; nil: none are served.
 	Steps net.Listener
 	// Reach connects to another node, for a step that is there, too, and returns what to call when
@@ -183,7 +183,7 @@ func open(cfg Config) (*Node, error) {
 		cfg.Shepherd = filepath.Join(filepath.Dir(self), "muster-shepherd")
 	}
 	if cfg.MaxPIDs == 0 {
-		cfg.MaxPIDs = 32_768
+		cfg.MaxPIDs = defaultMaxPIDs(os.DirFS("/proc/sys/kernel"))
 	}
 	n := &Node{
 		preparer: preparer{cfg: cfg, log: cfg.Log, boot: cfg.BootID, blobs: newBlobs(), names: nss.New(), procs: &procs.Finder{Socket: cfg.Socket}},

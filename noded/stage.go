@@ -204,14 +204,15 @@ func (p *preparer) copyFor(ctx context.Context, l *pb.Launch, way, from, to stri
 		}
 	}
 	args := append(slices.Clone(g.Program), from, to)
-	err := runWithin(ctx, time.Duration(g.TimeS)*time.Second, args, func(cmd *exec.Cmd) {
+	command := args
+	if os.Geteuid() == 0 {
+		command = shepherd.AsUserArgs(p.cfg.Shepherd, l.Uid, l.Gid, l.Groups, args)
+	}
+	err := runWithin(ctx, time.Duration(g.TimeS)*time.Second, command, func(cmd *exec.Cmd) {
 		cmd.Dir = filepath.Join(p.scratchDir(l), scratchName)
 		cmd.Env = append(append(p.programEnvironment(l), p.scratchVariable(l)...), "MUSTER_STAGE="+way, "HOME="+home, "USER="+l.User)
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 		cmd.SysProcAttr.Ptrace = enter != nil // it stands still until it is in its control group
-		if os.Geteuid() == 0 {
-			cmd.SysProcAttr.Credential = &syscall.Credential{Uid: l.Uid, Gid: l.Gid, Groups: l.Groups}
-		}
 	}, enter)
 	if err != nil {
 		return fmt.Errorf("stage-%s on node %s: %s: %w", way, p.cfg.Name, strings.Join(args, " "), err)

@@ -121,13 +121,16 @@ func TestStagingLeavesNothing(t *testing.T) {
 	}
 	copier := filepath.Join(s.work, "copy")
 	if err := os.WriteFile(copier, fmt.Appendf(nil, `#!/bin/sh
-cd %s; cat /proc/self/cgroup > groups; setsid sh -c 'echo $$ > stray; exec sleep 1000' < /dev/null > /dev/null 2>&1 &
+cd %s; grep ^[UG]id /proc/self/status > ids; cat /proc/self/cgroup > groups; setsid sh -c 'echo $$ > stray; exec sleep 1000' < /dev/null > /dev/null 2>&1 &
 while [ ! -s %s/stray ]; do sleep 0.02; done; exec cp "$1" "$2"
 `, s.work, s.work), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	s.launch(1, "exit 3", s.staged(scratchBase(t, ""), copier))
 	s.reported(1, "word that the data is there", func(r *pb.Report) bool { return r.Staged })
+	if ids := s.output("ids"); strings.Count(ids, fmt.Sprint("\t", s.uid)) != 8 {
+		t.Errorf("the program keeps ids that are not the user's:\n%s", ids)
+	}
 	stray := strings.TrimSpace(s.output("stray"))
 	gone(t, filepath.Join("/proc", stray))
 	own, err := os.ReadFile("/proc/self/cgroup")

@@ -29,6 +29,9 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == shepherd.SuperviseWord {
 		os.Exit(shepherd.Supervisor(os.Args[2:]))
 	}
+	if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserWord {
+		os.Exit(shepherd.AsUser(os.Args[2:]))
+	}
 	if len(os.Args) > 1 && os.Args[1] == pmi.HostWord {
 		if err := pmi.Host(); err != nil {
 			fmt.Fprintln(os.Stderr, "muster-shepherd: the processes of an MPI program are not served any more:", err)
