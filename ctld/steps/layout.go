@@ -86,6 +86,9 @@ func layOut(root *state.Root, j *job.Job, req *api.StepRequest) (p *stepPlan, bu
 // maxStepTasks bounds the tasks of one step.
 const maxStepTasks = 100_000
 
+// maxNodeTasks bounds those of one node where they outnumber its CPUs (slurm.conf(5), MaxTasksPerNode).
+const maxNodeTasks = 512
+
 func (p *stepPlan) cpusPerTask() uint32 { return max(1, p.req.CPUsPerTask) }
 
 // tasksOfGPUs is how many tasks --ntasks-per-gpu means for the GPUs that the step asks for, or else
@@ -277,6 +280,9 @@ func distinct(names []string) int {
 func (p *stepPlan) fill(j *job.Job, perNode []uint32) error {
 	for i := range p.nodes {
 		n := &p.nodes[i]
+		if most := max(maxNodeTasks, n.share.CPUs); perNode[i] > most {
+			return tooMany("%d tasks come to node %s, which takes %d of a step; use more nodes or more steps", perNode[i], n.share.Name, most)
+		}
 		n.part = job.StepPart{Tasks: perNode[i], CPUs: n.share.CPUs}
 		if p.req.Exact {
 			n.part.CPUs = min(n.share.CPUs, perNode[i]*p.cpusPerTask())
@@ -339,14 +345,19 @@ func (n *stepNode) cores() *bitset.Set {
 // memory that the step has for itself on a node: what it asked for. One that asked for none may
 // use all of the job's, beside others, as in Slurm.
 func (p *stepPlan) memory(n *stepNode) uint64 {
+	const maxMB = 1 << 40 // so that no product overflows
 	m := p.req.Memory
+	if n.share.MemoryMB == 0 && m.Per != job.MemoryPerNode {
+		return 0 // the job's is not counted
+	}
 	switch m.Per {
 	case job.MemoryPerNode:
 		return m.MB
-	case job.MemoryPerCPU:
-		return min(m.MB*uint64(n.part.CPUs), n.share.MemoryMB)
+	case job.MemoryPerCPU: // its tasks need theirs; of the CPUs that it holds besides it gets what there is
+		mb, used := min(m.MB, maxMB), min(n.part.CPUs, n.part.Tasks*p.cpusPerTask())
+		return max(mb*uint64(used), min(mb*uint64(n.part.CPUs), n.share.MemoryMB))
 	case job.MemoryPerGPU:
-		return min(m.MB*n.gpus(), n.share.MemoryMB)
+		return min(m.MB, maxMB) * n.gpus()
 	}
 	return 0
 }

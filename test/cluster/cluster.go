@@ -30,6 +30,9 @@ func Bin(t testing.TB) string {
 		return dir
 	}
 	dir := t.TempDir()
+	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // jobs of other users run some of the programs
+		t.Fatal(err)
+	}
 	cmd := exec.Command("make", "-s", "-C", root(t), "build", "BIN="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("make build: %v\n%s", err, out)
