@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"muster/test/cluster"
@@ -56,4 +59,20 @@ srun -N2 -n4 --ntasks-per-node=2 sh -c 'until [ $SLURM_PROCID = 0 -o -e read ]; 
 		{"many short lines that nobody reads", `mkfifo begun sent; (cat begun; seq 1500 | xargs -n1 echo; : >sent) |
 srun sh -c ': >begun; cat sent; head -c 9000000 /dev/zero' | wc -c`, "9000000\n"},
 	})
+}
+
+func TestSrunEndsThoughNobodyReadsIt(t *testing.T) {
+	dir := t.TempDir()
+	conf := filepath.Join(dir, "cluster.toml")
+	const text = "name = 'one'\n[[controller]]\nname = 'c1'\n[[node]]\nnames = 'n1'\ncpus = 1\nmemory = 500\n[timers]\nkill_wait = '1s'\n"
+	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s := &site{Cluster: cluster.Up(t, "--conf", conf), t: t, dir: dir}
+	stdout, stderr, _ := s.srun("timeout", "-s", "KILL", "40", "sh", "-c", `mkfifo out written
+srun sh -c 'seq 25000; : >written; sleep 100' >out &
+exec 3<out; head -c1 <&3 >/dev/null; cat written; kill $!; wait $!; echo $?`)
+	if stdout != "137\n" || !strings.Contains(stderr, "Timed out waiting") {
+		t.Errorf("exit code %q after SIGTERM:\n%s", stdout, stderr)
+	}
 }

@@ -33,7 +33,7 @@ func (s *stepIO) abort() {
 func (s *stepIO) aborted() {
 	if !s.abortSaid.Swap(true) {
 		s.exits.flush(s.c.In)
-		s.say("Job step aborted: Waiting up to %d seconds for job step to finish.", s.grant.KillWait+2)
+		s.say("Job step aborted: Waiting up to %d seconds for job step to finish.", s.abortWait()/time.Second)
 	}
 }
 

@@ -116,9 +116,21 @@ func (s *stepIO) interrupted(at []time.Time) {
 // force ends the step. Its tasks were signalled, by srun or by whoever ends the whole job:
 // how they take that within a moment is their end.
 func (s *stepIO) force() {
+	time.AfterFunc(s.abortWait(), s.giveUp)
 	s.say("forcing job termination")
 	s.aborted()
 	time.AfterFunc(signalTime, s.abort)
+}
+
+// abortWait is how long srun says that it waits for a step that is being ended.
+func (s *stepIO) abortWait() time.Duration { return time.Duration(s.grant.KillWait+2) * time.Second }
+
+// giveUp ends an srun that was told to end and has not, as when nobody reads its output.
+func (s *stepIO) giveUp() {
+	const code = 128 + int(syscall.SIGKILL)
+	time.AfterFunc(time.Second, func() { os.Exit(code) }) // nobody may read its errors either
+	fmt.Fprintln(os.Stderr, s.c.In.Name+": error: Timed out waiting for job step to complete; output that was not read is lost")
+	os.Exit(code)
 }
 
 // outOfMemory is the signal that a node reports for a task that was killed for memory.
