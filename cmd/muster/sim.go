@@ -21,6 +21,7 @@ func simCommand() *cli.Command {
 		Usage:       "simulate clusters in virtual time",
 		Subcommands: []*cli.Command{simRunCommand(), simTableCommand(), simReplayCommand(), simLiveCommand()},
 		Before: func(*cli.Context) error {
+			heapfloor.UseHugePages(2 * simFloor)
 			heapfloor.Set(simFloor, simFloor)
 			return nil
 		},

@@ -56,6 +56,7 @@ func run(ctx context.Context, args []string) error {
 	}
 	switch args[0] {
 	case "ctld":
+		heapfloor.UseHugePages(busyFloor)
 		return runCtld(ctx, args[1:], heapfloor.Set(heapFloor, busyFloor))
 	case "noded":
 		heapfloor.Set(heapFloor, heapFloor)

@@ -1,10 +1,15 @@
 package heapfloor
 
 import (
+	"fmt"
+	"os"
+	"os/exec"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"testing"
 	"time"
+	"unsafe"
 )
 
 func TestGrowth(t *testing.T) {
@@ -79,4 +84,36 @@ func TestARaisedFloorIsLowered(t *testing.T) {
 	if n := collections(); n < 5 {
 		t.Errorf("%d collections after it was lowered", n)
 	}
+}
+
+func TestHugePagesAreAskedFor(t *testing.T) {
+	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
+		t.Skip("needs a kernel with transparent huge pages")
+	}
+	if os.Getenv("HEAPFLOOR_FRESH") == "" { // it is for the start of a process
+		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), "HEAPFLOOR_FRESH=1")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+		return
+	}
+	UseHugePages(64 << 20)
+	later := make([]byte, 32<<20)
+	middle := uintptr(unsafe.Pointer(&later[len(later)/2]))
+	mappings, err := os.ReadFile("/proc/self/smaps")
+	if err != nil {
+		t.Fatal(err)
+	}
+	inside := false
+	for line := range strings.Lines(string(mappings)) {
+		var from, to uintptr
+		if _, err := fmt.Sscanf(line, "%x-%x", &from, &to); err == nil {
+			inside = from <= middle && middle < to
+		}
+		if inside && strings.HasPrefix(line, "VmFlags:") && strings.Contains(line, " hg") {
+			return
+		}
+	}
+	t.Error("what is allocated afterwards lies in a mapping without the advice")
 }
