@@ -43,8 +43,10 @@ func TestABusyHeapIsCollectedSeldom(t *testing.T) {
 // TestASmallHeapIsCollectedSeldom allocates 1 GB of garbage. Without a floor of
 // 64 MB that takes some 250 collections; with one that works, about 20.
 func TestASmallHeapIsCollectedSeldom(t *testing.T) {
-	old := debug.SetGCPercent(usual)
-	defer debug.SetGCPercent(old)
+	if !alone(t) {
+		return
+	}
+	debug.SetGCPercent(usual)
 	Set(64<<20, 64<<20)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -61,8 +63,10 @@ func TestASmallHeapIsCollectedSeldom(t *testing.T) {
 
 // While the floor is raised nothing is collected, and afterwards as before.
 func TestARaisedFloorIsLowered(t *testing.T) {
-	old := debug.SetGCPercent(usual)
-	defer debug.SetGCPercent(old)
+	if !alone(t) {
+		return
+	}
+	debug.SetGCPercent(usual)
 	f := Set(16<<20, 16<<20)
 	collections := func() uint32 {
 		var before, after runtime.MemStats
@@ -90,12 +94,7 @@ func TestHugePagesAreAskedFor(t *testing.T) {
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
 		t.Skip("needs a kernel with transparent huge pages")
 	}
-	if os.Getenv("HEAPFLOOR_FRESH") == "" { // it is for the start of a process
-		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-		cmd.Env = append(os.Environ(), "HEAPFLOOR_FRESH=1")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("%v\n%s", err, out)
-		}
+	if !alone(t) {
 		return
 	}
 	UseHugePages(64 << 20)
@@ -116,4 +115,18 @@ func TestHugePagesAreAskedFor(t *testing.T) {
 		}
 	}
 	t.Error("what is allocated afterwards lies in a mapping without the advice")
+}
+
+// alone tells whether a test has a process of its own. If not, it runs it in one: floors and
+// advice stay for as long as a process lives.
+func alone(t *testing.T) bool {
+	if os.Getenv("HEAPFLOOR_ALONE") != "" {
+		return true
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), "HEAPFLOOR_ALONE=1")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+	return false
 }
