@@ -32,7 +32,7 @@ type Option struct {
 
 // scoreStep is how much loss, in thousandths of a device, makes a difference in scores. Below it
 // the caller's order of the rooms decides, so that they fill one by one.
-const scoreStep = 40
+const scoreStep = 25
 
 // NewBoard makes a board that judges by a mix.
 func NewBoard(mix *Mix) *Board {

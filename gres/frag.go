@@ -22,22 +22,23 @@ type Room struct {
 
 // Fits tells whether a request could run in a room.
 func (r *Room) Fits(a *Ask) bool {
-	if a.CPUs > r.CPUs || a.Memory > r.Memory {
-		return false
-	}
-	if a.Count == 0 {
-		return true
-	}
-	if a.Types != 0 && a.Types>>r.Type&1 == 0 {
-		return false
-	}
-	n := 0
+	count, _ := r.atLeast(a.Share)
+	return count >= a.Count && r.suits(a)
+}
+
+// suits is Fits without a look at what is free of the devices.
+func (r *Room) suits(a *Ask) bool {
+	return a.CPUs <= r.CPUs && a.Memory <= r.Memory && (a.Count == 0 || a.Types == 0 || a.Types>>r.Type&1 == 1)
+}
+
+// atLeast counts the devices that have a share free, and sums up what they have.
+func (r *Room) atLeast(share int) (count int, free int64) {
 	for _, f := range r.Free {
-		if int(f) >= a.Share {
-			n++
+		if int(f) >= share {
+			count, free = count+1, free+int64(f)
 		}
 	}
-	return n >= a.Count
+	return count, free
 }
 
 // free is the sum over all devices, in thousandths.

@@ -99,22 +99,22 @@ func pressure(asks []Ask, rooms []Room) (out [64]int64) {
 // is free it is the measure of fragmentation, between 0 and 1. (Weng et al.,
 // "Beware of Fragmentation", USENIX ATC 2023; but see singleWeight.)
 func (m *Mix) Frag(r *Room) int64 {
-	if m.weight == 0 {
+	free := r.free()
+	if m.weight == 0 || free == 0 {
 		return 0
 	}
-	free := r.free()
+	wholes, inWholes := r.atLeast(Whole) // what most ask for
 	var sum int64
 	for i := range m.typical {
 		a := &m.typical[i]
-		if a.Count == 0 || !r.Fits(a) {
-			sum += a.Weight * free
-			continue
+		count, usable := wholes, inWholes
+		if a.Share != Whole {
+			count, usable = r.atLeast(a.Share)
 		}
-		for _, f := range r.Free {
-			if int(f) < a.Share {
-				sum += a.Weight * int64(f)
-			}
+		if a.Count == 0 || count < a.Count || !r.suits(a) {
+			usable = 0
 		}
+		sum += a.Weight * (free - usable)
 	}
 	return sum / m.weight
 }
@@ -124,7 +124,7 @@ func (m *Mix) Frag(r *Room) int64 {
 // rises, or the more it falls. It adds to Frag what Frag, which looks one request
 // ahead, does not see:
 //   - what is free beyond its worth when devices are packed as well as can be;
-//   - half of the worth for which there will be no CPUs, if requests take as many
+//   - most of the worth for which there will be no CPUs, if requests take as many
 //     as they do on average;
 //   - less what is free on types that others need, so that requests which
 //     take any type leave those alone.
@@ -136,7 +136,7 @@ func (m *Mix) Loss(r *Room) int64 {
 	}
 	loss := m.Frag(r) + free - worth - m.wanted[r.Type&63]*free/Whole
 	if m.cpus > 0 {
-		loss += max(0, worth-r.CPUs*Whole/m.cpus) / 2
+		loss += max(0, worth-r.CPUs*Whole/m.cpus) * 4 / 5
 	}
 	return loss
 }

@@ -86,7 +86,7 @@ func TestLossSeesWhatFragDoesNot(t *testing.T) {
 	}
 }
 
-// TestBoardFillsBetterThanFrag fills nodes from a fixed stream of requests: what
+// TestBoardFillsBetterThanFrag fills nodes from twenty fixed streams of requests: what
 // Loss sees beyond Frag must be worth something.
 func TestBoardFillsBetterThanFrag(t *testing.T) {
 	asks := []Ask{{CPUs: 3, Count: 1, Share: 810, Weight: 11}, {CPUs: 10, Count: 1, Share: Whole, Weight: 38}, {CPUs: 12, Count: 1, Share: 470, Weight: 9},
@@ -100,12 +100,11 @@ func TestBoardFillsBetterThanFrag(t *testing.T) {
 		}
 		rooms = append(rooms, r)
 	}
-	fill := func(m *Mix) (placed int64) {
+	fill := func(m *Mix, seed uint32) (placed int64) {
 		b, rooms := NewBoard(m), slices.Clone(rooms)
 		for i := range rooms {
 			rooms[i].Free = slices.Clone(rooms[i].Free)
 		}
-		seed := uint32(1)
 		for range 700 {
 			seed = seed*1664525 + 1013904223
 			at := int64(seed>>8) % 95
@@ -126,10 +125,14 @@ func TestBoardFillsBetterThanFrag(t *testing.T) {
 		}
 		return placed
 	}
-	with := fill(NewMix(asks, rooms))
+	full := NewMix(asks, rooms)
 	plain := NewMix(asks, rooms)
 	plain.worth, plain.cpus, plain.wanted = newWorths(nil), 0, [64]int64{}
-	if without := fill(plain); with <= without {
+	var with, without int64
+	for seed := range uint32(20) {
+		with, without = with+fill(full, seed), without+fill(plain, seed)
+	}
+	if with <= without {
 		t.Errorf("%d placed, %d by expected fragmentation alone", with, without)
 	}
 }

@@ -119,7 +119,8 @@ func (o *Openb) demand(p *gpuPod) int64 {
 
 // arrivals is the sequence of pods of one seed: all of the list in a random
 // order, then pods drawn from it, until they would ask for more than so many per
-// cent of the GPUs. The random numbers are those of the paper's program.
+// cent of the GPUs. Of a list that asks for more, pods are drawn to be left out.
+// The random numbers are those of the paper's program.
 func (o *Openb) arrivals(seed int64, percent int64) []gpuPod {
 	r := rand.New(rand.NewSource(seed))
 	r.Int()
@@ -129,9 +130,18 @@ func (o *Openb) arrivals(seed int64, percent int64) []gpuPod {
 	for i := range list {
 		total += o.demand(&list[i])
 	}
+	most := o.capacity * percent / 100
+	if total > most {
+		for total > most {
+			at := r.Intn(len(list))
+			total -= o.demand(&list[at])
+			list = slices.Delete(list, at, at+1)
+		}
+		return list
+	}
 	for {
 		p := o.pods[r.Intn(len(o.pods))]
-		if total+o.demand(&p) > o.capacity*percent/100 {
+		if total+o.demand(&p) > most {
 			return list
 		}
 		total += o.demand(&p)

@@ -24,7 +24,7 @@ func About(name string) string {
 	case "sc15-kth":
 		return "EASY backfilling on KTH-SP2 (Gaussier et al., SC 2015)"
 	case "fgd":
-		return "fragmentation of shared GPUs on the openb traces (FGD, USENIX ATC 2023)"
+		return "fragmentation of shared GPUs on the openb traces (FGD, USENIX ATC 2023); --policy planner runs the real planner"
 	case "orders":
 		return "our own planner with the orders of the queue that it has, on the traces of the other tables"
 	}

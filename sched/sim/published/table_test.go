@@ -124,6 +124,21 @@ func TestFGDAsPublished(t *testing.T) {
 	}
 }
 
+// Of the lists that ask for more than is to arrive.
+func TestFGDOnAListThatIsCutDown(t *testing.T) {
+	rows, err := Table("fgd", Options{Data: unpacked(t), Workload: "multigpu40", Policy: "random"})
+	if err != nil || math.Abs(rows[0].Allocated["100"]-85.38) > 0.25 {
+		t.Errorf("%+v, %v; published: 85.38", rows, err)
+	}
+}
+
+func TestThePlannerPacksAsWell(t *testing.T) {
+	rows, err := Table("fgd", Options{Data: unpacked(t), Workload: "default", Policy: plannerPolicy})
+	if err != nil || rows[0].Allocated["100"] < 95.8 {
+		t.Errorf("%+v, %v; want 95.8", rows, err)
+	}
+}
+
 // What the balanced order reaches of its goals with the real planner
 // (docs/simulator.md): it waits not longer than 1.2 times EASY and loses no
 // utilisation, and does not fall back in slowdown.
