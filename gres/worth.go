@@ -63,6 +63,9 @@ func newWorths(asks []Ask) *worths {
 				best[i] = (table[i]*Whole + full/2) / full
 			}
 		}
+		if len(parts) == 1 { // as where GPUs are only had whole: there is no other price to weigh it against
+			break
+		}
 		reprice(parts, count, total, full, round)
 	}
 	return &best
