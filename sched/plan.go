@@ -246,11 +246,12 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	if !named {
 		return Why{job.ReasonResources, "cores or devices that should be free are held"}, false
 	}
+	limit := byDeadline(j, c.now, s.limit)
 	if c.ledger != nil {
-		if why = Why(c.ledger.Holds(j, &a, s.limit)); why.Reason != job.ReasonNone {
+		if why = Why(c.ledger.Holds(j, &a, limit)); why.Reason != job.ReasonNone {
 			return why, false
 		}
-		c.ledger.Started(j, &a, s.limit)
+		c.ledger.Started(j, &a, limit)
 	}
 	c.take(s, -1)
 	c.holdings.occupy(s, &a)
@@ -258,7 +259,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 		c.prolong(s)
 	}
 	c.noteStart(j.ID, s, p)
-	c.started(Start{Job: j.ID, Task: task, Alloc: a, Limit: s.limit})
+	c.started(Start{Job: j.ID, Task: task, Alloc: a, Limit: limit})
 	return Why{}, true
 }
 

@@ -175,6 +175,16 @@ func (c *cycle) late(j *job.Job, part int) bool {
 	return limit != job.Unlimited && c.now+job.Time(limit)*60000 > t.Deadline || c.now >= t.Deadline
 }
 
+// byDeadline lowers the limit of a job that starts now so that it ends by its deadline. That leaves
+// it the least time that it asks for, or it would be late.
+func byDeadline(j *job.Job, now job.Time, limit job.Minutes) job.Minutes {
+	deadline := j.Request.Timing.Deadline
+	if deadline == 0 {
+		return limit
+	}
+	return job.Minutes(min(job.Time(limit), max(1, (deadline-now)/60000)))
+}
+
 // tasks is how many tasks of a record may start now, and what the others wait
 // for.
 func (c *cycle) tasks(w *Waiting) (int, []Why) {

@@ -121,11 +121,11 @@ func (c *cycle) startAll(w *Waiting, trials []*trial, spots []spot, p *pin) (Why
 	var starts []Start
 	for i, t := range trials {
 		a, ok := c.holdings.allocation(t, &spots[i])
-		why := Why{}
+		why, limit := Why{}, byDeadline(w.Parts[i].Job, c.now, spots[i].limit)
 		if !ok {
 			why = Why{job.ReasonResources, "cores or devices that should be free are held"}
 		} else if c.ledger != nil {
-			why = Why(c.ledger.Holds(w.Parts[i].Job, &a, spots[i].limit))
+			why = Why(c.ledger.Holds(w.Parts[i].Job, &a, limit))
 		}
 		if why.Reason != job.ReasonNone {
 			for k := range spots {
@@ -134,7 +134,7 @@ func (c *cycle) startAll(w *Waiting, trials []*trial, spots []spot, p *pin) (Why
 			return why, false
 		}
 		c.holdings.occupy(&spots[i], &a)
-		starts = append(starts, Start{Job: w.Parts[i].Job.ID, Task: job.NoTask, Alloc: a, Limit: spots[i].limit})
+		starts = append(starts, Start{Job: w.Parts[i].Job.ID, Task: job.NoTask, Alloc: a, Limit: limit})
 	}
 	for i := range starts {
 		if c.ledger != nil {

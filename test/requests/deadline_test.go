@@ -1,0 +1,24 @@
+package requests
+
+import (
+	"fmt"
+	"testing"
+)
+
+// deadlineIn is the option for a deadline so many minutes ahead; "now" is 0 to the parser.
+func (s *site) deadlineIn(minutes int) string {
+	return fmt.Sprintf(" deadline=now+%dminutes", int(s.Time/60_000)+minutes)
+}
+
+func TestAJobEndsByItsDeadline(t *testing.T) {
+	s := newPair(t, "")
+	for _, line := range []string{"time=600 time-min=5", "time-min=5", ""} {
+		j := s.sbatch(line + s.deadlineIn(60))
+		if spare := j.Request.Timing.Deadline - j.Times.LimitEnd; spare < 0 || spare > 60_000 {
+			t.Errorf("%q: has %d minutes, with a deadline in 60", line, j.Times.Limit)
+		}
+	}
+	if j := s.sbatch("time=10" + s.deadlineIn(60)); j.Times.Limit != 10 {
+		t.Errorf("a job of 10 minutes has %d", j.Times.Limit)
+	}
+}

@@ -1,0 +1,71 @@
+package requests
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"muster/ctld/admit"
+	"muster/ctld/reservation"
+	"muster/job"
+	"muster/sched/feed"
+	"muster/test/calls"
+)
+
+// pairFile has two equal nodes; more lines may follow from within [policy] on.
+const pairFile = `
+[[node]]
+names = "n[1-2]"
+sockets = 2
+cores = 4
+memory = 8000
+gres = ["gpu:4"]
+[[partition]]
+name = "main"
+[[partition]]
+name = "short"
+nodes = "n1"
+max_time = 30
+[[license]]
+name = "a"
+total = 2
+[[license]]
+name = "b"
+total = 2
+[policy]
+def_mem_per_cpu = 100
+`
+
+// newPair is a site for cases that are written out by hand.
+func newPair(t *testing.T, more string) *site {
+	core := calls.OfFile(t, pairFile+more, admit.Methods(), reservation.Methods())
+	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}
+}
+
+// enqueue submits a job with long options, written without their dashes.
+func (s *site) enqueue(line string) job.ID {
+	o := options{}
+	for word := range strings.FieldsSeq(line) {
+		o[word] = 0
+	}
+	if s.submit(o); s.t.Failed() {
+		s.t.FailNow()
+	}
+	return job.ID(len(s.asked))
+}
+
+// sbatch submits a job and returns its record after the next plan.
+func (s *site) sbatch(line string) *job.Job {
+	id := s.enqueue(line)
+	s.plan(false)
+	return s.Root().Job(id)
+}
+
+// reserve makes a reservation of half an hour from now for the users who submit.
+func (s *site) reserve(name, fields string) {
+	s.t.Helper()
+	fields = fmt.Sprint(fields, " Users=-root Duration=30 StartTime=", s.Time/1000)
+	if _, err := s.Reserve(s.t, "create", name, strings.Fields(fields)...); err != nil {
+		s.t.Fatal(err)
+	}
+}
