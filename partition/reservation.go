@@ -136,3 +136,13 @@ func allows(list []string, names ...string) bool {
 func (r *Reservation) Maintenance() bool {
 	return slices.ContainsFunc(r.Flags, func(f string) bool { return strings.EqualFold(f, "MAINT") })
 }
+
+// Excludes tells whether the reservation keeps the jobs of another off its nodes; nil stands for
+// jobs without one. Where reservations overlap, MAINT goes before OVERLAP and that before the
+// rest; two that have the same of these flags share the nodes.
+func (r *Reservation) Excludes(other *Reservation) bool {
+	if other == nil {
+		return true
+	}
+	return other.Name != r.Name && !other.Maintenance() && (r.Maintenance() || !other.Has(Overlap))
+}

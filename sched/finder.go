@@ -219,7 +219,7 @@ func (f *finder) blocked(node int, from, to job.Time, own *partition.Reservation
 		return nil
 	}
 	for _, r := range f.reserved[node] {
-		if r == own {
+		if !r.Excludes(own) {
 			continue
 		}
 		if _, _, ok := r.Occurrence(from, to); ok {

@@ -1,12 +1,14 @@
 package sched
 
 import (
+	"cmp"
+
 	"muster/job"
 	"muster/partition"
 )
 
 // A magnetic reservation draws jobs that may use it though they do not ask for it
-// (scontrol(1), Flags=MAGNETIC): they start in it if it holds now and has room, and
+// (scontrol(1), Flags=MAGNETIC): they start in it if it holds now and has room and time, and
 // wait as if it were not there if not.
 
 // magnets lists the trials of a job in the reservations that draw it, by the order
@@ -30,7 +32,7 @@ func (c *cycle) magnets(w *Waiting, part int) []*trial {
 func (c *cycle) drawn(j *job.Job, task uint32, magnets []*trial, p *pin) bool {
 	for _, t := range magnets {
 		s, fits := c.spotNow(task, t, nil)
-		if !fits {
+		if !fits || t.cutShort(&s) {
 			continue
 		}
 		if _, ok := c.startAt(j, task, t, &s, p); ok {
@@ -38,4 +40,11 @@ func (c *cycle) drawn(j *job.Job, task uint32, magnets []*trial, p *pin) bool {
 		}
 	}
 	return false
+}
+
+// cutShort tells whether a spot has less time than a job asks for at least. One without a limit
+// asks for no particular time.
+func (t *trial) cutShort(s *spot) bool {
+	least := cmp.Or(t.shortest, t.limit)
+	return least != job.Unlimited && s.limit < least
 }

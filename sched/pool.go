@@ -11,10 +11,17 @@ import (
 // pool is what a reservation keeps of licences, and of cores and devices where it has no
 // whole nodes, for its jobs. Lines have all of it taken out, so that nobody else gets it. Its jobs take
 // from the pool when they start. Jobs in a reservation of cores have no planned starts:
-// nobody else can take what they wait for.
+// nobody else can take what it keeps for them.
 type pool struct {
 	parts    map[int]*part // by node; nil: it has whole nodes
 	licenses []job.License
+	flex     bool // its jobs may have cores and devices from outside, too
+}
+
+// pooled is what a start has taken from a pool.
+type pooled struct {
+	licenses []job.License
+	rooms    []partition.Room // by place in spot.placed; nil: the pool has whole nodes
 }
 
 // part is what a reservation has of a node.
@@ -23,31 +30,45 @@ type part struct {
 	bound []bool         // kinds of devices of which its jobs get no others
 }
 
-// lend sets what is free on a node to what the part has left; no part has nothing.
-func (p *part) lend(free *partition.Room) {
-	if p == nil {
-		free.Cores = 0
+// lend changes what is free on a node for everybody to what is free for the jobs of the pool.
+func (p *pool) lend(node int, free *partition.Room) {
+	outside := func(n int64) int64 {
+		if p.flex {
+			return max(0, n)
+		}
+		return 0
+	}
+	free.Cores = int(outside(int64(free.Cores)))
+	x := p.parts[node]
+	if x == nil {
 		return
 	}
-	free.Cores = p.left.Cores
-	for k, bound := range p.bound {
+	free.Cores += x.left.Cores
+	for k, bound := range x.bound {
 		if bound {
-			free.Devices[k] = p.left.Devices[k]
+			free.Devices[k] = outside(free.Devices[k]) + x.left.Devices[k]
 		}
 	}
 }
 
-// take takes what a job has out of the part, or with sign 1 gives it back, and returns what
-// is not of the part.
-func (p *part) take(r partition.Room, sign int) partition.Room {
-	p.left.Cores += sign * r.Cores
-	r.Cores = 0
+// covers is how much of a job's room the part has left; no part has nothing.
+func (p *part) covers(r *partition.Room) partition.Room {
+	if p == nil {
+		return partition.Room{}
+	}
+	has := partition.Room{Cores: min(p.left.Cores, r.Cores), Devices: make([]int64, min(len(p.bound), len(r.Devices)))}
+	for k := range has.Devices {
+		has.Devices[k] = min(p.left.Devices[k], r.Devices[k])
+	}
+	return has
+}
+
+// added is a room with the cores and devices of another, or with sign -1 without them.
+func added(r partition.Room, other *partition.Room, sign int) partition.Room {
+	r.Cores += sign * other.Cores
 	r.Devices = slices.Clone(r.Devices)
-	for k := range r.Devices {
-		if k < len(p.bound) && p.bound[k] {
-			p.left.Devices[k] += int64(sign) * r.Devices[k]
-			r.Devices[k] = 0
-		}
+	for k, n := range other.Devices {
+		r.Devices[k] += int64(sign) * n
 	}
 	return r
 }
@@ -77,7 +98,7 @@ func (f *finder) fillPools() {
 		if r.End != 0 && r.End <= f.now || len(r.Cores)+len(r.Licenses) == 0 {
 			continue
 		}
-		p := &pool{}
+		p := &pool{flex: !r.Binds()}
 		if f.pools == nil {
 			f.pools = map[*partition.Reservation]*pool{}
 		}
@@ -200,37 +221,47 @@ func less(from, list []job.License, sign int) []job.License {
 // hasParts tells whether the reservation has parts of nodes, not whole ones.
 func (p *pool) hasParts() bool { return p != nil && p.parts != nil }
 
-// licensed tells whether a pool has all of some licences.
-func (p *pool) licensed(list []job.License) bool {
-	for _, x := range list {
-		if !slices.ContainsFunc(p.licenses, func(l job.License) bool { return l.Name == x.Name && l.Count >= x.Count }) {
-			return false
+// licensesOf is how many licences of a name a pool has left; no pool has none.
+func (p *pool) licensesOf(name string) int64 {
+	if p == nil {
+		return 0
+	}
+	for _, l := range p.licenses {
+		if l.Name == name {
+			return int64(l.Count)
 		}
 	}
-	return true
+	return 0
+}
+
+// covers is how much of a start the pool has left.
+func (p *pool) covers(s *spot) *pooled {
+	has := &pooled{licenses: common(p.licenses, s.licenses)}
+	if p.hasParts() {
+		for i := range s.placed {
+			has.rooms = append(has.rooms, p.parts[s.placed[i].At].covers(&s.placed[i].Room))
+		}
+	}
+	return has
 }
 
 // take takes what a start has of a pool out of it, or with sign 1 gives it back, and returns
 // what is left for the lines.
 func (p *pool) take(s *spot, sign int) *spot {
-	if p == nil {
+	if p != nil && sign < 0 {
+		s.pooled = p.covers(s)
+	}
+	if p == nil || s.pooled == nil {
 		return s
 	}
 	rest := *s
-	rest.pool = nil
-	if sign < 0 {
-		s.pooled = len(s.licenses) > 0 && p.licensed(s.licenses)
-	}
-	if s.pooled {
-		p.licenses, rest.licenses = less(p.licenses, s.licenses, -sign), nil
-	}
-	if p.parts == nil {
-		return &rest
-	}
-	rest.placed = slices.Clone(s.placed)
-	for i := range rest.placed {
-		x := &rest.placed[i]
-		x.Room = p.parts[x.At].take(x.Room, sign)
+	rest.pool, rest.placed = nil, slices.Clone(s.placed)
+	p.licenses, rest.licenses = less(p.licenses, s.pooled.licenses, -sign), less(s.licenses, s.pooled.licenses, 1)
+	for i := range s.pooled.rooms {
+		has, x := &s.pooled.rooms[i], &rest.placed[i]
+		if from := p.parts[x.At]; from != nil {
+			from.left, x.Room = added(from.left, has, sign), added(x.Room, has, -1)
+		}
 	}
 	return &rest
 }

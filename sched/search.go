@@ -16,9 +16,9 @@ type spot struct {
 	limit      job.Minutes
 	placed     []partition.Placed
 	licenses   []job.License
-	later      []spot // what it takes besides, once others are gone
-	pool       *pool  // what its reservation keeps for it; nil: nothing
-	pooled     bool   // its licences are from there
+	later      []spot  // what it takes besides, once others are gone
+	pool       *pool   // what its reservation keeps for it; nil: nothing
+	pooled     *pooled // what it has taken from there
 }
 
 // at tries to place a job of the trial at one moment.
@@ -63,14 +63,15 @@ func (f *finder) licensesAt(t *trial, from, to job.Time) ([]job.License, bool) {
 	if len(want.List) == 0 {
 		return nil, true
 	}
-	if p := f.poolOf(t); p != nil && from <= f.now && !want.Any && p.licensed(want.List) {
-		return want.List, true
+	var reserved *pool
+	if from <= f.now {
+		reserved = f.poolOf(t)
 	}
 	f.licensesLine().least(from, to, &t.room)
 	free := func(x job.License) bool {
 		for i := range f.view.Licenses {
 			if f.view.Licenses[i].Name == x.Name {
-				return t.room.Devices[i] >= int64(x.Count)
+				return max(0, t.room.Devices[i])+reserved.licensesOf(x.Name) >= int64(x.Count)
 			}
 		}
 		return false

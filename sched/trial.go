@@ -240,7 +240,7 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 		f.onOneGPU(t, node, to, &x.Free)
 	}
 	if p := f.poolOf(t); p.hasParts() {
-		p.parts[node].lend(&x.Free)
+		p.lend(node, &x.Free)
 	}
 	if f.joining {
 		x.Free.Cores = f.coresWithOthers(node, t, to)

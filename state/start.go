@@ -208,13 +208,14 @@ func (m *Machine) mayStart(r *jobRow, c *Start) string {
 // mayReserve checks reservations: that of the start must hold now, have all the
 // nodes, and outlast nothing; nodes that others hold now are not free.
 func (m *Machine) mayReserve(c *Start) string {
+	in := m.work.Reservation(c.Alloc.Reservation)
 	for _, v := range m.work.reservations {
 		now := v.Active(m.work.now)
 		own := v.Name == c.Alloc.Reservation
 		if own && !now && v.Binds() {
 			return fmt.Sprintf("reservation %s does not hold now", v.Name)
 		}
-		if !own && !now {
+		if !own && (!now || !v.Excludes(in)) {
 			continue
 		}
 		for i := range c.Alloc.Nodes {
@@ -225,7 +226,7 @@ func (m *Machine) mayReserve(c *Start) string {
 			}
 		}
 	}
-	if c.Alloc.Reservation != "" && m.work.Reservation(c.Alloc.Reservation) == nil {
+	if c.Alloc.Reservation != "" && in == nil {
 		return fmt.Sprintf("there is no reservation %q", c.Alloc.Reservation)
 	}
 	return ""
