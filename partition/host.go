@@ -50,7 +50,9 @@ type Host struct {
 	Kinds   []gres.Kind
 	GPUs    []int // places of the kinds of GPUs in Kinds
 	Shards  gres.Shards
-	shards  int // their place in Kinds, -1 if there are none
+	shards  int      // their place in Kinds, -1 if there are none
+	Sockets []Socket // nil: jobs are not tied to them, see findSockets
+	idle    *SocketRoom
 	all     Room
 	like    string
 }
@@ -69,6 +71,9 @@ func NewHost(n *Node) *Host {
 		if k.Name == "gpu" {
 			h.GPUs = append(h.GPUs, i)
 		}
+	}
+	if h.Sockets = h.findSockets(); h.Sockets != nil {
+		h.idle = h.SocketRoom(nil, h.NoDevices())
 	}
 	h.like = h.likeness()
 	return h
@@ -98,6 +103,11 @@ func (h *Host) likeness() string {
 	}
 	for _, k := range h.Kinds {
 		b = binary.AppendUvarint(append(append(append(append(b, k.Name...), ':'), k.Type...), ':'), k.Total)
+	}
+	for _, s := range h.Sockets {
+		for _, k := range h.GPUs {
+			b = binary.AppendUvarint(append(b, '@'), uint64(s.GPUs[k].Len()))
+		}
 	}
 	for _, f := range h.Node.FeaturesOf() {
 		b = append(append(b, '&'), f...)
@@ -141,6 +151,8 @@ type Room struct {
 	Cores    int
 	MemoryMB int64
 	Devices  []int64
+	// Sockets says where on the node it is free, for a need that is SocketBound; nil: anywhere.
+	Sockets *SocketRoom
 }
 
 // CoresOf are the cores that a share of an allocation keeps from others. The caller may

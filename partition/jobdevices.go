@@ -42,12 +42,43 @@ func (pl *Placer) measureDevices(n *Need, c *Candidate, tasks int) int {
 			pl.share[i].Count = uint64(less + 1)
 			return tasks == 0 || !pl.gives(n, c, pl.share, 1, &pl.cost)
 		})
+		if n.CoresNear && it.Name == "gpu" && most > 0 && n.Tasks > 0 && !n.Overcommit {
+			tasks = pl.tasksNear(n, c, i, most, tasks)
+		}
 		pl.share[i].Count = min(1, it.Count)
 		if pl.devices = append(pl.devices, most); it.Count > 0 && (most == 0 || perGPU > 0) {
 			tasks = min(tasks, most*perGPU)
 		}
 	}
 	return tasks
+}
+
+// tasksNear lowers the tasks of a candidate to those that have cores on the sockets of its even
+// share of the job's GPUs, which are an item of which it can give so many at most.
+func (pl *Placer) tasksNear(n *Need, c *Candidate, item, most, tasks int) int {
+	with := func(gpus uint64) int {
+		pl.share[item].Count = min(max(1, gpus), uint64(most))
+		fit := tasks
+		for fit > 0 && !pl.gives(n, c, pl.share, fit, &pl.cost) {
+			fit--
+		}
+		return fit
+	}
+	gpus, nodes := n.Gres.Job[item].Count, max(1, n.MinNodes)
+	if fit := with(gpus / uint64(nodes)); fit*nodes >= n.Tasks || gpus%uint64(nodes) == 0 {
+		return fit
+	}
+	return with(gpus/uint64(nodes) + 1)
+}
+
+// evenShare is how many of the devices that are left of an item the k-th picked node gets, so that
+// it and those after it have about the same.
+func (pl *Placer) evenShare(n *Need, k, item int, left uint64) uint64 {
+	nodes, others := uint64(len(pl.picks)-k), uint64(0)
+	for _, i := range pl.picks[k+1:] {
+		others += uint64(pl.devicesOf(n, i)[item])
+	}
+	return max((left+nodes-1)/nodes, left-min(left, others))
 }
 
 // devicesOf is what measureDevices has noted of a candidate, by item.
@@ -91,6 +122,9 @@ func (pl *Placer) dealDevices(n *Need) []gres.Spec {
 		after := uint64(len(pl.picks) - k - 1)
 		for item, most := range pl.devicesOf(n, i) {
 			count := min(uint64(most), left[item].Count-min(after, left[item].Count))
+			if n.CoresNear { // the GPUs of a node decide how many of its cores the job can have
+				count = min(count, pl.evenShare(n, k, item, left[item].Count))
+			}
 			shares[k][item].Count = count
 			left[item].Count -= count
 		}

@@ -24,6 +24,7 @@ type Need struct {
 	TasksPerCore       int
 	TasksPerSocket     int
 	TasksPerGPU        int
+	GPUsPerSocket      int // 0: any number
 	ThreadsUsed        int // CPUs of a core that tasks may use, 0: all
 	Overcommit         bool
 	Memory             job.Memory // MB 0 per node: all of it
@@ -41,7 +42,7 @@ type Need struct {
 	Track          bool // memory is consumed
 	Spread, Fewest bool
 	Contiguous     bool
-	// CoresNear: only cores beside the devices will do (--gres-flags=enforce-binding);
+	// CoresNear: only cores on the sockets of the GPUs will do (--gres-flags=enforce-binding);
 	// CoresAny: it does not matter which (disable-binding).
 	CoresNear, CoresAny bool
 	MixTypes            bool // GPUs may be of several types, though none is named
@@ -154,6 +155,7 @@ func (n *Need) setNodes(s *job.Size, named int) {
 func (n *Need) setGres(g *job.GresRequest, s *job.Size) {
 	n.Gres.Node = g.PerNode
 	bySocket := without(without(g.PerSocket, g.PerNode), g.PerJob)
+	n.GPUsPerSocket = int(min(bySocket.Count("gpu"), math.MaxUint16))
 	for range max(1, s.SocketsPerNode) {
 		if sum, ok := n.Gres.Node.Add(bySocket); ok {
 			n.Gres.Node = sum
@@ -300,6 +302,9 @@ func (n *Need) Cost(h *Host, free *Room, t int, extra []int64, k *Take) bool {
 		k.CPUs = (h.Cores - n.coreSpec(h)) * h.Threads
 		copy(k.Devices, h.all.Devices)
 		gpus = int(h.GPUsIn(&k.Room))
+	}
+	if n.SocketBound() && !n.FitsSockets(h, free.Sockets, k) {
+		return false
 	}
 	k.MemoryMB = n.memory(h, k.CPUs, gpus)
 	return k.MemoryMB <= h.all.MemoryMB && (n.MaxMemory == 0 || k.MemoryMB <= n.MaxMemory)

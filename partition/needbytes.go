@@ -26,5 +26,8 @@ func (n *Need) Append(b []byte) []byte {
 	if n.Others > 0 { // promises of before there was such a thing have no such bytes
 		b = binary.AppendUvarint(b, uint64(n.Others))
 	}
+	if n.GPUsPerSocket > 0 {
+		b = binary.AppendUvarint(append(b, 0), uint64(n.GPUsPerSocket))
+	}
 	return b
 }

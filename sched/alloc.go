@@ -20,6 +20,7 @@ type holdings struct {
 	cores     []*bitset.Set      // memory for busy
 	open      *bitset.Set        // see openCores
 	shared    map[int][]job.Time // by node, see sharedUntil
+	begun     map[int][]Hold     // by node, see noteBegun
 	packing   packing
 	partCores map[partNode]int  // cores that this plan's starts hold, by partition
 	lends     int               // counts this plan's starts that let others on their cores
@@ -78,7 +79,8 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	}
 	busy := hd.busyCores(p.At)
 	open := hd.openCores(h, busy, n)
-	var near bitset.Set // cores beside the devices
+	var near bitset.Set       // cores beside the devices
+	var sockets []*bitset.Set // cores of those that the job is tied to
 	held := hd.heldDevices(p.At)
 	for k, count := range p.Devices {
 		if count == 0 {
@@ -98,9 +100,12 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 			if n.CoresAny {
 				w.Cores = nil
 			}
-			if k == h.ShardKind() {
+			switch k {
+			case h.ShardKind():
 				d.Index = hd.shards(p, free, int(count))
-			} else {
+			case n.BoundKind(h, &p.Take):
+				d.Index, sockets = hd.gpusOnSockets(n, p, w)
+			default:
 				d.Index = kind.Layout.Choose(&w)
 			}
 			if d.Index == nil {
@@ -119,8 +124,8 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	if s.Whole && n.Whole {
 		want = topCore(h, n)
 	}
-	if n.CoresNear && !near.Empty() && !n.Whole {
-		open.Intersect(&near)
+	if sockets != nil {
+		near.Copy(coresOnSockets(open, &near, sockets, want))
 	}
 	if s.Cores = pickCores(open, &near, want); p.Beside != nil && (s.Cores != nil || want == 0) {
 		s.Cores = s.Cores.Clone()
@@ -226,6 +231,7 @@ func (hd *holdings) occupy(s *spot, a *job.Allocation) {
 			hd.partCores[partNode{at, a.Partition}] += share.Cores.Len()
 		}
 		hd.lend(at, a.Partition, share, s.end)
+		hd.noteBegun(at, share, s.end)
 		hd.packing.changed(at)
 		if gpu := sharedGPU(hd.view.Nodes[at].Host, share); gpu >= 0 {
 			until := hd.sharedUntil(at)

@@ -31,11 +31,12 @@ type finder struct {
 	holdings holdings
 	joins
 	pools            map[*partition.Reservation]*pool
-	shapes           map[*Class]*shape // of classes without a number
-	waitsForSwitches bool              // the job that is looked at does
-	nextColumn       int               // of a search that failed: before it no other can succeed
-	taken            int               // counts what was given away or back, from 1 on
-	others           bitset.Set        // nodes of components that a heterogeneous job's next one keeps off
+	shapes           map[*Class]*shape  // of classes without a number
+	waitsForSwitches bool               // the job that is looked at does
+	nextColumn       int                // of a search that failed: before it no other can succeed
+	taken            int                // counts what was given away or back, from 1 on
+	others           bitset.Set         // nodes of components that a heterogeneous job's next one keeps off
+	released         map[job.ID]*victim // see noteReleased
 	*scratch
 }
 

@@ -285,6 +285,7 @@ func (pr *preemptor) preemptInAny(s *several) {
 func (pr *preemptor) release(list []*victim, sign int) {
 	var several []int
 	for _, v := range list {
+		pr.noteReleased(v, sign)
 		for k := range v.holds {
 			h := &v.holds[k]
 			if h.until <= v.ends {

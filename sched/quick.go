@@ -215,6 +215,9 @@ func (k *quickPlan) startIn(j *job.Job, task uint32, t *trial, s *spot, own *kee
 // startPromised starts a job on the nodes that it was promised, if there is room for it
 // from now on when the promise is given up. held says that a limit keeps it from that.
 func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) (started, held bool) {
+	if t.need.SocketBound() { // see guardSockets
+		return false, false
+	}
 	if own == nil || own.Task != task || own.Partition != t.part.Name || t.after > k.now || t.fingerprint() != own.Shape {
 		return false, false
 	}

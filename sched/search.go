@@ -44,6 +44,9 @@ func (f *finder) at(t *trial, start job.Time, limit job.Minutes, ignoreResv bool
 	if s.placed, ok = f.place(t, start, s.end, ignoreResv); ok && t.apart() && t.network != nil {
 		f.fence(t.network, &s)
 	}
+	if ok && start > f.now && t.need.SocketBound() {
+		f.guardSockets(t, &s)
+	}
 	if ok && start <= f.now && t.need.Shards() {
 		f.offerShards(t, &s)
 	}

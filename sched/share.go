@@ -44,7 +44,7 @@ type lent struct {
 func (c *cycle) spotNow(task uint32, t *trial, p *pin) (spot, bool) {
 	failed := t.failed
 	s, fits := c.roomNow(task, t, p)
-	if fits || failed || t.need.Others == 0 || t.after > c.now {
+	if fits || failed || t.need.Others == 0 || t.need.CoresNear || t.after > c.now {
 		return s, fits
 	}
 	if p == nil {

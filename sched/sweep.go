@@ -26,10 +26,10 @@ func (b *Budget) gridNodes() int {
 // all of its nodes instead.
 func (f *finder) onGrid(t *trial) {
 	n := t.need
-	t.anywhere = t.class.Features != nil && t.class.Features.Plain() && !t.part.LLN && !n.Contiguous && !n.Spread &&
+	t.anywhere = t.class.Features != nil && t.class.Features.Plain() && !t.part.LLN && !n.Contiguous && !n.Spread && !n.SocketBound() &&
 		len(n.Counts) == 0 && !t.strict() && len(n.Gres.Job) == 0 && (n.Fewest || n.MaxNodes <= max(1, n.MinNodes)) && !n.PicksType(t.hosts)
 	t.plain = t.anywhere && !t.spreads()
-	if f.grid == nil || t.resv != nil || t.named || !t.rising || t.class.Request.Place.Prefer != "" || t.high < 0 || t.apart() {
+	if f.grid == nil || t.resv != nil || t.named || !t.rising || t.class.Request.Place.Prefer != "" || t.high < 0 || t.apart() || n.SocketBound() {
 		return
 	}
 	g := f.grid

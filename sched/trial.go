@@ -230,6 +230,7 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 	x := &f.cands[n]
 	x.Host, x.Index, x.Place, x.Required = f.view.Nodes[node].Host, node, f.view.Nodes[node].Place, required
 	f.line(node).least(from, to, &x.Free)
+	x.Free.Sockets = f.socketRoom(t, node, from)
 	if f.careful() || f.budget.Quick { // a promise that is about to move may be counted twice there
 		x.Free.Cores, x.Free.MemoryMB = max(0, x.Free.Cores), max(0, x.Free.MemoryMB)
 		for k, n := range x.Free.Devices {

@@ -198,16 +198,21 @@ func (r *reasons) room(t *trial, end job.Time) (free, cpus int) {
 	case r.grid != nil && t.resv == nil:
 		nodes = r.roomy(t, end)
 	}
-	n := t.need
+	n, pool := t.need, r.poolOf(t)
 	least := leastTasks(n)
 	for _, i := range nodes {
 		h := r.view.Nodes[i].Host
 		r.lines[i].least(r.now, end, &t.room)
+		if pool.hasParts() {
+			pool.lend(i, &t.room)
+		}
+		t.room.Sockets = r.socketRoom(t, i, r.now)
 		if r.blocked(i, r.now, end, t.resv) == nil && n.Capacity(h, &t.room, least, &t.cost) >= least {
 			free++
 			cpus += t.room.Cores * h.Threads
 		}
 	}
+	t.room.Sockets = nil
 	return free, cpus
 }
 

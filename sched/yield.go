@@ -112,7 +112,7 @@ func (pr *preemptor) tasksWithout(t *trial, node int, gone []held, want int) int
 	for _, h := range gone {
 		ready = max(ready, h.ends)
 	}
-	if len(gone) > 0 && gone[0].several {
+	if len(gone) > 0 && (gone[0].several || t.need.SocketBound()) { // it matters which cores they have
 		list := make([]*victim, len(gone))
 		for i, h := range gone {
 			list[i] = h.victim

@@ -15,7 +15,7 @@ func deviceOptions(table []Option) []Option {
 		req("gres", 0, "generic resources of each node: name[:type][:count],…", setGres, "SBATCH_GRES").each(),
 		req("gres-flags", 0, "disable-binding, enforce-binding, …", setGresFlags, "SBATCH_GRES_FLAGS").each().
 			but("use multiple-tasks-per-sharing", "one-task-per-sharing").
-			differs("with enforce-binding a job waits until the cores that it needs are free beside its devices, whatever the order of the queue; multiple-tasks-per-sharing is what is always done"),
+			differs("enforce-binding holds for whole GPUs of one type, and adds no cores to a job that has fewer than its GPUs have sockets; multiple-tasks-per-sharing is what is always done"),
 		req("licenses", 'L', "licences: name[:count],…", text(func(o *Options) *string { return &o.Job.Licenses })).each(),
 		req("mem-bind", 0, "how the tasks of the job's steps are bound to memory", setMemBind, "SBATCH_MEM_BIND").only(Sbatch|Salloc).each().
 			differs("for the steps of the job, not for its script"),

@@ -8,6 +8,7 @@ import (
 	"muster/ctld/admit"
 	"muster/ctld/reservation"
 	"muster/job"
+	"muster/sched"
 	"muster/sched/feed"
 	"muster/test/calls"
 )
@@ -68,4 +69,15 @@ func (s *site) reserve(name, fields string) {
 	if _, err := s.Reserve(s.t, "create", name, strings.Fields(fields)...); err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+// why submits a job that has to wait, and explains it.
+func (s *site) why(line string) *sched.Explanation {
+	s.t.Helper()
+	id := s.sbatch(line).ID
+	x, waits := s.feed.Update(s.Root()).Explain(s.Time, s.budget, id)
+	if !waits {
+		s.t.Fatalf("does not wait: %s", line)
+	}
+	return x
 }

@@ -1,0 +1,151 @@
+package requests
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"muster/api"
+	"muster/gres"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/state"
+	"muster/test/calls"
+)
+
+const enforce = " gres-flags=enforce-binding"
+
+// newSocketPair is a pair of nodes that report two GPUs on each socket, each near half of its cores.
+func newSocketPair(t *testing.T, more string) *site {
+	s := newPair(t, more)
+	for _, name := range []string{"n1", "n2"} {
+		c := &state.NodeRegister{Name: name, BootID: "b", Journal: "j"}
+		for i := range 4 {
+			c.Gres.Gres.Devices = append(c.Gres.Gres.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
+		}
+		s.Must(t, c)
+	}
+	return s
+}
+
+// checkSockets checks that a job runs, with its cores and GPUs on the sockets that it asks for.
+func (s *site) checkSockets(j *job.Job) {
+	s.t.Helper()
+	if j.Alloc == nil {
+		s.t.Fatalf("waits: %v", s.optionsOf(j.ID))
+	}
+	for _, n := range j.Alloc.Nodes {
+		var gpus [2]uint64
+		for _, d := range n.Devices {
+			for i := range d.Index.All {
+				gpus[i/2]++
+			}
+		}
+		each := j.Request.Gres.PerSocket.Count("gpu")
+		uneven := each > 0 && slices.ContainsFunc(gpus[:], func(n uint64) bool { return n != 0 && n != each })
+		far := j.Request.Gres.Flags != "" && slices.ContainsFunc(n.Cores.Slice(), func(c int) bool { return gpus[c/4] == 0 })
+		if uneven || far || n.Cores.Len() != int(n.CPUs) {
+			s.t.Errorf("%v: cores %v, GPUs by socket %v", s.optionsOf(j.ID), n.Cores.Slice(), gpus)
+		}
+	}
+}
+
+var socketLines = []string{
+	"gres=gpu:1 cpus-per-task=4" + enforce,
+	"gres=gpu:2 cpus-per-task=6" + enforce,
+	"gres=gpu:2" + enforce,
+	"gres=gpu:4" + enforce,
+	"gres=gpu:1 ntasks=8" + enforce,
+	"gpus=2 cpus-per-task=6" + enforce,
+	"gpus=2 ntasks=8" + enforce,
+	"gpus=2 ntasks=8 nodes=2" + enforce,
+	"gpus=3 ntasks=12" + enforce,
+	"gpus=4 ntasks=16" + enforce,
+	"gpus=6 cpus-per-gpu=2" + enforce,
+	"gpus-per-task=1 ntasks=3 cpus-per-task=3" + enforce,
+	"gres=gpu:1 cpus-per-task=3 exclusive=user" + enforce,
+	"gpus-per-socket=1 sockets-per-node=2 ntasks=2 nodes=1",
+	"gpus-per-socket=2 sockets-per-node=1 ntasks=2 nodes=2",
+	"gpus-per-socket=1 sockets-per-node=2 ntasks=3 nodes=1" + enforce,
+}
+
+func TestSocketsOnIdleNodes(t *testing.T) {
+	for _, line := range socketLines {
+		t.Run(line, func(t *testing.T) {
+			s := newSocketPair(t, "")
+			s.checkSockets(s.sbatch(line))
+		})
+	}
+}
+
+func TestMoreBoundCoresThanASocketHasAreRefused(t *testing.T) {
+	req := calls.Plain()
+	q := &req.Jobs[0].Request
+	q.Size.CPUsPerTask, q.Gres = 5, job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 1}}, Flags: "enforce-binding"}
+	if newSocketPair(t, "").Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}) == nil {
+		t.Error("admitted, though it can never start")
+	}
+}
+
+// splitNode leaves n1 with free GPUs on one socket and free cores on the other, for ten minutes.
+func (s *site) splitNode() {
+	s.sbatch("nodelist=n1 time=10 cpus-per-task=4")
+	s.checkSockets(s.sbatch("nodelist=n1 time=10 gres=gpu:2" + enforce))
+}
+
+func TestEnforcedBindingOnABusyNode(t *testing.T) {
+	s := newSocketPair(t, "")
+	s.splitNode()
+	s.checkSockets(s.sbatch("time=5 gres=gpu:1" + enforce))
+	if x := s.why("time=5 gres=gpu:1 nodelist=n1" + enforce); x.Planned < s.Time+9*60_000 {
+		t.Errorf("planned for %d at %d; want a start in ten minutes", x.Planned, s.Time)
+	}
+}
+
+func TestSmallJobsDoNotStarveOneThatNeedsASocket(t *testing.T) {
+	s := newSocketPair(t, "")
+	for i := range 8 {
+		s.sbatch(fmt.Sprint("nodelist=n1 time=", 2+i%4))
+	}
+	id := s.sbatch("nodelist=n1 time=5 gres=gpu:1 cpus-per-task=4" + enforce).ID
+	for range 6 {
+		s.enqueue("nodelist=n1 time=30")
+		s.enqueue("nodelist=n1 time=30")
+		s.minute()
+	}
+	s.checkSockets(s.Root().Job(id))
+}
+
+const urgent = "\n[[partition]]\nname = \"urgent\"\npriority_tier = 2\n"
+
+func TestPreemptionFreesASocket(t *testing.T) {
+	for _, mode := range []string{"CANCEL", "SUSPEND"} {
+		s := newSocketPair(t, fmt.Sprintf("preempt = \"partition_prio\"\npreempt_mode = %q", mode)+urgent)
+		s.splitNode()
+		id := s.sbatch("partition=urgent nodelist=n1 time=5 gres=gpu:1" + enforce).ID
+		s.minute()
+		s.checkSockets(s.Root().Job(id))
+	}
+}
+
+func TestAQueueWithSocketsRunsToItsEnd(t *testing.T) {
+	lines := append([]string{"ntasks=1", "ntasks=3", "gres=gpu:1", "gres=gpu:1 cpus-per-task=2", "gpus=3"}, socketLines...)
+	confs := []string{urgent, `preempt = "partition_prio"` + urgent, urgent + `oversubscribe = "FORCE:2"`}
+	for seed := range 30 {
+		s, r := newSocketPair(t, confs[seed%3]), rand.New(rand.NewPCG(uint64(seed), 4))
+		s.budget.GridNodes = seed % 2
+		for i := 0; i < 20 || s.Root().WaitingCount() > 0; i++ {
+			if i < 20 {
+				s.enqueue(fmt.Sprint(lines[r.IntN(len(lines))], " time=", 1+r.IntN(9), " partition=", []string{"main", "urgent"}[r.IntN(2)]))
+			}
+			s.minute()
+			for j := range s.Root().Holding() {
+				s.checkSockets(j)
+			}
+			if t.Failed() || i > 500 {
+				t.Fatalf("seed %d, minute %d: %d jobs wait", seed, i, s.Root().WaitingCount())
+			}
+		}
+	}
+}
