@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/gres"
 	"muster/job"
 )
 
@@ -73,6 +74,7 @@ func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
 	}
 	if last := len(c.plan.Verdicts) - 1; last >= 0 && c.plan.Verdicts[last].Job == x.waiting.Job.ID {
 		out.Verdict = c.plan.Verdicts[last]
+		out.Reasons = x.allReasons(&out.Verdict)
 	} else { // it starts in this cycle
 		out.Verdict = Verdict{Job: x.waiting.Job.ID, Planned: now,
 			Reasons: []Why{{job.ReasonNone, "it starts with the next cycle of the scheduler"}}}
@@ -95,6 +97,22 @@ type explainer struct {
 	base    job.Time // when it can start as it is, never if it cannot
 }
 
+// allReasons lists those of a verdict once each, and a deadline that its planned start would miss.
+func (x *explainer) allReasons(v *Verdict) []Why {
+	var whys []Why
+	for _, why := range v.Reasons {
+		if !slices.Contains(whys, why) {
+			whys = append(whys, why)
+		}
+	}
+	j := x.waiting.Job
+	inTime := func(name string) bool { return !x.view.late(j, x.view.partition(name), v.Planned) }
+	if v.Planned != 0 && !slices.ContainsFunc(j.Request.Partitions, inTime) {
+		whys = append(whys, Why{job.ReasonDeadLine, "its planned start is too late for its deadline; it is removed unless there is room sooner"})
+	}
+	return whys
+}
+
 // trial is that of a request in a partition, nil if rules hold it there.
 func (x *explainer) trial(r *job.Request, part int) *trial {
 	j := *x.waiting.Job
@@ -110,16 +128,17 @@ func (x *explainer) trial(r *job.Request, part int) *trial {
 	return x.trialOf(w.Class, part, resv)
 }
 
-// earliest is when a request could start in a partition, never if it cannot.
-func (x *explainer) earliest(r *job.Request, part int) job.Time {
-	t := x.trial(r, part)
-	if t == nil {
-		return never
+// earliest is when a request could start in any of its partitions, never if it cannot.
+func (x *explainer) earliest(r *job.Request) job.Time {
+	start := never
+	for _, name := range r.Partitions {
+		if t := x.trial(r, x.view.partition(name)); t != nil {
+			if s, ok := x.soonest(t); ok {
+				start = min(start, s.start)
+			}
+		}
 	}
-	if s, ok := x.soonest(t); ok {
-		return s.start
-	}
-	return never
+	return start
 }
 
 // before names the jobs ahead that take nodes which the job could use.
@@ -149,19 +168,18 @@ func (x *explainer) before(out *Explanation) {
 	out.Before = out.Before[:min(mostBefore, len(out.Before))]
 }
 
-// changes tries fewer nodes, a shorter limit, less memory and other partitions.
-// For a job that rules hold, none of them helps.
+// changes tries fewer nodes, a shorter limit, less memory, fewer GPUs and other partitions.
 func (x *explainer) changes(out *Explanation) {
 	r := x.waiting.Job.Request
 	if len(x.waiting.Parts) > 0 || len(r.Partitions) == 0 {
 		return
 	}
 	part := x.view.partition(r.Partitions[0])
-	t := x.trial(r, part)
-	if t == nil {
+	if part < 0 || x.waiting.Class.Bad != "" {
 		return
 	}
-	x.base = x.earliest(r, part)
+	t := x.trialOf(x.waiting.Class, part, nil) // for what it asks: a limit of the partition may hold it
+	x.base = x.earliest(r)
 	if x.base == x.now {
 		return
 	}
@@ -170,13 +188,14 @@ func (x *explainer) changes(out *Explanation) {
 			out.Sooner = append(out.Sooner, Change{What: fmt.Sprintf(format, args...), Start: start})
 		}
 	}
-	if n, start := x.most(part, t.need.MinNodes-1, func(q *job.Request, n int) { setNodes(q, n) }); n > 0 {
+	if n, start := x.most(t.need.MinNodes-1, func(q *job.Request, n int) { setNodes(q, n) }); n > 0 {
 		add(start, "%s in place of %d (--nodes)", count(n, "node"), t.need.MinNodes)
 	}
-	if n, start := x.most(part, int(min(t.limit, 1<<20))-1, func(q *job.Request, n int) { q.Timing.Limit = job.Minutes(n) }); n > 0 {
+	if n, start := x.most(int(min(t.limit, 1<<20))-1, func(q *job.Request, n int) { q.Timing.Limit = job.Minutes(n) }); n > 0 {
 		add(start, "a limit of %s (--time)", count(n, "minute"))
 	}
-	x.lessMemory(part, t, add)
+	x.lessMemory(t, add)
+	x.fewerGPUs(add)
 	for p := range x.view.Partitions {
 		name := x.view.Partitions[p].Name
 		if slices.Contains(r.Partitions, name) {
@@ -184,12 +203,12 @@ func (x *explainer) changes(out *Explanation) {
 		}
 		q := *r
 		q.Partitions = []string{name}
-		add(x.earliest(&q, p), "partition %s (--partition)", name)
+		add(x.earliest(&q), "partition %s (--partition)", name)
 	}
 }
 
 // lessMemory tries to name memory, or less of it.
-func (x *explainer) lessMemory(part int, t *trial, add func(job.Time, string, ...any)) {
+func (x *explainer) lessMemory(t *trial, add func(job.Time, string, ...any)) {
 	if !t.need.Track || len(t.kinds) == 0 {
 		return
 	}
@@ -199,20 +218,39 @@ func (x *explainer) lessMemory(part int, t *trial, add func(job.Time, string, ..
 	}
 	perNode := t.cost.MemoryMB
 	set := func(q *job.Request, n int) { q.Memory = job.Memory{Per: job.MemoryPerNode, MB: uint64(n)} }
-	if n, start := x.most(part, int(perNode)-1, set); n > 0 {
+	if n, start := x.most(int(perNode)-1, set); n > 0 {
 		add(start, "%d MB of memory on each node in place of %d (--mem)", n, perNode)
+	}
+}
+
+// fewerGPUs tries a lower count for a job that has one only, by node or by job.
+func (x *explainer) fewerGPUs(add func(job.Time, string, ...any)) {
+	g := &x.waiting.Job.Request.Gres
+	all := slices.Concat(g.PerNode, g.PerJob)
+	if len(all) != 1 || all[0].Name != "gpu" || len(g.PerTask)+len(g.PerSocket) > 0 {
+		return
+	}
+	set := func(q *job.Request, n int) {
+		list := &q.Gres.PerNode
+		if len(*list) == 0 {
+			list = &q.Gres.PerJob
+		}
+		*list = gres.Spec{{Name: "gpu", Type: all[0].Type, Count: uint64(n)}}
+	}
+	if n, start := x.most(int(min(all[0].Count, 1<<20))-1, set); n > 0 {
+		add(start, "%s in place of %d (--gres, --gpus)", count(n, "GPU"), all[0].Count)
 	}
 }
 
 // most is the largest number up to high with which a request starts sooner, by
 // halving: 0 if there is none.
-func (x *explainer) most(part, high int, set func(*job.Request, int)) (int, job.Time) {
+func (x *explainer) most(high int, set func(*job.Request, int)) (int, job.Time) {
 	best, start := 0, never
 	for low := 1; low <= high; {
 		mid := low + (high-low)/2
 		q := *x.waiting.Job.Request
 		set(&q, mid)
-		if at := x.earliest(&q, part); at < x.base {
+		if at := x.earliest(&q); at < x.base {
 			best, start, low = mid, at, mid+1
 		} else {
 			high = mid - 1

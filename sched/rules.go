@@ -15,7 +15,7 @@ import (
 func (c *cycle) rules(w *Waiting, part int) []Why {
 	j := w.Job
 	whys := w.own(c.now)
-	if (w.Known == nil || w.Known.Due) && j.Held == job.NotHeld && c.late(j, part) { // Slurm does not look at held ones
+	if (w.Known == nil || w.Known.Due) && j.Held == job.NotHeld && c.view.late(j, part, c.now) { // Slurm does not look at held ones
 		if !slices.Contains(c.plan.Expired, j.ID) { // a job is looked at in each of its partitions
 			c.plan.Expired = append(c.plan.Expired, j.ID)
 		}
@@ -159,8 +159,8 @@ func dependency(j *job.Job) Why {
 	return Why{job.ReasonDependency, fmt.Sprintf("waits for %d of %d conditions, the first on job %d", open, len(j.Deps), on)}
 }
 
-// late tells whether a job would pass its deadline if it started now.
-func (c *cycle) late(j *job.Job, part int) bool {
+// late tells whether a job would pass its deadline if it started at some time.
+func (v *View) late(j *job.Job, part int, start job.Time) bool {
 	t := &j.Request.Timing
 	if t.Deadline == 0 {
 		return false
@@ -170,9 +170,9 @@ func (c *cycle) late(j *job.Job, part int) bool {
 		limit = t.Limit
 	}
 	if limit == 0 && part >= 0 {
-		limit = c.view.Partitions[part].Limit(j.Request)
+		limit = v.Partitions[part].Limit(j.Request)
 	}
-	return limit != job.Unlimited && c.now+job.Time(limit)*60000 > t.Deadline || c.now >= t.Deadline
+	return limit != job.Unlimited && start+job.Time(limit)*60000 > t.Deadline || start >= t.Deadline
 }
 
 // byDeadline lowers the limit of a job that starts now so that it ends by its deadline. That leaves

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strconv"
 
+	"muster/gres"
 	"muster/job"
+	"muster/partition"
 )
 
 // reasons puts into words what keeps jobs from starting now.
@@ -224,14 +226,51 @@ func (t *trial) lack(free, cpus int) string {
 	case n.Whole || n.Alone:
 		return "needs " + count(n.MinNodes, "node") + " without other jobs; " + strconv.Itoa(free) + " are free"
 	case n.Tasks > 0 && n.MinNodes <= 1 && n.MaxNodes != 1:
-		return "needs " + count(n.Tasks, "task") + " of " + count(n.CPUsPerTask, "CPU") + "; " + strconv.Itoa(free) +
+		return "needs " + count(n.Tasks, "task") + " of " + count(n.CPUsPerTask, "CPU") + besidesCPUs(n) + "; " + strconv.Itoa(free) +
 			" nodes have room for one or more, " + strconv.Itoa(cpus) + " CPUs are free there"
 	}
 	tasks := least
 	if n.MinNodes > 1 {
 		tasks = max(1, n.PerNode)
 	}
-	return "needs " + count(n.MinNodes, "node") + " with room for " + count(tasks*n.CPUsPerTask, "CPU") + "; " + strconv.Itoa(free) + " are free"
+	return "needs " + count(n.MinNodes, "node") + " with room for " + count(tasks*n.CPUsPerTask, "CPU") + besidesCPUs(n) +
+		"; " + strconv.Itoa(free) + " can take a share of it now"
+}
+
+// besidesCPUs lists what else a job needs of its nodes, each behind a comma.
+func besidesCPUs(n *partition.Need) string {
+	text := ""
+	if n.Track {
+		text = memoryInWords(n.Memory)
+	}
+	for i, list := range [...]gres.Spec{n.Gres.Node, n.Gres.Task, n.Gres.Job} {
+		if len(list) > 0 {
+			text += ", " + list.String() + [...]string{" on each node", " for each task", " in all"}[i]
+		}
+	}
+	if n.CPUsPerGPU > 0 {
+		text += ", " + count(n.CPUsPerGPU, "CPU") + " for each GPU"
+	}
+	if n.GPUsPerSocket > 0 {
+		text += ", " + count(n.GPUsPerSocket, "GPU") + " on each socket"
+	}
+	if n.CoresNear {
+		text += ", cores on the sockets of its GPUs"
+	}
+	return text
+}
+
+func memoryInWords(m job.Memory) string {
+	unit := "node"
+	switch {
+	case m.Per == job.MemoryPerCPU:
+		unit = "CPU"
+	case m.Per == job.MemoryPerGPU:
+		unit = "GPU"
+	case m.MB == 0:
+		return ", all memory of each node"
+	}
+	return ", " + strconv.FormatUint(m.MB, 10) + " MB for each " + unit
 }
 
 // anyCore is the row of nodes with a core that is free.
