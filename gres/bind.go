@@ -1,6 +1,7 @@
 package gres
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -92,30 +93,24 @@ type Bindable struct {
 }
 
 // Pick gives the places in a list of the step's devices that are those of a task,
-// which is numbered on its node from 0; cores are those that it runs on, nil is
+// which is numbered on its node from 0; coresOf gives those that a task runs on, nil is
 // any. In lists and masks devices are numbered as they stand in the list, or, with
 // global, by the node's numbers. A task for which nothing is left has the first; ok is false then.
-func (b *Binding) Pick(task int, devices []Bindable, cores *bitset.Set, global bool) (out []int, ok bool) {
+func (b *Binding) Pick(task int, devices []Bindable, coresOf func(task int) *bitset.Set, global bool) (out []int, ok bool) {
 	if len(devices) == 0 {
 		return nil, true
 	}
-	near, far := sides(devices, cores)
 	switch b.Kind {
 	case BindNone:
 		for i := range devices {
 			out = append(out, i)
 		}
 	case BindClosest:
-		out = near
+		out, _ = sides(devices, coresOf(task))
 	case BindSingle:
-		if len(near) == 0 {
-			near = far
-		}
-		out = []int{near[task/b.Count%len(near)]}
+		out = []int{b.single(task, devices, coresOf)}
 	case BindPerTask:
-		all := append(near, far...)
-		from := min(task*b.Count, len(all))
-		out = all[from:min(from+b.Count, len(all))]
+		out = b.perTask(task, devices, coresOf)
 	case BindMap, BindMask:
 		value := b.List[task%len(b.List)]
 		for i, d := range devices {
@@ -132,6 +127,32 @@ func (b *Binding) Pick(task int, devices []Bindable, cores *bitset.Set, global b
 		return []int{0}, false
 	}
 	return out, true
+}
+
+// single deals the tasks up to one out: each goes to the first device near it that is not full, and
+// when all are, a new round begins on them.
+func (b *Binding) single(task int, devices []Bindable, coresOf func(int) *bitset.Set) (at int) {
+	tasks := make([]int, len(devices))
+	for t := range task + 1 {
+		near, far := sides(devices, coresOf(t))
+		if len(near) == 0 {
+			near = far
+		}
+		at = slices.MinFunc(near, func(x, y int) int { return tasks[x]/b.Count - tasks[y]/b.Count })
+		tasks[at]++
+	}
+	return at
+}
+
+// perTask gives a task its devices of those that the tasks before it have left, near ones first.
+func (b *Binding) perTask(task int, devices []Bindable, coresOf func(int) *bitset.Set) (own []int) {
+	var taken []int
+	for t := range min(task, len(devices)) + 1 {
+		left := slices.DeleteFunc(slices.Concat(sides(devices, coresOf(t))), func(i int) bool { return slices.Contains(taken, i) })
+		own = left[:min(b.Count, len(left))]
+		taken = append(taken, own...)
+	}
+	return own
 }
 
 // sides are the places of the devices near some cores, and of the others.

@@ -65,11 +65,34 @@ func TestBindingPicks(t *testing.T) {
 		if !ok {
 			t.Fatalf("%s is not read", c.bind)
 		}
-		if got, _ := b.Pick(c.task, four, c.cores, c.global); !slices.Equal(got, c.want) {
+		if got, _ := b.Pick(c.task, four, inTurns(c.cores), c.global); !slices.Equal(got, c.want) {
 			t.Errorf("%s, task %d on %v: %v, want %v", c.bind, c.task, c.cores.Slice(), got, c.want)
 		}
-		if got, _ := b.Pick(c.task, nil, c.cores, c.global); got != nil {
+		if got, _ := b.Pick(c.task, nil, inTurns(c.cores), c.global); got != nil {
 			t.Errorf("%s of no devices: %v", c.bind, got)
+		}
+	}
+}
+
+// inTurns binds tasks to sets of cores in turns.
+func inTurns(sets ...*bitset.Set) func(int) *bitset.Set {
+	return func(task int) *bitset.Set { return sets[task%len(sets)] }
+}
+
+func TestTasksOnTwoSocketsGetDevicesOfTheirOwn(t *testing.T) {
+	left, right := bitset.Range(0, 4), bitset.Range(4, 8)
+	four := []Bindable{{0, left}, {1, left}, {2, right}, {3, right}}
+	for _, text := range []string{"single:1", "per_task:1"} {
+		b, _ := ParseBinding(text)
+		for want, coresOf := range map[[4]int]func(int) *bitset.Set{
+			{0, 1, 2, 3}: inTurns(left, left, right, right),
+			{0, 2, 1, 3}: inTurns(left, right),
+		} {
+			for task := range want {
+				if got, _ := b.Pick(task, four, coresOf, false); !slices.Equal(got, want[task:task+1]) {
+					t.Errorf("%s: task %d has %v; all should have %v", text, task, got, want)
+				}
+			}
 		}
 	}
 }
@@ -83,7 +106,7 @@ func FuzzParseBinding(f *testing.F) {
 		if !ok {
 			return
 		}
-		if got, _ := b.Pick(7, []Bindable{{Index: 2}, {Index: 5}}, nil, true); len(got) == 0 || got[0] < 0 || got[len(got)-1] > 1 {
+		if got, _ := b.Pick(7, []Bindable{{Index: 2}, {Index: 5}}, inTurns(nil), true); len(got) == 0 || got[0] < 0 || got[len(got)-1] > 1 {
 			t.Errorf("%q picks %v of two", text, got)
 		}
 	})

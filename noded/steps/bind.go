@@ -38,6 +38,9 @@ func (st *step) bindTasks() error {
 		for cpu := range set.All {
 			b.cpus = append(b.cpus, uint32(cpu))
 		}
+		if st.grant.GPUBind != "" {
+			b.cores = st.coresOf(uint32(i))
+		}
 		if asked.Verbose {
 			b.report = st.report(i, &asked, set)
 		}
@@ -54,6 +57,7 @@ func (st *step) bindTasks() error {
 // binding is what a task is bound to, and what it says of that.
 type binding struct {
 	cpus   []uint32
+	cores  *bitset.Set // see coresOf; only of a step with --gpu-bind
 	memory shepherd.Memory
 	report string
 }

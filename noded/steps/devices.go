@@ -134,7 +134,7 @@ func (t *task) bound(bind *gres.Binding, ids []int) (out []int, ok bool) {
 			list[i].Cores = v.Devices[at].Cores
 		}
 	}
-	cores := t.step.coresOf(t.local)
+	cores := func(task int) *bitset.Set { return t.step.bindings[task].cores }
 	global := v.Open || !t.step.runner.cfg.Groups
 	places, ok := bind.Pick(int(t.local), list, cores, global)
 	for _, at := range places {
