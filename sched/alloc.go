@@ -124,12 +124,16 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	if s.Whole && n.Whole {
 		want = topCore(h, n)
 	}
+	beside := p.Beside
+	if sockets != nil && n.CoresNear { // those are idle cores of its user's node: others do as well
+		want, beside = want+beside.Len(), nil
+	}
 	if sockets != nil {
 		near.Copy(coresOnSockets(open, &near, sockets, want))
 	}
-	if s.Cores = pickCores(open, &near, want); p.Beside != nil && (s.Cores != nil || want == 0) {
+	if s.Cores = pickCores(open, &near, want); beside != nil && (s.Cores != nil || want == 0) {
 		s.Cores = s.Cores.Clone()
-		s.Cores.Union(p.Beside)
+		s.Cores.Union(beside)
 	}
 	return s, s.Cores != nil
 }
