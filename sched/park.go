@@ -15,7 +15,7 @@ import (
 
 // startOverParked starts a job on cores of suspended ones which it may preempt.
 func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bool) {
-	if !pr.view.preempts() || t.resv != nil || len(t.absent) > 0 {
+	if !pr.view.preempts() || !t.mayPreempt() {
 		return Why{}, false
 	}
 	chosen, s, ok := pr.makeRoom(t, pr.preemptableFor(j, t, true), never)

@@ -119,7 +119,13 @@ func (r *preemptable) byNode() map[int][]held {
 
 // mayGain tells whether a job of a QOS might start sooner if others made room for it.
 func (pr *preemptor) mayGain(qos string, t *trial) bool {
-	return pr.view.preempts() && t.resv == nil && len(t.absent) == 0 && !pr.preemptableBy(qos, t, false).inVain(t)
+	return pr.view.preempts() && t.mayPreempt() && !pr.preemptableBy(qos, t, false).inVain(t)
+}
+
+// mayPreempt is false where the room of others would be of no use: a node that the job needs is
+// missing, or its cores come from the pool of a reservation.
+func (t *trial) mayPreempt() bool {
+	return len(t.absent) == 0 && (t.resv == nil || len(t.resv.Cores) == 0)
 }
 
 // ofTier are the preemptable jobs of jobs of one tier.
@@ -143,7 +149,7 @@ func (pr *preemptor) mayGainBy(p *limits.Payer, t *trial) bool {
 	if r.preemptable == nil || r.tier != tier {
 		*r = ofTier{tier, pr.preemptableBy(p.QOS, t, false)}
 	}
-	return t.resv == nil && len(t.absent) == 0 && !r.inVain(t)
+	return t.mayPreempt() && !r.inVain(t)
 }
 
 // inVain tells whether it is known that preempting helps no job of a trial.

@@ -66,3 +66,17 @@ func TestJobsCombineWhatIsReservedWithWhatIsFree(t *testing.T) {
 		})
 	}
 }
+
+func TestPreemptionWithinAReservation(t *testing.T) {
+	for _, mode := range []string{"CANCEL", "SUSPEND"} {
+		s := newPair(t, fmt.Sprintf("preempt = \"partition_prio\"\npreempt_mode = %q", mode)+urgent)
+		s.reserve("r", "Nodes=n1")
+		s.sbatch("time=20 reservation=r ntasks=8")
+		outside := s.sbatch("time=20 ntasks=8").ID
+		id := s.sbatch("time=5 reservation=r partition=urgent").ID
+		s.minute()
+		if a, b := s.Root().Job(id).State, s.Root().Job(outside).State; a != job.Running || b != job.Running {
+			t.Errorf("%s: the urgent job is %v, the one outside %v", mode, a, b)
+		}
+	}
+}
