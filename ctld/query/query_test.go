@@ -462,6 +462,16 @@ func TestTooFewNodesAreLeft(t *testing.T) {
 	}
 }
 
+func TestMaintenanceIsNamedInTheReason(t *testing.T) {
+	c := newCore(t)
+	id := c.submit(t, func(*state.NewJob) {})
+	c.verdicts[id] = sched.Verdict{Job: id, Reasons: []sched.Why{{Reason: job.ReasonReqNodeNotAvail, Detail: "Reserved for maintenance"}}}
+	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
+	if got := format.Reason(&list.Jobs[0]); got != "ReqNodeNotAvail, Reserved for maintenance" {
+		t.Errorf("the reason is %q", got)
+	}
+}
+
 // The rest of an array whose throttle is reached says so before any plan has.
 func TestAThrottledArraySaysSo(t *testing.T) {
 	c := newCore(t)

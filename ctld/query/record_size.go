@@ -26,7 +26,7 @@ func (v *view) verdictReason(r *api.JobRecord, j *job.Job, whys []sched.Why) {
 		r.Reason, r.Detail = job.ReasonResources, textNodesDown
 		return
 	}
-	if r.Reason == job.ReasonReqNodeNotAvail && (strings.HasPrefix(d, "UnavailableNodes:") || strings.HasPrefix(d, "May be reserved")) {
+	if r.Reason == job.ReasonReqNodeNotAvail && d != "" {
 		r.Detail = r.Reason.String() + ", " + d
 	}
 }
