@@ -226,12 +226,13 @@ type priorityTable struct {
 	Multifactor bool     `toml:"multifactor" default:"true" doc:"Order by the factors below; with false, by time of submission."`
 	Age         uint32   `toml:"age" default:"0" doc:"Weight of the time a job waits (PriorityWeightAge)."`
 	FairShare   uint32   `toml:"fair_share" default:"0" doc:"Weight of fair share (PriorityWeightFairshare)."`
-	JobSize     uint32   `toml:"job_size" default:"0" doc:"Weight of the job's size (PriorityWeightJobSize)."`
+	JobSize     uint32   `toml:"job_size" default:"0" doc:"Weight of the job's size: the mean of its shares of the cluster's nodes and CPUs (PriorityWeightJobSize)."`
 	Partition   uint32   `toml:"partition" default:"0" doc:"Weight of the partition's priority_job_factor (PriorityWeightPartition)."`
 	QOS         uint32   `toml:"qos" default:"0" doc:"Weight of the QOS (PriorityWeightQOS)."`
 	Assoc       uint32   `toml:"association" default:"0" doc:"Weight of the association (PriorityWeightAssoc)."`
 	MaxAge      seconds  `toml:"max_age" default:"7d" doc:"Waiting time from which the age counts in full (PriorityMaxAge)."`
 	FavorSmall  bool     `toml:"favor_small" default:"false" doc:"Small jobs have the higher size factor (PriorityFavorSmall)."`
+	QOSTier     bool     `toml:"qos_tier" default:"false" doc:"Among partitions of one priority_tier, jobs whose QOS has a higher priority are scheduled first, whatever their own priority is. Those of a lower QOS are still backfilled."`
 	HalfLife    seconds  `toml:"half_life" default:"7d" doc:"Time after which past use counts half (PriorityDecayHalfLife); 0: it does not decay."`
 	Rule        string   `toml:"fair_share_rule" default:"fair_tree" doc:"How fair share follows from past use: fair_tree, or classic."`
 	Damping     uint32   `toml:"fair_share_damping" default:"1" doc:"FairShareDampeningFactor of the classic rule."`

@@ -166,6 +166,7 @@ type Priority struct {
 	Age, FairShare, JobSize, Partition, QOS, Assoc uint32
 	MaxAge                                         uint32 // seconds
 	FavorSmall                                     bool
+	QOSTier                                        bool   // the priority of a job's QOS goes before its own
 	HalfLife, CalcPeriod                           uint32 // seconds; a half-life of 0: use does not decay
 	TRES                                           []TRESWeight
 	Classic                                        bool        // fair share by the classic formula, else Fair Tree

@@ -154,6 +154,7 @@ func (p *Priority) Code(c *wire.Coder) {
 	wire.Uint(c, 14, &p.Damp)
 	wire.Uint(c, 15, &p.Reset)
 	wire.Uint(c, 16, &p.Billing)
+	c.Bool(17, &p.QOSTier)
 }
 
 // Code implements wire.Message.

@@ -8,7 +8,8 @@ import "muster/internal/wire"
 // counts this up, adds a line here, and has LeaveOut take the field out:
 //
 //	1: Ranges of StepEnd; Last in the Waits of Start
-const Fields = 1
+//	2: QOSTier in the Priority of Configure
+const Fields = 2
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
 func LeaveOut(e Envelope, known uint32) Envelope {
@@ -17,6 +18,10 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 	}
 	switch e.Kind {
 	case KindStepEnd, KindStart, KindStartHet:
+		if known >= 1 {
+			return e
+		}
+	case KindConfigure:
 	default:
 		return e
 	}
@@ -25,6 +30,8 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		return e // which every replica refuses alike
 	}
 	switch c := c.(type) {
+	case *Configure:
+		c.Cluster.Policy.Priority.QOSTier = false
 	case *StepEnd:
 		c.Ranges = nil
 	case *Start:

@@ -12,10 +12,13 @@ func TestNewFieldsAreLeftOut(t *testing.T) {
 	start := func(last job.Reason) *Start {
 		return &Start{Job: 7, Waits: &job.Waits{Priority: 3, Last: last}}
 	}
+	tiered := &Configure{}
+	tiered.Cluster.Policy.Priority.QOSTier = true
 	for _, x := range []struct{ full, older Command }{
 		{&StepEnd{Job: 7, ExitCode: 2, Ranges: []job.UseRange{{Total: 5}}}, &StepEnd{Job: 7, ExitCode: 2}},
 		{start(job.ReasonLicenses), start(0)},
 		{&StartHet{Components: []Start{*start(job.ReasonLicenses)}}, &StartHet{Components: []Start{*start(0)}}},
+		{tiered, &Configure{}},
 		{&Purge{Jobs: []job.ID{7}}, &Purge{Jobs: []job.ID{7}}},
 	} {
 		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})

@@ -16,6 +16,7 @@ func Ranker(root *state.Root) *priority.Ranker {
 	}
 	parts := slices.Collect(root.Partitions())
 	r := priority.New(weights, parts, root.CPUs(), root.Book(), root.FairShares())
+	r.Nodes = len(root.Cluster().Nodes)
 	if len(weights.TRES) > 0 {
 		r.Sizes = priority.SizesOf(parts, root.Node, root.Cluster().Licenses)
 		r.DefMemory = root.Cluster().Policy.DefMemory

@@ -37,6 +37,7 @@ type Factors struct {
 type Measure struct {
 	Accrue, Now             job.Time // since when the job gathers age; 0: it does not
 	CPUs, TotalCPUs         uint64   // asked for, and of the cluster
+	Nodes, TotalNodes       uint64   // the same
 	PartFactor, MaxPart     uint64   // PriorityJobFactor: of the job's partition, and the highest of all
 	QOSPriority, MaxQOS     uint64
 	AssocPriority, MaxAssoc uint64
@@ -48,6 +49,9 @@ func FactorsOf(m *Measure, p *partition.Priority) Factors {
 	f := Factors{
 		FairShare: min(m.FairShare, One), Partition: ratio(m.PartFactor, m.MaxPart),
 		QOS: ratio(m.QOSPriority, m.MaxQOS), Assoc: ratio(m.AssocPriority, m.MaxAssoc), JobSize: ratio(m.CPUs, m.TotalCPUs),
+	}
+	if m.TotalNodes > 0 { // nodes and CPUs count half each
+		f.JobSize = (f.JobSize + ratio(m.Nodes, m.TotalNodes)) / 2
 	}
 	if p.FavorSmall {
 		f.JobSize = One - f.JobSize

@@ -13,6 +13,7 @@ type Ranker struct {
 	Weights *partition.Priority
 	Book    *accounting.Book
 	Fair    accounting.Fair
+	Nodes   int // of the cluster; 0: the size of a job goes by its CPUs alone
 	// What is weighed by resources needs both: what partitions have, by name (SizesOf),
 	// and the memory of jobs that ask for none.
 	Sizes     map[string]accounting.Amounts
@@ -56,6 +57,7 @@ func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64,
 // share.
 func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
 	m := Measure{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxPart: r.maxPart, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
+	m.Nodes, m.TotalNodes = uint64(max(1, j.Request.Size.MinNodes)), uint64(r.Nodes)
 	part := ""
 	for _, name := range j.Request.Partitions {
 		if f := r.factor[name]; part == "" || f > m.PartFactor {

@@ -30,6 +30,7 @@ func (p *play) rank() {
 		}
 		parts := slices.Collect(root.Partitions())
 		r.ranker = priority.New(weights, parts, cpus, root.Book(), p.machine.Root())
+		r.ranker.Nodes = len(root.Cluster().Nodes)
 		r.ranker.Sizes = priority.SizesOf(parts, root.Node, root.Cluster().Licenses)
 		r.ranker.DefMemory = root.Cluster().Policy.DefMemory
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/ctld/admit"
+	"muster/ctld/book"
 	"muster/ctld/reservation"
 	"muster/job"
 	"muster/sched"
@@ -39,7 +40,7 @@ def_mem_per_cpu = 100
 
 // newPair is a site for cases that are written out by hand.
 func newPair(t *testing.T, more string) *site {
-	core := calls.OfFile(t, pairFile+more, admit.Methods(), reservation.Methods())
+	core := calls.OfFile(t, pairFile+more, admit.Methods(), reservation.Methods(), book.Methods())
 	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}
 }
 
