@@ -318,12 +318,23 @@ type StepStart struct {
 	Width uint32
 
 	MemBind string // --mem-bind
-	// ShareDevices: each task can open all devices of the step, not only those that it is bound to.
-	ShareDevices bool
+	TaskOptions
 
 	// Known are keys and values in turns that the processes of an MPI program find, which was started by
 	// another (MPI_Comm_spawn).
 	Known []string
+}
+
+// TaskOptions say how a node sets up each task of a step.
+type TaskOptions struct {
+	// ShareDevices: each task can open all devices of the step, not only those that it is bound to.
+	ShareDevices bool
+	// RelayStderr: standard error goes to srun even though Stdout names a file.
+	RelayStderr bool
+	// Unbuffered: standard output that goes to srun is a pseudo terminal (--unbuffered).
+	Unbuffered bool
+	// WaitForChildren: a task ends with its last descendant; with KillOnBadExit, at once if it fails.
+	WaitForChildren, KillOnBadExit bool
 }
 
 // Who gets srun's standard input.
@@ -370,6 +381,10 @@ func (s *StepStart) Code(w *wire.Coder) {
 	w.String(36, &s.MemBind)
 	wire.Texts(w, 37, &s.Known)
 	w.Bool(38, &s.ShareDevices)
+	w.Bool(39, &s.RelayStderr)
+	w.Bool(40, &s.Unbuffered)
+	w.Bool(41, &s.WaitForChildren)
+	w.Bool(42, &s.KillOnBadExit)
 }
 
 // DirectNodes is a StepStart.Width with which no node is reached through another.
@@ -377,6 +392,13 @@ const DirectNodes = 1<<32 - 1
 
 // ConfirmBytes is how much output srun takes before it tells the nodes what it has.
 const ConfirmBytes = 256 << 10
+
+// How many bytes of input srun may send beyond what all tasks have: at first, and when every node has
+// agreed to more (StepInput.Widen).
+const (
+	InputWindow     = 256 << 10
+	WideInputWindow = 64 << 20
+)
 
 // GotAll says that a node's last word on a step has come (StepInput.Got).
 const GotAll = math.MaxUint64
@@ -440,6 +462,7 @@ type StepInput struct {
 	Node    uint32   // with Got: which node is meant
 	Got     uint64   // srun has the events of Node up to this one
 	Leave   bool     // srun is gone for good: the tasks are to end
+	Widen   bool     // input is stalled: srun asks for WideInputWindow
 }
 
 // Why srun ends a step.
@@ -461,6 +484,7 @@ func (i *StepInput) Code(w *wire.Coder) {
 	wire.Uint(w, 9, &i.Node)
 	w.Uint64(10, &i.Got)
 	w.Bool(11, &i.Leave)
+	w.Bool(12, &i.Widen)
 }
 
 // StepEvent is something from a node for srun. Exactly one part is set.
@@ -478,6 +502,7 @@ type StepEvent struct {
 	Notice  string // for the user who looks at the job (scontrol notify)
 	Number  uint64 // counts the events of a node; 0: not one of those
 	Again   bool   // the node was reached anew: input that it has not taken is to come again
+	Widened bool   // the node has room for WideInputWindow
 }
 
 // Code implements wire.Message.
@@ -495,6 +520,7 @@ func (e *StepEvent) Code(w *wire.Coder) {
 	w.String(11, &e.Notice)
 	w.Uint64(12, &e.Number)
 	w.Bool(13, &e.Again)
+	w.Bool(14, &e.Widened)
 }
 
 // TaskUse is what a running task uses now: its processes together.
@@ -519,6 +545,8 @@ type Output struct {
 	// End is how much the task has written to the stream with this; 0 for what a node has to
 	// say itself. A node's daemon that was started anew sends again what srun may not have.
 	End uint64
+	// EOF marks the end of a stream whose last line has no newline. The task's exit may come before it.
+	EOF bool
 }
 
 // Code implements wire.Message.
@@ -527,6 +555,7 @@ func (o *Output) Code(w *wire.Coder) {
 	w.Bool(2, &o.Error)
 	w.Bytes(3, &o.Data)
 	w.Uint64(4, &o.End)
+	w.Bool(5, &o.EOF)
 }
 
 // TaskStarted says that a task runs.

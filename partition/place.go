@@ -339,11 +339,11 @@ func (pl *Placer) evenly(tasks int) []int {
 	}
 	for before := rest + 1; rest > 0 && rest < before; {
 		before = rest
+		rounds := max(1, rest/max(1, len(out))) // at once: with --overcommit there may be billions
 		for k, room := range pl.room {
-			if rest > 0 && out[k] < room {
-				out[k]++
-				rest--
-			}
+			more := max(0, min(rounds, rest, room-out[k]))
+			out[k] += more
+			rest -= more
 		}
 	}
 	return out

@@ -1,7 +1,6 @@
 package shepherd
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -9,11 +8,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/capture"
 )
 
 // BecomeWord is the first argument of this program when it is to run prologs of a
@@ -46,7 +48,7 @@ func Become(args []string) (code int) {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: want: become NAME=PROLOG... -- PROGRAM [ARGUMENT...]; the node daemon calls it so")
 		return 2
 	}
-	env := os.Environ()
+	env := setVariable(os.Environ(), PIDVariable, strconv.Itoa(os.Getpid())) // it may be that of a supervisor
 	for _, p := range args[:at] {
 		name, path, _ := strings.Cut(p, "=")
 		if status := runProlog(path, &env); status != 0 {
@@ -81,7 +83,7 @@ func runProlog(path string, env *[]string) (status int) {
 	if !strings.Contains(path, "/") {
 		path = "./" + path
 	}
-	said := &head{}
+	said := &capture.Head{Max: prologOutput}
 	cmd := exec.Command(path)
 	cmd.Args = []string{filepath.Clean(path)}
 	cmd.Env = setVariable(*env, "SLURM_SCRIPT_CONTEXT", "prolog_task")
@@ -100,7 +102,7 @@ func runProlog(path string, env *[]string) (status int) {
 		fmt.Fprintf(os.Stderr, "slurmstepd: error: run_command: task_prolog can not be executed (%s) %s\n", path, describe(err))
 		return 1
 	}
-	*env = obey(said.Bytes(), *env, os.Stdout)
+	*env = obey(said.Bytes, *env, os.Stdout)
 	return status
 }
 
@@ -130,13 +132,4 @@ func obey(said []byte, env []string, out io.Writer) []string {
 func setVariable(env []string, name, value string) []string {
 	out := slices.DeleteFunc(slices.Clone(env), func(e string) bool { return strings.HasPrefix(e, name+"=") })
 	return append(out, name+"="+value)
-}
-
-// head keeps the beginning of what is written to it.
-type head struct{ bytes.Buffer }
-
-// Write never fails.
-func (h *head) Write(b []byte) (int, error) {
-	h.Buffer.Write(b[:min(len(b), prologOutput-min(prologOutput, h.Len()))])
-	return len(b), nil
 }

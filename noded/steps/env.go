@@ -41,11 +41,12 @@ func (t *task) describe() error {
 	}
 	if t.in != nil {
 		s.Stdin = t.pipe("in")
-		s.HoldIn = s.Stdin
+		s.HoldIn, s.RelayInput = s.Stdin, !st.grant.Hidden
 		s.HoldOut = append(s.HoldOut, s.Stdin+besideSuffix)
 	}
 	if t.out != nil {
 		s.Stdout = t.pipe("out")
+		s.OutputTerminal = st.start.Unbuffered && !t.terminal
 		s.HoldOut = append(s.HoldOut, s.Stdout)
 	}
 	if t.err != nil {
@@ -69,6 +70,9 @@ func (t *task) describe() error {
 		return nil
 	}
 	WithProlog(s, st.runner.cfg.Shepherd, l.GetPrograms().GetTaskProlog(), st.start.TaskProlog)
+	if st.start.WaitForChildren {
+		s.Supervise(st.runner.cfg.Shepherd, st.start.KillOnBadExit)
+	}
 	return nil
 }
 
@@ -104,7 +108,7 @@ func (t *task) file(pattern string) string {
 	short, _, _ := strings.Cut(st.runner.cfg.Node, ".")
 	name := slurm.ExpandPattern(pattern, &slurm.Names{
 		Job: st.grant.Job, ArrayJob: st.start.ArrayJob, ArrayTask: st.start.ArrayTask, Name: st.start.JobName,
-		User: st.job.Launch.User, Node: short, NodeIndex: st.number, Rank: st.start.Before + t.rank, Step: stepName(st.grant.Step),
+		User: st.job.Launch.User, Node: short, NodeIndex: st.start.NodesBefore + st.number, Rank: st.start.Before + t.rank, Step: stepName(st.grant.Step),
 		SLUID: string(format.AppendSLUID(nil, st.job.Launch.GetInfo().GetSluid())),
 	})
 	if !filepath.IsAbs(name) {
@@ -125,7 +129,7 @@ func (t *task) environment(more []string) []byte {
 		"SLURM_PROCID=" + number(st.start.Before+t.rank), "SLURM_LOCALID=" + number(t.local), "SLURM_NODEID=" + number(st.start.NodesBefore+st.number),
 		"SLURM_GTIDS=" + strings.Join(ids, ","), "SLURMD_NODENAME=" + cfg.Node,
 		"SLURM_CPUS_ON_NODE=" + number(st.part.CPUs), "SLURM_TOPOLOGY_ADDR=" + cfg.Inventory().Address, "SLURM_TOPOLOGY_ADDR_PATTERN=" + cfg.Inventory().AddressPattern,
-		"SLURM_PRIO_PROCESS=0", "SLURM_OOM_KILL_STEP=0", "SLURMD_DEBUG=2",
+		"SLURM_PRIO_PROCESS=0", "SLURMD_DEBUG=2",
 		"MUSTER_SOCKET=" + cfg.Socket, "MUSTER_BOOT_ID=" + cfg.BootID,
 	}
 	set = append(set, st.job.Env...)

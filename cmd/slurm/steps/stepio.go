@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -22,24 +21,21 @@ import (
 
 // stepIO is a running step as srun sees it.
 type stepIO struct {
-	c      *StepCommand
-	start  *api.StepStart
-	grant  *api.Grant
-	stream *api.StepStream
-	input  io.Reader // nil: none
-	out    io.Writer
-	err    io.Writer
-	only   [2]int64 // the one task whose output is shown; -1: all
-	width  int      // of a task number in a label
-	// keepFiles: an earlier component of the step has emptied the output files.
-	keepFiles bool
+	c         *StepCommand
+	start     *api.StepStart
+	grant     *api.Grant
+	stream    *api.StepStream
+	input     io.Reader // nil: none
+	out       io.Writer
+	err       io.Writer
+	only      [2]int64 // the one task whose output is shown; -1: all
+	width     int      // of a task number in a label
 	parts     map[partKey][]byte
 	had       map[partKey]uint64 // how much each stream has brought
 	code      int                // highest exit code
 	ended     uint32
 	ending    atomic.Bool     // the step was told to end
 	abortSaid atomic.Bool     // and the user that it was
-	later     []*time.Timer   // what ends it
 	running   []int           // tasks by node, with -v
 	over      map[uint32]bool // tasks that have ended
 	exits     exitLines
@@ -60,7 +56,7 @@ type stepIO struct {
 	sending sync.Mutex // of messages to the tasks
 	input0  sentInput
 	window  chan struct{}
-	mu      sync.Mutex // of back.nodes and over
+	mu      sync.Mutex // of back.nodes, back.widened and over
 }
 
 // partKey is a stream whose last line is not complete.
@@ -69,9 +65,6 @@ type partKey struct {
 	error bool
 }
 
-// windowBytes is how much input may be under way.
-const windowBytes = 256 << 10
-
 // prepare works out what the tasks are launched with.
 func (s *stepIO) prepare(environ []string) error {
 	s.start.Known, environ = known(environ)
@@ -79,6 +72,7 @@ func (s *stepIO) prepare(environ []string) error {
 	o, in, b := s.c.o, s.c.In, &s.c.o.Job.Batch
 	s.parts, s.had, s.window = map[partKey][]byte{}, map[partKey]uint64{}, make(chan struct{}, 1)
 	s.back = resumption{nodes: make([]api.NodeResume, len(s.grant.Nodes)), unconfirmed: make([]int, len(s.grant.Nodes))}
+	s.back.widened = make([]bool, len(s.grant.Nodes))
 	s.over, s.running = map[uint32]bool{}, make([]int, len(s.grant.Nodes))
 	s.width = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.All)-1), 10))
 	st := s.start
@@ -88,6 +82,8 @@ func (s *stepIO) prepare(environ []string) error {
 	}
 	st.Umask, st.Append, st.JobName = submit.Umask(in), b.Append == job.Yes, variable(environ, "SLURM_JOB_NAME")
 	st.Terminal = o.Run.Terminal && ownTerminal(in)
+	st.Unbuffered = o.Run.Unbuffered
+	st.WaitForChildren, st.KillOnBadExit = o.Run.WaitChildren, o.Run.KillOnBad != "" && o.Run.KillOnBad != "0"
 	st.Dist, st.CPUsPerTask = o.Job.Place.Dist, uint32(o.Job.Size.CPUsPerTask)
 	st.TaskProlog, st.TaskEpilog = o.Run.TaskProlog, o.Run.TaskEpilog
 	st.MPI, st.Width = s.mpi(), o.Run.TreeWidth
@@ -222,13 +218,8 @@ func (s *stepIO) run() int {
 		}
 		s.event(&e)
 	}
-	for k, rest := range s.parts {
-		switch {
-		case len(rest) > 0 && s.c.o.Run.Label:
-			s.line(k, append(rest, '\n'))
-		case len(rest) > 0: // came after the task's end
-			s.raw(k, rest)
-		}
+	for k := range s.parts {
+		s.flush(k)
 	}
 	if s.ended < s.grant.Tasks && s.code == 0 {
 		return 1
@@ -252,7 +243,9 @@ func (s *stepIO) event(e *api.StepEvent) {
 		s.c.In.Errorf("Node failure on %s: %s", name, e.Lost)
 		s.code = max(s.code, 1)
 		s.wakeFeed()
-		s.abort()
+		if !s.c.o.Job.NoKill || s.start.MPI != "" {
+			s.abort()
+		}
 	case e.Started != nil:
 		s.startedOn(e.Node)
 	case e.Notice != "":
@@ -266,7 +259,7 @@ func (s *stepIO) event(e *api.StepEvent) {
 	case e.Done:
 		s.program.left(s.start.NodesBefore + e.Node)
 		s.wakeFeed()
-	case e.Taken > 0:
+	case e.Taken > 0, e.Widened:
 		s.wakeFeed()
 	case e.Again:
 		s.sendAgain()
@@ -281,7 +274,6 @@ func (s *stepIO) exit(node string, number uint32, x *api.TaskExit) {
 	s.back.end.Add(number, x)
 	s.mu.Unlock()
 	s.ended++
-	s.last(x.Task)
 	line := exitLine{node: node, step: s.id(), tasks: []uint32{x.Task}, status: x.Status<<8 | uint32(x.Signal)}
 	code := int(x.Status)
 	switch {
@@ -297,21 +289,8 @@ func (s *stepIO) exit(node string, number uint32, x *api.TaskExit) {
 		s.exits.add(s.c.In, line, s.verbose())
 	}
 	s.code = max(s.code, code)
-	kill := s.c.o.Run.KillOnBad
-	if kill == "" && s.program.begun() {
-		kill = "1" // the others would wait for it
-	}
-	switch {
-	case code != 0 && kill != "" && kill != "0" && s.ended < s.grant.Tasks && !s.ending.Load():
-		s.endAfterFailure()
-		s.program.failed(s)
-	case s.ended == 1 && s.c.o.Run.Wait > 0 && s.grant.Tasks > 1:
-		s.later = append(s.later, time.AfterFunc(time.Duration(s.c.o.Run.Wait)*time.Second, s.endAfterFirst))
-	}
-	if s.ended == s.grant.Tasks {
-		for _, t := range s.later {
-			t.Stop()
-		}
+	if s.program != nil {
+		s.program.taskExited(s, x)
 	}
 }
 

@@ -1,0 +1,72 @@
+package e2e
+
+import (
+	"os"
+	"testing"
+)
+
+// TestStepEndings: when a step ends, and with which exit code.
+func TestStepEndings(t *testing.T) {
+	runShellCases(t, []shellCase{
+		{"exit code above 128", `id=$(srun sh -c 'echo $SLURM_JOB_ID; exit 200'); sacct -XnP -j $id -o exitcode`, "200:0\n"},
+		{"signal", `id=$(srun sh -c 'echo $SLURM_JOB_ID; kill -9 $$'); sacct -XnP -j $id -o exitcode`, "0:9\n"},
+		{"-K across components", `mkfifo up; srun -K -n1 sh -c 'cat up; exit 3' : -n1 sh -c ': >up; exec sleep 100'; echo $?`, "143\n"},
+		{"wait for children", `srun --wait-for-children sh -c 'setsid sh -c "while kill -0 $$; do :; done; echo child" & exit 3'; echo $?`, "child\n3\n"},
+		{"wait for children, but -K", `srun -K --wait-for-children sh -c 'sleep 100 & exit 3'; echo $?`, "3\n"},
+		{"wait for children of a killed task", `srun --wait-for-children sh -c 'kill -SEGV $SLURM_TASK_PID' 2>&1 | grep -c 'Segmentation fault'`, "1\n"},
+		{"salloc hung up", `mkfifo end; salloc sh -c 'trap "" HUP; kill -HUP $PPID; cat end'; echo left >end`, "left\n"},
+		{"-W across components", `srun -W1 -n1 true : -n1 sleep 100; echo $?`, "137\n"},
+	})
+}
+
+// TestOOMKillStep: the option of srun, or of its job, ends the tasks on other nodes.
+func TestOOMKillStep(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("memory limits need root")
+	}
+	const tasks = `echo '[ $SLURM_PROCID = 0 ] && exec tail /dev/zero; exec sleep 100' >task; `
+	runShellCases(t, []shellCase{
+		{"srun", tasks + `srun -N2 --mem=50 --oom-kill-step sh task; echo $?`, "253\n"},
+		{"salloc", tasks + `salloc -N2 --mem=50 --oom-kill-step=1 srun sh task; echo $?`, "253\n"},
+		{"sbatch", `sbatch -Q -W -o out --oom-kill-step --wrap 'for o in -n1 --oom-kill-step=0; do srun $o printenv SLURM_OOM_KILL_STEP; done'; cat out`, "1\n0\n"},
+	})
+}
+
+// TestStepRequests: options that say what a step runs, and when.
+func TestStepRequests(t *testing.T) {
+	runShellCases(t, []shellCase{
+		{"multi-prog gives the number of tasks", `echo '0-2 echo %t' >conf; srun --multi-prog conf | sort | xargs`, "0 1 2\n"},
+		{"multi-prog with tasks by node", `echo '* echo %t' >conf; srun -N2 --ntasks-per-node=2 --multi-prog conf | sort | xargs`, "0 1 2 3\n"},
+		{"relative 0 after another step", `salloc -N2 sh -c 'srun -N1 -n1 true; srun -r0 -N1 -n1 printenv SLURMD_NODENAME'`, "n1\n"},
+		{"salloc with a dot in PATH", `printf '#!/bin/sh\necho ran' >mine; chmod +x mine; PATH=$PATH:. salloc mine`, "ran\n"},
+		{"immediate waits", `salloc -n1 sh -c 'srun sh -c "echo; sleep 1" | (read up; srun -I30 echo ran)'`, "ran\n"},
+		{"immediate gives up", `mkfifo end; salloc -n1 sh -c 'srun sh -c "echo; cat end" | (read up; srun -I2 true; echo $? >end; cat); srun echo next'`, "1\nnext\n"},
+	})
+}
+
+// TestBroadcastTargets: which nodes get a file. They share a directory here, so a dirname in PATH
+// reports each node that runs the receiving script.
+func TestBroadcastTargets(t *testing.T) {
+	const spy = `printf '#!/bin/sh\necho $SLURMD_NODENAME >>nodes; echo .' >dirname; chmod +x dirname; PATH=$PWD:$PATH; `
+	runShellCases(t, []shellCase{
+		{"all components", spy + `salloc -w n1 : -w n2 sbcast -f dirname copy; sort nodes`, "n1\nn2\n"},
+		{"one component", spy + `salloc -w n1 : -w n2 sh -c 'sbcast -j $SLURM_JOB_ID+0 dirname copy'; cat nodes`, "n1\n"},
+		{"a step", spy + `mkfifo end; salloc -N2 sh -c 'srun -N1 -n1 -w n2 sh -c "echo; cat end" |
+(read up; sbcast -f -j $SLURM_JOB_ID.0 dirname copy; : >end)'; cat nodes`, "n2\n"},
+		{"read error", `! salloc sbcast /proc/self/mem copy && ! test -e copy`, ""},
+	})
+}
+
+// TestStepsInheritFromTheirJob: srun accepts the variables that its job's options have set.
+func TestStepsInheritFromTheirJob(t *testing.T) {
+	const nodes = ` -l printenv SLURMD_NODENAME | sort | cut -c4- | xargs`
+	runShellCases(t, []shellCase{
+		{"CPUs by GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
+		{"memory by GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
+		{"CPUs by GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "8\n"},
+		{"plane", `salloc -N2 --ntasks-per-node=3 -m plane=2 srun` + nodes, "n1 n1 n2 n2 n1 n2\n"},
+		{"arbitrary", `salloc -n3 -m arbitrary -w n2,n1,n2 srun` + nodes, "n2 n1 n2\n"},
+		{"arbitrary, fewer tasks", `salloc -n3 -m arbitrary -w n2,n1,n2 srun -n1` + nodes, "n2\n"},
+		{"arbitrary, one node", `salloc -n3 -m arbitrary -w n2,n1,n2 srun -N1 -n1 true`, ""},
+	})
+}
