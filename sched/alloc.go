@@ -65,6 +65,27 @@ func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
 	return a, true
 }
 
+// amounts is the allocation of a later start in counts alone: it names no cores or devices.
+func (v *View) amounts(t *trial, s *spot) job.Allocation {
+	a := job.Allocation{Partition: t.part.Name, Licenses: s.licenses}
+	for i := range s.placed {
+		p := &s.placed[i]
+		h := v.Nodes[p.At].Host
+		share := job.Share{Node: h.Node.ID, CPUs: uint32(p.CPUs), MemoryMB: uint64(max(0, p.MemoryMB))}
+		for k, count := range p.Devices {
+			if k == h.ShardKind() {
+				count = h.ShardsOf(p.Devices)
+			}
+			if count > 0 {
+				share.Devices = append(share.Devices, job.DeviceShare{Name: h.Kinds[k].Name, Type: h.Kinds[k].Type, Count: uint64(count)})
+			}
+		}
+		a.CPUs, a.MemoryMB, a.Nodes = a.CPUs+share.CPUs, a.MemoryMB+share.MemoryMB, append(a.Nodes, share)
+	}
+	accounting.Bill(&a, t.part.Billing, v.Policy.Priority.Billing)
+	return a
+}
+
 // share names the cores and devices of a job on one node; spans says that it has
 // more nodes.
 func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (job.Share, bool) {

@@ -211,7 +211,7 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 		before = planned.start
 	}
 	chosen, s, ok := pr.makeRoom(w.trial, pr.preemptableFor(w.job, w.trial, false), before)
-	if !ok {
+	if !ok || !pr.withinLimits(w.job, w.trial, &s) {
 		return spot{}, false
 	}
 	pr.yield(chosen, &s, 1)
@@ -223,6 +223,16 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 	}
 	pr.notePreempted(chosen)
 	return s, true
+}
+
+// withinLimits tells whether the limits of accounts and QOS would let a job have a spot. That may
+// be more than it asks for, as with whole nodes.
+func (pr *preemptor) withinLimits(j *job.Job, t *trial, s *spot) bool {
+	if pr.ledger == nil {
+		return true
+	}
+	a := pr.view.amounts(t, s)
+	return pr.ledger.Holds(j, &a, byDeadline(j, s.start, s.limit)).Reason == job.ReasonNone
 }
 
 // notePreempted keeps victims from being preempted for others, too.

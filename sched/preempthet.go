@@ -56,10 +56,10 @@ func (pr *preemptor) inTurn(w *Waiting, trials []*trial, before job.Time) (chose
 	ready = pr.now
 	for i, t := range offGrid(trials) {
 		next := turn{}
-		if next.spot, fits = pr.at(t, pr.now, t.limit, false); !fits {
+		if next.spot, fits = pr.at(t, ready, t.limit, false); !fits { // those chosen so far may leave room
 			next.gone, next.spot, fits = pr.makeRoom(t, pr.preemptableFor(w.Parts[i].Job, t, false).leaving(), before)
 		}
-		if !fits {
+		if fits = fits && pr.withinLimits(w.Parts[i].Job, t, &next.spot); !fits {
 			break
 		}
 		pr.yield(next.gone, &next.spot, 1)

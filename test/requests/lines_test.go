@@ -50,10 +50,12 @@ func (s *site) enqueue(line string) job.ID {
 	for word := range strings.FieldsSeq(line) {
 		o[word] = 0
 	}
-	if s.submit(o); s.t.Failed() {
-		s.t.FailNow()
+	s.submit(o)
+	id := job.ID(len(s.asked))
+	if s.Root().Job(id) == nil {
+		s.t.Fatalf("no job came of %q", line)
 	}
-	return job.ID(len(s.asked))
+	return id
 }
 
 // sbatch submits a job and returns its record after the next plan.
