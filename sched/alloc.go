@@ -20,6 +20,7 @@ type holdings struct {
 	cores     []*bitset.Set      // memory for busy
 	open      *bitset.Set        // see openCores
 	shared    map[int][]job.Time // by node, see sharedUntil
+	begun     map[int][]Hold     // by node, see noteBegun
 	packing   packing
 	partCores map[partNode]int  // cores that this plan's starts hold, by partition
 	lends     int               // counts this plan's starts that let others on their cores
@@ -64,6 +65,27 @@ func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
 	return a, true
 }
 
+// amounts is the allocation of a later start in counts alone: it names no cores or devices.
+func (v *View) amounts(t *trial, s *spot) job.Allocation {
+	a := job.Allocation{Partition: t.part.Name, Licenses: s.licenses}
+	for i := range s.placed {
+		p := &s.placed[i]
+		h := v.Nodes[p.At].Host
+		share := job.Share{Node: h.Node.ID, CPUs: uint32(p.CPUs), MemoryMB: uint64(max(0, p.MemoryMB))}
+		for k, count := range p.Devices {
+			if k == h.ShardKind() {
+				count = h.ShardsOf(p.Devices)
+			}
+			if count > 0 {
+				share.Devices = append(share.Devices, job.DeviceShare{Name: h.Kinds[k].Name, Type: h.Kinds[k].Type, Count: uint64(count)})
+			}
+		}
+		a.CPUs, a.MemoryMB, a.Nodes = a.CPUs+share.CPUs, a.MemoryMB+share.MemoryMB, append(a.Nodes, share)
+	}
+	accounting.Bill(&a, t.part.Billing, v.Policy.Priority.Billing)
+	return a
+}
+
 // share names the cores and devices of a job on one node; spans says that it has
 // more nodes.
 func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (job.Share, bool) {
@@ -78,7 +100,8 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	}
 	busy := hd.busyCores(p.At)
 	open := hd.openCores(h, busy, n)
-	var near bitset.Set // cores beside the devices
+	var near bitset.Set       // cores beside the devices
+	var sockets []*bitset.Set // cores of those that the job is tied to
 	held := hd.heldDevices(p.At)
 	for k, count := range p.Devices {
 		if count == 0 {
@@ -98,9 +121,12 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 			if n.CoresAny {
 				w.Cores = nil
 			}
-			if k == h.ShardKind() {
+			switch k {
+			case h.ShardKind():
 				d.Index = hd.shards(p, free, int(count))
-			} else {
+			case n.BoundKind(h, &p.Take):
+				d.Index, sockets = hd.gpusOnSockets(n, p, w)
+			default:
 				d.Index = kind.Layout.Choose(&w)
 			}
 			if d.Index == nil {
@@ -119,12 +145,16 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	if s.Whole && n.Whole {
 		want = topCore(h, n)
 	}
-	if n.CoresNear && !near.Empty() && !n.Whole {
-		open.Intersect(&near)
+	beside := p.Beside
+	if sockets != nil && n.CoresNear { // those are idle cores of its user's node: others do as well
+		want, beside = want+beside.Len(), nil
 	}
-	if s.Cores = pickCores(open, &near, want); p.Beside != nil && (s.Cores != nil || want == 0) {
+	if sockets != nil {
+		near.Copy(coresOnSockets(open, &near, sockets, want))
+	}
+	if s.Cores = pickCores(open, &near, want); beside != nil && (s.Cores != nil || want == 0) {
 		s.Cores = s.Cores.Clone()
-		s.Cores.Union(p.Beside)
+		s.Cores.Union(beside)
 	}
 	return s, s.Cores != nil
 }
@@ -226,6 +256,7 @@ func (hd *holdings) occupy(s *spot, a *job.Allocation) {
 			hd.partCores[partNode{at, a.Partition}] += share.Cores.Len()
 		}
 		hd.lend(at, a.Partition, share, s.end)
+		hd.noteBegun(at, share, s.end)
 		hd.packing.changed(at)
 		if gpu := sharedGPU(hd.view.Nodes[at].Host, share); gpu >= 0 {
 			until := hd.sharedUntil(at)
