@@ -59,6 +59,9 @@ func (o *Options) checkGPUs() error {
 		return nil
 	}
 	for _, other := range []string{"tres-per-task", "gpus-per-task", "gpus-per-socket", "ntasks-per-node"} {
+		if other == "tres-per-task" && o.in.Program == Srun && !o.byHand(other) && len(o.Job.Gres.PerTask) == 0 {
+			continue // it stands for the job's --cpus-per-task
+		}
 		if o.set[other] != Unset {
 			return exclude("--%s is mutually exclusive with --ntasks-per-gpu and SLURM_NTASKS_PER_GPU", other)
 		}
