@@ -149,7 +149,14 @@ func TestBornInGroups(t *testing.T) {
 		s.Stdout = filepath.Join(dir, fmt.Sprint("out", i))
 		c.Launch(s)
 	}
-	exit(t, c, 2)
+	for started, ended := false, false; !started || !ended; { // a signal reaches only what is known to have started
+		e, err := c.Next()
+		if err != nil || e.Failed != nil {
+			t.Fatalf("%+v, %v", e, err)
+		}
+		started = started || e.Started != nil && e.Started.Key.Job == 1
+		ended = ended || e.Exited != nil && e.Exited.Key.Job == 2
+	}
 	c.Signal(&Signal{Key: Key{Job: 1}, Number: uint32(unix.SIGKILL)})
 	exit(t, c, 1)
 	for _, name := range []string{"out0", "out1"} {
