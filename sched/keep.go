@@ -65,7 +65,7 @@ func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 // nodes when it is due, else wherever that disturbs no promise.
 func (c *cycle) pinNow(task uint32, t *trial, p *pin) (spot, bool) {
 	own := p.trials[0]
-	if p.isDue(c.now, task, t) && !t.need.SocketBound() { // see guardSockets
+	if p.isDue(c.now, task, t) && !c.guarded(t, &p.kept[0]) {
 		return p.kept[0], c.free(own, &p.kept[0])
 	}
 	if t.failed || t.after > c.now {

@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"slices"
+
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
@@ -76,6 +78,13 @@ func (f *finder) guardSockets(t *trial, s *spot) {
 			p.Cores = max(p.Cores, t.room.Cores)
 		}
 	}
+}
+
+// guarded tells whether guardSockets may have made a planned start larger than its job.
+func (f *finder) guarded(t *trial, s *spot) bool {
+	return t.need.SocketBound() && slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
+		return t.need.BoundKind(f.view.Nodes[p.At].Host, &p.Take) >= 0
+	})
 }
 
 // gpusOnSockets chooses the GPUs of a job that is tied to sockets, and lists the cores of each of
