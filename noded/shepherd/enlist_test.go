@@ -27,7 +27,7 @@ func groupsOfV1(t *testing.T) (v1, v2 string, paths []string) {
 	make := func(line, mount string) string {
 		for l := range strings.Lines(string(own)) {
 			if _, at, ok := strings.Cut(strings.TrimSpace(l), line); ok {
-				path := filepath.Join(at, "muster_test_"+t.Name())
+				path := filepath.Join(at, fmt.Sprint("muster_test_", t.Name(), os.Getpid()))
 				dir := filepath.Join(mount, path)
 				if err := os.Mkdir(dir, 0o755); err != nil {
 					t.Skipf("no group in the hierarchy %q: %v", line, err)
@@ -53,7 +53,7 @@ func groupsOfV1(t *testing.T) (v1, v2 string, paths []string) {
 func TestAThreadKeepsItsCPUs(t *testing.T) {
 	_, v2, _ := groupsOfV1(t)
 	const root = "/sys/fs/cgroup/cpuset"
-	dir := filepath.Join(root, "muster_test_"+t.Name())
+	dir := filepath.Join(root, fmt.Sprint("muster_test_", t.Name(), os.Getpid()))
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Skip(err)
 	}

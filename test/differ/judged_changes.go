@@ -22,6 +22,7 @@ func judgedChanges() []entry {
 			got: `salloc: Granted job allocation <ID>\nsalloc: Nodes n(\d|\[\d-\d\]) are ready for job\nsalloc: Relinquishing job allocation <ID>\n`, reason: placing},
 		{where: "stderr", key: "allocation: srun --test-only .*", want: `srun: Job <ID> to start at <now> a using \d+ processors on nodes n\S+ in partition debug\n`,
 			got: `srun: Job <ID> to start at <now> a using \d+ processors on nodes n\S+ in partition debug\n`, reason: placing},
+		{where: "code|stderr", key: `allocation: srun --test-only --wait-for-children true`, got: `0|srun: Job <ID> to start .*\n`, reason: "the recorded Slurm had no control groups, which it needs for this"},
 		{where: "code|stderr", key: `allocation: .*--mail-user=a b.*`, reason: "an address with blanks would reach the mail program as several"},
 		{where: "stderr", key: `allocation: salloc -I1 --time=0 true`, reason: "the partition does not allow a job without a limit: Slurm says that the allocation is granted and takes it back, here it is said that there is none at once"},
 		{where: "code|stderr", key: `allocation: salloc -I1 --deadline=.*`, reason: "there an allocation with a deadline waits for the next cycle of the scheduler, which -I1 does not"},
