@@ -18,6 +18,11 @@ CONFORMANCE_DIR ?= ../shared/conformance
 # Real workloads, for make test-full (sched/sim/published/table_test.go).
 TRACES ?= $(wildcard $(abspath ../shared/traces))
 
+# Programs and tests are compiled alike, with cgo or without: the tests use the resolver that the
+# static programs have, and each package is compiled once for both.
+TAGS := netgo,osusergo
+export GOFLAGS += -trimpath -tags=$(TAGS)
+
 # The header of NVIDIA's library marks functions as deprecated that its Go package wraps.
 export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 
@@ -34,15 +39,15 @@ PREFIX ?= /usr/local
 
 build:
 	@mkdir -p $(BIN)
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
+	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd
+	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
 	@if command -v "$${CC:-cc}" >/dev/null; then \
 		echo CGO_ENABLED=1 $(GO) build -o $(BIN)/ ./cmd/muster-nvml; \
-		CGO_ENABLED=1 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-nvml; \
+		CGO_ENABLED=1 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-nvml; \
 	else echo "muster-nvml, which knows NVIDIA's GPUs, is left out: there is no C compiler"; fi
 	@if [ -n "$(PMIX)" ]; then \
 		echo CGO_ENABLED=1 $(GO) build -tags pmix -o $(BIN)/ ./cmd/muster-pmix; \
-		CGO_ENABLED=1 $(GO) build -tags pmix -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-pmix; \
+		CGO_ENABLED=1 $(GO) build -tags $(TAGS),pmix -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-pmix; \
 	else rm -f $(BIN)/muster-pmix; echo "muster-pmix, for srun --mpi=pmix, is left out: there is no C compiler, pkg-config or libpmix-dev"; fi
 	@for c in $(COMMANDS); do \
 		rm -f $(BIN)/$$c; \
@@ -65,13 +70,13 @@ demo: build
 	BIN=$(abspath $(BIN)) examples/demo.sh
 
 test: build
-	$(GO) vet -tags '$(PMIX)' ./...
-	MUSTER_BIN=$(abspath $(BIN)) $(GO) run ./test/summary -tags '$(PMIX)' -timeout 10m ./...
+	$(GO) vet -tags '$(TAGS),$(PMIX)' ./...
+	MUSTER_BIN=$(abspath $(BIN)) $(GO) run ./test/summary -vet=off -tags '$(TAGS),$(PMIX)' -timeout 10m ./...
 
 test-full: build
-	$(GO) vet -tags 'full,record,$(PMIX)' ./...
-	MUSTER_BIN=$(abspath $(BIN)) MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) SURVIVE_JOBS=10000 $(GO) run ./test/summary -tags 'full,$(PMIX)' -timeout 60m ./...
-	$(GO) run ./test/summary -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition ./sched/... ./state
+	$(GO) vet -tags '$(TAGS),full,record,$(PMIX)' ./...
+	MUSTER_BIN=$(abspath $(BIN)) MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) SURVIVE_JOBS=10000 $(GO) run ./test/summary -vet=off -tags '$(TAGS),full,$(PMIX)' -timeout 60m ./...
+	$(GO) run ./test/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition ./sched/... ./state
 
 conformance: build
 	BIN=$(abspath $(BIN)) CONFORMANCE_DIR=$(abspath $(CONFORMANCE_DIR)) test/conformance/run.sh
@@ -88,7 +93,7 @@ lint:
 	$(GO) test -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash)$$' ./conf ./cmd/slurm ./state
 
 chaos-selftest: build
-	MUSTER_BIN=$(abspath $(BIN)) $(GO) test -tags full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
+	MUSTER_BIN=$(abspath $(BIN)) $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
 
 # The protobuf code needs protoc (27 or later), protoc-gen-go and protoc-gen-go-grpc.
 generate:

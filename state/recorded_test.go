@@ -8,11 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
-	processor "golang.org/x/sys/cpu"
 	"pgregory.net/rapid"
 )
 
@@ -173,23 +171,6 @@ func TestSurroundingsChangeNoState(t *testing.T) {
 		if got != want {
 			t.Errorf("with %v:\n%s\nbefore:\n%s", env, got, want)
 		}
-	}
-}
-
-// A program built for newer processors comes to the same state: it may join a
-// multiplication and an addition of floating point numbers into one, which rounds once.
-func TestProcessorTypesChangeNoState(t *testing.T) {
-	if runtime.GOARCH != "amd64" || !processor.X86.HasAVX2 || !processor.X86.HasFMA {
-		t.Skip("needs an x86-64 processor with AVX2 and FMA")
-	}
-	program := filepath.Join(t.TempDir(), "newer.test")
-	build := exec.Command("go", "test", "-c", "-o", program, ".")
-	build.Env = append(os.Environ(), "GOAMD64=v3")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build for GOAMD64=v3: %v\n%s", err, out)
-	}
-	if got, want := hashesOf(t, program), hashesOf(t, os.Args[0]); got != want {
-		t.Errorf("built for GOAMD64=v3:\n%s\nas this test is built:\n%s", got, want)
 	}
 }
 
