@@ -29,7 +29,7 @@ func (u Use) EndingAt(end job.Time) Use {
 	if end == 0 {
 		second = farEnd
 	}
-	u.Left = nil
+	u.Left = make([]Left, 0, fixedAmounts+len(u.Others))
 	u.amounts(func(name string, n uint64) {
 		u.Left = append(u.Left, Left{Name: name, Count: n, Ends: Over(n, second)})
 	})
@@ -38,16 +38,19 @@ func (u Use) EndingAt(end job.Time) Use {
 
 // Stopped is the use by a suspended job that has some seconds left to its time limit.
 func (u Use) Stopped(seconds uint64) Use {
-	u.Left = nil
+	u.Left = make([]Left, 0, fixedAmounts+len(u.Others))
 	u.amounts(func(name string, n uint64) {
 		u.Left = append(u.Left, Left{Name: name, Still: Over(n, seconds)})
 	})
 	return u
 }
 
+// fixedAmounts is how many resources have a field of their own in a Use.
+const fixedAmounts = 4
+
 // amounts yields what is held, by name.
 func (u *Use) amounts(yield func(name string, n uint64)) {
-	all := slices.Concat(Amounts{{"billing", u.Billing}, {"cpu", u.CPUs}}, u.Others, Amounts{{"mem", u.MemoryMB}, {"node", u.Nodes}})
+	all := append(Amounts{{"billing", u.Billing}, {"cpu", u.CPUs}, {"mem", u.MemoryMB}, {"node", u.Nodes}}, u.Others...)
 	slices.SortFunc(all, func(a, b Amount) int { return strings.Compare(a.Name, b.Name) })
 	for _, a := range all {
 		if a.Count > 0 {
@@ -74,33 +77,24 @@ func (l Left) less(o Left) Left {
 	return Left{l.Name, l.Count - o.Count, l.Ends.Less(o.Ends), l.Still.Less(o.Still)}
 }
 
-// joinLeft joins two lists, both by name. What comes to nothing is left out.
+// joinLeft joins b into a, which it changes; both are by name. What comes to nothing is left out.
 func joinLeft(a, b []Left, join func(Left, Left) Left) []Left {
-	if len(b) == 0 {
-		return a
+	if len(a) == 0 {
+		a = slices.Grow(a, len(b))
 	}
-	out := make([]Left, 0, max(len(a), len(b)))
-	for len(a) > 0 || len(b) > 0 {
-		var x, y Left
-		c := 0
-		switch {
-		case len(b) == 0:
-			c = -1
-		case len(a) == 0:
-			c = 1
-		default:
-			c = strings.Compare(a[0].Name, b[0].Name)
+	i := 0
+	for _, l := range b {
+		for i < len(a) && a[i].Name != l.Name && a[i].Name < l.Name {
+			i++
 		}
-		if c <= 0 {
-			x, a = a[0], a[1:]
+		if i == len(a) || a[i].Name != l.Name {
+			a = slices.Insert(a, i, Left{Name: l.Name})
 		}
-		if c >= 0 {
-			y, b = b[0], b[1:]
-			x.Name = y.Name
-		}
-		if x = join(x, y); x != (Left{Name: x.Name}) {
-			out = append(out, x)
+		if a[i] = join(a[i], l); a[i] == (Left{Name: l.Name}) {
+			a = slices.Delete(a, i, i+1)
+		} else {
+			i++
 		}
 	}
-	return out
+	return a
 }

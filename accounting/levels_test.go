@@ -126,12 +126,12 @@ func TestLeftOfJobsGoesWithThem(t *testing.T) {
 	endless := UseOf(alloc(1)).EndingAt(0)
 	sum := a.Plus(&b)
 	sum = sum.Plus(&endless)
-	sum = sum.Less(&a)
-	sum = sum.Less(&endless)
+	sum.Remove(&a)
+	sum.Remove(&endless)
 	if got := sum.LeftAt("cpu", 500_000); got != Over(120, 1) {
 		t.Errorf("%d CPU seconds are left, want 120", got.Whole())
 	}
-	if sum = sum.Less(&b); len(sum.Left) != 0 {
+	if sum.Remove(&b); len(sum.Left) != 0 {
 		t.Errorf("all are gone, and %+v is left", sum.Left)
 	}
 }

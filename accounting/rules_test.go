@@ -169,11 +169,12 @@ func TestUseAddsUp(t *testing.T) {
 	if sum.CPUs != 7 || sum.Jobs != 2 || sum.Get("gres/gpu") != 2 || sum.Get("gres/gpu:a") != 2 {
 		t.Errorf("got %+v", sum)
 	}
-	if left := sum.Less(&b); left.Get("gres/gpu") != 1 || left.CPUs != 2 || left.Empty() {
+	left := sum.Clone()
+	if left.Remove(&b); left.Get("gres/gpu") != 1 || left.CPUs != 2 || left.Empty() {
 		t.Errorf("got %+v", left)
 	}
-	sum = sum.Less(&a)
-	if sum = sum.Less(&b); !sum.Empty() || len(sum.Others) != 0 {
+	sum.Remove(&a)
+	if sum.Remove(&b); !sum.Empty() || len(sum.Others) != 0 {
 		t.Errorf("got %+v", sum)
 	}
 }

@@ -3,6 +3,7 @@ package accounting
 import (
 	"cmp"
 	"iter"
+	"slices"
 	"strings"
 
 	"muster/job"
@@ -30,8 +31,17 @@ const (
 
 // Compare orders holders.
 func (h *Holder) Compare(o *Holder) int {
-	return cmp.Or(cmp.Compare(h.Kind, o.Kind), strings.Compare(h.QOS, o.QOS), strings.Compare(h.Account, o.Account),
-		strings.Compare(h.User, o.User), strings.Compare(h.Partition, o.Partition))
+	switch { // not cmp.Or, which would compare all: each change of a job comes here some hundred times
+	case h.Kind != o.Kind:
+		return cmp.Compare(h.Kind, o.Kind)
+	case h.QOS != o.QOS:
+		return strings.Compare(h.QOS, o.QOS)
+	case h.Account != o.Account:
+		return strings.Compare(h.Account, o.Account)
+	case h.User != o.User:
+		return strings.Compare(h.User, o.User)
+	}
+	return strings.Compare(h.Partition, o.Partition)
 }
 
 // Use is what jobs of a holder hold at present.
@@ -63,36 +73,56 @@ func (u *Use) Get(name string) uint64 {
 	return n
 }
 
-// Plus is the use of both.
-func (u *Use) Plus(o *Use) Use {
-	out := Use{
-		Jobs: u.Jobs + o.Jobs, Submitted: u.Submitted + o.Submitted, Accruing: u.Accruing + o.Accruing, CPUs: u.CPUs + o.CPUs, MemoryMB: u.MemoryMB + o.MemoryMB,
-		Nodes: u.Nodes + o.Nodes, Billing: u.Billing + o.Billing, Others: u.Others,
-	}
-	for _, a := range o.Others {
-		have, _ := out.Others.Get(a.Name)
-		out.Others = out.Others.With(a.Name, have+a.Count)
-	}
-	out.Left = joinLeft(u.Left, o.Left, Left.plus)
+// Clone is a copy that Add and Remove may change.
+func (u *Use) Clone() Use {
+	out := *u
+	out.Left = slices.Clone(u.Left)
 	return out
 }
 
-// Less is the use without what o holds of it.
-func (u *Use) Less(o *Use) Use {
-	out := Use{
-		Jobs: u.Jobs - o.Jobs, Submitted: u.Submitted - o.Submitted, Accruing: u.Accruing - o.Accruing, CPUs: u.CPUs - o.CPUs, MemoryMB: u.MemoryMB - o.MemoryMB,
-		Nodes: u.Nodes - o.Nodes, Billing: u.Billing - o.Billing, Others: u.Others,
+// Plus is the use of both.
+func (u *Use) Plus(o *Use) Use {
+	out := *u
+	if len(o.Left) > 0 {
+		out = u.Clone()
 	}
+	out.Add(o)
+	return out
+}
+
+// Add adds o to a use that is the caller's own: a zero value or a clone.
+func (u *Use) Add(o *Use) {
+	u.Jobs += o.Jobs
+	u.Submitted += o.Submitted
+	u.Accruing += o.Accruing
+	u.CPUs += o.CPUs
+	u.MemoryMB += o.MemoryMB
+	u.Nodes += o.Nodes
+	u.Billing += o.Billing
 	for _, a := range o.Others {
-		have, _ := out.Others.Get(a.Name)
-		if have == a.Count {
-			out.Others = out.Others.Without(a.Name)
+		have, _ := u.Others.Get(a.Name)
+		u.Others = u.Others.With(a.Name, have+a.Count)
+	}
+	u.Left = joinLeft(u.Left, o.Left, Left.plus)
+}
+
+// Remove takes off what Add has added.
+func (u *Use) Remove(o *Use) {
+	u.Jobs -= o.Jobs
+	u.Submitted -= o.Submitted
+	u.Accruing -= o.Accruing
+	u.CPUs -= o.CPUs
+	u.MemoryMB -= o.MemoryMB
+	u.Nodes -= o.Nodes
+	u.Billing -= o.Billing
+	for _, a := range o.Others {
+		if have, _ := u.Others.Get(a.Name); have == a.Count {
+			u.Others = u.Others.Without(a.Name)
 		} else {
-			out.Others = out.Others.With(a.Name, have-a.Count)
+			u.Others = u.Others.With(a.Name, have-a.Count)
 		}
 	}
-	out.Left = joinLeft(u.Left, o.Left, Left.less)
-	return out
+	u.Left = joinLeft(u.Left, o.Left, Left.less)
 }
 
 // Empty tells whether nothing is held or waits.

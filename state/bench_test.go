@@ -82,8 +82,12 @@ var benchMachine = sync.OnceValue(func() *Machine {
 })
 
 func give(m *Machine, list ...Envelope) []Result {
-	e := &Entry{Now: m.Root().Now() + 10, Commands: list}
-	e, err := DecodeEntry(e.Encode(nil))
+	return giveCoded(m, (&Entry{Now: m.Root().Now() + 10, Commands: list}).Encode(nil))
+}
+
+// giveCoded does what a controller does with an entry of the log.
+func giveCoded(m *Machine, coded []byte) []Result {
+	e, err := DecodeEntry(coded)
 	if err != nil {
 		panic(err)
 	}
@@ -94,55 +98,46 @@ func give(m *Machine, list ...Envelope) []Result {
 	return res
 }
 
-// BenchmarkApply takes jobs through submit, start and end, 64 commands an entry,
-// among a million others. ns/op is for one transition; the decoding of the entry
-// is in it.
+// BenchmarkApply takes jobs through submit, start and end, 64 commands an entry, among a million
+// others. An operation is one transition, with the decoding of its entry. Collecting the garbage of so large a
+// heap is rare and dear: it takes -benchtime 1500000x to have a fair share of it in the result.
 func BenchmarkApply(b *testing.B) {
 	m := benchMachine()
+	var log [][]byte
+	for round := 0; round*3*benchBatch < b.N; round++ {
+		log = append(log, benchRound(m.Root(), round)...)
+	}
 	b.ReportAllocs()
 	b.ResetTimer()
 	cpu(b, "transition", float64(b.N), func() {
-		for done := 0; done < b.N; done += 3 * benchBatch {
-			benchRound(b, m, done)
+		for i, coded := range log {
+			log[i] = nil
+			for _, res := range giveCoded(m, coded) {
+				if res.Code != OK || res.Repeated {
+					b.Fatalf("entry %d: %+v", i, res)
+				}
+			}
 		}
 	})
 }
 
-// benchRound takes a batch of jobs from submit to the end.
-func benchRound(b *testing.B, m *Machine, done int) {
-	node := func(i int) string { return fmt.Sprintf("n%d", i%64+1) }
-	var list []Envelope
+// benchRound is the entries that take a batch of jobs from submit to the ledger, so many rounds after a root.
+func benchRound(r *Root, round int) (log [][]byte) {
+	var submits, starts, ends []Envelope
 	for i := range benchBatch {
-		n := benchJob(done + i)
-		list = append(list, Seal(&Submit{Jobs: []NewJob{n}}, Actor{UID: n.Owner.UID}, benchRequest(m, i)))
-	}
-	res := give(m, list...)
-	list = list[:0]
-	for i := range res {
-		n := m.Root().NodeNamed(node(i))
-		list = append(list, Seal(&Start{Job: res[i].Jobs[0], Task: job.NoTask, Limit: 10, Alloc: job.Allocation{
+		k := round*benchBatch + i
+		id, j, n := r.counters.Job+job.ID(k), benchJob(k), r.NodeNamed(fmt.Sprintf("n%d", i+1))
+		submits = append(submits, Seal(&Submit{Jobs: []NewJob{j}}, Actor{UID: j.Owner.UID}, RequestID(benchHash("request", int(id)))))
+		starts = append(starts, Seal(&Start{Job: id, Task: job.NoTask, Limit: 10, Alloc: job.Allocation{
 			Partition: "main", CPUs: 1, BatchNode: n.ID,
 			Nodes: []job.Share{{Node: n.ID, Name: n.Name, CPUs: 1, Tasks: 1, MemoryMB: 100, Cores: bitset.Of(0)}}}}, Actor{}, RequestID{}))
+		ends = append(ends, Seal(&Report{Job: id, Node: n.Name, Ended: true, Released: true}, Actor{}, RequestID{}))
 	}
-	started := give(m, list...)
-	list = list[:0]
-	for i := range started {
-		if started[i].Code != OK {
-			b.Fatal(started[i].Text)
-		}
-		list = append(list, Seal(&Report{Job: started[i].Jobs[0], Node: node(i), Ended: true, Released: true}, Actor{}, RequestID{}))
+	written := Seal(&OutboxDone{Through: r.counters.Out + uint64((round+1)*benchBatch) - 1}, Actor{}, RequestID{})
+	for i, list := range [][]Envelope{submits, starts, ends, {written}} {
+		log = append(log, (&Entry{Now: r.Now() + job.Time(40*round+10*i), Commands: list}).Encode(nil))
 	}
-	give(m, list...)
-	_, next := m.Root().OutboxRange()
-	give(m, Seal(&OutboxDone{Through: next - 1}, Actor{}, RequestID{}))
-}
-
-// benchRequest is an id that no other command of the machine has had.
-func benchRequest(m *Machine, i int) RequestID {
-	var id RequestID
-	binary.LittleEndian.PutUint64(id[:], m.Root().Index())
-	id[15] = byte(i + 1)
-	return id
+	return log
 }
 
 // cpu runs f n times and reports the CPU time of each by this process, garbage

@@ -18,7 +18,7 @@ func (b *Blob) Code(c *wire.Coder) {
 // Code implements wire.Message.
 func (e *Envelope) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &e.Kind)
-	c.Bytes(2, &e.Body)
+	c.Part(2, &e.Body)
 	wire.Struct(c, 3, &e.By)
 	c.Fixed(4, e.Request[:])
 	wire.Int(c, 5, &e.FirstTry)

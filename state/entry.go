@@ -19,7 +19,7 @@ func (e *Entry) Encode(dst []byte) []byte {
 	return wire.Encode(append(dst, entryFormat), e)
 }
 
-// DecodeEntry reads what Encode wrote.
+// DecodeEntry reads what Encode wrote. The bodies of its commands are parts of b.
 func DecodeEntry(b []byte) (*Entry, error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("%w: an empty entry", wire.ErrCorrupt)

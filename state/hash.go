@@ -55,8 +55,9 @@ func (h *Hash) sub(s Hash) {
 
 // summer hashes records; it reuses its buffers and serves one goroutine.
 type summer struct {
-	buf []byte
-	job job.Job
+	coder wire.Coder
+	buf   []byte
+	job   job.Job
 }
 
 const prefixLen = 9 // table and key before the record
@@ -74,7 +75,7 @@ func (s *summer) done() Hash {
 // of hashes a record of a table under its key.
 func (s *summer) of(table byte, k uint64, m wire.Message) Hash {
 	s.start(table, k)
-	s.buf = wire.Encode(s.buf, m)
+	s.buf = s.coder.Append(s.buf, m)
 	return s.done()
 }
 
@@ -100,5 +101,5 @@ func (s *summer) rowDone(r *jobRow) Hash {
 func (s *summer) appendCore(dst []byte, j *job.Job) []byte {
 	s.job = *j
 	s.job.Owner, s.job.Request = nil, nil
-	return wire.Encode(dst, &s.job)
+	return s.coder.Append(dst, &s.job)
 }

@@ -24,7 +24,7 @@ type heldRow struct {
 func (h *heldRow) before(o *heldRow) bool { return h.holder.Compare(&o.holder) < 0 }
 
 // Use implements accounting.Uses: what the jobs of a holder have in the queue and
-// hold at present.
+// hold at present. Of a working root it holds until the next change.
 func (r *Root) Use(h accounting.Holder) accounting.Use {
 	if row, ok := r.held.Get(&heldRow{holder: h}); ok {
 		return row.use
@@ -44,7 +44,7 @@ func (r *Root) Below(account string) accounting.Use {
 			return false
 		}
 		if r.book.Within(row.holder.Account, account) {
-			sum = sum.Plus(&row.use)
+			sum.Add(&row.use)
 		}
 		return true
 	})
@@ -126,42 +126,59 @@ func (t *tables) recountHeld(old, now *jobRow) {
 	if before == after {
 		return
 	}
-	t.countHeld(&before, false)
-	t.countHeld(&after, true)
-}
-
-func (t *tables) countHeld(b *burden, add bool) {
-	if b.submitted == 0 {
+	was, is := before.use(), after.use()
+	if before.claim == after.claim {
+		t.countUse(after.claim, &was, &is)
 		return
 	}
-	use := b.use()
-	t.countUse(b.claim, &use, add)
+	t.countUse(before.claim, &was, &accounting.Use{})
+	t.countUse(after.claim, &accounting.Use{}, &is)
 }
 
-// countUse adds a use to all counts that a claim belongs to, or takes it off.
-func (t *tables) countUse(c claim, use *accounting.Use, add bool) {
+// countUse takes one use off all counts that a claim belongs to, and adds another. Either may be empty.
+func (t *tables) countUse(c claim, less, plus *accounting.Use) {
+	if less.Empty() && plus.Empty() {
+		return
+	}
+	for _, row := range t.heldRows(c) {
+		row.use.Remove(less)
+		row.use.Add(plus)
+		if row.use.Empty() {
+			t.work.held.Delete(row)
+			t.lastHeld.made = 0
+		}
+	}
+}
+
+// claimRows are the counts that a claim belongs to.
+type claimRows struct {
+	claim
+	rows []*heldRow
+	made paged.Epoch // in which they are in the tree and may be changed; 0: in none
+}
+
+// heldRows gives the counts that a claim belongs to, to be changed. Those of the last claim are at hand:
+// the tasks of an array and the jobs of a workflow come in a row.
+func (t *tables) heldRows(c claim) []*heldRow {
+	last := &t.lastHeld
+	if last.made == t.epoch && last.claim == c {
+		return last.rows
+	}
+	*last = claimRows{claim: c, rows: last.rows[:0], made: t.epoch}
 	var sought heldRow
 	for sought.holder = range accounting.Holders(c.account, c.user, c.partition(), c.qos, t.partitionQOS(c.partitions)) {
 		row, ok := t.work.held.Get(&sought)
-		own := ok && row.made == t.epoch
-		switch {
-		case !ok:
-			row = &heldRow{holder: sought.holder, made: t.epoch}
-		case !own:
-			row = &heldRow{holder: sought.holder, use: row.use, made: t.epoch}
-		}
-		if add {
-			row.use = row.use.Plus(use)
-		} else {
-			row.use = row.use.Less(use)
-		}
-		switch {
-		case row.use.Empty():
-			t.work.held.Delete(row)
-		case !own:
+		if !ok || row.made != t.epoch {
+			own := &heldRow{holder: sought.holder, made: t.epoch}
+			if ok {
+				own.use = row.use.Clone()
+			}
+			row = own
 			t.work.held.Set(row)
 		}
+		last.rows = append(last.rows, row)
 	}
+	return last.rows
 }
 
 // partitionQOS lists the QOS of some partitions, each once, with commas between them as
@@ -210,7 +227,7 @@ func (t *tables) setPartitions(list []*partitionRow) {
 
 // countAllHeld counts anew what the jobs of all holders have.
 func (t *tables) countAllHeld() {
-	t.work.held = heldTree()
+	t.work.held, t.lastHeld = heldTree(), claimRows{}
 	all := census{}
 	for _, r := range t.work.jobs.All() {
 		all.hold(r)
@@ -240,13 +257,13 @@ func (t census) add(c claim, use *accounting.Use) {
 		sum = &accounting.Use{}
 		t[c] = sum
 	}
-	*sum = sum.Plus(use)
+	sum.Add(use)
 }
 
 // put counts all of it in the tree of what is held.
 func (t census) put(m *tables) {
 	for _, c := range slices.SortedFunc(maps.Keys(t), claim.compare) {
-		m.countUse(c, t[c], true)
+		m.countUse(c, &accounting.Use{}, t[c])
 	}
 }
 

@@ -16,12 +16,12 @@ func BenchmarkHeld(b *testing.B) {
 	claims := make([]claim, users)
 	for i := range claims {
 		claims[i] = claim{account: "acct" + strconv.Itoa(i%accounts), user: "user" + strconv.Itoa(i), partitions: "main", qos: "normal"}
-		m.countUse(claims[i], &use, true)
+		m.countUse(claims[i], &accounting.Use{}, &use)
 	}
 	b.ReportAllocs()
 	n := 0
 	for b.Loop() {
-		m.countUse(claims[n*7%users], &use, n%2 == 0)
+		m.countUse(claims[n*7%users], &use, &use)
 		if n++; n%entry == 0 {
 			m.publish()
 		}

@@ -46,8 +46,10 @@ const (
 // see Root.indexed.
 type indices [indexCount]*btree.BTreeG[key]
 
+// newIndex makes a tree with nodes of half the usual size: each entry of the log copies the nodes on
+// the paths to what it changes.
 func newIndex() *btree.BTreeG[key] {
-	return btree.NewBTreeGOptions(key.before, btree.Options{NoLocks: true})
+	return btree.NewBTreeGOptions(key.before, btree.Options{NoLocks: true, Degree: 16})
 }
 
 func newIndices() indices {

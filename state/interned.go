@@ -19,6 +19,12 @@ func (t *tables) share(r *jobRow) {
 	t.refer(r)
 }
 
+// sharesWith tells whether a row has the very records of owner and request that another has: it then
+// takes the other's place among their users.
+func (r *jobRow) sharesWith(o *jobRow) bool {
+	return r.Owner == o.Owner && r.Request == o.Request && r.owner == o.owner && r.request == o.request
+}
+
 // refer counts a row as user of its shared records: one for the job table, one
 // for each place in the outbox.
 func (t *tables) refer(r *jobRow) {

@@ -24,6 +24,7 @@ type tables struct {
 	fault      error                        // first illegal change that the command at hand tried
 	requests   map[Hash]*shared[requestRow] // by sum
 	owners     map[Hash]*shared[ownerRow]   // by sum
+	lastHeld   claimRows                    // see heldRows
 	old, now   []entry                      // scratch
 	spareRows
 }
@@ -63,7 +64,10 @@ func (t *tables) put(r *jobRow) bool {
 		}
 		return false
 	}
-	t.share(r)
+	same := old != nil && r.sharesWith(old)
+	if !same {
+		t.share(r)
+	}
 	r.tasks = r.countTasks()
 	t.now = appendEntries(t.now[:0], &r.Job)
 	if old == nil {
@@ -76,7 +80,9 @@ func (t *tables) put(r *jobRow) bool {
 		}
 		t.old = appendEntries(t.old[:0], before)
 		t.work.indices.update(t.old, t.now)
-		t.unshare(old)
+		if !same {
+			t.unshare(old)
+		}
 	}
 	r.summed = false
 	t.recount(before, &r.Job)

@@ -34,7 +34,7 @@ func (c *entryEncoder) encode(e *state.Entry, pack bool) []byte {
 // entryDecoder reads the bytes of entries. It keeps its memory and serves one goroutine.
 type entryDecoder struct{ plain []byte }
 
-// decode reads what encode wrote. The blobs of the entry are good until the next call.
+// decode reads what encode wrote. The blobs and commands of the entry are good until the next call.
 func (c *entryDecoder) decode(b []byte) (*state.Entry, error) {
 	if len(b) == 0 || b[0] != packedEntry {
 		return state.DecodeEntry(b)

@@ -70,6 +70,13 @@ func Encode(dst []byte, m Message) []byte {
 	return c.buf
 }
 
+// Append is Encode with a coder that is used again and again, which spares making one.
+func (c *Coder) Append(dst []byte, m Message) []byte {
+	*c = Coder{buf: dst}
+	m.Code(c)
+	return c.buf
+}
+
 // Decode reads m, which must be a zero value, from b.
 func Decode(b []byte, m Message) error {
 	c := Coder{buf: b, decoding: true}
