@@ -81,7 +81,7 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 	seen, begun := uint32(0), false // the last notice
 	for {
 		root := core.Root()
-		records, _ := target.Whole(root, req.Job)
+		records := awaited(root, &req)
 		if len(records) == 0 {
 			reply, err := waitedInLedger(ctx, core, req.Job)
 			if err != nil {
@@ -113,6 +113,23 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 			return api.Errorf(api.ErrUnavailable, "waiting for job %d: %v", req.Job, ctx.Err())
 		}
 	}
+}
+
+// awaited are the records that decide whether a wait is over. It is asked after each entry of the log, so of
+// an array, which may have a million, one that has not ended stands for all as long as there is one.
+func awaited(root *state.Root, req *api.WaitRequest) []*job.Job {
+	if use := root.ArrayUse(req.Job); !req.Start && use.Waiting+use.Active > 0 {
+		if own := root.Job(req.Job); own != nil && !own.State.Ended() {
+			return []*job.Job{own}
+		}
+		for j := range root.Holding() {
+			if j.Array.JobID == req.Job && !j.State.Ended() {
+				return []*job.Job{j}
+			}
+		}
+	}
+	records, _ := target.Whole(root, req.Job)
+	return records
 }
 
 // stepsRun tells whether a step of a job runs, other than its script and its salloc's shell.

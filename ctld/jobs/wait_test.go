@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/ctld/target"
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/state"
 )
@@ -23,5 +25,20 @@ func TestAnAllocationEndsBeforeItsNodesHaveBooted(t *testing.T) {
 	var reply api.ReadyReply
 	if err := c.Call(t, 0, api.MethodReady, &api.ReadyRequest{Job: id}, &reply); err != nil || reply.State != job.Cancelled {
 		t.Errorf("%+v, %v", reply, err)
+	}
+}
+
+func TestAWaitForAnArrayLooksAtOneTaskUntilAllHaveEnded(t *testing.T) {
+	c := newCore(t)
+	id, err := c.Submit(t, 0, func(j *api.SubmitJob) { j.Array = "1-3" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for task, want := range []int{1, 1, 3} {
+		c.Must(t, &state.End{Targets: []state.Target{{Job: id, Tasks: bitset.Of(task + 1)}}, To: job.Cancelled})
+		records := awaited(c.Root(), &api.WaitRequest{Job: id})
+		if over := target.AllFinished(records); len(records) > want || over != (want == 3) {
+			t.Errorf("after %d tasks: %d records, over: %t", task+1, len(records), over)
+		}
 	}
 }
