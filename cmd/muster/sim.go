@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 	"text/tabwriter"
 
 	"github.com/urfave/cli/v2"
@@ -21,6 +23,7 @@ func simCommand() *cli.Command {
 		Usage:       "simulate clusters in virtual time",
 		Subcommands: []*cli.Command{simRunCommand(), simTableCommand(), simReplayCommand(), simLiveCommand()},
 		Before: func(*cli.Context) error {
+			signal.Reset(syscall.SIGINT, syscall.SIGTERM) // a simulation has nothing to tidy up, and looks at no context
 			heapfloor.UseHugePages(2 * simFloor)
 			heapfloor.Set(simFloor, simFloor)
 			return nil

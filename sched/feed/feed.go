@@ -29,6 +29,7 @@ type Feed struct {
 	payers   map[limits.Payer]*limits.Payer
 	compiled *limits.Compiled
 	changed  []*sched.Node // nodes under change, by place; nil: not
+	simple   []bool        // by place: each job there has cores of its own and no devices, so Busy follows job by job
 	dirty    []int         // places of these
 	varying  []job.ID      // waiting records whose entries follow from others, too; ascending
 	asked    map[*job.Request]*classUse
@@ -158,7 +159,7 @@ func (f *Feed) rebuild(root *state.Root) {
 		f.view.Nodes = append(f.view.Nodes, newNode(n, len(f.view.Nodes)))
 	}
 	slices.SortStableFunc(f.view.Nodes, func(a, b sched.Node) int { return cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight) })
-	f.changed = make([]*sched.Node, len(f.view.Nodes))
+	f.changed, f.simple = make([]*sched.Node, len(f.view.Nodes)), make([]bool, len(f.view.Nodes))
 	for i := range f.view.Nodes {
 		f.places[f.view.Nodes[i].Host.Node.ID] = i
 	}
@@ -198,21 +199,17 @@ func (f *Feed) follow(root *state.Root, changes *state.Changes) bool {
 		}
 		f.renew(at, n)
 	}
-	for _, c := range changes.Jobs {
-		j := root.Job(c.ID)
-		if c.Was == nil { // it is new
-			if j != nil && holds(j) {
-				f.hold(j)
-			}
-			continue
-		}
-		if holds(c.Was) {
+	for _, c := range changes.Jobs { // first, since others may have their cores by now
+		if c.Was != nil && holds(c.Was) {
 			f.release(c.Was)
 		}
+	}
+	for _, c := range changes.Jobs {
+		j := root.Job(c.ID)
 		if j != nil && holds(j) {
 			f.hold(j)
 		}
-		if c.Was.State != job.Pending {
+		if c.Was == nil || c.Was.State != job.Pending {
 			continue // then nothing is kept of it as of one that waits
 		}
 		if s := f.waiting[c.ID]; s != nil && (j == nil || j.State != job.Pending || j.Request != s.request) {
@@ -222,155 +219,4 @@ func (f *Feed) follow(root *state.Root, changes *state.Changes) bool {
 	f.settle()
 	f.requeue(root, changes.Jobs)
 	return true
-}
-
-// holds tells whether a record holds resources anywhere.
-func holds(j *job.Job) bool {
-	if j.Alloc == nil || !j.State.Active() && j.Flags&job.Completing == 0 {
-		return false
-	}
-	return slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return !s.Released })
-}
-
-// renew replaces a node's record; what jobs hold of it is counted again, since
-// its devices may be others.
-func (f *Feed) renew(at int, n *partition.Node) {
-	d := f.change(at)
-	old := *d
-	*d = newNode(n, old.Place)
-	for _, h := range old.Holds {
-		for i := range h.Of.Alloc.Nodes {
-			if s := &h.Of.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
-				addHold(d, holdOf(d.Host, h.Of, s))
-			}
-		}
-	}
-}
-
-// change makes a node's entry one that may be changed.
-func (f *Feed) change(at int) *sched.Node {
-	if d := f.changed[at]; d != nil {
-		return d
-	}
-	d := &f.view.Nodes[at]
-	if !f.inPlace {
-		next := *d
-		next.Holds = slices.Clone(next.Holds)
-		next.Busy, next.Held = nil, nil
-		d = &next
-	}
-	f.changed[at], f.dirty = d, append(f.dirty, at)
-	return d
-}
-
-func holdOf(h *partition.Host, j *job.Job, s *job.Share) sched.Hold {
-	until := j.Times.LimitEnd
-	if j.State.Ended() || j.Cancel != nil {
-		until = 1 // it is about to end
-		if j.Cancel != nil && j.Cancel.Grace > 0 {
-			until = j.Cancel.At + job.Time(j.Cancel.Grace)*1000
-		}
-	}
-	if j.State == job.Suspended {
-		until = 0
-	}
-	return sched.Hold{Job: j.ID, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Room: h.Of(s), Parked: s.Parked,
-		Apart: j.Request.Place.Sharing == job.ExclusiveTopo}
-}
-
-func (f *Feed) hold(j *job.Job) {
-	f.view.Parked += parked(j)
-	for i := range j.Alloc.Nodes {
-		s := &j.Alloc.Nodes[i]
-		if at, ok := f.places[s.Node]; ok && !s.Released {
-			d := f.change(at)
-			addHold(d, holdOf(d.Host, j, s))
-		}
-	}
-	if len(j.Alloc.Licenses) > 0 {
-		h := sched.LicenseHold{Job: j.ID, Until: j.Times.LimitEnd, Licenses: j.Alloc.Licenses, Reservation: j.Alloc.Reservation}
-		f.view.LicenseHolds = append(slices.Clip(f.view.LicenseHolds), h)
-	}
-}
-
-// parked is 1 for a job that is suspended for others.
-func parked(j *job.Job) int {
-	if len(j.Alloc.Nodes) > 0 && j.Alloc.Nodes[0].Parked {
-		return 1
-	}
-	return 0
-}
-
-func (f *Feed) release(j *job.Job) {
-	f.view.Parked -= parked(j)
-	for i := range j.Alloc.Nodes {
-		if at, ok := f.places[j.Alloc.Nodes[i].Node]; ok {
-			d := f.change(at)
-			d.Holds = slices.DeleteFunc(d.Holds, func(h sched.Hold) bool { return h.Job == j.ID })
-		}
-	}
-	if len(j.Alloc.Licenses) > 0 {
-		f.view.LicenseHolds = slices.DeleteFunc(slices.Clone(f.view.LicenseHolds), func(h sched.LicenseHold) bool { return h.Job == j.ID })
-	}
-}
-
-// settle brings the changed nodes into the list of nodes: a new one, unless the view is changed in
-// place, so that views that were given out stay as they were.
-func (f *Feed) settle() {
-	if len(f.dirty) == 0 {
-		return
-	}
-	if !f.inPlace {
-		f.view.Nodes = slices.Clone(f.view.Nodes)
-	}
-	for _, at := range f.dirty {
-		d := f.changed[at]
-		countShared(d)
-		countOpened(d)
-		busy(d)
-		if !f.inPlace {
-			f.view.Nodes[at] = *d
-		}
-		f.changed[at] = nil
-	}
-	f.dirty = f.dirty[:0]
-}
-
-// addHold puts a hold where it belongs among the others of a node.
-func addHold(d *sched.Node, h sched.Hold) {
-	at := len(d.Holds) // by hand: holds are large, and most jobs end late
-	for at > 0 && byEnd(&d.Holds[at-1], &h) > 0 {
-		at--
-	}
-	d.Holds = slices.Insert(d.Holds, at, h)
-}
-
-// byEnd is the order of the holds of a node.
-func byEnd(a, b *sched.Hold) int {
-	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
-}
-
-func sortHolds(d *sched.Node) {
-	slices.SortFunc(d.Holds, func(a, b sched.Hold) int { return byEnd(&a, &b) })
-}
-
-// busy gathers the cores and devices that jobs hold of a node, in the sets that the node has, if any.
-func busy(d *sched.Node) {
-	if d.Busy == nil {
-		d.Busy, d.Held = &bitset.Set{}, make([]*bitset.Set, len(d.Host.Kinds))
-	}
-	d.Busy.Clear()
-	for k := range d.Held {
-		if d.Held[k] == nil {
-			d.Held[k] = &bitset.Set{}
-		}
-		d.Held[k].Clear()
-	}
-	for i := range d.Holds {
-		s := d.Holds[i].Share
-		d.Busy.Union(s.Cores)
-		for k := range s.Devices {
-			d.Host.Keep(d.Held, &s.Devices[k])
-		}
-	}
 }

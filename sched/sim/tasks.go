@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"muster/gres"
@@ -17,14 +18,16 @@ import (
 const epoch = job.Time(1_000_000_000_000)
 
 // Machine is a cluster of so many processors that are all alike: the machine of
-// a trace that says no more.
+// a trace that says no more. They are those of one node as far as they can be dealt to equal sockets, since a
+// planned start is tied to its nodes, and in such a trace any processors will do.
 func Machine(procs int) partition.Cluster {
-	const most = 4096 // CPUs of a node
 	c := partition.Cluster{Name: "machine", Policy: partition.Policy{AllocCores: true}}
-	for left := procs; left > 0; left -= most {
-		n := min(left, most)
+	for left := procs; left > 0; {
+		sockets := (left + math.MaxUint16 - 1) / math.MaxUint16
+		cores := left / sockets
 		c.Nodes = append(c.Nodes, partition.Node{Name: fmt.Sprintf("n%d", len(c.Nodes)+1),
-			Declared: partition.Shape{Sockets: 1, CoresPerSocket: uint16(n), ThreadsPerCore: 1, CPUs: uint32(n), MemoryMB: 1}})
+			Declared: partition.Shape{Sockets: uint16(sockets), CoresPerSocket: uint16(cores), ThreadsPerCore: 1, CPUs: uint32(sockets * cores), MemoryMB: 1}})
+		left -= sockets * cores
 	}
 	c.Partitions = []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}}
 	return c

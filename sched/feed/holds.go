@@ -1,0 +1,185 @@
+package feed
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+	"muster/sched"
+)
+
+// holds tells whether a record holds resources anywhere.
+func holds(j *job.Job) bool {
+	if j.Alloc == nil || !j.State.Active() && j.Flags&job.Completing == 0 {
+		return false
+	}
+	return slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return !s.Released })
+}
+
+// renew replaces a node's record; what jobs hold of it is counted again, since
+// its devices may be others.
+func (f *Feed) renew(at int, n *partition.Node) {
+	d := f.change(at)
+	old := *d
+	*d, f.simple[at] = newNode(n, old.Place), false
+	for _, h := range old.Holds {
+		for i := range h.Of.Alloc.Nodes {
+			if s := &h.Of.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
+				addHold(d, holdOf(d.Host, h.Of, s))
+			}
+		}
+	}
+}
+
+// change makes a node's entry one that may be changed.
+func (f *Feed) change(at int) *sched.Node {
+	if d := f.changed[at]; d != nil {
+		return d
+	}
+	d := &f.view.Nodes[at]
+	if !f.inPlace {
+		next := *d
+		next.Holds = slices.Clone(next.Holds)
+		next.Busy = next.Busy.Clone()
+		d = &next
+	}
+	f.changed[at], f.dirty = d, append(f.dirty, at)
+	return d
+}
+
+func holdOf(h *partition.Host, j *job.Job, s *job.Share) sched.Hold {
+	until := j.Times.LimitEnd
+	if j.State.Ended() || j.Cancel != nil {
+		until = 1 // it is about to end
+		if j.Cancel != nil && j.Cancel.Grace > 0 {
+			until = j.Cancel.At + job.Time(j.Cancel.Grace)*1000
+		}
+	}
+	if j.State == job.Suspended {
+		until = 0
+	}
+	return sched.Hold{Job: j.ID, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Room: h.Of(s), Parked: s.Parked,
+		Apart: j.Request.Place.Sharing == job.ExclusiveTopo}
+}
+
+func (f *Feed) hold(j *job.Job) {
+	f.view.Parked += parked(j)
+	for i := range j.Alloc.Nodes {
+		s := &j.Alloc.Nodes[i]
+		if at, ok := f.places[s.Node]; ok && !s.Released {
+			d := f.change(at)
+			addHold(d, holdOf(d.Host, j, s))
+			d.Busy.Union(s.Cores)
+			f.simple[at] = f.simple[at] && isSimple(s)
+		}
+	}
+	if len(j.Alloc.Licenses) > 0 {
+		h := sched.LicenseHold{Job: j.ID, Until: j.Times.LimitEnd, Licenses: j.Alloc.Licenses, Reservation: j.Alloc.Reservation}
+		f.view.LicenseHolds = append(slices.Clip(f.view.LicenseHolds), h)
+	}
+}
+
+// parked is 1 for a job that is suspended for others.
+func parked(j *job.Job) int {
+	if len(j.Alloc.Nodes) > 0 && j.Alloc.Nodes[0].Parked {
+		return 1
+	}
+	return 0
+}
+
+func (f *Feed) release(j *job.Job) {
+	f.view.Parked -= parked(j)
+	for i := range j.Alloc.Nodes {
+		if at, ok := f.places[j.Alloc.Nodes[i].Node]; ok {
+			dropHold(f.change(at), j.ID)
+		}
+	}
+	if len(j.Alloc.Licenses) > 0 {
+		f.view.LicenseHolds = slices.DeleteFunc(slices.Clone(f.view.LicenseHolds), func(h sched.LicenseHold) bool { return h.Job == j.ID })
+	}
+}
+
+// settle brings the changed nodes into the list of nodes: a new one, unless the view is changed in
+// place, so that views that were given out stay as they were.
+func (f *Feed) settle() {
+	if len(f.dirty) == 0 {
+		return
+	}
+	if !f.inPlace {
+		f.view.Nodes = slices.Clone(f.view.Nodes)
+	}
+	for _, at := range f.dirty {
+		d := f.changed[at]
+		if !f.simple[at] {
+			f.simple[at] = f.recount(d)
+		}
+		if !f.inPlace {
+			f.view.Nodes[at] = *d
+		}
+		f.changed[at] = nil
+	}
+	f.dirty = f.dirty[:0]
+}
+
+// isSimple tells whether what a job holds of a node can be counted without a look at the others there.
+func isSimple(s *job.Share) bool { return !s.Parked && !s.Shared && !s.Whole && len(s.Devices) == 0 }
+
+// recount works out anew what all jobs hold of a node, and tells whether each of them is simple.
+func (f *Feed) recount(d *sched.Node) bool {
+	if !f.inPlace {
+		d.Held = make([]*bitset.Set, len(d.Host.Kinds))
+	}
+	countShared(d)
+	countOpened(d)
+	busy(d)
+	return !slices.ContainsFunc(d.Holds, func(h sched.Hold) bool { return !isSimple(h.Share) })
+}
+
+// dropHold takes a job off a node, if it is there.
+func dropHold(d *sched.Node, id job.ID) {
+	for i := range d.Holds {
+		if d.Holds[i].Job == id {
+			d.Busy.Subtract(d.Holds[i].Share.Cores)
+			d.Holds = slices.Delete(d.Holds, i, i+1)
+			return
+		}
+	}
+}
+
+// addHold puts a hold where it belongs among the others of a node.
+func addHold(d *sched.Node, h sched.Hold) {
+	at := len(d.Holds) // by hand: holds are large, and most jobs end late
+	for at > 0 && byEnd(&d.Holds[at-1], &h) > 0 {
+		at--
+	}
+	d.Holds = slices.Insert(d.Holds, at, h)
+}
+
+// byEnd is the order of the holds of a node.
+func byEnd(a, b *sched.Hold) int {
+	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
+}
+
+func sortHolds(d *sched.Node) {
+	slices.SortFunc(d.Holds, func(a, b sched.Hold) int { return byEnd(&a, &b) })
+}
+
+// busy gathers the cores and devices that jobs hold of a node, in the sets that the node has.
+func busy(d *sched.Node) {
+	d.Busy.Clear()
+	for k := range d.Held {
+		if d.Held[k] == nil {
+			d.Held[k] = &bitset.Set{}
+		}
+		d.Held[k].Clear()
+	}
+	for i := range d.Holds {
+		s := d.Holds[i].Share
+		d.Busy.Union(s.Cores)
+		for k := range s.Devices {
+			d.Host.Keep(d.Held, &s.Devices[k])
+		}
+	}
+}
