@@ -72,9 +72,14 @@ func (e *entry) classPart() classPart { return classPart{e.part(), e.class} }
 
 // mayPlan tells whether the job that is looked at may have a planned start. In the
 // balanced order only the first of each class and partition has one: planned
-// starts of many hold up those that come later and are short.
+// starts of many hold up those that come later and are short. The first of a
+// partition has one beyond the budget, too: else it would starve while the queue of another is long.
 func (c *cycle) mayPlan() bool {
-	return c.planned < c.budget.Planned && !slices.Contains(c.firsts, c.balancing.looking.classPart())
+	e := c.balancing.looking
+	if c.planned >= c.budget.Planned {
+		return c.budget.Planned > 0 && e.in >= 0 && !c.headed[e.in]
+	}
+	return !slices.Contains(c.firsts, e.classPart())
 }
 
 // mostExpected is how many jobs without a planned start are told when to expect theirs.
@@ -109,6 +114,7 @@ func (c *cycle) expect() {
 // notePlanned counts a planned start of the job that is looked at.
 func (c *cycle) notePlanned() {
 	c.planned++
+	c.headed[c.balancing.looking.in] = true
 	if !c.view.balanced() {
 		return
 	}

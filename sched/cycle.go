@@ -16,6 +16,7 @@ type cycle struct {
 	promises  *promises // nil: the view has none
 	given     map[job.ID]Promise
 	preemptor preemptor
+	turns     []turn
 	listed
 }
 
@@ -42,6 +43,7 @@ func newCycleWith(m *Memory, v *View, now job.Time, b Budget) *cycle {
 	}
 	clear(m.given)
 	f.promising, f.firsts, f.spots = f.promising[:0], f.firsts[:0], f.spots[:0]
+	f.headed = cleared(f.headed, len(v.Partitions))
 	c := m.cycle
 	if m.cycle = nil; c == nil {
 		c = &cycle{}

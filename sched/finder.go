@@ -61,6 +61,7 @@ type scratch struct {
 	promising []int       // places in view.Waiting of jobs that have a promise or are given one
 	spots     []spot      // see keepSpot
 	severals  []several   // see newSeveral
+	headed    []bool      // by partition: a job there has a planned start or keeps its turn
 	firsts    []classPart // in the balanced order: of which a job has a planned start
 }
 

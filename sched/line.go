@@ -162,6 +162,17 @@ func (l *line) lowers(i, width int) bool {
 	return false
 }
 
+// falls is the first time, from one on and before another, at which less of something comes to be free;
+// the second time if there is none.
+func (l *line) falls(from, before job.Time) job.Time {
+	for i := l.segment(from-1) + 1; i < len(l.at) && l.at[i] < before; i++ {
+		if l.lowers(i, l.width) {
+			return l.at[i]
+		}
+	}
+	return before
+}
+
 // least is an amount that a node must have free: cores, MB, and GPUs of some kinds
 // together.
 type least struct {

@@ -269,7 +269,7 @@ func (t *trial) renew(f *finder) {
 	}
 	t.round, t.after, t.failed, t.fits = f.round, f.now, len(t.absent) > 0, 0
 	t.short, t.behind, t.reach = nil, nil, nil
-	t.keptFailed, t.keptAfter, t.none, t.vain = false, 0, false, nil
+	t.keptFailed, t.keptAfter, t.none, t.vain, t.unclaimed = false, 0, false, nil, false
 	t.where.renew(f)
 }
 

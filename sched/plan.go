@@ -93,7 +93,9 @@ func (c *cycle) look(e *entry) {
 func (c *cycle) lookedIn(s *several, v Verdict, started bool) {
 	c.merge(s, v, started)
 	if s.left == 0 && !s.started {
-		c.preemptor.preemptInAny(s)
+		if c.preemptor.preemptInAny(s); s.planned == nil && len(s.looked) > 0 {
+			c.keepTurn(s.looked[0].job, s.looked[0].trial)
+		}
 		c.verdict(*s.verdict)
 	}
 }
@@ -242,6 +244,9 @@ func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bo
 
 // startAt starts a job in the room that was found for it.
 func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why Why, ok bool) {
+	if why = c.outOfTurn(t, s); why.Reason != job.ReasonNone {
+		return why, false
+	}
 	a, named := c.holdings.allocation(t, s)
 	if !named {
 		return Why{job.ReasonResources, "cores or devices that should be free are held"}, false
@@ -333,6 +338,9 @@ func (c *cycle) wait(w waiter, why Why, s *several) Verdict {
 	var v Verdict
 	if !c.budget.Silent {
 		v.Reasons = c.reasons.why(w.trial, first != nil)
+	}
+	if s == nil && first == nil {
+		c.keepTurn(w.job, w.trial)
 	}
 	if s != nil && s.planned != nil { // kept in another partition, and released by lookAlone
 		if first == nil || s.planned.start <= first.start {

@@ -30,7 +30,7 @@ func (t *trial) asks() (p proof, ok bool) {
 	if t.uneven || !t.anywhere || t.need.Tasks > 0 && t.need.MaxNodes != 1 || len(t.class.Licenses.List) > 0 || len(t.need.Gres.Task) > 0 {
 		return p, false
 	}
-	p = proof{cores: t.min.cores, gpus: t.min.gpus, whole: t.need.Whole || t.need.Alone, least: t.least, length: t.length(0)}
+	p = proof{cores: t.min.cores, gpus: t.min.gpus, whole: t.need.Whole || t.need.Alone, least: t.least, length: t.length()}
 	if t.need.Track {
 		p.memory = t.min.memory
 	}

@@ -1,13 +1,14 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/job"
 	"muster/partition"
 )
 
-// maxTries bounds the places in time that are tried for one job.
+// maxTries bounds the rounds of skipping times at which single nodes have no room.
 const maxTries = 64
 
 // spot is a placement in time.
@@ -109,21 +110,21 @@ func (f *finder) soonest(t *trial) (spot, bool) {
 	for range t.nodes {
 		f.earliest = append(f.earliest, 0)
 	}
-	from := t.after
-	for range maxTries {
-		from = f.ready(t, from, least)
-		if from == never || t.before != 0 && from >= t.before || f.spent() {
-			return spot{}, false
-		}
-		if s, ok := f.at(t, from, t.limit, false); ok {
-			t.after = from
-			return s, true
-		}
-		if from = f.changeAfter(t, from); from == never {
-			return spot{}, false
-		}
+	var found spot
+	search := moments{finder: f, trials: []*trial{t}, before: cmp.Or(t.before, someday),
+		skip: func(from job.Time) job.Time { return f.ready(t, from, least) },
+		fits: func(start job.Time) bool {
+			s, ok := f.at(t, start, t.limit, false)
+			if ok {
+				found = s
+			}
+			return ok
+		}}
+	if search.earliest(t.after) == never {
+		return spot{}, false
 	}
-	return spot{}, false
+	t.after = found.start
+	return found, true
 }
 
 // ready is the first time, not before from, at which enough nodes could each take
@@ -133,7 +134,7 @@ func (f *finder) ready(t *trial, from job.Time, least int) job.Time {
 		if from = f.mustsReady(t, from); from == never {
 			return never
 		}
-		length, now := t.length(from), 0
+		length, now := t.length(), 0
 		f.sorted = f.sorted[:0]
 		for k, i := range t.nodes {
 			if f.earliest[k] < from {
@@ -151,7 +152,7 @@ func (f *finder) ready(t *trial, from job.Time, least int) job.Time {
 			return never
 		}
 	}
-	return never
+	return from
 }
 
 // mustsReady is the first time, not before from, at which each node that the job must have
@@ -167,7 +168,7 @@ func (f *finder) mustsReady(t *trial, from job.Time) job.Time {
 				continue
 			}
 			if f.earliest[k] < from {
-				f.earliest[k] = f.nodeReady(t, i, from, t.length(from))
+				f.earliest[k] = f.nodeReady(t, i, from, t.length())
 			}
 			latest = max(latest, f.earliest[k])
 		}
@@ -176,7 +177,7 @@ func (f *finder) mustsReady(t *trial, from job.Time) job.Time {
 		}
 		from = latest
 	}
-	return never
+	return from
 }
 
 // nodeReady is when a node first has room for some part of a job.
@@ -220,26 +221,6 @@ func (f *finder) nodeReady(t *trial, node int, from, length job.Time) job.Time {
 		from = end
 	}
 	return never
-}
-
-// changeAfter is the first time past from at which any of the class's nodes, or
-// a licence that it needs, changes.
-func (f *finder) changeAfter(t *trial, from job.Time) job.Time {
-	next := never
-	for _, i := range t.nodes {
-		next = min(next, f.line(i).after(from))
-		if f.reserved != nil {
-			for _, r := range f.reserved[i] {
-				if r.End > from {
-					next = min(next, r.End)
-				}
-			}
-		}
-	}
-	if len(t.class.Licenses.List) > 0 {
-		next = min(next, f.licensesLine().after(from))
-	}
-	return next
 }
 
 // takeFree changes the free picture alone.

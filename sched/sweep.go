@@ -257,7 +257,7 @@ func (f *finder) sweepColumns(t *trial) (spot, bool) {
 	if f.careful() { // what is found out holds in this picture only
 		t.reach = &reach{since: slices.Clone(t.since), inherited: true}
 	}
-	length := t.length(0)
+	length := t.length()
 	from := max(g.from(t.after), f.proven(t))
 	if t.plain && t.need.MaxNodes == 1 && len(t.class.Licenses.List) == 0 {
 		return f.sweepOne(t, from, length)

@@ -121,10 +121,10 @@ func (c *cycle) startAll(w *Waiting, trials []*trial, spots []spot, p *pin) (Why
 	var starts []Start
 	for i, t := range trials {
 		a, ok := c.holdings.allocation(t, &spots[i])
-		why, limit := Why{}, byDeadline(w.Parts[i].Job, c.now, spots[i].limit)
+		why, limit := c.outOfTurn(t, &spots[i]), byDeadline(w.Parts[i].Job, c.now, spots[i].limit)
 		if !ok {
 			why = Why{job.ReasonResources, "cores or devices that should be free are held"}
-		} else if c.ledger != nil {
+		} else if c.ledger != nil && why.Reason == job.ReasonNone {
 			why = Why(c.ledger.Holds(w.Parts[i].Job, &a, limit))
 		}
 		if why.Reason != job.ReasonNone {
@@ -162,6 +162,7 @@ func (c *cycle) planAll(w *Waiting, trials []*trial, p *pin, v *Verdict) {
 		spots = better
 	}
 	if spots == nil {
+		c.keepTurn(w.Job, trials...)
 		return
 	}
 	v.Planned = spots[0].start
@@ -217,18 +218,22 @@ func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
 		}
 		from = max(from, s.start)
 	}
-	for range maxTries {
-		if from >= before || c.spent() {
-			return nil
-		}
-		if spots, _ := c.allAt(trials, from); spots != nil {
-			return spots
-		}
-		next := never
-		for _, t := range trials {
-			next = min(next, c.changeAfter(t, from))
-		}
-		from = next
+	var found []spot
+	search := moments{finder: c.finder, trials: trials, before: min(before, c.horizon()),
+		skip: func(from job.Time) job.Time { return from },
+		fits: func(start job.Time) bool {
+			spots, _ := c.allAt(trials, start)
+			for i := range spots {
+				c.take(&spots[i], 1)
+				found = spots
+			}
+			return spots != nil
+		}}
+	if search.earliest(from) == never {
+		return nil
 	}
-	return nil
+	for i := range found {
+		c.take(&found[i], -1)
+	}
+	return found
 }

@@ -41,13 +41,14 @@ type trial struct {
 	print    uint64   // see fingerprint
 	round    uint32   // see Memory
 	keptSearch
-	from    *trial // of all nodes, for one that onNodes has made
-	room    partition.Room
-	cost    partition.Take
-	network *network     // nil: flat
-	patient bool         // it still waits for its switches
-	vain    *preemptable // whom it would not help to preempt
-	onHost  onHost       // the last that nodeReady asked for
+	from      *trial // of all nodes, for one that onNodes has made
+	room      partition.Room
+	cost      partition.Take
+	network   *network     // nil: flat
+	unclaimed bool         // see claim: it found no place
+	patient   bool         // it still waits for its switches
+	vain      *preemptable // whom it would not help to preempt
+	onHost    onHost       // the last that nodeReady asked for
 }
 
 // onSets is what a trial asks of the sets of the grid.
@@ -77,8 +78,8 @@ type reach struct {
 	inherited bool     // what others have found out is in it
 }
 
-// length is how long a job of the trial holds its nodes when started at t.
-func (t *trial) length(start job.Time) job.Time {
+// length is how long a job of the trial holds its nodes.
+func (t *trial) length() job.Time {
 	if t.limit == job.Unlimited {
 		return never
 	}
@@ -231,11 +232,10 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 	x.Host, x.Index, x.Place, x.Required = f.view.Nodes[node].Host, node, f.view.Nodes[node].Place, required
 	f.line(node).least(from, to, &x.Free)
 	x.Free.Sockets = f.socketRoom(t, node, from)
-	if f.careful() || f.budget.Quick { // a promise that is about to move may be counted twice there
-		x.Free.Cores, x.Free.MemoryMB = max(0, x.Free.Cores), max(0, x.Free.MemoryMB)
-		for k, n := range x.Free.Devices {
-			x.Free.Devices[k] = max(0, n)
-		}
+	// A claim takes what running jobs still hold, and a promise that is about to move may be counted twice.
+	x.Free.Cores, x.Free.MemoryMB = max(0, x.Free.Cores), max(0, x.Free.MemoryMB)
+	for k, n := range x.Free.Devices {
+		x.Free.Devices[k] = max(0, n)
 	}
 	if x.Host.ShardKind() >= 0 && from <= f.now && t.need.Shards() && !t.need.Whole {
 		f.onOneGPU(t, node, to, &x.Free)

@@ -44,13 +44,18 @@ func newPair(t *testing.T, more string) *site {
 	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}
 }
 
-// enqueue submits a job with long options, written without their dashes.
-func (s *site) enqueue(line string) job.ID {
+// optionsIn reads long options that are written without their dashes.
+func optionsIn(line string) options {
 	o := options{}
 	for word := range strings.FieldsSeq(line) {
 		o[word] = 0
 	}
-	s.submit(o)
+	return o
+}
+
+// enqueue submits a job with such options.
+func (s *site) enqueue(line string) job.ID {
+	s.submit(optionsIn(line))
 	id := job.ID(len(s.asked))
 	if s.Root().Job(id) == nil {
 		s.t.Fatalf("no job came of %q", line)

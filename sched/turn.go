@@ -1,0 +1,183 @@
+package sched
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// A planned start is what keeps a job from starving. Some jobs can have none: they wait for jobs without a time
+// limit, for longer than the grid reaches, or for what lines do not count. The first such job of each partition
+// and reservation keeps its turn in one of two ways, anew in each plan and without a promise:
+//
+//   - It claims room from the horizon on. Jobs behind it that would still run then do not get that room, so
+//     that sooner or later all that is in its way has a known end.
+//   - Where it competes for a reservation, or for the CPUs that a partition may use of a node, jobs behind it
+//     start there only if they end no later than those that run (as in EASY; Lifka, JSSPP 1995).
+
+// someday is the horizon without a grid: past all time limits, and before never.
+const someday = job.Time(1) << 50
+
+// turn is kept for the first job without a planned start in a partition and reservation.
+type turn struct {
+	job   job.ID
+	part  *Partition
+	resv  *partition.Reservation
+	claim []partition.Placed
+	until job.Time // jobs behind it must have ended by then
+}
+
+// horizon is where planned starts end.
+func (f *finder) horizon() job.Time {
+	if f.grid != nil {
+		return f.grid.start[len(f.grid.start)-1]
+	}
+	return someday
+}
+
+// isIn tells whether a turn is kept where a trial wants to run.
+func (x *turn) isIn(t *trial) bool { return x.part == t.part && x.resv == t.resv }
+
+// keepTurn sees to a job for which no planned start was found. It has a trial for each of its components.
+func (c *cycle) keepTurn(j *job.Job, trials ...*trial) {
+	second := slices.ContainsFunc(c.turns, func(x turn) bool { return x.isIn(trials[0]) })
+	if second || !c.mayPlan() || c.spent() || !c.foresees(j, nil, trials[0].part.Name) {
+		return
+	}
+	defer c.others.Clear()
+	claims := make([]spot, len(trials))
+	for i, t := range trials {
+		var ok bool
+		if claims[i], ok = c.claim(t); !ok {
+			return // waiting for others would not help it
+		}
+		c.keepOff(&claims[i])
+	}
+	for i, t := range trials {
+		x := turn{job: j.ID, part: t.part, resv: t.resv, until: never}
+		if t.resv != nil || t.part.MaxCPUsNode > 0 {
+			x.until = c.lastEndBeside(t)
+		}
+		if !t.resv.Binds() {
+			x.claim = claims[i].placed
+			c.take(&claims[i], -1)
+			c.noteTaking(j.ID, &claims[i], nil)
+		}
+		c.turns, c.headed[t.partAt] = append(c.turns, x), true
+	}
+}
+
+// claim places a job of a trial as if the nodes were empty, on those that lack least for it at the horizon.
+// What these lack can only fall from then on, so the claim does not wander for ever.
+func (f *finder) claim(t *trial) (s spot, ok bool) {
+	if t.unclaimed || f.never(t) != nil {
+		return s, false
+	}
+	s = spot{start: f.horizon(), end: never, licenses: t.class.Licenses.List}
+	if t.class.Licenses.Any {
+		s.licenses = s.licenses[:1]
+	}
+	f.offerEmpty(t, s.start)
+	if s.placed, ok = f.choose(t); !ok {
+		t.unclaimed = true
+		return s, false
+	}
+	most := f.largest(s.placed)
+	lacks := make([]int64, len(f.view.Nodes))
+	for _, i := range t.nodes {
+		lacks[i] = f.lacks(i, s.start, &most)
+	}
+	slices.SortStableFunc(f.cands, func(a, b partition.Candidate) int { return cmp.Compare(lacks[a.Index], lacks[b.Index]) })
+	if placed, ok := f.choose(t); ok {
+		s.placed = placed
+	}
+	for i := range s.placed { // the same of each: which node gets the small rest changes from plan to plan
+		p := &s.placed[i]
+		p.Cores = max(p.Cores, min(int(most.cores), f.view.Nodes[p.At].Host.Cores))
+	}
+	if t.apart() && t.network != nil {
+		f.fence(t.network, &s)
+	}
+	return s, true
+}
+
+// offerEmpty makes candidates of the nodes that are not reserved for others at a time, with all that a job of
+// the trial can ever have of them.
+func (f *finder) offerEmpty(t *trial, at job.Time) {
+	f.steps += len(t.nodes)
+	f.cands = f.cands[:0]
+	for k, i := range t.nodes {
+		if f.others.Has(i) || f.blocked(i, at, endOf(at, t.limit), t.resv) != nil {
+			continue
+		}
+		x := f.addCandidate(t, i, t.required[k], at, never)
+		devices := x.Free.Devices[:0]
+		x.Free = x.Host.All()
+		x.Free.Devices = append(devices, x.Free.Devices...)
+		if most := int(t.part.MaxCPUsNode); most > 0 {
+			x.Free.Cores = min(x.Free.Cores, most/x.Host.Threads)
+		}
+	}
+}
+
+// largest is the most of each resource that a placement takes of one node.
+func (f *finder) largest(placed []partition.Placed) (most least) {
+	for i := range placed {
+		p := &placed[i]
+		most.cores, most.memory = max(most.cores, int64(p.Cores)), max(most.memory, p.MemoryMB)
+		most.gpus = max(most.gpus, f.view.Nodes[p.At].Host.GPUsIn(&p.Room))
+	}
+	return most
+}
+
+// lacks sums up the thousandths of each resource that a node does not have free from a time on.
+func (f *finder) lacks(node int, from job.Time, want *least) int64 {
+	part := func(has, wants int64) int64 { return max(0, wants-has) * 1000 / max(1, wants) }
+	f.keptLine(node).least(from, never, &f.room)
+	return part(int64(f.room.Cores), want.cores) + part(f.room.MemoryMB, want.memory) + part(f.view.Nodes[node].Host.GPUsIn(&f.room), want.gpus)
+}
+
+// lastEndBeside is when the jobs have ended that run in the reservation of a trial, or else in its partition; never
+// if there are none. It is before the reservation's end, or someday at the latest.
+func (f *finder) lastEndBeside(t *trial) job.Time {
+	last := job.Time(0)
+	for _, i := range t.nodes {
+		for k := range f.view.Nodes[i].Holds {
+			h := &f.view.Nodes[i].Holds[k]
+			if t.resv == nil && h.Partition == t.part.Name || t.resv != nil && h.Of != nil && h.Of.Alloc.Reservation == t.resv.Name {
+				last = max(last, holdEnd(h.Until, f.now))
+			}
+		}
+	}
+	switch {
+	case last == 0:
+		return never
+	case t.resv != nil && t.resv.End != 0:
+		return min(last, t.resv.End-60_000)
+	}
+	return min(last, someday)
+}
+
+// outOfTurn is the reason of a job that has found room, and would keep one ahead of it waiting.
+func (c *cycle) outOfTurn(t *trial, s *spot) Why {
+	for i := range c.turns {
+		if x := &c.turns[i]; x.isIn(t) && s.end > x.until || s.end > c.horizon() && x.isJoinedBy(s) {
+			return Why{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, waits for running jobs to end, and it could outlast them", x.job)}
+		}
+	}
+	return Why{}
+}
+
+// isJoinedBy tells whether a start shares cores or a GPU with running jobs where these are claimed. Lines do
+// not keep it from that: it takes nothing that is free.
+func (x *turn) isJoinedBy(s *spot) bool {
+	return slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
+		cores := p.Cores == 0 || !p.Beside.Empty()
+		return (cores || p.Shards != nil) && slices.ContainsFunc(x.claim, func(q partition.Placed) bool {
+			return q.At == p.At && (cores || slices.Max(q.Devices) > 0)
+		})
+	})
+}
