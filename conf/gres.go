@@ -1,8 +1,11 @@
 package conf
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
+	"muster/gres"
 	"muster/partition"
 )
 
@@ -38,4 +41,27 @@ func (b *builder) checkVariable(path, name string) {
 	if !ok {
 		b.fail(path, "%s: want the name of an environment variable, such as CUDA_VISIBLE_DEVICES", kindOf(name))
 	}
+}
+
+// nicRoles reads the network cards of a [[node]], which are host-list expressions by role.
+func (b *builder) nicRoles(path string, byRole map[string]string) []gres.NIC {
+	var out []gres.NIC
+	for _, word := range slices.Sorted(maps.Keys(byRole)) {
+		role := gres.ParseRole(word)
+		if role == gres.NoRole {
+			b.fail(path, "nics: %s is no role; want fabric, storage or control", kindOf(word))
+		}
+		names := b.expand(path, word, byRole[word])
+		if len(names) == 0 || len(names) > maxDevices {
+			b.fail(path, "nics: name 1 to %d cards for %s, or leave it out", maxDevices, word)
+			continue
+		}
+		for _, name := range names {
+			if slices.ContainsFunc(out, func(c gres.NIC) bool { return c.Name == name }) {
+				b.fail(path, "nics: %s is named twice; a card has one role", kindOf(name))
+			}
+			out = append(out, gres.NIC{Name: name, Role: role})
+		}
+	}
+	return out
 }

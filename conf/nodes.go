@@ -118,7 +118,7 @@ func (b *builder) shape(path string, n *nodeTable) partition.Shape {
 // inventory makes devices with numbers of GPUs and of every kind whose files
 // are named; the other kinds are only counted.
 func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
-	var inv gres.Inventory
+	inv := gres.Inventory{Roles: b.nicRoles(path+".nics", n.NICs)}
 	files := map[string][]string{}
 	for kind, expr := range n.Devices {
 		files[kind] = b.expand(path+".devices", kind, expr)
@@ -178,6 +178,9 @@ func gresItem(text string) (gres.Item, error) {
 	}
 	if len(fields) > 2 || item.Name == "" || item.Count == 0 || strings.ContainsAny(text, " ,()=") {
 		return item, fmt.Errorf("%s: want name:count or name:type:count, such as gpu:a100:8", kindOf(text))
+	}
+	if _, ok := gres.PageSize(item.Type); item.Name == gres.HugePages && item.Type != "" && !ok {
+		return item, fmt.Errorf("%s: the type of huge pages is their size, as in hugepages:2MB:512", kindOf(text))
 	}
 	if item.Name == "gpu" && item.Count > maxDevices {
 		return item, fmt.Errorf("%s: a node has at most %d GPUs", kindOf(text), maxDevices)

@@ -143,7 +143,7 @@ func (b *builder) priority() partition.Priority {
 	out := partition.Priority{
 		Multifactor: p.Multifactor, Age: p.Age, FairShare: p.FairShare, JobSize: p.JobSize,
 		Partition: p.Partition, QOS: p.QOS, Assoc: p.Assoc, MaxAge: uint32(p.MaxAge),
-		FavorSmall: p.FavorSmall, QOSTier: p.QOSTier, HalfLife: uint32(p.HalfLife), CalcPeriod: uint32(p.CalcPeriod),
+		FavorSmall: p.FavorSmall, QOSTier: p.QOSTier, UserTop: p.UserTop, HalfLife: uint32(p.HalfLife), CalcPeriod: uint32(p.CalcPeriod),
 	}
 	out.Classic = b.oneOf("priority", "fair_share_rule", p.Rule, "fair_tree", "classic") == "classic"
 	out.Damp = max(1, p.Damping)

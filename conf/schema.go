@@ -52,8 +52,9 @@ type nodeTable struct {
 	Threads   count             `toml:"threads" default:"1" doc:"Hardware threads of a core."`
 	Memory    megabytes         `toml:"memory" doc:"Memory for jobs: MB, or a size such as 4000M or 64G. Needed."`
 	TmpDisk   megabytes         `toml:"tmp_disk" default:"0" doc:"Temporary disk space for jobs: MB, or a size."`
-	Gres      []string          `toml:"gres" doc:"Devices: name:count or name:type:count, such as gpu:a100:8."`
+	Gres      []string          `toml:"gres" doc:"Devices: name:count or name:type:count, such as gpu:a100:8. hugepages:2MB:512 is so many huge pages of that size, of which a job can use only those that it asks for."`
 	Devices   map[string]string `toml:"devices" doc:"Device files of a kind, in the order of their numbers: { gpu = \"/dev/nvidia[0-7]\" }."`
+	NICs      map[string]string `toml:"nics" doc:"Network cards by role (fabric, storage, control), named as muster gres show does: { fabric = \"mlx5_[0-7]\", storage = \"mlx5_8\" }. Jobs get GPUs near fabric cards and are told only these. A role that is not given is guessed from where the cards are."`
 	Features  []string          `toml:"features" doc:"Words that sbatch --constraint may ask for."`
 	Weight    uint32            `toml:"weight" default:"1" doc:"Nodes of lower weight are used first, and of those of equal weight the ones with the fewest GPUs free."`
 	CoreSpec  uint16            `toml:"core_spec" default:"0" doc:"Cores kept from jobs."`
@@ -233,6 +234,7 @@ type priorityTable struct {
 	MaxAge      seconds  `toml:"max_age" default:"7d" doc:"Waiting time from which the age counts in full (PriorityMaxAge)."`
 	FavorSmall  bool     `toml:"favor_small" default:"false" doc:"Small jobs have the higher size factor (PriorityFavorSmall)."`
 	QOSTier     bool     `toml:"qos_tier" default:"false" doc:"Among partitions of one priority_tier, jobs whose QOS has a higher priority are scheduled first, whatever their own priority is. Those of a lower QOS are still backfilled."`
+	UserTop     bool     `toml:"user_top" default:"false" doc:"Users may reorder their own waiting jobs with scontrol top; otherwise only operators may (SchedulerParameters=enable_user_top)."`
 	HalfLife    seconds  `toml:"half_life" default:"7d" doc:"Time after which past use counts half (PriorityDecayHalfLife); 0: it does not decay."`
 	Rule        string   `toml:"fair_share_rule" default:"fair_tree" doc:"How fair share follows from past use: fair_tree, or classic."`
 	Damping     uint32   `toml:"fair_share_damping" default:"1" doc:"FairShareDampeningFactor of the classic rule."`

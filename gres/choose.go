@@ -74,7 +74,7 @@ func (l *Layout) connect(v *Inventory, rows []int, devices int) {
 			}
 		}
 		for k := range v.NICs {
-			if known && v.NICs[k].Role == Fabric {
+			if known && v.RoleOf(k) == Fabric {
 				l.nic[i] = max(l.nic[i], v.Links[row*n+devices+k].Bandwidth())
 			}
 		}

@@ -27,6 +27,7 @@ func (i *Inventory) Code(c *wire.Coder) {
 	wire.Slice(c, 3, &i.NICs)
 	wire.Ints(c, 4, (*[]Link)(&i.Links))
 	c.Bool(5, &i.Found)
+	wire.Slice(c, 6, &i.Roles)
 }
 
 // Code implements wire.Message.

@@ -34,6 +34,7 @@ type Inventory struct {
 	Devices []Device // with numbers, by name then index
 	Counts  []Item   // kinds that are only counted
 	NICs    []NIC
+	Roles   []NIC // the roles that the cluster file gives to cards, by name; see RoleOf
 	Links   Links
 	Found   bool // nothing is declared: it is as the node reported it
 }

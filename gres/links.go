@@ -168,6 +168,21 @@ func (v *Inventory) GiveRoles() {
 	}
 }
 
+// RoleOf is the role of the k-th card: the declared one, else what GiveRoles has guessed. A role that
+// is declared for some cards is guessed for no others.
+func (v *Inventory) RoleOf(k int) Role {
+	role := v.NICs[k].Role
+	for _, declared := range v.Roles {
+		if declared.Name == v.NICs[k].Name {
+			return declared.Role
+		}
+		if declared.Role == role {
+			role = NoRole
+		}
+	}
+	return role
+}
+
 // count is the number of devices of a name.
 func (v *Inventory) count(name string) int {
 	n := 0
@@ -196,12 +211,12 @@ func (v *Inventory) NICsNear(gpus func(index int) bool) []string {
 		if gpus(v.Devices[i].Index) {
 			best := 0
 			for k := range v.NICs {
-				if v.NICs[k].Role == Fabric {
+				if v.RoleOf(k) == Fabric {
 					best = max(best, v.Links[row*n+total+k].Bandwidth())
 				}
 			}
 			for k := range v.NICs {
-				if v.NICs[k].Role == Fabric && best > 0 && v.Links[row*n+total+k].Bandwidth() == best {
+				if v.RoleOf(k) == Fabric && best > 0 && v.Links[row*n+total+k].Bandwidth() == best {
 					picked[k] = true
 				}
 			}

@@ -6,7 +6,7 @@ package gres
 func (v *Inventory) With(found *Inventory) Inventory {
 	if v.Found || len(v.Devices)+len(v.Counts) == 0 {
 		out := *found
-		out.Found = true
+		out.Found, out.Roles = true, v.Roles
 		return out
 	}
 	out := *v

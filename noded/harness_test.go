@@ -38,6 +38,10 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	if len(os.Args) == 2 && os.Args[1] == countHugePagesWord {
+		fmt.Println(countHugePages())
+		return
+	}
 	os.Exit(m.Run())
 }
 

@@ -8,12 +8,29 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/noded/cgroup"
 	"muster/noded/inventory"
 	"muster/noded/shepherd"
 )
 
 // learn takes in what a controller says of this node's devices.
-func (n *Node) learn(w *pb.Welcome) { n.found.Store(n.inventory().Learn(w)) }
+func (n *Node) learn(w *pb.Welcome) {
+	v := n.inventory().Learn(w)
+	if names := v.UnknownNICs(); names != nil {
+		n.log.Warn("network cards of the cluster file were not found; muster gres show lists those that were", "nics", names)
+	}
+	v.HugePageSizes = slices.DeleteFunc(slices.Clone(v.HugePageSizes), func(size uint64) bool {
+		err := cgroup.ErrNone
+		if n.tree != nil {
+			err = n.tree.EnableHugePages(size)
+		}
+		if err != nil {
+			n.log.Warn("huge pages are only counted: jobs can use more than they asked for", "page_bytes", size, "err", err)
+		}
+		return err != nil
+	})
+	n.found.Store(v)
+}
 
 // seeDevices keeps jobs away while files of the node's devices are missing.
 func (n *Node) seeDevices() {

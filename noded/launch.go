@@ -172,6 +172,7 @@ func (p *preparer) limits(l *pb.Launch) cgroup.Limits {
 	}
 	held := l.GetPart().GetDevices()
 	lim.Deny, lim.Devices = p.inventory().Denied(held), len(p.inventory().Withheld(held, nil)) > 0
+	lim.HugePages = p.inventory().HugePages(held)
 	return lim
 }
 

@@ -167,6 +167,7 @@ type Priority struct {
 	MaxAge                                         uint32 // seconds
 	FavorSmall                                     bool
 	QOSTier                                        bool   // the priority of a job's QOS goes before its own
+	UserTop                                        bool   // users may reorder their own jobs (scontrol top)
 	HalfLife, CalcPeriod                           uint32 // seconds; a half-life of 0: use does not decay
 	TRES                                           []TRESWeight
 	Classic                                        bool        // fair share by the classic formula, else Fair Tree

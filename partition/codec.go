@@ -155,6 +155,7 @@ func (p *Priority) Code(c *wire.Coder) {
 	wire.Uint(c, 15, &p.Reset)
 	wire.Uint(c, 16, &p.Billing)
 	c.Bool(17, &p.QOSTier)
+	c.Bool(18, &p.UserTop)
 }
 
 // Code implements wire.Message.

@@ -51,6 +51,13 @@ func (m *Machine) before(e *Envelope, c Command) *auditor {
 			a.jobs[id] = m.work.Job(id)
 		}
 	}
+	if c, ok := c.(*Reprioritize); ok {
+		for _, p := range c.List {
+			if j := m.work.Job(p.Job); j != nil && p.SetNice {
+				a.jobs[p.Job] = j
+			}
+		}
+	}
 	return a
 }
 

@@ -217,7 +217,7 @@ func BenchmarkDiff(b *testing.B) {
 	old := m.Root()
 	var list []Envelope
 	for i := range benchBatch {
-		list = append(list, Seal(&Reprioritize{List: []Priority{{job.ID(1 + i*10_000), uint32(5 + i)}}}, Actor{}, RequestID{}))
+		list = append(list, Seal(&Reprioritize{List: []Priority{{Job: job.ID(1 + i*10_000), Priority: uint32(5 + i)}}}, Actor{}, RequestID{}))
 	}
 	give(m, list...)
 	b.ResetTimer()

@@ -253,4 +253,6 @@ func (r *Reprioritize) Code(c *wire.Coder) {
 func (p *Priority) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &p.Job)
 	wire.Uint(c, 2, &p.Priority)
+	c.Bool(3, &p.SetNice)
+	wire.Int(c, 4, &p.Nice)
 }

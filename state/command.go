@@ -335,6 +335,9 @@ type Reprioritize struct{ List []Priority }
 type Priority struct {
 	Job      job.ID
 	Priority uint32
+	// With SetNice the job gets a nice value, too, by which the priority outlasts the next calculation.
+	SetNice bool
+	Nice    int32
 }
 
 // Result is what Apply answers for one command.

@@ -188,7 +188,7 @@ func declaredGres(old, file *partition.Node) gres.Inventory {
 	case len(file.Gres.Devices)+len(file.Gres.Counts) > 0 && old.BootID != "":
 		return file.Gres.With(&old.Gres)
 	case old.Gres.Found && old.BootID != "":
-		return old.Gres // none are declared: it has what it found
+		return file.Gres.With(&old.Gres) // none are declared: it has what it found
 	}
 	return file.Gres
 }

@@ -9,7 +9,8 @@ import "muster/internal/wire"
 //
 //	1: Ranges of StepEnd; Last in the Waits of Start
 //	2: QOSTier in the Priority of Configure
-const Fields = 2
+//	3: UserTop there, and Roles in the Gres of its nodes; Nice of Reprioritize; Limit of Promise
+const Fields = 3
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
 func LeaveOut(e Envelope, known uint32) Envelope {
@@ -21,7 +22,7 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		if known >= 1 {
 			return e
 		}
-	case KindConfigure:
+	case KindConfigure, KindReprioritize, KindPromise:
 	default:
 		return e
 	}
@@ -31,7 +32,15 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 	}
 	switch c := c.(type) {
 	case *Configure:
-		c.Cluster.Policy.Priority.QOSTier = false
+		c.leaveOut(known)
+	case *Reprioritize:
+		for i := range c.List {
+			c.List[i].SetNice, c.List[i].Nice = false, 0
+		}
+	case *Promise:
+		for i := range c.Set {
+			c.Set[i].Limit = 0
+		}
 	case *StepEnd:
 		c.Ranges = nil
 	case *Start:
@@ -48,5 +57,15 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 func (s *Start) leaveOutLast() {
 	if s.Waits != nil {
 		s.Waits.Last = 0
+	}
+}
+
+func (c *Configure) leaveOut(known uint32) {
+	if known < 2 {
+		c.Cluster.Policy.Priority.QOSTier = false
+	}
+	c.Cluster.Policy.Priority.UserTop = false
+	for i := range c.Cluster.Nodes {
+		c.Cluster.Nodes[i].Gres.Roles = nil
 	}
 }

@@ -4,7 +4,9 @@ import (
 	"reflect"
 	"testing"
 
+	"muster/gres"
 	"muster/job"
+	"muster/partition"
 )
 
 // TestNewFieldsAreLeftOut: what a replica of an earlier commit would drop is not sent to it, and all else is.
@@ -27,6 +29,25 @@ func TestNewFieldsAreLeftOut(t *testing.T) {
 		}
 		if got := LeaveOut(full, Fields); !reflect.DeepEqual(got, full) {
 			t.Errorf("%T for replicas that know all fields was changed", x.full)
+		}
+	}
+}
+
+func TestOnlyNewerFieldsAreLeftOut(t *testing.T) {
+	configure := func(top bool, roles ...gres.NIC) *Configure {
+		c := &Configure{}
+		c.Cluster.Policy.Priority = partition.Priority{QOSTier: true, UserTop: top}
+		c.Cluster.Nodes = []partition.Node{{Name: "n1", Gres: gres.Inventory{Roles: roles}}}
+		return c
+	}
+	for _, x := range []struct{ full, older Command }{
+		{configure(true, gres.NIC{Name: "eth0"}), configure(false)},
+		{&Reprioritize{List: []Priority{{Job: 7, SetNice: true, Nice: -1}}}, &Reprioritize{List: []Priority{{Job: 7}}}},
+		{&Promise{Set: []Planned{{Job: 7, Limit: 5}}}, &Promise{Set: []Planned{{Job: 7}}}},
+	} {
+		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		if got := LeaveOut(full, 2); !reflect.DeepEqual(got, older) {
+			t.Errorf("%T for replicas of generation 2: %x, want %x", x.full, got.Body, older.Body)
 		}
 	}
 }

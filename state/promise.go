@@ -34,6 +34,7 @@ type Planned struct {
 	// Shape stands for the request and the rules that the shares were made from;
 	// the planner keeps no promise that was made for another.
 	Shape uint64
+	Limit job.Minutes // of a job that is to start with less than its time limit (--time-min), else 0
 }
 
 // PlannedShare is what a promise holds of one node. Cores and devices are counted,
@@ -79,6 +80,7 @@ func (p *Planned) Code(c *wire.Coder) {
 	c.String(5, &p.Partition)
 	wire.Slice(c, 6, &p.Licenses)
 	c.Uint64(7, &p.Shape)
+	wire.Uint(c, 8, &p.Limit)
 }
 
 // Code implements wire.Message.

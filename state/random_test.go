@@ -296,7 +296,7 @@ func (p *player) housekeeping() Command {
 		if p.pick("age", 2) == 0 {
 			return &Age{Jobs: []job.ID{p.anyJob()}}
 		}
-		return &Reprioritize{List: []Priority{{p.anyJob(), uint32(p.pick("priority", 50))}}}
+		return &Reprioritize{List: []Priority{{Job: p.anyJob(), Priority: uint32(p.pick("priority", 50))}}}
 	case 3:
 		if p.pick("rare", 3) == 0 {
 			return p.configureCmd()

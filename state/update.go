@@ -124,8 +124,13 @@ func (m *Machine) reprioritize(c *Reprioritize) Result {
 			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
 			continue
 		}
-		if r.Priority != p.Priority {
+		if renice := p.SetNice && p.Nice != r.Request.Nice; renice || r.Priority != p.Priority {
 			e := m.edit(p.Job)
+			if renice {
+				req := *e.Request
+				req.Nice = p.Nice
+				e.Request = &req
+			}
 			e.Priority = p.Priority
 			m.put(e)
 		}

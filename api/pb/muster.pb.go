@@ -2690,8 +2690,10 @@ type Welcome struct {
 	Scratch      string                 `protobuf:"bytes,10,opt,name=scratch" json:"scratch,omitempty"`                              // directory in which jobs of the node get directories of their own; "": none
 	// Where the node is in the network, from the top down to itself, and what the parts are
 	// (SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN).
-	TopologyAddress string `protobuf:"bytes,11,opt,name=topology_address,json=topologyAddress" json:"topology_address,omitempty"`
-	TopologyPattern string `protobuf:"bytes,12,opt,name=topology_pattern,json=topologyPattern" json:"topology_pattern,omitempty"`
+	TopologyAddress string   `protobuf:"bytes,11,opt,name=topology_address,json=topologyAddress" json:"topology_address,omitempty"`
+	TopologyPattern string   `protobuf:"bytes,12,opt,name=topology_pattern,json=topologyPattern" json:"topology_pattern,omitempty"`
+	NicRoles        []*NIC   `protobuf:"bytes,13,rep,name=nic_roles,json=nicRoles" json:"nic_roles,omitempty"`                          // as the cluster file declares them
+	HugePageSizes   []uint64 `protobuf:"varint,14,rep,packed,name=huge_page_sizes,json=hugePageSizes" json:"huge_page_sizes,omitempty"` // bytes; of these jobs may use only the pages that they were given
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2808,6 +2810,20 @@ func (x *Welcome) GetTopologyPattern() string {
 		return x.TopologyPattern
 	}
 	return ""
+}
+
+func (x *Welcome) GetNicRoles() []*NIC {
+	if x != nil {
+		return x.NicRoles
+	}
+	return nil
+}
+
+func (x *Welcome) GetHugePageSizes() []uint64 {
+	if x != nil {
+		return x.HugePageSizes
+	}
+	return nil
 }
 
 // Desired says what should run on the node. With full set it is everything: an
@@ -4789,7 +4805,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x14\n" +
-	"\x05local\x18\x04 \x01(\rR\x05local\"\xa1\x03\n" +
+	"\x05local\x18\x04 \x01(\rR\x05local\"\xf3\x03\n" +
 	"\aWelcome\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
 	"\vkill_wait_s\x18\x02 \x01(\rR\tkillWaitS\x12\x18\n" +
@@ -4804,7 +4820,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ascratch\x18\n" +
 	" \x01(\tR\ascratch\x12)\n" +
 	"\x10topology_address\x18\v \x01(\tR\x0ftopologyAddress\x12)\n" +
-	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\"\x86\x03\n" +
+	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\x12(\n" +
+	"\tnic_roles\x18\r \x03(\v2\v.muster.NICR\bnicRoles\x12&\n" +
+	"\x0fhuge_page_sizes\x18\x0e \x03(\x04R\rhugePageSizes\"\x86\x03\n" +
 	"\aDesired\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x12&\n" +
@@ -5088,62 +5106,63 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	26, // 28: muster.NodeStep.attempt:type_name -> muster.Attempt
 	38, // 29: muster.NodeStep.processes:type_name -> muster.Process
 	25, // 30: muster.Welcome.devices:type_name -> muster.Device
-	45, // 31: muster.Desired.launch:type_name -> muster.Launch
-	44, // 32: muster.Desired.ending:type_name -> muster.Ending
-	26, // 33: muster.Desired.keep:type_name -> muster.Attempt
-	43, // 34: muster.Desired.limits:type_name -> muster.Limit
-	26, // 35: muster.Desired.suspend:type_name -> muster.Attempt
-	26, // 36: muster.Desired.resume:type_name -> muster.Attempt
-	42, // 37: muster.Desired.notices:type_name -> muster.Notice
-	26, // 38: muster.Desired.begin:type_name -> muster.Attempt
-	41, // 39: muster.Desired.reboot:type_name -> muster.Reboot
-	26, // 40: muster.Notice.attempt:type_name -> muster.Attempt
-	26, // 41: muster.Limit.attempt:type_name -> muster.Attempt
-	26, // 42: muster.Ending.attempt:type_name -> muster.Attempt
-	26, // 43: muster.Launch.attempt:type_name -> muster.Attempt
-	50, // 44: muster.Launch.info:type_name -> muster.JobInfo
-	52, // 45: muster.Launch.script:type_name -> muster.Batch
-	53, // 46: muster.Launch.nodes:type_name -> muster.NodePart
-	54, // 47: muster.Launch.part:type_name -> muster.Part
-	56, // 48: muster.Launch.signal:type_name -> muster.SignalBefore
-	49, // 49: muster.Launch.programs:type_name -> muster.Programs
-	46, // 50: muster.Launch.scratch:type_name -> muster.Scratch
-	47, // 51: muster.Scratch.staging:type_name -> muster.Staging
-	48, // 52: muster.Staging.out:type_name -> muster.Copy
-	51, // 53: muster.JobInfo.het:type_name -> muster.HetPart
-	53, // 54: muster.HetPart.nodes:type_name -> muster.NodePart
-	55, // 55: muster.Part.devices:type_name -> muster.PartDevice
-	26, // 56: muster.Signal.attempt:type_name -> muster.Attempt
-	21, // 57: muster.RelayUp.message:type_name -> muster.FromNode
-	59, // 58: muster.RelayUp.beats:type_name -> muster.Beat
-	32, // 59: muster.RelayDown.message:type_name -> muster.ToNode
-	4,  // 60: muster.Controller.Call:input_type -> muster.CallRequest
-	6,  // 61: muster.Controller.Calls:input_type -> muster.CallsUp
-	21, // 62: muster.Controller.Sync:input_type -> muster.FromNode
-	10, // 63: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12, // 64: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14, // 65: muster.Controller.Plans:input_type -> muster.PlansRequest
-	58, // 66: muster.Controller.Relay:input_type -> muster.RelayUp
-	16, // 67: muster.Controller.Index:input_type -> muster.IndexRequest
-	18, // 68: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,  // 69: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,  // 70: muster.Node.Step:input_type -> muster.StepUp
-	5,  // 71: muster.Controller.Call:output_type -> muster.CallReply
-	8,  // 72: muster.Controller.Calls:output_type -> muster.CallsDown
-	32, // 73: muster.Controller.Sync:output_type -> muster.ToNode
-	11, // 74: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13, // 75: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15, // 76: muster.Controller.Plans:output_type -> muster.PlansReply
-	60, // 77: muster.Controller.Relay:output_type -> muster.RelayDown
-	17, // 78: muster.Controller.Index:output_type -> muster.IndexReply
-	19, // 79: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,  // 80: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,  // 81: muster.Node.Step:output_type -> muster.StepDown
-	71, // [71:82] is the sub-list for method output_type
-	60, // [60:71] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	24, // 31: muster.Welcome.nic_roles:type_name -> muster.NIC
+	45, // 32: muster.Desired.launch:type_name -> muster.Launch
+	44, // 33: muster.Desired.ending:type_name -> muster.Ending
+	26, // 34: muster.Desired.keep:type_name -> muster.Attempt
+	43, // 35: muster.Desired.limits:type_name -> muster.Limit
+	26, // 36: muster.Desired.suspend:type_name -> muster.Attempt
+	26, // 37: muster.Desired.resume:type_name -> muster.Attempt
+	42, // 38: muster.Desired.notices:type_name -> muster.Notice
+	26, // 39: muster.Desired.begin:type_name -> muster.Attempt
+	41, // 40: muster.Desired.reboot:type_name -> muster.Reboot
+	26, // 41: muster.Notice.attempt:type_name -> muster.Attempt
+	26, // 42: muster.Limit.attempt:type_name -> muster.Attempt
+	26, // 43: muster.Ending.attempt:type_name -> muster.Attempt
+	26, // 44: muster.Launch.attempt:type_name -> muster.Attempt
+	50, // 45: muster.Launch.info:type_name -> muster.JobInfo
+	52, // 46: muster.Launch.script:type_name -> muster.Batch
+	53, // 47: muster.Launch.nodes:type_name -> muster.NodePart
+	54, // 48: muster.Launch.part:type_name -> muster.Part
+	56, // 49: muster.Launch.signal:type_name -> muster.SignalBefore
+	49, // 50: muster.Launch.programs:type_name -> muster.Programs
+	46, // 51: muster.Launch.scratch:type_name -> muster.Scratch
+	47, // 52: muster.Scratch.staging:type_name -> muster.Staging
+	48, // 53: muster.Staging.out:type_name -> muster.Copy
+	51, // 54: muster.JobInfo.het:type_name -> muster.HetPart
+	53, // 55: muster.HetPart.nodes:type_name -> muster.NodePart
+	55, // 56: muster.Part.devices:type_name -> muster.PartDevice
+	26, // 57: muster.Signal.attempt:type_name -> muster.Attempt
+	21, // 58: muster.RelayUp.message:type_name -> muster.FromNode
+	59, // 59: muster.RelayUp.beats:type_name -> muster.Beat
+	32, // 60: muster.RelayDown.message:type_name -> muster.ToNode
+	4,  // 61: muster.Controller.Call:input_type -> muster.CallRequest
+	6,  // 62: muster.Controller.Calls:input_type -> muster.CallsUp
+	21, // 63: muster.Controller.Sync:input_type -> muster.FromNode
+	10, // 64: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12, // 65: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14, // 66: muster.Controller.Plans:input_type -> muster.PlansRequest
+	58, // 67: muster.Controller.Relay:input_type -> muster.RelayUp
+	16, // 68: muster.Controller.Index:input_type -> muster.IndexRequest
+	18, // 69: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,  // 70: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,  // 71: muster.Node.Step:input_type -> muster.StepUp
+	5,  // 72: muster.Controller.Call:output_type -> muster.CallReply
+	8,  // 73: muster.Controller.Calls:output_type -> muster.CallsDown
+	32, // 74: muster.Controller.Sync:output_type -> muster.ToNode
+	11, // 75: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13, // 76: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15, // 77: muster.Controller.Plans:output_type -> muster.PlansReply
+	60, // 78: muster.Controller.Relay:output_type -> muster.RelayDown
+	17, // 79: muster.Controller.Index:output_type -> muster.IndexReply
+	19, // 80: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,  // 81: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,  // 82: muster.Node.Step:output_type -> muster.StepDown
+	72, // [72:83] is the sub-list for method output_type
+	61, // [61:72] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }

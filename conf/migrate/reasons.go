@@ -26,7 +26,7 @@ func reasons() map[string]reason {
 			"each daemon has a directory of its own (data_dir), and no other files", false},
 		{"ProctrackType TaskPlugin TaskPluginParam TaskAffinity SwitchType JobAcctGatherType SchedulerType SchedulerPort SchedulerRootFilter LaunchType CoreSpecPlugin CacheGroups CheckpointType JobCheckpointDir FastSchedule VSizeFactor UrlParserType HttpParserType DataParserParameters GresTypes RoutePlugin TreeWidth SlurmdUser AllowSpecResourcesUsage MaxNodeCount FirstJobId MaxJobId GroupUpdateForce GroupUpdateTime GetEnvTimeout KeepAliveTime MessageTimeout TCPTimeout EioTimeout EpilogMsgTime MaxStepCount MaxTasksPerNode CommunicationParameters SbcastParameters BcastParameters BcastExclude SlurmctldTimeout ReconfigFlags SrunPortRange MpiParams PropagatePrioProcess",
 			"there is one way here, which needs no setting", false},
-		{"SchedulerParameters DependencyParameters", "the planner looks at the whole queue and has other settings ([policy]); kill_invalid_depend is --kill-on-invalid-dep of a job", true},
+		{"SchedulerParameters DependencyParameters", "the planner looks at the whole queue and has other settings ([policy]); kill_invalid_depend is --kill-on-invalid-dep of a job, enable_user_top is user_top in [priority]", true},
 		{"SchedulerTimeSlice", "jobs do not take turns on the same cores", false},
 		{"AcctGatherNodeFreq AcctGatherEnergyType AcctGatherFilesystemType AcctGatherInfinibandType AcctGatherInterconnectType AcctGatherProfileType ExtSensorsType ExtSensorsFreq JobAcctGatherParams",
 			"nodes read their processors' counters of energy, file systems and networks are not measured, and memory is held to what was asked for", true},

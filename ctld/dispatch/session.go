@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"muster/api/pb"
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -248,6 +249,14 @@ func (s *Session) welcome(root *state.Root) *pb.Welcome {
 		for i := range n.Gres.Devices {
 			d := &n.Gres.Devices[i]
 			w.Devices = append(w.Devices, &pb.Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Uuid: d.UUID, Visible: d.Visible})
+		}
+		for _, c := range n.Gres.Roles {
+			w.NicRoles = append(w.NicRoles, &pb.NIC{Name: c.Name, Role: uint32(c.Role)})
+		}
+		for _, c := range n.Gres.Counts {
+			if size, ok := gres.PageSize(c.Type); ok && c.Name == gres.HugePages {
+				w.HugePageSizes = append(w.HugePageSizes, size)
+			}
 		}
 	}
 	return w

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"muster/api"
@@ -27,8 +26,8 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 		return api.Errorf(api.ErrInvalid, "more than %d jobs are named in one call", service.MaxTargets)
 	}
 	c := &controller{core: core, r: r, req: &req, find: target.Finder{Root: core.Root()}}
-	if c.req.Verb == "top" && !r.Operates(c.find.Root) {
-		return r.Answer(&api.ChangeReply{Failures: []api.Failure{{Target: strings.Join(req.Jobs, ","), Text: slurm.TextDenied}}})
+	if c.req.Verb == "top" {
+		return c.top(ctx)
 	}
 	var reply api.ChangeReply
 	n := 0
@@ -149,15 +148,6 @@ func (c *controller) command(t *target.Target) (state.Command, string) {
 		return c.suspend(t)
 	case "notify":
 		return c.notify(t, owner)
-	case "top":
-		if !root {
-			return nil, slurm.TextDenied
-		}
-		if slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.Held.Is() }) {
-			return nil, slurm.TextHeld
-		}
-		top := uint32(1<<32 - 3)
-		return &state.Update{Target: t.State, Priority: &top}, ""
 	}
 	return nil, "scontrol " + c.req.Verb + " is not known to this controller"
 }

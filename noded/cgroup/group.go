@@ -42,7 +42,7 @@ func (t *Tree) Create(name string, l Limits) (*Group, error) {
 			return nil, fmt.Errorf("make control group %s: %w", dir, err)
 		}
 	}
-	if err := t.limit(g, l); err != nil {
+	if err := errors.Join(t.limit(g, l), g.limitHugePages(l.HugePages)); err != nil {
 		g.Remove()
 		return nil, err
 	}
@@ -57,6 +57,8 @@ func (t *Tree) needed(controller string, l Limits) bool {
 		return l.CPUs != ""
 	case "devices":
 		return l.rules()
+	case "hugetlb":
+		return len(l.HugePages) > 0
 	case "pids":
 		return l.PIDs != 0
 	case "freezer", "cpuacct":

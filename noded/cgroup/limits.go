@@ -16,6 +16,9 @@ type Limits struct {
 	CPUs     string   // list of the host's CPUs, as in 0-3,8
 	Deny     []string // device files that the job may not open
 	Devices  bool     // the job has device files, which its parts may be kept from
+	// HugePages is how many pages the job may use, by their size in bytes. Here zero is none; a size that
+	// is not listed has no limit. See Tree.EnableHugePages.
+	HugePages map[uint64]uint64
 }
 
 // rules tells whether the job has rules for devices, or a part of it may have some.

@@ -46,9 +46,29 @@ type Slot struct {
 
 // shape says which limits a group has: it is used again only for such as have
 // the same.
-type shape struct{ memory, pids, cpus bool }
+type shape struct {
+	memory, pids, cpus bool
+	pageSizes          uint64 // of huge pages, which are powers of two: a bit for each
+}
 
-func shapeOf(l Limits) shape { return shape{l.MemoryMB != 0, l.PIDs != 0, l.CPUs != ""} }
+func shapeOf(l Limits) shape {
+	s := shape{memory: l.MemoryMB != 0, pids: l.PIDs != 0, cpus: l.CPUs != ""}
+	for size := range l.HugePages {
+		s.pageSizes |= size
+	}
+	return s
+}
+
+// singleUse tells whether a job needs groups that serve no other. Rules for devices can't be taken
+// back, and huge pages in files that outlive a job would count against the next.
+func (l *Limits) singleUse() bool {
+	for _, pages := range l.HugePages {
+		if pages > 0 {
+			return true
+		}
+	}
+	return l.rules()
+}
 
 // NewPool makes a pool of a tree's groups.
 func NewPool(t *Tree) *Pool { return &Pool{tree: t, next: 1} }
@@ -61,7 +81,7 @@ func (p *Pool) Take(l Limits) (*Slot, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	want := shapeOf(l)
-	for i := len(p.free) - 1; i >= 0 && !l.rules(); i-- {
+	for i := len(p.free) - 1; i >= 0 && !l.singleUse(); i-- {
 		s := p.free[i]
 		if s.shape != want {
 			continue
@@ -88,8 +108,7 @@ func (p *Pool) make(l Limits, want shape) (*Slot, error) {
 		return nil, err
 	}
 	// Only the v2 hierarchy says for certain that nothing lives in a group.
-	// Rules for devices can't be taken back.
-	return &Slot{Group: g, pool: p, shape: want, spent: g.v2 == "" || l.rules()}, nil
+	return &Slot{Group: g, pool: p, shape: want, spent: g.v2 == "" || l.singleUse()}, nil
 }
 
 // Mark names the slot and what was used before its job, for Find by a later

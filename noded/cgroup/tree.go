@@ -30,7 +30,7 @@ type Tree struct {
 }
 
 // controllers1 are the v1 controllers that are used where they exist.
-var controllers1 = []string{"memory", "pids", "cpuset", "devices", "freezer", "cpuacct"}
+var controllers1 = []string{"memory", "pids", "cpuset", "devices", "freezer", "cpuacct", "hugetlb"}
 
 // ErrNone is returned by Open where no control group can be made.
 var ErrNone = errors.New("no control group can be made here")

@@ -171,6 +171,10 @@ func (v *Inventory) Learn(w *pb.Welcome) *Inventory {
 	out := *v
 	out.Open, out.NICVariables = w.OpenDevices, w.NicVariables
 	out.Address, out.AddressPattern = w.TopologyAddress, w.TopologyPattern
+	out.HugePageSizes, out.Roles = w.HugePageSizes, nil
+	for _, c := range w.NicRoles {
+		out.Roles = append(out.Roles, gres.NIC{Name: c.Name, Role: gres.Role(c.Role)})
+	}
 	out.Devices = slices.Clone(v.Devices)
 	for _, d := range w.Devices {
 		at := slices.IndexFunc(out.Devices, func(x Device) bool { return x.Name == d.Name && x.Index == d.Index })
@@ -209,6 +213,34 @@ func (v *Inventory) Missing() string {
 		return ""
 	}
 	return "no such device file: " + hostlist.Compress(missing)
+}
+
+// UnknownNICs lists the cards that have a role in the cluster file and were not found.
+func (v *Inventory) UnknownNICs() []string {
+	var out []string
+	for _, declared := range v.Roles {
+		if !slices.ContainsFunc(v.NICs, func(c gres.NIC) bool { return c.Name == declared.Name }) {
+			out = append(out, declared.Name)
+		}
+	}
+	return out
+}
+
+// HugePages is how many pages of each of HugePageSizes a job with some devices may use.
+func (v *Inventory) HugePages(held []*pb.PartDevice) map[uint64]uint64 {
+	if len(v.HugePageSizes) == 0 {
+		return nil
+	}
+	pages := map[uint64]uint64{}
+	for _, size := range v.HugePageSizes {
+		pages[size] = 0
+	}
+	for _, d := range held {
+		if size, _ := gres.PageSize(d.Type); d.Name == gres.HugePages && slices.Contains(v.HugePageSizes, size) {
+			pages[size] += d.Count
+		}
+	}
+	return pages
 }
 
 // Denied are the device files that a job with some devices may not open.
@@ -269,7 +301,7 @@ func (v *Inventory) devicesMessage(m *pb.Inventory) {
 
 // nicsNear are the fabric cards near the GPUs that a job has on this node.
 func (v *Inventory) nicsNear(gpus *bitset.Set) []string {
-	g := gres.Inventory{NICs: v.NICs, Links: v.Links}
+	g := gres.Inventory{NICs: v.NICs, Roles: v.Roles, Links: v.Links}
 	for i := range v.Devices {
 		if d := &v.Devices[i]; d.Name == "gpu" {
 			g.Devices = append(g.Devices, gres.Device{Name: d.Name, Index: int(d.Index)})

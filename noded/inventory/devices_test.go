@@ -106,3 +106,19 @@ func TestLearnsWhatTheClusterFileDeclares(t *testing.T) {
 		t.Errorf("devices are open, but a job may not open %v", open.Denied(nil))
 	}
 }
+
+func TestDeclaredRolesGoBeforeGuesses(t *testing.T) {
+	v, err := declared(t, twoSockets)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []*pb.NIC{{Name: "mlx5_1", Role: uint32(gres.Storage)}, {Name: "mlx5_0", Role: uint32(gres.Fabric)}} {
+		v = v.Learn(&pb.Welcome{NicRoles: []*pb.NIC{c, {Name: "eth9", Role: uint32(gres.Control)}}})
+		if got := v.nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_0"}) || !slices.Equal(v.UnknownNICs(), []string{"eth9"}) {
+			t.Errorf("with %v GPU 1 has cards %v; unknown are %v", c, got, v.UnknownNICs())
+		}
+	}
+	if got := v.Learn(&pb.Welcome{}).nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
+		t.Errorf("without roles GPU 1 has cards %v", got)
+	}
+}

@@ -23,6 +23,8 @@ type Inventory struct {
 	MemoryMB, TmpDiskMB                     uint64
 	Devices                                 []Device
 	NICs                                    []gres.NIC
+	Roles                                   []gres.NIC // of cards, by the cluster file
+	HugePageSizes                           []uint64   // bytes; of these jobs may use only the pages that they were given
 	Links                                   gres.Links // of GPUs and cards
 	Open                                    bool       // jobs may open all devices
 	NICVariables                            []string   // for the cards near a job's GPUs

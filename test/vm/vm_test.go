@@ -24,7 +24,7 @@ func suites() map[string]string {
 	return map[string]string{
 		"noded/cgroup": ".",
 		"noded": "^(TestScriptRunsAndReports|TestDevicesOfOthersAreClosed|TestCPUsAreThoseOfTheJob|TestSuspendedJobStandsStill|TestLimitsAreThoseOfTheSubmitter|TestForkBombStopsAtTheProcessLimit|TestAllGroupsOfTheUser|" +
-			"TestOrphansDoNotOutliveTheJob|TestDaemonRestartLosesNoExit|TestCancelAndTimeLimit|TestDeadShepherdIsNoSuccess|TestOutOfMemory|TestOtherBootIsRefusedAndBuried)$",
+			"TestOrphansDoNotOutliveTheJob|TestDaemonRestartLosesNoExit|TestCancelAndTimeLimit|TestDeadShepherdIsNoSuccess|TestOutOfMemory|TestHugePagesAreThoseOfTheJob|TestOtherBootIsRefusedAndBuried)$",
 	}
 }
 
@@ -43,7 +43,7 @@ func TestNodeOnPureCgroup2(t *testing.T) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-smp", "2", "-m", "1500", "-nodefaults", "-no-user-config",
 		"-display", "none", "-no-reboot", "-serial", "stdio", "-kernel", kernel, "-initrd", initrd,
-		"-append", "console=ttyS0 quiet panic=-1 rdinit=/init")
+		"-append", "console=ttyS0 quiet hugepages=8 panic=-1 rdinit=/init")
 	out, err := cmd.CombinedOutput()
 	text := strings.ReplaceAll(string(out), "\r", "")
 	t.Logf("the machine said:\n%s", text)

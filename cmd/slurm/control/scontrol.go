@@ -132,7 +132,7 @@ func Verbs() []Verb {
 		{"resume", 3, 1, -1, jobVerb("resume"), ""},
 		{"suspend", 2, 1, -1, jobVerb("suspend"), ""},
 		{"token", 5, 0, -1, scontrolToken, ""},
-		{"top", 3, 1, 1, jobVerb("top"), "for operators only; the job gets the highest priority, so it also passes those of other users, and nice values stay"},
+		{"top", 3, 1, 1, jobVerb("top"), "for users if priority.user_top is set; refused for a job whose priority was set by hand, and where priorities are too low to tell the jobs apart"},
 		{"update", 1, 1, -1, scontrolUpdate, ""},
 		{"version", 4, 0, 0, func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return cli.PrintVersion(in) }, ""},
 		{"wait_job", 2, 1, 1, scontrolWaitJob, ""},
