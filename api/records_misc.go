@@ -141,6 +141,8 @@ type ReservationRecord struct {
 	QOS        []string
 	Gres       []gres.Item
 	Parts      []NodeCores // of one that has no whole nodes
+
+	MaxStartDelay uint32 // seconds; 0: none
 }
 
 // NodeCores are cores of one node, as a list of numbers.
@@ -172,6 +174,7 @@ func (r *ReservationRecord) Code(w *wire.Coder) {
 	wire.Texts(w, 16, &r.QOS)
 	wire.Slice(w, 17, &r.Gres)
 	wire.Slice(w, 18, &r.Parts)
+	wire.Uint(w, 19, &r.MaxStartDelay)
 }
 
 // LicenseList is the answer to a query for licences.

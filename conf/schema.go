@@ -54,7 +54,7 @@ type nodeTable struct {
 	TmpDisk   megabytes         `toml:"tmp_disk" default:"0" doc:"Temporary disk space for jobs: MB, or a size."`
 	Gres      []string          `toml:"gres" doc:"Devices: name:count or name:type:count, such as gpu:a100:8. hugepages:2MB:512 is so many huge pages of that size, of which a job can use only those that it asks for."`
 	Devices   map[string]string `toml:"devices" doc:"Device files of a kind, in the order of their numbers: { gpu = \"/dev/nvidia[0-7]\" }."`
-	NICs      map[string]string `toml:"nics" doc:"Network cards by role (fabric, storage, control), named as muster gres show does: { fabric = \"mlx5_[0-7]\", storage = \"mlx5_8\" }. Jobs get GPUs near fabric cards and are told only these. A role that is not given is guessed from where the cards are."`
+	NICs      map[string]string `toml:"nics" doc:"Network cards by role (fabric, storage, control), named as muster gres show does: { fabric = \"mlx5_[0-7]\", storage = \"mlx5_8\" }. Jobs of several nodes get GPUs near fabric cards, and no other cards are named to jobs. A role that is not given is guessed from where the cards are."`
 	Features  []string          `toml:"features" doc:"Words that sbatch --constraint may ask for."`
 	Weight    uint32            `toml:"weight" default:"1" doc:"Nodes of lower weight are used first, and of those of equal weight the ones with the fewest GPUs free."`
 	CoreSpec  uint16            `toml:"core_spec" default:"0" doc:"Cores kept from jobs."`

@@ -293,6 +293,7 @@ func (r *Reservation) Code(c *wire.Coder) {
 	wire.Ints(c, 19, &r.Cores)
 	wire.Int(c, 20, &r.Float)
 	wire.Slice(c, 21, &r.Gres)
+	wire.Uint(c, 22, &r.MaxStartDelay)
 }
 
 // Code implements wire.Message.

@@ -182,6 +182,8 @@ type Reservation struct {
 	Since      job.Time // when it was made or last changed
 	Every      job.Time // distance of its occurrences in ms; 0: once, or not always the same
 	Float      job.Time // ms from any moment to its start, which never comes (TIME_FLOAT); 0: it starts at Start
+	// MaxStartDelay is for how many seconds jobs that borrow its nodes may keep its own waiting; 0: it lends none.
+	MaxStartDelay uint32
 }
 
 // License is a kind of licence that the cluster counts.

@@ -196,6 +196,9 @@ func (pl *Placer) placeOn(n *Need, cands []Candidate, low, high int) ([]Placed, 
 			}
 		}
 	}
+	if !ok && n.CoresNear {
+		return pl.unevenly(n, cands, low, high)
+	}
 	return placed, ok
 }
 
@@ -290,9 +293,6 @@ func (pl *Placer) pick(n *Need, cands []Candidate, low, high int) ([]Placed, boo
 // --ntasks-per-node, with whole nodes, and with --overcommit, where each node has a CPU for all
 // that it gets.
 func (pl *Placer) deal(n *Need, cands []Candidate) ([]Placed, bool) {
-	nodes := len(pl.picks)
-	out := make([]Placed, 0, nodes)
-	rest := n.Tasks
 	shares := pl.dealDevices(n)
 	pl.room = pl.room[:0]
 	for k, i := range pl.picks {
@@ -301,6 +301,14 @@ func (pl *Placer) deal(n *Need, cands []Candidate) ([]Placed, bool) {
 			pl.room[k] = min(pl.caps[i], int(shares[k].Count("gpu"))*n.TasksPerGPU)
 		}
 	}
+	return pl.dealTasks(n, cands, shares)
+}
+
+// dealTasks does so once the devices are dealt, and pl.room says how many tasks each node takes with them.
+func (pl *Placer) dealTasks(n *Need, cands []Candidate, shares []gres.Spec) ([]Placed, bool) {
+	nodes := len(pl.picks)
+	out := make([]Placed, 0, nodes)
+	rest := n.Tasks
 	var even []int
 	if n.Tasks > 0 && (n.Spread || n.PerNode > 0 || n.Overcommit || n.Whole) {
 		even = pl.evenly(n.Tasks)

@@ -42,6 +42,14 @@ func (r *Reservation) Binds() bool { return r != nil && !r.Has(Flex) }
 // BindsNodes tells whether jobs in the reservation may use nothing but its nodes.
 func (r *Reservation) BindsNodes() bool { return r.Binds() && len(r.Nodes) > 0 && !r.Has(AnyNodes) }
 
+// Recurs tells whether another occurrence follows the one in the record.
+func (r *Reservation) Recurs() bool { return r.Every > 0 || r.Has(Weekday) || r.Has(Weekend) }
+
+// LendsTo tells whether a job outside of reservations may use its nodes until its own jobs need them.
+func (r *Reservation) LendsTo(q *job.Request) bool {
+	return r.MaxStartDelay > 0 && q.Signal.Resv && uint32(q.Signal.Before) <= r.MaxStartDelay
+}
+
 // At is the reservation as it is at a moment: one that floats starts some time later.
 func (r *Reservation) At(now job.Time) *Reservation {
 	if r.Float == 0 {

@@ -77,3 +77,17 @@ func WithGPUs(n *Node, list []job.DeviceShare) []job.DeviceShare {
 	name, gpus := shards.Bars(gres.Shard, list[at].Index)
 	return append(slices.Clip(list), job.DeviceShare{Name: name, Index: gpus})
 }
+
+// ShardsHeld is how many shards a job keeps from others of a GPU, which is named by its place in Shards.GPUs.
+func (h *Host) ShardsHeld(gpu int, s *job.Share) int {
+	count := 0
+	for i := range s.Devices {
+		switch d := &s.Devices[i]; {
+		case d.Name == gres.Shard:
+			count += h.Shards.On(gpu, d.Index)
+		case d.Name == "gpu" && d.Index.Has(h.Shards.GPUs[gpu]):
+			return h.Shards.Per
+		}
+	}
+	return count
+}

@@ -21,6 +21,7 @@ type holdings struct {
 	open      *bitset.Set        // see openCores
 	shared    map[int][]job.Time // by node, see sharedUntil
 	begun     map[int][]Hold     // by node, see noteBegun
+	booked    map[int][]booking  // by node
 	packing   packing
 	partCores map[partNode]int  // cores that this plan's starts hold, by partition
 	lends     int               // counts this plan's starts that let others on their cores

@@ -26,7 +26,7 @@ func (f *finder) idleLeaves(t *trial, from, to job.Time) {
 			continue
 		}
 		f.line(i).least(from, to, &t.room)
-		busy[leaf] = t.room.Cores < f.view.Nodes[i].Host.Cores || f.blocked(i, from, to, t.resv) != nil
+		busy[leaf] = t.room.Cores < f.view.Nodes[i].Host.Cores || f.blocked(i, from, to, t) != nil
 	}
 	kept := f.cands[:0]
 	for _, x := range f.cands {

@@ -67,6 +67,9 @@ func Key(r *job.Request) string {
 	for _, list := range [...][]string{r.Partitions, r.Place.Nodes, r.Place.Exclude} {
 		b = appendText(b, strings.Join(list, ","))
 	}
+	if r.Signal.Resv {
+		b = binary.AppendUvarint(b, uint64(r.Signal.Before))
+	}
 	return string(b)
 }
 

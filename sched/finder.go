@@ -45,6 +45,7 @@ type calendar struct {
 	magnetic bool                       // a reservation draws jobs
 	reserved [][]*partition.Reservation // by place in view.Nodes; nil: there are none
 	setAside []int                      // nodes of reservations, ascending
+	awaited  map[string]bool            // reservations that jobs wait for; nil: not worked out
 }
 
 // scratch is working memory, which the next plan uses again.
@@ -181,11 +182,22 @@ func (f *finder) placeOf(id job.NodeID) (int, bool) {
 	return i, ok
 }
 
+// asOfNow is a reservation as a plan takes it. One that recurs lasts until the leader has moved it on: else
+// a job could start in between that runs into the next occurrence.
+func (f *finder) asOfNow(r *partition.Reservation) *partition.Reservation {
+	if r = r.At(f.now); r.End == 0 || r.End > f.now || !r.Recurs() {
+		return r
+	}
+	lasting := *r
+	lasting.End = holdEnd(r.End, f.now)
+	return &lasting
+}
+
 // reservations notes for each node the reservations that have not ended, by
 // ascending start.
 func (f *finder) reservations() {
 	for _, r := range f.view.Reservations {
-		if r = r.At(f.now); r.End != 0 && r.End <= f.now {
+		if r = f.asOfNow(r); r.End != 0 && r.End <= f.now {
 			continue
 		}
 		f.magnetic = f.magnetic || r.Has(partition.Magnetic)
@@ -215,12 +227,12 @@ func (f *finder) reservations() {
 
 // blocked is the reservation of others that a stretch of time on a node runs
 // into, nil if there is none.
-func (f *finder) blocked(node int, from, to job.Time, own *partition.Reservation) *partition.Reservation {
+func (f *finder) blocked(node int, from, to job.Time, t *trial) *partition.Reservation {
 	if f.reserved == nil {
 		return nil
 	}
 	for _, r := range f.reserved[node] {
-		if !r.Excludes(own) {
+		if !r.Excludes(t.resv) || r.MaxStartDelay > 0 && f.lendsTo(r, t) {
 			continue
 		}
 		if _, _, ok := r.Occurrence(from, to); ok {

@@ -18,6 +18,8 @@ func (f *finder) never(t *trial) []Why {
 	switch {
 	case len(t.absent) > 0:
 		t.hopeless = []Why{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + strings.Join(t.absent, ",")}}
+	case !f.fitsPool(t):
+		t.hopeless = []Why{{job.ReasonReservation, fmt.Sprintf("it needs more than reservation %s has: ask for less, or have that enlarged", t.resv.Name)}}
 	case f.fitsEmpty(t, t.nodes):
 	case len(t.missing) > 0 && f.fitsEmpty(t, append(append([]int{}, t.nodes...), t.missing...)):
 		t.hopeless = []Why{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + f.names(t.missing)}}
@@ -43,15 +45,20 @@ func (f *finder) fitsEmpty(t *trial, nodes []int) bool {
 	if most := t.mostNodes(); most > 0 && f.fitsKinds(t, most) {
 		return true
 	}
+	f.cands = f.emptyNodes(t, nodes)
+	_, ok := f.choose(t)
+	return ok
+}
+
+// emptyNodes makes candidates without jobs of nodes that begin with those of a trial.
+func (f *finder) emptyNodes(t *trial, nodes []int) []partition.Candidate {
 	cands := make([]partition.Candidate, 0, len(nodes))
 	for k, i := range nodes {
 		h := f.view.Nodes[i].Host
 		required := k < len(t.required) && t.required[k]
 		cands = append(cands, partition.Candidate{Host: h, Free: h.All(), Index: i, Place: f.view.Nodes[i].Place, Required: required})
 	}
-	f.cands = cands
-	_, ok := f.choose(t)
-	return ok
+	return cands
 }
 
 // fitsKinds tries the request on so many empty nodes of each kind.

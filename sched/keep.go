@@ -66,7 +66,11 @@ func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 func (c *cycle) pinNow(task uint32, t *trial, p *pin) (spot, bool) {
 	own := p.trials[0]
 	if p.isDue(c.now, task, t) && !c.guarded(t, &p.kept[0]) {
-		return p.kept[0], c.free(own, &p.kept[0])
+		s, free := p.kept[0], c.free(own, &p.kept[0])
+		if free && t.shortest != 0 {
+			return c.carefully(func() (spot, bool) { return c.lengthened(own, s), true })
+		}
+		return s, free
 	}
 	if t.failed || t.after > c.now {
 		return spot{}, false
@@ -120,7 +124,10 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		return s, true
 	}
 	if better, ok := c.carefully(func() (spot, bool) { return c.sooner(w.trial, own, w.pin.start) }); ok {
-		return better, true
+		s = better
+	}
+	if w.trial.shortest != 0 {
+		return c.carefully(func() (spot, bool) { return c.orShortened(w.trial, s, true) })
 	}
 	return s, true
 }
@@ -150,7 +157,11 @@ func (f *finder) ifSteps(t *trial) (spot, bool) {
 	if f.spent() {
 		return spot{}, false
 	}
-	return f.soonest(t)
+	s, ok := f.soonest(t)
+	if t.shortest != 0 {
+		return f.orShortened(t, s, ok)
+	}
+	return s, ok
 }
 
 // sooner finds an earlier start than a promised one. What the class has looked at
@@ -240,7 +251,7 @@ func (t *trial) isOn(ids []job.NodeID, nodes []PromisedNode) bool {
 func (c *cycle) outsider(t *trial, start job.Time) string {
 	end := endOf(start, t.limit)
 	for _, i := range t.nodes {
-		if r := c.blocked(i, start, end, t.resv); r != nil {
+		if r := c.blocked(i, start, end, t); r != nil {
 			return fmt.Sprintf("reservation %s has node %s", r.Name, c.view.Nodes[i].Host.Node.Name)
 		}
 	}
@@ -366,6 +377,9 @@ func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
 		return
 	}
 	p := Promise{Job: id, Task: task, Start: s.start, Partition: t.part.Name, Licenses: s.licenses, Shape: t.fingerprint()}
+	if t.shortest != 0 && s.limit < t.limit {
+		p.Limit = s.limit
+	}
 	if c.promises != nil {
 		p.Nodes = c.promises.find(id).nodesOf(s)
 	}

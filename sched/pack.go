@@ -43,7 +43,7 @@ func (f *finder) packs(t *trial, s *spot) bool {
 	if f.fleet == nil || len(s.placed) != 1 || len(f.view.Nodes[s.placed[0].At].Host.GPUs) == 0 {
 		return false
 	}
-	return !t.named && !t.need.Whole && !t.need.Alone && !t.part.LLN && t.class.Request.Place.Prefer == "" && !s.pool.hasParts()
+	return !t.named && !t.need.Whole && !t.need.Alone && !t.part.LLN && t.class.Request.Place.Prefer == "" && !s.pool.hasParts() && !t.prefersReserved()
 }
 
 // pack moves a spot that starts now to the best node, of equals the one with the fewest GPUs free.
@@ -134,7 +134,7 @@ func (f *finder) moveTo(t *trial, s *spot, node int, o gres.Option) bool {
 	f.holdings.packing.looks += stepsPerJudgement
 	h := f.view.Nodes[node].Host
 	shares := h.ShardKind() >= 0 && t.need.Shards()
-	if f.blocked(node, s.start, s.end, t.resv) != nil || shares && !f.mayShare(t, node, int(o.Device), s.end) {
+	if f.blocked(node, s.start, s.end, t) != nil || shares && !f.mayShare(t, node, int(o.Device), s.end) {
 		return false
 	}
 	f.cands = f.cands[:0]
@@ -144,7 +144,7 @@ func (f *finder) moveTo(t *trial, s *spot, node int, o gres.Option) bool {
 		return false
 	}
 	if p := &placed[0]; shares {
-		if int64(f.holdings.freeShards(node, int(o.Device))) < p.Devices[h.ShardKind()] {
+		if int64(f.shardsFree(node, int(o.Device), s.start, s.end)) < p.Devices[h.ShardKind()] {
 			return false // the node cuts its GPUs into fewer shards than the first one
 		}
 		p.Shards = h.Shards.Within(int(o.Device), h.Kinds[h.ShardKind()].Index)

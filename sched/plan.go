@@ -289,28 +289,6 @@ func (c *cycle) roomNow(task uint32, t *trial, p *pin) (spot, bool) {
 	return s, fits
 }
 
-// shorter tries a job with --time-min at lower limits: the longest that fits.
-func (f *finder) shorter(t *trial) (spot, bool) {
-	low := t.shortest
-	if low == 0 || low >= t.limit {
-		return spot{}, false
-	}
-	best, ok := f.at(t, f.now, low, false)
-	if !ok {
-		return spot{}, false
-	}
-	high := min(t.limit, low+1<<20)
-	for high-low > 1 {
-		mid := low + (high-low)/2
-		if s, fits := f.at(t, f.now, mid, false); fits {
-			best, low = s, mid
-		} else {
-			high = mid
-		}
-	}
-	return best, true
-}
-
 // wait gives a job that does not start now its verdict, and a planned start while
 // there are still some to give.
 func (c *cycle) wait(w waiter, why Why, s *several) Verdict {
@@ -327,8 +305,9 @@ func (c *cycle) wait(w waiter, why Why, s *several) Verdict {
 	if s != nil {
 		s.looked = append(s.looked, w) // it preempts others when all its partitions were looked at
 	} else if better, ok := c.preemptor.preemptFor(w, first); ok {
-		kept := better
-		first = &kept
+		first = c.keepSpot(&better)
+	} else if better, ok := c.preemptor.preemptLater(w, first); ok {
+		first = c.keepSpot(&better)
 	}
 	var v Verdict
 	if !c.budget.Silent {

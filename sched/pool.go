@@ -94,7 +94,7 @@ const occurrencesKept = 8
 // fillPools makes the pools, and takes what they keep out of the lines.
 func (f *finder) fillPools() {
 	for _, own := range f.view.Reservations {
-		r := own.At(f.now)
+		r := f.asOfNow(own)
 		if r.End != 0 && r.End <= f.now || len(r.Cores)+len(r.Licenses) == 0 {
 			continue
 		}
@@ -141,12 +141,71 @@ func (f *finder) keepPart(at int, r *partition.Reservation, all partition.Room) 
 			left.Devices[k] -= has.Devices[k]
 		}
 		if until := holdEnd(h.Until, f.now); until < end { // then it is the reservation's again
-			f.lines[at].change(until, end, &has, -1)
+			f.keepOn(at, r, until, end, &has)
 		}
 	}
-	f.lines[at].change(max(r.Start, f.now), end, &left, -1)
-	ahead(r, func(from, to job.Time) { f.lines[at].change(from, to, &all, -1) })
+	f.keepOn(at, r, max(r.Start, f.now), end, &left)
+	ahead(r, func(from, to job.Time) { f.keepOn(at, r, from, to, &all) })
 	return left
+}
+
+// keepOn takes room out of a node's line for a reservation, except while the node is under maintenance: the
+// jobs of that may have all of it, and no others any.
+func (f *finder) keepOn(node int, r *partition.Reservation, from, to job.Time, room *partition.Room) {
+	for range occurrencesKept {
+		start, end := f.maintenance(node, r, from, to)
+		if start == never {
+			break
+		}
+		if from < start {
+			f.lines[node].change(from, start, room, -1)
+		}
+		if from = end; from >= to {
+			return
+		}
+	}
+	f.lines[node].change(from, to, room, -1)
+}
+
+// maintenance is the first MAINT reservation of a whole node that goes before another one in a stretch of
+// time. Its start is never if there is none.
+func (f *finder) maintenance(node int, over *partition.Reservation, from, to job.Time) (start, end job.Time) {
+	if start = never; f.reserved == nil {
+		return start, end
+	}
+	for _, r := range f.reserved[node] {
+		if s, e, ok := r.Occurrence(from, to); ok && s < start && r.Maintenance() && r.Excludes(over) {
+			start, end = s, endless(e)
+		}
+	}
+	return start, end
+}
+
+// fitsPool tells whether a job of a trial would have room in a reservation of cores that no other job used. It
+// is true for jobs that are not held to one.
+func (f *finder) fitsPool(t *trial) bool {
+	r := t.resv
+	if !r.Binds() || len(r.Cores) == 0 {
+		return true
+	}
+	idle := pool{parts: map[int]*part{}}
+	for k, id := range r.Nodes {
+		if at, known := f.placeOf(id); known {
+			h := f.view.Nodes[at].Host
+			idle.parts[at] = &part{left: h.Reserved(int(r.Cores[k]), r.GresOf(id)), bound: bindsTo(h, r.GresOf(id))}
+		}
+	}
+	cands := f.emptyNodes(t, slices.Concat(t.nodes, t.missing))
+	for i := range cands {
+		x := &cands[i]
+		x.Free.Devices = slices.Clone(x.Free.Devices)
+		idle.lend(x.Index, &x.Free)
+	}
+	keep := f.cands
+	defer func() { f.cands = keep }()
+	f.cands = cands
+	_, ok := f.choose(t)
+	return ok
 }
 
 // keepLicenses does the same for its licences.

@@ -16,20 +16,23 @@ const maxVictims = 2048
 // victim is a running job that may have to make room: a plain one, or all
 // components of a heterogeneous one, which go together.
 type victim struct {
-	job    *job.Job // component 0 of a heterogeneous job
-	holds  []taken
-	tier   int      // the highest of its components
-	rank   uint64   // the highest priority of their QOS
-	first  uint32   // the highest priority of its components
-	qos    []string // of each component
-	worth  uint64   // CPU milliseconds that would be lost, and a minute of its CPUs for the trouble
-	class  int      // of rank and tier, see classify
-	wanted bool     // some component is to be requeued
-	barred bool     // some component may not be requeued
-	grace  job.Time // milliseconds, the longest of its components
-	stays  bool     // some component is not preempted now
-	gone   bool     // this plan preempts it
-	ends   job.Time // when it would be gone
+	job     *job.Job // component 0 of a heterogeneous job
+	holds   []taken
+	tier    int      // the highest of its components
+	rank    uint64   // the highest priority of their QOS
+	first   uint32   // the highest priority of its components
+	qos     []string // of each component
+	worth   uint64   // CPU milliseconds that would be lost, and a minute of its CPUs for the trouble
+	class   int      // of rank and tier, see classify
+	wanted  bool     // some component is to be requeued
+	barred  bool     // some component may not be requeued
+	grace   job.Time // milliseconds, the longest of its components
+	stays   bool     // some component is ending, or was suspended by somebody
+	exempt  job.Time // until when no rule makes it go; never: the mode of some component is OFF
+	lenders []string // reservations whose nodes it has borrowed
+	notice  job.Time // milliseconds that these give it to go
+	gone    bool     // this plan preempts it
+	ends    job.Time // when it would be gone
 	// suspends: it makes room by standing still, and gives its cores alone. parked: it does
 	// so already.
 	suspends, parked bool
@@ -60,6 +63,7 @@ type preemptor struct {
 	preempted             map[job.ID]bool // victims of this plan
 	without               line            // working memory of tasksWithout
 	yieldLooks, bargained int             // see mostYields, mostBargained
+	foreseen              int             // see mostForeseen
 }
 
 // preempts tells whether the cluster lets jobs make room for others.
@@ -92,12 +96,13 @@ func (pr *preemptor) victims() []*victim {
 				seen[h.Job] = true
 				pr.join(v, h)
 			}
+			pr.noteBorrowed(v, h.Of, i)
 			v.holds = append(v.holds, taken{node: i, room: h.Room, until: holdEnd(h.Until, pr.now), cores: coresOf(&pr.view.Nodes[i], h), several: several})
 		}
 	}
 	pr.running = slices.DeleteFunc(all, func(v *victim) bool {
 		v.settle(pr.now)
-		return v.stays || v.job == nil // without component 0 the others are about to end
+		return v.stays || v.exempt == never && v.lenders == nil || v.job == nil // without component 0 the others are about to end
 	})
 	classify(pr.running)
 	return pr.running
@@ -123,8 +128,11 @@ func (pr *preemptor) join(v *victim, h *Hold) {
 	v.grace = max(v.grace, job.Time(grace)*1000)
 	v.wanted = v.wanted || mode == partition.PreemptRequeue
 	v.barred = v.barred || j.Request == nil || !j.Request.Requeue || j.Request.Interactive
-	v.stays = v.stays || j.State != job.Running && !parked || j.Cancel != nil ||
-		mode == partition.PreemptOff || mode == partition.PreemptUnset || pr.now < j.Times.Start+job.Time(exempt)*1000
+	v.stays = v.stays || j.State != job.Running && !parked || j.Cancel != nil
+	v.exempt = max(v.exempt, j.Times.Start+job.Time(exempt)*1000)
+	if mode == partition.PreemptOff || mode == partition.PreemptUnset {
+		v.exempt = never
+	}
 	if j.Alloc != nil {
 		lost := max(0, pr.now-j.Times.Start)
 		if mode == partition.PreemptSuspend {
@@ -136,10 +144,10 @@ func (pr *preemptor) join(v *victim, h *Hold) {
 
 // settle works out what follows for a victim once all its components are known.
 func (v *victim) settle(now job.Time) {
-	v.ends = second(now + v.grace + overdue)
-	if v.suspends {
-		v.ends = second(now + 1) // when that is committed
+	if v.lenders != nil {
+		v.suspends, v.parked, v.grace = false, false, v.notice
 	}
+	v.ends = v.goneBy(now)
 	if v.parked {
 		v.ends, v.worth = now, 1
 	}
@@ -152,6 +160,14 @@ func (v *victim) settle(now job.Time) {
 			h.room.Cores = 0
 		}
 	}
+}
+
+// goneBy is when a victim has made room if it is preempted at some time.
+func (v *victim) goneBy(preempted job.Time) job.Time {
+	if v.suspends {
+		return second(preempted + 1) // when that is committed
+	}
+	return second(preempted + v.grace + overdue)
 }
 
 // haveSeveral tells whether jobs of a node may have the same cores: some share them, or
@@ -260,10 +276,15 @@ func (pr *preemptor) preemptFor(w waiter, planned *spot) (spot, bool) {
 	if !pr.mayGain(w.job.QOS, w.trial) {
 		return spot{}, false
 	}
+	return pr.replan(w, planned, pr.preempt)
+}
+
+// replan keeps the room that a search finds for a job, in place of where it was planned.
+func (pr *preemptor) replan(w waiter, planned *spot, search func(waiter, *spot) (spot, bool)) (spot, bool) {
 	if planned != nil {
 		pr.take(planned, 1)
 	}
-	s, ok := pr.preempt(w, planned)
+	s, ok := search(w, planned)
 	switch {
 	case ok:
 		pr.take(&s, -1)
@@ -278,16 +299,24 @@ func (pr *preemptor) preemptFor(w waiter, planned *spot) (spot, bool) {
 // in the order of the queue, where that helps. Called when all were looked at, so
 // that nobody is preempted for a job that another partition has room for.
 func (pr *preemptor) preemptInAny(s *several) {
+	if !pr.inAny(s, pr.preemptFor) {
+		pr.inAny(s, pr.preemptLater)
+	}
+}
+
+// inAny plans a job in the first of its partitions where a search finds it room.
+func (pr *preemptor) inAny(s *several, search func(waiter, *spot) (spot, bool)) bool {
 	for _, w := range s.looked {
-		better, ok := pr.preemptFor(w, s.planned)
+		better, ok := search(w, s.planned)
 		if !ok {
 			continue
 		}
 		s.planned = &better
 		s.verdict.Planned, s.verdict.Nodes = better.start, pr.view.nodeIDs(better.placed)
 		pr.give(w.job.ID, w.task, w.trial, &better)
-		return
+		return true
 	}
+	return false
 }
 
 // release gives back what victims would hold after their early ends, or with sign

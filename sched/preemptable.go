@@ -16,12 +16,14 @@ type preemptableKey struct {
 	boots  bool // the job lets its nodes boot: who is suspended would not outlive that
 	// below is the job's priority where the QOS makes that count: who has less makes room.
 	// 0: whoever would for some job.
-	below uint32
+	below  uint32
+	lender string // the job's reservation, if that lends its nodes
 }
 
 // preemptable are the running jobs that jobs of one QOS and tier may preempt.
 type preemptable struct {
 	list    []*victim          // the cheapest first
+	exempt  []*victim          // those that would be in it but for their exempt time
 	left    int                // how many of them this plan has not preempted
 	soonest job.Time           // when the first and the last of them would be gone
 	onNode  map[int][]held     // by place in the view: who holds something of it, the cheapest first
@@ -51,6 +53,9 @@ func (pr *preemptor) preemptableFor(j *job.Job, t *trial, parked bool) *preempta
 
 func (pr *preemptor) preemptableBelow(qos string, t *trial, parked bool, below uint32) *preemptable {
 	key := preemptableKey{qos: qos, tier: pr.view.tier(t.partAt), parked: parked, boots: t.class.Request.Reboot, below: below}
+	if t.resv != nil && t.resv.MaxStartDelay > 0 {
+		key.lender = t.resv.Name
+	}
 	if rule := &pr.view.Policy.Preempt; rule.Type == partition.PreemptByTier {
 		key.qos = ""
 		if !rule.ByPriority {
@@ -75,20 +80,28 @@ func (pr *preemptor) newPreemptable(key preemptableKey) *preemptable {
 	rule := &pr.view.Policy.Preempt
 	byTier := rule.Type == partition.PreemptByTier
 	q := pr.view.qosNamed(key.qos)
-	if !byTier && (q == nil || len(q.Preempt) == 0 && !q.Within && !rule.Within) {
+	if key.lender == "" && !byTier && (q == nil || len(q.Preempt) == 0 && !q.Within && !rule.Within) {
 		return r
 	}
 	stays := func(v *victim) bool {
 		if byTier {
 			return key.tier <= v.tier || key.below != 0 && v.first > key.below
 		}
-		return slices.ContainsFunc(v.qos, func(of string) bool {
+		return q == nil || slices.ContainsFunc(v.qos, func(of string) bool {
 			may, byPriority := q.MakesRoom(of, rule)
 			return !may || byPriority && key.below != 0 && v.first >= key.below
 		})
 	}
 	for _, v := range pr.victims() {
-		if v.gone || key.parked && !v.parked || key.boots && v.suspends || stays(v) {
+		if v.gone || key.parked && !v.parked || key.boots && v.suspends {
+			continue
+		}
+		switch {
+		case slices.Contains(v.lenders, key.lender):
+		case v.exempt == never || stays(v):
+			continue
+		case v.exempt > pr.now:
+			r.exempt = append(r.exempt, v)
 			continue
 		}
 		r.list = append(r.list, v)

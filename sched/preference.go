@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"muster/internal/bitset"
 	"muster/partition"
 	"muster/sched/demand"
 )
@@ -19,6 +20,7 @@ import (
 type preferences struct {
 	weights []int         // where each weight begins in view.Nodes
 	gpus    bool          // some node has GPUs
+	sharded bool          // some node has shards
 	fleet   *demand.Fleet // nil: none has any with numbers
 }
 
@@ -27,6 +29,7 @@ func preferencesOf(v *View) preferences {
 	for i := range v.Nodes {
 		h := v.Nodes[i].Host
 		p.gpus = p.gpus || len(h.GPUs) > 0
+		p.sharded = p.sharded || h.ShardKind() >= 0
 		if i == 0 || h.Node.Weight != v.Nodes[i-1].Host.Node.Weight {
 			p.weights = append(p.weights, i)
 		}
@@ -47,6 +50,31 @@ func (f *finder) byPreference(t *trial) {
 	slices.SortStableFunc(f.cands, func(a, b partition.Candidate) int {
 		return cmp.Or(cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight), cmp.Compare(a.Host.GPUsIn(&a.Free), b.Host.GPUsIn(&b.Free)))
 	})
+}
+
+// prefersReserved tells whether the reservation of a trial has nodes, and lets its jobs have others, too.
+func (t *trial) prefersReserved() bool {
+	return t.resv != nil && len(t.resv.Nodes) > 0 && !t.resv.BindsNodes()
+}
+
+// chooseReservedFirst is choose within the reservation if that suffices, else with its nodes ahead of the
+// others: what its jobs leave of it nobody else can have.
+func (f *finder) chooseReservedFirst(t *trial) ([]partition.Placed, bool) {
+	var reserved bitset.Set
+	for _, id := range t.resv.Nodes {
+		reserved.Add(int(id))
+	}
+	outside := func(x partition.Candidate) bool { return !x.Required && !reserved.Has(int(x.Host.Node.ID)) }
+	all := f.cands
+	slices.SortStableFunc(all, func(a, b partition.Candidate) int { return cmp.Compare(bit(outside(a), 0), bit(outside(b), 0)) })
+	if within := slices.IndexFunc(all, outside); within > 0 && !t.need.Grows() {
+		f.cands = all[:within]
+		if placed, ok := f.choose(t); ok {
+			return placed, true
+		}
+		f.cands = all
+	}
+	return f.choose(t)
 }
 
 // preferred goes through the numbers of first candidates that are all preferred to those behind

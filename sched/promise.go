@@ -16,7 +16,8 @@ type Promise struct {
 	Partition string
 	Nodes     []PromisedNode
 	Licenses  []job.License
-	Shape     uint64 // of the request and the rules that it was made for
+	Shape     uint64      // of the request and the rules that it was made for
+	Limit     job.Minutes // of a job that is to start with less than its time limit (--time-min), else 0
 }
 
 // PromisedNode is what a promise takes of one node.
@@ -281,7 +282,8 @@ func (c *cycle) pinTrial(x Part, p *Promise, part int) (*trial, string) {
 // pinSpot is the room of a promise, which both pictures must have. When it is
 // called the free picture has only what runs.
 func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
-	s := spot{start: start, limit: t.limit, end: endOf(start, t.limit), licenses: p.Licenses}
+	limit := p.limitFrom(start, t.from.shortest, t.limit)
+	s := spot{start: start, limit: limit, end: endOf(start, limit), licenses: p.Licenses}
 	if t.resv.Binds() && t.resv.End != 0 && s.end > t.resv.End {
 		if s.limit = job.Minutes(max(0, t.resv.End-start) / 60000); s.limit == 0 {
 			return s, "reservation " + t.resv.Name + " ends before it"
@@ -313,10 +315,13 @@ func (f *finder) free(t *trial, s *spot) bool {
 	var room partition.Room
 	for i := range s.placed {
 		p := &s.placed[i]
-		if f.blocked(p.At, s.start, s.end, t.resv) != nil {
+		if f.blocked(p.At, s.start, s.end, t) != nil {
 			return false
 		}
 		f.line(p.At).least(s.start, s.end, &room)
+		if f.sharded && t.need.Shards() && !t.need.Whole && f.view.Nodes[p.At].Host.ShardKind() >= 0 {
+			f.onOneGPU(t, p.At, s.start, s.end, &room)
+		}
 		if !holds(&room, &p.Room, t.need.Track) {
 			return false
 		}

@@ -80,7 +80,8 @@ func newQuickPlan(c *cycle, order []entry) *quickPlan {
 // keepOf notes how long a promise is for, if the job has one in the partition.
 func (k *quickPlan) keepOf(j *job.Job, part int) {
 	if i, has := k.of[j.ID]; has && part >= 0 && k.list[i].part < 0 && k.view.Partitions[part].Name == k.list[i].Partition {
-		k.list[i].part, k.list[i].limit = part, k.view.Partitions[part].Limit(j.Request)
+		x := &k.list[i]
+		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), j.Request.Timing.MinLimit, k.view.Partitions[part].Limit(j.Request))
 		k.known++
 	}
 }
@@ -233,6 +234,9 @@ func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) 
 	s := own.spot
 	s.start, s.end = k.now, endOf(k.now, s.limit)
 	if k.free(t, &s) {
+		if own.Limit != 0 {
+			s = k.lengthened(t, s)
+		}
 		if k.startIn(j, task, t, &s, own) {
 			return true, false
 		}

@@ -210,7 +210,7 @@ func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Wh
 	var next *partition.Reservation
 	denied := ""
 	for _, r := range c.view.Reservations {
-		if !slices.Contains(names, r.Name) || r.End != 0 && r.End <= c.now {
+		if !slices.Contains(names, r.Name) || r.End != 0 && r.End <= c.now && !r.Recurs() {
 			continue
 		}
 		if who := askerOf(j); !r.MayUse(&who) {

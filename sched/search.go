@@ -209,7 +209,7 @@ func (f *finder) nodeReady(t *trial, node int, from, length job.Time) job.Time {
 		if start == never {
 			return never
 		}
-		r := f.blocked(node, start, plus(start, length), t.resv)
+		r := f.blocked(node, start, plus(start, length), t)
 		if r == nil || t.resv != nil {
 			return start
 		}
@@ -245,6 +245,9 @@ func (f *finder) changeAfter(t *trial, from job.Time) job.Time {
 // takeFree changes the free picture alone.
 func (f *finder) takeFree(s *spot, sign int) {
 	f.taken++
+	if f.sharded && s.start > f.now {
+		f.book(s, sign)
+	}
 	for i := range s.placed {
 		p := &s.placed[i]
 		f.lines[p.At].change(s.start, s.end, &p.Room, sign)

@@ -66,12 +66,12 @@ func (f *finder) mayShare(t *trial, node, gpu int, to job.Time) bool {
 	return f.room.Devices[f.view.Nodes[node].Host.KindOfShared(gpu)] > 0
 }
 
-// onOneGPU bounds the shards that are free from now up to a time by those of one GPU.
-func (f *finder) onOneGPU(t *trial, node int, to job.Time, free *partition.Room) {
+// onOneGPU bounds the shards that are free over a stretch of time by those of one GPU.
+func (f *finder) onOneGPU(t *trial, node int, from, to job.Time, free *partition.Room) {
 	h := f.view.Nodes[node].Host
 	most := 0
 	for gpu := range h.Shards.GPUs {
-		if n := f.holdings.freeShards(node, gpu); n > most && f.mayShare(t, node, gpu, to) {
+		if n := f.shardsFree(node, gpu, from, to); n > most && (from > f.now || f.mayShare(t, node, gpu, to)) {
 			most = n
 		}
 	}
@@ -82,10 +82,12 @@ func (f *finder) onOneGPU(t *trial, node int, to job.Time, free *partition.Room)
 func (f *finder) offerShards(t *trial, s *spot) {
 	for i := range s.placed {
 		p := &s.placed[i]
-		shards := &f.view.Nodes[p.At].Host.Shards
+		h := f.view.Nodes[p.At].Host
+		shards := &h.Shards
 		p.Shards = &bitset.Set{}
 		for gpu := range shards.GPUs {
-			if f.mayShare(t, p.At, gpu, s.end) {
+			enough := t.need.Whole || int64(f.shardsFree(p.At, gpu, s.start, s.end)) >= p.Devices[h.ShardKind()]
+			if enough && f.mayShare(t, p.At, gpu, s.end) {
 				p.Shards.AddRange(gpu*shards.Per, (gpu+1)*shards.Per)
 			}
 		}

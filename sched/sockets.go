@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/gres"
@@ -23,12 +24,11 @@ func (f *finder) socketRoom(t *trial, node int, from job.Time) *partition.Socket
 	for _, list := range [...][]Hold{n.Holds, f.holdings.begun[node]} {
 		for i := range list {
 			h := &list[i]
-			v := f.released[h.Job]
-			yields := v != nil && v.ends <= from
-			if holdEnd(h.Until, f.now) <= from || yields && !v.suspends {
+			cores, devices := f.stillHas(h, from)
+			if !devices {
 				continue
 			}
-			if !yields {
+			if cores {
 				busy.Union(h.Share.Cores)
 			}
 			for k := range h.Share.Devices {
@@ -39,13 +39,26 @@ func (f *finder) socketRoom(t *trial, node int, from job.Time) *partition.Socket
 	return n.Host.SocketRoom(busy, held)
 }
 
+// stillHas tells whether a running job has its cores, and its devices, at a later time.
+func (f *finder) stillHas(h *Hold, at job.Time) (cores, devices bool) {
+	if holdEnd(h.Until, f.now) <= at {
+		return false, false
+	}
+	if h.Of != nil {
+		if v := f.released[cmp.Or(h.Of.Het.Leader, h.Job)]; v != nil && v.ends <= at {
+			return false, v.suspends
+		}
+	}
+	return true, true
+}
+
 // noteReleased notes that the lines count a victim as gone, or with sign -1 that they no longer do.
 func (f *finder) noteReleased(v *victim, sign int) {
 	if f.released == nil {
 		f.released = map[job.ID]*victim{}
 	}
 	for k := range v.holds {
-		if h := &v.holds[k]; f.view.Nodes[h.node].Host.Sockets != nil && sign > 0 {
+		if h := &v.holds[k]; (f.sharded || f.view.Nodes[h.node].Host.Sockets != nil) && sign > 0 {
 			f.released[v.job.ID] = v
 		}
 	}
@@ -54,9 +67,9 @@ func (f *finder) noteReleased(v *victim, sign int) {
 	}
 }
 
-// noteBegun notes what a start has of a node's sockets, and until when.
+// noteBegun notes what a start has of a node's sockets or shards, and until when.
 func (hd *holdings) noteBegun(node int, share *job.Share, end job.Time) {
-	if hd.view.Nodes[node].Host.Sockets == nil {
+	if h := hd.view.Nodes[node].Host; h.Sockets == nil && h.ShardKind() < 0 {
 		return
 	}
 	if hd.begun == nil {

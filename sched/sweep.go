@@ -26,10 +26,10 @@ func (b *Budget) gridNodes() int {
 // all of its nodes instead.
 func (f *finder) onGrid(t *trial) {
 	n := t.need
-	t.anywhere = t.class.Features != nil && t.class.Features.Plain() && !t.part.LLN && !n.Contiguous && !n.Spread && !n.SocketBound() &&
+	t.anywhere = t.class.Features != nil && t.class.Features.Plain() && !t.part.LLN && !n.Contiguous && !n.Spread && !n.SocketBound() && !t.mayBorrow() &&
 		len(n.Counts) == 0 && !t.strict() && len(n.Gres.Job) == 0 && (n.Fewest || n.MaxNodes <= max(1, n.MinNodes)) && !n.PicksType(t.hosts)
 	t.plain = t.anywhere && !t.spreads()
-	if f.grid == nil || t.resv != nil || t.named || !t.rising || t.class.Request.Place.Prefer != "" || t.high < 0 || t.apart() || n.SocketBound() {
+	if f.grid == nil || t.resv != nil || t.named || !t.rising || t.class.Request.Place.Prefer != "" || t.high < 0 || t.apart() || n.SocketBound() || t.mayBorrow() {
 		return
 	}
 	g := f.grid
@@ -204,7 +204,7 @@ func (f *finder) stays(t *trial, node int, from, to job.Time) bool {
 		f.nextColumn = min(f.nextColumn, f.grid.from(at))
 		return false
 	}
-	if f.others.Has(node) || f.blocked(node, from, to, t.resv) != nil {
+	if f.others.Has(node) || f.blocked(node, from, to, t) != nil {
 		f.nextColumn = 0 // what else keeps the job off may change at any time
 		return false
 	}

@@ -158,7 +158,7 @@ func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]partitio
 		return nil, false
 	}
 	for k, i := range t.nodes {
-		if f.others.Has(i) || !ignoreResv && f.blocked(i, from, to, t.resv) != nil {
+		if f.others.Has(i) || !ignoreResv && f.blocked(i, from, to, t) != nil {
 			if t.required[k] {
 				return nil, false
 			}
@@ -170,6 +170,9 @@ func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]partitio
 		f.idleLeaves(t, from, to)
 	}
 	f.byPreference(t)
+	if t.prefersReserved() {
+		return f.chooseReservedFirst(t)
+	}
 	return f.choose(t)
 }
 
@@ -237,8 +240,8 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 			x.Free.Devices[k] = max(0, n)
 		}
 	}
-	if x.Host.ShardKind() >= 0 && from <= f.now && t.need.Shards() && !t.need.Whole {
-		f.onOneGPU(t, node, to, &x.Free)
+	if x.Host.ShardKind() >= 0 && t.need.Shards() && !t.need.Whole {
+		f.onOneGPU(t, node, from, to, &x.Free)
 	}
 	if p := f.poolOf(t); p.hasParts() {
 		p.lend(node, &x.Free)

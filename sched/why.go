@@ -107,7 +107,7 @@ func (r *reasons) keptForOthers(t *trial, end job.Time) Why {
 		return Why{}
 	}
 	for _, i := range t.nodes {
-		switch resv := r.blocked(i, r.now, end, t.resv); {
+		switch resv := r.blocked(i, r.now, end, t); {
 		case resv == nil:
 		case resv.Maintenance():
 			return Why{job.ReasonReqNodeNotAvail, "Reserved for maintenance"}
@@ -139,7 +139,7 @@ func (r *reasons) onlyReserved(t *trial, end job.Time) bool {
 		for word := t.low; word <= t.high && !any; word++ {
 			for set := r.asideRoom(t, word, end); set != 0 && !any; {
 				i := word*64 + lowest(&set)
-				any = r.blocked(i, r.now, end, t.resv) != nil && r.hasRoom(t, i, end)
+				any = r.blocked(i, r.now, end, t) != nil && r.hasRoom(t, i, end)
 			}
 		}
 		r.cands = r.cands[:0]
@@ -209,7 +209,7 @@ func (r *reasons) room(t *trial, end job.Time) (free, cpus int) {
 			pool.lend(i, &t.room)
 		}
 		t.room.Sockets = r.socketRoom(t, i, r.now)
-		if r.blocked(i, r.now, end, t.resv) == nil && n.Capacity(h, &t.room, least, &t.cost) >= least {
+		if r.blocked(i, r.now, end, t) == nil && n.Capacity(h, &t.room, least, &t.cost) >= least {
 			free++
 			cpus += t.room.Cores * h.Threads
 		}

@@ -112,7 +112,7 @@ func (pr *preemptor) tasksWithout(t *trial, node int, gone []held, want int) int
 	for _, h := range gone {
 		ready = max(ready, h.ends)
 	}
-	if len(gone) > 0 && (gone[0].several || t.need.SocketBound()) { // it matters which cores they have
+	if len(gone) > 0 && (gone[0].several || t.need.SocketBound() || pr.sharded && t.need.Shards()) { // it matters which cores or GPUs they have
 		list := make([]*victim, len(gone))
 		for i, h := range gone {
 			list[i] = h.victim
@@ -137,7 +137,7 @@ func (pr *preemptor) tasksWithout(t *trial, node int, gone []held, want int) int
 // tasksFrom is how many tasks of a job, up to want, have room on a node from a moment on.
 func (pr *preemptor) tasksFrom(t *trial, node int, from job.Time, want int) int {
 	end := endOf(from, t.limit)
-	if pr.blocked(node, from, end, t.resv) != nil {
+	if pr.blocked(node, from, end, t) != nil {
 		return 0
 	}
 	pr.cands = pr.cands[:0]

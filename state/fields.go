@@ -9,7 +9,8 @@ import "muster/internal/wire"
 //
 //	1: Ranges of StepEnd; Last in the Waits of Start
 //	2: QOSTier in the Priority of Configure
-//	3: UserTop there, and Roles in the Gres of its nodes; Nice of Reprioritize; Limit of Promise
+//	3: UserTop there, and Roles in the Gres of its nodes; Nice of Reprioritize; Limit of Promise;
+//	   MaxStartDelay of Reservation
 const Fields = 3
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
@@ -22,7 +23,7 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		if known >= 1 {
 			return e
 		}
-	case KindConfigure, KindReprioritize, KindPromise:
+	case KindConfigure, KindReprioritize, KindPromise, KindReservation:
 	default:
 		return e
 	}
@@ -37,6 +38,8 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		for i := range c.List {
 			c.List[i].SetNice, c.List[i].Nice = false, 0
 		}
+	case *Reservation:
+		c.Value.MaxStartDelay = 0
 	case *Promise:
 		for i := range c.Set {
 			c.Set[i].Limit = 0

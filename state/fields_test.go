@@ -43,6 +43,7 @@ func TestOnlyNewerFieldsAreLeftOut(t *testing.T) {
 	for _, x := range []struct{ full, older Command }{
 		{configure(true, gres.NIC{Name: "eth0"}), configure(false)},
 		{&Reprioritize{List: []Priority{{Job: 7, SetNice: true, Nice: -1}}}, &Reprioritize{List: []Priority{{Job: 7}}}},
+		{&Reservation{Value: partition.Reservation{MaxStartDelay: 60}}, &Reservation{}},
 		{&Promise{Set: []Planned{{Job: 7, Limit: 5}}}, &Promise{Set: []Planned{{Job: 7}}}},
 	} {
 		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})

@@ -172,7 +172,7 @@ func (m *Machine) mayStart(r *jobRow, c *Start) string {
 	if p.State == partition.PartitionDown || p.State == partition.PartitionInactive {
 		return fmt.Sprintf("partition %s starts nothing now", p.Name)
 	}
-	if why := m.mayReserve(c); why != "" {
+	if why := m.mayReserve(r.Request, c); why != "" {
 		return why
 	}
 	if why := m.mayBelong(r, c); why != "" {
@@ -207,7 +207,7 @@ func (m *Machine) mayStart(r *jobRow, c *Start) string {
 
 // mayReserve checks reservations: that of the start must hold now, have all the
 // nodes, and outlast nothing; nodes that others hold now are not free.
-func (m *Machine) mayReserve(c *Start) string {
+func (m *Machine) mayReserve(q *job.Request, c *Start) string {
 	in := m.work.Reservation(c.Alloc.Reservation)
 	for _, v := range m.work.reservations {
 		now := v.Active(m.work.now)
@@ -215,7 +215,7 @@ func (m *Machine) mayReserve(c *Start) string {
 		if own && !now && v.Binds() {
 			return fmt.Sprintf("reservation %s does not hold now", v.Name)
 		}
-		if !own && (!now || !v.Excludes(in)) {
+		if !own && (!now || !v.Excludes(in) || in == nil && v.LendsTo(q)) {
 			continue
 		}
 		for i := range c.Alloc.Nodes {

@@ -132,10 +132,15 @@ func Reservation(v *partition.Reservation, nodes []string) []Field {
 	for _, l := range v.Licenses {
 		licenses = append(licenses, l.Name+":"+Number(l.Count))
 	}
+	delay := ""
+	if v.MaxStartDelay > 0 {
+		delay = Number(v.MaxStartDelay) + "s"
+	}
 	return []Field{
 		{"StartTime", Time(v.Start)}, {"EndTime", Time(v.End)}, {"Nodes", hostlist.Compress(nodes)}, {"Users", List(v.Users)},
 		{"Accounts", List(v.Accounts)}, {"Groups", List(v.Groups)}, {"QOS", List(v.QOS)}, {"PartitionName", v.Partition},
 		{"Flags", List(v.Flags)}, {"Features", v.Features}, {"CoreCnt", Number(v.CoreCount)}, {"Licenses", List(licenses)}, {"Comment", v.Comment},
+		{"MaxStartDelay", delay},
 	}
 }
 

@@ -37,7 +37,6 @@ func RefusedFields(e Entity) []RefusedField {
 	case UpdateReservation:
 		return []RefusedField{
 			{"AllowedPartitions", "PartitionName says of which partition the nodes are"}, {"BurstBuffer", "there are no burst buffers here"},
-			{"MaxStartDelay", "reservations have no latest start"},
 		}
 	}
 	return nil

@@ -107,7 +107,7 @@ func reservations(_ context.Context, core service.Core, r *service.Request) erro
 		}
 		res = res.At(core.Now())
 		rec := api.ReservationRecord{
-			Name: res.Name, Start: res.Start, End: res.End, Users: res.Users, Accounts: res.Accounts,
+			Name: res.Name, Start: res.Start, End: res.End, Users: res.Users, Accounts: res.Accounts, MaxStartDelay: res.MaxStartDelay,
 			Partition: res.Partition, Flags: res.Flags, Features: res.Features, Licenses: res.Licenses, Comment: res.Comment, Groups: res.Groups, QOS: res.QOS,
 		}
 		var names []string

@@ -2,6 +2,7 @@ package reservation
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -147,6 +148,9 @@ func (u *reservationUpdate) command(action string, names []string, fields []api.
 	if err := u.settle(); err != nil {
 		return nil, err
 	}
+	if v := &u.value; v.MaxStartDelay > 0 && (len(v.Cores) > 0 || len(v.Nodes) == 0) {
+		return nil, &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextNotSupported, Hint: "only whole nodes are lent: reserve some, or leave MaxStartDelay out"}
+	}
 	return &state.Reservation{Create: u.create, Value: u.value}, nil
 }
 
@@ -173,6 +177,8 @@ func (u *reservationUpdate) set(f api.Pair) error {
 		return nil
 	case "Duration":
 		return u.setDuration(f)
+	case "MaxStartDelay":
+		return u.setMaxStartDelay(f.Value)
 	case "Skip":
 		return u.skip()
 	case "Users":
@@ -226,6 +232,16 @@ func (u *reservationUpdate) set(f api.Pair) error {
 		return u.setTRESPerNode(f.Value)
 	}
 	return api.Invalid("Update of this parameter is not supported: " + f.Name + "=" + f.Value)
+}
+
+// setMaxStartDelay reads minutes or a time.
+func (u *reservationUpdate) setMaxStartDelay(text string) error {
+	seconds, err := slurm.ParseSeconds(text)
+	if err != nil || seconds < 0 || seconds > math.MaxInt32 {
+		return api.Invalid("scontrol: error: Invalid duration MaxStartDelay=" + text + u.none())
+	}
+	u.value.MaxStartDelay = uint32(seconds)
+	return nil
 }
 
 // setDuration reads minutes or a time; += and -= change it.

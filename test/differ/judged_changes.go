@@ -37,7 +37,7 @@ func judgedChanges() []entry {
 		{where: "code|stderr|record:Exclusive", key: `partition: .*exclusivetopo=yes`, reason: "no job has a part of the network for itself: refused by name"},
 		{where: "code|stderr|record:(AllocNodes|CpuBind|JobDefaults|MaxCPUsPerSocket|OverTimeLimit)", key: `partition: .*(allocnodes|cpubind|jobdefaults|maxcpuspersocket|overtimelimit)=.*`,
 			reason: "partitions have no setting of that kind: refused by name"},
-		{where: "code|stderr|stdout|record:.*", key: `(new )?reservation: .*(tres=cpu=4|maxstartdelay=60)`, reason: "reservations are of nodes and licences, and have no latest start: refused by name"},
+		{where: "code|stderr|stdout|record:.*", key: `(new )?reservation: .*tres=cpu=4`, reason: "reservations are of nodes and licences: refused by name"},
 		{where: "code|stderr|stdout|record:.*", key: `reservation: .* nodes=`, reason: "a reservation keeps its nodes until others are named, or it is deleted"},
 		{where: "code|stderr|record:line0", key: `node: .*state=noresp`, reason: "a node that answers is not marked as one that does not"},
 		{where: "code", key: `array: scancel .*\[1-6:2\].*`, reason: "a list of tasks may have a step"},

@@ -35,6 +35,8 @@ func features() map[string]feature {
 		"reserved nodes":   {reserve: "Nodes=a[1-2],t1"},
 		"reserved cores":   {reserve: "Nodes=a2 CoreCnt=4"},
 		"reserved licence": {reserve: "Nodes=s1 Licenses=foo:3"},
+		"time to spare":    {reserve: "Nodes=ALL", options: []options{{"time-min": 1}}},
+		"exempt time":      {conf: preempt + `preempt_exempt_time = "5m"` + other + `priority_tier = 2`, options: inOther, overtaking: true},
 		"components":       {hetero: true},
 		"balanced":         {conf: `order = "balanced"`, overtaking: true},
 		"requeue":          {conf: preempt + other + `priority_tier = 2`, options: inOther, overtaking: true},

@@ -93,6 +93,7 @@ type site struct {
 	asked  map[string]options // by the names of the jobs
 	// overtaking: later jobs may go ahead, so that not all have a planned start, nor keep it.
 	overtaking bool
+	toTheLimit bool // no job ends early
 }
 
 func newSite(t *testing.T, threads uint64, topology, more string) *site {
@@ -164,7 +165,7 @@ func (s *site) minute() {
 	s.Time += 60_000 - s.Time%60_000
 	for _, j := range slices.Collect(s.Root().Holding()) {
 		j = s.Root().Job(j.ID) // components end with the first one
-		early := (job.Time(j.ID)+s.Time/60_000)%17 == 0
+		early := !s.toTheLimit && (job.Time(j.ID)+s.Time/60_000)%17 == 0
 		ends := j.Cancel != nil || j.State.Ended() || j.State == job.Running && (early || j.Times.LimitEnd <= s.Time)
 		for i := 0; ends && i < len(j.Alloc.Nodes); i++ {
 			n := &j.Alloc.Nodes[i]

@@ -2,6 +2,7 @@ package requests
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"muster/job"
@@ -79,4 +80,65 @@ func TestPreemptionWithinAReservation(t *testing.T) {
 			t.Errorf("%s: the urgent job is %v, the one outside %v", mode, a, b)
 		}
 	}
+}
+
+func TestFlexibleJobsPreferTheirReservation(t *testing.T) {
+	for _, fields := range []string{"Flags=FLEX", "Flags=FLEX CoreCnt=4", "Flags=ANY_NODES"} {
+		s := newPair(t, "")
+		s.reserve("r", "Nodes=n2 "+fields)
+		s.sbatch("time=5 gres=gpu:1 nodelist=n1") // packing would fill this one up
+		for _, want := range []string{"n2", "n1"} {
+			if j := s.sbatch("time=5 reservation=r gres=gpu:3"); j.Alloc.Nodes[0].Name != want {
+				t.Errorf("%s: job %d runs on %s, want %s", fields, j.ID, j.Alloc.Nodes[0].Name, want)
+			}
+		}
+	}
+}
+
+func TestMaintenanceGoesBeforeReservedCores(t *testing.T) {
+	onBothSearches(t, "", func(t *testing.T, s *site) {
+		s.reserve("cores", "Nodes=n1 CoreCnt=4")
+		s.reserveAt(s.Time, "work", "Nodes=n1 Flags=MAINT Duration=10")
+		inCores, outside := s.sbatch("time=5 reservation=cores ntasks=4"), s.sbatch("time=5 nodelist=n1 nodes=1 ntasks=5")
+		if inCores.State != job.Pending {
+			t.Error("a job runs during maintenance")
+		}
+		s.plannedIn(outside.ID, 30)
+		s.runsAfter(s.sbatch("time=5 reservation=work ntasks=8").ID, 0)
+		s.runsAfter(inCores.ID, 11)
+	})
+}
+
+func TestAJobLargerThanItsReservedCoresIsToldSo(t *testing.T) {
+	s := newPair(t, "")
+	s.reserve("r", "Nodes=n1 CoreCnt=2")
+	id := s.sbatch("time=5 reservation=r ntasks=3").ID
+	why := s.feed.Update(s.Root()).Plan(s.Time, s.budget).Verdicts[0].Reasons[0]
+	if why.Reason != job.ReasonReservation || !strings.Contains(why.Detail, "more than reservation r") {
+		t.Errorf("it waits for %+v", why)
+	}
+	if _, err := s.Reserve(t, "update", "r", "CoreCnt=4"); err != nil {
+		t.Fatal(err)
+	}
+	s.runsAfter(id, 1)
+}
+
+func TestAReservationLendsItsNodes(t *testing.T) {
+	const conf = "preempt = \"qos\"\npreempt_exempt_time = \"1h\""
+	onBothSearches(t, conf, func(t *testing.T, s *site) {
+		s.reserve("r", "Nodes=ALL MaxStartDelay=2")
+		for _, line := range []string{"", "signal=USR1@60", "signal=R:USR1@121"} {
+			if j := s.sbatch("time=20 " + line); j.State != job.Pending {
+				t.Errorf("%q: runs on reserved nodes", line)
+			}
+		}
+		const borrower = "time=10 nodes=2 exclusive signal=R:USR1@90"
+		s.runsAfter(s.sbatch(borrower).ID, 0)
+		s.sbatch(borrower) // ahead in the queue
+		id := s.enqueue("time=15 reservation=r")
+		if list := s.feed.Update(s.Root()).Plan(s.Time, s.budget).Preempt; len(list) != 1 || list[0].Grace != 90 {
+			t.Errorf("preempted: %+v, want one job with 90 s to go", list)
+		}
+		s.runsAfter(id, 2)
+	})
 }

@@ -149,3 +149,21 @@ func TestAQueueWithSocketsRunsToItsEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestBoundGPUsAreSplitUnevenlyIfNeedBe(t *testing.T) {
+	for _, c := range []struct{ busy, line string }{
+		{"", "gpus=3 ntasks=12 nodes=2"},
+		{"nodelist=n1 cpus-per-task=4", "gpus=3 ntasks=12"},
+		{"nodelist=n1 cpus-per-task=6", "gpus=3 ntasks=10 nodes=2"},
+		{"nodelist=n2 cpus-per-task=6", "gpus=3 ntasks=10 nodes=2"},
+		{"nodelist=n1 cpus-per-task=7", "gpus=3 ntasks=7 nodes=2"},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			s := newSocketPair(t, "")
+			if c.busy != "" {
+				s.sbatch(c.busy)
+			}
+			s.checkSockets(s.sbatch(c.line + enforce))
+		})
+	}
+}

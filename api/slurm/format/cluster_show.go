@@ -210,7 +210,11 @@ func AppendReservation(dst []byte, x *Context, r *api.ReservationRecord, oneLine
 	w.next("AllowedPartitions", null).and("QOS", listOr(r.QOS, null))
 	w.next("Users", listOr(r.Users, null)).and("Groups", listOr(r.Groups, null)).and("Accounts", listOr(r.Accounts, null)).and("Licenses", orNull(Licenses(r.Licenses))).
 		and("State", ReservationState(x, r)).and("BurstBuffer", null)
-	w.next("MaxStartDelay", null)
+	delay := null
+	if r.MaxStartDelay > 0 {
+		delay = string(slurm.AppendSpan(nil, int64(r.MaxStartDelay)))
+	}
+	w.next("MaxStartDelay", delay)
 	if r.Comment != "" {
 		w.next("Comment", r.Comment)
 	}

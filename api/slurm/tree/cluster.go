@@ -285,7 +285,7 @@ func Reservations(w *Writer, list *api.ReservationList) {
 				w.Texts("flags", r.Flags)
 				w.Text("groups", "")
 				w.Text("licenses", format.Licenses(r.Licenses))
-				w.Int("max_start_delay", 0)
+				w.Int("max_start_delay", int64(r.MaxStartDelay))
 				w.Text("name", r.Name)
 				w.Int("node_count", int64(r.NodeCount))
 				w.Text("node_list", r.Nodes)

@@ -1,0 +1,79 @@
+package due
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"muster/api"
+	"muster/ctld/admit"
+	"muster/ctld/reservation"
+	"muster/job"
+	"muster/sched"
+	"muster/sched/feed"
+	"muster/state"
+	"muster/test/calls"
+)
+
+// Admission, planner and state go through nine days and a change of daylight saving, hour by hour. Jobs of
+// the reservation start at 8 on its days, and one that is longer than the time between never does.
+func TestJobsFollowARecurringReservation(t *testing.T) {
+	const file = "time_zone = \"Europe/Berlin\"\n[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = 100\n[[partition]]\nname = \"main\"\n"
+	zone, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		t.Skip("this machine has no tzdata: ", err)
+	}
+	for _, friday := range []time.Time{time.Date(2037, 3, 27, 8, 0, 0, 0, zone), time.Date(2037, 10, 23, 8, 0, 0, 0, zone)} {
+		for flag, days := range map[string][]int{"DAILY": {0, 1, 2, 3, 4, 5, 6, 7, 8}, "WEEKLY": {0, 7}, "WEEKDAY": {0, 3, 4, 5, 6, 7}} {
+			c := calls.OfFile(t, file, admit.Methods(), reservation.Methods())
+			c.Time = job.TimeOf(friday.Add(-time.Hour))
+			if _, err := c.Reserve(t, "create", "r", "Nodes=n1", "Users=-root", "Duration=60", "Flags="+flag, fmt.Sprint("StartTime=", friday.Unix())); err != nil {
+				t.Fatal(err)
+			}
+			submit := func(in string, limit job.Minutes) {
+				if _, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Reservation, j.Request.Timing.Limit = in, limit }); err != nil {
+					t.Fatal(err)
+				}
+			}
+			submit("", 8*24*60)
+			var got, want []string
+			for _, day := range days {
+				submit("r", 30)
+				want = append(want, friday.AddDate(0, 0, day).String())
+			}
+			for hour := range time.Duration(9*24 - 2) {
+				if now := friday.Add(hour * time.Hour); startsAt(t, c, job.TimeOf(now)) {
+					got = append(got, now.String())
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%s: jobs start at\n%q, want\n%q", flag, got, want)
+			}
+		}
+	}
+}
+
+// startsAt ends the jobs that run and tells whether another starts. A plan may come before the
+// reservation is moved on, so there is one before and one after.
+func startsAt(t *testing.T, c *calls.Core, now job.Time) (started bool) {
+	c.Time = now
+	for _, j := range slices.Collect(c.Root().Holding()) {
+		c.Must(t, &state.Report{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: now})
+	}
+	v := &reserving{log: slog.New(slog.DiscardHandler)}
+	for range 2 {
+		plan := feed.New().Update(c.Root()).Plan(c.Time, sched.Budget{})
+		started = started || len(plan.Starts) > 0
+		for _, verdict := range plan.Verdicts {
+			if why := verdict.Reasons[0]; why.Reason == job.ReasonReservationDeleted {
+				t.Fatalf("job %d is told: %s", verdict.Job, why.Detail)
+			}
+		}
+		for _, cmd := range append(feed.Commands(plan, c.Root()), v.due(c.Root(), c.Time)...) {
+			c.Must(t, cmd)
+		}
+	}
+	return started
+}

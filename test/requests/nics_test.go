@@ -1,0 +1,40 @@
+package requests
+
+import (
+	"strings"
+	"testing"
+
+	"muster/conf"
+	"muster/gres/topo"
+	"muster/state"
+)
+
+const nodeWithCards = "[[node]]\nnames = \"g1\"\ncpus = 4\nmemory = 8000\n"
+
+// A job on one node leaves the GPU near the fabric to jobs that span nodes.
+func TestGPUsAreChosenByDeclaredRoles(t *testing.T) {
+	m, err := topo.Read([]byte("\tGPU0\tGPU1\tmlx5_0\tmlx5_1\nGPU0\tX\tSYS\tPIX\tSYS\nGPU1\tSYS\tX\tSYS\tPIX\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for lines, want := range map[string]int{"": 0, `nics = { storage = "mlx5_1" }`: 1, "gres = [\"gpu:2\"]\nnics = { fabric = \"mlx5_[0]\" }": 1} {
+		s, c := newPair(t, nodeWithCards+lines), &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
+		c.Gres.Gres = m.Inventory
+		s.Must(t, c)
+		if got := s.sbatch("nodelist=g1 gres=gpu:1").Alloc.Nodes[0].Devices[0].Index; !got.Has(want) {
+			t.Errorf("%q: GPU %v, want %d", lines, got.Slice(), want)
+		}
+	}
+}
+
+func TestBadCardsAndPagesAreRefused(t *testing.T) {
+	for line, want := range map[string]string{
+		`nics = { fast = "a" }`:                        "no role",
+		`nics = { fabric = "a[1-2]", control = "a2" }`: "named twice",
+		`gres = ["hugepages:3MB:4"]`:                   "their size",
+	} {
+		if _, err := conf.Parse("cluster.toml", []byte(nodeWithCards+line)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", line, err, want)
+		}
+	}
+}
