@@ -130,6 +130,7 @@ func (m *Machine) reprioritize(c *Reprioritize) Result {
 				req := *e.Request
 				req.Nice = p.Nice
 				e.Request = &req
+				res.Jobs = append(res.Jobs, p.Job)
 			}
 			e.Priority = p.Priority
 			m.put(e)

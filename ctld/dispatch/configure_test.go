@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/api/pb"
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -92,4 +93,16 @@ func TestARemovedNodeEndsItsJobs(t *testing.T) {
 	}
 	other := c.start("n1")
 	again.launch(other)
+}
+
+func TestNodesAreToldOfCardsAndHugePages(t *testing.T) {
+	c := newCluster(t)
+	next := *c.Root().Cluster()
+	next.Nodes = slices.Clone(next.Nodes)
+	next.Nodes[0].Gres = gres.Inventory{Roles: []gres.NIC{{Name: "mlx5_0", Role: gres.Storage}}, Counts: []gres.Item{{Name: gres.HugePages, Type: "2MB", Count: 8}}}
+	c.must(&state.Configure{Cluster: next})
+	_, m := c.connect(c.lead(1), "n1", "boot1")
+	if w := m.Welcome; len(w.NicRoles) != 1 || w.NicRoles[0].Role != uint32(gres.Storage) || !slices.Equal(w.HugePageSizes, []uint64{2 << 20}) {
+		t.Errorf("the node is told %v", w)
+	}
 }

@@ -38,3 +38,13 @@ func TestBadCardsAndPagesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// The node sets its limits by the type.
+func TestHugePagesAreGivenWithTheirSize(t *testing.T) {
+	s := newPair(t, nodeWithCards+`gres = ["hugepages:2MB:8"]`)
+	for _, line := range []string{"gres=hugepages:2MB:4", "gres=hugepages:4"} {
+		if d := s.sbatch(line).Alloc.Nodes[0].Devices[0]; d.Type != "2MB" || d.Count != 4 {
+			t.Errorf("%s: %+v", line, d)
+		}
+	}
+}
