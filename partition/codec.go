@@ -155,6 +155,7 @@ func (p *Priority) Code(c *wire.Coder) {
 	wire.Uint(c, 15, &p.Reset)
 	wire.Uint(c, 16, &p.Billing)
 	c.Bool(17, &p.QOSTier)
+	c.Bool(18, &p.UserTop)
 }
 
 // Code implements wire.Message.
@@ -292,6 +293,7 @@ func (r *Reservation) Code(c *wire.Coder) {
 	wire.Ints(c, 19, &r.Cores)
 	wire.Int(c, 20, &r.Float)
 	wire.Slice(c, 21, &r.Gres)
+	wire.Uint(c, 22, &r.MaxStartDelay)
 }
 
 // Code implements wire.Message.
