@@ -14,7 +14,7 @@ func TestTheEarliestStartAmongManyEnds(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		w := newWorld(nodes, cores)
-		w.Policy.TrackMemory = false
+		w.Policy.DefMemory.MB = 10
 		for range nodes * cores {
 			w.submit(ask(1, job.Minutes(1+r.IntN(500))))
 		}

@@ -110,7 +110,7 @@ func (f *finder) offerEmpty(t *trial, at job.Time) {
 	f.steps += len(t.nodes)
 	f.cands = f.cands[:0]
 	for k, i := range t.nodes {
-		if f.others.Has(i) || f.blocked(i, at, endOf(at, t.limit), t.resv) != nil {
+		if f.others.Has(i) || f.blocked(i, at, endOf(at, t.limit), t) != nil {
 			continue
 		}
 		x := f.addCandidate(t, i, t.required[k], at, never)
