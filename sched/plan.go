@@ -237,7 +237,10 @@ func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bo
 		}
 		return c.preemptor.startOverParked(j, task, t, p)
 	}
-	return c.startAt(j, task, t, &s, p)
+	if why, ok = c.startAt(j, task, t, &s, p); !ok && c.startOnFewer(j, task, t, &s, p) {
+		return Why{}, true
+	}
+	return why, ok
 }
 
 // startAt starts a job in the room that was found for it.
@@ -246,7 +249,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	if !named {
 		return Why{job.ReasonResources, "cores or devices that should be free are held"}, false
 	}
-	limit := byDeadline(j, c.now, s.limit)
+	limit := c.view.startLimit(j, t.part, c.now, s.limit)
 	if c.ledger != nil {
 		if why = Why(c.ledger.Holds(j, &a, limit)); why.Reason != job.ReasonNone {
 			return why, false

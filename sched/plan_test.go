@@ -136,6 +136,24 @@ func TestExpiredIsListed(t *testing.T) {
 	}
 }
 
+// A job that leaves its limit open gets the lesser of MaxTime and the time until its deadline.
+func TestMaxTimeAndDeadlineCutTheLimit(t *testing.T) {
+	now := newWorld(1, 8).now
+	for timing, want := range map[job.Timing]job.Minutes{
+		{Deadline: now + 3*minute}:                         3,
+		{Deadline: now + 9*minute}:                         5,
+		{Deadline: now + 9*minute, Limit: 60, MinLimit: 2}: 5,
+		{Limit: 60, MinLimit: 2}:                           5,
+	} {
+		w := newWorld(1, 8)
+		w.Partitions[0].MaxTime, w.Partitions[0].DefaultTime = 5, 0
+		w.submit(func(j *job.Job) { j.Request.Timing = timing })
+		if p := w.plan(); len(p.Starts) != 1 || p.Starts[0].Limit != want {
+			t.Errorf("%+v: starts %+v, want one for %d minutes", timing, p.Starts, want)
+		}
+	}
+}
+
 func TestReservationIsForItsUsers(t *testing.T) {
 	w := newWorld(4, 8)
 	w.Reservations = []*partition.Reservation{{Name: "r", Start: 1, End: w.now + 5*minute, Nodes: []job.NodeID{3}, Users: []string{"u1"}}}

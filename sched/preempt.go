@@ -232,7 +232,7 @@ func (pr *preemptor) withinLimits(j *job.Job, t *trial, s *spot) bool {
 		return true
 	}
 	a := pr.view.amounts(t, s)
-	return pr.ledger.Holds(j, &a, byDeadline(j, s.start, s.limit)).Reason == job.ReasonNone
+	return pr.ledger.Holds(j, &a, pr.view.startLimit(j, t.part, s.start, s.limit)).Reason == job.ReasonNone
 }
 
 // notePreempted keeps victims from being preempted for others, too.

@@ -197,7 +197,7 @@ func (k *quickPlan) startTasks(j *job.Job, tasks int, t *trial, own *keep, state
 // startIn starts a job in the room that was found for it, unless a limit holds it. Its
 // promise is given up.
 func (k *quickPlan) startIn(j *job.Job, task uint32, t *trial, s *spot, own *keep) bool {
-	if _, ok := k.startAt(j, task, t, s, nil); !ok {
+	if _, ok := k.startAt(j, task, t, s, nil); !ok && !k.startOnFewer(j, task, t, s, nil) {
 		return false
 	}
 	for i := range s.placed {

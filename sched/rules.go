@@ -169,10 +169,19 @@ func (v *View) late(j *job.Job, part int, start job.Time) bool {
 	if limit == 0 {
 		limit = t.Limit
 	}
-	if limit == 0 && part >= 0 {
+	if limit == 0 && part >= 0 && v.Partitions[part].DefaultTime != 0 { // MaxTime alone gives way to the deadline
 		limit = v.Partitions[part].Limit(j.Request)
 	}
 	return limit != job.Unlimited && start+job.Time(limit)*60000 > t.Deadline || start >= t.Deadline
+}
+
+// startLimit is the time limit of a job that starts in a partition, where it has room for so long.
+// One that the partition let in by its --time-min gets no more than MaxTime.
+func (v *View) startLimit(j *job.Job, p *Partition, start job.Time, room job.Minutes) job.Minutes {
+	if j.Request.Timing.MinLimit > 0 && p.MaxTime > 0 && !v.qosOf(j).Waives().Time {
+		room = min(room, p.MaxTime)
+	}
+	return byDeadline(j, start, room)
 }
 
 // byDeadline lowers the limit of a job that starts now so that it ends by its deadline. That leaves

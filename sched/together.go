@@ -121,7 +121,7 @@ func (c *cycle) startAll(w *Waiting, trials []*trial, spots []spot, p *pin) (Why
 	var starts []Start
 	for i, t := range trials {
 		a, ok := c.holdings.allocation(t, &spots[i])
-		why, limit := Why{}, byDeadline(w.Parts[i].Job, c.now, spots[i].limit)
+		why, limit := Why{}, c.view.startLimit(w.Parts[i].Job, t.part, c.now, spots[i].limit)
 		if !ok {
 			why = Why{job.ReasonResources, "cores or devices that should be free are held"}
 		} else if c.ledger != nil {
