@@ -26,6 +26,10 @@ func (p *StepPart) Code(c *wire.Coder) {
 // Active tells whether the step has not ended.
 func (s *Step) Active() bool { return s.State.Active() }
 
+// InGrace tells whether the job was preempted and still runs, for its grace time. It may begin
+// steps meanwhile, as one that saves its work does.
+func (j *Job) InGrace() bool { return j.State.Active() && j.Cancel != nil && j.Cancel.Grace > 0 }
+
 // StepRoom is what no running step holds of a job's share of a node.
 type StepRoom struct {
 	CPUs     uint32

@@ -131,6 +131,11 @@ func (n *Node) armLimit(ctx context.Context, a *attempt, endMS int64) {
 // end begins the end of an attempt: the line in its output, SIGCONT and SIGTERM
 // to all its processes, SIGKILL after KillWait.
 func (n *Node) end(ctx context.Context, a *attempt, e *pb.Ending) {
+	if a.inGrace() && e.GraceS == 0 && !e.Now { // the job has ended before its grace time; tasks keep theirs
+		a.ending = e
+		n.finishIfIdle(ctx, a)
+		return
+	}
 	if a.ending != nil && !(e.Now && !a.ending.Now) {
 		return
 	}
@@ -180,7 +185,7 @@ func (n *Node) end(ctx context.Context, a *attempt, e *pb.Ending) {
 
 // endHolding begins the end of an attempt of which only steps run here.
 func (n *Node) endHolding(ctx context.Context, a *attempt, first bool) {
-	if a.ending.Now || !n.steps.HasTasks(a.key) || n.standsStill(a) {
+	if a.ending.Now || !n.steps.HasTasks(a.key) && !a.inGrace() || n.standsStill(a) {
 		n.finish(ctx, a, a.held())
 		return
 	}
@@ -189,8 +194,7 @@ func (n *Node) endHolding(ctx context.Context, a *attempt, first bool) {
 	}
 	n.steps.SayEnding(a.key, a.ending)
 	n.thaw(a)
-	n.signalAll(a, unix.SIGCONT)
-	n.signalAll(a, unix.SIGTERM)
+	n.giveNotice(a)
 	a.kill = n.after(ctx, a, n.patience(a.ending), func() {
 		if a.state == holding {
 			n.finish(ctx, a, a.held())
@@ -233,8 +237,7 @@ func (n *Node) strike(ctx context.Context, a *attempt) {
 	if a.kill != nil {
 		return
 	}
-	n.signalAll(a, unix.SIGCONT)
-	n.signalAll(a, unix.SIGTERM)
+	n.giveNotice(a)
 	a.graceEnds = time.Now().Add(n.patience(a.ending))
 	a.kill = n.after(ctx, a, n.patience(a.ending), func() { n.killAll(ctx, a) })
 }
@@ -275,14 +278,41 @@ func (n *Node) killAll(ctx context.Context, a *attempt) {
 	})
 }
 
+// inGrace tells whether the attempt was preempted and its job still runs (job.Job.InGrace).
+func (a *attempt) inGrace() bool { return a.ending != nil && a.ending.GraceS > 0 && !a.ending.Now }
+
+// finishIfIdle finishes an attempt without a script that is to end, if no task runs or may still come.
+func (n *Node) finishIfIdle(ctx context.Context, a *attempt) {
+	if a.state == holding && a.ending != nil && !a.inGrace() && !n.steps.HasTasks(a.key) {
+		n.finish(ctx, a, a.held())
+	}
+}
+
+// giveNotice sends SIGCONT and SIGTERM to the processes of an attempt that is to end. In a grace time
+// its sruns get no SIGTERM: they would leave after KillWait, and their tasks would not have all of it.
+func (n *Node) giveNotice(a *attempt) {
+	n.signalAll(a, unix.SIGCONT)
+	if a.inGrace() {
+		n.signalAllBut(a, unix.SIGTERM, n.cfg.RunsStep)
+	} else {
+		n.signalAll(a, unix.SIGTERM)
+	}
+}
+
 // signalAll sends a signal to every process of the attempt.
-func (n *Node) signalAll(a *attempt, sig unix.Signal) {
+func (n *Node) signalAll(a *attempt, sig unix.Signal) { n.signalAllBut(a, sig, nil) }
+
+// signalAllBut is signalAll without the processes that are spared; nil spares none.
+func (n *Node) signalAllBut(a *attempt, sig unix.Signal, spared func(pid int) bool) {
 	pids, err := a.box.PIDs()
 	if err != nil {
 		n.log.Error("signal not sent", "job", a.key.Job, "signal", int(sig), "err", err)
 		return
 	}
 	for _, pid := range pids {
+		if spared != nil && spared(pid) {
+			continue
+		}
 		if err := unix.Kill(pid, sig); err != nil && err != unix.ESRCH {
 			n.log.Error("signal not sent", "job", a.key.Job, "pid", pid, "signal", int(sig), "err", err)
 		}

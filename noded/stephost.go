@@ -54,7 +54,7 @@ func (h stepHost) Shepherd() *shepherd.Client { return h.n.client }
 func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	n, a := h.n, h.n.attempts[k]
 	switch {
-	case n.done.has(k), a != nil && (a.ending != nil || a.state == finishing):
+	case n.done.has(k), a != nil && (a.ending != nil && !a.inGrace() || a.state == finishing):
 		why := n.done.in[k]
 		if a != nil {
 			why = a.failure
@@ -68,7 +68,8 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	case a.box == nil || a.launch.User == "" || a.launch.Uid != uid:
 		return nil, fmt.Errorf("job %d on node %s takes no steps", k.Job, n.cfg.Name)
 	}
-	return &steps.Job{Launch: a.launch, Box: a.box, Env: n.scratchVariable(a.launch), View: n.view(a.launch), Lease: lease(a.launch, a.box)}, nil
+	return &steps.Job{Launch: a.launch, Box: a.box, Env: n.scratchVariable(a.launch), View: n.view(a.launch), Lease: lease(a.launch, a.box),
+		InGrace: a.inGrace()}, nil
 }
 
 // Script implements steps.Node.
@@ -95,7 +96,7 @@ func (h stepHost) TaskExited(e *shepherd.Exit) {
 
 // TasksEnded implements steps.Node: an attempt that is to end may have waited for its last task.
 func (h stepHost) TasksEnded(ctx context.Context, k shepherd.Key) {
-	if a := h.n.attempts[k]; a != nil && a.state == holding && a.ending != nil && !h.n.steps.HasTasks(k) {
-		h.n.finish(ctx, a, a.held())
+	if a := h.n.attempts[k]; a != nil {
+		h.n.finishIfIdle(ctx, a)
 	}
 }

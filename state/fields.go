@@ -9,7 +9,8 @@ import "muster/internal/wire"
 //
 //	1: Ranges of StepEnd; Last in the Waits of Start
 //	2: QOSTier in the Priority of Configure
-const Fields = 2
+//	3: EvenInGrace of StepCreate
+const Fields = 3
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
 func LeaveOut(e Envelope, known uint32) Envelope {
@@ -21,7 +22,7 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		if known >= 1 {
 			return e
 		}
-	case KindConfigure:
+	case KindConfigure, KindStep:
 	default:
 		return e
 	}
@@ -31,7 +32,11 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 	}
 	switch c := c.(type) {
 	case *Configure:
-		c.Cluster.Policy.Priority.QOSTier = false
+		if known < 2 {
+			c.Cluster.Policy.Priority.QOSTier = false
+		}
+	case *StepCreate:
+		c.EvenInGrace = false
 	case *StepEnd:
 		c.Ranges = nil
 	case *Start:

@@ -18,6 +18,7 @@ func TestNewFieldsAreLeftOut(t *testing.T) {
 		{&StepEnd{Job: 7, ExitCode: 2, Ranges: []job.UseRange{{Total: 5}}}, &StepEnd{Job: 7, ExitCode: 2}},
 		{start(job.ReasonLicenses), start(0)},
 		{&StartHet{Components: []Start{*start(job.ReasonLicenses)}}, &StartHet{Components: []Start{*start(0)}}},
+		{&StepCreate{Job: 7, EvenInGrace: true}, &StepCreate{Job: 7}},
 		{tiered, &Configure{}},
 		{&Purge{Jobs: []job.ID{7}}, &Purge{Jobs: []job.ID{7}}},
 	} {

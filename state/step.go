@@ -22,6 +22,8 @@ type StepCreate struct {
 	Attempt  uint32
 	Step     job.Step
 	Numbered bool
+	// EvenInGrace: a job in its grace time takes the step, too. In logs from before this field it takes none.
+	EvenInGrace bool
 }
 
 // StepEnd ends a step of a job.
@@ -83,6 +85,7 @@ func (s *StepCreate) Code(c *wire.Coder) {
 	wire.Uint(c, 2, &s.Attempt)
 	wire.Struct(c, 3, &s.Step)
 	c.Bool(4, &s.Numbered)
+	c.Bool(5, &s.EvenInGrace)
 }
 
 // Code implements wire.Message.
@@ -164,7 +167,7 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 	switch {
 	case r == nil:
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
-	case r.State != job.Running || r.Attempt != c.Attempt || r.Cancel != nil:
+	case r.State != job.Running || r.Attempt != c.Attempt || r.Cancel != nil && !(c.EvenInGrace && r.InGrace()):
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d takes no step: it is %s", c.Job, r.State)}
 	case r.ended.len()+len(r.Steps) >= MaxSteps:
 		return Result{Code: Invalid, Text: "Step limit reached for this job"}

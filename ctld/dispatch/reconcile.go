@@ -52,10 +52,10 @@ func (s *Session) reconcile(root *state.Root, id job.ID, j *job.Job) {
 	case wantedOn(j, i):
 		s.adjust(root, j, t)
 	case t == nil:
-		s.told[id] = &told{attempt: j.Attempt, ending: true}
+		s.told[id] = &told{attempt: j.Attempt, ending: true, grace: j.InGrace()}
 		s.change().Ending = append(s.change().Ending, ending(j))
-	case !t.ending:
-		t.ending = true
+	case !t.ending, t.grace && !j.InGrace():
+		t.ending, t.grace = true, j.InGrace()
 		if t.ended {
 			return // it cleans up by itself
 		}
@@ -160,7 +160,10 @@ func ending(j *job.Job) *pb.Ending {
 		return e
 	}
 	e.AtMs = int64(c.At)
-	e.Why, e.GraceS = c.To.String(), c.Grace
+	e.Why = c.To.String()
+	if j.InGrace() {
+		e.GraceS = c.Grace
+	}
 	if c.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 && c.To != job.Preempted && c.To != job.NodeFail {
 		e.Why = "REQUEUED"
 	}

@@ -32,6 +32,7 @@ type Session struct {
 type told struct {
 	attempt   uint32
 	ending    bool
+	grace     bool // with ending: the job still ran, so the node keeps its share until it is told again
 	suspended bool
 	ended     bool // the node itself said that the script has ended
 	released  bool // the node itself said that nothing is left
@@ -209,7 +210,7 @@ func (s *Session) sync(root *state.Root) {
 		s.told[j.ID] = t
 		switch {
 		case !wantedOn(j, i):
-			t.ending = true
+			t.ending, t.grace = true, j.InGrace()
 			full.Ending = append(full.Ending, ending(j))
 		case has[key]:
 			full.Keep = append(full.Keep, &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt})

@@ -47,7 +47,7 @@ func (s *stepLimits) look(root *state.Root, now job.Time, killWait time.Duration
 	var out []lateStep
 	for _, id := range slices.Sorted(maps.Keys(s.jobs)) {
 		j := root.Job(id)
-		if j.State != job.Running || j.Cancel != nil {
+		if j.State != job.Running || j.Cancel != nil && !j.InGrace() {
 			continue
 		}
 		for i := range j.Steps {

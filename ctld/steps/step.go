@@ -56,6 +56,8 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		plan, busy, err := layOut(root, j, &req)
 		if j.Alloc.Booting {
 			busy = "the job's nodes boot"
+		} else if j.State == job.Suspended && !req.Hidden {
+			busy = "the job is suspended; scontrol resume lets it go on"
 		}
 		switch {
 		case err != nil:
@@ -91,7 +93,7 @@ func stepJob(root *state.Root, r *service.Request, id job.ID) (*job.Job, error) 
 		return nil, api.Denied(slurm.TextDenied)
 	case j.State == job.Pending:
 		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextPending}
-	case !j.State.Active() || j.Cancel != nil:
+	case !j.State.Active() || j.Cancel != nil && !j.InGrace():
 		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
 	}
 	return j, nil
@@ -99,7 +101,7 @@ func stepJob(root *state.Root, r *service.Request, id job.ID) (*job.Job, error) 
 
 // beginStep proposes a step; again is set if another one was faster.
 func beginStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, p *stepPlan) (id job.StepID, again bool, err error) {
-	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: p.step(), Numbered: p.req.Numbered}
+	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: p.step(), Numbered: p.req.Numbered, EvenInGrace: true}
 	cmd.Step.ID = p.req.Step
 	result, err := r.Propose(ctx, core, r.Seal(core, cmd))
 	if err != nil || result.Code == state.StepWaits {

@@ -107,7 +107,7 @@ func (st *step) resize(ctx context.Context, rows, columns uint16) {
 func (st *step) signal(ctx context.Context, sig unix.Signal) {
 	r := st.runner
 	r.node.Do(ctx, func() {
-		if sig == unix.SIGKILL && r.node.HasGrace(st.keyOf(0).Attempted()) {
+		if sig == unix.SIGKILL && !st.job.InGrace && r.node.HasGrace(st.keyOf(0).Attempted()) {
 			return
 		}
 		st.killed = st.killed || sig == unix.SIGKILL

@@ -65,11 +65,12 @@ var ErrNotYet = errors.New("the job does not run yet")
 
 // Job is an attempt of a job that runs on this node, as its steps see it.
 type Job struct {
-	Launch *pb.Launch
-	Box    Box
-	Env    []string       // variables that all processes of the job have on this node
-	View   shepherd.View  // directories that they see in place of the node's
-	Lease  shepherd.Lease // by which they run
+	Launch  *pb.Launch
+	Box     Box
+	Env     []string       // variables that all processes of the job have on this node
+	View    shepherd.View  // directories that they see in place of the node's
+	Lease   shepherd.Lease // by which they run
+	InGrace bool           // it had been preempted when the step came
 }
 
 // Box holds the processes of a job: a *cgroup.Slot, or a *procs.Box where there are no control groups.

@@ -39,6 +39,8 @@ func TestStepRequests(t *testing.T) {
 		{"multi-prog with tasks by node", `echo '* echo %t' >conf; srun -N2 --ntasks-per-node=2 --multi-prog conf | sort | xargs`, "0 1 2 3\n"},
 		{"relative 0 after another step", `salloc -N2 sh -c 'srun -N1 -n1 true; srun -r0 -N1 -n1 printenv SLURMD_NODENAME'`, "n1\n"},
 		{"salloc with a dot in PATH", `printf '#!/bin/sh\necho ran' >mine; chmod +x mine; PATH=$PATH:. salloc mine`, "ran\n"},
+		{"a suspended job is busy", `salloc sh -c 'scontrol suspend $SLURM_JOB_ID; srun -I true 2>&1 | grep -c "busy\|suspended"
+srun echo ran & scontrol resume $SLURM_JOB_ID; wait'`, "2\nran\n"},
 		{"immediate waits", `salloc -n1 sh -c 'srun sh -c "echo; sleep 1" | (read up; srun -I30 echo ran)'`, "ran\n"},
 		{"immediate gives up", `mkfifo end; salloc -n1 sh -c 'srun sh -c "echo; cat end" | (read up; srun -I2 true; echo $? >end; cat); srun echo next'`, "1\nnext\n"},
 	})

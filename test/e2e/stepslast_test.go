@@ -58,6 +58,28 @@ func TestStepsOfACancelledJobMayEnd(t *testing.T) {
 	}
 }
 
+// TestStepsInAGraceTime: a preempted job's srun waits for its tasks, and the job begins further steps, also
+// on a node that had no task. When it ends, all its nodes are free at once.
+func TestStepsInAGraceTime(t *testing.T) {
+	s := &site{t: t, dir: t.TempDir()}
+	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", `
+policy = {preempt = "partition_prio", preempt_mode = "CANCEL"}
+node = [{names = "n[1-2]", cpus = 1, memory = 1000}]
+partition = [{name = "low", grace_time = "1h"}, {name = "high", priority_tier = 2}]
+`))
+	s.submit("-N2", "-o", "out", s.script("script.sh", `#!/bin/sh
+trap : TERM
+srun -N1 -n1 sh -c 'touch up; exec sleep 1000'
+srun echo saved
+srun echo saved
+`))
+	s.await("the first step", func() bool { return s.exists("up") })
+	s.awaitRecord(s.submit("-N2", "-p", "high", "--wrap", "true"), "COMPLETED|0:0")
+	if out := s.read("out"); strings.Count(out, "saved\n") != 4 || strings.Contains(out, "forcing job termination") {
+		t.Errorf("want two steps of two tasks, and no srun that ends its own; the output is\n%s", out)
+	}
+}
+
 // TestAPrologThatFailsSaysSo: to the srun that waits for it, and to who asks after the job, which is held.
 func TestAPrologThatFailsSaysSo(t *testing.T) {
 	s := &site{t: t, dir: t.TempDir()}
