@@ -95,6 +95,7 @@ type StepRequest struct {
 	Stdin        string // the files of its tasks, as patterns; "": srun's own
 	Stdout       string
 	Stderr       string
+	GPUsOfJob    bool // Gres.PerJob is from the environment, not from the command line
 }
 
 // Code implements wire.Message.
@@ -131,6 +132,7 @@ func (r *StepRequest) Code(w *wire.Coder) {
 	w.String(30, &r.Stdout)
 	w.String(31, &r.Stderr)
 	wire.Uint(w, 32, &r.TasksPerGPU)
+	w.Bool(33, &r.GPUsOfJob)
 }
 
 // StepLimitRequest gives a running step another time limit, or with All those of its job.

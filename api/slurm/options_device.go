@@ -8,7 +8,8 @@ func deviceOptions(table []Option) []Option {
 		idle("cpu-freq", RequiredArg, "processor frequencies are left to the node", cpuFrequency, "SBATCH_CPU_FREQ_REQ").each(),
 		req("gpu-bind", 0, "how tasks are bound to GPUs", setGPUBind, "SBATCH_GPU_BIND").each(),
 		idle("gpu-freq", RequiredArg, "GPU frequencies are left to the node", gpuFrequency, "SBATCH_GPU_FREQ").each(),
-		req("gpus", 'G', "GPUs of the whole job: [type:]count", setGPUs, "SBATCH_GPUS").each(),
+		req("gpus", 'G', "GPUs of the whole job: [type:]count", setGPUs, "SBATCH_GPUS").each().
+			differs("a step that inherits it gets those of the GPUs that are on its nodes; Slurm refuses one on fewer nodes than its job"),
 		req("gpus-per-node", 0, "GPUs of each node", setGPUsPerNode, "SBATCH_GPUS_PER_NODE").each(),
 		req("gpus-per-socket", 0, "GPUs of each socket", setGPUsPerSocket, "SBATCH_GPUS_PER_SOCKET").each(),
 		req("gpus-per-task", 0, "GPUs of each task", setGPUsPerTask, "SBATCH_GPUS_PER_TASK").each(),

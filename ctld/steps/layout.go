@@ -22,6 +22,8 @@ type stepPlan struct {
 	req     *api.StepRequest
 	nodes   []stepNode
 	perTask []job.DeviceShare
+	// jobGPUs: the step has inherited its job's --gpus, and gets those of them that are on its nodes.
+	jobGPUs bool
 }
 
 // stepNode is one node of a plan.
@@ -42,7 +44,29 @@ type stepNode struct {
 // layOut places a step in its job. busy says which resource other steps hold
 // that it has to wait for; the error is for what the job has no room for at all.
 func layOut(root *state.Root, j *job.Job, req *api.StepRequest) (p *stepPlan, busy string, err error) {
-	p = &stepPlan{req: req}
+	p, busy, err = layOutOnMost(root, j, req)
+	if busy == "" || req.MaxNodes <= req.MinNodes {
+		return p, busy, err
+	}
+	// A range of nodes does not wait for more than have CPUs free.
+	fewer := *req
+	fewer.MaxNodes = 0
+	for i := range j.Alloc.Nodes {
+		if free := j.RoomForStep(i).CPUs; free == j.Alloc.Nodes[i].CPUs || req.Exact && free >= max(1, req.CPUsPerTask) {
+			fewer.MaxNodes++
+		}
+	}
+	if fewer.MaxNodes >= max(1, req.MinNodes) && fewer.MaxNodes < req.MaxNodes {
+		if p, busy, err := layOutOnMost(root, j, &fewer); busy == "" && err == nil {
+			return p, "", nil
+		}
+	}
+	return p, busy, nil
+}
+
+// layOutOnMost is layOut on as many nodes as the step may have.
+func layOutOnMost(root *state.Root, j *job.Job, req *api.StepRequest) (p *stepPlan, busy string, err error) {
+	p = &stepPlan{req: req, jobGPUs: req.GPUsOfJob && req.Gres.PerJob.Count("gpu") == j.Request.Gres.PerJob.Count("gpu")}
 	if p.arbitrary() && len(req.Nodes) == 0 {
 		return nil, "", &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "--distribution=arbitrary needs a list of nodes: --nodelist or SLURM_HOSTFILE"}
 	}
@@ -98,7 +122,8 @@ func (p *stepPlan) tasksOfGPUs() (uint32, error) {
 		return 0, nil
 	}
 	gpus := p.req.Gres.PerJob.Count("gpu") + p.req.Gres.PerNode.Count("gpu")*uint64(len(p.nodes))
-	if gpus == 0 {
+	if gpus == 0 || p.jobGPUs {
+		gpus = 0
 		for i := range p.nodes {
 			gpus += devicesOf(p.nodes[i].share, gres.Item{Name: "gpu"})
 		}
@@ -188,7 +213,7 @@ func (p *stepPlan) assess(n *stepNode, tasks uint32, nodes int) {
 		n.equipped, n.available = m.MB <= n.share.MemoryMB, m.MB <= n.room.MemoryMB
 	}
 	want, asked := p.wanted(nil, tasks)
-	if !asked {
+	if !asked && !p.jobGPUs {
 		for _, it := range p.req.Gres.PerJob {
 			it.Count = (it.Count + uint64(nodes) - 1) / uint64(nodes)
 			want = append(want, it)
@@ -360,122 +385,6 @@ func (p *stepPlan) memory(n *stepNode) uint64 {
 		return min(m.MB, maxMB) * n.gpus()
 	}
 	return 0
-}
-
-// devices chooses the devices of the step on a node: what it asks for by node or
-// by task, or all that the job has there. As in Slurm, those that a job has only because
-// its nodes are its alone are for steps that ask for them.
-func (p *stepPlan) devices(j *job.Job, n *stepNode) error {
-	if p.req.NoDevices {
-		return nil
-	}
-	want, asked := p.wanted(n, n.part.Tasks)
-	if g := &j.Request.Gres; !asked && len(g.PerNode)+len(g.PerJob)+len(g.PerSocket)+len(g.PerTask) == 0 {
-		return nil
-	}
-	free := n.room.Devices
-	for k := range n.share.Devices {
-		d := &n.share.Devices[k]
-		if !asked {
-			n.part.Devices = append(n.part.Devices, *d)
-			continue
-		}
-		at := slices.IndexFunc(want, func(it gres.Item) bool { return it.Name == d.Name && (it.Type == "" || it.Type == d.Type) })
-		if at < 0 || want[at].Count == 0 {
-			continue
-		}
-		take := min(want[at].Count, d.Count)
-		want[at].Count -= take
-		n.part.Devices = append(n.part.Devices, pickDevices(d, take, free[d.Name]))
-	}
-	for _, it := range want {
-		if it.Count > 0 && len(p.req.Gres.PerTask) > 0 && slices.ContainsFunc(n.share.Devices, func(d job.DeviceShare) bool { return d.Name == it.Name }) {
-			return tooMany("the job has not so many %s on node %s", it.Name, n.share.Name)
-		}
-		if it.Count > 0 {
-			return &api.Error{Kind: api.ErrInvalid, Text: textStepGres, Hint: "the job has not so many " + it.Name + " on node " + n.share.Name}
-		}
-	}
-	return nil
-}
-
-// wanted are the devices that a node's part of the step asks for; n is nil where only those of
-// each task matter.
-func (p *stepPlan) wanted(n *stepNode, tasks uint32) (want gres.Spec, asked bool) {
-	q := &p.req.Gres
-	add := func(spec gres.Spec, times uint64) {
-		asked = asked || len(spec) > 0
-		for _, it := range spec {
-			it.Count *= times
-			want = append(want, it)
-		}
-	}
-	switch {
-	case len(q.PerTask) > 0:
-		add(q.PerTask, uint64(tasks))
-		p.perTask = nil
-		for _, it := range q.PerTask {
-			p.perTask = append(p.perTask, job.DeviceShare{Name: it.Name, Type: it.Type, Count: it.Count})
-		}
-	case len(q.PerNode) > 0:
-		add(q.PerNode, 1)
-	case len(q.PerJob) > 0 && n != nil:
-		asked = true
-		for _, it := range q.PerJob {
-			it.Count = p.partOf(it, n)
-			want = append(want, it)
-		}
-	}
-	return want, asked
-}
-
-// devicesOf is how many devices of a kind, and a type if one is named, the job has on a node.
-func devicesOf(s *job.Share, kind gres.Item) uint64 {
-	has := uint64(0)
-	for _, d := range s.Devices {
-		if d.Name == kind.Name && (kind.Type == "" || d.Type == kind.Type) {
-			has += d.Count
-		}
-	}
-	return has
-}
-
-// partOf is how many of the devices that the whole step wants are on one of its nodes: they are
-// dealt out one by one to the nodes that have some. What none has is wanted of the last one.
-func (p *stepPlan) partOf(want gres.Item, n *stepNode) uint64 {
-	has := make([]uint64, len(p.nodes))
-	for i := range p.nodes {
-		has[i] = devicesOf(p.nodes[i].share, want)
-	}
-	part, left := make([]uint64, len(p.nodes)), want.Count
-	for before := left + 1; left > 0 && left < before; {
-		before = left
-		for i := range part {
-			if left > 0 && part[i] < has[i] {
-				part[i]++
-				left--
-			}
-		}
-	}
-	part[len(part)-1] += left
-	return part[slices.IndexFunc(p.nodes, func(o stepNode) bool { return o.at == n.at })]
-}
-
-// pickDevices takes some of a kind of device, free ones first.
-func pickDevices(d *job.DeviceShare, count uint64, free *bitset.Set) job.DeviceShare {
-	out := job.DeviceShare{Name: d.Name, Type: d.Type, Count: count}
-	if d.Index == nil {
-		return out
-	}
-	out.Index = bitset.Of()
-	for _, freeOnly := range []bool{true, false} {
-		for x := range d.Index.All {
-			if uint64(out.Index.Len()) < count && !out.Index.Has(x) && (!freeOnly || free.Has(x)) {
-				out.Index.Add(x)
-			}
-		}
-	}
-	return out
 }
 
 // wait says what other steps hold of what this one wants; "" if it can begin.

@@ -70,6 +70,7 @@ func TestLayout(t *testing.T) {
 		{"too much memory by GPU", api.StepRequest{Gres: perTask(2), Memory: job.Memory{Per: job.MemoryPerGPU, MB: 201}}, textMemory},
 		{"overcommitted without measure", api.StepRequest{Tasks: 1025, Overcommit: true}, textMoreCPUs},
 		{"too many GPUs", api.StepRequest{Tasks: 3, MinNodes: 1, MaxNodes: 1, Gres: perTask(1)}, textMoreCPUs},
+		{"another kind beside GPUs by task", api.StepRequest{Gres: job.GresRequest{PerTask: perTask(1).PerTask, PerNode: gres.Spec{{Name: "nic", Count: 1}}}}, textStepGres},
 		{"CPUs by GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(1).PerTask, CPUsPerGPU: 2}}, "n1:[0]/2"},
 		{"too many CPUs by GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(2).PerTask, CPUsPerGPU: 3}}, textMoreCPUs},
 		{"tasks by GPU", api.StepRequest{Tasks: 1, TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
@@ -131,6 +132,11 @@ func TestStepsGoToFreeNodes(t *testing.T) {
 			extendStep(j)
 			j.Steps[0].Parts[0].MemoryMB, r.Exact, r.Memory = 400, true, job.Memory{Per: job.MemoryPerNode, MB: 1}
 		}, "n2:[0]/1"},
+		{"a range takes the free node", func(_ *job.Job, r *api.StepRequest) { r.Tasks, r.MaxNodes = 2, 2 }, "n2:[0 1]/4"},
+		{"GPUs are taken where they are free", func(j *job.Job, r *api.StepRequest) {
+			j.Steps[0].Parts[0].Devices = []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
+			r.Tasks, r.MinNodes, r.MaxNodes, r.Exact, r.Gres.PerJob = 2, 2, 2, true, perTask(3).PerTask
+		}, "n1:[0]/1 n2:[1]/1"},
 		{"the step has ended", func(j *job.Job, _ *api.StepRequest) { j.Steps[0].State = job.Completed }, "n1:[0]/4"},
 	} {
 		j, req := stepJobOf(c), one

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"bytes"
 	"fmt"
 	"sync"
 
@@ -81,12 +82,38 @@ type viewers struct {
 	list  []chan []byte   // coded events
 	exits []api.StepEvent // so far, for those who join later
 	ended bool
+
+	recent []api.StepEvent // the last output, for them too
+	bytes  int             // of output in recent
+}
+
+// How much of a step's last output a node keeps for viewers that join later.
+const (
+	recentBytes  = 8 << 10
+	recentEvents = 128
+)
+
+// remember keeps the end of a piece of output, and forgets older ones for it.
+func (v *viewers) remember(e *api.StepEvent) {
+	o := *e.Output
+	if over := len(o.Data) - recentBytes; over > 0 {
+		o.Data = o.Data[over+bytes.IndexByte(o.Data[over:], '\n')+1:] // from the beginning of a line
+		v.recent, v.bytes = nil, 0                                    // or there would be a gap
+	}
+	o.Data = bytes.Clone(o.Data)
+	v.recent, v.bytes = append(v.recent, api.StepEvent{Node: e.Node, Output: &o}), v.bytes+len(o.Data)
+	for v.bytes > recentBytes || len(v.recent) > recentEvents {
+		v.recent, v.bytes = v.recent[1:], v.bytes-len(v.recent[0].Output.Data)
+	}
 }
 
 func (v *viewers) join() chan []byte {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	ch := make(chan []byte, viewBuffer+len(v.exits))
+	ch := make(chan []byte, viewBuffer+len(v.recent)+len(v.exits))
+	for i := range v.recent {
+		ch <- wire.Encode(nil, &v.recent[i])
+	}
 	for i := range v.exits {
 		ch <- wire.Encode(nil, &v.exits[i])
 	}
@@ -116,6 +143,9 @@ func (v *viewers) show(e *api.StepEvent) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if e.Output != nil {
+		v.remember(e)
+	}
 	if e.Exit != nil {
 		v.exits = append(v.exits, *e)
 	}

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -16,5 +17,25 @@ func TestLateViewersHearEarlierExits(t *testing.T) {
 	var e api.StepEvent
 	if err := wire.Decode(<-events, &e); err != nil || e.Exit == nil || e.Exit.Task != 3 {
 		t.Errorf("got %+v, %v; want the exit of task 3", e, err)
+	}
+}
+
+// TestLateViewersSeeTheLastLines: whole ones, and no more than a node keeps.
+func TestLateViewersSeeTheLastLines(t *testing.T) {
+	var v viewers
+	for _, text := range []string{"first\n", strings.Repeat("a line\n", recentBytes), "z"} {
+		v.show(&api.StepEvent{Output: &api.Output{Data: []byte(text)}})
+	}
+	v.end()
+	got := ""
+	for coded := range v.join() {
+		var e api.StepEvent
+		if err := wire.Decode(coded, &e); err != nil {
+			t.Fatal(err)
+		}
+		got += string(e.Output.Data)
+	}
+	if want := strings.Repeat("a line\n", recentBytes/7) + "z"; got != want {
+		t.Errorf("got %d bytes that begin with %.20q, want %d", len(got), got, len(want))
 	}
 }

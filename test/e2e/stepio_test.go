@@ -41,6 +41,11 @@ func TestStepOutput(t *testing.T) {
 		{"labelled files of silent tasks", `echo old >out0; srun -n2 -l -o out%t true; cat out0 out1`, ""},
 		{"user name in a pattern", `env -u USER srun -o out.%u echo a; cat out.$(id -un)`, "a\n"},
 		{"pty shows task 0 only", `script -qec 'srun -n2 --pty printenv SLURM_PROCID' /dev/null | tr -cd 0-9`, "0"},
+		{"pty shows the first component only", `script -qec 'srun --pty printenv SLURM_PROCID : printenv SLURM_PROCID' /dev/null | tr -cd 0-9`, "0"},
+		{"one task of all components", `for n in 0 1; do srun -o$n echo a : echo b; done; ls`, "a\nb\n"},
+		{"a dash is no file", `echo a | srun -i - -o - cat; ls`, "a\n"},
+		{"sattach to a later component", `mkfifo end; salloc -n1 : -n1 sh -c 'srun --het-group=1 sh -c "echo early; cat end" |
+(read up; sattach $SLURM_JOB_ID+1.0 | (head -n1; : >end))'`, "early\n"},
 		{"unbuffered stdio", `mkfifo seen; (echo a; cat seen) | srun -u cut -c1 | (head -n1; echo b >seen; cat)`, "a\nb\n"},
 		{"unbuffered bytes", `head -c 3000000 /dev/urandom >data; srun -u cat data | cmp - data`, ""},
 		{"last line without newline", `mkfifo seen; srun -N1 -n2 sh -c 'if [ $SLURM_PROCID = 0 ]; then printf a; else cat seen; fi' |
@@ -54,6 +59,7 @@ func TestStepInput(t *testing.T) {
 		{"one task reads before the others", `head -c 20000000 /dev/urandom >data
 srun -N2 -n4 --ntasks-per-node=2 sh -c 'until [ $SLURM_PROCID = 0 -o -e read ]; do sleep 0.1; done; cmp - data && touch read' <data`, ""},
 		{"typed for two components", `echo a | script -qec 'srun -l -o out head -n1 : head -n1' /dev/null >&2; sort out`, "0: a\n1: a\n"},
+		{"for one task of all components", `for n in 0 1; do echo a | srun -l -i$n cat : cat; done`, "0: a\n1: a\n"},
 		{"opened by name after its end", `echo a | srun sh -c 'cat; cat /dev/stdin; echo b'`, "a\nb\n"},
 		// One process for each line, so that srun sends them one by one.
 		{"many short lines that nobody reads", `mkfifo begun sent; (cat begun; seq 1500 | xargs -n1 echo; : >sent) |

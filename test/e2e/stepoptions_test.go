@@ -41,6 +41,8 @@ func TestStepRequests(t *testing.T) {
 		{"salloc with a dot in PATH", `printf '#!/bin/sh\necho ran' >mine; chmod +x mine; PATH=$PATH:. salloc mine`, "ran\n"},
 		{"a suspended job is busy", `salloc sh -c 'scontrol suspend $SLURM_JOB_ID; srun -I true 2>&1 | grep -c "busy\|suspended"
 srun echo ran & scontrol resume $SLURM_JOB_ID; wait'`, "2\nran\n"},
+		{"a missed deadline is named", `srun -J late --begin=now+100 -t1 --deadline=now+900 true 2>&1 |
+(read queued; scontrol update JobId=$(squeue -hn late -o %i) TimeLimit=60; grep -c deadline)`, "1\n"},
 		{"immediate waits", `salloc -n1 sh -c 'srun sh -c "echo; sleep 1" | (read up; srun -I30 echo ran)'`, "ran\n"},
 		{"immediate gives up", `mkfifo end; salloc -n1 sh -c 'srun sh -c "echo; cat end" | (read up; srun -I2 true; echo $? >end; cat); srun echo next'`, "1\nnext\n"},
 	})
@@ -66,6 +68,9 @@ func TestStepsInheritFromTheirJob(t *testing.T) {
 		{"CPUs by GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
 		{"memory by GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
 		{"CPUs by GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "8\n"},
+		{"GPUs of the job, on one node", `salloc -N2 --gpus=4 sh -c 'srun -N1 printenv SLURM_GPUS_ON_NODE; ! srun -N1 --gpus=4 true'`, "2\n"},
+		{"each component from its own", `for o in --gpus --gpus-per-node --gpus-per-task; do
+sbatch -Q -W -o out -n1 $o=2 --mem=900 : -n1 $o=1 --mem=90 --wrap 'srun --het-group=0,1 printenv SLURM_GPUS_ON_NODE'; sort out; done | xargs`, "1 2 1 2 1 2\n"},
 		{"plane", `salloc -N2 --ntasks-per-node=3 -m plane=2 srun` + nodes, "n1 n1 n2 n2 n1 n2\n"},
 		{"arbitrary", `salloc -n3 -m arbitrary -w n2,n1,n2 srun` + nodes, "n2 n1 n2\n"},
 		{"arbitrary, fewer tasks", `salloc -n3 -m arbitrary -w n2,n1,n2 srun -n1` + nodes, "n2\n"},

@@ -272,6 +272,8 @@ func (c *StepCommand) started(id job.ID, g granted, said bool) (int, bool) {
 	case !g.reply.Known || g.reply.State.Ended():
 		if g.reply.Detail != "" {
 			in.Errorf("%s", g.reply.Detail)
+		} else if g.reply.State == job.Deadline {
+			in.Errorf("job %d can no longer end before its deadline; give a later --deadline, or a shorter --time or --time-min", id)
 		}
 		if in.Name == "salloc" {
 			c.note("Job allocation %d has been revoked.", id)

@@ -24,7 +24,7 @@ func SattachFlags() []slurm.Flag {
 	}
 }
 
-// Sattach shows the output of a running step from now on: sattach(1). The step's
+// Sattach shows the output of a running step, beginning with its last lines: sattach(1). The step's
 // input stays that of its srun.
 func Sattach(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SattachFlags(), 1)
@@ -36,7 +36,7 @@ func Sattach(in *cli.Invocation) int {
 	if ended, code := o.take(in, c, given); ended {
 		return code
 	}
-	request, err := attachTo(rest)
+	ref, err := attachTo(rest)
 	if err == nil {
 		err = c.connect()
 	}
@@ -52,7 +52,7 @@ func Sattach(in *cli.Invocation) int {
 	}
 	defer c.Client.Close()
 	s := &stepIO{c: c, start: &api.StepStart{Programs: []api.Program{{Args: []string{"sattach"}}}}, grant: &api.Grant{}}
-	if _, err := c.Client.Ask(api.MethodStep, request, &s.start.StepReply); err != nil {
+	if err := s.askToLook(ref); err != nil {
 		in.Errorf("Could not get job step info: %v", err)
 		return 1
 	}
@@ -140,8 +140,24 @@ func whyUnreadable(word string) unreadableStep {
 	return unreadableStep(word + ": " + reason)
 }
 
-// attachTo asks for the step that the words name.
-func attachTo(words []string) (*api.StepRequest, error) {
+// askToLook gets the grant to look at a step. A task of an array and a component have ids of their own.
+func (s *stepIO) askToLook(ref *api.JobRef) error {
+	request := &api.StepRequest{Job: ref.ID, Attach: true, Step: ref.Step}
+	if ref.HasTask || ref.HasHet || ref.SLUID != 0 {
+		ofJob := *ref
+		ofJob.Step, ofJob.HasStep = 0, false
+		r, err := s.c.find(ofJob)
+		if err != nil {
+			return err
+		}
+		request.Job = r.ID
+	}
+	_, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply)
+	return err
+}
+
+// attachTo is the step that the words name.
+func attachTo(words []string) (*api.JobRef, error) {
 	if len(words) != 1 {
 		return nil, badStep("too many parameters")
 	}
@@ -154,7 +170,7 @@ func attachTo(words []string) (*api.StepRequest, error) {
 	case refs[0].Step >= job.InteractiveStep:
 		return nil, errors.New("Cannot be used with extern or batch steps")
 	}
-	return &api.StepRequest{Job: refs[0].ID, Attach: true, Step: refs[0].Step}, nil
+	return &refs[0], nil
 }
 
 // printLayout says which tasks of a step are on which node.

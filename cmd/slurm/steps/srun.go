@@ -246,6 +246,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	}
 	// A job that only says how many CPUs a task needs has as many tasks as fit.
 	r.Fill = !c.o.TaskCount && (!c.allocated || exclusive) && !run.Launcher && c.o.WasSet("cpus-per-task") != slurm.Unset
+	r.GPUsOfJob = c.o.WasSet("gpus") == slurm.FromEnvironment
 	r.NoDevices = !c.allocated && c.noDevices()
 	if !c.allocated {
 		r.Constraint = q.Place.Constraint
@@ -270,7 +271,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 // directory, unless it is a word such as none or the number of a task.
 func (c *StepCommand) shownFile(pattern string) string {
 	_, task := slurm.TaskNumber(pattern)
-	if pattern == "" || task || pattern == "none" || pattern == "all" || filepath.IsAbs(pattern) {
+	if meansAll(pattern) || task || pattern == "none" || filepath.IsAbs(pattern) {
 		return pattern
 	}
 	return filepath.Join(cmp.Or(c.o.Job.Batch.WorkDir, c.In.Dir), pattern)

@@ -194,6 +194,39 @@ func (c *StepCommand) fitTo(r *api.JobRecord) {
 	if o.WasSet("cpus-per-task") != slurm.FromCommandLine {
 		o.Job.Size.CPUsPerTask = r.Request.Size.CPUsPerTask
 	}
+	if r.Het.Offset > 0 && !c.allocated {
+		c.inheritFrom(r.Request)
+	}
+}
+
+// inheritFrom replaces the devices and memory of the first component, which a batch script has in its
+// environment, by those of the step's own. A step that asks for none has all of its job's.
+func (c *StepCommand) inheritFrom(own *job.Request) {
+	typed := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return c.o.WasSet(name) == slurm.FromCommandLine })
+	}
+	q := &c.o.Job
+	if !typed("gpus", "ntasks-per-gpu") {
+		q.Gres.PerJob, q.Size.TasksPerGPU = nil, own.Size.TasksPerGPU
+	}
+	if !typed("gres", "gpus-per-node") {
+		q.Gres.PerNode = nil
+	}
+	if !typed("gpus-per-task", "tres-per-task") {
+		q.Gres.PerTask = nil
+		if !typed("gpus", "gres", "gpus-per-node") {
+			q.Gres.PerTask = own.Gres.PerTask
+		}
+	}
+	if !typed("gpu-bind", "tres-bind", "gpus-per-task", "tres-per-task") {
+		q.Gres.Bind = own.Gres.Bind
+	}
+	if !typed("cpus-per-gpu") {
+		q.Gres.CPUsPerGPU = 0
+	}
+	if !typed("mem", "mem-per-cpu", "mem-per-gpu") && q.Memory != (job.Memory{}) {
+		q.Memory = own.Memory
+	}
 }
 
 // runTogether runs steps at once. Input of srun itself goes to all of them.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -25,12 +26,16 @@ func (s *stepIO) openInput(value string) error {
 	if s.start.Terminal {
 		s.start.Feed = 0
 	}
-	if task, ok := slurm.TaskNumber(value); ok && value != "" && task < s.grant.Tasks {
-		s.start.Feed = int32(task)
-		value = ""
+	if value == "" && s.terminalElsewhere() {
+		value = os.DevNull
+	}
+	if task, ok := s.namedTask(value); ok && task == elsewhere {
+		value = os.DevNull
+	} else if ok {
+		s.start.Feed, value = int32(task), ""
 	}
 	switch {
-	case value == "" || strings.EqualFold(value, "all"):
+	case meansAll(value):
 		f, ok := s.c.In.Stdin.(*os.File)
 		if ok && !s.start.Terminal && isNull(f) {
 			s.start.Stdin = os.DevNull // as in most scripts: no node need wait for the end of nothing
@@ -55,6 +60,32 @@ func (s *stepIO) openInput(value string) error {
 	return nil
 }
 
+// meansAll tells whether the value of -i, -o or -e connects all tasks to srun's own stream.
+func meansAll(value string) bool {
+	return value == "" || value == "-" || strings.EqualFold(value, "all")
+}
+
+// elsewhere stands for a task of another component; no task of this one has that number.
+const elsewhere = math.MaxInt64
+
+// namedTask reads a value of -i, -o or -e that names a task by its rank among all components. It
+// returns the task's number in this one, or elsewhere.
+func (s *stepIO) namedTask(value string) (task int64, ok bool) {
+	rank, ok := slurm.TaskNumber(value)
+	if !ok || rank >= max(s.grant.Tasks, s.start.All) {
+		return 0, false
+	}
+	if rank < s.start.Before || rank >= s.start.Before+s.grant.Tasks {
+		return elsewhere, true
+	}
+	return int64(rank - s.start.Before), true
+}
+
+// terminalElsewhere tells whether --pty has given srun's terminal to an earlier component.
+func (s *stepIO) terminalElsewhere() bool {
+	return s.start.Before > 0 && slices.ContainsFunc(s.program.steps, func(o *stepIO) bool { return o != s && o.start.Terminal })
+}
+
 // isNull tells whether a file is /dev/null.
 func isNull(f *os.File) bool {
 	const null = 1<<8 | 3 // its device number on Linux
@@ -73,15 +104,17 @@ func (s *stepIO) openOutputs(stdout, stderr string) error {
 	s.only = [2]int64{-1, -1}
 	if s.start.Terminal && stdout == "" && stderr == "" { // srun(1), --pty
 		s.only = [2]int64{0, 0}
+	} else if s.terminalElsewhere() && stdout == "" && stderr == "" {
+		s.only = [2]int64{elsewhere, elsewhere}
 	}
 	s.out, s.err = os.Stdout, os.Stderr
 	s.start.RelayStderr = stderr != ""
 	for i, value := range []string{stdout, stderr} {
-		if task, ok := slurm.TaskNumber(value); ok && value != "" && task < s.grant.Tasks {
-			s.only[i] = int64(task)
+		if task, ok := s.namedTask(value); ok {
+			s.only[i] = task
 			continue
 		}
-		if value == "" || strings.EqualFold(value, "all") {
+		if meansAll(value) {
 			if i == 1 && stderr == "" && s.out != io.Writer(os.Stdout) {
 				s.err = s.out
 			}

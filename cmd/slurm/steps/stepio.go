@@ -81,7 +81,7 @@ func (s *stepIO) prepare(environ []string) error {
 		st.Dir = b.WorkDir
 	}
 	st.Umask, st.Append, st.JobName = submit.Umask(in), b.Append == job.Yes, variable(environ, "SLURM_JOB_NAME")
-	st.Terminal = o.Run.Terminal && ownTerminal(in)
+	st.Terminal = o.Run.Terminal && !s.terminalElsewhere() && ownTerminal(in)
 	st.Unbuffered = o.Run.Unbuffered
 	st.WaitForChildren, st.KillOnBadExit = o.Run.WaitChildren, o.Run.KillOnBad != "" && o.Run.KillOnBad != "0"
 	st.Dist, st.CPUsPerTask = o.Job.Place.Dist, uint32(o.Job.Size.CPUsPerTask)
