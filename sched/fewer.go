@@ -28,7 +28,7 @@ func (c *cycle) startOnFewer(j *job.Job, task uint32, t *trial, s *spot, p *pin)
 	q.Size.NodeCounts = slices.DeleteFunc(slices.Clone(q.Size.NodeCounts), func(n uint32) bool { return int(n) > most })
 	narrow := c.newTrial(NewClass(&q), t.partAt, t.resv)
 	narrow.patient = t.patient
-	fewer, ok := c.carefully(func() (spot, bool) { return c.at(narrow, c.now, s.limit, false) })
+	fewer, ok := c.roomForFewer(narrow, s.limit, p)
 	if !ok {
 		return false
 	}
@@ -36,4 +36,13 @@ func (c *cycle) startOnFewer(j *job.Job, task uint32, t *trial, s *spot, p *pin)
 		*s = fewer
 	}
 	return ok
+}
+
+// roomForFewer finds room now. A job with a promise searches where the promises of others are kept.
+func (c *cycle) roomForFewer(t *trial, limit job.Minutes, p *pin) (spot, bool) {
+	search := func() (spot, bool) { return c.at(t, c.now, limit, false) }
+	if p != nil {
+		return c.carefully(search)
+	}
+	return search()
 }

@@ -63,9 +63,19 @@ func TestStepsOfACancelledJobMayEnd(t *testing.T) {
 func TestStepsInAGraceTime(t *testing.T) {
 	s := &site{t: t, dir: t.TempDir()}
 	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", `
-policy = {preempt = "partition_prio", preempt_mode = "CANCEL"}
-node = [{names = "n[1-2]", cpus = 1, memory = 1000}]
-partition = [{name = "low", grace_time = "1h"}, {name = "high", priority_tier = 2}]
+[policy]
+preempt = "partition_prio"
+preempt_mode = "CANCEL"
+[[node]]
+names = "n[1-2]"
+cpus = 1
+memory = 1000
+[[partition]]
+name = "low"
+grace_time = "1h"
+[[partition]]
+name = "high"
+priority_tier = 2
 `))
 	s.submit("-N2", "-o", "out", s.script("script.sh", `#!/bin/sh
 trap : TERM
