@@ -2,7 +2,7 @@
 # make install    copies them, with services for systemd, to PREFIX (/usr/local) below DESTDIR
 # make demo        builds, starts a cluster, runs the examples on it, stops it
 # make test        vet and all tests that need no more than Go and a C compiler
-# make test-full   those, the slow ones and the race detector
+# make test-full   those, the slow ones and the race detector; as root it installs Debian's MPI packages
 # make conformance the black-box suite, as root, on a cluster of its own
 # make bench       measures a cluster of three controllers and four nodes
 # make bench-packages  the benchmarks of the packages
@@ -22,7 +22,7 @@ TRACES ?= $(wildcard $(abspath ../shared/traces))
 export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 
 # The tag by which muster-pmix is built: only where a C compiler and libpmix-dev are.
-PMIX := $(shell command -v "$${CC:-cc}" >/dev/null && pkg-config --exists pmix 2>/dev/null && echo pmix)
+PMIX = $(shell command -v "$${CC:-cc}" >/dev/null && pkg-config --exists pmix 2>/dev/null && echo pmix)
 
 # Every command that Slurm has; only those that muster-cmds knows get a link.
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
@@ -30,7 +30,7 @@ COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scronta
 
 PREFIX ?= /usr/local
 
-.PHONY: chaos-selftest build install demo test test-full conformance lint generate bench bench-packages clean
+.PHONY: chaos-selftest build install demo test test-full mpi-packages conformance lint generate bench bench-packages clean
 
 build:
 	@mkdir -p $(BIN)
@@ -68,10 +68,14 @@ test: build
 	$(GO) vet -tags '$(PMIX)' ./...
 	MUSTER_BIN=$(abspath $(BIN)) $(GO) run ./test/summary -tags '$(PMIX)' -timeout 10m ./...
 
-test-full: build
+test-full: mpi-packages
+	$(MAKE) build
 	$(GO) vet -tags 'full,record,$(PMIX)' ./...
 	MUSTER_BIN=$(abspath $(BIN)) MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) SURVIVE_JOBS=10000 $(GO) run ./test/summary -tags 'full,$(PMIX)' -timeout 60m ./...
 	$(GO) run ./test/summary -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition ./sched/... ./state
+
+mpi-packages:
+	@test/mpi/packages.sh
 
 conformance: build
 	BIN=$(abspath $(BIN)) CONFORMANCE_DIR=$(abspath $(CONFORMANCE_DIR)) test/conformance/run.sh
