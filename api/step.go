@@ -95,8 +95,12 @@ type StepRequest struct {
 	Stdin        string // the files of its tasks, as patterns; "": srun's own
 	Stdout       string
 	Stderr       string
-	GPUsOfJob    bool // Gres.PerJob is from the environment, not from the command line
+	GPUsOfJob    bool  // Gres.PerJob is from the environment, not from the command line
+	Ports        int32 // how many to reserve, or PortsByTasks
 }
+
+// PortsByTasks asks for one port more than the most tasks on a node: --resv-ports without a count.
+const PortsByTasks = -1
 
 // Code implements wire.Message.
 func (r *StepRequest) Code(w *wire.Coder) {
@@ -133,6 +137,7 @@ func (r *StepRequest) Code(w *wire.Coder) {
 	w.String(31, &r.Stderr)
 	wire.Uint(w, 32, &r.TasksPerGPU)
 	w.Bool(33, &r.GPUsOfJob)
+	wire.Int(w, 34, &r.Ports)
 }
 
 // StepLimitRequest gives a running step another time limit, or with All those of its job.
@@ -186,12 +191,13 @@ type Grant struct {
 	Tasks    uint32   // of all nodes
 	Nodes    []GrantNode
 	Hidden   bool
-	Attach   bool   // only to look at the output of the step
-	GPUBind  string // --gpu-bind; "": by GrantNode.PerTask
-	KillWait uint32 // seconds between SIGTERM and SIGKILL
-	Prolog   string // the site's program that srun runs before the step; "" for none
-	Epilog   string // the same after it
-	MPI      string // where srun has no --mpi; "" for none
+	Attach   bool      // only to look at the output of the step
+	GPUBind  string    // --gpu-bind; "": by GrantNode.PerTask
+	KillWait uint32    // seconds between SIGTERM and SIGKILL
+	Prolog   string    // the site's program that srun runs before the step; "" for none
+	Epilog   string    // the same after it
+	MPI      string    // where srun has no --mpi; "" for none
+	Ports    job.Ports // reserved for the step
 }
 
 // Code implements wire.Message.
@@ -211,6 +217,7 @@ func (g *Grant) Code(w *wire.Coder) {
 	w.String(13, &g.Prolog)
 	w.String(14, &g.Epilog)
 	w.String(15, &g.MPI)
+	wire.Struct(w, 16, &g.Ports)
 }
 
 // GrantNode is the part of a step on one node.

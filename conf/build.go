@@ -44,6 +44,7 @@ func (b *builder) build() *File {
 	if mpi := b.oneOf("programs", "mpi", s.Programs.MPI, "none", "pmi2", "pmix"); mpi != "none" {
 		b.file.Cluster.Programs.MPI = mpi
 	}
+	b.file.Cluster.Programs.Ports = b.stepPorts(s.Programs.Ports)
 	b.checkName("name", "cluster", s.Name)
 	// "Local" would mean another zone on each controller.
 	if _, err := time.LoadLocation(s.TimeZone); err != nil || s.TimeZone == "Local" || s.TimeZone == "" {

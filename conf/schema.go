@@ -170,6 +170,7 @@ type programsTable struct {
 	TaskEpilog string  `toml:"task_epilog" doc:"Program that runs after each of them as their user; its output goes nowhere (TaskEpilog). It is killed after the time above."`
 	SrunProlog string  `toml:"srun_prolog" doc:"Program that srun runs as its user, on its own host, before a step; --prolog takes its place (SrunProlog)."`
 	SrunEpilog string  `toml:"srun_epilog" doc:"The same after a step (SrunEpilog)."`
+	Ports      string  `toml:"ports" doc:"Range of ports, such as 12000-12999, that steps reserve from with srun --resv-ports (MpiParams=ports=). Choose ports that nothing else on the nodes uses."`
 	MPI        string  `toml:"mpi" default:"none" doc:"How the processes of an MPI program find each other where srun has no --mpi: none, pmi2 or pmix (MpiDefault). With pmi2 and pmix each step has one more process on each of its nodes, whether it is such a program or not."`
 	Reboot     string  `toml:"reboot" doc:"Program that boots the node on which it runs anew, as the user of the node's daemon, such as /sbin/reboot. It is run by scontrol reboot and for jobs with --reboot, which are refused without it (RebootProgram)."`
 }

@@ -399,4 +399,5 @@ func (s *Step) Code(c *wire.Coder) {
 	c.String(26, &s.Stdout)
 	c.String(27, &s.Stderr)
 	wire.Slice(c, 28, &s.Ranges)
+	wire.Struct(c, 29, &s.Ports)
 }

@@ -264,6 +264,7 @@ type Step struct {
 	Stdout     string
 	Stderr     string
 	Ranges     []UseRange // of what its tasks used, by measure; none: it had one task
+	Ports      Ports      // --resv-ports: no other step has them on its nodes
 }
 
 // Terminal tells whether nothing more happens to the job: it has ended, its

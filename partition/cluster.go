@@ -70,6 +70,8 @@ type Programs struct {
 
 	MPI    string // of steps whose srun has no --mpi; "": none
 	Reboot string // boots the node that runs it anew (RebootProgram)
+
+	Ports job.Ports // that steps may reserve (MpiParams=ports=)
 }
 
 // Scratch says what directories a job has for itself on its nodes. Where a node makes them

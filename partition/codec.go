@@ -67,6 +67,7 @@ func (p *Programs) Code(c *wire.Coder) {
 	c.String(7, &p.SrunEpilog)
 	c.String(8, &p.MPI)
 	c.String(9, &p.Reboot)
+	wire.Struct(c, 10, &p.Ports)
 }
 
 // Code implements wire.Message.

@@ -1,6 +1,9 @@
 package state
 
-import "muster/internal/wire"
+import (
+	"muster/internal/wire"
+	"muster/job"
+)
 
 // Fields is the newest generation of fields that commands have in this program. A replica of an earlier commit
 // drops fields that it does not know, and its state would come to differ from that of the others. So a leader
@@ -9,7 +12,7 @@ import "muster/internal/wire"
 //
 //	1: Ranges of StepEnd; Last in the Waits of Start
 //	2: QOSTier in the Priority of Configure
-//	3: EvenInGrace of StepCreate
+//	3: EvenInGrace of StepCreate, and Ports of its Step; Ports in the Programs of Configure
 const Fields = 3
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
@@ -32,11 +35,12 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 	}
 	switch c := c.(type) {
 	case *Configure:
+		c.Cluster.Programs.Ports = job.Ports{}
 		if known < 2 {
 			c.Cluster.Policy.Priority.QOSTier = false
 		}
 	case *StepCreate:
-		c.EvenInGrace = false
+		c.EvenInGrace, c.Step.Ports = false, job.Ports{}
 	case *StepEnd:
 		c.Ranges = nil
 	case *Start:

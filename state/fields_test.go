@@ -14,11 +14,12 @@ func TestNewFieldsAreLeftOut(t *testing.T) {
 	}
 	tiered := &Configure{}
 	tiered.Cluster.Policy.Priority.QOSTier = true
+	tiered.Cluster.Programs.Ports.Count = 1
 	for _, x := range []struct{ full, older Command }{
 		{&StepEnd{Job: 7, ExitCode: 2, Ranges: []job.UseRange{{Total: 5}}}, &StepEnd{Job: 7, ExitCode: 2}},
 		{start(job.ReasonLicenses), start(0)},
 		{&StartHet{Components: []Start{*start(job.ReasonLicenses)}}, &StartHet{Components: []Start{*start(0)}}},
-		{&StepCreate{Job: 7, EvenInGrace: true}, &StepCreate{Job: 7}},
+		{&StepCreate{Job: 7, EvenInGrace: true, Step: job.Step{Ports: job.Ports{First: 2000, Count: 1}}}, &StepCreate{Job: 7}},
 		{tiered, &Configure{}},
 		{&Purge{Jobs: []job.ID{7}}, &Purge{Jobs: []job.ID{7}}},
 	} {

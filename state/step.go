@@ -186,6 +186,9 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 			return Result{Code: StepWaits, Text: "node " + r.Alloc.Nodes[at].Name + ": " + why}
 		}
 	}
+	if c.Step.Ports.Count > 0 && slices.ContainsFunc(m.work.PortsOn(c.Step.Nodes), c.Step.Ports.Overlaps) {
+		return Result{Code: StepWaits, Text: "ports " + c.Step.Ports.String() + " are held by another step"}
+	}
 	s := c.Step
 	if !c.Numbered {
 		s.ID = m.nextStep(r)
@@ -196,6 +199,20 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 	r.Steps = append(slices.Clip(r.Steps), s)
 	m.put(r)
 	return Result{Jobs: []job.ID{c.Job}, Step: s.ID}
+}
+
+// PortsOn lists the ports that running steps, of any job, have reserved on some nodes.
+func (r *Root) PortsOn(nodes []job.NodeID) (held []job.Ports) {
+	for _, n := range nodes {
+		for j := range r.OnNode(n) {
+			for i := range j.Steps {
+				if s := &j.Steps[i]; s.Ports.Count > 0 && s.Active() && slices.Contains(s.Nodes, n) {
+					held = append(held, s.Ports)
+				}
+			}
+		}
+	}
+	return held
 }
 
 // noMoreSteps says why a job takes no further step; OK if it does.

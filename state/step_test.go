@@ -206,3 +206,21 @@ func TestSignalledStep(t *testing.T) {
 		}
 	}
 }
+
+// No two steps on a node hold the same port.
+func TestPortsAreHeldOnce(t *testing.T) {
+	w := newWorld(t)
+	id := w.submit(nil)
+	w.start(id, "n1", "n2")
+	reserve := func(node string, first uint16) *StepCreate {
+		c := &StepCreate{Job: id, Step: stepOn(w, node, 0)}
+		c.Step.Ports = job.Ports{First: first, Count: 2}
+		return c
+	}
+	a, b := reserve("n1", 2000), reserve("n1", 2001)
+	w.must(a)
+	w.must(reserve("n2", 2000))
+	w.refuse(StepWaits, b)
+	w.must(&StepEnd{Job: a.Job})
+	w.must(b)
+}

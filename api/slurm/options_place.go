@@ -22,7 +22,7 @@ func placeOptions(table []Option) []Option {
 		req("prefer", 0, "features that the nodes should have", text(func(o *Options) *string { return &o.Job.Place.Prefer })).each(),
 		flag("reboot", 0, "boot the nodes anew before the job begins (administrators only)", func(o *Options) { o.Job.Reboot = true }),
 		req("reservation", 0, "run in these reservations", text(func(o *Options) *string { return &o.Job.Reservation }), "SBATCH_RESERVATION"),
-		no("resv-ports", 0, OptionalArg, "ports are not reserved here").each(),
+		no("resv-ports", 0, OptionalArg, "ports are reserved for steps: use srun --resv-ports").only(Sbatch|Salloc).each(),
 		req("segment", 0, "so many nodes, or a multiple, in each block", setSegment, "SBATCH_SEGMENT_SIZE").each(),
 		flag("spread-job", 0, "as many nodes as possible", func(o *Options) { o.Job.Place.Spread = true }, "SBATCH_SPREAD_JOB").each(),
 		idle("spread-segments", NoArg, "the segments of a job are placed as close as they fit", nothing, "SBATCH_SPREAD_SEGMENTS").each(),

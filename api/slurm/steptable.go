@@ -22,6 +22,7 @@ type Run struct {
 	Relative     int32  // -1: not given
 	Immediate    int32  // seconds; -1: not given, 0: at once
 	JobID        string // --jobid
+	Ports        int32  // api.StepRequest.Ports
 	NoStatus     bool   // --disable-status
 	Launcher     bool   // --external-launcher
 	ShareNodes   bool   // --exclusive=allocation: the nodes are the job's alone, their CPUs not the step's
@@ -112,6 +113,8 @@ func stepOptions() []Option {
 			return nil
 		}).only(Srun),
 		req("relative", 'r', "number of the first node of the allocation", setRelative).only(Srun).each(),
+		opt("resv-ports", 0, "reserve ports for the step, and name them in SLURM_STEP_RESV_PORTS", setPorts).only(Srun).each().
+			differs("only steps that ask for ports get some, and always one range"),
 		opt("send-libs", 0, "with --bcast: copy the program's shared libraries, too: yes or no", setSendLibs).only(Srun),
 		req("slurmd-debug", 0, "root only; the node's log has its own level", func(o *Options, v string) error {
 			if o.in.UID != 0 {
@@ -212,6 +215,16 @@ func setTreeWidth(o *Options, v string) error {
 	}
 	o.Run.TreeWidth = uint32(n)
 	return nil
+}
+
+func setPorts(o *Options, v string) error {
+	if v == "" {
+		o.Run.Ports = api.PortsByTasks
+		return nil
+	}
+	n, err := number("resv-ports", v, 0, 1<<16-1)
+	o.Run.Ports = int32(n)
+	return err
 }
 
 func setRelative(o *Options, v string) error {

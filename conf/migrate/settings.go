@@ -115,7 +115,7 @@ func actions() map[string]action {
 
 		"prolog": program("prolog"), "epilog": program("epilog"), "taskprolog": program("task_prolog"), "taskepilog": program("task_epilog"),
 		"srunprolog": program("srun_prolog"), "srunepilog": program("srun_epilog"), "rebootprogram": program("reboot"),
-		"prologepilogtimeout": seconds("programs", "time"), "mpidefault": takeMPI,
+		"prologepilogtimeout": seconds("programs", "time"), "mpidefault": takeMPI, "mpiparams": takePorts,
 
 		"maxarraysize": number("limits", "max_array_size"), "maxjobcount": number("limits", "max_jobs"),
 		"defmempercpu": number("policy", "def_mem_per_cpu"), "defmempernode": number("policy", "def_mem_per_node"),

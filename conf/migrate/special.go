@@ -42,6 +42,16 @@ func takeMPI(m *migration, p *pair) {
 	}
 }
 
+func takePorts(m *migration, p *pair) {
+	for _, word := range splitWords(strings.ToLower(p.value)) {
+		if ports, ok := strings.CutPrefix(word, "ports="); ok {
+			m.part("programs").text("ports", ports)
+		} else {
+			m.lose(p, "only ports= is taken over")
+		}
+	}
+}
+
 func takeEnforce(m *migration, p *pair) {
 	given := splitWords(strings.ToLower(p.value))
 	if slices.Contains(given, "all") {

@@ -73,6 +73,7 @@ func settings(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "MaxNodeCount", Value: strconv.Itoa(len(c.Nodes))},
 		{Key: "MinJobAge", Value: seconds(t.MinJobAge)},
 		{Key: "MpiDefault", Value: orText(c.Programs.MPI, "(null)")},
+		{Key: "MpiParams", Value: mpiParams(&c.Programs)},
 		{Key: "OverTimeLimit", Value: fmt.Sprintf("%d min", t.OverTime)},
 		{Key: "PreemptExemptTime", Value: string(slurm.AppendSpan(nil, int64(p.Preempt.Exempt)))},
 		{Key: "PreemptMode", Value: preemptMode(p)},
@@ -302,4 +303,12 @@ func preemptWord(m partition.PreemptMode) string {
 		return "GANG,SUSPEND"
 	}
 	return m.String()
+}
+
+// mpiParams names the ports that steps may reserve.
+func mpiParams(p *partition.Programs) string {
+	if p.Ports.Count == 0 {
+		return "(null)"
+	}
+	return "ports=" + p.Ports.String()
 }

@@ -22,6 +22,7 @@ type stepPlan struct {
 	req     *api.StepRequest
 	nodes   []stepNode
 	perTask []job.DeviceShare
+	ports   job.Ports
 	// jobGPUs: the step has inherited its job's --gpus, and gets those of them that are on its nodes.
 	jobGPUs bool
 }
@@ -104,7 +105,10 @@ func layOutOnMost(root *state.Root, j *job.Job, req *api.StepRequest) (p *stepPl
 		return nil, "", err
 	}
 	p.rank(perNode)
-	return p, p.wait(j), nil
+	if busy = p.wait(j); busy == "" && req.Ports != 0 {
+		busy, err = p.reservePorts(root, j)
+	}
+	return p, busy, err
 }
 
 // maxStepTasks bounds the tasks of one step.

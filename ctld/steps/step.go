@@ -117,6 +117,9 @@ func grant(core service.Core, r *service.Request, root *state.Root, j *job.Job, 
 	if around := root.Cluster().Programs; !g.Hidden && !g.Attach {
 		g.Prolog, g.Epilog, g.MPI = around.SrunProlog, around.SrunEpilog, around.MPI
 	}
+	if p.req.Ports != 0 {
+		g.Ports = portsOf(core.Root().Job(j.ID), id)
+	}
 	for i := range p.nodes {
 		n := &p.nodes[i]
 		address, err := nodeAddress(root, n.share)
@@ -226,7 +229,7 @@ const maxStepLine = 4096
 // step is the record of a plan.
 func (p *stepPlan) step() job.Step {
 	cut := func(text string) string { return text[:min(len(text), maxStepLine)] }
-	s := job.Step{Name: cut(p.req.Name), Overlap: p.req.Overlap, Limit: p.req.Limit, Host: p.req.Host, PID: p.req.PID,
+	s := job.Step{Name: cut(p.req.Name), Overlap: p.req.Overlap, Limit: p.req.Limit, Host: p.req.Host, PID: p.req.PID, Ports: p.ports,
 		Line: cut(p.req.Line), Stdin: cut(p.req.Stdin), Stdout: cut(p.req.Stdout), Stderr: cut(p.req.Stderr)}
 	if p.stride() > 0 {
 		s.Dist = p.req.Dist

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -55,33 +56,14 @@ func (s *site) shell(line string) (stdout, stderr string, code int) {
 func (s *site) compile(t *testing.T, source, packages, compiler string, more ...string) string {
 	t.Helper()
 	program := filepath.Join(s.dir, compiler+"-"+strings.TrimSuffix(filepath.Base(source), ".c"))
-	for tried := false; ; tried = true {
-		_, err := exec.LookPath(compiler)
-		out := []byte(nil)
-		if err == nil {
-			if out, err = exec.Command(compiler, append([]string{"-o", program, source}, more...)...).CombinedOutput(); err == nil {
-				return program
-			}
-			if !strings.Contains(string(out), ".h: No such file") {
-				t.Fatalf("%s: %v\n%s", compiler, err, out)
-			}
-		}
-		if tried || !install(t, packages) {
-			t.Skip("needs the packages " + packages)
-		}
+	out, err := exec.Command(compiler, append([]string{"-o", program, source}, more...)...).CombinedOutput()
+	if errors.Is(err, exec.ErrNotFound) || strings.Contains(string(out), ".h: No such file") {
+		t.Skip("needs the packages " + packages + ", which make test-full installs as root")
 	}
-}
-
-// install installs packages of Debian for the complete tests (make test-full), where it may.
-func install(t *testing.T, packages string) bool {
-	if _, err := exec.LookPath("apt-get"); err != nil || os.Getenv("MUSTER_FULL") == "" || os.Getuid() != 0 {
-		return false
-	}
-	out, err := exec.Command("apt-get", append([]string{"install", "-y", "--no-install-recommends"}, strings.Fields(packages)...)...).CombinedOutput()
 	if err != nil {
-		t.Logf("apt-get install %s: %v\n%s", packages, err, out)
+		t.Fatalf("%s: %v\n%s", compiler, err, out)
 	}
-	return err == nil
+	return program
 }
 
 // said is what the processes of testdata/ring.c print: a token was passed round, and each
@@ -102,6 +84,7 @@ func said(size int) string {
 const settings = `
 [programs]
 mpi = "pmi2"
+ports = "12000-12002"
 [[node]]
 names = "n[1-4]"
 cpus = 4
@@ -124,6 +107,15 @@ func TestUnderSrun(t *testing.T) {
 		shareMounts(t)
 	}
 	s := &site{cluster.Up(t, "--conf", file), dir}
+	t.Run("reserved ports", func(t *testing.T) {
+		// The second step finds all ports held, the third has them again, and the last asks for too many.
+		stdout, stderr, _ := s.shell(`mkfifo end; salloc -N1 -n2 sh -c '
+srun -n1 --resv-ports=3 sh -c "printenv SLURM_STEP_RESV_PORTS; cat end" | (head -n1; srun -I --overlap --resv-ports=1 true; echo $?; : >end)
+srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo $?'`)
+		if want := "12000-12002\n1\n12000-12002\n12000-12002\n1\n"; stdout != want {
+			t.Errorf("got %q, want %q\n%s", stdout, want, stderr)
+		}
+	})
 	for _, l := range libraries() {
 		t.Run(l.name, func(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(s.Bin, "muster-pmix")); err != nil && l.option == "--mpi=pmix" {

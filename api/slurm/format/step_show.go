@@ -21,7 +21,7 @@ func AppendStep(dst []byte, x *Context, a *AcctRow, oneLine bool) []byte {
 		tres = string(slurm.AppendTRES(nil, &held, x.Unit))
 	}
 	w.next("TRES", tres)
-	w.next("ResvPorts", null)
+	w.next("ResvPorts", orNull(s.Ports.String()))
 	w.next("CPUFreqReq", "Default")
 	if s.ID < job.InteractiveStep {
 		w.and("Dist", StepDist(s))
@@ -98,8 +98,8 @@ func StepFields() []Field[AcctRow] {
 		{Name: "NumCPUs", Head: "CPUS", Text: text(func(a *AcctRow) string { return decimal(a.Step.CPUs) })},
 		{Name: "NumTasks", Letter: 'A', Head: "TASKS", Text: text(func(a *AcctRow) string { return decimal(a.Step.Tasks) })},
 		{Name: "Partition", Letter: 'P', Head: "PARTITION", Text: text(func(a *AcctRow) string { return a.Job.Partition })},
-		{Name: "ResvPort", Head: "RESERVED_PORTS", Note: "always (null): ports are not reserved", Text: text(func(*AcctRow) string { return null })},
-		{Name: "ResvPorts", Head: "RESERVED_PORTS", Hidden: true, Text: text(func(*AcctRow) string { return null })},
+		{Name: "ResvPort", Head: "RESERVED_PORTS", Text: text(func(a *AcctRow) string { return orNull(a.Step.Ports.String()) })},
+		{Name: "ResvPorts", Head: "RESERVED_PORTS", Hidden: true, Text: text(func(a *AcctRow) string { return orNull(a.Step.Ports.String()) })},
 		{Name: "StartTime", Letter: 'S', Head: "START_TIME", Text: func(dst []byte, x *Context, a *AcctRow) []byte {
 			return x.Times.Append(dst, a.Step.Start, "N/A")
 		}},

@@ -60,7 +60,7 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 	w.Int("number_cpus", cpus)
 	w.Int("number_tasks", int64(s.Tasks))
 	w.Text("partition", r.Partition)
-	w.Text("reserved_ports", "")
+	w.Text("reserved_ports", s.Ports.String())
 	w.Map("time", func() {
 		w.Set("running", max(0, list.Now.Unix()-s.Start.Unix()))
 		w.Set("start", s.Start.Unix())

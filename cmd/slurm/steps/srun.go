@@ -114,7 +114,8 @@ type StepCommand struct {
 	allocated bool
 	launched  *program // nil until there is a step
 
-	programLines []string // of the file of --multi-prog
+	terminalTaken bool     // --pty has given srun's terminal to an earlier component
+	programLines  []string // of the file of --multi-prog
 }
 
 // newStepCommand reads the command line; nil with an exit code if there is
@@ -222,7 +223,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		Exclude: q.Place.Exclude, Relative: run.Relative, Memory: q.Memory, Gres: q.Gres, Dist: q.Place.Dist,
 		Exact:   run.Exact || exclusive && (!c.allocated || counted),
 		Overlap: run.Overlap, Overcommit: q.Size.Overcommit, Immediate: run.Immediate >= 0,
-		Step: c.number, Numbered: c.numbered, PID: uint32(os.Getpid()),
+		Step: c.number, Numbered: c.numbered, PID: uint32(os.Getpid()), Ports: run.Ports,
 		Line:  submit.SubmitLine(c.In.Name, c.In.Args),
 		Stdin: c.shownFile(q.Batch.Stdin), Stdout: c.shownFile(q.Batch.Stdout), Stderr: c.shownFile(q.Batch.Stderr),
 	}
@@ -457,6 +458,9 @@ func (s *stepIO) begin(id job.ID) error {
 	}
 	if err := wire.Decode(s.start.Grant, s.grant); err != nil {
 		return fmt.Errorf("grant of the step: %w", err)
+	}
+	if request.Ports != 0 && s.grant.Ports.Count == 0 {
+		return errors.New("no ports were reserved; try again when all controllers are of a version that knows --resv-ports")
 	}
 	if s.c.o.Run.MultiProg && s.grant.Tasks != request.Tasks { // the layout has settled their number
 		if err := s.programs(s.grant.Tasks); err != nil {

@@ -64,6 +64,7 @@ func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
 	}
 	for _, s := range steps {
 		s.start.All, s.start.AllNodes, s.start.World = tasks, nodes, whole
+		s.c.terminalTaken = slices.ContainsFunc(steps, func(o *stepIO) bool { return o.start.Terminal })
 		var err error
 		if s.c.o.Run.Bcast {
 			err = s.broadcast()

@@ -26,7 +26,7 @@ func (s *stepIO) openInput(value string) error {
 	if s.start.Terminal {
 		s.start.Feed = 0
 	}
-	if value == "" && s.terminalElsewhere() {
+	if value == "" && s.c.terminalTaken {
 		value = os.DevNull
 	}
 	if task, ok := s.namedTask(value); ok && task == elsewhere {
@@ -81,11 +81,6 @@ func (s *stepIO) namedTask(value string) (task int64, ok bool) {
 	return int64(rank - s.start.Before), true
 }
 
-// terminalElsewhere tells whether --pty has given srun's terminal to an earlier component.
-func (s *stepIO) terminalElsewhere() bool {
-	return s.start.Before > 0 && slices.ContainsFunc(s.program.steps, func(o *stepIO) bool { return o != s && o.start.Terminal })
-}
-
 // isNull tells whether a file is /dev/null.
 func isNull(f *os.File) bool {
 	const null = 1<<8 | 3 // its device number on Linux
@@ -104,7 +99,7 @@ func (s *stepIO) openOutputs(stdout, stderr string) error {
 	s.only = [2]int64{-1, -1}
 	if s.start.Terminal && stdout == "" && stderr == "" { // srun(1), --pty
 		s.only = [2]int64{0, 0}
-	} else if s.terminalElsewhere() && stdout == "" && stderr == "" {
+	} else if s.c.terminalTaken && stdout == "" && stderr == "" {
 		s.only = [2]int64{elsewhere, elsewhere}
 	}
 	s.out, s.err = os.Stdout, os.Stderr

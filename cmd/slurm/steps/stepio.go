@@ -81,7 +81,7 @@ func (s *stepIO) prepare(environ []string) error {
 		st.Dir = b.WorkDir
 	}
 	st.Umask, st.Append, st.JobName = submit.Umask(in), b.Append == job.Yes, variable(environ, "SLURM_JOB_NAME")
-	st.Terminal = o.Run.Terminal && !s.terminalElsewhere() && ownTerminal(in)
+	st.Terminal = o.Run.Terminal && !s.c.terminalTaken && ownTerminal(in)
 	st.Unbuffered = o.Run.Unbuffered
 	st.WaitForChildren, st.KillOnBadExit = o.Run.WaitChildren, o.Run.KillOnBad != "" && o.Run.KillOnBad != "0"
 	st.Dist, st.CPUsPerTask = o.Job.Place.Dist, uint32(o.Job.Size.CPUsPerTask)
@@ -166,6 +166,9 @@ func (s *stepIO) environment(environ []string) ([]byte, error) {
 				set = append(set, name+"="+v)
 			}
 		}
+	}
+	if g.Ports.Count > 0 {
+		set = append(set, "SLURM_STEP_RESV_PORTS="+g.Ports.String())
 	}
 	if s.libraries != "" {
 		path := s.libraries

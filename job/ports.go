@@ -1,0 +1,34 @@
+package job
+
+import (
+	"fmt"
+	"strconv"
+
+	"muster/internal/wire"
+)
+
+// Ports is a range of network ports. The zero value has none.
+type Ports struct{ First, Count uint16 }
+
+// Code implements wire.Message.
+func (p *Ports) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &p.First)
+	wire.Uint(c, 2, &p.Count)
+}
+
+// End is the first port after the range.
+func (p Ports) End() int { return int(p.First) + int(p.Count) }
+
+// Overlaps tells whether two ranges have a port in common.
+func (p Ports) Overlaps(o Ports) bool { return int(max(p.First, o.First)) < min(p.End(), o.End()) }
+
+// String is the range as SLURM_STEP_RESV_PORTS has it: 12000-12003, 12000, or "".
+func (p Ports) String() string {
+	switch p.Count {
+	case 0:
+		return ""
+	case 1:
+		return strconv.Itoa(int(p.First))
+	}
+	return fmt.Sprintf("%d-%d", p.First, p.End()-1)
+}
