@@ -76,7 +76,11 @@ func (c *Controller) configure(ctx context.Context) error {
 		}
 		return nil
 	}
-	r, index, err := c.store.Propose(ctx, state.Seal(&state.Configure{Cluster: c.file.Cluster}, c.daemon(), state.RequestID{}))
+	e := state.Seal(&state.Configure{Cluster: c.file.Cluster}, c.daemon(), state.RequestID{})
+	if err := c.awaitSettingsKnown(ctx, e); err != nil {
+		return err
+	}
+	r, index, err := c.store.Propose(ctx, e)
 	if err != nil {
 		return err
 	}
