@@ -110,7 +110,7 @@ func TestUnderSrun(t *testing.T) {
 	t.Run("reserved ports", func(t *testing.T) {
 		// The second step finds all ports held, the third has them again, and the last asks for too many.
 		stdout, stderr, _ := s.shell(`mkfifo end; salloc -N1 -n2 sh -c '
-srun -n1 --resv-ports=3 sh -c "printenv SLURM_STEP_RESV_PORTS; cat end" | (head -n1; srun -I --overlap --resv-ports=1 true; echo $?; : >end)
+srun -n1 --resv-ports=3 sh -c "printenv SLURM_STEP_RESV_PORTS; cat end" | (grep -m1 . || exit; srun -I --overlap --resv-ports=1 true; echo $?; : >end)
 srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo $?'`)
 		if want := "12000-12002\n1\n12000-12002\n12000-12002\n1\n"; stdout != want {
 			t.Errorf("got %q, want %q\n%s", stdout, want, stderr)
