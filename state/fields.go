@@ -1,6 +1,9 @@
 package state
 
-import "muster/internal/wire"
+import (
+	"muster/internal/wire"
+	"muster/job"
+)
 
 // Fields is the newest generation of fields that commands have in this program. A replica of an earlier commit
 // drops fields that it does not know, and its state would come to differ from that of the others. So a leader
@@ -10,7 +13,7 @@ import "muster/internal/wire"
 //	1: Ranges of StepEnd; Last in the Waits of Start
 //	2: QOSTier in the Priority of Configure
 //	3: UserTop there, and Roles in the Gres of its nodes; Nice of Reprioritize; Limit of Promise;
-//	   MaxStartDelay of Reservation
+//	   MaxStartDelay of Reservation; EvenInGrace of StepCreate, and Ports of its Step; Ports in the Programs of Configure
 const Fields = 3
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
@@ -23,7 +26,7 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		if known >= 1 {
 			return e
 		}
-	case KindConfigure, KindReprioritize, KindPromise, KindReservation:
+	case KindConfigure, KindReprioritize, KindPromise, KindReservation, KindStep:
 	default:
 		return e
 	}
@@ -44,6 +47,8 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		for i := range c.Set {
 			c.Set[i].Limit = 0
 		}
+	case *StepCreate:
+		c.EvenInGrace, c.Step.Ports = false, job.Ports{}
 	case *StepEnd:
 		c.Ranges = nil
 	case *Start:
@@ -68,6 +73,7 @@ func (c *Configure) leaveOut(known uint32) {
 		c.Cluster.Policy.Priority.QOSTier = false
 	}
 	c.Cluster.Policy.Priority.UserTop = false
+	c.Cluster.Programs.Ports = job.Ports{}
 	for i := range c.Cluster.Nodes {
 		c.Cluster.Nodes[i].Gres.Roles = nil
 	}

@@ -22,6 +22,8 @@ type StepCreate struct {
 	Attempt  uint32
 	Step     job.Step
 	Numbered bool
+	// EvenInGrace: a job in its grace time takes the step, too. In logs from before this field it takes none.
+	EvenInGrace bool
 }
 
 // StepEnd ends a step of a job.
@@ -83,6 +85,7 @@ func (s *StepCreate) Code(c *wire.Coder) {
 	wire.Uint(c, 2, &s.Attempt)
 	wire.Struct(c, 3, &s.Step)
 	c.Bool(4, &s.Numbered)
+	c.Bool(5, &s.EvenInGrace)
 }
 
 // Code implements wire.Message.
@@ -164,7 +167,7 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 	switch {
 	case r == nil:
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
-	case r.State != job.Running || r.Attempt != c.Attempt || r.Cancel != nil:
+	case r.State != job.Running || r.Attempt != c.Attempt || r.Cancel != nil && !(c.EvenInGrace && r.InGrace()):
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d takes no step: it is %s", c.Job, r.State)}
 	case r.ended.len()+len(r.Steps) >= MaxSteps:
 		return Result{Code: Invalid, Text: "Step limit reached for this job"}
@@ -183,6 +186,9 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 			return Result{Code: StepWaits, Text: "node " + r.Alloc.Nodes[at].Name + ": " + why}
 		}
 	}
+	if c.Step.Ports.Count > 0 && slices.ContainsFunc(m.work.PortsOn(c.Step.Nodes), c.Step.Ports.Overlaps) {
+		return Result{Code: StepWaits, Text: "ports " + c.Step.Ports.String() + " are held by another step"}
+	}
 	s := c.Step
 	if !c.Numbered {
 		s.ID = m.nextStep(r)
@@ -193,6 +199,20 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 	r.Steps = append(slices.Clip(r.Steps), s)
 	m.put(r)
 	return Result{Jobs: []job.ID{c.Job}, Step: s.ID}
+}
+
+// PortsOn lists the ports that running steps, of any job, have reserved on some nodes.
+func (r *Root) PortsOn(nodes []job.NodeID) (held []job.Ports) {
+	for _, n := range nodes {
+		for j := range r.OnNode(n) {
+			for i := range j.Steps {
+				if s := &j.Steps[i]; s.Ports.Count > 0 && s.Active() && slices.Contains(s.Nodes, n) {
+					held = append(held, s.Ports)
+				}
+			}
+		}
+	}
+	return held
 }
 
 // noMoreSteps says why a job takes no further step; OK if it does.

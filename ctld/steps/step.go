@@ -56,6 +56,8 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		plan, busy, err := layOut(root, j, &req)
 		if j.Alloc.Booting {
 			busy = "the job's nodes boot"
+		} else if j.State == job.Suspended && !req.Hidden {
+			busy = "the job is suspended; scontrol resume lets it go on"
 		}
 		switch {
 		case err != nil:
@@ -91,7 +93,7 @@ func stepJob(root *state.Root, r *service.Request, id job.ID) (*job.Job, error) 
 		return nil, api.Denied(slurm.TextDenied)
 	case j.State == job.Pending:
 		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextPending}
-	case !j.State.Active() || j.Cancel != nil:
+	case !j.State.Active() || j.Cancel != nil && !j.InGrace():
 		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
 	}
 	return j, nil
@@ -99,7 +101,7 @@ func stepJob(root *state.Root, r *service.Request, id job.ID) (*job.Job, error) 
 
 // beginStep proposes a step; again is set if another one was faster.
 func beginStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, p *stepPlan) (id job.StepID, again bool, err error) {
-	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: p.step(), Numbered: p.req.Numbered}
+	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: p.step(), Numbered: p.req.Numbered, EvenInGrace: true}
 	cmd.Step.ID = p.req.Step
 	result, err := r.Propose(ctx, core, r.Seal(core, cmd))
 	if err != nil || result.Code == state.StepWaits {
@@ -114,6 +116,9 @@ func grant(core service.Core, r *service.Request, root *state.Root, j *job.Job, 
 		Expires: core.Now() + grantTime, KillWait: root.Cluster().Timers.KillWait, Hidden: p.req.Hidden, Attach: p.req.Attach, GPUBind: p.req.Gres.Bind}
 	if around := root.Cluster().Programs; !g.Hidden && !g.Attach {
 		g.Prolog, g.Epilog, g.MPI = around.SrunProlog, around.SrunEpilog, around.MPI
+	}
+	if p.req.Ports != 0 {
+		g.Ports = portsOf(core.Root().Job(j.ID), id)
 	}
 	for i := range p.nodes {
 		n := &p.nodes[i]
@@ -224,7 +229,7 @@ const maxStepLine = 4096
 // step is the record of a plan.
 func (p *stepPlan) step() job.Step {
 	cut := func(text string) string { return text[:min(len(text), maxStepLine)] }
-	s := job.Step{Name: cut(p.req.Name), Overlap: p.req.Overlap, Limit: p.req.Limit, Host: p.req.Host, PID: p.req.PID,
+	s := job.Step{Name: cut(p.req.Name), Overlap: p.req.Overlap, Limit: p.req.Limit, Host: p.req.Host, PID: p.req.PID, Ports: p.ports,
 		Line: cut(p.req.Line), Stdin: cut(p.req.Stdin), Stdout: cut(p.req.Stdout), Stderr: cut(p.req.Stderr)}
 	if p.stride() > 0 {
 		s.Dist = p.req.Dist

@@ -114,7 +114,8 @@ type StepCommand struct {
 	allocated bool
 	launched  *program // nil until there is a step
 
-	programLines []string // of the file of --multi-prog
+	terminalTaken bool     // --pty has given srun's terminal to an earlier component
+	programLines  []string // of the file of --multi-prog
 }
 
 // newStepCommand reads the command line; nil with an exit code if there is
@@ -222,7 +223,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		Exclude: q.Place.Exclude, Relative: run.Relative, Memory: q.Memory, Gres: q.Gres, Dist: q.Place.Dist,
 		Exact:   run.Exact || exclusive && (!c.allocated || counted),
 		Overlap: run.Overlap, Overcommit: q.Size.Overcommit, Immediate: run.Immediate >= 0,
-		Step: c.number, Numbered: c.numbered, PID: uint32(os.Getpid()),
+		Step: c.number, Numbered: c.numbered, PID: uint32(os.Getpid()), Ports: run.Ports,
 		Line:  submit.SubmitLine(c.In.Name, c.In.Args),
 		Stdin: c.shownFile(q.Batch.Stdin), Stdout: c.shownFile(q.Batch.Stdout), Stderr: c.shownFile(q.Batch.Stderr),
 	}
@@ -246,6 +247,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	}
 	// A job that only says how many CPUs a task needs has as many tasks as fit.
 	r.Fill = !c.o.TaskCount && (!c.allocated || exclusive) && !run.Launcher && c.o.WasSet("cpus-per-task") != slurm.Unset
+	r.GPUsOfJob = c.o.WasSet("gpus") == slurm.FromEnvironment
 	r.NoDevices = !c.allocated && c.noDevices()
 	if !c.allocated {
 		r.Constraint = q.Place.Constraint
@@ -270,7 +272,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 // directory, unless it is a word such as none or the number of a task.
 func (c *StepCommand) shownFile(pattern string) string {
 	_, task := slurm.TaskNumber(pattern)
-	if pattern == "" || task || pattern == "none" || pattern == "all" || filepath.IsAbs(pattern) {
+	if meansAll(pattern) || task || pattern == "none" || filepath.IsAbs(pattern) {
 		return pattern
 	}
 	return filepath.Join(cmp.Or(c.o.Job.Batch.WorkDir, c.In.Dir), pattern)
@@ -456,6 +458,9 @@ func (s *stepIO) begin(id job.ID) error {
 	}
 	if err := wire.Decode(s.start.Grant, s.grant); err != nil {
 		return fmt.Errorf("grant of the step: %w", err)
+	}
+	if request.Ports != 0 && s.grant.Ports.Count == 0 {
+		return errors.New("no ports were reserved; try again when all controllers are of a version that knows --resv-ports")
 	}
 	if s.c.o.Run.MultiProg && s.grant.Tasks != request.Tasks { // the layout has settled their number
 		if err := s.programs(s.grant.Tasks); err != nil {
