@@ -42,3 +42,14 @@ func TestANodeWaitsForItsDevices(t *testing.T) {
 	}
 	s.wait("word that it is there", func() bool { return s.hello.Problem == "" })
 }
+
+func TestTimersMayBeZero(t *testing.T) {
+	s := newSite(t)
+	s.tell(&pb.ToNode{Welcome: &pb.Welcome{Cluster: "test", Config: 4}})
+	s.wait("word that the node goes by it", func() bool { return s.beat.GetConfig() == 4 })
+	goes := make(chan settings)
+	s.node.do(t.Context(), func() { goes <- s.node.goes })
+	if got := <-goes; got.killWait != 0 || got.sampling != 0 {
+		t.Errorf("the node goes by %+v", got)
+	}
+}

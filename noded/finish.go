@@ -104,7 +104,9 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 			return
 		}
 		used := a.box.Final()
-		r.Oom = used.OOMKills > 0
+		if r.Oom = used.OOMKills > 0; r.Oom && a.launch.Batch {
+			n.sayOutOfMemory(ctx, a, used.OOMKills)
+		}
 		err := a.box.Remove()
 		busy := errors.Is(err, cgroup.ErrBusy)
 		if busy {

@@ -89,7 +89,7 @@ func (l *leader) Sync(s pb.Controller_SyncServer) error {
 		case m.Hello != nil:
 			l.stream, l.hello = s, m.Hello
 			l.hellos++
-			l.send(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 200, KillWaitS: 1, Cluster: "test"}, Desired: l.full})
+			l.send(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 200, KillWaitS: 1, SamplingS: 30, Cluster: "test"}, Desired: l.full})
 		case m.Report != nil:
 			l.reports = append(l.reports, m.Report)
 			if l.ack {

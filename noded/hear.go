@@ -30,6 +30,9 @@ func (n *Node) hello() *pb.Hello {
 		host, _ = os.Hostname()
 	}
 	system, arch := inventory.System()
+	if n.inventory().Cores == nil { // scontrol show node has no other free text of the node's own
+		system += " (declared CPUs: jobs get no cpuset)"
+	}
 	version := n.cfg.Version
 	if version == "" {
 		version = api.SlurmVersion // of the commands that are spoken here
@@ -115,10 +118,11 @@ func (n *Node) welcomed(ctx context.Context, w *pb.Welcome) {
 	if w.HeartbeatMs > 0 {
 		n.setBeat(time.Duration(w.HeartbeatMs) * time.Millisecond)
 	}
-	if w.KillWaitS > 0 {
+	configured := w.Cluster != "" // then 0 is meant
+	if configured || w.KillWaitS > 0 {
 		n.goes.killWait = time.Duration(w.KillWaitS) * time.Second
 	}
-	if w.SamplingS > 0 {
+	if configured || w.SamplingS > 0 {
 		n.goes.sampling = time.Duration(w.SamplingS) * time.Second
 	}
 	n.learn(w)

@@ -1,7 +1,9 @@
 package noded
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -41,4 +43,13 @@ func TestHelloSaysWhatTheMachineIs(t *testing.T) {
 	if s.hello.BootTimeMs != h.BootTimeMs || s.hello.StartedMs != h.StartedMs {
 		t.Errorf("booted %d, then %d; started %d, then %d", h.BootTimeMs, s.hello.BootTimeMs, h.StartedMs, s.hello.StartedMs)
 	}
+}
+
+func TestADeclaredNodeSaysThatItBindsNothing(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "declare.json")
+	if err := os.WriteFile(file, []byte(`{"cores_per_socket": 999}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := newSite(t, func(c *Config) { c.Declare = file })
+	s.wait("a hello that says so", func() bool { return strings.Contains(s.hello.GetOs(), "no cpuset") })
 }

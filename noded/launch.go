@@ -202,6 +202,9 @@ func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, env []byt
 		Stdin: path(bt.Stdin, ""), Stdout: path(bt.Stdout, out), Stderr: path(bt.Stderr, ""),
 		Groups1: b.Join1(), Group2: b.Join2(), Env: p.environment(l, req, env), Lease: lease(l, b), View: p.view(l),
 	}
+	if found, ok := b.(*procs.Box); ok {
+		s.Limits = append(s.Limits, found.Mark())
+	}
 	for _, lim := range bt.Limits {
 		if number, ok := slurm.LimitNumber(lim.Name); ok {
 			s.Limits = append(s.Limits, shepherd.Limit{Name: lim.Name, Resource: number, Value: lim.Value})

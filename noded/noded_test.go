@@ -241,7 +241,7 @@ func zombie(pid int) bool {
 
 func TestOrphansDoNotOutliveTheJob(t *testing.T) {
 	s := newSite(t)
-	s.launch(1, "setsid sh -c 'sleep 300 & echo $! > orphan; echo > ready' & while [ ! -e ready ]; do sleep 0.02; done", stdout("o"))
+	s.launch(1, "env -i setsid sh -c 'sleep 300 & echo $! > orphan; echo > ready' & while [ ! -e ready ]; do sleep 0.02; done", stdout("o"))
 	s.released(1)
 	pid, err := strconv.Atoi(strings.TrimSpace(s.output("orphan")))
 	if err != nil {
@@ -344,7 +344,7 @@ func TestOutOfMemory(t *testing.T) {
 	s := newSite(t)
 	s.launch(1, "{ head -c 400M /dev/zero; sleep 5; } | tail -n 1 >/dev/null; true", stdout("o"),
 		func(l *pb.Launch, _ *job.Request) { l.Part.MemoryMb = 60 })
-	if r := s.released(1); !r.Oom {
+	if r := s.released(1); !r.Oom || r.Usage.MaxRssKb < 40<<10 || !strings.Contains(s.output("o"), " in StepId=1.batch. ") {
 		t.Errorf("reported %v; output %q", r, s.output("o"))
 	}
 }

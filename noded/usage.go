@@ -2,6 +2,7 @@ package noded
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"muster/noded/energy"
 	"muster/noded/inventory"
 	"muster/noded/procs"
+	"muster/noded/shepherd"
 	"muster/noded/steps"
 )
 
@@ -65,7 +67,7 @@ func (n *Node) watchUse(ctx context.Context) {
 		var sample bool
 		asked := make(chan struct{})
 		n.do(ctx, func() {
-			sample = time.Since(last) >= n.goes.sampling
+			sample = n.goes.sampling > 0 && time.Since(last) >= n.goes.sampling
 			if sample || n.tree == nil {
 				for _, a := range n.attempts {
 					if a.state == running {
@@ -91,16 +93,16 @@ func (n *Node) watchUse(ctx context.Context) {
 
 // look looks at one running attempt.
 func (n *Node) look(ctx context.Context, w watched, sample bool) {
-	if b, ok := w.box.(*procs.Box); ok {
-		if over, err := b.OverLimit(ctx); over {
-			n.log.Info("job killed: it had more memory than it may", "job", w.a.key.Job, "limit_mb", b.Limit, "err", err)
-			return
-		}
-	}
-	if sample {
+	b, found := w.box.(*procs.Box)
+	over := found && b.OverLimit()
+	if sample || over { // nobody waits for what is killed, so its peak is in no exit record
 		s, script := w.box.Stats(), steps.ScriptUse(w.box, w.pid).Usage
 		n.steps.Sample(w.a.key)
 		n.do(ctx, func() { n.sampled(w.a, s, script) })
+	}
+	if over {
+		err := b.KillForMemory(ctx)
+		n.log.Info("job killed: it had more memory than it may", "job", w.a.key.Job, "limit_mb", b.Limit, "err", err)
 	}
 }
 
@@ -126,4 +128,21 @@ func load() uint32 {
 	whole, part, _ := strings.Cut(first, ".")
 	n, _ := strconv.ParseUint(whole+part, 10, 32) // two digits after the point
 	return uint32(n)
+}
+
+// sayOutOfMemory writes into the output of a script that has ended why its processes were killed,
+// and waits for that unless the file hangs. It runs beside the loop.
+func (n *Node) sayOutOfMemory(ctx context.Context, a *attempt, kills uint64) {
+	events := "events"
+	if kills == 1 {
+		events = "event"
+	}
+	text := fmt.Sprintf("slurmstepd: error: Detected %d oom_kill %s in StepId=%d.batch. Some of the step tasks have been OOM Killed.\n", kills, events, a.key.Job)
+	wait, written := context.WithTimeout(ctx, noteTime)
+	defer written()
+	n.do(ctx, func() {
+		a.next = written
+		n.client.Note(&shepherd.Note{Key: a.key, Text: text})
+	})
+	<-wait.Done()
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"strconv"
 	"sync"
@@ -19,9 +20,8 @@ import (
 )
 
 // Finder finds the processes of jobs where there are no control groups: by the
-// variables that every job's environment has, by session, by parent, and by
-// having been found before. Not found is a process that left its session, lost
-// its parent and cleared its environment all between two looks.
+// variables that every job's environment has, by Box.Mark, by session, by parent, and by
+// having been found before.
 type Finder struct {
 	Socket string // the node's agent socket: marks this node's jobs among those of others
 
@@ -35,8 +35,9 @@ type Process struct {
 	PID, ppid, Session int
 	start              uint64 // clock ticks since boot: with pid, it names one process
 	rssKB              uint64
-	Job                uint32 // from its environment; 0: not one of this node's jobs
-	Step               string // the same; "": none
+	cpu                cpuTime
+	Job                uint32 // from its mark or environment; 0: not one of this node's jobs
+	Step               string // from its environment; "": none
 }
 
 // ScanAge is how old a list of processes may be for looking at what they use.
@@ -49,7 +50,8 @@ type Box struct {
 	Limit  uint64 // MB, 0: none
 	mu     sync.Mutex
 	leader int
-	known  map[int]uint64 // start times of processes that were found, by number
+	known  map[int]Process // as they were last seen, by number
+	cpu    cpuTime         // of all that were ever seen
 	oom    uint64
 }
 
@@ -87,14 +89,37 @@ func (p *Finder) scan(age time.Duration) ([]Process, error) {
 	return list, nil
 }
 
+// Mark is a resource limit that names node and job. Descendants keep it when they leave their session
+// and clear their environment, and Linux has not enforced RLIMIT_LOCKS since 2.4.25 (getrlimit(2)).
+func (b *Box) Mark() shepherd.Limit {
+	return shepherd.Limit{Name: "LOCKS", Resource: unix.RLIMIT_LOCKS, Value: b.procs.nodeMark()<<32 | uint64(b.Key.Job)}
+}
+
+// nodeMark is the upper half of this node's marks: neither that of a small limit nor that of none.
+func (p *Finder) nodeMark() uint64 { return 1<<30 | uint64(crc32.ChecksumIEEE([]byte(p.Socket))>>2) }
+
 // read reads one process; false if it is gone, a zombie or another user's.
 func (p *Finder) read(pid int) (Process, bool) {
-	base := "/proc/" + strconv.Itoa(pid)
-	env, err := os.ReadFile(base + "/environ")
-	if err != nil {
+	var mark unix.Rlimit
+	marked := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &mark) == nil && mark.Cur>>32 == p.nodeMark()
+	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
+	if err != nil && !marked { // some keep it from their own user, such as ssh-agent
 		return Process{}, false
 	}
-	stat, err := os.ReadFile(base + "/stat")
+	one, ok := readStat(pid)
+	if variable(env, "MUSTER_SOCKET") == p.Socket {
+		id, _ := strconv.ParseUint(variable(env, "SLURM_JOB_ID"), 10, 32)
+		one.Job, one.Step = uint32(id), variable(env, "SLURM_STEP_ID")
+	}
+	if marked {
+		one.Job = uint32(mark.Cur)
+	}
+	return one, ok
+}
+
+// readStat reads what proc_pid_stat(5) says of a process; false if it is gone or a zombie.
+func readStat(pid int) (Process, bool) {
+	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return Process{}, false
 	}
@@ -107,12 +132,11 @@ func (p *Finder) read(pid int) (Process, bool) {
 	session, _ := strconv.Atoi(string(f[3]))
 	start, _ := strconv.ParseUint(string(f[19]), 10, 64)
 	pages, _ := strconv.ParseUint(string(f[21]), 10, 64)
-	one := Process{PID: pid, ppid: ppid, Session: session, start: start, rssKB: pages * uint64(os.Getpagesize()) / 1024}
-	if variable(env, "MUSTER_SOCKET") == p.Socket {
-		id, _ := strconv.ParseUint(variable(env, "SLURM_JOB_ID"), 10, 32)
-		one.Job, one.Step = uint32(id), variable(env, "SLURM_STEP_ID")
-	}
-	return one, true
+	user, _ := strconv.ParseUint(string(f[11]), 10, 64)
+	system, _ := strconv.ParseUint(string(f[12]), 10, 64)
+	const tickUS = 10_000 // USER_HZ is 100
+	return Process{PID: pid, ppid: ppid, Session: session, start: start,
+		rssKB: pages * uint64(os.Getpagesize()) / 1024, cpu: cpuTime{user * tickUS, system * tickUS}}, true
 }
 
 // variable is a value in a NUL separated environment.
@@ -125,11 +149,9 @@ func variable(env []byte, name string) string {
 	return ""
 }
 
-// mine picks the box's processes out of a scan, and remembers them.
+// mine picks the box's processes out of a scan, and remembers them. The caller holds the lock.
 func (b *Box) mine(list []Process) []Process {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	in := map[int]uint64{}
+	in := map[int]Process{}
 	var out []Process
 	for grown := true; grown; {
 		grown = false
@@ -137,7 +159,8 @@ func (b *Box) mine(list []Process) []Process {
 			if _, has := in[p.PID]; has || !b.owns(p, in) {
 				continue
 			}
-			in[p.PID], grown = p.start, true
+			in[p.PID], grown = p, true
+			b.count(p)
 			out = append(out, p)
 		}
 	}
@@ -147,11 +170,11 @@ func (b *Box) mine(list []Process) []Process {
 
 // owns tells whether a process is of the box, as are those in in. The caller
 // holds the lock.
-func (b *Box) owns(p Process, in map[int]uint64) bool {
+func (b *Box) owns(p Process, in map[int]Process) bool {
 	if p.Job == b.Key.Job || b.leader != 0 && p.Session == b.leader {
 		return true
 	}
-	if start, seen := b.known[p.PID]; seen && start == p.start {
+	if before, seen := b.known[p.PID]; seen && before.start == p.start {
 		return true
 	}
 	_, child := in[p.ppid]
@@ -160,12 +183,12 @@ func (b *Box) owns(p Process, in map[int]uint64) bool {
 
 // OwnPIDs lists the processes of the box that no step began.
 func (b *Box) OwnPIDs() []int {
-	list, err := b.procs.scan(ScanAge)
+	list, err := b.Processes(ScanAge)
 	if err != nil {
 		return nil
 	}
 	var out []int
-	for _, p := range b.mine(list) {
+	for _, p := range list {
 		if step, err := strconv.ParseUint(p.Step, 10, 32); err != nil || job.StepID(step) == job.BatchStep {
 			out = append(out, p.PID)
 		}
@@ -182,6 +205,8 @@ func (b *Box) Lead(pid int) {
 
 // Processes lists what is in the box. age is how old the list may be.
 func (b *Box) Processes(age time.Duration) ([]Process, error) {
+	b.mu.Lock() // around the scan, too: an older one must not be counted after a newer one
+	defer b.mu.Unlock()
 	list, err := b.procs.scan(age)
 	if err != nil {
 		return nil, err
@@ -234,39 +259,6 @@ func (b *Box) Freeze(on bool) error {
 		unix.Kill(pid, sig)
 	}
 	return nil
-}
-
-// Stats implements a box of noded.
-func (b *Box) Stats() cgroup.Stats {
-	s := b.Final()
-	if list, err := b.procs.scan(ScanAge); err == nil {
-		for _, p := range b.mine(list) {
-			s.RSSKB += p.rssKB
-		}
-	}
-	return s
-}
-
-// Final implements a box of noded.
-func (b *Box) Final() cgroup.Stats { return cgroup.Stats{OOMKills: b.MemoryKills()} }
-
-// MemoryKills implements a box of noded.
-func (b *Box) MemoryKills() uint64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.oom
-}
-
-// OverLimit kills the job if it has more memory than it may, and says so.
-func (b *Box) OverLimit(ctx context.Context) (bool, error) {
-	used := b.Stats().RSSKB // also to know its processes when they have left it
-	if b.Limit == 0 || used <= b.Limit*1024 {
-		return false, nil
-	}
-	b.mu.Lock()
-	b.oom++
-	b.mu.Unlock()
-	return true, b.Kill(ctx)
 }
 
 // Remove implements a box of noded.

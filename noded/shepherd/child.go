@@ -3,7 +3,6 @@ package shepherd
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,10 +14,10 @@ import (
 
 // child is a process that has been started.
 type child struct {
-	pid    int
-	pidfd  int
-	stderr *os.File
-	pipes  *pipes
+	pid   int
+	pidfd int
+	notes *noteFile
+	pipes *pipes
 }
 
 // start starts the process of a spec. Everything that the user names is opened
@@ -51,6 +50,7 @@ func (t *thread) start(s *Spec, wanted func() bool) (*child, *Failure) {
 	}
 	defer unix.Close(files.in)
 	defer unix.Close(files.out)
+	defer unix.Close(files.err)
 	var c *child
 	if wanted() {
 		c, fail = t.fork(s, files, wire)
@@ -58,11 +58,10 @@ func (t *thread) start(s *Spec, wanted func() bool) (*child, *Failure) {
 	t.unbecome()
 	if c == nil {
 		files.held.close()
-		unix.Close(files.err)
 		return nil, fail
 	}
 	c.pipes = files.held
-	c.stderr = fileFor(files.err, s.Stderr)
+	c.notes = newNoteFile(s, files.err)
 	return c, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 
 	"golang.org/x/sys/unix"
 )
@@ -40,6 +41,7 @@ func Main(args []string) error {
 			return fmt.Errorf("set the host name %s: %w", *host, err)
 		}
 	}
+	catchIgnored()
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	s, err := NewServer(log)
 	if err != nil {
@@ -47,4 +49,15 @@ func Main(args []string) error {
 	}
 	log.Info("shepherd ready", "pid", os.Getpid(), "instance", s.instance)
 	return s.Serve(context.Background(), ul)
+}
+
+// catchIgnored keeps jobs from inheriting signals that this process was started to ignore, as by
+// nohup: exec resets those that are caught.
+func catchIgnored() {
+	unread := make(chan os.Signal, 1)
+	for sig := unix.SIGHUP; sig <= unix.SIGSYS; sig++ {
+		if signal.Ignored(sig) {
+			signal.Notify(unread, sig)
+		}
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -162,6 +161,3 @@ func say(fd int, text string) {
 		unix.Write(fd, []byte(text))
 	}
 }
-
-// fileFor wraps a descriptor for later notes; nil if it can't be kept.
-func fileFor(fd int, name string) *os.File { return os.NewFile(uintptr(fd), name) }

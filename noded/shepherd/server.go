@@ -30,6 +30,7 @@ type Server struct {
 	exits    map[Key]Exit
 	failures map[Key]Failure
 	held     map[Key]*pipes     // until the end of the process is taken
+	notes    map[Key]*noteFile  // the same
 	files    map[Key]*stepFiles // by stepKey
 	conn     *peer              // nil: nobody is connected
 }
@@ -38,8 +39,7 @@ type Server struct {
 type proc struct {
 	pid    int // 0 until it is started
 	pidfd  int
-	stderr *os.File // for notes; nil if it has none
-	forked bool     // or about to be: from here on it can't be called off
+	forked bool // or about to be: from here on it can't be called off
 }
 
 // NewServer makes a server without processes.
@@ -55,6 +55,7 @@ func NewServer(log *slog.Logger) (*Server, error) {
 		exits:    map[Key]Exit{},
 		failures: map[Key]Failure{},
 		held:     map[Key]*pipes{}, files: map[Key]*stepFiles{},
+		notes:  map[Key]*noteFile{},
 		leases: newLeases(log),
 	}
 	r, err := newReaper(s.ended)
@@ -189,6 +190,8 @@ func (s *Server) do(q *Request) {
 		if s.procs[k] == nil {
 			s.held[k].drop()
 			delete(s.held, k)
+			s.notes[k].drop()
+			delete(s.notes, k)
 		}
 		delete(s.files, k.stepKey()) // the tasks of a step are taken together
 		delete(s.exits, k)
@@ -253,7 +256,10 @@ func (s *Server) known(k Key, p *proc) bool {
 // started records a running process and has its end watched.
 func (s *Server) started(k Key, p *proc, c *child) {
 	s.mu.Lock()
-	p.pid, p.pidfd, p.stderr = c.pid, c.pidfd, c.stderr
+	p.pid, p.pidfd = c.pid, c.pidfd
+	if c.notes != nil {
+		s.notes[k] = c.notes
+	}
 	if c.pipes != nil {
 		s.held[k] = c.pipes
 	}
@@ -288,9 +294,6 @@ func (s *Server) ended(e Exit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.procs[e.Key]; p != nil {
-		if p.stderr != nil {
-			p.stderr.Close()
-		}
 		if p.pidfd >= 0 {
 			unix.Close(p.pidfd)
 		}
@@ -325,33 +328,6 @@ func (s *Server) signal(q *Signal) {
 	if err := unix.Kill(pid, unix.Signal(q.Number)); err != nil && !errors.Is(err, unix.ESRCH) {
 		s.log.Error("signal not sent", "job", q.Key.Job, "signal", q.Number, "err", err)
 	}
-}
-
-// note writes to a job's standard error. The file may hang, so it is written by
-// a goroutine of its own.
-func (s *Server) note(q *Note) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p := s.procs[q.Key]
-	if p == nil || p.stderr == nil {
-		s.send(&Event{Noted: &q.Key})
-		return
-	}
-	fd, err := unix.FcntlInt(p.stderr.Fd(), unix.F_DUPFD_CLOEXEC, 3)
-	if err != nil {
-		s.log.Error("note not written", "job", q.Key.Job, "err", err)
-		s.send(&Event{Noted: &q.Key})
-		return
-	}
-	go func() {
-		if _, err := unix.Write(fd, []byte(q.Text)); err != nil {
-			s.log.Warn("note not written", "job", q.Key.Job, "err", err)
-		}
-		unix.Close(fd)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.send(&Event{Noted: &q.Key})
-	}()
 }
 
 // send queues an event for the daemon, if there is one; the caller holds the
