@@ -62,22 +62,22 @@ install:
 	done
 
 demo: build
-	BIN=$(abspath $(BIN)) examples/demo.sh
+	BIN="$(abspath $(BIN))" examples/demo.sh
 
 test: build
 	$(GO) vet -tags '$(PMIX)' ./...
-	MUSTER_BIN=$(abspath $(BIN)) $(GO) run ./test/summary -tags '$(PMIX)' -timeout 10m ./...
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/summary -tags '$(PMIX)' -timeout 10m ./...
 
 test-full: build
 	$(GO) vet -tags 'full,record,$(PMIX)' ./...
-	MUSTER_BIN=$(abspath $(BIN)) MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) SURVIVE_JOBS=10000 $(GO) run ./test/summary -tags 'full,$(PMIX)' -timeout 60m ./...
+	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) SURVIVE_JOBS=10000 $(GO) run ./test/summary -tags 'full,$(PMIX)' -timeout 60m ./...
 	$(GO) run ./test/summary -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition ./sched/... ./state
 
 conformance: build
-	BIN=$(abspath $(BIN)) CONFORMANCE_DIR=$(abspath $(CONFORMANCE_DIR)) test/conformance/run.sh
+	BIN="$(abspath $(BIN))" CONFORMANCE_DIR="$(abspath $(CONFORMANCE_DIR))" test/conformance/run.sh
 
 bench: build
-	BIN=$(abspath $(BIN)) GO=$(GO) test/bench/run.sh $(BENCH_FLAGS)
+	BIN="$(abspath $(BIN))" GO=$(GO) test/bench/run.sh $(BENCH_FLAGS)
 
 bench-packages:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
@@ -88,7 +88,7 @@ lint:
 	$(GO) test -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash)$$' ./conf ./cmd/slurm ./state
 
 chaos-selftest: build
-	MUSTER_BIN=$(abspath $(BIN)) $(GO) test -tags full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
 
 # The protobuf code needs protoc (27 or later), protoc-gen-go and protoc-gen-go-grpc.
 generate:

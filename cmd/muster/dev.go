@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -17,6 +18,12 @@ func devCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "dev",
 		Usage: "run a throw-away cluster on this host: real controllers, real nodes, real jobs",
+		Before: func(*cli.Context) error {
+			if os.Geteuid() == 0 { // jobs of other users need the hosts file and the devices
+				syscall.Umask(0o022)
+			}
+			return nil
+		},
 		Subcommands: []*cli.Command{
 			{
 				Name:      "up",
@@ -24,10 +31,10 @@ func devCommand() *cli.Command {
 				UsageText: "muster dev up --dir DIR [--controllers 3] [--nodes 4] [--cpus N] [--mem MB] [--gres gpu:a100:8] [--conf cluster.toml]",
 				Flags: []cli.Flag{
 					dir,
-					&cli.IntFlag{Name: "controllers", Usage: "how many (default: 3, or as the cluster file says)"},
-					&cli.IntFlag{Name: "nodes", Usage: "how many, n1, n2, … (default: 4)"},
-					&cli.IntFlag{Name: "cpus", Usage: "of each node (default: those of this host)"},
-					&cli.Uint64Flag{Name: "mem", Usage: "MB of each node (default: its share of this host's)"},
+					&cli.IntFlag{Name: "controllers", Usage: "how many", DefaultText: "3, or as the cluster file says"},
+					&cli.IntFlag{Name: "nodes", Usage: "how many, n1, n2, …", DefaultText: "4"},
+					&cli.IntFlag{Name: "cpus", Usage: "of each node", DefaultText: "those of this host"},
+					&cli.Uint64Flag{Name: "mem", Usage: "MB of each node", DefaultText: "its share of this host's"},
 					&cli.StringSliceFlag{Name: "gres", Usage: "devices of each node; the files are made below DIR"},
 					&cli.StringFlag{Name: "topology", Usage: "`FILE` that describes how the GPUs of each node are linked (see muster gres show --from)"},
 					&cli.StringFlag{Name: "conf", Usage: "cluster file, in place of the options above"},

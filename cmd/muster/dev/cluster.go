@@ -60,16 +60,12 @@ func Open(dir, programs string) (*Cluster, error) {
 	if err != nil {
 		return nil, noCluster(dir, err)
 	}
-	text, err := os.ReadFile(filepath.Join(dir, stateFile))
+	c, err := Read(dir)
 	if err != nil {
 		lock.Close()
-		return nil, noCluster(dir, err)
+		return nil, err
 	}
-	c := &Cluster{lock: lock, programs: programs, begun: map[*Daemon]bool{}}
-	if err := json.Unmarshal(text, c); err != nil {
-		lock.Close()
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, stateFile), err)
-	}
+	c.lock, c.programs, c.begun = lock, programs, map[*Daemon]bool{}
 	return c, nil
 }
 
@@ -93,6 +89,11 @@ func Read(dir string) (*Cluster, error) {
 	c := new(Cluster)
 	if err := json.Unmarshal(text, c); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, stateFile), err)
+	}
+	here, err1 := os.Stat(dir)
+	made, err2 := os.Stat(c.Dir)
+	if err1 != nil || err2 != nil || !os.SameFile(here, made) { // commands would act on the original
+		return nil, fmt.Errorf("the cluster in %s was copied or moved from %s, and works only there", dir, c.Dir)
 	}
 	return c, nil
 }

@@ -241,7 +241,7 @@ func (c *Cluster) Down() error {
 	for _, d := range c.of(kindNode) {
 		errs = append(errs, c.removeGroups(d), c.removeSpool(d))
 	}
-	for _, name := range []string{kindController, kindNode, kindLogin, "ca", "dev", "cluster.toml", "hosts"} {
+	for _, name := range ownNames() {
 		errs = append(errs, os.RemoveAll(c.path(name)))
 	}
 	errs = append(errs, os.RemoveAll(c.Sockets))

@@ -2,6 +2,7 @@ package dev
 
 import (
 	"bufio"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -246,5 +247,47 @@ func TestAProcessLivesUntilItsLastThreadHasEnded(t *testing.T) {
 	}
 	if _, err := parseStat(7, []byte("7 (musterd) Z 1")); err == nil {
 		t.Error("a cut line was taken")
+	}
+}
+
+func TestFilesOfTheUserAreLeftAlone(t *testing.T) {
+	for _, name := range []string{"cluster.toml", "dev/thesis/data/1", "ctld/ctld.go"} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("mine"), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		_, err := Up(t.Context(), Options{Dir: dir, Programs: dir})
+		if text, _ := os.ReadFile(path); string(text) != "mine" || err == nil || !strings.Contains(err.Error(), path) {
+			t.Errorf("%s has %q after: %v", name, text, err)
+		}
+	}
+}
+
+func TestACopyDoesNotStandForTheCluster(t *testing.T) {
+	c, other := &Cluster{Dir: t.TempDir()}, t.TempDir()
+	if err := errors.Join(c.save(), os.CopyFS(other, os.DirFS(c.Dir))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(other, ""); err == nil {
+		t.Error("the copy is opened")
+	}
+}
+
+func TestOddGivenFiles(t *testing.T) {
+	const node = "[[node]]\ncpus = 1\nmemory = 1\nnames = "
+	for text, want := range map[string]int{ // controllers; 0: refused
+		node + "'n'\n# [[controller]]":             3,
+		node + "'n'\n[[ controller ]]\nname = 'x'": 1,
+		node + "'login'":                           0,
+	} {
+		c := &Cluster{Dir: t.TempDir()}
+		if err := os.WriteFile(c.path("given"), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		file, err := c.clusterFile(Options{Conf: c.path("given")})
+		if (err != nil) != (want == 0) || err == nil && len(file.Controllers) != want {
+			t.Errorf("%q: want %d controllers: %v", text, want, err)
+		}
 	}
 }

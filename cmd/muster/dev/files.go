@@ -64,7 +64,7 @@ func givenText(o Options) ([]byte, error) {
 	}
 	text := given.Cluster.Source
 	var names []string
-	if strings.Contains(text, controllerHeader) {
+	if slices.ContainsFunc(strings.Split(text, "\n"), beginsController) {
 		for _, d := range given.Controllers {
 			names = append(names, d.Name)
 		}
@@ -92,13 +92,18 @@ func givenText(o Options) ([]byte, error) {
 
 const controllerHeader = "[[controller]]"
 
+// beginsController tells whether a line is controllerHeader, however TOML lets it be written.
+func beginsController(line string) bool {
+	return strings.HasPrefix(strings.NewReplacer(" ", "", "\t", "", `"`, "", "'", "").Replace(line), controllerHeader)
+}
+
 // withoutControllers leaves out the controller tables of a cluster file.
 func withoutControllers(text string) string {
 	var b strings.Builder
 	inside := false
 	for line := range strings.Lines(text) {
 		if at := strings.TrimSpace(line); strings.HasPrefix(at, "[") {
-			inside = strings.HasPrefix(at, controllerHeader)
+			inside = beginsController(at)
 		}
 		if !inside {
 			b.WriteString(line)
@@ -126,7 +131,7 @@ func newControllers(n int, names []string) ([]conf.Daemon, error) {
 
 // grow makes the nodes and controllers that the cluster file has and the cluster lacks.
 func (c *Cluster) grow() error {
-	file, err := conf.Load(c.File())
+	file, err := c.load()
 	if err != nil {
 		return err
 	}

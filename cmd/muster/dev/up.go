@@ -41,6 +41,11 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, err := os.Stat(filepath.Join(dir, stateFile)); err != nil {
+		if err := checkVacant(dir); err != nil {
+			return nil, err
+		}
+	}
 	if err := os.MkdirAll(filepath.Join(dir, "log"), 0o755); err != nil {
 		return nil, err
 	}
@@ -261,5 +266,17 @@ func (c *Cluster) clusterFile(o Options) (*conf.File, error) {
 	if err := os.WriteFile(path, text, 0o644); err != nil {
 		return nil, err
 	}
-	return conf.Load(path)
+	return c.load()
+}
+
+// load reads cluster.toml.
+func (c *Cluster) load() (*conf.File, error) {
+	file, err := conf.Load(c.File())
+	if err != nil {
+		return nil, err
+	}
+	if _, taken := file.Node(kindLogin); taken {
+		return nil, fmt.Errorf("%s is the login host of a throw-away cluster: give the node another name", kindLogin)
+	}
+	return file, nil
 }

@@ -1,0 +1,39 @@
+package dev
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+)
+
+// ownNames are what a cluster makes in its directory, and Down removes.
+func ownNames() []string {
+	return []string{kindController, kindNode, kindLogin, "ca", "dev", "cluster.toml", "hosts"}
+}
+
+// checkVacant refuses a directory with files that a cluster would overwrite or remove. Data
+// directories of daemons may have been prepared, with a disk of their own or a history.
+func checkVacant(dir string) error {
+	look := func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return nil
+		case err != nil:
+			return err
+		case !e.IsDir():
+			return fmt.Errorf("%s is in the way, muster dev down would remove it: give --dir a new or empty directory", path)
+		}
+		kind := filepath.Dir(filepath.Dir(path))
+		if e.Name() == "data" && (kind == filepath.Join(dir, kindController) || kind == filepath.Join(dir, kindNode)) {
+			return fs.SkipDir
+		}
+		return nil
+	}
+	for _, name := range ownNames() {
+		if err := filepath.WalkDir(filepath.Join(dir, name), look); err != nil {
+			return err
+		}
+	}
+	return nil
+}
