@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"muster/api"
@@ -100,9 +101,14 @@ func run(name string, args []string) int {
 		fmt.Fprintf(os.Stderr, "muster-cmds: %s is not a command of this program\n", name)
 		return 1
 	}
+	dir, err := workingDir(name)
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: error: %v\n", name, err)
+		return 1
+	}
 	in := &cli.Invocation{
 		Name: name, Args: args, Stdin: os.Stdin, Stdout: bufio.NewWriterSize(cli.Shown(os.Stdout), 64<<10), Stderr: os.Stderr,
-		Environ: os.Environ(), Getenv: os.LookupEnv, Dir: workingDir(), UID: uint32(os.Getuid()), Now: time.Now, Connect: api.Connect,
+		Environ: os.Environ(), Getenv: os.LookupEnv, Dir: dir, UID: uint32(os.Getuid()), Now: time.Now, Connect: api.Connect,
 	}
 	code := command(in)
 	if err := in.Stdout.Flush(); err != nil && code == 0 {
@@ -112,12 +118,15 @@ func run(name string, args []string) int {
 	return code
 }
 
-// workingDir is $PWD if it is right, so that a path through a link stays as the
-// user sees it; else what the kernel says.
-func workingDir() string {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "/"
+// workingDir is what the kernel says, as in Slurm: a link in $PWD may lead elsewhere, or nowhere, when
+// and where the job runs. A directory that was removed is an error for the commands that start jobs in it.
+func workingDir(command string) (string, error) {
+	dir, err := syscall.Getwd()
+	switch {
+	case err == nil:
+		return dir, nil
+	case command == "sbatch" || command == "srun":
+		return "", fmt.Errorf("getcwd failed: %w; change to a directory that exists", err)
 	}
-	return dir
+	return "/", nil
 }

@@ -158,3 +158,23 @@ func TestAutocomplete(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkingDirIsTheKernels(t *testing.T) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	link := filepath.Join(t.TempDir(), "latest")
+	if err := errors.Join(err, os.Symlink(dir, link)); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(link)
+	if got, err := workingDir("sbatch"); got != dir {
+		t.Errorf("got %q, %v, want %s", got, err, dir)
+	}
+	if err := os.Remove(dir); err != nil {
+		t.Fatal(err)
+	}
+	for command, fails := range map[string]bool{"sbatch": true, "squeue": false} {
+		if _, err := workingDir(command); (err != nil) != fails {
+			t.Errorf("%s in a removed directory: %v", command, err)
+		}
+	}
+}
