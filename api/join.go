@@ -53,6 +53,8 @@ type JoinReply struct {
 	Cluster     string
 	Controllers []string // their addresses
 	Port        uint16   // on which the cluster file has a compute node listen; 0: any
+	Bind        string   // at which address; "": all
+	DataDir     string   // of a compute node
 }
 
 // Code implements wire.Message.
@@ -62,6 +64,8 @@ func (r *JoinReply) Code(w *wire.Coder) {
 	w.String(3, &r.Cluster)
 	wire.Texts(w, 4, &r.Controllers)
 	wire.Uint(w, 5, &r.Port)
+	w.String(6, &r.Bind)
+	w.String(7, &r.DataDir)
 }
 
 // TokenRequest makes, lists or drops tokens.

@@ -3,6 +3,8 @@ package api
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 
 	"muster/internal/bitset"
 	"muster/internal/wire"
@@ -213,14 +215,20 @@ func (g *Grant) Code(w *wire.Coder) {
 
 // GrantNode is the part of a step on one node.
 type GrantNode struct {
-	Name     string
-	Address  string   // host:port of its daemon
-	Tasks    []uint32 // ranks
-	CPUs     uint32
-	MemoryMB uint64
-	Devices  []job.DeviceShare
-	PerTask  []job.DeviceShare // how many of them each task gets; empty: all
-	Cores    *bitset.Set       // of the node; nil: those of the job
+	Name      string
+	Address   string   // host:port of its daemon
+	Tasks     []uint32 // ranks
+	CPUs      uint32
+	MemoryMB  uint64
+	Devices   []job.DeviceShare
+	PerTask   []job.DeviceShare // how many of them each task gets; empty: all
+	Cores     *bitset.Set       // of the node; nil: those of the job
+	Preferred []string          // host:port pairs of the cluster file, which are tried before Address
+}
+
+// Route is all addresses of the node, separated by commas, the best first.
+func (n *GrantNode) Route() string {
+	return strings.Join(append(slices.Clip(n.Preferred), n.Address), ",")
 }
 
 // Code implements wire.Message.
@@ -233,6 +241,7 @@ func (n *GrantNode) Code(w *wire.Coder) {
 	wire.Slice(w, 6, &n.Devices)
 	wire.Slice(w, 7, &n.PerTask)
 	wire.Pointer(w, 8, &n.Cores)
+	wire.Texts(w, 9, &n.Preferred)
 }
 
 // StepEndRequest reports how a step ended.

@@ -164,6 +164,8 @@ func (b *builder) controllers() {
 		if !b.checkName(path, "controller", c.Name) || !b.first(path, "controller", c.Name) {
 			continue
 		}
+		b.checkHosts(path, "addresses", c.Addresses...)
+		b.checkBind(path, c.Bind)
 		if len(c.Addresses) == 0 {
 			c.Addresses = []string{c.Name}
 		}

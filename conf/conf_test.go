@@ -172,6 +172,16 @@ func TestFence(t *testing.T) {
 // Every problem names its line; line 0 is the file as a whole.
 func TestProblems(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
+		{small + "kill_wait = 2\n", "unknown key kill_wait in [[node]]; it belongs in [timers]"},
+		{small + "time_zone = 'UTC'\n", "it belongs above the first table"},
+		{small + "name = 'n'\n", "did you mean names?"},
+		{small + "addresses = '10.0.0.[253-256]'\n", `cluster.toml:5: addresses: "10.0.0.256": want a host name`},
+		{small + "bind = '[::]'\n", "without port and brackets"},
+		{small + "[[controller]]\nname = 'c'\naddresses = 'c:6817'\n", "without port and brackets"},
+		{small + "gres = 'gpu:-1'\n", "want name:count"},
+		{small + "gres = 'gpu:2K'\n", "at most 1024 GPUs"},
+		{small + "gres = 'gpu:99999999999'\n", "at most 1024 GPUs"},
+		{small + "gres = 'fpga:4G'\ndevices = {fpga = '/dev/f'}\n", "at most 1024 devices"},
 		{small + "wieght = 2\n", "cluster.toml:5: unknown key wieght in [[node]]; did you mean weight?"},
 		{small + "[[node]]\nnames = \"m1\"\ncpus = 1\nmemory = 1\nweihgt = 1\n", "cluster.toml:9: unknown key weihgt"},
 		{small + "[timers]\nlease = \"1s\"\n", "lease: 1 s; want at least 2 s and three heartbeats"},

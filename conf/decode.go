@@ -52,7 +52,7 @@ func (d *decoder) table(path string, raw map[string]any, into any) {
 		at := join(path, key)
 		field, ok := known[key]
 		if !ok {
-			d.fail(at, "unknown key %s%s%s", key, inTable(path), suggest(key, names))
+			d.fail(at, "unknown key %s%s%s", key, inTable(path), suggestKey(key, names))
 			continue
 		}
 		if later[key] != "" {

@@ -2,6 +2,8 @@ package conf
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -22,6 +24,33 @@ func suggest(wrong string, known []string) string {
 		return fmt.Sprintf("; the %d known ones are in docs/cluster-toml.md", len(known))
 	}
 	return "; known are " + strings.Join(known, ", ")
+}
+
+// suggestKey is suggest for the keys of a table. Of one that belongs to others it names these: a line
+// that is added at the end of a file falls into its last table.
+func suggestKey(wrong string, known []string) string {
+	var homes []string
+	for top := range reflect.TypeFor[schema]().Fields() {
+		name, table := top.Tag.Get("toml"), top.Type
+		if table.Kind() == reflect.Slice {
+			name, table = tableAt(name, 0), table.Elem()
+		}
+		if table.Kind() != reflect.Struct {
+			if name == wrong {
+				homes = append(homes, "above the first table")
+			}
+			continue
+		}
+		for f := range table.Fields() {
+			if f.Tag.Get("toml") == wrong {
+				homes = append(homes, "in "+tableName(name))
+			}
+		}
+	}
+	if len(homes) == 0 || slices.ContainsFunc(known, func(k string) bool { return distance(wrong, k) == 1 }) {
+		return suggest(wrong, known)
+	}
+	return "; it belongs " + strings.Join(homes, " or ")
 }
 
 // distance is how many bytes must be put in, taken out or replaced to make b

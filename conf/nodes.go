@@ -26,6 +26,7 @@ func (b *builder) nodeTable(path string, n *nodeTable) {
 	shape := b.shape(path, n)
 	inventory := b.inventory(path, n)
 	addresses := b.addresses(path, n, names)
+	b.checkBind(path, n.Bind)
 	if len(n.Port) > 1 && len(n.Port) != len(names) {
 		b.fail(path+".port", "port: %d ports for %d nodes; write one port or one for each", len(n.Port), len(names))
 	}
@@ -62,6 +63,7 @@ func (b *builder) addresses(path string, n *nodeTable, names []string) [][]strin
 	all := make([][]string, len(names))
 	for _, expr := range n.Addresses {
 		list := b.expand(path, "addresses", expr)
+		b.checkHosts(path, "addresses", list...)
 		if len(list) != len(names) {
 			b.fail(path+".addresses", "addresses: %s gives %d addresses for %d nodes", kindOf(expr), len(list), len(names))
 			continue
@@ -88,6 +90,7 @@ func (b *builder) shape(path string, n *nodeTable) partition.Shape {
 		return partition.Shape{}
 	case cores == 0 && cpus%perCore != 0:
 		b.fail(path+".cpus", "cpus: %d do not divide among %d sockets of %d threads a core", cpus, n.Sockets, n.Threads)
+		return partition.Shape{}
 	case cores == 0:
 		cores = cpus / perCore
 	case cpus == 0:
@@ -134,6 +137,10 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 			inv.Counts = append(inv.Counts, item)
 			continue
 		}
+		if item.Count > maxDevices {
+			b.fail(path+".gres", "gres: %s: a node has at most %d devices with files of a kind", kindOf(text), maxDevices)
+			continue
+		}
 		for range item.Count {
 			d := gres.Device{Name: item.Name, Type: item.Type, Index: used[item.Name], Visible: b.schema.Gres.Visible[item.Name]}
 			if f := files[item.Name]; d.Index < len(f) {
@@ -165,11 +172,28 @@ func (b *builder) shards(path string, inv *gres.Inventory) {
 	}
 }
 
+// gresCount reads a count, which K, M, G or T multiply by powers of 1024 (slurm.conf(5), Gres). ok is
+// false for a word, which is a type; n is 0 for a number that is no count.
+func gresCount(text string) (n uint64, ok bool) {
+	shift := 0
+	if last := len(text) - 1; last > 0 {
+		if unit := strings.IndexByte("KMGT", text[last]); unit >= 0 {
+			text, shift = text[:last], 10*(unit+1)
+		}
+	}
+	const bits = 44 // so that the sum over a million nodes is a number, too
+	n, err := strconv.ParseUint(text, 10, bits-shift)
+	if err != nil {
+		return 0, strings.Trim(text, "+-.0123456789") == ""
+	}
+	return n << shift, true
+}
+
 // gresItem reads name, name:count, name:type or name:type:count.
 func gresItem(text string) (gres.Item, error) {
 	fields := strings.Split(text, ":")
 	item := gres.Item{Name: fields[0], Count: 1}
-	if n, err := strconv.ParseUint(fields[len(fields)-1], 10, 32); err == nil && len(fields) > 1 {
+	if n, ok := gresCount(fields[len(fields)-1]); ok && len(fields) > 1 {
 		item.Count = n
 		fields = fields[:len(fields)-1]
 	}

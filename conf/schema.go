@@ -36,13 +36,13 @@ type controllerTable struct {
 	Bind      string   `toml:"bind" doc:"Address to listen on; all of them, if not given."`
 	Port      ports    `toml:"port" default:"6817" doc:"Port that nodes and other controllers connect to."`
 	Votes     bool     `toml:"votes" default:"true" doc:"It counts in the majority that every change needs. With false it follows the others and answers reads. Of a running cluster, muster controllers changes it."`
-	DataDir   string   `toml:"data_dir" default:"/var/lib/muster/ctld" doc:"Directory for the replicated log, snapshots and finished jobs, on a local disk."`
+	DataDir   string   `toml:"data_dir" default:"/var/lib/muster/ctld" doc:"Directory for the replicated log, snapshots and finished jobs, on a local disk; musterd ctld --data takes its place."`
 }
 
 type nodeTable struct {
 	Names     string            `toml:"names" doc:"Host-list expression: n[1-4], gpu[001-128]."`
-	Addresses []string          `toml:"addresses" doc:"Host-list expressions that give one address for each node: 10.0.0.[1-4]. Several are tried in this order. The node's name, if not given."`
-	Bind      string            `toml:"bind" doc:"Address to listen on; all of them, if not given."`
+	Addresses []string          `toml:"addresses" doc:"Host-list expressions that give one address for each node: 10.0.0.[1-4]. They are tried in this order, and after them the one that the node listens on, or has towards the controllers."`
+	Bind      string            `toml:"bind" doc:"Address to listen on; all of them, if not given. This, port and data_dir are flags of the node's daemon: muster join prints the command with them."`
 	Port      ports             `toml:"port" default:"6818" doc:"Port of the node daemon: one for all of these nodes, or a list with one for each."`
 	DataDir   string            `toml:"data_dir" default:"/var/lib/muster/noded" doc:"Directory for the node's own records, on a local disk."`
 	CPUs      count             `toml:"cpus" doc:"CPUs of the node. Sockets times cores times threads, if not given; this or cores is needed."`
@@ -52,7 +52,7 @@ type nodeTable struct {
 	Threads   count             `toml:"threads" default:"1" doc:"Hardware threads of a core."`
 	Memory    megabytes         `toml:"memory" doc:"Memory for jobs: MB, or a size such as 4000M or 64G. Needed."`
 	TmpDisk   megabytes         `toml:"tmp_disk" default:"0" doc:"Temporary disk space for jobs: MB, or a size."`
-	Gres      []string          `toml:"gres" doc:"Devices: name:count or name:type:count, such as gpu:a100:8."`
+	Gres      []string          `toml:"gres" doc:"Devices: name:count or name:type:count, such as gpu:a100:8. K, M, G or T after a count multiply it by powers of 1024."`
 	Devices   map[string]string `toml:"devices" doc:"Device files of a kind, in the order of their numbers: { gpu = \"/dev/nvidia[0-7]\" }."`
 	Features  []string          `toml:"features" doc:"Words that sbatch --constraint may ask for."`
 	Weight    uint32            `toml:"weight" default:"1" doc:"Nodes of lower weight are used first, and of those of equal weight the ones with the fewest GPUs free."`
@@ -157,7 +157,7 @@ type timersTable struct {
 	Heartbeat   millis  `toml:"heartbeat" default:"1s" doc:"Time between two heartbeats of a node."`
 	Lease       seconds `toml:"lease" default:"20s" doc:"How long jobs of partitions with fence = \"lease\" go on when their node gets no answer of a leader; then the node freezes them. 2s or more."`
 	OverTime    uint32  `toml:"over_time" default:"0" doc:"Minutes that a job may run over its limit (OverTimeLimit)."`
-	Sampling    seconds `toml:"sampling" default:"30s" doc:"Time between two samples of a job's memory use (JobAcctGatherFrequency)."`
+	Sampling    seconds `toml:"sampling" default:"30s" doc:"Time between two samples of a job's memory use (JobAcctGatherFrequency); 0: none are taken."`
 	Reboot      seconds `toml:"reboot" default:"15m" doc:"Time within which a node must have booted after it was told to (scontrol reboot, --reboot); then it is down (ResumeTimeout)."`
 	BatchStart  seconds `toml:"batch_start" default:"10s" doc:"Time within which a batch script must have been started (BatchStartTimeout)." later:"watching launches"`
 }

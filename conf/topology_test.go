@@ -8,10 +8,10 @@ import (
 	"muster/partition"
 )
 
-const net = "[[node]]\nnames = \"n[1-4]\"\ncpus = 4\nmemory = 1000\n[[partition]]\nname = \"p\"\ntopology = \"default\"\n"
+const switched = "[[node]]\nnames = \"n[1-4]\"\ncpus = 4\nmemory = 1000\n[[partition]]\nname = \"p\"\ntopology = \"default\"\n"
 
 func TestTopologies(t *testing.T) {
-	f, err := Parse("cluster.toml", []byte(net+"[[switch]]\nname = \"a\"\nnodes = \"n[1-2]\"\n[[switch]]\nname = \"b\"\nnodes = \"n[3-4]\"\n[[switch]]\nname = \"top\"\nswitches = \"a,b\"\n"+
+	f, err := Parse("cluster.toml", []byte(switched+"[[switch]]\nname = \"a\"\nnodes = \"n[1-2]\"\n[[switch]]\nname = \"b\"\nnodes = \"n[3-4]\"\n[[switch]]\nname = \"top\"\nswitches = \"a,b\"\n"+
 		"[[block]]\nname = \"x\"\nnodes = \"n[1-4]\"\ntopology = \"racks\"\n[[topology]]\nname = \"racks\"\nblock_sizes = [4, 8]\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func TestTopologies(t *testing.T) {
 		{"[[block]]\nname = \"a\"\nnodes = \"n1\"\n[[topology]]\nname = \"default\"\nblock_sizes = [4, 12]\n", "block size 12 is not 4 times"},
 		{"[[topology]]\nname = \"x\"\n", "has no switch and no block"},
 	} {
-		if _, err := Parse("cluster.toml", []byte(net+c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Parse("cluster.toml", []byte(switched+c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: %v, want %q", c.text, err, c.want)
 		}
 	}

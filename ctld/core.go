@@ -72,7 +72,7 @@ func (c *Controller) Live(name string) (service.NodeLive, bool) {
 	if !ok {
 		return service.NodeLive{}, false
 	}
-	return service.NodeLive{LoadHundredths: v.LoadHundredths, FreeMemoryMB: v.FreeMemoryMB, Heard: job.TimeOf(v.At)}, true
+	return service.NodeLive{LoadHundredths: v.LoadHundredths, FreeMemoryMB: v.FreeMemoryMB, LastBusy: v.LastBusy, Heard: job.TimeOf(v.At)}, true
 }
 
 // Usage implements service.Core. Only the leader knows.

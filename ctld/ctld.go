@@ -3,12 +3,14 @@
 package ctld
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -163,6 +165,7 @@ func (c *Controller) openParts(port *rpc.Listener) (err error) {
 		c.methods[m.Name] = m
 	}
 	c.peers = newPeers(c.id, c.cfg.Name)
+	c.peers.routes = routesOf(c.file)
 	if err := c.peers.set(c.fileMembers()); err != nil {
 		return err
 	}
@@ -174,7 +177,7 @@ func (c *Controller) openParts(port *rpc.Listener) (err error) {
 	c.ledger = ledger
 	c.store, err = store.Open(store.Config{
 		Cluster: c.id.Cluster, Name: c.cfg.Name, Dir: c.cfg.Data, Members: c.fileMembers(), Join: c.cfg.Join,
-		Stream: raftPort{Listener: port.Raft(), id: c.id}, Timing: c.cfg.Timing, Log: c.log,
+		Stream: raftPort{Listener: port.Raft(), id: c.id, routes: c.peers.routes}, Timing: c.cfg.Timing, Log: c.log,
 		Lead: c.lead, Restoring: c.cfg.Restoring, Pack: c.peers.unpack, Fields: c.peers.fields, FetchBlob: c.peers.fetchBlob,
 	})
 	if err != nil {
@@ -186,11 +189,17 @@ func (c *Controller) openParts(port *rpc.Listener) (err error) {
 	return nil
 }
 
-// address is where other daemons reach a controller.
-func address(d conf.Daemon) string {
-	host := d.Name
-	if len(d.Addresses) > 0 {
-		host = d.Addresses[0]
+// routes has all addresses of each controller as rpc.Dial takes them, by the first, which raft knows it by.
+type routes map[string]string
+
+func routesOf(file *conf.File) routes {
+	r := routes{}
+	for _, d := range file.Controllers {
+		all := d.Endpoints()
+		r[all[0]] = strings.Join(all, ",")
 	}
-	return net.JoinHostPort(host, strconv.Itoa(int(d.Port)))
+	return r
 }
+
+// to is what to dial for a member. One that is not in the file has the address that it was added with.
+func (r routes) to(address string) string { return cmp.Or(r[address], address) }

@@ -90,7 +90,7 @@ func (c *Controller) configure(ctx context.Context) error {
 func (c *Controller) addresses() []string {
 	var out []string
 	for _, m := range c.members() {
-		out = append(out, m.Address)
+		out = append(out, c.peers.routes.to(m.Address))
 	}
 	return out
 }

@@ -23,7 +23,7 @@ const (
 func (c *Controller) fileMembers() []store.Member {
 	var out []store.Member
 	for _, d := range c.file.Controllers {
-		out = append(out, store.Member{Name: d.Name, Address: address(d), Votes: d.Votes})
+		out = append(out, store.Member{Name: d.Name, Address: d.Endpoints()[0], Votes: d.Votes})
 	}
 	return out
 }

@@ -21,8 +21,9 @@ import (
 
 // peers are the connections to the other controllers. They change with the members.
 type peers struct {
-	id   *identity.Identity
-	self string
+	id     *identity.Identity
+	self   string
+	routes routes // set before the first member, and not changed
 
 	mu   sync.Mutex
 	list []*peer // by name, without this one
@@ -54,7 +55,7 @@ func (p *peers) set(members []store.Member) error {
 			next = append(next, old)
 			continue
 		}
-		conn, err := rpc.Dial(p.id, m.Address)
+		conn, err := rpc.Dial(p.id, p.routes.to(m.Address))
 		if err != nil {
 			errs = append(errs, fmt.Errorf("controller %s: %w", m.Name, err))
 			continue

@@ -128,7 +128,11 @@ func (n *Node) welcomed(ctx context.Context, w *pb.Welcome) {
 	n.learn(w)
 	n.seeDevices()
 	n.learnScratch(ctx, w.Scratch)
-	n.link.learn(w.Controllers)
+	if len(w.ControllerRoutes) > 0 {
+		n.link.learn(w.ControllerRoutes)
+	} else { // a leader of an earlier version
+		n.link.learn(w.Controllers)
+	}
 	if w.Config != n.goes.config {
 		n.goes.config = w.Config
 		n.log.Info("the node goes by another configuration", "serial", w.Config)

@@ -52,7 +52,7 @@ func house() []rule {
 		{"ctld/nodes", "ctld/service ctld/pairs ctld/configure state api api/slurm partition job", "handlers reach the core by its contract only"},
 		{"ctld/reservation", "ctld/service ctld/pairs state api api/slurm partition job gres", "handlers reach the core by its contract only"},
 		{"ctld/configure", "ctld/service state api api/slurm partition job conf", "handlers reach the core by its contract only"},
-		{"ctld/site", "ctld/service state api api/slurm accounting job", "handlers reach the core by its contract only"},
+		{"ctld/site", "conf ctld/service state api api/slurm accounting job", "handlers reach the core by its contract only"},
 		{"ctld/query", "ctld/service ctld/treefile state sched sched/demand sched/priority api api/slurm accounting accounting/rollup partition job gres", "handlers reach the core by its contract only"},
 		{"noded", "noded/... api api/... job gres conf gres/topo", "a node knows nothing of state, scheduling and priorities"},
 		{"noded/agent", "api api/... job", "the agent passes calls on without looking inside"},

@@ -2692,8 +2692,10 @@ type Welcome struct {
 	// (SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN).
 	TopologyAddress string `protobuf:"bytes,11,opt,name=topology_address,json=topologyAddress" json:"topology_address,omitempty"`
 	TopologyPattern string `protobuf:"bytes,12,opt,name=topology_pattern,json=topologyPattern" json:"topology_pattern,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For each of controllers all of its addresses, separated by commas, the best first.
+	ControllerRoutes []string `protobuf:"bytes,13,rep,name=controller_routes,json=controllerRoutes" json:"controller_routes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
@@ -2808,6 +2810,13 @@ func (x *Welcome) GetTopologyPattern() string {
 		return x.TopologyPattern
 	}
 	return ""
+}
+
+func (x *Welcome) GetControllerRoutes() []string {
+	if x != nil {
+		return x.ControllerRoutes
+	}
+	return nil
 }
 
 // Desired says what should run on the node. With full set it is everything: an
@@ -4789,7 +4798,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x14\n" +
-	"\x05local\x18\x04 \x01(\rR\x05local\"\xa1\x03\n" +
+	"\x05local\x18\x04 \x01(\rR\x05local\"\xce\x03\n" +
 	"\aWelcome\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
 	"\vkill_wait_s\x18\x02 \x01(\rR\tkillWaitS\x12\x18\n" +
@@ -4804,7 +4813,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ascratch\x18\n" +
 	" \x01(\tR\ascratch\x12)\n" +
 	"\x10topology_address\x18\v \x01(\tR\x0ftopologyAddress\x12)\n" +
-	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\"\x86\x03\n" +
+	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\x12+\n" +
+	"\x11controller_routes\x18\r \x03(\tR\x10controllerRoutes\"\x86\x03\n" +
 	"\aDesired\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x12&\n" +

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/url"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -72,14 +74,17 @@ func NewServer(more ...grpc.ServerOption) *grpc.Server {
 	}, more...)...)
 }
 
-// Dial makes a connection to a controller at addr. It returns at once; the
+// Dial makes a connection to a controller at addr: host:port, or several separated by commas, the
+// best first, as for all that dial here. It returns at once; the
 // connection is made in the background and made again whenever it is lost.
 func Dial(id *identity.Identity, addr string, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return dial(id, addr, id.Client([]string{protoGRPC}, identity.Controller), more...)
 }
 
 func dial(id *identity.Identity, addr string, config *tls.Config, more ...grpc.DialOption) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+addr, append([]grpc.DialOption{
+	first, _, _ := strings.Cut(addr, ",")
+	return grpc.NewClient("passthrough:///"+url.PathEscape(first), append([]grpc.DialOption{
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return connect(ctx, addr) }),
 		grpc.WithTransportCredentials(watching{credentials.NewTLS(config), id}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
 		grpc.WithStaticStreamWindowSize(clientStreamWindow),

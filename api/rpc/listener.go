@@ -192,12 +192,16 @@ func (l *Listener) count(g *guest, who identity.Peer) (ok bool) {
 func DialRaft(id *identity.Identity, addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	d := tls.Dialer{Config: id.Client([]string{protoRaft}, identity.Controller)}
-	conn, err := d.DialContext(ctx, "tcp", addr)
+	raw, err := connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return watch(conn, id, conn.(*tls.Conn).ConnectionState())
+	conn := tls.Client(raw, id.Client([]string{protoRaft}, identity.Controller))
+	if err := conn.HandshakeContext(ctx); err != nil {
+		raw.Close()
+		return nil, err
+	}
+	return watch(conn, id, conn.ConnectionState())
 }
 
 // side is one of the listeners behind the port.

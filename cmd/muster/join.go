@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	mathrand "math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -67,7 +69,10 @@ func join(c *cli.Context) error {
 	}
 	more := loginFlag(reply.Role)
 	if reply.Port != 0 {
-		more += fmt.Sprintf(" --steps :%d", reply.Port)
+		more += " --steps " + quote(net.JoinHostPort(reply.Bind, strconv.Itoa(int(reply.Port))))
+	}
+	if reply.DataDir != "" {
+		more += " --data " + quote(reply.DataDir)
 	}
 	socket := ""
 	if os.Geteuid() != 0 { // /run/muster is root's

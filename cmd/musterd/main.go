@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -31,6 +32,7 @@ const (
 )
 
 func main() {
+	syscall.Umask(0o022) // jobs of all users pass through directories that are made here; what is secret has its own mode
 	if err := inherited.Withhold(); err != nil {
 		fmt.Fprintln(os.Stderr, "musterd:", err)
 		os.Exit(1)
@@ -74,7 +76,7 @@ func runCtld(ctx context.Context, args []string, heap *heapfloor.Floor) error {
 	cfg.Level = new(slog.LevelVar)
 	f := flag.NewFlagSet("musterd ctld", flag.ContinueOnError)
 	f.StringVar(&cfg.Name, "name", "", "name of this controller in the cluster file")
-	f.StringVar(&cfg.Data, "data", "", "data directory; belongs to this controller alone")
+	f.StringVar(&cfg.Data, "data", "", "data directory; belongs to this controller alone (default: as the cluster file says)")
 	f.StringVar(&cfg.Listen, "listen", "", "host:port to listen on (default: as the cluster file says)")
 	f.StringVar(&cfg.Certs, "certs", "", "directory of ca.pem, cert.pem and key.pem")
 	f.StringVar(&cfg.File, "config", "/etc/muster/cluster.toml", "cluster file")
@@ -89,7 +91,7 @@ func runCtld(ctx context.Context, args []string, heap *heapfloor.Floor) error {
 	f.DurationVar(&cfg.Timing.Lease, "lease", 0, "a leader that reaches no majority for so long steps down (default 400ms)")
 	f.Uint64Var(&cfg.Timing.SnapshotCommands, "snapshot-commands", 0, "commands after which a snapshot is taken (default 200000)")
 	f.TextVar(cfg.Level, "log", new(slog.LevelVar), "least level of log lines: debug, info, warn or error")
-	if err := parse(f, args, "name", "data", "certs"); err != nil {
+	if err := parse(f, args, "name", "certs"); err != nil {
 		return err
 	}
 	cfg.Lines = loglines.New(os.Stderr)
@@ -98,6 +100,11 @@ func runCtld(ctx context.Context, args []string, heap *heapfloor.Floor) error {
 	if err != nil {
 		return err
 	}
+	self, ok := file.Controller(cfg.Name)
+	if !ok {
+		return fmt.Errorf("%s names no controller %q: give --name one of its [[controller]] names", cfg.File, cfg.Name)
+	}
+	cfg.Data = cmp.Or(cfg.Data, self.DataDir)
 	dirs := []string{cfg.Data, cfg.Certs}
 	if cfg.Cycles != "" {
 		dirs = append(dirs, cfg.Cycles)

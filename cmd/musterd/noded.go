@@ -41,7 +41,8 @@ type nodeFlags struct {
 
 func (n *nodeFlags) parse(args []string) error {
 	f := flag.NewFlagSet("musterd noded", flag.ContinueOnError)
-	host, _ := os.Hostname() // the default only: the name must be that of the certificate
+	host, _ := os.Hostname()            // the default only: the name must be that of the certificate
+	host, _, _ = strings.Cut(host, ".") // as muster join has it
 	f.StringVar(&n.node.Name, "name", host, "name of this host in the cluster")
 	f.StringVar(&n.node.DataDir, "data", "/var/lib/muster/noded", "data directory; belongs to this node alone")
 	f.StringVar(&n.certs, "certs", "", "directory of ca.pem, cert.pem and key.pem")
@@ -152,12 +153,12 @@ func serveSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Lis
 	}
 	cfg.Port = uint32(port.Addr().(*net.TCPAddr).Port)
 	host, _, err := net.SplitHostPort(addr)
-	if err != nil || host == "" {
+	if err != nil || host == "" || net.ParseIP(host).IsUnspecified() {
 		if host, err = outward(cfg.Controllers); err != nil {
 			return nil, errors.Join(fmt.Errorf("own address towards the controllers: %w; or give it with the port, as --steps HOST:PORT", err), port.Close())
 		}
 	}
-	// The first is shown as NodeAddr, the last is where agents connect.
+	// The name stands for the addresses of the cluster file, which agents try first.
 	cfg.Addresses = []string{cfg.Name, host}
 	return port, nil
 }

@@ -73,6 +73,7 @@ type Live struct {
 	At             time.Time // by the dispatcher's clock
 	LoadHundredths uint32
 	FreeMemoryMB   uint64
+	LastBusy       job.Time // when a job last left it; 0: none under this leader
 }
 
 // New makes a dispatcher. Run starts it.

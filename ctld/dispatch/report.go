@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,10 @@ func (s *Session) report(r *pb.Report) {
 		return
 	}
 	s.reports[r.Number] = r
+	if l, ok := d.live[s.name]; ok && r.Released {
+		l.LastBusy = d.cfg.Core.Now()
+		d.live[s.name] = l
+	}
 	if t := s.told[job.ID(r.Attempt.Job)]; t != nil && t.attempt == r.Attempt.Attempt {
 		t.ended = t.ended || r.Ended
 		t.released = t.released || r.Released || r.Failed
@@ -139,6 +144,20 @@ func usageOf(u *pb.Usage) job.Usage {
 
 // maxAddresses bounds those of one node.
 const maxAddresses = 64
+
+// withDeclared puts the addresses that the cluster file has for a node in the place of its name, which
+// is the first of those that it reports.
+func withDeclared(c *partition.Cluster, name string, reported []string) []string {
+	if c == nil || len(reported) == 0 || reported[0] != name {
+		return reported
+	}
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; n.Name == name && len(n.Address) > 0 {
+			return slices.Concat(n.Address, reported[1:])
+		}
+	}
+	return reported
+}
 
 // registration is what a node found, as a command.
 func registration(h *pb.Hello, problem string) *state.NodeRegister {

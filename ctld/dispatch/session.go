@@ -3,6 +3,7 @@ package dispatch
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"muster/api/pb"
 	"muster/job"
@@ -89,7 +90,10 @@ func (s *Session) registered(root *state.Root) bool {
 // register proposes what the node found, and lets the loop go on from there.
 func (s *Session) register() {
 	d := s.d
-	err := d.cfg.Core.Submit(state.Seal(registration(s.hello, s.problem(d.cfg.Core.Root())), nodeActor(s.name), state.RequestID{}),
+	root := d.cfg.Core.Root()
+	command := registration(s.hello, s.problem(root))
+	command.Address = withDeclared(root.Cluster(), s.name, command.Address)
+	err := d.cfg.Core.Submit(state.Seal(command, nodeActor(s.name), state.RequestID{}),
 		func(r state.Result, index uint64, err error) {
 			if err == nil && r.Code != state.OK {
 				err = fmt.Errorf("node %s cannot register: %s", s.name, r.Text)
@@ -240,8 +244,12 @@ func (s *Session) welcome(root *state.Root) *pb.Welcome {
 		return &pb.Welcome{}
 	}
 	w := &pb.Welcome{HeartbeatMs: c.Timers.Heartbeat, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
-		Controllers: s.d.cfg.Controllers, SamplingS: c.Timers.Sampling,
+		ControllerRoutes: s.d.cfg.Controllers, SamplingS: c.Timers.Sampling,
 		OpenDevices: c.Policy.Devices.Open, NicVariables: c.Policy.Devices.NICVariables, Config: root.Configuration().Serial}
+	for _, all := range w.ControllerRoutes { // for nodes of earlier versions
+		first, _, _ := strings.Cut(all, ",")
+		w.Controllers = append(w.Controllers, first)
+	}
 	if n := root.Node(s.node); n != nil {
 		w.Scratch = n.Scratch
 		w.TopologyAddress, w.TopologyPattern = c.Network().Address(n.Name)

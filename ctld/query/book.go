@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -258,7 +259,7 @@ func (t *tables) clusters(core service.Core) {
 	host, port := "", ""
 	for _, c := range core.Controllers() {
 		if c.Leader {
-			host, port, _ = strings.Cut(c.Address, ":")
+			host, port, _ = net.SplitHostPort(c.Address)
 		}
 	}
 	top := t.top()

@@ -120,6 +120,7 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 	r.Gres = inventory(&node.Gres)
 	if live, ok := n.core.Live(node.Name); ok {
 		r.Load, r.FreeMemory, r.HasLive = live.LoadHundredths, live.FreeMemoryMB, true
+		r.LastBusy = max(r.LastBusy, live.LastBusy)
 	}
 	if use := n.root.NodeUse(node.ID); use != nil {
 		n.used(&r, node, use)

@@ -136,6 +136,7 @@ type Signal struct {
 type NodeLive struct {
 	LoadHundredths uint32
 	FreeMemoryMB   uint64
+	LastBusy       job.Time // when a job last left it; 0: none under this leader
 	Heard          job.Time
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/conf"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/state"
@@ -143,15 +144,27 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 		return api.Denied(result.Text) // another host was faster
 	}
 	reply := &api.JoinReply{Certificate: cert, Role: token.Role, Cluster: root.Cluster().Name}
-	for _, n := range root.Cluster().Nodes {
-		if n.Name == q.Name && token.Role == roleCompute {
-			reply.Port = n.Port
-		}
-	}
-	for _, c := range core.Controllers() {
-		reply.Controllers = append(reply.Controllers, c.Address)
-	}
+	describeHost(reply, q.Name, root.Cluster().Source, core.Controllers())
 	return r.Answer(reply)
+}
+
+// describeHost adds what the cluster file has for the command line of a host's daemon.
+func describeHost(reply *api.JoinReply, name, source string, members []service.Controller) {
+	file, err := conf.Parse("cluster.toml", []byte(source))
+	if err != nil { // an earlier version took it: the certificate is good all the same
+		file = new(conf.File)
+	}
+	if n, ok := file.Node(name); ok && reply.Role == roleCompute {
+		reply.Bind, reply.Port, reply.DataDir = n.Bind, n.Port, n.DataDir
+	}
+	for _, m := range members {
+		d, _ := file.Controller(m.Name)
+		all := d.Endpoints()
+		if !slices.Contains(all, m.Address) {
+			all = []string{m.Address}
+		}
+		reply.Controllers = append(reply.Controllers, all...)
+	}
 }
 
 // hostRefused says why a token is not for a host; "" if it is.

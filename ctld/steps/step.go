@@ -121,7 +121,7 @@ func grant(core service.Core, r *service.Request, root *state.Root, j *job.Job, 
 		if err != nil {
 			return err
 		}
-		out := api.GrantNode{Name: n.share.Name, Address: address, CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
+		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferred(root.Node(n.share.Node)), CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
 			Devices: partition.WithGPUs(root.Node(n.share.Node), n.part.Devices), PerTask: p.perTask, Tasks: n.ranks, Cores: n.part.Cores}
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
@@ -185,6 +185,18 @@ func nodeAddress(root *state.Root, share *job.Share) (string, error) {
 		return "", api.Errorf(api.ErrUnavailable, "node %s has not said where it serves steps", share.Name)
 	}
 	return net.JoinHostPort(n.Address[len(n.Address)-1], strconv.Itoa(int(n.Port))), nil
+}
+
+// preferred are the addresses of a node before that one. Its name alone only says that the cluster file has none.
+func preferred(n *partition.Node) (out []string) {
+	hosts := n.Address[:len(n.Address)-1]
+	if len(hosts) == 1 && hosts[0] == n.Name {
+		return nil
+	}
+	for _, host := range hosts {
+		out = append(out, net.JoinHostPort(host, strconv.Itoa(int(n.Port))))
+	}
+	return out
 }
 
 // endStep records how a step ended: step.end.

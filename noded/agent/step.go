@@ -149,7 +149,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 
 // link opens a stream to a node and sends the start on it; again if the node has had it.
 func (r *stepRun) link(i int, below []uint32, again bool) (pb.Node_StepClient, func(), error) {
-	conn, done, err := r.c.agent.nodes.get(place{r.grant.Nodes[i].Name, r.grant.Nodes[i].Address})
+	conn, done, err := r.c.agent.nodes.get(place{r.grant.Nodes[i].Name, r.grant.Nodes[i].Route()})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -173,6 +174,11 @@ const maxControllers = 32
 func (u *upstream) learn(addr string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	for _, c := range u.conns {
+		if strings.HasPrefix(c.addr, addr+",") { // a controller of several addresses goes by the first
+			addr = c.addr
+		}
+	}
 	known := slices.ContainsFunc(u.conns, func(c *controller) bool { return c.addr == addr })
 	if !known && len(u.conns) < maxControllers {
 		if c, err := u.connect(addr); err == nil {

@@ -97,7 +97,7 @@ func (b *branch) reach(ctx context.Context, st *step, first *pb.StepUp, part []u
 		return "node " + cfg.Node + " reaches no others"
 	}
 	to := &st.grant.Nodes[part[0]]
-	conn, release, err := cfg.Reach(to.Name, to.Address)
+	conn, release, err := cfg.Reach(to.Name, to.Route())
 	if err != nil {
 		return err.Error()
 	}

@@ -49,7 +49,7 @@ func (i *install) daemon(name string, args ...string) int {
 	if err != nil {
 		i.t.Fatal(err)
 	}
-	cmd := exec.Command(filepath.Join(i.bin, "musterd"), args...)
+	cmd := exec.Command("sh", append([]string{"-c", `umask 077; exec "$0" "$@"`, filepath.Join(i.bin, "musterd")}, args...)...)
 	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, i.dir
 	if err := cmd.Start(); err != nil {
 		i.t.Fatal(err)
@@ -78,7 +78,8 @@ func freePort(t *testing.T) int {
 
 // TestInstallation sets a cluster up by the commands of docs/installing.md: an
 // authority, a controller, the agent of its host, and a node that joins with a token;
-// then a job runs. As root the controller becomes a user of its own.
+// then a job runs. As root the controller becomes a user of its own. Its first address
+// does not answer, and the daemons have the umask of a careful administrator.
 func TestInstallation(t *testing.T) {
 	dir, err := os.MkdirTemp("", "muster-install-")
 	if err != nil {
@@ -92,8 +93,9 @@ func TestInstallation(t *testing.T) {
 	i := &install{t: t, bin: cluster.Bin(t), dir: dir, socket: filepath.Join(dir, "admin.sock")}
 	port := freePort(t)
 	file := filepath.Join(dir, "cluster.toml")
-	text := fmt.Sprintf("name = \"byhand\"\n[[controller]]\nname = \"c1\"\naddresses = [\"127.0.0.1\"]\nbind = \"127.0.0.1\"\nport = %d\n"+
-		"[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = \"100M\"\n[[partition]]\nname = \"debug\"\nnodes = \"n1\"\ndefault = true\n[policy]\nadministrators = [%q]\n", port, me.Username)
+	text := fmt.Sprintf("name = \"byhand\"\n[[controller]]\nname = \"c1\"\naddresses = [\"::1\", \"127.0.0.1\"]\ndata_dir = \"lib/c1-data\"\nbind = \"127.0.0.1\"\nport = %d\n"+
+		"[[node]]\nnames = \"n1\"\naddresses = [\"127.0.0.2\", \"127.0.0.3\"]\nbind = \"127.0.0.3\"\ndata_dir = \"n1-data\"\n"+
+		"cpus = 1\nmemory = \"100M\"\n[[partition]]\nname = \"debug\"\nnodes = \"n1\"\ndefault = true\n[policy]\nadministrators = [%q]\n", port, me.Username)
 	controller := me.Uid
 	if os.Geteuid() == 0 {
 		text, controller = "user = \"nobody\"\n"+text, strconv.Itoa(nobody)
@@ -104,7 +106,7 @@ func TestInstallation(t *testing.T) {
 	i.run("", "muster", "certs", "init", "--cluster", "byhand", "--dir", "ca")
 	i.run("", "muster", "certs", "issue", "--ca", "ca", "--role", "controller", "--name", "c1", "--out", "etc/c1-certs")
 	address := fmt.Sprintf("127.0.0.1:%d", port)
-	ctld := i.daemon("ctld", "ctld", "--name", "c1", "--config", file, "--certs", "etc/c1-certs", "--data", "lib/c1-data")
+	ctld := i.daemon("ctld", "ctld", "--name", "c1", "--config", file, "--certs", "etc/c1-certs")
 	i.daemon("agent", "noded", "--login", "--name", "c1", "--certs", "etc/c1-certs", "--controllers", address, "--socket", i.socket, "--data", "agent-data")
 	i.await("a controller leads", func() bool {
 		return exec.Command("env", "MUSTER_SOCKET="+i.socket, filepath.Join(i.bin, "scontrol"), "ping").Run() == nil
@@ -113,15 +115,23 @@ func TestInstallation(t *testing.T) {
 		t.Errorf("the controller is not user %s alone: %v\n%s", controller, err, status)
 	}
 	token := i.run("", "muster", "token", "create", "--names", "n1")
-	if said := i.run(token, "muster", "join", "--controllers", address, "--name", "n1", "--certs", "n1-certs", "-"); !strings.Contains(said, "musterd noded --steps :6818 --name n1 ") {
-		t.Errorf("muster join does not tell to listen on the port of the cluster file:\n%s", said)
+	if said := i.run(token, "muster", "join", "--controllers", address, "--name", "n1", "--certs", "n1-certs", "-"); !strings.Contains(said, "musterd noded --steps 127.0.0.3:6818 --data n1-data --name n1 ") ||
+		!strings.Contains(said, ","+address) {
+		t.Errorf("muster join does not tell what the cluster file says:\n%s", said)
 	}
 	i.t.Cleanup(i.endShepherd)
 	i.daemon("noded", "noded", "--name", "n1", "--certs", "n1-certs", "--controllers", address, "--socket", filepath.Join(dir, "n1.sock"), "--data", "n1-data")
 	i.await("n1 is idle", func() bool { return i.run("", "sinfo", "-h", "-N", "-o", "%N %T") == "n1 idle\n" })
-	out := i.run("", "srun", "-n1", "sh", "-c", "echo here: $SLURMD_NODENAME")
-	if out != "here: n1\n" {
+	out := i.run("", "srun", "-n1", "sh", "-c", "echo here: $SLURMD_NODENAME; \"$0\" -ho %o", filepath.Join(i.bin, "sinfo"))
+	if out != "here: n1\n127.0.0.2\n" {
 		t.Errorf("the job printed %q", out)
+	}
+	i.await("n1 was busy", func() bool { return strings.Contains(i.run("", "scontrol", "show", "node"), "LastBusyTime=2") })
+	if host := i.run("", "sacctmgr", "-nP", "show", "cluster", "format=controlhost"); host != "::1\n" {
+		t.Errorf("the controller's host is %q", host)
+	}
+	if out, err := i.asUser("srun", "true"); err != nil {
+		t.Errorf("a step of an ordinary user: %v: %s", err, out)
 	}
 	if used := i.run("", "muster", "token", "list"); !strings.Contains(used, "1 of 1") {
 		t.Errorf("tokens after the join:\n%s", used)

@@ -1,0 +1,52 @@
+package rpc
+
+import (
+	"context"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// silentAddress answers nobody: its queue of connections is full.
+func silentAddress(t *testing.T) string {
+	l := tcpPort(t)
+	raw, err := l.SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	raw.Control(func(fd uintptr) { syscall.Listen(int(fd), 0) })
+	conn, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return l.Addr().String()
+}
+
+func tcpPort(t *testing.T) *net.TCPListener {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return l
+}
+
+func TestTheFirstAddressThatAnswersIsTaken(t *testing.T) {
+	const refusing = "127.0.0.1:1"
+	best, worse := tcpPort(t).Addr().String(), tcpPort(t).Addr().String()
+	for _, list := range [][]string{{best, worse}, {refusing, silentAddress(t), best, worse}} {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		conn, err := connect(ctx, strings.Join(list, ","))
+		cancel()
+		if err != nil || conn.RemoteAddr().String() != best {
+			t.Fatalf("%v: want %s: %v", list, best, err)
+		}
+		conn.Close()
+	}
+	if _, err := connect(t.Context(), refusing+",127.0.0.2:1"); err == nil || strings.Count(err.Error(), "refused") != 2 {
+		t.Errorf("none answers: %v", err)
+	}
+}
