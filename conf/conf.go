@@ -101,7 +101,13 @@ func Load(path string) (*File, error) {
 
 // Parse reads the text of a cluster file; name stands in its errors, which are
 // of type *Error.
-func Parse(name string, text []byte) (*File, error) {
+func Parse(name string, text []byte) (*File, error) { return parseText(name, text, true) }
+
+// ParseAccepted reads a file that a cluster has already taken, and fails only if it is no TOML. An
+// earlier version may have checked less, and its file must still be compared with the next.
+func ParseAccepted(name string, text []byte) (*File, error) { return parseText(name, text, false) }
+
+func parseText(name string, text []byte, strict bool) (*File, error) {
 	var raw map[string]any
 	if _, err := toml.Decode(string(text), &raw); err != nil {
 		return nil, syntaxError(name, err)
@@ -111,7 +117,7 @@ func Parse(name string, text []byte) (*File, error) {
 	d.table("", raw, &s)
 	b := &builder{decoder: d, schema: &s}
 	file := b.build()
-	if len(d.problems) > 0 {
+	if strict && len(d.problems) > 0 {
 		slices.SortStableFunc(d.problems, func(a, b Problem) int { return a.Line - b.Line })
 		return nil, &Error{Name: name, Problems: d.problems}
 	}

@@ -431,3 +431,10 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestAFileThatWasAcceptedCanBeCorrected(t *testing.T) {
+	before, err := ParseAccepted("in force", []byte(small+"bind = '[::]'\n"))
+	if err != nil || len(Diff(before, parse(t, small))) == 0 {
+		t.Errorf("no difference: %v", err)
+	}
+}

@@ -79,7 +79,7 @@ func join(c *cli.Context) error {
 		socket = " --socket " + filepath.Join(c.String("certs"), "socket")
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s is %s host %s of cluster %s; its certificate is in %s.\nStart it with: musterd noded%s --name %s --certs %s --controllers %s%s\n",
-		j.name, reply.Role, j.name, reply.Cluster, c.String("certs"), more, j.name, c.String("certs"), strings.Join(reply.Controllers, ","), socket)
+		j.name, reply.Role, j.name, reply.Cluster, c.String("certs"), more, j.name, c.String("certs"), quote(strings.Join(reply.Controllers, ",")), socket)
 	return err
 }
 

@@ -25,7 +25,7 @@ type preview struct {
 
 // make fills the lists. Its error says what cannot be changed at all.
 func (p *preview) make() error {
-	before, err := conf.Parse("the configuration in force", []byte(p.root.Cluster().Source))
+	before, err := conf.ParseAccepted("the configuration in force", []byte(p.root.Cluster().Source))
 	if err != nil {
 		return err
 	}

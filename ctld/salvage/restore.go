@@ -95,7 +95,7 @@ func (r *restorer) take(p *api.BackupPart) error {
 }
 
 func (r *restorer) head(p *api.BackupPart) (err error) {
-	if r.file, err = conf.Parse("cluster file of the backup", p.Data); err != nil {
+	if r.file, err = conf.ParseAccepted("cluster file of the backup", p.Data); err != nil {
 		return err
 	}
 	d, ok := r.file.Controller(r.name)

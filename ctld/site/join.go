@@ -150,8 +150,8 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 
 // describeHost adds what the cluster file has for the command line of a host's daemon.
 func describeHost(reply *api.JoinReply, name, source string, members []service.Controller) {
-	file, err := conf.Parse("cluster.toml", []byte(source))
-	if err != nil { // an earlier version took it: the certificate is good all the same
+	file, err := conf.ParseAccepted("cluster.toml", []byte(source))
+	if err != nil { // the certificate is good all the same
 		file = new(conf.File)
 	}
 	if n, ok := file.Node(name); ok && reply.Role == roleCompute {

@@ -53,12 +53,12 @@ func TestAnOrphanThatWasNeverSeenIsFound(t *testing.T) {
 }
 
 func TestSharedPagesCountOnce(t *testing.T) {
-	b, _ := run(t, 60, `big=$(head -c 10M /dev/zero | tr '\0' x); exec 3<&0; for i in $(seq 12); do read end <&3 & done; echo; wait`)
-	if kb := b.Stats().RSSKB; kb < 120<<10 || b.OverLimit() {
-		t.Errorf("13 processes that share 10 MB have %d kB resident; over 60 MB: %v", kb, b.OverLimit())
+	b, _ := run(t, 25, `big=$(head -c 3M /dev/zero | tr '\0' x); exec 3<&0; for i in $(seq 12); do read end <&3 & done; echo; wait`)
+	if kb := b.Stats().RSSKB; kb < 36<<10 || b.OverLimit() {
+		t.Errorf("13 processes that share 3 MB have %d kB resident; over 25 MB: %v", kb, b.OverLimit())
 	}
-	if b.Limit = 9; !b.OverLimit() {
-		t.Error("10 MB are not over 9")
+	if b.Limit = 2; !b.OverLimit() {
+		t.Error("3 MB are not over 2")
 	}
 }
 
