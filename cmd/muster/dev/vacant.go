@@ -12,21 +12,23 @@ func ownNames() []string {
 	return []string{kindController, kindNode, kindLogin, "ca", "dev", "cluster.toml", "hosts"}
 }
 
-// checkVacant refuses a directory with files that a cluster would overwrite or remove. Data
-// directories of daemons may have been prepared, with a disk of their own or a history.
+// checkVacant refuses a directory with files that a cluster would overwrite or remove. A daemon's
+// data directory and a node's declaration may have been prepared for it.
 func checkVacant(dir string) error {
 	look := func(path string, e fs.DirEntry, err error) error {
+		kind := filepath.Dir(filepath.Dir(path))
+		ofDaemon := kind == filepath.Join(dir, kindController) || kind == filepath.Join(dir, kindNode)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			return nil
 		case err != nil:
 			return err
+		case ofDaemon && e.IsDir() && e.Name() == "data":
+			return fs.SkipDir
+		case ofDaemon && e.Name() == "declare.json":
+			return nil
 		case !e.IsDir():
 			return fmt.Errorf("%s is in the way, muster dev down would remove it: give --dir a new or empty directory", path)
-		}
-		kind := filepath.Dir(filepath.Dir(path))
-		if e.Name() == "data" && (kind == filepath.Join(dir, kindController) || kind == filepath.Join(dir, kindNode)) {
-			return fs.SkipDir
 		}
 		return nil
 	}
