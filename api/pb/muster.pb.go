@@ -2694,8 +2694,10 @@ type Welcome struct {
 	TopologyPattern string   `protobuf:"bytes,12,opt,name=topology_pattern,json=topologyPattern" json:"topology_pattern,omitempty"`
 	NicRoles        []*NIC   `protobuf:"bytes,13,rep,name=nic_roles,json=nicRoles" json:"nic_roles,omitempty"`                          // as the cluster file declares them
 	HugePageSizes   []uint64 `protobuf:"varint,14,rep,packed,name=huge_page_sizes,json=hugePageSizes" json:"huge_page_sizes,omitempty"` // bytes; of these jobs may use only the pages that they were given
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For each of controllers all of its addresses, separated by commas, the best first.
+	ControllerRoutes []string `protobuf:"bytes,15,rep,name=controller_routes,json=controllerRoutes" json:"controller_routes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
@@ -2822,6 +2824,13 @@ func (x *Welcome) GetNicRoles() []*NIC {
 func (x *Welcome) GetHugePageSizes() []uint64 {
 	if x != nil {
 		return x.HugePageSizes
+	}
+	return nil
+}
+
+func (x *Welcome) GetControllerRoutes() []string {
+	if x != nil {
+		return x.ControllerRoutes
 	}
 	return nil
 }
@@ -4805,7 +4814,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x14\n" +
-	"\x05local\x18\x04 \x01(\rR\x05local\"\xf3\x03\n" +
+	"\x05local\x18\x04 \x01(\rR\x05local\"\xa0\x04\n" +
 	"\aWelcome\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
 	"\vkill_wait_s\x18\x02 \x01(\rR\tkillWaitS\x12\x18\n" +
@@ -4822,7 +4831,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x10topology_address\x18\v \x01(\tR\x0ftopologyAddress\x12)\n" +
 	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\x12(\n" +
 	"\tnic_roles\x18\r \x03(\v2\v.muster.NICR\bnicRoles\x12&\n" +
-	"\x0fhuge_page_sizes\x18\x0e \x03(\x04R\rhugePageSizes\"\x86\x03\n" +
+	"\x0fhuge_page_sizes\x18\x0e \x03(\x04R\rhugePageSizes\x12+\n" +
+	"\x11controller_routes\x18\x0f \x03(\tR\x10controllerRoutes\"\x86\x03\n" +
 	"\aDesired\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x12&\n" +

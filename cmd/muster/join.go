@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	mathrand "math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -67,14 +69,17 @@ func join(c *cli.Context) error {
 	}
 	more := loginFlag(reply.Role)
 	if reply.Port != 0 {
-		more += fmt.Sprintf(" --steps :%d", reply.Port)
+		more += " --steps " + quote(net.JoinHostPort(reply.Bind, strconv.Itoa(int(reply.Port))))
+	}
+	if reply.DataDir != "" {
+		more += " --data " + quote(reply.DataDir)
 	}
 	socket := ""
 	if os.Geteuid() != 0 { // /run/muster is root's
 		socket = " --socket " + filepath.Join(c.String("certs"), "socket")
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s is %s host %s of cluster %s; its certificate is in %s.\nStart it with: musterd noded%s --name %s --certs %s --controllers %s%s\n",
-		j.name, reply.Role, j.name, reply.Cluster, c.String("certs"), more, j.name, c.String("certs"), strings.Join(reply.Controllers, ","), socket)
+		j.name, reply.Role, j.name, reply.Cluster, c.String("certs"), more, j.name, c.String("certs"), quote(strings.Join(reply.Controllers, ",")), socket)
 	return err
 }
 
