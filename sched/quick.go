@@ -148,6 +148,9 @@ func (k *quickPlan) tryNow(e *entry) bool {
 		k.waitsForSwitches = k.patient(w.Job)
 		t := k.trialIn(e.lane.of, w.Class, part, resv)
 		k.waitsForSwitches = false
+		if t.need.Shards() && k.planned > 0 {
+			return false // it takes a complete plan to book the GPUs of those ahead
+		}
 		k.reach(endOf(k.now, t.limit))
 		if k.startTasks(w.Job, tasks, t, own, e.state) {
 			if e.state != nil {
