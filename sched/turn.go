@@ -177,7 +177,7 @@ func (x *turn) isJoinedBy(s *spot) bool {
 	return slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
 		cores := p.Cores == 0 || !p.Beside.Empty()
 		return (cores || p.Shards != nil) && slices.ContainsFunc(x.claim, func(q partition.Placed) bool {
-			return q.At == p.At && (cores || slices.Max(q.Devices) > 0)
+			return q.At == p.At && (cores || len(q.Devices) > 0 && slices.Max(q.Devices) > 0)
 		})
 	})
 }

@@ -16,6 +16,7 @@ type feature struct {
 	options    []options // half of the jobs get one of these
 	reserve    string    // fields of a reservation that begins in half an hour
 	hetero     bool      // some jobs have a second component
+	unlimited  bool      // half of the jobs have no time limit
 	overtaking bool      // see site
 }
 
@@ -51,6 +52,14 @@ func TestAQueueRunsAsPromised(t *testing.T) {
 	}
 }
 
+// The same where many have no planned start, and keep their turn.
+func TestAQueueWithoutLimitsRunsThrough(t *testing.T) {
+	for name, f := range features() {
+		f.unlimited, f.overtaking = true, true
+		t.Run(name, func(t *testing.T) { eachSite(t, 7, f.conf, f.run) })
+	}
+}
+
 func (f feature) run(s *site, r *rand.Rand) {
 	const jobs, minutes = 20, 2000 // enough for all of them one after the other
 	s.overtaking = f.overtaking
@@ -67,6 +76,11 @@ func (f feature) run(s *site, r *rand.Rand) {
 		}
 		if f.hetero && r.IntN(2) == 0 {
 			components = append(components, options{"ntasks": 1 + r.IntN(2), "gres=gpu:": 1, "time": components[0]["time"]})
+		}
+		if f.unlimited && r.IntN(2) == 0 {
+			for _, o := range components {
+				delete(o, "time")
+			}
 		}
 		if s.submit(components...); i%2 == 1 {
 			s.minute()
