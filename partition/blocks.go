@@ -109,11 +109,14 @@ func (b *Blocks) Within(nodes int, free []int) iter.Seq[[]int] {
 }
 
 // Around is Within for jobs that take at least so many nodes: it goes on with the groups of
-// the larger sizes, and each block gives all that it has.
-func (b *Blocks) Around(nodes int, free []int) iter.Seq[[]int] {
+// the larger sizes up to largest (in nodes; 0: no bound), and each block gives all that it has.
+func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		size, _ := slices.BinarySearch(b.sizes, nodes)
 		for ; size <= len(b.sizes); size++ {
+			if largest > 0 && (size == len(b.sizes) || b.sizes[size] > largest) {
+				return
+			}
 			for _, g := range b.tightest(size, free) {
 				if g.free < nodes {
 					continue

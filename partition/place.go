@@ -2,6 +2,7 @@ package partition
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"muster/gres"
@@ -32,6 +33,7 @@ type Placer struct {
 	caps  []int // tasks that each candidate can take
 	order []int
 	picks []int
+	lacks []int64 // tasks, then each item of Gres.Job: see supply
 	cost  Take
 	// For jobs that ask for devices by job:
 	devices []int // see devicesOf
@@ -235,17 +237,21 @@ func (pl *Placer) contiguous(n *Need, cands []Candidate, low, high int) ([]Place
 		required += first(cands[i])
 	}
 	slices.SortFunc(byPlace, func(a, b int) int { return cmp.Compare(cands[a].Place, cands[b].Place) })
-	for start := range byPlace {
+	for start := 0; start < len(byPlace); start++ {
 		pl.order = pl.order[:0]
-		seen := 0
-		for k := start; k < len(byPlace) && (high == 0 || len(pl.order) < high); k++ {
-			i := byPlace[k]
-			if pl.caps[i] == 0 || k > start && cands[i].Place != cands[byPlace[k-1]].Place+1 {
+		pl.lackAll(n)
+		seen, enough := 0, false
+		for k := start; high == 0 || len(pl.order) < high; k++ {
+			if k == len(byPlace) || pl.caps[byPlace[k]] == 0 || k > start && cands[byPlace[k]].Place != cands[byPlace[k-1]].Place+1 {
+				if !enough { // then no part of this run is
+					start = max(start, k-1)
+				}
 				break
 			}
+			i := byPlace[k]
 			pl.order = append(pl.order, i)
 			seen += first(cands[i])
-			if seen < required || len(pl.order) < low {
+			if enough = pl.supply(n, i) && seen >= required && len(pl.order) >= low; !enough {
 				continue
 			}
 			if placed, ok := pl.pick(n, cands, len(pl.order), len(pl.order)); ok {
@@ -256,6 +262,23 @@ func (pl *Placer) contiguous(n *Need, cands []Candidate, low, high int) ([]Place
 	return nil, false
 }
 
+// lackAll begins a count of what a job still lacks.
+func (pl *Placer) lackAll(n *Need) {
+	pl.lacks = append(pl.lacks[:0], int64(n.Tasks))
+	for _, it := range n.Gres.Job {
+		pl.lacks = append(pl.lacks, int64(min(it.Count, math.MaxInt64)))
+	}
+}
+
+// supply counts what a candidate can give, and tells whether the job has all its tasks and devices then.
+func (pl *Placer) supply(n *Need, cand int) bool {
+	pl.lacks[0] -= int64(pl.caps[cand])
+	for item, count := range pl.devicesOf(n, cand) {
+		pl.lacks[1+item] -= int64(count)
+	}
+	return slices.Max(pl.lacks) <= 0
+}
+
 // pick takes candidates in pl.order until they suffice, then deals the tasks and
 // the job's devices out.
 func (pl *Placer) pick(n *Need, cands []Candidate, low, high int) ([]Placed, bool) {
@@ -264,23 +287,23 @@ func (pl *Placer) pick(n *Need, cands []Candidate, low, high int) ([]Placed, boo
 		want = max(low, min(len(pl.order), cmp.Or(high, len(pl.order))))
 	}
 	pl.picks = pl.picks[:0]
-	sum := 0
+	pl.lackAll(n)
+	enough := false
 	for _, i := range pl.order {
 		if high > 0 && len(pl.picks) == high {
 			break
 		}
-		enough := len(pl.picks) >= want && sum >= n.Tasks && pl.enoughDevices(n)
-		if enough && !cands[i].Required {
+		if enough && len(pl.picks) >= want && !cands[i].Required {
 			break
 		}
 		pl.picks = append(pl.picks, i)
-		sum += pl.caps[i]
+		enough = pl.supply(n, i)
 	}
-	if len(pl.picks) < low || sum < n.Tasks || !pl.enoughDevices(n) {
+	if len(pl.picks) < low || !enough {
 		return nil, false
 	}
-	for _, i := range pl.order {
-		if cands[i].Required && !slices.Contains(pl.picks, i) {
+	for _, i := range pl.order[len(pl.picks):] {
+		if cands[i].Required {
 			return nil, false
 		}
 	}

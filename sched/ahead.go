@@ -24,7 +24,7 @@ func (f *finder) sweepAhead(t *trial) (spot, bool) {
 	}
 	shared, rows, enough, after := f.grid, t.rows, t.enough, t.after
 	t.after = max(after, f.grid.start[1])
-	if f.fronts++; f.fronts > mostSingle {
+	if f.fronts++; f.fronts > mostSingle || t.totals != (totals{}) { // totals are summed over all rows
 		f.grid = f.frontGrid()
 	} else {
 		f.grid, t.rows, t.enough = f.drawFor(t), anyCore, anyCore

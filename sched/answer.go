@@ -25,8 +25,9 @@ type lane struct {
 	settled  bool  // none of the class can start any more, nor have a planned start
 	empty    bool  // no node has room for any part of its jobs
 	measured bool
-	length   uint8 // class of length in the balanced order, once it is measured
-	*full          // nil: not worked out
+	length   uint8  // class of length in the balanced order, once it is measured
+	follows  uint32 // the last plan in which a head stood for its jobs
+	*full           // nil: not worked out
 }
 
 // full is what it takes to see that no node has room for any part of a job. It lies together.

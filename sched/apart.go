@@ -7,8 +7,8 @@ import (
 
 // A job with --exclusive=topo has the leaves of the network that its nodes are in for itself
 // (sbatch(1)): it starts where nobody else is in them, and nobody else starts there while it
-// runs. The other nodes of its leaves are taken out of their lines for that. It has no
-// promised start, only a planned one, since promises know of its own nodes alone.
+// runs. The other nodes of its leaves are taken out of their lines for that. Its promise names
+// its own nodes alone; each plan adds the others again.
 
 // apart tells whether jobs of a trial want leaves for themselves.
 func (t *trial) apart() bool { return t.class.Request.Place.Sharing == job.ExclusiveTopo }
@@ -28,13 +28,17 @@ func (f *finder) idleLeaves(t *trial, from, to job.Time) {
 		f.line(i).least(from, to, &t.room)
 		busy[leaf] = t.room.Cores < f.view.Nodes[i].Host.Cores || f.blocked(i, from, to, t) != nil
 	}
-	kept := f.cands[:0]
-	for _, x := range f.cands {
-		if leaf := t.network.leaf[x.Index]; leaf >= 0 && !busy[leaf] {
-			kept = append(kept, x)
+	kept := 0
+	for k := range f.cands {
+		if leaf := t.network.leaf[f.cands[k].Index]; leaf >= 0 && !busy[leaf] {
+			f.cands[kept], f.cands[k] = f.cands[k], f.cands[kept] // a copy would share its list of devices, which is used again
+			kept++
+		} else if f.cands[k].Required {
+			kept = 0
+			break
 		}
 	}
-	f.cands = kept
+	f.cands = f.cands[:kept]
 }
 
 // fence has a spot take the other nodes of its leaves, too.
@@ -51,6 +55,19 @@ func (f *finder) fence(n *network, s *spot) {
 		}
 	}
 	s.later = append(s.later, rest)
+}
+
+// fenceIsFree tells whether nobody has any of the other nodes of a spot's leaves.
+func (f *finder) fenceIsFree(t *trial, s *spot) bool {
+	for i := range s.later {
+		for _, p := range s.later[i].placed {
+			f.line(p.At).least(s.start, s.end, &f.room)
+			if f.room.Cores < p.Cores || f.blocked(p.At, s.start, s.end, t) != nil {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // fenceRunning takes the other nodes of the leaves out that running jobs have for themselves.

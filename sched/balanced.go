@@ -18,7 +18,7 @@ import (
 //
 //   - Within a class of length jobs stay in the order of submission.
 //   - The first waiting job of each class and partition has a planned start,
-//     which jobs behind it do not delay.
+//     which jobs behind it do not delay (heads.go).
 //   - The oldest job that waits for so long that it can no longer end within
 //     dueTurnaround of its submission comes before all others of its priority.
 //
@@ -70,18 +70,6 @@ type classPart struct {
 // classPart is the one that an entry is of.
 func (e *entry) classPart() classPart { return classPart{e.part(), e.class} }
 
-// mayPlan tells whether the job that is looked at may have a planned start. In the
-// balanced order only the first of each class and partition has one: planned
-// starts of many hold up those that come later and are short. The first of a
-// partition has one beyond the budget, too: else it would starve while the queue of another is long.
-func (c *cycle) mayPlan() bool {
-	e := c.balancing.looking
-	if c.planned >= c.budget.Planned {
-		return c.budget.Planned > 0 && e.in >= 0 && !c.headed[e.in]
-	}
-	return !slices.Contains(c.firsts, e.classPart())
-}
-
 // mostExpected is how many jobs without a planned start are told when to expect theirs.
 const mostExpected = DefaultPlanned
 
@@ -109,16 +97,6 @@ func (c *cycle) expect() {
 		c.take(&s, -1)
 		c.plan.Verdicts[i].Planned, c.plan.Verdicts[i].Nodes = s.start, c.view.nodeIDs(s.placed)
 	}
-}
-
-// notePlanned counts a planned start of the job that is looked at.
-func (c *cycle) notePlanned() {
-	c.planned++
-	c.headed[c.balancing.looking.in] = true
-	if !c.view.balanced() {
-		return
-	}
-	c.firsts = append(c.firsts, c.balancing.looking.classPart())
 }
 
 // balanced tells whether the cluster orders jobs of equal priority so.

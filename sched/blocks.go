@@ -30,17 +30,21 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 		placed, ok := f.put(need, n.within(cands, take))
 		return n.order(placed), ok
 	}
-	choices := n.blocks.Within
+	choices := n.blocks.Within(nodes, n.free)
 	if need.MaxNodes != nodes || t.named {
-		choices = n.blocks.Around
+		choices = n.blocks.Around(max(nodes, t.least), t.blockSize, n.free)
 	}
-	for take := range choices(nodes, n.free) {
+	for take := range choices {
 		if slices.ContainsFunc(cands, func(x partition.Candidate) bool {
 			return x.Required && (n.leaf[x.Index] < 0 || take[n.leaf[x.Index]] == 0)
 		}) {
 			continue // it must have a node elsewhere
 		}
-		placed, ok := f.put(need, n.within(cands, slices.Clone(take)))
+		offered := n.within(cands, slices.Clone(take))
+		if need.MaxNodes != nodes { // it takes the first that suffice, which are to be in few blocks
+			slices.SortStableFunc(offered, func(a, b partition.Candidate) int { return take[n.leaf[b.Index]] - take[n.leaf[a.Index]] })
+		}
+		placed, ok := f.put(need, offered)
 		if !ok && need.MaxNodes == nodes && !t.named { // other nodes of these blocks may have more free
 			n.widen(take)
 			placed, ok = f.put(need, n.within(cands, take))
@@ -50,4 +54,20 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 		}
 	}
 	return nil, false
+}
+
+// setBlockSize bounds the group of blocks that a job may lie in whose count of nodes follows from its tasks or
+// GPUs: to the smallest size that holds it when the nodes are empty.
+func (f *finder) setBlockSize(t *trial) {
+	if !t.inBlocks() || t.class.Features == nil || t.named || t.need.Grows() || t.need.MaxNodes == t.need.MinNodes {
+		return
+	}
+	// Most often the first nodes show it, which is quicker than all of them.
+	for _, size := range t.network.Sizes {
+		t.blockSize = int(size)
+		if t.blockSize >= t.least && (f.fitsEmpty(t, t.nodes[:min(len(t.nodes), 2*t.blockSize)]) || f.fitsEmpty(t, t.nodes)) {
+			return
+		}
+	}
+	t.blockSize = 0
 }

@@ -16,6 +16,7 @@ type cycle struct {
 	promises  *promises // nil: the view has none
 	given     map[job.ID]Promise
 	preemptor preemptor
+	tentative bool // the job that is looked at gets no promise, see skipsTheQueue
 	turns     []turn
 	listed
 }
@@ -43,7 +44,7 @@ func newCycleWith(m *Memory, v *View, now job.Time, b Budget) *cycle {
 	}
 	clear(m.given)
 	f.promising, f.firsts, f.spots = f.promising[:0], f.firsts[:0], f.spots[:0]
-	f.headed = cleared(f.headed, len(v.Partitions))
+	f.headed, f.heads = cleared(f.headed, len(v.Partitions)), f.heads[:0]
 	c := m.cycle
 	if m.cycle = nil; c == nil {
 		c = &cycle{}

@@ -50,7 +50,7 @@ func (pr *preemptor) foresee(w waiter, planned *spot) (spot, bool) {
 		}
 		return ok
 	})
-	if chosen == nil || best.start >= before || !pr.withinLimits(w.job, w.trial, &best) {
+	if best.placed == nil || best.start >= before || !pr.withinLimits(w.job, w.trial, &best) {
 		return spot{}, false
 	}
 	pr.yield(chosen, &best, 1)

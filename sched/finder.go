@@ -17,15 +17,16 @@ const overdue = 1000
 // has given away so far. Whether a job may start at all is not its business.
 type finder struct {
 	*Memory
-	view     *View
-	now      job.Time
-	budget   Budget
-	steps    int          // looks so far, see Budget.Steps
-	lines    []line       // by place in view.Nodes
-	space    line         // the memory that they lie in
-	licenses line         // devices stand for licences, by place in view.Licenses
-	kept     *keptPicture // nil: the view has no promises
-	grid     *grid        // nil for a small cluster
+	view      *View
+	now       job.Time
+	budget    Budget
+	steps     int          // looks so far, see Budget.Steps
+	lines     []line       // by place in view.Nodes
+	space     line         // the memory that they lie in
+	licenses  line         // devices stand for licences, by place in view.Licenses
+	kept      *keptPicture // nil: the view has no promises
+	grid      *grid        // nil for a small cluster
+	overdraft overdraft
 	inFront
 	calendar
 	holdings holdings
@@ -62,8 +63,9 @@ type scratch struct {
 	promising []int       // places in view.Waiting of jobs that have a promise or are given one
 	spots     []spot      // see keepSpot
 	severals  []several   // see newSeveral
-	headed    []bool      // by partition: a job there has a planned start or keeps its turn
-	firsts    []classPart // in the balanced order: of which a job has a planned start
+	headed    []bool      // by partition: a head stands for all jobs there
+	firsts    []classPart // the same by class of length
+	heads     []head      // the other heads
 }
 
 // newFinder draws what running jobs and reservations leave free from now on.

@@ -21,12 +21,21 @@ func (f *finder) never(t *trial) []Why {
 	case !f.fitsPool(t):
 		t.hopeless = []Why{{job.ReasonReservation, fmt.Sprintf("it needs more than reservation %s has: ask for less, or have that enlarged", t.resv.Name)}}
 	case f.fitsEmpty(t, t.nodes):
+	case t.patient && f.fitsOnAnySwitches(t):
+		t.hopeless = []Why{{job.ReasonResources, "it does not fit on as few switches as --switches says, and may start when that wait is over"}}
 	case len(t.missing) > 0 && f.fitsEmpty(t, append(append([]int{}, t.nodes...), t.missing...)):
 		t.hopeless = []Why{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + f.names(t.missing)}}
 	default:
 		t.hopeless = []Why{{job.ReasonPartitionConfig, fmt.Sprintf("no nodes of partition %s can ever meet the request", t.part.Name)}}
 	}
 	return t.hopeless
+}
+
+// fitsOnAnySwitches is fitsEmpty for the time when a job has stopped waiting for its switches.
+func (f *finder) fitsOnAnySwitches(t *trial) bool {
+	try := *t
+	try.patient = false
+	return f.fitsEmpty(&try, t.nodes)
 }
 
 // fitsEmpty tries the request on nodes without jobs.

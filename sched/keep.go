@@ -49,13 +49,13 @@ func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 		c.betters(id)
 	}
 	c.notePlanned()
-	c.takeFree(s, -1)
 	c.settle(p)
 	c.noteTaking(id, s, p)
 	v := Verdict{Job: id, Planned: s.start}
 	if !c.budget.Silent {
 		v.Nodes, v.Reasons = c.view.nodeIDs(s.placed), c.reasons.why(t, true)
 	}
+	c.takeFree(s, -1)
 	c.verdict(v)
 	c.given[id] = *c.promises.find(id).Promise
 	return true
@@ -175,6 +175,9 @@ func (f *finder) sooner(t, own *trial, before job.Time) (spot, bool) {
 			return s, true
 		}
 		t.keptAfter = before
+	}
+	if t.apart() {
+		return spot{}, false // own knows nothing of the network
 	}
 	return f.between(own, own.after, before)
 }
@@ -373,7 +376,7 @@ func (c *cycle) cause(id job.ID) string {
 
 // give promises a spot to a job.
 func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
-	if t.apart() {
+	if c.tentative {
 		return
 	}
 	p := Promise{Job: id, Task: task, Start: s.start, Partition: t.part.Name, Licenses: s.licenses, Shape: t.fingerprint()}

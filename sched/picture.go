@@ -95,6 +95,9 @@ func (k *keptPicture) hold(f *finder, s *spot, sign int) {
 		r := f.view.licenseRoom(s.licenses)
 		k.licenses.change(s.start, s.end, &r, sign)
 	}
+	for i := range s.later {
+		k.hold(f, &s.later[i], sign)
+	}
 }
 
 // changeLine changes what is free on a node, in both pictures.

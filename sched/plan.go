@@ -73,6 +73,9 @@ func (c *cycle) look(e *entry) {
 	}
 	var v Verdict
 	started := false
+	c.tentative = p == nil && c.skipsTheQueue()
+	c.openOverdraft()
+	defer c.closeOverdraft()
 	switch {
 	case len(w.Parts) > 0:
 		v, started = c.lookTogether(w, p)
@@ -163,7 +166,7 @@ func (c *cycle) lookAlone(w *Waiting, e *entry, p *pin) (Verdict, bool) {
 				return Verdict{}, true
 			}
 		} else if why, ok := c.start(j, task, t, p); !ok {
-			return c.wait(waiter{job: j, task: task, trial: t, payer: w.payer(), pin: p, tasks: tasks - n}, why, e.state), false
+			return c.wait(waiter{job: j, task: task, trial: t, payer: w.payer(), pin: p, tasks: tasks - n}, why, e.state)
 		}
 		if !j.IsArrayRest() {
 			return Verdict{}, true
@@ -301,8 +304,8 @@ func (c *cycle) roomNow(task uint32, t *trial, p *pin) (spot, bool) {
 }
 
 // wait gives a job that does not start now its verdict, and a planned start while
-// there are still some to give.
-func (c *cycle) wait(w waiter, why Why, s *several) Verdict {
+// there are still some to give. If that turns out to be now, it starts after all.
+func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 	if s != nil && s.planned != nil && s.tasks > 0 && !c.free(s.by, s.planned) {
 		s.planned = nil // tasks of the array that start here have taken its room
 	}
@@ -310,9 +313,15 @@ func (c *cycle) wait(w waiter, why Why, s *several) Verdict {
 		if s != nil && s.planned != nil {
 			c.take(s.planned, -1) // released by lookAlone
 		}
-		return Verdict{Reasons: []Why{why}}
+		return Verdict{Reasons: []Why{why}}, false
 	}
-	first := c.plannedStarts(w)
+	if !c.budget.Silent && c.never(w.trial) == nil {
+		c.reasons.shortages(w.trial) // before its own planned start counts as taken
+	}
+	first, started := c.plannedStarts(w)
+	if started {
+		return v, true
+	}
 	if s != nil {
 		s.looked = append(s.looked, w) // it preempts others when all its partitions were looked at
 	} else if better, ok := c.preemptor.preemptFor(w, first); ok {
@@ -320,7 +329,6 @@ func (c *cycle) wait(w waiter, why Why, s *several) Verdict {
 	} else if better, ok := c.preemptor.preemptLater(w, first); ok {
 		first = c.keepSpot(&better)
 	}
-	var v Verdict
 	if !c.budget.Silent {
 		v.Reasons = c.reasons.why(w.trial, first != nil)
 	}
@@ -334,7 +342,7 @@ func (c *cycle) wait(w waiter, why Why, s *several) Verdict {
 			if first != nil {
 				c.take(first, 1)
 			}
-			return v
+			return v, false
 		}
 	}
 	if first != nil {
@@ -346,7 +354,7 @@ func (c *cycle) wait(w waiter, why Why, s *several) Verdict {
 			s.planned, s.by = first, w.trial
 		}
 	}
-	return v
+	return v, false
 }
 
 // waiter is a job that does not start now, or the first task of an array that does
@@ -364,16 +372,15 @@ type waiter struct {
 // plannedStarts keeps the earliest room for a job, or for the next tasks of an
 // array, and returns the first; nil if there is none or enough jobs have one. As long
 // as tasks of an array have none, nor do jobs behind it: they would start before them.
-func (c *cycle) plannedStarts(w waiter) *spot {
+func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 	j := w.job
 	if !c.mayPlan() && !c.view.balanced() || !c.foresees(j, w.payer, w.trial.part.Name) {
-		return nil
+		return nil, false
 	}
 	n := 1
 	if j.IsArrayRest() && len(j.Request.Partitions) == 1 {
 		n = w.tasks
 	}
-	var first *spot
 	for range n {
 		if !c.mayPlan() {
 			if first == nil && c.view.balanced() && !c.budget.Silent {
@@ -385,6 +392,9 @@ func (c *cycle) plannedStarts(w waiter) *spot {
 		if !ok {
 			break
 		}
+		if p.start <= c.now && c.startAfterAll(&w, p) {
+			return nil, true
+		}
 		c.notePlanned()
 		c.take(&p, -1)
 		c.noteTaking(j.ID, &p, w.pin)
@@ -392,7 +402,20 @@ func (c *cycle) plannedStarts(w waiter) *spot {
 			first = c.keepSpot(&p)
 		}
 	}
-	return first
+	return first, false
+}
+
+// startAfterAll starts a job whose promise has moved to now. Left to the next plan it would start late, and run into
+// the promises behind it.
+func (c *cycle) startAfterAll(w *waiter, s spot) bool {
+	if w.pin == nil || w.job.IsArrayRest() {
+		return false
+	}
+	if _, ok := c.startAt(w.job, w.task, w.trial, &s, w.pin); !ok {
+		return false
+	}
+	w.trial.short, w.trial.behind = nil, nil // these were worked out while there was room
+	return true
 }
 
 // keepSpot is a copy of a spot that lasts as long as the plan is made, in memory for many.

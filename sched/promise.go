@@ -297,6 +297,9 @@ func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 		}
 		s.placed = append(s.placed, partition.Placed{At: t.nodes[i], Take: p.Nodes[i].Take})
 	}
+	if t.apart() && t.from.network != nil {
+		c.fence(t.from.network, &s)
+	}
 	c.kept.careful = true
 	free := c.free(t, &s) // then it is so in the other picture, too
 	c.kept.careful = false
@@ -332,6 +335,9 @@ func (f *finder) free(t *trial, s *spot) bool {
 		if threads := f.view.Nodes[p.At].Host.Threads; most > 0 && s.start <= f.now && f.holdings.coresOf(p.At, t.part.Name)+p.Cores > most/threads {
 			return false
 		}
+	}
+	if len(s.later) > 0 && t.apart() && !f.fenceIsFree(t, s) {
+		return false
 	}
 	if len(s.licenses) == 0 {
 		return true

@@ -29,8 +29,9 @@ type keep struct {
 	*Promise
 	part  int // place in view.Partitions, -1 if it is of no waiting job that can have it
 	limit job.Minutes
-	spot  spot // what it takes
-	out   bool // its room is taken out of the picture
+	spot  spot     // what it takes
+	apart *network // in which its job has leaves for itself; nil: it has none
+	out   bool     // its room is taken out of the picture
 }
 
 // startOnly is Plan for a quick budget.
@@ -82,6 +83,9 @@ func (k *quickPlan) keepOf(j *job.Job, part int) {
 	if i, has := k.of[j.ID]; has && part >= 0 && k.list[i].part < 0 && k.view.Partitions[part].Name == k.list[i].Partition {
 		x := &k.list[i]
 		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), j.Request.Timing.MinLimit, k.view.Partitions[part].Limit(j.Request))
+		if j.Request.Place.Sharing == job.ExclusiveTopo {
+			x.apart = k.networkOf(&k.view.Partitions[part])
+		}
 		k.known++
 	}
 }
@@ -114,6 +118,9 @@ func (k *quickPlan) spotOf(x *keep) {
 		if at, known := k.placeOf(n.Node); known && len(n.Devices) == len(k.view.Nodes[at].Host.Kinds) {
 			x.spot.placed = append(x.spot.placed, partition.Placed{At: at, Take: n.Take})
 		}
+	}
+	if x.apart != nil {
+		k.fence(x.apart, &x.spot)
 	}
 }
 
@@ -219,7 +226,7 @@ func (k *quickPlan) startIn(j *job.Job, task uint32, t *trial, s *spot, own *kee
 // startPromised starts a job on the nodes that it was promised, if there is room for it
 // from now on when the promise is given up. held says that a limit keeps it from that.
 func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) (started, held bool) {
-	if t.need.SocketBound() { // see guardSockets
+	if t.need.SocketBound() || t.apart() { // these keep more than they get: see guardSockets and fence
 		return false, false
 	}
 	if own == nil || own.Task != task || own.Partition != t.part.Name || t.after > k.now || t.fingerprint() != own.Shape {

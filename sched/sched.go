@@ -9,10 +9,10 @@ import (
 // Budget bounds one cycle, counted in steps (one look at one stretch of time of
 // one node), so that a cycle can be recorded and replayed bit for bit.
 type Budget struct {
-	Steps  int // after so many no more starts are planned for later; 0: no bound
+	Steps  int // after so many no more starts are planned for later, except for heads (heads.go); 0: no bound
 	Starts int // most starts in one plan, 0: no bound
-	// Planned is the most planned starts that waiting jobs get, besides the first of each
-	// partition; 0 is DefaultPlanned, below 0 is none.
+	// Planned is the most planned starts that waiting jobs get, besides those of
+	// heads; 0 is DefaultPlanned, below 0 is none.
 	Planned int
 	// GridNodes is the number of nodes from which on the search works on a coarse
 	// picture of the nodes first; 0 is DefaultGridNodes.

@@ -250,7 +250,9 @@ func (f *finder) takeFree(s *spot, sign int) {
 }
 
 // spent tells whether the steps of the cycle are used up.
-func (f *finder) spent() bool { return f.budget.Steps > 0 && f.steps >= f.budget.Steps }
+func (f *finder) spent() bool {
+	return f.budget.Steps > 0 && f.steps >= max(f.budget.Steps, f.overdraft.until)
+}
 
 // take gives a spot's resources away, or with sign 1 gives them back.
 func (f *finder) take(s *spot, sign int) {

@@ -91,6 +91,9 @@ func (f *finder) floorOf(t *trial) level {
 				sum += count
 			}
 		}
+		if !n.Whole && jobGPUs(n) > 0 {
+			sum = max(sum, 1) // each node gives one of them
+		}
 		need := int64(max(t.cost.Cores, (n.MinCPUs+h.Threads-1)/h.Threads))
 		t.uneven = t.uneven || k > 0 && (need != cores || t.cost.MemoryMB != memory || sum != gpus)
 		cores, memory, gpus = min(cores, need), min(memory, t.cost.MemoryMB), min(gpus, sum)
@@ -277,6 +280,10 @@ func (f *finder) sweepColumns(t *trial) (spot, bool) {
 				col = next
 				continue
 			}
+		}
+		if col > 0 && t.totals != (totals{}) && !f.mayHoldTotals(t, col, int(ends[col])) {
+			col++
+			continue
 		}
 		f.nextColumn = len(g.start)
 		if s, ok := f.at(t, start, t.limit, false); ok {

@@ -112,7 +112,15 @@ func (f *finder) near(t *trial, need *partition.Need, cands []partition.Candidat
 			}
 		}
 	}
-	return f.nearAmong(t, need, cands)
+	placed, ok := f.nearAmong(t, need, cands)
+	if ok || t.totals == (totals{}) || !t.strict() {
+		return placed, ok
+	}
+	// Leaves are chosen by how many of their nodes have any room, which may be too little for the totals.
+	if roomy := t.withEvenShare(cands); len(roomy) >= t.least && len(roomy) < len(cands) {
+		return f.nearAmong(t, need, roomy)
+	}
+	return nil, false
 }
 
 // nearAmong places on candidates that are near each other. Without demands on the
@@ -141,7 +149,7 @@ func (f *finder) nearAmong(t *trial, need *partition.Need, cands []partition.Can
 	if need.Grows() && s.Leaves == 0 {
 		s.Nodes = len(anywhere)
 	}
-	if placed, ok := f.inFewLeaves(n, s, need, cands); ok || s.Leaves > 0 {
+	if placed, ok := f.inFewLeaves(t, s, need, cands); ok || s.Leaves > 0 {
 		return placed, ok
 	}
 	return n.order(anywhere), true
@@ -159,8 +167,9 @@ func (f *finder) nearest(n *network, s partition.Spread, need *partition.Need, c
 
 // inFewLeaves places on at least s.Nodes nodes: in the smallest leaf that suffices, else in the
 // nearest leaves for more and more nodes.
-func (f *finder) inFewLeaves(n *network, s partition.Spread, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
-	least := s.Nodes
+func (f *finder) inFewLeaves(t *trial, s partition.Spread, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+	s.Nodes = max(s.Nodes, t.least)
+	n, least := t.network, s.Nodes
 	for _, leaf := range n.byLeaf(cands) {
 		if len(leaf) < least {
 			continue

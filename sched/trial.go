@@ -34,12 +34,12 @@ type trial struct {
 	plain  bool  // the first nodes that suffice are the answer
 	// anywhere: whether there is room depends on what nodes have free, not on which they are.
 	anywhere bool
-	least    int      // fewest nodes
-	short    []Why    // what is not there now
-	said     saying   // kept between plans
-	before   job.Time // starts from here on are of no use; 0: no bound
-	print    uint64   // see fingerprint
-	round    uint32   // see Memory
+	extent
+	short  []Why    // what is not there now
+	said   saying   // kept between plans
+	before job.Time // starts from here on are of no use; 0: no bound
+	print  uint64   // see fingerprint
+	round  uint32   // see Memory
 	keptSearch
 	from      *trial // of all nodes, for one that onNodes has made
 	room      partition.Room
@@ -130,6 +130,8 @@ func (f *finder) newTrial(cl *Class, part int, resv *partition.Reservation) *tri
 	if len(t.need.Counts) > 0 {
 		t.least = int(t.need.Counts[0])
 	}
+	t.setTotals()
+	f.setBlockSize(t)
 	f.onGrid(t)
 	return t
 }

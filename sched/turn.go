@@ -10,8 +10,8 @@ import (
 )
 
 // A planned start is what keeps a job from starving. Some jobs can have none: they wait for jobs without a time
-// limit, for longer than the grid reaches, or for what lines do not count. The first such job of each partition
-// and reservation keeps its turn in one of two ways, anew in each plan and without a promise:
+// limit, for longer than the grid reaches, or for what lines do not count. The first such job of each queue
+// (heads.go) keeps its turn in one of two ways, anew in each plan and without a promise:
 //
 //   - It claims room from the horizon on. Jobs behind it that would still run then do not get that room, so
 //     that sooner or later all that is in its way has a known end.
@@ -24,8 +24,7 @@ const someday = job.Time(1) << 50
 // turn is kept for the first job without a planned start in a partition and reservation.
 type turn struct {
 	job   job.ID
-	part  *Partition
-	resv  *partition.Reservation
+	trial *trial
 	claim []partition.Placed
 	until job.Time // jobs behind it must have ended by then
 }
@@ -39,11 +38,13 @@ func (f *finder) horizon() job.Time {
 }
 
 // isIn tells whether a turn is kept where a trial wants to run.
-func (x *turn) isIn(t *trial) bool { return x.part == t.part && x.resv == t.resv }
+func (x *turn) isIn(t *trial) bool { return x.trial.part == t.part && x.trial.resv == t.resv }
 
 // keepTurn sees to a job for which no planned start was found. It has a trial for each of its components.
 func (c *cycle) keepTurn(j *job.Job, trials ...*trial) {
-	second := slices.ContainsFunc(c.turns, func(x turn) bool { return x.isIn(trials[0]) })
+	second := slices.ContainsFunc(c.turns, func(x turn) bool {
+		return x.isIn(trials[0]) && (len(c.turns) >= mostHeads || x.trial.standsFor(trials[0]))
+	})
 	if second || !c.mayPlan() || c.spent() || !c.foresees(j, nil, trials[0].part.Name) {
 		return
 	}
@@ -57,7 +58,7 @@ func (c *cycle) keepTurn(j *job.Job, trials ...*trial) {
 		c.keepOff(&claims[i])
 	}
 	for i, t := range trials {
-		x := turn{job: j.ID, part: t.part, resv: t.resv, until: never}
+		x := turn{job: j.ID, trial: t, until: never}
 		if t.resv != nil || t.part.MaxCPUsNode > 0 {
 			x.until = c.lastEndBeside(t)
 		}
@@ -66,8 +67,9 @@ func (c *cycle) keepTurn(j *job.Job, trials ...*trial) {
 			c.take(&claims[i], -1)
 			c.noteTaking(j.ID, &claims[i], nil)
 		}
-		c.turns, c.headed[t.partAt] = append(c.turns, x), true
+		c.turns = append(c.turns, x)
 	}
+	c.noteHead(turnOnly)
 }
 
 // claim places a job of a trial as if the nodes were empty, on those that lack least for it at the horizon.

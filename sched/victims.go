@@ -3,6 +3,8 @@ package sched
 import (
 	"cmp"
 	"slices"
+
+	"muster/internal/bitset"
 )
 
 const (
@@ -33,7 +35,7 @@ func (pr *preemptor) cheapest(all []*victim, first, looks int, fits func([]*vict
 	if n == 0 {
 		return nil, s, false
 	}
-	chosen = slices.Clone(all[:n])
+	chosen = inTheWay(all[:n], fits)
 	for i := len(chosen) - 1; i >= 0 && looks > 0; i-- {
 		looks--
 		fewer := slices.Delete(slices.Clone(chosen), i, i+1)
@@ -53,6 +55,33 @@ func (pr *preemptor) cheapest(all []*victim, first, looks int, fits func([]*vict
 	}
 	s, ok = fits(b.best)
 	return b.best, s, ok && len(b.best) > 0
+}
+
+// inTheWay lists those of some victims that suffice who are on the nodes which the job gets. Where its nodes must lie
+// together, the cheapest that suffice are all over the cluster: far more than can be tried one by one.
+func inTheWay(some []*victim, fits func([]*victim) (spot, bool)) []*victim {
+	s, _ := fits(some)
+	var nodes bitset.Set
+	s.addNodes(&nodes)
+	there := slices.DeleteFunc(slices.Clone(some), func(v *victim) bool {
+		return !slices.ContainsFunc(v.holds, func(h taken) bool { return nodes.Has(h.node) })
+	})
+	if len(there) < len(some) {
+		if _, ok := fits(there); !ok {
+			return slices.Clone(some)
+		}
+	}
+	return there
+}
+
+// addNodes adds all nodes of which a spot takes something to a set.
+func (s *spot) addNodes(to *bitset.Set) {
+	for i := range s.placed {
+		to.Add(s.placed[i].At)
+	}
+	for i := range s.later {
+		s.later[i].addNodes(to)
+	}
 }
 
 // enoughOf is the least number of victims, from the first on, with which a job fits; 0 if it

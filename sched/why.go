@@ -52,7 +52,7 @@ func (t *trial) say(free, cpus int) []Why {
 }
 
 func (t *trial) inWords(free, cpus int) saying {
-	alone := []Why{{job.ReasonResources, t.lack(free, cpus)}}
+	alone := []Why{{job.ReasonResources, t.lack(free, cpus) + t.nearness()}}
 	behind := []Why{{job.ReasonPriority, "jobs ahead of it wait for the same nodes"}, alone[0]}
 	return saying{free: free, cpus: cpus, alone: alone, behind: behind}
 }
@@ -64,6 +64,7 @@ func (r *reasons) shortages(t *trial) []Why {
 	if t.short != nil {
 		return t.short
 	}
+	defer func(steps int) { r.steps = steps }(r.steps) // else a plan with reasons would decide less than a silent one
 	end := endOf(r.now, t.limit)
 	_, licensed := r.licensesAt(t, r.now, end)
 	if !licensed {
@@ -175,15 +176,20 @@ func (r *reasons) hasRoom(t *trial, node int, end job.Time) bool {
 }
 
 // placeAnyway tells whether a job could be placed now on all that the grid leaves
-// to it and the nodes that are set aside. It counts as a look at each of its nodes.
+// to it and the nodes that are set aside.
 func (r *reasons) placeAnyway(t *trial, end job.Time) bool {
-	r.steps += len(t.nodes)
 	r.cands = r.cands[:0]
-	last := r.grid.until(end)
+	last, enough := r.grid.until(end), t.least
 	for word := t.low; word <= t.high; word++ {
 		set := r.grid.now.pick(word, t.bits[word]&^r.asideBits[word], t.rows, last) | r.asideRoom(t, word, end)
 		for set != 0 {
-			r.hasRoom(t, word*64+lowest(&set), end)
+			if !r.hasRoom(t, word*64+lowest(&set), end) || len(r.cands) < enough {
+				continue
+			}
+			if _, ok := r.choose(t); ok { // before a maintenance all nodes have room, and the first will do
+				return true
+			}
+			enough *= 4
 		}
 	}
 	_, ok := r.choose(t)
@@ -209,6 +215,9 @@ func (r *reasons) room(t *trial, end job.Time) (free, cpus int) {
 			pool.lend(i, &t.room)
 		}
 		t.room.Sockets = r.socketRoom(t, i, r.now)
+		if jobGPUs(n) > 0 && h.GPUsIn(&t.room) <= 0 {
+			continue
+		}
 		if r.blocked(i, r.now, end, t) == nil && n.Capacity(h, &t.room, least, &t.cost) >= least {
 			free++
 			cpus += t.room.Cores * h.Threads
@@ -224,7 +233,7 @@ func (t *trial) lack(free, cpus int) string {
 	least := leastTasks(n)
 	switch {
 	case n.Whole || n.Alone:
-		return "needs " + count(n.MinNodes, "node") + " without other jobs; " + strconv.Itoa(free) + " are free"
+		return "needs " + count(t.least, "node") + " without other jobs; " + strconv.Itoa(free) + " are free"
 	case n.Tasks > 0 && n.MinNodes <= 1 && n.MaxNodes != 1:
 		return "needs " + count(n.Tasks, "task") + " of " + count(n.CPUsPerTask, "CPU") + besidesCPUs(n) + "; " + strconv.Itoa(free) +
 			" nodes have room for one or more, " + strconv.Itoa(cpus) + " CPUs are free there"
@@ -233,8 +242,25 @@ func (t *trial) lack(free, cpus int) string {
 	if n.MinNodes > 1 {
 		tasks = max(1, n.PerNode)
 	}
-	return "needs " + count(n.MinNodes, "node") + " with room for " + count(tasks*n.CPUsPerTask, "CPU") + besidesCPUs(n) +
+	return "needs " + count(t.least, "node") + " with room for " + count(tasks*n.CPUsPerTask, "CPU") + besidesCPUs(n) +
 		"; " + strconv.Itoa(free) + " can take a share of it now"
+}
+
+// nearness says why not just any nodes with room will do; it is empty if they will.
+func (t *trial) nearness() string {
+	switch {
+	case t.need.Contiguous:
+		return "; its nodes must follow each other (--contiguous)"
+	case !t.strict():
+		return ""
+	case t.apart():
+		return "; no other job may be in its blocks or on its switches (--exclusive=topo)"
+	case t.segment(1) > 0:
+		return "; each segment must lie together (--segment)"
+	case t.inBlocks():
+		return "; its nodes must lie together as the block sizes say"
+	}
+	return "; it still waits for nodes on few switches (--switches)"
 }
 
 // besidesCPUs lists what else a job needs of its nodes, each behind a comma.

@@ -146,7 +146,7 @@ func (pr *preemptor) tasksFrom(t *trial, node int, from job.Time, want int) int 
 }
 
 // makeRoom finds the cheapest preemptable jobs without which a job of a trial starts before a moment,
-// and where; ok is false if there are none.
+// and where; ok is false if that is not possible. It may be that nobody has to go.
 func (pr *preemptor) makeRoom(t *trial, r *preemptable, before job.Time) (chosen []*victim, s spot, ok bool) {
 	if before <= r.soonest || r.inVain(t) || pr.yieldLooks >= mostYields {
 		return nil, s, false
@@ -173,6 +173,12 @@ func (pr *preemptor) makeRoom(t *trial, r *preemptable, before job.Time) (chosen
 		}
 		return s, ok
 	})
+	if ok && s.start > pr.now {
+		// The grid plans for full minutes, so the job may have room as soon without, as when earlier victims still end.
+		if free, fits := pr.at(offGrid([]*trial{t})[0], s.start, t.limit, false); fits {
+			return nil, free, true
+		}
+	}
 	return chosen, s, ok
 }
 

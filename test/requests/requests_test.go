@@ -93,7 +93,8 @@ type site struct {
 	asked  map[string]options // by the names of the jobs
 	// overtaking: later jobs may go ahead, so that not all have a planned start, nor keep it.
 	overtaking bool
-	toTheLimit bool // no job ends early
+	toTheLimit bool              // no job ends early
+	watch      func(*sched.Plan) // sees each plan before it is committed; may be nil
 }
 
 func newSite(t *testing.T, threads uint64, topology, more string) *site {
@@ -128,7 +129,7 @@ func parse(o options) (*slurm.Options, error) {
 }
 
 // submit submits a job; a heterogeneous one if there are several components.
-func (s *site) submit(components ...options) {
+func (s *site) submit(components ...options) job.ID {
 	req := calls.Plain()
 	batch := req.Jobs[0].Request.Batch
 	req.Jobs = nil
@@ -136,15 +137,18 @@ func (s *site) submit(components ...options) {
 		parsed, err := parse(o)
 		if err != nil {
 			s.t.Errorf("sbatch refuses: %v: %v", o, err)
-			return
+			return 0
 		}
 		parsed.Job.Name, parsed.Job.Batch = fmt.Sprint("j", len(s.asked)), batch
 		s.asked[parsed.Job.Name] = o
 		req.Jobs = append(req.Jobs, api.SubmitJob{Request: parsed.Job, Array: parsed.Array})
 	}
-	if err := s.Call(s.t, 1000+uint32(len(s.asked)%2), api.MethodSubmit, req, &api.SubmitReply{}); err != nil {
+	var reply api.SubmitReply
+	if err := s.Call(s.t, 1000+uint32(len(s.asked)%2), api.MethodSubmit, req, &reply); err != nil {
 		s.t.Errorf("not admitted: %v: %q", components, err)
+		return 0
 	}
+	return reply.Jobs[0]
 }
 
 func (s *site) optionsOf(id job.ID) options { return s.asked[s.Root().Job(id).Request.Name] }
@@ -182,7 +186,9 @@ func (s *site) plan(quick bool) {
 	root := s.Root()
 	s.budget.Quick = quick
 	plan := s.memory.Plan(s.feed.Update(root), s.Time, s.budget)
-	s.check(plan)
+	if s.check(plan); s.watch != nil {
+		s.watch(plan)
+	}
 	for _, c := range feed.Commands(plan, root) {
 		s.commit(c)
 	}
