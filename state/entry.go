@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 
 	"muster/internal/wire"
 )
@@ -40,13 +41,33 @@ func Seal(c Command, by Actor, req RequestID) Envelope {
 }
 
 // Open decodes the command in an envelope.
-func (e *Envelope) Open() (Command, error) {
+func (e *Envelope) Open() (Command, error) { return e.open(&wire.Coder{}) }
+
+func (e *Envelope) open(by *wire.Coder) (Command, error) {
 	c := newCommand(e.Kind)
 	if c == nil {
 		return nil, fmt.Errorf("%w: command kind %d; upgrade this controller", ErrUnknown, e.Kind)
 	}
-	if err := wire.Decode(e.Body, c); err != nil {
+	if err := by.Next(e.Body, c); err != nil {
 		return nil, fmt.Errorf("decode command of kind %d: %w", e.Kind, err)
 	}
 	return c, nil
+}
+
+// recentNames is a cache of the short strings of commands. Jobs name the same few accounts, partitions
+// and nodes, and with a copy each these would be most of what the garbage collector has to visit.
+type recentNames [4096]string
+
+// longestName is the length in bytes up to which strings are shared.
+const longestName = 64
+
+func (r *recentNames) intern(b []byte) string {
+	if len(b) > longestName {
+		return string(b)
+	}
+	s := &r[crc32.ChecksumIEEE(b)%uint32(len(r))]
+	if *s != string(b) {
+		*s = string(b)
+	}
+	return *s
 }

@@ -165,16 +165,12 @@ func (t *tables) heldRows(c claim) []*heldRow {
 		return last.rows
 	}
 	*last = claimRows{claim: c, rows: last.rows[:0], made: t.epoch}
-	var sought heldRow
-	for sought.holder = range accounting.Holders(c.account, c.user, c.partition(), c.qos, t.partitionQOS(c.partitions)) {
-		row, ok := t.work.held.Get(&sought)
-		if !ok || row.made != t.epoch {
-			own := &heldRow{holder: sought.holder, made: t.epoch}
-			if ok {
-				own.use = row.use.Clone()
+	for holder := range accounting.Holders(c.account, c.user, c.partition(), c.qos, t.partitionQOS(c.partitions)) {
+		row := &heldRow{holder: holder, made: t.epoch}
+		if old, ok := t.work.held.Set(row); ok { // most rows have to be replaced: one search does both
+			if row.use = old.use; old.made != t.epoch {
+				row.use = old.use.Clone()
 			}
-			row = own
-			t.work.held.Set(row)
 		}
 		last.rows = append(last.rows, row)
 	}
@@ -236,7 +232,7 @@ func (t *tables) countAllHeld() {
 }
 
 func heldTree() *btree.BTreeG[*heldRow] {
-	return btree.NewBTreeGOptions((*heldRow).before, btree.Options{NoLocks: true})
+	return btree.NewBTreeGOptions((*heldRow).before, btree.Options{NoLocks: true, Degree: treeDegree})
 }
 
 // census sums up what many jobs count for. Most do so for the same few holders, so the tree

@@ -46,10 +46,12 @@ const (
 // see Root.indexed.
 type indices [indexCount]*btree.BTreeG[key]
 
-// newIndex makes a tree with nodes of half the usual size: each entry of the log copies the nodes on
+// treeDegree makes nodes a quarter of the usual size: each entry of the log copies the nodes on
 // the paths to what it changes.
+const treeDegree = 8
+
 func newIndex() *btree.BTreeG[key] {
-	return btree.NewBTreeGOptions(key.before, btree.Options{NoLocks: true, Degree: 16})
+	return btree.NewBTreeGOptions(key.before, btree.Options{NoLocks: true, Degree: treeDegree})
 }
 
 func newIndices() indices {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"muster/accounting"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 
@@ -25,6 +26,7 @@ type Machine struct {
 	root     atomic.Pointer[Root]
 	by       Actor                // who sent the command at hand
 	answered map[RequestID]uint64 // number in the answer table
+	decoder  wire.Coder           // of commands
 }
 
 // shared is an owner or a request with the number of rows, in the job table or the outbox,
@@ -54,6 +56,7 @@ func (m *Machine) reset() {
 		counters: counters{Job: 1, Node: 1, SLUID: 1, Out: 1, Answer: 1, Priority: firstPriority, Version: 1},
 	}
 	m.epoch++
+	m.decoder.Intern = new(recentNames).intern
 	m.unsummed, m.events, m.fault = unsummed{}, nil, nil
 	m.requests = map[Hash]*shared[requestRow]{}
 	m.owners = map[Hash]*shared[ownerRow]{}
@@ -82,7 +85,7 @@ func (m *Machine) publish() {
 func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	commands := make([]Command, len(e.Commands))
 	for i := range e.Commands {
-		c, err := e.Commands[i].Open()
+		c, err := e.Commands[i].open(&m.decoder)
 		if err != nil {
 			return nil, fmt.Errorf("raft entry %d, command %d: %w", index, i, err)
 		}

@@ -247,7 +247,7 @@ func (d *jobDecoder) index(s *section, j *job.Job) {
 
 // intern shares short strings, of which most jobs have the same few.
 func (d *jobDecoder) intern(b []byte) string {
-	if len(b) == 0 || len(b) > 64 {
+	if len(b) == 0 || len(b) > longestName {
 		return string(b)
 	}
 	last := &d.recent[(len(b)+int(b[len(b)-1]))%len(d.recent)]
