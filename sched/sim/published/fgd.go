@@ -19,13 +19,12 @@ func FGDPolicies() []string { return []string{"random", "bestfit", "fgd"} }
 // per cent, at the moment when 0, 1, 2, … 130 per cent have been asked for. The
 // error names a policy that there is not.
 func (o *Openb) FGDRun(policy string, seed int64) ([]float64, error) {
-	r := rand.New(rand.NewSource(seed))
-	p := &placing{Openb: o, nodes: o.empty(r), random: r}
+	p := o.newPlacing(rand.New(rand.NewSource(seed)))
 	switch policy {
 	case plannerPolicy:
 		return o.plannerRun(seed)
 	case "random":
-		p.pick = p.anywhere
+		return o.randomRun(seed), nil
 	case "bestfit":
 		p.scores(p.bestFit)
 	case "fgd":
@@ -33,13 +32,25 @@ func (o *Openb) FGDRun(policy string, seed int64) ([]float64, error) {
 	default:
 		return nil, fmt.Errorf("fgd has no policy %q; it has %v", policy, FGDPolicies())
 	}
-	return o.curve(o.arrivals(seed, fgdArrived), func(pod *gpuPod) bool {
-		n := p.pick(pod)
-		if n >= 0 {
-			p.place(n, &o.kinds[pod.kind], pod.mib)
+	return o.curve(o.arrivals(seed, fgdArrived), p.arrive), nil
+}
+
+// randomDraws is how often the pods of one seed are placed at random. The paper's own choices cannot be
+// repeated, so the nearest to its result is the mean of ours.
+const randomDraws = 16
+
+// randomRun is FGDRun for Random.
+func (o *Openb) randomRun(seed int64) []float64 {
+	r, pods := rand.New(rand.NewSource(seed)), o.arrivals(seed, fgdArrived)
+	mean := make([]float64, fgdArrived+1)
+	for range randomDraws {
+		p := o.newPlacing(r)
+		p.pick = p.anywhere
+		for x, pct := range o.curve(pods, p.arrive)[:len(mean)] {
+			mean[x] += pct / randomDraws
 		}
-		return n >= 0
-	}), nil
+	}
+	return mean
 }
 
 // curve gives pods to place, one by one, and notes how much of the GPUs, in per
@@ -113,8 +124,22 @@ type placing struct {
 	pick   func(*gpuPod) int // a node that the pod fits on, -1: none
 	gpu    int               // GPU that the last score chose for a part of one
 	cache  []kindScores      // by kind
+	open   [][]int           // by kind: nodes that anywhere has not yet found too full for it
 	recent []int32           // nodes in the order in which they changed
 	score  func(*gpuNode, *gpuKind) (int64, int)
+}
+
+func (o *Openb) newPlacing(r *rand.Rand) *placing {
+	return &placing{Openb: o, nodes: o.empty(r), random: r, open: make([][]int, len(o.kinds))}
+}
+
+// arrive places a pod; it is false if that fits nowhere.
+func (p *placing) arrive(pod *gpuPod) bool {
+	n := p.pick(pod)
+	if n >= 0 {
+		p.place(n, &p.kinds[pod.kind], pod.mib)
+	}
+	return n >= 0
 }
 
 // kindScores is what each node is worth to a kind, as of a number of changes.
@@ -143,23 +168,30 @@ func (k *gpuKind) room(n *gpuNode) bool {
 	return count >= k.num
 }
 
-// anywhere picks a node at random.
+// anywhere picks a node at random: the first with room of a shuffled list. Nothing ends, so a node
+// that is too full for a kind once is left out from then on.
 func (p *placing) anywhere(pod *gpuPod) int {
 	k := &p.kinds[pod.kind]
-	found, chosen := 0, -1
-	for i := range p.nodes {
-		if n := &p.nodes[i]; pod.mib <= n.mib && k.fits(n) {
-			found++
-			if p.random.Intn(found) == 0 {
-				chosen = i
+	if p.open[pod.kind] == nil {
+		p.open[pod.kind] = p.random.Perm(len(p.nodes))
+	}
+	for tried := 0; tried < len(p.open[pod.kind]); {
+		open := p.open[pod.kind]
+		i, last := tried+p.random.Intn(len(open)-tried), len(open)-1
+		switch n := &p.nodes[open[i]]; {
+		case !k.fits(n):
+			open[i], p.open[pod.kind] = open[last], open[:last]
+		case pod.mib > n.mib: // other pods of the kind may want less
+			open[i], open[tried] = open[tried], open[i]
+			tried++
+		default:
+			if p.gpu = -1; k.num == 1 {
+				p.gpu = p.anyGPU(n.free, k.milli)
 			}
+			return open[i]
 		}
 	}
-	p.gpu = -1
-	if chosen >= 0 && k.num == 1 {
-		p.gpu = p.anyGPU(p.nodes[chosen].free, k.milli)
-	}
-	return chosen
+	return -1
 }
 
 // anyGPU picks at random a GPU that has enough.

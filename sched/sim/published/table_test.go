@@ -10,6 +10,8 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -124,11 +126,30 @@ func TestFGDAsPublished(t *testing.T) {
 	}
 }
 
-// Of the lists that ask for more than is to arrive.
-func TestFGDOnAListThatIsCutDown(t *testing.T) {
-	rows, err := Table("fgd", Options{Data: unpacked(t), Workload: "multigpu40", Policy: "random"})
-	if err != nil || math.Abs(rows[0].Allocated["100"]-85.38) > 0.25 {
-		t.Errorf("%+v, %v; published: 85.38", rows, err)
+// Random is the policy that can stray, so it is held against every published number.
+func TestRandomAsPublished(t *testing.T) {
+	summary, err := os.ReadFile(filepath.Join(traces(t), "results", "fgd_published_summary.csv"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows, err := Table("fgd", Options{Data: unpacked(t), Policy: "random"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	compared := 0
+	for line := range strings.Lines(string(summary)) {
+		f := strings.Split(line, ",") // workload, policy, per cent arrived, per cent allocated
+		i := slices.IndexFunc(rows, func(r Row) bool { return r.Workload == plain(f[0]) })
+		if i < 0 || f[1] != "01-Random" {
+			continue
+		}
+		compared++
+		if want, _ := strconv.ParseFloat(f[3], 64); math.Abs(rows[i].Allocated[f[2]]-want) > 0.25 {
+			t.Errorf("%s at %s %%: %.2f, published %s", f[0], f[2], rows[i].Allocated[f[2]], f[3])
+		}
+	}
+	if compared < 13*5 {
+		t.Errorf("%d numbers were compared, want five for each of 13 lists", compared)
 	}
 }
 
