@@ -2,7 +2,7 @@
 # make install    copies them, with services for systemd, to PREFIX (/usr/local) below DESTDIR
 # make demo        builds, starts a cluster, runs the examples on it, stops it
 # make test        vet and all tests that need no more than Go and a C compiler
-# make test-full   those, the slow ones and the race detector; as root it installs Debian's MPI packages
+# make test-full   those, the slow ones and the race detector; as root it installs the Debian packages they need
 # make conformance the black-box suite, as root, on a cluster of its own
 # make bench       measures a cluster of three controllers and four nodes
 # make bench-packages  the benchmarks of the packages
@@ -35,7 +35,7 @@ COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scronta
 
 PREFIX ?= /usr/local
 
-.PHONY: chaos-selftest build install demo test test-full mpi-packages conformance lint generate bench bench-packages clean
+.PHONY: chaos-selftest build install demo test test-full test-packages conformance lint generate bench bench-packages clean
 
 build:
 	@mkdir -p $(BIN)
@@ -73,14 +73,14 @@ test: build
 	$(GO) vet -tags '$(TAGS),$(PMIX)' ./...
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/summary -vet=off -tags '$(TAGS),$(PMIX)' -timeout 10m ./...
 
-test-full: mpi-packages
+test-full: test-packages
 	$(MAKE) build
 	$(GO) vet -tags '$(TAGS),full,record,$(PMIX)' ./...
 	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) SURVIVE_JOBS=10000 $(GO) run ./test/summary -vet=off -tags '$(TAGS),full,$(PMIX)' -timeout 60m ./...
 	$(GO) run ./test/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition ./sched/... ./state
 
-mpi-packages:
-	@test/mpi/packages.sh
+test-packages:
+	@test/packages.sh
 
 conformance: build
 	BIN="$(abspath $(BIN))" CONFORMANCE_DIR="$(abspath $(CONFORMANCE_DIR))" test/conformance/run.sh

@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,18 +33,43 @@ func having(d *pb.PartDevice) func(*pb.Launch, *job.Request) {
 	return func(l *pb.Launch, _ *job.Request) { l.Part.Devices = []*pb.PartDevice{d} }
 }
 
+// needHugePages returns how many pages of 2 MB are free, at least want. Only make test-full changes
+// the machine for that, until the test ends.
+func needHugePages(t *testing.T, want int) int {
+	const dir = "/sys/kernel/mm/hugepages/hugepages-2048kB/"
+	read := func(name string) int {
+		text, _ := os.ReadFile(dir + name)
+		n, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+		return n
+	}
+	setAside := func(n int) error { return os.WriteFile(dir+"nr_hugepages", []byte(strconv.Itoa(n)), 0) }
+	if lack := want - read("free_hugepages"); lack > 0 && os.Getenv("MUSTER_FULL") != "" {
+		before := read("nr_hugepages")
+		if err := setAside(before + lack); err != nil {
+			t.Skipf("needs the right to set huge pages aside: %v", err)
+		}
+		t.Cleanup(func() {
+			if err := setAside(before); err != nil {
+				t.Errorf("huge pages are not given back: %v", err)
+			}
+		})
+	}
+	free := read("free_hugepages")
+	if free < want {
+		t.Skipf("needs %d free huge pages of 2 MB (sysctl vm.nr_hugepages); make test-full sets them aside", want)
+	}
+	return free
+}
+
 func TestHugePagesAreThoseOfTheJob(t *testing.T) {
 	needRoot(t)
-	text, _ := os.ReadFile("/sys/kernel/mm/hugepages/hugepages-2048kB/free_hugepages")
-	free, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-	if free < 4 {
-		t.Skip("needs 4 free huge pages of 2 MB (sysctl vm.nr_hugepages); test/vm has them")
-	}
-	self, err := os.Executable()
-	if err != nil {
+	free := needHugePages(t, 4)
+	s := newSite(t)
+	self := filepath.Join(s.work, "count") // the job's user may not reach the test program
+	program, err := os.ReadFile("/proc/self/exe")
+	if err := errors.Join(err, os.WriteFile(self, program, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	s := newSite(t)
 	sizes := []uint64{2 << 20, 4 << 10} // no kernel has the second, which must not harm
 	for i, c := range []struct {
 		sizes       []uint64

@@ -1,3 +1,5 @@
+//go:build full
+
 package report
 
 import (
@@ -21,7 +23,7 @@ func TestTheChartInABrowser(t *testing.T) {
 		}
 	}
 	if browser == "" {
-		t.Skip("needs Chromium")
+		t.Skip("needs the package chromium, which make test-full installs as root")
 	}
 	p, use := sample()
 	use.Rows = nil
