@@ -14,6 +14,7 @@ import (
 // script's background lives on meanwhile, and so what it writes to. Then it calls next,
 // beside the loop; what lives on is next's.
 func (n *Node) endSteps(ctx context.Context, a *attempt, o *outcome, next func()) {
+	n.steps.Sample(a.key) // the last chance: exit records say nothing of small tasks
 	n.do(ctx, func() {
 		if !n.stepsLeft(a) || n.frozen(a) {
 			n.work(ctx, next)

@@ -18,13 +18,15 @@ type child struct {
 	pidfd int
 	notes *noteFile
 	pipes *pipes
+	// inheritedKB is the peak memory that it was born with (spawner.spawn).
+	inheritedKB uint64
 }
 
 // start starts the process of a spec. Everything that the user names is opened
-// with the user's identity, and before the fork: nothing may hang between fork
-// and exec. Before the fork it asks wanted; without its consent nothing is
-// started and both results are nil.
-func (t *thread) start(s *Spec, wanted func() bool) (*child, *Failure) {
+// with the user's identity, and before the fork, where a launch that hangs can be
+// called off. Before the fork it asks wanted; without its consent nothing is
+// started and both results are nil. From the fork on h names the process.
+func (t *thread) start(s *Spec, h *handle, wanted func() bool) (*child, *Failure) {
 	if t == nil {
 		return nil, &Failure{s.Key, FaultNode, 0, errThread.Error()}
 	}
@@ -53,7 +55,7 @@ func (t *thread) start(s *Spec, wanted func() bool) (*child, *Failure) {
 	defer unix.Close(files.err)
 	var c *child
 	if wanted() {
-		c, fail = t.fork(s, files, wire)
+		c, fail = t.fork(s, h, files, wire)
 	}
 	t.unbecome()
 	if c == nil {
@@ -120,12 +122,12 @@ func (t *thread) prepare(s *Spec, view int) (*streams, *Failure) {
 
 // fork starts the process as the user, in the thread's working directory and
 // with its umask. wire is its connection to the daemon, -1 for none.
-func (t *thread) fork(s *Spec, files *streams, wire int) (*child, *Failure) {
+func (t *thread) fork(s *Spec, h *handle, files *streams, wire int) (*child, *Failure) {
 	t.regainRoot() // the child changes itself, and it needs root for that
-	c := &child{pidfd: -1}
-	sys := &syscall.SysProcAttr{Setsid: true, PidFD: &c.pidfd, Ptrace: true, Setctty: s.Terminal}
+	cmd := &command{path: s.Path, args: s.Args, env: environment(s.Env), cgroup: -1, terminal: s.Terminal,
+		files: []uintptr{uintptr(files.in), uintptr(files.out), uintptr(files.err)}}
 	if t.root {
-		sys.Credential = &syscall.Credential{Uid: s.UID, Gid: s.GID, Groups: s.Groups}
+		cmd.user = &syscall.Credential{Uid: s.UID, Gid: s.GID, Groups: s.Groups}
 	}
 	if s.Group2 != "" {
 		fd, err := unix.Open(s.Group2, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -133,31 +135,27 @@ func (t *thread) fork(s *Spec, files *streams, wire int) (*child, *Failure) {
 			return nil, &Failure{s.Key, FaultNode, 0, fmt.Sprintf("open control group %s: %v", s.Group2, err)}
 		}
 		defer unix.Close(fd)
-		sys.UseCgroupFD, sys.CgroupFD = true, fd
+		cmd.cgroup = fd
 	}
-	open := []uintptr{uintptr(files.in), uintptr(files.out), uintptr(files.err)}
 	if wire >= 0 {
-		open = append(open, uintptr(wire)) // as WireFD
+		cmd.files = append(cmd.files, uintptr(wire)) // as WireFD
 	}
-	attr := &syscall.ProcAttr{Env: environment(s.Env), Files: open, Sys: sys}
 	leave, groups1 := t.enlist(s.Groups1, s.Group2), s.Groups1
-	var err error
-	c.pid, err = syscall.ForkExec(s.Path, s.Args, attr)
+	inheritedKB, err := t.pool.spawner.spawn(cmd, h)
 	if leave != nil {
 		leave()
 		groups1 = nil
 		if err == syscall.EAGAIN { // the job may have as many processes as it may, but what moves there is let in
 			groups1 = s.Groups1
-			c.pid, err = syscall.ForkExec(s.Path, s.Args, attr)
+			inheritedKB, err = t.pool.spawner.spawn(cmd, h)
 		}
 	}
 	if err != nil {
 		return nil, t.forkFailure(s, files, err)
 	}
+	c := &child{pid: int(h.pid.Load()), pidfd: int(h.pidfd.Load()), inheritedKB: inheritedKB}
 	if err := t.finish(s, c.pid, files, groups1); err != nil {
-		unix.Kill(c.pid, unix.SIGKILL)
-		unix.Wait4(c.pid, nil, 0, nil)
-		unix.Close(c.pidfd)
+		h.discard()
 		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
 	}
 	return c, nil

@@ -12,7 +12,7 @@ const maxNotes = 256
 // noteFile is the standard error of a batch script, from its start until its end is taken. The
 // server's lock guards it.
 //
-// The file is not kept open. Every child closes its copies of our descriptors when it execs, and
+// The file is not kept open. A child of forkExec closes its copies of our descriptors, and
 // on NFS and FUSE close(2) waits for the server: one job's file would hold up all launches. A
 // descriptor of O_PATH is closed without that, and still finds a file that was renamed.
 type noteFile struct {

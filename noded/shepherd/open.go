@@ -104,10 +104,9 @@ func enter(dir string) (string, error) {
 	return text, nil
 }
 
-// touchInterpreter opens what the script's #! line names. The fork stops the
-// whole process until the exec is through, so a file system that hangs must be
-// met here, where only this thread waits. What it finds doesn't matter: exec
-// says what is wrong.
+// touchInterpreter opens what the script's #! line names. A file system that hangs
+// is better met here than in the exec: there is no process yet, which might not
+// die. What it finds doesn't matter: exec says what is wrong.
 func touchInterpreter(script string) {
 	name, ok := interpreter(script)
 	if !ok {

@@ -24,8 +24,9 @@ type reaper struct {
 }
 
 type watched struct {
-	key Key
-	pid int
+	key         Key
+	pid         int
+	inheritedKB uint64 // see child
 }
 
 // newReaper makes a reaper that calls ended with each record.
@@ -41,14 +42,14 @@ func newReaper(ended func(Exit)) (*reaper, error) {
 }
 
 // watch has the end of a process reported. pidfd stays open until then.
-func (r *reaper) watch(k Key, pid, pidfd int) error {
+func (r *reaper) watch(w watched, pidfd int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.procs[int32(pidfd)] = watched{k, pid}
+	r.procs[int32(pidfd)] = w
 	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(pidfd)}
 	if err := unix.EpollCtl(r.epoll, unix.EPOLL_CTL_ADD, pidfd, &ev); err != nil {
 		delete(r.procs, int32(pidfd))
-		return fmt.Errorf("watch process %d: %w", pid, err)
+		return fmt.Errorf("watch process %d: %w", w.pid, err)
 	}
 	return nil
 }
@@ -91,7 +92,7 @@ func (r *reaper) reap(pidfd int32) {
 		return
 	}
 	unix.EpollCtl(r.epoll, unix.EPOLL_CTL_DEL, int(pidfd), nil)
-	r.wait(w.key, w.pid)
+	r.wait(w)
 }
 
 // transferred is how many bytes a process has read and written, with the children that it has
@@ -106,8 +107,19 @@ func transferred(pid int) (read, written uint64) {
 	return read, written
 }
 
+// ownPeak is the kernel's figure for the peak memory of a process, or 0 if that is only the size of the
+// shepherd, whose memory it had until its exec.
+func (w watched) ownPeak(kb uint64) uint64 {
+	const growthKB = 512 // other threads go on between the child's look and its exec
+	if kb <= w.inheritedKB+growthKB {
+		return 0
+	}
+	return kb
+}
+
 // wait reaps one process that has ended, or waits until it has.
-func (r *reaper) wait(k Key, pid int) {
+func (r *reaper) wait(w watched) {
+	k, pid := w.key, w.pid
 	var ws unix.WaitStatus
 	var ru unix.Rusage
 	read, written := transferred(pid)
@@ -128,7 +140,7 @@ func (r *reaper) wait(k Key, pid int) {
 		Key: k, PID: pid, At: time.Now().UnixMilli(),
 		UserUS:   uint64(ru.Utime.Nano() / 1000),
 		SystemUS: uint64(ru.Stime.Nano() / 1000),
-		MaxRSSKB: uint64(ru.Maxrss), ReadKB: read >> 10, WrittenKB: written >> 10,
+		MaxRSSKB: w.ownPeak(uint64(ru.Maxrss)), ReadKB: read >> 10, WrittenKB: written >> 10,
 	}
 	if ws.Signaled() {
 		e.Signal = uint32(ws.Signal())

@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,7 +40,9 @@ type Server struct {
 type proc struct {
 	pid    int // 0 until it is started
 	pidfd  int
-	forked bool // or about to be: from here on it can't be called off
+	forked bool   // or about to be: from here on it is called off by killing it
+	killed bool   // SIGKILL was asked for between fork and start
+	handle handle // valid until it is started
 }
 
 // NewServer makes a server without processes.
@@ -67,7 +70,11 @@ func NewServer(log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.threads = &threads{mayLimit: mayLimitOthers(), born: newBorn(), views: v}
+	sp, err := newSpawner(log)
+	if err != nil {
+		return nil, err
+	}
+	s.threads = &threads{mayLimit: mayLimitOthers(), born: newBorn(), views: v, spawner: sp}
 	return s, nil
 }
 
@@ -223,7 +230,7 @@ func (s *Server) launch(spec *Spec) {
 	s.procs[spec.Key] = p
 	spec.files = s.filesOf(spec.Key)
 	err := s.threads.run(func(t *thread) {
-		c, fail := t.start(spec, func() bool { return s.wanted(spec.Key, p) })
+		c, fail := t.start(spec, &p.handle, func() bool { return s.wanted(spec.Key, p) })
 		switch {
 		case fail != nil:
 			s.failed(p, fail)
@@ -266,10 +273,11 @@ func (s *Server) started(k Key, p *proc, c *child) {
 	s.send(&Event{Started: &Running{k, c.pid}})
 	s.mu.Unlock()
 	s.leases.began(k, c.pid)
-	if err := s.reap.watch(k, c.pid, c.pidfd); err != nil {
+	w := watched{k, c.pid, c.inheritedKB}
+	if err := s.reap.watch(w, c.pidfd); err != nil {
 		s.log.Error("process can't be watched, it is ended", "job", k.Job, "pid", c.pid, "err", err)
 		unix.Kill(c.pid, unix.SIGKILL)
-		go s.reap.wait(k, c.pid)
+		go s.reap.wait(w)
 	}
 }
 
@@ -277,6 +285,9 @@ func (s *Server) started(k Key, p *proc, c *child) {
 func (s *Server) failed(p *proc, f *Failure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if p.killed {
+		f = calledOff(f.Key)
+	}
 	if s.procs[f.Key] == p {
 		s.fail(f)
 	}
@@ -305,19 +316,18 @@ func (s *Server) ended(e Exit) {
 }
 
 // signal sends a signal to a process that has not been reaped, so its number
-// can't belong to another one. SIGKILL calls off one that is not forked yet: its
+// can't belong to another one. SIGKILL calls off one that is not started yet: its
 // thread may hang in the user's directory for ever.
 func (s *Server) signal(q *Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.procs[q.Key]
-	if p == nil || p.forked && p.pid == 0 {
-		return // it has ended or is just beginning: the daemon hears of it anyway
+	if p == nil {
+		return // it has ended: the daemon hears of it anyway
 	}
 	if p.pid == 0 {
 		if unix.Signal(q.Number) == unix.SIGKILL {
-			s.fail(&Failure{q.Key, FaultCalledOff, 0, "called off while a file of the job was waited for"})
-			go s.leases.stir() // it looks at what is locked here
+			s.callOff(q.Key, p)
 		}
 		return
 	}
@@ -328,6 +338,39 @@ func (s *Server) signal(q *Signal) {
 	if err := unix.Kill(pid, unix.Signal(q.Number)); err != nil && !errors.Is(err, unix.ESRCH) {
 		s.log.Error("signal not sent", "job", q.Key.Job, "signal", q.Number, "err", err)
 	}
+}
+
+// launchGrace is how long a forked process that is called off may take to start. If it does, the
+// daemon ends it in the usual way.
+const launchGrace = 250 * time.Millisecond
+
+// callOff ends a launch; the caller holds the lock.
+func (s *Server) callOff(k Key, p *proc) {
+	if !p.forked {
+		s.fail(calledOff(k))
+		go s.leases.stir() // it looks at what is locked here
+		return
+	}
+	if !p.killed {
+		p.killed = true
+		s.killIfStuck(k, p)
+	}
+}
+
+// killIfStuck kills a process after each launchGrace until its launch is over: it may not be born yet.
+func (s *Server) killIfStuck(k Key, p *proc) {
+	time.AfterFunc(launchGrace, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.procs[k] == p && p.pid == 0 {
+			p.handle.kill()
+			s.killIfStuck(k, p)
+		}
+	})
+}
+
+func calledOff(k Key) *Failure {
+	return &Failure{k, FaultCalledOff, 0, "called off while a file of the job was waited for"}
 }
 
 // send queues an event for the daemon, if there is one; the caller holds the

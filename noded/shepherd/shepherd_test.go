@@ -12,12 +12,15 @@ import (
 )
 
 // serve runs a server in this process and connects to it.
-func serve(t *testing.T) (*Client, string) {
+func serve(t *testing.T, changes ...func(*Server)) (*Client, string) {
 	t.Helper()
 	dir := t.TempDir()
 	s, err := NewServer(slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, change := range changes {
+		change(s)
 	}
 	l, err := listen(dir)
 	if err != nil {

@@ -168,7 +168,7 @@ type Exit struct {
 	Signal   uint32 // signal that killed it, 0 if none
 	UserUS   uint64 // CPU time of it and of the children it waited for, microseconds
 	SystemUS uint64
-	MaxRSSKB uint64 // of the largest of them
+	MaxRSSKB uint64 // of the largest of them; 0: unknown, and no more than the shepherd has
 	At       int64  // milliseconds since the epoch
 
 	ReadKB, WrittenKB uint64 // by all of them

@@ -41,6 +41,7 @@ type threads struct {
 	// mayLimit: this process may set the limits of any other.
 	mayLimit bool
 	born     *born
+	spawner  *spawner
 	views    *views
 	homes    homes
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // A child is the user's a moment before its exec, and a signal that the user sends then stops it.
-// Its thread waits in vfork for good, and a garbage collection would make the whole shepherd
-// wait. So the daemon looks for such children while it waits for an answer, and kills them.
+// Its thread waits in vfork for good, and with forkExec a garbage collection would make the whole
+// shepherd wait. So the daemon looks for such children while it waits for an answer, and kills them.
 
 // watchEvery is how often it looks.
 const watchEvery = time.Second
