@@ -180,9 +180,9 @@ func TestStepsAreEnclosed(t *testing.T) {
 func TestUseOfRunningSteps(t *testing.T) {
 	s := &site{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	// A shell that holds 20 MB in a variable, and one that does not.
-	stdout, stderr, code := s.srun("sh", "-c", `sbatch --parsable -N2 -n2 -o out --wrap 'srun sh -c "
+	stdout, stderr, code := s.srun("sh", "-c", `mkfifo fifo && sbatch --parsable -N2 -n2 -o out --wrap 'srun sh -c "
 		[ \$SLURM_PROCID = 0 ] || x=\$(head -c 20000000 /dev/zero | tr \"\\0\" x); echo ready; exec 3<>fifo; read y <&3"' &&
-		mkfifo fifo && until [ "$(grep -c ready out 2>/dev/null)" = 2 ]; do sleep 0.05; done
+		until [ "$(grep -c ready out 2>/dev/null)" = 2 ]; do sleep 0.05; done
 		sstat -a -n -P -j 1 -o JobID,NTasks,MaxRSSNode,MaxRSSTask && sstat -n -P -j 1.0 -o MaxRSS --noconvert; scancel 1`)
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
 	if code != 0 || len(lines) != 4 || lines[1] != "1.batch|1|n1|0" || lines[2] != "1.0|2|n2|1" {
