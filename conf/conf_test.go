@@ -38,7 +38,7 @@ func TestFourLinesAreACluster(t *testing.T) {
 	if len(c.Partitions) != 1 {
 		t.Fatalf("%d partitions, want 1", len(c.Partitions))
 	}
-	if p := c.Partitions[0]; p.Name != "main" || !p.Default || p.NodeList != "n[1-4]" || p.MaxTime != job.Unlimited || p.PriorityTier != 1 {
+	if p := c.Partitions[0]; p.Name != "main" || !p.Default || p.NodeList != "ALL" || p.MaxTime != job.Unlimited || p.PriorityTier != 1 {
 		t.Errorf("partition: %+v", p)
 	}
 	wantController := []Daemon{{Name: "localhost", Addresses: []string{"127.0.0.1"}, Port: 6817, DataDir: "/var/lib/muster/ctld", Votes: true}}

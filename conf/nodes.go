@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"muster/gres"
-	"muster/internal/hostlist"
 	"muster/partition"
 )
 
@@ -216,7 +215,7 @@ func gresItem(text string) (gres.Item, error) {
 // that stands for them.
 func (b *builder) partitionNodes(path string, p *partitionTable) string {
 	if strings.EqualFold(p.Nodes, "ALL") {
-		return hostlist.Compress(b.nodes)
+		return "ALL"
 	}
 	for _, name := range b.expand(path, "nodes", p.Nodes) {
 		if _, ok := b.where["node "+name]; !ok {

@@ -57,7 +57,9 @@ func TestConfigurePreviews(t *testing.T) {
 		"a comment":    {req: edited("[[node]]", "# hm\n[[node]]")},
 		"a node added": {req: edited("n[1-3]", "n[1-4]"), changes: lines("+ node n4:"), effects: lines("node n4: gets jobs once")},
 		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), ends: lines("job 1 on n3: the node is removed")},
-		"a port":       {req: edited(`"4000M"`, "\"4000M\"\nport = 7"), changes: lines("~ node n[1-3]: port: 6818 -> 7"), effects: lines("node n[1-3]: port counts from the next start")},
+		"a port":       {req: edited(`"4000M"`, "\"4000M\"\nport = 7"), changes: lines("~ node n[1-3]: port: 6818 -> 7"), effects: lines("node n[1-3]: its daemon does not take port from the cluster file: restart it with --steps")},
+		"a bind":       {req: edited(`"4000M"`, "\"4000M\"\nbind = \"::1\""), changes: lines("~ node n[1-3]: bind:"), effects: lines("node n[1-3]: its daemon does not take bind")},
+		"a directory":  {req: edited(`"4000M"`, "\"4000M\"\ndata_dir = \"/d\""), changes: lines("~ node n[1-3]: data_dir:"), effects: lines("node n[1-3]: its daemon does not take data_dir")},
 		"devices":      {req: edited(`"4000M"`, "\"4000M\"\ngres = \"gpu:2\""), changes: lines("~ node n[1-3]: gres: (none) -> [gpu:2]")},
 		"less memory":  {req: edited(`"4000M"`, `"9M"`), changes: lines("~ node n[1-3]: memory: 4000 -> 9"), ends: lines("job 1 on n3: jobs hold 10 MB, the node would have 9")},
 		"an option":    {req: edited("[[node]]", "[[option]]\nname = \"image\"\nhelp = \"x\"\n[[node]]"), changes: lines("+ option image")},
@@ -84,6 +86,19 @@ func TestConfigurePreviews(t *testing.T) {
 	}
 	if n := len(c.Root().Configurations()); n != 1 {
 		t.Errorf("looking made %d configurations", n)
+	}
+}
+
+// Earlier versions stored the names of the nodes in place of ALL.
+func TestAllNodesByNameIsNoChangeByHand(t *testing.T) {
+	c := calls.OfFile(t, fileInForce, Methods())
+	earlier := *c.Root().Cluster()
+	earlier.Partitions = slices.Clone(earlier.Partitions)
+	earlier.Partitions[0].NodeList = "n[1-3]"
+	c.Must(t, &state.Configure{Cluster: earlier})
+	var got api.ConfigureReply
+	if err := c.Call(t, 0, api.MethodConfigure, edited("[[node]]", "# hm\n[[node]]"), &got); err != nil || len(got.Effects) > 0 {
+		t.Errorf("effects %q (%v)", got.Effects, err)
 	}
 }
 

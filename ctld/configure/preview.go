@@ -61,7 +61,11 @@ func (p *preview) daemons(c *conf.Change) {
 		if c.Old == "" {
 			p.effect("node %s: gets jobs once its daemon has registered", c.Names)
 		}
-	case "bind", "port", "data_dir", "real":
+	case "bind", "port":
+		p.effect("node %s: its daemon does not take %s from the cluster file: restart it with --steps BIND:PORT", c.Names, c.Key)
+	case "data_dir":
+		p.effect("node %s: its daemon does not take data_dir from the cluster file: when it has no jobs, restart it with --data DIR", c.Names)
+	case "real":
 		p.effect("node %s: %s counts from the next start of its daemon on", c.Names, c.Key)
 	}
 }
@@ -125,7 +129,8 @@ func (p *preview) partitions() {
 // overridden tells of changes that scontrol made since, and that the file takes back.
 func (p *preview) overridden(before *conf.File) {
 	for now := range p.root.Partitions() {
-		old, next := partitionNamed(before, now.Name), partitionNamed(p.after, now.Name)
+		// Not from before: an earlier version may have read that text otherwise.
+		old, next := partitionNamed(p.root.Cluster(), now.Name), partitionNamed(&p.after.Cluster, now.Name)
 		switch {
 		case old == nil && next == nil:
 			p.effect("partition %s: was made with scontrol and goes, since the file does not have it", now.Name)
@@ -159,9 +164,9 @@ func (p *preview) absent() {
 	}
 }
 
-func partitionNamed(f *conf.File, name string) *partition.Partition {
-	for i := range f.Cluster.Partitions {
-		if p := &f.Cluster.Partitions[i]; p.Name == name {
+func partitionNamed(c *partition.Cluster, name string) *partition.Partition {
+	for i := range c.Partitions {
+		if p := &c.Partitions[i]; p.Name == name {
 			return p
 		}
 	}

@@ -69,8 +69,11 @@ func TestSharedCores(t *testing.T) {
 		t.Errorf("sinfo: %s", out)
 	}
 	s.Good(s.dir, "scontrol", "update", "partition=main", "oversubscribe=yes:3")
-	if out := s.Good(s.dir, "scontrol", "show", "partition", "main"); !strings.Contains(out, "OverSubscribe=YES:3") {
+	if out := s.Good(s.dir, "scontrol", "show", "partition", "main"); !strings.Contains(out, "OverSubscribe=YES:3") || !strings.Contains(out, "NodeSets=ALL") {
 		t.Errorf("scontrol show partition: %s", out)
+	}
+	if out := s.Good(s.dir, "scontrol", "--json", "show", "partition", "main"); !strings.Contains(out, `"node_sets": "ALL"`) {
+		t.Errorf("scontrol --json show partition: %s", out)
 	}
 	s.open("second")
 	s.awaitRecord(third, "COMPLETED|0:0")

@@ -213,7 +213,11 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 	w.Int("grace_time", int64(p.GraceTime))
 	partitionLimits(w, p)
 	w.Text("name", p.Name)
-	w.Text("node_sets", "")
+	sets := ""
+	if strings.EqualFold(p.NodeList, "ALL") {
+		sets = "ALL"
+	}
+	w.Text("node_sets", sets)
 	w.Texts("preempt_mode", []string{"CLUSTER_GLOBAL"})
 	w.Map("priority", func() {
 		w.Int("job_factor", int64(p.JobFactor))
