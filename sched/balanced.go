@@ -114,6 +114,7 @@ func (c *cycle) expect() {
 // notePlanned counts a planned start of the job that is looked at.
 func (c *cycle) notePlanned() {
 	c.planned++
+	c.waitsUnderLimits(false, nil)
 	c.headed[c.balancing.looking.in] = true
 	if !c.view.balanced() {
 		return

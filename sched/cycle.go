@@ -8,15 +8,16 @@ import (
 // cycle is one run of the planner: what it has decided so far, and the room that is left.
 type cycle struct {
 	*finder
-	plan      *Plan
-	ledger    *limits.Ledger // nil: none are enforced
-	reasons   reasons
-	planned   int // waiting jobs that were given a planned start
-	balancing balancing
-	promises  *promises // nil: the view has none
-	given     map[job.ID]Promise
-	preemptor preemptor
-	turns     []turn
+	plan       *Plan
+	ledger     *limits.Ledger // nil: none are enforced
+	reasons    reasons
+	planned    int // waiting jobs that were given a planned start
+	balancing  balancing
+	promises   *promises // nil: the view has none
+	given      map[job.ID]Promise
+	preemptor  preemptor
+	turns      []turn
+	limitTurns limitTurns
 	listed
 }
 

@@ -4,30 +4,19 @@ import (
 	"slices"
 	"sort"
 
+	"muster/accounting"
 	"muster/job"
 	"muster/sched/limits"
 )
 
 // startOnFewer starts a job that can do with fewer nodes than were found for it in s, on as many as
-// the node limits of its association and QOS leave: -N1-4 under MaxNodes=2 runs on two. If it starts,
+// the limits of its association and QOS leave: -N1-4 under MaxNodes=2 runs on two. If it starts,
 // s is where.
 func (c *cycle) startOnFewer(j *job.Job, task uint32, t *trial, s *spot, p *pin) bool {
-	if c.ledger == nil || len(s.placed) <= t.least {
+	narrow := c.narrowed(j, t, s)
+	if narrow == nil {
 		return false
 	}
-	payer, use := limits.PayerOf(j), limits.Least(j)
-	most := sort.Search(len(s.placed), func(n int) bool {
-		use.Nodes = uint64(n + 1)
-		return c.ledger.Bars(&payer, &use, t.part.Name, 0).Is()
-	})
-	if most < t.least || most == len(s.placed) {
-		return false
-	}
-	q := *t.class.Request
-	q.Size.MaxNodes = uint32(most)
-	q.Size.NodeCounts = slices.DeleteFunc(slices.Clone(q.Size.NodeCounts), func(n uint32) bool { return int(n) > most })
-	narrow := c.newTrial(NewClass(&q), t.partAt, t.resv)
-	narrow.patient = t.patient
 	fewer, ok := c.roomForFewer(narrow, s.limit, p)
 	if !ok {
 		return false
@@ -45,4 +34,37 @@ func (c *cycle) roomForFewer(t *trial, limit job.Minutes, p *pin) (spot, bool) {
 		return c.carefully(search)
 	}
 	return search()
+}
+
+// onAtMost is a trial of the same request on no more than so many nodes.
+func (f *finder) onAtMost(t *trial, nodes int) *trial {
+	q := *t.class.Request
+	q.Size.MaxNodes = uint32(nodes)
+	q.Size.NodeCounts = slices.DeleteFunc(slices.Clone(q.Size.NodeCounts), func(n uint32) bool { return int(n) > nodes })
+	narrow := f.newTrial(NewClass(&q), t.partAt, t.resv)
+	narrow.patient = t.patient
+	return narrow
+}
+
+// narrowed is the trial of a job on as many of the nodes of a spot as its limits leave; nil if these are all, or
+// too few.
+func (c *cycle) narrowed(j *job.Job, t *trial, s *spot) *trial {
+	if c.ledger == nil || len(s.placed) <= t.least {
+		return nil
+	}
+	payer, part := limits.PayerOf(j), *s
+	most := sort.Search(len(s.placed), func(n int) bool {
+		part.placed = s.placed[:n+1]
+		a := c.view.amounts(t, &part)
+		use := accounting.Judged(j.Request, accounting.UseOf(&a))
+		if t.need.Tasks > 0 && !t.need.Whole { // its tasks take as much of fewer nodes
+			use = limits.Least(j)
+			use.Nodes = uint64(n + 1)
+		}
+		return c.ledger.Bars(&payer, &use, t.part.Name, 0).Is()
+	})
+	if most < t.least || most == len(s.placed) {
+		return nil
+	}
+	return c.onAtMost(t, most)
 }

@@ -77,7 +77,9 @@ func (c *cycle) look(e *entry) {
 	case len(w.Parts) > 0:
 		v, started = c.lookTogether(w, p)
 	default:
-		v, started = c.lookAlone(w, e, p)
+		if v, started = c.lookAlone(w, e, p); !started && v.Planned == 0 {
+			c.planUnderLimit(w, e, p, &v)
+		}
 	}
 	v.Job = w.Job.ID
 	if e.state == nil {
@@ -232,6 +234,9 @@ func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bo
 	if c.crowded(t, task, p) {
 		return Why{}, false
 	}
+	if why, told := c.toldOutOfTurn(j, t); told {
+		return why, false
+	}
 	s, fits := c.spotNow(task, t, p)
 	if !fits {
 		if s, fits = c.roomBesideOwn(j, t, p); fits {
@@ -259,10 +264,10 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	}
 	limit := c.view.startLimit(j, t.part, c.now, s.limit)
 	if c.ledger != nil {
-		if why = Why(c.ledger.Holds(j, &a, limit)); why.Reason != job.ReasonNone {
+		kept := a // a itself stays off the heap where there are no limits
+		if why = c.charge([]limits.Run{{Job: j, Alloc: &kept, Limit: limit}}, t); why.Reason != job.ReasonNone {
 			return why, false
 		}
-		c.ledger.Started(j, &a, limit)
 	}
 	c.take(s, -1)
 	c.holdings.occupy(s, &a)

@@ -8,6 +8,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/limits"
 )
 
 // maxVictims bounds how many running jobs one waiting job may preempt.
@@ -247,8 +248,20 @@ func (pr *preemptor) withinLimits(j *job.Job, t *trial, s *spot) bool {
 	if pr.ledger == nil {
 		return true
 	}
-	a := pr.view.amounts(t, s)
-	return pr.ledger.Holds(j, &a, pr.view.startLimit(j, t.part, s.start, s.limit)).Reason == job.ReasonNone
+	return pr.allWithinLimits([]limits.Run{pr.runOf(j, t, s)}, s.start)
+}
+
+// allWithinLimits is withinLimits for runs that would start together at some time. It changes them.
+func (pr *preemptor) allWithinLimits(runs []limits.Run, start job.Time) bool {
+	if pr.ledger.HoldsAll(runs).Is() {
+		return false
+	}
+	for i := range runs { // turns are held against starts of now
+		if runs[i].Limit != job.Unlimited {
+			runs[i].Limit += job.Minutes((start - pr.now + 59_999) / 60_000)
+		}
+	}
+	return pr.outOfLimitTurn(runs).Reason == job.ReasonNone
 }
 
 // notePreempted keeps victims from being preempted for others, too.
@@ -289,6 +302,7 @@ func (pr *preemptor) replan(w waiter, planned *spot, search func(waiter, *spot) 
 	case ok:
 		pr.take(&s, -1)
 		pr.noteTaking(w.job.ID, &s, nil)
+		pr.waitsUnderLimits(false, nil)
 	case planned != nil:
 		pr.take(planned, -1)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/sched/limits"
 )
 
 // roomForAll makes room for all components of a heterogeneous job at once, in place of where
@@ -51,6 +52,7 @@ func (pr *preemptor) inTurn(w *Waiting, trials []*trial, before job.Time) (chose
 		spot spot
 	}
 	var turns []turn
+	var runs []limits.Run
 	defer func() { pr.others = bitset.Set{} }()
 	fits := true
 	ready = pr.now
@@ -59,7 +61,11 @@ func (pr *preemptor) inTurn(w *Waiting, trials []*trial, before job.Time) (chose
 		if next.spot, fits = pr.at(t, ready, t.limit, false); !fits { // those chosen so far may leave room
 			next.gone, next.spot, fits = pr.makeRoom(t, pr.preemptableFor(w.Parts[i].Job, t, false).leaving(), before)
 		}
-		if fits = fits && pr.withinLimits(w.Parts[i].Job, t, &next.spot); !fits {
+		if fits && pr.ledger != nil {
+			runs = append(runs, pr.runOf(w.Parts[i].Job, t, &next.spot))
+			fits = pr.allWithinLimits(slices.Clone(runs), max(ready, next.spot.start))
+		}
+		if !fits {
 			break
 		}
 		pr.yield(next.gone, &next.spot, 1)

@@ -182,6 +182,9 @@ func (k *quickPlan) startTasks(j *job.Job, tasks int, t *trial, own *keep, state
 		if k.left <= 0 || k.budget.Starts > 0 && len(k.plan.Starts) >= k.budget.Starts {
 			return true
 		}
+		if _, told := k.toldOutOfTurn(j, t); told {
+			return true
+		}
 		started, held := k.startPromised(j, task, t, own)
 		if !started && !held {
 			s, fits := k.spotNow(task, t, nil)

@@ -13,6 +13,21 @@ import (
 // rules lists everything but resources that holds a waiting job, the binding
 // reason first; nil lets it go on.
 func (c *cycle) rules(w *Waiting, part int) []Why {
+	whys := c.rulesButLimits(w, part)
+	if part < 0 {
+		return whys
+	}
+	p := &c.view.Partitions[part]
+	if why := c.barred(w, p.Name, p.Limit(w.Job.Request)); why.Reason != job.ReasonNone {
+		if whys = append(whys, why); len(whys) == 1 {
+			c.waitsUnderLimits(true, nil)
+		}
+	}
+	return whys
+}
+
+// rulesButLimits is rules without the limits of accounts and QOS.
+func (c *cycle) rulesButLimits(w *Waiting, part int) []Why {
 	j := w.Job
 	whys := w.own(c.now)
 	if (w.Known == nil || w.Known.Due) && j.Held == job.NotHeld && c.view.late(j, part, c.now) { // Slurm does not look at held ones
@@ -30,9 +45,6 @@ func (c *cycle) rules(w *Waiting, part int) []Why {
 	p := &c.view.Partitions[part]
 	if !c.shapeOf(w.Class).opens(part) {
 		whys = c.closedTo(whys, j, p)
-	}
-	if why := c.barred(w, p.Name, p.Limit(j.Request)); why.Reason != job.ReasonNone {
-		whys = append(whys, why)
 	}
 	return beginBehindPartition(whys)
 }

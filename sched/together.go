@@ -3,6 +3,7 @@ package sched
 import (
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/sched/limits"
 )
 
 // A heterogeneous job starts with all its components or not at all. No two of them are
@@ -117,33 +118,41 @@ func (c *cycle) keepOff(s *spot) {
 	}
 }
 
+// startAll starts the components in the room that was taken for them, or gives that back.
 func (c *cycle) startAll(w *Waiting, trials []*trial, spots []spot, p *pin) (Why, bool) {
-	var starts []Start
+	runs, why := c.runsOf(w, trials, spots)
+	if c.ledger != nil && why.Reason == job.ReasonNone {
+		why = c.charge(runs, nil)
+	}
+	if why.Reason != job.ReasonNone {
+		for k := range spots {
+			c.take(&spots[k], 1)
+		}
+		return why, false
+	}
+	for i, r := range runs {
+		c.holdings.occupy(&spots[i], r.Alloc)
+		c.noteStart(r.Job.ID, &spots[i], p)
+		c.started(Start{Job: r.Job.ID, Task: job.NoTask, Alloc: *r.Alloc, Limit: r.Limit})
+	}
+	return Why{}, true
+}
+
+// runsOf names the cores and devices of each component, or says why one may not start.
+func (c *cycle) runsOf(w *Waiting, trials []*trial, spots []spot) ([]limits.Run, Why) {
+	var runs []limits.Run
 	for i, t := range trials {
 		a, ok := c.holdings.allocation(t, &spots[i])
-		why, limit := c.outOfTurn(t, &spots[i]), c.view.startLimit(w.Parts[i].Job, t.part, c.now, spots[i].limit)
 		if !ok {
-			why = Why{job.ReasonResources, "cores or devices that should be free are held"}
-		} else if c.ledger != nil && why.Reason == job.ReasonNone {
-			why = Why(c.ledger.Holds(w.Parts[i].Job, &a, limit))
+			return nil, Why{job.ReasonResources, "cores or devices that should be free are held"}
 		}
-		if why.Reason != job.ReasonNone {
-			for k := range spots {
-				c.take(&spots[k], 1)
-			}
-			return why, false
+		if why := c.outOfTurn(t, &spots[i]); why.Reason != job.ReasonNone {
+			return nil, why
 		}
-		c.holdings.occupy(&spots[i], &a)
-		starts = append(starts, Start{Job: w.Parts[i].Job.ID, Task: job.NoTask, Alloc: a, Limit: limit})
+		j := w.Parts[i].Job
+		runs = append(runs, limits.Run{Job: j, Alloc: &a, Limit: c.view.startLimit(j, t.part, c.now, spots[i].limit)})
 	}
-	for i := range starts {
-		if c.ledger != nil {
-			c.ledger.Started(w.Parts[i].Job, &starts[i].Alloc, starts[i].Limit)
-		}
-		c.noteStart(starts[i].Job, &spots[i], p)
-	}
-	c.started(starts...)
-	return Why{}, true
+	return runs, Why{}
 }
 
 // planAll keeps room for all components: at the promised moment or a better one, or

@@ -7,6 +7,7 @@ import (
 
 	"muster/job"
 	"muster/partition"
+	"muster/sched/limits"
 )
 
 // A planned start is what keeps a job from starving. Some jobs can have none: they wait for jobs without a time
@@ -19,7 +20,7 @@ import (
 //     start there only if they end no later than those that run (as in EASY; Lifka, JSSPP 1995).
 
 // someday is the horizon without a grid: past all time limits, and before never.
-const someday = job.Time(1) << 50
+const someday = limits.Someday
 
 // turn is kept for the first job without a planned start in a partition and reservation.
 type turn struct {
@@ -56,6 +57,7 @@ func (c *cycle) keepTurn(j *job.Job, trials ...*trial) {
 		}
 		c.keepOff(&claims[i])
 	}
+	c.waitsUnderLimits(false, nil)
 	for i, t := range trials {
 		x := turn{job: j.ID, part: t.part, resv: t.resv, until: never}
 		if t.resv != nil || t.part.MaxCPUsNode > 0 {
@@ -76,11 +78,8 @@ func (f *finder) claim(t *trial) (s spot, ok bool) {
 	if t.unclaimed || f.never(t) != nil {
 		return s, false
 	}
-	s = spot{start: f.horizon(), end: never, licenses: t.class.Licenses.List}
-	if t.class.Licenses.Any {
-		s.licenses = s.licenses[:1]
-	}
-	f.offerEmpty(t, s.start)
+	s = spot{start: f.horizon(), end: never, licenses: t.firstLicenses()}
+	f.offerEmpty(t, s.start, len(t.nodes))
 	if s.placed, ok = f.choose(t); !ok {
 		t.unclaimed = true
 		return s, false
@@ -104,12 +103,20 @@ func (f *finder) claim(t *trial) (s spot, ok bool) {
 	return s, true
 }
 
-// offerEmpty makes candidates of the nodes that are not reserved for others at a time, with all that a job of
+// firstLicenses are those that a job of the trial gets if all are free.
+func (t *trial) firstLicenses() []job.License {
+	if t.class.Licenses.Any {
+		return t.class.Licenses.List[:1]
+	}
+	return t.class.Licenses.List
+}
+
+// offerEmpty makes candidates of those of the first nodes that are not reserved for others at a time, with all that a job of
 // the trial can ever have of them.
-func (f *finder) offerEmpty(t *trial, at job.Time) {
-	f.steps += len(t.nodes)
+func (f *finder) offerEmpty(t *trial, at job.Time, first int) {
+	f.steps += first
 	f.cands = f.cands[:0]
-	for k, i := range t.nodes {
+	for k, i := range t.nodes[:first] {
 		if f.others.Has(i) || f.blocked(i, at, endOf(at, t.limit), t) != nil {
 			continue
 		}

@@ -29,6 +29,7 @@ type checks struct {
 	why      accounting.Refusal
 	strange  accounting.Refusal // none of these jobs belongs, or its user has used too much
 	counters counters
+	from     *compiled
 	foreseen uint64 // the least priority with which they get a planned start
 }
 
@@ -119,7 +120,7 @@ func (l *Ledger) checksOf(k *accounting.Ask) *checks {
 }
 
 func (l *Ledger) newChecks(t *compiled, k *accounting.Ask) *checks {
-	c := &checks{strange: t.stranger, counters: l.countersOf(t), foreseen: t.foreseen}
+	c := &checks{from: t, strange: t.stranger, counters: l.countersOf(t), foreseen: t.foreseen}
 	if t.threshold && !c.strange.Is() {
 		c.strange = l.Rules.Worthy(k)
 	}

@@ -71,8 +71,9 @@ type compiled struct {
 	exact     bool
 	wall      accounting.Bound
 	list      []rule
-	foreseen  uint64 // the least priority with which they get a planned start
-	threshold bool   // their fair share may bar them
+	shared    []accounting.Holder // see Ledger.Shared
+	foreseen  uint64              // the least priority with which they get a planned start
+	threshold bool                // their fair share may bar them
 }
 
 // rule is the limits on what a holder, or an account with all below it, holds.
@@ -106,6 +107,7 @@ func (l *Ledger) compile(k *accounting.Ask) *compiled {
 	}
 	for v := range l.Rules.Levels(k) {
 		c.limits(&v.Limits)
+		c.share(&v)
 		c.walls(v.Limits.MaxWall)
 		c.add(rule{none: true, amounts: v.Limits.MaxTRES})
 		if v.QOS != nil {
@@ -129,6 +131,23 @@ func (l *Ledger) compile(k *accounting.Ask) *compiled {
 func (c *compiled) part(p *accounting.Part, h accounting.Holder) {
 	c.add(rule{holder: h, jobs: p.Jobs, amounts: p.TRES})
 	c.exact = c.exact && len(p.TRESRunMins) == 0
+	if p.Jobs != 0 || len(p.TRES)+len(p.TRESRunMins) > 0 {
+		c.shared = append(c.shared, h)
+	}
+}
+
+// share notes the count of all jobs of a level, if what runs of them is limited.
+func (c *compiled) share(v *accounting.Level) {
+	l := &v.Limits
+	switch {
+	case l.GrpJobs == 0 && l.MaxJobs == 0 && len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) == 0:
+	case v.QOS != nil:
+		c.shared = append(c.shared, accounting.Holder{Kind: accounting.HeldByQOS, QOS: v.QOS.Name})
+	case v.Assoc.User == "":
+		c.shared = append(c.shared, accounting.Holder{Kind: accounting.HeldByAccount, Account: v.Assoc.Account})
+	default:
+		c.shared = append(c.shared, heldOf(v.Assoc).holder)
+	}
 }
 
 // heldOf is what all jobs of an association hold: of an account's own, all below.

@@ -41,6 +41,7 @@ type Ledger struct {
 	started     map[accounting.Holder]accounting.Use
 	total       accounting.Use // of all starts
 	starts      int
+	runs        []Run                                 // all starts
 	sum         amount                                // of all starts
 	below       map[string]*accounting.Use            // by account, as far as asked, with all starts
 	held        map[accounting.Holder]*accounting.Use // the same by holder
@@ -145,6 +146,7 @@ func (l *Ledger) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
 	use.Submitted = 0 // it is in the queue already
 	l.total = l.total.Plus(&use)
 	l.starts++
+	l.runs = append(l.runs, Run{j, a, limit})
 	l.sum.add(&use)
 	for name := range l.upwards(j.Account) {
 		if sum := l.below[name]; sum != nil {

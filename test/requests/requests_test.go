@@ -94,6 +94,7 @@ type site struct {
 	// overtaking: later jobs may go ahead, so that not all have a planned start, nor keep it.
 	overtaking bool
 	toTheLimit bool // no job ends early
+	oneUser    bool // alice submits all jobs; else bob does every other
 }
 
 func newSite(t *testing.T, threads uint64, topology, more string) *site {
@@ -140,9 +141,13 @@ func (s *site) submit(components ...options) {
 		}
 		parsed.Job.Name, parsed.Job.Batch = fmt.Sprint("j", len(s.asked)), batch
 		s.asked[parsed.Job.Name] = o
-		req.Jobs = append(req.Jobs, api.SubmitJob{Request: parsed.Job, Array: parsed.Array})
+		req.Jobs = append(req.Jobs, api.SubmitJob{Request: parsed.Job, Array: parsed.Array, Hold: parsed.Hold})
 	}
-	if err := s.Call(s.t, 1000+uint32(len(s.asked)%2), api.MethodSubmit, req, &api.SubmitReply{}); err != nil {
+	uid := uint32(1000)
+	if !s.oneUser {
+		uid += uint32(len(s.asked) % 2)
+	}
+	if err := s.Call(s.t, uid, api.MethodSubmit, req, &api.SubmitReply{}); err != nil {
 		s.t.Errorf("not admitted: %v: %q", components, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/ctld/admit"
+	"muster/ctld/book"
 	"muster/ctld/reservation"
 	"muster/job"
 	"muster/sched/feed"
@@ -53,6 +54,7 @@ type stream struct {
 	large, small string // options; a colon between spaces begins another component
 	partition    string // lines of it
 	reserve      string // fields of a reservation r that has begun
+	limit        string // what sacctmgr modifies, see limitBy
 }
 
 func streams() []stream {
@@ -88,6 +90,15 @@ func streams() []stream {
 		{large: "ntasks=180 reservation=r", reserve: "Nodes=n[1-6] Flags=MAGNETIC"},
 		{large: "ntasks=90 reservation=r", small: "reservation=r", reserve: "Nodes=n[1-6] CoreCnt=96"},
 		{large: "licenses=foo:180 reservation=r", small: "licenses=foo reservation=r", reserve: "Nodes=n[1-6] Licenses=foo:192"},
+		{large: "ntasks=40", limit: "account science set grptres=cpu=48"},
+		{large: "ntasks=40", limit: "qos normal set grptres=cpu=48"},
+		{large: "ntasks=40", limit: "qos normal set maxtresperaccount=cpu=48"},
+		{large: "ntasks=40 array=1-2", limit: "qos normal set maxtresperuser=cpu=48"},
+		{large: "mem=4000", limit: "user alice set grptres=mem=4800"},
+		{large: "gpus-per-task=1 ntasks=20", small: "gpus=1", limit: "account phys set grptres=gres/gpu=24"},
+		{large: "nodes=1-6 exclusive", limit: "account phys set grptres=cpu=40"},
+		{large: "ntasks=20 : ntasks=20", limit: "account phys set grptres=cpu=48"},
+		{large: "nodelist=n1 exclusive", limit: "user alice set maxjobs=48"},
 	}
 }
 
@@ -95,10 +106,10 @@ func streams() []stream {
 // hours or months, or they have none.
 func TestSmallJobsStarveNoLargeOne(t *testing.T) {
 	for _, c := range streams() {
-		t.Run(strings.TrimSpace(fmt.Sprint(c.large, " ", c.small, " ", c.partition)), func(t *testing.T) {
+		t.Run(strings.TrimSpace(fmt.Sprint(c.large, " ", c.small, " ", c.partition, c.limit)), func(t *testing.T) {
 			for i, unit := range []int{1, 1, 1000, 1000, 0, 0} {
 				order := []string{"slurm", "balanced"}[i%3/2]
-				core := calls.OfFile(t, fmt.Sprintf(wideFile, c.partition, order), admit.Methods(), reservation.Methods())
+				core := calls.OfFile(t, fmt.Sprintf(wideFile, c.partition, order), admit.Methods(), reservation.Methods(), book.Methods())
 				s := &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}
 				if s.budget.GridNodes = i % 2; c.starves(s, unit) {
 					t.Errorf("it starves: limits in units of %d minutes, order %s, grid %t", unit, order, i%2 == 1)
@@ -123,6 +134,9 @@ func (c stream) starves(s *site, unit int) bool {
 		if _, err := s.Reserve(s.t, "create", "r", strings.Fields(fields)...); err != nil {
 			s.t.Fatal(err)
 		}
+	}
+	if c.limit != "" {
+		s.limitBy(c.limit)
 	}
 	runs := func(id job.ID) int { return shortest + int(id)*37%first } // the last ones to end are on all nodes
 	for id := range job.ID(first) {

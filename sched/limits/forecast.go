@@ -1,0 +1,255 @@
+package limits
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+)
+
+// Run is a job, or a component of one, with what it has or would get.
+type Run struct {
+	Job   *job.Job
+	Alloc *job.Allocation
+	Limit job.Minutes
+}
+
+// Shared names the counts under whose limits the jobs of a payer compete with others in a partition. That of
+// an account stands for all below it, too. The list must not be changed.
+func (l *Ledger) Shared(p *Payer, partition string) []accounting.Holder {
+	k := accounting.Ask{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
+	return l.checksFor(p, &k).from.shared
+}
+
+// tally is what is held of some counts; of all others nothing is.
+type tally struct {
+	ledger *Ledger
+	counts []accounting.Holder
+	held   []accounting.Use
+}
+
+// emptyTally has the counts that limit some runs, with nothing held.
+func (l *Ledger) emptyTally(runs []Run) *tally {
+	t := &tally{ledger: l}
+	for _, r := range runs {
+		payer := PayerOf(r.Job)
+		t.counts = append(t.counts, l.Shared(&payer, r.Alloc.Partition)...)
+	}
+	t.held = make([]accounting.Use, len(t.counts))
+	return t
+}
+
+// tallyNow is emptyTally with what is held now, the plan's starts included.
+func (l *Ledger) tallyNow(runs []Run) *tally {
+	t := l.emptyTally(runs)
+	for i, h := range t.counts {
+		if h.Kind == accounting.HeldByAccount {
+			t.held[i] = l.belowOf(h.Account).Clone()
+		} else {
+			t.held[i] = l.heldBy(h).Clone()
+		}
+	}
+	return t
+}
+
+// Use implements accounting.Uses.
+func (t *tally) Use(h accounting.Holder) accounting.Use {
+	if i := slices.Index(t.counts, h); i >= 0 {
+		return t.held[i]
+	}
+	return accounting.Use{}
+}
+
+// Below implements accounting.Totals.
+func (t *tally) Below(account string) accounting.Use {
+	return t.Use(accounting.Holder{Kind: accounting.HeldByAccount, Account: account})
+}
+
+// with is a copy in which a run has started at some time.
+func (t *tally) with(r Run, start job.Time) *tally {
+	next := &tally{t.ledger, t.counts, slices.Clone(t.held)}
+	use := accounting.UseOf(r.Alloc).EndingAt(limitEnd(start, r.Limit))
+	for i := range t.counts {
+		if t.ledger.countsFor(&t.counts[i], r.Job, r.Alloc.Partition) {
+			next.held[i] = t.held[i].Plus(&use)
+		}
+	}
+	return next
+}
+
+// refuses tells why some runs may not start together at a time.
+func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
+	for i, r := range runs {
+		if i > 0 {
+			t = t.with(runs[i-1], start)
+		}
+		k := t.ledger.ask(r.Job, r.Alloc.Partition, r.Limit)
+		k.Want, k.Now = accounting.Judged(r.Job.Request, accounting.UseOf(r.Alloc)), start
+		if no := t.ledger.Rules.Start(t, &k); no.Is() {
+			return no
+		}
+	}
+	return accounting.Refusal{}
+}
+
+// countsFor tells whether a job in a partition adds to a count.
+func (l *Ledger) countsFor(h *accounting.Holder, j *job.Job, partition string) bool {
+	if h.Kind == accounting.HeldByAccount {
+		for name := range l.upwards(j.Account) {
+			if name == h.Account {
+				return true
+			}
+		}
+		return false
+	}
+	return (h.User == "" || h.User == j.User()) && (h.Account == "" || h.Account == j.Account) &&
+		(h.Partition == "" || h.Partition == partition) && (h.QOS == "" || h.QOS == j.QOS || h.QOS == l.partQOS(partition))
+}
+
+// HoldsAll is Holds for runs that start together.
+func (l *Ledger) HoldsAll(runs []Run) accounting.Refusal {
+	if r := runs[0]; len(runs) == 1 {
+		return l.Holds(r.Job, r.Alloc, r.Limit)
+	}
+	return l.tallyNow(runs).refuses(runs, l.now)
+}
+
+// Possible tells whether the limits would let some runs start together if nothing else ran.
+func (l *Ledger) Possible(runs []Run) bool { return !l.emptyTally(runs).refuses(runs, l.now).Is() }
+
+// LetsBeside tells whether the limits would still let some runs start now, after others have.
+func (l *Ledger) LetsBeside(runs, others []Run) bool {
+	t := l.tallyNow(runs)
+	for _, r := range others {
+		t = t.with(r, l.now)
+	}
+	return !t.refuses(runs, l.now).Is()
+}
+
+// Someday is when jobs without a time limit are taken to end: after all that have one.
+const Someday = job.Time(1) << 50
+
+// ending is a job that counts against limits until some time, Someday at the latest.
+type ending struct {
+	Run
+	At job.Time
+}
+
+// Endings are running and suspended jobs, in groups that add to the same counts.
+type Endings struct {
+	places map[payerKey]int
+	groups [][]ending
+}
+
+// Add adds a job that is expected to end at some time.
+func (e *Endings) Add(j *job.Job, at job.Time) {
+	if e.places == nil {
+		e.places = map[payerKey]int{}
+	}
+	key := payerKey{account: j.Account, user: j.User(), qos: j.QOS, partition: j.Alloc.Partition}
+	i, known := e.places[key]
+	if !known {
+		i = len(e.groups)
+		e.places[key], e.groups = i, append(e.groups, nil)
+	}
+	e.groups[i] = append(e.groups[i], ending{Run{Job: j, Alloc: j.Alloc}, min(at, Someday)})
+}
+
+// endings lists the jobs that add to the tally, in the order of their ends. Those without a time limit are
+// taken to end in the order of their starts, so that one which starts later is never waited for.
+func (t *tally) endings(running *Endings) []ending {
+	var list []ending
+	add := func(group ...ending) {
+		for i := range t.counts {
+			if t.ledger.countsFor(&t.counts[i], group[0].Job, group[0].Alloc.Partition) {
+				list = append(list, group...)
+				return
+			}
+		}
+	}
+	for _, group := range running.groups {
+		add(group...)
+	}
+	for _, r := range t.ledger.runs {
+		add(ending{r, cmp.Or(limitEnd(t.ledger.now, r.Limit), Someday)})
+	}
+	began := func(j *job.Job) job.Time {
+		if j.State == job.Pending {
+			return t.ledger.now
+		}
+		return j.Times.Start
+	}
+	slices.SortFunc(list, func(a, b ending) int {
+		if a.At != b.At {
+			return cmp.Compare(a.At, b.At)
+		}
+		return cmp.Or(cmp.Compare(began(a.Job), began(b.Job)), cmp.Compare(a.Job.ID, b.Job.ID))
+	})
+	return list
+}
+
+// end takes off what a job was counted for.
+func (t *tally) end(r Run) {
+	use, times := accounting.UseOf(r.Alloc), &r.Job.Times
+	switch {
+	case r.Job.State == job.Pending: // this plan starts it
+		use = use.EndingAt(limitEnd(t.ledger.now, r.Limit))
+	case r.Job.State == job.Suspended && times.LimitEnd != 0:
+		use = use.Stopped(uint64(max(0, (times.LimitEnd - times.Suspend).Unix())))
+	default:
+		use = use.EndingAt(times.LimitEnd)
+	}
+	for i := range t.counts {
+		if t.ledger.countsFor(&t.counts[i], r.Job, r.Alloc.Partition) {
+			t.held[i].Remove(&use)
+		}
+	}
+}
+
+// Forecast is when the limits will let a waiting job start, and what is held under them then.
+type Forecast struct {
+	Start job.Time // Someday if it waits for jobs without a time limit
+	wants []Run
+	then  *tally
+	known int // how many of the plan's starts are counted
+}
+
+// Forecast finds the first moment, from one on, by which enough jobs have ended for runs that are Possible.
+func (l *Ledger) Forecast(wants []Run, from job.Time, running *Endings) *Forecast {
+	f := &Forecast{Start: from, wants: wants, then: l.tallyNow(wants), known: len(l.runs)}
+	for _, e := range f.then.endings(running) {
+		if (e.At > f.Start || e.At == Someday) && !f.then.refuses(wants, f.Start).Is() {
+			break
+		}
+		f.Start = max(f.Start, e.At)
+		f.then.end(e.Run)
+	}
+	return f
+}
+
+// DelayedBy tells which limit would still hold the waiting job at its Start if some runs started now.
+func (f *Forecast) DelayedBy(runs []Run) accounting.Refusal {
+	all := f.then.ledger.runs
+	f.then, f.known = f.after(all[f.known:]), len(all)
+	t := f.after(runs)
+	if t == f.then {
+		return accounting.Refusal{}
+	}
+	no := t.refuses(f.wants, f.Start)
+	if no.Is() && no == f.then.refuses(f.wants, f.Start) { // by a start that its QOS frees of the limit
+		return accounting.Refusal{}
+	}
+	return no
+}
+
+// after is what is held at Start if some runs start now.
+func (f *Forecast) after(runs []Run) *tally {
+	t, now := f.then, f.then.ledger.now
+	for _, r := range runs {
+		if end := limitEnd(now, r.Limit); end == 0 || end > f.Start {
+			t = t.with(r, now)
+		}
+	}
+	return t
+}

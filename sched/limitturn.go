@@ -1,0 +1,301 @@
+package sched
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/sched/limits"
+)
+
+// Jobs compete for what a limit of their association or QOS leaves as they do for nodes. So a waiting job keeps
+// its turn under its limits: one behind it under the same limit starts only if it ends before the first can start,
+// or fits beside it then (as in EASY). A plan only notes who waits; all else is worked out when somebody behind
+// is about to start.
+
+// mostLimitTurns is how many jobs keep a turn under one limit: each start under it is held against them all.
+const mostLimitTurns = 16
+
+// limitTurns is what a cycle knows of turns under limits.
+type limitTurns struct {
+	noted   []limitWaiter // in the order of the queue
+	queued  int           // how many of them are in queues
+	queues  map[accounting.Holder]*limitQueue
+	taken   map[turnOwner]bool
+	running *limits.Endings       // nil: not gathered yet
+	empty   map[*trial]*spot      // see onEmptyNodes
+	told    map[payerTrial]Why    // to jobs that were out of turn
+	kept    map[limits.Payer]bool // see planUnderLimit
+}
+
+// limitWaiter is a waiting job that may keep a turn.
+type limitWaiter struct {
+	*entry
+	held   bool         // by a limit; else it waits for nodes
+	judged bool         // turn is worked out
+	found  []limits.Run // the room that a limit has refused it; nil if none was looked for
+	turn   *limitTurn   // nil: it keeps none
+}
+
+// limitQueue are the jobs that wait under the limits on one count.
+type limitQueue struct {
+	turns  []*limitTurn
+	others []int // places in noted of those that were not looked at yet
+}
+
+// turnOwner has one turn. Of each payer's jobs in a partition the first that a limit holds keeps one, and the
+// first that waits for nodes.
+type turnOwner struct {
+	payer limits.Payer
+	part  int
+	held  bool
+}
+
+// payerTrial are jobs that ask for the same under the same limits.
+type payerTrial struct {
+	payer limits.Payer
+	trial *trial
+}
+
+// limitTurn is what a waiting job will need of its limits.
+type limitTurn struct {
+	*entry
+	wants    []limits.Run
+	from     job.Time         // it does not start before
+	forecast *limits.Forecast // nil: not needed yet
+}
+
+// waitsUnderLimits notes that the job which is looked at waits, for a limit (held) or for nodes.
+func (c *cycle) waitsUnderLimits(held bool, found []limits.Run) {
+	if c.ledger != nil && c.ledger.Rules.Limits && c.notedNow() == nil {
+		c.limitTurns.noted = append(c.limitTurns.noted, limitWaiter{entry: c.balancing.looking, held: held, found: found})
+	}
+}
+
+// notedNow is the note of the job that is looked at; nil if there is none.
+func (c *cycle) notedNow() *limitWaiter {
+	if list := c.limitTurns.noted; len(list) > 0 && list[len(list)-1].entry == c.balancing.looking {
+		return &list[len(list)-1]
+	}
+	return nil
+}
+
+// charge counts the start of a job, which has a run for each component, against its limits; or says why they do
+// not let it start. t is its trial if it has only one.
+func (c *cycle) charge(runs []limits.Run, t *trial) Why {
+	if no := c.ledger.HoldsAll(runs); no.Is() {
+		c.waitsUnderLimits(true, runs)
+		return Why(no)
+	}
+	if why := c.outOfLimitTurn(runs); why.Reason != job.ReasonNone {
+		put(&c.limitTurns.told, payerTrial{limits.PayerOf(runs[0].Job), t}, why)
+		return why
+	}
+	if x := &c.limitTurns; c.notedNow() != nil { // other room was refused to it before
+		x.noted = x.noted[:len(x.noted)-1]
+	}
+	for _, r := range runs {
+		c.ledger.Started(r.Job, r.Alloc, r.Limit)
+	}
+	return Why{}
+}
+
+// toldOutOfTurn is the reason of a job like this one that was out of turn. It spares thousands of them the search.
+func (c *cycle) toldOutOfTurn(j *job.Job, t *trial) (why Why, told bool) {
+	if c.limitTurns.told != nil && j.Request.Timing.Deadline == 0 {
+		why, told = c.limitTurns.told[payerTrial{limits.PayerOf(j), t}]
+	}
+	return why, told
+}
+
+// outOfLimitTurn is the reason of the job that is looked at, if its start would delay one ahead of it under a limit.
+func (c *cycle) outOfLimitTurn(runs []limits.Run) Why {
+	if len(c.limitTurns.noted) == 0 {
+		return Why{}
+	}
+	for _, r := range runs {
+		for _, count := range c.sharedBy(r.Job, nil, r.Alloc.Partition) {
+			for _, turn := range c.turnsUnder(count) {
+				if no := c.delays(turn, runs); no.Is() {
+					return Why{no.Reason, fmt.Sprintf("it would delay job %d, which is ahead of it under the same limit (by then, with this job: %s)",
+						turn.wants[0].Job.ID, no.Detail)}
+				}
+			}
+		}
+	}
+	return Why{}
+}
+
+// delays tells by which limit some runs would delay the job of a turn.
+func (c *cycle) delays(turn *limitTurn, runs []limits.Run) accounting.Refusal {
+	if turn.at == c.balancing.looking.at || turn.state != nil && turn.state.started {
+		return accounting.Refusal{}
+	}
+	if turn.forecast == nil {
+		if c.ledger.LetsBeside(turn.wants, runs) {
+			return accounting.Refusal{}
+		}
+		turn.forecast = c.ledger.Forecast(turn.wants, turn.from, c.endings())
+	}
+	return turn.forecast.DelayedBy(runs)
+}
+
+// sharedBy names the counts that limit a job in a partition. Its payer may be nil.
+func (c *cycle) sharedBy(j *job.Job, payer *limits.Payer, partition string) []accounting.Holder {
+	if payer == nil {
+		own := limits.PayerOf(j)
+		payer = &own
+	}
+	return c.ledger.Shared(payer, partition)
+}
+
+// turnsUnder lists the turns that are kept so far under the limits on a count.
+func (c *cycle) turnsUnder(count accounting.Holder) []*limitTurn {
+	x := &c.limitTurns
+	for ; x.queued < len(x.noted) && x.noted[x.queued].entry != c.balancing.looking; x.queued++ {
+		c.enqueue(x.queued)
+	}
+	q := x.queues[count]
+	if q == nil {
+		return nil
+	}
+	for ; len(q.others) > 0 && len(q.turns) < mostLimitTurns; q.others = q.others[1:] {
+		w := &x.noted[q.others[0]]
+		if !w.judged {
+			w.judged, w.turn = true, c.turnOf(w)
+		}
+		if w.turn != nil {
+			q.turns = append(q.turns, w.turn)
+		}
+	}
+	return q.turns
+}
+
+// enqueue puts a noted job into the queues of its limits.
+func (c *cycle) enqueue(place int) {
+	x := &c.limitTurns
+	for w, part := range c.components(x.noted[place].entry) {
+		if part < 0 {
+			continue
+		}
+		for _, count := range c.sharedBy(w.Job, w.payer(), c.view.Partitions[part].Name) {
+			q := x.queues[count]
+			if q == nil {
+				q = &limitQueue{}
+				put(&x.queues, count, q)
+			}
+			q.others = append(q.others, place)
+		}
+	}
+}
+
+// turnOf works out the turn of a waiting job; nil if it keeps none.
+func (c *cycle) turnOf(w *limitWaiter) *limitTurn {
+	j := c.view.Waiting[w.at].Job
+	owner := turnOwner{limits.PayerOf(j), w.part(), w.held}
+	if c.limitTurns.taken[owner] {
+		return nil
+	}
+	wants := c.wants(w.entry, w.found)
+	if wants == nil {
+		return nil
+	}
+	put(&c.limitTurns.taken, owner, true)
+	turn := &limitTurn{entry: w.entry, wants: wants, from: c.now}
+	// Others may use the limit until its planned start only if that outlives their doing so (planUnderLimit).
+	if old, next := c.committed(j.ID), c.promiseOf(j.ID); old != nil && next != nil && w.state == nil && len(wants) == 1 {
+		turn.from = max(c.now, min(old.Start, next.Start))
+	}
+	return turn
+}
+
+// committed is the promise that the view has for a job; nil if none.
+func (c *cycle) committed(id job.ID) *Promise {
+	if i := slices.IndexFunc(c.view.Promises, func(p Promise) bool { return p.Job == id }); i >= 0 {
+		return &c.view.Promises[i]
+	}
+	return nil
+}
+
+// promiseOf is the promise that a job has after it was looked at; nil if none.
+func (c *cycle) promiseOf(id job.ID) *Promise {
+	if c.budget.Quick {
+		return c.committed(id)
+	}
+	if p, ok := c.given[id]; ok {
+		return &p
+	}
+	return nil
+}
+
+// planUnderLimit keeps a planned start for a job that had one and is now held by a limit, from when that will
+// let it. Else others would take its nodes whenever the limit is full, and the limit whenever the nodes are.
+// Only the first such job of a payer gets one, since planned starts are not held against each other's limits.
+func (c *cycle) planUnderLimit(w *Waiting, e *entry, p *pin, v *Verdict) {
+	x, noted := &c.limitTurns, c.notedNow()
+	if noted == nil || !noted.held || e.state != nil || c.promises == nil {
+		return
+	}
+	old, payer := c.promises.find(w.Job.ID), limits.PayerOf(w.Job)
+	if old == nil || old.started || x.kept[payer] || !c.mayPlan() || w.Job.IsArrayRest() && !w.Job.Array.Waiting.Has(int(old.Task)) {
+		return
+	}
+	wants := c.wants(e, noted.found)
+	if wants == nil {
+		return
+	}
+	put(&x.kept, payer, true)
+	t := c.trialButForLimits(w, e.part())
+	s, ok := c.roomFrom(second(c.ledger.Forecast(wants, c.now, c.endings()).Start), t, p)
+	if !ok {
+		return
+	}
+	c.notePlanned()
+	c.take(&s, -1)
+	c.noteTaking(w.Job.ID, &s, p)
+	c.give(w.Job.ID, old.Task, t, &s)
+	v.Planned, v.Nodes = s.start, c.view.nodeIDs(s.placed)
+}
+
+// roomFrom is the room of a promise if that begins no sooner than some later time, else the soonest from then on.
+func (c *cycle) roomFrom(from job.Time, t *trial, p *pin) (spot, bool) {
+	switch {
+	case p != nil && p.start > c.now && p.start >= from && c.free(p.trials[0], &p.kept[0]):
+		return p.kept[0], true
+	case from <= c.now || from >= c.horizon() || c.spent():
+		return spot{}, false
+	}
+	return c.between(t, max(from, t.after), t.before)
+}
+
+// endings gathers the jobs that count against limits.
+func (c *cycle) endings() *limits.Endings {
+	if c.limitTurns.running != nil {
+		return c.limitTurns.running
+	}
+	all := &limits.Endings{}
+	for i := range c.view.Nodes {
+		n := &c.view.Nodes[i]
+		for k := range n.Holds {
+			if h := &n.Holds[k]; h.Of != nil && h.Of.State.Active() && firstHeld(h.Of.Alloc) == n.Host.Node.ID {
+				all.Add(h.Of, holdEnd(h.Until, c.now))
+			}
+		}
+	}
+	c.limitTurns.running = all
+	return all
+}
+
+// firstHeld is the first node of an allocation that was not given back.
+func firstHeld(a *job.Allocation) job.NodeID {
+	return a.Nodes[max(0, slices.IndexFunc(a.Nodes, func(s job.Share) bool { return !s.Released }))].Node
+}
+
+// put sets an entry of a map that is made when it is first needed.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[key] = value
+}

@@ -1,0 +1,99 @@
+package requests
+
+import (
+	"strings"
+	"testing"
+
+	"muster/job"
+	"muster/state"
+)
+
+// limitBy enforces a limit. All jobs are alice's, in the account phys below science unless they name bio.
+func (s *site) limitBy(modify string) {
+	s.t.Helper()
+	cluster := *s.Root().Cluster()
+	cluster.Policy.Enforce, s.oneUser = []string{"limits"}, true
+	s.commit(&state.Configure{Cluster: cluster})
+	for _, line := range []string{"add account science bio", "add account phys parent=science", "add user alice account=phys",
+		"add user alice account=bio", "modify " + modify} {
+		if _, err := s.Manage(s.t, 0, line); err != nil {
+			s.t.Fatalf("%s: %v", line, err)
+		}
+	}
+}
+
+// A job of four CPUs runs for half an hour under a limit of seven.
+func TestWhoPassesAJobThatALimitHolds(t *testing.T) {
+	for _, c := range []struct {
+		ahead, behind string
+		want          job.State
+	}{
+		{"ntasks=6", "ntasks=2 time=60", job.Pending},
+		{"ntasks=6", "ntasks=2", job.Pending},
+		{"ntasks=6 partition=main,short", "ntasks=2 time=60", job.Pending},
+		{"ntasks=6", "ntasks=2 time=20", job.Running},
+		{"ntasks=6", "ntasks=1 time=60", job.Running},
+		{"ntasks=6", "ntasks=12 account=bio", job.Running},
+		{"ntasks=8", "ntasks=3", job.Running},
+		{"ntasks=6 exclusive", "ntasks=3", job.Running},
+		{"ntasks=6 hold", "ntasks=3", job.Running},
+		{"ntasks=6 partition=short time=40", "ntasks=3", job.Running},
+	} {
+		for _, quick := range []bool{false, true} {
+			s := newPair(t, "")
+			s.limitBy("account phys set grptres=cpu=7")
+			s.sbatch("ntasks=4 time=30")
+			s.enqueue(c.ahead)
+			id := s.enqueue(c.behind)
+			if s.plan(quick); s.Root().Job(id).State != c.want {
+				t.Errorf("%s behind %s, quick %t: not %v", c.behind, c.ahead, quick, c.want)
+			}
+		}
+	}
+}
+
+func TestAJobOutOfTurnNamesTheLimitAndWhoIsAhead(t *testing.T) {
+	for limit, want := range map[string]job.Reason{
+		"grptres=cpu=7":          job.ReasonAssocGrpCpuLimit,
+		"grptresrunmins=cpu=400": job.ReasonAssocGrpCPURunMinutesLimit,
+	} {
+		s := newPair(t, "")
+		s.limitBy("account phys set " + limit)
+		s.sbatch("ntasks=4 time=30")
+		s.enqueue("ntasks=6 time=60")
+		if why := s.why("ntasks=2 time=60").Reasons[0]; why.Reason != want || !strings.Contains(why.Detail, "delay job 2") {
+			t.Errorf("%s: %+v", limit, why)
+		}
+	}
+}
+
+// Jobs of its own account fill the limit, and those of another the nodes, each as soon as there is room.
+func TestLimitAndNodesDoNotHoldAJobInTurns(t *testing.T) {
+	for grid := range 2 {
+		s := newPair(t, "")
+		s.limitBy("account phys set grptres=cpu=16")
+		s.toTheLimit, s.budget.GridNodes = true, grid
+		s.sbatch("account=bio time=30")
+		large := s.sbatch("ntasks=16 time=10").ID
+		s.enqueue("account=bio time=40 array=1-100%2")
+		if j := s.sbatch("time=5"); j.State != job.Running {
+			t.Errorf("a job that ends before the planned start is %v", j.State)
+		}
+		s.enqueue("time=7 array=1-100%3")
+		for range 32 {
+			s.minute()
+		}
+		if j := s.Root().Job(large); j.State != job.Running {
+			t.Errorf("after its planned start it is %v", j.State)
+		}
+	}
+}
+
+func TestComponentsCountTogetherAgainstALimit(t *testing.T) {
+	s := newPair(t, "")
+	s.limitBy("account phys set grptres=cpu=7")
+	s.submit(optionsIn("ntasks=4"), optionsIn("ntasks=4"))
+	if s.plan(false); s.Root().Job(1).State != job.Pending {
+		t.Error("eight CPUs are held under a limit of seven")
+	}
+}
