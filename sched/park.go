@@ -55,18 +55,21 @@ func (pr *preemptor) yield(chosen []*victim, s *spot, sign int) {
 // vacate makes the cores of suspended victims free for a start, where no job runs on them.
 // It returns which cores were busy before, by node.
 func (pr *preemptor) vacate(chosen []*victim) map[int]*bitset.Set {
-	before := map[int]*bitset.Set{}
+	on, cores := map[int][]*victim{}, map[int]*bitset.Set{}
 	for _, v := range chosen {
-		for i := range v.holds {
-			h := &v.holds[i]
-			busy := pr.holdings.busyCores(h.node)
-			if before[h.node] == nil {
-				before[h.node] = busy.Clone()
+		for _, h := range v.holds {
+			if on[h.node] = append(on[h.node], v); cores[h.node] == nil {
+				cores[h.node] = &bitset.Set{}
 			}
-			free := h.cores.Clone()
-			free.Subtract(pr.keptOn(h.node, chosen))
-			busy.Subtract(free)
+			cores[h.node].Union(h.cores)
 		}
+	}
+	before := map[int]*bitset.Set{}
+	for node, free := range cores { // order does not matter: each node by itself
+		busy := pr.holdings.busyCores(node)
+		before[node] = busy.Clone()
+		free.Subtract(pr.keptOn(node, on[node]))
+		busy.Subtract(free)
 	}
 	return before
 }
@@ -136,10 +139,11 @@ func (pr *preemptor) resume() {
 		return
 	}
 	var parked []*Hold
+	seen := map[job.ID]bool{}
 	for i := range pr.view.Nodes {
 		for k := range pr.view.Nodes[i].Holds {
-			if h := &pr.view.Nodes[i].Holds[k]; h.Parked && !slices.ContainsFunc(parked, func(o *Hold) bool { return o.Job == h.Job }) {
-				parked = append(parked, h)
+			if h := &pr.view.Nodes[i].Holds[k]; h.Parked && !seen[h.Job] {
+				parked, seen[h.Job] = append(parked, h), true
 			}
 		}
 	}
@@ -155,21 +159,26 @@ func (pr *preemptor) resume() {
 	slices.SortStableFunc(parked, func(a, b *Hold) int {
 		return cmp.Or(cmp.Compare(rank(b), rank(a)), cmp.Compare(pr.view.tier(pr.view.partition(b.Partition)), pr.view.tier(pr.view.partition(a.Partition))), cmp.Compare(a.Job, b.Job))
 	})
-	var starts []job.Allocation
+	starts := map[job.NodeID][]*job.Allocation{}
+	note := func(a *job.Allocation) {
+		for i := range a.Nodes {
+			starts[a.Nodes[i].Node] = append(starts[a.Nodes[i].Node], a)
+		}
+	}
 	for i := range pr.plan.Starts {
-		starts = append(starts, pr.plan.Starts[i].Alloc)
+		note(&pr.plan.Starts[i].Alloc)
 	}
 	for _, h := range parked {
 		if h.Of.State != job.Suspended || h.Of.Cancel != nil || h.Of.Alloc.Halted || pr.preempted[cmp.Or(h.Of.Het.Leader, h.Job)] || pr.inTheWay(h.Of, starts) {
 			continue
 		}
 		pr.plan.Resume = append(pr.plan.Resume, h.Job)
-		starts = append(starts, *h.Of.Alloc)
+		note(h.Of.Alloc)
 	}
 }
 
 // inTheWay tells whether somebody runs on the cores of a suspended job, or is about to.
-func (pr *preemptor) inTheWay(j *job.Job, starts []job.Allocation) bool {
+func (pr *preemptor) inTheWay(j *job.Job, starts map[job.NodeID][]*job.Allocation) bool {
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		at, known := pr.placeOf(s.Node)
@@ -187,10 +196,8 @@ func (pr *preemptor) inTheWay(j *job.Job, starts []job.Allocation) bool {
 				return true
 			}
 		}
-		for k := range starts {
-			if meets(&starts[k]) {
-				return true
-			}
+		if slices.ContainsFunc(starts[s.Node], meets) {
+			return true
 		}
 	}
 	return false

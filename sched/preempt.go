@@ -11,9 +11,6 @@ import (
 	"muster/sched/limits"
 )
 
-// maxVictims bounds how many running jobs one waiting job may preempt.
-const maxVictims = 2048
-
 // victim is a running job that may have to make room: a plain one, or all
 // components of a heterogeneous one, which go together.
 type victim struct {
@@ -337,6 +334,7 @@ func (pr *preemptor) inAny(s *several, search func(waiter, *spot) (spot, bool)) 
 // -1 takes it again.
 func (pr *preemptor) release(list []*victim, sign int) {
 	var several []int
+	var on map[int][]*victim // by each of these nodes
 	for _, v := range list {
 		pr.noteReleased(v, sign)
 		for k := range v.holds {
@@ -345,12 +343,15 @@ func (pr *preemptor) release(list []*victim, sign int) {
 				continue
 			}
 			pr.changeLine(h.node, v.ends, h.until, &h.room, sign)
-			if h.several && !slices.Contains(several, h.node) {
-				several = append(several, h.node)
+			if h.several {
+				if on[h.node] == nil {
+					several = append(several, h.node)
+				}
+				put(&on, h.node, append(on[h.node], v))
 			}
 		}
 	}
 	for _, node := range several {
-		pr.releaseCores(node, list, sign)
+		pr.releaseCores(node, on[node], sign)
 	}
 }

@@ -306,3 +306,20 @@ func TestSuspendedJobsGoOn(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobPreemptsThousands(t *testing.T) {
+	const nodes, cores = 140, 16
+	for _, mode := range []partition.PreemptMode{partition.PreemptRequeue, partition.PreemptSuspend} {
+		w := newWorld(nodes, cores)
+		byQOS(w, mode)
+		for range nodes * cores {
+			w.submit(of("low", 1))
+		}
+		w.apply(w.plan())
+		const tasks = (nodes - 1) * cores
+		w.submit(func(j *job.Job) { ask(tasks, 60)(j); j.QOS = "high" })
+		if n := len(w.plan().Preempt); n != tasks {
+			t.Errorf("%v: %d victims, want %d", mode, n, tasks)
+		}
+	}
+}

@@ -193,13 +193,13 @@ func (t *trial) onYielding(nodes []yielding) *trial {
 	return &try
 }
 
-// on lists the preemptable jobs that may have to go from some nodes, at most maxVictims: those who
+// on lists the preemptable jobs that may have to go from some nodes: those who
 // suffice there by themselves come first, node by node. With the first of them a job of the
 // trial has as many nodes as it needs.
 func (r *preemptable) on(nodes []yielding, t *trial) (all []*victim, first int) {
 	seen := map[*victim]bool{}
 	add := func(v *victim) {
-		if !seen[v] && !v.gone && len(all) < maxVictims {
+		if !seen[v] && !v.gone {
 			seen[v] = true
 			all = append(all, v)
 		}
