@@ -60,8 +60,8 @@ type attempt struct {
 	staged *ready // its data is here
 	called bool   // and on all its other nodes
 
-	// graceEnds is when SIGKILL follows the SIGTERM that it got; zero: it got none.
-	graceEnds time.Time
+	// graceEnds is when SIGKILL follows the SIGTERM that it got; nil: it got none. It is read beside the loop.
+	graceEnds atomic.Pointer[time.Time]
 
 	next   func()      // goes on with the end when the line is in the output
 	count  countdown   // to the time limit
@@ -131,9 +131,8 @@ func (n *Node) armLimit(ctx context.Context, a *attempt, endMS int64) {
 // end begins the end of an attempt: the line in its output, SIGCONT and SIGTERM
 // to all its processes, SIGKILL after KillWait.
 func (n *Node) end(ctx context.Context, a *attempt, e *pb.Ending) {
-	if a.inGrace() && e.GraceS == 0 && !e.Now { // the job has ended before its grace time; tasks keep theirs
-		a.ending = e
-		n.finishIfIdle(ctx, a)
+	if a.inGrace() && e.GraceS == 0 && !e.Now {
+		n.endInGrace(ctx, a, e)
 		return
 	}
 	if a.ending != nil && !(e.Now && !a.ending.Now) {
@@ -183,6 +182,45 @@ func (n *Node) end(ctx context.Context, a *attempt, e *pb.Ending) {
 	n.client.Note(&shepherd.Note{Key: a.key, Text: steps.EndLine(a.launch, fmt.Sprintf("JOB %d", a.key.Job), n.cfg.Name, e, n.leaderNow())})
 }
 
+// endInGrace takes in that a job has ended before its grace time is over. If it did so by itself, its tasks
+// keep that time. If somebody has ended it, they get a new notice and KillWait at most.
+func (n *Node) endInGrace(ctx context.Context, a *attempt, e *pb.Ending) {
+	cancelled := e.Why != a.ending.Why
+	a.ending = e
+	if cancelled && a.graceLeft() > n.goes.killWait {
+		if a.state == finishing {
+			a.graceEnds.Store(new(time.Now().Add(n.goes.killWait))) // afterGrace waits for it
+			return
+		}
+		n.killAfterNotice(ctx, a)
+	}
+	n.finishIfIdle(ctx, a)
+}
+
+// killAfterNotice gives the processes of an attempt notice, and kills them when their time to go is over.
+func (n *Node) killAfterNotice(ctx context.Context, a *attempt) {
+	if a.kill != nil {
+		a.kill.Stop()
+	}
+	n.giveNotice(a)
+	a.graceEnds.Store(new(time.Now().Add(n.patience(a.ending))))
+	a.kill = n.after(ctx, a, n.patience(a.ending), func() {
+		if a.state == holding {
+			n.finish(ctx, a, a.held())
+		} else {
+			n.killAll(ctx, a)
+		}
+	})
+}
+
+// graceLeft is the time until SIGKILL follows the notice; not above 0 if there was none.
+func (a *attempt) graceLeft() time.Duration {
+	if end := a.graceEnds.Load(); end != nil {
+		return time.Until(*end)
+	}
+	return 0
+}
+
 // endHolding begins the end of an attempt of which only steps run here.
 func (n *Node) endHolding(ctx context.Context, a *attempt, first bool) {
 	if a.ending.Now || !n.steps.HasTasks(a.key) && !a.inGrace() || n.standsStill(a) {
@@ -194,12 +232,7 @@ func (n *Node) endHolding(ctx context.Context, a *attempt, first bool) {
 	}
 	n.steps.SayEnding(a.key, a.ending)
 	n.thaw(a)
-	n.giveNotice(a)
-	a.kill = n.after(ctx, a, n.patience(a.ending), func() {
-		if a.state == holding {
-			n.finish(ctx, a, a.held())
-		}
-	})
+	n.killAfterNotice(ctx, a)
 }
 
 // leads tells whether this node is the one that ends the attempt at its limit:
@@ -234,12 +267,9 @@ func (n *Node) strike(ctx context.Context, a *attempt) {
 		return
 	}
 	n.thaw(a)
-	if a.kill != nil {
-		return
+	if a.kill == nil {
+		n.killAfterNotice(ctx, a)
 	}
-	n.giveNotice(a)
-	a.graceEnds = time.Now().Add(n.patience(a.ending))
-	a.kill = n.after(ctx, a, n.patience(a.ending), func() { n.killAll(ctx, a) })
 }
 
 // standsStill tells whether the processes of an attempt that is ended take no signal but

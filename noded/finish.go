@@ -82,6 +82,9 @@ func (n *Node) scriptEnded(ctx context.Context, a *attempt, o *outcome) {
 // once.
 func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 	a.stopTimers()
+	if a.state == holding {
+		a.graceEnds.Store(nil) // only what a script has left is waited for
+	}
 	a.state = finishing
 	if o.failed {
 		a.failure = o.detail
@@ -155,12 +158,12 @@ const lastStepTime = time.Second
 // afterGrace runs f beside the loop. Where an attempt was told to end, what its script has left
 // has as long for that as the script had: srun, say, tells how the tasks end.
 func (n *Node) afterGrace(ctx context.Context, a *attempt, f func()) {
-	until, said := a.graceEnds, time.Now().Add(lastStepTime)
+	said := time.Now().Add(lastStepTime)
 	waits := func() bool {
-		if now := time.Now(); now.Before(until) {
+		if a.graceLeft() > 0 {
 			left, err := a.box.PIDs()
 			return err == nil && len(left) > 0
-		} else if now.After(said) {
+		} else if time.Now().After(said) {
 			return false
 		}
 		return n.steps.HasSteps(a.key)

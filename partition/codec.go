@@ -295,6 +295,7 @@ func (r *Reservation) Code(c *wire.Coder) {
 	wire.Int(c, 20, &r.Float)
 	wire.Slice(c, 21, &r.Gres)
 	wire.Uint(c, 22, &r.MaxStartDelay)
+	wire.Int(c, 23, &r.Shift)
 }
 
 // Code implements wire.Message.

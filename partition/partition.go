@@ -184,6 +184,8 @@ type Reservation struct {
 	Float      job.Time // ms from any moment to its start, which never comes (TIME_FLOAT); 0: it starts at Start
 	// MaxStartDelay is for how many seconds jobs that borrow its nodes may keep its own waiting; 0: it lends none.
 	MaxStartDelay uint32
+	// Shift is by how many ms the clock is past the usual time of day at Start, since daylight saving skips that.
+	Shift job.Time
 }
 
 // License is a kind of licence that the cluster counts.

@@ -79,6 +79,7 @@ func (e *End) Code(c *wire.Coder) {
 	c.String(5, &e.Detail)
 	wire.OptUint(c, 6, &e.Attempt)
 	wire.Uint(c, 7, &e.Grace)
+	c.Bool(8, &e.EvenInGrace)
 }
 
 // Code implements wire.Message.

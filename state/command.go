@@ -150,6 +150,8 @@ type End struct {
 	Detail  string
 	Attempt *uint32 // only if the job is at this attempt (the controller's own ends)
 	Grace   uint32  // seconds between the notice to running ones and SIGKILL; 0: KillWait
+	// EvenInGrace: a job in its grace time ends now, too. Without it the end that was asked for first stands.
+	EvenInGrace bool
 }
 
 // Update replaces parts of a job; what is nil stays.

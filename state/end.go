@@ -55,9 +55,10 @@ func (m *Machine) endOne(r *jobRow, c *End) *Skip {
 }
 
 // wish sets the committed wish for the end of a running attempt. The first one
-// stands, but a plain end takes a requeue off one that would be requeued.
+// stands, but a plain end takes a requeue off one that would be requeued, and may cut a grace time.
 func (m *Machine) wish(r *jobRow, c *End) {
-	if old := r.Cancel; old != nil && (old.Flags&requeueFlags == 0 || c.Flags&requeueFlags != 0) {
+	cuts := c.EvenInGrace && r.InGrace()
+	if old := r.Cancel; old != nil && !cuts && (old.Flags&requeueFlags == 0 || c.Flags&requeueFlags != 0) {
 		return
 	}
 	r.Cancel = &job.Cancel{By: m.by.UID, At: m.work.now, To: c.To, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}

@@ -14,7 +14,8 @@ import (
 //	2: QOSTier in the Priority of Configure
 //	3: UserTop there, and Roles in the Gres of its nodes; Nice of Reprioritize; Limit of Promise;
 //	   MaxStartDelay of Reservation; EvenInGrace of StepCreate, and Ports of its Step; Ports in the Programs of Configure
-const Fields = 3
+//	4: Shift of Reservation; EvenInGrace of End
+const Fields = 4
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
 func LeaveOut(e Envelope, known uint32) Envelope {
@@ -26,7 +27,11 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		if known >= 1 {
 			return e
 		}
-	case KindConfigure, KindReprioritize, KindPromise, KindReservation, KindStep:
+	case KindConfigure, KindReprioritize, KindPromise, KindStep:
+		if known >= 3 {
+			return e
+		}
+	case KindReservation, KindEnd:
 	default:
 		return e
 	}
@@ -42,7 +47,11 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 			c.List[i].SetNice, c.List[i].Nice = false, 0
 		}
 	case *Reservation:
-		c.Value.MaxStartDelay = 0
+		if c.Value.Shift = 0; known < 3 {
+			c.Value.MaxStartDelay = 0
+		}
+	case *End:
+		c.EvenInGrace = false
 	case *Promise:
 		for i := range c.Set {
 			c.Set[i].Limit = 0

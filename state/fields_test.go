@@ -54,3 +54,16 @@ func TestOnlyNewerFieldsAreLeftOut(t *testing.T) {
 		}
 	}
 }
+
+func TestGeneration3KeepsItsFields(t *testing.T) {
+	for _, x := range []struct{ full, older Command }{
+		{&Reservation{Value: partition.Reservation{MaxStartDelay: 60, Shift: 1}}, &Reservation{Value: partition.Reservation{MaxStartDelay: 60}}},
+		{&End{EvenInGrace: true}, &End{}},
+		{&StepCreate{EvenInGrace: true}, &StepCreate{EvenInGrace: true}},
+	} {
+		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		if got := LeaveOut(full, 3); !reflect.DeepEqual(got, older) {
+			t.Errorf("%T: %x, want %x", x.full, got.Body, older.Body)
+		}
+	}
+}

@@ -17,17 +17,19 @@ import (
 	"muster/test/calls"
 )
 
+// zonedFile takes the time zone.
+const zonedFile = "time_zone = %q\n[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = 100\n[[partition]]\nname = \"main\"\n"
+
 // Admission, planner and state go through nine days and a change of daylight saving, hour by hour. Jobs of
 // the reservation start at 8 on its days, and one that is longer than the time between never does.
 func TestJobsFollowARecurringReservation(t *testing.T) {
-	const file = "time_zone = \"Europe/Berlin\"\n[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = 100\n[[partition]]\nname = \"main\"\n"
 	zone, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Skip("this machine has no tzdata: ", err)
 	}
 	for _, friday := range []time.Time{time.Date(2037, 3, 27, 8, 0, 0, 0, zone), time.Date(2037, 10, 23, 8, 0, 0, 0, zone)} {
 		for flag, days := range map[string][]int{"DAILY": {0, 1, 2, 3, 4, 5, 6, 7, 8}, "WEEKLY": {0, 7}, "WEEKDAY": {0, 3, 4, 5, 6, 7}} {
-			c := calls.OfFile(t, file, admit.Methods(), reservation.Methods())
+			c := calls.OfFile(t, fmt.Sprintf(zonedFile, zone), admit.Methods(), reservation.Methods())
 			c.Time = job.TimeOf(friday.Add(-time.Hour))
 			if _, err := c.Reserve(t, "create", "r", "Nodes=n1", "Users=-root", "Duration=60", "Flags="+flag, fmt.Sprint("StartTime=", friday.Unix())); err != nil {
 				t.Fatal(err)
@@ -76,4 +78,32 @@ func startsAt(t *testing.T, c *calls.Core, now job.Time) (started bool) {
 		}
 	}
 	return started
+}
+
+func TestAReservationInTheSkippedHourIsLateOnce(t *testing.T) {
+	for name, want := range map[string][]string{
+		"Europe/Berlin":    {"2037-03-28 02:30:00", "2037-03-29 03:30:00", "2037-03-30 02:30:00"},
+		"America/New_York": {"2037-03-07 02:30:00", "2037-03-08 03:30:00", "2037-03-09 02:30:00"},
+		"America/Havana":   {"2037-03-07 00:30:00", "2037-03-08 01:30:00", "2037-03-09 00:30:00"},
+	} {
+		zone, err := time.LoadLocation(name)
+		if err != nil {
+			t.Skip("this machine has no tzdata: ", err)
+		}
+		first, err := time.ParseInLocation(time.DateTime, want[0], zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := calls.OfFile(t, fmt.Sprintf(zonedFile, name), reservation.Methods())
+		if _, err := c.Reserve(t, "create", "r", "Nodes=n1", "Users=-root", "Duration=60", "Flags=DAILY", fmt.Sprint("StartTime=", first.Unix())); err != nil {
+			t.Fatal(err)
+		}
+		for _, start := range want {
+			r := c.Root().Reservation("r")
+			if got := r.Start.Std().In(zone).Format(time.DateTime); got != start {
+				t.Errorf("%s: it begins at %s, want %s", name, got, start)
+			}
+			startsAt(t, c, r.End)
+		}
+	}
 }

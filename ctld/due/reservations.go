@@ -56,14 +56,12 @@ func (v *reserving) over(root *state.Root, r *partition.Reservation, now job.Tim
 	}
 	next := *r
 	for next.End <= now {
-		start, ok := reservation.NextOccurrence(r, next.Start, zone)
-		if !ok {
+		if !reservation.Advance(&next, zone) {
 			if reservation.InUse(root, r.Name) {
 				return nil
 			}
 			return []state.Command{&state.Reservation{Delete: true, Value: *r}}
 		}
-		next.Start, next.End = start, start+(r.End-r.Start)
 	}
 	return []state.Command{&state.Reservation{Value: next}}
 }

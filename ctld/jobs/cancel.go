@@ -179,7 +179,7 @@ func (c *canceller) mayTouch(records []*job.Job) bool {
 
 // end cancels all jobs that were chosen in one command.
 func (c *canceller) end(ctx context.Context) error {
-	cmd := &state.End{To: job.Cancelled}
+	cmd := &state.End{To: job.Cancelled, EvenInGrace: true}
 	if slices.ContainsFunc(c.doomed, func(d doomed) bool { return d.step != nil && *d.step != job.BatchStep }) {
 		if err := c.noteSignal(ctx, 9); err != nil {
 			return err

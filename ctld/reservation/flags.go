@@ -108,14 +108,15 @@ func (u *reservationUpdate) sortFlags() {
 	slices.SortStableFunc(u.value.Flags, func(a, b string) int { return place(a) - place(b) })
 }
 
-// NextOccurrence is when a recurring reservation begins after a start, at the same
-// time of day in the cluster's zone; false: it does not recur.
-func NextOccurrence(r *partition.Reservation, start job.Time, zone *time.Location) (job.Time, bool) {
-	t := start.Std().In(zone)
+// Advance moves a recurring reservation to its next occurrence, at the same time of day in the cluster's
+// zone; false: it does not recur. On a day whose clocks skip that time it is later by what they skip.
+func Advance(r *partition.Reservation, zone *time.Location) bool {
+	t := (wallClock(r.Start, zone) - r.Shift).Std().UTC()
 	weekend := func(d time.Weekday) bool { return d == time.Saturday || d == time.Sunday }
 	switch {
 	case r.Has(partition.Hourly):
-		return start.Add(time.Hour), true
+		r.Start, r.End, r.Shift = r.Start.Add(time.Hour), r.End.Add(time.Hour), 0
+		return true
 	case r.Has(partition.Daily):
 		t = t.AddDate(0, 0, 1)
 	case r.Has(partition.Weekly):
@@ -129,9 +130,19 @@ func NextOccurrence(r *partition.Reservation, start job.Time, zone *time.Locatio
 			t = t.AddDate(0, 0, 1)
 		}
 	default:
-		return 0, false
+		return false
 	}
-	return job.TimeOf(t), true
+	usual := job.TimeOf(t)
+	start := job.TimeOf(time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone))
+	start += max(0, usual-wallClock(start, zone)) // time.Date may answer with a moment before the gap
+	r.Start, r.End, r.Shift = start, start+(r.End-r.Start), wallClock(start, zone)-usual
+	return true
+}
+
+// wallClock is what the clocks of a zone show at a moment, read as if it were UTC.
+func wallClock(at job.Time, zone *time.Location) job.Time {
+	_, seconds := at.Std().In(zone).Zone()
+	return at + job.Time(seconds)*1000
 }
 
 // skip passes over the next occurrence of a recurring reservation, or over what is
@@ -141,11 +152,8 @@ func (u *reservationUpdate) skip() error {
 	if err != nil {
 		return api.Errorf(api.ErrUnavailable, "the cluster's time zone is not known on this controller: %v", err)
 	}
-	v := &u.value
-	start, ok := NextOccurrence(v, v.Start, zone)
-	if !ok {
+	if !Advance(&u.value, zone) {
 		return api.Invalid(u.prefix + "Reservation given is not skipable, try deleting instead")
 	}
-	v.Start, v.End = start, start+(v.End-v.Start)
 	return nil
 }

@@ -170,7 +170,7 @@ func (u *reservationUpdate) set(f api.Pair) error {
 			if u.duration == 0 && v.End != 0 && v.Start != 0 {
 				v.End += t - v.Start // an update moves the whole
 			}
-			v.Start = t
+			v.Start, v.Shift = t, 0
 		} else {
 			v.End = t
 		}

@@ -63,6 +63,8 @@ func TestStepsOfACancelledJobMayEnd(t *testing.T) {
 func TestStepsInAGraceTime(t *testing.T) {
 	s := &site{t: t, dir: t.TempDir()}
 	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", `
+[timers]
+kill_wait = "1s"
 [policy]
 preempt = "partition_prio"
 preempt_mode = "CANCEL"
@@ -87,6 +89,18 @@ srun echo saved
 	s.awaitRecord(s.submit("-N2", "-p", "high", "--wrap", "true"), "COMPLETED|0:0")
 	if out := s.read("out"); strings.Count(out, "saved\n") != 4 || strings.Contains(out, "forcing job termination") {
 		t.Errorf("want two steps of two tasks, and no srun that ends its own; the output is\n%s", out)
+	}
+
+	// scancel cuts the grace time, on the node of the script and on the other.
+	deaf := s.script("deaf.sh", "#!/bin/sh\ntrap 'touch warned$SLURM_PROCID' TERM\ntouch up$SLURM_PROCID\nwhile :; do sleep 1000 & wait; done\n")
+	low := s.submit("-N2", "--wrap", "trap : TERM; srun "+deaf+"; sleep 1000")
+	s.await("both tasks", func() bool { return s.exists("up0") && s.exists("up1") })
+	high := s.submit("-N2", "-p", "high", "--wrap", "true")
+	s.await("the notice", func() bool { return s.exists("warned0") && s.exists("warned1") })
+	s.Good(s.dir, "scancel", low)
+	s.awaitRecord(high, "COMPLETED|0:0")
+	if state := s.Good(s.dir, "sacct", "-nXP", "-j", low, "-o", "state"); !strings.HasPrefix(state, "CANCELLED") {
+		t.Errorf("cancelled in its grace time, it is %s", state)
 	}
 }
 
