@@ -249,6 +249,9 @@ func (n *Need) TotalTasks(nodes int) int {
 type Take struct {
 	Tasks, CPUs int
 	Room
+	// Booked are the GPUs that a planned start is to have, or have shards of, on a node with shards: a bit for
+	// each place in Shards.GPUs. 0: it names none.
+	Booked uint64
 }
 
 // Cost is what t tasks take of a host. extra is what the node gives towards the

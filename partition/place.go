@@ -23,7 +23,7 @@ type Placed struct {
 	At int
 	Take
 	Beside *bitset.Set // cores of others that the job has besides those of Take
-	Shards *bitset.Set // those among which the job gets its shards; nil: all that are free
+	Shards *bitset.Set // those among which the job gets its shards, or whose GPUs; nil: all that are free
 }
 
 // Placer chooses nodes for jobs. It keeps its working memory between calls and

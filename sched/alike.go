@@ -20,8 +20,8 @@ func (t *trial) takesAlike() bool {
 		return false
 	}
 	for h := range t.hosts {
-		if len(n.Gres.Node) > 0 && len(h.GPUs) > 1 {
-			return false // it may be of one kind
+		if len(n.Gres.Node) > 0 && (len(h.GPUs) > 1 || h.ShardKind() >= 0) {
+			return false // it may be of one kind, or booked for shards
 		}
 	}
 	return true

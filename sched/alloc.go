@@ -128,6 +128,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 			case n.BoundKind(h, &p.Take):
 				d.Index, sockets = hd.gpusOnSockets(n, p, w)
 			default:
+				w.Free = offeredGPUs(h, p, k, free)
 				d.Index = kind.Layout.Choose(&w)
 			}
 			if d.Index == nil {
@@ -245,6 +246,7 @@ func (hd *holdings) heldDevices(node int) []*bitset.Set {
 
 // occupy notes the cores and devices of a start as held.
 func (hd *holdings) occupy(s *spot, a *job.Allocation) {
+	hd.book(s, 1, false)                                                                                   // what it was promised it now holds
 	capped := slices.ContainsFunc(hd.view.Partitions, func(p Partition) bool { return p.MaxCPUsNode > 0 }) // else nobody asks for partCores
 	for i := range a.Nodes {
 		at := s.placed[i].At

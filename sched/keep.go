@@ -37,7 +37,7 @@ func (c *cycle) unpinned(e *entry, p *pin) {
 // one learns of it.
 func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 	id, x := e.id, e.lane
-	if !e.clear || e.array || e.state != nil || p.part != e.part() || p.start <= c.now || len(p.kept) != 1 || !x.open ||
+	if !e.clear || e.array || e.state != nil || p.part != e.part() || p.start <= c.now || len(p.kept) != 1 || !x.open || c.sharded && c.takesShards(&p.kept[0]) ||
 		c.magnetic || c.view.preempts() || c.view.balanced() || !c.mayPlan() || !c.spent() && c.wouldBetter(id) {
 		return false
 	}
@@ -380,7 +380,7 @@ func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
 	if t.shortest != 0 && s.limit < t.limit {
 		p.Limit = s.limit
 	}
-	if c.promises != nil {
+	if c.promises != nil && !(c.sharded && c.takesShards(s)) { // it may name other GPUs than before
 		p.Nodes = c.promises.find(id).nodesOf(s)
 	}
 	if p.Nodes == nil {

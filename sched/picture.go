@@ -77,6 +77,9 @@ func (k *keptPicture) follow(f *finder, s *spot, sign int) {
 
 // hold changes the kept picture alone.
 func (k *keptPicture) hold(f *finder, s *spot, sign int) {
+	if f.sharded {
+		f.holdings.book(s, sign, true)
+	}
 	if f.grid != nil {
 		f.grid.catchUp(f)
 	}

@@ -255,7 +255,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	if why = c.outOfTurn(t, s); why.Reason != job.ReasonNone {
 		return why, false
 	}
-	if t.need.Shards() && s.placed[0].Shards == nil { // the room of a promise, which names no GPU
+	if c.sharded {
 		c.offerShards(t, s)
 	}
 	a, named := c.holdings.allocation(t, s)

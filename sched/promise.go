@@ -322,7 +322,7 @@ func (f *finder) free(t *trial, s *spot) bool {
 		if f.sharded && t.need.Shards() && !t.need.Whole && f.view.Nodes[p.At].Host.ShardKind() >= 0 {
 			f.onOneGPU(t, p.At, s.start, s.end, &room)
 		}
-		if !holds(&room, &p.Room, t.need.Track) {
+		if !holds(&room, &p.Room, t.need.Track) || p.Booked != 0 && !f.bookedFree(s, p) {
 			return false
 		}
 		if t.need.SocketBound() && !t.need.FitsSockets(f.view.Nodes[p.At].Host, f.socketRoom(t, p.At, s.start), &p.Take) {

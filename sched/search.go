@@ -48,7 +48,7 @@ func (f *finder) at(t *trial, start job.Time, limit job.Minutes, ignoreResv bool
 	if ok && start > f.now && t.need.SocketBound() {
 		f.guardSockets(t, &s)
 	}
-	if ok && start <= f.now && t.need.Shards() {
+	if ok && start <= f.now && f.sharded {
 		f.offerShards(t, &s)
 	}
 	return s, ok
@@ -226,8 +226,11 @@ func (f *finder) nodeReady(t *trial, node int, from, length job.Time) job.Time {
 // takeFree changes the free picture alone.
 func (f *finder) takeFree(s *spot, sign int) {
 	f.taken++
-	if f.sharded && s.start > f.now {
-		f.book(s, sign)
+	if f.sharded {
+		if sign < 0 && s.start > f.now {
+			f.nameGPUs(s)
+		}
+		f.holdings.book(s, sign, false)
 	}
 	for i := range s.placed {
 		p := &s.placed[i]

@@ -78,20 +78,49 @@ func (f *finder) onOneGPU(t *trial, node int, from, to job.Time, free *partition
 	free.Devices[h.ShardKind()] = min(free.Devices[h.ShardKind()], int64(most))
 }
 
-// offerShards notes on each node of a spot that starts now which shards it may get.
+// takesShards tells whether a spot has shards, or GPUs that are cut into some.
+func (f *finder) takesShards(s *spot) bool {
+	return slices.ContainsFunc(s.placed, func(p partition.Placed) bool { return f.view.shardsEach(&p) > 0 })
+}
+
+// offerShards notes on each node of a spot that starts now which shards it may get, or the GPUs of which,
+// unless that is noted.
 func (f *finder) offerShards(t *trial, s *spot) {
 	for i := range s.placed {
-		p := &s.placed[i]
-		h := f.view.Nodes[p.At].Host
-		shards := &h.Shards
-		p.Shards = &bitset.Set{}
-		for gpu := range shards.GPUs {
-			enough := t.need.Whole || int64(f.shardsFree(p.At, gpu, s.start, s.end)) >= p.Devices[h.ShardKind()]
-			if enough && f.mayShare(t, p.At, gpu, s.end) {
-				p.Shards.AddRange(gpu*shards.Per, (gpu+1)*shards.Per)
-			}
+		if p := &s.placed[i]; p.Shards == nil && f.view.shardsEach(p) > 0 {
+			f.sparingPromises(func() bool { return f.offerShardsOn(t, s, p) })
 		}
 	}
+}
+
+// offerShardsOn does so for one node, and tells whether these are enough.
+func (f *finder) offerShardsOn(t *trial, s *spot, p *partition.Placed) bool {
+	h := f.view.Nodes[p.At].Host
+	p.Shards = &bitset.Set{}
+	for gpu := range h.Shards.GPUs {
+		enough := t.need.Whole || f.shardsFree(p.At, gpu, s.start, s.end) >= f.view.shardsEach(p)
+		if enough && f.mayShare(t, p.At, gpu, s.end) {
+			p.Shards.AddRange(gpu*h.Shards.Per, (gpu+1)*h.Shards.Per)
+		}
+	}
+	return int64(p.Shards.Len()) >= p.Devices[h.ShardKind()]
+}
+
+// offeredGPUs are those of the free devices of a kind that no planned start needs, if they suffice; else all.
+func offeredGPUs(h *partition.Host, p *partition.Placed, kind int, free *bitset.Set) *bitset.Set {
+	if p.Shards == nil || !slices.Contains(h.GPUs, kind) {
+		return free
+	}
+	offered := free.Clone()
+	for gpu, index := range h.Shards.GPUs {
+		if h.Shards.On(gpu, p.Shards) == 0 {
+			offered.Remove(index)
+		}
+	}
+	if int64(offered.Len()) < p.Devices[kind] {
+		return free
+	}
+	return offered
 }
 
 // shards chooses some of those that are free. It changes free.

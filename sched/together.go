@@ -210,6 +210,9 @@ func (c *cycle) allKept(p *pin) (spots []spot, stuck int) {
 			}
 			return nil, i
 		}
+		if c.sharded && p.start <= c.now {
+			c.offerShards(p.trials[i], &p.kept[i])
+		}
 		c.take(&p.kept[i], -1)
 		spots = append(spots, p.kept[i])
 	}

@@ -242,6 +242,8 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 	}
 	if x.Host.ShardKind() >= 0 && t.need.Shards() && !t.need.Whole {
 		f.onOneGPU(t, node, from, to, &x.Free)
+	} else if f.sharded && len(t.need.Gres.Node)+len(t.need.Gres.Task)+len(t.need.Gres.Job) > 0 {
+		f.onWholeGPUs(node, from, to, &x.Free)
 	}
 	if p := f.poolOf(t); p.hasParts() {
 		p.lend(node, &x.Free)

@@ -171,7 +171,7 @@ func (f *finder) lastEndBeside(t *trial) job.Time {
 // outOfTurn is the reason of a job that has found room, and would keep one ahead of it waiting.
 func (c *cycle) outOfTurn(t *trial, s *spot) Why {
 	for i := range c.turns {
-		if x := &c.turns[i]; x.isIn(t) && s.end > x.until || s.end > c.horizon() && x.isJoinedBy(s) {
+		if x := &c.turns[i]; x.isIn(t) && s.end > x.until || s.end > c.horizon() && x.isJoinedBy(t, s) {
 			return Why{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, waits for running jobs to end, and it could outlast them", x.job)}
 		}
 	}
@@ -180,10 +180,10 @@ func (c *cycle) outOfTurn(t *trial, s *spot) Why {
 
 // isJoinedBy tells whether a start shares cores or a GPU with running jobs where these are claimed. Lines do
 // not keep it from that: it takes nothing that is free.
-func (x *turn) isJoinedBy(s *spot) bool {
+func (x *turn) isJoinedBy(t *trial, s *spot) bool {
 	return slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
 		cores := p.Cores == 0 || !p.Beside.Empty()
-		return (cores || p.Shards != nil) && slices.ContainsFunc(x.claim, func(q partition.Placed) bool {
+		return (cores || t.need.Shards()) && slices.ContainsFunc(x.claim, func(q partition.Placed) bool {
 			return q.At == p.At && (cores || len(q.Devices) > 0 && slices.Max(q.Devices) > 0)
 		})
 	})

@@ -14,7 +14,7 @@ import (
 //	2: QOSTier in the Priority of Configure
 //	3: UserTop there, and Roles in the Gres of its nodes; Nice of Reprioritize; Limit of Promise;
 //	   MaxStartDelay of Reservation; EvenInGrace of StepCreate, and Ports of its Step; Ports in the Programs of Configure
-//	4: Shift of Reservation; EvenInGrace of End
+//	4: Shift of Reservation; EvenInGrace of End; Booked in the nodes of Promise
 const Fields = 4
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
@@ -27,11 +27,11 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		if known >= 1 {
 			return e
 		}
-	case KindConfigure, KindReprioritize, KindPromise, KindStep:
+	case KindConfigure, KindReprioritize, KindStep:
 		if known >= 3 {
 			return e
 		}
-	case KindReservation, KindEnd:
+	case KindReservation, KindEnd, KindPromise:
 	default:
 		return e
 	}
@@ -54,7 +54,7 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		c.EvenInGrace = false
 	case *Promise:
 		for i := range c.Set {
-			c.Set[i].Limit = 0
+			c.Set[i].leaveOut(known)
 		}
 	case *StepCreate:
 		c.EvenInGrace, c.Step.Ports = false, job.Ports{}
@@ -85,5 +85,14 @@ func (c *Configure) leaveOut(known uint32) {
 	c.Cluster.Programs.Ports = job.Ports{}
 	for i := range c.Cluster.Nodes {
 		c.Cluster.Nodes[i].Gres.Roles = nil
+	}
+}
+
+func (p *Planned) leaveOut(known uint32) {
+	if known < 3 {
+		p.Limit = 0
+	}
+	for i := range p.Nodes {
+		p.Nodes[i].Booked = 0
 	}
 }

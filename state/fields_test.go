@@ -58,6 +58,7 @@ func TestOnlyNewerFieldsAreLeftOut(t *testing.T) {
 func TestGeneration3KeepsItsFields(t *testing.T) {
 	for _, x := range []struct{ full, older Command }{
 		{&Reservation{Value: partition.Reservation{MaxStartDelay: 60, Shift: 1}}, &Reservation{Value: partition.Reservation{MaxStartDelay: 60}}},
+		{&Promise{Set: []Planned{{Limit: 5, Nodes: []PlannedShare{{Node: 1, Booked: 2}}}}}, &Promise{Set: []Planned{{Limit: 5, Nodes: []PlannedShare{{Node: 1}}}}}},
 		{&End{EvenInGrace: true}, &End{}},
 		{&StepCreate{EvenInGrace: true}, &StepCreate{EvenInGrace: true}},
 	} {

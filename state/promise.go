@@ -46,6 +46,7 @@ type PlannedShare struct {
 	Cores    uint32
 	MemoryMB uint64
 	Devices  []uint64 // by the kinds of the node
+	Booked   uint64   // see partition.Take
 }
 
 // Delayed is a promise that cannot be kept, for a cause outside the planner. To
@@ -91,6 +92,7 @@ func (s *PlannedShare) Code(c *wire.Coder) {
 	wire.Uint(c, 4, &s.Cores)
 	c.Uint64(5, &s.MemoryMB)
 	wire.Ints(c, 6, &s.Devices)
+	c.Uint64(7, &s.Booked)
 }
 
 // Code implements wire.Message.

@@ -127,6 +127,7 @@ func (f *Feed) promise(root *state.Root) {
 
 func promisedOn(s *state.PlannedShare) sched.PromisedNode {
 	n := sched.PromisedNode{Node: s.Node}
+	n.Booked = s.Booked
 	n.Tasks, n.CPUs, n.Cores, n.MemoryMB = int(s.Tasks), int(s.CPUs), int(s.Cores), int64(s.MemoryMB)
 	for _, d := range s.Devices {
 		n.Devices = append(n.Devices, int64(d))

@@ -121,17 +121,18 @@ func TestPreemptionFreesShardsOfOneGPU(t *testing.T) {
 	})
 }
 
-func TestAQueueWithShardsRunsToItsEnd(t *testing.T) {
-	for seed := range uint64(6) {
-		s, r := newPair(t, sharded), rand.New(rand.NewPCG(seed, 4))
-		s.budget.GridNodes = int(seed % 2)
-		for i := 0; i < 20 || s.Root().WaitingCount() > 0; i++ {
-			if i < 20 {
-				devices := []string{"shard:1", "shard:2", "shard:3", "shard:4", "gpu:1 nodelist=g1"}[r.IntN(5)]
-				s.enqueue(fmt.Sprint("gres=", devices, " time=", 1+r.IntN(9)))
+func TestAQueueWithShardsKeepsItsPromises(t *testing.T) {
+	const larger = "[[node]]\nnames = \"g2\"\ncpus = 16\nmemory = 8000\ngres = [\"gpu:4\", \"shard:16\"]\n"
+	asks := []string{"shard:1", "shard:2", "shard:3", "shard:4", "gpu:1", "gpu:2", "shard:2 nodes=2", "gpu:1 nodes=2"}
+	for seed := range uint64(8) {
+		s, r := newPair(t, sharded+larger), rand.New(rand.NewPCG(seed, 4))
+		s.budget.GridNodes, s.overtaking, s.quickFirst = int(seed%2), false, seed%4 > 1
+		for i := 0; i < 10 || s.Root().WaitingCount() > 0; i++ {
+			for k := 0; i < 10 && k < 3; k++ {
+				s.enqueue(fmt.Sprint("exclude=n[1-2] gres=", asks[r.IntN(len(asks))], " time=", 1+r.IntN(9)))
 			}
-			if s.minute(); i > 200 {
-				t.Fatalf("seed %d: %d jobs wait", seed, s.Root().WaitingCount())
+			if s.minute(); i > 200 || t.Failed() {
+				t.Fatalf("seed %d, minute %d: %d jobs wait", seed, i, s.Root().WaitingCount())
 			}
 		}
 	}

@@ -94,6 +94,7 @@ type site struct {
 	// overtaking: later jobs may go ahead, so that not all have a planned start, nor keep it.
 	overtaking bool
 	toTheLimit bool // no job ends early
+	quickFirst bool // each minute has a quick plan before the complete one
 	oneUser    bool // alice submits all jobs; else bob does every other
 }
 
@@ -178,6 +179,9 @@ func (s *site) minute() {
 		}
 	}
 	if s.Time/60_000%2 == 0 {
+		s.plan(true)
+	}
+	if s.quickFirst {
 		s.plan(true)
 	}
 	s.plan(false)
