@@ -68,7 +68,7 @@ func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
 
 // amounts is the allocation of a later start in counts alone: it names no cores or devices.
 func (v *View) amounts(t *trial, s *spot) job.Allocation {
-	a := job.Allocation{Partition: t.part.Name, Licenses: s.licenses}
+	a := job.Allocation{Partition: t.part.Name, Licenses: s.licenses, Nodes: make([]job.Share, 0, len(s.placed))}
 	for i := range s.placed {
 		p := &s.placed[i]
 		h := v.Nodes[p.At].Host

@@ -50,8 +50,11 @@ func (pr *preemptor) foresee(w waiter, planned *spot) (spot, bool) {
 		}
 		return ok
 	})
-	if chosen == nil || best.start >= before || !pr.withinLimits(w.job, w.trial, &best) {
+	if chosen == nil || best.start >= before {
 		return spot{}, false
+	}
+	if !pr.withinLimits(w.job, w.trial, &best) {
+		return pr.onFewer(w, &best, planned, pr.foresee)
 	}
 	pr.yield(chosen, &best, 1)
 	pr.notePreempted(slices.DeleteFunc(all, func(v *victim) bool {

@@ -63,8 +63,16 @@ func (c *cycle) narrowed(j *job.Job, t *trial, s *spot) *trial {
 		}
 		return c.ledger.Bars(&payer, &use, t.part.Name, 0).Is()
 	})
-	if most < t.least || most == len(s.placed) {
+	if most < t.least || most == len(s.placed) || most == int(t.class.Request.Size.MaxNodes) {
 		return nil
 	}
 	return c.onAtMost(t, most)
+}
+
+// onFewer repeats a search for victims on fewer nodes, if the job's limits have refused it a spot for that reason.
+func (pr *preemptor) onFewer(w waiter, refused, planned *spot, search func(waiter, *spot) (spot, bool)) (spot, bool) {
+	if w.trial = pr.narrowed(w.job, w.trial, refused); w.trial == nil {
+		return spot{}, false
+	}
+	return search(w, planned)
 }

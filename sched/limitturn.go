@@ -61,7 +61,7 @@ type payerTrial struct {
 // limitTurn is what a waiting job will need of its limits.
 type limitTurn struct {
 	*entry
-	wants    []limits.Run
+	wants    *limits.Want
 	from     job.Time         // it does not start before
 	forecast *limits.Forecast // nil: not needed yet
 }
@@ -114,12 +114,13 @@ func (c *cycle) outOfLimitTurn(runs []limits.Run) Why {
 	if len(c.limitTurns.noted) == 0 {
 		return Why{}
 	}
+	start := c.ledger.WantOf(runs)
 	for _, r := range runs {
 		for _, count := range c.sharedBy(r.Job, nil, r.Alloc.Partition) {
 			for _, turn := range c.turnsUnder(count) {
-				if no := c.delays(turn, runs); no.Is() {
+				if no := c.delays(turn, start); no.Is() {
 					return Why{no.Reason, fmt.Sprintf("it would delay job %d, which is ahead of it under the same limit (by then, with this job: %s)",
-						turn.wants[0].Job.ID, no.Detail)}
+						turn.wants.Runs[0].Job.ID, no.Detail)}
 				}
 			}
 		}
@@ -127,18 +128,18 @@ func (c *cycle) outOfLimitTurn(runs []limits.Run) Why {
 	return Why{}
 }
 
-// delays tells by which limit some runs would delay the job of a turn.
-func (c *cycle) delays(turn *limitTurn, runs []limits.Run) accounting.Refusal {
+// delays tells by which limit a start would delay the job of a turn.
+func (c *cycle) delays(turn *limitTurn, start *limits.Want) accounting.Refusal {
 	if turn.at == c.balancing.looking.at || turn.state != nil && turn.state.started {
 		return accounting.Refusal{}
 	}
 	if turn.forecast == nil {
-		if c.ledger.LetsBeside(turn.wants, runs) {
+		if c.ledger.LetsBeside(turn.wants, start) {
 			return accounting.Refusal{}
 		}
-		turn.forecast = c.ledger.Forecast(turn.wants, turn.from, c.endings())
+		turn.forecast = c.ledger.Forecast(turn.wants.Runs, turn.from, c.endings())
 	}
-	return turn.forecast.DelayedBy(runs)
+	return turn.forecast.DelayedBy(start.Runs)
 }
 
 // sharedBy names the counts that limit a job in a partition. Its payer may be nil.
@@ -202,7 +203,7 @@ func (c *cycle) turnOf(w *limitWaiter) *limitTurn {
 		return nil
 	}
 	put(&c.limitTurns.taken, owner, true)
-	turn := &limitTurn{entry: w.entry, wants: wants, from: c.now}
+	turn := &limitTurn{entry: w.entry, wants: c.ledger.WantOf(wants), from: c.now}
 	// Others may use the limit until its planned start only if that outlives their doing so (planUnderLimit).
 	if old, next := c.committed(j.ID), c.promiseOf(j.ID); old != nil && next != nil && w.state == nil && len(wants) == 1 {
 		turn.from = max(c.now, min(old.Start, next.Start))

@@ -29,6 +29,11 @@ func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) 
 			pr.holdings.busy[node] = busy
 		}
 		pr.yield(chosen, &s, -1)
+		if narrow := pr.narrowed(j, t, &s); narrow != nil {
+			if _, ok := pr.startOverParked(j, task, narrow, p); ok {
+				return Why{}, true
+			}
+		}
 		return why, false
 	}
 	pr.notePreempted(chosen)

@@ -225,8 +225,11 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 		before = planned.start
 	}
 	chosen, s, ok := pr.makeRoom(w.trial, pr.preemptableFor(w.job, w.trial, false), before)
-	if !ok || !pr.withinLimits(w.job, w.trial, &s) {
+	if !ok {
 		return spot{}, false
+	}
+	if !pr.withinLimits(w.job, w.trial, &s) {
+		return pr.onFewer(w, &s, planned, pr.preempt)
 	}
 	pr.yield(chosen, &s, 1)
 	for _, v := range chosen {

@@ -13,7 +13,7 @@ import (
 // the plan and takes the room that the components get; nil if that helps nothing.
 func (pr *preemptor) roomForAll(w *Waiting, trials []*trial, planned []spot) []spot {
 	for i, t := range trials {
-		if t.resv != nil || !pr.view.preempts() || i == 0 && !pr.mayGain(w.Parts[0].Job.QOS, t) {
+		if !t.mayPreempt() || !pr.view.preempts() || i == 0 && !pr.mayGain(w.Parts[0].Job.QOS, t) {
 			return nil
 		}
 	}

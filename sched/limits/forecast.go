@@ -118,15 +118,6 @@ func (l *Ledger) HoldsAll(runs []Run) accounting.Refusal {
 // Possible tells whether the limits would let some runs start together if nothing else ran.
 func (l *Ledger) Possible(runs []Run) bool { return !l.emptyTally(runs).refuses(runs, l.now).Is() }
 
-// LetsBeside tells whether the limits would still let some runs start now, after others have.
-func (l *Ledger) LetsBeside(runs, others []Run) bool {
-	t := l.tallyNow(runs)
-	for _, r := range others {
-		t = t.with(r, l.now)
-	}
-	return !t.refuses(runs, l.now).Is()
-}
-
 // Someday is when jobs without a time limit are taken to end: after all that have one.
 const Someday = job.Time(1) << 50
 

@@ -2,6 +2,7 @@ package limits
 
 import (
 	"math"
+	"slices"
 
 	"muster/accounting"
 	"muster/job"
@@ -98,4 +99,43 @@ func left(b accounting.Bound, held uint64) uint64 {
 		return 0
 	}
 	return most - held
+}
+
+// Want is what a job of one or more runs wants of its limits, summed up to be compared with many others.
+type Want struct {
+	Runs     []Run
+	sum      accounting.Use
+	counters *counters // nil: they do not tell all
+}
+
+// WantOf sums up the runs of a job.
+func (l *Ledger) WantOf(runs []Run) *Want {
+	w := &Want{Runs: runs}
+	for _, r := range runs {
+		use := accounting.UseOf(r.Alloc)
+		w.sum.Add(&use)
+	}
+	k := l.ask(runs[0].Job, runs[0].Alloc.Partition, 0)
+	if c := &l.checksOf(&k).counters; c.exact && len(runs) == 1 {
+		w.counters = c
+	}
+	return w
+}
+
+// LetsBeside tells whether the limits would still let a job that is Possible start now, after another has.
+func (l *Ledger) LetsBeside(w, other *Want) bool {
+	if w.counters != nil && !slices.ContainsFunc(w.counters.list, func(x counter) bool { return x.held != &l.nothing && x.passedBy(&w.sum, &other.sum) }) {
+		return true
+	}
+	t := l.tallyNow(w.Runs)
+	for _, r := range other.Runs {
+		t = t.with(r, l.now)
+	}
+	return !t.refuses(w.Runs, l.now).Is()
+}
+
+// passedBy tells whether two more uses would be too much.
+func (x *counter) passedBy(a, b *accounting.Use) bool {
+	return x.jobs.Passed(x.held.Jobs+a.Jobs+b.Jobs) || x.cpus.Passed(x.held.CPUs+a.CPUs+b.CPUs) || x.nodes.Passed(x.held.Nodes+a.Nodes+b.Nodes) ||
+		slices.ContainsFunc(x.others, func(o accounting.Amount) bool { return x.held.Get(o.Name)+a.Get(o.Name)+b.Get(o.Name) > o.Count })
 }

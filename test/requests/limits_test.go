@@ -69,10 +69,10 @@ func TestAJobOutOfTurnNamesTheLimitAndWhoIsAhead(t *testing.T) {
 
 // Jobs of its own account fill the limit, and those of another the nodes, each as soon as there is room.
 func TestLimitAndNodesDoNotHoldAJobInTurns(t *testing.T) {
-	for grid := range 2 {
+	for i := range 4 {
 		s := newPair(t, "")
-		s.limitBy("account phys set grptres=cpu=16")
-		s.toTheLimit, s.budget.GridNodes = true, grid
+		s.limitBy("account phys set " + []string{"grptres=cpu=16", "grpjobs=2"}[i/2])
+		s.toTheLimit, s.budget.GridNodes = true, i%2
 		s.sbatch("account=bio time=30")
 		large := s.sbatch("ntasks=16 time=10").ID
 		s.enqueue("account=bio time=40 array=1-100%2")
@@ -95,5 +95,16 @@ func TestComponentsCountTogetherAgainstALimit(t *testing.T) {
 	s.submit(optionsIn("ntasks=4"), optionsIn("ntasks=4"))
 	if s.plan(false); s.Root().Job(1).State != job.Pending {
 		t.Error("eight CPUs are held under a limit of seven")
+	}
+}
+
+func TestALimitCutsTheRangeOfAJobThatPreempts(t *testing.T) {
+	for _, conf := range []string{`preempt_mode = "CANCEL"`, `preempt_mode = "SUSPEND"`, `preempt_exempt_time = "2m"`} {
+		onBothSearches(t, conf+"\npreempt = \"partition_prio\""+urgent, func(t *testing.T, s *site) {
+			s.limitBy("account phys set grptres=node=1")
+			s.sbatch("time=50 ntasks=16 account=bio")
+			id := s.sbatch("time=9 nodes=1-2 partition=urgent").ID
+			s.runsAfter(id, 5)
+		})
 	}
 }

@@ -15,6 +15,7 @@ type feature struct {
 	conf       string    // lines of the cluster file, from within [policy] on
 	options    []options // half of the jobs get one of these
 	reserve    string    // fields of a reservation that begins in half an hour
+	limit      string    // see limitBy
 	hetero     bool      // some jobs have a second component
 	unlimited  bool      // half of the jobs have no time limit
 	overtaking bool      // see site
@@ -60,9 +61,21 @@ func TestAQueueWithoutLimitsRunsThrough(t *testing.T) {
 	}
 }
 
+// The same under limits of the account: no jobs wait for each other's turns.
+func TestAQueueUnderAccountLimitsRunsThrough(t *testing.T) {
+	for name, f := range features() {
+		f.limit, f.overtaking = "account science set grpjobs=3 grptres=node=12", true
+		t.Run(name, func(t *testing.T) { eachSite(t, 2, f.conf, f.run) })
+	}
+}
+
 func (f feature) run(s *site, r *rand.Rand) {
 	const jobs, minutes = 20, 2000 // enough for all of them one after the other
 	s.overtaking = f.overtaking
+	if f.limit != "" {
+		s.limitBy(f.limit)
+		s.quickFirst = true
+	}
 	if f.reserve != "" {
 		fields := fmt.Sprint(f.reserve, " Users=root Duration=20 StartTime=", (s.Time/60_000+30)*60)
 		if _, err := s.Reserve(s.t, "create", "r", strings.Fields(fields)...); err != nil {

@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/admit"
+	"muster/ctld/book"
 	"muster/ctld/reservation"
 	"muster/job"
 	"muster/sched"
@@ -99,7 +100,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, threads uint64, topology, more string) *site {
-	core := calls.OfFile(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservation.Methods())
+	core := calls.OfFile(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservation.Methods(), book.Methods())
 	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}}
 }
 

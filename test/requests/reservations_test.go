@@ -142,3 +142,12 @@ func TestAReservationLendsItsNodes(t *testing.T) {
 		s.runsAfter(id, 2)
 	})
 }
+
+func TestAHeterogeneousJobTakesLentNodesBack(t *testing.T) {
+	onBothSearches(t, `preempt = "qos"`, func(t *testing.T, s *site) {
+		s.reserve("r", "Nodes=ALL MaxStartDelay=2")
+		s.runsAfter(s.sbatch("time=10 nodes=2 exclusive signal=R:USR1@30").ID, 0)
+		s.submit(optionsIn("time=15 reservation=r"), optionsIn("time=15 reservation=r"))
+		s.runsAfter(2, 2)
+	})
+}

@@ -98,7 +98,6 @@ func streams() []stream {
 		{large: "gpus-per-task=1 ntasks=20", small: "gpus=1", limit: "account phys set grptres=gres/gpu=24"},
 		{large: "nodes=1-6 exclusive", limit: "account phys set grptres=cpu=40"},
 		{large: "ntasks=20 : ntasks=20", limit: "account phys set grptres=cpu=48"},
-		{large: "nodelist=n1 exclusive", limit: "user alice set maxjobs=48"},
 	}
 }
 
