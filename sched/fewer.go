@@ -57,7 +57,7 @@ func (c *cycle) narrowed(j *job.Job, t *trial, s *spot) *trial {
 		part.placed = s.placed[:n+1]
 		a := c.view.amounts(t, &part)
 		use := accounting.Judged(j.Request, accounting.UseOf(&a))
-		if t.need.Tasks > 0 && !t.need.Whole { // its tasks take as much of fewer nodes
+		if t.need.Tasks > 0 && !t.need.Whole && j.Request.Size.MaxNodes == 0 { // without a range its tasks mostly take as much of fewer nodes
 			use = limits.Least(j)
 			use.Nodes = uint64(n + 1)
 		}

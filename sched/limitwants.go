@@ -57,9 +57,13 @@ func (c *cycle) wants(e *entry, found []limits.Run) []limits.Run {
 				runs = append(runs, c.runOf(jobs[i], t, s))
 			}
 		}
-		if len(runs) == len(trials) && c.ledger.Possible(runs) {
-			return runs
+		if len(runs) < len(trials) || !c.ledger.Possible(runs) {
+			continue
 		}
+		if found != nil && !c.ledger.HoldsAll(runs).Is() {
+			return nil // where it is placed holds it, not what others have of the limit
+		}
+		return runs
 	}
 	return nil
 }

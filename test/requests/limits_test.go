@@ -108,3 +108,17 @@ func TestALimitCutsTheRangeOfAJobThatPreempts(t *testing.T) {
 		})
 	}
 }
+
+func TestALimitOnGPUsCutsARangeOfNodes(t *testing.T) {
+	s := newPair(t, "")
+	s.limitBy("account phys set grptres=gres/gpu=3")
+	s.runsAfter(s.sbatch("nodes=1-2 ntasks=2 gres=gpu:2").ID, 0)
+}
+
+// Limits on minutes cut no range, so the first job waits though nothing runs.
+func TestAJobThatItsPlaceHoldsKeepsNoTurn(t *testing.T) {
+	s := newPair(t, "")
+	s.limitBy("account phys set grptresrunmins=cpu=100")
+	s.enqueue("nodes=1-2 exclusive time=10")
+	s.runsAfter(s.sbatch("time=50").ID, 0)
+}
