@@ -8,10 +8,8 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/limits"
 )
-
-// maxVictims bounds how many running jobs one waiting job may preempt.
-const maxVictims = 2048
 
 // victim is a running job that may have to make room: a plain one, or all
 // components of a heterogeneous one, which go together.
@@ -227,8 +225,11 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 		before = planned.start
 	}
 	chosen, s, ok := pr.makeRoom(w.trial, pr.preemptableFor(w.job, w.trial, false), before)
-	if !ok || !pr.withinLimits(w.job, w.trial, &s) {
+	if !ok {
 		return spot{}, false
+	}
+	if !pr.withinLimits(w.job, w.trial, &s) {
+		return pr.onFewer(w, &s, planned, pr.preempt)
 	}
 	pr.yield(chosen, &s, 1)
 	for _, v := range chosen {
@@ -247,8 +248,20 @@ func (pr *preemptor) withinLimits(j *job.Job, t *trial, s *spot) bool {
 	if pr.ledger == nil {
 		return true
 	}
-	a := pr.view.amounts(t, s)
-	return pr.ledger.Holds(j, &a, pr.view.startLimit(j, t.part, s.start, s.limit)).Reason == job.ReasonNone
+	return pr.allWithinLimits([]limits.Run{pr.runOf(j, t, s)}, s.start)
+}
+
+// allWithinLimits is withinLimits for runs that would start together at some time. It changes them.
+func (pr *preemptor) allWithinLimits(runs []limits.Run, start job.Time) bool {
+	if pr.ledger.HoldsAll(runs).Is() {
+		return false
+	}
+	for i := range runs { // turns are held against starts of now
+		if runs[i].Limit != job.Unlimited {
+			runs[i].Limit += job.Minutes((start - pr.now + 59_999) / 60_000)
+		}
+	}
+	return pr.outOfLimitTurn(runs).Reason == job.ReasonNone
 }
 
 // notePreempted keeps victims from being preempted for others, too.
@@ -289,6 +302,7 @@ func (pr *preemptor) replan(w waiter, planned *spot, search func(waiter, *spot) 
 	case ok:
 		pr.take(&s, -1)
 		pr.noteTaking(w.job.ID, &s, nil)
+		pr.waitsUnderLimits(false, nil)
 	case planned != nil:
 		pr.take(planned, -1)
 	}
@@ -323,6 +337,7 @@ func (pr *preemptor) inAny(s *several, search func(waiter, *spot) (spot, bool)) 
 // -1 takes it again.
 func (pr *preemptor) release(list []*victim, sign int) {
 	var several []int
+	var on map[int][]*victim // by each of these nodes
 	for _, v := range list {
 		pr.noteReleased(v, sign)
 		for k := range v.holds {
@@ -331,12 +346,15 @@ func (pr *preemptor) release(list []*victim, sign int) {
 				continue
 			}
 			pr.changeLine(h.node, v.ends, h.until, &h.room, sign)
-			if h.several && !slices.Contains(several, h.node) {
-				several = append(several, h.node)
+			if h.several {
+				if on[h.node] == nil {
+					several = append(several, h.node)
+				}
+				put(&on, h.node, append(on[h.node], v))
 			}
 		}
 	}
 	for _, node := range several {
-		pr.releaseCores(node, list, sign)
+		pr.releaseCores(node, on[node], sign)
 	}
 }

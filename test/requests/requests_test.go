@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/admit"
+	"muster/ctld/book"
 	"muster/ctld/reservation"
 	"muster/job"
 	"muster/sched"
@@ -94,10 +95,12 @@ type site struct {
 	// overtaking: later jobs may go ahead, so that not all have a planned start, nor keep it.
 	overtaking bool
 	toTheLimit bool // no job ends early
+	quickFirst bool // each minute has a quick plan before the complete one
+	oneUser    bool // alice submits all jobs; else bob does every other
 }
 
 func newSite(t *testing.T, threads uint64, topology, more string) *site {
-	core := calls.OfFile(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservation.Methods())
+	core := calls.OfFile(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservation.Methods(), book.Methods())
 	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}}
 }
 
@@ -140,9 +143,13 @@ func (s *site) submit(components ...options) {
 		}
 		parsed.Job.Name, parsed.Job.Batch = fmt.Sprint("j", len(s.asked)), batch
 		s.asked[parsed.Job.Name] = o
-		req.Jobs = append(req.Jobs, api.SubmitJob{Request: parsed.Job, Array: parsed.Array})
+		req.Jobs = append(req.Jobs, api.SubmitJob{Request: parsed.Job, Array: parsed.Array, Hold: parsed.Hold})
 	}
-	if err := s.Call(s.t, 1000+uint32(len(s.asked)%2), api.MethodSubmit, req, &api.SubmitReply{}); err != nil {
+	uid := uint32(1000)
+	if !s.oneUser {
+		uid += uint32(len(s.asked) % 2)
+	}
+	if err := s.Call(s.t, uid, api.MethodSubmit, req, &api.SubmitReply{}); err != nil {
 		s.t.Errorf("not admitted: %v: %q", components, err)
 	}
 }
@@ -173,6 +180,9 @@ func (s *site) minute() {
 		}
 	}
 	if s.Time/60_000%2 == 0 {
+		s.plan(true)
+	}
+	if s.quickFirst {
 		s.plan(true)
 	}
 	s.plan(false)
