@@ -73,6 +73,7 @@ func (c *cycle) notePlanned() {
 	e := c.balancing.looking
 	c.noteHead(e.class)
 	c.planned += max(1, len(c.view.Waiting[e.at].Parts))
+	c.waitsUnderLimits(false, nil)
 	c.closeOverdraft()
 }
 

@@ -80,7 +80,9 @@ func (c *cycle) look(e *entry) {
 	case len(w.Parts) > 0:
 		v, started = c.lookTogether(w, p)
 	default:
-		v, started = c.lookAlone(w, e, p)
+		if v, started = c.lookAlone(w, e, p); !started && v.Planned == 0 {
+			c.planUnderLimit(w, e, p, &v)
+		}
 	}
 	v.Job = w.Job.ID
 	if e.state == nil {
@@ -235,6 +237,9 @@ func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bo
 	if c.crowded(t, task, p) {
 		return Why{}, false
 	}
+	if why, told := c.toldOutOfTurn(j, t); told {
+		return why, false
+	}
 	s, fits := c.spotNow(task, t, p)
 	if !fits {
 		if s, fits = c.roomBesideOwn(j, t, p); fits {
@@ -253,7 +258,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	if why = c.outOfTurn(t, s); why.Reason != job.ReasonNone {
 		return why, false
 	}
-	if t.need.Shards() && s.placed[0].Shards == nil { // the room of a promise, which names no GPU
+	if c.sharded {
 		c.offerShards(t, s)
 	}
 	a, named := c.holdings.allocation(t, s)
@@ -262,10 +267,10 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	}
 	limit := c.view.startLimit(j, t.part, c.now, s.limit)
 	if c.ledger != nil {
-		if why = Why(c.ledger.Holds(j, &a, limit)); why.Reason != job.ReasonNone {
+		kept := a // a itself stays off the heap where there are no limits
+		if why = c.charge([]limits.Run{{Job: j, Alloc: &kept, Limit: limit}}, t); why.Reason != job.ReasonNone {
 			return why, false
 		}
-		c.ledger.Started(j, &a, limit)
 	}
 	c.take(s, -1)
 	c.holdings.occupy(s, &a)
