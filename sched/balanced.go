@@ -18,7 +18,7 @@ import (
 //
 //   - Within a class of length jobs stay in the order of submission.
 //   - The first waiting job of each class and partition has a planned start,
-//     which jobs behind it do not delay (heads.go).
+//     which jobs behind it do not delay (heads.go). It may have slack (slack.go).
 //   - The oldest job that waits for so long that it can no longer end within
 //     dueTurnaround of its submission comes before all others of its priority.
 //
@@ -35,7 +35,7 @@ func (b *balancer) balancedClasses() []uint32 {
 	if own := b.view.Policy.OrderClasses; len(own) > 0 {
 		return own
 	}
-	return []uint32{135, 2550}
+	return []uint32{75, 1050, 1260}
 }
 
 // keyOf is what a queue is ordered by in the balanced order, lower first: from the highest bit
@@ -45,13 +45,17 @@ func keyOf(tier int, priority uint32, class int) uint64 {
 	return uint64(math.MaxUint16-min(tier, math.MaxUint16))<<41 | uint64(math.MaxUint32-priority)<<9 | notDue | uint64(class)
 }
 
+// rankOf is the part of a key that tier and priority give.
+func rankOf(key uint64) uint64 { return key >> 9 }
+
 // notDue is set in the keys of all jobs but overdue ones.
 const notDue = 1 << 8
 
 // balancing is what a cycle has found out for the balanced order.
 type balancing struct {
 	looking *entry   // that is being looked at
-	skipped []waiter // that have none because another of their class has one
+	skipped []waiter // that are to be told when to expect their start
+	slack   []taking // planned starts that have slack
 }
 
 // balancer puts one queue into the balanced order.
@@ -74,7 +78,7 @@ func (e *entry) classPart() classPart { return classPart{e.part(), e.class} }
 const mostExpected = DefaultPlanned
 
 // expect tells the jobs that have no planned start because the first of their
-// class has one when they may start if nothing changes: the earliest room after
+// class has one, and those whose start has slack, when they may start if nothing changes: the earliest room after
 // all that is planned. Nothing is kept for them, so this comes when all starts are
 // decided.
 func (c *cycle) expect() {
@@ -85,9 +89,15 @@ func (c *cycle) expect() {
 	for i := range c.plan.Verdicts {
 		at[c.plan.Verdicts[i].Job] = i
 	}
+	loose := make(map[job.ID]bool, len(c.balancing.slack))
+	for i := range c.balancing.slack {
+		x := &c.balancing.slack[i]
+		loose[x.job] = true
+		c.take(&x.spot, 1)
+	}
 	for _, w := range c.balancing.skipped[:min(len(c.balancing.skipped), mostExpected)] {
 		i, waits := at[w.job.ID]
-		if !waits || c.plan.Verdicts[i].Planned != 0 {
+		if !waits || c.plan.Verdicts[i].Planned != 0 && !loose[w.job.ID] {
 			continue
 		}
 		s, ok := c.ifSteps(w.trial)
@@ -95,7 +105,9 @@ func (c *cycle) expect() {
 			continue
 		}
 		c.take(&s, -1)
-		c.plan.Verdicts[i].Planned, c.plan.Verdicts[i].Nodes = s.start, c.view.nodeIDs(s.placed)
+		if v := &c.plan.Verdicts[i]; v.Planned == 0 || s.start < v.Planned {
+			v.Planned, v.Nodes = s.start, c.view.nodeIDs(s.placed)
+		}
 	}
 }
 
@@ -112,6 +124,7 @@ func (b *balancer) balance(list []entry) []entry {
 		b.keys[i] = b.precedence(&list[i], same)
 	}
 	b.promote(list, b.keys)
+	b.markOutranking(list)
 	sorted := roomFor(b.tiered, len(list))
 	b.tiered = sorted
 	if !b.deal(list, sorted) {
@@ -125,6 +138,19 @@ func (b *balancer) balance(list []entry) []entry {
 		}
 	}
 	return sorted
+}
+
+// markOutranking marks the entries that have a higher tier or priority than some job that is not held.
+func (b *balancer) markOutranking(list []entry) {
+	lowest := uint64(0)
+	for i, key := range b.keys {
+		if rankOf(key) > lowest && b.view.Waiting[list[i].at].Job.Priority != 0 {
+			lowest = rankOf(key)
+		}
+	}
+	for i, key := range b.keys {
+		list[i].outranks = rankOf(key) < lowest
+	}
 }
 
 // mostDealt is up to how many different keys are gone through one by one.
@@ -198,7 +224,7 @@ func (b *balancer) lengthClass(j *job.Job, p *Partition) int {
 	}
 	cpus := max(1, uint64(j.Request.Size.MinCPUs))
 	// The root of the ratio of all CPUs to those asked for, in 256ths.
-	root := squareRoot(squareRoot(max(1, b.partCPUs(p)) << 32 / cpus))
+	root := squareRoot(squareRoot(max(1, b.partCPUs(b.view, p)) << 32 / cpus))
 	for k, bound := range bounds {
 		if uint64(limit)*60*256 <= uint64(bound)*root {
 			return k
@@ -208,18 +234,18 @@ func (b *balancer) lengthClass(j *job.Job, p *Partition) int {
 }
 
 // partCPUs is the number of CPUs of a partition's nodes.
-func (b *balancer) partCPUs(p *Partition) uint64 {
-	if n, ok := b.cpus[p]; ok {
+func (m *Memory) partCPUs(v *View, p *Partition) uint64 {
+	if n, ok := m.cpus[p]; ok {
 		return n
 	}
 	n := uint64(0)
 	for _, i := range p.Nodes {
-		n += uint64(b.view.Nodes[i].Host.Size.CPUs)
+		n += uint64(v.Nodes[i].Host.Size.CPUs)
 	}
-	if b.cpus == nil {
-		b.cpus = map[*Partition]uint64{}
+	if m.cpus == nil {
+		m.cpus = map[*Partition]uint64{}
 	}
-	b.cpus[p] = n
+	m.cpus[p] = n
 	return n
 }
 
@@ -237,7 +263,7 @@ func (b *balancer) promote(list []entry, keys []uint64) {
 		if oldest == nil {
 			oldest = map[uint64]int{}
 		}
-		g := keys[i] >> 9
+		g := rankOf(keys[i])
 		if k, ok := oldest[g]; !ok || since < b.view.Waiting[list[k].at].Job.Times.Eligible {
 			oldest[g] = i
 		}
@@ -246,7 +272,7 @@ func (b *balancer) promote(list []entry, keys []uint64) {
 		return
 	}
 	for i := range list {
-		if k, ok := oldest[keys[i]>>9]; ok && list[k].at == list[i].at {
+		if k, ok := oldest[rankOf(keys[i])]; ok && list[k].at == list[i].at {
 			keys[i] &^= notDue
 		}
 	}

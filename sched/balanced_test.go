@@ -36,6 +36,7 @@ func (w *world) queueOrder() []job.ID {
 
 func TestLengthClasses(t *testing.T) {
 	w := balancedWorld(4, 4)
+	w.Policy.OrderClasses = []uint32{135, 2550}
 	c := newCycle(&w.View, w.now, Budget{})
 	for _, q := range []struct {
 		cpus  uint32
@@ -133,6 +134,7 @@ func TestOverdueJobsGoAhead(t *testing.T) {
 // are told what may be expected.
 func TestPlannedStartsOfClasses(t *testing.T) {
 	w := balancedWorld(1, 4)
+	w.Policy.Priority = partition.Priority{Multifactor: true, Age: 1} // no slack
 	w.run(Start{Job: w.submit(sized(4, 60)), Task: job.NoTask, Limit: 60, Alloc: w.plan().Starts[0].Alloc})
 	long, long2, short, short2 := w.submit(sized(4, 500)), w.submit(sized(4, 500)), w.submit(sized(4, 1)), w.submit(sized(4, 1))
 	p := w.plan()

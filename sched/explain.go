@@ -110,7 +110,7 @@ func (x *explainer) allReasons(v *Verdict) []Why {
 	if v.Planned != 0 && !slices.ContainsFunc(j.Request.Partitions, inTime) {
 		whys = append(whys, Why{job.ReasonDeadLine, "its planned start is too late for its deadline; it is removed unless there is room sooner"})
 	}
-	return whys
+	return append(whys, x.slackReason(v)...)
 }
 
 // trial is that of a request in a partition, nil if rules hold it there.

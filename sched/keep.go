@@ -120,7 +120,7 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		c.promises.find(w.job.ID).cause = c.blame(own, w.pin.start)
 		return c.ifSteps(w.trial)
 	}
-	if c.spent() || !c.betters(w.job.ID) {
+	if c.spent() || !c.betters(w.job.ID) && !w.urgent {
 		return s, true
 	}
 	if better, ok := c.carefully(func() (spot, bool) { return c.sooner(w.trial, own, w.pin.start) }); ok {
@@ -188,6 +188,19 @@ func (f *finder) between(t *trial, after, before job.Time) (spot, bool) {
 	t.after, t.before = after, before
 	s, ok := f.soonest(t)
 	t.after, t.before, t.reach = wasAfter, wasBefore, reach
+	return s, ok
+}
+
+// notBefore is between for a job that may not start before some time, though there may be room: what it skips
+// must not count as looked at in vain. before may be 0.
+func (f *finder) notBefore(t *trial, from, before job.Time) (spot, bool) {
+	if f.spent() || f.never(t) != nil {
+		return spot{}, false
+	}
+	reach := t.reach
+	t.reach, t.skips = nil, true
+	s, ok := f.between(t, max(from, t.after), before)
+	t.reach, t.skips = reach, false
 	return s, ok
 }
 

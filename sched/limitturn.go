@@ -267,7 +267,7 @@ func (c *cycle) roomFrom(from job.Time, t *trial, p *pin) (spot, bool) {
 	case from <= c.now || from >= c.horizon() || c.spent():
 		return spot{}, false
 	}
-	return c.between(t, max(from, t.after), t.before)
+	return c.notBefore(t, from, t.before)
 }
 
 // endings gathers the jobs that count against limits.

@@ -11,14 +11,15 @@ import (
 // entry is a waiting record in one of its partitions. What most are answered by lies here: records are
 // gone through in another order than that of the view.
 type entry struct {
-	lane  *lane    // nil if it names no partition
-	state *several // nil if it names one
-	at    int32    // place in view.Waiting
-	in    int16    // see part
-	class uint8    // of its length, in the balanced order
-	clear bool     // nothing of its own holds it, as far as is known
-	array bool     // it is of an array
-	payer uint32   // see Brief
+	lane     *lane    // nil if it names no partition
+	state    *several // nil if it names one
+	at       int32    // place in view.Waiting
+	in       int16    // see part
+	class    uint8    // of its length, in the balanced order
+	clear    bool     // nothing of its own holds it, as far as is known
+	array    bool     // it is of an array
+	outranks bool     // in the balanced order: a job of a lower tier or priority waits
+	payer    uint32   // see Brief
 	limits.Glance
 	id job.ID
 }

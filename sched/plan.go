@@ -365,13 +365,14 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 // waiter is a job that does not start now, or the first task of an array that does
 // not, in one of its partitions.
 type waiter struct {
-	job   *job.Job
-	task  uint32
-	trial *trial
-	payer *limits.Payer // nil: not known
-	pin   *pin          // its promise, nil if it has none
-	tasks int           // how many tasks of the array may still start now
-	rest  *trial        // what was found out for those that have no promise of their own
+	job    *job.Job
+	task   uint32
+	trial  *trial
+	payer  *limits.Payer // nil: not known
+	pin    *pin          // its promise, nil if it has none
+	tasks  int           // how many tasks of the array may still start now
+	urgent bool          // its promise may have slack that is over: an earlier start is looked for at once
+	rest   *trial        // what was found out for those that have no promise of their own
 }
 
 // plannedStarts keeps the earliest room for a job, or for the next tasks of an
@@ -393,7 +394,7 @@ func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 			}
 			break
 		}
-		p, ok := c.planOne(&w, first == nil)
+		p, ok := c.planWithSlack(&w, first == nil)
 		if !ok {
 			break
 		}

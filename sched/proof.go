@@ -127,7 +127,7 @@ func (f *finder) proven(t *trial) int {
 
 // prove notes where a job of a trial found its place.
 func (f *finder) prove(t *trial, col int) {
-	if p, ok := t.asks(); ok && !f.careful() {
+	if p, ok := t.asks(); ok && !f.careful() && !t.skips {
 		p.column, p.since = col, t.since
 		t.proofs = t.proofs.with(p)
 	}

@@ -165,6 +165,9 @@ func (k *quickPlan) tryNow(e *entry) bool {
 			}
 			return true
 		}
+		if own != nil && e.outranks && k.hasSlack(w.Job, t, own.Promise) {
+			return false // jobs of a lower priority must not use it
+		}
 	}
 	if own != nil && own.part >= 0 && !(w.Job.IsArrayRest() && !w.Job.Array.Waiting.Has(int(own.Task))) {
 		k.notePlanned()

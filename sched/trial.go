@@ -45,6 +45,7 @@ type trial struct {
 	room      partition.Room
 	cost      partition.Take
 	network   *network     // nil: flat
+	skips     bool         // its search leaves out times at which there may be room, and so proves nothing
 	unclaimed bool         // see claim: it found no place
 	patient   bool         // it still waits for its switches
 	vain      *preemptable // whom it would not help to preempt

@@ -310,6 +310,9 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 	for i := range plan.Verdicts {
 		later(plan.Verdicts[i].Planned)
 	}
+	for i := range plan.Promises { // with slack they are later than the verdicts say
+		later(plan.Promises[i].Start)
+	}
 	for i := range v.Waiting {
 		j := v.Waiting[i].Job
 		later(j.Request.Timing.Begin)

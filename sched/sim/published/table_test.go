@@ -168,7 +168,8 @@ func TestBalancedOrderOnTraces(t *testing.T) {
 		workload                   string
 		slowdown, utilization, max float64
 	}{
-		{"Lublin-1", 68, 0.8595, 300_774},
+		{"KTH-SP2", 42, 0.68, 309_231},
+		{"Lublin-1", 70, 0.86, 300_774}, // the goal of 34 is not reached
 		{"Lublin-2", 72, 0.58, 193_718},
 		{"CEA-Curie", 3.1, 0.59, 86_400},
 	} {
@@ -176,9 +177,9 @@ func TestBalancedOrderOnTraces(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r := rows[0]; r.MeanSlowdown > c.slowdown || r.Utilization < c.utilization || r.MaxWait > c.max {
-			t.Errorf("%s: slowdown %.2f, utilization %.4f, longest wait %.0f s; want %g, %g, %.0f",
-				c.workload, r.MeanSlowdown, r.Utilization, r.MaxWait, c.slowdown, c.utilization, c.max)
+		if r := rows[0]; r.MeanSlowdown > c.slowdown || r.Utilization < c.utilization || r.MaxWait > c.max || r.MaxTurnaround > 309_231 {
+			t.Errorf("%s: slowdown %.2f, utilization %.4f, longest wait %.0f s, turnaround %d s; want %g, %g, %.0f, 309231",
+				c.workload, r.MeanSlowdown, r.Utilization, r.MaxWait, r.MaxTurnaround, c.slowdown, c.utilization, c.max)
 		}
 	}
 }
