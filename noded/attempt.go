@@ -45,6 +45,7 @@ type attempt struct {
 	failure   string     // why it could not be launched
 	ending    *pb.Ending // somebody wants its end
 	timedOut  bool       // its end is that of its time limit
+	reported  bool       // its last report was put into the journal
 	suspended bool
 	resume    bool         // somebody resumed it while its lease was over
 	early     []*pb.Signal // came before it was known to run

@@ -288,7 +288,20 @@ func (n *Node) tell(ctx context.Context, a *attempt, r *pb.Report) {
 			}
 			n.do(ctx, func() { n.told(ctx, a, r) })
 		})
+		if a.reported = r.Released; n.allReported() {
+			n.journal.Hurry()
+		}
 	})
+}
+
+// allReported tells whether the node is idle but for reports that are being written.
+func (n *Node) allReported() bool {
+	for _, a := range n.attempts {
+		if !a.reported {
+			return false
+		}
+	}
+	return true
 }
 
 // journalTrouble takes no more work while reports can't be written: with err the

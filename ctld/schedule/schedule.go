@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// restShare: the scheduler rests at least as long as a cycle took, so that
+	// restShare: the scheduler rests at least as long as a plan took, so that
 	// it uses half of a processor at most while the queue is busy.
 	restShare = 1
 	// idleShare is how many times the CPU time of a quick plan that found nothing to start it rests,
@@ -70,7 +70,6 @@ func (s *Scheduler) Run(ctx context.Context) {
 	s.planner = s.recorded(newPlanner())
 	for {
 		root := s.Core.Root()
-		start := s.Clock.Now()
 		more, rest, again := s.cycle(ctx, root)
 		if more {
 			continue
@@ -82,7 +81,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 		case <-s.Core.Changed(root):
 		case <-s.Clock.After(again):
 		}
-		rest = max(rest-s.Clock.Now().Sub(end), min(end.Sub(start)*restShare, time.Second), settle)
+		rest = max(rest-s.Clock.Now().Sub(end), settle)
 		select {
 		case <-ctx.Done():
 			return
@@ -104,11 +103,11 @@ func (s *Scheduler) cycle(ctx context.Context, root *state.Root) (more bool, res
 	end := s.Clock.Now()
 	list := feed.Commands(plan, root)
 	s.held.tell(list, now)
-	again = cycleEvery
+	rest, again = min(end.Sub(start)*restShare, time.Second), cycleEvery
 	if plan.Quick {
 		again = min(again, due)
 		if len(list) == 0 {
-			rest = min(idleShare*cpu, idleRest)
+			rest = max(rest, min(idleShare*cpu, idleRest))
 		}
 	} else {
 		s.complete.note(start, end)

@@ -31,9 +31,10 @@ type Journal struct {
 	// again, and nil when they can. It is called from the journal's goroutine.
 	Trouble func(error)
 
-	mu   sync.Mutex
-	work []journalWork // at most a few for each attempt of the node
-	wake chan struct{}
+	mu    sync.Mutex
+	work  []journalWork // at most a few for each attempt of the node
+	wake  chan struct{}
+	hurry chan struct{}
 }
 
 // journalWork is a report to be written, or a number to be forgotten.
@@ -55,7 +56,7 @@ func Open(dir string) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Journal{log: log, ID: log.id, next: log.next, wake: make(chan struct{}, 1), Trouble: func(error) {}}, nil
+	return &Journal{log: log, ID: log.id, next: log.next, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), Trouble: func(error) {}}, nil
 }
 
 // Close closes a journal that does not run.
@@ -86,6 +87,14 @@ func (j *Journal) Put(r *pb.Report, done func()) {
 	j.add(journalWork{report: r, done: done})
 	select {
 	case j.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Hurry says that no more reports are to come for now, so that those which were put do not wait for any.
+func (j *Journal) Hurry() {
+	select {
+	case j.hurry <- struct{}{}:
 	default:
 	}
 }
@@ -121,7 +130,10 @@ func (j *Journal) Run(ctx context.Context) {
 		select {
 		case <-j.wake:
 			if time.Since(last) < busyGap {
-				time.Sleep(gather)
+				select {
+				case <-time.After(gather):
+				case <-j.hurry:
+				}
 			}
 		case <-tick.C:
 		case <-ctx.Done():
@@ -137,6 +149,10 @@ func (j *Journal) Run(ctx context.Context) {
 func (j *Journal) take() []journalWork {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	select {
+	case <-j.hurry: // it was for these
+	default:
+	}
 	w := j.work
 	j.work = nil
 	return w
