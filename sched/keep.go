@@ -198,9 +198,12 @@ func (f *finder) notBefore(t *trial, from, before job.Time) (spot, bool) {
 		return spot{}, false
 	}
 	reach := t.reach
-	t.reach, t.skips = nil, true
+	t.reach = nil
+	if t.reached(); t.reach != nil {
+		t.skips = true
+	}
 	s, ok := f.between(t, max(from, t.after), before)
-	t.reach, t.skips = reach, false
+	t.reach = reach
 	return s, ok
 }
 

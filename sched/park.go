@@ -18,7 +18,7 @@ func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) 
 	if !pr.view.preempts() || !t.mayPreempt() {
 		return Why{}, false
 	}
-	chosen, s, ok := pr.makeRoom(t, pr.preemptableFor(j, t, true), never)
+	chosen, s, ok := pr.roomOverParked(j, t)
 	if !ok {
 		return Why{}, false
 	}

@@ -388,7 +388,7 @@ func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 		n = w.tasks
 	}
 	for range n {
-		if !c.mayPlan() {
+		if !c.mayPlan() && (first != nil || !c.keepsItsRoom(&w)) {
 			if first == nil && c.view.balanced() && !c.budget.Silent {
 				c.balancing.skipped = append(c.balancing.skipped, w)
 			}

@@ -73,7 +73,7 @@ func (pr *preemptor) preemptableBelow(qos string, t *trial, parked bool, below u
 	return r
 }
 
-// newRivals gathers those of the running jobs that the cluster's rule lets make room. It
+// newPreemptable gathers those of the running jobs that the cluster's rule lets make room. It
 // must hold for each component of a heterogeneous job.
 func (pr *preemptor) newPreemptable(key preemptableKey) *preemptable {
 	r := &preemptable{soonest: never}

@@ -185,7 +185,10 @@ func (c *cycle) pinAll(order []entry) {
 			continue
 		}
 		if p.pin = c.spentPin(w, p.Promise, part); p.pin == nil {
-			p.pin, p.cause = c.pin(w, p.Promise, part)
+			p.pin, p.cause = c.pin(w, p.Promise, part, max(p.Start, c.now))
+		}
+		if p.pin == nil && c.victimsAreLate(p.Promise) {
+			p.pin, _ = c.pin(w, p.Promise, part, c.presently()) // the cause of its delay stays
 		}
 		if p.pin != nil {
 			k.pinned[e.at] = true
@@ -221,11 +224,11 @@ func (c *cycle) spentPin(w *Waiting, p *Promise, part int) *pin {
 	return &pin{start: p.Start, task: p.Task, part: part, trials: []*trial{c.trialOf(w.Class, part, resv)}}
 }
 
-// pin takes the room of one promise out of the kept picture, or says why it can
+// pin takes the room of one promise out of the kept picture from a start on, or says why it can
 // no longer be had.
-func (c *cycle) pin(w *Waiting, p *Promise, part int) (*pin, string) {
+func (c *cycle) pin(w *Waiting, p *Promise, part int, start job.Time) (*pin, string) {
 	out := c.promises.newPin()
-	out.start, out.task, out.part = max(p.Start, c.now), p.Task, part
+	out.start, out.task, out.part = start, p.Task, part
 	out.trials, out.spots = out.one.trial[:0], out.one.spot[:0]
 	one := [1]Part{{Job: w.Job, Class: w.Class}}
 	parts := w.Parts

@@ -45,7 +45,6 @@ type trial struct {
 	room      partition.Room
 	cost      partition.Take
 	network   *network     // nil: flat
-	skips     bool         // its search leaves out times at which there may be room, and so proves nothing
 	unclaimed bool         // see claim: it found no place
 	patient   bool         // it still waits for its switches
 	vain      *preemptable // whom it would not help to preempt
@@ -77,6 +76,7 @@ type onHost struct {
 type reach struct {
 	since     []uint16 // by word of nodes from low on: it has none for windows that begin before this column
 	inherited bool     // what others have found out is in it
+	skips     bool     // the search leaves out times at which there may be room, and so proves nothing
 }
 
 // length is how long a job of the trial holds its nodes.

@@ -1,0 +1,55 @@
+package requests
+
+import (
+	"fmt"
+	"testing"
+
+	"muster/job"
+	"muster/sched"
+)
+
+// A burst of urgent jobs comes to a full cluster with a queue. However often it is planned for while the victims
+// end, each urgent job has as many of them as it needs, and starts; those that were suspended go on afterwards.
+func TestABurstPreemptsWhatItNeeds(t *testing.T) {
+	const burst, perNode = 40, 4
+	for _, order := range []string{"slurm", "balanced"} {
+		for _, mode := range []string{"REQUEUE", "CANCEL", "SUSPEND"} {
+			t.Run(order+" "+mode, func(t *testing.T) {
+				s := newLarge(t, fewRacks, "", fmt.Sprintf("order = %q\npreempt = \"partition_prio\"\npreempt_mode = %q\n"+
+					"[[partition]]\nname = \"urgent\"\npriority_tier = 2", order, mode))
+				for i := range perNode*fewRacks*rackNodes + 50 {
+					s.add("cpus-per-task=%d time=%d", nodeCPUs/perNode, 600+i%7)
+				}
+				s.minute()
+				var urgent []job.ID
+				needed, victims := 0, 0
+				for i := range burst {
+					urgent = append(urgent, s.add("partition=urgent time=5 cpus-per-task=%d", (1+i%perNode)*nodeCPUs/perNode))
+					needed += 1 + i%perNode
+				}
+				s.watch = func(p *sched.Plan) { victims += len(p.Preempt) }
+				for i := range 4 {
+					s.Time += 3000
+					s.plan(i%2 == 1)
+				}
+				s.minute()
+				for _, id := range urgent {
+					if state := s.Root().Job(id).State; state != job.Running {
+						t.Fatalf("urgent job %d is %v after %d victims", id, state, victims)
+					}
+				}
+				for range 7 {
+					s.minute()
+				}
+				if victims != needed {
+					t.Errorf("%d jobs were preempted, want %d", victims, needed)
+				}
+				for j := range s.Root().Holding() {
+					if j.State != job.Running {
+						t.Fatalf("job %d is still %v", j.ID, j.State)
+					}
+				}
+			})
+		}
+	}
+}
