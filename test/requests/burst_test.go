@@ -2,10 +2,12 @@ package requests
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"muster/job"
 	"muster/sched"
+	"muster/state"
 )
 
 // A burst of urgent jobs comes to a full cluster with a queue. However often it is planned for while the victims
@@ -28,14 +30,15 @@ func TestABurstPreemptsWhatItNeeds(t *testing.T) {
 					needed += 1 + i%perNode
 				}
 				s.watch = func(p *sched.Plan) { victims += len(p.Preempt) }
-				for i := range 4 {
-					s.Time += 3000
+				for i := range 12 {
+					s.Time += 2000
+					s.endVictims(8 * i)
 					s.plan(i%2 == 1)
 				}
 				s.minute()
 				for _, id := range urgent {
-					if state := s.Root().Job(id).State; state != job.Running {
-						t.Fatalf("urgent job %d is %v after %d victims", id, state, victims)
+					if got := s.Root().Job(id).State; got != job.Running {
+						t.Fatalf("urgent job %d is %v after %d victims", id, got, victims)
 					}
 				}
 				for range 7 {
@@ -50,6 +53,15 @@ func TestABurstPreemptsWhatItNeeds(t *testing.T) {
 					}
 				}
 			})
+		}
+	}
+}
+
+// endVictims lets about so many per cent of the preempted jobs end, which have one node each.
+func (s *site) endVictims(percent int) {
+	for _, j := range slices.Collect(s.Root().Holding()) {
+		if j.Cancel != nil && int(j.ID)*37%100 < percent {
+			s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
 		}
 	}
 }
