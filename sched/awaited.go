@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/sched/limits"
 )
 
 // A job stays with the room that was made for it. If several that have preempted were placed anew, small ones would
@@ -64,4 +65,39 @@ func (pr *preemptor) onPromisedNodes(id job.ID, all *preemptable) *preemptable {
 		return nil
 	}
 	return own
+}
+
+// upcoming is a planned start as the limits of accounts and QOS will count it.
+type upcoming struct {
+	limits.Run
+	start job.Time
+	at    int32 // place in view.Waiting
+}
+
+// noteUpcoming notes a planned start of the job that is looked at, or of a component, in place of an earlier one.
+func (pr *preemptor) noteUpcoming(id job.ID, t *trial, s *spot) {
+	if pr.ledger == nil || !pr.view.preempts() {
+		return
+	}
+	e := pr.balancing.looking
+	w := &pr.view.Waiting[e.at]
+	j := w.Job
+	if i := slices.IndexFunc(w.Parts, func(p Part) bool { return p.Job.ID == id }); i >= 0 {
+		j = w.Parts[i].Job
+	}
+	if e.state != nil || len(w.Parts) > 0 {
+		pr.upcoming = slices.DeleteFunc(pr.upcoming, func(u upcoming) bool { return u.Job == j })
+	}
+	pr.upcoming = append(pr.upcoming, upcoming{pr.runOf(j, t, s), s.start, e.at})
+}
+
+// startingBy lists the jobs ahead that are to start by some time, or when their victims are gone. They count
+// against the limits of a job that would preempt: else all jobs under a limit would preempt, though few may start.
+func (pr *preemptor) startingBy(start job.Time) (runs []limits.Run) {
+	for _, u := range pr.upcoming {
+		if u.start <= max(start, pr.lastGone) && u.at != pr.balancing.looking.at {
+			runs = append(runs, u.Run)
+		}
+	}
+	return runs
 }

@@ -392,7 +392,7 @@ func (c *cycle) cause(id job.ID) string {
 
 // give promises a spot to a job.
 func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
-	if c.tentative {
+	if c.preemptor.noteUpcoming(id, t, s); c.tentative {
 		return
 	}
 	p := Promise{Job: id, Task: task, Start: s.start, Partition: t.part.Name, Licenses: s.licenses, Shape: t.fingerprint()}

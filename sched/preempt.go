@@ -62,6 +62,8 @@ type preemptor struct {
 	without               line            // working memory of tasksWithout
 	yieldLooks, bargained int             // see mostYields, mostBargained
 	foreseen              int             // see mostForeseen
+	upcoming              []upcoming      // planned starts so far, where there are limits
+	lastGone              job.Time        // when all victims of this plan have ended
 }
 
 // preempts tells whether the cluster lets jobs make room for others.
@@ -253,7 +255,7 @@ func (pr *preemptor) withinLimits(j *job.Job, t *trial, s *spot) bool {
 
 // allWithinLimits is withinLimits for runs that would start together at some time. It changes them.
 func (pr *preemptor) allWithinLimits(runs []limits.Run, start job.Time) bool {
-	if pr.ledger.HoldsAll(runs).Is() {
+	if pr.ledger.HoldsAfter(pr.startingBy(start), runs).Is() {
 		return false
 	}
 	for i := range runs { // turns are held against starts of now
@@ -271,6 +273,7 @@ func (pr *preemptor) notePreempted(chosen []*victim) {
 	}
 	for _, v := range chosen {
 		pr.preempted[v.job.ID], v.gone = true, true
+		pr.lastGone = max(pr.lastGone, v.ends)
 		for _, r := range v.of {
 			r.left--
 		}

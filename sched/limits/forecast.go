@@ -115,6 +115,20 @@ func (l *Ledger) HoldsAll(runs []Run) accounting.Refusal {
 	return l.tallyNow(runs).refuses(runs, l.now)
 }
 
+// HoldsAfter is HoldsAll for when some others have started, which may be anybody's.
+func (l *Ledger) HoldsAfter(others, runs []Run) accounting.Refusal {
+	if no := l.HoldsAll(runs); no.Is() || len(others) == 0 {
+		return no
+	}
+	t := l.tallyNow(runs)
+	for _, r := range others {
+		if slices.ContainsFunc(t.counts, func(h accounting.Holder) bool { return l.countsFor(&h, r.Job, r.Alloc.Partition) }) {
+			t = t.with(r, l.now)
+		}
+	}
+	return t.refuses(runs, l.now)
+}
+
 // Possible tells whether the limits would let some runs start together if nothing else ran.
 func (l *Ledger) Possible(runs []Run) bool { return !l.emptyTally(runs).refuses(runs, l.now).Is() }
 

@@ -65,3 +65,28 @@ func (s *site) endVictims(percent int) {
 		}
 	}
 }
+
+// Nobody is preempted for jobs that a limit will hold once those ahead of them have started.
+func TestABurstPreemptsWithinItsLimits(t *testing.T) {
+	for _, mode := range []string{"CANCEL", "SUSPEND"} {
+		s := newLarge(t, fewRacks, "", fmt.Sprintf("preempt = \"partition_prio\"\npreempt_mode = %q\n[[partition]]\nname = \"urgent\"\npriority_tier = 2", mode))
+		s.limitBy("user alice set grptres=gres/gpu=5")
+		for range fewRacks * rackNodes {
+			s.add("cpus-per-task=%d time=600", nodeCPUs)
+		}
+		s.minute()
+		for range 40 {
+			s.add("partition=urgent time=5 gres=gpu:1 cpus-per-task=%d", nodeCPUs)
+		}
+		victims, starts := 0, 0
+		s.watch = func(p *sched.Plan) { victims, starts = victims+len(p.Preempt), starts+len(p.Starts) }
+		for i := range 12 {
+			s.Time += 2000
+			s.endVictims(8 * i)
+			s.plan(i%2 == 1)
+		}
+		if s.minute(); victims != 5 || starts != 5 {
+			t.Errorf("%s: %d jobs were preempted and %d have started, want 5 of each", mode, victims, starts)
+		}
+	}
+}
