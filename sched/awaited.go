@@ -71,7 +71,7 @@ func (pr *preemptor) onPromisedNodes(id job.ID, all *preemptable) *preemptable {
 type upcoming struct {
 	limits.Run
 	start job.Time
-	at    int32 // place in view.Waiting
+	at    int32 // place in view.Waiting; -1 for a task that others of its array come behind
 }
 
 // noteUpcoming notes a planned start of the job that is looked at, or of a component, in place of an earlier one.
@@ -100,4 +100,39 @@ func (pr *preemptor) startingBy(start job.Time) (runs []limits.Run) {
 		}
 	}
 	return runs
+}
+
+// mostPreemptingTasks is for how many tasks of an array room is made at a time.
+const mostPreemptingTasks = 128
+
+// preemptForTasks makes room for the tasks of an array behind the first one, which is planned.
+func (pr *preemptor) preemptForTasks(w waiter, first *spot) {
+	if w.tasks < 2 || !w.job.IsArrayRest() || !pr.mayGain(w.job.QOS, w.trial) {
+		return
+	}
+	mark := len(pr.upcoming)
+	pr.noteTask(w, first)
+	for i := range min(w.tasks, mostPreemptingTasks) - 1 {
+		var planned *spot
+		if i < len(pr.further) {
+			planned = &pr.further[i]
+		}
+		if s, ok := pr.preemptFor(w, planned); ok {
+			planned = &s
+		}
+		if planned == nil {
+			break
+		}
+		pr.noteTask(w, planned)
+	}
+	if len(pr.upcoming) > mark {
+		pr.upcoming = slices.Delete(pr.upcoming, mark, mark+1) // the first is noted with its promise
+	}
+}
+
+// noteTask is noteUpcoming for a task of an array.
+func (pr *preemptor) noteTask(w waiter, s *spot) {
+	if pr.ledger != nil {
+		pr.upcoming = append(pr.upcoming, upcoming{pr.runOf(w.job, w.trial, s), s.start, -1})
+	}
 }

@@ -334,6 +334,9 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 	} else if better, ok := c.preemptor.preemptLater(w, first); ok {
 		first = c.keepSpot(&better)
 	}
+	if s == nil && first != nil {
+		c.preemptor.preemptForTasks(w, first)
+	}
 	if !c.budget.Silent {
 		v.Reasons = c.reasons.why(w.trial, first != nil)
 	}
@@ -380,6 +383,7 @@ type waiter struct {
 // as tasks of an array have none, nor do jobs behind it: they would start before them.
 func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 	j := w.job
+	c.preemptor.further = c.preemptor.further[:0]
 	if !c.mayPlan() && !c.view.balanced() || !c.foresees(j, w.payer, w.trial.part.Name) {
 		return nil, false
 	}
@@ -406,6 +410,8 @@ func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 		c.noteTaking(j.ID, &p, w.pin)
 		if first == nil {
 			first = c.keepSpot(&p)
+		} else if c.view.preempts() {
+			c.preemptor.further = append(c.preemptor.further, p)
 		}
 	}
 	return first, false

@@ -62,6 +62,7 @@ type preemptor struct {
 	without               line            // working memory of tasksWithout
 	yieldLooks, bargained int             // see mostYields, mostBargained
 	foreseen              int             // see mostForeseen
+	further               []spot          // planned for the tasks behind the first, of the array that is looked at
 	upcoming              []upcoming      // planned starts so far, where there are limits
 	lastGone              job.Time        // when all victims of this plan have ended
 }

@@ -165,6 +165,9 @@ func (k *quickPlan) tryNow(e *entry) bool {
 			}
 			return true
 		}
+		if tasks > 1 && w.Job.IsArrayRest() && k.preemptor.mayGain(w.Job.QOS, t) {
+			return false // no promise keeps the room that was made for its further tasks
+		}
 		if own != nil && e.outranks && k.hasSlack(w.Job, t, own.Promise) {
 			return false // jobs of a lower priority must not use it
 		}

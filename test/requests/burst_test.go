@@ -3,6 +3,7 @@ package requests
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"muster/job"
@@ -78,15 +79,48 @@ func TestABurstPreemptsWithinItsLimits(t *testing.T) {
 		for range 40 {
 			s.add("partition=urgent time=5 gres=gpu:1 cpus-per-task=%d", nodeCPUs)
 		}
-		victims, starts := 0, 0
-		s.watch = func(p *sched.Plan) { victims, starts = victims+len(p.Preempt), starts+len(p.Starts) }
-		for i := range 12 {
-			s.Time += 2000
-			s.endVictims(8 * i)
-			s.plan(i%2 == 1)
-		}
-		if s.minute(); victims != 5 || starts != 5 {
+		if victims, starts := s.playPreemption(); victims != 5 || starts != 5 {
 			t.Errorf("%s: %d jobs were preempted and %d have started, want 5 of each", mode, victims, starts)
 		}
 	}
+}
+
+func TestAnArrayPreemptsForAllTasksThatMayStart(t *testing.T) {
+	for _, c := range []struct {
+		arrays, limit string
+		want          int
+	}{{"1-30", "", 30}, {"1-30%7", "", 7}, {"1-30", "user alice set grptres=gres/gpu=5", 5}, {"1-3 1-9 1-2 1-6", "", 20}} {
+		for i, mode := range []string{"CANCEL", "SUSPEND", "CANCEL", "SUSPEND"} {
+			order := []string{"slurm", "balanced"}[i/2]
+			s := newLarge(t, fewRacks, "", fmt.Sprintf("order = %q\npreempt = \"partition_prio\"\npreempt_mode = %q\n"+
+				"[[partition]]\nname = \"urgent\"\npriority_tier = 2", order, mode))
+			if c.limit != "" {
+				s.limitBy(c.limit)
+			}
+			for range 2*fewRacks*rackNodes + 20 {
+				s.add("cpus-per-task=%d time=600", nodeCPUs/2)
+			}
+			s.minute()
+			for tasks := range strings.FieldsSeq(c.arrays) {
+				s.add("partition=urgent time=5 gres=gpu:1 cpus-per-task=%d array=%s", nodeCPUs, tasks)
+			}
+			if victims, starts := s.playPreemption(); victims != 2*c.want || starts != c.want {
+				t.Errorf("%+v, %s, %s: %d jobs were preempted and %d have started", c, order, mode, victims, starts)
+			}
+		}
+	}
+}
+
+// playPreemption plans again and again while victims end, and counts these and the starts.
+func (s *site) playPreemption() (victims, starts int) {
+	s.watch = func(p *sched.Plan) { victims, starts = victims+len(p.Preempt), starts+len(p.Starts) }
+	for i := range 12 {
+		s.Time += 2000
+		s.endVictims(8 * i)
+		s.plan(i%2 == 1)
+	}
+	s.minute()
+	s.Time += 2000 // tasks whose victims were late start a plan later, when the promises behind them have moved
+	s.plan(false)
+	return victims, starts
 }
