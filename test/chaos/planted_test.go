@@ -15,8 +15,7 @@ func faulty(t *testing.T) string {
 		return dir
 	}
 	dir := t.TempDir()
-	cmd := exec.Command("make", "-s", "-C", "../..", "build", "GO=go", "BIN="+dir)
-	cmd.Env = append(os.Environ(), "GOFLAGS=-tags=faults")
+	cmd := exec.Command("make", "-s", "-C", "../..", "build", "GO=go", "BIN="+dir, "TAGS=netgo,osusergo,faults")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("make build: %v\n%s", err, out)
 	}
