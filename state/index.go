@@ -2,6 +2,7 @@ package state
 
 import (
 	"iter"
+	"slices"
 
 	"muster/job"
 
@@ -204,12 +205,10 @@ func (e entry) less(o entry) bool {
 	return e.kind < o.kind || e.kind == o.kind && e.key.before(o.key)
 }
 
-// sortEntries orders entries of one kind; they are few and mostly in order.
+// sortEntries orders entries of one kind.
 func sortEntries(list []entry) {
-	for i := 1; i < len(list); i++ {
-		for k := i; k > 0 && list[k].key.before(list[k-1].key); k-- {
-			list[k], list[k-1] = list[k-1], list[k]
-		}
+	if len(list) > 1 {
+		slices.SortFunc(list, func(a, b entry) int { return a.key.compare(b.key) })
 	}
 }
 

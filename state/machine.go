@@ -27,6 +27,7 @@ type Machine struct {
 	by       Actor                // who sent the command at hand
 	answered map[RequestID]uint64 // number in the answer table
 	decoder  wire.Coder           // of commands
+	gathered []releasing          // see gather; empty between entries
 }
 
 // shared is an owner or a request with the number of rows, in the job table or the outbox,
@@ -96,6 +97,7 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	for i, c := range commands {
 		results[i] = m.once(&e.Commands[i], c)
 	}
+	m.putGathered()
 	m.sumChanged()
 	m.publish()
 	return results, nil
@@ -132,6 +134,10 @@ func (m *Machine) once(e *Envelope, c Command) Result {
 // do runs one command and what follows from it for jobs that depend on others.
 func (m *Machine) do(e *Envelope, c Command) Result {
 	m.by, m.fault = e.By, nil
+	if r, ok := c.(*Report); ok && e.Asked == "" && m.gather(r) {
+		return Result{Jobs: []job.ID{r.Job}}
+	}
+	m.putGathered()
 	was := m.before(e, c)
 	res := m.dispatch(c)
 	if was != nil && m.fault == nil {

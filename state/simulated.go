@@ -35,6 +35,7 @@ func (s *Simulated) Do(now job.Time, list []Command) []Result {
 			s.countForRules()
 		}
 	}
+	m.putGathered()
 	s.newer, s.results = true, results
 	return results
 }

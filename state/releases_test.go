@@ -1,0 +1,100 @@
+package state
+
+import (
+	"fmt"
+	"math/rand"
+	"reflect"
+	"runtime"
+	"testing"
+
+	"muster/accounting"
+	"muster/job"
+)
+
+// wideWorld has some jobs that ran on all of so many nodes, and were cancelled.
+func wideWorld(t *testing.T, q accounting.QOS, nodes, jobs int) (w *world, ids []job.ID, names []string) {
+	w = accountWorld(t, q, accounting.Limits{})
+	for i := range nodes {
+		names = append(names, fmt.Sprint("n", i+1))
+	}
+	c := testCluster(names...)
+	c.Policy.Enforce = []string{"associations", "limits", "qos"}
+	w.must(&Configure{Cluster: c})
+	for _, name := range names {
+		w.register(name, "boot1")
+	}
+	for core := range jobs {
+		id := w.submit(inQ)
+		w.must(w.startCmd(id, job.NoTask, core, names...))
+		w.cancel(Target{Job: id})
+		ids = append(ids, id)
+	}
+	return w, ids, names
+}
+
+// Replicas of earlier versions apply each report by itself, and must come to the same.
+func TestGatheredReportsDoWhatSingleOnesDo(t *testing.T) {
+	for seed := range int64(40) {
+		var q accounting.QOS
+		if seed%2 == 1 {
+			q.UsageFactor = accounting.AtMost(333)
+		}
+		together, ids, names := wideWorld(t, q, 9, 3)
+		single, _, _ := wideWorld(t, q, 9, 3)
+		dice := rand.New(rand.NewSource(seed))
+		rarely := func() bool { return dice.Intn(12) == 0 }
+		for range 8 {
+			var reports []Envelope
+			for range 20 {
+				id := ids[dice.Intn(len(ids))]
+				r := &Report{Job: id, Attempt: single.job(id).Attempt, Node: names[dice.Intn(len(names))],
+					Released: !rarely(), Ended: rarely(), TimedOut: rarely(), Failed: rarely(), Joules: uint64(dice.Intn(3))}
+				if rarely() {
+					r.BootID = "boot0"
+				}
+				reports = append(reports, Seal(r, Actor{}, RequestID{}))
+			}
+			got, want := together.apply(reports...), single.applySingly(reports)
+			if !reflect.DeepEqual(got, want) || together.m.Root().Hash() != single.m.Root().Hash() {
+				t.Fatalf("seed %d: results or states differ:\n%v\n%v", seed, got, want)
+			}
+		}
+	}
+}
+
+// applySingly is apply for reports, without gathering.
+func (w *world) applySingly(reports []Envelope) (results []Result) {
+	w.now += 1000
+	w.index++
+	w.m.advance(w.index, w.now)
+	for i := range reports {
+		c, err := reports[i].open(&w.m.decoder)
+		if err != nil {
+			w.t.Fatalf("report %d: %v", i, err)
+		}
+		results = append(results, w.m.dispatch(c))
+		w.m.wake()
+	}
+	w.m.sumChanged()
+	w.m.publish()
+	return results
+}
+
+func TestAWideJobIsNotCopiedForEachNodeThatItReleases(t *testing.T) {
+	const nodes = 1000
+	w, ids, names := wideWorld(t, accounting.QOS{}, nodes, 1)
+	var reports []Envelope
+	for _, name := range names {
+		reports = append(reports, Seal(&Report{Job: ids[0], Attempt: w.job(ids[0]).Attempt, Node: name, Released: true}, Actor{}, RequestID{}))
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	w.apply(reports...)
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / nodes; each > 10_000 {
+		t.Errorf("a report takes %d bytes", each)
+	}
+	if !w.job(ids[0]).Terminal() {
+		t.Error("the job is still completing")
+	}
+}
