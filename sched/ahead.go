@@ -40,7 +40,7 @@ func (f *finder) sweepAhead(t *trial) (spot, bool) {
 func (f *finder) frontGrid() *grid {
 	if f.front == nil {
 		g := f.grid
-		f.front = &grid{start: g.start, zones: g.zones, rows: g.rows, cores: g.cores, memory: g.memory, gpus: g.gpus, own: g.own, ends: g.ends, free: true}
+		f.front = &grid{start: g.start, zones: g.zones, scale: g.scale, ends: g.ends, free: true}
 	}
 	return f.front
 }
@@ -48,27 +48,24 @@ func (f *finder) frontGrid() *grid {
 // drawFor draws a grid with one row: the nodes that have free what a trial asks of each.
 func (f *finder) drawFor(t *trial) *grid {
 	g := newGrid(f.now)
-	words, n := wordsFor(len(f.view.Nodes)), len(g.start)
+	words := wordsFor(len(f.view.Nodes))
 	g.rows, g.own, g.count, g.dips = 1, f.grid.own, make([]*tally, len(f.view.Partitions)), make([]uint64, words)
-	g.sets, g.runs = roomFor(f.single.sets, words*n), roomFor(f.single.runs, words*g.runCount())
-	f.single = sheetOf(g)
+	g.sets = f.single.resize(words)
 	g.drawn.parts = make([]bool, len(f.view.Partitions))
 	g.drawn.parts[t.partAt] = true
 	for word := t.low; word <= t.high; word++ {
-		marks := g.row(word, 0)
-		clear(marks)
 		for set := t.bits[word]; set != 0; {
 			i := lowest(&set)
-			f.markFor(t, g, word*64+i, marks, 1<<i)
+			f.markFor(t, g, word*64+i, &f.marks[0], 1<<i)
 		}
-		g.sum(word, 0)
+		g.strip(word, 0).draw(&f.marks[0])
 	}
 	return g
 }
 
 // markFor marks the columns with which a node comes to have what a trial asks of it, and those with
 // which it has not.
-func (f *finder) markFor(t *trial, g *grid, node int, marks []uint64, bit uint64) {
+func (f *finder) markFor(t *trial, g *grid, node int, m *marks, bit uint64) {
 	least := t.min
 	least.kinds = g.own[node].gpus
 	if t.floor.idle {
@@ -82,10 +79,10 @@ func (f *finder) markFor(t *trial, g *grid, node int, marks []uint64, bit uint64
 			continue
 		}
 		col := g.from(l.at[i])
-		if col == len(marks) {
+		if col == gridColumns {
 			return
 		}
-		if marks[col] ^= bit; had && l.at[i] < g.start[col] { // twice if it is over before a column begins
+		if m.toggle(bit, col); had && l.at[i] < g.start[col] { // twice if it is over before a column begins
 			g.dips[node/64] |= bit
 		}
 		had = has

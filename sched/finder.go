@@ -22,7 +22,6 @@ type finder struct {
 	budget    Budget
 	steps     int          // looks so far, see Budget.Steps
 	lines     []line       // by place in view.Nodes
-	space     line         // the memory that they lie in
 	licenses  line         // devices stand for licences, by place in view.Licenses
 	kept      *keptPicture // nil: the view has no promises
 	grid      *grid        // nil for a small cluster
@@ -56,6 +55,7 @@ type scratch struct {
 	earliest  []job.Time
 	sorted    []job.Time
 	freeWords []uint64 // see freeNow
+	byLevel   []uint64 // see markNow
 	able      []uint64 // see findAble
 	chosen    []int    // see nearOnes
 	room      partition.Room
@@ -77,10 +77,9 @@ func newFinder(m *Memory, v *View, now job.Time, b Budget) *finder {
 		f = &finder{}
 	}
 	*f = finder{
-		Memory: m, view: v, now: now, budget: b, lines: roomFor(m.lines, len(v.Nodes)), licenses: m.licenses, taken: 1,
+		Memory: m, view: v, now: now, budget: b, lines: m.lines, licenses: m.licenses, taken: 1,
 		holdings: newHoldings(m, v, now), scratch: &m.scratch,
 	}
-	m.lines = f.lines
 	f.drawLines()
 	f.drawLicenses()
 	f.reservations()
@@ -98,53 +97,6 @@ func holdEnd(until, now job.Time) job.Time {
 		return never
 	}
 	return second(max(until, now+overdue))
-}
-
-// drawLines works out what running jobs leave free of each node. All lines lie in one
-// stretch of memory, with room for some more segments.
-func (f *finder) drawLines() {
-	const spare = 4
-	segments, numbers := 0, 0
-	for i := range f.view.Nodes {
-		n := &f.view.Nodes[i]
-		segments += len(n.Holds) + 1 + spare
-		numbers += (len(n.Holds) + 1 + spare) * (2 + len(n.Host.Kinds))
-	}
-	f.space = line{at: roomFor(f.times, segments), free: roomFor(f.amounts, numbers)}
-	f.times, f.amounts = nil, nil
-	at, free := f.space.at, f.space.free
-	for i := range f.view.Nodes {
-		n := &f.view.Nodes[i]
-		k := len(n.Holds) + 1 + spare
-		w := k * (2 + len(n.Host.Kinds))
-		f.lines[i] = line{at: at[:0:k], free: free[:0:w]}
-		at, free = at[k:], free[w:]
-		f.drawLine(&f.lines[i], n)
-	}
-}
-
-// drawLine works out the line of one node: what is free now, and a segment for each end.
-func (f *finder) drawLine(l *line, n *Node) {
-	all := n.Host.All()
-	l.begin(f.now, &all)
-	for i := range n.Holds {
-		l.add(0, &n.Holds[i].Room, -1)
-	}
-	w, last := l.width, f.now
-	for i := range n.Holds {
-		h := &n.Holds[i]
-		switch end := holdEnd(h.Until, f.now); {
-		case end == never:
-		case end < last: // the list is not sorted
-			l.change(end, never, &h.Room, 1)
-		default:
-			if end > last {
-				l.at, last = append(l.at, end), end
-				l.free = append(l.free, l.free[len(l.free)-w:]...)
-			}
-			l.add(len(l.at)-1, &h.Room, 1)
-		}
-	}
 }
 
 func (f *finder) drawLicenses() {

@@ -20,24 +20,28 @@ import (
 // picture (see promises), so that a promise which is simply kept changes nothing in them. Jobs that come
 // ahead of promises have a grid of their own (front).
 type grid struct {
-	start  []job.Time // of each column; the last has no end
-	zones  []zone     // of columns of one width
+	start []job.Time // of each column; the last has no end
+	zones []zone     // of columns of one width
+	scale
+	sets  *sheet // by column; nil: not drawn
+	now   nowSets
+	aside nowSets               // the same of nodes of reservations, as if these were not there
+	count []*tally              // see counts; by row, then partition
+	ends  map[job.Time][]uint16 // see endsOf
+	due   spot                  // see later
+	drawn drawing
+	free  bool // the sets by column are of the free picture, see front
+	// dips are the nodes that may have less at times within columns, which the sets do not show.
+	dips []uint64
+}
+
+// scale is what the rows of a grid stand for. It follows from the nodes alone.
+type scale struct {
 	rows   int
 	cores  []int64 // steps of the rows of cores, ascending
 	memory []int64
 	gpus   []int64
-	sets   []uint64 // by word of 64 nodes, then row, then column
-	runs   []uint64 // nodes in a set for a whole run of columns, by word, then row, then run
-	now    nowSets
-	aside  nowSets  // the same of nodes of reservations, as if these were not there
-	count  []*tally // see counts; by row, then partition
 	own    []gridNode
-	ends   map[job.Time][]uint16 // see endsOf
-	due    spot                  // see later
-	drawn  drawing
-	free   bool // the sets by column are of the free picture, see front
-	// dips are the nodes that may have less at times within columns, which the sets do not show.
-	dips []uint64
 }
 
 // gridNode is what the grid needs of a node.
@@ -52,16 +56,20 @@ var gridZones = [...]struct {
 	minutes job.Time
 }{{120, 1}, {132, 10}, {144, 60}, {42, 240}, {46, 1440}}
 
+// gridColumns is how many columns there are: the first, and those of the zones.
+const gridColumns = 1 + 120 + 132 + 144 + 42 + 46
+
 // newGrid cuts time up from a moment on. The first column begins at it, all others
 // at full minutes, hours and so on, so that successive cycles cut alike.
 func newGrid(now job.Time) *grid {
-	g := &grid{start: []job.Time{now}}
+	g := &grid{start: append(make([]job.Time, 0, gridColumns), now), zones: make([]zone, 0, len(gridZones))}
 	at := now
 	for _, z := range gridZones {
 		width := z.minutes * 60_000
 		g.zones = append(g.zones, zone{column: len(g.start), first: (at/width + 1) * width, width: width})
+		at -= at % width
 		for range z.columns {
-			at = (at/width + 1) * width
+			at += width
 			g.start = append(g.start, at)
 		}
 	}
@@ -71,38 +79,30 @@ func newGrid(now job.Time) *grid {
 // makeGrid draws what all nodes have from now on.
 func (f *finder) makeGrid() {
 	g := newGrid(f.now)
-	g.steps(f)
-	g.now = newNowSets(&f.nowRoom, g.rows, len(g.start), (len(f.view.Nodes)+63)/64)
-	for i := range f.view.Nodes {
-		g.drawNow(f, i)
-	}
-	if len(f.setAside) > 0 {
-		g.aside = newNowSets(&f.asideRoom, g.rows, len(g.start), (len(f.view.Nodes)+63)/64)
-		for _, i := range f.setAside {
-			g.drawFree(f, i, len(g.start), &g.aside)
-		}
-	}
+	g.scale = f.scale
+	g.drawAllNow(f)
 	f.grid = g
 }
 
-// steps chooses the levels by the largest node.
-func (g *grid) steps(f *finder) {
-	g.own = make([]gridNode, len(f.view.Nodes))
-	first := make([]int, f.groupCount) // of each likeness, from 1 on
+// scaleOf chooses the levels by the largest node.
+func (m *Memory) scaleOf(v *View) scale {
+	s := scale{own: make([]gridNode, len(v.Nodes))}
+	first := make([]int, m.groupCount) // of each likeness, from 1 on
 	cores, memory, gpus := int64(0), int64(0), int64(0)
-	for i := range f.view.Nodes {
-		if k := first[f.group[i]]; k > 0 {
-			g.own[i] = g.own[k-1]
+	for i := range v.Nodes {
+		if k := first[m.group[i]]; k > 0 {
+			s.own[i] = s.own[k-1]
 			continue
 		}
-		first[f.group[i]] = i + 1
-		h := f.view.Nodes[i].Host
+		first[m.group[i]] = i + 1
+		h := v.Nodes[i].Host
 		all := h.All()
-		g.own[i] = gridNode{all: int64(all.Cores), gpus: h.GPUs}
+		s.own[i] = gridNode{all: int64(all.Cores), gpus: h.GPUs}
 		cores, memory, gpus = max(cores, int64(all.Cores)), max(memory, all.MemoryMB), max(gpus, h.GPUsIn(&all))
 	}
-	g.cores, g.memory, g.gpus = stairs(1, cores, 3), stairs(2000, memory, 1), stairs(1, gpus, 8)
-	g.rows = len(g.cores) + len(g.memory) + len(g.gpus) + 1
+	s.cores, s.memory, s.gpus = stairs(1, cores, 3), stairs(2000, memory, 1), stairs(1, gpus, 8)
+	s.rows = len(s.cores) + len(s.memory) + len(s.gpus) + 1
+	return s
 }
 
 // stairs are steps from first to at most last, each by a part above the one before,
@@ -144,15 +144,15 @@ func (g *grid) line(f *finder, node int) *line {
 }
 
 // levelOf works out the rows for what a node has free.
-func (g *grid) levelOf(node int, cores, memory int64, devices []int64) level {
-	own := &g.own[node]
-	l := level{cores: step(g.cores, cores), memory: step(g.memory, memory), idle: cores >= own.all}
+func (s *scale) levelOf(node int, cores, memory int64, devices []int64) level {
+	own := &s.own[node]
+	l := level{cores: step(s.cores, cores), memory: step(s.memory, memory), idle: cores >= own.all}
 	if len(own.gpus) > 0 {
 		sum := int64(0)
 		for _, k := range own.gpus {
 			sum += devices[k]
 		}
-		l.gpus = step(g.gpus, sum)
+		l.gpus = step(s.gpus, sum)
 	}
 	return l
 }
@@ -205,13 +205,6 @@ func (g *grid) endsOf(length job.Time) []uint16 {
 	}
 	g.ends[length] = ends
 	return ends
-}
-
-// row is the slice of one word of nodes and one row, by column.
-func (g *grid) row(word, row int) []uint64 {
-	n := len(g.start)
-	at := (word*g.rows + row) * n
-	return g.sets[at : at+n]
 }
 
 // each calls f for all rows that a level is in.

@@ -10,8 +10,8 @@ import (
 // A tally is what adding to each column at once gives.
 func TestATallyIsWhatAddingToEachColumnGives(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		columns := rapid.IntRange(1, 20).Draw(t, "columns")
-		tally, plain := newTally(columns), make([]int32, columns)
+		const columns = gridColumns
+		tally, plain := &tally{}, make([]int32, columns)
 		for range rapid.IntRange(1, 20).Draw(t, "changes") {
 			first := rapid.IntRange(0, columns).Draw(t, "first")
 			end := rapid.IntRange(first, columns).Draw(t, "end")

@@ -1,6 +1,9 @@
 package sched
 
-import "muster/job"
+import (
+	"muster/job"
+	"slices"
+)
 
 // drawing is how far the sets by column of a grid are drawn: of the words of nodes that some partition
 // has, once a start in it is to be planned.
@@ -20,11 +23,10 @@ func (g *grid) draw(f *finder, part int) {
 		return
 	}
 	g.drawn.parts[part] = true
-	marked := make([]bool, g.rows)
 	for word, of := range f.members[part] {
 		if of != 0 && !g.drawn.words[word] {
 			g.drawn.words[word] = true
-			g.drawWord(f, word, marked)
+			g.drawWord(f, word)
 		}
 	}
 }
@@ -37,39 +39,38 @@ func (g *grid) spread(f *finder) {
 	}
 	words := wordsFor(len(f.view.Nodes))
 	g.count = make([]*tally, len(f.view.Partitions)*g.rows)
-	g.sets, g.runs = roomFor(sheet.sets, words*g.rows*len(g.start)), roomFor(sheet.runs, words*g.rows*g.runCount())
-	*sheet = sheetOf(g)
+	g.sets = sheet.resize(words * g.rows)
 	g.dips = make([]uint64, words)
 	g.drawn = drawing{make([]bool, len(f.view.Partitions)), make([]bool, words)}
 }
 
-// drawWord draws the nodes of a word. marked is working memory.
-func (g *grid) drawWord(f *finder, word int, marked []bool) {
-	clear(marked)
-	clear(g.sets[word*g.rows*len(g.start) : (word+1)*g.rows*len(g.start)])
-	for i := word * 64; i < min(len(f.view.Nodes), word*64+64); i++ {
-		g.mark(f, i, marked)
-	}
-	for row, is := range marked {
-		if is {
-			g.sum(word, row)
-		} else {
-			clear(g.rowRuns(word, row))
+// drawWord draws the nodes of a word. Neighbours that have the same jobs are drawn together.
+func (g *grid) drawWord(f *finder, word int) {
+	for node, end := word*64, min(len(f.view.Nodes), word*64+64); node < end; {
+		next := node + 1
+		for next < end && g.twins(f, node, next) {
+			next++
 		}
+		g.mark(f, node, members(node-word*64, next-word*64))
+		node = next
+	}
+	for row := range g.rows {
+		g.strip(word, row).draw(&f.marks[row])
 	}
 }
 
-// mark marks where a node comes into sets of its word and leaves them.
-func (g *grid) mark(f *finder, node int, marked []bool) {
+// twins tells whether two nodes are sure to be in the same sets at all times.
+func (g *grid) twins(f *finder, a, b int) bool {
+	return f.group[a] == f.group[b] && g.line(f, a).equal(g.line(f, b)) && (f.reserved == nil || slices.Equal(f.reserved[a], f.reserved[b]))
+}
+
+// mark marks where a node comes into rows and leaves them, for a set of its twins.
+func (g *grid) mark(f *finder, node int, set uint64) {
 	last := level{}
-	bit := uint64(1) << (node % 64)
-	n := len(g.start)
-	sets := g.sets[node/64*g.rows*n:]
-	g.walk(f, node, 0, n, func(col, _ int, l level) {
+	g.walk(f, node, 0, gridColumns, func(col, _ int, l level) {
 		toggle := func(base, a, b int) {
 			for row := base + min(a, b); row < base+max(a, b); row++ {
-				sets[row*n+col] ^= bit
-				marked[row] = true
+				f.marks[row].toggle(set, col)
 			}
 		}
 		toggle(0, last.cores, l.cores)
@@ -80,33 +81,23 @@ func (g *grid) mark(f *finder, node int, marked []bool) {
 		}
 		last = l
 	})
-	g.noteDips(g.line(f, node), node)
+	if g.dipsIn(g.line(f, node)) {
+		g.dips[node/64] |= set
+	}
 }
 
-// noteDips notes whether a node with a line has less at times within columns.
-func (g *grid) noteDips(l *line, node int) {
-	w := l.width
+// dipsIn tells whether a line has less at times within columns.
+func (g *grid) dipsIn(l *line) bool {
 	for i := 1; i < len(l.at); i++ {
-		if l.lowers(i, w) && !g.begins(l.at[i]) {
-			g.dips[node/64] |= 1 << (node % 64)
-			return
+		if l.lowers(i, l.width) && !g.begins(l.at[i]) {
+			return true
 		}
 	}
+	return false
 }
 
 // begins tells whether a column begins at a moment.
 func (g *grid) begins(t job.Time) bool {
 	col := g.from(t)
 	return col < len(g.start) && (g.start[col] == t || col == 0)
-}
-
-// sum turns the marks of a row into sets.
-func (g *grid) sum(word, row int) {
-	s := g.row(word, row)
-	in := uint64(0)
-	for col := range s {
-		in ^= s[col]
-		s[col] = in
-	}
-	g.sumRuns(word*g.rows+row, s)
 }

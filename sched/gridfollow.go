@@ -3,6 +3,7 @@ package sched
 import (
 	"muster/job"
 	"muster/partition"
+	"slices"
 )
 
 // This file keeps the sets of the grid up with the lines.
@@ -45,21 +46,40 @@ func (g *grid) levels(node int, free []int64, r *partition.Room, sign int) (now,
 	}
 }
 
-// lowerNow takes out of the sets of now what a node no longer has after r was taken off its line
-// from one time to another.
-func (g *grid) lowerNow(f *finder, node int, from, to job.Time, r *partition.Room) {
-	bit, reserved := uint64(1)<<(node%64), f.isReserved(node)
-	if *g.now.at(0, 0, node/64)&bit == 0 && (!reserved || *g.aside.at(0, 0, node/64)&bit == 0) {
-		return
-	}
-	g.stretches(&f.lines[node], from, to, func(first, _ int, free []int64) {
-		now, had := g.levels(node, free, r, -1)
-		g.between(now.now(), had.now(), func(row int) {
-			g.now.cut(node, row, first)
-			if reserved {
-				g.aside.cut(node, row, first)
+// loss is that nodes of a word have come down from one level to another, from a column on.
+type loss struct {
+	word, column int
+	had, now     level
+}
+
+// lowerNow takes out of the sets of now what nodes no longer have after a spot was taken off their lines.
+// Neighbours that lose the same are taken out together.
+func (g *grid) lowerNow(f *finder, s *spot) {
+	last, same := loss{}, uint64(0)
+	for i := range s.placed {
+		p := &s.placed[i]
+		word, bit := p.At/64, uint64(1)<<(p.At%64)
+		if *g.now.at(0, 0, word)&bit == 0 && (!f.isReserved(p.At) || *g.aside.at(0, 0, word)&bit == 0) {
+			continue
+		}
+		g.stretches(&f.lines[p.At], s.start, s.end, func(first, _ int, free []int64) {
+			now, had := g.levels(p.At, free, &p.Room, -1)
+			if l := (loss{word, first, had.now(), now.now()}); l != last {
+				g.lose(f, &last, same)
+				last, same = l, 0
 			}
+			same |= bit
 		})
+	}
+	g.lose(f, &last, same)
+}
+
+func (g *grid) lose(f *finder, l *loss, set uint64) {
+	g.between(l.now, l.had, func(row int) {
+		g.now.cut(l.word, set, row, l.column)
+		if len(f.setAside) > 0 {
+			g.aside.cut(l.word, set, row, l.column)
+		}
 	})
 }
 
@@ -74,14 +94,14 @@ func (g *grid) later(f *finder, s *spot, sign int) {
 		g.due = *s
 		return
 	}
-	g.followAll(f, s, sign)
+	g.follow(f, s, sign)
 }
 
 // catchUp does what later has put off. It comes before any other change of the kept picture.
 func (g *grid) catchUp(f *finder) {
 	if s := g.due; s.placed != nil {
 		g.due = spot{}
-		g.followAll(f, &s, 1)
+		g.follow(f, &s, 1)
 	}
 }
 
@@ -96,33 +116,37 @@ func (g *grid) taken(f *finder, s *spot, sign int) bool {
 	return false
 }
 
-// followAll is follow for all nodes of a spot.
-func (g *grid) followAll(f *finder, s *spot, sign int) {
+// follow keeps the sets by column up with a spot that was taken off the lines of the kept picture, or with sign 1
+// given back. Twins of which it takes the same are followed together.
+func (g *grid) follow(f *finder, s *spot, sign int) {
 	if g.sets == nil {
 		return
 	}
-	for i := range s.placed {
-		g.follow(f, s.placed[i].At, s.start, s.end, &s.placed[i].Room, sign)
+	dips := sign < 0 && !g.begins(s.start)
+	for rest := s.placed; len(rest) > 0; {
+		p := &rest[0]
+		word, set := p.At/64, uint64(1)<<(p.At%64)
+		for rest = rest[1:]; len(rest) > 0 && rest[0].At/64 == word && sameAmount(&p.Room, &rest[0].Room) && g.twins(f, p.At, rest[0].At); rest = rest[1:] {
+			set |= 1 << (rest[0].At % 64)
+		}
+		if !g.drawn.words[word] {
+			continue
+		}
+		if dips {
+			g.dips[word] |= set
+		}
+		g.stretches(g.line(f, p.At), s.start, s.end, func(first, end int, free []int64) {
+			now, had := g.levels(p.At, free, &p.Room, sign)
+			g.unreserved(f, p.At, first, end, func(first, end int) {
+				g.between(now, had, func(row int) { g.move(f, word, set, row, first, end, -1) })
+				g.between(had, now, func(row int) { g.move(f, word, set, row, first, end, 1) })
+			})
+		})
 	}
 }
 
-// follow keeps the sets by column up with a change of a node's line in the kept picture.
-func (g *grid) follow(f *finder, node int, from, to job.Time, r *partition.Room, sign int) {
-	if !g.drawn.words[node/64] {
-		return
-	}
-	if sign < 0 && !g.begins(from) {
-		g.dips[node/64] |= 1 << (node % 64)
-	}
-	g.stretches(g.line(f, node), from, to, func(first, end int, free []int64) {
-		now, had := g.levels(node, free, r, sign)
-		g.between(now, had, func(row int) { g.clear(f, node, row, first, end) })
-		if sign > 0 {
-			g.unreserved(f, node, first, end, func(first, end int) {
-				g.between(had, now, func(row int) { g.set(f, node, row, first, end) })
-			})
-		}
-	})
+func sameAmount(a, b *partition.Room) bool {
+	return a.Cores == b.Cores && a.MemoryMB == b.MemoryMB && slices.Equal(a.Devices, b.Devices)
 }
 
 // unreserved goes through the columns of [first, end) in which no reservation holds a node.
@@ -137,34 +161,11 @@ func (g *grid) unreserved(f *finder, node, first, end int, visit func(first, end
 	}
 }
 
-// set puts a node that was not there into a row in columns [first, end).
-func (g *grid) set(f *finder, node, row, first, end int) {
-	bit := uint64(1) << (node % 64)
-	s := g.row(node/64, row)[first:end]
-	for col := range s {
-		s[col] |= bit
-	}
-	f.recount(g, node, row, first, end, 1)
-	g.followRuns(node, row, first, end)
-}
-
-// clear takes a node out of a row in columns [first, end).
-func (g *grid) clear(f *finder, node, row, first, end int) {
-	s := g.row(node/64, row)[first:end]
-	bit := uint64(1) << (node % 64)
-	if !f.isReserved(node) { // it was in the set all the time
-		f.recount(g, node, row, first, end, -1)
-	} else {
-		for col, set := range s {
-			if set&bit != 0 {
-				f.recount(g, node, row, first+col, first+col+1, -1)
-			}
-		}
-	}
-	for col := range s {
-		s[col] &^= bit
-	}
-	g.clearRuns(node, row, first, end)
+// move puts nodes of a word that were not there into a row in columns [first, end), or with sign -1 takes out some
+// that were.
+func (g *grid) move(f *finder, word int, set uint64, row, first, end, sign int) {
+	g.strip(word, row).put(set, first, end, sign > 0)
+	f.recount(g, word, set, row, first, end, sign)
 }
 
 // redraw draws a node's columns anew.
@@ -172,25 +173,22 @@ func (g *grid) redraw(f *finder, node int, from, to job.Time) {
 	if g.sets == nil || !g.drawn.words[node/64] {
 		return
 	}
-	g.noteDips(g.line(f, node), node)
-	bit := uint64(1) << (node % 64)
+	word, bit := node/64, uint64(1)<<(node%64)
+	if g.dipsIn(g.line(f, node)) {
+		g.dips[word] |= bit
+	}
+	all := level{len(g.cores), len(g.memory), len(g.gpus), true}
 	g.walk(f, node, g.from(from), g.until(to), func(first, end int, l level) {
-		is := make([]bool, g.rows)
-		g.each(l, func(row int) { is[row] = true })
-		for row, in := range is {
-			s := g.row(node/64, row)[first:end]
-			for col := range s {
-				if s[col]&bit != 0 == in {
-					continue
+		correct := func(row, sign int) {
+			for col := first; col < end; {
+				in, until := g.strip(word, row).steady(bit, col, end)
+				if in != (sign > 0) {
+					g.move(f, word, bit, row, col, until, sign)
 				}
-				s[col] ^= bit
-				change := int32(-1)
-				if in {
-					change = 1
-				}
-				f.recount(g, node, row, first+col, first+col+1, change)
+				col = until
 			}
-			g.followRuns(node, row, first, end)
 		}
+		g.each(l, func(row int) { correct(row, 1) })
+		g.between(l, all, func(row int) { correct(row, -1) })
 	})
 }

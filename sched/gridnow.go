@@ -15,11 +15,8 @@ type nowSets struct {
 	words int
 }
 
-// nowRoom is the memory of an earlier plan's sets.
-type nowRoom struct{ sets, some []uint64 }
-
 // newNowSets chooses the spans: each is about a fifth above the one before.
-func newNowSets(in *nowRoom, rows, columns, words int) nowSets {
+func newNowSets(rows, columns, words int) nowSets {
 	s := nowSets{words: words, of: make([]uint8, columns+1)}
 	for n := 1; n < columns; n = max(n+1, n+n/5) {
 		s.spans = append(s.spans, n)
@@ -31,10 +28,18 @@ func newNowSets(in *nowRoom, rows, columns, words int) nowSets {
 		}
 		s.of[n] = uint8(k)
 	}
-	s.sets = cleared(in.sets, rows*len(s.spans)*words)
-	s.some = cleared(in.some, rows*len(s.spans)*wordsFor(words))
-	*in = nowRoom{s.sets, s.some}
+	s.sets, s.some = make([]uint64, rows*len(s.spans)*words), make([]uint64, rows*len(s.spans)*wordsFor(words))
 	return s
+}
+
+// emptied is the sets of the last plan, or new ones, without any node.
+func (s *nowSets) emptied(g *grid) nowSets {
+	if s.sets == nil {
+		*s = newNowSets(g.rows, len(g.start), wordsFor(len(g.own)))
+	}
+	clear(s.sets)
+	clear(s.some)
+	return *s
 }
 
 // wordsFor is how many words a set of numbers below n takes.
@@ -90,25 +95,57 @@ func (s *nowSets) pick(word int, set uint64, rows []int, end int) uint64 {
 	return set
 }
 
-// mark puts a node that was not there into a row for so many columns.
-func (s *nowSets) mark(node, row, columns int) {
-	bit := uint64(1) << (node % 64)
-	for k := 0; k < len(s.spans) && s.spans[k] <= columns; k++ {
-		*s.at(row, k, node/64) |= bit
-		s.notEmpty(row, k)[node/64/64] |= 1 << (node / 64 % 64)
+// mark puts some nodes of a word into a row for the longest span within so many columns. They are in the shorter
+// ones after spread.
+func (s *nowSets) mark(word int, set uint64, row, columns int) {
+	if columns > 0 {
+		k := int(s.of[columns])
+		*s.at(row, k, word) |= set
+		s.notEmpty(row, k)[word/64] |= 1 << (word % 64)
 	}
 }
 
-// cut takes a node out of a row from a column on.
-func (s *nowSets) cut(node, row, column int) {
-	bit := uint64(1) << (node % 64)
-	if *s.at(row, 0, node/64)&bit == 0 {
-		return // then it is in none of the longer ones
+// spread puts the nodes that are in a row for a span into it for all shorter ones.
+func (s *nowSets) spread(rows int) {
+	for row := range rows {
+		for k := len(s.spans) - 1; k > 0; k-- {
+			to, from, marked := s.span(row, s.spans[k-1]), s.span(row, s.spans[k]), uint64(0)
+			some := s.notEmpty(row, k-1)
+			for i, words := range s.notEmpty(row, k) {
+				marked |= some[i]
+				some[i] |= words
+			}
+			if marked == 0 {
+				copy(to, from)
+				continue
+			}
+			for word, set := range from {
+				to[word] |= set
+			}
+		}
 	}
-	for k := len(s.spans) - 1; k >= 0 && s.spans[k] > column; k-- {
-		in := s.at(row, k, node/64)
-		if *in &^= bit; *in == 0 {
-			s.notEmpty(row, k)[node/64/64] &^= 1 << (node / 64 % 64)
+}
+
+// add puts a node into a row for so many columns.
+func (s *nowSets) add(node, row, columns int) {
+	for k := 0; k < len(s.spans) && s.spans[k] <= columns; k++ {
+		s.mark(node/64, 1<<(node%64), row, s.spans[k])
+	}
+}
+
+// cut takes some nodes of a word out of a row from a column on.
+func (s *nowSets) cut(word int, set uint64, row, column int) {
+	k := 0
+	if column > 0 {
+		k = int(s.of[column]) + 1
+	}
+	for ; k < len(s.spans); k++ {
+		in := s.at(row, k, word)
+		if *in&set == 0 {
+			return // nor are they in the longer ones
+		}
+		if *in &^= set; *in == 0 {
+			s.notEmpty(row, k)[word/64] &^= 1 << (word % 64)
 		}
 	}
 }
@@ -122,8 +159,55 @@ func (l level) now() level {
 	return l
 }
 
-// drawNow draws what a node has without a break from now on.
-func (g *grid) drawNow(f *finder, node int) {
+// drawAllNow draws the sets of now.
+func (g *grid) drawAllNow(f *finder) {
+	g.now = f.nowRoom.emptied(g)
+	for word := range g.now.words {
+		g.markNow(f, word)
+	}
+	g.now.spread(g.rows)
+	if len(f.setAside) > 0 {
+		g.aside = f.asideRoom.emptied(g)
+		for _, node := range f.setAside {
+			g.drawFree(f, node, len(g.start), func(row, columns int) { g.aside.mark(node/64, 1<<(node%64), row, columns) })
+		}
+		g.aside.spread(g.rows)
+	}
+}
+
+// markNow marks the nodes of a word. Most never have less than they have now: these are sorted by their level of each
+// resource, and marked together.
+func (g *grid) markNow(f *finder, word int) {
+	f.byLevel = cleared(f.byLevel, g.rows+2)
+	cores, memory, gpus := f.byLevel[:len(g.cores)+1], f.byLevel[len(g.cores)+1:][:len(g.memory)+1], f.byLevel[len(g.cores)+len(g.memory)+2:]
+	var idle [2]uint64
+	for node := word * 64; node < min(len(f.lines), word*64+64); node++ {
+		switch o, bit := &f.origins[node], uint64(1)<<(node%64); {
+		case !o.rises || f.lines[node].changed || f.isReserved(node):
+			g.drawFree(f, node, g.unreservedFor(f, node), func(row, columns int) { g.now.mark(word, bit, row, columns) })
+		case o.level.cores > 0:
+			cores[o.level.cores] |= bit
+			memory[o.level.memory] |= bit
+			gpus[o.level.gpus] |= bit
+			if o.level.idle {
+				idle[1] |= bit
+			}
+		}
+	}
+	base := 0
+	for _, at := range [...][]uint64{cores, memory, gpus, idle[:]} {
+		set := uint64(0)
+		for l := len(at) - 1; l > 0; l-- {
+			if set |= at[l]; set != 0 {
+				g.now.mark(word, set, base+l-1, gridColumns)
+			}
+		}
+		base += len(at) - 1
+	}
+}
+
+// unreservedFor is the number of columns before the next reservation of a node.
+func (g *grid) unreservedFor(f *finder, node int) int {
 	end := len(g.start)
 	if f.reserved != nil {
 		for _, r := range f.reserved[node] {
@@ -132,11 +216,11 @@ func (g *grid) drawNow(f *finder, node int) {
 			}
 		}
 	}
-	g.drawFree(f, node, end, &g.now)
+	return end
 }
 
-// drawFree draws what a node's line has from now on, up to a column.
-func (g *grid) drawFree(f *finder, node, end int, into *nowSets) {
+// drawFree tells for how many columns from now on, up to end, a node's line keeps it in each row.
+func (g *grid) drawFree(f *finder, node, end int, mark func(row, columns int)) {
 	ln := &f.lines[node]
 	w := ln.width
 	have := g.levelOf(node, ln.free[0], ln.free[1], ln.free[2:w]).now()
@@ -150,23 +234,23 @@ func (g *grid) drawFree(f *finder, node, end int, into *nowSets) {
 		}
 		s := ln.free[i*w : (i+1)*w]
 		less := have.least(g.levelOf(node, s[0], s[1], s[2:])).now()
-		g.between(less, have, func(row int) { into.mark(node, row, col) })
+		g.between(less, have, func(row int) { mark(row, col) })
 		have = less
 	}
-	g.each(have, func(row int) { into.mark(node, row, end) })
+	g.each(have, func(row int) { mark(row, end) })
 }
 
-// redrawNow draws it anew.
+// redrawNow draws one node anew.
 func (g *grid) redrawNow(f *finder, node int) {
 	reserved := f.reserved != nil && len(f.reserved[node]) > 0
 	for row := range g.rows {
-		g.now.cut(node, row, 0)
+		g.now.cut(node/64, 1<<(node%64), row, 0)
 		if reserved {
-			g.aside.cut(node, row, 0)
+			g.aside.cut(node/64, 1<<(node%64), row, 0)
 		}
 	}
-	g.drawNow(f, node)
+	g.drawFree(f, node, g.unreservedFor(f, node), func(row, columns int) { g.now.add(node, row, columns) })
 	if reserved {
-		g.drawFree(f, node, len(g.start), &g.aside)
+		g.drawFree(f, node, len(g.start), func(row, columns int) { g.aside.add(node, row, columns) })
 	}
 }

@@ -14,9 +14,10 @@ const never = job.Time(math.MaxInt64)
 // line is what is free on one node over time: segments, each from its time to
 // the next one's, the last for ever.
 type line struct {
-	at    []job.Time
-	free  []int64 // width numbers for each segment: cores, MB, then each kind of device
-	width int
+	at      []job.Time
+	free    []int64 // width numbers for each segment: cores, MB, then each kind of device
+	width   int
+	changed bool // since it was drawn from the holds of a node
 }
 
 // begin starts a line at now with the room that is there without any hold. It uses the memory
@@ -31,6 +32,9 @@ func (l *line) begin(now job.Time, all *partition.Room) {
 func (l *line) copy(from *line) {
 	l.at, l.free, l.width = append(l.at[:0], from.at...), append(l.free[:0], from.free...), from.width
 }
+
+// equal tells whether two lines have the same segments.
+func (l *line) equal(o *line) bool { return slices.Equal(l.at, o.at) && slices.Equal(l.free, o.free) }
 
 // segment is the place of the segment that t lies in.
 func (l *line) segment(t job.Time) int {
@@ -62,13 +66,16 @@ func (l *line) split(t job.Time) int {
 	n := len(l.free)
 	l.free = slices.Grow(l.free, w)[:n+w]
 	copy(l.free[i*w:], l.free[(i-1)*w:n])
-	l.at = slices.Insert(l.at, i, t)
+	l.at = append(l.at, 0)
+	copy(l.at[i+1:], l.at[i:])
+	l.at[i] = t
 	return i
 }
 
 // change adds r (sign 1) to what is free from one time to another, or takes it
 // off (sign -1).
 func (l *line) change(from, to job.Time, r *partition.Room, sign int) {
+	l.changed = true
 	i := l.split(from)
 	for end := l.split(to); i < end; i++ {
 		l.add(i, r, sign)

@@ -29,6 +29,7 @@ type Memory struct {
 	cpus       map[*Partition]uint64 // see partCPUs
 	byID       map[job.NodeID]int    // places of nodes in the view; nil: not asked for yet
 	ids        []job.NodeID          // of the nodes
+	scale      scale                 // of the grid
 	preferences
 	memberships
 	rooms
@@ -39,19 +40,19 @@ type rooms struct {
 	silent    Plan   // the last, see newPlan
 	cycle     *cycle // nil while a plan has it, as the next
 	finder    *finder
-	sheet     sheet      // of the grid
-	spare     sheet      // of the one that jobs ahead of promises share
-	single    sheet      // of those with one row
-	nowRoom   nowRoom    // of what is free from now on
-	asideRoom nowRoom    // the same of reserved nodes
-	times     []job.Time // of all lines; nil while a plan has them
-	amounts   []int64    // the same
-	entries   []entry    // the queue
-	tiered    []entry    // the same by tier, or in the balanced order
-	keys      []uint64   // of entries in the balanced order
-	places    []int      // of entries, where these are sorted
-	lines     []line     // of what is free on each node
-	licenses  line       // of licences
+	sheet     sheet    // of the grid
+	spare     sheet    // of the one that jobs ahead of promises share
+	single    sheet    // of those with one row
+	marks     []marks  // for each row of the grid; empty between uses
+	nowRoom   nowSets  // of what is free from now on
+	asideRoom nowSets  // the same of reserved nodes
+	entries   []entry  // the queue
+	tiered    []entry  // the same by tier, or in the balanced order
+	keys      []uint64 // of entries in the balanced order
+	places    []int    // of entries, where these are sorted
+	lines     []line   // of what is free on each node
+	origins   []origin // of these
+	licenses  line     // of licences
 	pledges   promises
 	picture   keptPicture
 	given     map[job.ID]Promise
@@ -61,11 +62,6 @@ type rooms struct {
 	open      bitset.Set      // the same
 	scratch   scratch
 }
-
-// sheet is what the sets by column of a grid are written on.
-type sheet struct{ sets, runs []uint64 }
-
-func sheetOf(g *grid) sheet { return sheet{g.sets, g.runs} }
 
 // roomFor is a slice of n: that of an earlier plan, as that left it, if it is long enough.
 func roomFor[T any](old []T, n int) []T {
@@ -94,7 +90,6 @@ func (m *Memory) newPlan(b Budget) *Plan {
 
 // giveBack leaves the working memory to the next plan.
 func (f *finder) giveBack() {
-	f.times, f.amounts = f.space.at, f.space.free
 	f.Memory.licenses = f.licenses
 	f.Memory.finder = f
 }
@@ -128,6 +123,11 @@ func (m *Memory) begin(v *View, gridded bool) {
 			m.hosts[i], m.ids[i] = v.Nodes[i].Host, v.Nodes[i].Host.Node.ID
 		}
 		m.groups(v)
+		m.lines, m.origins = newLines(v), make([]origin, len(v.Nodes))
+		if gridded {
+			m.scale = m.scaleOf(v)
+			m.marks = make([]marks, m.scale.rows)
+		}
 		m.preferences, m.memberships = preferencesOf(v), membershipsOf(v)
 	}
 	m.round++

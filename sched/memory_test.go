@@ -35,6 +35,16 @@ func (w *Waiting) know(payer *limits.Payer) {
 	w.Brief = w.Known.Brief
 }
 
+// version gives the nodes versions as a feed does, by how they were before.
+func (w *world) version(before []Node) {
+	for i := range w.Nodes {
+		if n := &w.Nodes[i]; n.Version == 0 || !reflect.DeepEqual(n.Holds, before[i].Holds) {
+			n.Version = before[i].Version + 1
+		}
+	}
+	copy(before, w.Nodes)
+}
+
 // Plans of successive views are the same with a memory and without, whatever happens to
 // jobs, nodes and reservations in between.
 func TestAMemoryChangesNoPlan(t *testing.T) {
@@ -45,6 +55,7 @@ func TestAMemoryChangesNoPlan(t *testing.T) {
 		kinds := []func(*job.Job){anyJob(t), anyJob(t), anyJob(t)}
 		memory, payer := &Memory{}, &limits.Payer{}
 		var classes []*Class
+		before := make([]Node, len(w.Nodes))
 		for range rapid.IntRange(2, 6).Draw(t, "cycles") {
 			for range rapid.IntRange(0, 8).Draw(t, "jobs") {
 				w.submit(rapid.SampledFrom(kinds).Draw(t, "kind"))
@@ -53,6 +64,7 @@ func TestAMemoryChangesNoPlan(t *testing.T) {
 			for i := range w.Waiting {
 				w.Waiting[i].know(payer)
 			}
+			w.version(before)
 			b.Quick = rapid.IntRange(0, 4).Draw(t, "quick") == 0
 			p, want := memory.Plan(&w.View, w.now, b), w.Plan(w.now, b)
 			if !reflect.DeepEqual(p, want) {
@@ -63,7 +75,9 @@ func TestAMemoryChangesNoPlan(t *testing.T) {
 				w.keep(p)
 			}
 			w.now += job.Time(rapid.IntRange(0, 10).Draw(t, "minutes")) * minute
-			w.expire()
+			if rapid.IntRange(0, 3).Draw(t, "on time") > 0 {
+				w.expire()
+			}
 			switch at := rapid.IntRange(0, len(w.Nodes)-1).Draw(t, "node"); rapid.IntRange(0, 5).Draw(t, "event") {
 			case 0:
 				w.node(at, func(n *partition.Node) { n.State = partition.NodeDown })

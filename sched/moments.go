@@ -21,19 +21,16 @@ type moments struct {
 	*finder
 	trials []*trial
 	before job.Time // starts from here on are of no use
-	// skip is the first time, not before a given one, that is worth a try.
-	skip func(job.Time) job.Time
-	fits func(job.Time) bool
 }
 
 // earliest is the first start, not before a time; never if there is none, or no steps are left. The last
-// call of fits that was true was for it.
-func (m *moments) earliest(from job.Time) job.Time {
+// call of fits that was true was for it. skip is the first time, not before a given one, that is worth a try.
+func (m *moments) earliest(from job.Time, skip func(job.Time) job.Time, fits func(job.Time) bool) job.Time {
 	for n := range mostStretches {
-		if from = m.skip(from); from >= m.before || m.spent() {
+		if from = skip(from); from >= m.before || m.spent() {
 			return never
 		}
-		if m.fits(from) {
+		if fits(from) {
 			return from
 		}
 		next := m.changeAfter(from)
@@ -42,8 +39,8 @@ func (m *moments) earliest(from job.Time) job.Time {
 		}
 		last := m.lastChange()
 		if end := min(m.growsUntil(from), last) / 1000 * 1000; end > next {
-			if m.fits(end) {
-				return m.halve(next, end)
+			if fits(end) {
+				return m.halve(next, end, fits)
 			}
 			next = m.changeAfter(end)
 		}
@@ -56,13 +53,13 @@ func (m *moments) earliest(from job.Time) job.Time {
 }
 
 // halve finds the first start from one time, at which something changes, up to another that fits.
-func (m *moments) halve(low, high job.Time) job.Time {
+func (m *moments) halve(low, high job.Time, fits func(job.Time) bool) job.Time {
 	for low < high && !m.spent() {
 		mid := low
 		if m.changeAfter(low) <= high {
 			mid += (high - low) / 2000 * 1000
 		}
-		if m.fits(mid) {
+		if fits(mid) {
 			high = mid
 		} else {
 			low = m.changeAfter(mid)

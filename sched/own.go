@@ -140,8 +140,12 @@ func (f *finder) haveOwn() bool {
 func (f *finder) findOwnNodes() {
 	for i := range f.view.Nodes {
 		n := &f.view.Nodes[i]
-		if !slices.ContainsFunc(n.Holds, func(h Hold) bool { return h.Room.Cores == n.Host.Cores }) {
-			continue // nobody has all of it, as most often: there is no need to look at records
+		if f.origins[i].unowned {
+			continue
+		}
+		f.origins[i].unowned = true
+		if !n.heldWhole() {
+			continue // as most often: there is no need to look at records
 		}
 		for k := range n.Holds {
 			h := &n.Holds[k]
@@ -152,6 +156,7 @@ func (f *finder) findOwnNodes() {
 			if f.ownNodes == nil {
 				f.ownNodes = map[int]ownNode{}
 			}
+			f.origins[i].unowned = false
 			f.ownNodes[i] = ownNode{h.Of.Owner.UID, max(f.ownNodes[i].until, holdEnd(h.Until, f.now))}
 		}
 		// What is leaving keeps its cores, and nobody knows how long.
@@ -159,4 +164,14 @@ func (f *finder) findOwnNodes() {
 			delete(f.ownNodes, i)
 		}
 	}
+}
+
+// heldWhole tells whether one job has all cores of a node.
+func (n *Node) heldWhole() bool {
+	for i := range n.Holds {
+		if n.Holds[i].Room.Cores == n.Host.Cores {
+			return true
+		}
+	}
+	return false
 }

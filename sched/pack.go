@@ -27,6 +27,7 @@ const (
 type packing struct {
 	board *gres.Board   // nil: no job was packed yet
 	rooms []gres.RoomID // by place in view.Nodes; 0: not known
+	idle  []gres.RoomID // the same of empty nodes, by their likeness
 	room  gres.Room     // working memory
 	looks int           // at nodes
 }
@@ -73,6 +74,7 @@ func (f *finder) readyToPack() bool {
 	p := &f.holdings.packing
 	if p.board == nil {
 		p.board, p.rooms = gres.NewBoard(f.fleet.Mix(f.view.sample)), make([]gres.RoomID, len(f.view.Nodes))
+		p.idle = make([]gres.RoomID, f.groupCount)
 	}
 	return f.budget.Steps == 0 || p.looks+p.board.Judged*stepsPerJudgement < f.budget.Steps
 }
@@ -177,9 +179,22 @@ func (f *finder) roomOn(node int) gres.RoomID {
 	if id := p.rooms[node]; id != 0 {
 		return id
 	}
+	if len(f.view.Nodes[node].Holds) > 0 || f.lines[node].changed {
+		p.rooms[node] = f.measureRoom(node)
+		return p.rooms[node]
+	}
+	id := &p.idle[f.group[node]]
+	if *id == 0 {
+		*id = f.measureRoom(node)
+	}
+	return *id
+}
+
+func (f *finder) measureRoom(node int) gres.RoomID {
+	p := &f.holdings.packing
 	h := f.view.Nodes[node].Host
 	f.lines[node].room(0, &f.room)
-	p.room = gres.Room{CPUs: int64(f.room.Cores * h.Threads), Memory: f.room.MemoryMB, Type: f.fleet.Type(h.Node), Free: p.room.Free[:0]}
+	p.room = gres.Room{CPUs: int64(f.room.Cores * h.Threads), Memory: f.room.MemoryMB, Type: f.gpuTypes[node], Free: p.room.Free[:0]}
 	if !f.view.Policy.TrackMemory {
 		p.room.Memory = h.All().MemoryMB
 	}
@@ -192,6 +207,5 @@ func (f *finder) roomOn(node int) gres.RoomID {
 			p.room.Free = append(p.room.Free, gres.Whole)
 		}
 	}
-	p.rooms[node] = p.board.ID(&p.room)
-	return p.rooms[node]
+	return p.board.ID(&p.room)
 }

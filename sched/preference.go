@@ -18,10 +18,11 @@ import (
 
 // preferences is what the order follows from.
 type preferences struct {
-	weights []int         // where each weight begins in view.Nodes
-	gpus    bool          // some node has GPUs
-	sharded bool          // some node has shards
-	fleet   *demand.Fleet // nil: none has any with numbers
+	weights  []int         // where each weight begins in view.Nodes
+	gpus     bool          // some node has GPUs
+	sharded  bool          // some node has shards
+	gpuTypes []int         // of each node, as the fleet numbers them
+	fleet    *demand.Fleet // nil: none has any with numbers
 }
 
 func preferencesOf(v *View) preferences {
@@ -38,6 +39,9 @@ func preferencesOf(v *View) preferences {
 		for i := 0; i < len(v.Nodes) && yield(v.Nodes[i].Host.Node); i++ {
 		}
 	})
+	for i := 0; p.fleet != nil && i < len(v.Nodes); i++ {
+		p.gpuTypes = append(p.gpuTypes, p.fleet.Type(v.Nodes[i].Host.Node))
+	}
 	return p
 }
 

@@ -111,16 +111,16 @@ func (f *finder) soonest(t *trial) (spot, bool) {
 		f.earliest = append(f.earliest, 0)
 	}
 	var found spot
-	search := moments{finder: f, trials: []*trial{t}, before: cmp.Or(t.before, someday),
-		skip: func(from job.Time) job.Time { return f.ready(t, from, least) },
-		fits: func(start job.Time) bool {
-			s, ok := f.at(t, start, t.limit, false)
-			if ok {
-				found = s
-			}
-			return ok
-		}}
-	if search.earliest(t.after) == never {
+	search := moments{finder: f, trials: []*trial{t}, before: cmp.Or(t.before, someday)}
+	skip := func(from job.Time) job.Time { return f.ready(t, from, least) }
+	fits := func(start job.Time) bool {
+		s, ok := f.at(t, start, t.limit, false)
+		if ok {
+			found = s
+		}
+		return ok
+	}
+	if search.earliest(t.after, skip, fits) == never {
 		return spot{}, false
 	}
 	t.after = found.start
@@ -190,9 +190,9 @@ func (f *finder) nodeReady(t *trial, node int, from, length job.Time) job.Time {
 	} else if t.need.MaxNodes == 1 || len(t.nodes) == 1 { // all of it has to be here
 		want = t.need.Tasks
 	}
-	if t.onHost.host != h {
+	if t.onHost.group != f.group[node]+1 {
 		cores, memory, ok := t.need.Least(h, want, cost)
-		t.onHost = onHost{h, int64(cores), memory, ok}
+		t.onHost = onHost{f.group[node] + 1, int64(cores), memory, ok}
 	}
 	fit := func(r *partition.Room) bool { return t.need.Capacity(h, r, want, cost) > 0 }
 	if want > 1 {
@@ -235,16 +235,15 @@ func (f *finder) takeFree(s *spot, sign int) {
 	for i := range s.placed {
 		p := &s.placed[i]
 		f.lines[p.At].change(s.start, s.end, &p.Room, sign)
-		switch {
-		case f.grid == nil:
-		case sign < 0:
-			f.grid.lowerNow(f, p.At, s.start, s.end, &p.Room)
-		default:
+		if f.grid != nil && sign > 0 {
 			f.grid.redrawNow(f, p.At)
 		}
 	}
+	if f.grid != nil && sign < 0 {
+		f.grid.lowerNow(f, s)
+	}
 	if f.front != nil {
-		f.front.followAll(f, s, sign)
+		f.front.follow(f, s, sign)
 	}
 	if len(s.licenses) > 0 {
 		r := f.view.licenseRoom(s.licenses)
@@ -266,7 +265,7 @@ func (f *finder) take(s *spot, sign int) {
 		f.kept.follow(f, s, sign)
 	}
 	if f.grid != nil && !same {
-		f.grid.followAll(f, s, sign)
+		f.grid.follow(f, s, sign)
 	}
 	for i := range s.later {
 		f.take(&s.later[i], sign)

@@ -236,7 +236,7 @@ func (f *finder) offer(t *trial, node int, from, to job.Time) (tasks int, all bo
 func (f *finder) suffices(t *trial, tasks int, all bool) bool {
 	n := t.need
 	switch {
-	case n.MinNodes <= 1 && n.Tasks > 0: // one node for all of it is looked for first
+	case t.least <= 1 && n.Tasks > 0: // one node for all of it is looked for first
 		return all
 	case n.MaxNodes > 0 && len(f.cands) > n.MaxNodes:
 		return false
@@ -255,6 +255,9 @@ func (f *finder) sweep(t *trial) (spot, bool) {
 // sweepColumns is sweep by the grid as it is.
 func (f *finder) sweepColumns(t *trial) (spot, bool) {
 	g := f.grid
+	if t.before != 0 && g.from(t.after) >= g.until(t.before) {
+		return spot{}, false // no column begins in between, and the sets need not be drawn
+	}
 	g.draw(f, t.partAt)
 	t.reached()
 	if f.careful() { // what is found out holds in this picture only

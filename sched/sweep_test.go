@@ -73,14 +73,30 @@ func drawAll(c *cycle, g *grid) {
 	}
 }
 
+// columnsOf writes out all sets by column.
+func columnsOf(g *grid) (sets []uint64) {
+	for word := range g.dips {
+		for row := range g.rows {
+			for col := range g.start {
+				sets = append(sets, g.strip(word, row).at(col))
+			}
+		}
+	}
+	return sets
+}
+
 // gridIsTrue compares the sets and counts with the lines.
 func gridIsTrue(t *rapid.T, c *cycle) {
 	kept := c.grid
 	drawAll(c, kept)
-	c.sheet, c.nowRoom, c.asideRoom = sheet{}, nowRoom{}, nowRoom{}
+	apart := c.sheet
+	if kept.sets == &c.sheet {
+		kept.sets = &apart
+	}
+	c.sheet, c.nowRoom, c.asideRoom = sheet{}, nowSets{}, nowSets{}
 	c.makeGrid()
 	drawAll(c, c.grid)
-	if !slices.Equal(kept.sets, c.grid.sets) || !slices.Equal(kept.now.sets, c.grid.now.sets) || !slices.Equal(kept.runs, c.grid.runs) {
+	if !slices.Equal(columnsOf(kept), columnsOf(c.grid)) || !slices.Equal(kept.now.sets, c.grid.now.sets) {
 		t.Fatal("the grid that was kept is not the one that its lines give")
 	}
 	for part := range c.view.Partitions {
@@ -137,11 +153,11 @@ func TestTakingBackRestoresTheGrid(t *testing.T) {
 		s.placed[0].At = rapid.IntRange(0, len(w.Nodes)-1).Draw(rt, "node")
 		s.placed[0].Room = partition.Room{Cores: 1, MemoryMB: 500, Devices: []int64{1}}
 		drawAll(c, c.grid)
-		sets, now := slices.Clone(c.grid.sets), slices.Clone(c.grid.now.sets)
+		sets, now := columnsOf(c.grid), slices.Clone(c.grid.now.sets)
 		c.take(&s, -1)
 		gridIsTrue(rt, c)
 		c.take(&s, 1)
-		if !slices.Equal(sets, c.grid.sets) || !slices.Equal(now, c.grid.now.sets) {
+		if !slices.Equal(sets, columnsOf(c.grid)) || !slices.Equal(now, c.grid.now.sets) {
 			rt.Fatal("the grid is another than before")
 		}
 	})

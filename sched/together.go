@@ -231,17 +231,17 @@ func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
 		from = max(from, s.start)
 	}
 	var found []spot
-	search := moments{finder: c.finder, trials: trials, before: min(before, c.horizon()),
-		skip: func(from job.Time) job.Time { return from },
-		fits: func(start job.Time) bool {
-			spots, _ := c.allAt(trials, start)
-			for i := range spots {
-				c.take(&spots[i], 1)
-				found = spots
-			}
-			return spots != nil
-		}}
-	if search.earliest(from) == never {
+	search := moments{finder: c.finder, trials: trials, before: min(before, c.horizon())}
+	skip := func(from job.Time) job.Time { return from }
+	fits := func(start job.Time) bool {
+		spots, _ := c.allAt(trials, start)
+		for i := range spots {
+			c.take(&spots[i], 1)
+			found = spots
+		}
+		return spots != nil
+	}
+	if search.earliest(from, skip, fits) == never {
 		return nil
 	}
 	for i := range found {

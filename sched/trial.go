@@ -67,7 +67,7 @@ type keptSearch struct {
 
 // onHost is the least that a job must find free on a host to have a part there.
 type onHost struct {
-	host          *partition.Host
+	group         int32 // likeness of the host, from 1 on
 	cores, memory int64
 	known         bool // it can be said in cores and memory
 }

@@ -32,6 +32,8 @@ type Node struct {
 	Busy  *bitset.Set // core numbers held
 	Held  []*bitset.Set
 	Holds []Hold // one for each job; by ascending Until, those without end first
+	// Version differs between views in which the same Host has other holds. 0: not known.
+	Version uint64
 }
 
 // Hold is what one job holds of a node. Until is when its limit ends it, 0: never.

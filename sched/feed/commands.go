@@ -135,7 +135,8 @@ func isPlanned(old *state.Planned, p *sched.Promise) bool {
 
 // planned is a promise of the planner as state keeps it.
 func planned(p *sched.Promise) state.Planned {
-	out := state.Planned{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit}
+	out := state.Planned{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit,
+		Nodes: slices.Grow([]state.PlannedShare(nil), len(p.Nodes))}
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		s := state.PlannedShare{Node: n.Node, Booked: n.Booked, Tasks: uint32(n.Tasks), CPUs: uint32(n.CPUs), Cores: uint32(n.Cores), MemoryMB: uint64(max(0, n.MemoryMB))}

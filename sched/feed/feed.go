@@ -175,7 +175,7 @@ func (f *Feed) rebuild(root *state.Root) {
 
 func newNode(n *partition.Node, place int) sched.Node {
 	h := partition.NewHost(n)
-	return sched.Node{Place: place, Host: h, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
+	return sched.Node{Place: place, Host: h, Version: 1, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
 }
 
 // partition looks up where a partition's nodes are in the view.

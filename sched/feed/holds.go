@@ -45,6 +45,7 @@ func (f *Feed) change(at int) *sched.Node {
 		next.Busy = next.Busy.Clone()
 		d = &next
 	}
+	d.Version++
 	f.changed[at], f.dirty = d, append(f.dirty, at)
 	return d
 }

@@ -324,7 +324,7 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 		later(r.Start)
 		later(r.End)
 	}
-	if at < never || len(p.ends) > 0 || p.next < len(p.Tasks) {
+	if p.ranks.drifts && (at < never || len(p.ends) > 0 || p.next < len(p.Tasks)) {
 		later(p.ranks.due)
 	}
 	return at

@@ -13,6 +13,7 @@ import (
 type ranks struct {
 	ranker *priority.Ranker
 	due    job.Time
+	drifts bool // priorities change with time alone
 }
 
 // rank applies the priorities that are no longer right.
@@ -29,7 +30,7 @@ func (p *play) rank() {
 			cpus += uint64(n.Size().CPUs)
 		}
 		parts := slices.Collect(root.Partitions())
-		r.ranker = priority.New(weights, parts, cpus, root.Book(), p.machine.Root())
+		r.ranker = priority.New(weights, parts, cpus, root.Book(), root.FairShares())
 		r.ranker.Nodes = len(root.Cluster().Nodes)
 		r.ranker.Sizes = priority.SizesOf(parts, root.Node, root.Cluster().Licenses)
 		r.ranker.DefMemory = root.Cluster().Policy.DefMemory
@@ -37,10 +38,11 @@ func (p *play) rank() {
 	all := p.now >= r.due
 	if all {
 		r.due = p.now + job.Time(max(1, weights.CalcPeriod))*1000
+		r.drifts = weights.Age > 0 || weights.FairShare > 0
 		if weights.FairShare > 0 {
 			p.machine.Do(p.now, []state.Command{&state.Decay{}})
 		}
-		r.ranker.Fair = p.machine.Root()
+		r.ranker.Fair = root.FairShares()
 	}
 	c := &state.Reprioritize{}
 	for j := range root.Waiting() {

@@ -94,6 +94,26 @@ func cycles(t *testing.T, s Size) {
 	}
 }
 
+// What feed and memory keep from cycle to cycle changes no plan, also on several words of nodes.
+func TestWarmPlansAreColdOnes(t *testing.T) {
+	s := Full()
+	s.Nodes, s.Pending, s.Shapes = 200, 300, 60
+	w, err := New(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, m, b := feed.New(), &sched.Memory{}, sched.Budget{Planned: 10}
+	for cycle := range 30 {
+		warm, cold := m.Plan(f.Update(w.Root()), w.Now(), b), feed.New().Update(w.Root()).Plan(w.Now(), b)
+		if hashOf(warm) != hashOf(cold) {
+			t.Fatalf("the plans of cycle %d differ", cycle)
+		}
+		commit(t, w, warm)
+		w.End(10)
+		w.Submit(5)
+	}
+}
+
 // BenchmarkCold is a plan of the first view that gives all jobs a planned start.
 func BenchmarkCold(b *testing.B) {
 	w, err := New(sizeOf())

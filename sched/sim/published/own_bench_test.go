@@ -16,11 +16,16 @@ func BenchmarkKTH(b *testing.B) {
 		b.Fatal(err)
 	}
 	jobs := SC15Jobs(w)
-	for b.Loop() {
-		r, err := ownRun(jobs, w.Procs, "balanced", nil)
-		if err != nil {
-			b.Fatal(err)
-		}
-		b.ReportMetric(float64(r.Cycles), "cycles")
+	for _, order := range []string{"balanced", "slurm"} {
+		b.Run(order, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				r, err := ownRun(jobs, w.Procs, order, nil)
+				if err != nil {
+					b.Fatal(err)
+				}
+				b.ReportMetric(float64(r.Cycles), "cycles")
+			}
+		})
 	}
 }
