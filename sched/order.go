@@ -81,7 +81,7 @@ func (c *cycle) order() []entry {
 	c.severals = c.severals[:0]
 	for i := range c.view.Waiting {
 		w := &c.view.Waiting[i]
-		if !all && w.Known != nil && w.Known.Clear > c.now {
+		if !all && w.Brief.Clear > c.now && w.Known != nil && w.Known.Clear > c.now {
 			continue
 		}
 		out = append(out, entry{})
@@ -89,7 +89,9 @@ func (c *cycle) order() []entry {
 		e.at, e.in, e.clear, e.array = int32(i), -1, w.Brief.ID != 0 && w.Brief.Clear <= c.now, w.Brief.Array
 		e.payer = w.Payer
 		e.Glance = w.Glance
-		e.id = w.Brief.ID
+		if e.id = w.Brief.ID; e.id == 0 {
+			e.id = w.Job.ID
+		}
 		x := c.knownShape(w)
 		if len(x.lanes) > 1 {
 			e.state = c.newSeveral(len(x.lanes))

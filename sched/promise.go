@@ -170,7 +170,7 @@ func (c *cycle) pinAll(order []entry) {
 			break
 		}
 		w, part := &c.view.Waiting[e.at], e.part()
-		p := k.find(w.Job.ID)
+		p := k.find(e.id)
 		if p != nil || len(w.Parts) > 0 {
 			c.promising = append(c.promising, int(e.at))
 		}

@@ -68,7 +68,7 @@ func newQuickPlan(c *cycle, order []entry) *quickPlan {
 			break
 		}
 		w := &c.view.Waiting[e.at]
-		if len(w.Parts) == 0 {
+		if _, has := k.of[e.id]; has && len(w.Parts) == 0 { // without a look at the records of all others
 			k.keepOf(w.Job, e.part())
 		}
 		for i := range w.Parts {

@@ -31,7 +31,7 @@ type Feed struct {
 	changed  []*sched.Node // nodes under change, by place; nil: not
 	simple   []bool        // by place: each job there has cores of its own and no devices, so Busy follows job by job
 	dirty    []int         // places of these
-	varying  []job.ID      // waiting records whose entries follow from others, too; ascending
+	varying  []varying     // by ascending id
 	asked    map[*job.Request]*classUse
 	out      []int           // places of entries that leave the queue; working memory of requeue
 	in       []sched.Waiting // those that come, the same

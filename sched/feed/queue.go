@@ -17,14 +17,28 @@ func (f *Feed) queue(root *state.Root) {
 	f.varying = f.varying[:0]
 	for j := range root.Waiting() {
 		if varies(j) {
-			f.varying = append(f.varying, j.ID)
+			f.varying = append(f.varying, varyingOf(root, j))
 		}
 		if w, ok := f.waits(root, j); ok {
 			list = append(list, w)
 		}
 	}
-	slices.Sort(f.varying)
+	slices.SortFunc(f.varying, func(a, b varying) int { return cmp.Compare(a.id, b.id) })
 	f.view.Waiting = list
+}
+
+// varying is a waiting record whose entry follows from other records, too.
+type varying struct {
+	id     job.ID
+	array  job.ID // 0: it leads a heterogeneous job
+	active uint32 // tasks of the array that ran when the entry was made
+}
+
+func varyingOf(root *state.Root, j *job.Job) varying {
+	if j.Het.Leader == j.ID {
+		return varying{id: j.ID}
+	}
+	return varying{j.ID, j.Array.JobID, root.ArrayUse(j.Array.JobID).Active}
 }
 
 // varies tells whether the entry of a record follows from other records, too.
@@ -63,12 +77,12 @@ func (f *Feed) requeue(root *state.Root, changed []state.JobChange) {
 	out, in := f.out[:0], f.in[:0]
 	for _, c := range changed {
 		at, was := -1, false
-		if c.Was != nil {
+		if c.Was != nil && c.Was.State == job.Pending {
 			at, was = slices.BinarySearchFunc(old, c.Was, func(w sched.Waiting, j *job.Job) int { return byQueue(w.Job, j) })
 		}
 		j := root.Job(c.ID)
 		pending := j != nil && j.State == job.Pending
-		f.vary(c.ID, pending && varies(j))
+		f.vary(root, c.ID, pending && varies(j))
 		var w sched.Waiting
 		is := false
 		if pending {
@@ -90,23 +104,27 @@ func (f *Feed) requeue(root *state.Root, changed []state.JobChange) {
 	f.out, f.in = out, in
 }
 
-// withVarying adds the records whose entries follow from others, too.
+// withVarying adds the records whose entries may have changed with others.
 func (f *Feed) withVarying(root *state.Root, changed []state.JobChange) []state.JobChange {
 	all := slices.Clone(changed)
-	for _, id := range f.varying {
-		all = append(all, state.JobChange{ID: id, Was: root.Job(id)})
+	for _, v := range f.varying {
+		if v.array == 0 || root.ArrayUse(v.array).Active != v.active {
+			all = append(all, state.JobChange{ID: v.id, Was: root.Job(v.id)})
+		}
 	}
 	slices.SortStableFunc(all, func(a, b state.JobChange) int { return cmp.Compare(a.ID, b.ID) })
 	return slices.CompactFunc(all, func(a, b state.JobChange) bool { return a.ID == b.ID })
 }
 
 // vary notes whether a record's entry follows from others.
-func (f *Feed) vary(id job.ID, does bool) {
-	at, did := slices.BinarySearch(f.varying, id)
+func (f *Feed) vary(root *state.Root, id job.ID, does bool) {
+	at, did := slices.BinarySearchFunc(f.varying, id, func(v varying, id job.ID) int { return cmp.Compare(v.id, id) })
 	switch {
-	case does && !did:
-		f.varying = slices.Insert(f.varying, at, id)
-	case did && !does:
+	case does && did:
+		f.varying[at] = varyingOf(root, root.Job(id))
+	case does:
+		f.varying = slices.Insert(f.varying, at, varyingOf(root, root.Job(id)))
+	case did:
 		f.varying = slices.Delete(f.varying, at, at+1)
 	}
 }
