@@ -83,7 +83,7 @@ func (b *Blocks) groups(size, from, to int) []group {
 	if size < len(b.sizes) {
 		wide = b.sizes[size] / b.sizes[0]
 	}
-	var out []group
+	out := make([]group, 0, (to-from+wide-1)/max(1, wide))
 	for ; from < to; from += wide {
 		g := group{from: from, to: min(to, from+wide)}
 		for _, n := range b.free[g.from:g.to] {
@@ -99,9 +99,8 @@ func (b *Blocks) groups(size, from, to int) []group {
 func (b *Blocks) Within(nodes int, free []int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		size, _ := slices.BinarySearch(b.sizes, nodes)
-		list := b.tightest(size, free)
-		for _, g := range list {
-			if g.free >= nodes && b.fill(g, size, nodes) && !yield(b.take) {
+		for _, g := range b.tightest(size, nodes, free) {
+			if b.fill(g, size, nodes) && !yield(b.take) {
 				return
 			}
 		}
@@ -117,10 +116,7 @@ func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
 			if largest > 0 && (size == len(b.sizes) || b.sizes[size] > largest) {
 				return
 			}
-			for _, g := range b.tightest(size, free) {
-				if g.free < nodes {
-					continue
-				}
+			for _, g := range b.tightest(size, nodes, free) {
 				clear(b.take)
 				copy(b.take[g.from:g.to], free[g.from:g.to])
 				if !yield(b.take) {
@@ -131,10 +127,10 @@ func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
 	}
 }
 
-// tightest lists the groups of a size by its number, those with the fewest free nodes first.
-func (b *Blocks) tightest(size int, free []int) []group {
+// tightest lists the groups of a size by its number that have so many nodes free, those with the fewest first.
+func (b *Blocks) tightest(size, nodes int, free []int) []group {
 	copy(b.free, free)
-	list := b.groups(size, 0, b.blocks)
+	list := slices.DeleteFunc(b.groups(size, 0, b.blocks), func(g group) bool { return g.free < nodes })
 	slices.SortStableFunc(list, func(x, y group) int { return cmp.Compare(x.free, y.free) })
 	return list
 }
@@ -206,4 +202,14 @@ func (b *Blocks) Segments(nodes, segment int, free []int) []int {
 		}
 	}
 	return sum
+}
+
+// MostSegments is an upper bound on how many segments of a size Segments can take.
+func (b *Blocks) MostSegments(segment int, free []int) (most int) {
+	size, _ := slices.BinarySearch(b.sizes, segment)
+	copy(b.free, free)
+	for _, g := range b.groups(size, 0, b.blocks) {
+		most += g.free / segment
+	}
+	return most
 }

@@ -23,10 +23,12 @@ type holdings struct {
 	begun     map[int][]Hold     // by node, see noteBegun
 	booked    map[int][]booking  // by node
 	packing   packing
-	partCores map[partNode]int  // cores that this plan's starts hold, by partition
-	lends     int               // counts this plan's starts that let others on their cores
-	lenders   map[int][]lender  // these starts by node
-	lent      map[int][]*[]lent // see lentCores, by place of the partition, then of the node; nil: not worked out
+	partCores map[partNode]int // cores that this plan's starts hold, by partition
+	lends     int              // counts this plan's starts that let others on their cores
+	lastLent  lending
+	idleOwn   map[uint32]map[int][]lent // see coresOfOwn, by uid; until the next start
+	lenders   map[int][]lender          // these starts by node
+	lent      map[int][]*[]lent         // see lentCores, by place of the partition, then of the node; nil: not worked out
 }
 
 // partNode names a partition's part of a node.
@@ -246,6 +248,7 @@ func (hd *holdings) heldDevices(node int) []*bitset.Set {
 
 // occupy notes the cores and devices of a start as held.
 func (hd *holdings) occupy(s *spot, a *job.Allocation) {
+	hd.idleOwn = nil
 	hd.book(s, 1, false)                                                                                   // what it was promised it now holds
 	capped := slices.ContainsFunc(hd.view.Partitions, func(p Partition) bool { return p.MaxCPUsNode > 0 }) // else nobody asks for partCores
 	for i := range a.Nodes {

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 )
@@ -43,15 +44,20 @@ func (f *finder) idleLeaves(t *trial, from, to job.Time) {
 
 // fence has a spot take the other nodes of its leaves, too.
 func (f *finder) fence(n *network, s *spot) {
-	own, leaves := map[int]bool{}, map[int]bool{}
+	var own, leaves bitset.Set
 	for i := range s.placed {
-		own[s.placed[i].At], leaves[n.leaf[s.placed[i].At]] = true, true
+		if at := s.placed[i].At; n.leaf[at] >= 0 {
+			own.Add(at)
+			leaves.Add(n.leaf[at])
+		}
 	}
 	rest := spot{start: s.start, end: s.end}
-	for i, leaf := range n.leaf {
-		if leaf >= 0 && leaves[leaf] && !own[i] {
-			all := partition.Room{Cores: f.view.Nodes[i].Host.Cores}
-			rest.placed = append(rest.placed, partition.Placed{At: i, Take: partition.Take{Room: all}})
+	for leaf := range leaves.All {
+		for _, i := range n.inLeaf[leaf] {
+			if !own.Has(i) {
+				all := partition.Room{Cores: f.view.Nodes[i].Host.Cores}
+				rest.placed = append(rest.placed, partition.Placed{At: i, Take: partition.Take{Room: all}})
+			}
 		}
 	}
 	s.later = append(s.later, rest)

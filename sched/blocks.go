@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"iter"
 	"slices"
 
 	"muster/partition"
@@ -30,11 +31,7 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 		placed, ok := f.put(need, n.within(cands, take))
 		return n.order(placed), ok
 	}
-	choices := n.blocks.Within(nodes, n.free)
-	if need.MaxNodes != nodes || t.named {
-		choices = n.blocks.Around(max(nodes, t.least), t.blockSize, n.free)
-	}
-	for take := range choices {
+	for take := range t.groupsOfBlocks(need) {
 		if slices.ContainsFunc(cands, func(x partition.Candidate) bool {
 			return x.Required && (n.leaf[x.Index] < 0 || take[n.leaf[x.Index]] == 0)
 		}) {
@@ -54,6 +51,43 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 		}
 	}
 	return nil, false
+}
+
+// groupsOfBlocks goes through the groups that a job without segments may lie in, by the free nodes that were counted.
+func (t *trial) groupsOfBlocks(need *partition.Need) iter.Seq[[]int] {
+	n, nodes := t.network, max(1, need.MinNodes)
+	if need.MaxNodes != nodes || t.named {
+		return n.blocks.Around(max(nodes, t.least), t.blockSize, n.free)
+	}
+	return n.blocks.Within(nodes, n.free)
+}
+
+// blocksMayHold tells whether the nodes that the grid leaves to a trial in a window of columns lie as its block sizes
+// want it. Most often there are enough of them long before they do, and this spares a look at each.
+func (f *finder) blocksMayHold(t *trial, first, end int) bool {
+	if first > 0 {
+		f.grid.draw(f, t.partAt)
+	}
+	n := t.network
+	clear(n.free)
+	for word := t.low; word <= t.high; word++ {
+		f.steps++
+		for set, _ := f.grid.pick(word, t.bits[word], t.rows, first, end); set != 0; {
+			leaf := n.leaf[word*64+lowest(&set)]
+			if leaf < 0 {
+				return true
+			}
+			n.free[leaf]++
+		}
+	}
+	nodes := max(1, t.need.MinNodes)
+	if segment := t.segment(nodes); segment > 0 {
+		return n.blocks.MostSegments(segment, n.free)*segment >= nodes
+	}
+	for range t.groupsOfBlocks(t.need) {
+		return true
+	}
+	return false
 }
 
 // setBlockSize bounds the group of blocks that a job may lie in whose count of nodes follows from its tasks or

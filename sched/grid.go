@@ -157,6 +157,9 @@ func (s *scale) levelOf(node int, cores, memory int64, devices []int64) level {
 	return l
 }
 
+// top is the level of all rows.
+func (s *scale) top() level { return level{len(s.cores), len(s.memory), len(s.gpus), true} }
+
 // idleRow is the row of nodes whose cores are all free.
 func (g *grid) idleRow() int { return g.rows - 1 }
 

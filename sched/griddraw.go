@@ -61,7 +61,12 @@ func (g *grid) drawWord(f *finder, word int) {
 
 // twins tells whether two nodes are sure to be in the same sets at all times.
 func (g *grid) twins(f *finder, a, b int) bool {
-	return f.group[a] == f.group[b] && g.line(f, a).equal(g.line(f, b)) && (f.reserved == nil || slices.Equal(f.reserved[a], f.reserved[b]))
+	return f.alike(a, b) && g.line(f, a).equal(g.line(f, b))
+}
+
+// alike tells whether two nodes are of one likeness and in the same reservations.
+func (f *finder) alike(a, b int) bool {
+	return f.group[a] == f.group[b] && (f.reserved == nil || slices.Equal(f.reserved[a], f.reserved[b]))
 }
 
 // mark marks where a node comes into rows and leaves them, for a set of its twins.

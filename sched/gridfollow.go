@@ -177,7 +177,6 @@ func (g *grid) redraw(f *finder, node int, from, to job.Time) {
 	if g.dipsIn(g.line(f, node)) {
 		g.dips[word] |= bit
 	}
-	all := level{len(g.cores), len(g.memory), len(g.gpus), true}
 	g.walk(f, node, g.from(from), g.until(to), func(first, end int, l level) {
 		correct := func(row, sign int) {
 			for col := first; col < end; {
@@ -189,6 +188,6 @@ func (g *grid) redraw(f *finder, node int, from, to job.Time) {
 			}
 		}
 		g.each(l, func(row int) { correct(row, 1) })
-		g.between(l, all, func(row int) { correct(row, -1) })
+		g.between(l, g.top(), func(row int) { correct(row, -1) })
 	})
 }

@@ -126,10 +126,10 @@ func (s *nowSets) spread(rows int) {
 	}
 }
 
-// add puts a node into a row for so many columns.
-func (s *nowSets) add(node, row, columns int) {
-	for k := 0; k < len(s.spans) && s.spans[k] <= columns; k++ {
-		s.mark(node/64, 1<<(node%64), row, s.spans[k])
+// add puts some nodes of a word into a row for so many columns.
+func (s *nowSets) add(word int, set uint64, row, columns int) {
+	for k := int(s.of[columns]); columns > 0 && k >= 0 && *s.at(row, k, word)&set != set; k-- {
+		s.mark(word, set, row, s.spans[k])
 	}
 }
 
@@ -242,15 +242,26 @@ func (g *grid) drawFree(f *finder, node, end int, mark func(row, columns int)) {
 
 // redrawNow draws one node anew.
 func (g *grid) redrawNow(f *finder, node int) {
-	reserved := f.reserved != nil && len(f.reserved[node]) > 0
-	for row := range g.rows {
-		g.now.cut(node/64, 1<<(node%64), row, 0)
-		if reserved {
-			g.aside.cut(node/64, 1<<(node%64), row, 0)
+	bit := uint64(1) << (node % 64)
+	g.lose(f, &loss{word: node / 64, had: g.top()}, bit)
+	g.raise(f, node, bit)
+}
+
+// raiseNow puts into the sets of now what nodes have after a spot was given back to their lines.
+func (g *grid) raiseNow(f *finder, s *spot) {
+	for rest := s.placed; len(rest) > 0; {
+		node, set := rest[0].At, uint64(0)
+		for ; len(rest) > 0 && rest[0].At/64 == node/64 && f.alike(node, rest[0].At) && f.lines[node].equal(&f.lines[rest[0].At]); rest = rest[1:] {
+			set |= 1 << (rest[0].At % 64)
 		}
+		g.raise(f, node, set)
 	}
-	g.drawFree(f, node, g.unreservedFor(f, node), func(row, columns int) { g.now.add(node, row, columns) })
-	if reserved {
-		g.drawFree(f, node, len(g.start), func(row, columns int) { g.aside.add(node, row, columns) })
+}
+
+// raise puts a set of a node's twins into all sets of now that its line allows.
+func (g *grid) raise(f *finder, node int, set uint64) {
+	g.drawFree(f, node, g.unreservedFor(f, node), func(row, columns int) { g.now.add(node/64, set, row, columns) })
+	if f.isReserved(node) {
+		g.drawFree(f, node, gridColumns, func(row, columns int) { g.aside.add(node/64, set, row, columns) })
 	}
 }

@@ -122,42 +122,6 @@ func (l *line) after(t job.Time) job.Time {
 	return never
 }
 
-// first is the earliest start, not before t, of a stretch of time of which each
-// segment passes fit, or never. room is working memory.
-func (l *line) first(t, length job.Time, room *partition.Room, fit func(*partition.Room) bool) (job.Time, int) {
-	start, looks := t, 0
-	for i := l.segment(t); i < len(l.at); i++ {
-		if l.at[i] >= plus(start, length) {
-			break
-		}
-		looks++
-		l.room(i, room)
-		if !fit(room) {
-			if start = never; i+1 == len(l.at) {
-				return never, looks
-			}
-			start = max(t, l.at[i+1])
-		}
-	}
-	return start, looks
-}
-
-// firstWith is first for so many cores and so much memory.
-func (l *line) firstWith(t, length job.Time, cores, memory int64) (job.Time, int) {
-	w, start, looks := l.width, t, 0
-	for i := l.segment(t); i < len(l.at) && l.at[i] < plus(start, length); i++ {
-		looks++
-		if s := l.free[i*w:]; s[0] >= cores && s[1] >= memory {
-			continue
-		}
-		if i+1 == len(l.at) {
-			return never, looks
-		}
-		start = max(t, l.at[i+1])
-	}
-	return start, looks
-}
-
 // lowers tells whether less of something is free in a segment than in the one before.
 func (l *line) lowers(i, width int) bool {
 	now, before := l.free[i*width:(i+1)*width], l.free[(i-1)*width:i*width]

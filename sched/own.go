@@ -108,13 +108,16 @@ func (f *finder) keepWhole(s *spot) {
 
 // coresOfOwn lists the cores that nobody is on of the nodes that a user has alone.
 func (f *finder) coresOfOwn(uid uint32) map[int][]lent {
-	var out map[int][]lent
+	out, known := f.holdings.idleOwn[uid]
+	if known {
+		return out
+	}
 	for node, own := range f.ownNodes { // order does not matter: each node by itself
 		if own.uid != uid {
 			continue
 		}
 		busy := f.holdings.busyCores(node)
-		var free []lent
+		free := make([]lent, 0, max(0, f.view.Nodes[node].Host.Cores-busy.Len()))
 		for core := range f.view.Nodes[node].Host.Cores {
 			if !busy.Has(core) {
 				free = append(free, lent{core, own.until})
@@ -125,6 +128,7 @@ func (f *finder) coresOfOwn(uid uint32) map[int][]lent {
 		}
 		out[node] = free
 	}
+	put(&f.holdings.idleOwn, uid, out)
 	return out
 }
 

@@ -72,6 +72,7 @@ func (pr *preemptor) vacate(chosen []*victim) map[int]*bitset.Set {
 	before := map[int]*bitset.Set{}
 	for node, free := range cores { // order does not matter: each node by itself
 		busy := pr.holdings.busyCores(node)
+		pr.holdings.idleOwn = nil
 		before[node] = busy.Clone()
 		free.Subtract(pr.keptOn(node, on[node]))
 		busy.Subtract(free)

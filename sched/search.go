@@ -182,30 +182,8 @@ func (f *finder) mustsReady(t *trial, from job.Time) job.Time {
 
 // nodeReady is when a node first has room for some part of a job.
 func (f *finder) nodeReady(t *trial, node int, from, length job.Time) job.Time {
-	h := f.view.Nodes[node].Host
-	cost := &t.cost
-	want := 1
-	if t.need.Tasks == 0 {
-		want = max(1, t.need.PerNode)
-	} else if t.need.MaxNodes == 1 || len(t.nodes) == 1 { // all of it has to be here
-		want = t.need.Tasks
-	}
-	if t.onHost.group != f.group[node]+1 {
-		cores, memory, ok := t.need.Least(h, want, cost)
-		t.onHost = onHost{f.group[node] + 1, int64(cores), memory, ok}
-	}
-	fit := func(r *partition.Room) bool { return t.need.Capacity(h, r, want, cost) > 0 }
-	if want > 1 {
-		fit = func(r *partition.Room) bool { return t.need.Capacity(h, r, want, cost) == want }
-	}
 	for range maxTries {
-		var start job.Time
-		var looks int
-		if least := &t.onHost; least.known { // quicker, and most jobs' case
-			start, looks = f.line(node).firstWith(from, length, least.cores, least.memory)
-		} else {
-			start, looks = f.line(node).first(from, length, &f.room, fit)
-		}
+		start, looks := f.firstRoom(t, node, from, length, never)
 		f.steps += looks
 		if start == never {
 			return never
@@ -235,12 +213,13 @@ func (f *finder) takeFree(s *spot, sign int) {
 	for i := range s.placed {
 		p := &s.placed[i]
 		f.lines[p.At].change(s.start, s.end, &p.Room, sign)
-		if f.grid != nil && sign > 0 {
-			f.grid.redrawNow(f, p.At)
-		}
 	}
-	if f.grid != nil && sign < 0 {
+	switch {
+	case f.grid == nil:
+	case sign < 0:
 		f.grid.lowerNow(f, s)
+	default:
+		f.grid.raiseNow(f, s)
 	}
 	if f.front != nil {
 		f.front.follow(f, s, sign)

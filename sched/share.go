@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"muster/internal/bitset"
 	"muster/job"
@@ -101,9 +102,12 @@ func (f *finder) shareOn(t *trial, s *spot, p *partition.Placed) {
 	own := max(0, min(p.Cores, room.Cores))
 	list := f.coresBeside(p.At, t)[:p.Cores-own]
 	p.Cores, p.Beside = own, &bitset.Set{}
-	for _, x := range list {
-		p.Beside.Add(x.core)
-		if x.until < s.end {
+	for i, x := range list {
+		switch p.Beside.Add(x.core); {
+		case x.until >= s.end:
+		case i > 0 && x.until == list[i-1].until:
+			s.later[len(s.later)-1].placed[0].Cores++
+		default:
 			one := partition.Placed{At: p.At, Take: partition.Take{Room: partition.Room{Cores: 1}}}
 			s.later = append(s.later, spot{start: x.until, end: s.end, placed: []partition.Placed{one}})
 		}
@@ -116,10 +120,7 @@ func (f *finder) coresWithOthers(node int, t *trial, end job.Time) int {
 	list, l := f.coresBeside(node, t), f.line(node)
 	least, w := int(l.free[0])+len(list), l.width
 	for i := 1; i < len(l.at) && l.at[i] < end; i++ {
-		held := 0
-		for held < len(list) && list[held].until > l.at[i] {
-			held++
-		}
+		held := sort.Search(len(list), func(k int) bool { return list[k].until <= l.at[i] })
 		least = min(least, int(l.free[i*w])+held)
 	}
 	return max(0, least)
@@ -152,25 +153,37 @@ func (hd *holdings) lentCores(node int, t *trial) []lent {
 }
 
 func (hd *holdings) findLent(node int, t *trial) []lent {
-	jobs, until := map[int]int{}, map[int]job.Time{}
-	for _, x := range hd.lendersOf(node) {
-		if x.part != t.part.Name {
-			continue
-		}
+	lenders := slices.DeleteFunc(hd.lendersOf(node), func(x lender) bool { return x.part != t.part.Name })
+	if len(lenders) == 0 {
+		return nil
+	}
+	if slices.EqualFunc(lenders, hd.lastLent.by, lender.equal) && hd.lastLent.others == t.need.Others && hd.lastLent.of == hd.view.Nodes[node].Host.Cores {
+		return hd.lastLent.cores // the nodes of a wide job
+	}
+	cores := hd.view.Nodes[node].Host.Cores
+	jobs, out := make([]int, cores), make([]lent, cores)
+	for _, x := range lenders {
 		for core := range x.cores.All {
-			jobs[core]++
-			until[core] = max(until[core], x.until)
+			if core < cores {
+				jobs[core]++
+				out[core] = lent{core, max(out[core].until, x.until)}
+			}
 		}
 	}
-	var out []lent
-	for core := range hd.view.Nodes[node].Host.Cores {
-		if n := jobs[core]; n > 0 && n <= t.need.Others {
-			out = append(out, lent{core, until[core]})
-		}
-	}
+	out = slices.DeleteFunc(out, func(x lent) bool { return x.until == 0 || jobs[x.core] > t.need.Others })
 	slices.SortStableFunc(out, func(a, b lent) int { return cmp.Compare(b.until, a.until) })
+	hd.lastLent = lending{lenders, t.need.Others, cores, out}
 	return out
 }
+
+// lending is an answer of findLent with what it follows from.
+type lending struct {
+	by         []lender
+	others, of int // jobs that may be on a core, and cores of the node
+	cores      []lent
+}
+
+func (a lender) equal(b lender) bool { return a.until == b.until && a.cores.Equal(b.cores) }
 
 // lendersOf lists the jobs on a node that let others on their cores, this plan's starts
 // included.
@@ -178,12 +191,8 @@ func (hd *holdings) lendersOf(node int) []lender {
 	n := &hd.view.Nodes[node]
 	out := slices.Clone(hd.lenders[node])
 	for i := range n.Holds {
-		h := &n.Holds[i]
-		if h.Of == nil || h.Of.Alloc == nil {
-			continue
-		}
-		if k := h.Of.Alloc.OnNode(n.Host.Node.ID); k >= 0 && h.Of.Alloc.Nodes[k].Shared {
-			out = append(out, lender{h.Partition, h.Of.Alloc.Nodes[k].Cores, holdEnd(h.Until, hd.now)})
+		if h := &n.Holds[i]; h.Share != nil && h.Share.Shared {
+			out = append(out, lender{h.Partition, h.Share.Cores, holdEnd(h.Until, hd.now)})
 		}
 	}
 	return out

@@ -164,6 +164,9 @@ func (f *finder) placeByGrid(t *trial, from, to job.Time) ([]partition.Placed, b
 	if first > 0 && t.alike && f.others.Empty() {
 		return f.placeAlike(t, from, to, first, end)
 	}
+	if t.inBlocks() && !f.blocksMayHold(t, first, end) {
+		return nil, false
+	}
 	nodes := f.leftNow(t, end)
 	if first > 0 {
 		nodes = f.leftLater(t, first, end, to == endOf(from, t.limit))

@@ -48,7 +48,7 @@ type trial struct {
 	unclaimed bool         // see claim: it found no place
 	patient   bool         // it still waits for its switches
 	vain      *preemptable // whom it would not help to preempt
-	onHost    onHost       // the last that nodeReady asked for
+	onHost    onHost       // the last that firstRoom asked for
 }
 
 // onSets is what a trial asks of the sets of the grid.
@@ -63,13 +63,6 @@ type onSets struct {
 type keptSearch struct {
 	keptFailed bool     // one could not start now
 	keptAfter  job.Time // there was no earlier start for one up to then
-}
-
-// onHost is the least that a job must find free on a host to have a part there.
-type onHost struct {
-	group         int32 // likeness of the host, from 1 on
-	cores, memory int64
-	known         bool // it can be said in cores and memory
 }
 
 // reach is how far the nodes of a trial have been looked at on the grid.
@@ -158,7 +151,7 @@ func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]partitio
 		return nil, false // there is no need to look at the others
 	}
 	f.steps += len(t.nodes)
-	if f.tooFull(t, from) {
+	if f.tooFull(t, from) || f.tooFew(t, from, to) {
 		return nil, false
 	}
 	for k, i := range t.nodes {

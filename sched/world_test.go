@@ -129,7 +129,7 @@ func (w *world) hold(s *ran) {
 	for i := range s.Alloc.Nodes {
 		share := &s.Alloc.Nodes[i]
 		n := &w.Nodes[share.Node-1]
-		n.Holds = append(slices.Clone(n.Holds), Hold{Job: s.Job, Of: s.of, Partition: s.Alloc.Partition, Until: s.until, Room: n.Host.Of(share), Apart: s.of.Request.Place.Sharing == job.ExclusiveTopo})
+		n.Holds = append(slices.Clone(n.Holds), Hold{Job: s.Job, Of: s.of, Share: share, Partition: s.Alloc.Partition, Until: s.until, Room: n.Host.Of(share), Apart: s.of.Request.Place.Sharing == job.ExclusiveTopo})
 		n.hold(share)
 	}
 	if len(s.Alloc.Licenses) > 0 {

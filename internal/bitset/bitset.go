@@ -1,7 +1,10 @@
 // Package bitset is a set of small non-negative integers.
 package bitset
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+)
 
 // Set is a set of bits. The zero Set is empty. Methods that do not say that they
 // change the set leave it alone, so a Set may be shared once it is built.
@@ -270,4 +273,12 @@ func (s *Set) Words() []uint64 {
 		return nil
 	}
 	return s.words
+}
+
+// Equal tells whether two sets have the same members; a nil set is empty.
+func (s *Set) Equal(o *Set) bool {
+	if s == nil || o == nil {
+		return s.Empty() && o.Empty()
+	}
+	return slices.Equal(s.words, o.words)
 }
