@@ -1,6 +1,9 @@
 package state
 
-import "muster/job"
+import (
+	"iter"
+	"muster/job"
+)
 
 // Simulated is a machine for simulations, which one goroutine has for itself. It does what
 // one that applies entries does, but for what only a cluster of controllers needs: commands are
@@ -59,6 +62,17 @@ func (s *Simulated) Changes() Changes {
 	s.now.sort()
 	s.now, s.was = Changes{Nodes: s.was.Nodes[:0], Jobs: s.was.Jobs[:0]}, s.now
 	return s.was
+}
+
+// ChangedJobs lists the records that the next Changes will, in any order, and some more than once.
+func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
+	return func(yield func(*job.Job) bool) {
+		for _, c := range s.now.Jobs {
+			if j := s.m.work.Job(c.ID); j != nil && !yield(j) {
+				return
+			}
+		}
+	}
 }
 
 // Root is the state as it is, to be kept, with its hash.

@@ -314,6 +314,9 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 		later(plan.Promises[i].Start)
 	}
 	for i := range v.Waiting {
+		if v.Waiting[i].Clear <= p.now {
+			continue
+		}
 		j := v.Waiting[i].Job
 		later(j.Request.Timing.Begin)
 		for k := range j.Deps {

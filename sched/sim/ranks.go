@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"iter"
 	"slices"
 
 	"muster/job"
@@ -8,7 +9,7 @@ import (
 	"muster/state"
 )
 
-// ranks keeps the multifactor priorities as a controller does: of new jobs at
+// ranks keeps the multifactor priorities as a controller does: of new and changed jobs at
 // once, of all in each period of calculation.
 type ranks struct {
 	ranker *priority.Ranker
@@ -35,8 +36,9 @@ func (p *play) rank() {
 		r.ranker.Sizes = priority.SizesOf(parts, root.Node, root.Cluster().Licenses)
 		r.ranker.DefMemory = root.Cluster().Policy.DefMemory
 	}
-	all := p.now >= r.due
-	if all {
+	jobs := p.machine.ChangedJobs()
+	if p.now >= r.due {
+		jobs = root.Waiting()
 		r.due = p.now + job.Time(max(1, weights.CalcPeriod))*1000
 		r.drifts = weights.Age > 0 || weights.FairShare > 0
 		if weights.FairShare > 0 {
@@ -44,12 +46,18 @@ func (p *play) rank() {
 		}
 		r.ranker.Fair = root.FairShares()
 	}
+	if root.WaitingCount() > 0 {
+		p.rankEach(jobs)
+	}
+}
+
+func (p *play) rankEach(jobs iter.Seq[*job.Job]) {
 	c := &state.Reprioritize{}
-	for j := range root.Waiting() {
-		if j.Held.Is() || j.FixedPriority || !all && j.Times.Submit != p.now && j.Priority != priority.Min {
+	for j := range jobs {
+		if j.State != job.Pending || j.Held.Is() || j.FixedPriority {
 			continue
 		}
-		if n := r.ranker.Rank(j, p.now).Priority; n != j.Priority {
+		if n := p.ranks.ranker.Rank(j, p.now).Priority; n != j.Priority {
 			c.List = append(c.List, state.Priority{Job: j.ID, Priority: n})
 		}
 	}

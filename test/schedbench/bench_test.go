@@ -149,6 +149,37 @@ func BenchmarkWarm(b *testing.B) {
 	}
 }
 
+// BenchmarkQuick is BenchmarkWarm for the plan that a controller makes at once, which only starts jobs.
+func BenchmarkQuick(b *testing.B) {
+	w, err := New(sizeOf())
+	if err != nil {
+		b.Fatal(err)
+	}
+	f, m, quick := feed.New(), &sched.Memory{}, sim.Budget()
+	plan := m.Plan(f.Update(w.Root()), w.Now(), sim.Budget())
+	quick.Quick = true
+	var longest time.Duration
+	early, all := 0, 0
+	for b.Loop() {
+		b.StopTimer()
+		commit(b, w, plan)
+		w.End(100)
+		w.Submit(100)
+		b.StartTimer()
+		start := time.Now()
+		view := f.Update(w.Root())
+		view.Promises = plan.Promises
+		early += len(m.Plan(view, w.Now(), quick).Starts)
+		longest = max(longest, time.Since(start))
+		b.StopTimer()
+		plan = m.Plan(view, w.Now(), sim.Budget())
+		all += len(plan.Starts)
+		b.StartTimer()
+	}
+	b.ReportMetric(longest.Seconds()*1000, "longest-ms")
+	b.ReportMetric(100*float64(early)/float64(max(1, all)), "%-of-starts")
+}
+
 func commit(t testing.TB, w *World, plan *sched.Plan) {
 	t.Helper()
 	w.Displace(plan.Preempt)
