@@ -1,0 +1,49 @@
+package schedbench
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestForSlurm checks that the files for Slurm hold the whole world, and writes them
+// into the directory SCHEDBENCH_SLURM if that is set.
+func TestForSlurm(t *testing.T) {
+	s := sizeOf()
+	w, err := New(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := w.ForSlurm()
+	for name, want := range map[string]int{"pending": s.Pending, "running": len(w.running), "reservations": s.Reservations,
+		"partitions.conf": len(partitions()), "topology.conf": s.Nodes/blockNodes + 1} {
+		if got := len(files[name]); got != want {
+			t.Errorf("%s has %d lines, want %d", name, got, want)
+		}
+	}
+	for i, id := range w.running {
+		if int(id) != i+1 || !strings.HasPrefix(files["running"][i], sbatchArgs(w.Root().Job(id))) {
+			t.Fatalf("line %d of the running jobs is not job %d: dependencies would name other jobs", i+1, id)
+		}
+	}
+	for name, parts := range map[string][]string{
+		"nodes.conf": {"NodeName=n[00001-", "RealMemory=2000000", "Gres=gpu:h100:8", "Gres=gpu:a100:4"},
+		"pending": {"--partition=cpu,batch ", " --ntasks-per-node=", " --mem=", " --gres=gpu:h100:", " --licenses=", " --constraint=ib|rome",
+			" --exclusive", " --exclude=n", " --array=0-9%2", " --dependency=afterok:"},
+	} {
+		text := strings.Join(files[name], "\n")
+		for _, part := range parts {
+			if !strings.Contains(text, part) {
+				t.Errorf("no line of %s has %q", name, part)
+			}
+		}
+	}
+	if dir := os.Getenv("SCHEDBENCH_SLURM"); dir != "" {
+		for name, lines := range files {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
