@@ -63,6 +63,13 @@ func TestPreemptingCycles(t *testing.T) {
 	cycles(t, s)
 }
 
+// TestEnforcedBlocks is the same where a job waits for room in one block, or in a group of them.
+func TestEnforcedBlocks(t *testing.T) {
+	s := sizeOf()
+	s.BlockSizes = []uint32{blockNodes, 4 * blockNodes, 16 * blockNodes}
+	cycles(t, s)
+}
+
 func cycles(t *testing.T, s Size) {
 	w, err := New(s)
 	if err != nil {

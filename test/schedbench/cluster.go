@@ -19,13 +19,15 @@ type Size struct {
 	Pending      int
 	Shapes       int // distinct requests among the pending jobs
 	Reservations int
-	Full         int  // per cent of the cores that running jobs hold
-	Preempt      bool // jobs of QOS high, a quarter of the queue, preempt those of spare, a fifth of what runs
+	Full         int      // per cent of its cores that each node is filled to at least
+	Idle         int      // per cent of all cores that are free once some of these jobs have ended
+	BlockSizes   []uint32 // that are enforced; without them blocks are a preference
+	Preempt      bool     // jobs of QOS high, a quarter of the queue, preempt those of spare, a fifth of what runs
 }
 
 // Full is the size of the published figures.
 func Full() Size {
-	return Size{Nodes: 10_000, Pending: 100_000, Shapes: 20_000, Reservations: 40, Full: 97}
+	return Size{Nodes: 10_000, Pending: 100_000, Shapes: 20_000, Reservations: 40, Full: 97, Idle: 3}
 }
 
 const (
@@ -93,6 +95,7 @@ func cluster(s Size) partition.Cluster {
 		c.Partitions = append(c.Partitions, p)
 	}
 	c.Topologies = []*partition.Topology{topology(c.Nodes)}
+	c.Topologies[0].Sizes = s.BlockSizes
 	return c
 }
 

@@ -11,6 +11,7 @@ import (
 // into the directory SCHEDBENCH_SLURM if that is set.
 func TestForSlurm(t *testing.T) {
 	s := sizeOf()
+	s.Idle = 0 // Slurm numbers the jobs without gaps
 	w, err := New(s)
 	if err != nil {
 		t.Fatal(err)

@@ -29,8 +29,12 @@ type World struct {
 // New makes a world. It stops at the first command that state refuses.
 func New(s Size) (w *World, err error) {
 	defer func() {
-		if stop, ok := recover().(refused); ok {
+		switch stop := recover().(type) {
+		case nil:
+		case refused:
 			w, err = nil, stop.error
+		default:
+			panic(stop)
 		}
 	}()
 	w = &World{size: s, m: state.New(), now: start, rand: rand.New(rand.NewPCG(1, 2))}
@@ -50,7 +54,34 @@ func New(s Size) (w *World, err error) {
 		w.shapes = append(w.shapes, shape(w.rand, &w.size))
 	}
 	w.Submit(s.Pending)
+	w.thin(&conf)
 	return w, nil
+}
+
+// thin ends running jobs until as many cores are idle as the size says.
+func (w *World) thin(conf *partition.Cluster) {
+	all, held := 0, 0
+	for i := range conf.Nodes {
+		all += int(conf.Nodes[i].Declared.CPUs)
+	}
+	for _, id := range w.running {
+		held += int(w.Root().Job(id).Alloc.CPUs)
+	}
+	var ids []job.ID
+	for held*100 > all*(100-w.size.Idle) {
+		id := w.anyRunning()
+		held -= int(w.Root().Job(id).Alloc.CPUs)
+		ids = append(ids, id)
+	}
+	w.end(ids)
+}
+
+// anyRunning takes a job off the list of those that run.
+func (w *World) anyRunning() job.ID {
+	i, last := w.rand.IntN(len(w.running)), len(w.running)-1
+	id := w.running[i]
+	w.running[i], w.running = w.running[last], w.running[:last]
+	return id
 }
 
 // refused is a command that the machine did not take.
@@ -154,10 +185,7 @@ func (w *World) End(n int) {
 	w.now += 1000
 	var ids []job.ID
 	for range min(n, len(w.running)) {
-		i := w.rand.IntN(len(w.running))
-		ids = append(ids, w.running[i])
-		w.running[i] = w.running[len(w.running)-1]
-		w.running = w.running[:len(w.running)-1]
+		ids = append(ids, w.anyRunning())
 	}
 	w.end(ids)
 }
