@@ -77,19 +77,21 @@ func NewBlocks(t *Topology) *Blocks {
 // group is some blocks next to each other, from the first up to the last excluded.
 type group struct{ from, to, free int }
 
-// groups lists the groups of a size by its number; behind the last size there is one of all.
-func (b *Blocks) groups(size, from, to int) []group {
+// groups lists the groups of a size by its number that have so many nodes free; behind the last size there is one of all.
+func (b *Blocks) groups(size, from, to, least int) []group {
 	wide := b.blocks
 	if size < len(b.sizes) {
 		wide = b.sizes[size] / b.sizes[0]
 	}
-	out := make([]group, 0, (to-from+wide-1)/max(1, wide))
+	var out []group
 	for ; from < to; from += wide {
 		g := group{from: from, to: min(to, from+wide)}
 		for _, n := range b.free[g.from:g.to] {
 			g.free += n
 		}
-		out = append(out, g)
+		if g.free >= least {
+			out = append(out, g)
+		}
 	}
 	return out
 }
@@ -130,7 +132,7 @@ func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
 // tightest lists the groups of a size by its number that have so many nodes free, those with the fewest first.
 func (b *Blocks) tightest(size, nodes int, free []int) []group {
 	copy(b.free, free)
-	list := slices.DeleteFunc(b.groups(size, 0, b.blocks), func(g group) bool { return g.free < nodes })
+	list := b.groups(size, 0, b.blocks, nodes)
 	slices.SortStableFunc(list, func(x, y group) int { return cmp.Compare(x.free, y.free) })
 	return list
 }
@@ -143,7 +145,7 @@ func (b *Blocks) fill(in group, size, nodes int) bool {
 		b.take[in.from] = nodes
 		return true
 	}
-	below := b.groups(size-1, in.from, in.to)
+	below := b.groups(size-1, in.from, in.to, 0)
 	most := (nodes + b.sizes[size-1] - 1) / b.sizes[size-1]
 	for ; nodes > 0 && most > 0 && len(below) > 0; most-- {
 		at := fitting(len(below), nodes, func(i int) int { return below[i].free })
@@ -208,8 +210,18 @@ func (b *Blocks) Segments(nodes, segment int, free []int) []int {
 func (b *Blocks) MostSegments(segment int, free []int) (most int) {
 	size, _ := slices.BinarySearch(b.sizes, segment)
 	copy(b.free, free)
-	for _, g := range b.groups(size, 0, b.blocks) {
+	for _, g := range b.groups(size, 0, b.blocks, segment) {
 		most += g.free / segment
 	}
 	return most
+}
+
+// MostBlocks is in how many blocks Within puts so many nodes at most.
+func (b *Blocks) MostBlocks(nodes int) int {
+	size, _ := slices.BinarySearch(b.sizes, nodes)
+	if size == 0 {
+		return 1
+	}
+	below := b.sizes[size-1]
+	return (nodes + below - 1) / below * (below / b.sizes[0])
 }

@@ -53,8 +53,12 @@ func (f *finder) fence(n *network, s *spot) {
 	}
 	rest := spot{start: s.start, end: s.end}
 	for leaf := range leaves.All {
-		for _, i := range n.inLeaf[leaf] {
-			if !own.Has(i) {
+		for _, p := range n.words[leaf] {
+			for p.set != 0 {
+				i := p.word*64 + lowest(&p.set)
+				if own.Has(i) {
+					continue
+				}
 				all := partition.Room{Cores: f.view.Nodes[i].Host.Cores}
 				rest.placed = append(rest.placed, partition.Placed{At: i, Take: partition.Take{Room: all}})
 			}

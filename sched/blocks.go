@@ -62,44 +62,15 @@ func (t *trial) groupsOfBlocks(need *partition.Need) iter.Seq[[]int] {
 	return n.blocks.Within(nodes, n.free)
 }
 
-// blocksMayHold tells whether the nodes that the grid leaves to a trial in a window of columns lie as its block sizes
-// want it. Most often there are enough of them long before they do, and this spares a look at each.
-func (f *finder) blocksMayHold(t *trial, first, end int) bool {
-	if first > 0 {
-		f.grid.draw(f, t.partAt)
-	}
-	n := t.network
-	clear(n.free)
-	for word := t.low; word <= t.high; word++ {
-		f.steps++
-		for set, _ := f.grid.pick(word, t.bits[word], t.rows, first, end); set != 0; {
-			leaf := n.leaf[word*64+lowest(&set)]
-			if leaf < 0 {
-				return true
-			}
-			n.free[leaf]++
-		}
-	}
-	nodes := max(1, t.need.MinNodes)
-	if segment := t.segment(nodes); segment > 0 {
-		return n.blocks.MostSegments(segment, n.free)*segment >= nodes
-	}
-	for range t.groupsOfBlocks(t.need) {
-		return true
-	}
-	return false
-}
-
 // setBlockSize bounds the group of blocks that a job may lie in whose count of nodes follows from its tasks or
 // GPUs: to the smallest size that holds it when the nodes are empty.
 func (f *finder) setBlockSize(t *trial) {
 	if !t.inBlocks() || t.class.Features == nil || t.named || t.need.Grows() || t.need.MaxNodes == t.need.MinNodes {
 		return
 	}
-	// Most often the first nodes show it, which is quicker than all of them.
 	for _, size := range t.network.Sizes {
 		t.blockSize = int(size)
-		if t.blockSize >= t.least && (f.fitsEmpty(t, t.nodes[:min(len(t.nodes), 2*t.blockSize)]) || f.fitsEmpty(t, t.nodes)) {
+		if t.blockSize >= t.least && f.fitsEmpty(t, t.nodes) {
 			return
 		}
 	}

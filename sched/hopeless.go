@@ -54,6 +54,14 @@ func (f *finder) fitsEmpty(t *trial, nodes []int) bool {
 	if most := t.mostNodes(); most > 0 && f.fitsKinds(t, most) {
 		return true
 	}
+	if t.inBlocks() && !t.named && len(nodes) > 0 && t.network.leaf[nodes[0]] >= 0 { // most often the first nodes show it
+		for n := max(t.least, int(t.network.Sizes[0])); n < len(nodes); n *= 3 {
+			f.cands = f.emptyNodes(t, nodes[:n])
+			if _, ok := f.choose(t); ok {
+				return true
+			}
+		}
+	}
 	f.cands = f.emptyNodes(t, nodes)
 	_, ok := f.choose(t)
 	return ok

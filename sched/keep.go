@@ -245,8 +245,9 @@ func (f *finder) onNodes(t *trial, p *Promise) (*trial, string) {
 		case t.bits[i/64]&(1<<(i%64)) == 0:
 			return nil, "node " + h.Node.Name + " is no longer one that it may use"
 		}
+		_, must := slices.BinarySearch(t.musts, i)
 		own.nodes = append(own.nodes, i)
-		own.required = append(own.required, !partition.PicksNodes(t.class.Request) && slices.Contains(t.class.Request.Place.Nodes, h.Node.Name))
+		own.required = append(own.required, must)
 	}
 	f.owns[p.Job] = own
 	return own, ""

@@ -28,6 +28,7 @@ type Memory struct {
 	spareOwns  []*trial              // memory of those that are gone
 	cpus       map[*Partition]uint64 // see partCPUs
 	byID       map[job.NodeID]int    // places of nodes in the view; nil: not asked for yet
+	byName     map[string]int        // the same
 	ids        []job.NodeID          // of the nodes
 	scale      scale                 // of the grid
 	preferences

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"iter"
 	"math"
 	"math/bits"
@@ -273,14 +274,21 @@ func (f *finder) sweepColumns(t *trial) (spot, bool) {
 	}
 	ends := g.endsOf(length)
 	checked := from // columns from the start up to here have enough nodes
-	for col := from; col < len(g.start); {
-		if col, checked = f.enough(t, col, checked, ends); col == len(g.start) || f.spent() {
+	together, last := t.inFullestBlock(), g.until(cmp.Or(t.before, never))
+	if together > 1 {
+		clear(t.network.from)
+	}
+	for col := from; col < last; {
+		if col, checked = f.enough(t, col, checked, ends); col >= last || f.spent() {
 			break
+		}
+		if together > 1 {
+			if next := f.firstInOneBlock(t, together, col, last, ends); next > col {
+				col = next
+				continue
+			}
 		}
 		start := g.start[col]
-		if t.before != 0 && start >= t.before {
-			break
-		}
 		if !t.alike || len(t.class.Licenses.List) > 0 { // else it is seen to by at
 			if next := f.mayFit(t, col, int(ends[col])); next > col {
 				col = next

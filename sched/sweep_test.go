@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"math/rand"
 	"slices"
 	"testing"
 
@@ -55,6 +56,38 @@ func TestSweepMissesNothing(t *testing.T) {
 		}
 		gridIsTrue(rt, c)
 	})
+}
+
+// The same where block sizes are enforced, with a block that lies across two words of nodes.
+func TestSweepMissesNoBlock(t *testing.T) {
+	for seed := range int64(20) {
+		dice, w := rand.New(rand.NewSource(seed)), newWorld(72, 4)
+		inBlocks(w, 6, true)
+		w.Topologies[0].Sizes = []uint32{6, 24}
+		for range 200 {
+			w.submit(ask(1, job.Minutes(1+dice.Intn(90))))
+		}
+		w.apply(w.plan())
+		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000})
+		for range 25 {
+			r, nodes := &job.Request{}, uint32(2+dice.Intn(1+dice.Intn(32)))
+			r.Timing.Limit = job.Minutes(1 + dice.Intn(40))
+			r.Size = job.Size{MinNodes: nodes, MaxNodes: nodes, TasksPerNode: 1, CPUsPerTask: 3}
+			switch dice.Intn(4) {
+			case 0:
+				r.Size = job.Size{Tasks: nodes, CPUsPerTask: 3}
+			case 1:
+				r.Size.MinNodes, r.Size.MaxNodes, r.Place.Segment = 12, 12, 4
+			}
+			tr := c.trialOf(NewClass(r), 0, nil)
+			s, ok := c.soonest(tr)
+			first := slices.IndexFunc(c.grid.start, func(at job.Time) bool { return fits(c, tr, at) })
+			if !ok || first < 0 || s.start != c.grid.start[first] {
+				t.Fatalf("seed %d: %+v first fits in column %d, the grid says %d %v", seed, r.Size, first, c.grid.from(s.start), ok)
+			}
+			c.take(&s, -1)
+		}
+	}
 }
 
 // fits looks at every node.

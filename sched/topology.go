@@ -17,7 +17,7 @@ type network struct {
 	tree   *partition.Tree
 	blocks *partition.Blocks // nil: no block sizes are enforced
 	leaf   []int             // of each node, -1 if it is in none
-	inLeaf [][]int           // the nodes of each leaf
+	leafSets
 	near
 }
 
@@ -41,12 +41,7 @@ func (f *finder) networkOf(p *Partition) *network {
 		if t.Name == p.Topology {
 			n = &network{Topology: t, tree: partition.NewTree(t), blocks: partition.NewBlocks(t), leaf: f.leaves(t)}
 			n.free, n.must = make([]int, len(t.Leaves)), make([]bool, len(t.Leaves))
-			n.inLeaf = make([][]int, len(t.Leaves))
-			for node, leaf := range n.leaf {
-				if leaf >= 0 {
-					n.inLeaf[leaf] = append(n.inLeaf[leaf], node)
-				}
-			}
+			n.leafSets = newLeafSets(len(t.Leaves), n.leaf)
 		}
 	}
 	if f.networks == nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 )
@@ -16,7 +17,7 @@ type where struct {
 	nodes    []int // usable nodes, in order of preference
 	required []bool
 	named    bool     // some of nodes are required
-	musts    []int    // these
+	musts    []int    // these, ascending
 	missing  []int    // nodes that suit but may not get work now
 	absent   []string // names of --nodelist that are not usable
 	kinds    []kind   // the kinds of nodes, by first appearance
@@ -123,7 +124,17 @@ func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only b
 	r := cl.Request
 	fit, bound := make([]uint8, f.groupCount), resv.BindsNodes()
 	found, picks := map[string]bool{}, partition.PicksNodes(r)
+	excluded, listed, reserved := f.placesOf(r.Place.Exclude), f.placesOf(r.Place.Nodes), &bitset.Set{}
+	for k := 0; bound && k < len(resv.Nodes); k++ {
+		if i, known := f.placeOf(resv.Nodes[k]); known {
+			reserved.Add(i)
+		}
+	}
 	for _, i := range f.view.Partitions[w.partAt].Nodes {
+		named := listed.Has(i)
+		if only && !named || excluded.Has(i) || bound && !reserved.Has(i) {
+			continue
+		}
 		h := f.view.Nodes[i].Host
 		g := &fit[f.group[i]]
 		if *g == groupUnknown {
@@ -132,14 +143,7 @@ func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only b
 				*g = groupFit
 			}
 		}
-		if *g == groupUnfit || slices.Contains(r.Place.Exclude, h.Node.Name) {
-			continue
-		}
-		named := len(r.Place.Nodes) > 0 && slices.Contains(r.Place.Nodes, h.Node.Name)
-		if only && !named {
-			continue
-		}
-		if bound && !slices.Contains(resv.Nodes, h.Node.ID) {
+		if *g == groupUnfit {
 			continue
 		}
 		wanted := named && !picks
@@ -155,8 +159,8 @@ func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only b
 		w.required = append(w.required, wanted)
 	}
 	for _, name := range r.Place.Nodes {
-		if !picks && !found[name] && !slices.Contains(w.absent, name) {
-			w.absent = append(w.absent, name)
+		if !picks && !found[name] {
+			w.absent, found[name] = append(w.absent, name), true
 		}
 	}
 	if r.Place.Prefer != "" && cl.Prefer != nil {
@@ -251,4 +255,21 @@ func leastTasks(n *partition.Need) int {
 		return n.Tasks
 	}
 	return 1
+}
+
+// placesOf is the places in the view of the nodes that have some names.
+func (f *finder) placesOf(names []string) *bitset.Set {
+	if f.byName == nil && len(names) > 0 {
+		f.byName = make(map[string]int, len(f.view.Nodes))
+		for i := range f.view.Nodes {
+			f.byName[f.view.Nodes[i].Host.Node.Name] = i
+		}
+	}
+	places := &bitset.Set{}
+	for _, name := range names {
+		if i, known := f.byName[name]; known {
+			places.Add(i)
+		}
+	}
+	return places
 }

@@ -199,8 +199,9 @@ func (s *submission) checkNodes(q *job.Request) error {
 			}
 		}
 	}
+	excluded := setOf(q.Place.Exclude)
 	for _, name := range q.Place.Nodes {
-		if slices.Contains(q.Place.Exclude, name) {
+		if excluded[name] {
 			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName, Hint: fmt.Sprintf("node %s is both required and excluded", name)}
 		}
 	}

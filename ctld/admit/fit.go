@@ -256,15 +256,17 @@ func (s *submission) sample(q *job.Request, p *partition.Partition, need *partit
 	}
 	apart := map[string]int{} // nodes that are named or excluded, by model
 	picks := partition.PicksNodes(q)
-	for i, name := range q.Place.Exclude {
-		if h := s.hostIn(p, name); h != nil && !slices.Contains(q.Place.Exclude[:i], name) {
+	for name := range setOf(q.Place.Exclude) {
+		if h := s.hostIn(p, name); h != nil {
 			apart[h.Model()]++
 		}
 	}
-	for i, name := range q.Place.Nodes {
+	added := map[string]bool{}
+	for _, name := range q.Place.Nodes {
 		switch h := s.hostIn(p, name); {
-		case slices.Contains(q.Place.Nodes[:i], name):
+		case added[name]:
 		case h != nil && suits(h):
+			added[name] = true
 			apart[h.Model()]++
 			add(h, !picks)
 		case !picks:
@@ -301,17 +303,21 @@ func (s *submission) candidates(q *job.Request, p *partition.Partition) (hosts [
 		features, _ = partition.ParseFeatures(q.Place.Constraint) // was read before
 	}
 	found, picks := make(map[string]bool), partition.PicksNodes(q)
-	reserved := s.reserved(q)
+	excluded, named := setOf(q.Place.Exclude), setOf(q.Place.Nodes)
+	var reserved map[job.NodeID]bool
+	if r := s.reserved(q); r != nil {
+		reserved = setOf(r.Nodes)
+	}
 	for i, id := range p.Nodes {
 		n := s.root.Node(id)
-		if n == nil || slices.Contains(q.Place.Exclude, n.Name) || reserved != nil && !slices.Contains(reserved.Nodes, id) {
+		if n == nil || excluded[n.Name] || reserved != nil && !reserved[id] {
 			continue
 		}
 		h := partition.NewHost(n)
 		if !partition.Suits(q, h) || features != nil && !mayMatch(features, n.FeaturesOf()) {
 			continue
 		}
-		required := slices.Contains(q.Place.Nodes, n.Name)
+		required := named[n.Name]
 		if picks && !required {
 			continue
 		}
@@ -324,6 +330,15 @@ func (s *submission) candidates(q *job.Request, p *partition.Partition) (hosts [
 		}
 	}
 	return hosts, ""
+}
+
+// setOf is for lists that may name thousands of nodes, and are asked about each.
+func setOf[T comparable](list []T) map[T]bool {
+	set := make(map[T]bool, len(list))
+	for _, x := range list {
+		set[x] = true
+	}
+	return set
 }
 
 // beginSlack is by how many ms the clock by which somebody let a reservation begin "now"
