@@ -105,7 +105,7 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		return c.ifSteps(w.trial)
 	}
 	if w.pin.trials[0].part != w.trial.part {
-		return spot{}, false // its promise is in another partition
+		return c.soonerThanElsewhere(w)
 	}
 	if !first || w.pin.task != w.task {
 		if w.rest == nil {
@@ -130,6 +130,15 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		return c.carefully(func() (spot, bool) { return c.orShortened(w.trial, s, true) })
 	}
 	return s, true
+}
+
+// soonerThanElsewhere finds an earlier start for a job whose promise is in another of its partitions.
+// Without one, all that come later would pass it in this partition.
+func (c *cycle) soonerThanElsewhere(w *waiter) (spot, bool) {
+	if w.pin.task != w.task || c.spent() || !c.wouldBetter(w.job.ID) || c.never(w.trial) != nil {
+		return spot{}, false
+	}
+	return c.carefully(func() (spot, bool) { return c.soonerForClass(w.trial, w.pin.start) })
 }
 
 // alwaysBettered is of how many promises each plan looks for an earlier start. Those
@@ -167,6 +176,17 @@ func (f *finder) ifSteps(t *trial) (spot, bool) {
 // sooner finds an earlier start than a promised one. What the class has looked at
 // in vain is not looked at again, except on the promise's own nodes.
 func (f *finder) sooner(t, own *trial, before job.Time) (spot, bool) {
+	if s, ok := f.soonerForClass(t, before); ok {
+		return s, true
+	}
+	if t.apart() {
+		return spot{}, false // own knows nothing of the network
+	}
+	return f.between(own, own.after, before)
+}
+
+// soonerForClass finds a start before some time, where the class has not yet looked in vain.
+func (f *finder) soonerForClass(t *trial, before job.Time) (spot, bool) {
 	t.reached()
 	f.never(t)
 	if t.keptAfter < before {
@@ -176,10 +196,7 @@ func (f *finder) sooner(t, own *trial, before job.Time) (spot, bool) {
 		}
 		t.keptAfter = before
 	}
-	if t.apart() {
-		return spot{}, false // own knows nothing of the network
-	}
-	return f.between(own, own.after, before)
+	return spot{}, false
 }
 
 // between is soonest from one time on and before another. Other searches learn nothing of it.
