@@ -202,6 +202,9 @@ func (b *balancer) samePriority(list []entry) uint32 {
 func (b *balancer) precedence(e *entry, same uint32) uint64 {
 	w := &b.view.Waiting[e.at]
 	rank := w.Job.Priority
+	if e.state != nil {
+		rank = b.view.priorityOf(e)
+	}
 	if same != 0 && !w.Job.FixedPriority && rank != 0 {
 		rank = same
 	}

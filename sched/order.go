@@ -104,6 +104,9 @@ func (c *cycle) order() []entry {
 		}
 	}
 	c.entries = out
+	if len(c.severals) > 0 {
+		c.view.byPartitionPriority(out)
+	}
 	if c.view.balanced() {
 		return c.view.byQOS((&balancer{Memory: c.Memory, view: c.view, now: c.now}).balance(out))
 	}

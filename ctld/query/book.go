@@ -334,18 +334,23 @@ func (t *tables) priorities(now job.Time, sees *sight) {
 		if !sees.job(j) || j.Held.Is() || j.Times.Eligible == 0 || j.Times.Eligible > now {
 			continue
 		}
-		rank := ranker.Rank(j, now)
-		f := rank.Factors
-		w := ranker.Weights
-		part := func(factor uint64, weight uint32) string {
-			return strconv.FormatUint(factor*uint64(weight)/priority.One, 10)
+		for _, name := range j.Request.Partitions {
+			t.priority(j, name, ranker.Standing(j, name, t.root.UsageAt()), ranker.Weights)
 		}
-		t.row(jobLabel(j), strings.Join(j.Request.Partitions, ","), j.Owner.User, j.Account, strconv.Itoa(int(j.Priority)), strconv.Itoa(int(j.Request.SitePriority)),
-			part(f.Age, w.Age), part(f.Assoc, w.Assoc), part(f.FairShare, w.FairShare), part(f.JobSize, w.JobSize), part(f.Partition, w.Partition),
-			j.QOS, part(f.QOS, w.QOS), strconv.Itoa(int(j.Request.Nice)),
-			decimal(f.Age), decimal(f.Assoc), decimal(f.FairShare), decimal(f.JobSize), decimal(f.Partition), decimal(f.QOS),
-			strconv.FormatUint(j.SLUID, 10), t.root.Cluster().Name, weighted(rank.TRES), shareOfTRES(rank.TRES))
 	}
+}
+
+// priority adds the row of a job in one partition.
+func (t *tables) priority(j *job.Job, in string, rank priority.Rank, w *partition.Priority) {
+	f := rank.Factors
+	part := func(factor uint64, weight uint32) string {
+		return strconv.FormatUint(priority.Points(factor, weight), 10)
+	}
+	t.row(jobLabel(j), in, j.Owner.User, j.Account, strconv.Itoa(int(rank.Priority)), strconv.Itoa(int(j.Request.SitePriority)),
+		part(f.Age, w.Age), part(f.Assoc, w.Assoc), part(f.FairShare, w.FairShare), part(f.JobSize, w.JobSize), part(f.Partition, w.Partition),
+		j.QOS, part(f.QOS, w.QOS), strconv.Itoa(int(j.Request.Nice)),
+		decimal(f.Age), decimal(f.Assoc), decimal(f.FairShare), decimal(f.JobSize), decimal(f.Partition), decimal(f.QOS),
+		strconv.FormatUint(j.SLUID, 10), t.root.Cluster().Name, weighted(rank.TRES), shareOfTRES(rank.TRES))
 }
 
 // jobLabel is the job's number, with the task for one of an array.
@@ -376,7 +381,7 @@ func shareOfTRES(parts []priority.TRESPart) string {
 }
 
 // decimal is a factor with seven decimals, as sprio prints it.
-func decimal(n uint64) string { return fmt.Sprintf("%d.%06d0", n/priority.One, n%priority.One) }
+func decimal(n uint64) string { return fmt.Sprintf("%.7f", float64(n)/float64(priority.One)) }
 
 func (t *tables) weights() {
 	t.fields("site age assoc fairshare jobsize partitionprio qos tres")

@@ -15,8 +15,13 @@ const (
 	Top uint32 = 4294901759
 	// Min is the lowest priority of a job that is not held.
 	Min uint32 = 1
-	// One is a factor of 1: factors are in millionths.
-	One uint64 = 1_000_000
+	// One is a factor of 1. Weights go up to 2^32, so a coarser unit would show in priorities.
+	One uint64 = 1e18
+	// point is one point of priority, in the unit in which its parts are summed up.
+	point uint64 = 1e8
+	// lostByRounding is more than all parts together lose when each is rounded down to that unit.
+	// Without it a third of 3000 would be 999.
+	lostByRounding = 32
 )
 
 // Basic is the priority by order of submission: seq counts the jobs from 0.
@@ -41,7 +46,7 @@ type Measure struct {
 	PartFactor, MaxPart     uint64   // PriorityJobFactor: of the job's partition, and the highest of all
 	QOSPriority, MaxQOS     uint64
 	AssocPriority, MaxAssoc uint64
-	FairShare               uint64 // in millionths
+	FairShare               uint64 // from 0 to One
 }
 
 // FactorsOf works out the factors of a job.
@@ -57,24 +62,52 @@ func FactorsOf(m *Measure, p *partition.Priority) Factors {
 		f.JobSize = One - f.JobSize
 	}
 	if m.Accrue > 0 && m.Now > m.Accrue && p.MaxAge > 0 {
-		f.Age = ratio(uint64(m.Now-m.Accrue), uint64(p.MaxAge)*1000)
+		f.Age = ratio(uint64(m.Now-m.Accrue)/1000, uint64(p.MaxAge))
 	}
 	return f
 }
 
 // Multifactor is the priority of a job by the weights of the cluster: the sum of
 // factor times weight, plus what resources add and the site's part, less nice. It is never 0, which is
-// a hold.
-func Multifactor(f *Factors, p *partition.Priority, tres uint64, site uint32, nice int32) uint32 {
+// a hold. As in Slurm the sum is rounded down, not each part.
+func Multifactor(f *Factors, p *partition.Priority, tres []TRESPart, site uint32, nice int32) uint32 {
 	sum := weigh(f.Age, p.Age) + weigh(f.FairShare, p.FairShare) + weigh(f.JobSize, p.JobSize) +
-		weigh(f.Partition, p.Partition) + weigh(f.QOS, p.QOS) + weigh(f.Assoc, p.Assoc) + int64(min(tres, 1<<40)) + int64(site) - int64(nice)
-	return uint32(max(int64(Min), min(sum, int64(Top))))
+		weigh(f.Partition, p.Partition) + weigh(f.QOS, p.QOS) + weigh(f.Assoc, p.Assoc)
+	for _, t := range tres {
+		sum = min(sum+mulDiv(t.Asked, mulDiv(t.Weight, point, 1000), t.Total), 1<<62)
+	}
+	return bounded(wholePoints(sum) + int64(site) - int64(nice))
 }
 
-// weigh is factor times weight, rounded down.
-func weigh(factor uint64, weight uint32) int64 { return int64(factor * uint64(weight) / One) }
+// Points is what a factor adds to a priority, rounded as sprio shows it: to the nearest, and a half to even.
+func Points(factor uint64, weight uint32) uint64 {
+	n := weigh(factor, weight)
+	return (n + point/2 - 1 + n/point%2) / point
+}
 
-// ratio is a/b in millionths, at most One; 0 if b is 0.
+// InPartition is the priority of a job in one of several partitions. Its record has that in the one with
+// the best PriorityJobFactor; own is the factor of this one, and highest the highest in the cluster.
+func InPartition(j *job.Job, weight uint32, own, best, highest uint64) uint32 {
+	if own >= best || j.FixedPriority || j.Priority == 0 {
+		return j.Priority
+	}
+	adds := func(factor uint64) int64 { return wholePoints(weigh(ratio(factor, highest), weight)) }
+	return bounded(int64(j.Priority) - adds(best) + adds(own))
+}
+
+func bounded(points int64) uint32 { return uint32(max(int64(Min), min(points, int64(Top)))) }
+
+func wholePoints(sum uint64) int64 { return int64((sum + lostByRounding) / point) }
+
+// weigh is factor times weight in parts of a point, rounded down.
+func weigh(factor uint64, weight uint32) uint64 {
+	if weight == 0 {
+		return 0
+	}
+	return mulDiv(factor, uint64(weight), One/point)
+}
+
+// ratio is a/b as a factor, at most One; 0 if b is 0.
 func ratio(a, b uint64) uint64 {
 	if b == 0 {
 		return 0

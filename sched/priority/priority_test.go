@@ -28,10 +28,11 @@ func TestMultifactor(t *testing.T) {
 		{"half the age", Measure{Accrue: 1000, Now: 51000}, 0, 0, 500},
 		{"older than counts", Measure{Accrue: 1000, Now: 999000}, 0, 0, 1000},
 		{"not yet eligible", Measure{Accrue: 0, Now: 999000}, 0, 0, 1},
-		{"fair share", Measure{FairShare: 250000}, 0, 0, 2500},
+		{"fair share", Measure{FairShare: One / 4}, 0, 0, 2500},
 		{"size", Measure{CPUs: 8, TotalCPUs: 32}, 0, 0, 25},
 		{"QOS", Measure{QOSPriority: 50, MaxQOS: 100}, 0, 0, 500},
 		{"partition and association", Measure{PartFactor: 3, MaxPart: 3, AssocPriority: 2, MaxAssoc: 2}, 0, 0, 11},
+		{"the sum is rounded, not its parts", Measure{QOSPriority: 2, MaxQOS: 3, PartFactor: 1, MaxPart: 3}, 0, 0, 670},
 		{"nice takes away", Measure{FairShare: One}, 0, 10, 9990},
 		{"nice never holds", Measure{}, 0, math.MaxInt32, 1},
 		{"negative nice and site add", Measure{}, 7, -5, 12},
@@ -40,14 +41,14 @@ func TestMultifactor(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			f := FactorsOf(&c.m, weights)
-			if got := Multifactor(&f, weights, 0, c.site, c.nice); got != c.want {
+			if got := Multifactor(&f, weights, nil, c.site, c.nice); got != c.want {
 				t.Errorf("priority %d, want %d (%+v)", got, c.want, f)
 			}
 		})
 	}
 	small := *weights
 	small.FavorSmall = true
-	if f := FactorsOf(&Measure{CPUs: 8, TotalCPUs: 32}, &small); f.JobSize != 750000 {
+	if f := FactorsOf(&Measure{CPUs: 8, TotalCPUs: 32}, &small); f.JobSize != One/4*3 {
 		t.Errorf("small jobs are favoured by %d", f.JobSize)
 	}
 }

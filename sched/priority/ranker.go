@@ -80,9 +80,21 @@ func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
 		}
 	}
 	f := FactorsOf(&m, r.Weights)
-	tres, sum := r.tres(j, part), uint64(0)
-	for i := range tres {
-		sum = min(sum+tres[i].Thousandths(), 1<<62)
+	tres := r.tres(j, part)
+	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
+}
+
+// Standing is the priority by which a job stands in the queue of one of its partitions, with the
+// factors at the time when that was worked out. A priority that somebody has set has none.
+func (r *Ranker) Standing(j *job.Job, part string, at job.Time) Rank {
+	if j.FixedPriority {
+		return Rank{Priority: j.Priority}
 	}
-	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, sum/1000, j.Request.SitePriority, j.Request.Nice)}
+	rank, best := r.Rank(j, at), uint64(0)
+	for _, name := range j.Request.Partitions {
+		best = max(best, r.factor[name])
+	}
+	rank.Factors.Partition = ratio(r.factor[part], r.maxPart)
+	rank.Priority = InPartition(j, r.Weights.Partition, r.factor[part], best, r.maxPart)
+	return rank
 }

@@ -24,7 +24,7 @@ func (thirdShare) FairShare(*accounting.Association) accounting.Fraction { retur
 func TestFairShareIsWeighed(t *testing.T) {
 	r := New(&partition.Priority{Multifactor: true, FairShare: 9000}, nil, 8, accounts.Book(t, accounting.QOS{}), thirdShare{})
 	j := &job.Job{Owner: &job.Owner{User: "root"}, Account: "root", Request: &job.Request{}}
-	if got := r.Rank(j, 0).Priority; got != 2999 && got != 3000 {
+	if got := r.Rank(j, 0).Priority; got != 3000 {
 		t.Errorf("a third of 9000: got %d", got)
 	}
 }
@@ -51,6 +51,21 @@ func TestRank(t *testing.T) {
 		j := &job.Job{Owner: &job.Owner{User: "root"}, Account: c.account, QOS: c.qos, Request: &job.Request{Partitions: c.parts, Size: job.Size{MinCPUs: c.cpus}, Nice: c.nice}}
 		if got := r.Rank(j, 0).Priority; got != c.want {
 			t.Errorf("%+v: got %d, want %d", c, got, c.want)
+		}
+	}
+}
+
+// The numbers are those of Slurm's sprio for such a job.
+func TestStandingInEachPartition(t *testing.T) {
+	parts := []*partition.Partition{{Name: "a", JobFactor: 1}, {Name: "b", JobFactor: 3}}
+	r := New(&partition.Priority{Multifactor: true, Partition: 3000, JobSize: 1000}, parts, 32, accounting.Initial(), wholeShare{})
+	r.Nodes = 2
+	j := &job.Job{Owner: &job.Owner{}, Request: &job.Request{Partitions: []string{"a", "b"}, Size: job.Size{MinCPUs: 1}}}
+	j.Priority = r.Rank(j, 0).Priority
+	for part, want := range map[string][3]uint64{"a": {1265, 266, 1000}, "b": {3265, 266, 3000}} {
+		s := r.Standing(j, part, 0)
+		if got := [3]uint64{uint64(s.Priority), Points(s.Factors.JobSize, 1000), Points(s.Factors.Partition, 3000)}; got != want {
+			t.Errorf("in %s priority, size and partition are %v, want %v", part, got, want)
 		}
 	}
 }

@@ -31,3 +31,23 @@ func TestJobSizeCountsNodesAndCPUs(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobHasAPriorityInEachOfItsPartitions(t *testing.T) {
+	for _, order := range []string{"slurm", "balanced"} {
+		s := newPair(t, fmt.Sprintf("order = %q\n[priority]\npartition = 3000\n", order)+
+			"[[partition]]\nname = \"favoured\"\nnodes = \"n1\"\npriority_job_factor = 3")
+		s.sbatch("time=60 nodelist=n1 exclusive")
+		var ids []job.ID
+		for _, in := range []string{"main", "favoured,main", "main", "main,favoured", "main"} {
+			ids = append(ids, s.enqueue("time=1 exclusive partition="+in))
+		}
+		for range 2 * len(ids) {
+			s.minute()
+		}
+		for i, id := range ids[1:] {
+			if s.Root().Job(id).Times.Start <= s.Root().Job(ids[i]).Times.Start {
+				t.Errorf("order %s: job %d has not started after job %d", order, id, ids[i])
+			}
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package sched
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/sched/priority"
+)
+
+// A job of several partitions has a priority in each (slurm.conf(5), PriorityJobFactor). With the best
+// of them everywhere, anybody could pass the queue by naming a favoured partition, too.
+
+// weighsPartitions tells whether priorities depend on the partition.
+func (v *View) weighsPartitions() bool {
+	return v.Policy != nil && v.Policy.Priority.Multifactor && v.Policy.Priority.Partition > 0
+}
+
+// priorityOf is the priority of an entry's job in the entry's partition.
+func (v *View) priorityOf(e *entry) uint32 {
+	j := v.Waiting[e.at].Job
+	if e.state == nil || e.part() < 0 || !v.weighsPartitions() {
+		return j.Priority
+	}
+	var best, highest uint64
+	for _, p := range v.Partitions {
+		factor := uint64(p.JobFactor)
+		if highest = max(highest, factor); factor > best && slices.Contains(j.Request.Partitions, p.Name) {
+			best = factor
+		}
+	}
+	return priority.InPartition(j, v.Policy.Priority.Partition, uint64(v.Partitions[e.part()].JobFactor), best, highest)
+}
+
+// byPartitionPriority moves those entries back whose priority is lower than their job's record says. The
+// list is in the order of the view; the other entries stay in it, so only few records are looked at.
+func (v *View) byPartitionPriority(list []entry) {
+	if !v.weighsPartitions() {
+		return
+	}
+	var moved []entry
+	rest := list[:0]
+	for _, e := range list {
+		if e.state != nil && v.priorityOf(&e) < v.Waiting[e.at].Job.Priority {
+			moved = append(moved, e)
+		} else {
+			rest = append(rest, e)
+		}
+	}
+	compare := func(a, b entry) int {
+		return cmp.Or(cmp.Compare(v.priorityOf(&b), v.priorityOf(&a)), cmp.Compare(v.Waiting[a.at].Job.ID, v.Waiting[b.at].Job.ID))
+	}
+	slices.SortStableFunc(moved, compare)
+	for i, e := range slices.Backward(moved) { // merged from the end, where the room is
+		at, _ := slices.BinarySearchFunc(rest, e, compare)
+		copy(list[at+i+1:], rest[at:])
+		list[at+i], rest = e, rest[:at]
+	}
+}
