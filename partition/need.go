@@ -309,7 +309,10 @@ func (n *Need) Cost(h *Host, free *Room, t int, extra []int64, k *Take) bool {
 	if n.SocketBound() && !n.FitsSockets(h, free.Sockets, k) {
 		return false
 	}
-	k.MemoryMB = n.memory(h, k.CPUs, gpus)
+	if cpus = k.CPUs; usable < h.Threads { // threads that it may not use bring no memory (sbatch(1), --mem-per-cpu)
+		cpus = cpus / h.Threads * usable
+	}
+	k.MemoryMB = n.memory(h, cpus, gpus)
 	return k.MemoryMB <= h.all.MemoryMB && (n.MaxMemory == 0 || k.MemoryMB <= n.MaxMemory)
 }
 

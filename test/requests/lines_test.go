@@ -89,3 +89,14 @@ func (s *site) why(line string) *sched.Explanation {
 	}
 	return x
 }
+
+func TestOnlyUsableThreadsBringMemory(t *testing.T) {
+	for line, want := range map[string]uint64{
+		"ntasks=2 threads-per-core=1": 2000, "ntasks=4 hint=nomultithread": 4000, "ntasks=1": 2000,
+	} {
+		s := newPair(t, "[[node]]\nnames = \"smt\"\ncores = 4\nthreads = 2\nmemory = 4000")
+		if got := s.sbatch("nodes=1 nodelist=smt mem-per-cpu=1000 " + line).Alloc.MemoryMB; got != want {
+			t.Errorf("%s: %d MB, want %d", line, got, want)
+		}
+	}
+}
