@@ -127,7 +127,8 @@ type Want struct {
 // Choose picks the best set of free devices: that with the fastest slowest link,
 // then the most bandwidth in all, then enough free cores beside it, then fabric
 // cards beside it (or, for a job on one node, away from it), then the most
-// bandwidth left among the free devices that are not picked, then the lowest
+// bandwidth left among the free devices that are not picked, then the most devices
+// of one NUMA domain in it and among those left, then the lowest
 // numbers. So the choice hangs on the node alone and not on its place among
 // others. Among at most 16 free devices it is the best there is; among more,
 // sets are grown from each device. It returns nil if fewer are free, and for a count
@@ -167,6 +168,32 @@ func (l *Layout) CoresNear(index, to *bitset.Set) {
 	}
 }
 
+// AppendSides adds to a list the cores near each of some devices, but for devices that are near all. The
+// sets must not be changed.
+func (l *Layout) AppendSides(list []*bitset.Set, index *bitset.Set) []*bitset.Set {
+	for i, n := range l.index {
+		if c := l.cores[l.side[i]]; c != nil && index.Has(n) {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// together counts the pairs of a set that are near the same cores. Behind an NVSwitch, where all links are
+// alike, nothing else tells sets apart.
+func (l *Layout) together(set uint64) (pairs int) {
+	if len(l.cores) == 1 {
+		return 0 // the same for all sets of a size
+	}
+	var seen [maxLayout]uint8
+	for ; set != 0; set &= set - 1 {
+		side := l.side[lowest(set)]
+		pairs += int(seen[side])
+		seen[side]++
+	}
+	return pairs
+}
+
 // coresBeside counts the free cores near a device.
 func coresBeside(free, near *bitset.Set) int {
 	if free == nil {
@@ -193,7 +220,7 @@ type search struct {
 }
 
 // score compares sets by its fields, from the first on; more is better.
-type score [6]int
+type score [8]int
 
 func (a *score) compare(b *score) int {
 	for i := range a {
@@ -293,5 +320,5 @@ func (s *search) rate() score {
 	if s.w.CoresFirst {
 		before = cores
 	}
-	return score{before, weakest, sum, cores, cards, rest}
+	return score{before, weakest, sum, cores, cards, rest, l.together(s.picked), l.together(s.free &^ s.picked)}
 }

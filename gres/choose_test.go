@@ -64,6 +64,7 @@ func TestChoosesTheBestSet(t *testing.T) {
 		return LinkOf(NV, 18)
 	}
 	all := bitset.Range(0, 8)
+	switched := machine(8, 4, true, func(int, int) Link { return LinkOf(NV, 12) })
 	cases := []struct {
 		name string
 		node *Inventory
@@ -74,12 +75,14 @@ func TestChoosesTheBestSet(t *testing.T) {
 		{"one leaves pairs whole", pairs(), Want{Free: bitset.Of(0, 1, 2), Count: 1}, bitset.Of(2)},
 		{"a pair leaves a socket whole", pairs(), Want{Free: bitset.Of(0, 1, 2, 3, 6, 7), Count: 2}, bitset.Of(6, 7)},
 		{"four of one socket", pairs(), Want{Free: bitset.Of(0, 1, 4, 5, 6, 7), Count: 4}, bitset.Of(4, 5, 6, 7)},
-		{"not the one without NVLink", machine(8, 4, false, lost), Want{Free: all, Count: 4}, bitset.Of(0, 1, 3, 4)},
+		{"not the one without NVLink", machine(8, 4, false, lost), Want{Free: all, Count: 4}, bitset.Of(4, 5, 6, 7)},
 		{"it, when nothing else is asked for", machine(8, 4, false, lost), Want{Free: all, Count: 1}, bitset.Of(2)},
 		{"where cores are free", pairs(), Want{Free: all, Count: 2, Cores: bitset.Range(8, 16), Need: 4}, bitset.Of(4, 5)},
 		{"links before cores", pairs(), Want{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), Need: 4}, bitset.Of(0, 1)},
 		{"cores before links, if so asked", pairs(), Want{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), Need: 4, CoresFirst: true}, bitset.Of(4, 6)},
 		{"fewer near cores than wanted are better than none", pairs(), Want{Free: all, Count: 1, Cores: bitset.Of(0, 8, 9), Need: 4}, bitset.Of(4)},
+		{"of one domain behind a switch", switched, Want{Free: bitset.Range(1, 8), Count: 4}, bitset.Of(4, 5, 6, 7)},
+		{"one leaves a domain whole there", switched, Want{Free: bitset.Range(0, 5), Count: 1}, bitset.Of(4)},
 		{"all", pairs(), Want{Free: all, Count: 8}, all},
 		{"too few are free", pairs(), Want{Free: bitset.Of(1), Count: 2}, nil},
 		{"none", pairs(), Want{Free: all}, nil},

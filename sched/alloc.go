@@ -103,6 +103,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	open := hd.openCores(h, busy, n)
 	var near bitset.Set       // cores beside the devices
 	var sockets []*bitset.Set // cores of those that the job is tied to
+	var sides []*bitset.Set   // cores near each device, if there are several tasks
 	held := hd.heldDevices(p.At)
 	for k, count := range p.Devices {
 		if count == 0 {
@@ -136,6 +137,9 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 			}
 			if !n.CoresAny {
 				kind.Layout.CoresNear(d.Index, &near)
+				if p.Tasks > 1 {
+					sides = kind.Layout.AppendSides(sides, d.Index)
+				}
 			}
 		}
 		s.Devices = append(s.Devices, d)
@@ -151,8 +155,13 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	if sockets != nil && n.CoresNear { // those are idle cores of its user's node: others do as well
 		want, beside = want+beside.Len(), nil
 	}
-	if sockets != nil {
+	switch {
+	case sockets != nil:
 		near.Copy(coresOnSockets(open, &near, sockets, want))
+	case n.TasksPerSocket > 0 && p.Tasks > n.TasksPerSocket:
+		near.Copy(coresBySocket(h, open, &near, want, (want*n.TasksPerSocket+p.Tasks-1)/p.Tasks))
+	case len(sides) > 1:
+		near.Copy(coresByDevice(open, &near, sides, want))
 	}
 	if s.Cores = pickCores(open, &near, want); beside != nil && (s.Cores != nil || want == 0) {
 		s.Cores = s.Cores.Clone()

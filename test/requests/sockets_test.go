@@ -167,3 +167,18 @@ func TestBoundGPUsAreSplitUnevenlyIfNeedBe(t *testing.T) {
 		})
 	}
 }
+
+func TestCoresAreSpreadForTasks(t *testing.T) {
+	for line, want := range map[string][]int{
+		"ntasks=4 ntasks-per-socket=2":                 {0, 1, 4, 5},
+		"ntasks=2 ntasks-per-socket=1 cpus-per-task=3": {0, 1, 2, 4, 5, 6},
+		"ntasks=3 ntasks-per-socket=2 cpus-per-task=2": {0, 1, 2, 3, 4, 5},
+		"ntasks=4 gpus-per-task=1":                     {0, 2, 4, 6},
+		"ntasks=2 gpus-per-task=2":                     {0, 4},
+		"cpus-per-task=4 gres=gpu:4":                   {0, 1, 2, 3},
+	} {
+		if got := newSocketPair(t, "").sbatch("nodes=1 " + line).Alloc.Nodes[0].Cores.Slice(); !slices.Equal(got, want) {
+			t.Errorf("%s: cores %v, want %v", line, got, want)
+		}
+	}
+}
