@@ -161,11 +161,9 @@ func (p *preparer) programEnvironment(l *pb.Launch) []string {
 	if l.EndMs > 0 {
 		count("SLURM_JOB_END_TIME", uint64(l.EndMs/1000))
 	}
-	for _, d := range deviceIDs(l.GetPart().GetDevices()) {
-		if d.Name == "gpu" && d.Index != nil {
-			set("SLURM_JOB_GPUS", slurm.FormatIndices(d.Index))
-		}
-	}
+	devices := l.GetPart().GetDevices()
+	set("SLURM_JOB_GPUS", gpuNumbers(devices))
+	env = append(env, p.inventory().Visible(devices, nil, false)...) // the program can open all devices
 	req := new(job.Request)
 	if wire.Decode(in.GetRequest(), req) == nil {
 		set("SLURM_JOB_WORK_DIR", req.Batch.WorkDir)
@@ -176,4 +174,17 @@ func (p *preparer) programEnvironment(l *pb.Launch) []string {
 		}
 	}
 	return env
+}
+
+// gpuNumbers lists the node's numbers of a job's GPUs, of all types and without ranges, as nvidia-smi -i takes them.
+func gpuNumbers(devices []*pb.PartDevice) string {
+	var numbers []string
+	for _, d := range devices {
+		if d.Name == "gpu" {
+			for _, i := range d.Index {
+				numbers = append(numbers, strconv.Itoa(int(i)))
+			}
+		}
+	}
+	return strings.Join(numbers, ",")
 }

@@ -10,6 +10,7 @@ import (
 
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/inventory"
 )
 
 // siteProgram writes a program of the site, which writes to a file of its own
@@ -118,5 +119,21 @@ func TestEpilogAfterRestart(t *testing.T) {
 	s.released(61)
 	if got := s.log(); len(got) != 1 || !strings.HasPrefix(got[0], "61:") {
 		t.Errorf("the epilog wrote %q", got)
+	}
+}
+
+func TestProgramsGetTheNodesNumbersOfGPUs(t *testing.T) {
+	v := &inventory.Inventory{}
+	for i := range uint32(4) {
+		v.Devices = append(v.Devices, inventory.Device{Name: "gpu", Index: i, File: fmt.Sprint("/dev/gpu", i)})
+	}
+	p := &preparer{}
+	p.found.Store(v)
+	env := p.programEnvironment(&pb.Launch{Attempt: &pb.Attempt{}, Part: &pb.Part{Devices: []*pb.PartDevice{
+		{Name: "gpu", Type: "t4", Index: []uint32{1}}, {Name: "gpu", Type: "v100", Index: []uint32{2, 3}}}}})
+	for _, name := range []string{"SLURM_JOB_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
+		if !slices.Contains(env, name+"=1,2,3") {
+			t.Errorf("no %s=1,2,3 in %q", name, env)
+		}
 	}
 }

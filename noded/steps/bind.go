@@ -38,7 +38,7 @@ func (st *step) bindTasks() error {
 		for cpu := range set.All {
 			b.cpus = append(b.cpus, uint32(cpu))
 		}
-		if st.grant.GPUBind != "" {
+		if st.grant.GPUBind != "" || len(st.part.PerTask) > 0 && len(b.cpus) > 0 {
 			b.cores = st.coresOf(uint32(i))
 		}
 		if asked.Verbose {
@@ -57,7 +57,7 @@ func (st *step) bindTasks() error {
 // binding is what a task is bound to, and what it says of that.
 type binding struct {
 	cpus   []uint32
-	cores  *bitset.Set // see coresOf; only of a step with --gpu-bind
+	cores  *bitset.Set // see coresOf; only where they decide which GPUs the task gets
 	memory shepherd.Memory
 	report string
 }

@@ -10,7 +10,6 @@ import (
 	"muster/api/pb"
 	"muster/gres"
 	"muster/internal/bitset"
-	"muster/job"
 	"muster/noded/inventory"
 )
 
@@ -57,7 +56,21 @@ func (t *task) devices() []string {
 	if len(ids) > 0 {
 		out = append(out, "SLURM_STEP_GPUS="+strings.Join(ids, ","), "SLURM_GPUS_ON_NODE="+strconv.FormatUint(total, 10))
 	}
-	return out
+	return append(out, t.step.shardsVariable()...)
+}
+
+// shardsVariable says how many shards the step has on this node, if its job has any.
+func (st *step) shardsVariable() []string {
+	const name = "SLURM_SHARDS_ON_NODE"
+	for _, d := range st.part.Devices {
+		if d.Name == gres.Shard {
+			return []string{name + "=" + strconv.FormatUint(d.Count, 10)}
+		}
+	}
+	if slices.ContainsFunc(st.job.Launch.GetPart().GetDevices(), func(d *pb.PartDevice) bool { return d.Name == gres.Shard }) {
+		return []string{name + unsetMark}
+	}
+	return nil
 }
 
 // visible are the variables for the devices that a job, or given one of its tasks, is to use.
@@ -147,11 +160,10 @@ func (t *task) bound(bind *gres.Binding, ids []int) (out []int, ok bool) {
 // are, and always if the option names none of the step's. Masks and numbers are the node's.
 func (t *task) bindReport() string {
 	bind, ok := gres.ParseBinding(t.step.grant.GPUBind)
-	at := slices.IndexFunc(t.step.part.Devices, func(d job.DeviceShare) bool { return d.Name == "gpu" && !d.Index.Empty() })
-	if !ok || at < 0 {
+	all := t.step.numbers("gpu", "")
+	if !ok || all.Empty() {
 		return ""
 	}
-	all := t.step.part.Devices[at].Index
 	mine, named := t.bound(&bind, all.Slice())
 	text := ""
 	if !named {
@@ -186,28 +198,48 @@ func bitMask(s *bitset.Set) string {
 // where the step asked by task, else all.
 func (t *task) given() func(name string, index int) bool {
 	mine := map[string]*bitset.Set{}
-	bind, bound := gres.ParseBinding(t.step.grant.GPUBind)
 	for _, d := range t.step.part.Devices {
-		ids := d.Index.Slice()
-		if bound && d.Name == "gpu" {
-			ids, _ = t.bound(&bind, ids)
-		}
-		for _, p := range t.step.part.PerTask {
-			if bound && p.Name == "gpu" {
-				continue
-			}
-			if p.Name == d.Name && p.Count > 0 {
-				ids = window(ids, int(p.Count)*int(t.local), int(p.Count))
-			}
-		}
 		if mine[d.Name] == nil {
-			mine[d.Name] = &bitset.Set{}
-		}
-		for _, i := range ids {
-			mine[d.Name].Add(i)
+			mine[d.Name] = bitset.Of(t.givenOf(d.Name)...)
 		}
 	}
 	return func(name string, index int) bool { return mine[name].Has(index) }
+}
+
+// givenOf lists the task's devices of one name.
+func (t *task) givenOf(name string) (mine []int) {
+	if bind, bound := gres.ParseBinding(t.step.grant.GPUBind); bound && name == "gpu" {
+		mine, _ = t.bound(&bind, t.step.numbers(name, "").Slice())
+		return mine
+	}
+	byTask := false
+	for _, p := range t.step.part.PerTask {
+		if p.Name != name || p.Count == 0 {
+			continue
+		}
+		byTask = true
+		ids := t.step.numbers(name, p.Type).Slice()
+		if name != "gpu" {
+			mine = append(mine, window(ids, int(p.Count)*int(t.local), int(p.Count))...)
+		} else if near, ok := t.bound(&gres.Binding{Kind: gres.BindPerTask, Count: int(p.Count)}, ids); ok {
+			mine = append(mine, near...)
+		}
+	}
+	if !byTask {
+		return t.step.numbers(name, "").Slice()
+	}
+	return mine
+}
+
+// numbers are the node's numbers of the step's devices of a name and a type; "" is any type.
+func (st *step) numbers(name, typ string) *bitset.Set {
+	out := &bitset.Set{}
+	for _, d := range st.part.Devices {
+		if d.Name == name && (typ == "" || d.Type == typ) {
+			out.Union(d.Index)
+		}
+	}
+	return out
 }
 
 // window is a stretch of a list, as far as it goes.

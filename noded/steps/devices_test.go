@@ -1,0 +1,39 @@
+package steps
+
+import (
+	"fmt"
+	"testing"
+
+	"muster/api"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/noded/inventory"
+)
+
+// Two tasks share four GPUs of two types; the first two are near core 1, the others near core 0.
+func TestGPUsOfEachTask(t *testing.T) {
+	v := &inventory.Inventory{}
+	for i := range 4 {
+		v.Devices = append(v.Devices, inventory.Device{Name: "gpu", Index: uint32(i), Cores: bitset.Of(1 - i/2)})
+	}
+	runner := &Runner{}
+	runner.cfg.Inventory = func() *inventory.Inventory { return v }
+	devices := []job.DeviceShare{{Name: "gpu", Type: "a", Index: bitset.Of(0, 1)}, {Name: "gpu", Type: "b", Index: bitset.Of(2, 3)}}
+	two := []job.DeviceShare{{Name: "gpu", Count: 2}}
+	for name, c := range map[string]struct {
+		perTask []job.DeviceShare
+		bind    string
+		cores   [2]binding
+		want    string
+	}{
+		"of any type":      {perTask: two, want: "[0 1] [2 3]"},
+		"one of each type": {perTask: []job.DeviceShare{{Name: "gpu", Type: "a", Count: 1}, {Name: "gpu", Type: "b", Count: 1}}, want: "[0 2] [1 3]"},
+		"by a map":         {bind: "map_gpu:3,0", want: "[3] [0]"},
+		"near its cores":   {perTask: two, cores: [2]binding{{cores: bitset.Of(0)}, {cores: bitset.Of(1)}}, want: "[2 3] [0 1]"},
+	} {
+		st := &step{runner: runner, grant: &api.Grant{GPUBind: c.bind}, part: &api.GrantNode{Devices: devices, PerTask: c.perTask}, bindings: c.cores[:]}
+		if got := fmt.Sprint((&task{step: st}).givenOf("gpu"), (&task{step: st, local: 1}).givenOf("gpu")); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
