@@ -117,7 +117,7 @@ func (b *builder) shape(path string, n *nodeTable) partition.Shape {
 	}
 }
 
-// inventory makes devices with numbers of GPUs and of every kind whose files
+// inventory makes devices with numbers of accelerators and of every kind whose files
 // are named; the other kinds are only counted.
 func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 	inv := gres.Inventory{Roles: b.nicRoles(path+".nics", n.NICs)}
@@ -132,7 +132,7 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 			b.fail(path+".gres", "gres: %v", err)
 			continue
 		}
-		if item.Name != "gpu" && files[item.Name] == nil || item.Name == gres.Shard {
+		if !b.toldToPrograms(item) && files[item.Name] == nil || item.Name == gres.Shard {
 			inv.Counts = append(inv.Counts, item)
 			continue
 		}
@@ -159,6 +159,12 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 	})
 	b.shards(path, &inv)
 	return inv
+}
+
+// toldToPrograms tells whether a variable names devices of this kind to programs, for which they need numbers.
+func (b *builder) toldToPrograms(item gres.Item) bool {
+	known := slices.Contains([]string{"npu", "mlu", "dcu"}, item.Name) || b.schema.Gres.Visible[item.Name] != ""
+	return item.Name == "gpu" || known && item.Count <= maxDevices
 }
 
 // shards checks that all GPUs of a node have the same number of shards.
