@@ -156,7 +156,7 @@ func (a *AcctRow) state() string {
 		return "REQUEUED"
 	case r.State == job.Cancelled && r.End != nil && r.End.ByUser:
 		return cancelledBy(r.End.By)
-	case r.Flags&job.Requeued != 0 && r.State != job.NodeFail:
+	case r.Flags&job.Requeued != 0 && r.State != job.NodeFail && r.State != job.Preempted:
 		return "REQUEUED"
 	case r.Flags&job.Resizing != 0:
 		return "RESIZING"

@@ -370,6 +370,10 @@ func TestSacctExitOfWhatTheControllerEnded(t *testing.T) {
 	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); got != "REQUEUED|0:0\n" {
 		t.Errorf("an attempt that was requeued: %q", got)
 	}
+	r.State = job.Preempted
+	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); got != "PREEMPTED|0:0\n" {
+		t.Errorf("an attempt that was preempted and requeued: %q", got)
+	}
 }
 
 func TestFragOfALine(t *testing.T) {
