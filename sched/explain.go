@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"muster/gres"
+	"muster/internal/bitset"
 	"muster/job"
+	"muster/partition"
 )
 
 // Explanation is all that the planner can say of one waiting job.
@@ -61,10 +63,7 @@ func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
 	}
 	c.listing = false
 	x := &explainer{cycle: c, waiting: &v.Waiting[order[at].at]}
-	out := &Explanation{Ahead: int(order[at].at)}
-	if v.balanced() || v.qosTiered() {
-		out.Ahead = at
-	}
+	out := &Explanation{Ahead: jobsOf(order[:at])}
 	x.before(out)
 	x.changes(out)
 	for i := at; i < len(order); i++ { // in all of its partitions
@@ -81,6 +80,15 @@ func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
 		out.Before, out.Sooner = nil, nil
 	}
 	return out, true
+}
+
+// jobsOf counts the jobs of some entries: one of several partitions has several.
+func jobsOf(list []entry) int {
+	var seen bitset.Set
+	for i := range list {
+		seen.Add(int(list[i].at))
+	}
+	return seen.Len()
 }
 
 // holds tells whether an entry is of a job, or of one of its components.
@@ -110,7 +118,47 @@ func (x *explainer) allReasons(v *Verdict) []Why {
 	if v.Planned != 0 && !slices.ContainsFunc(j.Request.Partitions, inTime) {
 		whys = append(whys, Why{job.ReasonDeadLine, "its planned start is too late for its deadline; it is removed unless there is room sooner"})
 	}
-	return append(whys, x.slackReason(v)...)
+	return slices.Concat(whys, x.reservationsInTheWay(whys), x.slackReason(v))
+}
+
+// reservationsInTheWay names those that keep what a job is short of, unless they are private.
+func (x *explainer) reservationsInTheWay(whys []Why) (out []Why) {
+	r := x.waiting.Job.Request
+	if len(x.view.Reservations) == 0 || len(r.Partitions) == 0 || slices.Contains(x.view.Policy.PrivateData, "reservations") {
+		return nil
+	}
+	t := x.trial(r, x.view.partition(r.Partitions[0]))
+	if t == nil {
+		return nil
+	}
+	waitsFor := func(reasons ...job.Reason) bool {
+		return slices.ContainsFunc(whys, func(w Why) bool { return slices.Contains(reasons, w.Reason) })
+	}
+	var usable bitset.Set
+	for _, i := range t.nodes {
+		if n := x.view.Nodes[i].Host.Node; t.need.MostNodes() > len(r.Place.Nodes) || slices.Contains(r.Place.Nodes, n.Name) {
+			usable.Add(int(n.ID))
+		}
+	}
+	wanted, _ := partition.ParseLicenses(r.Licenses) // it has a trial, so they can be read
+	for _, resv := range x.view.Reservations {
+		if _, _, meets := resv.At(x.now).Occurrence(x.now, endOf(x.now, t.limit)); !meets || resv.Name == r.Reservation {
+			continue
+		}
+		say := func(what string) {
+			out = append(out, Why{job.ReasonReservation, "reservation " + resv.Name + " keeps " + what + ", within its time limit from now"})
+		}
+		if waitsFor(job.ReasonResources, job.ReasonReqNodeNotAvail) && resv.Excludes(t.resv) &&
+			slices.ContainsFunc(resv.Nodes, func(id job.NodeID) bool { return usable.Has(int(id)) }) {
+			say("room on nodes that it could use")
+		}
+		for _, l := range resv.Licenses {
+			if waitsFor(job.ReasonLicenses) && slices.ContainsFunc(wanted.List, func(w job.License) bool { return w.Name == l.Name }) {
+				say(count(int(l.Count), "licence") + " of " + l.Name)
+			}
+		}
+	}
+	return out[:min(len(out), mostBefore)]
 }
 
 // trial is that of a request in a partition, nil if rules hold it there.

@@ -179,15 +179,14 @@ func TestWhatDelaysAPromise(t *testing.T) {
 	}
 }
 
-// quietWorld is a queue of which nothing gets ahead later: no throttled array, and
-// all in one partition.
+// quietJob is of a queue in which nothing gets ahead later, if its partitions are of one tier: arrays are
+// not throttled, and in one partition.
 func quietJob(t *rapid.T) func(*job.Job) {
 	any := anyJob(t)
 	return func(j *job.Job) {
 		any(j)
-		j.Request.Partitions = []string{"debug"}
 		if j.Array.JobID != 0 {
-			j.Array.Limit = 0
+			j.Array.Limit, j.Request.Partitions = 0, []string{"debug"}
 		}
 	}
 }
@@ -197,6 +196,7 @@ func quietJob(t *rapid.T) func(*job.Job) {
 func TestNothingInsideMovesAPromiseLater(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := anyWorld(t)
+		w.Partitions[1].PriorityTier = w.Partitions[0].PriorityTier
 		for range rapid.IntRange(1, 12).Draw(t, "jobs") {
 			w.submit(quietJob(t))
 		}

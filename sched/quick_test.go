@@ -61,6 +61,7 @@ func TestAQuickPlanPassesNoJobThatNeedsAPlannedStart(t *testing.T) {
 func TestQuickPlansKeepPromises(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := anyWorld(t)
+		w.Partitions[1].PriorityTier = w.Partitions[0].PriorityTier
 		for range rapid.IntRange(1, 12).Draw(t, "jobs") {
 			w.submit(quietJob(t))
 		}

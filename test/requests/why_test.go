@@ -44,3 +44,32 @@ func TestWhyWarnsOfADeadline(t *testing.T) {
 		t.Errorf("no word of the deadline in %s", said)
 	}
 }
+
+func TestWhyNamesReservationsInTheWay(t *testing.T) {
+	for _, c := range []struct {
+		conf, fields, line string
+		named              bool
+	}{
+		{"", "Nodes=n1", "nodes=2", true},
+		{"", "Nodes=n1 CoreCnt=4", "ntasks=16", true},
+		{"", "Nodes=n1 Licenses=a:1", "licenses=a:2", true},
+		{"", "Nodes=n1", "nodelist=n2 exclusive", false},
+		{`private_data = "reservations"`, "Nodes=n1", "nodes=2", false},
+	} {
+		s := newPair(t, c.conf)
+		s.reserve("course", c.fields)
+		s.sbatch("time=5 nodelist=n2")
+		if said := fmt.Sprint(s.why("time=10 " + c.line).Reasons); strings.Contains(said, "reservation course") != c.named {
+			t.Errorf("%+v: %s", c, said)
+		}
+	}
+}
+
+func TestWhyCountsJobsAheadByTier(t *testing.T) {
+	s := newPair(t, urgent)
+	s.sbatch("time=60 nodes=2 exclusive")
+	s.sbatch("time=5")
+	if x := s.why("time=5 partition=urgent"); x.Ahead != 0 {
+		t.Errorf("%d jobs are ahead of the only one of the higher tier", x.Ahead)
+	}
+}
