@@ -20,7 +20,8 @@ func (c *cycle) pinOf(e *entry) *pin {
 	if !c.promises.pinned[e.at] {
 		return nil
 	}
-	return c.promises.find(c.view.Waiting[e.at].Job.ID).pin
+	j := c.view.Waiting[e.at].Job
+	return c.unlessOvertaking(j, c.promises.find(j.ID).pin)
 }
 
 // unpinned gives the room of the promise of a job that is looked at back to the kept picture, in the
@@ -367,6 +368,9 @@ func (c *cycle) settlePromises() {
 // settlePromise does so for one job, which is or is part of a waiting record.
 func (c *cycle) settlePromise(id job.ID, at int) {
 	next, given := c.given[id]
+	if given {
+		next.Rank = c.view.rankIn(c.view.Waiting[at].Job, c.view.partition(next.Partition))
+	}
 	var old *promised
 	if c.promises != nil {
 		old = c.promises.find(id)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"muster/job"
 	"muster/sched/priority"
 )
 
@@ -16,9 +17,11 @@ func (v *View) weighsPartitions() bool {
 }
 
 // priorityOf is the priority of an entry's job in the entry's partition.
-func (v *View) priorityOf(e *entry) uint32 {
-	j := v.Waiting[e.at].Job
-	if e.state == nil || e.part() < 0 || !v.weighsPartitions() {
+func (v *View) priorityOf(e *entry) uint32 { return v.priorityIn(v.Waiting[e.at].Job, e.part()) }
+
+// priorityIn is the priority of a job in a partition, by its place in the view.
+func (v *View) priorityIn(j *job.Job, part int) uint32 {
+	if !v.weighsPartitions() || part < 0 || len(j.Request.Partitions) < 2 {
 		return j.Priority
 	}
 	var best, highest uint64
@@ -28,7 +31,7 @@ func (v *View) priorityOf(e *entry) uint32 {
 			best = factor
 		}
 	}
-	return priority.InPartition(j, v.Policy.Priority.Partition, uint64(v.Partitions[e.part()].JobFactor), best, highest)
+	return priority.InPartition(j, v.Policy.Priority.Partition, uint64(v.Partitions[part].JobFactor), best, highest)
 }
 
 // byPartitionPriority moves those entries back whose priority is lower than their job's record says. The

@@ -18,6 +18,7 @@ type Promise struct {
 	Licenses  []job.License
 	Shape     uint64      // of the request and the rules that it was made for
 	Limit     job.Minutes // of a job that is to start with less than its time limit (--time-min), else 0
+	Rank      uint64      // of its job in the queue, see rankIn; 0: not known
 }
 
 // PromisedNode is what a promise takes of one node.
@@ -51,14 +52,18 @@ type promises struct {
 	bettered int                // promises for which an earlier start was to be looked for
 	pins     []pin              // memory for those of list
 	placed   []partition.Placed // memory for their room
+
+	reordered bool       // some job has overtaken
+	standings []standing // memory for markOvertakers
 }
 
 // promised is one promise, and what became of it.
 type promised struct {
 	*Promise
-	pin     *pin   // if it can be kept, until its job is looked at
-	cause   string // why it cannot be kept
-	started bool
+	pin      *pin   // if it can be kept, until its job is looked at
+	cause    string // why it cannot be kept
+	started  bool
+	overtook bool // see markOvertakers
 }
 
 // begin readies the memory of earlier plans for the promises of a view.
@@ -67,6 +72,7 @@ func (k *promises) begin(v *View) {
 		k.of = map[job.ID]int{}
 	}
 	clear(k.of)
+	k.reordered = false
 	k.list, k.taken, k.bettered = roomFor(k.list, len(v.Promises)), k.taken[:0], 0
 	k.looked, k.pinned = cleared(k.looked, len(v.Waiting)), cleared(k.pinned, len(v.Waiting))
 	nodes := 0
@@ -162,6 +168,7 @@ func (c *cycle) pinAll(order []entry) {
 	}
 	k := &c.pledges
 	k.begin(c.view)
+	c.markOvertakers(k, order)
 	c.promises, c.kept = k, &c.picture
 	c.kept.begin(c.finder)
 	left := len(k.list) // most often the first in order have them

@@ -15,7 +15,8 @@ import (
 //	3: UserTop there, and Roles in the Gres of its nodes; Nice of Reprioritize; Limit of Promise;
 //	   MaxStartDelay of Reservation; EvenInGrace of StepCreate, and Ports of its Step; Ports in the Programs of Configure
 //	4: Shift of Reservation; EvenInGrace of End; Booked in the nodes of Promise
-const Fields = 4
+//	5: Rank of Promise
+const Fields = 5
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
 func LeaveOut(e Envelope, known uint32) Envelope {
@@ -31,7 +32,11 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		if known >= 3 {
 			return e
 		}
-	case KindReservation, KindEnd, KindPromise:
+	case KindReservation, KindEnd:
+		if known >= 4 {
+			return e
+		}
+	case KindPromise:
 	default:
 		return e
 	}
@@ -89,6 +94,9 @@ func (c *Configure) leaveOut(known uint32) {
 }
 
 func (p *Planned) leaveOut(known uint32) {
+	if p.Rank = 0; known >= 4 {
+		return
+	}
 	if known < 3 {
 		p.Limit = 0
 	}

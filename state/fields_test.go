@@ -68,3 +68,16 @@ func TestGeneration3KeepsItsFields(t *testing.T) {
 		}
 	}
 }
+
+func TestGeneration4KeepsItsFields(t *testing.T) {
+	booked := []PlannedShare{{Node: 1, Booked: 2}}
+	for _, x := range []struct{ full, older Command }{
+		{&Promise{Set: []Planned{{Rank: 5, Nodes: booked}}}, &Promise{Set: []Planned{{Nodes: booked}}}},
+		{&End{EvenInGrace: true}, &End{EvenInGrace: true}},
+	} {
+		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		if got := LeaveOut(full, 4); !reflect.DeepEqual(got, older) {
+			t.Errorf("%T: %x, want %x", x.full, got.Body, older.Body)
+		}
+	}
+}

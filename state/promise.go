@@ -35,6 +35,7 @@ type Planned struct {
 	// the planner keeps no promise that was made for another.
 	Shape uint64
 	Limit job.Minutes // of a job that is to start with less than its time limit (--time-min), else 0
+	Rank  uint64      // tier and priority that the job had; by it the planner sees who has overtaken since
 }
 
 // PlannedShare is what a promise holds of one node. Cores and devices are counted,
@@ -82,6 +83,7 @@ func (p *Planned) Code(c *wire.Coder) {
 	wire.Slice(c, 6, &p.Licenses)
 	c.Uint64(7, &p.Shape)
 	wire.Uint(c, 8, &p.Limit)
+	c.Uint64(9, &p.Rank)
 }
 
 // Code implements wire.Message.

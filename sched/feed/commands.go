@@ -126,7 +126,8 @@ func dropped(plan *sched.Plan, all []*state.Planned) []job.ID {
 
 // isPlanned tells whether planned would give the same again.
 func isPlanned(old *state.Planned, p *sched.Promise) bool {
-	return old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition && old.Shape == p.Shape && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses) &&
+	return old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition && old.Shape == p.Shape && old.Limit == p.Limit &&
+		old.Rank == p.Rank && slices.Equal(old.Licenses, p.Licenses) &&
 		slices.EqualFunc(old.Nodes, p.Nodes, func(a state.PlannedShare, b sched.PromisedNode) bool {
 			return a.Node == b.Node && a.Tasks == uint32(b.Tasks) && a.CPUs == uint32(b.CPUs) && a.Cores == uint32(b.Cores) && a.MemoryMB == uint64(max(0, b.MemoryMB)) &&
 				a.Booked == b.Booked && slices.EqualFunc(a.Devices, b.Devices, func(x uint64, y int64) bool { return x == uint64(max(0, y)) })
@@ -135,7 +136,7 @@ func isPlanned(old *state.Planned, p *sched.Promise) bool {
 
 // planned is a promise of the planner as state keeps it.
 func planned(p *sched.Promise) state.Planned {
-	out := state.Planned{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit}
+	out := state.Planned{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank}
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		s := state.PlannedShare{Node: n.Node, Booked: n.Booked, Tasks: uint32(n.Tasks), CPUs: uint32(n.CPUs), Cores: uint32(n.Cores), MemoryMB: uint64(max(0, n.MemoryMB))}

@@ -117,7 +117,7 @@ func (f *Feed) promise(root *state.Root) {
 			out[i] = f.view.Promises[at]
 			continue
 		}
-		out[i] = sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
+		out[i] = sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
 		for k := range p.Nodes {
 			out[i].Nodes = append(out[i].Nodes, promisedOn(&p.Nodes[k]))
 		}

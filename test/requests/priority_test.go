@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/state"
 )
 
 func TestAQOSTierGoesBeforePriority(t *testing.T) {
@@ -48,6 +49,31 @@ func TestAJobHasAPriorityInEachOfItsPartitions(t *testing.T) {
 			if s.Root().Job(id).Times.Start <= s.Root().Job(ids[i]).Times.Start {
 				t.Errorf("order %s: job %d has not started after job %d", order, id, ids[i])
 			}
+		}
+	}
+}
+
+func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
+	for _, order := range []string{"slurm", "balanced"} {
+		for _, more := range []string{"", "array=1-2", "partition=main,short"} {
+			t.Run(order+" "+more, func(t *testing.T) {
+				onBothSearches(t, fmt.Sprintf("order = %q", order), func(t *testing.T, s *site) {
+					const line = "time=2 nodelist=n1 exclusive "
+					s.sbatch(line)
+					a, b, c := s.sbatch(line).ID, s.sbatch(line).ID, s.sbatch(line+more).ID
+					s.commit(&state.Reprioritize{List: []state.Priority{{Job: c, Priority: 30}, {Job: b, Priority: 20}}})
+					for range 15 {
+						s.minute()
+					}
+					if s.Root().Job(c).Array.JobID != 0 {
+						c++ // its first task, which alone has a promise
+					}
+					start := func(id job.ID) job.Time { return s.Root().Job(id).Times.Start }
+					if start(c) == 0 || start(c) >= start(b) || start(b) >= start(a) {
+						t.Errorf("by descending priority they started at %d, %d, %d", start(c), start(b), start(a))
+					}
+				})
+			})
 		}
 	}
 }
