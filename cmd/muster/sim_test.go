@@ -235,3 +235,30 @@ func TestSimTableJSON(t *testing.T) {
 		t.Errorf("%q, %v", b.String(), err)
 	}
 }
+
+// A site's own cluster file enforces accounts and weighs fair share, but has no accounts in it.
+func TestSimRunMakesTheAccountsOfItsTrace(t *testing.T) {
+	cluster := file(t, "cluster.toml", `[[node]]
+names = "n1"
+cpus = 1
+memory = 1
+[policy]
+enforce = ["associations", "limits", "qos"]
+[priority]
+fair_share = 1000
+`)
+	scenario := file(t, "s.txt", "run=10m count=3 user=ann -- -t 20 -A lab -q high\nat=60 run=1m -- -t 20\n")
+	a := answer(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json")
+	if a["jobs"] != 4.0 || a["max_wait_s"] != 1260.0 {
+		t.Errorf("want all four to run, the last one second: %v", a)
+	}
+}
+
+func TestSubmittedLinesKeepTheirCommas(t *testing.T) {
+	command, got := simLiveCommand(), ""
+	command.Action = func(c *cli.Context) error { got = c.String("submit"); return nil }
+	err := (&cli.App{Commands: []*cli.Command{command}}).Run([]string{"sim", "live", "--submit", "run=1 -- -p a,b", "--submit", "run=2"})
+	if err != nil || got != "run=1 -- -p a,b\nrun=2" {
+		t.Errorf("%q, %v", got, err)
+	}
+}

@@ -33,13 +33,25 @@ func simLiveCommand() *cli.Command {
 			&cli.StringFlag{Name: "conf", Usage: "what if this were the cluster file"},
 			&cli.IntFlag{Name: "add", Usage: "what if there were so many nodes more"},
 			&cli.StringFlag{Name: "like", Usage: "node that those of --add are like"},
-			&cli.StringSliceFlag{Name: "submit", Usage: "what if this were submitted: a line of a scenario (docs/simulator.md)"},
+			&cli.GenericFlag{Name: "submit", Value: &scenarioLines{}, Usage: "what if this were submitted: a line of a scenario (docs/simulator.md)"},
 			&cli.IntFlag{Name: "use", Value: 100, Usage: "how much of their limits jobs run, in per cent"},
 			formatFlag("table", "csv", "json"),
 		},
 		Action: simLive,
 	}
 }
+
+// scenarioLines gathers the values of --submit. A cli.StringSlice would cut them at commas.
+type scenarioLines []string
+
+// Set implements flag.Value.
+func (s *scenarioLines) Set(line string) error {
+	*s = append(*s, line)
+	return nil
+}
+
+// String implements flag.Value.
+func (s *scenarioLines) String() string { return strings.Join(*s, "\n") }
 
 func simLive(c *cli.Context) error {
 	if err := arguments(c, 0, 0, "none"); err != nil {
@@ -138,8 +150,8 @@ func whatIf(c *cli.Context, live *sim.Live) (*changes, error) {
 		}
 		w.cluster = &cluster
 	}
-	if lines := c.StringSlice("submit"); len(lines) > 0 {
-		trace, err := readScenario([]byte(strings.Join(lines, "\n")))
+	if lines := c.String("submit"); lines != "" {
+		trace, err := readScenario([]byte(lines))
 		if err != nil {
 			return nil, fmt.Errorf("--submit: %w", err)
 		}

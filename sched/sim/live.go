@@ -38,7 +38,7 @@ func (l *Live) Cluster() partition.Cluster {
 }
 
 // Grow adds so many nodes to a configuration that are as one of the cluster is: of its
-// size, with its devices and in its partitions, but in no network topology.
+// size, with its devices and in its partitions, in new blocks or on new switches beside its own.
 func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
 	old := l.root.NodeNamed(like)
 	if old == nil {
@@ -67,7 +67,25 @@ func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
 			p.NodeList = hostlist.Compress(append(in, names...))
 		}
 	}
+	c.Topologies = slices.Clone(c.Topologies)
+	for i, t := range c.Topologies {
+		c.Topologies[i] = grown(t, like, names)
+	}
 	return nil
+}
+
+// grown is a topology with more nodes, in new leaves that are as that of an old node is.
+func grown(t *partition.Topology, like string, names []string) *partition.Topology {
+	at := slices.IndexFunc(t.Leaves, func(l partition.Leaf) bool { return slices.Contains(l.Nodes, like) })
+	if at < 0 {
+		return t
+	}
+	out, old := *t, t.Leaves[at]
+	out.Leaves = slices.Clone(t.Leaves)
+	for nodes := range slices.Chunk(names, len(old.Nodes)) {
+		out.Leaves = append(out.Leaves, partition.Leaf{Name: old.Name + "-" + nodes[0], Nodes: nodes, Above: old.Above})
+	}
+	return &out
 }
 
 // Setup is a run that goes on from the moment. changed is another configuration, nil:

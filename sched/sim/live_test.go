@@ -97,3 +97,17 @@ func TestGrow(t *testing.T) {
 		t.Error("a node that is not there was taken as an example")
 	}
 }
+
+func TestAddedNodesAreInBlocks(t *testing.T) {
+	l := liveAt(t, 0, asked(0, 600, 600, 8), asked(0, 600, 600, 8))
+	c := l.Cluster()
+	c.Topologies = []*partition.Topology{{Name: "racks", Block: true, Sizes: []uint32{2},
+		Leaves: []partition.Leaf{{Name: "r1", Nodes: []string{c.Nodes[0].Name, "n2"}}}}}
+	c.Partitions[0].Topology = "racks"
+	if err := l.Grow(&c, 2, "n2"); err != nil {
+		t.Fatal(err)
+	}
+	if got := expected(t, l, l.Setup(&c, nil, 100)); !maps.Equal(got, map[job.ID]int64{2: 0}) {
+		t.Errorf("starts %v, want job 2 at once", got)
+	}
+}

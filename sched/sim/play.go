@@ -49,6 +49,9 @@ func newPlay(s *Setup) (*play, error) {
 	if err := begin(); err != nil {
 		return nil, err
 	}
+	if err := p.enrol(); err != nil {
+		return nil, err
+	}
 	p.look()                                       // while there is no job, so that the state keeps no index for what it has now
 	p.result.Spans = make([]Span, 0, len(s.Tasks)) // most run once
 	for n := range p.machine.Present().Nodes() {
