@@ -221,7 +221,7 @@ func (v *view) reason(r *api.JobRecord, j *job.Job) {
 		r.Reason = job.ReasonJobHeldAdmin
 		return
 	}
-	verdict, ok := v.core.Verdict(j.ID)
+	verdict, ok := v.core.Verdict(cmp.Or(j.Het.Leader, j.ID)) // components wait together
 	if ok && len(verdict.Reasons) > 0 {
 		was := verdict.Reasons[0].Reason
 		ok = was != job.ReasonJobHeldUser && was != job.ReasonJobHeldAdmin // it has been released since that plan

@@ -58,3 +58,13 @@ func TestWhyKeepsPrivateJobs(t *testing.T) {
 		t.Errorf("the owner: %v", err)
 	}
 }
+
+func TestComponentsWaitWithTheReasonOfTheirJob(t *testing.T) {
+	c := newCore(t)
+	c.verdicts[5] = sched.Verdict{Job: 5, Planned: 9, Reasons: []sched.Why{{Reason: job.ReasonResources}}}
+	var r api.JobRecord
+	newView(c, c.m.Root(), 0).reason(&r, &job.Job{ID: 6, State: job.Pending, Het: job.Het{Leader: 5, Offset: 1}, Request: &job.Request{}})
+	if r.Reason != job.ReasonResources || r.Times.Planned != 9 {
+		t.Errorf("reason %v, planned for %d", r.Reason, r.Times.Planned)
+	}
+}

@@ -65,6 +65,7 @@ func TestStepsInheritFromTheirJob(t *testing.T) {
 	const nodes = ` -l printenv SLURMD_NODENAME | sort | cut -c4- | xargs`
 	runShellCases(t, []shellCase{
 		{"CPUs by GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
+		{"one task on a whole node of a component", `sbatch -Q -W -o out --exclusive : -n1 --wrap 'srun echo a : echo b'; sort out`, "a\nb\n"},
 		{"memory by GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
 		{"CPUs by GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "8\n"},
 		{"GPUs of the job, on one node", `salloc -N2 --gpus=4 sh -c 'srun -N1 printenv SLURM_GPUS_ON_NODE; ! srun -N1 --gpus=4 true'`, "2\n"},

@@ -180,6 +180,9 @@ func (c *StepCommand) fitTo(r *api.JobRecord) {
 		for i := range r.Alloc.Nodes {
 			o.Job.Size.Tasks += r.Alloc.Nodes[i].Tasks
 		}
+		if s := &r.Request.Size; s.Tasks == 0 && s.TasksPerNode == 0 && s.TasksPerGPU == 0 {
+			o.Job.Size.Tasks = uint32(len(r.Alloc.Nodes)) // also of whole nodes, which have room for more
+		}
 		o.TaskCount = o.Job.Size.Tasks > 0
 	}
 	if o.WasSet("nodes") != slurm.FromCommandLine {
