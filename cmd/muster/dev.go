@@ -102,6 +102,7 @@ func devUp(c *cli.Context) error {
 	}
 	fmt.Printf("cluster %s takes jobs; in a shell:\n  eval \"$(%s dev env --dir %s)\"\n",
 		cluster.Name, quote(filepath.Join(programs, "muster")), quote(cluster.Dir))
+	fmt.Printf("to change it, edit %s and give that to muster conf apply\n", quote(filepath.Join(cluster.Dir, "cluster.toml")))
 	return nil
 }
 

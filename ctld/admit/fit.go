@@ -214,7 +214,20 @@ func (s *submission) tooMuch(need *partition.Need, hosts []partition.Candidate, 
 	case max(need.CPUsPerTask*max(need.PerNode, 1), need.MinCPUs) > cpus:
 		text = "CPU count per node can not be satisfied\n" + text
 	}
-	return api.Invalid(text)
+	return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: oneTypeHint(need, hosts)}
+}
+
+// oneTypeHint explains the refusal of a job that would fit with GPUs of mixed types, as Slurm gives them.
+func oneTypeHint(need *partition.Need, hosts []partition.Candidate) string {
+	mixed, placer := *need, partition.Placer{}
+	mixed.MixTypes = true
+	if _, _, fits := placer.Place(need, hosts); fits {
+		return ""
+	}
+	if _, _, fits := placer.Place(&mixed, hosts); !fits {
+		return ""
+	}
+	return "the GPUs of a job are of one type here (gres.one_type): ask for fewer, or name each type, as in --gres=gpu:a:1,gpu:b:2"
 }
 
 // leastMemory is the least that a node must have for the job, in MB.

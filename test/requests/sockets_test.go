@@ -1,9 +1,11 @@
 package requests
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -85,6 +87,19 @@ func TestMoreBoundCoresThanASocketHasAreRefused(t *testing.T) {
 	q.Size.CPUsPerTask, q.Gres = 5, job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 1}}, Flags: "enforce-binding"}
 	if newSocketPair(t, "").Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}) == nil {
 		t.Error("admitted, though it can never start")
+	}
+}
+
+func TestARefusalNamesTheRuleOfOneType(t *testing.T) {
+	s := newPair(t, "[[node]]\nnames = \"mixed\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:a:3\", \"gpu:b:3\"]")
+	for count, named := range map[uint64]bool{6: true, 7: false} {
+		req := calls.Plain()
+		req.Jobs[0].Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: count}}
+		req.Jobs[0].Request.Place.Exclude = []string{"n1", "n2"}
+		var refusal *api.Error
+		if err := s.Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}); !errors.As(err, &refusal) || strings.Contains(refusal.Hint, "one type") != named {
+			t.Errorf("%d GPUs: %#v", count, err)
+		}
 	}
 }
 
