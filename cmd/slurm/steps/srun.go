@@ -280,6 +280,9 @@ func (c *StepCommand) shownFile(pattern string) string {
 
 // noDevices tells whether an option says that a step is to have none: --gres=none, --gpus=0.
 func (c *StepCommand) noDevices() bool {
+	if c.o.WasSet("gres") == slurm.FromCommandLine && c.o.Job.Gres.NodeText == "" {
+		return true // whatever the environment says of the job's GPUs
+	}
 	for _, name := range []string{"gres", "gpus", "gpus-per-node"} {
 		if c.o.WasSet(name) == slurm.FromCommandLine {
 			wanted := uint64(0)

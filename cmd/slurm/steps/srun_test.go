@@ -49,6 +49,7 @@ func TestStepsOfABatchJob(t *testing.T) {
 		{shaped, "--ntasks-per-node=1", "8 tasks, 0 a node, said"},
 		{shaped, "-N1 -n1", "1 tasks, 4 a node"},
 		{shaped, "--gres=none", "8 tasks, 4 a node, no devices"},
+		{map[string]string{"SLURM_JOB_ID": "7", "SLURM_GPUS": "2"}, "--gres=none", "0 tasks, 0 a node, no devices"},
 		{wide, "", "0 tasks, 0 a node, as many as fit"},
 		{wide, "-n1", "1 tasks, 0 a node, said"}, // that the job has more nodes,
 	} {
