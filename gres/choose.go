@@ -121,14 +121,15 @@ type Want struct {
 	Need   int         // how many of them the job takes
 	Fabric bool        // the job spans nodes: cards matter
 	// CoresFirst: enough cores beside the devices matter more than their links.
-	CoresFirst bool
+	CoresFirst  bool
+	SocketCores int // cores of each socket; 0: not known
 }
 
 // Choose picks the best set of free devices: that with the fastest slowest link,
 // then the most bandwidth in all, then enough free cores beside it, then fabric
 // cards beside it (or, for a job on one node, away from it), then the most
 // bandwidth left among the free devices that are not picked, then the most devices
-// of one NUMA domain in it and among those left, then the lowest
+// of one socket and NUMA domain in it and among those left, then the lowest
 // numbers. So the choice hangs on the node alone and not on its place among
 // others. Among at most 16 free devices it is the best there is; among more,
 // sets are grown from each device. It returns nil if fewer are free, and for a count
@@ -179,17 +180,22 @@ func (l *Layout) AppendSides(list []*bitset.Set, index *bitset.Set) []*bitset.Se
 	return list
 }
 
-// together counts the pairs of a set that are near the same cores. Behind an NVSwitch, where all links are
-// alike, nothing else tells sets apart.
-func (l *Layout) together(set uint64) (pairs int) {
-	if len(l.cores) == 1 {
+// together rates a set by its pairs that are on one socket, and again if in one NUMA domain. Behind an
+// NVSwitch, where all links are alike, nothing else tells sets apart.
+func (s *search) together(set uint64) (pairs int) {
+	if len(s.l.cores) == 1 {
 		return 0 // the same for all sets of a size
 	}
-	var seen [maxLayout]uint8
+	var bySide, bySocket [maxLayout]uint8
 	for ; set != 0; set &= set - 1 {
-		side := l.side[lowest(set)]
-		pairs += int(seen[side])
-		seen[side]++
+		side := s.l.side[lowest(set)]
+		pairs += int(bySide[side])
+		bySide[side]++
+		if cores := s.l.cores[side]; s.w.SocketCores > 0 && !cores.Empty() {
+			socket := min(cores.Next(0)/s.w.SocketCores, maxLayout-1)
+			pairs += int(bySocket[socket])
+			bySocket[socket]++
+		}
 	}
 	return pairs
 }
@@ -320,5 +326,5 @@ func (s *search) rate() score {
 	if s.w.CoresFirst {
 		before = cores
 	}
-	return score{before, weakest, sum, cores, cards, rest, l.together(s.picked), l.together(s.free &^ s.picked)}
+	return score{before, weakest, sum, cores, cards, rest, s.together(s.picked), s.together(s.free &^ s.picked)}
 }

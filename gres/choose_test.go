@@ -83,6 +83,8 @@ func TestChoosesTheBestSet(t *testing.T) {
 		{"fewer near cores than wanted are better than none", pairs(), Want{Free: all, Count: 1, Cores: bitset.Of(0, 8, 9), Need: 4}, bitset.Of(4)},
 		{"of one domain behind a switch", switched, Want{Free: bitset.Range(1, 8), Count: 4}, bitset.Of(4, 5, 6, 7)},
 		{"one leaves a domain whole there", switched, Want{Free: bitset.Range(0, 5), Count: 1}, bitset.Of(4)},
+		{"of one socket with two domains", machine(8, 2, true, func(int, int) Link { return LinkOf(NV, 12) }),
+			Want{Free: bitset.Range(1, 8), Count: 4, SocketCores: 16}, bitset.Of(4, 5, 6, 7)},
 		{"all", pairs(), Want{Free: all, Count: 8}, all},
 		{"too few are free", pairs(), Want{Free: bitset.Of(1), Count: 2}, nil},
 		{"none", pairs(), Want{Free: all}, nil},

@@ -119,7 +119,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 		if kind.Index != nil {
 			free := kind.Index.Clone()
 			free.Subtract(held[k])
-			w := gres.Want{Free: free, Count: int(count), Cores: open, Need: p.Cores, Fabric: spans, CoresFirst: n.CoresNear}
+			w := gres.Want{Free: free, Count: int(count), Cores: open, Need: p.Cores, Fabric: spans, CoresFirst: n.CoresNear, SocketCores: int(h.Size.CoresPerSocket)}
 			if n.CoresAny {
 				w.Cores = nil
 			}
