@@ -11,9 +11,20 @@ import (
 // update. A job that has overtaken one with an earlier promise is planned like one that is new in its place,
 // and those behind it make room. Else jobs would start in the order in which they first stood.
 
-// rankIn is what orders a job in a partition, the highest first: the tier, then its priority there.
+// rankIn is what orders a job in a partition, the highest first: the tier, that of its QOS, then its priority there.
 func (v *View) rankIn(j *job.Job, part int) uint64 {
-	return uint64(v.tier(part))<<32 | uint64(v.priorityIn(j, part))
+	rank := uint64(v.tier(part))<<48 | uint64(v.priorityIn(j, part))
+	if !v.qosTiered() {
+		return rank
+	}
+	if own := v.qosOf(j); own != nil {
+		for _, q := range v.Book.QOS { // counted, since their priorities would need too many bits
+			if q.Priority < own.Priority {
+				rank += 1 << 32
+			}
+		}
+	}
+	return rank
 }
 
 // standing is a promise with the rank that its job has now.

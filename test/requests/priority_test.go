@@ -77,3 +77,18 @@ func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobThatGetsAHigherQOSTierOvertakes(t *testing.T) {
+	s, high := newPair(t, "[priority]\nqos_tier = true"), "high"
+	if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+		t.Fatal(err)
+	}
+	const line = "time=5 nodes=2 exclusive"
+	s.sbatch(line)
+	first, second := s.sbatch(line).ID, s.sbatch(line).ID
+	s.commit(&state.Update{Target: state.Target{Job: second}, QOS: &high})
+	s.plan(false)
+	if a, b := s.Root().PromiseOf(first).Start, s.Root().PromiseOf(second).Start; b >= a {
+		t.Errorf("promised for %d, and the job of the lower tier for %d", b, a)
+	}
+}
