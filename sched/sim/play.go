@@ -317,6 +317,9 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 		later(plan.Promises[i].Start)
 	}
 	for i := range v.Waiting {
+		if v.Waiting[i].Clear <= p.now {
+			continue
+		}
 		j := v.Waiting[i].Job
 		later(j.Request.Timing.Begin)
 		for k := range j.Deps {
@@ -327,7 +330,7 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 		later(r.Start)
 		later(r.End)
 	}
-	if at < never || len(p.ends) > 0 || p.next < len(p.Tasks) {
+	if p.ranks.drifts && (at < never || len(p.ends) > 0 || p.next < len(p.Tasks)) {
 		later(p.ranks.due)
 	}
 	return at
