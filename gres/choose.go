@@ -121,13 +121,15 @@ type Want struct {
 	Need   int         // how many of them the job takes
 	Fabric bool        // the job spans nodes: cards matter
 	// CoresFirst: enough cores beside the devices matter more than their links.
-	CoresFirst bool
+	CoresFirst  bool
+	SocketCores int // cores of each socket; 0: not known
 }
 
 // Choose picks the best set of free devices: that with the fastest slowest link,
 // then the most bandwidth in all, then enough free cores beside it, then fabric
 // cards beside it (or, for a job on one node, away from it), then the most
-// bandwidth left among the free devices that are not picked, then the lowest
+// bandwidth left among the free devices that are not picked, then the most devices
+// of one socket and NUMA domain in it and among those left, then the lowest
 // numbers. So the choice hangs on the node alone and not on its place among
 // others. Among at most 16 free devices it is the best there is; among more,
 // sets are grown from each device. It returns nil if fewer are free, and for a count
@@ -167,6 +169,37 @@ func (l *Layout) CoresNear(index, to *bitset.Set) {
 	}
 }
 
+// AppendSides adds to a list the cores near each of some devices, but for devices that are near all. The
+// sets must not be changed.
+func (l *Layout) AppendSides(list []*bitset.Set, index *bitset.Set) []*bitset.Set {
+	for i, n := range l.index {
+		if c := l.cores[l.side[i]]; c != nil && index.Has(n) {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// together rates a set by its pairs that are on one socket, and again if in one NUMA domain. Behind an
+// NVSwitch, where all links are alike, nothing else tells sets apart.
+func (s *search) together(set uint64) (pairs int) {
+	if len(s.l.cores) == 1 {
+		return 0 // the same for all sets of a size
+	}
+	var bySide, bySocket [maxLayout]uint8
+	for ; set != 0; set &= set - 1 {
+		side := s.l.side[lowest(set)]
+		pairs += int(bySide[side])
+		bySide[side]++
+		if cores := s.l.cores[side]; s.w.SocketCores > 0 && !cores.Empty() {
+			socket := min(cores.Next(0)/s.w.SocketCores, maxLayout-1)
+			pairs += int(bySocket[socket])
+			bySocket[socket]++
+		}
+	}
+	return pairs
+}
+
 // coresBeside counts the free cores near a device.
 func coresBeside(free, near *bitset.Set) int {
 	if free == nil {
@@ -193,7 +226,7 @@ type search struct {
 }
 
 // score compares sets by its fields, from the first on; more is better.
-type score [6]int
+type score [8]int
 
 func (a *score) compare(b *score) int {
 	for i := range a {
@@ -293,5 +326,5 @@ func (s *search) rate() score {
 	if s.w.CoresFirst {
 		before = cores
 	}
-	return score{before, weakest, sum, cores, cards, rest}
+	return score{before, weakest, sum, cores, cards, rest, s.together(s.picked), s.together(s.free &^ s.picked)}
 }

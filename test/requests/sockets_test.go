@@ -1,9 +1,11 @@
 package requests
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -88,6 +90,19 @@ func TestMoreBoundCoresThanASocketHasAreRefused(t *testing.T) {
 	}
 }
 
+func TestARefusalNamesTheRuleOfOneType(t *testing.T) {
+	s := newPair(t, "[[node]]\nnames = \"mixed\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:a:3\", \"gpu:b:3\"]")
+	for count, named := range map[uint64]bool{6: true, 7: false} {
+		req := calls.Plain()
+		req.Jobs[0].Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: count}}
+		req.Jobs[0].Request.Place.Exclude = []string{"n1", "n2"}
+		var refusal *api.Error
+		if err := s.Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}); !errors.As(err, &refusal) || strings.Contains(refusal.Hint, "one type") != named {
+			t.Errorf("%d GPUs: %#v", count, err)
+		}
+	}
+}
+
 // splitNode leaves n1 with free GPUs on one socket and free cores on the other, for ten minutes.
 func (s *site) splitNode() {
 	s.sbatch("nodelist=n1 time=10 cpus-per-task=4")
@@ -165,5 +180,20 @@ func TestBoundGPUsAreSplitUnevenlyIfNeedBe(t *testing.T) {
 			}
 			s.checkSockets(s.sbatch(c.line + enforce))
 		})
+	}
+}
+
+func TestCoresAreSpreadForTasks(t *testing.T) {
+	for line, want := range map[string][]int{
+		"ntasks=4 ntasks-per-socket=2":                 {0, 1, 4, 5},
+		"ntasks=2 ntasks-per-socket=1 cpus-per-task=3": {0, 1, 2, 4, 5, 6},
+		"ntasks=3 ntasks-per-socket=2 cpus-per-task=2": {0, 1, 2, 3, 4, 5},
+		"ntasks=4 gpus-per-task=1":                     {0, 2, 4, 6},
+		"ntasks=2 gpus-per-task=2":                     {0, 4},
+		"cpus-per-task=4 gres=gpu:4":                   {0, 1, 2, 3},
+	} {
+		if got := newSocketPair(t, "").sbatch("nodes=1 " + line).Alloc.Nodes[0].Cores.Slice(); !slices.Equal(got, want) {
+			t.Errorf("%s: cores %v, want %v", line, got, want)
+		}
 	}
 }
