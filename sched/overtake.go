@@ -42,7 +42,7 @@ func (c *cycle) markOvertakers(k *promises, order []entry) {
 	list, changed, left := k.standings[:0], false, len(k.list)
 	for i := 0; i < len(order) && left > 0; i++ {
 		w, part := &c.view.Waiting[order[i].at], order[i].part()
-		p := k.find(w.Job.ID)
+		p := k.find(order[i].id)
 		if p == nil || part < 0 || c.view.Partitions[part].Name != p.Partition {
 			continue
 		}
