@@ -58,7 +58,7 @@ func (n *Node) hello() *pb.Hello {
 		Name: n.cfg.Name, BootId: n.boot, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
 		BootTimeMs: n.inventory().Booted.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Version: version, Found: n.inventory().Message(),
-		Problem: n.problem(), Config: n.goes.config,
+		Problem: n.problem(), Config: n.goes.config, BriefLaunches: true,
 	}
 	h.Running = n.present()
 	return h

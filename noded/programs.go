@@ -122,6 +122,18 @@ const programPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbi
 // not start (execve(2)), and the node would be drained for what a user wrote.
 const maxVariable = 120 << 10
 
+// jobNodes are the nodes of a job as a host list, and their number, from a brief launch or a full one.
+func jobNodes(l *pb.Launch) (list string, count uint32) {
+	if len(l.Nodes) == 0 {
+		return l.NodeList, l.NodeCount
+	}
+	var names []string
+	for _, on := range l.Nodes {
+		names = append(names, on.Name)
+	}
+	return hostlist.Compress(names), uint32(len(names))
+}
+
 // programEnvironment tells a program of the site what job it is about (the names
 // of Slurm's guide to prologs and epilogs).
 func (p *preparer) programEnvironment(l *pb.Launch) []string {
@@ -151,12 +163,9 @@ func (p *preparer) programEnvironment(l *pb.Launch) []string {
 		count("SLURM_ARRAY_JOB_ID", uint64(in.ArrayJob))
 		count("SLURM_ARRAY_TASK_ID", uint64(in.ArrayTask))
 	}
-	var names []string
-	for _, on := range l.Nodes {
-		names = append(names, on.Name)
-	}
-	set("SLURM_JOB_NODELIST", hostlist.Compress(names))
-	count("SLURM_JOB_NUM_NODES", uint64(len(names)))
+	list, nodes := jobNodes(l)
+	set("SLURM_JOB_NODELIST", list)
+	count("SLURM_JOB_NUM_NODES", uint64(nodes))
 	count("SLURM_JOB_START_TIME", uint64(l.StartMs/1000))
 	if l.EndMs > 0 {
 		count("SLURM_JOB_END_TIME", uint64(l.EndMs/1000))

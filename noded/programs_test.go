@@ -10,6 +10,7 @@ import (
 
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/journal"
 )
 
 // siteProgram writes a program of the site, which writes to a file of its own
@@ -118,5 +119,20 @@ func TestEpilogAfterRestart(t *testing.T) {
 	s.released(61)
 	if got := s.log(); len(got) != 1 || !strings.HasPrefix(got[0], "61:") {
 		t.Errorf("the epilog wrote %q", got)
+	}
+}
+
+func TestProgramsSeeTheSameOfABriefLaunch(t *testing.T) {
+	s := newSite(t)
+	if !s.hello.BriefLaunches {
+		t.Error("the daemon does not ask for brief launches")
+	}
+	a, p := &pb.Attempt{Job: 1}, &pb.Programs{Epilog: "/bin/true"}
+	want := s.node.programEnvironment(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})
+	brief := &pb.Launch{Attempt: a, Programs: p, Info: &pb.JobInfo{}, NodeList: "n[1-2]", NodeCount: 2}
+	for _, l := range []*pb.Launch{brief, journal.Bare(brief)} {
+		if got := s.node.programEnvironment(l); !slices.Equal(got, want) {
+			t.Errorf("environment\n%q, want\n%q", got, want)
+		}
 	}
 }

@@ -1242,8 +1242,9 @@ type Hello struct {
 	Found         *Inventory             `protobuf:"bytes,12,opt,name=found" json:"found,omitempty"`
 	Running       []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
 	Problem       string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`
-	Config        uint64                 `protobuf:"varint,15,opt,name=config" json:"config,omitempty"` // serial of the configuration that the node goes by; 0: none yet
-	Stream        uint64                 `protobuf:"varint,16,opt,name=stream" json:"stream,omitempty"` // counts the streams that this daemon has opened: the highest is the present one
+	Config        uint64                 `protobuf:"varint,15,opt,name=config" json:"config,omitempty"`                                    // serial of the configuration that the node goes by; 0: none yet
+	Stream        uint64                 `protobuf:"varint,16,opt,name=stream" json:"stream,omitempty"`                                    // counts the streams that this daemon has opened: the highest is the present one
+	BriefLaunches bool                   `protobuf:"varint,17,opt,name=brief_launches,json=briefLaunches" json:"brief_launches,omitempty"` // the daemon knows Launch.node_count and node_list
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1388,6 +1389,13 @@ func (x *Hello) GetStream() uint64 {
 		return x.Stream
 	}
 	return 0
+}
+
+func (x *Hello) GetBriefLaunches() bool {
+	if x != nil {
+		return x.BriefLaunches
+	}
+	return false
 }
 
 type Inventory struct {
@@ -3211,8 +3219,12 @@ type Launch struct {
 	Programs  *Programs              `protobuf:"bytes,18,opt,name=programs" json:"programs,omitempty"` // absent: the site has none
 	// How long the attempt may go on after the last heartbeat with an answer, before the node
 	// freezes it; 0: for ever.
-	LeaseS        uint32   `protobuf:"varint,19,opt,name=lease_s,json=leaseS" json:"lease_s,omitempty"`
-	Scratch       *Scratch `protobuf:"bytes,20,opt,name=scratch" json:"scratch,omitempty"` // absent: the job has no directories of its own
+	LeaseS  uint32   `protobuf:"varint,19,opt,name=lease_s,json=leaseS" json:"lease_s,omitempty"`
+	Scratch *Scratch `protobuf:"bytes,20,opt,name=scratch" json:"scratch,omitempty"` // absent: the job has no directories of its own
+	// A brief launch, for a node that runs no script, has these two in place of nodes. It lacks
+	// info.het, and the lists of nodes and the command line in info.request.
+	NodeCount     uint32 `protobuf:"varint,21,opt,name=node_count,json=nodeCount" json:"node_count,omitempty"`
+	NodeList      string `protobuf:"bytes,22,opt,name=node_list,json=nodeList" json:"node_list,omitempty"` // a host list; only with programs or scratch.staging
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3385,6 +3397,20 @@ func (x *Launch) GetScratch() *Scratch {
 		return x.Scratch
 	}
 	return nil
+}
+
+func (x *Launch) GetNodeCount() uint32 {
+	if x != nil {
+		return x.NodeCount
+	}
+	return 0
+}
+
+func (x *Launch) GetNodeList() string {
+	if x != nil {
+		return x.NodeList
+	}
+	return ""
 }
 
 // Scratch is where a node makes the directories that each job has for itself.
@@ -4679,7 +4705,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x123\n" +
 	"\vsignal_done\x18\x04 \x01(\v2\x12.muster.SignalDoneR\n" +
 	"signalDone\x12&\n" +
-	"\x06answer\x18\x05 \x01(\v2\x0e.muster.AnswerR\x06answer\"\xbf\x03\n" +
+	"\x06answer\x18\x05 \x01(\v2\x0e.muster.AnswerR\x06answer\"\xe6\x03\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -4700,7 +4726,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\arunning\x18\r \x03(\v2\x0f.muster.AttemptR\arunning\x12\x18\n" +
 	"\aproblem\x18\x0e \x01(\tR\aproblem\x12\x16\n" +
 	"\x06config\x18\x0f \x01(\x04R\x06config\x12\x16\n" +
-	"\x06stream\x18\x10 \x01(\x04R\x06stream\"\xc3\x02\n" +
+	"\x06stream\x18\x10 \x01(\x04R\x06stream\x12%\n" +
+	"\x0ebrief_launches\x18\x11 \x01(\bR\rbriefLaunches\"\xc3\x02\n" +
 	"\tInventory\x12\x16\n" +
 	"\x06boards\x18\x01 \x01(\rR\x06boards\x12\x18\n" +
 	"\asockets\x18\x02 \x01(\rR\asockets\x12(\n" +
@@ -4859,7 +4886,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x10\n" +
 	"\x03now\x18\x04 \x01(\bR\x03now\x12\x17\n" +
-	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\xee\x04\n" +
+	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\xaa\x05\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -4883,7 +4910,10 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\bstart_ms\x18\x11 \x01(\x03R\astartMs\x12,\n" +
 	"\bprograms\x18\x12 \x01(\v2\x10.muster.ProgramsR\bprograms\x12\x17\n" +
 	"\alease_s\x18\x13 \x01(\rR\x06leaseS\x12)\n" +
-	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\"b\n" +
+	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\x12\x1d\n" +
+	"\n" +
+	"node_count\x18\x15 \x01(\rR\tnodeCount\x12\x1b\n" +
+	"\tnode_list\x18\x16 \x01(\tR\bnodeList\"b\n" +
 	"\aScratch\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +

@@ -8,6 +8,7 @@ package dispatch
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"slices"
 	"sync"
@@ -66,6 +67,8 @@ type Dispatcher struct {
 	grants   map[string]grant // of leases, by node
 	beats    []beat           // not answered yet
 	beating  chan struct{}    // has one element when there are some
+
+	described description // of the job that was launched last, while a root is followed
 }
 
 // Live is the last that was heard of a node.
@@ -140,6 +143,7 @@ func (d *Dispatcher) follow(root *state.Root) {
 		s.sync(root)
 		return true
 	})
+	d.described = description{} // it would keep the root alive
 }
 
 // changes goes through the jobs that differ from the root before.
@@ -151,14 +155,13 @@ func (d *Dispatcher) changes(root *state.Root) {
 		if j == nil || !j.State.Active() {
 			delete(d.usage, id)
 		}
-		touched := map[string]bool{}
-		for _, s := range d.sharing(d.root.Job(id)) {
-			touched[s.name] = true
-			s.reconcile(root, id, j)
+		for i, s := range d.sharing(j) {
+			s.reconcile(root, id, j, held(j, i))
+			s.reconciled = jobAt{id, root.Index()}
 		}
-		for _, s := range d.sharing(j) {
-			if !touched[s.name] {
-				s.reconcile(root, id, j)
+		for _, s := range d.sharing(d.root.Job(id)) {
+			if s.reconciled != (jobAt{id, root.Index()}) {
+				s.reconcile(root, id, j, -1)
 			}
 		}
 	}
@@ -171,18 +174,20 @@ func (d *Dispatcher) changes(root *state.Root) {
 	d.altered = d.altered[:0]
 }
 
-// sharing lists the sessions of the nodes on which a job holds or held something.
-func (d *Dispatcher) sharing(j *job.Job) []*Session {
-	if j == nil || j.Alloc == nil {
-		return nil
-	}
-	var out []*Session
-	for i := range j.Alloc.Nodes {
-		if s := d.sessions[j.Alloc.Nodes[i].Name]; s != nil && s.synced {
-			out = append(out, s)
+// sharing yields the sessions of the nodes on which a job holds or held something, each after the
+// number of its share.
+func (d *Dispatcher) sharing(j *job.Job) iter.Seq2[int, *Session] {
+	return func(yield func(int, *Session) bool) {
+		if j == nil || j.Alloc == nil {
+			return
+		}
+		for i := range j.Alloc.Nodes {
+			share := &j.Alloc.Nodes[i]
+			if s := d.sessions[share.Name]; s != nil && s.synced && s.node == share.Node && !yield(i, s) {
+				return
+			}
 		}
 	}
-	return out
 }
 
 func (d *Dispatcher) wake() {

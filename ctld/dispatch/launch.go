@@ -50,7 +50,7 @@ func (s *Session) launch(root *state.Root, n *partition.Node, j *job.Job, i int)
 		Attempt: attemptOf(j), BootId: n.BootID, JournalId: n.Journal,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
-		Info: info(root, j), Part: part(n, share), EndMs: s.endMS(root, j), StartMs: int64(j.Times.Start), LeaseS: j.Alloc.Lease,
+		Part: part(n, share), EndMs: s.endMS(root, j), StartMs: int64(j.Times.Start), LeaseS: j.Alloc.Lease,
 	}
 	if sig := j.Request.Signal; sig.Number != 0 {
 		l.Signal = &pb.SignalBefore{Number: uint32(sig.Number), BeforeS: uint32(sig.Before), Shell: sig.Shell}
@@ -68,8 +68,10 @@ func (s *Session) launch(root *state.Root, n *partition.Node, j *job.Job, i int)
 			}
 		}
 	}
-	for k := range j.Alloc.Nodes {
-		l.Nodes = append(l.Nodes, nodePart(root, &j.Alloc.Nodes[k]))
+	if whole := s.d.describe(root, j); l.Batch || !s.hello.BriefLaunches {
+		whole.addFull(l)
+	} else {
+		whole.addBrief(l)
 	}
 	if l.Batch {
 		b := &j.Request.Batch
@@ -92,8 +94,7 @@ func bytesOf(h job.Hash) []byte {
 	return h[:]
 }
 
-func info(root *state.Root, j *job.Job) *pb.JobInfo {
-	r := j.Request
+func info(root *state.Root, j *job.Job, r *job.Request) *pb.JobInfo {
 	in := &pb.JobInfo{
 		Name: r.Name, Partition: j.Alloc.Partition, Account: j.Account, Qos: j.QOS, Reservation: j.Alloc.Reservation,
 		ArrayJob: uint32(j.Array.JobID), ArrayTask: job.NoTask, Restarts: j.Attempt, Request: wire.Encode(nil, r),
@@ -101,11 +102,6 @@ func info(root *state.Root, j *job.Job) *pb.JobInfo {
 	}
 	if c := root.Cluster(); c != nil {
 		in.Cluster, in.TimeZone = c.Name, c.TimeZone
-	}
-	if lead := root.Job(j.Het.Leader); lead != nil {
-		for _, id := range lead.Het.IDs {
-			in.Het = append(in.Het, hetPart(root, id))
-		}
 	}
 	if j.Array.JobID != 0 {
 		in.ArrayTask = j.Array.Task
@@ -126,10 +122,7 @@ func hetPart(root *state.Root, id job.ID) *pb.HetPart {
 	}
 	p.Name, p.Account, p.Qos = j.Request.Name, j.Account, j.QOS
 	if j.Alloc != nil {
-		p.Partition = j.Alloc.Partition
-		for k := range j.Alloc.Nodes {
-			p.Nodes = append(p.Nodes, nodePart(root, &j.Alloc.Nodes[k]))
-		}
+		p.Partition, p.Nodes = j.Alloc.Partition, nodeParts(root, j.Alloc)
 		if n := j.Alloc.Nodes; j.Request.Memory == (job.Memory{}) && len(n) > 0 && n[0].CPUs > 0 {
 			p.MemoryPerCpu = n[0].MemoryMB / uint64(n[0].CPUs)
 		}
@@ -137,12 +130,16 @@ func hetPart(root *state.Root, id job.ID) *pb.HetPart {
 	return p
 }
 
-func nodePart(root *state.Root, share *job.Share) *pb.NodePart {
-	p := &pb.NodePart{Name: share.Name, Cpus: share.CPUs, Tasks: share.Tasks}
-	if n := root.Node(share.Node); n != nil && len(n.Address) > 0 {
-		p.Address = n.Address[0]
+func nodeParts(root *state.Root, a *job.Allocation) []*pb.NodePart {
+	parts := make([]*pb.NodePart, len(a.Nodes))
+	for i := range a.Nodes {
+		share := &a.Nodes[i]
+		parts[i] = &pb.NodePart{Name: share.Name, Cpus: share.CPUs, Tasks: share.Tasks}
+		if n := root.Node(share.Node); n != nil && len(n.Address) > 0 {
+			parts[i].Address = n.Address[0]
+		}
 	}
-	return p
+	return parts
 }
 
 func part(n *partition.Node, share *job.Share) *pb.Part {

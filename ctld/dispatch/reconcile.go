@@ -8,15 +8,18 @@ import (
 
 // shareOn finds what a job still holds on a node; -1 if nothing.
 func shareOn(j *job.Job, n job.NodeID) int {
-	if j == nil || j.Alloc == nil || !j.State.Active() && j.Flags&job.Completing == 0 {
+	if j == nil {
 		return -1
 	}
-	for i := range j.Alloc.Nodes {
-		if j.Alloc.Nodes[i].Node == n && !j.Alloc.Nodes[i].Released {
-			return i
-		}
+	return held(j, j.Alloc.OnNode(n))
+}
+
+// held is i if the job still holds its share i, else -1.
+func held(j *job.Job, i int) int {
+	if i < 0 || !j.State.Active() && j.Flags&job.Completing == 0 || j.Alloc.Nodes[i].Released {
+		return -1
 	}
-	return -1
+	return i
 }
 
 // wanted tells whether the attempt of a job that holds something should run.
@@ -26,10 +29,10 @@ func wanted(j *job.Job) bool { return j.State.Active() && j.Cancel == nil }
 func wantedOn(j *job.Job, i int) bool { return wanted(j) && !j.Alloc.Nodes[i].Leaving }
 
 // reconcile compares a job's record with what the node was told of it, and adds
-// the difference to the session's pending message. j is nil for a purged job.
-func (s *Session) reconcile(root *state.Root, id job.ID, j *job.Job) {
+// the difference to the session's pending message. j is nil for a purged job; i is
+// the share that it holds on the node, or -1.
+func (s *Session) reconcile(root *state.Root, id job.ID, j *job.Job, i int) {
 	t := s.told[id]
-	i := shareOn(j, s.node)
 	if t != nil && (i < 0 || t.attempt != j.Attempt) {
 		s.forget(id, t)
 		t = nil

@@ -28,6 +28,14 @@ type Session struct {
 	pending *pb.Desired           // changes gathered while a root is gone through
 	reports map[uint64]*pb.Report // not yet committed, by number
 	failed  bool                  // some of them must be proposed again
+
+	reconciled jobAt // the last changed record that had a share on the node
+}
+
+// jobAt names the record of a job in the root of an index.
+type jobAt struct {
+	job   job.ID
+	index uint64
 }
 
 // told is what the node was last told about an attempt.

@@ -14,7 +14,7 @@ const maxLaunchBytes = 4 << 20
 // may be thousands for each of thousands.
 func launchBytes(list ...*pb.Launch) (bytes int) {
 	for _, l := range list {
-		bytes += proto.Size(l.Info) + proto.Size(l.Script) + proto.Size(l.Scratch) + 4*len(l.Groups) + 64*len(l.Nodes)
+		bytes += proto.Size(l.Info) + proto.Size(l.Script) + proto.Size(l.Scratch) + 4*len(l.Groups) + 64*len(l.Nodes) + len(l.NodeList)
 	}
 	return bytes
 }

@@ -34,3 +34,18 @@ func TestTheNextLeaderHearsWhatIsNotCommitted(t *testing.T) {
 		t.Errorf("the first leader heard of reports %v, the next one of %v; want 1 2 3 and 1 3", first.heard, second.heard)
 	}
 }
+
+func TestTheNextLeaderHearsWhatADaemonKnows(t *testing.T) {
+	g := New()
+	link := g.Open(&pb.Hello{Name: "n1", BriefLaunches: true})
+	defer link.Shut()
+	link.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Config: 2}})
+	var hello *pb.Hello
+	g.Use(func(h *pb.Hello, _ dispatch.Outbox) Receiver {
+		hello = h
+		return &leader{}
+	})
+	if !hello.GetBriefLaunches() || hello.GetConfig() != 2 {
+		t.Errorf("the node is introduced with %v", hello)
+	}
+}

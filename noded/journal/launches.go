@@ -131,6 +131,7 @@ func Bare(l *pb.Launch) *pb.Launch {
 		Part: &pb.Part{MemoryMb: l.GetPart().GetMemoryMb()}, Scratch: l.Scratch}
 	if l.GetPrograms().GetEpilog() != "" {
 		out.Programs, out.Nodes, out.Part = l.Programs, l.Nodes, l.Part
+		out.NodeList, out.NodeCount = l.NodeList, l.NodeCount
 		out.Info = proto.CloneOf(l.Info)
 		out.Info.Request = nil
 	}

@@ -1,7 +1,7 @@
 // Command swarm plays many compute nodes in one process. Each has a certificate and a
 // stream of its own and speaks the protocol of a real node, but its jobs are no
-// processes: they end by themselves after a while. It says every ten seconds how
-// many nodes are connected and how many jobs have ended.
+// processes: a batch job ends after a while on the node of its script. It says every
+// ten seconds how many nodes are connected and how many jobs have ended.
 //
 //	muster dev up --dir /tmp/x
 //	swarm -text -nodes 1000            # the nodes for the cluster file: muster conf apply

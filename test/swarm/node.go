@@ -46,6 +46,7 @@ func (n *node) run(ctx context.Context, first int) {
 func (n *node) hello() *pb.Hello {
 	h := &pb.Hello{Name: n.name, BootId: n.name, JournalId: n.name, BootTimeMs: n.started, StartedMs: n.started,
 		Addresses: []string{"127.0.0.1"}, HostName: n.name, Os: "Linux", Arch: "x86_64", Version: "swarm", Config: n.config,
+		BriefLaunches: true, Port: 1, // steps are granted, but nothing serves them
 		Found: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: uint32(n.swarm.cpus), ThreadsPerCore: 1, Cpus: uint32(n.swarm.cpus), MemoryMb: memoryMB}}
 	h.Running = n.attempts()
 	return h
@@ -163,6 +164,11 @@ func (n *node) obey(m *pb.ToNode, send func(*pb.FromNode) error) error {
 	for _, number := range m.ReportAcks {
 		delete(n.reports, number)
 	}
+	if m.Signal != nil {
+		if err := send(&pb.FromNode{SignalDone: &pb.SignalDone{Id: m.Signal.Id}}); err != nil {
+			return err
+		}
+	}
 	if m.Desired == nil {
 		return nil
 	}
@@ -172,6 +178,9 @@ func (n *node) obey(m *pb.ToNode, send func(*pb.FromNode) error) error {
 			continue
 		}
 		n.running[a.Job], n.changed = a.Attempt, true
+		if !l.Batch {
+			continue // it holds its share until it is told to end
+		}
 		time.AfterFunc(n.swarm.runs, func() {
 			select {
 			case n.ends <- a:
