@@ -26,23 +26,54 @@ func (p *StepPart) Code(c *wire.Coder) {
 // Active tells whether the step has not ended.
 func (s *Step) Active() bool { return s.State.Active() }
 
+// NodeSet makes a set of nodes, for those who would else search a list once for each of thousands.
+func NodeSet(nodes []NodeID) map[NodeID]bool {
+	set := make(map[NodeID]bool, len(nodes))
+	for _, id := range nodes {
+		set[id] = true
+	}
+	return set
+}
+
 // InGrace tells whether the job was preempted and still runs, for its grace time. It may begin
 // steps meanwhile, as one that saves its work does.
 func (j *Job) InGrace() bool { return j.State.Active() && j.Cancel != nil && j.Cancel.Grace > 0 }
 
 // StepRoom is what no running step holds of a job's share of a node.
 type StepRoom struct {
+	Share    *Share
 	CPUs     uint32
 	MemoryMB uint64
 	Devices  map[string]*bitset.Set // numbers by name
 	Cores    *bitset.Set
 }
 
-// RoomForStep is what no running step holds of the job's share i. A step with
-// --overlap holds nothing in this sense.
-func (j *Job) RoomForStep(i int) StepRoom {
-	share := &j.Alloc.Nodes[i]
-	room := StepRoom{CPUs: share.CPUs, MemoryMB: share.MemoryMB, Devices: map[string]*bitset.Set{}, Cores: &bitset.Set{}}
+// RoomsForStep is what no running step holds of the job's shares of some nodes, or with nil
+// of all. A step with --overlap holds nothing in this sense.
+func (j *Job) RoomsForStep(only map[NodeID]bool) map[NodeID]*StepRoom {
+	rooms := map[NodeID]*StepRoom{}
+	for i := range j.Alloc.Nodes {
+		if share := &j.Alloc.Nodes[i]; only == nil || only[share.Node] {
+			rooms[share.Node] = roomOf(share)
+		}
+	}
+	for k := range j.Steps {
+		s := &j.Steps[k]
+		if !s.Active() || s.Overlap {
+			continue
+		}
+		for n := range min(len(s.Parts), len(s.Nodes)) {
+			if room := rooms[s.Nodes[n]]; room != nil {
+				room.take(&s.Parts[n])
+			}
+		}
+	}
+	return rooms
+}
+
+// roomOf is all of a share.
+func roomOf(share *Share) *StepRoom {
+	room := &StepRoom{Share: share, CPUs: share.CPUs, MemoryMB: share.MemoryMB, Devices: map[string]*bitset.Set{}, Cores: &bitset.Set{}}
 	room.Cores.Union(share.Cores)
 	for _, d := range share.Devices {
 		if d.Index == nil {
@@ -52,17 +83,6 @@ func (j *Job) RoomForStep(i int) StepRoom {
 			room.Devices[d.Name] = bitset.Of()
 		}
 		room.Devices[d.Name].Union(d.Index)
-	}
-	for k := range j.Steps {
-		s := &j.Steps[k]
-		if !s.Active() || s.Overlap {
-			continue
-		}
-		for n := range s.Parts {
-			if n < len(s.Nodes) && s.Nodes[n] == share.Node {
-				room.take(&s.Parts[n])
-			}
-		}
 	}
 	return room
 }

@@ -1,6 +1,9 @@
 package job
 
-import "fmt"
+import (
+	"fmt"
+	"sort"
+)
 
 // successors is the table of legal changes of the base state: row by the state
 // before, true for each state after. Whoever changes a job goes through it.
@@ -86,13 +89,18 @@ func (a *Allocation) Unreleased() int {
 	return n
 }
 
-// OnNode finds the share of a node; -1 if there is none.
+// OnNode finds the share of a node; -1 if there is none. Shares are mostly in the order of their
+// nodes' ids, so a binary search is tried first: callers ask for each of thousands.
 func (a *Allocation) OnNode(id NodeID) int {
-	if a != nil {
-		for i := range a.Nodes {
-			if a.Nodes[i].Node == id {
-				return i
-			}
+	if a == nil {
+		return -1
+	}
+	if i := sort.Search(len(a.Nodes), func(i int) bool { return a.Nodes[i].Node >= id }); i < len(a.Nodes) && a.Nodes[i].Node == id {
+		return i
+	}
+	for i := range a.Nodes {
+		if a.Nodes[i].Node == id {
+			return i
 		}
 	}
 	return -1

@@ -177,13 +177,14 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 	if why := r.noMoreSteps(c); why.Code != OK {
 		return why
 	}
+	rooms := r.RoomsForStep(job.NodeSet(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
-		at := r.Alloc.OnNode(n)
-		if at < 0 || r.Alloc.Nodes[at].Released || r.Alloc.Nodes[at].Leaving {
+		room := rooms[n]
+		if room == nil || room.Share.Released || room.Share.Leaving {
 			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not the job's", n)}
 		}
-		if why := partFits(&r.Job, at, &c.Step.Parts[i], c.Step.Overlap); why != "" {
-			return Result{Code: StepWaits, Text: "node " + r.Alloc.Nodes[at].Name + ": " + why}
+		if why := partFits(room, &c.Step.Parts[i], c.Step.Overlap); why != "" {
+			return Result{Code: StepWaits, Text: "node " + room.Share.Name + ": " + why}
 		}
 	}
 	if c.Step.Ports.Count > 0 && slices.ContainsFunc(m.work.PortsOn(c.Step.Nodes), c.Step.Ports.Overlaps) {
@@ -244,10 +245,9 @@ func (m *Machine) nextStep(r *jobRow) job.StepID {
 	return job.StepID(next)
 }
 
-// partFits says why a part of a step has no room in share i; "" if it has.
-func partFits(j *job.Job, i int, p *job.StepPart, overlap bool) string {
-	room := j.RoomForStep(i)
-	share := &j.Alloc.Nodes[i]
+// partFits says why a part of a step has no room in a share; "" if it has.
+func partFits(room *job.StepRoom, p *job.StepPart, overlap bool) string {
+	share := room.Share
 	cpus, memory, devices, cores := room.CPUs, room.MemoryMB, room.Devices, room.Cores
 	if overlap {
 		cpus, memory, cores = share.CPUs, share.MemoryMB, share.Cores

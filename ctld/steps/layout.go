@@ -25,6 +25,7 @@ type stepPlan struct {
 	ports   job.Ports
 	// jobGPUs: the step has inherited its job's --gpus, and gets those of them that are on its nodes.
 	jobGPUs bool
+	dealt   map[gres.Item][]uint64 // what deal has come to
 }
 
 // stepNode is one node of a plan.
@@ -32,6 +33,7 @@ type stepNode struct {
 	share *job.Share
 	at    int // number of the share in the allocation
 	free  uint32
+	named bool // by --nodelist
 	busy  bool // another step runs there
 	part  job.StepPart
 	ranks []uint32
@@ -52,8 +54,8 @@ func layOut(root *state.Root, j *job.Job, req *api.StepRequest) (p *stepPlan, bu
 	// A range of nodes does not wait for more than have CPUs free.
 	fewer := *req
 	fewer.MaxNodes = 0
-	for i := range j.Alloc.Nodes {
-		if free := j.RoomForStep(i).CPUs; free == j.Alloc.Nodes[i].CPUs || req.Exact && free >= max(1, req.CPUsPerTask) {
+	for _, room := range j.RoomsForStep(nil) {
+		if free := room.CPUs; free == room.Share.CPUs || req.Exact && free >= max(1, req.CPUsPerTask) {
 			fewer.MaxNodes++
 		}
 	}
@@ -67,7 +69,8 @@ func layOut(root *state.Root, j *job.Job, req *api.StepRequest) (p *stepPlan, bu
 
 // layOutOnMost is layOut on as many nodes as the step may have.
 func layOutOnMost(root *state.Root, j *job.Job, req *api.StepRequest) (p *stepPlan, busy string, err error) {
-	p = &stepPlan{req: req, jobGPUs: req.GPUsOfJob && req.Gres.PerJob.Count("gpu") == j.Request.Gres.PerJob.Count("gpu")}
+	p = &stepPlan{req: req, dealt: map[gres.Item][]uint64{},
+		jobGPUs: req.GPUsOfJob && req.Gres.PerJob.Count("gpu") == j.Request.Gres.PerJob.Count("gpu")}
 	if p.arbitrary() && len(req.Nodes) == 0 {
 		return nil, "", &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "--distribution=arbitrary needs a list of nodes: --nodelist or SLURM_HOSTFILE"}
 	}
@@ -147,9 +150,11 @@ func (p *stepPlan) candidates(root *state.Root, j *job.Job) ([]stepNode, error) 
 	}
 	var out []stepNode
 	lacking := 0
+	rooms, busy := j.RoomsForStep(nil), nodesWithSteps(j)
+	excluded, missing := nameSet(req.Exclude), nameSet(req.Nodes)
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
-		if s.Released || s.Leaving || slices.Contains(req.Exclude, s.Name) || req.Relative > 0 && i < int(req.Relative) {
+		if s.Released || s.Leaving || excluded[s.Name] || req.Relative > 0 && i < int(req.Relative) {
 			continue
 		}
 		n := root.Node(s.Node)
@@ -160,11 +165,13 @@ func (p *stepPlan) candidates(root *state.Root, j *job.Job) ([]stepNode, error) 
 			lacking++
 			continue
 		}
-		room := j.RoomForStep(i)
-		out = append(out, stepNode{share: s, at: i, free: room.CPUs, busy: stepsOn(j, s.Node), room: room, threads: max(1, uint32(n.Declared.ThreadsPerCore))})
+		room := *rooms[s.Node]
+		out = append(out, stepNode{share: s, at: i, free: room.CPUs, named: missing[s.Name], busy: busy.Has(int(s.Node)),
+			room: room, threads: max(1, uint32(n.Declared.ThreadsPerCore))})
+		delete(missing, s.Name)
 	}
 	for _, name := range req.Nodes {
-		if !slices.ContainsFunc(out, func(n stepNode) bool { return n.share.Name == name }) {
+		if missing[name] {
 			return nil, &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "node " + name + " is not one of the job's, or excluded"}
 		}
 	}
@@ -237,9 +244,8 @@ func (p *stepPlan) fromNext(root *state.Root, j *job.Job, all []stepNode) []step
 	if last == nil || p.req.Hidden || p.req.Relative >= 0 {
 		return all
 	}
-	had := func(at int) bool {
-		return slices.Contains(last.Nodes, j.Alloc.Nodes[at%len(j.Alloc.Nodes)].Node)
-	}
+	nodes := job.NodeSet(last.Nodes)
+	had := func(at int) bool { return nodes[j.Alloc.Nodes[at%len(j.Alloc.Nodes)].Node] }
 	next := len(j.Alloc.Nodes)
 	for next > 0 && (!had(next-1) || had(next)) {
 		next--
@@ -272,7 +278,7 @@ func (p *stepPlan) fewest(all []stepNode) int {
 // So steps that are begun side by side go to nodes of their own, as in Slurm.
 func (p *stepPlan) better(a, b *stepNode, cpus uint32) int {
 	for _, good := range []func(*stepNode) bool{
-		func(n *stepNode) bool { return slices.Contains(p.req.Nodes, n.share.Name) },
+		func(n *stepNode) bool { return n.named },
 		func(n *stepNode) bool { return p.req.Overcommit || n.share.CPUs >= cpus },
 		func(n *stepNode) bool { return n.equipped },
 		func(n *stepNode) bool { return !n.busy || p.req.Relative >= 0 },
@@ -291,19 +297,28 @@ func (p *stepPlan) better(a, b *stepNode, cpus uint32) int {
 	return 0
 }
 
-// stepsOn tells whether a step of the job runs on a node.
-func stepsOn(j *job.Job, node job.NodeID) bool {
+// nodesWithSteps are the ids of the nodes on which a step of the job runs.
+func nodesWithSteps(j *job.Job) *bitset.Set {
+	set := &bitset.Set{}
 	for i := range j.Steps {
-		if s := &j.Steps[i]; s.Active() && slices.Contains(s.Nodes, node) {
-			return true
+		if s := &j.Steps[i]; s.Active() {
+			for _, id := range s.Nodes {
+				set.Add(int(id))
+			}
 		}
 	}
-	return false
+	return set
 }
 
-func distinct(names []string) int {
-	return len(slices.Compact(slices.Sorted(slices.Values(names))))
+func nameSet(names []string) map[string]bool {
+	set := map[string]bool{}
+	for _, name := range names {
+		set[name] = true
+	}
+	return set
 }
+
+func distinct(names []string) int { return len(nameSet(names)) }
 
 // fill works out what the step holds on each node.
 func (p *stepPlan) fill(j *job.Job, perNode []uint32) error {
@@ -427,12 +442,14 @@ func (p *stepPlan) wait(j *job.Job) string {
 // waitsFor says what a step waits for, and which steps hold it.
 func (p *stepPlan) waitsFor(j *job.Job, what string, nodes []stepNode) string {
 	var names, steps []string
+	var ids bitset.Set
 	for i := range nodes {
 		names = append(names, nodes[i].share.Name)
+		ids.Add(int(nodes[i].share.Node))
 	}
 	for i := range j.Steps {
 		s := &j.Steps[i]
-		if s.Active() && !s.Overlap && slices.ContainsFunc(nodes, func(n stepNode) bool { return slices.Contains(s.Nodes, n.share.Node) }) {
+		if s.Active() && !s.Overlap && slices.ContainsFunc(s.Nodes, func(id job.NodeID) bool { return ids.Has(int(id)) }) {
 			steps = append(steps, strconv.FormatUint(uint64(s.ID), 10))
 		}
 	}

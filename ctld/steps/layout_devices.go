@@ -82,12 +82,21 @@ func devicesOf(s *job.Share, kind gres.Item) uint64 {
 	return has
 }
 
-// partOf is how many of the devices that the whole step wants are on one of its nodes: they are
-// dealt out one by one to the nodes that have some, free ones first. What none has is wanted of the last one.
+// partOf is how many of the devices that the whole step wants are on one of its nodes.
 func (p *stepPlan) partOf(want gres.Item, n *stepNode) uint64 {
 	if p.jobGPUs {
 		return devicesOf(n.share, want)
 	}
+	if p.dealt[want] == nil {
+		p.dealt[want] = p.deal(want)
+	}
+	i, _ := slices.BinarySearchFunc(p.nodes, n.at, func(o stepNode, at int) int { return o.at - at })
+	return p.dealt[want][i]
+}
+
+// deal is partOf for all nodes: devices are dealt out one by one to the nodes that have some, free ones
+// first. What none has is wanted of the last one.
+func (p *stepPlan) deal(want gres.Item) []uint64 {
 	has, free := make([]uint64, len(p.nodes)), make([]uint64, len(p.nodes))
 	for i := range p.nodes {
 		has[i] = devicesOf(p.nodes[i].share, want)
@@ -109,7 +118,7 @@ func (p *stepPlan) partOf(want gres.Item, n *stepNode) uint64 {
 		}
 	}
 	part[len(part)-1] += left
-	return part[slices.IndexFunc(p.nodes, func(o stepNode) bool { return o.at == n.at })]
+	return part
 }
 
 // pickDevices takes some of a kind of device, free ones first.

@@ -1,7 +1,6 @@
 package steps
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 
@@ -130,8 +129,9 @@ func (p *stepPlan) arbitrary() bool { return strings.HasPrefix(p.req.Dist, "arbi
 // begins again.
 func (p *stepPlan) listed(count uint32) []uint32 {
 	out := make([]uint32, len(p.nodes))
+	places := p.places()
 	for task := range count {
-		if at := p.nodeOf(task); at >= 0 {
+		if at, ok := places[p.nodeOf(task)]; ok {
 			out[at]++
 		}
 	}
@@ -139,9 +139,15 @@ func (p *stepPlan) listed(count uint32) []uint32 {
 }
 
 // nodeOf is the node that the list names for a task.
-func (p *stepPlan) nodeOf(task uint32) int {
-	name := p.req.Nodes[int(task)%len(p.req.Nodes)]
-	return slices.IndexFunc(p.nodes, func(n stepNode) bool { return n.share.Name == name })
+func (p *stepPlan) nodeOf(task uint32) string { return p.req.Nodes[int(task)%len(p.req.Nodes)] }
+
+// places are the numbers of the plan's nodes by their names.
+func (p *stepPlan) places() map[string]int {
+	places := make(map[string]int, len(p.nodes))
+	for i := range p.nodes {
+		places[p.nodes[i].share.Name] = i
+	}
+	return places
 }
 
 // stride is how many tasks a node gets in turn: one with a cyclic distribution, N
@@ -163,8 +169,9 @@ func (p *stepPlan) stride() uint32 {
 // rank numbers the tasks: node by node, or in turns of some for each node.
 func (p *stepPlan) rank(perNode []uint32) {
 	if p.arbitrary() {
+		places := p.places()
 		for task := range sum(perNode) {
-			n := &p.nodes[p.nodeOf(task)]
+			n := &p.nodes[places[p.nodeOf(task)]]
 			n.ranks = append(n.ranks, task)
 		}
 		return

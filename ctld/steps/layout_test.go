@@ -2,6 +2,7 @@ package steps
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -184,5 +185,30 @@ func TestLayoutBesideOthers(t *testing.T) {
 		if _, busy, err := layOut(c.Root(), j, &req); err != nil || (busy != "") != x.waiting {
 			t.Errorf("%s: busy %q, err %v, want waiting %v", x.name, busy, err, x.waiting)
 		}
+	}
+}
+
+func TestGPUsOfAWideStepAreDealtOutOnce(t *testing.T) {
+	const nodes = 1000
+	c := newCore(t)
+	cluster := *c.Root().Cluster()
+	node := cluster.Nodes[0]
+	cluster.Nodes = nil
+	for i := range nodes {
+		node.ID, node.Name = 0, fmt.Sprint("n", i+1)
+		cluster.Nodes = append(cluster.Nodes, node)
+	}
+	c.Configure(t, cluster)
+	j, req := stepJobOf(c), &api.StepRequest{}
+	req.Gres.PerJob = gres.Spec{{Name: "gpu", Count: nodes + 1}}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	p, _, err := layOut(c.Root(), j, req)
+	runtime.ReadMemStats(&after)
+	if err != nil || len(p.nodes) != nodes || p.nodes[0].gpus() != 2 || p.nodes[nodes-1].gpus() != 1 {
+		t.Fatalf("not two GPUs on the first node and one on the last: %v", err)
+	}
+	if each := (after.TotalAlloc - before.TotalAlloc) / nodes; each > 8000 {
+		t.Errorf("a node takes %d bytes", each)
 	}
 }

@@ -122,10 +122,8 @@ func StepNodes(r *api.JobRecord, s *job.Step) []string {
 	}
 	var names []string
 	for _, id := range s.Nodes {
-		for i := range r.Alloc.Nodes {
-			if n := &r.Alloc.Nodes[i]; n.Node == id {
-				names = append(names, n.Name)
-			}
+		if at := r.Alloc.OnNode(id); at >= 0 {
+			names = append(names, r.Alloc.Nodes[at].Name)
 		}
 	}
 	return names
