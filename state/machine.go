@@ -140,6 +140,7 @@ func (m *Machine) do(e *Envelope, c Command) Result {
 	m.putGathered()
 	was := m.before(e, c)
 	res := m.dispatch(c)
+	m.putGathered()
 	if was != nil && m.fault == nil {
 		m.recordAudit(was.audit(m, &res))
 	}

@@ -187,13 +187,16 @@ func (m *Machine) nodeSilent(c *NodeSilent) Result {
 
 // loseNode takes a node away from all jobs on it. With silent, nothing more is
 // heard from it: what a fenced partition started there stays in the book until
-// the node is known to have ended it.
+// the node is known to have ended it. The records show all of it after putGathered.
 func (m *Machine) loseNode(n *partition.Node, silent bool) {
 	for _, id := range m.jobsOn(n.ID) {
-		r := m.edit(id)
-		p := m.work.Partition(r.Alloc.Partition)
-		fenced := r.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
-		m.loseShare(r, n, silent && !fenced)
+		j := m.work.Job(id)
+		p := m.work.Partition(j.Alloc.Partition)
+		fenced := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
+		if gone := silent && !fenced; !m.gatherLoss(j, n, gone) {
+			m.putGathered()
+			m.loseShare(m.edit(id), n, gone)
+		}
 	}
 }
 

@@ -19,6 +19,7 @@ func (m *Machine) reboot(c *Reboot) Result {
 			m.askReboot(&n, c)
 		}
 	}
+	m.putGathered()
 	for _, id := range c.Issue {
 		if n := m.work.Node(id); n != nil && n.Admin&partition.NodeRebootRequested != 0 && len(m.jobsOn(id)) == 0 {
 			m.issueReboot(*n)

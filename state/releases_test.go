@@ -32,6 +32,16 @@ func wideWorld(t *testing.T, q accounting.QOS, nodes, jobs int) (w *world, ids [
 	return w, ids, names
 }
 
+// staging starts a job that waits for its data.
+func (w *world) staging(names []string) job.ID {
+	id := w.submit(func(n *NewJob) {
+		inQ(n)
+		n.Request.Stage.In = []string{"/data"}
+	})
+	w.must(w.startCmd(id, job.NoTask, 3, names...))
+	return id
+}
+
 // Replicas of earlier versions apply each report by itself, and must come to the same.
 func TestGatheredReportsDoWhatSingleOnesDo(t *testing.T) {
 	for seed := range int64(40) {
@@ -41,6 +51,8 @@ func TestGatheredReportsDoWhatSingleOnesDo(t *testing.T) {
 		}
 		together, ids, names := wideWorld(t, q, 9, 3)
 		single, _, _ := wideWorld(t, q, 9, 3)
+		ids = append(ids, together.staging(names))
+		single.staging(names)
 		dice := rand.New(rand.NewSource(seed))
 		rarely := func() bool { return dice.Intn(12) == 0 }
 		for range 8 {
@@ -49,6 +61,12 @@ func TestGatheredReportsDoWhatSingleOnesDo(t *testing.T) {
 				id := ids[dice.Intn(len(ids))]
 				r := &Report{Job: id, Attempt: single.job(id).Attempt, Node: names[dice.Intn(len(names))],
 					Released: !rarely(), Ended: rarely(), TimedOut: rarely(), Failed: rarely(), Joules: uint64(dice.Intn(3))}
+				if r.Result.ExitCode = uint32(dice.Intn(3)); rarely() {
+					r.Drain = "epilog"
+				}
+				if id == ids[3] && dice.Intn(30) > 0 {
+					r = &Report{Job: id, Attempt: r.Attempt, Node: r.Node, Staged: true}
+				}
 				if rarely() {
 					r.BootID = "boot0"
 				}
@@ -96,5 +114,60 @@ func TestAWideJobIsNotCopiedForEachNodeThatItReleases(t *testing.T) {
 	}
 	if !w.job(ids[0]).Terminal() {
 		t.Error("the job is still completing")
+	}
+}
+
+func TestGatheredLossesDoWhatSingleOnesDo(t *testing.T) {
+	for seed := range int64(40) {
+		together, _, names := wideWorld(t, accounting.QOS{}, 9, 2)
+		single, _, _ := wideWorld(t, accounting.QOS{}, 9, 2)
+		together.staging(names)
+		single.staging(names)
+		dice := rand.New(rand.NewSource(seed))
+		for range 4 {
+			for range 10 {
+				n, gone := single.m.work.NodeNamed(names[dice.Intn(len(names))]), dice.Intn(4) > 0
+				together.m.loseNode(n, gone)
+				for _, id := range single.m.jobsOn(n.ID) {
+					single.m.loseShare(single.m.edit(id), n, gone)
+				}
+			}
+			together.apply()
+			single.apply()
+			if together.m.Root().Hash() != single.m.Root().Hash() {
+				t.Fatalf("seed %d: states differ", seed)
+			}
+		}
+	}
+}
+
+func TestAWideJobIsNotCopiedForEachNodeThatStagesFailsOrIsLost(t *testing.T) {
+	const nodes = 1000
+	w, _, names := wideWorld(t, accounting.QOS{}, nodes, 0)
+	id := w.staging(names)
+	check := func(what string, count uint64, commands ...Envelope) {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		w.apply(commands...)
+		runtime.ReadMemStats(&after)
+		if each := (after.TotalAlloc - before.TotalAlloc) / count; each > 20_000 {
+			t.Errorf("a node that %s takes %d bytes", what, each)
+		}
+	}
+	var staged, failed []Envelope
+	lost := &NodeSilent{Down: true}
+	for i, name := range names {
+		staged = append(staged, Seal(&Report{Job: id, Node: name, Staged: true}, Actor{}, RequestID{}))
+		if i%2 == 0 {
+			failed = append(failed, Seal(&Report{Job: id, Node: name, Failed: true, Drain: "prolog"}, Actor{}, RequestID{}))
+		} else {
+			lost.Nodes = append(lost.Nodes, w.m.Root().NodeNamed(name).ID)
+		}
+	}
+	check("has staged", nodes, staged...)
+	check("fails", nodes/2, failed...)
+	check("is lost", nodes/2, Seal(lost, Actor{}, RequestID{}))
+	if w.job(id).Alloc.Held() {
+		t.Error("the job still holds nodes")
 	}
 }
