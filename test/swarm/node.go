@@ -119,6 +119,7 @@ func (n *node) stream(ctx context.Context, controller string) error {
 			select {
 			case heard <- m:
 			case <-ctx.Done():
+				broken <- ctx.Err()
 				return
 			}
 		}
