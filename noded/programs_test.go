@@ -11,6 +11,7 @@ import (
 	"muster/api/pb"
 	"muster/job"
 	"muster/noded/inventory"
+	"muster/noded/journal"
 )
 
 // siteProgram writes a program of the site, which writes to a file of its own
@@ -134,6 +135,21 @@ func TestProgramsGetTheNodesNumbersOfGPUs(t *testing.T) {
 	for _, name := range []string{"SLURM_JOB_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
 		if !slices.Contains(env, name+"=1,2,3") {
 			t.Errorf("no %s=1,2,3 in %q", name, env)
+		}
+	}
+}
+
+func TestProgramsSeeTheSameOfABriefLaunch(t *testing.T) {
+	s := newSite(t)
+	if !s.hello.BriefLaunches {
+		t.Error("the daemon does not ask for brief launches")
+	}
+	a, p := &pb.Attempt{Job: 1}, &pb.Programs{Epilog: "/bin/true"}
+	want := s.node.programEnvironment(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})
+	brief := &pb.Launch{Attempt: a, Programs: p, Info: &pb.JobInfo{}, NodeList: "n[1-2]", NodeCount: 2}
+	for _, l := range []*pb.Launch{brief, journal.Bare(brief)} {
+		if got := s.node.programEnvironment(l); !slices.Equal(got, want) {
+			t.Errorf("environment\n%q, want\n%q", got, want)
 		}
 	}
 }
