@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/partition"
 	"muster/sched/limits"
 )
 
@@ -25,9 +26,34 @@ func (c *cycle) awaitsVictims(p *Promise) bool {
 	}
 	return slices.ContainsFunc(p.Nodes, func(n PromisedNode) bool {
 		at, known := c.placeOf(n.Node)
-		return known && slices.ContainsFunc(c.view.Nodes[at].Holds, func(h Hold) bool {
-			return h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.To == job.Preempted
+		return known && slices.ContainsFunc(c.view.Nodes[at].Holds, Hold.isPreempted)
+	})
+}
+
+// followsVictims tells whether a spot begins when preempted jobs have left it. Its job looks no further: they would
+// have gone in vain.
+func (c *cycle) followsVictims(s *spot) bool {
+	return s != nil && c.view.preempts() && slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
+		return slices.ContainsFunc(c.view.Nodes[p.At].Holds, func(h Hold) bool {
+			gone := holdEnd(h.Until, c.now)
+			return gone <= s.start && s.start <= gone+overdue && h.isPreempted()
 		})
+	})
+}
+
+func (h Hold) isPreempted() bool {
+	return h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.To == job.Preempted
+}
+
+// hasSuspended tells whether the promise of a job is due on cores of suspended ones, which is why it has no pin.
+func (c *cycle) hasSuspended(id job.ID, p *pin) bool {
+	if c.view.Parked == 0 || p != nil || c.promises == nil {
+		return false
+	}
+	old := c.promises.find(id)
+	return old != nil && !old.started && old.Start <= c.presently() && slices.ContainsFunc(old.Nodes, func(n PromisedNode) bool {
+		at, known := c.placeOf(n.Node)
+		return known && slices.ContainsFunc(c.view.Nodes[at].Holds, func(h Hold) bool { return h.Parked })
 	})
 }
 
@@ -38,8 +64,13 @@ func (f *finder) presently() job.Time { return holdEnd(f.now, f.now) }
 func (pr *preemptor) roomOverParked(j *job.Job, t *trial) ([]*victim, spot, bool) {
 	all := pr.preemptableFor(j, t, true)
 	if own := pr.onPromisedNodes(j.ID, all); own != nil {
-		try := *t // what is in vain there may not be so elsewhere
-		if chosen, s, ok := pr.makeRoom(&try, own, never); ok {
+		var nodes []yielding
+		for _, n := range pr.promises.find(j.ID).Nodes {
+			if at, known := pr.placeOf(n.Node); known && t.mayUse(at) {
+				nodes = append(nodes, yielding{node: at})
+			}
+		}
+		if chosen, s, ok := pr.makeRoom(t.onYielding(nodes), own, never); ok {
 			return chosen, s, true
 		}
 	}

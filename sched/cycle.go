@@ -19,6 +19,7 @@ type cycle struct {
 	tentative  bool // the job that is looked at gets no promise, see skipsTheQueue
 	turns      []turn
 	limitTurns limitTurns
+	throttles  throttles
 	listed
 }
 
@@ -39,6 +40,7 @@ func (c *cycle) verdict(v Verdict) {
 func newCycle(v *View, now job.Time, b Budget) *cycle { return newCycleWith(&Memory{}, v, now, b) }
 
 func newCycleWith(m *Memory, v *View, now job.Time, b Budget) *cycle {
+	v = v.withParkedEnds(now)
 	f := newFinder(m, v, now, b)
 	if m.given == nil {
 		m.given = map[job.ID]Promise{}

@@ -50,7 +50,7 @@ func (pr *preemptor) foresee(w waiter, planned *spot) (spot, bool) {
 		}
 		return ok
 	})
-	if best.placed == nil || best.start >= before {
+	if best.placed == nil || best.start >= before || pr.view.late(w.job, w.trial.partAt, best.start) {
 		return spot{}, false
 	}
 	if !pr.withinLimits(w.job, w.trial, &best) {

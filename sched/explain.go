@@ -62,7 +62,7 @@ func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
 	c.listing = false
 	x := &explainer{cycle: c, waiting: &v.Waiting[order[at].at]}
 	out := &Explanation{Ahead: int(order[at].at)}
-	if v.balanced() || v.qosTiered() {
+	if v.balanced() || v.qosTiered() || v.preemptsByQOS() {
 		out.Ahead = at
 	}
 	x.before(out)

@@ -72,6 +72,9 @@ func (c *cycle) lookedTrial() *trial {
 func (c *cycle) notePlanned() {
 	e := c.balancing.looking
 	c.noteHead(e.class)
+	if e.array {
+		c.throttles.add(c.view.Waiting[e.at].Job)
+	}
 	c.planned += max(1, len(c.view.Waiting[e.at].Parts))
 	c.waitsUnderLimits(false, nil)
 	c.closeOverdraft()

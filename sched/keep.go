@@ -16,6 +16,9 @@ func (c *cycle) pinOf(e *entry) *pin {
 	if c.promises == nil {
 		return nil
 	}
+	if rest := c.promises.unpinned; len(rest) > 0 && e == &rest[0] {
+		c.pinTier()
+	}
 	c.promises.looked[e.at] = true
 	if !c.promises.pinned[e.at] {
 		return nil
@@ -120,7 +123,7 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		c.promises.find(w.job.ID).cause = c.blame(own, w.pin.start)
 		return c.ifSteps(w.trial)
 	}
-	if c.spent() || !c.betters(w.job.ID) && !w.urgent {
+	if c.spent() || !c.betters(w.job.ID) && !w.urgent || c.followsVictims(&s) {
 		return s, true
 	}
 	if better, ok := c.carefully(func() (spot, bool) { return c.sooner(w.trial, own, w.pin.start) }); ok {
@@ -335,6 +338,9 @@ func (c *cycle) noteStart(id job.ID, s *spot, p *pin) {
 
 // settlePromises lists what the plan promises, and which promises it breaks.
 func (c *cycle) settlePromises() {
+	for c.promises != nil && len(c.promises.unpinned) > 0 { // the plan was cut
+		c.pinTier()
+	}
 	slices.Sort(c.promising)
 	for _, i := range slices.Compact(c.promising) {
 		w := &c.view.Waiting[i]
@@ -372,7 +378,7 @@ func (c *cycle) settlePromise(id job.ID, at int) {
 		}
 		return
 	}
-	if !old.started && c.planned < c.budget.Planned {
+	if !old.started && !old.isSpent(c.view.Waiting[at].Job) && c.planned < c.budget.Planned {
 		c.plan.Delays = append(c.plan.Delays, Delay{Job: id, From: old.Start, Cause: c.cause(leader)})
 	}
 }

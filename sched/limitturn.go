@@ -239,7 +239,7 @@ func (c *cycle) planUnderLimit(w *Waiting, e *entry, p *pin, v *Verdict) {
 		return
 	}
 	old, payer := c.promises.find(w.Job.ID), limits.PayerOf(w.Job)
-	if old == nil || old.started || x.kept[payer] || !c.mayPlan() || w.Job.IsArrayRest() && !w.Job.Array.Waiting.Has(int(old.Task)) {
+	if old == nil || old.started || x.kept[payer] || !c.mayPlan() || old.isSpent(w.Job) {
 		return
 	}
 	wants := c.wants(e, noted.found)

@@ -31,7 +31,7 @@ func (c *cycle) magnets(w *Waiting, part int) []*trial {
 // it.
 func (c *cycle) drawn(j *job.Job, task uint32, magnets []*trial, p *pin) bool {
 	for _, t := range magnets {
-		s, fits := c.spotNow(task, t, nil)
+		s, fits := c.roomInMagnet(task, t, p)
 		if !fits || t.cutShort(&s) {
 			continue
 		}
@@ -40,6 +40,21 @@ func (c *cycle) drawn(j *job.Job, task uint32, magnets []*trial, p *pin) bool {
 		}
 	}
 	return false
+}
+
+// roomInMagnet finds room now in a reservation. A job that has a promise takes nothing of those behind it.
+func (c *cycle) roomInMagnet(task uint32, t *trial, p *pin) (spot, bool) {
+	s, fits := c.spotNow(task, t, nil)
+	if !fits || p == nil {
+		return s, fits
+	}
+	return c.carefully(func() (spot, bool) {
+		s, ok := c.at(t, c.now, s.limit, false)
+		if !ok && t.need.Others > 0 && !t.need.CoresNear {
+			return c.besideOthers(t)
+		}
+		return s, ok
+	})
 }
 
 // cutShort tells whether a spot has less time than a job asks for at least. One without a limit

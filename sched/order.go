@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"cmp"
 	"slices"
 
 	"muster/job"
@@ -105,30 +104,9 @@ func (c *cycle) order() []entry {
 	}
 	c.entries = out
 	if c.view.balanced() {
-		return c.view.byQOS((&balancer{Memory: c.Memory, view: c.view, now: c.now}).balance(out))
+		return c.byQOS((&balancer{Memory: c.Memory, view: c.view, now: c.now}).balance(out))
 	}
-	return c.view.byQOS(c.byTier(out))
-}
-
-// qosTiered tells whether the priority of a job's QOS goes before its own.
-func (v *View) qosTiered() bool { return v.Policy != nil && v.Policy.Priority.QOSTier }
-
-// byQOS sorts the entries of each tier by descending priority of their QOS, if the cluster wants
-// that; the order of equals stays.
-func (v *View) byQOS(list []entry) []entry {
-	if !v.qosTiered() {
-		return list
-	}
-	ranks := make([]uint64, len(v.Waiting))
-	for i := range v.Waiting {
-		if q := v.qosOf(v.Waiting[i].Job); q != nil {
-			ranks[i] = uint64(q.Priority)
-		}
-	}
-	slices.SortStableFunc(list, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(v.tier(b.part()), v.tier(a.part())), cmp.Compare(ranks[b.at], ranks[a.at]))
-	})
-	return list
+	return c.byQOS(c.byTier(out))
 }
 
 // byTier sorts entries by descending tier; the order within a tier stays.

@@ -13,6 +13,39 @@ import (
 // be had (Share.Parked), by those who may preempt it. It goes on when all of them are free
 // again. Lines count them for it all the time.
 
+// withParkedEnds is a view in which each suspended job holds all its nodes equally long: it goes on when the last
+// of them lets it, and not before now. The view itself reckons node by node, and knows no time.
+func (v *View) withParkedEnds(now job.Time) *View {
+	if v.Parked == 0 {
+		return v
+	}
+	ends := map[job.ID]job.Time{}
+	var nodes []int
+	for i := range v.Nodes {
+		for k := range v.Nodes[i].Holds {
+			if h := &v.Nodes[i].Holds[k]; h.Parked {
+				ends[h.Job] = max(ends[h.Job], endless(h.Until), now+h.Of.Times.LimitEnd-h.Of.Times.Suspend)
+				nodes = append(nodes, i)
+			}
+		}
+	}
+	next := *v
+	next.Nodes = slices.Clone(v.Nodes)
+	for _, i := range slices.Compact(nodes) {
+		holds := slices.Clone(v.Nodes[i].Holds)
+		for k := range holds {
+			if end, parked := ends[holds[k].Job]; end == never {
+				holds[k].Until = 0
+			} else if parked {
+				holds[k].Until = end
+			}
+		}
+		slices.SortStableFunc(holds, func(a, b Hold) int { return cmp.Compare(a.Until, b.Until) })
+		next.Nodes[i].Holds = holds
+	}
+	return &next
+}
+
 // startOverParked starts a job on cores of suspended ones which it may preempt.
 func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bool) {
 	if !pr.view.preempts() || !t.mayPreempt() {

@@ -60,11 +60,11 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 // look judges one entry: it starts the job, or gives it a verdict.
 func (c *cycle) look(e *entry) {
 	w := &c.view.Waiting[e.at]
+	p := c.pinOf(e)
 	if e.state != nil && e.state.started {
 		return
 	}
 	c.balancing.looking = e
-	p := c.pinOf(e)
 	if p == nil && c.answer(w, e) || p != nil && c.simplyKept(w, e, p) {
 		return
 	}
@@ -234,13 +234,22 @@ func nextTask(j *job.Job, after uint32) uint32 {
 
 // start starts a job now if it fits. If a limit holds it back, why says which.
 func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bool) {
-	if c.crowded(t, task, p) {
+	keeps := p
+	if j.IsArrayRest() && c.hasLostItsRoom(task, t, p) { // for others see startAfterAll
+		keeps = nil
+	}
+	if c.crowded(t, task, keeps) {
 		return Why{}, false
 	}
 	if why, told := c.toldOutOfTurn(j, t); told {
 		return why, false
 	}
-	s, fits := c.spotNow(task, t, p)
+	if c.hasSuspended(j.ID, p) { // what is free elsewhere may have been cleared for another job
+		if why, ok = c.preemptor.startOverParked(j, task, t, p); ok {
+			return why, true
+		}
+	}
+	s, fits := c.spotNow(task, t, keeps)
 	if !fits {
 		if s, fits = c.roomBesideOwn(j, t, p); fits {
 			return c.startAt(j, task, t, &s, p)
@@ -278,6 +287,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 		c.prolong(s)
 	}
 	c.noteStart(j.ID, s, p)
+	c.throttles.add(j)
 	c.started(Start{Job: j.ID, Task: task, Alloc: a, Limit: limit})
 	return Why{}, true
 }

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/gres"
@@ -11,7 +12,7 @@ import (
 // pool is what a reservation keeps of licences, and of cores and devices where it has no
 // whole nodes, for its jobs. Lines have all of it taken out, so that nobody else gets it. Its jobs take
 // from the pool when they start. Jobs in a reservation of cores have no planned starts:
-// nobody else can take what it keeps for them.
+// nobody else can take what it keeps for them. With FLEX they are planned on what lies outside of it.
 type pool struct {
 	parts    map[int]*part // by node; nil: it has whole nodes
 	licenses []job.License
@@ -129,11 +130,7 @@ func (f *finder) poolOf(t *trial) *pool {
 func (f *finder) keepPart(at int, r *partition.Reservation, all partition.Room) (left partition.Room) {
 	left, end := all, endless(r.End)
 	left.Devices = slices.Clone(all.Devices)
-	for i := range f.view.Nodes[at].Holds {
-		h := &f.view.Nodes[at].Holds[i]
-		if h.Of == nil || h.Of.Alloc == nil || h.Of.Alloc.Reservation != r.Name {
-			continue
-		}
+	for _, h := range f.view.Nodes[at].holdsIn(r) {
 		has := partition.Room{Cores: min(left.Cores, h.Room.Cores), Devices: make([]int64, len(left.Devices))}
 		left.Cores -= has.Cores
 		for k := range has.Devices {
@@ -147,6 +144,18 @@ func (f *finder) keepPart(at int, r *partition.Reservation, all partition.Room) 
 	f.keepOn(at, r, max(r.Start, f.now), end, &left)
 	ahead(r, func(from, to job.Time) { f.keepOn(at, r, from, to, &all) })
 	return left
+}
+
+// holdsIn lists what jobs of a reservation hold of a node, the longest first: where they have more than its pool,
+// what ends first is what they have from outside.
+func (n *Node) holdsIn(r *partition.Reservation) (list []*Hold) {
+	for i := range n.Holds {
+		if h := &n.Holds[i]; h.Of != nil && h.Of.Alloc != nil && h.Of.Alloc.Reservation == r.Name {
+			list = append(list, h)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *Hold) int { return cmp.Compare(endless(b.Until), endless(a.Until)) })
+	return list
 }
 
 // keepOn takes room out of a node's line for a reservation, except while the node is under maintenance: the

@@ -228,7 +228,7 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 		before = planned.start
 	}
 	chosen, s, ok := pr.makeRoom(w.trial, pr.preemptableFor(w.job, w.trial, false), before)
-	if !ok {
+	if !ok || pr.view.late(w.job, w.trial.partAt, s.start) {
 		return spot{}, false
 	}
 	if !pr.withinLimits(w.job, w.trial, &s) {
@@ -298,6 +298,9 @@ func (pr *preemptor) preemptFor(w waiter, planned *spot) (spot, bool) {
 
 // replan keeps the room that a search finds for a job, in place of where it was planned.
 func (pr *preemptor) replan(w waiter, planned *spot, search func(waiter, *spot) (spot, bool)) (spot, bool) {
+	if w.pin != nil && pr.followsVictims(planned) {
+		return spot{}, false
+	}
 	if planned != nil {
 		pr.take(planned, 1)
 	}

@@ -25,7 +25,7 @@ func (pr *preemptor) roomForAll(w *Waiting, trials []*trial, planned []spot) []s
 		pr.take(&planned[i], 1)
 	}
 	chosen, ready := pr.inTurn(w, trials, before)
-	if len(chosen) > 0 && ready < before {
+	if len(chosen) > 0 && ready < before && !pr.view.late(w.Job, trials[0].partAt, ready) {
 		all := spot{start: ready, end: endOf(ready, longest(trials))}
 		pr.yield(chosen, &all, 1)
 		if spots, _ := pr.allAt(offGrid(trials), ready); spots != nil {

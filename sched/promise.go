@@ -46,6 +46,8 @@ type promises struct {
 	of       map[job.ID]int // places in list
 	list     []promised     // one for each promise of the view
 	taken    []taking
+	unpinned []entry            // the rest of the queue, see pinTier
+	left     int                // promises whose job was not found yet
 	looked   []bool             // by place in view.Waiting
 	pinned   []bool             // the same: it has or had a pin
 	bettered int                // promises for which an earlier start was to be looked for
@@ -164,9 +166,18 @@ func (c *cycle) pinAll(order []entry) {
 	k.begin(c.view)
 	c.promises, c.kept = k, &c.picture
 	c.kept.begin(c.finder)
-	left := len(k.list) // most often the first in order have them
+	k.unpinned, k.left = order, len(k.list)
+	c.pinTier()
+}
+
+// pinTier pins the promises up to the next lower QOS tier. Those of that tier are pinned only when its first job is
+// looked at (pinOf), so that they keep no job of a higher one from starting sooner.
+func (c *cycle) pinTier() {
+	k := c.promises
+	order := k.unpinned[:c.view.qosTierEnd(k.unpinned)]
+	k.unpinned = k.unpinned[len(order):]
 	for _, e := range order {
-		if left == 0 {
+		if k.left == 0 { // most often the first in order have them
 			break
 		}
 		w, part := &c.view.Waiting[e.at], e.part()
@@ -174,11 +185,11 @@ func (c *cycle) pinAll(order []entry) {
 		if p != nil || len(w.Parts) > 0 {
 			c.promising = append(c.promising, int(e.at))
 		}
-		if p == nil || p.pin != nil || part < 0 || c.view.Partitions[part].Name != p.Partition {
+		if p == nil || p.pin != nil || p.started || part < 0 || c.view.Partitions[part].Name != p.Partition {
 			continue
 		}
 		if p.cause == "" {
-			left -= k.among(w)
+			k.left -= k.among(w)
 		}
 		if !c.foresees(w.Job, w.payer(), p.Partition) {
 			p.cause = "no room is kept for jobs of its QOS, or of its priority"
@@ -211,10 +222,15 @@ func (k *promises) among(w *Waiting) int {
 	return n
 }
 
+// isSpent tells whether a promise of an array is for a task that no longer waits.
+func (p *Promise) isSpent(j *job.Job) bool {
+	return j.IsArrayRest() && !j.Array.Waiting.Has(int(p.Task))
+}
+
 // spentPin is the pin of an array whose promised task has started since: it takes no
 // room, and keeps the next task from moving promises behind. Nil if the task waits.
 func (c *cycle) spentPin(w *Waiting, p *Promise, part int) *pin {
-	if !w.Job.IsArrayRest() || w.Job.Array.Waiting.Has(int(p.Task)) {
+	if !p.isSpent(w.Job) {
 		return nil
 	}
 	resv, whys := c.reservation(w.Job, w.Class)
@@ -283,7 +299,7 @@ func (c *cycle) pinTrial(x Part, p *Promise, part int) (*trial, string) {
 }
 
 // pinSpot is the room of a promise, which both pictures must have. When it is
-// called the free picture has only what runs.
+// called the free picture has only what runs, and what higher QOS tiers have taken.
 func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 	limit := p.limitFrom(start, t.from.shortest, t.limit)
 	s := spot{start: start, limit: limit, end: endOf(start, limit), licenses: p.Licenses}
@@ -309,6 +325,8 @@ func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 	switch {
 	case free:
 		return s, ""
+	case len(c.promises.taken) > 0 && !c.free(t, &s):
+		return s, c.blame(t, start)
 	case !c.free(t, &s):
 		return s, c.outsider(t, start)
 	}
@@ -374,4 +392,9 @@ func (c *cycle) unpin(p *pin) {
 		c.kept.hold(c.finder, &p.spots[i], 1)
 	}
 	p.spots = nil
+}
+
+// hasLostItsRoom tells whether jobs ahead have taken what a task was promised in the partition of a trial.
+func (c *cycle) hasLostItsRoom(task uint32, t *trial, p *pin) bool {
+	return p != nil && p.task == task && p.trials[0].part == t.part && !c.free(p.trials[0], &p.kept[0])
 }

@@ -37,7 +37,14 @@ type keep struct {
 // startOnly is Plan for a quick budget.
 func (c *cycle) startOnly(order []entry) {
 	k := newQuickPlan(c, order)
+	tierEnd := 0
 	for i := range order {
+		if i == tierEnd {
+			if k.planned > 0 {
+				return // a job of a higher QOS tier waits, and may need what is promised to this one
+			}
+			tierEnd += c.view.qosTierEnd(order[i:])
+		}
 		if k.left <= 0 {
 			return
 		}
@@ -172,7 +179,7 @@ func (k *quickPlan) tryNow(e *entry) bool {
 			return false // jobs of a lower priority must not use it
 		}
 	}
-	if own != nil && own.part >= 0 && !(w.Job.IsArrayRest() && !w.Job.Array.Waiting.Has(int(own.Task))) {
+	if own != nil && own.part >= 0 && !own.isSpent(w.Job) {
 		k.notePlanned()
 		return true
 	}
@@ -242,7 +249,7 @@ func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) 
 		return false, false
 	}
 	k.spotOf(own)
-	if len(own.spot.placed) != len(own.Nodes) || t.resv.Binds() && own.Start > k.now || !k.coresNow(own) {
+	if len(own.spot.placed) != len(own.Nodes) || t.resv.Binds() && own.Start > k.now || !k.coresNow(t, own) {
 		return false, false
 	}
 	out := own.out
@@ -268,15 +275,15 @@ func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) 
 	return false, held
 }
 
-// coresNow tells whether the promised nodes have the cores now that they are to give.
-func (k *quickPlan) coresNow(x *keep) bool {
+// coresNow tells whether the promised nodes are still those of the trial, and have the cores now that they are to give.
+func (k *quickPlan) coresNow(t *trial, x *keep) bool {
 	for i := range x.spot.placed {
 		p := &x.spot.placed[i]
 		free := int(k.lines[p.At].free[0])
 		if x.out && x.spot.start <= k.now {
 			free += p.Cores
 		}
-		if free < p.Cores || !k.view.Nodes[p.At].Host.Node.Available() {
+		if free < p.Cores || !t.mayUse(p.At) || !k.view.Nodes[p.At].Host.Node.Available() {
 			return false
 		}
 	}

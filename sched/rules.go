@@ -206,21 +206,6 @@ func byDeadline(j *job.Job, now job.Time, limit job.Minutes) job.Minutes {
 	return job.Minutes(min(job.Time(limit), max(1, (deadline-now)/60000)))
 }
 
-// tasks is how many tasks of a record may start now, and what the others wait
-// for.
-func (c *cycle) tasks(w *Waiting) (int, []Why) {
-	j := w.Job
-	if j.Array.Limit == 0 {
-		return 1 << 30, nil
-	}
-	left := int(j.Array.Limit) - int(w.Active)
-	if !j.IsArrayRest() { // a requeued task
-		left = min(left, 1)
-	}
-	why := Why{job.ReasonJobArrayTaskLimit, fmt.Sprintf("%d tasks run, %d may at once", max(int(w.Active), int(j.Array.Limit)), j.Array.Limit)}
-	return max(0, left), []Why{why}
-}
-
 // reservation finds the reservation that a job asks for: the first of its list
 // that is active, else the next to come.
 func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Why) {

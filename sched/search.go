@@ -100,7 +100,7 @@ func (f *finder) licensesAt(t *trial, from, to job.Time) ([]job.License, bool) {
 // It is false when there is none within the steps allowed.
 func (f *finder) soonest(t *trial) (spot, bool) {
 	least := t.least
-	if len(t.nodes) < least || len(t.absent) > 0 || f.poolOf(t).hasParts() || f.never(t) != nil {
+	if len(t.nodes) < least || len(t.absent) > 0 || f.poolOf(t).hasParts() && t.resv.Binds() || f.never(t) != nil {
 		return spot{}, false
 	}
 	if t.rows != nil {

@@ -87,6 +87,9 @@ func (t *trial) length() job.Time {
 	return job.Time(t.limit) * 60000
 }
 
+// mayUse tells whether a node, by its place in the view, is one of the trial's.
+func (t *trial) mayUse(node int) bool { return t.bits[node/64]&(1<<(node%64)) != 0 }
+
 // trialOf finds or makes the trial of a class in a partition and reservation, for
 // jobs that still wait for the switches which they want, or for those that do not.
 func (f *finder) trialOf(cl *Class, part int, resv *partition.Reservation) *trial {
@@ -248,7 +251,7 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 	} else if f.sharded && len(t.need.Gres.Node)+len(t.need.Gres.Task)+len(t.need.Gres.Job) > 0 {
 		f.onWholeGPUs(node, from, to, &x.Free)
 	}
-	if p := f.poolOf(t); p.hasParts() {
+	if p := f.poolOf(t); p.hasParts() && (from <= f.now || !p.flex) {
 		p.lend(node, &x.Free)
 	}
 	if f.joining {

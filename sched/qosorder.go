@@ -1,0 +1,127 @@
+package sched
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/accounting"
+	"muster/partition"
+)
+
+// qosTiered tells whether the priority of a job's QOS goes before its own.
+func (v *View) qosTiered() bool { return v.Policy != nil && v.Policy.Priority.QOSTier }
+
+// preemptsByQOS tells whether the lists of the QOS say who makes room.
+func (v *View) preemptsByQOS() bool {
+	return v.Policy != nil && v.Policy.Preempt.Type == partition.PreemptByQOS
+}
+
+// qosRank is the priority of the QOS of a waiting record, by its place.
+func (v *View) qosRank(at int32) uint64 {
+	if q := v.qosOf(v.Waiting[at].Job); q != nil {
+		return uint64(q.Priority)
+	}
+	return 0
+}
+
+// byQOS changes the order of the queue by what the QOS say: who may preempt whom, and with qos_tier their
+// priority within each tier. The order of equals stays.
+func (c *cycle) byQOS(list []entry) []entry {
+	v := c.view
+	if v.preemptsByQOS() {
+		c.preemptorsFirst(list)
+	}
+	if !v.qosTiered() {
+		return list
+	}
+	ranks := make([]uint64, len(v.Waiting))
+	for i := range v.Waiting {
+		ranks[i] = v.qosRank(int32(i))
+	}
+	slices.SortStableFunc(list, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(v.tier(b.part()), v.tier(a.part())), cmp.Compare(ranks[b.at], ranks[a.at]))
+	})
+	return list
+}
+
+// qosTierEnd is how many entries come before the first of a lower QOS tier; all of them without qos_tier.
+func (v *View) qosTierEnd(list []entry) int {
+	if !v.qosTiered() || len(list) == 0 {
+		return len(list)
+	}
+	rank := v.qosRank(list[0].at)
+	for i := range list {
+		next := v.qosRank(list[i].at)
+		if next < rank {
+			return i
+		}
+		rank = next
+	}
+	return len(list)
+}
+
+// qosQueue are the entries of one QOS.
+type qosQueue struct {
+	qos     *accounting.QOS // may be nil
+	places  []int32         // in the queue, ascending
+	reached bool            // those that may preempt it were moved ahead
+}
+
+// preemptorsFirst moves jobs ahead of the first waiting one that they may preempt, as Slurm's order does. Else
+// that one would take the room that was made for them, and be the next victim.
+func (c *cycle) preemptorsFirst(list []entry) {
+	queues, of := c.qosQueues(list)
+	if len(queues) < 2 {
+		return
+	}
+	sorted, done := make([]entry, 0, len(list)), make([]bool, len(list))
+	var add func(place int32)
+	add = func(place int32) {
+		if q := &queues[of[place]]; !q.reached && clearFrom(c.view.Waiting[list[place].at].Job) <= c.now {
+			q.reached = true
+			for _, ahead := range c.view.preemptorsOf(q.qos, queues) {
+				add(ahead)
+			}
+		}
+		if !done[place] {
+			sorted, done[place] = append(sorted, list[place]), true
+		}
+	}
+	for i := range list {
+		add(int32(i))
+	}
+	copy(list, sorted)
+}
+
+// qosQueues groups entries by QOS, and tells the group of each.
+func (c *cycle) qosQueues(list []entry) (queues []qosQueue, of []int32) {
+	of = make([]int32, len(list))
+	byPayer := map[uint32]int{} // spares a look at each record
+	for i := range list {
+		e := &list[i]
+		k, known := byPayer[e.payer]
+		if !known || e.payer == 0 {
+			q := c.view.qosOf(c.view.Waiting[e.at].Job)
+			if k = slices.IndexFunc(queues, func(x qosQueue) bool { return x.qos == q }); k < 0 {
+				k, queues = len(queues), append(queues, qosQueue{qos: q})
+			}
+			byPayer[e.payer] = k
+		}
+		of[i], queues[k].places = int32(k), append(queues[k].places, int32(i))
+	}
+	return queues, of
+}
+
+// preemptorsOf lists in order the places of the entries that may preempt jobs of a QOS whatever their priority.
+func (v *View) preemptorsOf(victim *accounting.QOS, queues []qosQueue) (places []int32) {
+	for _, q := range queues {
+		if victim == nil || q.qos == nil {
+			continue
+		}
+		if may, byPriority := q.qos.MakesRoom(victim.Name, &v.Policy.Preempt); may && !byPriority {
+			places = append(places, q.places...)
+		}
+	}
+	slices.Sort(places)
+	return places
+}

@@ -1,0 +1,44 @@
+package sched
+
+import (
+	"fmt"
+
+	"muster/job"
+)
+
+// throttles counts the tasks that a plan starts or keeps room for, of arrays with a throttle (--array=1-9%2). An
+// array has several waiting records once tasks were requeued, and these share it.
+type throttles struct {
+	ofArray, ofRecord map[job.ID]int
+}
+
+// add counts a task that starts, or for which room is kept.
+func (x *throttles) add(j *job.Job) {
+	if j.Array.Limit > 0 && (j.IsArrayRest() || x.ofRecord[j.ID] == 0) { // it may be planned in several partitions
+		put(&x.ofArray, j.Array.JobID, x.ofArray[j.Array.JobID]+1)
+		put(&x.ofRecord, j.ID, x.ofRecord[j.ID]+1)
+	}
+}
+
+// others counts the tasks of the other records of a job's array.
+func (x *throttles) others(j *job.Job) int { return x.ofArray[j.Array.JobID] - x.ofRecord[j.ID] }
+
+// tasks is how many tasks of a record may start now, and what the others wait
+// for.
+func (c *cycle) tasks(w *Waiting) (int, []Why) {
+	j := w.Job
+	if j.Array.Limit == 0 {
+		return 1 << 30, nil
+	}
+	ahead := c.throttles.others(j)
+	left := int(j.Array.Limit) - int(w.Active) - ahead
+	if !j.IsArrayRest() { // a requeued task
+		left = min(left, 1)
+	}
+	verb := "run"
+	if ahead > 0 {
+		verb = "run or are ahead of it"
+	}
+	why := Why{job.ReasonJobArrayTaskLimit, fmt.Sprintf("%d tasks %s, %d may at once", max(w.Active, j.Array.Limit), verb, j.Array.Limit)}
+	return max(0, left), []Why{why}
+}

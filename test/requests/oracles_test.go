@@ -1,0 +1,256 @@
+package requests
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+
+	"muster/job"
+	"muster/sched"
+)
+
+// What a search checks of each plan. None of it uses the planner's own counting.
+
+// booking is what a job has of a node for some time.
+type booking struct {
+	job        *job.Job
+	from, to   job.Time
+	cpus, gpus int
+}
+
+// bookings are listed by node.
+type bookings map[job.NodeID][]booking
+
+func (b bookings) add(j *job.Job, a *job.Allocation, from, to job.Time) {
+	for _, n := range a.Nodes {
+		x := booking{job: j, from: from, to: to, cpus: int(n.CPUs)}
+		for _, d := range n.Devices {
+			x.gpus += int(d.Count) // a shard counts as a GPU, which only hides room
+		}
+		b[n.Node] = append(b[n.Node], x)
+	}
+}
+
+// booked is what runs, starts and is promised after a plan.
+func (s *search) booked(p *sched.Plan) bookings {
+	b := bookings{}
+	for j := range s.Root().Holding() {
+		if j.State == job.Suspended {
+			b.add(j, j.Alloc, s.Time, 2*s.Time)
+		} else {
+			b.add(j, j.Alloc, s.Time, j.Times.LimitEnd)
+		}
+	}
+	for _, x := range p.Starts {
+		b.add(s.Root().Job(x.Job), &x.Alloc, s.Time, s.Time+job.Time(x.Limit)*60_000)
+	}
+	promises := p.Promises
+	if p.Quick {
+		promises = slices.DeleteFunc(slices.Clone(s.feed.Update(s.Root()).Promises), func(x sched.Promise) bool { return starts(p, x.Job) })
+	}
+	for _, x := range promises {
+		j := s.Root().Job(x.Job)
+		for _, n := range x.Nodes {
+			y := booking{job: j, from: x.Start, to: x.Start + job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000, cpus: n.Cores}
+			for _, count := range n.Devices {
+				y.gpus += int(count)
+			}
+			b[n.Node] = append(b[n.Node], y)
+		}
+	}
+	return b
+}
+
+// fitsNow tells whether a job has room from now on beside the bookings that count.
+func (s *search) fitsNow(j *job.Job, b bookings, counts func(*job.Job) bool) bool {
+	r, found := j.Request, 0
+	end := s.Time + job.Time(r.Timing.Limit)*60_000
+	for node := job.NodeID(1); int(node) <= s.nodes; node++ {
+		full := slices.ContainsFunc(b[node], func(at booking) bool {
+			if at.from >= end {
+				return false
+			}
+			cpus, gpus := int(r.Size.CPUsPerTask), int(r.Gres.PerNode.Count("gpu")+r.Gres.PerNode.Count("shard"))
+			for _, x := range b[node] {
+				if x.from <= at.from && at.from < x.to && x.job != j && counts(x.job) {
+					cpus, gpus = cpus+x.cpus, gpus+x.gpus
+				}
+			}
+			return cpus > 8 || gpus > 4
+		})
+		if !full && s.mayUse(j, node, end) {
+			found++
+		}
+	}
+	return found >= int(r.Size.MinNodes)
+}
+
+// mayUse tells whether reservations surely let a job have a node from now until some time.
+func (s *search) mayUse(j *job.Job, node job.NodeID, end job.Time) bool {
+	for r := range s.Root().Reservations() {
+		has := slices.Contains(r.Nodes, node)
+		if r.Name == j.Request.Reservation {
+			if len(r.Cores) > 0 && has || r.End < end || r.Binds() && (!has || r.Start > s.Time) {
+				return false
+			}
+		} else if has && r.Start < end && s.Time < r.End {
+			return false
+		}
+	}
+	return true
+}
+
+// ready tells whether a job waits for nothing but what bookings count.
+func (s *search) ready(j *job.Job, p *sched.Plan) bool {
+	return j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time && j.Request.Gres.Flags == "" && j.Array.JobID == 0 &&
+		j.Account != "phys" && j.Request.Licenses == "" && !starts(p, j.ID) && !slices.Contains(p.Expired, j.ID)
+}
+
+func starts(p *sched.Plan, id job.ID) bool {
+	return slices.ContainsFunc(p.Starts, func(x sched.Start) bool { return x.Job == id })
+}
+
+func (s *search) judge(p *sched.Plan) {
+	if s.trace {
+		s.tracePlan(p)
+	}
+	if s.Time%240_000 == 0 {
+		if fresh := s.feed.Update(s.Root()).Plan(s.Time, s.budget); !reflect.DeepEqual(fresh.Starts, p.Starts) || !reflect.DeepEqual(fresh.Promises, p.Promises) {
+			s.t.Fatalf("memory: at %ds the plan is another without it", s.seconds(s.Time))
+		}
+	}
+	queue, b := s.queue(), s.booked(p)
+	s.judgeStarts(p)
+	s.judgeTiers(p, queue, b)
+	if !p.Quick {
+		s.judgePromises(p, queue)
+		s.judgeHead(p, queue)
+		s.judgeIdleRoom(p, queue, b)
+		s.judgeVictims(p, queue)
+	}
+}
+
+func (s *search) judgeStarts(p *sched.Plan) {
+	tasks := map[job.ID]uint32{}
+	for _, x := range p.Starts {
+		j := s.Root().Job(x.Job)
+		if t := j.Request.Timing; t.Begin > s.Time || t.Deadline != 0 && s.Time+job.Time(x.Limit)*60_000 > t.Deadline {
+			s.fail("untimely", j, "starts for %d minutes", x.Limit)
+		}
+		if tasks[j.Array.JobID]++; j.Array.Limit > 0 && tasks[j.Array.JobID]+uint32(s.Root().ArrayUse(j.Array.JobID).Active) > j.Array.Limit {
+			s.fail("throttle", j, "too many tasks run")
+		}
+		for id := range s.owed { // one who may preempt it, too, may take its room
+			if id == j.ID || rank(j) > rank(s.Root().Job(id)) {
+				delete(s.owed, id)
+			}
+		}
+	}
+}
+
+// judgeTiers checks that no job waits which would have room but for waiting jobs of a lower QOS.
+func (s *search) judgeTiers(p *sched.Plan, queue []*job.Job, b bookings) {
+	for _, j := range queue {
+		if s.tiered() && rank(j) > 0 && s.ready(j, p) &&
+			s.fitsNow(j, b, func(x *job.Job) bool { return x.State != job.Pending || rank(x) >= rank(j) }) &&
+			!s.fitsNow(j, b, func(x *job.Job) bool { return x.State != job.Pending || rank(x) >= rank(j) || starts(p, x.ID) }) {
+			s.fail("tier", j, "a lower QOS has its room")
+		}
+	}
+}
+
+// judgePromises checks that a promise can be used, and moves later only for a job ahead that had none or outranks it.
+func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
+	promised := map[job.ID]bool{}
+	for _, x := range p.Promises {
+		j := s.Root().Job(x.Job)
+		if promised[x.Job] = true; x.Start <= s.Time {
+			s.fail("due", j, "it does not start")
+		}
+	}
+	if len(p.Delays) == 0 || s.balanced() || s.replaced == s.Time || s.preempts() {
+		return
+	}
+	for _, j := range queue {
+		if s.Root().PromiseOf(j.ID) == nil && (promised[j.ID] || starts(p, j.ID) || j.Request.Reservation != "") || rank(j) < rank(queue[0]) {
+			return
+		}
+		for _, d := range p.Delays {
+			if d.Job == j.ID && s.canEverRun(j) && !slices.Contains(p.Expired, j.ID) {
+				if j.Request.Gres.Flags != "" || j.Account == "phys" {
+					return // known gaps
+				}
+				s.fail("delay", j, "from %ds to %ds: %s", s.seconds(d.From), s.seconds(d.To), d.Cause)
+			}
+		}
+	}
+}
+
+// judgeIdleRoom checks that no job waits through three plans beside room that nobody is promised.
+func (s *search) judgeIdleRoom(p *sched.Plan, queue []*job.Job, b bookings) {
+	for _, j := range queue {
+		if j.IsArrayRest() {
+			return // its further tasks keep room without a promise
+		}
+		if !s.ready(j, p) || !s.fitsNow(j, b, func(*job.Job) bool { return true }) {
+			delete(s.idle, j.ID)
+		} else if s.idle[j.ID]++; s.idle[j.ID] == 3 {
+			s.fail("idle", j, "it has room")
+		}
+	}
+}
+
+// judgeVictims checks that victims may be preempted, and that the job for which they are starts when they are gone.
+func (s *search) judgeVictims(p *sched.Plan, queue []*job.Job) {
+	for _, j := range queue {
+		if rank(j) > 1 && (s.Root().PromiseOf(j.ID) == nil || slices.ContainsFunc(p.Preempt, func(x sched.Preemption) bool { return x.For == j.ID })) {
+			for id := range s.owed {
+				if rank(j) > rank(s.Root().Job(id)) {
+					delete(s.owed, id)
+				}
+			}
+		}
+	}
+	for id, by := range s.owed {
+		if s.Time >= by {
+			s.fail("in vain", s.Root().Job(id), "it has preempted, and does not start")
+		}
+	}
+	for _, x := range p.Preempt {
+		if s.owed[x.For] != 0 {
+			s.fail("again", s.Root().Job(x.For), "it preempts a second time")
+		}
+	}
+	for _, x := range p.Preempt {
+		victim, j := s.Root().Job(x.Victim), s.Root().Job(x.For)
+		if rank(victim) >= rank(j) || s.Time < victim.Times.Start+s.exempt() {
+			s.fail("victim", j, "may not preempt job %d", x.Victim)
+		}
+		s.gone[x.Victim] = s.Time + job.Time(x.Grace+1)*1000
+		s.owed[x.For] = max(s.owed[x.For], s.gone[x.Victim]+2000)
+	}
+}
+
+// judgeHead checks that the first of the queue starts by its promise, or when all have ended that ran when it
+// became the first.
+func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
+	if len(queue) == 0 || s.balanced() || len(s.scenario.reserve) > 0 {
+		return
+	}
+	switch j := queue[0]; {
+	case starts(p, j.ID) || !s.canEverRun(j) || j.Times.Eligible == 0 || j.Request.Timing.Begin > s.Time || j.Array.JobID != 0 || s.preempts() && rank(j) < 2:
+		s.head = 0
+	case s.head != j.ID:
+		s.head, s.headBy = j.ID, s.Time
+		if old := s.Root().PromiseOf(j.ID); old != nil {
+			s.headBy = old.Start
+		}
+		for x := range s.Root().Holding() {
+			if s.headBy = max(s.headBy, x.Times.LimitEnd); x.State == job.Suspended {
+				s.head = 0
+			}
+		}
+	case s.Time > s.headBy+60_000: // the grid plans for full minutes
+		s.fail("passed", j, "it was to start by %ds", s.seconds(s.headBy))
+	}
+}

@@ -1,0 +1,60 @@
+package requests
+
+func scenarios() map[string]scenario {
+	const (
+		preempt  = "preempt = \"qos\"\n"
+		balanced = "order = \"balanced\"\n"
+		weighted = "[priority]\nqos = 1000\n"
+		aging    = "[priority]\nage = 1000\nmax_age = \"10m\"\njob_size = 1000\n"
+		tiered   = aging + "qos_tier = true\n"
+		half     = "Nodes=n[1-HALF] Duration=40 "
+	)
+	qos := func(normal, high string) []string {
+		return []string{"modify qos normal set priority=1 " + normal, "add qos high priority=10 preempt=normal " + high, "add qos top priority=20 preempt=normal,high"}
+	}
+	ranked, plain := []string{"", "qos=high", "qos=top"}, qos("", "")
+	inside := []string{"", "reservation=r0 nodes=1"}
+	shards := []string{"gres=shard:1", "gres=shard:2 cpus-per-task=1", "gres=shard:3 cpus-per-task=1"}
+	bound := []string{"gres=gpu:1 cpus-per-task=3" + enforce, "gres=gpu:2" + enforce}
+	return map[string]scenario{
+		"plain":            {},
+		"balanced":         {conf: balanced},
+		"aging":            {conf: aging},
+		"tier":             {conf: tiered, manage: plain, options: ranked},
+		"tier-balanced":    {conf: balanced + "[priority]\nqos_tier = true", manage: plain, options: ranked},
+		"preempt":          {conf: preempt + weighted, manage: plain, options: ranked},
+		"preempt-tier":     {conf: preempt + tiered, manage: plain, options: ranked},
+		"preempt-fifo":     {conf: preempt, manage: plain, options: ranked},
+		"preempt-balanced": {conf: preempt + balanced + weighted, manage: plain, options: ranked},
+		"preempt-default":  {conf: preempt + balanced, manage: plain, options: ranked},
+		"grace":            {conf: preempt + weighted, manage: qos("gracetime=45", "gracetime=15"), options: ranked},
+		"exempt":           {conf: preempt + "preempt_exempt_time = \"2m\"\n" + weighted, manage: plain, options: ranked},
+		"suspend":          {conf: preempt + "preempt_mode = \"SUSPEND\"\n" + weighted, manage: plain, options: ranked},
+		"modes":            {conf: preempt + weighted, manage: qos("preemptmode=suspend", "preemptmode=cancel"), options: ranked},
+		"preempt-deadline": {conf: preempt + weighted, manage: qos("gracetime=200", ""), options: []string{"", "qos=high time=9 deadline=SOON"}},
+		"preempt-throttle": {conf: preempt + weighted, manage: plain, options: []string{"qos=high", "array=1-5%2"}},
+		"preempt-shards":   {conf: preempt + weighted, gres: `, "shard:16"`, manage: plain, options: append(shards, "qos=high", "qos=high gres=shard:3")},
+		"preempt-sockets":  {conf: preempt + weighted, manage: plain, options: []string{"", "qos=high " + bound[0]}},
+		"preempt-shared":   {conf: preempt + weighted, partition: `oversubscribe = "FORCE:2"`, manage: plain, options: ranked},
+		"deadline":         {options: []string{"deadline=SOON", "deadline=SOON time=60 time-min=2"}},
+		"begin":            {options: []string{"begin=SOON", "dependency=afterany:EARLIER", "dependency=after:EARLIER"}},
+		"throttle":         {options: []string{"array=1-5%2", "array=1-3", "array=1-3%1"}},
+		"force":            {partition: `oversubscribe = "FORCE:2"`},
+		"oversubscribe":    {partition: `oversubscribe = "YES:2"`, options: []string{"oversubscribe"}},
+		"reserved":         {reserve: []string{half}, options: inside},
+		"flex":             {reserve: []string{half + "Flags=FLEX"}, options: []string{"", "reservation=r0"}},
+		"magnetic":         {reserve: []string{half + "Flags=MAGNETIC"}, options: inside},
+		"overlap":          {reserve: []string{half, "Nodes=n[1-THIRD] Duration=15 Flags=OVERLAP"}, options: append(inside, "reservation=r1 nodes=1")},
+		"replace":          {reserve: []string{"NodeCnt=THIRD Duration=40 Flags=REPLACE"}, options: inside},
+		"cores":            {reserve: []string{half + "CoreCnt=CORES"}, options: []string{"", "reservation=r0 nodes=1 cpus-per-task=2"}},
+		"cores-flex":       {reserve: []string{half + "CoreCnt=CORES Flags=FLEX"}, options: inside},
+		"cores-magnetic":   {reserve: []string{half + "CoreCnt=CORES Flags=MAGNETIC"}},
+		"shards":           {gres: `, "shard:16"`, options: shards},
+		"sockets":          {options: bound},
+		"limit-cpus":       {limit: "account phys set grptres=cpu=16", options: []string{"account=bio", "nodes=2"}},
+		"limit-aging":      {conf: aging, limit: "account phys set grpjobs=3", options: []string{"account=bio", ""}},
+		"limit-preempt":    {conf: preempt + weighted, limit: "account phys set grpjobs=3", manage: plain, options: append(ranked, "account=bio")},
+		"licenses":         {conf: preempt + weighted, manage: plain, options: []string{"licenses=foo:2", "qos=high", "qos=high licenses=foo:3"}},
+		"limit":            {limit: "account phys set grpjobs=2", options: []string{"account=bio"}},
+	}
+}
