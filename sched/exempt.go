@@ -57,6 +57,7 @@ func (pr *preemptor) foresee(w waiter, planned *spot) (spot, bool) {
 		return pr.onFewer(w, &best, planned, pr.foresee)
 	}
 	pr.yield(chosen, &best, 1)
+	pr.surplus.open(chosen, &best)
 	pr.notePreempted(slices.DeleteFunc(all, func(v *victim) bool {
 		return !slices.ContainsFunc(chosen, func(c *victim) bool { return c.job == v.job })
 	}))

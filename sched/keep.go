@@ -123,6 +123,9 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		c.promises.find(w.job.ID).cause = c.blame(own, w.pin.start)
 		return c.ifSteps(w.trial)
 	}
+	if c.guarded(own, &s) {
+		s = c.guardedAnew(own, s)
+	}
 	if c.spent() || !c.betters(w.job.ID) && !w.urgent || c.followsVictims(&s) {
 		return s, true
 	}

@@ -18,6 +18,7 @@ type entry struct {
 	clear    bool     // nothing of its own holds it, as far as is known
 	array    bool     // it is of an array
 	outranks bool     // in the balanced order: a job of a lower tier or priority waits
+	lower    bool     // it is the first of a lower QOS tier, or of those whom jobs ahead may preempt
 	payer    uint32   // see Brief
 	limits.Glance
 	id job.ID

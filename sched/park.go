@@ -70,6 +70,7 @@ func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) 
 		return why, false
 	}
 	pr.notePreempted(chosen)
+	pr.surplus.open(chosen, &s)
 	return why, true
 }
 
@@ -85,7 +86,11 @@ func (pr *preemptor) yield(chosen []*victim, s *spot, sign int) {
 		for i := range v.holds {
 			h := &v.holds[i]
 			r := partition.Room{Cores: h.cores.Len()}
-			pr.changeLine(h.node, s.end, plus(s.end, h.until-v.ends), &r, -sign)
+			until := plus(s.end, h.until-v.ends)
+			if times := &v.job.Times; v.parked { // h.until has its wait for others in it
+				until = max(h.until, second(s.end+max(1, times.LimitEnd-times.Suspend)))
+			}
+			pr.changeLine(h.node, s.end, until, &r, -sign)
 		}
 	}
 }
@@ -207,11 +212,13 @@ func (pr *preemptor) resume() {
 		note(&pr.plan.Starts[i].Alloc)
 	}
 	for _, h := range parked {
-		if h.Of.State != job.Suspended || h.Of.Cancel != nil || h.Of.Alloc.Halted || pr.preempted[cmp.Or(h.Of.Het.Leader, h.Job)] || pr.inTheWay(h.Of, starts) {
+		if h.Of.State != job.Suspended || h.Of.Cancel != nil || h.Of.Alloc.Halted {
 			continue
 		}
-		pr.plan.Resume = append(pr.plan.Resume, h.Job)
-		note(h.Of.Alloc)
+		if !pr.preempted[cmp.Or(h.Of.Het.Leader, h.Job)] && !pr.inTheWay(h.Of, starts) {
+			pr.plan.Resume = append(pr.plan.Resume, h.Job)
+		}
+		note(h.Of.Alloc) // also if it has to wait: else it would wait for a lower one, too
 	}
 }
 

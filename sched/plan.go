@@ -65,6 +65,9 @@ func (c *cycle) look(e *entry) {
 		return
 	}
 	c.balancing.looking = e
+	if len(c.preemptor.surplus.list) > 0 {
+		c.preemptor.closeSurplus(e)
+	}
 	if p == nil && c.answer(w, e) || p != nil && c.simplyKept(w, e, p) {
 		return
 	}

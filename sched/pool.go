@@ -138,7 +138,7 @@ func (f *finder) keepPart(at int, r *partition.Reservation, all partition.Room) 
 			left.Devices[k] -= has.Devices[k]
 		}
 		if until := holdEnd(h.Until, f.now); until < end { // then it is the reservation's again
-			f.keepOn(at, r, until, end, &has)
+			f.keepOn(at, r, max(until, r.Start), end, &has)
 		}
 	}
 	f.keepOn(at, r, max(r.Start, f.now), end, &left)
@@ -235,7 +235,7 @@ func (f *finder) keepLicenses(r *partition.Reservation) []job.License {
 		has := common(left, h.Licenses)
 		left = less(left, has, 1)
 		if until := holdEnd(h.Until, f.now); until < end {
-			keep(until, end, has)
+			keep(max(until, r.Start), end, has)
 		}
 	}
 	keep(max(r.Start, f.now), end, left)

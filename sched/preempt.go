@@ -64,7 +64,8 @@ type preemptor struct {
 	foreseen              int             // see mostForeseen
 	further               []spot          // planned for the tasks behind the first, of the array that is looked at
 	upcoming              []upcoming      // planned starts so far, where there are limits
-	lastGone              job.Time        // when all victims of this plan have ended
+	surplus               surplus
+	lastGone              job.Time // when all victims of this plan have ended
 }
 
 // preempts tells whether the cluster lets jobs make room for others.
@@ -242,6 +243,7 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 		}
 	}
 	pr.notePreempted(chosen)
+	pr.surplus.open(chosen, &s)
 	return s, true
 }
 
@@ -279,11 +281,16 @@ func (pr *preemptor) notePreempted(chosen []*victim) {
 			r.left--
 		}
 		for _, h := range v.holds {
-			if pr.grid != nil {
-				pr.grid.redrawNow(pr.finder, h.node)
-				pr.grid.redraw(pr.finder, h.node, pr.now, never)
-			}
+			pr.redraw(h.node)
 		}
+	}
+}
+
+// redraw brings the grid up with a node's line.
+func (pr *preemptor) redraw(node int) {
+	if pr.grid != nil {
+		pr.grid.redrawNow(pr.finder, node)
+		pr.grid.redraw(pr.finder, node, pr.now, never)
 	}
 }
 

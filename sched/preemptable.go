@@ -3,6 +3,7 @@ package sched
 import (
 	"slices"
 
+	"muster/accounting"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/limits"
@@ -44,8 +45,7 @@ func (pr *preemptor) preemptableBy(qos string, t *trial, parked bool) *preemptab
 
 // preemptableFor lists whom a job may preempt.
 func (pr *preemptor) preemptableFor(j *job.Job, t *trial, parked bool) *preemptable {
-	rule, q := &pr.view.Policy.Preempt, pr.view.qosOf(j)
-	if rule.Within || rule.ByPriority || q != nil && (q.Within || q.ByPriority) {
+	if pr.view.preemptsByPriority(j) {
 		return pr.preemptableBelow(j.QOS, t, parked, j.Priority)
 	}
 	return pr.preemptableBy(j.QOS, t, parked)
@@ -83,22 +83,13 @@ func (pr *preemptor) newPreemptable(key preemptableKey) *preemptable {
 	if key.lender == "" && !byTier && (q == nil || len(q.Preempt) == 0 && !q.Within && !rule.Within) {
 		return r
 	}
-	stays := func(v *victim) bool {
-		if byTier {
-			return key.tier <= v.tier || key.below != 0 && v.first > key.below
-		}
-		return q == nil || slices.ContainsFunc(v.qos, func(of string) bool {
-			may, byPriority := q.MakesRoom(of, rule)
-			return !may || byPriority && key.below != 0 && v.first >= key.below
-		})
-	}
 	for _, v := range pr.victims() {
 		if v.gone || key.parked && !v.parked || key.boots && v.suspends {
 			continue
 		}
 		switch {
 		case slices.Contains(v.lenders, key.lender):
-		case v.exempt == never || stays(v):
+		case v.exempt == never || pr.view.staysFor(key, q, v):
 			continue
 		case v.exempt > pr.now:
 			r.exempt = append(r.exempt, v)
@@ -111,6 +102,24 @@ func (pr *preemptor) newPreemptable(key preemptableKey) *preemptable {
 	r.left = len(r.list)
 	slices.SortFunc(r.list, byPrice)
 	return r
+}
+
+// staysFor tells whether the cluster's rule spares a victim from jobs of a key, whose QOS is q.
+func (v *View) staysFor(key preemptableKey, q *accounting.QOS, x *victim) bool {
+	rule := &v.Policy.Preempt
+	if rule.Type == partition.PreemptByTier {
+		return key.tier <= x.tier || rule.ByPriority && key.below != 0 && x.first > key.below
+	}
+	return q == nil || slices.ContainsFunc(x.qos, func(of string) bool {
+		may, byPriority := q.MakesRoom(of, rule)
+		return !may || byPriority && key.below != 0 && x.first >= key.below
+	})
+}
+
+// preemptsByPriority tells whether the priority of a job has a say in whom it may preempt.
+func (v *View) preemptsByPriority(j *job.Job) bool {
+	rule, q := &v.Policy.Preempt, v.qosOf(j)
+	return rule.Within || rule.ByPriority || q != nil && (q.Within || q.ByPriority)
 }
 
 // byNode sorts the preemptable jobs by node when they are needed so for the first time.

@@ -170,13 +170,17 @@ func (c *cycle) pinAll(order []entry) {
 	c.pinTier()
 }
 
-// pinTier pins the promises up to the next lower QOS tier. Those of that tier are pinned only when its first job is
-// looked at (pinOf), so that they keep no job of a higher one from starting sooner.
+// pinTier pins the promises up to the next lower tier (entry.lower). Those of that tier are pinned only when its first
+// job is looked at (pinOf), so that they keep no job of a higher one from starting sooner.
 func (c *cycle) pinTier() {
 	k := c.promises
-	order := k.unpinned[:c.view.qosTierEnd(k.unpinned)]
-	k.unpinned = k.unpinned[len(order):]
-	for _, e := range order {
+	order := k.unpinned
+	k.unpinned = nil
+	for i, e := range order {
+		if e.lower && i > 0 {
+			k.unpinned = order[i:]
+			break
+		}
 		if k.left == 0 { // most often the first in order have them
 			break
 		}
@@ -299,7 +303,7 @@ func (c *cycle) pinTrial(x Part, p *Promise, part int) (*trial, string) {
 }
 
 // pinSpot is the room of a promise, which both pictures must have. When it is
-// called the free picture has only what runs, and what higher QOS tiers have taken.
+// called the free picture has only what runs, and what higher tiers have taken.
 func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 	limit := p.limitFrom(start, t.from.shortest, t.limit)
 	s := spot{start: start, limit: limit, end: endOf(start, limit), licenses: p.Licenses}

@@ -27,7 +27,10 @@ func (p *proof) within(q *proof) bool {
 // asks is the proof that a trial would give; ok is false for one that asks for more
 // than a proof can say, or for different amounts of different nodes.
 func (t *trial) asks() (p proof, ok bool) {
-	if t.uneven || !t.anywhere || t.need.Tasks > 0 && t.need.MaxNodes != 1 || len(t.class.Licenses.List) > 0 || len(t.need.Gres.Task) > 0 {
+	if t.rows == nil && t.min.cores == 0 && !t.uneven { // only those on the grid are measured from the start
+		t.measure()
+	}
+	if t.uneven || t.named || t.resv != nil || !t.rising || !t.anywhere || t.need.Tasks > 0 && t.need.MaxNodes != 1 || len(t.class.Licenses.List) > 0 || len(t.need.Gres.Task) > 0 {
 		return p, false
 	}
 	p = proof{cores: t.min.cores, gpus: t.min.gpus, whole: t.need.Whole || t.need.Alone, least: t.least, length: t.length()}
@@ -153,8 +156,11 @@ func (f *finder) atOnce(t *trial) (s spot, fits bool) {
 // unless tells whether a job of a trial passes a test of what is free now, and
 // asks it only if there is no proof that it does not.
 func (f *finder) unless(known *proofs, t *trial, test func() bool) bool {
+	if t.rows == nil {
+		return test()
+	}
 	q, ok := t.asks()
-	if !ok || t.rows == nil || t.after > f.now || f.careful() {
+	if !ok || t.after > f.now || f.careful() {
 		return test()
 	}
 	if known.after(&q) > 0 {

@@ -25,11 +25,13 @@ func (v *View) qosRank(at int32) uint64 {
 }
 
 // byQOS changes the order of the queue by what the QOS say: who may preempt whom, and with qos_tier their
-// priority within each tier. The order of equals stays.
+// priority within each tier. The order of equals stays. It sets entry.lower.
 func (c *cycle) byQOS(list []entry) []entry {
 	v := c.view
 	if v.preemptsByQOS() {
 		c.preemptorsFirst(list)
+	} else if v.Policy != nil && v.preempts() {
+		markLower(list, func(e *entry) uint64 { return uint64(v.tier(e.part())) })
 	}
 	if !v.qosTiered() {
 		return list
@@ -41,23 +43,15 @@ func (c *cycle) byQOS(list []entry) []entry {
 	slices.SortStableFunc(list, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(v.tier(b.part()), v.tier(a.part())), cmp.Compare(ranks[b.at], ranks[a.at]))
 	})
+	markLower(list, func(e *entry) uint64 { return ranks[e.at] })
 	return list
 }
 
-// qosTierEnd is how many entries come before the first of a lower QOS tier; all of them without qos_tier.
-func (v *View) qosTierEnd(list []entry) int {
-	if !v.qosTiered() || len(list) == 0 {
-		return len(list)
+// markLower marks the entries at which some rank falls.
+func markLower(list []entry, rank func(*entry) uint64) {
+	for i := 1; i < len(list); i++ {
+		list[i].lower = list[i].lower || rank(&list[i]) < rank(&list[i-1])
 	}
-	rank := v.qosRank(list[0].at)
-	for i := range list {
-		next := v.qosRank(list[i].at)
-		if next < rank {
-			return i
-		}
-		rank = next
-	}
-	return len(list)
 }
 
 // qosQueue are the entries of one QOS.
@@ -81,6 +75,7 @@ func (c *cycle) preemptorsFirst(list []entry) {
 			q.reached = true
 			for _, ahead := range c.view.preemptorsOf(q.qos, queues) {
 				add(ahead)
+				list[place].lower = true
 			}
 		}
 		if !done[place] {

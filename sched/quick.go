@@ -37,13 +37,9 @@ type keep struct {
 // startOnly is Plan for a quick budget.
 func (c *cycle) startOnly(order []entry) {
 	k := newQuickPlan(c, order)
-	tierEnd := 0
 	for i := range order {
-		if i == tierEnd {
-			if k.planned > 0 {
-				return // a job of a higher QOS tier waits, and may need what is promised to this one
-			}
-			tierEnd += c.view.qosTierEnd(order[i:])
+		if order[i].lower && k.planned > 0 {
+			return // a job of a higher tier waits, and may need what is promised to this one
 		}
 		if k.left <= 0 {
 			return
@@ -174,6 +170,9 @@ func (k *quickPlan) tryNow(e *entry) bool {
 		}
 		if tasks > 1 && w.Job.IsArrayRest() && k.preemptor.mayGain(w.Job.QOS, t) {
 			return false // no promise keeps the room that was made for its further tasks
+		}
+		if own != nil && t.need.SocketBound() {
+			return false // cores that have come free beside its promise are not guarded yet
 		}
 		if own != nil && e.outranks && k.hasSlack(w.Job, t, own.Promise) {
 			return false // jobs of a lower priority must not use it

@@ -93,6 +93,16 @@ func (f *finder) guardSockets(t *trial, s *spot) {
 	}
 }
 
+// guardedAnew is a promised start with those cores, too, that have come free since and are promised to nobody.
+func (f *finder) guardedAnew(t *trial, s spot) spot {
+	s.placed = slices.Clone(s.placed)
+	s, _ = f.carefully(func() (spot, bool) {
+		f.guardSockets(t, &s)
+		return s, true
+	})
+	return s
+}
+
 // guarded tells whether guardSockets may have made a planned start larger than its job.
 func (f *finder) guarded(t *trial, s *spot) bool {
 	return t.need.SocketBound() && slices.ContainsFunc(s.placed, func(p partition.Placed) bool {

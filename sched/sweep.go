@@ -76,14 +76,24 @@ func (t *trial) reached() {
 // floorOf is the least that a node must have free to be part of a placement, over
 // all kinds of nodes.
 func (f *finder) floorOf(t *trial) level {
-	g, n := f.grid, t.need
+	g := f.grid
+	m, ok := t.measure()
+	if !ok {
+		return level{}
+	}
+	return level{cores: step(g.cores, m.cores), memory: step(g.memory, m.memory), gpus: step(g.gpus, m.gpus)}
+}
+
+// measure sets t.min and t.uneven, and returns the least amounts; false if some kind of node has too little.
+func (t *trial) measure() (least, bool) {
+	n := t.need
 	cores, memory, gpus := int64(never), int64(never), int64(never)
 	for k := range t.kinds {
 		h := t.kinds[k].host
 		free := h.All()
 		if !n.Cost(h, &free, leastTasks(n), nil, &t.cost) {
 			t.uneven = true
-			return level{}
+			return least{}, false
 		}
 		sum := int64(0)
 		for d, count := range t.cost.Devices {
@@ -102,7 +112,7 @@ func (f *finder) floorOf(t *trial) level {
 	if !n.Track {
 		t.min.memory = math.MinInt64 // what is free may be less than nothing
 	}
-	return level{cores: step(g.cores, cores), memory: step(g.memory, memory), gpus: step(g.gpus, gpus)}
+	return least{cores: cores, memory: memory, gpus: gpus}, true
 }
 
 // inWord lists the nodes of a word that the grid leaves to a trial for a window of

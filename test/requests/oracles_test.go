@@ -2,8 +2,10 @@ package requests
 
 import (
 	"cmp"
+	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"muster/job"
 	"muster/sched"
@@ -61,10 +63,10 @@ func (s *search) booked(p *sched.Plan) bookings {
 	return b
 }
 
-// fitsNow tells whether a job has room from now on beside the bookings that count.
-func (s *search) fitsNow(j *job.Job, b bookings, counts func(*job.Job) bool) bool {
+// fitsFrom tells whether a job has room from now until it would end after a start, beside the bookings that count.
+func (s *search) fitsFrom(start job.Time, j *job.Job, b bookings, counts func(*job.Job) bool) bool {
 	r, found := j.Request, 0
-	end := s.Time + job.Time(r.Timing.Limit)*60_000
+	end := start + job.Time(r.Timing.Limit)*60_000
 	for node := job.NodeID(1); int(node) <= s.nodes; node++ {
 		full := slices.ContainsFunc(b[node], func(at booking) bool {
 			if at.from >= end {
@@ -126,6 +128,7 @@ func (s *search) judge(p *sched.Plan) {
 		s.judgePromises(p, queue)
 		s.judgeHead(p, queue)
 		s.judgeIdleRoom(p, queue, b)
+		s.judgePatience(p, queue, b)
 		s.judgeVictims(p, queue)
 	}
 }
@@ -140,6 +143,7 @@ func (s *search) judgeStarts(p *sched.Plan) {
 		if tasks[j.Array.JobID]++; j.Array.Limit > 0 && tasks[j.Array.JobID]+uint32(s.Root().ArrayUse(j.Array.JobID).Active) > j.Array.Limit {
 			s.fail("throttle", j, "too many tasks run")
 		}
+		s.judgeCores(j, &x.Alloc)
 		for id := range s.owed { // one who may preempt it, too, may take its room
 			if id == j.ID || rank(j) > rank(s.Root().Job(id)) {
 				delete(s.owed, id)
@@ -148,12 +152,23 @@ func (s *search) judgeStarts(p *sched.Plan) {
 	}
 }
 
+// judgeCores checks that only a job which may preempt a suspended one gets its cores.
+func (s *search) judgeCores(j *job.Job, a *job.Allocation) {
+	for _, n := range a.Nodes {
+		for x := range s.Root().OnNode(n.Node) {
+			if x.State == job.Suspended && rank(x) >= rank(j) && x.Alloc.Nodes[x.Alloc.OnNode(n.Node)].Cores.Overlaps(n.Cores) {
+				s.fail("cores", j, "it has those of job %d", x.ID)
+			}
+		}
+	}
+}
+
 // judgeTiers checks that no job waits which would have room but for waiting jobs of a lower QOS.
 func (s *search) judgeTiers(p *sched.Plan, queue []*job.Job, b bookings) {
 	for _, j := range queue {
-		if s.tiered() && rank(j) > 0 && s.ready(j, p) &&
-			s.fitsNow(j, b, func(x *job.Job) bool { return x.State != job.Pending || rank(x) >= rank(j) }) &&
-			!s.fitsNow(j, b, func(x *job.Job) bool { return x.State != job.Pending || rank(x) >= rank(j) || starts(p, x.ID) }) {
+		if s.tiered() && len(p.Preempt) == 0 && rank(j) > 0 && s.ready(j, p) &&
+			s.fitsFrom(s.Time, j, b, func(x *job.Job) bool { return x.State != job.Pending || rank(x) >= rank(j) }) &&
+			!s.fitsFrom(s.Time, j, b, func(x *job.Job) bool { return x.State != job.Pending || rank(x) >= rank(j) || starts(p, x.ID) }) {
 			s.fail("tier", j, "a lower QOS has its room")
 		}
 	}
@@ -164,7 +179,7 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 	promised := map[job.ID]bool{}
 	for _, x := range p.Promises {
 		j := s.Root().Job(x.Job)
-		if promised[x.Job] = true; x.Start <= s.Time {
+		if promised[x.Job] = true; x.Start <= s.Time && j.Account != "phys" {
 			s.fail("due", j, "it does not start")
 		}
 	}
@@ -175,11 +190,11 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 		if s.Root().PromiseOf(j.ID) == nil && (promised[j.ID] || starts(p, j.ID) || j.Request.Reservation != "") || rank(j) < rank(queue[0]) {
 			return
 		}
+		if j != queue[0] && j.Request.Gres.Flags != "" || j.Account == "phys" {
+			return // jobs ahead may take its sockets, or fill its limit
+		}
 		for _, d := range p.Delays {
 			if d.Job == j.ID && s.canEverRun(j) && !slices.Contains(p.Expired, j.ID) {
-				if j.Request.Gres.Flags != "" || j.Account == "phys" {
-					return // known gaps
-				}
 				s.fail("delay", j, "from %ds to %ds: %s", s.seconds(d.From), s.seconds(d.To), d.Cause)
 			}
 		}
@@ -192,7 +207,7 @@ func (s *search) judgeIdleRoom(p *sched.Plan, queue []*job.Job, b bookings) {
 		if j.IsArrayRest() {
 			return // its further tasks keep room without a promise
 		}
-		if !s.ready(j, p) || !s.fitsNow(j, b, func(*job.Job) bool { return true }) {
+		if !s.ready(j, p) || !s.fitsFrom(s.Time, j, b, func(*job.Job) bool { return true }) {
 			delete(s.idle, j.ID)
 		} else if s.idle[j.ID]++; s.idle[j.ID] == 3 {
 			s.fail("idle", j, "it has room")
@@ -202,13 +217,14 @@ func (s *search) judgeIdleRoom(p *sched.Plan, queue []*job.Job, b bookings) {
 
 // judgeVictims checks that victims may be preempted, and that the job for which they are starts when they are gone.
 func (s *search) judgeVictims(p *sched.Plan, queue []*job.Job) {
+	moved := false // a job ahead has come, or has taken other room
 	for _, j := range queue {
-		if rank(j) > 1 && (s.Root().PromiseOf(j.ID) == nil || slices.ContainsFunc(p.Preempt, func(x sched.Preemption) bool { return x.For == j.ID })) {
-			for id := range s.owed {
-				if rank(j) > rank(s.Root().Job(id)) {
-					delete(s.owed, id)
-				}
-			}
+		if moved {
+			delete(s.owed, j.ID)
+		} else if s.owed[j.ID] == 0 && j.Request.Timing.Begin <= s.Time {
+			old := s.Root().PromiseOf(j.ID)
+			moved = old == nil || starts(p, j.ID) && old.Start > s.Time ||
+				slices.ContainsFunc(p.Promises, func(x sched.Promise) bool { return x.Job == j.ID && x.Start != old.Start })
 		}
 	}
 	for id, by := range s.owed {
@@ -240,6 +256,8 @@ func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
 	switch j := queue[0]; {
 	case starts(p, j.ID) || !s.canEverRun(j) || j.Times.Eligible == 0 || j.Request.Timing.Begin > s.Time || j.Array.JobID != 0 || s.preempts() && rank(j) < 2:
 		s.head = 0
+	case s.head != j.ID && j.Account == "phys" && s.Root().PromiseOf(j.ID) == nil: // no nodes are kept while it waits for its limit
+		s.head = 0
 	case s.head != j.ID:
 		s.head, s.headBy = j.ID, s.Time
 		if old := s.Root().PromiseOf(j.ID); old != nil {
@@ -252,5 +270,23 @@ func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
 		}
 	case s.Time > s.headBy+60_000: // the grid plans for full minutes
 		s.fail("passed", j, "it was to start by %ds", s.seconds(s.headBy))
+	}
+}
+
+// judgePatience checks that no job waits through three plans which would have room without those it may preempt.
+func (s *search) judgePatience(p *sched.Plan, queue []*job.Job, b bookings) {
+	if !s.preempts() || strings.Contains(fmt.Sprint(s.manage), "gracetime") {
+		return
+	}
+	suspends := strings.Contains(strings.ToLower(fmt.Sprint(s.conf, s.manage)), "suspend")
+	for _, j := range queue {
+		stays := func(x *job.Job) bool {
+			return rank(x) >= rank(j) || x.State != job.Pending && x.Times.Start+s.exempt() > s.Time
+		}
+		if rank(j) == 0 || !s.ready(j, p) || suspends && len(j.Request.Gres.PerNode) > 0 || !s.fitsFrom(s.Time+1000, j, b, stays) {
+			delete(s.patient, j.ID)
+		} else if s.patient[j.ID]++; s.patient[j.ID] == 3 {
+			s.fail("patient", j, "it could preempt")
+		}
 	}
 }

@@ -62,6 +62,7 @@ type search struct {
 	gone     map[job.ID]job.Time // when victims end
 	owed     map[job.ID]job.Time // by when those must start who have preempted
 	idle     map[job.ID]int      // through how many plans jobs have waited beside room for them
+	patient  map[job.ID]int      // the same beside jobs that they may preempt
 	trace    bool
 	head     job.ID   // the first of the queue
 	headBy   job.Time // when it must have started
@@ -93,7 +94,8 @@ func TestSearch(t *testing.T) {
 func newSearch(t *testing.T, c scenario, nodes, seed int) *search {
 	core := calls.OfFile(t, fmt.Sprintf(searchFile, nodes, c.gres, c.partition, c.conf), admit.Methods(), reservation.Methods(), book.Methods())
 	s := &search{site: &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}, scenario: c,
-		random: rand.New(rand.NewPCG(uint64(seed), 4)), nodes: nodes, gone: map[job.ID]job.Time{}, owed: map[job.ID]job.Time{}, idle: map[job.ID]int{}}
+		random: rand.New(rand.NewPCG(uint64(seed), 4)), nodes: nodes, gone: map[job.ID]job.Time{}, owed: map[job.ID]job.Time{},
+		patient: map[job.ID]int{}, idle: map[job.ID]int{}}
 	s.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises, GridNodes: seed % 2}
 	s.quickFirst, s.watch = seed%4 > 1, s.judge
 	for n := 1; n <= nodes && strings.Contains(fmt.Sprint(c.options), enforce); n++ {
