@@ -30,7 +30,7 @@ func (c *check) usedUp(l *Level) Refusal {
 		if used == nil {
 			used = c.usedBy(l)
 		}
-		have, left := used.Get(a.Name), Spent{}
+		have, left := c.past(l, used.Get(a.Name)), Spent{}
 		if c.free() {
 			have = Spent{}
 		} else if c.rules.Safe && !c.alone {
@@ -51,7 +51,7 @@ func (c *check) walls(l *Level) Refusal {
 	if !ok {
 		return Refusal{}
 	}
-	if have := c.usedBy(l).Wall; c.full(have, Spent{}, Over(uint64(c.ask.Wall), 60), Over(n, 60)) {
+	if have := c.past(l, c.usedBy(l).Wall); c.full(have, Spent{}, Over(uint64(c.ask.Wall), 60), Over(n, 60)) {
 		return Refusal{minuteReason("")[l.kind(qosWall, assocWall)], fmt.Sprintf("%s: %d of %d minutes are used (GrpWall)", l, have.Whole()/60, n)}
 	}
 	return Refusal{}

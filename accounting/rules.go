@@ -15,6 +15,7 @@ type Rules struct {
 	QOS          bool // and a QOS that it may use
 	Limits       bool
 	Safe         bool       // a job starts only if its limits let it run to its end
+	Decays       bool       // what was used counts less as time passes
 	Used         Used       // what was used so far; needed for limits
 	Partitions   Partitions // nil: no partition has a QOS
 	Fair         Fair       // nil: UsageThreshold is not judged
@@ -49,6 +50,7 @@ type Ask struct {
 	Want                          Use         // Submitted: of how many tasks it is
 	Wall                          job.Minutes // its time limit, Unlimited included; 0: not known yet
 	Now                           job.Time    // for limits on what running jobs have left
+	AfterHalfLife                 bool        // past use counts half, where it decays
 	Granted                       bool        // an operator gave the job its QOS: the user may have none of it
 }
 

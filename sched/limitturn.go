@@ -63,6 +63,7 @@ type limitTurn struct {
 	*entry
 	wants    *limits.Want
 	from     job.Time         // it does not start before
+	saves    bool             // it waits for a budget, and keeps its turn under no other limit
 	forecast *limits.Forecast // nil: not needed yet
 }
 
@@ -132,6 +133,9 @@ func (c *cycle) outOfLimitTurn(runs []limits.Run) Why {
 func (c *cycle) delays(turn *limitTurn, start *limits.Want) accounting.Refusal {
 	if turn.at == c.balancing.looking.at || turn.state != nil && turn.state.started {
 		return accounting.Refusal{}
+	}
+	if no := c.ledger.Outspends(start, turn.wants); no.Is() || turn.saves {
+		return no
 	}
 	if turn.forecast == nil {
 		if c.ledger.LetsBeside(turn.wants, start) {
@@ -203,7 +207,7 @@ func (c *cycle) turnOf(w *limitWaiter) *limitTurn {
 		return nil
 	}
 	put(&c.limitTurns.taken, owner, true)
-	turn := &limitTurn{entry: w.entry, wants: c.ledger.WantOf(wants), from: c.now}
+	turn := &limitTurn{entry: w.entry, wants: c.ledger.WantOf(wants), from: c.now, saves: c.ledger.AwaitsDecay(wants)}
 	// Others may use the limit until its planned start only if that outlives their doing so (planUnderLimit).
 	if old, next := c.committed(j.ID), c.promiseOf(j.ID); old != nil && next != nil && w.state == nil && len(wants) == 1 {
 		turn.from = max(c.now, min(old.Start, next.Start))
@@ -243,7 +247,7 @@ func (c *cycle) planUnderLimit(w *Waiting, e *entry, p *pin, v *Verdict) {
 		return
 	}
 	wants := c.wants(e, noted.found)
-	if wants == nil {
+	if wants == nil || c.ledger.AwaitsDecay(wants) {
 		return
 	}
 	put(&x.kept, payer, true)

@@ -34,7 +34,7 @@ func (r *Root) Enforces() bool { return len(r.cluster.Policy.Enforce) > 0 }
 // Rules judge jobs by the book as far as the configuration enforces it.
 func (r *Root) Rules() *accounting.Rules {
 	rules := accounting.RulesOf(r.limits(), r.cluster.Policy.Enforce)
-	rules.Used = r
+	rules.Used, rules.Decays = r, r.cluster.Policy.Priority.HalfLife > 0
 	if slices.ContainsFunc(r.partitions, func(p *partitionRow) bool { return p.QOS != "" }) {
 		rules.Partitions = r
 	}

@@ -140,7 +140,7 @@ func (c *compiled) part(p *accounting.Part, h accounting.Holder) {
 func (c *compiled) share(v *accounting.Level) {
 	l := &v.Limits
 	switch {
-	case l.GrpJobs == 0 && l.MaxJobs == 0 && len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) == 0:
+	case l.GrpJobs == 0 && l.MaxJobs == 0 && l.GrpWall == 0 && len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) == 0:
 	case v.QOS != nil:
 		c.shared = append(c.shared, accounting.Holder{Kind: accounting.HeldByQOS, QOS: v.QOS.Name})
 	case v.Assoc.User == "":

@@ -27,6 +27,7 @@ type tally struct {
 	ledger *Ledger
 	counts []accounting.Holder
 	held   []accounting.Use
+	later  bool // see accounting.Ask.AfterHalfLife
 }
 
 // emptyTally has the counts that limit some runs, with nothing held.
@@ -68,7 +69,7 @@ func (t *tally) Below(account string) accounting.Use {
 
 // with is a copy in which a run has started at some time.
 func (t *tally) with(r Run, start job.Time) *tally {
-	next := &tally{t.ledger, t.counts, slices.Clone(t.held)}
+	next := &tally{t.ledger, t.counts, slices.Clone(t.held), t.later}
 	use := accounting.UseOf(r.Alloc).EndingAt(limitEnd(start, r.Limit))
 	for i := range t.counts {
 		if t.ledger.countsFor(&t.counts[i], r.Job, r.Alloc.Partition) {
@@ -84,8 +85,8 @@ func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
 		if i > 0 {
 			t = t.with(runs[i-1], start)
 		}
-		k := t.ledger.ask(r.Job, r.Alloc.Partition, r.Limit)
-		k.Want, k.Now = accounting.Judged(r.Job.Request, accounting.UseOf(r.Alloc)), start
+		k := t.ledger.askOf(r)
+		k.Now, k.AfterHalfLife = start, t.later
 		if no := t.ledger.Rules.Start(t, &k); no.Is() {
 			return no
 		}
@@ -129,8 +130,34 @@ func (l *Ledger) HoldsAfter(others, runs []Run) accounting.Refusal {
 	return t.refuses(runs, l.now)
 }
 
-// Possible tells whether the limits would let some runs start together if nothing else ran.
-func (l *Ledger) Possible(runs []Run) bool { return !l.emptyTally(runs).refuses(runs, l.now).Is() }
+// Possible tells whether the limits would let some runs start together if nothing else ran. Budgets are saved up
+// for one half-life at most: a job that needs nearly all of one must not stop its account for months.
+func (l *Ledger) Possible(runs []Run) bool {
+	t := l.emptyTally(runs)
+	t.later = l.Rules.Safe
+	return !t.refuses(runs, l.now).Is()
+}
+
+// AwaitsDecay tells whether runs that are Possible are so only once past use counts less.
+func (l *Ledger) AwaitsDecay(runs []Run) bool {
+	return l.Rules.Safe && l.emptyTally(runs).refuses(runs, l.now).Is()
+}
+
+// Outspends tells of which budget a start would leave too little for a waiting job. Components count for the first.
+func (l *Ledger) Outspends(start, waiting *Want) accounting.Refusal {
+	if !l.Rules.Safe || waiting.counters != nil { // these tell all, so it has no budget
+		return accounting.Refusal{}
+	}
+	a, b := l.askOf(start.Runs[0]), l.askOf(waiting.Runs[0])
+	a.Want, b.Want = accounting.Judged(start.Runs[0].Job.Request, start.sum), accounting.Judged(waiting.Runs[0].Job.Request, waiting.sum)
+	return l.Rules.Outspends(l, &a, &b)
+}
+
+func (l *Ledger) askOf(r Run) accounting.Ask {
+	k := l.ask(r.Job, r.Alloc.Partition, r.Limit)
+	k.Want = accounting.Judged(r.Job.Request, accounting.UseOf(r.Alloc))
+	return k
+}
 
 // Someday is when jobs without a time limit are taken to end: after all that have one.
 const Someday = job.Time(1) << 50

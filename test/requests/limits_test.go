@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/sched"
 	"muster/state"
 )
 
@@ -121,4 +122,36 @@ func TestAJobThatItsPlaceHoldsKeepsNoTurn(t *testing.T) {
 	s.limitBy("account phys set grptresrunmins=cpu=100")
 	s.enqueue("nodes=1-2 exclusive time=10")
 	s.runsAfter(s.sbatch("time=50").ID, 0)
+}
+
+// Small jobs use all that decay gives back of a budget. It is saved up for a larger one, but not for one that would
+// need nearly all of it; other accounts never wait.
+func TestABudgetIsSavedUp(t *testing.T) {
+	for _, limit := range []string{"grptresmins=cpu=40", "grpwall=40"} {
+		for large, saves := range map[string]bool{"time=15": true, "time=39": false} {
+			s := newPair(t, "[priority]\nhalf_life = \"30m\"")
+			s.limitBy("account phys set " + limit)
+			cluster := *s.Root().Cluster()
+			cluster.Policy.Enforce = []string{"safe"}
+			s.commit(&state.Configure{Cluster: cluster})
+			var id job.ID
+			starts := 0
+			for i := range 70 {
+				if i == 35 {
+					id = s.add("%s", large)
+					s.watch = func(p *sched.Plan) { starts += len(p.Starts) }
+				}
+				for s.Root().WaitingCount() < 3 {
+					s.add("time=1")
+				}
+				s.commit(&state.Decay{})
+				if s.minute(); i == 40 {
+					s.runsAfter(s.add("time=5 account=bio"), 1)
+				}
+			}
+			if ran := s.Root().Job(id).State != job.Pending; ran != saves || !saves && starts < 20 {
+				t.Errorf("%s, %s: it has run: %t; %d jobs have started", limit, large, ran, starts)
+			}
+		}
+	}
 }
