@@ -64,17 +64,25 @@ func (f *finder) presently() job.Time { return holdEnd(f.now, f.now) }
 func (pr *preemptor) roomOverParked(j *job.Job, t *trial) ([]*victim, spot, bool) {
 	all := pr.preemptableFor(j, t, true)
 	if own := pr.onPromisedNodes(j.ID, all); own != nil {
-		var nodes []yielding
-		for _, n := range pr.promises.find(j.ID).Nodes {
-			if at, known := pr.placeOf(n.Node); known && t.mayUse(at) {
-				nodes = append(nodes, yielding{node: at})
-			}
-		}
-		if chosen, s, ok := pr.makeRoom(t.onYielding(nodes), own, never); ok {
+		if chosen, s, ok := pr.makeRoom(pr.withinPromise(j.ID, t), own, never); ok {
 			return chosen, s, true
 		}
 	}
 	return pr.makeRoom(t, all, never)
+}
+
+// withinPromise narrows a trial to the nodes of a job's promise; nil if it has none.
+func (pr *preemptor) withinPromise(id job.ID, t *trial) *trial {
+	if pr.promises == nil || pr.promises.find(id) == nil {
+		return nil
+	}
+	var nodes []yielding
+	for _, n := range pr.promises.find(id).Nodes {
+		if at, known := pr.placeOf(n.Node); known && t.mayUse(at) {
+			nodes = append(nodes, yielding{node: at})
+		}
+	}
+	return t.onYielding(nodes)
 }
 
 // onPromisedNodes narrows victims to those on the nodes of a job's promise; nil if there are none.

@@ -8,18 +8,19 @@ import (
 // cycle is one run of the planner: what it has decided so far, and the room that is left.
 type cycle struct {
 	*finder
-	plan       *Plan
-	ledger     *limits.Ledger // nil: none are enforced
-	reasons    reasons
-	planned    int // waiting jobs that were given a planned start
-	balancing  balancing
-	promises   *promises // nil: the view has none
-	given      map[job.ID]Promise
-	preemptor  preemptor
-	tentative  bool // the job that is looked at gets no promise, see skipsTheQueue
-	turns      []turn
-	limitTurns limitTurns
-	throttles  throttles
+	plan         *Plan
+	ledger       *limits.Ledger // nil: none are enforced
+	reasons      reasons
+	planned      int // waiting jobs that were given a planned start
+	balancing    balancing
+	promises     *promises // nil: the view has none
+	given        map[job.ID]Promise
+	preemptor    preemptor
+	tentative    bool // the job that is looked at gets no promise, see skipsTheQueue
+	turns        []turn
+	limitTurns   limitTurns
+	throttles    throttles
+	socketClaims map[int][]socketClaim // by node
 	listed
 }
 

@@ -43,13 +43,19 @@ func (pr *preemptor) foresee(w waiter, planned *spot) (spot, bool) {
 	times = slices.Compact(times)
 	var chosen []*victim
 	var best spot
-	sort.Search(len(times), func(i int) bool { // the last success is the earliest
+	first := sort.Search(len(times), func(i int) bool { // the last success is the earliest
 		some, s, ok := pr.makeRoomAt(times[i], w.trial, all)
 		if ok {
 			chosen, best = some, s
 		}
 		return ok
 	})
+	if own := pr.withinPromise(w.job.ID, w.trial); own != nil && first < len(times) {
+		// Room that has come free since would be cheaper, but may have been made for another job.
+		if some, s, ok := pr.makeRoomAt(times[first], own, all); ok && s.start <= best.start {
+			chosen, best = some, s
+		}
+	}
 	if best.placed == nil || best.start >= before || pr.view.late(w.job, w.trial.partAt, best.start) {
 		return spot{}, false
 	}

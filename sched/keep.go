@@ -123,9 +123,6 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		c.promises.find(w.job.ID).cause = c.blame(own, w.pin.start)
 		return c.ifSteps(w.trial)
 	}
-	if c.guarded(own, &s) {
-		s = c.guardedAnew(own, s)
-	}
 	if c.spent() || !c.betters(w.job.ID) && !w.urgent || c.followsVictims(&s) {
 		return s, true
 	}
@@ -401,6 +398,9 @@ func (c *cycle) cause(id job.ID) string {
 
 // give promises a spot to a job.
 func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
+	if t.need.SocketBound() {
+		c.claimSockets(id, t, s)
+	}
 	if c.preemptor.noteUpcoming(id, t, s); c.tentative {
 		return
 	}

@@ -277,6 +277,9 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	if !named {
 		return Why{job.ReasonResources, "cores or devices that should be free are held"}, false
 	}
+	if why = c.takesSockets(j.ID, s, &a); why.Reason != job.ReasonNone {
+		return why, false
+	}
 	limit := c.view.startLimit(j, t.part, c.now, s.limit)
 	if c.ledger != nil {
 		kept := a // a itself stays off the heap where there are no limits

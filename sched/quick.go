@@ -172,7 +172,7 @@ func (k *quickPlan) tryNow(e *entry) bool {
 			return false // no promise keeps the room that was made for its further tasks
 		}
 		if own != nil && t.need.SocketBound() {
-			return false // cores that have come free beside its promise are not guarded yet
+			return false // it takes a complete plan to keep others off its sockets
 		}
 		if own != nil && e.outranks && k.hasSlack(w.Job, t, own.Promise) {
 			return false // jobs of a lower priority must not use it

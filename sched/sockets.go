@@ -2,6 +2,7 @@ package sched
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"muster/gres"
@@ -93,14 +94,43 @@ func (f *finder) guardSockets(t *trial, s *spot) {
 	}
 }
 
-// guardedAnew is a promised start with those cores, too, that have come free since and are promised to nobody.
-func (f *finder) guardedAnew(t *trial, s spot) spot {
-	s.placed = slices.Clone(s.placed)
-	s, _ = f.carefully(func() (spot, bool) {
-		f.guardSockets(t, &s)
-		return s, true
-	})
-	return s
+// socketClaim is what a planned start that is tied to sockets needs of a node.
+type socketClaim struct {
+	job   job.ID
+	trial *trial
+	start job.Time
+	take  *partition.Take
+}
+
+// claimSockets notes a planned start that is tied to sockets.
+func (c *cycle) claimSockets(id job.ID, t *trial, s *spot) {
+	for i := range s.placed {
+		if p := &s.placed[i]; c.view.Nodes[p.At].Host.Sockets != nil {
+			put(&c.socketClaims, p.At, append(c.socketClaims[p.At], socketClaim{id, t, s.start, &p.Take}))
+		}
+	}
+}
+
+// takesSockets is the reason of a job whose cores and GPUs a planned start ahead of it needs. guardSockets does not
+// rule that out: more may have come free since.
+func (c *cycle) takesSockets(id job.ID, s *spot, a *job.Allocation) Why {
+	for i := 0; c.socketClaims != nil && i < len(s.placed); i++ {
+		node := s.placed[i].At
+		h := c.view.Nodes[node].Host
+		for _, x := range c.socketClaims[node] {
+			fits := func() bool { return x.trial.need.FitsSockets(h, c.socketRoom(x.trial, node, x.start), x.take) }
+			if x.job == id || s.end <= x.start || !fits() {
+				continue
+			}
+			before := c.holdings.begun[node]
+			c.holdings.noteBegun(node, &a.Nodes[a.OnNode(h.Node.ID)], s.end)
+			still := fits()
+			if c.holdings.begun[node] = before; !still {
+				return Why{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, needs the same socket of node %s", x.job, h.Node.Name)}
+			}
+		}
+	}
+	return Why{}
 }
 
 // guarded tells whether guardSockets may have made a planned start larger than its job.

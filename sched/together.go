@@ -150,6 +150,9 @@ func (c *cycle) runsOf(w *Waiting, trials []*trial, spots []spot) ([]limits.Run,
 			return nil, why
 		}
 		j := w.Parts[i].Job
+		if why := c.takesSockets(j.ID, &spots[i], &a); why.Reason != job.ReasonNone {
+			return nil, why
+		}
 		runs = append(runs, limits.Run{Job: j, Alloc: &a, Limit: c.view.startLimit(j, t.part, c.now, spots[i].limit)})
 	}
 	return runs, Why{}

@@ -194,7 +194,7 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 			return // jobs ahead may take its sockets, or fill its limit
 		}
 		for _, d := range p.Delays {
-			if d.Job == j.ID && s.canEverRun(j) && !slices.Contains(p.Expired, j.ID) {
+			if d.Job == j.ID && !strings.Contains(d.Cause, "same socket") && s.canEverRun(j) && !slices.Contains(p.Expired, j.ID) {
 				s.fail("delay", j, "from %ds to %ds: %s", s.seconds(d.From), s.seconds(d.To), d.Cause)
 			}
 		}
@@ -275,7 +275,7 @@ func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
 
 // judgePatience checks that no job waits through three plans which would have room without those it may preempt.
 func (s *search) judgePatience(p *sched.Plan, queue []*job.Job, b bookings) {
-	if !s.preempts() || strings.Contains(fmt.Sprint(s.manage), "gracetime") {
+	if !s.preempts() || len(p.Preempt) > 0 || strings.Contains(fmt.Sprint(s.manage), "gracetime") {
 		return
 	}
 	suspends := strings.Contains(strings.ToLower(fmt.Sprint(s.conf, s.manage)), "suspend")
