@@ -153,7 +153,7 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 		return nil, false
 	}
 	fresh := 0
-	for _, name := range u.partitionNodes() {
+	for _, name := range unpromisedFirst(root, u.partitionNodes()) {
 		n := root.NodeNamed(name)
 		if fresh < len(lost) && !slices.Contains(r.Nodes, n.ID) && n.Available() && !busy(n.ID) && !u.overlaps(n.ID) &&
 			(len(r.Cores) == 0 || u.hasRoom(n, cores[lost[fresh]], devices[lost[fresh]])) {
@@ -176,4 +176,23 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 		}
 	}
 	return &u.value, true
+}
+
+// unpromisedFirst puts the nodes last that a waiting job was promised: they may be idle because it gathers them.
+func unpromisedFirst(root *state.Root, names []string) []string {
+	promised := map[job.NodeID]bool{}
+	for _, p := range root.Promises() {
+		for i := range p.Nodes {
+			promised[p.Nodes[i].Node] = true
+		}
+	}
+	var first, last []string
+	for _, name := range names {
+		if promised[root.NodeNamed(name).ID] {
+			last = append(last, name)
+		} else {
+			first = append(first, name)
+		}
+	}
+	return append(first, last...)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/ctld/reservation"
 	"muster/job"
 )
 
@@ -150,4 +151,16 @@ func TestAHeterogeneousJobTakesLentNodesBack(t *testing.T) {
 		s.submit(optionsIn("time=15 reservation=r"), optionsIn("time=15 reservation=r"))
 		s.runsAfter(2, 2)
 	})
+}
+
+func TestAReservationReplacesNodesWithOnesThatNobodyWasPromised(t *testing.T) {
+	s := newSearch(t, scenario{}, 4, 0).site
+	s.watch = nil
+	s.reserve("r", "NodeCnt=1 Flags=REPLACE")
+	s.sbatch("time=10 nodelist=n3")
+	s.sbatch("time=10 nodelist=n[2-3] exclusive")
+	s.sbatch("time=10 reservation=r")
+	if next, ok := reservation.Replenished(s.Root(), s.Time, s.Root().Reservation("r")); !ok || next.NodeList != "n4" {
+		t.Errorf("it becomes %+v, want n4 in it", next)
+	}
 }
