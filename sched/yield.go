@@ -115,7 +115,9 @@ func (pr *preemptor) tasksWithout(t *trial, node int, gone []held, want int) int
 	if len(gone) > 0 && (gone[0].several || t.need.SocketBound() || pr.sharded && t.need.Shards()) { // it matters which cores or GPUs they have
 		list := make([]*victim, len(gone))
 		for i, h := range gone {
-			list[i] = h.victim
+			here := *h.victim // on this node alone: it may have thousands
+			here.holds = []taken{*h.taken}
+			list[i] = &here
 		}
 		pr.release(list, 1)
 		defer pr.release(list, -1)
