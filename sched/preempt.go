@@ -242,6 +242,7 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 				Suspend: v.suspends, Requeue: !v.suspends && v.requeue(), Grace: uint32(v.grace / 1000)})
 		}
 	}
+	pr.vacate(slices.DeleteFunc(slices.Clone(chosen), func(v *victim) bool { return !v.parked })) // lines have their cores free from now
 	pr.notePreempted(chosen)
 	pr.surplus.open(chosen, &s)
 	return s, true

@@ -17,17 +17,17 @@ type surplus struct {
 	checked preemptableKey // whose jobs may preempt all of them; zero: not known
 }
 
-// opened is a suspended job whose cores count as free until some time.
+// opened is a suspended job whose cores count as free.
 type opened struct {
 	*victim
-	until job.Time
+	start, end job.Time // of the job that it makes room for
 }
 
 // open notes the victims that are suspended for a spot.
 func (x *surplus) open(chosen []*victim, s *spot) {
 	for _, v := range chosen {
 		if v.suspends {
-			x.list, x.checked = append(x.list, opened{v, s.end}), preemptableKey{}
+			x.list, x.checked = append(x.list, opened{v, s.start, s.end}), preemptableKey{}
 		}
 	}
 }
@@ -54,17 +54,22 @@ func (pr *preemptor) closeSurplus(e *entry) {
 
 // takeBack counts those cores of a suspended job on a node for it again that nobody has got.
 func (pr *preemptor) takeBack(o opened, h *taken) {
-	var left partition.Room
-	if l := &pr.lines[h.node]; o.parked {
+	l := &pr.lines[h.node]
+	free := func(at job.Time) int { return int(l.free[l.segment(max(at, pr.now))*l.width]) }
+	take := func(from, to job.Time, cores int) {
+		if from < to && cores > 0 {
+			pr.changeLine(h.node, from, to, &partition.Room{Cores: cores}, -1)
+		}
+	}
+	// Planned starts name no cores: how many they have shows in the line alone.
+	if o.parked {
 		busy := pr.holdings.busyCores(h.node)
-		before := busy.Len()
+		before, planned := busy.Len(), max(0, free(pr.now)-free(o.start))
 		busy.Union(h.cores)
-		left.Cores = busy.Len() - before
-	} else { // those who get them have not started, and name no cores yet
-		left.Cores = min(h.cores.Len(), int(l.free[l.segment(o.ends)*l.width]-l.free[l.segment(o.ends-1)*l.width]))
+		take(pr.now, o.start, busy.Len()-before)
+		take(o.start, o.end, busy.Len()-before-planned)
+	} else {
+		take(o.ends, o.end, min(h.cores.Len(), free(o.start)-free(o.ends-1)))
 	}
-	if left.Cores > 0 {
-		pr.changeLine(h.node, o.ends, o.until, &left, -1)
-		pr.redraw(h.node)
-	}
+	pr.redraw(h.node)
 }

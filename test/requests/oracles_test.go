@@ -183,6 +183,11 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 			s.fail("due", j, "it does not start")
 		}
 	}
+	for _, v := range p.Verdicts {
+		if strings.Contains(v.Reasons[0].Detail, "should be free") {
+			s.fail("miscounted", s.Root().Job(v.Job), "%s", v.Reasons[0].Detail)
+		}
+	}
 	if len(p.Delays) == 0 || s.balanced() || s.replaced == s.Time || s.preempts() {
 		return
 	}

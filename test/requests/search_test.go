@@ -283,12 +283,16 @@ func (s *search) tracePlan(p *sched.Plan) {
 	for _, x := range p.Preempt {
 		s.say("preempt %d for %d", x.Victim, x.For)
 	}
+	for _, d := range p.Delays {
+		s.say("delay %d: %s", d.Job, d.Cause)
+	}
 	for _, id := range p.Resume {
 		s.say("resume %d", id)
 	}
+	sameNode := func(a state.PlannedShare, b job.NodeID) bool { return a.Node == b }
 	for _, v := range p.Verdicts {
-		if old := s.Root().PromiseOf(v.Job); old == nil && v.Planned != 0 || old != nil && old.Start != v.Planned {
-			s.say("plan %d at %ds on %v", v.Job, s.seconds(v.Planned), v.Nodes)
+		if old := s.Root().PromiseOf(v.Job); old == nil && v.Planned != 0 || old != nil && (old.Start != v.Planned || !slices.EqualFunc(old.Nodes, v.Nodes, sameNode)) {
+			s.say("plan %d at %ds on %v: %s", v.Job, s.seconds(v.Planned), v.Nodes, v.Reasons[0].Detail)
 		}
 	}
 }
