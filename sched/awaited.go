@@ -64,11 +64,11 @@ func (f *finder) presently() job.Time { return holdEnd(f.now, f.now) }
 func (pr *preemptor) roomOverParked(j *job.Job, t *trial) ([]*victim, spot, bool) {
 	all := pr.preemptableFor(j, t, true)
 	if own := pr.onPromisedNodes(j.ID, all); own != nil {
-		if chosen, s, ok := pr.makeRoom(pr.withinPromise(j.ID, t), own, never); ok {
+		if chosen, s, ok := pr.makeRoomInTurn(pr.withinPromise(j.ID, t), own, never); ok {
 			return chosen, s, true
 		}
 	}
-	return pr.makeRoom(t, all, never)
+	return pr.makeRoomInTurn(t, all, never)
 }
 
 // withinPromise narrows a trial to the nodes of a job's promise; nil if it has none.

@@ -74,6 +74,37 @@ func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) 
 	return why, true
 }
 
+// makeRoomInTurn is makeRoom without suspending anybody whose memory or devices a job ahead would then wait
+// longer for.
+func (pr *preemptor) makeRoomInTurn(t *trial, r *preemptable, before job.Time) ([]*victim, spot, bool) {
+	chosen, s, ok := pr.makeRoom(t, r, before)
+	delays := func(v *victim) bool { return v.gone || v.suspends && pr.isAwaited(v, s.end) }
+	if !ok || !slices.ContainsFunc(chosen, delays) {
+		return chosen, s, ok
+	}
+	pr.yieldLooks += len(r.list)
+	others, try := &preemptable{soonest: r.soonest, list: slices.DeleteFunc(slices.Clone(r.list), delays)}, *t
+	others.left = len(others.list)
+	return pr.makeRoom(&try, others, before)
+}
+
+// isAwaited tells whether a planned start needs what a victim would still keep if it stood still until some time.
+func (pr *preemptor) isAwaited(v *victim, resumes job.Time) bool {
+	stops := pr.now
+	if v.parked {
+		stops = v.job.Times.Suspend
+	}
+	end := plus(resumes, max(0, v.job.Times.LimitEnd-stops))
+	return slices.ContainsFunc(v.holds, func(h taken) bool {
+		if end <= h.until {
+			return false
+		}
+		pr.lines[h.node].least(h.until, end, &pr.room)
+		pr.room.Cores = h.keeps.Cores
+		return !holds(&pr.room, h.keeps, pr.view.Policy.TrackMemory)
+	})
+}
+
 // yield gives what victims make free to a job for as long as that runs; with sign -1 it
 // takes it back. The cores of those that are suspended are theirs again afterwards, for as
 // long as they had left.

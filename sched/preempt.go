@@ -45,6 +45,7 @@ type taken struct {
 	cores *bitset.Set // of one that suspends
 	// several: other jobs have some of the cores, too (see releaseCores). Room has none then.
 	several bool
+	keeps   *partition.Room // all that it holds: one that suspends keeps the memory and devices
 }
 
 // requeue tells whether the victim goes back to the queue. As in Slurm a
@@ -99,7 +100,7 @@ func (pr *preemptor) victims() []*victim {
 				pr.join(v, h)
 			}
 			pr.noteBorrowed(v, h.Of, i)
-			v.holds = append(v.holds, taken{node: i, room: h.Room, until: holdEnd(h.Until, pr.now), cores: coresOf(&pr.view.Nodes[i], h), several: several})
+			v.holds = append(v.holds, taken{node: i, room: h.Room, keeps: &h.Room, until: holdEnd(h.Until, pr.now), cores: coresOf(&pr.view.Nodes[i], h), several: several})
 		}
 	}
 	pr.running = slices.DeleteFunc(all, func(v *victim) bool {
@@ -228,7 +229,7 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 	if planned != nil {
 		before = planned.start
 	}
-	chosen, s, ok := pr.makeRoom(w.trial, pr.preemptableFor(w.job, w.trial, false), before)
+	chosen, s, ok := pr.makeRoomInTurn(w.trial, pr.preemptableFor(w.job, w.trial, false), before)
 	if !ok || pr.view.late(w.job, w.trial.partAt, s.start) {
 		return spot{}, false
 	}

@@ -41,3 +41,13 @@ func TestNoJobGoesOnUnderAHigherOneThatIsSuspended(t *testing.T) {
 		}
 	})
 }
+
+// A suspended job keeps its GPUs, for as much longer as it stands still.
+func TestNobodyIsSuspendedWhoseGPUsAJobAheadWaitsFor(t *testing.T) {
+	onBothSearches(t, "preempt = \"partition_prio\"\npreempt_mode = \"SUSPEND\""+urgent, func(t *testing.T, s *site) {
+		s.sbatch("nodes=2 cpus-per-task=8 gres=gpu:4 time=10")
+		id := s.sbatch("gres=gpu:4 time=60 partition=urgent").ID
+		s.sbatch("cpus-per-task=4 time=5 array=1-100%1 partition=urgent")
+		s.runsAfter(id, 11)
+	})
+}
