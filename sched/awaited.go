@@ -64,7 +64,11 @@ func (f *finder) presently() job.Time { return holdEnd(f.now, f.now) }
 func (pr *preemptor) roomOverParked(j *job.Job, t *trial) ([]*victim, spot, bool) {
 	all := pr.preemptableFor(j, t, true)
 	if own := pr.onPromisedNodes(j.ID, all); own != nil {
-		if chosen, s, ok := pr.makeRoomInTurn(pr.withinPromise(j.ID, t), own, never); ok {
+		search := pr.makeRoomInTurn
+		if pr.hasSuspended(j.ID, nil) { // that was asked before they were suspended
+			search = pr.makeRoom
+		}
+		if chosen, s, ok := search(pr.withinPromise(j.ID, t), own, never); ok {
 			return chosen, s, true
 		}
 	}

@@ -74,8 +74,8 @@ func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) 
 	return why, true
 }
 
-// makeRoomInTurn is makeRoom without suspending anybody whose memory or devices a job ahead would then wait
-// longer for.
+// makeRoomInTurn is makeRoom without suspending anybody whose end a job ahead waits for: that would
+// come later.
 func (pr *preemptor) makeRoomInTurn(t *trial, r *preemptable, before job.Time) ([]*victim, spot, bool) {
 	chosen, s, ok := pr.makeRoom(t, r, before)
 	delays := func(v *victim) bool { return v.gone || v.suspends && pr.isAwaited(v, s.end) }
@@ -100,7 +100,6 @@ func (pr *preemptor) isAwaited(v *victim, resumes job.Time) bool {
 			return false
 		}
 		pr.lines[h.node].least(h.until, end, &pr.room)
-		pr.room.Cores = h.keeps.Cores
 		return !holds(&pr.room, h.keeps, pr.view.Policy.TrackMemory)
 	})
 }

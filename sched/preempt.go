@@ -45,7 +45,7 @@ type taken struct {
 	cores *bitset.Set // of one that suspends
 	// several: other jobs have some of the cores, too (see releaseCores). Room has none then.
 	several bool
-	keeps   *partition.Room // all that it holds: one that suspends keeps the memory and devices
+	keeps   *partition.Room // all that lines count for it, which one that suspends needs for longer
 }
 
 // requeue tells whether the victim goes back to the queue. As in Slurm a

@@ -84,11 +84,15 @@ func goesOn(d *sched.Node, i int) job.Time {
 	}
 	from := t.Suspend
 	for k := range d.Holds {
-		if h := &d.Holds[k]; !h.Parked && d.Holds[k].Share.Cores.Overlaps(d.Holds[i].Share.Cores) {
-			if h.Until == 0 {
+		if h := &d.Holds[k]; (!h.Parked || h.Of.Times.Suspend > t.Suspend) && h.Share.Cores.Overlaps(d.Holds[i].Share.Cores) {
+			until := h.Until
+			if h.Parked { // it has displaced this one, and goes on first
+				until = goesOn(d, k)
+			}
+			if until == 0 {
 				return 0
 			}
-			from = max(from, h.Until)
+			from = max(from, until)
 		}
 	}
 	return from + t.LimitEnd - t.Suspend

@@ -286,7 +286,7 @@ func (s *search) judgePatience(p *sched.Plan, queue []*job.Job, b bookings) {
 	suspends := strings.Contains(strings.ToLower(fmt.Sprint(s.conf, s.manage)), "suspend")
 	for _, j := range queue {
 		stays := func(x *job.Job) bool {
-			awaited := suspends && len(x.Request.Gres.PerNode) > 0 // a job ahead may need its GPUs
+			awaited := suspends && j != queue[0] // a job ahead may wait for its end
 			return rank(x) >= rank(j) || x.State != job.Pending && (awaited || x.Times.Start+s.exempt() > s.Time)
 		}
 		if rank(j) == 0 || !s.ready(j, p) || suspends && len(j.Request.Gres.PerNode) > 0 || !s.fitsFrom(s.Time+1000, j, b, stays) {

@@ -58,3 +58,23 @@ func scenarios() map[string]scenario {
 		"limit":            {limit: "account phys set grpjobs=2", options: []string{"account=bio"}},
 	}
 }
+
+// foundFaults are the runs of each scenario that once failed.
+func foundFaults() map[string][]run {
+	return map[string][]run{
+		"cores-flex":       {{4, 24, 4}, {4, 24, 2}, {8, 72, 8}},
+		"exempt":           {{4, 24, 36}, {8, 72, 24}},
+		"grace":            {{4, 24, 0}, {4, 24, 22}},
+		"magnetic":         {{4, 24, 0}},
+		"modes":            {{4, 24, 0}, {4, 24, 1}, {4, 24, 29}, {4, 24, 33}, {8, 72, 0}},
+		"preempt-deadline": {{4, 24, 2}},
+		"preempt-default":  {{4, 24, 1}},
+		"preempt-throttle": {{4, 24, 0}},
+		"preempt-tier":     {{4, 24, 1}},
+		"replace":          {{4, 24, 46}},
+		"sockets":          {{8, 72, 11}, {8, 72, 17}},
+		"suspend":          {{4, 24, 36}, {8, 72, 44}},
+		"throttle":         {{4, 24, 0}},
+		"tier":             {{4, 24, 5}, {4, 24, 7}},
+	}
+}

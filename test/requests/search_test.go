@@ -69,23 +69,31 @@ type search struct {
 	replaced job.Time // when a reservation last got other nodes
 }
 
-// Random queues are played under the checks of oracles_test.go. MUSTER_SEARCH="NODES JOBS FIRST LAST" chooses
-// the size and the seeds; a single seed is traced.
+// run is the size of a search and its seed. Odd seeds use the grid; those of 2 and 3 modulo 4 make quick plans, too.
+type run struct{ nodes, jobs, seed int }
+
+// Random queues are played under the checks of oracles_test.go: by default those that have found a fault.
+// MUSTER_SEARCH="NODES JOBS FIRST LAST" chooses a size and seeds instead; a single seed is traced.
 func TestSearch(t *testing.T) {
-	nodes, jobs, first, last := 4, 24, 0, 3
+	nodes, jobs, first, last, found := 4, 24, 0, -1, foundFaults()
 	if text := os.Getenv("MUSTER_SEARCH"); text != "" {
 		if _, err := fmt.Sscan(text, &nodes, &jobs, &first, &last); err != nil {
 			t.Fatalf("MUSTER_SEARCH takes four numbers: %v", err)
 		}
+		found = nil
 	} else if os.Getenv("MUSTER_FULL") != "" {
 		last = 39
 	}
 	for name, c := range scenarios() {
+		runs := found[name]
 		for seed := first; seed <= last; seed++ {
-			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
-				s := newSearch(t, c, nodes, seed)
+			runs = append(runs, run{nodes, jobs, seed})
+		}
+		for _, r := range runs {
+			t.Run(fmt.Sprint(name, "/", r.seed), func(t *testing.T) {
+				s := newSearch(t, c, r.nodes, r.seed)
 				s.trace = first == last
-				s.play(jobs)
+				s.play(r.jobs)
 			})
 		}
 	}
