@@ -23,10 +23,12 @@ type holdings struct {
 	begun     map[int][]Hold     // by node, see noteBegun
 	booked    map[int][]booking  // by node
 	packing   packing
-	partCores map[partNode]int  // cores that this plan's starts hold, by partition
-	lends     int               // counts this plan's starts that let others on their cores
-	lenders   map[int][]lender  // these starts by node
-	lent      map[int][]*[]lent // see lentCores, by place of the partition, then of the node; nil: not worked out
+	partCores map[partNode]int // cores that this plan's starts hold, by partition
+	lends     int              // counts this plan's starts that let others on their cores
+	lastLent  lending
+	idleOwn   map[uint32]map[int][]lent // see coresOfOwn, by uid; until the next start
+	lenders   map[int][]lender          // these starts by node
+	lent      map[int][]*[]lent         // see lentCores, by place of the partition, then of the node; nil: not worked out
 }
 
 // partNode names a partition's part of a node.
@@ -103,6 +105,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	open := hd.openCores(h, busy, n)
 	var near bitset.Set       // cores beside the devices
 	var sockets []*bitset.Set // cores of those that the job is tied to
+	var sides []*bitset.Set   // cores near each device, if there are several tasks
 	held := hd.heldDevices(p.At)
 	for k, count := range p.Devices {
 		if count == 0 {
@@ -118,7 +121,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 		if kind.Index != nil {
 			free := kind.Index.Clone()
 			free.Subtract(held[k])
-			w := gres.Want{Free: free, Count: int(count), Cores: open, Need: p.Cores, Fabric: spans, CoresFirst: n.CoresNear}
+			w := gres.Want{Free: free, Count: int(count), Cores: open, Need: p.Cores, Fabric: spans, CoresFirst: n.CoresNear, SocketCores: int(h.Size.CoresPerSocket)}
 			if n.CoresAny {
 				w.Cores = nil
 			}
@@ -136,6 +139,9 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 			}
 			if !n.CoresAny {
 				kind.Layout.CoresNear(d.Index, &near)
+				if p.Tasks > 1 {
+					sides = kind.Layout.AppendSides(sides, d.Index)
+				}
 			}
 		}
 		s.Devices = append(s.Devices, d)
@@ -151,8 +157,13 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	if sockets != nil && n.CoresNear { // those are idle cores of its user's node: others do as well
 		want, beside = want+beside.Len(), nil
 	}
-	if sockets != nil {
+	switch {
+	case sockets != nil:
 		near.Copy(coresOnSockets(open, &near, sockets, want))
+	case n.TasksPerSocket > 0 && p.Tasks > n.TasksPerSocket:
+		near.Copy(coresBySocket(h, open, &near, want, (want*n.TasksPerSocket+p.Tasks-1)/p.Tasks))
+	case len(sides) > 1:
+		near.Copy(coresByDevice(open, &near, sides, want))
 	}
 	if s.Cores = pickCores(open, &near, want); beside != nil && (s.Cores != nil || want == 0) {
 		s.Cores = s.Cores.Clone()
@@ -246,6 +257,7 @@ func (hd *holdings) heldDevices(node int) []*bitset.Set {
 
 // occupy notes the cores and devices of a start as held.
 func (hd *holdings) occupy(s *spot, a *job.Allocation) {
+	hd.idleOwn = nil
 	hd.book(s, 1, false)                                                                                   // what it was promised it now holds
 	capped := slices.ContainsFunc(hd.view.Partitions, func(p Partition) bool { return p.MaxCPUsNode > 0 }) // else nobody asks for partCores
 	for i := range a.Nodes {

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"iter"
 	"slices"
 
 	"muster/partition"
@@ -30,11 +31,7 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 		placed, ok := f.put(need, n.within(cands, take))
 		return n.order(placed), ok
 	}
-	choices := n.blocks.Within(nodes, n.free)
-	if need.MaxNodes != nodes || t.named {
-		choices = n.blocks.Around(max(nodes, t.least), t.blockSize, n.free)
-	}
-	for take := range choices {
+	for take := range t.groupsOfBlocks(need) {
 		if slices.ContainsFunc(cands, func(x partition.Candidate) bool {
 			return x.Required && (n.leaf[x.Index] < 0 || take[n.leaf[x.Index]] == 0)
 		}) {
@@ -56,16 +53,24 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 	return nil, false
 }
 
+// groupsOfBlocks goes through the groups that a job without segments may lie in, by the free nodes that were counted.
+func (t *trial) groupsOfBlocks(need *partition.Need) iter.Seq[[]int] {
+	n, nodes := t.network, max(1, need.MinNodes)
+	if need.MaxNodes != nodes || t.named {
+		return n.blocks.Around(max(nodes, t.least), t.blockSize, n.free)
+	}
+	return n.blocks.Within(nodes, n.free)
+}
+
 // setBlockSize bounds the group of blocks that a job may lie in whose count of nodes follows from its tasks or
 // GPUs: to the smallest size that holds it when the nodes are empty.
 func (f *finder) setBlockSize(t *trial) {
 	if !t.inBlocks() || t.class.Features == nil || t.named || t.need.Grows() || t.need.MaxNodes == t.need.MinNodes {
 		return
 	}
-	// Most often the first nodes show it, which is quicker than all of them.
 	for _, size := range t.network.Sizes {
 		t.blockSize = int(size)
-		if t.blockSize >= t.least && (f.fitsEmpty(t, t.nodes[:min(len(t.nodes), 2*t.blockSize)]) || f.fitsEmpty(t, t.nodes)) {
+		if t.blockSize >= t.least && f.fitsEmpty(t, t.nodes) {
 			return
 		}
 	}

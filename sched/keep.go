@@ -23,7 +23,8 @@ func (c *cycle) pinOf(e *entry) *pin {
 	if !c.promises.pinned[e.at] {
 		return nil
 	}
-	return c.promises.find(c.view.Waiting[e.at].Job.ID).pin
+	j := c.view.Waiting[e.at].Job
+	return c.unlessOvertaking(j, c.promises.find(j.ID).pin)
 }
 
 // unpinned gives the room of the promise of a job that is looked at back to the kept picture, in the
@@ -108,7 +109,7 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		return c.ifSteps(w.trial)
 	}
 	if w.pin.trials[0].part != w.trial.part {
-		return spot{}, false // its promise is in another partition
+		return c.soonerThanElsewhere(w)
 	}
 	if !first || w.pin.task != w.task {
 		if w.rest == nil {
@@ -133,6 +134,15 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		return c.carefully(func() (spot, bool) { return c.orShortened(w.trial, s, true) })
 	}
 	return s, true
+}
+
+// soonerThanElsewhere finds an earlier start for a job whose promise is in another of its partitions.
+// Without one, all that come later would pass it in this partition.
+func (c *cycle) soonerThanElsewhere(w *waiter) (spot, bool) {
+	if w.pin.task != w.task || c.spent() || !c.wouldBetter(w.job.ID) || c.never(w.trial) != nil {
+		return spot{}, false
+	}
+	return c.carefully(func() (spot, bool) { return c.soonerForClass(w.trial, w.pin.start) })
 }
 
 // alwaysBettered is of how many promises each plan looks for an earlier start. Those
@@ -170,6 +180,17 @@ func (f *finder) ifSteps(t *trial) (spot, bool) {
 // sooner finds an earlier start than a promised one. What the class has looked at
 // in vain is not looked at again, except on the promise's own nodes.
 func (f *finder) sooner(t, own *trial, before job.Time) (spot, bool) {
+	if s, ok := f.soonerForClass(t, before); ok {
+		return s, true
+	}
+	if t.apart() {
+		return spot{}, false // own knows nothing of the network
+	}
+	return f.between(own, own.after, before)
+}
+
+// soonerForClass finds a start before some time, where the class has not yet looked in vain.
+func (f *finder) soonerForClass(t *trial, before job.Time) (spot, bool) {
 	t.reached()
 	f.never(t)
 	if t.keptAfter < before {
@@ -179,10 +200,7 @@ func (f *finder) sooner(t, own *trial, before job.Time) (spot, bool) {
 		}
 		t.keptAfter = before
 	}
-	if t.apart() {
-		return spot{}, false // own knows nothing of the network
-	}
-	return f.between(own, own.after, before)
+	return spot{}, false
 }
 
 // between is soonest from one time on and before another. Other searches learn nothing of it.
@@ -248,8 +266,9 @@ func (f *finder) onNodes(t *trial, p *Promise) (*trial, string) {
 		case t.bits[i/64]&(1<<(i%64)) == 0:
 			return nil, "node " + h.Node.Name + " is no longer one that it may use"
 		}
+		_, must := slices.BinarySearch(t.musts, i)
 		own.nodes = append(own.nodes, i)
-		own.required = append(own.required, !partition.PicksNodes(t.class.Request) && slices.Contains(t.class.Request.Place.Nodes, h.Node.Name))
+		own.required = append(own.required, must)
 	}
 	f.owns[p.Job] = own
 	return own, ""
@@ -356,6 +375,9 @@ func (c *cycle) settlePromises() {
 // settlePromise does so for one job, which is or is part of a waiting record.
 func (c *cycle) settlePromise(id job.ID, at int) {
 	next, given := c.given[id]
+	if given {
+		next.Rank = c.view.rankIn(c.view.Waiting[at].Job, c.view.partition(next.Partition))
+	}
 	var old *promised
 	if c.promises != nil {
 		old = c.promises.find(id)

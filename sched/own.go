@@ -108,13 +108,16 @@ func (f *finder) keepWhole(s *spot) {
 
 // coresOfOwn lists the cores that nobody is on of the nodes that a user has alone.
 func (f *finder) coresOfOwn(uid uint32) map[int][]lent {
-	var out map[int][]lent
+	out, known := f.holdings.idleOwn[uid]
+	if known {
+		return out
+	}
 	for node, own := range f.ownNodes { // order does not matter: each node by itself
 		if own.uid != uid {
 			continue
 		}
 		busy := f.holdings.busyCores(node)
-		var free []lent
+		free := make([]lent, 0, max(0, f.view.Nodes[node].Host.Cores-busy.Len()))
 		for core := range f.view.Nodes[node].Host.Cores {
 			if !busy.Has(core) {
 				free = append(free, lent{core, own.until})
@@ -125,6 +128,7 @@ func (f *finder) coresOfOwn(uid uint32) map[int][]lent {
 		}
 		out[node] = free
 	}
+	put(&f.holdings.idleOwn, uid, out)
 	return out
 }
 
@@ -140,8 +144,12 @@ func (f *finder) haveOwn() bool {
 func (f *finder) findOwnNodes() {
 	for i := range f.view.Nodes {
 		n := &f.view.Nodes[i]
-		if !slices.ContainsFunc(n.Holds, func(h Hold) bool { return h.Room.Cores == n.Host.Cores }) {
-			continue // nobody has all of it, as most often: there is no need to look at records
+		if f.origins[i].unowned {
+			continue
+		}
+		f.origins[i].unowned = true
+		if !n.heldWhole() {
+			continue // as most often: there is no need to look at records
 		}
 		for k := range n.Holds {
 			h := &n.Holds[k]
@@ -152,6 +160,7 @@ func (f *finder) findOwnNodes() {
 			if f.ownNodes == nil {
 				f.ownNodes = map[int]ownNode{}
 			}
+			f.origins[i].unowned = false
 			f.ownNodes[i] = ownNode{h.Of.Owner.UID, max(f.ownNodes[i].until, holdEnd(h.Until, f.now))}
 		}
 		// What is leaving keeps its cores, and nobody knows how long.
@@ -159,4 +168,14 @@ func (f *finder) findOwnNodes() {
 			delete(f.ownNodes, i)
 		}
 	}
+}
+
+// heldWhole tells whether one job has all cores of a node.
+func (n *Node) heldWhole() bool {
+	for i := range n.Holds {
+		if n.Holds[i].Room.Cores == n.Host.Cores {
+			return true
+		}
+	}
+	return false
 }

@@ -41,7 +41,7 @@ func (v *View) withParkedEnds(now job.Time) *View {
 			}
 		}
 		slices.SortStableFunc(holds, func(a, b Hold) int { return cmp.Compare(a.Until, b.Until) })
-		next.Nodes[i].Holds = holds
+		next.Nodes[i].Holds, next.Nodes[i].Version = holds, 0
 	}
 	return &next
 }
@@ -140,6 +140,7 @@ func (pr *preemptor) vacate(chosen []*victim) map[int]*bitset.Set {
 	before := map[int]*bitset.Set{}
 	for node, free := range cores { // order does not matter: each node by itself
 		busy := pr.holdings.busyCores(node)
+		pr.holdings.idleOwn = nil
 		before[node] = busy.Clone()
 		free.Subtract(pr.keptOn(node, on[node]))
 		busy.Subtract(free)

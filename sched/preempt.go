@@ -165,6 +165,11 @@ func (v *victim) settle(now job.Time) {
 	}
 }
 
+// endsBy tells whether its time limit has ended a victim at some time.
+func (v *victim) endsBy(at job.Time) bool {
+	return !slices.ContainsFunc(v.holds, func(h taken) bool { return h.until > at })
+}
+
 // goneBy is when a victim has made room if it is preempted at some time.
 func (v *victim) goneBy(preempted job.Time) job.Time {
 	if v.suspends {
@@ -238,7 +243,8 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 	}
 	pr.yield(chosen, &s, 1)
 	for _, v := range chosen {
-		if !v.parked {
+		// One that is about to end would keep memory and devices which the job counts on, if it were suspended.
+		if !v.parked && !(v.suspends && v.endsBy(s.start)) {
 			pr.plan.Preempt = append(pr.plan.Preempt, Preemption{Victim: v.job.ID, Attempt: v.job.Attempt, For: w.job.ID,
 				Suspend: v.suspends, Requeue: !v.suspends && v.requeue(), Grace: uint32(v.grace / 1000)})
 		}

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"iter"
 	"math"
 	"math/bits"
@@ -174,6 +175,9 @@ func (f *finder) placeByGrid(t *trial, from, to job.Time) ([]partition.Placed, b
 	if first > 0 && t.alike && f.others.Empty() {
 		return f.placeAlike(t, from, to, first, end)
 	}
+	if t.inBlocks() && !f.blocksMayHold(t, first, end) {
+		return nil, false
+	}
 	nodes := f.leftNow(t, end)
 	if first > 0 {
 		nodes = f.leftLater(t, first, end, to == endOf(from, t.limit))
@@ -246,7 +250,7 @@ func (f *finder) offer(t *trial, node int, from, to job.Time) (tasks int, all bo
 func (f *finder) suffices(t *trial, tasks int, all bool) bool {
 	n := t.need
 	switch {
-	case n.MinNodes <= 1 && n.Tasks > 0: // one node for all of it is looked for first
+	case t.least <= 1 && n.Tasks > 0: // one node for all of it is looked for first
 		return all
 	case n.MaxNodes > 0 && len(f.cands) > n.MaxNodes:
 		return false
@@ -265,6 +269,9 @@ func (f *finder) sweep(t *trial) (spot, bool) {
 // sweepColumns is sweep by the grid as it is.
 func (f *finder) sweepColumns(t *trial) (spot, bool) {
 	g := f.grid
+	if t.before != 0 && g.from(t.after) >= g.until(t.before) {
+		return spot{}, false // no column begins in between, and the sets need not be drawn
+	}
 	g.draw(f, t.partAt)
 	t.reached()
 	if f.careful() { // what is found out holds in this picture only
@@ -277,14 +284,21 @@ func (f *finder) sweepColumns(t *trial) (spot, bool) {
 	}
 	ends := g.endsOf(length)
 	checked := from // columns from the start up to here have enough nodes
-	for col := from; col < len(g.start); {
-		if col, checked = f.enough(t, col, checked, ends); col == len(g.start) || f.spent() {
+	together, last := t.inFullestBlock(), g.until(cmp.Or(t.before, never))
+	if together > 1 {
+		clear(t.network.from)
+	}
+	for col := from; col < last; {
+		if col, checked = f.enough(t, col, checked, ends); col >= last || f.spent() {
 			break
+		}
+		if together > 1 {
+			if next := f.firstInOneBlock(t, together, col, last, ends); next > col {
+				col = next
+				continue
+			}
 		}
 		start := g.start[col]
-		if t.before != 0 && start >= t.before {
-			break
-		}
 		if !t.alike || len(t.class.Licenses.List) > 0 { // else it is seen to by at
 			if next := f.mayFit(t, col, int(ends[col])); next > col {
 				col = next

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"math/rand"
 	"slices"
 	"testing"
 
@@ -57,6 +58,38 @@ func TestSweepMissesNothing(t *testing.T) {
 	})
 }
 
+// The same where block sizes are enforced, with a block that lies across two words of nodes.
+func TestSweepMissesNoBlock(t *testing.T) {
+	for seed := range int64(20) {
+		dice, w := rand.New(rand.NewSource(seed)), newWorld(72, 4)
+		inBlocks(w, 6, true)
+		w.Topologies[0].Sizes = []uint32{6, 24}
+		for range 200 {
+			w.submit(ask(1, job.Minutes(1+dice.Intn(90))))
+		}
+		w.apply(w.plan())
+		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000})
+		for range 25 {
+			r, nodes := &job.Request{}, uint32(2+dice.Intn(1+dice.Intn(32)))
+			r.Timing.Limit = job.Minutes(1 + dice.Intn(40))
+			r.Size = job.Size{MinNodes: nodes, MaxNodes: nodes, TasksPerNode: 1, CPUsPerTask: 3}
+			switch dice.Intn(4) {
+			case 0:
+				r.Size = job.Size{Tasks: nodes, CPUsPerTask: 3}
+			case 1:
+				r.Size.MinNodes, r.Size.MaxNodes, r.Place.Segment = 12, 12, 4
+			}
+			tr := c.trialOf(NewClass(r), 0, nil)
+			s, ok := c.soonest(tr)
+			first := slices.IndexFunc(c.grid.start, func(at job.Time) bool { return fits(c, tr, at) })
+			if !ok || first < 0 || s.start != c.grid.start[first] {
+				t.Fatalf("seed %d: %+v first fits in column %d, the grid says %d %v", seed, r.Size, first, c.grid.from(s.start), ok)
+			}
+			c.take(&s, -1)
+		}
+	}
+}
+
 // fits looks at every node.
 func fits(c *cycle, t *trial, at job.Time) bool {
 	rows := t.rows
@@ -73,14 +106,30 @@ func drawAll(c *cycle, g *grid) {
 	}
 }
 
+// columnsOf writes out all sets by column.
+func columnsOf(g *grid) (sets []uint64) {
+	for word := range g.dips {
+		for row := range g.rows {
+			for col := range g.start {
+				sets = append(sets, g.strip(word, row).at(col))
+			}
+		}
+	}
+	return sets
+}
+
 // gridIsTrue compares the sets and counts with the lines.
 func gridIsTrue(t *rapid.T, c *cycle) {
 	kept := c.grid
 	drawAll(c, kept)
-	c.sheet, c.nowRoom, c.asideRoom = sheet{}, nowRoom{}, nowRoom{}
+	apart := c.sheet
+	if kept.sets == &c.sheet {
+		kept.sets = &apart
+	}
+	c.sheet, c.nowRoom, c.asideRoom = sheet{}, nowSets{}, nowSets{}
 	c.makeGrid()
 	drawAll(c, c.grid)
-	if !slices.Equal(kept.sets, c.grid.sets) || !slices.Equal(kept.now.sets, c.grid.now.sets) || !slices.Equal(kept.runs, c.grid.runs) {
+	if !slices.Equal(columnsOf(kept), columnsOf(c.grid)) || !slices.Equal(kept.now.sets, c.grid.now.sets) {
 		t.Fatal("the grid that was kept is not the one that its lines give")
 	}
 	for part := range c.view.Partitions {
@@ -137,11 +186,11 @@ func TestTakingBackRestoresTheGrid(t *testing.T) {
 		s.placed[0].At = rapid.IntRange(0, len(w.Nodes)-1).Draw(rt, "node")
 		s.placed[0].Room = partition.Room{Cores: 1, MemoryMB: 500, Devices: []int64{1}}
 		drawAll(c, c.grid)
-		sets, now := slices.Clone(c.grid.sets), slices.Clone(c.grid.now.sets)
+		sets, now := columnsOf(c.grid), slices.Clone(c.grid.now.sets)
 		c.take(&s, -1)
 		gridIsTrue(rt, c)
 		c.take(&s, 1)
-		if !slices.Equal(sets, c.grid.sets) || !slices.Equal(now, c.grid.now.sets) {
+		if !slices.Equal(sets, columnsOf(c.grid)) || !slices.Equal(now, c.grid.now.sets) {
 			rt.Fatal("the grid is another than before")
 		}
 	})

@@ -17,6 +17,7 @@ type network struct {
 	tree   *partition.Tree
 	blocks *partition.Blocks // nil: no block sizes are enforced
 	leaf   []int             // of each node, -1 if it is in none
+	leafSets
 	near
 }
 
@@ -40,6 +41,7 @@ func (f *finder) networkOf(p *Partition) *network {
 		if t.Name == p.Topology {
 			n = &network{Topology: t, tree: partition.NewTree(t), blocks: partition.NewBlocks(t), leaf: f.leaves(t)}
 			n.free, n.must = make([]int, len(t.Leaves)), make([]bool, len(t.Leaves))
+			n.leafSets = newLeafSets(len(t.Leaves), n.leaf)
 		}
 	}
 	if f.networks == nil {

@@ -31,7 +31,7 @@ type Feed struct {
 	changed  []*sched.Node // nodes under change, by place; nil: not
 	simple   []bool        // by place: each job there has cores of its own and no devices, so Busy follows job by job
 	dirty    []int         // places of these
-	varying  []job.ID      // waiting records whose entries follow from others, too; ascending
+	varying  []varying     // by ascending id
 	asked    map[*job.Request]*classUse
 	out      []int           // places of entries that leave the queue; working memory of requeue
 	in       []sched.Waiting // those that come, the same
@@ -117,7 +117,7 @@ func (f *Feed) promise(root *state.Root) {
 			out[i] = f.view.Promises[at]
 			continue
 		}
-		out[i] = sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
+		out[i] = sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
 		for k := range p.Nodes {
 			out[i].Nodes = append(out[i].Nodes, promisedOn(&p.Nodes[k]))
 		}
@@ -175,7 +175,7 @@ func (f *Feed) rebuild(root *state.Root) {
 
 func newNode(n *partition.Node, place int) sched.Node {
 	h := partition.NewHost(n)
-	return sched.Node{Place: place, Host: h, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
+	return sched.Node{Place: place, Host: h, Version: 1, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
 }
 
 // partition looks up where a partition's nodes are in the view.

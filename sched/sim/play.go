@@ -49,6 +49,9 @@ func newPlay(s *Setup) (*play, error) {
 	if err := begin(); err != nil {
 		return nil, err
 	}
+	if err := p.enrol(); err != nil {
+		return nil, err
+	}
 	p.look()                                       // while there is no job, so that the state keeps no index for what it has now
 	p.result.Spans = make([]Span, 0, len(s.Tasks)) // most run once
 	for n := range p.machine.Present().Nodes() {
@@ -314,6 +317,9 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 		later(plan.Promises[i].Start)
 	}
 	for i := range v.Waiting {
+		if v.Waiting[i].Clear <= p.now {
+			continue
+		}
 		j := v.Waiting[i].Job
 		later(j.Request.Timing.Begin)
 		for k := range j.Deps {
@@ -324,7 +330,7 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 		later(r.Start)
 		later(r.End)
 	}
-	if at < never || len(p.ends) > 0 || p.next < len(p.Tasks) {
+	if p.ranks.drifts && (at < never || len(p.ends) > 0 || p.next < len(p.Tasks)) {
 		later(p.ranks.due)
 	}
 	return at

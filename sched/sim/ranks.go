@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"iter"
 	"slices"
 
 	"muster/job"
@@ -8,11 +9,12 @@ import (
 	"muster/state"
 )
 
-// ranks keeps the multifactor priorities as a controller does: of new jobs at
+// ranks keeps the multifactor priorities as a controller does: of new and changed jobs at
 // once, of all in each period of calculation.
 type ranks struct {
 	ranker *priority.Ranker
 	due    job.Time
+	drifts bool // priorities change with time alone
 }
 
 // rank applies the priorities that are no longer right.
@@ -29,25 +31,33 @@ func (p *play) rank() {
 			cpus += uint64(n.Size().CPUs)
 		}
 		parts := slices.Collect(root.Partitions())
-		r.ranker = priority.New(weights, parts, cpus, root.Book(), p.machine.Root())
+		r.ranker = priority.New(weights, parts, cpus, root.Book(), root.FairShares())
 		r.ranker.Nodes = len(root.Cluster().Nodes)
 		r.ranker.Sizes = priority.SizesOf(parts, root.Node, root.Cluster().Licenses)
 		r.ranker.DefMemory = root.Cluster().Policy.DefMemory
 	}
-	all := p.now >= r.due
-	if all {
+	jobs := p.machine.ChangedJobs()
+	if p.now >= r.due {
+		jobs = root.Waiting()
 		r.due = p.now + job.Time(max(1, weights.CalcPeriod))*1000
+		r.drifts = weights.Age > 0 || weights.FairShare > 0
 		if weights.FairShare > 0 {
 			p.machine.Do(p.now, []state.Command{&state.Decay{}})
 		}
-		r.ranker.Fair = p.machine.Root()
+		r.ranker.Fair = root.FairShares()
 	}
+	if root.WaitingCount() > 0 {
+		p.rankEach(jobs)
+	}
+}
+
+func (p *play) rankEach(jobs iter.Seq[*job.Job]) {
 	c := &state.Reprioritize{}
-	for j := range root.Waiting() {
-		if j.Held.Is() || j.FixedPriority || !all && j.Times.Submit != p.now && j.Priority != priority.Min {
+	for j := range jobs {
+		if j.State != job.Pending || j.Held.Is() || j.FixedPriority {
 			continue
 		}
-		if n := r.ranker.Rank(j, p.now).Priority; n != j.Priority {
+		if n := p.ranks.ranker.Rank(j, p.now).Priority; n != j.Priority {
 			c.List = append(c.List, state.Priority{Job: j.ID, Priority: n})
 		}
 	}

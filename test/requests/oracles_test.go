@@ -198,12 +198,24 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 		if j != queue[0] && j.Request.Gres.Flags != "" || j.Account == "phys" {
 			return // jobs ahead may take its sockets, or fill its limit
 		}
+		if s.hasOvertaken(j, queue) {
+			return
+		}
 		for _, d := range p.Delays {
 			if d.Job == j.ID && !strings.Contains(d.Cause, "same socket") && s.canEverRun(j) && !slices.Contains(p.Expired, j.ID) {
 				s.fail("delay", j, "from %ds to %ds: %s", s.seconds(d.From), s.seconds(d.To), d.Cause)
 			}
 		}
 	}
+}
+
+// hasOvertaken tells whether a job was behind one that is behind it now, when their promises were made.
+func (s *search) hasOvertaken(j *job.Job, queue []*job.Job) bool {
+	own := s.Root().PromiseOf(j.ID)
+	return own != nil && slices.ContainsFunc(queue[slices.Index(queue, j)+1:], func(x *job.Job) bool {
+		other := s.Root().PromiseOf(x.ID)
+		return other != nil && cmp.Or(cmp.Compare(other.Rank, own.Rank), cmp.Compare(j.ID, x.ID)) > 0
+	})
 }
 
 // judgeIdleRoom checks that no job waits through three plans beside room that nobody is promised.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/state"
 )
 
 func TestAQOSTierGoesBeforePriority(t *testing.T) {
@@ -29,5 +30,65 @@ func TestJobSizeCountsNodesAndCPUs(t *testing.T) {
 		if got := s.Root().Job(id).Priority; got != want {
 			t.Errorf("%s: priority %d, want %d", line, got, want)
 		}
+	}
+}
+
+func TestAJobHasAPriorityInEachOfItsPartitions(t *testing.T) {
+	for _, order := range []string{"slurm", "balanced"} {
+		s := newPair(t, fmt.Sprintf("order = %q\n[priority]\npartition = 3000\n", order)+
+			"[[partition]]\nname = \"favoured\"\nnodes = \"n1\"\npriority_job_factor = 3")
+		s.sbatch("time=60 nodelist=n1 exclusive")
+		var ids []job.ID
+		for _, in := range []string{"main", "favoured,main", "main", "main,favoured", "main"} {
+			ids = append(ids, s.enqueue("time=1 exclusive partition="+in))
+		}
+		for range 2 * len(ids) {
+			s.minute()
+		}
+		for i, id := range ids[1:] {
+			if s.Root().Job(id).Times.Start <= s.Root().Job(ids[i]).Times.Start {
+				t.Errorf("order %s: job %d has not started after job %d", order, id, ids[i])
+			}
+		}
+	}
+}
+
+func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
+	for _, order := range []string{"slurm", "balanced"} {
+		for _, more := range []string{"", "array=1-2", "partition=main,short"} {
+			t.Run(order+" "+more, func(t *testing.T) {
+				onBothSearches(t, fmt.Sprintf("order = %q", order), func(t *testing.T, s *site) {
+					const line = "time=2 nodelist=n1 exclusive "
+					s.sbatch(line)
+					a, b, c := s.sbatch(line).ID, s.sbatch(line).ID, s.sbatch(line+more).ID
+					s.commit(&state.Reprioritize{List: []state.Priority{{Job: c, Priority: 30}, {Job: b, Priority: 20}}})
+					for range 15 {
+						s.minute()
+					}
+					if s.Root().Job(c).Array.JobID != 0 {
+						c++ // its first task, which alone has a promise
+					}
+					start := func(id job.ID) job.Time { return s.Root().Job(id).Times.Start }
+					if start(c) == 0 || start(c) >= start(b) || start(b) >= start(a) {
+						t.Errorf("by descending priority they started at %d, %d, %d", start(c), start(b), start(a))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAJobThatGetsAHigherQOSTierOvertakes(t *testing.T) {
+	s, high := newPair(t, "[priority]\nqos_tier = true"), "high"
+	if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+		t.Fatal(err)
+	}
+	const line = "time=5 nodes=2 exclusive"
+	s.sbatch(line)
+	first, second := s.sbatch(line).ID, s.sbatch(line).ID
+	s.commit(&state.Update{Target: state.Target{Job: second}, QOS: &high})
+	s.plan(false)
+	if a, b := s.Root().PromiseOf(first).Start, s.Root().PromiseOf(second).Start; b >= a {
+		t.Errorf("promised for %d, and the job of the lower tier for %d", b, a)
 	}
 }

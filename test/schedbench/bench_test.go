@@ -63,6 +63,13 @@ func TestPreemptingCycles(t *testing.T) {
 	cycles(t, s)
 }
 
+// TestEnforcedBlocks is the same where a job waits for room in one block, or in a group of them.
+func TestEnforcedBlocks(t *testing.T) {
+	s := sizeOf()
+	s.BlockSizes = []uint32{blockNodes, 4 * blockNodes, 16 * blockNodes}
+	cycles(t, s)
+}
+
 func cycles(t *testing.T, s Size) {
 	w, err := New(s)
 	if err != nil {
@@ -91,6 +98,26 @@ func cycles(t *testing.T, s Size) {
 		})
 		timed(t, "plan after 100 + 100", func() { plan = m.Plan(view, w.Now(), sim.Budget()) })
 		summary(t, w.Root(), plan)
+	}
+}
+
+// What feed and memory keep from cycle to cycle changes no plan, also on several words of nodes.
+func TestWarmPlansAreColdOnes(t *testing.T) {
+	s := Full()
+	s.Nodes, s.Pending, s.Shapes = 200, 300, 60
+	w, err := New(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, m, b := feed.New(), &sched.Memory{}, sched.Budget{Planned: 10}
+	for cycle := range 30 {
+		warm, cold := m.Plan(f.Update(w.Root()), w.Now(), b), feed.New().Update(w.Root()).Plan(w.Now(), b)
+		if hashOf(warm) != hashOf(cold) {
+			t.Fatalf("the plans of cycle %d differ", cycle)
+		}
+		commit(t, w, warm)
+		w.End(10)
+		w.Submit(5)
 	}
 }
 
@@ -127,6 +154,37 @@ func BenchmarkWarm(b *testing.B) {
 		view.Promises = plan.Promises
 		plan = m.Plan(view, w.Now(), sim.Budget())
 	}
+}
+
+// BenchmarkQuick is BenchmarkWarm for the plan that a controller makes at once, which only starts jobs.
+func BenchmarkQuick(b *testing.B) {
+	w, err := New(sizeOf())
+	if err != nil {
+		b.Fatal(err)
+	}
+	f, m, quick := feed.New(), &sched.Memory{}, sim.Budget()
+	plan := m.Plan(f.Update(w.Root()), w.Now(), sim.Budget())
+	quick.Quick = true
+	var longest time.Duration
+	early, all := 0, 0
+	for b.Loop() {
+		b.StopTimer()
+		commit(b, w, plan)
+		w.End(100)
+		w.Submit(100)
+		b.StartTimer()
+		start := time.Now()
+		view := f.Update(w.Root())
+		view.Promises = plan.Promises
+		early += len(m.Plan(view, w.Now(), quick).Starts)
+		longest = max(longest, time.Since(start))
+		b.StopTimer()
+		plan = m.Plan(view, w.Now(), sim.Budget())
+		all += len(plan.Starts)
+		b.StartTimer()
+	}
+	b.ReportMetric(longest.Seconds()*1000, "longest-ms")
+	b.ReportMetric(100*float64(early)/float64(max(1, all)), "%-of-starts")
 }
 
 func commit(t testing.TB, w *World, plan *sched.Plan) {
