@@ -8,17 +8,19 @@ import (
 // cycle is one run of the planner: what it has decided so far, and the room that is left.
 type cycle struct {
 	*finder
-	plan       *Plan
-	ledger     *limits.Ledger // nil: none are enforced
-	reasons    reasons
-	planned    int // waiting jobs that were given a planned start
-	balancing  balancing
-	promises   *promises // nil: the view has none
-	given      map[job.ID]Promise
-	preemptor  preemptor
-	tentative  bool // the job that is looked at gets no promise, see skipsTheQueue
-	turns      []turn
-	limitTurns limitTurns
+	plan         *Plan
+	ledger       *limits.Ledger // nil: none are enforced
+	reasons      reasons
+	planned      int // waiting jobs that were given a planned start
+	balancing    balancing
+	promises     *promises // nil: the view has none
+	given        map[job.ID]Promise
+	preemptor    preemptor
+	tentative    bool // the job that is looked at gets no promise, see skipsTheQueue
+	turns        []turn
+	limitTurns   limitTurns
+	throttles    throttles
+	socketClaims map[int][]socketClaim // by node
 	listed
 }
 
@@ -39,6 +41,7 @@ func (c *cycle) verdict(v Verdict) {
 func newCycle(v *View, now job.Time, b Budget) *cycle { return newCycleWith(&Memory{}, v, now, b) }
 
 func newCycleWith(m *Memory, v *View, now job.Time, b Budget) *cycle {
+	v = v.withParkedEnds(now)
 	f := newFinder(m, v, now, b)
 	if m.given == nil {
 		m.given = map[job.ID]Promise{}

@@ -13,6 +13,39 @@ import (
 // be had (Share.Parked), by those who may preempt it. It goes on when all of them are free
 // again. Lines count them for it all the time.
 
+// withParkedEnds is a view in which each suspended job holds all its nodes equally long: it goes on when the last
+// of them lets it, and not before now. The view itself reckons node by node, and knows no time.
+func (v *View) withParkedEnds(now job.Time) *View {
+	if v.Parked == 0 {
+		return v
+	}
+	ends := map[job.ID]job.Time{}
+	var nodes []int
+	for i := range v.Nodes {
+		for k := range v.Nodes[i].Holds {
+			if h := &v.Nodes[i].Holds[k]; h.Parked {
+				ends[h.Job] = max(ends[h.Job], endless(h.Until), now+h.Of.Times.LimitEnd-h.Of.Times.Suspend)
+				nodes = append(nodes, i)
+			}
+		}
+	}
+	next := *v
+	next.Nodes = slices.Clone(v.Nodes)
+	for _, i := range slices.Compact(nodes) {
+		holds := slices.Clone(v.Nodes[i].Holds)
+		for k := range holds {
+			if end, parked := ends[holds[k].Job]; end == never {
+				holds[k].Until = 0
+			} else if parked {
+				holds[k].Until = end
+			}
+		}
+		slices.SortStableFunc(holds, func(a, b Hold) int { return cmp.Compare(a.Until, b.Until) })
+		next.Nodes[i].Holds, next.Nodes[i].Version = holds, 0
+	}
+	return &next
+}
+
 // startOverParked starts a job on cores of suspended ones which it may preempt.
 func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bool) {
 	if !pr.view.preempts() || !t.mayPreempt() {
@@ -37,7 +70,38 @@ func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) 
 		return why, false
 	}
 	pr.notePreempted(chosen)
+	pr.surplus.open(chosen, &s)
 	return why, true
+}
+
+// makeRoomInTurn is makeRoom without suspending anybody whose end a job ahead waits for: that would
+// come later.
+func (pr *preemptor) makeRoomInTurn(t *trial, r *preemptable, before job.Time) ([]*victim, spot, bool) {
+	chosen, s, ok := pr.makeRoom(t, r, before)
+	delays := func(v *victim) bool { return v.gone || v.suspends && pr.isAwaited(v, s.end) }
+	if !ok || !slices.ContainsFunc(chosen, delays) {
+		return chosen, s, ok
+	}
+	pr.yieldLooks += len(r.list)
+	others, try := &preemptable{soonest: r.soonest, list: slices.DeleteFunc(slices.Clone(r.list), delays)}, *t
+	others.left = len(others.list)
+	return pr.makeRoom(&try, others, before)
+}
+
+// isAwaited tells whether a planned start needs what a victim would still keep if it stood still until some time.
+func (pr *preemptor) isAwaited(v *victim, resumes job.Time) bool {
+	stops := pr.now
+	if v.parked {
+		stops = v.job.Times.Suspend
+	}
+	end := plus(resumes, max(0, v.job.Times.LimitEnd-stops))
+	return slices.ContainsFunc(v.holds, func(h taken) bool {
+		if end <= h.until {
+			return false
+		}
+		pr.lines[h.node].least(h.until, end, &pr.room)
+		return !holds(&pr.room, h.keeps, pr.view.Policy.TrackMemory)
+	})
 }
 
 // yield gives what victims make free to a job for as long as that runs; with sign -1 it
@@ -52,7 +116,11 @@ func (pr *preemptor) yield(chosen []*victim, s *spot, sign int) {
 		for i := range v.holds {
 			h := &v.holds[i]
 			r := partition.Room{Cores: h.cores.Len()}
-			pr.changeLine(h.node, s.end, plus(s.end, h.until-v.ends), &r, -sign)
+			until := plus(s.end, h.until-v.ends)
+			if times := &v.job.Times; v.parked { // h.until has its wait for others in it
+				until = max(h.until, second(s.end+max(1, times.LimitEnd-times.Suspend)))
+			}
+			pr.changeLine(h.node, s.end, until, &r, -sign)
 		}
 	}
 }
@@ -175,11 +243,13 @@ func (pr *preemptor) resume() {
 		note(&pr.plan.Starts[i].Alloc)
 	}
 	for _, h := range parked {
-		if h.Of.State != job.Suspended || h.Of.Cancel != nil || h.Of.Alloc.Halted || pr.preempted[cmp.Or(h.Of.Het.Leader, h.Job)] || pr.inTheWay(h.Of, starts) {
+		if h.Of.State != job.Suspended || h.Of.Cancel != nil || h.Of.Alloc.Halted {
 			continue
 		}
-		pr.plan.Resume = append(pr.plan.Resume, h.Job)
-		note(h.Of.Alloc)
+		if !pr.preempted[cmp.Or(h.Of.Het.Leader, h.Job)] && !pr.inTheWay(h.Of, starts) {
+			pr.plan.Resume = append(pr.plan.Resume, h.Job)
+		}
+		note(h.Of.Alloc) // also if it has to wait: else it would wait for a lower one, too
 	}
 }
 

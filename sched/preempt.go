@@ -45,6 +45,7 @@ type taken struct {
 	cores *bitset.Set // of one that suspends
 	// several: other jobs have some of the cores, too (see releaseCores). Room has none then.
 	several bool
+	keeps   *partition.Room // all that lines count for it, which one that suspends needs for longer
 }
 
 // requeue tells whether the victim goes back to the queue. As in Slurm a
@@ -64,7 +65,8 @@ type preemptor struct {
 	foreseen              int             // see mostForeseen
 	further               []spot          // planned for the tasks behind the first, of the array that is looked at
 	upcoming              []upcoming      // planned starts so far, where there are limits
-	lastGone              job.Time        // when all victims of this plan have ended
+	surplus               surplus
+	lastGone              job.Time // when all victims of this plan have ended
 }
 
 // preempts tells whether the cluster lets jobs make room for others.
@@ -98,7 +100,7 @@ func (pr *preemptor) victims() []*victim {
 				pr.join(v, h)
 			}
 			pr.noteBorrowed(v, h.Of, i)
-			v.holds = append(v.holds, taken{node: i, room: h.Room, until: holdEnd(h.Until, pr.now), cores: coresOf(&pr.view.Nodes[i], h), several: several})
+			v.holds = append(v.holds, taken{node: i, room: h.Room, keeps: &h.Room, until: holdEnd(h.Until, pr.now), cores: coresOf(&pr.view.Nodes[i], h), several: several})
 		}
 	}
 	pr.running = slices.DeleteFunc(all, func(v *victim) bool {
@@ -161,6 +163,11 @@ func (v *victim) settle(now job.Time) {
 			h.room.Cores = 0
 		}
 	}
+}
+
+// endsBy tells whether its time limit has ended a victim at some time.
+func (v *victim) endsBy(at job.Time) bool {
+	return !slices.ContainsFunc(v.holds, func(h taken) bool { return h.until > at })
 }
 
 // goneBy is when a victim has made room if it is preempted at some time.
@@ -227,8 +234,8 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 	if planned != nil {
 		before = planned.start
 	}
-	chosen, s, ok := pr.makeRoom(w.trial, pr.preemptableFor(w.job, w.trial, false), before)
-	if !ok {
+	chosen, s, ok := pr.makeRoomInTurn(w.trial, pr.preemptableFor(w.job, w.trial, false), before)
+	if !ok || pr.view.late(w.job, w.trial.partAt, s.start) {
 		return spot{}, false
 	}
 	if !pr.withinLimits(w.job, w.trial, &s) {
@@ -236,12 +243,15 @@ func (pr *preemptor) preempt(w waiter, planned *spot) (spot, bool) {
 	}
 	pr.yield(chosen, &s, 1)
 	for _, v := range chosen {
-		if !v.parked {
+		// One that is about to end would keep memory and devices which the job counts on, if it were suspended.
+		if !v.parked && !(v.suspends && v.endsBy(s.start)) {
 			pr.plan.Preempt = append(pr.plan.Preempt, Preemption{Victim: v.job.ID, Attempt: v.job.Attempt, For: w.job.ID,
 				Suspend: v.suspends, Requeue: !v.suspends && v.requeue(), Grace: uint32(v.grace / 1000)})
 		}
 	}
+	pr.vacate(slices.DeleteFunc(slices.Clone(chosen), func(v *victim) bool { return !v.parked })) // lines have their cores free from now
 	pr.notePreempted(chosen)
+	pr.surplus.open(chosen, &s)
 	return s, true
 }
 
@@ -279,11 +289,16 @@ func (pr *preemptor) notePreempted(chosen []*victim) {
 			r.left--
 		}
 		for _, h := range v.holds {
-			if pr.grid != nil {
-				pr.grid.redrawNow(pr.finder, h.node)
-				pr.grid.redraw(pr.finder, h.node, pr.now, never)
-			}
+			pr.redraw(h.node)
 		}
+	}
+}
+
+// redraw brings the grid up with a node's line.
+func (pr *preemptor) redraw(node int) {
+	if pr.grid != nil {
+		pr.grid.redrawNow(pr.finder, node)
+		pr.grid.redraw(pr.finder, node, pr.now, never)
 	}
 }
 
@@ -298,6 +313,9 @@ func (pr *preemptor) preemptFor(w waiter, planned *spot) (spot, bool) {
 
 // replan keeps the room that a search finds for a job, in place of where it was planned.
 func (pr *preemptor) replan(w waiter, planned *spot, search func(waiter, *spot) (spot, bool)) (spot, bool) {
+	if w.pin != nil && pr.followsVictims(planned) {
+		return spot{}, false
+	}
 	if planned != nil {
 		pr.take(planned, 1)
 	}

@@ -38,6 +38,9 @@ type keep struct {
 func (c *cycle) startOnly(order []entry) {
 	k := newQuickPlan(c, order)
 	for i := range order {
+		if order[i].lower && k.planned > 0 {
+			return // a job of a higher tier waits, and may need what is promised to this one
+		}
 		if k.left <= 0 {
 			return
 		}
@@ -168,11 +171,14 @@ func (k *quickPlan) tryNow(e *entry) bool {
 		if tasks > 1 && w.Job.IsArrayRest() && k.preemptor.mayGain(w.Job.QOS, t) {
 			return false // no promise keeps the room that was made for its further tasks
 		}
+		if own != nil && t.need.SocketBound() {
+			return false // it takes a complete plan to keep others off its sockets
+		}
 		if own != nil && e.outranks && k.hasSlack(w.Job, t, own.Promise) {
 			return false // jobs of a lower priority must not use it
 		}
 	}
-	if own != nil && own.part >= 0 && !(w.Job.IsArrayRest() && !w.Job.Array.Waiting.Has(int(own.Task))) {
+	if own != nil && own.part >= 0 && !own.isSpent(w.Job) {
 		k.notePlanned()
 		return true
 	}
@@ -242,7 +248,7 @@ func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) 
 		return false, false
 	}
 	k.spotOf(own)
-	if len(own.spot.placed) != len(own.Nodes) || t.resv.Binds() && own.Start > k.now || !k.coresNow(own) {
+	if len(own.spot.placed) != len(own.Nodes) || t.resv.Binds() && own.Start > k.now || !k.coresNow(t, own) {
 		return false, false
 	}
 	out := own.out
@@ -268,15 +274,15 @@ func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) 
 	return false, held
 }
 
-// coresNow tells whether the promised nodes have the cores now that they are to give.
-func (k *quickPlan) coresNow(x *keep) bool {
+// coresNow tells whether the promised nodes are still those of the trial, and have the cores now that they are to give.
+func (k *quickPlan) coresNow(t *trial, x *keep) bool {
 	for i := range x.spot.placed {
 		p := &x.spot.placed[i]
 		free := int(k.lines[p.At].free[0])
 		if x.out && x.spot.start <= k.now {
 			free += p.Cores
 		}
-		if free < p.Cores || !k.view.Nodes[p.At].Host.Node.Available() {
+		if free < p.Cores || !t.mayUse(p.At) || !k.view.Nodes[p.At].Host.Node.Available() {
 			return false
 		}
 	}
