@@ -12,6 +12,7 @@ type Device struct {
 	Name, Type string
 	Index      int    // the node's number
 	UUID       string // "" if it has none
+	ByUUID     bool   // Index is not the library's number, since it counts slices, too
 	File       string
 	Variables  string // that tell programs which devices to use, separated by commas; "": the usual ones
 	Given      bool   // the process is to use it
@@ -74,7 +75,7 @@ func VisibleDevices(open []Device, constrained bool) []string {
 				continue
 			}
 			id := strconv.Itoa(number)
-			if strings.HasPrefix(d.UUID, migPrefix) {
+			if strings.HasPrefix(d.UUID, migPrefix) || d.ByUUID && d.UUID != "" && !constrained {
 				id = d.UUID
 			}
 			if lists[name] == nil {

@@ -215,7 +215,7 @@ func connections(inv *gres.Inventory, f *pb.Inventory) {
 }
 
 func device(d *pb.Device) gres.Device {
-	g := gres.Device{Name: clip(d.Name), Type: clip(d.Type), Index: int(d.Index), File: clip(d.File), UUID: clip(d.Uuid)}
+	g := gres.Device{Name: clip(d.Name), Type: clip(d.Type), Index: int(d.Index), File: clip(d.File), UUID: clip(d.Uuid), Visible: clip(d.Visible)}
 	for _, c := range d.Cores {
 		if c >= maxCore {
 			continue

@@ -95,6 +95,7 @@ func (s *Session) register() {
 	root := d.cfg.Core.Root()
 	command := registration(s.hello, s.problem(root))
 	command.Address = withDeclared(root.Cluster(), s.name, command.Address)
+	command.Gres.Gres = command.Gres.Gres.As(declaredDevices(root, s.name))
 	err := d.cfg.Core.Submit(state.Seal(command, nodeActor(s.name), state.RequestID{}),
 		func(r state.Result, index uint64, err error) {
 			if err == nil && r.Code != state.OK {
@@ -255,8 +256,7 @@ func (s *Session) welcome(root *state.Root) *pb.Welcome {
 	if n := root.Node(s.node); n != nil {
 		w.Scratch = n.Scratch
 		w.TopologyAddress, w.TopologyPattern = c.Network().Address(n.Name)
-		for i := range n.Gres.Devices {
-			d := &n.Gres.Devices[i]
+		for _, d := range declaredDevices(root, n.Name) {
 			w.Devices = append(w.Devices, &pb.Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Uuid: d.UUID, Visible: d.Visible})
 		}
 		for _, c := range n.Gres.Roles {

@@ -110,6 +110,7 @@ func divided(whole card, g *NVIDIAGPU) []card {
 	for _, s := range g.Slices {
 		c := whole
 		c.uuid, c.model, c.file = s.UUID, s.Profile, s.File
+		c.whole = fmt.Sprintf("/dev/nvidia%d", g.Minor)
 		out = append(out, c)
 	}
 	return out

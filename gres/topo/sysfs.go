@@ -58,7 +58,8 @@ func (r *sysReader) device(bus string) {
 	dir := "bus/pci/devices/" + bus
 	class := strings.TrimPrefix(r.text(dir+"/class"), "0x")
 	vendor := r.text(dir + "/vendor")
-	gpu := isGPU(class) || strings.HasPrefix(class, "0300") && vendor == "0x10de" // cards for desks
+	gpu := isGPU(class) || strings.HasPrefix(class, "0300") && vendor == "0x10de" || // cards for desks
+		strings.HasPrefix(class, "0b40") && vendor == "0x1d94" // Hygon's DCUs are "co-processors"
 	if !gpu && !strings.HasPrefix(class, "02") {
 		return
 	}

@@ -18,7 +18,8 @@ const most = 256
 // them, by the machine's own numbers; nil if it does not say.
 type Machine struct {
 	gres.Inventory
-	NUMA []int // domain of each GPU, -1 if not known
+	NUMA    []int          // domain of each GPU, -1 if not known
+	Parents map[int]string // for each GPU that is a slice, the device file of the whole
 }
 
 // Read finds out which kind of description it is given: the output of nvidia-smi
@@ -47,6 +48,7 @@ type card struct {
 	model string
 	uuid  string
 	file  string // device file
+	whole string // device file of the GPU that it is a slice of
 	seen  string // variables that name the device to programs
 	rdma  bool
 }
@@ -69,6 +71,12 @@ func (t *tree) machine() (*Machine, error) {
 		g := &t.gpus[i]
 		m.Devices = append(m.Devices, gres.Device{Name: "gpu", Type: g.model, Index: i, UUID: g.uuid, Cores: g.cpus, File: g.file, Visible: g.seen})
 		m.NUMA = append(m.NUMA, g.numa)
+		if g.whole != "" {
+			if m.Parents == nil {
+				m.Parents = map[int]string{}
+			}
+			m.Parents[i] = g.whole
+		}
 	}
 	for i := range t.nics {
 		c := &t.nics[i]
@@ -114,7 +122,7 @@ func (t *tree) path(a, b *card, same bool) gres.Path {
 // described is machine, for texts that are there to describe GPUs.
 func (t *tree) described() (*Machine, error) {
 	if len(t.gpus) == 0 {
-		return nil, errors.New("no GPU is described; a device needs its PCI class")
+		return nil, errors.New("no GPU is described; a device needs its PCI class. Give the output of nvidia-smi topo -m, of lstopo with I/O devices, or a file made with NCCL_TOPO_DUMP_FILE")
 	}
 	return t.machine()
 }

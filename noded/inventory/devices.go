@@ -21,6 +21,7 @@ type Device struct {
 	Name, Type string
 	Index      uint32
 	File       string // "" if it is only counted
+	Parent     string // of a slice: the file of its GPU, which it needs, too
 	UUID       string
 	Visible    string      // variables that name it to programs; "": the usual ones
 	Cores      *bitset.Set // near it; nil: all
@@ -34,6 +35,7 @@ const nicsVariable = "MUSTER_JOB_NICS"
 // nil is all of the job's. ruled tells whether the kernel keeps jobs from the devices of others.
 func (v *Inventory) Visible(held []*pb.PartDevice, given func(name string, index int) bool, ruled bool) []string {
 	constrained := ruled && !v.Open
+	divided := slices.ContainsFunc(v.Devices, func(d Device) bool { return d.Parent != "" })
 	var open []slurm.Device
 	gpus := &bitset.Set{}
 	for i := range v.Devices {
@@ -43,10 +45,11 @@ func (v *Inventory) Visible(held []*pb.PartDevice, given func(name string, index
 		}
 		constrained = constrained && d.File != ""
 		mine := given == nil || given(d.Name, int(d.Index))
-		if mine && d.Name == "gpu" {
-			gpus.Add(int(d.Index))
+		host := v.onHost(i)
+		if mine && host.Name == "gpu" {
+			gpus.Add(int(host.Index))
 		}
-		open = append(open, slurm.Device{Name: d.Name, Type: d.Type, Index: int(d.Index), UUID: d.UUID, File: d.File, Variables: d.Visible, Given: mine})
+		open = append(open, slurm.Device{Name: d.Name, Type: d.Type, Index: int(host.Index), UUID: d.UUID, ByUUID: divided, File: d.File, Variables: d.Visible, Given: mine})
 	}
 	out := slurm.VisibleDevices(open, constrained)
 	nics := strings.Join(v.nicsNear(gpus), ",")
@@ -158,45 +161,10 @@ func (v *Inventory) look(sys fs.FS, nvidia []topo.NVIDIAGPU) error {
 	}
 	for i := range m.Devices {
 		d := &m.Devices[i]
-		v.Devices = append(v.Devices, Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Visible: d.Visible})
+		v.Devices = append(v.Devices, Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Parent: m.Parents[i], Visible: d.Visible})
 	}
 	v.describe(m)
 	return nil
-}
-
-// Learn takes in what the cluster file says of the node's devices and its place in the network:
-// what was found stays, files and variables come from the file. It returns a copy, since
-// launches read the inventory meanwhile.
-func (v *Inventory) Learn(w *pb.Welcome) *Inventory {
-	out := *v
-	out.Open, out.NICVariables = w.OpenDevices, w.NicVariables
-	out.Address, out.AddressPattern = w.TopologyAddress, w.TopologyPattern
-	out.HugePageSizes, out.Roles = w.HugePageSizes, nil
-	for _, c := range w.NicRoles {
-		out.Roles = append(out.Roles, gres.NIC{Name: c.Name, Role: gres.Role(c.Role)})
-	}
-	out.Devices = slices.Clone(v.Devices)
-	for _, d := range w.Devices {
-		at := slices.IndexFunc(out.Devices, func(x Device) bool { return x.Name == d.Name && x.Index == d.Index })
-		if at < 0 {
-			at = len(out.Devices)
-			out.Devices = append(out.Devices, Device{Name: d.Name, Index: d.Index})
-		}
-		x := &out.Devices[at]
-		if d.Visible != "" {
-			x.Visible = d.Visible
-		}
-		if x.File == "" {
-			x.File = d.File
-		}
-		if d.Type != "" {
-			x.Type = d.Type
-		}
-		if x.UUID == "" {
-			x.UUID = d.Uuid
-		}
-	}
-	return &out
 }
 
 // Missing says which device files are not there, as when a driver is not loaded; "" if all are.
@@ -248,13 +216,7 @@ func (v *Inventory) Denied(held []*pb.PartDevice) []string {
 	if v.Open {
 		return nil
 	}
-	var out []string
-	for i := range v.Devices {
-		if d := &v.Devices[i]; d.File != "" && !holds(held, d) {
-			out = append(out, d.File)
-		}
-	}
-	return out
+	return v.filesBeyond(held, func(*Device) bool { return true })
 }
 
 // Withheld are the device files that a job may open and a step of it, with fewer devices, may not.
@@ -262,16 +224,24 @@ func (v *Inventory) Withheld(job, step []*pb.PartDevice) []string {
 	if v.Open {
 		return nil
 	}
-	own := map[string]bool{} // slices of a device may share its file
-	var out []string
+	return v.filesBeyond(step, func(d *Device) bool { return holds(job, d) })
+}
+
+// filesBeyond lists the files of some devices that the held ones do not need: slices of a GPU share files.
+func (v *Inventory) filesBeyond(held []*pb.PartDevice, of func(*Device) bool) []string {
+	skip := map[string]bool{"": true}
 	for i := range v.Devices {
-		if d := &v.Devices[i]; holds(step, d) {
-			own[d.File] = true
+		if d := &v.Devices[i]; holds(held, d) {
+			skip[d.File], skip[d.Parent] = true, true
 		}
 	}
+	var out []string
 	for i := range v.Devices {
-		if d := &v.Devices[i]; d.File != "" && holds(job, d) && !own[d.File] {
-			out = append(out, d.File)
+		d := &v.Devices[i]
+		for _, file := range []string{d.File, d.Parent} {
+			if !skip[file] && of(d) {
+				out, skip[file] = append(out, file), true
+			}
 		}
 	}
 	return out
@@ -283,9 +253,8 @@ func holds(held []*pb.PartDevice, d *Device) bool {
 
 // devicesMessage is what the controllers are told of the devices.
 func (v *Inventory) devicesMessage(m *pb.Inventory) {
-	for i := range v.Devices {
-		d := &v.Devices[i]
-		p := &pb.Device{Name: d.Name, Type: d.Type, Index: d.Index, File: d.File, Uuid: d.UUID}
+	for _, d := range v.found() {
+		p := &pb.Device{Name: d.Name, Type: d.Type, Index: d.Index, File: d.File, Uuid: d.UUID, Visible: d.Visible}
 		for c := range d.Cores.All {
 			p.Cores = append(p.Cores, uint32(c))
 		}
@@ -299,11 +268,11 @@ func (v *Inventory) devicesMessage(m *pb.Inventory) {
 	}
 }
 
-// nicsNear are the fabric cards near the GPUs that a job has on this node.
+// nicsNear are the fabric cards near the GPUs that a job has on this node, by the machine's numbers.
 func (v *Inventory) nicsNear(gpus *bitset.Set) []string {
 	g := gres.Inventory{NICs: v.NICs, Roles: v.Roles, Links: v.Links}
-	for i := range v.Devices {
-		if d := &v.Devices[i]; d.Name == "gpu" {
+	for _, d := range v.found() {
+		if d.Name == "gpu" {
 			g.Devices = append(g.Devices, gres.Device{Name: d.Name, Index: int(d.Index)})
 		}
 	}

@@ -33,6 +33,9 @@ type Inventory struct {
 	Cores                                   [][]int    // CPU numbers of each core; nil where the declaration is not the machine
 	Booted                                  time.Time
 	Counters                                string // directory such as /sys with those of energy; "" if there is none
+
+	original *Inventory // before anything was learned; nil: this one
+	foundAt  []int      // place of each device among those of original; -1: it is only declared
 }
 
 // Take reads the declaration, or looks at the machine. gpus knows NVIDIA's
