@@ -13,6 +13,14 @@ type Item struct {
 	Count uint64
 }
 
+// NoType as the type of an item asks for devices that have none. No list can name it.
+const NoType = ":"
+
+// Accepts tells whether devices of a kind serve an item.
+func (it Item) Accepts(k *Kind) bool {
+	return k.Name == it.Name && (it.Type == "" || it.Type == k.Type || k.Type == "" && it.Type == NoType)
+}
+
 // Spec is a list of items, as --gres and --gpus give it.
 type Spec []Item
 

@@ -84,7 +84,7 @@ func (it Item) match(kinds []Kind, free, take []int64) bool {
 	for want > 0 {
 		best := -1
 		for i := range kinds {
-			if kinds[i].Name != it.Name || it.Type != "" && kinds[i].Type != it.Type {
+			if !it.Accepts(&kinds[i]) {
 				continue
 			}
 			if left := free[i] - take[i]; left > 0 && (best < 0 || left > free[best]-take[best]) {

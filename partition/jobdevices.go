@@ -13,8 +13,8 @@ import (
 // job needs there anyway.
 func onHost(it gres.Item, c *Candidate) int64 {
 	var sum int64
-	for i, k := range c.Host.Kinds {
-		if k.Name == it.Name && (it.Type == "" || it.Type == k.Type) {
+	for i := range c.Host.Kinds {
+		if it.Accepts(&c.Host.Kinds[i]) {
 			sum += c.Free.Devices[i]
 		}
 	}

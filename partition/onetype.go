@@ -82,14 +82,14 @@ func untyped(lists ...gres.Spec) bool {
 	return asked
 }
 
-// ofType is a need with its GPUs of one type.
+// ofType is a need with its GPUs of one type. Those without a type are one of their own.
 func ofType(n *Need, typ string) *Need {
 	out := *n
 	for _, list := range []*gres.Spec{&out.Gres.Node, &out.Gres.Task, &out.Gres.Job} {
 		*list = slices.Clone(*list)
 		for i := range *list {
 			if it := &(*list)[i]; it.Name == "gpu" {
-				it.Type = typ
+				it.Type = cmp.Or(typ, gres.NoType)
 			}
 		}
 	}

@@ -85,3 +85,15 @@ func TestOrderGoesBeforeType(t *testing.T) {
 		t.Errorf("%+v, %v: want the first node", placed, ok)
 	}
 }
+
+func TestGPUsWithoutATypeAreOneType(t *testing.T) {
+	for count, want := range map[uint64]bool{3: true, 4: false} {
+		for _, g := range []job.GresRequest{{PerNode: spec("gpu", "", count)}, {PerJob: spec("gpu", "", count)}} {
+			list := mixed()
+			list[1].Host.Kinds[0].Type = ""
+			if _, _, ok := new(Placer).Place(NewNeed(&job.Request{Gres: g}, &Partition{}, &Policy{}), list); ok != want {
+				t.Errorf("%+v is placed: %v, want %v", g, ok, want)
+			}
+		}
+	}
+}
