@@ -32,6 +32,7 @@ type finder struct {
 	joins
 	pools            map[*partition.Reservation]*pool
 	shapes           map[*Class]*shape  // of classes without a number
+	wake             job.Time           // see wakeAt
 	waitsForSwitches bool               // the job that is looked at does
 	nextColumn       int                // of a search that failed: before it no other can succeed
 	taken            int                // counts what was given away or back, from 1 on

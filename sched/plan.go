@@ -54,6 +54,7 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 	}
 	c.preemptor.resume()
 	c.settlePromises()
+	c.plan.Wake = c.nextWake()
 	return c.plan
 }
 

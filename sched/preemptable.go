@@ -102,6 +102,7 @@ func (pr *preemptor) newPreemptable(key preemptableKey) *preemptable {
 			continue
 		case v.exempt > pr.now:
 			r.exempt = append(r.exempt, v)
+			pr.wakeAt(v.exempt)
 			continue
 		}
 		r.list = append(r.list, v)

@@ -43,6 +43,9 @@ type Plan struct {
 	Backfilled int
 	Cut        bool // it has as many starts as it may; the next cycle goes on there
 	Quick      bool // it only starts jobs, see Budget.Quick
+	// Wake is when the next plan is due though nothing changes: an exempt time or a wait for switches is over,
+	// a reservation begins or ends. 0: never, or the plan is quick.
+	Wake job.Time
 }
 
 // Start is one job to start now.

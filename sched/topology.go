@@ -78,7 +78,9 @@ func (f *finder) patient(j *job.Job) bool {
 	if wait == 0 {
 		wait = defaultSwitchWait
 	}
-	return f.now < j.Times.Eligible+wait*1000
+	over := j.Times.Eligible + wait*1000
+	f.wakeAt(over)
+	return f.now < over
 }
 
 // spreads tells whether it matters to a trial where in the network its nodes are.

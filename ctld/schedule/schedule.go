@@ -28,7 +28,7 @@ const (
 	// right behind is planned for along with it.
 	settle = 2 * time.Millisecond
 	// cycleEvery is how often a cycle runs while jobs wait and nothing changes:
-	// reservations begin and promises come due by the clock alone.
+	// promises come due by the clock alone. What a plan foresees (Plan.Wake) does not wait for it.
 	cycleEvery = 5 * time.Second
 )
 
@@ -119,6 +119,10 @@ func (s *Scheduler) cycle(ctx context.Context, root *state.Root) (more bool, res
 		if wait > 0 {
 			again = min(again, wait)
 		}
+	}
+	if plan.Wake != 0 {
+		left := min(int64(plan.Wake-s.Core.Now()), cycleEvery.Milliseconds()) // centuries would overflow
+		again = min(again, time.Duration(left)*time.Millisecond)
 	}
 	s.Cycle(end, end.Sub(start), plan)
 	if len(list) > 0 && !s.Propose(ctx, "starts", list...) {
