@@ -118,7 +118,7 @@ func (x *explainer) allReasons(v *Verdict) []Why {
 	if v.Planned != 0 && !slices.ContainsFunc(j.Request.Partitions, inTime) {
 		whys = append(whys, Why{job.ReasonDeadLine, "its planned start is too late for its deadline; it is removed unless there is room sooner"})
 	}
-	return slices.Concat(whys, x.reservationsInTheWay(whys), x.slackReason(v))
+	return slices.Concat(whys, x.victimReasons(v), x.reservationsInTheWay(whys), x.slackReason(v))
 }
 
 // reservationsInTheWay names those that keep what a job is short of, unless they are private.

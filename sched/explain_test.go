@@ -160,3 +160,24 @@ func TestReasonsAreComplete(t *testing.T) {
 		}
 	})
 }
+
+func TestExplainNamesVictims(t *testing.T) {
+	w := newWorld(1, 8)
+	byQOS(w, partition.PreemptRequeue)
+	w.Policy.Preempt.Exempt = 60
+	w.submit(of("low", 8))
+	w.apply(w.plan())
+	id := w.submit(of("high", 8))
+	says := func(want string) {
+		t.Helper()
+		x, _ := w.Explain(w.now, Budget{}, id)
+		if !slices.ContainsFunc(x.Reasons, func(y Why) bool { return strings.HasSuffix(y.Detail, want) }) {
+			t.Errorf("%v, want %q", x.Reasons, want)
+		}
+	}
+	says("after the exempt time: job 1")
+	w.now += minute
+	says("about to be preempted: job 1")
+	w.Nodes[0].Holds[0].Of.Cancel = &job.Cancel{To: job.Preempted}
+	says("not yet gone: job 1")
+}
