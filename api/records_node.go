@@ -105,13 +105,19 @@ type NodeRecord struct {
 	LastBusy    job.Time
 	LastSeen    job.Time
 	Reservation string
-	GresUsed    []gres.Item // what jobs hold, by kind
+	GresUsed    GresUse
 	// With NodeQuery.WithFrag, in thousandths of a GPU: what is free of the node's
 	// GPUs, and how much of it the next job is expected not to be able to use.
 	FreeGPU, FragGPU uint64
 	// The user that has the node alone (--exclusive=user); "" for none.
 	Owner    string
 	OwnerUID uint32
+}
+
+// GresUse is what jobs hold of a node's devices.
+type GresUse struct {
+	Counts  []gres.Item // by kind
+	Details []string    // for each of NodeRecord.Gres which are held (gres.Inventory.UsedDetail), or empty
 }
 
 // NodeShape is a node's size.
@@ -156,11 +162,12 @@ func (n *NodeRecord) Code(w *wire.Coder) {
 	wire.Int(w, 29, &n.LastBusy)
 	wire.Int(w, 30, &n.LastSeen)
 	w.String(31, &n.Reservation)
-	wire.Slice(w, 32, &n.GresUsed)
+	wire.Slice(w, 32, &n.GresUsed.Counts)
 	w.Uint64(33, &n.FreeGPU)
 	w.Uint64(34, &n.FragGPU)
 	w.String(35, &n.Owner)
 	wire.Uint(w, 36, &n.OwnerUID)
+	wire.Texts(w, 37, &n.GresUsed.Details)
 }
 
 // Code implements wire.Message.

@@ -118,6 +118,7 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 		r.Address = node.Address[0]
 	}
 	r.Gres = inventory(&node.Gres)
+	r.GresUsed.Details = n.gresDetails(node, r.Gres)
 	if live, ok := n.core.Live(node.Name); ok {
 		r.Load, r.FreeMemory, r.HasLive = live.LoadHundredths, live.FreeMemoryMB, true
 		r.LastBusy = max(r.LastBusy, live.LastBusy)
@@ -163,7 +164,7 @@ func (n *nodeView) used(r *api.NodeRecord, node *partition.Node, use *state.Node
 		}
 		if count > 0 {
 			r.Used.Gres = addItem(r.Used.Gres, d.Name, count)
-			r.GresUsed = append(r.GresUsed, gres.Item{Name: d.Name, Type: d.Type, Count: count})
+			r.GresUsed.Counts = append(r.GresUsed.Counts, gres.Item{Name: d.Name, Type: d.Type, Count: count})
 		}
 	}
 }

@@ -101,6 +101,9 @@ func TestShards(t *testing.T) {
 	has(b, "shard:1(IDX:3)")
 	both := s.submit("-n1", "--gres=gpu:2", "-o", "/dev/null", "--wrap", "true")
 	has(s.running("c", "-n1", "--gres=gpu:1", "-t1"), "gpu:1(IDX:1)")
+	if out := s.Good(dir, "sinfo", "-hO", "GresUsed:60"); !strings.Contains(out, "gpu:1(IDX:1),shard:4(4/4,-/4)") {
+		t.Errorf("GresUsed is %s", out)
+	}
 	more := s.submit("-n1", "--gres=shard:2", "-o", filepath.Join(dir, "more"), "--wrap", "echo $(SLURM_SHARDS_ON_NODE= srun printenv SLURM_SHARDS_ON_NODE | grep -x $SLURM_SHARDS_ON_NODE):$CUDA_VISIBLE_DEVICES")
 	s.await("both wait", func() bool { return strings.Count(s.Good(dir, "squeue", "-h", "-t", "PD"), "\n") == 2 })
 	s.open("a")

@@ -377,8 +377,7 @@ func NodeGres(n *api.NodeRecord) string {
 	return string(dst)
 }
 
-// NodeGresUsed writes how many devices jobs hold: gpu:a100:2. Which they are is in
-// the records of the jobs.
+// NodeGresUsed writes how many devices jobs hold, and which: gpu:a100:2(IDX:0,3).
 func NodeGresUsed(n *api.NodeRecord) string {
 	var dst []byte
 	for i, g := range n.Gres {
@@ -390,12 +389,15 @@ func NodeGresUsed(n *api.NodeRecord) string {
 			dst = append(append(dst, ':'), g.Type...)
 		}
 		var count uint64
-		for _, u := range n.GresUsed {
+		for _, u := range n.GresUsed.Counts {
 			if u.Name == g.Name && u.Type == g.Type {
 				count = u.Count
 			}
 		}
 		dst = strconv.AppendUint(append(dst, ':'), count, 10)
+		if i < len(n.GresUsed.Details) && n.GresUsed.Details[i] != "" {
+			dst = append(dst, "("+n.GresUsed.Details[i]+")"...)
+		}
 	}
 	return string(dst)
 }
