@@ -52,26 +52,27 @@ type Config struct {
 
 // Controller is one running controller.
 type Controller struct {
-	cfg     Config
-	log     *slog.Logger
-	clock   clock.Clock
-	id      *identity.Identity
-	file    *conf.File
-	store   *store.Store
-	peers   *peers
-	gate    *gate.Gate
-	ledger  *records.Ledger
-	methods map[string]service.Method
-	stats   *stats
-	fresh   freshness
-	words   verdicts
-	judge   judge
-	explain sync.Mutex // held while a job is explained: one at a time
-	reads   leaderIndex
-	sharer  *fair.Sharer // of the leader's time, between clients
-	revoked *revoked
-	leading atomic.Pointer[lead] // nil: another one leads, or nobody
-	started job.Time
+	cfg       Config
+	log       *slog.Logger
+	clock     clock.Clock
+	id        *identity.Identity
+	file      *conf.File
+	store     *store.Store
+	peers     *peers
+	gate      *gate.Gate
+	ledger    *records.Ledger
+	methods   map[string]service.Method
+	stats     *stats
+	fresh     freshness
+	words     verdicts
+	judge     judge
+	forecasts *forecaster
+	explain   sync.Mutex // held while a job is explained: one at a time
+	reads     leaderIndex
+	sharer    *fair.Sharer // of the leader's time, between clients
+	revoked   *revoked
+	leading   atomic.Pointer[lead] // nil: another one leads, or nobody
+	started   job.Time
 }
 
 var _ service.Core = (*Controller)(nil)
@@ -152,7 +153,7 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("controller %s: %w", cfg.Name, err)
 	}
-	c := &Controller{cfg: cfg, log: log, clock: clock.System{}, id: id, file: file, gate: gate.New(), stats: newStats(), sharer: fair.New(clock.System{}), revoked: newRevoked()}
+	c := &Controller{forecasts: newForecaster(), cfg: cfg, log: log, clock: clock.System{}, id: id, file: file, gate: gate.New(), stats: newStats(), sharer: fair.New(clock.System{}), revoked: newRevoked()}
 	if err := c.openParts(port); err != nil {
 		return nil, nil, errors.Join(err, port.Close())
 	}

@@ -105,6 +105,7 @@ func (c *cycle) expect() {
 			continue
 		}
 		c.take(&s, -1)
+		c.noteForecast(w.job.ID, w.trial, &s)
 		if v := &c.plan.Verdicts[i]; v.Planned == 0 || s.start < v.Planned {
 			v.Planned, v.Nodes = s.start, c.view.nodeIDs(s.placed)
 		}

@@ -36,10 +36,12 @@ type Change struct {
 	Start job.Time
 }
 
-// listed are the takings of a cycle that is made for an explanation.
+// listed are the takings of a cycle that is made for an explanation, or its forecast.
 type listed struct {
-	listing bool // note them
-	takings []taking
+	listing  bool // note them
+	takings  []taking
+	asked    job.ID // of which a forecast is wanted; 0: none
+	forecast *Forecast
 }
 
 // mostBefore is how many jobs ahead an explanation names.

@@ -414,6 +414,7 @@ func (c *cycle) cause(id job.ID) string {
 
 // give promises a spot to a job.
 func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
+	c.noteForecast(id, t, s)
 	if c.preemptor.noteUpcoming(id, t, s); c.tentative {
 		return
 	}

@@ -77,3 +77,19 @@ func (m *Machine) enqueue(r *jobRow) {
 	}
 	m.putWaiting(r)
 }
+
+// Draft is the record that a job would get now, as a plain one without hold and dependencies. It changes nothing.
+func (r *Root) Draft(n *NewJob, now job.Time) *job.Job {
+	j := &job.Job{
+		ID: r.NextJob(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
+		Array: job.Array{Task: job.NoTask}, FixedPriority: n.Fixed, Account: n.Account, QOS: n.QOS,
+		Times: job.Times{Submit: now, Eligible: max(now, n.Request.Timing.Begin), Limit: n.Request.Timing.Limit},
+	}
+	for r.Job(j.ID) != nil { // ids have wrapped around
+		j.ID++
+	}
+	if n.Priority == 0 && !r.cluster.Policy.Priority.Multifactor {
+		j.Priority = r.counters.Priority
+	}
+	return j
+}

@@ -67,11 +67,11 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	reply := &api.SubmitReply{Messages: s.notes, Cluster: s.cluster.Name}
 	if req.TestOnly {
-		test, err := s.willRun(&cmd.Jobs[0])
+		test, err := s.willRun(ctx, &cmd.Jobs[0])
 		if err != nil {
 			return err
 		}
-		reply.Test = test
+		reply.Test, reply.Messages = test, s.notes
 		return r.Answer(reply)
 	}
 	result, err := r.Propose(ctx, core, r.Seal(core, cmd), script, env)

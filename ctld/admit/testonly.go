@@ -2,10 +2,13 @@ package admit
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -15,9 +18,34 @@ import (
 // maxReleases bounds how many ends of running jobs a test looks ahead to.
 const maxReleases = 512
 
-// willRun says when and where a job could start if nothing waited ahead of it:
+// willRun answers --test-only by the planner. Where that has no answer it gives a rough one, and says so.
+func (s *submission) willRun(ctx context.Context, n *state.NewJob) (api.TestResult, error) {
+	f, err := s.core.Forecast(ctx, s.root, n)
+	why := "no start can be planned yet"
+	switch {
+	case errors.Is(err, service.ErrBusy):
+		why = "too many tests are asked for just now"
+	case err != nil:
+		return api.TestResult{}, err
+	case f != nil:
+		var names []string
+		for _, id := range f.Nodes {
+			names = append(names, s.root.Node(id).Name)
+		}
+		return api.TestResult{Job: s.root.NextJob(), Start: f.Start, CPUs: f.CPUs, Nodes: hostlist.Compress(names), Partition: f.Partition}, nil
+	}
+	s.notes = append(s.notes, "warning: "+why+"; this estimate leaves out waiting jobs and reservations")
+	return s.withoutQueue(n)
+}
+
+// endOf is when a running job has ended at the latest. As in Slurm, one without a limit is given a year.
+func (s *submission) endOf(j *job.Job) job.Time {
+	return cmp.Or(j.Times.LimitEnd, s.now+365*86_400_000)
+}
+
+// withoutQueue says when and where a job could start if nothing waited ahead of it:
 // now, or once enough of the running jobs have reached their limit.
-func (s *submission) willRun(n *state.NewJob) (api.TestResult, error) {
+func (s *submission) withoutQueue(n *state.NewJob) (api.TestResult, error) {
 	for _, name := range n.Request.Partitions {
 		p := s.root.Partition(name)
 		if r, ok := s.willRunIn(&n.Request, p); ok {
@@ -53,13 +81,13 @@ func (s *submission) willRunIn(q *job.Request, p *partition.Partition) (api.Test
 		if i == len(ends) || i == maxReleases {
 			return api.TestResult{}, false
 		}
-		start = max(start, ends[i].Times.LimitEnd)
+		start = max(start, s.endOf(ends[i]))
 		s.release(hosts, ends[i])
 	}
 }
 
 // occupy takes what running jobs hold off the hosts and lists these jobs, the
-// first to end first; those without a limit never end.
+// first to end first.
 func (s *submission) occupy(hosts []partition.Candidate) []*job.Job {
 	var ends []*job.Job
 	seen := make(map[job.ID]bool)
@@ -72,14 +100,14 @@ func (s *submission) occupy(hosts []partition.Candidate) []*job.Job {
 					addRoom(&h.Free, h.Host.Of(share), -1)
 				}
 			}
-			if !seen[j.ID] && j.Times.LimitEnd != 0 {
+			if !seen[j.ID] {
 				seen[j.ID] = true
 				ends = append(ends, j)
 			}
 		}
 	}
 	slices.SortFunc(ends, func(a, b *job.Job) int {
-		return cmp.Or(cmp.Compare(a.Times.LimitEnd, b.Times.LimitEnd), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(s.endOf(a), s.endOf(b)), cmp.Compare(a.ID, b.ID))
 	})
 	return ends
 }

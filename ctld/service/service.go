@@ -5,6 +5,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 	"muster/sched"
 	"muster/state"
 )
+
+// ErrBusy says that work of this kind has used up its share of the controller for now.
+var ErrBusy = errors.New("too many are asked for; try again later")
 
 // Core is what a handler may use of the controller it runs in.
 type Core interface {
@@ -39,6 +43,9 @@ type Core interface {
 	// Explain says what holds a waiting job and what would help; false if it does
 	// not wait. It plans anew: a cycle's work for each call, one call at a time.
 	Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error)
+	// Forecast says when and where a job would start if it were submitted; nil if no start is in sight.
+	// It fails with ErrBusy while too many are asked for.
+	Forecast(ctx context.Context, root *state.Root, n *state.NewJob) (*sched.Forecast, error)
 	// Signal sends a signal to an attempt's processes and waits until its
 	// nodes have taken it. Only the leader can.
 	Signal(ctx context.Context, s Signal) error

@@ -20,6 +20,8 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
+	"muster/sched"
+	"muster/sched/feed"
 	"muster/state"
 )
 
@@ -49,6 +51,11 @@ func (c *Core) Ledger() service.Ledger { return emptyLedger{} }
 
 // Controllers implements service.Core.
 func (c *Core) Controllers() []service.Controller { return c.Members }
+
+// Forecast implements service.Core.
+func (c *Core) Forecast(_ context.Context, root *state.Root, n *state.NewJob) (*sched.Forecast, error) {
+	return feed.Forecast(root, c.Time, sched.Budget{}, n), nil
+}
 
 // Sign implements service.Core.
 func (c *Core) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }

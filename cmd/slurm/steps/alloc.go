@@ -93,6 +93,7 @@ func (c *StepCommand) test() int {
 			return s.Refused(err, true)
 		}
 		if !c.o.Act.Quiet {
+			s.Notes(&reply)
 			s.CouldStart(&one, &reply)
 		}
 	}
@@ -123,7 +124,11 @@ func (c *StepCommand) testJob() int {
 	if _, err := c.Client.Ask(api.MethodSubmit, request, &reply); err != nil {
 		return s.Refused(err, true)
 	}
+	if r.Times.Planned != 0 && r.SchedNodes != "" { // a copy of the job would come behind it
+		reply.Test.Start, reply.Test.Nodes, reply.Messages = r.Times.Planned, r.SchedNodes, nil
+	}
 	if reply.Test.Job = id; !c.o.Act.Quiet {
+		s.Notes(&reply)
 		s.CouldStart(request, &reply)
 	}
 	return 0
@@ -334,7 +339,7 @@ func (c *StepCommand) LookUpRef(ref api.JobRef) (*api.JobRecord, error) {
 
 // find reads the record of a job, whatever its state.
 func (c *StepCommand) find(ref api.JobRef) (*api.JobRecord, error) {
-	q := &api.JobQuery{Jobs: []api.JobRef{ref}, Fields: api.JobRequest | api.JobAllocated, AnyState: true}
+	q := &api.JobQuery{Jobs: []api.JobRef{ref}, Fields: api.JobRequest | api.JobAllocated | api.JobPlanned, AnyState: true}
 	call := api.Call{Method: api.MethodJobs, Body: wire.Encode(nil, q), Read: api.ReadLinearizable}
 	chunks, _, err := c.Client.All(&call)
 	if err != nil {

@@ -59,6 +59,7 @@ type Submission struct {
 	name     string // of the script, for messages
 	jobs     []*slurm.Options
 	Warnings []string
+	noted    []string // see Notes
 }
 
 // readCommandLine splits the words at ":" into components and reads the options
@@ -333,9 +334,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		return s.Refused(err, request.TestOnly)
 	}
 	if !quiet {
-		for _, m := range reply.Messages {
-			fmt.Fprintf(in.Stderr, "%s: %s\n", in.Name, m)
-		}
+		s.Notes(&reply)
 	}
 	switch {
 	case request.TestOnly && quiet:
@@ -356,6 +355,16 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		return waitForJob(in, client, reply.Jobs[0])
 	}
 	return 0
+}
+
+// Notes prints what the controller has to say of a submission, unless an earlier reply has said it.
+func (s *Submission) Notes(reply *api.SubmitReply) {
+	for _, m := range reply.Messages {
+		if !slices.Contains(s.noted, m) {
+			fmt.Fprintf(s.In.Stderr, "%s: %s\n", s.In.Name, m)
+		}
+	}
+	s.noted = append(s.noted, reply.Messages...)
 }
 
 // CouldStart prints the answer to --test-only.
@@ -381,6 +390,7 @@ func (s *Submission) componentsCouldStart(client *api.Client, request *api.Submi
 		if _, err := client.Ask(api.MethodSubmit, &one, &reply); err != nil {
 			return s.Refused(err, true)
 		}
+		s.Notes(&reply)
 		t := &reply.Test
 		names, err := hostlist.Expand(t.Nodes)
 		if err != nil {

@@ -1,0 +1,18 @@
+package feed
+
+import (
+	"muster/job"
+	"muster/sched"
+	"muster/state"
+)
+
+// Forecast says when and where a job would start if it were submitted now; nil if no start is in sight.
+// It costs as much as a first view and a plan.
+func Forecast(root *state.Root, now job.Time, b sched.Budget, n *state.NewJob) *sched.Forecast {
+	f := New()
+	f.Update(root)
+	j := root.Draft(n, now)
+	w, _ := f.waits(root, j) // a plain job always does
+	f.merge(nil, []sched.Waiting{w})
+	return f.view.Forecast(now, b, j.ID)
+}
