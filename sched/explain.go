@@ -36,10 +36,12 @@ type Change struct {
 	Start job.Time
 }
 
-// listed are the takings of a cycle that is made for an explanation.
+// listed are the takings of a cycle that is made for an explanation, or its forecast.
 type listed struct {
-	listing bool // note them
-	takings []taking
+	listing  bool // note them
+	takings  []taking
+	asked    job.ID // of which a forecast is wanted; 0: none
+	forecast *Forecast
 }
 
 // mostBefore is how many jobs ahead an explanation names.
@@ -118,7 +120,7 @@ func (x *explainer) allReasons(v *Verdict) []Why {
 	if v.Planned != 0 && !slices.ContainsFunc(j.Request.Partitions, inTime) {
 		whys = append(whys, Why{job.ReasonDeadLine, "its planned start is too late for its deadline; it is removed unless there is room sooner"})
 	}
-	return slices.Concat(whys, x.reservationsInTheWay(whys), x.slackReason(v))
+	return slices.Concat(whys, x.victimReasons(v), x.reservationsInTheWay(whys), x.slackReason(v))
 }
 
 // reservationsInTheWay names those that keep what a job is short of, unless they are private.

@@ -423,6 +423,7 @@ func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
 	if t.need.SocketBound() {
 		c.claimSockets(id, t, s)
 	}
+	c.noteForecast(id, t, s)
 	if c.preemptor.noteUpcoming(id, t, s); c.tentative {
 		return
 	}
