@@ -112,6 +112,31 @@ gres = ["gpu:a100:2"]
 	}
 }
 
+// Nothing else happens when the wait for switches is over.
+func TestSimEndsTheWaitForSwitches(t *testing.T) {
+	cluster := file(t, "cluster.toml", `name = "c"
+[[controller]]
+name = "c1"
+[[node]]
+names = "n[1-2]"
+cpus = 4
+memory = "8G"
+[[switch]]
+name = "a"
+nodes = "n1"
+[[switch]]
+name = "b"
+nodes = "n2"
+[[partition]]
+name = "main"
+topology = "default"
+`)
+	scenario := file(t, "s.txt", "run=1m -- -N 2 --switches=1@2 -t 5\n")
+	if a := answer(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 1.0 || a["max_wait_s"] != 120.0 {
+		t.Errorf("%v", a)
+	}
+}
+
 func TestLiveForPeople(t *testing.T) {
 	at := func(s float64) *float64 { return &s }
 	a := &liveAnswer{At: "now", Now: liveSide{Starts: 1, MeanStart: 3660, LastStart: 3660}, Changed: &liveSide{Starts: 2, MeanStart: 30, LastStart: 60},

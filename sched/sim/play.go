@@ -298,7 +298,7 @@ func (p *play) look() *sched.View {
 func idle(root *state.Root) bool { return root.WaitingCount()+root.PromiseCount() == 0 }
 
 // nextWake is the first time after now at which a cycle is due though no job
-// comes or ends: a planned start, a begin time, the edge of a reservation, or a
+// comes or ends: a planned start, a begin time, what the plan foresees, or a
 // new reckoning of priorities.
 func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 	at := never
@@ -326,10 +326,7 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 			later(j.Deps[k].Due)
 		}
 	}
-	for _, r := range v.Reservations {
-		later(r.Start)
-		later(r.End)
-	}
+	later(plan.Wake)
 	if p.ranks.drifts && (at < never || len(p.ends) > 0 || p.next < len(p.Tasks)) {
 		later(p.ranks.due)
 	}
