@@ -85,7 +85,7 @@ func newQuickPlan(c *cycle, order []entry) *quickPlan {
 func (k *quickPlan) keepOf(j *job.Job, part int) {
 	if i, has := k.of[j.ID]; has && part >= 0 && k.list[i].part < 0 && k.view.Partitions[part].Name == k.list[i].Partition {
 		x := &k.list[i]
-		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), j.Request.Timing.MinLimit, k.view.Partitions[part].Limit(j.Request))
+		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), shortestLimit(j.Request), k.view.Partitions[part].Limit(j.Request))
 		if j.Request.Place.Sharing == job.ExclusiveTopo {
 			x.apart = k.networkOf(&k.view.Partitions[part])
 		}

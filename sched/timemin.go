@@ -9,6 +9,15 @@ import (
 // A job with --time-min starts as soon as there is room for that long, with as much of its time limit as
 // is free then (sbatch(1)). It is planned the same way.
 
+// shortestLimit is the --time-min of a request, 0 if it has none. As in Slurm a minute will do for a job that
+// names a deadline and no time.
+func shortestLimit(r *job.Request) job.Minutes {
+	if t := &r.Timing; t.Deadline != 0 && t.MinLimit == 0 && (t.Limit == 0 || t.ByPolicy) {
+		return 1
+	}
+	return r.Timing.MinLimit
+}
+
 // shorter tries a job with --time-min at lower limits: the longest that fits.
 func (f *finder) shorter(t *trial) (spot, bool) {
 	low := t.shortest

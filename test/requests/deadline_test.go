@@ -22,3 +22,15 @@ func TestAJobEndsByItsDeadline(t *testing.T) {
 		t.Errorf("a job of 10 minutes has %d", j.Times.Limit)
 	}
 }
+
+func TestADeadlineWithoutATimeIsBackfilled(t *testing.T) {
+	for deadline, want := range map[int]int{11: 10, 60: 20} {
+		s := newPair(t, "")
+		s.sbatch("time=20 exclusive")
+		s.sbatch("time=20 nodes=2 exclusive")
+		s.sbatch("") // the same but for the deadline
+		if j := s.sbatch(s.deadlineIn(deadline)); j.Times.Start == 0 || int(j.Times.Limit) > want || int(j.Times.Limit) < want-1 {
+			t.Errorf("with a deadline in %d minutes it is %v for %d, want it to run for %d", deadline, j.State, j.Times.Limit, want)
+		}
+	}
+}
