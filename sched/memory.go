@@ -195,13 +195,14 @@ func same(a, b []Partition) bool { return len(a) == len(b) && (len(a) == 0 || &a
 // knownShape is a shape with what is asked of it for each waiting record.
 type knownShape struct {
 	*shape
-	class *Class // whose number it is
-	lanes []lane // of the shape
-	part  int16  // of the first lane
+	class    *Class // whose number it is
+	lanes    []lane // of the shape
+	part     int16  // of the first lane
+	reserved bool   // its jobs name a reservation
 }
 
 func newKnownShape(s *shape) knownShape {
-	k := knownShape{shape: s, class: s.class, lanes: s.lanes, part: -1}
+	k := knownShape{shape: s, class: s.class, lanes: s.lanes, part: -1, reserved: s.class.Request.Reservation != ""}
 	if len(s.lanes) > 0 {
 		k.part = s.lanes[0].part
 	}

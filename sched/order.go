@@ -19,6 +19,7 @@ type entry struct {
 	array    bool     // it is of an array
 	outranks bool     // in the balanced order: a job of a lower tier or priority waits
 	lower    bool     // it is the first of a lower QOS tier, or of those whom jobs ahead may preempt
+	reserved bool     // it names a reservation
 	payer    uint32   // see Brief
 	limits.Glance
 	id job.ID
@@ -79,6 +80,7 @@ func (c *cycle) order() []entry {
 	out := slices.Grow(c.entries[:0], len(c.view.Waiting))
 	all := !c.budget.Quick || c.view.balanced()
 	c.severals = c.severals[:0]
+	reserved := false
 	for i := range c.view.Waiting {
 		w := &c.view.Waiting[i]
 		if !all && w.Brief.Clear > c.now && w.Known != nil && w.Known.Clear > c.now {
@@ -93,6 +95,9 @@ func (c *cycle) order() []entry {
 			e.id = w.Job.ID
 		}
 		x := c.knownShape(w)
+		if x.reserved {
+			e.reserved, reserved = true, true
+		}
 		if len(x.lanes) > 1 {
 			e.state = c.newSeveral(len(x.lanes))
 		}
@@ -110,9 +115,33 @@ func (c *cycle) order() []entry {
 		c.view.byPartitionPriority(out)
 	}
 	if c.view.balanced() {
-		return c.byQOS((&balancer{Memory: c.Memory, view: c.view, now: c.now}).balance(out))
+		out = (&balancer{Memory: c.Memory, view: c.view, now: c.now}).balance(out)
+	} else {
+		out = c.byTier(out)
 	}
-	return c.byQOS(c.byTier(out))
+	if reserved {
+		c.view.reservedFirst(out)
+	}
+	return c.byQOS(out)
+}
+
+// reservedFirst moves the jobs that name a reservation ahead of the others, as Slurm's order does, but not
+// ahead of a tier that preempts. The list is sorted by tier.
+func (v *View) reservedFirst(list []entry) {
+	withinTiers := v.Policy != nil && v.preempts() && !v.preemptsByQOS()
+	var moved []entry // met so far from the end on
+	for i, e := range slices.Backward(list) {
+		if e.reserved {
+			moved = append(moved, e)
+		} else {
+			list[i+len(moved)] = e
+		}
+		if i == 0 || withinTiers && v.tier(list[i-1].part()) != v.tier(e.part()) {
+			slices.Reverse(moved)
+			copy(list[i:], moved)
+			moved = moved[:0]
+		}
+	}
 }
 
 // byTier sorts entries by descending tier; the order within a tier stays.

@@ -164,3 +164,14 @@ func TestAReservationReplacesNodesWithOnesThatNobodyWasPromised(t *testing.T) {
 		t.Errorf("it becomes %+v, want n4 in it", next)
 	}
 }
+
+func TestJobsOfAReservationComeFirstUnlessOthersMayPreemptThem(t *testing.T) {
+	for policy, want := range map[string]job.State{"": job.Running, `order = "balanced"`: job.Running, `preempt = "partition_prio"`: job.Pending} {
+		s := newPair(t, policy+"\n[[partition]]\nname = \"upper\"\npriority_tier = 2")
+		s.reserve("r", "Nodes=n1")
+		s.enqueue("time=5 licenses=a:2 partition=upper")
+		if j := s.sbatch("time=5 licenses=a:2 reservation=r"); j.State != want {
+			t.Errorf("%q: the job of the reservation is %v, want %v", policy, j.State, want)
+		}
+	}
+}

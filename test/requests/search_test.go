@@ -264,6 +264,9 @@ func (s *search) queue() []*job.Job {
 		if tiered && rank(a) != rank(b) {
 			return rank(b) - rank(a)
 		}
+		if x, y := a.Request.Reservation, b.Request.Reservation; (x == "") != (y == "") {
+			return len(y) - len(x)
+		}
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.ID, b.ID))
 	})
 }
