@@ -60,6 +60,7 @@ func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 		v.Nodes, v.Reasons = c.view.nodeIDs(s.placed), c.reasons.why(t, true)
 	}
 	c.takeFree(s, -1)
+	c.mayLookAgain(waiter{job: w.Job, task: p.task, trial: t, pin: p}, s)
 	c.verdict(v)
 	c.given[id] = *c.promises.find(id).Promise
 	return true

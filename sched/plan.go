@@ -43,7 +43,10 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 	}
 	c.pinAll(order)
 	for i := range order {
-		if b.Starts > 0 && len(c.plan.Starts) >= b.Starts {
+		if order[i].lower {
+			c.offerVacated()
+		}
+		if c.hasAllStarts() {
 			c.plan.Cut = true
 			break
 		}
@@ -55,6 +58,11 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 	c.preemptor.resume()
 	c.settlePromises()
 	return c.plan
+}
+
+// hasAllStarts tells whether the plan has as many starts as it may.
+func (c *cycle) hasAllStarts() bool {
+	return c.budget.Starts > 0 && len(c.plan.Starts) >= c.budget.Starts
 }
 
 // look judges one entry: it starts the job, or gives it a verdict.
@@ -103,6 +111,9 @@ func (c *cycle) lookedIn(s *several, v Verdict, started bool) {
 	if s.left == 0 && !s.started {
 		if c.preemptor.preemptInAny(s); s.planned == nil && len(s.looked) > 0 {
 			c.keepTurn(s.looked[0].job, s.looked[0].trial)
+		}
+		for _, w := range s.looked {
+			c.mayLookAgain(w, s.planned)
 		}
 		c.verdict(*s.verdict)
 	}
@@ -177,7 +188,7 @@ func (c *cycle) lookAlone(w *Waiting, e *entry, p *pin) (Verdict, bool) {
 			return Verdict{}, true
 		}
 		e.state.begin(task)
-		if c.budget.Starts > 0 && len(c.plan.Starts) >= c.budget.Starts {
+		if c.hasAllStarts() {
 			return Verdict{Reasons: []Why{{job.ReasonPriority, "more tasks start in the next cycle"}}}, false
 		}
 	}
@@ -352,6 +363,7 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 	}
 	if s == nil && first != nil {
 		c.preemptor.preemptForTasks(w, first)
+		c.mayLookAgain(w, first)
 	}
 	if !c.budget.Silent {
 		v.Reasons = c.reasons.why(w.trial, first != nil)

@@ -55,8 +55,9 @@ type promises struct {
 	pins     []pin              // memory for those of list
 	placed   []partition.Placed // memory for their room
 
-	reordered bool       // some job has overtaken
-	standings []standing // memory for markOvertakers
+	planned   []plannedJob // see offerVacated
+	reordered bool         // some job has overtaken
+	standings []standing   // memory for markOvertakers
 }
 
 // promised is one promise, and what became of it.
@@ -74,7 +75,7 @@ func (k *promises) begin(v *View) {
 		k.of = map[job.ID]int{}
 	}
 	clear(k.of)
-	k.reordered = false
+	k.reordered, k.planned = false, k.planned[:0]
 	k.list, k.taken, k.bettered = roomFor(k.list, len(v.Promises)), k.taken[:0], 0
 	k.looked, k.pinned = cleared(k.looked, len(v.Waiting)), cleared(k.pinned, len(v.Waiting))
 	nodes := 0

@@ -44,7 +44,7 @@ func (c *cycle) startOnly(order []entry) {
 		if k.left <= 0 {
 			return
 		}
-		if c.budget.Starts > 0 && len(c.plan.Starts) >= c.budget.Starts {
+		if c.hasAllStarts() {
 			c.plan.Cut = true
 			return
 		}
@@ -198,7 +198,7 @@ func (k *quickPlan) startTasks(j *job.Job, tasks int, t *trial, own *keep, state
 				return true
 			}
 		}
-		if k.left <= 0 || k.budget.Starts > 0 && len(k.plan.Starts) >= k.budget.Starts {
+		if k.left <= 0 || k.hasAllStarts() {
 			return true
 		}
 		if _, told := k.toldOutOfTurn(j, t); told {

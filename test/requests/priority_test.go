@@ -92,3 +92,21 @@ func TestAJobThatGetsAHigherQOSTierOvertakes(t *testing.T) {
 		t.Errorf("promised for %d, and the job of the lower tier for %d", b, a)
 	}
 }
+
+func TestVacatedRoomGoesToTheHigherQOSTier(t *testing.T) {
+	onBothSearches(t, "[priority]\nqos_tier = true", func(t *testing.T, s *site) {
+		if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+			t.Fatal(err)
+		}
+		running := []*job.Job{s.sbatch("time=5 nodelist=n1 exclusive"), s.sbatch("time=30 nodelist=n2 exclusive licenses=a:2")}
+		long := s.sbatch("time=60 qos=high nodelist=n2 exclusive licenses=b:2").ID
+		s.sbatch("time=10 qos=high exclusive licenses=a:2|b:2") // promised b, in five minutes
+		s.enqueue("time=1 nodelist=n2")
+		for _, j := range running {
+			s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+		}
+		if s.plan(false); s.Root().Job(long).State != job.Running {
+			t.Error("the job of the higher tier waits, though the one behind it has taken other licences")
+		}
+	})
+}
