@@ -46,9 +46,9 @@ func (c *cycle) lookTogether(w *Waiting, p *pin) (Verdict, bool) {
 }
 
 // allNow gives all components room at once. Those with a promise get the promised
-// nodes when it is due, else what disturbs no promise.
+// nodes when it is due, else what disturbs no promise, unless jobs ahead have taken their room.
 func (c *cycle) allNow(trials []*trial, p *pin) (spots []spot, stuck int) {
-	if p == nil {
+	if p == nil || !c.isAllFree(p) {
 		return c.allAt(trials, c.now)
 	}
 	if p.start <= c.now {
@@ -60,6 +60,16 @@ func (c *cycle) allNow(trials []*trial, p *pin) (spots []spot, stuck int) {
 		return spots, stuck
 	}
 	return c.allAt(p.trials, c.now)
+}
+
+// isAllFree tells whether each component still has the room that it was promised.
+func (c *cycle) isAllFree(p *pin) bool {
+	for i := range p.kept {
+		if !c.free(p.trials[i], &p.kept[i]) {
+			return false
+		}
+	}
+	return true
 }
 
 // mostTurns bounds the orders in which the components of a job are placed.
@@ -233,6 +243,7 @@ func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
 		}
 		from = max(from, s.start)
 	}
+	trials = c.forAnyMoment(trials)
 	var found []spot
 	search := moments{finder: c.finder, trials: trials, before: min(before, c.horizon())}
 	skip := func(from job.Time) job.Time { return from }
@@ -251,4 +262,19 @@ func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
 		c.take(&found[i], -1)
 	}
 	return found
+}
+
+// forAnyMoment copies trials for a search that goes back and forth in time, and between the columns of the grid.
+// What a class notes of the grid holds only for searches that go from column to column.
+func (c *cycle) forAnyMoment(trials []*trial) []*trial {
+	copies := make([]*trial, len(trials))
+	for i, t := range trials {
+		try := *t
+		try.reach, try.enough = nil, nil
+		if c.keeping() && !c.careful() { // the grid has the promises that this job may push back
+			try.rows = nil
+		}
+		copies[i] = &try
+	}
+	return copies
 }

@@ -63,11 +63,12 @@ func (s *search) booked(p *sched.Plan) bookings {
 	return b
 }
 
-// fitsFrom tells whether a job has room from now until it would end after a start, beside the bookings that count.
-func (s *search) fitsFrom(start job.Time, j *job.Job, b bookings, counts func(*job.Job) bool) bool {
-	r, found := j.Request, 0
+// nodesWithRoom lists the nodes of a partition on which a job has room from now until it would end after a start,
+// beside the bookings that count.
+func (s *search) nodesWithRoom(start job.Time, j *job.Job, in string, b bookings, counts func(*job.Job) bool) (found []job.NodeID) {
+	r := j.Request
 	end := start + job.Time(r.Timing.Limit)*60_000
-	for node := job.NodeID(1); int(node) <= s.nodes; node++ {
+	for _, node := range s.Root().Partition(in).Nodes {
 		full := slices.ContainsFunc(b[node], func(at booking) bool {
 			if at.from >= end {
 				return false
@@ -81,10 +82,10 @@ func (s *search) fitsFrom(start job.Time, j *job.Job, b bookings, counts func(*j
 			return cpus > 8 || gpus > 4
 		})
 		if !full && s.mayUse(j, node, end) {
-			found++
+			found = append(found, node)
 		}
 	}
-	return found >= int(r.Size.MinNodes)
+	return found
 }
 
 // mayUse tells whether reservations surely let a job have a node from now until some time.
@@ -144,6 +145,7 @@ func (s *search) judgeStarts(p *sched.Plan) {
 			s.fail("throttle", j, "too many tasks run")
 		}
 		s.judgeCores(j, &x.Alloc)
+		s.judgePlace(p, j, &x.Alloc)
 		for id := range s.owed { // one who may preempt it, too, may take its room
 			if id == j.ID || rank(j) > rank(s.Root().Job(id)) {
 				delete(s.owed, id)
@@ -188,7 +190,7 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 			s.fail("miscounted", s.Root().Job(v.Job), "%s", v.Reasons[0].Detail)
 		}
 	}
-	if len(p.Delays) == 0 || s.balanced() || s.replaced == s.Time || s.preempts() {
+	if len(p.Delays) == 0 || s.replaced == s.Time || s.preempts() {
 		return
 	}
 	for _, j := range queue {
@@ -214,7 +216,7 @@ func (s *search) hasOvertaken(j *job.Job, queue []*job.Job) bool {
 	own := s.Root().PromiseOf(j.ID)
 	return own != nil && slices.ContainsFunc(queue[slices.Index(queue, j)+1:], func(x *job.Job) bool {
 		other := s.Root().PromiseOf(x.ID)
-		return other != nil && cmp.Or(cmp.Compare(other.Rank, own.Rank), cmp.Compare(j.ID, x.ID)) > 0
+		return other != nil && cmp.Or(cmp.Compare(other.Rank, own.Rank), s.lengthClass(j)-s.lengthClass(x), cmp.Compare(j.ID, x.ID)) > 0
 	})
 }
 
@@ -267,7 +269,7 @@ func (s *search) judgeVictims(p *sched.Plan, queue []*job.Job) {
 // judgeHead checks that the first of the queue starts by its promise, or when all have ended that ran when it
 // became the first.
 func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
-	if len(queue) == 0 || s.balanced() || len(s.scenario.reserve) > 0 {
+	if len(queue) == 0 || len(s.scenario.reserve) > 0 {
 		return
 	}
 	switch j := queue[0]; {
@@ -279,6 +281,9 @@ func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
 		s.head, s.headBy = j.ID, s.Time
 		if old := s.Root().PromiseOf(j.ID); old != nil {
 			s.headBy = old.Start
+		}
+		if s.balanced() { // the most slack
+			s.headBy = max(s.headBy, j.Times.Eligible+job.Time(8*j.Request.Timing.Limit)*60_000)
 		}
 		for x := range s.Root().Holding() {
 			if s.headBy = max(s.headBy, x.Times.LimitEnd); x.State == job.Suspended {

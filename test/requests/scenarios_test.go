@@ -7,6 +7,7 @@ func scenarios() map[string]scenario {
 		weighted = "[priority]\nqos = 1000\n"
 		aging    = "[priority]\nage = 1000\nmax_age = \"10m\"\njob_size = 1000\n"
 		tiered   = aging + "qos_tier = true\n"
+		halves   = "[[partition]]\nname = \"left\"\nnodes = \"LEFT\"\n[[partition]]\nname = \"right\"\nnodes = \"RIGHT\"\n"
 		half     = "Nodes=n[1-HALF] Duration=40 "
 	)
 	qos := func(normal, high string) []string {
@@ -16,7 +17,21 @@ func scenarios() map[string]scenario {
 	inside := []string{"", "reservation=r0 nodes=1"}
 	shards := []string{"gres=shard:1", "gres=shard:2 cpus-per-task=1", "gres=shard:3 cpus-per-task=1"}
 	bound := []string{"gres=gpu:1 cpus-per-task=3" + enforce, "gres=gpu:2" + enforce}
+	several := []string{"partition=left,right nodes=1", "partition=right,left nodes=2", "partition=left,main nodes=1", "partition=right nodes=1"}
+	segments := []string{"nodes=2", "nodes=3", "nodes=4 segment=2", "nodes=2 segment=1"}
 	return map[string]scenario{
+		"hetero":           {hetero: true},
+		"hetero-tier":      {hetero: true, conf: tiered, manage: plain, options: ranked},
+		"hetero-balanced":  {hetero: true, conf: balanced},
+		"hetero-reorder":   {hetero: true, conf: weighted, reorder: true},
+		"several":          {conf: halves, options: several},
+		"several-tier":     {conf: tiered + halves, manage: plain, options: append(several, "qos=high", "qos=high "+several[0], "qos=high "+several[1])},
+		"several-reorder":  {conf: weighted + halves, options: several, reorder: true},
+		"reorder":          {conf: weighted, reorder: true},
+		"reorder-balanced": {conf: balanced + weighted, reorder: true},
+		"blocks":           {blocks: true, options: segments},
+		"blocks-balanced":  {blocks: true, conf: balanced, options: segments},
+		"blocks-reorder":   {blocks: true, conf: weighted, options: segments, reorder: true},
 		"plain":            {},
 		"balanced":         {conf: balanced},
 		"aging":            {conf: aging},
@@ -65,6 +80,8 @@ func foundFaults() map[string][]run {
 		"cores-flex":       {{4, 24, 4}, {4, 24, 2}, {8, 72, 8}},
 		"exempt":           {{4, 24, 36}, {8, 72, 24}},
 		"grace":            {{4, 24, 0}, {4, 24, 22}},
+		"hetero-reorder":   {{4, 24, 0}, {4, 24, 1}, {4, 24, 13}},
+		"hetero-balanced":  {{4, 24, 23}},
 		"magnetic":         {{4, 24, 0}},
 		"modes":            {{4, 24, 0}, {4, 24, 1}, {4, 24, 29}, {4, 24, 33}, {8, 72, 0}},
 		"preempt-deadline": {{4, 24, 2}},

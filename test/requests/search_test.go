@@ -49,6 +49,9 @@ type scenario struct {
 	reserve               []string // fields of reservations r0, r1, ...; HALF and THIRD stand for nodes
 	limit                 string   // see limitBy
 	options               []string // two of three jobs get one; SOON is a time, EARLIER a job
+	blocks                bool     // see blockLines
+	hetero                bool     // one job of three has a second component
+	reorder               bool     // priorities are set at random, and traded
 }
 
 // search is one run of a scenario.
@@ -100,6 +103,10 @@ func TestSearch(t *testing.T) {
 }
 
 func newSearch(t *testing.T, c scenario, nodes, seed int) *search {
+	if c.blocks {
+		c.partition, c.conf = `topology = "racks"`, c.conf+blockLines(nodes)
+	}
+	c.conf = strings.NewReplacer("LEFT", fmt.Sprintf("n[1-%d]", nodes/2), "RIGHT", fmt.Sprintf("n[%d-%d]", nodes/2+1, nodes)).Replace(c.conf)
 	core := calls.OfFile(t, fmt.Sprintf(searchFile, nodes, c.gres, c.partition, c.conf), admit.Methods(), reservation.Methods(), book.Methods())
 	s := &search{site: &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}, scenario: c,
 		random: rand.New(rand.NewPCG(uint64(seed), 4)), nodes: nodes, gone: map[job.ID]job.Time{}, owed: map[job.ID]job.Time{},
@@ -174,14 +181,28 @@ func (s *search) arrive() {
 	if r.IntN(4) == 0 {
 		nodes += r.IntN(1 + r.IntN(s.nodes))
 	}
+	lines := []string{s.sized(more, nodes)}
+	if s.hetero && nodes < s.nodes && r.IntN(3) == 0 {
+		lines = append(lines, s.sized(more, 1+r.IntN(min(3, s.nodes-nodes))))
+	}
+	var components []options
+	for _, line := range lines {
+		components = append(components, optionsIn(line))
+	}
+	s.Time-- // it takes no time
+	s.ids = append(s.ids, s.submit(components...))
+	s.say("submit %d: %s", s.ids[len(s.ids)-1], strings.Join(lines, " :"))
+}
+
+// sized adds to some options the nodes, and at random what else they leave open.
+func (s *search) sized(more string, nodes int) string {
+	r := s.random
 	for _, o := range []string{fmt.Sprint("nodes=", nodes), fmt.Sprint("cpus-per-task=", 1+r.IntN(8)), fmt.Sprint("time=", 1+r.IntN(9)), fmt.Sprint("gres=gpu:", max(0, r.IntN(9)-4))} {
 		if name, _, _ := strings.Cut(o, "="); !strings.Contains(more, name+"=") && o != "gres=gpu:0" {
 			more += " " + o
 		}
 	}
-	s.Time-- // it takes no time
-	s.ids = append(s.ids, s.add("%s", more))
-	s.say("submit %d: %s", s.ids[len(s.ids)-1], more)
+	return more
 }
 
 // endOf is when a job gives its nodes back. One of three does so after half of its time.
@@ -189,6 +210,8 @@ func (s *search) endOf(j *job.Job) job.Time {
 	switch {
 	case j.Cancel != nil:
 		return min(s.gone[j.ID], j.Times.LimitEnd)
+	case j.State.Ended():
+		return s.Time
 	case j.State == job.Suspended:
 		return s.Time + 60_000
 	case j.ID%3 == 0:
@@ -201,7 +224,7 @@ func (s *search) endOf(j *job.Job) job.Time {
 func (s *search) keepTime() {
 	s.commit(&state.Tick{})
 	for _, j := range slices.Collect(s.Root().Holding()) {
-		if s.endOf(j) > s.Time {
+		if j = s.Root().Job(j.ID); s.endOf(j) > s.Time { // components end with the first one
 			continue
 		}
 		s.say("end %d", j.ID)
@@ -216,6 +239,40 @@ func (s *search) keepTime() {
 			s.commit(&state.Reservation{Value: *next})
 		}
 	}
+	if s.reorder {
+		s.changePriorities()
+	} else {
+		s.age()
+	}
+}
+
+// changePriorities now and then does to priorities what scontrol update, scontrol top or fair share would.
+func (s *search) changePriorities() {
+	queue, r := s.queue(), s.random
+	if len(queue) < 2 {
+		return
+	}
+	var list []state.Priority
+	switch j, to := queue[1+r.IntN(len(queue)-1)], 1+r.Uint32N(20); r.IntN(12) {
+	case 0:
+		list = []state.Priority{{Job: j.ID, Priority: to}}
+	case 1:
+		list = []state.Priority{{Job: j.ID, Priority: queue[0].Priority}, {Job: queue[0].ID, Priority: j.Priority}}
+	case 2:
+		for _, x := range queue {
+			if x.ID%2 == j.ID%2 {
+				list = append(list, state.Priority{Job: x.ID, Priority: to})
+			}
+		}
+	default:
+		return
+	}
+	s.say("priorities %v", list)
+	s.commit(&state.Reprioritize{List: list})
+}
+
+// age gives the waiting jobs the priorities that they have by now.
+func (s *search) age() {
 	ranker, ranks := service.Ranker(s.Root()), &state.Reprioritize{}
 	for j := range s.Root().Waiting() {
 		if p := ranker.Rank(j, s.Time).Priority; p != j.Priority {
@@ -257,17 +314,22 @@ func (s *search) tiered() bool   { return s.Root().Cluster().Policy.Priority.QOS
 func (s *search) preempts() bool { return strings.Contains(s.conf, "preempt") }
 func (s *search) balanced() bool { return strings.Contains(s.conf, "balanced") }
 
-// queue lists the waiting jobs in Slurm's order.
+// queue lists the waiting jobs in the order of the cluster.
 func (s *search) queue() []*job.Job {
 	tiered := s.tiered() || s.preempts()
 	return slices.SortedFunc(s.Root().Waiting(), func(a, b *job.Job) int {
+		byID := cmp.Compare(a.ID, b.ID)
+		a, b = s.Root().Job(cmp.Or(a.Het.Leader, a.ID)), s.Root().Job(cmp.Or(b.Het.Leader, b.ID))
 		if tiered && rank(a) != rank(b) {
 			return rank(b) - rank(a)
 		}
 		if x, y := a.Request.Reservation, b.Request.Reservation; (x == "") != (y == "") {
 			return len(y) - len(x)
 		}
-		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.ID, b.ID))
+		if s.balanced() && (a.Priority == b.Priority || !s.Root().Cluster().Policy.Priority.Multifactor) {
+			return cmp.Or(s.lengthClass(a)-s.lengthClass(b), byID)
+		}
+		return cmp.Or(cmp.Compare(b.Priority, a.Priority), byID)
 	})
 }
 
