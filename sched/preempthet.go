@@ -24,7 +24,12 @@ func (pr *preemptor) roomForAll(w *Waiting, trials []*trial, planned []spot) []s
 	for i := range planned {
 		pr.take(&planned[i], 1)
 	}
-	chosen, ready := pr.inTurn(w, trials, before)
+	var chosen []*victim
+	var ready job.Time
+	inSomeOrder(len(trials), func(order []int) (stuck int) {
+		chosen, ready, stuck = pr.inTurn(w, offGrid(trials), order, before)
+		return stuck
+	})
 	if len(chosen) > 0 && ready < before && !pr.view.late(w.Job, trials[0].partAt, ready) {
 		all := spot{start: ready, end: endOf(ready, longest(trials))}
 		pr.yield(chosen, &all, 1)
@@ -45,8 +50,8 @@ func (pr *preemptor) roomForAll(w *Waiting, trials []*trial, planned []spot) []s
 
 // inTurn finds out who would have to go for one component after the other, each beside those
 // before it, and when the last of them would be gone. It leaves the room as it was. No victims
-// means that there is no room for all, or that nobody need go.
-func (pr *preemptor) inTurn(w *Waiting, trials []*trial, before job.Time) (chosen []*victim, ready job.Time) {
+// means that there is no room for all, or that nobody need go. order and stuck are those of inSomeOrder.
+func (pr *preemptor) inTurn(w *Waiting, trials []*trial, order []int, before job.Time) (chosen []*victim, ready job.Time, stuck int) {
 	type turn struct {
 		gone []*victim
 		spot spot
@@ -56,8 +61,8 @@ func (pr *preemptor) inTurn(w *Waiting, trials []*trial, before job.Time) (chose
 	defer func() { pr.others = bitset.Set{} }()
 	fits := true
 	ready = pr.now
-	for i, t := range offGrid(trials) {
-		next := turn{}
+	for _, i := range order {
+		t, next := trials[i], turn{}
 		if next.spot, fits = pr.at(t, ready, t.limit, false); !fits { // those chosen so far may leave room
 			next.gone, next.spot, fits = pr.makeRoom(t, pr.preemptableFor(w.Parts[i].Job, t, false).leaving(), before)
 		}
@@ -85,9 +90,9 @@ func (pr *preemptor) inTurn(w *Waiting, trials []*trial, before job.Time) (chose
 		}
 	}
 	if !fits {
-		return nil, never
+		return nil, never, len(turns)
 	}
-	return chosen, ready
+	return chosen, ready, 0
 }
 
 // leaving are the preemptable jobs that would end, by themselves: what is found out about them while

@@ -75,31 +75,34 @@ func (c *cycle) isAllFree(p *pin) bool {
 // mostTurns bounds the orders in which the components of a job are placed.
 const mostTurns = 4
 
-// allAt gives all components room from one moment on, or none: then it tells
-// which component found none. One that found none beside the others is placed
-// before them in a next turn.
-func (c *cycle) allAt(trials []*trial, start job.Time) (spots []spot, stuck int) {
-	order := make([]int, len(trials))
+// inSomeOrder tries orders of some components. try returns the place in the order of one that found no room beside
+// those before it, which then goes first; 0 if all found room, or if the first found none.
+func inSomeOrder(components int, try func(order []int) (stuck int)) {
+	order := make([]int, components)
 	for i := range order {
 		order[i] = i
 	}
-	stuck = -1
-	for range min(mostTurns, len(trials)) {
-		spots, at := c.allInOrder(trials, order, start)
-		if spots != nil {
-			return spots, 0
-		}
-		if stuck < 0 {
-			stuck = order[at]
-		}
+	for range min(mostTurns, components) {
+		at := try(order)
 		if at == 0 {
-			break
+			return
 		}
 		i := order[at]
 		copy(order[1:at+1], order[:at])
 		order[0] = i
 	}
-	return nil, stuck
+}
+
+// allAt gives all components room from one moment on, or none: then it tells which component found none.
+func (c *cycle) allAt(trials []*trial, start job.Time) (spots []spot, stuck int) {
+	stuck = -1
+	inSomeOrder(len(trials), func(order []int) (at int) {
+		if spots, at = c.allInOrder(trials, order, start); stuck < 0 {
+			stuck = order[at]
+		}
+		return at
+	})
+	return spots, stuck
 }
 
 // allInOrder is allAt for one order; at is the place in it of the component that found no room.

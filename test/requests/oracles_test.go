@@ -3,6 +3,7 @@ package requests
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -200,7 +201,7 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 		if j != queue[0] && j.Request.Gres.Flags != "" || j.Account == "phys" {
 			return // jobs ahead may take its sockets, or fill its limit
 		}
-		if s.hasOvertaken(j, queue) {
+		if s.hasOvertaken(j, queue, math.MaxInt64) {
 			return
 		}
 		for _, d := range p.Delays {
@@ -212,11 +213,16 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 }
 
 // hasOvertaken tells whether a job was behind one that is behind it now, when their promises were made.
-func (s *search) hasOvertaken(j *job.Job, queue []*job.Job) bool {
+// Only those count that are to start before some time.
+func (s *search) hasOvertaken(j *job.Job, queue []*job.Job, before job.Time) bool {
 	own := s.Root().PromiseOf(j.ID)
 	return own != nil && slices.ContainsFunc(queue[slices.Index(queue, j)+1:], func(x *job.Job) bool {
 		other := s.Root().PromiseOf(x.ID)
-		return other != nil && cmp.Or(cmp.Compare(other.Rank, own.Rank), s.lengthClass(j)-s.lengthClass(x), cmp.Compare(j.ID, x.ID)) > 0
+		if other != nil && s.balanced() && other.Rank == own.Rank { // equals have no fixed order there
+			return other.Start < before && j.Priority > x.Priority && s.Root().Cluster().Policy.Priority.Multifactor
+		}
+		return other != nil && other.Start < before &&
+			cmp.Or(cmp.Compare(other.Rank, own.Rank), cmp.Compare(j.ID, x.ID)) > 0
 	})
 }
 
@@ -279,7 +285,7 @@ func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
 		s.head = 0
 	case s.head != j.ID:
 		s.head, s.headBy = j.ID, s.Time
-		if old := s.Root().PromiseOf(j.ID); old != nil {
+		if old := s.Root().PromiseOf(j.ID); old != nil && !s.hasOvertaken(j, queue, old.Start) {
 			s.headBy = old.Start
 		}
 		if s.balanced() { // the most slack
