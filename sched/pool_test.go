@@ -23,7 +23,7 @@ func TestReservationOfCores(t *testing.T) {
 	many, rest := w.submit(ask(6, 10)), w.submit(ask(5, 10))
 	wide, own := w.submit(in(ask(4, 10))), w.submit(in(ask(2, 20)))
 	p := w.plan()
-	wantStarts(t, p, rest, own)
+	wantStarts(t, p, own, rest)
 	if v := p.verdict(many); v.Planned != second(w.now+60*minute) {
 		t.Errorf("job %d is planned for %d, want the end of the reservation: %+v", many, v.Planned, v)
 	}
@@ -60,7 +60,7 @@ func TestReservationOfGPUs(t *testing.T) {
 	out2, out1 := w.submit(gpus(2)), w.submit(gpus(1))
 	in4, in2, more := w.submit(in(gpus(4))), w.submit(in(gpus(2))), w.submit(in(gpus(2)))
 	p := w.plan()
-	wantStarts(t, p, out1, in2)
+	wantStarts(t, p, in2, out1)
 	for _, id := range []job.ID{out2, in4, more} {
 		if p.verdict(id) == nil {
 			t.Errorf("job %d has no verdict", id)
