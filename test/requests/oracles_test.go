@@ -106,6 +106,9 @@ func (s *search) mayUse(j *job.Job, node job.NodeID, end job.Time) bool {
 
 // ready tells whether a job waits for nothing but what bookings count.
 func (s *search) ready(j *job.Job, p *sched.Plan) bool {
+	if leader := j.Het.Leader; leader != 0 && leader != j.ID && !s.ready(s.Root().Job(leader), p) {
+		return false // the wait after a preemption is that of the first component
+	}
 	return j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time && j.Request.Gres.Flags == "" && j.Array.JobID == 0 &&
 		j.Account != "phys" && j.Request.Licenses == "" && !starts(p, j.ID) && !slices.Contains(p.Expired, j.ID)
 }
