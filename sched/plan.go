@@ -43,7 +43,10 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 	}
 	c.pinAll(order)
 	for i := range order {
-		if b.Starts > 0 && len(c.plan.Starts) >= b.Starts {
+		if order[i].lower {
+			c.offerVacated()
+		}
+		if c.hasAllStarts() {
 			c.plan.Cut = true
 			break
 		}
@@ -56,6 +59,11 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 	c.settlePromises()
 	c.plan.Wake = c.nextWake()
 	return c.plan
+}
+
+// hasAllStarts tells whether the plan has as many starts as it may.
+func (c *cycle) hasAllStarts() bool {
+	return c.budget.Starts > 0 && len(c.plan.Starts) >= c.budget.Starts
 }
 
 // look judges one entry: it starts the job, or gives it a verdict.
@@ -104,6 +112,9 @@ func (c *cycle) lookedIn(s *several, v Verdict, started bool) {
 	if s.left == 0 && !s.started {
 		if c.preemptor.preemptInAny(s); s.planned == nil && len(s.looked) > 0 {
 			c.keepTurn(s.looked[0].job, s.looked[0].trial)
+		}
+		for _, w := range s.looked {
+			c.mayLookAgain(w, s.planned)
 		}
 		c.verdict(*s.verdict)
 	}
@@ -178,7 +189,7 @@ func (c *cycle) lookAlone(w *Waiting, e *entry, p *pin) (Verdict, bool) {
 			return Verdict{}, true
 		}
 		e.state.begin(task)
-		if c.budget.Starts > 0 && len(c.plan.Starts) >= c.budget.Starts {
+		if c.hasAllStarts() {
 			return Verdict{Reasons: []Why{{job.ReasonPriority, "more tasks start in the next cycle"}}}, false
 		}
 	}
@@ -353,6 +364,7 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 	}
 	if s == nil && first != nil {
 		c.preemptor.preemptForTasks(w, first)
+		c.mayLookAgain(w, first)
 	}
 	if !c.budget.Silent {
 		v.Reasons = c.reasons.why(w.trial, first != nil)

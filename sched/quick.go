@@ -44,7 +44,7 @@ func (c *cycle) startOnly(order []entry) {
 		if k.left <= 0 {
 			return
 		}
-		if c.budget.Starts > 0 && len(c.plan.Starts) >= c.budget.Starts {
+		if c.hasAllStarts() {
 			c.plan.Cut = true
 			return
 		}
@@ -85,7 +85,7 @@ func newQuickPlan(c *cycle, order []entry) *quickPlan {
 func (k *quickPlan) keepOf(j *job.Job, part int) {
 	if i, has := k.of[j.ID]; has && part >= 0 && k.list[i].part < 0 && k.view.Partitions[part].Name == k.list[i].Partition {
 		x := &k.list[i]
-		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), j.Request.Timing.MinLimit, k.view.Partitions[part].Limit(j.Request))
+		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), shortestLimit(j.Request), k.view.Partitions[part].Limit(j.Request))
 		if j.Request.Place.Sharing == job.ExclusiveTopo {
 			x.apart = k.networkOf(&k.view.Partitions[part])
 		}
@@ -198,7 +198,7 @@ func (k *quickPlan) startTasks(j *job.Job, tasks int, t *trial, own *keep, state
 				return true
 			}
 		}
-		if k.left <= 0 || k.budget.Starts > 0 && len(k.plan.Starts) >= k.budget.Starts {
+		if k.left <= 0 || k.hasAllStarts() {
 			return true
 		}
 		if _, told := k.toldOutOfTurn(j, t); told {

@@ -46,9 +46,9 @@ func (c *cycle) lookTogether(w *Waiting, p *pin) (Verdict, bool) {
 }
 
 // allNow gives all components room at once. Those with a promise get the promised
-// nodes when it is due, else what disturbs no promise.
+// nodes when it is due, else what disturbs no promise, unless jobs ahead have taken their room.
 func (c *cycle) allNow(trials []*trial, p *pin) (spots []spot, stuck int) {
-	if p == nil {
+	if p == nil || !c.isAllFree(p) {
 		return c.allAt(trials, c.now)
 	}
 	if p.start <= c.now {
@@ -62,34 +62,47 @@ func (c *cycle) allNow(trials []*trial, p *pin) (spots []spot, stuck int) {
 	return c.allAt(p.trials, c.now)
 }
 
+// isAllFree tells whether each component still has the room that it was promised.
+func (c *cycle) isAllFree(p *pin) bool {
+	for i := range p.kept {
+		if !c.free(p.trials[i], &p.kept[i]) {
+			return false
+		}
+	}
+	return true
+}
+
 // mostTurns bounds the orders in which the components of a job are placed.
 const mostTurns = 4
 
-// allAt gives all components room from one moment on, or none: then it tells
-// which component found none. One that found none beside the others is placed
-// before them in a next turn.
-func (c *cycle) allAt(trials []*trial, start job.Time) (spots []spot, stuck int) {
-	order := make([]int, len(trials))
+// inSomeOrder tries orders of some components. try returns the place in the order of one that found no room beside
+// those before it, which then goes first; 0 if all found room, or if the first found none.
+func inSomeOrder(components int, try func(order []int) (stuck int)) {
+	order := make([]int, components)
 	for i := range order {
 		order[i] = i
 	}
-	stuck = -1
-	for range min(mostTurns, len(trials)) {
-		spots, at := c.allInOrder(trials, order, start)
-		if spots != nil {
-			return spots, 0
-		}
-		if stuck < 0 {
-			stuck = order[at]
-		}
+	for range min(mostTurns, components) {
+		at := try(order)
 		if at == 0 {
-			break
+			return
 		}
 		i := order[at]
 		copy(order[1:at+1], order[:at])
 		order[0] = i
 	}
-	return nil, stuck
+}
+
+// allAt gives all components room from one moment on, or none: then it tells which component found none.
+func (c *cycle) allAt(trials []*trial, start job.Time) (spots []spot, stuck int) {
+	stuck = -1
+	inSomeOrder(len(trials), func(order []int) (at int) {
+		if spots, at = c.allInOrder(trials, order, start); stuck < 0 {
+			stuck = order[at]
+		}
+		return at
+	})
+	return spots, stuck
 }
 
 // allInOrder is allAt for one order; at is the place in it of the component that found no room.
@@ -233,6 +246,7 @@ func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
 		}
 		from = max(from, s.start)
 	}
+	trials = c.forAnyMoment(trials)
 	var found []spot
 	search := moments{finder: c.finder, trials: trials, before: min(before, c.horizon())}
 	skip := func(from job.Time) job.Time { return from }
@@ -251,4 +265,19 @@ func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
 		c.take(&found[i], -1)
 	}
 	return found
+}
+
+// forAnyMoment copies trials for a search that goes back and forth in time, and between the columns of the grid.
+// What a class notes of the grid holds only for searches that go from column to column.
+func (c *cycle) forAnyMoment(trials []*trial) []*trial {
+	copies := make([]*trial, len(trials))
+	for i, t := range trials {
+		try := *t
+		try.reach, try.enough = nil, nil
+		if c.keeping() && !c.careful() { // the grid has the promises that this job may push back
+			try.rows = nil
+		}
+		copies[i] = &try
+	}
+	return copies
 }

@@ -3,6 +3,7 @@ package requests
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -63,11 +64,12 @@ func (s *search) booked(p *sched.Plan) bookings {
 	return b
 }
 
-// fitsFrom tells whether a job has room from now until it would end after a start, beside the bookings that count.
-func (s *search) fitsFrom(start job.Time, j *job.Job, b bookings, counts func(*job.Job) bool) bool {
-	r, found := j.Request, 0
+// nodesWithRoom lists the nodes of a partition on which a job has room from now until it would end after a start,
+// beside the bookings that count.
+func (s *search) nodesWithRoom(start job.Time, j *job.Job, in string, b bookings, counts func(*job.Job) bool) (found []job.NodeID) {
+	r := j.Request
 	end := start + job.Time(r.Timing.Limit)*60_000
-	for node := job.NodeID(1); int(node) <= s.nodes; node++ {
+	for _, node := range s.Root().Partition(in).Nodes {
 		full := slices.ContainsFunc(b[node], func(at booking) bool {
 			if at.from >= end {
 				return false
@@ -81,10 +83,10 @@ func (s *search) fitsFrom(start job.Time, j *job.Job, b bookings, counts func(*j
 			return cpus > 8 || gpus > 4
 		})
 		if !full && s.mayUse(j, node, end) {
-			found++
+			found = append(found, node)
 		}
 	}
-	return found >= int(r.Size.MinNodes)
+	return found
 }
 
 // mayUse tells whether reservations surely let a job have a node from now until some time.
@@ -104,6 +106,9 @@ func (s *search) mayUse(j *job.Job, node job.NodeID, end job.Time) bool {
 
 // ready tells whether a job waits for nothing but what bookings count.
 func (s *search) ready(j *job.Job, p *sched.Plan) bool {
+	if leader := j.Het.Leader; leader != 0 && leader != j.ID && !s.ready(s.Root().Job(leader), p) {
+		return false // the wait after a preemption is that of the first component
+	}
 	return j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time && j.Request.Gres.Flags == "" && j.Array.JobID == 0 &&
 		j.Account != "phys" && j.Request.Licenses == "" && !starts(p, j.ID) && !slices.Contains(p.Expired, j.ID)
 }
@@ -144,6 +149,7 @@ func (s *search) judgeStarts(p *sched.Plan) {
 			s.fail("throttle", j, "too many tasks run")
 		}
 		s.judgeCores(j, &x.Alloc)
+		s.judgePlace(p, j, &x.Alloc)
 		for id := range s.owed { // one who may preempt it, too, may take its room
 			if id == j.ID || rank(j) > rank(s.Root().Job(id)) {
 				delete(s.owed, id)
@@ -188,7 +194,7 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 			s.fail("miscounted", s.Root().Job(v.Job), "%s", v.Reasons[0].Detail)
 		}
 	}
-	if len(p.Delays) == 0 || s.balanced() || s.replaced == s.Time || s.preempts() {
+	if len(p.Delays) == 0 || s.replaced == s.Time || s.preempts() {
 		return
 	}
 	for _, j := range queue {
@@ -198,7 +204,7 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 		if j != queue[0] && j.Request.Gres.Flags != "" || j.Account == "phys" {
 			return // jobs ahead may take its sockets, or fill its limit
 		}
-		if s.hasOvertaken(j, queue) {
+		if s.hasOvertaken(j, queue, math.MaxInt64) {
 			return
 		}
 		for _, d := range p.Delays {
@@ -210,11 +216,16 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 }
 
 // hasOvertaken tells whether a job was behind one that is behind it now, when their promises were made.
-func (s *search) hasOvertaken(j *job.Job, queue []*job.Job) bool {
+// Only those count that are to start before some time.
+func (s *search) hasOvertaken(j *job.Job, queue []*job.Job, before job.Time) bool {
 	own := s.Root().PromiseOf(j.ID)
 	return own != nil && slices.ContainsFunc(queue[slices.Index(queue, j)+1:], func(x *job.Job) bool {
 		other := s.Root().PromiseOf(x.ID)
-		return other != nil && cmp.Or(cmp.Compare(other.Rank, own.Rank), cmp.Compare(j.ID, x.ID)) > 0
+		if other != nil && s.balanced() && other.Rank == own.Rank { // equals have no fixed order there
+			return other.Start < before && j.Priority > x.Priority && s.Root().Cluster().Policy.Priority.Multifactor
+		}
+		return other != nil && other.Start < before &&
+			cmp.Or(cmp.Compare(other.Rank, own.Rank), cmp.Compare(j.ID, x.ID)) > 0
 	})
 }
 
@@ -267,7 +278,7 @@ func (s *search) judgeVictims(p *sched.Plan, queue []*job.Job) {
 // judgeHead checks that the first of the queue starts by its promise, or when all have ended that ran when it
 // became the first.
 func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
-	if len(queue) == 0 || s.balanced() || len(s.scenario.reserve) > 0 {
+	if len(queue) == 0 || len(s.scenario.reserve) > 0 {
 		return
 	}
 	switch j := queue[0]; {
@@ -277,8 +288,11 @@ func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
 		s.head = 0
 	case s.head != j.ID:
 		s.head, s.headBy = j.ID, s.Time
-		if old := s.Root().PromiseOf(j.ID); old != nil {
+		if old := s.Root().PromiseOf(j.ID); old != nil && !s.hasOvertaken(j, queue, old.Start) {
 			s.headBy = old.Start
+		}
+		if s.balanced() { // the most slack
+			s.headBy = max(s.headBy, j.Times.Eligible+job.Time(8*j.Request.Timing.Limit)*60_000)
 		}
 		for x := range s.Root().Holding() {
 			if s.headBy = max(s.headBy, x.Times.LimitEnd); x.State == job.Suspended {
