@@ -153,7 +153,7 @@ func (f *Feed) reshaped(root *state.Root) bool {
 // rebuild makes everything anew.
 func (f *Feed) rebuild(root *state.Root) {
 	*f = Feed{
-		places: map[job.NodeID]int{}, waiting: map[job.ID]*shape{}, payers: map[limits.Payer]*limits.Payer{}, compiled: &limits.Compiled{},
+		places: map[job.NodeID]int{}, waiting: make(map[job.ID]*shape, root.WaitingCount()), payers: map[limits.Payer]*limits.Payer{}, compiled: &limits.Compiled{},
 		classes: map[string]*classUse{}, asked: map[*job.Request]*classUse{}, inPlace: f.inPlace,
 	}
 	for n := range root.Nodes() {

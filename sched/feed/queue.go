@@ -13,7 +13,7 @@ import (
 
 // queue lists all waiting records in order, each with its class.
 func (f *Feed) queue(root *state.Root) {
-	list := make([]sched.Waiting, 0, len(f.view.Waiting)+16)
+	list := make([]sched.Waiting, 0, root.WaitingCount()+16)
 	f.varying = f.varying[:0]
 	for j := range root.Waiting() {
 		if varies(j) {
