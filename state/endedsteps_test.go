@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"testing"
 
 	"muster/job"
@@ -32,14 +33,31 @@ func checkSteps(t tester, r *Root, j *job.Job) {
 	t.Helper()
 	steps := r.WithSteps(j).Steps
 	ending := j.Alloc.Held() // its steps have yet to say how they ended
-	if len(steps) != int(j.StepSeq) {
-		t.Fatalf("job %d has had %d steps, its record has %d", j.ID, j.StepSeq, len(steps))
-	}
-	for i := range steps {
-		if s := &steps[i]; s.ID != job.StepID(i) || s.Active() && !j.State.Active() && !ending {
-			t.Fatalf("job %d is %s, its step %d is number %d and %s", j.ID, j.State, i, s.ID, s.State)
+	for id := range job.StepID(j.StepSeq) {
+		if len(steps) == 0 || steps[0].ID != id {
+			if id+1 == job.StepID(j.StepSeq) || !ofAnotherComponent(r, j, id) {
+				t.Fatalf("job %d has had %d steps, its record lacks number %d", j.ID, j.StepSeq, id)
+			}
+			continue
 		}
+		if steps[0].Active() && !j.State.Active() && !ending {
+			t.Fatalf("job %d is %s, its step %d is %s", j.ID, j.State, id, steps[0].State)
+		}
+		steps = steps[1:]
 	}
+	if len(steps) > 0 {
+		t.Fatalf("job %d has had %d steps, its record has number %d besides", j.ID, j.StepSeq, steps[0].ID)
+	}
+}
+
+// ofAnotherComponent tells whether a number went to another component of a heterogeneous job, which count their steps
+// together, or may have gone to one whose record of that attempt is gone.
+func ofAnotherComponent(r *Root, j *job.Job, step job.StepID) bool {
+	lead := r.Job(j.Het.Leader)
+	return j.Het.Leader != 0 && (lead == nil || slices.ContainsFunc(lead.Het.IDs, func(id job.ID) bool {
+		o := r.Job(id)
+		return o == nil || o.Attempt != j.Attempt || slices.ContainsFunc(r.WithSteps(o).Steps, func(s job.Step) bool { return s.ID == step })
+	}))
 }
 
 // A step costs the same, however many the job has had (compare the two sizes).
