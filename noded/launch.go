@@ -266,7 +266,7 @@ func (p *preparer) environment(l *pb.Launch, req *job.Request, base []byte) []by
 		Account: in.Account, QOS: in.Qos, Reservation: in.Reservation, Licenses: in.Licenses,
 		User: l.User, UID: l.Uid, GID: l.Gid, Group: l.Group, Request: req,
 		Node: p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetPart().GetCpus(), MemoryMB: l.GetPart().GetMemoryMb(),
-		Whole: l.GetPart().GetWhole(), Start: job.Time(l.StartMs), End: job.Time(l.EndMs),
+		Cores: len(l.GetPart().GetCores()), Whole: l.GetPart().GetWhole(), Start: job.Time(l.StartMs), End: job.Time(l.EndMs),
 	}
 	for _, on := range l.Nodes {
 		j.Nodes = append(j.Nodes, slurm.NodeTasks{Name: on.Name, CPUs: on.Cpus, Tasks: on.Tasks})

@@ -64,13 +64,10 @@ func NewNeed(r *job.Request, p *Partition, pol *Policy) *Need {
 		Tasks: int(s.Tasks), PerNode: int(s.TasksPerNode), CPUsPerTask: int(max(1, s.CPUsPerTask)),
 		CPUsPerGPU: int(r.Gres.CPUsPerGPU), MinCPUs: int(s.MinCPUsPerNode),
 		TasksPerCore: int(s.TasksPerCore), TasksPerSocket: int(s.TasksPerSocket), TasksPerGPU: int(s.TasksPerGPU),
-		ThreadsUsed: int(s.ThreadsPerCore), Overcommit: s.Overcommit,
+		ThreadsUsed: r.ThreadsUsed(), Overcommit: s.Overcommit,
 		Memory: memoryOf(r.Memory, p, pol), Cores: pol.AllocCores, Track: pol.TrackMemory,
 		Spread: r.Place.Spread, Fewest: r.Place.MinimalN, Contiguous: r.Place.Contiguous,
 		CoreSpec: int(s.CoreSpec),
-	}
-	if r.Place.Hint == "nomultithread" {
-		n.ThreadsUsed = 1
 	}
 	n.Others = p.SharersOf(r) - 1
 	n.Whole = p.WholeNodes(r)

@@ -38,6 +38,7 @@ type BatchJob struct {
 	Address, AddressPattern string
 	NodeIndex               uint32
 	CPUs                    uint32 // of this node
+	Cores                   int    // that these are on; 0: not known
 	MemoryMB                uint64 // of this node
 	Devices                 []DeviceIDs
 	Visible                 []string // NAME=value of devices and cards, see VisibleDevices
@@ -343,7 +344,7 @@ func (j *BatchJob) memory(e *environ) {
 	case m.Per == job.MemoryPerGPU:
 		e.number("SLURM_MEM_PER_GPU", m.MB)
 	case j.MemoryMB > 0 && j.CPUs > 0:
-		e.number("SLURM_MEM_PER_CPU", j.MemoryMB/uint64(j.CPUs))
+		e.number("SLURM_MEM_PER_CPU", j.MemoryMB/uint64(j.Request.UsableCPUs(j.CPUs, j.Cores)))
 	}
 }
 

@@ -56,6 +56,14 @@ SLURM_TRES_PER_TASK=cpu=2 TMPDIR=/tmp`)
 	}
 }
 
+func TestDefaultMemoryIsOfUsableThreads(t *testing.T) {
+	j := batchJob()
+	j.CPUs, j.Cores, j.MemoryMB, j.Request = 4, 2, 200, &job.Request{Place: job.Placement{Hint: "nomultithread"}}
+	if env := BatchEnv(j, nil); !slices.Contains(env, "SLURM_MEM_PER_CPU=100") {
+		t.Errorf("not 100 MB a CPU: %q", env)
+	}
+}
+
 func TestBatchEnvOfSimpleJob(t *testing.T) {
 	j := batchJob()
 	j.ArrayJob, j.Devices, j.Visible, j.Restarts, j.End = 0, nil, nil, 2, 0

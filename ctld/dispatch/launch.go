@@ -124,7 +124,7 @@ func hetPart(root *state.Root, id job.ID) *pb.HetPart {
 	if j.Alloc != nil {
 		p.Partition, p.Nodes = j.Alloc.Partition, nodeParts(root, j.Alloc)
 		if n := j.Alloc.Nodes; j.Request.Memory == (job.Memory{}) && len(n) > 0 && n[0].CPUs > 0 {
-			p.MemoryPerCpu = n[0].MemoryMB / uint64(n[0].CPUs)
+			p.MemoryPerCpu = n[0].MemoryMB / uint64(j.Request.UsableCPUs(n[0].CPUs, n[0].Cores.Len()))
 		}
 	}
 	return p

@@ -30,14 +30,15 @@ type stepPlan struct {
 
 // stepNode is one node of a plan.
 type stepNode struct {
-	share *job.Share
-	at    int // number of the share in the allocation
-	free  uint32
-	named bool // by --nodelist
-	busy  bool // another step runs there
-	part  job.StepPart
-	ranks []uint32
-	room  job.StepRoom // what other steps leave
+	share  *job.Share
+	at     int // number of the share in the allocation
+	free   uint32
+	usable uint32 // CPUs of the share that tasks are dealt to
+	named  bool   // by --nodelist
+	busy   bool   // another step runs there
+	part   job.StepPart
+	ranks  []uint32
+	room   job.StepRoom // what other steps leave
 	// threads of a core.
 	threads uint32
 	// equipped: the job has the devices and the memory for the step there. available: no other step holds them.
@@ -167,7 +168,7 @@ func (p *stepPlan) candidates(root *state.Root, j *job.Job) ([]stepNode, error) 
 		}
 		room := *rooms[s.Node]
 		out = append(out, stepNode{share: s, at: i, free: room.CPUs, named: missing[s.Name], busy: busy.Has(int(s.Node)),
-			room: room, threads: max(1, uint32(n.Declared.ThreadsPerCore))})
+			usable: j.Request.UsableCPUs(s.CPUs, s.Cores.Len()), room: room, threads: max(1, uint32(n.Declared.ThreadsPerCore))})
 		delete(missing, s.Name)
 	}
 	for _, name := range req.Nodes {

@@ -17,7 +17,7 @@ func (p *stepPlan) taskCount(j *job.Job) uint32 {
 	case p.req.Fill:
 		count := uint32(0)
 		for i := range p.nodes {
-			count += max(1, p.nodes[i].share.CPUs/p.cpusPerTask())
+			count += max(1, p.nodes[i].usable/p.cpusPerTask())
 		}
 		return count
 	}
@@ -34,7 +34,7 @@ func (p *stepPlan) spread(count uint32, cpus func(*stepNode) uint32) ([]uint32, 
 		has := cpus(&p.nodes[i])
 		each = each && (has >= p.cpusPerTask() || p.cpusPerTask() == 1)
 		total += uint64(has)
-		room[i] = max(1, has/p.cpusPerTask())
+		room[i] = max(1, min(has, p.nodes[i].usable)/p.cpusPerTask())
 		if p.req.TasksPerNode > 0 {
 			room[i] = min(room[i], p.req.TasksPerNode)
 		}

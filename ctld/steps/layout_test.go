@@ -32,6 +32,20 @@ func shown(p *stepPlan) string {
 	return strings.Join(parts, " ")
 }
 
+func TestTasksAreDealtToThreadsThatTheJobMayUse(t *testing.T) {
+	c := newCore(t)
+	j := stepJobOf(c)
+	j.Request.Size.ThreadsPerCore = 1
+	j.Alloc.Nodes[0].Cores, j.Alloc.Nodes[0].MemoryMB = bitset.Of(0, 1), 200 // of two threads each
+	p, _, err := layOut(c.Root(), j, &api.StepRequest{Tasks: 6, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := shown(p), "n1:[0 1]/4 n2:[2 3 4 5]/4"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
+
 func TestLayout(t *testing.T) {
 	c := newCore(t)
 	for _, x := range []struct {

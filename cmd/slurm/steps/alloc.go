@@ -377,6 +377,7 @@ func (a *Allocation) Environment(base []string) []string {
 	}
 	if len(r.Alloc.Nodes) > 0 {
 		j.CPUs, j.MemoryMB, j.Whole = r.Alloc.Nodes[0].CPUs, r.Alloc.Nodes[0].MemoryMB, r.Alloc.Nodes[0].Whole
+		j.Cores = r.Alloc.Nodes[0].Cores.Len()
 	}
 	return slurm.AllocationEnv(j, base)
 }
