@@ -67,11 +67,14 @@ func (n *network) between(one string, out, in bool) (ways []way) {
 	return ways
 }
 
+// Kinds of attack that tests ask for; the latter is the last.
+const slowLinks, stoppedLeader = 6, 11
+
 // attack chooses a fault: what it cuts, how it delays, and what it is called.
 func (n *network) attack(leader string) (what string, delay time.Duration, cut []way) {
 	follower := n.names[n.chance.IntN(len(n.names))]
 	if len(n.kinds) == 0 {
-		n.kinds = n.chance.Perm(12)
+		n.kinds = n.chance.Perm(stoppedLeader + 1)
 	}
 	kind := n.kinds[0]
 	n.kinds = n.kinds[1:]
@@ -91,7 +94,7 @@ func (n *network) attack(leader string) (what string, delay time.Duration, cut [
 		return "all alone", 0, cut
 	case 5:
 		return "one way between two", 0, n.between(follower, true, false)[:1]
-	case 6:
+	case slowLinks:
 		return "delay", time.Duration(10+n.chance.IntN(60)) * time.Millisecond, nil
 	case 7:
 		n.kill(n.names...)
