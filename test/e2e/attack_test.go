@@ -21,7 +21,7 @@ func stepsAreContained(s *site) {
 	if got := by(user, "srun -Q -n1 head -c 20000000 /dev/zero | (sleep 1; wc -c)"); strings.TrimSpace(got) != "20000000" {
 		s.t.Errorf("%d bytes through a pipe that is not read at first: %q", full, got)
 	}
-	if got := by(user, "srun -Q -J flood -n1 yes | head -n 1"); !strings.HasPrefix(got, "y\n") {
+	if got := by(user, "srun -Q -J flood -n1 yes 2>/dev/null | head -n 1"); got != "y\n" {
 		s.t.Errorf("the first line of very many is %q", got)
 	}
 	s.await("the step whose reader is gone has ended", func() bool { return s.Good(s.dir, "squeue", "-h", "-n", "flood") == "" })

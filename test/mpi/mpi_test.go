@@ -217,7 +217,7 @@ func findEachOther(t *testing.T, s *site, l library) {
 }
 
 // savesWhenCancelled: processes that are told to end have time to save what they have, as
-// long as they need what serves them, and nothing of that is left.
+// long as they need what serves them, and nothing of that is left. The end of the first does not disturb the other.
 func savesWhenCancelled(t *testing.T, s *site, l library) {
 	files := filepath.Join(s.dir, l.name)
 	if err := os.Mkdir(files, 0o755); err != nil {
@@ -225,7 +225,7 @@ func savesWhenCancelled(t *testing.T, s *site, l library) {
 	}
 	defer os.Remove(filepath.Join(s.dir, "up.0"))
 	stdout, stderr, _ := s.shell("TMPDIR=" + files + ` srun ` + l.option + ` -J ` + l.name + ` -n2 sh -c '
-		trap "sleep 1; echo saved; exit" TERM
+		trap "sleep 1.$((5 * SLURM_PROCID)); echo saved; exit 1" TERM
 		: > up.$SLURM_PROCID
 		[ $SLURM_PROCID = 0 ] || { until [ -e up.0 ]; do sleep 0.01; done; scancel -n ` + l.name + `; }
 		while :; do sleep 0.01; done'`)

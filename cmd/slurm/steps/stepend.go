@@ -43,7 +43,9 @@ func (s *stepIO) endAfterFailure() {
 	s.exits.flush(s.c.In)
 	s.say("Terminating %s", s.id())
 	s.ending.Store(true)
-	s.send(&api.StepInput{Signal: 15, Ends: api.EndsFailure})
+	if !s.abortSaid.Load() { // else they have had it, and a second one would break into their saving
+		s.send(&api.StepInput{Signal: 15, Ends: api.EndsFailure})
+	}
 	time.AfterFunc(time.Duration(s.grant.KillWait)*time.Second, func() {
 		if s.active() {
 			s.send(&api.StepInput{Signal: 9})
