@@ -225,11 +225,11 @@ func savesWhenCancelled(t *testing.T, s *site, l library) {
 	}
 	defer os.Remove(filepath.Join(s.dir, "up.0"))
 	stdout, stderr, _ := s.shell("TMPDIR=" + files + ` srun ` + l.option + ` -J ` + l.name + ` -n2 sh -c '
-		trap "sleep 1.$((5 * SLURM_PROCID)); echo saved; exit 1" TERM
+		trap "echo told; sleep 1.$((5 * SLURM_PROCID)); echo saved; exit 1" TERM
 		: > up.$SLURM_PROCID
 		[ $SLURM_PROCID = 0 ] || { until [ -e up.0 ]; do sleep 0.01; done; scancel -n ` + l.name + `; }
 		while :; do sleep 0.01; done'`)
-	if stdout != "saved\nsaved\n" {
+	if strings.Count(stdout, "told\n") != 2 || strings.ReplaceAll(stdout, "told\n", "") != "saved\nsaved\n" {
 		t.Errorf("a program that was cancelled says\n%s%s", stdout, stderr)
 	}
 	if left, err := os.ReadDir(files); err != nil || len(left) > 0 {
