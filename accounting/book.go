@@ -23,7 +23,8 @@ type Book struct {
 	Assocs   []*Association
 	QOS      []*QOS
 
-	below map[string][]*Association // see Tree
+	below     map[string][]*Association // see Tree
+	ofAccount map[string][]*Association // the parts of Assocs; nil in a book that no change has made
 }
 
 // Account is a node of the account tree (sacctmgr(1), Account). Its place in the
@@ -126,7 +127,7 @@ func Initial() *Book {
 		},
 		QOS: []*QOS{{Name: DefaultQOS, Description: "Normal QOS default"}},
 	}
-	b.below = b.grow()
+	b.index()
 	return b
 }
 
@@ -146,7 +147,13 @@ func (b *Book) QOSNamed(name string) *QOS {
 
 // Assoc finds an association by all three names; nil if there is none.
 func (b *Book) Assoc(account, user, partition string) *Association {
-	return find(b.Assocs, [3]string{account, user, partition})
+	list := b.Assocs
+	if b.ofAccount != nil {
+		if list = b.ofAccount[account]; user == "" && partition == "" { // its own is the first
+			list = list[:min(1, len(list))]
+		}
+	}
+	return find(list, [3]string{account, user, partition})
 }
 
 // Of finds the association that holds for a job: the one for its partition if
@@ -196,6 +203,17 @@ func (b *Book) Tree() map[string][]*Association {
 		return b.grow()
 	}
 	return b.below
+}
+
+// index works out what follows from the lists of a new book.
+func (b *Book) index() {
+	b.below, b.ofAccount = b.grow(), make(map[string][]*Association, len(b.Accounts))
+	first := 0
+	for i, a := range b.Assocs {
+		if i+1 == len(b.Assocs) || b.Assocs[i+1].Account != a.Account {
+			b.ofAccount[a.Account], first = b.Assocs[first:i+1], i+1
+		}
+	}
 }
 
 func (b *Book) grow() map[string][]*Association {
@@ -280,9 +298,10 @@ func (b *Book) Allowed(a *Association) []string {
 	if a.relative() {
 		list = b.Allowed(b.Above(a))
 	}
+	list = slices.Grow(list, len(a.QOS))
 	for _, q := range a.QOS {
 		name := strings.TrimLeft(q, "+-")
-		list = slices.DeleteFunc(slices.Clone(list), func(s string) bool { return s == name })
+		list = slices.DeleteFunc(list, func(s string) bool { return s == name })
 		if q[0] != '-' {
 			list = append(list, name)
 		}

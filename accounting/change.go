@@ -30,7 +30,7 @@ func (b *Book) With(changes []Change) (*Book, error) {
 			return nil, err
 		}
 	}
-	next.below = next.grow()
+	next.index()
 	return next, next.check()
 }
 

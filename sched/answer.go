@@ -26,7 +26,7 @@ type lane struct {
 	empty    bool  // no node has room for any part of its jobs
 	measured bool
 	length   uint8  // class of length in the balanced order, once it is measured
-	follows  uint32 // the last plan in which a head stood for its jobs
+	rivalry  uint32 // its number; 0: not known
 	*full           // nil: not worked out
 }
 
@@ -63,7 +63,7 @@ func (c *cycle) answer(w *Waiting, e *entry) bool {
 	if e.array || e.state != nil {
 		return c.answerSeveral(w, e)
 	}
-	if c.view.preempts() && c.preemptor.mayGainBy(w.Known.Payer, x.common) {
+	if c.view.preempts() && c.preemptor.mayGainBy(w, e) {
 		return false
 	}
 	why := x.answer
@@ -93,14 +93,14 @@ func (c *cycle) answerHeld(w *Waiting, e *entry) bool {
 		return false
 	}
 	whys := slices.Clip(k.Held)
-	if why := c.barred(w, c.view.Partitions[e.in].Name, x.limit); why.Reason != job.ReasonNone {
-		whys = append(whys, why)
+	if !c.lets(w, e) {
+		whys = append(whys, c.barred(w, c.view.Partitions[e.in].Name, x.limit))
 	}
 	lacks := x.answer
 	if lacks[0].Reason == job.ReasonPriority {
 		lacks = lacks[1:]
 	}
-	c.verdict(Verdict{Job: w.Job.ID, Reasons: append(whys, lacks...)})
+	c.verdict(Verdict{Job: e.id, Reasons: append(whys, lacks...)})
 	return true
 }
 
@@ -205,4 +205,40 @@ func openTo(p *partition.Partition, cl *Class) bool {
 	}
 	no, _ := p.Permit(cl.Request, &partition.Asker{UID: 1})
 	return no == job.ReasonNone
+}
+
+// fetchedAhead is for how many entries fetch is called at a time.
+const fetchedAhead = 128
+
+// fetch reads what the answers to some entries will need, so that it is in the processor's cache then. It decides nothing.
+// In short loops the processor waits for many reads from memory at once, where answer would wait for each.
+func (c *cycle) fetch(list []entry) {
+	sum := 0
+	fulls, records := make([]*full, 0, fetchedAhead), make([]*Waiting, 0, fetchedAhead)
+	for i := range list {
+		if x := list[i].lane; x != nil {
+			sum += int(x.round)
+		}
+	}
+	for i := range list {
+		e := &list[i]
+		if x := e.lane; x != nil && x.round != c.round && x.full != nil {
+			fulls = append(fulls, x.full)
+		}
+		if !e.clear || e.array || e.state != nil {
+			records = append(records, &c.view.Waiting[e.at])
+		}
+	}
+	for _, x := range fulls {
+		sum += len(x.rows) + x.space[0]
+	}
+	for _, w := range records {
+		sum += int(w.Active + w.Throttle)
+	}
+	for _, w := range records {
+		if w.Known != nil {
+			sum += len(w.Known.Held)
+		}
+	}
+	c.fetched = sum
 }

@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -85,17 +84,15 @@ func (c *cycle) expect() {
 	if len(c.balancing.skipped) == 0 {
 		return
 	}
-	at := make(map[job.ID]int, len(c.plan.Verdicts))
-	for i := range c.plan.Verdicts {
-		at[c.plan.Verdicts[i].Job] = i
-	}
+	skipped := c.balancing.skipped[:min(len(c.balancing.skipped), mostExpected)]
+	at := c.verdictsOf(skipped)
 	loose := make(map[job.ID]bool, len(c.balancing.slack))
 	for i := range c.balancing.slack {
 		x := &c.balancing.slack[i]
 		loose[x.job] = true
 		c.take(&x.spot, 1)
 	}
-	for _, w := range c.balancing.skipped[:min(len(c.balancing.skipped), mostExpected)] {
+	for _, w := range skipped {
 		i, waits := at[w.job.ID]
 		if !waits || c.plan.Verdicts[i].Planned != 0 && !loose[w.job.ID] {
 			continue
@@ -110,6 +107,20 @@ func (c *cycle) expect() {
 			v.Planned, v.Nodes = s.start, c.view.nodeIDs(s.placed)
 		}
 	}
+}
+
+// verdictsOf finds the places of the verdicts of some jobs, which are near the head of the queue.
+func (c *cycle) verdictsOf(list []waiter) map[job.ID]int {
+	at, wanted := make(map[job.ID]int, len(list)), make(map[job.ID]bool, len(list))
+	for i := range list {
+		wanted[list[i].job.ID] = true
+	}
+	for i := 0; i < len(c.plan.Verdicts) && len(at) < len(wanted); i++ {
+		if id := c.plan.Verdicts[i].Job; wanted[id] {
+			at[id] = i
+		}
+	}
+	return at
 }
 
 // balanced tells whether the cluster orders jobs of equal priority so.
@@ -129,23 +140,47 @@ func (b *balancer) balance(list []entry) []entry {
 	sorted := roomFor(b.tiered, len(list))
 	b.tiered = sorted
 	if !b.deal(list, sorted) {
-		b.places = roomFor(b.places, len(list))
-		for i := range b.places {
-			b.places[i] = i
-		}
-		slices.SortFunc(b.places, func(x, y int) int { return cmp.Or(cmp.Compare(b.keys[x], b.keys[y]), x-y) })
-		for i, at := range b.places {
+		for i, at := range b.sortedPlaces() {
 			sorted[i] = list[at]
 		}
 	}
 	return sorted
 }
 
+// sortedPlaces lists the places of the keys from the lowest on; of equal ones the order stays. It is a radix sort
+// over the bytes in which they differ.
+func (b *balancer) sortedPlaces() []int32 {
+	keys, differ := b.keys, uint64(0)
+	b.places = roomFor(b.places, 2*len(keys))
+	from, to := b.places[:len(keys)], b.places[len(keys):]
+	for i, key := range keys {
+		from[i], differ = int32(i), differ|(key^keys[0])
+	}
+	for differ != 0 {
+		shift := bits.TrailingZeros64(differ)
+		differ &^= 0xff << shift
+		var next [257]int32
+		for _, key := range keys {
+			next[key>>shift&0xff+1]++
+		}
+		for i := range 256 {
+			next[i+1] += next[i]
+		}
+		for _, at := range from {
+			digit := keys[at] >> shift & 0xff
+			to[next[digit]] = at
+			next[digit]++
+		}
+		from, to = to, from
+	}
+	return from
+}
+
 // markOutranking marks the entries that have a higher tier or priority than some job that is not held.
 func (b *balancer) markOutranking(list []entry) {
 	lowest := uint64(0)
 	for i, key := range b.keys {
-		if rankOf(key) > lowest && b.view.Waiting[list[i].at].Job.Priority != 0 {
+		if rankOf(key) > lowest && b.view.Waiting[list[i].at].seniority().Priority != 0 {
 			lowest = rankOf(key)
 		}
 	}
@@ -192,7 +227,7 @@ func (b *balancer) samePriority(list []entry) uint32 {
 	}
 	same := priority.Min
 	for i := range list {
-		if j := b.view.Waiting[list[i].at].Job; !j.FixedPriority {
+		if j := b.view.Waiting[list[i].at].seniority(); !j.Fixed {
 			same = max(same, j.Priority)
 		}
 	}
@@ -202,11 +237,12 @@ func (b *balancer) samePriority(list []entry) uint32 {
 // precedence is the key of an entry, whose class it notes.
 func (b *balancer) precedence(e *entry, same uint32) uint64 {
 	w := &b.view.Waiting[e.at]
-	rank := w.Job.Priority
-	if e.state != nil {
+	own := w.seniority()
+	rank := own.Priority
+	if e.state != nil && b.view.weighsPartitions() {
 		rank = b.view.priorityOf(e)
 	}
-	if same != 0 && !w.Job.FixedPriority && rank != 0 {
+	if same != 0 && !own.Fixed && rank != 0 {
 		rank = same
 	}
 	e.class = uint8(len(b.balancedClasses()))
@@ -259,8 +295,7 @@ func (m *Memory) partCPUs(v *View, p *Partition) uint64 {
 func (b *balancer) promote(list []entry, keys []uint64) {
 	var oldest map[uint64]int // by the key without class
 	for i := range list {
-		j := b.view.Waiting[list[i].at].Job
-		since := j.Times.Eligible
+		since := b.view.Waiting[list[i].at].seniority().Eligible
 		if since == 0 || list[i].part() < 0 || b.now-since+expected(list[i].lane.limit) <= dueTurnaround*1000 {
 			continue
 		}
@@ -268,7 +303,7 @@ func (b *balancer) promote(list []entry, keys []uint64) {
 			oldest = map[uint64]int{}
 		}
 		g := rankOf(keys[i])
-		if k, ok := oldest[g]; !ok || since < b.view.Waiting[list[k].at].Job.Times.Eligible {
+		if k, ok := oldest[g]; !ok || since < b.view.Waiting[list[k].at].seniority().Eligible {
 			oldest[g] = i
 		}
 	}

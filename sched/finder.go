@@ -66,6 +66,7 @@ type scratch struct {
 	severals  []several   // see newSeveral
 	headed    []bool      // by partition: a head stands for all jobs there
 	firsts    []classPart // the same by class of length
+	fetched   int         // keeps the compiler from leaving out the reads of fetch
 	heads     []head      // the other heads
 }
 

@@ -36,7 +36,7 @@ func (c *cycle) mayPlan() bool {
 func (c *cycle) isHead() bool {
 	e := c.balancing.looking
 	byClass := c.planned < c.budget.Planned && c.view.balanced()
-	if e.in < 0 || !byClass && c.headed[e.in] || byClass && slices.Contains(c.firsts, e.classPart()) || e.lane.follows == c.round {
+	if e.in < 0 || !byClass && c.headed[e.in] || byClass && slices.Contains(c.firsts, e.classPart()) || c.follows(e.lane) {
 		return false
 	}
 	if len(c.heads) == 0 || e.lane.of.class.Bad != "" {
@@ -45,11 +45,40 @@ func (c *cycle) isHead() bool {
 	t := c.lookedTrial()
 	for _, h := range c.heads {
 		if h.part == e.part() && (!byClass || h.class == e.class) && h.trial.standsFor(t) {
-			e.lane.follows = c.round
+			c.noteFollowing(e.lane, t)
 			return false
 		}
 	}
 	return true
+}
+
+// rivalry is all that standsFor asks of the jobs behind a head, with their class of length. Thousands of lanes have the same.
+type rivalry struct {
+	where                 *where
+	reservation, licenses string
+	devices               bool
+	length                uint8
+}
+
+// rivalries numbers those of lanes, from 1 on.
+type rivalries struct {
+	rivalryNumbers map[rivalry]uint32
+	followed       []uint32 // by number, less one: the last plan in which a head stood for its jobs
+}
+
+// follows tells whether it is known that a head of this plan stands for the jobs of a lane.
+func (m *Memory) follows(x *lane) bool { return x.rivalry != 0 && m.followed[x.rivalry-1] == m.round }
+
+func (m *Memory) noteFollowing(x *lane, t *trial) {
+	if x.rivalry == 0 {
+		key := rivalry{t.where, t.class.Request.Reservation, t.class.Request.Licenses, t.wantsDevices(), x.length}
+		if m.rivalryNumbers[key] == 0 {
+			m.followed = append(m.followed, 0)
+			put(&m.rivalryNumbers, key, uint32(len(m.followed)))
+		}
+		x.rivalry = m.rivalryNumbers[key]
+	}
+	m.followed[x.rivalry-1] = m.round
 }
 
 // skipsTheQueue tells whether the job that is looked at is a head behind jobs of its partition for which the budget

@@ -32,13 +32,34 @@ type Brief struct {
 	limits.Glance
 	Throttle uint32 // how many tasks of its array may run at once; 0: any number
 	Array    bool   // it is of an array
+	Seniority
+}
+
+// Seniority is what orders a record in the queue.
+type Seniority struct {
+	Eligible job.Time
+	Priority uint32
+	Fixed    bool // somebody has set the priority
+}
+
+func seniorityOf(j *job.Job) Seniority {
+	return Seniority{j.Times.Eligible, j.Priority, j.FixedPriority}
+}
+
+// seniority is that of a record, known or not.
+func (w *Waiting) seniority() Seniority {
+	if w.ID == 0 {
+		return seniorityOf(w.Job)
+	}
+	return w.Seniority
 }
 
 // KnownOf works out what follows from a record. The payer is that of the record, and
 // may be shared with others.
 func KnownOf(j *job.Job, payer *limits.Payer) Known {
 	k := Known{Payer: payer, Clear: clearFrom(j), Begin: j.Request.Timing.Begin, Least: limits.Least(j), Due: j.Request.Timing.Deadline != 0, AnyWall: j.Request.Timing.ByAdmin}
-	k.Brief = Brief{Clear: k.Clear, ID: j.ID, Payer: uint32(payer.Number), Glance: limits.GlanceOf(&k.Least), Throttle: j.Array.Limit, Array: j.Array.JobID != 0}
+	k.Brief = Brief{Clear: k.Clear, ID: j.ID, Payer: uint32(payer.Number), Glance: limits.GlanceOf(&k.Least), Throttle: j.Array.Limit, Array: j.Array.JobID != 0,
+		Seniority: seniorityOf(j)}
 	if k.Clear == never {
 		k.Held = own(j, never)
 	}

@@ -19,14 +19,13 @@ const mostLimitTurns = 16
 
 // limitTurns is what a cycle knows of turns under limits.
 type limitTurns struct {
-	noted   []limitWaiter // in the order of the queue
-	queued  int           // how many of them are in queues
-	queues  map[accounting.Holder]*limitQueue
-	taken   map[turnOwner]bool
-	running *limits.Endings       // nil: not gathered yet
-	empty   map[*trial]*spot      // see onEmptyNodes
-	told    map[payerTrial]Why    // to jobs that were out of turn
-	kept    map[limits.Payer]bool // see planUnderLimit
+	noted  []limitWaiter // in the order of the queue
+	queued int           // how many of them are in queues
+	queues map[accounting.Holder]*limitQueue
+	taken  map[turnOwner]bool
+	empty  map[*trial]*spot      // see onEmptyNodes
+	told   map[payerTrial]Why    // to jobs that were out of turn
+	kept   map[limits.Payer]bool // see planUnderLimit
 }
 
 // limitWaiter is a waiting job that may keep a turn.
@@ -141,7 +140,7 @@ func (c *cycle) delays(turn *limitTurn, start *limits.Want) accounting.Refusal {
 		if c.ledger.LetsBeside(turn.wants, start) {
 			return accounting.Refusal{}
 		}
-		turn.forecast = c.ledger.Forecast(turn.wants.Runs, turn.from, c.endings())
+		turn.forecast = c.ledger.Forecast(turn.wants.Runs, turn.from, c.endings)
 	}
 	return turn.forecast.DelayedBy(start.Runs)
 }
@@ -252,7 +251,7 @@ func (c *cycle) planUnderLimit(w *Waiting, e *entry, p *pin, v *Verdict) {
 	}
 	put(&x.kept, payer, true)
 	t := c.trialButForLimits(w, e.part())
-	s, ok := c.roomFrom(second(c.ledger.Forecast(wants, c.now, c.endings()).Start), t, p)
+	s, ok := c.roomFrom(second(c.ledger.Forecast(wants, c.now, c.endings).Start), t, p)
 	if !ok {
 		return
 	}
@@ -272,29 +271,6 @@ func (c *cycle) roomFrom(from job.Time, t *trial, p *pin) (spot, bool) {
 		return spot{}, false
 	}
 	return c.notBefore(t, from, t.before)
-}
-
-// endings gathers the jobs that count against limits.
-func (c *cycle) endings() *limits.Endings {
-	if c.limitTurns.running != nil {
-		return c.limitTurns.running
-	}
-	all := &limits.Endings{}
-	for i := range c.view.Nodes {
-		n := &c.view.Nodes[i]
-		for k := range n.Holds {
-			if h := &n.Holds[k]; h.Of != nil && h.Of.State.Active() && firstHeld(h.Of.Alloc) == n.Host.Node.ID {
-				all.Add(h.Of, holdEnd(h.Until, c.now))
-			}
-		}
-	}
-	c.limitTurns.running = all
-	return all
-}
-
-// firstHeld is the first node of an allocation that was not given back.
-func firstHeld(a *job.Allocation) job.NodeID {
-	return a.Nodes[max(0, slices.IndexFunc(a.Nodes, func(s job.Share) bool { return !s.Released }))].Node
 }
 
 // put sets an entry of a map that is made when it is first needed.

@@ -31,6 +31,8 @@ type Memory struct {
 	byName     map[string]int        // the same
 	ids        []job.NodeID          // of the nodes
 	scale      scale                 // of the grid
+	payerHolds payerHolds
+	rivalries
 	preferences
 	memberships
 	rooms
@@ -50,7 +52,7 @@ type rooms struct {
 	entries   []entry  // the queue
 	tiered    []entry  // the same by tier, or in the balanced order
 	keys      []uint64 // of entries in the balanced order
-	places    []int    // of entries, where these are sorted
+	places    []int32  // of entries, where these are sorted
 	lines     []line   // of what is free on each node
 	origins   []origin // of these
 	licenses  line     // of licences
@@ -69,7 +71,7 @@ func roomFor[T any](old []T, n int) []T {
 	if cap(old) >= n {
 		return old[:n]
 	}
-	return make([]T, n)
+	return make([]T, n, n+cap(old)/8) // what has grown will grow again
 }
 
 // cleared is roomFor of zero values.
@@ -116,7 +118,7 @@ func (m *Memory) Plan(v *View, now job.Time, b Budget) *Plan { return v.planWith
 
 // begin readies the memory for a plan. What does not hold for the view is forgotten.
 func (m *Memory) begin(v *View, gridded bool) {
-	if m.wheres == nil || m.gridded != gridded || m.inLists > mostListed*len(v.Nodes) || !m.knows(v) {
+	if m.wheres == nil || m.gridded != gridded || m.inLists+len(m.followed) > mostListed*len(v.Nodes) || !m.knows(v) {
 		*m = Memory{round: m.round, wheres: map[whereKey]*where{}, owns: map[job.ID]*trial{}, setting: setting{
 			policy: v.Policy, partitions: v.Partitions, topologies: v.Topologies, hosts: make([]*partition.Host, len(v.Nodes)), gridded: gridded}}
 		m.ids = make([]job.NodeID, len(v.Nodes))

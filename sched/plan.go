@@ -43,6 +43,9 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 	}
 	c.pinAll(order)
 	for i := range order {
+		if i%fetchedAhead == fetchedAhead-1 {
+			c.fetch(order[i:min(len(order), i+fetchedAhead)])
+		}
 		if order[i].lower {
 			c.offerVacated()
 		}

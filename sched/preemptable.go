@@ -6,7 +6,6 @@ import (
 	"muster/accounting"
 	"muster/job"
 	"muster/partition"
-	"muster/sched/limits"
 )
 
 // preemptableKey is what decides who may be preempted.
@@ -157,20 +156,24 @@ type ofTier struct {
 	*preemptable
 }
 
-// mayGainBy is mayGain for a job whose payer is known, and which does not boot its nodes.
-func (pr *preemptor) mayGainBy(p *limits.Payer, t *trial) bool {
-	if !pr.view.preempts() {
+// mayGainBy is mayGain for an entry whose lane was begun. Most need no look at their records.
+func (pr *preemptor) mayGainBy(w *Waiting, e *entry) bool {
+	t, n := e.lane.common, int(e.payer)
+	if n == 0 {
+		return pr.mayGain(w.Job.QOS, t)
+	}
+	if n >= len(pr.preemptablesBy) {
+		pr.preemptablesBy = append(pr.preemptablesBy, make([]ofTier, n+1+len(pr.preemptablesBy))...)
+	}
+	r, tier := &pr.preemptablesBy[n], pr.view.tier(e.part())
+	known := r.preemptable != nil && r.tier == tier
+	switch {
+	case known && r.left == 0:
 		return false
-	}
-	if p.Number == 0 || t.class.Request.Reboot {
-		return pr.mayGain(p.QOS, t)
-	}
-	if p.Number >= len(pr.preemptablesBy) {
-		pr.preemptablesBy = append(pr.preemptablesBy, make([]ofTier, p.Number+1+len(pr.preemptablesBy))...)
-	}
-	r, tier := &pr.preemptablesBy[p.Number], pr.view.tier(t.partAt)
-	if r.preemptable == nil || r.tier != tier {
-		*r = ofTier{tier, pr.preemptableBy(p.QOS, t, false)}
+	case t.class.Request.Reboot:
+		return pr.mayGain(w.Job.QOS, t)
+	case !known:
+		*r = ofTier{tier, pr.preemptableBy(w.Job.QOS, t, false)}
 	}
 	return t.mayPreempt() && !r.inVain(t)
 }

@@ -194,7 +194,7 @@ func (c *cycle) pinTier() {
 		}
 		w, part := &c.view.Waiting[e.at], e.part()
 		p := k.find(e.id)
-		if p != nil || len(w.Parts) > 0 {
+		if p != nil || !e.clear && len(w.Parts) > 0 {
 			c.promising = append(c.promising, int(e.at))
 		}
 		if p == nil || p.pin != nil || p.started || part < 0 || c.view.Partitions[part].Name != p.Partition {

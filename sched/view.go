@@ -8,7 +8,7 @@ import (
 	"muster/sched/limits"
 )
 
-// View is the cluster as the planner sees it. It is immutable: a plan is a pure
+// View is the cluster as the planner sees it. A plan does not change it, and is a pure
 // function of the view, the time and the budget.
 type View struct {
 	Policy       *partition.Policy
@@ -39,6 +39,7 @@ type Node struct {
 // Hold is what one job holds of a node. Until is when its limit ends it, 0: never.
 type Hold struct {
 	Job       job.ID
+	Payer     uint32     // the number of its limits.Payer; 0: not known
 	Of        *job.Job   // its record
 	Share     *job.Share // what the record says of the node
 	Partition string

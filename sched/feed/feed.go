@@ -14,8 +14,8 @@ import (
 	"muster/state"
 )
 
-// Feed makes views of successive roots. One goroutine owns it; the views that it
-// returns are immutable and may be kept, but plans of them are made one at a time.
+// Feed makes views of successive roots. One goroutine owns it. A view is good until the next one, which is
+// made in its memory: a copy of a long queue would cost more than all that changes. Plans of it may be kept.
 type Feed struct {
 	root     *state.Root        // of the last Update
 	cluster  *partition.Cluster // that the view is of; nil: there is none yet
@@ -28,25 +28,23 @@ type Feed struct {
 	planned  []*state.Planned     // of view.Promises
 	payers   map[limits.Payer]*limits.Payer
 	compiled *limits.Compiled
-	changed  []*sched.Node // nodes under change, by place; nil: not
-	simple   []bool        // by place: each job there has cores of its own and no devices, so Busy follows job by job
-	dirty    []int         // places of these
-	varying  []varying     // by ascending id
+	changed  []bool    // by place: the node is under change
+	dirty    []int     // places of these
+	simple   []bool    // by place: each job there has cores of its own and no devices, so Busy follows job by job
+	varying  []varying // by ascending id
 	asked    map[*job.Request]*classUse
 	out      []int           // places of entries that leave the queue; working memory of requeue
 	in       []sched.Waiting // those that come, the same
-	// inPlace: views are good until the next one only, so that it may use their memory (Follow).
-	inPlace bool
-	spare   []sched.Waiting // memory of the queue before
-	free    []*shape        // of records that wait no more
+	moves    []move          // working memory of merge
+	free     []*shape        // of records that wait no more
 }
 
 // shape is what is kept of a pending record.
 type shape struct {
 	request *job.Request
 	use     *classUse
-	job     *job.Job     // the record that known is of
-	known   *sched.Known // another one for another record: views that were given out keep theirs
+	job     *job.Job // the record that known is of
+	known   sched.Known
 }
 
 // classUse counts the pending records of a class.
@@ -66,22 +64,14 @@ func (f *Feed) Update(root *state.Root) *sched.View {
 	if f.root != nil {
 		changes = root.ChangesSince(f.root)
 	}
-	f.bring(root, &changes)
 	f.root = root
-	v := f.view
-	return &v
+	view := *f.Follow(root, &changes) // the caller may give it other promises
+	return &view
 }
 
 // Follow is Update for who knows what has changed since the last view. The root may be the same
-// one, changed in place. The view is good until the next call, which changes it in place, too. A
-// feed serves either Update or Follow.
+// one, changed in place. A feed serves either Update or Follow.
 func (f *Feed) Follow(root *state.Root, changes *state.Changes) *sched.View {
-	f.inPlace = true
-	f.bring(root, changes)
-	return &f.view
-}
-
-func (f *Feed) bring(root *state.Root, changes *state.Changes) {
 	if f.cluster == nil || f.reshaped(root) || !f.follow(root, changes) {
 		f.rebuild(root)
 		f.queue(root)
@@ -102,6 +92,7 @@ func (f *Feed) bring(root *state.Root, changes *state.Changes) {
 		rules.Fair = root
 		f.view.Limits = &limits.Accounts{Rules: rules, Uses: root, Known: f.compiled}
 	}
+	return &f.view
 }
 
 // promise lists the promised starts as the planner takes them. Those that have not changed stay.
@@ -154,13 +145,13 @@ func (f *Feed) reshaped(root *state.Root) bool {
 func (f *Feed) rebuild(root *state.Root) {
 	*f = Feed{
 		places: map[job.NodeID]int{}, waiting: make(map[job.ID]*shape, root.WaitingCount()), payers: map[limits.Payer]*limits.Payer{}, compiled: &limits.Compiled{},
-		classes: map[string]*classUse{}, asked: map[*job.Request]*classUse{}, inPlace: f.inPlace,
+		classes: map[string]*classUse{}, asked: map[*job.Request]*classUse{}, root: f.root,
 	}
 	for n := range root.Nodes() {
 		f.view.Nodes = append(f.view.Nodes, newNode(n, len(f.view.Nodes)))
 	}
 	slices.SortStableFunc(f.view.Nodes, func(a, b sched.Node) int { return cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight) })
-	f.changed, f.simple = make([]*sched.Node, len(f.view.Nodes)), make([]bool, len(f.view.Nodes))
+	f.changed, f.simple = make([]bool, len(f.view.Nodes)), make([]bool, len(f.view.Nodes))
 	for i := range f.view.Nodes {
 		f.places[f.view.Nodes[i].Host.Node.ID] = i
 	}

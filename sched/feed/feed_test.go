@@ -21,13 +21,13 @@ type cluster struct {
 	feed  *Feed
 	now   job.Time
 	index uint64
-	kept  []kept // views given out, with a copy of what they said
+	kept  []kept // plans given out, with a copy of what they said
 
 	simulated *state.Simulated // does the same
 	follower  *Feed            // of it
 }
 
-type kept struct{ view, copy sched.View }
+type kept struct{ plan, copy *sched.Plan }
 
 func newCluster(t *rapid.T) *cluster {
 	c := &cluster{t: t, m: state.New(), feed: New(), now: 1_700_000_000_000, simulated: state.NewSimulated(state.New()), follower: New()}
@@ -148,9 +148,10 @@ func (c *cluster) cycle() {
 	view := c.feed.Update(root)
 	fresh := New().Update(root)
 	c.compare(view, fresh)
-	c.kept = append(c.kept, kept{*view, *fresh})
 	plan := view.Plan(c.now, sched.Budget{})
-	if other := fresh.Plan(c.now, sched.Budget{}); !reflect.DeepEqual(plan, other) {
+	other := fresh.Plan(c.now, sched.Budget{})
+	c.kept = append(c.kept, kept{plan, other})
+	if !reflect.DeepEqual(plan, other) {
 		c.t.Fatalf("the followed view plans %+v\na fresh one %+v", plan, other)
 	}
 	changes := c.simulated.Changes()
@@ -263,8 +264,10 @@ func TestFollowedViewIsTheFreshOne(t *testing.T) {
 			}
 		}
 		c.cycle()
-		for _, k := range c.kept { // views that were given out have not changed
-			c.compare(&k.view, &k.copy)
+		for _, k := range c.kept {
+			if !reflect.DeepEqual(k.plan, k.copy) {
+				t.Fatalf("a later view has changed a plan to %+v\nfrom %+v", k.plan, k.copy)
+			}
 		}
 		c.over()
 		if c.simulated.Root().Hash() != c.m.Root().Hash() {

@@ -27,30 +27,23 @@ func (f *Feed) renew(at int, n *partition.Node) {
 	for _, h := range old.Holds {
 		for i := range h.Of.Alloc.Nodes {
 			if s := &h.Of.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
-				addHold(d, holdOf(d.Host, h.Of, s))
+				addHold(d, holdOf(d.Host, h.Of, s, h.Payer))
 			}
 		}
 	}
 }
 
-// change makes a node's entry one that may be changed.
+// change gives the entry of a node that is about to be changed.
 func (f *Feed) change(at int) *sched.Node {
-	if d := f.changed[at]; d != nil {
-		return d
-	}
 	d := &f.view.Nodes[at]
-	if !f.inPlace {
-		next := *d
-		next.Holds = slices.Clone(next.Holds)
-		next.Busy = next.Busy.Clone()
-		d = &next
+	if !f.changed[at] {
+		d.Version++
+		f.changed[at], f.dirty = true, append(f.dirty, at)
 	}
-	d.Version++
-	f.changed[at], f.dirty = d, append(f.dirty, at)
 	return d
 }
 
-func holdOf(h *partition.Host, j *job.Job, s *job.Share) sched.Hold {
+func holdOf(h *partition.Host, j *job.Job, s *job.Share, payer uint32) sched.Hold {
 	until := j.Times.LimitEnd
 	if j.State.Ended() || j.Cancel != nil {
 		until = 1 // it is about to end
@@ -61,24 +54,25 @@ func holdOf(h *partition.Host, j *job.Job, s *job.Share) sched.Hold {
 	if j.State == job.Suspended {
 		until = 0
 	}
-	return sched.Hold{Job: j.ID, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Room: h.Of(s), Parked: s.Parked,
+	return sched.Hold{Job: j.ID, Payer: payer, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Room: h.Of(s), Parked: s.Parked,
 		Apart: j.Request.Place.Sharing == job.ExclusiveTopo}
 }
 
 func (f *Feed) hold(j *job.Job) {
 	f.view.Parked += parked(j)
+	payer := uint32(f.payerOf(j).Number)
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		if at, ok := f.places[s.Node]; ok && !s.Released {
 			d := f.change(at)
-			addHold(d, holdOf(d.Host, j, s))
+			addHold(d, holdOf(d.Host, j, s, payer))
 			d.Busy.Union(s.Cores)
 			f.simple[at] = f.simple[at] && isSimple(s)
 		}
 	}
 	if len(j.Alloc.Licenses) > 0 {
 		h := sched.LicenseHold{Job: j.ID, Until: j.Times.LimitEnd, Licenses: j.Alloc.Licenses, Reservation: j.Alloc.Reservation}
-		f.view.LicenseHolds = append(slices.Clip(f.view.LicenseHolds), h)
+		f.view.LicenseHolds = append(f.view.LicenseHolds, h)
 	}
 }
 
@@ -98,28 +92,14 @@ func (f *Feed) release(j *job.Job) {
 		}
 	}
 	if len(j.Alloc.Licenses) > 0 {
-		f.view.LicenseHolds = slices.DeleteFunc(slices.Clone(f.view.LicenseHolds), func(h sched.LicenseHold) bool { return h.Job == j.ID })
+		f.view.LicenseHolds = slices.DeleteFunc(f.view.LicenseHolds, func(h sched.LicenseHold) bool { return h.Job == j.ID })
 	}
 }
 
-// settle brings the changed nodes into the list of nodes: a new one, unless the view is changed in
-// place, so that views that were given out stay as they were.
+// settle completes the entries of the changed nodes.
 func (f *Feed) settle() {
-	if len(f.dirty) == 0 {
-		return
-	}
-	if !f.inPlace {
-		f.view.Nodes = slices.Clone(f.view.Nodes)
-	}
 	for _, at := range f.dirty {
-		d := f.changed[at]
-		if !f.simple[at] {
-			f.simple[at] = f.recount(d)
-		}
-		if !f.inPlace {
-			f.view.Nodes[at] = *d
-		}
-		f.changed[at] = nil
+		f.changed[at], f.simple[at] = false, f.simple[at] || recount(&f.view.Nodes[at])
 	}
 	f.dirty = f.dirty[:0]
 }
@@ -128,10 +108,7 @@ func (f *Feed) settle() {
 func isSimple(s *job.Share) bool { return !s.Parked && !s.Shared && !s.Whole && len(s.Devices) == 0 }
 
 // recount works out anew what all jobs hold of a node, and tells whether each of them is simple.
-func (f *Feed) recount(d *sched.Node) bool {
-	if !f.inPlace {
-		d.Held = make([]*bitset.Set, len(d.Host.Kinds))
-	}
+func recount(d *sched.Node) bool {
 	countShared(d)
 	countOpened(d)
 	busy(d)

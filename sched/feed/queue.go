@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sort"
 
 	"muster/job"
 	"muster/sched"
@@ -51,7 +52,7 @@ func (f *Feed) waits(root *state.Root, j *job.Job) (sched.Waiting, bool) {
 		return sched.Waiting{}, false // a component is looked at with its leader
 	}
 	s := f.shapeOf(j)
-	w := sched.Waiting{Job: j, Class: s.use.class, Number: uint32(s.use.class.Number), Known: s.known, Brief: s.known.Brief}
+	w := sched.Waiting{Job: j, Class: s.use.class, Number: uint32(s.use.class.Number), Known: &s.known, Brief: s.known.Brief}
 	if j.Array.JobID != 0 && j.Array.Limit > 0 {
 		w.Active = root.ArrayUse(j.Array.JobID).Active
 	}
@@ -64,7 +65,6 @@ func (f *Feed) waits(root *state.Root, j *job.Job) (sched.Waiting, bool) {
 }
 
 // requeue brings the list up to date after some records have changed, by ascending id.
-// The entries in between are copied as they are.
 func (f *Feed) requeue(root *state.Root, changed []state.JobChange) {
 	if len(f.varying) > 0 {
 		changed = f.withVarying(root, changed)
@@ -78,7 +78,7 @@ func (f *Feed) requeue(root *state.Root, changed []state.JobChange) {
 	for _, c := range changed {
 		at, was := -1, false
 		if c.Was != nil && c.Was.State == job.Pending {
-			at, was = slices.BinarySearchFunc(old, c.Was, func(w sched.Waiting, j *job.Job) int { return byQueue(w.Job, j) })
+			at, was = f.placeOf(c.Was)
 		}
 		j := root.Job(c.ID)
 		pending := j != nil && j.State == job.Pending
@@ -134,40 +134,65 @@ func byQueue(a, b *job.Job) int {
 	return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.ID, b.ID))
 }
 
-// merge makes the queue without the entries at some places and with others. What only gets longer
-// at its end, as while jobs are submitted that have to wait, stays where it is: views that were given
-// out end before that. So a list may be merged with others once only.
+// move is that the entries [from, end) of the queue come to lie from a place on.
+type move struct {
+	from, end, to int
+	behind        *sched.Waiting // a new entry that follows them; may be nil
+}
+
+// merge takes the entries at some places out of the queue and puts others in. None is moved more than once.
 func (f *Feed) merge(out []int, in []sched.Waiting) {
+	length := len(f.view.Waiting) - len(out) + len(in)
+	moves := f.movesFor(out, in)
+	list := slices.Grow(f.view.Waiting, len(in))[:max(length, len(f.view.Waiting))]
+	for _, m := range moves {
+		if m.to < m.from {
+			copy(list[m.to:], list[m.from:m.end])
+		}
+	}
+	for _, m := range slices.Backward(moves) {
+		if m.to > m.from {
+			copy(list[m.to:], list[m.from:m.end])
+		}
+	}
+	for _, m := range moves {
+		if m.behind != nil {
+			list[m.to+m.end-m.from] = *m.behind
+		}
+	}
+	clear(list[length:]) // else their records would stay in memory
+	f.view.Waiting = list[:length]
+}
+
+// movesFor cuts the queue into the runs between entries that go or come.
+func (f *Feed) movesFor(out []int, in []sched.Waiting) []move {
 	old := f.view.Waiting
 	slices.Sort(out)
 	slices.SortFunc(in, func(a, b sched.Waiting) int { return byQueue(a.Job, b.Job) })
-	if last := len(old) - 1; len(out) == 0 && last >= 0 && byQueue(old[last].Job, in[0].Job) < 0 {
-		f.view.Waiting = append(old, in...)
-		return
-	}
-	var list []sched.Waiting
-	if f.inPlace {
-		list, f.spare = f.spare[:0], old
-	}
-	list = slices.Grow(list, len(old)-len(out)+len(in))
-	from := 0
-	keep := func(to int) { // the entries up to a place, but those that go
-		for len(out) > 0 && out[0] < to {
-			list = append(list, old[from:out[0]]...)
-			from, out = out[0]+1, out[1:]
+	f.moves = f.moves[:0]
+	from, to := 0, 0
+	upTo := func(end int, behind *sched.Waiting) {
+		for ; len(out) > 0 && out[0] < end; out = out[1:] {
+			f.moves = append(f.moves, move{from, out[0], to, nil})
+			from, to = out[0]+1, to+out[0]-from
 		}
-		if from < to {
-			list = append(list, old[from:to]...)
-			from = to
-		}
+		f.moves = append(f.moves, move{from, end, to, behind})
+		from, to = end, to+end-from+1
 	}
-	for _, w := range in {
-		at, _ := slices.BinarySearchFunc(old, w.Job, func(x sched.Waiting, j *job.Job) int { return byQueue(x.Job, j) })
-		keep(at)
-		list = append(list, w)
+	for i := range in {
+		at, _ := f.placeOf(in[i].Job)
+		upTo(at, &in[i])
 	}
-	keep(len(old))
-	f.view.Waiting = list
+	upTo(len(old), nil)
+	return f.moves
+}
+
+// placeOf is where a record is in the queue, or would be.
+func (f *Feed) placeOf(j *job.Job) (at int, found bool) {
+	list := f.view.Waiting
+	return sort.Find(len(list), func(i int) int {
+		return cmp.Or(cmp.Compare(list[i].Priority, j.Priority), cmp.Compare(j.ID, list[i].ID))
+	})
 }
 
 // parts gathers the components of a heterogeneous job; nil if one of them still
@@ -201,10 +226,7 @@ func (f *Feed) shapeOf(j *job.Job) *shape {
 		f.waiting[j.ID] = s
 	}
 	if s.job != j {
-		if s.known == nil || !f.inPlace {
-			s.known = &sched.Known{}
-		}
-		s.job, *s.known = j, sched.KnownOf(j, f.payerOf(j))
+		s.job, s.known = j, sched.KnownOf(j, f.payerOf(j))
 	}
 	return s
 }
@@ -265,7 +287,7 @@ const mostIdle = 1000
 // drop forgets a record that waits no more, or asks for something else now.
 func (f *Feed) drop(id job.ID, s *shape) {
 	delete(f.waiting, id)
-	if f.inPlace {
+	if len(f.free) < mostIdle {
 		s.job = nil
 		f.free = append(f.free, s)
 	}

@@ -55,7 +55,7 @@ func countOpened(d *sched.Node) {
 			_, gpus := d.Host.Shards.Bars(gres.Shard, s.Devices[k].Index)
 			gpus.Subtract(counted)
 			counted.Union(gpus)
-			room := d.Host.Of(s) // views that were given out keep theirs
+			room := d.Host.Of(s)
 			d.Host.AddGPUs(gpus, room.Devices)
 			d.Holds[i].Room.Devices = room.Devices
 		}

@@ -18,19 +18,17 @@ type payerKey struct {
 // passes, and what did not pass for one with less does not. Starts only take away:
 // a refusal stays true, and what passed is counted down by all starts since.
 type checks struct {
-	passed   accounting.Use // this much, and as many jobs, passed
-	wall     job.Minutes
-	since    accounting.Use // what had been started when it passed
-	starts   int            // how many that were
-	valid    bool
-	narrow   bool           // much more than a job wants did not pass
-	refused  accounting.Use // this much did not
-	refWall  job.Minutes
-	why      accounting.Refusal
-	strange  accounting.Refusal // none of these jobs belongs, or its user has used too much
-	counters counters
-	from     *compiled
-	foreseen uint64 // the least priority with which they get a planned start
+	passed  accounting.Use // this much, and as many jobs, passed
+	wall    job.Minutes
+	since   accounting.Use // what had been started when it passed
+	starts  int            // how many that were
+	valid   bool
+	narrow  bool           // much more than a job wants did not pass
+	refused accounting.Use // this much did not
+	refWall job.Minutes
+	why     accounting.Refusal
+	strange accounting.Refusal // none of these jobs belongs, or its user has used too much
+	*compiled
 }
 
 // bars judges a job by what was found out first, then by the limits.
@@ -42,7 +40,7 @@ func (l *Ledger) bars(c *checks, k *accounting.Ask) accounting.Refusal {
 		return c.why
 	}
 	if c.counters.exact {
-		if c.counters.pass(&k.Want, k.Wall) {
+		if c.counters.pass(l, &k.Want, k.Wall) {
 			return accounting.Refusal{}
 		}
 		return c.refuse(k, l.Rules.LimitsAtLeast(l, k))
@@ -106,23 +104,15 @@ func most(a, b *accounting.Use) accounting.Use {
 	return out
 }
 
-func (l *Ledger) checksOf(k *accounting.Ask) *checks {
-	key := payerKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.Granted}
-	if l.byPartition {
-		key.partition = k.Partition
-	}
-	c := l.checks[key]
+// checksOf finds or begins the checks of the jobs that are like that of an ask.
+func (l *Ledger) checksOf(of *compiled, k *accounting.Ask) *checks {
+	c := l.checks[of]
 	if c == nil {
-		c = l.newChecks(l.compiledFor(key, k), k)
-		l.checks[key] = c
-	}
-	return c
-}
-
-func (l *Ledger) newChecks(t *compiled, k *accounting.Ask) *checks {
-	c := &checks{from: t, strange: t.stranger, counters: l.countersOf(t), foreseen: t.foreseen}
-	if t.threshold && !c.strange.Is() {
-		c.strange = l.Rules.Worthy(k)
+		c = &checks{compiled: of, strange: of.stranger}
+		if of.threshold && !c.strange.Is() {
+			c.strange = l.Rules.Worthy(k)
+		}
+		l.checks[of] = c
 	}
 	return c
 }

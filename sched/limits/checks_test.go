@@ -30,7 +30,7 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 				k.Want.Others = k.Want.Others.With("gres/gpu", n)
 			}
 			want := l.Rules.StartAtLeast(l, &k)
-			got := l.bars(l.checksOf(&k), &k)
+			got := l.bars(l.checksOf(l.compiledFor(&k), &k), &k)
 			if got.Is() != want.Is() {
 				rt.Fatalf("%+v: the checks say %v %q, the limits say %v %q", k, got.Reason, got.Detail, want.Reason, want.Detail)
 			}

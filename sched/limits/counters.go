@@ -3,10 +3,11 @@ package limits
 import (
 	"muster/accounting"
 	"muster/job"
+	"slices"
 )
 
-// counters are all limits that the jobs of one payer have to pass, each with what is
-// held of it, which the ledger keeps up with its starts. So whether a job passes is a
+// counters are all limits that the jobs of one payer have to pass. The ledger keeps what is
+// held of each up with its starts. So whether a job passes is a
 // few comparisons; why one does not is asked of accounting, which has the last word.
 type counters struct {
 	exact bool // there are no limits on resource-minutes, which are judged by accounting alone
@@ -17,14 +18,14 @@ type counters struct {
 // counter is the limits on one count. Those on CPUs and nodes, which all jobs want, are by
 // themselves.
 type counter struct {
-	held              *accounting.Use
+	count             int // see Compiled.counts
 	jobs, cpus, nodes accounting.Bound
 	others            accounting.Amounts
 }
 
-// newCounter is a counter of limits on numbers of jobs and on amounts, which does not know yet what is held.
-func newCounter(jobs accounting.Bound, amounts accounting.Amounts) counter {
-	c := counter{jobs: jobs}
+// newCounter is a counter of limits on numbers of jobs and on amounts.
+func newCounter(count int, jobs accounting.Bound, amounts accounting.Amounts) counter {
+	c := counter{count: count, jobs: jobs}
 	for _, a := range amounts {
 		switch a.Name {
 		case "cpu":
@@ -39,12 +40,35 @@ func newCounter(jobs accounting.Bound, amounts accounting.Amounts) counter {
 }
 
 // Compiled are the limits that payers have to pass, worked out of the book of accounts
-// alone. Whoever keeps a view up to date keeps them as long as book, partitions and
-// policy are the same; a plan is the same without.
+// alone. Whoever keeps a view up to date keeps them as long as partitions, policy and the numbers
+// of payers are the same; a plan is the same without.
 type Compiled struct {
 	book  *accounting.Book
 	known map[payerKey]*compiled
 	payer []compiledPayer // by number
+	// counts numbers the holders whose use was asked for. That of an account stands for all below it, too.
+	counts      map[accounting.Holder]int
+	holders     []accounting.Holder // by these numbers
+	byPartition bool                // some associations are for one partition
+}
+
+// nobody is the count of limits on each job by itself.
+const nobody = 0
+
+// reset forgets all that was compiled from another book.
+func (c *Compiled) reset(book *accounting.Book) {
+	*c = Compiled{book: book, known: map[payerKey]*compiled{}, counts: map[accounting.Holder]int{}, holders: make([]accounting.Holder, nobody+1)}
+	c.byPartition = slices.ContainsFunc(book.Assocs, func(a *accounting.Association) bool { return a.Partition != "" })
+}
+
+// countOf is the number of a holder.
+func (c *Compiled) countOf(h accounting.Holder) int {
+	n, known := c.counts[h]
+	if !known {
+		n = len(c.holders)
+		c.counts[h], c.holders = n, append(c.holders, h)
+	}
+	return n
 }
 
 // compiledPayer is what is compiled for a payer that has its number.
@@ -53,41 +77,55 @@ type compiledPayer struct {
 	*compiled
 }
 
-// of is compiledFor for a numbered payer whose limits are the same in all partitions.
-func (c *Compiled) of(l *Ledger, p *Payer, k *accounting.Ask) *compiled {
-	if p.Number >= len(c.payer) {
-		c.payer = append(c.payer, make([]compiledPayer, p.Number+1+len(c.payer))...)
+// compiledOf is compiledFor for the jobs of a payer in a partition.
+func (l *Ledger) compiledOf(p *Payer, partition string) *compiled {
+	c, numbered := l.compiled, p.Number != 0 && !l.byPartition
+	if numbered && p.Number < len(c.payer) && c.payer[p.Number].Payer == p {
+		return c.payer[p.Number].compiled
 	}
-	known := &c.payer[p.Number]
-	if known.Payer != p {
-		*known = compiledPayer{p, l.compiledFor(payerKey{account: p.Account, user: p.User, qos: p.QOS, granted: p.Granted}, k)}
+	k := l.askFor(p, partition)
+	found := l.compiledFor(&k)
+	if numbered {
+		*at(&c.payer, p.Number) = compiledPayer{p, found}
+		*at(&l.byNumber, p.Number) = found.slack()
 	}
-	return known.compiled
+	return found
+}
+
+// at is a place of a list, which grows to have it.
+func at[T any](list *[]T, place int) *T {
+	if place >= len(*list) {
+		*list = append(*list, make([]T, place+1-len(*list))...)
+	}
+	return &(*list)[place]
 }
 
 // compiled is what accounting says of the jobs of one payer.
 type compiled struct {
-	stranger  accounting.Refusal // none of them belongs
-	exact     bool
-	wall      accounting.Bound
-	list      []rule
+	stranger accounting.Refusal // none of them belongs
+	counters
 	shared    []accounting.Holder // see Ledger.Shared
 	foreseen  uint64              // the least priority with which they get a planned start
 	threshold bool                // their fair share may bar them
 }
 
-// rule is the limits on what a holder, or an account with all below it, holds.
-type rule struct {
-	holder  accounting.Holder
-	account string // "": what holder holds
-	none    bool   // limits on each job by itself
-	jobs    accounting.Bound
-	amounts accounting.Amounts
-	counter counter // of these, for each plan to copy
+// suffices tells whether the counters are all that these jobs have to pass.
+func (c *compiled) suffices() bool { return c.exact && !c.threshold && !c.stranger.Is() }
+
+// slack is that of these jobs before anything is counted.
+func (c *compiled) slack() slack {
+	if c == nil || !c.suffices() {
+		return slack{}
+	}
+	return slack{counters: &c.counters, wall: c.wall}
 }
 
 // compiledFor finds what is compiled for an ask, or compiles it.
-func (l *Ledger) compiledFor(key payerKey, k *accounting.Ask) *compiled {
+func (l *Ledger) compiledFor(k *accounting.Ask) *compiled {
+	key := payerKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.Granted}
+	if l.byPartition {
+		key.partition = k.Partition
+	}
 	c := l.compiled.known[key]
 	if c == nil {
 		c = l.compile(k)
@@ -98,7 +136,7 @@ func (l *Ledger) compiledFor(key payerKey, k *accounting.Ask) *compiled {
 
 // compile gathers the limits that accounting.Rules.LimitsAtLeast judges for an ask.
 func (l *Ledger) compile(k *accounting.Ask) *compiled {
-	c := &compiled{stranger: l.Rules.Member(k), exact: true, foreseen: l.Rules.LeastForeseen(k)}
+	c := &compiled{stranger: l.Rules.Member(k), counters: counters{exact: true}, foreseen: l.Rules.LeastForeseen(k)}
 	if q := l.Rules.Book.QOSNamed(k.QOS); q != nil {
 		c.threshold = q.Flags.Has(accounting.EnforceUsageThreshold)
 	}
@@ -107,29 +145,26 @@ func (l *Ledger) compile(k *accounting.Ask) *compiled {
 	}
 	for v := range l.Rules.Levels(k) {
 		c.limits(&v.Limits)
-		c.share(&v)
 		c.walls(v.Limits.MaxWall)
-		c.add(rule{none: true, amounts: v.Limits.MaxTRES})
-		if v.QOS != nil {
-			c.add(rule{holder: accounting.Holder{Kind: accounting.HeldByQOS, QOS: v.QOS.Name}, jobs: v.Limits.GrpJobs, amounts: v.Limits.GrpTRES})
-			c.part(&v.QOS.PerAccount, accounting.Holder{Kind: accounting.HeldByQOSAccount, QOS: v.QOS.Name, Account: k.Account})
-			c.part(&v.QOS.PerUser, accounting.Holder{Kind: accounting.HeldByQOSUser, QOS: v.QOS.Name, User: k.User})
+		if len(v.Limits.MaxTRES) > 0 {
+			c.list = append(c.list, newCounter(nobody, 0, v.Limits.MaxTRES))
+		}
+		all := holderOf(&v)
+		c.share(&v.Limits, all)
+		c.add(l.compiled, all, v.Limits.GrpJobs, v.Limits.GrpTRES)
+		if v.QOS == nil {
+			c.add(l.compiled, all, v.Limits.MaxJobs, nil)
 			continue
 		}
-		all := heldOf(v.Assoc)
-		for _, jobs := range []accounting.Bound{v.Limits.GrpJobs, v.Limits.MaxJobs} {
-			all.jobs, all.amounts = jobs, nil
-			c.add(all)
-		}
-		all.jobs, all.amounts = 0, v.Limits.GrpTRES
-		c.add(all)
+		c.part(l.compiled, &v.QOS.PerAccount, accounting.Holder{Kind: accounting.HeldByQOSAccount, QOS: v.QOS.Name, Account: k.Account})
+		c.part(l.compiled, &v.QOS.PerUser, accounting.Holder{Kind: accounting.HeldByQOSUser, QOS: v.QOS.Name, User: k.User})
 	}
 	return c
 }
 
 // part adds the limits of a QOS on a part of its jobs.
-func (c *compiled) part(p *accounting.Part, h accounting.Holder) {
-	c.add(rule{holder: h, jobs: p.Jobs, amounts: p.TRES})
+func (c *compiled) part(in *Compiled, p *accounting.Part, h accounting.Holder) {
+	c.add(in, h, p.Jobs, p.TRES)
 	c.exact = c.exact && len(p.TRESRunMins) == 0
 	if p.Jobs != 0 || len(p.TRES)+len(p.TRESRunMins) > 0 {
 		c.shared = append(c.shared, h)
@@ -137,28 +172,28 @@ func (c *compiled) part(p *accounting.Part, h accounting.Holder) {
 }
 
 // share notes the count of all jobs of a level, if what runs of them is limited.
-func (c *compiled) share(v *accounting.Level) {
-	l := &v.Limits
-	switch {
-	case l.GrpJobs == 0 && l.MaxJobs == 0 && l.GrpWall == 0 && len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) == 0:
-	case v.QOS != nil:
-		c.shared = append(c.shared, accounting.Holder{Kind: accounting.HeldByQOS, QOS: v.QOS.Name})
-	case v.Assoc.User == "":
-		c.shared = append(c.shared, accounting.Holder{Kind: accounting.HeldByAccount, Account: v.Assoc.Account})
-	default:
-		c.shared = append(c.shared, heldOf(v.Assoc).holder)
+func (c *compiled) share(l *accounting.Limits, all accounting.Holder) {
+	if l.GrpJobs != 0 || l.MaxJobs != 0 || l.GrpWall != 0 || len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) > 0 {
+		c.shared = append(c.shared, all)
 	}
 }
 
-// heldOf is what all jobs of an association hold: of an account's own, all below.
-func heldOf(a *accounting.Association) rule {
-	switch {
-	case a.User != "" && a.Partition != "":
-		return rule{holder: accounting.Holder{Kind: accounting.HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition}}
-	case a.User != "":
-		return rule{holder: accounting.Holder{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User}}
+// holderOf names the count of all jobs of a level.
+func holderOf(v *accounting.Level) accounting.Holder {
+	switch a := v.Assoc; {
+	case v.QOS != nil:
+		return accounting.Holder{Kind: accounting.HeldByQOS, QOS: v.QOS.Name}
+	case a.User == "":
+		return accountOf(a.Account)
+	case a.Partition != "":
+		return accounting.Holder{Kind: accounting.HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition}
+	default:
+		return accounting.Holder{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User}
 	}
-	return rule{account: a.Account}
+}
+
+func accountOf(name string) accounting.Holder {
+	return accounting.Holder{Kind: accounting.HeldByAccount, Account: name}
 }
 
 // limits notes limits that are not made into counters.
@@ -177,30 +212,11 @@ func (c *compiled) walls(b accounting.Bound) {
 	}
 }
 
-// add adds a rule that limits something.
-func (c *compiled) add(r rule) {
-	if r.jobs != 0 || len(r.amounts) > 0 {
-		r.counter = newCounter(r.jobs, r.amounts)
-		c.list = append(c.list, r)
+// add adds the limits on what a holder holds, if there are any.
+func (c *compiled) add(in *Compiled, h accounting.Holder, jobs accounting.Bound, amounts accounting.Amounts) {
+	if jobs != 0 || len(amounts) > 0 {
+		c.list = append(c.list, newCounter(in.countOf(h), jobs, amounts))
 	}
-}
-
-// countersOf are compiled limits with what is held now.
-func (l *Ledger) countersOf(from *compiled) counters {
-	c := counters{exact: from.exact, wall: from.wall, list: make([]counter, len(from.list))}
-	for i := range from.list {
-		r := &from.list[i]
-		c.list[i] = r.counter
-		switch {
-		case r.none:
-			c.list[i].held = &l.nothing
-		case r.account != "":
-			c.list[i].held = l.belowOf(r.account)
-		default:
-			c.list[i].held = l.heldBy(r.holder)
-		}
-	}
-	return c
 }
 
 // mayLast tells whether a job may have a time limit under a bound on it; 0 is one that nothing bounds.
@@ -211,21 +227,22 @@ func mayLast(wall accounting.Bound, limit job.Minutes) bool {
 
 // pass tells whether a job that wants so much passes all of them. What it does not want is
 // not judged.
-func (c *counters) pass(least *accounting.Use, limit job.Minutes) bool {
+func (c *counters) pass(l *Ledger, least *accounting.Use, limit job.Minutes) bool {
 	if !mayLast(c.wall, limit) {
 		return false
 	}
 	plain := len(least.Others) == 0 && least.MemoryMB == 0 && least.Billing == 0
 	for i := range c.list {
 		x := &c.list[i]
-		if x.jobs.Passed(x.held.Jobs+1) || least.CPUs > 0 && x.cpus.Passed(x.held.CPUs+least.CPUs) || least.Nodes > 0 && x.nodes.Passed(x.held.Nodes+least.Nodes) {
+		held := l.heldOf(x.count)
+		if x.jobs.Passed(held.Jobs+1) || least.CPUs > 0 && x.cpus.Passed(held.CPUs+least.CPUs) || least.Nodes > 0 && x.nodes.Passed(held.Nodes+least.Nodes) {
 			return false
 		}
 		if plain {
 			continue
 		}
 		for _, a := range x.others {
-			if want := least.Get(a.Name); want > 0 && x.held.Get(a.Name)+want > a.Count {
+			if want := least.Get(a.Name); want > 0 && held.Get(a.Name)+want > a.Count {
 				return false
 			}
 		}

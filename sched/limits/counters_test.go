@@ -79,9 +79,9 @@ func TestCountersAgreeWithLimits(t *testing.T) {
 			if n := rapid.Uint64Range(0, 3).Draw(rt, "gpu"); n > 0 {
 				k.Want.Others = k.Want.Others.With("gres/gpu", n)
 			}
-			no, got := l.Rules.LimitsAtLeast(l, &k), l.bars(l.checksOf(&k), &k)
+			no, got := l.Rules.LimitsAtLeast(l, &k), l.bars(l.checksOf(l.compiledFor(&k), &k), &k)
 			said[no.Detail] = true
-			if l.checksOf(&k).counters.exact {
+			if l.checksOf(l.compiledFor(&k), &k).counters.exact {
 				kinds["exact"]++
 				if no.Is() != got.Is() || !said[got.Detail] {
 					rt.Fatalf("%+v: the counters say %v %q, the limits say %v %q", k, got.Reason, got.Detail, no.Reason, no.Detail)

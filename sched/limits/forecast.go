@@ -2,6 +2,7 @@ package limits
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"muster/accounting"
@@ -18,8 +19,7 @@ type Run struct {
 // Shared names the counts under whose limits the jobs of a payer compete with others in a partition. That of
 // an account stands for all below it, too. The list must not be changed.
 func (l *Ledger) Shared(p *Payer, partition string) []accounting.Holder {
-	k := accounting.Ask{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
-	return l.checksFor(p, &k).from.shared
+	return l.compiledOf(p, partition).shared
 }
 
 // tally is what is held of some counts; of all others nothing is.
@@ -45,11 +45,7 @@ func (l *Ledger) emptyTally(runs []Run) *tally {
 func (l *Ledger) tallyNow(runs []Run) *tally {
 	t := l.emptyTally(runs)
 	for i, h := range t.counts {
-		if h.Kind == accounting.HeldByAccount {
-			t.held[i] = l.belowOf(h.Account).Clone()
-		} else {
-			t.held[i] = l.heldBy(h).Clone()
-		}
+		t.held[i] = l.heldBy(h).Clone()
 	}
 	return t
 }
@@ -64,7 +60,7 @@ func (t *tally) Use(h accounting.Holder) accounting.Use {
 
 // Below implements accounting.Totals.
 func (t *tally) Below(account string) accounting.Use {
-	return t.Use(accounting.Holder{Kind: accounting.HeldByAccount, Account: account})
+	return t.Use(accountOf(account))
 }
 
 // with is a copy in which a run has started at some time.
@@ -92,6 +88,16 @@ func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
 		}
 	}
 	return accounting.Refusal{}
+}
+
+// concerns tells whether a job in a partition adds to any of the counts.
+func (t *tally) concerns(j *job.Job, partition string) bool {
+	for i := range t.counts {
+		if t.ledger.countsFor(&t.counts[i], j, partition) {
+			return true
+		}
+	}
+	return false
 }
 
 // countsFor tells whether a job in a partition adds to a count.
@@ -123,7 +129,7 @@ func (l *Ledger) HoldsAfter(others, runs []Run) accounting.Refusal {
 	}
 	t := l.tallyNow(runs)
 	for _, r := range others {
-		if slices.ContainsFunc(t.counts, func(h accounting.Holder) bool { return l.countsFor(&h, r.Job, r.Alloc.Partition) }) {
+		if t.concerns(r.Job, r.Alloc.Partition) {
 			t = t.with(r, l.now)
 		}
 	}
@@ -168,43 +174,21 @@ type ending struct {
 	At job.Time
 }
 
-// Endings are running and suspended jobs, in groups that add to the same counts.
-type Endings struct {
-	places map[payerKey]int
-	groups [][]ending
-}
-
-// Add adds a job that is expected to end at some time.
-func (e *Endings) Add(j *job.Job, at job.Time) {
-	if e.places == nil {
-		e.places = map[payerKey]int{}
-	}
-	key := payerKey{account: j.Account, user: j.User(), qos: j.QOS, partition: j.Alloc.Partition}
-	i, known := e.places[key]
-	if !known {
-		i = len(e.groups)
-		e.places[key], e.groups = i, append(e.groups, nil)
-	}
-	e.groups[i] = append(e.groups[i], ending{Run{Job: j, Alloc: j.Alloc}, min(at, Someday)})
-}
+// Running goes through the running and suspended jobs that count, each with its expected end. Of jobs that have the
+// same payer and partition it may ask for one only.
+type Running func(counts func(*job.Job) bool) iter.Seq2[*job.Job, job.Time]
 
 // endings lists the jobs that add to the tally, in the order of their ends. Those without a time limit are
 // taken to end in the order of their starts, so that one which starts later is never waited for.
-func (t *tally) endings(running *Endings) []ending {
+func (t *tally) endings(running Running) []ending {
 	var list []ending
-	add := func(group ...ending) {
-		for i := range t.counts {
-			if t.ledger.countsFor(&t.counts[i], group[0].Job, group[0].Alloc.Partition) {
-				list = append(list, group...)
-				return
-			}
-		}
-	}
-	for _, group := range running.groups {
-		add(group...)
+	for j, end := range running(func(j *job.Job) bool { return t.concerns(j, j.Alloc.Partition) }) {
+		list = append(list, ending{Run{Job: j, Alloc: j.Alloc}, min(end, Someday)})
 	}
 	for _, r := range t.ledger.runs {
-		add(ending{r, cmp.Or(limitEnd(t.ledger.now, r.Limit), Someday)})
+		if t.concerns(r.Job, r.Alloc.Partition) {
+			list = append(list, ending{r, cmp.Or(limitEnd(t.ledger.now, r.Limit), Someday)})
+		}
 	}
 	began := func(j *job.Job) job.Time {
 		if j.State == job.Pending {
@@ -248,7 +232,7 @@ type Forecast struct {
 }
 
 // Forecast finds the first moment, from one on, by which enough jobs have ended for runs that are Possible.
-func (l *Ledger) Forecast(wants []Run, from job.Time, running *Endings) *Forecast {
+func (l *Ledger) Forecast(wants []Run, from job.Time, running Running) *Forecast {
 	f := &Forecast{Start: from, wants: wants, then: l.tallyNow(wants), known: len(l.runs)}
 	for _, e := range f.then.endings(running) {
 		if (e.At > f.Start || e.At == Someday) && !f.then.refuses(wants, f.Start).Is() {

@@ -19,18 +19,18 @@ type Accounts struct {
 
 // Begin starts a plan: what it returns counts the plan's own starts, too.
 func (a *Accounts) Begin(now job.Time) *Ledger {
-	l := &Ledger{Accounts: a, now: now, started: map[accounting.Holder]accounting.Use{}, checks: map[payerKey]*checks{},
-		below: map[string]*accounting.Use{}, held: map[accounting.Holder]*accounting.Use{}}
+	l := &Ledger{Accounts: a, now: now, started: map[accounting.Holder]accounting.Use{}, checks: map[*compiled]*checks{}}
 	if l.compiled = a.Known; l.compiled == nil {
 		l.compiled = &Compiled{}
 	}
 	if l.compiled.book != a.Rules.Book {
-		*l.compiled = Compiled{book: a.Rules.Book, known: map[payerKey]*compiled{}}
+		l.compiled.reset(a.Rules.Book)
 	}
-	for _, x := range a.Rules.Book.Assocs {
-		l.byPartition = l.byPartition || x.Partition != ""
+	l.byPartition = l.compiled.byPartition || a.Rules.Partitions != nil
+	l.byNumber = make([]slack, len(l.compiled.payer))
+	for n, p := range l.compiled.payer {
+		l.byNumber[n] = p.slack()
 	}
-	l.byPartition = l.byPartition || a.Rules.Partitions != nil
 	return l
 }
 
@@ -41,20 +41,25 @@ type Ledger struct {
 	started     map[accounting.Holder]accounting.Use
 	total       accounting.Use // of all starts
 	starts      int
-	runs        []Run                                 // all starts
-	sum         amount                                // of all starts
-	below       map[string]*accounting.Use            // by account, as far as asked, with all starts
-	held        map[accounting.Holder]*accounting.Use // the same by holder
-	checks      map[payerKey]*checks
-	byNumber    []slack   // see number
-	byPayer     []*checks // by the number of the payer, unless some associations are for one partition
+	runs        []Run             // all starts
+	sum         amount            // of all starts
+	held        []*accounting.Use // by count, as far as asked, with all starts
+	checks      map[*compiled]*checks
+	byNumber    []slack // of the payer, unless limits may differ by partition
 	compiled    *Compiled
-	nothing     accounting.Use
 	byPartition bool // limits may differ by partition
 }
 
 // Use implements accounting.Uses.
 func (l *Ledger) Use(h accounting.Holder) accounting.Use {
+	if h.Kind == accounting.HeldByAccount { // its count has more
+		return l.lookUp(h)
+	}
+	return *l.heldBy(h)
+}
+
+// lookUp adds up what a holder held before the plan and what the plan gives it.
+func (l *Ledger) lookUp(h accounting.Holder) accounting.Use {
 	use := l.Uses.Use(h)
 	if more, ok := l.started[h]; ok {
 		return use.Plus(&more)
@@ -63,68 +68,49 @@ func (l *Ledger) Use(h accounting.Holder) accounting.Use {
 }
 
 // Below implements accounting.Totals.
-func (l *Ledger) Below(account string) accounting.Use { return *l.belowOf(account) }
+func (l *Ledger) Below(account string) accounting.Use { return *l.heldBy(accountOf(account)) }
 
-// belowOf is what an account and all below it hold, kept up with the starts.
-func (l *Ledger) belowOf(account string) *accounting.Use {
-	sum := l.below[account]
-	if sum == nil {
-		all := l.Rules.Book.SumOf(l, account)
-		sum = &all
-		l.below[account] = sum
+// heldBy is what a holder holds, an account with all below it. It is kept up with the starts.
+func (l *Ledger) heldBy(h accounting.Holder) *accounting.Use { return l.heldOf(l.compiled.countOf(h)) }
+
+// heldOf is heldBy for the number of a holder.
+func (l *Ledger) heldOf(count int) *accounting.Use {
+	if count < len(l.held) && l.held[count] != nil {
+		return l.held[count]
 	}
-	return sum
+	use := &accounting.Use{}
+	switch h := l.compiled.holders[count]; {
+	case count == nobody:
+	case h.Kind == accounting.HeldByAccount:
+		*use = l.Rules.Book.SumOf(l, h.Account)
+	default:
+		*use = l.lookUp(h)
+	}
+	*at(&l.held, count) = use
+	return use
 }
 
-// heldBy is what a holder holds, kept up with the starts.
-func (l *Ledger) heldBy(h accounting.Holder) *accounting.Use {
-	use := l.held[h]
-	if use == nil {
-		all := l.Use(h)
-		use = &all
-		l.held[h] = use
+// keepUp adds a start to the count of a holder, if somebody has asked for that.
+func (l *Ledger) keepUp(h accounting.Holder, use *accounting.Use) {
+	if n, known := l.compiled.counts[h]; known && n < len(l.held) && l.held[n] != nil {
+		*l.held[n] = l.held[n].Plus(use)
 	}
-	return use
 }
 
 // Bars tells, before a place is looked for, why a job of a payer that comes to at least so
 // much may not start in a partition, wherever that would be.
 func (l *Ledger) Bars(p *Payer, least *accounting.Use, partition string, limit job.Minutes) accounting.Refusal {
-	if p.Number < len(l.byNumber) {
-		if c := l.byNumber[p.Number].checks; c != nil && c.counters.pass(least, limit) {
-			return accounting.Refusal{}
-		}
+	c := l.compiledOf(p, partition)
+	if c.suffices() && c.pass(l, least, limit) {
+		return accounting.Refusal{}
 	}
-	k := accounting.Ask{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Wall: limit, Now: l.now, Want: *least}
-	return l.bars(l.checksFor(p, &k), &k)
+	k := l.askFor(p, partition)
+	k.Wall, k.Want = limit, *least
+	return l.bars(l.checksOf(c, &k), &k)
 }
 
-// checksFor are the checks of an ask of a payer, which its jobs share if it has a number.
-func (l *Ledger) checksFor(payer *Payer, k *accounting.Ask) *checks {
-	if l.byPartition || payer.Number == 0 {
-		return l.checksOf(k)
-	}
-	n := payer.Number
-	if n >= len(l.byPayer) {
-		l.byPayer = append(l.byPayer, make([]*checks, n+1+len(l.byPayer))...)
-	}
-	c := l.byPayer[n]
-	if c == nil {
-		c = l.newChecks(l.compiled.of(l, payer, k), k)
-		l.byPayer[n] = c
-		if c.counters.exact && !c.strange.Is() {
-			l.number(n, c)
-		}
-	}
-	return c
-}
-
-// number notes the checks of a numbered payer whose jobs have only its counters to pass.
-func (l *Ledger) number(n int, c *checks) {
-	if n >= len(l.byNumber) {
-		l.byNumber = append(l.byNumber, make([]slack, n+1+len(l.byNumber))...)
-	}
-	l.byNumber[n] = slack{checks: c, wall: c.counters.wall}
+func (l *Ledger) askFor(p *Payer, partition string) accounting.Ask {
+	return accounting.Ask{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
 }
 
 // Holds tells why a job may not start with an allocation.
@@ -136,8 +122,7 @@ func (l *Ledger) Holds(j *job.Job, a *job.Allocation, limit job.Minutes) account
 
 // Foresees tells whether a job of a payer that cannot start now gets a planned start.
 func (l *Ledger) Foresees(p *Payer, priority uint32, partition string) bool {
-	k := accounting.Ask{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
-	return uint64(priority) >= l.checksFor(p, &k).foreseen
+	return uint64(priority) >= l.compiledOf(p, partition).foreseen
 }
 
 // Started counts a start.
@@ -149,15 +134,13 @@ func (l *Ledger) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
 	l.runs = append(l.runs, Run{j, a, limit})
 	l.sum.add(&use)
 	for name := range l.upwards(j.Account) {
-		if sum := l.below[name]; sum != nil {
-			*sum = sum.Plus(&use)
-		}
+		l.keepUp(accountOf(name), &use)
 	}
 	for h := range accounting.Holders(j.Account, j.User(), a.Partition, j.QOS, l.partQOS(a.Partition)) {
 		have := l.started[h]
 		l.started[h] = have.Plus(&use)
-		if held := l.held[h]; held != nil {
-			*held = held.Plus(&use)
+		if h.Kind != accounting.HeldByAccount {
+			l.keepUp(h, &use)
 		}
 	}
 }

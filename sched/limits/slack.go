@@ -11,37 +11,40 @@ import (
 // Glance is the least that a job comes to, as one look takes it in.
 type Glance struct {
 	CPUs, Nodes uint32
-	Others      uint32 // the most that it wants of anything else
+	Others      uint32 // the most that it wants of any gres or licence; untold if it wants something else, too
 }
 
 // GlanceOf sums up what a job comes to.
 func GlanceOf(least *accounting.Use) Glance {
-	others := max(least.MemoryMB, least.Billing)
+	others := uint64(0)
+	if least.MemoryMB+least.Billing > 0 {
+		others = untold
+	}
 	for _, a := range least.Others {
 		others = max(others, a.Count)
 	}
 	return Glance{CPUs: narrow(least.CPUs), Nodes: narrow(least.Nodes), Others: narrow(others)}
 }
 
-// narrow is a number in 32 bits; what is too large is more than there is left of anything.
-func narrow(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
+// untold is more than a glance can tell.
+const untold = math.MaxUint32
+
+func narrow(n uint64) uint32 { return uint32(min(n, untold)) }
 
 // slack is what all counters of a numbered payer leave together. Nearly each job of a long queue
 // wants less than that.
 type slack struct {
-	*checks
-	counted           bool
-	at                amount // what had been started when the rest was worked out
-	jobs, cpus, nodes uint64
-	others            uint64           // of each resource that is limited besides
-	wall              accounting.Bound // on the time limit of each job
+	*counters                  // nil: they do not tell all, or are not known
+	upTo      amount           // what the starts of the plan may come to, if all from the last count on are the payer's own
+	starts    int              // one more than there were at that count; 0: there was none
+	wall      accounting.Bound // on the time limit of each job
 }
 
 // amount is a sum of starts.
 type amount struct{ jobs, cpus, nodes, others uint64 }
 
 func (a *amount) add(use *accounting.Use) {
-	a.jobs, a.cpus, a.nodes, a.others = a.jobs+use.Jobs, a.cpus+use.CPUs, a.nodes+use.Nodes, a.others+use.MemoryMB+use.Billing
+	a.jobs, a.cpus, a.nodes = a.jobs+use.Jobs, a.cpus+use.CPUs, a.nodes+use.Nodes
 	for _, o := range use.Others {
 		a.others += o.Count
 	}
@@ -54,40 +57,41 @@ func (l *Ledger) Lets(payer uint32, want *Glance, limit job.Minutes) bool {
 		return false
 	}
 	s := &l.byNumber[payer]
-	if s.checks == nil || !mayLast(s.wall, limit) {
+	if s.counters == nil || !mayLast(s.wall, limit) || max(want.CPUs, want.Nodes, want.Others) == untold {
 		return false
 	}
-	if s.counted && s.covers(l, want) {
+	if s.covers(&l.sum, want) {
 		return true
 	}
-	if s.counted && s.at == l.sum {
+	if s.starts > l.starts {
 		return false
 	}
 	s.count(l)
-	return s.covers(l, want)
+	return s.covers(&l.sum, want)
 }
 
-// covers counts all that has been started since as if it were the payer's own.
-func (s *slack) covers(l *Ledger, want *Glance) bool {
-	since := &l.sum
-	return since.jobs-s.at.jobs < s.jobs && since.cpus-s.at.cpus+uint64(want.CPUs) <= s.cpus && since.nodes-s.at.nodes+uint64(want.Nodes) <= s.nodes &&
-		(want.Others == 0 || since.others-s.at.others+uint64(want.Others) <= s.others)
+// covers tells whether a job fits on top of what has been started.
+func (s *slack) covers(started *amount, want *Glance) bool {
+	return started.jobs < s.upTo.jobs && started.cpus+uint64(want.CPUs) <= s.upTo.cpus && started.nodes+uint64(want.Nodes) <= s.upTo.nodes &&
+		(want.Others == 0 || started.others+uint64(want.Others) <= s.upTo.others)
 }
 
 // count works out what is left after the starts so far.
 func (s *slack) count(l *Ledger) {
-	s.counted, s.at, s.jobs, s.cpus, s.nodes, s.others = true, l.sum, plenty, plenty, plenty, plenty
-	for i := range s.counters.list {
-		x := &s.counters.list[i]
-		s.jobs, s.cpus, s.nodes = min(s.jobs, left(x.jobs, x.held.Jobs)), min(s.cpus, left(x.cpus, x.held.CPUs)), min(s.nodes, left(x.nodes, x.held.Nodes))
+	a := amount{plenty, plenty, plenty, plenty}
+	for i := range s.list {
+		x := &s.list[i]
+		held := l.heldOf(x.count)
+		a.jobs, a.cpus, a.nodes = min(a.jobs, left(x.jobs, held.Jobs)), min(a.cpus, left(x.cpus, held.CPUs)), min(a.nodes, left(x.nodes, held.Nodes))
 		for _, o := range x.others {
-			s.others = min(s.others, left(accounting.AtMost(o.Count), x.held.Get(o.Name)))
+			a.others = min(a.others, left(accounting.AtMost(o.Count), held.Get(o.Name)))
 		}
 	}
+	s.starts, s.upTo = l.starts+1, amount{l.sum.jobs + a.jobs, l.sum.cpus + a.cpus, l.sum.nodes + a.nodes, l.sum.others + a.others}
 }
 
 // plenty is more than all jobs want together.
-const plenty = math.MaxUint64
+const plenty = 1 << 62
 
 // left is how much more may be held under a bound.
 func left(b accounting.Bound, held uint64) uint64 {
@@ -116,7 +120,7 @@ func (l *Ledger) WantOf(runs []Run) *Want {
 		w.sum.Add(&use)
 	}
 	k := l.ask(runs[0].Job, runs[0].Alloc.Partition, 0)
-	if c := &l.checksOf(&k).counters; c.exact && len(runs) == 1 {
+	if c := &l.compiledFor(&k).counters; c.exact && len(runs) == 1 {
 		w.counters = c
 	}
 	return w
@@ -124,7 +128,7 @@ func (l *Ledger) WantOf(runs []Run) *Want {
 
 // LetsBeside tells whether the limits would still let a job that is Possible start now, after another has.
 func (l *Ledger) LetsBeside(w, other *Want) bool {
-	if w.counters != nil && !slices.ContainsFunc(w.counters.list, func(x counter) bool { return x.held != &l.nothing && x.passedBy(&w.sum, &other.sum) }) {
+	if w.counters != nil && !slices.ContainsFunc(w.counters.list, func(x counter) bool { return x.count != nobody && x.passedBy(l.heldOf(x.count), &w.sum, &other.sum) }) {
 		return true
 	}
 	t := l.tallyNow(w.Runs)
@@ -135,7 +139,7 @@ func (l *Ledger) LetsBeside(w, other *Want) bool {
 }
 
 // passedBy tells whether two more uses would be too much.
-func (x *counter) passedBy(a, b *accounting.Use) bool {
-	return x.jobs.Passed(x.held.Jobs+a.Jobs+b.Jobs) || x.cpus.Passed(x.held.CPUs+a.CPUs+b.CPUs) || x.nodes.Passed(x.held.Nodes+a.Nodes+b.Nodes) ||
-		slices.ContainsFunc(x.others, func(o accounting.Amount) bool { return x.held.Get(o.Name)+a.Get(o.Name)+b.Get(o.Name) > o.Count })
+func (x *counter) passedBy(held, a, b *accounting.Use) bool {
+	return x.jobs.Passed(held.Jobs+a.Jobs+b.Jobs) || x.cpus.Passed(held.CPUs+a.CPUs+b.CPUs) || x.nodes.Passed(held.Nodes+a.Nodes+b.Nodes) ||
+		slices.ContainsFunc(x.others, func(o accounting.Amount) bool { return held.Get(o.Name)+a.Get(o.Name)+b.Get(o.Name) > o.Count })
 }

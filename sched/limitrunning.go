@@ -1,0 +1,84 @@
+package sched
+
+import (
+	"iter"
+	"slices"
+
+	"muster/job"
+)
+
+// payerHolds are the holds of a view, grouped by the counts that their jobs add to: a limit is about few of them,
+// and only the records of these have to be looked at.
+type payerHolds struct {
+	round  uint32        // of the plan that they are of
+	groups [][]holdGroup // by the number of the payer; under 0 each hold is a group of its own
+}
+
+// holdGroup are the holds of one payer in one partition.
+type holdGroup struct {
+	partition string
+	holds     []holdPlace
+}
+
+// holdPlace is a place in view.Nodes, and one in that node's Holds.
+type holdPlace struct{ node, hold int32 }
+
+// gather groups the holds of a view, in the memory of the one before.
+func (p *payerHolds) gather(v *View) {
+	for n := range p.groups {
+		p.groups[n] = p.groups[n][:0]
+	}
+	for i := range v.Nodes {
+		for k := range v.Nodes[i].Holds {
+			if h := &v.Nodes[i].Holds[k]; h.Of != nil {
+				g := p.groupOf(h)
+				g.holds = append(g.holds, holdPlace{int32(i), int32(k)})
+			}
+		}
+	}
+}
+
+func (p *payerHolds) groupOf(h *Hold) *holdGroup {
+	for int(h.Payer) >= len(p.groups) {
+		p.groups = append(p.groups, nil)
+	}
+	list := p.groups[h.Payer]
+	for i := 0; h.Payer != 0 && i < len(list); i++ {
+		if list[i].partition == h.Partition {
+			return &list[i]
+		}
+	}
+	list = slices.Grow(list, 1)[:len(list)+1]
+	g := &list[len(list)-1]
+	p.groups[h.Payer], g.partition, g.holds = list, h.Partition, g.holds[:0]
+	return g
+}
+
+// endings is the limits.Running of a plan.
+func (f *finder) endings(counts func(*job.Job) bool) iter.Seq2[*job.Job, job.Time] {
+	if p := &f.payerHolds; p.round != f.round {
+		p.gather(f.view)
+		p.round = f.round
+	}
+	return func(yield func(*job.Job, job.Time) bool) {
+		for _, list := range f.payerHolds.groups {
+			for _, g := range list {
+				for i, at := range g.holds {
+					n := &f.view.Nodes[at.node]
+					h := &n.Holds[at.hold]
+					if i == 0 && !counts(h.Of) {
+						break
+					}
+					if h.Of.State.Active() && firstHeld(h.Of.Alloc) == n.Host.Node.ID && !yield(h.Of, holdEnd(h.Until, f.now)) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// firstHeld is the first node of an allocation that was not given back.
+func firstHeld(a *job.Allocation) job.NodeID {
+	return a.Nodes[max(0, slices.IndexFunc(a.Nodes, func(s job.Share) bool { return !s.Released }))].Node
+}
