@@ -60,11 +60,11 @@ func (c *cycle) answer(w *Waiting, e *entry) bool {
 	if !c.lets(w, e) {
 		return false
 	}
-	if e.array || e.state != nil {
-		return c.answerSeveral(w, e)
-	}
 	if c.view.preempts() && c.preemptor.mayGainBy(w, e) {
 		return false
+	}
+	if e.array || e.state != nil {
+		return c.answerSeveral(w, e)
 	}
 	why := x.answer
 	if !x.settled {
@@ -114,7 +114,7 @@ func (c *cycle) lets(w *Waiting, e *entry) bool {
 // has started and no partition has promised anything.
 func (c *cycle) answerSeveral(w *Waiting, e *entry) bool {
 	x, s := e.lane, e.state
-	if !x.settled || c.view.preempts() || c.haveOwn() || w.Throttle != 0 && w.Active >= w.Throttle {
+	if !x.settled || c.haveOwn() || w.Throttle != 0 && w.Active >= w.Throttle {
 		return false
 	}
 	v := Verdict{Job: w.ID}
@@ -157,7 +157,7 @@ func (c *cycle) begin(x *lane) {
 // nothingFree tells whether the grid leaves no node to a lane now, whoever asks.
 func (c *cycle) nothingFree(x *lane) bool {
 	columns := c.grid.until(endOf(c.now, x.limit))
-	return !c.view.preempts() && !c.grid.now.any(x.where, x.rows, columns) && (len(c.setAside) == 0 || !c.grid.aside.any(x.where, x.rows, columns)) && !c.haveOwn()
+	return c.view.Parked == 0 && !c.grid.now.any(x.where, x.rows, columns) && (len(c.setAside) == 0 || !c.grid.aside.any(x.where, x.rows, columns)) && !c.haveOwn()
 }
 
 // fullFor gathers what tells that nothing is free for a trial. It takes more where a job may do

@@ -147,35 +147,6 @@ func (b *balancer) balance(list []entry) []entry {
 	return sorted
 }
 
-// sortedPlaces lists the places of the keys from the lowest on; of equal ones the order stays. It is a radix sort
-// over the bytes in which they differ.
-func (b *balancer) sortedPlaces() []int32 {
-	keys, differ := b.keys, uint64(0)
-	b.places = roomFor(b.places, 2*len(keys))
-	from, to := b.places[:len(keys)], b.places[len(keys):]
-	for i, key := range keys {
-		from[i], differ = int32(i), differ|(key^keys[0])
-	}
-	for differ != 0 {
-		shift := bits.TrailingZeros64(differ)
-		differ &^= 0xff << shift
-		var next [257]int32
-		for _, key := range keys {
-			next[key>>shift&0xff+1]++
-		}
-		for i := range 256 {
-			next[i+1] += next[i]
-		}
-		for _, at := range from {
-			digit := keys[at] >> shift & 0xff
-			to[next[digit]] = at
-			next[digit]++
-		}
-		from, to = to, from
-	}
-	return from
-}
-
 // markOutranking marks the entries that have a higher tier or priority than some job that is not held.
 func (b *balancer) markOutranking(list []entry) {
 	lowest := uint64(0)

@@ -51,7 +51,8 @@ type rooms struct {
 	asideRoom nowSets  // the same of reserved nodes
 	entries   []entry  // the queue
 	tiered    []entry  // the same by tier, or in the balanced order
-	keys      []uint64 // of entries in the balanced order
+	reordered []entry  // the same by QOS
+	keys      []uint64 // by which entries are sorted
 	places    []int32  // of entries, where these are sorted
 	lines     []line   // of what is free on each node
 	origins   []origin // of these

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"math/bits"
 	"slices"
 
 	"muster/job"
@@ -175,6 +176,35 @@ func (c *cycle) byTier(list []entry) []entry {
 		next[r]++
 	}
 	return out
+}
+
+// sortedPlaces lists the places of the keys from the lowest on; of equal ones the order stays. It is a radix sort
+// over the bytes in which they differ.
+func (m *Memory) sortedPlaces() []int32 {
+	keys, differ := m.keys, uint64(0)
+	m.places = roomFor(m.places, 2*len(keys))
+	from, to := m.places[:len(keys)], m.places[len(keys):]
+	for i, key := range keys {
+		from[i], differ = int32(i), differ|(key^keys[0])
+	}
+	for differ != 0 {
+		shift := bits.TrailingZeros64(differ)
+		differ &^= 0xff << shift
+		var next [257]int32
+		for _, key := range keys {
+			next[key>>shift&0xff+1]++
+		}
+		for i := range 256 {
+			next[i+1] += next[i]
+		}
+		for _, at := range from {
+			digit := keys[at] >> shift & 0xff
+			to[next[digit]] = at
+			next[digit]++
+		}
+		from, to = to, from
+	}
+	return from
 }
 
 func (v *View) partition(name string) int {

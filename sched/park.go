@@ -48,7 +48,7 @@ func (v *View) withParkedEnds(now job.Time) *View {
 
 // startOverParked starts a job on cores of suspended ones which it may preempt.
 func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bool) {
-	if !pr.view.preempts() || !t.mayPreempt() {
+	if pr.view.Parked == 0 || !pr.view.preempts() || !t.mayPreempt() {
 		return Why{}, false
 	}
 	chosen, s, ok := pr.roomOverParked(j, t)
@@ -169,6 +169,9 @@ func (pr *preemptor) keptOn(node int, but []*victim) *bitset.Set {
 
 // coresOf are the cores that a hold keeps from others; the caller may change the set.
 func coresOf(n *Node, h *Hold) *bitset.Set {
+	if h.Share != nil {
+		return n.Host.CoresOf(h.Share)
+	}
 	if h.Of == nil || h.Of.Alloc == nil {
 		return &bitset.Set{}
 	}

@@ -61,6 +61,7 @@ type preemptor struct {
 	preemptablesBy        []ofTier        // by number of a payer: for the tier that was asked for last
 	preempted             map[job.ID]bool // victims of this plan
 	without               line            // working memory of tasksWithout
+	here                  []held          // the same of yieldsAt
 	yieldLooks, bargained int             // see mostYields, mostBargained
 	foreseen              int             // see mostForeseen
 	further               []spot          // planned for the tasks behind the first, of the array that is looked at
@@ -81,11 +82,15 @@ func (pr *preemptor) victims() []*victim {
 	}
 	all := []*victim{}
 	at, seen := map[job.ID]*victim{}, map[job.ID]bool{}
+	safe := pr.view.unpreemptable()
 	for i := range pr.view.Nodes {
+		if !slices.ContainsFunc(pr.view.Nodes[i].Holds, func(h Hold) bool { return !safe.has(&h) }) {
+			continue
+		}
 		several := pr.view.haveSeveral(i)
 		for k := range pr.view.Nodes[i].Holds {
 			h := &pr.view.Nodes[i].Holds[k]
-			if h.Of == nil {
+			if safe.has(h) {
 				continue
 			}
 			id := cmp.Or(h.Of.Het.Leader, h.Job)
@@ -185,6 +190,9 @@ func (v *View) haveSeveral(node int) bool {
 	return slices.ContainsFunc(n.Holds, func(h Hold) bool {
 		if h.Parked || h.Of == nil || h.Of.Alloc == nil {
 			return h.Parked
+		}
+		if h.Share != nil {
+			return h.Share.Shared
 		}
 		k := h.Of.Alloc.OnNode(n.Host.Node.ID)
 		return k >= 0 && h.Of.Alloc.Nodes[k].Shared

@@ -116,6 +116,41 @@ func (v *View) staysFor(key preemptableKey, q *accounting.QOS, x *victim) bool {
 	})
 }
 
+// unpreemptable names the QOS and partitions whose jobs make room for nobody. In most clusters most jobs are of these.
+type unpreemptable struct{ qos, partitions map[string]bool }
+
+func (v *View) unpreemptable() (u unpreemptable) {
+	if slices.ContainsFunc(v.Reservations, func(r *partition.Reservation) bool { return r.MaxStartDelay > 0 }) {
+		return u // anybody may have borrowed its nodes
+	}
+	if !v.preemptsByQOS() {
+		for _, p := range v.Partitions {
+			if !slices.ContainsFunc(v.Partitions, func(o Partition) bool { return o.PriorityTier > p.PriorityTier }) {
+				put(&u.partitions, p.Name, true)
+			}
+		}
+		return u
+	}
+	if v.Book == nil {
+		return u
+	}
+	for _, q := range v.Book.QOS {
+		within, _ := q.MakesRoom(q.Name, &v.Policy.Preempt)
+		put(&u.qos, q.Name, !within)
+	}
+	for _, q := range v.Book.QOS {
+		for _, name := range q.Preempt {
+			delete(u.qos, name)
+		}
+	}
+	return u
+}
+
+// has tells whether a hold need not be looked at. Components of a heterogeneous job have a say for each other.
+func (u *unpreemptable) has(h *Hold) bool {
+	return h.Of == nil || h.Of.Het.Leader == 0 && (u.partitions[h.Partition] || u.qos[h.Of.QOS])
+}
+
 // preemptsByPriority tells whether the priority of a job has a say in whom it may preempt.
 func (v *View) preemptsByPriority(j *job.Job) bool {
 	rule, q := &v.Policy.Preempt, v.qosOf(j)
@@ -159,18 +194,16 @@ type ofTier struct {
 // mayGainBy is mayGain for an entry whose lane was begun. Most need no look at their records.
 func (pr *preemptor) mayGainBy(w *Waiting, e *entry) bool {
 	t, n := e.lane.common, int(e.payer)
-	if n == 0 {
-		return pr.mayGain(w.Job.QOS, t)
-	}
 	if n >= len(pr.preemptablesBy) {
 		pr.preemptablesBy = append(pr.preemptablesBy, make([]ofTier, n+1+len(pr.preemptablesBy))...)
 	}
 	r, tier := &pr.preemptablesBy[n], pr.view.tier(e.part())
 	known := r.preemptable != nil && r.tier == tier
-	switch {
-	case known && r.left == 0:
+	if known && r.left == 0 {
 		return false
-	case t.class.Request.Reboot:
+	}
+	switch t.renew(pr.finder); {
+	case n == 0 || t.class.Request.Reboot:
 		return pr.mayGain(w.Job.QOS, t)
 	case !known:
 		*r = ofTier{tier, pr.preemptableBy(w.Job.QOS, t, false)}

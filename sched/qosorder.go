@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"cmp"
 	"slices"
 
 	"muster/accounting"
@@ -16,14 +15,6 @@ func (v *View) preemptsByQOS() bool {
 	return v.Policy != nil && v.Policy.Preempt.Type == partition.PreemptByQOS
 }
 
-// qosRank is the priority of the QOS of a waiting record, by its place.
-func (v *View) qosRank(at int32) uint64 {
-	if q := v.qosOf(v.Waiting[at].Job); q != nil {
-		return uint64(q.Priority)
-	}
-	return 0
-}
-
 // byQOS changes the order of the queue by what the QOS say: who may preempt whom, and with qos_tier their
 // priority within each tier. The order of equals stays. It sets entry.lower.
 func (c *cycle) byQOS(list []entry) []entry {
@@ -36,14 +27,18 @@ func (c *cycle) byQOS(list []entry) []entry {
 	if !v.qosTiered() {
 		return list
 	}
-	ranks := make([]uint64, len(v.Waiting))
-	for i := range v.Waiting {
-		ranks[i] = v.qosRank(int32(i))
+	queues, of := c.qosQueues(list)
+	c.keys = roomFor(c.keys, len(list))
+	for i := range list {
+		c.keys[i] = ^(uint64(v.tier(list[i].part()))<<32 | uint64(queues[of[i]].priority()))
 	}
-	slices.SortStableFunc(list, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(v.tier(b.part()), v.tier(a.part())), cmp.Compare(ranks[b.at], ranks[a.at]))
-	})
-	markLower(list, func(e *entry) uint64 { return ranks[e.at] })
+	c.reordered = append(c.reordered[:0], list...)
+	above := uint32(0)
+	for i, at := range c.sortedPlaces() {
+		rank := queues[of[at]].priority()
+		list[i] = c.reordered[at]
+		list[i].lower, above = list[i].lower || rank < above, rank
+	}
 	return list
 }
 
@@ -61,6 +56,13 @@ type qosQueue struct {
 	reached bool            // those that may preempt it were moved ahead
 }
 
+func (q *qosQueue) priority() uint32 {
+	if q.qos == nil {
+		return 0
+	}
+	return q.qos.Priority
+}
+
 // preemptorsFirst moves jobs ahead of the first waiting one that they may preempt, as Slurm's order does. Else
 // that one would take the room that was made for them, and be the next victim.
 func (c *cycle) preemptorsFirst(list []entry) {
@@ -68,7 +70,8 @@ func (c *cycle) preemptorsFirst(list []entry) {
 	if len(queues) < 2 {
 		return
 	}
-	sorted, done := make([]entry, 0, len(list)), make([]bool, len(list))
+	c.reordered = roomFor(c.reordered, len(list))
+	sorted, done := c.reordered[:0], make([]bool, len(list))
 	var add func(place int32)
 	add = func(place int32) {
 		if q := &queues[of[place]]; !q.reached && clearFrom(c.view.Waiting[list[place].at].Job) <= c.now {

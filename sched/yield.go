@@ -51,7 +51,7 @@ func (pr *preemptor) yields(t *trial, r *preemptable) []yielding {
 	}
 	if t.need.MaxNodes != 1 { // some of its nodes may be ones that nobody has to leave
 		free := 0
-		for _, node := range t.nodes {
+		for _, node := range pr.mayHaveRoom(t) {
 			if len(on[node]) > 0 {
 				continue
 			}
@@ -72,10 +72,20 @@ func (pr *preemptor) yields(t *trial, r *preemptable) []yielding {
 	return out
 }
 
+// mayHaveRoom lists the nodes of a trial but for those that the grid rules out for a start now. It is good until the next call.
+func (pr *preemptor) mayHaveRoom(t *trial) []int {
+	if t.rows == nil {
+		return t.nodes
+	}
+	defer func(steps int) { pr.steps = steps }(pr.steps) // preemption has a budget of its own
+	return pr.reasons.roomy(t, endOf(pr.now, t.limit))
+}
+
 // yieldsAt finds the cheapest of the preemptable jobs on a node, which are given from the cheapest on,
 // without which a job of the trial has room there; ok is false if it has none without all.
 func (pr *preemptor) yieldsAt(t *trial, node int, jobs []held) (y yielding, ok bool) {
-	here := slices.DeleteFunc(slices.Clone(jobs), func(h held) bool { return h.gone })
+	pr.here = slices.DeleteFunc(append(pr.here[:0], jobs...), func(h held) bool { return h.gone })
+	here := pr.here
 	pr.yieldLooks++
 	want := leastTasks(t.need)
 	if y.tasks = pr.tasksWithout(t, node, here, max(want, t.need.Tasks)); y.tasks < want {
