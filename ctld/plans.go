@@ -2,8 +2,6 @@ package ctld
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -37,11 +35,14 @@ func (s *server) Plans(q *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 	defer tick.Stop()
 	var last uint64
 	for {
-		if table, version, changed, known := s.c.words.since(last); version != last {
-			if err := sendTable(stream, table, changed, !known || !q.Changes); err != nil {
+		if news := s.c.words.since(last); news.version != last {
+			if !q.Changes {
+				news = s.c.words.since(0)
+			}
+			if err := sendTable(stream, &news); err != nil {
 				return err
 			}
-			last = version
+			last = news.version
 		}
 		reply := &pb.PlansReply{Index: s.c.store.Root().Index(), NowMs: int64(s.c.store.Now())}
 		if err := stream.Send(reply); err != nil {
@@ -61,24 +62,16 @@ func (s *server) Plans(q *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 
 // sendTable sends what a table says of the jobs for which it has changed, or all of it. Then the first
 // message, marked full, begins a new table, which the next message without verdicts completes.
-func sendTable(stream grpc.ServerStreamingServer[pb.PlansReply], table map[job.ID]sched.Verdict, changed []job.ID, full bool) error {
+func sendTable(stream grpc.ServerStreamingServer[pb.PlansReply], news *verdictNews) error {
 	var list verdictList
-	m := &pb.PlansReply{Full: full}
+	m := &pb.PlansReply{Full: news.full, Gone: news.gone}
 	flush := func() error {
 		m.Verdicts = wire.Encode(nil, &list)
 		err := stream.Send(m)
 		list.Verdicts, m = list.Verdicts[:0], &pb.PlansReply{}
 		return err
 	}
-	if full {
-		changed = slices.Collect(maps.Keys(table))
-	}
-	for _, id := range changed {
-		v, ok := table[id]
-		if !ok {
-			m.Gone = append(m.Gone, uint32(id))
-			continue
-		}
+	for _, v := range news.list {
 		list.Verdicts = append(list.Verdicts, verdict{v})
 		if len(list.Verdicts) == planChunk {
 			if err := flush(); err != nil {

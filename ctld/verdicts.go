@@ -15,9 +15,9 @@ import (
 type verdicts struct {
 	mu      sync.RWMutex
 	jobs    map[job.ID]sched.Verdict
-	shared  bool       // somebody else may read jobs: it is copied before it changes
-	version uint64     // counts the tables that were set here
-	news    [][]job.ID // in which jobs each of the last tables differs from the one before it
+	listed  []sched.Verdict // the same in the order of the queue; nil if they have come from another controller
+	version uint64          // counts the tables that were set here
+	news    [][]job.ID      // in which jobs each of the last tables differs from the one before it
 }
 
 // newsKept is how many tables back it is known what has changed: followers ask twice a second.
@@ -30,107 +30,99 @@ func (v *verdicts) get(id job.ID) (sched.Verdict, bool) {
 	return w, ok
 }
 
-// set publishes a table. One goroutine does so.
+// set takes in a whole table of the leader.
 func (v *verdicts) set(jobs map[job.ID]sched.Verdict) {
-	old, _ := v.all()
-	news := differences(old, jobs)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.jobs, v.shared = jobs, false
+	v.jobs, v.listed, v.news = jobs, nil, nil
 	v.version++
+}
+
+// show takes in a plan of this controller. waits tells whether a job is pending.
+func (v *verdicts) show(plan *sched.Plan, waits func(job.ID) bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	old := v.all()
+	v.listed = plan.Standing(old, waits)
+	changed, news := sched.Differences(old, v.listed)
+	if len(changed)+len(news) == 0 {
+		return
+	}
+	v.beginChange()
+	for _, id := range news {
+		delete(v.jobs, id)
+	}
+	for _, w := range changed {
+		v.jobs[w.Job], news = w, append(news, w.Job)
+	}
 	if v.news = append(v.news, news); len(v.news) > newsKept {
 		v.news = slices.Delete(v.news, 0, 1)
 	}
 }
 
-// differences lists the jobs of which one table says something else than the other, or nothing.
-func differences(old, now map[job.ID]sched.Verdict) (list []job.ID) {
-	stayed := 0
-	for id, v := range now {
-		before, known := old[id]
-		if known {
-			stayed++
-		}
-		if !known || !alike(&before, &v) {
-			list = append(list, id)
-		}
+// all lists the table, for who holds the lock. Nobody changes the list.
+func (v *verdicts) all() []sched.Verdict {
+	if v.listed != nil {
+		return v.listed
 	}
-	if stayed == len(old) {
-		return list
-	}
-	for id := range old {
-		if _, known := now[id]; !known {
-			list = append(list, id)
-		}
-	}
-	return list
+	return slices.Collect(maps.Values(v.jobs))
 }
 
-// since gives the table, which stays as it is, and the jobs for which it has changed since an
-// earlier version, some perhaps several times; known is false if nobody remembers.
-func (v *verdicts) since(version uint64) (table map[job.ID]sched.Verdict, now uint64, changed []job.ID, known bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.shared = true
+// beginChange readies the table for its next version.
+func (v *verdicts) beginChange() {
+	if len(v.jobs) == 0 { // a map does not shrink
+		v.jobs = map[job.ID]sched.Verdict{}
+	}
+	v.version++
+}
+
+// verdictNews brings a follower's table up to a version.
+type verdictNews struct {
+	version uint64
+	full    bool // list is the whole table
+	list    []sched.Verdict
+	gone    []uint32 // jobs that have no verdict any more
+}
+
+// since tells what has changed since an earlier version: all, if nobody remembers that or it is 0.
+func (v *verdicts) since(version uint64) (d verdictNews) {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	d.version = v.version
 	tables := v.version - version
-	if version == 0 || tables > uint64(len(v.news)) {
-		return v.jobs, v.version, nil, false
+	if d.full = version == 0 || tables > uint64(len(v.news)); d.full {
+		d.list = v.all()
+		return d
 	}
-	return v.jobs, v.version, slices.Concat(v.news[uint64(len(v.news))-tables:]...), true
-}
-
-// all returns the table, which stays as it is.
-func (v *verdicts) all() (map[job.ID]sched.Verdict, uint64) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.shared = true
-	return v.jobs, v.version
+	ids := slices.Concat(v.news[uint64(len(v.news))-tables:]...)
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		if w, ok := v.jobs[id]; ok {
+			d.list = append(d.list, w)
+		} else {
+			d.gone = append(d.gone, uint32(id))
+		}
+	}
+	return d
 }
 
 // change takes in what is new since the table that is here.
 func (v *verdicts) change(list []verdict, gone []uint32) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.shared || v.jobs == nil {
-		v.jobs, v.shared = maps.Clone(v.jobs), false
-	}
-	if v.jobs == nil {
-		v.jobs = map[job.ID]sched.Verdict{}
-	}
+	v.beginChange()
+	v.listed, v.news = nil, nil
 	for _, w := range list {
 		v.jobs[w.Job] = w.Verdict
 	}
 	for _, id := range gone {
 		delete(v.jobs, job.ID(id))
 	}
-	v.version++
 }
 
-// alike tells whether a reader would see no difference.
-func alike(a, b *sched.Verdict) bool {
-	return a.Planned == b.Planned && slices.Equal(a.Reasons, b.Reasons) && slices.Equal(a.Nodes, b.Nodes)
-}
-
-// publish shows the verdicts to readers. A plan that was cut says nothing of the
-// jobs that it did not come to: their last verdict stays.
+// publish shows the verdicts of a plan to readers.
 func (c *Controller) publish(plan *sched.Plan) {
-	old, _ := c.words.all()
-	if len(plan.Verdicts) == 0 && len(old) == 0 {
-		return
-	}
-	table := make(map[job.ID]sched.Verdict, len(plan.Verdicts))
-	if plan.Cut {
-		root := c.store.Root()
-		for id, v := range old {
-			if j := root.Job(id); j != nil && j.State == job.Pending {
-				table[id] = v
-			}
-		}
-	}
-	for _, v := range plan.Verdicts {
-		table[v.Job] = v
-	}
-	c.words.set(table)
+	c.words.show(plan, c.store.Root().Waits)
 }
 
 // verdictList is verdicts on the wire.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -33,15 +34,19 @@ func TestVerdictsTravelAsChanges(t *testing.T) {
 	}
 	var leader, follower verdicts
 	var last uint64
+	show := func(table map[job.ID]sched.Verdict) {
+		leader.show(&sched.Plan{Verdicts: slices.Collect(maps.Values(table))}, nil)
+	}
+	leader.set(map[job.ID]sched.Verdict{waiting + 1: {Job: waiting + 1}}) // from the leader before it
 	give := func(next map[job.ID]sched.Verdict) (verdictsSent int) {
 		t.Helper()
 		s := &sentPlans{}
-		leader.set(next)
-		next, version, changed, known := leader.since(last)
-		if err := sendTable(s, next, changed, !known); err != nil {
+		show(next)
+		news := leader.since(last)
+		if err := sendTable(s, &news); err != nil {
 			t.Fatal(err)
 		}
-		last = version
+		last = news.version
 		for _, m := range s.list {
 			var list verdictList
 			if err := wire.Decode(m.Verdicts, &list); err != nil {
@@ -53,8 +58,8 @@ func TestVerdictsTravelAsChanges(t *testing.T) {
 			follower.change(list.Verdicts, m.Gone)
 			verdictsSent += len(list.Verdicts)
 		}
-		got, _ := follower.all()
-		if !maps.EqualFunc(got, next, func(a, b sched.Verdict) bool { return alike(&a, &b) }) {
+		got := follower.jobs
+		if !maps.EqualFunc(got, next, func(a, b sched.Verdict) bool { return a.Equal(&b) }) {
 			t.Errorf("the follower has %d verdicts, and not those of the leader, who has %d", len(got), len(next))
 		}
 		return verdictsSent
@@ -62,7 +67,7 @@ func TestVerdictsTravelAsChanges(t *testing.T) {
 	if n := give(table); n != waiting {
 		t.Errorf("%d verdicts are sent at first, want all %d", n, waiting)
 	}
-	before, _ := follower.all()
+	before := leader.since(0).list
 	next := maps.Clone(table)
 	delete(next, 1) // it has started
 	later := next[7]
@@ -71,18 +76,19 @@ func TestVerdictsTravelAsChanges(t *testing.T) {
 	if n := give(next); n != 1 {
 		t.Errorf("%d verdicts are sent after one has changed", n)
 	}
-	if before[7].Planned != 5 || len(before) != waiting {
+	if slices.ContainsFunc(before, func(v sched.Verdict) bool { return v.Planned != 5 }) || len(before) != waiting {
 		t.Error("a table that a reader holds has changed")
 	}
 	if n := give(maps.Clone(next)); n != 0 {
 		t.Errorf("%d verdicts are sent though none has changed", n)
 	}
-	leader.set(table)
-	if n := give(next); n != 2 {
-		t.Errorf("%d verdicts are sent after two tables, want that of job 7 for each", n)
+	show(table)
+	if n := give(next); n != 1 {
+		t.Errorf("%d verdicts are sent after two tables, want that of job 7 once", n)
 	}
 	for range newsKept {
-		leader.set(next)
+		show(table)
+		show(next)
 	}
 	if n := give(next); n != len(next) {
 		t.Errorf("%d verdicts are sent to one who was away, want all", n)

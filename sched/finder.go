@@ -53,6 +53,7 @@ type calendar struct {
 type scratch struct {
 	placer    partition.Placer
 	cands     []partition.Candidate
+	empties   []partition.Candidate // see fitsKinds
 	earliest  []job.Time
 	sorted    []job.Time
 	freeWords []uint64 // see freeNow

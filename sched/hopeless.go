@@ -80,13 +80,14 @@ func (f *finder) emptyNodes(t *trial, nodes []int) []partition.Candidate {
 
 // fitsKinds tries the request on so many empty nodes of each kind.
 func (f *finder) fitsKinds(t *trial, most int) bool {
-	f.cands = nil
+	f.cands = f.empties[:0]
 	for k := range t.kinds {
 		x := partition.Candidate{Host: t.kinds[k].host, Free: t.kinds[k].host.All(), Index: t.kinds[k].first}
 		for range min(most, t.kinds[k].count) {
 			f.cands = append(f.cands, x)
 		}
 	}
+	f.empties = f.cands
 	try := *t
 	try.network = nil // it does not say where they are
 	_, ok := f.choose(&try)

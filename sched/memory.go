@@ -67,6 +67,11 @@ type rooms struct {
 	scratch   scratch
 }
 
+// largest keeps the parts that take long to get, and serve for any nodes.
+func (r *rooms) largest() rooms {
+	return rooms{sheet: r.sheet, spare: r.spare, entries: r.entries, tiered: r.tiered, reordered: r.reordered}
+}
+
 // roomFor is a slice of n: that of an earlier plan, as that left it, if it is long enough.
 func roomFor[T any](old []T, n int) []T {
 	if cap(old) >= n {
@@ -120,7 +125,7 @@ func (m *Memory) Plan(v *View, now job.Time, b Budget) *Plan { return v.planWith
 // begin readies the memory for a plan. What does not hold for the view is forgotten.
 func (m *Memory) begin(v *View, gridded bool) {
 	if m.wheres == nil || m.gridded != gridded || m.inLists+len(m.followed) > mostListed*len(v.Nodes) || !m.knows(v) {
-		*m = Memory{round: m.round, wheres: map[whereKey]*where{}, owns: map[job.ID]*trial{}, setting: setting{
+		*m = Memory{round: m.round, rooms: m.largest(), wheres: map[whereKey]*where{}, owns: map[job.ID]*trial{}, setting: setting{
 			policy: v.Policy, partitions: v.Partitions, topologies: v.Topologies, hosts: make([]*partition.Host, len(v.Nodes)), gridded: gridded}}
 		m.ids = make([]job.NodeID, len(v.Nodes))
 		for i := range v.Nodes {
@@ -193,7 +198,7 @@ func (m *Memory) knows(v *View) bool {
 }
 
 // same tells whether two lists are one.
-func same(a, b []Partition) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
+func same[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
 
 // knownShape is a shape with what is asked of it for each waiting record.
 type knownShape struct {

@@ -116,6 +116,7 @@ const (
 	groupUnknown = iota
 	groupUnfit
 	groupFit
+	groupUnavailable // but fit
 )
 
 // usable sorts the partition's nodes into those that the class may use; only says that it can
@@ -140,14 +141,16 @@ func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only b
 		if *g == groupUnknown {
 			*g = groupUnfit
 			if partition.Suits(r, h) && cl.Features != nil && meetsAny(cl.Features, h.Node.FeaturesOf()) {
-				*g = groupFit
+				if *g = groupFit; !h.Node.Available() {
+					*g = groupUnavailable
+				}
 			}
 		}
 		if *g == groupUnfit {
 			continue
 		}
 		wanted := named && !picks
-		if !h.Node.Available() {
+		if *g == groupUnavailable {
 			w.missing = append(w.missing, i)
 			continue
 		}

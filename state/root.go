@@ -254,6 +254,12 @@ func (r *Root) Nodes() iter.Seq[*partition.Node] {
 // NodeUse is what jobs hold of a node; nil if they hold nothing.
 func (r *Root) NodeUse(id job.NodeID) *NodeUse { return r.uses.Get(uint64(id)) }
 
+// Waits tells whether a job is there and pending.
+func (r *Root) Waits(id job.ID) bool {
+	j := r.Job(id)
+	return j != nil && j.State == job.Pending
+}
+
 // ArrayUse counts the tasks of an array; the zero value if there is none.
 func (r *Root) ArrayUse(id job.ID) ArrayUse {
 	if u := r.arrays.Get(uint64(id)); u != nil {

@@ -9,7 +9,10 @@ import (
 // waits notes, plan by plan, what holds the jobs that wait, so that a start can say for how
 // long each cause did. It is not replicated: what a new leader finds holding a job counts for
 // all of its wait until then.
-type waits struct{ jobs map[job.ID]*waitNote }
+type waits struct {
+	jobs map[job.ID]*waitNote
+	said []sched.Verdict // by the last plan
+}
 
 type waitNote struct {
 	job.Waits // up to since
@@ -27,16 +30,15 @@ func (n *waitNote) until(now job.Time) job.Waits {
 // note takes in what a complete plan says. One that was cut leaves the jobs that it did not
 // come to as they were.
 func (w *waits) note(plan *sched.Plan, root *state.Root, now job.Time) {
-	next := make(map[job.ID]*waitNote, len(plan.Verdicts))
-	if plan.Cut {
-		for id, n := range w.jobs {
-			if j := root.Job(id); j != nil && j.State == job.Pending {
-				next[id] = n
-			}
-		}
+	standing := plan.Standing(w.said, root.Waits)
+	changed, gone := sched.Differences(w.said, standing)
+	if w.said = standing; w.jobs == nil || len(standing) == 0 { // a map does not shrink
+		w.jobs = map[job.ID]*waitNote{}
 	}
-	for i := range plan.Verdicts {
-		v := &plan.Verdicts[i]
+	for _, id := range gone {
+		delete(w.jobs, id)
+	}
+	for _, v := range changed {
 		n, reason := w.jobs[v.Job], v.Reasons[0].Reason
 		if n == nil {
 			j := root.Job(v.Job)
@@ -53,9 +55,8 @@ func (w *waits) note(plan *sched.Plan, root *state.Root, now job.Time) {
 			n.Waits, n.reason, n.since = n.until(now), reason, now
 			n.Hold(reason)
 		}
-		next[v.Job] = n
+		w.jobs[v.Job] = n
 	}
-	w.jobs = next
 }
 
 // tell puts into starts what held their jobs.

@@ -19,6 +19,7 @@ func TestWaitsByCause(t *testing.T) {
 		w.note(&sched.Plan{Verdicts: []sched.Verdict{{Job: 1, Reasons: []sched.Why{{Reason: r}}}}}, state.New().Root(), at*1000)
 	}
 	w.jobs = map[job.ID]*waitNote{1: {reason: job.ReasonPriority, since: 100_000}, 2: {}}
+	w.said = []sched.Verdict{{Job: 1}, {Job: 2}}
 	says(110, job.ReasonPriority)
 	says(130, job.ReasonResources)
 	says(150, job.ReasonJobHeldUser)
