@@ -311,7 +311,8 @@ func (c *cycle) outsider(t *trial, start job.Time) string {
 	return "its request or its nodes were changed"
 }
 
-// blame says which job, now ahead, has taken what a promise needs.
+// blame says which job, now ahead, has taken what a promise needs. Those that are where they were promised had
+// room beside it before, and come last.
 func (c *cycle) blame(t *trial, start job.Time) string {
 	end, own := endOf(start, t.limit), bitset.Of(t.nodes...)
 	for _, kept := range []bool{false, true} {
@@ -333,11 +334,16 @@ func (c *cycle) blame(t *trial, start job.Time) string {
 // noteTaking notes who has taken a spot.
 func (c *cycle) noteTaking(id job.ID, s *spot, p *pin) {
 	if c.listing {
-		c.takings = append(c.takings, taking{id, *s, p != nil})
+		c.takings = append(c.takings, taking{id, *s, p.isFor(s)})
 	}
 	if c.promises != nil {
-		c.promises.taken = append(c.promises.taken, taking{id, *s, p != nil})
+		c.promises.taken = append(c.promises.taken, taking{id, *s, p.isFor(s)})
 	}
+}
+
+// isFor tells whether a spot is just what a pin, which may be nil, has kept.
+func (p *pin) isFor(s *spot) bool {
+	return p != nil && slices.ContainsFunc(p.kept, func(k spot) bool { return k.start == s.start && k.end == s.end && same(k.placed, s.placed) })
 }
 
 // noteStart forgets the promise of a job that starts.

@@ -109,10 +109,7 @@ func (f *finder) leftNow(t *trial, columns int) iter.Seq[int] {
 		left := f.freeNow(t, t.rows, columns)
 		for k, first := range f.weights {
 			end := f.weightEnd(k)
-			if !anyBetween(left, first-t.low*64, end-t.low*64) {
-				continue
-			}
-			for gpus := t.floor.gpus; gpus <= len(f.grid.gpus); gpus++ {
+			for gpus := t.floor.gpus; gpus <= len(f.grid.gpus) && anyBetween(left, first-t.low*64, end-t.low*64); gpus++ {
 				more := f.grid.withMore(gpus, columns)
 				for word := max(t.low, first/64); word <= min(t.high, (end-1)/64); word++ {
 					set := left[word-t.low] & members(first-word*64, end-word*64)

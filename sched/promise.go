@@ -160,7 +160,7 @@ type pin struct {
 type taking struct {
 	job  job.ID
 	spot spot
-	kept bool // by a job that had a promise
+	kept bool // it is what the job was promised
 }
 
 // pinAll takes the room of all promises that can be kept out of the kept picture,

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -350,5 +351,17 @@ func TestAnArrayKeepsItsRoomWhenATaskStartsElsewhere(t *testing.T) {
 	wantStarts(t, p, array)
 	if got := p.promise(array); got == nil || got.Task != 1 || got.Partition != "short" || got.Start != w.now+10*minute {
 		t.Errorf("task 1 is promised %+v, want n1 in ten minutes", got)
+	}
+}
+
+func TestADelayNamesTheJobThatMovedAndNotANeighbour(t *testing.T) {
+	w := newWorld(1, 4)
+	w.submit(ask(4, 10))
+	w.submit(ask(2, 60)) // stays on one half of the node, the others follow each other on the other
+	moved, last := w.submit(ask(2, 10)), w.submit(ask(2, 10))
+	w.steady()
+	w.ahead(ask(2, 10))
+	if d := w.plan().delay(last); d == nil || !strings.HasPrefix(d.Cause, fmt.Sprintf("job %d,", moved)) {
+		t.Errorf("delay %+v, want one by job %d", d, moved)
 	}
 }
