@@ -1,6 +1,7 @@
 package accounting
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -156,6 +157,22 @@ func (r *Rules) StartAtLeast(uses Uses, k *Ask) Refusal {
 		return no
 	}
 	return r.LimitsAtLeast(uses, k)
+}
+
+// MinutesAtLeast is LimitsAtLeast for the limits on minutes of jobs and of resources alone.
+func (r *Rules) MinutesAtLeast(uses Uses, k *Ask) Refusal {
+	c := r.check(uses, k)
+	c.early = true
+	for l := range c.levels.each {
+		no := cmp.Or(c.walls(&l), c.usedUp(&l), c.running(&l, l.Limits.GrpTRESRunMins, c.useOf, l.kind(qosRunMinutes, assocRunMinutes)), c.jobMinutes(&l))
+		if q := l.QOS; q != nil {
+			no = cmp.Or(no, c.running(&l, q.PerAccount.TRESRunMins, c.useOfAccount, accountRunMinutes), c.running(&l, q.PerUser.TRESRunMins, c.useOfUser, userRunMinutes))
+		}
+		if no.Is() {
+			return no
+		}
+	}
+	return Refusal{}
 }
 
 // LimitsAtLeast is StartAtLeast for a job that is known to belong.

@@ -107,7 +107,7 @@ func (c *cycle) answerHeld(w *Waiting, e *entry) bool {
 // lets tells whether the limits of accounts and QOS let a job start.
 func (c *cycle) lets(w *Waiting, e *entry) bool {
 	limit := e.lane.limit
-	return c.ledger == nil || c.ledger.Lets(e.payer, &e.Glance, limit) || c.barred(w, c.view.Partitions[e.in].Name, limit).Reason == job.ReasonNone
+	return c.ledger == nil || c.ledger.Lets(c.scopes[e.in], e.payer, &e.Glance, limit) || c.barred(w, c.view.Partitions[e.in].Name, limit).Reason == job.ReasonNone
 }
 
 // answerSeveral is answer for tasks of an array and jobs of several partitions, as far as no task

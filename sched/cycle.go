@@ -57,6 +57,10 @@ func newCycleWith(m *Memory, v *View, now job.Time, b Budget) *cycle {
 	c.preemptor.cycle = c
 	if v.Limits != nil {
 		c.ledger = v.Limits.Begin(now)
+		c.scopes = c.scopes[:0]
+		for _, p := range v.Partitions {
+			c.scopes = append(c.scopes, c.ledger.ScopeOf(p.Name))
+		}
 	}
 	return c
 }

@@ -7,6 +7,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/limits"
 )
 
 // overdue is how long a job that should have ended is still expected to hold its
@@ -61,14 +62,15 @@ type scratch struct {
 	able      []uint64 // see findAble
 	chosen    []int    // see nearOnes
 	room      partition.Room
-	asideBits []uint64    // calendar.setAside as a set
-	promising []int       // places in view.Waiting of jobs that have a promise or are given one
-	spots     []spot      // see keepSpot
-	severals  []several   // see newSeveral
-	headed    []bool      // by partition: a head stands for all jobs there
-	firsts    []classPart // the same by class of length
-	fetched   int         // keeps the compiler from leaving out the reads of fetch
-	heads     []head      // the other heads
+	asideBits []uint64       // calendar.setAside as a set
+	promising []int          // places in view.Waiting of jobs that have a promise or are given one
+	spots     []spot         // see keepSpot
+	severals  []several      // see newSeveral
+	headed    []bool         // by partition: a head stands for all jobs there
+	scopes    []limits.Scope // by partition, where there are limits
+	firsts    []classPart    // the same by class of length
+	fetched   int            // keeps the compiler from leaving out the reads of fetch
+	heads     []head         // the other heads
 }
 
 // newFinder draws what running jobs and reservations leave free from now on.

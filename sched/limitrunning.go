@@ -5,12 +5,12 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/sched/limits"
 )
 
 // payerHolds are the holds of a view, grouped by the counts that their jobs add to: a limit is about few of them,
 // and only the records of these have to be looked at.
 type payerHolds struct {
-	round  uint32        // of the plan that they are of
 	groups [][]holdGroup // by the number of the payer; under 0 each hold is a group of its own
 }
 
@@ -55,24 +55,25 @@ func (p *payerHolds) groupOf(h *Hold) *holdGroup {
 }
 
 // endings is the limits.Running of a plan.
-func (f *finder) endings(counts func(*job.Job) bool) iter.Seq2[*job.Job, job.Time] {
-	if p := &f.payerHolds; p.round != f.round {
-		p.gather(f.view)
-		p.round = f.round
+func (f *finder) endings() (all []limits.Group) {
+	f.payerHolds.gather(f.view)
+	for _, list := range f.payerHolds.groups {
+		for _, g := range list {
+			first := g.holds[0]
+			all = append(all, limits.Group{Like: f.view.Nodes[first.node].Holds[first.hold].Of, Ends: f.endsOf(g.holds)})
+		}
 	}
+	return all
+}
+
+// endsOf goes through the jobs of some holds that count against limits, each once.
+func (f *finder) endsOf(holds []holdPlace) iter.Seq2[*job.Job, job.Time] {
 	return func(yield func(*job.Job, job.Time) bool) {
-		for _, list := range f.payerHolds.groups {
-			for _, g := range list {
-				for i, at := range g.holds {
-					n := &f.view.Nodes[at.node]
-					h := &n.Holds[at.hold]
-					if i == 0 && !counts(h.Of) {
-						break
-					}
-					if h.Of.State.Active() && firstHeld(h.Of.Alloc) == n.Host.Node.ID && !yield(h.Of, holdEnd(h.Until, f.now)) {
-						return
-					}
-				}
+		for _, at := range holds {
+			n := &f.view.Nodes[at.node]
+			h := &n.Holds[at.hold]
+			if h.Of.State.Active() && firstHeld(h.Of.Alloc) == n.Host.Node.ID && !yield(h.Of, holdEnd(h.Until, f.now)) {
+				return
 			}
 		}
 	}

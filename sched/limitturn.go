@@ -21,7 +21,7 @@ const mostLimitTurns = 16
 type limitTurns struct {
 	noted  []limitWaiter // in the order of the queue
 	queued int           // how many of them are in queues
-	queues map[accounting.Holder]*limitQueue
+	queues map[int]*limitQueue
 	taken  map[turnOwner]bool
 	empty  map[*trial]*spot      // see onEmptyNodes
 	told   map[payerTrial]Why    // to jobs that were out of turn
@@ -146,7 +146,7 @@ func (c *cycle) delays(turn *limitTurn, start *limits.Want) accounting.Refusal {
 }
 
 // sharedBy names the counts that limit a job in a partition. Its payer may be nil.
-func (c *cycle) sharedBy(j *job.Job, payer *limits.Payer, partition string) []accounting.Holder {
+func (c *cycle) sharedBy(j *job.Job, payer *limits.Payer, partition string) []int {
 	if payer == nil {
 		own := limits.PayerOf(j)
 		payer = &own
@@ -155,7 +155,7 @@ func (c *cycle) sharedBy(j *job.Job, payer *limits.Payer, partition string) []ac
 }
 
 // turnsUnder lists the turns that are kept so far under the limits on a count.
-func (c *cycle) turnsUnder(count accounting.Holder) []*limitTurn {
+func (c *cycle) turnsUnder(count int) []*limitTurn {
 	x := &c.limitTurns
 	for ; x.queued < len(x.noted) && x.noted[x.queued].entry != c.balancing.looking; x.queued++ {
 		c.enqueue(x.queued)

@@ -3,6 +3,7 @@ package limits
 import (
 	"muster/accounting"
 	"muster/job"
+	"strings"
 )
 
 // payerKey names the jobs that the same limits hold for.
@@ -28,6 +29,7 @@ type checks struct {
 	refWall job.Minutes
 	why     accounting.Refusal
 	strange accounting.Refusal // none of these jobs belongs, or its user has used too much
+	ample   allowance          // see ampleFor
 	*compiled
 }
 
@@ -112,9 +114,31 @@ func (l *Ledger) checksOf(of *compiled, k *accounting.Ask) *checks {
 		if of.threshold && !c.strange.Is() {
 			c.strange = l.Rules.Worthy(k)
 		}
+		if !of.exact && of.admits() {
+			c.ample = l.ampleFor(of, *k)
+		}
 		l.checks[of] = c
 	}
 	return c
+}
+
+// ampleFor finds an allowance that the limits on minutes of an ask's payer leave; it may be empty. Most budgets are far
+// from spent, and then a few questions serve for all jobs.
+func (l *Ledger) ampleFor(of *compiled, k accounting.Ask) allowance {
+	const day = 24 * 60
+	for _, try := range [...]struct{ each, minutes uint64 }{{1 << 16, 14 * day}, {1 << 13, 4 * day}, {1 << 10, 2 * day}} {
+		a := amount{try.each, try.each, try.each / 8, try.each / 8}
+		k.Wall, k.Want = job.Minutes(try.minutes), accounting.Use{Jobs: 1, CPUs: a.cpus, Nodes: a.nodes}
+		for _, name := range of.timed {
+			if strings.Contains(name, "/") { // a gres or a licence
+				k.Want.Others = k.Want.Others.With(name, a.others)
+			}
+		}
+		if !l.Rules.MinutesAtLeast(l, &k).Is() {
+			return allowance{l.sum.plus(a), accounting.AtMost(try.minutes)}
+		}
+	}
+	return allowance{}
 }
 
 // widened is a good deal more of everything that is wanted.

@@ -35,7 +35,7 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 				rt.Fatalf("%+v: the checks say %v %q, the limits say %v %q", k, got.Reason, got.Detail, want.Reason, want.Detail)
 			}
 			l.Bars(payer, &k.Want, k.Partition, k.Wall) // numbers the checks
-			if glance := GlanceOf(&k.Want); l.Lets(1, &glance, k.Wall) {
+			if glance := GlanceOf(&k.Want); l.Lets(l.ScopeOf(k.Partition), 1, &glance, k.Wall) {
 				if let++; want.Is() {
 					rt.Fatalf("%+v passes at a glance, the limits say %v %q", k, want.Reason, want.Detail)
 				}

@@ -1,8 +1,6 @@
 package limits
 
 import (
-	"cmp"
-	"iter"
 	"slices"
 
 	"muster/accounting"
@@ -16,16 +14,16 @@ type Run struct {
 	Limit job.Minutes
 }
 
-// Shared names the counts under whose limits the jobs of a payer compete with others in a partition. That of
+// Shared numbers the counts under whose limits the jobs of a payer compete with others in a partition. That of
 // an account stands for all below it, too. The list must not be changed.
-func (l *Ledger) Shared(p *Payer, partition string) []accounting.Holder {
+func (l *Ledger) Shared(p *Payer, partition string) []int {
 	return l.compiledOf(p, partition).shared
 }
 
 // tally is what is held of some counts; of all others nothing is.
 type tally struct {
 	ledger *Ledger
-	counts []accounting.Holder
+	counts []int
 	held   []accounting.Use
 	later  bool // see accounting.Ask.AfterHalfLife
 }
@@ -44,15 +42,17 @@ func (l *Ledger) emptyTally(runs []Run) *tally {
 // tallyNow is emptyTally with what is held now, the plan's starts included.
 func (l *Ledger) tallyNow(runs []Run) *tally {
 	t := l.emptyTally(runs)
-	for i, h := range t.counts {
-		t.held[i] = l.heldBy(h).Clone()
+	for i, count := range t.counts {
+		t.held[i] = l.heldOf(count).Clone()
 	}
 	return t
 }
 
 // Use implements accounting.Uses.
-func (t *tally) Use(h accounting.Holder) accounting.Use {
-	if i := slices.Index(t.counts, h); i >= 0 {
+func (t *tally) Use(h accounting.Holder) accounting.Use { return t.heldBy(own(h)) }
+
+func (t *tally) heldBy(h holder) accounting.Use {
+	if i := slices.IndexFunc(t.counts, func(n int) bool { return t.ledger.compiled.holders[n] == h }); i >= 0 {
 		return t.held[i]
 	}
 	return accounting.Use{}
@@ -60,15 +60,16 @@ func (t *tally) Use(h accounting.Holder) accounting.Use {
 
 // Below implements accounting.Totals.
 func (t *tally) Below(account string) accounting.Use {
-	return t.Use(accountOf(account))
+	return t.heldBy(accountOf(account))
 }
 
 // with is a copy in which a run has started at some time.
 func (t *tally) with(r Run, start job.Time) *tally {
 	next := &tally{t.ledger, t.counts, slices.Clone(t.held), t.later}
 	use := accounting.UseOf(r.Alloc).EndingAt(limitEnd(start, r.Limit))
-	for i := range t.counts {
-		if t.ledger.countsFor(&t.counts[i], r.Job, r.Alloc.Partition) {
+	adds := t.ledger.countsOf(r.Job, r.Alloc.Partition)
+	for i, count := range t.counts {
+		if slices.Contains(adds, count) {
 			next.held[i] = t.held[i].Plus(&use)
 		}
 	}
@@ -90,28 +91,24 @@ func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
 	return accounting.Refusal{}
 }
 
-// concerns tells whether a job in a partition adds to any of the counts.
-func (t *tally) concerns(j *job.Job, partition string) bool {
-	for i := range t.counts {
-		if t.ledger.countsFor(&t.counts[i], j, partition) {
+// isShortOf tells whether the counters of a job show that the tally refuses it. That is much quicker than to say why.
+func (t *tally) isShortOf(w *Want) bool {
+	if w.counters == nil {
+		return false
+	}
+	judged := accounting.Judged(w.Runs[0].Job.Request, w.sum)
+	for k := range w.counters.list {
+		x := &w.counters.list[k]
+		if i := slices.Index(t.counts, x.count); i >= 0 && !x.pass(&t.held[i], &judged) {
 			return true
 		}
 	}
 	return false
 }
 
-// countsFor tells whether a job in a partition adds to a count.
-func (l *Ledger) countsFor(h *accounting.Holder, j *job.Job, partition string) bool {
-	if h.Kind == accounting.HeldByAccount {
-		for name := range l.upwards(j.Account) {
-			if name == h.Account {
-				return true
-			}
-		}
-		return false
-	}
-	return (h.User == "" || h.User == j.User()) && (h.Account == "" || h.Account == j.Account) &&
-		(h.Partition == "" || h.Partition == partition) && (h.QOS == "" || h.QOS == j.QOS || h.QOS == l.partQOS(partition))
+// concerns tells whether a job in a partition adds to any of the counts.
+func (t *tally) concerns(j *job.Job, partition string) bool {
+	return slices.ContainsFunc(t.ledger.countsOf(j, partition), func(n int) bool { return slices.Contains(t.counts, n) })
 }
 
 // HoldsAll is Holds for runs that start together.
@@ -165,60 +162,14 @@ func (l *Ledger) askOf(r Run) accounting.Ask {
 	return k
 }
 
-// Someday is when jobs without a time limit are taken to end: after all that have one.
-const Someday = job.Time(1) << 50
-
-// ending is a job that counts against limits until some time, Someday at the latest.
-type ending struct {
-	Run
-	At job.Time
-}
-
-// Running goes through the running and suspended jobs that count, each with its expected end. Of jobs that have the
-// same payer and partition it may ask for one only.
-type Running func(counts func(*job.Job) bool) iter.Seq2[*job.Job, job.Time]
-
-// endings lists the jobs that add to the tally, in the order of their ends. Those without a time limit are
-// taken to end in the order of their starts, so that one which starts later is never waited for.
-func (t *tally) endings(running Running) []ending {
-	var list []ending
-	for j, end := range running(func(j *job.Job) bool { return t.concerns(j, j.Alloc.Partition) }) {
-		list = append(list, ending{Run{Job: j, Alloc: j.Alloc}, min(end, Someday)})
-	}
-	for _, r := range t.ledger.runs {
-		if t.concerns(r.Job, r.Alloc.Partition) {
-			list = append(list, ending{r, cmp.Or(limitEnd(t.ledger.now, r.Limit), Someday)})
-		}
-	}
-	began := func(j *job.Job) job.Time {
-		if j.State == job.Pending {
-			return t.ledger.now
-		}
-		return j.Times.Start
-	}
-	slices.SortFunc(list, func(a, b ending) int {
-		if a.At != b.At {
-			return cmp.Compare(a.At, b.At)
-		}
-		return cmp.Or(cmp.Compare(began(a.Job), began(b.Job)), cmp.Compare(a.Job.ID, b.Job.ID))
-	})
-	return list
-}
-
 // end takes off what a job was counted for.
-func (t *tally) end(r Run) {
-	use, times := accounting.UseOf(r.Alloc), &r.Job.Times
-	switch {
-	case r.Job.State == job.Pending: // this plan starts it
-		use = use.EndingAt(limitEnd(t.ledger.now, r.Limit))
-	case r.Job.State == job.Suspended && times.LimitEnd != 0:
-		use = use.Stopped(uint64(max(0, (times.LimitEnd - times.Suspend).Unix())))
-	default:
-		use = use.EndingAt(times.LimitEnd)
+func (t *tally) end(e *ending) {
+	if e.use == nil {
+		e.use = e.counted(t.ledger.now)
 	}
-	for i := range t.counts {
-		if t.ledger.countsFor(&t.counts[i], r.Job, r.Alloc.Partition) {
-			t.held[i].Remove(&use)
+	for i, count := range t.counts {
+		if slices.Contains(e.counts, count) {
+			t.held[i].Remove(e.use)
 		}
 	}
 }
@@ -233,13 +184,14 @@ type Forecast struct {
 
 // Forecast finds the first moment, from one on, by which enough jobs have ended for runs that are Possible.
 func (l *Ledger) Forecast(wants []Run, from job.Time, running Running) *Forecast {
+	want := l.WantOf(wants)
 	f := &Forecast{Start: from, wants: wants, then: l.tallyNow(wants), known: len(l.runs)}
-	for _, e := range f.then.endings(running) {
-		if (e.At > f.Start || e.At == Someday) && !f.then.refuses(wants, f.Start).Is() {
+	for e := range l.endingsUnder(f.then.counts, running) {
+		if (e.At > f.Start || e.At == Someday) && !f.then.isShortOf(want) && !f.then.refuses(wants, f.Start).Is() {
 			break
 		}
 		f.Start = max(f.Start, e.At)
-		f.then.end(e.Run)
+		f.then.end(e)
 	}
 	return f
 }
@@ -263,7 +215,7 @@ func (f *Forecast) DelayedBy(runs []Run) accounting.Refusal {
 func (f *Forecast) after(runs []Run) *tally {
 	t, now := f.then, f.then.ledger.now
 	for _, r := range runs {
-		if end := limitEnd(now, r.Limit); end == 0 || end > f.Start {
+		if end := limitEnd(now, r.Limit); (end == 0 || end > f.Start) && t.concerns(r.Job, r.Alloc.Partition) {
 			t = t.with(r, now)
 		}
 	}

@@ -19,17 +19,12 @@ type Accounts struct {
 
 // Begin starts a plan: what it returns counts the plan's own starts, too.
 func (a *Accounts) Begin(now job.Time) *Ledger {
-	l := &Ledger{Accounts: a, now: now, started: map[accounting.Holder]accounting.Use{}, checks: map[*compiled]*checks{}}
+	l := &Ledger{Accounts: a, now: now, started: map[int][]*accounting.Use{}, checks: map[*compiled]*checks{}}
 	if l.compiled = a.Known; l.compiled == nil {
 		l.compiled = &Compiled{}
 	}
 	if l.compiled.book != a.Rules.Book {
 		l.compiled.reset(a.Rules.Book)
-	}
-	l.byPartition = l.compiled.byPartition || a.Rules.Partitions != nil
-	l.byNumber = make([]slack, len(l.compiled.payer))
-	for n, p := range l.compiled.payer {
-		l.byNumber[n] = p.slack()
 	}
 	return l
 }
@@ -37,41 +32,28 @@ func (a *Accounts) Begin(now job.Time) *Ledger {
 // Ledger counts the starts of one plan on top of what is held already.
 type Ledger struct {
 	*Accounts
-	now         job.Time
-	started     map[accounting.Holder]accounting.Use
-	total       accounting.Use // of all starts
-	starts      int
-	runs        []Run             // all starts
-	sum         amount            // of all starts
-	held        []*accounting.Use // by count, as far as asked, with all starts
-	checks      map[*compiled]*checks
-	byNumber    []slack // of the payer, unless limits may differ by partition
-	compiled    *Compiled
-	byPartition bool // limits may differ by partition
+	now      job.Time
+	started  map[int][]*accounting.Use // by count, until somebody asks for it
+	endings  endings
+	asked    accounting.Ask // working memory of Bars
+	total    accounting.Use // of all starts
+	starts   int
+	runs     []Run             // all starts
+	sum      amount            // of all starts
+	held     []*accounting.Use // by count, as far as asked, with all starts
+	checks   map[*compiled]*checks
+	slacks   [][]slack // by scope and number of the payer
+	compiled *Compiled
 }
 
 // Use implements accounting.Uses.
-func (l *Ledger) Use(h accounting.Holder) accounting.Use {
-	if h.Kind == accounting.HeldByAccount { // its count has more
-		return l.lookUp(h)
-	}
-	return *l.heldBy(h)
-}
-
-// lookUp adds up what a holder held before the plan and what the plan gives it.
-func (l *Ledger) lookUp(h accounting.Holder) accounting.Use {
-	use := l.Uses.Use(h)
-	if more, ok := l.started[h]; ok {
-		return use.Plus(&more)
-	}
-	return use
-}
+func (l *Ledger) Use(h accounting.Holder) accounting.Use { return *l.heldBy(own(h)) }
 
 // Below implements accounting.Totals.
 func (l *Ledger) Below(account string) accounting.Use { return *l.heldBy(accountOf(account)) }
 
-// heldBy is what a holder holds, an account with all below it. It is kept up with the starts.
-func (l *Ledger) heldBy(h accounting.Holder) *accounting.Use { return l.heldOf(l.compiled.countOf(h)) }
+// heldBy is what is held under a count. It is kept up with the starts.
+func (l *Ledger) heldBy(h holder) *accounting.Use { return l.heldOf(l.compiled.countOf(h)) }
 
 // heldOf is heldBy for the number of a holder.
 func (l *Ledger) heldOf(count int) *accounting.Use {
@@ -81,32 +63,34 @@ func (l *Ledger) heldOf(count int) *accounting.Use {
 	use := &accounting.Use{}
 	switch h := l.compiled.holders[count]; {
 	case count == nobody:
-	case h.Kind == accounting.HeldByAccount:
-		*use = l.Rules.Book.SumOf(l, h.Account)
+	case h.below:
+		*use = l.Rules.Book.SumOf(l.Uses, h.Account)
 	default:
-		*use = l.lookUp(h)
+		*use = l.Uses.Use(h.Holder)
+	}
+	for _, more := range l.started[count] {
+		*use = use.Plus(more)
 	}
 	*at(&l.held, count) = use
 	return use
-}
-
-// keepUp adds a start to the count of a holder, if somebody has asked for that.
-func (l *Ledger) keepUp(h accounting.Holder, use *accounting.Use) {
-	if n, known := l.compiled.counts[h]; known && n < len(l.held) && l.held[n] != nil {
-		*l.held[n] = l.held[n].Plus(use)
-	}
 }
 
 // Bars tells, before a place is looked for, why a job of a payer that comes to at least so
 // much may not start in a partition, wherever that would be.
 func (l *Ledger) Bars(p *Payer, least *accounting.Use, partition string, limit job.Minutes) accounting.Refusal {
 	c := l.compiledOf(p, partition)
-	if c.suffices() && c.pass(l, least, limit) {
+	counted := c.admits() && c.pass(l, least, limit)
+	if counted && c.exact {
 		return accounting.Refusal{}
 	}
-	k := l.askFor(p, partition)
+	k := &l.asked
+	*k = l.askFor(p, partition)
 	k.Wall, k.Want = limit, *least
-	return l.bars(l.checksOf(c, &k), &k)
+	found := l.checksOf(c, k)
+	if want := GlanceOf(least); counted && found.ample.covers(&l.sum, &want, limit) {
+		return accounting.Refusal{}
+	}
+	return l.bars(found, k)
 }
 
 func (l *Ledger) askFor(p *Payer, partition string) accounting.Ask {
@@ -133,16 +117,30 @@ func (l *Ledger) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
 	l.starts++
 	l.runs = append(l.runs, Run{j, a, limit})
 	l.sum.add(&use)
-	for name := range l.upwards(j.Account) {
-		l.keepUp(accountOf(name), &use)
-	}
-	for h := range accounting.Holders(j.Account, j.User(), a.Partition, j.QOS, l.partQOS(a.Partition)) {
-		have := l.started[h]
-		l.started[h] = have.Plus(&use)
-		if h.Kind != accounting.HeldByAccount {
-			l.keepUp(h, &use)
+	for _, count := range l.countsOf(j, a.Partition) {
+		if count < len(l.held) && l.held[count] != nil {
+			*l.held[count] = l.held[count].Plus(&use)
+		} else {
+			l.started[count] = append(l.started[count], &use)
 		}
 	}
+}
+
+// countsOf lists the counts that a job in a partition adds to. The list must not be changed.
+func (l *Ledger) countsOf(j *job.Job, partition string) []int {
+	key := payerKey{account: j.Account, user: j.User(), qos: j.QOS, partition: partition}
+	list := l.compiled.addedTo[key]
+	if list != nil {
+		return list
+	}
+	for name := range l.upwards(j.Account) {
+		list = append(list, l.compiled.countOf(accountOf(name)))
+	}
+	for h := range accounting.Holders(j.Account, j.User(), partition, j.QOS, l.partQOS(partition)) {
+		list = append(list, l.compiled.countOf(own(h)))
+	}
+	l.compiled.addedTo[key] = list
+	return list
 }
 
 // upwards names an account and those above it.

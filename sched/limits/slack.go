@@ -34,10 +34,14 @@ func narrow(n uint64) uint32 { return uint32(min(n, untold)) }
 // slack is what all counters of a numbered payer leave together. Nearly each job of a long queue
 // wants less than that.
 type slack struct {
-	*counters                  // nil: they do not tell all, or are not known
-	upTo      amount           // what the starts of the plan may come to, if all from the last count on are the payer's own
-	starts    int              // one more than there were at that count; 0: there was none
-	wall      accounting.Bound // on the time limit of each job
+	allowance
+	starts int // one more than there were when it was worked out; 0: it was not
+}
+
+// allowance is what a payer may surely start. All starts of the plan since it was worked out count as the payer's own.
+type allowance struct {
+	upTo amount           // with the starts before
+	wall accounting.Bound // on the time limit of each job
 }
 
 // amount is a sum of starts.
@@ -50,44 +54,62 @@ func (a *amount) add(use *accounting.Use) {
 	}
 }
 
+func (a amount) plus(b amount) amount {
+	return amount{a.jobs + b.jobs, a.cpus + b.cpus, a.nodes + b.nodes, a.others + b.others}
+}
+
+func (a amount) least(b amount) amount {
+	return amount{min(a.jobs, b.jobs), min(a.cpus, b.cpus), min(a.nodes, b.nodes), min(a.others, b.others)}
+}
+
 // Lets tells whether limits surely let a job of a numbered payer start that comes to at least so much. If
 // not, Bars has the last word.
-func (l *Ledger) Lets(payer uint32, want *Glance, limit job.Minutes) bool {
-	if int(payer) >= len(l.byNumber) {
-		return false
-	}
-	s := &l.byNumber[payer]
-	if s.counters == nil || !mayLast(s.wall, limit) || max(want.CPUs, want.Nodes, want.Others) == untold {
-		return false
-	}
-	if s.covers(&l.sum, want) {
+func (l *Ledger) Lets(in Scope, payer uint32, want *Glance, limit job.Minutes) bool {
+	s := at(at(&l.slacks, int(in)), int(payer))
+	if s.covers(&l.sum, want, limit) {
 		return true
 	}
 	if s.starts > l.starts {
 		return false
 	}
-	s.count(l)
-	return s.covers(&l.sum, want)
+	c := at(&l.compiled.payers[in], int(payer)).compiled
+	if c == nil || !c.admits() || !c.exact && l.checks[c] == nil {
+		return false
+	}
+	*s = slack{l.allowanceOf(c), l.starts + 1}
+	return s.covers(&l.sum, want, limit)
 }
 
 // covers tells whether a job fits on top of what has been started.
-func (s *slack) covers(started *amount, want *Glance) bool {
-	return started.jobs < s.upTo.jobs && started.cpus+uint64(want.CPUs) <= s.upTo.cpus && started.nodes+uint64(want.Nodes) <= s.upTo.nodes &&
-		(want.Others == 0 || started.others+uint64(want.Others) <= s.upTo.others)
+func (a *allowance) covers(started *amount, want *Glance, limit job.Minutes) bool {
+	return started.jobs < a.upTo.jobs && started.cpus+uint64(want.CPUs) <= a.upTo.cpus && started.nodes+uint64(want.Nodes) <= a.upTo.nodes &&
+		(want.Others == 0 || started.others+uint64(want.Others) <= a.upTo.others) && mayLast(a.wall, limit) && max(want.CPUs, want.Nodes, want.Others) != untold
 }
 
-// count works out what is left after the starts so far.
-func (s *slack) count(l *Ledger) {
+// allowanceOf works out what is left to a payer after the starts so far.
+func (l *Ledger) allowanceOf(c *compiled) allowance {
 	a := amount{plenty, plenty, plenty, plenty}
-	for i := range s.list {
-		x := &s.list[i]
+	for i := range c.list {
+		x := &c.list[i]
 		held := l.heldOf(x.count)
-		a.jobs, a.cpus, a.nodes = min(a.jobs, left(x.jobs, held.Jobs)), min(a.cpus, left(x.cpus, held.CPUs)), min(a.nodes, left(x.nodes, held.Nodes))
+		a = a.least(amount{left(x.jobs, held.Jobs), left(x.cpus, held.CPUs), left(x.nodes, held.Nodes), plenty})
 		for _, o := range x.others {
 			a.others = min(a.others, left(accounting.AtMost(o.Count), held.Get(o.Name)))
 		}
 	}
-	s.starts, s.upTo = l.starts+1, amount{l.sum.jobs + a.jobs, l.sum.cpus + a.cpus, l.sum.nodes + a.nodes, l.sum.others + a.others}
+	if c.exact {
+		return allowance{l.sum.plus(a), c.wall}
+	}
+	ample := &l.checks[c].ample
+	return allowance{l.sum.plus(a).least(ample.upTo), tighter(c.wall, ample.wall)}
+}
+
+// tighter is the lower of two bounds, of which either may not be set.
+func tighter(a, b accounting.Bound) accounting.Bound {
+	if n, set := b.Get(); set && !a.Passed(n) {
+		return b
+	}
+	return a
 }
 
 // plenty is more than all jobs want together.
