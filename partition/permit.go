@@ -25,9 +25,14 @@ type Waived struct{ MaxNodes, MinNodes, Time bool }
 // one holds it: slurm.conf(5), the Partition parameters. ReasonNone is yes. The
 // state of the partition is not looked at: see Holds.
 func (p *Partition) Permit(r *job.Request, who *Asker) (job.Reason, string) {
-	if why, detail := p.admits(who); why != job.ReasonNone {
+	if why, detail := p.Admits(who); why != job.ReasonNone {
 		return why, detail
 	}
+	return p.Allows(r, who.Waived)
+}
+
+// Allows is the part of Permit that looks at what is asked for.
+func (p *Partition) Allows(r *job.Request, waived Waived) (job.Reason, string) {
 	if p.ReqResv && r.Reservation == "" {
 		return job.ReasonReservation, fmt.Sprintf("partition %s is only for jobs of a reservation (--reservation)", p.Name)
 	}
@@ -37,18 +42,18 @@ func (p *Partition) Permit(r *job.Request, who *Asker) (job.Reason, string) {
 	}
 	most := int(max(r.Size.MaxNodes, r.Size.MinNodes))
 	switch {
-	case p.MaxNodes > 0 && !who.Waived.MaxNodes && least > int(p.MaxNodes):
+	case p.MaxNodes > 0 && !waived.MaxNodes && least > int(p.MaxNodes):
 		return job.ReasonPartitionNodeLimit, fmt.Sprintf("needs %d nodes; partition %s allows %d", least, p.Name, p.MaxNodes)
 	case least > len(p.Nodes):
 		return job.ReasonPartitionNodeLimit, fmt.Sprintf("needs %d nodes; partition %s has %d", least, p.Name, len(p.Nodes))
-	case p.MinNodes > 1 && !who.Waived.MinNodes && most > 0 && most < int(p.MinNodes):
+	case p.MinNodes > 1 && !waived.MinNodes && most > 0 && most < int(p.MinNodes):
 		return job.ReasonPartitionNodeLimit, fmt.Sprintf("asks for %d nodes at most; partition %s wants at least %d", most, p.Name, p.MinNodes)
 	}
 	limit := r.Timing.Limit
 	if r.Timing.MinLimit > 0 && r.Timing.MinLimit < limit {
 		limit = r.Timing.MinLimit
 	}
-	if limit > 0 && !who.Waived.Time && p.MaxTime > 0 && limit > p.MaxTime {
+	if limit > 0 && !waived.Time && p.MaxTime > 0 && limit > p.MaxTime {
 		return job.ReasonPartitionTimeLimit, fmt.Sprintf("asks for %s; partition %s allows %s", minutes(limit), p.Name, minutes(p.MaxTime))
 	}
 	return job.ReasonNone, ""
@@ -69,8 +74,13 @@ func minutes(m job.Minutes) string {
 	return fmt.Sprintf("%d minutes", m)
 }
 
-// admits looks at who asks.
-func (p *Partition) admits(who *Asker) (job.Reason, string) {
+// Chooses tells whether it matters who asks.
+func (p *Partition) Chooses() bool {
+	return p.DisableRoot || p.RootOnly || len(p.AllowAccounts)+len(p.DenyAccounts)+len(p.AllowQOS)+len(p.DenyQOS)+len(p.AllowGroups) > 0
+}
+
+// Admits is the part of Permit that looks at who asks.
+func (p *Partition) Admits(who *Asker) (job.Reason, string) {
 	switch {
 	case who.UID == 0 && p.DisableRoot:
 		return job.ReasonPartitionConfig, fmt.Sprintf("partition %s does not take jobs of root", p.Name)

@@ -1,5 +1,10 @@
 package sched
 
+import (
+	"math/bits"
+	"slices"
+)
+
 // A job without a promise that comes ahead of others with one looks at the free picture: they may have to
 // make room for it (see promises). The sets of the grid are of the kept picture. Most plans have few jobs
 // in that place, and each draws a grid of its own, with the one row that it asks for. But where one takes
@@ -59,8 +64,25 @@ func (f *finder) drawFor(t *trial) *grid {
 			f.markFor(t, g, word*64+i, &f.marks[0], 1<<i)
 		}
 		g.strip(word, 0).draw(&f.marks[0])
+		g.leaveReserved(f, word, t.bits[word]&f.asideBits[word])
 	}
 	return g
+}
+
+// leaveReserved takes some nodes of a word out of a grid's only row while reservations hold them.
+func (g *grid) leaveReserved(f *finder, word int, nodes uint64) {
+	for nodes != 0 {
+		node, set := word*64+bits.TrailingZeros64(nodes), uint64(0)
+		for nodes != 0 && slices.Equal(f.reserved[node], f.reserved[word*64+bits.TrailingZeros64(nodes)]) {
+			set |= 1 << lowest(&nodes)
+		}
+		from := 0
+		g.unreserved(f, node, 0, gridColumns, func(first, end int) {
+			g.strip(word, 0).put(set, from, first, false)
+			from = end
+		})
+		g.strip(word, 0).put(set, from, gridColumns, false)
+	}
 }
 
 // markFor marks the columns with which a node comes to have what a trial asks of it, and those with

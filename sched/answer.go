@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/partition"
 )
 
 // Most jobs of a long queue are behind all planned starts that a plan gives, and find nothing free.
@@ -22,6 +21,7 @@ type lane struct {
 	limit    job.Minutes
 	part     int16 // place in view.Partitions, -1 if it is not there
 	open     bool  // it lets in whoever asks for this
+	guarded  bool  // it would be open, were it not for who asks
 	settled  bool  // none of the class can start any more, nor have a planned start
 	empty    bool  // no node has room for any part of its jobs
 	measured bool
@@ -39,26 +39,31 @@ type full struct {
 	// unlicensed is told if their licences are in use, too; nil: they want none.
 	unlicensed []Why
 	space      [4]int // where rows lie
+	lacks      []Why  // what a job that is held would lack besides
+	fitted     uint64 // the moment at which that was so
 }
 
-// answer gives a job that is behind all planned starts its verdict, or starts it. It is false
+// answer gives its verdict to a job that is held or behind all planned starts, or starts it. It is false
 // if the job must be looked at in full.
 func (c *cycle) answer(w *Waiting, e *entry) bool {
 	x := e.lane
-	if x == nil || !x.open || c.magnetic || c.mayPlan() {
+	if x == nil || !c.letsIn(w, e) || c.magnetic {
 		return false
 	}
 	if !e.clear {
 		return c.answerHeld(w, e)
+	}
+	if why := c.limited(w, e); why.Reason != job.ReasonNone {
+		return c.answerLimited(w, e, why)
+	}
+	if c.mayPlan() && (!c.spent() || c.view.preempts() || c.isHead()) {
+		return false
 	}
 	if !c.budget.Silent && c.view.balanced() && len(c.balancing.skipped) < mostExpected {
 		return false // it may be told when to expect its start
 	}
 	if x.round != c.round {
 		c.begin(x)
-	}
-	if !c.lets(w, e) {
-		return false
 	}
 	if c.view.preempts() && c.preemptor.mayGainBy(w, e) {
 		return false
@@ -79,36 +84,65 @@ func (c *cycle) answer(w *Waiting, e *entry) bool {
 	return true
 }
 
-// answerHeld is answer for a job that something of its own holds: it is told that, and what it would lack
-// besides, as far as no node has room.
+// answerHeld is answer for a job that something of its own holds.
 func (c *cycle) answerHeld(w *Waiting, e *entry) bool {
-	k, x := w.Known, e.lane
-	if k == nil || k.Held == nil || k.Begin > c.now || k.Due || e.array || e.state != nil || len(w.Parts) > 0 {
-		return false
-	}
-	if x.round != c.round {
-		c.begin(x)
-	}
-	if !x.empty {
+	k := w.Known
+	if k == nil || k.Held == nil || k.Begin > c.now || k.Due || e.array || e.reserved || e.state != nil || len(w.Parts) > 0 {
 		return false
 	}
 	whys := slices.Clip(k.Held)
-	if !c.lets(w, e) {
-		whys = append(whys, c.barred(w, c.view.Partitions[e.in].Name, x.limit))
+	if why := c.limited(w, e); why.Reason != job.ReasonNone {
+		whys = append(whys, why)
 	}
-	lacks := x.answer
-	if lacks[0].Reason == job.ReasonPriority {
-		lacks = lacks[1:]
-	}
-	c.verdict(Verdict{Job: e.id, Reasons: append(whys, lacks...)})
+	c.tellHeld(w, e, whys...)
 	return true
 }
 
-// lets tells whether the limits of accounts and QOS let a job start.
-func (c *cycle) lets(w *Waiting, e *entry) bool {
-	limit := e.lane.limit
-	return c.ledger == nil || c.ledger.Lets(c.scopes[e.in], e.payer, &e.Glance, limit) || c.barred(w, c.view.Partitions[e.in].Name, limit).Reason == job.ReasonNone
+// answerLimited is answer for a job that a limit holds.
+func (c *cycle) answerLimited(w *Waiting, e *entry, why Why) bool {
+	if e.array || e.state != nil || c.promises != nil && c.promises.find(e.id) != nil {
+		return false
+	}
+	c.waitsUnderLimits(true, nil)
+	c.tellHeld(w, e, why)
+	return true
 }
+
+// tellHeld tells a job what holds it, and what it would lack besides.
+func (c *cycle) tellHeld(w *Waiting, e *entry, whys ...Why) {
+	if c.budget.Silent {
+		return
+	}
+	x := e.lane
+	if x.round != c.round {
+		c.begin(x)
+	}
+	lacks := x.answer
+	switch {
+	case !x.empty && x.fitted == c.moment():
+		lacks = x.lacks
+	case !x.empty:
+		lacks = c.wouldLack(w, e.part(), nil)
+		x.lacks, x.fitted = lacks, c.moment()
+	case lacks[0].Reason == job.ReasonPriority:
+		lacks = lacks[1:]
+	}
+	c.verdict(Verdict{Job: e.id, Reasons: slices.Concat(whys, lacks)})
+}
+
+// moment is another number whenever something was given away or back, in any plan.
+func (f *finder) moment() uint64 { return uint64(f.round)<<32 | uint64(uint32(f.taken)) }
+
+// limited is barred for an entry. Most need no look at their records.
+func (c *cycle) limited(w *Waiting, e *entry) Why {
+	if c.ledger == nil || c.ledger.Lets(c.scopes[e.in], e.payer, &e.Glance, e.lane.limit) {
+		return Why{}
+	}
+	return c.barred(w, c.view.Partitions[e.in].Name, e.lane.limit)
+}
+
+// lets tells whether the limits of accounts and QOS let a job start.
+func (c *cycle) lets(w *Waiting, e *entry) bool { return c.limited(w, e).Reason == job.ReasonNone }
 
 // answerSeveral is answer for tasks of an array and jobs of several partitions, as far as no task
 // has started and no partition has promised anything.
@@ -197,23 +231,13 @@ func (c *cycle) try(j *job.Job, x *lane) (whys []Why, started bool) {
 	return x.answer, false
 }
 
-// openTo tells whether a partition lets in whoever asks for what a class does.
-func openTo(p *partition.Partition, cl *Class) bool {
-	lists := len(p.AllowAccounts) + len(p.DenyAccounts) + len(p.AllowQOS) + len(p.DenyQOS) + len(p.AllowGroups)
-	if lists > 0 || p.DisableRoot || p.RootOnly || cl.Bad != "" || cl.Request.Place.Segment > 0 || p.Holds() != job.ReasonNone {
-		return false
-	}
-	no, _ := p.Permit(cl.Request, &partition.Asker{UID: 1})
-	return no == job.ReasonNone
-}
-
 // fetchedAhead is for how many entries fetch is called at a time.
 const fetchedAhead = 128
 
 // fetch reads what the answers to some entries will need, so that it is in the processor's cache then. It decides nothing.
 // In short loops the processor waits for many reads from memory at once, where answer would wait for each.
 func (c *cycle) fetch(list []entry) {
-	sum := 0
+	sum, limited := 0, len(c.limitTurns.noted) > c.planned+len(c.plan.Verdicts)/8 // limits hold many
 	fulls, records := make([]*full, 0, fetchedAhead), make([]*Waiting, 0, fetchedAhead)
 	for i := range list {
 		if x := list[i].lane; x != nil {
@@ -225,7 +249,7 @@ func (c *cycle) fetch(list []entry) {
 		if x := e.lane; x != nil && x.round != c.round && x.full != nil {
 			fulls = append(fulls, x.full)
 		}
-		if !e.clear || e.array || e.state != nil {
+		if limited || !e.clear || e.array || e.state != nil {
 			records = append(records, &c.view.Waiting[e.at])
 		}
 	}
@@ -237,7 +261,7 @@ func (c *cycle) fetch(list []entry) {
 	}
 	for _, w := range records {
 		if w.Known != nil {
-			sum += len(w.Known.Held)
+			sum += len(w.Known.Held) + int(w.Known.Least.CPUs) + len(w.Known.Least.Others)
 		}
 	}
 	c.fetched = sum

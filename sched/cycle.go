@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/limits"
 )
@@ -21,6 +22,7 @@ type cycle struct {
 	limitTurns   limitTurns
 	throttles    throttles
 	socketClaims map[int][]socketClaim // by node
+	admitted     []bitset.Set          // payers by partition, see letsIn
 	listed
 }
 
@@ -53,7 +55,7 @@ func newCycleWith(m *Memory, v *View, now job.Time, b Budget) *cycle {
 	if m.cycle = nil; c == nil {
 		c = &cycle{}
 	}
-	*c = cycle{finder: f, plan: m.newPlan(b), reasons: reasons{finder: f}, given: m.given}
+	*c = cycle{finder: f, plan: m.newPlan(b), reasons: reasons{finder: f}, given: m.given, limitTurns: limitTurns{noted: c.limitTurns.noted[:0]}}
 	c.preemptor.cycle = c
 	if v.Limits != nil {
 		c.ledger = v.Limits.Begin(now)

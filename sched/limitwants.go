@@ -109,7 +109,7 @@ func (c *cycle) onPromisedNodes(j *job.Job, t *trial) *spot {
 	return s
 }
 
-// firstOffered is how many empty nodes are tried before all are.
+// firstOffered is how many empty nodes are tried before all are, or twice as many as a job needs.
 const firstOffered = 64
 
 // onEmptyNodes is what a job would get of empty nodes, as few as it accepts; nil if they would not do.
@@ -119,8 +119,8 @@ func (c *cycle) onEmptyNodes(_ *job.Job, t *trial) *spot {
 	}
 	defer func(was bitset.Set) { c.others = was }(c.others) // another job may be looked at
 	c.others = bitset.Set{}
-	offers := []int{firstOffered, len(t.nodes)}
-	if t.named || len(t.nodes) <= firstOffered {
+	offers := []int{max(firstOffered, 2*t.least), len(t.nodes)}
+	if t.named || len(t.nodes) <= offers[0] {
 		offers = offers[1:]
 	}
 	var s *spot

@@ -256,6 +256,7 @@ func (f *finder) newShape(cl *Class) *shape {
 		if s.lanes[i] = (lane{of: s, part: int16(at)}); at >= 0 {
 			p := f.view.Partitions[at].Partition
 			s.lanes[i].open, s.lanes[i].limit = openTo(p, cl), p.Limit(cl.Request)
+			s.lanes[i].guarded = p.Chooses() && takes(p, cl) && cl.Request.Place.Sharing != job.ExclusiveTopo
 		}
 	}
 	return s
@@ -286,6 +287,6 @@ func (t *trial) renew(f *finder) {
 func (w *where) renew(f *finder) {
 	if w.round != f.round {
 		w.round, w.proofs, w.refused, w.unkept = f.round, w.proofs[:0], w.refused[:0], w.unkept[:0]
-		w.lends, w.unjoined = 0, w.unjoined[:0]
+		w.lends, w.unjoined, w.fittingAt = 0, w.unjoined[:0], 0
 	}
 }

@@ -209,7 +209,7 @@ func (c *cycle) wouldLack(w *Waiting, part int, resv *partition.Reservation) []W
 		if anybody && t.fits == c.taken {
 			return nil
 		}
-		if _, ok := c.atOnce(t); ok {
+		if c.fitsNow(t) {
 			t.fits = c.taken
 			return nil
 		}

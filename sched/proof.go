@@ -1,6 +1,9 @@
 package sched
 
-import "muster/job"
+import (
+	"muster/job"
+	"slices"
+)
 
 // maxProofs bounds how many proofs are kept for one part of a partition.
 const maxProofs = 96
@@ -170,6 +173,30 @@ func (f *finder) unless(known *proofs, t *trial, test func() bool) bool {
 	if !fits {
 		q.column = 1
 		*known = known.with(q)
+	}
+	return fits
+}
+
+// fitsNow tells whether a job could start at once, for one that something else holds. Any nodes will do for that,
+// and room for one proves it for all that ask for less, until something is given away.
+func (f *finder) fitsNow(t *trial) bool {
+	if t.fittingAt != f.taken {
+		t.fitting, t.fittingAt = t.fitting[:0], f.taken
+	}
+	q, comparable := t.asks()
+	for i := 0; comparable && i < len(t.fitting); i++ {
+		if q.within(&t.fitting[i]) {
+			return true
+		}
+	}
+	steps, network, plain := f.steps, t.network, t.plain
+	if t.anywhere {
+		t.network, t.plain = nil, true
+	}
+	_, fits := f.atOnce(t)
+	f.steps, t.network, t.plain = steps, network, plain // reasons take no steps from planned starts
+	if fits && comparable && t.rows != nil && len(t.fitting) < maxProofs {
+		t.fitting = append(slices.DeleteFunc(t.fitting, func(p proof) bool { return p.within(&q) }), q)
 	}
 	return fits
 }

@@ -13,26 +13,28 @@ import (
 // the same partition, features and nodes share one, so that each kind of node is
 // judged once for all of them.
 type where struct {
-	partAt   int   // place in view.Partitions
-	nodes    []int // usable nodes, in order of preference
-	required []bool
-	named    bool     // some of nodes are required
-	musts    []int    // these, ascending
-	missing  []int    // nodes that suit but may not get work now
-	absent   []string // names of --nodelist that are not usable
-	kinds    []kind   // the kinds of nodes, by first appearance
-	bits     []uint64 // the usable nodes as a set of places in view.Nodes
-	full     []uint64 // which words of bits are not empty
-	low      int      // first and last word of bits that is not empty
-	high     int
-	rising   bool // nodes is in ascending order
-	subsets  map[string]*where
-	proofs   proofs // of planned starts
-	refused  proofs // of starts now
-	unkept   proofs // of starts now if there were no reservations
-	unjoined proofs // of starts now on cores that others have, too
-	lends    int    // see lending, when unjoined was begun
-	round    uint32 // see Memory
+	partAt    int   // place in view.Partitions
+	nodes     []int // usable nodes, in order of preference
+	required  []bool
+	named     bool     // some of nodes are required
+	musts     []int    // these, ascending
+	missing   []int    // nodes that suit but may not get work now
+	absent    []string // names of --nodelist that are not usable
+	kinds     []kind   // the kinds of nodes, by first appearance
+	bits      []uint64 // the usable nodes as a set of places in view.Nodes
+	full      []uint64 // which words of bits are not empty
+	low       int      // first and last word of bits that is not empty
+	high      int
+	rising    bool // nodes is in ascending order
+	subsets   map[string]*where
+	proofs    proofs // of planned starts
+	refused   proofs // of starts now
+	unkept    proofs // of starts now if there were no reservations
+	unjoined  proofs // of starts now on cores that others have, too
+	fitting   proofs // of what could start now
+	fittingAt int    // finder.taken when that was so
+	lends     int    // see lending, when unjoined was begun
+	round     uint32 // see Memory
 }
 
 // kind is a number of usable nodes that requests cannot tell apart.

@@ -54,3 +54,33 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 		t.Error("nobody passed at a glance")
 	}
 }
+
+// A job that passes by the allowance for a large budget passes the limits on minutes.
+func TestAllowancesStayWithinMinutes(t *testing.T) {
+	let, barred := 0, 0
+	rapid.Check(t, func(rt *rapid.T) {
+		var q accounting.QOS
+		on := rapid.SampledFrom([]*accounting.Amounts{&q.Limits.GrpTRESMins, &q.Limits.GrpTRESRunMins, &q.Limits.MaxTRESMins, &q.PerUser.TRESRunMins, &q.PerAccount.TRESRunMins}).Draw(rt, "limit")
+		*on = on.With(rapid.SampledFrom([]string{"cpu", "node", "gres/gpu"}).Draw(rt, "of"), 1<<rapid.IntRange(16, 32).Draw(rt, "minutes"))
+		l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(accounts.Book(t, q), []string{"limits", "safe"})}).Begin(0)
+		payer := &Payer{Number: 1, Account: "root", User: "root", QOS: "q"}
+		l.Bars(payer, &accounting.Use{Jobs: 1}, "p", 1)
+		for range 30 {
+			some := func() uint64 { return 1 << rapid.IntRange(0, 18).Draw(rt, "bits") }
+			k := l.askFor(payer, "p")
+			k.Wall, k.Want = job.Minutes(some()), accounting.Use{Jobs: 1, CPUs: some(), Nodes: some(), Others: accounting.Amounts{{Name: "gres/gpu", Count: some()}}}
+			glance, no := GlanceOf(&k.Want), l.Rules.StartAtLeast(l, &k)
+			switch passes := l.Lets(l.ScopeOf("p"), 1, &glance, k.Wall); {
+			case passes && no.Is():
+				rt.Fatalf("%+v passes at a glance, the limits say %q", k, no.Detail)
+			case passes:
+				let++
+			case no.Is():
+				barred++
+			}
+		}
+	})
+	if let == 0 || barred == 0 {
+		t.Errorf("%d passed at a glance and %d were barred", let, barred)
+	}
+}

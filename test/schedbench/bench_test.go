@@ -136,11 +136,14 @@ func BenchmarkCold(b *testing.B) {
 
 // BenchmarkWarm is the view and the plan of a controller after 100 ends and 100
 // submits, with the promises of the plan before, as in TestCycles.
-func BenchmarkWarm(b *testing.B) {
+func BenchmarkWarm(b *testing.B) { warm(b, func(*World) {}) }
+
+func warm(b *testing.B, prepare func(*World)) {
 	w, err := New(sizeOf())
 	if err != nil {
 		b.Fatal(err)
 	}
+	prepare(w)
 	f, m := feed.New(), &sched.Memory{}
 	plan := m.Plan(f.Update(w.Root()), w.Now(), sim.Budget())
 	b.ReportAllocs()

@@ -1,0 +1,39 @@
+package sched
+
+import (
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+)
+
+// openTo tells whether a partition lets in whoever asks for what a class does.
+func openTo(p *partition.Partition, cl *Class) bool { return !p.Chooses() && takes(p, cl) }
+
+// takes tells whether a partition starts jobs of a class for those whom it admits.
+func takes(p *partition.Partition, cl *Class) bool {
+	if cl.Bad != "" || cl.Request.Place.Segment > 0 || p.Holds() != job.ReasonNone {
+		return false
+	}
+	no, _ := p.Allows(cl.Request, partition.Waived{})
+	return no == job.ReasonNone
+}
+
+// letsIn tells whether it is sure that no rule of its partition holds the job of an entry. The record is looked at
+// of each payer's first job only, unless groups count: a job has those that its user had at submission.
+func (c *cycle) letsIn(w *Waiting, e *entry) bool {
+	if !e.lane.guarded {
+		return e.lane.open
+	}
+	if c.admitted == nil {
+		c.admitted = make([]bitset.Set, len(c.view.Partitions))
+	}
+	if c.admitted[e.in].Has(int(e.payer)) {
+		return true
+	}
+	p, who := &c.view.Partitions[e.in], askerOf(w.Job)
+	no, _ := p.Admits(&who)
+	if no == job.ReasonNone && e.payer != 0 && who.UID != 0 && len(p.AllowGroups) == 0 && !p.DisableRoot {
+		c.admitted[e.in].Add(int(e.payer))
+	}
+	return no == job.ReasonNone
+}
