@@ -157,8 +157,25 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 	slices.SortFunc(inv.Devices, func(x, y gres.Device) int {
 		return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Index, y.Index))
 	})
+	b.markLinked(inv.Devices)
 	b.shards(path, &inv)
 	return inv
+}
+
+// markLinked gives a node's links to its accelerators, if these have one name and that is not gpu.
+func (b *builder) markLinked(devices []gres.Device) {
+	name := ""
+	for i := range devices {
+		if d := &devices[i]; b.toldToPrograms(gres.Item{Name: d.Name}) {
+			if d.Name == "gpu" || name != "" && name != d.Name {
+				return
+			}
+			name = d.Name
+		}
+	}
+	for i := range devices {
+		devices[i].Linked = devices[i].Name == name
+	}
 }
 
 // toldToPrograms tells whether a variable names devices of this kind to programs, for which they need numbers.

@@ -7,7 +7,7 @@ import (
 	"muster/internal/bitset"
 )
 
-// linked is the name of the devices that have rows in the matrix of links.
+// linked is the name of the devices that always have rows in the matrix of links; see Device.Linked.
 const linked = "gpu"
 
 // exactDevices is up to how many free devices the best set is found for sure.
@@ -28,23 +28,23 @@ type Layout struct {
 }
 
 // newLayout gathers the devices of a name and type, the first 64 of them, in the
-// order of their numbers. Only GPUs have links.
+// order of their numbers. Their links count if each has a row in the matrix.
 func newLayout(v *Inventory, name, typ string) *Layout {
 	l := &Layout{}
 	var rows []int
-	row := 0
+	row, known := 0, true
 	for i := range v.Devices {
 		d := &v.Devices[i]
 		if d.Name == name && d.Type == typ && len(l.index) < maxLayout {
 			l.index = append(l.index, d.Index)
 			l.side = append(l.side, l.sideOf(d.Cores))
-			rows = append(rows, row)
+			rows, known = append(rows, row), known && d.hasRow()
 		}
-		if d.Name == linked {
+		if d.hasRow() {
 			row++
 		}
 	}
-	if name != linked {
+	if !known {
 		row = 0
 	}
 	l.connect(v, rows, row)

@@ -18,6 +18,7 @@ func (d *Device) Code(c *wire.Coder) {
 	c.String(5, &d.UUID)
 	wire.Pointer(c, 6, &d.Cores)
 	c.String(7, &d.Visible)
+	c.Bool(8, &d.Linked)
 }
 
 // Code implements wire.Message.

@@ -35,6 +35,8 @@ type Device struct {
 	// Visible is the variables, separated by commas, that tell programs which of
 	// these devices they may use; "": those that are usual for the name and type.
 	Visible string
+	// Linked: it is declared under another name in place of the node's GPUs, and has a row in Inventory.Links.
+	Linked bool
 }
 
 // Inventory is what a node has of all kinds.

@@ -10,7 +10,7 @@ func Identify(declared, found []Device) []int {
 	for _, same := range []func(d, f *Device) bool{
 		func(d, f *Device) bool { return d.File != "" && d.File == f.File },
 		func(d, f *Device) bool { return d.Name == f.Name && d.Type != "" && d.Type == f.Type },
-		func(d, f *Device) bool { return d.File == "" && d.Name == f.makersName() },
+		func(d, f *Device) bool { return d.File == "" && f.Visible != "" && f.Visible == MakersVariable(d.Name) },
 		func(d, f *Device) bool { return d.Name == f.Name },
 	} {
 		for i := range declared {
@@ -24,15 +24,16 @@ func Identify(declared, found []Device) []int {
 	return at
 }
 
-// makersName is what its maker calls an accelerator that was found as a GPU; "" if there is no other name.
-func (d *Device) makersName() string {
-	switch d.Visible {
-	case "ASCEND_RT_VISIBLE_DEVICES":
-		return "npu"
-	case "MLU_VISIBLE_DEVICES":
-		return "mlu"
-	case "HIP_VISIBLE_DEVICES":
-		return "dcu"
+// MakersVariable is Device.Visible of an accelerator that is found as a GPU, by what its maker calls it;
+// "" for other names.
+func MakersVariable(name string) string {
+	switch name {
+	case "npu":
+		return "ASCEND_RT_VISIBLE_DEVICES"
+	case "mlu":
+		return "MLU_VISIBLE_DEVICES"
+	case "dcu":
+		return "HIP_VISIBLE_DEVICES"
 	}
 	return ""
 }
@@ -45,13 +46,13 @@ func (v *Inventory) As(declared []Device) Inventory {
 	}
 	var out Inventory
 	var rows []int // of v.Links, for each row of the new matrix
-	gpus := v.count(linked)
+	gpus := v.deviceRows()
 	for i, k := range Identify(declared, v.Devices) {
 		if k < 0 {
 			continue
 		}
 		d := v.Devices[k]
-		if declared[i].Name == linked && d.Name == linked && d.Index >= 0 && d.Index < gpus {
+		if declared[i].hasRow() && d.Name == linked && d.Index >= 0 && d.Index < gpus {
 			rows = append(rows, d.Index)
 		}
 		d.Name, d.Index = declared[i].Name, declared[i].Index

@@ -143,7 +143,7 @@ type Links []Link
 // PCIe switch with a GPU are fabric, and the others with RDMA storage; where no
 // card is as near to a GPU, all with RDMA are fabric. Cards without are control.
 func (v *Inventory) GiveRoles() {
-	gpus := v.count(linked)
+	gpus := v.deviceRows()
 	n := gpus + len(v.NICs)
 	near := make([]bool, len(v.NICs))
 	any := false
@@ -183,11 +183,14 @@ func (v *Inventory) RoleOf(k int) Role {
 	return role
 }
 
-// count is the number of devices of a name.
-func (v *Inventory) count(name string) int {
+// hasRow tells whether the device has a row in the matrix of links.
+func (d *Device) hasRow() bool { return d.Name == linked || d.Linked }
+
+// deviceRows is how many rows of the matrix come before those of the cards.
+func (v *Inventory) deviceRows() int {
 	n := 0
 	for i := range v.Devices {
-		if v.Devices[i].Name == name {
+		if v.Devices[i].hasRow() {
 			n++
 		}
 	}
@@ -197,7 +200,7 @@ func (v *Inventory) count(name string) int {
 // NICsNear are the fabric cards that are nearest to each of some GPUs, given by
 // number, each once, in the order of the cards.
 func (v *Inventory) NICsNear(gpus func(index int) bool) []string {
-	total := v.count(linked)
+	total := v.deviceRows()
 	n := total + len(v.NICs)
 	if len(v.Links) != n*n {
 		return nil
@@ -205,7 +208,7 @@ func (v *Inventory) NICsNear(gpus func(index int) bool) []string {
 	picked := make([]bool, len(v.NICs))
 	row := 0
 	for i := range v.Devices {
-		if v.Devices[i].Name != linked {
+		if !v.Devices[i].hasRow() {
 			continue
 		}
 		if gpus(v.Devices[i].Index) {

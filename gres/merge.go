@@ -28,7 +28,7 @@ func (v *Inventory) With(found *Inventory) Inventory {
 		}
 	}
 	// A matrix of other devices than the declared ones would tell nothing of these.
-	if n := v.count(linked) + len(found.NICs); len(found.Links) == n*n {
+	if n := v.deviceRows() + len(found.NICs); len(found.Links) == n*n {
 		out.NICs, out.Links = found.NICs, found.Links
 	}
 	return out

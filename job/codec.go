@@ -229,6 +229,7 @@ func (j *Job) Code(c *wire.Coder) {
 	wire.Slice(c, 26, &j.Delays)
 	wire.Pointer(c, 28, &j.Notice)
 	wire.Pointer(c, 29, &j.Waits)
+	wire.Ints(c, 30, &j.PriorityOffsets)
 }
 
 // Code implements wire.Message.

@@ -41,6 +41,9 @@ type Job struct {
 	Delays []Delay
 	// FixedPriority: somebody set the priority; it is not worked out anew.
 	FixedPriority bool
+	// PriorityOffsets says for each of Request.Partitions by how much its priority there is below Priority.
+	// nil: it is the same in all.
+	PriorityOffsets []uint32
 	// Imported: it ran under another workload manager, whose record this is.
 	Imported bool
 	// Notice is the last text for who looks at the running attempt; nil: there was none.

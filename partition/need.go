@@ -45,6 +45,7 @@ type Need struct {
 	// CoresNear: only cores on the sockets of the GPUs will do (--gres-flags=enforce-binding);
 	// CoresAny: it does not matter which (disable-binding).
 	CoresNear, CoresAny bool
+	TasksBound          bool // see BindTasks
 	MixTypes            bool // GPUs may be of several types, though none is named
 }
 

@@ -5,7 +5,7 @@ import "encoding/binary"
 // Append appends bytes that are equal for two needs only if the needs are.
 func (n *Need) Append(b []byte) []byte {
 	flags := uint64(0)
-	for i, on := range [...]bool{n.Overcommit, n.Whole, n.Cores, n.Track, n.Spread, n.Fewest, n.Contiguous, n.CoresNear, n.CoresAny, n.MixTypes, n.Alone, n.AllMinCPUs} {
+	for i, on := range [...]bool{n.Overcommit, n.Whole, n.Cores, n.Track, n.Spread, n.Fewest, n.Contiguous, n.CoresNear, n.CoresAny, n.MixTypes, n.Alone, n.AllMinCPUs, n.TasksBound} {
 		if on {
 			flags |= 1 << i
 		}

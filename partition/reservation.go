@@ -23,8 +23,8 @@ const (
 	Overlap         = "OVERLAP"
 	PurgeComp       = "PURGE_COMP"   // it goes when it has had no jobs for a while: PURGE_COMP=hh:mm:ss
 	Replace         = "REPLACE"      // nodes that are lost or in use are replaced by idle ones
-	ReplaceDown     = "REPLACE_DOWN" // nodes that are lost are
-	StaticAlloc     = "STATIC"       // none are: what is done without REPLACE
+	ReplaceDown     = "REPLACE_DOWN" // nodes that are lost are, as by default
+	StaticAlloc     = "STATIC"       // none are
 	TimeFloat       = "TIME_FLOAT"   // its start stays ahead by the same time
 	UserDelete      = "USER_DELETE"  // those who may use it may delete it
 	Weekday         = "WEEKDAY"

@@ -9,7 +9,7 @@ import (
 
 // Two options tie a job to sockets (sbatch(1)): with --gres-flags=enforce-binding its cores are on
 // the sockets of its GPUs, and with --gpus-per-socket each of its sockets has so many GPUs. Both hold
-// on nodes that report the socket of each GPU, for whole GPUs of one type.
+// on nodes that report the socket of each GPU, for whole GPUs of one type. For --ntasks-per-socket see sockettasks.go.
 
 // maxSockets bounds the sockets of such a node, since all sets of them are tried.
 const maxSockets = 8
@@ -73,8 +73,10 @@ func (h *Host) SocketRoom(busy *bitset.Set, held []*bitset.Set) *SocketRoom {
 		return free.Len()
 	}
 	r := &SocketRoom{gpus: make([]BySocket, len(h.Kinds))}
+	for i, each := 0, int(h.Size.CoresPerSocket); i < min(int(h.Size.Sockets), maxSockets); i++ {
+		r.cores[i] = left(bitset.Range(min(h.Cores, i*each), min(h.Cores, (i+1)*each)), busy)
+	}
 	for i, s := range h.Sockets {
-		r.cores[i] = left(s.Cores, busy)
 		for _, k := range h.GPUs {
 			r.gpus[k][i] = left(s.GPUs[k], held[k])
 		}
@@ -83,11 +85,18 @@ func (h *Host) SocketRoom(busy *bitset.Set, held []*bitset.Set) *SocketRoom {
 }
 
 // SocketBound tells whether it matters to the job on which sockets cores and GPUs are free.
-func (n *Need) SocketBound() bool { return (n.CoresNear || n.GPUsPerSocket > 0) && !n.Whole }
+func (n *Need) SocketBound() bool { return n.TasksBound || n.gpusBound() }
+
+func (n *Need) gpusBound() bool { return (n.CoresNear || n.GPUsPerSocket > 0) && !n.Whole }
+
+// SocketBoundOn is SocketBound for one node.
+func (n *Need) SocketBoundOn(h *Host) bool {
+	return n.gpusBound() && h.Sockets != nil || n.TasksBound && n.leavesCores(h)
+}
 
 // BoundKind is the place in Host.Kinds of the GPUs by which a take is tied to sockets, -1 if it is not.
 func (n *Need) BoundKind(h *Host, k *Take) int {
-	if !n.SocketBound() || h.Sockets == nil {
+	if !n.gpusBound() || h.Sockets == nil {
 		return -1
 	}
 	all := h.GPUsIn(&k.Room)
@@ -99,6 +108,9 @@ func (n *Need) BoundKind(h *Host, k *Take) int {
 
 // FitsSockets tells whether the sockets of a node have room for a take; nil is an idle node.
 func (n *Need) FitsSockets(h *Host, free *SocketRoom, k *Take) bool {
+	if free != nil && n.tasksBoundOn(h, k.Tasks) && !n.tasksFit(h, free, k.Tasks) {
+		return false
+	}
 	if n.BoundKind(h, k) < 0 {
 		return true
 	}

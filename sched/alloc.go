@@ -21,6 +21,8 @@ type holdings struct {
 	open      *bitset.Set        // see openCores
 	shared    map[int][]job.Time // by node, see sharedUntil
 	begun     map[int][]Hold     // by node, see noteBegun
+	allBegun  bool               // begun is of all nodes, see noteAllBegun
+	plan      *Plan              // that is being made
 	booked    map[int][]booking  // by node
 	packing   packing
 	partCores map[partNode]int // cores that this plan's starts hold, by partition
@@ -161,7 +163,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 	case sockets != nil:
 		near.Copy(coresOnSockets(open, &near, sockets, want))
 	case n.TasksPerSocket > 0 && p.Tasks > n.TasksPerSocket:
-		near.Copy(coresBySocket(h, open, &near, want, (want*n.TasksPerSocket+p.Tasks-1)/p.Tasks))
+		near.Copy(coresBySocket(h, open, &near, want, n.CoresPerSocket(h, p.Tasks, want)))
 	case len(sides) > 1:
 		near.Copy(coresByDevice(open, &near, sides, want))
 	}

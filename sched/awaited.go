@@ -41,6 +41,16 @@ func (c *cycle) followsVictims(s *spot) bool {
 	})
 }
 
+// isCleared tells whether a job has preempted for a start no sooner than this one. It does not preempt again: when
+// its victims are gone it may still wait for jobs that were to end within their grace time anyway.
+func (c *cycle) isCleared(id job.ID, start job.Time) bool {
+	if c.promises == nil || !c.view.preempts() {
+		return false
+	}
+	old := c.promises.find(id)
+	return old != nil && old.Cleared && start <= old.Start
+}
+
 func (h Hold) isPreempted() bool {
 	return h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.To == job.Preempted
 }
@@ -132,6 +142,9 @@ func (pr *preemptor) noteUpcoming(id job.ID, t *trial, s *spot) {
 		pr.upcoming = slices.DeleteFunc(pr.upcoming, func(u upcoming) bool { return u.Job == j })
 	}
 	pr.upcoming = append(pr.upcoming, upcoming{pr.runOf(j, t, s), s.start, e.at})
+	if pr.hasPreempted(w.Job.ID) || pr.isCleared(w.Job.ID, s.start) {
+		pr.cleared = append(slices.DeleteFunc(pr.cleared, func(u upcoming) bool { return u.Job == j }), pr.upcoming[len(pr.upcoming)-1])
+	}
 }
 
 // startingBy lists the jobs ahead that are to start by some time, or when their victims are gone. They count
@@ -160,7 +173,9 @@ func (pr *preemptor) preemptForTasks(w waiter, first *spot) {
 		if i < len(pr.further) {
 			planned = &pr.further[i]
 		}
-		if s, ok := pr.preemptFor(w, planned); ok {
+		if s, ok := pr.preemptFor(w, planned); ok && planned != nil {
+			*planned = s
+		} else if ok {
 			planned = &s
 		}
 		if planned == nil {
@@ -178,4 +193,31 @@ func (pr *preemptor) noteTask(w waiter, s *spot) {
 	if pr.ledger != nil {
 		pr.upcoming = append(pr.upcoming, upcoming{pr.runOf(w.job, w.trial, s), s.start, -1})
 	}
+}
+
+// hasPreempted tells whether this plan makes room for a job.
+func (c *cycle) hasPreempted(id job.ID) bool {
+	for pr := &c.preemptor; pr.indexed < len(c.plan.Preempt); pr.indexed++ {
+		put(&pr.roomFor, c.plan.Preempt[pr.indexed].For, true)
+	}
+	return c.preemptor.roomFor[id]
+}
+
+// takesLimitOfCleared is the reason of a job that does not fit under its limits beside all those ahead that wait for
+// their victims. Turns under limits do not see to that: not each of these has one, and each is judged alone.
+func (pr *preemptor) takesLimitOfCleared(runs []limits.Run) Why {
+	var ahead []limits.Run
+	for _, u := range pr.cleared {
+		if u.at != pr.balancing.looking.at && u.start < endOf(pr.now, runs[0].Limit) {
+			ahead = append(ahead, u.Run)
+		}
+	}
+	if ahead == nil {
+		return Why{}
+	}
+	no := pr.ledger.HoldsAfter(ahead, runs)
+	if !no.Is() {
+		return Why{}
+	}
+	return Why{no.Reason, "jobs ahead of it under the same limit have preempted and are about to start (with them: " + no.Detail + ")"}
 }

@@ -9,20 +9,25 @@ import (
 // cycle is one run of the planner: what it has decided so far, and the room that is left.
 type cycle struct {
 	*finder
-	plan         *Plan
-	ledger       *limits.Ledger // nil: none are enforced
-	reasons      reasons
-	planned      int // waiting jobs that were given a planned start
-	balancing    balancing
-	promises     *promises // nil: the view has none
-	given        map[job.ID]Promise
-	preemptor    preemptor
-	tentative    bool // the job that is looked at gets no promise, see skipsTheQueue
-	turns        []turn
-	limitTurns   limitTurns
-	throttles    throttles
-	socketClaims map[int][]socketClaim // by node
-	admitted     []bitset.Set          // payers by partition, see letsIn
+	plan          *Plan
+	ledger        *limits.Ledger // nil: none are enforced
+	reasons       reasons
+	planned       int // waiting jobs that were given a planned start
+	balancing     balancing
+	promises      *promises // nil: the view has none
+	given         map[job.ID]Promise
+	preemptor     preemptor
+	tentative     bool   // the job that is looked at gets no promise, see skipsTheQueue
+	further       []spot // planned for the tasks behind the first, of the array that is looked at
+	turns         []turn
+	limitTurns    limitTurns
+	plannedLimits plannedLimits
+	throttles     throttles
+	socketClaims  map[int][]socketClaim // by node
+	keptOff       *socketClaim          // what has refused the job that is looked at its last start; nil: none has
+	admitted      []bitset.Set          // payers by partition, see letsIn
+	drawing       bool                  // the queue may have entries inMagnets
+	drawn         map[int32]*several    // what magnetic reservations have started, by place in view.Waiting
 	listed
 }
 
@@ -56,6 +61,7 @@ func newCycleWith(m *Memory, v *View, now job.Time, b Budget) *cycle {
 		c = &cycle{}
 	}
 	*c = cycle{finder: f, plan: m.newPlan(b), reasons: reasons{finder: f}, given: m.given, limitTurns: limitTurns{noted: c.limitTurns.noted[:0]}}
+	f.holdings.plan = c.plan
 	c.preemptor.cycle = c
 	if v.Limits != nil {
 		c.ledger = v.Limits.Begin(now)

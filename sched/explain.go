@@ -88,13 +88,18 @@ func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
 func jobsOf(list []entry) int {
 	var seen bitset.Set
 	for i := range list {
-		seen.Add(int(list[i].at))
+		if list[i].in != inMagnets {
+			seen.Add(int(list[i].at))
+		}
 	}
 	return seen.Len()
 }
 
 // holds tells whether an entry is of a job, or of one of its components.
 func (c *cycle) holds(e entry, id job.ID) bool {
+	if e.in == inMagnets {
+		return false
+	}
 	w := &c.view.Waiting[e.at]
 	return w.Job.ID == id || slices.ContainsFunc(w.Parts, func(p Part) bool { return p.Job.ID == id })
 }

@@ -17,7 +17,7 @@ func (c *cycle) startOnFewer(j *job.Job, task uint32, t *trial, s *spot, p *pin)
 	if narrow == nil {
 		return false
 	}
-	fewer, ok := c.roomForFewer(narrow, s.limit, p)
+	fewer, ok := c.roomAtOnce(narrow, s.limit, p)
 	if !ok {
 		return false
 	}
@@ -27,8 +27,8 @@ func (c *cycle) startOnFewer(j *job.Job, task uint32, t *trial, s *spot, p *pin)
 	return ok
 }
 
-// roomForFewer finds room now. A job with a promise searches where the promises of others are kept.
-func (c *cycle) roomForFewer(t *trial, limit job.Minutes, p *pin) (spot, bool) {
+// roomAtOnce finds room now. A job with a promise searches where the promises of others are kept.
+func (c *cycle) roomAtOnce(t *trial, limit job.Minutes, p *pin) (spot, bool) {
 	search := func() (spot, bool) { return c.at(t, c.now, limit, false) }
 	if p != nil {
 		return c.carefully(search)

@@ -12,6 +12,7 @@ type Forecast struct {
 	Partition string
 	Nodes     []job.NodeID
 	CPUs      uint32
+	Holds     []Why // what would keep the job waiting though there is room at Start
 }
 
 // Forecast plans all jobs ahead of a plain waiting job, and then that one with as many steps again. If something
@@ -39,8 +40,29 @@ func (v *View) Forecast(now job.Time, b Budget, id job.ID) *Forecast {
 	}
 	if c.expect(); c.forecast == nil {
 		c.forecastRoom(&v.Waiting[order[len(order)-1].at])
+		if c.forecast != nil {
+			c.forecast.Holds = c.plan.holdsBesidesRoom(id)
+		}
 	}
 	return c.forecast
+}
+
+// holdsBesidesRoom lists the reasons of a job's verdict that forecastRoom does not go by.
+func (p *Plan) holdsBesidesRoom(id job.ID) (out []Why) {
+	at := slices.IndexFunc(p.Verdicts, func(v Verdict) bool { return v.Job == id })
+	if at < 0 {
+		return nil
+	}
+	for _, why := range p.Verdicts[at].Reasons {
+		switch why.Reason {
+		case job.ReasonResources, job.ReasonPriority, job.ReasonLicenses, job.ReasonBeginTime, job.ReasonReservation, job.ReasonReqNodeNotAvail:
+		default:
+			if !slices.Contains(out, why) {
+				out = append(out, why)
+			}
+		}
+	}
+	return out
 }
 
 func forecastOfStart(now job.Time, a *job.Allocation) *Forecast {

@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
@@ -11,14 +12,19 @@ import (
 	"muster/partition"
 )
 
+// reachTier pins the promises of the next tier if an entry is its first.
+func (c *cycle) reachTier(e *entry) {
+	if k := c.promises; k != nil && len(k.unpinned) > 0 && e == &k.unpinned[0] {
+		c.pinTier()
+	}
+}
+
 // pinOf finds the promise of a job that is looked at.
 func (c *cycle) pinOf(e *entry) *pin {
 	if c.promises == nil {
 		return nil
 	}
-	if rest := c.promises.unpinned; len(rest) > 0 && e == &rest[0] {
-		c.pinTier()
-	}
+	c.reachTier(e)
 	c.promises.looked[e.at] = true
 	if !c.promises.pinned[e.at] {
 		return nil
@@ -33,6 +39,9 @@ func (c *cycle) unpinned(e *entry, p *pin) {
 	if p.part == e.part() {
 		c.unpin(p)
 		c.settle(p)
+		if t := cmp.Or(p.trials[0].from, p.trials[0]); e.array {
+			t.keptFailed, t.keptAfter = false, 0 // the room of its tasks was not free for others of the class
+		}
 	}
 }
 
@@ -49,6 +58,9 @@ func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 	if t.rows == nil || t.shortest != 0 || t.need.Others > 0 || !c.lets(w, e) || c.enoughNow(t) || c.haveOwn() || !c.free(p.trials[0], s) {
 		return false
 	}
+	if c.limitIsPlannedFull() || !c.planWithinLimits(s) {
+		return false
+	}
 	if !c.spent() {
 		c.betters(id)
 	}
@@ -60,7 +72,7 @@ func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 		v.Nodes, v.Reasons = c.view.nodeIDs(s.placed), c.reasons.why(t, true)
 	}
 	c.takeFree(s, -1)
-	c.mayLookAgain(waiter{job: w.Job, task: p.task, trial: t, pin: p}, s)
+	c.mayLookAgain(s, nil, waiter{trial: t, pin: p})
 	c.verdict(v)
 	c.given[id] = *c.promises.find(id).Promise
 	return true
@@ -76,6 +88,9 @@ func (c *cycle) pinNow(task uint32, t *trial, p *pin) (spot, bool) {
 			return c.carefully(func() (spot, bool) { return c.lengthened(own, s), true })
 		}
 		return s, free
+	}
+	if x := p.ofTask(task); x != nil && x.spot.start <= c.now && t.shortest == 0 && !c.guarded(t, &x.spot) && c.isStillFree(x) {
+		return x.spot, true
 	}
 	if t.failed || t.after > c.now {
 		return spot{}, false
@@ -95,7 +110,7 @@ func (c *cycle) pinNow(task uint32, t *trial, p *pin) (spot, bool) {
 			}
 			t.keptFailed = true // the next of the class tries its own nodes only
 		}
-		if own.part != t.part {
+		if own.part != t.part || own.after > c.now {
 			return spot{}, false
 		}
 		return c.at(own, c.now, t.limit, false)
@@ -104,8 +119,14 @@ func (c *cycle) pinNow(task uint32, t *trial, p *pin) (spot, bool) {
 
 // planOne finds a later start: the promised one or a better one for a job that has
 // a promise, the soonest for others. first is false for the further tasks of an
-// array, which have no promise of their own.
+// array.
 func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
+	s, ok := c.planAsAsked(w, first)
+	return c.orOnAnySwitches(w, c.now, s, ok)
+}
+
+// planAsAsked is planOne for what the job accepts now.
+func (c *cycle) planAsAsked(w *waiter, first bool) (spot, bool) {
 	if w.pin == nil {
 		return c.ifSteps(w.trial)
 	}
@@ -113,11 +134,7 @@ func (c *cycle) planOne(w *waiter, first bool) (spot, bool) {
 		return c.soonerThanElsewhere(w)
 	}
 	if !first || w.pin.task != w.task {
-		if w.rest == nil {
-			try := *w.trial
-			w.rest = &try
-		}
-		return c.carefully(func() (spot, bool) { return c.ifSteps(w.rest) })
+		return c.planFurther(w)
 	}
 	own := w.pin.trials[0]
 	s := w.pin.kept[0]
@@ -384,6 +401,7 @@ func (c *cycle) settlePromise(id job.ID, at int) {
 	next, given := c.given[id]
 	if given {
 		next.Rank = c.view.rankIn(c.view.Waiting[at].Job, c.view.partition(next.Partition))
+		next.Cleared = c.hasPreempted(id) || c.isCleared(id, next.Start)
 	}
 	var old *promised
 	if c.promises != nil {
@@ -395,7 +413,7 @@ func (c *cycle) settlePromise(id job.ID, at int) {
 		}
 		return
 	}
-	if !c.promises.looked[at] { // the plan was cut before it
+	if !c.promises.looked[at] && !old.started { // the plan was cut before it
 		c.plan.Promises = append(c.plan.Promises, *old.Promise)
 		return
 	}
@@ -434,19 +452,21 @@ func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
 	if c.preemptor.noteUpcoming(id, t, s); c.tentative {
 		return
 	}
-	p := Promise{Job: id, Task: task, Start: s.start, Partition: t.part.Name, Licenses: s.licenses, Shape: t.fingerprint()}
-	if t.shortest != 0 && s.limit < t.limit {
-		p.Limit = s.limit
-	}
+	p := Promise{Job: id, Task: task, Start: s.start, Partition: t.part.Name, Licenses: s.licenses, Shape: t.fingerprint(), Limit: t.shortenedTo(s)}
 	if c.promises != nil && !(c.sharded && c.takesShards(s)) { // it may name other GPUs than before
 		p.Nodes = c.promises.find(id).nodesOf(s)
 	}
 	if p.Nodes == nil {
-		p.Nodes = make([]PromisedNode, len(s.placed))
-		for i := range s.placed {
-			p.Nodes[i] = PromisedNode{Node: c.view.Nodes[s.placed[i].At].Host.Node.ID, Take: s.placed[i].Take}
-		}
+		p.Nodes = c.view.promisedNodes(s)
 	}
 	c.given[id] = p
 	c.promising = append(c.promising, int(c.balancing.looking.at))
+}
+
+func (v *View) promisedNodes(s *spot) []PromisedNode {
+	nodes := make([]PromisedNode, len(s.placed))
+	for i := range s.placed {
+		nodes[i] = PromisedNode{Node: v.Nodes[s.placed[i].At].Host.Node.ID, Take: s.placed[i].Take}
+	}
+	return nodes
 }

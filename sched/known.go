@@ -69,6 +69,16 @@ func KnownOf(j *job.Job, payer *limits.Payer) Known {
 	return k
 }
 
+// known is Known of a record, also if nobody has worked that out.
+func (w *Waiting) known() *Known {
+	if w.Known != nil {
+		return w.Known
+	}
+	payer := limits.PayerOf(w.Job)
+	k := KnownOf(w.Job, &payer)
+	return &k
+}
+
 // payer is whose limits the job of a record counts against; nil: not known.
 func (w *Waiting) payer() *limits.Payer {
 	if w.Known == nil {

@@ -88,7 +88,11 @@ func (c *cycle) charge(runs []limits.Run, t *trial) Why {
 		c.waitsUnderLimits(true, runs)
 		return Why(no)
 	}
-	if why := c.outOfLimitTurn(runs); why.Reason != job.ReasonNone {
+	why := c.outOfLimitTurn(runs)
+	if why.Reason == job.ReasonNone {
+		why = c.preemptor.takesLimitOfCleared(runs)
+	}
+	if why.Reason != job.ReasonNone {
 		put(&c.limitTurns.told, payerTrial{limits.PayerOf(runs[0].Job), t}, why)
 		return why
 	}
@@ -235,7 +239,7 @@ func (c *cycle) promiseOf(id job.ID) *Promise {
 
 // planUnderLimit keeps a planned start for a job that had one and is now held by a limit, from when that will
 // let it. Else others would take its nodes whenever the limit is full, and the limit whenever the nodes are.
-// Only the first such job of a payer gets one, since planned starts are not held against each other's limits.
+// Only the first such job of a payer gets one, since the forecast knows nothing of other planned starts.
 func (c *cycle) planUnderLimit(w *Waiting, e *entry, p *pin, v *Verdict) {
 	x, noted := &c.limitTurns, c.notedNow()
 	if noted == nil || !noted.held || e.state != nil || c.promises == nil {
@@ -252,14 +256,9 @@ func (c *cycle) planUnderLimit(w *Waiting, e *entry, p *pin, v *Verdict) {
 	put(&x.kept, payer, true)
 	t := c.trialButForLimits(w, e.part())
 	s, ok := c.roomFrom(second(c.ledger.Forecast(wants, c.now, c.endings).Start), t, p)
-	if !ok {
-		return
+	if ok {
+		c.keepRoom(waiter{job: w.Job, task: old.Task, trial: t, pin: p}, &s, v)
 	}
-	c.notePlanned()
-	c.take(&s, -1)
-	c.noteTaking(w.Job.ID, &s, p)
-	c.give(w.Job.ID, old.Task, t, &s)
-	v.Planned, v.Nodes = s.start, c.view.nodeIDs(s.placed)
 }
 
 // roomFrom is the room of a promise if that begins no sooner than some later time, else the soonest from then on.

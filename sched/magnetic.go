@@ -2,6 +2,8 @@ package sched
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	"muster/job"
 	"muster/partition"
@@ -10,26 +12,127 @@ import (
 // A magnetic reservation draws jobs that may use it though they do not ask for it
 // (scontrol(1), Flags=MAGNETIC): they start in it if it holds now and has room and time, and
 // wait as if it were not there if not.
+//
+// As in Slurm such a job stands in the queue twice: for the reservations among the jobs that name one,
+// and for all other room in its usual place.
+//
+// A job that names several reservations is drawn by each of them, and planned for one.
 
-// magnets lists the trials of a job in the reservations that draw it, by the order
-// of the view.
-func (c *cycle) magnets(w *Waiting, part int) []*trial {
-	if !c.magnetic || w.Job.Request.Reservation != "" || w.Job.Owner == nil {
-		return nil
+// inMagnets is entry.in of the first of these. Promises and verdicts belong to the second alone.
+const inMagnets = -2
+
+func namesSeveral(r *job.Request) bool { return strings.Contains(r.Reservation, ",") }
+
+// draws tells whether a reservation draws a job now.
+func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
+	wanted := r.Has(partition.Magnetic)
+	if names := j.Request.Reservation; names != "" {
+		wanted = namesSeveral(j.Request) && slices.Contains(strings.Split(names, ","), r.Name)
 	}
-	var out []*trial
-	who := askerOf(w.Job)
-	for _, r := range c.view.Reservations {
-		if r.Has(partition.Magnetic) && r.Active(c.now) && r.MayUse(&who) {
-			out = append(out, c.trialOf(w.Class, part, r))
+	if !wanted || !r.Active(c.now) || j.Owner == nil {
+		return false
+	}
+	who := askerOf(j)
+	return r.MayUse(&who)
+}
+
+// orderWithMagnets finishes the order of a queue that is sorted by tier, with one more entry for each that is drawn.
+func (c *cycle) orderWithMagnets(list []entry) []entry {
+	out := make([]entry, 0, len(list))
+	for _, e := range list {
+		w := &c.view.Waiting[e.at]
+		if (c.magnetic || e.reserved) && e.part() >= 0 && len(w.Parts) == 0 && w.Class.Bad == "" &&
+			slices.ContainsFunc(c.view.Reservations, func(r *partition.Reservation) bool { return c.draws(r, w.Job) }) {
+			drawn := e
+			drawn.reserved, drawn.id = true, 0 // it is known by that until the list is sorted
+			out = append(out, drawn)
+		}
+		out = append(out, e)
+	}
+	c.view.reservedFirst(out)
+	out = c.byQOS(out)
+	for i := range out { // only now, since sorting goes by the partition
+		if e := &out[i]; e.id == 0 {
+			e.in, e.id = inMagnets, c.view.Waiting[e.at].Job.ID
 		}
 	}
 	return out
 }
 
-// drawn starts a job, or one task of an array, in one of the reservations that draw
-// it.
-func (c *cycle) drawn(j *job.Job, task uint32, magnets []*trial, p *pin) bool {
+// magnetsWithRoom lists the trials of an entry in the reservations that draw it and have room now, promises aside.
+func (c *cycle) magnetsWithRoom(e *entry) (out []*trial) {
+	w := &c.view.Waiting[e.at]
+	if clearFrom(w.Job) > c.now {
+		return nil
+	}
+	c.waitsForSwitches = c.patient(w.Job)
+	defer func() { c.waitsForSwitches = false }()
+	for _, r := range c.view.Reservations {
+		if !c.draws(r, w.Job) {
+			continue
+		}
+		t := c.trialOf(w.Class, int(e.lane.part), r)
+		if s, fits := c.spotNow(job.NoTask, t, nil); fits && !t.cutShort(&s) {
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+// lookInMagnets is look for an entry inMagnets. What has started is noted for the job's other entries.
+func (c *cycle) lookInMagnets(e *entry) {
+	c.reachTier(e)
+	if e.state != nil && e.state.started {
+		return
+	}
+	magnets := c.magnetsWithRoom(e)
+	if len(magnets) == 0 {
+		return
+	}
+	w, inPartition := &c.view.Waiting[e.at], *e
+	inPartition.in = e.lane.part
+	c.balancing.looking = &inPartition
+	if len(c.preemptor.surplus.list) > 0 {
+		c.preemptor.closeSurplus(&inPartition)
+	}
+	if len(c.rules(w, inPartition.part())) > 0 {
+		return
+	}
+	var p *pin
+	if c.promises != nil && c.promises.pinned[e.at] {
+		p = c.promises.find(e.id).pin
+	}
+	s := cmp.Or(e.state, &several{left: 1, task: job.NoTask})
+	if s.started = c.drawTasks(w, magnets, p, s); s.tasks > 0 {
+		put(&c.drawn, e.at, s)
+	}
+	if s.started && s.planned != nil { // in a partition of a higher tier
+		c.take(s.planned, 1)
+	}
+}
+
+// drawTasks starts a job, or tasks of an array, in reservations that draw it; false if any still waits.
+func (c *cycle) drawTasks(w *Waiting, magnets []*trial, p *pin, s *several) bool {
+	j := w.Job
+	for most, _ := c.tasks(w); s.tasks < most && !c.hasAllStarts(); {
+		task := job.NoTask
+		if j.IsArrayRest() {
+			task = nextTask(j, s.task)
+		} else if j.Array.JobID != 0 {
+			task = j.Array.Task
+		}
+		if !c.startInMagnet(j, task, magnets, p) {
+			return false
+		}
+		if s.begin(task); !j.IsArrayRest() || nextTask(j, task) == job.NoTask {
+			return true
+		}
+	}
+	return false
+}
+
+// startInMagnet starts a job, or one task of an array, in the first of some reservations that has room.
+func (c *cycle) startInMagnet(j *job.Job, task uint32, magnets []*trial, p *pin) bool {
 	for _, t := range magnets {
 		s, fits := c.roomInMagnet(task, t, p)
 		if !fits || t.cutShort(&s) {
@@ -48,6 +151,10 @@ func (c *cycle) roomInMagnet(task uint32, t *trial, p *pin) (spot, bool) {
 	if !fits || p == nil {
 		return s, fits
 	}
+	for i := range p.spots { // its own promise is not in its way
+		c.kept.hold(c.finder, &p.spots[i], 1)
+		defer c.kept.hold(c.finder, &p.spots[i], -1)
+	}
 	return c.carefully(func() (spot, bool) {
 		s, ok := c.at(t, c.now, s.limit, false)
 		if !ok && t.need.Others > 0 && !t.need.CoresNear {
@@ -58,8 +165,8 @@ func (c *cycle) roomInMagnet(task uint32, t *trial, p *pin) (spot, bool) {
 }
 
 // cutShort tells whether a spot has less time than a job asks for at least. One without a limit
-// asks for no particular time.
+// asks for no particular time, and one that names the reservation accepts its end.
 func (t *trial) cutShort(s *spot) bool {
 	least := cmp.Or(t.shortest, t.limit)
-	return least != job.Unlimited && s.limit < least
+	return least != job.Unlimited && s.limit < least && t.class.Request.Reservation == ""
 }

@@ -20,13 +20,13 @@ type entry struct {
 	array    bool     // it is of an array
 	outranks bool     // in the balanced order: a job of a lower tier or priority waits
 	lower    bool     // it is the first of a lower QOS tier, or of those whom jobs ahead may preempt
-	reserved bool     // it names a reservation
+	reserved bool     // it names a reservation, or stands for those that draw it
 	payer    uint32   // see Brief
 	limits.Glance
 	id job.ID
 }
 
-// part is the place of its partition in view.Partitions, -1 if there is none.
+// part is the place of its partition in view.Partitions, -1 if there is none; see also inMagnets.
 func (e *entry) part() int { return int(e.in) }
 
 // shape is what a cycle knows of a class.
@@ -93,11 +93,12 @@ func (c *cycle) order() []entry {
 		e.payer = w.Payer
 		e.Glance = w.Glance
 		if e.id = w.Brief.ID; e.id == 0 {
-			e.id = w.Job.ID
+			e.id, e.array = w.Job.ID, w.Job.Array.JobID != 0
 		}
 		x := c.knownShape(w)
 		if x.reserved {
 			e.reserved, reserved = true, true
+			c.drawing = c.drawing || namesSeveral(w.Class.Request)
 		}
 		if len(x.lanes) > 1 {
 			e.state = c.newSeveral(len(x.lanes))
@@ -119,6 +120,9 @@ func (c *cycle) order() []entry {
 		out = (&balancer{Memory: c.Memory, view: c.view, now: c.now}).balance(out)
 	} else {
 		out = c.byTier(out)
+	}
+	if c.drawing = c.drawing || c.magnetic; c.drawing {
+		return c.orderWithMagnets(out)
 	}
 	if reserved {
 		c.view.reservedFirst(out)

@@ -97,7 +97,7 @@ func (c *cycle) gainsNothing(j *job.Job, p *pin) bool {
 		return false
 	}
 	t := p.trials[0].from
-	if t.shortest != 0 || c.spent() || c.never(t) != nil {
+	if t.shortest != 0 || t.patient || c.spent() || c.never(t) != nil {
 		return false
 	}
 	if _, now := c.atOnce(t); now {

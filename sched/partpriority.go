@@ -13,7 +13,7 @@ import (
 
 // weighsPartitions tells whether priorities depend on the partition.
 func (v *View) weighsPartitions() bool {
-	return v.Policy != nil && v.Policy.Priority.Multifactor && v.Policy.Priority.Partition > 0
+	return v.Policy != nil && v.Policy.Priority.Multifactor && (v.Policy.Priority.Partition > 0 || len(v.Policy.Priority.TRES) > 0)
 }
 
 // priorityOf is the priority of an entry's job in the entry's partition.
@@ -21,17 +21,10 @@ func (v *View) priorityOf(e *entry) uint32 { return v.priorityIn(v.Waiting[e.at]
 
 // priorityIn is the priority of a job in a partition, by its place in the view.
 func (v *View) priorityIn(j *job.Job, part int) uint32 {
-	if !v.weighsPartitions() || part < 0 || len(j.Request.Partitions) < 2 {
+	if !v.weighsPartitions() || part < 0 || len(j.PriorityOffsets) == 0 {
 		return j.Priority
 	}
-	var best, highest uint64
-	for _, p := range v.Partitions {
-		factor := uint64(p.JobFactor)
-		if highest = max(highest, factor); factor > best && slices.Contains(j.Request.Partitions, p.Name) {
-			best = factor
-		}
-	}
-	return priority.InPartition(j, v.Policy.Priority.Partition, uint64(v.Partitions[part].JobFactor), best, highest)
+	return priority.InPartition(j, v.Partitions[part].Name)
 }
 
 // byPartitionPriority moves those entries back whose priority is lower than their job's record says. The

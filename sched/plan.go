@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/accounting"
@@ -71,6 +72,13 @@ func (c *cycle) hasAllStarts() bool {
 
 // look judges one entry: it starts the job, or gives it a verdict.
 func (c *cycle) look(e *entry) {
+	if c.drawing {
+		if e.in == inMagnets {
+			c.lookInMagnets(e)
+			return
+		}
+		e.state = cmp.Or(e.state, c.drawn[e.at])
+	}
 	w := &c.view.Waiting[e.at]
 	p := c.pinOf(e)
 	if e.state != nil && e.state.started {
@@ -116,9 +124,7 @@ func (c *cycle) lookedIn(s *several, v Verdict, started bool) {
 		if c.preemptor.preemptInAny(s); s.planned == nil && len(s.looked) > 0 {
 			c.keepTurn(s.looked[0].job, s.looked[0].trial)
 		}
-		for _, w := range s.looked {
-			c.mayLookAgain(w, s.planned)
-		}
+		c.mayLookAgain(s.planned, nil, s.looked...)
 		c.verdict(*s.verdict)
 	}
 }
@@ -167,7 +173,6 @@ func (c *cycle) lookAlone(w *Waiting, e *entry, p *pin) (Verdict, bool) {
 	c.waitsForSwitches = c.patient(j)
 	defer func() { c.waitsForSwitches = false }()
 	t := c.trialIn(e.lane.of, w.Class, part, resv)
-	magnets := c.magnets(w, part)
 	task, n := e.state.begun()
 	if j.Array.JobID != 0 && !j.IsArrayRest() {
 		task = j.Array.Task // a task by itself: requeued, or apart for its dependency
@@ -181,11 +186,7 @@ func (c *cycle) lookAlone(w *Waiting, e *entry, p *pin) (Verdict, bool) {
 		if n >= tasks {
 			return Verdict{Reasons: throttled}, false
 		}
-		if c.drawn(j, task, magnets, p) {
-			if !j.IsArrayRest() {
-				return Verdict{}, true
-			}
-		} else if why, ok := c.start(j, task, t, p); !ok {
+		if why, ok := c.start(j, task, t, p); !ok {
 			return c.wait(waiter{job: j, task: task, trial: t, payer: w.payer(), pin: p, tasks: tasks - n}, why, e.state)
 		}
 		if !j.IsArrayRest() {
@@ -252,8 +253,9 @@ func nextTask(j *job.Job, after uint32) uint32 {
 
 // start starts a job now if it fits. If a limit holds it back, why says which.
 func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bool) {
+	c.keptOff = nil
 	keeps := p
-	if j.IsArrayRest() && c.hasLostItsRoom(task, t, p) { // for others see startAfterAll
+	if j.IsArrayRest() && (c.hasLostItsRoom(task, t, p) || c.fallsBehind(task, t, p)) { // for others see startAfterAll
 		keeps = nil
 	}
 	if c.crowded(t, task, keeps) {
@@ -277,6 +279,9 @@ func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bo
 	if why, ok = c.startAt(j, task, t, &s, p); !ok && c.startOnFewer(j, task, t, &s, p) {
 		return Why{}, true
 	}
+	if c.keptOff != nil && c.startOffSockets(j, task, t, s.limit, p) {
+		return Why{}, true
+	}
 	return why, ok
 }
 
@@ -292,7 +297,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	if !named {
 		return Why{job.ReasonResources, "cores or devices that should be free are held"}, false
 	}
-	if why = c.takesSockets(j.ID, s, &a); why.Reason != job.ReasonNone {
+	if why = c.takesSockets(j.ID, t, s, &a); why.Reason != job.ReasonNone {
 		return why, false
 	}
 	limit := c.view.startLimit(j, t.part, c.now, s.limit)
@@ -349,7 +354,10 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 		if s != nil && s.planned != nil {
 			c.take(s.planned, -1) // released by lookAlone
 		}
-		return Verdict{Reasons: []Why{why}}, false
+		if v.Reasons = []Why{why}; s == nil && c.keptOff != nil {
+			c.planOffSockets(w, &v)
+		}
+		return v, false
 	}
 	if !c.budget.Silent && c.never(w.trial) == nil {
 		c.reasons.shortages(w.trial) // before its own planned start counts as taken
@@ -367,12 +375,14 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 	}
 	if s == nil && first != nil {
 		c.preemptor.preemptForTasks(w, first)
-		c.mayLookAgain(w, first)
+		c.mayLookAgain(first, c.further, w)
 	}
 	if !c.budget.Silent {
 		v.Reasons = c.reasons.why(w.trial, first != nil)
 	}
-	if s == nil && first == nil {
+	if first == nil && c.limitIsPlannedFull() {
+		c.tellPlannedFull(&v)
+	} else if s == nil && first == nil {
 		c.keepTurn(w.job, w.trial)
 	}
 	if s != nil && s.planned != nil { // kept in another partition, and released by lookAlone
@@ -390,6 +400,7 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 			v.Nodes = c.view.nodeIDs(first.placed)
 		}
 		c.give(w.job.ID, w.task, w.trial, first)
+		c.giveFurther(w.job, w.trial, c.further)
 		if s != nil {
 			s.planned, s.by = first, w.trial
 		}
@@ -400,14 +411,15 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 // waiter is a job that does not start now, or the first task of an array that does
 // not, in one of its partitions.
 type waiter struct {
-	job    *job.Job
-	task   uint32
-	trial  *trial
-	payer  *limits.Payer // nil: not known
-	pin    *pin          // its promise, nil if it has none
-	tasks  int           // how many tasks of the array may still start now
-	urgent bool          // its promise may have slack that is over: an earlier start is looked for at once
-	rest   *trial        // what was found out for those that have no promise of their own
+	job        *job.Job
+	task       uint32
+	trial      *trial
+	payer      *limits.Payer // nil: not known
+	pin        *pin          // its promise, nil if it has none
+	tasks      int           // how many tasks of the array may still start now
+	urgent     bool          // its promise may have slack that is over: an earlier start is looked for at once
+	rest       *trial        // what was found out for the further tasks of an array
+	firstStart job.Time      // planned for the task before these
 }
 
 // plannedStarts keeps the earliest room for a job, or for the next tasks of an
@@ -415,8 +427,11 @@ type waiter struct {
 // as tasks of an array have none, nor do jobs behind it: they would start before them.
 func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 	j := w.job
-	c.preemptor.further = c.preemptor.further[:0]
+	c.further = c.further[:0]
 	if !c.mayPlan() && !c.view.balanced() || !c.foresees(j, w.payer, w.trial.part.Name) {
+		return nil, false
+	}
+	if c.limitIsPlannedFull() && !c.keepsItsRoom(&w) {
 		return nil, false
 	}
 	n := 1
@@ -437,13 +452,22 @@ func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 		if p.start <= c.now && c.startAfterAll(&w, p) {
 			return nil, true
 		}
+		if !c.planWithinLimits(&p) {
+			if first == nil {
+				c.balancing.forgetSlack(j.ID)
+			}
+			break
+		}
 		c.notePlanned()
 		c.take(&p, -1)
 		c.noteTaking(j.ID, &p, w.pin)
 		if first == nil {
-			first = c.keepSpot(&p)
-		} else if c.view.preempts() {
-			c.preemptor.further = append(c.preemptor.further, p)
+			first, w.firstStart = c.keepSpot(&p), p.start
+		} else {
+			c.further = append(c.further, p)
+		}
+		if n > 1 {
+			w.task = nextTask(j, w.task)
 		}
 	}
 	return first, false
@@ -460,6 +484,15 @@ func (c *cycle) startAfterAll(w *waiter, s spot) bool {
 	}
 	w.trial.short, w.trial.behind = nil, nil // these were worked out while there was room
 	return true
+}
+
+// keepRoom makes a spot the planned start of a job of one partition.
+func (c *cycle) keepRoom(w waiter, s *spot, v *Verdict) {
+	c.notePlanned()
+	c.take(s, -1)
+	c.noteTaking(w.job.ID, s, w.pin)
+	c.give(w.job.ID, w.task, w.trial, s)
+	v.Planned, v.Nodes = s.start, c.view.nodeIDs(s.placed)
 }
 
 // keepSpot is a copy of a spot that lasts as long as the plan is made, in memory for many.

@@ -143,7 +143,21 @@ func (f *finder) keepPart(at int, r *partition.Reservation, all partition.Room) 
 	}
 	f.keepOn(at, r, max(r.Start, f.now), end, &left)
 	ahead(r, func(from, to job.Time) { f.keepOn(at, r, from, to, &all) })
-	return left
+	return f.view.Nodes[at].idlePartOf(left)
+}
+
+// idlePartOf lowers the cores and devices of a room to what no job holds. Jobs of an overlapping reservation may
+// have some of a pool, or those that it has ignored.
+func (n *Node) idlePartOf(r partition.Room) partition.Room {
+	r.Cores = max(0, min(r.Cores, n.Host.Cores-n.Busy.Len()))
+	for k := range r.Devices {
+		idle := n.Host.All().Devices[k]
+		for i := range n.Holds {
+			idle -= n.Holds[i].Room.Devices[k]
+		}
+		r.Devices[k] = max(0, min(r.Devices[k], idle))
+	}
+	return r
 }
 
 // holdsIn lists what jobs of a reservation hold of a node, the longest first: where they have more than its pool,

@@ -60,12 +60,14 @@ type preemptor struct {
 	preemptables          map[preemptableKey]*preemptable
 	preemptablesBy        []ofTier        // by number of a payer: for the tier that was asked for last
 	preempted             map[job.ID]bool // victims of this plan
-	without               line            // working memory of tasksWithout
-	here                  []held          // the same of yieldsAt
-	yieldLooks, bargained int             // see mostYields, mostBargained
-	foreseen              int             // see mostForeseen
-	further               []spot          // planned for the tasks behind the first, of the array that is looked at
-	upcoming              []upcoming      // planned starts so far, where there are limits
+	roomFor               map[job.ID]bool // for whom the first indexed of them go
+	indexed               int
+	without               line       // working memory of tasksWithout
+	here                  []held     // the same of yieldsAt
+	yieldLooks, bargained int        // see mostYields, mostBargained
+	foreseen              int        // see mostForeseen
+	upcoming              []upcoming // planned starts so far, where there are limits
+	cleared               []upcoming // those of them for which jobs were preempted
 	surplus               surplus
 	lastGone              job.Time // when all victims of this plan have ended
 }
@@ -321,7 +323,7 @@ func (pr *preemptor) preemptFor(w waiter, planned *spot) (spot, bool) {
 
 // replan keeps the room that a search finds for a job, in place of where it was planned.
 func (pr *preemptor) replan(w waiter, planned *spot, search func(waiter, *spot) (spot, bool)) (spot, bool) {
-	if w.pin != nil && pr.followsVictims(planned) {
+	if w.pin != nil && planned != nil && (pr.followsVictims(planned) || pr.isCleared(w.job.ID, planned.start)) {
 		return spot{}, false
 	}
 	if planned != nil {

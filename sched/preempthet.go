@@ -19,7 +19,9 @@ func (pr *preemptor) roomForAll(w *Waiting, trials []*trial, planned []spot) []s
 	}
 	before := never
 	if planned != nil {
-		before = planned[0].start
+		if before = planned[0].start; pr.isCleared(w.Job.ID, before) {
+			return nil
+		}
 	}
 	for i := range planned {
 		pr.take(&planned[i], 1)

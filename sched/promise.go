@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/job"
@@ -19,6 +20,9 @@ type Promise struct {
 	Shape     uint64      // of the request and the rules that it was made for
 	Limit     job.Minutes // of a job that is to start with less than its time limit (--time-min), else 0
 	Rank      uint64      // of its job in the queue, see rankIn; 0: not known
+	Cleared   bool        // jobs were preempted for this start, see isCleared
+	// Further are the planned starts of the next tasks of an array. They have only Task, Start, Nodes, Licenses and Limit.
+	Further []Promise
 }
 
 // PromisedNode is what a promise takes of one node.
@@ -147,8 +151,9 @@ type pin struct {
 	task   uint32
 	part   int // place of the partition in the view
 	trials []*trial
-	kept   []spot // what it takes
-	spots  []spot // as much of it as the kept picture has taken
+	kept   []spot    // what it takes
+	spots  []spot    // as much of it as the kept picture has taken
+	tasks  *taskPins // nil: the promise has no further tasks
 	// The lists lie here for a job that is no heterogeneous one.
 	one struct {
 		trial [1]*trial
@@ -184,6 +189,7 @@ func (c *cycle) pinTier() {
 	k := c.promises
 	order := k.unpinned
 	k.unpinned = nil
+	var arrays []*Waiting
 	for i, e := range order {
 		if e.lower && i > 0 {
 			k.unpinned = order[i:]
@@ -216,8 +222,12 @@ func (c *cycle) pinTier() {
 		if p.pin != nil {
 			k.pinned[e.at] = true
 			c.kept.pins++
+			if len(p.Further) > 0 && w.Job.IsArrayRest() {
+				arrays = append(arrays, w)
+			}
 		}
 	}
+	c.pinArrays(arrays)
 }
 
 // among counts the promises of a waiting record, which has one.
@@ -249,6 +259,8 @@ func (c *cycle) spentPin(w *Waiting, p *Promise, part int) *pin {
 	if len(whys) > 0 {
 		return nil
 	}
+	c.waitsForSwitches = c.patient(w.Job)
+	defer func() { c.waitsForSwitches = false }()
 	return &pin{start: p.Start, task: p.Task, part: part, trials: []*trial{c.trialOf(w.Class, part, resv)}}
 }
 
@@ -307,7 +319,13 @@ func (c *cycle) pinTrial(x Part, p *Promise, part int) (*trial, string) {
 	if t.fingerprint() != p.Shape {
 		return nil, "its request or the limits of its partition were changed"
 	}
-	return c.onNodes(t, p)
+	own, cause := c.onNodes(t, p)
+	if own != nil && x.Job.Het.Leader == 0 && c.hasTooManySwitches(t, p) {
+		if own.after = max(own.after, second(switchWaitEnd(x.Job))); p.Start < switchWaitEnd(x.Job) {
+			return nil, "it waits longer for its switches"
+		}
+	}
+	return own, cause
 }
 
 // pinSpot is the room of a promise, which both pictures must have. When it is
@@ -340,7 +358,7 @@ func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 	case len(c.promises.taken) > 0 && !c.free(t, &s):
 		return s, c.blame(t, start)
 	case !c.free(t, &s):
-		return s, c.outsider(t, start)
+		return s, cmp.Or(c.socketsTaken(t, &s), c.outsider(t, start))
 	}
 	return s, "jobs ahead of it need its nodes"
 }
@@ -400,6 +418,9 @@ func (c *cycle) settle(p *pin) {
 
 // unpin gives the room of a pin back to the kept picture.
 func (c *cycle) unpin(p *pin) {
+	if p.tasks != nil && p.tasks.held {
+		c.unpinTasks(p.tasks)
+	}
 	for i := range p.spots {
 		c.kept.hold(c.finder, &p.spots[i], 1)
 	}

@@ -32,6 +32,7 @@ type keep struct {
 	spot  spot     // what it takes
 	apart *network // in which its job has leaves for itself; nil: it has none
 	out   bool     // its room is taken out of the picture
+	tasks []keep   // the further ones of an array
 }
 
 // startOnly is Plan for a quick budget.
@@ -85,10 +86,11 @@ func newQuickPlan(c *cycle, order []entry) *quickPlan {
 func (k *quickPlan) keepOf(j *job.Job, part int) {
 	if i, has := k.of[j.ID]; has && part >= 0 && k.list[i].part < 0 && k.view.Partitions[part].Name == k.list[i].Partition {
 		x := &k.list[i]
-		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), shortestLimit(j.Request), k.view.Partitions[part].Limit(j.Request))
+		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), j.Request.Timing.MinLimit, k.view.Partitions[part].Limit(j.Request))
 		if j.Request.Place.Sharing == job.ExclusiveTopo {
 			x.apart = k.networkOf(&k.view.Partitions[part])
 		}
+		k.keepTasks(j, x)
 		k.known++
 	}
 }
@@ -99,14 +101,23 @@ func (k *quickPlan) reach(end job.Time) {
 	if end <= k.until {
 		return
 	}
-	for i := range k.list {
-		if x := &k.list[i]; x.part >= 0 && !x.out && x.Start < end {
+	k.takeOut(k.list, end)
+	k.until = end
+}
+
+// takeOut takes out the room of those promises that begin before a moment.
+func (k *quickPlan) takeOut(list []keep, end job.Time) {
+	for i := range list {
+		x := &list[i]
+		if x.part >= 0 && !x.out && x.Start < end {
 			k.spotOf(x)
 			k.take(&x.spot, -1)
 			x.out = true
 		}
+		if x.tasks != nil {
+			k.takeOut(x.tasks, end)
+		}
 	}
-	k.until = end
 }
 
 // spotOf is the room of a promise. What it has of nodes that are gone is left out.
@@ -138,6 +149,9 @@ func (k *quickPlan) tryNow(e *entry) bool {
 	if w.Known != nil && w.Known.Clear > k.now {
 		return true // held, or it waits for others or for its time: rules would say the same, after a look at its record
 	}
+	if e.in == inMagnets {
+		return len(k.magnetsWithRoom(e)) == 0 // it takes a complete plan to start it there
+	}
 	k.balancing.looking = e
 	if len(k.rules(w, part)) > 0 {
 		return true
@@ -146,9 +160,6 @@ func (k *quickPlan) tryNow(e *entry) bool {
 	resv, not := k.reservation(w.Job, w.Class)
 	if tasks == 0 || len(not) > 0 {
 		return true
-	}
-	if k.magnets(w, part) != nil {
-		return false
 	}
 	var own *keep
 	if i, has := k.of[w.Job.ID]; has && k.list[i].part >= 0 {
@@ -161,15 +172,14 @@ func (k *quickPlan) tryNow(e *entry) bool {
 		if t.need.Shards() && k.planned > 0 {
 			return false // it takes a complete plan to book the GPUs of those ahead
 		}
-		k.reach(endOf(k.now, t.limit))
-		if k.startTasks(w.Job, tasks, t, own, e.state) {
+		if k.startBesidePromises(w.Job, tasks, t, own, e.state) {
 			if e.state != nil {
 				e.state.started = true
 			}
 			return true
 		}
 		if tasks > 1 && w.Job.IsArrayRest() && k.preemptor.mayGain(w.Job.QOS, t) {
-			return false // no promise keeps the room that was made for its further tasks
+			return false // its promise may not have all the room that was made for its further tasks
 		}
 		if own != nil && t.need.SocketBound() {
 			return false // it takes a complete plan to keep others off its sockets
@@ -248,7 +258,7 @@ func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) 
 		return false, false
 	}
 	k.spotOf(own)
-	if len(own.spot.placed) != len(own.Nodes) || t.resv.Binds() && own.Start > k.now || !k.coresNow(t, own) {
+	if len(own.spot.placed) != len(own.Nodes) || t.resv.Binds() && own.Start > k.now || !k.coresNow(t, own) || k.hasTooManySwitches(t, own.Promise) {
 		return false, false
 	}
 	out := own.out

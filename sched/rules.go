@@ -206,14 +206,14 @@ func byDeadline(j *job.Job, now job.Time, limit job.Minutes) job.Minutes {
 	return job.Minutes(min(job.Time(limit), max(1, (deadline-now)/60000)))
 }
 
-// reservation finds the reservation that a job asks for: the first of its list
-// that is active, else the next to come.
+// reservation finds the reservation that a job asks for: of several that are active the one that began
+// first, so that its promise stands when another begins; else the next to come.
 func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Why) {
 	if j.Request.Reservation == "" {
 		return nil, nil
 	}
 	names := strings.Split(j.Request.Reservation, ",")
-	var next *partition.Reservation
+	var active, next *partition.Reservation
 	denied := ""
 	for _, r := range c.view.Reservations {
 		if !slices.Contains(names, r.Name) || r.End != 0 && r.End <= c.now && !r.Recurs() {
@@ -223,14 +223,16 @@ func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Wh
 			denied = r.Name
 			continue
 		}
-		if r.Active(c.now) || r.Has(partition.Flex) {
-			return r, nil
+		if (r.Active(c.now) || r.Has(partition.Flex)) && (active == nil || r.Start < active.Start) {
+			active = r
 		}
 		if next == nil || r.Start < next.Start {
 			next = r
 		}
 	}
 	switch {
+	case active != nil:
+		return active, nil
 	case next != nil:
 		return next, []Why{{job.ReasonReservation, fmt.Sprintf("reservation %s has not begun", next.Name)}}
 	case denied != "":

@@ -84,10 +84,10 @@ func (f *finder) shardsNotHeld(node, gpu int, at job.Time) int {
 
 // onWholeGPUs bounds the GPUs that are free over a stretch of time by those of which no shard is taken in it.
 func (f *finder) onWholeGPUs(node int, from, to job.Time, free *partition.Room) {
-	if len(f.holdings.booked[node]) == 0 {
-		return // lines know of running jobs
-	}
 	h := f.view.Nodes[node].Host
+	if len(f.holdings.booked[node]) == 0 && (len(f.released) == 0 || h.ShardKind() < 0) {
+		return // lines know of running jobs, but not that others keep a GPU which a victim has shared with them
+	}
 	for _, kind := range h.GPUs {
 		whole := int64(h.Kinds[kind].Index.Len())
 		for gpu, index := range h.Shards.GPUs {

@@ -92,6 +92,7 @@ func (c *cycle) planWithSlack(w *waiter, first bool) (spot, bool) {
 	if !ok {
 		return c.planOne(w, true)
 	}
+	s, _ = c.orOnAnySwitches(w, end, s, true)
 	if !c.budget.Silent {
 		c.balancing.skipped, c.balancing.slack = append(c.balancing.skipped, *w), append(c.balancing.slack, taking{job: w.job.ID, spot: s})
 	}
@@ -125,4 +126,11 @@ func (x *explainer) slackReason(v *Verdict) []Why {
 	}
 	return []Why{{job.ReasonPriority, fmt.Sprintf("in the balanced order later jobs may pass it until its planned start; if none does, it starts within %s",
 		count(int((x.base-x.now+59_999)/60_000), "minute"))}}
+}
+
+// forgetSlack undoes what planWithSlack has just noted for a job, if anything: it does not get that room.
+func (b *balancing) forgetSlack(id job.ID) {
+	if n := len(b.slack); n > 0 && b.slack[n-1].job == id {
+		b.slack, b.skipped = b.slack[:n-1], b.skipped[:len(b.skipped)-1]
+	}
 }

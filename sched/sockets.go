@@ -2,7 +2,6 @@ package sched
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"muster/gres"
@@ -18,10 +17,19 @@ import (
 // time on; nil if that does not matter to the trial.
 func (f *finder) socketRoom(t *trial, node int, from job.Time) *partition.SocketRoom {
 	n := &f.view.Nodes[node]
-	if !t.need.SocketBound() || n.Host.Sockets == nil {
+	if !t.need.SocketBound() || !t.need.SocketBoundOn(n.Host) {
 		return nil
 	}
-	busy, held := &bitset.Set{}, n.Host.NoDevices()
+	if n.Host.Sockets == nil && !f.holdings.allBegun {
+		f.noteAllBegun()
+	}
+	return n.Host.SocketRoom(f.inUseAt(node, from))
+}
+
+// inUseAt are the cores of a node, and its devices by kind, that these still have at some time.
+func (f *finder) inUseAt(node int, from job.Time) (busy *bitset.Set, held []*bitset.Set) {
+	n := &f.view.Nodes[node]
+	busy, held = &bitset.Set{}, n.Host.NoDevices()
 	for _, list := range [...][]Hold{n.Holds, f.holdings.begun[node]} {
 		for i := range list {
 			h := &list[i]
@@ -37,7 +45,7 @@ func (f *finder) socketRoom(t *trial, node int, from job.Time) *partition.Socket
 			}
 		}
 	}
-	return n.Host.SocketRoom(busy, held)
+	return busy, held
 }
 
 // stillHas tells whether a running job has its cores, and its devices, at a later time.
@@ -59,7 +67,7 @@ func (f *finder) noteReleased(v *victim, sign int) {
 		f.released = map[job.ID]*victim{}
 	}
 	for k := range v.holds {
-		if h := &v.holds[k]; (f.sharded || f.view.Nodes[h.node].Host.Sockets != nil) && sign > 0 {
+		if h := &v.holds[k]; (f.sharded || f.view.Nodes[h.node].Host.Size.Sockets > 1) && sign > 0 {
 			f.released[v.job.ID] = v
 		}
 	}
@@ -70,7 +78,7 @@ func (f *finder) noteReleased(v *victim, sign int) {
 
 // noteBegun notes what a start has of a node's sockets or shards, and until when.
 func (hd *holdings) noteBegun(node int, share *job.Share, end job.Time) {
-	if h := hd.view.Nodes[node].Host; h.Sockets == nil && h.ShardKind() < 0 {
+	if h := hd.view.Nodes[node].Host; h.Sockets == nil && h.ShardKind() < 0 && !hd.allBegun {
 		return
 	}
 	if hd.begun == nil {
@@ -80,6 +88,20 @@ func (hd *holdings) noteBegun(node int, share *job.Share, end job.Time) {
 		end = 0
 	}
 	hd.begun[node] = append(hd.begun[node], Hold{Share: share, Until: end})
+}
+
+// noteAllBegun has starts noted on all nodes, those so far too. Only a plan with --ntasks-per-socket needs that.
+func (f *finder) noteAllBegun() {
+	hd := &f.holdings
+	hd.allBegun = true
+	for _, s := range hd.plan.Starts {
+		for i := range s.Alloc.Nodes {
+			node, _ := f.placeOf(s.Alloc.Nodes[i].Node)
+			if h := f.view.Nodes[node].Host; h.Sockets == nil && h.ShardKind() < 0 {
+				hd.noteBegun(node, &s.Alloc.Nodes[i], endOf(f.now, s.Limit))
+			}
+		}
+	}
 }
 
 // guardSockets has a planned start keep all cores that are free on its nodes then. With only as many
@@ -94,50 +116,22 @@ func (f *finder) guardSockets(t *trial, s *spot) {
 	}
 }
 
-// socketClaim is what a planned start that is tied to sockets needs of a node.
-type socketClaim struct {
-	job   job.ID
-	trial *trial
-	start job.Time
-	take  *partition.Take
-}
-
-// claimSockets notes a planned start that is tied to sockets.
-func (c *cycle) claimSockets(id job.ID, t *trial, s *spot) {
-	for i := range s.placed {
-		if p := &s.placed[i]; c.view.Nodes[p.At].Host.Sockets != nil {
-			put(&c.socketClaims, p.At, append(c.socketClaims[p.At], socketClaim{id, t, s.start, &p.Take}))
-		}
-	}
-}
-
-// takesSockets is the reason of a job whose cores and GPUs a planned start ahead of it needs. guardSockets does not
-// rule that out: more may have come free since.
-func (c *cycle) takesSockets(id job.ID, s *spot, a *job.Allocation) Why {
-	for i := 0; c.socketClaims != nil && i < len(s.placed); i++ {
-		node := s.placed[i].At
-		h := c.view.Nodes[node].Host
-		for _, x := range c.socketClaims[node] {
-			fits := func() bool { return x.trial.need.FitsSockets(h, c.socketRoom(x.trial, node, x.start), x.take) }
-			if x.job == id || s.end <= x.start || !fits() {
-				continue
-			}
-			before := c.holdings.begun[node]
-			c.holdings.noteBegun(node, &a.Nodes[a.OnNode(h.Node.ID)], s.end)
-			still := fits()
-			if c.holdings.begun[node] = before; !still {
-				return Why{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, needs the same socket of node %s", x.job, h.Node.Name)}
-			}
-		}
-	}
-	return Why{}
-}
-
 // guarded tells whether guardSockets may have made a planned start larger than its job.
 func (f *finder) guarded(t *trial, s *spot) bool {
 	return t.need.SocketBound() && slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
 		return t.need.BoundKind(f.view.Nodes[p.At].Host, &p.Take) >= 0
 	})
+}
+
+// socketsTaken says that running jobs are on the sockets of a promised start; "" if they are not.
+func (f *finder) socketsTaken(t *trial, s *spot) string {
+	for i := range s.placed {
+		p := &s.placed[i]
+		if h := f.view.Nodes[p.At].Host; !t.need.FitsSockets(h, f.socketRoom(t, p.At, s.start), &p.Take) {
+			return "running jobs are on sockets of node " + h.Node.Name + " that it needs"
+		}
+	}
+	return ""
 }
 
 // gpusOnSockets chooses the GPUs of a job that is tied to sockets, and lists the cores of each of

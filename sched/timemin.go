@@ -9,15 +9,6 @@ import (
 // A job with --time-min starts as soon as there is room for that long, with as much of its time limit as
 // is free then (sbatch(1)). It is planned the same way.
 
-// shortestLimit is the --time-min of a request, 0 if it has none. As in Slurm a minute will do for a job that
-// names a deadline and no time.
-func shortestLimit(r *job.Request) job.Minutes {
-	if t := &r.Timing; t.Deadline != 0 && t.MinLimit == 0 && (t.Limit == 0 || t.ByPolicy) {
-		return 1
-	}
-	return r.Timing.MinLimit
-}
-
 // shorter tries a job with --time-min at lower limits: the longest that fits.
 func (f *finder) shorter(t *trial) (spot, bool) {
 	low := t.shortest
@@ -81,4 +72,12 @@ func (p *Promise) limitFrom(start job.Time, least, full job.Minutes) job.Minutes
 	}
 	late := job.Minutes((start - p.Start + 59_999) / 60_000)
 	return max(min(least, p.Limit), p.Limit-min(late, p.Limit))
+}
+
+// shortenedTo is Promise.Limit for a spot.
+func (t *trial) shortenedTo(s *spot) job.Minutes {
+	if t.shortest != 0 && s.limit < t.limit {
+		return s.limit
+	}
+	return 0
 }

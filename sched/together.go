@@ -163,7 +163,7 @@ func (c *cycle) runsOf(w *Waiting, trials []*trial, spots []spot) ([]limits.Run,
 			return nil, why
 		}
 		j := w.Parts[i].Job
-		if why := c.takesSockets(j.ID, &spots[i], &a); why.Reason != job.ReasonNone {
+		if why := c.takesSockets(j.ID, t, &spots[i], &a); why.Reason != job.ReasonNone {
 			return nil, why
 		}
 		runs = append(runs, limits.Run{Job: j, Alloc: &a, Limit: c.view.startLimit(j, t.part, c.now, spots[i].limit)})
@@ -189,6 +189,9 @@ func (c *cycle) planAll(w *Waiting, trials []*trial, p *pin, v *Verdict) {
 	if spots == nil {
 		c.keepTurn(w.Job, trials...)
 		return
+	}
+	if c.looksAgain() {
+		c.promises.planned = append(c.promises.planned, plannedJob{entry: c.balancing.looking, pin: p, trials: trials, spots: spots})
 	}
 	v.Planned = spots[0].start
 	for i := range spots {

@@ -3,13 +3,8 @@ package sched
 import (
 	"slices"
 
-	"muster/job"
 	"muster/partition"
 )
-
-// defaultSwitchWait is how long a job that names no time waits for its switches
-// (slurm.conf(5), max_switch_wait), in seconds.
-const defaultSwitchWait = 300
 
 // network is a topology with the nodes of the view in it.
 type network struct {
@@ -66,21 +61,6 @@ func (f *finder) leaves(t *partition.Topology) []int {
 		}
 	}
 	return out
-}
-
-// patient tells whether a job still waits for the switches that it wants.
-func (f *finder) patient(j *job.Job) bool {
-	p := &j.Request.Place
-	if p.Switches == 0 {
-		return false
-	}
-	wait := job.Time(p.SwitchWait)
-	if wait == 0 {
-		wait = defaultSwitchWait
-	}
-	over := j.Times.Eligible + wait*1000
-	f.wakeAt(over)
-	return f.now < over
 }
 
 // spreads tells whether it matters to a trial where in the network its nodes are.

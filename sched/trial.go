@@ -114,7 +114,7 @@ func (f *finder) trialIn(x *shape, cl *Class, part int, resv *partition.Reservat
 func (f *finder) newTrial(cl *Class, part int, resv *partition.Reservation) *trial {
 	p := &f.view.Partitions[part]
 	t := &trial{class: cl, part: p, resv: resv, round: f.round, after: f.soonestIn(resv), need: partition.NewNeed(cl.Request, p.Partition, f.view.Policy)}
-	t.limit, t.shortest, t.open = p.Limit(cl.Request), shortestLimit(cl.Request), openTo(p.Partition, cl)
+	t.limit, t.shortest, t.open = p.Limit(cl.Request), cl.Request.Timing.MinLimit, openTo(p.Partition, cl)
 	t.network, t.patient = f.networkOf(p), f.waitsForSwitches
 	if r := cl.Request; len(r.Partitions) > 1 && partition.TakesNodes(r, p.MinNodes) { // a single one's was seen to at submission
 		t.need.MinNodes = max(t.need.MinNodes, int(p.MinNodes))
@@ -122,6 +122,9 @@ func (f *finder) newTrial(cl *Class, part int, resv *partition.Reservation) *tri
 	t.need.MaxNodes = capNodes(t.need, p)
 	t.where = f.whereOf(cl, part, resv, t.need.MaxNodes).able(f, t.need)
 	t.where.renew(f)
+	if t.need.TasksPerSocket > 0 {
+		t.need.BindTasks(t.hosts)
+	}
 	t.failed = len(t.absent) > 0
 	t.least = max(1, t.need.MinNodes)
 	if len(t.need.Counts) > 0 {

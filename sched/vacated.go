@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/job"
@@ -11,16 +12,33 @@ import (
 
 // plannedJob is a job with the room that a plan keeps for it.
 type plannedJob struct {
-	waiter
-	entry *entry
-	spot  *spot
+	entry  *entry
+	pin    *pin     // may be nil
+	trials []*trial // one for each of its partitions, or of its components
+	spots  []spot   // one for each of its planned tasks, or of its components
+	tasks  int      // how many more may start
 }
 
-// mayLookAgain notes a job that has got a planned start, for offerVacated.
-func (c *cycle) mayLookAgain(w waiter, s *spot) {
-	if c.promises != nil && c.view.qosTiered() && s != nil && !w.job.IsArrayRest() {
-		c.promises.planned = append(c.promises.planned, plannedJob{w, c.balancing.looking, s})
+// looksAgain tells whether jobs that get a planned start are noted for offerVacated.
+func (c *cycle) looksAgain() bool { return c.promises != nil && c.view.qosTiered() }
+
+// mayLookAgain notes a job that is no heterogeneous one, as it waits in each of its partitions. first may be nil.
+func (c *cycle) mayLookAgain(first *spot, further []spot, in ...waiter) {
+	if !c.looksAgain() || first == nil {
+		return
 	}
+	e := c.balancing.looking
+	x := plannedJob{entry: e, pin: in[0].pin, spots: append([]spot{*first}, further...), tasks: 1}
+	if w := &c.view.Waiting[e.at]; w.Job.IsArrayRest() {
+		if x.tasks = in[0].tasks; e.state != nil {
+			allowed, _ := c.tasks(w)
+			x.tasks = min(allowed, w.Job.Array.Waiting.Len()) - e.state.tasks
+		}
+	}
+	for _, w := range in {
+		x.trials = append(x.trials, w.trial)
+	}
+	c.promises.planned = append(c.promises.planned, x)
 }
 
 // offerVacated starts those of the jobs looked at so far that have room since promises have moved. Each of them
@@ -30,9 +48,7 @@ func (c *cycle) offerVacated() {
 	if k == nil || len(k.planned) == 0 {
 		return
 	}
-	again := slices.ContainsFunc(k.list, func(p promised) bool {
-		return p.pin != nil && p.pin.done && (!p.started || p.Start > c.now) && c.given[p.Job].Start != p.Start
-	})
+	again := slices.ContainsFunc(k.list, c.hasMoved)
 	for again {
 		again = false
 		for i := range k.planned {
@@ -44,37 +60,142 @@ func (c *cycle) offerVacated() {
 	}
 }
 
+// hasMoved tells whether a job that was looked at may have left room that it was promised.
+func (c *cycle) hasMoved(p promised) bool {
+	return p.pin != nil && p.pin.done && (p.pin.tasks != nil || (!p.started || p.Start > c.now) && c.given[p.Job].Start != p.Start)
+}
+
 // startInstead starts a job now in place of its planned start, if that disturbs no other.
 func (c *cycle) startInstead(x *plannedJob) bool {
-	id, t := x.job.ID, x.trial
-	if _, waits := c.given[id]; !waits || c.soonestIn(t.resv) > c.now || c.hasPreempted(id) {
+	w := &c.view.Waiting[x.entry.at]
+	if _, waits := c.given[w.Job.ID]; !waits || c.hasPreempted(w.Job.ID) {
 		return false
 	}
-	if wait := job.Minutes((x.spot.start - c.now) / 60_000); wait > 0 { // most fail here, before any line is changed
-		if _, ok := c.at(t, c.now, min(wait, t.limit), false); !ok {
-			return false
-		}
+	if !slices.ContainsFunc(x.trials, func(t *trial) bool { return c.hasRoomUntil(t, x.spots[0].start) }) {
+		return false // most fail here, before any line is changed
 	}
 	c.balancing.looking = x.entry
-	c.take(x.spot, 1)
-	s, ok := c.carefully(func() (spot, bool) { return c.at(t, c.now, t.limit, false) })
-	if ok {
-		_, ok = c.startAt(x.job, x.task, t, &s, x.pin)
+	c.takeAll(x.spots, 1)
+	start := c.startTasksInstead
+	if len(w.Parts) > 0 {
+		start = c.startAllInstead
 	}
-	if !ok {
-		c.take(x.spot, -1)
+	if !start(w, x) {
+		c.takeAll(x.spots, -1)
 		return false
 	}
-	c.plan.Verdicts = slices.DeleteFunc(c.plan.Verdicts, func(v Verdict) bool { return v.Job == id })
 	return true
 }
 
-// hasPreempted tells whether this plan makes room for a job.
-func (c *cycle) hasPreempted(id job.ID) bool {
-	for i := range c.plan.Preempt {
-		if c.plan.Preempt[i].For == id {
-			return true
+// hasRoomUntil tells whether a job of a trial has room from now until some time, or for as long as it needs.
+func (c *cycle) hasRoomUntil(t *trial, end job.Time) bool {
+	if c.soonestIn(t.resv) > c.now {
+		return false
+	}
+	wait := job.Minutes((end - c.now) / 60_000)
+	if wait == 0 {
+		return true
+	}
+	_, ok := c.at(t, c.now, min(wait, cmp.Or(t.shortest, t.limit)), false)
+	return ok
+}
+
+func (c *cycle) takeAll(spots []spot, sign int) {
+	for i := range spots {
+		c.take(&spots[i], sign)
+	}
+}
+
+// startAllInstead starts a heterogeneous job whose planned room was given back.
+func (c *cycle) startAllInstead(w *Waiting, x *plannedJob) bool {
+	spots, _ := c.allAt(x.trials, c.now)
+	if spots == nil {
+		return false
+	}
+	_, ok := c.startAll(w, x.trials, spots, x.pin)
+	if ok {
+		c.dropVerdict(w.Job.ID)
+	}
+	return ok
+}
+
+// startTasksInstead does the same for a plain job, or for as many tasks of an array as have room.
+func (c *cycle) startTasksInstead(w *Waiting, x *plannedJob) bool {
+	j, old, before := w.Job, c.given[w.Job.ID], x.tasks
+	task, planned := old.Task, x.trials[0]
+	if last, started := x.entry.state.begun(); started > 0 {
+		task = max(task, nextTask(j, last))
+	}
+	for _, t := range x.trials {
+		if t.part.Name == old.Partition {
+			planned = t
+		}
+		for x.tasks > 0 && !c.hasAllStarts() && c.startInVacated(j, task, t, x.pin) {
+			if x.tasks--; j.IsArrayRest() {
+				task = nextTask(j, task)
+			}
 		}
 	}
-	return false
+	switch {
+	case x.tasks == before:
+		return false
+	case j.IsArrayRest() && task != job.NoTask:
+		c.planRest(w, x, task, planned)
+	default:
+		c.dropVerdict(j.ID)
+	}
+	return true
+}
+
+// startInVacated starts a job or task if it has room, whatever its class has found out before.
+func (c *cycle) startInVacated(j *job.Job, task uint32, t *trial, p *pin) bool {
+	s, ok := c.carefully(func() (spot, bool) {
+		if s, ok := c.at(t, c.now, t.limit, false); ok {
+			return s, true
+		}
+		return c.shorter(t)
+	})
+	if ok {
+		_, ok = c.startAt(j, task, t, &s, p)
+	}
+	return ok
+}
+
+// planRest plans the tasks of an array from one on, after those before it have started instead.
+func (c *cycle) planRest(w *Waiting, x *plannedJob, task uint32, t *trial) {
+	old := x.spots
+	x.spots, c.tentative = nil, false
+	for _, s := range old {
+		if len(x.spots) < x.tasks && c.free(t, &s) {
+			c.take(&s, -1)
+			x.spots = append(x.spots, s)
+		}
+	}
+	for len(x.spots) < min(x.tasks, len(old)) {
+		s, ok := c.notBefore(t, old[len(old)-1].start, 0)
+		if !ok {
+			break
+		}
+		c.take(&s, -1)
+		x.spots = append(x.spots, s)
+	}
+	v := c.dropVerdict(w.Job.ID)
+	if v.Planned, v.Nodes = 0, nil; len(x.spots) > 0 {
+		v.Planned, v.Nodes = x.spots[0].start, c.view.nodeIDs(x.spots[0].placed)
+		c.give(w.Job.ID, task, t, &x.spots[0])
+		c.giveFurther(w.Job, t, x.spots[1:])
+	} else if x.tasks == 0 {
+		_, v.Reasons = c.tasks(w)
+	}
+	c.verdict(v)
+}
+
+// dropVerdict takes the verdict of a job that has a planned start out of the plan.
+func (c *cycle) dropVerdict(id job.ID) Verdict {
+	v := Verdict{Job: id}
+	if i := slices.IndexFunc(c.plan.Verdicts, func(v Verdict) bool { return v.Job == id }); i >= 0 {
+		v = c.plan.Verdicts[i]
+		c.plan.Verdicts = slices.Delete(c.plan.Verdicts, i, i+1)
+	}
+	return v
 }

@@ -280,6 +280,9 @@ func besidesCPUs(n *partition.Need) string {
 	if n.GPUsPerSocket > 0 {
 		text += ", " + count(n.GPUsPerSocket, "GPU") + " on each socket"
 	}
+	if n.TasksPerSocket > 0 {
+		text += ", at most " + count(n.TasksPerSocket, "task") + " on each socket"
+	}
 	if n.CoresNear {
 		text += ", cores on the sockets of its GPUs"
 	}

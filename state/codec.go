@@ -61,6 +61,7 @@ func (n *NewJob) Code(c *wire.Coder) {
 	c.Bool(12, &n.AnyDep)
 	wire.Pointer(c, 13, &n.Start)
 	c.Bool(14, &n.Fixed)
+	wire.Ints(c, 15, &n.PriorityOffsets)
 }
 
 // Code implements wire.Message.
@@ -256,4 +257,5 @@ func (p *Priority) Code(c *wire.Coder) {
 	wire.Uint(c, 2, &p.Priority)
 	c.Bool(3, &p.SetNice)
 	wire.Int(c, 4, &p.Nice)
+	wire.Ints(c, 5, &p.Offsets)
 }

@@ -130,6 +130,8 @@ type NewJob struct {
 	Deps     []job.Dependency
 	AnyDep   bool
 	Start    *Start // salloc/srun/--test: unused yet
+
+	PriorityOffsets []uint32 // see job.Job
 }
 
 // Target names a job, one task or some tasks of an array.
@@ -337,6 +339,7 @@ type Reprioritize struct{ List []Priority }
 type Priority struct {
 	Job      job.ID
 	Priority uint32
+	Offsets  []uint32 // see job.Job.PriorityOffsets
 	// With SetNice the job gets a nice value, too, by which the priority outlasts the next calculation.
 	SetNice bool
 	Nice    int32

@@ -16,28 +16,27 @@ import (
 //	   MaxStartDelay of Reservation; EvenInGrace of StepCreate, and Ports of its Step; Ports in the Programs of Configure
 //	4: Shift of Reservation; EvenInGrace of End; Booked in the nodes of Promise
 //	5: Rank of Promise
-const Fields = 5
+//	6: PriorityOffsets of NewJob, Offsets of Reprioritize; Linked in the devices of Configure; Further and Cleared of Promise
+const Fields = 6
+
+// newestFields is the last generation in which a kind of command got fields; 0 if it never did.
+func newestFields(kind Kind) uint32 {
+	switch kind {
+	case KindStepEnd, KindStart, KindStartHet:
+		return 1
+	case KindStep:
+		return 3
+	case KindReservation, KindEnd:
+		return 4
+	case KindPromise, KindSubmit, KindSetCrontab, KindReprioritize, KindConfigure:
+		return 6
+	}
+	return 0
+}
 
 // LeaveOut takes those fields out of a command that replicas of a generation do not know.
 func LeaveOut(e Envelope, known uint32) Envelope {
-	if known >= Fields {
-		return e
-	}
-	switch e.Kind {
-	case KindStepEnd, KindStart, KindStartHet:
-		if known >= 1 {
-			return e
-		}
-	case KindConfigure, KindReprioritize, KindStep:
-		if known >= 3 {
-			return e
-		}
-	case KindReservation, KindEnd:
-		if known >= 4 {
-			return e
-		}
-	case KindPromise:
-	default:
+	if known >= newestFields(e.Kind) {
 		return e
 	}
 	c := newCommand(e.Kind)
@@ -49,8 +48,14 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		c.leaveOut(known)
 	case *Reprioritize:
 		for i := range c.List {
-			c.List[i].SetNice, c.List[i].Nice = false, 0
+			if c.List[i].Offsets = nil; known < 3 {
+				c.List[i].SetNice, c.List[i].Nice = false, 0
+			}
 		}
+	case *Submit:
+		leaveOutOffsets(c.Jobs)
+	case *SetCrontab:
+		leaveOutOffsets(c.Jobs)
 	case *Reservation:
 		if c.Value.Shift = 0; known < 3 {
 			c.Value.MaxStartDelay = 0
@@ -76,6 +81,12 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 	return e
 }
 
+func leaveOutOffsets(jobs []NewJob) {
+	for i := range jobs {
+		jobs[i].PriorityOffsets = nil
+	}
+}
+
 func (s *Start) leaveOutLast() {
 	if s.Waits != nil {
 		s.Waits.Last = 0
@@ -83,6 +94,15 @@ func (s *Start) leaveOutLast() {
 }
 
 func (c *Configure) leaveOut(known uint32) {
+	for i := range c.Cluster.Nodes {
+		devices := c.Cluster.Nodes[i].Gres.Devices
+		for k := range devices {
+			devices[k].Linked = false
+		}
+	}
+	if known >= 3 {
+		return
+	}
 	if known < 2 {
 		c.Cluster.Policy.Priority.QOSTier = false
 	}
@@ -94,6 +114,9 @@ func (c *Configure) leaveOut(known uint32) {
 }
 
 func (p *Planned) leaveOut(known uint32) {
+	if p.Further, p.Cleared = nil, false; known >= 5 {
+		return
+	}
 	if p.Rank = 0; known >= 4 {
 		return
 	}

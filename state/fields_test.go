@@ -81,3 +81,25 @@ func TestGeneration4KeepsItsFields(t *testing.T) {
 		}
 	}
 }
+
+func TestGeneration5KeepsItsFields(t *testing.T) {
+	offsets := []uint32{0, 7}
+	configure := func(linked bool) Command {
+		c := &Configure{}
+		c.Cluster.Policy.Priority.UserTop = true
+		c.Cluster.Nodes = []partition.Node{{Gres: gres.Inventory{Devices: []gres.Device{{Name: "npu", Linked: linked}}}}}
+		return c
+	}
+	for _, x := range []struct{ full, older Command }{
+		{&Submit{Jobs: []NewJob{{Priority: 9, PriorityOffsets: offsets}}}, &Submit{Jobs: []NewJob{{Priority: 9}}}},
+		{&SetCrontab{Jobs: []NewJob{{Priority: 9, PriorityOffsets: offsets}}}, &SetCrontab{Jobs: []NewJob{{Priority: 9}}}},
+		{&Reprioritize{List: []Priority{{SetNice: true, Offsets: offsets}}}, &Reprioritize{List: []Priority{{SetNice: true}}}},
+		{configure(true), configure(false)},
+		{&Promise{Set: []Planned{{Rank: 5, Cleared: true, Further: []PlannedTask{{Task: 2}}}}}, &Promise{Set: []Planned{{Rank: 5}}}},
+	} {
+		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		if got := LeaveOut(full, 5); !reflect.DeepEqual(got, older) {
+			t.Errorf("%T: %x, want %x", x.full, got.Body, older.Body)
+		}
+	}
+}

@@ -33,9 +33,21 @@ type Planned struct {
 	Licenses  []job.License
 	// Shape stands for the request and the rules that the shares were made from;
 	// the planner keeps no promise that was made for another.
-	Shape uint64
-	Limit job.Minutes // of a job that is to start with less than its time limit (--time-min), else 0
-	Rank  uint64      // tier and priority that the job had; by it the planner sees who has overtaken since
+	Shape   uint64
+	Limit   job.Minutes // of a job that is to start with less than its time limit (--time-min), else 0
+	Rank    uint64      // tier and priority that the job had; by it the planner sees who has overtaken since
+	Cleared bool        // jobs were preempted for this start
+	// Further are the planned starts of the next tasks of an array.
+	Further []PlannedTask
+}
+
+// PlannedTask is what differs between the planned tasks of an array; see Planned.
+type PlannedTask struct {
+	Task     uint32
+	Start    job.Time
+	Nodes    []PlannedShare
+	Licenses []job.License
+	Limit    job.Minutes
 }
 
 // PlannedShare is what a promise holds of one node. Cores and devices are counted,
@@ -84,6 +96,17 @@ func (p *Planned) Code(c *wire.Coder) {
 	c.Uint64(7, &p.Shape)
 	wire.Uint(c, 8, &p.Limit)
 	c.Uint64(9, &p.Rank)
+	wire.Slice(c, 10, &p.Further)
+	c.Bool(11, &p.Cleared)
+}
+
+// Code implements wire.Message.
+func (p *PlannedTask) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &p.Task)
+	wire.Int(c, 2, &p.Start)
+	wire.Slice(c, 3, &p.Nodes)
+	wire.Slice(c, 4, &p.Licenses)
+	wire.Uint(c, 5, &p.Limit)
 }
 
 // Code implements wire.Message.

@@ -43,7 +43,7 @@ func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 	*r = jobRow{made: m.epoch, Job: job.Job{
 		ID: id, Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: n.Priority, Held: n.Held,
 		Array: job.Array{Task: job.NoTask}, Deps: n.Deps, AnyDep: n.AnyDep,
-		FixedPriority: n.Fixed, Account: n.Account, QOS: n.QOS, SLUID: m.nextSLUID(),
+		FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS, SLUID: m.nextSLUID(),
 		Times: job.Times{Submit: m.work.now, Limit: n.Request.Timing.Limit},
 	}}
 	if n.Tasks != nil {
@@ -82,7 +82,7 @@ func (m *Machine) enqueue(r *jobRow) {
 func (r *Root) Draft(n *NewJob, now job.Time) *job.Job {
 	j := &job.Job{
 		ID: r.NextJob(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
-		Array: job.Array{Task: job.NoTask}, FixedPriority: n.Fixed, Account: n.Account, QOS: n.QOS,
+		Array: job.Array{Task: job.NoTask}, FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS,
 		Times: job.Times{Submit: now, Eligible: max(now, n.Request.Timing.Begin), Limit: n.Request.Timing.Limit},
 	}
 	for r.Job(j.ID) != nil { // ids have wrapped around

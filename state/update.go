@@ -1,6 +1,10 @@
 package state
 
-import "muster/job"
+import (
+	"slices"
+
+	"muster/job"
+)
 
 // update replaces parts of jobs.
 func (m *Machine) update(c *Update) Result {
@@ -124,7 +128,7 @@ func (m *Machine) reprioritize(c *Reprioritize) Result {
 			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
 			continue
 		}
-		if renice := p.SetNice && p.Nice != r.Request.Nice; renice || r.Priority != p.Priority {
+		if renice := p.SetNice && p.Nice != r.Request.Nice; renice || r.Priority != p.Priority || !slices.Equal(r.PriorityOffsets, p.Offsets) {
 			e := m.edit(p.Job)
 			if renice {
 				req := *e.Request
@@ -132,7 +136,7 @@ func (m *Machine) reprioritize(c *Reprioritize) Result {
 				e.Request = &req
 				res.Jobs = append(res.Jobs, p.Job)
 			}
-			e.Priority = p.Priority
+			e.Priority, e.PriorityOffsets = p.Priority, p.Offsets
 			m.put(e)
 		}
 	}

@@ -122,8 +122,9 @@ func describedGres(file string, asked []string, inConf bool) ([]string, error) {
 			described++
 		}
 	}
+	name := describedName(asked)
 	for _, item := range asked {
-		if fields := strings.Split(item, ":"); fields[0] == "gpu" {
+		if fields := strings.Split(item, ":"); fields[0] == name {
 			n, err := strconv.Atoi(fields[len(fields)-1])
 			if err != nil {
 				n = 1
@@ -138,6 +139,20 @@ func describedGres(file string, asked []string, inConf bool) ([]string, error) {
 		return append(asked, fmt.Sprintf("gpu:%d", described)), nil
 	}
 	return nil, fmt.Errorf("--topology %s describes %d GPUs, but --gres gives each node %d", file, described, have)
+}
+
+// describedName is the name of the devices that a description of links is about.
+func describedName(asked []string) string {
+	described := "gpu"
+	for _, item := range asked {
+		switch name, _, _ := strings.Cut(item, ":"); name {
+		case "gpu":
+			return name
+		case "npu", "mlu", "dcu":
+			described = name
+		}
+	}
+	return described
 }
 
 func devEnv(c *cli.Context) error {

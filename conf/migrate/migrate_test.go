@@ -233,3 +233,18 @@ func TestSlurmdParameters(t *testing.T) {
 		t.Errorf("nothing is said of l3cache_as_socket: %v", r.Notes)
 	}
 }
+
+func TestPreemptionForLicencesIsNamedAsLost(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "slurm.conf")
+	const text = "ClusterName=c\nSlurmctldHost=h\nPreemptParameters=reclaim_licenses\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := FromSlurm(file, "UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && strings.Contains(n.Why, "licences") }) {
+		t.Errorf("notes: %+v", r.Notes)
+	}
+}

@@ -27,6 +27,7 @@ func reasons() map[string]reason {
 		{"ProctrackType TaskPlugin TaskPluginParam TaskAffinity SwitchType JobAcctGatherType SchedulerType SchedulerPort SchedulerRootFilter LaunchType CoreSpecPlugin CacheGroups CheckpointType JobCheckpointDir FastSchedule VSizeFactor UrlParserType HttpParserType DataParserParameters GresTypes RoutePlugin TreeWidth SlurmdUser AllowSpecResourcesUsage MaxNodeCount FirstJobId MaxJobId GroupUpdateForce GroupUpdateTime GetEnvTimeout KeepAliveTime MessageTimeout TCPTimeout EioTimeout EpilogMsgTime MaxStepCount MaxTasksPerNode CommunicationParameters SbcastParameters BcastParameters BcastExclude SlurmctldTimeout ReconfigFlags SrunPortRange PropagatePrioProcess",
 			"there is one way here, which needs no setting", false},
 		{"SchedulerParameters DependencyParameters", "the planner looks at the whole queue and has other settings ([policy]); kill_invalid_depend is --kill-on-invalid-dep of a job, enable_user_top is user_top in [priority]", true},
+		{"PreemptParameters", "no job is preempted for its licences (reclaim_licenses), and the choice of victims and their signals have no settings (docs/architecture/scheduler.md)", true},
 		{"SchedulerTimeSlice", "jobs do not take turns on the same cores", false},
 		{"AcctGatherNodeFreq AcctGatherEnergyType AcctGatherFilesystemType AcctGatherInfinibandType AcctGatherInterconnectType AcctGatherProfileType ExtSensorsType ExtSensorsFreq JobAcctGatherParams",
 			"nodes read their processors' counters of energy, file systems and networks are not measured, and memory is held to what was asked for", true},
@@ -50,7 +51,7 @@ func reasons() map[string]reason {
 		{"BurstBufferType BurstBufferParameters", "use --stage-in and --stage-out ([scratch])", true},
 		{"MCSPlugin MCSParameters", "there are no MCS labels", true},
 		{"FederationParameters AccountingStorageExternalHost", "there is one cluster", true},
-		{"AccountingStorageLoc CompleteWait InactiveLimit SlurmctldParameters LaunchParameters X11Parameters JobFileAppend MaxBatchRequeue RequeueExit RequeueExitHold ResvOverRun ScronParameters LicenseParameters NodeFeaturesPlugins PreemptParameters PriorityParameters PrioritySiteFactorPlugin PrioritySiteFactorParameters SlurmctldAddr SlurmctldHttpAuthParameters SlurmdHttpAuthParameters SwitchParameters TmpFS UsePAM MetricsType MetricsParameters MetricsAuthUsers JobDefaults",
+		{"AccountingStorageLoc CompleteWait InactiveLimit SlurmctldParameters LaunchParameters X11Parameters JobFileAppend MaxBatchRequeue RequeueExit RequeueExitHold ResvOverRun ScronParameters LicenseParameters NodeFeaturesPlugins PriorityParameters PrioritySiteFactorPlugin PrioritySiteFactorParameters SlurmctldAddr SlurmctldHttpAuthParameters SlurmdHttpAuthParameters SwitchParameters TmpFS UsePAM MetricsType MetricsParameters MetricsAuthUsers JobDefaults",
 			"has no counterpart", true},
 	} {
 		for name := range strings.FieldsSeq(g.names) {

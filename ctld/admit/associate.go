@@ -122,7 +122,8 @@ func (s *submission) setPriority(out *state.NewJob) {
 		return
 	}
 	j := job.Job{Owner: &out.Owner, Request: &out.Request, Account: out.Account, QOS: out.QOS}
-	out.Priority = ranker.Rank(&j, s.now).Priority
+	rank := ranker.Rank(&j, s.now)
+	out.Priority, out.PriorityOffsets = rank.Priority, rank.Offsets
 }
 
 // checkAccount refuses a change to an account or QOS that the job's user may not

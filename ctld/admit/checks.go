@@ -251,6 +251,18 @@ func (s *submission) endsInTime(q *job.Request) bool {
 	return start+job.Time(least)*60_000 <= t.Deadline
 }
 
+// implyTimeMin lets a minute do for a job with a deadline that has no time limit, neither its own nor the
+// DefaultTime of its partition. Slurm does the same.
+func (s *submission) implyTimeMin(q *job.Request) {
+	t := &q.Timing
+	if t.Deadline == 0 || t.Limit != 0 || t.MinLimit != 0 || len(q.Partitions) == 0 {
+		return
+	}
+	if p := s.root.Partition(q.Partitions[0]); p != nil && p.DefaultTime == 0 {
+		t.MinLimit = 1
+	}
+}
+
 // checkStaging: whatever is copied needs a program for it. Names in the job's directory
 // stay in it, and nothing is taken for an option of the program.
 func (s *submission) checkStaging(g *job.Staging) error {

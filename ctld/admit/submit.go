@@ -190,6 +190,7 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	if err := s.setDependencies(ctx, j, out); err != nil {
 		return err
 	}
+	s.implyTimeMin(q)
 	out.Request = *q
 	if err := s.checkPolicy(out); err != nil {
 		return err

@@ -19,7 +19,14 @@ import (
 const maxReleases = 512
 
 // willRun answers --test-only by the planner. Where that has no answer it gives a rough one, and says so.
+// As in Slurm the answer is when there is room; a warning names whatever else would hold the job.
 func (s *submission) willRun(ctx context.Context, n *state.NewJob) (api.TestResult, error) {
+	if n.Held.Is() {
+		s.warnLeftOut("that the job is held until it is released")
+	}
+	if len(n.Deps) > 0 {
+		s.warnLeftOut("the job's dependencies")
+	}
 	f, err := s.core.Forecast(ctx, s.root, n)
 	why := "no start can be planned yet"
 	switch {
@@ -28,14 +35,21 @@ func (s *submission) willRun(ctx context.Context, n *state.NewJob) (api.TestResu
 	case err != nil:
 		return api.TestResult{}, err
 	case f != nil:
+		for _, hold := range f.Holds {
+			s.warnLeftOut("that the job would wait with reason " + hold.Reason.String() + ": " + hold.Detail)
+		}
 		var names []string
 		for _, id := range f.Nodes {
 			names = append(names, s.root.Node(id).Name)
 		}
 		return api.TestResult{Job: s.root.NextJob(), Start: f.Start, CPUs: f.CPUs, Nodes: hostlist.Compress(names), Partition: f.Partition}, nil
 	}
-	s.notes = append(s.notes, "warning: "+why+"; this estimate leaves out waiting jobs and reservations")
+	s.notes = append(s.notes, "warning: "+why+"; this estimate leaves out waiting jobs, reservations, limits and the state of partitions")
 	return s.withoutQueue(n)
+}
+
+func (s *submission) warnLeftOut(what string) {
+	s.notes = append(s.notes, "warning: this estimate leaves out "+what)
 }
 
 // endOf is when a running job has ended at the latest. As in Slurm, one without a limit is given a year.

@@ -79,8 +79,8 @@ func (k *Keeper) rankJobs(ctx context.Context, ranker *priority.Ranker, root, se
 		if j == nil || j.State != job.Pending || j.Held.Is() || j.FixedPriority || !all && !otherwise(seen.Job(j.ID), j) {
 			return
 		}
-		if p := ranker.Rank(j, now).Priority; p != j.Priority {
-			list = append(list, state.Priority{Job: j.ID, Priority: p})
+		if rank := ranker.Rank(j, now); rank.Differs(j) {
+			list = append(list, state.Priority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
 		}
 	}
 	if all {

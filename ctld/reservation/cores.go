@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/job"
 	"muster/partition"
 )
@@ -53,10 +54,24 @@ func (u *reservationUpdate) setTRES(f api.Pair) error {
 	return nil
 }
 
+// settlePart gives the reservation parts of nodes that are free. As in Slurm it shares those of others, where
+// flags allow that, only if these do not suffice.
+func (u *reservationUpdate) settlePart(settle func() error) error {
+	if f, err := partition.ParseFeatures(u.value.Features); err == nil && (len(f.Groups) > 0 || len(f.Any) > 1) {
+		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextFeature, Hint: "counts and brackets are for whole nodes: name the nodes with Nodes="}
+	}
+	u.onlyFree = true
+	err := settle()
+	if u.onlyFree = false; err != nil {
+		return settle()
+	}
+	return nil
+}
+
 // free is what a reservation of a part of a node can have of it: what no other reservation
 // has in its time, and no job that may go on into it.
 func (u *reservationUpdate) free(id job.NodeID) partition.Room {
-	n, v := u.root.Node(id), &u.value
+	n := u.root.Node(id)
 	if n == nil {
 		return partition.Room{}
 	}
@@ -64,7 +79,7 @@ func (u *reservationUpdate) free(id job.NodeID) partition.Room {
 	free := h.All()
 	free.Devices = slices.Clone(free.Devices)
 	for other := range u.root.Reservations() {
-		if other.Name == v.Name || !other.At(u.now).Covers(v.Start, v.End) || u.has(partition.Overlap) || other.Has(partition.Overlap) || other.Maintenance() {
+		if !u.yieldsTo(other) {
 			continue
 		}
 		for i, node := range other.Nodes {
@@ -78,11 +93,8 @@ func (u *reservationUpdate) free(id job.NodeID) partition.Room {
 			}
 		}
 	}
-	if u.has(partition.IgnoreJobs) {
-		return free
-	}
 	for j := range u.root.OnNode(id) {
-		if at := j.Alloc.OnNode(id); at >= 0 && j.Request.Reservation != v.Name && (j.Times.LimitEnd == 0 || j.Times.LimitEnd > max(v.Start, u.now)) {
+		if at := j.Alloc.OnNode(id); at >= 0 && u.yieldsToJob(j) {
 			held := h.Of(&j.Alloc.Nodes[at])
 			withhold(&free, &held)
 		}

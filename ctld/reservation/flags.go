@@ -57,7 +57,7 @@ func (u *reservationUpdate) setFlags(f api.Pair) error {
 		return err
 	}
 	for _, kept := range []string{specNodes, allNodes, anyNodes} { // they tell of the nodes, which stay
-		if slices.Contains(old, kept) && !u.has(kept) {
+		if slices.Contains(old, kept) && !u.value.Has(kept) {
 			u.value.Flags = append(slices.Clone(u.value.Flags), kept)
 		}
 	}

@@ -48,55 +48,6 @@ func (u *reservationUpdate) featured(n *partition.Node) bool {
 	return err == nil && slices.ContainsFunc(f.Any, func(e partition.Expr) bool { return e.Matches(n.FeaturesOf()) })
 }
 
-// pick chooses free nodes; nil if there are not enough.
-func (u *reservationUpdate) pick() []string {
-	var names []string
-	all := u.partitionNodes()
-	for _, held := range []bool{true, false} { // an update keeps what it has
-		for _, name := range all {
-			n := u.root.NodeNamed(name)
-			if len(names) < u.count && held == slices.Contains(u.value.Nodes, n.ID) && n.Available() && u.featured(n) && !u.overlaps(n.ID) && !u.busy(n.ID) {
-				names = append(names, name)
-			}
-		}
-	}
-	if len(names) < u.count {
-		return nil
-	}
-	return names
-}
-
-func (u *reservationUpdate) has(flag string) bool { return slices.Contains(u.value.Flags, flag) }
-
-// overlaps tells whether another reservation has a node at the same time.
-func (u *reservationUpdate) overlaps(id job.NodeID) bool {
-	v := &u.value
-	if u.has("OVERLAP") || u.has("MAINT") {
-		return false
-	}
-	for other := range u.root.Reservations() {
-		if other.Name != v.Name && slices.Contains(other.Nodes, id) && other.At(u.now).Covers(v.Start, v.End) && !slices.Contains(other.Flags, "OVERLAP") && !other.Maintenance() {
-			return true
-		}
-	}
-	return false
-}
-
-// busy tells whether a job runs on a node that may go on into the reservation,
-// unless jobs are ignored.
-func (u *reservationUpdate) busy(id job.NodeID) bool {
-	v := &u.value
-	if u.has("IGNORE_JOBS") || u.has("MAINT") {
-		return false
-	}
-	for j := range u.root.OnNode(id) {
-		if j.Request.Reservation != v.Name && (j.Times.LimitEnd == 0 || j.Times.LimitEnd > max(v.Start, u.now)) {
-			return true
-		}
-	}
-	return false
-}
-
 // InUse tells whether a job runs in a reservation.
 func InUse(root *state.Root, name string) bool {
 	for j := range root.Holding() {
@@ -120,11 +71,11 @@ func Wanted(root *state.Root, name string) bool {
 	return false
 }
 
-// Replenished is a reservation with REPLACE or REPLACE_DOWN as it is to be: nodes that
+// Replenished is a reservation as it is to be: nodes that
 // are lost, and with REPLACE those that have jobs, are replaced by idle ones, as many
 // as there are. false: it is to stay as it is. Nodes that were named stay.
 func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*partition.Reservation, bool) {
-	if !r.Has(partition.Replace) && !r.Has(partition.ReplaceDown) || r.Has(specNodes) {
+	if keepsNodes(r) {
 		return nil, false
 	}
 	u := &reservationUpdate{root: root, now: now, value: *r}
@@ -156,7 +107,7 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 	for _, name := range unpromisedFirst(root, u.partitionNodes()) {
 		n := root.NodeNamed(name)
 		if fresh < len(lost) && !slices.Contains(r.Nodes, n.ID) && n.Available() && !busy(n.ID) && !u.overlaps(n.ID) &&
-			(len(r.Cores) == 0 || u.hasRoom(n, cores[lost[fresh]], devices[lost[fresh]])) {
+			u.standsIn(n, root.NodeNamed(lost[fresh])) && (len(r.Cores) == 0 || u.hasRoom(n, cores[lost[fresh]], devices[lost[fresh]])) {
 			kept, cores[name], devices[name] = append(kept, name), cores[lost[fresh]], devices[lost[fresh]]
 			fresh++
 		}

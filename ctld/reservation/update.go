@@ -112,6 +112,7 @@ type reservationUpdate struct {
 	duration  job.Minutes // 0: not given
 	chosen    bool        // nodes were given
 	all       bool        // the nodes given were ALL
+	onlyFree  bool        // for now it takes nothing of other reservations or jobs, whatever flags allow
 }
 
 // command makes the command of the call.
@@ -371,6 +372,9 @@ func (u *reservationUpdate) settle() error {
 	if err := u.settleFlags(); err != nil {
 		return err
 	}
+	if !u.licensesFit() { // flags say when it recurs
+		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextLicense, Hint: "reservations at the same time cannot have more licences than there are: see scontrol show licenses"}
+	}
 	if u.chosen {
 		u.markNodes()
 	}
@@ -381,11 +385,11 @@ func (u *reservationUpdate) settle() error {
 	}
 	switch {
 	case devices:
-		return u.settleGres()
+		return u.settlePart(u.settleGres)
 	case len(v.Gres) > 0 && (u.count+u.cores > 0 || u.chosen):
 		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextReservation, Hint: "say with TRES= what the reservation is to have of its nodes now"}
 	case u.cores > 0:
-		return u.settleCores()
+		return u.settlePart(u.settleCores)
 	}
 	if err := u.settleNodes(); err != nil {
 		return err
@@ -417,8 +421,6 @@ func (u *reservationUpdate) check() error {
 		return api.Invalid(u.prefix + "Reservations can't have users and groups specified, only one or the other")
 	case !u.accountsFit():
 		return api.Invalid(u.prefix + slurm.TextAccount)
-	case !u.licensesFit():
-		return api.Invalid(u.prefix + slurm.TextLicense)
 	}
 	return nil
 }
@@ -488,15 +490,6 @@ func (u *reservationUpdate) accountsFit() bool {
 		}
 	}
 	return true
-}
-
-// licensesFit tells whether the cluster has as many of the licences.
-func (u *reservationUpdate) licensesFit() bool {
-	have := make(map[string]uint32)
-	for _, l := range u.root.Cluster().Licenses {
-		have[l.Name] = l.Total
-	}
-	return !slices.ContainsFunc(u.value.Licenses, func(l job.License) bool { return l.Count > have[l.Name] })
 }
 
 // startedBefore is how far back the start of a new reservation may lie, as in Slurm.

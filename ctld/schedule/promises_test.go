@@ -33,4 +33,8 @@ func TestPromisesAreCommittedAtARateNotMoreOften(t *testing.T) {
 	if list, wait = p.commands(next, m.Root(), now.Add(promisesEvery)); len(list) != 1 || wait != 0 {
 		t.Errorf("in time: %v, wait %s", list, wait)
 	}
+	next.Preempt = []sched.Preemption{{For: id}}
+	if list, _ = p.commands(next, m.Root(), now.Add(promisesEvery)); len(list) != 1 {
+		t.Error("the promise of a job that preempts has to wait")
+	}
 }

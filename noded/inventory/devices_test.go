@@ -19,9 +19,14 @@ const twoSockets = "\tGPU0\tGPU1\tNIC0\tNIC1\tCPU Affinity\tNUMA Affinity\n" +
 // declared makes the inventory of a node that declares two GPUs and a description.
 func declared(t *testing.T, description string) (*Inventory, error) {
 	t.Helper()
+	return declaredAs(t, "gpu", description)
+}
+
+func declaredAs(t *testing.T, name, description string) (*Inventory, error) {
+	t.Helper()
 	dir := t.TempDir()
 	topo, declare := filepath.Join(dir, "topo"), filepath.Join(dir, "declare.json")
-	text := `{"sockets":2,"cores_per_socket":4,"threads":2,"memory_mb":1000,"tmp_disk":10,"topology":"` + topo + `","gres":[{"name":"gpu","type":"a100","count":2},{"name":"nvme","count":1}]}`
+	text := `{"sockets":2,"cores_per_socket":4,"threads":2,"memory_mb":1000,"tmp_disk":10,"topology":"` + topo + `","gres":[{"name":"` + name + `","type":"a100","count":2},{"name":"nvme","count":1}]}`
 	for name, text := range map[string]string{topo: description, declare: text} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -120,5 +125,15 @@ func TestDeclaredRolesGoBeforeGuesses(t *testing.T) {
 	}
 	if got := v.Learn(&pb.Welcome{}).nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
 		t.Errorf("without roles GPU 1 has cards %v", got)
+	}
+}
+
+func TestDescriptionOfOtherAccelerators(t *testing.T) {
+	v, err := declaredAs(t, "npu", twoSockets)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if m := v.Message(); len(m.Links) != 16 || m.Devices[1].Index != 1 || m.Devices[1].Visible != "ASCEND_RT_VISIBLE_DEVICES" {
+		t.Errorf("message %v", m)
 	}
 }

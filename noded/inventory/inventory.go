@@ -86,9 +86,24 @@ func (machine *Inventory) declared(declare string) (*Inventory, error) {
 		if err != nil {
 			return nil, err
 		}
+		v.showAsGPUs()
 		v.describe(m)
 	}
 	return v, nil
+}
+
+// showAsGPUs has a throw-away node without GPUs show its other accelerators the way sysfs would, so
+// that a description of links applies to them.
+func (v *Inventory) showAsGPUs() {
+	if v.count("gpu") > 0 {
+		return
+	}
+	for i := range v.Devices {
+		d := &v.Devices[i]
+		if variable := gres.MakersVariable(d.Name); variable != "" {
+			d.Name, d.Index, d.Visible = "gpu", uint32(v.count("gpu")), variable
+		}
+	}
 }
 
 // add adds the devices of one kind, numbered after those of the same name.

@@ -127,7 +127,8 @@ func dropped(plan *sched.Plan, all []*state.Planned) []job.ID {
 // isPlanned tells whether planned would give the same again.
 func isPlanned(old *state.Planned, p *sched.Promise) bool {
 	return old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition && old.Shape == p.Shape && old.Limit == p.Limit &&
-		old.Rank == p.Rank && slices.Equal(old.Licenses, p.Licenses) &&
+		old.Rank == p.Rank && old.Cleared == p.Cleared && slices.Equal(old.Licenses, p.Licenses) &&
+		slices.EqualFunc(old.Further, p.Further, func(a state.PlannedTask, b sched.Promise) bool { return isPlanned(ofTask(&a), &b) }) &&
 		slices.EqualFunc(old.Nodes, p.Nodes, func(a state.PlannedShare, b sched.PromisedNode) bool {
 			return a.Node == b.Node && a.Tasks == uint32(b.Tasks) && a.CPUs == uint32(b.CPUs) && a.Cores == uint32(b.Cores) && a.MemoryMB == uint64(max(0, b.MemoryMB)) &&
 				a.Booked == b.Booked && slices.EqualFunc(a.Devices, b.Devices, func(x uint64, y int64) bool { return x == uint64(max(0, y)) })
@@ -137,7 +138,11 @@ func isPlanned(old *state.Planned, p *sched.Promise) bool {
 // planned is a promise of the planner as state keeps it.
 func planned(p *sched.Promise) state.Planned {
 	out := state.Planned{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank,
-		Nodes: slices.Grow([]state.PlannedShare(nil), len(p.Nodes))}
+		Cleared: p.Cleared, Nodes: slices.Grow([]state.PlannedShare(nil), len(p.Nodes))}
+	for i := range p.Further {
+		x := planned(&p.Further[i])
+		out.Further = append(out.Further, state.PlannedTask{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit})
+	}
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		s := state.PlannedShare{Node: n.Node, Booked: n.Booked, Tasks: uint32(n.Tasks), CPUs: uint32(n.CPUs), Cores: uint32(n.Cores), MemoryMB: uint64(max(0, n.MemoryMB))}
@@ -147,4 +152,9 @@ func planned(p *sched.Promise) state.Planned {
 		out.Nodes = append(out.Nodes, s)
 	}
 	return out
+}
+
+// ofTask is a further task of an array as a promise by itself.
+func ofTask(x *state.PlannedTask) *state.Planned {
+	return &state.Planned{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit}
 }

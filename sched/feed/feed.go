@@ -108,12 +108,22 @@ func (f *Feed) promise(root *state.Root) {
 			out[i] = f.view.Promises[at]
 			continue
 		}
-		out[i] = sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
-		for k := range p.Nodes {
-			out[i].Nodes = append(out[i].Nodes, promisedOn(&p.Nodes[k]))
-		}
+		out[i] = promised(p)
 	}
 	f.planned, f.view.Promises = list, out
+}
+
+// promised is a promise of state as the planner takes it.
+func promised(p *state.Planned) sched.Promise {
+	out := sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank,
+		Cleared: p.Cleared, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
+	for k := range p.Nodes {
+		out.Nodes = append(out.Nodes, promisedOn(&p.Nodes[k]))
+	}
+	for i := range p.Further {
+		out.Further = append(out.Further, promised(ofTask(&p.Further[i])))
+	}
+	return out
 }
 
 func promisedOn(s *state.PlannedShare) sched.PromisedNode {

@@ -4,6 +4,7 @@ package priority
 
 import (
 	"math/bits"
+	"slices"
 
 	"muster/job"
 	"muster/partition"
@@ -85,14 +86,13 @@ func Points(factor uint64, weight uint32) uint64 {
 	return (n + point/2 - 1 + n/point%2) / point
 }
 
-// InPartition is the priority of a job in one of several partitions. Its record has that in the one with
-// the best PriorityJobFactor; own is the factor of this one, and highest the highest in the cluster.
-func InPartition(j *job.Job, weight uint32, own, best, highest uint64) uint32 {
-	if own >= best || j.FixedPriority || j.Priority == 0 {
+// InPartition is the priority of a job in one of its partitions, by its record.
+func InPartition(j *job.Job, part string) uint32 {
+	at := slices.Index(j.Request.Partitions, part)
+	if at < 0 || len(j.PriorityOffsets) != len(j.Request.Partitions) || j.FixedPriority || j.Priority == 0 {
 		return j.Priority
 	}
-	adds := func(factor uint64) int64 { return wholePoints(weigh(ratio(factor, highest), weight)) }
-	return bounded(int64(j.Priority) - adds(best) + adds(own))
+	return bounded(int64(j.Priority) - int64(j.PriorityOffsets[at]))
 }
 
 func bounded(points int64) uint32 { return uint32(max(int64(Min), min(points, int64(Top)))) }

@@ -2,6 +2,7 @@ package priority
 
 import (
 	"math/bits"
+	"slices"
 
 	"muster/accounting"
 	"muster/job"
@@ -32,6 +33,12 @@ type Rank struct {
 	Factors  Factors
 	TRES     []TRESPart
 	Priority uint32
+	Offsets  []uint32 // see job.Job.PriorityOffsets
+}
+
+// Differs tells whether the record of a job has other priorities.
+func (k *Rank) Differs(j *job.Job) bool {
+	return k.Priority != j.Priority || !slices.Equal(k.Offsets, j.PriorityOffsets)
 }
 
 // New makes a ranker from the weights, partitions, number of CPUs and book
@@ -53,21 +60,62 @@ func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64,
 	return r
 }
 
-// Rank works out the priority of a job. A job without an association has no fair
-// share.
+// Rank works out the priority of a job: of several partitions, in the one where it is highest.
 func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
-	m := Measure{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxPart: r.maxPart, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
-	m.Nodes, m.TotalNodes = uint64(max(1, j.Request.Size.MinNodes)), uint64(r.Nodes)
-	part := ""
-	for _, name := range j.Request.Partitions {
-		if f := r.factor[name]; part == "" || f > m.PartFactor {
-			part, m.PartFactor = name, f
+	m := r.measure(j, now)
+	best := r.rankIn(j, firstPartition(j), m)
+	if len(j.Request.Partitions) < 2 {
+		return best
+	}
+	each := []uint32{best.Priority}
+	for _, part := range j.Request.Partitions[1:] {
+		rank := r.rankIn(j, part, m)
+		if each = append(each, rank.Priority); rank.Priority > best.Priority {
+			best = rank
 		}
 	}
+	if slices.Min(each) < best.Priority {
+		for _, p := range each {
+			best.Offsets = append(best.Offsets, best.Priority-p)
+		}
+	}
+	return best
+}
+
+// rankIn adds to a job's measure what depends on the partition: its factor, and the job's share of its resources.
+func (r *Ranker) rankIn(j *job.Job, part string, m Measure) Rank {
+	m.PartFactor, m.MaxPart = r.factor[part], r.maxPart
+	f := FactorsOf(&m, r.Weights)
+	tres := r.tres(j, part)
+	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
+}
+
+func firstPartition(j *job.Job) string {
+	if len(j.Request.Partitions) == 0 {
+		return ""
+	}
+	return j.Request.Partitions[0]
+}
+
+// association is that of the first of a job's partitions that has one; nil if none has. As in Slurm
+// it counts in all of them.
+func (r *Ranker) association(j *job.Job) *accounting.Association {
+	for _, part := range j.Request.Partitions {
+		if a := r.Book.Of(j.Account, j.User(), part); a != nil {
+			return a
+		}
+	}
+	return r.Book.Of(j.Account, j.User(), "")
+}
+
+// measure is what a job has in every partition. One without an association has no fair share.
+func (r *Ranker) measure(j *job.Job, now job.Time) Measure {
+	m := Measure{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
+	m.Nodes, m.TotalNodes = uint64(max(1, j.Request.Size.MinNodes)), uint64(r.Nodes)
 	if q := r.Book.QOSNamed(j.QOS); q != nil {
 		m.QOSPriority = uint64(q.Priority)
 	}
-	if own := r.Book.Of(j.Account, j.User(), part); own != nil {
+	if own := r.association(j); own != nil {
 		if r.Weights.FairShare > 0 {
 			hi, lo := bits.Mul64(uint64(r.Fair.FairShare(own)), One)
 			m.FairShare, _ = bits.Div64(hi, lo, uint64(accounting.One))
@@ -79,9 +127,7 @@ func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
 			}
 		}
 	}
-	f := FactorsOf(&m, r.Weights)
-	tres := r.tres(j, part)
-	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
+	return m
 }
 
 // Standing is the priority by which a job stands in the queue of one of its partitions, with the
@@ -90,11 +136,7 @@ func (r *Ranker) Standing(j *job.Job, part string, at job.Time) Rank {
 	if j.FixedPriority {
 		return Rank{Priority: j.Priority}
 	}
-	rank, best := r.Rank(j, at), uint64(0)
-	for _, name := range j.Request.Partitions {
-		best = max(best, r.factor[name])
-	}
-	rank.Factors.Partition = ratio(r.factor[part], r.maxPart)
-	rank.Priority = InPartition(j, r.Weights.Partition, r.factor[part], best, r.maxPart)
+	rank := r.rankIn(j, part, r.measure(j, at))
+	rank.Priority = InPartition(j, part)
 	return rank
 }

@@ -61,7 +61,8 @@ func TestStandingInEachPartition(t *testing.T) {
 	r := New(&partition.Priority{Multifactor: true, Partition: 3000, JobSize: 1000}, parts, 32, accounting.Initial(), wholeShare{})
 	r.Nodes = 2
 	j := &job.Job{Owner: &job.Owner{}, Request: &job.Request{Partitions: []string{"a", "b"}, Size: job.Size{MinCPUs: 1}}}
-	j.Priority = r.Rank(j, 0).Priority
+	rank := r.Rank(j, 0)
+	j.Priority, j.PriorityOffsets = rank.Priority, rank.Offsets
 	for part, want := range map[string][3]uint64{"a": {1265, 266, 1000}, "b": {3265, 266, 3000}} {
 		s := r.Standing(j, part, 0)
 		if got := [3]uint64{uint64(s.Priority), Points(s.Factors.JobSize, 1000), Points(s.Factors.Partition, 3000)}; got != want {

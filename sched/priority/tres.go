@@ -127,7 +127,7 @@ func (r *Ranker) tres(j *job.Job, part string) []TRESPart {
 		return nil
 	}
 	var out []TRESPart
-	want, have := asked(j.Request, r.parts[part], r.DefMemory), r.Sizes[part]
+	want, have := asked(j.Request, r.parts[firstPartition(j)], r.DefMemory), r.Sizes[part] // Slurm counts a request once
 	for _, w := range r.Weights.TRES {
 		n, _ := want.Get(w.TRES)
 		total, _ := have.Get(w.TRES)

@@ -57,8 +57,8 @@ func (p *play) rankEach(jobs iter.Seq[*job.Job]) {
 		if j.State != job.Pending || j.Held.Is() || j.FixedPriority {
 			continue
 		}
-		if n := p.ranks.ranker.Rank(j, p.now).Priority; n != j.Priority {
-			c.List = append(c.List, state.Priority{Job: j.ID, Priority: n})
+		if rank := p.ranks.ranker.Rank(j, p.now); rank.Differs(j) {
+			c.List = append(c.List, state.Priority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
 		}
 	}
 	if len(c.List) == 0 {

@@ -36,6 +36,7 @@ func entries() []entry {
 		{where: "stderr", options: []string{"tmp"}, want: ".*(Temporary disk specification can not be satisfied|Requested node configuration is not available).*", reason: diskOfNode},
 		{where: "stderr", options: []string{"priority"}, got: `(?s).*warning: --priority is for operators only.*`, reason: "what has no effect is said"},
 		{where: "stderr", more: `: warning: --\S+ has no effect here: `, reason: "what has no effect is said"},
+		{where: "stderr", more: `: warning: this estimate leaves out `, reason: "--test-only says what else would hold the job"},
 		{where: "record:(GroupId|Network|CPUFreqReq|TresFreq|SpreadSegments|ConsolidateSegments)", options: []string{"mcs-label", "network", "cpu-freq", "gpu-freq", "spread-segments", "consolidate-segments"}, reason: "what has no effect is not kept"},
 		{where: "stdout", key: `(squeue|sinfo) .*(AllocNodes|AllocSID|AssocId|SLUID|Priority|PriorityLong|PendingTime|LastSchedEval|CPUsLoad|FreeMem|Port|NodeAddr).*|squeue .*%s|squeue .*%12s.*|sinfo .*%(12)?[eoO].*|sacct .*(DBIndex|SLUID|Priority|CPUTimeRAW|ElapsedRaw|(Ave|Max|Min|TRESUsage)\\w+).*`,
 			reason: "tells of the machine, of the moment, or of who made the record"},

@@ -3,6 +3,8 @@ package requests
 import (
 	"fmt"
 	"testing"
+
+	"muster/job"
 )
 
 // deadlineIn is the option for a deadline so many minutes ahead; "now" is 0 to the parser.
@@ -32,5 +34,25 @@ func TestADeadlineWithoutATimeIsBackfilled(t *testing.T) {
 		if j := s.sbatch(s.deadlineIn(deadline)); j.Times.Start == 0 || int(j.Times.Limit) > want || int(j.Times.Limit) < want-1 {
 			t.Errorf("with a deadline in %d minutes it is %v for %d, want it to run for %d", deadline, j.State, j.Times.Limit, want)
 		}
+	}
+}
+
+func TestADeadlineWithoutATimeWaitsUntilItsLastMinute(t *testing.T) {
+	s := newPair(t, "")
+	s.limitBy("qos normal set maxwall=60")
+	s.sbatch("time=5 nodes=2 exclusive")
+	id := s.enqueue(s.deadlineIn(10))
+	if expired := s.preview().Expired; len(expired) > 0 {
+		t.Fatal("it expires, since MaxWall of its QOS does not fit")
+	}
+	s.runsAfter(id, 6)
+}
+
+func TestADeadlineDoesNotShortenThePartitionsDefaultTime(t *testing.T) {
+	s := newPair(t, "[[partition]]\nname = \"timed\"\ndefault_time = 30")
+	s.sbatch("time=20 exclusive")
+	s.sbatch("time=20 nodes=2 exclusive")
+	if j := s.sbatch("partition=timed" + s.deadlineIn(100)); j.State != job.Pending {
+		t.Errorf("it runs for %d of 30 minutes", j.Times.Limit)
 	}
 }

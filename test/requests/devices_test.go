@@ -48,3 +48,21 @@ func TestHugePagesAreGivenWithTheirSize(t *testing.T) {
 		}
 	}
 }
+
+func TestAcceleratorsOfAnyNameAreChosenByTheirLinks(t *testing.T) {
+	m, err := topo.Read([]byte("\tGPU0\tGPU1\tGPU2\nGPU0\tX\tSYS\tPIX\nGPU1\tSYS\tX\tSYS\nGPU2\tPIX\tSYS\tX\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, variable := range map[string]string{"npu": "ASCEND_RT_VISIBLE_DEVICES", "mlu": "MLU_VISIBLE_DEVICES", "dcu": "HIP_VISIBLE_DEVICES"} {
+		for i := range m.Devices {
+			m.Devices[i].Visible = variable
+		}
+		s, c := newPair(t, nodeWithCards+`gres = ["`+name+`:3"]`), &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
+		c.Gres.Gres = m.As(s.Root().NodeNamed("g1").Gres.Devices)
+		s.Must(t, c)
+		if got := s.sbatch("gres=" + name + ":2").Alloc.Nodes[0].Devices[0].Index; got.Has(1) {
+			t.Errorf("%s %v, want the two on one switch", name, got.Slice())
+		}
+	}
+}

@@ -155,3 +155,33 @@ func TestABudgetIsSavedUp(t *testing.T) {
 		}
 	}
 }
+
+// Eight jobs wait for both nodes, and a long one of another account behind them.
+func TestPlannedStartsKeepWithinTheirLimit(t *testing.T) {
+	for _, limit := range []string{"user alice set maxjobs=2", "account science set grptres=cpu=9", "account phys set grptres=gres/gpu=2"} {
+		for line, jobs := range map[string]int{"ntasks=4 time=10": 8, "ntasks=4 time=10 array=1-8": 1} {
+			onBothSearches(t, "", func(t *testing.T, s *site) {
+				s.limitBy(limit)
+				s.sbatch("account=bio ntasks=16 time=30")
+				for range jobs {
+					s.enqueue(line + " gres=gpu:1")
+				}
+				other := s.sbatch("account=bio ntasks=8 time=60").ID
+				s.plannedIn(other, 30)
+				if got, want := s.Root().PromiseCount(), min(jobs, 2)+1; got != want {
+					t.Errorf("%s, %s: %d promises, want %d", limit, line, got, want)
+				}
+			})
+		}
+	}
+}
+
+func TestJobsThatFollowEachOtherAreAllPlannedUnderALimit(t *testing.T) {
+	onBothSearches(t, "", func(t *testing.T, s *site) {
+		s.limitBy("user alice set maxjobs=1")
+		s.sbatch("account=bio ntasks=16 time=30")
+		for i := range job.Time(3) {
+			s.plannedIn(s.sbatch("ntasks=16 time=10").ID, 30+10*i)
+		}
+	})
+}

@@ -51,7 +51,7 @@ func (s *search) booked(p *sched.Plan) bookings {
 	if p.Quick {
 		promises = slices.DeleteFunc(slices.Clone(s.feed.Update(s.Root()).Promises), func(x sched.Promise) bool { return starts(p, x.Job) })
 	}
-	for _, x := range promises {
+	for _, x := range s.withFurtherTasks(promises) {
 		j := s.Root().Job(x.Job)
 		for _, n := range x.Nodes {
 			y := booking{job: j, from: x.Start, to: x.Start + job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000, cpus: n.Cores}
@@ -64,11 +64,26 @@ func (s *search) booked(p *sched.Plan) bookings {
 	return b
 }
 
+// withFurtherTasks adds a promise for each further task of an array.
+func (s *search) withFurtherTasks(promises []sched.Promise) []sched.Promise {
+	all := slices.Clone(promises)
+	for _, x := range promises {
+		for _, task := range x.Further {
+			task.Job = x.Job
+			all = append(all, task)
+		}
+	}
+	return all
+}
+
 // nodesWithRoom lists the nodes of a partition on which a job has room from now until it would end after a start,
 // beside the bookings that count.
 func (s *search) nodesWithRoom(start job.Time, j *job.Job, in string, b bookings, counts func(*job.Job) bool) (found []job.NodeID) {
 	r := j.Request
 	end := start + job.Time(r.Timing.Limit)*60_000
+	if r.Timing.MinLimit != 0 {
+		end = start + job.Time(r.Timing.MinLimit)*60_000
+	}
 	for _, node := range s.Root().Partition(in).Nodes {
 		full := slices.ContainsFunc(b[node], func(at booking) bool {
 			if at.from >= end {
@@ -91,9 +106,13 @@ func (s *search) nodesWithRoom(start job.Time, j *job.Job, in string, b bookings
 
 // mayUse tells whether reservations surely let a job have a node from now until some time.
 func (s *search) mayUse(j *job.Job, node job.NodeID, end job.Time) bool {
+	return slices.ContainsFunc(strings.Split(j.Request.Reservation, ","), func(in string) bool { return s.mayUseIn(in, node, end) })
+}
+
+func (s *search) mayUseIn(reservation string, node job.NodeID, end job.Time) bool {
 	for r := range s.Root().Reservations() {
 		has := slices.Contains(r.Nodes, node)
-		if r.Name == j.Request.Reservation {
+		if r.Name == reservation {
 			if len(r.Cores) > 0 && has || r.End < end || r.Binds() && (!has || r.Start > s.Time) {
 				return false
 			}
@@ -109,7 +128,7 @@ func (s *search) ready(j *job.Job, p *sched.Plan) bool {
 	if leader := j.Het.Leader; leader != 0 && leader != j.ID && !s.ready(s.Root().Job(leader), p) {
 		return false // the wait after a preemption is that of the first component
 	}
-	return j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time && j.Request.Gres.Flags == "" && j.Array.JobID == 0 &&
+	return j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time && j.Request.Gres.Flags == "" && j.Array.Limit == 0 &&
 		j.Account != "phys" && j.Request.Licenses == "" && !starts(p, j.ID) && !slices.Contains(p.Expired, j.ID)
 }
 
@@ -197,6 +216,11 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 	if len(p.Delays) == 0 || s.replaced == s.Time || s.preempts() {
 		return
 	}
+	for _, x := range p.Starts {
+		if x.Alloc.Reservation != "" && s.Root().Job(x.Job).Request.Reservation == "" && s.Root().PromiseOf(x.Job) == nil {
+			return // a magnetic reservation has drawn a new job ahead
+		}
+	}
 	for _, j := range queue {
 		if s.Root().PromiseOf(j.ID) == nil && (promised[j.ID] || starts(p, j.ID) || j.Request.Reservation != "") || rank(j) < rank(queue[0]) {
 			return
@@ -232,9 +256,6 @@ func (s *search) hasOvertaken(j *job.Job, queue []*job.Job, before job.Time) boo
 // judgeIdleRoom checks that no job waits through three plans beside room that nobody is promised.
 func (s *search) judgeIdleRoom(p *sched.Plan, queue []*job.Job, b bookings) {
 	for _, j := range queue {
-		if j.IsArrayRest() {
-			return // its further tasks keep room without a promise
-		}
 		if !s.ready(j, p) || !s.fitsFrom(s.Time, j, b, func(*job.Job) bool { return true }) {
 			delete(s.idle, j.ID)
 		} else if s.idle[j.ID]++; s.idle[j.ID] == 3 {
@@ -272,6 +293,11 @@ func (s *search) judgeVictims(p *sched.Plan, queue []*job.Job) {
 		}
 		s.gone[x.Victim] = s.Time + job.Time(x.Grace+1)*1000
 		s.owed[x.For] = max(s.owed[x.For], s.gone[x.Victim]+2000)
+		for _, next := range p.Promises {
+			if next.Job == x.For && j.Het.Leader != 0 && x.Grace > 0 { // another component may wait for a longer grace time
+				s.owed[x.For] = max(s.owed[x.For], next.Start+2000)
+			}
+		}
 	}
 }
 
@@ -291,6 +317,7 @@ func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
 		if old := s.Root().PromiseOf(j.ID); old != nil && !s.hasOvertaken(j, queue, old.Start) {
 			s.headBy = old.Start
 		}
+		s.headBy = max(s.headBy, j.Times.Eligible+job.Time(j.Request.Place.SwitchWait)*1000)
 		if s.balanced() { // the most slack
 			s.headBy = max(s.headBy, j.Times.Eligible+job.Time(8*j.Request.Timing.Limit)*60_000)
 		}

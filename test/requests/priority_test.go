@@ -110,3 +110,32 @@ func TestVacatedRoomGoesToTheHigherQOSTier(t *testing.T) {
 		}
 	})
 }
+
+func TestResourcesAreWeighedInEachPartition(t *testing.T) {
+	for _, in := range []string{"main,short", "short,main"} {
+		for nice, want := range map[int]job.State{0: job.Running, 1: job.Pending} {
+			for rival, excluded := range map[string]string{"main": "n1", "short": "n2"} {
+				s := newPair(t, "[priority]\ntres = [\"cpu=1001\"]")
+				line := "time=5 ntasks=5 nodes=1 exclude=" + excluded + " partition="
+				id := s.enqueue(fmt.Sprintf("%s%s nice=%d", line, in, nice))
+				s.sbatch(line + rival)
+				if got := s.Root().Job(id).State; got != want {
+					t.Errorf("in %s with nice %d, ahead of its like in %s: %v, want %v", in, nice, rival, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestAJobHasOneAssociationInAllItsPartitions(t *testing.T) {
+	s := newPair(t, "[priority]\nassociation = 1000\n[[partition]]\nname = \"favoured\"\npriority_job_factor = 3")
+	s.limitBy("user alice set priority=1")
+	if _, err := s.Manage(t, 0, "add user alice account=phys partition=favoured priority=4"); err != nil {
+		t.Fatal(err)
+	}
+	for in, want := range map[string]uint32{"main,favoured": 250, "favoured,main": 1000} {
+		if j := s.sbatch("partition=" + in); j.Priority != want || j.PriorityOffsets != nil {
+			t.Errorf("in %s: %d less %v, want %d", in, j.Priority, j.PriorityOffsets, want)
+		}
+	}
+}

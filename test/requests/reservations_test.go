@@ -2,11 +2,13 @@ package requests
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"muster/ctld/reservation"
 	"muster/job"
+	"muster/state"
 )
 
 func TestWhoRunsWhereReservationsOverlap(t *testing.T) {
@@ -173,5 +175,173 @@ func TestJobsOfAReservationComeFirstUnlessOthersMayPreemptThem(t *testing.T) {
 		if j := s.sbatch("time=5 licenses=a:2 reservation=r"); j.State != want {
 			t.Errorf("%q: the job of the reservation is %v, want %v", policy, j.State, want)
 		}
+	}
+}
+
+func TestDrawnJobsComeFirstInTheReservationAlone(t *testing.T) {
+	for _, order := range []string{"", `order = "balanced"`} {
+		for _, c := range []struct {
+			lines   []string
+			running []job.ID
+		}{
+			{[]string{"licenses=a:2 nodelist=n2", "licenses=a:2"}, []job.ID{2}},
+			{[]string{"exclusive nodelist=n1", "exclusive reservation=r"}, []job.ID{1}},
+			{[]string{"exclusive reservation=r", "exclusive nodelist=n1"}, []job.ID{1}},
+			{[]string{"exclusive nodelist=n2", "exclusive partition=main,short", "exclusive"}, []job.ID{1, 2}},
+			{[]string{"exclusive array=1-3"}, []job.ID{2, 3}},
+			{[]string{"exclusive array=1-3%1"}, []job.ID{2}},
+		} {
+			s := newPair(t, order)
+			s.reserve("r", "Nodes=n1 Flags=MAGNETIC")
+			for _, line := range c.lines {
+				s.enqueue("time=5 " + line)
+			}
+			s.plan(true)
+			s.plan(false)
+			var running []job.ID
+			for j := range s.Root().Holding() {
+				running = append(running, j.ID)
+			}
+			if slices.Sort(running); !slices.Equal(running, c.running) {
+				t.Errorf("%s %q: jobs %v run, want %v", order, c.lines, running, c.running)
+			}
+		}
+	}
+}
+
+func TestAJobsOwnPromiseDoesNotKeepItOutOfAMagneticReservation(t *testing.T) {
+	s := newPair(t, "")
+	s.reserveAt(s.Time+60_000, "r", "Nodes=n1 Flags=MAGNETIC Duration=60")
+	s.sbatch("time=10 exclusive")
+	s.runsAfter(s.sbatch("time=20 licenses=a:2").ID, 2)
+}
+
+func TestMaintenanceOfCoresTakesReservedOnesIfItMust(t *testing.T) {
+	for _, first := range []string{"Nodes=n1", "Nodes=n1 CoreCnt=8"} {
+		s := newPair(t, "")
+		s.reserve("first", first)
+		s.reserve("anywhere", "CoreCnt=1 Flags=MAINT")
+		if nodes := s.Root().Reservation("anywhere").Nodes; nodes[0] != s.Root().NodeNamed("n2").ID {
+			t.Errorf("%s: reserved cores are taken though others are free", first)
+		}
+		s.reserve("work", "Nodes=n1 CoreCnt=4 Flags=MAINT")
+		s.runsAfter(s.sbatch("time=5 reservation=work ntasks=4").ID, 0)
+		s.runsAfter(s.sbatch("time=5 reservation=first ntasks=4").ID, 0)
+	}
+}
+
+func TestReservedCoresThatOthersUseAreNotOffered(t *testing.T) {
+	s := newPair(t, "")
+	s.reserve("first", "Nodes=n[1-2] CoreCnt=16")
+	s.reserve("second", "Nodes=n1 CoreCnt=8 Flags=OVERLAP")
+	s.runsAfter(s.sbatch("time=5 reservation=second ntasks=8").ID, 0)
+	s.runsAfter(s.sbatch("time=5 reservation=first").ID, 0)
+}
+
+func TestAReservationTakesFreeNodesFirst(t *testing.T) {
+	for _, size := range []string{"NodeCnt=1", "CoreCnt=1"} {
+		for _, c := range [][2]string{{"", "Flags=MAINT"}, {"", "Flags=OVERLAP"}, {"Flags=MAINT", ""}, {"job", "Flags=IGNORE_JOBS"}} {
+			s := newPair(t, "")
+			if c[0] == "job" {
+				s.sbatch("time=5 exclusive")
+			} else {
+				s.reserve("first", "Nodes=n1 "+c[0])
+			}
+			s.reserve("r", size+" "+c[1])
+			if s.Root().Reservation("r").Nodes[0] != s.Root().NodeNamed("n2").ID {
+				t.Errorf("%s %q: it has the node that is taken", size, c)
+			}
+		}
+	}
+}
+
+func TestWhatAReservationMayTakeOfOthers(t *testing.T) {
+	for _, c := range []struct {
+		first, second, update string
+		ok                    bool
+	}{
+		{"Nodes=n2", "Licenses=b:1", "Nodes=n1 Flags=MAINT", false},
+		{"Nodes=n2", "Licenses=b:1", "Nodes=n1 Flags=MAINT,IGNORE_JOBS", true},
+		{"Licenses=a:1", "Nodes=n2", "Licenses=a:2", false},
+		{"Licenses=a:1", "Nodes=n2", "Licenses=a:1", true},
+		{"Nodes=n2", "Nodes=n2 CoreCnt=2 Flags=MAINT", "Duration=40", true},
+		{"Nodes=n2", "Nodes=n1 Flags=MAGNETIC", "Duration=40", true},
+		{"Nodes=n2", "Nodes=n1 CoreCnt=8 Flags=MAGNETIC", "Duration=40", true},
+	} {
+		s := newPair(t, "")
+		s.reserve("first", c.first)
+		s.reserve("second", c.second)
+		s.runsAfter(s.sbatch("time=5 nodelist=n1").ID, 0)
+		if _, err := s.Reserve(t, "update", "second", strings.Fields(c.update)...); (err == nil) != c.ok {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestLaterOccurrencesOfAReservationConflictToo(t *testing.T) {
+	for _, what := range []string{"Nodes=n1", "Licenses=a:2"} {
+		for hours, ok := range map[job.Time]bool{49: false, 50: true} {
+			s := newPair(t, "")
+			s.reserveAt(s.Time+hours*3600_000, "once", what+" Duration=30")
+			_, err := s.Reserve(t, "create", "daily", what, "Flags=DAILY", "Users=root", "Duration=30", fmt.Sprint("StartTime=", s.Time/1000+3600))
+			if (err == nil) != ok {
+				t.Errorf("%s, reserved in %d hours: %v", what, hours, err)
+			}
+		}
+	}
+}
+
+const featuredNodes = "[[node]]\nnames = \"x[1-2]\"\ncpus = 1\nmemory = 500\nfeatures = [\"x\"]\n" +
+	"[[node]]\nnames = \"y[1-3]\"\ncpus = 1\nmemory = 500\nfeatures = [\"y\"]\n"
+
+func TestWhichNodesAReservationChoosesAndReplaces(t *testing.T) {
+	for _, c := range []struct{ fields, nodes, withoutY1 string }{
+		{"NodeCnt=1 Features=y Flags=REPLACE_DOWN", "y1", "y2"},
+		{"NodeCnt=1 Features=y", "y1", "y2"},
+		{"NodeCnt=1 Features=y Flags=STATIC_ALLOC", "y1", "y1"},
+		{"NodeCnt=1 Features=y Flags=MAINT", "y1", "y1"},
+		{"NodeCnt=3 Features=[x*1&y*2]", "x1,y[1-2]", "x1,y[2-3]"},
+		{"NodeCnt=3 Features=[x|y]", "y[1-3]", "y[1-3]"},
+	} {
+		s := newPair(t, featuredNodes)
+		s.reserve("r", c.fields)
+		r := s.Root().Reservation("r")
+		s.Must(t, &state.NodeAdmin{Names: []string{"y1"}, State: "DRAIN", Reason: new("fan")})
+		next, changed := reservation.Replenished(s.Root(), s.Time, r)
+		if !changed {
+			next = r
+		}
+		if r.NodeList != c.nodes || next.NodeList != c.withoutY1 {
+			t.Errorf("%+v: it has %s, then %s", c, r.NodeList, next.NodeList)
+		}
+	}
+}
+
+func TestAReservationThatShrinksKeepsTheNodesOfItsJobs(t *testing.T) {
+	s := newPair(t, "")
+	s.reserve("r", "NodeCnt=2")
+	s.sbatch("time=5 reservation=r nodelist=n2")
+	if _, err := s.Reserve(t, "update", "r", "NodeCnt=1"); err != nil || s.Root().Reservation("r").NodeList != "n2" {
+		t.Errorf("it has %s: %v", s.Root().Reservation("r").NodeList, err)
+	}
+}
+
+func TestAJobStartsInAnyOfItsReservations(t *testing.T) {
+	onBothSearches(t, "", func(t *testing.T, s *site) {
+		s.reserve("a", "Nodes=n1")
+		s.reserve("b", "Nodes=n2")
+		const line = "exclusive reservation=a,b time="
+		first, second, third := s.sbatch(line+"20"), s.sbatch(line+"2"), s.sbatch(line+"60")
+		if got := first.Alloc.Reservation + s.runsAfter(second.ID, 0).Alloc.Reservation + s.runsAfter(third.ID, 3).Alloc.Reservation; got != "abb" {
+			t.Errorf("they run in %s", got)
+		}
+	})
+}
+
+func TestCountedFeaturesAreRefusedForCores(t *testing.T) {
+	s := newPair(t, featuredNodes)
+	_, err := s.Reserve(t, "create", "r", "CoreCnt=2", "Features=[x*1&y*1]", "Users=root", "Duration=5", fmt.Sprint("StartTime=", s.Time/1000))
+	if err == nil || !strings.Contains(err.Error(), "feature") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -44,9 +44,29 @@ func blockLines(nodes int) string {
 	return text
 }
 
+// switchLines are the same for the topology "net": two leaves.
+const switchLines = `
+[[switch]]
+name = "left"
+topology = "net"
+nodes = "LEFT"
+[[switch]]
+name = "right"
+topology = "net"
+nodes = "RIGHT"
+[[switch]]
+name = "top"
+topology = "net"
+switches = "left,right"
+`
+
 // suffice tells whether some nodes are enough for a job, and lie as its blocks or segments must.
 func (s *search) suffice(j *job.Job, nodes []job.NodeID) bool {
 	wanted, size := int(j.Request.Size.MinNodes), blockSize(s.nodes)
+	if p := j.Request.Place; p.Switches == 1 && s.Time < j.Times.Eligible+job.Time(p.SwitchWait)*1000 {
+		right := len(slices.DeleteFunc(slices.Clone(nodes), func(n job.NodeID) bool { return int(n) <= s.nodes/2 }))
+		return max(right, len(nodes)-right) >= wanted
+	}
 	if !s.blocks {
 		return len(nodes) >= wanted
 	}

@@ -50,6 +50,7 @@ type scenario struct {
 	limit                 string   // see limitBy
 	options               []string // two of three jobs get one; SOON is a time, EARLIER a job
 	blocks                bool     // see blockLines
+	switches              bool     // see switchLines
 	hetero                bool     // one job of three has a second component
 	reorder               bool     // priorities are set at random, and traded
 }
@@ -105,6 +106,9 @@ func TestSearch(t *testing.T) {
 func newSearch(t *testing.T, c scenario, nodes, seed int) *search {
 	if c.blocks {
 		c.partition, c.conf = `topology = "racks"`, c.conf+blockLines(nodes)
+	}
+	if c.switches {
+		c.partition, c.conf = `topology = "net"`, c.conf+switchLines
 	}
 	c.conf = strings.NewReplacer("LEFT", fmt.Sprintf("n[1-%d]", nodes/2), "RIGHT", fmt.Sprintf("n[%d-%d]", nodes/2+1, nodes)).Replace(c.conf)
 	core := calls.OfFile(t, fmt.Sprintf(searchFile, nodes, c.gres, c.partition, c.conf), admit.Methods(), reservation.Methods(), book.Methods())
@@ -361,6 +365,11 @@ func (s *search) tracePlan(p *sched.Plan) {
 	}
 	for _, id := range p.Resume {
 		s.say("resume %d", id)
+	}
+	for _, x := range p.Promises {
+		for _, task := range x.Further {
+			s.say("plan %d_%d at %ds from node %d", x.Job, task.Task, s.seconds(task.Start), task.Nodes[0].Node)
+		}
 	}
 	sameNode := func(a state.PlannedShare, b job.NodeID) bool { return a.Node == b }
 	for _, v := range p.Verdicts {

@@ -47,13 +47,18 @@ func (s *site) checkSockets(j *job.Job) {
 		each := j.Request.Gres.PerSocket.Count("gpu")
 		uneven := each > 0 && slices.ContainsFunc(gpus[:], func(n uint64) bool { return n != 0 && n != each })
 		far := j.Request.Gres.Flags != "" && slices.ContainsFunc(n.Cores.Slice(), func(c int) bool { return gpus[c/4] == 0 })
-		if uneven || far || n.Cores.Len() != int(n.CPUs) {
+		size, low := &j.Request.Size, bitset.Range(0, 4)
+		low.Intersect(n.Cores)
+		crowded := size.TasksPerSocket > 0 && !n.Shared && max(low.Len(), n.Cores.Len()-low.Len()) > int(size.TasksPerSocket)*int(max(1, size.CPUsPerTask))
+		if uneven || far || crowded || n.Cores.Len() != int(n.CPUs) {
 			s.t.Errorf("%v: cores %v, GPUs by socket %v", s.optionsOf(j.ID), n.Cores.Slice(), gpus)
 		}
 	}
 }
 
 var socketLines = []string{
+	"ntasks=4 ntasks-per-socket=2",
+	"ntasks-per-node=2 ntasks-per-socket=1 cpus-per-task=3 gres=gpu:1",
 	"gres=gpu:1 cpus-per-task=4" + enforce,
 	"gres=gpu:2 cpus-per-task=6" + enforce,
 	"gres=gpu:2" + enforce,
@@ -196,4 +201,82 @@ func TestCoresAreSpreadForTasks(t *testing.T) {
 			t.Errorf("%s: cores %v, want %v", line, got, want)
 		}
 	}
+}
+
+// A job is promised all cores of the first socket of n1. Then cores come free on the second, which has no GPU left.
+func TestAJobThatIsKeptOffASocketGoesElsewhereOrLater(t *testing.T) {
+	for _, more := range []string{"", ",spare"} {
+		s := newSocketPair(t, "[[node]]\nnames = \"spare\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:1\"]\nweight = 10")
+		s.sbatch("nodelist=n1 time=10")
+		first := s.sbatch("nodelist=n1 time=60 cpus-per-task=3")
+		s.sbatch("nodelist=n1 time=60 gres=gpu:2" + enforce)
+		second := s.sbatch("nodelist=n1 time=60 cpus-per-task=3")
+		s.endNow(first)
+		ahead := s.sbatch("nodelist=n1 time=5 cpus-per-task=4 gres=gpu:1" + enforce).ID
+		s.endNow(second)
+		j := s.sbatch("time=30 gres=gpu:1" + enforce + " exclude=n2" + more)
+		if s.plannedIn(ahead, 10); more == "" {
+			s.runsAfter(j.ID, 0)
+		} else if s.Root().PromiseOf(j.ID) == nil {
+			t.Errorf("it is %v, and has no planned start", j.State)
+		}
+	}
+}
+
+func TestTasksPerSocketWaitForSockets(t *testing.T) {
+	const spread = "time=5 nodes=1 ntasks=4 ntasks-per-socket=2"
+	onBothSearches(t, "", func(t *testing.T, s *site) {
+		s.enqueue("time=5 nodelist=n1 cpus-per-task=3") // starts in the same plan
+		if on := s.sbatch(spread).Alloc.Nodes[0]; on.Name != "n2" {
+			t.Fatalf("runs on cores %v of %s", on.Cores.Slice(), on.Name)
+		}
+		id := s.sbatch(spread + " nodelist=n1").ID
+		s.plannedIn(id, 5)
+		s.sbatch("time=60 nodelist=n1 cpus-per-task=4") // would take the other socket
+		if cores := s.runsAfter(id, 6).Alloc.Nodes[0].Cores.Slice(); !slices.Equal(cores, []int{0, 1, 4, 5}) {
+			t.Errorf("runs on cores %v", cores)
+		}
+	})
+}
+
+func TestTasksPerSocketTakeMoreNodes(t *testing.T) {
+	s := newPair(t, "")
+	s.sbatch("time=5 nodes=2 cpus-per-task=4")
+	if j := s.sbatch("time=5 ntasks=4 ntasks-per-socket=2"); j.Alloc == nil || len(j.Alloc.Nodes) != 2 {
+		t.Errorf("has %+v, want the free socket of each node", j.Alloc)
+	}
+}
+
+func TestADelayNamesTheSocketsThatAJobAheadHasTaken(t *testing.T) {
+	s := newPair(t, "")
+	j := s.sbatch("time=1 nodelist=n1 exclusive")
+	s.sbatch("time=5 nodelist=n1 cpus-per-task=4")
+	s.sbatch("time=5 nodelist=n1 nodes=1 ntasks=2 ntasks-per-socket=1")
+	s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: s.Time})
+	s.plan(true)
+	s.budget.Quick = false
+	if d := s.preview().Delays; len(d) != 1 || !strings.Contains(d[0].Cause, "sockets of node n1") {
+		t.Errorf("delays: %+v", d)
+	}
+}
+
+func TestJobsWithTasksPerSocketArePlannedBesideEachOther(t *testing.T) {
+	s := newPair(t, "")
+	s.sbatch("time=5 nodes=2 exclusive")
+	for range 4 {
+		s.plannedIn(s.sbatch("time=5 nodes=1 ntasks=4 ntasks-per-socket=2").ID, 5)
+	}
+}
+
+func TestSmallJobsDoNotStarveOneWithTasksPerSocket(t *testing.T) {
+	s := newPair(t, "")
+	s.sbatch("time=3 nodelist=n1 cpus-per-task=3")
+	id := s.sbatch("time=5 nodelist=n1 nodes=1 ntasks=4 ntasks-per-socket=2").ID
+	for range 4 {
+		s.enqueue("time=9 nodelist=n1")
+		s.enqueue("time=9 nodelist=n1")
+		s.plan(true)
+		s.minute()
+	}
+	s.checkSockets(s.Root().Job(id))
 }

@@ -2,6 +2,7 @@ package requests
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -21,6 +22,7 @@ func (s *site) wouldStartIn(minutes job.Time, line string, begin job.Time) *api.
 	req, reply := calls.Plain(), &api.SubmitReply{}
 	o.Job.Name, o.Job.Batch, o.Job.Timing.Begin = "test", req.Jobs[0].Request.Batch, begin
 	req.TestOnly, req.Jobs[0].Request = true, o.Job
+	req.Jobs[0].Hold, req.Jobs[0].Dependency = o.Hold, o.Dependency
 	if err := s.Call(s.t, 1000, api.MethodSubmit, req, reply); err != nil {
 		s.t.Fatal(line, err)
 	}
@@ -79,4 +81,27 @@ func TestAForecastIsWhatTheJobThenGets(t *testing.T) {
 			s.plan(false)
 		}
 	})
+}
+
+func TestTestOnlyWarnsOfWhatElseHoldsTheJob(t *testing.T) {
+	s := newPair(t, "[[partition]]\nname = \"closed\"\nstate = \"down\"")
+	s.limitBy("qos normal set grptres=cpu=4")
+	s.sbatch("time=5")
+	for line, want := range map[string]string{
+		"":                        "",
+		"partition=closed,main":   "",
+		"hold":                    "held",
+		"dependency=afterok:1":    "dependencies",
+		"partition=closed":        "PartitionDown",
+		"partition=short time=60": "PartitionTimeLimit",
+		"ntasks=4":                "QOSGrpCpuLimit",
+		"exclusive":               "QOSGrpCpuLimit",
+	} {
+		if got := strings.Join(s.wouldStartIn(0, line, 0).Messages, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%q: told %q, want %q", line, got, want)
+		}
+	}
+	if got := s.wouldStartIn(10, "", s.Time+10*60_000).Messages; len(got) > 0 {
+		t.Errorf("with a begin time: %q", got)
+	}
 }

@@ -111,6 +111,11 @@ func compareWithFullLooks(t *testing.T, w *World) {
 			}
 			got.Verdicts[i].Reasons, want.Verdicts[i].Reasons = nil, nil // their counts of free nodes are of different moments
 		}
+		for i := range min(len(got.Promises), len(want.Promises)) {
+			if a, b := fmt.Sprintf("%+v", got.Promises[i]), fmt.Sprintf("%+v", want.Promises[i]); a != b {
+				t.Fatalf("cycle %d: %s\nwant %s", cycle, a, b)
+			}
+		}
 		if hashOf(got) != hashOf(want) {
 			t.Fatalf("the plans of cycle %d differ", cycle)
 		}
