@@ -69,6 +69,10 @@ func (f *finder) placeAlike(t *trial, from, to job.Time, first, end int) ([]part
 // findAble sets f.able to the nodes that can be among those of a job, by word from t.low on. It is false if they
 // are too few.
 func (f *finder) findAble(t *trial, from, to job.Time, first, end int) bool {
+	if f.open != nil { // these were counted, and found on the lines
+		f.able = append(f.able[:0], f.open[t.low:t.high+1]...)
+		return true
+	}
 	g := f.grid
 	g.draw(f, t.partAt)
 	f.able = roomFor(f.able, t.high-t.low+1)

@@ -119,13 +119,18 @@ func (f *finder) lastShort(t *trial, leaf, nodes, first, end int) int {
 // want it.
 func (f *finder) blocksMayHold(t *trial, first, end int) bool {
 	if first > 0 {
-		f.grid.draw(f, t.partAt)
+		f.drawFor(t)
 	}
 	n := t.network
 	clear(n.free)
 	for word := t.low; word <= t.high; word++ {
 		f.steps++
-		set, _ := f.grid.pick(word, t.bits[word], t.rows, first, end)
+		var set uint64
+		if f.open != nil {
+			set = f.open[word]
+		} else {
+			set, _ = f.grid.pick(word, t.bits[word], t.rows, first, end)
+		}
 		if set&n.outside[word] != 0 {
 			return true
 		}

@@ -26,8 +26,10 @@ type finder struct {
 	licenses  line         // devices stand for licences, by place in view.Licenses
 	kept      *keptPicture // nil: the view has no promises
 	grid      *grid        // nil for a small cluster
+	front     *grid        // of the free picture, see sweepAhead; nil: there is none
+	scanned   int          // searches so far that were scans
+	open      []uint64     // the nodes that a scan has found for the start that it tries; nil: the grid is asked
 	overdraft overdraft
-	inFront
 	calendar
 	holdings holdings
 	joins
@@ -61,6 +63,7 @@ type scratch struct {
 	byLevel   []uint64 // see markNow
 	able      []uint64 // see findAble
 	chosen    []int    // see nearOnes
+	openings  openings
 	room      partition.Room
 	asideBits []uint64       // calendar.setAside as a set
 	promising []int          // places in view.Waiting of jobs that have a promise or are given one

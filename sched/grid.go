@@ -66,7 +66,7 @@ func newGrid(now job.Time) *grid {
 	at := now
 	for _, z := range gridZones {
 		width := z.minutes * 60_000
-		g.zones = append(g.zones, zone{column: len(g.start), first: (at/width + 1) * width, width: width})
+		g.zones = append(g.zones, zone{column: len(g.start), first: (at/width + 1) * z.minutes, width: uint32(z.minutes)})
 		at -= at % width
 		for range z.columns {
 			at += width
@@ -81,6 +81,8 @@ func (f *finder) makeGrid() {
 	g := newGrid(f.now)
 	g.scale = f.scale
 	g.drawAllNow(f)
+	f.freeOutline.begin(len(f.lines))
+	f.keptOutline.begin(len(f.lines))
 	f.grid = g
 }
 
@@ -166,8 +168,8 @@ func (g *grid) idleRow() int { return g.rows - 1 }
 // zone is a stretch of columns of one width.
 type zone struct {
 	column int      // its first one
-	first  job.Time // when that begins
-	width  job.Time
+	first  job.Time // when that begins, in minutes
+	width  uint32   // in minutes
 }
 
 // from is the first column that begins at a moment or later; the first column of
@@ -184,7 +186,8 @@ func (g *grid) from(t job.Time) int {
 		z++
 	}
 	in := &g.zones[z]
-	return in.column + int((max(0, t-in.first)+in.width-1)/in.width)
+	minutes := uint32(max(0, (t+59_999)/60_000-in.first)) // dividing 64 bits by a variable takes three times as long
+	return in.column + int((minutes+in.width-1)/in.width)
 }
 
 // until is the number of columns that begin before a moment.

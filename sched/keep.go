@@ -140,9 +140,10 @@ func (c *cycle) planAsAsked(w *waiter, first bool) (spot, bool) {
 	s := w.pin.kept[0]
 	if !c.free(own, &s) {
 		c.promises.find(w.job.ID).cause = c.blame(own, w.pin.start)
-		return c.ifSteps(w.trial)
+		return c.planDisplaced(w)
 	}
 	if c.spent() || !c.betters(w.job.ID) && !w.urgent || c.followsVictims(&s) {
+		w.stays = true
 		return s, true
 	}
 	if better, ok := c.carefully(func() (spot, bool) { return c.sooner(w.trial, own, w.pin.start) }); ok {
@@ -152,6 +153,15 @@ func (c *cycle) planAsAsked(w *waiter, first bool) (spot, bool) {
 		return c.carefully(func() (spot, bool) { return c.orShortened(w.trial, s, true) })
 	}
 	return s, true
+}
+
+// planDisplaced finds a start for a job whose room was taken by one ahead of it. Promises behind make way only if it
+// would else be later than promised: each of them would push back others in turn.
+func (c *cycle) planDisplaced(w *waiter) (spot, bool) {
+	if s, ok := c.carefully(func() (spot, bool) { return c.notBefore(w.trial, c.now, w.pin.start+1) }); ok {
+		return s, true
+	}
+	return c.ifSteps(w.trial)
 }
 
 // soonerThanElsewhere finds an earlier start for a job whose promise is in another of its partitions.

@@ -184,6 +184,30 @@ func (l *line) opens(t, length job.Time, a *least) job.Time {
 	return start
 }
 
+// lasts finds the first stretch of time with an amount free that begins between from and latest, and is at least
+// so long. begin is never if there is none. The stretch goes on up to until.
+func (l *line) lasts(from, latest, length job.Time, a *least) (begin, until job.Time) {
+	at, w := l.at, l.width
+	if from > latest {
+		return never, never
+	}
+	for i := l.segment(from); i < len(at) && at[i] <= latest; i++ {
+		if !l.has(i, w, a) {
+			continue
+		}
+		begin = max(from, at[i])
+		for i++; i < len(at) && l.has(i, w, a); i++ {
+		}
+		if i == len(at) {
+			return begin, never
+		}
+		if at[i]-begin >= length {
+			return begin, at[i]
+		}
+	}
+	return never, never
+}
+
 // plus adds a length to a time; what is too long is never.
 func plus(t, length job.Time) job.Time {
 	if length >= never-t {

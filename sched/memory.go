@@ -40,31 +40,32 @@ type Memory struct {
 
 // rooms is working memory of one plan after the other.
 type rooms struct {
-	silent    Plan   // the last, see newPlan
-	cycle     *cycle // nil while a plan has it, as the next
-	finder    *finder
-	sheet     sheet    // of the grid
-	spare     sheet    // of the one that jobs ahead of promises share
-	single    sheet    // of those with one row
-	marks     []marks  // for each row of the grid; empty between uses
-	nowRoom   nowSets  // of what is free from now on
-	asideRoom nowSets  // the same of reserved nodes
-	entries   []entry  // the queue
-	tiered    []entry  // the same by tier, or in the balanced order
-	reordered []entry  // the same by QOS
-	keys      []uint64 // by which entries are sorted
-	places    []int32  // of entries, where these are sorted
-	lines     []line   // of what is free on each node
-	origins   []origin // of these
-	licenses  line     // of licences
-	pledges   promises
-	picture   keptPicture
-	given     map[job.ID]Promise
-	busy      []*bitset.Set   // see holdings
-	held      [][]*bitset.Set // the same
-	cores     []*bitset.Set   // the same
-	open      bitset.Set      // the same
-	scratch   scratch
+	silent      Plan   // the last, see newPlan
+	cycle       *cycle // nil while a plan has it, as the next
+	finder      *finder
+	sheet       sheet    // of the grid
+	spare       sheet    // of the one that jobs ahead of promises share
+	freeOutline outline  // of the free picture
+	keptOutline outline  // of the kept one
+	marks       []marks  // for each row of the grid; empty between uses
+	nowRoom     nowSets  // of what is free from now on
+	asideRoom   nowSets  // the same of reserved nodes
+	entries     []entry  // the queue
+	tiered      []entry  // the same by tier, or in the balanced order
+	reordered   []entry  // the same by QOS
+	keys        []uint64 // by which entries are sorted
+	places      []int32  // of entries, where these are sorted
+	lines       []line   // of what is free on each node
+	origins     []origin // of these
+	licenses    line     // of licences
+	pledges     promises
+	picture     keptPicture
+	given       map[job.ID]Promise
+	busy        []*bitset.Set   // see holdings
+	held        [][]*bitset.Set // the same
+	cores       []*bitset.Set   // the same
+	open        bitset.Set      // the same
+	scratch     scratch
 }
 
 // largest keeps the parts that take long to get, and serve for any nodes.

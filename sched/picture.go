@@ -65,9 +65,11 @@ func (f *finder) licensesLine() *line {
 // follow keeps the kept picture up with a change of the free one.
 func (k *keptPicture) follow(f *finder, s *spot, sign int) {
 	for i := range s.placed {
-		if p := &s.placed[i]; len(k.lines[p.At].at) > 0 {
+		p := &s.placed[i]
+		if len(k.lines[p.At].at) > 0 {
 			k.lines[p.At].change(s.start, s.end, &p.Room, sign)
 		}
+		f.keptOutline.changed(p.At)
 	}
 	if len(s.licenses) > 0 {
 		r := f.view.licenseRoom(s.licenses)
@@ -90,6 +92,7 @@ func (k *keptPicture) hold(f *finder, s *spot, sign int) {
 			l.copy(&f.lines[p.At])
 		}
 		l.change(s.start, s.end, &p.Room, sign)
+		f.keptOutline.changed(p.At)
 	}
 	if f.grid != nil {
 		f.grid.later(f, s, sign)
@@ -106,11 +109,13 @@ func (k *keptPicture) hold(f *finder, s *spot, sign int) {
 // changeLine changes what is free on a node, in both pictures.
 func (f *finder) changeLine(node int, from, to job.Time, r *partition.Room, sign int) {
 	f.taken++
-	f.front, f.fronts = nil, 0
+	f.front = nil
 	if f.grid != nil {
 		f.grid.catchUp(f)
 	}
 	f.lines[node].change(from, to, r, sign)
+	f.freeOutline.changed(node)
+	f.keptOutline.changed(node)
 	if f.kept != nil && len(f.kept.lines[node].at) > 0 {
 		f.kept.lines[node].change(from, to, r, sign)
 	}

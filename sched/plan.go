@@ -418,6 +418,7 @@ type waiter struct {
 	pin        *pin          // its promise, nil if it has none
 	tasks      int           // how many tasks of the array may still start now
 	urgent     bool          // its promise may have slack that is over: an earlier start is looked for at once
+	stays      bool          // its promise stands without a search for a better one, as do those of its further tasks
 	rest       *trial        // what was found out for the further tasks of an array
 	firstStart job.Time      // planned for the task before these
 }

@@ -131,6 +131,14 @@ func (f *finder) proven(t *trial) int {
 	return t.proofs.after(&q)
 }
 
+// provenWithoutSets is proven for a search that notes nothing by word of nodes.
+func (f *finder) provenWithoutSets(t *trial) int {
+	if q, ok := t.asks(); ok {
+		return t.proofs.after(&q)
+	}
+	return 0
+}
+
 // prove notes where a job of a trial found its place.
 func (f *finder) prove(t *trial, col int) {
 	if p, ok := t.asks(); ok && !f.careful() && !t.skips {

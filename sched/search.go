@@ -213,6 +213,7 @@ func (f *finder) takeFree(s *spot, sign int) {
 	for i := range s.placed {
 		p := &s.placed[i]
 		f.lines[p.At].change(s.start, s.end, &p.Room, sign)
+		f.freeOutline.changed(p.At)
 	}
 	switch {
 	case f.grid == nil:

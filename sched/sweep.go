@@ -116,12 +116,22 @@ func (t *trial) measure() (least, bool) {
 	return least{cores: cores, memory: memory, gpus: gpus}, true
 }
 
+// drawFor readies the sets by column for questions about a trial, unless a scan has the answers.
+func (f *finder) drawFor(t *trial) {
+	if f.open == nil {
+		f.grid.draw(f, t.partAt)
+	}
+}
+
 // inWord lists the nodes of a word that the grid leaves to a trial for a window of
 // columns, and the next column with which a window may have others. whole says that
 // the window is as long as the jobs of the trial: what it finds empty is noted.
 func (f *finder) inWord(t *trial, word, first, end int, whole bool) (set uint64, next int) {
 	if t.bits[word] == 0 {
 		return 0, nowhere
+	}
+	if f.open != nil {
+		return f.open[word], first + 1
 	}
 	if t.reach != nil && whole && int(t.since[word-t.low]) > first {
 		return 0, int(t.since[word-t.low])
@@ -200,7 +210,7 @@ func (f *finder) placeByGrid(t *trial, from, to job.Time) ([]partition.Placed, b
 // whole is as for inWord.
 func (f *finder) leftLater(t *trial, first, end int, whole bool) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		f.grid.draw(f, t.partAt)
+		f.drawFor(t)
 		for word := t.low; word <= t.high; word++ {
 			set, next := f.inWord(t, word, first, end, whole)
 			f.nextColumn = min(f.nextColumn, next)
@@ -260,7 +270,10 @@ func (f *finder) suffices(t *trial, tasks int, all bool) bool {
 
 // sweep finds the first column at whose beginning a job of the trial can start.
 func (f *finder) sweep(t *trial) (spot, bool) {
-	if f.keeping() && !f.careful() {
+	switch {
+	case f.scans(t):
+		return f.scan(t)
+	case f.keeping() && !f.careful():
 		return f.sweepAhead(t)
 	}
 	return f.sweepColumns(t)

@@ -27,13 +27,16 @@ func anyGrid(t *rapid.T) *world {
 	return w
 }
 
+// anyScans draws how many searches are scans: none, the first two, or all.
+func anyScans(t *rapid.T) int { return rapid.SampledFrom([]int{-1, 2, 0}).Draw(t, "scans") }
+
 // Each job that is placed on the grid gets the first column in which looking at
 // every node would have placed it: sets, counts and proofs rule nothing out that
 // fits.
 func TestSweepMissesNothing(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
-		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000})
+		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000, Scans: anyScans(rt)})
 		for i := range w.Waiting {
 			j, cl := w.Waiting[i].Job, w.Waiting[i].Class
 			part := rapid.IntRange(0, 1).Draw(rt, "partition")
@@ -60,7 +63,7 @@ func TestSweepMissesNothing(t *testing.T) {
 
 // The same where block sizes are enforced, with a block that lies across two words of nodes.
 func TestSweepMissesNoBlock(t *testing.T) {
-	for seed := range int64(20) {
+	for seed := range int64(40) {
 		dice, w := rand.New(rand.NewSource(seed)), newWorld(72, 4)
 		inBlocks(w, 6, true)
 		w.Topologies[0].Sizes = []uint32{6, 24}
@@ -68,7 +71,7 @@ func TestSweepMissesNoBlock(t *testing.T) {
 			w.submit(ask(1, job.Minutes(1+dice.Intn(90))))
 		}
 		w.apply(w.plan())
-		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000})
+		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000, Scans: -int(seed / 20)})
 		for range 25 {
 			r, nodes := &job.Request{}, uint32(2+dice.Intn(1+dice.Intn(32)))
 			r.Timing.Limit = job.Minutes(1 + dice.Intn(40))
@@ -148,7 +151,7 @@ func TestTheGridFollowsPromises(t *testing.T) {
 	kept := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
-		b := Budget{GridNodes: 1, Planned: 8}
+		b := Budget{GridNodes: 1, Planned: 8, Scans: anyScans(rt)}
 		w.keep(w.Plan(w.now, b))
 		w.now += job.Time(rapid.IntRange(0, 3).Draw(rt, "later")) * 30_000
 		w.expire()

@@ -121,12 +121,16 @@ func (c *cycle) fallsBehind(task uint32, t *trial, p *pin) bool {
 
 // planFurther finds a later start for a task of an array that has a promise, other than the first of that.
 func (c *cycle) planFurther(w *waiter) (spot, bool) {
+	x := w.pin.ofTask(w.task)
+	if w.stays && x != nil && x.spot.start > c.now && c.isStillFree(x) {
+		return x.spot, true
+	}
 	if w.rest == nil {
 		try := *w.trial
 		w.rest = &try
 	}
 	s, ok := c.carefully(func() (spot, bool) { return c.ifSteps(w.rest) })
-	switch x := w.pin.ofTask(w.task); {
+	switch {
 	case x == nil || ok && s.start <= x.start:
 		return s, ok
 	case c.isStillFree(x):
