@@ -96,7 +96,7 @@ func (t *tables) release(s *job.Share, part string) {
 		}
 	}
 	if u.Jobs == 0 {
-		u = nil
+		t.spareUses, u = append(t.spareUses, u), nil
 	}
 	t.work.uses.Set(t.epoch, uint64(s.Node), u)
 }
@@ -106,6 +106,13 @@ func (t *tables) editUse(id job.NodeID) *NodeUse {
 	old := t.work.uses.Get(uint64(id))
 	if old != nil && old.made == t.epoch {
 		return old
+	}
+	if last := len(t.spareUses) - 1; old == nil && last >= 0 {
+		u := t.spareUses[last]
+		t.spareUses = t.spareUses[:last]
+		u.Cores.Clear()
+		*u = NodeUse{Cores: u.Cores, made: t.epoch}
+		return u
 	}
 	u := &NodeUse{}
 	if old != nil {

@@ -2,6 +2,8 @@ package state
 
 import (
 	"iter"
+	"slices"
+
 	"muster/job"
 )
 
@@ -28,9 +30,15 @@ func NewSimulated(m *Machine) *Simulated {
 
 // Do applies commands as one entry of the daemons' own. What the commands point to belongs to
 // the machine from then on. The results hold until the next call.
-func (s *Simulated) Do(now job.Time, list []Command) []Result {
+func (s *Simulated) Do(now job.Time, list []Command) []Result { return s.DoAfter(now, nil, list) }
+
+// DoAfter is Do for an entry that begins with the ends of some attempts. The results are those of the commands.
+func (s *Simulated) DoAfter(now job.Time, ends []Finished, list []Command) []Result {
 	m := s.m
 	m.advance(m.work.index+1, now)
+	for _, e := range ends {
+		s.finished(e, now)
+	}
 	results := s.results[:0]
 	for _, c := range list {
 		results = append(results, m.do(&s.daemons, c))
@@ -86,4 +94,47 @@ func (s *Simulated) Root() *Root {
 		s.m.publish()
 	}
 	return s.m.Root()
+}
+
+// Finished stands for the reports of all nodes that an attempt still holds: its script has ended,
+// and nothing of it is left.
+type Finished struct {
+	Job      job.ID
+	Attempt  uint32
+	TimedOut bool
+}
+
+// finished does what these reports do. An ordinary running job gets one new record for all of them.
+func (s *Simulated) finished(e Finished, now job.Time) {
+	m := s.m
+	j := m.work.Job(e.Job)
+	if j == nil || j.Attempt != e.Attempt || j.Alloc == nil {
+		return
+	}
+	a, c := j.Alloc, Report{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
+	if j.State != job.Running || j.Het.Leader != 0 || a.OnNode(a.BatchNode) < 0 || anyShare(a, func(s *job.Share) bool { return s.Released || s.Leaving }) {
+		s.reportEach(a, c)
+		return
+	}
+	m.putGathered()
+	m.by, m.fault = s.daemons.By, nil
+	r, next := m.edit(e.Job), *a
+	c.Ended = true
+	m.takeEnd(r, &c, true)
+	r.Alloc, next.Nodes = &next, slices.Clone(a.Nodes)
+	for i := range next.Nodes {
+		next.Nodes[i].Released = true
+	}
+	m.finish(r)
+	m.wake()
+}
+
+// reportEach has the nodes that are not released say the same, one after the other.
+func (s *Simulated) reportEach(a *job.Allocation, c Report) {
+	for i := range a.Nodes {
+		if n := &a.Nodes[i]; !n.Released {
+			c.Node, c.Ended = n.Name, n.Node == a.BatchNode
+			s.m.do(&s.daemons, &c)
+		}
+	}
 }

@@ -25,6 +25,7 @@ type tables struct {
 	requests   map[Hash]*shared[requestRow] // by sum
 	owners     map[Hash]*shared[ownerRow]   // by sum
 	lastHeld   claimRows                    // see heldRows
+	spareUses  []*NodeUse                   // of nodes that have become idle; no root has them
 	old, now   []entry                      // scratch
 	spareRows
 }

@@ -31,8 +31,8 @@ type play struct {
 	parked  int      // jobs that are suspended for others
 	done    []job.ID // ended, and still in memory
 	result  Result
-	list    []state.Command // for the next entry
-	reports []state.Report  // memory for those in it
+	list    []state.Command  // for the next entry
+	over    []state.Finished // what that begins with
 }
 
 const never = job.Time(math.MaxInt64)
@@ -120,7 +120,7 @@ func (p *play) turn() error {
 // happen applies what the nodes report and what users submit, and what follows
 // from time alone.
 func (p *play) happen() error {
-	p.list, p.reports = p.list[:0], p.reports[:0]
+	p.list = p.list[:0]
 	for last := (ending{}); len(p.ends) > 0 && p.ends[0].at <= p.now; {
 		e := p.ends.Pop()
 		if e.job != last.job || e.attempt != last.attempt { // else it stood still for no time, and has two
@@ -128,14 +128,11 @@ func (p *play) happen() error {
 		}
 		last = e
 	}
-	for i := range p.reports {
-		p.list = append(p.list, &p.reports[i])
-	}
 	p.tidy()
-	if len(p.list) == 0 && (p.next == len(p.Tasks) || p.Tasks[p.next].At > p.now) {
+	if len(p.list)+len(p.over) == 0 && (p.next == len(p.Tasks) || p.Tasks[p.next].At > p.now) {
 		p.list = append(p.list, &state.Tick{})
 	}
-	reports := len(p.list)
+	others := len(p.list)
 	for p.next < len(p.Tasks) && p.Tasks[p.next].At <= p.now {
 		list := p.Tasks[p.next].New
 		if n := list[0]; n.Tasks != nil || len(n.Deps) > 0 {
@@ -143,10 +140,10 @@ func (p *play) happen() error {
 				n.Tasks = n.Tasks.Clone() // state takes out what has started
 			}
 			if len(n.Deps) > 0 {
-				if err := p.submitted(reports); err != nil { // it may depend on one of them
+				if err := p.submitted(others); err != nil { // it may depend on one of them
 					return err
 				}
-				reports = 0
+				others = 0
 				n.Deps = p.depsOf(n.Deps)
 			}
 			list = []state.NewJob{n}
@@ -154,21 +151,21 @@ func (p *play) happen() error {
 		p.list = append(p.list, &state.Submit{Jobs: list})
 		p.next++
 	}
-	if err := p.submitted(reports); err != nil {
+	if err := p.submitted(others); err != nil {
 		return err
 	}
 	p.rank()
 	return nil
 }
 
-// submitted applies the list: so many reports, then the submits of the tasks up to
+// submitted applies the list: the ends, so many other commands, then the submits of the tasks up to
 // the next one.
-func (p *play) submitted(reports int) error {
-	if len(p.list) == 0 {
+func (p *play) submitted(others int) error {
+	if len(p.list)+len(p.over) == 0 {
 		return nil
 	}
-	results := p.machine.Do(p.now, p.list)[reports:]
-	p.list = p.list[:0]
+	results := p.machine.DoAfter(p.now, p.over, p.list)[others:]
+	p.list, p.over = p.list[:0], p.over[:0]
 	first := p.next - len(results)
 	for i, r := range results {
 		if r.Code != state.OK {
@@ -191,14 +188,7 @@ func (p *play) report(e ending) {
 	if j.Times.Suspend != 0 && j.Cancel == nil && p.later(j, e) {
 		return
 	}
-	for i := range j.Alloc.Nodes {
-		n := &j.Alloc.Nodes[i]
-		if n.Released {
-			continue
-		}
-		p.reports = append(p.reports, state.Report{Job: e.job, Attempt: e.attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode,
-			Released: true, TimedOut: e.timeout, At: p.now})
-	}
+	p.over = append(p.over, state.Finished{Job: e.job, Attempt: e.attempt, TimedOut: e.timeout})
 	if j.State.Active() || j.Cancel != nil {
 		p.note(j)
 	}
@@ -260,7 +250,7 @@ func (p *play) cycle() (bool, error) {
 	}
 	p.wake = p.nextWake(view, plan)
 	list := feed.Commands(plan, root)
-	if change := feed.Promises(plan, root); change != nil {
+	if change := p.feed.Promises(plan, root); change != nil {
 		list = append(list, change)
 	}
 	if len(list) == 0 {
