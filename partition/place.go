@@ -44,7 +44,7 @@ type Placer struct {
 
 // Place chooses nodes for a need from candidates that are in order of preference.
 // It is false when the candidates do not suffice; then fit is how many of them
-// could take a part of the job.
+// could take a part of the job. The nodes of a placement are in the order of the cluster file.
 func (pl *Placer) Place(n *Need, cands []Candidate) (placed []Placed, fit int, ok bool) {
 	types := gpuTypes(n, cands)
 	if len(types) < 2 {
@@ -170,9 +170,10 @@ func (pl *Placer) placeOn(n *Need, cands []Candidate, low, high int) ([]Placed, 
 		return pl.contiguous(n, cands, low, high)
 	}
 	pl.order = pl.order[:0]
+	required := false
 	for i := range cands {
 		if pl.caps[i] > 0 {
-			pl.order = append(pl.order, i)
+			pl.order, required = append(pl.order, i), required || cands[i].Required
 		} else if cands[i].Required {
 			return nil, false
 		}
@@ -184,11 +185,14 @@ func (pl *Placer) placeOn(n *Need, cands []Candidate, low, high int) ([]Placed, 
 	}
 	prefer := func(better func(i int) int64) ([]Placed, bool) {
 		slices.SortStableFunc(pl.order, func(a, b int) int {
-			return cmp.Or(cmp.Compare(first(cands[b]), first(cands[a])), cmp.Compare(better(b), better(a)))
+			return cmp.Or(cmp.Compare(first(&cands[b]), first(&cands[a])), cmp.Compare(better(b), better(a)))
 		})
 		return pl.pick(n, cands, low, high)
 	}
-	placed, ok := prefer(func(int) int64 { return 0 })
+	if required {
+		slices.SortStableFunc(pl.order, func(a, b int) int { return cmp.Compare(first(&cands[b]), first(&cands[a])) })
+	}
+	placed, ok := pl.pick(n, cands, low, high)
 	if !ok && high > 0 && high < len(pl.order) { // in order of preference the nodes were too small for so few
 		placed, ok = prefer(func(i int) int64 { return int64(pl.caps[i]) })
 		if !ok && !zero(n.Gres.Job) {
@@ -221,7 +225,7 @@ func (pl *Placer) one(n *Need, cands []Candidate) ([]Placed, bool) {
 	return nil, false
 }
 
-func first(c Candidate) int {
+func first(c *Candidate) int {
 	if c.Required {
 		return 1
 	}
@@ -234,7 +238,7 @@ func (pl *Placer) contiguous(n *Need, cands []Candidate, low, high int) ([]Place
 	required := 0
 	for i := range cands {
 		byPlace = append(byPlace, i)
-		required += first(cands[i])
+		required += first(&cands[i])
 	}
 	slices.SortFunc(byPlace, func(a, b int) int { return cmp.Compare(cands[a].Place, cands[b].Place) })
 	for start := 0; start < len(byPlace); start++ {
@@ -250,7 +254,7 @@ func (pl *Placer) contiguous(n *Need, cands []Candidate, low, high int) ([]Place
 			}
 			i := byPlace[k]
 			pl.order = append(pl.order, i)
-			seen += first(cands[i])
+			seen += first(&cands[i])
 			if enough = pl.supply(n, i) && seen >= required && len(pl.order) >= low; !enough {
 				continue
 			}
@@ -330,7 +334,7 @@ func (pl *Placer) deal(n *Need, cands []Candidate) ([]Placed, bool) {
 // dealTasks does so once the devices are dealt, and pl.room says how many tasks each node takes with them.
 func (pl *Placer) dealTasks(n *Need, cands []Candidate, shares []gres.Spec) ([]Placed, bool) {
 	nodes := len(pl.picks)
-	out := make([]Placed, 0, nodes)
+	out := make([]Placed, nodes)
 	rest := n.Tasks
 	var even []int
 	if n.Tasks > 0 && (n.Spread || n.PerNode > 0 || n.Overcommit || n.Whole) {
@@ -351,11 +355,9 @@ func (pl *Placer) dealTasks(n *Need, cands []Candidate, shares []gres.Spec) ([]P
 		if shares != nil {
 			share = shares[k]
 		}
-		var take Take
-		if !pl.gives(n, &cands[i], share, t, &take) {
+		if out[k].At = i; !pl.gives(n, &cands[i], share, t, &out[k].Take) {
 			return nil, false
 		}
-		out = append(out, Placed{At: i, Take: take})
 	}
 	return out, rest <= 0
 }

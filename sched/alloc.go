@@ -15,9 +15,10 @@ import (
 type holdings struct {
 	view      *View
 	now       job.Time
-	busy      []*bitset.Set      // cores by place in view.Nodes; nil: as in the view
-	held      [][]*bitset.Set    // devices, the same
-	cores     []*bitset.Set      // memory for busy
+	round     uint32             // see Memory
+	group     []int32            // the same
+	busy      []busyCores        // by place in view.Nodes
+	held      [][]*bitset.Set    // devices, the same; nil: as in the view
 	open      *bitset.Set        // see openCores
 	shared    map[int][]job.Time // by node, see sharedUntil
 	begun     map[int][]Hold     // by node, see noteBegun
@@ -33,6 +34,12 @@ type holdings struct {
 	lent      map[int][]*[]lent         // see lentCores, by place of the partition, then of the node; nil: not worked out
 }
 
+// busyCores are the cores that are held on a node in one plan. In others they are as in the view.
+type busyCores struct {
+	round uint32
+	cores bitset.Set
+}
+
 // partNode names a partition's part of a node.
 type partNode struct {
 	node int
@@ -40,34 +47,48 @@ type partNode struct {
 }
 
 func newHoldings(m *Memory, v *View, now job.Time) holdings {
-	m.busy, m.held = cleared(m.busy, len(v.Nodes)), cleared(m.held, len(v.Nodes))
-	if len(m.cores) != len(v.Nodes) {
-		m.cores = make([]*bitset.Set, len(v.Nodes))
+	if len(m.busy) != len(v.Nodes) {
+		m.busy, m.held = make([]busyCores, len(v.Nodes)), make([][]*bitset.Set, len(v.Nodes))
 	}
-	return holdings{view: v, now: now, busy: m.busy, held: m.held, cores: m.cores, open: &m.open}
+	if m.devices {
+		clear(m.held)
+	}
+	return holdings{view: v, now: now, round: m.round, group: m.group, busy: m.busy, held: m.held, open: &m.open}
 }
 
 // allocation names the cores and devices of a placement that starts now. It is
 // false when a node's cores or devices do not match the counts, which only a
 // wrong view can cause.
 func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
-	a := job.Allocation{Partition: t.part.Name, Licenses: s.licenses, Nodes: make([]job.Share, 0, len(s.placed))}
+	a := job.Allocation{Partition: t.part.Name, Licenses: s.licenses, Nodes: make([]job.Share, len(s.placed))}
 	if t.resv != nil {
 		a.Reservation = t.resv.Name
 	}
 	for i := range s.placed {
-		share, ok := hd.share(t.need, &s.placed[i], len(s.placed) > 1)
-		if !ok {
-			return a, false
+		p, share := &s.placed[i], &a.Nodes[i]
+		if i > 0 && hd.getsTheSame(&s.placed[i-1], p) {
+			n := hd.view.Nodes[p.At].Host.Node
+			*share = a.Nodes[i-1]
+			share.Node, share.Name = n.ID, n.Name
+		} else {
+			var ok bool
+			if *share, ok = hd.share(t.need, p, len(s.placed) > 1); !ok {
+				return a, false
+			}
+			hd.openGPU(s, p, share)
 		}
-		hd.openGPU(s, &s.placed[i], &share)
 		a.CPUs += share.CPUs
 		a.MemoryMB += share.MemoryMB
-		a.Nodes = append(a.Nodes, share)
 	}
 	accounting.Bill(&a, t.part.Billing, hd.view.Policy.Priority.Billing)
 	a.BatchNode = a.Nodes[0].Node
 	return a, true
+}
+
+// getsTheSame tells whether a job is sure to get the same cores of two nodes, and no devices.
+func (hd *holdings) getsTheSame(a, b *partition.Placed) bool {
+	return hd.group[a.At] == hd.group[b.At] && len(hd.view.Nodes[b.At].Host.Kinds) == 0 && a.Beside == nil && b.Beside == nil &&
+		a.Tasks == b.Tasks && a.CPUs == b.CPUs && sameAmount(&a.Room, &b.Room) && hd.busyCores(a.At).Equal(hd.busyCores(b.At))
 }
 
 // amounts is the allocation of a later start in counts alone: it names no cores or devices.
@@ -219,14 +240,12 @@ func pickCores(open, near *bitset.Set, count int) *bitset.Set {
 // busyCores is the set of cores held on a node, this plan's starts included; the
 // caller may change it.
 func (hd *holdings) busyCores(node int) *bitset.Set {
-	if hd.busy[node] == nil {
-		if hd.cores[node] == nil {
-			hd.cores[node] = &bitset.Set{}
-		}
-		hd.busy[node] = hd.cores[node]
-		hd.busy[node].Copy(hd.view.Nodes[node].Busy)
+	b := &hd.busy[node]
+	if b.round != hd.round {
+		b.round = hd.round
+		b.cores.Copy(hd.view.Nodes[node].Busy)
 	}
-	return hd.busy[node]
+	return &b.cores
 }
 
 // heldOf is the devices of one kind that are held on a node; the caller must not change it.

@@ -50,3 +50,77 @@ func (c *cycle) crowdedBeside(t, own *trial) bool {
 func (p *pin) isDue(now job.Time, task uint32, t *trial) bool {
 	return p.start <= now && p.task == task && p.trials[0].part == t.part
 }
+
+// vacancies are the nodes of a part of a partition that have cores free now. All classes ask for them, and they
+// change only with a start.
+type vacancies struct {
+	of    *where // a copy of which, made for other nodes, has to work them out anew
+	nodes []int
+	cpus  int    // that these have free
+	asOf  uint64 // see lineStore.changesNow
+}
+
+// vacanciesOf works them out if need be, in the picture that the search goes by.
+func (f *finder) vacanciesOf(w *where) *vacancies {
+	v := &w.vacant[0]
+	if f.careful() {
+		v = &w.vacant[1]
+	}
+	if v.of != w {
+		*v = vacancies{of: w}
+	}
+	if v.asOf == f.store.changesNow {
+		return v
+	}
+	v.nodes, v.cpus, v.asOf = v.nodes[:0], 0, f.store.changesNow
+	for _, i := range w.nodes {
+		if cores := int(f.line(i).free[0]); cores > 0 {
+			v.nodes, v.cpus = append(v.nodes, i), v.cpus+cores*f.view.Nodes[i].Host.Threads
+		}
+	}
+	return v
+}
+
+// freeCPUsWanted is how many CPUs must be free for all tasks of a job; 0 if that is not known, as of jobs that may
+// have cores besides those that are free.
+func (f *finder) freeCPUsWanted(t *trial) int {
+	if n := t.need; !n.Overcommit && !f.joining && !f.poolOf(t).hasParts() {
+		return n.Tasks * n.CPUsPerTask
+	}
+	return 0
+}
+
+// tooFull tells whether the nodes of a trial have too few cores free at a time. It is there because most places that
+// are looked at are full.
+func (f *finder) tooFull(t *trial, at job.Time) bool {
+	if at > f.now {
+		return f.tooFullUntil(t, at, at)
+	}
+	wanted := f.freeCPUsWanted(t)
+	return wanted > 0 && f.vacanciesOf(t.where).cpus < wanted
+}
+
+// tooFullUntil is tooFull for the whole of a stretch of time.
+func (f *finder) tooFullUntil(t *trial, from, to job.Time) bool {
+	missing, nodes := f.freeCPUsWanted(t), t.nodes
+	if missing == 0 {
+		return false
+	}
+	if from <= f.now {
+		v := f.vacanciesOf(t.where)
+		if nodes = v.nodes; v.cpus < missing {
+			return true
+		}
+	}
+	var last *segments
+	cores := 0
+	for _, i := range nodes {
+		if l := f.line(i); l.segments != last {
+			last, cores = l.segments, l.leastCores(from, to)
+		}
+		if missing -= cores * f.view.Nodes[i].Host.Threads; missing <= 0 {
+			return false
+		}
+	}
+	return true
+}

@@ -109,7 +109,7 @@ func (f *finder) drawLicenses() {
 	for i, l := range f.view.Licenses {
 		all.Devices[i] = int64(l.Total)
 	}
-	f.licenses.begin(f.now, &all)
+	f.licenses.begin(f.store, f.now, &all)
 	for i := range f.view.LicenseHolds {
 		h := &f.view.LicenseHolds[i]
 		r := f.view.licenseRoom(h.Licenses)

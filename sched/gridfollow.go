@@ -3,7 +3,6 @@ package sched
 import (
 	"muster/job"
 	"muster/partition"
-	"slices"
 )
 
 // This file keeps the sets of the grid up with the lines.
@@ -56,9 +55,13 @@ type loss struct {
 // Neighbours that lose the same are taken out together.
 func (g *grid) lowerNow(f *finder, s *spot) {
 	last, same := loss{}, uint64(0)
-	for i := range s.placed {
-		p := &s.placed[i]
+	for rest := s.placed; len(rest) > 0; {
+		p := &rest[0]
 		word, bit := p.At/64, uint64(1)<<(p.At%64)
+		for rest = rest[1:]; len(rest) > 0 && rest[0].At/64 == word && f.lines[p.At].segments == f.lines[rest[0].At].segments &&
+			f.alike(p.At, rest[0].At) && sameAmount(&p.Room, &rest[0].Room); rest = rest[1:] {
+			bit |= 1 << (rest[0].At % 64)
+		}
 		if *g.now.at(0, 0, word)&bit == 0 && (!f.isReserved(p.At) || *g.aside.at(0, 0, word)&bit == 0) {
 			continue
 		}
@@ -143,10 +146,6 @@ func (g *grid) follow(f *finder, s *spot, sign int) {
 			})
 		})
 	}
-}
-
-func sameAmount(a, b *partition.Room) bool {
-	return a.Cores == b.Cores && a.MemoryMB == b.MemoryMB && slices.Equal(a.Devices, b.Devices)
 }
 
 // unreserved goes through the columns of [first, end) in which no reservation holds a node.

@@ -181,8 +181,9 @@ func (g *grid) markNow(f *finder, word int) {
 	f.byLevel = cleared(f.byLevel, g.rows+2)
 	cores, memory, gpus := f.byLevel[:len(g.cores)+1], f.byLevel[len(g.cores)+1:][:len(g.memory)+1], f.byLevel[len(g.cores)+len(g.memory)+2:]
 	var idle [2]uint64
-	for node := word * 64; node < min(len(f.lines), word*64+64); node++ {
-		switch o, bit := &f.origins[node], uint64(1)<<(node%64); {
+	for node, next, end := word*64, 0, min(len(f.lines), word*64+64); node < end; node = next {
+		next = f.twinsUntil(node, end)
+		switch o, bit := &f.origins[node], members(node-word*64, next-word*64); {
 		case !o.rises || f.lines[node].changed || f.isReserved(node):
 			g.drawFree(f, node, g.unreservedFor(f, node), func(row, columns int) { g.now.mark(word, bit, row, columns) })
 		case o.level.cores > 0:

@@ -11,33 +11,29 @@ import (
 // never is later than all times.
 const never = job.Time(math.MaxInt64)
 
-// line is what is free on one node over time: segments, each from its time to
-// the next one's, the last for ever.
+// line is what is free on one node over time. Its segments may be those of other lines, too
+// (lineshare.go): only begin, copy and change may alter a line.
 type line struct {
-	at      []job.Time
-	free    []int64 // width numbers for each segment: cores, MB, then each kind of device
-	width   int
+	*segments
 	changed bool // since it was drawn from the holds of a node
 }
 
-// begin starts a line at now with the room that is there without any hold. It uses the memory
-// that the line has.
-func (l *line) begin(now job.Time, all *partition.Room) {
-	l.at = append(l.at[:0], now)
-	l.free = append(append(l.free[:0], int64(all.Cores), all.MemoryMB), all.Devices...)
-	l.width = len(l.free)
-}
-
-// copy makes a line the same as another one, in the memory that it has.
-func (l *line) copy(from *line) {
-	l.at, l.free, l.width = append(l.at[:0], from.at...), append(l.free[:0], from.free...), from.width
+// begin starts a line at now with the room that is there without any hold. Its segments are its own.
+func (l *line) begin(st *lineStore, now job.Time, all *partition.Room) {
+	l.drop()
+	s := st.next()
+	s.at = append(s.at[:0], now)
+	s.free = append(append(s.free[:0], int64(all.Cores), all.MemoryMB), all.Devices...)
+	s.width, s.users, l.segments = len(s.free), 1, s
 }
 
 // equal tells whether two lines have the same segments.
-func (l *line) equal(o *line) bool { return slices.Equal(l.at, o.at) && slices.Equal(l.free, o.free) }
+func (l *line) equal(o *line) bool {
+	return l.segments == o.segments || slices.Equal(l.at, o.at) && slices.Equal(l.free, o.free)
+}
 
 // segment is the place of the segment that t lies in.
-func (l *line) segment(t job.Time) int {
+func (l *segments) segment(t job.Time) int {
 	if len(l.at) == 1 || t < l.at[1] { // most questions are about now
 		return 0
 	}
@@ -53,7 +49,7 @@ func (l *line) segment(t job.Time) int {
 }
 
 // split makes a segment start at t and returns its place; never is the end.
-func (l *line) split(t job.Time) int {
+func (l *segments) split(t job.Time) int {
 	if t == never {
 		return len(l.at)
 	}
@@ -75,15 +71,25 @@ func (l *line) split(t job.Time) int {
 // change adds r (sign 1) to what is free from one time to another, or takes it
 // off (sign -1).
 func (l *line) change(from, to job.Time, r *partition.Room, sign int) {
-	l.changed = true
+	if l.changed = true; l.users > 1 {
+		l.segments = l.fork(1)
+	}
+	l.apply(from, to, r, sign)
+}
+
+// apply does so for all lines that have the segments.
+func (l *segments) apply(from, to job.Time, r *partition.Room, sign int) {
 	i := l.split(from)
+	if i == 0 {
+		l.store.changesNow++
+	}
 	for end := l.split(to); i < end; i++ {
 		l.add(i, r, sign)
 	}
 }
 
 // add does so in one segment.
-func (l *line) add(i int, r *partition.Room, sign int) {
+func (l *segments) add(i int, r *partition.Room, sign int) {
 	s := l.free[i*l.width:]
 	s[0] += int64(sign * r.Cores)
 	s[1] += int64(sign) * r.MemoryMB
@@ -112,6 +118,16 @@ func (l *line) least(from, to job.Time, out *partition.Room) {
 			out.Devices[k] = min(out.Devices[k], n)
 		}
 	}
+}
+
+// leastCores is least for cores alone, but not below 0.
+func (l *segments) leastCores(from, to job.Time) int {
+	i := l.segment(from)
+	cores := l.free[i*l.width]
+	for i++; cores > 0 && i < len(l.at) && l.at[i] < to; i++ {
+		cores = min(cores, l.free[i*l.width])
+	}
+	return int(max(0, cores))
 }
 
 // after is the first time past t at which something changes, or never.

@@ -6,62 +6,78 @@ import (
 )
 
 // From one plan to the next most nodes are as they were, so their lines stay in the memory. A line is drawn anew if
-// the node has other holds, a plan has changed the line, or the end of a hold has come.
+// the node has other holds or the end of a hold has come. Neighbours of one likeness whose lines come out the same share them.
 
 // origin is what a line was drawn from.
 type origin struct {
 	host    *partition.Host
 	version uint64   // of the node
+	drawn   line     // as it was before a plan changed it
 	until   job.Time // the last moment at which it would be drawn the same
 	level   level    // by which the node is in the sets of now, if the line rises
 	unowned bool     // it was seen that no user has the node alone
 	rises   bool     // nothing ever gets less; worked out for a grid only
 }
 
-// newLines are empty lines for the nodes of a view. They lie in one stretch of memory, with room for some more segments.
-func newLines(v *View) []line {
-	const spare = 4
-	segments, numbers := 0, 0
-	for i := range v.Nodes {
-		n := &v.Nodes[i]
-		segments += len(n.Holds) + 1 + spare
-		numbers += (len(n.Holds) + 1 + spare) * (2 + len(n.Host.Kinds))
-	}
-	lines, at, free := make([]line, len(v.Nodes)), make([]job.Time, segments), make([]int64, numbers)
-	for i := range v.Nodes {
-		n := &v.Nodes[i]
-		k := len(n.Holds) + 1 + spare
-		w := k * (2 + len(n.Host.Kinds))
-		lines[i] = line{at: at[:0:k], free: free[:0:w]}
-		at, free = at[k:], free[w:]
-	}
-	return lines
-}
-
 // drawLines works out what running jobs leave free of each node.
 func (f *finder) drawLines() {
-	nodes, now := f.view.Nodes, f.now
-	lines, origins := f.lines[:len(nodes)], f.origins[:len(nodes)]
-	for i := range nodes {
-		n, l, o := &nodes[i], &lines[i], &origins[i]
-		same := n.Version != 0 && n.Version == o.version && n.Host == o.host
-		if same && !l.changed && l.at[0] <= now && now <= o.until {
-			l.at[0] = now
-			continue
+	for word := range f.words {
+		w := &f.words[word]
+		first, end := f.view.nodesOfWord(word)
+		if w.same && w.from <= f.now && f.now <= w.until {
+			f.restoreLines(first, end)
+		} else {
+			w.until = never
+			for i := first; i < end; i++ {
+				w.until = min(w.until, f.renewLine(i))
+			}
 		}
-		f.drawLine(l, n)
-		l.changed = false
-		*o = origin{host: n.Host, version: n.Version, until: l.after(now) - overdue, unowned: same && o.unowned}
-		if f.gridded {
-			o.level, o.rises = f.scale.levelOf(i, l.free[0], l.free[1], l.free[2:l.width]).now(), l.falls(now, never) == never
+		w.from = f.now
+	}
+}
+
+// restoreLines makes the lines of some nodes what they were when they were drawn, but from now on.
+func (f *finder) restoreLines(first, end int) {
+	lines, now := f.lines[first:end], f.now
+	var last *segments
+	for i := range lines {
+		l := &lines[i]
+		if l.changed {
+			l.copy(&f.origins[first+i].drawn)
+			l.changed = false
+		}
+		if l.segments != last {
+			l.at[0], last = now, l.segments
 		}
 	}
+}
+
+// renewLine draws the line of a node if need be, and tells until when it would be drawn the same.
+func (f *finder) renewLine(i int) job.Time {
+	n, l, o, now := &f.view.Nodes[i], &f.lines[i], &f.origins[i], f.now
+	same := n.Version != 0 && n.Version == o.version && n.Host == o.host
+	if same && o.drawn.at[0] <= now && now <= o.until {
+		f.restoreLines(i, i+1)
+		return o.until
+	}
+	o.drawn.drop()
+	f.drawLine(l, n)
+	*o = origin{host: n.Host, version: n.Version, until: l.after(now) - overdue, unowned: same && o.unowned}
+	if i > 0 && f.group[i] == f.group[i-1] && l.equal(&f.lines[i-1]) {
+		l.copy(&f.lines[i-1])
+		o.level, o.rises = f.origins[i-1].level, f.origins[i-1].rises
+	} else if f.gridded {
+		o.level, o.rises = f.scale.levelOf(i, l.free[0], l.free[1], l.free[2:l.width]).now(), l.falls(now, never) == never
+	}
+	l.changed = false
+	o.drawn.copy(l)
+	return o.until
 }
 
 // drawLine works out the line of one node: what is free now, and a segment for each end.
 func (f *finder) drawLine(l *line, n *Node) {
 	all := n.Host.All()
-	l.begin(f.now, &all)
+	l.begin(f.store, f.now, &all)
 	for i := range n.Holds {
 		l.add(0, &n.Holds[i].Room, -1)
 	}

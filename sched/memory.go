@@ -43,26 +43,28 @@ type rooms struct {
 	silent    Plan   // the last, see newPlan
 	cycle     *cycle // nil while a plan has it, as the next
 	finder    *finder
-	sheet     sheet    // of the grid
-	spare     sheet    // of the one that jobs ahead of promises share
-	single    sheet    // of those with one row
-	marks     []marks  // for each row of the grid; empty between uses
-	nowRoom   nowSets  // of what is free from now on
-	asideRoom nowSets  // the same of reserved nodes
-	entries   []entry  // the queue
-	tiered    []entry  // the same by tier, or in the balanced order
-	reordered []entry  // the same by QOS
-	keys      []uint64 // by which entries are sorted
-	places    []int32  // of entries, where these are sorted
-	lines     []line   // of what is free on each node
-	origins   []origin // of these
-	licenses  line     // of licences
+	sheet     sheet      // of the grid
+	spare     sheet      // of the one that jobs ahead of promises share
+	single    sheet      // of those with one row
+	marks     []marks    // for each row of the grid; empty between uses
+	nowRoom   nowSets    // of what is free from now on
+	asideRoom nowSets    // the same of reserved nodes
+	entries   []entry    // the queue
+	tiered    []entry    // the same by tier, or in the balanced order
+	reordered []entry    // the same by QOS
+	keys      []uint64   // by which entries are sorted
+	places    []int32    // of entries, where these are sorted
+	lines     []line     // of what is free on each node
+	origins   []origin   // of these
+	words     []nodeWord // of the nodes
+	nodes     []Node     // of the last view
+	licenses  line       // of licences
+	store     *lineStore // of all lines
 	pledges   promises
 	picture   keptPicture
 	given     map[job.ID]Promise
-	busy      []*bitset.Set   // see holdings
+	busy      []busyCores     // see holdings
 	held      [][]*bitset.Set // the same
-	cores     []*bitset.Set   // the same
 	open      bitset.Set      // the same
 	scratch   scratch
 }
@@ -124,6 +126,7 @@ func (m *Memory) Plan(v *View, now job.Time, b Budget) *Plan { return v.planWith
 
 // begin readies the memory for a plan. What does not hold for the view is forgotten.
 func (m *Memory) begin(v *View, gridded bool) {
+	m.compareWords(v)
 	if m.wheres == nil || m.gridded != gridded || m.inLists+len(m.followed) > mostListed*len(v.Nodes) || !m.knows(v) {
 		*m = Memory{round: m.round, rooms: m.largest(), wheres: map[whereKey]*where{}, owns: map[job.ID]*trial{}, setting: setting{
 			policy: v.Policy, partitions: v.Partitions, topologies: v.Topologies, hosts: make([]*partition.Host, len(v.Nodes)), gridded: gridded}}
@@ -132,7 +135,9 @@ func (m *Memory) begin(v *View, gridded bool) {
 			m.hosts[i], m.ids[i] = v.Nodes[i].Host, v.Nodes[i].Host.Node.ID
 		}
 		m.groups(v)
-		m.lines, m.origins = newLines(v), make([]origin, len(v.Nodes))
+		m.words = make([]nodeWord, wordsFor(len(v.Nodes)))
+		m.compareWords(v)
+		m.lines, m.origins, m.store = make([]line, len(v.Nodes)), make([]origin, len(v.Nodes)), &lineStore{changesNow: 1}
 		if gridded {
 			m.scale = m.scaleOf(v)
 			m.marks = make([]marks, m.scale.rows)
@@ -173,7 +178,8 @@ func (m *Memory) newOwn() *trial {
 	t := m.spareOwns[last]
 	m.spareOwns = m.spareOwns[:last]
 	w := t.where
-	*w = where{nodes: w.nodes[:0], required: w.required[:0]}
+	*w = where{nodes: w.nodes[:0], required: w.required[:0], vacant: w.vacant}
+	w.vacant[0].asOf, w.vacant[1].asOf = 0, 0
 	*t = trial{where: w, need: t.need}
 	return t
 }
@@ -184,7 +190,11 @@ func (m *Memory) knows(v *View) bool {
 	if m.policy != v.Policy || len(m.hosts) != len(v.Nodes) || !same(m.partitions, v.Partitions) || !slices.Equal(m.topologies, v.Topologies) {
 		return false
 	}
-	for i := range v.Nodes {
+	for i := 0; i < len(v.Nodes); i++ {
+		if m.words[i/64].same {
+			i += 63
+			continue
+		}
 		now, was := v.Nodes[i].Host, m.hosts[i]
 		if now == was {
 			continue

@@ -41,6 +41,9 @@ func (w *world) version(before []Node) {
 		if n := &w.Nodes[i]; n.Version == 0 || !reflect.DeepEqual(n.Holds, before[i].Holds) {
 			n.Version = before[i].Version + 1
 		}
+		if n := &w.Nodes[i]; w.Versions != nil && (n.Version != before[i].Version || n.Host != before[i].Host) {
+			w.Versions[i/64]++
+		}
 	}
 	copy(before, w.Nodes)
 }
@@ -56,6 +59,9 @@ func TestAMemoryChangesNoPlan(t *testing.T) {
 		memory, payer := &Memory{}, &limits.Payer{}
 		var classes []*Class
 		before := make([]Node, len(w.Nodes))
+		if rapid.Bool().Draw(t, "versions") {
+			w.Versions = make([]uint64, wordsFor(len(w.Nodes)))
+		}
 		for range rapid.IntRange(2, 6).Draw(t, "cycles") {
 			for range rapid.IntRange(0, 8).Draw(t, "jobs") {
 				w.submit(rapid.SampledFrom(kinds).Draw(t, "kind"))

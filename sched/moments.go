@@ -68,10 +68,14 @@ func (m *moments) halve(low, high job.Time, fits func(job.Time) bool) job.Time {
 	return high
 }
 
-// lines yields what is free of each node of a trial, and of the licences if it needs some.
+// lines yields what is free of each node of a trial, once for neighbours that share their line, and of the licences if it needs some.
 func (m *moments) lines(t *trial, yield func(*line)) {
+	var last *segments
 	for _, i := range t.nodes {
-		yield(m.line(i))
+		if l := m.line(i); l.segments != last {
+			last = l.segments
+			yield(l)
+		}
 	}
 	if len(t.class.Licenses.List) > 0 {
 		yield(m.licensesLine())

@@ -142,7 +142,17 @@ func (f *finder) haveOwn() bool {
 }
 
 func (f *finder) findOwnNodes() {
-	for i := range f.view.Nodes {
+	for word := range f.words {
+		if w := &f.words[word]; !w.unowned {
+			first, end := f.view.nodesOfWord(word)
+			f.findOwnAmong(first, end)
+			w.unowned = !slices.ContainsFunc(f.origins[first:end], func(o origin) bool { return !o.unowned })
+		}
+	}
+}
+
+func (f *finder) findOwnAmong(first, end int) {
+	for i := first; i < end; i++ {
 		n := &f.view.Nodes[i]
 		if f.origins[i].unowned {
 			continue

@@ -59,7 +59,7 @@ func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) 
 	before := pr.vacate(chosen)
 	if why, ok = pr.startAt(j, task, t, &s, p); !ok {
 		for node, busy := range before { // order does not matter: each node by itself
-			pr.holdings.busy[node] = busy
+			pr.holdings.busyCores(node).Copy(busy)
 		}
 		pr.yield(chosen, &s, -1)
 		if narrow := pr.narrowed(j, t, &s); narrow != nil {

@@ -18,7 +18,7 @@ type keptPicture struct {
 func (k *keptPicture) begin(f *finder) {
 	k.lines = roomFor(k.lines, len(f.lines))
 	for i := range k.lines {
-		k.lines[i].at = k.lines[i].at[:0]
+		k.lines[i].drop()
 	}
 	k.licenses.copy(&f.licenses)
 	k.careful, k.pins = false, 0
@@ -49,7 +49,7 @@ func (f *finder) line(node int) *line {
 
 // keptLine is what is free on a node in the kept picture.
 func (f *finder) keptLine(node int) *line {
-	if k := f.kept; k != nil && len(k.lines[node].at) > 0 {
+	if k := f.kept; k != nil && k.lines[node].segments != nil {
 		return &k.lines[node]
 	}
 	return &f.lines[node]
@@ -64,11 +64,7 @@ func (f *finder) licensesLine() *line {
 
 // follow keeps the kept picture up with a change of the free one.
 func (k *keptPicture) follow(f *finder, s *spot, sign int) {
-	for i := range s.placed {
-		if p := &s.placed[i]; len(k.lines[p.At].at) > 0 {
-			k.lines[p.At].change(s.start, s.end, &p.Room, sign)
-		}
-	}
+	changeAll(k.lines, s, sign)
 	if len(s.licenses) > 0 {
 		r := f.view.licenseRoom(s.licenses)
 		k.licenses.change(s.start, s.end, &r, sign)
@@ -84,13 +80,11 @@ func (k *keptPicture) hold(f *finder, s *spot, sign int) {
 		f.grid.catchUp(f)
 	}
 	for i := range s.placed {
-		p := &s.placed[i]
-		l := &k.lines[p.At]
-		if len(l.at) == 0 {
-			l.copy(&f.lines[p.At])
+		if at := s.placed[i].At; k.lines[at].segments == nil {
+			k.lines[at].copy(&f.lines[at])
 		}
-		l.change(s.start, s.end, &p.Room, sign)
 	}
+	changeAll(k.lines, s, sign)
 	if f.grid != nil {
 		f.grid.later(f, s, sign)
 	}
@@ -111,7 +105,7 @@ func (f *finder) changeLine(node int, from, to job.Time, r *partition.Room, sign
 		f.grid.catchUp(f)
 	}
 	f.lines[node].change(from, to, r, sign)
-	if f.kept != nil && len(f.kept.lines[node].at) > 0 {
+	if f.kept != nil && f.kept.lines[node].segments != nil {
 		f.kept.lines[node].change(from, to, r, sign)
 	}
 }

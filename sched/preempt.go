@@ -62,7 +62,6 @@ type preemptor struct {
 	preempted             map[job.ID]bool // victims of this plan
 	roomFor               map[job.ID]bool // for whom the first indexed of them go
 	indexed               int
-	without               line       // working memory of tasksWithout
 	here                  []held     // the same of yieldsAt
 	yieldLooks, bargained int        // see mostYields, mostBargained
 	foreseen              int        // see mostForeseen

@@ -20,6 +20,7 @@ import (
 type preferences struct {
 	weights  []int         // where each weight begins in view.Nodes
 	gpus     bool          // some node has GPUs
+	devices  bool          // some node has any
 	sharded  bool          // some node has shards
 	gpuTypes []int         // of each node, as the fleet numbers them
 	fleet    *demand.Fleet // nil: none has any with numbers
@@ -30,6 +31,7 @@ func preferencesOf(v *View) preferences {
 	for i := range v.Nodes {
 		h := v.Nodes[i].Host
 		p.gpus = p.gpus || len(h.GPUs) > 0
+		p.devices = p.devices || len(h.Kinds) > 0
 		p.sharded = p.sharded || h.ShardKind() >= 0
 		if i == 0 || h.Node.Weight != v.Nodes[i-1].Host.Node.Weight {
 			p.weights = append(p.weights, i)

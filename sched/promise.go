@@ -367,8 +367,12 @@ func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 // goes by.
 func (f *finder) free(t *trial, s *spot) bool {
 	var room partition.Room
+	byLines := !f.sharded && !t.need.SocketBound() && t.part.MaxCPUsNode == 0
 	for i := range s.placed {
 		p := &s.placed[i]
+		if byLines && i > 0 && p.Booked == 0 && f.sharesLine(s.placed[i-1].At, p.At) && sameAmount(&s.placed[i-1].Room, &p.Room) {
+			continue
+		}
 		if f.blocked(p.At, s.start, s.end, t) != nil {
 			return false
 		}

@@ -134,25 +134,64 @@ func (f *finder) ready(t *trial, from job.Time, least int) job.Time {
 		if from = f.mustsReady(t, from); from == never {
 			return never
 		}
-		length, now := t.length(), 0
-		f.sorted = f.sorted[:0]
-		for k, i := range t.nodes {
-			if f.earliest[k] < from {
-				f.earliest[k] = f.nodeReady(t, i, from, length)
-			}
-			if f.earliest[k] == from {
-				if now++; now == least {
-					return from
-				}
-			}
-			f.sorted = append(f.sorted, f.earliest[k])
+		next := f.enoughReady(t, from, least)
+		if next == from || next == never {
+			return next
 		}
-		slices.Sort(f.sorted)
-		if from = f.sorted[least-1]; from == never {
-			return never
-		}
+		from = next
 	}
 	return from
+}
+
+// enoughReady is by when so many nodes have had room for some part of a job, from a time on.
+func (f *finder) enoughReady(t *trial, from job.Time, least int) job.Time {
+	length, now, first := t.length(), 0, never
+	asked, looks := -1, 0 // the last node that was asked, by its place in t.nodes
+	for k, i := range t.nodes {
+		switch {
+		case f.earliest[k] >= from:
+		case asked >= 0 && f.sharesLine(t.nodes[asked], i):
+			f.earliest[k] = f.earliest[asked]
+			f.steps += looks
+		default:
+			before := f.steps
+			f.earliest[k] = f.nodeReady(t, i, from, length)
+			asked, looks = k, f.steps-before
+		}
+		if first = min(first, f.earliest[k]); f.earliest[k] == from {
+			if now++; now == least {
+				return from
+			}
+		}
+	}
+	if least == 1 {
+		return first
+	}
+	f.sorted = append(f.sorted[:0], f.earliest...)
+	return nthEarliest(f.sorted, least)
+}
+
+// nthEarliest is the time that would come n-th, from 1 on, if a list were sorted. It overwrites the list. Many
+// of the times are equal, so that few rounds are needed.
+func nthEarliest(list []job.Time, n int) job.Time {
+	for {
+		pivot, before, equal := list[len(list)/2], 0, 0
+		for _, t := range list {
+			if t < pivot {
+				before++
+			} else if t == pivot {
+				equal++
+			}
+		}
+		switch {
+		case n <= before:
+			list = slices.DeleteFunc(list, func(t job.Time) bool { return t >= pivot })
+		case n <= before+equal:
+			return pivot
+		default:
+			list, n = slices.DeleteFunc(list, func(t job.Time) bool { return t <= pivot }), n-before-equal
+		}
+	}
 }
 
 // mustsReady is the first time, not before from, at which each node that the job must have
@@ -210,10 +249,7 @@ func (f *finder) takeFree(s *spot, sign int) {
 		}
 		f.holdings.book(s, sign, false)
 	}
-	for i := range s.placed {
-		p := &s.placed[i]
-		f.lines[p.At].change(s.start, s.end, &p.Room, sign)
-	}
+	changeAll(f.lines, s, sign)
 	switch {
 	case f.grid == nil:
 	case sign < 0:

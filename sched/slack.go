@@ -64,11 +64,10 @@ func (f *finder) leastCPUs(t *trial) uint64 {
 // isPassedEnough tells whether jobs that came after one hold so much of its nodes that its slack is over.
 func (f *finder) isPassedEnough(j *job.Job, t *trial) bool {
 	left := mostPassing * int(f.leastCPUs(t))
-	for _, i := range t.nodes {
-		n := &f.view.Nodes[i]
-		for k := range n.Holds {
-			if h := &n.Holds[k]; h.Job > j.ID {
-				left -= h.Room.Cores * n.Host.Threads
+	for word := t.low; word <= t.high; word++ {
+		for _, x := range f.runningOn(word) {
+			if x.job > j.ID {
+				left -= x.on(t.bits[word])
 			}
 		}
 		if left <= 0 {

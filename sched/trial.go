@@ -157,7 +157,7 @@ func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]partitio
 		return nil, false // there is no need to look at the others
 	}
 	f.steps += len(t.nodes)
-	if f.tooFull(t, from) || f.tooFew(t, from, to) {
+	if f.tooFullUntil(t, from, to) || f.tooFew(t, from, to) {
 		return nil, false
 	}
 	for k, i := range t.nodes {
@@ -177,24 +177,6 @@ func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]partitio
 		return f.chooseReservedFirst(t)
 	}
 	return f.choose(t)
-}
-
-// tooFull tells whether the nodes of a trial have too few cores free at a time for all tasks of a
-// job. It is there because most places that are looked at are full, and says nothing of jobs that
-// may have cores besides those that are free.
-func (f *finder) tooFull(t *trial, at job.Time) bool {
-	n := t.need
-	if n.Tasks == 0 || n.Overcommit || f.joining || f.poolOf(t).hasParts() {
-		return false
-	}
-	missing := n.Tasks * n.CPUsPerTask
-	for _, i := range t.nodes {
-		l := f.line(i)
-		if missing -= max(0, int(l.free[l.segment(at)*l.width])) * f.view.Nodes[i].Host.Threads; missing <= 0 {
-			return false
-		}
-	}
-	return true
 }
 
 // hasNamed tells whether each node that a job must have can take a part of it.
@@ -290,9 +272,8 @@ func (f *finder) put(need *partition.Need, cands []partition.Candidate) ([]parti
 	if !ok {
 		return nil, false
 	}
-	for i := range placed {
+	for i := range placed { // they are in the order of the cluster file
 		placed[i].At = cands[placed[i].At].Index
 	}
-	slices.SortFunc(placed, func(a, b partition.Placed) int { return f.view.Nodes[a.At].Place - f.view.Nodes[b.At].Place })
 	return placed, true
 }

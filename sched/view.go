@@ -11,8 +11,11 @@ import (
 // View is the cluster as the planner sees it. A plan does not change it, and is a pure
 // function of the view, the time and the budget.
 type View struct {
-	Policy       *partition.Policy
-	Nodes        []Node // the preferred ones first: by weight, then by the cluster file
+	Policy *partition.Policy
+	Nodes  []Node // the preferred ones first: by weight, then by the cluster file
+	// Versions has a number for each 64 of Nodes. It differs between views with the same list of nodes in which
+	// one of these has another Host or Version. nil: not known.
+	Versions     []uint64
 	Partitions   []Partition
 	Reservations []*partition.Reservation
 	Topologies   []*partition.Topology // those that partitions name

@@ -27,14 +27,15 @@ type where struct {
 	high      int
 	rising    bool // nodes is in ascending order
 	subsets   map[string]*where
-	proofs    proofs // of planned starts
-	refused   proofs // of starts now
-	unkept    proofs // of starts now if there were no reservations
-	unjoined  proofs // of starts now on cores that others have, too
-	fitting   proofs // of what could start now
-	fittingAt int    // finder.taken when that was so
-	lends     int    // see lending, when unjoined was begun
-	round     uint32 // see Memory
+	proofs    proofs       // of planned starts
+	refused   proofs       // of starts now
+	unkept    proofs       // of starts now if there were no reservations
+	unjoined  proofs       // of starts now on cores that others have, too
+	fitting   proofs       // of what could start now
+	fittingAt int          // finder.taken when that was so
+	lends     int          // see lending, when unjoined was begun
+	round     uint32       // see Memory
+	vacant    [2]vacancies // in the free picture, and in the kept one
 }
 
 // kind is a number of usable nodes that requests cannot tell apart.

@@ -133,16 +133,16 @@ func (pr *preemptor) tasksWithout(t *trial, node int, gone []held, want int) int
 		defer pr.release(list, -1)
 		return pr.tasksFrom(t, node, ready, want)
 	}
-	was := pr.lines[node]
-	l := &pr.lines[node]
-	l.at, l.free = append(pr.without.at[:0], was.at...), append(pr.without.free[:0], was.free...)
+	was, l := pr.lines[node], &pr.lines[node]
+	was.users++ // so that they stay as they are
 	for _, h := range gone {
 		if h.until > h.ends {
 			l.change(h.ends, h.until, &h.room, 1)
 		}
 	}
 	n := pr.tasksFrom(t, node, ready, want)
-	pr.without, pr.lines[node] = *l, was
+	l.drop()
+	*l = was
 	return n
 }
 

@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/internal/bitset"
@@ -77,7 +78,11 @@ func starts(list []state.Command, plan *sched.Plan, root *state.Root) []state.Co
 
 // Promises is what differs between the promises of a plan and those of the
 // root it was made from; nil if nothing does. A quick plan leaves all as they are.
-func Promises(plan *sched.Plan, root *state.Root) *state.Promise {
+func Promises(plan *sched.Plan, root *state.Root) *state.Promise { return New().Promises(plan, root) }
+
+// Promises is the same for a plan of the feed's last view, but sooner: the nodes of a promise that was simply
+// kept are not compared.
+func (f *Feed) Promises(plan *sched.Plan, root *state.Root) *state.Promise {
 	if plan.Quick {
 		return nil
 	}
@@ -89,7 +94,7 @@ func Promises(plan *sched.Plan, root *state.Root) *state.Promise {
 		if old != nil {
 			stay++
 		}
-		if old == nil || !isPlanned(old, n) {
+		if old == nil || !isPlanned(old, n, f.hasNodesOf(old, n)) {
 			out.Set = append(out.Set, planned(n))
 		}
 	}
@@ -124,15 +129,24 @@ func dropped(plan *sched.Plan, all []*state.Planned) []job.ID {
 	return list
 }
 
-// isPlanned tells whether planned would give the same again.
-func isPlanned(old *state.Planned, p *sched.Promise) bool {
+// hasNodesOf tells whether a promise has the very list of nodes that the view was given for one of state.
+func (f *Feed) hasNodesOf(old *state.Planned, p *sched.Promise) bool {
+	if len(p.Nodes) < 2 {
+		return false // to compare is as quick
+	}
+	at, known := slices.BinarySearchFunc(f.planned, old.Job, func(x *state.Planned, id job.ID) int { return cmp.Compare(x.Job, id) })
+	return known && f.planned[at] == old && len(old.Nodes) == len(p.Nodes) && &f.view.Promises[at].Nodes[0] == &p.Nodes[0]
+}
+
+// isPlanned tells whether planned would give the same again. sameNodes: that is known of the nodes.
+func isPlanned(old *state.Planned, p *sched.Promise, sameNodes bool) bool {
 	return old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition && old.Shape == p.Shape && old.Limit == p.Limit &&
 		old.Rank == p.Rank && old.Cleared == p.Cleared && slices.Equal(old.Licenses, p.Licenses) &&
-		slices.EqualFunc(old.Further, p.Further, func(a state.PlannedTask, b sched.Promise) bool { return isPlanned(ofTask(&a), &b) }) &&
-		slices.EqualFunc(old.Nodes, p.Nodes, func(a state.PlannedShare, b sched.PromisedNode) bool {
+		slices.EqualFunc(old.Further, p.Further, func(a state.PlannedTask, b sched.Promise) bool { return isPlanned(ofTask(&a), &b, false) }) &&
+		(sameNodes || slices.EqualFunc(old.Nodes, p.Nodes, func(a state.PlannedShare, b sched.PromisedNode) bool {
 			return a.Node == b.Node && a.Tasks == uint32(b.Tasks) && a.CPUs == uint32(b.CPUs) && a.Cores == uint32(b.Cores) && a.MemoryMB == uint64(max(0, b.MemoryMB)) &&
 				a.Booked == b.Booked && slices.EqualFunc(a.Devices, b.Devices, func(x uint64, y int64) bool { return x == uint64(max(0, y)) })
-		})
+		}))
 }
 
 // planned is a promise of the planner as state keeps it.

@@ -161,6 +161,7 @@ func (f *Feed) rebuild(root *state.Root) {
 		f.view.Nodes = append(f.view.Nodes, newNode(n, len(f.view.Nodes)))
 	}
 	slices.SortStableFunc(f.view.Nodes, func(a, b sched.Node) int { return cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight) })
+	f.view.Versions = make([]uint64, (len(f.view.Nodes)+63)/64)
 	f.changed, f.simple = make([]bool, len(f.view.Nodes)), make([]bool, len(f.view.Nodes))
 	for i := range f.view.Nodes {
 		f.places[f.view.Nodes[i].Host.Node.ID] = i

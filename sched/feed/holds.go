@@ -38,6 +38,7 @@ func (f *Feed) change(at int) *sched.Node {
 	d := &f.view.Nodes[at]
 	if !f.changed[at] {
 		d.Version++
+		f.view.Versions[at/64]++
 		f.changed[at], f.dirty = true, append(f.dirty, at)
 	}
 	return d

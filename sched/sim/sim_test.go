@@ -3,7 +3,9 @@ package sim
 import (
 	"bytes"
 	"encoding/xml"
+	"fmt"
 	"io"
+	"math/rand"
 	"slices"
 	"strings"
 	"testing"
@@ -236,6 +238,46 @@ func TestRecordedCyclesReplay(t *testing.T) {
 	}
 	if starts != 4 {
 		t.Errorf("%d starts were planned again, want 4", starts)
+	}
+}
+
+// On many nodes plans go on from what the last one has left, in the feed and in the memory. A replay has neither.
+func TestCyclesOnManyNodesReplay(t *testing.T) {
+	for _, nodes := range []int{70, 200} {
+		for _, order := range []string{partition.OrderSlurm, partition.OrderBalanced} {
+			log, err := cyclelog.Open(t.TempDir(), 1000)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c, dice := Machine(4), rand.New(rand.NewSource(1))
+			c.Policy.Order = order
+			for n := c.Nodes[0]; len(c.Nodes) < nodes; {
+				n.Name = fmt.Sprint("n", len(c.Nodes)+1)
+				c.Nodes = append(c.Nodes, n)
+			}
+			var jobs []trace.Job
+			for i := range int64(40) {
+				jobs = append(jobs, asked(50*i, 1+dice.Int63n(900), 60+dice.Int63n(1800), 1+dice.Intn(4*nodes)>>dice.Intn(5)))
+			}
+			s := Setup{Cluster: c, Budget: Budget(), Record: log}
+			s.Tasks, _ = Tasks(&trace.Workload{Jobs: jobs}, &c, Options{})
+			recorded, err := Run(&s)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if silent := run(t, c, jobs, Options{}); silent.Hash != recorded.Hash || silent.Refused+silent.Unstart > 0 {
+				t.Errorf("%d nodes, %s: %+v, and if it is recorded %+v", nodes, order, silent.Summary(), recorded.Summary())
+			}
+			files, err := cyclelog.Files(log.Dir())
+			if err != nil || len(files) != recorded.Cycles {
+				t.Fatalf("%d cycles, %d records, %v", recorded.Cycles, len(files), err)
+			}
+			for _, f := range files {
+				if again, err := cyclelog.Replay(f); err != nil || !again.Same {
+					t.Fatalf("%d nodes, %s: %+v, %v", nodes, order, again, err)
+				}
+			}
+		}
 	}
 }
 
