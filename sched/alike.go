@@ -9,8 +9,8 @@ import (
 )
 
 // Most jobs of several nodes take the same of each. Whether a node can be one of them follows from the least
-// that it has free while the job runs, and that the sets of the grid tell of most nodes. So a later start of
-// such a job is found on sets, and the lines are looked at of the nodes that it gets.
+// that it has free while the job runs. So the nodes for a later start of such a job are chosen on the set of those that
+// are open, and only those that it gets are made candidates.
 
 // takesAlike tells whether a job of a trial is placed so: whoever has t.min free on a node can be there.
 func (t *trial) takesAlike() bool {
@@ -27,36 +27,11 @@ func (t *trial) takesAlike() bool {
 	return true
 }
 
-// enoughRows lists the lowest rows of which each node has all that a trial needs; nil if there are none.
-func (g *grid) enoughRows(t *trial) []int {
-	known := true
-	least := func(steps []int64, amount int64) int {
-		n := step(steps, amount)
-		if n == 0 || steps[n-1] < amount {
-			n++
-		}
-		known = known && n <= len(steps)
-		return n
-	}
-	l := level{cores: least(g.cores, t.min.cores)}
-	if t.need.Track {
-		l.memory = least(g.memory, t.min.memory)
-	}
-	if t.min.gpus > 0 {
-		l.gpus = least(g.gpus, t.min.gpus)
-	}
-	if !known {
-		return nil
-	}
-	return g.rowsOf(l, t.need.Track)
-}
-
-// placeAlike is placeByGrid for such a job, in a window of columns.
-func (f *finder) placeAlike(t *trial, from, to job.Time, first, end int) ([]partition.Placed, bool) {
-	if !f.findAble(t, from, to, first, end) {
+// placeAlike is placeByGrid for such a job, for a later stretch of time.
+func (f *finder) placeAlike(t *trial, from, to job.Time) ([]partition.Placed, bool) {
+	if !f.findAble(t, from, to) {
 		return nil, false
 	}
-	f.nextColumn = 0
 	f.cands = f.cands[:0]
 	for _, node := range f.nearOnes(t, f.preferredAble(t, from, to)) {
 		f.steps++
@@ -68,34 +43,14 @@ func (f *finder) placeAlike(t *trial, from, to job.Time, first, end int) ([]part
 
 // findAble sets f.able to the nodes that can be among those of a job, by word from t.low on. It is false if they
 // are too few.
-func (f *finder) findAble(t *trial, from, to job.Time, first, end int) bool {
-	if f.open != nil { // these were counted, and found on the lines
-		f.able = append(f.able[:0], f.open[t.low:t.high+1]...)
-		return true
-	}
-	g := f.grid
-	g.draw(f, t.partAt)
+func (f *finder) findAble(t *trial, from, to job.Time) bool {
 	f.able = roomFor(f.able, t.high-t.low+1)
-	left := 0
+	nodes := 0
 	for w := range f.able {
-		set, next := f.inWord(t, t.low+w, first, end, to == endOf(from, t.limit))
-		f.able[w], f.nextColumn = set, min(f.nextColumn, next)
-		left += bits.OnesCount64(set)
+		f.able[w] = f.openIn(t, t.low+w, from, to)
+		nodes += bits.OnesCount64(f.able[w])
 	}
-	for w := 0; w < len(f.able) && left >= t.least; w++ {
-		unsure := f.able[w]
-		if t.enough != nil && unsure != 0 {
-			sure, _ := g.pick(t.low+w, unsure&^f.asideBits[t.low+w]&^g.dips[t.low+w], t.enough, first, end)
-			unsure &^= sure
-		}
-		for unsure != 0 {
-			if bit := lowest(&unsure); !f.stays(t, (t.low+w)*64+bit, from, to) {
-				f.able[w] &^= 1 << bit
-				left--
-			}
-		}
-	}
-	return left >= t.least
+	return nodes >= t.least
 }
 
 // preferredAble is a place in view.Nodes up to which there are enough able nodes, all of them preferred to those

@@ -26,7 +26,7 @@ func TestAlikeIsAsByEachNode(t *testing.T) {
 		}
 		c := newCycle(&w.View, w.now, Budget{GridNodes: 1})
 		if rapid.Bool().Draw(rt, "drawn before") {
-			drawAll(c, c.grid)
+			outlinesAreTrue(rt, c)
 		}
 		for range rapid.IntRange(0, 12).Draw(rt, "taken") {
 			s := spot{start: second(w.now + job.Time(rapid.IntRange(0, 60).Draw(rt, "start"))*minute/4), placed: make([]partition.Placed, 1)}

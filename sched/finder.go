@@ -26,9 +26,7 @@ type finder struct {
 	licenses  line         // devices stand for licences, by place in view.Licenses
 	kept      *keptPicture // nil: the view has no promises
 	grid      *grid        // nil for a small cluster
-	front     *grid        // of the free picture, see sweepAhead; nil: there is none
-	scanned   int          // searches so far that were scans
-	open      []uint64     // the nodes that a scan has found for the start that it tries; nil: the grid is asked
+	open      []uint64     // the nodes that a scan has found for the start that it tries; nil: no scan is under way
 	overdraft overdraft
 	calendar
 	holdings holdings
@@ -37,7 +35,6 @@ type finder struct {
 	shapes           map[*Class]*shape  // of classes without a number
 	wake             job.Time           // see wakeAt
 	waitsForSwitches bool               // the job that is looked at does
-	nextColumn       int                // of a search that failed: before it no other can succeed
 	taken            int                // counts what was given away or back, from 1 on
 	others           bitset.Set         // nodes of components that a heterogeneous job's next one keeps off
 	released         map[job.ID]*victim // see noteReleased

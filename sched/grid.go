@@ -2,37 +2,25 @@ package sched
 
 import (
 	"math/bits"
+	"slices"
 
 	"muster/job"
 )
 
-// grid is a coarse picture of the lines of all nodes: time is cut into columns,
-// which are finer near the present, and for each column and some levels of each
-// resource there is a set of the nodes that have at least so much free when the
-// column begins. A node that is not in the set for a level cannot give it to a job that
-// runs then; one that is in it may. So sets rule nodes and whole stretches of time out, 64
-// nodes at once, and only what is left is looked at on the lines.
+// grid is a coarse picture of the lines of all nodes. Time is cut into columns, which are finer near the present;
+// planned starts are at their beginnings (scan.go). For some levels of each resource there are sets of the nodes that
+// have at least so much free from now on, for so many columns (gridnow.go). A node that is not in the set for a level cannot
+// give it to a job that starts now; one that is in it may. So sets rule nodes out, 64 at once, and only what is left is
+// looked at on the lines.
 //
 // Rows are levels: of cores, of memory, of GPUs, and one for nodes whose cores
 // are all free.
-//
-// The sets by column are there only once a start is to be planned (draw). They are of the kept
-// picture (see promises), so that a promise which is simply kept changes nothing in them. Jobs that come
-// ahead of promises have a grid of their own (front).
 type grid struct {
 	start []job.Time // of each column; the last has no end
 	zones []zone     // of columns of one width
 	scale
-	sets  *sheet // by column; nil: not drawn
 	now   nowSets
-	aside nowSets               // the same of nodes of reservations, as if these were not there
-	count []*tally              // see counts; by row, then partition
-	ends  map[job.Time][]uint16 // see endsOf
-	due   spot                  // see later
-	drawn drawing
-	free  bool // the sets by column are of the free picture, see front
-	// dips are the nodes that may have less at times within columns, which the sets do not show.
-	dips []uint64
+	aside nowSets // the same of nodes of reservations, as if these were not there
 }
 
 // scale is what the rows of a grid stand for. It follows from the nodes alone.
@@ -81,8 +69,8 @@ func (f *finder) makeGrid() {
 	g := newGrid(f.now)
 	g.scale = f.scale
 	g.drawAllNow(f)
-	f.freeOutline.begin(len(f.lines))
-	f.keptOutline.begin(len(f.lines))
+	f.freeOutlines.begin(len(f.lines))
+	f.keptOutlines.begin(len(f.lines))
 	f.grid = g
 }
 
@@ -137,14 +125,6 @@ func (l level) least(o level) level {
 	return level{min(l.cores, o.cores), min(l.memory, o.memory), min(l.gpus, o.gpus), l.idle && o.idle}
 }
 
-// line is what the sets by column say of a node.
-func (g *grid) line(f *finder, node int) *line {
-	if g.free {
-		return &f.lines[node]
-	}
-	return f.keptLine(node)
-}
-
 // levelOf works out the rows for what a node has free.
 func (s *scale) levelOf(node int, cores, memory int64, devices []int64) level {
 	own := &s.own[node]
@@ -193,26 +173,6 @@ func (g *grid) from(t job.Time) int {
 // until is the number of columns that begin before a moment.
 func (g *grid) until(t job.Time) int { return g.from(t) }
 
-// endsOf is, for a window of some length that begins with a column, the number of columns
-// that begin before its end.
-func (g *grid) endsOf(length job.Time) []uint16 {
-	if ends := g.ends[length]; ends != nil {
-		return ends
-	}
-	ends := make([]uint16, len(g.start))
-	end := 0
-	for col, start := range g.start {
-		for to := plus(start, length); end < len(g.start) && g.start[end] < to; end++ {
-		}
-		ends[col] = uint16(end)
-	}
-	if g.ends == nil {
-		g.ends = map[job.Time][]uint16{}
-	}
-	g.ends[length] = ends
-	return ends
-}
-
 // each calls f for all rows that a level is in.
 func (g *grid) each(l level, f func(row int)) {
 	g.between(level{}, l, f)
@@ -234,47 +194,6 @@ func (g *grid) between(low, high level, f func(row int)) {
 	if high.idle && !low.idle {
 		f(g.idleRow())
 	}
-}
-
-// walk visits columns [first, end) in runs of the same level: that of what the
-// node has free when each begins, reservations counted as busy.
-func (g *grid) walk(f *finder, node, first, end int, visit func(first, end int, l level)) {
-	if first >= end {
-		return
-	}
-	ln := g.line(f, node)
-	w := ln.width
-	seg := ln.segment(g.start[first])
-	runAt, run := first, level{}
-	for col := first; col < end; {
-		for seg+1 < len(ln.at) && ln.at[seg+1] <= g.start[col] {
-			seg++
-		}
-		next, blocked := f.steady(node, ln, seg, g.start[col])
-		l := level{}
-		if !blocked {
-			l = g.levelOf(node, ln.free[seg*w], ln.free[seg*w+1], ln.free[seg*w+2:(seg+1)*w])
-		}
-		switch {
-		case col == first:
-			run = l
-		case l != run:
-			visit(runAt, col, run)
-			runAt, run = col, l
-		}
-		col = g.from(next)
-	}
-	visit(runAt, end, run)
-}
-
-// steady tells until when a node is as it is at a moment, which lies in a segment of its
-// line, and whether a reservation holds it then.
-func (f *finder) steady(node int, ln *line, seg int, at job.Time) (until job.Time, blocked bool) {
-	until, blocked = f.heldFor(node, at)
-	if seg+1 < len(ln.at) {
-		until = min(until, ln.at[seg+1])
-	}
-	return until, blocked
 }
 
 // heldFor tells whether a reservation holds a node at a moment, and until when that stays so.
@@ -303,4 +222,9 @@ func lowest(set *uint64) int {
 	n := bits.TrailingZeros64(*set)
 	*set &= *set - 1
 	return n
+}
+
+// alike tells whether two nodes are of one likeness and in the same reservations.
+func (f *finder) alike(a, b int) bool {
+	return f.group[a] == f.group[b] && (f.reserved == nil || slices.Equal(f.reserved[a], f.reserved[b]))
 }

@@ -1,10 +1,9 @@
 package sched
 
-// Most of what a cycle asks is whether a job can start now. For that there are sets of
-// their own: of the nodes that are in a row without a break from the first column on,
-// for some numbers of columns. One look tells what walking through all columns of a
-// job's time would, all words of a look are neighbours in memory, and they are quickly
-// drawn, so that a cycle which plans no later starts draws nothing else.
+// Most of what a cycle asks is whether a job can start now. For that there are sets
+// of the nodes that are in a row without a break from the first column on,
+// for some numbers of columns. One look tells what walking through all of a
+// job's time would, and all words of a look are neighbours in memory.
 
 // nowSets lie by row, span, word.
 type nowSets struct {
@@ -86,8 +85,8 @@ func (s *nowSets) span(row, columns int) []uint64 {
 	return s.sets[at : at+s.words]
 }
 
-// pick is grid.pick for windows that begin at the first column. It may leave nodes
-// that are in the sets for a little less than the window.
+// pick leaves of some nodes of a word those that are in all of some rows for so many columns. It may leave nodes
+// that are in them for a little less.
 func (s *nowSets) pick(word int, set uint64, rows []int, end int) uint64 {
 	for _, row := range rows {
 		set &= *s.at(row, int(s.of[end]), word)

@@ -219,7 +219,6 @@ func (f *finder) sooner(t, own *trial, before job.Time) (spot, bool) {
 
 // soonerForClass finds a start before some time, where the class has not yet looked in vain.
 func (f *finder) soonerForClass(t *trial, before job.Time) (spot, bool) {
-	t.reached()
 	f.never(t)
 	if t.keptAfter < before {
 		if s, ok := f.between(t, max(t.after, t.keptAfter), before); ok {
@@ -233,10 +232,10 @@ func (f *finder) soonerForClass(t *trial, before job.Time) (spot, bool) {
 
 // between is soonest from one time on and before another. Other searches learn nothing of it.
 func (f *finder) between(t *trial, after, before job.Time) (spot, bool) {
-	wasAfter, wasBefore, reach := t.after, t.before, t.reach
+	wasAfter, wasBefore := t.after, t.before
 	t.after, t.before = after, before
 	s, ok := f.soonest(t)
-	t.after, t.before, t.reach = wasAfter, wasBefore, reach
+	t.after, t.before = wasAfter, wasBefore
 	return s, ok
 }
 
@@ -246,13 +245,9 @@ func (f *finder) notBefore(t *trial, from, before job.Time) (spot, bool) {
 	if f.spent() || f.never(t) != nil {
 		return spot{}, false
 	}
-	reach := t.reach
-	t.reach = nil
-	if t.reached(); t.reach != nil {
-		t.skips = true
-	}
+	t.skips = true
 	s, ok := f.between(t, max(from, t.after), before)
-	t.reach = reach
+	t.skips = false
 	return s, ok
 }
 

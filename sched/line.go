@@ -183,21 +183,14 @@ func (l *line) has(i, width int, a *least) bool {
 	return sum >= a.gpus
 }
 
-// opens is the earliest start, not before t, of a stretch of time with an amount
-// free, or never.
-func (l *line) opens(t, length job.Time, a *least) job.Time {
-	w := l.width
-	start := t
-	for i := l.segment(t); i < len(l.at) && l.at[i] < plus(start, length); i++ {
-		if l.has(i, w, a) {
-			continue
+// hasAll tells whether an amount is free during the whole of a stretch of time.
+func (l *line) hasAll(from, to job.Time, a *least) bool {
+	for i := l.segment(from); i < len(l.at) && (l.at[i] < to || l.at[i] <= from); i++ {
+		if !l.has(i, l.width, a) {
+			return false
 		}
-		if i+1 == len(l.at) {
-			return never
-		}
-		start = max(t, l.at[i+1])
 	}
-	return start
+	return true
 }
 
 // lasts finds the first stretch of time with an amount free that begins between from and latest, and is at least

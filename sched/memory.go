@@ -34,45 +34,41 @@ type Memory struct {
 	payerHolds payerHolds
 	rivalries
 	preferences
-	memberships
 	rooms
 }
 
 // rooms is working memory of one plan after the other.
 type rooms struct {
-	silent      Plan   // the last, see newPlan
-	cycle       *cycle // nil while a plan has it, as the next
-	finder      *finder
-	sheet       sheet // of the grid
-	spare       sheet // of the one that jobs ahead of promises share
-	freeOutline outline
-	keptOutline outline
-	marks       []marks    // for each row of the grid; empty between uses
-	nowRoom     nowSets    // of what is free from now on
-	asideRoom   nowSets    // the same of reserved nodes
-	entries     []entry    // the queue
-	tiered      []entry    // the same by tier, or in the balanced order
-	reordered   []entry    // the same by QOS
-	keys        []uint64   // by which entries are sorted
-	places      []int32    // of entries, where these are sorted
-	lines       []line     // of what is free on each node
-	origins     []origin   // of these
-	words       []nodeWord // of the nodes
-	nodes       []Node     // of the last view
-	licenses    line       // of licences
-	store       *lineStore // of all lines
-	pledges     promises
-	picture     keptPicture
-	given       map[job.ID]Promise
-	busy        []busyCores     // see holdings
-	held        [][]*bitset.Set // the same
-	open        bitset.Set      // the same
-	scratch     scratch
+	silent       Plan   // the last, see newPlan
+	cycle        *cycle // nil while a plan has it, as the next
+	finder       *finder
+	freeOutlines outlines   // of the free picture
+	keptOutlines outlines   // of the kept one
+	nowRoom      nowSets    // of what is free from now on
+	asideRoom    nowSets    // the same of reserved nodes
+	entries      []entry    // the queue
+	tiered       []entry    // the same by tier, or in the balanced order
+	reordered    []entry    // the same by QOS
+	keys         []uint64   // by which entries are sorted
+	places       []int32    // of entries, where these are sorted
+	lines        []line     // of what is free on each node
+	origins      []origin   // of these
+	words        []nodeWord // of the nodes
+	nodes        []Node     // of the last view
+	licenses     line       // of licences
+	store        *lineStore // of all lines
+	pledges      promises
+	picture      keptPicture
+	given        map[job.ID]Promise
+	busy         []busyCores     // see holdings
+	held         [][]*bitset.Set // the same
+	open         bitset.Set      // the same
+	scratch      scratch
 }
 
 // largest keeps the parts that take long to get, and serve for any nodes.
 func (r *rooms) largest() rooms {
-	return rooms{sheet: r.sheet, spare: r.spare, entries: r.entries, tiered: r.tiered, reordered: r.reordered}
+	return rooms{entries: r.entries, tiered: r.tiered, reordered: r.reordered}
 }
 
 // roomFor is a slice of n: that of an earlier plan, as that left it, if it is long enough.
@@ -141,9 +137,8 @@ func (m *Memory) begin(v *View, gridded bool) {
 		m.lines, m.origins, m.store = make([]line, len(v.Nodes)), make([]origin, len(v.Nodes)), &lineStore{changesNow: 1}
 		if gridded {
 			m.scale = m.scaleOf(v)
-			m.marks = make([]marks, m.scale.rows)
 		}
-		m.preferences, m.memberships = preferencesOf(v), membershipsOf(v)
+		m.preferences = preferencesOf(v)
 	}
 	m.round++
 	if m.within {
@@ -290,7 +285,7 @@ func (t *trial) renew(f *finder) {
 		return
 	}
 	t.round, t.after, t.failed, t.fits = f.round, f.now, len(t.absent) > 0, 0
-	t.short, t.behind, t.reach = nil, nil, nil
+	t.short, t.behind = nil, nil
 	t.keptFailed, t.keptAfter, t.none, t.vain, t.unclaimed = false, 0, false, nil, false
 	t.where.renew(f)
 }

@@ -103,7 +103,6 @@ func (c *cycle) gainsNothing(j *job.Job, p *pin) bool {
 	if _, now := c.atOnce(t); now {
 		return false
 	}
-	t.reached()
 	_, sooner := c.between(t, t.after, p.start)
 	return !sooner
 }

@@ -65,8 +65,8 @@ func (f *finder) licensesLine() *line {
 // follow keeps the kept picture up with a change of the free one.
 func (k *keptPicture) follow(f *finder, s *spot, sign int) {
 	changeAll(k.lines, s, sign)
-	for i := range s.placed {
-		f.keptOutline.changed(s.placed[i].At)
+	if f.grid != nil {
+		f.keptOutlines.changedBy(s)
 	}
 	if len(s.licenses) > 0 {
 		r := f.view.licenseRoom(s.licenses)
@@ -79,18 +79,14 @@ func (k *keptPicture) hold(f *finder, s *spot, sign int) {
 	if f.sharded {
 		f.holdings.book(s, sign, true)
 	}
-	if f.grid != nil {
-		f.grid.catchUp(f)
-	}
 	for i := range s.placed {
 		if at := s.placed[i].At; k.lines[at].segments == nil {
 			k.lines[at].copy(&f.lines[at])
 		}
-		f.keptOutline.changed(s.placed[i].At)
 	}
 	changeAll(k.lines, s, sign)
 	if f.grid != nil {
-		f.grid.later(f, s, sign)
+		f.keptOutlines.changedBy(s)
 	}
 	if len(s.licenses) > 0 {
 		r := f.view.licenseRoom(s.licenses)
@@ -104,13 +100,11 @@ func (k *keptPicture) hold(f *finder, s *spot, sign int) {
 // changeLine changes what is free on a node, in both pictures.
 func (f *finder) changeLine(node int, from, to job.Time, r *partition.Room, sign int) {
 	f.taken++
-	f.front = nil
-	if f.grid != nil {
-		f.grid.catchUp(f)
-	}
 	f.lines[node].change(from, to, r, sign)
-	f.freeOutline.changed(node)
-	f.keptOutline.changed(node)
+	if f.grid != nil {
+		f.freeOutlines.changed(node)
+		f.keptOutlines.changed(node)
+	}
 	if f.kept != nil && f.kept.lines[node].segments != nil {
 		f.kept.lines[node].change(from, to, r, sign)
 	}

@@ -307,7 +307,6 @@ func (pr *preemptor) notePreempted(chosen []*victim) {
 func (pr *preemptor) redraw(node int) {
 	if pr.grid != nil {
 		pr.grid.redrawNow(pr.finder, node)
-		pr.grid.redraw(pr.finder, node, pr.now, never)
 	}
 }
 

@@ -107,7 +107,6 @@ func preferred(cands []partition.Candidate) iter.Seq[int] {
 // so many columns.
 func (f *finder) leftNow(t *trial, columns int) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		f.nextColumn = min(f.nextColumn, 1)
 		left := f.freeNow(t, t.rows, columns)
 		for k, first := range f.weights {
 			end := f.weightEnd(k)

@@ -18,7 +18,6 @@ type proof struct {
 	least               int // nodes
 	length              job.Time
 	column              int
-	since               []uint16 // see reach: the same holds for whoever asks for more
 }
 
 // within tells whether p asks for no more than q of anything.
@@ -63,36 +62,6 @@ func (l proofs) after(q *proof) int {
 	return col
 }
 
-// mostInherited is how many proofs a trial takes over by word of nodes.
-const mostInherited = 8
-
-// inherit lets a trial begin where those that ask for less have come to: at the proofs
-// with the latest columns.
-func (l proofs) inherit(q *proof, since []uint16) {
-	var best [mostInherited]int
-	n := 0
-	for i := range l {
-		if p := &l[i]; p.since == nil || !p.within(q) {
-			continue
-		}
-		at := n
-		for ; at > 0 && l[best[at-1]].column < l[i].column; at-- {
-			if at < mostInherited {
-				best[at] = best[at-1]
-			}
-		}
-		if at < mostInherited {
-			best[at] = i
-			n = min(n+1, mostInherited)
-		}
-	}
-	for _, i := range best[:n] {
-		for w, col := range l[i].since[:len(since)] {
-			since[w] = max(since[w], col)
-		}
-	}
-}
-
 // with adds a proof in place of one that says less, if there is room for it.
 func (l proofs) with(p proof) proofs {
 	low := 0
@@ -120,19 +89,6 @@ func (l proofs) with(p proof) proofs {
 
 // proven is the first column that no proof rules out for a trial.
 func (f *finder) proven(t *trial) int {
-	q, ok := t.asks()
-	if !ok {
-		return 0
-	}
-	if !t.inherited {
-		t.inherited = true
-		t.proofs.inherit(&q, t.since)
-	}
-	return t.proofs.after(&q)
-}
-
-// provenWithoutSets is proven for a search that notes nothing by word of nodes.
-func (f *finder) provenWithoutSets(t *trial) int {
 	if q, ok := t.asks(); ok {
 		return t.proofs.after(&q)
 	}
@@ -142,7 +98,7 @@ func (f *finder) provenWithoutSets(t *trial) int {
 // prove notes where a job of a trial found its place.
 func (f *finder) prove(t *trial, col int) {
 	if p, ok := t.asks(); ok && !f.careful() && !t.skips {
-		p.column, p.since = col, t.since
+		p.column = col
 		t.proofs = t.proofs.with(p)
 	}
 }

@@ -1,47 +1,47 @@
 package sched
 
 import (
-	"reflect"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 )
 
-// Scans find what the sets by column do, also for jobs that come ahead of promises.
-func TestScansFindWhatTheGridFinds(t *testing.T) {
-	scanned, ahead := 0, 0
+// What is noted to be open in a column is what a look at each node gives, with the sums of what they have.
+func TestOpeningsAreThoseOfEveryNode(t *testing.T) {
+	open := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
-		b := Budget{GridNodes: 1, Planned: 12}
-		w.keep(w.Plan(w.now, b))
-		w.now += job.Time(rapid.IntRange(0, 3).Draw(rt, "later")) * 30_000
-		w.expire()
-		for range rapid.IntRange(1, 3).Draw(rt, "ahead") {
-			w.ahead(anyJob(rt))
+		c := newCycle(&w.View, w.now, Budget{GridNodes: 1})
+		order := c.order()
+		for i := range order {
+			c.look(&order[i])
 		}
-		var plans [2]*Plan
-		for k := range plans {
-			b.Scans = -k
-			c := newCycle(&w.View, w.now, b)
-			order := c.order()
-			c.pinAll(order)
-			for i := range order {
-				c.look(&order[i])
+		r := &job.Request{Size: job.Size{Tasks: 2}, Timing: job.Timing{Limit: job.Minutes(rapid.IntRange(1, 90).Draw(rt, "limit"))}}
+		r.Gres.PerJob = gres.Spec{{Name: "gpu", Count: 2}}
+		tr, o := c.trialOf(NewClass(r), 0, nil), &c.openings
+		c.findOpenings(tr, 1, gridColumns, supply{nodes: 1000})
+		o.rewind(tr)
+		for col := 1; col < gridColumns; col++ {
+			from, want, nodes := c.grid.start[col], supply{}, uint64(0)
+			for node := range c.lines {
+				if c.stays(tr, node, from, from+tr.length()) {
+					c.lines[node].least(from, from+tr.length(), &c.room)
+					want.add(&supply{1, totals{int64(c.room.Cores), c.room.Devices[0]}})
+					nodes |= 1 << node
+				}
 			}
-			c.settlePromises()
-			if plans[k], scanned = c.plan, scanned+c.scanned; c.front != nil {
-				ahead++
+			if o.advance(tr, col); o.sum != want || o.nodes[0] != nodes {
+				rt.Fatalf("column %d: nodes %b with %+v, by a look at each %b with %+v", col, o.nodes[0], o.sum, nodes, want)
 			}
-		}
-		if !reflect.DeepEqual(plans[0], plans[1]) {
-			rt.Fatalf("by scans %+v\nby the grid %+v", plans[0], plans[1])
+			open += int(want.nodes)
 		}
 	})
-	if scanned == 0 || ahead == 0 {
-		t.Errorf("%d scans, and %d plans with a grid for jobs ahead of promises", scanned, ahead)
+	if open == 0 {
+		t.Error("no node was open")
 	}
 }
 
@@ -64,12 +64,12 @@ func TestOutlinesRuleOutNoRoom(t *testing.T) {
 			c.take(&s, rapid.SampledFrom([]int{-1, -1, 1}).Draw(rt, "sign"))
 			tr := &trial{limit: job.Minutes(1 + length.Draw(rt, "wanted")/minute), min: least{cores: rapid.Int64Range(1, 200).Draw(rt, "cores")}}
 			starts := c.grid.start[:rapid.IntRange(1, gridColumns).Draw(rt, "columns")]
-			if c.worthReading(tr, 0, 1, starts[len(starts)-1]) != 0 {
-				continue
+			if c.worthReading(tr, 0, 1, starts[len(starts)-1], tr.length()) != 0 {
+				starts = starts[:min(len(starts), c.grid.until(c.readFrom(tr, 0)))]
 			}
-			ruledOut++
+			ruledOut += len(starts)
 			for _, at := range starts {
-				if c.lines[0].opens(at, tr.length(), &tr.min) == at && c.blocked(0, at, at+tr.length(), tr) == nil {
+				if c.stays(tr, 0, at, at+tr.length()) {
 					rt.Fatalf("%d cores for %d minutes from %d on are ruled out on %+v", tr.min.cores, tr.limit, at, c.lines[0])
 				}
 			}

@@ -17,9 +17,6 @@ type Budget struct {
 	// GridNodes is the number of nodes from which on the search works on a coarse
 	// picture of the nodes first; 0 is DefaultGridNodes.
 	GridNodes int
-	// Scans is how many searches of such a cluster read the lines of all nodes, before that picture is drawn
-	// for later times, too; 0 is DefaultScans, below 0 is none.
-	Scans int
 	// Quick makes a plan that only starts jobs, from the head of the queue on, and says
 	// nothing of those that wait: their promises and their last verdicts stand.
 	Quick bool

@@ -104,7 +104,7 @@ func (f *finder) soonest(t *trial) (spot, bool) {
 		return spot{}, false
 	}
 	if t.rows != nil {
-		return f.sweep(t)
+		return f.scan(t)
 	}
 	f.earliest = f.earliest[:0]
 	for range t.nodes {
@@ -250,18 +250,12 @@ func (f *finder) takeFree(s *spot, sign int) {
 		f.holdings.book(s, sign, false)
 	}
 	changeAll(f.lines, s, sign)
-	for i := range s.placed {
-		f.freeOutline.changed(s.placed[i].At)
-	}
-	switch {
-	case f.grid == nil:
-	case sign < 0:
-		f.grid.lowerNow(f, s)
-	default:
-		f.grid.raiseNow(f, s)
-	}
-	if f.front != nil {
-		f.front.follow(f, s, sign)
+	if f.grid != nil {
+		if f.freeOutlines.changedBy(s); sign < 0 {
+			f.grid.lowerNow(f, s)
+		} else {
+			f.grid.raiseNow(f, s)
+		}
 	}
 	if len(s.licenses) > 0 {
 		r := f.view.licenseRoom(s.licenses)
@@ -277,13 +271,9 @@ func (f *finder) spent() bool {
 // take gives a spot's resources away, or with sign 1 gives them back.
 func (f *finder) take(s *spot, sign int) {
 	s = s.pool.take(s, sign)
-	same := f.grid != nil && f.grid.taken(f, s, sign)
 	f.takeFree(s, sign)
 	if f.kept != nil {
 		f.kept.follow(f, s, sign)
-	}
-	if f.grid != nil && !same {
-		f.grid.follow(f, s, sign)
 	}
 	for i := range s.later {
 		f.take(&s.later[i], sign)

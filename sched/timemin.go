@@ -37,7 +37,7 @@ func (f *finder) orShortened(t *trial, found spot, ok bool) (spot, bool) {
 		return found, ok
 	}
 	brief := *t // what the class has found out holds for its full limit only
-	brief.limit, brief.after, brief.reach, brief.none = t.shortest, f.soonestIn(t.resv), nil, false
+	brief.limit, brief.after, brief.none = t.shortest, f.soonestIn(t.resv), false
 	if ok {
 		brief.before = found.start
 	}

@@ -249,7 +249,6 @@ func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
 		}
 		from = max(from, s.start)
 	}
-	trials = c.forAnyMoment(trials)
 	var found []spot
 	search := moments{finder: c.finder, trials: trials, before: min(before, c.horizon())}
 	skip := func(from job.Time) job.Time { return from }
@@ -268,19 +267,4 @@ func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
 		c.take(&found[i], -1)
 	}
 	return found
-}
-
-// forAnyMoment copies trials for a search that goes back and forth in time, and between the columns of the grid.
-// What a class notes of the grid holds only for searches that go from column to column.
-func (c *cycle) forAnyMoment(trials []*trial) []*trial {
-	copies := make([]*trial, len(trials))
-	for i, t := range trials {
-		try := *t
-		try.reach, try.enough = nil, nil
-		if c.keeping() && !c.careful() { // the grid has the promises that this job may push back
-			try.rows = nil
-		}
-		copies[i] = &try
-	}
-	return copies
 }

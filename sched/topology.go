@@ -97,7 +97,7 @@ func (f *finder) near(t *trial, need *partition.Need, cands []partition.Candidat
 		}
 	}
 	placed, ok := f.nearAmong(t, need, cands)
-	if ok || t.totals == (totals{}) || !t.strict() {
+	if ok || t.least == 1 || t.totals == (totals{}) || !t.strict() {
 		return placed, ok
 	}
 	// Leaves are chosen by how many of their nodes have any room, which may be too little for the totals.

@@ -24,7 +24,6 @@ type trial struct {
 	shortest job.Minutes // --time-min, 0 if it is not given
 
 	*where
-	*reach
 	class *Class
 	resv  *partition.Reservation
 	need  *partition.Need
@@ -38,6 +37,7 @@ type trial struct {
 	short  []Why    // what is not there now
 	said   saying   // kept between plans
 	before job.Time // starts from here on are of no use; 0: no bound
+	skips  bool     // the search leaves out times at which there may be room, and so proves nothing
 	print  uint64   // see fingerprint
 	round  uint32   // see Memory
 	keptSearch
@@ -53,23 +53,15 @@ type trial struct {
 
 // onSets is what a trial asks of the sets of the grid.
 type onSets struct {
-	rows   []int // those that a node must be in
-	enough []int // those of nodes that have all it needs; nil: there are none
-	floor  level // the least that a node must have free
-	alike  bool  // see takesAlike
+	rows  []int // those that a node must be in
+	floor level // the least that a node must have free
+	alike bool  // see takesAlike
 }
 
 // keptSearch is what jobs with a promise have found out.
 type keptSearch struct {
 	keptFailed bool     // one could not start now
 	keptAfter  job.Time // there was no earlier start for one up to then
-}
-
-// reach is how far the nodes of a trial have been looked at on the grid.
-type reach struct {
-	since     []uint16 // by word of nodes from low on: it has none for windows that begin before this column
-	inherited bool     // what others have found out is in it
-	skips     bool     // the search leaves out times at which there may be room, and so proves nothing
 }
 
 // length is how long a job of the trial holds its nodes.

@@ -164,7 +164,7 @@ func (r *reasons) asideRoom(t *trial, word int, end job.Time) uint64 {
 // reservations or not.
 func (r *reasons) hasRoom(t *trial, node int, end job.Time) bool {
 	t.min.kinds = r.grid.own[node].gpus
-	if r.lines[node].opens(r.now, end-r.now, &t.min) > r.now {
+	if !r.lines[node].hasAll(r.now, end, &t.min) {
 		return false
 	}
 	x := r.addCandidate(t, node, false, r.now, end)

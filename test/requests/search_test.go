@@ -115,7 +115,7 @@ func newSearch(t *testing.T, c scenario, nodes, seed int) *search {
 	s := &search{site: &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}, scenario: c,
 		random: rand.New(rand.NewPCG(uint64(seed), 4)), nodes: nodes, gone: map[job.ID]job.Time{}, owed: map[job.ID]job.Time{},
 		patient: map[job.ID]int{}, idle: map[job.ID]int{}}
-	s.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises, GridNodes: seed % 2, Scans: -(seed / 2 % 2)}
+	s.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises, GridNodes: seed % 2}
 	s.quickFirst, s.watch = seed%4 > 1, s.judge
 	for n := 1; n <= nodes && strings.Contains(fmt.Sprint(c.options), enforce); n++ {
 		r := &state.NodeRegister{Name: fmt.Sprint("n", n), BootID: "b", Journal: "j"}

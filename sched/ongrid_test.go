@@ -27,16 +27,13 @@ func anyGrid(t *rapid.T) *world {
 	return w
 }
 
-// anyScans draws how many searches are scans: none, the first two, or all.
-func anyScans(t *rapid.T) int { return rapid.SampledFrom([]int{-1, 2, 0}).Draw(t, "scans") }
-
 // Each job that is placed on the grid gets the first column in which looking at
-// every node would have placed it: sets, counts and proofs rule nothing out that
+// every node would have placed it: outlines, totals and proofs rule nothing out that
 // fits.
-func TestSweepMissesNothing(t *testing.T) {
+func TestAScanMissesNothing(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
-		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000, Scans: anyScans(rt)})
+		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000})
 		for i := range w.Waiting {
 			j, cl := w.Waiting[i].Job, w.Waiting[i].Class
 			part := rapid.IntRange(0, 1).Draw(rt, "partition")
@@ -62,8 +59,8 @@ func TestSweepMissesNothing(t *testing.T) {
 }
 
 // The same where block sizes are enforced, with a block that lies across two words of nodes.
-func TestSweepMissesNoBlock(t *testing.T) {
-	for seed := range int64(40) {
+func TestAScanMissesNoBlock(t *testing.T) {
+	for seed := range int64(20) {
 		dice, w := rand.New(rand.NewSource(seed)), newWorld(72, 4)
 		inBlocks(w, 6, true)
 		w.Topologies[0].Sizes = []uint32{6, 24}
@@ -71,7 +68,7 @@ func TestSweepMissesNoBlock(t *testing.T) {
 			w.submit(ask(1, job.Minutes(1+dice.Intn(90))))
 		}
 		w.apply(w.plan())
-		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000, Scans: -int(seed / 20)})
+		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000})
 		for range 25 {
 			r, nodes := &job.Request{}, uint32(2+dice.Intn(1+dice.Intn(32)))
 			r.Timing.Limit = job.Minutes(1 + dice.Intn(40))
@@ -102,56 +99,45 @@ func fits(c *cycle, t *trial, at job.Time) bool {
 	return ok
 }
 
-// drawAll draws the sets of all partitions.
-func drawAll(c *cycle, g *grid) {
-	for part := range c.view.Partitions {
-		g.draw(c.finder, part)
-	}
-}
-
-// columnsOf writes out all sets by column.
-func columnsOf(g *grid) (sets []uint64) {
-	for word := range g.dips {
-		for row := range g.rows {
-			for col := range g.start {
-				sets = append(sets, g.strip(word, row).at(col))
-			}
-		}
-	}
-	return sets
-}
-
-// gridIsTrue compares the sets and counts with the lines.
+// gridIsTrue compares the sets, and the outlines of both pictures, with what the lines give.
 func gridIsTrue(t *rapid.T, c *cycle) {
 	kept := c.grid
-	drawAll(c, kept)
-	apart := c.sheet
-	if kept.sets == &c.sheet {
-		kept.sets = &apart
-	}
-	c.sheet, c.nowRoom, c.asideRoom = sheet{}, nowSets{}, nowSets{}
-	c.makeGrid()
-	drawAll(c, c.grid)
-	if !slices.Equal(columnsOf(kept), columnsOf(c.grid)) || !slices.Equal(kept.now.sets, c.grid.now.sets) {
+	c.nowRoom, c.asideRoom = nowSets{}, nowSets{}
+	fresh := newGrid(c.now)
+	fresh.scale = kept.scale
+	if fresh.drawAllNow(c.finder); !slices.Equal(kept.now.sets, fresh.now.sets) {
 		t.Fatal("the grid that was kept is not the one that its lines give")
 	}
-	for part := range c.view.Partitions {
-		for row := range kept.rows {
-			if !slices.Equal(c.counts(kept, part, row), c.counts(c.grid, part, row)) {
-				t.Fatal("the nodes in a set were counted wrong")
+	outlinesAreTrue(t, c)
+	if c.kept != nil {
+		c.carefully(func() (spot, bool) { outlinesAreTrue(t, c); return spot{}, true })
+	}
+}
+
+func outlinesAreTrue(t *rapid.T, c *cycle) {
+	o := c.outlinesNow()
+	for _, x := range []struct {
+		*outline
+		of resource
+	}{{&o.cores, coresIn}, {&o.gpus, c.gpusIn}} {
+		c.drawOutline(x.outline, 0, members(0, len(c.lines)), x.of)
+		for node := range c.lines {
+			for level, want := range c.outlooksOf(node, x.of) {
+				if got := x.words[0][level][node]; got != want {
+					t.Fatalf("node %d, level %d: %+v was kept, its line gives %+v", node, level, got, want)
+				}
 			}
 		}
 	}
-	c.grid = kept
 }
 
-// While promises are kept, given up and bettered, the sets by column are those of the kept picture,
-// and those of now are of the free one.
+// While promises are kept, given up and bettered, outlines are those of their pictures,
+// and the sets are of the free one.
 func TestTheGridFollowsPromises(t *testing.T) {
 	kept := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
-		b := Budget{GridNodes: 1, Planned: 8, Scans: anyScans(rt)}
+		b := Budget{GridNodes: 1, Planned: 8}
 		w.keep(w.Plan(w.now, b))
 		w.now += job.Time(rapid.IntRange(0, 3).Draw(rt, "later")) * 30_000
 		w.expire()
@@ -188,12 +174,12 @@ func TestTakingBackRestoresTheGrid(t *testing.T) {
 		s.end = s.start + job.Time(rapid.IntRange(1, 5000).Draw(rt, "length"))*minute
 		s.placed[0].At = rapid.IntRange(0, len(w.Nodes)-1).Draw(rt, "node")
 		s.placed[0].Room = partition.Room{Cores: 1, MemoryMB: 500, Devices: []int64{1}}
-		drawAll(c, c.grid)
-		sets, now := columnsOf(c.grid), slices.Clone(c.grid.now.sets)
+		gridIsTrue(rt, c)
+		now := slices.Clone(c.grid.now.sets)
 		c.take(&s, -1)
 		gridIsTrue(rt, c)
 		c.take(&s, 1)
-		if !slices.Equal(sets, columnsOf(c.grid)) || !slices.Equal(now, c.grid.now.sets) {
+		if gridIsTrue(rt, c); !slices.Equal(now, c.grid.now.sets) {
 			rt.Fatal("the grid is another than before")
 		}
 	})
