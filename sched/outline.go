@@ -7,7 +7,7 @@ import (
 	"muster/job"
 )
 
-// Reading thousands of lines is waiting for memory. An outline says in eight bytes of a node whether its line is worth
+// Reading thousands of lines is waiting for memory. An outline says in ten bytes of a node whether its line is worth
 // reading for a job that needs so many cores or GPUs there, and from when on. Few are: gaps are short, and most nodes
 // are busy for long.
 
@@ -24,6 +24,7 @@ type outlook struct {
 	gap     uint16 // the longest stretch before that
 	gapFrom uint16 // when that begins
 	earlier uint16 // the longest stretch before that one
+	first   uint16 // when the first of all begins
 }
 
 // outline has the outlooks of one resource in one picture. They are worked out when they are asked for.
@@ -102,7 +103,7 @@ func (f *finder) worthReading(t *trial, word int, set uint64, latest, length job
 func (o *outline) may(word int, amount int64, latest, length uint16) (set uint64) {
 	by, long := int32(latest), int32(length)
 	for _, x := range &o.words[word][outlineLevel(max(1, amount))-1] { // without a branch: none could be foreseen
-		no := (by - int32(x.from)) & (int32(x.earlier) - long) & ((by - int32(x.gapFrom)) | (int32(x.gap) - long))
+		no := (by - int32(x.from)) & ((by - int32(x.first)) | (int32(x.earlier) - long)) & ((by - int32(x.gapFrom)) | (int32(x.gap) - long))
 		set = set>>1 | uint64(^no)&(1<<63)
 	}
 	return set
@@ -122,7 +123,7 @@ func (f *finder) readFrom(t *trial, node int) job.Time {
 func (o *outline) soonest(node int, amount int64, length uint16) uint16 {
 	switch x := &o.words[node/64][outlineLevel(max(1, amount))-1][node%64]; {
 	case x.earlier >= length:
-		return 0
+		return x.first
 	case x.gap >= length:
 		return x.gapFrom
 	default:
@@ -175,7 +176,10 @@ func (f *finder) outlooksOf(node int, of resource) (levels [outlineLevels]outloo
 			}
 		}
 		for ; had < has; had++ {
-			levels[had].from = minute
+			x := &levels[had]
+			if x.from = minute; x.gap == 0 {
+				x.first = minute
+			}
 		}
 		for ; had > has; had-- {
 			if x := &levels[had-1]; minute-x.from > x.gap {

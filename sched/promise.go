@@ -386,8 +386,7 @@ func (f *finder) free(t *trial, s *spot) bool {
 		if t.need.SocketBound() && !t.need.FitsSockets(f.view.Nodes[p.At].Host, f.socketRoom(t, p.At, s.start), &p.Take) {
 			return false
 		}
-		most := int(t.part.MaxCPUsNode)
-		if threads := f.view.Nodes[p.At].Host.Threads; most > 0 && s.start <= f.now && f.holdings.coresOf(p.At, t.part.Name)+p.Cores > most/threads {
+		if most := int(t.part.MaxCPUsNode); most > 0 && s.start <= f.now && f.holdings.coresOf(p.At, t.part.Name)+p.Cores > most/f.view.Nodes[p.At].Host.Threads {
 			return false
 		}
 	}

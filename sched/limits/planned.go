@@ -15,7 +15,7 @@ type Planned struct {
 
 // plannedUnder are the planned starts that add to one count.
 type plannedUnder struct {
-	list []Stay
+	list []stay
 	sum  accounting.Use
 }
 
@@ -23,6 +23,12 @@ type plannedUnder struct {
 type Stay struct {
 	Least      *accounting.Use
 	Start, End job.Time
+}
+
+// stay has at hand what is summed up most.
+type stay struct {
+	Stay
+	jobs, cpus, nodes uint64
 }
 
 // Add counts a planned start of a payer's job in a partition. It is false, and counts nothing, if those that were
@@ -37,7 +43,7 @@ func (p *Planned) Add(l *Ledger, payer *Payer, partition string, s Stay) bool {
 	for i, x := range counters {
 		if x.count != nobody && !slices.ContainsFunc(counters[:i], func(y counter) bool { return y.count == x.count }) {
 			under := p.under(x.count)
-			under.list = append(under.list, s)
+			under.list = append(under.list, stay{s, s.Least.Jobs, s.Least.CPUs, s.Least.Nodes})
 			under.sum.Add(s.Least)
 		}
 	}
@@ -61,16 +67,18 @@ func (u *plannedUnder) fills(x *counter, s Stay) bool {
 		return false // not even all at once
 	}
 	for _, a := range x.others { // summed in place: Use.Add would make a new list for each start
-		then.Others = append(then.Others, accounting.Amount{Name: a.Name})
+		if s.Least.Get(a.Name) > 0 {
+			then.Others = append(then.Others, accounting.Amount{Name: a.Name})
+		}
 	}
-	for _, other := range u.list {
+	for k := range u.list {
+		other := &u.list[k]
 		if s.Start < other.Start || other.End <= s.Start {
 			continue
 		}
-		use := other.Least
-		then.Jobs, then.CPUs, then.Nodes = then.Jobs+use.Jobs, then.CPUs+use.CPUs, then.Nodes+use.Nodes
+		then.Jobs, then.CPUs, then.Nodes = then.Jobs+other.jobs, then.CPUs+other.cpus, then.Nodes+other.nodes
 		for i := range then.Others {
-			then.Others[i].Count += use.Get(then.Others[i].Name)
+			then.Others[i].Count += other.Least.Get(then.Others[i].Name)
 		}
 	}
 	return x.passedBy(&none, &then, s.Least)
