@@ -155,15 +155,6 @@ func (c *cycle) planAsAsked(w *waiter, first bool) (spot, bool) {
 	return s, true
 }
 
-// planDisplaced finds a start for a job whose room was taken by one ahead of it. Promises behind make way only if it
-// would else be later than promised: each of them would push back others in turn.
-func (c *cycle) planDisplaced(w *waiter) (spot, bool) {
-	if s, ok := c.carefully(func() (spot, bool) { return c.notBefore(w.trial, c.now, w.pin.start+1) }); ok {
-		return s, true
-	}
-	return c.ifSteps(w.trial)
-}
-
 // soonerThanElsewhere finds an earlier start for a job whose promise is in another of its partitions.
 // Without one, all that come later would pass it in this partition.
 func (c *cycle) soonerThanElsewhere(w *waiter) (spot, bool) {

@@ -365,27 +365,3 @@ func TestADelayNamesTheJobThatMovedAndNotANeighbour(t *testing.T) {
 		t.Errorf("delay %+v, want one by job %d", d, moved)
 	}
 }
-
-// A job that loses its room takes what nobody was promised, if that is soon enough, though it could start
-// sooner at the cost of one behind it.
-func TestADisplacedJobPushesNobodyWithoutNeed(t *testing.T) {
-	for grid := range 2 {
-		w := newWorld(3, 4)
-		w.grid, w.now = grid, 20*minute
-		on := func(node string, limit job.Minutes) func(*job.Job) {
-			return func(j *job.Job) { ask(4, limit)(j); j.Request.Place.Nodes = []string{node} }
-		}
-		w.submit(on("n1", 30))
-		early := w.submit(on("n2", 60))
-		w.submit(on("n3", 30))
-		displaced, behind := w.submit(ask(4, 100)), w.submit(on("n2", 100))
-		w.steady()
-		w.cancel(early, w.now+10*minute)
-		w.Promises[1].Start = w.now + 10*minute // it has moved up, as if it had been its turn first
-		w.ahead(on("n1", 100))
-		p := w.plan()
-		if got := p.promise(displaced); len(p.Delays) > 0 || got.Start != w.now+30*minute || got.Nodes[0].Node != 3 {
-			t.Errorf("grid %d: job %d is promised %+v, job %d %+v; delays %+v", grid, displaced, got, behind, p.promise(behind), p.Delays)
-		}
-	}
-}

@@ -74,11 +74,15 @@ func (f *finder) findOpenings(t *trial, from, end int, enough supply) int {
 	return end
 }
 
-// twinsOf takes the lowest node out of a set of a word, and the next ones that share its line.
+// twinsOf takes the lowest node out of a set of a word, and the next ones that are alike and have an equal line. Whether they
+// share it depends on the memory, and steps must not.
 func (f *finder) twinsOf(word int, set *uint64) uint64 {
-	first := lowest(set)
-	twins := uint64(1) << first
-	for *set != 0 && f.sharesLine(word*64+first, word*64+bits.TrailingZeros64(*set)) {
+	first := word*64 + bits.TrailingZeros64(*set)
+	l, twins := f.line(first), uint64(1)<<lowest(set)
+	for *set != 0 {
+		if next := word*64 + bits.TrailingZeros64(*set); !l.equal(f.line(next)) || !f.alike(first, next) {
+			break
+		}
 		twins |= 1 << lowest(set)
 	}
 	return twins
