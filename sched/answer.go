@@ -47,7 +47,7 @@ type full struct {
 // if the job must be looked at in full.
 func (c *cycle) answer(w *Waiting, e *entry) bool {
 	x := e.lane
-	if x == nil || !c.letsIn(w, e) || c.magnetic {
+	if x == nil || !c.letsIn(w, e) {
 		return false
 	}
 	if !e.clear {

@@ -51,7 +51,7 @@ func (c *cycle) unpinned(e *entry, p *pin) {
 func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 	id, x := e.id, e.lane
 	if !e.clear || e.array || e.state != nil || p.part != e.part() || p.start <= c.now || len(p.kept) != 1 || !c.letsIn(w, e) || c.sharded && c.takesShards(&p.kept[0]) ||
-		c.magnetic || c.view.preempts() || c.view.balanced() || !c.mayPlan() || !c.spent() && c.wouldBetter(id) {
+		c.view.preempts() || c.view.balanced() || !c.mayPlan() || !c.spent() && c.wouldBetter(id) {
 		return false
 	}
 	t, s := c.trialIn(x.of, x.of.class, int(x.part), nil), &p.kept[0]

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 )
@@ -36,19 +37,38 @@ func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
 	return r.MayUse(&who)
 }
 
+// drawnTest tells of entries whether some reservation draws their job. Of a payer's jobs that name none only the
+// first is looked at if it is not drawn, unless groups count: a job has those that its user had at submission.
+func (c *cycle) drawnTest() func(*entry) bool {
+	var undrawn bitset.Set // payers
+	byPayer := !slices.ContainsFunc(c.view.Reservations, func(r *partition.Reservation) bool {
+		return r.Has(partition.Magnetic) && len(r.Groups) > 0
+	})
+	return func(e *entry) bool {
+		if !e.reserved && (!c.magnetic || undrawn.Has(int(e.payer))) {
+			return false
+		}
+		j := c.view.Waiting[e.at].Job
+		is := slices.ContainsFunc(c.view.Reservations, func(r *partition.Reservation) bool { return c.draws(r, j) })
+		if !is && !e.reserved && byPayer && e.payer != 0 {
+			undrawn.Add(int(e.payer))
+		}
+		return is
+	}
+}
+
 // orderWithMagnets finishes the order of a queue that is sorted by tier, with one more entry for each that is drawn.
 func (c *cycle) orderWithMagnets(list []entry) []entry {
-	out := make([]entry, 0, len(list))
+	out, isDrawn := c.withMagnets[:0], c.drawnTest()
 	for _, e := range list {
-		w := &c.view.Waiting[e.at]
-		if (c.magnetic || e.reserved) && e.part() >= 0 && len(w.Parts) == 0 && w.Class.Bad == "" &&
-			slices.ContainsFunc(c.view.Reservations, func(r *partition.Reservation) bool { return c.draws(r, w.Job) }) {
+		if w := &c.view.Waiting[e.at]; e.part() >= 0 && isDrawn(&e) && len(w.Parts) == 0 && w.Class.Bad == "" {
 			drawn := e
 			drawn.reserved, drawn.id = true, 0 // it is known by that until the list is sorted
 			out = append(out, drawn)
 		}
 		out = append(out, e)
 	}
+	c.withMagnets = out
 	c.view.reservedFirst(out)
 	out = c.byQOS(out)
 	for i := range out { // only now, since sorting goes by the partition

@@ -49,6 +49,7 @@ type rooms struct {
 	entries      []entry    // the queue
 	tiered       []entry    // the same by tier, or in the balanced order
 	reordered    []entry    // the same by QOS
+	withMagnets  []entry    // the same with those that reservations draw
 	keys         []uint64   // by which entries are sorted
 	places       []int32    // of entries, where these are sorted
 	lines        []line     // of what is free on each node

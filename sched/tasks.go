@@ -9,7 +9,7 @@ import (
 
 // The promise of an array lists all tasks that have a planned start (Promise.Further). Their room is kept from other
 // jobs like that of any promise. But tasks are alike and start in order, so the array gives all of it up when it is
-// looked at, and places them anew beside the promises behind it. Those make way only for a task that would else
+// looked at, and unless its first task simply stays, places them anew beside the promises behind it. Those make way only for a task that would else
 // start later than promised, and only if the array has lost room.
 
 // taskPin is the promise of a task behind the first.

@@ -187,7 +187,7 @@ func (pr *preemptor) makeRoom(t *trial, r *preemptable, before job.Time) (chosen
 	})
 	if ok && s.start > pr.now {
 		// The grid plans for full minutes, so the job may have room as soon without, as when earlier victims still end.
-		if free, fits := pr.at(offGrid([]*trial{t})[0], s.start, t.limit, false); fits {
+		if free, fits := pr.at(t, s.start, t.limit, false); fits {
 			return nil, free, true
 		}
 	}
