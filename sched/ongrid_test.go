@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/limits"
@@ -84,6 +85,44 @@ func TestAScanMissesNoBlock(t *testing.T) {
 			first := slices.IndexFunc(c.grid.start, func(at job.Time) bool { return fits(c, tr, at) })
 			if !ok || first < 0 || s.start != c.grid.start[first] {
 				t.Fatalf("seed %d: %+v first fits in column %d, the grid says %d %v", seed, r.Size, first, c.grid.from(s.start), ok)
+			}
+			c.take(&s, -1)
+		}
+	}
+}
+
+// The same over several words of nodes, many of them twins, for jobs that ask for tasks or GPUs in all, for licences or
+// for whole nodes, beside a reservation that recurs.
+func TestAScanMissesNothingOnManyNodes(t *testing.T) {
+	for seed := range int64(6) {
+		dice, w := rand.New(rand.NewSource(seed)), newWorld(140, 8)
+		w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + 50*minute, End: w.now + 70*minute, Every: 100 * minute, Users: []string{"root"}}}
+		for id := range job.NodeID(40) {
+			w.Reservations[0].Nodes = append(w.Reservations[0].Nodes, id+50)
+		}
+		for range 30 {
+			w.submit(ask(uint32(1+dice.Intn(80)), job.Minutes(1+dice.Intn(45))))
+		}
+		w.apply(w.plan())
+		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000})
+		for range 40 {
+			r := &job.Request{Size: job.Size{Tasks: uint32(1 + dice.Intn(1+dice.Intn(700)))}}
+			r.Timing.Limit = job.Minutes(1 + dice.Intn(40))
+			switch dice.Intn(6) {
+			case 0:
+				r.Size.Tasks, r.Gres.PerJob = 0, gres.Spec{{Name: "gpu", Count: uint64(1 + dice.Intn(400))}}
+			case 1:
+				r.Licenses = "foo:3"
+			case 2:
+				r.Place.Sharing = job.Exclusive
+			case 3:
+				r.Memory = job.Memory{Per: job.MemoryPerCPU, MB: 700}
+			}
+			tr := c.trialOf(NewClass(r), 0, nil)
+			s, ok := c.soonest(tr)
+			first := slices.IndexFunc(c.grid.start, func(at job.Time) bool { return fits(c, tr, at) })
+			if !ok || first < 0 || s.start != c.grid.start[first] {
+				t.Fatalf("seed %d: %+v first fits in column %d, the scan says %d %v", seed, r, first, c.grid.from(s.start), ok)
 			}
 			c.take(&s, -1)
 		}
