@@ -26,15 +26,6 @@ func (p *StepPart) Code(c *wire.Coder) {
 // Active tells whether the step has not ended.
 func (s *Step) Active() bool { return s.State.Active() }
 
-// NodeSet makes a set of nodes, for those who would else search a list once for each of thousands.
-func NodeSet(nodes []NodeID) map[NodeID]bool {
-	set := make(map[NodeID]bool, len(nodes))
-	for _, id := range nodes {
-		set[id] = true
-	}
-	return set
-}
-
 // InGrace tells whether the job was preempted and still runs, for its grace time. It may begin
 // steps meanwhile, as one that saves its work does.
 func (j *Job) InGrace() bool { return j.State.Active() && j.Cancel != nil && j.Cancel.Grace > 0 }

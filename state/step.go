@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/internal/setof"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -177,7 +178,7 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 	if why := r.noMoreSteps(c); why.Code != OK {
 		return why
 	}
-	rooms := r.RoomsForStep(job.NodeSet(c.Step.Nodes))
+	rooms := r.RoomsForStep(setof.List(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
 		room := rooms[n]
 		if room == nil || room.Share.Released || room.Share.Leaving {

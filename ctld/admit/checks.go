@@ -12,6 +12,7 @@ import (
 	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/gres"
+	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
 )
@@ -199,7 +200,7 @@ func (s *submission) checkNodes(q *job.Request) error {
 			}
 		}
 	}
-	excluded := setOf(q.Place.Exclude)
+	excluded := setof.List(q.Place.Exclude)
 	for _, name := range q.Place.Nodes {
 		if excluded[name] {
 			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName, Hint: fmt.Sprintf("node %s is both required and excluded", name)}

@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
 )
@@ -269,7 +270,7 @@ func (s *submission) sample(q *job.Request, p *partition.Partition, need *partit
 	}
 	apart := map[string]int{} // nodes that are named or excluded, by model
 	picks := partition.PicksNodes(q)
-	for name := range setOf(q.Place.Exclude) {
+	for name := range setof.List(q.Place.Exclude) {
 		if h := s.hostIn(p, name); h != nil {
 			apart[h.Model()]++
 		}
@@ -316,10 +317,10 @@ func (s *submission) candidates(q *job.Request, p *partition.Partition) (hosts [
 		features, _ = partition.ParseFeatures(q.Place.Constraint) // was read before
 	}
 	found, picks := make(map[string]bool), partition.PicksNodes(q)
-	excluded, named := setOf(q.Place.Exclude), setOf(q.Place.Nodes)
+	excluded, named := setof.List(q.Place.Exclude), setof.List(q.Place.Nodes)
 	var reserved map[job.NodeID]bool
 	if r := s.reserved(q); r != nil {
-		reserved = setOf(r.Nodes)
+		reserved = setof.List(r.Nodes)
 	}
 	for i, id := range p.Nodes {
 		n := s.root.Node(id)
@@ -343,15 +344,6 @@ func (s *submission) candidates(q *job.Request, p *partition.Partition) (hosts [
 		}
 	}
 	return hosts, ""
-}
-
-// setOf is for lists that may name thousands of nodes, and are asked about each.
-func setOf[T comparable](list []T) map[T]bool {
-	set := make(map[T]bool, len(list))
-	for _, x := range list {
-		set[x] = true
-	}
-	return set
 }
 
 // beginSlack is by how many ms the clock by which somebody let a reservation begin "now"

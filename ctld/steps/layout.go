@@ -12,6 +12,7 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/internal/hostlist"
+	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -152,7 +153,7 @@ func (p *stepPlan) candidates(root *state.Root, j *job.Job) ([]stepNode, error) 
 	var out []stepNode
 	lacking := 0
 	rooms, busy := j.RoomsForStep(nil), nodesWithSteps(j)
-	excluded, missing := nameSet(req.Exclude), nameSet(req.Nodes)
+	excluded, missing := setof.List(req.Exclude), setof.List(req.Nodes)
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		if s.Released || s.Leaving || excluded[s.Name] || req.Relative > 0 && i < int(req.Relative) {
@@ -245,7 +246,7 @@ func (p *stepPlan) fromNext(root *state.Root, j *job.Job, all []stepNode) []step
 	if last == nil || p.req.Hidden || p.req.Relative >= 0 {
 		return all
 	}
-	nodes := job.NodeSet(last.Nodes)
+	nodes := setof.List(last.Nodes)
 	had := func(at int) bool { return nodes[j.Alloc.Nodes[at%len(j.Alloc.Nodes)].Node] }
 	next := len(j.Alloc.Nodes)
 	for next > 0 && (!had(next-1) || had(next)) {
@@ -311,15 +312,7 @@ func nodesWithSteps(j *job.Job) *bitset.Set {
 	return set
 }
 
-func nameSet(names []string) map[string]bool {
-	set := map[string]bool{}
-	for _, name := range names {
-		set[name] = true
-	}
-	return set
-}
-
-func distinct(names []string) int { return len(nameSet(names)) }
+func distinct(names []string) int { return len(setof.List(names)) }
 
 // fill works out what the step holds on each node.
 func (p *stepPlan) fill(j *job.Job, perNode []uint32) error {
