@@ -80,8 +80,8 @@ type partitionTable struct {
 	MaxMemPerNode megabytes  `toml:"max_mem_per_node" default:"0" doc:"As in [policy], for this partition."`
 	MaxCPUsNode   uint32     `toml:"max_cpus_per_node" default:"0" doc:"Most CPUs of a node that jobs of this partition use; 0 is no limit."`
 	OverSubscribe string     `toml:"oversubscribe" default:"NO" doc:"Who may be on the cores of a job (OverSubscribe): NO; YES:4 (up to four jobs, if they ask for it with --oversubscribe); FORCE:4 (up to four jobs, whatever they ask for); EXCLUSIVE (a job gets whole nodes); USER (no other job is on its nodes, though it gets no more of them than it asks for). Memory and devices are never shared."`
-	AllowAccounts []string   `toml:"allow_accounts" doc:"Only these accounts may use the partition."`
-	DenyAccounts  []string   `toml:"deny_accounts" doc:"These accounts may not use it."`
+	AllowAccounts []string   `toml:"allow_accounts" doc:"Only these accounts, and those below them, may use the partition."`
+	DenyAccounts  []string   `toml:"deny_accounts" doc:"These accounts, and those below them, may not use it."`
 	AllowGroups   []string   `toml:"allow_groups" doc:"Only members of these groups may use it."`
 	AllowQOS      []string   `toml:"allow_qos" doc:"Only jobs of these QOS may use it."`
 	DenyQOS       []string   `toml:"deny_qos" doc:"Jobs of these QOS may not use it."`

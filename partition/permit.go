@@ -15,6 +15,18 @@ type Asker struct {
 	Account, QOS string
 	Groups       []string // names of the groups of the user
 	Waived       Waived
+	Accounts     AccountTree // nil: no account is below another
+}
+
+// AccountTree knows which accounts are below which.
+type AccountTree interface {
+	Within(account, top string) bool
+}
+
+// under tells whether the asker's account is a named one, or below it: lists of accounts
+// include their subaccounts (slurm.conf(5), AllowAccounts; scontrol(1), Accounts).
+func (a *Asker) under(name string) bool {
+	return a.Account == name || a.Accounts != nil && a.Accounts.Within(a.Account, name)
 }
 
 // Waived is which limits of partitions do not hold for who asks: the flags
@@ -88,7 +100,8 @@ func (p *Partition) Admits(who *Asker) (job.Reason, string) {
 		return job.ReasonNone, ""
 	case p.RootOnly:
 		return job.ReasonPartitionConfig, fmt.Sprintf("partition %s takes jobs of root only", p.Name)
-	case len(p.AllowAccounts) > 0 && !holds(p.AllowAccounts, who.Account), slices.Contains(p.DenyAccounts, who.Account):
+	case len(p.AllowAccounts) > 0 && !holds(p.AllowAccounts, who.Account) && !slices.ContainsFunc(p.AllowAccounts, who.under),
+		slices.ContainsFunc(p.DenyAccounts, who.under):
 		return job.ReasonAccountNotAllowed, fmt.Sprintf("partition %s is not open to account %s", p.Name, who.Account)
 	case len(p.AllowQOS) > 0 && !holds(p.AllowQOS, who.QOS), slices.Contains(p.DenyQOS, who.QOS):
 		return job.ReasonQOSNotAllowed, fmt.Sprintf("partition %s is not open to QOS %s", p.Name, who.QOS)

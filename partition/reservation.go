@@ -117,7 +117,16 @@ func (r *Reservation) MayUse(who *Asker) bool {
 	if !r.Open() {
 		return false
 	}
-	return allows(r.Users, who.User) && allows(r.Groups, who.Groups...) && allows(r.Accounts, who.Account) && allows(r.QOS, who.QOS)
+	return allows(r.Users, func(name string) bool { return name == who.User }) &&
+		allows(r.Groups, func(name string) bool { return slices.Contains(who.Groups, name) }) &&
+		allows(r.Accounts, who.under) &&
+		allows(r.QOS, func(name string) bool { return name == who.QOS })
+}
+
+// Takes tells whether somebody's job may name the reservation. Root's may name any, but
+// nobody's one that floats, since that never begins.
+func (r *Reservation) Takes(who *Asker) bool {
+	return r.Float == 0 && (who.UID == 0 || r.MayUse(who))
 }
 
 // Open tells whether the reservation is for somebody.
@@ -125,19 +134,19 @@ func (r *Reservation) Open() bool {
 	return len(r.Users)+len(r.Groups)+len(r.Accounts)+len(r.QOS) > 0
 }
 
-// allows judges a list of names that all either carry a - or do not: one of those of
-// the asker must be in it, or none. An empty list allows everybody.
-func allows(list []string, names ...string) bool {
+// allows judges a list of names that all either carry a - or do not: one must be
+// the asker's, or none. An empty list allows everybody.
+func allows(list []string, askers func(name string) bool) bool {
 	deny := false
 	for _, x := range list {
 		if rest, not := strings.CutPrefix(x, "-"); not {
-			if slices.Contains(names, rest) {
+			if askers(rest) {
 				return false
 			}
 			deny = true
 		}
 	}
-	return len(list) == 0 || deny || slices.ContainsFunc(names, func(n string) bool { return slices.Contains(list, n) })
+	return len(list) == 0 || deny || slices.ContainsFunc(list, askers)
 }
 
 // Maintenance tells whether the reservation is for work on the nodes.

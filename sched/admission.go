@@ -30,7 +30,7 @@ func (c *cycle) letsIn(w *Waiting, e *entry) bool {
 	if c.admitted[e.in].Has(int(e.payer)) {
 		return true
 	}
-	p, who := &c.view.Partitions[e.in], askerOf(w.Job)
+	p, who := &c.view.Partitions[e.in], c.view.askerOf(w.Job)
 	no, _ := p.Admits(&who)
 	if no == job.ReasonNone && e.payer != 0 && who.UID != 0 && len(p.AllowGroups) == 0 && !p.DisableRoot {
 		c.admitted[e.in].Add(int(e.payer))

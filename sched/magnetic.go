@@ -32,8 +32,8 @@ func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
 	if !wanted || !r.Active(c.now) || j.Owner == nil {
 		return false
 	}
-	who := askerOf(j)
-	return r.MayUse(&who)
+	who := c.view.askerOf(j)
+	return r.MayUse(&who) || j.Request.Reservation != "" && r.Takes(&who)
 }
 
 // orderWithMagnets finishes the order of a queue that is sorted by tier, with one more entry for each that is drawn.

@@ -77,7 +77,7 @@ func (c *cycle) closedTo(whys []Why, j *job.Job, p *Partition) []Why {
 	if j.Request.Place.Sharing == job.ExclusiveTopo && c.networkOf(p) == nil {
 		whys = append(whys, Why{job.ReasonBadConstraints, fmt.Sprintf("--exclusive=topo is given, and partition %s has no topology", p.Name)})
 	}
-	who := askerOf(j)
+	who := c.view.askerOf(j)
 	who.Waived = c.view.qosOf(j).Waives()
 	if r, detail := p.Permit(j.Request, &who); r != job.ReasonNone {
 		whys = append(whys, Why{r, detail})
@@ -86,8 +86,11 @@ func (c *cycle) closedTo(whys []Why, j *job.Job, p *Partition) []Why {
 }
 
 // askerOf is who asks for a job, as partitions and reservations look at it.
-func askerOf(j *job.Job) partition.Asker {
+func (v *View) askerOf(j *job.Job) partition.Asker {
 	who := partition.Asker{Account: j.Account, QOS: j.QOS}
+	if v.Book != nil {
+		who.Accounts = v.Book
+	}
 	if j.Owner != nil {
 		who.UID, who.User, who.Groups = j.Owner.UID, j.Owner.User, j.Owner.GroupNames
 	}
@@ -219,7 +222,7 @@ func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Wh
 		if !slices.Contains(names, r.Name) || r.End != 0 && r.End <= c.now && !r.Recurs() {
 			continue
 		}
-		if who := askerOf(j); !r.MayUse(&who) {
+		if who := c.view.askerOf(j); !r.Takes(&who) {
 			denied = r.Name
 			continue
 		}

@@ -22,7 +22,7 @@ type View struct {
 	Waiting      []Waiting        // by descending priority, then ascending id
 	Promises     []Promise        // planned starts to be kept, at most one of each job
 	Limits       *limits.Accounts // nil: none
-	Book         *accounting.Book // who may preempt whom; nil: nobody by QOS
+	Book         *accounting.Book // who may preempt whom, and the tree of accounts; nil: nobody by QOS
 }
 
 // Node is one node with what jobs hold of it.

@@ -218,7 +218,7 @@ func (s *submission) checkReservation(q *job.Request, account, qos string) error
 		switch {
 		case r == nil:
 			return api.Invalid(slurm.TextReservation)
-		case !s.byRoot() && !r.MayUse(s.asker(account, qos)):
+		case !r.Takes(s.asker(account, qos)):
 			return api.Denied(slurm.TextReservationUse)
 		}
 	}
@@ -228,7 +228,7 @@ func (s *submission) checkReservation(q *job.Request, account, qos string) error
 // asker is who asks for the job, with an account and a QOS.
 func (s *submission) asker(account, qos string) *partition.Asker {
 	return &partition.Asker{UID: s.owner.UID, User: s.owner.User, Account: account, QOS: qos, Groups: s.owner.GroupNames,
-		Waived: s.root.Book().QOSNamed(qos).Waives()}
+		Waived: s.root.Book().QOSNamed(qos).Waives(), Accounts: s.root.Book()}
 }
 
 // endsInTime tells whether a job that starts as soon as it may can end before

@@ -236,11 +236,7 @@ func (s *submission) fillDefaults(j *api.SubmitJob, out *state.NewJob) {
 		}
 	}
 	if len(q.Partitions) == 0 {
-		for p := range s.root.Partitions() {
-			if p.Default {
-				q.Partitions = []string{p.Name}
-			}
-		}
+		q.Partitions = s.defaultPartition(q)
 	}
 	for i, name := range q.Partitions {
 		q.Partitions[i] = s.standIn(name)
@@ -259,6 +255,20 @@ func (s *submission) fillDefaults(j *api.SubmitJob, out *state.NewJob) {
 	q.Batch.Limits = s.allowedLimits(q.Batch.Limits)
 	q.Size.MinCPUs = MinCPUs(&q.Size)
 	q.Timing.DelayEnd = false
+}
+
+// defaultPartition is where a job goes that names no partition: to that of its reservation
+// (scontrol(1), PartitionName), else to the cluster's default; nil if there is neither.
+func (s *submission) defaultPartition(q *job.Request) []string {
+	if r := s.root.Reservation(q.Reservation); r != nil && s.root.Partition(r.Partition) != nil {
+		return []string{r.Partition}
+	}
+	for p := range s.root.Partitions() {
+		if p.Default {
+			return []string{p.Name}
+		}
+	}
+	return nil
 }
 
 // standIn is the partition that takes the jobs of one that takes none at present

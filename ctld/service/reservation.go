@@ -12,7 +12,7 @@ func MayUseReservation(root *state.Root, r *Request, name string) bool {
 	if res == nil {
 		return false
 	}
-	who := partition.Asker{UID: r.Caller.UID, User: r.Caller.User, Groups: r.Caller.GroupNames}
+	who := partition.Asker{UID: r.Caller.UID, User: r.Caller.User, Groups: r.Caller.GroupNames, Accounts: root.Book()}
 	mine := root.Book().OfUser(r.Caller.User)
 	if len(mine) == 0 {
 		return res.MayUse(&who)

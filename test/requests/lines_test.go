@@ -73,11 +73,14 @@ func (s *site) sbatch(line string) *job.Job {
 // reserve makes a reservation of half an hour from now for the users who submit.
 func (s *site) reserve(name, fields string) {
 	s.t.Helper()
-	fields = fmt.Sprint(fields, " Users=-root Duration=30 StartTime=", s.Time/1000)
+	fields += " Users=-root " + s.fromNow()
 	if _, err := s.Reserve(s.t, "create", name, strings.Fields(fields)...); err != nil {
 		s.t.Fatal(err)
 	}
 }
+
+// fromNow gives a reservation the next half hour.
+func (s *site) fromNow() string { return fmt.Sprint("Duration=30 StartTime=", s.Time/1000) }
 
 // why submits a job that has to wait, and explains it.
 func (s *site) why(line string) *sched.Explanation {
