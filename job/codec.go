@@ -337,6 +337,7 @@ func (a *Allocation) Code(c *wire.Coder) {
 	c.Bool(11, &a.Booting)
 	c.Bool(12, &a.Halted)
 	c.Uint64(13, &a.Joules)
+	wire.Int(c, 14, &a.Until)
 }
 
 // Code implements wire.Message.

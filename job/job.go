@@ -102,7 +102,7 @@ type Times struct {
 	Eligible Time // dependencies, begin time and hold satisfied
 	Start    Time // of the running or the last attempt
 	End      Time // when it ended; for a running one when its limit ends it
-	LimitEnd Time // start plus limit, suspended time not counted; 0: never
+	LimitEnd Time // start plus limit, suspended time not counted, or Allocation.Until; 0: never
 	Suspend  Time // when it was last suspended or resumed
 	PreSusp  Time // milliseconds that it ran before that
 	Planned  Time // promised start of a waiting job
@@ -192,6 +192,8 @@ type Allocation struct {
 	// Halted: of a job that is suspended for others (Share.Parked): somebody suspended it, too,
 	// and so it does not go on by itself when they are gone.
 	Halted bool
+	// Until is the end of its reservation, which it does not outlast whatever its time limit; 0: none binds it.
+	Until Time
 }
 
 // License is a count of one licence.

@@ -55,6 +55,9 @@ func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
 	if t.resv != nil {
 		a.Reservation = t.resv.Name
 	}
+	if t.resv.Binds() {
+		a.Until = t.resv.End
+	}
 	for i := range s.placed {
 		share, ok := hd.share(t.need, &s.placed[i], len(s.placed) > 1)
 		if !ok {

@@ -168,5 +168,5 @@ func (c *cycle) roomInMagnet(task uint32, t *trial, p *pin) (spot, bool) {
 // asks for no particular time, and one that names the reservation accepts its end.
 func (t *trial) cutShort(s *spot) bool {
 	least := cmp.Or(t.shortest, t.limit)
-	return least != job.Unlimited && s.limit < least && t.class.Request.Reservation == ""
+	return least != job.Unlimited && s.end < endOf(s.start, least) && t.class.Request.Reservation == ""
 }

@@ -117,7 +117,7 @@ func (m *moments) growsUntil(start job.Time) job.Time {
 	until := never
 	for _, t := range m.trials {
 		if t.resv.Binds() && t.resv.End != 0 {
-			until = min(until, t.resv.End-60_000) // the shortest limit must be left
+			until = min(until, t.resv.End-1000) // its last second
 		}
 		end, fall := endOf(start, t.limit), never
 		if end == never {

@@ -161,7 +161,7 @@ func TestReservationIsForItsUsers(t *testing.T) {
 	p := w.plan()
 	wantStarts(t, p, id)
 	s := p.Starts[0]
-	if s.Alloc.Nodes[0].Name != "n3" || s.Alloc.Reservation != "r" || s.Limit != 5 {
+	if s.Alloc.Nodes[0].Name != "n3" || s.Alloc.Reservation != "r" || s.Alloc.Until != w.now+5*minute {
 		t.Fatalf("got %+v, want n3 in r for the 5 minutes that are left of it", s)
 	}
 }

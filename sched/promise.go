@@ -332,12 +332,9 @@ func (c *cycle) pinTrial(x Part, p *Promise, part int) (*trial, string) {
 // called the free picture has only what runs, and what higher tiers have taken.
 func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 	limit := p.limitFrom(start, t.from.shortest, t.limit)
-	s := spot{start: start, limit: limit, end: endOf(start, limit), licenses: p.Licenses}
-	if t.resv.Binds() && t.resv.End != 0 && s.end > t.resv.End {
-		if s.limit = job.Minutes(max(0, t.resv.End-start) / 60000); s.limit == 0 {
-			return s, "reservation " + t.resv.Name + " ends before it"
-		}
-		s.end = endOf(start, s.limit)
+	s := spot{start: start, limit: limit, end: t.endOf(start, limit), licenses: p.Licenses}
+	if t.resv.Binds() && endless(t.resv.End) <= start {
+		return s, "reservation " + t.resv.Name + " ends before it"
 	}
 	s.placed = c.promises.roomFor(len(p.Nodes))
 	for i := range p.Nodes {

@@ -28,15 +28,9 @@ func (f *finder) at(t *trial, start job.Time, limit job.Minutes, ignoreResv bool
 	if start <= f.now {
 		s.pool = f.poolOf(t)
 	}
-	s.end = endOf(start, limit)
-	if t.resv.Binds() && t.resv.End != 0 {
-		left := job.Minutes((t.resv.End - start) / 60000)
-		if start < t.resv.Start || t.resv.End <= start || left == 0 {
-			return s, false
-		}
-		if s.end > t.resv.End { // a job ends with its reservation
-			s.limit, s.end = left, endOf(start, left)
-		}
+	s.end = t.endOf(start, limit)
+	if t.resv.Binds() && t.resv.End != 0 && (start < t.resv.Start || t.resv.End <= start) {
+		return s, false
 	}
 	var ok bool
 	if s.licenses, ok = f.licensesAt(t, start, s.end); !ok {
@@ -52,6 +46,14 @@ func (f *finder) at(t *trial, start job.Time, limit job.Minutes, ignoreResv bool
 		f.offerShards(t, &s)
 	}
 	return s, ok
+}
+
+// endOf is when a job of the trial ends at the latest: by its limit, or with its reservation.
+func (t *trial) endOf(start job.Time, limit job.Minutes) job.Time {
+	if t.resv.Binds() {
+		return min(endOf(start, limit), endless(t.resv.End))
+	}
+	return endOf(start, limit)
 }
 
 func endOf(start job.Time, limit job.Minutes) job.Time {

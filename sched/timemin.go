@@ -52,15 +52,15 @@ func (f *finder) orShortened(t *trial, found spot, ok bool) (spot, bool) {
 func (f *finder) lengthened(t *trial, s spot) spot {
 	fits := func(limit job.Minutes) bool {
 		try := s
-		try.end = endOf(s.start, limit)
-		return (!t.resv.Binds() || try.end <= endless(t.resv.End)) && f.free(t, &try)
+		try.end = t.endOf(s.start, limit)
+		return f.free(t, &try)
 	}
 	if fits(t.limit) {
 		s.limit = t.limit
 	} else {
 		s.limit += job.Minutes(sort.Search(int(t.limit-s.limit), func(more int) bool { return !fits(s.limit + job.Minutes(more) + 1) }))
 	}
-	s.end = endOf(s.start, s.limit)
+	s.end = t.endOf(s.start, s.limit)
 	return s
 }
 

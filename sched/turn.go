@@ -165,7 +165,7 @@ func (f *finder) lastEndBeside(t *trial) job.Time {
 	case last == 0:
 		return never
 	case t.resv != nil && t.resv.End != 0:
-		return min(last, t.resv.End-60_000)
+		return min(last, t.resv.End-1000)
 	}
 	return min(last, someday)
 }

@@ -69,6 +69,7 @@ func (r *jobRow) beginNow(now job.Time) {
 		t.Suspend = now
 	}
 	t.LimitEnd = limitEnd(now, t.Limit, 0)
+	r.endWithReservation()
 }
 
 // awaitData has an attempt that begins wait until its nodes have copied the data that it
@@ -84,6 +85,7 @@ func (m *Machine) awaitData(e *jobRow, alloc *job.Allocation) {
 	}
 	if e.Times.LimitEnd != 0 {
 		e.Times.LimitEnd += job.Time(m.work.cluster.Scratch.CopyTime) * 1000
+		e.endWithReservation()
 	}
 }
 

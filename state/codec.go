@@ -237,6 +237,7 @@ func (r *Reservation) Code(c *wire.Coder) {
 	c.Bool(1, &r.Delete)
 	c.Bool(2, &r.Create)
 	wire.Struct(c, 3, &r.Value)
+	c.Bool(4, &r.Hold)
 }
 
 // Code implements wire.Message.

@@ -322,6 +322,8 @@ type Reservation struct {
 	Delete bool
 	Create bool // refuse if the name is taken
 	Value  partition.Reservation
+	// Hold, with Delete: jobs that wait for it no longer do, and are held unless it has NO_HOLD_JOBS_AFTER_END.
+	Hold bool
 }
 
 // Partition creates, replaces or deletes a partition (scontrol create, update and

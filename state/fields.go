@@ -17,19 +17,22 @@ import (
 //	4: Shift of Reservation; EvenInGrace of End; Booked in the nodes of Promise
 //	5: Rank of Promise
 //	6: PriorityOffsets of NewJob, Offsets of Reprioritize; Linked in the devices of Configure; Further and Cleared of Promise
-const Fields = 6
+//	7: Until in the Alloc of Start; Hold of Reservation
+const Fields = 7
 
 // newestFields is the last generation in which a kind of command got fields; 0 if it never did.
 func newestFields(kind Kind) uint32 {
 	switch kind {
-	case KindStepEnd, KindStart, KindStartHet:
+	case KindStepEnd:
 		return 1
 	case KindStep:
 		return 3
-	case KindReservation, KindEnd:
+	case KindEnd:
 		return 4
 	case KindPromise, KindSubmit, KindSetCrontab, KindReprioritize, KindConfigure:
 		return 6
+	case KindStart, KindStartHet, KindReservation:
+		return 7
 	}
 	return 0
 }
@@ -57,9 +60,7 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 	case *SetCrontab:
 		leaveOutOffsets(c.Jobs)
 	case *Reservation:
-		if c.Value.Shift = 0; known < 3 {
-			c.Value.MaxStartDelay = 0
-		}
+		c.leaveOut(known)
 	case *End:
 		c.EvenInGrace = false
 	case *Promise:
@@ -71,10 +72,10 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 	case *StepEnd:
 		c.Ranges = nil
 	case *Start:
-		c.leaveOutLast()
+		c.leaveOut(known)
 	case *StartHet:
 		for i := range c.Components {
-			c.Components[i].leaveOutLast()
+			c.Components[i].leaveOut(known)
 		}
 	}
 	e.Body = wire.Encode(nil, c)
@@ -87,9 +88,18 @@ func leaveOutOffsets(jobs []NewJob) {
 	}
 }
 
-func (s *Start) leaveOutLast() {
-	if s.Waits != nil {
+func (s *Start) leaveOut(known uint32) {
+	if s.Alloc.Until = 0; known < 1 && s.Waits != nil {
 		s.Waits.Last = 0
+	}
+}
+
+func (r *Reservation) leaveOut(known uint32) {
+	if r.Hold = false; known >= 4 {
+		return
+	}
+	if r.Value.Shift = 0; known < 3 {
+		r.Value.MaxStartDelay = 0
 	}
 }
 

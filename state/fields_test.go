@@ -55,6 +55,20 @@ func TestOnlyNewerFieldsAreLeftOut(t *testing.T) {
 	}
 }
 
+func TestGeneration6KeepsItsFields(t *testing.T) {
+	waits := &job.Waits{Last: job.ReasonLicenses}
+	for _, x := range []struct{ full, older Command }{
+		{&Start{Waits: waits, Alloc: job.Allocation{Until: 9}}, &Start{Waits: waits}},
+		{&StartHet{Components: []Start{{Job: 7, Alloc: job.Allocation{Until: 9}}}}, &StartHet{Components: []Start{{Job: 7}}}},
+		{&Reservation{Hold: true, Value: partition.Reservation{Shift: 1}}, &Reservation{Value: partition.Reservation{Shift: 1}}},
+	} {
+		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		if got := LeaveOut(full, 6); !reflect.DeepEqual(got, older) {
+			t.Errorf("%T: %x, want %x", x.full, got.Body, older.Body)
+		}
+	}
+}
+
 func TestGeneration3KeepsItsFields(t *testing.T) {
 	for _, x := range []struct{ full, older Command }{
 		{&Reservation{Value: partition.Reservation{MaxStartDelay: 60, Shift: 1}}, &Reservation{Value: partition.Reservation{MaxStartDelay: 60}}},

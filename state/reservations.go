@@ -81,14 +81,77 @@ func (m *Machine) setReservation(c *Reservation) Result {
 		list = slices.Insert(list, at, row)
 	}
 	m.work.reservations = list
-	if c.Delete && c.Value.Has(partition.NoHoldJobsAfter) {
+	switch {
+	case c.Delete && c.Hold:
+		m.orphan(&c.Value)
+	case c.Delete && c.Value.Has(partition.NoHoldJobsAfter):
 		m.letGo(c.Value.Name)
+	case !c.Delete && found:
+		m.moveEnds(&c.Value)
 	}
 	return Result{}
 }
 
+// endWithReservation lets an attempt end no later than its reservation.
+func (r *jobRow) endWithReservation() {
+	if r.Alloc == nil || r.Alloc.Until == 0 {
+		return
+	}
+	if t := &r.Times; t.LimitEnd == 0 || t.LimitEnd > r.Alloc.Until {
+		t.LimitEnd = r.Alloc.Until
+	}
+}
+
+// moveEnds gives the jobs that run in a reservation its new end. Those of an occurrence that is over stay as they are.
+func (m *Machine) moveEnds(v *partition.Reservation) {
+	now, until := m.work.now, v.End
+	if !v.Binds() {
+		until = 0
+	} else if v.Start > now { // what is left of this occurrence was skipped
+		until = now
+	}
+	var ids []job.ID
+	for j := range m.work.Holding() {
+		if a := j.Alloc; a.Reservation == v.Name && a.Until > now && a.Until != until && j.State.Active() {
+			ids = append(ids, j.ID)
+		}
+	}
+	for _, id := range ids {
+		r := m.edit(id)
+		if r.Times.LimitEnd == r.Alloc.Until { // else its own limit comes first
+			r.Times.LimitEnd = limitEnd(r.Times.Start, r.Times.Limit, r.Times.Suspended())
+		}
+		alloc := *r.Alloc
+		alloc.Until, r.Alloc = until, &alloc
+		r.endWithReservation()
+		m.put(r)
+	}
+}
+
+// orphan takes a reservation that is gone out of the requests of waiting jobs. One that names no other is held
+// until somebody releases it to run anywhere (scontrol(1), NO_HOLD_JOBS_AFTER).
+func (m *Machine) orphan(v *partition.Reservation) {
+	var ids []job.ID
+	for j := range m.work.Waiting() {
+		if names := j.Request.Reservation; names != "" && slices.Contains(strings.Split(names, ","), v.Name) {
+			ids = append(ids, j.ID)
+		}
+	}
+	for _, id := range ids {
+		r := m.edit(id)
+		req := *r.Request
+		others := slices.DeleteFunc(strings.Split(req.Reservation, ","), func(name string) bool { return name == v.Name })
+		req.Reservation, r.Request = strings.Join(others, ","), &req
+		if len(others) == 0 && !v.Has(partition.NoHoldJobsAfter) && !r.Held.Is() {
+			r.Held, r.Priority = job.HeldByUser, 0
+			r.Reason, r.Detail = job.ReasonReservationDeleted, "Reservation "+v.Name+" was deleted"
+		}
+		m.putWaiting(r)
+	}
+}
+
 // letGo takes a reservation that is gone out of the requests of the jobs that wait
-// for it alone.
+// for it alone. It is what commands without Hold do.
 func (m *Machine) letGo(name string) {
 	var ids []job.ID
 	for j := range m.work.Waiting() {

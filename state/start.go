@@ -74,6 +74,7 @@ func (m *Machine) begin(e *jobRow, c *Start) {
 	if e.Request.Timing.NoTime {
 		e.Times.Limit, e.Times.LimitEnd = 0, m.work.now
 	}
+	e.endWithReservation()
 	m.awaitData(e, alloc)
 	if p := e.Request.Partitions; len(p) != 1 || p[0] != alloc.Partition {
 		req := *e.Request

@@ -31,6 +31,7 @@ func (m *Machine) suspendOne(r *jobRow, resume, displaced bool) *Skip {
 		r.State = job.Running
 		if t.LimitEnd != 0 {
 			t.LimitEnd += now - t.Suspend
+			r.endWithReservation()
 		}
 		t.Suspend = now
 	case !resume && r.State == job.Running:

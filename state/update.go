@@ -96,6 +96,7 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 	if *c.Limit == 0 {
 		r.Times.LimitEnd = m.work.now
 	}
+	r.endWithReservation()
 }
 
 // updateHold holds or releases a job. One that runs goes on; the hold keeps it in

@@ -41,6 +41,8 @@ func (m *Machine) holdBack(r *jobRow, outcome job.DependState) job.Reason {
 	switch {
 	case r.Held == job.HeldByUser && r.LaunchFails >= maxLaunches:
 		return job.ReasonJobLaunchFailure
+	case r.Held == job.HeldByUser && r.Reason == job.ReasonReservationDeleted && r.Detail != "":
+		return r.Reason
 	case r.Held.Is():
 		return heldReason(r.Held)
 	case outcome == job.FailedDep:
@@ -69,7 +71,7 @@ func heldReason(h job.Hold) job.Reason {
 func holdsBack(r job.Reason) bool {
 	switch r {
 	case job.ReasonJobLaunchFailure, job.ReasonJobHeldUser, job.ReasonJobHeldAdmin, job.ReasonBeginTime,
-		job.ReasonDependency, job.ReasonDependencyNeverSatisfied:
+		job.ReasonDependency, job.ReasonDependencyNeverSatisfied, job.ReasonReservationDeleted:
 		return true
 	}
 	return false

@@ -31,10 +31,10 @@ func (v *reserving) due(root *state.Root, now job.Time) []state.Command {
 		r = r.At(now)
 		switch {
 		case r.End != 0 && r.End <= now:
-			list = append(list, v.over(root, r, now)...)
+			list = append(append(list, outlasting(root, r)...), v.over(root, r, now)...)
 		case r.Start <= now && v.purged(root, r, now, idle):
-			v.log.Info("a reservation that nobody uses goes", "reservation", r.Name, "flags", r.Flags)
-			list = append(list, &state.Reservation{Delete: true, Value: *r})
+			v.log.Info("a reservation that nobody uses ends", "reservation", r.Name, "flags", r.Flags)
+			list = append(list, v.over(root, r, r.End)...)
 		default:
 			if next, ok := reservation.Replenished(root, now, r); ok {
 				v.log.Info("nodes of a reservation are replaced", "reservation", r.Name, "nodes", next.NodeList, "before", r.NodeList)
@@ -43,6 +43,19 @@ func (v *reserving) due(root *state.Root, now job.Time) []state.Command {
 		}
 	}
 	v.idle = idle
+	return list
+}
+
+// outlasting ends the jobs that do not know of their reservation's end (Allocation.Until): they started while it
+// had FLEX, or while a controller did not know that field.
+func outlasting(root *state.Root, r *partition.Reservation) []state.Command {
+	var list []state.Command
+	for j := range root.Holding() {
+		if r.Binds() && j.Alloc.Reservation == r.Name && j.Alloc.Until == 0 && j.State.Active() && j.Cancel == nil {
+			attempt := j.Attempt
+			list = append(list, &state.End{Targets: []state.Target{{Job: j.ID}}, To: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt})
+		}
+	}
 	return list
 }
 
@@ -60,7 +73,7 @@ func (v *reserving) over(root *state.Root, r *partition.Reservation, now job.Tim
 			if reservation.InUse(root, r.Name) {
 				return nil
 			}
-			return []state.Command{&state.Reservation{Delete: true, Value: *r}}
+			return []state.Command{&state.Reservation{Delete: true, Hold: true, Value: *r}}
 		}
 	}
 	return []state.Command{&state.Reservation{Value: next}}

@@ -214,6 +214,9 @@ func (v *view) reason(r *api.JobRecord, j *job.Job) {
 		return
 	}
 	switch {
+	case j.Held.Is() && j.Reason == job.ReasonReservationDeleted:
+		r.Detail = j.Detail
+		return
 	case j.Held == job.HeldByUser:
 		r.Reason, r.Detail = job.ReasonJobHeldUser, j.Detail // as: job requeued in held state
 		return
