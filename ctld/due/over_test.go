@@ -3,6 +3,7 @@ package due
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -103,5 +104,23 @@ func TestARecurringReservationThatIsPurgedComesAgain(t *testing.T) {
 	pass(t, c, v, 2)
 	if r := c.Root().Reservation("r"); r == nil || r.Start != want {
 		t.Errorf("it is %+v, want it to start at %d", r, want)
+	}
+}
+
+func TestAReservationOfAllNodesGetsThoseThatAreAdded(t *testing.T) {
+	for fields, want := range map[string]string{"Nodes=ALL": "n[1-2]", "Nodes=ALL PartitionName=main Flags=PART_NODES": "n[1-2]", "Nodes=n1": "n1"} {
+		c := reserved(t, "")
+		if _, err := c.Reserve(t, "create", "r", append(strings.Fields(fields), "Users=root", "Duration=10", calls.Tomorrow)...); err != nil {
+			t.Fatal(err)
+		}
+		larger := calls.OfFile(t, strings.Replace(fmt.Sprintf(zonedFile, "UTC"), "n1", "n[1-2]", 1))
+		c.Configure(t, *larger.Root().Cluster())
+		v := quiet()
+		if pass(t, c, v, 1); c.Root().Reservation("r").NodeList != want {
+			t.Errorf("%s: it has %s, want %s", fields, c.Root().Reservation("r").NodeList, want)
+		}
+		if again := v.due(c.Root(), c.Time); len(again) > 0 {
+			t.Errorf("%s: it is changed again: %+v", fields, again[0])
+		}
 	}
 }

@@ -36,7 +36,11 @@ func (v *reserving) due(root *state.Root, now job.Time) []state.Command {
 			v.log.Info("a reservation that nobody uses ends", "reservation", r.Name, "flags", r.Flags)
 			list = append(list, v.over(root, r, r.End)...)
 		default:
-			if next, ok := reservation.Replenished(root, now, r); ok {
+			next, ok := reservation.Followed(root, r)
+			if !ok {
+				next, ok = reservation.Replenished(root, now, r)
+			}
+			if ok {
 				v.log.Info("nodes of a reservation are replaced", "reservation", r.Name, "nodes", next.NodeList, "before", r.NodeList)
 				list = append(list, &state.Reservation{Value: *next})
 			}

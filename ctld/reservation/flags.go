@@ -8,7 +8,6 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/ctld/pairs"
 	"muster/job"
 	"muster/partition"
 )
@@ -28,40 +27,69 @@ const (
 	anyNodes  = partition.AnyNodes
 )
 
-// flagNames are other names of flags.
-var flagNames = map[string]string{"LICENSE_ONLY": anyNodes, "NO_HOLD_JOBS_AFTER": partition.NoHoldJobsAfter, "STATIC_ALLOC": partition.StaticAlloc}
+// spelling is a word for a flag, which may be cut down to its first letters.
+type spelling struct {
+	word  string
+	least int
+	flag  string
+}
+
+// spellings are tried in this order, so that a short word means what it does in Slurm.
+var spellings = []spelling{
+	{"MAINTENANCE", 3, partition.Maint}, {"OVERLAP", 1, partition.Overlap}, {"FLEX", 1, partition.Flex}, {"IGNORE_JOBS", 1, partition.IgnoreJobs},
+	{"HOURLY", 1, partition.Hourly}, {"DAILY", 1, partition.Daily}, {"WEEKDAY", 1, partition.Weekday}, {"WEEKEND", 1, partition.Weekend},
+	{"WEEKLY", 1, partition.Weekly}, {"ANY_NODES", 1, anyNodes}, {"LICENSE_ONLY", 1, anyNodes}, {"STATIC_ALLOC", 1, partition.StaticAlloc},
+	{"PART_NODES", 2, partNodes}, {"MAGNETIC", 3, partition.Magnetic}, {"PROMISCUOUS", 2, partition.Magnetic}, {"PURGE_COMP", 2, partition.PurgeComp},
+	{"TIME_FLOAT", 1, partition.TimeFloat}, {"REPLACE", 1, partition.Replace}, {"REPLACE_DOWN", 8, partition.ReplaceDown},
+	{"NO_HOLD_JOBS_AFTER_END", 1, partition.NoHoldJobsAfter}, {"USER_DELETE", 1, partition.UserDelete}, {"FORCE_START", 1, partition.ForceStart},
+}
 
 // periods are the distances of the occurrences that the flags ask for; 0: not always
 // the same.
 var periods = map[string]job.Time{partition.Hourly: 3_600_000, partition.Daily: 24 * 3_600_000, partition.Weekly: 7 * 24 * 3_600_000,
 	partition.Weekday: 0, partition.Weekend: 0}
 
+// setFlags adds flags, or takes away those behind a minus. As in Slurm the others stay, also with a plain Flags=.
 func (u *reservationUpdate) setFlags(f api.Pair) error {
-	typed := f.Value
-	words := strings.Split(strings.ToUpper(f.Value), ",")
-	for i, w := range words {
-		name, span, timed := strings.Cut(w, "=")
-		if full, ok := flagNames[name]; ok {
-			name, words[i] = full, full
+	v, op := &u.value, f.Op
+	for word := range strings.FieldsFuncSeq(strings.ToUpper(f.Value), func(r rune) bool { return r == ',' }) {
+		if word[0] == '+' || word[0] == '-' {
+			op, word = word[:1], word[1:]
 		}
-		_, err := slurm.ParseSeconds(span)
-		known := name == "" || slices.Contains(reservationFlags, name) && name != specNodes && name != allNodes
-		if !known || timed && (name != partition.PurgeComp || err != nil) {
-			return &api.Error{Kind: api.ErrInvalid, Text: "scontrol: error: Error parsing flags " + typed + u.none(),
-				Hint: fmt.Sprintf("the flag %s is not known here; there are %s", w, strings.Join(reservationFlags, ", "))}
+		flag, ok := readFlag(word)
+		if !ok {
+			return &api.Error{Kind: api.ErrInvalid, Text: "scontrol: error: Error parsing flags " + f.Value + u.none(),
+				Hint: fmt.Sprintf("the flag %s is not known here; there are %s", word, strings.Join(reservationFlags, ", "))}
 		}
-	}
-	f.Value = strings.Join(words, ",")
-	old := u.value.Flags
-	if err := pairs.ChangeList(&u.value.Flags, f); err != nil {
-		return err
-	}
-	for _, kept := range []string{specNodes, allNodes, anyNodes} { // they tell of the nodes, which stay
-		if slices.Contains(old, kept) && !u.value.Has(kept) {
-			u.value.Flags = append(slices.Clone(u.value.Flags), kept)
+		v.Flags = slices.DeleteFunc(slices.Clone(v.Flags), func(had string) bool { return flagName(had) == flagName(flag) })
+		if op != "-" {
+			v.Flags = append(v.Flags, flag)
 		}
 	}
 	return nil
+}
+
+// readFlag gives a flag as it is shown, PURGE_COMP with its time.
+func readFlag(word string) (flag string, ok bool) {
+	name, span, timed := strings.Cut(word, "=")
+	at := slices.IndexFunc(spellings, func(s spelling) bool { return len(name) >= s.least && strings.HasPrefix(s.word, name) })
+	if at < 0 {
+		return "", false
+	}
+	if flag = spellings[at].flag; flag != partition.PurgeComp {
+		return flag, !timed
+	}
+	if !timed {
+		span = "5" // minutes, scontrol(1)
+	}
+	seconds, err := slurm.ParseSeconds(span)
+	return flag + "=" + string(slurm.AppendSpan(nil, seconds)), err == nil && seconds >= 0
+}
+
+// flagName is a flag without its time.
+func flagName(flag string) string {
+	name, _, _ := strings.Cut(flag, "=")
+	return name
 }
 
 // settleFlags checks the flags together and works out the distance of occurrences.
@@ -100,10 +128,7 @@ func (u *reservationUpdate) settleFlags() error {
 
 // sortFlags puts the flags in Slurm's order.
 func (u *reservationUpdate) sortFlags() {
-	place := func(f string) int {
-		name, _, _ := strings.Cut(f, "=")
-		return slices.Index(reservationFlags, name)
-	}
+	place := func(f string) int { return slices.Index(reservationFlags, flagName(f)) }
 	u.value.Flags = slices.Clone(u.value.Flags)
 	slices.SortStableFunc(u.value.Flags, func(a, b string) int { return place(a) - place(b) })
 }

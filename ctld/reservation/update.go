@@ -1,6 +1,7 @@
 package reservation
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -110,6 +111,7 @@ type reservationUpdate struct {
 	each      gres.Spec   // TRESPerNode=gres/
 	eachCores int         // TRESPerNode=cpu=
 	duration  job.Minutes // 0: not given
+	cleared   int         // how many nodes an empty Nodes= took away
 	chosen    bool        // nodes were given
 	all       bool        // the nodes given were ALL
 	onlyFree  bool        // for now it takes nothing of other reservations or jobs, whatever flags allow
@@ -303,37 +305,6 @@ func (u *reservationUpdate) changeNames(list *[]string, f api.Pair) error {
 	return nil
 }
 
-func (u *reservationUpdate) setNodes(f api.Pair) error {
-	if !u.create && f.Op == "" && f.Value != "" && strings.ContainsAny(f.Value[:1], "+-") { // Nodes=+n2
-		f.Op, f.Value = f.Value[:1], f.Value[1:]
-	}
-	names, err := pairs.Nodes(u.root, f.Value)
-	switch {
-	case err != nil && u.create:
-		return api.Invalid(u.prefix + slurm.TextNodeName)
-	case err != nil:
-		return api.Invalid(u.prefix + slurm.TextReservation)
-	}
-	if f.Op != "" {
-		var current []string
-		for _, id := range u.value.Nodes {
-			if n := u.root.Node(id); n != nil {
-				current = append(current, n.Name)
-			}
-		}
-		if err := pairs.ChangeList(&current, api.Pair{Name: f.Name, Op: f.Op, Value: strings.Join(names, ",")}); err != nil {
-			return err
-		}
-		names = current
-	}
-	if len(names) == 0 && f.Op != "" {
-		return api.Invalid(u.prefix + slurm.TextReservation)
-	}
-	u.take(names)
-	u.chosen, u.all = true, strings.EqualFold(f.Value, "ALL")
-	return nil
-}
-
 // take makes names the nodes of the reservation.
 func (u *reservationUpdate) take(names []string) {
 	names = slices.Clone(names)
@@ -378,6 +349,7 @@ func (u *reservationUpdate) settle() error {
 	if u.chosen {
 		u.markNodes()
 	}
+	u.count = cmp.Or(u.count, u.cleared)
 	u.sortFlags()
 	devices := len(u.gres)+len(u.each) > 0
 	if (u.cores > 0 || (u.count > 0 || devices) && !u.chosen) && v.Partition == "" {
@@ -432,7 +404,8 @@ func (u *reservationUpdate) settleNodes() error {
 	if u.count > 0 || u.chosen {
 		v.Cores, v.CoreCount = nil, 0 // it has whole nodes now
 	}
-	if u.count > 0 && !u.chosen {
+	if u.count > 0 && (!u.chosen || !u.create && u.count != len(v.Nodes)) { // in an update the count goes before the names
+		v.Flags = slices.DeleteFunc(slices.Clone(v.Flags), func(f string) bool { return f == allNodes || f == partNodes })
 		names := u.pick()
 		switch {
 		case names != nil:

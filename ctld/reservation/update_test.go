@@ -92,6 +92,14 @@ func TestReservationNodes(t *testing.T) {
 		{name: "one less", create: []string{"Nodes=n1,n2"}, update: []string{"Nodes=-n1"}, nodes: "n2", flags: "SPEC_NODES"},
 		{name: "flags in Slurm's order", create: []string{"Nodes=n2", "Flags=magnetic,ignore_jobs,OVERLAP"}, nodes: "n2", flags: "OVERLAP,IGNORE_JOBS,SPEC_NODES,MAGNETIC"},
 		{name: "other flags", create: []string{"Nodes=n2"}, update: []string{"Flags=maint"}, nodes: "n2", flags: "MAINT,SPEC_NODES"},
+		{name: "flags are added", create: []string{"NodeCnt=1", "Flags=flex"}, update: []string{"Flags=magnetic"}, nodes: "n1", flags: "FLEX,MAGNETIC"},
+		{name: "flags with signs", create: []string{"NodeCnt=1", "Flags=flex,purge_comp=1"}, update: []string{"Flags=-flex,purge_comp,+maint"}, nodes: "n1", flags: "MAINT"},
+		{name: "short flags", create: []string{"NodeCnt=1", "Flags=maintenance,ignore,purge"}, nodes: "n1", flags: "MAINT,IGNORE_JOBS,PURGE_COMP=00:05:00"},
+		{name: "another time to purge", create: []string{"NodeCnt=1", "Flags=purge_comp=1"}, update: []string{"Flags=purge_comp=90"}, nodes: "n1", flags: "PURGE_COMP=01:30:00"},
+		{name: "one for another", create: []string{"Nodes=n1"}, update: []string{"Nodes=-n1,+n2"}, nodes: "n2", flags: "SPEC_NODES"},
+		{name: "chosen anew", create: []string{"Nodes=n2"}, update: []string{"Nodes="}, nodes: "n1"},
+		{name: "the count before the names", create: []string{"Nodes=n1"}, update: []string{"Nodes=n2", "NodeCnt=2"}, nodes: "n[1-2]", flags: "SPEC_NODES"},
+		{name: "no longer all", create: []string{"Nodes=ALL"}, update: []string{"NodeCnt=1"}, nodes: "n1", flags: "SPEC_NODES"},
 		{name: "counted again", create: []string{"Nodes=n2"}, update: []string{"NodeCnt=1"}, nodes: "n2", flags: "SPEC_NODES"},
 	}
 	for _, x := range tests {
