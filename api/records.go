@@ -19,6 +19,7 @@ const (
 	JobResources                       // Asked and Held
 	JobPlanned                         // SchedNodes and the planned start
 	JobEnding                          // End
+	JobRanked                          // Ranks; not a part of JobAll
 	JobAll       = JobRequest | JobAllocated | JobSteps | JobResources | JobPlanned | JobEnding
 )
 

@@ -39,7 +39,13 @@ type JobRecord struct {
 	Asked, Used Resources
 	SchedNodes  string
 	End         *job.Result
+	Preemptable job.Time  // from when a job that has started may be preempted, with JobRequest; 0: never
+	Preempted   job.Time  // when it was told to make room; 0: it was not
+	Ranks       []JobRank // in each partition of Partition
 }
+
+// JobRank is how far ahead a job stands in one partition.
+type JobRank struct{ Tier, Priority uint32 }
 
 // JobArray is a record's place in an array.
 type JobArray struct {
@@ -117,6 +123,15 @@ func (r *JobRecord) Code(w *wire.Coder) {
 	w.String(29, &r.SchedNodes)
 	wire.Pointer(w, 30, &r.End)
 	wire.Uint(w, 31, &r.Waited)
+	wire.Int(w, 32, &r.Preemptable)
+	wire.Int(w, 33, &r.Preempted)
+	wire.Slice(w, 34, &r.Ranks)
+}
+
+// Code implements wire.Message.
+func (k *JobRank) Code(w *wire.Coder) {
+	wire.Uint(w, 1, &k.Tier)
+	wire.Uint(w, 2, &k.Priority)
 }
 
 // Code implements wire.Message.

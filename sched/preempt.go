@@ -201,28 +201,6 @@ func (v *View) haveSeveral(node int) bool {
 	})
 }
 
-// preemption is what the cluster, the QOS and the partition say of a running job:
-// what happens to it, and for how many seconds it is exempt and warned.
-func (v *View) preemption(j *job.Job, part int) (mode partition.PreemptMode, exempt, grace uint32) {
-	mode, exempt = v.Policy.Preempt.Mode, v.Policy.Preempt.Exempt
-	if q := v.qosOf(j); q != nil {
-		if v.Policy.Preempt.Type == partition.PreemptByQOS {
-			mode, grace = cmp.Or(q.PreemptMode, mode), q.GraceTime
-		}
-		if n, ok := q.Exempt.Get(); ok {
-			exempt = uint32(min(n, 1<<31))
-		}
-	}
-	if part >= 0 && v.Policy.Preempt.Type == partition.PreemptByTier {
-		own, _ := partition.ParsePreemptMode(v.Partitions[part].PreemptMode)
-		mode, grace = cmp.Or(own, mode), v.Partitions[part].GraceTime
-	}
-	if mode == partition.PreemptSuspend {
-		grace = 0 // it loses nothing
-	}
-	return mode, exempt, grace
-}
-
 func (v *View) qosOf(j *job.Job) *accounting.QOS {
 	return v.qosNamed(j.QOS)
 }

@@ -172,12 +172,12 @@ func completionType(p *partition.Policy) string {
 	return "(null)"
 }
 
-// topologyPlugin names the kind of the first topology as slurm.conf does.
+// topologyPlugin names the kind of the default topology as slurm.conf does.
 func topologyPlugin(c *partition.Cluster) string {
-	switch {
-	case len(c.Topologies) == 0:
+	switch t := c.Network(); {
+	case t == nil:
 		return "topology/flat"
-	case c.Topologies[0].Block:
+	case t.Block:
 		return "topology/block"
 	}
 	return "topology/tree"

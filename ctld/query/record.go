@@ -54,6 +54,7 @@ func (v *view) fill(r *api.JobRecord, j *job.Job) {
 	v.array(r, j)
 	v.reason(r, j)
 	v.begin(r, j)
+	preempted(r, j)
 	p := v.root.Partition(first(r.Partition))
 	r.Memory = v.memory(q, p)
 	r.Times.Limit = v.limit(j, p)
@@ -64,7 +65,7 @@ func (v *view) fill(r *api.JobRecord, j *job.Job) {
 // parts fills in the parts that were asked for.
 func (v *view) parts(r *api.JobRecord, j *job.Job, p *partition.Partition) {
 	if v.has(api.JobRequest) {
-		r.Request = v.request(j.Request, p)
+		r.Request, r.Preemptable = v.request(j.Request, p), v.preemptable(j, p)
 		if open := j.OpenDeps(); len(open) > 0 {
 			r.Deps = slurm.FormatDependency(open, j.AnyDep, v.isArray)
 		}
@@ -80,6 +81,9 @@ func (v *view) parts(r *api.JobRecord, j *job.Job, p *partition.Partition) {
 		if j.State != job.Pending && j.Alloc != nil {
 			r.Used = held(staying(j.Alloc))
 		}
+	}
+	if v.has(api.JobRanked) {
+		r.Ranks = v.ranks(r, j)
 	}
 	if v.has(api.JobEnding) {
 		r.End = v.ending(j)
@@ -242,7 +246,7 @@ func (v *view) reason(r *api.JobRecord, j *job.Job) {
 		r.Times.Planned = verdict.Planned
 	}
 	if v.has(api.JobPlanned) {
-		r.SchedNodes = v.nodeNames(verdict.Nodes)
+		r.SchedNodes = v.nodeNames(v.plannedNodes(j, verdict.Nodes))
 	}
 }
 

@@ -25,3 +25,20 @@ func TestNobodyIsPreemptedForAJobThatALimitWouldHold(t *testing.T) {
 		}
 	}
 }
+
+func TestTheExemptTimeOfAPartitionsQOSGoesFirst(t *testing.T) {
+	for own, stays := range map[string]bool{"preemptexempttime=0": true, "preemptexempttime=0 flags=OverPartQOS": false, "flags=OverPartQOS": true} {
+		s := newPair(t, `preempt = "partition_prio"`+urgent+"\n[[partition]]\nname = \"safe\"\nqos = \"safe\"")
+		s.EnforceAccounts(t)
+		for _, line := range []string{"add qos safe preemptexempttime=10", "modify qos normal set " + own} {
+			if _, err := s.Manage(t, 0, line); err != nil {
+				t.Fatal(err)
+			}
+		}
+		victim := s.sbatch("time=50 nodes=2 ntasks=16 partition=safe").ID
+		s.sbatch("time=5 partition=urgent")
+		if state := s.Root().Job(victim).State; (state == job.Running) != stays {
+			t.Errorf("%s: the running job is %v", own, state)
+		}
+	}
+}

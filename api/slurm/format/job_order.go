@@ -147,7 +147,7 @@ func jobCompare(letter byte) func(x *Context, a, b *api.JobRecord) int {
 	case 'u':
 		return number(func(r *api.JobRecord) string { return r.Owner.User })
 	case 'p', 'Q':
-		return number(func(r *api.JobRecord) uint32 { return r.Priority })
+		return number(func(r *api.JobRecord) uint64 { return uint64(tier(r))<<32 | uint64(r.Priority) })
 	case 'S':
 		return func(_ *Context, a, b *api.JobRecord) int { return startCompare(a, b, false) }
 	case 'V':
@@ -276,7 +276,7 @@ func JoinArrays(jobs []*api.JobRecord) []*api.JobRecord {
 }
 
 // SplitPartitions gives a job that waits for one of several partitions a record
-// for each (squeue --priority); only those in the list, if there is one.
+// for each, with its priority there (squeue --priority); only those in the list, if there is one.
 func SplitPartitions(jobs []*api.JobRecord, only []string) []*api.JobRecord {
 	out := make([]*api.JobRecord, 0, len(jobs))
 	for _, r := range jobs {
@@ -284,14 +284,24 @@ func SplitPartitions(jobs []*api.JobRecord, only []string) []*api.JobRecord {
 			out = append(out, r)
 			continue
 		}
-		for p := range strings.SplitSeq(r.Partition, ",") {
+		for i, p := range strings.Split(r.Partition, ",") {
 			if len(only) > 0 && !slices.Contains(only, p) {
 				continue
 			}
 			one := *r
-			one.Partition = p
+			if one.Partition = p; i < len(r.Ranks) {
+				one.Ranks, one.Priority = r.Ranks[i:i+1], r.Ranks[i].Priority
+			}
 			out = append(out, &one)
 		}
 	}
 	return out
+}
+
+// tier is that of a job's partition, which goes before its priority; it is known with squeue --priority only.
+func tier(r *api.JobRecord) uint32 {
+	if len(r.Ranks) == 0 {
+		return 0
+	}
+	return r.Ranks[0].Tier
 }

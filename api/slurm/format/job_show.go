@@ -142,6 +142,9 @@ func jobMoments(w *record, x *Context, r *api.JobRecord, q *job.Request) {
 	if q.Cron.Spec != "" {
 		w.next("CronJob", "Yes").and("CrontabSpec", `"`+q.Cron.Spec+`"`)
 	}
+	if r.Preemptable != 0 {
+		w.next("PreemptEligibleTime", moment(x, r.Preemptable, "None")).and("PreemptTime", moment(x, r.Preempted, "None"))
+	}
 	looked, who := t.Start, "Main"
 	if r.State == job.Pending {
 		looked, who = max(t.Submit, t.Eligible), "Main"

@@ -20,6 +20,7 @@ func jobTimes() []jobField {
 			}
 			return append(dst, "NONE"...)
 		}},
+		{Name: "PreemptTime", Head: "PREEMPT_TIME", Text: timeOf(func(r *api.JobRecord) job.Time { return r.Preempted })},
 		{Name: "MinTime", Head: "TIME_MIN", Needs: needRequest, Text: requestOf(func(dst []byte, q *job.Request) []byte {
 			return slurm.AppendShortSpan(dst, int64(q.Timing.MinLimit)*60)
 		})},
@@ -117,7 +118,7 @@ func jobAbsent() []jobField {
 		{"ContainerId", "CONTAINERID", null}, {"ContainerType", "CONTAINERTYPE", null},
 		{"DelayBoot", "DELAY_BOOT", "0:00"}, {"MCSLabel", "MCSLABEL", null},
 		{"Network", "NETWORK", null}, {"NTPerBoard", "NTASKS_PER_BOARD", "0"}, {"Origin", "ORIGIN", "NA"},
-		{"OriginRaw", "ORIGIN_RAW", "NA"}, {"PreemptTime", "PREEMPT_TIME", "N/A"}, {"Profile", "PROFILE", "NotSet"},
+		{"OriginRaw", "ORIGIN_RAW", "NA"}, {"Profile", "PROFILE", "NotSet"},
 		{"ResizeTime", "RESIZE_TIME", "N/A"}, {"SiblingsActive", "ACTIVE_SIBLINGS", "NA"},
 		{"SiblingsActiveRaw", "ACTIVE_SIBLINGS_RAW", "NA"}, {"SiblingsViable", "VIABLE_SIBLINGS", "NA"},
 		{"SiblingsViableRaw", "VIALBLE_SIBLINGS_RAW", "NA"}, {"SPerBoard", "SOCKETS_PER_BOARD", "0"},

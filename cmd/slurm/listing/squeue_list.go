@@ -56,6 +56,9 @@ func (o *queueOptions) list(in *cli.Invocation) int {
 		return code
 	}
 	o.query.Fields |= api.JobFields(less.Needs)
+	if o.priority {
+		o.query.Fields |= api.JobRanked
+	}
 	list, code := o.load(in)
 	if code != 0 {
 		return code
