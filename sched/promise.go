@@ -320,7 +320,7 @@ func (c *cycle) pinTrial(x Part, p *Promise, part int) (*trial, string) {
 		return nil, "its request or the limits of its partition were changed"
 	}
 	own, cause := c.onNodes(t, p)
-	if own != nil && x.Job.Het.Leader == 0 && c.hasTooManySwitches(t, p) {
+	if own != nil && c.hasTooManySwitches(t, p) {
 		if own.after = max(own.after, second(switchWaitEnd(x.Job))); p.Start < switchWaitEnd(x.Job) {
 			return nil, "it waits longer for its switches"
 		}

@@ -75,3 +75,25 @@ func (c *cycle) orOnAnySwitches(w *waiter, from job.Time, found spot, ok bool) (
 	}
 	return found, ok
 }
+
+// allOnSomeSwitches is allSoonest from now on, for components of which some may wait for their switches. Once the
+// last of these waits is over any will do for all.
+func (c *cycle) allOnSomeSwitches(w *Waiting, trials []*trial, before job.Time) []spot {
+	over := job.Time(0)
+	for i, t := range trials {
+		if t.patient && t.network != nil {
+			over = max(over, second(switchWaitEnd(w.Parts[i].Job)))
+		}
+	}
+	if over == 0 || before <= over {
+		return c.allSoonest(trials, c.now, before)
+	}
+	if near := c.allSoonest(trials, c.now, over); near != nil {
+		return near
+	}
+	anywhere := make([]*trial, len(trials))
+	for i, t := range trials {
+		anywhere[i] = c.trialOf(t.class, t.partAt, t.resv)
+	}
+	return c.allSoonest(anywhere, over, before)
+}

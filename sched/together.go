@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"slices"
+
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/limits"
@@ -24,7 +26,9 @@ func (c *cycle) lookTogether(w *Waiting, p *pin) (Verdict, bool) {
 		resv, not := c.reservation(p.Job, p.Class)
 		whys = append(whys, not...)
 		if part >= 0 {
+			c.waitsForSwitches = c.patient(p.Job)
 			trials[i] = c.trialOf(p.Class, part, resv)
+			c.waitsForSwitches = false
 		}
 	}
 	if len(whys) > 0 {
@@ -58,6 +62,9 @@ func (c *cycle) allNow(trials []*trial, p *pin) (spots []spot, stuck int) {
 	defer func() { c.kept.careful = false }()
 	if spots, stuck = c.allAt(trials, c.now); spots != nil {
 		return spots, stuck
+	}
+	if slices.ContainsFunc(p.trials, func(own *trial) bool { return own.after > c.now }) { // promised for after its wait for switches
+		return nil, stuck
 	}
 	return c.allAt(p.trials, c.now)
 }
@@ -177,7 +184,7 @@ func (c *cycle) planAll(w *Waiting, trials []*trial, p *pin, v *Verdict) {
 	var spots []spot
 	if c.mayPlan() && c.foresees(w.Job, w.payer(), trials[0].part.Name) {
 		if spots = c.keepAll(w, trials, p); spots == nil {
-			spots = c.allSoonest(trials, never)
+			spots = c.allOnSomeSwitches(w, trials, never)
 		}
 		if spots != nil {
 			c.notePlanned()
@@ -208,7 +215,7 @@ func (c *cycle) keepAll(w *Waiting, trials []*trial, p *pin) []spot {
 		return nil
 	}
 	c.kept.careful = true
-	spots := c.allSoonest(trials, p.start)
+	spots := c.allOnSomeSwitches(w, trials, p.start)
 	c.kept.careful = false
 	if spots != nil {
 		return spots
@@ -238,9 +245,8 @@ func (c *cycle) allKept(p *pin) (spots []spot, stuck int) {
 	return spots, 0
 }
 
-// allSoonest finds the earliest common moment before one and takes the room then.
-func (c *cycle) allSoonest(trials []*trial, before job.Time) []spot {
-	from := c.now
+// allSoonest finds the earliest common moment from one and before another, and takes the room then.
+func (c *cycle) allSoonest(trials []*trial, from, before job.Time) []spot {
 	for _, t := range trials {
 		try := *t
 		s, ok := c.soonest(&try)

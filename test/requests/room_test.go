@@ -16,12 +16,22 @@ func (s *search) fitsFrom(start job.Time, j *job.Job, b bookings, counts func(*j
 	if j.Het.Leader == 0 {
 		return slices.ContainsFunc(j.Request.Partitions, func(in string) bool { return s.suffice(j, s.nodesWithRoom(start, j, in, b, counts)) })
 	}
+	return slices.ContainsFunc([][2]bool{{false, false}, {false, true}, {true, false}, {true, true}}, func(right [2]bool) bool {
+		return s.componentsFit(start, j, b, counts, right)
+	})
+}
+
+// componentsFit is fitsFrom for a heterogeneous job. right says in which leaf each component is that waits for one.
+func (s *search) componentsFit(start job.Time, j *job.Job, b bookings, counts func(*job.Job) bool, right [2]bool) bool {
 	others := func(x *job.Job) bool { return x.Het.Leader != j.Het.Leader && counts(x) }
 	var all []job.NodeID
 	wanted := 0
-	for _, id := range s.Root().Job(j.Het.Leader).Het.IDs { // Hall's condition, for two components
+	for i, id := range s.Root().Job(j.Het.Leader).Het.IDs { // Hall's condition, for two components
 		x := s.Root().Job(id)
 		nodes := s.nodesWithRoom(start, x, x.Request.Partitions[0], b, others)
+		if s.waitsForLeaf(x) {
+			nodes = slices.DeleteFunc(nodes, func(n job.NodeID) bool { return int(n) > s.nodes/2 != right[i] })
+		}
 		if x.State != job.Pending || !s.suffice(x, nodes) {
 			return false
 		}
@@ -60,10 +70,15 @@ topology = "net"
 switches = "left,right"
 `
 
+func (s *search) waitsForLeaf(j *job.Job) bool {
+	p := &j.Request.Place
+	return p.Switches == 1 && s.Time < j.Times.Eligible+job.Time(p.SwitchWait)*1000
+}
+
 // suffice tells whether some nodes are enough for a job, and lie as its blocks or segments must.
 func (s *search) suffice(j *job.Job, nodes []job.NodeID) bool {
 	wanted, size := int(j.Request.Size.MinNodes), blockSize(s.nodes)
-	if p := j.Request.Place; p.Switches == 1 && s.Time < j.Times.Eligible+job.Time(p.SwitchWait)*1000 {
+	if s.waitsForLeaf(j) {
 		right := len(slices.DeleteFunc(slices.Clone(nodes), func(n job.NodeID) bool { return int(n) <= s.nodes/2 }))
 		return max(right, len(nodes)-right) >= wanted
 	}
