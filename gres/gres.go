@@ -39,6 +39,9 @@ type Device struct {
 	Linked bool
 }
 
+// Computes tells whether the device is a GPU, or an accelerator in the place of one.
+func (d *Device) Computes() bool { return d.Name == linked || d.Linked }
+
 // Inventory is what a node has of all kinds.
 type Inventory struct {
 	Devices []Device // with numbers, by name then index

@@ -49,6 +49,7 @@ type Host struct {
 	Threads int // CPUs of a core
 	Kinds   []gres.Kind
 	GPUs    []int // places of the kinds of GPUs in Kinds
+	Packed  []int // the same of what is packed: GPUs, or the accelerators in their place (gres.Device.Linked)
 	Shards  gres.Shards
 	shards  int      // their place in Kinds, -1 if there are none
 	Sockets []Socket // nil: jobs are not tied to them, see findSockets
@@ -70,7 +71,12 @@ func NewHost(n *Node) *Host {
 		h.all.Devices = append(h.all.Devices, int64(k.Total))
 		if k.Name == "gpu" {
 			h.GPUs = append(h.GPUs, i)
+		} else if slices.ContainsFunc(n.Gres.Devices, func(d gres.Device) bool { return d.Linked && d.Name == k.Name }) {
+			h.Packed = append(h.Packed, i)
 		}
+	}
+	if len(h.GPUs) > 0 {
+		h.Packed = h.GPUs
 	}
 	if h.Sockets = h.findSockets(); h.Sockets != nil {
 		h.idle = h.SocketRoom(nil, h.NoDevices())
@@ -119,9 +125,14 @@ func (h *Host) likeness() string {
 func (h *Host) All() Room { return h.all }
 
 // GPUsIn counts the GPUs, of all types, in a room of the node.
-func (h *Host) GPUsIn(r *Room) int64 {
+func (h *Host) GPUsIn(r *Room) int64 { return r.sumOf(h.GPUs) }
+
+// PackedIn is GPUsIn for Packed.
+func (h *Host) PackedIn(r *Room) int64 { return r.sumOf(h.Packed) }
+
+func (r *Room) sumOf(kinds []int) int64 {
 	sum := int64(0)
-	for _, k := range h.GPUs {
+	for _, k := range kinds {
 		sum += r.Devices[k]
 	}
 	return sum

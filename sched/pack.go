@@ -14,6 +14,7 @@ import (
 // whose rest nobody asks for. So a job that starts on a single node with GPUs is moved to the node,
 // and the GPU, where what stays free serves the jobs to come best (gres.Board, after Weng et al.,
 // "Beware of Fragmentation", USENIX ATC 2023). Packing decides where a job starts, never whether.
+// NPUs and their like count as GPUs of further types.
 
 const (
 	// sampled is how many running jobs, and as many waiting ones, stand for those to come.
@@ -41,7 +42,7 @@ func (p *packing) changed(node int) {
 
 // packs tells whether any node of the same weight is as good to a job as the one of a spot.
 func (f *finder) packs(t *trial, s *spot) bool {
-	if f.fleet == nil || len(s.placed) != 1 || len(f.view.Nodes[s.placed[0].At].Host.GPUs) == 0 {
+	if f.fleet == nil || len(s.placed) != 1 || len(f.view.Nodes[s.placed[0].At].Host.Packed) == 0 {
 		return false
 	}
 	return !t.named && !t.need.Whole && !t.need.Alone && !t.part.LLN && t.class.Request.Place.Prefer == "" && !s.pool.hasParts() && !t.prefersReserved()
@@ -105,7 +106,7 @@ func (v *View) sample(yield func(*job.Request) bool) {
 
 // besideGPUs are the holds of a node, if it has GPUs.
 func (n *Node) besideGPUs() []Hold {
-	if len(n.Held) == 0 || len(n.Host.GPUs) == 0 {
+	if len(n.Held) == 0 || len(n.Host.Packed) == 0 {
 		return nil
 	}
 	return n.Holds
@@ -157,7 +158,7 @@ func (f *finder) moveTo(t *trial, s *spot, node int, o gres.Option) bool {
 
 // askOf is what a job takes of a node, as the board counts it.
 func askOf(t *trial, h *partition.Host, take *partition.Take) gres.Ask {
-	a := gres.Ask{CPUs: int64(take.Cores * h.Threads), Count: int(h.GPUsIn(&take.Room)), Share: gres.Whole}
+	a := gres.Ask{CPUs: int64(take.Cores * h.Threads), Count: int(h.PackedIn(&take.Room)), Share: gres.Whole}
 	if t.need.Track {
 		a.Memory = take.MemoryMB
 	}
@@ -170,7 +171,7 @@ func askOf(t *trial, h *partition.Host, take *partition.Take) gres.Ask {
 // gpusNow counts the whole GPUs that are free on a node now.
 func (f *finder) gpusNow(node int) int64 {
 	f.lines[node].room(0, &f.room)
-	return f.view.Nodes[node].Host.GPUsIn(&f.room)
+	return f.view.Nodes[node].Host.PackedIn(&f.room)
 }
 
 // roomOn is what is free on a node now.
@@ -203,7 +204,7 @@ func (f *finder) measureRoom(node int) gres.RoomID {
 			p.room.Free = append(p.room.Free, int32(f.holdings.freeShards(node, gpu)*gres.Whole/h.Shards.Per))
 		}
 	} else {
-		for range min(h.GPUsIn(&f.room), int64(len(h.Node.Gres.Devices))) {
+		for range min(h.PackedIn(&f.room), int64(len(h.Node.Gres.Devices))) {
 			p.room.Free = append(p.room.Free, gres.Whole)
 		}
 	}

@@ -59,13 +59,13 @@ func (f *fragments) room(n *partition.Node) (gres.Room, bool) {
 	shards := n.Gres.Shards()
 	for i := range n.Gres.Devices {
 		d := &n.Gres.Devices[i]
-		if d.Name != "gpu" {
+		if !d.Computes() {
 			continue
 		}
 		free := int32(gres.Whole)
 		if use != nil {
 			for _, u := range use.Devices {
-				if u.Name == "gpu" && u.Index.Has(d.Index) {
+				if u.Name == d.Name && u.Index.Has(d.Index) {
 					free = 0
 				}
 				if u.Name == gres.Shard {

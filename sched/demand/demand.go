@@ -6,6 +6,7 @@ package demand
 import (
 	"cmp"
 	"iter"
+	"math"
 	"slices"
 	"strings"
 
@@ -25,12 +26,16 @@ const (
 
 // Fleet is the GPUs of a cluster. It is not safe for concurrent use.
 type Fleet struct {
-	types    map[string]int    // numbers of GPU types
+	types    map[kind]int      // numbers of GPU types
+	named    map[string]uint64 // the types under each name, such as gpu or npu
 	models   []model           // one for each pair of type and features
 	rooms    []gres.Room       // one for each node with GPUs: its type and how many it has
 	shards   int64             // the most shards that a GPU is cut into
 	matching map[string]uint64 // by constraint: the types of the nodes that meet it
 }
+
+// kind is the name and type of a node's GPUs, or of the accelerators in their place.
+type kind struct{ name, typ string }
 
 // model is what constraints can tell of a node.
 type model struct {
@@ -40,21 +45,22 @@ type model struct {
 
 // NewFleet takes stock of the GPUs of nodes. It is nil if they have none.
 func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
-	f := &Fleet{types: map[string]int{}, matching: map[string]uint64{}}
-	seen := map[[2]string]bool{}
+	f := &Fleet{types: map[kind]int{}, named: map[string]uint64{}, matching: map[string]uint64{}}
+	seen := map[[3]string]bool{}
 	for n := range nodes {
-		name, count := gpusOf(n)
+		has, count := gpusOf(n)
 		if count == 0 {
 			continue
 		}
-		typ, known := f.types[name]
+		typ, known := f.types[has]
 		if !known {
 			typ = min(len(f.types), lastType)
-			f.types[name] = typ
+			f.types[has] = typ
+			f.named[has.name] |= 1 << typ
 		}
 		f.rooms = append(f.rooms, gres.Room{Type: typ, Free: make([]int32, count)})
 		f.shards = max(f.shards, int64(n.Gres.Shards().Per))
-		if key := [2]string{name, strings.Join(n.FeaturesOf(), ",")}; !seen[key] {
+		if key := [3]string{has.name, has.typ, strings.Join(n.FeaturesOf(), ",")}; !seen[key] {
 			seen[key] = true
 			f.models = append(f.models, model{typ, n.FeaturesOf()})
 		}
@@ -66,20 +72,20 @@ func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
 }
 
 // gpusOf counts the GPUs of a node. A node with several types counts as one of the last.
-func gpusOf(n *partition.Node) (typ string, count int) {
+func gpusOf(n *partition.Node) (has kind, count int) {
 	for i := range n.Gres.Devices {
-		if d := &n.Gres.Devices[i]; d.Name == "gpu" {
-			typ = d.Type
+		if d := &n.Gres.Devices[i]; d.Computes() {
+			has = kind{d.Name, d.Type}
 			count++
 		}
 	}
-	return typ, count
+	return has, count
 }
 
 // Type is the number of a node's type of GPU, for gres.Room.
 func (f *Fleet) Type(n *partition.Node) int {
-	name, _ := gpusOf(n)
-	return f.types[name]
+	has, _ := gpusOf(n)
+	return f.types[has]
 }
 
 // Mix takes some requests as a sample of those to come. Requests without GPUs do not count.
@@ -114,6 +120,9 @@ func (f *Fleet) Ask(r *job.Request) gres.Ask {
 	if a.Count > 0 && a.Types == 0 && r.Place.Constraint != "" {
 		a.Types = f.typesFor(r.Place.Constraint)
 	}
+	if a.Count > 0 && len(f.named) > 1 {
+		a.Types = cmp.Or(a.Types, math.MaxUint64) & f.typesNamedIn(&r.Gres)
+	}
 	a.CPUs = min(maxCount, max(tasks*int64(max(1, r.Size.CPUsPerTask)), int64(a.Count)*int64(r.Gres.CPUsPerGPU)))
 	switch mb := int64(min(r.Memory.MB, 1<<40)); r.Memory.Per {
 	case job.MemoryPerNode:
@@ -133,9 +142,9 @@ func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 	for _, it := range list {
 		count := ceilDiv(int64(min(it.Count, maxCount))*times, nodes)
 		switch {
-		case it.Name == "gpu":
+		case f.named[it.Name] != 0:
 			gpus += count
-			if typ, known := f.types[it.Type]; known && it.Type != "" {
+			if typ, known := f.types[kind{it.Name, it.Type}]; known && it.Type != "" {
 				a.Types |= 1 << typ
 			}
 		case it.Name == gres.Shard && a.Count == 0 && 0 < count && count <= f.shards:
@@ -145,6 +154,18 @@ func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 	if gpus > 0 {
 		a.Count, a.Share = max(a.Count, int(min(gpus, maxCount))), gres.Whole
 	}
+}
+
+// typesNamedIn is the set of the types under the names that a job asks for: an NPU is no use to who wants a GPU.
+func (f *Fleet) typesNamedIn(g *job.GresRequest) (types uint64) {
+	for _, list := range [...]gres.Spec{g.PerNode, g.PerSocket, g.PerTask, g.PerJob} {
+		for _, it := range list {
+			if types |= f.named[it.Name]; it.Name == gres.Shard {
+				types |= f.named["gpu"]
+			}
+		}
+	}
+	return types
 }
 
 // typesFor is the set of the GPU types of the nodes that meet a constraint.

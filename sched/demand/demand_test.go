@@ -47,6 +47,18 @@ func TestAskOfOneNode(t *testing.T) {
 	}
 }
 
+func TestAnAcceleratorServesOnlyThoseWhoNameIt(t *testing.T) {
+	f := NewFleet(slices.Values([]*partition.Node{
+		{Gres: gres.Inventory{Devices: []gres.Device{{Name: "gpu"}}}},
+		{Gres: gres.Inventory{Devices: []gres.Device{{Name: "npu", Linked: true}}}},
+	}))
+	for name, want := range map[string]uint64{"gpu": 1, "npu": 2} {
+		if a := f.Ask(&job.Request{Gres: job.GresRequest{PerNode: gres.Spec{{Name: name, Count: 1}}}}); a.Count != 1 || a.Types != want {
+			t.Errorf("%s: %+v, want one of types %b", name, a, want)
+		}
+	}
+}
+
 func TestOnlyRequestsForGPUsMakeTheMix(t *testing.T) {
 	mix := twoTypes().Mix(slices.Values([]*job.Request{{}, {}, {Gres: job.GresRequest{PerNode: gpus(1)}}, {Gres: job.GresRequest{PerNode: gpus(2)}}}))
 	if got := mix.Frag(&gres.Room{CPUs: 8, Free: []int32{gres.Whole, 0}}); got != gres.Whole*5/9 {

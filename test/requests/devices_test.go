@@ -66,3 +66,16 @@ func TestAcceleratorsOfAnyNameAreChosenByTheirLinks(t *testing.T) {
 		}
 	}
 }
+
+// The first node has all its cards free, the second has one left.
+func TestAcceleratorsOfAnyNameArePacked(t *testing.T) {
+	for _, name := range []string{"npu", "mlu", "dcu"} {
+		onBothSearches(t, "[[node]]\nnames = \"x[1-2]\"\ncpus = 8\nmemory = 8000\ngres = [\""+name+":4\"]\n", func(t *testing.T, s *site) {
+			s.sbatch("time=10 nodelist=x2 gres=" + name + ":3")
+			if got := s.sbatch("time=10 gres=" + name + ":1").Alloc.Nodes[0].Name; got != "x2" {
+				t.Errorf("the job of one %s runs on %s", name, got)
+			}
+			s.runsAfter(s.sbatch("time=10 gres="+name+":4").ID, 0)
+		})
+	}
+}
