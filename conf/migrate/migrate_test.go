@@ -248,3 +248,22 @@ func TestPreemptionForLicencesIsNamedAsLost(t *testing.T) {
 		t.Errorf("notes: %+v", r.Notes)
 	}
 }
+
+func TestHowAPartitionSharesItsNodes(t *testing.T) {
+	for line, want := range map[string]string{
+		"Exclusive=NODE": "EXCLUSIVE", "Exclusive=USER": "USER", "OverSubscribe=NO ExclusiveUser=YES": "USER",
+		"Shared=FORCE:2 ExclusiveUser=NO Exclusive=NO": "FORCE:2", "OverSubscribe=EXCLUSIVE": "EXCLUSIVE",
+	} {
+		file := filepath.Join(t.TempDir(), "slurm.conf")
+		if err := os.WriteFile(file, []byte("ClusterName=c\nSlurmctldHost=h\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL "+line+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		r, err := FromSlurm(file, "UTC")
+		if err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		if strings.Count(string(r.File), "oversubscribe = ") != 1 || !strings.Contains(string(r.File), fmt.Sprintf("oversubscribe = %q", want)) {
+			t.Errorf("%s gives\n%s", line, r.File)
+		}
+	}
+}

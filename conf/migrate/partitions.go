@@ -80,12 +80,30 @@ func (m *migration) partitionOwn(t *table, v values) {
 	if _, said := v["lln"]; m.lln && !said {
 		t.set("lln", "true")
 	}
-	if _, said := v["oversubscribe"]; m.linear && !said {
-		t.text("oversubscribe", "EXCLUSIVE")
+	if word := m.sharing(v); word != "" {
+		t.text("oversubscribe", word)
 	}
 	if _, said := v["topology"]; m.topo != "" && !said {
 		t.text("topology", m.topo)
 	}
+}
+
+// sharing is the one word that stands here for OverSubscribe, Exclusive and ExclusiveUser; "" for none.
+func (m *migration) sharing(v values) string {
+	shared, said := v["oversubscribe"]
+	word, exclusive := strings.Replace(strings.ToUpper(shared.value), "EXCLUSIVE:", "EXCLUSIVE", 1), strings.ToUpper(v["exclusive"].value)
+	switch {
+	case exclusive == "NODE" || word == "EXCLUSIVE" || m.linear && !said:
+		return "EXCLUSIVE"
+	case exclusive == "USER" || isYes(v["exclusiveuser"].value):
+		if !isNone(word) {
+			m.lose(&shared, "jobs do not share cores where nodes are for one user")
+		}
+		return "USER"
+	case word == "NONE":
+		return ""
+	}
+	return word
 }
 
 // partitionWord takes what changes its form.
@@ -95,12 +113,7 @@ func (m *migration) partitionWord(t *table, name string, p *pair) {
 	case "priority": // an old name of both
 		t.set("priority_tier", p.value)
 		t.set("priority_job_factor", p.value)
-	case "oversubscribe", "shared":
-		t.text("oversubscribe", strings.Replace(word, "EXCLUSIVE:", "EXCLUSIVE", 1))
-	case "exclusiveuser":
-		if isYes(p.value) {
-			t.text("oversubscribe", "USER")
-		}
+	case "oversubscribe", "shared", "exclusiveuser": // see sharing
 	case "gracetime":
 		t.text("grace_time", p.value+"s")
 	case "preemptmode":
@@ -121,7 +134,11 @@ func (m *migration) partitionWord(t *table, name string, p *pair) {
 		t.list("tres_billing_weights", weights(p.value))
 	case "allocnodes":
 		m.lose(p, "jobs may be submitted from every host of the cluster")
-	case "exclusive", "exclusivetopo", "defcpupergpu", "defmempergpu":
+	case "exclusive":
+		if word != "NODE" && word != "USER" && !isNone(p.value) {
+			m.lose(p, "jobs have to ask for it (--exclusive=topo)")
+		}
+	case "exclusivetopo", "defcpupergpu", "defmempergpu":
 		if !isNone(p.value) {
 			m.lose(p, "jobs have to ask for it (--exclusive=topo, --cpus-per-gpu, --mem-per-gpu)")
 		}
