@@ -100,6 +100,8 @@ func (u *Update) Code(c *wire.Coder) {
 	c.Bool(13, &u.AgeAnew)
 	c.Bool(14, &u.Split)
 	wire.Uint(c, 15, &u.Stopped)
+	c.Bool(16, &u.Relicense)
+	wire.Slice(c, 17, &u.Licenses)
 }
 
 // Code implements wire.Message.

@@ -173,6 +173,9 @@ type Update struct {
 	Split    bool         // with Keep: what it was until now has a record of its own
 	AgeAnew  bool         // a waiting job gathers age from now on
 	Stopped  job.Tri      // somebody has sent a running job SIGSTOP, or SIGCONT
+	// Relicense: a running job holds Licenses from now on, in place of those that it has.
+	Relicense bool
+	Licenses  []job.License
 }
 
 // Dependencies is a whole set of conditions.

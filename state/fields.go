@@ -17,7 +17,7 @@ import (
 //	4: Shift of Reservation; EvenInGrace of End; Booked in the nodes of Promise
 //	5: Rank of Promise
 //	6: PriorityOffsets of NewJob, Offsets of Reprioritize; Linked in the devices of Configure; Further and Cleared of Promise
-//	7: Until in the Alloc of Start; Hold of Reservation
+//	7: Until in the Alloc of Start; Hold of Reservation; Relicense and Licenses of Update
 const Fields = 7
 
 // newestFields is the last generation in which a kind of command got fields; 0 if it never did.
@@ -31,7 +31,7 @@ func newestFields(kind Kind) uint32 {
 		return 4
 	case KindPromise, KindSubmit, KindSetCrontab, KindReprioritize, KindConfigure:
 		return 6
-	case KindStart, KindStartHet, KindReservation:
+	case KindStart, KindStartHet, KindReservation, KindUpdate:
 		return 7
 	}
 	return 0
@@ -61,6 +61,8 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		leaveOutOffsets(c.Jobs)
 	case *Reservation:
 		c.leaveOut(known)
+	case *Update:
+		c.Relicense, c.Licenses = false, nil
 	case *End:
 		c.EvenInGrace = false
 	case *Promise:

@@ -60,6 +60,7 @@ func TestGeneration6KeepsItsFields(t *testing.T) {
 	for _, x := range []struct{ full, older Command }{
 		{&Start{Waits: waits, Alloc: job.Allocation{Until: 9}}, &Start{Waits: waits}},
 		{&StartHet{Components: []Start{{Job: 7, Alloc: job.Allocation{Until: 9}}}}, &StartHet{Components: []Start{{Job: 7}}}},
+		{&Update{AgeAnew: true, Relicense: true, Licenses: []job.License{{Name: "a", Count: 1}}}, &Update{AgeAnew: true}},
 		{&Reservation{Hold: true, Value: partition.Reservation{Shift: 1}}, &Reservation{Value: partition.Reservation{Shift: 1}}},
 	} {
 		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})

@@ -196,7 +196,14 @@ func (p *player) reportAny() Command {
 
 func (p *player) updateAny() Command {
 	c := &Update{Target: p.target()}
-	switch p.pick("part", 6) {
+	switch p.pick("part", 7) {
+	case 6:
+		for j := range p.w.m.Root().Holding() {
+			c.Target, c.Relicense, c.Licenses = Target{Job: j.ID}, true, nil
+			if n := p.pick("licences", 4); n > 0 {
+				c.Licenses = []job.License{{Name: "lic", Count: uint32(n)}}
+			}
+		}
 	case 5:
 		for j := range p.w.m.Root().Holding() {
 			if p.pick("this one", 2) == 0 {

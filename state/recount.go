@@ -26,12 +26,15 @@ func (t *tables) recount(old, now *job.Job) {
 	for s := range onlyIn(after, before) {
 		t.occupy(s, after.Partition)
 	}
-	if held := before.Held(); held != after.Held() {
-		if held {
-			t.countLicenses(before.Licenses, false)
-		} else {
-			t.countLicenses(after.Licenses, true)
-		}
+	held, holds := before.Held(), after.Held()
+	if held && holds && slices.Equal(before.Licenses, after.Licenses) {
+		return
+	}
+	if held {
+		t.countLicenses(before.Licenses, false)
+	}
+	if holds {
+		t.countLicenses(after.Licenses, true)
 	}
 }
 

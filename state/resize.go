@@ -77,3 +77,40 @@ func (m *Machine) recordSize(r *jobRow) {
 	m.record(part)
 	r.Times.Resized = m.work.now
 }
+
+// mayRelicense says why a job cannot have other licences; nil if it can.
+func (m *Machine) mayRelicense(r *jobRow, list []job.License) *Skip {
+	if r.State != job.Running || r.Cancel != nil {
+		return skip(r, WrongState, "does not run, or is being ended")
+	}
+	var more []job.License
+	for i, l := range list {
+		named := func(x job.License) bool { return x.Name == l.Name }
+		if l.Count == 0 || slices.ContainsFunc(list[:i], named) {
+			return skip(r, Invalid, "names licence %s twice, or without a count", l.Name)
+		}
+		if at := slices.IndexFunc(r.Alloc.Licenses, named); at >= 0 {
+			l.Count -= min(l.Count, r.Alloc.Licenses[at].Count)
+		}
+		if l.Count > 0 {
+			more = append(more, l)
+		}
+	}
+	if why := m.mayLicense(more); why != "" {
+		return skip(r, NoLongerFits, "cannot have them: %s", why)
+	}
+	return nil
+}
+
+// relicense gives a running job other licences.
+func (m *Machine) relicense(r *jobRow, list []job.License) {
+	next := *r.Alloc
+	next.Licenses = list
+	if p := m.work.Partition(next.Partition); p != nil {
+		accounting.Bill(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
+	}
+	if r.Flags&job.Configuring == 0 { // else it has not begun
+		m.countSize(r, &next, false)
+	}
+	r.Alloc = &next
+}

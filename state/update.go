@@ -25,10 +25,18 @@ func (m *Machine) updateOne(r *jobRow, c *Update) *Skip {
 	case c.Priority != nil && *c.Priority == 0:
 		return skip(r, Invalid, "cannot have priority 0 but by a hold")
 	}
+	if c.Relicense {
+		if no := m.mayRelicense(r, c.Licenses); no != nil {
+			return no
+		}
+	}
 	if len(c.Keep) > 0 {
 		if no := m.giveBack(r, c.Keep, c.Split); no != nil {
 			return no
 		}
+	}
+	if c.Relicense {
+		m.relicense(r, c.Licenses)
 	}
 	if c.Request != nil {
 		req := *c.Request

@@ -7,6 +7,7 @@ import (
 	"muster/api/slurm"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/partition"
 )
 
 // shrink has a running job keep its first nodes. It gets no more than it has.
@@ -61,13 +62,21 @@ func setReservation(u *jobUpdate, p api.Pair) error {
 	return text(func(q *job.Request) *string { return &q.Reservation })(u, p)
 }
 
-// setLicenses: a running job keeps those that it started with.
+// setLicenses: operators may give a running job others, and its user may give all of them back.
 func setLicenses(u *jobUpdate, p api.Pair) error {
-	switch {
-	case u.job.State == job.Pending:
-		return text(func(q *job.Request) *string { return &q.Licenses })(u, p)
-	case !u.byOperator():
+	if err := text(func(q *job.Request) *string { return &q.Licenses })(u, p); err != nil || u.job.State == job.Pending {
+		return err
+	}
+	if p.Value != "" && !u.byOperator() {
 		return api.Denied(slurm.TextDenied)
 	}
-	return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+	if err := u.checkLicenses(&u.request); err != nil {
+		return err
+	}
+	l, _ := partition.ParseLicenses(p.Value) // was checked
+	if l.Any {
+		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextLicense, Hint: "a running job has no alternatives: name those that it is to have"}
+	}
+	u.cmd.Relicense, u.cmd.Licenses = true, l.List
+	return nil
 }
