@@ -52,7 +52,7 @@ func (t *trial) say(free, cpus int) []Why {
 }
 
 func (t *trial) inWords(free, cpus int) saying {
-	alone := []Why{{job.ReasonResources, t.lack(free, cpus) + t.nearness()}}
+	alone := []Why{{job.ReasonResources, t.lack(free, cpus) + t.nearness() + t.namedNodes()}}
 	behind := []Why{{job.ReasonPriority, "jobs ahead of it wait for the same nodes"}, alone[0]}
 	return saying{free: free, cpus: cpus, alone: alone, behind: behind}
 }
@@ -244,6 +244,14 @@ func (t *trial) lack(free, cpus int) string {
 	}
 	return "needs " + count(t.least, "node") + " with room for " + count(tasks*n.CPUsPerTask, "CPU") + besidesCPUs(n) +
 		"; " + strconv.Itoa(free) + " can take a share of it now"
+}
+
+// namedNodes says that room on other nodes does not replace those that a job names; it is empty if it names none.
+func (t *trial) namedNodes() string {
+	if len(t.musts) == 0 {
+		return ""
+	}
+	return "; it needs those of --nodelist among them"
 }
 
 // nearness says why not just any nodes with room will do; it is empty if they will.

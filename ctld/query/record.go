@@ -283,10 +283,15 @@ func (v *view) throttled(j *job.Job) bool {
 }
 
 // begin fills in when a waiting job may run at the earliest, whatever else holds
-// it back.
+// it back: at its begin time, or with its reservation.
 func (v *view) begin(r *api.JobRecord, j *job.Job) {
 	if t := j.Request.Timing.Begin; j.State == job.Pending && t > v.now {
 		r.Times.Eligible, r.Times.Planned = t, max(r.Times.Planned, t)
+	}
+	if j.State == job.Pending && r.Reason == job.ReasonReservation {
+		if in := v.root.Reservation(j.Request.Reservation); in != nil && in.Start > v.now {
+			r.Times.Planned = max(r.Times.Planned, in.Start)
+		}
 	}
 }
 

@@ -79,3 +79,14 @@ func TestEachComponentShowsItsOwnPlannedNodes(t *testing.T) {
 		t.Errorf("they are planned on %q and %q", list[0].SchedNodes, list[1].SchedNodes)
 	}
 }
+
+func TestAJobIsExpectedWhenItsReservationBegins(t *testing.T) {
+	c := newCore(t)
+	start := c.now + 3600_000
+	c.do(t, &state.Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: start, End: start + 60_000, Users: []string{"alice"}}})
+	id := c.submit(t, func(n *state.NewJob) { n.Request.Reservation = "r" })
+	c.verdicts[id] = sched.Verdict{Job: id, Reasons: []sched.Why{{Reason: job.ReasonReservation}}}
+	if got := format.StartTime(&c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs[0]); got != start {
+		t.Errorf("it is expected at %d, want %d", got, start)
+	}
+}

@@ -73,3 +73,11 @@ func TestWhyCountsJobsAheadByTier(t *testing.T) {
 		t.Errorf("%d jobs are ahead of the only one of the higher tier", x.Ahead)
 	}
 }
+
+func TestWhySaysThatNamedNodesAreNeeded(t *testing.T) {
+	s := newPair(t, "")
+	s.sbatch("time=10 nodelist=n1 exclusive")
+	if got := s.why("time=5 nodelist=n1").Reasons[0].Detail; !strings.Contains(got, "--nodelist") {
+		t.Errorf("it is told: %s", got)
+	}
+}

@@ -286,7 +286,8 @@ func Reservations(w *Writer, list *api.ReservationList) {
 				w.List("core_specializations", func() {})
 				w.Set("end_time", r.End.Unix())
 				w.Text("features", r.Features)
-				w.Texts("flags", r.Flags)
+				flags, purge := reservationFlags(r.Flags)
+				w.Texts("flags", flags)
 				w.Text("groups", "")
 				w.Text("licenses", format.Licenses(r.Licenses))
 				w.Int("max_start_delay", int64(r.MaxStartDelay))
@@ -294,7 +295,7 @@ func Reservations(w *Writer, list *api.ReservationList) {
 				w.Int("node_count", int64(r.NodeCount))
 				w.Text("node_list", r.Nodes)
 				w.Text("partition", r.Partition)
-				w.Map("purge_completed", func() { w.Number("time", false, false, 0) })
+				w.Map("purge_completed", func() { w.Number("time", purge != 0, false, purge) })
 				w.Set("start_time", r.Start.Unix())
 				w.Text("tres", string(slurm.AppendTRES(nil, &api.Resources{CPUs: r.CPUs, Gres: r.Gres}, slurm.Plain)))
 				w.Text("users", strings.Join(r.Users, ","))
@@ -337,4 +338,15 @@ func Ping(w *Writer, p *api.PingReply, micros int64) {
 			})
 		}
 	})
+}
+
+// reservationFlags parts the flags from the seconds of PURGE_COMP, which are 0 without it.
+func reservationFlags(shown []string) (flags []string, purge int64) {
+	for _, f := range shown {
+		name, span, timed := strings.Cut(f, "=")
+		if flags = append(flags, name); timed {
+			purge, _ = slurm.ParseSeconds(span) // the controller has read it before
+		}
+	}
+	return flags, purge
 }

@@ -188,3 +188,13 @@ func TestManyParts(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTimeOfPurgeCompIsNoPartOfTheFlag(t *testing.T) {
+	list := &api.ReservationList{Reservations: []api.ReservationRecord{{Flags: []string{"PURGE_COMP=00:05:00"}}}}
+	text := strings.Join(strings.Fields(document(t, false, func(w *Writer) { Reservations(w, list) })), "")
+	for _, want := range []string{`"flags":["PURGE_COMP"]`, `"purge_completed":{"time":{"set":true,"infinite":false,"number":300}}`} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%s is not in %s", want, text)
+		}
+	}
+}

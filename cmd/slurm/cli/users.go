@@ -31,6 +31,15 @@ func known(database, name string) bool {
 	return exec.Command("getent", database, "--", name).Run() == nil
 }
 
+// NameOf is the name of an entry of passwd or group, or the number itself if the host has none.
+func NameOf(database, number string) string {
+	line, err := exec.Command("getent", database, "--", number).Output()
+	if name, _, ok := strings.Cut(string(line), ":"); ok && err == nil {
+		return name
+	}
+	return number
+}
+
 // Account is what the host knows of a user.
 type Account struct {
 	Name, Home string

@@ -353,5 +353,18 @@ func knownNames(in *cli.Invocation, action string, p *api.Pair) bool {
 			return false
 		}
 	}
+	p.Value = withoutNumbers(p.Value, map[string]string{"Users": "passwd", "Groups": "group"}[p.Name])
 	return true
+}
+
+// withoutNumbers writes the users or groups of a list by name, which is what the controller compares.
+func withoutNumbers(list, database string) string {
+	words := strings.Split(list, ",")
+	for i, w := range words {
+		name := strings.TrimLeft(w, "+-")
+		if _, err := strconv.ParseUint(name, 10, 32); err == nil {
+			words[i] = w[:len(w)-len(name)] + cli.NameOf(database, name)
+		}
+	}
+	return strings.Join(words, ",")
 }
