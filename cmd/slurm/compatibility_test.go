@@ -299,6 +299,7 @@ func page(t *testing.T, all []*surface) string {
 		"A site adds options of its own to sbatch, salloc and srun by `[[option]]` in the cluster file, where Slurm has SPANK plug-ins (docs/cluster-toml.md).\n" +
 		"All commands answer `--autocomplete=START`, by which Slurm's completion for bash (`slurm_completion.sh`) asks for their options.\n" +
 		"What `--dependency` refuses: `expand` (`Requested operation not supported on this system`: running jobs get no more nodes).\n\n" +
+		"An operator may give a running job other `Licenses=` as far as they are free (Slurm gives out more than there are); its user may give all back.\n" +
 		"A running job gives nodes back with `scontrol update JobId= NumNodes=` or `NodeList=`; `sacct -D` then has a record of each size, and its steps in the last one.\n" +
 		"Nodes that `scontrol create` makes are tables at the end of the cluster file, where `muster conf history` shows them; a file that is applied without\n" +
 		"them removes them. A new node registers with a certificate of its own (docs/installing.md).\n\n" +

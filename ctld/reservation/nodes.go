@@ -73,7 +73,8 @@ func Wanted(root *state.Root, name string) bool {
 
 // Replenished is a reservation as it is to be: nodes that
 // are lost, and with REPLACE those that have jobs, are replaced by idle ones, as many
-// as there are. false: it is to stay as it is. Nodes that were named stay.
+// as there are. false: it is to stay as it is. Nodes that were named stay. Only a lost one is replaced by
+// one that a waiting job was promised: else the reservation's jobs could keep a large one waiting.
 func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*partition.Reservation, bool) {
 	if keepsNodes(r) {
 		return nil, false
@@ -85,7 +86,7 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 		}
 		return false
 	}
-	var kept, lost []string
+	var kept, lost, used []string
 	cores, devices := map[string]uint32{}, map[string]gres.Spec{} // by node, if it has no whole ones
 	for i, id := range r.Nodes {
 		n := root.Node(id)
@@ -94,17 +95,24 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 		}
 		switch {
 		case n == nil:
-		case !n.Available() || r.Has(partition.Replace) && busy(id):
+		case !n.Available():
 			lost = append(lost, n.Name)
+		case r.Has(partition.Replace) && busy(id):
+			used = append(used, n.Name)
 		default:
 			kept = append(kept, n.Name)
 		}
 	}
-	if len(lost) == 0 {
+	if len(lost)+len(used) == 0 {
 		return nil, false
 	}
-	fresh := 0
-	for _, name := range unpromisedFirst(root, u.partitionNodes()) {
+	free, promised := byPromise(root, r, u.partitionNodes())
+	fresh, down := 0, len(lost)
+	lost = append(lost, used...)
+	for i, name := range append(free, promised...) {
+		if i >= len(free) && fresh >= down {
+			break
+		}
 		n := root.NodeNamed(name)
 		if fresh < len(lost) && !slices.Contains(r.Nodes, n.ID) && n.Available() && !busy(n.ID) && !u.overlaps(n.ID) &&
 			u.standsIn(n, root.NodeNamed(lost[fresh])) && (len(r.Cores) == 0 || u.hasRoom(n, cores[lost[fresh]], devices[lost[fresh]])) {
@@ -129,21 +137,27 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 	return &u.value, true
 }
 
-// unpromisedFirst puts the nodes last that a waiting job was promised: they may be idle because it gathers them.
-func unpromisedFirst(root *state.Root, names []string) []string {
-	promised := map[job.NodeID]bool{}
+// byPromise parts nodes into those that no waiting job was promised before a reservation is over, and the
+// others, which may be idle because a job gathers them.
+func byPromise(root *state.Root, r *partition.Reservation, names []string) (free, promised []string) {
+	taken := map[job.NodeID]bool{}
+	note := func(start job.Time, nodes []state.PlannedShare) {
+		for i := 0; i < len(nodes) && (start < r.End || r.Recurs()); i++ {
+			taken[nodes[i].Node] = true
+		}
+	}
 	for _, p := range root.Promises() {
-		for i := range p.Nodes {
-			promised[p.Nodes[i].Node] = true
+		note(p.Start, p.Nodes)
+		for _, task := range p.Further {
+			note(task.Start, task.Nodes)
 		}
 	}
-	var first, last []string
 	for _, name := range names {
-		if promised[root.NodeNamed(name).ID] {
-			last = append(last, name)
+		if taken[root.NodeNamed(name).ID] {
+			promised = append(promised, name)
 		} else {
-			first = append(first, name)
+			free = append(free, name)
 		}
 	}
-	return append(first, last...)
+	return free, promised
 }

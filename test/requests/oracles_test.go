@@ -213,7 +213,7 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 			s.fail("miscounted", s.Root().Job(v.Job), "%s", v.Reasons[0].Detail)
 		}
 	}
-	if len(p.Delays) == 0 || s.replaced == s.Time || s.preempts() {
+	if len(p.Delays) == 0 || s.preempts() {
 		return
 	}
 	for _, x := range p.Starts {
@@ -232,6 +232,9 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 			return
 		}
 		for _, d := range p.Delays {
+			if j.Request.Reservation != "" && s.replaced == s.Time {
+				break // its reservation has given its node away
+			}
 			if d.Job == j.ID && !strings.Contains(d.Cause, "same socket") && s.canEverRun(j) && !slices.Contains(p.Expired, j.ID) {
 				s.fail("delay", j, "from %ds to %ds: %s", s.seconds(d.From), s.seconds(d.To), d.Cause)
 			}

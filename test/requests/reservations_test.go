@@ -167,6 +167,30 @@ func TestAReservationReplacesNodesWithOnesThatNobodyWasPromised(t *testing.T) {
 	}
 }
 
+func TestOnlyALostNodeIsReplacedByAPromisedOne(t *testing.T) {
+	for _, c := range []struct {
+		until, want string
+		lost        bool
+	}{{"time=10", "n1", false}, {"time=10", "n2", true}, {"time=60", "n2", false}} {
+		s := newSearch(t, scenario{}, 4, 0).site
+		s.watch = nil
+		s.reserve("r", "NodeCnt=1 Flags=REPLACE")
+		s.sbatch("nodelist=n3 " + c.until)
+		s.sbatch("time=10 nodelist=n[2-4] exclusive")
+		s.sbatch("time=10 reservation=r")
+		if c.lost {
+			s.Must(t, &state.NodeAdmin{Names: []string{"n1"}, State: "DRAIN", Reason: new("fan")})
+		}
+		r := s.Root().Reservation("r")
+		if next, ok := reservation.Replenished(s.Root(), s.Time, r); ok {
+			r = next
+		}
+		if r.NodeList != c.want {
+			t.Errorf("%+v: it has %s", c, r.NodeList)
+		}
+	}
+}
+
 func TestJobsOfAReservationComeFirstUnlessOthersMayPreemptThem(t *testing.T) {
 	for policy, want := range map[string]job.State{"": job.Running, `order = "balanced"`: job.Running, `preempt = "partition_prio"`: job.Pending} {
 		s := newPair(t, policy+"\n[[partition]]\nname = \"upper\"\npriority_tier = 2")
