@@ -37,7 +37,6 @@ func judgedChanges() []entry {
 		{where: "code|stderr|record:Exclusive", key: `partition: .*exclusivetopo=yes`, reason: "no job has a part of the network for itself: refused by name"},
 		{where: "code|stderr|record:(AllocNodes|CpuBind|JobDefaults|MaxCPUsPerSocket|OverTimeLimit)", key: `partition: .*(allocnodes|cpubind|jobdefaults|maxcpuspersocket|overtimelimit)=.*`,
 			reason: "partitions have no setting of that kind: refused by name"},
-		{where: "code|stderr|stdout|record:.*", key: `(new )?reservation: .*tres=cpu=4`, reason: "reservations are of nodes and licences: refused by name"},
 		{where: "code|stderr|record:line0", key: `node: .*state=noresp`, reason: "a node that answers is not marked as one that does not"},
 		{where: "code", key: `array: scancel .*\[1-6:2\].*`, reason: "a list of tasks may have a step"},
 		{where: "code|stderr", key: `allocation: srun --test-only .*--slurmd-debug=.*`, reason: "it has no effect, whoever gives it"},
