@@ -64,6 +64,9 @@ func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
 	if t.resv != nil {
 		a.Reservation = t.resv.Name
 	}
+	if t.resv.Binds() {
+		a.Until = t.resv.End
+	}
 	for i := range s.placed {
 		p, share := &s.placed[i], &a.Nodes[i]
 		if i > 0 && hd.getsTheSame(&s.placed[i-1], p) {

@@ -33,8 +33,8 @@ func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
 	if !wanted || !r.Active(c.now) || j.Owner == nil {
 		return false
 	}
-	who := askerOf(j)
-	return r.MayUse(&who)
+	who := c.view.askerOf(j)
+	return r.MayUse(&who) || j.Request.Reservation != "" && r.Takes(&who)
 }
 
 // drawnTest tells of entries whether some reservation draws their job. Of a payer's jobs that name none only the
@@ -188,5 +188,5 @@ func (c *cycle) roomInMagnet(task uint32, t *trial, p *pin) (spot, bool) {
 // asks for no particular time, and one that names the reservation accepts its end.
 func (t *trial) cutShort(s *spot) bool {
 	least := cmp.Or(t.shortest, t.limit)
-	return least != job.Unlimited && s.limit < least && t.class.Request.Reservation == ""
+	return least != job.Unlimited && s.end < endOf(s.start, least) && t.class.Request.Reservation == ""
 }

@@ -100,6 +100,8 @@ func (u *Update) Code(c *wire.Coder) {
 	c.Bool(13, &u.AgeAnew)
 	c.Bool(14, &u.Split)
 	wire.Uint(c, 15, &u.Stopped)
+	c.Bool(16, &u.Relicense)
+	wire.Slice(c, 17, &u.Licenses)
 }
 
 // Code implements wire.Message.
@@ -237,6 +239,7 @@ func (r *Reservation) Code(c *wire.Coder) {
 	c.Bool(1, &r.Delete)
 	c.Bool(2, &r.Create)
 	wire.Struct(c, 3, &r.Value)
+	c.Bool(4, &r.Hold)
 }
 
 // Code implements wire.Message.

@@ -173,6 +173,9 @@ type Update struct {
 	Split    bool         // with Keep: what it was until now has a record of its own
 	AgeAnew  bool         // a waiting job gathers age from now on
 	Stopped  job.Tri      // somebody has sent a running job SIGSTOP, or SIGCONT
+	// Relicense: a running job holds Licenses from now on, in place of those that it has.
+	Relicense bool
+	Licenses  []job.License
 }
 
 // Dependencies is a whole set of conditions.
@@ -322,6 +325,8 @@ type Reservation struct {
 	Delete bool
 	Create bool // refuse if the name is taken
 	Value  partition.Reservation
+	// Hold, with Delete: jobs that wait for it no longer do, and are held unless it has NO_HOLD_JOBS_AFTER_END.
+	Hold bool
 }
 
 // Partition creates, replaces or deletes a partition (scontrol create, update and
