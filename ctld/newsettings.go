@@ -8,18 +8,22 @@ import (
 	"muster/state"
 )
 
-// checkSettingsKnown refuses a configuration of which the log would lose a setting, because not
+// checkSettingsKnown refuses a configuration, or an update of jobs, of which the log would lose a setting, because not
 // every controller is known to understand it (state.LeaveOut). It asks them before it refuses.
 func (c *Controller) checkSettingsKnown(ctx context.Context, e state.Envelope) error {
 	whole := func() bool { return bytes.Equal(state.LeaveOut(e, c.peers.fields()).Body, e.Body) }
-	if e.Kind != state.KindConfigure || whole() {
+	if e.Kind != state.KindConfigure && e.Kind != state.KindUpdate || whole() {
 		return nil
 	}
 	if c.ballots(ctx, nil); whole() {
 		return nil
 	}
-	return api.Errorf(api.ErrState, "the cluster file has settings of a recent version, and a controller is older or has not answered: "+
-		"upgrade or start all controllers (scontrol ping), or remove the one that is lost")
+	what := "the cluster file has settings"
+	if e.Kind == state.KindUpdate {
+		what = "the update needs something"
+	}
+	return api.Errorf(api.ErrState, "%s of a recent version, and a controller is older or has not answered: "+
+		"upgrade or start all controllers (scontrol ping), or remove the one that is lost", what)
 }
 
 // awaitSettingsKnown waits until checkSettingsKnown passes; its error is that of ctx.

@@ -47,6 +47,12 @@ func TestRecentSettingsNeedAllControllers(t *testing.T) {
 	applied(false)
 
 	// The first configuration of a new cluster waits instead.
+	for _, relicense := range []bool{false, true} {
+		update := state.Seal(&state.Update{Relicense: relicense}, state.Actor{User: "root"}, state.RequestID{})
+		if err := leader.checkSettingsKnown(t.Context(), update); (err != nil) != relicense {
+			t.Errorf("an update that changes the licences of a running job (%v): %v", relicense, err)
+		}
+	}
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := leader.awaitSettingsKnown(over, withRecentSetting(leader, true)); !errors.Is(err, context.Canceled) {
