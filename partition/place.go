@@ -13,9 +13,17 @@ import (
 type Candidate struct {
 	Host     *Host
 	Free     Room
-	Index    int  // the caller's own number of the host
-	Place    int  // in the cluster file; neighbours are contiguous
-	Required bool // the job must have it (--nodelist, counted features)
+	Index    int   // the caller's own number of the host
+	Place    int   // in the cluster file; neighbours are contiguous
+	Kind     int32 // the caller's number of Host.Likeness; 0: not known
+	Required bool  // the job must have it (--nodelist, counted features)
+}
+
+// IsLike tells whether two candidates are sure to take the same of any job. That saves working it out for each of
+// hundreds of idle nodes.
+func (c *Candidate) IsLike(o *Candidate) bool {
+	a, b := &c.Free, &o.Free
+	return c.Kind == o.Kind && c.Kind != 0 && a.Cores == b.Cores && a.MemoryMB == b.MemoryMB && len(a.Devices) == 0 && a.Sockets == b.Sockets
 }
 
 // Placed is one node of a placement: the candidate's place in the list, and what
@@ -125,7 +133,7 @@ func (pl *Placer) single(n *Need, cands []Candidate) (at int, fast bool) {
 	}
 	for i := range cands {
 		c := &cands[i]
-		if pl.fitsWhole(n, c, want) {
+		if (i == 0 || !c.IsLike(&cands[i-1])) && pl.fitsWhole(n, c, want) {
 			return i, true
 		}
 	}
@@ -147,8 +155,12 @@ func (pl *Placer) measure(n *Need, cands []Candidate) int {
 	if want == 0 {
 		want = max(1, n.PerNode)
 	}
+	tasks := 0
 	for i := range cands {
-		c := n.Capacity(cands[i].Host, &cands[i].Free, want, &pl.cost)
+		if i == 0 || !cands[i].IsLike(&cands[i-1]) {
+			tasks = n.Capacity(cands[i].Host, &cands[i].Free, want, &pl.cost)
+		}
+		c := tasks
 		if len(n.Gres.Job) > 0 {
 			c = pl.measureDevices(n, &cands[i], c)
 		}
@@ -355,7 +367,9 @@ func (pl *Placer) dealTasks(n *Need, cands []Candidate, shares []gres.Spec) ([]P
 		if shares != nil {
 			share = shares[k]
 		}
-		if out[k].At = i; !pl.gives(n, &cands[i], share, t, &out[k].Take) {
+		if out[k].At = i; k > 0 && shares == nil && t == out[k-1].Tasks && cands[i].IsLike(&cands[out[k-1].At]) {
+			out[k].Take = out[k-1].Take
+		} else if !pl.gives(n, &cands[i], share, t, &out[k].Take) {
 			return nil, false
 		}
 	}

@@ -55,12 +55,12 @@ type scratch struct {
 	placer    partition.Placer
 	cands     []partition.Candidate
 	empties   []partition.Candidate // see fitsKinds
-	earliest  []job.Time
-	sorted    []job.Time
-	freeWords []uint64 // see freeNow
-	byLevel   []uint64 // see markNow
-	able      []uint64 // see findAble
-	chosen    []int    // see nearOnes
+	twins     []twins               // see gatherTwins
+	sorted    []twins               // see nthEarliest
+	freeWords []uint64              // see freeNow
+	byLevel   []uint64              // see markNow
+	able      []uint64              // see findAble
+	chosen    []int                 // see nearOnes
 	room      partition.Room
 	asideBits []uint64       // calendar.setAside as a set
 	promising []int          // places in view.Waiting of jobs that have a promise or are given one

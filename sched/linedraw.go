@@ -6,17 +6,40 @@ import (
 )
 
 // From one plan to the next most nodes are as they were, so their lines stay in the memory. A line is drawn anew if
-// the node has other holds or the end of a hold has come. Neighbours of one likeness whose lines come out the same share them.
+// the node has other holds, a plan has changed the line, or the end of a hold has come. Neighbours of one likeness whose
+// lines come out the same share them, and get them back after a plan without drawing.
 
 // origin is what a line was drawn from.
 type origin struct {
 	host    *partition.Host
 	version uint64   // of the node
-	drawn   line     // as it was before a plan changed it
+	drawn   line     // as it was before a plan changed it; kept only of one that is shared
 	until   job.Time // the last moment at which it would be drawn the same
 	level   level    // by which the node is in the sets of now, if the line rises
 	unowned bool     // it was seen that no user has the node alone
 	rises   bool     // nothing ever gets less; worked out for a grid only
+}
+
+// newLines are empty lines for the nodes of a view. They lie in one stretch of memory, with room for some more segments.
+func newLines(v *View, store *lineStore) []line {
+	const spare = 4
+	times, numbers := 0, 0
+	for i := range v.Nodes {
+		n := &v.Nodes[i]
+		times += len(n.Holds) + 1 + spare
+		numbers += (len(n.Holds) + 1 + spare) * (2 + len(n.Host.Kinds))
+	}
+	lines, at, free := make([]line, len(v.Nodes)), make([]job.Time, times), make([]int64, numbers)
+	own := make([]segments, len(v.Nodes))
+	for i := range v.Nodes {
+		n := &v.Nodes[i]
+		k := len(n.Holds) + 1 + spare
+		w := k * (2 + len(n.Host.Kinds))
+		own[i] = segments{at: at[:0:k], free: free[:0:w], users: 1, store: store}
+		lines[i].segments = &own[i]
+		at, free = at[k:], free[w:]
+	}
+	return lines
 }
 
 // drawLines works out what running jobs leave free of each node.
@@ -43,8 +66,12 @@ func (f *finder) restoreLines(first, end int) {
 	for i := range lines {
 		l := &lines[i]
 		if l.changed {
-			l.copy(&f.origins[first+i].drawn)
-			l.changed = false
+			if o := &f.origins[first+i]; o.drawn.segments != nil {
+				l.copy(&o.drawn)
+				l.changed = false
+			} else {
+				f.redrawLine(first+i, o.unowned)
+			}
 		}
 		if l.segments != last {
 			l.at[0], last = now, l.segments
@@ -54,24 +81,32 @@ func (f *finder) restoreLines(first, end int) {
 
 // renewLine draws the line of a node if need be, and tells until when it would be drawn the same.
 func (f *finder) renewLine(i int) job.Time {
-	n, l, o, now := &f.view.Nodes[i], &f.lines[i], &f.origins[i], f.now
+	n, o := &f.view.Nodes[i], &f.origins[i]
 	same := n.Version != 0 && n.Version == o.version && n.Host == o.host
-	if same && o.drawn.at[0] <= now && now <= o.until {
+	if same && f.words[i/64].from <= f.now && f.now <= o.until {
 		f.restoreLines(i, i+1)
-		return o.until
+	} else {
+		f.redrawLine(i, same && o.unowned)
 	}
+	return o.until
+}
+
+// redrawLine draws the line of a node anew. Those before it are up to date.
+func (f *finder) redrawLine(i int, unowned bool) {
+	n, l, o, now := &f.view.Nodes[i], &f.lines[i], &f.origins[i], f.now
 	o.drawn.drop()
 	f.drawLine(l, n)
-	*o = origin{host: n.Host, version: n.Version, until: l.after(now) - overdue, unowned: same && o.unowned}
+	l.changed = false
+	*o = origin{host: n.Host, version: n.Version, until: l.after(now) - overdue, unowned: unowned}
 	if i > 0 && f.group[i] == f.group[i-1] && l.equal(&f.lines[i-1]) {
+		before := &f.origins[i-1]
 		l.copy(&f.lines[i-1])
-		o.level, o.rises = f.origins[i-1].level, f.origins[i-1].rises
+		before.drawn.copy(l)
+		o.drawn.copy(l)
+		o.level, o.rises = before.level, before.rises
 	} else if f.gridded {
 		o.level, o.rises = f.scale.levelOf(i, l.free[0], l.free[1], l.free[2:l.width]).now(), l.falls(now, never) == never
 	}
-	l.changed = false
-	o.drawn.copy(l)
-	return o.until
 }
 
 // drawLine works out the line of one node: what is free now, and a segment for each end.

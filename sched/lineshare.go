@@ -27,20 +27,11 @@ type lineStore struct {
 	changesNow uint64
 }
 
-// small is segments with the memory for the first ones beside them: most lines are short, and are read together.
-type small struct {
-	segments
-	at   [5]job.Time
-	free [10]int64
-}
-
 // next are segments to be overwritten, which no line has yet.
 func (st *lineStore) next() *segments {
 	last := len(st.spare) - 1
 	if last < 0 {
-		s := &small{}
-		s.segments = segments{at: s.at[:0], free: s.free[:0], store: st}
-		return &s.segments
+		return &segments{store: st}
 	}
 	s := st.spare[last]
 	st.spare = st.spare[:last]

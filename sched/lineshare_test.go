@@ -50,10 +50,16 @@ func TestSharedLinesSayWhatSingleOnesDo(t *testing.T) {
 
 func TestNthEarliest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		list := rapid.SliceOfN(rapid.SampledFrom([]job.Time{1, 2, 3, 5, 8, never}), 1, 20).Draw(t, "times")
-		n := rapid.IntRange(1, len(list)).Draw(t, "n")
-		if got, want := nthEarliest(slices.Clone(list), n), slices.Sorted(slices.Values(list))[n-1]; got != want {
-			t.Fatalf("%d, want %d", got, want)
+		var list []twins
+		var times []job.Time
+		for _, at := range rapid.SliceOfN(rapid.SampledFrom([]job.Time{1, 2, 3, 5, 8}), 1, 20).Draw(t, "times") {
+			count := rapid.IntRange(1, 3).Draw(t, "count")
+			list, times = append(list, twins{count: count, earliest: at}), append(times, slices.Repeat([]job.Time{at}, count)...)
+		}
+		slices.Sort(times)
+		n := rapid.IntRange(1, len(times)).Draw(t, "n")
+		if got := nthEarliest(list, n); got != times[n-1] {
+			t.Fatalf("%d, want %d", got, times[n-1])
 		}
 	})
 }

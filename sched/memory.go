@@ -137,7 +137,8 @@ func (m *Memory) begin(v *View, gridded bool) {
 		m.groups(v)
 		m.words = make([]nodeWord, wordsFor(len(v.Nodes)))
 		m.compareWords(v)
-		m.lines, m.origins, m.store = make([]line, len(v.Nodes)), make([]origin, len(v.Nodes)), &lineStore{changesNow: 1}
+		m.store = &lineStore{changesNow: 1}
+		m.lines, m.origins = newLines(v, m.store), make([]origin, len(v.Nodes))
 		if gridded {
 			m.scale = m.scaleOf(v)
 			m.marks = make([]marks, m.scale.rows)

@@ -2,14 +2,10 @@ package sched
 
 import (
 	"cmp"
-	"slices"
 
 	"muster/job"
 	"muster/partition"
 )
-
-// maxTries bounds the rounds of skipping times at which single nodes have no room.
-const maxTries = 64
 
 // spot is a placement in time.
 type spot struct {
@@ -99,20 +95,16 @@ func (f *finder) licensesAt(t *trial, from, to job.Time) ([]job.License, bool) {
 // soonest finds the earliest placement of a job of the trial, not before t.after.
 // It is false when there is none within the steps allowed.
 func (f *finder) soonest(t *trial) (spot, bool) {
-	least := t.least
-	if len(t.nodes) < least || len(t.absent) > 0 || f.poolOf(t).hasParts() && t.resv.Binds() || f.never(t) != nil {
+	if len(t.nodes) < t.least || len(t.absent) > 0 || f.poolOf(t).hasParts() && t.resv.Binds() || f.never(t) != nil {
 		return spot{}, false
 	}
 	if t.rows != nil {
 		return f.sweep(t)
 	}
-	f.earliest = f.earliest[:0]
-	for range t.nodes {
-		f.earliest = append(f.earliest, 0)
-	}
+	f.gatherTwins(t)
 	var found spot
 	search := moments{finder: f, trials: []*trial{t}, before: cmp.Or(t.before, someday)}
-	skip := func(from job.Time) job.Time { return f.ready(t, from, least) }
+	skip := func(from job.Time) job.Time { return f.ready(t, from) }
 	fits := func(start job.Time) bool {
 		s, ok := f.at(t, start, t.limit, false)
 		if ok {
@@ -125,119 +117,6 @@ func (f *finder) soonest(t *trial) (spot, bool) {
 	}
 	t.after = found.start
 	return found, true
-}
-
-// ready is the first time, not before from, at which enough nodes could each take
-// some part of the job.
-func (f *finder) ready(t *trial, from job.Time, least int) job.Time {
-	for range maxTries {
-		if from = f.mustsReady(t, from); from == never {
-			return never
-		}
-		next := f.enoughReady(t, from, least)
-		if next == from || next == never {
-			return next
-		}
-		from = next
-	}
-	return from
-}
-
-// enoughReady is by when so many nodes have had room for some part of a job, from a time on.
-func (f *finder) enoughReady(t *trial, from job.Time, least int) job.Time {
-	length, now, first := t.length(), 0, never
-	asked, looks := -1, 0 // the last node that was asked, by its place in t.nodes
-	for k, i := range t.nodes {
-		switch {
-		case f.earliest[k] >= from:
-		case asked >= 0 && f.sharesLine(t.nodes[asked], i):
-			f.earliest[k] = f.earliest[asked]
-			f.steps += looks
-		default:
-			before := f.steps
-			f.earliest[k] = f.nodeReady(t, i, from, length)
-			asked, looks = k, f.steps-before
-		}
-		if first = min(first, f.earliest[k]); f.earliest[k] == from {
-			if now++; now == least {
-				return from
-			}
-		}
-	}
-	if least == 1 {
-		return first
-	}
-	f.sorted = append(f.sorted[:0], f.earliest...)
-	return nthEarliest(f.sorted, least)
-}
-
-// nthEarliest is the time that would come n-th, from 1 on, if a list were sorted. It overwrites the list. Many
-// of the times are equal, so that few rounds are needed.
-func nthEarliest(list []job.Time, n int) job.Time {
-	for {
-		pivot, before, equal := list[len(list)/2], 0, 0
-		for _, t := range list {
-			if t < pivot {
-				before++
-			} else if t == pivot {
-				equal++
-			}
-		}
-		switch {
-		case n <= before:
-			list = slices.DeleteFunc(list, func(t job.Time) bool { return t >= pivot })
-		case n <= before+equal:
-			return pivot
-		default:
-			list, n = slices.DeleteFunc(list, func(t job.Time) bool { return t <= pivot }), n-before-equal
-		}
-	}
-}
-
-// mustsReady is the first time, not before from, at which each node that the job must have
-// could take some part of it.
-func (f *finder) mustsReady(t *trial, from job.Time) job.Time {
-	if len(t.musts) == 0 {
-		return from
-	}
-	for range maxTries {
-		latest := from
-		for k, i := range t.nodes {
-			if !t.required[k] {
-				continue
-			}
-			if f.earliest[k] < from {
-				f.earliest[k] = f.nodeReady(t, i, from, t.length())
-			}
-			latest = max(latest, f.earliest[k])
-		}
-		if latest == from || latest == never {
-			return latest
-		}
-		from = latest
-	}
-	return from
-}
-
-// nodeReady is when a node first has room for some part of a job.
-func (f *finder) nodeReady(t *trial, node int, from, length job.Time) job.Time {
-	for range maxTries {
-		start, looks := f.firstRoom(t, node, from, length, never)
-		f.steps += looks
-		if start == never {
-			return never
-		}
-		r := f.blocked(node, start, plus(start, length), t)
-		if r == nil || t.resv != nil {
-			return start
-		}
-		_, end, _ := r.Occurrence(start, plus(start, length))
-		if end == 0 {
-			return never
-		}
-		from = end
-	}
-	return never
 }
 
 // takeFree changes the free picture alone.

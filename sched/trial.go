@@ -160,7 +160,11 @@ func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]partitio
 	if f.tooFullUntil(t, from, to) || f.tooFew(t, from, to) {
 		return nil, false
 	}
+	byCores := t.plain && !t.apart() && f.freeCPUsWanted(t) > 0 // then a node without any makes no difference
 	for k, i := range t.nodes {
+		if byCores && !t.required[k] && f.line(i).leastCores(from, to) == 0 {
+			continue
+		}
 		if f.others.Has(i) || !ignoreResv && f.blocked(i, from, to, t) != nil {
 			if t.required[k] {
 				return nil, false
@@ -217,6 +221,7 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 	}
 	x := &f.cands[n]
 	x.Host, x.Index, x.Place, x.Required = f.view.Nodes[node].Host, node, f.view.Nodes[node].Place, required
+	x.Kind = f.group[node] + 1
 	f.line(node).least(from, to, &x.Free)
 	x.Free.Sockets = f.socketRoom(t, node, from)
 	// A claim takes what running jobs still hold, and a promise that is about to move may be counted twice.

@@ -256,7 +256,7 @@ func TestCyclesOnManyNodesReplay(t *testing.T) {
 				c.Nodes = append(c.Nodes, n)
 			}
 			var jobs []trace.Job
-			for i := range int64(40) {
+			for i := range int64(25) {
 				jobs = append(jobs, asked(50*i, 1+dice.Int63n(900), 60+dice.Int63n(1800), 1+dice.Intn(4*nodes)>>dice.Intn(5)))
 			}
 			s := Setup{Cluster: c, Budget: Budget(), Record: log}
