@@ -26,8 +26,8 @@ type finder struct {
 	licenses  line         // devices stand for licences, by place in view.Licenses
 	kept      *keptPicture // nil: the view has no promises
 	grid      *grid        // nil for a small cluster
+	open      []uint64     // the nodes that a scan has found for the start that it tries; nil: no scan is under way
 	overdraft overdraft
-	inFront
 	calendar
 	holdings holdings
 	joins
@@ -35,7 +35,6 @@ type finder struct {
 	shapes           map[*Class]*shape  // of classes without a number
 	wake             job.Time           // see wakeAt
 	waitsForSwitches bool               // the job that is looked at does
-	nextColumn       int                // of a search that failed: before it no other can succeed
 	taken            int                // counts what was given away or back, from 1 on
 	others           bitset.Set         // nodes of components that a heterogeneous job's next one keeps off
 	released         map[job.ID]*victim // see noteReleased
@@ -61,6 +60,7 @@ type scratch struct {
 	byLevel   []uint64              // see markNow
 	able      []uint64              // see findAble
 	chosen    []int                 // see nearOnes
+	openings  openings
 	room      partition.Room
 	asideBits []uint64       // calendar.setAside as a set
 	promising []int          // places in view.Waiting of jobs that have a promise or are given one

@@ -140,9 +140,10 @@ func (c *cycle) planAsAsked(w *waiter, first bool) (spot, bool) {
 	s := w.pin.kept[0]
 	if !c.free(own, &s) {
 		c.promises.find(w.job.ID).cause = c.blame(own, w.pin.start)
-		return c.ifSteps(w.trial)
+		return c.planDisplaced(w)
 	}
 	if c.spent() || !c.betters(w.job.ID) && !w.urgent || c.followsVictims(&s) {
+		w.stays = true
 		return s, true
 	}
 	if better, ok := c.carefully(func() (spot, bool) { return c.sooner(w.trial, own, w.pin.start) }); ok {
@@ -209,7 +210,6 @@ func (f *finder) sooner(t, own *trial, before job.Time) (spot, bool) {
 
 // soonerForClass finds a start before some time, where the class has not yet looked in vain.
 func (f *finder) soonerForClass(t *trial, before job.Time) (spot, bool) {
-	t.reached()
 	f.never(t)
 	if t.keptAfter < before {
 		if s, ok := f.between(t, max(t.after, t.keptAfter), before); ok {
@@ -223,10 +223,10 @@ func (f *finder) soonerForClass(t *trial, before job.Time) (spot, bool) {
 
 // between is soonest from one time on and before another. Other searches learn nothing of it.
 func (f *finder) between(t *trial, after, before job.Time) (spot, bool) {
-	wasAfter, wasBefore, reach := t.after, t.before, t.reach
+	wasAfter, wasBefore := t.after, t.before
 	t.after, t.before = after, before
 	s, ok := f.soonest(t)
-	t.after, t.before, t.reach = wasAfter, wasBefore, reach
+	t.after, t.before = wasAfter, wasBefore
 	return s, ok
 }
 
@@ -236,13 +236,9 @@ func (f *finder) notBefore(t *trial, from, before job.Time) (spot, bool) {
 	if f.spent() || f.never(t) != nil {
 		return spot{}, false
 	}
-	reach := t.reach
-	t.reach = nil
-	if t.reached(); t.reach != nil {
-		t.skips = true
-	}
+	t.skips = true
 	s, ok := f.between(t, max(from, t.after), before)
-	t.reach = reach
+	t.skips = false
 	return s, ok
 }
 

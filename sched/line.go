@@ -183,21 +183,38 @@ func (l *line) has(i, width int, a *least) bool {
 	return sum >= a.gpus
 }
 
-// opens is the earliest start, not before t, of a stretch of time with an amount
-// free, or never.
-func (l *line) opens(t, length job.Time, a *least) job.Time {
-	w := l.width
-	start := t
-	for i := l.segment(t); i < len(l.at) && l.at[i] < plus(start, length); i++ {
-		if l.has(i, w, a) {
+// hasAll tells whether an amount is free during the whole of a stretch of time.
+func (l *line) hasAll(from, to job.Time, a *least) bool {
+	for i := l.segment(from); i < len(l.at) && (l.at[i] < to || l.at[i] <= from); i++ {
+		if !l.has(i, l.width, a) {
+			return false
+		}
+	}
+	return true
+}
+
+// lasts finds the first stretch of time with an amount free that begins between from and latest, and is at least
+// so long. begin is never if there is none. The stretch goes on up to until.
+func (l *line) lasts(from, latest, length job.Time, a *least) (begin, until job.Time) {
+	at, w := l.at, l.width
+	if from > latest {
+		return never, never
+	}
+	for i := l.segment(from); i < len(at) && at[i] <= latest; i++ {
+		if !l.has(i, w, a) {
 			continue
 		}
-		if i+1 == len(l.at) {
-			return never
+		begin = max(from, at[i])
+		for i++; i < len(at) && l.has(i, w, a); i++ {
 		}
-		start = max(t, l.at[i+1])
+		if i == len(at) {
+			return begin, never
+		}
+		if at[i]-begin >= length {
+			return begin, at[i]
+		}
 	}
-	return start
+	return never, never
 }
 
 // plus adds a length to a time; what is too long is never.
