@@ -219,7 +219,7 @@ func writeAnswer(w io.Writer, a *runAnswer) error {
 // writeSpans writes one line for each attempt. Times are in seconds from the
 // first submit.
 func writeSpans(w io.Writer, r *sim.Result) error {
-	lines := [][]string{{"job", "task", "submit", "start", "end", "cpus", "gpus", "nodes", "partition", "state", "index"}}
+	lines := [][]string{{"job", "task", "submit", "start", "end", "cpus", "gpus", "nodes", "partition", "state", "index", "suspended"}}
 	zero := r.FirstSubmit()
 	at := func(t int64) string { return strconv.FormatFloat(float64(t)/1000, 'f', -1, 64) }
 	for i := range r.Spans {
@@ -229,7 +229,7 @@ func writeSpans(w io.Writer, r *sim.Result) error {
 			index = fmt.Sprint(s.Index)
 		}
 		lines = append(lines, []string{fmt.Sprint(s.Job), strconv.Itoa(s.Task), at(int64(s.Submit - zero)), at(int64(s.Start - zero)), at(int64(s.End - zero)),
-			fmt.Sprint(s.CPUs), fmt.Sprint(s.Devices), strconv.Itoa(len(s.Nodes)), s.Partition, s.State.String(), index})
+			fmt.Sprint(s.CPUs), fmt.Sprint(s.Devices), strconv.Itoa(len(s.Nodes)), s.Partition, s.State.String(), index, at(int64(s.Suspended()))})
 	}
 	return writeColumns(w, lines, true)
 }

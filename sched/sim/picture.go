@@ -88,6 +88,9 @@ func (d *drawing) held() []point {
 	for i := range d.r.Spans {
 		s := &d.r.Spans[i]
 		list = append(list, point{s.Start, int64(s.CPUs)}, point{s.End, -int64(s.CPUs)})
+		for _, x := range s.Pauses {
+			list = append(list, point{x.From, -int64(s.CPUs)}, point{x.To, int64(s.CPUs)})
+		}
 	}
 	return sums(list)
 }

@@ -28,8 +28,9 @@ type play struct {
 	ends    endQueue
 	wake    job.Time // when a cycle is due though nothing happens; never if there is none
 	ranks   ranks
-	parked  int      // jobs that are suspended for others
-	done    []job.ID // ended, and still in memory
+	parked  int                // jobs that are suspended for others
+	pauses  map[job.ID][]Pause // of the attempts under way
+	done    []job.ID           // ended, and still in memory
 	result  Result
 	list    []state.Command  // for the next entry
 	over    []state.Finished // what that begins with
@@ -38,7 +39,7 @@ type play struct {
 const never = job.Time(math.MaxInt64)
 
 func newPlay(s *Setup) (*play, error) {
-	p := &play{Setup: s, feed: feed.New(), ids: awaited(s.Tasks), wake: never}
+	p := &play{Setup: s, feed: feed.New(), ids: awaited(s.Tasks), wake: never, pauses: map[job.ID][]Pause{}}
 	if len(s.Tasks) > 0 {
 		p.now = max(1, s.Tasks[0].At-1000)
 	}
@@ -197,7 +198,7 @@ func (p *play) report(e ending) {
 // note keeps the span of an attempt that ends now.
 func (p *play) note(j *job.Job) {
 	s := Span{Job: j.ID, Of: cmp.Or(j.Array.JobID, j.ID), Task: p.taskOf(j), Index: j.Array.Task, Submit: j.Times.Submit, Start: j.Times.Start, End: p.now, CPUs: j.Alloc.CPUs, Partition: j.Alloc.Partition,
-		Nodes: make([]job.NodeID, len(j.Alloc.Nodes)), Final: j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0, State: job.Completed}
+		Pauses: p.takePauses(j.ID), Nodes: make([]job.NodeID, len(j.Alloc.Nodes)), Final: j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0, State: job.Completed}
 	if j.Cancel != nil {
 		s.State = j.Cancel.To
 	}

@@ -47,6 +47,7 @@ type Span struct {
 	Index      uint32 // in its array, job.NoTask for a plain job
 	Submit     job.Time
 	Start, End job.Time
+	Pauses     []Pause // in which it was suspended: it keeps its GPUs then, and not its CPUs
 	CPUs       uint32
 	Devices    uint64 // GPUs
 	Nodes      []job.NodeID
@@ -76,7 +77,8 @@ func (r *Result) Outcomes() []measure.Outcome {
 	list := make([]measure.Outcome, 0, len(r.Spans))
 	for i := range r.Spans {
 		if s := &r.Spans[i]; s.Final {
-			list = append(list, measure.Outcome{Submit: int64(s.Submit) / 1000, Start: int64(s.Start) / 1000, End: int64(s.End) / 1000, Procs: int64(s.CPUs)})
+			list = append(list, measure.Outcome{Submit: int64(s.Submit) / 1000, Start: int64(s.Start) / 1000, End: int64(s.End) / 1000, Procs: int64(s.CPUs),
+				Suspended: int64(s.Suspended()) / 1000})
 		}
 	}
 	return list

@@ -323,6 +323,9 @@ func TestSuspendedJobsGoOn(t *testing.T) {
 			t.Errorf("%+v ends after %d s, want %d", r.Spans[i], got, want)
 		}
 	}
+	if sum := r.Summary(); sum.Area != 100*4+50*3 || sum.MaxSlowdown != 1.5 {
+		t.Errorf("%d CPU seconds and a slowdown of %g: the time that it stood still counts as if it had run", sum.Area, sum.MaxSlowdown)
+	}
 }
 
 // A job that was suspended and went on at the same moment has two ends in the queue, and ends once.

@@ -12,7 +12,11 @@ const Tau = 10
 type Outcome struct {
 	Submit, Start, End int64
 	Procs              int64
+	Suspended          int64 // for so long in between it stood still, and others had its processors
 }
+
+// Run is the time that it ran, in seconds.
+func (o *Outcome) Run() int64 { return o.End - o.Start - o.Suspended }
 
 // Wait is the time in the queue, in seconds.
 func (o *Outcome) Wait() int64 { return o.Start - o.Submit }
@@ -23,7 +27,7 @@ func (o *Outcome) Turnaround() int64 { return o.End - o.Submit }
 // BoundedSlowdown is the turnaround in units of the run time, at least 1; of a
 // job shorter than Tau, in units of Tau.
 func (o *Outcome) BoundedSlowdown() float64 {
-	return max(1, float64(o.Turnaround())/float64(max(o.End-o.Start, Tau)))
+	return max(1, float64(o.Turnaround())/float64(max(o.Run(), Tau)))
 }
 
 // Summary is what can be said of a schedule as a whole.
@@ -62,7 +66,7 @@ func Of(list []Outcome) Summary {
 		s.MaxWait = max(s.MaxWait, o.Wait())
 		s.turnround += o.Turnaround()
 		s.MaxTurnaround = max(s.MaxTurnaround, o.Turnaround())
-		s.Area += (o.End - o.Start) * o.Procs
+		s.Area += o.Run() * o.Procs
 		s.FirstSubmit = min(s.FirstSubmit, o.Submit)
 		s.LastStart = max(s.LastStart, o.Start)
 		lastEnd = max(lastEnd, o.End)

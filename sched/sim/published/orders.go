@@ -12,12 +12,30 @@ import (
 // orders are the orders of our own queue, which the table of that name compares.
 func orders() []string { return []string{partition.OrderSlurm, partition.OrderBalanced} }
 
+// express is the balanced order where jobs of a minute at most have a partition of a higher tier, and suspend others.
+// It shows what no order reaches by itself.
+const express = "express"
+
 // ownRun plays jobs on a machine of so many processors with the real planner.
 func ownRun(jobs []trace.Job, procs int, order string, classes []uint32) (*sim.Result, error) {
 	setup := sim.Setup{Cluster: sim.Machine(procs), Budget: sim.Budget()}
 	setup.Cluster.Policy.Order, setup.Cluster.Policy.OrderClasses = order, classes
 	setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})
+	if order == express {
+		addExpress(&setup)
+	}
 	return sim.Run(&setup)
+}
+
+func addExpress(s *sim.Setup) {
+	c := &s.Cluster
+	c.Policy.Order, c.Policy.Preempt = partition.OrderBalanced, partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptSuspend}
+	c.Partitions = append(c.Partitions, partition.Partition{Name: express, NodeList: "ALL", PriorityTier: c.Partitions[0].PriorityTier + 1})
+	for i := range s.Tasks {
+		if r := &s.Tasks[i].New[0].Request; r.Timing.Limit == 1 {
+			r.Partitions = []string{express}
+		}
+	}
 }
 
 // ordersTable has a row for each trace and order: the whole trace, or of the
@@ -27,7 +45,11 @@ func ordersTable(o Options) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	policies, err := chosen("policy", o.Policy, orders())
+	all := orders()
+	if o.Policy != "" {
+		all = append(all, express) // it is more than an order, so it has to be asked for
+	}
+	policies, err := chosen("policy", o.Policy, all)
 	if err != nil {
 		return nil, err
 	}

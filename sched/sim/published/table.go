@@ -26,7 +26,7 @@ func About(name string) string {
 	case "fgd":
 		return "fragmentation of shared GPUs on the openb traces (FGD, USENIX ATC 2023); --policy planner runs the real planner"
 	case "orders":
-		return "our own planner with the orders of the queue that it has, on the traces of the other tables"
+		return "our own planner with the orders of the queue that it has, on the traces of the other tables; --policy express lets short jobs suspend others"
 	}
 	return ""
 }

@@ -184,6 +184,17 @@ func TestBalancedOrderOnTraces(t *testing.T) {
 	}
 }
 
+// What no order reaches on Lublin-1 is reached where short jobs suspend others.
+func TestExpressOnLublin(t *testing.T) {
+	rows, err := Table("orders", Options{Data: traces(t), Workload: "Lublin-1", Policy: express})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := rows[0]; r.MeanSlowdown > 34 || r.Utilization < 0.86 || r.MaxWait > 300_774 {
+		t.Errorf("slowdown %.2f, utilization %.4f, longest wait %.0f s; want 34, 0.86, 300774", r.MeanSlowdown, r.Utilization, r.MaxWait)
+	}
+}
+
 func TestNamesOfWorkloads(t *testing.T) {
 	for name, want := range map[string]string{"openb_pod_list_default.csv": "default", "cpu050": "cpu050", "lublin_256.swf": "Lublin-1", "KTH-SP2": "KTH-SP2", "": ""} {
 		if got := plain(name); got != want {
