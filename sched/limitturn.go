@@ -220,6 +220,12 @@ func (c *cycle) turnOf(w *limitWaiter) *limitTurn {
 
 // committed is the promise that the view has for a job; nil if none.
 func (c *cycle) committed(id job.ID) *Promise {
+	if c.promises != nil { // a quick plan has none
+		if p := c.promises.find(id); p != nil {
+			return p.Promise
+		}
+		return nil
+	}
 	if i := slices.IndexFunc(c.view.Promises, func(p Promise) bool { return p.Job == id }); i >= 0 {
 		return &c.view.Promises[i]
 	}

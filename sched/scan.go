@@ -19,13 +19,13 @@ func (f *finder) scan(t *trial) (spot, bool) {
 		if from = f.firstLicensed(t, from, last); from >= last {
 			break
 		}
-		end := f.findOpenings(t, from, last, enough)
-		if s, col, ok := f.tryOpenings(t, from, min(last, end+t.firstWillDo())); ok {
+		complete, end := f.findOpenings(t, from, last, enough)
+		if s, col, ok := f.tryOpenings(t, from, end); ok {
 			t.after = s.start
 			f.prove(t, col)
 			return s, true
 		}
-		from = end
+		from = complete
 	}
 	return spot{}, false
 }
@@ -44,34 +44,38 @@ func (f *finder) firstLicensed(t *trial, from, end int) int {
 	return from
 }
 
-// firstWillDo is 1 if a job of the trial takes the first nodes that are open, so that the others need not be known
-// of the column in which there are enough; else it is 0.
-func (t *trial) firstWillDo() int {
-	return int(bit(t.plain && (t.need.MaxNodes == 1 || t.need.Tasks <= 1), 0))
-}
+// takesTheFirst tells whether a job of the trial takes the first nodes that are open, so that the others need not be
+// known of a column in which there are enough.
+func (t *trial) takesTheFirst() bool { return t.plain && (t.need.MaxNodes == 1 || t.need.Tasks <= 1) }
 
-// findOpenings notes the openings of a trial's nodes in columns [from, end). Once enough is known to be open
-// in one column it leaves out those behind that. It returns the first column of which not all are noted.
-func (f *finder) findOpenings(t *trial, from, end int, enough supply) int {
+// findOpenings notes the openings of a trial's nodes in columns [from, last). Once enough is known to be open in one column
+// it leaves out those behind that. The columns before end are worth a try, and of those before complete all is noted.
+func (f *finder) findOpenings(t *trial, from, last int, enough supply) (complete, end int) {
 	o, g, length := &f.openings, f.grid, t.length()
 	o.begin()
+	complete, end = last, last
 	count := enough.nodes // so many must have been noted before they are summed up again
-	for word := t.low; word <= t.high && from < end; word++ {
-		for set := f.worthReading(t, word, t.bits[word], g.start[end-1], length); set != 0; {
+	for word := t.low; word <= t.high && from < complete; word++ {
+		for set := f.worthReading(t, word, t.bits[word], g.start[complete-1], length); set != 0; {
 			node := word*64 + bits.TrailingZeros64(set)
-			if f.readLine(t, node, f.twinsOf(word, &set), from, end); o.noted < count {
+			if f.readLine(t, node, f.twinsOf(word, &set), from, complete); o.noted < count {
 				continue
 			}
 			count = o.noted + 1 + o.noted/8
-			if first := o.firstWith(enough, from, end) + 1 - t.firstWillDo(); first < end {
-				if end = first; end == from {
-					break
-				}
-				set = f.worthReading(t, word, set, g.start[end-1], length)
+			col := o.firstWith(enough, from, complete)
+			if col == complete {
+				continue
 			}
+			if complete, end = col+1, col+1; t.takesTheFirst() {
+				complete = col
+			}
+			if complete == from {
+				break
+			}
+			set = f.worthReading(t, word, set, g.start[complete-1], length)
 		}
 	}
-	return end
+	return complete, end
 }
 
 // twinsOf takes the lowest node out of a set of a word, and the next ones that are alike and have an equal line. Whether they

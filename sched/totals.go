@@ -1,8 +1,6 @@
 package sched
 
-import (
-	"muster/partition"
-)
+import "muster/partition"
 
 // A job that asks for so many tasks or GPUs in all (-n 20000, --gpus=512) can use nearly any node for a part of it,
 // so the rows of the grid rule out little. Its totals do.
