@@ -67,9 +67,10 @@ func randomOptions(r *rand.Rand) options {
 	o.oneOf(r, cpuWays...)
 	o.oneOf(r, memoryWays...)
 	for range r.IntN(3) {
+		// The wait for switches ends at a full minute, when the sites plan. A controller is woken for it (Plan.Wake).
 		o.oneOf(r, options{"exclusive": 0}, options{"contiguous": 0}, options{"spread-job": 0}, options{"hint=nomultithread": 0},
 			options{"nodelist=a2": 0}, options{"exclude=a1": 0}, options{"constraint=fast": 0}, options{"prefer=fast": 0},
-			options{"licenses=foo:": 1 + r.IntN(3)}, options{"switches": 1}, options{"use-min-nodes": 0}, options{"exclusive=user": 0},
+			options{"licenses=foo:": 1 + r.IntN(3)}, options{"switches=1@4:": 59}, options{"use-min-nodes": 0}, options{"exclusive=user": 0},
 			options{"constraint=[fast*1]": 0}, options{"constraint=[slow|fast]": 0}, options{"ntasks-per-core": 1}, options{"threads-per-core": 1})
 	}
 	if o.has("ntasks-per-core") || o.has("threads-per-core") || o.has("sockets-per-node") {
