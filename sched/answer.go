@@ -172,7 +172,7 @@ func (c *cycle) begin(x *lane) {
 	if x.full == nil {
 		x.full = c.fullFor(c.trialIn(x.of, x.of.class, int(x.part), nil))
 	}
-	told := x.tried == c.round && x.common.short != nil // jobs ahead of it, of what there was then
+	told := x.tried == c.round && x.common.round == c.round && x.common.short != nil // jobs ahead of it, of what there was then
 	if !told && x.where != nil && c.nothingFree(x) {
 		x.answer = x.said
 		x.settled = c.budget.Silent || slices.Contains(c.reasons.waited, &c.view.Partitions[x.part])

@@ -9,9 +9,9 @@ import (
 
 // inBlocks tells whether the block sizes of the network say where the nodes of a trial may be.
 // They do not for jobs that want some nodes of each of several features: these are seldom in
-// one group of blocks.
+// one group of blocks. Nor do they for those whose nodes must follow each other.
 func (t *trial) inBlocks() bool {
-	return t.network != nil && t.network.blocks != nil && t.spreads() && (t.class.Features == nil || len(t.class.Features.Groups) == 0)
+	return t.network != nil && t.network.blocks != nil && t.spreads() && !t.need.Contiguous && (t.class.Features == nil || len(t.class.Features.Groups) == 0)
 }
 
 // amongBlocks places on candidates as the block sizes of the network want it. As in Slurm they

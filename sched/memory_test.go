@@ -95,3 +95,25 @@ func TestAMemoryChangesNoPlan(t *testing.T) {
 		}
 	})
 }
+
+// A class that was tried in a magnetic reservation alone is not answered by what the last plan found outside of it.
+func TestAMemoryChangesNoStepsBesideAMagnet(t *testing.T) {
+	w := newWorld(2, 4)
+	w.grid = 1
+	w.submit(ask(8, 60))
+	w.apply(w.plan())
+	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now, End: w.now + 30*minute, Nodes: []job.NodeID{2}, Users: []string{"u1"}, Flags: []string{partition.Magnetic}}}
+	w.submit(ask(4, 10))
+	w.submit(ask(3, 10))
+	w.number(nil)
+	for i := range w.Waiting {
+		w.Waiting[i].know(&limits.Payer{})
+	}
+	m := &Memory{}
+	m.Plan(&w.View, w.now, Budget{GridNodes: 1, Planned: 1})
+	m.Plan(&w.View, w.now, Budget{GridNodes: 1, Planned: 2})
+	b := Budget{GridNodes: 1, Planned: 1}
+	if p, want := m.Plan(&w.View, w.now, b), w.Plan(w.now, b); p.Steps != want.Steps {
+		t.Errorf("%d steps with a memory, %d without", p.Steps, want.Steps)
+	}
+}

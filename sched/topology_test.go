@@ -223,3 +223,23 @@ func TestNetworkOfPreferredNodes(t *testing.T) {
 		}
 	}
 }
+
+// That is so on large clusters as on small ones.
+func TestBlockSizesDoNotBindContiguousJobs(t *testing.T) {
+	var starts [2]int
+	for grid := range 2 {
+		w := newWorld(8, 4)
+		w.grid = grid
+		inBlocks(w, 4, true)
+		w.Topologies[0].Sizes = []uint32{4, 8}
+		for _, name := range []string{"n1", "n2", "n7", "n8"} {
+			w.submit(onNode(name, 60))
+		}
+		w.apply(w.plan())
+		w.submit(func(j *job.Job) { whole(4, 10)(j); j.Request.Place.Contiguous = true })
+		starts[grid] = len(w.plan().Starts)
+	}
+	if starts != [2]int{1, 1} {
+		t.Errorf("%d starts without the grid, %d with it", starts[0], starts[1])
+	}
+}
