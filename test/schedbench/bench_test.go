@@ -145,7 +145,7 @@ func warm(b *testing.B, prepare func(*World)) {
 	}
 	prepare(w)
 	f, m := feed.New(), &sched.Memory{}
-	plan := m.Plan(f.Update(w.Root()), w.Now(), sim.Budget())
+	plan, delays := m.Plan(f.Update(w.Root()), w.Now(), sim.Budget()), 0
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
@@ -156,7 +156,9 @@ func warm(b *testing.B, prepare func(*World)) {
 		view := f.Update(w.Root())
 		view.Promises = plan.Promises
 		plan = m.Plan(view, w.Now(), sim.Budget())
+		delays += len(plan.Delays)
 	}
+	b.ReportMetric(float64(delays)/float64(b.N), "delays/op")
 }
 
 // BenchmarkQuick is BenchmarkWarm for the plan that a controller makes at once, which only starts jobs.
