@@ -29,6 +29,10 @@ export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 # The tag by which muster-pmix is built: only where a C compiler and libpmix-dev are.
 PMIX = $(shell command -v "$${CC:-cc}" >/dev/null && pkg-config --exists pmix 2>/dev/null && echo pmix)
 
+# vet reads its C parts where the build cache first saw them, and with -trimpath that may be a checkout which is gone.
+VET_PMIX = $(if $(PMIX),$(GO) vet -trimpath=false -tags '$(TAGS)$(comma)pmix' ./cmd/muster-pmix)
+comma := ,
+
 # Every command that Slurm has; only those that muster-cmds knows get a link.
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
@@ -70,12 +74,14 @@ demo: build
 	BIN="$(abspath $(BIN))" examples/demo.sh
 
 test: build
-	$(GO) vet -tags '$(TAGS),$(PMIX)' ./...
+	$(GO) vet ./...
+	$(VET_PMIX)
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/summary -vet=off -tags '$(TAGS),$(PMIX)' -timeout 10m ./...
 
 test-full: test-packages
 	$(MAKE) build
-	$(GO) vet -tags '$(TAGS),full,record,$(PMIX)' ./...
+	$(GO) vet -tags '$(TAGS),full,record' ./...
+	$(VET_PMIX)
 	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) SURVIVE_JOBS=10000 $(GO) run ./test/summary -vet=off -tags '$(TAGS),full,$(PMIX)' -timeout 60m ./...
 	$(GO) run ./test/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition ./sched/... ./state
 
