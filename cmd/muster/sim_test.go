@@ -190,7 +190,7 @@ at=5 run=10 -- -n 1 --mem=1G -d afternotok:last -t 5
 	got := map[string]string{} // starts, by submit and index
 	for line := range strings.Lines(text) {
 		f := strings.Split(strings.TrimSpace(line), ",")
-		got[f[1]+"_"+f[len(f)-1]] = f[3]
+		got[f[1]+"_"+f[10]] = f[3]
 	}
 	want := map[string]string{"task_index": "start", "0_1": "0", "0_2": "0", "0_3": "100", "0_4": "100", "0_5": "200", "0_6": "200",
 		"1_": "300", "2_": "100", "3_": "180", "4_": "350", "5_": "3", "6_": "13", "7_": "4"}
