@@ -83,7 +83,7 @@ test-full: test-packages
 	$(GO) vet -tags '$(TAGS),full,record' ./...
 	$(VET_PMIX)
 	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) SURVIVE_JOBS=10000 $(GO) run ./test/summary -vet=off -tags '$(TAGS),full,$(PMIX)' -timeout 60m ./...
-	$(GO) run ./test/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition ./sched/... ./state
+	$(GO) run ./test/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition/... ./sched/... ./state
 
 test-packages:
 	@test/packages.sh

@@ -5,19 +5,20 @@ package accounting
 // QOS says so, else that of the nearest association which has one. Of those above the
 // job's own only GrpJobsAccrue counts, since MaxJobsAccrue is handed down. limited is false if
 // there is no limit. The QOS of a partition has no say.
-func (r *Rules) Accrues(uses Uses, k *Ask) (room uint64, limited bool) {
+func (r *Rules) Accrues(uses Uses, k *LimitRequest) (room uint64, limited bool) {
 	if !r.Limits {
 		return 0, false
 	}
 	c := &check{rules: r, uses: uses, ask: k}
 	least := Bound(0)
-	look := func(b Bound, of func(*Level) Use, l *Level) {
+	look := func(b Bound, of func(*Level) InUse, l *Level) {
 		if b == 0 || least != 0 && least <= b {
 			return
 		}
 		n, _ := b.Get()
 		use := of(l)
-		least, room = b, n-min(n, use.Accruing)
+		least = b
+		room = n - min(n, use.Accruing)
 	}
 	if q := r.Book.QOSNamed(k.QOS); q != nil {
 		l := &Level{QOS: q}

@@ -2,10 +2,10 @@ package accounting
 
 import "testing"
 
-type accruing map[Holder]uint64
+type accruing map[UsageKey]uint64
 
 // Use implements Uses.
-func (a accruing) Use(h Holder) Use { return Use{Accruing: a[h]} }
+func (a accruing) Use(h UsageKey) InUse { return InUse{Accruing: a[h]} }
 
 // The limits of the QOS go before those of associations, and the nearest association
 // that has any before those above it.
@@ -34,7 +34,7 @@ func TestWhichLimitHoldsForAge(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		k := &Ask{Account: "a", User: "u", QOS: "q"}
+		k := &LimitRequest{Account: "a", User: "u", QOS: "q"}
 		if room, limited := RulesOf(b, []string{"limits"}).Accrues(held, k); room != c.room || limited != c.limited {
 			t.Errorf("%s: room %d, limited %v; want %d, %v", c.name, room, limited, c.room, c.limited)
 		}

@@ -88,7 +88,8 @@ func Brief(s string, most int) string {
 
 // SetObjects names the objects, cut at a comma if the list is too long.
 func (p *AuditPart) SetObjects(list string, count int) {
-	p.Objects, p.Count = list, uint32(count)
+	p.Objects = list
+	p.Count = uint32(count)
 	if len(list) <= maxAuditObjects {
 		return
 	}

@@ -13,10 +13,10 @@ const RootAccount = "root"
 // DefaultQOS is the QOS that every new cluster has.
 const DefaultQOS = "normal"
 
-// Book is everything that admins have said about who may use what. A book is
+// Registry is everything that admins have said about who may use what. A book is
 // immutable: With makes the next one. Its lists are sorted by name, the
 // associations by account, user and partition.
-type Book struct {
+type Registry struct {
 	Serial   uint64 // counts the changes; 0: nothing was ever set up
 	Accounts []*Account
 	Users    []*User
@@ -116,8 +116,8 @@ type Part struct {
 }
 
 // Initial is the book of a new cluster.
-func Initial() *Book {
-	b := &Book{
+func Initial() *Registry {
+	b := &Registry{
 		Serial:   1,
 		Accounts: []*Account{{Name: RootAccount, Description: "default root account", Organization: "root"}},
 		Users:    []*User{{Name: "root", Default: RootAccount, Admin: Administrator}},
@@ -132,13 +132,13 @@ func Initial() *Book {
 }
 
 // Account finds an account; nil if there is none.
-func (b *Book) Account(name string) *Account { return find(b.Accounts, [3]string{name}) }
+func (b *Registry) Account(name string) *Account { return find(b.Accounts, [3]string{name}) }
 
 // User finds a user; nil if there is none.
-func (b *Book) User(name string) *User { return find(b.Users, [3]string{name}) }
+func (b *Registry) User(name string) *User { return find(b.Users, [3]string{name}) }
 
 // QOSNamed finds a QOS; nil if there is none.
-func (b *Book) QOSNamed(name string) *QOS {
+func (b *Registry) QOSNamed(name string) *QOS {
 	if name == "" {
 		return nil
 	}
@@ -146,10 +146,11 @@ func (b *Book) QOSNamed(name string) *QOS {
 }
 
 // Assoc finds an association by all three names; nil if there is none.
-func (b *Book) Assoc(account, user, partition string) *Association {
+func (b *Registry) Assoc(account, user, partition string) *Association {
 	list := b.Assocs
 	if b.ofAccount != nil {
-		if list = b.ofAccount[account]; user == "" && partition == "" { // its own is the first
+		list = b.ofAccount[account]
+		if user == "" && partition == "" { // its own is the first
 			list = list[:min(1, len(list))]
 		}
 	}
@@ -158,7 +159,7 @@ func (b *Book) Assoc(account, user, partition string) *Association {
 
 // Of finds the association that holds for a job: the one for its partition if
 // there is one, else the one for all partitions.
-func (b *Book) Of(account, user, partition string) *Association {
+func (b *Registry) Of(account, user, partition string) *Association {
 	if account == "" {
 		return nil
 	}
@@ -171,7 +172,7 @@ func (b *Book) Of(account, user, partition string) *Association {
 }
 
 // OfUser lists all associations of a user, by account.
-func (b *Book) OfUser(user string) []*Association {
+func (b *Registry) OfUser(user string) []*Association {
 	var out []*Association
 	for _, a := range b.Assocs {
 		if a.User == user && user != "" {
@@ -183,7 +184,7 @@ func (b *Book) OfUser(user string) []*Association {
 
 // Above is the association that an association inherits from; nil for that of
 // the account root.
-func (b *Book) Above(a *Association) *Association {
+func (b *Registry) Above(a *Association) *Association {
 	if a.User != "" {
 		return b.Assoc(a.Account, "", "")
 	}
@@ -195,10 +196,10 @@ func (b *Book) Above(a *Association) *Association {
 
 // Below lists the associations right below an account's own: its users, then
 // the accounts in it, each by name. The list must not be changed.
-func (b *Book) Below(account string) []*Association { return b.Tree()[account] }
+func (b *Registry) Below(account string) []*Association { return b.Tree()[account] }
 
 // Tree is Below of each account.
-func (b *Book) Tree() map[string][]*Association {
+func (b *Registry) Tree() map[string][]*Association {
 	if b.below == nil { // a book that no change has made
 		return b.grow()
 	}
@@ -206,17 +207,19 @@ func (b *Book) Tree() map[string][]*Association {
 }
 
 // index works out what follows from the lists of a new book.
-func (b *Book) index() {
-	b.below, b.ofAccount = b.grow(), make(map[string][]*Association, len(b.Accounts))
+func (b *Registry) index() {
+	b.below = b.grow()
+	b.ofAccount = make(map[string][]*Association, len(b.Accounts))
 	first := 0
 	for i, a := range b.Assocs {
 		if i+1 == len(b.Assocs) || b.Assocs[i+1].Account != a.Account {
-			b.ofAccount[a.Account], first = b.Assocs[first:i+1], i+1
+			b.ofAccount[a.Account] = b.Assocs[first : i+1]
+			first = i + 1
 		}
 	}
 }
 
-func (b *Book) grow() map[string][]*Association {
+func (b *Registry) grow() map[string][]*Association {
 	below := map[string][]*Association{}
 	for _, a := range b.Assocs {
 		if a.User != "" {
@@ -232,7 +235,7 @@ func (b *Book) grow() map[string][]*Association {
 }
 
 // Within tells whether an account is another one or somewhere below it.
-func (b *Book) Within(account, top string) bool {
+func (b *Registry) Within(account, top string) bool {
 	for n := 0; account != "" && n <= len(b.Assocs); n++ {
 		if account == top {
 			return true
@@ -248,7 +251,7 @@ func (b *Book) Within(account, top string) bool {
 
 // CoordinatorsOf lists who coordinates an account itself: those who were made coordinators, and
 // all users of one that says so.
-func (b *Book) CoordinatorsOf(a *Account) []string {
+func (b *Registry) CoordinatorsOf(a *Account) []string {
 	if !a.UsersCoordinate {
 		return a.Coordinators
 	}
@@ -263,7 +266,7 @@ func (b *Book) CoordinatorsOf(a *Account) []string {
 }
 
 // Coordinates tells whether a user is a coordinator of an account or of one above it.
-func (b *Book) Coordinates(user, account string) bool {
+func (b *Registry) Coordinates(user, account string) bool {
 	for n := 0; user != "" && account != "" && n <= len(b.Assocs); n++ {
 		if a := b.Account(account); a != nil && slices.Contains(b.CoordinatorsOf(a), user) {
 			return true
@@ -278,7 +281,7 @@ func (b *Book) Coordinates(user, account string) bool {
 }
 
 // Coordinated lists the accounts that a user coordinates by name, without those below.
-func (b *Book) Coordinated(user string) []*Account {
+func (b *Registry) Coordinated(user string) []*Account {
 	var out []*Account
 	for _, a := range b.Accounts {
 		if slices.Contains(b.CoordinatorsOf(a), user) {
@@ -290,7 +293,7 @@ func (b *Book) Coordinated(user string) []*Account {
 
 // Allowed lists the QOS that an association may use, by name: its own list, or
 // that of what is above it changed by its + and -.
-func (b *Book) Allowed(a *Association) []string {
+func (b *Registry) Allowed(a *Association) []string {
 	if a == nil {
 		return nil
 	}
@@ -312,7 +315,7 @@ func (b *Book) Allowed(a *Association) []string {
 
 // DefaultOf is the QOS of jobs of an association that name none: its DefaultQOS,
 // or the next one above; else normal if it may use that, else its only one.
-func (b *Book) DefaultOf(a *Association) string {
+func (b *Registry) DefaultOf(a *Association) string {
 	for up := a; up != nil; up = b.Above(up) {
 		if up.Default != "" {
 			return up.Default

@@ -20,8 +20,8 @@ type Change struct {
 
 // With is the book after some changes, which are all made or none. What the
 // records name must be there after the last of them.
-func (b *Book) With(changes []Change) (*Book, error) {
-	next := &Book{
+func (b *Registry) With(changes []Change) (*Registry, error) {
+	next := &Registry{
 		Serial: b.Serial + 1, Accounts: slices.Clone(b.Accounts), Users: slices.Clone(b.Users),
 		Assocs: slices.Clone(b.Assocs), QOS: slices.Clone(b.QOS),
 	}
@@ -34,7 +34,7 @@ func (b *Book) With(changes []Change) (*Book, error) {
 	return next, next.check()
 }
 
-func (b *Book) change(c *Change) error {
+func (b *Registry) change(c *Change) error {
 	switch {
 	case c.Account != nil:
 		return replace(&b.Accounts, c.Account, c.Delete)
@@ -71,7 +71,7 @@ func keyOf[E entity](e E) []string {
 }
 
 // check refuses a book in which a record names what is not there.
-func (b *Book) check() error {
+func (b *Registry) check() error {
 	for _, a := range b.Accounts {
 		if b.Assoc(a.Name, "", "") == nil {
 			return fmt.Errorf("account %s has no place in the tree", a.Name)
@@ -107,12 +107,12 @@ func (b *Book) check() error {
 
 // belongs tells whether a user has an association in an account, for whatever
 // partition.
-func (b *Book) belongs(user, account string) bool {
+func (b *Registry) belongs(user, account string) bool {
 	at, _ := slices.BinarySearchFunc(b.Assocs, [3]string{account, user}, byKey[*Association])
 	return at < len(b.Assocs) && b.Assocs[at].Account == account && b.Assocs[at].User == user
 }
 
-func (b *Book) checkAssoc(a *Association) error {
+func (b *Registry) checkAssoc(a *Association) error {
 	switch {
 	case b.Account(a.Account) == nil:
 		return fmt.Errorf("there is no account %s", a.Account)

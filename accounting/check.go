@@ -11,7 +11,7 @@ import (
 type check struct {
 	rules  *Rules
 	uses   Uses
-	ask    *Ask
+	ask    *LimitRequest
 	qos    *QOS // its own
 	levels levels
 	early  bool // the job is not placed yet
@@ -96,7 +96,7 @@ func (c *check) counts(l *Level) Refusal {
 	return c.wall(l)
 }
 
-func (c *check) jobs(l *Level, b Bound, of func(*Level) Use, r job.Reason, what string) Refusal {
+func (c *check) jobs(l *Level, b Bound, of func(*Level) InUse, r job.Reason, what string) Refusal {
 	n, ok := b.Get()
 	if !ok {
 		return Refusal{}
@@ -141,7 +141,7 @@ func (c *check) qosSizes(l *Level) Refusal {
 	}
 	for _, part := range []struct {
 		of         *Part
-		use        func(*Level) Use
+		use        func(*Level) InUse
 		size, left int
 	}{
 		{&q.PerAccount, c.useOfAccount, perAccount, accountRunMinutes}, {&q.PerUser, c.useOfUser, perUser, userRunMinutes},
@@ -159,7 +159,7 @@ func (c *check) qosSizes(l *Level) Refusal {
 // submits judges the limits on the number of jobs in the queue.
 func (c *check) submits() Refusal {
 	want := max(c.ask.Want.Submitted, 1)
-	passed := func(b Bound, of func(*Level) Use, l *Level) bool { return b != 0 && b.Passed(of(l).Submitted+want) }
+	passed := func(b Bound, of func(*Level) InUse, l *Level) bool { return b != 0 && b.Passed(of(l).Submitted+want) }
 	for l := range c.levels.each {
 		switch {
 		case passed(l.Limits.GrpSubmit, c.useOf, &l):
@@ -186,7 +186,7 @@ func (c *check) wall(l *Level) Refusal {
 }
 
 // amounts judges limits on what is held of resources.
-func (c *check) amounts(l *Level, list Amounts, of func(*Level) Use, kind int) Refusal {
+func (c *check) amounts(l *Level, list Amounts, of func(*Level) InUse, kind int) Refusal {
 	if len(list) == 0 {
 		return Refusal{}
 	}
@@ -211,18 +211,18 @@ func (c *check) perNode(l *Level) Refusal {
 	return Refusal{}
 }
 
-func nothing(*Level) Use { return Use{} }
+func nothing(*Level) InUse { return InUse{} }
 
 // useOf is what all jobs of a level hold: of an account, all below it.
-func (c *check) useOf(l *Level) Use {
+func (c *check) useOf(l *Level) InUse {
 	a := l.Assoc
 	switch {
 	case l.QOS != nil:
-		return c.uses.Use(Holder{Kind: HeldByQOS, QOS: l.QOS.Name})
+		return c.uses.Use(UsageKey{Kind: HeldByQOS, QOS: l.QOS.Name})
 	case a.User != "" && a.Partition != "":
-		return c.uses.Use(Holder{Kind: HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
+		return c.uses.Use(UsageKey{Kind: HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
 	case a.User != "":
-		return c.uses.Use(Holder{Kind: HeldByAssoc, Account: a.Account, User: a.User})
+		return c.uses.Use(UsageKey{Kind: HeldByAssoc, Account: a.Account, User: a.User})
 	}
 	if known, ok := c.uses.(Totals); ok {
 		return known.Below(a.Account)
@@ -231,13 +231,13 @@ func (c *check) useOf(l *Level) Use {
 }
 
 // useOfUser is what the job's user holds in a QOS.
-func (c *check) useOfUser(l *Level) Use {
-	return c.uses.Use(Holder{Kind: HeldByQOSUser, QOS: l.QOS.Name, User: c.ask.User})
+func (c *check) useOfUser(l *Level) InUse {
+	return c.uses.Use(UsageKey{Kind: HeldByQOSUser, QOS: l.QOS.Name, User: c.ask.User})
 }
 
 // useOfAccount is what the job's account holds in a QOS.
-func (c *check) useOfAccount(l *Level) Use {
-	return c.uses.Use(Holder{Kind: HeldByQOSAccount, QOS: l.QOS.Name, Account: c.ask.Account})
+func (c *check) useOfAccount(l *Level) InUse {
+	return c.uses.Use(UsageKey{Kind: HeldByQOSAccount, QOS: l.QOS.Name, Account: c.ask.Account})
 }
 
 // String names an association for people.

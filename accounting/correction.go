@@ -36,7 +36,8 @@ const MaxCorrected = 4096
 
 // Over lays these values over earlier ones.
 func (c Corrected) Over(earlier Corrected) Corrected {
-	mine, theirs := c.texts(), earlier.texts()
+	mine := c.texts()
+	theirs := earlier.texts()
 	for i := range mine {
 		if *mine[i] != nil {
 			*theirs[i] = *mine[i]
@@ -57,7 +58,8 @@ func (c *Corrected) texts() []**string {
 
 // Job is a job's record with the values in it. The one that is given stays as it is.
 func (c *Corrected) Job(j *job.Job) *job.Job {
-	out, q := *j, job.Request{}
+	out := *j
+	q := job.Request{}
 	if j.Request != nil {
 		q = *j.Request
 	}
@@ -70,7 +72,8 @@ func (c *Corrected) Job(j *job.Job) *job.Job {
 		}
 	}
 	if c.Exit != nil {
-		out.End.Derived, out.End.DerivedSig = *c.Exit, 0
+		out.End.Derived = *c.Exit
+		out.End.DerivedSig = 0
 	}
 	out.Request = &q
 	if j.Alloc != nil && len(c.TRES) > 0 {
@@ -88,7 +91,8 @@ func (c *Corrected) allocation(a *job.Allocation) *job.Allocation {
 		case "mem":
 			out.MemoryMB = t.Count
 		case "billing":
-			out.Billing, out.BillingRest = t.Count, 0
+			out.Billing = t.Count
+			out.BillingRest = 0
 		case Energy:
 			out.Joules = t.Count
 		}

@@ -11,7 +11,7 @@ import (
 // are not handed down.
 
 // Effective are the limits of an association with those that it inherits.
-func (b *Book) Effective(a *Association) Limits {
+func (b *Registry) Effective(a *Association) Limits {
 	l := a.Limits
 	for up := b.Above(a); up != nil; up = b.Above(up) {
 		inherit(&l.MaxJobs, up.Limits.MaxJobs)
@@ -48,7 +48,8 @@ func (l Amounts) or(above Amounts) Amounts {
 func Inherited(old, next *Association) func(below *Association) bool {
 	limits := inheritedLimits(&old.Limits, &next.Limits)
 	qos := !slices.Equal(old.QOS, next.QOS)
-	def, priority := old.Default != next.Default, old.Priority != next.Priority
+	def := old.Default != next.Default
+	priority := old.Priority != next.Priority
 	moved := old.Parent != next.Parent
 	return func(below *Association) bool {
 		if moved {
@@ -69,10 +70,17 @@ func (a *Association) relative() bool {
 }
 
 func inheritedLimits(old, next *Limits) func(below *Limits) bool {
-	lacks := func(b Bound) bool { _, ok := b.Get(); return !ok }
-	jobs, submit, wall := old.MaxJobs != next.MaxJobs, old.MaxSubmit != next.MaxSubmit, old.MaxWall != next.MaxWall
-	tres, mins := differ(old.MaxTRES, next.MaxTRES), differ(old.MaxTRESMins, next.MaxTRESMins)
-	prio, accrue := old.MinPrio != next.MinPrio, old.MaxJobsAccrue != next.MaxJobsAccrue
+	lacks := func(b Bound) bool {
+		_, ok := b.Get()
+		return !ok
+	}
+	jobs := old.MaxJobs != next.MaxJobs
+	submit := old.MaxSubmit != next.MaxSubmit
+	wall := old.MaxWall != next.MaxWall
+	tres := differ(old.MaxTRES, next.MaxTRES)
+	mins := differ(old.MaxTRESMins, next.MaxTRESMins)
+	prio := old.MinPrio != next.MinPrio
+	accrue := old.MaxJobsAccrue != next.MaxJobsAccrue
 	node := differ(old.MaxTRESPerNode, next.MaxTRESPerNode)
 	return func(below *Limits) bool {
 		if below == nil {

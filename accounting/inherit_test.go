@@ -22,7 +22,8 @@ func TestEffectiveLimits(t *testing.T) {
 		t.Errorf("got %+v", l)
 	}
 	with := func(l Limits) *Association { return &Association{Parent: RootAccount, Limits: l} }
-	before, after := b.Assoc("a", "", ""), with(Limits{MaxJobs: AtMost(4), MaxWall: AtMost(60), GrpJobs: AtMost(1), MaxTRES: Amounts{}.With("cpu", 4).With("mem", 7)})
+	before := b.Assoc("a", "", "")
+	after := with(Limits{MaxJobs: AtMost(4), MaxWall: AtMost(60), GrpJobs: AtMost(1), MaxTRES: Amounts{}.With("cpu", 4).With("mem", 7)})
 	reaches := Inherited(before, after)
 	if reaches(b.Assoc("b", "", "")) {
 		t.Error("a change of what b has itself reaches b")

@@ -27,7 +27,8 @@ func (k *Kept) all() []*job.Time { return []*job.Time{&k.Jobs, &k.Steps, &k.Even
 
 // Raise takes over what is later in another one, and tells whether anything is.
 func (k *Kept) Raise(o Kept) bool {
-	mine, theirs := k.all(), o.all()
+	mine := k.all()
+	theirs := o.all()
 	raised := false
 	for i := range mine {
 		if *theirs[i] > *mine[i] {
@@ -40,7 +41,8 @@ func (k *Kept) Raise(o Kept) bool {
 // Reduces tells whether it leaves less of records that ended in [first, last) than an
 // earlier one did.
 func (k Kept) Reduces(before Kept, first, last job.Time) bool {
-	old, now := before.all(), k.all()
+	old := before.all()
+	now := k.all()
 	for i := range now {
 		if *now[i] > max(first, *old[i]) && *old[i] < last {
 			return true
@@ -78,7 +80,9 @@ func (k Kept) Reduce(r *Record) Record {
 			return Record{Gone: end}
 		}
 		e := *r.Event
-		e.Reason, e.By, e.Nodes = "", "", nil
+		e.Reason = ""
+		e.By = ""
+		e.Nodes = nil
 		return Record{Event: &e}
 	case r.Used != nil && !counts, r.Job != nil && end < k.Jobs && !counts:
 		return Record{Gone: end}

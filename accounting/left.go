@@ -24,7 +24,7 @@ const farEnd = 1 << 40
 
 // EndingAt is the use by a running job whose time limit ends it at end; 0 if it has
 // no limit.
-func (u Use) EndingAt(end job.Time) Use {
+func (u InUse) EndingAt(end job.Time) InUse {
 	second := uint64(max(end.Unix(), 1))
 	if end == 0 {
 		second = farEnd
@@ -37,7 +37,7 @@ func (u Use) EndingAt(end job.Time) Use {
 }
 
 // Stopped is the use by a suspended job that has some seconds left to its time limit.
-func (u Use) Stopped(seconds uint64) Use {
+func (u InUse) Stopped(seconds uint64) InUse {
 	u.Left = make([]Left, 0, fixedAmounts+len(u.Others))
 	u.amounts(func(name string, n uint64) {
 		u.Left = append(u.Left, Left{Name: name, Still: Over(n, seconds)})
@@ -49,7 +49,7 @@ func (u Use) Stopped(seconds uint64) Use {
 const fixedAmounts = 4
 
 // amounts yields what is held, by name.
-func (u *Use) amounts(yield func(name string, n uint64)) {
+func (u *InUse) amounts(yield func(name string, n uint64)) {
 	all := append(Amounts{{"billing", u.Billing}, {"cpu", u.CPUs}, {"mem", u.MemoryMB}, {"node", u.Nodes}}, u.Others...)
 	slices.SortFunc(all, func(a, b Amount) int { return strings.Compare(a.Name, b.Name) })
 	for _, a := range all {
@@ -60,7 +60,7 @@ func (u *Use) amounts(yield func(name string, n uint64)) {
 }
 
 // LeftAt is what running jobs have left of a resource at a time, in resource-seconds.
-func (u *Use) LeftAt(name string, now job.Time) Spent {
+func (u *InUse) LeftAt(name string, now job.Time) Spent {
 	for i := range u.Left {
 		if l := &u.Left[i]; l.Name == name {
 			return l.Ends.Less(Over(l.Count, uint64(max(now.Unix(), 0)))).Plus(l.Still)
@@ -90,7 +90,8 @@ func joinLeft(a, b []Left, join func(Left, Left) Left) []Left {
 		if i == len(a) || a[i].Name != l.Name {
 			a = slices.Insert(a, i, Left{Name: l.Name})
 		}
-		if a[i] = join(a[i], l); a[i] == (Left{Name: l.Name}) {
+		a[i] = join(a[i], l)
+		if a[i] == (Left{Name: l.Name}) {
 			a = slices.Delete(a, i, i+1)
 		} else {
 			i++

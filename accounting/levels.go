@@ -10,10 +10,10 @@ import (
 // those above it. What one of them limits, none behind it limits again
 // (resource_limits of Slurm's documents).
 type levels struct {
-	book *Book
-	qos  []*QOS       // without what those before them limit; at most two
-	own  *Association // nil: none
-	over overrides
+	registry *Registry
+	qos      []*QOS       // without what those before them limit; at most two
+	own      *Association // nil: none
+	over     overrides
 }
 
 // overrides is what QOS limit, in place of associations.
@@ -32,9 +32,10 @@ type Level struct {
 }
 
 // levelsOf finds who sets limits for an ask.
-func (r *Rules) levelsOf(k *Ask) levels {
-	l := levels{book: r.Book, own: r.Book.Of(k.Account, k.User, k.Partition)}
-	first, second := r.Book.QOSNamed(r.partQOS(k.Partition)), r.Book.QOSNamed(k.QOS)
+func (r *Rules) levelsOf(k *LimitRequest) levels {
+	l := levels{registry: r.Book, own: r.Book.Of(k.Account, k.User, k.Partition)}
+	first := r.Book.QOSNamed(r.partQOS(k.Partition))
+	second := r.Book.QOSNamed(k.QOS)
 	if first == second {
 		second = nil
 	}
@@ -55,7 +56,7 @@ func (r *Rules) levelsOf(k *Ask) levels {
 // Levels yields the levels of an ask, the limits of each without those that an
 // earlier one hides. Max limits of one job and of one association stand in the level
 // of the job's own association, wherever above it they were set.
-func (r *Rules) Levels(k *Ask) iter.Seq[Level] {
+func (r *Rules) Levels(k *LimitRequest) iter.Seq[Level] {
 	l := r.levelsOf(k)
 	return l.each
 }
@@ -66,7 +67,7 @@ func (l *levels) each(yield func(Level) bool) {
 			return
 		}
 	}
-	for a := l.own; a != nil; a = l.book.Above(a) {
+	for a := l.own; a != nil; a = l.registry.Above(a) {
 		if !yield(Level{Limits: l.limitsOf(a), Assoc: a}) {
 			return
 		}
@@ -88,10 +89,15 @@ func (l *levels) flag(f QOSFlags) bool {
 func (l *levels) limitsOf(a *Association) Limits {
 	out := a.Limits
 	if a == l.own {
-		out = l.book.Effective(a)
+		out = l.registry.Effective(a)
 	} else {
-		out.MaxJobs, out.MaxSubmit, out.MaxWall, out.MinPrio = 0, 0, 0, 0
-		out.MaxTRES, out.MaxTRESMins, out.MaxTRESPerNode = nil, nil, nil
+		out.MaxJobs = 0
+		out.MaxSubmit = 0
+		out.MaxWall = 0
+		out.MinPrio = 0
+		out.MaxTRES = nil
+		out.MaxTRESMins = nil
+		out.MaxTRESPerNode = nil
 	}
 	out = l.over.Limits.hide(out)
 	if l.over.jobs {

@@ -25,7 +25,7 @@ func TestPartitionQOSGoesFirst(t *testing.T) {
 		name      string
 		part, own QOS
 		assoc     Limits
-		running   Holder // of two CPUs
+		running   UsageKey // of two CPUs
 		want      job.Reason
 	}{
 		{name: "nothing set", want: job.ReasonNone},
@@ -35,13 +35,13 @@ func TestPartitionQOSGoesFirst(t *testing.T) {
 		{name: "and is stricter", part: QOS{Limits: Limits{MaxTRES: cpu(9)}}, own: QOS{Flags: OverPartQOS, Limits: Limits{MaxTRES: cpu(1)}}, want: job.ReasonQOSMaxCpuPerJobLimit},
 		{name: "other limits of the own hold", part: QOS{Limits: Limits{MaxTRES: cpu(9)}}, own: QOS{Limits: Limits{MaxWall: AtMost(5)}}, want: job.ReasonQOSMaxWallDurationPerJobLimit},
 		{name: "and of associations", part: QOS{Limits: Limits{MaxTRES: cpu(9)}}, assoc: Limits{MaxWall: AtMost(5)}, want: job.ReasonAssocMaxWallDurationPerJobLimit},
-		{name: "jobs of a user in the partition", part: QOS{PerUser: Part{Jobs: AtMost(1)}}, running: Holder{Kind: HeldByQOSUser, QOS: "p", User: "ann"}, want: job.ReasonQOSMaxJobsPerUserLimit},
-		{name: "of another user", part: QOS{PerUser: Part{Jobs: AtMost(1)}}, running: Holder{Kind: HeldByQOSUser, QOS: "p", User: "bea"}, want: job.ReasonNone},
-		{name: "of the other QOS", part: QOS{Limits: Limits{GrpTRES: cpu(3)}}, running: Holder{Kind: HeldByQOS, QOS: "q"}, want: job.ReasonNone},
-		{name: "all in the partition", part: QOS{Limits: Limits{GrpTRES: cpu(3)}}, running: Holder{Kind: HeldByQOS, QOS: "p"}, want: job.ReasonQOSGrpCpuLimit},
+		{name: "jobs of a user in the partition", part: QOS{PerUser: Part{Jobs: AtMost(1)}}, running: UsageKey{Kind: HeldByQOSUser, QOS: "p", User: "ann"}, want: job.ReasonQOSMaxJobsPerUserLimit},
+		{name: "of another user", part: QOS{PerUser: Part{Jobs: AtMost(1)}}, running: UsageKey{Kind: HeldByQOSUser, QOS: "p", User: "bea"}, want: job.ReasonNone},
+		{name: "of the other QOS", part: QOS{Limits: Limits{GrpTRES: cpu(3)}}, running: UsageKey{Kind: HeldByQOS, QOS: "q"}, want: job.ReasonNone},
+		{name: "all in the partition", part: QOS{Limits: Limits{GrpTRES: cpu(3)}}, running: UsageKey{Kind: HeldByQOS, QOS: "p"}, want: job.ReasonQOSGrpCpuLimit},
 		{name: "MaxJobs of associations gives way to that of an account", part: QOS{PerAccount: Part{Jobs: AtMost(5)}}, assoc: Limits{MaxJobs: AtMost(0)}, want: job.ReasonNone},
-		{name: "LimitFactor widens those of associations", own: QOS{LimitFactor: AtMost(1500)}, assoc: Limits{MaxTRES: cpu(2), GrpTRES: cpu(2)}, running: Holder{Kind: HeldByAssoc, Account: "lab", User: "ann"}, want: job.ReasonAssocGrpCpuLimit},
-		{name: "enough", own: QOS{LimitFactor: AtMost(2000)}, assoc: Limits{MaxTRES: cpu(1), GrpTRES: cpu(2)}, running: Holder{Kind: HeldByAssoc, Account: "lab", User: "ann"}, want: job.ReasonNone},
+		{name: "LimitFactor widens those of associations", own: QOS{LimitFactor: AtMost(1500)}, assoc: Limits{MaxTRES: cpu(2), GrpTRES: cpu(2)}, running: UsageKey{Kind: HeldByAssoc, Account: "lab", User: "ann"}, want: job.ReasonAssocGrpCpuLimit},
+		{name: "enough", own: QOS{LimitFactor: AtMost(2000)}, assoc: Limits{MaxTRES: cpu(1), GrpTRES: cpu(2)}, running: UsageKey{Kind: HeldByAssoc, Account: "lab", User: "ann"}, want: job.ReasonNone},
 		{name: "not those of a QOS", own: QOS{LimitFactor: AtMost(2000), Limits: Limits{MaxTRES: cpu(1)}}, want: job.ReasonQOSMaxCpuPerJobLimit},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestPartitionQOSGoesFirst(t *testing.T) {
 				Change{Assoc: &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}, Limits: c.assoc}})
 			r := RulesOf(b, []string{"limits", "qos"})
 			r.Partitions = mainHas("p")
-			k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
+			k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
 			uses := held{c.running: UseOf(alloc(2))}
 			if got := r.Start(uses, &k); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)
@@ -64,11 +64,12 @@ func TestOtherPartitionsAreNotHeld(t *testing.T) {
 	b := book(t, Change{QOS: &QOS{Name: "p", Limits: Limits{GrpJobs: AtMost(0)}}})
 	r := RulesOf(b, []string{"limits", "qos"})
 	r.Partitions = mainHas("p")
-	k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
+	k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
 	if got := r.Start(held{}, &k); got.Reason != job.ReasonQOSGrpJobsLimit {
 		t.Errorf("in main: %v", got.Reason)
 	}
-	if k.Partition = "other"; r.Start(held{}, &k).Is() {
+	k.Partition = "other"
+	if r.Start(held{}, &k).Is() {
 		t.Error("held in another partition")
 	}
 }
@@ -79,7 +80,10 @@ func TestLimitsOnMinutesOfRunningJobs(t *testing.T) {
 	assoc := func(l Limits) Change {
 		return Change{Assoc: &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}, Limits: l}}
 	}
-	qos := func(q QOS) Change { q.Name = "q"; return Change{QOS: &q} }
+	qos := func(q QOS) Change {
+		q.Name = "q"
+		return Change{QOS: &q}
+	}
 	list := func(name string, n uint64) Amounts { return Amounts{{name, n}} }
 	const now = job.Time(1_000_000_000)
 	for _, c := range []struct {
@@ -103,15 +107,17 @@ func TestLimitsOnMinutesOfRunningJobs(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := RulesOf(book(t, c.change), []string{"limits", "qos"})
 			uses := held{}
-			running, stopped := UseOf(alloc(2)).EndingAt(now+30*60_000), UseOf(alloc(2)).Stopped(600)
+			running := UseOf(alloc(2)).EndingAt(now + 30*60_000)
+			stopped := UseOf(alloc(2)).Stopped(600)
 			for h := range Holders("lab", "ann", "main", "q", "") {
 				uses[h] = running.Plus(&stopped)
 			}
-			k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall, Now: now}
+			k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall, Now: now}
 			if got := r.Start(uses, &k); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)
 			}
-			if k.Now += 30 * 60_000; c.wall != job.Unlimited {
+			k.Now += 30 * 60_000
+			if c.wall != job.Unlimited {
 				if got := r.Start(uses, &k); got.Is() {
 					t.Errorf("held when only the suspended one has anything left: %v (%s)", got.Reason, got.Detail)
 				}
@@ -122,7 +128,8 @@ func TestLimitsOnMinutesOfRunningJobs(t *testing.T) {
 
 // What was counted for a job goes with it, whatever the others do.
 func TestLeftOfJobsGoesWithThem(t *testing.T) {
-	a, b := UseOf(alloc(2)).EndingAt(600_000), UseOf(alloc(4)).Stopped(30)
+	a := UseOf(alloc(2)).EndingAt(600_000)
+	b := UseOf(alloc(4)).Stopped(30)
 	endless := UseOf(alloc(1)).EndingAt(0)
 	sum := a.Plus(&b)
 	sum = sum.Plus(&endless)
@@ -131,7 +138,8 @@ func TestLeftOfJobsGoesWithThem(t *testing.T) {
 	if got := sum.LeftAt("cpu", 500_000); got != Over(120, 1) {
 		t.Errorf("%d CPU seconds are left, want 120", got.Whole())
 	}
-	if sum.Remove(&b); len(sum.Left) != 0 {
+	sum.Remove(&b)
+	if len(sum.Left) != 0 {
 		t.Errorf("all are gone, and %+v is left", sum.Left)
 	}
 }
@@ -158,7 +166,7 @@ func TestLimitsForEachNode(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := RulesOf(book(t, c.change), []string{"limits", "qos"})
-			k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
+			k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
 			k.Want.Nodes = c.nodes
 			if got := r.Start(held{}, &k); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)

@@ -30,7 +30,8 @@ func (c *check) usedUp(l *Level) Refusal {
 		if used == nil {
 			used = c.usedBy(l)
 		}
-		have, left := c.past(l, used.Get(a.Name)), Spent{}
+		have := c.past(l, used.Get(a.Name))
+		left := Spent{}
 		if c.free() {
 			have = Spent{}
 		} else if c.rules.Safe && !c.alone {
@@ -62,7 +63,7 @@ func (c *check) walls(l *Level) Refusal {
 // the limits of one job are by now (MaxTRESMins): Wall of the ask is for how long it has run. With safe limits
 // a job that was started runs to its end. As in Slurm limits on use of the account root keep jobs from
 // starting, but end none.
-func (r *Rules) Overspent(k *Ask) Refusal {
+func (r *Rules) Overspent(k *LimitRequest) Refusal {
 	if !r.Limits || r.Safe {
 		return Refusal{}
 	}
@@ -91,7 +92,7 @@ func (c *check) full(have, left, want, limit Spent) bool {
 
 // running judges limits on what running jobs have left to use until their time limits:
 // the job's own share counts in full (GrpTRESRunMins, MaxTRESRunMinsPerUser).
-func (c *check) running(l *Level, list Amounts, of func(*Level) Use, kind int) Refusal {
+func (c *check) running(l *Level, list Amounts, of func(*Level) InUse, kind int) Refusal {
 	if len(list) == 0 {
 		return Refusal{}
 	}

@@ -58,7 +58,7 @@ func TestLimitsOnMinutes(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := RulesOf(book(t, c.change...), []string{c.enforce})
 			r.Used = used
-			k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
+			k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
 			if got := r.Start(held{}, &k); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)
 			}
@@ -96,7 +96,7 @@ func TestJobsThatMayUseNoMore(t *testing.T) {
 	} {
 		r := RulesOf(book(t, Change{Assoc: &Association{Account: "lab", Parent: "dept", Shares: 1, Limits: x.limits}}), []string{x.enforce})
 		r.Used = minutesBy{"ann": 120}
-		k := Ask{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
+		k := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
 		if got := r.Overspent(&k); got.Reason != x.want {
 			t.Errorf("%+v, %s: got %v (%s), want %v", x.limits, x.enforce, got.Reason, got.Detail, x.want)
 		}
@@ -104,7 +104,7 @@ func TestJobsThatMayUseNoMore(t *testing.T) {
 	// Limits of the account root keep jobs from starting, and end none.
 	r := RulesOf(book(t, Change{Assoc: &Association{Account: RootAccount, Shares: 1, Limits: Limits{GrpTRESMins: Amounts{{"cpu", 1}}, GrpWall: AtMost(1)}}}), []string{"limits"})
 	r.Used = minutesBy{"ann": 120}
-	k := Ask{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
+	k := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
 	if start, end := r.Start(held{}, &k), r.Overspent(&k); start.Reason != job.ReasonAssocGrpWallLimit || end.Is() {
 		t.Errorf("limits of root: a start gets %v, a running job %v", start.Reason, end.Reason)
 	}
@@ -114,7 +114,7 @@ func TestJobsThatMayUseNoMore(t *testing.T) {
 func TestPastUseDeniesNoSubmit(t *testing.T) {
 	r := RulesOf(book(t, Change{QOS: &QOS{Name: "q", Flags: DenyOnLimit, Limits: Limits{GrpTRESMins: Amounts{{"cpu", 100}}, MaxTRESMins: Amounts{{"cpu", 20}}}}}), []string{"limits"})
 	r.Used = minutesBy{"q": 100}
-	k := Ask{Account: "lab", User: "ann", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
+	k := LimitRequest{Account: "lab", User: "ann", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
 	if got := r.Possible(&k); got.Is() {
 		t.Errorf("refused: %v", got)
 	}
@@ -139,7 +139,7 @@ func TestSafeLimitsCountRunningJobs(t *testing.T) {
 	} {
 		r := RulesOf(book(t, Change{Assoc: &Association{Account: "dept", Parent: "root", Limits: Limits{GrpTRESMins: Amounts{{"cpu", x.limit}}}}}), []string{x.enforce})
 		r.Used = minutesBy{"ann": 120}
-		k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10, Now: now}
+		k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10, Now: now}
 		uses := held{{Kind: HeldByAccount, Account: "lab"}: UseOf(alloc(2)).EndingAt(now + 30*60_000)}
 		if got := r.Start(uses, &k); got.Reason != x.want {
 			t.Errorf("%s, %d: got %v (%s), want %v", x.enforce, x.limit, got.Reason, got.Detail, x.want)

@@ -48,6 +48,8 @@ func (q *QOS) SetPreempt(text string) bool {
 	if mode == partition.PreemptOff { // as cluster: what is in nobody's list makes no room
 		mode = partition.PreemptUnset
 	}
-	q.Within, q.ByPriority, q.PreemptMode = within, byPriority, mode
+	q.Within = within
+	q.ByPriority = byPriority
+	q.PreemptMode = mode
 	return true
 }

@@ -102,16 +102,18 @@ func TestEachLimitHasItsReason(t *testing.T) {
 			if reason == "-" {
 				continue // associations have no such limit
 			}
-			q, a := &QOS{Name: "q"}, &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}}
+			q := &QOS{Name: "q"}
+			a := &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}}
 			limits := []*Limits{&a.Limits, &q.Limits}[i]
-			tight, wide := uint64(1), uint64(1000_000)
+			tight := uint64(1)
+			wide := uint64(1000_000)
 			if name == "MinTRES" {
 				tight, wide = wide, tight
 			}
 			for limit, expected := range map[uint64]string{tight: reason, wide: "None"} {
 				*place(q, limits, name) = Amounts{{resource, limit}}
 				r := RulesOf(book(t, Change{QOS: q}, Change{Assoc: a}), []string{"safe", "qos"})
-				k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: want, Wall: 10, Now: 1}
+				k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: want, Wall: 10, Now: 1}
 				if got := r.Start(held{}, &k); got.Reason.String() != expected {
 					t.Errorf("%s=%s=%d: got %v (%s), want %s", name, resource, limit, got.Reason, got.Detail, expected)
 				}

@@ -6,20 +6,21 @@ import (
 )
 
 // Relative tells whether the book has a QOS whose limits are percentages.
-func (b *Book) Relative() bool {
+func (b *Registry) Relative() bool {
 	return slices.ContainsFunc(b.QOS, func(q *QOS) bool { return q.Flags.Has(Relative) })
 }
 
 // Absolute is the book with the limits on resources of such QOS worked out from what they
 // are parts of: that of a QOS by its name (sacctmgr(1), Relative).
-func (b *Book) Absolute(of func(qos string) Amounts) *Book {
+func (b *Registry) Absolute(of func(qos string) Amounts) *Registry {
 	out := *b
 	out.QOS = slices.Clone(b.QOS)
 	for i, q := range b.QOS {
 		if !q.Flags.Has(Relative) {
 			continue
 		}
-		next, whole := *q, of(q.Name)
+		next := *q
+		whole := of(q.Name)
 		for _, l := range []*Amounts{
 			&next.Limits.GrpTRES, &next.Limits.GrpTRESMins, &next.Limits.GrpTRESRunMins, &next.Limits.MaxTRES, &next.Limits.MaxTRESMins, &next.Limits.MaxTRESPerNode,
 			&next.PerUser.TRES, &next.PerUser.TRESRunMins, &next.PerAccount.TRES, &next.PerAccount.TRESRunMins, &next.MinTRES,

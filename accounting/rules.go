@@ -11,7 +11,7 @@ import (
 // Rules judge jobs by a book, as far as the cluster enforces it (policy.enforce,
 // AccountingStorageEnforce in slurm.conf(5)).
 type Rules struct {
-	Book         *Book
+	Book         *Registry
 	Associations bool // jobs need an association
 	QOS          bool // and a QOS that it may use
 	Limits       bool
@@ -34,7 +34,7 @@ type Partitions interface {
 
 // RulesOf reads the words of policy.enforce: limits, qos and safe each need
 // associations, and safe needs limits.
-func RulesOf(b *Book, enforce []string) *Rules {
+func RulesOf(b *Registry, enforce []string) *Rules {
 	r := &Rules{Book: b, Used: unused{}}
 	for _, w := range enforce {
 		r.Associations = true
@@ -45,10 +45,10 @@ func RulesOf(b *Book, enforce []string) *Rules {
 	return r
 }
 
-// Ask is what a job wants: to be submitted, or to start.
-type Ask struct {
+// LimitRequest is what a job wants: to be submitted, or to start.
+type LimitRequest struct {
 	Account, User, Partition, QOS string
-	Want                          Use         // Submitted: of how many tasks it is
+	Want                          InUse       // Submitted: of how many tasks it is
 	Wall                          job.Minutes // its time limit, Unlimited included; 0: not known yet
 	Now                           job.Time    // for limits on what running jobs have left
 	AfterHalfLife                 bool        // past use counts half, where it decays
@@ -56,7 +56,7 @@ type Ask struct {
 }
 
 // Judged is what a job uses as far as limits hold it: none of the CPUs that an operator gave it.
-func Judged(q *job.Request, u Use) Use {
+func Judged(q *job.Request, u InUse) InUse {
 	if q.Size.ByAdmin {
 		u.CPUs = 0
 	}
@@ -65,19 +65,19 @@ func Judged(q *job.Request, u Use) Use {
 
 // Uses tells what is held at present.
 type Uses interface {
-	Use(h Holder) Use
+	Use(h UsageKey) InUse
 }
 
 // Totals are uses that know what an account and all below it hold, so that it need
 // not be added up for each job.
 type Totals interface {
 	Uses
-	Below(account string) Use
+	Below(account string) InUse
 }
 
 // SumOf adds up what an account and all below it hold.
-func (b *Book) SumOf(uses Uses, account string) Use {
-	sum := uses.Use(Holder{Kind: HeldByAccount, Account: account})
+func (b *Registry) SumOf(uses Uses, account string) InUse {
+	sum := uses.Use(UsageKey{Kind: HeldByAccount, Account: account})
 	for _, a := range b.Below(account) {
 		if a.User == "" {
 			more := b.SumOf(uses, a.Account)
@@ -98,7 +98,7 @@ type Refusal struct {
 func (r Refusal) Is() bool { return r.Reason != job.ReasonNone }
 
 // Member tells whether a job belongs: it has an association, and may use its QOS.
-func (r *Rules) Member(k *Ask) Refusal {
+func (r *Rules) Member(k *LimitRequest) Refusal {
 	if !r.Associations {
 		return Refusal{}
 	}
@@ -115,8 +115,9 @@ func (r *Rules) Member(k *Ask) Refusal {
 // Worthy tells whether a member's fair share is not below the threshold of its QOS
 // (sacctmgr(1), EnforceUsageThreshold). Starts do not change it before use is counted
 // anew, so that it is not judged at each again.
-func (r *Rules) Worthy(k *Ask) Refusal {
-	q, own := r.Book.QOSNamed(k.QOS), r.Book.Of(k.Account, k.User, k.Partition)
+func (r *Rules) Worthy(k *LimitRequest) Refusal {
+	q := r.Book.QOSNamed(k.QOS)
+	own := r.Book.Of(k.Account, k.User, k.Partition)
 	if r.Fair == nil || q == nil || own == nil || !q.Flags.Has(EnforceUsageThreshold) {
 		return Refusal{}
 	}
@@ -129,7 +130,7 @@ func (r *Rules) Worthy(k *Ask) Refusal {
 
 // LeastForeseen is the least priority of a job for which room is kept when it cannot start
 // now: MinPrioThreshold of the first level that has one.
-func (r *Rules) LeastForeseen(k *Ask) uint64 {
+func (r *Rules) LeastForeseen(k *LimitRequest) uint64 {
 	if !r.Limits {
 		return 0
 	}
@@ -143,7 +144,7 @@ func (r *Rules) LeastForeseen(k *Ask) uint64 {
 
 // Start tells whether a job may start, by what others of the same account, user
 // and QOS hold.
-func (r *Rules) Start(uses Uses, k *Ask) Refusal {
+func (r *Rules) Start(uses Uses, k *LimitRequest) Refusal {
 	if no := r.Member(k); no.Is() || !r.Limits {
 		return no
 	}
@@ -152,7 +153,7 @@ func (r *Rules) Start(uses Uses, k *Ask) Refusal {
 
 // StartAtLeast is Start for a job that is not placed yet: Want is the least that
 // it can come to, so what asks for a least amount is not judged.
-func (r *Rules) StartAtLeast(uses Uses, k *Ask) Refusal {
+func (r *Rules) StartAtLeast(uses Uses, k *LimitRequest) Refusal {
 	if no := r.Member(k); no.Is() {
 		return no
 	}
@@ -160,7 +161,7 @@ func (r *Rules) StartAtLeast(uses Uses, k *Ask) Refusal {
 }
 
 // MinutesAtLeast is LimitsAtLeast for the limits on minutes of jobs and of resources alone.
-func (r *Rules) MinutesAtLeast(uses Uses, k *Ask) Refusal {
+func (r *Rules) MinutesAtLeast(uses Uses, k *LimitRequest) Refusal {
 	c := r.check(uses, k)
 	c.early = true
 	for l := range c.levels.each {
@@ -176,7 +177,7 @@ func (r *Rules) MinutesAtLeast(uses Uses, k *Ask) Refusal {
 }
 
 // LimitsAtLeast is StartAtLeast for a job that is known to belong.
-func (r *Rules) LimitsAtLeast(uses Uses, k *Ask) Refusal {
+func (r *Rules) LimitsAtLeast(uses Uses, k *LimitRequest) Refusal {
 	if !r.Limits {
 		return Refusal{}
 	}
@@ -186,7 +187,7 @@ func (r *Rules) LimitsAtLeast(uses Uses, k *Ask) Refusal {
 }
 
 // Queue tells whether a job may be in the queue: that no submit limit is passed.
-func (r *Rules) Queue(uses Uses, k *Ask) Refusal {
+func (r *Rules) Queue(uses Uses, k *LimitRequest) Refusal {
 	if !r.Limits {
 		return Refusal{}
 	}
@@ -195,7 +196,7 @@ func (r *Rules) Queue(uses Uses, k *Ask) Refusal {
 
 // Possible tells, for a QOS with DenyOnLimit, whether a job could ever start: that
 // it passes no limit even when nobody else has a job.
-func (r *Rules) Possible(k *Ask) Refusal {
+func (r *Rules) Possible(k *LimitRequest) Refusal {
 	c := r.check(nobody{}, k)
 	if !r.Limits || !c.levels.flag(DenyOnLimit) {
 		return Refusal{}
@@ -207,7 +208,7 @@ func (r *Rules) Possible(k *Ask) Refusal {
 // DefaultWall is the time limit that a job gets which names none, in a partition without a default:
 // the longest that limits on time allow; 0 if there are none. With DenyOnLimit those on minutes
 // of one job count, too.
-func (r *Rules) DefaultWall(k *Ask) job.Minutes {
+func (r *Rules) DefaultWall(k *LimitRequest) job.Minutes {
 	if !r.Limits {
 		return 0
 	}
@@ -232,7 +233,7 @@ func (r *Rules) DefaultWall(k *Ask) job.Minutes {
 	return job.Minutes(min(least, uint64(job.Unlimited)))
 }
 
-func (r *Rules) check(uses Uses, k *Ask) *check {
+func (r *Rules) check(uses Uses, k *LimitRequest) *check {
 	c := &check{rules: r, uses: uses, ask: k, qos: r.Book.QOSNamed(k.QOS), levels: r.levelsOf(k)}
 	if c.qos == nil {
 		c.qos = &QOS{}
@@ -252,7 +253,7 @@ func (r *Rules) partQOS(partition string) string {
 type nobody struct{}
 
 // Use implements Uses.
-func (nobody) Use(Holder) Use { return Use{} }
+func (nobody) Use(UsageKey) InUse { return InUse{} }
 
 // unused is a cluster in which nothing was used so far.
 type unused struct{}

@@ -8,10 +8,10 @@ import (
 )
 
 // held is what is in use in a test.
-type held map[Holder]Use
+type held map[UsageKey]InUse
 
 // Use implements Uses.
-func (h held) Use(k Holder) Use { return h[k] }
+func (h held) Use(k UsageKey) InUse { return h[k] }
 
 // add counts a job of ann's in account lab as running.
 func (h held) add(a *job.Allocation) held {
@@ -28,7 +28,7 @@ func alloc(cpus uint32) *job.Allocation {
 }
 
 // book has root > dept > lab > ann, and a QOS q that ann may use.
-func book(t *testing.T, changes ...Change) *Book {
+func book(t *testing.T, changes ...Change) *Registry {
 	t.Helper()
 	base := []Change{
 		{Account: &Account{Name: "dept"}}, {Assoc: &Association{Account: "dept", Parent: "root", Shares: 1}},
@@ -51,7 +51,10 @@ func TestLimitsHoldJobs(t *testing.T) {
 	dept := func(l Limits) Change {
 		return Change{Assoc: &Association{Account: "dept", Parent: "root", Shares: 1, Limits: l}}
 	}
-	q := func(q QOS) Change { q.Name = "q"; return Change{QOS: &q} }
+	q := func(q QOS) Change {
+		q.Name = "q"
+		return Change{QOS: &q}
+	}
 	for _, c := range []struct {
 		name   string
 		change Change
@@ -80,7 +83,7 @@ func TestLimitsHoldJobs(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := RulesOf(book(t, c.change), []string{"limits", "qos"})
-			k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
+			k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
 			if got := r.Start(held{}.add(alloc(2)), &k); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)
 			}
@@ -96,7 +99,7 @@ func TestLimitsHoldJobs(t *testing.T) {
 func TestQOSGoesBeforeAssociation(t *testing.T) {
 	b := book(t, Change{QOS: &QOS{Name: "q", PerUser: Part{Jobs: AtMost(5)}}},
 		Change{Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+q"}, Limits: Limits{MaxJobs: AtMost(1)}}})
-	k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2))}
+	k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2))}
 	if got := RulesOf(b, []string{"limits"}).Start(held{}.add(alloc(2)), &k); got.Is() {
 		t.Errorf("held by %v", got.Reason)
 	}
@@ -118,7 +121,7 @@ func TestMembers(t *testing.T) {
 		{"ann", "lab", "other", []string{"associations"}, job.ReasonNone},
 		{"root", "root", "q", []string{"qos"}, job.ReasonInvalidQOS},
 	} {
-		k := Ask{User: c.user, Account: c.account, QOS: c.qos}
+		k := LimitRequest{User: c.user, Account: c.account, QOS: c.qos}
 		if got := RulesOf(b, c.enforce).Member(&k); got.Reason != c.want {
 			t.Errorf("%s in %s with %s, enforcing %v: got %v, want %v", c.user, c.account, c.qos, c.enforce, got.Reason, c.want)
 		}
@@ -128,7 +131,7 @@ func TestMembers(t *testing.T) {
 func TestSubmitLimits(t *testing.T) {
 	b := book(t, Change{Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+q"}, Limits: Limits{MaxSubmit: AtMost(3)}}})
 	r := RulesOf(b, []string{"limits"})
-	k := Ask{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: Use{Submitted: 2}}
+	k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: InUse{Submitted: 2}}
 	if got := r.Queue(held{}.add(alloc(1)), &k); got.Is() {
 		t.Errorf("the third is refused: %v", got.Reason)
 	}
@@ -164,17 +167,20 @@ func TestUnfitBooksAreRefused(t *testing.T) {
 }
 
 func TestUseAddsUp(t *testing.T) {
-	a, b := UseOf(alloc(2)), UseOf(alloc(5))
+	a := UseOf(alloc(2))
+	b := UseOf(alloc(5))
 	sum := a.Plus(&b)
 	if sum.CPUs != 7 || sum.Jobs != 2 || sum.Get("gres/gpu") != 2 || sum.Get("gres/gpu:a") != 2 {
 		t.Errorf("got %+v", sum)
 	}
 	left := sum.Clone()
-	if left.Remove(&b); left.Get("gres/gpu") != 1 || left.CPUs != 2 || left.Empty() {
+	left.Remove(&b)
+	if left.Get("gres/gpu") != 1 || left.CPUs != 2 || left.Empty() {
 		t.Errorf("got %+v", left)
 	}
 	sum.Remove(&a)
-	if sum.Remove(&b); !sum.Empty() || len(sum.Others) != 0 {
+	sum.Remove(&b)
+	if !sum.Empty() || len(sum.Others) != 0 {
 		t.Errorf("got %+v", sum)
 	}
 }

@@ -52,7 +52,7 @@ type Sums interface {
 // an account, its users, the accounts in it. The rules are those of the documents
 // on Fair Tree and on the classic fair-share algorithm (fair_tree, classic_fair_share
 // of Slurm's documents).
-func SharesOf(b *Book, used Used, p *partition.Priority) []*Share {
+func SharesOf(b *Registry, used Used, p *partition.Priority) []*Share {
 	t := &shareTree{}
 	for _, a := range b.Assocs {
 		if a.User != "" {
@@ -103,7 +103,9 @@ func (t *shareTree) grow(a *Association, above *Share, depth int, below map[stri
 
 // measure sets the normal shares by level and the parts of use, as of Fair Tree.
 func (t *shareTree) measure(top *Share) {
-	top.Norm, top.Effective, top.Normal = new(big.Rat), big.NewRat(1, 1), new(big.Rat)
+	top.Norm = new(big.Rat)
+	top.Effective = big.NewRat(1, 1)
+	top.Normal = new(big.Rat)
 	all := top.Used.Raw.rat()
 	for _, s := range t.all[1:] {
 		s.Norm = new(big.Rat)
@@ -199,7 +201,8 @@ func fractionOf(a, b uint64) Fraction {
 // they had used nothing. (What is below an account with its parent's shares is ranked
 // with its parent's, so where such an account itself stands does not matter.)
 func compareLevels(a, b *Share) int {
-	x, y := a.levelClass(), b.levelClass()
+	x := a.levelClass()
+	y := b.levelClass()
 	if x != y || x != 0 {
 		return x - y
 	}
@@ -223,7 +226,8 @@ func (t *shareTree) classic(top *Share, damp uint32) {
 		up, of := s.above, s
 		switch {
 		case s.Assoc.Shares == SharesOfParent:
-			s.Norm, of = up.Norm, up
+			s.Norm = up.Norm
+			of = up
 		case up != top:
 			s.Norm = new(big.Rat).Mul(s.Norm, up.Norm)
 		}

@@ -22,10 +22,11 @@ func (s spentBy) Usage(account, user, _, _ string) *Usage {
 }
 
 // randomTree draws accounts, users with shares of all kinds, and their use.
-func randomTree(t *rapid.T) (*Book, spentBy) {
+func randomTree(t *rapid.T) (*Registry, spentBy) {
 	shares := rapid.SampledFrom([]uint32{0, 1, 1, 2, 5, 100, SharesOfParent})
 	accounts := []string{RootAccount}
-	changes, used := []Change{}, spentBy{}
+	changes := []Change{}
+	used := spentBy{}
 	for i := range rapid.IntRange(1, 6).Draw(t, "accounts") {
 		name := fmt.Sprintf("a%d", i)
 		parent := rapid.SampledFrom(accounts).Draw(t, "parent")
@@ -52,7 +53,7 @@ func randomTree(t *rapid.T) (*Book, spentBy) {
 // oracle works out fair shares in floating point, from the documents, by another
 // way: with maps and recursion over names.
 type oracle struct {
-	b     *Book
+	b     *Registry
 	used  spentBy
 	users int
 	order []*Association // users, best first
@@ -147,7 +148,8 @@ func (o *oracle) rank() map[*Association]int {
 	visit = func(a *Association, tied bool) {
 		list := o.below(a)
 		sort.SliceStable(list, func(i, k int) bool {
-			x, y := o.levelFS(list[i]), o.levelFS(list[k])
+			x := o.levelFS(list[i])
+			y := o.levelFS(list[k])
 			if !same(x, y) {
 				return x > y
 			}

@@ -83,7 +83,8 @@ func (s Spent) Thousandths(n uint64) Spent {
 		return p
 	}
 	p = p.Plus(Parts(500))
-	hi, rest := p.Hi/1000, p.Hi%1000
+	hi := p.Hi / 1000
+	rest := p.Hi % 1000
 	lo, _ := bits.Div64(rest, p.Lo, 1000)
 	return Spent{hi, lo}
 }
@@ -145,7 +146,8 @@ func DecayOver(halfLife uint32, seconds uint64) Fraction {
 	}
 	hi, lo := bits.Mul64(693, uint64(One))
 	gone, _ := bits.Div64(hi, lo, 1000*uint64(halfLife))
-	left, base := One, One-min(One, Fraction(gone))
+	left := One
+	base := One - min(One, Fraction(gone))
 	for n := seconds; n > 0; n >>= 1 {
 		if n&1 != 0 {
 			left = left.Times(base)

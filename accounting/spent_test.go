@@ -42,8 +42,12 @@ func spent(t *rapid.T, label string) Spent {
 // All arithmetic is that of exact numbers, held within 128 bits.
 func TestSpentCountsExactly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, b, n := spent(t, "a"), spent(t, "b"), rapid.Uint64().Draw(t, "n")
-		x, y, k := a.big(), b.big(), new(big.Int).SetUint64(n)
+		a := spent(t, "a")
+		b := spent(t, "b")
+		n := rapid.Uint64().Draw(t, "n")
+		x := a.big()
+		y := b.big()
+		k := new(big.Int).SetUint64(n)
 		f := Fraction(n >> 1)
 		product := new(big.Int).Mul(x, new(big.Int).SetUint64(uint64(min(f, One))))
 		milli := uint64(uint32(n))

@@ -140,7 +140,8 @@ func Rate(a *job.Allocation) Spent { return Over(a.Billing, 1).Plus(Parts(a.Bill
 // times weight or, by rule, the highest of what nodes have and the sum of the rest.
 func Bill(a *job.Allocation, weights []partition.TRESWeight, rule partition.BillingRule) {
 	if len(weights) == 0 {
-		a.Billing, a.BillingRest = uint64(a.CPUs), 0
+		a.Billing = uint64(a.CPUs)
+		a.BillingRest = 0
 		return
 	}
 	use := UseOf(a)

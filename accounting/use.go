@@ -9,28 +9,28 @@ import (
 	"muster/job"
 )
 
-// Holder names one count of use. What does not belong to its kind is "".
-type Holder struct {
-	Kind                     HolderKind
+// UsageKey names one count of use. What does not belong to its kind is "".
+type UsageKey struct {
+	Kind                     UsageKeyKind
 	Account, User, Partition string
 	QOS                      string
 }
 
-// HolderKind says whose use is counted.
-type HolderKind uint8
+// UsageKeyKind says whose use is counted.
+type UsageKeyKind uint8
 
 // The kinds of holder.
 const (
-	HeldByAssoc      HolderKind = iota + 1 // jobs of a user in an account
-	HeldByPart                             // of these, those in one partition
-	HeldByAccount                          // of all users in an account itself, not of accounts below it
-	HeldByQOS                              // of a QOS
-	HeldByQOSUser                          // of a user in a QOS
-	HeldByQOSAccount                       // of an account in a QOS
+	HeldByAssoc      UsageKeyKind = iota + 1 // jobs of a user in an account
+	HeldByPart                               // of these, those in one partition
+	HeldByAccount                            // of all users in an account itself, not of accounts below it
+	HeldByQOS                                // of a QOS
+	HeldByQOSUser                            // of a user in a QOS
+	HeldByQOSAccount                         // of an account in a QOS
 )
 
 // Compare orders holders.
-func (h *Holder) Compare(o *Holder) int {
+func (h *UsageKey) Compare(o *UsageKey) int {
 	switch { // not cmp.Or, which would compare all: each change of a job comes here some hundred times
 	case h.Kind != o.Kind:
 		return cmp.Compare(h.Kind, o.Kind)
@@ -44,8 +44,8 @@ func (h *Holder) Compare(o *Holder) int {
 	return strings.Compare(h.Partition, o.Partition)
 }
 
-// Use is what jobs of a holder hold at present.
-type Use struct {
+// InUse is what jobs of a holder hold at present.
+type InUse struct {
 	Jobs      uint64 // running or suspended
 	Submitted uint64 // of these and waiting, array tasks counted singly
 	Accruing  uint64 // of those waiting, the ones that gather age
@@ -58,7 +58,7 @@ type Use struct {
 }
 
 // Get is how much of a resource is held.
-func (u *Use) Get(name string) uint64 {
+func (u *InUse) Get(name string) uint64 {
 	switch name {
 	case "cpu":
 		return u.CPUs
@@ -74,14 +74,14 @@ func (u *Use) Get(name string) uint64 {
 }
 
 // Clone is a copy that Add and Remove may change.
-func (u *Use) Clone() Use {
+func (u *InUse) Clone() InUse {
 	out := *u
 	out.Left = slices.Clone(u.Left)
 	return out
 }
 
 // Plus is the use of both.
-func (u *Use) Plus(o *Use) Use {
+func (u *InUse) Plus(o *InUse) InUse {
 	out := *u
 	if len(o.Left) > 0 {
 		out = u.Clone()
@@ -91,7 +91,7 @@ func (u *Use) Plus(o *Use) Use {
 }
 
 // Add adds o to a use that is the caller's own: a zero value or a clone.
-func (u *Use) Add(o *Use) {
+func (u *InUse) Add(o *InUse) {
 	u.Jobs += o.Jobs
 	u.Submitted += o.Submitted
 	u.Accruing += o.Accruing
@@ -107,7 +107,7 @@ func (u *Use) Add(o *Use) {
 }
 
 // Remove takes off what Add has added.
-func (u *Use) Remove(o *Use) {
+func (u *InUse) Remove(o *InUse) {
 	u.Jobs -= o.Jobs
 	u.Submitted -= o.Submitted
 	u.Accruing -= o.Accruing
@@ -126,11 +126,11 @@ func (u *Use) Remove(o *Use) {
 }
 
 // Empty tells whether nothing is held or waits.
-func (u *Use) Empty() bool { return u.Submitted == 0 && u.Jobs == 0 }
+func (u *InUse) Empty() bool { return u.Submitted == 0 && u.Jobs == 0 }
 
 // UseOf is what a job with an allocation holds.
-func UseOf(a *job.Allocation) Use {
-	u := Use{Jobs: 1, Submitted: 1, CPUs: uint64(a.CPUs), MemoryMB: a.MemoryMB, Nodes: uint64(len(a.Nodes)), Billing: a.Billing}
+func UseOf(a *job.Allocation) InUse {
+	u := InUse{Jobs: 1, Submitted: 1, CPUs: uint64(a.CPUs), MemoryMB: a.MemoryMB, Nodes: uint64(len(a.Nodes)), Billing: a.Billing}
 	add := func(name string, n uint64) {
 		have, _ := u.Others.Get(name)
 		u.Others = u.Others.With(name, have+n)
@@ -152,27 +152,28 @@ func UseOf(a *job.Allocation) Use {
 // Holders are all counts that a job of an account, user, partition and QOS belongs
 // to; also lists other QOS that it counts for, those of partitions, with commas between
 // them.
-func Holders(account, user, partition, qos, also string) iter.Seq[Holder] {
-	return func(yield func(Holder) bool) {
-		more := yield(Holder{Kind: HeldByAssoc, Account: account, User: user}) &&
-			yield(Holder{Kind: HeldByPart, Account: account, User: user, Partition: partition}) &&
-			yield(Holder{Kind: HeldByAccount, Account: account}) && ofQOS(qos, account, user, yield)
+func Holders(account, user, partition, qos, also string) iter.Seq[UsageKey] {
+	return func(yield func(UsageKey) bool) {
+		more := yield(UsageKey{Kind: HeldByAssoc, Account: account, User: user}) &&
+			yield(UsageKey{Kind: HeldByPart, Account: account, User: user, Partition: partition}) &&
+			yield(UsageKey{Kind: HeldByAccount, Account: account}) && ofQOS(qos, account, user, yield)
 		for name := ""; more && also != ""; {
-			if name, also, _ = strings.Cut(also, ","); name != qos {
+			name, also, _ = strings.Cut(also, ",")
+			if name != qos {
 				more = ofQOS(name, account, user, yield)
 			}
 		}
 	}
 }
 
-func ofQOS(qos, account, user string, yield func(Holder) bool) bool {
-	return yield(Holder{Kind: HeldByQOS, QOS: qos}) && yield(Holder{Kind: HeldByQOSUser, QOS: qos, User: user}) &&
-		yield(Holder{Kind: HeldByQOSAccount, QOS: qos, Account: account})
+func ofQOS(qos, account, user string, yield func(UsageKey) bool) bool {
+	return yield(UsageKey{Kind: HeldByQOS, QOS: qos}) && yield(UsageKey{Kind: HeldByQOSUser, QOS: qos, User: user}) &&
+		yield(UsageKey{Kind: HeldByQOSAccount, QOS: qos, Account: account})
 }
 
 // AskedBy is the least that a job comes to by its request, before it has a place.
-func AskedBy(q *job.Request) Use {
-	u := Use{Submitted: 1, CPUs: uint64(q.Size.MinCPUs), Nodes: uint64(max(1, q.Size.MinNodes))}
+func AskedBy(q *job.Request) InUse {
+	u := InUse{Submitted: 1, CPUs: uint64(q.Size.MinCPUs), Nodes: uint64(max(1, q.Size.MinNodes))}
 	switch q.Memory.Per {
 	case job.MemoryPerNode:
 		u.MemoryMB = q.Memory.MB * u.Nodes

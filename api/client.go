@@ -104,7 +104,8 @@ func (c *Client) Close() error {
 		return nil
 	}
 	err := c.conn.Close()
-	c.conn, c.in = nil, nil
+	c.conn = nil
+	c.in = nil
 	return err
 }
 
@@ -133,7 +134,9 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 			return said, said.Err // this try was too short for the agent to say the same again
 		}
 		if Lasts(call.Method) && time.Since(begun) > ReadTimeout {
-			try, deadline = 0, time.Now().Add(c.total(call.Method)) // it worked until now
+			// it worked until now
+			try = 0
+			deadline = time.Now().Add(c.total(call.Method))
 		}
 		if handed && retry(err) && !errors.Is(err, ErrBroken) {
 			err = fmt.Errorf("%w: %w", ErrBroken, err)
@@ -182,7 +185,8 @@ func (c *Client) Ask(method string, request, reply wire.Message) (*End, error) {
 
 // prepare fills in what every call carries.
 func (c *Client) prepare(call *Call) {
-	call.Version, call.Token = Version, c.token
+	call.Version = Version
+	call.Token = c.token
 	if call.RequestID == ([16]byte{}) {
 		call.RequestID = NewRequestID()
 	}

@@ -81,7 +81,8 @@ func TestChangeIsTriedAgainUnderOneRequestID(t *testing.T) {
 	var ids [][16]byte
 	var firsts []int64
 	path := fakeAgent(t, func(n int, call *Call, w io.Writer) bool {
-		ids, firsts = append(ids, call.RequestID), append(firsts, call.FirstTry)
+		ids = append(ids, call.RequestID)
+		firsts = append(firsts, call.FirstTry)
 		switch n {
 		case 1:
 			return true // the connection breaks

@@ -56,7 +56,8 @@ func readN(r io.Reader, buf []byte, n int) ([]byte, error) {
 		}
 		step := min(n, room)
 		got, err := io.ReadFull(r, buf[len(buf):len(buf)+step])
-		buf, n = buf[:len(buf)+got], n-got
+		buf = buf[:len(buf)+got]
+		n = n - got
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}

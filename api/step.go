@@ -278,12 +278,15 @@ func (r *StepEndRequest) Code(w *wire.Coder) {
 // Add adds the end of a task, on a node of the grant, to that of its step.
 func (r *StepEndRequest) Add(node uint32, e *TaskExit) {
 	r.Ranges = job.AddTask(r.Ranges, node, e.Task, &e.Usage)
-	u, sum := &e.Usage, &r.Usage
+	u := &e.Usage
+	sum := &r.Usage
 	sum.UserUS += u.UserUS
 	sum.SystemUS += u.SystemUS
 	sum.MaxRSSKB = max(sum.MaxRSSKB, u.MaxRSSKB)
-	sum.MaxVMKB, sum.MaxPages = max(sum.MaxVMKB, u.MaxVMKB), max(sum.MaxPages, u.MaxPages)
-	sum.ReadKB, sum.WrittenKB = max(sum.ReadKB, u.ReadKB), max(sum.WrittenKB, u.WrittenKB)
+	sum.MaxVMKB = max(sum.MaxVMKB, u.MaxVMKB)
+	sum.MaxPages = max(sum.MaxPages, u.MaxPages)
+	sum.ReadKB = max(sum.ReadKB, u.ReadKB)
+	sum.WrittenKB = max(sum.WrittenKB, u.WrittenKB)
 	r.ExitCode = max(r.ExitCode, e.Status)
 	r.Signal = max(r.Signal, e.Signal)
 }

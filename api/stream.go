@@ -28,7 +28,8 @@ func (c *Client) Run(start *StepStart) (*StepStream, error) {
 	if c.conn == nil {
 		return nil, &NoAgentError{Socket: c.path, Err: syscall.ENOTCONN}
 	}
-	c.conn.read, c.conn.write = 0, 0
+	c.conn.read = 0
+	c.conn.write = 0
 	if _, err := c.conn.Write(out); err != nil {
 		return nil, lost(err)
 	}

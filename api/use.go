@@ -175,7 +175,8 @@ func (d *UseDone) Code(w *wire.Coder) {
 
 // Add takes another one in.
 func (d *UseDone) Add(o *UseDone) {
-	mine, theirs := d.fields(), o.fields()
+	mine := d.fields()
+	theirs := o.fields()
 	for i := range mine {
 		*mine[i] += *theirs[i]
 	}

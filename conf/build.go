@@ -136,7 +136,7 @@ func (b *builder) limits() {
 	b.file.Cluster.Limits = partition.Limits{
 		MaxArraySize: uint32(l.MaxArraySize), MaxJobs: uint32(l.MaxJobs),
 		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20), ArchiveAfter: l.ArchiveAfter,
-		Keep: partition.Keep{Jobs: l.KeepJobs, Steps: l.KeepSteps, Events: l.KeepEvents, Usage: l.KeepUsage},
+		Keep: partition.Retention{Jobs: l.KeepJobs, Steps: l.KeepSteps, Events: l.KeepEvents, Usage: l.KeepUsage},
 	}
 }
 
@@ -146,7 +146,8 @@ func (b *builder) controllers() {
 	if len(tables) == 0 {
 		var c controllerTable
 		b.table("controller", nil, &c)
-		c.Name, c.Addresses = "localhost", []string{"127.0.0.1"}
+		c.Name = "localhost"
+		c.Addresses = []string{"127.0.0.1"}
 		tables = []controllerTable{c}
 	}
 	votes := 0

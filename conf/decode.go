@@ -32,12 +32,14 @@ type setter interface {
 // file says.
 func (d *decoder) table(path string, raw map[string]any, into any) {
 	v := reflect.ValueOf(into).Elem()
-	known, later := map[string]reflect.Value{}, map[string]string{}
+	known := map[string]reflect.Value{}
+	later := map[string]string{}
 	var names []string
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		name := f.Tag.Get("toml")
-		known[name], later[name] = v.Field(i), f.Tag.Get("later")
+		known[name] = v.Field(i)
+		later[name] = f.Tag.Get("later")
 		names = append(names, name)
 		if text, ok := f.Tag.Lookup("default"); ok {
 			if err := assign(v.Field(i), defaultValue(v.Field(i), text)); err != nil {

@@ -38,7 +38,8 @@ func (c Change) String() string {
 // of keys and what is only written in another way make no difference.
 func Diff(before, after *File) []Change {
 	var out []Change
-	a, b := reflect.ValueOf(before.schema).Elem(), reflect.ValueOf(after.schema).Elem()
+	a := reflect.ValueOf(before.schema).Elem()
+	b := reflect.ValueOf(after.schema).Elem()
 	for i := range a.NumField() {
 		key := a.Type().Field(i).Tag.Get("toml")
 		switch x, y := a.Field(i), b.Field(i); {

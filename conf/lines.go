@@ -32,7 +32,8 @@ type lineScanner struct {
 // of the keys of a table that occurs more than once.
 func scanLines(text string) lineIndex {
 	s := &lineScanner{text: text, line: 1, index: lineIndex{}}
-	table, count := "", map[string]int{}
+	table := ""
+	count := map[string]int{}
 	for s.skipBlank(); s.pos < len(s.text); s.skipBlank() {
 		line := s.line
 		if s.text[s.pos] != '[' {

@@ -10,10 +10,12 @@ import (
 // suggest names the known word nearest to a wrong one, or, when none is near,
 // lists what there is.
 func suggest(wrong string, known []string) string {
-	best, least := "", 1+max(2, len(wrong)/3)
+	best := ""
+	least := 1 + max(2, len(wrong)/3)
 	for _, k := range known {
 		if n := distance(wrong, k); n < least {
-			best, least = k, n
+			best = k
+			least = n
 		}
 	}
 	if best != "" {
@@ -31,9 +33,11 @@ func suggest(wrong string, known []string) string {
 func suggestKey(wrong string, known []string) string {
 	var homes []string
 	for top := range reflect.TypeFor[schema]().Fields() {
-		name, table := top.Tag.Get("toml"), top.Type
+		name := top.Tag.Get("toml")
+		table := top.Type
 		if table.Kind() == reflect.Slice {
-			name, table = tableAt(name, 0), table.Elem()
+			name = tableAt(name, 0)
+			table = table.Elem()
 		}
 		if table.Kind() != reflect.Struct {
 			if name == wrong {

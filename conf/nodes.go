@@ -81,7 +81,8 @@ func (b *builder) addresses(path string, n *nodeTable, names []string) [][]strin
 
 // shape works out the size of a node from what is given of it.
 func (b *builder) shape(path string, n *nodeTable) partition.Shape {
-	cpus, cores := uint64(n.CPUs), uint64(n.Cores)
+	cpus := uint64(n.CPUs)
+	cores := uint64(n.Cores)
 	perCore := uint64(n.Sockets) * uint64(n.Threads)
 	switch {
 	case cpus == 0 && cores == 0:
@@ -200,7 +201,8 @@ func gresCount(text string) (n uint64, ok bool) {
 	shift := 0
 	if last := len(text) - 1; last > 0 {
 		if unit := strings.IndexByte("KMGT", text[last]); unit >= 0 {
-			text, shift = text[:last], 10*(unit+1)
+			text = text[:last]
+			shift = 10 * (unit + 1)
 		}
 	}
 	const bits = 44 // so that the sum over a million nodes is a number, too

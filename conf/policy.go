@@ -215,7 +215,8 @@ func (b *builder) partitions() {
 	}
 	chosen := false
 	for i := range tables {
-		p, path := &tables[i], tableAt("partition", i)
+		p := &tables[i]
+		path := tableAt("partition", i)
 		if !b.checkName(path, "partition", p.Name) || !b.first(path, "partition", p.Name) {
 			continue
 		}
@@ -245,7 +246,8 @@ func (b *builder) partition(path string, p *partitionTable) partition.Partition 
 	}
 	limit := job.Minutes(0)
 	if p.DefaultTime != nil {
-		if limit = job.Minutes(*p.DefaultTime); *p.DefaultTime > p.MaxTime {
+		limit = job.Minutes(*p.DefaultTime)
+		if *p.DefaultTime > p.MaxTime {
 			b.fail(path+".default_time", "partition %s: default_time is more than max_time", p.Name)
 		}
 	}

@@ -105,7 +105,8 @@ func tables() []tableDoc {
 		t := tableDoc{name: f.Tag.Get("toml"), doc: f.Tag.Get("doc")}
 		inner := f.Type
 		if inner.Kind() == reflect.Slice {
-			t.array, inner = true, inner.Elem()
+			t.array = true
+			inner = inner.Elem()
 		}
 		if inner.Kind() != reflect.Struct {
 			out[0].fields = append(out[0].fields, f)

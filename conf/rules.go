@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/conf/program"
+	"muster/conf/jobsubmit"
 	"muster/job"
 	"muster/partition"
 )
@@ -58,8 +58,8 @@ func (b *builder) submitProgram() {
 	if t.Program == "" {
 		return
 	}
-	if _, err := program.Parse(t.Program, uint64(t.Steps)); err != nil {
+	if _, err := jobsubmit.Parse(t.Program, uint64(t.Steps)); err != nil {
 		b.fail("submit.program", "program: %v", err)
 	}
-	b.file.Cluster.Judge = partition.SubmitProgram{Text: t.Program, Steps: t.Steps, Admit: t.OnFailure == "admit"}
+	b.file.Cluster.JobSubmit = partition.JobSubmitScript{Text: t.Program, Steps: t.Steps, Admit: t.OnFailure == "admit"}
 }

@@ -60,7 +60,9 @@ func milli(v any, unit int64) (int64, error) {
 		digits := strings.TrimRight(text, "mshd")
 		parsed, err := strconv.ParseInt(digits, 10, 64)
 		units := map[string]int64{"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
-		n, unit, ok = parsed, units[text[len(digits):]], err == nil
+		n = parsed
+		unit = units[text[len(digits):]]
+		ok = err == nil
 	}
 	if !ok || unit == 0 || n < 0 || n > most/unit {
 		return 0, fmt.Errorf(`want a time such as "30s", "5m", "2h" or "7d", got %s`, kindOf(v))
@@ -96,7 +98,8 @@ func (l *timeLimit) set(v any) error {
 func limitSeconds(text string) (int64, bool) {
 	days, clock, hasDays := strings.Cut(text, "-")
 	if !hasDays {
-		days, clock = "0", text
+		days = "0"
+		clock = text
 	}
 	total, ok := whole(days)
 	fields := strings.Split(clock, ":")

@@ -65,7 +65,7 @@ func (c *Controller) userOfNode(ctx context.Context, node string, r *service.Req
 	known := new(knownUser)
 	if r.Caller.UID != 0 {
 		c.holds(ctx, func() bool {
-			known = knownOn(c.store.Root(), node, r.Caller.UID)
+			known = knownOn(c.store.Snapshot(), node, r.Caller.UID)
 			return known.jobs > 0
 		})
 	}
@@ -100,19 +100,20 @@ type knownUser struct {
 }
 
 // knownOn gathers what is known of a user by the jobs that hold something on a node.
-func knownOn(root *state.Root, node string, uid uint32) *knownUser {
+func knownOn(snap *state.Snapshot, node string, uid uint32) *knownUser {
 	k := &knownUser{names: map[string]bool{}, groups: map[uint32]bool{}, named: map[string]bool{}, primary: map[uint32]string{}}
-	n := root.NodeNamed(node)
+	n := snap.NodeNamed(node)
 	if n == nil {
 		return k
 	}
-	for j := range root.OnNode(n.ID) {
+	for j := range snap.OnNode(n.ID) {
 		if j.Owner.UID != uid || !j.State.Active() && j.Flags&job.Completing == 0 {
 			continue
 		}
 		k.jobs++
 		k.names[j.Owner.User] = true
-		k.groups[j.Owner.GID], k.primary[j.Owner.GID] = true, j.Owner.Group
+		k.groups[j.Owner.GID] = true
+		k.primary[j.Owner.GID] = j.Owner.Group
 		for _, g := range j.Owner.Groups {
 			k.groups[g] = true
 		}

@@ -22,7 +22,11 @@ func TestAStolenNodeKeyMakesNobodyElse(t *testing.T) {
 	n1 := cs.join("n1", leader.cfg.Name)
 	id, _ := cs.submit(1, leader.cfg.Name)
 	cs.wait("the job is launched on n1", func() bool { return n1.find(launched(id)) })
-	like := func(edit func(*api.Caller)) api.Caller { c := alice; edit(&c); return c }
+	like := func(edit func(*api.Caller)) api.Caller {
+		c := alice
+		edit(&c)
+		return c
+	}
 	named := like(func(c *api.Caller) { c.User = "root" })
 	bob := api.Caller{UID: 1002, GID: 1002, User: "bob", Group: "bob"}
 	root := api.Caller{User: "root", Group: "root"}
@@ -37,7 +41,7 @@ func TestAStolenNodeKeyMakesNobodyElse(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := api.JobRef{ID: reply.Jobs[0]}
-	part := &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "PartitionName", Value: leader.Root().Job(other.ID).Request.Partitions[0]}, {Name: "State", Value: "UP"}}}
+	part := &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "PartitionName", Value: leader.Snapshot().Job(other.ID).Request.Partitions[0]}, {Name: "State", Value: "UP"}}}
 	n := byte(0)
 	for _, through := range []string{leader.cfg.Name, followers[0].cfg.Name} {
 		for _, c := range []struct {
@@ -92,7 +96,10 @@ func TestGroupsAndHostOfANodeAreNotBelieved(t *testing.T) {
 	id, _ := cs.submit(1, leader.cfg.Name)
 	cs.wait("the job is launched on n1", func() bool { return n1.find(launched(id)) })
 	forged := alice
-	forged.Group, forged.Groups, forged.GroupNames, forged.Host = "wheel", []uint32{0, 1001, 1001}, []string{"wheel"}, "c1"
+	forged.Group = "wheel"
+	forged.Groups = []uint32{0, 1001, 1001}
+	forged.GroupNames = []string{"wheel"}
+	forged.Host = "c1"
 	for i, through := range []string{leader.cfg.Name, followers[0].cfg.Name} {
 		r, body := submission(byte(50 + i))
 		chunks, end := call(t, cs.client(identity.Compute, "n1", through), forged, r, body)
@@ -103,7 +110,7 @@ func TestGroupsAndHostOfANodeAreNotBelieved(t *testing.T) {
 		if err := wire.Decode(chunks[0], &reply); err != nil {
 			t.Fatal(err)
 		}
-		j := leader.Root().Job(reply.Jobs[0])
+		j := leader.Snapshot().Job(reply.Jobs[0])
 		if j == nil || !slices.Equal(j.Owner.Groups, []uint32{1001}) || len(j.Owner.GroupNames) != 0 || j.Owner.Group == "wheel" {
 			t.Errorf("through %s the job has the owner %+v, want group 1001 only", through, j.Owner)
 		}
@@ -138,7 +145,7 @@ func TestVouchFor(t *testing.T) {
 	if !slices.Equal(given, []uint32{5, 6, 7}) {
 		t.Error("the caller's own list was changed")
 	}
-	if k := knownOn(state.New().Root(), "n1", 1); k.jobs != 0 {
+	if k := knownOn(state.New().Snapshot(), "n1", 1); k.jobs != 0 {
 		t.Errorf("%+v on a node that is not there", k)
 	}
 }

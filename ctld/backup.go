@@ -20,15 +20,15 @@ func (c *Controller) Backup(ctx context.Context, send func(*api.BackupPart) erro
 	if err := c.store.Verify(ctx); err != nil {
 		return &api.Error{Kind: api.ErrUnavailable, Text: err.Error()}
 	}
-	root := c.store.Root()
-	if n := c.ledger.Missing(root); n > 0 {
+	snap := c.store.Snapshot()
+	if n := c.ledger.Missing(snap); n > 0 {
 		return c.ledger.Behind(n)
 	}
-	head := &api.BackupPart{Kind: api.BackupHead, Name: c.id.Cluster, First: root.Index(), Data: []byte(root.Cluster().Source)}
+	head := &api.BackupPart{Kind: api.BackupHead, Name: c.id.Cluster, First: snap.Index(), Data: []byte(snap.Cluster().Source)}
 	if err := send(head); err != nil {
 		return err
 	}
-	first, _ := root.OutboxRange() // the records from here on are in the state
+	first, _ := snap.OutboxRange() // the records from here on are in the state
 	err := c.ledger.Encoded(ctx, 1, first-1, func(first uint64, records [][]byte) error {
 		p := &api.BackupPart{Kind: api.BackupLedger, First: first}
 		for _, r := range records {
@@ -39,20 +39,20 @@ func (c *Controller) Backup(ctx context.Context, send func(*api.BackupPart) erro
 	if err != nil {
 		return err
 	}
-	if err := c.backupBlobs(ctx, root, send); err != nil {
+	if err := c.backupBlobs(ctx, snap, send); err != nil {
 		return err
 	}
 	w := bufio.NewWriterSize(parts{send}, backupChunk)
-	if err := root.WriteSnapshot(w); err != nil {
+	if err := snap.WriteSnapshot(w); err != nil {
 		return err
 	}
 	return w.Flush()
 }
 
 // backupBlobs sends each script and environment that a job of the root names, once.
-func (c *Controller) backupBlobs(ctx context.Context, root *state.Root, send func(*api.BackupPart) error) error {
+func (c *Controller) backupBlobs(ctx context.Context, snap *state.Snapshot, send func(*api.BackupPart) error) error {
 	sent := map[job.Hash]bool{{}: true}
-	for j := range root.Jobs() {
+	for j := range snap.Jobs() {
 		for _, h := range []job.Hash{j.Request.Batch.Script, j.Request.Batch.Environment} {
 			if sent[h] {
 				continue

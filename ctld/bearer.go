@@ -24,10 +24,11 @@ func (c *Controller) bearer(peer identity.Peer, r *service.Request, m service.Me
 	if err != nil {
 		return denied("SLURM_JWT: " + err.Error())
 	}
-	if c.store.Root().Trust().Revoked(service.UserTokens, user.Name, job.Time(made)) {
+	if c.store.Snapshot().Trust().Revoked(service.UserTokens, user.Name, job.Time(made)) {
 		return denied("SLURM_JWT: the tokens of " + user.Name + " that were made until now are revoked; get another with `scontrol token`")
 	}
-	host, plain := r.Caller.Host, r.Caller.Plain && peer.Role == identity.Controller || peer.Role == identity.Compute
+	host := r.Caller.Host
+	plain := r.Caller.Plain && peer.Role == identity.Controller || peer.Role == identity.Compute
 	if peer.Role != identity.Controller {
 		host = peer.Name
 	}

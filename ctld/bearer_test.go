@@ -45,7 +45,7 @@ func TestABearerOfATokenIsItsUser(t *testing.T) {
 		if err := wire.Decode(chunks[0], &reply); err != nil {
 			t.Fatal(err)
 		}
-		if o := leader.Root().Job(reply.Jobs[0]).Owner; o.UID != alice.UID || o.User != "alice" || o.GID != alice.GID {
+		if o := leader.Snapshot().Job(reply.Jobs[0]).Owner; o.UID != alice.UID || o.User != "alice" || o.GID != alice.GID {
 			t.Errorf("through %s the job is of %+v, want alice", through, o)
 		}
 		n := byte(0)
@@ -74,8 +74,10 @@ func TestTokensOfAUserAreRevoked(t *testing.T) {
 	cs.start(cs.names...)
 	leader, _ := cs.leader()
 	login := cs.client(identity.Login, "login", leader.cfg.Name)
-	bob, carol := api.Caller{UID: 1002, GID: 1002, User: "bob", Group: "bob"}, api.Caller{UID: 1003, GID: 1003, User: "carol", Group: "carol"}
-	alices, bobs := userToken(t, login, alice), userToken(t, login, bob)
+	bob := api.Caller{UID: 1002, GID: 1002, User: "bob", Group: "bob"}
+	carol := api.Caller{UID: 1003, GID: 1003, User: "carol", Group: "carol"}
+	alices := userToken(t, login, alice)
+	bobs := userToken(t, login, bob)
 	revoke := &api.RevokeRequest{Role: "user", Name: "alice"}
 	if _, end := call(t, login, bob, api.Call{Method: api.MethodRevoke, RequestID: [16]byte{3}}, revoke); end.Err == nil {
 		t.Error("bob revoked the tokens of alice")

@@ -16,7 +16,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/ctld/fair"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
 	"muster/internal/wire"
 )
@@ -110,10 +110,13 @@ func (c *Controller) handle(ctx context.Context, r *service.Request, m service.M
 	var kept [][]byte
 	keeps := m.Leader && !api.Lasts(m.Name) && m.Name != api.MethodBackup
 	if keeps {
-		r.Send = func(chunk []byte) error { kept = append(kept, bytes.Clone(chunk)); return nil }
+		r.Send = func(chunk []byte) error {
+			kept = append(kept, bytes.Clone(chunk))
+			return nil
+		}
 	}
 	if keeps && !api.Reads(m.Name) {
-		leave, err := c.sharer.Enter(ctx, fair.Client{UID: r.Caller.UID, Host: r.Caller.Host})
+		leave, err := c.sharer.Enter(ctx, flowcontrol.Client{UID: r.Caller.UID, Host: r.Caller.Host})
 		if err != nil {
 			return end(stream, &api.End{Err: apiError(err), Leader: c.leaderAddress()})
 		}
@@ -127,7 +130,8 @@ func (c *Controller) handle(ctx context.Context, r *service.Request, m service.M
 	}
 	if keeps && r.Index == 0 {
 		if unsure := c.stillLeads(ctx, term); unsure != nil {
-			kept, err = nil, unsure
+			kept = nil
+			err = unsure
 		}
 	}
 	for _, chunk := range kept {
@@ -140,7 +144,7 @@ func (c *Controller) handle(ctx context.Context, r *service.Request, m service.M
 	}
 	e.Index = r.Index
 	if e.Index == 0 {
-		e.Index = c.store.Root().Index()
+		e.Index = c.store.Snapshot().Index()
 	}
 	return end(stream, &e)
 }
@@ -196,7 +200,7 @@ func (c *Controller) answersHere(ctx context.Context, r *service.Request, m serv
 		return true, c.waitFor(ctx, max(index, r.MinIndex))
 	case leads:
 		return true, c.waitFor(ctx, r.MinIndex)
-	case c.caughtUp() && c.store.Root().Index() >= r.MinIndex:
+	case c.caughtUp() && c.store.Snapshot().Index() >= r.MinIndex:
 		return true, nil
 	case c.otherLeader():
 		return false, nil // faster than waiting, and it knows all jobs
@@ -222,7 +226,7 @@ func (c *Controller) otherLeader() bool {
 }
 
 func (c *Controller) waitFor(ctx context.Context, index uint64) error {
-	if c.store.Root().Index() >= index {
+	if c.store.Snapshot().Index() >= index {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, indexWait)

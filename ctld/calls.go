@@ -14,7 +14,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/internal/funnel"
+	"muster/internal/queue"
 	"muster/internal/wire"
 )
 
@@ -35,7 +35,7 @@ type shared struct {
 	ctx        context.Context
 	work       chan *pb.NumberedCall // to workers that have none
 	unanswered chan struct{}         // has an element for each
-	answers    *funnel.Funnel[*pb.NumberedAnswer]
+	answers    *queue.Funnel[*pb.NumberedAnswer]
 }
 
 // Calls implements pb.ControllerServer.
@@ -46,7 +46,7 @@ func (s *server) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]
 	}
 	defer release()
 	c := &shared{server: s, ctx: stream.Context(), work: make(chan *pb.NumberedCall),
-		unanswered: make(chan struct{}, maxUnanswered), answers: funnel.New[*pb.NumberedAnswer]()}
+		unanswered: make(chan struct{}, maxUnanswered), answers: queue.New[*pb.NumberedAnswer]()}
 	ended := make(chan error, 1)
 	go func() { ended <- c.hear(stream.Recv) }()
 	for {

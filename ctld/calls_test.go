@@ -28,13 +28,15 @@ func TestCallsThatShareAStreamAreAnsweredEach(t *testing.T) {
 	}}
 	for n := range submits {
 		r, body := submission(byte(n))
-		r.Version, r.Body = api.Version, wire.Encode(nil, body)
+		r.Version = api.Version
+		r.Body = wire.Encode(nil, body)
 		up.Calls = append(up.Calls, &pb.NumberedCall{Number: uint64(n), Call: &pb.CallRequest{Call: wire.Encode(nil, &r), Caller: wire.Encode(nil, &alice)}})
 	}
 	if err := stream.Send(up); err != nil {
 		t.Fatal(err)
 	}
-	jobs, answered := map[job.ID]bool{}, map[uint64]bool{}
+	jobs := map[job.ID]bool{}
+	answered := map[uint64]bool{}
 	for len(answered) < len(up.Calls) {
 		down, err := stream.Recv()
 		if err != nil {

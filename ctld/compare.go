@@ -33,8 +33,8 @@ func (s *server) Hashes(ctx context.Context, in *pb.HashesRequest) (*pb.HashesRe
 	if len(in.Index) > maxMarks {
 		return nil, status.Errorf(codes.InvalidArgument, "%d indices asked for, at most %d are answered", len(in.Index), maxMarks)
 	}
-	out := &pb.HashesReply{WallMs: s.c.clock.Now().UnixMilli(), Last: s.c.store.Root().Index(),
-		Lacks: s.c.ledger.Missing(s.c.store.Root()) + s.c.store.Lacks(), Unpacks: true, Fields: state.Fields}
+	out := &pb.HashesReply{WallMs: s.c.clock.Now().UnixMilli(), Last: s.c.store.Snapshot().Index(),
+		Lacks: s.c.ledger.Missing(s.c.store.Snapshot()) + s.c.store.Lacks(), Unpacks: true, Fields: state.Fields}
 	for _, m := range s.c.store.MarksAt(in.Index) {
 		out.Hashes = append(out.Hashes, &pb.StateHash{Index: m.Index, Hash: m.Hash[:]})
 	}
@@ -99,10 +99,12 @@ func (b *ballot) judge(voters int) finding {
 // weigh judges at all indices and returns the ballot that counts: states do not
 // become equal again by themselves, so the gravest finding at any index is it.
 func weigh(ballots []ballot, voters int) (finding, *ballot) {
-	v, at := unknown, (*ballot)(nil)
+	v := unknown
+	at := (*ballot)(nil)
 	for i := range ballots {
 		if w := ballots[i].judge(voters); at == nil || w > v {
-			v, at = w, &ballots[i]
+			v = w
+			at = &ballots[i]
 		}
 	}
 	return v, at

@@ -55,7 +55,8 @@ func TestJudge(t *testing.T) {
 // A difference that a majority settled at one index settles the later ones, at
 // which fewer answer, too.
 func TestWeighTakesTheGravestFinding(t *testing.T) {
-	a, b := state.Hash{'a'}, state.Hash{'b'}
+	a := state.Hash{'a'}
+	b := state.Hash{'b'}
 	same := ballot{index: 1, mine: a, others: map[string]state.Hash{"c2": a, "c3": a}}
 	settled := ballot{index: 2, mine: a, others: map[string]state.Hash{"c2": a, "c3": b}}
 	split := ballot{index: 3, mine: a, others: map[string]state.Hash{"c3": b}}
@@ -114,7 +115,7 @@ func TestAReplicaThatDiffersStops(t *testing.T) {
 	cs.start(cs.names...)
 	cs.leader()
 	_, index := cs.submit(1, "c1")
-	cs.wait("c3 has the job", func() bool { return cs.up["c3"].Root().Index() >= index })
+	cs.wait("c3 has the job", func() bool { return cs.up["c3"].Snapshot().Index() >= index })
 	cs.stop("c3")
 	cs.damage("c3")
 	cs.start("c3")
@@ -134,8 +135,8 @@ func TestAReplicaThatDiffersStops(t *testing.T) {
 	}
 	defer f.Close()
 	m := state.New()
-	if err := m.Restore(f); err != nil || m.Root().Index() < index {
-		t.Errorf("the state that was kept: index %d, want at least %d; %v", m.Root().Index(), index, err)
+	if err := m.Restore(f); err != nil || m.Snapshot().Index() < index {
+		t.Errorf("the state that was kept: index %d, want at least %d; %v", m.Snapshot().Index(), index, err)
 	}
 	if _, _, err := open(cs.config("c3")); err == nil || !strings.Contains(err.Error(), files[0]) {
 		t.Errorf("the same data directory again: %v, want a refusal that names %s", err, files[0])
@@ -146,7 +147,7 @@ func TestAReplicaThatDiffersStops(t *testing.T) {
 	}
 	cs.start("c3")
 	cs.wait("c3, started anew, has the state of c1", func() bool {
-		return cs.up["c3"].Root().Index() >= index && cs.up["c3"].Root().Hash() == cs.up["c1"].Root().Hash()
+		return cs.up["c3"].Snapshot().Index() >= index && cs.up["c3"].Snapshot().Hash() == cs.up["c1"].Snapshot().Hash()
 	})
 }
 
@@ -158,7 +159,7 @@ func TestWritingStopsWithoutAMajorityForAState(t *testing.T) {
 	cs.leader()
 	_, index := cs.submit(1, "c1")
 	cs.wait("all have the job", func() bool {
-		return cs.up["c2"].Root().Index() >= index && cs.up["c3"].Root().Index() >= index
+		return cs.up["c2"].Snapshot().Index() >= index && cs.up["c3"].Snapshot().Index() >= index
 	})
 	cs.stop("c3")
 	cs.stop("c2")
@@ -197,7 +198,7 @@ func TestHashesAreForControllers(t *testing.T) {
 	cs := newControllers(t, 1)
 	cs.start("c1")
 	leader, _ := cs.leader()
-	in := &pb.HashesRequest{Index: []uint64{leader.Root().Index()}}
+	in := &pb.HashesRequest{Index: []uint64{leader.Snapshot().Index()}}
 	if _, err := cs.client(identity.Login, "login", "c1").Hashes(t.Context(), in); err == nil {
 		t.Error("a login host was answered")
 	}

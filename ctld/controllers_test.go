@@ -157,7 +157,8 @@ func (cs *controllers) wait(what string, ok func() bool) {
 func (cs *controllers) leader() (leader *running, followers []*running) {
 	cs.t.Helper()
 	cs.wait("one leads and the others follow", func() bool {
-		leader, followers = nil, nil
+		leader = nil
+		followers = nil
 		for _, name := range cs.names {
 			switch r := cs.up[name]; {
 			case r == nil:
@@ -367,13 +368,13 @@ func TestAJobThroughFollowersAndARelay(t *testing.T) {
 		}
 	}
 	n1.finish(cs, id, 3)
-	if j := leader.Root().Job(id); j == nil || j.State != job.Failed || j.End.ExitCode != 3 {
+	if j := leader.Snapshot().Job(id); j == nil || j.State != job.Failed || j.End.ExitCode != 3 {
 		t.Errorf("the job ended as %+v", j)
 	}
 	for _, name := range cs.names {
 		c := cs.up[name]
 		cs.wait("the ledger has the record, and the outbox lets it go", func() bool {
-			first, next := c.Root().OutboxRange()
+			first, next := c.Snapshot().OutboxRange()
 			return c.ledger.Last() == 1 && first == next
 		})
 		found := 0
@@ -400,7 +401,7 @@ func TestAChangeOfLeaderBreaksNoStreamAndLosesNothing(t *testing.T) {
 	cs.wait("the next leader tells the node everything on the same stream", func() bool {
 		return n1.find(func(m *pb.ToNode) bool { return m.Term > term && m.Desired.GetFull() })
 	})
-	if j := leader.Root().Job(before); j == nil || j.State != job.Running {
+	if j := leader.Snapshot().Job(before); j == nil || j.State != job.Running {
 		t.Errorf("the running job is %+v", j)
 	}
 	after, _ := cs.submit(2, followers[0].cfg.Name)
@@ -408,7 +409,7 @@ func TestAChangeOfLeaderBreaksNoStreamAndLosesNothing(t *testing.T) {
 	n1.finish(cs, before, 0)
 	n1.finish(cs, after, 0)
 	for _, id := range []job.ID{before, after} {
-		if j := leader.Root().Job(id); j == nil || j.State != job.Completed {
+		if j := leader.Snapshot().Job(id); j == nil || j.State != job.Completed {
 			t.Errorf("job %d ended as %+v", id, j)
 		}
 	}
@@ -431,7 +432,7 @@ func TestAllControllersRestart(t *testing.T) {
 	}
 	cs.start(cs.names...)
 	leader, _ = cs.leader()
-	if leader.Root().Job(id) == nil {
+	if leader.Snapshot().Job(id) == nil {
 		t.Errorf("job %d is lost", id)
 	}
 	n1 := cs.join("n1", leader.cfg.Name)
@@ -548,7 +549,7 @@ func TestAFollowerThatWasAwayKnowsTheTime(t *testing.T) {
 	name := followers[0].cfg.Name
 	cs.stop(name)
 	const away = 3000 // ms
-	cs.wait("some time after the last entry", func() bool { return leader.store.Now()-leader.store.Root().Now() > away })
+	cs.wait("some time after the last entry", func() bool { return leader.store.Now()-leader.store.Snapshot().Now() > away })
 	cs.start(name)
 	cs.wait("the follower shows the time", func() bool {
 		now := leader.store.Now()
@@ -582,7 +583,7 @@ func TestTheClusterFileIsTheFirstConfiguration(t *testing.T) {
 	cs := newControllers(t, 1)
 	cs.start("c1")
 	leader, _ := cs.leader()
-	if c := leader.Root().Cluster(); c == nil || c.Name != "test" {
+	if c := leader.Snapshot().Cluster(); c == nil || c.Name != "test" {
 		t.Fatalf("the cluster file is not the configuration: %+v", c)
 	}
 	if !leader.leading.Load().propose(t.Context(), "a test", &state.Tick{}) {

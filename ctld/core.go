@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/dispatch"
+	"muster/ctld/leader/dispatch"
 	"muster/ctld/service"
 	"muster/internal/faults"
 	"muster/job"
@@ -12,19 +12,19 @@ import (
 	"muster/state"
 )
 
-// Root implements service.Core.
-func (c *Controller) Root() *state.Root { return c.store.Root() }
+// Snapshot implements service.Core.
+func (c *Controller) Snapshot() *state.Snapshot { return c.store.Snapshot() }
 
 // Now implements service.Core.
 func (c *Controller) Now() job.Time { return c.store.Now() }
 
 // WaitIndex implements service.Core.
-func (c *Controller) WaitIndex(ctx context.Context, index uint64) (*state.Root, error) {
+func (c *Controller) WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, error) {
 	return c.store.WaitIndex(ctx, index)
 }
 
 // Changed implements service.Core.
-func (c *Controller) Changed(r *state.Root) <-chan struct{} { return c.store.Changed(r) }
+func (c *Controller) Changed(r *state.Snapshot) <-chan struct{} { return c.store.Changed(r) }
 
 // Propose implements service.Core.
 func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
@@ -33,7 +33,7 @@ func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...sta
 	}
 	if faults.On(faults.EarlyReply) && e.Kind == state.KindUpdate {
 		go c.store.Propose(context.WithoutCancel(ctx), e) // the fault: nobody waits for it
-		return state.Result{}, c.store.Root().Index(), nil
+		return state.Result{}, c.store.Snapshot().Index(), nil
 	}
 	if err := c.checkSettingsKnown(ctx, e); err != nil {
 		return state.Result{}, 0, err
@@ -54,7 +54,7 @@ func (c *Controller) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
 }
 
 // Verdict implements service.Core.
-func (c *Controller) Verdict(id job.ID) (sched.Verdict, bool) { return c.words.get(id) }
+func (c *Controller) Verdict(id job.ID) (sched.Diagnosis, bool) { return c.words.get(id) }
 
 // Signal implements service.Core.
 func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
@@ -113,7 +113,8 @@ func (c *Controller) Controllers() []service.Controller {
 	for _, m := range c.members() {
 		r := service.Controller{Name: m.Name, Address: m.Address, Votes: m.Votes, Leader: m.Name == leader}
 		if m.Name == c.cfg.Name {
-			r.Up, r.Index = true, c.store.Root().Index()
+			r.Up = true
+			r.Index = c.store.Snapshot().Index()
 		} else {
 			r.Index, r.Up = c.peers.standing(m.Name)
 		}

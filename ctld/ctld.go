@@ -17,13 +17,13 @@ import (
 	"muster/api/identity"
 	"muster/api/rpc"
 	"muster/conf"
-	"muster/ctld/fair"
-	"muster/ctld/gate"
-	"muster/ctld/records"
+	"muster/ctld/flowcontrol"
+	"muster/ctld/history"
+	"muster/ctld/nodeconn"
 	"muster/ctld/service"
 	"muster/ctld/store"
 	"muster/internal/clock"
-	"muster/internal/loglines"
+	"muster/internal/logbuf"
 	"muster/job"
 )
 
@@ -47,7 +47,7 @@ type Config struct {
 	Restoring        func() (done func()) // as in store.Config
 	Log              *slog.Logger
 	Level            *slog.LevelVar // of Log, for scontrol setdebug; nil: it is fixed
-	Lines            *loglines.Log  // where Log goes, for muster logs; nil: nobody remembers them
+	Lines            *logbuf.Log    // where Log goes, for muster logs; nil: nobody remembers them
 }
 
 // Controller is one running controller.
@@ -59,8 +59,8 @@ type Controller struct {
 	file      *conf.File
 	store     *store.Store
 	peers     *peers
-	gate      *gate.Gate
-	ledger    *records.Ledger
+	gate      *nodeconn.Registry
+	ledger    *history.Ledger
 	methods   map[string]service.Method
 	stats     *stats
 	fresh     freshness
@@ -69,7 +69,7 @@ type Controller struct {
 	forecasts *forecaster
 	explain   sync.Mutex // held while a job is explained: one at a time
 	reads     leaderIndex
-	sharer    *fair.Sharer // of the leader's time, between clients
+	sharer    *flowcontrol.Limiter // of the leader's time, between clients
 	revoked   *revoked
 	leading   atomic.Pointer[lead] // nil: another one leads, or nobody
 	started   job.Time
@@ -153,7 +153,7 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("controller %s: %w", cfg.Name, err)
 	}
-	c := &Controller{forecasts: newForecaster(), cfg: cfg, log: log, clock: clock.System{}, id: id, file: file, gate: gate.New(), stats: newStats(), sharer: fair.New(clock.System{}), revoked: newRevoked()}
+	c := &Controller{forecasts: newForecaster(), cfg: cfg, log: log, clock: clock.System{}, id: id, file: file, gate: nodeconn.New(), stats: newStats(), sharer: flowcontrol.New(clock.System{}), revoked: newRevoked()}
 	if err := c.openParts(port); err != nil {
 		return nil, nil, errors.Join(err, port.Close())
 	}
@@ -171,7 +171,7 @@ func (c *Controller) openParts(port *rpc.Listener) (err error) {
 		return err
 	}
 	c.started = job.TimeOf(c.clock.Now())
-	ledger, err := records.Open(records.Config{Name: c.cfg.Name, Data: c.cfg.Data, Core: c, Others: c.peers.names, Client: c.peers.client, Ended: c.stats.ended, Clock: c.clock, Log: c.log})
+	ledger, err := history.Open(history.Config{Name: c.cfg.Name, Data: c.cfg.Data, Core: c, Others: c.peers.names, Client: c.peers.client, Ended: c.stats.ended, Clock: c.clock, Log: c.log})
 	if err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (c *Controller) openParts(port *rpc.Listener) (err error) {
 		return errors.Join(err, c.ledger.Close())
 	}
 	c.id.Revoke(func(who identity.Peer, issued int64) bool {
-		return c.store.Root().Trust().Revoked(string(who.Role), who.Name, job.Time(issued))
+		return c.store.Snapshot().Trust().Revoked(string(who.Role), who.Name, job.Time(issued))
 	})
 	return nil
 }

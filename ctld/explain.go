@@ -19,6 +19,6 @@ func (c *Controller) Explain(ctx context.Context, id job.ID) (*sched.Explanation
 	if err := ctx.Err(); err != nil { // the caller has gone meanwhile
 		return nil, false, err
 	}
-	x, ok := feed.New().Update(c.store.Root()).Explain(c.store.Now(), sched.Budget{Steps: explainSteps}, id)
+	x, ok := feed.New().Update(c.store.Snapshot()).Explain(c.store.Now(), sched.Budget{Steps: explainSteps}, id)
 	return x, ok, nil
 }

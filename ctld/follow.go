@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/ctld/dispatch"
-	"muster/ctld/gate"
-	"muster/internal/funnel"
+	"muster/ctld/leader/dispatch"
+	"muster/ctld/nodeconn"
+	"muster/internal/queue"
 )
 
 // follow keeps the streams to the leader, whoever it is, until ctx ends.
@@ -84,8 +84,9 @@ func (c *Controller) relay(ctx context.Context, client pb.ControllerClient) erro
 	if err != nil {
 		return err
 	}
-	up, sums := funnel.New[*pb.RelayUp](), newBeats()
-	c.gate.Use(func(hello *pb.Hello, _ dispatch.Outbox) gate.Receiver {
+	up := queue.New[*pb.RelayUp]()
+	sums := newBeats()
+	c.gate.Use(func(hello *pb.Hello, _ dispatch.Outbox) nodeconn.Receiver {
 		up.Put(&pb.RelayUp{Node: hello.Name, Message: &pb.FromNode{Hello: hello}})
 		return upstream{node: hello.Name, up: up, sums: sums}
 	})
@@ -136,7 +137,7 @@ func (c *Controller) hearLeader(recv func() (*pb.RelayDown, error), sums *beats)
 // upstream is the leader's end of a node's connection, seen from a follower.
 type upstream struct {
 	node string
-	up   *funnel.Funnel[*pb.RelayUp]
+	up   *queue.Funnel[*pb.RelayUp]
 	sums *beats
 }
 

@@ -48,9 +48,9 @@ func (f *forecaster) run(ctx context.Context, c clock.Clock, work func()) error 
 }
 
 // Forecast implements service.Core.
-func (c *Controller) Forecast(ctx context.Context, root *state.Root, n *state.NewJob) (f *sched.Forecast, err error) {
+func (c *Controller) Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (f *sched.Forecast, err error) {
 	err = c.forecasts.run(ctx, c.clock, func() {
-		f = feed.Forecast(root, c.store.Now(), sched.Budget{Steps: forecastSteps}, n)
+		f = feed.Forecast(snap, c.store.Now(), sched.Budget{Steps: forecastSteps}, n)
 	})
 	return f, err
 }

@@ -8,7 +8,9 @@ import (
 )
 
 func TestForecastsInALoopKeepToTheirShare(t *testing.T) {
-	f, c, made := newForecaster(), clock.NewFake(time.Unix(1_800_000_000, 0)), 0
+	f := newForecaster()
+	c := clock.NewFake(time.Unix(1_800_000_000, 0))
+	made := 0
 	second := func() { c.Advance(time.Second) }
 	for range 100 {
 		if f.run(t.Context(), c, second) == nil {

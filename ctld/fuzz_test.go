@@ -13,18 +13,21 @@ import (
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/state"
-	"muster/test/calls"
+	"muster/test/handlertest"
 )
 
 // impatientCore is a controller whose callers leave rather than wait.
 type impatientCore struct {
-	*calls.Core
+	*handlertest.Core
 	leave context.CancelFunc
 }
 
-func (c impatientCore) Changed(*state.Root) <-chan struct{} { c.leave(); return nil }
-func (impatientCore) Verdict(job.ID) (sched.Verdict, bool)  { return sched.Verdict{}, false }
-func (impatientCore) Usage(job.ID) (job.Usage, bool)        { return job.Usage{}, false }
+func (c impatientCore) Changed(*state.Snapshot) <-chan struct{} {
+	c.leave()
+	return nil
+}
+func (impatientCore) Verdict(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
+func (impatientCore) Usage(job.ID) (job.Usage, bool)         { return job.Usage{}, false }
 
 type seedCall struct {
 	method string
@@ -33,15 +36,17 @@ type seedCall struct {
 
 // seedCalls are about job 1, which runs, and job 2, an array that waits.
 func seedCalls() []seedCall {
-	rich := calls.Plain()
+	rich := handlertest.Plain()
 	rich.Jobs[0].Array, rich.Jobs[0].Dependency = "1-5:2%2", "after:1"
 	q := &rich.Jobs[0].Request
 	q.Size = job.Size{MinNodes: 1, MaxNodes: 2, Tasks: 2, CPUsPerTask: 2}
-	q.Gres.PerNode, q.Licenses, q.Place.Constraint = gres.Spec{{Name: "gpu", Count: 1}}, "foo:1", "[fast*1]"
+	q.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 1}}
+	q.Licenses = "foo:1"
+	q.Place.Constraint = "[fast*1]"
 	return []seedCall{
 		{api.MethodSubmit, rich},
-		{api.MethodAllocate, calls.Plain()},
-		{api.MethodSetCrontab, &api.CrontabRequest{Text: "x", Entries: []api.CrontabEntry{{Job: calls.Plain().Jobs[0], Script: rich.Script, Cron: job.Cron{Spec: "@daily"}}}}},
+		{api.MethodAllocate, handlertest.Plain()},
+		{api.MethodSetCrontab, &api.CrontabRequest{Text: "x", Entries: []api.CrontabEntry{{Job: handlertest.Plain().Jobs[0], Script: rich.Script, Cron: job.Cron{Spec: "@daily"}}}}},
 		{api.MethodUpdateJob, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "JobId", Value: "2_1"}, {Name: "NumNodes", Value: "1-2"}}}},
 		{api.MethodCancel, &api.CancelRequest{Jobs: []string{"1.0", "2_[1-2]"}}},
 		{api.MethodControlJob, &api.ControlRequest{Verb: "requeue", Jobs: []string{"1"}}},
@@ -69,14 +74,14 @@ func FuzzCalls(f *testing.F) {
 func tryCall(t *testing.T, method string, body []byte) {
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
-	c := impatientCore{calls.New(t, methods()), leave}
+	c := impatientCore{handlertest.New(t, methods()), leave}
 	c.Running(t, "n1")
 	if _, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "1-3" }); err != nil {
 		t.Fatal(err)
 	}
 	r := &service.Request{Call: api.Call{Method: method, Body: body}, Caller: api.Caller{UID: 1000, User: "alice"}, Send: func([]byte) error { return nil }}
 	c.Methods[slices.IndexFunc(c.Methods, func(m service.Method) bool { return m.Name == method })].Handle(ctx, c, r) // it may refuse
-	feed.New().Update(c.Root()).Plan(c.Now(), sched.Budget{Steps: 10_000})
+	feed.New().Update(c.Snapshot()).Plan(c.Now(), sched.Budget{Steps: 10_000})
 	if err := c.CallOn(t, c, 1001, api.MethodJobs, &api.JobQuery{AnyState: true, Fields: ^api.JobFields(0)}, new(api.JobList)); err != nil {
 		t.Errorf("another user's listing: %v", err)
 	}

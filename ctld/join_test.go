@@ -97,7 +97,8 @@ func TestJoining(t *testing.T) {
 		t.Errorf("a call with it: %v", end.Err)
 	}
 	many := api.TokenRequest{Role: "compute", Names: "n[1-2]"}
-	elsewhere, wrong := many, cs.token(leader.cfg.Name, many)
+	elsewhere := many
+	wrong := cs.token(leader.cfg.Name, many)
 	elsewhere.Subnets = []string{"10.0.0.0/8", "fd00::/8"}
 	wrong.Secret[0] ^= 1
 	other := newControllers(t, 1)
@@ -202,7 +203,8 @@ func TestRevokedCertificates(t *testing.T) {
 	if _, end := call(t, old, alice, api.Call{Method: api.MethodPing}, nil); end.Err != nil {
 		t.Fatal(end.Err)
 	}
-	node, other := cs.join("n1", leader.cfg.Name), cs.join("n2", leader.cfg.Name)
+	node := cs.join("n1", leader.cfg.Name)
+	other := cs.join("n2", leader.cfg.Name)
 	login, err := cs.client(identity.Login, "login", leader.cfg.Name).Revocations(t.Context(), &pb.RevocationsRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -249,7 +251,8 @@ func TestRevokedCertificates(t *testing.T) {
 func TestAControllerIsRevoked(t *testing.T) {
 	cs := withAuthority(t, 3)
 	leader, followers := cs.leader()
-	gone, at := followers[0].cfg.Name, leader.cfg.Name
+	gone := followers[0].cfg.Name
+	at := leader.cfg.Name
 	admin := cs.client(identity.Controller, at, at)
 	revoke := &api.RevokeRequest{Role: "controller", Name: gone}
 	_, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke}, revoke)

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"muster/conf/program"
+	"muster/conf/jobsubmit"
 	"muster/partition"
 )
 
@@ -26,21 +26,21 @@ func (c *Controller) restOfJudge() {
 }
 
 type judged struct {
-	from partition.SubmitProgram
-	prog *program.Program
+	from partition.JobSubmitScript
+	prog *jobsubmit.Program
 	err  error
 }
 
 // Judge implements service.Core.
-func (c *Controller) Judge() (*program.Program, error) {
-	now := c.store.Root().Cluster().Judge
+func (c *Controller) Judge() (*jobsubmit.Program, error) {
+	now := c.store.Snapshot().Cluster().JobSubmit
 	if now.Text == "" {
 		return nil, nil
 	}
 	last := c.judge.last.Load()
 	if last == nil || last.from != now {
 		last = &judged{from: now}
-		last.prog, last.err = program.Parse(now.Text, uint64(now.Steps))
+		last.prog, last.err = jobsubmit.Parse(now.Text, uint64(now.Steps))
 		if last.prog != nil {
 			last.prog.Rest = c.restOfJudge
 		}

@@ -6,14 +6,14 @@ import (
 	"sync"
 
 	"muster/api/pb"
-	"muster/ctld/dispatch"
-	"muster/ctld/due"
-	"muster/ctld/gate"
-	"muster/ctld/mail"
-	"muster/ctld/records"
-	"muster/ctld/schedule"
+	"muster/ctld/history"
+	"muster/ctld/leader/dispatch"
+	"muster/ctld/leader/liveness"
+	"muster/ctld/leader/mail"
+	"muster/ctld/leader/periodic"
+	"muster/ctld/leader/schedule"
+	"muster/ctld/nodeconn"
 	"muster/ctld/store"
-	"muster/ctld/watch"
 	"muster/job"
 	"muster/state"
 )
@@ -23,7 +23,7 @@ type lead struct {
 	c          *Controller
 	term       uint64
 	dispatcher *dispatch.Dispatcher
-	records    *records.Leader
+	records    *history.Leader
 	ended      <-chan struct{} // closed when it no longer leads
 }
 
@@ -39,8 +39,8 @@ func (c *Controller) lead(ctx context.Context, term uint64) {
 		Term: term, Core: nodesCore{c.store}, Log: c.log, Clock: c.clock, Controllers: c.addresses(),
 	})}
 	l.records = c.ledger.Lead(l.propose, func() int { return len(c.members()) })
-	keeper := &due.Keeper{Core: c, Clock: c.clock, Log: c.log, Propose: l.propose}
-	nodes := &watch.Watcher{Core: c, Nodes: l.dispatcher, Clock: c.clock, Log: c.log, Propose: l.propose}
+	keeper := &periodic.Runner{Core: c, Clock: c.clock, Log: c.log, Propose: l.propose}
+	nodes := &liveness.Monitor{Core: c, Nodes: l.dispatcher, Clock: c.clock, Log: c.log, Propose: l.propose}
 	planner := &schedule.Scheduler{Core: c, Clock: c.clock, Log: c.log, Propose: l.propose, Show: c.publish,
 		Planned: c.stats.planned, Cycle: c.stats.cycle, Cycles: c.cfg.Cycles, KeepCycles: c.cfg.KeepCycles}
 	var loops sync.WaitGroup
@@ -63,20 +63,20 @@ func (l *lead) mail(ctx context.Context) {
 }
 
 // attach is how nodes connected to the leader itself reach the dispatcher.
-func (l *lead) attach(hello *pb.Hello, out dispatch.Outbox) gate.Receiver {
+func (l *lead) attach(hello *pb.Hello, out dispatch.Outbox) nodeconn.Receiver {
 	return l.dispatcher.Attach(hello, out)
 }
 
 // configure makes the cluster file the configuration of a new cluster. Later
 // files become it by `muster conf apply` only.
 func (c *Controller) configure(ctx context.Context) error {
-	if now := c.store.Root().Cluster(); now != nil && now.Name != "" {
+	if now := c.store.Snapshot().Cluster(); now != nil && now.Name != "" {
 		if now.Source != c.file.Cluster.Source {
 			c.log.Warn("the cluster file differs from the configuration in force, which stays; apply it to change that", "file", c.cfg.File)
 		}
 		return nil
 	}
-	e := state.Seal(&state.Configure{Cluster: c.file.Cluster}, c.daemon(), state.RequestID{})
+	e := state.NewEnvelope(&state.Configure{Cluster: c.file.Cluster}, c.daemon(), state.RequestID{})
 	if err := c.awaitSettingsKnown(ctx, e); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (c *Controller) addresses() []string {
 func (l *lead) propose(ctx context.Context, what string, list ...state.Command) bool {
 	envelopes := make([]state.Envelope, len(list))
 	for i, cmd := range list {
-		envelopes[i] = state.Seal(cmd, l.c.daemon(), state.RequestID{})
+		envelopes[i] = state.NewEnvelope(cmd, l.c.daemon(), state.RequestID{})
 	}
 	results, _, err := l.c.store.ProposeAll(ctx, envelopes)
 	if err != nil {

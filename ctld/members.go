@@ -127,7 +127,7 @@ func (c *Controller) caughtUpPeer(ctx context.Context, name string) error {
 		}
 	}
 	index, up := c.peers.standing(name)
-	own := c.store.Root().Index()
+	own := c.store.Snapshot().Index()
 	switch {
 	case !up:
 		return api.Errorf(api.ErrState, "controller %s does not answer, so it gets no vote: start it with --join", name)

@@ -16,12 +16,16 @@ func TestMembersThatMayNotBeChanged(t *testing.T) {
 	cs := newControllers(t, 3)
 	cs.start("c1", "c2", "c3")
 	leader, followers := cs.leader()
-	gone, left := followers[0].cfg.Name, followers[1].cfg.Name
+	gone := followers[0].cfg.Name
+	left := followers[1].cfg.Name
 	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.AddMember, Name: "c4", Address: "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
 	}
 	cs.stop(gone)
-	cs.wait(gone+" is seen to be gone", func() bool { _, up := leader.peers.standing(gone); return !up })
+	cs.wait(gone+" is seen to be gone", func() bool {
+		_, up := leader.peers.standing(gone)
+		return !up
+	})
 	for _, c := range []struct {
 		change service.MemberChange
 		want   string
@@ -56,7 +60,7 @@ func TestAVoteGoesByWhatIsSaidNow(t *testing.T) {
 	cs.start("c1", "c2", "c3")
 	leader, followers := cs.leader()
 	name := followers[0].cfg.Name
-	cs.wait(name+" is caught up", func() bool { return followers[0].store.Lacks() == 0 && followers[0].Root().Index() > 0 })
+	cs.wait(name+" is caught up", func() bool { return followers[0].store.Lacks() == 0 && followers[0].Snapshot().Index() > 0 })
 	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.Demote, Name: name}); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +80,10 @@ func TestTheOthersFollowTheMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range append(followers, leader) {
-		cs.wait(c.cfg.Name+" knows c4", func() bool { _, ok := c.peers.client("c4"); return ok })
+		cs.wait(c.cfg.Name+" knows c4", func() bool {
+			_, ok := c.peers.client("c4")
+			return ok
+		})
 		if n := c.voters(); n != 3 {
 			t.Errorf("%s counts %d voters, want 3: c4 has no vote", c.cfg.Name, n)
 		}
@@ -85,7 +92,10 @@ func TestTheOthersFollowTheMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range append(followers, leader) {
-		cs.wait(c.cfg.Name+" has forgotten c4", func() bool { _, ok := c.peers.client("c4"); return !ok })
+		cs.wait(c.cfg.Name+" has forgotten c4", func() bool {
+			_, ok := c.peers.client("c4")
+			return !ok
+		})
 	}
 }
 

@@ -3,20 +3,20 @@ package ctld
 import (
 	"slices"
 
-	"muster/ctld/admit"
-	"muster/ctld/book"
-	"muster/ctld/configure"
-	"muster/ctld/jobs"
-	"muster/ctld/nodes"
-	"muster/ctld/query"
+	"muster/ctld/handler/accounts"
+	"muster/ctld/handler/admin"
+	"muster/ctld/handler/admit"
+	"muster/ctld/handler/config"
+	"muster/ctld/handler/jobs"
+	"muster/ctld/handler/nodes"
+	"muster/ctld/handler/query"
+	"muster/ctld/handler/steps"
 	"muster/ctld/reservation"
 	"muster/ctld/service"
-	"muster/ctld/site"
-	"muster/ctld/steps"
 )
 
 // methods are all calls that a controller answers.
 func methods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservation.Methods(),
-		book.Methods(), configure.Methods(), site.Methods(), query.Methods())
+		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods())
 }

@@ -15,7 +15,8 @@ func (c *Controller) checkSettingsKnown(ctx context.Context, e state.Envelope) e
 	if e.Kind != state.KindConfigure && e.Kind != state.KindUpdate || whole() {
 		return nil
 	}
-	if c.ballots(ctx, nil); whole() {
+	c.ballots(ctx, nil)
+	if whole() {
 		return nil
 	}
 	what := "the cluster file has settings"

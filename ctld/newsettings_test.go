@@ -14,7 +14,7 @@ import (
 func withRecentSetting(c *running, on bool) state.Envelope {
 	cluster := c.file.Cluster
 	cluster.Policy.Priority.UserTop = on
-	return state.Seal(&state.Configure{Cluster: cluster}, c.daemon(), state.RequestID{})
+	return state.NewEnvelope(&state.Configure{Cluster: cluster}, c.daemon(), state.RequestID{})
 }
 
 func TestRecentSettingsNeedAllControllers(t *testing.T) {
@@ -23,9 +23,9 @@ func TestRecentSettingsNeedAllControllers(t *testing.T) {
 	leader, _ := cs.leader()
 	refused := func(why string) {
 		t.Helper()
-		before := leader.Root().Configuration().Serial
+		before := leader.Snapshot().Configuration().Serial
 		_, _, err := leader.Propose(t.Context(), withRecentSetting(leader, true))
-		if err == nil || !strings.Contains(err.Error(), "upgrade or start all controllers") || leader.Root().Configuration().Serial != before {
+		if err == nil || !strings.Contains(err.Error(), "upgrade or start all controllers") || leader.Snapshot().Configuration().Serial != before {
 			t.Fatalf("%s: want a refusal that changes nothing, got %v", why, err)
 		}
 	}
@@ -36,7 +36,7 @@ func TestRecentSettingsNeedAllControllers(t *testing.T) {
 			t.Fatalf("setting %v: %+v, %v", on, r, err)
 		}
 		for name, c := range cs.up {
-			if root, err := c.WaitIndex(t.Context(), index); err != nil || root.Cluster().Policy.Priority.UserTop != on {
+			if snap, err := c.WaitIndex(t.Context(), index); err != nil || snap.Cluster().Policy.Priority.UserTop != on {
 				t.Fatalf("%s does not have the setting as %v (%v)", name, on, err)
 			}
 		}
@@ -48,7 +48,7 @@ func TestRecentSettingsNeedAllControllers(t *testing.T) {
 
 	// The first configuration of a new cluster waits instead.
 	for _, relicense := range []bool{false, true} {
-		update := state.Seal(&state.Update{Relicense: relicense}, state.Actor{User: "root"}, state.RequestID{})
+		update := state.NewEnvelope(&state.Update{Relicense: relicense}, state.Actor{User: "root"}, state.RequestID{})
 		if err := leader.checkSettingsKnown(t.Context(), update); (err != nil) != relicense {
 			t.Errorf("an update that changes the licences of a running job (%v): %v", relicense, err)
 		}

@@ -14,7 +14,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/ctld/dispatch"
+	"muster/ctld/leader/dispatch"
 )
 
 // Bounds of what a node says, in bytes. A controller keeps its hello and its reports for the
@@ -90,7 +90,8 @@ func (s *server) drain(box *dispatch.Mailbox, received <-chan error, send func(*
 		if welcome {
 			var revoked []*pb.Revocation
 			revoked, grown = s.c.revoked.from(had)
-			if had += len(revoked); len(revoked) > 0 {
+			had += len(revoked)
+			if len(revoked) > 0 {
 				if err := send(&pb.ToNode{Revoked: revoked}); err != nil {
 					return err
 				}

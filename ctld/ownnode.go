@@ -25,7 +25,7 @@ var ownStates = [...]string{"DRAIN", "RESUME", "UNDRAIN"}
 
 // ownBusiness tells whether a call changes no more than root of a compute node
 // may change.
-func ownBusiness(root *state.Root, node string, call *api.Call) bool {
+func ownBusiness(snap *state.Snapshot, node string, call *api.Call) bool {
 	var req api.UpdateRequest
 	if call.Method != api.MethodUpdateNode && call.Method != api.MethodUpdateJob {
 		return false
@@ -37,9 +37,11 @@ func ownBusiness(root *state.Root, node string, call *api.Call) bool {
 	for _, p := range req.Pairs {
 		isTarget, ok := false, false
 		if call.Method == api.MethodUpdateNode {
-			isTarget, ok = p.Name == "NodeName", mayAnnotateNode(node, p)
+			isTarget = p.Name == "NodeName"
+			ok = mayAnnotateNode(node, p)
 		} else {
-			isTarget, ok = p.Name == "JobId", mayAnnotateJob(root, node, p)
+			isTarget = p.Name == "JobId"
+			ok = mayAnnotateJob(snap, node, p)
 		}
 		if !ok || p.Op != "" {
 			return false
@@ -62,12 +64,12 @@ func mayAnnotateNode(node string, p api.Pair) bool {
 	return false
 }
 
-func mayAnnotateJob(root *state.Root, node string, p api.Pair) bool {
+func mayAnnotateJob(snap *state.Snapshot, node string, p api.Pair) bool {
 	if p.Name != "JobId" {
 		return slices.Contains(annotations[:], p.Name)
 	}
 	for name := range strings.SplitSeq(p.Value, ",") {
-		if j := oneJob(root, name); j == nil || !holdsOn(root, j, node) {
+		if j := oneJob(snap, name); j == nil || !holdsOn(snap, j, node) {
 			return false
 		}
 	}
@@ -77,7 +79,7 @@ func mayAnnotateJob(root *state.Root, node string, p api.Pair) bool {
 // oneJob finds the one record that a name means: a plain job by its number, a
 // task of an array as job_task. Whole arrays and heterogeneous jobs are on other
 // nodes too, so their names mean none here.
-func oneJob(root *state.Root, name string) *job.Job {
+func oneJob(snap *state.Snapshot, name string) *job.Job {
 	id, index, isTask := strings.Cut(name, "_")
 	n, err := strconv.ParseUint(id, 10, 32)
 	if err != nil {
@@ -88,21 +90,21 @@ func oneJob(root *state.Root, name string) *job.Job {
 		if err != nil || uint32(task) == job.NoTask {
 			return nil
 		}
-		return root.ArrayTask(job.ID(n), uint32(task))
+		return snap.ArrayTask(job.ID(n), uint32(task))
 	}
-	if j := root.Job(job.ID(n)); j != nil && j.Array.JobID == 0 && j.Het.Leader == 0 {
+	if j := snap.Job(job.ID(n)); j != nil && j.Array.JobID == 0 && j.Het.Leader == 0 {
 		return j
 	}
 	return nil
 }
 
 // holdsOn tells whether a job runs, or is being cleaned up, on a node.
-func holdsOn(root *state.Root, j *job.Job, node string) bool {
-	n := root.NodeNamed(node)
+func holdsOn(snap *state.Snapshot, j *job.Job, node string) bool {
+	n := snap.NodeNamed(node)
 	if n == nil {
 		return false
 	}
-	for other := range root.OnNode(n.ID) {
+	for other := range snap.OnNode(n.ID) {
 		if other.ID == j.ID {
 			return j.State.Active() || j.Flags&job.Completing != 0
 		}
@@ -112,7 +114,7 @@ func holdsOn(root *state.Root, j *job.Job, node string) bool {
 
 // ownRoot is authorize for a write by root of a compute node.
 func (c *Controller) ownRoot(ctx context.Context, node string, r *service.Request) *api.Error {
-	if c.holds(ctx, func() bool { return ownBusiness(c.store.Root(), node, &r.Call) }) {
+	if c.holds(ctx, func() bool { return ownBusiness(c.store.Snapshot(), node, &r.Call) }) {
 		return nil
 	}
 	return &api.Error{Kind: api.ErrDenied, Text: "Access/permission denied",

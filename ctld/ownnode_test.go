@@ -21,7 +21,8 @@ func TestRootOfANodeChangesOnlyWhatIsItsOwn(t *testing.T) {
 	cs.wait("the job is launched on n1", func() bool { return n1.find(launched(here)) })
 	root := api.Caller{User: "root", Group: "root"}
 	node, jobs := api.MethodUpdateNode, api.MethodUpdateJob
-	ours, theirs := api.Pair{Name: "NodeName", Value: "n1"}, api.Pair{Name: "NodeName", Value: "n2"}
+	ours := api.Pair{Name: "NodeName", Value: "n1"}
+	theirs := api.Pair{Name: "NodeName", Value: "n2"}
 	this := api.Pair{Name: "JobId", Value: fmt.Sprint(here)}
 	comment := api.Pair{Name: "Comment", Value: "x"}
 	pairs := func(list ...api.Pair) *api.UpdateRequest { return &api.UpdateRequest{Pairs: list} }

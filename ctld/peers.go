@@ -108,7 +108,10 @@ func (p *peers) heard(name string, said *pb.HashesReply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if o := p.named(name); o != nil {
-		o.index, o.lacks, o.unpacks, o.fields = said.Last, said.Lacks, said.Unpacks, said.Fields
+		o.index = said.Last
+		o.lacks = said.Lacks
+		o.unpacks = said.Unpacks
+		o.fields = said.Fields
 	}
 }
 

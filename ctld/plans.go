@@ -44,7 +44,7 @@ func (s *server) Plans(q *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 			}
 			last = news.version
 		}
-		reply := &pb.PlansReply{Index: s.c.store.Root().Index(), NowMs: int64(s.c.store.Now())}
+		reply := &pb.PlansReply{Index: s.c.store.Snapshot().Index(), NowMs: int64(s.c.store.Now())}
 		if err := stream.Send(reply); err != nil {
 			return err
 		}
@@ -68,7 +68,8 @@ func sendTable(stream grpc.ServerStreamingServer[pb.PlansReply], news *verdictNe
 	flush := func() error {
 		m.Verdicts = wire.Encode(nil, &list)
 		err := stream.Send(m)
-		list.Verdicts, m = list.Verdicts[:0], &pb.PlansReply{}
+		list.Verdicts = list.Verdicts[:0]
+		m = &pb.PlansReply{}
 		return err
 	}
 	for _, v := range news.list {
@@ -120,7 +121,7 @@ func (c *Controller) hearPlans(ctx context.Context, client pb.ControllerClient) 
 	if err != nil {
 		return err
 	}
-	var table map[job.ID]sched.Verdict // under construction
+	var table map[job.ID]sched.Diagnosis // under construction
 	for {
 		m, err := stream.Recv()
 		if err != nil {
@@ -128,7 +129,7 @@ func (c *Controller) hearPlans(ctx context.Context, client pb.ControllerClient) 
 		}
 		at := c.clock.Now()
 		if m.Full {
-			table = map[job.ID]sched.Verdict{}
+			table = map[job.ID]sched.Diagnosis{}
 		}
 		if len(m.Verdicts)+len(m.Gone) > 0 {
 			var list verdictList
@@ -139,7 +140,7 @@ func (c *Controller) hearPlans(ctx context.Context, client pb.ControllerClient) 
 				c.words.change(list.Verdicts, m.Gone)
 			} else {
 				for _, v := range list.Verdicts {
-					table[v.Job] = v.Verdict
+					table[v.Job] = v.Diagnosis
 				}
 			}
 		}

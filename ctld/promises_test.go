@@ -43,13 +43,15 @@ func TestAChangeOfLeaderKeepsPlannedStarts(t *testing.T) {
 		id := cs.exclusive(i, leader.cfg.Name)
 		cs.wait("a node is busy", func() bool { return nodes[0].find(launched(id)) || nodes[1].find(launched(id)) })
 	}
-	a, b := cs.exclusive(2, leader.cfg.Name), cs.exclusive(3, leader.cfg.Name)
-	cs.wait("both waiting jobs have a promise", func() bool { return len(leader.Root().Promises()) == 2 })
+	a := cs.exclusive(2, leader.cfg.Name)
+	b := cs.exclusive(3, leader.cfg.Name)
+	cs.wait("both waiting jobs have a promise", func() bool { return len(leader.Snapshot().Promises()) == 2 })
 	// The other way round than any planner would do it by itself.
-	pa, pb := *leader.Root().PromiseOf(a), *leader.Root().PromiseOf(b)
+	pa := *leader.Snapshot().PromiseOf(a)
+	pb := *leader.Snapshot().PromiseOf(b)
 	pa.Nodes, pb.Nodes = pb.Nodes, pa.Nodes
 	pa.Start, pb.Start = max(pa.Start, pb.Start), max(pa.Start, pb.Start)
-	swap := state.Seal(&state.Promise{Set: []state.Planned{pa, pb}}, leader.daemon(), state.RequestID{})
+	swap := state.NewEnvelope(&state.Promise{Set: []state.Planned{pa, pb}}, leader.daemon(), state.RequestID{})
 	if _, _, err := leader.Propose(context.Background(), swap); err != nil {
 		t.Fatal(err)
 	}
@@ -65,17 +67,20 @@ func TestAChangeOfLeaderKeepsPlannedStarts(t *testing.T) {
 	var before string
 	cs.wait("promised is what is shown", func() bool {
 		before = show(leader)
-		r := leader.Root()
+		r := leader.Snapshot()
 		return before == fmt.Sprint(r.PromiseOf(a).Start, []job.NodeID{r.PromiseOf(a).Nodes[0].Node}, r.PromiseOf(b).Start, []job.NodeID{r.PromiseOf(b).Nodes[0].Node})
 	})
 	cs.stop(leader.cfg.Name)
 	leader, _ = cs.leader()
-	cs.wait("the next leader has planned", func() bool { _, ok := leader.Verdict(b); return ok && leader.Counters().Cycles > 0 })
+	cs.wait("the next leader has planned", func() bool {
+		_, ok := leader.Verdict(b)
+		return ok && leader.Counters().Cycles > 0
+	})
 	if after := show(leader); after != before {
 		t.Errorf("planned starts were %s, are %s under the next leader", before, after)
 	}
 	for _, id := range []job.ID{a, b} {
-		if d := leader.Root().Job(id).Delays; len(d) > 0 {
+		if d := leader.Snapshot().Job(id).Delays; len(d) > 0 {
 			t.Errorf("job %d was delayed: %+v", id, d)
 		}
 	}

@@ -24,7 +24,7 @@ func (s *server) Index(ctx context.Context, _ *pb.IndexRequest) (*pb.IndexReply,
 	if err := s.c.store.Verify(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	return &pb.IndexReply{Index: s.c.store.Root().Index()}, nil
+	return &pb.IndexReply{Index: s.c.store.Snapshot().Index()}, nil
 }
 
 // leaderIndex is the index that a follower's answer must include to have all that

@@ -26,7 +26,7 @@ func (cs *controllers) ranJobs(n *node, first byte, count int) {
 	}
 	cs.wait("all outboxes are empty", func() bool {
 		for _, c := range cs.up {
-			if first, next := c.Root().OutboxRange(); first != next {
+			if first, next := c.Snapshot().OutboxRange(); first != next {
 				return false
 			}
 		}
@@ -50,7 +50,8 @@ func TestALostLedgerIsFetchedFromTheOthers(t *testing.T) {
 	cs := newControllers(t, 3)
 	cs.start(cs.names...)
 	leader, followers := cs.leader()
-	name, other := followers[0].cfg.Name, followers[1].cfg.Name
+	name := followers[0].cfg.Name
+	other := followers[1].cfg.Name
 	n1 := cs.join("n1", leader.cfg.Name)
 	n1.takesConfig(cs)
 	cs.ranJobs(n1, 1, 5)
@@ -73,7 +74,10 @@ func TestALostLedgerIsFetchedFromTheOthers(t *testing.T) {
 		t.Errorf("the ledger that was lost has %d records, another one %d, or they differ", len(got), len(want))
 	}
 	found := 0
-	err := cs.up[name].ledger.During(t.Context(), 0, 0, nil, func(uint64, *job.Job) bool { found++; return true })
+	err := cs.up[name].ledger.During(t.Context(), 0, 0, nil, func(uint64, *job.Job) bool {
+		found++
+		return true
+	})
 	if err != nil || found != 6 {
 		t.Errorf("%d records (%v), want 6", found, err)
 	}

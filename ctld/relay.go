@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"muster/api/pb"
-	"muster/ctld/dispatch"
-	"muster/internal/funnel"
+	"muster/ctld/leader/dispatch"
+	"muster/internal/queue"
 )
 
 // Relay implements pb.ControllerServer on the leader: the traffic of all nodes
@@ -34,7 +34,7 @@ func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayUp, pb.RelayDown]
 	}
 	// Nodes bound what is in it: reports wait for acknowledgements, and a message to a node is made
 	// once for each change of the state.
-	out := funnel.New[*pb.RelayDown]()
+	out := queue.New[*pb.RelayDown]()
 	ended := make(chan error, 1)
 	// What comes is taken whether or not the follower takes what is sent: if both waited for
 	// each other to read first, neither would.
@@ -62,7 +62,7 @@ func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayUp, pb.RelayDown]
 
 // hearRelay takes what another controller passes on until the stream ends. out gets what
 // its nodes are told.
-func (l *lead) hearRelay(from string, recv func() (*pb.RelayUp, error), out *funnel.Funnel[*pb.RelayDown]) error {
+func (l *lead) hearRelay(from string, recv func() (*pb.RelayUp, error), out *queue.Funnel[*pb.RelayDown]) error {
 	sessions := map[string]*dispatch.Session{}
 	defer func() {
 		for _, n := range sessions {
@@ -79,7 +79,7 @@ func (l *lead) hearRelay(from string, recv func() (*pb.RelayUp, error), out *fun
 }
 
 // relayed takes one message of a node that is connected to another controller.
-func (l *lead) relayed(from string, m *pb.RelayUp, sessions map[string]*dispatch.Session, out *funnel.Funnel[*pb.RelayDown]) {
+func (l *lead) relayed(from string, m *pb.RelayUp, sessions map[string]*dispatch.Session, out *queue.Funnel[*pb.RelayDown]) {
 	for _, b := range m.Beats {
 		if s := sessions[b.Node]; s != nil {
 			s.Receive(heartbeat(b))
@@ -112,7 +112,7 @@ func (l *lead) relayed(from string, m *pb.RelayUp, sessions map[string]*dispatch
 // relayed is the Outbox of a node behind another controller.
 type relayed struct {
 	node string
-	out  *funnel.Funnel[*pb.RelayDown]
+	out  *queue.Funnel[*pb.RelayDown]
 }
 
 // Send implements dispatch.Outbox.

@@ -24,7 +24,7 @@ func TestALeaderHearsWhoDoesNotListen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cs.wait("n1 is registered", func() bool { return leader.Root().NodeNamed("n1").BootID != "" })
+	cs.wait("n1 is registered", func() bool { return leader.Snapshot().NodeNamed("n1").BootID != "" })
 	strays := make([]*pb.Attempt, 1000) // each is answered
 	for i := range strays {
 		strays[i] = &pb.Attempt{Job: uint32(i + 1), Attempt: 1}

@@ -65,7 +65,7 @@ func (c *Controller) followTrust(ctx context.Context) error {
 	defer tick.Stop()
 	var last *state.Trust
 	for {
-		if t := c.store.Root().Trust(); t != last {
+		if t := c.store.Snapshot().Trust(); t != last {
 			c.revoked.note(t)
 			last = t
 		}

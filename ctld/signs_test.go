@@ -13,7 +13,10 @@ type heard struct {
 	list chan *pb.CallReply
 }
 
-func (h *heard) Send(r *pb.CallReply) error { h.list <- r; return nil }
+func (h *heard) Send(r *pb.CallReply) error {
+	h.list <- r
+	return nil
+}
 
 // Whoever waits for a long answer hears of it until it comes, and nothing between its parts.
 func TestLongAnswersGiveSigns(t *testing.T) {

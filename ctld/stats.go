@@ -90,11 +90,14 @@ func (s *stats) cycle(end time.Time, d time.Duration, plan *sched.Plan) {
 	if plan.Quick {
 		return
 	}
-	waiting := uint64(len(plan.Verdicts) + started)
+	waiting := uint64(len(plan.Diagnoses) + started)
 	c.Cycles++
 	c.LastCycle = job.TimeOf(end)
-	c.CyclesLastUS, c.CyclesSumUS, c.CyclesMaxUS = us, c.CyclesSumUS+us, max(c.CyclesMaxUS, us)
-	c.QueueLen, c.LastDepth = waiting, waiting
+	c.CyclesLastUS = us
+	c.CyclesSumUS = c.CyclesSumUS + us
+	c.CyclesMaxUS = max(c.CyclesMaxUS, us)
+	c.QueueLen = waiting
+	c.LastDepth = waiting
 	c.DepthSum += waiting
 }
 
@@ -123,7 +126,8 @@ func (s *stats) counters() service.Counters {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.counts
-	c.Calls, c.Users = maps.Clone(c.Calls), maps.Clone(c.Users)
+	c.Calls = maps.Clone(c.Calls)
+	c.Users = maps.Clone(c.Users)
 	c.Threads = int(s.working.Load())
 	return c
 }

@@ -31,11 +31,13 @@ func TestStatsCount(t *testing.T) {
 		t.Errorf("calls of job.list: %+v", got)
 	}
 	s.cycle(job.Time(40).Std(), time.Millisecond, &sched.Plan{Starts: make([]sched.Start, 3), Backfilled: 2})
-	if c = s.counters(); c.JobsStarted != 3 || c.Backfilled != 2 || c.LastCycle != 40 {
+	c = s.counters()
+	if c.JobsStarted != 3 || c.Backfilled != 2 || c.LastCycle != 40 {
 		t.Errorf("started %d, backfilled %d, last cycle %d; want 3, 2, 40", c.JobsStarted, c.Backfilled, c.LastCycle)
 	}
 	s.reset(50)
-	if c = s.counters(); c.Since != 50 || c.Submitted != 0 || len(c.Calls) != 0 || len(c.Users) != 0 {
+	c = s.counters()
+	if c.Since != 50 || c.Submitted != 0 || len(c.Calls) != 0 || len(c.Users) != 0 {
 		t.Errorf("after a reset: %+v", c)
 	}
 }

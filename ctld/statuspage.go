@@ -51,7 +51,8 @@ func newStatusPage(c *Controller) *statusPage {
 	for _, letter := range []byte("iPjuTMDR") { // as squeue
 		for _, f := range format.JobFields() {
 			if f.Letter == letter {
-				p.heads, p.cells = append(p.heads, f.Head), append(p.cells, f)
+				p.heads = append(p.heads, f.Head)
+				p.cells = append(p.cells, f)
 			}
 		}
 	}
@@ -88,7 +89,8 @@ func (p *statusPage) fresh(ctx context.Context) ([]byte, error) {
 	if err := p.page.Execute(&out, view); err != nil {
 		return nil, err
 	}
-	p.made, p.last = now, out.Bytes()
+	p.made = now
+	p.last = out.Bytes()
 	return p.last, nil
 }
 

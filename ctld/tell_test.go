@@ -12,7 +12,8 @@ import (
 // failed, and not again after it did not, whichever controller leads.
 func TestProgramForEndedJobs(t *testing.T) {
 	cs := newControllers(t, 3)
-	heard, broken := filepath.Join(cs.dir, "heard"), filepath.Join(cs.dir, "broken")
+	heard := filepath.Join(cs.dir, "heard")
+	broken := filepath.Join(cs.dir, "broken")
 	program := filepath.Join(cs.dir, "program")
 	script := fmt.Sprintf("#!/bin/sh\n[ ! -e %[2]s ] || { rm %[2]s; echo no >&2; exit 1; }\ncat >> %[1]s\n", heard, broken)
 	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {
@@ -29,9 +30,9 @@ func TestProgramForEndedJobs(t *testing.T) {
 	cs.ranJobs(n1, 1, 2)
 	cs.wait("two lines after a failure", func() bool { return len(written(t, heard)) == 2 })
 	cs.wait("the state knows", func() bool {
-		root := leader.store.Root()
-		_, out := root.OutboxRange()
-		return root.TellNext() == out
+		snap := leader.store.Snapshot()
+		_, out := snap.OutboxRange()
+		return snap.TellNext() == out
 	})
 	cs.stop(leader.cfg.Name)
 	cs.leader()

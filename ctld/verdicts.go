@@ -14,16 +14,16 @@ import (
 // a little later, on the followers.
 type verdicts struct {
 	mu      sync.RWMutex
-	jobs    map[job.ID]sched.Verdict
-	listed  []sched.Verdict // the same in the order of the queue; nil if they have come from another controller
-	version uint64          // counts the tables that were set here
-	news    [][]job.ID      // in which jobs each of the last tables differs from the one before it
+	jobs    map[job.ID]sched.Diagnosis
+	listed  []sched.Diagnosis // the same in the order of the queue; nil if they have come from another controller
+	version uint64            // counts the tables that were set here
+	news    [][]job.ID        // in which jobs each of the last tables differs from the one before it
 }
 
 // newsKept is how many tables back it is known what has changed: followers ask twice a second.
 const newsKept = 16
 
-func (v *verdicts) get(id job.ID) (sched.Verdict, bool) {
+func (v *verdicts) get(id job.ID) (sched.Diagnosis, bool) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	w, ok := v.jobs[id]
@@ -31,10 +31,12 @@ func (v *verdicts) get(id job.ID) (sched.Verdict, bool) {
 }
 
 // set takes in a whole table of the leader.
-func (v *verdicts) set(jobs map[job.ID]sched.Verdict) {
+func (v *verdicts) set(jobs map[job.ID]sched.Diagnosis) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.jobs, v.listed, v.news = jobs, nil, nil
+	v.jobs = jobs
+	v.listed = nil
+	v.news = nil
 	v.version++
 }
 
@@ -53,15 +55,17 @@ func (v *verdicts) show(plan *sched.Plan, waits func(job.ID) bool) {
 		delete(v.jobs, id)
 	}
 	for _, w := range changed {
-		v.jobs[w.Job], news = w, append(news, w.Job)
+		v.jobs[w.Job] = w
+		news = append(news, w.Job)
 	}
-	if v.news = append(v.news, news); len(v.news) > newsKept {
+	v.news = append(v.news, news)
+	if len(v.news) > newsKept {
 		v.news = slices.Delete(v.news, 0, 1)
 	}
 }
 
 // all lists the table, for who holds the lock. Nobody changes the list.
-func (v *verdicts) all() []sched.Verdict {
+func (v *verdicts) all() []sched.Diagnosis {
 	if v.listed != nil {
 		return v.listed
 	}
@@ -71,7 +75,7 @@ func (v *verdicts) all() []sched.Verdict {
 // beginChange readies the table for its next version.
 func (v *verdicts) beginChange() {
 	if len(v.jobs) == 0 { // a map does not shrink
-		v.jobs = map[job.ID]sched.Verdict{}
+		v.jobs = map[job.ID]sched.Diagnosis{}
 	}
 	v.version++
 }
@@ -80,7 +84,7 @@ func (v *verdicts) beginChange() {
 type verdictNews struct {
 	version uint64
 	full    bool // list is the whole table
-	list    []sched.Verdict
+	list    []sched.Diagnosis
 	gone    []uint32 // jobs that have no verdict any more
 }
 
@@ -90,7 +94,8 @@ func (v *verdicts) since(version uint64) (d verdictNews) {
 	defer v.mu.RUnlock()
 	d.version = v.version
 	tables := v.version - version
-	if d.full = version == 0 || tables > uint64(len(v.news)); d.full {
+	d.full = version == 0 || tables > uint64(len(v.news))
+	if d.full {
 		d.list = v.all()
 		return d
 	}
@@ -111,9 +116,10 @@ func (v *verdicts) change(list []verdict, gone []uint32) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.beginChange()
-	v.listed, v.news = nil, nil
+	v.listed = nil
+	v.news = nil
 	for _, w := range list {
-		v.jobs[w.Job] = w.Verdict
+		v.jobs[w.Job] = w.Diagnosis
 	}
 	for _, id := range gone {
 		delete(v.jobs, job.ID(id))
@@ -122,7 +128,7 @@ func (v *verdicts) change(list []verdict, gone []uint32) {
 
 // publish shows the verdicts of a plan to readers.
 func (c *Controller) publish(plan *sched.Plan) {
-	c.words.show(plan, c.store.Root().Waits)
+	c.words.show(plan, c.store.Snapshot().Waits)
 }
 
 // verdictList is verdicts on the wire.
@@ -131,7 +137,7 @@ type verdictList struct{ Verdicts []verdict }
 // Code implements wire.Message.
 func (l *verdictList) Code(w *wire.Coder) { wire.Slice(w, 1, &l.Verdicts) }
 
-type verdict struct{ sched.Verdict }
+type verdict struct{ sched.Diagnosis }
 
 // Code implements wire.Message.
 func (v *verdict) Code(w *wire.Coder) {
@@ -142,7 +148,7 @@ func (v *verdict) Code(w *wire.Coder) {
 }
 
 // codeWhys codes the reasons through a type that has a codec.
-func codeWhys(w *wire.Coder, n int, list *[]sched.Why) {
+func codeWhys(w *wire.Coder, n int, list *[]sched.PendingReason) {
 	var coded []why
 	if !w.Decoding() {
 		for _, x := range *list {
@@ -152,12 +158,12 @@ func codeWhys(w *wire.Coder, n int, list *[]sched.Why) {
 	wire.Slice(w, n, &coded)
 	if w.Decoding() {
 		for _, x := range coded {
-			*list = append(*list, x.Why)
+			*list = append(*list, x.PendingReason)
 		}
 	}
 }
 
-type why struct{ sched.Why }
+type why struct{ sched.PendingReason }
 
 // Code implements wire.Message.
 func (x *why) Code(w *wire.Coder) {

@@ -21,24 +21,27 @@ type sentPlans struct {
 	list []*pb.PlansReply
 }
 
-func (s *sentPlans) Send(m *pb.PlansReply) error { s.list = append(s.list, m); return nil }
-func (s *sentPlans) Context() context.Context    { return context.Background() }
+func (s *sentPlans) Send(m *pb.PlansReply) error {
+	s.list = append(s.list, m)
+	return nil
+}
+func (s *sentPlans) Context() context.Context { return context.Background() }
 
 // A follower that takes the differences in has the leader's table, and little is sent
 // when little has changed.
 func TestVerdictsTravelAsChanges(t *testing.T) {
 	const waiting = 3 * planChunk / 2
-	table := map[job.ID]sched.Verdict{}
+	table := map[job.ID]sched.Diagnosis{}
 	for id := range job.ID(waiting) {
-		table[id+1] = sched.Verdict{Job: id + 1, Reasons: []sched.Why{{Reason: job.ReasonResources, Detail: fmt.Sprint(id)}}, Planned: 5, Nodes: []job.NodeID{1}}
+		table[id+1] = sched.Diagnosis{Job: id + 1, Reasons: []sched.PendingReason{{Reason: job.ReasonResources, Detail: fmt.Sprint(id)}}, Planned: 5, Nodes: []job.NodeID{1}}
 	}
 	var leader, follower verdicts
 	var last uint64
-	show := func(table map[job.ID]sched.Verdict) {
-		leader.show(&sched.Plan{Verdicts: slices.Collect(maps.Values(table))}, nil)
+	show := func(table map[job.ID]sched.Diagnosis) {
+		leader.show(&sched.Plan{Diagnoses: slices.Collect(maps.Values(table))}, nil)
 	}
-	leader.set(map[job.ID]sched.Verdict{waiting + 1: {Job: waiting + 1}}) // from the leader before it
-	give := func(next map[job.ID]sched.Verdict) (verdictsSent int) {
+	leader.set(map[job.ID]sched.Diagnosis{waiting + 1: {Job: waiting + 1}}) // from the leader before it
+	give := func(next map[job.ID]sched.Diagnosis) (verdictsSent int) {
 		t.Helper()
 		s := &sentPlans{}
 		show(next)
@@ -53,13 +56,13 @@ func TestVerdictsTravelAsChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 			if m.Full {
-				follower.set(map[job.ID]sched.Verdict{})
+				follower.set(map[job.ID]sched.Diagnosis{})
 			}
 			follower.change(list.Verdicts, m.Gone)
 			verdictsSent += len(list.Verdicts)
 		}
 		got := follower.jobs
-		if !maps.EqualFunc(got, next, func(a, b sched.Verdict) bool { return a.Equal(&b) }) {
+		if !maps.EqualFunc(got, next, func(a, b sched.Diagnosis) bool { return a.Equal(&b) }) {
 			t.Errorf("the follower has %d verdicts, and not those of the leader, who has %d", len(got), len(next))
 		}
 		return verdictsSent
@@ -76,7 +79,7 @@ func TestVerdictsTravelAsChanges(t *testing.T) {
 	if n := give(next); n != 1 {
 		t.Errorf("%d verdicts are sent after one has changed", n)
 	}
-	if slices.ContainsFunc(before, func(v sched.Verdict) bool { return v.Planned != 5 }) || len(before) != waiting {
+	if slices.ContainsFunc(before, func(v sched.Diagnosis) bool { return v.Planned != 5 }) || len(before) != waiting {
 		t.Error("a table that a reader holds has changed")
 	}
 	if n := give(maps.Clone(next)); n != 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/net/netutil"
 
-	"muster/ctld/query"
+	"muster/ctld/handler/query"
 )
 
 // Bounds of who asks over plain HTTP, which may be anybody: more would take the descriptors that
@@ -59,7 +59,7 @@ func (c *Controller) web() http.Handler {
 			http.Error(w, "this controller has not caught up with a leader", http.StatusServiceUnavailable)
 			return
 		}
-		if missing := c.ledger.Missing(c.store.Root()); missing > 0 {
+		if missing := c.ledger.Missing(c.store.Snapshot()); missing > 0 {
 			http.Error(w, c.ledger.Behind(missing).Error(), http.StatusServiceUnavailable)
 			return
 		}
@@ -84,21 +84,21 @@ func (c *Controller) gauges() {
 		}
 		return 0
 	})
-	add("muster_index", "Raft index of the state here.", func() float64 { return float64(c.store.Root().Index()) })
-	add("muster_jobs", "Job records in memory.", func() float64 { return float64(c.store.Root().JobCount()) })
+	add("muster_index", "Raft index of the state here.", func() float64 { return float64(c.store.Snapshot().Index()) })
+	add("muster_jobs", "Job records in memory.", func() float64 { return float64(c.store.Snapshot().JobCount()) })
 	add("muster_outbox", "Finished jobs not yet on the disk of all controllers.", func() float64 {
-		first, next := c.store.Root().OutboxRange()
+		first, next := c.store.Snapshot().OutboxRange()
 		return float64(next - first)
 	})
 	add("muster_ledger_missing", "Finished jobs that this controller's ledger lacks; it fetches them from the others.", func() float64 {
-		return float64(c.ledger.Missing(c.store.Root()))
+		return float64(c.ledger.Missing(c.store.Snapshot()))
 	})
 	add("muster_gpus_free", "GPUs that no job holds.", func() float64 {
-		_, free := query.Fragmentation(c.store.Root())
+		_, free := query.Fragmentation(c.store.Snapshot())
 		return free
 	})
 	add("muster_gpus_fragmented", "Of the free GPUs, those that the next job is expected not to be able to use: the mean over the jobs that wait and run.", func() float64 {
-		frag, _ := query.Fragmentation(c.store.Root())
+		frag, _ := query.Fragmentation(c.store.Snapshot())
 		return frag
 	})
 	add("muster_state_age_seconds", "How old the state here may be.", func() float64 { return float64(c.age()) / 1000 })

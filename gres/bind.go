@@ -37,7 +37,8 @@ type Binding struct {
 func ParseBinding(text string) (b Binding, ok bool) {
 	low := strings.ToLower(text)
 	if rest, verbose := strings.CutPrefix(low, "verbose,"); verbose {
-		b.Verbose, low = true, rest
+		b.Verbose = true
+		low = rest
 	}
 	word, arg, _ := strings.Cut(low, ":")
 	switch word {

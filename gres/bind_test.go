@@ -29,7 +29,8 @@ func TestParseBinding(t *testing.T) {
 func TestBindingPicks(t *testing.T) {
 	// The step has GPUs 4 to 7, two beside cores 0 to 3 and two beside 4 to 7.
 	four := []Bindable{{4, bitset.Range(0, 4)}, {5, bitset.Range(0, 4)}, {6, bitset.Range(4, 8)}, {7, bitset.Range(4, 8)}}
-	left, right := bitset.Range(0, 2), bitset.Range(4, 6)
+	left := bitset.Range(0, 2)
+	right := bitset.Range(4, 6)
 	cases := []struct {
 		bind   string
 		task   int
@@ -80,7 +81,8 @@ func inTurns(sets ...*bitset.Set) func(int) *bitset.Set {
 }
 
 func TestTasksOnTwoSocketsGetDevicesOfTheirOwn(t *testing.T) {
-	left, right := bitset.Range(0, 4), bitset.Range(4, 8)
+	left := bitset.Range(0, 4)
+	right := bitset.Range(4, 8)
 	four := []Bindable{{0, left}, {1, left}, {2, right}, {3, right}}
 	for _, text := range []string{"single:1", "per_task:1"} {
 		b, _ := ParseBinding(text)

@@ -92,8 +92,10 @@ func (s *Scorer) In(id RoomID) Option {
 // judge works out the option of a room.
 func (s *Scorer) judge(id RoomID) {
 	s.options = append(s.options, make([]Option, len(s.board.rooms)-len(s.options))...)
-	o, r := &s.options[id], &s.board.rooms[id]
-	if o.known = true; !r.Fits(&s.ask) {
+	o := &s.options[id]
+	r := &s.board.rooms[id]
+	o.known = true
+	if !r.Fits(&s.ask) {
 		return
 	}
 	if s.ask.Count != 1 {
@@ -105,7 +107,9 @@ func (s *Scorer) judge(id RoomID) {
 			continue
 		}
 		if score := s.score(id, i); !o.Fits || score > o.Score {
-			o.Fits, o.Score, o.Device = true, score, int16(i)
+			o.Fits = true
+			o.Score = score
+			o.Device = int16(i)
 		}
 	}
 }

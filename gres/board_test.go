@@ -59,9 +59,11 @@ func TestBoardRemembersRightly(t *testing.T) {
 		mix := NewMix(asks, rooms)
 		b := NewBoard(mix)
 		for range rapid.IntRange(1, 40).Draw(t, "moves") {
-			ask, r := rapid.SampledFrom(asks).Draw(t, "ask"), &rooms[rapid.IntRange(0, 2).Draw(t, "room")]
+			ask := rapid.SampledFrom(asks).Draw(t, "ask")
+			r := &rooms[rapid.IntRange(0, 2).Draw(t, "room")]
 			fresh := NewBoard(mix)
-			got, want := b.For(ask).In(b.ID(r)), fresh.For(ask).In(fresh.ID(r))
+			got := b.For(ask).In(b.ID(r))
+			want := fresh.For(ask).In(fresh.ID(r))
 			if got != want || got.Fits != r.Fits(&ask) {
 				t.Fatalf("%+v in %+v: %+v, a new board says %+v", ask, r, got, want)
 			}
@@ -69,7 +71,8 @@ func TestBoardRemembersRightly(t *testing.T) {
 				continue
 			}
 			left := r.free() - ask.amount()
-			if r.Take(&ask, int(got.Device)); r.CPUs < 0 || slices.Min(r.Free) < 0 || r.free() != left {
+			r.Take(&ask, int(got.Device))
+			if r.CPUs < 0 || slices.Min(r.Free) < 0 || r.free() != left {
 				t.Fatalf("%+v leaves %+v", ask, r)
 			}
 		}

@@ -38,7 +38,8 @@ func newLayout(v *Inventory, name, typ string) *Layout {
 		if d.Name == name && d.Type == typ && len(l.index) < maxLayout {
 			l.index = append(l.index, d.Index)
 			l.side = append(l.side, l.sideOf(d.Cores))
-			rows, known = append(rows, row), known && d.hasRow()
+			rows = append(rows, row)
+			known = known && d.hasRow()
 		}
 		if d.hasRow() {
 			row++
@@ -260,7 +261,8 @@ func (s *search) list(open uint64) {
 func (s *search) keep() {
 	r := s.rate()
 	if c := r.compare(&s.score); s.best == 0 || c > 0 || c == 0 && lower(s.picked, s.best) {
-		s.best, s.score = s.picked, r
+		s.best = s.picked
+		s.score = r
 	}
 }
 
@@ -294,7 +296,10 @@ func (s *search) grow() {
 // rate judges what is picked, in the order of Choose.
 func (s *search) rate() score {
 	l := s.l
-	weakest, sum, rest, cards := 0, 0, 0, 0
+	weakest := 0
+	sum := 0
+	rest := 0
+	cards := 0
 	var sides uint64
 	for set := s.picked; set != 0; set &= set - 1 {
 		i := lowest(set)

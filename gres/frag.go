@@ -35,7 +35,8 @@ func (r *Room) suits(a *Ask) bool {
 func (r *Room) atLeast(share int) (count int, free int64) {
 	for _, f := range r.Free {
 		if int(f) >= share {
-			count, free = count+1, free+int64(f)
+			count = count + 1
+			free = free + int64(f)
 		}
 	}
 	return count, free

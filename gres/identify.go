@@ -6,7 +6,8 @@ import "slices"
 // The cluster file may list devices in another order than the bus, leave some out, or call them npu, so
 // the device file decides, then the type, then the maker, and the order last.
 func Identify(declared, found []Device) []int {
-	at, taken := slices.Repeat([]int{-1}, len(declared)), make([]bool, len(found))
+	at := slices.Repeat([]int{-1}, len(declared))
+	taken := make([]bool, len(found))
 	for _, same := range []func(d, f *Device) bool{
 		func(d, f *Device) bool { return d.File != "" && d.File == f.File },
 		func(d, f *Device) bool { return d.Name == f.Name && d.Type != "" && d.Type == f.Type },
@@ -16,7 +17,8 @@ func Identify(declared, found []Device) []int {
 		for i := range declared {
 			for k := 0; k < len(found) && at[i] < 0; k++ {
 				if !taken[k] && same(&declared[i], &found[k]) {
-					at[i], taken[k] = k, true
+					at[i] = k
+					taken[k] = true
 				}
 			}
 		}
@@ -55,7 +57,8 @@ func (v *Inventory) As(declared []Device) Inventory {
 		if declared[i].hasRow() && d.Name == linked && d.Index >= 0 && d.Index < gpus {
 			rows = append(rows, d.Index)
 		}
-		d.Name, d.Index = declared[i].Name, declared[i].Index
+		d.Name = declared[i].Name
+		d.Index = declared[i].Index
 		out.Devices = append(out.Devices, d)
 	}
 	n := gpus + len(v.NICs)

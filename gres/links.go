@@ -150,7 +150,8 @@ func (v *Inventory) GiveRoles() {
 	for k := range v.NICs {
 		for g := range gpus {
 			if len(v.Links) == n*n && v.Links[g*n+gpus+k].Path() >= PXB {
-				near[k], any = true, any || v.NICs[k].RDMA
+				near[k] = true
+				any = any || v.NICs[k].RDMA
 			}
 		}
 	}

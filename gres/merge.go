@@ -6,7 +6,8 @@ package gres
 func (v *Inventory) With(found *Inventory) Inventory {
 	if v.Found || len(v.Devices)+len(v.Counts) == 0 {
 		out := *found
-		out.Found, out.Roles = true, v.Roles
+		out.Found = true
+		out.Roles = v.Roles
 		return out
 	}
 	out := *v
@@ -29,7 +30,8 @@ func (v *Inventory) With(found *Inventory) Inventory {
 	}
 	// A matrix of other devices than the declared ones would tell nothing of these.
 	if n := v.deviceRows() + len(found.NICs); len(found.Links) == n*n {
-		out.NICs, out.Links = found.NICs, found.Links
+		out.NICs = found.NICs
+		out.Links = found.Links
 	}
 	return out
 }

@@ -72,7 +72,8 @@ func pressure(asks []Ask, rooms []Room) (out [64]int64) {
 	for i := range asks {
 		a := &asks[i]
 		n := min(max(0, a.Weight), 1<<30) * a.amount()
-		if wantAll += n; a.Types == 0 {
+		wantAll += n
+		if a.Types == 0 {
 			continue
 		}
 		var named int64
@@ -129,7 +130,8 @@ func (m *Mix) Frag(r *Room) int64 {
 //   - less what is free on types that others need, so that requests which
 //     take any type leave those alone.
 func (m *Mix) Loss(r *Room) int64 {
-	free, worth := int64(0), int64(0)
+	free := int64(0)
+	worth := int64(0)
 	for _, f := range r.Free {
 		free += int64(f)
 		worth += m.worth[f/cell]

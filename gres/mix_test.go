@@ -75,7 +75,8 @@ func TestLossSeesWhatFragDoesNot(t *testing.T) {
 		r.Take(&asks[0], device)
 		return m.Loss(&r) - before
 	}
-	rich, poor := Room{CPUs: 80, Free: []int32{1000, 1000}}, Room{CPUs: 25, Free: []int32{1000, 1000}}
+	rich := Room{CPUs: 80, Free: []int32{1000, 1000}}
+	poor := Room{CPUs: 25, Free: []int32{1000, 1000}}
 	if a, b := rise(rich, 0), rise(poor, 0); a >= b {
 		t.Errorf("loss rises by %d where CPUs are plenty, by %d where they are short", a, b)
 	}
@@ -101,7 +102,8 @@ func TestBoardFillsBetterThanFrag(t *testing.T) {
 		rooms = append(rooms, r)
 	}
 	fill := func(m *Mix, seed uint32) (placed int64) {
-		b, rooms := NewBoard(m), slices.Clone(rooms)
+		b := NewBoard(m)
+		rooms := slices.Clone(rooms)
 		for i := range rooms {
 			rooms[i].Free = slices.Clone(rooms[i].Free)
 		}
@@ -112,10 +114,12 @@ func TestBoardFillsBetterThanFrag(t *testing.T) {
 			for ; at >= asks[k].Weight; k++ {
 				at -= asks[k].Weight
 			}
-			room, best := -1, Option{}
+			room := -1
+			best := Option{}
 			for i := range rooms {
 				if o := b.For(asks[k]).In(b.ID(&rooms[i])); o.Fits && (room < 0 || o.Score > best.Score) {
-					room, best = i, o
+					room = i
+					best = o
 				}
 			}
 			if room >= 0 {
@@ -127,7 +131,9 @@ func TestBoardFillsBetterThanFrag(t *testing.T) {
 	}
 	full := NewMix(asks, rooms)
 	plain := NewMix(asks, rooms)
-	plain.worth, plain.cpus, plain.wanted = newWorths(nil), 0, [64]int64{}
+	plain.worth = newWorths(nil)
+	plain.cpus = 0
+	plain.wanted = [64]int64{}
 	var with, without int64
 	for seed := range uint32(20) {
 		with, without = with+fill(full, seed), without+fill(plain, seed)

@@ -21,7 +21,8 @@ type Shards struct {
 
 // Shards are those that a node declares, the same number of each of its GPUs.
 func (v *Inventory) Shards() Shards {
-	total, s := 0, Shards{}
+	total := 0
+	s := Shards{}
 	for _, c := range v.Counts {
 		if c.Name == Shard {
 			total += int(min(c.Count, maxIndex))
@@ -87,10 +88,12 @@ func (s *Shards) Within(k int, index *bitset.Set) *bitset.Set {
 // Choose takes shards of the GPU that has the fewest free ones which suffice, the first of
 // equals; nil if none has enough.
 func (s *Shards) Choose(free *bitset.Set, count int) *bitset.Set {
-	best, fewest := -1, s.Per+1
+	best := -1
+	fewest := s.Per + 1
 	for k := range s.GPUs {
 		if n := s.On(k, free); count <= n && n < fewest {
-			best, fewest = k, n
+			best = k
+			fewest = n
 		}
 	}
 	if best < 0 {

@@ -63,7 +63,8 @@ func parseItem(text, name string) (Item, string) {
 	fields := strings.Split(text, ":")
 	it := Item{Name: name, Count: 1}
 	if name == "" {
-		it.Name, fields = fields[0], fields[1:]
+		it.Name = fields[0]
+		fields = fields[1:]
 	}
 	if !word(it.Name) {
 		return it, "a name has letters, digits, _, - and ., and begins with none of the last two"
@@ -93,7 +94,8 @@ func parseCount(s string) (uint64, bool) {
 	shift := 0
 	if n := len(s); n > 1 {
 		if i := strings.IndexByte("kmgt", s[n-1]|0x20); i >= 0 {
-			shift, s = 10*(i+1), s[:n-1]
+			shift = 10 * (i + 1)
+			s = s[:n-1]
 		}
 	}
 	if s == "" || s[0] < '0' || s[0] > '9' {
@@ -149,7 +151,8 @@ func (s Spec) Add(t Spec) (Spec, bool) {
 	out := slices.Clone(s)
 	for _, it := range t {
 		var ok bool
-		if out, ok = out.add(it); !ok {
+		out, ok = out.add(it)
+		if !ok {
 			return nil, false
 		}
 	}

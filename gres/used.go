@@ -16,10 +16,12 @@ func (v *Inventory) UsedDetail(kind Item, held map[string]*bitset.Set) string {
 		return v.usedShards(held)
 	}
 	var used bitset.Set
-	files, described := false, kind.Type != "" || kind.Name == linked && v.Shards().Per > 0
+	files := false
+	described := kind.Type != "" || kind.Name == linked && v.Shards().Per > 0
 	for i := range v.Devices {
 		if d := &v.Devices[i]; d.Name == kind.Name && d.Type == kind.Type {
-			files, described = files || d.File != "", described || d.Cores != nil
+			files = files || d.File != ""
+			described = described || d.Cores != nil
 			if held[d.Name].Has(d.Index) {
 				used.Add(d.Index)
 			}

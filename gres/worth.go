@@ -104,10 +104,12 @@ func pack(parts []part, table *worths, count []int64) int64 {
 	var last [cells + 1]int
 	table[0] = 0
 	for c := 1; c <= cells; c++ {
-		table[c], last[c] = table[c-1], -1
+		table[c] = table[c-1]
+		last[c] = -1
 		for i := range parts {
 			if p := &parts[i]; p.cells <= c && table[c-p.cells]+p.price > table[c] {
-				table[c], last[c] = table[c-p.cells]+p.price, i
+				table[c] = table[c-p.cells] + p.price
+				last[c] = i
 			}
 		}
 	}

@@ -30,7 +30,7 @@ type Job struct {
 	Alloc    *Allocation // of the running or the last attempt
 	End      Result
 	Cancel   *Cancel // somebody asked for the end of the running attempt
-	Steps    []Step  // of an attempt that ended, or that run (state.Root.WithSteps has all)
+	Steps    []Step  // of an attempt that ended, or that run (state.Snapshot.WithSteps has all)
 	StepSeq  uint32  // next step number
 	Account  string  // the account that is charged (a default filled in)
 	QOS      string
@@ -157,7 +157,9 @@ type Usage struct {
 
 // RaisePeaks keeps the highest of what is only known while a process runs.
 func (u *Usage) RaisePeaks(now *Usage) {
-	u.MaxRSSKB, u.MaxVMKB, u.MaxPages = max(u.MaxRSSKB, now.MaxRSSKB), max(u.MaxVMKB, now.MaxVMKB), max(u.MaxPages, now.MaxPages)
+	u.MaxRSSKB = max(u.MaxRSSKB, now.MaxRSSKB)
+	u.MaxVMKB = max(u.MaxVMKB, now.MaxVMKB)
+	u.MaxPages = max(u.MaxPages, now.MaxPages)
 }
 
 // Cancel is a wish, committed, that the running attempt ends.

@@ -47,10 +47,14 @@ func AddTask(ranges []UseRange, node, task uint32, u *Usage) []UseRange {
 		r := &ranges[i]
 		r.Total += n
 		if first || n > r.Max {
-			r.Max, r.MaxTask, r.MaxNode = n, task, node
+			r.Max = n
+			r.MaxTask = task
+			r.MaxNode = node
 		}
 		if first || n < r.Min {
-			r.Min, r.MinTask, r.MinNode = n, task, node
+			r.Min = n
+			r.MinTask = task
+			r.MinNode = node
 		}
 	}
 	return ranges

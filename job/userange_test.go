@@ -17,7 +17,8 @@ func TestRangesNameTheTasksAtTheirEnds(t *testing.T) {
 	if !s.MayHave(r) {
 		t.Error("ranges of four tasks on two nodes are not taken for them")
 	}
-	if s.Nodes = s.Nodes[:1]; s.MayHave(r) || s.MayHave(r[:3]) {
+	s.Nodes = s.Nodes[:1]
+	if s.MayHave(r) || s.MayHave(r[:3]) {
 		t.Error("ranges that name a node the step has not, or lack a measure, are taken")
 	}
 }

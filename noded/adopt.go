@@ -29,7 +29,11 @@ func (n *Node) findShepherd() (*shepherd.Welcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.client, n.instance, n.lease.renewed, n.lease.known, n.scratch.views = c, w.Instance, w.Renewed, w.Leases, w.Views
+	n.client = c
+	n.instance = w.Instance
+	n.lease.renewed = w.Renewed
+	n.lease.known = w.Leases
+	n.scratch.views = w.Views
 	n.steps.Joined(w)
 	return w, nil
 }
@@ -219,7 +223,8 @@ func (n *Node) listen(ctx context.Context, c *shepherd.Client) {
 				n.log.Error("shepherd", "err", err)
 			}
 			c.Close()
-			if c = n.rejoin(ctx); c == nil {
+			c = n.rejoin(ctx)
+			if c == nil {
 				return
 			}
 			continue

@@ -29,7 +29,8 @@ func BenchmarkLaunch(b *testing.B) {
 	for i := range b.N {
 		all = append(all, s.launchOf(uint32(i+2), "true", stdout("/dev/null"), likeSbatch))
 	}
-	own, shep := ownCPU(b), cpuOf(b, s.shepherdPID())
+	own := ownCPU(b)
+	shep := cpuOf(b, s.shepherdPID())
 	b.ResetTimer()
 	for i, l := range all {
 		s.wait("room for a job", func() bool { return len(s.reports) >= 1+i-atOnce })

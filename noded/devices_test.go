@@ -75,7 +75,8 @@ func TestHugePagesAreThoseOfTheJob(t *testing.T) {
 		sizes       []uint64
 		given, want int
 	}{{nil, 0, free}, {sizes, 0, 0}, {sizes, 3, 3}, {sizes, 1, 1}, {sizes, 0, 0}, {nil, 0, free}} {
-		id, file := uint32(i+1), fmt.Sprint("o", i)
+		id := uint32(i + 1)
+		file := fmt.Sprint("o", i)
 		s.tell(&pb.ToNode{Welcome: &pb.Welcome{HugePageSizes: c.sizes}})
 		s.launch(id, self+" "+countHugePagesWord, stdout(file), having(&pb.PartDevice{Name: "hugepages", Type: "2MB", Count: uint64(c.given)}))
 		s.released(id)
@@ -87,7 +88,9 @@ func TestHugePagesAreThoseOfTheJob(t *testing.T) {
 
 func TestSlicesReachAJobByTheirIDs(t *testing.T) {
 	needRoot(t)
-	s, dir, w := newSite(t), t.TempDir(), &pb.Welcome{}
+	s := newSite(t)
+	dir := t.TempDir()
+	w := &pb.Welcome{}
 	if len(s.hello.Found.GetDevices()) != 0 {
 		t.Skip("needs a machine without GPUs")
 	}

@@ -90,7 +90,8 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 		a.failure = o.detail
 	}
 	n.steps.Arrived(a.key) // steps that wait for it wait in vain
-	o.steps.UserUs, o.steps.SystemUs = a.stepsUsed.UserUs, a.stepsUsed.SystemUs
+	o.steps.UserUs = a.stepsUsed.UserUs
+	o.steps.SystemUs = a.stepsUsed.SystemUs
 	if o.at == 0 {
 		o.at = n.leaderNow().UnixMilli()
 	}
@@ -98,8 +99,11 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 	n.afterGrace(ctx, a, func() {
 		r := &pb.Report{Attempt: attemptOf(a.key), AtMs: o.at, TimedOut: a.timedOut}
 		if !o.quiet {
-			r.Ended, r.Failed = !o.failed, o.failed
-			r.ExitCode, r.ExitSignal, r.Detail = o.code, o.signal, o.detail
+			r.Ended = !o.failed
+			r.Failed = o.failed
+			r.ExitCode = o.code
+			r.ExitSignal = o.signal
+			r.Detail = o.detail
 		}
 		r.Drain = o.drain
 		if a.box == nil {
@@ -107,14 +111,16 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 			return
 		}
 		used := a.box.Final()
-		if r.Oom = used.OOMKills > 0; r.Oom && a.launch.Batch {
+		r.Oom = used.OOMKills > 0
+		if r.Oom && a.launch.Batch {
 			n.sayOutOfMemory(ctx, a, used.OOMKills)
 		}
 		err := a.box.Remove()
 		busy := errors.Is(err, cgroup.ErrBusy)
 		if busy {
 			running := n.steps.Use(a.key)
-			o.steps.UserUs, o.steps.SystemUs = o.steps.UserUs+running.UserUS, o.steps.SystemUs+running.SystemUS
+			o.steps.UserUs = o.steps.UserUs + running.UserUS
+			o.steps.SystemUs = o.steps.SystemUs + running.SystemUS
 		}
 		if r.Ended {
 			r.Usage = usageOf(a, o, used)
@@ -257,7 +263,8 @@ func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 	if copied {
 		n.removeScratch(a.launch)
 	}
-	r.Released, r.Joules = true, n.meter.Joules()-a.joules
+	r.Released = true
+	r.Joules = n.meter.Joules() - a.joules
 	n.tell(ctx, a, r)
 }
 
@@ -277,7 +284,8 @@ func shorten(text string) string {
 // tell puts a report into the journal and, when it is there, sends it. What was
 // made for the attempt goes only when its last report is on disk.
 func (n *Node) tell(ctx context.Context, a *attempt, r *pb.Report) {
-	r.Detail, r.Drain = shorten(r.Detail), shorten(r.Drain)
+	r.Detail = shorten(r.Detail)
+	r.Drain = shorten(r.Drain)
 	n.log.Debug("report of a job", "job", a.key.Job, "attempt", a.key.Attempt, "ended", r.Ended, "code", r.ExitCode, "signal", r.ExitSignal,
 		"failed", r.Failed, "released", r.Released, "detail", r.Detail)
 	n.do(ctx, func() {
@@ -288,7 +296,8 @@ func (n *Node) tell(ctx context.Context, a *attempt, r *pb.Report) {
 			}
 			n.do(ctx, func() { n.told(ctx, a, r) })
 		})
-		if a.reported = r.Released; n.allReported() {
+		a.reported = r.Released
+		if n.allReported() {
 			n.journal.Hurry()
 		}
 	})

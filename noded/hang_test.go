@@ -44,7 +44,10 @@ func hangingDir(t *testing.T) (dir string, end func()) {
 		unix.Unmount(dir, unix.MNT_FORCE|unix.MNT_DETACH)
 		unix.Close(dev)
 	}
-	t.Cleanup(func() { end(); os.Remove(dir) })
+	t.Cleanup(func() {
+		end()
+		os.Remove(dir)
+	})
 	// struct fuse_in_header, struct fuse_init_in (linux/fuse.h)
 	buf := make([]byte, 1<<17)
 	if _, err := unix.Read(dev, buf); err != nil {

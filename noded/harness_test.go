@@ -91,7 +91,8 @@ func (l *leader) Sync(s pb.Controller_SyncServer) error {
 		l.mu.Lock()
 		switch {
 		case m.Hello != nil:
-			l.stream, l.hello = s, m.Hello
+			l.stream = s
+			l.hello = m.Hello
 			l.hellos++
 			l.send(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 200, KillWaitS: 1, SamplingS: 30, Cluster: "test"}, Desired: l.full})
 		case m.Report != nil:
@@ -130,7 +131,8 @@ func (l *leader) Blob(r *pb.BlobRequest, s pb.Controller_BlobServer) error {
 
 // send sends to the node; the caller holds the lock.
 func (l *leader) send(m *pb.ToNode) {
-	m.Term, m.LeaderTimeMs = 1, time.Now().UnixMilli()
+	m.Term = 1
+	m.LeaderTimeMs = time.Now().UnixMilli()
 	if m.Desired != nil {
 		l.index++
 		m.Index = l.index
@@ -149,7 +151,11 @@ func (l *leader) tell(m *pb.ToNode) {
 // wait waits until ok says so; it is called with the lock held.
 func (l *leader) wait(what string, ok func() bool) {
 	l.t.Helper()
-	late := time.AfterFunc(30*time.Second, func() { l.mu.Lock(); l.cond.Broadcast(); l.mu.Unlock() })
+	late := time.AfterFunc(30*time.Second, func() {
+		l.mu.Lock()
+		l.cond.Broadcast()
+		l.mu.Unlock()
+	})
 	defer late.Stop()
 	end := time.Now().Add(30 * time.Second)
 	l.mu.Lock()
@@ -177,7 +183,8 @@ func (l *leader) released(id uint32) *pb.Report {
 				ended = r
 			}
 			if r.Released {
-				if out = ended; out == nil {
+				out = ended
+				if out == nil {
 					out = r
 				}
 				return true
@@ -210,7 +217,9 @@ func newSite(t testing.TB, change ...func(*Config)) *site {
 	}
 	s := &site{leader: newLeader(t), work: filepath.Join(dir, "work"), uid: uint32(os.Getuid()), gid: uint32(os.Getgid())}
 	if os.Getuid() == 0 {
-		s.uid, s.gid = 65534, 65534 // nobody
+		// nobody
+		s.uid = 65534
+		s.gid = 65534
 	}
 	prog := filepath.Join(dir, "muster-shepherd")
 	self, err := os.Executable()
@@ -246,7 +255,10 @@ func newSite(t testing.TB, change ...func(*Config)) *site {
 
 type testLog struct{ t testing.TB }
 
-func (l testLog) Write(b []byte) (int, error) { l.t.Logf("%s", b); return len(b), nil }
+func (l testLog) Write(b []byte) (int, error) {
+	l.t.Logf("%s", b)
+	return len(b), nil
+}
 
 func dialPlain(addr string) (pb.ControllerClient, io.Closer, error) {
 	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()))

@@ -122,7 +122,8 @@ func (n *Node) hear(ctx context.Context, m *pb.ToNode) {
 		n.log.Debug("older message passed over", "term", m.Term, "index", m.Index)
 		return
 	}
-	n.term, n.index = m.Term, m.Index
+	n.term = m.Term
+	n.index = m.Index
 	n.log.Debug("what should run here", "index", m.Index, "all", m.Desired.Full, "launch", len(m.Desired.Launch), "end", len(m.Desired.Ending))
 	n.reconcile(ctx, m.Desired, m.Index)
 }

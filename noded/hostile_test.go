@@ -41,7 +41,10 @@ func TestOutputOfASiteProgramIsBounded(t *testing.T) {
 func TestUnknownUserIsRefusedOnANodeWithoutTheScript(t *testing.T) {
 	needRoot(t)
 	s := newSite(t)
-	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) { l.Uid, l.Batch = 3_999_999_111, false })
+	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) {
+		l.Uid = 3_999_999_111
+		l.Batch = false
+	})
 	if r := s.released(1); !r.Failed || !strings.Contains(r.Detail, "3999999111") {
 		t.Errorf("reported %v", r)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"muster/api/pb"
 	"muster/api/slurm"
+	"muster/api/slurm/env"
 	"muster/api/slurm/format"
 	"muster/internal/bitset"
 	"muster/internal/nss"
@@ -171,13 +172,14 @@ func (p *preparer) limits(l *pb.Launch) cgroup.Limits {
 		lim.CPUs = p.inventory().CPUList(l.GetPart().GetCores())
 	}
 	held := l.GetPart().GetDevices()
-	lim.Deny, lim.Devices = p.inventory().Denied(held), len(p.inventory().Withheld(held, nil)) > 0
+	lim.Deny = p.inventory().Denied(held)
+	lim.Devices = len(p.inventory().Withheld(held, nil)) > 0
 	lim.HugePages = p.inventory().HugePages(held)
 	return lim
 }
 
 // spec says how the script is run.
-func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, env []byte, b box) *shepherd.Spec {
+func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, vars []byte, b box) *shepherd.Spec {
 	bt := &req.Batch
 	names := p.patterns(l)
 	path := func(pattern, otherwise string) string {
@@ -187,7 +189,7 @@ func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, env []byt
 		if pattern == "" {
 			return ""
 		}
-		file := slurm.ExpandPattern(pattern, names)
+		file := env.ExpandPattern(pattern, names)
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(bt.WorkDir, file)
 		}
@@ -201,7 +203,7 @@ func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, env []byt
 		Key: keyOf(l.Attempt), Path: script, Args: append([]string{script}, bt.Args...), Dir: bt.WorkDir,
 		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: bt.Umask, Append: bt.Append == job.Yes,
 		Stdin: path(bt.Stdin, ""), Stdout: path(bt.Stdout, out), Stderr: path(bt.Stderr, ""),
-		Groups1: b.Join1(), Group2: b.Join2(), Env: p.environment(l, req, env), Lease: lease(l, b), View: p.view(l),
+		Groups1: b.Join1(), Group2: b.Join2(), Env: p.environment(l, req, vars), Lease: lease(l, b), View: p.view(l),
 	}
 	if found, ok := b.(*procs.Box); ok {
 		s.Limits = append(s.Limits, found.Mark())
@@ -214,10 +216,10 @@ func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, env []byt
 	return s
 }
 
-func (p *preparer) patterns(l *pb.Launch) *slurm.Names {
+func (p *preparer) patterns(l *pb.Launch) *env.Names {
 	in := l.GetInfo()
 	short, _, _ := strings.Cut(p.cfg.Name, ".")
-	return &slurm.Names{
+	return &env.Names{
 		Job: job.ID(l.Attempt.Job), ArrayJob: job.ID(in.GetArrayJob()), ArrayTask: in.GetArrayTask(), Name: in.GetName(),
 		User: l.User, Node: short, NodeIndex: l.NodeIndex, Restarts: in.GetRestarts(), SLUID: sluid(in), Step: "batch",
 	}
@@ -243,12 +245,12 @@ func withLogin(base []byte, u nss.User) []byte {
 }
 
 // hetJob is what the environment says of a heterogeneous job.
-func hetJob(in *pb.JobInfo) slurm.HetJob {
-	h := slurm.HetJob{Size: uint32(len(in.Het))}
+func hetJob(in *pb.JobInfo) env.HetJob {
+	h := env.HetJob{Size: uint32(len(in.Het))}
 	for _, p := range in.Het {
-		c := slurm.HetComponent{ID: job.ID(p.Job), Name: p.Name, Account: p.Account, Partition: p.Partition, QOS: p.Qos, MemoryPerCPU: p.MemoryPerCpu}
+		c := env.HetComponent{ID: job.ID(p.Job), Name: p.Name, Account: p.Account, Partition: p.Partition, QOS: p.Qos, MemoryPerCPU: p.MemoryPerCpu}
 		for _, n := range p.Nodes {
-			c.Nodes = append(c.Nodes, slurm.NodeTasks{Name: n.Name, CPUs: n.Cpus, Tasks: n.Tasks})
+			c.Nodes = append(c.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.Cpus, Tasks: n.Tasks})
 		}
 		h.Components = append(h.Components, c)
 	}
@@ -259,7 +261,7 @@ func hetJob(in *pb.JobInfo) slurm.HetJob {
 // this node's agent. The shepherd fills in the process id.
 func (p *preparer) environment(l *pb.Launch, req *job.Request, base []byte) []byte {
 	in := l.GetInfo()
-	j := &slurm.BatchJob{
+	j := &env.BatchJob{
 		ID: job.ID(l.Attempt.Job), ArrayJob: job.ID(in.ArrayJob), ArrayTask: in.ArrayTask,
 		Bounds:   job.ArrayBounds{Count: in.ArrayCount, Min: in.ArrayMin, Max: in.ArrayMax, Step: in.ArrayStep},
 		Restarts: in.Restarts, SLUID: sluid(in), Cluster: in.Cluster, Name: in.Name, Partition: in.Partition,
@@ -269,14 +271,15 @@ func (p *preparer) environment(l *pb.Launch, req *job.Request, base []byte) []by
 		Cores: len(l.GetPart().GetCores()), Whole: l.GetPart().GetWhole(), Start: job.Time(l.StartMs), End: job.Time(l.EndMs),
 	}
 	for _, on := range l.Nodes {
-		j.Nodes = append(j.Nodes, slurm.NodeTasks{Name: on.Name, CPUs: on.Cpus, Tasks: on.Tasks})
+		j.Nodes = append(j.Nodes, env.NodeTasks{Name: on.Name, CPUs: on.Cpus, Tasks: on.Tasks})
 	}
 	j.Devices = deviceIDs(l.GetPart().GetDevices())
 	j.Visible = p.visible(l.GetPart().GetDevices())
 	j.Het = hetJob(in)
-	j.Address, j.AddressPattern = p.inventory().Address, p.inventory().AddressPattern
+	j.Address = p.inventory().Address
+	j.AddressPattern = p.inventory().AddressPattern
 	foreign := p.inventory().DeviceVariables()
-	env := slurm.BatchEnv(j, slices.DeleteFunc(slurm.SplitEnvironment(base), func(e string) bool {
+	env := env.BatchEnv(j, slices.DeleteFunc(slurm.SplitEnvironment(base), func(e string) bool {
 		name, _, _ := strings.Cut(e, "=")
 		return slices.Contains(foreign, name)
 	}))
@@ -300,10 +303,10 @@ func (p *preparer) environment(l *pb.Launch, req *job.Request, base []byte) []by
 }
 
 // deviceIDs are the devices that an attempt has on this node.
-func deviceIDs(parts []*pb.PartDevice) []slurm.DeviceIDs {
-	var out []slurm.DeviceIDs
+func deviceIDs(parts []*pb.PartDevice) []env.DeviceIDs {
+	var out []env.DeviceIDs
 	for _, d := range parts {
-		ids := slurm.DeviceIDs{Name: d.Name, Count: d.Count}
+		ids := env.DeviceIDs{Name: d.Name, Count: d.Count}
 		if len(d.Index) > 0 {
 			ids.Index = &bitset.Set{}
 			for _, i := range d.Index {
@@ -321,7 +324,8 @@ func (n *Node) prepared(ctx context.Context, a *attempt, r *ready, err error) {
 		return
 	}
 	if r != nil {
-		a.box, a.epilog = r.box, r.epilog
+		a.box = r.box
+		a.epilog = r.epilog
 	}
 	var failed prologFailure
 	var lacking scratchFailure
@@ -374,7 +378,8 @@ func (n *Node) running(ctx context.Context, r shepherd.Running) {
 	if a == nil || a.state != starting || r.PID == 0 {
 		return
 	}
-	a.state, a.pid = running, r.PID
+	a.state = running
+	a.pid = r.PID
 	n.log.Debug("job runs", "job", a.key.Job, "attempt", a.key.Attempt, "pid", r.PID)
 	if b, ok := a.box.(*procs.Box); ok {
 		b.Lead(r.PID)
@@ -385,7 +390,8 @@ func (n *Node) running(ctx context.Context, r shepherd.Running) {
 	}
 	if e := a.ending; e != nil {
 		a.stopTimers()
-		a.ending, a.kill = nil, nil
+		a.ending = nil
+		a.kill = nil
 		n.end(ctx, a, e)
 		return
 	}

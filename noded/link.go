@@ -128,7 +128,8 @@ func (l *link) run(ctx context.Context) {
 		}
 		l.n.log.Info("stream to a controller ended", "controller", addr, "err", err)
 		if heard {
-			tried, pause = 0, firstPause
+			tried = 0
+			pause = firstPause
 		}
 		if tried < all && !heard {
 			continue
@@ -205,7 +206,8 @@ func (l *link) open(ctx context.Context, q *outQueue, client pb.ControllerClient
 			q.add(&pb.FromNode{Report: r})
 		}
 		l.mu.Lock()
-		l.out, l.conn = q, client
+		l.out = q
+		l.conn = client
 		close(l.up)
 		l.mu.Unlock()
 		close(opened)
@@ -227,7 +229,8 @@ func (l *link) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.out != nil {
-		l.out, l.conn = nil, nil
+		l.out = nil
+		l.conn = nil
 		l.up = make(chan struct{})
 	}
 }

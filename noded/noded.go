@@ -21,7 +21,7 @@ import (
 
 	"muster/api/pb"
 	"muster/gres/topo"
-	"muster/internal/loglines"
+	"muster/internal/logbuf"
 	"muster/internal/nss"
 	"muster/noded/cgroup"
 	"muster/noded/energy"
@@ -69,7 +69,7 @@ type Config struct {
 	// Level, if set, is that of Log: a leader may change it (scontrol setdebug).
 	Level *slog.LevelVar
 	// Lines is where Log goes, for muster logs; nil: nobody remembers them.
-	Lines *loglines.Log
+	Lines *logbuf.Log
 }
 
 // Node is a running daemon. Its loop owns the attempts; all else sends it
@@ -304,7 +304,10 @@ func (n *Node) serve(ctx context.Context) error {
 // the next daemon finds it out again.
 func (n *Node) drain() {
 	gone := make(chan struct{})
-	go func() { n.busy.Wait(); close(gone) }()
+	go func() {
+		n.busy.Wait()
+		close(gone)
+	}()
 	for {
 		select {
 		case <-n.todo:

@@ -116,7 +116,8 @@ func TestOutputFiles(t *testing.T) {
 		t.Errorf("truncated file has %q", got)
 	}
 	s.launch(3, "echo out; echo err >&2", stdout("so"), func(_ *pb.Launch, r *job.Request) {
-		r.Batch.Stderr, r.Batch.Umask = "se", 0o027
+		r.Batch.Stderr = "se"
+		r.Batch.Umask = 0o027
 	})
 	s.released(3)
 	if s.output("so") != "out\n" || s.output("se") != "err\n" {
@@ -197,7 +198,8 @@ func TestReportsStayUntilAcknowledged(t *testing.T) {
 	s.released(1)
 	s.stop()
 	s.mu.Lock()
-	s.reports, s.ack = nil, true
+	s.reports = nil
+	s.ack = true
 	// A leader that has not heard of the end asks for the job once more.
 	s.full = &pb.Desired{Full: true, Launch: []*pb.Launch{s.launchOf(1, "echo again >> "+s.work+"/again")}}
 	s.mu.Unlock()
@@ -476,7 +478,10 @@ func TestSignalBeforeTheJobRuns(t *testing.T) {
 	}
 	s.launch(1, "sleep 300", stdout("pipe")) // waits for a reader
 	s.tell(&pb.ToNode{Signal: &pb.Signal{Id: 5, Attempt: &pb.Attempt{Job: 1}, Number: uint32(syscall.SIGUSR1), BatchOnly: true}})
-	s.wait("an answer", func() bool { _, ok := s.signals[5]; return ok })
+	s.wait("an answer", func() bool {
+		_, ok := s.signals[5]
+		return ok
+	})
 	if s.signals[5] != "" {
 		t.Errorf("answered %q", s.signals[5])
 	}

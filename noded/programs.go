@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/internal/capture"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
@@ -89,7 +89,8 @@ func runWithin(ctx context.Context, limit time.Duration, args []string, set func
 	cmd.WaitDelay = time.Second // what it left behind may hold its output open
 	set(cmd)
 	said := capture.Tail{Max: programTail}
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout = &said
+	cmd.Stderr = &said
 	err := cmd.Start()
 	if err == nil && started != nil {
 		if err = started(cmd.Process.Pid); err != nil {
@@ -179,7 +180,7 @@ func (p *preparer) programEnvironment(l *pb.Launch) []string {
 		set("SLURM_JOB_CONSTRAINTS", req.Place.Constraint)
 		set("SLURM_JOB_COMMENT", req.Comment)
 		for _, o := range req.Options {
-			set(slurm.OptionVariable(o.Name), o.Value)
+			set(opt.OptionVariable(o.Name), o.Value)
 		}
 	}
 	return env

@@ -144,7 +144,8 @@ func TestProgramsSeeTheSameOfABriefLaunch(t *testing.T) {
 	if !s.hello.BriefLaunches {
 		t.Error("the daemon does not ask for brief launches")
 	}
-	a, p := &pb.Attempt{Job: 1}, &pb.Programs{Epilog: "/bin/true"}
+	a := &pb.Attempt{Job: 1}
+	p := &pb.Programs{Epilog: "/bin/true"}
 	want := s.node.programEnvironment(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})
 	brief := &pb.Launch{Attempt: a, Programs: p, Info: &pb.JobInfo{}, NodeList: "n[1-2]", NodeCount: 2}
 	for _, l := range []*pb.Launch{brief, journal.Bare(brief)} {

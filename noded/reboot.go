@@ -22,7 +22,9 @@ func (n *Node) reboot(r *pb.Reboot) {
 	cmd.Dir = "/"
 	cmd.Env = []string{programPath, "SLURM_NODE_NAME=" + n.cfg.Name}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr // no pipe, which would break with the daemon
+	// no pipe, which would break with the daemon
+	cmd.Stdout = os.Stderr
+	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		n.log.Error("this node does not boot anew", "program", r.Program, "err", err)
 		return

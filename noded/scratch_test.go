@@ -109,7 +109,8 @@ func TestScratchThatNobodyRemembers(t *testing.T) {
 // leads to nothing that is removed.
 func TestScratchOfSomebodyElse(t *testing.T) {
 	s := newSite(t)
-	base, others := scratchBase(t, memoryDir), t.TempDir()
+	base := scratchBase(t, memoryDir)
+	others := t.TempDir()
 	for _, name := range []string{"alice", "1.0"} {
 		if err := os.Mkdir(filepath.Join(others, name), 0o755); err != nil {
 			t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
-	"muster/api/slurm"
+	"muster/api/slurm/env"
 	"muster/internal/durable"
 	"muster/noded/cgroup"
 	"muster/noded/journal"
@@ -119,7 +119,8 @@ func (p *preparer) hasResults(l *pb.Launch) bool {
 // stageOut copies the results of an attempt away. False: they are still there, and the
 // next daemon tries again.
 func (p *preparer) stageOut(ctx context.Context, l *pb.Launch) bool {
-	dir, err := p.scratchDir(l), p.keepLaunch(l)
+	dir := p.scratchDir(l)
+	err := p.keepLaunch(l)
 	for try := 1; err == nil && ctx.Err() == nil; try++ {
 		var failed error
 		for _, c := range l.Scratch.Staging.Out {
@@ -232,6 +233,6 @@ func (p *preparer) empty(l *pb.Launch, slot *cgroup.Slot) {
 // nameCopies fills in the patterns of where results go (sbatch(1), FILENAME PATTERN).
 func (p *preparer) nameCopies(l *pb.Launch) {
 	for _, c := range l.GetScratch().GetStaging().GetOut() {
-		c.To = slurm.ExpandPattern(c.To, p.patterns(l))
+		c.To = env.ExpandPattern(c.To, p.patterns(l))
 	}
 }

@@ -21,12 +21,14 @@ import (
 func TestFileOfAStalledLaunchHoldsUpNoOther(t *testing.T) {
 	s := newSite(t)
 	dir, server := mountStalling(t, s.work)
-	out, errs := filepath.Join(s.work, "o1"), filepath.Join(s.work, "e1")
+	out := filepath.Join(s.work, "o1")
+	errs := filepath.Join(s.work, "e1")
 	if err := errors.Join(os.WriteFile(filepath.Join(s.work, "in"), nil, 0o644), unix.Mkfifo(errs, 0), os.Chmod(errs, 0o666)); err != nil {
 		t.Fatal(err)
 	}
 	s.launch(1, "true", stdout(out), func(_ *pb.Launch, r *job.Request) {
-		r.Batch.Stdin, r.Batch.Stderr = filepath.Join(dir, "in"), errs
+		r.Batch.Stdin = filepath.Join(dir, "in")
+		r.Batch.Stderr = errs
 	})
 	s.until("job 1 opens its files", func() bool { return unix.Access(out, unix.F_OK) == nil })
 	func() {

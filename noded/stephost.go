@@ -52,7 +52,8 @@ func (h stepHost) Shepherd() *shepherd.Client { return h.n.client }
 
 // Job implements steps.Node.
 func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
-	n, a := h.n, h.n.attempts[k]
+	n := h.n
+	a := h.n.attempts[k]
 	switch {
 	case n.done.has(k), a != nil && (a.ending != nil && !a.inGrace() || a.state == finishing):
 		why := n.done.in[k]

@@ -24,7 +24,8 @@ func TestAFailedGPUTakesTheNodeOutOfService(t *testing.T) {
 // fullDisk makes writes to the node's journal fail until the returned function is called.
 func fullDisk(t *testing.T, dir string) (mend func()) {
 	t.Helper()
-	name, inTheWay := filepath.Join(dir, "journal"), filepath.Join(dir, "journal.new")
+	name := filepath.Join(dir, "journal")
+	inTheWay := filepath.Join(dir, "journal.new")
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -32,7 +32,8 @@ func (n *Node) heartbeatMessage(number uint64) *pb.Heartbeat {
 	h := &pb.Heartbeat{Seq: number, LoadHundredths: load(), FreeMemoryMb: inventory.FreeMemoryMB(), Usage: n.samples, Config: n.goes.config, SentNs: n.sentNow()}
 	n.samples = nil
 	if number%10 == 0 || n.changed {
-		h.HasRunning, h.Running = true, n.present()
+		h.HasRunning = true
+		h.Running = n.present()
 		n.changed = false
 	}
 	return h
@@ -96,7 +97,8 @@ func (n *Node) look(ctx context.Context, w watched, sample bool) {
 	b, found := w.box.(*procs.Box)
 	over := found && b.OverLimit()
 	if sample || over { // nobody waits for what is killed, so its peak is in no exit record
-		s, script := w.box.Stats(), steps.ScriptUse(w.box, w.pid).Usage
+		s := w.box.Stats()
+		script := steps.ScriptUse(w.box, w.pid).Usage
 		n.steps.Sample(w.a.key)
 		n.do(ctx, func() { n.sampled(w.a, s, script) })
 	}
@@ -112,7 +114,9 @@ func (n *Node) sampled(a *attempt, s cgroup.Stats, script job.Usage) {
 		return
 	}
 	u := &a.usage
-	u.UserUs, u.SystemUs, u.MaxRssKb = s.UserUS, s.SystemUS, max(u.MaxRssKb, s.RSSKB)
+	u.UserUs = s.UserUS
+	u.SystemUs = s.SystemUS
+	u.MaxRssKb = max(u.MaxRssKb, s.RSSKB)
 	a.script.RaisePeaks(&script)
 	n.samples = append(n.samples, &pb.StepUsage{Attempt: attemptOf(a.key),
 		Usage: &pb.Usage{UserUs: u.UserUs, SystemUs: u.SystemUs, MaxRssKb: u.MaxRssKb}})

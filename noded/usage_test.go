@@ -17,8 +17,10 @@ func TestUsageOfAnAttemptLeavesItsStepsOut(t *testing.T) {
 		"counted otherwise": {all: cpu{50, 30}, script: cpu{5, 3}, steps: cpu{60, 28}, want: cpu{5, 3}},
 	} {
 		o := &outcome{}
-		o.usage.UserUs, o.usage.SystemUs = x.script.user, x.script.system
-		o.steps.UserUs, o.steps.SystemUs = x.steps.user, x.steps.system
+		o.usage.UserUs = x.script.user
+		o.usage.SystemUs = x.script.system
+		o.steps.UserUs = x.steps.user
+		o.steps.SystemUs = x.steps.system
 		u := usageOf(&attempt{}, o, cgroup.Stats{UserUS: x.all.user, SystemUS: x.all.system})
 		if got := (cpu{u.UserUs, u.SystemUs}); got != x.want {
 			t.Errorf("%s: %v, want %v", name, got, x.want)

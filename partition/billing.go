@@ -15,7 +15,8 @@ func ParseBillingWeight(text string) (TRESWeight, bool) {
 	shift := 20 // of BillingUnit: it is 1000 << 20
 	if n := len(weight); n > 0 && name == "mem" {
 		if at := strings.IndexByte("KMGTP", strings.ToUpper(weight)[n-1]); at >= 0 {
-			weight, shift = weight[:n-1], 30-10*at
+			weight = weight[:n-1]
+			shift = 30 - 10*at
 		}
 	}
 	n, ok := milliths(weight)
@@ -44,10 +45,14 @@ func milliths(text string) (uint64, bool) {
 func BillingText(list []TRESWeight) string {
 	out := make([]string, len(list))
 	for i, w := range list {
-		name, unit, weight := w.TRES, "", w.Weight>>20
+		name := w.TRES
+		unit := ""
+		weight := w.Weight >> 20
 		switch {
 		case name == "mem" && w.Weight<<10>>20<<20 == w.Weight<<10: // by GB, without a rest
-			name, unit, weight = "Mem", "G", w.Weight<<10>>20
+			name = "Mem"
+			unit = "G"
+			weight = w.Weight << 10 >> 20
 		case name == "mem":
 			name = "Mem"
 		case name == "cpu":

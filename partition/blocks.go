@@ -34,7 +34,8 @@ func (t *Topology) checkSizes() error {
 func (t *Topology) groups() []Unit {
 	var out []Unit
 	for level := 1; level < len(t.Sizes) && int(t.Sizes[level-1]/t.Sizes[0]) < len(t.Leaves); level++ {
-		wide, before := int(t.Sizes[level]/t.Sizes[0]), int(t.Sizes[level-1]/t.Sizes[0])
+		wide := int(t.Sizes[level] / t.Sizes[0])
+		before := int(t.Sizes[level-1] / t.Sizes[0])
 		for list := range slices.Chunk(t.Leaves, wide) {
 			if len(list) <= before {
 				break
@@ -42,7 +43,8 @@ func (t *Topology) groups() []Unit {
 			u := Unit{Level: level}
 			var names []string
 			for i := range list {
-				names, u.Nodes = append(names, list[i].Name), append(u.Nodes, list[i].Nodes...)
+				names = append(names, list[i].Name)
+				u.Nodes = append(u.Nodes, list[i].Nodes...)
 			}
 			u.Name = hostlist.Compress(names)
 			out = append(out, u)
@@ -189,12 +191,14 @@ func better(a, b, left int) bool {
 // Segments takes so many nodes in segments, each of which lies as a job by itself would; nil
 // if there is no room for all of them.
 func (b *Blocks) Segments(nodes, segment int, free []int) []int {
-	left, sum := slices.Clone(free), make([]int, len(free))
+	left := slices.Clone(free)
+	sum := make([]int, len(free))
 	for ; nodes > 0; nodes -= segment {
 		found := false
 		for take := range b.Within(segment, left) {
 			for i, n := range take {
-				left[i], sum[i] = left[i]-n, sum[i]+n
+				left[i] = left[i] - n
+				sum[i] = sum[i] + n
 			}
 			found = true
 			break

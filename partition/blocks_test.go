@@ -21,7 +21,8 @@ func TestBlocksHoldWhatFits(t *testing.T) {
 		wides := []int{1}
 		for _, wide := range []int{2, 4, 8} {
 			if rapid.Bool().Draw(t, "enforced") {
-				top.Sizes, wides = append(top.Sizes, uint32(base*wide)), append(wides, wide)
+				top.Sizes = append(top.Sizes, uint32(base*wide))
+				wides = append(wides, wide)
 			}
 		}
 		free := make([]int, rapid.IntRange(1, 9).Draw(t, "blocks"))
@@ -31,7 +32,8 @@ func TestBlocksHoldWhatFits(t *testing.T) {
 		}
 		nodes := rapid.IntRange(1, 12).Draw(t, "nodes")
 		size := slices.IndexFunc(wides, func(w int) bool { return base*w >= nodes })
-		wide, below := len(free), wides[len(wides)-1]
+		wide := len(free)
+		below := wides[len(wides)-1]
 		if size >= 0 {
 			wide = wides[size]
 		}
@@ -52,7 +54,8 @@ func TestBlocksHoldWhatFits(t *testing.T) {
 				count, sum := 0, 0
 				for i, n := range sums {
 					if set&(1<<i) != 0 {
-						count, sum = count+1, sum+n
+						count = count + 1
+						sum = sum + n
 					}
 				}
 				if sum >= nodes && (size == 0 || count <= (nodes+base*below-1)/(base*below)) {
@@ -70,12 +73,15 @@ func TestBlocksHoldWhatFits(t *testing.T) {
 		got := 0
 		for take := range NewBlocks(top).Within(nodes, free) {
 			got++
-			sum, first, last := 0, -1, 0
+			sum := 0
+			first := -1
+			last := 0
 			for i, n := range take {
 				if n > free[i] {
 					t.Fatalf("takes %d of %d nodes", n, free[i])
 				}
-				if sum += n; n > 0 && first < 0 {
+				sum += n
+				if n > 0 && first < 0 {
 					first = i
 				}
 				if n > 0 {

@@ -17,7 +17,7 @@ type Cluster struct {
 	Programs   Programs
 	Scratch    Scratch
 	Rules      []SubmitRule // in the order in which they apply
-	Judge      SubmitProgram
+	JobSubmit  JobSubmitScript
 	Limits     Limits
 	Policy     Policy
 }
@@ -84,8 +84,8 @@ type Scratch struct {
 	CopyTime uint32 // seconds that one copy may take
 }
 
-// SubmitProgram is the site's own program over jobs that are submitted or changed.
-type SubmitProgram struct {
+// JobSubmitScript is the site's own program over jobs that are submitted or changed.
+type JobSubmitScript struct {
 	Text  string // "": there is none
 	Steps uint32 // that it may take for one job
 	Admit bool   // a job is taken as it is when the program fails; else it is refused
@@ -99,12 +99,12 @@ type Limits struct {
 	MaxEnv       uint32 // bytes
 	// ArchiveAfter is how many months after its end a month of the ledger is packed; 0: never.
 	ArchiveAfter uint32
-	Keep         Keep
+	Keep         Retention
 }
 
-// Keep is for how many months after the one in which they ended records stay in the ledger;
+// Retention is for how many months after the one in which they ended records stay in the ledger;
 // 0: for good.
-type Keep struct{ Jobs, Steps, Events, Usage uint32 }
+type Retention struct{ Jobs, Steps, Events, Usage uint32 }
 
 // The orders of the queue (Policy.Order).
 const (

@@ -16,7 +16,7 @@ func (v *Cluster) Code(c *wire.Coder) {
 	wire.Pointers(c, 10, &v.Topologies)
 	wire.Struct(c, 11, &v.Programs)
 	wire.Slice(c, 12, &v.Rules)
-	wire.Struct(c, 13, &v.Judge)
+	wire.Struct(c, 13, &v.JobSubmit)
 	wire.Struct(c, 14, &v.Scratch)
 	wire.Slice(c, 15, &v.Options)
 }
@@ -36,7 +36,7 @@ func (s *Scratch) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (p *SubmitProgram) Code(c *wire.Coder) {
+func (p *JobSubmitScript) Code(c *wire.Coder) {
 	c.String(1, &p.Text)
 	wire.Uint(c, 2, &p.Steps)
 	c.Bool(3, &p.Admit)
@@ -81,7 +81,7 @@ func (l *Limits) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (k *Keep) Code(c *wire.Coder) {
+func (k *Retention) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &k.Jobs)
 	wire.Uint(c, 2, &k.Steps)
 	wire.Uint(c, 3, &k.Events)

@@ -207,7 +207,8 @@ func (p *featureParser) term() (term, string) {
 		t.set, why = p.bracketed()
 		return t, why
 	case '(':
-		if p.depth++; p.depth > 8 {
+		p.depth++
+		if p.depth > 8 {
 			return t, "parentheses are nested more than 8 deep"
 		}
 		p.at++
@@ -229,7 +230,8 @@ func (p *featureParser) term() (term, string) {
 		for p.at < len(p.text) && !strings.ContainsRune("&|,*()[] ", rune(p.text[p.at])) {
 			p.at++
 		}
-		if t.expr.Name = p.text[start:p.at]; t.expr.Name == "" {
+		t.expr.Name = p.text[start:p.at]
+		if t.expr.Name == "" {
 			return t, "a feature name is missing"
 		}
 	}

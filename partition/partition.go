@@ -87,7 +87,7 @@ const (
 	NodeMaint
 	NodeRebootRequested // takes jobs until it has none, unless it is drained, too
 	NodeInvalidReg      // registered with less than it declares
-	NodeBehind          // has an older configuration
+	NodeConfigStale     // has an older configuration
 	NodeLost            // down because it fell silent: returns to service by itself
 	NodeRebootIssued
 )

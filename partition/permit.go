@@ -8,8 +8,8 @@ import (
 	"muster/job"
 )
 
-// Asker is who wants a job in a partition, with what the rules look at.
-type Asker struct {
+// Requester is who wants a job in a partition, with what the rules look at.
+type Requester struct {
 	UID          uint32
 	User         string
 	Account, QOS string
@@ -25,7 +25,7 @@ type AccountTree interface {
 
 // under tells whether the asker's account is a named one, or below it: lists of accounts
 // include their subaccounts (slurm.conf(5), AllowAccounts; scontrol(1), Accounts).
-func (a *Asker) under(name string) bool {
+func (a *Requester) under(name string) bool {
 	return a.Account == name || a.Accounts != nil && a.Accounts.Within(a.Account, name)
 }
 
@@ -36,7 +36,7 @@ type Waived struct{ MaxNodes, MinNodes, Time bool }
 // Permit tells whether the partition's rules let a job run here, and if not, which
 // one holds it: slurm.conf(5), the Partition parameters. ReasonNone is yes. The
 // state of the partition is not looked at: see Holds.
-func (p *Partition) Permit(r *job.Request, who *Asker) (job.Reason, string) {
+func (p *Partition) Permit(r *job.Request, who *Requester) (job.Reason, string) {
 	if why, detail := p.Admits(who); why != job.ReasonNone {
 		return why, detail
 	}
@@ -92,7 +92,7 @@ func (p *Partition) Chooses() bool {
 }
 
 // Admits is the part of Permit that looks at who asks.
-func (p *Partition) Admits(who *Asker) (job.Reason, string) {
+func (p *Partition) Admits(who *Requester) (job.Reason, string) {
 	switch {
 	case who.UID == 0 && p.DisableRoot:
 		return job.ReasonPartitionConfig, fmt.Sprintf("partition %s does not take jobs of root", p.Name)
@@ -113,7 +113,7 @@ func (p *Partition) Admits(who *Asker) (job.Reason, string) {
 
 // AdmitsGroups tells whether AllowGroups lets a user in. Of whom no groups are
 // known is in none.
-func (p *Partition) AdmitsGroups(who *Asker) bool {
+func (p *Partition) AdmitsGroups(who *Requester) bool {
 	return who.UID == 0 || len(p.AllowGroups) == 0 || holdsAny(p.AllowGroups, who.Groups)
 }
 

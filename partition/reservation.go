@@ -83,7 +83,8 @@ func (r *Reservation) Occurrence(from, to job.Time) (start, end job.Time, ok boo
 		return 0, 0, false
 	}
 	ahead := ((from-r.End)/r.Every + 1) * r.Every // the first that ends after from
-	start, end = r.Start+ahead, r.End+ahead
+	start = r.Start + ahead
+	end = r.End + ahead
 	return start, end, start < to
 }
 
@@ -113,7 +114,7 @@ func (r *Reservation) GresOf(id job.NodeID) gres.Spec {
 // MayUse tells whether somebody may use the reservation (scontrol(1), Users=, Groups=,
 // Accounts=, QOS=): each of these lists that is given must let them in, and at least
 // one must be given. A - before a name keeps it out.
-func (r *Reservation) MayUse(who *Asker) bool {
+func (r *Reservation) MayUse(who *Requester) bool {
 	if !r.Open() {
 		return false
 	}
@@ -125,7 +126,7 @@ func (r *Reservation) MayUse(who *Asker) bool {
 
 // Takes tells whether somebody's job may name the reservation. Root's may name any, but
 // nobody's one that floats, since that never begins.
-func (r *Reservation) Takes(who *Asker) bool {
+func (r *Reservation) Takes(who *Requester) bool {
 	return r.Float == 0 && (who.UID == 0 || r.MayUse(who))
 }
 

@@ -41,9 +41,9 @@ type Asked struct {
 	Limit      job.Minutes // the longest that it could get; job.Unlimited if there is none
 }
 
-// Judge goes through the rules in their order; each sees what those before it have
+// ApplyRules goes through the rules in their order; each sees what those before it have
 // set in a. It returns the rule that refuses the job, nil if none does.
-func Judge(rules []SubmitRule, a *Asked) *SubmitRule {
+func ApplyRules(rules []SubmitRule, a *Asked) *SubmitRule {
 	for i := range rules {
 		r := &rules[i]
 		if !r.meets(a) {

@@ -34,11 +34,11 @@ func TestRuleConditions(t *testing.T) {
 	} {
 		a := &Asked{User: "alice", Groups: []string{"users", "phys"}, Account: "a", Partitions: []string{"gpu"}, QOS: "normal", Devices: []string{"gpu"}, Nodes: 4, Limit: 61}
 		test.edit(a)
-		if got := Judge([]SubmitRule{whole}, a) != nil; got != test.want {
+		if got := ApplyRules([]SubmitRule{whole}, a) != nil; got != test.want {
 			t.Errorf("%s: refused %v, want %v", name, got, test.want)
 		}
 	}
-	if Judge([]SubmitRule{{Refuse: "closed"}}, &Asked{}) == nil {
+	if ApplyRules([]SubmitRule{{Refuse: "closed"}}, &Asked{}) == nil {
 		t.Error("a rule without conditions lets a job through")
 	}
 }
@@ -54,23 +54,24 @@ func TestRulesApplyInOrder(t *testing.T) {
 		{Name: "later", QOS: []string{"wide"}, Users: []string{"bob"}, Refuse: "again"},
 	}
 	a := &Asked{User: "alice", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 2}
-	if r := Judge(rules, a); r != nil {
+	if r := ApplyRules(rules, a); r != nil {
 		t.Fatalf("refused by %s", r.Name)
 	}
 	if want := (&Asked{User: "alice", Account: "large", QOS: "wide", Partitions: []string{"big"}, Nodes: 2}); !reflect.DeepEqual(a, want) {
 		t.Errorf("got %+v", a)
 	}
 	a = &Asked{User: "bob", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 2}
-	if r := Judge(rules, a); r == nil || r.Name != "late" {
+	if r := ApplyRules(rules, a); r == nil || r.Name != "late" {
 		t.Errorf("got %+v", r)
 	}
 	a = &Asked{User: "bob", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 1}
-	if r := Judge(rules, a); r != nil || a.Account != "a" || a.Partitions[0] != "main" {
+	if r := ApplyRules(rules, a); r != nil || a.Account != "a" || a.Partitions[0] != "main" {
 		t.Errorf("a job that meets nothing: %+v, %+v", r, a)
 	}
 	a = &Asked{Nodes: 2}
-	Judge(rules[1:2], a)
-	if a.Partitions[0] = "mine"; rules[1].SetPartitions[0] != "big" {
+	ApplyRules(rules[1:2], a)
+	a.Partitions[0] = "mine"
+	if rules[1].SetPartitions[0] != "big" {
 		t.Error("a job's list is the rule's own")
 	}
 }

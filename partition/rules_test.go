@@ -103,26 +103,26 @@ func TestParseLicenses(t *testing.T) {
 
 func TestPermit(t *testing.T) {
 	nodes := []job.NodeID{1, 2, 3, 4}
-	user := Asker{UID: 1000, Account: "phys", QOS: "normal", Groups: []string{"users"}}
+	user := Requester{UID: 1000, Account: "phys", QOS: "normal", Groups: []string{"users"}}
 	cases := []struct {
 		name string
 		p    Partition
 		r    job.Request
-		who  Asker
+		who  Requester
 		want job.Reason
 	}{
 		{"open", Partition{Nodes: nodes}, job.Request{}, user, job.ReasonNone},
 		{"root only", Partition{Nodes: nodes, RootOnly: true}, job.Request{}, user, job.ReasonPartitionConfig},
-		{"root only, root", Partition{Nodes: nodes, RootOnly: true}, job.Request{}, Asker{}, job.ReasonNone},
-		{"no root", Partition{Nodes: nodes, DisableRoot: true}, job.Request{}, Asker{}, job.ReasonPartitionConfig},
+		{"root only, root", Partition{Nodes: nodes, RootOnly: true}, job.Request{}, Requester{}, job.ReasonNone},
+		{"no root", Partition{Nodes: nodes, DisableRoot: true}, job.Request{}, Requester{}, job.ReasonPartitionConfig},
 		{"account in the list", Partition{Nodes: nodes, AllowAccounts: []string{"phys"}}, job.Request{}, user, job.ReasonNone},
 		{"account not in the list", Partition{Nodes: nodes, AllowAccounts: []string{"bio"}}, job.Request{}, user, job.ReasonAccountNotAllowed},
 		{"all accounts", Partition{Nodes: nodes, AllowAccounts: []string{"ALL"}}, job.Request{}, user, job.ReasonNone},
 		{"account denied", Partition{Nodes: nodes, DenyAccounts: []string{"phys"}}, job.Request{}, user, job.ReasonAccountNotAllowed},
 		{"QOS not in the list", Partition{Nodes: nodes, AllowQOS: []string{"high"}}, job.Request{}, user, job.ReasonQOSNotAllowed},
-		{"no groups known", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, Asker{UID: 1000}, job.ReasonPartitionConfig},
+		{"no groups known", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, Requester{UID: 1000}, job.ReasonPartitionConfig},
 		{"group in the list", Partition{Nodes: nodes, AllowGroups: []string{"staff", "users"}}, job.Request{}, user, job.ReasonNone},
-		{"groups, root", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, Asker{}, job.ReasonNone},
+		{"groups, root", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, Requester{}, job.ReasonNone},
 		{"group not in the list", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, user, job.ReasonPartitionConfig},
 		{"reservation needed", Partition{Nodes: nodes, ReqResv: true}, job.Request{}, user, job.ReasonReservation},
 		{"too many nodes", Partition{Nodes: nodes}, job.Request{Size: job.Size{MinNodes: 5}}, user, job.ReasonPartitionNodeLimit},
@@ -158,7 +158,7 @@ func TestReservationUsers(t *testing.T) {
 		{Reservation{QOS: []string{"normal"}}, true},
 		{Reservation{Users: []string{"alice"}, QOS: []string{"high"}}, false},
 	}
-	who := Asker{User: "alice", Account: "phys", QOS: "normal", Groups: []string{"alice", "lab"}}
+	who := Requester{User: "alice", Account: "phys", QOS: "normal", Groups: []string{"alice", "lab"}}
 	for _, c := range cases {
 		if got := c.r.MayUse(&who); got != c.want {
 			t.Errorf("users %v groups %v accounts %v QOS %v: %v", c.r.Users, c.r.Groups, c.r.Accounts, c.r.QOS, got)

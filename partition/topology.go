@@ -156,12 +156,14 @@ func NewTree(t *Topology) *Tree {
 		for i := range t.Leaves {
 			name := whole
 			if above := t.Leaves[i].Above; height < len(above) {
-				name, more = above[height], true
+				name = above[height]
+				more = true
 			}
 			k, known := at[name]
 			if !known {
 				k = len(parts)
-				at[name], parts = k, append(parts, nil)
+				at[name] = k
+				parts = append(parts, nil)
 			}
 			parts[k] = append(parts[k], i)
 		}
@@ -195,7 +197,8 @@ func (t *Tree) Nearest(s Spread, free []int) ([]int, bool) {
 			leaves := t.fewest(s.Nodes, part)
 			cost := [2]int{leaves, all}
 			if (s.Leaves == 0 || leaves <= s.Leaves) && (best == nil || slices.Compare(cost[:], least[:]) < 0) {
-				best, least = part, cost
+				best = part
+				least = cost
 			}
 		}
 		if best != nil {
@@ -246,7 +249,8 @@ func (t *Tree) fewest(nodes int, part []int) (leaves int) {
 			t.take[i] = n
 			of.taken--
 		case n == size && left > 0:
-			t.take[i], left = left, 0
+			t.take[i] = left
+			left = 0
 		default:
 			t.take[i] = 0
 		}

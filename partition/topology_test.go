@@ -68,7 +68,8 @@ func TestNearestIsTheNearest(t *testing.T) {
 			if n > free[i] || n%unit != 0 {
 				rt.Fatalf("takes %d of %d free nodes in segments of %d", n, free[i], unit)
 			}
-			if sum += n; n > 0 {
+			sum += n
+			if n > 0 {
 				leaves = append(leaves, i)
 			}
 		}

@@ -119,8 +119,8 @@ func TestJobsForWhichNoRoomIsKept(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			w := newWorld(2, 4)
-			w.Book = accounts.Book(t, x.q)
-			w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(w.Book, []string{"limits"})}
+			w.Registry = accounts.Book(t, x.q)
+			w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(w.Registry, []string{"limits"})}
 			w.submit(func(j *job.Job) {
 				ofRoot(j)
 				j.Request.Size.MinCPUs, j.Request.Size.Tasks, j.Request.Timing.Limit = 4, 4, 30
@@ -161,7 +161,7 @@ func TestQOSLiftsLimitsOfPartitions(t *testing.T) {
 		{accounting.PartitionMaxNodes | accounting.PartitionTimeLimit, job.ReasonNone},
 	} {
 		w := newWorld(2, 4)
-		w.Book = accounts.Book(t, accounting.QOS{Flags: x.flags})
+		w.Registry = accounts.Book(t, accounting.QOS{Flags: x.flags})
 		w.Partitions[0].MaxNodes, w.Partitions[0].MaxTime = 1, 10
 		id := w.submit(func(j *job.Job) {
 			ofRoot(j)

@@ -20,7 +20,7 @@ func takes(p *partition.Partition, cl *Class) bool {
 
 // letsIn tells whether it is sure that no rule of its partition holds the job of an entry. The record is looked at
 // of each payer's first job only, unless groups count: a job has those that its user had at submission.
-func (c *cycle) letsIn(w *Waiting, e *entry) bool {
+func (c *cycle) letsIn(w *PendingJob, e *entry) bool {
 	if !e.lane.guarded {
 		return e.lane.open
 	}

@@ -6,6 +6,7 @@ import (
 
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // Most jobs of several nodes take the same of each. Whether a node can be one of them follows from the least
@@ -28,7 +29,7 @@ func (t *trial) takesAlike() bool {
 }
 
 // placeAlike is placeByGrid for such a job, for a later stretch of time.
-func (f *finder) placeAlike(t *trial, from, to job.Time) ([]partition.Placed, bool) {
+func (f *finder) placeAlike(t *trial, from, to job.Time) ([]placement.Placed, bool) {
 	if !f.findAble(t, from, to) {
 		return nil, false
 	}

@@ -7,7 +7,7 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // holdings are the cores and devices of each node that jobs have, those that a plan starts
@@ -15,16 +15,16 @@ import (
 type holdings struct {
 	view      *View
 	now       job.Time
-	round     uint32             // see Memory
-	group     []int32            // the same
-	busy      []busyCores        // by place in view.Nodes
-	held      [][]*bitset.Set    // devices, the same; nil: as in the view
-	open      *bitset.Set        // see openCores
-	shared    map[int][]job.Time // by node, see sharedUntil
-	begun     map[int][]Hold     // by node, see noteBegun
-	allBegun  bool               // begun is of all nodes, see noteAllBegun
-	plan      *Plan              // that is being made
-	booked    map[int][]booking  // by node
+	round     uint32              // see Memory
+	group     []int32             // the same
+	busy      []busyCores         // by place in view.Nodes
+	held      [][]*bitset.Set     // devices, the same; nil: as in the view
+	open      *bitset.Set         // see openCores
+	shared    map[int][]job.Time  // by node, see sharedUntil
+	begun     map[int][]NodeAlloc // by node, see noteBegun
+	allBegun  bool                // begun is of all nodes, see noteAllBegun
+	plan      *Plan               // that is being made
+	booked    map[int][]booking   // by node
 	packing   packing
 	partCores map[partNode]int // cores that this plan's starts hold, by partition
 	lends     int              // counts this plan's starts that let others on their cores
@@ -46,7 +46,7 @@ type partNode struct {
 	part string
 }
 
-func newHoldings(m *Memory, v *View, now job.Time) holdings {
+func newHoldings(m *Cache, v *View, now job.Time) holdings {
 	if len(m.busy) != len(v.Nodes) {
 		m.busy, m.held = make([]busyCores, len(v.Nodes)), make([][]*bitset.Set, len(v.Nodes))
 	}
@@ -89,9 +89,9 @@ func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
 }
 
 // getsTheSame tells whether a job is sure to get the same cores of two nodes, and no devices.
-func (hd *holdings) getsTheSame(a, b *partition.Placed) bool {
+func (hd *holdings) getsTheSame(a, b *placement.Placed) bool {
 	return hd.group[a.At] == hd.group[b.At] && len(hd.view.Nodes[b.At].Host.Kinds) == 0 && a.Beside == nil && b.Beside == nil &&
-		a.Tasks == b.Tasks && a.CPUs == b.CPUs && sameAmount(&a.Room, &b.Room) && hd.busyCores(a.At).Equal(hd.busyCores(b.At))
+		a.Tasks == b.Tasks && a.CPUs == b.CPUs && sameAmount(&a.Resources, &b.Resources) && hd.busyCores(a.At).Equal(hd.busyCores(b.At))
 }
 
 // amounts is the allocation of a later start in counts alone: it names no cores or devices.
@@ -117,7 +117,7 @@ func (v *View) amounts(t *trial, s *spot) job.Allocation {
 
 // share names the cores and devices of a job on one node; spans says that it has
 // more nodes.
-func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (job.Share, bool) {
+func (hd *holdings) share(n *placement.Requirements, p *placement.Placed, spans bool) (job.Share, bool) {
 	node := &hd.view.Nodes[p.At]
 	h := node.Host
 	s := job.Share{
@@ -154,7 +154,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 			switch k {
 			case h.ShardKind():
 				d.Index = hd.shards(p, free, int(count))
-			case n.BoundKind(h, &p.Take):
+			case n.BoundKind(h, &p.NodeShare):
 				d.Index, sockets = hd.gpusOnSockets(n, p, w)
 			default:
 				w.Free = offeredGPUs(h, p, k, free)
@@ -200,7 +200,7 @@ func (hd *holdings) share(n *partition.Need, p *partition.Placed, spans bool) (j
 
 // topCore is one more than the highest core that a job may have; one for which
 // cores are set aside (--core-spec) leaves the highest.
-func topCore(h *partition.Host, n *partition.Need) int {
+func topCore(h *placement.Host, n *placement.Requirements) int {
 	top := h.Cores
 	if n.Whole && n.CoreSpec > int(h.Size.CoreSpec) {
 		top -= n.CoreSpec - int(h.Size.CoreSpec)
@@ -209,7 +209,7 @@ func topCore(h *partition.Host, n *partition.Need) int {
 }
 
 // openCores are the free cores that a job may have. The next call overwrites them.
-func (hd *holdings) openCores(h *partition.Host, busy *bitset.Set, n *partition.Need) *bitset.Set {
+func (hd *holdings) openCores(h *placement.Host, busy *bitset.Set, n *placement.Requirements) *bitset.Set {
 	hd.open.Clear()
 	hd.open.AddRange(0, topCore(h, n))
 	hd.open.Subtract(busy)

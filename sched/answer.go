@@ -15,9 +15,9 @@ import (
 // are fetched at once.
 type lane struct {
 	of       *shape
-	answer   []Why  // what those of the class are told once it is settled
-	round    uint32 // of the plan that answer is of
-	tried    uint32 // the last plan that had a trial of it
+	answer   []PendingReason // what those of the class are told once it is settled
+	round    uint32          // of the plan that answer is of
+	tried    uint32          // the last plan that had a trial of it
 	limit    job.Minutes
 	part     int16 // place in view.Partitions, -1 if it is not there
 	open     bool  // it lets in whoever asks for this
@@ -32,20 +32,20 @@ type lane struct {
 
 // full is what it takes to see that no node has room for any part of a job. It lies together.
 type full struct {
-	common *trial // outside of reservations
-	where  *where // nil: it takes more
-	rows   []int  // see onSets
-	said   []Why  // what is told then to those that wait behind others
+	common *trial          // outside of reservations
+	where  *where          // nil: it takes more
+	rows   []int           // see onSets
+	said   []PendingReason // what is told then to those that wait behind others
 	// unlicensed is told if their licences are in use, too; nil: they want none.
-	unlicensed []Why
-	space      [4]int // where rows lie
-	lacks      []Why  // what a job that is held would lack besides
-	fitted     uint64 // the moment at which that was so
+	unlicensed []PendingReason
+	space      [4]int          // where rows lie
+	lacks      []PendingReason // what a job that is held would lack besides
+	fitted     uint64          // the moment at which that was so
 }
 
 // answer gives its verdict to a job that is held or behind all planned starts, or starts it. It is false
 // if the job must be looked at in full.
-func (c *cycle) answer(w *Waiting, e *entry) bool {
+func (c *cycle) answer(w *PendingJob, e *entry) bool {
 	x := e.lane
 	if x == nil || !c.letsIn(w, e) {
 		return false
@@ -59,7 +59,7 @@ func (c *cycle) answer(w *Waiting, e *entry) bool {
 	if c.mayPlan() && (!c.spent() || c.view.preempts() || c.isHead()) {
 		return false
 	}
-	if !c.budget.Silent && c.view.balanced() && len(c.balancing.skipped) < mostExpected {
+	if !c.budget.SkipReasons && c.view.balanced() && len(c.balancing.skipped) < mostExpected {
 		return false // it may be told when to expect its start
 	}
 	if x.round != c.round {
@@ -78,15 +78,15 @@ func (c *cycle) answer(w *Waiting, e *entry) bool {
 			return true
 		}
 	}
-	if !c.budget.Silent {
-		c.verdict(Verdict{Job: e.id, Reasons: why})
+	if !c.budget.SkipReasons {
+		c.verdict(Diagnosis{Job: e.id, Reasons: why})
 	}
 	return true
 }
 
 // answerHeld is answer for a job that something of its own holds.
-func (c *cycle) answerHeld(w *Waiting, e *entry) bool {
-	k := w.Known
+func (c *cycle) answerHeld(w *PendingJob, e *entry) bool {
+	k := w.Info
 	if k == nil || k.Held == nil || k.Begin > c.now || k.Due || e.array || e.reserved || e.state != nil || len(w.Parts) > 0 {
 		return false
 	}
@@ -99,7 +99,7 @@ func (c *cycle) answerHeld(w *Waiting, e *entry) bool {
 }
 
 // answerLimited is answer for a job that a limit holds.
-func (c *cycle) answerLimited(w *Waiting, e *entry, why Why) bool {
+func (c *cycle) answerLimited(w *PendingJob, e *entry, why PendingReason) bool {
 	if e.array || e.state != nil || c.promises != nil && c.promises.find(e.id) != nil {
 		return false
 	}
@@ -109,8 +109,8 @@ func (c *cycle) answerLimited(w *Waiting, e *entry, why Why) bool {
 }
 
 // tellHeld tells a job what holds it, and what it would lack besides.
-func (c *cycle) tellHeld(w *Waiting, e *entry, whys ...Why) {
-	if c.budget.Silent {
+func (c *cycle) tellHeld(w *PendingJob, e *entry, whys ...PendingReason) {
+	if c.budget.SkipReasons {
 		return
 	}
 	x := e.lane
@@ -127,32 +127,32 @@ func (c *cycle) tellHeld(w *Waiting, e *entry, whys ...Why) {
 	case lacks[0].Reason == job.ReasonPriority:
 		lacks = lacks[1:]
 	}
-	c.verdict(Verdict{Job: e.id, Reasons: slices.Concat(whys, lacks)})
+	c.verdict(Diagnosis{Job: e.id, Reasons: slices.Concat(whys, lacks)})
 }
 
 // moment is another number whenever something was given away or back, in any plan.
 func (f *finder) moment() uint64 { return uint64(f.round)<<32 | uint64(uint32(f.taken)) }
 
 // limited is barred for an entry. Most need no look at their records.
-func (c *cycle) limited(w *Waiting, e *entry) Why {
-	if c.ledger == nil || c.ledger.Lets(c.scopes[e.in], e.payer, &e.Glance, e.lane.limit) {
-		return Why{}
+func (c *cycle) limited(w *PendingJob, e *entry) PendingReason {
+	if c.ledger == nil || c.ledger.Lets(c.scopes[e.in], e.payer, &e.MinUsage, e.lane.limit) {
+		return PendingReason{}
 	}
 	return c.barred(w, c.view.Partitions[e.in].Name, e.lane.limit)
 }
 
 // lets tells whether the limits of accounts and QOS let a job start.
-func (c *cycle) lets(w *Waiting, e *entry) bool { return c.limited(w, e).Reason == job.ReasonNone }
+func (c *cycle) lets(w *PendingJob, e *entry) bool { return c.limited(w, e).Reason == job.ReasonNone }
 
 // answerSeveral is answer for tasks of an array and jobs of several partitions, as far as no task
 // has started and no partition has promised anything.
-func (c *cycle) answerSeveral(w *Waiting, e *entry) bool {
+func (c *cycle) answerSeveral(w *PendingJob, e *entry) bool {
 	x, s := e.lane, e.state
 	if !x.settled || c.haveOwn() || w.Throttle != 0 && w.Active >= w.Throttle {
 		return false
 	}
-	v := Verdict{Job: w.ID}
-	if !c.budget.Silent {
+	v := Diagnosis{Job: w.ID}
+	if !c.budget.SkipReasons {
 		v.Reasons = x.answer
 	}
 	switch {
@@ -175,7 +175,7 @@ func (c *cycle) begin(x *lane) {
 	told := x.tried == c.round && x.common.round == c.round && x.common.short != nil // jobs ahead of it, of what there was then
 	if !told && x.where != nil && c.nothingFree(x) {
 		x.answer = x.said
-		x.settled = c.budget.Silent || slices.Contains(c.reasons.waited, &c.view.Partitions[x.part])
+		x.settled = c.budget.SkipReasons || slices.Contains(c.reasons.waited, &c.view.Partitions[x.part])
 		if x.unlicensed != nil {
 			if _, licensed := c.licensesAt(x.common, c.now, endOf(c.now, x.limit)); !licensed {
 				x.settled, x.answer = true, x.unlicensed
@@ -191,7 +191,7 @@ func (c *cycle) begin(x *lane) {
 // nothingFree tells whether the grid leaves no node to a lane now, whoever asks.
 func (c *cycle) nothingFree(x *lane) bool {
 	columns := c.grid.until(endOf(c.now, x.limit))
-	return c.view.Parked == 0 && !c.grid.now.any(x.where, x.rows, columns) && (len(c.setAside) == 0 || !c.grid.aside.any(x.where, x.rows, columns)) && !c.haveOwn()
+	return c.view.PreemptSuspended == 0 && !c.grid.now.any(x.where, x.rows, columns) && (len(c.setAside) == 0 || !c.grid.aside.any(x.where, x.rows, columns)) && !c.haveOwn()
 }
 
 // fullFor gathers what tells that nothing is free for a trial. It takes more where a job may do
@@ -204,14 +204,14 @@ func (c *cycle) fullFor(t *trial) *full {
 	out := &full{common: t, where: t.where, said: words.behind}
 	out.rows = append(out.space[:0], t.rows...)
 	if len(t.class.Licenses.List) > 0 {
-		out.unlicensed = append([]Why{t.unlicensed()}, words.alone...)
+		out.unlicensed = append([]PendingReason{t.unlicensed()}, words.alone...)
 	}
 	return out
 }
 
 // try starts a job of a lane or says why it does not start, and settles the lane if that holds for
 // all of its jobs.
-func (c *cycle) try(j *job.Job, x *lane) (whys []Why, started bool) {
+func (c *cycle) try(j *job.Job, x *lane) (whys []PendingReason, started bool) {
 	t := x.common
 	if !t.failed {
 		why, starts := c.start(j, job.NoTask, t, nil)
@@ -219,10 +219,10 @@ func (c *cycle) try(j *job.Job, x *lane) (whys []Why, started bool) {
 		case starts:
 			return nil, true
 		case why.Reason != job.ReasonNone:
-			return []Why{why}, false
+			return []PendingReason{why}, false
 		}
 	}
-	if c.budget.Silent {
+	if c.budget.SkipReasons {
 		x.settled = true
 		return nil, false
 	}
@@ -237,8 +237,8 @@ const fetchedAhead = 128
 // fetch reads what the answers to some entries will need, so that it is in the processor's cache then. It decides nothing.
 // In short loops the processor waits for many reads from memory at once, where answer would wait for each.
 func (c *cycle) fetch(list []entry) {
-	sum, limited := 0, len(c.limitTurns.noted) > c.planned+len(c.plan.Verdicts)/8 // limits hold many
-	fulls, records := make([]*full, 0, fetchedAhead), make([]*Waiting, 0, fetchedAhead)
+	sum, limited := 0, len(c.limitTurns.noted) > c.planned+len(c.plan.Diagnoses)/8 // limits hold many
+	fulls, records := make([]*full, 0, fetchedAhead), make([]*PendingJob, 0, fetchedAhead)
 	for i := range list {
 		if x := list[i].lane; x != nil {
 			sum += int(x.round)
@@ -250,7 +250,7 @@ func (c *cycle) fetch(list []entry) {
 			fulls = append(fulls, x.full)
 		}
 		if limited || !e.clear || e.array || e.state != nil {
-			records = append(records, &c.view.Waiting[e.at])
+			records = append(records, &c.view.Pending[e.at])
 		}
 	}
 	for _, x := range fulls {
@@ -260,8 +260,8 @@ func (c *cycle) fetch(list []entry) {
 		sum += int(w.Active + w.Throttle)
 	}
 	for _, w := range records {
-		if w.Known != nil {
-			sum += len(w.Known.Held) + int(w.Known.Least.CPUs) + len(w.Known.Least.Others)
+		if w.Info != nil {
+			sum += len(w.Info.Held) + int(w.Info.Least.CPUs) + len(w.Info.Least.Others)
 		}
 	}
 	c.fetched = sum

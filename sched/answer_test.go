@@ -38,9 +38,9 @@ func TestQuickVerdictsAreThoseOfALook(t *testing.T) {
 		for range 2 {
 			want := w.Plan(w.now, b)
 			known := w.View
-			known.Waiting = append([]Waiting{}, w.Waiting...)
-			for i := range known.Waiting {
-				known.Waiting[i].know(&limits.Payer{})
+			known.Pending = append([]PendingJob{}, w.Pending...)
+			for i := range known.Pending {
+				known.Pending[i].know(&limits.Subject{})
 			}
 			got := known.Plan(w.now, b)
 			if got.Steps = want.Steps; !reflect.DeepEqual(got, want) { // it is quicker
@@ -51,7 +51,7 @@ func TestQuickVerdictsAreThoseOfALook(t *testing.T) {
 			for i := range order {
 				e := &order[i]
 				c.balancing.looking = e
-				if c.answer(&known.Waiting[e.at], e) {
+				if c.answer(&known.Pending[e.at], e) {
 					quick++
 				} else {
 					c.look(e)

@@ -3,7 +3,7 @@ package sched
 import (
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // A job with --exclusive=topo has the leaves of the network that its nodes are in for itself
@@ -59,8 +59,8 @@ func (f *finder) fence(n *network, s *spot) {
 				if own.Has(i) {
 					continue
 				}
-				all := partition.Room{Cores: f.view.Nodes[i].Host.Cores}
-				rest.placed = append(rest.placed, partition.Placed{At: i, Take: partition.Take{Room: all}})
+				all := placement.Resources{Cores: f.view.Nodes[i].Host.Cores}
+				rest.placed = append(rest.placed, placement.Placed{At: i, NodeShare: placement.NodeShare{Resources: all}})
 			}
 		}
 	}
@@ -87,8 +87,8 @@ func (f *finder) fenceRunning() {
 	}
 	done := map[job.ID]bool{}
 	for i := range f.view.Nodes {
-		for k := range f.view.Nodes[i].Holds {
-			h := &f.view.Nodes[i].Holds[k]
+		for k := range f.view.Nodes[i].Allocs {
+			h := &f.view.Nodes[i].Allocs[k]
 			if !h.Apart || done[h.Job] {
 				continue
 			}
@@ -101,12 +101,12 @@ func (f *finder) fenceRunning() {
 			s := spot{start: f.now, end: holdEnd(h.Until, f.now)}
 			for x := range h.Of.Alloc.Nodes {
 				if at, known := f.placeOf(h.Of.Alloc.Nodes[x].Node); known && n.leaf[at] >= 0 {
-					s.placed = append(s.placed, partition.Placed{At: at})
+					s.placed = append(s.placed, placement.Placed{At: at})
 				}
 			}
 			f.fence(n, &s)
 			for _, x := range s.later[0].placed {
-				f.lines[x.At].change(s.start, s.end, &x.Room, -1)
+				f.lines[x.At].change(s.start, s.end, &x.Resources, -1)
 			}
 		}
 	}

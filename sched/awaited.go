@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/limits"
 )
 
@@ -26,15 +26,15 @@ func (c *cycle) awaitsVictims(p *Promise) bool {
 	}
 	return slices.ContainsFunc(p.Nodes, func(n PromisedNode) bool {
 		at, known := c.placeOf(n.Node)
-		return known && slices.ContainsFunc(c.view.Nodes[at].Holds, Hold.isPreempted)
+		return known && slices.ContainsFunc(c.view.Nodes[at].Allocs, NodeAlloc.isPreempted)
 	})
 }
 
 // followsVictims tells whether a spot begins when preempted jobs have left it. Its job looks no further: they would
 // have gone in vain.
 func (c *cycle) followsVictims(s *spot) bool {
-	return s != nil && c.view.preempts() && slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
-		return slices.ContainsFunc(c.view.Nodes[p.At].Holds, func(h Hold) bool {
+	return s != nil && c.view.preempts() && slices.ContainsFunc(s.placed, func(p placement.Placed) bool {
+		return slices.ContainsFunc(c.view.Nodes[p.At].Allocs, func(h NodeAlloc) bool {
 			gone := holdEnd(h.Until, c.now)
 			return gone <= s.start && s.start <= gone+overdue && h.isPreempted()
 		})
@@ -51,19 +51,19 @@ func (c *cycle) isCleared(id job.ID, start job.Time) bool {
 	return old != nil && old.Cleared && start <= old.Start
 }
 
-func (h Hold) isPreempted() bool {
+func (h NodeAlloc) isPreempted() bool {
 	return h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.To == job.Preempted
 }
 
 // hasSuspended tells whether the promise of a job is due on cores of suspended ones, which is why it has no pin.
 func (c *cycle) hasSuspended(id job.ID, p *pin) bool {
-	if c.view.Parked == 0 || p != nil || c.promises == nil {
+	if c.view.PreemptSuspended == 0 || p != nil || c.promises == nil {
 		return false
 	}
 	old := c.promises.find(id)
 	return old != nil && !old.started && old.Start <= c.presently() && slices.ContainsFunc(old.Nodes, func(n PromisedNode) bool {
 		at, known := c.placeOf(n.Node)
-		return known && slices.ContainsFunc(c.view.Nodes[at].Holds, func(h Hold) bool { return h.Parked })
+		return known && slices.ContainsFunc(c.view.Nodes[at].Allocs, func(h NodeAlloc) bool { return h.PreemptSuspended })
 	})
 }
 
@@ -133,7 +133,7 @@ func (pr *preemptor) noteUpcoming(id job.ID, t *trial, s *spot) {
 		return
 	}
 	e := pr.balancing.looking
-	w := &pr.view.Waiting[e.at]
+	w := &pr.view.Pending[e.at]
 	j := w.Job
 	if i := slices.IndexFunc(w.Parts, func(p Part) bool { return p.Job.ID == id }); i >= 0 {
 		j = w.Parts[i].Job
@@ -205,7 +205,7 @@ func (c *cycle) hasPreempted(id job.ID) bool {
 
 // takesLimitOfCleared is the reason of a job that does not fit under its limits beside all those ahead that wait for
 // their victims. Turns under limits do not see to that: not each of these has one, and each is judged alone.
-func (pr *preemptor) takesLimitOfCleared(runs []limits.Run) Why {
+func (pr *preemptor) takesLimitOfCleared(runs []limits.Run) PendingReason {
 	var ahead []limits.Run
 	for _, u := range pr.cleared {
 		if u.at != pr.balancing.looking.at && u.start < endOf(pr.now, runs[0].Limit) {
@@ -213,11 +213,11 @@ func (pr *preemptor) takesLimitOfCleared(runs []limits.Run) Why {
 		}
 	}
 	if ahead == nil {
-		return Why{}
+		return PendingReason{}
 	}
 	no := pr.ledger.HoldsAfter(ahead, runs)
 	if !no.Is() {
-		return Why{}
+		return PendingReason{}
 	}
-	return Why{no.Reason, "jobs ahead of it under the same limit have preempted and are about to start (with them: " + no.Detail + ")"}
+	return PendingReason{no.Reason, "jobs ahead of it under the same limit have preempted and are about to start (with them: " + no.Detail + ")"}
 }

@@ -59,7 +59,7 @@ type balancing struct {
 
 // balancer puts one queue into the balanced order.
 type balancer struct {
-	*Memory
+	*Cache
 	view *View
 	now  job.Time
 }
@@ -94,7 +94,7 @@ func (c *cycle) expect() {
 	}
 	for _, w := range skipped {
 		i, waits := at[w.job.ID]
-		if !waits || c.plan.Verdicts[i].Planned != 0 && !loose[w.job.ID] {
+		if !waits || c.plan.Diagnoses[i].Planned != 0 && !loose[w.job.ID] {
 			continue
 		}
 		s, ok := c.ifSteps(w.trial)
@@ -103,7 +103,7 @@ func (c *cycle) expect() {
 		}
 		c.take(&s, -1)
 		c.noteForecast(w.job.ID, w.trial, &s)
-		if v := &c.plan.Verdicts[i]; v.Planned == 0 || s.start < v.Planned {
+		if v := &c.plan.Diagnoses[i]; v.Planned == 0 || s.start < v.Planned {
 			v.Planned, v.Nodes = s.start, c.view.nodeIDs(s.placed)
 		}
 	}
@@ -115,8 +115,8 @@ func (c *cycle) verdictsOf(list []waiter) map[job.ID]int {
 	for i := range list {
 		wanted[list[i].job.ID] = true
 	}
-	for i := 0; i < len(c.plan.Verdicts) && len(at) < len(wanted); i++ {
-		if id := c.plan.Verdicts[i].Job; wanted[id] {
+	for i := 0; i < len(c.plan.Diagnoses) && len(at) < len(wanted); i++ {
+		if id := c.plan.Diagnoses[i].Job; wanted[id] {
 			at[id] = i
 		}
 	}
@@ -151,7 +151,7 @@ func (b *balancer) balance(list []entry) []entry {
 func (b *balancer) markOutranking(list []entry) {
 	lowest := uint64(0)
 	for i, key := range b.keys {
-		if rankOf(key) > lowest && b.view.Waiting[list[i].at].seniority().Priority != 0 {
+		if rankOf(key) > lowest && b.view.Pending[list[i].at].seniority().Priority != 0 {
 			lowest = rankOf(key)
 		}
 	}
@@ -198,7 +198,7 @@ func (b *balancer) samePriority(list []entry) uint32 {
 	}
 	same := priority.Min
 	for i := range list {
-		if j := b.view.Waiting[list[i].at].seniority(); !j.Fixed {
+		if j := b.view.Pending[list[i].at].seniority(); !j.Fixed {
 			same = max(same, j.Priority)
 		}
 	}
@@ -207,7 +207,7 @@ func (b *balancer) samePriority(list []entry) uint32 {
 
 // precedence is the key of an entry, whose class it notes.
 func (b *balancer) precedence(e *entry, same uint32) uint64 {
-	w := &b.view.Waiting[e.at]
+	w := &b.view.Pending[e.at]
 	own := w.seniority()
 	rank := own.Priority
 	if e.state != nil && b.view.weighsPartitions() {
@@ -245,7 +245,7 @@ func (b *balancer) lengthClass(j *job.Job, p *Partition) int {
 }
 
 // partCPUs is the number of CPUs of a partition's nodes.
-func (m *Memory) partCPUs(v *View, p *Partition) uint64 {
+func (m *Cache) partCPUs(v *View, p *Partition) uint64 {
 	if n, ok := m.cpus[p]; ok {
 		return n
 	}
@@ -266,7 +266,7 @@ func (m *Memory) partCPUs(v *View, p *Partition) uint64 {
 func (b *balancer) promote(list []entry, keys []uint64) {
 	var oldest map[uint64]int // by the key without class
 	for i := range list {
-		since := b.view.Waiting[list[i].at].seniority().Eligible
+		since := b.view.Pending[list[i].at].seniority().Eligible
 		if since == 0 || list[i].part() < 0 || b.now-since+expected(list[i].lane.limit) <= dueTurnaround*1000 {
 			continue
 		}
@@ -274,7 +274,7 @@ func (b *balancer) promote(list []entry, keys []uint64) {
 			oldest = map[uint64]int{}
 		}
 		g := rankOf(keys[i])
-		if k, ok := oldest[g]; !ok || since < b.view.Waiting[list[k].at].seniority().Eligible {
+		if k, ok := oldest[g]; !ok || since < b.view.Pending[list[k].at].seniority().Eligible {
 			oldest[g] = i
 		}
 	}

@@ -29,7 +29,7 @@ func sized(tasks uint32, limit job.Minutes) func(*job.Job) {
 func (w *world) queueOrder() []job.ID {
 	var out []job.ID
 	for _, e := range newCycle(&w.View, w.now, Budget{}).order() {
-		out = append(out, w.Waiting[e.at].Job.ID)
+		out = append(out, w.Pending[e.at].Job.ID)
 	}
 	return out
 }
@@ -58,7 +58,7 @@ func TestLengthClasses(t *testing.T) {
 		{1, 1 << 30, 2},
 	} {
 		j := &job.Job{Request: &job.Request{Size: job.Size{MinCPUs: q.cpus}, Timing: job.Timing{Limit: q.limit}}}
-		if got := (&balancer{Memory: c.Memory, view: c.view}).lengthClass(j, &w.Partitions[0]); got != q.want {
+		if got := (&balancer{Cache: c.Cache, view: c.view}).lengthClass(j, &w.Partitions[0]); got != q.want {
 			t.Errorf("%d CPUs, %d minutes: class %d, want %d", q.cpus, q.limit, got, q.want)
 		}
 	}
@@ -71,7 +71,7 @@ func TestOwnLengthClasses(t *testing.T) {
 	c := newCycle(&w.View, w.now, Budget{})
 	for limit, want := range map[job.Minutes]int{1: 0, 2: 1, 10: 1, 11: 2, 100: 2, 101: 3} {
 		j := &job.Job{Request: &job.Request{Size: job.Size{MinCPUs: 16}, Timing: job.Timing{Limit: limit}}}
-		if got := (&balancer{Memory: c.Memory, view: c.view}).lengthClass(j, &w.Partitions[0]); got != want {
+		if got := (&balancer{Cache: c.Cache, view: c.view}).lengthClass(j, &w.Partitions[0]); got != want {
 			t.Errorf("%d minutes: class %d, want %d", limit, got, want)
 		}
 	}
@@ -224,7 +224,7 @@ func BenchmarkBalance(b *testing.B) {
 	}
 	for i := range 100_000 {
 		j := &job.Job{ID: job.ID(i + 1), State: job.Pending, Priority: 1, Request: classes[i%20_000].Request, Times: job.Times{Eligible: w.now}}
-		w.Waiting = append(w.Waiting, Waiting{Job: j, Class: classes[i%20_000]})
+		w.Pending = append(w.Pending, PendingJob{Job: j, Class: classes[i%20_000]})
 	}
 	for b.Loop() {
 		newCycle(&w.View, w.now, Budget{}).order()

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // inBlocks tells whether the block sizes of the network say where the nodes of a trial may be.
@@ -16,10 +16,10 @@ func (t *trial) inBlocks() bool {
 
 // amongBlocks places on candidates as the block sizes of the network want it. As in Slurm they
 // mean nothing where no candidate is in a block.
-func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+func (f *finder) amongBlocks(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
 	n := t.network
 	n.count(t, need, cands)
-	if !slices.ContainsFunc(cands, func(x partition.Candidate) bool { return n.leaf[x.Index] >= 0 }) {
+	if !slices.ContainsFunc(cands, func(x placement.Candidate) bool { return n.leaf[x.Index] >= 0 }) {
 		return f.put(need, cands)
 	}
 	nodes := max(1, need.MinNodes)
@@ -32,14 +32,14 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 		return n.order(placed), ok
 	}
 	for take := range t.groupsOfBlocks(need) {
-		if slices.ContainsFunc(cands, func(x partition.Candidate) bool {
+		if slices.ContainsFunc(cands, func(x placement.Candidate) bool {
 			return x.Required && (n.leaf[x.Index] < 0 || take[n.leaf[x.Index]] == 0)
 		}) {
 			continue // it must have a node elsewhere
 		}
 		offered := n.within(cands, slices.Clone(take))
 		if need.MaxNodes != nodes { // it takes the first that suffice, which are to be in few blocks
-			slices.SortStableFunc(offered, func(a, b partition.Candidate) int { return take[n.leaf[b.Index]] - take[n.leaf[a.Index]] })
+			slices.SortStableFunc(offered, func(a, b placement.Candidate) int { return take[n.leaf[b.Index]] - take[n.leaf[a.Index]] })
 		}
 		placed, ok := f.put(need, offered)
 		if !ok && need.MaxNodes == nodes && !t.named { // other nodes of these blocks may have more free
@@ -54,7 +54,7 @@ func (f *finder) amongBlocks(t *trial, need *partition.Need, cands []partition.C
 }
 
 // groupsOfBlocks goes through the groups that a job without segments may lie in, by the free nodes that were counted.
-func (t *trial) groupsOfBlocks(need *partition.Need) iter.Seq[[]int] {
+func (t *trial) groupsOfBlocks(need *placement.Requirements) iter.Seq[[]int] {
 	n, nodes := t.network, max(1, need.MinNodes)
 	if need.MaxNodes != nodes || t.named {
 		return n.blocks.Around(max(nodes, t.least), t.blockSize, n.free)

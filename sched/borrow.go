@@ -22,8 +22,8 @@ func (f *finder) lendsTo(r *partition.Reservation, t *trial) bool {
 	}
 	if f.awaited == nil {
 		f.awaited = map[string]bool{}
-		for i := range f.view.Waiting {
-			if j := f.view.Waiting[i].Job; j.Request.Reservation != "" && !j.Held.Is() {
+		for i := range f.view.Pending {
+			if j := f.view.Pending[i].Job; j.Request.Reservation != "" && !j.Held.Is() {
 				for name := range strings.SplitSeq(j.Request.Reservation, ",") {
 					f.awaited[name] = true
 				}

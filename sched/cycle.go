@@ -10,7 +10,7 @@ import (
 type cycle struct {
 	*finder
 	plan          *Plan
-	ledger        *limits.Ledger // nil: none are enforced
+	ledger        *limits.Tracker // nil: none are enforced
 	reasons       reasons
 	planned       int // waiting jobs that were given a planned start
 	balancing     balancing
@@ -35,19 +35,19 @@ type cycle struct {
 func (c *cycle) finish() {
 	c.plan.Steps = c.steps
 	c.giveBack()
-	c.Memory.cycle = c
+	c.Cache.cycle = c
 }
 
 // verdict notes what holds a job. A silent plan says only when one is to start.
-func (c *cycle) verdict(v Verdict) {
-	if !c.budget.Silent || v.Planned != 0 {
-		c.plan.Verdicts = append(c.plan.Verdicts, v)
+func (c *cycle) verdict(v Diagnosis) {
+	if !c.budget.SkipReasons || v.Planned != 0 {
+		c.plan.Diagnoses = append(c.plan.Diagnoses, v)
 	}
 }
 
-func newCycle(v *View, now job.Time, b Budget) *cycle { return newCycleWith(&Memory{}, v, now, b) }
+func newCycle(v *View, now job.Time, b Budget) *cycle { return newCycleWith(&Cache{}, v, now, b) }
 
-func newCycleWith(m *Memory, v *View, now job.Time, b Budget) *cycle {
+func newCycleWith(m *Cache, v *View, now job.Time, b Budget) *cycle {
 	v = v.withParkedEnds(now)
 	f := newFinder(m, v, now, b)
 	if m.given == nil {

@@ -13,7 +13,7 @@ import (
 
 // Explanation is all that the planner can say of one waiting job.
 type Explanation struct {
-	Verdict
+	Diagnosis
 	Ahead int // jobs before it in order
 	// Before are jobs ahead in order that have been given, now or for later, nodes
 	// that this one could use: the first of them, by the time at which they start.
@@ -51,7 +51,7 @@ const mostBefore = 5
 // help. It is false if the job does not wait by itself: an explanation of a
 // component of a heterogeneous job is that of its leader.
 func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
-	b.Planned = len(v.Waiting) + 1
+	b.Planned = len(v.Pending) + 1
 	c := newCycle(v, now, b)
 	order := c.order()
 	at := slices.IndexFunc(order, func(e entry) bool { return c.holds(e, id) })
@@ -64,7 +64,7 @@ func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
 		c.look(&order[i])
 	}
 	c.listing = false
-	x := &explainer{cycle: c, waiting: &v.Waiting[order[at].at]}
+	x := &explainer{cycle: c, waiting: &v.Pending[order[at].at]}
 	out := &Explanation{Ahead: jobsOf(order[:at])}
 	x.before(out)
 	x.changes(out)
@@ -73,12 +73,12 @@ func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
 			c.look(&order[i])
 		}
 	}
-	if last := len(c.plan.Verdicts) - 1; last >= 0 && c.plan.Verdicts[last].Job == x.waiting.Job.ID {
-		out.Verdict = c.plan.Verdicts[last]
-		out.Reasons = x.allReasons(&out.Verdict)
+	if last := len(c.plan.Diagnoses) - 1; last >= 0 && c.plan.Diagnoses[last].Job == x.waiting.Job.ID {
+		out.Diagnosis = c.plan.Diagnoses[last]
+		out.Reasons = x.allReasons(&out.Diagnosis)
 	} else { // it starts in this cycle
-		out.Verdict = Verdict{Job: x.waiting.Job.ID, Planned: now,
-			Reasons: []Why{{job.ReasonNone, "it starts with the next cycle of the scheduler"}}}
+		out.Diagnosis = Diagnosis{Job: x.waiting.Job.ID, Planned: now,
+			Reasons: []PendingReason{{job.ReasonNone, "it starts with the next cycle of the scheduler"}}}
 		out.Before, out.Sooner = nil, nil
 	}
 	return out, true
@@ -100,7 +100,7 @@ func (c *cycle) holds(e entry, id job.ID) bool {
 	if e.in == inMagnets {
 		return false
 	}
-	w := &c.view.Waiting[e.at]
+	w := &c.view.Pending[e.at]
 	return w.Job.ID == id || slices.ContainsFunc(w.Parts, func(p Part) bool { return p.Job.ID == id })
 }
 
@@ -108,13 +108,13 @@ func (c *cycle) holds(e entry, id job.ID) bool {
 // have been looked at.
 type explainer struct {
 	*cycle
-	waiting *Waiting
+	waiting *PendingJob
 	base    job.Time // when it can start as it is, never if it cannot
 }
 
 // allReasons lists those of a verdict once each, and a deadline that its planned start would miss.
-func (x *explainer) allReasons(v *Verdict) []Why {
-	var whys []Why
+func (x *explainer) allReasons(v *Diagnosis) []PendingReason {
+	var whys []PendingReason
 	for _, why := range v.Reasons {
 		if !slices.Contains(whys, why) {
 			whys = append(whys, why)
@@ -123,13 +123,13 @@ func (x *explainer) allReasons(v *Verdict) []Why {
 	j := x.waiting.Job
 	inTime := func(name string) bool { return !x.view.late(j, x.view.partition(name), v.Planned) }
 	if v.Planned != 0 && !slices.ContainsFunc(j.Request.Partitions, inTime) {
-		whys = append(whys, Why{job.ReasonDeadLine, "its planned start is too late for its deadline; it is removed unless there is room sooner"})
+		whys = append(whys, PendingReason{job.ReasonDeadLine, "its planned start is too late for its deadline; it is removed unless there is room sooner"})
 	}
 	return slices.Concat(whys, x.victimReasons(v), x.reservationsInTheWay(whys), x.slackReason(v))
 }
 
 // reservationsInTheWay names those that keep what a job is short of, unless they are private.
-func (x *explainer) reservationsInTheWay(whys []Why) (out []Why) {
+func (x *explainer) reservationsInTheWay(whys []PendingReason) (out []PendingReason) {
 	r := x.waiting.Job.Request
 	if len(x.view.Reservations) == 0 || len(r.Partitions) == 0 || slices.Contains(x.view.Policy.PrivateData, "reservations") {
 		return nil
@@ -139,7 +139,7 @@ func (x *explainer) reservationsInTheWay(whys []Why) (out []Why) {
 		return nil
 	}
 	waitsFor := func(reasons ...job.Reason) bool {
-		return slices.ContainsFunc(whys, func(w Why) bool { return slices.Contains(reasons, w.Reason) })
+		return slices.ContainsFunc(whys, func(w PendingReason) bool { return slices.Contains(reasons, w.Reason) })
 	}
 	var usable bitset.Set
 	for _, i := range t.nodes {
@@ -153,7 +153,7 @@ func (x *explainer) reservationsInTheWay(whys []Why) (out []Why) {
 			continue
 		}
 		say := func(what string) {
-			out = append(out, Why{job.ReasonReservation, "reservation " + resv.Name + " keeps " + what + ", within its time limit from now"})
+			out = append(out, PendingReason{job.ReasonReservation, "reservation " + resv.Name + " keeps " + what + ", within its time limit from now"})
 		}
 		if waitsFor(job.ReasonResources, job.ReasonReqNodeNotAvail) && resv.Excludes(t.resv) &&
 			slices.ContainsFunc(resv.Nodes, func(id job.NodeID) bool { return usable.Has(int(id)) }) {
@@ -172,7 +172,7 @@ func (x *explainer) reservationsInTheWay(whys []Why) (out []Why) {
 func (x *explainer) trial(r *job.Request, part int) *trial {
 	j := *x.waiting.Job
 	j.Request = r
-	w := Waiting{Job: &j, Class: NewClass(r)}
+	w := PendingJob{Job: &j, Class: NewClass(r)}
 	if part < 0 || len(x.rules(&w, part)) > 0 {
 		return nil
 	}

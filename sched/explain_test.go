@@ -81,14 +81,14 @@ var constraints = []struct {
 	}},
 	{job.ReasonPartitionDown, func(w *world, _ *job.Job) bool { return w.Partitions[0].State == partition.PartitionDown }},
 	{job.ReasonLicenses, func(w *world, j *job.Job) bool {
-		return strings.HasPrefix(j.Request.Licenses, "bar") && len(w.LicenseHolds) > 0
+		return strings.HasPrefix(j.Request.Licenses, "bar") && len(w.LicenseAllocs) > 0
 	}},
 	{job.ReasonResources, func(w *world, j *job.Job) bool { // no node has so many cores and so much memory free
 		for i := range w.Nodes {
 			n := &w.Nodes[i]
 			memory := n.Host.All().MemoryMB
-			for _, h := range n.Holds {
-				memory -= h.Room.MemoryMB
+			for _, h := range n.Allocs {
+				memory -= h.Resources.MemoryMB
 			}
 			want := int64(j.Request.Memory.MB)
 			if n.Host.Cores-n.Busy.Len() >= int(max(1, j.Request.Size.Tasks)) && memory >= want {
@@ -112,10 +112,10 @@ func TestReasonsAreComplete(t *testing.T) {
 			})
 		}
 		w.apply(w.plan())
-		w.Waiting = nil
+		w.Pending = nil
 		draw := func(what string) bool { return rapid.IntRange(0, 3).Draw(rt, what) == 0 }
 		if draw("licences held") {
-			w.LicenseHolds = []LicenseHold{{Job: 77, Licenses: []job.License{{Name: "bar", Count: 2}}}}
+			w.LicenseAllocs = []LicenseAlloc{{Job: 77, Licenses: []job.License{{Name: "bar", Count: 2}}}}
 		}
 		if draw("down") {
 			w.Partitions[0].State = partition.PartitionDown
@@ -140,7 +140,7 @@ func TestReasonsAreComplete(t *testing.T) {
 				j.Request.Licenses = "bar:1"
 			}
 		})
-		j := w.Waiting[0].Job
+		j := w.Pending[0].Job
 		var want, got []job.Reason
 		for _, c := range constraints {
 			if c.holds(w, j) {
@@ -171,13 +171,13 @@ func TestExplainNamesVictims(t *testing.T) {
 	says := func(want string) {
 		t.Helper()
 		x, _ := w.Explain(w.now, Budget{}, id)
-		if !slices.ContainsFunc(x.Reasons, func(y Why) bool { return strings.HasSuffix(y.Detail, want) }) {
+		if !slices.ContainsFunc(x.Reasons, func(y PendingReason) bool { return strings.HasSuffix(y.Detail, want) }) {
 			t.Errorf("%v, want %q", x.Reasons, want)
 		}
 	}
 	says("after the exempt time: job 1")
 	w.now += minute
 	says("about to be preempted: job 1")
-	w.Nodes[0].Holds[0].Of.Cancel = &job.Cancel{To: job.Preempted}
+	w.Nodes[0].Allocs[0].Of.Cancel = &job.Cancel{To: job.Preempted}
 	says("not yet gone: job 1")
 }

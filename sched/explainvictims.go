@@ -9,13 +9,13 @@ import (
 )
 
 // victimReasons names the jobs that make room on the nodes on which a job is planned.
-func (x *explainer) victimReasons(v *Verdict) (whys []Why) {
+func (x *explainer) victimReasons(v *Diagnosis) (whys []PendingReason) {
 	var ending, next, exempt []job.ID
 	nodes := map[int]bool{}
 	for _, id := range v.Nodes {
 		at, _ := x.placeOf(id)
 		nodes[at] = true
-		for _, h := range x.view.Nodes[at].Holds {
+		for _, h := range x.view.Nodes[at].Allocs {
 			if h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.To == job.Preempted {
 				ending = append(ending, h.Job)
 			}
@@ -32,7 +32,7 @@ func (x *explainer) victimReasons(v *Verdict) (whys []Why) {
 	}
 	say := func(what string, ids []job.ID) {
 		if len(ids) > 0 {
-			whys = append(whys, Why{job.ReasonResources, "on its nodes, " + what + ": " + someJobs(ids)})
+			whys = append(whys, PendingReason{job.ReasonResources, "on its nodes, " + what + ": " + someJobs(ids)})
 		}
 	}
 	say("preempted and not yet gone", ending)

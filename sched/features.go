@@ -5,12 +5,13 @@ import (
 	"slices"
 
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // withFeatures places on the candidates that meet one alternative of a constraint such as [a|b],
 // with as many of each counted feature as one such as [a*2&b*1] wants (sbatch(1), --constraint).
-func (f *finder) withFeatures(t *trial, alternative *partition.Expr) ([]partition.Placed, bool) {
-	var cands []partition.Candidate
+func (f *finder) withFeatures(t *trial, alternative *partition.Expr) ([]placement.Placed, bool) {
+	var cands []placement.Candidate
 	for _, x := range f.cands {
 		if alternative.Matches(x.Host.Node.FeaturesOf()) {
 			cands = append(cands, x)
@@ -24,7 +25,7 @@ func (f *finder) withFeatures(t *trial, alternative *partition.Expr) ([]partitio
 	if placed, ok := f.counted(t, slices.Clone(cands)); ok {
 		return placed, true
 	}
-	slices.SortStableFunc(cands, func(a, b partition.Candidate) int { // the first ones had too little free
+	slices.SortStableFunc(cands, func(a, b placement.Candidate) int { // the first ones had too little free
 		return cmp.Or(b.Free.Cores-a.Free.Cores, cmp.Compare(b.Host.GPUsIn(&b.Free), a.Host.GPUsIn(&a.Free)))
 	})
 	return f.counted(t, cands)
@@ -32,7 +33,7 @@ func (f *finder) withFeatures(t *trial, alternative *partition.Expr) ([]partitio
 
 // counted marks so many candidates as required for each counted feature, and places. Those that
 // the job names count first, and each counts for one feature.
-func (f *finder) counted(t *trial, cands []partition.Candidate) ([]partition.Placed, bool) {
+func (f *finder) counted(t *trial, cands []placement.Candidate) ([]placement.Placed, bool) {
 	used, total := make([]bool, len(cands)), 0
 	for _, g := range t.class.Features.Groups {
 		left := g.Count

@@ -7,6 +7,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/limits"
 )
 
@@ -17,7 +18,7 @@ const overdue = 1000
 // finder finds room for jobs. It knows what is free of each node over time, with what a plan
 // has given away so far. Whether a job may start at all is not its business.
 type finder struct {
-	*Memory
+	*Cache
 	view      *View
 	now       job.Time
 	budget    Budget
@@ -51,9 +52,9 @@ type calendar struct {
 
 // scratch is working memory, which the next plan uses again.
 type scratch struct {
-	placer    partition.Placer
-	cands     []partition.Candidate
-	empties   []partition.Candidate // see fitsKinds
+	placer    placement.Placer
+	cands     []placement.Candidate
+	empties   []placement.Candidate // see fitsKinds
 	twins     []twins               // see gatherTwins
 	sorted    []twins               // see nthEarliest
 	freeWords []uint64              // see freeNow
@@ -61,7 +62,7 @@ type scratch struct {
 	able      []uint64              // see findAble
 	chosen    []int                 // see nearOnes
 	openings  openings
-	room      partition.Room
+	room      placement.Resources
 	asideBits []uint64       // calendar.setAside as a set
 	promising []int          // places in view.Waiting of jobs that have a promise or are given one
 	spots     []spot         // see keepSpot
@@ -74,7 +75,7 @@ type scratch struct {
 }
 
 // newFinder draws what running jobs and reservations leave free from now on.
-func newFinder(m *Memory, v *View, now job.Time, b Budget) *finder {
+func newFinder(m *Cache, v *View, now job.Time, b Budget) *finder {
 	gridded := len(v.Nodes) >= b.gridNodes()
 	m.begin(v, gridded)
 	f := m.finder
@@ -82,7 +83,7 @@ func newFinder(m *Memory, v *View, now job.Time, b Budget) *finder {
 		f = &finder{}
 	}
 	*f = finder{
-		Memory: m, view: v, now: now, budget: b, lines: m.lines, licenses: m.licenses, taken: 1,
+		Cache: m, view: v, now: now, budget: b, lines: m.lines, licenses: m.licenses, taken: 1,
 		holdings: newHoldings(m, v, now), scratch: &m.scratch,
 	}
 	f.drawLines()
@@ -105,21 +106,21 @@ func holdEnd(until, now job.Time) job.Time {
 }
 
 func (f *finder) drawLicenses() {
-	all := partition.Room{Devices: make([]int64, len(f.view.Licenses))}
+	all := placement.Resources{Devices: make([]int64, len(f.view.Licenses))}
 	for i, l := range f.view.Licenses {
 		all.Devices[i] = int64(l.Total)
 	}
 	f.licenses.begin(f.store, f.now, &all)
-	for i := range f.view.LicenseHolds {
-		h := &f.view.LicenseHolds[i]
+	for i := range f.view.LicenseAllocs {
+		h := &f.view.LicenseAllocs[i]
 		r := f.view.licenseRoom(h.Licenses)
 		f.licenses.change(f.now, holdEnd(h.Until, f.now), &r, -1)
 	}
 }
 
 // licenseRoom counts licences by place in the view.
-func (v *View) licenseRoom(list []job.License) partition.Room {
-	r := partition.Room{Devices: make([]int64, len(v.Licenses))}
+func (v *View) licenseRoom(list []job.License) placement.Resources {
+	r := placement.Resources{Devices: make([]int64, len(v.Licenses))}
 	for _, x := range list {
 		for i := range v.Licenses {
 			if v.Licenses[i].Name == x.Name {

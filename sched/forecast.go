@@ -12,13 +12,13 @@ type Forecast struct {
 	Partition string
 	Nodes     []job.NodeID
 	CPUs      uint32
-	Holds     []Why // what would keep the job waiting though there is room at Start
+	Holds     []PendingReason // what would keep the job waiting though there is room at Start
 }
 
 // Forecast plans all jobs ahead of a plain waiting job, and then that one with as many steps again. If something
 // else than room holds it, the answer is when there is room for it. It is nil if no start is in sight.
 func (v *View) Forecast(now job.Time, b Budget, id job.ID) *Forecast {
-	b.Planned = len(v.Waiting) + DefaultPlanned
+	b.Planned = len(v.Pending) + DefaultPlanned
 	c := newCycle(v, now, b)
 	c.asked = id
 	order := c.order()
@@ -39,7 +39,7 @@ func (v *View) Forecast(now job.Time, b Budget, id job.ID) *Forecast {
 		return forecastOfStart(now, &c.plan.Starts[at].Alloc)
 	}
 	if c.expect(); c.forecast == nil {
-		c.forecastRoom(&v.Waiting[order[len(order)-1].at])
+		c.forecastRoom(&v.Pending[order[len(order)-1].at])
 		if c.forecast != nil {
 			c.forecast.Holds = c.plan.holdsBesidesRoom(id)
 		}
@@ -48,12 +48,12 @@ func (v *View) Forecast(now job.Time, b Budget, id job.ID) *Forecast {
 }
 
 // holdsBesidesRoom lists the reasons of a job's verdict that forecastRoom does not go by.
-func (p *Plan) holdsBesidesRoom(id job.ID) (out []Why) {
-	at := slices.IndexFunc(p.Verdicts, func(v Verdict) bool { return v.Job == id })
+func (p *Plan) holdsBesidesRoom(id job.ID) (out []PendingReason) {
+	at := slices.IndexFunc(p.Diagnoses, func(v Diagnosis) bool { return v.Job == id })
 	if at < 0 {
 		return nil
 	}
-	for _, why := range p.Verdicts[at].Reasons {
+	for _, why := range p.Diagnoses[at].Reasons {
 		switch why.Reason {
 		case job.ReasonResources, job.ReasonPriority, job.ReasonLicenses, job.ReasonBeginTime, job.ReasonReservation, job.ReasonReqNodeNotAvail:
 		default:
@@ -85,7 +85,7 @@ func (c *cycle) noteForecast(id job.ID, t *trial, s *spot) {
 }
 
 // forecastRoom looks for room from a job's begin time on, whatever else holds it.
-func (c *cycle) forecastRoom(w *Waiting) {
+func (c *cycle) forecastRoom(w *PendingJob) {
 	resv, _ := c.reservation(w.Job, w.Class)
 	for _, name := range w.Job.Request.Partitions {
 		part := c.view.partition(name)

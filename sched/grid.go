@@ -75,7 +75,7 @@ func (f *finder) makeGrid() {
 }
 
 // scaleOf chooses the levels by the largest node.
-func (m *Memory) scaleOf(v *View) scale {
+func (m *Cache) scaleOf(v *View) scale {
 	s := scale{own: make([]gridNode, len(v.Nodes))}
 	first := make([]int, m.groupCount) // of each likeness, from 1 on
 	cores, memory, gpus := int64(0), int64(0), int64(0)

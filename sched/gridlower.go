@@ -2,7 +2,7 @@ package sched
 
 import (
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // This file takes out of the sets of the grid what a plan gives away.
@@ -31,7 +31,7 @@ func (g *grid) stretches(ln *line, from, to job.Time, visit func(first, end int,
 
 // levels are those of a node with so much free, and before r was taken off, or with sign 1 given
 // back.
-func (g *grid) levels(node int, free []int64, r *partition.Room, sign int) (now, had level) {
+func (g *grid) levels(node int, free []int64, r *placement.Resources, sign int) (now, had level) {
 	gpus, own := int64(0), &g.own[node]
 	for _, k := range own.gpus {
 		gpus += free[2+k]
@@ -59,14 +59,14 @@ func (g *grid) lowerNow(f *finder, s *spot) {
 		p := &rest[0]
 		word, bit := p.At/64, uint64(1)<<(p.At%64)
 		for rest = rest[1:]; len(rest) > 0 && rest[0].At/64 == word && f.lines[p.At].segments == f.lines[rest[0].At].segments &&
-			f.alike(p.At, rest[0].At) && sameAmount(&p.Room, &rest[0].Room); rest = rest[1:] {
+			f.alike(p.At, rest[0].At) && sameAmount(&p.Resources, &rest[0].Resources); rest = rest[1:] {
 			bit |= 1 << (rest[0].At % 64)
 		}
 		if *g.now.at(0, 0, word)&bit == 0 && (!f.isReserved(p.At) || *g.aside.at(0, 0, word)&bit == 0) {
 			continue
 		}
 		g.stretches(&f.lines[p.At], s.start, s.end, func(first, _ int, free []int64) {
-			now, had := g.levels(p.At, free, &p.Room, -1)
+			now, had := g.levels(p.At, free, &p.Resources, -1)
 			if l := (loss{word, first, had.now(), now.now()}); l != last {
 				g.lose(f, &last, same)
 				last, same = l, 0

@@ -67,9 +67,9 @@ type rivalries struct {
 }
 
 // follows tells whether it is known that a head of this plan stands for the jobs of a lane.
-func (m *Memory) follows(x *lane) bool { return x.rivalry != 0 && m.followed[x.rivalry-1] == m.round }
+func (m *Cache) follows(x *lane) bool { return x.rivalry != 0 && m.followed[x.rivalry-1] == m.round }
 
-func (m *Memory) noteFollowing(x *lane, t *trial) {
+func (m *Cache) noteFollowing(x *lane, t *trial) {
 	if x.rivalry == 0 {
 		key := rivalry{t.where, t.class.Request.Reservation, t.class.Request.Licenses, t.wantsDevices(), x.length}
 		if m.rivalryNumbers[key] == 0 {
@@ -102,9 +102,9 @@ func (c *cycle) notePlanned() {
 	e := c.balancing.looking
 	c.noteHead(e.class)
 	if e.array {
-		c.throttles.add(c.view.Waiting[e.at].Job)
+		c.throttles.add(c.view.Pending[e.at].Job)
 	}
-	c.planned += max(1, len(c.view.Waiting[e.at].Parts))
+	c.planned += max(1, len(c.view.Pending[e.at].Parts))
 	c.waitsUnderLimits(false, nil)
 	c.closeOverdraft()
 }

@@ -5,28 +5,28 @@ import (
 	"strings"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // never tells why a job could not start even if all usable nodes were empty, nil
 // if it could.
-func (f *finder) never(t *trial) []Why {
+func (f *finder) never(t *trial) []PendingReason {
 	if t.judged {
 		return t.hopeless
 	}
 	t.judged = true
 	switch {
 	case len(t.absent) > 0:
-		t.hopeless = []Why{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + strings.Join(t.absent, ",")}}
+		t.hopeless = []PendingReason{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + strings.Join(t.absent, ",")}}
 	case !f.fitsPool(t):
-		t.hopeless = []Why{{job.ReasonReservation, fmt.Sprintf("it needs more than reservation %s has: ask for less, or have that enlarged", t.resv.Name)}}
+		t.hopeless = []PendingReason{{job.ReasonReservation, fmt.Sprintf("it needs more than reservation %s has: ask for less, or have that enlarged", t.resv.Name)}}
 	case f.fitsEmpty(t, t.nodes):
 	case t.patient && f.fitsOnAnySwitches(t):
-		t.hopeless = []Why{{job.ReasonResources, "it does not fit on as few switches as --switches says, and may start when that wait is over"}}
+		t.hopeless = []PendingReason{{job.ReasonResources, "it does not fit on as few switches as --switches says, and may start when that wait is over"}}
 	case len(t.missing) > 0 && f.fitsEmpty(t, append(append([]int{}, t.nodes...), t.missing...)):
-		t.hopeless = []Why{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + f.names(t.missing)}}
+		t.hopeless = []PendingReason{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + f.names(t.missing)}}
 	default:
-		t.hopeless = []Why{{job.ReasonPartitionConfig, fmt.Sprintf("no nodes of partition %s can ever meet the request", t.part.Name)}}
+		t.hopeless = []PendingReason{{job.ReasonPartitionConfig, fmt.Sprintf("no nodes of partition %s can ever meet the request", t.part.Name)}}
 	}
 	return t.hopeless
 }
@@ -68,12 +68,12 @@ func (f *finder) fitsEmpty(t *trial, nodes []int) bool {
 }
 
 // emptyNodes makes candidates without jobs of nodes that begin with those of a trial.
-func (f *finder) emptyNodes(t *trial, nodes []int) []partition.Candidate {
-	cands := make([]partition.Candidate, 0, len(nodes))
+func (f *finder) emptyNodes(t *trial, nodes []int) []placement.Candidate {
+	cands := make([]placement.Candidate, 0, len(nodes))
 	for k, i := range nodes {
 		h := f.view.Nodes[i].Host
 		required := k < len(t.required) && t.required[k]
-		cands = append(cands, partition.Candidate{Host: h, Free: h.All(), Index: i, Place: f.view.Nodes[i].Place, Required: required})
+		cands = append(cands, placement.Candidate{Host: h, Free: h.All(), Index: i, Place: f.view.Nodes[i].Place, Required: required})
 	}
 	return cands
 }
@@ -82,7 +82,7 @@ func (f *finder) emptyNodes(t *trial, nodes []int) []partition.Candidate {
 func (f *finder) fitsKinds(t *trial, most int) bool {
 	f.cands = f.empties[:0]
 	for k := range t.kinds {
-		x := partition.Candidate{Host: t.kinds[k].host, Free: t.kinds[k].host.All(), Index: t.kinds[k].first}
+		x := placement.Candidate{Host: t.kinds[k].host, Free: t.kinds[k].host.All(), Index: t.kinds[k].first}
 		for range min(most, t.kinds[k].count) {
 			f.cands = append(f.cands, x)
 		}

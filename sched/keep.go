@@ -29,7 +29,7 @@ func (c *cycle) pinOf(e *entry) *pin {
 	if !c.promises.pinned[e.at] {
 		return nil
 	}
-	j := c.view.Waiting[e.at].Job
+	j := c.view.Pending[e.at].Job
 	return c.unlessOvertaking(j, c.promises.find(j.ID).pin)
 }
 
@@ -48,7 +48,7 @@ func (c *cycle) unpinned(e *entry, p *pin) {
 // simplyKept keeps the promise of a job that nothing has changed for, as most often. It is false
 // if the job must be looked at in full. The room stays taken in the kept picture, and only the free
 // one learns of it.
-func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
+func (c *cycle) simplyKept(w *PendingJob, e *entry, p *pin) bool {
 	id, x := e.id, e.lane
 	if !e.clear || e.array || e.state != nil || p.part != e.part() || p.start <= c.now || len(p.kept) != 1 || !c.letsIn(w, e) || c.sharded && c.takesShards(&p.kept[0]) ||
 		c.view.preempts() || c.view.balanced() || !c.mayPlan() || !c.spent() && c.wouldBetter(id) {
@@ -67,8 +67,8 @@ func (c *cycle) simplyKept(w *Waiting, e *entry, p *pin) bool {
 	c.notePlanned()
 	c.settle(p)
 	c.noteTaking(id, s, p)
-	v := Verdict{Job: id, Planned: s.start}
-	if !c.budget.Silent {
+	v := Diagnosis{Job: id, Planned: s.start}
+	if !c.budget.SkipReasons {
 		v.Nodes, v.Reasons = c.view.nodeIDs(s.placed), c.reasons.why(t, true)
 	}
 	c.takeFree(s, -1)
@@ -312,9 +312,9 @@ func (c *cycle) outsider(t *trial, start job.Time) string {
 	}
 	for _, i := range t.nodes {
 		n := &c.view.Nodes[i]
-		for k := range n.Holds {
-			if holdEnd(n.Holds[k].Until, c.now) > start {
-				return fmt.Sprintf("job %d holds node %s for longer than it was to", n.Holds[k].Job, n.Host.Node.Name)
+		for k := range n.Allocs {
+			if holdEnd(n.Allocs[k].Until, c.now) > start {
+				return fmt.Sprintf("job %d holds node %s for longer than it was to", n.Allocs[k].Job, n.Host.Node.Name)
 			}
 		}
 	}
@@ -382,7 +382,7 @@ func (c *cycle) settlePromises() {
 	}
 	slices.Sort(c.promising)
 	for _, i := range slices.Compact(c.promising) {
-		w := &c.view.Waiting[i]
+		w := &c.view.Pending[i]
 		if len(w.Parts) == 0 {
 			c.settlePromise(w.Job.ID, i)
 		}
@@ -396,7 +396,7 @@ func (c *cycle) settlePromises() {
 func (c *cycle) settlePromise(id job.ID, at int) {
 	next, given := c.given[id]
 	if given {
-		next.Rank = c.view.rankIn(c.view.Waiting[at].Job, c.view.partition(next.Partition))
+		next.Rank = c.view.rankIn(c.view.Pending[at].Job, c.view.partition(next.Partition))
 		next.Cleared = c.hasPreempted(id) || c.isCleared(id, next.Start)
 	}
 	var old *promised
@@ -413,7 +413,7 @@ func (c *cycle) settlePromise(id job.ID, at int) {
 		c.plan.Promises = append(c.plan.Promises, *old.Promise)
 		return
 	}
-	leader := c.view.Waiting[at].Job.ID
+	leader := c.view.Pending[at].Job.ID
 	if given {
 		c.plan.Promises = append(c.plan.Promises, next)
 		if next.Task == old.Task && next.Start > old.Start {
@@ -421,7 +421,7 @@ func (c *cycle) settlePromise(id job.ID, at int) {
 		}
 		return
 	}
-	if !old.started && !old.isSpent(c.view.Waiting[at].Job) && c.planned < c.budget.Planned {
+	if !old.started && !old.isSpent(c.view.Pending[at].Job) && c.planned < c.budget.Planned {
 		c.plan.Delays = append(c.plan.Delays, Delay{Job: id, From: old.Start, Cause: c.cause(leader)})
 	}
 }
@@ -431,8 +431,8 @@ func (c *cycle) cause(id job.ID) string {
 	if p := c.promises.find(id); p != nil && p.cause != "" {
 		return p.cause
 	}
-	for i := range c.plan.Verdicts {
-		if v := &c.plan.Verdicts[i]; v.Job == id && len(v.Reasons) > 0 { // a silent plan has none
+	for i := range c.plan.Diagnoses {
+		if v := &c.plan.Diagnoses[i]; v.Job == id && len(v.Reasons) > 0 { // a silent plan has none
 			return v.Reasons[0].Detail
 		}
 	}
@@ -462,7 +462,7 @@ func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
 func (v *View) promisedNodes(s *spot) []PromisedNode {
 	nodes := make([]PromisedNode, len(s.placed))
 	for i := range s.placed {
-		nodes[i] = PromisedNode{Node: v.Nodes[s.placed[i].At].Host.Node.ID, Take: s.placed[i].Take}
+		nodes[i] = PromisedNode{Node: v.Nodes[s.placed[i].At].Host.Node.ID, NodeShare: s.placed[i].NodeShare}
 	}
 	return nodes
 }

@@ -8,28 +8,28 @@ import (
 	"muster/sched/limits"
 )
 
-// Known is what follows from the record of a waiting job alone. Records do not
+// JobInfo is what follows from the record of a waiting job alone. Records do not
 // change, so whoever keeps a view up to date works it out once for each; a plan is
 // the same without it.
-type Known struct {
-	Payer *limits.Payer
-	Clear job.Time // from then on nothing of its own holds it; never if that is not known
-	Held  []Why    // what own says from its begin time on, if that will not change; nil: not known
-	Begin job.Time // of its request
-	Due   bool     // it has a deadline
+type JobInfo struct {
+	Subject *limits.Subject
+	Clear   job.Time        // from then on nothing of its own holds it; never if that is not known
+	Held    []PendingReason // what own says from its begin time on, if that will not change; nil: not known
+	Begin   job.Time        // of its request
+	Due     bool            // it has a deadline
 	// AnyWall: no limit on time holds it, since an operator gave it its own.
 	AnyWall bool
-	Least   accounting.Use // the least that the job, or one task of it, comes to
-	Brief   Brief
+	Least   accounting.InUse // the least that the job, or one task of it, comes to
+	Summary JobSummary
 }
 
-// Brief is what suffices of a record to answer most jobs of a long queue. It lies in the queue itself:
+// JobSummary is what suffices of a record to answer most jobs of a long queue. It lies in the queue itself:
 // a look at each record would take longer than all else.
-type Brief struct {
-	Clear job.Time // as of Known; never for a job that must be looked at in full
-	ID    job.ID   // 0: nothing is known
-	Payer uint32   // its number
-	limits.Glance
+type JobSummary struct {
+	Clear   job.Time // as of Known; never for a job that must be looked at in full
+	ID      job.ID   // 0: nothing is known
+	Subject uint32   // its number
+	limits.MinUsage
 	Throttle uint32 // how many tasks of its array may run at once; 0: any number
 	Array    bool   // it is of an array
 	Seniority
@@ -47,49 +47,49 @@ func seniorityOf(j *job.Job) Seniority {
 }
 
 // seniority is that of a record, known or not.
-func (w *Waiting) seniority() Seniority {
+func (w *PendingJob) seniority() Seniority {
 	if w.ID == 0 {
 		return seniorityOf(w.Job)
 	}
 	return w.Seniority
 }
 
-// KnownOf works out what follows from a record. The payer is that of the record, and
+// NewJobInfo works out what follows from a record. The payer is that of the record, and
 // may be shared with others.
-func KnownOf(j *job.Job, payer *limits.Payer) Known {
-	k := Known{Payer: payer, Clear: clearFrom(j), Begin: j.Request.Timing.Begin, Least: limits.Least(j), Due: j.Request.Timing.Deadline != 0, AnyWall: j.Request.Timing.ByAdmin}
-	k.Brief = Brief{Clear: k.Clear, ID: j.ID, Payer: uint32(payer.Number), Glance: limits.GlanceOf(&k.Least), Throttle: j.Array.Limit, Array: j.Array.JobID != 0,
+func NewJobInfo(j *job.Job, payer *limits.Subject) JobInfo {
+	k := JobInfo{Subject: payer, Clear: clearFrom(j), Begin: j.Request.Timing.Begin, Least: limits.Least(j), Due: j.Request.Timing.Deadline != 0, AnyWall: j.Request.Timing.ByAdmin}
+	k.Summary = JobSummary{Clear: k.Clear, ID: j.ID, Subject: uint32(payer.Number), MinUsage: limits.GlanceOf(&k.Least), Throttle: j.Array.Limit, Array: j.Array.JobID != 0,
 		Seniority: seniorityOf(j)}
 	if k.Clear == never {
 		k.Held = own(j, never)
 	}
 	if k.Due || j.Het.Leader != 0 || j.Request.Reservation != "" || j.Request.Place.Switches != 0 {
-		k.Brief.Clear = never
+		k.Summary.Clear = never
 	}
 	return k
 }
 
 // known is Known of a record, also if nobody has worked that out.
-func (w *Waiting) known() *Known {
-	if w.Known != nil {
-		return w.Known
+func (w *PendingJob) known() *JobInfo {
+	if w.Info != nil {
+		return w.Info
 	}
 	payer := limits.PayerOf(w.Job)
-	k := KnownOf(w.Job, &payer)
+	k := NewJobInfo(w.Job, &payer)
 	return &k
 }
 
 // payer is whose limits the job of a record counts against; nil: not known.
-func (w *Waiting) payer() *limits.Payer {
-	if w.Known == nil {
+func (w *PendingJob) payer() *limits.Subject {
+	if w.Info == nil {
 		return nil
 	}
-	return w.Known.Payer
+	return w.Info.Subject
 }
 
 // own lists what holds a record's job by itself.
-func (w *Waiting) own(now job.Time) []Why {
-	switch k := w.Known; {
+func (w *PendingJob) own(now job.Time) []PendingReason {
+	switch k := w.Info; {
 	case k == nil || k.Held == nil && k.Clear > now:
 	case k.Clear <= now:
 		return nil

@@ -26,13 +26,13 @@ func TestClearRecordsAreHeldByNothing(t *testing.T) {
 		if rapid.IntRange(0, 5).Draw(rt, "completing") == 0 {
 			j.Flags |= job.Completing
 		}
-		known := KnownOf(j, &limits.Payer{})
+		known := NewJobInfo(j, &limits.Subject{})
 		for now := job.Time(0); now < 8; now++ {
 			whys := own(j, now)
 			if now >= known.Clear && len(whys) > 0 || now < known.Clear && known.Clear != never && len(whys) == 0 {
 				rt.Fatalf("%+v is clear from %d on, and at %d held by %v", j, known.Clear, now, whys)
 			}
-			if w := (&Waiting{Job: j, Known: &known}); !slices.Equal(w.own(now), whys) {
+			if w := (&PendingJob{Job: j, Info: &known}); !slices.Equal(w.own(now), whys) {
 				rt.Fatalf("%+v is held by %v at %d, and by %v as far as is known", j, whys, now, w.own(now))
 			}
 			seen[len(whys) > 0]++

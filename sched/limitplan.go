@@ -18,7 +18,7 @@ type plannedLimits struct {
 
 // payerPart are the jobs of a payer in a partition, by its place in the view.
 type payerPart struct {
-	payer limits.Payer
+	payer limits.Subject
 	part  int
 }
 
@@ -28,7 +28,7 @@ func (c *cycle) limitIsPlannedFull() bool {
 		return false
 	}
 	e := c.balancing.looking
-	return e.state == nil && c.plannedLimits.full[payerPart{*c.view.Waiting[e.at].known().Payer, e.part()}]
+	return e.state == nil && c.plannedLimits.full[payerPart{*c.view.Pending[e.at].known().Subject, e.part()}]
 }
 
 // planWithinLimits counts a planned start of the job that is looked at against its limits, or is false if they are
@@ -38,20 +38,20 @@ func (c *cycle) planWithinLimits(s *spot) bool {
 	if c.ledger == nil || !c.ledger.Rules.Limits || e.state != nil {
 		return true
 	}
-	k := c.view.Waiting[e.at].known()
-	if c.plannedLimits.starts.Add(c.ledger, k.Payer, c.view.Partitions[e.in].Name, limits.Stay{Least: &k.Least, Start: s.start, End: s.end}) {
+	k := c.view.Pending[e.at].known()
+	if c.plannedLimits.starts.Add(c.ledger, k.Subject, c.view.Partitions[e.in].Name, limits.Stay{Least: &k.Least, Start: s.start, End: s.end}) {
 		return true
 	}
-	put(&c.plannedLimits.full, payerPart{*k.Payer, e.part()}, true)
+	put(&c.plannedLimits.full, payerPart{*k.Subject, e.part()}, true)
 	c.waitsUnderLimits(false, nil)
 	return false
 }
 
 // tellPlannedFull says so in the verdict of the job that is looked at, and as the cause if it loses a promise.
-func (c *cycle) tellPlannedFull(v *Verdict) {
+func (c *cycle) tellPlannedFull(v *Diagnosis) {
 	const text = "planned starts ahead of it fill a limit of its association or QOS, so it has none yet"
-	if !c.budget.Silent {
-		v.Reasons = append(slices.Clip(v.Reasons), Why{job.ReasonPriority, text})
+	if !c.budget.SkipReasons {
+		v.Reasons = append(slices.Clip(v.Reasons), PendingReason{job.ReasonPriority, text})
 	}
 	if c.promises == nil {
 		return

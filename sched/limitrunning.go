@@ -29,8 +29,8 @@ func (p *payerHolds) gather(v *View) {
 		p.groups[n] = p.groups[n][:0]
 	}
 	for i := range v.Nodes {
-		for k := range v.Nodes[i].Holds {
-			if h := &v.Nodes[i].Holds[k]; h.Of != nil {
+		for k := range v.Nodes[i].Allocs {
+			if h := &v.Nodes[i].Allocs[k]; h.Of != nil {
 				g := p.groupOf(h)
 				g.holds = append(g.holds, holdPlace{int32(i), int32(k)})
 			}
@@ -38,19 +38,19 @@ func (p *payerHolds) gather(v *View) {
 	}
 }
 
-func (p *payerHolds) groupOf(h *Hold) *holdGroup {
-	for int(h.Payer) >= len(p.groups) {
+func (p *payerHolds) groupOf(h *NodeAlloc) *holdGroup {
+	for int(h.Subject) >= len(p.groups) {
 		p.groups = append(p.groups, nil)
 	}
-	list := p.groups[h.Payer]
-	for i := 0; h.Payer != 0 && i < len(list); i++ {
+	list := p.groups[h.Subject]
+	for i := 0; h.Subject != 0 && i < len(list); i++ {
 		if list[i].partition == h.Partition {
 			return &list[i]
 		}
 	}
 	list = slices.Grow(list, 1)[:len(list)+1]
 	g := &list[len(list)-1]
-	p.groups[h.Payer], g.partition, g.holds = list, h.Partition, g.holds[:0]
+	p.groups[h.Subject], g.partition, g.holds = list, h.Partition, g.holds[:0]
 	return g
 }
 
@@ -60,7 +60,7 @@ func (f *finder) endings() (all []limits.Group) {
 	for _, list := range f.payerHolds.groups {
 		for _, g := range list {
 			first := g.holds[0]
-			all = append(all, limits.Group{Like: f.view.Nodes[first.node].Holds[first.hold].Of, Ends: f.endsOf(g.holds)})
+			all = append(all, limits.Group{Like: f.view.Nodes[first.node].Allocs[first.hold].Of, Ends: f.endsOf(g.holds)})
 		}
 	}
 	return all
@@ -71,7 +71,7 @@ func (f *finder) endsOf(holds []holdPlace) iter.Seq2[*job.Job, job.Time] {
 	return func(yield func(*job.Job, job.Time) bool) {
 		for _, at := range holds {
 			n := &f.view.Nodes[at.node]
-			h := &n.Holds[at.hold]
+			h := &n.Allocs[at.hold]
 			if h.Of.State.Active() && firstHeld(h.Of.Alloc) == n.Host.Node.ID && !yield(h.Of, holdEnd(h.Until, f.now)) {
 				return
 			}

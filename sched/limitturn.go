@@ -23,9 +23,9 @@ type limitTurns struct {
 	queued int           // how many of them are in queues
 	queues map[int]*limitQueue
 	taken  map[turnOwner]bool
-	empty  map[*trial]*spot      // see onEmptyNodes
-	told   map[payerTrial]Why    // to jobs that were out of turn
-	kept   map[limits.Payer]bool // see planUnderLimit
+	empty  map[*trial]*spot             // see onEmptyNodes
+	told   map[payerTrial]PendingReason // to jobs that were out of turn
+	kept   map[limits.Subject]bool      // see planUnderLimit
 }
 
 // limitWaiter is a waiting job that may keep a turn.
@@ -46,14 +46,14 @@ type limitQueue struct {
 // turnOwner has one turn. Of each payer's jobs in a partition the first that a limit holds keeps one, and the
 // first that waits for nodes.
 type turnOwner struct {
-	payer limits.Payer
+	payer limits.Subject
 	part  int
 	held  bool
 }
 
 // payerTrial are jobs that ask for the same under the same limits.
 type payerTrial struct {
-	payer limits.Payer
+	payer limits.Subject
 	trial *trial
 }
 
@@ -83,10 +83,10 @@ func (c *cycle) notedNow() *limitWaiter {
 
 // charge counts the start of a job, which has a run for each component, against its limits; or says why they do
 // not let it start. t is its trial if it has only one.
-func (c *cycle) charge(runs []limits.Run, t *trial) Why {
+func (c *cycle) charge(runs []limits.Run, t *trial) PendingReason {
 	if no := c.ledger.HoldsAll(runs); no.Is() {
 		c.waitsUnderLimits(true, runs)
-		return Why(no)
+		return PendingReason(no)
 	}
 	why := c.outOfLimitTurn(runs)
 	if why.Reason == job.ReasonNone {
@@ -102,11 +102,11 @@ func (c *cycle) charge(runs []limits.Run, t *trial) Why {
 	for _, r := range runs {
 		c.ledger.Started(r.Job, r.Alloc, r.Limit)
 	}
-	return Why{}
+	return PendingReason{}
 }
 
 // toldOutOfTurn is the reason of a job like this one that was out of turn. It spares thousands of them the search.
-func (c *cycle) toldOutOfTurn(j *job.Job, t *trial) (why Why, told bool) {
+func (c *cycle) toldOutOfTurn(j *job.Job, t *trial) (why PendingReason, told bool) {
 	if c.limitTurns.told != nil && j.Request.Timing.Deadline == 0 {
 		why, told = c.limitTurns.told[payerTrial{limits.PayerOf(j), t}]
 	}
@@ -114,22 +114,22 @@ func (c *cycle) toldOutOfTurn(j *job.Job, t *trial) (why Why, told bool) {
 }
 
 // outOfLimitTurn is the reason of the job that is looked at, if its start would delay one ahead of it under a limit.
-func (c *cycle) outOfLimitTurn(runs []limits.Run) Why {
+func (c *cycle) outOfLimitTurn(runs []limits.Run) PendingReason {
 	if len(c.limitTurns.noted) == 0 {
-		return Why{}
+		return PendingReason{}
 	}
 	start := c.ledger.WantOf(runs)
 	for _, r := range runs {
 		for _, count := range c.sharedBy(r.Job, nil, r.Alloc.Partition) {
 			for _, turn := range c.turnsUnder(count) {
 				if no := c.delays(turn, start); no.Is() {
-					return Why{no.Reason, fmt.Sprintf("it would delay job %d, which is ahead of it under the same limit (by then, with this job: %s)",
+					return PendingReason{no.Reason, fmt.Sprintf("it would delay job %d, which is ahead of it under the same limit (by then, with this job: %s)",
 						turn.wants.Runs[0].Job.ID, no.Detail)}
 				}
 			}
 		}
 	}
-	return Why{}
+	return PendingReason{}
 }
 
 // delays tells by which limit a start would delay the job of a turn.
@@ -150,7 +150,7 @@ func (c *cycle) delays(turn *limitTurn, start *limits.Want) accounting.Refusal {
 }
 
 // sharedBy names the counts that limit a job in a partition. Its payer may be nil.
-func (c *cycle) sharedBy(j *job.Job, payer *limits.Payer, partition string) []int {
+func (c *cycle) sharedBy(j *job.Job, payer *limits.Subject, partition string) []int {
 	if payer == nil {
 		own := limits.PayerOf(j)
 		payer = &own
@@ -200,7 +200,7 @@ func (c *cycle) enqueue(place int) {
 
 // turnOf works out the turn of a waiting job; nil if it keeps none.
 func (c *cycle) turnOf(w *limitWaiter) *limitTurn {
-	j := c.view.Waiting[w.at].Job
+	j := c.view.Pending[w.at].Job
 	owner := turnOwner{limits.PayerOf(j), w.part(), w.held}
 	if c.limitTurns.taken[owner] {
 		return nil
@@ -246,7 +246,7 @@ func (c *cycle) promiseOf(id job.ID) *Promise {
 // planUnderLimit keeps a planned start for a job that had one and is now held by a limit, from when that will
 // let it. Else others would take its nodes whenever the limit is full, and the limit whenever the nodes are.
 // Only the first such job of a payer gets one, since the forecast knows nothing of other planned starts.
-func (c *cycle) planUnderLimit(w *Waiting, e *entry, p *pin, v *Verdict) {
+func (c *cycle) planUnderLimit(w *PendingJob, e *entry, p *pin, v *Diagnosis) {
 	x, noted := &c.limitTurns, c.notedNow()
 	if noted == nil || !noted.held || e.state != nil || c.promises == nil {
 		return

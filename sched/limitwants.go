@@ -7,7 +7,7 @@ import (
 
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/limits"
 )
 
@@ -15,9 +15,9 @@ import (
 // depend on where. For one that waits it is estimated here.
 
 // components yields the job of an entry, or each of its components, with the place of its partition (-1: none).
-func (c *cycle) components(e *entry) iter.Seq2[*Waiting, int] {
-	return func(yield func(*Waiting, int) bool) {
-		w := &c.view.Waiting[e.at]
+func (c *cycle) components(e *entry) iter.Seq2[*PendingJob, int] {
+	return func(yield func(*PendingJob, int) bool) {
+		w := &c.view.Pending[e.at]
 		if len(w.Parts) == 0 {
 			yield(w, e.part())
 			return
@@ -27,7 +27,7 @@ func (c *cycle) components(e *entry) iter.Seq2[*Waiting, int] {
 			if names := p.Job.Request.Partitions; len(names) > 0 {
 				part = c.view.partition(names[0])
 			}
-			if !yield(&Waiting{Job: p.Job, Class: p.Class}, part) {
+			if !yield(&PendingJob{Job: p.Job, Class: p.Class}, part) {
 				return
 			}
 		}
@@ -76,7 +76,7 @@ func (c *cycle) runOf(j *job.Job, t *trial, s *spot) limits.Run {
 
 // trialButForLimits is the trial of a job for which room may be kept, and which waits for nothing but room and
 // limits; nil for any other.
-func (c *cycle) trialButForLimits(w *Waiting, part int) *trial {
+func (c *cycle) trialButForLimits(w *PendingJob, part int) *trial {
 	if tasks, _ := c.tasks(w); tasks == 0 || len(c.rulesButLimits(w, part)) > 0 {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (c *cycle) onPromisedNodes(j *job.Job, t *trial) *spot {
 		if !known || len(n.Devices) != len(c.view.Nodes[at].Host.Kinds) {
 			return nil
 		}
-		s.placed = append(s.placed, partition.Placed{At: at, Take: n.Take})
+		s.placed = append(s.placed, placement.Placed{At: at, NodeShare: n.NodeShare})
 	}
 	return s
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // never is later than all times.
@@ -19,7 +19,7 @@ type line struct {
 }
 
 // begin starts a line at now with the room that is there without any hold. Its segments are its own.
-func (l *line) begin(st *lineStore, now job.Time, all *partition.Room) {
+func (l *line) begin(st *lineStore, now job.Time, all *placement.Resources) {
 	l.drop()
 	s := st.next()
 	s.at = append(s.at[:0], now)
@@ -70,7 +70,7 @@ func (l *segments) split(t job.Time) int {
 
 // change adds r (sign 1) to what is free from one time to another, or takes it
 // off (sign -1).
-func (l *line) change(from, to job.Time, r *partition.Room, sign int) {
+func (l *line) change(from, to job.Time, r *placement.Resources, sign int) {
 	if l.changed = true; l.users > 1 {
 		l.segments = l.fork(1)
 	}
@@ -78,7 +78,7 @@ func (l *line) change(from, to job.Time, r *partition.Room, sign int) {
 }
 
 // apply does so for all lines that have the segments.
-func (l *segments) apply(from, to job.Time, r *partition.Room, sign int) {
+func (l *segments) apply(from, to job.Time, r *placement.Resources, sign int) {
 	i := l.split(from)
 	if i == 0 {
 		l.store.changesNow++
@@ -89,7 +89,7 @@ func (l *segments) apply(from, to job.Time, r *partition.Room, sign int) {
 }
 
 // add does so in one segment.
-func (l *segments) add(i int, r *partition.Room, sign int) {
+func (l *segments) add(i int, r *placement.Resources, sign int) {
 	s := l.free[i*l.width:]
 	s[0] += int64(sign * r.Cores)
 	s[1] += int64(sign) * r.MemoryMB
@@ -99,7 +99,7 @@ func (l *segments) add(i int, r *partition.Room, sign int) {
 }
 
 // room sets out to what is free in a segment.
-func (l *line) room(i int, out *partition.Room) {
+func (l *line) room(i int, out *placement.Resources) {
 	w := l.width
 	s := l.free[i*w : (i+1)*w]
 	out.Cores, out.MemoryMB = int(s[0]), s[1]
@@ -107,7 +107,7 @@ func (l *line) room(i int, out *partition.Room) {
 }
 
 // least sets out to what is free during the whole of a stretch of time.
-func (l *line) least(from, to job.Time, out *partition.Room) {
+func (l *line) least(from, to job.Time, out *placement.Resources) {
 	i, w := l.segment(from), l.width
 	l.room(i, out)
 	for i++; i < len(l.at) && l.at[i] < to; i++ {

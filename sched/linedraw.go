@@ -2,7 +2,7 @@ package sched
 
 import (
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // From one plan to the next most nodes are as they were, so their lines stay in the memory. A line is drawn anew if
@@ -11,7 +11,7 @@ import (
 
 // origin is what a line was drawn from.
 type origin struct {
-	host    *partition.Host
+	host    *placement.Host
 	version uint64   // of the node
 	drawn   line     // as it was before a plan changed it; kept only of one that is shared
 	until   job.Time // the last moment at which it would be drawn the same
@@ -26,14 +26,14 @@ func newLines(v *View, store *lineStore) []line {
 	times, numbers := 0, 0
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		times += len(n.Holds) + 1 + spare
-		numbers += (len(n.Holds) + 1 + spare) * (2 + len(n.Host.Kinds))
+		times += len(n.Allocs) + 1 + spare
+		numbers += (len(n.Allocs) + 1 + spare) * (2 + len(n.Host.Kinds))
 	}
 	lines, at, free := make([]line, len(v.Nodes)), make([]job.Time, times), make([]int64, numbers)
 	own := make([]segments, len(v.Nodes))
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		k := len(n.Holds) + 1 + spare
+		k := len(n.Allocs) + 1 + spare
 		w := k * (2 + len(n.Host.Kinds))
 		own[i] = segments{at: at[:0:k], free: free[:0:w], users: 1, store: store}
 		lines[i].segments = &own[i]
@@ -113,22 +113,22 @@ func (f *finder) redrawLine(i int, unowned bool) {
 func (f *finder) drawLine(l *line, n *Node) {
 	all := n.Host.All()
 	l.begin(f.store, f.now, &all)
-	for i := range n.Holds {
-		l.add(0, &n.Holds[i].Room, -1)
+	for i := range n.Allocs {
+		l.add(0, &n.Allocs[i].Resources, -1)
 	}
 	w, last := l.width, f.now
-	for i := range n.Holds {
-		h := &n.Holds[i]
+	for i := range n.Allocs {
+		h := &n.Allocs[i]
 		switch end := holdEnd(h.Until, f.now); {
 		case end == never:
 		case end < last: // the list is not sorted
-			l.change(end, never, &h.Room, 1)
+			l.change(end, never, &h.Resources, 1)
 		default:
 			if end > last {
 				l.at, last = append(l.at, end), end
 				l.free = append(l.free, l.free[len(l.free)-w:]...)
 			}
-			l.add(len(l.at)-1, &h.Room, 1)
+			l.add(len(l.at)-1, &h.Resources, 1)
 		}
 	}
 }

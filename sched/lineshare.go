@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // A job of many nodes leaves the same free on all of them. So alike nodes share the segments of equal lines: what
@@ -72,14 +72,14 @@ func changeAll(lines []line, s *spot, sign int) {
 	for rest := s.placed; len(rest) > 0; {
 		p, n := &rest[0], 1
 		shared := lines[p.At].segments
-		for n < len(rest) && lines[rest[n].At].segments == shared && rest[n].At > rest[n-1].At && sameAmount(&p.Room, &rest[n].Room) {
+		for n < len(rest) && lines[rest[n].At].segments == shared && rest[n].At > rest[n-1].At && sameAmount(&p.Resources, &rest[n].Resources) {
 			n++
 		}
 		if shared != nil {
 			if shared.users > n {
 				shared = shared.fork(n)
 			}
-			shared.apply(s.start, s.end, &p.Room, sign)
+			shared.apply(s.start, s.end, &p.Resources, sign)
 			for i := range n {
 				lines[rest[i].At] = line{segments: shared, changed: true}
 			}
@@ -88,7 +88,7 @@ func changeAll(lines []line, s *spot, sign int) {
 	}
 }
 
-func sameAmount(a, b *partition.Room) bool {
+func sameAmount(a, b *placement.Resources) bool {
 	return a.Cores == b.Cores && a.MemoryMB == b.MemoryMB && slices.Equal(a.Devices, b.Devices)
 }
 

@@ -7,14 +7,14 @@ import (
 	"pgregory.net/rapid"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // Lines that share their segments say what lines say that each have their own, and no segments get lost.
 func TestSharedLinesSayWhatSingleOnesDo(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const nodes = 6
-		store, all := &lineStore{}, partition.Room{Cores: 8, MemoryMB: 100}
+		store, all := &lineStore{}, placement.Resources{Cores: 8, MemoryMB: 100}
 		shared, single := make([]line, nodes), make([]line, nodes)
 		shared[0].begin(store, 0, &all)
 		for i := range nodes {
@@ -26,12 +26,12 @@ func TestSharedLinesSayWhatSingleOnesDo(t *testing.T) {
 			s.end = s.start + job.Time(rapid.IntRange(1, 9).Draw(t, "length"))
 			sign := rapid.SampledFrom([]int{-1, 1}).Draw(t, "sign")
 			for _, at := range rapid.SliceOfN(rapid.IntRange(0, nodes-1), 1, nodes).Draw(t, "nodes") {
-				room := partition.Room{Cores: rapid.IntRange(1, 2).Draw(t, "cores"), MemoryMB: 5}
-				s.placed = append(s.placed, partition.Placed{At: at, Take: partition.Take{Room: room}})
+				room := placement.Resources{Cores: rapid.IntRange(1, 2).Draw(t, "cores"), MemoryMB: 5}
+				s.placed = append(s.placed, placement.Placed{At: at, NodeShare: placement.NodeShare{Resources: room}})
 				single[at].change(s.start, s.end, &room, sign)
 			}
 			if len(s.placed) == 1 {
-				shared[s.placed[0].At].change(s.start, s.end, &s.placed[0].Room, sign)
+				shared[s.placed[0].At].change(s.start, s.end, &s.placed[0].Resources, sign)
 			} else {
 				changeAll(shared, &s, sign)
 			}

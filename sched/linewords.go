@@ -27,7 +27,7 @@ type jobCPUs struct {
 }
 
 // compareWords notes which words of nodes are as in the last view.
-func (m *Memory) compareWords(v *View) {
+func (m *Cache) compareWords(v *View) {
 	known := v.Versions != nil && same(m.nodes, v.Nodes)
 	for i := range m.words {
 		w := &m.words[i]
@@ -54,8 +54,8 @@ func (f *finder) runningOn(word int) []jobCPUs {
 	list, above := w.running[:0], 0 // above: where the jobs of the node before begin
 	for node, end := f.view.nodesOfWord(word); node < end; node++ {
 		n, before := &f.view.Nodes[node], len(list)
-		for k := range n.Holds {
-			x := jobCPUs{n.Holds[k].Job, n.Holds[k].Room.Cores * n.Host.Threads, 1 << (node % 64)}
+		for k := range n.Allocs {
+			x := jobCPUs{n.Allocs[k].Job, n.Allocs[k].Resources.Cores * n.Host.Threads, 1 << (node % 64)}
 			if at := above + k; at < before && list[at].job == x.job && list[at].cpus == x.cpus && list[at].nodes&x.nodes == 0 {
 				list[at].nodes |= x.nodes
 			} else {

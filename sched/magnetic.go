@@ -48,7 +48,7 @@ func (c *cycle) drawnTest() func(*entry) bool {
 		if !e.reserved && (!c.magnetic || undrawn.Has(int(e.payer))) {
 			return false
 		}
-		j := c.view.Waiting[e.at].Job
+		j := c.view.Pending[e.at].Job
 		is := slices.ContainsFunc(c.view.Reservations, func(r *partition.Reservation) bool { return c.draws(r, j) })
 		if !is && !e.reserved && byPayer && e.payer != 0 {
 			undrawn.Add(int(e.payer))
@@ -61,7 +61,7 @@ func (c *cycle) drawnTest() func(*entry) bool {
 func (c *cycle) orderWithMagnets(list []entry) []entry {
 	out, isDrawn := c.withMagnets[:0], c.drawnTest()
 	for _, e := range list {
-		if w := &c.view.Waiting[e.at]; e.part() >= 0 && isDrawn(&e) && len(w.Parts) == 0 && w.Class.Bad == "" {
+		if w := &c.view.Pending[e.at]; e.part() >= 0 && isDrawn(&e) && len(w.Parts) == 0 && w.Class.Bad == "" {
 			drawn := e
 			drawn.reserved, drawn.id = true, 0 // it is known by that until the list is sorted
 			out = append(out, drawn)
@@ -73,7 +73,7 @@ func (c *cycle) orderWithMagnets(list []entry) []entry {
 	out = c.byQOS(out)
 	for i := range out { // only now, since sorting goes by the partition
 		if e := &out[i]; e.id == 0 {
-			e.in, e.id = inMagnets, c.view.Waiting[e.at].Job.ID
+			e.in, e.id = inMagnets, c.view.Pending[e.at].Job.ID
 		}
 	}
 	return out
@@ -81,7 +81,7 @@ func (c *cycle) orderWithMagnets(list []entry) []entry {
 
 // magnetsWithRoom lists the trials of an entry in the reservations that draw it and have room now, promises aside.
 func (c *cycle) magnetsWithRoom(e *entry) (out []*trial) {
-	w := &c.view.Waiting[e.at]
+	w := &c.view.Pending[e.at]
 	if clearFrom(w.Job) > c.now {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (c *cycle) lookInMagnets(e *entry) {
 	if len(magnets) == 0 {
 		return
 	}
-	w, inPartition := &c.view.Waiting[e.at], *e
+	w, inPartition := &c.view.Pending[e.at], *e
 	inPartition.in = e.lane.part
 	c.balancing.looking = &inPartition
 	if len(c.preemptor.surplus.list) > 0 {
@@ -132,7 +132,7 @@ func (c *cycle) lookInMagnets(e *entry) {
 }
 
 // drawTasks starts a job, or tasks of an array, in reservations that draw it; false if any still waits.
-func (c *cycle) drawTasks(w *Waiting, magnets []*trial, p *pin, s *several) bool {
+func (c *cycle) drawTasks(w *PendingJob, magnets []*trial, p *pin, s *several) bool {
 	j := w.Job
 	for most, _ := c.tasks(w); s.tasks < most && !c.hasAllStarts(); {
 		task := job.NoTask

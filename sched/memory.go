@@ -7,13 +7,14 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
-// Memory keeps between plans what follows from requests, nodes and partitions alone:
+// Cache keeps between plans what follows from requests, nodes and partitions alone:
 // which nodes a class may use, and what it takes of them. A plan is the same without it.
 // It is for successive views of one cluster whose classes have numbers; one plan at a
 // time may use it. The zero value is ready.
-type Memory struct {
+type Cache struct {
 	setting
 	round      uint32       // counts the plans
 	numbered   []knownShape // by the numbers of classes
@@ -88,19 +89,19 @@ func cleared[T any](old []T, n int) []T {
 }
 
 // newPlan is an empty plan: a silent one in the memory of the last.
-func (m *Memory) newPlan(b Budget) *Plan {
-	if !b.Silent {
+func (m *Cache) newPlan(b Budget) *Plan {
+	if !b.SkipReasons {
 		return &Plan{Quick: b.Quick}
 	}
 	p := &m.silent
-	*p = Plan{Quick: b.Quick, Starts: p.Starts[:0], Verdicts: p.Verdicts[:0], Promises: p.Promises[:0]}
+	*p = Plan{Quick: b.Quick, Starts: p.Starts[:0], Diagnoses: p.Diagnoses[:0], Promises: p.Promises[:0]}
 	return p
 }
 
 // giveBack leaves the working memory to the next plan.
 func (f *finder) giveBack() {
-	f.Memory.licenses = f.licenses
-	f.Memory.finder = f
+	f.Cache.licenses = f.licenses
+	f.Cache.finder = f
 }
 
 // mostNumbered bounds the classes that a memory keeps when no job waits.
@@ -111,7 +112,7 @@ type setting struct {
 	policy     *partition.Policy
 	partitions []Partition
 	topologies []*partition.Topology
-	hosts      []*partition.Host
+	hosts      []*placement.Host
 	gridded    bool
 }
 
@@ -120,14 +121,14 @@ type setting struct {
 const mostListed = 200
 
 // Plan is View.Plan, quicker.
-func (m *Memory) Plan(v *View, now job.Time, b Budget) *Plan { return v.planWith(m, now, b) }
+func (m *Cache) Plan(v *View, now job.Time, b Budget) *Plan { return v.planWith(m, now, b) }
 
 // begin readies the memory for a plan. What does not hold for the view is forgotten.
-func (m *Memory) begin(v *View, gridded bool) {
+func (m *Cache) begin(v *View, gridded bool) {
 	m.compareWords(v)
 	if m.wheres == nil || m.gridded != gridded || m.inLists+len(m.followed) > mostListed*len(v.Nodes) || !m.knows(v) {
-		*m = Memory{round: m.round, rooms: m.largest(), wheres: map[whereKey]*where{}, owns: map[job.ID]*trial{}, setting: setting{
-			policy: v.Policy, partitions: v.Partitions, topologies: v.Topologies, hosts: make([]*partition.Host, len(v.Nodes)), gridded: gridded}}
+		*m = Cache{round: m.round, rooms: m.largest(), wheres: map[whereKey]*where{}, owns: map[job.ID]*trial{}, setting: setting{
+			policy: v.Policy, partitions: v.Partitions, topologies: v.Topologies, hosts: make([]*placement.Host, len(v.Nodes)), gridded: gridded}}
 		m.ids = make([]job.NodeID, len(v.Nodes))
 		for i := range v.Nodes {
 			m.hosts[i], m.ids[i] = v.Nodes[i].Host, v.Nodes[i].Host.Node.ID
@@ -157,7 +158,7 @@ func (m *Memory) begin(v *View, gridded bool) {
 }
 
 // dropOwns forgets what was found out for promises that are gone.
-func (m *Memory) dropOwns() {
+func (m *Cache) dropOwns() {
 	maps.DeleteFunc(m.owns, func(_ job.ID, t *trial) bool {
 		gone := t.round+2 < m.round
 		if gone {
@@ -168,10 +169,10 @@ func (m *Memory) dropOwns() {
 }
 
 // newOwn is an empty trial on no nodes yet.
-func (m *Memory) newOwn() *trial {
+func (m *Cache) newOwn() *trial {
 	last := len(m.spareOwns) - 1
 	if last < 0 {
-		return &trial{where: &where{}, need: &partition.Need{}}
+		return &trial{where: &where{}, need: &placement.Requirements{}}
 	}
 	t := m.spareOwns[last]
 	m.spareOwns = m.spareOwns[:last]
@@ -184,7 +185,7 @@ func (m *Memory) newOwn() *trial {
 
 // knows tells whether the nodes and partitions of a view are as they were, as far as
 // requests can tell.
-func (m *Memory) knows(v *View) bool {
+func (m *Cache) knows(v *View) bool {
 	if m.policy != v.Policy || len(m.hosts) != len(v.Nodes) || !same(m.partitions, v.Partitions) || !slices.Equal(m.topologies, v.Topologies) {
 		return false
 	}
@@ -226,7 +227,7 @@ func newKnownShape(s *shape) knownShape {
 }
 
 // knownShape is shapeOf for the class of a waiting record.
-func (f *finder) knownShape(w *Waiting) *knownShape {
+func (f *finder) knownShape(w *PendingJob) *knownShape {
 	if n := int(w.Number); n > 0 && n < len(f.numbered) && f.numbered[n].class == w.Class {
 		return &f.numbered[n]
 	}

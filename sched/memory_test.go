@@ -14,10 +14,10 @@ import (
 
 // number gives the classes of the queue numbers, those of classes that are gone again.
 func (w *world) number(used []*Class) []*Class {
-	for i := range w.Waiting {
-		if cl := w.Waiting[i].Class; !slices.Contains(used, cl) {
+	for i := range w.Pending {
+		if cl := w.Pending[i].Class; !slices.Contains(used, cl) {
 			free := slices.IndexFunc(used, func(x *Class) bool {
-				return !slices.ContainsFunc(w.Waiting, func(y Waiting) bool { return y.Class == x })
+				return !slices.ContainsFunc(w.Pending, func(y PendingJob) bool { return y.Class == x })
 			})
 			if free < 0 {
 				free, used = len(used), append(used, nil)
@@ -29,16 +29,16 @@ func (w *world) number(used []*Class) []*Class {
 }
 
 // know works out what follows from a record, as the feed does.
-func (w *Waiting) know(payer *limits.Payer) {
-	known := KnownOf(w.Job, payer)
-	w.Known = &known
-	w.Brief = w.Known.Brief
+func (w *PendingJob) know(payer *limits.Subject) {
+	known := NewJobInfo(w.Job, payer)
+	w.Info = &known
+	w.JobSummary = w.Info.Summary
 }
 
 // version gives the nodes versions as a feed does, by how they were before.
 func (w *world) version(before []Node) {
 	for i := range w.Nodes {
-		if n := &w.Nodes[i]; n.Version == 0 || !reflect.DeepEqual(n.Holds, before[i].Holds) {
+		if n := &w.Nodes[i]; n.Version == 0 || !reflect.DeepEqual(n.Allocs, before[i].Allocs) {
 			n.Version = before[i].Version + 1
 		}
 		if n := &w.Nodes[i]; w.Versions != nil && (n.Version != before[i].Version || n.Host != before[i].Host) {
@@ -56,7 +56,7 @@ func TestAMemoryChangesNoPlan(t *testing.T) {
 		w.Policy.Order = rapid.SampledFrom([]string{partition.OrderSlurm, partition.OrderBalanced}).Draw(t, "order")
 		b := Budget{GridNodes: w.grid, Planned: rapid.SampledFrom([]int{0, 2}).Draw(t, "planned")}
 		kinds := []func(*job.Job){anyJob(t), anyJob(t), anyJob(t)}
-		memory, payer := &Memory{}, &limits.Payer{}
+		memory, payer := &Cache{}, &limits.Subject{}
 		var classes []*Class
 		before := make([]Node, len(w.Nodes))
 		if rapid.Bool().Draw(t, "versions") {
@@ -67,8 +67,8 @@ func TestAMemoryChangesNoPlan(t *testing.T) {
 				w.submit(rapid.SampledFrom(kinds).Draw(t, "kind"))
 			}
 			classes = w.number(classes)
-			for i := range w.Waiting {
-				w.Waiting[i].know(payer)
+			for i := range w.Pending {
+				w.Pending[i].know(payer)
 			}
 			w.version(before)
 			b.Quick = rapid.IntRange(0, 4).Draw(t, "quick") == 0
@@ -106,10 +106,10 @@ func TestAMemoryChangesNoStepsBesideAMagnet(t *testing.T) {
 	w.submit(ask(4, 10))
 	w.submit(ask(3, 10))
 	w.number(nil)
-	for i := range w.Waiting {
-		w.Waiting[i].know(&limits.Payer{})
+	for i := range w.Pending {
+		w.Pending[i].know(&limits.Subject{})
 	}
-	m := &Memory{}
+	m := &Cache{}
 	m.Plan(&w.View, w.now, Budget{GridNodes: 1, Planned: 1})
 	m.Plan(&w.View, w.now, Budget{GridNodes: 1, Planned: 2})
 	b := Budget{GridNodes: 1, Planned: 1}

@@ -25,7 +25,7 @@ func TestTheEarliestStartAmongManyEnds(t *testing.T) {
 			w.submit(ask(uint32(1+r.IntN(nodes*cores)), job.Minutes(1+r.IntN(100))))
 		}
 		c := newCycle(&w.View, w.now, Budget{})
-		for _, x := range w.Waiting {
+		for _, x := range w.Pending {
 			try, want := c.trialOf(x.Class, 0, nil), second(w.now)
 			for want < w.now+10_000*minute && !fits(c, try, want) {
 				want += minute

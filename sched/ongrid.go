@@ -6,7 +6,7 @@ import (
 	"math/bits"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // DefaultGridNodes is the number of nodes from which on a cycle keeps a grid
@@ -132,7 +132,7 @@ func (f *finder) enoughNow(t *trial) bool {
 // placeByGrid is place for a trial with rows: nodes that the grid or their outlines rule out are
 // not looked at, and if the first that suffice are as good as any, nor are those
 // behind them.
-func (f *finder) placeByGrid(t *trial, from, to job.Time) ([]partition.Placed, bool) {
+func (f *finder) placeByGrid(t *trial, from, to job.Time) ([]placement.Placed, bool) {
 	later := from > f.now
 	if later && t.alike && f.others.Empty() {
 		return f.placeAlike(t, from, to)

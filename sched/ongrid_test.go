@@ -10,6 +10,7 @@ import (
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/limits"
 )
 
@@ -21,7 +22,7 @@ func anyGrid(t *rapid.T) *world {
 		w.submit(anyJob(t))
 	}
 	w.apply(w.plan())
-	w.Waiting = nil
+	w.Pending = nil
 	for range rapid.IntRange(1, 14).Draw(t, "waiting") {
 		w.submit(anyJob(t))
 	}
@@ -35,8 +36,8 @@ func TestAScanMissesNothing(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
 		c := newCycle(&w.View, w.now, Budget{GridNodes: 1, Planned: 1000})
-		for i := range w.Waiting {
-			j, cl := w.Waiting[i].Job, w.Waiting[i].Class
+		for i := range w.Pending {
+			j, cl := w.Pending[i].Job, w.Pending[i].Class
 			part := rapid.IntRange(0, 1).Draw(rt, "partition")
 			tr := c.trialOf(cl, part, nil)
 			if tr.rows == nil || len(tr.absent) > 0 {
@@ -183,8 +184,8 @@ func TestTheGridFollowsPromises(t *testing.T) {
 		if rapid.Bool().Draw(rt, "ahead") {
 			w.ahead(anyJob(rt))
 		}
-		for i := range w.Waiting {
-			w.Waiting[i].know(&limits.Payer{})
+		for i := range w.Pending {
+			w.Pending[i].know(&limits.Subject{})
 		}
 		c := newCycle(&w.View, w.now, b)
 		order := c.order()
@@ -209,10 +210,10 @@ func TestTakingBackRestoresTheGrid(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
 		c := newCycle(&w.View, w.now, Budget{GridNodes: 1})
-		s := spot{start: second(w.now + job.Time(rapid.IntRange(0, 5000).Draw(rt, "start"))*minute/2), placed: make([]partition.Placed, 1)}
+		s := spot{start: second(w.now + job.Time(rapid.IntRange(0, 5000).Draw(rt, "start"))*minute/2), placed: make([]placement.Placed, 1)}
 		s.end = s.start + job.Time(rapid.IntRange(1, 5000).Draw(rt, "length"))*minute
 		s.placed[0].At = rapid.IntRange(0, len(w.Nodes)-1).Draw(rt, "node")
-		s.placed[0].Room = partition.Room{Cores: 1, MemoryMB: 500, Devices: []int64{1}}
+		s.placed[0].Resources = placement.Resources{Cores: 1, MemoryMB: 500, Devices: []int64{1}}
 		gridIsTrue(rt, c)
 		now := slices.Clone(c.grid.now.sets)
 		c.take(&s, -1)

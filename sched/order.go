@@ -22,7 +22,7 @@ type entry struct {
 	lower    bool     // it is the first of a lower QOS tier, or of those whom jobs ahead may preempt
 	reserved bool     // it names a reservation, or stands for those that draw it
 	payer    uint32   // see Brief
-	limits.Glance
+	limits.MinUsage
 	id job.ID
 }
 
@@ -40,7 +40,7 @@ type shape struct {
 type several struct {
 	left    int // partitions still to be looked at
 	started bool
-	verdict *Verdict
+	verdict *Diagnosis
 	planned *spot
 	by      *trial   // what found planned
 	looked  []waiter // where no rule holds the job
@@ -78,21 +78,21 @@ func (s *several) begin(task uint32) {
 // which is by priority, stays. A quick plan, which only starts jobs, leaves those out that
 // something of their own holds; the balanced order needs them all.
 func (c *cycle) order() []entry {
-	out := slices.Grow(c.entries[:0], len(c.view.Waiting))
+	out := slices.Grow(c.entries[:0], len(c.view.Pending))
 	all := !c.budget.Quick || c.view.balanced()
 	c.severals = c.severals[:0]
 	reserved := false
-	for i := range c.view.Waiting {
-		w := &c.view.Waiting[i]
-		if !all && w.Brief.Clear > c.now && w.Known != nil && w.Known.Clear > c.now {
+	for i := range c.view.Pending {
+		w := &c.view.Pending[i]
+		if !all && w.JobSummary.Clear > c.now && w.Info != nil && w.Info.Clear > c.now {
 			continue
 		}
 		out = append(out, entry{})
 		e := &out[len(out)-1] // filled where it lies: this is done for each job of each plan
-		e.at, e.in, e.clear, e.array = int32(i), -1, w.Brief.ID != 0 && w.Brief.Clear <= c.now, w.Brief.Array
-		e.payer = w.Payer
-		e.Glance = w.Glance
-		if e.id = w.Brief.ID; e.id == 0 {
+		e.at, e.in, e.clear, e.array = int32(i), -1, w.JobSummary.ID != 0 && w.JobSummary.Clear <= c.now, w.JobSummary.Array
+		e.payer = w.Subject
+		e.MinUsage = w.MinUsage
+		if e.id = w.JobSummary.ID; e.id == 0 {
 			e.id, e.array = w.Job.ID, w.Job.Array.JobID != 0
 		}
 		x := c.knownShape(w)
@@ -117,7 +117,7 @@ func (c *cycle) order() []entry {
 		c.view.byPartitionPriority(out)
 	}
 	if c.view.balanced() {
-		out = (&balancer{Memory: c.Memory, view: c.view, now: c.now}).balance(out)
+		out = (&balancer{Cache: c.Cache, view: c.view, now: c.now}).balance(out)
 	} else {
 		out = c.byTier(out)
 	}
@@ -184,7 +184,7 @@ func (c *cycle) byTier(list []entry) []entry {
 
 // sortedPlaces lists the places of the keys from the lowest on; of equal ones the order stays. It is a radix sort
 // over the bytes in which they differ.
-func (m *Memory) sortedPlaces() []int32 {
+func (m *Cache) sortedPlaces() []int32 {
 	keys, differ := m.keys, uint64(0)
 	m.places = roomFor(m.places, 2*len(keys))
 	from, to := m.places[:len(keys)], m.places[len(keys):]

@@ -18,7 +18,7 @@ func (v *View) rankIn(j *job.Job, part int) uint64 {
 		return rank
 	}
 	if own := v.qosOf(j); own != nil {
-		for _, q := range v.Book.QOS { // counted, since their priorities would need too many bits
+		for _, q := range v.Registry.QOS { // counted, since their priorities would need too many bits
 			if q.Priority < own.Priority {
 				rank += 1 << 32
 			}
@@ -41,7 +41,7 @@ func (c *cycle) markOvertakers(k *promises, order []entry) {
 	}
 	list, changed, left := k.standings[:0], false, len(k.list)
 	for i := 0; i < len(order) && left > 0; i++ {
-		w, part := &c.view.Waiting[order[i].at], order[i].part()
+		w, part := &c.view.Pending[order[i].at], order[i].part()
 		p := k.find(order[i].id)
 		if p == nil || part < 0 || c.view.Partitions[part].Name != p.Partition {
 			continue

@@ -12,13 +12,13 @@ import (
 
 // reprioritize gives the waiting jobs other priorities, and sorts the queue by them.
 func (w *world) reprioritize(next func(old uint32) uint32) {
-	for i := range w.Waiting {
-		if j := *w.Waiting[i].Job; j.Priority != 0 {
+	for i := range w.Pending {
+		if j := *w.Pending[i].Job; j.Priority != 0 {
 			j.Priority = next(j.Priority)
-			w.Waiting[i].Job = &j
+			w.Pending[i].Job = &j
 		}
 	}
-	slices.SortFunc(w.Waiting, func(a, b Waiting) int {
+	slices.SortFunc(w.Pending, func(a, b PendingJob) int {
 		return cmp.Or(cmp.Compare(b.Job.Priority, a.Job.Priority), cmp.Compare(a.Job.ID, b.Job.ID))
 	})
 }
@@ -33,7 +33,7 @@ func TestOnlyOvertakingMovesPromises(t *testing.T) {
 		}
 		w.steady()
 		w.reprioritize(func(uint32) uint32 { return rapid.Uint32Range(1, 5).Draw(t, "priority") })
-		if p := w.plan(); len(w.Waiting) > 0 && len(w.Waiting[0].Job.Request.Partitions) == 1 && p.delay(w.Waiting[0].Job.ID) != nil {
+		if p := w.plan(); len(w.Pending) > 0 && len(w.Pending[0].Job.Request.Partitions) == 1 && p.delay(w.Pending[0].Job.ID) != nil {
 			t.Fatalf("the first job is delayed: %+v", p.Delays)
 		}
 		w.steady()

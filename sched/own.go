@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // This file puts jobs on nodes that another job of their user has for this user alone
@@ -100,8 +100,8 @@ func (f *finder) keepWhole(s *spot) {
 		p := &s.placed[i]
 		p.Cores, p.Beside = 0, nil // the lines have none free; which ones it gets, its CPUs say
 		if until := f.ownUntil(p.At); until < s.end {
-			all := partition.Placed{At: p.At, Take: partition.Take{Room: partition.Room{Cores: f.view.Nodes[p.At].Host.Cores}}}
-			s.later = append(s.later, spot{start: until, end: s.end, placed: []partition.Placed{all}})
+			all := placement.Placed{At: p.At, NodeShare: placement.NodeShare{Resources: placement.Resources{Cores: f.view.Nodes[p.At].Host.Cores}}}
+			s.later = append(s.later, spot{start: until, end: s.end, placed: []placement.Placed{all}})
 		}
 	}
 }
@@ -161,8 +161,8 @@ func (f *finder) findOwnAmong(first, end int) {
 		if !n.heldWhole() {
 			continue // as most often: there is no need to look at records
 		}
-		for k := range n.Holds {
-			h := &n.Holds[k]
+		for k := range n.Allocs {
+			h := &n.Allocs[k]
 			at := f.view.partition(h.Partition)
 			if h.Of == nil || h.Of.Owner == nil || at < 0 || !f.view.Partitions[at].NodesForUser(h.Of.Request) || h.Of.State != job.Running {
 				continue
@@ -174,7 +174,7 @@ func (f *finder) findOwnAmong(first, end int) {
 			f.ownNodes[i] = ownNode{h.Of.Owner.UID, max(f.ownNodes[i].until, holdEnd(h.Until, f.now))}
 		}
 		// What is leaving keeps its cores, and nobody knows how long.
-		if slices.ContainsFunc(n.Holds, func(h Hold) bool { return h.Of != nil && h.Of.State.Ended() }) {
+		if slices.ContainsFunc(n.Allocs, func(h NodeAlloc) bool { return h.Of != nil && h.Of.State.Ended() }) {
 			delete(f.ownNodes, i)
 		}
 	}
@@ -182,8 +182,8 @@ func (f *finder) findOwnAmong(first, end int) {
 
 // heldWhole tells whether one job has all cores of a node.
 func (n *Node) heldWhole() bool {
-	for i := range n.Holds {
-		if n.Holds[i].Room.Cores == n.Host.Cores {
+	for i := range n.Allocs {
+		if n.Allocs[i].Resources.Cores == n.Host.Cores {
 			return true
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"muster/gres"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // Packing keeps GPUs usable. The search gives a job the first node that has room; that may take
@@ -54,7 +54,7 @@ func (f *finder) pack(t *trial, s *spot) {
 		return
 	}
 	first := s.placed[0].At
-	scorer := f.holdings.packing.board.For(askOf(t, f.view.Nodes[first].Host, &s.placed[0].Take))
+	scorer := f.holdings.packing.board.For(askOf(t, f.view.Nodes[first].Host, &s.placed[0].NodeShare))
 	best := scorer.In(f.roomOn(first))
 	if !best.Fits { // its GPUs are only counted
 		return
@@ -83,8 +83,8 @@ func (f *finder) readyToPack() bool {
 // sample goes through the requests of the head of the queue, and through evenly spread ones of
 // those that run beside GPUs.
 func (v *View) sample(yield func(*job.Request) bool) {
-	for i := range v.Waiting[:min(len(v.Waiting), sampled)] {
-		if !yield(v.Waiting[i].Class.Request) {
+	for i := range v.Pending[:min(len(v.Pending), sampled)] {
+		if !yield(v.Pending[i].Class.Request) {
 			return
 		}
 	}
@@ -105,11 +105,11 @@ func (v *View) sample(yield func(*job.Request) bool) {
 }
 
 // besideGPUs are the holds of a node, if it has GPUs.
-func (n *Node) besideGPUs() []Hold {
+func (n *Node) besideGPUs() []NodeAlloc {
 	if len(n.Held) == 0 || len(n.Host.Packed) == 0 {
 		return nil
 	}
-	return n.Holds
+	return n.Allocs
 }
 
 // peersOf goes through the nodes of a trial that are as heavy as one of them and may have room
@@ -157,8 +157,8 @@ func (f *finder) moveTo(t *trial, s *spot, node int, o gres.Option) bool {
 }
 
 // askOf is what a job takes of a node, as the board counts it.
-func askOf(t *trial, h *partition.Host, take *partition.Take) gres.Ask {
-	a := gres.Ask{CPUs: int64(take.Cores * h.Threads), Count: int(h.PackedIn(&take.Room)), Share: gres.Whole}
+func askOf(t *trial, h *placement.Host, take *placement.NodeShare) gres.Ask {
+	a := gres.Ask{CPUs: int64(take.Cores * h.Threads), Count: int(h.PackedIn(&take.Resources)), Share: gres.Whole}
 	if t.need.Track {
 		a.Memory = take.MemoryMB
 	}
@@ -180,7 +180,7 @@ func (f *finder) roomOn(node int) gres.RoomID {
 	if id := p.rooms[node]; id != 0 {
 		return id
 	}
-	if len(f.view.Nodes[node].Holds) > 0 || f.lines[node].changed {
+	if len(f.view.Nodes[node].Allocs) > 0 || f.lines[node].changed {
 		p.rooms[node] = f.measureRoom(node)
 		return p.rooms[node]
 	}

@@ -6,7 +6,7 @@ import (
 
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // A job that makes room by being suspended keeps its memory and devices; only its cores can
@@ -16,14 +16,14 @@ import (
 // withParkedEnds is a view in which each suspended job holds all its nodes equally long: it goes on when the last
 // of them lets it, and not before now. The view itself reckons node by node, and knows no time.
 func (v *View) withParkedEnds(now job.Time) *View {
-	if v.Parked == 0 {
+	if v.PreemptSuspended == 0 {
 		return v
 	}
 	ends := map[job.ID]job.Time{}
 	var nodes []int
 	for i := range v.Nodes {
-		for k := range v.Nodes[i].Holds {
-			if h := &v.Nodes[i].Holds[k]; h.Parked {
+		for k := range v.Nodes[i].Allocs {
+			if h := &v.Nodes[i].Allocs[k]; h.PreemptSuspended {
 				ends[h.Job] = max(ends[h.Job], endless(h.Until), now+h.Of.Times.LimitEnd-h.Of.Times.Suspend)
 				nodes = append(nodes, i)
 			}
@@ -32,7 +32,7 @@ func (v *View) withParkedEnds(now job.Time) *View {
 	next := *v
 	next.Nodes = slices.Clone(v.Nodes)
 	for _, i := range slices.Compact(nodes) {
-		holds := slices.Clone(v.Nodes[i].Holds)
+		holds := slices.Clone(v.Nodes[i].Allocs)
 		for k := range holds {
 			if end, parked := ends[holds[k].Job]; end == never {
 				holds[k].Until = 0
@@ -40,20 +40,20 @@ func (v *View) withParkedEnds(now job.Time) *View {
 				holds[k].Until = end
 			}
 		}
-		slices.SortStableFunc(holds, func(a, b Hold) int { return cmp.Compare(a.Until, b.Until) })
-		next.Nodes[i].Holds, next.Nodes[i].Version = holds, 0
+		slices.SortStableFunc(holds, func(a, b NodeAlloc) int { return cmp.Compare(a.Until, b.Until) })
+		next.Nodes[i].Allocs, next.Nodes[i].Version = holds, 0
 	}
 	return &next
 }
 
 // startOverParked starts a job on cores of suspended ones which it may preempt.
-func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bool) {
-	if pr.view.Parked == 0 || !pr.view.preempts() || !t.mayPreempt() {
-		return Why{}, false
+func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) (why PendingReason, ok bool) {
+	if pr.view.PreemptSuspended == 0 || !pr.view.preempts() || !t.mayPreempt() {
+		return PendingReason{}, false
 	}
 	chosen, s, ok := pr.roomOverParked(j, t)
 	if !ok {
-		return Why{}, false
+		return PendingReason{}, false
 	}
 	pr.yield(chosen, &s, 1)
 	before := pr.vacate(chosen)
@@ -64,7 +64,7 @@ func (pr *preemptor) startOverParked(j *job.Job, task uint32, t *trial, p *pin) 
 		pr.yield(chosen, &s, -1)
 		if narrow := pr.narrowed(j, t, &s); narrow != nil {
 			if _, ok := pr.startOverParked(j, task, narrow, p); ok {
-				return Why{}, true
+				return PendingReason{}, true
 			}
 		}
 		return why, false
@@ -115,7 +115,7 @@ func (pr *preemptor) yield(chosen []*victim, s *spot, sign int) {
 		}
 		for i := range v.holds {
 			h := &v.holds[i]
-			r := partition.Room{Cores: h.cores.Len()}
+			r := placement.Resources{Cores: h.cores.Len()}
 			until := plus(s.end, h.until-v.ends)
 			if times := &v.job.Times; v.parked { // h.until has its wait for others in it
 				until = max(h.until, second(s.end+max(1, times.LimitEnd-times.Suspend)))
@@ -152,8 +152,8 @@ func (pr *preemptor) vacate(chosen []*victim) map[int]*bitset.Set {
 // included.
 func (pr *preemptor) keptOn(node int, but []*victim) *bitset.Set {
 	n, out := &pr.view.Nodes[node], &bitset.Set{}
-	for i := range n.Holds {
-		h := &n.Holds[i]
+	for i := range n.Allocs {
+		h := &n.Allocs[i]
 		if h.Of == nil || !slices.ContainsFunc(but, func(v *victim) bool { return v.job.ID == cmp.Or(h.Of.Het.Leader, h.Job) }) {
 			out.Union(coresOf(n, h))
 		}
@@ -168,7 +168,7 @@ func (pr *preemptor) keptOn(node int, but []*victim) *bitset.Set {
 }
 
 // coresOf are the cores that a hold keeps from others; the caller may change the set.
-func coresOf(n *Node, h *Hold) *bitset.Set {
+func coresOf(n *Node, h *NodeAlloc) *bitset.Set {
 	if h.Share != nil {
 		return n.Host.CoresOf(h.Share)
 	}
@@ -186,8 +186,8 @@ func coresOf(n *Node, h *Hold) *bitset.Set {
 func (pr *preemptor) releaseCores(node int, list []*victim, sign int) {
 	n := &pr.view.Nodes[node]
 	was, is := make([]job.Time, n.Host.Cores), make([]job.Time, n.Host.Cores)
-	for i := range n.Holds {
-		h := &n.Holds[i]
+	for i := range n.Allocs {
+		h := &n.Allocs[i]
 		until := holdEnd(h.Until, pr.now)
 		early := until
 		for _, v := range list {
@@ -201,7 +201,7 @@ func (pr *preemptor) releaseCores(node int, list []*victim, sign int) {
 			}
 		}
 	}
-	one := partition.Room{Cores: 1}
+	one := placement.Resources{Cores: 1}
 	for core := range was {
 		if is[core] < was[core] {
 			pr.changeLine(node, is[core], was[core], &one, sign)
@@ -212,14 +212,14 @@ func (pr *preemptor) releaseCores(node int, list []*victim, sign int) {
 // resume lets suspended jobs go on whose cores nobody has any more, nor gets by this plan:
 // those of the highest rank first.
 func (pr *preemptor) resume() {
-	if pr.view.Parked == 0 {
+	if pr.view.PreemptSuspended == 0 {
 		return
 	}
-	var parked []*Hold
+	var parked []*NodeAlloc
 	seen := map[job.ID]bool{}
 	for i := range pr.view.Nodes {
-		for k := range pr.view.Nodes[i].Holds {
-			if h := &pr.view.Nodes[i].Holds[k]; h.Parked && !seen[h.Job] {
+		for k := range pr.view.Nodes[i].Allocs {
+			if h := &pr.view.Nodes[i].Allocs[k]; h.PreemptSuspended && !seen[h.Job] {
 				parked, seen[h.Job] = append(parked, h), true
 			}
 		}
@@ -227,13 +227,13 @@ func (pr *preemptor) resume() {
 	if len(parked) == 0 {
 		return
 	}
-	rank := func(h *Hold) (r uint64) {
+	rank := func(h *NodeAlloc) (r uint64) {
 		if q := pr.view.qosOf(h.Of); q != nil {
 			r = uint64(q.Priority)
 		}
 		return r
 	}
-	slices.SortStableFunc(parked, func(a, b *Hold) int {
+	slices.SortStableFunc(parked, func(a, b *NodeAlloc) int {
 		return cmp.Or(cmp.Compare(rank(b), rank(a)), cmp.Compare(pr.view.tier(pr.view.partition(b.Partition)), pr.view.tier(pr.view.partition(a.Partition))), cmp.Compare(a.Job, b.Job))
 	})
 	starts := map[job.NodeID][]*job.Allocation{}
@@ -270,8 +270,8 @@ func (pr *preemptor) inTheWay(j *job.Job, starts map[job.NodeID][]*job.Allocatio
 			k := a.OnNode(s.Node)
 			return k >= 0 && !a.Nodes[k].Released && own.Overlaps(n.Host.CoresOf(&a.Nodes[k])) && !(s.Shared && a.Nodes[k].Shared && a.Partition == j.Alloc.Partition)
 		}
-		for k := range n.Holds {
-			if h := &n.Holds[k]; !h.Parked && h.Of != nil && h.Of.Alloc != nil && meets(h.Of.Alloc) {
+		for k := range n.Allocs {
+			if h := &n.Allocs[k]; !h.PreemptSuspended && h.Of != nil && h.Of.Alloc != nil && meets(h.Of.Alloc) {
 				return true
 			}
 		}

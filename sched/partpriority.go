@@ -17,7 +17,7 @@ func (v *View) weighsPartitions() bool {
 }
 
 // priorityOf is the priority of an entry's job in the entry's partition.
-func (v *View) priorityOf(e *entry) uint32 { return v.priorityIn(v.Waiting[e.at].Job, e.part()) }
+func (v *View) priorityOf(e *entry) uint32 { return v.priorityIn(v.Pending[e.at].Job, e.part()) }
 
 // priorityIn is the priority of a job in a partition, by its place in the view.
 func (v *View) priorityIn(j *job.Job, part int) uint32 {
@@ -36,14 +36,14 @@ func (v *View) byPartitionPriority(list []entry) {
 	var moved []entry
 	rest := list[:0]
 	for _, e := range list {
-		if e.state != nil && v.priorityOf(&e) < v.Waiting[e.at].Job.Priority {
+		if e.state != nil && v.priorityOf(&e) < v.Pending[e.at].Job.Priority {
 			moved = append(moved, e)
 		} else {
 			rest = append(rest, e)
 		}
 	}
 	compare := func(a, b entry) int {
-		return cmp.Or(cmp.Compare(v.priorityOf(&b), v.priorityOf(&a)), cmp.Compare(v.Waiting[a.at].Job.ID, v.Waiting[b.at].Job.ID))
+		return cmp.Or(cmp.Compare(v.priorityOf(&b), v.priorityOf(&a)), cmp.Compare(v.Pending[a.at].Job.ID, v.Pending[b.at].Job.ID))
 	}
 	slices.SortStableFunc(moved, compare)
 	for i, e := range slices.Backward(moved) { // merged from the end, where the room is

@@ -2,7 +2,7 @@ package sched
 
 import (
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // keptPicture is what is free when the promises are kept, too, of jobs that are still to be
@@ -98,7 +98,7 @@ func (k *keptPicture) hold(f *finder, s *spot, sign int) {
 }
 
 // changeLine changes what is free on a node, in both pictures.
-func (f *finder) changeLine(node int, from, to job.Time, r *partition.Room, sign int) {
+func (f *finder) changeLine(node int, from, to job.Time, r *placement.Resources, sign int) {
 	f.taken++
 	f.lines[node].change(from, to, r, sign)
 	if f.grid != nil {

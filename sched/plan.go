@@ -7,6 +7,7 @@ import (
 	"muster/accounting"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/limits"
 )
 
@@ -20,10 +21,10 @@ const DefaultPlanned = 200
 // cannot take (conservative backfill), for the first jobs in order and while the
 // budget's steps last. Every waiting job gets a start or a verdict, unless the plan
 // is cut because it has as many starts as it may.
-func (v *View) Plan(now job.Time, b Budget) *Plan { return v.planWith(&Memory{}, now, b) }
+func (v *View) Plan(now job.Time, b Budget) *Plan { return v.planWith(&Cache{}, now, b) }
 
-func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
-	if len(v.Waiting) == 0 && len(v.Promises) == 0 && v.Parked == 0 {
+func (v *View) planWith(m *Cache, now job.Time, b Budget) *Plan {
+	if len(v.Pending) == 0 && len(v.Promises) == 0 && v.PreemptSuspended == 0 {
 		if len(m.numbered) > mostNumbered { // of classes that are gone
 			m.numbered = nil
 		}
@@ -39,8 +40,8 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 		c.startOnly(order)
 		return c.plan
 	}
-	if !b.Silent {
-		c.plan.Verdicts = make([]Verdict, 0, len(v.Waiting))
+	if !b.SkipReasons {
+		c.plan.Diagnoses = make([]Diagnosis, 0, len(v.Pending))
 	}
 	c.pinAll(order)
 	for i := range order {
@@ -51,12 +52,12 @@ func (v *View) planWith(m *Memory, now job.Time, b Budget) *Plan {
 			c.offerVacated()
 		}
 		if c.hasAllStarts() {
-			c.plan.Cut = true
+			c.plan.Truncated = true
 			break
 		}
 		c.look(&order[i])
 	}
-	if !b.Silent {
+	if !b.SkipReasons {
 		c.expect()
 	}
 	c.preemptor.resume()
@@ -79,7 +80,7 @@ func (c *cycle) look(e *entry) {
 		}
 		e.state = cmp.Or(e.state, c.drawn[e.at])
 	}
-	w := &c.view.Waiting[e.at]
+	w := &c.view.Pending[e.at]
 	p := c.pinOf(e)
 	if e.state != nil && e.state.started {
 		return
@@ -94,7 +95,7 @@ func (c *cycle) look(e *entry) {
 	if p != nil {
 		c.unpinned(e, p)
 	}
-	var v Verdict
+	var v Diagnosis
 	started := false
 	c.tentative = p == nil && c.skipsTheQueue()
 	c.openOverdraft()
@@ -118,7 +119,7 @@ func (c *cycle) look(e *entry) {
 }
 
 // lookedIn notes what came of a job of several partitions in one of them.
-func (c *cycle) lookedIn(s *several, v Verdict, started bool) {
+func (c *cycle) lookedIn(s *several, v Diagnosis, started bool) {
 	c.merge(s, v, started)
 	if s.left == 0 && !s.started {
 		if c.preemptor.preemptInAny(s); s.planned == nil && len(s.looked) > 0 {
@@ -131,7 +132,7 @@ func (c *cycle) lookedIn(s *several, v Verdict, started bool) {
 
 // merge brings the findings of a job's partitions together: the earliest planned
 // start counts, and reasons that resources give come before those of rules.
-func (c *cycle) merge(s *several, v Verdict, started bool) {
+func (c *cycle) merge(s *several, v Diagnosis, started bool) {
 	s.left--
 	s.started = started
 	if started {
@@ -150,7 +151,7 @@ func (c *cycle) merge(s *several, v Verdict, started bool) {
 
 // lookAlone judges a plain job or the rest of an array in one partition. p is the
 // promise that it has, nil if none.
-func (c *cycle) lookAlone(w *Waiting, e *entry, p *pin) (Verdict, bool) {
+func (c *cycle) lookAlone(w *PendingJob, e *entry, p *pin) (Diagnosis, bool) {
 	j, part := w.Job, e.part()
 	whys := c.rules(w, part)
 	tasks, throttled := c.tasks(w)
@@ -162,10 +163,10 @@ func (c *cycle) lookAlone(w *Waiting, e *entry, p *pin) (Verdict, bool) {
 	}
 	resv, not := c.reservation(j, w.Class)
 	if whys = append(whys, not...); len(whys) > 0 {
-		if len(not) == 0 && !c.budget.Silent {
+		if len(not) == 0 && !c.budget.SkipReasons {
 			whys = append(whys, c.wouldLack(w, part, resv)...)
 		}
-		return Verdict{Reasons: whys}, false
+		return Diagnosis{Reasons: whys}, false
 	}
 	if e.state != nil && e.state.planned != nil {
 		c.take(e.state.planned, 1) // look again without what was kept in another partition
@@ -180,27 +181,27 @@ func (c *cycle) lookAlone(w *Waiting, e *entry, p *pin) (Verdict, bool) {
 	for ; ; n++ {
 		if j.IsArrayRest() {
 			if task = nextTask(j, task); task == job.NoTask {
-				return Verdict{}, true
+				return Diagnosis{}, true
 			}
 		}
 		if n >= tasks {
-			return Verdict{Reasons: throttled}, false
+			return Diagnosis{Reasons: throttled}, false
 		}
 		if why, ok := c.start(j, task, t, p); !ok {
 			return c.wait(waiter{job: j, task: task, trial: t, payer: w.payer(), pin: p, tasks: tasks - n}, why, e.state)
 		}
 		if !j.IsArrayRest() {
-			return Verdict{}, true
+			return Diagnosis{}, true
 		}
 		e.state.begin(task)
 		if c.hasAllStarts() {
-			return Verdict{Reasons: []Why{{job.ReasonPriority, "more tasks start in the next cycle"}}}, false
+			return Diagnosis{Reasons: []PendingReason{{job.ReasonPriority, "more tasks start in the next cycle"}}}, false
 		}
 	}
 }
 
 // wouldLack lists what a job would not get now, though other reasons hold it, too.
-func (c *cycle) wouldLack(w *Waiting, part int, resv *partition.Reservation) []Why {
+func (c *cycle) wouldLack(w *PendingJob, part int, resv *partition.Reservation) []PendingReason {
 	if part < 0 || w.Class.Bad != "" {
 		return nil
 	}
@@ -225,7 +226,7 @@ func (c *cycle) wouldLack(w *Waiting, part int, resv *partition.Reservation) []W
 // foresees tells whether a job that cannot start now gets a planned start, which jobs
 // behind it respect: not with the flag NoReserve of its QOS, or below its
 // MinPrioThreshold (sacctmgr(1)).
-func (c *cycle) foresees(j *job.Job, payer *limits.Payer, partition string) bool {
+func (c *cycle) foresees(j *job.Job, payer *limits.Subject, partition string) bool {
 	if q := c.view.qosOf(j); q != nil && q.Flags.Has(accounting.NoReserve) {
 		return false
 	}
@@ -252,14 +253,14 @@ func nextTask(j *job.Job, after uint32) uint32 {
 }
 
 // start starts a job now if it fits. If a limit holds it back, why says which.
-func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bool) {
+func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why PendingReason, ok bool) {
 	c.keptOff = nil
 	keeps := p
 	if j.IsArrayRest() && (c.hasLostItsRoom(task, t, p) || c.fallsBehind(task, t, p)) { // for others see startAfterAll
 		keeps = nil
 	}
 	if c.crowded(t, task, keeps) {
-		return Why{}, false
+		return PendingReason{}, false
 	}
 	if why, told := c.toldOutOfTurn(j, t); told {
 		return why, false
@@ -277,16 +278,16 @@ func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why Why, ok bo
 		return c.preemptor.startOverParked(j, task, t, p)
 	}
 	if why, ok = c.startAt(j, task, t, &s, p); !ok && c.startOnFewer(j, task, t, &s, p) {
-		return Why{}, true
+		return PendingReason{}, true
 	}
 	if c.keptOff != nil && c.startOffSockets(j, task, t, s.limit, p) {
-		return Why{}, true
+		return PendingReason{}, true
 	}
 	return why, ok
 }
 
 // startAt starts a job in the room that was found for it.
-func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why Why, ok bool) {
+func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why PendingReason, ok bool) {
 	if why = c.outOfTurn(t, s); why.Reason != job.ReasonNone {
 		return why, false
 	}
@@ -295,7 +296,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	}
 	a, named := c.holdings.allocation(t, s)
 	if !named {
-		return Why{job.ReasonResources, "cores or devices that should be free are held"}, false
+		return PendingReason{job.ReasonResources, "cores or devices that should be free are held"}, false
 	}
 	if why = c.takesSockets(j.ID, t, s, &a); why.Reason != job.ReasonNone {
 		return why, false
@@ -315,7 +316,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	c.noteStart(j.ID, s, p)
 	c.throttles.add(j)
 	c.started(Start{Job: j.ID, Task: task, Alloc: a, Limit: limit})
-	return Why{}, true
+	return PendingReason{}, true
 }
 
 // started adds starts to the plan.
@@ -346,7 +347,7 @@ func (c *cycle) roomNow(task uint32, t *trial, p *pin) (spot, bool) {
 
 // wait gives a job that does not start now its verdict, and a planned start while
 // there are still some to give. If that turns out to be now, it starts after all.
-func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
+func (c *cycle) wait(w waiter, why PendingReason, s *several) (v Diagnosis, started bool) {
 	if s != nil && s.planned != nil && s.tasks > 0 && !c.free(s.by, s.planned) {
 		s.planned = nil // tasks of the array that start here have taken its room
 	}
@@ -354,12 +355,12 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 		if s != nil && s.planned != nil {
 			c.take(s.planned, -1) // released by lookAlone
 		}
-		if v.Reasons = []Why{why}; s == nil && c.keptOff != nil {
+		if v.Reasons = []PendingReason{why}; s == nil && c.keptOff != nil {
 			c.planOffSockets(w, &v)
 		}
 		return v, false
 	}
-	if !c.budget.Silent && c.never(w.trial) == nil {
+	if !c.budget.SkipReasons && c.never(w.trial) == nil {
 		c.reasons.shortages(w.trial) // before its own planned start counts as taken
 	}
 	first, started := c.plannedStarts(w)
@@ -377,7 +378,7 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 		c.preemptor.preemptForTasks(w, first)
 		c.mayLookAgain(first, c.further, w)
 	}
-	if !c.budget.Silent {
+	if !c.budget.SkipReasons {
 		v.Reasons = c.reasons.why(w.trial, first != nil)
 	}
 	if first == nil && c.limitIsPlannedFull() {
@@ -396,7 +397,7 @@ func (c *cycle) wait(w waiter, why Why, s *several) (v Verdict, started bool) {
 		}
 	}
 	if first != nil {
-		if v.Planned = first.start; !c.budget.Silent {
+		if v.Planned = first.start; !c.budget.SkipReasons {
 			v.Nodes = c.view.nodeIDs(first.placed)
 		}
 		c.give(w.job.ID, w.task, w.trial, first)
@@ -414,13 +415,13 @@ type waiter struct {
 	job        *job.Job
 	task       uint32
 	trial      *trial
-	payer      *limits.Payer // nil: not known
-	pin        *pin          // its promise, nil if it has none
-	tasks      int           // how many tasks of the array may still start now
-	urgent     bool          // its promise may have slack that is over: an earlier start is looked for at once
-	stays      bool          // its promise stands without a search for a better one, as do those of its further tasks
-	rest       *trial        // what was found out for the further tasks of an array
-	firstStart job.Time      // planned for the task before these
+	payer      *limits.Subject // nil: not known
+	pin        *pin            // its promise, nil if it has none
+	tasks      int             // how many tasks of the array may still start now
+	urgent     bool            // its promise may have slack that is over: an earlier start is looked for at once
+	stays      bool            // its promise stands without a search for a better one, as do those of its further tasks
+	rest       *trial          // what was found out for the further tasks of an array
+	firstStart job.Time        // planned for the task before these
 }
 
 // plannedStarts keeps the earliest room for a job, or for the next tasks of an
@@ -441,7 +442,7 @@ func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 	}
 	for range n {
 		if !c.mayPlan() && (first != nil || !c.keepsItsRoom(&w)) {
-			if first == nil && c.view.balanced() && !c.budget.Silent {
+			if first == nil && c.view.balanced() && !c.budget.SkipReasons {
 				c.balancing.skipped = append(c.balancing.skipped, w)
 			}
 			break
@@ -488,7 +489,7 @@ func (c *cycle) startAfterAll(w *waiter, s spot) bool {
 }
 
 // keepRoom makes a spot the planned start of a job of one partition.
-func (c *cycle) keepRoom(w waiter, s *spot, v *Verdict) {
+func (c *cycle) keepRoom(w waiter, s *spot, v *Diagnosis) {
 	c.notePlanned()
 	c.take(s, -1)
 	c.noteTaking(w.job.ID, s, w.pin)
@@ -505,7 +506,7 @@ func (c *cycle) keepSpot(s *spot) *spot {
 	return &c.spots[len(c.spots)-1]
 }
 
-func (v *View) nodeIDs(placed []partition.Placed) []job.NodeID {
+func (v *View) nodeIDs(placed []placement.Placed) []job.NodeID {
 	out := make([]job.NodeID, len(placed))
 	for i := range placed {
 		out[i] = v.Nodes[placed[i].At].Host.Node.ID

@@ -8,6 +8,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 func TestStartsInOrderAndPacks(t *testing.T) {
@@ -93,7 +94,7 @@ func TestReasons(t *testing.T) {
 		{"more than a node has", func(w *world, j *job.Job) { j.Request.Size.CPUsPerTask = 9 }, job.ReasonPartitionConfig},
 		{"licences", func(w *world, j *job.Job) {
 			j.Request.Licenses = "bar:2"
-			w.LicenseHolds = []LicenseHold{{Job: 77, Licenses: []job.License{{Name: "bar", Count: 1}}}}
+			w.LicenseAllocs = []LicenseAlloc{{Job: 77, Licenses: []job.License{{Name: "bar", Count: 1}}}}
 		}, job.ReasonLicenses},
 		{"node reserved for others", func(w *world, j *job.Job) {
 			j.Request.Place.Nodes = []string{"n3"}
@@ -305,7 +306,7 @@ func TestFeatures(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.constraint, func(t *testing.T) {
-			w.Waiting = nil
+			w.Pending = nil
 			id := w.submit(func(j *job.Job) {
 				j.Request.Size.MinNodes, j.Request.Size.MaxNodes = c.nodes, c.nodes
 				j.Request.Place.Constraint = c.constraint
@@ -398,7 +399,7 @@ func TestDevices(t *testing.T) {
 				}
 			}
 			if !slices.Equal(got, c.want) {
-				t.Fatalf("GPUs %v, want %v; %+v", got, c.want, p.Verdicts)
+				t.Fatalf("GPUs %v, want %v; %+v", got, c.want, p.Diagnoses)
 			}
 		})
 	}
@@ -440,7 +441,7 @@ func TestNodeCountsTakeTheLargest(t *testing.T) {
 	for free, want := range map[int]int{4: 4, 3: 1} {
 		w := newWorld(4, 8)
 		for i := free; i < 4; i++ {
-			w.Nodes[i].Holds = []Hold{{Job: 99, Room: partition.Room{Cores: 8, Devices: []int64{0}}}}
+			w.Nodes[i].Allocs = []NodeAlloc{{Job: 99, Resources: placement.Resources{Cores: 8, Devices: []int64{0}}}}
 			w.Nodes[i].Busy = bitset.Range(0, 8)
 		}
 		id := w.submit(func(j *job.Job) {
@@ -454,7 +455,7 @@ func TestNodeCountsTakeTheLargest(t *testing.T) {
 
 func TestLicenceAlternatives(t *testing.T) {
 	w := newWorld(4, 8)
-	w.LicenseHolds = []LicenseHold{{Job: 77, Licenses: []job.License{{Name: "foo", Count: 4}}}}
+	w.LicenseAllocs = []LicenseAlloc{{Job: 77, Licenses: []job.License{{Name: "foo", Count: 4}}}}
 	id := w.submit(func(j *job.Job) { j.Request.Licenses = "foo:2|bar:1" })
 	p := w.plan()
 	wantStarts(t, p, id)
@@ -474,13 +475,13 @@ func TestHeterogeneousJobStartsTogether(t *testing.T) {
 		return Part{j, NewClass(j.Request)}
 	}
 	parts := []Part{part("n1"), part("n2")}
-	w.Waiting = []Waiting{{Job: parts[0].Job, Class: parts[0].Class, Parts: parts}}
+	w.Pending = []PendingJob{{Job: parts[0].Job, Class: parts[0].Class, Parts: parts}}
 	p := w.plan()
 	wantStarts(t, p)
 	if v := wantReason(t, p, parts[0].Job.ID, job.ReasonResources); v.Planned != second(w.now+10*minute) {
 		t.Fatalf("planned at %d, want when job %d ends", v.Planned, busy)
 	}
-	w.Nodes[1].Holds, w.Nodes[1].Busy = nil, &bitset.Set{}
+	w.Nodes[1].Allocs, w.Nodes[1].Busy = nil, &bitset.Set{}
 	wantStarts(t, w.plan(), parts[0].Job.ID, parts[1].Job.ID)
 }
 

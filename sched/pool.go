@@ -7,6 +7,7 @@ import (
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // pool is what a reservation keeps of licences, and of cores and devices where it has no
@@ -22,17 +23,17 @@ type pool struct {
 // pooled is what a start has taken from a pool.
 type pooled struct {
 	licenses []job.License
-	rooms    []partition.Room // by place in spot.placed; nil: the pool has whole nodes
+	rooms    []placement.Resources // by place in spot.placed; nil: the pool has whole nodes
 }
 
 // part is what a reservation has of a node.
 type part struct {
-	left  partition.Room // now; without devices if it has none of its own
-	bound []bool         // kinds of devices of which its jobs get no others
+	left  placement.Resources // now; without devices if it has none of its own
+	bound []bool              // kinds of devices of which its jobs get no others
 }
 
 // lend changes what is free on a node for everybody to what is free for the jobs of the pool.
-func (p *pool) lend(node int, free *partition.Room) {
+func (p *pool) lend(node int, free *placement.Resources) {
 	outside := func(n int64) int64 {
 		if p.flex {
 			return max(0, n)
@@ -53,11 +54,11 @@ func (p *pool) lend(node int, free *partition.Room) {
 }
 
 // covers is how much of a job's room the part has left; no part has nothing.
-func (p *part) covers(r *partition.Room) partition.Room {
+func (p *part) covers(r *placement.Resources) placement.Resources {
 	if p == nil {
-		return partition.Room{}
+		return placement.Resources{}
 	}
-	has := partition.Room{Cores: min(p.left.Cores, r.Cores), Devices: make([]int64, min(len(p.bound), len(r.Devices)))}
+	has := placement.Resources{Cores: min(p.left.Cores, r.Cores), Devices: make([]int64, min(len(p.bound), len(r.Devices)))}
 	for k := range has.Devices {
 		has.Devices[k] = min(p.left.Devices[k], r.Devices[k])
 	}
@@ -65,7 +66,7 @@ func (p *part) covers(r *partition.Room) partition.Room {
 }
 
 // added is a room with the cores and devices of another, or with sign -1 without them.
-func added(r partition.Room, other *partition.Room, sign int) partition.Room {
+func added(r placement.Resources, other *placement.Resources, sign int) placement.Resources {
 	r.Cores += sign * other.Cores
 	r.Devices = slices.Clone(r.Devices)
 	for k, n := range other.Devices {
@@ -76,7 +77,7 @@ func added(r partition.Room, other *partition.Room, sign int) partition.Room {
 
 // bindsTo tells for each kind of a node's devices whether a list has some of the same name;
 // shards go with GPUs.
-func bindsTo(h *partition.Host, list gres.Spec) []bool {
+func bindsTo(h *placement.Host, list gres.Spec) []bool {
 	if len(list) == 0 {
 		return nil
 	}
@@ -127,14 +128,14 @@ func (f *finder) poolOf(t *trial) *pool {
 
 // keepPart takes a part of a node out of its line for a reservation, and tells how much of it
 // none of its jobs has.
-func (f *finder) keepPart(at int, r *partition.Reservation, all partition.Room) (left partition.Room) {
+func (f *finder) keepPart(at int, r *partition.Reservation, all placement.Resources) (left placement.Resources) {
 	left, end := all, endless(r.End)
 	left.Devices = slices.Clone(all.Devices)
 	for _, h := range f.view.Nodes[at].holdsIn(r) {
-		has := partition.Room{Cores: min(left.Cores, h.Room.Cores), Devices: make([]int64, len(left.Devices))}
+		has := placement.Resources{Cores: min(left.Cores, h.Resources.Cores), Devices: make([]int64, len(left.Devices))}
 		left.Cores -= has.Cores
 		for k := range has.Devices {
-			has.Devices[k] = min(left.Devices[k], h.Room.Devices[k])
+			has.Devices[k] = min(left.Devices[k], h.Resources.Devices[k])
 			left.Devices[k] -= has.Devices[k]
 		}
 		if until := holdEnd(h.Until, f.now); until < end { // then it is the reservation's again
@@ -148,12 +149,12 @@ func (f *finder) keepPart(at int, r *partition.Reservation, all partition.Room) 
 
 // idlePartOf lowers the cores and devices of a room to what no job holds. Jobs of an overlapping reservation may
 // have some of a pool, or those that it has ignored.
-func (n *Node) idlePartOf(r partition.Room) partition.Room {
+func (n *Node) idlePartOf(r placement.Resources) placement.Resources {
 	r.Cores = max(0, min(r.Cores, n.Host.Cores-n.Busy.Len()))
 	for k := range r.Devices {
 		idle := n.Host.All().Devices[k]
-		for i := range n.Holds {
-			idle -= n.Holds[i].Room.Devices[k]
+		for i := range n.Allocs {
+			idle -= n.Allocs[i].Resources.Devices[k]
 		}
 		r.Devices[k] = max(0, min(r.Devices[k], idle))
 	}
@@ -162,19 +163,19 @@ func (n *Node) idlePartOf(r partition.Room) partition.Room {
 
 // holdsIn lists what jobs of a reservation hold of a node, the longest first: where they have more than its pool,
 // what ends first is what they have from outside.
-func (n *Node) holdsIn(r *partition.Reservation) (list []*Hold) {
-	for i := range n.Holds {
-		if h := &n.Holds[i]; h.Of != nil && h.Of.Alloc != nil && h.Of.Alloc.Reservation == r.Name {
+func (n *Node) holdsIn(r *partition.Reservation) (list []*NodeAlloc) {
+	for i := range n.Allocs {
+		if h := &n.Allocs[i]; h.Of != nil && h.Of.Alloc != nil && h.Of.Alloc.Reservation == r.Name {
 			list = append(list, h)
 		}
 	}
-	slices.SortStableFunc(list, func(a, b *Hold) int { return cmp.Compare(endless(b.Until), endless(a.Until)) })
+	slices.SortStableFunc(list, func(a, b *NodeAlloc) int { return cmp.Compare(endless(b.Until), endless(a.Until)) })
 	return list
 }
 
 // keepOn takes room out of a node's line for a reservation, except while the node is under maintenance: the
 // jobs of that may have all of it, and no others any.
-func (f *finder) keepOn(node int, r *partition.Reservation, from, to job.Time, room *partition.Room) {
+func (f *finder) keepOn(node int, r *partition.Reservation, from, to job.Time, room *placement.Resources) {
 	for range occurrencesKept {
 		start, end := f.maintenance(node, r, from, to)
 		if start == never {
@@ -241,8 +242,8 @@ func (f *finder) keepLicenses(r *partition.Reservation) []job.License {
 		room := f.view.licenseRoom(list)
 		f.licenses.change(from, to, &room, -1)
 	}
-	for i := range f.view.LicenseHolds {
-		h := &f.view.LicenseHolds[i]
+	for i := range f.view.LicenseAllocs {
+		h := &f.view.LicenseAllocs[i]
 		if h.Reservation != r.Name {
 			continue
 		}
@@ -321,7 +322,7 @@ func (p *pool) covers(s *spot) *pooled {
 	has := &pooled{licenses: common(p.licenses, s.licenses)}
 	if p.hasParts() {
 		for i := range s.placed {
-			has.rooms = append(has.rooms, p.parts[s.placed[i].At].covers(&s.placed[i].Room))
+			has.rooms = append(has.rooms, p.parts[s.placed[i].At].covers(&s.placed[i].Resources))
 		}
 	}
 	return has
@@ -342,7 +343,7 @@ func (p *pool) take(s *spot, sign int) *spot {
 	for i := range s.pooled.rooms {
 		has, x := &s.pooled.rooms[i], &rest.placed[i]
 		if from := p.parts[x.At]; from != nil {
-			from.left, x.Room = added(from.left, has, sign), added(x.Room, has, -1)
+			from.left, x.Resources = added(from.left, has, sign), added(x.Resources, has, -1)
 		}
 	}
 	return &rest

@@ -87,7 +87,7 @@ func TestReservationOfLicences(t *testing.T) {
 	wantStarts(t, p, short)
 	wantReason(t, p, long, job.ReasonLicenses)
 	w.now += 31 * minute
-	w.Waiting = nil
+	w.Pending = nil
 	others, own := w.submit(licensed("foo:2", 10)), w.submit(in(licensed("foo:3", 10)))
 	one := w.submit(licensed("foo", 10))
 	p = w.plan()

@@ -8,6 +8,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/limits"
 )
 
@@ -40,12 +41,12 @@ type victim struct {
 // taken is what a running job holds of one node.
 type taken struct {
 	node  int // place in the view
-	room  partition.Room
+	room  placement.Resources
 	until job.Time
 	cores *bitset.Set // of one that suspends
 	// several: other jobs have some of the cores, too (see releaseCores). Room has none then.
 	several bool
-	keeps   *partition.Room // all that lines count for it, which one that suspends needs for longer
+	keeps   *placement.Resources // all that lines count for it, which one that suspends needs for longer
 }
 
 // requeue tells whether the victim goes back to the queue. As in Slurm a
@@ -85,12 +86,12 @@ func (pr *preemptor) victims() []*victim {
 	at, seen := map[job.ID]*victim{}, map[job.ID]bool{}
 	safe := pr.view.unpreemptable()
 	for i := range pr.view.Nodes {
-		if !slices.ContainsFunc(pr.view.Nodes[i].Holds, func(h Hold) bool { return !safe.has(&h) }) {
+		if !slices.ContainsFunc(pr.view.Nodes[i].Allocs, func(h NodeAlloc) bool { return !safe.has(&h) }) {
 			continue
 		}
 		several := pr.view.haveSeveral(i)
-		for k := range pr.view.Nodes[i].Holds {
-			h := &pr.view.Nodes[i].Holds[k]
+		for k := range pr.view.Nodes[i].Allocs {
+			h := &pr.view.Nodes[i].Allocs[k]
 			if safe.has(h) {
 				continue
 			}
@@ -106,7 +107,7 @@ func (pr *preemptor) victims() []*victim {
 				pr.join(v, h)
 			}
 			pr.noteBorrowed(v, h.Of, i)
-			v.holds = append(v.holds, taken{node: i, room: h.Room, keeps: &h.Room, until: holdEnd(h.Until, pr.now), cores: coresOf(&pr.view.Nodes[i], h), several: several})
+			v.holds = append(v.holds, taken{node: i, room: h.Resources, keeps: &h.Resources, until: holdEnd(h.Until, pr.now), cores: coresOf(&pr.view.Nodes[i], h), several: several})
 		}
 	}
 	pr.running = slices.DeleteFunc(all, func(v *victim) bool {
@@ -118,7 +119,7 @@ func (pr *preemptor) victims() []*victim {
 }
 
 // join adds a job, or a component, to what preempting a victim would mean.
-func (pr *preemptor) join(v *victim, h *Hold) {
+func (pr *preemptor) join(v *victim, h *NodeAlloc) {
 	j := h.Of
 	if j.Het.Leader == 0 || j.Het.Leader == h.Job {
 		v.job = j
@@ -131,7 +132,7 @@ func (pr *preemptor) join(v *victim, h *Hold) {
 	v.qos = append(v.qos, j.QOS)
 	v.first = max(v.first, j.Priority)
 	v.tier = max(v.tier, pr.view.tier(part))
-	parked := j.State == job.Suspended && h.Parked
+	parked := j.State == job.Suspended && h.PreemptSuspended
 	v.suspends = v.suspends && mode == partition.PreemptSuspend || parked
 	v.parked = v.parked && parked
 	v.grace = max(v.grace, job.Time(grace)*1000)
@@ -163,7 +164,7 @@ func (v *victim) settle(now job.Time) {
 	for i := range v.holds {
 		h := &v.holds[i]
 		if v.suspends {
-			h.room = partition.Room{Cores: h.room.Cores}
+			h.room = placement.Resources{Cores: h.room.Cores}
 		}
 		if h.several {
 			h.room.Cores = 0
@@ -188,9 +189,9 @@ func (v *victim) goneBy(preempted job.Time) job.Time {
 // are suspended for others.
 func (v *View) haveSeveral(node int) bool {
 	n := &v.Nodes[node]
-	return slices.ContainsFunc(n.Holds, func(h Hold) bool {
-		if h.Parked || h.Of == nil || h.Of.Alloc == nil {
-			return h.Parked
+	return slices.ContainsFunc(n.Allocs, func(h NodeAlloc) bool {
+		if h.PreemptSuspended || h.Of == nil || h.Of.Alloc == nil {
+			return h.PreemptSuspended
 		}
 		if h.Share != nil {
 			return h.Share.Shared
@@ -205,10 +206,10 @@ func (v *View) qosOf(j *job.Job) *accounting.QOS {
 }
 
 func (v *View) qosNamed(name string) *accounting.QOS {
-	if v.Book == nil || name == "" {
+	if v.Registry == nil || name == "" {
 		return nil
 	}
-	return v.Book.QOSNamed(name)
+	return v.Registry.QOSNamed(name)
 }
 
 // preempt makes room for a job that cannot start now: it looks for the cheapest

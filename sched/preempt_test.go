@@ -15,7 +15,7 @@ import (
 // byQOS makes jobs of QOS high preempt those of low.
 func byQOS(w *world, mode partition.PreemptMode) {
 	w.Policy.Preempt = partition.Preemption{Type: partition.PreemptByQOS, Mode: mode}
-	w.Book = &accounting.Book{QOS: []*accounting.QOS{{Name: "high", Priority: 10, Preempt: []string{"low"}}, {Name: "low"}, {Name: "mid", Priority: 5}}}
+	w.Registry = &accounting.Registry{QOS: []*accounting.QOS{{Name: "high", Priority: 10, Preempt: []string{"low"}}, {Name: "low"}, {Name: "mid", Priority: 5}}}
 }
 
 // of is a job of a QOS with so many tasks on one node.
@@ -74,13 +74,13 @@ func TestWhoIsDisplaced(t *testing.T) {
 		{"one that is not in the list", func(_ *world, j *job.Job) { j.QOS = "mid" }, false},
 		{"one of its own QOS", func(w *world, j *job.Job) { j.QOS = "high" }, false},
 		{"one of its own QOS, of lower priority, where that says so", func(w *world, j *job.Job) {
-			j.QOS, j.Priority, w.Book.QOS[0].Within = "high", 1, true
+			j.QOS, j.Priority, w.Registry.QOS[0].Within = "high", 1, true
 		}, true},
 		{"one of its own QOS, of as high a priority", func(w *world, j *job.Job) {
-			j.QOS, j.Priority, w.Book.QOS[0].Within = "high", 9, true
+			j.QOS, j.Priority, w.Registry.QOS[0].Within = "high", 9, true
 		}, false},
-		{"a lower QOS, of higher priority, where that counts", func(w *world, j *job.Job) { j.Priority, w.Book.QOS[0].ByPriority = 10, true }, false},
-		{"a lower QOS, of lower priority, where that counts", func(w *world, j *job.Job) { j.Priority, w.Book.QOS[0].ByPriority = 8, true }, true},
+		{"a lower QOS, of higher priority, where that counts", func(w *world, j *job.Job) { j.Priority, w.Registry.QOS[0].ByPriority = 10, true }, false},
+		{"a lower QOS, of lower priority, where that counts", func(w *world, j *job.Job) { j.Priority, w.Registry.QOS[0].ByPriority = 8, true }, true},
 		{"one of its own QOS, of lower priority, where the cluster says so", func(w *world, j *job.Job) {
 			j.QOS, j.Priority, w.Policy.Preempt.Within = "high", 1, true
 		}, true},
@@ -88,11 +88,11 @@ func TestWhoIsDisplaced(t *testing.T) {
 			j.QOS, j.Priority, w.Policy.Preempt.Within = "high", 9, true
 		}, false},
 		{"a lower QOS, of higher priority, where that counts in the cluster", func(w *world, j *job.Job) { j.Priority, w.Policy.Preempt.ByPriority = 10, true }, false},
-		{"of a QOS that is never displaced", func(w *world, _ *job.Job) { w.Book.QOS[1].PreemptMode = partition.PreemptOff }, false},
+		{"of a QOS that is never displaced", func(w *world, _ *job.Job) { w.Registry.QOS[1].PreemptMode = partition.PreemptOff }, false},
 		{"where the cluster displaces nobody", func(w *world, _ *job.Job) { w.Policy.Preempt.Type = "" }, false},
 		{"within its exempt time", func(w *world, _ *job.Job) { w.Policy.Preempt.Exempt = 120 }, false},
 		{"after its exempt time", func(w *world, _ *job.Job) { w.Policy.Preempt.Exempt = 60 }, true},
-		{"within that of its QOS", func(w *world, _ *job.Job) { w.Book.QOS[1].Exempt = accounting.AtMost(120) }, false},
+		{"within that of its QOS", func(w *world, _ *job.Job) { w.Registry.QOS[1].Exempt = accounting.AtMost(120) }, false},
 		{"that ends already", func(_ *world, j *job.Job) { j.Cancel = &job.Cancel{} }, false},
 		{"a component whose first one has ended", func(_ *world, j *job.Job) { j.Het.Leader = 77 }, false},
 		{"a lower tier", func(w *world, j *job.Job) {
@@ -119,7 +119,7 @@ func TestWhoIsDisplaced(t *testing.T) {
 			w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: "top", PriorityTier: 1, Nodes: []job.NodeID{1}}, Nodes: []int{0}})
 			byQOS(w, partition.PreemptCancel)
 			id := w.submit(func(j *job.Job) { of("low", 8)(j) })
-			victim := w.Waiting[0].Job
+			victim := w.Pending[0].Job
 			w.apply(w.plan())
 			w.now += minute
 			c.set(w, victim)
@@ -141,7 +141,7 @@ func TestWhoIsDisplaced(t *testing.T) {
 func TestGraceTime(t *testing.T) {
 	w := newWorld(2, 8)
 	byQOS(w, partition.PreemptRequeue)
-	w.Book.QOS[1].GraceTime = 90
+	w.Registry.QOS[1].GraceTime = 90
 	a, b := w.submit(of("low", 8)), w.submit(of("low", 8))
 	w.apply(w.plan())
 	w.now += minute
@@ -188,13 +188,13 @@ func TestDisplacesTheCheapestOfAllSets(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(rapid.IntRange(1, 3).Draw(rt, "hosts"), 8)
 		byQOS(w, partition.PreemptRequeue)
-		w.Book.QOS[0].Preempt = []string{"low", "mid"}
+		w.Registry.QOS[0].Preempt = []string{"low", "mid"}
 		for range rapid.IntRange(1, 7).Draw(rt, "running") {
 			w.submit(of(rapid.SampledFrom([]string{"low", "low", "mid", "other"}).Draw(rt, "qos"), rapid.Uint32Range(1, 8).Draw(rt, "tasks")))
 			w.apply(w.plan())
 			w.now += minute * job.Time(rapid.IntRange(0, 3).Draw(rt, "minutes"))
 		}
-		w.Waiting = nil
+		w.Pending = nil
 		var rivals []job.ID
 		for i := range w.runs {
 			if w.runs[i].of.QOS != "other" {
@@ -281,8 +281,8 @@ func TestDisplacesWhereItHelps(t *testing.T) {
 	dear := on(hosts-1, "low", 8)
 	w.apply(w.plan())
 	w.now += minute
-	if len(w.Waiting) > 0 {
-		t.Fatalf("%d jobs wait, want that all run", len(w.Waiting))
+	if len(w.Pending) > 0 {
+		t.Fatalf("%d jobs wait, want that all run", len(w.Pending))
 	}
 	w.submit(of("high", 8))
 	if got := victims(w.plan()); !slices.Equal(got, []job.ID{dear}) {
@@ -300,7 +300,7 @@ func TestSuspendedJobsGoOn(t *testing.T) {
 		of := w.runs[0].of
 		of.State, of.Alloc.Halted = job.Suspended, halted
 		of.Alloc.Nodes[0].Parked = true
-		w.Nodes[0].Holds[0].Parked, w.Parked = true, 1
+		w.Nodes[0].Allocs[0].PreemptSuspended, w.PreemptSuspended = true, 1
 		if p := w.plan(); slices.Equal(p.Resume, []job.ID{id}) == halted {
 			t.Errorf("suspended by somebody: %t; jobs %v go on", halted, p.Resume)
 		}

@@ -131,14 +131,14 @@ func (v *View) unpreemptable() (u unpreemptable) {
 		}
 		return u
 	}
-	if v.Book == nil {
+	if v.Registry == nil {
 		return u
 	}
-	for _, q := range v.Book.QOS {
+	for _, q := range v.Registry.QOS {
 		within, _ := q.MakesRoom(q.Name, &v.Policy.Preempt)
 		put(&u.qos, q.Name, !within)
 	}
-	for _, q := range v.Book.QOS {
+	for _, q := range v.Registry.QOS {
 		for _, name := range q.Preempt {
 			delete(u.qos, name)
 		}
@@ -147,7 +147,7 @@ func (v *View) unpreemptable() (u unpreemptable) {
 }
 
 // has tells whether a hold need not be looked at. Components of a heterogeneous job have a say for each other.
-func (u *unpreemptable) has(h *Hold) bool {
+func (u *unpreemptable) has(h *NodeAlloc) bool {
 	return h.Of == nil || h.Of.Het.Leader == 0 && (u.partitions[h.Partition] || u.qos[h.Of.QOS])
 }
 
@@ -192,7 +192,7 @@ type ofTier struct {
 }
 
 // mayGainBy is mayGain for an entry whose lane was begun. Most need no look at their records.
-func (pr *preemptor) mayGainBy(w *Waiting, e *entry) bool {
+func (pr *preemptor) mayGainBy(w *PendingJob, e *entry) bool {
 	t, n := e.lane.common, int(e.payer)
 	if n >= len(pr.preemptablesBy) {
 		pr.preemptablesBy = append(pr.preemptablesBy, make([]ofTier, n+1+len(pr.preemptablesBy))...)

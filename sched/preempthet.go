@@ -11,7 +11,7 @@ import (
 // roomForAll makes room for all components of a heterogeneous job at once, in place of where
 // it was planned (nil: nowhere): running jobs end for it, none is suspended. It lists them in
 // the plan and takes the room that the components get; nil if that helps nothing.
-func (pr *preemptor) roomForAll(w *Waiting, trials []*trial, planned []spot) []spot {
+func (pr *preemptor) roomForAll(w *PendingJob, trials []*trial, planned []spot) []spot {
 	for i, t := range trials {
 		if !t.mayPreempt() || !pr.view.preempts() || i == 0 && !pr.mayGain(w.Parts[0].Job.QOS, t) {
 			return nil
@@ -53,7 +53,7 @@ func (pr *preemptor) roomForAll(w *Waiting, trials []*trial, planned []spot) []s
 // inTurn finds out who would have to go for one component after the other, each beside those
 // before it, and when the last of them would be gone. It leaves the room as it was. No victims
 // means that there is no room for all, or that nobody need go. order and stuck are those of inSomeOrder.
-func (pr *preemptor) inTurn(w *Waiting, trials []*trial, order []int, before job.Time) (chosen []*victim, ready job.Time, stuck int) {
+func (pr *preemptor) inTurn(w *PendingJob, trials []*trial, order []int, before job.Time) (chosen []*victim, ready job.Time, stuck int) {
 	type turn struct {
 		gone []*victim
 		spot spot

@@ -41,12 +41,12 @@ func TestAHeterogeneousJobMakesRoomAsAWhole(t *testing.T) {
 		{"a component is exempt still", func(w *world, p *job.Job) { w.Policy.Preempt.Exempt, p.Times.Start = 30, w.now }, false, false, 0},
 		{"a component may not be requeued", func(_ *world, p *job.Job) { p.Request.Requeue = false }, true, false, 0},
 		{"a component's QOS only cancels", func(w *world, p *job.Job) {
-			w.Book.QOS[0].Preempt = []string{"low", "mid"}
-			w.Book.QOS[2].PreemptMode, p.QOS = partition.PreemptCancel, "mid"
+			w.Registry.QOS[0].Preempt = []string{"low", "mid"}
+			w.Registry.QOS[2].PreemptMode, p.QOS = partition.PreemptCancel, "mid"
 		}, true, true, 0},
 		{"a component's QOS warns longer", func(w *world, p *job.Job) {
-			w.Book.QOS[0].Preempt = []string{"low", "mid"}
-			w.Book.QOS[1].GraceTime, w.Book.QOS[2].GraceTime, p.QOS = 20, 90, "mid"
+			w.Registry.QOS[0].Preempt = []string{"low", "mid"}
+			w.Registry.QOS[1].GraceTime, w.Registry.QOS[2].GraceTime, p.QOS = 20, 90, "mid"
 		}, true, true, 90},
 	} {
 		oneComponent := func(t *testing.T, which int) {
@@ -111,11 +111,11 @@ func TestOthersMakeRoomForAllComponents(t *testing.T) {
 					of("high", 8)(j)
 					j.Het = job.Het{Leader: lead, Offset: uint32(i)}
 				})
-				last := w.Waiting[len(w.Waiting)-1]
-				w.Waiting = w.Waiting[:len(w.Waiting)-1]
+				last := w.Pending[len(w.Pending)-1]
+				w.Pending = w.Pending[:len(w.Pending)-1]
 				parts = append(parts, Part{Job: last.Job, Class: last.Class})
 			}
-			w.Waiting = append(w.Waiting, Waiting{Job: parts[0].Job, Class: parts[0].Class, Parts: parts})
+			w.Pending = append(w.Pending, PendingJob{Job: parts[0].Job, Class: parts[0].Class, Parts: parts})
 			var want []job.ID
 			for _, node := range c.want {
 				want = append(want, on[node-1])

@@ -7,6 +7,7 @@ import (
 
 	"muster/internal/bitset"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/demand"
 )
 
@@ -53,7 +54,7 @@ func (f *finder) byPreference(t *trial) {
 	if !f.gpus || f.grid != nil || t.class.Request.Place.Prefer != "" {
 		return
 	}
-	slices.SortStableFunc(f.cands, func(a, b partition.Candidate) int {
+	slices.SortStableFunc(f.cands, func(a, b placement.Candidate) int {
 		return cmp.Or(cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight), cmp.Compare(a.Host.GPUsIn(&a.Free), b.Host.GPUsIn(&b.Free)))
 	})
 }
@@ -65,14 +66,14 @@ func (t *trial) prefersReserved() bool {
 
 // chooseReservedFirst is choose within the reservation if that suffices, else with its nodes ahead of the
 // others: what its jobs leave of it nobody else can have.
-func (f *finder) chooseReservedFirst(t *trial) ([]partition.Placed, bool) {
+func (f *finder) chooseReservedFirst(t *trial) ([]placement.Placed, bool) {
 	var reserved bitset.Set
 	for _, id := range t.resv.Nodes {
 		reserved.Add(int(id))
 	}
-	outside := func(x partition.Candidate) bool { return !x.Required && !reserved.Has(int(x.Host.Node.ID)) }
+	outside := func(x placement.Candidate) bool { return !x.Required && !reserved.Has(int(x.Host.Node.ID)) }
 	all := f.cands
-	slices.SortStableFunc(all, func(a, b partition.Candidate) int { return cmp.Compare(bit(outside(a), 0), bit(outside(b), 0)) })
+	slices.SortStableFunc(all, func(a, b placement.Candidate) int { return cmp.Compare(bit(outside(a), 0), bit(outside(b), 0)) })
 	if within := slices.IndexFunc(all, outside); within > 0 && !t.need.Grows() {
 		f.cands = all[:within]
 		if placed, ok := f.choose(t); ok {
@@ -85,7 +86,7 @@ func (f *finder) chooseReservedFirst(t *trial) ([]partition.Placed, bool) {
 
 // preferred goes through the numbers of first candidates that are all preferred to those behind
 // them: they are lighter, or have no GPU free where those have.
-func preferred(cands []partition.Candidate) iter.Seq[int] {
+func preferred(cands []placement.Candidate) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for first := 0; first < len(cands); {
 			end, without, inOrder := first, 0, true

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // Promise is the planned start of a waiting job that was committed. Later plans
@@ -28,7 +28,7 @@ type Promise struct {
 // PromisedNode is what a promise takes of one node.
 type PromisedNode struct {
 	Node job.NodeID
-	partition.Take
+	placement.NodeShare
 }
 
 // Delay is a promise of the view that the plan cannot keep. To is the new planned
@@ -57,7 +57,7 @@ type promises struct {
 	pinned   []bool             // the same: it has or had a pin
 	bettered int                // promises for which an earlier start was to be looked for
 	pins     []pin              // memory for those of list
-	placed   []partition.Placed // memory for their room
+	placed   []placement.Placed // memory for their room
 
 	planned   []plannedJob // see offerVacated
 	reordered bool         // some job has overtaken
@@ -81,7 +81,7 @@ func (k *promises) begin(v *View) {
 	clear(k.of)
 	k.reordered, k.planned = false, k.planned[:0]
 	k.list, k.taken, k.bettered = roomFor(k.list, len(v.Promises)), k.taken[:0], 0
-	k.looked, k.pinned = cleared(k.looked, len(v.Waiting)), cleared(k.pinned, len(v.Waiting))
+	k.looked, k.pinned = cleared(k.looked, len(v.Pending)), cleared(k.pinned, len(v.Pending))
 	nodes := 0
 	for i := range v.Promises {
 		p := &v.Promises[i]
@@ -107,10 +107,10 @@ func (k *promises) newPin() *pin {
 
 // roomFor is an empty list for so many nodes, in the memory that is there for them, if there is
 // some left.
-func (k *promises) roomFor(nodes int) []partition.Placed {
+func (k *promises) roomFor(nodes int) []placement.Placed {
 	at := len(k.placed)
 	if at+nodes > cap(k.placed) {
-		return make([]partition.Placed, 0, nodes)
+		return make([]placement.Placed, 0, nodes)
 	}
 	k.placed = k.placed[:at+nodes]
 	return k.placed[at : at : at+nodes]
@@ -189,7 +189,7 @@ func (c *cycle) pinTier() {
 	k := c.promises
 	order := k.unpinned
 	k.unpinned = nil
-	var arrays []*Waiting
+	var arrays []*PendingJob
 	for i, e := range order {
 		if e.lower && i > 0 {
 			k.unpinned = order[i:]
@@ -198,7 +198,7 @@ func (c *cycle) pinTier() {
 		if k.left == 0 { // most often the first in order have them
 			break
 		}
-		w, part := &c.view.Waiting[e.at], e.part()
+		w, part := &c.view.Pending[e.at], e.part()
 		p := k.find(e.id)
 		if p != nil || !e.clear && len(w.Parts) > 0 {
 			c.promising = append(c.promising, int(e.at))
@@ -231,7 +231,7 @@ func (c *cycle) pinTier() {
 }
 
 // among counts the promises of a waiting record, which has one.
-func (k *promises) among(w *Waiting) int {
+func (k *promises) among(w *PendingJob) int {
 	if len(w.Parts) == 0 {
 		return 1
 	}
@@ -251,7 +251,7 @@ func (p *Promise) isSpent(j *job.Job) bool {
 
 // spentPin is the pin of an array whose promised task has started since: it takes no
 // room, and keeps the next task from moving promises behind. Nil if the task waits.
-func (c *cycle) spentPin(w *Waiting, p *Promise, part int) *pin {
+func (c *cycle) spentPin(w *PendingJob, p *Promise, part int) *pin {
 	if !p.isSpent(w.Job) {
 		return nil
 	}
@@ -266,7 +266,7 @@ func (c *cycle) spentPin(w *Waiting, p *Promise, part int) *pin {
 
 // pin takes the room of one promise out of the kept picture from a start on, or says why it can
 // no longer be had.
-func (c *cycle) pin(w *Waiting, p *Promise, part int, start job.Time) (*pin, string) {
+func (c *cycle) pin(w *PendingJob, p *Promise, part int, start job.Time) (*pin, string) {
 	out := c.promises.newPin()
 	out.start, out.task, out.part = start, p.Task, part
 	out.trials, out.spots = out.one.trial[:0], out.one.spot[:0]
@@ -341,7 +341,7 @@ func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 		if len(p.Nodes[i].Devices) != len(c.view.Nodes[t.nodes[i]].Host.Kinds) {
 			return s, "the devices of a node were changed"
 		}
-		s.placed = append(s.placed, partition.Placed{At: t.nodes[i], Take: p.Nodes[i].Take})
+		s.placed = append(s.placed, placement.Placed{At: t.nodes[i], NodeShare: p.Nodes[i].NodeShare})
 	}
 	if t.apart() && t.from.network != nil {
 		c.fence(t.from.network, &s)
@@ -363,11 +363,11 @@ func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 // free tells whether all that a spot takes is free, in the picture that the search
 // goes by.
 func (f *finder) free(t *trial, s *spot) bool {
-	var room partition.Room
+	var room placement.Resources
 	byLines := !f.sharded && !t.need.SocketBound() && t.part.MaxCPUsNode == 0
 	for i := range s.placed {
 		p := &s.placed[i]
-		if byLines && i > 0 && p.Booked == 0 && f.sharesLine(s.placed[i-1].At, p.At) && sameAmount(&s.placed[i-1].Room, &p.Room) {
+		if byLines && i > 0 && p.Booked == 0 && f.sharesLine(s.placed[i-1].At, p.At) && sameAmount(&s.placed[i-1].Resources, &p.Resources) {
 			continue
 		}
 		if f.blocked(p.At, s.start, s.end, t) != nil {
@@ -377,10 +377,10 @@ func (f *finder) free(t *trial, s *spot) bool {
 		if f.sharded && t.need.Shards() && !t.need.Whole && f.view.Nodes[p.At].Host.ShardKind() >= 0 {
 			f.onOneGPU(t, p.At, s.start, s.end, &room)
 		}
-		if !holds(&room, &p.Room, t.need.Track) || p.Booked != 0 && !f.bookedFree(s, p) {
+		if !holds(&room, &p.Resources, t.need.Track) || p.Booked != 0 && !f.bookedFree(s, p) {
 			return false
 		}
-		if t.need.SocketBound() && !t.need.FitsSockets(f.view.Nodes[p.At].Host, f.socketRoom(t, p.At, s.start), &p.Take) {
+		if t.need.SocketBound() && !t.need.FitsSockets(f.view.Nodes[p.At].Host, f.socketRoom(t, p.At, s.start), &p.NodeShare) {
 			return false
 		}
 		if most := int(t.part.MaxCPUsNode); most > 0 && s.start <= f.now && f.holdings.coresOf(p.At, t.part.Name)+p.Cores > most/f.view.Nodes[p.At].Host.Threads {
@@ -399,7 +399,7 @@ func (f *finder) free(t *trial, s *spot) bool {
 }
 
 // holds tells whether there is as much of everything in a room as is wanted of it.
-func holds(room, want *partition.Room, memory bool) bool {
+func holds(room, want *placement.Resources, memory bool) bool {
 	for k, n := range want.Devices {
 		if n > 0 && n > room.Devices[k] {
 			return false

@@ -46,8 +46,8 @@ func (w *world) end(id job.ID) {
 // ahead puts a job at the head of the queue.
 func (w *world) ahead(f func(*job.Job)) job.ID {
 	id := w.submit(f)
-	last := len(w.Waiting) - 1
-	w.Waiting = append([]Waiting{w.Waiting[last]}, w.Waiting[:last]...)
+	last := len(w.Pending) - 1
+	w.Pending = append([]PendingJob{w.Pending[last]}, w.Pending[:last]...)
 	return id
 }
 
@@ -136,22 +136,22 @@ func TestWhatDelaysAPromise(t *testing.T) {
 			w.Reservations = []*partition.Reservation{{Name: "maint", Start: w.now + 15*minute, End: w.now + 90*minute, Nodes: []job.NodeID{2}}}
 		}, "reservation maint has node n2", false},
 		{"it is held", func(w *world, _, waits job.ID) {
-			for i := range w.Waiting {
-				if w.Waiting[i].Job.ID == waits {
-					j := *w.Waiting[i].Job
+			for i := range w.Pending {
+				if w.Pending[i].Job.ID == waits {
+					j := *w.Pending[i].Job
 					j.Held = job.HeldByUser
-					w.Waiting[i].Job = &j
+					w.Pending[i].Job = &j
 				}
 			}
 		}, "held by its user", true},
 		{"its limit is raised", func(w *world, _, waits job.ID) {
 			w.Reservations = []*partition.Reservation{{Name: "later", Start: w.now + 40*minute, End: w.now + 90*minute, Nodes: []job.NodeID{1, 2}}}
-			for i := range w.Waiting {
-				if w.Waiting[i].Job.ID == waits {
-					j, r := *w.Waiting[i].Job, *w.Waiting[i].Job.Request
+			for i := range w.Pending {
+				if w.Pending[i].Job.ID == waits {
+					j, r := *w.Pending[i].Job, *w.Pending[i].Job.Request
 					r.Timing.Limit = 50
 					j.Request = &r
-					w.Waiting[i] = Waiting{Job: &j, Class: NewClass(&r)}
+					w.Pending[i] = PendingJob{Job: &j, Class: NewClass(&r)}
 				}
 			}
 		}, "its request or the limits of its partition were changed", false},
@@ -299,8 +299,8 @@ func TestACutPlanKeepsPromises(t *testing.T) {
 	w.now = w.Promises[0].Start
 	w.expire()
 	p := w.Plan(w.now, Budget{Starts: 1})
-	if len(p.Starts) != 1 || !p.Cut || len(p.Promises) != 3 || len(p.Delays) != 0 {
-		t.Errorf("starts %d, cut %v, promises %+v, delays %+v", len(p.Starts), p.Cut, p.Promises, p.Delays)
+	if len(p.Starts) != 1 || !p.Truncated || len(p.Promises) != 3 || len(p.Delays) != 0 {
+		t.Errorf("starts %d, cut %v, promises %+v, delays %+v", len(p.Starts), p.Truncated, p.Promises, p.Delays)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // What was refused to one job is refused to another only if looking at every node
@@ -14,11 +14,11 @@ func TestRefusalsHoldForThoseThatAskForMore(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
 		c := newCycle(&w.View, w.now, Budget{GridNodes: 1})
-		for i := range w.Waiting {
-			tr := c.trialOf(w.Waiting[i].Class, rapid.IntRange(0, 1).Draw(rt, "partition"), nil)
+		for i := range w.Pending {
+			tr := c.trialOf(w.Pending[i].Class, rapid.IntRange(0, 1).Draw(rt, "partition"), nil)
 			s, ok := c.atOnce(tr)
 			if !ok && fits(c, tr, c.now) {
-				rt.Fatalf("job %d of %+v fits now, what was refused to others says no", w.Waiting[i].Job.ID, w.Waiting[i].Job.Request.Size)
+				rt.Fatalf("job %d of %+v fits now, what was refused to others says no", w.Pending[i].Job.ID, w.Pending[i].Job.Request.Size)
 			}
 			if ok {
 				c.take(&s, -1)
@@ -34,11 +34,11 @@ func TestSomeOfEachKindTellAsMuchAsAll(t *testing.T) {
 		w := anyWorld(rt)
 		w.submit(anyJob(rt))
 		c := newCycle(&w.View, w.now, Budget{})
-		tr := c.trialOf(w.Waiting[0].Class, 0, nil)
+		tr := c.trialOf(w.Pending[0].Class, 0, nil)
 		c.cands = nil
 		for k, i := range tr.nodes {
 			h := c.view.Nodes[i].Host
-			c.cands = append(c.cands, partition.Candidate{Host: h, Free: h.All(), Index: i, Place: i, Required: tr.required[k]})
+			c.cands = append(c.cands, placement.Candidate{Host: h, Free: h.All(), Index: i, Place: i, Required: tr.required[k]})
 		}
 		_, all := c.choose(tr)
 		most := tr.mostNodes()

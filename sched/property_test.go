@@ -11,6 +11,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // anyJob draws a request of the kinds that the planner treats differently.
@@ -99,7 +100,7 @@ func TestSilentPlansDecideTheSame(t *testing.T) {
 			for range rapid.IntRange(0, 8).Draw(t, "jobs") {
 				w.submit(anyJob(t))
 			}
-			p, silent := w.plan(), w.Plan(w.now, Budget{GridNodes: w.grid, Silent: true})
+			p, silent := w.plan(), w.Plan(w.now, Budget{GridNodes: w.grid, SkipReasons: true})
 			if !reflect.DeepEqual(p.Starts, silent.Starts) || !reflect.DeepEqual(p.Promises, silent.Promises) {
 				t.Fatalf("starts %v, silent %v; promises %v, silent %v", p.Starts, silent.Starts, p.Promises, silent.Promises)
 			}
@@ -124,7 +125,7 @@ func everyJobIsAnswered(t *rapid.T, w *world, p *Plan) {
 		}
 		starts[s.Job] = true
 	}
-	for _, x := range w.Waiting {
+	for _, x := range w.Pending {
 		v := p.verdict(x.Job.ID)
 		if v == nil && !starts[x.Job.ID] {
 			t.Fatalf("job %d has neither a start nor a verdict", x.Job.ID)
@@ -142,12 +143,12 @@ func everyJobIsAnswered(t *rapid.T, w *world, p *Plan) {
 func nothingTwice(t *rapid.T, w *world) {
 	for i := range w.Nodes {
 		n := &w.Nodes[i]
-		var sum partition.Room
+		var sum placement.Resources
 		gpus := int64(0)
-		for _, h := range n.Holds {
-			sum.Cores += h.Room.Cores
-			sum.MemoryMB += h.Room.MemoryMB
-			gpus += h.Room.Devices[0]
+		for _, h := range n.Allocs {
+			sum.Cores += h.Resources.Cores
+			sum.MemoryMB += h.Resources.MemoryMB
+			gpus += h.Resources.Devices[0]
 		}
 		all := n.Host.All()
 		if sum.Cores > all.Cores || sum.MemoryMB > all.MemoryMB || gpus > all.Devices[0] {
@@ -161,7 +162,7 @@ func nothingTwice(t *rapid.T, w *world) {
 		}
 	}
 	used := map[string]uint32{}
-	for _, h := range w.LicenseHolds {
+	for _, h := range w.LicenseAllocs {
 		for _, l := range h.Licenses {
 			used[l.Name] += l.Count
 		}
@@ -185,7 +186,7 @@ func TestJobsBehindDelayNobody(t *testing.T) {
 			w.submit(func(j *job.Job) { anyJob(t)(j); j.Request.Partitions = []string{"debug"} })
 		}
 		after := w.plan()
-		for _, v := range before.Verdicts {
+		for _, v := range before.Diagnoses {
 			if now := after.verdict(v.Job); now == nil || now.Planned != v.Planned {
 				t.Fatalf("job %d was planned at %d, now %v", v.Job, v.Planned, now)
 			}
@@ -210,7 +211,7 @@ func TestPlannedStartsAreKept(t *testing.T) {
 		promised := map[job.ID]job.Time{}
 		first := w.plan()
 		w.keep(first)
-		for _, v := range first.Verdicts {
+		for _, v := range first.Diagnoses {
 			if v.Planned != 0 {
 				promised[v.Job] = v.Planned
 			}
@@ -251,7 +252,7 @@ func BenchmarkPlan(b *testing.B) {
 					classes[k] = NewClass(r)
 				}
 				j := &job.Job{ID: job.ID(i + 1), State: job.Pending, Priority: 1, Times: job.Times{Eligible: 1}, Request: r, Array: job.Array{Task: job.NoTask}}
-				w.Waiting = append(w.Waiting, Waiting{Job: j, Class: classes[k]})
+				w.Pending = append(w.Pending, PendingJob{Job: j, Class: classes[k]})
 			}
 			for p := w.plan(); len(p.Starts) > 0; p = w.plan() {
 				w.apply(p)

@@ -74,7 +74,7 @@ func (c *cycle) preemptorsFirst(list []entry) {
 	sorted, done := c.reordered[:0], make([]bool, len(list))
 	var add func(place int32)
 	add = func(place int32) {
-		if q := &queues[of[place]]; !q.reached && clearFrom(c.view.Waiting[list[place].at].Job) <= c.now {
+		if q := &queues[of[place]]; !q.reached && clearFrom(c.view.Pending[list[place].at].Job) <= c.now {
 			q.reached = true
 			for _, ahead := range c.view.preemptorsOf(q.qos, queues) {
 				add(ahead)
@@ -99,7 +99,7 @@ func (c *cycle) qosQueues(list []entry) (queues []qosQueue, of []int32) {
 		e := &list[i]
 		k, known := byPayer[e.payer]
 		if !known || e.payer == 0 {
-			q := c.view.qosOf(c.view.Waiting[e.at].Job)
+			q := c.view.qosOf(c.view.Pending[e.at].Job)
 			if k = slices.IndexFunc(queues, func(x qosQueue) bool { return x.qos == q }); k < 0 {
 				k, queues = len(queues), append(queues, qosQueue{qos: q})
 			}

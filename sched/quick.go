@@ -2,7 +2,7 @@ package sched
 
 import (
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // A quick plan (Budget.Quick) only starts jobs. It goes through the queue in order,
@@ -46,7 +46,7 @@ func (c *cycle) startOnly(order []entry) {
 			return
 		}
 		if c.hasAllStarts() {
-			c.plan.Cut = true
+			c.plan.Truncated = true
 			return
 		}
 		if !k.tryNow(&order[i]) {
@@ -71,7 +71,7 @@ func newQuickPlan(c *cycle, order []entry) *quickPlan {
 		if k.known == len(k.list) { // most often the first in order have them
 			break
 		}
-		w := &c.view.Waiting[e.at]
+		w := &c.view.Pending[e.at]
 		if _, has := k.of[e.id]; has && len(w.Parts) == 0 { // without a look at the records of all others
 			k.keepOf(w.Job, e.part())
 		}
@@ -126,11 +126,11 @@ func (k *quickPlan) spotOf(x *keep) {
 		return
 	}
 	start := max(x.Start, k.now)
-	x.spot = spot{start: start, end: endOf(start, x.limit), limit: x.limit, licenses: x.Licenses, placed: make([]partition.Placed, 0, len(x.Nodes))}
+	x.spot = spot{start: start, end: endOf(start, x.limit), limit: x.limit, licenses: x.Licenses, placed: make([]placement.Placed, 0, len(x.Nodes))}
 	for i := range x.Nodes {
 		n := &x.Nodes[i]
 		if at, known := k.placeOf(n.Node); known && len(n.Devices) == len(k.view.Nodes[at].Host.Kinds) {
-			x.spot.placed = append(x.spot.placed, partition.Placed{At: at, Take: n.Take})
+			x.spot.placed = append(x.spot.placed, placement.Placed{At: at, NodeShare: n.NodeShare})
 		}
 	}
 	if x.apart != nil {
@@ -142,11 +142,11 @@ func (k *quickPlan) spotOf(x *keep) {
 // It is false if the job has to wait and nobody behind it may start before it has a
 // planned start.
 func (k *quickPlan) tryNow(e *entry) bool {
-	w, part := &k.view.Waiting[e.at], e.part()
+	w, part := &k.view.Pending[e.at], e.part()
 	if e.state != nil && e.state.started {
 		return true
 	}
-	if w.Known != nil && w.Known.Clear > k.now {
+	if w.Info != nil && w.Info.Clear > k.now {
 		return true // held, or it waits for others or for its time: rules would say the same, after a look at its record
 	}
 	if e.in == inMagnets {

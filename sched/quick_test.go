@@ -27,7 +27,7 @@ func TestAQuickPlanStartsTheHeadOfTheQueue(t *testing.T) {
 	if want := started(w.plan()); len(want) != 3 || !slices.Equal(started(p), want) {
 		t.Errorf("a quick plan starts %v, a complete one %v", started(p), want)
 	}
-	if !p.Quick || len(p.Verdicts)+len(p.Promises)+len(p.Delays) != 0 {
+	if !p.Quick || len(p.Diagnoses)+len(p.Promises)+len(p.Delays) != 0 {
 		t.Errorf("a quick plan says more than what starts: %+v", p)
 	}
 }
@@ -45,11 +45,11 @@ func TestAQuickPlanPassesNoJobThatNeedsAPlannedStart(t *testing.T) {
 	wantStarts(t, p, small)
 	w.keep(p)
 	wantStarts(t, w.quick(), small) // now it is known that it is in nobody's way
-	for i := range w.Waiting {
-		if w.Waiting[i].Job.ID == big {
-			held := *w.Waiting[i].Job
+	for i := range w.Pending {
+		if w.Pending[i].Job.ID == big {
+			held := *w.Pending[i].Job
 			held.Held = job.HeldByUser
-			w.Waiting[i].Job = &held
+			w.Pending[i].Job = &held
 		}
 	}
 	w.Promises = nil
@@ -76,7 +76,7 @@ func TestQuickPlansKeepPromises(t *testing.T) {
 				w.apply(p)
 				nothingTwice(t, w)
 				w.Promises = slices.DeleteFunc(slices.Clone(w.Promises), func(x Promise) bool { // as state does
-					return !slices.ContainsFunc(w.Waiting, func(y Waiting) bool { return y.Job.ID == x.Job })
+					return !slices.ContainsFunc(w.Pending, func(y PendingJob) bool { return y.Job.ID == x.Job })
 				})
 			}
 			if p := w.plan(); len(p.Delays) > 0 {

@@ -12,7 +12,7 @@ import (
 
 // rules lists everything but resources that holds a waiting job, the binding
 // reason first; nil lets it go on.
-func (c *cycle) rules(w *Waiting, part int) []Why {
+func (c *cycle) rules(w *PendingJob, part int) []PendingReason {
 	whys := c.rulesButLimits(w, part)
 	if part < 0 {
 		return whys
@@ -27,20 +27,20 @@ func (c *cycle) rules(w *Waiting, part int) []Why {
 }
 
 // rulesButLimits is rules without the limits of accounts and QOS.
-func (c *cycle) rulesButLimits(w *Waiting, part int) []Why {
+func (c *cycle) rulesButLimits(w *PendingJob, part int) []PendingReason {
 	j := w.Job
 	whys := w.own(c.now)
-	if (w.Known == nil || w.Known.Due) && j.Held == job.NotHeld && c.view.late(j, part, c.now) { // Slurm does not look at held ones
+	if (w.Info == nil || w.Info.Due) && j.Held == job.NotHeld && c.view.late(j, part, c.now) { // Slurm does not look at held ones
 		if !slices.Contains(c.plan.Expired, j.ID) { // a job is looked at in each of its partitions
 			c.plan.Expired = append(c.plan.Expired, j.ID)
 		}
-		whys = append(whys, Why{job.ReasonDeadLine, "it can no longer end before its deadline"})
+		whys = append(whys, PendingReason{job.ReasonDeadLine, "it can no longer end before its deadline"})
 	}
 	if w.Class.Bad != "" {
-		whys = append(whys, Why{job.ReasonBadConstraints, w.Class.Bad})
+		whys = append(whys, PendingReason{job.ReasonBadConstraints, w.Class.Bad})
 	}
 	if part < 0 {
-		return append(whys, Why{job.ReasonPartitionDown, fmt.Sprintf("there is no partition %s", strings.Join(j.Request.Partitions, ","))})
+		return append(whys, PendingReason{job.ReasonPartitionDown, fmt.Sprintf("there is no partition %s", strings.Join(j.Request.Partitions, ","))})
 	}
 	p := &c.view.Partitions[part]
 	if !c.shapeOf(w.Class).opens(part) {
@@ -51,45 +51,45 @@ func (c *cycle) rulesButLimits(w *Waiting, part int) []Why {
 
 // barred tells why the limits of accounts and QOS keep a job from starting in a partition,
 // wherever that would be.
-func (c *cycle) barred(w *Waiting, partition string, limit job.Minutes) Why {
+func (c *cycle) barred(w *PendingJob, partition string, limit job.Minutes) PendingReason {
 	if c.ledger == nil {
-		return Why{}
+		return PendingReason{}
 	}
-	if k := w.Known; k != nil {
+	if k := w.Info; k != nil {
 		if k.AnyWall {
 			limit = 0
 		}
-		return Why(c.ledger.Bars(k.Payer, &k.Least, partition, limit))
+		return PendingReason(c.ledger.Bars(k.Subject, &k.Least, partition, limit))
 	}
 	if w.Job.Request.Timing.ByAdmin {
 		limit = 0
 	}
 	payer, least := limits.PayerOf(w.Job), limits.Least(w.Job)
-	return Why(c.ledger.Bars(&payer, &least, partition, limit))
+	return PendingReason(c.ledger.Bars(&payer, &least, partition, limit))
 }
 
 // closedTo adds what keeps a job out of a partition that does not let in all who ask for
 // the same.
-func (c *cycle) closedTo(whys []Why, j *job.Job, p *Partition) []Why {
+func (c *cycle) closedTo(whys []PendingReason, j *job.Job, p *Partition) []PendingReason {
 	if r := p.Holds(); r != job.ReasonNone {
-		whys = append(whys, Why{r, fmt.Sprintf("partition %s starts no jobs", p.Name)})
+		whys = append(whys, PendingReason{r, fmt.Sprintf("partition %s starts no jobs", p.Name)})
 	}
 	if j.Request.Place.Sharing == job.ExclusiveTopo && c.networkOf(p) == nil {
-		whys = append(whys, Why{job.ReasonBadConstraints, fmt.Sprintf("--exclusive=topo is given, and partition %s has no topology", p.Name)})
+		whys = append(whys, PendingReason{job.ReasonBadConstraints, fmt.Sprintf("--exclusive=topo is given, and partition %s has no topology", p.Name)})
 	}
 	who := c.view.askerOf(j)
 	who.Waived = c.view.qosOf(j).Waives()
 	if r, detail := p.Permit(j.Request, &who); r != job.ReasonNone {
-		whys = append(whys, Why{r, detail})
+		whys = append(whys, PendingReason{r, detail})
 	}
 	return whys
 }
 
 // askerOf is who asks for a job, as partitions and reservations look at it.
-func (v *View) askerOf(j *job.Job) partition.Asker {
-	who := partition.Asker{Account: j.Account, QOS: j.QOS}
-	if v.Book != nil {
-		who.Accounts = v.Book
+func (v *View) askerOf(j *job.Job) partition.Requester {
+	who := partition.Requester{Account: j.Account, QOS: j.QOS}
+	if v.Registry != nil {
+		who.Accounts = v.Registry
 	}
 	if j.Owner != nil {
 		who.UID, who.User, who.Groups = j.Owner.UID, j.Owner.User, j.Owner.GroupNames
@@ -99,8 +99,8 @@ func (v *View) askerOf(j *job.Job) partition.Asker {
 
 // beginBehindPartition puts the begin time behind what the partition says, as Slurm
 // does: a user should not wait for the hour only to learn that the partition is down.
-func beginBehindPartition(whys []Why) []Why {
-	begin := slices.IndexFunc(whys, func(w Why) bool { return w.Reason == job.ReasonBeginTime })
+func beginBehindPartition(whys []PendingReason) []PendingReason {
+	begin := slices.IndexFunc(whys, func(w PendingReason) bool { return w.Reason == job.ReasonBeginTime })
 	if begin < 0 {
 		return whys
 	}
@@ -118,27 +118,27 @@ func beginBehindPartition(whys []Why) []Why {
 
 // own lists what holds a job by itself: a hold, dependencies, its begin time, and
 // an earlier attempt that is not cleaned up.
-func own(j *job.Job, now job.Time) []Why {
-	var whys []Why
+func own(j *job.Job, now job.Time) []PendingReason {
+	var whys []PendingReason
 	switch {
 	case j.Held != job.NotHeld && j.Reason != job.ReasonNone && j.Detail != "":
-		whys = append(whys, Why{j.Reason, j.Detail}) // held for what happened to it
+		whys = append(whys, PendingReason{j.Reason, j.Detail}) // held for what happened to it
 	case j.Held == job.HeldByUser:
-		whys = append(whys, Why{job.ReasonJobHeldUser, "held by its user: scontrol release"})
+		whys = append(whys, PendingReason{job.ReasonJobHeldUser, "held by its user: scontrol release"})
 	case j.Held == job.HeldByAdmin, j.Priority == 0:
-		whys = append(whys, Why{job.ReasonJobHeldAdmin, "held by an administrator"})
+		whys = append(whys, PendingReason{job.ReasonJobHeldAdmin, "held by an administrator"})
 	}
 	if why := dependency(j); why.Reason != job.ReasonNone {
 		whys = append(whys, why)
 	}
 	if j.Request.Timing.Begin > now {
-		whys = append(whys, Why{job.ReasonBeginTime, "its begin time has not come"})
+		whys = append(whys, PendingReason{job.ReasonBeginTime, "its begin time has not come"})
 	}
 	if j.Flags&job.Completing != 0 {
-		whys = append(whys, Why{job.ReasonCleaning, "its last attempt is still cleaned up"})
+		whys = append(whys, PendingReason{job.ReasonCleaning, "its last attempt is still cleaned up"})
 	}
 	if len(whys) == 0 && (j.Times.Eligible == 0 || j.Times.Eligible > now) { // state starts no other
-		why := Why{j.Reason, "it is not eligible to run yet"}
+		why := PendingReason{j.Reason, "it is not eligible to run yet"}
 		if why.Reason == job.ReasonNone {
 			why.Reason = job.ReasonBeginTime
 		}
@@ -148,7 +148,7 @@ func own(j *job.Job, now job.Time) []Why {
 }
 
 // dependency judges the conditions of a job as state has marked them.
-func dependency(j *job.Job) Why {
+func dependency(j *job.Job) PendingReason {
 	var open, failed, met int
 	on := job.ID(0)
 	for _, d := range j.Deps {
@@ -165,13 +165,13 @@ func dependency(j *job.Job) Why {
 	}
 	switch {
 	case len(j.Deps) == met, j.AnyDep && met > 0:
-		return Why{}
+		return PendingReason{}
 	case failed > 0 && !j.AnyDep, failed == len(j.Deps):
-		return Why{job.ReasonDependencyNeverSatisfied, "a job that it depends on ended otherwise than asked"}
+		return PendingReason{job.ReasonDependencyNeverSatisfied, "a job that it depends on ended otherwise than asked"}
 	case on == 0:
-		return Why{job.ReasonDependency, "another job of the same name and user comes first"}
+		return PendingReason{job.ReasonDependency, "another job of the same name and user comes first"}
 	}
-	return Why{job.ReasonDependency, fmt.Sprintf("waits for %d of %d conditions, the first on job %d", open, len(j.Deps), on)}
+	return PendingReason{job.ReasonDependency, fmt.Sprintf("waits for %d of %d conditions, the first on job %d", open, len(j.Deps), on)}
 }
 
 // late tells whether a job would pass its deadline if it started at some time.
@@ -211,7 +211,7 @@ func byDeadline(j *job.Job, now job.Time, limit job.Minutes) job.Minutes {
 
 // reservation finds the reservation that a job asks for: of several that are active the one that began
 // first, so that its promise stands when another begins; else the next to come.
-func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Why) {
+func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []PendingReason) {
 	if j.Request.Reservation == "" {
 		return nil, nil
 	}
@@ -237,9 +237,9 @@ func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Wh
 	case active != nil:
 		return active, nil
 	case next != nil:
-		return next, []Why{{job.ReasonReservation, fmt.Sprintf("reservation %s has not begun", next.Name)}}
+		return next, []PendingReason{{job.ReasonReservation, fmt.Sprintf("reservation %s has not begun", next.Name)}}
 	case denied != "":
-		return nil, []Why{{job.ReasonReservationInvalid, fmt.Sprintf("its user may not use reservation %s", denied)}}
+		return nil, []PendingReason{{job.ReasonReservationInvalid, fmt.Sprintf("its user may not use reservation %s", denied)}}
 	}
-	return nil, []Why{{job.ReasonReservationDeleted, fmt.Sprintf("reservation %s is gone", j.Request.Reservation)}}
+	return nil, []PendingReason{{job.ReasonReservationDeleted, fmt.Sprintf("reservation %s is gone", j.Request.Reservation)}}
 }

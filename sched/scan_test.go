@@ -8,6 +8,7 @@ import (
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // What is noted to be open in a column is what a look at each node gives, with the sums of what they have.
@@ -59,7 +60,7 @@ func TestOutlinesRuleOutNoRoom(t *testing.T) {
 			return job.Time(rapid.OneOf(rapid.IntRange(1, 600), rapid.IntRange(1, 8_000_000)).Draw(t, "seconds")) * 1000
 		})
 		for range 6 {
-			s := spot{start: w.now + length.Draw(rt, "start") - 1000, placed: make([]partition.Placed, 1)}
+			s := spot{start: w.now + length.Draw(rt, "start") - 1000, placed: make([]placement.Placed, 1)}
 			s.end, s.placed[0].Cores = s.start+length.Draw(rt, "length"), rapid.IntRange(1, 200).Draw(rt, "taken")
 			c.take(&s, rapid.SampledFrom([]int{-1, -1, 1}).Draw(rt, "sign"))
 			tr := &trial{limit: job.Minutes(1 + length.Draw(rt, "wanted")/minute), min: least{cores: rapid.Int64Range(1, 200).Draw(rt, "cores")}}

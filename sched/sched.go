@@ -20,19 +20,19 @@ type Budget struct {
 	// Quick makes a plan that only starts jobs, from the head of the queue on, and says
 	// nothing of those that wait: their promises and their last verdicts stand.
 	Quick bool
-	// Silent makes a plan that decides the same but says neither why jobs wait, nor what
+	// SkipReasons makes a plan that decides the same but says neither why jobs wait, nor what
 	// those without a planned start may expect, nor where the others will start, and has no
 	// verdicts of the former: for simulations, where nobody asks. It holds until the next plan
 	// that is made with the same Memory.
-	Silent bool
+	SkipReasons bool
 }
 
 // Plan is what one cycle came to.
 type Plan struct {
-	Starts   []Start
-	Preempt  []Preemption
-	Resume   []job.ID  // jobs that were suspended for others and may go on
-	Verdicts []Verdict // for each waiting job that was looked at and not started
+	Starts    []Start
+	Preempt   []Preemption
+	Resume    []job.ID    // jobs that were suspended for others and may go on
+	Diagnoses []Diagnosis // for each waiting job that was looked at and not started
 	// Promises are the planned starts of the first jobs in order, in the order of
 	// the view; Delays are the promises of the view that are not kept.
 	Promises []Promise
@@ -41,7 +41,7 @@ type Plan struct {
 	Steps    int
 	// Backfilled counts the starts behind a job that waits with a planned start.
 	Backfilled int
-	Cut        bool // it has as many starts as it may; the next cycle goes on there
+	Truncated  bool // it has as many starts as it may; the next cycle goes on there
 	Quick      bool // it only starts jobs, see Budget.Quick
 	// Wake is when the next plan is due though nothing changes: an exempt time or a wait for switches is over,
 	// a reservation begins or ends. 0: never, or the plan is quick.
@@ -65,16 +65,16 @@ type Preemption struct {
 	Grace       uint32 // seconds between the notice to the victim and its end; 0: as for any other end
 }
 
-// Verdict is everything that holds one waiting job.
-type Verdict struct {
+// Diagnosis is everything that holds one waiting job.
+type Diagnosis struct {
 	Job     job.ID
-	Reasons []Why // the binding one first; never empty
+	Reasons []PendingReason // the binding one first; never empty
 	Planned job.Time
 	Nodes   []job.NodeID
 }
 
-// Why is one reason with its particulars.
-type Why struct {
+// PendingReason is one reason with its particulars.
+type PendingReason struct {
 	Reason job.Reason
 	Detail string // for people: which node, which limit, how much is missing
 }

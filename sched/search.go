@@ -4,14 +4,14 @@ import (
 	"cmp"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // spot is a placement in time.
 type spot struct {
 	start, end job.Time
 	limit      job.Minutes
-	placed     []partition.Placed
+	placed     []placement.Placed
 	licenses   []job.License
 	later      []spot  // what it takes besides, once others are gone
 	pool       *pool   // what its reservation keeps for it; nil: nothing

@@ -6,7 +6,7 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // Lines count shards, and whole GPUs. A job with whole GPUs has their shards, too. A GPU of which
@@ -22,9 +22,9 @@ func (hd *holdings) sharedUntil(node int) []job.Time {
 	}
 	n := &hd.view.Nodes[node]
 	until := slices.Repeat([]job.Time{hd.now}, len(n.Host.Shards.GPUs))
-	for i := range n.Holds {
-		if gpu := sharedGPU(n.Host, n.Holds[i].Share); gpu >= 0 {
-			until[gpu] = max(until[gpu], holdEnd(n.Holds[i].Until, hd.now))
+	for i := range n.Allocs {
+		if gpu := sharedGPU(n.Host, n.Allocs[i].Share); gpu >= 0 {
+			until[gpu] = max(until[gpu], holdEnd(n.Allocs[i].Until, hd.now))
 		}
 	}
 	if hd.shared == nil {
@@ -35,7 +35,7 @@ func (hd *holdings) sharedUntil(node int) []job.Time {
 }
 
 // sharedGPU is the GPU of which a job has shards, -1 if there is none.
-func sharedGPU(h *partition.Host, s *job.Share) int {
+func sharedGPU(h *placement.Host, s *job.Share) int {
 	if h.ShardKind() < 0 {
 		return -1
 	}
@@ -67,7 +67,7 @@ func (f *finder) mayShare(t *trial, node, gpu int, to job.Time) bool {
 }
 
 // onOneGPU bounds the shards that are free over a stretch of time by those of one GPU.
-func (f *finder) onOneGPU(t *trial, node int, from, to job.Time, free *partition.Room) {
+func (f *finder) onOneGPU(t *trial, node int, from, to job.Time, free *placement.Resources) {
 	h := f.view.Nodes[node].Host
 	most := 0
 	for gpu := range h.Shards.GPUs {
@@ -80,7 +80,7 @@ func (f *finder) onOneGPU(t *trial, node int, from, to job.Time, free *partition
 
 // takesShards tells whether a spot has shards, or GPUs that are cut into some.
 func (f *finder) takesShards(s *spot) bool {
-	return slices.ContainsFunc(s.placed, func(p partition.Placed) bool { return f.view.shardsEach(&p) > 0 })
+	return slices.ContainsFunc(s.placed, func(p placement.Placed) bool { return f.view.shardsEach(&p) > 0 })
 }
 
 // offerShards notes on each node of a spot that starts now which shards it may get, or the GPUs of which,
@@ -94,7 +94,7 @@ func (f *finder) offerShards(t *trial, s *spot) {
 }
 
 // offerShardsOn does so for one node, and tells whether these are enough.
-func (f *finder) offerShardsOn(t *trial, s *spot, p *partition.Placed) bool {
+func (f *finder) offerShardsOn(t *trial, s *spot, p *placement.Placed) bool {
 	h := f.view.Nodes[p.At].Host
 	p.Shards = &bitset.Set{}
 	for gpu := range h.Shards.GPUs {
@@ -107,7 +107,7 @@ func (f *finder) offerShardsOn(t *trial, s *spot, p *partition.Placed) bool {
 }
 
 // offeredGPUs are those of the free devices of a kind that no planned start needs, if they suffice; else all.
-func offeredGPUs(h *partition.Host, p *partition.Placed, kind int, free *bitset.Set) *bitset.Set {
+func offeredGPUs(h *placement.Host, p *placement.Placed, kind int, free *bitset.Set) *bitset.Set {
 	if p.Shards == nil || !slices.Contains(h.GPUs, kind) {
 		return free
 	}
@@ -124,7 +124,7 @@ func offeredGPUs(h *partition.Host, p *partition.Placed, kind int, free *bitset.
 }
 
 // shards chooses some of those that are free. It changes free.
-func (hd *holdings) shards(p *partition.Placed, free *bitset.Set, count int) *bitset.Set {
+func (hd *holdings) shards(p *placement.Placed, free *bitset.Set, count int) *bitset.Set {
 	h := hd.view.Nodes[p.At].Host
 	if p.Shards != nil {
 		free.Intersect(p.Shards)
@@ -133,13 +133,13 @@ func (hd *holdings) shards(p *partition.Placed, free *bitset.Set, count int) *bi
 }
 
 // openGPU has a start take the GPU of which it gets shards, for as long as it outlasts the others there.
-func (hd *holdings) openGPU(s *spot, p *partition.Placed, share *job.Share) {
+func (hd *holdings) openGPU(s *spot, p *placement.Placed, share *job.Share) {
 	h := hd.view.Nodes[p.At].Host
 	gpu := sharedGPU(h, share)
 	if gpu < 0 || hd.sharedUntil(p.At)[gpu] >= s.end {
 		return
 	}
-	one := partition.Placed{At: p.At, Take: partition.Take{Room: partition.Room{Devices: make([]int64, len(h.Kinds))}}}
+	one := placement.Placed{At: p.At, NodeShare: placement.NodeShare{Resources: placement.Resources{Devices: make([]int64, len(h.Kinds))}}}
 	one.Devices[h.KindOfShared(gpu)] = 1
-	s.later = append(s.later, spot{start: hd.sharedUntil(p.At)[gpu], end: s.end, placed: []partition.Placed{one}})
+	s.later = append(s.later, spot{start: hd.sharedUntil(p.At)[gpu], end: s.end, placed: []placement.Placed{one}})
 }

@@ -8,7 +8,7 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // Lines count the shards and GPUs of a node, but a job needs its shards on one GPU, and a whole GPU that nobody has
@@ -30,7 +30,7 @@ type booking struct {
 }
 
 // shardsEach is how many shards a placement takes of each of its GPUs; 0 if none.
-func (v *View) shardsEach(p *partition.Placed) int {
+func (v *View) shardsEach(p *placement.Placed) int {
 	h := v.Nodes[p.At].Host
 	if kind := h.ShardKind(); kind >= 0 && kind < len(p.Devices) {
 		return min(h.Shards.Per, int(p.Devices[kind]))
@@ -72,7 +72,7 @@ func (f *finder) shardsNotHeld(node, gpu int, at job.Time) int {
 	}
 	n := &f.view.Nodes[node]
 	free := n.Host.Shards.Per
-	for _, list := range [...][]Hold{n.Holds, f.holdings.begun[node]} {
+	for _, list := range [...][]NodeAlloc{n.Allocs, f.holdings.begun[node]} {
 		for i := range list {
 			if _, devices := f.stillHas(&list[i], at); devices {
 				free -= n.Host.ShardsHeld(gpu, list[i].Share)
@@ -83,7 +83,7 @@ func (f *finder) shardsNotHeld(node, gpu int, at job.Time) int {
 }
 
 // onWholeGPUs bounds the GPUs that are free over a stretch of time by those of which no shard is taken in it.
-func (f *finder) onWholeGPUs(node int, from, to job.Time, free *partition.Room) {
+func (f *finder) onWholeGPUs(node int, from, to job.Time, free *placement.Resources) {
 	h := f.view.Nodes[node].Host
 	if len(f.holdings.booked[node]) == 0 && (len(f.released) == 0 || h.ShardKind() < 0) {
 		return // lines know of running jobs, but not that others keep a GPU which a victim has shared with them
@@ -100,7 +100,7 @@ func (f *finder) onWholeGPUs(node int, from, to job.Time, free *partition.Room) 
 }
 
 // bookedFree tells whether the GPUs that a placement names have room for it.
-func (f *finder) bookedFree(s *spot, p *partition.Placed) bool {
+func (f *finder) bookedFree(s *spot, p *placement.Placed) bool {
 	gpus := len(f.view.Nodes[p.At].Host.Shards.GPUs)
 	for set := p.Booked; set != 0; {
 		if gpu := lowest(&set); gpu >= gpus || f.shardsFree(p.At, gpu, s.start, s.end) < f.view.shardsEach(p) {
@@ -158,7 +158,7 @@ func (f *finder) sparingPromises(try func() bool) {
 
 // chooseGPUs chooses the GPUs of a planned start on one node, as many as there are. Several of a kind are chosen by
 // their links; else the fullest that suffice, then and now, which leaves the most to backfill.
-func (f *finder) chooseGPUs(s *spot, p *partition.Placed) (gpus uint64, enough bool) {
+func (f *finder) chooseGPUs(s *spot, p *placement.Placed) (gpus uint64, enough bool) {
 	h := f.view.Nodes[p.At].Host
 	free := make([]int, min(mostBookedGPUs, len(h.Shards.GPUs)))
 	var able []int
@@ -173,7 +173,7 @@ func (f *finder) chooseGPUs(s *spot, p *partition.Placed) (gpus uint64, enough b
 	slices.SortStableFunc(able, func(a, b int) int {
 		return cmp.Or(free[a]-free[b], f.holdings.freeShards(p.At, a)-f.holdings.freeShards(p.At, b))
 	})
-	if h.GPUsIn(&p.Room) == 0 {
+	if h.GPUsIn(&p.Resources) == 0 {
 		return 1 << able[0], true
 	}
 	for _, kind := range h.GPUs {
@@ -181,11 +181,11 @@ func (f *finder) chooseGPUs(s *spot, p *partition.Placed) (gpus uint64, enough b
 			gpus |= 1 << gpu
 		}
 	}
-	return gpus, int64(bits.OnesCount64(gpus)) == h.GPUsIn(&p.Room)
+	return gpus, int64(bits.OnesCount64(gpus)) == h.GPUsIn(&p.Resources)
 }
 
 // bestLinked chooses up to so many GPUs of a kind from some, of which the first are preferred.
-func bestLinked(h *partition.Host, kind int, gpus []int, count int) []int {
+func bestLinked(h *placement.Host, kind int, gpus []int, count int) []int {
 	gpus = slices.DeleteFunc(slices.Clone(gpus), func(gpu int) bool { return h.KindOfShared(gpu) != kind })
 	if count < 2 || count >= len(gpus) {
 		return gpus[:min(count, len(gpus))]

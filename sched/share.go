@@ -7,7 +7,7 @@ import (
 
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // This file puts jobs on cores that others of their partition are on (OverSubscribe). Lines
@@ -96,8 +96,8 @@ func (f *finder) joinable(t *trial) (nodes []int, required []bool) {
 // shareOn chooses the cores of others that a job has on one of its nodes: as few as will do,
 // those that are held longest first. What it has of them when the others are gone is taken
 // then.
-func (f *finder) shareOn(t *trial, s *spot, p *partition.Placed) {
-	var room partition.Room
+func (f *finder) shareOn(t *trial, s *spot, p *placement.Placed) {
+	var room placement.Resources
 	f.line(p.At).least(s.start, s.end, &room)
 	own := max(0, min(p.Cores, room.Cores))
 	list := f.coresBeside(p.At, t)[:p.Cores-own]
@@ -108,8 +108,8 @@ func (f *finder) shareOn(t *trial, s *spot, p *partition.Placed) {
 		case i > 0 && x.until == list[i-1].until:
 			s.later[len(s.later)-1].placed[0].Cores++
 		default:
-			one := partition.Placed{At: p.At, Take: partition.Take{Room: partition.Room{Cores: 1}}}
-			s.later = append(s.later, spot{start: x.until, end: s.end, placed: []partition.Placed{one}})
+			one := placement.Placed{At: p.At, NodeShare: placement.NodeShare{Resources: placement.Resources{Cores: 1}}}
+			s.later = append(s.later, spot{start: x.until, end: s.end, placed: []placement.Placed{one}})
 		}
 	}
 }
@@ -190,8 +190,8 @@ func (a lender) equal(b lender) bool { return a.until == b.until && a.cores.Equa
 func (hd *holdings) lendersOf(node int) []lender {
 	n := &hd.view.Nodes[node]
 	out := slices.Clone(hd.lenders[node])
-	for i := range n.Holds {
-		if h := &n.Holds[i]; h.Share != nil && h.Share.Shared {
+	for i := range n.Allocs {
+		if h := &n.Allocs[i]; h.Share != nil && h.Share.Shared {
 			out = append(out, lender{h.Partition, h.Share.Cores, holdEnd(h.Until, hd.now)})
 		}
 	}

@@ -92,7 +92,7 @@ func (c *cycle) planWithSlack(w *waiter, first bool) (spot, bool) {
 		return c.planOne(w, true)
 	}
 	s, _ = c.orOnAnySwitches(w, end, s, true)
-	if !c.budget.Silent {
+	if !c.budget.SkipReasons {
 		c.balancing.skipped, c.balancing.slack = append(c.balancing.skipped, *w), append(c.balancing.slack, taking{job: w.job.ID, spot: s})
 	}
 	return s, true
@@ -118,12 +118,12 @@ func (c *cycle) roomAfterSlack(w *waiter, end job.Time) (spot, bool) {
 }
 
 // slackReason tells a job whose planned start has slack that it may start sooner.
-func (x *explainer) slackReason(v *Verdict) []Why {
+func (x *explainer) slackReason(v *Diagnosis) []PendingReason {
 	list := x.balancing.slack
 	if len(list) == 0 || list[len(list)-1].job != v.Job || x.base == 0 || x.base >= v.Planned {
 		return nil
 	}
-	return []Why{{job.ReasonPriority, fmt.Sprintf("in the balanced order later jobs may pass it until its planned start; if none does, it starts within %s",
+	return []PendingReason{{job.ReasonPriority, fmt.Sprintf("in the balanced order later jobs may pass it until its planned start; if none does, it starts within %s",
 		count(int((x.base-x.now+59_999)/60_000), "minute"))}}
 }
 

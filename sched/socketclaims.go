@@ -5,7 +5,7 @@ import (
 
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // socketClaim is what a planned start that is tied to sockets needs of a node.
@@ -14,21 +14,21 @@ type socketClaim struct {
 	node  int // place in view.Nodes
 	trial *trial
 	start job.Time
-	take  *partition.Take
+	take  *placement.NodeShare
 }
 
 // claimSockets notes a planned start that is tied to sockets.
 func (c *cycle) claimSockets(id job.ID, t *trial, s *spot) {
 	for i := range s.placed {
 		if p := &s.placed[i]; t.need.SocketBoundOn(c.view.Nodes[p.At].Host) {
-			put(&c.socketClaims, p.At, append(c.socketClaims[p.At], socketClaim{id, p.At, t, s.start, &p.Take}))
+			put(&c.socketClaims, p.At, append(c.socketClaims[p.At], socketClaim{id, p.At, t, s.start, &p.NodeShare}))
 		}
 	}
 }
 
 // takesSockets is the reason of a job whose cores and GPUs a planned start ahead of it needs. guardSockets does not
 // rule that out: more may have come free since. Where others of the same node will do, the allocation gets these.
-func (c *cycle) takesSockets(id job.ID, t *trial, s *spot, a *job.Allocation) Why {
+func (c *cycle) takesSockets(id job.ID, t *trial, s *spot, a *job.Allocation) PendingReason {
 	for i := 0; c.socketClaims != nil && i < len(s.placed); i++ {
 		p := &s.placed[i]
 		x := c.brokenClaim(id, p.At, &a.Nodes[i], s.end)
@@ -38,11 +38,11 @@ func (c *cycle) takesSockets(id job.ID, t *trial, s *spot, a *job.Allocation) Wh
 		other, ok := c.shareBeside(x, t, p, len(s.placed) > 1)
 		if !ok || c.brokenClaim(id, p.At, &other, s.end) != nil {
 			c.keptOff = x
-			return Why{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, needs the same socket of node %s", x.job, a.Nodes[i].Name)}
+			return PendingReason{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, needs the same socket of node %s", x.job, a.Nodes[i].Name)}
 		}
 		a.Nodes[i] = other
 	}
-	return Why{}
+	return PendingReason{}
 }
 
 // brokenClaim is the first claim on a node that no longer fits if a job has a share until some time; nil if none.
@@ -66,7 +66,7 @@ func (c *cycle) brokenClaim(id job.ID, node int, share *job.Share, end job.Time)
 
 // shareBeside names the cores and devices of a job as if those were held that a claim needs. The claim gets first
 // what is held now anyway.
-func (c *cycle) shareBeside(x *socketClaim, t *trial, p *partition.Placed, spans bool) (job.Share, bool) {
+func (c *cycle) shareBeside(x *socketClaim, t *trial, p *placement.Placed, spans bool) (job.Share, bool) {
 	if t.need.Shards() || t.need.TasksBound { // its GPU is booked already, or other cores may lie on too few sockets
 		return job.Share{}, false
 	}
@@ -114,7 +114,7 @@ func (c *cycle) startOffSockets(j *job.Job, task uint32, t *trial, limit job.Min
 
 // planOffSockets plans a job that found no other nodes: as it was promised, or else from when the job ahead has
 // its sockets.
-func (c *cycle) planOffSockets(w waiter, v *Verdict) {
+func (c *cycle) planOffSockets(w waiter, v *Diagnosis) {
 	if !c.mayPlan() || !c.foresees(w.job, w.payer, w.trial.part.Name) {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // Lines count what is free of a node as a whole. For a job that is tied to sockets
@@ -15,7 +15,7 @@ import (
 
 // socketRoom is what running jobs and this plan's starts leave free of a node's sockets from some
 // time on; nil if that does not matter to the trial.
-func (f *finder) socketRoom(t *trial, node int, from job.Time) *partition.SocketRoom {
+func (f *finder) socketRoom(t *trial, node int, from job.Time) *placement.SocketRoom {
 	n := &f.view.Nodes[node]
 	if !t.need.SocketBound() || !t.need.SocketBoundOn(n.Host) {
 		return nil
@@ -30,7 +30,7 @@ func (f *finder) socketRoom(t *trial, node int, from job.Time) *partition.Socket
 func (f *finder) inUseAt(node int, from job.Time) (busy *bitset.Set, held []*bitset.Set) {
 	n := &f.view.Nodes[node]
 	busy, held = &bitset.Set{}, n.Host.NoDevices()
-	for _, list := range [...][]Hold{n.Holds, f.holdings.begun[node]} {
+	for _, list := range [...][]NodeAlloc{n.Allocs, f.holdings.begun[node]} {
 		for i := range list {
 			h := &list[i]
 			cores, devices := f.stillHas(h, from)
@@ -49,7 +49,7 @@ func (f *finder) inUseAt(node int, from job.Time) (busy *bitset.Set, held []*bit
 }
 
 // stillHas tells whether a running job has its cores, and its devices, at a later time.
-func (f *finder) stillHas(h *Hold, at job.Time) (cores, devices bool) {
+func (f *finder) stillHas(h *NodeAlloc, at job.Time) (cores, devices bool) {
 	if holdEnd(h.Until, f.now) <= at {
 		return false, false
 	}
@@ -82,12 +82,12 @@ func (hd *holdings) noteBegun(node int, share *job.Share, end job.Time) {
 		return
 	}
 	if hd.begun == nil {
-		hd.begun = map[int][]Hold{}
+		hd.begun = map[int][]NodeAlloc{}
 	}
 	if end == never {
 		end = 0
 	}
-	hd.begun[node] = append(hd.begun[node], Hold{Share: share, Until: end})
+	hd.begun[node] = append(hd.begun[node], NodeAlloc{Share: share, Until: end})
 }
 
 // noteAllBegun has starts noted on all nodes, those so far too. Only a plan with --ntasks-per-socket needs that.
@@ -109,7 +109,7 @@ func (f *finder) noteAllBegun() {
 // anew when it starts.
 func (f *finder) guardSockets(t *trial, s *spot) {
 	for i := range s.placed {
-		if p := &s.placed[i]; t.need.BoundKind(f.view.Nodes[p.At].Host, &p.Take) >= 0 {
+		if p := &s.placed[i]; t.need.BoundKind(f.view.Nodes[p.At].Host, &p.NodeShare) >= 0 {
 			f.line(p.At).least(s.start, s.end, &t.room)
 			p.Cores = max(p.Cores, t.room.Cores)
 		}
@@ -118,8 +118,8 @@ func (f *finder) guardSockets(t *trial, s *spot) {
 
 // guarded tells whether guardSockets may have made a planned start larger than its job.
 func (f *finder) guarded(t *trial, s *spot) bool {
-	return t.need.SocketBound() && slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
-		return t.need.BoundKind(f.view.Nodes[p.At].Host, &p.Take) >= 0
+	return t.need.SocketBound() && slices.ContainsFunc(s.placed, func(p placement.Placed) bool {
+		return t.need.BoundKind(f.view.Nodes[p.At].Host, &p.NodeShare) >= 0
 	})
 }
 
@@ -127,7 +127,7 @@ func (f *finder) guarded(t *trial, s *spot) bool {
 func (f *finder) socketsTaken(t *trial, s *spot) string {
 	for i := range s.placed {
 		p := &s.placed[i]
-		if h := f.view.Nodes[p.At].Host; !t.need.FitsSockets(h, f.socketRoom(t, p.At, s.start), &p.Take) {
+		if h := f.view.Nodes[p.At].Host; !t.need.FitsSockets(h, f.socketRoom(t, p.At, s.start), &p.NodeShare) {
 			return "running jobs are on sockets of node " + h.Node.Name + " that it needs"
 		}
 	}
@@ -136,13 +136,13 @@ func (f *finder) socketsTaken(t *trial, s *spot) string {
 
 // gpusOnSockets chooses the GPUs of a job that is tied to sockets, and lists the cores of each of
 // these sockets. It is nil if they have no room.
-func (hd *holdings) gpusOnSockets(n *partition.Need, p *partition.Placed, w gres.Want) (gpus *bitset.Set, cores []*bitset.Set) {
+func (hd *holdings) gpusOnSockets(n *placement.Requirements, p *placement.Placed, w gres.Want) (gpus *bitset.Set, cores []*bitset.Set) {
 	h := hd.view.Nodes[p.At].Host
-	counts, ok := n.DealToSockets(h, h.SocketRoom(hd.busyCores(p.At), hd.heldDevices(p.At)), &p.Take)
+	counts, ok := n.DealToSockets(h, h.SocketRoom(hd.busyCores(p.At), hd.heldDevices(p.At)), &p.NodeShare)
 	if !ok {
 		return nil, nil
 	}
-	kind, free := n.BoundKind(h, &p.Take), w.Free
+	kind, free := n.BoundKind(h, &p.NodeShare), w.Free
 	gpus = &bitset.Set{}
 	for i, socket := range h.Sockets {
 		if counts[i] > 0 {

@@ -2,12 +2,12 @@ package sched
 
 import (
 	"muster/internal/bitset"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // coresBySocket takes up to count open cores, at most so many of each socket (--ntasks-per-socket). Those
 // near the job's devices come first.
-func coresBySocket(h *partition.Host, open, near *bitset.Set, count, each int) *bitset.Set {
+func coresBySocket(h *placement.Host, open, near *bitset.Set, count, each int) *bitset.Set {
 	out, taken := &bitset.Set{}, map[int]int{}
 	for _, beside := range []bool{true, false} {
 		for core := range open.All {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // A job that is suspended gives all its cores, often more than the other needs. The rest serves further jobs that may
@@ -34,7 +34,7 @@ func (x *surplus) open(chosen []*victim, s *spot) {
 
 // closeSurplus takes back the cores that the job of an entry may not have.
 func (pr *preemptor) closeSurplus(e *entry) {
-	j, x := pr.view.Waiting[e.at].Job, &pr.surplus
+	j, x := pr.view.Pending[e.at].Job, &pr.surplus
 	key := preemptableKey{qos: j.QOS, tier: pr.view.tier(e.part()), parked: true}
 	if pr.view.preemptsByPriority(j) {
 		key.below = j.Priority
@@ -58,7 +58,7 @@ func (pr *preemptor) takeBack(o opened, h *taken) {
 	free := func(at job.Time) int { return int(l.free[l.segment(max(at, pr.now))*l.width]) }
 	take := func(from, to job.Time, cores int) {
 		if from < to && cores > 0 {
-			pr.changeLine(h.node, from, to, &partition.Room{Cores: cores}, -1)
+			pr.changeLine(h.node, from, to, &placement.Resources{Cores: cores}, -1)
 		}
 	}
 	// Planned starts name no cores: how many they have shows in the line alone.

@@ -78,7 +78,7 @@ func (c *cycle) orOnAnySwitches(w *waiter, from job.Time, found spot, ok bool) (
 
 // allOnSomeSwitches is allSoonest from now on, for components of which some may wait for their switches. Once the
 // last of these waits is over any will do for all.
-func (c *cycle) allOnSomeSwitches(w *Waiting, trials []*trial, before job.Time) []spot {
+func (c *cycle) allOnSomeSwitches(w *PendingJob, trials []*trial, before job.Time) []spot {
 	over := job.Time(0)
 	for i, t := range trials {
 		if t.patient && t.network != nil {

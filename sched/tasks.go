@@ -29,7 +29,7 @@ type taskPins struct {
 
 // pinArrays pins the further tasks of some arrays, after all other promises of their tier. Those come last of which
 // tasks have started since, in whichever part of their room.
-func (c *cycle) pinArrays(arrays []*Waiting) {
+func (c *cycle) pinArrays(arrays []*PendingJob) {
 	for _, spent := range []bool{false, true} {
 		for _, w := range arrays {
 			if p := c.promises.find(w.Job.ID); p.isSpent(w.Job) == spent {
@@ -41,7 +41,7 @@ func (c *cycle) pinArrays(arrays []*Waiting) {
 
 // pinTasks takes the room of the further tasks of a promise out of the kept picture. One whose room is taken
 // gets that of a task which has started early: they may have traded places.
-func (c *cycle) pinTasks(w *Waiting, p *promised) *taskPins {
+func (c *cycle) pinTasks(w *PendingJob, p *promised) *taskPins {
 	pins := &taskPins{held: true, list: make([]taskPin, 0, len(p.Further))}
 	var spare []*Promise
 	if p.isSpent(w.Job) {
@@ -67,7 +67,7 @@ func (c *cycle) pinTasks(w *Waiting, p *promised) *taskPins {
 }
 
 // pinTask does so for one task. The trial is nil if its room cannot be had.
-func (c *cycle) pinTask(w *Waiting, of *promised, p Promise) (*trial, spot) {
+func (c *cycle) pinTask(w *PendingJob, of *promised, p Promise) (*trial, spot) {
 	p.Job, p.Shape = of.Job, of.Shape
 	t, _ := c.pinTrial(Part{Job: w.Job, Class: w.Class}, &p, of.pin.part)
 	if t == nil {

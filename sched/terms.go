@@ -15,11 +15,11 @@ func (v *View) preemption(j *job.Job, part int) (mode partition.PreemptMode, exe
 	if part >= 0 {
 		p = v.Partitions[part].Partition
 	}
-	return PreemptionOf(v.Policy, v.Book, j, p)
+	return PreemptionOf(v.Policy, v.Registry, j, p)
 }
 
 // PreemptionOf is View.preemption for those who have no view. The book and the job's partition may be nil.
-func PreemptionOf(policy *partition.Policy, book *accounting.Book, j *job.Job, p *partition.Partition) (mode partition.PreemptMode, exempt, grace uint32) {
+func PreemptionOf(policy *partition.Policy, book *accounting.Registry, j *job.Job, p *partition.Partition) (mode partition.PreemptMode, exempt, grace uint32) {
 	var own, ofPartition *accounting.QOS
 	if book != nil {
 		if own = book.QOSNamed(j.QOS); p != nil {

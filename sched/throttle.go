@@ -25,7 +25,7 @@ func (x *throttles) others(j *job.Job) int { return x.ofArray[j.Array.JobID] - x
 
 // tasks is how many tasks of a record may start now, and what the others wait
 // for.
-func (c *cycle) tasks(w *Waiting) (int, []Why) {
+func (c *cycle) tasks(w *PendingJob) (int, []PendingReason) {
 	j := w.Job
 	if j.Array.Limit == 0 {
 		return 1 << 30, nil
@@ -39,6 +39,6 @@ func (c *cycle) tasks(w *Waiting) (int, []Why) {
 	if ahead > 0 {
 		verb = "run or are ahead of it"
 	}
-	why := Why{job.ReasonJobArrayTaskLimit, fmt.Sprintf("%d tasks %s, %d may at once", max(w.Active, j.Array.Limit), verb, j.Array.Limit)}
-	return max(0, left), []Why{why}
+	why := PendingReason{job.ReasonJobArrayTaskLimit, fmt.Sprintf("%d tasks %s, %d may at once", max(w.Active, j.Array.Limit), verb, j.Array.Limit)}
+	return max(0, left), []PendingReason{why}
 }

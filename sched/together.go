@@ -13,15 +13,15 @@ import (
 
 // lookTogether judges all components of a heterogeneous job. Each uses the first
 // partition of its list.
-func (c *cycle) lookTogether(w *Waiting, p *pin) (Verdict, bool) {
+func (c *cycle) lookTogether(w *PendingJob, p *pin) (Diagnosis, bool) {
 	trials := make([]*trial, len(w.Parts))
-	var whys []Why
+	var whys []PendingReason
 	for i, p := range w.Parts {
 		part := -1
 		if len(p.Job.Request.Partitions) > 0 {
 			part = c.view.partition(p.Job.Request.Partitions[0])
 		}
-		one := Waiting{Job: p.Job, Class: p.Class}
+		one := PendingJob{Job: p.Job, Class: p.Class}
 		whys = append(whys, c.rules(&one, part)...)
 		resv, not := c.reservation(p.Job, p.Class)
 		whys = append(whys, not...)
@@ -32,18 +32,18 @@ func (c *cycle) lookTogether(w *Waiting, p *pin) (Verdict, bool) {
 		}
 	}
 	if len(whys) > 0 {
-		return Verdict{Reasons: whys}, false
+		return Diagnosis{Reasons: whys}, false
 	}
 	spots, stuck := c.allNow(trials, p)
 	if spots != nil {
 		if why, ok := c.startAll(w, trials, spots, p); !ok {
-			return Verdict{Reasons: []Why{why}}, false
+			return Diagnosis{Reasons: []PendingReason{why}}, false
 		}
-		return Verdict{}, true
+		return Diagnosis{}, true
 	}
-	v := Verdict{}
+	v := Diagnosis{}
 	c.planAll(w, trials, p, &v)
-	if !c.budget.Silent {
+	if !c.budget.SkipReasons {
 		v.Reasons = c.reasons.why(trials[stuck], v.Planned != 0)
 	}
 	return v, false
@@ -139,7 +139,7 @@ func (c *cycle) keepOff(s *spot) {
 }
 
 // startAll starts the components in the room that was taken for them, or gives that back.
-func (c *cycle) startAll(w *Waiting, trials []*trial, spots []spot, p *pin) (Why, bool) {
+func (c *cycle) startAll(w *PendingJob, trials []*trial, spots []spot, p *pin) (PendingReason, bool) {
 	runs, why := c.runsOf(w, trials, spots)
 	if c.ledger != nil && why.Reason == job.ReasonNone {
 		why = c.charge(runs, nil)
@@ -155,16 +155,16 @@ func (c *cycle) startAll(w *Waiting, trials []*trial, spots []spot, p *pin) (Why
 		c.noteStart(r.Job.ID, &spots[i], p)
 		c.started(Start{Job: r.Job.ID, Task: job.NoTask, Alloc: *r.Alloc, Limit: r.Limit})
 	}
-	return Why{}, true
+	return PendingReason{}, true
 }
 
 // runsOf names the cores and devices of each component, or says why one may not start.
-func (c *cycle) runsOf(w *Waiting, trials []*trial, spots []spot) ([]limits.Run, Why) {
+func (c *cycle) runsOf(w *PendingJob, trials []*trial, spots []spot) ([]limits.Run, PendingReason) {
 	var runs []limits.Run
 	for i, t := range trials {
 		a, ok := c.holdings.allocation(t, &spots[i])
 		if !ok {
-			return nil, Why{job.ReasonResources, "cores or devices that should be free are held"}
+			return nil, PendingReason{job.ReasonResources, "cores or devices that should be free are held"}
 		}
 		if why := c.outOfTurn(t, &spots[i]); why.Reason != job.ReasonNone {
 			return nil, why
@@ -175,12 +175,12 @@ func (c *cycle) runsOf(w *Waiting, trials []*trial, spots []spot) ([]limits.Run,
 		}
 		runs = append(runs, limits.Run{Job: j, Alloc: &a, Limit: c.view.startLimit(j, t.part, c.now, spots[i].limit)})
 	}
-	return runs, Why{}
+	return runs, PendingReason{}
 }
 
 // planAll keeps room for all components: at the promised moment or a better one, or
 // else at the earliest common one; or others make room for them sooner.
-func (c *cycle) planAll(w *Waiting, trials []*trial, p *pin, v *Verdict) {
+func (c *cycle) planAll(w *PendingJob, trials []*trial, p *pin, v *Diagnosis) {
 	var spots []spot
 	if c.mayPlan() && c.foresees(w.Job, w.payer(), trials[0].part.Name) {
 		if spots = c.keepAll(w, trials, p); spots == nil {
@@ -210,7 +210,7 @@ func (c *cycle) planAll(w *Waiting, trials []*trial, p *pin, v *Verdict) {
 }
 
 // keepAll keeps a promise or betters it; nil if there is none or it cannot be kept.
-func (c *cycle) keepAll(w *Waiting, trials []*trial, p *pin) []spot {
+func (c *cycle) keepAll(w *PendingJob, trials []*trial, p *pin) []spot {
 	if p == nil {
 		return nil
 	}

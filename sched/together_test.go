@@ -17,7 +17,7 @@ func (w *world) together(requests ...func(*job.Job)) []Part {
 		ask(j)
 		parts = append(parts, Part{j, NewClass(j.Request)})
 	}
-	w.Waiting = []Waiting{{Job: parts[0].Job, Class: parts[0].Class, Parts: parts}}
+	w.Pending = []PendingJob{{Job: parts[0].Job, Class: parts[0].Class, Parts: parts}}
 	return parts
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // network is a topology with the nodes of the view in it.
@@ -85,7 +86,7 @@ func (t *trial) segment(nodes int) int {
 
 // near places on candidates that are near each other, of the preferred ones if these suffice:
 // as in Slurm the weight of nodes goes before their network.
-func (f *finder) near(t *trial, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+func (f *finder) near(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
 	if !t.named && len(t.class.Features.Groups) == 0 && t.class.Request.Place.Prefer == "" { // else some candidates must not be left out
 		for n := range preferred(cands) {
 			if n < t.least {
@@ -109,7 +110,7 @@ func (f *finder) near(t *trial, need *partition.Need, cands []partition.Candidat
 
 // nearAmong places on candidates that are near each other. Without demands on the
 // network a job that nothing near suffices for gets what there is.
-func (f *finder) nearAmong(t *trial, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+func (f *finder) nearAmong(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
 	if t.inBlocks() {
 		return f.amongBlocks(t, need, cands)
 	}
@@ -140,7 +141,7 @@ func (f *finder) nearAmong(t *trial, need *partition.Need, cands []partition.Can
 }
 
 // nearest places on just as many candidates as a spread says.
-func (f *finder) nearest(n *network, s partition.Spread, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+func (f *finder) nearest(n *network, s partition.Spread, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
 	take, ok := n.tree.Nearest(s, n.free)
 	if !ok {
 		return nil, false
@@ -151,7 +152,7 @@ func (f *finder) nearest(n *network, s partition.Spread, need *partition.Need, c
 
 // inFewLeaves places on at least s.Nodes nodes: in the smallest leaf that suffices, else in the
 // nearest leaves for more and more nodes.
-func (f *finder) inFewLeaves(t *trial, s partition.Spread, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+func (f *finder) inFewLeaves(t *trial, s partition.Spread, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
 	s.Nodes = max(s.Nodes, t.least)
 	n, least := t.network, s.Nodes
 	for _, leaf := range n.byLeaf(cands) {
@@ -191,8 +192,8 @@ func (n *network) widen(take []int) (nodes int) {
 
 // byLeaf groups the candidates that were counted, the smallest group first. Leaves are left out
 // that lack a node which the job must have.
-func (n *network) byLeaf(cands []partition.Candidate) [][]partition.Candidate {
-	groups, required := make([][]partition.Candidate, len(n.free)), -1
+func (n *network) byLeaf(cands []placement.Candidate) [][]placement.Candidate {
+	groups, required := make([][]placement.Candidate, len(n.free)), -1
 	for k := range cands {
 		leaf := n.leaf[cands[k].Index]
 		if cands[k].Required {
@@ -208,14 +209,14 @@ func (n *network) byLeaf(cands []partition.Candidate) [][]partition.Candidate {
 	if required >= 0 {
 		return groups[required : required+1]
 	}
-	slices.SortStableFunc(groups, func(a, b []partition.Candidate) int { return len(a) - len(b) })
+	slices.SortStableFunc(groups, func(a, b []placement.Candidate) int { return len(a) - len(b) })
 	return groups
 }
 
 // count counts the candidates of each leaf that can take a part of a job. If the job must
 // have some nodes, only leaves with one of them count: where those do not suffice, no
 // others are looked for nearby.
-func (n *network) count(t *trial, need *partition.Need, cands []partition.Candidate) {
+func (n *network) count(t *trial, need *placement.Requirements, cands []placement.Candidate) {
 	clear(n.free)
 	clear(n.must)
 	n.able = n.able[:0]
@@ -238,7 +239,7 @@ func (n *network) count(t *trial, need *partition.Need, cands []partition.Candid
 
 // within are so many candidates of each leaf, those that the job must have first. It
 // changes take.
-func (n *network) within(cands []partition.Candidate, take []int) []partition.Candidate {
+func (n *network) within(cands []placement.Candidate, take []int) []placement.Candidate {
 	var chosen []int
 	for _, must := range []bool{true, false} {
 		for k := range cands {
@@ -251,7 +252,7 @@ func (n *network) within(cands []partition.Candidate, take []int) []partition.Ca
 		}
 	}
 	slices.SortStableFunc(chosen, func(a, b int) int { return n.leaf[cands[a].Index] - n.leaf[cands[b].Index] })
-	out := make([]partition.Candidate, len(chosen))
+	out := make([]placement.Candidate, len(chosen))
 	for i, k := range chosen {
 		out[i] = cands[k]
 	}
@@ -260,7 +261,7 @@ func (n *network) within(cands []partition.Candidate, take []int) []partition.Ca
 
 // order puts the nodes of a placement, and so the ranks of the job, in the order of
 // the network.
-func (n *network) order(placed []partition.Placed) []partition.Placed {
-	slices.SortStableFunc(placed, func(a, b partition.Placed) int { return n.leaf[a.At] - n.leaf[b.At] })
+func (n *network) order(placed []placement.Placed) []placement.Placed {
+	slices.SortStableFunc(placed, func(a, b placement.Placed) int { return n.leaf[a.At] - n.leaf[b.At] })
 	return placed
 }

@@ -43,7 +43,7 @@ func (w *world) busy(names ...string) {
 		w.submit(func(j *job.Job) { whole(1, 60)(j); j.Request.Place.Nodes = []string{n} })
 	}
 	w.apply(w.plan())
-	w.Waiting = nil
+	w.Pending = nil
 }
 
 func TestPlacesNearEachOther(t *testing.T) {
@@ -78,7 +78,7 @@ func TestPlacesNearEachOther(t *testing.T) {
 				id := w.submit(func(j *job.Job) { j.Times.Eligible = w.now; c.set(j) })
 				p := w.plan()
 				if got := nodesOf(p, id); !slices.Equal(got, c.want) {
-					t.Fatalf("got %v, want %v; %+v", got, c.want, p.Verdicts)
+					t.Fatalf("got %v, want %v; %+v", got, c.want, p.Diagnoses)
 				}
 				if v := p.verdict(id); c.want == nil && v.Planned == 0 {
 					t.Errorf("it has no planned start: %+v", v)
@@ -117,7 +117,7 @@ func TestEnforcedBlockSizes(t *testing.T) {
 				id := w.submit(c.set)
 				p := w.plan()
 				if got := nodesOf(p, id); !slices.Equal(got, c.want) {
-					t.Fatalf("got %v, want %v; %+v", got, c.want, p.Verdicts)
+					t.Fatalf("got %v, want %v; %+v", got, c.want, p.Diagnoses)
 				}
 				if v := p.verdict(id); c.want == nil && v.Planned == 0 {
 					t.Errorf("it has no planned start: %+v", v)
@@ -179,7 +179,7 @@ func TestLeavesOfTheirOwn(t *testing.T) {
 		t.Errorf("jobs %d and %d start: %+v", second, all, p.Starts)
 	}
 	w.apply(p)
-	w.Waiting = nil
+	w.Pending = nil
 	w.submit(whole(1, 5))
 	if p = w.plan(); len(p.Starts) > 0 {
 		t.Errorf("a job starts on %v beside job %d", p.Starts[0].Alloc.Nodes[0].Name, first)

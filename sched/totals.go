@@ -1,6 +1,6 @@
 package sched
 
-import "muster/partition"
+import "muster/partition/placement"
 
 // A job that asks for so many tasks or GPUs in all (-n 20000, --gpus=512) can use nearly any node for a part of it,
 // so the rows of the grid rule out little. Its totals do.
@@ -16,7 +16,7 @@ type extent struct {
 type totals struct{ cores, gpus int64 }
 
 // jobGPUs is how many GPUs a need asks for by job, cut so that sums cannot overflow.
-func jobGPUs(n *partition.Need) int64 { return int64(min(n.Gres.Job.Count("gpu"), 1<<30)) }
+func jobGPUs(n *placement.Requirements) int64 { return int64(min(n.Gres.Job.Count("gpu"), 1<<30)) }
 
 // setTotals works out the totals of such a trial, and raises its fewest nodes to what it takes of the largest.
 func (t *trial) setTotals() {
@@ -38,7 +38,7 @@ func (t *trial) setTotals() {
 
 // withEvenShare lists the candidates that have room for what each of the fewest nodes gets of a job's tasks and GPUs,
 // and those that it must have.
-func (t *trial) withEvenShare(cands []partition.Candidate) (roomy []partition.Candidate) {
+func (t *trial) withEvenShare(cands []placement.Candidate) (roomy []placement.Candidate) {
 	tasks, gpus := (t.need.Tasks+t.least-1)/t.least, (int(jobGPUs(t.need))+t.least-1)/t.least
 	for k := range cands {
 		if x := &cands[k]; x.Required || int(x.Host.GPUsIn(&x.Free)) >= gpus && t.need.Capacity(x.Host, &x.Free, tasks, &t.cost) >= tasks {

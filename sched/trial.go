@@ -5,6 +5,7 @@ import (
 
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // trial is what a cycle has found out about a class in a partition. It holds for
@@ -12,9 +13,9 @@ import (
 type trial struct {
 	// What is asked for each waiting job comes first, so that it lies together.
 	part     *Partition
-	after    job.Time // no job of the class can start before
-	behind   []Why    // what is not there now, for those that wait behind others
-	hopeless []Why    // it could not start on all usable nodes if they were empty
+	after    job.Time        // no job of the class can start before
+	behind   []PendingReason // what is not there now, for those that wait behind others
+	hopeless []PendingReason // it could not start on all usable nodes if they were empty
 	limit    job.Minutes
 	open     bool        // the partition lets in all that ask for this
 	failed   bool        // one could not start now
@@ -26,7 +27,7 @@ type trial struct {
 	*where
 	class *Class
 	resv  *partition.Reservation
-	need  *partition.Need
+	need  *placement.Requirements
 	onSets
 	min    least // the same in numbers
 	uneven bool  // it needs different amounts of different kinds of nodes
@@ -34,16 +35,16 @@ type trial struct {
 	// anywhere: whether there is room depends on what nodes have free, not on which they are.
 	anywhere bool
 	extent
-	short  []Why    // what is not there now
-	said   saying   // kept between plans
-	before job.Time // starts from here on are of no use; 0: no bound
-	skips  bool     // the search leaves out times at which there may be room, and so proves nothing
-	print  uint64   // see fingerprint
-	round  uint32   // see Memory
+	short  []PendingReason // what is not there now
+	said   saying          // kept between plans
+	before job.Time        // starts from here on are of no use; 0: no bound
+	skips  bool            // the search leaves out times at which there may be room, and so proves nothing
+	print  uint64          // see fingerprint
+	round  uint32          // see Memory
 	keptSearch
 	from      *trial // of all nodes, for one that onNodes has made
-	room      partition.Room
-	cost      partition.Take
+	room      placement.Resources
+	cost      placement.NodeShare
 	network   *network     // nil: flat
 	unclaimed bool         // see claim: it found no place
 	patient   bool         // it still waits for its switches
@@ -105,7 +106,7 @@ func (f *finder) trialIn(x *shape, cl *Class, part int, resv *partition.Reservat
 
 func (f *finder) newTrial(cl *Class, part int, resv *partition.Reservation) *trial {
 	p := &f.view.Partitions[part]
-	t := &trial{class: cl, part: p, resv: resv, round: f.round, after: f.soonestIn(resv), need: partition.NewNeed(cl.Request, p.Partition, f.view.Policy)}
+	t := &trial{class: cl, part: p, resv: resv, round: f.round, after: f.soonestIn(resv), need: placement.NewRequirements(cl.Request, p.Partition, f.view.Policy)}
 	t.limit, t.shortest, t.open = p.Limit(cl.Request), cl.Request.Timing.MinLimit, openTo(p.Partition, cl)
 	t.network, t.patient = f.networkOf(p), f.waitsForSwitches
 	if r := cl.Request; len(r.Partitions) > 1 && partition.TakesNodes(r, p.MinNodes) { // a single one's was seen to at submission
@@ -129,7 +130,7 @@ func (f *finder) newTrial(cl *Class, part int, resv *partition.Reservation) *tri
 }
 
 // capNodes keeps the most nodes of a range within the partition's limit.
-func capNodes(n *partition.Need, p *Partition) int {
+func capNodes(n *placement.Requirements, p *Partition) int {
 	if p.MaxNodes == 0 {
 		return n.MaxNodes
 	}
@@ -140,7 +141,7 @@ func capNodes(n *partition.Need, p *Partition) int {
 }
 
 // place tries to place a job of the trial over a stretch of time.
-func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]partition.Placed, bool) {
+func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]placement.Placed, bool) {
 	f.cands = f.cands[:0]
 	if t.rows != nil && !ignoreResv {
 		return f.placeByGrid(t, from, to)
@@ -194,9 +195,9 @@ func (f *finder) hasNamed(t *trial, from, to job.Time) bool {
 // MaxCPUsPerNode), this plan's starts included.
 func (hd *holdings) coresOf(node int, part string) int {
 	sum := hd.partCores[partNode{node, part}]
-	for i := range hd.view.Nodes[node].Holds {
-		if h := &hd.view.Nodes[node].Holds[i]; h.Partition == part {
-			sum += h.Room.Cores
+	for i := range hd.view.Nodes[node].Allocs {
+		if h := &hd.view.Nodes[node].Allocs[i]; h.Partition == part {
+			sum += h.Resources.Cores
 		}
 	}
 	return sum
@@ -204,12 +205,12 @@ func (hd *holdings) coresOf(node int, part string) int {
 
 // addCandidate appends a node with what is free there for the partition; it reuses
 // the memory of the candidates before.
-func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Time) *partition.Candidate {
+func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Time) *placement.Candidate {
 	n := len(f.cands)
 	if n < cap(f.cands) {
 		f.cands = f.cands[:n+1]
 	} else {
-		f.cands = append(f.cands, partition.Candidate{})
+		f.cands = append(f.cands, placement.Candidate{})
 	}
 	x := &f.cands[n]
 	x.Host, x.Index, x.Place, x.Required = f.view.Nodes[node].Host, node, f.view.Nodes[node].Place, required
@@ -240,10 +241,10 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 
 // choose places on the candidates, with the class's features. Placed.At is a
 // place in view.Nodes then.
-func (f *finder) choose(t *trial) ([]partition.Placed, bool) {
+func (f *finder) choose(t *trial) ([]placement.Placed, bool) {
 	want := t.class.Features
 	if t.part.LLN {
-		slices.SortStableFunc(f.cands, func(a, b partition.Candidate) int { return b.Free.Cores - a.Free.Cores })
+		slices.SortStableFunc(f.cands, func(a, b placement.Candidate) int { return b.Free.Cores - a.Free.Cores })
 	}
 	if want.Plain() {
 		return f.lay(t, t.need, f.cands)
@@ -257,14 +258,14 @@ func (f *finder) choose(t *trial) ([]partition.Placed, bool) {
 }
 
 // lay places with regard to the network, if there is one.
-func (f *finder) lay(t *trial, need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+func (f *finder) lay(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
 	if t.spreads() && !need.Contiguous {
 		return f.near(t, need, cands)
 	}
 	return f.put(need, cands)
 }
 
-func (f *finder) put(need *partition.Need, cands []partition.Candidate) ([]partition.Placed, bool) {
+func (f *finder) put(need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
 	placed, _, ok := f.placer.Place(need, cands)
 	if !ok {
 		return nil, false

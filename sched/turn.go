@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/limits"
 )
 
@@ -26,7 +26,7 @@ const someday = limits.Someday
 type turn struct {
 	job   job.ID
 	trial *trial
-	claim []partition.Placed
+	claim []placement.Placed
 	until job.Time // jobs behind it must have ended by then
 }
 
@@ -91,7 +91,7 @@ func (f *finder) claim(t *trial) (s spot, ok bool) {
 	for _, i := range t.nodes {
 		lacks[i] = f.lacks(i, s.start, &most)
 	}
-	slices.SortStableFunc(f.cands, func(a, b partition.Candidate) int { return cmp.Compare(lacks[a.Index], lacks[b.Index]) })
+	slices.SortStableFunc(f.cands, func(a, b placement.Candidate) int { return cmp.Compare(lacks[a.Index], lacks[b.Index]) })
 	if placed, ok := f.choose(t); ok {
 		s.placed = placed
 	}
@@ -133,11 +133,11 @@ func (f *finder) offerEmpty(t *trial, at job.Time, first int) {
 }
 
 // largest is the most of each resource that a placement takes of one node.
-func (f *finder) largest(placed []partition.Placed) (most least) {
+func (f *finder) largest(placed []placement.Placed) (most least) {
 	for i := range placed {
 		p := &placed[i]
 		most.cores, most.memory = max(most.cores, int64(p.Cores)), max(most.memory, p.MemoryMB)
-		most.gpus = max(most.gpus, f.view.Nodes[p.At].Host.GPUsIn(&p.Room))
+		most.gpus = max(most.gpus, f.view.Nodes[p.At].Host.GPUsIn(&p.Resources))
 	}
 	return most
 }
@@ -154,8 +154,8 @@ func (f *finder) lacks(node int, from job.Time, want *least) int64 {
 func (f *finder) lastEndBeside(t *trial) job.Time {
 	last := job.Time(0)
 	for _, i := range t.nodes {
-		for k := range f.view.Nodes[i].Holds {
-			h := &f.view.Nodes[i].Holds[k]
+		for k := range f.view.Nodes[i].Allocs {
+			h := &f.view.Nodes[i].Allocs[k]
 			if t.resv == nil && h.Partition == t.part.Name || t.resv != nil && h.Of != nil && h.Of.Alloc.Reservation == t.resv.Name {
 				last = max(last, holdEnd(h.Until, f.now))
 			}
@@ -171,21 +171,21 @@ func (f *finder) lastEndBeside(t *trial) job.Time {
 }
 
 // outOfTurn is the reason of a job that has found room, and would keep one ahead of it waiting.
-func (c *cycle) outOfTurn(t *trial, s *spot) Why {
+func (c *cycle) outOfTurn(t *trial, s *spot) PendingReason {
 	for i := range c.turns {
 		if x := &c.turns[i]; x.isIn(t) && s.end > x.until || s.end > c.horizon() && x.isJoinedBy(t, s) {
-			return Why{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, waits for running jobs to end, and it could outlast them", x.job)}
+			return PendingReason{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, waits for running jobs to end, and it could outlast them", x.job)}
 		}
 	}
-	return Why{}
+	return PendingReason{}
 }
 
 // isJoinedBy tells whether a start shares cores or a GPU with running jobs where these are claimed. Lines do
 // not keep it from that: it takes nothing that is free.
 func (x *turn) isJoinedBy(t *trial, s *spot) bool {
-	return slices.ContainsFunc(s.placed, func(p partition.Placed) bool {
+	return slices.ContainsFunc(s.placed, func(p placement.Placed) bool {
 		cores := p.Cores == 0 || !p.Beside.Empty()
-		return (cores || t.need.Shards()) && slices.ContainsFunc(x.claim, func(q partition.Placed) bool {
+		return (cores || t.need.Shards()) && slices.ContainsFunc(x.claim, func(q placement.Placed) bool {
 			return q.At == p.At && (cores || len(q.Devices) > 0 && slices.Max(q.Devices) > 0)
 		})
 	})

@@ -29,7 +29,7 @@ func (c *cycle) mayLookAgain(first *spot, further []spot, in ...waiter) {
 	}
 	e := c.balancing.looking
 	x := plannedJob{entry: e, pin: in[0].pin, spots: append([]spot{*first}, further...), tasks: 1}
-	if w := &c.view.Waiting[e.at]; w.Job.IsArrayRest() {
+	if w := &c.view.Pending[e.at]; w.Job.IsArrayRest() {
 		if x.tasks = in[0].tasks; e.state != nil {
 			allowed, _ := c.tasks(w)
 			x.tasks = min(allowed, w.Job.Array.Waiting.Len()) - e.state.tasks
@@ -67,7 +67,7 @@ func (c *cycle) hasMoved(p promised) bool {
 
 // startInstead starts a job now in place of its planned start, if that disturbs no other.
 func (c *cycle) startInstead(x *plannedJob) bool {
-	w := &c.view.Waiting[x.entry.at]
+	w := &c.view.Pending[x.entry.at]
 	if _, waits := c.given[w.Job.ID]; !waits || c.hasPreempted(w.Job.ID) {
 		return false
 	}
@@ -107,7 +107,7 @@ func (c *cycle) takeAll(spots []spot, sign int) {
 }
 
 // startAllInstead starts a heterogeneous job whose planned room was given back.
-func (c *cycle) startAllInstead(w *Waiting, x *plannedJob) bool {
+func (c *cycle) startAllInstead(w *PendingJob, x *plannedJob) bool {
 	spots, _ := c.allAt(x.trials, c.now)
 	if spots == nil {
 		return false
@@ -120,7 +120,7 @@ func (c *cycle) startAllInstead(w *Waiting, x *plannedJob) bool {
 }
 
 // startTasksInstead does the same for a plain job, or for as many tasks of an array as have room.
-func (c *cycle) startTasksInstead(w *Waiting, x *plannedJob) bool {
+func (c *cycle) startTasksInstead(w *PendingJob, x *plannedJob) bool {
 	j, old, before := w.Job, c.given[w.Job.ID], x.tasks
 	task, planned := old.Task, x.trials[0]
 	if last, started := x.entry.state.begun(); started > 0 {
@@ -162,7 +162,7 @@ func (c *cycle) startInVacated(j *job.Job, task uint32, t *trial, p *pin) bool {
 }
 
 // planRest plans the tasks of an array from one on, after those before it have started instead.
-func (c *cycle) planRest(w *Waiting, x *plannedJob, task uint32, t *trial) {
+func (c *cycle) planRest(w *PendingJob, x *plannedJob, task uint32, t *trial) {
 	old := x.spots
 	x.spots, c.tentative = nil, false
 	for _, s := range old {
@@ -191,11 +191,11 @@ func (c *cycle) planRest(w *Waiting, x *plannedJob, task uint32, t *trial) {
 }
 
 // dropVerdict takes the verdict of a job that has a planned start out of the plan.
-func (c *cycle) dropVerdict(id job.ID) Verdict {
-	v := Verdict{Job: id}
-	if i := slices.IndexFunc(c.plan.Verdicts, func(v Verdict) bool { return v.Job == id }); i >= 0 {
-		v = c.plan.Verdicts[i]
-		c.plan.Verdicts = slices.Delete(c.plan.Verdicts, i, i+1)
+func (c *cycle) dropVerdict(id job.ID) Diagnosis {
+	v := Diagnosis{Job: id}
+	if i := slices.IndexFunc(c.plan.Diagnoses, func(v Diagnosis) bool { return v.Job == id }); i >= 0 {
+		v = c.plan.Diagnoses[i]
+		c.plan.Diagnoses = slices.Delete(c.plan.Diagnoses, i, i+1)
 	}
 	return v
 }

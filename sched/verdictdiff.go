@@ -8,15 +8,15 @@ import (
 )
 
 // Equal tells whether a reader would see no difference.
-func (v *Verdict) Equal(o *Verdict) bool {
+func (v *Diagnosis) Equal(o *Diagnosis) bool {
 	return v.Job == o.Job && v.Planned == o.Planned && (same(v.Reasons, o.Reasons) || slices.Equal(v.Reasons, o.Reasons)) && slices.Equal(v.Nodes, o.Nodes)
 }
 
 // Differences lists the verdicts of a plan that an earlier one did not give, and the jobs of which it no longer says anything.
 // Both lists are gone through side by side, so it takes a map only for jobs whose place in the queue has changed.
-func Differences(old, now []Verdict) (changed []Verdict, gone []job.ID) {
-	onlyOld, onlyNow := map[job.ID]*Verdict{}, map[job.ID]*Verdict{} // so far
-	pair := func(was, is *Verdict) {
+func Differences(old, now []Diagnosis) (changed []Diagnosis, gone []job.ID) {
+	onlyOld, onlyNow := map[job.ID]*Diagnosis{}, map[job.ID]*Diagnosis{} // so far
+	pair := func(was, is *Diagnosis) {
 		if !is.Equal(was) {
 			changed = append(changed, *is)
 		}
@@ -45,7 +45,7 @@ func Differences(old, now []Verdict) (changed []Verdict, gone []job.ID) {
 }
 
 // setAside moves the first verdict of a list, if there is one, to a map.
-func setAside(list []Verdict, to map[job.ID]*Verdict) []Verdict {
+func setAside(list []Diagnosis, to map[job.ID]*Diagnosis) []Diagnosis {
 	if len(list) == 0 {
 		return nil
 	}
@@ -55,12 +55,12 @@ func setAside(list []Verdict, to map[job.ID]*Verdict) []Verdict {
 
 // Standing lists the verdicts that hold after a plan: its own and, if it was cut, the earlier ones of jobs that it
 // did not come to and that still wait.
-func (p *Plan) Standing(earlier []Verdict, waits func(job.ID) bool) []Verdict {
-	if !p.Cut {
-		return p.Verdicts
+func (p *Plan) Standing(earlier []Diagnosis, waits func(job.ID) bool) []Diagnosis {
+	if !p.Truncated {
+		return p.Diagnoses
 	}
-	_, unsaid := Differences(earlier, p.Verdicts)
-	all := slices.Clone(p.Verdicts)
+	_, unsaid := Differences(earlier, p.Diagnoses)
+	all := slices.Clone(p.Diagnoses)
 	for _, v := range earlier {
 		if _, is := slices.BinarySearch(unsaid, v.Job); is && waits(v.Job) {
 			all = append(all, v)

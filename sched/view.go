@@ -5,6 +5,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/limits"
 )
 
@@ -15,45 +16,45 @@ type View struct {
 	Nodes  []Node // the preferred ones first: by weight, then by the cluster file
 	// Versions has a number for each 64 of Nodes. It differs between views with the same list of nodes in which
 	// one of these has another Host or Version. nil: not known.
-	Versions     []uint64
-	Partitions   []Partition
-	Reservations []*partition.Reservation
-	Topologies   []*partition.Topology // those that partitions name
-	Licenses     []partition.License
-	LicenseHolds []LicenseHold
-	Parked       int              // jobs that are suspended for others
-	Waiting      []Waiting        // by descending priority, then ascending id
-	Promises     []Promise        // planned starts to be kept, at most one of each job
-	Limits       *limits.Accounts // nil: none
-	Book         *accounting.Book // who may preempt whom, and the tree of accounts; nil: nobody by QOS
+	Versions         []uint64
+	Partitions       []Partition
+	Reservations     []*partition.Reservation
+	Topologies       []*partition.Topology // those that partitions name
+	Licenses         []partition.License
+	LicenseAllocs    []LicenseAlloc
+	PreemptSuspended int                  // jobs that are suspended for others
+	Pending          []PendingJob         // by descending priority, then ascending id
+	Promises         []Promise            // planned starts to be kept, at most one of each job
+	Limits           *limits.Accounts     // nil: none
+	Registry         *accounting.Registry // who may preempt whom, and the tree of accounts; nil: nobody by QOS
 }
 
 // Node is one node with what jobs hold of it.
 type Node struct {
-	Place int // in the cluster file
-	Host  *partition.Host
-	Busy  *bitset.Set // core numbers held
-	Held  []*bitset.Set
-	Holds []Hold // one for each job; by ascending Until, those without end first
+	Place  int // in the cluster file
+	Host   *placement.Host
+	Busy   *bitset.Set // core numbers held
+	Held   []*bitset.Set
+	Allocs []NodeAlloc // one for each job; by ascending Until, those without end first
 	// Version differs between views in which the same Host has other holds. 0: not known.
 	Version uint64
 }
 
-// Hold is what one job holds of a node. Until is when its limit ends it, 0: never.
-type Hold struct {
-	Job       job.ID
-	Payer     uint32     // the number of its limits.Payer; 0: not known
-	Of        *job.Job   // its record
-	Share     *job.Share // what the record says of the node
-	Partition string
-	Until     job.Time
-	Room      partition.Room
-	Parked    bool // it is suspended for another job, which may have its cores
-	Apart     bool // it has its leaves of the network for itself
+// NodeAlloc is what one job holds of a node. Until is when its limit ends it, 0: never.
+type NodeAlloc struct {
+	Job              job.ID
+	Subject          uint32     // the number of its limits.Subject; 0: not known
+	Of               *job.Job   // its record
+	Share            *job.Share // what the record says of the node
+	Partition        string
+	Until            job.Time
+	Resources        placement.Resources
+	PreemptSuspended bool // it is suspended for another job, which may have its cores
+	Apart            bool // it has its leaves of the network for itself
 }
 
-// LicenseHold is what one job holds of the licences.
-type LicenseHold struct {
+// LicenseAlloc is what one job holds of the licences.
+type LicenseAlloc struct {
 	Job      job.ID
 	Until    job.Time
 	Licenses []job.License
@@ -67,16 +68,16 @@ type Partition struct {
 	Nodes []int
 }
 
-// Waiting is one pending record: a job, the unstarted rest of an array, or the
+// PendingJob is one pending record: a job, the unstarted rest of an array, or the
 // leader of a heterogeneous job with all its components.
-type Waiting struct {
-	Job    *job.Job
-	Class  *Class
-	Active uint32 // tasks of the array that run, for its throttle
-	Number uint32 // of the class, here so that the class need not be looked at; 0: not known
-	Parts  []Part // components of a heterogeneous job, the leader first; else nil
-	Known  *Known // what follows from the record alone; nil: not worked out
-	Brief         // of Known
+type PendingJob struct {
+	Job        *job.Job
+	Class      *Class
+	Active     uint32   // tasks of the array that run, for its throttle
+	Number     uint32   // of the class, here so that the class need not be looked at; 0: not known
+	Parts      []Part   // components of a heterogeneous job, the leader first; else nil
+	Info       *JobInfo // what follows from the record alone; nil: not worked out
+	JobSummary          // of Known
 }
 
 // Part is one component of a heterogeneous job.

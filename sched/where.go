@@ -7,6 +7,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // where is the part of a partition that requests may use. All classes that name
@@ -42,12 +43,12 @@ type where struct {
 type kind struct {
 	group int
 	first int // the first of them, as a place in view.Nodes
-	host  *partition.Host
+	host  *placement.Host
 	count int
 }
 
 // hosts goes through one node of each kind.
-func (w *where) hosts(yield func(*partition.Host) bool) {
+func (w *where) hosts(yield func(*placement.Host) bool) {
 	for k := range w.kinds {
 		if !yield(w.kinds[k].host) {
 			return
@@ -70,7 +71,7 @@ type whereKey struct {
 }
 
 // groups sorts the nodes by likeness: requests judge one of each group.
-func (m *Memory) groups(v *View) {
+func (m *Cache) groups(v *View) {
 	m.group = make([]int32, len(v.Nodes))
 	known := map[string]int32{}
 	last := "" // most are like the one before
@@ -98,7 +99,7 @@ func (f *finder) whereOf(cl *Class, part int, resv *partition.Reservation, most 
 	s := &cl.Request.Size
 	key := whereKey{
 		part: part, resv: resv, constraint: p.Constraint, prefer: p.Prefer, nodes: strings.Join(p.Nodes, ","), exclude: strings.Join(p.Exclude, ","),
-		sockets: s.SocketsPerNode, cores: s.CoresPerSocket, threads: s.ThreadsPerCore, tmpMB: p.TmpDiskMB, sharing: p.Sharing, picks: partition.PicksNodes(cl.Request),
+		sockets: s.SocketsPerNode, cores: s.CoresPerSocket, threads: s.ThreadsPerCore, tmpMB: p.TmpDiskMB, sharing: p.Sharing, picks: placement.PicksNodes(cl.Request),
 		stages: cl.Request.Stage.Any(),
 	}
 	key.only = len(p.Nodes) > 0 && (key.picks || most > 0 && most <= len(p.Nodes))
@@ -127,7 +128,7 @@ const (
 func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only bool) {
 	r := cl.Request
 	fit, bound := make([]uint8, f.groupCount), resv.BindsNodes()
-	found, picks := map[string]bool{}, partition.PicksNodes(r)
+	found, picks := map[string]bool{}, placement.PicksNodes(r)
 	excluded, listed, reserved := f.placesOf(r.Place.Exclude), f.placesOf(r.Place.Nodes), &bitset.Set{}
 	for k := 0; bound && k < len(resv.Nodes); k++ {
 		if i, known := f.placeOf(resv.Nodes[k]); known {
@@ -143,7 +144,7 @@ func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only b
 		g := &fit[f.group[i]]
 		if *g == groupUnknown {
 			*g = groupUnfit
-			if partition.Suits(r, h) && cl.Features != nil && meetsAny(cl.Features, h.Node.FeaturesOf()) {
+			if placement.Suits(r, h) && cl.Features != nil && meetsAny(cl.Features, h.Node.FeaturesOf()) {
 				if *g = groupFit; !h.Node.Available() {
 					*g = groupUnavailable
 				}
@@ -216,8 +217,8 @@ func (w *where) index(f *finder) {
 
 // able is the part whose nodes could take some of a need if they were empty. The
 // nodes that are required stay, able or not.
-func (w *where) able(f *finder, n *partition.Need) *where {
-	var cost partition.Take
+func (w *where) able(f *finder, n *placement.Requirements) *where {
+	var cost placement.NodeShare
 	least := leastTasks(n)
 	name := make([]byte, len(w.kinds))
 	none := true
@@ -253,7 +254,7 @@ func (w *where) able(f *finder, n *partition.Need) *where {
 }
 
 // leastTasks is the fewest tasks with which a node can be part of a placement.
-func leastTasks(n *partition.Need) int {
+func leastTasks(n *placement.Requirements) int {
 	switch {
 	case n.Tasks == 0:
 		return max(1, n.PerNode)

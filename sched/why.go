@@ -6,7 +6,7 @@ import (
 
 	"muster/gres"
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 )
 
 // reasons puts into words what keeps jobs from starting now.
@@ -19,7 +19,7 @@ type reasons struct {
 // why says what keeps a job of the trial from starting now, the binding reason
 // first. The first of a class works it out, for all of them. A job with a planned
 // start is not hopeless.
-func (r *reasons) why(t *trial, planned bool) []Why {
+func (r *reasons) why(t *trial, planned bool) []PendingReason {
 	if t.behind != nil && (!planned || t.hopeless == nil) {
 		return t.behind
 	}
@@ -39,12 +39,12 @@ func (r *reasons) why(t *trial, planned bool) []Why {
 // saying is that too few nodes have room, in words. While the numbers are the same, the next
 // plan says the same.
 type saying struct {
-	free, cpus    int   // nodes with room for a part of the job, and what is free there
-	alone, behind []Why // for the first in a partition, and for those behind others
+	free, cpus    int             // nodes with room for a part of the job, and what is free there
+	alone, behind []PendingReason // for the first in a partition, and for those behind others
 }
 
 // say puts into words what is free for a trial.
-func (t *trial) say(free, cpus int) []Why {
+func (t *trial) say(free, cpus int) []PendingReason {
 	if s := &t.said; s.alone == nil || s.free != free || s.cpus != cpus {
 		*s = t.inWords(free, cpus)
 	}
@@ -52,15 +52,15 @@ func (t *trial) say(free, cpus int) []Why {
 }
 
 func (t *trial) inWords(free, cpus int) saying {
-	alone := []Why{{job.ReasonResources, t.lack(free, cpus) + t.nearness() + t.namedNodes()}}
-	behind := []Why{{job.ReasonPriority, "jobs ahead of it wait for the same nodes"}, alone[0]}
+	alone := []PendingReason{{job.ReasonResources, t.lack(free, cpus) + t.nearness() + t.namedNodes()}}
+	behind := []PendingReason{{job.ReasonPriority, "jobs ahead of it wait for the same nodes"}, alone[0]}
 	return saying{free: free, cpus: cpus, alone: alone, behind: behind}
 }
 
 // shortages lists all that a job of the trial would need and that is not there
 // now: licences, nodes that are kept for others, room on nodes. It is asked when
 // one of them is short.
-func (r *reasons) shortages(t *trial) []Why {
+func (r *reasons) shortages(t *trial) []PendingReason {
 	if t.short != nil {
 		return t.short
 	}
@@ -87,8 +87,8 @@ func (r *reasons) shortages(t *trial) []Why {
 }
 
 // unlicensed is that the licences of a trial's jobs are in use.
-func (t *trial) unlicensed() Why {
-	return Why{job.ReasonLicenses, "licences are in use: " + t.class.Request.Licenses}
+func (t *trial) unlicensed() PendingReason {
+	return PendingReason{job.ReasonLicenses, "licences are in use: " + t.class.Request.Licenses}
 }
 
 // waitsIn tells whether a job ahead already waits for resources of a partition; from
@@ -103,20 +103,20 @@ func (r *reasons) waitsIn(p *Partition) bool {
 
 // keptForOthers is the reason of a job that only reservations of others keep from
 // starting now.
-func (r *reasons) keptForOthers(t *trial, end job.Time) Why {
+func (r *reasons) keptForOthers(t *trial, end job.Time) PendingReason {
 	if r.reserved == nil || t.none && !r.anyAside(t, end) || !r.unless(&t.unkept, t, func() bool { return r.onlyReserved(t, end) }) {
-		return Why{}
+		return PendingReason{}
 	}
 	for _, i := range t.nodes {
 		switch resv := r.blocked(i, r.now, end, t); {
 		case resv == nil:
 		case resv.Maintenance():
-			return Why{job.ReasonReqNodeNotAvail, "Reserved for maintenance"}
+			return PendingReason{job.ReasonReqNodeNotAvail, "Reserved for maintenance"}
 		default:
-			return Why{job.ReasonReqNodeNotAvail, "May be reserved for other job"}
+			return PendingReason{job.ReasonReqNodeNotAvail, "May be reserved for other job"}
 		}
 	}
-	return Why{}
+	return PendingReason{}
 }
 
 // anyAside tells whether the grid would leave any node that is kept for others to a job
@@ -272,7 +272,7 @@ func (t *trial) nearness() string {
 }
 
 // besidesCPUs lists what else a job needs of its nodes, each behind a comma.
-func besidesCPUs(n *partition.Need) string {
+func besidesCPUs(n *placement.Requirements) string {
 	text := ""
 	if n.Track {
 		text = memoryInWords(n.Memory)

@@ -9,6 +9,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 const minute = job.Time(60000)
@@ -44,7 +45,7 @@ func newWorld(nodes, cores int) *world {
 		for g := range 4 {
 			n.Gres.Devices = append(n.Gres.Devices, gres.Device{Name: "gpu", Type: "a100", Index: g, File: "/dev/null"})
 		}
-		w.Nodes = append(w.Nodes, Node{Host: partition.NewHost(n), Busy: &bitset.Set{}, Place: i})
+		w.Nodes = append(w.Nodes, Node{Host: placement.NewHost(n), Busy: &bitset.Set{}, Place: i})
 		p.Nodes = append(p.Nodes, n.ID)
 		part.Nodes = append(part.Nodes, i)
 	}
@@ -57,7 +58,7 @@ func newWorld(nodes, cores int) *world {
 func (w *world) node(i int, f func(*partition.Node)) {
 	n := *w.Nodes[i].Host.Node
 	f(&n)
-	w.Nodes[i].Host = partition.NewHost(&n)
+	w.Nodes[i].Host = placement.NewHost(&n)
 }
 
 // submit puts a job at the end of the queue.
@@ -70,13 +71,13 @@ func (w *world) submit(f func(*job.Job)) job.ID {
 	if f != nil {
 		f(j)
 	}
-	w.Waiting = append(w.Waiting, Waiting{Job: j, Class: w.class(j.Request)})
+	w.Pending = append(w.Pending, PendingJob{Job: j, Class: w.class(j.Request)})
 	return j.ID
 }
 
 // class shares classes of equal shape, as the feed does.
 func (w *world) class(r *job.Request) *Class {
-	for _, x := range w.Waiting {
+	for _, x := range w.Pending {
 		if Key(x.Job.Request) == Key(r) {
 			return x.Class
 		}
@@ -100,8 +101,8 @@ func (w *world) apply(p *Plan) {
 }
 
 func (w *world) run(s Start) {
-	at := slices.IndexFunc(w.Waiting, func(x Waiting) bool { return x.Job.ID == s.Job })
-	x := &w.Waiting[at]
+	at := slices.IndexFunc(w.Pending, func(x PendingJob) bool { return x.Job.ID == s.Job })
+	x := &w.Pending[at]
 	of := x.Job
 	if x.Job.IsArrayRest() && x.Job.Array.Waiting.Len() > 1 {
 		j := *x.Job
@@ -110,7 +111,7 @@ func (w *world) run(s Start) {
 		x.Job = &j
 		x.Active++
 	} else {
-		w.Waiting = slices.Delete(slices.Clone(w.Waiting), at, at+1)
+		w.Pending = slices.Delete(slices.Clone(w.Pending), at, at+1)
 	}
 	until := job.Time(0)
 	if s.Limit != job.Unlimited {
@@ -129,11 +130,11 @@ func (w *world) hold(s *ran) {
 	for i := range s.Alloc.Nodes {
 		share := &s.Alloc.Nodes[i]
 		n := &w.Nodes[share.Node-1]
-		n.Holds = append(slices.Clone(n.Holds), Hold{Job: s.Job, Of: s.of, Share: share, Partition: s.Alloc.Partition, Until: s.until, Room: n.Host.Of(share), Apart: s.of.Request.Place.Sharing == job.ExclusiveTopo})
+		n.Allocs = append(slices.Clone(n.Allocs), NodeAlloc{Job: s.Job, Of: s.of, Share: share, Partition: s.Alloc.Partition, Until: s.until, Resources: n.Host.Of(share), Apart: s.of.Request.Place.Sharing == job.ExclusiveTopo})
 		n.hold(share)
 	}
 	if len(s.Alloc.Licenses) > 0 {
-		w.LicenseHolds = append(w.LicenseHolds, LicenseHold{Job: s.Job, Until: s.until, Licenses: s.Alloc.Licenses, Reservation: s.Alloc.Reservation})
+		w.LicenseAllocs = append(w.LicenseAllocs, LicenseAlloc{Job: s.Job, Until: s.until, Licenses: s.Alloc.Licenses, Reservation: s.Alloc.Reservation})
 	}
 }
 
@@ -163,9 +164,9 @@ func (w *world) expire() {
 	w.Nodes = slices.Clone(w.Nodes)
 	for i := range w.Nodes {
 		n := &w.Nodes[i]
-		n.Holds, n.Busy, n.Held = nil, &bitset.Set{}, nil
+		n.Allocs, n.Busy, n.Held = nil, &bitset.Set{}, nil
 	}
-	w.LicenseHolds = nil
+	w.LicenseAllocs = nil
 	for i := range w.runs {
 		w.hold(&w.runs[i])
 	}
@@ -201,10 +202,10 @@ func started(p *Plan) []job.ID {
 	return out
 }
 
-func (p *Plan) verdict(id job.ID) *Verdict {
-	for i := range p.Verdicts {
-		if p.Verdicts[i].Job == id {
-			return &p.Verdicts[i]
+func (p *Plan) verdict(id job.ID) *Diagnosis {
+	for i := range p.Diagnoses {
+		if p.Diagnoses[i].Job == id {
+			return &p.Diagnoses[i]
 		}
 	}
 	return nil
@@ -214,12 +215,12 @@ func (p *Plan) verdict(id job.ID) *Verdict {
 func wantStarts(t *testing.T, p *Plan, ids ...job.ID) {
 	t.Helper()
 	if got := started(p); !slices.Equal(got, ids) && len(got)+len(ids) > 0 {
-		t.Fatalf("started %v, want %v; verdicts %+v", got, ids, p.Verdicts)
+		t.Fatalf("started %v, want %v; verdicts %+v", got, ids, p.Diagnoses)
 	}
 }
 
 // wantReason checks the binding reason of a waiting job.
-func wantReason(t *testing.T, p *Plan, id job.ID, want job.Reason) *Verdict {
+func wantReason(t *testing.T, p *Plan, id job.ID, want job.Reason) *Diagnosis {
 	t.Helper()
 	v := p.verdict(id)
 	if v == nil {

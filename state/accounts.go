@@ -24,17 +24,18 @@ func (a *Accounting) Code(c *wire.Coder) {
 	wire.Slice(c, 2, &a.Changes)
 }
 
-// Book is who may use what.
-func (r *Root) Book() *accounting.Book { return r.book }
+// Registry is who may use what.
+func (r *Snapshot) Registry() *accounting.Registry { return r.registry }
 
 // Enforces tells whether the configuration enforces anything of the book (policy.enforce). If
 // not, its rules let every job be.
-func (r *Root) Enforces() bool { return len(r.cluster.Policy.Enforce) > 0 }
+func (r *Snapshot) Enforces() bool { return len(r.cluster.Policy.Enforce) > 0 }
 
 // Rules judge jobs by the book as far as the configuration enforces it.
-func (r *Root) Rules() *accounting.Rules {
+func (r *Snapshot) Rules() *accounting.Rules {
 	rules := accounting.RulesOf(r.limits(), r.cluster.Policy.Enforce)
-	rules.Used, rules.Decays = r, r.cluster.Policy.Priority.HalfLife > 0
+	rules.Used = r
+	rules.Decays = r.cluster.Policy.Priority.HalfLife > 0
 	if slices.ContainsFunc(r.partitions, func(p *partitionRow) bool { return p.QOS != "" }) {
 		rules.Partitions = r
 	}
@@ -43,7 +44,7 @@ func (r *Root) Rules() *accounting.Rules {
 
 // accounting changes the book.
 func (m *Machine) accounting(c *Accounting) Result {
-	old := m.work.book
+	old := m.work.registry
 	if c.Seen != old.Serial {
 		return Result{Code: Conflict, Text: "somebody else has changed the accounts meanwhile"}
 	}
@@ -76,15 +77,16 @@ func (m *Machine) inUse(changes []accounting.Change) string {
 		switch c := &changes[i]; {
 		case !c.Delete:
 		case c.Assoc != nil && c.Assoc.User != "":
-			h := accounting.Holder{Kind: accounting.HeldByAssoc, Account: c.Assoc.Account, User: c.Assoc.User}
+			h := accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: c.Assoc.Account, User: c.Assoc.User}
 			if c.Assoc.Partition != "" {
-				h.Kind, h.Partition = accounting.HeldByPart, c.Assoc.Partition
+				h.Kind = accounting.HeldByPart
+				h.Partition = c.Assoc.Partition
 			}
 			if u := m.work.Use(h); !u.Empty() {
 				return "Job(s) active, cancel job(s) before remove: " + c.Assoc.String()
 			}
 		case c.QOS != nil:
-			if u := m.work.Use(accounting.Holder{Kind: accounting.HeldByQOS, QOS: c.QOS.Name}); !u.Empty() {
+			if u := m.work.Use(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: c.QOS.Name}); !u.Empty() {
 				return "Job(s) active, cancel job(s) before remove: QOS " + c.QOS.Name
 			}
 		}
@@ -94,8 +96,8 @@ func (m *Machine) inUse(changes []accounting.Change) string {
 
 // setBook replaces the book. Records that both books have are the same ones and
 // are in the hash already.
-func (m *Machine) setBook(next *accounting.Book) {
-	old := bookRecords(m.work.book)
+func (m *Machine) setBook(next *accounting.Registry) {
+	old := bookRecords(m.work.registry)
 	fresh := map[wire.Message]bool{}
 	for _, r := range bookRecords(next) {
 		fresh[r] = true
@@ -112,20 +114,20 @@ func (m *Machine) setBook(next *accounting.Book) {
 			m.work.hash.add(m.sum.of(tableBook, 0, &bookRecord{r}))
 		}
 	}
-	if m.work.book.Serial > 0 {
-		m.work.hash.sub(m.sum.of(tableBook, 1, serial(m.work.book)))
+	if m.work.registry.Serial > 0 {
+		m.work.hash.sub(m.sum.of(tableBook, 1, serial(m.work.registry)))
 	}
 	m.work.hash.add(m.sum.of(tableBook, 1, serial(next)))
-	m.work.book = next
+	m.work.registry = next
 	m.renewRelative()
 	m.renewAccountUse()
 }
 
 // serial is the record that carries the serial number of a book.
-func serial(b *accounting.Book) *Accounting { return &Accounting{Seen: b.Serial} }
+func serial(b *accounting.Registry) *Accounting { return &Accounting{Seen: b.Serial} }
 
 // bookRecords lists all records of a book, by kind and name.
-func bookRecords(b *accounting.Book) []wire.Message {
+func bookRecords(b *accounting.Registry) []wire.Message {
 	var out []wire.Message
 	for _, r := range b.Accounts {
 		out = append(out, r)
@@ -167,7 +169,7 @@ func asChange(r wire.Message) accounting.Change {
 }
 
 // writeBook writes the book into a snapshot: the serial number, then the records.
-func (s *snapshotWriter) writeBook(b *accounting.Book) {
+func (s *snapshotWriter) writeBook(b *accounting.Registry) {
 	all := serial(b)
 	for _, r := range bookRecords(b) {
 		all.Changes = append(all.Changes, asChange(r))
@@ -181,14 +183,14 @@ func (s *restorer) readBook(b []byte) error {
 	if err := wire.Decode(b, all); err != nil {
 		return err
 	}
-	empty := &accounting.Book{}
+	empty := &accounting.Registry{}
 	next, err := empty.With(all.Changes)
 	if err != nil {
 		return err
 	}
 	next.Serial = all.Seen
 	m := s.m
-	m.work.book = next
+	m.work.registry = next
 	s.hash.add(m.sum.of(tableBook, 1, serial(next)))
 	for _, r := range bookRecords(next) {
 		s.hash.add(m.sum.of(tableBook, 0, &bookRecord{r}))
@@ -204,7 +206,7 @@ func (m *Machine) mayBelong(r *jobRow, c *Start) string {
 		return ""
 	}
 	rules := m.work.Rules()
-	k := accounting.Ask{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, Granted: r.Request.QOSByAdmin,
+	k := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, Granted: r.Request.QOSByAdmin,
 		Want: accounting.Judged(r.Request, accounting.UseOf(&c.Alloc)), Wall: c.Limit, Now: m.work.now}
 	if r.Request.Timing.ByAdmin {
 		k.Wall = 0
@@ -226,7 +228,7 @@ func (m *Machine) maySubmit(jobs []NewJob) string {
 	}
 	for i := range jobs {
 		n := &jobs[i]
-		k := accounting.Ask{Account: n.Account, User: n.Owner.User, QOS: n.QOS, Want: accounting.Use{Submitted: 1}}
+		k := accounting.LimitRequest{Account: n.Account, User: n.Owner.User, QOS: n.QOS, Want: accounting.InUse{Submitted: 1}}
 		if n.Tasks != nil {
 			k.Want.Submitted = uint64(n.Tasks.Len())
 		}
@@ -245,11 +247,11 @@ func (m *Machine) maySubmit(jobs []NewJob) string {
 // AdminLevel is what a user may change: all for root and for those whom the cluster
 // file names (administrators in [policy]), else what sacctmgr gave (sacctmgr(1),
 // AdminLevel).
-func (r *Root) AdminLevel(uid uint32, name string) accounting.AdminLevel {
+func (r *Snapshot) AdminLevel(uid uint32, name string) accounting.AdminLevel {
 	if uid == 0 || name != "" && slices.Contains(r.Cluster().Policy.Administrators, name) {
 		return accounting.Administrator
 	}
-	if u := r.Book().User(name); u != nil {
+	if u := r.Registry().User(name); u != nil {
 		return u.Admin
 	}
 	return accounting.AdminNone

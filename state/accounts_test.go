@@ -28,7 +28,7 @@ func accountWorld(t tester, q accounting.QOS, l accounting.Limits) *world {
 }
 
 func (w *world) change(list ...accounting.Change) *Accounting {
-	return &Accounting{Seen: w.m.Root().Book().Serial, Changes: list}
+	return &Accounting{Seen: w.m.Snapshot().Registry().Serial, Changes: list}
 }
 
 func inQ(n *NewJob) { n.QOS = "q" }
@@ -36,8 +36,9 @@ func inQ(n *NewJob) { n.QOS = "q" }
 // Both starts of one plan were right when it was made; the second is not any more.
 func TestBurstOfStartsCannotPassALimit(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{PerUser: accounting.Part{Jobs: accounting.AtMost(1)}}, accounting.Limits{})
-	a, b := w.submit(inQ), w.submit(inQ)
-	res := w.apply(Seal(w.startCmd(a, job.NoTask, 0, "n1"), w.by, RequestID{}), Seal(w.startCmd(b, job.NoTask, 0, "n2"), w.by, RequestID{}))
+	a := w.submit(inQ)
+	b := w.submit(inQ)
+	res := w.apply(NewEnvelope(w.startCmd(a, job.NoTask, 0, "n1"), w.by, RequestID{}), NewEnvelope(w.startCmd(b, job.NoTask, 0, "n2"), w.by, RequestID{}))
 	if res[0].Code != OK || res[1].Code != NoLongerFits || !strings.Contains(res[1].Text, "QOSMaxJobsPerUserLimit") {
 		t.Fatalf("got %+v", res)
 	}
@@ -50,14 +51,19 @@ func TestBurstOfStartsCannotPassALimit(t *testing.T) {
 func TestMinutesOfRunningJobs(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{PerUser: accounting.Part{TRESRunMins: accounting.Amounts{{Name: "cpu", Count: 30}}}}, accounting.Limits{})
 	limit := job.Minutes(20)
-	twenty := func(n *NewJob) { n.QOS = "q"; n.Request.Timing.Limit = limit }
+	twenty := func(n *NewJob) {
+		n.QOS = "q"
+		n.Request.Timing.Limit = limit
+	}
 	begin := func(id job.ID, node string) *Start {
 		c := w.startCmd(id, job.NoTask, 0, node)
 		c.Limit = limit
 		return c
 	}
-	a, b, c := w.submit(twenty), w.submit(twenty), w.submit(twenty)
-	res := w.apply(Seal(begin(a, "n1"), w.by, RequestID{}), Seal(begin(b, "n2"), w.by, RequestID{}))
+	a := w.submit(twenty)
+	b := w.submit(twenty)
+	c := w.submit(twenty)
+	res := w.apply(NewEnvelope(begin(a, "n1"), w.by, RequestID{}), NewEnvelope(begin(b, "n2"), w.by, RequestID{}))
 	if res[0].Code != OK || res[1].Code != NoLongerFits || !strings.Contains(res[1].Text, "MaxCpuRunMinsPerUser") {
 		t.Fatalf("got %+v", res)
 	}
@@ -79,11 +85,12 @@ func TestPartitionQOSIsCounted(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{}, accounting.Limits{})
 	w.must(w.change(accounting.Change{QOS: &accounting.QOS{Name: "p", PerUser: accounting.Part{Jobs: accounting.AtMost(1)}, Limits: accounting.Limits{GrpSubmit: accounting.AtMost(3)}}}))
 	set := func(qos string) {
-		p := *w.m.Root().Partition("main")
+		p := *w.m.Snapshot().Partition("main")
 		p.QOS = qos
 		w.must(&Partition{Value: p})
 	}
-	a, b := w.submit(inQ), w.submit(inQ)
+	a := w.submit(inQ)
+	b := w.submit(inQ)
 	w.start(a, "n1")
 	set("p")
 	w.refuse(NoLongerFits, w.startCmd(b, job.NoTask, 0, "n2"))
@@ -92,17 +99,17 @@ func TestPartitionQOSIsCounted(t *testing.T) {
 	n.QOS = "q"
 	w.refuse(OverLimit, &Submit{Jobs: []NewJob{n}})
 	again := New()
-	if err := again.Restore(bytes.NewReader(snapshot(t, w.m.Root()))); err != nil {
+	if err := again.Restore(bytes.NewReader(snapshot(t, w.m.Snapshot()))); err != nil {
 		t.Fatal(err)
 	}
-	h := accounting.Holder{Kind: accounting.HeldByQOSUser, QOS: "p", User: "user"}
-	if got, want := again.Root().Use(h), w.m.Root().Use(h); !reflect.DeepEqual(got, want) || want.Jobs != 1 || want.Submitted != 3 {
+	h := accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "p", User: "user"}
+	if got, want := again.Snapshot().Use(h), w.m.Snapshot().Use(h); !reflect.DeepEqual(got, want) || want.Jobs != 1 || want.Submitted != 3 {
 		t.Errorf("restored %+v, want %+v", got, want)
 	}
 	w.exit(a, 0)
 	w.must(w.startCmd(b, job.NoTask, 0, "n2"))
 	set("")
-	if got := w.m.Root().Use(h); !got.Empty() {
+	if got := w.m.Snapshot().Use(h); !got.Empty() {
 		t.Errorf("the partition has no QOS, and it holds %+v", got)
 	}
 }
@@ -111,9 +118,12 @@ func TestSubmitLimitCountsArrayTasks(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{}, accounting.Limits{MaxSubmit: accounting.AtMost(3)})
 	w.submit(inQ)
 	arr := newJob()
-	arr.QOS, arr.Tasks, arr.Range = "q", bitset.Range(0, 3), "0-2"
+	arr.QOS = "q"
+	arr.Tasks = bitset.Range(0, 3)
+	arr.Range = "0-2"
 	w.refuse(OverLimit, &Submit{Jobs: []NewJob{arr}})
-	arr.Tasks, arr.Range = bitset.Range(0, 2), "0-1"
+	arr.Tasks = bitset.Range(0, 2)
+	arr.Range = "0-1"
 	id := w.must(&Submit{Jobs: []NewJob{arr}}).Jobs[0]
 	w.refuse(OverLimit, &Submit{Jobs: []NewJob{newJob()}})
 	w.must(w.startCmd(id, 0, 0, "n1"))
@@ -128,59 +138,64 @@ func TestAccountsSurviveASnapshot(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{Priority: 7}, accounting.Limits{})
 	a := w.submit(inQ)
 	w.start(a, "n1", "n2")
-	arr := w.submit(func(n *NewJob) { n.QOS, n.Tasks, n.Range = "q", bitset.Range(0, 9), "0-8" })
+	arr := w.submit(func(n *NewJob) {
+		n.QOS = "q"
+		n.Tasks = bitset.Range(0, 9)
+		n.Range = "0-8"
+	})
 	w.must(w.startCmd(arr, 3, 1, "n1"))
 	done := w.submit(inQ)
 	w.start(done, "n3")
 	w.exit(done, 0)
-	r := w.m.Root()
+	r := w.m.Snapshot()
 	again := New()
 	if err := again.Restore(bytes.NewReader(snapshot(t, r))); err != nil {
 		t.Fatal(err)
 	}
-	if got := again.Root(); got.Hash() != r.Hash() || !reflect.DeepEqual(got.Book(), r.Book()) {
-		t.Errorf("hash %x, book %+v; want %x, %+v", got.Hash(), got.Book(), r.Hash(), r.Book())
+	if got := again.Snapshot(); got.Hash() != r.Hash() || !reflect.DeepEqual(got.Registry(), r.Registry()) {
+		t.Errorf("hash %x, book %+v; want %x, %+v", got.Hash(), got.Registry(), r.Hash(), r.Registry())
 	}
-	if r.held.Len() != again.Root().held.Len() {
-		t.Errorf("%d holders, want %d", again.Root().held.Len(), r.held.Len())
+	if r.held.Len() != again.Snapshot().held.Len() {
+		t.Errorf("%d holders, want %d", again.Snapshot().held.Len(), r.held.Len())
 	}
 	r.held.Scan(func(h *heldRow) bool {
-		if got := again.Root().Use(h.holder); !reflect.DeepEqual(got, h.use) {
+		if got := again.Snapshot().Use(h.holder); !reflect.DeepEqual(got, h.use) {
 			t.Errorf("%+v: restored %+v, want %+v", h.holder, got, h.use)
 		}
 		return true
 	})
-	if u := r.Use(accounting.Holder{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"}); u.Jobs != 2 || u.Submitted != 10 || u.CPUs != 3 || u.Nodes != 3 {
+	if u := r.Use(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"}); u.Jobs != 2 || u.Submitted != 10 || u.CPUs != 3 || u.Nodes != 3 {
 		t.Errorf("got %+v", u)
 	}
 }
 
 func TestBookChanges(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{}, accounting.Limits{})
-	before := w.m.Root().Hash()
-	stale := &Accounting{Seen: w.m.Root().Book().Serial - 1, Changes: []accounting.Change{{QOS: &accounting.QOS{Name: "x"}}}}
+	before := w.m.Snapshot().Hash()
+	stale := &Accounting{Seen: w.m.Snapshot().Registry().Serial - 1, Changes: []accounting.Change{{QOS: &accounting.QOS{Name: "x"}}}}
 	w.refuse(Conflict, stale)
 	w.refuse(Invalid, w.change(accounting.Change{Assoc: &accounting.Association{Account: "nope", User: "user"}}))
-	if w.m.Root().Hash() != before {
+	if w.m.Snapshot().Hash() != before {
 		t.Error("a refused change is in the hash")
 	}
 	w.must(w.change(accounting.Change{QOS: &accounting.QOS{Name: "x"}}))
-	if w.m.Root().Hash() == before {
+	if w.m.Snapshot().Hash() == before {
 		t.Error("a change is not in the hash")
 	}
 	id := w.submit(inQ)
-	all := []accounting.Change{{Delete: true, Assoc: w.m.Root().Book().Assoc("acct", "user", "")}, {Delete: true, User: w.m.Root().Book().User("user")}}
+	all := []accounting.Change{{Delete: true, Assoc: w.m.Snapshot().Registry().Assoc("acct", "user", "")}, {Delete: true, User: w.m.Snapshot().Registry().User("user")}}
 	w.refuse(InUse, w.change(all...))
 	w.cancel(Target{Job: id})
 	w.must(w.change(all...))
-	if w.m.Root().Book().User("user") != nil {
+	if w.m.Snapshot().Registry().User("user") != nil {
 		t.Error("the user is still there")
 	}
 }
 
 func TestFixedPriorityStays(t *testing.T) {
 	w := newWorld(t)
-	id, p := w.submit(nil), uint32(500)
+	id := w.submit(nil)
+	p := uint32(500)
 	w.must(&Update{Target: Target{Job: id}, Priority: &p})
 	if res := w.do(&Reprioritize{List: []Priority{{Job: id, Priority: 9}}}); len(res.Skipped) != 1 || w.job(id).Priority != 500 {
 		t.Errorf("priority %d, %+v", w.job(id).Priority, res)
@@ -194,29 +209,31 @@ func TestUseGoesWithAUsersName(t *testing.T) {
 	id := w.submit(inQ)
 	w.start(id, "n1")
 	rename := func(from, to string) *Accounting {
-		b := w.m.Root().Book()
+		b := w.m.Snapshot().Registry()
 		old := b.Assoc("acct", from, "")
-		next, user := *old, *b.User(from)
-		next.User, user.Name = to, to
+		next := *old
+		user := *b.User(from)
+		next.User = to
+		user.Name = to
 		return w.change(accounting.Change{Delete: true, User: b.User(from)}, accounting.Change{User: &user},
 			accounting.Change{Delete: true, Assoc: old}, accounting.Change{Assoc: &next, Was: from})
 	}
-	if res := w.apply(Seal(rename("user", "other"), w.by, RequestID{})); res[0].Code != InUse {
+	if res := w.apply(NewEnvelope(rename("user", "other"), w.by, RequestID{})); res[0].Code != InUse {
 		t.Fatalf("a user whose job runs got another name: %+v", res[0])
 	}
 	w.now += 100_000
 	w.exit(id, 0)
-	used := w.m.Root().Usage("acct", "user", "", "")
+	used := w.m.Snapshot().Usage("acct", "user", "", "")
 	if used.Empty() {
 		t.Fatal("the job used nothing")
 	}
 	w.must(rename("user", "other"))
-	now := w.m.Root().Usage("acct", "other", "", "").Clone()
+	now := w.m.Snapshot().Usage("acct", "other", "", "").Clone()
 	now.User = "user"
 	if !reflect.DeepEqual(now, used.Clone()) {
 		t.Errorf("has %+v, had %+v", now, used)
 	}
-	if left := w.m.Root().Usage("acct", "user", "", ""); !left.Empty() {
+	if left := w.m.Snapshot().Usage("acct", "user", "", ""); !left.Empty() {
 		t.Errorf("the old name has %+v still", left)
 	}
 }

@@ -17,7 +17,7 @@ type accountUse struct {
 func (t *tables) renewAccountUse() { t.work.accountUse = &accountUse{} }
 
 // UsageBelow implements accounting.Sums.
-func (r *Root) UsageBelow(account string) *accounting.Usage {
+func (r *Snapshot) UsageBelow(account string) *accounting.Usage {
 	c := r.accountUse
 	c.once.Do(func() {
 		c.sums = map[string]*accounting.Usage{}
@@ -25,7 +25,7 @@ func (r *Root) UsageBelow(account string) *accounting.Usage {
 			if u.User == "" {
 				continue // of a QOS
 			}
-			for a := r.book.Assoc(u.Account, "", ""); a != nil; a = r.book.Above(a) {
+			for a := r.registry.Assoc(u.Account, "", ""); a != nil; a = r.registry.Above(a) {
 				if c.sums[a.Account] == nil {
 					c.sums[a.Account] = &accounting.Usage{}
 				}

@@ -24,7 +24,8 @@ func (m *Machine) ageJobs(c *Age) Result {
 			res.Skipped = append(res.Skipped, Skip{Job: id, Code: WrongState, Text: "not waiting, not eligible, or gathering age already"})
 			continue
 		}
-		if m.age(r); r.Times.Accrue == 0 {
+		m.age(r)
+		if r.Times.Accrue == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: id, Code: OverLimit, Text: "as many jobs gather age as may"})
 			continue
 		}
@@ -64,7 +65,7 @@ func (m *Machine) roomToAge(r *jobRow) (room uint64, limited bool) {
 	if !rules.Limits {
 		return 0, false
 	}
-	k := accounting.Ask{Account: r.Account, User: r.Owner.User, QOS: r.QOS}
+	k := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, QOS: r.QOS}
 	if len(r.Request.Partitions) > 0 {
 		k.Partition = r.Request.Partitions[0]
 	}

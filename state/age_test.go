@@ -14,7 +14,7 @@ func TestJobsThatGatherAgeAreLimited(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{PerUser: accounting.Part{JobsAccrue: accounting.AtMost(2)}}, accounting.Limits{})
 	accruing := func(want uint64) {
 		t.Helper()
-		u := w.m.Root().Use(accounting.Holder{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"})
+		u := w.m.Snapshot().Use(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"})
 		if u.Accruing != want {
 			t.Errorf("%d jobs gather age, want %d", u.Accruing, want)
 		}
@@ -25,7 +25,9 @@ func TestJobsThatGatherAgeAreLimited(t *testing.T) {
 			t.Errorf("job %d gathers age since %d, want %d", id, got, want)
 		}
 	}
-	first, second, third := w.submit(inQ), w.submit(inQ), w.submit(inQ)
+	first := w.submit(inQ)
+	second := w.submit(inQ)
+	third := w.submit(inQ)
 	since(second, w.job(second).Times.Eligible)
 	since(third, 0)
 	accruing(2)
@@ -39,7 +41,11 @@ func TestJobsThatGatherAgeAreLimited(t *testing.T) {
 	began := w.now
 	since(third, began)
 	w.cancel(Target{Job: second})
-	array := w.submit(func(n *NewJob) { n.QOS, n.Tasks, n.Range = "q", bitset.Range(0, 5), "0-4" })
+	array := w.submit(func(n *NewJob) {
+		n.QOS = "q"
+		n.Tasks = bitset.Range(0, 5)
+		n.Range = "0-4"
+	})
 	accruing(2)
 	since(array, w.now)
 	w.must(w.startCmd(array, 0, 0, "n2"))

@@ -18,7 +18,7 @@ func (m *Machine) remember(id RequestID, res Result) {
 
 // Answered finds the answer to a request that was given at a state time or later. It
 // looks at the answers since then one by one, the newest first.
-func (r *Root) Answered(id RequestID, since job.Time) (Result, bool) {
+func (r *Snapshot) Answered(id RequestID, since job.Time) (Result, bool) {
 	for n := r.counters.Answer; n > 0; n-- {
 		a := r.answers.Get(n - 1)
 		if a == nil || a.at < since {

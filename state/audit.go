@@ -4,21 +4,21 @@ import (
 	"slices"
 
 	"muster/accounting"
-	"muster/accounting/describe"
+	"muster/accounting/auditfields"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 )
 
-// Note records a change that somebody asked for and that is made elsewhere: of who
+// AuditEvent records a change that somebody asked for and that is made elsewhere: of who
 // the controllers are, or a signal to somebody's job. It changes nothing itself.
-type Note struct{ Parts []accounting.AuditPart }
+type AuditEvent struct{ Parts []accounting.AuditPart }
 
 // Kind implements Command.
-func (*Note) Kind() Kind { return KindNote }
+func (*AuditEvent) Kind() Kind { return KindAuditEvent }
 
 // Code implements wire.Message.
-func (n *Note) Code(c *wire.Coder) { wire.Slice(c, 1, &n.Parts) }
+func (n *AuditEvent) Code(c *wire.Coder) { wire.Slice(c, 1, &n.Parts) }
 
 // auditor keeps what a command is about to change, to compare it with what it has
 // changed. All it holds are records that are replaced and never changed.
@@ -29,7 +29,7 @@ type auditor struct {
 	nodes        []*partition.Node // as the command names them; nil: there is none
 	partitions   []*partitionRow
 	reservations []*reservationRow
-	book         *accounting.Book
+	registry     *accounting.Registry
 	config       Configuration
 	trust        *Trust
 }
@@ -41,7 +41,7 @@ func (m *Machine) before(e *Envelope, c Command) *auditor {
 	}
 	a := &auditor{
 		asked: accounting.Brief(e.Asked, accounting.MaxAsked), command: c, jobs: map[job.ID]*job.Job{},
-		partitions: m.work.partitions, reservations: m.work.reservations, book: m.work.book, config: m.work.Configuration(), trust: m.work.trust,
+		partitions: m.work.partitions, reservations: m.work.reservations, registry: m.work.registry, config: m.work.Configuration(), trust: m.work.trust,
 	}
 	for _, name := range auditNodes(c) {
 		a.nodes = append(a.nodes, m.work.NodeNamed(name))
@@ -96,21 +96,21 @@ func (a *auditor) audit(m *Machine, res *Result) *accounting.Audit {
 		a.addNodes(m, out, auditNodes(c))
 	case *Partition:
 		was := findPartition(a.partitions, c.Value.Name)
-		a.addOne(out, accounting.AuditPartition, c.Value.Name, describe.Partition(was), describe.Partition(m.work.Partition(c.Value.Name)))
+		a.addOne(out, accounting.AuditPartition, c.Value.Name, auditfields.Partition(was), auditfields.Partition(m.work.Partition(c.Value.Name)))
 	case *Reservation:
 		was := findReservation(a.reservations, c.Value.Name)
 		a.addOne(out, accounting.AuditReservation, c.Value.Name, m.reservationFields(was), m.reservationFields(m.work.Reservation(c.Value.Name)))
 	case *Configure:
 		a.addConfiguration(out, m.work.Configuration())
 	case *Accounting:
-		a.addBook(out, c.Changes, m.work.book)
+		a.addBook(out, c.Changes, m.work.registry)
 	case *ChangeTrust:
 		a.addTrust(out, c, m.work.trust)
-	case *Note:
+	case *AuditEvent:
 		for _, p := range c.Parts {
 			out.Add(p)
 		}
-	case *Correct:
+	case *AmendHistory:
 		out.Add(c.audit())
 	default:
 		a.addJobs(m, out, res.Jobs)
@@ -147,7 +147,7 @@ func findReservation(list []*reservationRow, name string) *partition.Reservation
 }
 
 // reservationFields names the nodes that there still are.
-func (m *Machine) reservationFields(v *partition.Reservation) []describe.Field {
+func (m *Machine) reservationFields(v *partition.Reservation) []auditfields.Field {
 	if v == nil {
 		return nil
 	}
@@ -157,21 +157,21 @@ func (m *Machine) reservationFields(v *partition.Reservation) []describe.Field {
 			nodes = append(nodes, n.Name)
 		}
 	}
-	return describe.Reservation(v, nodes)
+	return auditfields.Reservation(v, nodes)
 }
 
-func (a *auditor) addOne(out *accounting.Audit, kind accounting.AuditKind, name string, was, now []describe.Field) {
+func (a *auditor) addOne(out *accounting.Audit, kind accounting.AuditKind, name string, was, now []auditfields.Field) {
 	p := accounting.AuditPart{Kind: kind}
 	p.SetObjects(name, 1)
-	describe.Compare(&p, was, now)
+	auditfields.Compare(&p, was, now)
 	out.Add(p)
 }
 
 func (a *auditor) addNodes(m *Machine, out *accounting.Audit, names []string) {
-	g := describe.NewGroups(accounting.AuditNode)
+	g := auditfields.NewGroups(accounting.AuditNode)
 	for i, name := range names {
 		if a.nodes[i] != nil {
-			g.Add(name, describe.Node(a.nodes[i]), describe.Node(m.work.NodeNamed(name)))
+			g.Add(name, auditfields.Node(a.nodes[i]), auditfields.Node(m.work.NodeNamed(name)))
 		}
 	}
 	g.Put(out)
@@ -180,7 +180,7 @@ func (a *auditor) addNodes(m *Machine, out *accounting.Audit, names []string) {
 // addJobs adds the records that a command has changed. A part that was split off an
 // array was, before, what the array was.
 func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
-	g := describe.NewGroups(accounting.AuditJob)
+	g := auditfields.NewGroups(accounting.AuditJob)
 	for _, id := range ids {
 		now := m.work.Job(id)
 		if now == nil {
@@ -190,7 +190,7 @@ func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
 		if was == nil {
 			was = a.jobs[now.Array.JobID]
 		}
-		g.Add(describe.JobName(now), describe.Job(was), describe.Job(now))
+		g.Add(auditfields.JobName(now), auditfields.Job(was), auditfields.Job(now))
 	}
 	g.Put(out)
 }
@@ -200,9 +200,10 @@ func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
 func (a *auditor) addConfiguration(out *accounting.Audit, now Configuration) {
 	p := accounting.AuditPart{Kind: accounting.AuditConfiguration}
 	p.SetObjects("cluster file", 1)
-	p.Note("Serial", describe.Number(a.config.Serial), describe.Number(now.Serial))
-	old, fresh := describe.ClusterFile(a.config.Source), describe.ClusterFile(now.Source)
-	var came []describe.Field
+	p.Note("Serial", auditfields.Number(a.config.Serial), auditfields.Number(now.Serial))
+	old := auditfields.ClusterFile(a.config.Source)
+	fresh := auditfields.ClusterFile(now.Source)
+	var came []auditfields.Field
 	for _, f := range fresh {
 		if at := slices.Index(old, f); at >= 0 {
 			old = slices.Delete(old, at, at+1)
@@ -212,7 +213,7 @@ func (a *auditor) addConfiguration(out *accounting.Audit, now Configuration) {
 	}
 	for _, f := range old {
 		after := ""
-		if at := slices.IndexFunc(came, func(c describe.Field) bool { return c.Name == f.Name }); at >= 0 {
+		if at := slices.IndexFunc(came, func(c auditfields.Field) bool { return c.Name == f.Name }); at >= 0 {
 			after = came[at].Value
 			came = slices.Delete(came, at, at+1)
 		}
@@ -225,22 +226,22 @@ func (a *auditor) addConfiguration(out *accounting.Audit, now Configuration) {
 }
 
 // addBook adds what a change of accounts did to each record.
-func (a *auditor) addBook(out *accounting.Audit, changes []accounting.Change, now *accounting.Book) {
+func (a *auditor) addBook(out *accounting.Audit, changes []accounting.Change, now *accounting.Registry) {
 	for i := range changes {
 		switch c := &changes[i]; {
 		case c.Account != nil:
 			name := c.Account.Name
-			a.addOne(out, accounting.AuditAccount, name, describe.Account(a.book.Account(name)), describe.Account(now.Account(name)))
+			a.addOne(out, accounting.AuditAccount, name, auditfields.Account(a.registry.Account(name)), auditfields.Account(now.Account(name)))
 		case c.User != nil:
 			name := c.User.Name
-			a.addOne(out, accounting.AuditUser, name, describe.User(a.book.User(name)), describe.User(now.User(name)))
+			a.addOne(out, accounting.AuditUser, name, auditfields.User(a.registry.User(name)), auditfields.User(now.User(name)))
 		case c.Assoc != nil:
 			v := c.Assoc
 			a.addOne(out, accounting.AuditAssociation, v.String(),
-				describe.Association(a.book.Assoc(v.Account, v.User, v.Partition)), describe.Association(now.Assoc(v.Account, v.User, v.Partition)))
+				auditfields.Association(a.registry.Assoc(v.Account, v.User, v.Partition)), auditfields.Association(now.Assoc(v.Account, v.User, v.Partition)))
 		case c.QOS != nil:
 			name := c.QOS.Name
-			a.addOne(out, accounting.AuditQOS, name, describe.QOS(a.book.QOSNamed(name)), describe.QOS(now.QOSNamed(name)))
+			a.addOne(out, accounting.AuditQOS, name, auditfields.QOS(a.registry.QOSNamed(name)), auditfields.QOS(now.QOSNamed(name)))
 		}
 	}
 }
@@ -258,20 +259,20 @@ func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, now *Trust) {
 		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
 		p.SetObjects(name, 1)
 		p.Note("Role", "", role)
-		p.Note("RevokedThrough", describe.Time(max(a.trust.RevokedThrough(role, name), 0)), describe.Time(now.RevokedThrough(role, name)))
+		p.Note("RevokedThrough", auditfields.Time(max(a.trust.RevokedThrough(role, name), 0)), auditfields.Time(now.RevokedThrough(role, name)))
 		out.Add(p)
 		return
 	}
-	a.addOne(out, accounting.AuditToken, describe.Number(id), tokenFields(a.trust.Token(id)), tokenFields(now.Token(id)))
+	a.addOne(out, accounting.AuditToken, auditfields.Number(id), tokenFields(a.trust.Token(id)), tokenFields(now.Token(id)))
 }
 
 // tokenFields leaves out the secret and its hash.
-func tokenFields(t *JoinToken) []describe.Field {
+func tokenFields(t *JoinToken) []auditfields.Field {
 	if t == nil {
 		return nil
 	}
-	return []describe.Field{
-		{Name: "Role", Value: t.Role}, {Name: "Names", Value: t.Names}, {Name: "Subnets", Value: describe.List(t.Subnets)}, {Name: "Uses", Value: describe.Number(t.Uses)}, {Name: "Used", Value: describe.Number(t.Used)},
-		{Name: "Expires", Value: describe.Time(t.Expires)},
+	return []auditfields.Field{
+		{Name: "Role", Value: t.Role}, {Name: "Names", Value: t.Names}, {Name: "Subnets", Value: auditfields.List(t.Subnets)}, {Name: "Uses", Value: auditfields.Number(t.Uses)}, {Name: "Used", Value: auditfields.Number(t.Used)},
+		{Name: "Expires", Value: auditfields.Time(t.Expires)},
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"muster/accounting"
-	"muster/accounting/describe"
+	"muster/accounting/auditfields"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
@@ -25,7 +25,7 @@ func (w *world) asks(asked string, c Command) Result {
 // audits lists what the outbox says of changes, a line each.
 func (w *world) audits() []string {
 	var out []string
-	for _, r := range w.m.Root().Outbox(0) {
+	for _, r := range w.m.Snapshot().Outbox(0) {
 		if a := r.Audit; a != nil {
 			line := fmt.Sprintf("%s@%s %s:", a.User, a.Host, a.Asked)
 			for _, p := range a.Parts {
@@ -83,14 +83,19 @@ func TestAuditOfHalfAChange(t *testing.T) {
 func TestAuditOfJobs(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
-	array := w.submit(func(n *NewJob) { n.Tasks, n.Range = bitset.Of(1, 2, 3, 4), "1-4" })
+	array := w.submit(func(n *NewJob) {
+		n.Tasks = bitset.Of(1, 2, 3, 4)
+		n.Range = "1-4"
+	})
 	running := w.submit(nil)
 	w.start(running, "n1")
-	held, priority := job.HeldByAdmin, uint32(7)
+	held := job.HeldByAdmin
+	priority := uint32(7)
 	w.asks("hold", &Update{Target: Target{Job: id}, Held: &held})
 	w.asks("priority", &Update{Target: Target{Job: array, Tasks: bitset.Of(2)}, Priority: &priority})
 	request := *w.job(id).Request
-	request.Name, request.Timing.Limit = "other", 90
+	request.Name = "other"
+	request.Timing.Limit = 90
 	w.asks("name", &Update{Target: Target{Job: id}, Request: &request})
 	w.asks("stop", &Suspend{Targets: []Target{{Job: running}}})
 	w.asks("end", &End{Targets: []Target{{Job: id}, {Job: running}, {Job: 99}}, To: job.Cancelled})
@@ -116,15 +121,15 @@ func TestAuditOfTheRest(t *testing.T) {
 	w := newWorld(t)
 	w.asks("create", &Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: w.now, End: w.now + 60_000, Users: []string{"u"}}})
 	w.asks("delete", &Reservation{Delete: true, Value: partition.Reservation{Name: "r"}})
-	p := *w.m.Root().Partition("main")
+	p := *w.m.Snapshot().Partition("main")
 	p.State = partition.PartitionDown
 	w.asks("down", &Partition{Value: p})
-	w.asks("user", &Accounting{Seen: w.m.Root().Book().Serial, Changes: []accounting.Change{
+	w.asks("user", &Accounting{Seen: w.m.Snapshot().Registry().Serial, Changes: []accounting.Change{
 		{User: &accounting.User{Name: "root", Default: "root", Admin: accounting.Operator}}}})
 	cluster := testCluster("n1", "n2", "n3")
 	cluster.Source = "[policy]\n# a comment\norder = \"fifo\"\n"
 	w.asks("apply", &Configure{Cluster: cluster})
-	w.asks("note", &Note{Parts: []accounting.AuditPart{{Kind: accounting.AuditController, Objects: "c2", Count: 1,
+	w.asks("note", &AuditEvent{Parts: []accounting.AuditPart{{Kind: accounting.AuditController, Objects: "c2", Count: 1,
 		Changes: []accounting.AuditChange{{Field: "Member", Before: "voter", After: "remove"}}}}})
 	got := strings.Join(w.audits(), "\n")
 	for _, want := range []string{
@@ -142,8 +147,9 @@ func TestAuditOfTheRest(t *testing.T) {
 func TestAuditOfTries(t *testing.T) {
 	w := newWorld(t)
 	weight := uint32(3)
-	e := Seal(&NodeAdmin{Names: []string{"n1"}, Weight: &weight}, w.by, RequestID{1})
-	e.Asked, e.FirstTry = "weight", w.now
+	e := NewEnvelope(&NodeAdmin{Names: []string{"n1"}, Weight: &weight}, w.by, RequestID{1})
+	e.Asked = "weight"
+	e.FirstTry = w.now
 	w.apply(e)
 	if res := w.apply(e)[0]; !res.Repeated {
 		t.Fatalf("got %+v", res)
@@ -166,13 +172,14 @@ func TestAuditIsBounded(t *testing.T) {
 		reason := fmt.Sprint("reason ", i)
 		w.must(&NodeAdmin{Names: []string{name}, Reason: &reason})
 	}
-	comment, hash := strings.Repeat("ä", 5000), w.m.Root().Hash()
+	comment := strings.Repeat("ä", 5000)
+	hash := w.m.Snapshot().Hash()
 	w.asks(strings.Repeat("ü", 5000), &NodeAdmin{Names: names, State: "RESUME", Comment: &comment})
-	if w.m.Root().Hash() == hash {
+	if w.m.Snapshot().Hash() == hash {
 		t.Error("the hash has not changed")
 	}
-	_, next := w.m.Root().OutboxRange()
-	for n, r := range w.m.Root().Outbox(next - 1) {
+	_, next := w.m.Snapshot().OutboxRange()
+	for n, r := range w.m.Snapshot().Outbox(next - 1) {
 		a := r.Audit
 		if a == nil || len(a.Parts) != accounting.MaxAuditParts || len(a.Asked) > accounting.MaxAsked {
 			t.Fatalf("record %d: %+v", n, r)
@@ -192,14 +199,14 @@ func TestAuditIsBounded(t *testing.T) {
 	}
 	before := w.audits()
 	var b bytes.Buffer
-	if err := w.m.Root().WriteSnapshot(&b); err != nil {
+	if err := w.m.Snapshot().WriteSnapshot(&b); err != nil {
 		t.Fatal(err)
 	}
 	m := New()
 	if err := m.Restore(&b); err != nil {
 		t.Fatal(err)
 	}
-	if m.Root().Hash() != w.m.Root().Hash() {
+	if m.Snapshot().Hash() != w.m.Snapshot().Hash() {
 		t.Error("a restored machine has another hash")
 	}
 	w.m = m
@@ -217,7 +224,7 @@ func TestAuditOfTokens(t *testing.T) {
 	w.asks("wrong", &ChangeTrust{Use: &TokenUse{ID: 5, Hash: []byte("other"), Name: "n2"}})
 	w.asks("drop", &ChangeTrust{Drop: 5})
 	w.asks("revoke", &ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n1", Through: testStart}})
-	expires := describe.Time(token.Expires)
+	expires := auditfields.Time(token.Expires)
 	w.audited(
 		"user@login make: token 5 Role=>compute Names=>n[1-2] Uses=>2 Used=>0 Expires=>"+expires,
 		"user@login join: token 5 Used=0>1",

@@ -55,7 +55,9 @@ func (m *Machine) boots(id job.NodeID) bool {
 // can have a lease.
 func (m *Machine) booted(r *jobRow) {
 	next := *r.Alloc
-	next.Nodes, next.Booting, next.Lease = slices.Clone(next.Nodes), false, m.leaseOf(r, next.Partition)
+	next.Nodes = slices.Clone(next.Nodes)
+	next.Booting = false
+	next.Lease = m.leaseOf(r, next.Partition)
 	r.Alloc = &next
 	r.beginNow(m.work.now)
 	m.awaitData(r, &next)
@@ -64,7 +66,9 @@ func (m *Machine) booted(r *jobRow) {
 // beginNow counts the time of an attempt from now on, as if it had not been suspended before.
 func (r *jobRow) beginNow(now job.Time) {
 	t := &r.Times
-	t.Start, t.PreSusp, t.Suspend = now, 0, 0
+	t.Start = now
+	t.PreSusp = 0
+	t.Suspend = 0
 	if r.State == job.Suspended {
 		t.Suspend = now
 	}

@@ -61,28 +61,29 @@ var benchMachine = sync.OnceValue(func() *Machine {
 		c.Nodes = append(c.Nodes, partition.Node{Name: fmt.Sprintf("n%d", i+1),
 			Declared: partition.Shape{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}})
 	}
-	give(m, Seal(&Configure{Cluster: c}, Actor{}, RequestID{}))
+	give(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
 	for i := range 64 {
-		give(m, Seal(&NodeRegister{Name: fmt.Sprintf("n%d", i+1), BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
+		give(m, NewEnvelope(&NodeRegister{Name: fmt.Sprintf("n%d", i+1), BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
 	}
 	for i := 0; i < benchJobs; i += 100 {
-		submit, cancel := make([]Envelope, 0, 100), &End{To: job.Cancelled}
+		submit := make([]Envelope, 0, 100)
+		cancel := &End{To: job.Cancelled}
 		for k := range 100 {
-			submit = append(submit, Seal(&Submit{Jobs: []NewJob{benchJob(i + k)}}, Actor{}, RequestID{}))
+			submit = append(submit, NewEnvelope(&Submit{Jobs: []NewJob{benchJob(i + k)}}, Actor{}, RequestID{}))
 			if k%10 != 0 {
 				cancel.Targets = append(cancel.Targets, Target{Job: job.ID(i + k + 1)})
 			}
 		}
 		give(m, submit...)
-		give(m, Seal(cancel, Actor{}, RequestID{}))
-		_, next := m.Root().OutboxRange()
-		give(m, Seal(&OutboxDone{Through: next - 1}, Actor{}, RequestID{}))
+		give(m, NewEnvelope(cancel, Actor{}, RequestID{}))
+		_, next := m.Snapshot().OutboxRange()
+		give(m, NewEnvelope(&OutboxDone{Through: next - 1}, Actor{}, RequestID{}))
 	}
 	return m
 })
 
 func give(m *Machine, list ...Envelope) []Result {
-	return giveCoded(m, (&Entry{Now: m.Root().Now() + 10, Commands: list}).Encode(nil))
+	return giveCoded(m, (&Entry{Now: m.Snapshot().Now() + 10, Commands: list}).Encode(nil))
 }
 
 // giveCoded does what a controller does with an entry of the log.
@@ -91,7 +92,7 @@ func giveCoded(m *Machine, coded []byte) []Result {
 	if err != nil {
 		panic(err)
 	}
-	res, err := m.Apply(m.Root().Index()+1, e)
+	res, err := m.Apply(m.Snapshot().Index()+1, e)
 	if err != nil {
 		panic(err)
 	}
@@ -105,7 +106,7 @@ func BenchmarkApply(b *testing.B) {
 	m := benchMachine()
 	var log [][]byte
 	for round := 0; round*3*benchBatch < b.N; round++ {
-		log = append(log, benchRound(m.Root(), round)...)
+		log = append(log, benchRound(m.Snapshot(), round)...)
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -122,18 +123,20 @@ func BenchmarkApply(b *testing.B) {
 }
 
 // benchRound is the entries that take a batch of jobs from submit to the ledger, so many rounds after a root.
-func benchRound(r *Root, round int) (log [][]byte) {
+func benchRound(r *Snapshot, round int) (log [][]byte) {
 	var submits, starts, ends []Envelope
 	for i := range benchBatch {
 		k := round*benchBatch + i
-		id, j, n := r.counters.Job+job.ID(k), benchJob(k), r.NodeNamed(fmt.Sprintf("n%d", i+1))
-		submits = append(submits, Seal(&Submit{Jobs: []NewJob{j}}, Actor{UID: j.Owner.UID}, RequestID(benchHash("request", int(id)))))
-		starts = append(starts, Seal(&Start{Job: id, Task: job.NoTask, Limit: 10, Alloc: job.Allocation{
+		id := r.counters.Job + job.ID(k)
+		j := benchJob(k)
+		n := r.NodeNamed(fmt.Sprintf("n%d", i+1))
+		submits = append(submits, NewEnvelope(&Submit{Jobs: []NewJob{j}}, Actor{UID: j.Owner.UID}, RequestID(benchHash("request", int(id)))))
+		starts = append(starts, NewEnvelope(&Start{Job: id, Task: job.NoTask, Limit: 10, Alloc: job.Allocation{
 			Partition: "main", CPUs: 1, BatchNode: n.ID,
 			Nodes: []job.Share{{Node: n.ID, Name: n.Name, CPUs: 1, Tasks: 1, MemoryMB: 100, Cores: bitset.Of(0)}}}}, Actor{}, RequestID{}))
-		ends = append(ends, Seal(&Report{Job: id, Node: n.Name, Ended: true, Released: true}, Actor{}, RequestID{}))
+		ends = append(ends, NewEnvelope(&Report{Job: id, Node: n.Name, Ended: true, Released: true}, Actor{}, RequestID{}))
 	}
-	written := Seal(&OutboxDone{Through: r.counters.Out + uint64((round+1)*benchBatch) - 1}, Actor{}, RequestID{})
+	written := NewEnvelope(&OutboxDone{Through: r.counters.Out + uint64((round+1)*benchBatch) - 1}, Actor{}, RequestID{})
 	for i, list := range [][]Envelope{submits, starts, ends, {written}} {
 		log = append(log, (&Entry{Now: r.Now() + job.Time(40*round+10*i), Commands: list}).Encode(nil))
 	}
@@ -156,17 +159,17 @@ func cpu(b *testing.B, unit string, per float64, f func()) {
 // root is kept, and the first changes after it copy pages again.
 func BenchmarkSnapshotStall(b *testing.B) {
 	m := benchMachine()
-	var kept *Root
+	var kept *Snapshot
 	b.ResetTimer()
 	for b.Loop() {
 		m.publish()
-		kept = m.Root()
+		kept = m.Snapshot()
 	}
 	runtime.KeepAlive(kept)
 }
 
 func BenchmarkSnapshotWrite(b *testing.B) {
-	r := benchMachine().Root()
+	r := benchMachine().Snapshot()
 	n := &countingWriter{}
 	b.ResetTimer()
 	cpu(b, "snapshot", float64(b.N), func() {
@@ -191,7 +194,7 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 // (store.Config.Restoring): the machine that the snapshot is from would be gone through, too.
 func BenchmarkRestore(b *testing.B) {
 	var buf bytes.Buffer
-	if err := benchMachine().Root().WriteSnapshot(&buf); err != nil {
+	if err := benchMachine().Snapshot().WriteSnapshot(&buf); err != nil {
 		b.Fatal(err)
 	}
 	runtime.GC()
@@ -209,16 +212,16 @@ func BenchmarkRestore(b *testing.B) {
 // BenchmarkDiff is the difference of two roots that are 64 changes apart.
 func BenchmarkDiff(b *testing.B) {
 	m := benchMachine()
-	old := m.Root()
+	old := m.Snapshot()
 	var list []Envelope
 	for i := range benchBatch {
-		list = append(list, Seal(&Reprioritize{List: []Priority{{Job: job.ID(1 + i*10_000), Priority: uint32(5 + i)}}}, Actor{}, RequestID{}))
+		list = append(list, NewEnvelope(&Reprioritize{List: []Priority{{Job: job.ID(1 + i*10_000), Priority: uint32(5 + i)}}}, Actor{}, RequestID{}))
 	}
 	give(m, list...)
 	b.ResetTimer()
 	for b.Loop() {
 		n := 0
-		for range m.Root().DiffJobs(old) {
+		for range m.Snapshot().DiffJobs(old) {
 			n++
 		}
 		if n == 0 {
@@ -233,17 +236,17 @@ func BenchmarkHugeArray(b *testing.B) {
 	m := New()
 	c := testCluster()
 	c.Nodes = []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}}}
-	give(m, Seal(&Configure{Cluster: c}, Actor{}, RequestID{}))
-	give(m, Seal(&NodeRegister{Name: "n1", BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
+	give(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
+	give(m, NewEnvelope(&NodeRegister{Name: "n1", BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
 	n := benchJob(0)
 	n.Tasks = bitset.Range(0, 1_000_000)
-	id := give(m, Seal(&Submit{Jobs: []NewJob{n}}, Actor{}, RequestID{}))[0].Jobs[0]
+	id := give(m, NewEnvelope(&Submit{Jobs: []NewJob{n}}, Actor{}, RequestID{}))[0].Jobs[0]
 	b.ReportAllocs()
 	b.ResetTimer()
 	for task := 0; task < b.N; {
 		var starts []Envelope
 		for core := range min(benchBatch, b.N-task) {
-			starts = append(starts, Seal(&Start{Job: id, Task: uint32(task), Alloc: job.Allocation{Partition: "main",
+			starts = append(starts, NewEnvelope(&Start{Job: id, Task: uint32(task), Alloc: job.Allocation{Partition: "main",
 				Nodes: []job.Share{{Node: 1, Name: "n1", CPUs: 1, Cores: bitset.Of(core)}}}}, Actor{}, RequestID{}))
 			task++
 		}
@@ -252,7 +255,7 @@ func BenchmarkHugeArray(b *testing.B) {
 			if r.Code != OK {
 				b.Fatal(r.Text)
 			}
-			ends = append(ends, Seal(&Report{Job: r.Jobs[0], Node: "n1", Ended: true, Released: true}, Actor{}, RequestID{}))
+			ends = append(ends, NewEnvelope(&Report{Job: r.Jobs[0], Node: "n1", Ended: true, Released: true}, Actor{}, RequestID{}))
 		}
 		give(m, ends...)
 	}

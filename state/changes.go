@@ -22,7 +22,7 @@ type JobChange struct {
 }
 
 // ChangesSince is what differs from an older root.
-func (r *Root) ChangesSince(old *Root) Changes {
+func (r *Snapshot) ChangesSince(old *Snapshot) Changes {
 	c := Changes{Nodes: slices.Collect(r.DiffNodes(old)), Promises: !r.SamePromises(old)}
 	for id := range r.DiffJobs(old) {
 		c.Jobs = append(c.Jobs, JobChange{id, old.Job(id)})

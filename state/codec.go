@@ -166,7 +166,7 @@ func (a *AttemptID) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (n *NodeSilent) Code(c *wire.Coder) {
+func (n *NodeUnresponsive) Code(c *wire.Coder) {
 	wire.Ints(c, 1, &n.Nodes)
 	c.Bool(2, &n.Down)
 	c.Bool(3, &n.Heard)

@@ -41,7 +41,7 @@ func TestCommandKinds(t *testing.T) {
 }
 
 func TestEntryRoundTrip(t *testing.T) {
-	in := &Entry{Now: 5, Commands: []Envelope{Seal(&OutboxDone{Through: 7}, Actor{UID: 3, User: "u"}, RequestID{1})}}
+	in := &Entry{Now: 5, Commands: []Envelope{NewEnvelope(&OutboxDone{Through: 7}, Actor{UID: 3, User: "u"}, RequestID{1})}}
 	out, err := DecodeEntry(in.Encode(nil))
 	if err != nil {
 		t.Fatal(err)

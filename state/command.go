@@ -62,7 +62,7 @@ const (
 	KindSuspend
 	KindStart
 	KindNodeRegister
-	KindNodeSilent
+	KindNodeUnresponsive
 	KindNodeAdmin
 	KindReport
 	KindTick
@@ -82,18 +82,18 @@ const (
 	KindMailDone
 	KindSetCrontab
 	KindDecay
-	KindNodesFollow
+	KindSetNodeConfigStatus
 	KindChangeTrust
-	KindNote
+	KindAuditEvent
 	KindImport
-	KindTellFrom
+	KindSetJobCompCursor
 	KindAge
 	KindRetain
 	KindReboot
 	KindStepCancel
 	KindStepLimit
-	KindCorrect
-	KindRelimit
+	KindAmendHistory
+	KindSetTimeLimits
 )
 
 // Configure makes a cluster file the configuration. Nodes and partitions that
@@ -240,9 +240,9 @@ type AttemptID struct {
 	Attempt uint32
 }
 
-// NodeSilent marks nodes as not responding, or, with Down, as down: their jobs
+// NodeUnresponsive marks nodes as not responding, or, with Down, as down: their jobs
 // end as NODE_FAIL or go back to the queue.
-type NodeSilent struct {
+type NodeUnresponsive struct {
 	Nodes  []job.NodeID
 	Down   bool
 	Heard  bool // they answer again

@@ -36,19 +36,19 @@ func (v *Configuration) Code(c *wire.Coder) {
 	c.String(6, &v.Source)
 }
 
-// NodesFollow says which nodes have not taken the configuration in force, though
+// SetNodeConfigStatus says which nodes have not taken the configuration in force, though
 // they could have, and which have it after all. One that is behind gets no new job.
-type NodesFollow struct {
+type SetNodeConfigStatus struct {
 	Serial uint64       // of the configuration that is meant; for another the command is stale
 	Behind []job.NodeID // have not taken it
 	Follow []job.NodeID // have it
 }
 
 // Kind implements Command.
-func (*NodesFollow) Kind() Kind { return KindNodesFollow }
+func (*SetNodeConfigStatus) Kind() Kind { return KindSetNodeConfigStatus }
 
 // Code implements wire.Message.
-func (f *NodesFollow) Code(c *wire.Coder) {
+func (f *SetNodeConfigStatus) Code(c *wire.Coder) {
 	c.Uint64(1, &f.Serial)
 	wire.Ints(c, 2, &f.Behind)
 	wire.Ints(c, 3, &f.Follow)
@@ -62,7 +62,7 @@ type configurationRow struct {
 
 // Configurations are those that are remembered, oldest first; the last is in force.
 // None before the first. The list is not to be changed.
-func (r *Root) Configurations() []*Configuration {
+func (r *Snapshot) Configurations() []*Configuration {
 	out := make([]*Configuration, len(r.configs))
 	for i, row := range r.configs {
 		out[i] = &row.Configuration
@@ -71,7 +71,7 @@ func (r *Root) Configurations() []*Configuration {
 }
 
 // Configuration is the one in force; the zero value before the first.
-func (r *Root) Configuration() Configuration {
+func (r *Snapshot) Configuration() Configuration {
 	if n := len(r.configs); n > 0 {
 		return r.configs[n-1].Configuration
 	}
@@ -95,18 +95,18 @@ func (m *Machine) rememberConfiguration(c *Configure) {
 }
 
 // nodesFollow marks the nodes that are behind, and those that are not any more.
-func (m *Machine) nodesFollow(c *NodesFollow) Result {
+func (m *Machine) nodesFollow(c *SetNodeConfigStatus) Result {
 	if now := m.work.Configuration().Serial; c.Serial != now {
 		return Result{Code: Stale, Text: fmt.Sprintf("the configuration is number %d, not %d", now, c.Serial)}
 	}
 	mark := func(list []job.NodeID, behind bool) {
 		for _, id := range list {
 			old := m.work.Node(id)
-			if old == nil || behind == (old.Admin&partition.NodeBehind != 0) {
+			if old == nil || behind == (old.Admin&partition.NodeConfigStale != 0) {
 				continue
 			}
 			n := *old
-			n.Admin ^= partition.NodeBehind
+			n.Admin ^= partition.NodeConfigStale
 			switch {
 			case behind && n.Reason == "":
 				m.nodeReason(&n, behindReason, "slurm")

@@ -32,7 +32,7 @@ func (m *Machine) configure(c *Configure) Result {
 	m.work.cluster = &c.Cluster
 	m.work.clusterSum = m.sum.of(tableCluster, 0, &c.Cluster)
 	m.work.hash.add(m.work.clusterSum)
-	if m.work.book.Serial == 0 {
+	if m.work.registry.Serial == 0 {
 		m.setBook(accounting.Initial())
 	}
 	for _, name := range reservations {
@@ -131,7 +131,8 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, lost []Loss) {
 		m.putNode(n)
 	}
 	for _, l := range lost {
-		n, r := m.work.NodeNamed(l.Node), m.edit(l.Job)
+		n := m.work.NodeNamed(l.Node)
+		r := m.edit(l.Job)
 		if keep[n.ID] && r.State.Active() { // the node says when nothing of it is left
 			m.failOn(r, n)
 			m.finish(r)
@@ -171,8 +172,11 @@ func (m *Machine) nameNodes() {
 // the file says something else of them than before.
 func declared(old, before, file *partition.Node) partition.Node {
 	n := *old
-	n.Declared, n.Weight = file.Declared, file.Weight
-	n.Features, n.Active, n.Scratch = file.Features, file.Active, file.Scratch
+	n.Declared = file.Declared
+	n.Weight = file.Weight
+	n.Features = file.Features
+	n.Active = file.Active
+	n.Scratch = file.Scratch
 	if before == nil || old.BootID == "" || !sameGres(before, file) {
 		n.Gres = declaredGres(old, file)
 	}

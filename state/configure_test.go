@@ -28,13 +28,19 @@ func TestNoConfigurationEndsAJobUnforced(t *testing.T) {
 		"memory enough":   {change(func(n *partition.Node) { n.Declared.MemoryMB = 100 }), ""},
 		"memory too low":  {change(func(n *partition.Node) { n.Declared.MemoryMB = 99 }), "jobs hold 100 MB, the node would have 99"},
 		"memory kept off": {change(func(n *partition.Node) { n.Declared.MemSpecMB = 7901 }), "jobs hold 100 MB, the node would have 99"},
-		"fewer CPUs":      {change(func(n *partition.Node) { n.Declared.CPUs, n.Declared.CoresPerSocket = 2, 2 }), "other sockets, cores or threads"},
-		"other sockets":   {change(func(n *partition.Node) { n.Declared.Sockets, n.Declared.CoresPerSocket = 2, 2 }), "other sockets, cores or threads"},
-		"cores kept off":  {change(func(n *partition.Node) { n.Declared.CoreSpec = 4 }), "jobs hold 1 CPUs"},
-		"no such device":  {change(func(n *partition.Node) { n.Gres.Devices = n.Gres.Devices[:1] }), "jobs hold devices gpu"},
-		"other weight":    {change(func(n *partition.Node) { n.Weight = 7 }), ""},
-		"node removed":    {testCluster("n2", "n3", "n4"), "the node is removed"},
-		"others removed":  {testCluster("n1"), ""},
+		"fewer CPUs": {change(func(n *partition.Node) {
+			n.Declared.CPUs = 2
+			n.Declared.CoresPerSocket = 2
+		}), "other sockets, cores or threads"},
+		"other sockets": {change(func(n *partition.Node) {
+			n.Declared.Sockets = 2
+			n.Declared.CoresPerSocket = 2
+		}), "other sockets, cores or threads"},
+		"cores kept off": {change(func(n *partition.Node) { n.Declared.CoreSpec = 4 }), "jobs hold 1 CPUs"},
+		"no such device": {change(func(n *partition.Node) { n.Gres.Devices = n.Gres.Devices[:1] }), "jobs hold devices gpu"},
+		"other weight":   {change(func(n *partition.Node) { n.Weight = 7 }), ""},
+		"node removed":   {testCluster("n2", "n3", "n4"), "the node is removed"},
+		"others removed": {testCluster("n1"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -54,14 +60,14 @@ func TestNoConfigurationEndsAJobUnforced(t *testing.T) {
 				t.Fatalf("%+v, want a refusal that says %q of job %d on n1", res, c.why, id)
 			}
 			w.is(id, job.Running, job.ReasonNone)
-			if n := len(w.m.Root().Configurations()); n != 1 {
+			if n := len(w.m.Snapshot().Configurations()); n != 1 {
 				t.Fatalf("%d configurations are remembered after a refusal", n)
 			}
 			w.must(&Configure{Cluster: c.file, Force: true})
 			if got := w.job(id).State; got != job.NodeFail {
 				t.Errorf("after force it is %s", got)
 			}
-			checkRoot(t, w.m.Root())
+			checkRoot(t, w.m.Snapshot())
 		})
 	}
 }
@@ -73,7 +79,7 @@ func TestForcedOutJobsAreRequeued(t *testing.T) {
 	id := w.submit(func(n *NewJob) { n.Request.NoKill = true })
 	w.start(id, "n2", "n1")
 	w.must(&Configure{Cluster: change(func(n *partition.Node) { n.Declared.Sockets = 2 }), Force: true})
-	if u := w.m.Root().NodeUse(w.node("n1").ID); u == nil || u.CPUs != 1 {
+	if u := w.m.Snapshot().NodeUse(w.node("n1").ID); u == nil || u.CPUs != 1 {
 		t.Fatalf("n1 has not ended it, and holds %+v", u)
 	}
 	w.exit(id, 0)
@@ -110,7 +116,7 @@ func TestReservationsLoseNodesOnlyByForce(t *testing.T) {
 	}
 	next.Force = true
 	w.must(next)
-	r := w.m.Root()
+	r := w.m.Snapshot()
 	if r.Reservation("gone") != nil || !slices.Equal(r.Reservation("both").Nodes, []job.NodeID{1}) || r.Reservation("other") == nil {
 		t.Errorf("reservations after: %+v %+v", r.Reservation("gone"), r.Reservation("both"))
 	}
@@ -133,7 +139,8 @@ func TestNodesKeepWhatTheyReported(t *testing.T) {
 		t.Errorf("after another weight: %+v", n)
 	}
 	w.must(&Configure{Cluster: change(func(n *partition.Node) {
-		n.Gres.Devices, n.Address = n.Gres.Devices[:1], []string{"10.0.0.9"}
+		n.Gres.Devices = n.Gres.Devices[:1]
+		n.Address = []string{"10.0.0.9"}
 	})})
 	if n := w.node("n1"); len(n.Gres.Devices) != 1 || n.Gres.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.9"}) {
 		t.Errorf("after other devices: %+v", n)
@@ -150,7 +157,7 @@ func TestConfigurationsAreRemembered(t *testing.T) {
 	w.must(&Configure{Cluster: text("second"), Base: 1})
 	w.refuse(Conflict, &Configure{Cluster: text("late"), Base: 1})
 	w.must(&Configure{Cluster: text("third"), Base: 2, Undo: 1, Force: true})
-	got := w.m.Root().Configuration()
+	got := w.m.Snapshot().Configuration()
 	want := Configuration{Serial: 3, At: w.now, By: w.by, Forced: true, Undo: 1, Source: "third"}
 	if got != want {
 		t.Errorf("in force: %+v, want %+v", got, want)
@@ -158,29 +165,30 @@ func TestConfigurationsAreRemembered(t *testing.T) {
 	for i := range 2 * MaxConfigurations {
 		w.must(&Configure{Cluster: text(fmt.Sprint("number ", i+4))})
 	}
-	list := w.m.Root().Configurations()
+	list := w.m.Snapshot().Configurations()
 	if len(list) != MaxConfigurations || list[0].Serial != MaxConfigurations+4 || list[len(list)-1].Source != "number 67" {
 		t.Errorf("%d remembered, from %d to %q", len(list), list[0].Serial, list[len(list)-1].Source)
 	}
-	sameRoots(t, w.m.Root(), restored(t, snapshot(t, w.m.Root())).Root())
+	sameRoots(t, w.m.Snapshot(), restored(t, snapshot(t, w.m.Snapshot())).Snapshot())
 }
 
 func TestNodesThatAreBehindGetNoJob(t *testing.T) {
 	w := newWorld(t)
-	n1, n2 := w.node("n1").ID, w.node("n2").ID
+	n1 := w.node("n1").ID
+	n2 := w.node("n2").ID
 	running := w.submit(nil)
 	w.start(running, "n1")
 	w.must(&Configure{Cluster: testCluster("n1", "n2")})
-	w.refuse(Stale, &NodesFollow{Serial: 1, Behind: []job.NodeID{n1}})
-	w.must(&NodesFollow{Serial: 2, Behind: []job.NodeID{n1, 99}})
+	w.refuse(Stale, &SetNodeConfigStatus{Serial: 1, Behind: []job.NodeID{n1}})
+	w.must(&SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{n1, 99}})
 	w.is(running, job.Running, job.ReasonNone)
 	id := w.submit(nil)
 	w.refuse(NoLongerFits, w.startCmd(id, job.NoTask, 1, "n1"))
 	w.register("n1", "boot1", AttemptID{Job: running})
 	w.refuse(NoLongerFits, w.startCmd(id, job.NoTask, 1, "n1"))
-	w.must(&NodesFollow{Serial: 2, Behind: []job.NodeID{n2}, Follow: []job.NodeID{n1}})
+	w.must(&SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{n2}, Follow: []job.NodeID{n1}})
 	w.must(w.startCmd(id, job.NoTask, 1, "n1"))
-	if n := w.node("n2"); n.Admin&partition.NodeBehind == 0 || n.Reason != behindReason {
+	if n := w.node("n2"); n.Admin&partition.NodeConfigStale == 0 || n.Reason != behindReason {
 		t.Errorf("n2 is not behind: %+v", n)
 	}
 	if n := w.node("n1"); n.Reason != "" {

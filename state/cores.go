@@ -66,7 +66,8 @@ func (u *NodeUse) mayHaveCores(s *job.Share, part string, most int, size *partit
 // park lets others have the cores of a suspended job, or with false gives them back to it.
 func (r *jobRow) park(parked bool) {
 	next := *r.Alloc
-	next.Nodes, next.Halted = slices.Clone(next.Nodes), false
+	next.Nodes = slices.Clone(next.Nodes)
+	next.Halted = false
 	for i := range next.Nodes {
 		next.Nodes[i].Parked = parked
 	}
@@ -97,7 +98,8 @@ func (m *Machine) mayGoOn(r *jobRow) string {
 	}
 	for i := range r.Alloc.Nodes {
 		s := r.Alloc.Nodes[i]
-		n, u := m.work.Node(s.Node), m.work.NodeUse(s.Node)
+		n := m.work.Node(s.Node)
+		u := m.work.NodeUse(s.Node)
 		if s.Released || n == nil || u == nil {
 			continue
 		}

@@ -27,12 +27,14 @@ func TestJobsShareCores(t *testing.T) {
 		s := w.startCmd(id, job.NoTask, 0, "n1")
 		s.Alloc.Partition = part
 		sh := &s.Alloc.Nodes[0]
-		sh.Cores, sh.CPUs, sh.Shared = bitset.Of(cores...), uint32(len(cores)), shares
+		sh.Cores = bitset.Of(cores...)
+		sh.CPUs = uint32(len(cores))
+		sh.Shared = shares
 		return id, s
 	}
 	cores := func(want ...int) {
 		t.Helper()
-		u := w.m.Root().NodeUse(w.node("n1").ID)
+		u := w.m.Snapshot().NodeUse(w.node("n1").ID)
 		if u == nil {
 			u = &NodeUse{Cores: bitset.Of()}
 		}
@@ -46,7 +48,7 @@ func TestJobsShareCores(t *testing.T) {
 	w.must(s)
 	cores(0, 1, 2, 3)
 	size := w.node("n1").Size()
-	if n := w.m.Root().NodeUse(w.node("n1").ID).BusyCPUs(&size); n != 4 {
+	if n := w.m.Snapshot().NodeUse(w.node("n1").ID).BusyCPUs(&size); n != 4 {
 		t.Errorf("%d CPUs are held, want 4", n)
 	}
 	for _, x := range []struct {
@@ -86,7 +88,10 @@ func TestANodeForOneUser(t *testing.T) {
 	start.Alloc.Nodes[0].Whole = true
 	w.must(start)
 	own := w.submit(nil)
-	other := w.submit(func(n *NewJob) { n.Owner.UID, n.Owner.User = 4711, "other" })
+	other := w.submit(func(n *NewJob) {
+		n.Owner.UID = 4711
+		n.Owner.User = "other"
+	})
 	w.refuse(NoLongerFits, w.startCmd(other, job.NoTask, 1, "n1"))
 	w.refuse(NoLongerFits, w.startCmd(own, job.NoTask, 0, "n1")) // the first one's core
 	w.must(w.startCmd(own, job.NoTask, 1, "n1"))

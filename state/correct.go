@@ -11,17 +11,17 @@ import (
 	"muster/job"
 )
 
-// Correct changes what the ledger says of jobs that have ended. Who sends it makes sure that
+// AmendHistory changes what the ledger says of jobs that have ended. Who sends it makes sure that
 // their records are there.
-type Correct struct{ accounting.Correction }
+type AmendHistory struct{ accounting.Correction }
 
 // Kind implements Command.
-func (*Correct) Kind() Kind { return KindCorrect }
+func (*AmendHistory) Kind() Kind { return KindAmendHistory }
 
 // Code implements wire.Message.
-func (c *Correct) Code(w *wire.Coder) { c.Correction.Code(w) }
+func (c *AmendHistory) Code(w *wire.Coder) { c.Correction.Code(w) }
 
-func (m *Machine) correct(c *Correct) Result {
+func (m *Machine) correct(c *AmendHistory) Result {
 	if n := len(c.Of); n == 0 || n > accounting.MaxCorrected {
 		return Result{Code: Invalid, Text: fmt.Sprintf("a correction is of 1 to %d records, not %d", accounting.MaxCorrected, n)}
 	}
@@ -32,7 +32,7 @@ func (m *Machine) correct(c *Correct) Result {
 }
 
 // audit names the jobs and what is said of them now. What their records said is in them.
-func (c *Correct) audit() accounting.AuditPart {
+func (c *AmendHistory) audit() accounting.AuditPart {
 	var ids []job.ID
 	for _, a := range c.Of {
 		ids = append(ids, a.ID)

@@ -44,14 +44,14 @@ func (s *SetCrontab) Code(c *wire.Coder) {
 }
 
 // Crontab finds a user's crontab; nil if there is none.
-func (r *Root) Crontab(uid uint32) *Crontab {
+func (r *Snapshot) Crontab(uid uint32) *Crontab {
 	if at, found := r.findCrontab(uid); found {
 		return &r.crontabs[at].Crontab
 	}
 	return nil
 }
 
-func (r *Root) findCrontab(uid uint32) (at int, found bool) {
+func (r *Snapshot) findCrontab(uid uint32) (at int, found bool) {
 	return slices.BinarySearchFunc(r.crontabs, uid, func(t *crontabRow, uid uint32) int { return cmp.Compare(t.UID, uid) })
 }
 

@@ -22,7 +22,7 @@ func (w *world) crontab(text string, jobs ...NewJob) []job.ID {
 func (w *world) wantCrontab(want string) {
 	w.t.Helper()
 	got := ""
-	if t := w.m.Root().Crontab(1000); t != nil {
+	if t := w.m.Snapshot().Crontab(1000); t != nil {
 		got = t.Text
 	}
 	if got != want {
@@ -53,7 +53,7 @@ func TestSetCrontab(t *testing.T) {
 	w.crontab("")
 	w.wantCrontab("")
 	w.is(next[0], job.Cancelled, job.ReasonNone)
-	if w.m.Root().Crontab(1001) != nil {
+	if w.m.Snapshot().Crontab(1001) != nil {
 		t.Error("another user has a crontab")
 	}
 }
@@ -100,7 +100,8 @@ func TestControllersEndKeepsCron(t *testing.T) {
 
 func TestCrontabRefuses(t *testing.T) {
 	w := newWorld(t)
-	other, plain := cronEntry(0, 0), newJob()
+	other := cronEntry(0, 0)
+	plain := newJob()
 	other.Owner.UID = 7
 	for _, n := range []NewJob{other, plain} {
 		w.refuse(Invalid, &SetCrontab{Table: Crontab{UID: 1000, Text: "x\n"}, Jobs: []NewJob{n}})
@@ -112,9 +113,9 @@ func TestCrontabsInSnapshot(t *testing.T) {
 	w := newWorld(t)
 	w.crontab("@daily a\n", cronEntry(0, 0))
 	w.must(&SetCrontab{Table: Crontab{UID: 5, Text: "# nothing\n"}})
-	again := restored(t, snapshot(t, w.m.Root()))
-	sameRoots(t, w.m.Root(), again.Root())
-	if got := again.Root().Crontab(5); got == nil || got.Text != "# nothing\n" {
+	again := restored(t, snapshot(t, w.m.Snapshot()))
+	sameRoots(t, w.m.Snapshot(), again.Snapshot())
+	if got := again.Snapshot().Crontab(5); got == nil || got.Text != "# nothing\n" {
 		t.Errorf("after a restore: %+v", got)
 	}
 }

@@ -249,7 +249,8 @@ func (m *Machine) wakeDependents(o *jobRow) {
 
 func (m *Machine) firstSubmitted(ids []job.ID) job.ID {
 	return slices.MinFunc(ids, func(a, b job.ID) int {
-		x, y := m.work.jobs.Get(uint64(a)), m.work.jobs.Get(uint64(b))
+		x := m.work.jobs.Get(uint64(a))
+		y := m.work.jobs.Get(uint64(b))
 		return int(min(max(int64(x.SLUID)-int64(y.SLUID), -1), 1))
 	})
 }
@@ -269,7 +270,8 @@ func (m *Machine) look(id job.ID, o *jobRow) {
 		return
 	}
 	if r.Array.Waiting != nil && o.Array.JobID != 0 && m.correspond(r, o) {
-		if r = m.edit(id); r.State != job.Pending || r.Array.Waiting == nil {
+		r = m.edit(id)
+		if r.State != job.Pending || r.Array.Waiting == nil {
 			return // it was the last of its array
 		}
 	}

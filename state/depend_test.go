@@ -33,8 +33,12 @@ func TestDependencyKinds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			good, bad, gone := w.submit(nil), w.submit(nil), w.submit(nil)
-			x, y, z := w.submit(after(c.kind, good)), w.submit(after(c.kind, bad)), w.submit(after(c.kind, gone))
+			good := w.submit(nil)
+			bad := w.submit(nil)
+			gone := w.submit(nil)
+			x := w.submit(after(c.kind, good))
+			y := w.submit(after(c.kind, bad))
+			z := w.submit(after(c.kind, gone))
 			w.is(x, job.Pending, wait)
 			w.refuse(NoLongerFits, w.startCmd(x, job.NoTask, 0, "n4"))
 			w.start(good, "n1")
@@ -58,7 +62,8 @@ func TestDependencyOnUnknownJob(t *testing.T) {
 
 func TestAllOrAny(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.submit(nil), w.submit(nil)
+	a := w.submit(nil)
+	b := w.submit(nil)
 	all := w.submit(after(job.DependAfterOK, a, b))
 	anyOf := w.submit(func(n *NewJob) {
 		after(job.DependAfterOK, a, b)(n)
@@ -94,7 +99,7 @@ func TestKillOnInvalidDependency(t *testing.T) {
 	}
 	w.cancel(Target{Job: first})
 	w.is(last, job.Cancelled, job.ReasonDependencyNeverSatisfied)
-	if n := len(slices.Collect(w.m.Root().Waiting())); n != 0 {
+	if n := len(slices.Collect(w.m.Snapshot().Waiting())); n != 0 {
 		t.Errorf("%d jobs still wait", n)
 	}
 	at := w.submit(func(n *NewJob) {
@@ -126,8 +131,12 @@ func TestSingleton(t *testing.T) {
 	w := newWorld(t)
 	single := func(n *NewJob) { n.Deps = []job.Dependency{{Kind: job.DependSingleton, Task: job.NoTask}} }
 	a := w.submit(nil)
-	x, y := w.submit(single), w.submit(single)
-	other := w.submit(func(n *NewJob) { single(n); n.Owner.UID = 7 })
+	x := w.submit(single)
+	y := w.submit(single)
+	other := w.submit(func(n *NewJob) {
+		single(n)
+		n.Owner.UID = 7
+	})
 	w.is(other, job.Pending, job.ReasonNone)
 	w.is(x, job.Pending, job.ReasonDependency)
 	w.start(a, "n1")
@@ -142,7 +151,8 @@ func TestSingleton(t *testing.T) {
 func TestDependencyOnArray(t *testing.T) {
 	w := newWorld(t)
 	a := w.array(nil, 0, 1)
-	all, one := w.submit(after(job.DependAfterOK, a)), w.submit(func(n *NewJob) {
+	all := w.submit(after(job.DependAfterOK, a))
+	one := w.submit(func(n *NewJob) {
 		n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: a, Task: 1}}
 	})
 	w.exit(w.startTask(a, 1, "n1"), 0)
@@ -170,13 +180,13 @@ func TestAfterCorr(t *testing.T) {
 			if !early {
 				run()
 			}
-			root := w.m.Root
-			w.is(root().ArrayTask(x, 0).ID, job.Pending, job.ReasonNone)
-			w.is(root().ArrayTask(x, 1).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
-			w.is(root().ArrayTask(x, 2).ID, job.Pending, job.ReasonDependency)
+			snap := w.m.Snapshot
+			w.is(snap().ArrayTask(x, 0).ID, job.Pending, job.ReasonNone)
+			w.is(snap().ArrayTask(x, 1).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
+			w.is(snap().ArrayTask(x, 2).ID, job.Pending, job.ReasonDependency)
 			w.exit(w.startTask(a, 2, "n1"), 0)
-			w.is(root().ArrayTask(x, 2).ID, job.Pending, job.ReasonNone)
-			w.is(root().ArrayTask(x, 3).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
+			w.is(snap().ArrayTask(x, 2).ID, job.Pending, job.ReasonNone)
+			w.is(snap().ArrayTask(x, 3).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
 		})
 	}
 }
@@ -186,9 +196,9 @@ func TestAfterCorrOfCancelledRest(t *testing.T) {
 	a := w.array(nil, 0, 1, 2)
 	x := w.array(after(job.DependAfterCorr, a), 0, 1, 2)
 	w.cancel(Target{Job: a, Tasks: bitset.Of(0, 1)})
-	w.is(w.m.Root().ArrayTask(x, 0).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
-	w.is(w.m.Root().ArrayTask(x, 2).ID, job.Pending, job.ReasonDependency)
-	if u := w.m.Root().ArrayUse(x); u.Waiting != 3 {
+	w.is(w.m.Snapshot().ArrayTask(x, 0).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
+	w.is(w.m.Snapshot().ArrayTask(x, 2).ID, job.Pending, job.ReasonDependency)
+	if u := w.m.Snapshot().ArrayUse(x); u.Waiting != 3 {
 		t.Errorf("%d tasks wait, want 3", u.Waiting)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // sameDerived compares use, arrays, licences, blobs, names, CPUs and what holders have.
-func sameDerived(t tester, a, b *Root) {
+func sameDerived(t tester, a, b *Snapshot) {
 	t.Helper()
 	type derived struct {
 		Uses     map[uint64]NodeUse
@@ -23,7 +23,7 @@ func sameDerived(t tester, a, b *Root) {
 		CPUs     uint64
 		Held     []string
 	}
-	of := func(r *Root) derived {
+	of := func(r *Snapshot) derived {
 		d := derived{Uses: map[uint64]NodeUse{}, Arrays: map[uint64]ArrayUse{}, Licenses: r.licenses, Names: r.names, CPUs: r.cpus, Blobs: r.blobs.refs}
 		for n, u := range r.uses.All() {
 			d.Uses[n] = plainUse(*u)
@@ -33,7 +33,10 @@ func sameDerived(t tester, a, b *Root) {
 			v.LastEnd = 0
 			d.Arrays[n] = v
 		}
-		r.held.Scan(func(x *heldRow) bool { d.Held = append(d.Held, fmt.Sprint(x.holder, x.use)); return true })
+		r.held.Scan(func(x *heldRow) bool {
+			d.Held = append(d.Held, fmt.Sprint(x.holder, x.use))
+			return true
+		})
 		if len(d.Licenses) == 0 {
 			d.Licenses = nil
 		}
@@ -49,7 +52,8 @@ func sameDerived(t tester, a, b *Root) {
 
 // plainUse makes uses comparable: an empty set is an empty set.
 func plainUse(u NodeUse) NodeUse {
-	u.Cores, u.made = bitset.Of(u.Cores.Slice()...), 0
+	u.Cores = bitset.Of(u.Cores.Slice()...)
+	u.made = 0
 	if len(u.Devices) == 0 {
 		u.Devices = nil
 	}
@@ -58,10 +62,12 @@ func plainUse(u NodeUse) NodeUse {
 
 // checkRoot checks what must hold in every state: nothing is promised twice, the
 // counts are those of the records, the outbox has no gap.
-func checkRoot(t tester, r *Root) {
+func checkRoot(t tester, r *Snapshot) {
 	t.Helper()
-	cores, memory := map[job.NodeID]*bitset.Set{}, map[job.NodeID]uint64{}
-	devices, counts := map[job.NodeID]*bitset.Set{}, map[job.NodeID]uint64{}
+	cores := map[job.NodeID]*bitset.Set{}
+	memory := map[job.NodeID]uint64{}
+	devices := map[job.NodeID]*bitset.Set{}
+	counts := map[job.NodeID]uint64{}
 	licenses := map[string]uint32{}
 	cpus := uint64(0)
 	for n := range r.Nodes() {
@@ -87,7 +93,8 @@ func checkRoot(t tester, r *Root) {
 				continue
 			}
 			if cores[s.Node] == nil {
-				cores[s.Node], devices[s.Node] = bitset.Of(), bitset.Of()
+				cores[s.Node] = bitset.Of()
+				devices[s.Node] = bitset.Of()
 			}
 			if !s.Parked {
 				if cores[s.Node].Overlaps(s.Cores) {
@@ -148,7 +155,7 @@ func checkRoot(t tester, r *Root) {
 }
 
 // checkConfiguring checks that an attempt that has not begun waits for something.
-func checkConfiguring(t tester, r *Root, j *job.Job) {
+func checkConfiguring(t tester, r *Snapshot, j *job.Job) {
 	t.Helper()
 	waits := slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool {
 		return !s.Released && !s.Leaving && (s.Staging || j.Alloc.Booting && r.Node(s.Node).Admin&partition.NodeRebootIssued != 0)

@@ -84,7 +84,7 @@ func (r *jobRow) hadStep(id job.StepID) bool {
 // WithSteps is a job of this root, or one that has ended, with all steps of its attempt: the
 // record of a job that runs has only those that run, too. It costs as much as the attempt has
 // had steps.
-func (r *Root) WithSteps(j *job.Job) *job.Job {
+func (r *Snapshot) WithSteps(j *job.Job) *job.Job {
 	row := r.jobs.Get(uint64(j.ID))
 	if row == nil || row.ended == nil || !j.State.Active() {
 		return j
@@ -95,7 +95,7 @@ func (r *Root) WithSteps(j *job.Job) *job.Job {
 }
 
 // LastStep is the step of a job that runs which began last; nil if none has.
-func (r *Root) LastStep(id job.ID) *job.Step {
+func (r *Snapshot) LastStep(id job.ID) *job.Step {
 	row := r.jobs.Get(uint64(id))
 	if row == nil || row.StepSeq == 0 {
 		return nil

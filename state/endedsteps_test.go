@@ -9,7 +9,7 @@ import (
 
 // stepCmd begins, ends or cancels a step of some running job.
 func (p *player) stepCmd() Command {
-	for j := range p.w.m.Root().Holding() {
+	for j := range p.w.m.Snapshot().Holding() {
 		if !j.State.Active() || p.pick("this job", 2) == 0 {
 			continue
 		}
@@ -21,7 +21,8 @@ func (p *player) stepCmd() Command {
 			return &StepEnd{Job: j.ID, Attempt: j.Attempt, Step: step, ExitCode: uint32(p.pick("code", 3)), At: p.w.now}
 		}
 		s := job.Step{Name: "s", Overlap: p.pick("overlap", 2) == 0}
-		s.Nodes, s.Parts = []job.NodeID{j.Alloc.Nodes[0].Node}, []job.StepPart{{CPUs: uint32(p.pick("CPUs", 2)), Tasks: 1}}
+		s.Nodes = []job.NodeID{j.Alloc.Nodes[0].Node}
+		s.Parts = []job.StepPart{{CPUs: uint32(p.pick("CPUs", 2)), Tasks: 1}}
 		return &StepCreate{Job: j.ID, Attempt: j.Attempt, Step: s}
 	}
 	return &Tick{}
@@ -29,7 +30,7 @@ func (p *player) stepCmd() Command {
 
 // checkSteps checks that each step that began is in the record once, by number, and that a
 // job that has ended has none that runs.
-func checkSteps(t tester, r *Root, j *job.Job) {
+func checkSteps(t tester, r *Snapshot, j *job.Job) {
 	t.Helper()
 	steps := r.WithSteps(j).Steps
 	ending := j.Alloc.Held() // its steps have yet to say how they ended
@@ -52,7 +53,7 @@ func checkSteps(t tester, r *Root, j *job.Job) {
 
 // ofAnotherComponent tells whether a number went to another component of a heterogeneous job, which count their steps
 // together, or may have gone to one whose record of that attempt is gone.
-func ofAnotherComponent(r *Root, j *job.Job, step job.StepID) bool {
+func ofAnotherComponent(r *Snapshot, j *job.Job, step job.StepID) bool {
 	lead := r.Job(j.Het.Leader)
 	return j.Het.Leader != 0 && (lead == nil || slices.ContainsFunc(lead.Het.IDs, func(id job.ID) bool {
 		o := r.Job(id)

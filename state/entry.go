@@ -35,8 +35,8 @@ func DecodeEntry(b []byte) (*Entry, error) {
 	return e, nil
 }
 
-// Seal makes an envelope of a command. FirstTry is left to the caller.
-func Seal(c Command, by Actor, req RequestID) Envelope {
+// NewEnvelope makes an envelope of a command. FirstTry is left to the caller.
+func NewEnvelope(c Command, by Actor, req RequestID) Envelope {
 	return Envelope{Kind: c.Kind(), Body: wire.Encode(nil, c), By: by, Request: req}
 }
 

@@ -36,7 +36,8 @@ func NodeStretch(n *partition.Node, to job.Time) *accounting.Event {
 	}
 	e := &accounting.Event{Kind: kind, Name: n.Name, From: n.Since, To: to, Has: NodeHas(n)}
 	if kind != accounting.NodeInService {
-		e.Reason, e.By = n.Reason, n.ReasonBy
+		e.Reason = n.Reason
+		e.By = n.ReasonBy
 	}
 	return e
 }
@@ -104,7 +105,7 @@ func goesOn(old, changed *partition.Reservation, now job.Time) bool {
 
 // ReservationStretch is the event of a reservation as it is, if it were changed or
 // deleted at a time; nil if it has not begun by then.
-func (r *Root) ReservationStretch(v *partition.Reservation, to job.Time) *accounting.Event {
+func (r *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *accounting.Event {
 	from := max(v.Start, v.Since)
 	if v.End != 0 {
 		to = min(to, v.End)

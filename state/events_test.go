@@ -14,7 +14,7 @@ import (
 // events lists what the outbox says of nodes and reservations.
 func (w *world) events(name string) []string {
 	var out []string
-	for _, r := range w.m.Root().Outbox(0) {
+	for _, r := range w.m.Snapshot().Outbox(0) {
 		if e := r.Event; e != nil && e.Name == name {
 			cpus, _ := e.Has.Get("cpu")
 			out = append(out, fmt.Sprintf("%s %d cpus %d ms %s %s", e.Kind, cpus, e.To-e.From, e.Reason, e.By))
@@ -46,7 +46,7 @@ func TestStretchesOfANode(t *testing.T) {
 	w.after(5000, &NodeAdmin{Names: []string{"n1"}, State: "DOWN"})
 	w.after(5000, &NodeAdmin{Names: []string{"n1"}, State: "RESUME"})
 	var kinds []string
-	for _, r := range w.m.Root().Outbox(0) {
+	for _, r := range w.m.Snapshot().Outbox(0) {
 		e := r.Event
 		if e == nil || e.Name != "n1" {
 			continue
@@ -81,7 +81,8 @@ func TestStretchOfANodeThatGoes(t *testing.T) {
 // outbox survives a snapshot.
 func TestStretchesOfAReservation(t *testing.T) {
 	w := newWorld(t)
-	n1, n2 := w.node("n1").ID, w.node("n2").ID
+	n1 := w.node("n1").ID
+	n2 := w.node("n2").ID
 	v := partition.Reservation{Name: "r", Start: w.now + 10_000, End: w.now + 100_000, Nodes: []job.NodeID{n1}, CreatedBy: "root"}
 	w.after(1000, &Reservation{Create: true, Value: v})
 	v.Nodes = []job.NodeID{n1, n2}
@@ -92,12 +93,14 @@ func TestStretchesOfAReservation(t *testing.T) {
 	w.now = v.Start + 5000
 	v.Nodes = []job.NodeID{n2}
 	w.must(&Reservation{Value: v})
-	v.End, v.Users = v.End-1000, []string{"bob"} // it has the same
+	// it has the same
+	v.End = v.End - 1000
+	v.Users = []string{"bob"}
 	w.must(&Reservation{Value: v})
 	w.now = v.End + 50_000
 	w.must(&Reservation{Delete: true, Value: v})
 	var got []string
-	for _, r := range w.m.Root().Outbox(0) {
+	for _, r := range w.m.Snapshot().Outbox(0) {
 		if e := r.Event; e != nil && e.Name == "r" {
 			got = append(got, fmt.Sprintf("%t %v %s", e.From >= v.Start && e.To <= v.End, e.Nodes, e.By))
 			v.Start = e.To
@@ -107,7 +110,7 @@ func TestStretchesOfAReservation(t *testing.T) {
 		t.Errorf("got %q up to %d, want %q up to %d", got, v.Start, want, v.End)
 	}
 	var b bytes.Buffer
-	if err := w.m.Root().WriteSnapshot(&b); err != nil {
+	if err := w.m.Snapshot().WriteSnapshot(&b); err != nil {
 		t.Fatal(err)
 	}
 	m := New()
@@ -130,10 +133,11 @@ func TestWhatAReservationHad(t *testing.T) {
 	w.must(&Configure{Cluster: c})
 	v := partition.Reservation{Name: "cores", Start: w.now, End: w.now + 60_000, Nodes: []job.NodeID{1, 2}, Cores: []uint32{3, 1}, CoreCount: 4}
 	w.must(&Reservation{Create: true, Value: v})
-	v.Name, v.Float = "ahead", 1000
+	v.Name = "ahead"
+	v.Float = 1000
 	w.must(&Reservation{Create: true, Value: v})
 	w.now += 3600_000
-	r := w.m.Root()
+	r := w.m.Snapshot()
 	e := r.ReservationStretch(r.Reservation("cores"), w.now)
 	if n, _ := e.Has.Get("cpu"); n != 7 || len(e.Has) != 1 {
 		t.Errorf("3 cores of two threads and one of one: %v", e.Has)
@@ -151,7 +155,7 @@ func TestStretchOfAReservationThatLosesNodes(t *testing.T) {
 		w.must(&Reservation{Create: true, Value: partition.Reservation{Name: name, Start: 1, Nodes: nodes, NodeList: "n[1,4]"}})
 	}
 	w.after(5000, &Configure{Cluster: testCluster("n1", "n2", "n3"), Force: true})
-	less := w.m.Root().Reservation("less")
+	less := w.m.Snapshot().Reservation("less")
 	if gone, had := w.events("gone"), w.events("less"); len(gone) != 1 || len(had) != 1 || !strings.Contains(had[0], "8 cpus") || less.Since != w.now {
 		t.Errorf("recorded: %q and %q; since %d it has less", gone, had, less.Since)
 	}

@@ -51,7 +51,8 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 		c.leaveOut(known)
 	case *Reprioritize:
 		for i := range c.List {
-			if c.List[i].Offsets = nil; known < 3 {
+			c.List[i].Offsets = nil
+			if known < 3 {
 				c.List[i].SetNice, c.List[i].Nice = false, 0
 			}
 		}
@@ -62,7 +63,8 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 	case *Reservation:
 		c.leaveOut(known)
 	case *Update:
-		c.Relicense, c.Licenses = false, nil
+		c.Relicense = false
+		c.Licenses = nil
 	case *End:
 		c.EvenInGrace = false
 	case *Promise:
@@ -70,7 +72,8 @@ func LeaveOut(e Envelope, known uint32) Envelope {
 			c.Set[i].leaveOut(known)
 		}
 	case *StepCreate:
-		c.EvenInGrace, c.Step.Ports = false, job.Ports{}
+		c.EvenInGrace = false
+		c.Step.Ports = job.Ports{}
 	case *StepEnd:
 		c.Ranges = nil
 	case *Start:
@@ -91,16 +94,19 @@ func leaveOutOffsets(jobs []NewJob) {
 }
 
 func (s *Start) leaveOut(known uint32) {
-	if s.Alloc.Until = 0; known < 1 && s.Waits != nil {
+	s.Alloc.Until = 0
+	if known < 1 && s.Waits != nil {
 		s.Waits.Last = 0
 	}
 }
 
 func (r *Reservation) leaveOut(known uint32) {
-	if r.Hold = false; known >= 4 {
+	r.Hold = false
+	if known >= 4 {
 		return
 	}
-	if r.Value.Shift = 0; known < 3 {
+	r.Value.Shift = 0
+	if known < 3 {
 		r.Value.MaxStartDelay = 0
 	}
 }
@@ -126,10 +132,13 @@ func (c *Configure) leaveOut(known uint32) {
 }
 
 func (p *Planned) leaveOut(known uint32) {
-	if p.Further, p.Cleared = nil, false; known >= 5 {
+	p.Further = nil
+	p.Cleared = false
+	if known >= 5 {
 		return
 	}
-	if p.Rank = 0; known >= 4 {
+	p.Rank = 0
+	if known >= 4 {
 		return
 	}
 	if known < 3 {

@@ -25,7 +25,8 @@ func TestNewFieldsAreLeftOut(t *testing.T) {
 		{tiered, &Configure{}},
 		{&Purge{Jobs: []job.ID{7}}, &Purge{Jobs: []job.ID{7}}},
 	} {
-		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		full := NewEnvelope(x.full, Actor{}, RequestID{})
+		older := NewEnvelope(x.older, Actor{}, RequestID{})
 		if got := LeaveOut(full, 0); !reflect.DeepEqual(got, older) {
 			t.Errorf("%T for replicas that know no new fields: %x, want %x", x.full, got.Body, older.Body)
 		}
@@ -48,7 +49,8 @@ func TestOnlyNewerFieldsAreLeftOut(t *testing.T) {
 		{&Reservation{Value: partition.Reservation{MaxStartDelay: 60}}, &Reservation{}},
 		{&Promise{Set: []Planned{{Job: 7, Limit: 5}}}, &Promise{Set: []Planned{{Job: 7}}}},
 	} {
-		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		full := NewEnvelope(x.full, Actor{}, RequestID{})
+		older := NewEnvelope(x.older, Actor{}, RequestID{})
 		if got := LeaveOut(full, 2); !reflect.DeepEqual(got, older) {
 			t.Errorf("%T for replicas of generation 2: %x, want %x", x.full, got.Body, older.Body)
 		}
@@ -63,7 +65,8 @@ func TestGeneration6KeepsItsFields(t *testing.T) {
 		{&Update{AgeAnew: true, Relicense: true, Licenses: []job.License{{Name: "a", Count: 1}}}, &Update{AgeAnew: true}},
 		{&Reservation{Hold: true, Value: partition.Reservation{Shift: 1}}, &Reservation{Value: partition.Reservation{Shift: 1}}},
 	} {
-		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		full := NewEnvelope(x.full, Actor{}, RequestID{})
+		older := NewEnvelope(x.older, Actor{}, RequestID{})
 		if got := LeaveOut(full, 6); !reflect.DeepEqual(got, older) {
 			t.Errorf("%T: %x, want %x", x.full, got.Body, older.Body)
 		}
@@ -77,7 +80,8 @@ func TestGeneration3KeepsItsFields(t *testing.T) {
 		{&End{EvenInGrace: true}, &End{}},
 		{&StepCreate{EvenInGrace: true}, &StepCreate{EvenInGrace: true}},
 	} {
-		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		full := NewEnvelope(x.full, Actor{}, RequestID{})
+		older := NewEnvelope(x.older, Actor{}, RequestID{})
 		if got := LeaveOut(full, 3); !reflect.DeepEqual(got, older) {
 			t.Errorf("%T: %x, want %x", x.full, got.Body, older.Body)
 		}
@@ -90,7 +94,8 @@ func TestGeneration4KeepsItsFields(t *testing.T) {
 		{&Promise{Set: []Planned{{Rank: 5, Nodes: booked}}}, &Promise{Set: []Planned{{Nodes: booked}}}},
 		{&End{EvenInGrace: true}, &End{EvenInGrace: true}},
 	} {
-		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		full := NewEnvelope(x.full, Actor{}, RequestID{})
+		older := NewEnvelope(x.older, Actor{}, RequestID{})
 		if got := LeaveOut(full, 4); !reflect.DeepEqual(got, older) {
 			t.Errorf("%T: %x, want %x", x.full, got.Body, older.Body)
 		}
@@ -112,7 +117,8 @@ func TestGeneration5KeepsItsFields(t *testing.T) {
 		{configure(true), configure(false)},
 		{&Promise{Set: []Planned{{Rank: 5, Cleared: true, Further: []PlannedTask{{Task: 2}}}}}, &Promise{Set: []Planned{{Rank: 5}}}},
 	} {
-		full, older := Seal(x.full, Actor{}, RequestID{}), Seal(x.older, Actor{}, RequestID{})
+		full := NewEnvelope(x.full, Actor{}, RequestID{})
+		older := NewEnvelope(x.older, Actor{}, RequestID{})
 		if got := LeaveOut(full, 5); !reflect.DeepEqual(got, older) {
 			t.Errorf("%T: %x, want %x", x.full, got.Body, older.Body)
 		}

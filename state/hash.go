@@ -100,6 +100,7 @@ func (s *summer) rowDone(r *jobRow) Hash {
 // appendCore codes a job without its owner and request.
 func (s *summer) appendCore(dst []byte, j *job.Job) []byte {
 	s.job = *j
-	s.job.Owner, s.job.Request = nil, nil
+	s.job.Owner = nil
+	s.job.Request = nil
 	return s.coder.Append(dst, &s.job)
 }

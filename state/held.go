@@ -16,8 +16,8 @@ import (
 // derived from the job table and built anew on restore. Roots share it: it changes only in the epoch
 // in which it was made.
 type heldRow struct {
-	holder accounting.Holder
-	use    accounting.Use
+	holder accounting.UsageKey
+	use    accounting.InUse
 	made   paged.Epoch
 }
 
@@ -25,25 +25,25 @@ func (h *heldRow) before(o *heldRow) bool { return h.holder.Compare(&o.holder) <
 
 // Use implements accounting.Uses: what the jobs of a holder have in the queue and
 // hold at present. Of a working root it holds until the next change.
-func (r *Root) Use(h accounting.Holder) accounting.Use {
+func (r *Snapshot) Use(h accounting.UsageKey) accounting.InUse {
 	if row, ok := r.held.Get(&heldRow{holder: h}); ok {
 		return row.use
 	}
-	return accounting.Use{}
+	return accounting.InUse{}
 }
 
 // Below implements accounting.Totals: what the jobs of an account and all below it have. Few of
 // the accounts of a large cluster have jobs at a time, so these are gone through.
-func (r *Root) Below(account string) accounting.Use {
-	if !slices.ContainsFunc(r.book.Below(account), func(a *accounting.Association) bool { return a.User == "" }) {
-		return r.Use(accounting.Holder{Kind: accounting.HeldByAccount, Account: account})
+func (r *Snapshot) Below(account string) accounting.InUse {
+	if !slices.ContainsFunc(r.registry.Below(account), func(a *accounting.Association) bool { return a.User == "" }) {
+		return r.Use(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: account})
 	}
-	var sum accounting.Use
-	r.held.Ascend(&heldRow{holder: accounting.Holder{Kind: accounting.HeldByAccount}}, func(row *heldRow) bool {
+	var sum accounting.InUse
+	r.held.Ascend(&heldRow{holder: accounting.UsageKey{Kind: accounting.HeldByAccount}}, func(row *heldRow) bool {
 		if row.holder.Kind != accounting.HeldByAccount {
 			return false
 		}
-		if r.book.Within(row.holder.Account, account) {
+		if r.registry.Within(row.holder.Account, account) {
 			sum.Add(&row.use)
 		}
 		return true
@@ -86,16 +86,18 @@ func burdenOf(r *jobRow) burden {
 		t.accruing = accruing(r)
 		return t
 	}
-	t.alloc, t.end = r.Alloc, r.Times.LimitEnd
+	t.alloc = r.Alloc
+	t.end = r.Times.LimitEnd
 	t.over = r.Cancel != nil && r.Cancel.To == job.Timeout
-	if t.stands = r.State == job.Suspended; t.stands && t.end != 0 {
+	t.stands = r.State == job.Suspended
+	if t.stands && t.end != 0 {
 		t.still = uint64(max(0, (t.end - r.Times.Suspend).Unix()))
 	}
 	return t
 }
 
-func (t *burden) use() accounting.Use {
-	use := accounting.Use{}
+func (t *burden) use() accounting.InUse {
+	use := accounting.InUse{}
 	if t.alloc != nil {
 		use = accounting.UseOf(t.alloc)
 		switch {
@@ -106,7 +108,8 @@ func (t *burden) use() accounting.Use {
 			use = use.EndingAt(t.end)
 		}
 	}
-	use.Submitted, use.Accruing = t.submitted, t.accruing
+	use.Submitted = t.submitted
+	use.Accruing = t.accruing
 	return use
 }
 
@@ -126,17 +129,18 @@ func (t *tables) recountHeld(old, now *jobRow) {
 	if before == after {
 		return
 	}
-	was, is := before.use(), after.use()
+	was := before.use()
+	is := after.use()
 	if before.claim == after.claim {
 		t.countUse(after.claim, &was, &is)
 		return
 	}
-	t.countUse(before.claim, &was, &accounting.Use{})
-	t.countUse(after.claim, &accounting.Use{}, &is)
+	t.countUse(before.claim, &was, &accounting.InUse{})
+	t.countUse(after.claim, &accounting.InUse{}, &is)
 }
 
 // countUse takes one use off all counts that a claim belongs to, and adds another. Either may be empty.
-func (t *tables) countUse(c claim, less, plus *accounting.Use) {
+func (t *tables) countUse(c claim, less, plus *accounting.InUse) {
 	if less.Empty() && plus.Empty() {
 		return
 	}
@@ -168,7 +172,8 @@ func (t *tables) heldRows(c claim) []*heldRow {
 	for holder := range accounting.Holders(c.account, c.user, c.partition(), c.qos, t.partitionQOS(c.partitions)) {
 		row := &heldRow{holder: holder, made: t.epoch}
 		if old, ok := t.work.held.Set(row); ok { // most rows have to be replaced: one search does both
-			if row.use = old.use; old.made != t.epoch {
+			row.use = old.use
+			if old.made != t.epoch {
 				row.use = old.use.Clone()
 			}
 		}
@@ -193,7 +198,7 @@ func (t *tables) partitionQOS(partitions string) string {
 }
 
 // QOSOf implements accounting.Partitions.
-func (r *Root) QOSOf(partition string) string {
+func (r *Snapshot) QOSOf(partition string) string {
 	if p := r.partition(partition); p != nil {
 		return p.QOS
 	}
@@ -223,7 +228,8 @@ func (t *tables) setPartitions(list []*partitionRow) {
 
 // countAllHeld counts anew what the jobs of all holders have.
 func (t *tables) countAllHeld() {
-	t.work.held, t.lastHeld = heldTree(), claimRows{}
+	t.work.held = heldTree()
+	t.lastHeld = claimRows{}
 	all := census{}
 	for _, r := range t.work.jobs.All() {
 		all.hold(r)
@@ -237,7 +243,7 @@ func heldTree() *btree.BTreeG[*heldRow] {
 
 // census sums up what many jobs count for. Most do so for the same few holders, so the tree
 // of these is changed once for each claim and not for each job.
-type census map[claim]*accounting.Use
+type census map[claim]*accounting.InUse
 
 // hold is recountHeld for a job that was not there before.
 func (t census) hold(r *jobRow) {
@@ -247,10 +253,10 @@ func (t census) hold(r *jobRow) {
 	}
 }
 
-func (t census) add(c claim, use *accounting.Use) {
+func (t census) add(c claim, use *accounting.InUse) {
 	sum := t[c]
 	if sum == nil {
-		sum = &accounting.Use{}
+		sum = &accounting.InUse{}
 		t[c] = sum
 	}
 	sum.Add(use)
@@ -259,7 +265,7 @@ func (t census) add(c claim, use *accounting.Use) {
 // put counts all of it in the tree of what is held.
 func (t census) put(m *tables) {
 	for _, c := range slices.SortedFunc(maps.Keys(t), claim.compare) {
-		m.countUse(c, &accounting.Use{}, t[c])
+		m.countUse(c, &accounting.InUse{}, t[c])
 	}
 }
 

@@ -12,17 +12,18 @@ import (
 func BenchmarkHeld(b *testing.B) {
 	const users, accounts, entry = 1000, 50, 64
 	m := New()
-	use := accounting.Use{Submitted: 1, Jobs: 1, CPUs: 4}
+	use := accounting.InUse{Submitted: 1, Jobs: 1, CPUs: 4}
 	claims := make([]claim, users)
 	for i := range claims {
 		claims[i] = claim{account: "acct" + strconv.Itoa(i%accounts), user: "user" + strconv.Itoa(i), partitions: "main", qos: "normal"}
-		m.countUse(claims[i], &accounting.Use{}, &use)
+		m.countUse(claims[i], &accounting.InUse{}, &use)
 	}
 	b.ReportAllocs()
 	n := 0
 	for b.Loop() {
 		m.countUse(claims[n*7%users], &use, &use)
-		if n++; n%entry == 0 {
+		n++
+		if n%entry == 0 {
 			m.publish()
 		}
 	}

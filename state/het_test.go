@@ -39,7 +39,7 @@ func TestComponentsStartTogether(t *testing.T) {
 	for _, id := range ids {
 		w.is(id, job.Running, job.ReasonNone)
 	}
-	r := w.m.Root()
+	r := w.m.Snapshot()
 	if u := r.NodeUse(r.NodeNamed("n1").ID); u.Jobs != 3 || u.CPUs != 3 || u.MemoryMB != 300 {
 		t.Errorf("use of n1: %+v", u)
 	}
@@ -84,7 +84,7 @@ func TestComponentsAreCheckedTogether(t *testing.T) {
 			c := w.hetCmd("n1", ids...)
 			f(w, c)
 			w.refuse(NoLongerFits, c)
-			r := w.m.Root()
+			r := w.m.Snapshot()
 			if u := r.NodeUse(r.NodeNamed("n1").ID); u != nil || r.LicenseUse("lic") != 0 {
 				t.Errorf("after the refusal n1 holds %+v, %d licences are in use", u, r.LicenseUse("lic"))
 			}
@@ -116,11 +116,12 @@ func TestAllComponentsStartOrNone(t *testing.T) {
 			s.Alloc.Licenses = []job.License{{Name: "lic", Count: uint32(rapid.IntRange(1, 2).Draw(rt, "licences"))}}
 			c.Components = append(c.Components, *s)
 		}
-		before := w.m.Root().LicenseUse("lic")
-		res, want := w.do(c), job.Pending
+		before := w.m.Snapshot().LicenseUse("lic")
+		res := w.do(c)
+		want := job.Pending
 		if res.Code == OK {
 			want = job.Running
-		} else if got := w.m.Root().LicenseUse("lic"); got != before {
+		} else if got := w.m.Snapshot().LicenseUse("lic"); got != before {
 			rt.Fatalf("refused, but %d licences are in use, want %d", got, before)
 		}
 		for _, id := range ids {
@@ -128,7 +129,7 @@ func TestAllComponentsStartOrNone(t *testing.T) {
 				rt.Fatalf("answered %d %q, but component %d is %s", res.Code, res.Text, id, got)
 			}
 		}
-		checkRoot(rt, w.m.Root())
+		checkRoot(rt, w.m.Snapshot())
 	})
 }
 
@@ -160,7 +161,7 @@ func TestComponentsAreRequeuedTogether(t *testing.T) {
 				c.Components = append(c.Components, *w.startCmd(id, job.NoTask, 0, nodes[i]))
 			}
 			w.must(c)
-			w.must(&NodeSilent{Nodes: []job.NodeID{w.m.Root().NodeNamed(nodes[lost]).ID}, Down: true, Reason: "Not responding"})
+			w.must(&NodeUnresponsive{Nodes: []job.NodeID{w.m.Snapshot().NodeNamed(nodes[lost]).ID}, Down: true, Reason: "Not responding"})
 			for i, id := range ids {
 				if i == lost {
 					continue
@@ -175,7 +176,7 @@ func TestComponentsAreRequeuedTogether(t *testing.T) {
 					t.Errorf("component %d is %s at attempt %d, want PENDING at 1", i, j.State, j.Attempt)
 				}
 			}
-			checkRoot(t, w.m.Root())
+			checkRoot(t, w.m.Snapshot())
 		})
 	}
 }
@@ -226,7 +227,7 @@ func TestComponentsMakeRoomTogether(t *testing.T) {
 					t.Errorf("component %d is %s, want %s", i, j.State, c.want)
 				}
 			}
-			checkRoot(t, w.m.Root())
+			checkRoot(t, w.m.Snapshot())
 		})
 	}
 }

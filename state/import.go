@@ -53,9 +53,11 @@ func (m *Machine) importJobs(c *Import) Result {
 	t := &charges{all: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
 	for i := range c.Jobs {
 		r := &jobRow{Job: c.Jobs[i]}
-		r.SLUID, r.Imported = m.nextSLUID(), true
+		r.SLUID = m.nextSLUID()
+		r.Imported = true
 		r.owner, r.request = m.ownerRow(r.Owner), m.requestRow(r.Request)
-		r.Owner, r.Request = &r.owner.Owner, &r.request.Request
+		r.Owner = &r.owner.Owner
+		r.Request = &r.request.Request
 		m.record(r)
 		m.work.counters.Job = max(m.work.counters.Job, r.ID+1)
 		if from := r.Times.Start; c.Charge && r.Alloc != nil && from != 0 && r.Times.End > m.work.counters.UsageReset {

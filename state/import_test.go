@@ -25,16 +25,16 @@ func TestImport(t *testing.T) {
 	w := useWorld(t, halfLife, accounting.QOS{})
 	w.now += 1e12
 	w.must(&Tick{})
-	_, next := w.m.Root().OutboxRange()
+	_, next := w.m.Snapshot().OutboxRange()
 	w.must(&Import{Jobs: []job.Job{w.past(4000, 1000, 0), w.past(30, 1000, halfLife)}, Charge: true})
 	var ids []job.ID
-	for _, j := range w.m.Root().OutboxJobs(next) {
+	for _, j := range w.m.Snapshot().OutboxJobs(next) {
 		if !j.Imported || j.SLUID == 0 {
 			t.Errorf("record %+v", j)
 		}
 		ids = append(ids, j.ID)
 	}
-	if len(ids) != 2 || ids[0] != 4000 || ids[1] != 30 || w.m.Root().Job(4000) != nil {
+	if len(ids) != 2 || ids[0] != 4000 || ids[1] != 30 || w.m.Snapshot().Job(4000) != nil {
 		t.Errorf("imported %v", ids)
 	}
 	if raw := w.raw(); raw < 4440 || raw > 4510 { // 3 CPUs for 1000 s, and about half of that
@@ -62,9 +62,9 @@ func TestImportRefuses(t *testing.T) {
 	} {
 		bad := w.past(12, 5, 5)
 		spoil(&bad)
-		_, next := w.m.Root().OutboxRange()
-		res := w.apply(Seal(&Import{Jobs: []job.Job{w.past(11, 5, 5), bad}}, w.by, RequestID{}))[0]
-		if _, now := w.m.Root().OutboxRange(); res.Code != Invalid || !strings.Contains(res.Text, name) || now != next {
+		_, next := w.m.Snapshot().OutboxRange()
+		res := w.apply(NewEnvelope(&Import{Jobs: []job.Job{w.past(11, 5, 5), bad}}, w.by, RequestID{}))[0]
+		if _, now := w.m.Snapshot().OutboxRange(); res.Code != Invalid || !strings.Contains(res.Text, name) || now != next {
 			t.Errorf("%s: %+v, %d records", name, res, now-next)
 		}
 	}

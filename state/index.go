@@ -90,7 +90,7 @@ func (x *indices) delete(k indexKind, e key) {
 
 // indexed is one of the indices. The working root of a simulation keeps only those that somebody has
 // read: most are there for calls and daemons, which it has none of. The first read makes the index.
-func (r *Root) indexed(k indexKind) *btree.BTreeG[key] {
+func (r *Snapshot) indexed(k indexKind) *btree.BTreeG[key] {
 	if r.indices[k] != nil {
 		return r.indices[k]
 	}
@@ -120,14 +120,14 @@ func (r *Root) indexed(k indexKind) *btree.BTreeG[key] {
 }
 
 // equal yields all entries of an index with a given a, by ascending b.
-func (r *Root) equal(k indexKind, a uint64) iter.Seq[key] {
+func (r *Snapshot) equal(k indexKind, a uint64) iter.Seq[key] {
 	return func(yield func(key) bool) {
 		r.indexed(k).Ascend(key{a: a}, func(e key) bool { return e.a == a && yield(e) })
 	}
 }
 
 // below yields all entries with a below a limit, ascending.
-func (r *Root) below(k indexKind, limit uint64) iter.Seq[key] {
+func (r *Snapshot) below(k indexKind, limit uint64) iter.Seq[key] {
 	return func(yield func(key) bool) {
 		r.indexed(k).Scan(func(e key) bool { return e.a < limit && yield(e) })
 	}
@@ -196,7 +196,8 @@ func (x *indices) update(old, now []entry) {
 			x.set(now[k].kind, now[k].key)
 			k++
 		default:
-			i, k = i+1, k+1
+			i = i + 1
+			k = k + 1
 		}
 	}
 }

@@ -52,11 +52,13 @@ func (t *tables) unshare(r *jobRow) {
 		return
 	}
 	o := t.owners[r.owner.sum]
-	if o.refs--; o.refs == 0 {
+	o.refs--
+	if o.refs == 0 {
 		delete(t.owners, r.owner.sum)
 	}
 	q := t.requests[r.request.sum]
-	if q.refs--; q.refs == 0 {
+	q.refs--
+	if q.refs == 0 {
 		delete(t.requests, r.request.sum)
 		t.work.blobs.count(&r.request.Request, -1)
 	}

@@ -28,7 +28,7 @@ func (*StartHet) Kind() Kind { return KindStartHet }
 func (*NodeRegister) Kind() Kind { return KindNodeRegister }
 
 // Kind implements Command.
-func (*NodeSilent) Kind() Kind { return KindNodeSilent }
+func (*NodeUnresponsive) Kind() Kind { return KindNodeUnresponsive }
 
 // Kind implements Command.
 func (*NodeAdmin) Kind() Kind { return KindNodeAdmin }
@@ -92,8 +92,8 @@ func newClusterCommand(k Kind) Command {
 	switch k {
 	case KindNodeRegister:
 		return new(NodeRegister)
-	case KindNodeSilent:
-		return new(NodeSilent)
+	case KindNodeUnresponsive:
+		return new(NodeUnresponsive)
 	case KindNodeAdmin:
 		return new(NodeAdmin)
 	case KindReboot:
@@ -120,22 +120,22 @@ func newClusterCommand(k Kind) Command {
 		return new(SetCrontab)
 	case KindDecay:
 		return new(Decay)
-	case KindNodesFollow:
-		return new(NodesFollow)
+	case KindSetNodeConfigStatus:
+		return new(SetNodeConfigStatus)
 	case KindAccounting:
 		return new(Accounting)
 	case KindChangeTrust:
 		return new(ChangeTrust)
-	case KindNote:
-		return new(Note)
-	case KindRelimit:
-		return new(Relimit)
-	case KindCorrect:
-		return new(Correct)
+	case KindAuditEvent:
+		return new(AuditEvent)
+	case KindSetTimeLimits:
+		return new(SetTimeLimits)
+	case KindAmendHistory:
+		return new(AmendHistory)
 	case KindImport:
 		return new(Import)
-	case KindTellFrom:
-		return new(TellFrom)
+	case KindSetJobCompCursor:
+		return new(SetJobCompCursor)
 	case KindAge:
 		return new(Age)
 	case KindRetain:

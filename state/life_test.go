@@ -13,11 +13,11 @@ func TestPlainJob(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
 	w.is(id, job.Pending, job.ReasonNone)
-	if got := slices.Collect(w.m.Root().Waiting()); len(got) != 1 || got[0].ID != id {
+	if got := slices.Collect(w.m.Snapshot().Waiting()); len(got) != 1 || got[0].ID != id {
 		t.Fatalf("the queue holds %v", got)
 	}
 	w.start(id, "n1", "n2")
-	r := w.m.Root()
+	r := w.m.Snapshot()
 	if j := w.job(id); j.State != job.Running || j.Times.LimitEnd != j.Times.Start+600_000 {
 		t.Errorf("started: %s, limit ends %d after the start", j.State, j.Times.LimitEnd-j.Times.Start)
 	}
@@ -37,7 +37,7 @@ func TestPlainJob(t *testing.T) {
 		t.Errorf("after release: %v, outbox %v", w.job(id), w.ends(id))
 	}
 	w.refuse(Stale, &Report{Job: id, Node: "n2", Released: true})
-	if r := w.m.Root(); r.NodeUse(r.NodeNamed("n1").ID) != nil || r.NodeUse(r.NodeNamed("n2").ID) != nil {
+	if r := w.m.Snapshot(); r.NodeUse(r.NodeNamed("n1").ID) != nil || r.NodeUse(r.NodeNamed("n2").ID) != nil {
 		t.Error("nodes are still held")
 	}
 }
@@ -69,11 +69,14 @@ func TestEndStates(t *testing.T) {
 			if c.wish != nil {
 				c.wish.Targets = []Target{{Job: id}}
 				w.must(c.wish)
-				if j := w.job(id); j.State != c.state || j.Flags != job.Completing || j.Times.End == 0 || w.m.Root().NodeUse(j.Alloc.Nodes[0].Node) == nil {
+				if j := w.job(id); j.State != c.state || j.Flags != job.Completing || j.Times.End == 0 || w.m.Snapshot().NodeUse(j.Alloc.Nodes[0].Node) == nil {
 					t.Errorf("after the wish: %+v", j) // it has ended, and holds its node
 				}
 			}
-			c.report.Job, c.report.Node, c.report.Ended, c.report.Released = id, "n1", true, true
+			c.report.Job = id
+			c.report.Node = "n1"
+			c.report.Ended = true
+			c.report.Released = true
 			w.must(&c.report)
 			w.is(id, c.state, c.reason)
 			if e := w.job(id).End; e.ExitCode != c.code || e.Signal != c.signal || e.ByUser != (c.state == job.Cancelled) {
@@ -308,7 +311,7 @@ func TestSuspendShiftsTheLimit(t *testing.T) {
 	end := w.job(id).Times.LimitEnd
 	w.must(&Suspend{Targets: []Target{{Job: id}}})
 	w.is(id, job.Suspended, job.ReasonNone)
-	if n := len(slices.Collect(w.m.Root().EndingBefore(end + 1))); n != 0 {
+	if n := len(slices.Collect(w.m.Snapshot().EndingBefore(end + 1))); n != 0 {
 		t.Error("the limit of a suspended job would end it")
 	}
 	w.now += 99_000
@@ -326,7 +329,7 @@ func TestSuspendShiftsTheLimit(t *testing.T) {
 
 func TestRequestIDs(t *testing.T) {
 	w := newWorld(t)
-	e := Seal(&Submit{Jobs: []NewJob{newJob()}}, w.by, RequestID{7})
+	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, w.by, RequestID{7})
 	e.FirstTry = w.now
 	first := w.apply(e)[0]
 	again := w.apply(e, e)
@@ -335,14 +338,14 @@ func TestRequestIDs(t *testing.T) {
 			t.Errorf("a retry got %+v, want job %v again", res, first.Jobs)
 		}
 	}
-	if n := w.m.Root().JobCount(); n != 1 {
+	if n := w.m.Snapshot().JobCount(); n != 1 {
 		t.Errorf("%d jobs, want 1", n)
 	}
 	w.now += 16 * 60_000
 	if res := w.apply(e)[0]; res.Code != TooOld {
 		t.Errorf("a try of 16 minutes ago: %+v", res)
 	}
-	if n := w.m.Root().answers.Len(); n != 0 {
+	if n := w.m.Snapshot().answers.Len(); n != 0 {
 		t.Errorf("%d answers are kept after 16 minutes", n)
 	}
 }
@@ -351,19 +354,19 @@ func TestPurgeWaitsForTheLedger(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
 	w.cancel(Target{Job: id})
-	if got := slices.Collect(w.m.Root().FinishedBefore(w.now + 1)); len(got) != 1 {
+	if got := slices.Collect(w.m.Snapshot().FinishedBefore(w.now + 1)); len(got) != 1 {
 		t.Fatalf("finished: %v", got)
 	}
 	if res := w.do(&Purge{Jobs: []job.ID{id}}); len(res.Skipped) != 1 || res.Skipped[0].Code != InUse {
 		t.Errorf("purged before the ledger had it: %+v", res)
 	}
-	if w.m.Root().Blob(job.Hash{1}) != 1 {
+	if w.m.Snapshot().Blob(job.Hash{1}) != 1 {
 		t.Error("the script's blob is not counted")
 	}
-	_, next := w.m.Root().OutboxRange()
+	_, next := w.m.Snapshot().OutboxRange()
 	w.must(&OutboxDone{Through: next - 1})
 	w.must(&Purge{Jobs: []job.ID{id}})
-	if w.m.Root().Job(id) != nil || w.m.Root().Blob(job.Hash{1}) != 0 {
+	if w.m.Snapshot().Job(id) != nil || w.m.Snapshot().Blob(job.Hash{1}) != 0 {
 		t.Error("job or blob still in memory")
 	}
 	if next := w.submit(nil); next != id+1 {
@@ -373,7 +376,7 @@ func TestPurgeWaitsForTheLedger(t *testing.T) {
 
 func TestReservationsAndPartitions(t *testing.T) {
 	w := newWorld(t)
-	r := w.m.Root()
+	r := w.m.Snapshot()
 	v := partition.Reservation{Name: "res", Start: w.now, End: w.now + 3600_000, Nodes: []job.NodeID{r.NodeNamed("n1").ID}}
 	w.must(&Reservation{Create: true, Value: v})
 	w.refuse(Exists, &Reservation{Create: true, Value: v})
@@ -415,7 +418,7 @@ func TestAnEndDuringAPauseKeepsItsTime(t *testing.T) {
 			w.must(r)
 			want := start + c.wanted
 			if c.wanted < 0 {
-				want = w.m.Root().Now()
+				want = w.m.Snapshot().Now()
 			}
 			if got := w.job(id).Times.End; got != want {
 				t.Errorf("it ended %d after its start, want %d", got-start, want-start)

@@ -23,7 +23,7 @@ type Loss struct {
 // Losses lists what a configuration would end or break, if it were forced: running
 // jobs, by node in the order of the file in force, and reservations that have a node
 // which is gone.
-func (r *Root) Losses(c *partition.Cluster) (jobs []Loss, reservations []string) {
+func (r *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []string) {
 	next := make(map[string]*partition.Node, len(c.Nodes))
 	for i := range c.Nodes {
 		next[c.Nodes[i].Name] = &c.Nodes[i]
@@ -56,7 +56,7 @@ func (r *Root) Losses(c *partition.Cluster) (jobs []Loss, reservations []string)
 
 // noPlace says why the jobs on a node could not go on there; "" if they could. file
 // is the node in the new configuration, nil if it is gone.
-func (r *Root) noPlace(n, file *partition.Node, c *partition.Cluster) string {
+func (r *Snapshot) noPlace(n, file *partition.Node, c *partition.Cluster) string {
 	u := r.NodeUse(n.ID)
 	if u == nil || u.Jobs == 0 {
 		return ""
@@ -66,7 +66,8 @@ func (r *Root) noPlace(n, file *partition.Node, c *partition.Cluster) string {
 	}
 	before := r.fileNode(n.Name)
 	after := declared(n, before, file)
-	was, size := n.Size(), after.Size()
+	was := n.Size()
+	size := after.Size()
 	switch {
 	// Jobs hold cores by number, and these count something else in another shape.
 	case was.Sockets != size.Sockets || was.CoresPerSocket != size.CoresPerSocket || was.ThreadsPerCore != size.ThreadsPerCore:
@@ -87,7 +88,7 @@ func (r *Root) noPlace(n, file *partition.Node, c *partition.Cluster) string {
 }
 
 // fileNode is what the configuration in force says of a node; nil if nothing.
-func (r *Root) fileNode(name string) *partition.Node {
+func (r *Snapshot) fileNode(name string) *partition.Node {
 	i := slices.IndexFunc(r.cluster.Nodes, func(n partition.Node) bool { return n.Name == name })
 	if i < 0 {
 		return nil

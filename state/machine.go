@@ -23,7 +23,7 @@ const requestMemory = job.Time(15 * 60 * 1000)
 // may be called by any.
 type Machine struct {
 	tables
-	root     atomic.Pointer[Root]
+	root     atomic.Pointer[Snapshot]
 	by       Actor                // who sent the command at hand
 	answered map[RequestID]uint64 // number in the answer table
 	decoder  wire.Coder           // of commands
@@ -46,9 +46,9 @@ func New() *Machine {
 }
 
 func (m *Machine) reset() {
-	m.work = Root{
+	m.work = Snapshot{
 		cluster:  &partition.Cluster{},
-		book:     &accounting.Book{},
+		registry: &accounting.Registry{},
 		held:     heldTree(),
 		trust:    &Trust{},
 		usage:    btree.NewBTreeGOptions((*usageRow).before, btree.Options{NoLocks: true}),
@@ -58,7 +58,9 @@ func (m *Machine) reset() {
 	}
 	m.epoch++
 	m.decoder.Intern = new(recentNames).intern
-	m.unsummed, m.events, m.fault = unsummed{}, nil, nil
+	m.unsummed = unsummed{}
+	m.events = nil
+	m.fault = nil
 	m.requests = map[Hash]*shared[requestRow]{}
 	m.owners = map[Hash]*shared[ownerRow]{}
 	m.renewShares()
@@ -68,8 +70,8 @@ func (m *Machine) reset() {
 	m.answered = map[RequestID]uint64{}
 }
 
-// Root is the last published root.
-func (m *Machine) Root() *Root { return m.root.Load() }
+// Snapshot is the last published root.
+func (m *Machine) Snapshot() *Snapshot { return m.root.Load() }
 
 func (m *Machine) publish() {
 	r := m.work
@@ -95,7 +97,7 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	m.advance(index, e.Now)
 	results := make([]Result, len(commands))
 	for i, c := range commands {
-		results[i] = m.once(&e.Commands[i], c)
+		results[i] = m.applyDeduplicated(&e.Commands[i], c)
 	}
 	m.putGathered()
 	m.sumChanged()
@@ -111,8 +113,8 @@ func (m *Machine) advance(index uint64, now job.Time) {
 	m.due()
 }
 
-// once does a command unless an earlier try of the same request was done.
-func (m *Machine) once(e *Envelope, c Command) Result {
+// applyDeduplicated does a command unless an earlier try of the same request was done.
+func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 	if e.Request == (RequestID{}) {
 		return m.do(e, c)
 	}
@@ -133,7 +135,8 @@ func (m *Machine) once(e *Envelope, c Command) Result {
 
 // do runs one command and what follows from it for jobs that depend on others.
 func (m *Machine) do(e *Envelope, c Command) Result {
-	m.by, m.fault = e.By, nil
+	m.by = e.By
+	m.fault = nil
 	if r, ok := c.(*Report); ok && e.Asked == "" && m.gather(r) {
 		return Result{Jobs: []job.ID{r.Job}}
 	}
@@ -189,13 +192,13 @@ func (m *Machine) dispatch(c Command) Result {
 		return m.setCrontab(c)
 	case *Import:
 		return m.importJobs(c)
-	case *TellFrom:
+	case *SetJobCompCursor:
 		return m.tellFrom(c)
-	case *Relimit:
+	case *SetTimeLimits:
 		return m.relimit(c)
-	case *Correct:
+	case *AmendHistory:
 		return m.correct(c)
-	case *Note:
+	case *AuditEvent:
 		return Result{} // the record of it is all that there is
 	case *Tick:
 		return Result{} // all that is due was done when the entry began
@@ -209,13 +212,13 @@ func (m *Machine) dispatchCluster(c Command) Result {
 	switch c := c.(type) {
 	case *NodeRegister:
 		return m.nodeRegister(c)
-	case *NodeSilent:
+	case *NodeUnresponsive:
 		return m.nodeSilent(c)
 	case *NodeAdmin:
 		return m.nodeAdmin(c)
 	case *Reboot:
 		return m.reboot(c)
-	case *NodesFollow:
+	case *SetNodeConfigStatus:
 		return m.nodesFollow(c)
 	case *Configure:
 		return m.configure(c)

@@ -105,7 +105,8 @@ func (t *tables) mailOfArray(before *job.Job, r *jobRow) {
 	e.Low = ^uint32(0)
 	for j := range t.work.Array(r.Array.JobID) {
 		status := exitStatus(j)
-		e.Low, e.High = min(e.Low, status), max(e.High, status)
+		e.Low = min(e.Low, status)
+		e.High = max(e.High, status)
 		e.Requeued = e.Requeued || j.Attempt > 0
 	}
 	types := r.Request.Mail.Types
@@ -150,7 +151,8 @@ func (t *tables) mailDue(r *jobRow, which uint32) {
 	at := &r.Times
 	switch {
 	case which == job.MailBegin:
-		e.Timed, e.Seconds = true, seconds(at.Start-at.Submit)
+		e.Timed = true
+		e.Seconds = seconds(at.Start - at.Submit)
 	case which&job.MailLimits != 0:
 		e.Timed, e.Seconds = true, seconds(t.work.now-at.Start-at.Suspended())
 	case which == job.MailInvalidDepend:

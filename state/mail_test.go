@@ -16,7 +16,7 @@ func (w *world) mails() []string {
 	names := map[uint32]string{job.MailInvalidDepend: "invalid", job.MailBegin: "begin", job.MailEnd: "end", job.MailFail: "fail", job.MailRequeue: "requeue",
 		job.MailTimeLimit: "100", job.MailTimeLimit90: "90", job.MailTimeLimit80: "80", job.MailTimeLimit50: "50"}
 	out := []string{}
-	for _, e := range w.m.Root().Mails() {
+	for _, e := range w.m.Snapshot().Mails() {
 		text := fmt.Sprintf("%s %d", names[e.Event], e.Job)
 		if e.Event == job.MailEnd || e.Event == job.MailFail {
 			text += fmt.Sprintf(" %s %d-%d", e.State, e.Low, e.High)
@@ -105,7 +105,8 @@ func TestMailOfInvalidDependency(t *testing.T) {
 		w := newWorld(t)
 		first := w.submit(nil)
 		w.submit(func(n *NewJob) {
-			n.Request.Mail.Types, n.Request.KillOnDep = job.MailInvalidDepend, kill
+			n.Request.Mail.Types = job.MailInvalidDepend
+			n.Request.KillOnDep = kill
 			n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: first, Task: job.NoTask}}
 		})
 		w.wantMails()
@@ -140,7 +141,8 @@ func TestMailsOfLimits(t *testing.T) {
 // arrayOf submits an array of tasks 0 to n-1.
 func (w *world) arrayOf(n int, types uint32) job.ID {
 	return w.submit(func(j *NewJob) {
-		j.Request.Mail.Types, j.Tasks = types, bitset.Of()
+		j.Request.Mail.Types = types
+		j.Tasks = bitset.Of()
 		for i := range n {
 			j.Tasks.Add(i)
 		}
@@ -150,7 +152,7 @@ func (w *world) arrayOf(n int, types uint32) job.ID {
 // runTask starts one task, on a core of its own, and tells the record that runs.
 func (w *world) runTask(array job.ID, task uint32) job.ID {
 	w.t.Helper()
-	rest := w.m.Root().ArrayTask(array, task)
+	rest := w.m.Snapshot().ArrayTask(array, task)
 	return w.must(w.startCmd(rest.ID, task, int(task), "n1")).Jobs[0]
 }
 
@@ -158,7 +160,8 @@ func (w *world) runTask(array job.ID, task uint32) job.ID {
 func TestMailsOfArray(t *testing.T) {
 	w := newWorld(t)
 	id := w.arrayOf(3, allMails)
-	first, second := w.runTask(id, 0), w.runTask(id, 1)
+	first := w.runTask(id, 0)
+	second := w.runTask(id, 1)
 	w.exit(first, 2)
 	last := w.runTask(id, 2)
 	w.exit(second, 0)
@@ -200,10 +203,10 @@ func TestMailTable(t *testing.T) {
 	for range 3 {
 		w.cancel(Target{Job: w.submit(wants(job.MailEnd))})
 	}
-	again := restored(t, snapshot(t, w.m.Root()))
-	sameRoots(t, w.m.Root(), again.Root())
+	again := restored(t, snapshot(t, w.m.Snapshot()))
+	sameRoots(t, w.m.Snapshot(), again.Snapshot())
 	numbers := []uint64{}
-	for n := range again.Root().Mails() {
+	for n := range again.Snapshot().Mails() {
 		numbers = append(numbers, n)
 	}
 	if !slices.Equal(numbers, []uint64{1, 2, 3}) {

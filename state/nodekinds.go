@@ -7,6 +7,7 @@ import (
 
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // nodeKinds is what follows from the nodes and partitions alone, each part worked out when
@@ -14,30 +15,30 @@ import (
 // node or partition changes so that it would be another.
 type nodeKinds struct {
 	mu       sync.Mutex
-	kinds    map[*partition.Partition][]partition.Kind
+	kinds    map[*partition.Partition][]placement.Kind
 	features map[string]bool
 	devices  map[string]bool
 }
 
 // renewKinds lets it follow from what is known now.
 func (t *tables) renewKinds() {
-	t.work.known = &nodeKinds{kinds: map[*partition.Partition][]partition.Kind{}}
+	t.work.known = &nodeKinds{kinds: map[*partition.Partition][]placement.Kind{}}
 }
 
 // Kinds sorts the nodes of a partition of this root by kind.
-func (r *Root) Kinds(p *partition.Partition) []partition.Kind {
+func (r *Snapshot) Kinds(p *partition.Partition) []placement.Kind {
 	c := r.known
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kinds, known := c.kinds[p]
 	if !known {
-		kinds = partition.KindsOf(r.nodesOf(p.Nodes))
+		kinds = placement.KindsOf(r.nodesOf(p.Nodes))
 		c.kinds[p] = kinds
 	}
 	return kinds
 }
 
-func (r *Root) nodesOf(ids []job.NodeID) iter.Seq[*partition.Node] {
+func (r *Snapshot) nodesOf(ids []job.NodeID) iter.Seq[*partition.Node] {
 	return func(yield func(*partition.Node) bool) {
 		for _, id := range ids {
 			if n := r.Node(id); n != nil && !yield(n) {
@@ -48,20 +49,21 @@ func (r *Root) nodesOf(ids []job.NodeID) iter.Seq[*partition.Node] {
 }
 
 // HasFeature tells whether some node may have a feature.
-func (r *Root) HasFeature(name string) bool { return r.counted().features[name] }
+func (r *Snapshot) HasFeature(name string) bool { return r.counted().features[name] }
 
 // HasDevices tells whether some node has devices of a name.
-func (r *Root) HasDevices(name string) bool { return r.counted().devices[name] }
+func (r *Snapshot) HasDevices(name string) bool { return r.counted().devices[name] }
 
 // counted is nodeKinds with the names that nodes know.
-func (r *Root) counted() *nodeKinds {
+func (r *Snapshot) counted() *nodeKinds {
 	c := r.known
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.features != nil {
 		return c
 	}
-	c.features, c.devices = map[string]bool{}, map[string]bool{}
+	c.features = map[string]bool{}
+	c.devices = map[string]bool{}
 	for n := range r.Nodes() {
 		for _, f := range n.Features {
 			c.features[f] = true

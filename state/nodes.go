@@ -46,9 +46,17 @@ func (m *Machine) nodeRegister(c *NodeRegister) Result {
 	n := *old
 	booted := n.BootID != "" && n.BootID != c.BootID
 	other := booted || n.BootID != "" && n.Journal != c.Journal
-	n.BootID, n.Journal, n.BootTime, n.Started = c.BootID, c.Journal, c.BootTime, c.Started
-	n.Address, n.Port, n.HostName = c.Address, c.Port, c.HostName
-	n.OS, n.Arch, n.Version, n.Found = c.OS, c.Arch, c.Version, c.Found
+	n.BootID = c.BootID
+	n.Journal = c.Journal
+	n.BootTime = c.BootTime
+	n.Started = c.Started
+	n.Address = c.Address
+	n.Port = c.Port
+	n.HostName = c.HostName
+	n.OS = c.OS
+	n.Arch = c.Arch
+	n.Version = c.Version
+	n.Found = c.Found
 	n.Gres = n.Gres.With(&c.Gres.Gres)
 	n.LastSeen = m.work.now
 	if booted {
@@ -83,9 +91,12 @@ func (m *Machine) backInService(n *partition.Node) {
 }
 
 func (m *Machine) nodeReason(n *partition.Node, reason, by string) {
-	n.Reason, n.ReasonBy, n.ReasonAt = reason, by, m.work.now
+	n.Reason = reason
+	n.ReasonBy = by
+	n.ReasonAt = m.work.now
 	if reason == "" {
-		n.ReasonBy, n.ReasonAt = "", 0
+		n.ReasonBy = ""
+		n.ReasonAt = 0
 	}
 }
 
@@ -126,7 +137,8 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, gone bool) {
 			if !r.Alloc.Nodes[at].Leaving { // the node ends what is left of it there
 				m.leave(r, true, func(id job.NodeID) bool { return id == n.ID })
 			}
-			if at = r.Alloc.OnNode(n.ID); gone && at >= 0 {
+			at = r.Alloc.OnNode(n.ID)
+			if gone && at >= 0 {
 				r.Alloc = releaseShare(r.Alloc, at)
 				m.configured(r)
 			}
@@ -151,7 +163,7 @@ func (m *Machine) failOn(r *jobRow, n *partition.Node) {
 }
 
 // nodeSilent marks nodes as not responding, as down, or as heard again.
-func (m *Machine) nodeSilent(c *NodeSilent) Result {
+func (m *Machine) nodeSilent(c *NodeUnresponsive) Result {
 	for _, id := range c.Nodes {
 		old := m.work.Node(id)
 		if old == nil {
@@ -281,11 +293,13 @@ func (m *Machine) setNode(n *partition.Node, c *NodeAdmin) string {
 		if !within(c.Active, c.Features) {
 			return "Active features not subset of available features"
 		}
-		n.Features, n.Active = c.Features, c.Active
+		n.Features = c.Features
+		n.Active = c.Active
 	case c.SetFeat && !within(n.Active, c.Features), c.SetActive && !within(c.Features, n.Features):
 		return "Active features not subset of available features"
 	case c.SetFeat:
-		n.Features, n.Active = c.Features, slices.Clone(c.Features)
+		n.Features = c.Features
+		n.Active = slices.Clone(c.Features)
 	case c.SetActive:
 		n.Active = c.Features
 	}

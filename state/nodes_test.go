@@ -8,13 +8,15 @@ import (
 	"muster/partition"
 )
 
-func (w *world) node(name string) *partition.Node { return w.m.Root().NodeNamed(name) }
+func (w *world) node(name string) *partition.Node { return w.m.Snapshot().NodeNamed(name) }
 
 // A node that comes back with another boot id ends what it no longer holds,
 // once, and goes on with what it lists.
 func TestNodeReboots(t *testing.T) {
 	w := newWorld(t)
-	again, no, kept := w.submit(nil), w.submit(func(n *NewJob) { n.Request.Requeue = false }), w.submit(nil)
+	again := w.submit(nil)
+	no := w.submit(func(n *NewJob) { n.Request.Requeue = false })
+	kept := w.submit(nil)
 	w.must(w.startCmd(again, job.NoTask, 0, "n1", "n2"))
 	w.must(w.startCmd(no, job.NoTask, 1, "n1"))
 	w.must(w.startCmd(kept, job.NoTask, 2, "n1"))
@@ -54,17 +56,19 @@ func TestNodeDaemonRestarts(t *testing.T) {
 
 func TestSilentNode(t *testing.T) {
 	w := newWorld(t)
-	id, stays, fenced := w.submit(nil), w.submit(func(n *NewJob) { n.Request.NoKill = true }), w.submit(nil)
+	id := w.submit(nil)
+	stays := w.submit(func(n *NewJob) { n.Request.NoKill = true })
+	fenced := w.submit(nil)
 	w.must(w.startCmd(id, job.NoTask, 0, "n1"))
 	w.must(w.startCmd(stays, job.NoTask, 1, "n2", "n1"))
 	s := w.startCmd(fenced, job.NoTask, 2, "n1")
 	s.Alloc.Partition = "fenced"
 	w.must(s)
 	n1 := w.node("n1").ID
-	w.must(&NodeSilent{Nodes: []job.NodeID{n1}})
+	w.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}})
 	w.is(id, job.Running, job.ReasonNone)
 	w.refuse(NoLongerFits, w.startCmd(w.submit(nil), job.NoTask, 3, "n1"))
-	w.must(&NodeSilent{Nodes: []job.NodeID{n1}, Down: true})
+	w.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, Down: true})
 	w.is(id, job.Pending, job.ReasonNone)
 	w.is(stays, job.Running, job.ReasonNone)
 	if j := w.job(stays); len(j.Alloc.Nodes) != 1 || j.Alloc.CPUs != 1 || j.Times.Resized != w.now {
@@ -98,26 +102,27 @@ func TestALeaseIsOver(t *testing.T) {
 		w.must(s)
 		return id
 	}
-	leased, stays := start(true, 0), start(false, 1)
+	leased := start(true, 0)
+	stays := start(false, 1)
 	plain := w.submit(nil)
 	w.must(w.startCmd(plain, job.NoTask, 2, "n1"))
 	c.Timers.Lease = 60
 	w.must(&Configure{Cluster: c})
 	longer := start(true, 3)
 	n1 := w.node("n1").ID
-	w.must(&NodeSilent{Nodes: []job.NodeID{n1}, LeaseOver: 20})
+	w.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, LeaseOver: 20})
 	w.is(leased, job.Pending, job.ReasonNone)
 	for _, id := range []job.ID{stays, plain, longer} {
 		w.is(id, job.Running, job.ReasonNone)
 	}
-	if got := w.m.Root().NodeUse(n1).CPUs; got != 3 {
+	if got := w.m.Snapshot().NodeUse(n1).CPUs; got != 3 {
 		t.Errorf("%d CPUs of the node are held, want 3: what is lost holds nothing", got)
 	}
-	w.must(&NodeSilent{Nodes: []job.NodeID{n1}, Down: true})
+	w.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, Down: true})
 	if j := w.job(longer); !j.Alloc.Held() {
 		t.Error("a node that is down is no proof that a lease is over")
 	}
-	w.must(&NodeSilent{Nodes: []job.NodeID{n1}, LeaseOver: 60})
+	w.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, LeaseOver: 60})
 	w.is(longer, job.Pending, job.ReasonNone)
 	if j := w.job(stays); !j.Alloc.Held() {
 		t.Error("what may not be requeued has no lease, and was given up with those that have one")
@@ -126,7 +131,8 @@ func TestALeaseIsOver(t *testing.T) {
 
 func TestAdminDown(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.submit(func(n *NewJob) { n.Request.Requeue = false }), w.submit(nil)
+	a := w.submit(func(n *NewJob) { n.Request.Requeue = false })
+	b := w.submit(nil)
 	w.must(w.startCmd(a, job.NoTask, 0, "n3"))
 	w.must(w.startCmd(b, job.NoTask, 1, "n3"))
 	why := "test"
@@ -159,7 +165,7 @@ func TestDownNodeFallsSilent(t *testing.T) {
 	if w.job(id).Flags&job.Completing == 0 {
 		t.Error("released before the node said so")
 	}
-	w.must(&NodeSilent{Nodes: []job.NodeID{w.node("n1").ID}})
+	w.must(&NodeUnresponsive{Nodes: []job.NodeID{w.node("n1").ID}})
 	w.is(id, job.Pending, job.ReasonNone)
 }
 
@@ -173,7 +179,7 @@ func TestConfigureAgain(t *testing.T) {
 	if w.node("n4") != nil || w.node("n1").ID != n1 || w.node("n1").State != partition.NodeUp || w.node("n5").ID != 5 {
 		t.Errorf("nodes after: %+v %+v", w.node("n1"), w.node("n5"))
 	}
-	if p := w.m.Root().Partition("main"); !slices.Equal(p.Nodes, []job.NodeID{5, n1}) {
+	if p := w.m.Snapshot().Partition("main"); !slices.Equal(p.Nodes, []job.NodeID{5, n1}) {
 		t.Errorf("partition has %v", p.Nodes)
 	}
 	bad := testCluster("n1")

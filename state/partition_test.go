@@ -12,7 +12,7 @@ import (
 func TestCreateAndDeletePartition(t *testing.T) {
 	w := newWorld(t)
 	names := func() (out []string) {
-		for p := range w.m.Root().Partitions() {
+		for p := range w.m.Snapshot().Partitions() {
 			out = append(out, p.Name)
 		}
 		return out
@@ -23,11 +23,11 @@ func TestCreateAndDeletePartition(t *testing.T) {
 	if got := names(); !slices.Equal(got, []string{"main", "fenced", "extra"}) {
 		t.Fatalf("after the creation: %v", got)
 	}
-	if p := w.m.Root().Partition("extra"); len(p.Nodes) != 1 || p.Nodes[0] != w.m.Root().NodeNamed("n2").ID {
+	if p := w.m.Snapshot().Partition("extra"); len(p.Nodes) != 1 || p.Nodes[0] != w.m.Snapshot().NodeNamed("n2").ID {
 		t.Errorf("its nodes: %v", p.Nodes)
 	}
-	again := restored(t, snapshot(t, w.m.Root()))
-	sameRoots(t, w.m.Root(), again.Root())
+	again := restored(t, snapshot(t, w.m.Snapshot()))
+	sameRoots(t, w.m.Snapshot(), again.Snapshot())
 	id := w.submit(func(n *NewJob) { n.Request.Partitions = []string{"main", "extra"} })
 	gone := &Partition{Value: partition.Partition{Name: "extra"}, Delete: true}
 	w.refuse(InUse, gone)

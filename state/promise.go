@@ -202,13 +202,14 @@ func (t *tables) unpromise(id job.ID) {
 func (t *tables) ownPromises() {
 	t.followed.promise()
 	if t.promisesOf != t.epoch {
-		t.work.promises, t.promisesOf = slices.Clone(t.work.promises), t.epoch
+		t.work.promises = slices.Clone(t.work.promises)
+		t.promisesOf = t.epoch
 	}
 }
 
 // Promises are the promised starts of waiting jobs, by ascending job id. The list
 // is not to be changed.
-func (r *Root) Promises() []*Planned {
+func (r *Snapshot) Promises() []*Planned {
 	out := make([]*Planned, len(r.promises))
 	for i, p := range r.promises {
 		out[i] = &p.Planned
@@ -217,10 +218,10 @@ func (r *Root) Promises() []*Planned {
 }
 
 // PromiseCount is the number of promised starts.
-func (r *Root) PromiseCount() int { return len(r.promises) }
+func (r *Snapshot) PromiseCount() int { return len(r.promises) }
 
 // PromiseOf is the promised start of a job, nil if it has none.
-func (r *Root) PromiseOf(id job.ID) *Planned {
+func (r *Snapshot) PromiseOf(id job.ID) *Planned {
 	if at, known := slices.BinarySearchFunc(r.promises, id, (*promiseRow).compare); known {
 		return &r.promises[at].Planned
 	}
@@ -229,7 +230,7 @@ func (r *Root) PromiseOf(id job.ID) *Planned {
 
 // SamePromises tells whether two roots have the same promises, at once if nothing
 // changed them between the two.
-func (r *Root) SamePromises(o *Root) bool {
+func (r *Snapshot) SamePromises(o *Snapshot) bool {
 	if len(r.promises) != len(o.promises) {
 		return false
 	}

@@ -19,7 +19,8 @@ func (m *Machine) purge(c *Purge) Result {
 		if r.Array.JobID == 0 {
 			m.remove(r)
 			res.Jobs = append(res.Jobs, r.ID)
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				break
 			}
 			continue

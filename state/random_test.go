@@ -29,7 +29,7 @@ func TestRandomCommands(t *testing.T) {
 		p.w.asked = []string{"", "by somebody"}[p.pick("asked", 2)]
 		for range rapid.IntRange(1, 40).Draw(rt, "steps") {
 			c := p.command()
-			env := Seal(c, p.w.by, RequestID{})
+			env := NewEnvelope(c, p.w.by, RequestID{})
 			if rapid.IntRange(0, 3).Draw(rt, "by a client") == 0 {
 				env.Request = RequestID{byte(rapid.IntRange(1, 9).Draw(rt, "request"))}
 			}
@@ -37,7 +37,7 @@ func TestRandomCommands(t *testing.T) {
 			if strings.Contains(res.Text, "internal error") {
 				rt.Fatalf("%T %+v: %s", c, c, res.Text)
 			}
-			checkRoot(rt, p.w.m.Root())
+			checkRoot(rt, p.w.m.Snapshot())
 			p.checkEnds()
 		}
 		p.checkTerminal()
@@ -48,7 +48,7 @@ func TestRandomCommands(t *testing.T) {
 func (p *player) pick(label string, n int) int { return rapid.IntRange(0, n-1).Draw(p.T, label) }
 
 func (p *player) anyJob() job.ID {
-	return job.ID(1 + p.pick("job", max(int(p.w.m.Root().counters.Job), 2)))
+	return job.ID(1 + p.pick("job", max(int(p.w.m.Snapshot().counters.Job), 2)))
 }
 
 func (p *player) node() string { return []string{"n1", "n2", "n3", "n4"}[p.pick("node", 4)] }
@@ -133,8 +133,9 @@ func (p *player) submitCmd() Command {
 }
 
 func (p *player) startAny() Command {
-	id, task := p.anyJob(), job.NoTask
-	if j := p.w.m.Root().Job(id); j != nil && j.Array.JobID != 0 {
+	id := p.anyJob()
+	task := job.NoTask
+	if j := p.w.m.Snapshot().Job(id); j != nil && j.Array.JobID != 0 {
 		task = j.Array.Task
 		if j.Array.Waiting != nil {
 			task = uint32(j.Array.Waiting.Next(0))
@@ -145,7 +146,7 @@ func (p *player) startAny() Command {
 		nodes = append(nodes, other)
 	}
 	for _, n := range nodes {
-		if p.w.m.Root().NodeNamed(n) == nil {
+		if p.w.m.Snapshot().NodeNamed(n) == nil {
 			return &Tick{}
 		}
 	}
@@ -163,7 +164,7 @@ func (p *player) startAny() Command {
 	case 3:
 		sh.Whole = true
 	}
-	if j := p.w.m.Root().Job(id); j != nil && len(j.Het.IDs) > 0 {
+	if j := p.w.m.Snapshot().Job(id); j != nil && len(j.Het.IDs) > 0 {
 		all := &StartHet{}
 		for _, id := range j.Het.IDs {
 			one := *s
@@ -182,11 +183,15 @@ func (p *player) reportAny() Command {
 	c := &Report{Job: p.anyJob(), Node: p.node(), Ended: p.pick("ended", 3) > 0, Released: p.pick("released", 3) > 0,
 		OOM: p.pick("oom", 6) == 0, Failed: p.pick("failed", 6) == 0, At: p.w.now}
 	if p.pick("staged", 3) == 0 {
-		c.Ended, c.Released, c.Failed, c.Staged = false, false, false, true
+		c.Ended = false
+		c.Released = false
+		c.Failed = false
+		c.Staged = true
 	}
-	for j := range p.w.m.Root().Holding() {
+	for j := range p.w.m.Snapshot().Holding() {
 		if p.pick("this one", 2) == 0 {
-			c.Job, c.Attempt = j.ID, j.Attempt
+			c.Job = j.ID
+			c.Attempt = j.Attempt
 			c.Node = j.Alloc.Nodes[p.pick("rank", len(j.Alloc.Nodes))].Name
 		}
 	}
@@ -198,14 +203,16 @@ func (p *player) updateAny() Command {
 	c := &Update{Target: p.target()}
 	switch p.pick("part", 7) {
 	case 6:
-		for j := range p.w.m.Root().Holding() {
-			c.Target, c.Relicense, c.Licenses = Target{Job: j.ID}, true, nil
+		for j := range p.w.m.Snapshot().Holding() {
+			c.Target = Target{Job: j.ID}
+			c.Relicense = true
+			c.Licenses = nil
 			if n := p.pick("licences", 4); n > 0 {
 				c.Licenses = []job.License{{Name: "lic", Count: uint32(n)}}
 			}
 		}
 	case 5:
-		for j := range p.w.m.Root().Holding() {
+		for j := range p.w.m.Snapshot().Holding() {
 			if p.pick("this one", 2) == 0 {
 				c.Target, c.Keep, c.Split = Target{Job: j.ID}, nil, p.pick("split", 2) == 0
 				for _, s := range j.Alloc.Nodes {
@@ -231,7 +238,7 @@ func (p *player) updateAny() Command {
 }
 
 func (p *player) nodeCmd() Command {
-	r := p.w.m.Root()
+	r := p.w.m.Snapshot()
 	name := p.node()
 	n := r.NodeNamed(name)
 	if n == nil {
@@ -257,16 +264,17 @@ func (p *player) nodeCmd() Command {
 		}
 		return c
 	case 2:
-		return &NodeSilent{Nodes: []job.NodeID{n.ID}, Down: p.pick("down", 2) == 0}
+		return &NodeUnresponsive{Nodes: []job.NodeID{n.ID}, Down: p.pick("down", 2) == 0}
 	case 3:
-		return &NodeSilent{Nodes: []job.NodeID{n.ID}, Heard: true}
+		return &NodeUnresponsive{Nodes: []job.NodeID{n.ID}, Heard: true}
 	}
 	return &NodeAdmin{Names: []string{name}, State: []string{"DOWN", "DRAIN", "RESUME", "CANCEL_REBOOT"}[p.pick("state", 4)]}
 }
 
 // trustCmd makes, uses and drops tokens, and revokes.
 func (p *player) trustCmd() Command {
-	id, name := uint64(1+p.pick("token", 3)), []string{"n1", "n2"}[p.pick("name", 2)]
+	id := uint64(1 + p.pick("token", 3))
+	name := []string{"n1", "n2"}[p.pick("name", 2)]
 	switch p.pick("trust", 4) {
 	case 0:
 		return &ChangeTrust{Drop: id}
@@ -283,11 +291,11 @@ func (p *player) housekeeping() Command {
 	case 8:
 		return p.trustCmd()
 	case 0:
-		_, next := p.w.m.Root().OutboxRange()
+		_, next := p.w.m.Snapshot().OutboxRange()
 		return &OutboxDone{Through: next - uint64(1+p.pick("behind", 2))}
 	case 1:
 		c := &Purge{}
-		for j := range p.w.m.Root().FinishedBefore(p.w.now) {
+		for j := range p.w.m.Snapshot().FinishedBefore(p.w.now) {
 			c.Jobs = append(c.Jobs, j.ID)
 		}
 		return c
@@ -295,7 +303,8 @@ func (p *player) housekeeping() Command {
 		c := &SetCrontab{Table: Crontab{UID: uint32(1000 + p.pick("uid", 2)), Text: []string{"", "a\n", "a\nb\n"}[p.pick("crontab", 3)]}}
 		for range p.pick("entries", 3) {
 			n := newJob()
-			n.Owner.UID, n.Request.Cron = c.Table.UID, job.Cron{Spec: "@daily", First: uint32(p.pick("first", 2)), Last: uint32(p.pick("last", 2))}
+			n.Owner.UID = c.Table.UID
+			n.Request.Cron = job.Cron{Spec: "@daily", First: uint32(p.pick("first", 2)), Last: uint32(p.pick("last", 2))}
 			c.Jobs = append(c.Jobs, n)
 		}
 		return c
@@ -328,7 +337,8 @@ func (p *player) configureCmd() Command {
 		case 0:
 			n.Declared.MemoryMB = 50
 		case 1:
-			n.Declared.Sockets, n.Declared.CoresPerSocket = 2, 2
+			n.Declared.Sockets = 2
+			n.Declared.CoresPerSocket = 2
 		case 2:
 			n.Gres.Devices = n.Gres.Devices[:1]
 		}
@@ -339,7 +349,7 @@ func (p *player) configureCmd() Command {
 // mailCmd strikes off some mails, or makes some about limits due.
 func (p *player) mailCmd() Command {
 	done := &MailDone{}
-	for n := range p.w.m.Root().Mails() {
+	for n := range p.w.m.Snapshot().Mails() {
 		if p.pick("sent", 2) == 0 {
 			done.Numbers = append(done.Numbers, n)
 		}
@@ -352,13 +362,14 @@ func (p *player) mailCmd() Command {
 
 // checkEnds counts each new record of the outbox.
 func (p *player) checkEnds() {
-	for n, j := range p.w.m.Root().OutboxJobs(p.seen) {
+	for n, j := range p.w.m.Snapshot().OutboxJobs(p.seen) {
 		p.seen = n + 1
 		if j.Flags&job.Resizing != 0 {
 			continue // it went on, smaller
 		}
 		k := [2]uint64{uint64(j.ID), uint64(j.Attempt)}
-		if p.ends[k]++; p.ends[k] > 1 {
+		p.ends[k]++
+		if p.ends[k] > 1 {
 			p.Fatalf("attempt %d of job %d ended twice", j.Attempt, j.ID)
 		}
 		if !j.State.Ended() || j.Alloc.Held() {
@@ -369,7 +380,7 @@ func (p *player) checkEnds() {
 
 // checkTerminal: every attempt that is over, of jobs in memory, was recorded.
 func (p *player) checkTerminal() {
-	for j := range p.w.m.Root().Jobs() {
+	for j := range p.w.m.Snapshot().Jobs() {
 		over := j.Attempt
 		if j.Terminal() {
 			over++
@@ -385,7 +396,7 @@ func (p *player) checkTerminal() {
 // replay applies the log again, with restores in between, and with each entry
 // cut into one for each command.
 func (p *player) replay() {
-	want := snapshot(p, p.w.m.Root())
+	want := snapshot(p, p.w.m.Snapshot())
 	m := New()
 	for i, b := range p.w.log {
 		e, err := DecodeEntry(b)
@@ -396,15 +407,15 @@ func (p *player) replay() {
 			p.Fatalf("%v", err)
 		}
 		if rapid.IntRange(0, 7).Draw(p.T, "restore here") == 0 {
-			next := restored(p, snapshot(p, m.Root()))
-			sameRoots(p, m.Root(), next.Root())
+			next := restored(p, snapshot(p, m.Snapshot()))
+			sameRoots(p, m.Snapshot(), next.Snapshot())
 			m = next
 		}
 	}
-	if !bytes.Equal(want, snapshot(p, m.Root())) {
+	if !bytes.Equal(want, snapshot(p, m.Snapshot())) {
 		p.Fatalf("the log replayed with restores gives another snapshot")
 	}
-	sameRoots(p, p.w.m.Root(), m.Root())
+	sameRoots(p, p.w.m.Snapshot(), m.Snapshot())
 }
 
 // Commands give the same state in one entry or in many of the same time.
@@ -429,12 +440,12 @@ func TestEntriesMayBeCutAnyhow(t *testing.T) {
 		for range rapid.IntRange(1, 12).Draw(rt, "entries") {
 			var list []Envelope
 			for range rapid.IntRange(1, 6).Draw(rt, "commands") {
-				list = append(list, Seal(p.command(), p.w.by, RequestID{}))
+				list = append(list, NewEnvelope(p.command(), p.w.by, RequestID{}))
 			}
 			p.w.apply(list...)
 			e, _ := DecodeEntry(p.w.log[len(p.w.log)-1])
 			give(e)
-			if cut.Root().Hash() != p.w.m.Root().Hash() {
+			if cut.Snapshot().Hash() != p.w.m.Snapshot().Hash() {
 				rt.Fatalf("the state differs after %d commands in one entry", len(list))
 			}
 		}

@@ -65,7 +65,8 @@ func (m *Machine) askReboot(n *partition.Node, c *Reboot) {
 // issueReboot takes a node without jobs out of service: its daemon is told to boot it.
 func (m *Machine) issueReboot(n partition.Node) {
 	n.Admin = n.Admin&^(partition.NodeRebootRequested|partition.NodeLost) | partition.NodeRebootIssued
-	n.State, n.Reboot.Issued = partition.NodeDown, m.work.now
+	n.State = partition.NodeDown
+	n.Reboot.Issued = m.work.now
 	m.addReason(&n, "reboot issued")
 	m.putNode(n)
 }
@@ -73,7 +74,8 @@ func (m *Machine) issueReboot(n partition.Node) {
 // rebootLate gives up a node that has not come back in time.
 func (m *Machine) rebootLate(n partition.Node) {
 	n.Admin &^= partition.NodeRebootIssued
-	n.State, n.Reboot = partition.NodeDown, partition.Reboot{}
+	n.State = partition.NodeDown
+	n.Reboot = partition.Reboot{}
 	m.addReason(&n, "reboot timed out")
 	m.putNode(n)
 	m.loseNode(&n, true)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/accounting/describe"
+	"muster/accounting/auditfields"
 	"muster/job"
 	"muster/partition"
 )
@@ -13,7 +13,7 @@ import (
 // condition is what scontrol tells of a node, but for its jobs.
 func (w *world) condition(name string) string {
 	var words []string
-	for _, f := range describe.Node(w.node(name)) {
+	for _, f := range auditfields.Node(w.node(name)) {
 		if f.Value != "" && slices.Contains([]string{"State", "Reason"}, f.Name) {
 			words = append(words, f.Value)
 		}
@@ -87,7 +87,8 @@ func TestRebootIsTakenBackOrLate(t *testing.T) {
 // go on without it.
 func TestRebootByForce(t *testing.T) {
 	w := newWorld(t)
-	id, stays := w.submit(nil), w.submit(func(n *NewJob) { n.Request.NoKill = true })
+	id := w.submit(nil)
+	stays := w.submit(func(n *NewJob) { n.Request.NoKill = true })
 	w.start(id, "n1")
 	w.must(w.startCmd(stays, job.NoTask, 1, "n2", "n1"))
 	w.must(&Reboot{Names: []string{"n1"}, Force: true})
@@ -147,7 +148,10 @@ func TestNobodyWaitsForTheBootOfALostNode(t *testing.T) {
 		"left":    &Update{Target: Target{Job: 1}, Keep: []job.NodeID{1}, Split: true},
 	} {
 		w := newWorld(t)
-		id := w.submit(func(n *NewJob) { n.Request.Reboot, n.Request.NoKill = true, true })
+		id := w.submit(func(n *NewJob) {
+			n.Request.Reboot = true
+			n.Request.NoKill = true
+		})
 		w.start(id, "n1", "n2")
 		w.register("n1", "boot2")
 		w.must(c)
@@ -165,7 +169,8 @@ func TestNobodyWaitsForTheBootOfALostNode(t *testing.T) {
 func TestAJobBeginsWhenItsNodesHaveBooted(t *testing.T) {
 	w := newWorld(t)
 	c := testCluster("n1", "n2")
-	c.Partitions[0].Fence, c.Timers.Lease = partition.FenceLease, 20
+	c.Partitions[0].Fence = partition.FenceLease
+	c.Timers.Lease = 20
 	w.must(&Configure{Cluster: c})
 	id := w.submit(func(n *NewJob) { n.Request.Reboot = true })
 	w.start(id, "n1")
@@ -201,7 +206,8 @@ func TestJobWithReboot(t *testing.T) {
 	}
 	w.refuse(StepWaits, &StepCreate{Job: id, Step: stepOn(w, "n1", 0)})
 	w.register("n2", "boot2")
-	if j = w.job(id); j.Flags != 0 || j.State != job.Running || j.Times.Start != w.now || j.Times.LimitEnd != w.now+10*60_000 {
+	j = w.job(id)
+	if j.Flags != 0 || j.State != job.Running || j.Times.Start != w.now || j.Times.LimitEnd != w.now+10*60_000 {
 		t.Fatalf("all nodes have booted: job %s, times %+v", job.Word(j.State, j.Flags, false), j.Times)
 	}
 	w.exit(id, 0)

@@ -33,17 +33,17 @@ type stream struct {
 // from fixed seeds.
 func streams(t *testing.T) []stream {
 	w := richWorld(t)
-	out := []stream{{w.log, w.m.Root().Hash()}}
+	out := []stream{{w.log, w.m.Snapshot().Hash()}}
 	random := rapid.Custom(func(rt *rapid.T) stream {
 		p := &player{T: rt, w: newWorld(rt), ends: map[[2]uint64]int{}, seen: 1}
 		for i := range 120 {
-			env := Seal(p.command(), p.w.by, RequestID{})
+			env := NewEnvelope(p.command(), p.w.by, RequestID{})
 			if i%4 == 0 {
 				env.Request = RequestID{byte(1 + i%9)}
 			}
 			p.w.apply(env)
 		}
-		return stream{p.w.log, p.w.m.Root().Hash()}
+		return stream{p.w.log, p.w.m.Snapshot().Hash()}
 	})
 	for seed := range 12 {
 		out = append(out, random.Example(seed))
@@ -134,10 +134,10 @@ func TestRecordedLogsGiveTheirHash(t *testing.T) {
 	for path, list := range recorded(t) {
 		for i, s := range list {
 			m := replayed(t, s)
-			if got := m.Root().Hash(); got != s.hash {
+			if got := m.Snapshot().Hash(); got != s.hash {
 				t.Errorf("%s, stream %d: the hash is %x, recorded was %x. Apply does something else than it did: switch that by the cluster version. (As long as the version is not released, record anew: make generate)", path, i, got, s.hash)
 			}
-			if again := restored(t, snapshot(t, m.Root())); again.Root().Hash() != s.hash {
+			if again := restored(t, snapshot(t, m.Snapshot())); again.Snapshot().Hash() != s.hash {
 				t.Errorf("%s, stream %d: a snapshot gives another hash", path, i)
 			}
 		}
@@ -152,7 +152,7 @@ const replayVariable = "MUSTER_REPLAY"
 func TestSurroundingsChangeNoState(t *testing.T) {
 	if os.Getenv(replayVariable) != "" {
 		for _, s := range recorded(t)[thisVersion] {
-			r := restored(t, snapshot(t, replayed(t, s).Root())).Root()
+			r := restored(t, snapshot(t, replayed(t, s).Snapshot())).Snapshot()
 			fmt.Printf("hash %x snapshot %x\n", r.Hash(), (&summer{}).bytes(0, 0, snapshot(t, r)))
 		}
 		return

@@ -26,7 +26,8 @@ func (t *tables) recount(old, now *job.Job) {
 	for s := range onlyIn(after, before) {
 		t.occupy(s, after.Partition)
 	}
-	held, holds := before.Held(), after.Held()
+	held := before.Held()
+	holds := after.Held()
 	if held && holds && slices.Equal(before.Licenses, after.Licenses) {
 		return
 	}
@@ -99,7 +100,8 @@ func (t *tables) release(s *job.Share, part string) {
 		}
 	}
 	if u.Jobs == 0 {
-		t.spareUses, u = append(t.spareUses, u), nil
+		t.spareUses = append(t.spareUses, u)
+		u = nil
 	}
 	t.work.uses.Set(t.epoch, uint64(s.Node), u)
 }
@@ -122,7 +124,8 @@ func (t *tables) editUse(id job.NodeID) *NodeUse {
 		*u = *old
 		u.Devices = slices.Clone(old.Devices)
 	}
-	u.Cores, u.made = u.Cores.Clone(), t.epoch
+	u.Cores = u.Cores.Clone()
+	u.made = t.epoch
 	return u
 }
 

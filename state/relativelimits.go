@@ -12,26 +12,26 @@ import (
 // somebody first asks. Roots share it until the book, a partition or the size of a node
 // changes, so that all of them would come to the same.
 type relativeBook struct {
-	once sync.Once
-	book *accounting.Book
+	once     sync.Once
+	registry *accounting.Registry
 }
 
 // renewRelative lets these limits follow from what is known now.
 func (t *tables) renewRelative() { t.work.relative = &relativeBook{} }
 
 // limits is the book by which jobs are judged.
-func (r *Root) limits() *accounting.Book {
-	if !r.book.Relative() {
-		return r.book
+func (r *Snapshot) limits() *accounting.Registry {
+	if !r.registry.Relative() {
+		return r.registry
 	}
 	c := r.relative
-	c.once.Do(func() { c.book = r.book.Absolute(r.wholeOf) })
-	return c.book
+	c.once.Do(func() { c.registry = r.registry.Absolute(r.wholeOf) })
+	return c.registry
 }
 
 // wholeOf is what the limits of a QOS are parts of: the nodes of the partition that has it,
 // else the cluster. Billing counts as CPUs do.
-func (r *Root) wholeOf(qos string) accounting.Amounts {
+func (r *Snapshot) wholeOf(qos string) accounting.Amounts {
 	nodes := r.order
 	for _, p := range r.partitions {
 		if p.QOS == qos {
@@ -42,7 +42,7 @@ func (r *Root) wholeOf(qos string) accounting.Amounts {
 	return r.sizeOf(nodes)
 }
 
-func (r *Root) sizeOf(nodes []job.NodeID) accounting.Amounts {
+func (r *Snapshot) sizeOf(nodes []job.NodeID) accounting.Amounts {
 	var whole accounting.Amounts
 	for _, id := range nodes {
 		n := r.Node(id)

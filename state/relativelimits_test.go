@@ -13,7 +13,9 @@ import (
 // node two CPUs; a replica that was restored judges alike.
 func TestLimitsThatAreParts(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{Flags: accounting.Relative, Limits: accounting.Limits{GrpTRES: accounting.Amounts{{Name: "cpu", Count: 13}}}}, accounting.Limits{})
-	a, b, c := w.submit(inQ), w.submit(inQ), w.submit(inQ)
+	a := w.submit(inQ)
+	b := w.submit(inQ)
+	c := w.submit(inQ)
 	w.start(a, "n1")
 	w.start(b, "n2") // 13% of 16 are 2
 	refused := func(m *world) {
@@ -24,18 +26,20 @@ func TestLimitsThatAreParts(t *testing.T) {
 	}
 	refused(w)
 	again := &world{t: t, m: New(), now: w.now, index: w.index, by: w.by}
-	if err := again.m.Restore(bytes.NewReader(snapshot(t, w.m.Root()))); err != nil {
+	if err := again.m.Restore(bytes.NewReader(snapshot(t, w.m.Snapshot()))); err != nil {
 		t.Fatal(err)
 	}
 	refused(again)
 	// 25% of the partition's 16 CPUs, then of 4 when it has one node.
-	p := *w.m.Root().Partition("fenced")
-	p.QOS, p.Nodes, p.NodeList = "q", p.Nodes[:1], "n1"
+	p := *w.m.Snapshot().Partition("fenced")
+	p.QOS = "q"
+	p.Nodes = p.Nodes[:1]
+	p.NodeList = "n1"
 	w.must(&Partition{Value: p})
-	if got, _ := w.m.Root().Rules().Book.QOSNamed("q").Limits.GrpTRES.Get("cpu"); got != 0 {
+	if got, _ := w.m.Snapshot().Rules().Book.QOSNamed("q").Limits.GrpTRES.Get("cpu"); got != 0 {
 		t.Errorf("13%% of the four CPUs of a partition are %d, want 0", got)
 	}
-	if got, _ := w.m.Root().Book().QOSNamed("q").Limits.GrpTRES.Get("cpu"); got != 13 {
+	if got, _ := w.m.Snapshot().Registry().QOSNamed("q").Limits.GrpTRES.Get("cpu"); got != 13 {
 		t.Errorf("the book itself says %d, want 13", got)
 	}
 }

@@ -103,7 +103,7 @@ func (m *Machine) gatherLoss(j *job.Job, n *partition.Node, gone bool) bool {
 
 // roundsUsage tells whether what a job is charged for a sum may differ from the sum of its charges.
 func (m *Machine) roundsUsage(j *job.Job) bool {
-	q := m.work.book.QOSNamed(j.QOS)
+	q := m.work.registry.QOSNamed(j.QOS)
 	if q == nil {
 		return false
 	}

@@ -61,7 +61,8 @@ func TestGatheredReportsDoWhatSingleOnesDo(t *testing.T) {
 				id := ids[dice.Intn(len(ids))]
 				r := &Report{Job: id, Attempt: single.job(id).Attempt, Node: names[dice.Intn(len(names))],
 					Released: !rarely(), Ended: rarely(), TimedOut: rarely(), Failed: rarely(), Joules: uint64(dice.Intn(3))}
-				if r.Result.ExitCode = uint32(dice.Intn(3)); rarely() {
+				r.Result.ExitCode = uint32(dice.Intn(3))
+				if rarely() {
 					r.Drain = "epilog"
 				}
 				if id == ids[3] && dice.Intn(30) > 0 {
@@ -70,10 +71,11 @@ func TestGatheredReportsDoWhatSingleOnesDo(t *testing.T) {
 				if rarely() {
 					r.BootID = "boot0"
 				}
-				reports = append(reports, Seal(r, Actor{}, RequestID{}))
+				reports = append(reports, NewEnvelope(r, Actor{}, RequestID{}))
 			}
-			got, want := together.apply(reports...), single.applySingly(reports)
-			if !reflect.DeepEqual(got, want) || together.m.Root().Hash() != single.m.Root().Hash() {
+			got := together.apply(reports...)
+			want := single.applySingly(reports)
+			if !reflect.DeepEqual(got, want) || together.m.Snapshot().Hash() != single.m.Snapshot().Hash() {
 				t.Fatalf("seed %d: results or states differ:\n%v\n%v", seed, got, want)
 			}
 		}
@@ -103,7 +105,7 @@ func TestAWideJobIsNotCopiedForEachNodeThatItReleases(t *testing.T) {
 	w, ids, names := wideWorld(t, accounting.QOS{}, nodes, 1)
 	var reports []Envelope
 	for _, name := range names {
-		reports = append(reports, Seal(&Report{Job: ids[0], Attempt: w.job(ids[0]).Attempt, Node: name, Released: true}, Actor{}, RequestID{}))
+		reports = append(reports, NewEnvelope(&Report{Job: ids[0], Attempt: w.job(ids[0]).Attempt, Node: name, Released: true}, Actor{}, RequestID{}))
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -126,7 +128,8 @@ func TestGatheredLossesDoWhatSingleOnesDo(t *testing.T) {
 		dice := rand.New(rand.NewSource(seed))
 		for range 4 {
 			for range 10 {
-				n, gone := single.m.work.NodeNamed(names[dice.Intn(len(names))]), dice.Intn(4) > 0
+				n := single.m.work.NodeNamed(names[dice.Intn(len(names))])
+				gone := dice.Intn(4) > 0
 				together.m.loseNode(n, gone)
 				for _, id := range single.m.jobsOn(n.ID) {
 					single.m.loseShare(single.m.edit(id), n, gone)
@@ -134,7 +137,7 @@ func TestGatheredLossesDoWhatSingleOnesDo(t *testing.T) {
 			}
 			together.apply()
 			single.apply()
-			if together.m.Root().Hash() != single.m.Root().Hash() {
+			if together.m.Snapshot().Hash() != single.m.Snapshot().Hash() {
 				t.Fatalf("seed %d: states differ", seed)
 			}
 		}
@@ -155,18 +158,18 @@ func TestAWideJobIsNotCopiedForEachNodeThatStagesFailsOrIsLost(t *testing.T) {
 		}
 	}
 	var staged, failed []Envelope
-	lost := &NodeSilent{Down: true}
+	lost := &NodeUnresponsive{Down: true}
 	for i, name := range names {
-		staged = append(staged, Seal(&Report{Job: id, Node: name, Staged: true}, Actor{}, RequestID{}))
+		staged = append(staged, NewEnvelope(&Report{Job: id, Node: name, Staged: true}, Actor{}, RequestID{}))
 		if i%2 == 0 {
-			failed = append(failed, Seal(&Report{Job: id, Node: name, Failed: true, Drain: "prolog"}, Actor{}, RequestID{}))
+			failed = append(failed, NewEnvelope(&Report{Job: id, Node: name, Failed: true, Drain: "prolog"}, Actor{}, RequestID{}))
 		} else {
-			lost.Nodes = append(lost.Nodes, w.m.Root().NodeNamed(name).ID)
+			lost.Nodes = append(lost.Nodes, w.m.Snapshot().NodeNamed(name).ID)
 		}
 	}
 	check("has staged", nodes, staged...)
 	check("fails", nodes/2, failed...)
-	check("is lost", nodes/2, Seal(lost, Actor{}, RequestID{}))
+	check("is lost", nodes/2, NewEnvelope(lost, Actor{}, RequestID{}))
 	if w.job(id).Alloc.Held() {
 		t.Error("the job still holds nodes")
 	}

@@ -6,9 +6,9 @@ import (
 	"muster/job"
 )
 
-// Relimit gives waiting jobs that asked for no time limit the one that limits on time allow
+// SetTimeLimits gives waiting jobs that asked for no time limit the one that limits on time allow
 // them since accounts, QOS or partitions changed.
-type Relimit struct{ List []NewLimit }
+type SetTimeLimits struct{ List []NewLimit }
 
 // NewLimit is that of one job; 0: its partition's default.
 type NewLimit struct {
@@ -17,10 +17,10 @@ type NewLimit struct {
 }
 
 // Kind implements Command.
-func (*Relimit) Kind() Kind { return KindRelimit }
+func (*SetTimeLimits) Kind() Kind { return KindSetTimeLimits }
 
 // Code implements wire.Message.
-func (r *Relimit) Code(c *wire.Coder) { wire.Slice(c, 1, &r.List) }
+func (r *SetTimeLimits) Code(c *wire.Coder) { wire.Slice(c, 1, &r.List) }
 
 // Code implements wire.Message.
 func (n *NewLimit) Code(c *wire.Coder) {
@@ -30,8 +30,9 @@ func (n *NewLimit) Code(c *wire.Coder) {
 
 // DefaultLimit is the time limit of a job that names none, if limits on time hold for it and
 // no partition has a default; else 0.
-func (r *Root) DefaultLimit(rules *accounting.Rules, q *job.Request, k accounting.Ask) job.Minutes {
-	least, longest := job.Minutes(0), job.Unlimited
+func (r *Snapshot) DefaultLimit(rules *accounting.Rules, q *job.Request, k accounting.LimitRequest) job.Minutes {
+	least := job.Minutes(0)
+	longest := job.Unlimited
 	for _, k.Partition = range q.Partitions {
 		p := r.Partition(k.Partition)
 		if p == nil || p.DefaultTime != 0 {
@@ -49,7 +50,7 @@ func (r *Root) DefaultLimit(rules *accounting.Rules, q *job.Request, k accountin
 
 // Limits lists the waiting jobs whose time limit is another than that of a job like them
 // that is submitted now.
-func (r *Root) Limits() []NewLimit {
+func (r *Snapshot) Limits() []NewLimit {
 	rules := r.Rules()
 	if !rules.Limits {
 		return nil
@@ -60,7 +61,7 @@ func (r *Root) Limits() []NewLimit {
 		if t.Limit != 0 && !t.ByPolicy {
 			continue // it named one
 		}
-		k := accounting.Ask{Account: j.Account, User: j.Owner.User, QOS: j.QOS, Want: accounting.AskedBy(j.Request)}
+		k := accounting.LimitRequest{Account: j.Account, User: j.Owner.User, QOS: j.QOS, Want: accounting.AskedBy(j.Request)}
 		if n := r.DefaultLimit(rules, j.Request, k); n != t.Limit {
 			out = append(out, NewLimit{Job: j.ID, Limit: n})
 		}
@@ -68,7 +69,7 @@ func (r *Root) Limits() []NewLimit {
 	return out
 }
 
-func (m *Machine) relimit(c *Relimit) Result {
+func (m *Machine) relimit(c *SetTimeLimits) Result {
 	res := Result{}
 	for _, n := range c.List {
 		r := m.edit(n.Job)
@@ -77,8 +78,10 @@ func (m *Machine) relimit(c *Relimit) Result {
 			continue
 		}
 		q := *r.Request
-		q.Timing.Limit, q.Timing.ByPolicy = n.Limit, n.Limit != 0
-		r.Request, r.Times.Limit = &q, n.Limit
+		q.Timing.Limit = n.Limit
+		q.Timing.ByPolicy = n.Limit != 0
+		r.Request = &q
+		r.Times.Limit = n.Limit
 		m.put(r)
 		res.Jobs = append(res.Jobs, n.Job)
 	}

@@ -107,14 +107,19 @@ func (m *Machine) exited(r *jobRow, c *Report, at job.Time) {
 	res := c.Result
 	switch {
 	case c.OOM:
-		state, reason = job.OutOfMemory, job.ReasonOutOfMemory
-		res.ExitCode, res.Signal = 0, oomSignal
+		state = job.OutOfMemory
+		reason = job.ReasonOutOfMemory
+		res.ExitCode = 0
+		res.Signal = oomSignal
 	case c.TimedOut:
-		state, reason = job.Timeout, job.ReasonTimeLimit
+		state = job.Timeout
+		reason = job.ReasonTimeLimit
 	case res.Signal != 0:
-		state, reason = job.Failed, job.ReasonRaisedSignal
+		state = job.Failed
+		reason = job.ReasonRaisedSignal
 	case res.ExitCode != 0:
-		state, reason = job.Failed, job.ReasonNonZeroExitCode
+		state = job.Failed
+		reason = job.ReasonNonZeroExitCode
 	}
 	r.LaunchFails = 0
 	m.endAttempt(r, state, reason, at)
@@ -123,8 +128,11 @@ func (m *Machine) exited(r *jobRow, c *Report, at job.Time) {
 
 // returned notes what the script of an attempt that has ended returned and used.
 func (r *jobRow) returned(res job.Result) {
-	res.By, res.ByUser, res.FailedNode = r.End.By, r.End.ByUser, r.End.FailedNode
-	res.Derived, res.DerivedSig = r.End.Derived, r.End.DerivedSig
+	res.By = r.End.By
+	res.ByUser = r.End.ByUser
+	res.FailedNode = r.End.FailedNode
+	res.Derived = r.End.Derived
+	res.DerivedSig = r.End.DerivedSig
 	r.End = res
 }
 
@@ -140,7 +148,8 @@ func (m *Machine) launchFailed(r *jobRow, c *Report, at job.Time) {
 	if r.Flags&requeueFlags == 0 && r.State == job.Failed && requeueable(r) {
 		r.Flags |= job.Requeued | job.LaunchFailed
 	}
-	r.End.FailedNode, r.End.SystemComment = c.Node, c.Detail
+	r.End.FailedNode = c.Node
+	r.End.SystemComment = c.Detail
 	r.End.ExitCode = 1
 }
 
@@ -155,16 +164,19 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	r.End = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
 	if c := r.Cancel; c != nil {
-		state, reason = c.To, c.Reason
+		state = c.To
+		reason = c.Reason
 		r.Flags |= c.Flags & requeueFlags
 		if state == job.Cancelled {
-			r.End.By, r.End.ByUser = c.By, true
+			r.End.By = c.By
+			r.End.ByUser = true
 		}
 	}
 	if r.State == job.Suspended {
 		r.Times.Suspend = at
 	}
-	r.State, r.Reason = state, reason
+	r.State = state
+	r.Reason = reason
 	r.Times.End = at
 	closeSteps(r, at)
 	deriveExit(r)

@@ -69,7 +69,9 @@ func notBefore(r *jobRow, begin job.Time) {
 
 // holdRequeued holds a job that waits already.
 func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
-	r.Held, r.Priority, r.Detail = job.HeldByUser, 0, "job requeued in held state"
+	r.Held = job.HeldByUser
+	r.Priority = 0
+	r.Detail = "job requeued in held state"
 	if c.Special {
 		r.Flags |= job.SpecialExit
 		r.Detail = "job requeued in held state"

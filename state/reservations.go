@@ -34,8 +34,11 @@ func (m *Machine) dropReserved(names []string) {
 
 // keepKnown leaves a reservation the nodes that there still are, each with its own cores.
 func (m *Machine) keepKnown(v *partition.Reservation) {
-	nodes, cores, names := v.Nodes, v.Cores, []string{}
-	v.Nodes, v.Cores = nil, nil
+	nodes := v.Nodes
+	cores := v.Cores
+	names := []string{}
+	v.Nodes = nil
+	v.Cores = nil
 	for i, id := range nodes {
 		if m.work.Node(id) == nil {
 			if i < len(cores) {
@@ -43,7 +46,8 @@ func (m *Machine) keepKnown(v *partition.Reservation) {
 			}
 			continue
 		}
-		v.Nodes, names = append(v.Nodes, id), append(names, m.work.Node(id).Name)
+		v.Nodes = append(v.Nodes, id)
+		names = append(names, m.work.Node(id).Name)
 		if i < len(cores) {
 			v.Cores = append(v.Cores, cores[i])
 		}
@@ -143,8 +147,10 @@ func (m *Machine) orphan(v *partition.Reservation) {
 		others := slices.DeleteFunc(strings.Split(req.Reservation, ","), func(name string) bool { return name == v.Name })
 		req.Reservation, r.Request = strings.Join(others, ","), &req
 		if len(others) == 0 && !v.Has(partition.NoHoldJobsAfter) && !r.Held.Is() {
-			r.Held, r.Priority = job.HeldByUser, 0
-			r.Reason, r.Detail = job.ReasonReservationDeleted, "Reservation "+v.Name+" was deleted"
+			r.Held = job.HeldByUser
+			r.Priority = 0
+			r.Reason = job.ReasonReservationDeleted
+			r.Detail = "Reservation " + v.Name + " was deleted"
 		}
 		m.putWaiting(r)
 	}

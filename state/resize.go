@@ -23,15 +23,19 @@ func (m *Machine) giveBack(r *jobRow, keep []job.NodeID, split bool) *Skip {
 
 // leave has an active job go on without some of its nodes; false: it can't.
 func (m *Machine) leave(r *jobRow, split bool, leaves func(job.NodeID) bool) bool {
-	old, next := r.Alloc, *r.Alloc
-	next.Nodes, next.CPUs, next.MemoryMB = slices.Clone(old.Nodes), 0, 0
+	old := r.Alloc
+	next := *r.Alloc
+	next.Nodes = slices.Clone(old.Nodes)
+	next.CPUs = 0
+	next.MemoryMB = 0
 	staying := 0
 	for i := range next.Nodes {
 		s := &next.Nodes[i]
 		if s.Released {
 			continue // it was lost before
 		}
-		if s.Leaving = s.Leaving || leaves(s.Node); !s.Leaving {
+		s.Leaving = s.Leaving || leaves(s.Node)
+		if !s.Leaving {
 			next.CPUs += s.CPUs
 			next.MemoryMB += s.MemoryMB
 			staying++
@@ -70,10 +74,14 @@ func (m *Machine) countSize(r *jobRow, next *job.Allocation, split bool) {
 // (sacct(1), RESIZING). Its steps are in the record of its end.
 func (m *Machine) recordSize(r *jobRow) {
 	part := &jobRow{Job: r.Job}
-	part.SLUID, part.Steps = m.nextSLUID(), nil
-	part.State, part.Flags, part.Times.End = job.Completed, job.Resizing, m.work.now
+	part.SLUID = m.nextSLUID()
+	part.Steps = nil
+	part.State = job.Completed
+	part.Flags = job.Resizing
+	part.Times.End = m.work.now
 	part.owner, part.request = m.ownerRow(part.Owner), m.requestRow(part.Request)
-	part.Owner, part.Request = &part.owner.Owner, &part.request.Request
+	part.Owner = &part.owner.Owner
+	part.Request = &part.request.Request
 	m.record(part)
 	r.Times.Resized = m.work.now
 }

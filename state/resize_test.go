@@ -11,26 +11,30 @@ import (
 // what the job used of it until then counts.
 func TestJobGivesNodesBack(t *testing.T) {
 	w := newWorld(t)
-	id := w.submit(func(j *NewJob) { j.Request.Size.MinNodes, j.Request.Size.MaxNodes = 2, 2 })
+	id := w.submit(func(j *NewJob) {
+		j.Request.Size.MinNodes = 2
+		j.Request.Size.MaxNodes = 2
+	})
 	start := w.startCmd(id, job.NoTask, 0, "n1", "n2")
 	w.must(start)
-	n1, n2 := start.Alloc.Nodes[0].Node, start.Alloc.Nodes[1].Node
+	n1 := start.Alloc.Nodes[0].Node
+	n2 := start.Alloc.Nodes[1].Node
 	if res := w.do(&Update{Target: Target{Job: id}, Keep: []job.NodeID{n2}}); res.Code != Invalid {
 		t.Errorf("it left the node of its script: %v", res)
 	}
 	w.must(&Update{Target: Target{Job: id}, Keep: []job.NodeID{n1}, Split: true})
-	j := w.m.Root().Job(id)
-	if len(j.Alloc.Nodes) != 2 || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != j.Alloc.Nodes[0].CPUs || w.m.Root().NodeUse(n2) == nil {
+	j := w.m.Snapshot().Job(id)
+	if len(j.Alloc.Nodes) != 2 || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != j.Alloc.Nodes[0].CPUs || w.m.Snapshot().NodeUse(n2) == nil {
 		t.Errorf("before the node has said that nothing is left: %+v", j.Alloc)
 	}
 	w.must(&Report{Job: id, Attempt: j.Attempt, Node: "n2", Released: true, At: w.now})
-	j = w.m.Root().Job(id)
-	if j.State != job.Running || len(j.Alloc.Nodes) != 1 || w.m.Root().NodeUse(n2) != nil {
+	j = w.m.Snapshot().Job(id)
+	if j.State != job.Running || len(j.Alloc.Nodes) != 1 || w.m.Snapshot().NodeUse(n2) != nil {
 		t.Errorf("afterwards it is %s with %+v", j.State, j.Alloc)
 	}
 	w.exit(id, 0)
 	var parts []*job.Job
-	for _, r := range w.m.Root().Outbox(1) {
+	for _, r := range w.m.Snapshot().Outbox(1) {
 		if r.Job != nil {
 			parts = append(parts, r.Job)
 		}
@@ -40,7 +44,7 @@ func TestJobGivesNodesBack(t *testing.T) {
 		t.Errorf("want a record of each size, got %+v", parts)
 	}
 	again := New()
-	if err := again.Restore(bytes.NewReader(snapshot(t, w.m.Root()))); err != nil || again.Root().Hash() != w.m.Root().Hash() {
-		t.Errorf("restored: %v, hash %x, want %x", err, again.Root().Hash(), w.m.Root().Hash())
+	if err := again.Restore(bytes.NewReader(snapshot(t, w.m.Snapshot()))); err != nil || again.Snapshot().Hash() != w.m.Snapshot().Hash() {
+		t.Errorf("restored: %v, hash %x, want %x", err, again.Snapshot().Hash(), w.m.Snapshot().Hash())
 	}
 }

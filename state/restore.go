@@ -26,7 +26,7 @@ const mostRoom = 1 << 22
 // Those about jobs are decoded some at a time, and meanwhile those before them are taken.
 type restorer struct {
 	m        *Machine
-	together Together
+	together ParallelFunc
 	head     header
 	hash     Hash
 	ended    bool
@@ -40,7 +40,7 @@ type restorer struct {
 func (m *Machine) Restore(r io.Reader) error { return m.RestoreTogether(r, oneByOne) }
 
 // RestoreTogether is Restore with company for what can be done at the same time.
-func (m *Machine) RestoreTogether(r io.Reader, together Together) error {
+func (m *Machine) RestoreTogether(r io.Reader, together ParallelFunc) error {
 	s := &restorer{m: &Machine{}, together: together}
 	s.m.reset()
 	s.decode.start()
@@ -49,9 +49,14 @@ func (m *Machine) RestoreTogether(r io.Reader, together Together) error {
 	}
 	s.finish()
 	n := s.m
-	m.work, m.requests, m.owners, m.answered = n.work, n.requests, n.owners, n.answered
+	m.work = n.work
+	m.requests = n.requests
+	m.owners = n.owners
+	m.answered = n.answered
 	m.epoch = max(m.epoch, n.epoch) + 1
-	m.unsummed, m.events, m.fault = unsummed{}, nil, nil
+	m.unsummed = unsummed{}
+	m.events = nil
+	m.fault = nil
 	m.publish()
 	return nil
 }
@@ -83,7 +88,8 @@ func (s *restorer) read(r io.Reader) error {
 // decoded before.
 func (s *restorer) section(next *section) error {
 	if s.head.format > 1 && !s.ended && aboutJobs(next.bytes[0]) {
-		if s.decode.read = append(s.decode.read, next); len(s.decode.read) < mostAhead {
+		s.decode.read = append(s.decode.read, next)
+		if len(s.decode.read) < mostAhead {
 			return nil
 		}
 		return s.turn()
@@ -240,8 +246,11 @@ func (s *restorer) header(b []byte) error {
 		return fmt.Errorf("%w: snapshot format %d (known: %d); upgrade this controller", ErrUnknown, s.head.format, snapshotFormat)
 	}
 	w := &s.m.work
-	w.index, w.now, w.hash = s.head.index, s.head.now, s.head.hash
-	w.counters, w.order = s.head.counts, s.head.order
+	w.index = s.head.index
+	w.now = s.head.now
+	w.hash = s.head.hash
+	w.counters = s.head.counts
+	w.order = s.head.order
 	for _, k := range [...]indexKind{byUser, byName, byFinish} { // most jobs are in these
 		s.entries[k] = make([]key, 0, min(s.head.jobs, mostRoom))
 	}
@@ -351,7 +360,8 @@ func (s *restorer) finish() {
 // derive makes all that is derived from the tables but the indices.
 func (s *restorer) derive() {
 	s.old.countRefs()
-	s.m.owners, s.m.requests = s.decode.owners.rows, s.decode.requests.rows
+	s.m.owners = s.decode.owners.rows
+	s.m.requests = s.decode.requests.rows
 	s.m.work.blobs = newBlobCounts(2 * len(s.m.requests))
 	for _, q := range s.m.requests { // order does not matter: they are counted
 		s.m.work.blobs.count(&q.row.Request, 1)

@@ -11,9 +11,9 @@ import (
 	"muster/job"
 )
 
-// Together runs tasks that have nothing to do with each other, and returns when all have
+// ParallelFunc runs tasks that have nothing to do with each other, and returns when all have
 // ended. It may run several at a time: what a machine comes to is the same either way.
-type Together func(tasks ...func())
+type ParallelFunc func(tasks ...func())
 
 // oneByOne is Together without company.
 func oneByOne(tasks ...func()) {
@@ -43,8 +43,10 @@ func (d *jobDecoders) start() {
 	d.owners.rows, d.requests.rows = map[Hash]*shared[ownerRow]{}, map[Hash]*shared[requestRow]{}
 	for i := range d.all {
 		one := &d.all[i]
-		one.owners, one.requests = &d.owners, &d.requests
-		one.census, one.strings = census{}, map[string]string{}
+		one.owners = &d.owners
+		one.requests = &d.requests
+		one.census = census{}
+		one.strings = map[string]string{}
 		one.coder.Intern = one.intern
 	}
 }
@@ -222,14 +224,16 @@ func (d *jobDecoder) row(s *section, table byte, key uint64, b []byte) (*jobRow,
 	if err := d.coder.Next(b, &row.Job); err != nil {
 		return nil, err
 	}
-	row.Owner, row.Request = &row.owner.Owner, &row.request.Request
+	row.Owner = &row.owner.Owner
+	row.Request = &row.request.Request
 	row.tasks = row.countTasks()
 	if table == tableJobs {
 		key = uint64(row.ID)
 	}
 	d.sum.start(table, key)
 	d.sum.buf = append(d.sum.buf, b...)
-	row.sum, row.summed = d.sum.rowDone(row), true
+	row.sum = d.sum.rowDone(row)
+	row.summed = true
 	s.hash.add(row.sum)
 	return row, nil
 }

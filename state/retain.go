@@ -16,7 +16,7 @@ func (*Retain) Kind() Kind { return KindRetain }
 func (r *Retain) Code(c *wire.Coder) { wire.Struct(c, 1, &r.From) }
 
 // Kept is what the last Retain left.
-func (r *Root) Kept() accounting.Kept { return r.counters.Kept }
+func (r *Snapshot) Kept() accounting.Kept { return r.counters.Kept }
 
 func (m *Machine) retain(c *Retain) Result {
 	if from := &c.From; max(from.Jobs, from.Steps, from.Events, from.Usage) > m.work.now {

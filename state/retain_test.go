@@ -12,7 +12,7 @@ func TestWhatIsKeptOnlyShrinks(t *testing.T) {
 	w.must(&Retain{From: accounting.Kept{Jobs: 100, Events: 50}})
 	w.must(&Retain{From: accounting.Kept{Jobs: 70, Steps: 90}})
 	w.refuse(Invalid, &Retain{From: accounting.Kept{Usage: w.now + 3600_000}})
-	if got, want := w.m.Root().Kept(), (accounting.Kept{Jobs: 100, Steps: 90, Events: 50}); got != want {
+	if got, want := w.m.Snapshot().Kept(), (accounting.Kept{Jobs: 100, Steps: 90, Events: 50}); got != want {
 		t.Errorf("kept from %+v on, want %+v", got, want)
 	}
 }

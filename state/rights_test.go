@@ -10,9 +10,9 @@ import (
 func TestAdminLevel(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.change(accounting.Change{User: &accounting.User{Name: "op", Admin: accounting.Operator}}))
-	cluster := *w.m.Root().Cluster()
+	cluster := *w.m.Snapshot().Cluster()
 	cluster.Policy.Administrators = []string{"carol"}
-	r := *w.m.Root()
+	r := *w.m.Snapshot()
 	r.cluster = &cluster
 	for _, c := range []struct {
 		uid  uint32

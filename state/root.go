@@ -13,9 +13,9 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Root is one immutable version of the whole state. Any number of readers may
+// Snapshot is one immutable version of the whole state. Any number of readers may
 // hold one; nothing that they see changes.
-type Root struct {
+type Snapshot struct {
 	index        uint64
 	now          job.Time
 	hash         Hash
@@ -39,7 +39,7 @@ type Root struct {
 	mails        paged.Table[mailRow]
 	crontabs     []*crontabRow // by uid
 	blobs        *blobCounts
-	book         *accounting.Book
+	registry     *accounting.Registry
 	trust        *Trust
 	held         *btree.BTreeG[*heldRow]
 	usage        *btree.BTreeG[*usageRow]
@@ -56,28 +56,28 @@ type nodeName struct {
 }
 
 // NextJob is the id that the next job gets.
-func (r *Root) NextJob() job.ID { return r.counters.Job }
+func (r *Snapshot) NextJob() job.ID { return r.counters.Job }
 
 // Hash is the state hash: equal on all replicas at the same index.
 type Hash [16]byte
 
 // Index is the raft index of the last entry applied.
-func (r *Root) Index() uint64 { return r.index }
+func (r *Snapshot) Index() uint64 { return r.index }
 
 // Now is the state time of that entry.
-func (r *Root) Now() job.Time { return r.now }
+func (r *Snapshot) Now() job.Time { return r.now }
 
 // Hash covers all tables at Index.
-func (r *Root) Hash() Hash { return r.hash }
+func (r *Snapshot) Hash() Hash { return r.hash }
 
 // Version is the cluster version that decides what Apply does.
-func (r *Root) Version() uint32 { return r.counters.Version }
+func (r *Snapshot) Version() uint32 { return r.counters.Version }
 
 // Cluster is the configuration in force; an empty one before the first Configure.
-func (r *Root) Cluster() *partition.Cluster { return r.cluster }
+func (r *Snapshot) Cluster() *partition.Cluster { return r.cluster }
 
 // Job finds a record by id; nil if there is none in memory.
-func (r *Root) Job(id job.ID) *job.Job {
+func (r *Snapshot) Job(id job.ID) *job.Job {
 	if row := r.jobs.Get(uint64(id)); row != nil {
 		return &row.Job
 	}
@@ -92,7 +92,7 @@ type SLUIDs struct {
 }
 
 // Job is the record with a SLUID, nil if there is none. The root must always be the same.
-func (s *SLUIDs) Job(r *Root, id uint64) *job.Job {
+func (s *SLUIDs) Job(r *Snapshot, id uint64) *job.Job {
 	if !s.asked {
 		s.asked = true
 		for j := range r.Jobs() {
@@ -112,7 +112,7 @@ func (s *SLUIDs) Job(r *Root, id uint64) *job.Job {
 }
 
 // Jobs yields all records by ascending id.
-func (r *Root) Jobs() iter.Seq[*job.Job] {
+func (r *Snapshot) Jobs() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for _, row := range r.jobs.All() {
 			if !yield(&row.Job) {
@@ -123,10 +123,10 @@ func (r *Root) Jobs() iter.Seq[*job.Job] {
 }
 
 // JobCount is the number of records.
-func (r *Root) JobCount() int { return r.jobs.Len() }
+func (r *Snapshot) JobCount() int { return r.jobs.Len() }
 
 // records yields the jobs whose ids are in the low halves of index keys.
-func (r *Root) records(keys iter.Seq[key]) iter.Seq[*job.Job] {
+func (r *Snapshot) records(keys iter.Seq[key]) iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for k := range keys {
 			if j := r.Job(k.jobOf()); j != nil && !yield(j) {
@@ -139,12 +139,12 @@ func (r *Root) records(keys iter.Seq[key]) iter.Seq[*job.Job] {
 // Array yields the records of an array: started tasks by ascending index, then
 // what is not started, if any: it may be several records, once parts of it were
 // held, changed or cancelled by themselves.
-func (r *Root) Array(id job.ID) iter.Seq[*job.Job] {
+func (r *Snapshot) Array(id job.ID) iter.Seq[*job.Job] {
 	return r.records(r.equal(byArray, uint64(id)))
 }
 
 // ArrayTask finds the record of one task: its own, or the rest that holds it.
-func (r *Root) ArrayTask(id job.ID, task uint32) *job.Job {
+func (r *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
 	from := key{uint64(id), uint64(task) << 32}
 	var found *job.Job
 	r.indexed(byArray).Ascend(from, func(k key) bool {
@@ -170,13 +170,13 @@ func (r *Root) ArrayTask(id job.ID, task uint32) *job.Job {
 }
 
 // JobsOfUser yields a user's records by ascending id.
-func (r *Root) JobsOfUser(uid uint32) iter.Seq[*job.Job] {
+func (r *Snapshot) JobsOfUser(uid uint32) iter.Seq[*job.Job] {
 	return r.records(r.equal(byUser, uint64(uid)))
 }
 
 // JobsNamed yields the records of all users with a name, those that are not
 // over first.
-func (r *Root) JobsNamed(name string) iter.Seq[*job.Job] {
+func (r *Snapshot) JobsNamed(name string) iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for _, over := range []bool{false, true} {
 			for j := range r.records(r.equal(byName, nameHash(name, over))) {
@@ -189,39 +189,39 @@ func (r *Root) JobsNamed(name string) iter.Seq[*job.Job] {
 }
 
 // Waiting yields the pending jobs by descending priority, then ascending id.
-func (r *Root) Waiting() iter.Seq[*job.Job] {
+func (r *Snapshot) Waiting() iter.Seq[*job.Job] {
 	return r.records(r.below(byQueue, 1<<32))
 }
 
 // WaitingCount is the number of pending records.
-func (r *Root) WaitingCount() int { return r.indexed(byQueue).Len() }
+func (r *Snapshot) WaitingCount() int { return r.indexed(byQueue).Len() }
 
 // OnNode yields the records of jobs that hold something on a node, by ascending id.
-func (r *Root) OnNode(n job.NodeID) iter.Seq[*job.Job] {
+func (r *Snapshot) OnNode(n job.NodeID) iter.Seq[*job.Job] {
 	return r.records(r.equal(byNode, uint64(n)))
 }
 
 // Holding yields the jobs that hold resources anywhere, by ascending id.
-func (r *Root) Holding() iter.Seq[*job.Job] {
+func (r *Snapshot) Holding() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		r.indexed(byHolding).Scan(func(k key) bool { return yield(r.Job(job.ID(k.a))) })
 	}
 }
 
 // EndingBefore yields running jobs whose limit ends before t, soonest first.
-func (r *Root) EndingBefore(t job.Time) iter.Seq[*job.Job] {
+func (r *Snapshot) EndingBefore(t job.Time) iter.Seq[*job.Job] {
 	return r.records(r.below(byLimit, uint64(t)))
 }
 
 // FinishedBefore yields what Purge can take of what ended before t, oldest
 // first: terminal jobs, and the record with an array's own id once all tasks of
 // the array are terminal. It stands for the whole array.
-func (r *Root) FinishedBefore(t job.Time) iter.Seq[*job.Job] {
+func (r *Snapshot) FinishedBefore(t job.Time) iter.Seq[*job.Job] {
 	return r.records(r.below(byFinish, uint64(t)))
 }
 
 // Node finds a node by id.
-func (r *Root) Node(id job.NodeID) *partition.Node {
+func (r *Snapshot) Node(id job.NodeID) *partition.Node {
 	if row := r.nodes.Get(uint64(id)); row != nil {
 		return &row.Node
 	}
@@ -229,7 +229,7 @@ func (r *Root) Node(id job.NodeID) *partition.Node {
 }
 
 // NodeNamed finds a node by name.
-func (r *Root) NodeNamed(name string) *partition.Node {
+func (r *Snapshot) NodeNamed(name string) *partition.Node {
 	i, ok := slices.BinarySearchFunc(r.names, name, func(n nodeName, s string) int { return strings.Compare(n.name, s) })
 	if !ok {
 		return nil
@@ -238,10 +238,10 @@ func (r *Root) NodeNamed(name string) *partition.Node {
 }
 
 // CPUs is how many all nodes have together.
-func (r *Root) CPUs() uint64 { return r.cpus }
+func (r *Snapshot) CPUs() uint64 { return r.cpus }
 
 // Nodes yields all nodes in the order of the cluster file.
-func (r *Root) Nodes() iter.Seq[*partition.Node] {
+func (r *Snapshot) Nodes() iter.Seq[*partition.Node] {
 	return func(yield func(*partition.Node) bool) {
 		for _, id := range r.order {
 			if !yield(r.Node(id)) {
@@ -252,16 +252,16 @@ func (r *Root) Nodes() iter.Seq[*partition.Node] {
 }
 
 // NodeUse is what jobs hold of a node; nil if they hold nothing.
-func (r *Root) NodeUse(id job.NodeID) *NodeUse { return r.uses.Get(uint64(id)) }
+func (r *Snapshot) NodeUse(id job.NodeID) *NodeUse { return r.uses.Get(uint64(id)) }
 
 // Waits tells whether a job is there and pending.
-func (r *Root) Waits(id job.ID) bool {
+func (r *Snapshot) Waits(id job.ID) bool {
 	j := r.Job(id)
 	return j != nil && j.State == job.Pending
 }
 
 // ArrayUse counts the tasks of an array; the zero value if there is none.
-func (r *Root) ArrayUse(id job.ID) ArrayUse {
+func (r *Snapshot) ArrayUse(id job.ID) ArrayUse {
 	if u := r.arrays.Get(uint64(id)); u != nil {
 		return *u
 	}
@@ -269,7 +269,7 @@ func (r *Root) ArrayUse(id job.ID) ArrayUse {
 }
 
 // LicenseUse is how many of a licence running jobs hold.
-func (r *Root) LicenseUse(name string) uint32 {
+func (r *Snapshot) LicenseUse(name string) uint32 {
 	for _, l := range r.licenses {
 		if l.Name == name {
 			return l.Count
@@ -279,14 +279,14 @@ func (r *Root) LicenseUse(name string) uint32 {
 }
 
 // Partition finds a partition by name.
-func (r *Root) Partition(name string) *partition.Partition {
+func (r *Snapshot) Partition(name string) *partition.Partition {
 	if row := r.partition(name); row != nil {
 		return &row.Partition
 	}
 	return nil
 }
 
-func (r *Root) partition(name string) *partitionRow {
+func (r *Snapshot) partition(name string) *partitionRow {
 	for _, p := range r.partitions {
 		if p.Name == name {
 			return p
@@ -296,7 +296,7 @@ func (r *Root) partition(name string) *partitionRow {
 }
 
 // Partitions yields them in the order of the cluster file.
-func (r *Root) Partitions() iter.Seq[*partition.Partition] {
+func (r *Snapshot) Partitions() iter.Seq[*partition.Partition] {
 	return func(yield func(*partition.Partition) bool) {
 		for _, p := range r.partitions {
 			if !yield(&p.Partition) {
@@ -307,7 +307,7 @@ func (r *Root) Partitions() iter.Seq[*partition.Partition] {
 }
 
 // Reservation finds a reservation by name.
-func (r *Root) Reservation(name string) *partition.Reservation {
+func (r *Snapshot) Reservation(name string) *partition.Reservation {
 	for _, v := range r.reservations {
 		if v.Name == name {
 			return &v.Reservation
@@ -317,7 +317,7 @@ func (r *Root) Reservation(name string) *partition.Reservation {
 }
 
 // Reservations yields them by name.
-func (r *Root) Reservations() iter.Seq[*partition.Reservation] {
+func (r *Snapshot) Reservations() iter.Seq[*partition.Reservation] {
 	return func(yield func(*partition.Reservation) bool) {
 		for _, v := range r.reservations {
 			if !yield(&v.Reservation) {
@@ -329,10 +329,10 @@ func (r *Root) Reservations() iter.Seq[*partition.Reservation] {
 
 // Blob tells how many distinct requests of jobs name a blob; 0: it may go. It goes by the last
 // command that was applied, which may be later than this root.
-func (r *Root) Blob(h job.Hash) int { return r.blobs.of(h) }
+func (r *Snapshot) Blob(h job.Hash) int { return r.blobs.of(h) }
 
 // Outbox yields finished records with their numbers, from number `from` on.
-func (r *Root) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
+func (r *Snapshot) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
 	return func(yield func(uint64, accounting.Record) bool) {
 		for n, row := range r.outbox.From(from) {
 			rec := accounting.Record{Event: row.event, Audit: row.audit, Correction: row.fix}
@@ -347,7 +347,7 @@ func (r *Root) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
 }
 
 // OutboxJobs yields those of them that are about jobs.
-func (r *Root) OutboxJobs(from uint64) iter.Seq2[uint64, *job.Job] {
+func (r *Snapshot) OutboxJobs(from uint64) iter.Seq2[uint64, *job.Job] {
 	return func(yield func(uint64, *job.Job) bool) {
 		for n, rec := range r.Outbox(from) {
 			if rec.Job != nil && !yield(n, rec.Job) {
@@ -358,7 +358,7 @@ func (r *Root) OutboxJobs(from uint64) iter.Seq2[uint64, *job.Job] {
 }
 
 // Corrections are those that are in the outbox from a number on.
-func (r *Root) Corrections(from uint64) accounting.Corrections {
+func (r *Snapshot) Corrections(from uint64) accounting.Corrections {
 	var all accounting.Corrections
 	for _, row := range r.outbox.From(from) {
 		if row.fix == nil {
@@ -373,12 +373,12 @@ func (r *Root) Corrections(from uint64) accounting.Corrections {
 }
 
 // OutboxRange is the first number still held and the next one to be given.
-func (r *Root) OutboxRange() (first, next uint64) {
+func (r *Snapshot) OutboxRange() (first, next uint64) {
 	return r.counters.Out - uint64(r.outbox.Len()), r.counters.Out
 }
 
 // Mails yields the mails that are due with their numbers, oldest first.
-func (r *Root) Mails() iter.Seq2[uint64, *job.MailEvent] {
+func (r *Snapshot) Mails() iter.Seq2[uint64, *job.MailEvent] {
 	return func(yield func(uint64, *job.MailEvent) bool) {
 		for n, row := range r.mails.All() {
 			if !yield(n, &row.event) {
@@ -389,13 +389,13 @@ func (r *Root) Mails() iter.Seq2[uint64, *job.MailEvent] {
 }
 
 // MailsLost counts the mails that are not sent because too many were due.
-func (r *Root) MailsLost() uint64 { return r.counters.MailLost }
+func (r *Snapshot) MailsLost() uint64 { return r.counters.MailLost }
 
 // DiffJobs yields the ids of jobs whose record differs between two roots
 // (old nil: all), ascending, without looking at what is equal.
-func (r *Root) DiffJobs(old *Root) iter.Seq[job.ID] {
+func (r *Snapshot) DiffJobs(old *Snapshot) iter.Seq[job.ID] {
 	if old == nil {
-		old = &Root{}
+		old = &Snapshot{}
 	}
 	return func(yield func(job.ID) bool) {
 		for n := range r.jobs.Diff(&old.jobs) {
@@ -407,9 +407,9 @@ func (r *Root) DiffJobs(old *Root) iter.Seq[job.ID] {
 }
 
 // DiffNodes is the same for nodes.
-func (r *Root) DiffNodes(old *Root) iter.Seq[job.NodeID] {
+func (r *Snapshot) DiffNodes(old *Snapshot) iter.Seq[job.NodeID] {
 	if old == nil {
-		old = &Root{}
+		old = &Snapshot{}
 	}
 	return func(yield func(job.NodeID) bool) {
 		for n := range r.nodes.Diff(&old.nodes) {

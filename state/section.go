@@ -85,7 +85,8 @@ func (s *section) records(f func(table byte, record []byte) error) error {
 func (s *section) reset() {
 	clear(s.owners)
 	clear(s.requests)
-	s.owners, s.requests = s.owners[:0], s.requests[:0]
+	s.owners = s.owners[:0]
+	s.requests = s.requests[:0]
 	s.taken()
 }
 
@@ -103,7 +104,8 @@ func (s *section) countRefs() {
 func (s *section) taken() {
 	clear(s.jobs)
 	clear(s.outbox)
-	s.jobs, s.outbox = s.jobs[:0], s.outbox[:0]
+	s.jobs = s.jobs[:0]
+	s.outbox = s.outbox[:0]
 	for k := range s.entries {
 		s.entries[k] = s.entries[k][:0]
 	}

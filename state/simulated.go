@@ -47,7 +47,8 @@ func (s *Simulated) DoAfter(now job.Time, ends []Finished, list []Command) []Res
 		}
 	}
 	m.putGathered()
-	s.newer, s.results = true, results
+	s.newer = true
+	s.results = results
 	return results
 }
 
@@ -61,7 +62,7 @@ func (s *Simulated) countForRules() {
 }
 
 // Present is the state as it is. It changes with the next Do, and has no right hash.
-func (s *Simulated) Present() *Root { return &s.m.work }
+func (s *Simulated) Present() *Snapshot { return &s.m.work }
 
 // Changes is what has changed since the call before. It holds until the next one, and so do the
 // records that are no longer in the state.
@@ -83,8 +84,8 @@ func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
 	}
 }
 
-// Root is the state as it is, to be kept, with its hash.
-func (s *Simulated) Root() *Root {
+// Snapshot is the state as it is, to be kept, with its hash.
+func (s *Simulated) Snapshot() *Snapshot {
 	if s.newer {
 		s.newer = false
 		s.m.sumChanged()
@@ -93,7 +94,7 @@ func (s *Simulated) Root() *Root {
 		}
 		s.m.publish()
 	}
-	return s.m.Root()
+	return s.m.Snapshot()
 }
 
 // Finished stands for the reports of all nodes that an attempt still holds: its script has ended,
@@ -111,17 +112,21 @@ func (s *Simulated) finished(e Finished, now job.Time) {
 	if j == nil || j.Attempt != e.Attempt || j.Alloc == nil {
 		return
 	}
-	a, c := j.Alloc, Report{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
+	a := j.Alloc
+	c := Report{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
 	if j.State != job.Running || j.Het.Leader != 0 || a.OnNode(a.BatchNode) < 0 || anyShare(a, func(s *job.Share) bool { return s.Released || s.Leaving }) {
 		s.reportEach(a, c)
 		return
 	}
 	m.putGathered()
-	m.by, m.fault = s.daemons.By, nil
-	r, next := m.edit(e.Job), *a
+	m.by = s.daemons.By
+	m.fault = nil
+	r := m.edit(e.Job)
+	next := *a
 	c.Ended = true
 	m.takeEnd(r, &c, true)
-	r.Alloc, next.Nodes = &next, slices.Clone(a.Nodes)
+	r.Alloc = &next
+	next.Nodes = slices.Clone(a.Nodes)
 	for i := range next.Nodes {
 		next.Nodes[i].Released = true
 	}
@@ -133,7 +138,8 @@ func (s *Simulated) finished(e Finished, now job.Time) {
 func (s *Simulated) reportEach(a *job.Allocation, c Report) {
 	for i := range a.Nodes {
 		if n := &a.Nodes[i]; !n.Released {
-			c.Node, c.Ended = n.Name, n.Node == a.BatchNode
+			c.Node = n.Name
+			c.Ended = n.Node == a.BatchNode
 			s.m.do(&s.daemons, &c)
 		}
 	}

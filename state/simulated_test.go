@@ -41,14 +41,14 @@ func TestFinishedDoesWhatReportsDo(t *testing.T) {
 			var reports []Envelope
 			for _, s := range j.Alloc.Nodes {
 				r := &Report{Job: j.ID, Attempt: j.Attempt, Node: s.Name, Ended: s.Node == j.Alloc.BatchNode, Released: true, TimedOut: timedOut, At: want.now + 1000}
-				reports = append(reports, Seal(r, Actor{}, RequestID{}))
+				reports = append(reports, NewEnvelope(r, Actor{}, RequestID{}))
 			}
 			want.apply(reports...)
 			got, _ := running()
 			s := NewSimulated(got.m)
 			s.DoAfter(want.now, []Finished{{Job: j.ID, Attempt: j.Attempt, TimedOut: timedOut}}, nil)
-			if root := s.Root(); root.Hash() != want.m.Root().Hash() || root.NodeUse(j.Alloc.BatchNode) != nil {
-				t.Errorf("%s, timed out %v: %+v\nwant %+v", name, timedOut, root.Job(j.ID), want.job(j.ID))
+			if snap := s.Snapshot(); snap.Hash() != want.m.Snapshot().Hash() || snap.NodeUse(j.Alloc.BatchNode) != nil {
+				t.Errorf("%s, timed out %v: %+v\nwant %+v", name, timedOut, snap.Job(j.ID), want.job(j.ID))
 			}
 		}
 	}

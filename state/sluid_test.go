@@ -17,16 +17,17 @@ func TestManySLUIDsCostLittle(t *testing.T) {
 		id := w.submit(func(n *NewJob) { n.Held = job.HeldByUser })
 		ids[w.job(id).SLUID] = id
 	}
-	root, begun := w.m.Root(), time.Now()
+	snap := w.m.Snapshot()
+	begun := time.Now()
 	var s SLUIDs
 	for range rounds {
 		for sluid, id := range ids {
-			if j := s.Job(root, sluid); j == nil || j.ID != id {
+			if j := s.Job(snap, sluid); j == nil || j.ID != id {
 				t.Fatalf("SLUID %d is that of %v, want job %d", sluid, j, id)
 			}
 		}
 	}
-	if j := s.Job(root, 1<<60); j != nil {
+	if j := s.Job(snap, 1<<60); j != nil {
 		t.Errorf("nobody's SLUID is that of job %d", j.ID)
 	}
 	if took := time.Since(begun); took > 2*time.Second {

@@ -44,7 +44,8 @@ func TestUseDecaysAsInSlurm(t *testing.T) {
 			fmt.Sscan(f[4], &billing)
 			id := w.submitAt(f[3])
 			start := w.startCmd(id, job.NoTask, len(ids)%4, fmt.Sprint("n", 1+len(ids)/4))
-			start.Alloc.Billing, w.now = uint64(billing), job.Time(at*1000-1000)
+			start.Alloc.Billing = uint64(billing)
+			w.now = job.Time(at*1000 - 1000)
 			w.must(start)
 			ids[f[2]] = id
 		case "end":
@@ -56,7 +57,7 @@ func TestUseDecaysAsInSlurm(t *testing.T) {
 			w.must(&Decay{})
 		case "share":
 			compared++
-			compareShare(t, w.m.Root(), f[1:])
+			compareShare(t, w.m.Snapshot(), f[1:])
 		}
 	}
 	if compared != 7 {
@@ -75,9 +76,9 @@ func (w *world) submitAt(account string) job.ID {
 
 // compareShare compares a line of sshare: account, user, RawUsage, NormUsage, EffectvUsage,
 // FairShare and LevelFS, with - for what is not there.
-func compareShare(t *testing.T, r *Root, f []string) {
+func compareShare(t *testing.T, r *Snapshot, f []string) {
 	t.Helper()
-	for _, s := range accounting.SharesOf(r.Book(), r, &r.Cluster().Policy.Priority) {
+	for _, s := range accounting.SharesOf(r.Registry(), r, &r.Cluster().Policy.Priority) {
 		user := s.Assoc.User
 		if user == "" {
 			user = "-"

@@ -81,7 +81,7 @@ type snapshotWriter struct {
 
 // WriteSnapshot streams the state; it takes no lock and may run while the
 // machine goes on.
-func (r *Root) WriteSnapshot(w io.Writer) error {
+func (r *Snapshot) WriteSnapshot(w io.Writer) error {
 	s := &snapshotWriter{w: w, owners: map[*ownerRow]uint64{}, requests: map[*requestRow]uint64{}}
 	if _, err := io.WriteString(w, snapshotMagic); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
@@ -101,8 +101,8 @@ func (r *Root) WriteSnapshot(w io.Writer) error {
 	for _, v := range r.reservations {
 		s.put(tableReservations, &v.Reservation)
 	}
-	if r.book.Serial > 0 {
-		s.writeBook(r.book)
+	if r.registry.Serial > 0 {
+		s.writeBook(r.registry)
 	}
 	if len(r.trust.Tokens)+len(r.trust.Revocations) > 0 {
 		s.put(tableTrust, r.trust)
@@ -137,7 +137,7 @@ func (r *Root) WriteSnapshot(w io.Writer) error {
 	return nil
 }
 
-func (s *snapshotWriter) putOutbox(r *Root) {
+func (s *snapshotWriter) putOutbox(r *Snapshot) {
 	for n, row := range r.outbox.All() {
 		switch {
 		case row.event != nil:
@@ -222,7 +222,8 @@ func (s *snapshotWriter) flush() {
 	var head [8]byte
 	binary.LittleEndian.PutUint32(head[:4], uint32(len(s.section)))
 	binary.LittleEndian.PutUint32(head[4:], crc32.Checksum(s.section, crcTable))
-	if _, s.err = s.w.Write(head[:]); s.err == nil {
+	_, s.err = s.w.Write(head[:])
+	if s.err == nil {
 		_, s.err = s.w.Write(s.section)
 	}
 	s.section = s.section[:0]

@@ -24,15 +24,21 @@ func richWorld(t tester) *world {
 	}
 	w.must(&StepEnd{Job: a, Step: 2})
 	w.must(&StepEnd{Job: a, Step: 0, ExitCode: 1})
-	b := w.submit(func(n *NewJob) { n.Owner.UID, n.Owner.Groups = 2000, []uint32{1, 2} })
+	b := w.submit(func(n *NewJob) {
+		n.Owner.UID = 2000
+		n.Owner.Groups = []uint32{1, 2}
+	})
 	w.start(b, "n3")
 	w.exit(b, 1)
 	w.submit(func(n *NewJob) { n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: a, Task: job.NoTask}} })
-	arr := w.submit(func(n *NewJob) { n.Tasks, n.Range = bitset.Range(0, 10), "0-9" })
+	arr := w.submit(func(n *NewJob) {
+		n.Tasks = bitset.Range(0, 10)
+		n.Range = "0-9"
+	})
 	w.must(w.startCmd(arr, 0, 1, "n1"))
-	e := Seal(&Submit{Jobs: []NewJob{newJob()}}, w.by, RequestID{9})
+	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, w.by, RequestID{9})
 	w.apply(e)
-	w.apply(Seal(&End{Targets: []Target{{Job: 99}, {Job: a}}, To: job.Cancelled}, w.by, RequestID{8}))
+	w.apply(NewEnvelope(&End{Targets: []Target{{Job: 99}, {Job: a}}, To: job.Cancelled}, w.by, RequestID{8}))
 	w.must(&Promise{Set: []Planned{{Job: w.submit(nil), Task: job.NoTask, Start: w.now, Partition: "debug", Nodes: []PlannedShare{{Node: 1, CPUs: 2, Devices: []uint64{1}}}}}})
 	w.must(&Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1, End: 2, Nodes: []job.NodeID{1, 3}}})
 	return w
@@ -44,7 +50,8 @@ func manyJobs(t tester) *world {
 	w := newWorld(t)
 	for i := range 9000 {
 		id := w.submit(func(n *NewJob) {
-			n.Owner.UID, n.Request.Name = uint32(1000+i%3), fmt.Sprint("name", i%7)
+			n.Owner.UID = uint32(1000 + i%3)
+			n.Request.Name = fmt.Sprint("name", i%7)
 			n.Request.Batch.Script = job.Hash{byte(i % 5)}
 		})
 		if i%10 == 0 {
@@ -54,7 +61,7 @@ func manyJobs(t tester) *world {
 	return w
 }
 
-func snapshot(t tester, r *Root) []byte {
+func snapshot(t tester, r *Snapshot) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	if err := r.WriteSnapshot(&b); err != nil {
@@ -83,16 +90,16 @@ func together(tasks ...func()) {
 
 func TestSnapshotRestores(t *testing.T) {
 	for name, w := range map[string]*world{"rich": richWorld(t), "many": manyJobs(t), "empty": {m: New()}} {
-		b := snapshot(t, w.m.Root())
+		b := snapshot(t, w.m.Snapshot())
 		m := restored(t, b)
-		sameRoots(t, w.m.Root(), m.Root())
+		sameRoots(t, w.m.Snapshot(), m.Snapshot())
 		if a, b := refs(w.m), refs(m); !maps.Equal(a, b) {
 			t.Errorf("%s: owners and requests are used %v times, want %v", name, b, a)
 		}
 		if name == "many" && len(b) < 2*sectionSize {
 			t.Errorf("a snapshot of %d bytes has few sections", len(b))
 		}
-		if again := snapshot(t, m.Root()); !bytes.Equal(b, again) {
+		if again := snapshot(t, m.Snapshot()); !bytes.Equal(b, again) {
 			t.Errorf("%s: the snapshot of the restored state has other bytes", name)
 		}
 	}
@@ -104,8 +111,8 @@ func TestOldSnapshotRestores(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, want := restored(t, old), restored(t, snapshot(t, richWorld(t).m.Root()))
-	sameRoots(t, want.Root(), m.Root())
+	m, want := restored(t, old), restored(t, snapshot(t, richWorld(t).m.Snapshot()))
+	sameRoots(t, want.Snapshot(), m.Snapshot())
 	if a, b := refs(want), refs(m); !maps.Equal(a, b) {
 		t.Errorf("owners and requests are used %v times, want %v", b, a)
 	}
@@ -126,15 +133,15 @@ func refs(m *Machine) map[Hash]int {
 // Whatever single byte of a snapshot is wrong, and wherever it is cut off, the
 // restore fails and the machine keeps what it had.
 func TestDamagedSnapshots(t *testing.T) {
-	good := snapshot(t, richWorld(t).m.Root())
+	good := snapshot(t, richWorld(t).m.Snapshot())
 	m := New()
-	before := m.Root().Hash()
+	before := m.Snapshot().Hash()
 	try := func(b []byte, what string, at int) {
 		err := m.Restore(bytes.NewReader(b))
 		if err == nil {
 			t.Fatalf("%s at byte %d of %d was not noticed", what, at, len(good))
 		}
-		if m.Root().Hash() != before || m.Root().JobCount() != 0 {
+		if m.Snapshot().Hash() != before || m.Snapshot().JobCount() != 0 {
 			t.Fatalf("%s at byte %d changed the machine", what, at)
 		}
 	}
@@ -153,7 +160,7 @@ func TestDamagedSnapshots(t *testing.T) {
 // A root that was taken stays as it was, whatever comes after.
 func TestRootsDoNotChange(t *testing.T) {
 	w := richWorld(t)
-	old := w.m.Root()
+	old := w.m.Snapshot()
 	before := snapshot(t, old)
 	w.register("n1", "boot2")
 	w.cancel(Target{Job: 4})
@@ -161,17 +168,18 @@ func TestRootsDoNotChange(t *testing.T) {
 	if !bytes.Equal(before, snapshot(t, old)) {
 		t.Error("an old root has changed")
 	}
-	sameRoots(t, restored(t, before).Root(), old)
+	sameRoots(t, restored(t, before).Snapshot(), old)
 }
 
 // sameRoots compares what is stored and all that is derived from it.
-func sameRoots(t tester, a, b *Root) {
+func sameRoots(t tester, a, b *Snapshot) {
 	t.Helper()
 	if a.Index() != b.Index() || a.Now() != b.Now() || a.Hash() != b.Hash() {
 		t.Fatalf("index %d, now %d, hash %x; want %d, %d, %x", b.Index(), b.Now(), b.Hash(), a.Index(), a.Now(), a.Hash())
 	}
 	for k := range a.indices {
-		x, y := keysOf(a, indexKind(k)), keysOf(b, indexKind(k))
+		x := keysOf(a, indexKind(k))
+		y := keysOf(b, indexKind(k))
 		if len(x) != len(y) {
 			t.Fatalf("index %d: %v\nwant %v", k, y, x)
 		}
@@ -186,7 +194,7 @@ func sameRoots(t tester, a, b *Root) {
 
 // keysOf lists an index; of arrays in byFinish only that they are there, since
 // the time of an end that a requeue took back is not stored.
-func keysOf(r *Root, k indexKind) []key {
+func keysOf(r *Snapshot, k indexKind) []key {
 	var out []key
 	r.indices[k].Scan(func(e key) bool {
 		if j := r.Job(e.jobOf()); k == byFinish && j != nil && j.Array.JobID != 0 {

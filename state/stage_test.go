@@ -48,7 +48,10 @@ func TestTimeBeginsWithTheData(t *testing.T) {
 // A job that outlives the loss of a node does not wait for the data there.
 func TestNobodyWaitsForTheDataOfALostNode(t *testing.T) {
 	w := newWorld(t)
-	id := w.submit(func(n *NewJob) { n.Request.Stage.In, n.Request.NoKill = []string{"/data"}, true })
+	id := w.submit(func(n *NewJob) {
+		n.Request.Stage.In = []string{"/data"}
+		n.Request.NoKill = true
+	})
 	w.start(id, "n1", "n2")
 	w.must(&Report{Job: id, Node: "n1", Staged: true})
 	w.register("n2", "boot2")

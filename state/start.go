@@ -62,17 +62,32 @@ func (m *Machine) begin(e *jobRow, c *Start) {
 		alloc.Nodes[i].Released = false
 	}
 	alloc.Lease = m.leaseOf(e, alloc.Partition)
-	e.State, e.Flags, e.Alloc, e.Cancel = job.Running, 0, alloc, nil
+	e.State = job.Running
+	e.Flags = 0
+	e.Alloc = alloc
+	e.Cancel = nil
 	if e.Request.Reboot {
-		e.Flags, alloc.Booting, alloc.Lease = job.Configuring, true, 0 // no leader is heard while a node boots
+		// no leader is heard while a node boots
+		e.Flags = job.Configuring
+		alloc.Booting = true
+		alloc.Lease = 0
 	}
-	e.Reason, e.Detail, e.Waits = job.ReasonNone, "", c.Waits
-	e.End, e.Steps, e.StepSeq = job.Result{}, nil, 0
-	e.Times.Start, e.Times.Limit = m.work.now, c.Limit
-	e.Times.Suspend, e.Times.PreSusp, e.Times.End, e.Times.Planned = 0, 0, 0, 0
+	e.Reason = job.ReasonNone
+	e.Detail = ""
+	e.Waits = c.Waits
+	e.End = job.Result{}
+	e.Steps = nil
+	e.StepSeq = 0
+	e.Times.Start = m.work.now
+	e.Times.Limit = c.Limit
+	e.Times.Suspend = 0
+	e.Times.PreSusp = 0
+	e.Times.End = 0
+	e.Times.Planned = 0
 	e.Times.LimitEnd = limitEnd(m.work.now, c.Limit, 0)
 	if e.Request.Timing.NoTime {
-		e.Times.Limit, e.Times.LimitEnd = 0, m.work.now
+		e.Times.Limit = 0
+		e.Times.LimitEnd = m.work.now
 	}
 	e.endWithReservation()
 	m.awaitData(e, alloc)
@@ -264,9 +279,12 @@ func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string
 	}
 	size := n.Size()
 	if own { // then nobody else is there
-		open, plain := *u, *s
-		open.Whole, plain.Whole = 0, false
-		u, s = &open, &plain
+		open := *u
+		plain := *s
+		open.Whole = 0
+		plain.Whole = false
+		u = &open
+		s = &plain
 	}
 	if why := u.mayHaveCores(s, part, most, &size); why != "" {
 		return why
@@ -289,7 +307,8 @@ func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string
 // count.
 func mayHave(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
 	if d.Index == nil {
-		total, held := uint64(0), uint64(0)
+		total := uint64(0)
+		held := uint64(0)
 		for _, c := range n.Gres.Counts {
 			if c.Name == d.Name && c.Type == d.Type {
 				total += c.Count
@@ -303,7 +322,8 @@ func mayHave(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
 	if uint64(d.Index.Len()) != d.Count {
 		return false
 	}
-	have, shards := bitset.Of(), n.Gres.Shards()
+	have := bitset.Of()
+	shards := n.Gres.Shards()
 	if d.Name == gres.Shard {
 		have = shards.All()
 	}

@@ -195,7 +195,9 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 	if !c.Numbered {
 		s.ID = m.nextStep(r)
 	}
-	s.State, s.Start, s.End = job.Running, m.work.now, 0
+	s.State = job.Running
+	s.Start = m.work.now
+	s.End = 0
 	s.Suspended = -r.Times.Suspended()
 	r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
 	r.Steps = append(slices.Clip(r.Steps), s)
@@ -204,7 +206,7 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 }
 
 // PortsOn lists the ports that running steps, of any job, have reserved on some nodes.
-func (r *Root) PortsOn(nodes []job.NodeID) (held []job.Ports) {
+func (r *Snapshot) PortsOn(nodes []job.NodeID) (held []job.Ports) {
 	for _, n := range nodes {
 		for j := range r.OnNode(n) {
 			for i := range j.Steps {
@@ -249,9 +251,14 @@ func (m *Machine) nextStep(r *jobRow) job.StepID {
 // partFits says why a part of a step has no room in a share; "" if it has.
 func partFits(room *job.StepRoom, p *job.StepPart, overlap bool) string {
 	share := room.Share
-	cpus, memory, devices, cores := room.CPUs, room.MemoryMB, room.Devices, room.Cores
+	cpus := room.CPUs
+	memory := room.MemoryMB
+	devices := room.Devices
+	cores := room.Cores
 	if overlap {
-		cpus, memory, cores = share.CPUs, share.MemoryMB, share.Cores
+		cpus = share.CPUs
+		memory = share.MemoryMB
+		cores = share.Cores
 	}
 	others := p.Cores.Clone()
 	others.Subtract(cores)
@@ -290,7 +297,10 @@ func (m *Machine) stepEnd(c *StepEnd) Result {
 	}
 	step := r.Steps[at]
 	s := &step
-	s.ExitCode, s.Signal, s.Usage, s.Ranges = c.ExitCode, c.Signal, c.Usage, c.Ranges
+	s.ExitCode = c.ExitCode
+	s.Signal = c.Signal
+	s.Usage = c.Usage
+	s.Ranges = c.Ranges
 	endStep(r, s, min(c.At, m.work.now))
 	switch {
 	case s.Late:
@@ -369,10 +379,12 @@ const signalTerm = 15
 // closeSteps puts all steps of an attempt that has ended into the job's record, and ends those that still
 // run. While the job holds nodes these go on, until they have said how they ended.
 func closeSteps(r *jobRow, at job.Time) {
-	r.Steps, r.ended = slices.Clone(r.allSteps()), nil
+	r.Steps = slices.Clone(r.allSteps())
+	r.ended = nil
 	for i := range r.Steps {
 		if s := &r.Steps[i]; s.Active() && !r.Alloc.Held() {
-			s.State, s.Signal = job.Cancelled, signalTerm
+			s.State = job.Cancelled
+			s.Signal = signalTerm
 			endStep(r, s, at)
 		}
 	}
@@ -385,7 +397,8 @@ func deriveExit(r *jobRow) {
 	for i := range r.Steps {
 		s := &r.Steps[i]
 		if !s.Active() && (s.ExitCode > r.End.Derived || s.ExitCode == r.End.Derived && s.Signal > r.End.DerivedSig && !ended) {
-			r.End.Derived, r.End.DerivedSig = s.ExitCode, s.Signal
+			r.End.Derived = s.ExitCode
+			r.End.DerivedSig = s.Signal
 		}
 	}
 }
@@ -407,12 +420,15 @@ func (m *Machine) complete(c *Complete) Result {
 	state, reason := job.Completed, job.ReasonNone
 	switch {
 	case c.Signal != 0:
-		state, reason = job.Failed, job.ReasonRaisedSignal
+		state = job.Failed
+		reason = job.ReasonRaisedSignal
 	case c.ExitCode != 0:
-		state, reason = job.Failed, job.ReasonNonZeroExitCode
+		state = job.Failed
+		reason = job.ReasonNonZeroExitCode
 	}
 	m.endAttempt(r, state, reason, m.work.now)
-	r.End.ExitCode, r.End.Signal = c.ExitCode, c.Signal
+	r.End.ExitCode = c.ExitCode
+	r.End.Signal = c.Signal
 	m.finish(r)
 	return Result{Jobs: []job.ID{c.Job}}
 }

@@ -13,7 +13,7 @@ func stepOn(w *world, node string, cpus uint32, gpus ...int) job.Step {
 	if len(gpus) > 0 {
 		p.Devices = []job.DeviceShare{{Name: "gpu", Count: uint64(len(gpus)), Index: bitset.Of(gpus...)}}
 	}
-	return job.Step{Name: "s", Tasks: 1, CPUs: cpus, Nodes: []job.NodeID{w.m.Root().NodeNamed(node).ID}, Parts: []job.StepPart{p}}
+	return job.Step{Name: "s", Tasks: 1, CPUs: cpus, Nodes: []job.NodeID{w.m.Snapshot().NodeNamed(node).ID}, Parts: []job.StepPart{p}}
 }
 
 // A step that somebody ends alone says who did.
@@ -25,7 +25,7 @@ func TestWhoCancelledAStep(t *testing.T) {
 	w.by.UID = 77
 	w.must(&StepCancel{Job: id, Step: step})
 	w.must(&StepEnd{Job: id, Step: step, Signal: 9})
-	if s := w.m.Root().WithSteps(w.job(id)).Steps[0]; s.State != job.Cancelled || !s.ByUser || s.By != 77 {
+	if s := w.m.Snapshot().WithSteps(w.job(id)).Steps[0]; s.State != job.Cancelled || !s.ByUser || s.By != 77 {
 		t.Errorf("step: %+v", s)
 	}
 	w.refuse(AlreadyDone, &StepCancel{Job: id, Step: step})
@@ -49,7 +49,7 @@ func TestAStepOutOfTime(t *testing.T) {
 	}
 	w.must(&StepCancel{Job: id, Step: 0, Late: true})
 	w.must(&StepEnd{Job: id, Step: 0, ExitCode: 1})
-	if s := w.m.Root().WithSteps(w.job(id)).Steps[0]; s.State != job.Timeout || s.ByUser {
+	if s := w.m.Snapshot().WithSteps(w.job(id)).Steps[0]; s.State != job.Timeout || s.ByUser {
 		t.Errorf("step: %+v", s)
 	}
 	w.refuse(AlreadyDone, &StepLimit{Job: id, Step: 0, Was: 5, Limit: 7})
@@ -122,7 +122,7 @@ func TestWaitingStepIsNoAnswer(t *testing.T) {
 	id := w.submit(nil)
 	w.start(id, "n1")
 	w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
-	again := Seal(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)}, Actor{UID: 1000}, RequestID{7})
+	again := NewEnvelope(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)}, Actor{UID: 1000}, RequestID{7})
 	if r := w.apply(again)[0]; r.Code != StepWaits {
 		t.Fatalf("code %d, want that it waits", r.Code)
 	}
@@ -132,14 +132,17 @@ func TestWaitingStepIsNoAnswer(t *testing.T) {
 			t.Fatalf("code %d and step %d, want step 1", r.Code, r.Step)
 		}
 	}
-	if n := len(w.m.Root().WithSteps(w.job(id)).Steps); n != 2 {
+	if n := len(w.m.Snapshot().WithSteps(w.job(id)).Steps); n != 2 {
 		t.Errorf("%d steps, want 2: a request was done twice", n)
 	}
 }
 
 func TestComplete(t *testing.T) {
 	w := newWorld(t)
-	interactive := func(n *NewJob) { n.Request.Interactive, n.Request.Requeue = true, false }
+	interactive := func(n *NewJob) {
+		n.Request.Interactive = true
+		n.Request.Requeue = false
+	}
 	batch := w.submit(nil)
 	w.start(batch, "n2")
 	w.refuse(WrongState, &Complete{Job: batch})
@@ -217,7 +220,8 @@ func TestPortsAreHeldOnce(t *testing.T) {
 		c.Step.Ports = job.Ports{First: first, Count: 2}
 		return c
 	}
-	a, b := reserve("n1", 2000), reserve("n1", 2001)
+	a := reserve("n1", 2000)
+	b := reserve("n1", 2001)
 	w.must(a)
 	w.must(reserve("n2", 2000))
 	w.refuse(StepWaits, b)

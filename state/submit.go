@@ -68,7 +68,8 @@ func (m *Machine) enqueue(r *jobRow) {
 	if partners {
 		m.putWaiting(r)
 		m.correspondAll(r.ID)
-		if r = m.edit(r.ID); r.State != job.Pending || r.Array.Waiting == nil {
+		r = m.edit(r.ID)
+		if r.State != job.Pending || r.Array.Waiting == nil {
 			return // all its tasks were split off
 		}
 	}
@@ -79,7 +80,7 @@ func (m *Machine) enqueue(r *jobRow) {
 }
 
 // Draft is the record that a job would get now, as a plain one without hold and dependencies. It changes nothing.
-func (r *Root) Draft(n *NewJob, now job.Time) *job.Job {
+func (r *Snapshot) Draft(n *NewJob, now job.Time) *job.Job {
 	j := &job.Job{
 		ID: r.NextJob(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
 		Array: job.Array{Task: job.NoTask}, FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS,

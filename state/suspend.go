@@ -14,7 +14,8 @@ func (m *Machine) suspend(c *Suspend) Result {
 }
 
 func (m *Machine) suspendOne(r *jobRow, resume, displaced bool) *Skip {
-	now, t := m.work.now, &r.Times
+	now := m.work.now
+	t := &r.Times
 	switch {
 	case displaced && r.Cancel != nil:
 		return skip(r, AlreadyDone, "is being ended")

@@ -10,11 +10,14 @@ import (
 // suspended it meanwhile; and what only somebody suspended no plan lets go on.
 func TestWhoLetsASuspendedJobGoOn(t *testing.T) {
 	w := newWorld(t)
-	id, other := w.submit(nil), w.submit(nil)
+	id := w.submit(nil)
+	other := w.submit(nil)
 	w.start(id, "n1")
 	this := []Target{{Job: id}}
-	makesRoom, mayGoOn := &Suspend{Targets: this, Displaced: true}, &Suspend{Targets: this, Resume: true, Displaced: true}
-	suspend, resume := &Suspend{Targets: this}, &Suspend{Targets: this, Resume: true}
+	makesRoom := &Suspend{Targets: this, Displaced: true}
+	mayGoOn := &Suspend{Targets: this, Resume: true, Displaced: true}
+	suspend := &Suspend{Targets: this}
+	resume := &Suspend{Targets: this, Resume: true}
 	refused := func(what string, c Command) {
 		t.Helper()
 		if res := w.do(c); len(res.Skipped) != 1 || w.job(id).State != job.Suspended {

@@ -13,7 +13,7 @@ import (
 // owns them. Publishing copies the value and begins a new epoch: what was
 // published never changes after.
 type tables struct {
-	work  Root
+	work  Snapshot
 	epoch paged.Epoch
 	sum   summer
 	unsummed
@@ -132,7 +132,8 @@ func (t *tables) sumChanged() {
 			continue
 		}
 		t.sumShared(r)
-		r.sum, r.summed = t.sum.row(tableJobs, uint64(id), r), true
+		r.sum = t.sum.row(tableJobs, uint64(id), r)
+		r.summed = true
 		t.work.hash.add(r.sum)
 	}
 	for _, n := range t.records {
@@ -145,7 +146,9 @@ func (t *tables) sumChanged() {
 	if t.promised {
 		t.sumPromises()
 	}
-	t.dirty, t.records, t.promised = t.dirty[:0], t.records[:0], false
+	t.dirty = t.dirty[:0]
+	t.records = t.records[:0]
+	t.promised = false
 }
 
 // countTasks is the number of array tasks a row stands for. It is kept because
@@ -169,7 +172,8 @@ func (t *tables) splitOff(rest *jobRow, tasks *bitset.Set) *jobRow {
 	if n < rest.tasks {
 		left := t.edit(rest.ID)
 		if left.fresh != t.epoch {
-			left.Array.Waiting, left.fresh = left.Array.Waiting.Clone(), t.epoch
+			left.Array.Waiting = left.Array.Waiting.Clone()
+			left.fresh = t.epoch
 		}
 		left.Array.Waiting.Subtract(tasks)
 		divideAge(part, left, n)
@@ -181,7 +185,8 @@ func (t *tables) splitOff(rest *jobRow, tasks *bitset.Set) *jobRow {
 	if n == 1 {
 		part.Array.Task = uint32(tasks.Max())
 	} else {
-		part.Array.Waiting, part.fresh = tasks.Clone(), t.epoch
+		part.Array.Waiting = tasks.Clone()
+		part.fresh = t.epoch
 	}
 	part.summed = false
 	return part

@@ -74,7 +74,8 @@ func (m *Machine) targetIDs(t Target) []job.ID {
 // summed makes a result of a list: the code of its one skip if nothing was done.
 func (r Result) summed() Result {
 	if len(r.Jobs) == 0 && len(r.Skipped) > 0 {
-		r.Code, r.Text = r.Skipped[0].Code, r.Skipped[0].Text
+		r.Code = r.Skipped[0].Code
+		r.Text = r.Skipped[0].Text
 	}
 	return r
 }

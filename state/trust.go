@@ -104,7 +104,7 @@ func (u *TokenUse) Code(c *wire.Coder) {
 }
 
 // Trust is whom the cluster lets in; never nil.
-func (r *Root) Trust() *Trust { return r.trust }
+func (r *Snapshot) Trust() *Trust { return r.trust }
 
 // Token finds a token by its id; nil if there is none.
 func (t *Trust) Token(id uint64) *JoinToken {
@@ -175,7 +175,9 @@ func (m *Machine) changeTrust(c *ChangeTrust) Result {
 			return Result{Code: Invalid, Text: fmt.Sprintf("there are %d tokens already: drop some", maxTokens)}
 		}
 		token := *c.Make
-		token.Made, token.Used, token.By = m.work.now, 0, m.by.User
+		token.Made = m.work.now
+		token.Used = 0
+		token.By = m.by.User
 		next.Tokens = slices.Insert(next.Tokens, at, token)
 	case c.Drop != 0:
 		at, found := next.find(c.Drop)

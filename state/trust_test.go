@@ -18,13 +18,13 @@ func TestTokens(t *testing.T) {
 	w.must(&ChangeTrust{Make: &JoinToken{ID: 7, Hash: secret, Role: "compute", Uses: 2, Expires: w.now + 3_600_000}})
 	w.refuse(Exists, &ChangeTrust{Make: &JoinToken{ID: 7, Hash: secret, Expires: w.now + 3_600_000}})
 	w.refuse(Invalid, use(7, []byte("another")))
-	again := Seal(use(7, secret), w.by, RequestID{1})
+	again := NewEnvelope(use(7, secret), w.by, RequestID{1})
 	for range 2 {
 		if res := w.apply(again)[0]; res.Code != OK {
 			t.Fatalf("use: %d %s", res.Code, res.Text)
 		}
 	}
-	if used := w.m.Root().Trust().Token(7).Used; used != 1 {
+	if used := w.m.Snapshot().Trust().Token(7).Used; used != 1 {
 		t.Errorf("two tries of one use count %d times", used)
 	}
 	w.must(use(7, secret))
@@ -35,7 +35,7 @@ func TestTokens(t *testing.T) {
 	w.now += 10_000
 	w.refuse(Invalid, use(8, secret))
 	w.must(&ChangeTrust{Make: &JoinToken{ID: 9, Hash: secret, Expires: w.now + 3_600_000}})
-	if w.m.Root().Trust().Token(8) != nil {
+	if w.m.Snapshot().Trust().Token(8) != nil {
 		t.Error("a token that has run out was kept through a change")
 	}
 	w.must(&ChangeTrust{Drop: 9})
@@ -57,7 +57,7 @@ func TestRevocations(t *testing.T) {
 		{"compute", "n2", 0, true}, {"compute", "n2", 500, true}, {"compute", "n2", 501, false},
 		{"login", "n2", 0, false}, {"compute", "n1", 900, true}, {"compute", "n3", 0, false},
 	} {
-		if got := w.m.Root().Trust().Revoked(x.role, x.name, x.made); got != x.want {
+		if got := w.m.Snapshot().Trust().Revoked(x.role, x.name, x.made); got != x.want {
 			t.Errorf("%s %s of %d: revoked %v", x.role, x.name, x.made, got)
 		}
 	}

@@ -76,7 +76,8 @@ func (m *Machine) updateOne(r *jobRow, c *Update) *Skip {
 		return nil
 	}
 	if c.Deps != nil {
-		r.Deps, r.AnyDep = c.Deps.List, c.Deps.Any
+		r.Deps = c.Deps.List
+		r.AnyDep = c.Deps.Any
 	}
 	if c.Account != nil || c.QOS != nil {
 		m.ageElsewhere(r)
@@ -112,17 +113,23 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 func (m *Machine) updateHold(r *jobRow, c *Update) {
 	switch {
 	case c.Held != nil && c.Held.Is():
-		r.Held, r.Priority, r.Detail = *c.Held, 0, ""
+		r.Held = *c.Held
+		r.Priority = 0
+		r.Detail = ""
 	case c.Held != nil && r.Held.Is():
-		r.Held, r.Detail, r.LaunchFails = job.NotHeld, "", 0
+		r.Held = job.NotHeld
+		r.Detail = ""
+		r.LaunchFails = 0
 		r.Flags &^= job.SpecialExit
-		r.Priority, r.FixedPriority = 0, false
+		r.Priority = 0
+		r.FixedPriority = false
 	}
 	if c.Held != nil && r.State != job.Pending {
 		r.Reason = heldReason(r.Held)
 	}
 	if c.Priority != nil && !r.Held.Is() {
-		r.Priority, r.FixedPriority = *c.Priority, true
+		r.Priority = *c.Priority
+		r.FixedPriority = true
 	}
 	if !r.Held.Is() && r.Priority == 0 {
 		r.Priority = m.nextPriority()
@@ -145,7 +152,8 @@ func (m *Machine) reprioritize(c *Reprioritize) Result {
 				e.Request = &req
 				res.Jobs = append(res.Jobs, p.Job)
 			}
-			e.Priority, e.PriorityOffsets = p.Priority, p.Offsets
+			e.Priority = p.Priority
+			e.PriorityOffsets = p.Offsets
 			m.put(e)
 		}
 	}

@@ -44,7 +44,7 @@ func (d *Decay) Code(c *wire.Coder) { wire.Int(c, 1, &d.Reset) }
 
 // Usage is what an association (its three names) or a QOS has used so far; of running
 // jobs up to UsageAt. It must not be changed.
-func (r *Root) Usage(account, user, partition, qos string) *accounting.Usage {
+func (r *Snapshot) Usage(account, user, partition, qos string) *accounting.Usage {
 	k := usageKey{account, user, partition, qos}
 	if row, ok := r.usage.Get(&usageRow{Usage: k.usage()}); ok {
 		return &row.Usage
@@ -54,14 +54,14 @@ func (r *Root) Usage(account, user, partition, qos string) *accounting.Usage {
 }
 
 // Usages yields all that was used, associations first, by name.
-func (r *Root) Usages() iter.Seq[*accounting.Usage] {
+func (r *Snapshot) Usages() iter.Seq[*accounting.Usage] {
 	return func(yield func(*accounting.Usage) bool) {
 		r.usage.Scan(func(row *usageRow) bool { return yield(&row.Usage) })
 	}
 }
 
 // UsageAt is up to when the use of running jobs is counted; 0: not yet.
-func (r *Root) UsageAt() job.Time { return r.counters.UsageAt }
+func (r *Snapshot) UsageAt() job.Time { return r.counters.UsageAt }
 
 // decay is Decay. The order is that of priority/multifactor: forget, decay, add.
 func (m *Machine) decay(c *Decay) Result {
@@ -93,7 +93,7 @@ func (t *tables) forgetUsage() { t.dropUsage(func(*usageRow) bool { return true 
 
 // forgetUsageOf does so for one QOS, or for an association and all below it.
 func (t *tables) forgetUsageOf(c *accounting.Change) {
-	book := t.work.book
+	registry := t.work.registry
 	t.dropUsage(func(row *usageRow) bool {
 		switch {
 		case c.QOS != nil:
@@ -103,7 +103,7 @@ func (t *tables) forgetUsageOf(c *accounting.Change) {
 		case c.Assoc.User != "":
 			return row.Account == c.Assoc.Account && row.User == c.Assoc.User && row.Partition == c.Assoc.Partition
 		}
-		return book.Within(row.Account, c.Assoc.Account)
+		return registry.Within(row.Account, c.Assoc.Account)
 	})
 }
 
@@ -144,8 +144,8 @@ func (t *tables) chargeEnd(old, now *jobRow) {
 
 // isCharged tells whether there is an association or a QOS that the use by a job counts for.
 func (t *tables) isCharged(j *job.Job, partition string) bool {
-	book := t.work.book
-	return book.Of(j.Account, j.Owner.User, partition) != nil || book.QOSNamed(j.QOS) != nil || book.QOSNamed(t.work.QOSOf(partition)) != nil
+	registry := t.work.registry
+	return registry.Of(j.Account, j.Owner.User, partition) != nil || registry.QOSNamed(j.QOS) != nil || registry.QOSNamed(t.work.QOSOf(partition)) != nil
 }
 
 // charges gathers changes of use, so that each row is written once.
@@ -172,7 +172,7 @@ func (t *charges) age(f accounting.Fraction) {
 		return
 	}
 	t.all.work.usage.Scan(func(row *usageRow) bool {
-		if q := t.all.work.book.QOSNamed(row.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
+		if q := t.all.work.registry.QOSNamed(row.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
 			u := t.of(usageKey{row.Account, row.User, row.Partition, row.QOS})
 			u.Each(func(s accounting.Spent) accounting.Spent { return s.Scale(f) })
 		}
@@ -184,9 +184,11 @@ func (t *charges) age(f accounting.Fraction) {
 // and the QOS of its partition. Use of the past decays by its own length, as with
 // priority/multifactor. With the times the other way round it is taken off.
 func (t *charges) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
-	seconds, join := to.Unix()-from.Unix(), (*accounting.Usage).Add
+	seconds := to.Unix() - from.Unix()
+	join := (*accounting.Usage).Add
 	if seconds < 0 {
-		seconds, join = -seconds, (*accounting.Usage).Sub
+		seconds = -seconds
+		join = (*accounting.Usage).Sub
 	}
 	if seconds == 0 {
 		return
@@ -196,8 +198,8 @@ func (t *charges) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
 
 // spend joins what an attempt used in some seconds, which are over, to what was used before.
 func (t *charges) spend(j *job.Job, partition string, whole accounting.Usage, seconds uint64, join func(sum, with *accounting.Usage)) {
-	book := t.all.work.book
-	if q := book.QOSNamed(j.QOS); q != nil {
+	registry := t.all.work.registry
+	if q := registry.QOSNamed(j.QOS); q != nil {
 		if factor, ok := q.UsageFactor.Get(); ok {
 			whole.Each(func(s accounting.Spent) accounting.Spent { return s.Thousandths(factor) })
 		}
@@ -205,7 +207,7 @@ func (t *charges) spend(j *job.Job, partition string, whole accounting.Usage, se
 	decayed := whole.Clone()
 	f := accounting.DecayOver(t.halfLife, seconds+t.ago)
 	decayed.Each(func(s accounting.Spent) accounting.Spent { return s.Scale(f) })
-	if own := book.Of(j.Account, j.Owner.User, partition); own != nil {
+	if own := registry.Of(j.Account, j.Owner.User, partition); own != nil {
 		join(t.of(usageKey{account: own.Account, user: own.User, partition: own.Partition}), decayed)
 	}
 	names := [2]string{j.QOS}
@@ -213,7 +215,7 @@ func (t *charges) spend(j *job.Job, partition string, whole accounting.Usage, se
 		names[1] = p.QOS
 	}
 	for _, name := range names {
-		switch q := book.QOSNamed(name); {
+		switch q := registry.QOSNamed(name); {
 		case q == nil:
 		case q.Flags.Has(accounting.NoDecay):
 			join(t.of(usageKey{qos: name}), &whole)
@@ -231,7 +233,8 @@ func (t *charges) put() {
 }
 
 func (k usageKey) compare(o usageKey) int {
-	a, b := k.usage(), o.usage()
+	a := k.usage()
+	b := o.usage()
 	return a.Compare(&b)
 }
 
@@ -260,8 +263,8 @@ func (t *tables) inheritUsage(a *accounting.Association, was string) {
 
 // pruneUsage forgets what associations and QOS used that are no longer there.
 func (t *tables) pruneUsage() {
-	book := t.work.book
+	registry := t.work.registry
 	t.dropUsage(func(row *usageRow) bool {
-		return row.QOS != "" && book.QOSNamed(row.QOS) == nil || row.QOS == "" && book.Assoc(row.Account, row.User, row.Partition) == nil
+		return row.QOS != "" && registry.QOSNamed(row.QOS) == nil || row.QOS == "" && registry.Assoc(row.Account, row.User, row.Partition) == nil
 	})
 }

@@ -30,8 +30,8 @@ func useWorld(t tester, halfLife uint32, q accounting.QOS) *world {
 	return w
 }
 
-func (w *world) raw() uint64   { return w.m.Root().Usage("acct", "user", "", "").Raw.Whole() }
-func (w *world) ofQ() uint64   { return w.m.Root().Usage("", "", "", "q").Raw.Whole() }
+func (w *world) raw() uint64   { return w.m.Snapshot().Usage("acct", "user", "", "").Raw.Whole() }
+func (w *world) ofQ() uint64   { return w.m.Snapshot().Usage("", "", "", "q").Raw.Whole() }
 func (w *world) wait(ms int64) { w.now += job.Time(ms) }
 
 // run starts a job of one CPU billed as some, and gives its id.
@@ -58,7 +58,7 @@ func TestUseIsTheTimeThatJobsRan(t *testing.T) {
 	id := w.run("n1", 3)
 	w.wait(10_500)
 	w.must(&Decay{})
-	if r := w.m.Root(); w.raw() != 3*uint64(r.UsageAt().Unix()-w.job(id).Times.Start.Unix()) {
+	if r := w.m.Snapshot(); w.raw() != 3*uint64(r.UsageAt().Unix()-w.job(id).Times.Start.Unix()) {
 		t.Errorf("of a running job: %d", w.raw())
 	}
 	w.wait(7_300)
@@ -74,7 +74,7 @@ func TestUseIsTheTimeThatJobsRan(t *testing.T) {
 	if w.raw() != want {
 		t.Errorf("a job is charged after its end: %d", w.raw())
 	}
-	u := w.m.Root().Usage("acct", "user", "", "")
+	u := w.m.Snapshot().Usage("acct", "user", "", "")
 	if u.Get("cpu").Whole() != elapsed(w.job(id)) || u.Get("mem").Whole() != 100*elapsed(w.job(id)) || u.Wall.Whole() != elapsed(w.job(id)) {
 		t.Errorf("by resource: %+v", u)
 	}
@@ -120,7 +120,7 @@ func TestUseOfAllAttempts(t *testing.T) {
 func TestUseByTheRulesOfTheQOS(t *testing.T) {
 	w := useWorld(t, 100, accounting.QOS{UsageFactor: accounting.AtMost(2500), Flags: accounting.NoDecay})
 	w.must(&Decay{})
-	before := w.m.Root().UsageAt()
+	before := w.m.Snapshot().UsageAt()
 	id := w.run("n1", 4)
 	w.wait(20_000)
 	w.exit(id, 0)
@@ -134,7 +134,7 @@ func TestUseByTheRulesOfTheQOS(t *testing.T) {
 		t.Errorf("NoDecay: %d, want %d", w.ofQ(), want)
 	}
 	// What it used decayed by the time it ran, then with all else.
-	seconds := float64(elapsed(w.job(id))) + float64(w.m.Root().UsageAt().Unix()-before.Unix())
+	seconds := float64(elapsed(w.job(id))) + float64(w.m.Snapshot().UsageAt().Unix()-before.Unix())
 	if left := float64(want) * math.Pow(1-0.00693, seconds); math.Abs(float64(w.raw())-left) > 1 {
 		t.Errorf("%d of %d are left, want %g", w.raw(), want, left)
 	}
@@ -160,7 +160,7 @@ func TestUseIsForgotten(t *testing.T) {
 	w.exitAfter(w.run("n1", 1000), 5000)
 	w.must(w.change(accounting.Change{Delete: true, Assoc: &accounting.Association{Account: "acct", User: "user"}},
 		accounting.Change{User: &accounting.User{Name: "user"}}))
-	for u := range w.m.Root().Usages() {
+	for u := range w.m.Snapshot().Usages() {
 		if u.QOS == "" {
 			t.Errorf("of an association that is gone: %+v", u)
 		}
@@ -172,7 +172,7 @@ func TestUseOfAnAccountFollowsItsUsers(t *testing.T) {
 	w := useWorld(t, 0, accounting.QOS{})
 	same := func() uint64 {
 		t.Helper()
-		r := w.m.Root()
+		r := w.m.Snapshot()
 		own := r.Usage("acct", "user", "", "")
 		for _, account := range []string{"acct", accounting.RootAccount} {
 			if sum := r.UsageBelow(account); sum.Raw != own.Raw || sum.Wall != own.Wall {
@@ -184,9 +184,9 @@ func TestUseOfAnAccountFollowsItsUsers(t *testing.T) {
 	before := same()
 	for range 3 {
 		id := w.run("n1", 1000)
-		r := w.m.Root()
+		r := w.m.Snapshot()
 		for _, account := range []string{"acct", accounting.RootAccount} {
-			if got, want := r.Below(account), r.Book().SumOf(r, account); got.CPUs == 0 || !reflect.DeepEqual(got, want) {
+			if got, want := r.Below(account), r.Registry().SumOf(r, account); got.CPUs == 0 || !reflect.DeepEqual(got, want) {
 				t.Errorf("%s has %+v, want %+v", account, got, want)
 			}
 		}
@@ -197,7 +197,7 @@ func TestUseOfAnAccountFollowsItsUsers(t *testing.T) {
 		}
 		before = now
 	}
-	w.must(w.change(accounting.Change{Forget: true, Assoc: w.m.Root().Book().Assoc("acct", "", "")}))
+	w.must(w.change(accounting.Change{Forget: true, Assoc: w.m.Snapshot().Registry().Assoc("acct", "", "")}))
 	if n := same(); n != 0 {
 		t.Errorf("%d are left", n)
 	}
@@ -215,11 +215,11 @@ func TestUseIsReset(t *testing.T) {
 	} {
 		w := useWorld(t, 0, accounting.QOS{})
 		w.exitAfter(w.run("n1", 1000), 5000)
-		book := w.m.Root().Book()
+		registry := w.m.Snapshot().Registry()
 		if x.what.QOS != nil {
-			x.what.QOS = book.QOSNamed("q")
+			x.what.QOS = registry.QOSNamed("q")
 		} else {
-			x.what.Assoc = book.Assoc(x.what.Assoc.Account, x.what.Assoc.User, "")
+			x.what.Assoc = registry.Assoc(x.what.Assoc.Account, x.what.Assoc.User, "")
 		}
 		x.what.Forget = true
 		w.must(w.change(x.what))
@@ -245,7 +245,7 @@ func (l *ledgerOf) add(billing uint64, from, to job.Time) {
 }
 
 func (l *ledgerOf) decay(w *world) {
-	r := w.m.Root()
+	r := w.m.Snapshot()
 	if l.at != 0 {
 		l.raw *= math.Pow(l.perSecond, float64(r.UsageAt().Unix()-l.at.Unix()))
 	}
@@ -275,8 +275,10 @@ func TestUseAgainstAnotherCalculation(t *testing.T) {
 				if len(free) > 0 {
 					billing := uint64(rapid.IntRange(0, 1<<20).Draw(t, "billing"))
 					id := w.run(free[0], billing)
-					on[id], l.running[id] = free[0], billing
-					ids, free = append(ids, id), free[1:]
+					on[id] = free[0]
+					l.running[id] = billing
+					ids = append(ids, id)
+					free = free[1:]
 				}
 			case 1:
 				if len(ids) > 0 {
@@ -284,7 +286,8 @@ func TestUseAgainstAnotherCalculation(t *testing.T) {
 					w.exit(id, 0)
 					j := w.job(id)
 					l.add(l.running[id], max(l.at, j.Times.Start), j.Times.End)
-					free, ids = append(free, on[id]), ids[1:]
+					free = append(free, on[id])
+					ids = ids[1:]
 					delete(l.running, id)
 				}
 			case 2:
@@ -292,7 +295,7 @@ func TestUseAgainstAnotherCalculation(t *testing.T) {
 				l.decay(w)
 			case 3:
 				var b bytes.Buffer
-				if err := w.m.Root().WriteSnapshot(&b); err != nil {
+				if err := w.m.Snapshot().WriteSnapshot(&b); err != nil {
 					t.Fatal(err)
 				}
 				if err := w.m.Restore(&b); err != nil {
@@ -318,14 +321,14 @@ func TestUseDecaysForYearsWithoutDrift(t *testing.T) {
 	id := w.run("n1", billing)
 	w.wait(100_000)
 	w.exit(id, 0)
-	l := &ledgerOf{perSecond: 1 - 0.693/float64(halfLife), at: w.m.Root().UsageAt()}
+	l := &ledgerOf{perSecond: 1 - 0.693/float64(halfLife), at: w.m.Snapshot().UsageAt()}
 	l.add(billing, w.job(id).Times.Start, w.job(id).Times.End)
 	before, from := l.raw, l.at
 	for w.now < testStart+2*365*86_400_000 {
 		w.wait(period)
 		w.must(&Decay{})
 	}
-	n := float64(w.m.Root().UsageAt().Unix() - from.Unix())
+	n := float64(w.m.Snapshot().UsageAt().Unix() - from.Unix())
 	want := before * math.Pow(l.perSecond, n)
 	if got := float64(w.raw()); math.Abs(got-want) > 1+1e-6*want {
 		t.Errorf("got %g, want %g", got, want)
@@ -349,7 +352,7 @@ func TestEnergyIsChargedAndLimited(t *testing.T) {
 	run(599)
 	run(0) // 599 J are not ten minutes
 	run(1)
-	if got := w.m.Root().Usage("acct", "user", "", "").Get("energy").Whole(); got != 600 {
+	if got := w.m.Snapshot().Usage("acct", "user", "", "").Get("energy").Whole(); got != 600 {
 		t.Errorf("%d J were charged, want 600", got)
 	}
 	res := w.do(w.startCmd(w.submit(inQ), job.NoTask, 0, "n1"))

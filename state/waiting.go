@@ -20,9 +20,11 @@ func (m *Machine) putWaiting(r *jobRow) {
 	reason := m.holdBack(r, outcome)
 	switch {
 	case reason == job.ReasonBeginTime:
-		t.Eligible, t.Accrue = r.Request.Timing.Begin, 0
+		t.Eligible = r.Request.Timing.Begin
+		t.Accrue = 0
 	case reason != job.ReasonNone:
-		t.Eligible, t.Accrue = 0, 0
+		t.Eligible = 0
+		t.Accrue = 0
 	case t.Eligible == 0 || t.Eligible > m.work.now:
 		t.Eligible = m.work.now
 		m.age(r)
@@ -88,7 +90,8 @@ func (m *Machine) endWaiting(r *jobRow, to job.State, reason job.Reason, byUser 
 	r.Times.End = m.work.now
 	r.End = job.Result{}
 	if byUser && to == job.Cancelled {
-		r.End.By, r.End.ByUser = m.by.UID, true
+		r.End.By = m.by.UID
+		r.End.ByUser = true
 	}
 	m.finish(r)
 }
@@ -135,7 +138,8 @@ func (m *Machine) endComponents(lead *jobRow) {
 			r.Cancel = &wish
 		}
 		m.endAttempt(r, lead.State, lead.Reason, lead.Times.End)
-		r.End.ExitCode, r.End.Signal = lead.End.ExitCode, lead.End.Signal
+		r.End.ExitCode = lead.End.ExitCode
+		r.End.Signal = lead.End.Signal
 		m.finish(r)
 	}
 }
@@ -151,10 +155,16 @@ func (m *Machine) backToQueue(r *jobRow) {
 		q.Timing.Begin = max(q.Timing.Begin, m.work.now+displacedFor)
 		r.Request = &q
 	}
-	held, special := r.Flags&(job.RequeueHold|job.SpecialExit) != 0, r.Flags&job.SpecialExit != 0
-	r.State, r.Flags = job.Pending, 0
+	held := r.Flags&(job.RequeueHold|job.SpecialExit) != 0
+	special := r.Flags&job.SpecialExit != 0
+	r.State = job.Pending
+	r.Flags = 0
 	r.Attempt++
-	r.Alloc, r.Cancel, r.Steps, r.StepSeq, r.Waits = nil, nil, nil, 0, nil
+	r.Alloc = nil
+	r.Cancel = nil
+	r.Steps = nil
+	r.StepSeq = 0
+	r.Waits = nil
 	why := ""
 	if r.LaunchFails > 0 {
 		why = r.End.SystemComment
@@ -162,17 +172,21 @@ func (m *Machine) backToQueue(r *jobRow) {
 	r.End = job.Result{SystemComment: why}
 	r.SLUID = m.nextSLUID()
 	r.Times = job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
-	r.Reason, r.Detail = job.ReasonNone, ""
+	r.Reason = job.ReasonNone
+	r.Detail = ""
 	if special {
 		r.Flags = job.SpecialExit
 	}
 	switch {
 	case r.LaunchFails >= maxLaunches:
-		r.Held, r.Detail = job.HeldByUser, "launch failed requeued held"
+		r.Held = job.HeldByUser
+		r.Detail = "launch failed requeued held"
 	case special:
-		r.Held, r.Detail = job.HeldByUser, "job requeued in held state"
+		r.Held = job.HeldByUser
+		r.Detail = "job requeued in held state"
 	case held:
-		r.Held, r.Detail = job.HeldByUser, "job requeued in held state"
+		r.Held = job.HeldByUser
+		r.Detail = "job requeued in held state"
 	}
 	if r.Held.Is() {
 		r.Priority = 0

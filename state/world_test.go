@@ -66,7 +66,7 @@ func testCluster(names ...string) partition.Cluster {
 // do applies one command in an entry of its own, a second later.
 func (w *world) do(c Command) Result {
 	w.t.Helper()
-	e := Seal(c, w.by, RequestID{})
+	e := NewEnvelope(c, w.by, RequestID{})
 	e.Asked = w.asked
 	return w.apply(e)[0]
 }
@@ -131,7 +131,7 @@ func (w *world) startCmd(id job.ID, task uint32, core int, nodes ...string) *Sta
 	w.t.Helper()
 	a := job.Allocation{Partition: "main"}
 	for _, name := range nodes {
-		n := w.m.Root().NodeNamed(name)
+		n := w.m.Snapshot().NodeNamed(name)
 		a.Nodes = append(a.Nodes, job.Share{Node: n.ID, Name: name, CPUs: 1, Tasks: 1, MemoryMB: 100, Cores: bitset.Of(core)})
 		a.CPUs++
 		a.MemoryMB += 100
@@ -153,7 +153,8 @@ func (w *world) exit(id job.ID, code uint32) {
 	for _, s := range j.Alloc.Nodes {
 		r := &Report{Job: id, Attempt: j.Attempt, Node: s.Name, Released: true, At: w.now}
 		if s.Node == j.Alloc.BatchNode {
-			r.Ended, r.Result.ExitCode = true, code
+			r.Ended = true
+			r.Result.ExitCode = code
 		}
 		w.must(r)
 	}
@@ -161,7 +162,7 @@ func (w *world) exit(id job.ID, code uint32) {
 
 func (w *world) job(id job.ID) *job.Job {
 	w.t.Helper()
-	j := w.m.Root().Job(id)
+	j := w.m.Snapshot().Job(id)
 	if j == nil {
 		w.t.Fatalf("job %d is not in memory", id)
 	}
@@ -179,7 +180,7 @@ func (w *world) is(id job.ID, s job.State, r job.Reason) {
 // ends lists what the outbox has of a job: one word an attempt.
 func (w *world) ends(id job.ID) []string {
 	var out []string
-	for _, j := range w.m.Root().OutboxJobs(0) {
+	for _, j := range w.m.Snapshot().OutboxJobs(0) {
 		if j.ID == id {
 			out = append(out, j.State.String())
 		}

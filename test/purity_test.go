@@ -15,7 +15,7 @@ import (
 // pure are the packages that must do the same on every machine, at every time.
 // What they import of this module is held to the rules too.
 func pure() []string {
-	return []string{"./state", "./job", "./gres", "./partition", "./accounting", "./accounting/describe", "./sched", "./sched/demand", "./sched/limits", "./sched/priority", "./sched/feed"}
+	return []string{"./state", "./job", "./gres", "./partition", "./partition/placement", "./accounting", "./accounting/auditfields", "./sched", "./sched/demand", "./sched/limits", "./sched/priority", "./sched/feed"}
 }
 
 // excuse allows a range over a map, or a package variable that is filled once;
@@ -48,8 +48,14 @@ func impurities(p *packages.Package) []finding {
 	c := &checker{pkg: p, excused: map[string]bool{}, sorted: map[ast.Node]bool{}}
 	for _, f := range p.Syntax {
 		c.excuses(f)
-		ast.Inspect(f, func(n ast.Node) bool { c.sortedKeys(n); return true })
-		ast.Inspect(f, func(n ast.Node) bool { c.node(n); return true })
+		ast.Inspect(f, func(n ast.Node) bool {
+			c.sortedKeys(n)
+			return true
+		})
+		ast.Inspect(f, func(n ast.Node) bool {
+			c.node(n)
+			return true
+		})
 	}
 	c.found = append(c.found, mutableVariables(p)...)
 	return c.found
@@ -182,7 +188,8 @@ func (c *checker) use(id *ast.Ident) {
 	if obj == nil || obj.Pkg() == nil {
 		return
 	}
-	path, name := obj.Pkg().Path(), obj.Name()
+	path := obj.Pkg().Path()
+	name := obj.Name()
 	switch {
 	case path == "sync" && name == "Go":
 		c.fail(id, "goroutine", "a goroutine is started")
@@ -245,7 +252,8 @@ func TestPurity(t *testing.T) {
 // The fixture breaks every rule; each line that does says so: // want: rule.
 func TestPurityRulesBite(t *testing.T) {
 	p := load(t, typesMode, "./test/testdata/impure")[0]
-	want, got := map[string]bool{}, map[string]bool{}
+	want := map[string]bool{}
+	got := map[string]bool{}
 	for _, f := range p.Syntax {
 		for _, group := range f.Comments {
 			for _, comment := range group.List {
@@ -257,7 +265,8 @@ func TestPurityRulesBite(t *testing.T) {
 	}
 	for _, f := range impurities(p) {
 		key := fmt.Sprint(f.pos.Line, " ", f.rule)
-		if got[key] = true; !want[key] {
+		got[key] = true
+		if !want[key] {
 			t.Errorf("not expected: %v", f)
 		}
 	}

@@ -175,7 +175,8 @@ func TestFiles(t *testing.T) {
 
 func TestShapeRulesBite(t *testing.T) {
 	p := load(t, packages.NeedName|packages.NeedFiles|packages.NeedSyntax, "./test/testdata/shapeless")[0]
-	docs, big := &docCount{}, []string{}
+	docs := &docCount{}
+	big := []string{}
 	for _, f := range p.Syntax {
 		big = append(big, oversized(p.Fset, f)...)
 		for _, d := range f.Decls {

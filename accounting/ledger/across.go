@@ -129,7 +129,8 @@ func (l *Ledger) across(day int64, users []string) (numbers []uint64, through ui
 		prefix := number(uint64(day))
 		c := tx.Bucket([]byte(bucketAcross)).Cursor()
 		for k, v := c.Seek(prefix); bytes.HasPrefix(k, prefix); k, v = c.Next() {
-			uid, name := binary.BigEndian.Uint32(v), string(v[4:])
+			uid := binary.BigEndian.Uint32(v)
+			name := string(v[4:])
 			if len(users) == 0 || slices.Contains(users, name) || slices.Contains(users, strconv.FormatUint(uint64(uid), 10)) {
 				numbers = append(numbers, binary.BigEndian.Uint64(k[len(prefix):]))
 			}

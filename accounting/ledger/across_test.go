@@ -104,8 +104,12 @@ func TestOldDaysAreFoundQuickly(t *testing.T) {
 	if _, err := l.Roll(context.Background(), time.UTC); err != nil {
 		t.Fatal(err)
 	}
-	from, read := list[9].Job.Times.End, 0
-	if err := l.During(context.Background(), from, from+day, nil, func(uint64, *job.Job) bool { read++; return true }); err != nil {
+	from := list[9].Job.Times.End
+	read := 0
+	if err := l.During(context.Background(), from, from+day, nil, func(uint64, *job.Job) bool {
+		read++
+		return true
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if read < 6 || read > 12 {

@@ -53,7 +53,10 @@ func TestAudits(t *testing.T) {
 			t.Errorf("over the end of the month: %v", got)
 		}
 		jobs := 0
-		if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool { jobs++; return true }); err != nil || jobs != 108 {
+		if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool {
+			jobs++
+			return true
+		}); err != nil || jobs != 108 {
 			t.Errorf("%d jobs, %v", jobs, err)
 		}
 		if err := l.Check(); err != nil {

@@ -71,7 +71,9 @@ func (c *corrections) rolled(through uint64) {
 	if len(old) == 0 || old[0].Number > through {
 		return
 	}
-	c.recent, c.known, c.kept = nil, accounting.Corrections{}, true
+	c.recent = nil
+	c.known = accounting.Corrections{}
+	c.kept = true
 	for _, r := range old {
 		if r.Number > through {
 			c.recent = append(c.recent, r)
@@ -137,7 +139,8 @@ func (l *Ledger) corrected(j *job.Job) (*job.Job, error) {
 		err := l.rollups.View(func(tx *bolt.Tx) error {
 			before, err := holdsOf(tx, a)
 			if err == nil && before.Through != 0 {
-				now, recent = now.Over(before.Corrected), true
+				now = now.Over(before.Corrected)
+				recent = true
 			}
 			return err
 		})

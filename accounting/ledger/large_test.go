@@ -54,7 +54,8 @@ func largeLedger(b *testing.B) (*Ledger, int) {
 		dir = filepath.Join(b.TempDir(), "ledger")
 	}
 	l := open(b, dir)
-	begun, first := time.Now(), int(l.Last())+1
+	begun := time.Now()
+	first := int(l.Last()) + 1
 	for n := first; n <= jobs; {
 		var list []Numbered
 		for ; n <= jobs && len(list) < 20_000; n++ {
@@ -79,7 +80,10 @@ func BenchmarkLargeLedger(b *testing.B) {
 		found := 0
 		for b.Loop() {
 			found = 0
-			if err := l.Jobs(context.Background(), from, 0, ids, users, func(*job.Job) bool { found++; return true }); err != nil {
+			if err := l.Jobs(context.Background(), from, 0, ids, users, func(*job.Job) bool {
+				found++
+				return true
+			}); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -115,7 +119,10 @@ func BenchmarkLargeMonth(b *testing.B) {
 	found := 0
 	for b.Loop() {
 		found = 0
-		err := l.During(context.Background(), largeFrom*1000, (largeFrom+31*86400)*1000, nil, func(uint64, *job.Job) bool { found++; return true })
+		err := l.During(context.Background(), largeFrom*1000, (largeFrom+31*86400)*1000, nil, func(uint64, *job.Job) bool {
+			found++
+			return true
+		})
 		if err != nil {
 			b.Fatal(err)
 		}

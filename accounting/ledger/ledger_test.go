@@ -186,7 +186,8 @@ func TestAppendAgainAndGaps(t *testing.T) {
 
 // Segments do not depend on how the records were cut into batches.
 func TestSumsAreEqualOnReplicas(t *testing.T) {
-	a, b := open(t, t.TempDir()), open(t, t.TempDir())
+	a := open(t, t.TempDir())
+	b := open(t, t.TempDir())
 	fill(t, a, 1, 300, 7)
 	fill(t, b, 1, 300, 120)
 	if !reflect.DeepEqual(a.Sums(), b.Sums()) {
@@ -201,7 +202,8 @@ func TestSumsAreEqualOnReplicas(t *testing.T) {
 // A ledger that is filled from another one's records is equal to it.
 func TestACopyIsEqual(t *testing.T) {
 	const n = 2*encodedRecords + 10 // over the end of the month and of chunks
-	a, b := open(t, t.TempDir()), open(t, t.TempDir())
+	a := open(t, t.TempDir())
+	b := open(t, t.TempDir())
 	fill(t, a, 1, n, 5000)
 	fill(t, b, 1, 7, 7)
 	copied := func(through uint64) {
@@ -242,12 +244,19 @@ func TestStopsWhenAsked(t *testing.T) {
 	l := open(t, t.TempDir())
 	fill(t, l, 1, 600, 600)
 	seen := 0
-	if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool { seen++; return seen < 10 }); err != nil || seen != 10 {
+	if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool {
+		seen++
+		return seen < 10
+	}); err != nil || seen != 10 {
 		t.Errorf("%d records, %v", seen, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	seen = 0
-	err := l.Jobs(ctx, 0, 0, nil, nil, func(*job.Job) bool { seen++; cancel(); return true })
+	err := l.Jobs(ctx, 0, 0, nil, nil, func(*job.Job) bool {
+		seen++
+		cancel()
+		return true
+	})
 	if !errors.Is(err, context.Canceled) || seen > chunk+59 {
 		t.Errorf("%d records after the end of the context, %v", seen, err)
 	}
@@ -310,7 +319,10 @@ func TestHundredThousandRecords(t *testing.T) {
 	count := 0
 	for range 2 {
 		count = 0
-		if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool { count++; return true }); err != nil {
+		if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool {
+			count++
+			return true
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -327,7 +327,8 @@ func tidy(dir string) (months []string, packed map[string]bool, err error) {
 		case len(months) > 0 && months[len(months)-1] == month:
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		default:
-			months, packed[month] = append(months, month), true
+			months = append(months, month)
+			packed[month] = true
 		}
 	}
 	return months, packed, err

@@ -24,11 +24,13 @@ func TestPackedMonths(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	fill(t, l, 1, 1000, 70)
-	sums, all := l.Sums(), read(t, l, 0, 0)
+	sums := l.Sums()
+	all := read(t, l, 0, 0)
 	if err := l.Pack(context.Background(), "2027-06"); err != nil {
 		t.Fatal(err)
 	}
-	november, december := filepath.Join(dir, "2026-11"), filepath.Join(dir, "2026-12")
+	november := filepath.Join(dir, "2026-11")
+	december := filepath.Join(dir, "2026-12")
 	if exists(november+suffix) || !exists(november+packedSuffix) || !exists(december+suffix) || exists(december+packedSuffix) {
 		t.Fatal("want November packed and December, to which records are added, as it was")
 	}
@@ -122,7 +124,8 @@ func TestPackedFilesThatAreNotWhole(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	fill(t, l, 1, 300, 70)
-	plain, packed := filepath.Join(dir, "2026-11"+suffix), filepath.Join(dir, "2026-11"+packedSuffix)
+	plain := filepath.Join(dir, "2026-11"+suffix)
+	packed := filepath.Join(dir, "2026-11"+packedSuffix)
 	if err := l.segments[0].view(func(tx *bolt.Tx) error { return tx.CopyFile(filepath.Join(dir, "copy"), 0o600) }); err != nil {
 		t.Fatal(err)
 	}

@@ -54,14 +54,18 @@ func (s *segment) exceeds(k accounting.Kept) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	meta, first := s.state(), job.Time(begin.UnixMilli())
+	meta := s.state()
+	first := job.Time(begin.UnixMilli())
 	end := job.Time(begin.AddDate(0, 1, 0).UnixMilli())
 	if !k.Reduces(meta.Kept, 0, end) {
 		return false, nil // no need to look into it
 	}
 	head := s.packed.Load()
 	if head == nil {
-		err = s.view(func(tx *bolt.Tx) error { head = headOf(tx, &meta); return nil })
+		err = s.view(func(tx *bolt.Tx) error {
+			head = headOf(tx, &meta)
+			return nil
+		})
 	}
 	if err == nil && head.FirstEnd != 0 {
 		first = min(first, head.FirstEnd)

@@ -106,7 +106,8 @@ func checkKept(t *testing.T, l *Ledger, list []Numbered, k accounting.Kept) {
 	}
 	see := func(out *[]job.ID) func(j *job.Job) bool {
 		return func(j *job.Job) bool {
-			if *out = append(*out, j.ID); (len(j.Steps) > 0) != (j.Times.End >= k.Steps) {
+			*out = append(*out, j.ID)
+			if (len(j.Steps) > 0) != (j.Times.End >= k.Steps) {
 				t.Errorf("job %d that ended at %d has %d steps", j.ID, j.Times.End, len(j.Steps))
 			}
 			return true

@@ -40,7 +40,8 @@ func (l *Ledger) whole(f func(uint64, *job.Job) bool) taker {
 		if err != nil {
 			return false, err
 		}
-		if r = kept.Reduce(&r); r.Job == nil {
+		r = kept.Reduce(&r)
+		if r.Job == nil {
 			return true, nil
 		}
 		j, err := l.corrected(r.Job)
@@ -131,7 +132,8 @@ func (s *segment) encoded(from, last uint64) ([][]byte, error) {
 			if !bytes.Equal(k, number(n)) {
 				return fmt.Errorf("ledger segment %s: record %d is not there", s.month, n)
 			}
-			if size += len(v); len(out) > 0 && (size > encodedBytes || len(out) == encodedRecords) {
+			size += len(v)
+			if len(out) > 0 && (size > encodedBytes || len(out) == encodedRecords) {
 				return nil
 			}
 			out = append(out, bytes.Clone(v))

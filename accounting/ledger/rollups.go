@@ -91,8 +91,10 @@ func (l *Ledger) Roll(ctx context.Context, zone *time.Location) (more bool, err 
 	if meta.Through >= last {
 		return false, nil
 	}
-	batch, kept := rollup.NewBatch(rollup.Calendar{Zone: zone}), *l.kept.Load()
-	events, days := map[uint64]*accounting.Event{}, []across(nil)
+	batch := rollup.NewBatch(rollup.Calendar{Zone: zone})
+	kept := *l.kept.Load()
+	events := map[uint64]*accounting.Event{}
+	days := []across(nil)
 	var fixes []Numbered
 	through := min(last, meta.Through+rollRecords)
 	err = l.records(ctx, meta.Through+1, through, func(n uint64, r *accounting.Record) {
@@ -126,7 +128,10 @@ func (l *Ledger) Roll(ctx context.Context, zone *time.Location) (more bool, err 
 
 // rollupsFor empties the sums if they are of another version or time zone.
 func (l *Ledger) rollupsFor(zone *time.Location) (meta rollupMeta, err error) {
-	err = l.rollups.View(func(tx *bolt.Tx) error { meta, err = readRollupMeta(tx); return err })
+	err = l.rollups.View(func(tx *bolt.Tx) error {
+		meta, err = readRollupMeta(tx)
+		return err
+	})
 	want := rollupMeta{Version: rollupVersion, Zone: zone.String(), Through: meta.Through}
 	if err == nil && meta == want {
 		return meta, nil
@@ -185,7 +190,9 @@ func inOrder(sums map[rollup.Slot]*rollup.Sum) []keyedSum {
 // putBatch adds what was gathered to what is there.
 func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uint64]*accounting.Event) error {
 	for _, s := range inOrder(batch.Sums) {
-		b, key, sum := tx.Bucket(bucketOf(s.grain)), s.key, s.sum
+		b := tx.Bucket(bucketOf(s.grain))
+		key := s.key
+		sum := s.sum
 		b.FillPercent = 0.9 // nearly all keys come at the end
 		if old := b.Get(key); old != nil {
 			var have rollup.Sum

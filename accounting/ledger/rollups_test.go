@@ -67,7 +67,8 @@ func brute(list []Numbered, k rollup.Key, resource string, from, to int64) uint6
 			continue
 		}
 		n := map[string]uint64{"cpu": uint64(r.Job.Alloc.CPUs), "mem": 100, "node": 1, "billing": 3, "gres/gpu": 2, "gres/gpu:a100": 2}[resource]
-		start, end := r.Job.Times.Start.Unix(), r.Job.Times.End.Unix()
+		start := r.Job.Times.Start.Unix()
+		end := r.Job.Times.End.Unix()
 		sum += n * overlap(start, end, from, to)
 		if resource == "energy" { // even over the time that it ran
 			end = max(end, start+1)
@@ -150,7 +151,9 @@ func checkUse(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, from,
 	if u.From > from || u.From <= from-3600 || u.To < to || u.To >= to+3600 {
 		t.Fatalf("asked for %d to %d, got %d to %d", from, to, u.From, u.To)
 	}
-	keys, ended, ran := map[rollup.Key]bool{}, map[rollup.Key]uint64{}, map[rollup.Key]uint64{}
+	keys := map[rollup.Key]bool{}
+	ended := map[rollup.Key]uint64{}
+	ran := map[rollup.Key]uint64{}
 	for _, r := range list {
 		if r.Job != nil {
 			k := rollup.KeyOf(r.Job)

@@ -224,7 +224,8 @@ func putRecord(tx *bolt.Tx, r *accounting.Record, key, value []byte) error {
 // putUser puts a record into the index of its user.
 func putUser(tx *bolt.Tx, o *job.Owner, end []byte) error {
 	uid := id(job.ID(o.UID))
-	names, name := tx.Bucket([]byte(bucketName)), append(append([]byte(o.User), 0), uid...)
+	names := tx.Bucket([]byte(bucketName))
+	name := append(append([]byte(o.User), 0), uid...)
 	if k, _ := names.Cursor().Seek(name); !bytes.Equal(k, name) {
 		if err := names.Put(name, nil); err != nil {
 			return err

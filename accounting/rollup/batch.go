@@ -41,7 +41,9 @@ func (b *Batch) Add(r *accounting.Record) {
 	if from >= to && j.Alloc == nil {
 		return // it never ran
 	}
-	held, key, consumed := HeldBy(j.Alloc), KeyOf(j), energyOf(j, from, to)
+	held := HeldBy(j.Alloc)
+	key := KeyOf(j)
+	consumed := energyOf(j, from, to)
 	for _, g := range Grains() {
 		b.each(g, from, to, func(start int64, seconds uint64) {
 			sum := b.sum(Slot{g, start, key})

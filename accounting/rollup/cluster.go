@@ -31,7 +31,8 @@ func (u *Cluster) lists() []*accounting.Amounts {
 
 // Add takes another one in.
 func (u *Cluster) Add(o *Cluster) {
-	mine, theirs := u.lists(), o.lists()
+	mine := u.lists()
+	theirs := o.lists()
 	for i := range mine {
 		addAll(mine[i], *theirs[i], 1)
 	}
@@ -58,7 +59,10 @@ type Parts struct {
 // Reported: where the sources overlap, as a drained node that still runs jobs, down
 // gives way to allocated.
 func (u *Cluster) PartsOf(resource string) Parts {
-	get := func(l accounting.Amounts) uint64 { n, _ := l.Get(resource); return n }
+	get := func(l accounting.Amounts) uint64 {
+		n, _ := l.Get(resource)
+		return n
+	}
 	p := Parts{Reported: get(u.Reported), Allocated: get(u.Allocated)}
 	left := p.Reported - min(p.Reported, p.Allocated)
 	p.Down = min(left, get(u.Down))
@@ -97,7 +101,8 @@ func waits(j *job.Job, now int64) (from, to int64, cpus uint64) {
 	if j.Times.Resized != 0 {
 		return 0, 0, 0 // in the record of its first size
 	}
-	from, to = j.Times.Eligible.Unix(), now
+	from = j.Times.Eligible.Unix()
+	to = now
 	if j.State != job.Pending {
 		to = j.Times.Start.Unix()
 	}

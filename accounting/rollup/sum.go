@@ -81,7 +81,8 @@ func (d *Done) fields() []*uint64 {
 // Add takes another sum in.
 func (s *Sum) Add(o *Sum) {
 	addAll(&s.Held, o.Held, 1)
-	mine, theirs := s.Done.fields(), o.Done.fields()
+	mine := s.Done.fields()
+	theirs := o.Done.fields()
 	for i := range mine {
 		*mine[i] += *theirs[i]
 	}
@@ -172,12 +173,17 @@ func DoneOf(j *job.Job) Done {
 		d.Waited = uint64(max(0, start-eligible))
 	}
 	if w := j.Waits; w != nil && j.Times.Resized == 0 {
-		d.ForPriority, d.ForResources, d.ForUnavailable, d.ForLimits = uint64(w.Priority), uint64(w.Resources), uint64(w.Unavailable), uint64(w.Limits)
+		d.ForPriority = uint64(w.Priority)
+		d.ForResources = uint64(w.Resources)
+		d.ForUnavailable = uint64(w.Unavailable)
+		d.ForLimits = uint64(w.Limits)
 	}
 	d.Wall = uint64(max(0, end-start))
-	d.CPUHeld, d.MemHeld = d.Wall*uint64(j.Alloc.CPUs), d.Wall*j.Alloc.MemoryMB
+	d.CPUHeld = d.Wall * uint64(j.Alloc.CPUs)
+	d.MemHeld = d.Wall * j.Alloc.MemoryMB
 	cpu, mem := Measured(j)
-	d.CPUUsed, d.MemUsed = cpu/1_000_000, d.Wall*mem
+	d.CPUUsed = cpu / 1_000_000
+	d.MemUsed = d.Wall * mem
 	return d
 }
 

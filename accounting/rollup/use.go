@@ -30,7 +30,8 @@ func NewUse(c Calendar, from, to int64) *Use {
 // Whole are the bounds of the whole hours in a stretch; first >= last if there is none.
 func (u *Use) Whole(from, to int64) (first, last int64) {
 	c := u.hours.Calendar
-	if first = c.Start(Hour, from); first < from {
+	first = c.Start(Hour, from)
+	if first < from {
 		first = c.Next(Hour, first)
 	}
 	return first, c.Start(Hour, to)

@@ -63,7 +63,9 @@ func shake(t *testing.T, server, client *tls.Config) (serverErr, clientErr error
 }
 
 func TestWhoIsLetIn(t *testing.T) {
-	ours, theirs, sameName := authority(t, "ours"), authority(t, "theirs"), authority(t, "ours")
+	ours := authority(t, "ours")
+	theirs := authority(t, "theirs")
+	sameName := authority(t, "ours")
 	now := time.Now()
 	server := issue(t, ours, Controller, "c1", now)
 	anyRole := []Role{Controller, Compute, Login}
@@ -98,7 +100,8 @@ func TestWhoIsLetIn(t *testing.T) {
 	})
 	t.Run("an older TLS", func(t *testing.T) {
 		config := issue(t, ours, Login, "login", now).Client(nil, Controller)
-		config.MinVersion, config.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
+		config.MinVersion = tls.VersionTLS12
+		config.MaxVersion = tls.VersionTLS12
 		if err, _ := shake(t, server.Server(nil, anyRole...), config); err == nil {
 			t.Error("let in")
 		}
@@ -106,7 +109,8 @@ func TestWhoIsLetIn(t *testing.T) {
 }
 
 func TestWhomAClientTrusts(t *testing.T) {
-	ours, theirs := authority(t, "ours"), authority(t, "theirs")
+	ours := authority(t, "ours")
+	theirs := authority(t, "theirs")
 	now := time.Now()
 	client := issue(t, ours, Login, "login", now)
 	for name, c := range map[string]struct {

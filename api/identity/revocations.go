@@ -62,14 +62,16 @@ func (i *Identity) Refuse(more []Revocation) error {
 	r := &i.told
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	list, changed := maps.Clone(r.list), false
+	list := maps.Clone(r.list)
+	changed := false
 	if list == nil {
 		list = map[string]int64{}
 	}
 	for _, x := range more {
 		key := revocationKey(x.Role, x.Name)
 		if through, known := list[key]; !known || through < x.Through {
-			list[key], changed = x.Through, true
+			list[key] = x.Through
+			changed = true
 		}
 	}
 	if !changed {

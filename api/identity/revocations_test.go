@@ -7,7 +7,8 @@ import (
 )
 
 func TestRevocationsAreKnownAfterAStart(t *testing.T) {
-	a, now := authority(t, "ours"), time.Now()
+	a := authority(t, "ours")
+	now := time.Now()
 	dir := filepath.Join(t.TempDir(), "certs")
 	if err := a.Issue(dir, Compute, "n1", now); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,8 @@ import (
 // TestSignatures: only what a controller of this cluster signed, as it signed it.
 func TestSignatures(t *testing.T) {
 	now := time.Now()
-	ours, theirs := authority(t, "ours"), authority(t, "theirs")
+	ours := authority(t, "ours")
+	theirs := authority(t, "theirs")
 	node := issue(t, ours, Compute, "n1", now)
 	controller := issue(t, ours, Controller, "c1", now)
 	message := []byte("step 5.0 may run on n1")

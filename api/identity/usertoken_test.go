@@ -11,8 +11,10 @@ import (
 
 func TestUserTokens(t *testing.T) {
 	now := time.Now()
-	ours, theirs := authority(t, "ours"), authority(t, "theirs")
-	c1, c2 := issue(t, ours, Controller, "c1", now), issue(t, ours, Controller, "c2", now)
+	ours := authority(t, "ours")
+	theirs := authority(t, "theirs")
+	c1 := issue(t, ours, Controller, "c1", now)
+	c2 := issue(t, ours, Controller, "c2", now)
 	alice := User{UID: 1001, GID: 1001, Name: "alice", Group: "alice", Groups: []uint32{1001, 7}, GroupNames: []string{"alice", "phys"}}
 	token := func(i *Identity, u User, at time.Time) string {
 		t.Helper()

@@ -90,7 +90,8 @@ func (b *burdens) leave(who identity.Peer, h *burden, bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h.bytes -= bytes
-	if h.streams--; h.streams == 0 {
+	h.streams--
+	if h.streams == 0 {
 		delete(b.all, who)
 	}
 }

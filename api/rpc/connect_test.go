@@ -36,7 +36,8 @@ func tcpPort(t *testing.T) *net.TCPListener {
 
 func TestTheFirstAddressThatAnswersIsTaken(t *testing.T) {
 	const refusing = "127.0.0.1:1"
-	best, worse := tcpPort(t).Addr().String(), tcpPort(t).Addr().String()
+	best := tcpPort(t).Addr().String()
+	worse := tcpPort(t).Addr().String()
 	for _, list := range [][]string{{best, worse}, {refusing, silentAddress(t), best, worse}} {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		conn, err := connect(ctx, strings.Join(list, ","))

@@ -47,7 +47,8 @@ func (c *crowd) evict(fair int) {
 	busiest, most := "", fair
 	for source, list := range c.from {
 		if len(list) > most {
-			busiest, most = source, len(list)
+			busiest = source
+			most = len(list)
 		}
 	}
 	if most > fair {

@@ -33,7 +33,8 @@ func TestSilentConnectionsShutNobodyOut(t *testing.T) {
 
 func TestConnectionsOfAHostAreBounded(t *testing.T) {
 	a := authority(t)
-	l, n1 := serve(t, a), issue(t, a, identity.Compute, "n1")
+	l := serve(t, a)
+	n1 := issue(t, a, identity.Compute, "n1")
 	dial := func(id *identity.Identity) (*tls.Conn, error) {
 		conn, err := tls.Dial("tcp", l.Addr().String(), id.Client([]string{protoGRPC}, identity.Controller))
 		if err == nil {

@@ -19,7 +19,8 @@ import (
 // revoked node.
 func TestNodesRefuseRevokedHosts(t *testing.T) {
 	a := authority(t)
-	node, login := issue(t, a, identity.Compute, "n1"), issue(t, a, identity.Login, "login")
+	node := issue(t, a, identity.Compute, "n1")
+	login := issue(t, a, identity.Login, "login")
 	l, err := ListenNode("127.0.0.1:0", node, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +85,9 @@ func TestNodesRefuseRevokedHosts(t *testing.T) {
 
 // What one host has under way is bounded, whoever has its key; the others are served.
 func TestAHostIsBounded(t *testing.T) {
-	b, n1, n2 := newBurdens(), identity.Peer{Role: identity.Compute, Name: "n1"}, identity.Peer{Role: identity.Compute, Name: "n2"}
+	b := newBurdens()
+	n1 := identity.Peer{Role: identity.Compute, Name: "n1"}
+	n2 := identity.Peer{Role: identity.Compute, Name: "n2"}
 	long := &pb.CallRequest{Call: make([]byte, maxMessage-100)}
 	call := func(who identity.Peer) (end func(), err error) {
 		h, err := b.enter(who)
@@ -164,7 +167,8 @@ func TestRefusedCallsAreSlow(t *testing.T) {
 func TestRevokedControllersAreLeft(t *testing.T) {
 	a := authority(t)
 	l := serve(t, a)
-	stolen, login := issue(t, a, identity.Controller, "c2"), issue(t, a, identity.Login, "login")
+	stolen := issue(t, a, identity.Controller, "c2")
+	login := issue(t, a, identity.Login, "login")
 	revoke := func(by *identity.Identity, name string) {
 		if err := by.Refuse([]identity.Revocation{{Role: identity.Controller, Name: name, Through: time.Now().UnixMilli()}}); err != nil {
 			t.Fatal(err)

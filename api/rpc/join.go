@@ -22,7 +22,8 @@ const joinTime = 20 * time.Second
 func Join(ctx context.Context, token *identity.Token, addr string, q api.JoinRequest) (*api.JoinReply, []byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTime)
 	defer cancel()
-	q.ID, q.Secret = binary.BigEndian.Uint64(token.ID[:]), token.Secret[:]
+	q.ID = binary.BigEndian.Uint64(token.ID[:])
+	q.Secret = token.Secret[:]
 	frame, err := api.AppendMessage(nil, api.JoinFrame, &q)
 	if err != nil {
 		return nil, nil, err

@@ -36,10 +36,10 @@ func ParseArray(text string, max int) (*Array, error) {
 	a := &Array{Tasks: new(bitset.Set)}
 	_, throttle, hasThrottle := strings.Cut(text, "%")
 	if hasThrottle {
-		n, _ := digits(leadingDigits(throttle)) // what is no number sets none
+		n, _ := ParseDigits(leadingDigits(throttle)) // what is no number sets none
 		a.Limit = uint32(n)
 	}
-	list := strings.TrimPrefix(strings.TrimLeft(text, blanks), "[")
+	list := strings.TrimPrefix(strings.TrimLeft(text, Blanks), "[")
 	if strings.HasPrefix(list, "%") {
 		list = "0" + list // what Slurm makes of a bare throttle
 	}
@@ -74,7 +74,7 @@ func leadingDigits(s string) string {
 func (a *Array) add(part string, max int) error {
 	span, stepText, hasStep := strings.Cut(part, ":")
 	loText, hiText, isRange := strings.Cut(span, "-")
-	lo, ok := digits(loText)
+	lo, ok := ParseDigits(loText)
 	if !ok || lo >= int64(max) || hasStep && !isRange {
 		return ErrArray
 	}
@@ -82,17 +82,19 @@ func (a *Array) add(part string, max int) error {
 		a.Tasks.Add(int(lo))
 		return nil
 	}
-	hi, ok := digits(hiText)
+	hi, ok := ParseDigits(hiText)
 	if !ok || hi < lo || hi >= int64(max) {
 		return ErrArray
 	}
 	step := int64(1)
 	if hasStep {
-		if step, ok = digits(stepText); !ok || step == 0 {
+		step, ok = ParseDigits(stepText)
+		if !ok || step == 0 {
 			return ErrArray
 		}
 	}
-	if a.work += (hi - lo) / step; a.work > maxArrayWork {
+	a.work += (hi - lo) / step
+	if a.work > maxArrayWork {
 		return ErrArray
 	}
 	if step == 1 {
@@ -110,7 +112,7 @@ func (a *Array) add(part string, max int) error {
 func (a *Array) bounds(text string) {
 	a.Bounds = job.ArrayBounds{Count: uint32(a.Tasks.Len()), Min: uint32(a.Tasks.Next(0)), Max: uint32(a.Tasks.Max()), Step: 1}
 	if _, step, ok := strings.Cut(text, ":"); ok {
-		n, _ := digits(leadingDigits(step))
+		n, _ := ParseDigits(leadingDigits(step))
 		a.Bounds.Step = uint32(n)
 	}
 }

@@ -78,7 +78,8 @@ func RPCs(calls []api.StatsCall) []RPC {
 		}
 		i := slices.IndexFunc(out, func(r RPC) bool { return r.Name == m.name })
 		if i < 0 {
-			i, out = len(out), append(out, RPC{Type: m.number, Name: m.name})
+			i = len(out)
+			out = append(out, RPC{Type: m.number, Name: m.name})
 		}
 		out[i].Count += c.Count
 		out[i].Time += c.Sum

@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,7 +43,7 @@ var bindLists = map[string]int{"map_cpu": 10, "mask_cpu": 16, "map_ldom": 10, "m
 // ParseCPUBind reads the value of --cpu-bind or of SLURM_CPU_BIND.
 func ParseCPUBind(value string) (CPUBind, error) {
 	var b CPUBind
-	bad := &OptionError{Explain: "unrecognized --cpu-bind argument \"" + value + "\"", Text: "Failed to parse --cpu-bind= values.", Fatal: true, Code: 1}
+	bad := errors.New("unrecognized --cpu-bind argument \"" + value + "\"")
 	words := strings.Split(value, ",")
 	for i, w := range words {
 		low := strings.ToLower(w)
@@ -71,8 +72,10 @@ func ParseCPUBind(value string) (CPUBind, error) {
 			return b, bad
 		}
 		// All that follows belongs to the list.
-		b.Kind, b.text = kind, strings.Join(append([]string{first}, words[i+1:]...), ",")
-		if b.List, ok = bindList(b.text, base); !ok {
+		b.Kind = kind
+		b.text = strings.Join(append([]string{first}, words[i+1:]...), ",")
+		b.List, ok = bindList(b.text, base)
+		if !ok {
 			return b, bad
 		}
 		return b, nil
@@ -142,17 +145,4 @@ func (b *CPUBind) loudness() string {
 func (b *CPUBind) Variables() []string {
 	return []string{"SLURM_CPU_BIND=" + b.String(), "SLURM_CPU_BIND_LIST=" + b.text, "SLURM_CPU_BIND_TYPE=" + b.Type(),
 		"SLURM_CPU_BIND_VERBOSE=" + b.loudness()}
-}
-
-// setCPUBind checks and keeps the value of --cpu-bind.
-func setCPUBind(o *Options, v string) error {
-	b, err := ParseCPUBind(v)
-	if err != nil {
-		return err
-	}
-	if slices.Contains(strings.Split(strings.ToLower(v), ","), "rank") {
-		o.Warnings = append(o.Warnings, "Ignoring --cpu-bind=rank. Rank binding is obsolete.")
-	}
-	o.Run.CPUBind = &b
-	return nil
 }

@@ -39,7 +39,8 @@ func ParseDependency(text string) (list []job.Dependency, anyOf bool, err error)
 		if strings.Contains(outsideBrackets(text), ",") {
 			return nil, false, ErrDependency
 		}
-		separator, anyOf = "?", true
+		separator = "?"
+		anyOf = true
 	}
 	for _, part := range SplitOutside(text, separator[0]) {
 		if list, err = appendDependency(list, part); err != nil {
@@ -54,7 +55,7 @@ func ParseDependency(text string) (list []job.Dependency, anyOf bool, err error)
 
 // appendDependency reads what stands between two separators.
 func appendDependency(list []job.Dependency, part string) ([]job.Dependency, error) {
-	if rest, ok := cutFold(part, "singleton"); ok {
+	if rest, ok := CutPrefixFold(part, "singleton"); ok {
 		state, rest, ok := dependState(rest)
 		if !ok || rest != "" {
 			return nil, ErrDependency
@@ -81,7 +82,8 @@ func appendDependency(list []job.Dependency, part string) ([]job.Dependency, err
 	}
 	for id := range strings.SplitSeq(ids, ":") {
 		var ok bool
-		if list, ok = appendTarget(list, kind, id); !ok {
+		list, ok = appendTarget(list, kind, id)
+		if !ok {
 			return nil, ErrDependency
 		}
 	}
@@ -97,14 +99,14 @@ func appendTarget(list []job.Dependency, kind job.DependKind, text string) ([]jo
 	d := job.Dependency{Kind: kind, Task: job.NoTask, State: state}
 	target, delay, hasDelay := strings.Cut(tail, "+")
 	if hasDelay {
-		n, ok := digits(delay)
+		n, ok := ParseDigits(delay)
 		if !ok || n == 0 {
 			return nil, false
 		}
 		d.Delay = job.Minutes(n)
 	}
 	idText, task, hasTask := strings.Cut(target, "_")
-	id, ok := digits(idText)
+	id, ok := ParseDigits(idText)
 	if !ok || id == 0 {
 		return nil, false
 	}
@@ -112,7 +114,7 @@ func appendTarget(list []job.Dependency, kind job.DependKind, text string) ([]jo
 	if !hasTask || task == "*" {
 		return append(list, d), true
 	}
-	if n, ok := digits(task); ok {
+	if n, ok := ParseDigits(task); ok {
 		d.Task = uint32(n)
 		return append(list, d), n <= MaxArrayIndex
 	}

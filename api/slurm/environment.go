@@ -31,7 +31,8 @@ func ParseExport(text string) (Export, error) {
 		switch {
 		case part == "":
 		case strings.EqualFold(part, "ALL"):
-			e.All, e.UserEnv = true, false
+			e.All = true
+			e.UserEnv = false
 		case name == "" || strings.ContainsAny(name, "\x00\n"):
 			return Export{}, fmt.Errorf("--export: %q is no variable, use NAME or NAME=value", part)
 		default:
@@ -145,10 +146,13 @@ var (
 	}
 )
 
+// SiteOptionPrefix starts the name of the environment variable of each site-defined option.
+const SiteOptionPrefix = "MUSTER_OPTION_"
+
 // OfJob tells whether a variable describes one job and is set anew for each.
 func OfJob(name string) bool {
 	if !strings.HasPrefix(name, "SLURM") {
-		return strings.HasPrefix(name, optionPrefix)
+		return strings.HasPrefix(name, SiteOptionPrefix)
 	}
 	for _, n := range ofJobNames {
 		if n == name {

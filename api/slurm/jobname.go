@@ -26,11 +26,13 @@ func ParseJobName(text string) (JobName, error) {
 	var n JobName
 	head, step, hasStep := strings.Cut(text, ".")
 	if hasStep {
-		if n.Step, n.HasStep = parseStep(step); !n.HasStep {
+		n.Step, n.HasStep = parseStep(step)
+		if !n.HasStep {
 			return JobName{}, bad
 		}
 	}
-	if n.SLUID = parseSLUID(head); n.SLUID != 0 {
+	n.SLUID = parseSLUID(head)
+	if n.SLUID != 0 {
 		return n, nil
 	}
 	head, tasks, hasTasks := strings.Cut(head, "_")
@@ -41,11 +43,12 @@ func ParseJobName(text string) (JobName, error) {
 	}
 	n.ID = id
 	if hasHet {
-		o, ok := digits(offset)
+		o, ok := ParseDigits(offset)
 		if !ok {
 			return JobName{}, bad
 		}
-		n.Offset, n.HasHet = uint32(o), true
+		n.Offset = uint32(o)
+		n.HasHet = true
 	}
 	if hasTasks && tasks != "*" {
 		a, err := ParseArray(tasks, MaxArrayIndex+1)
@@ -79,7 +82,7 @@ func parseSLUID(text string) uint64 {
 
 // jobNumber reads a job id: 1 up to 2^32-3.
 func jobNumber(text string) (job.ID, bool) {
-	if text == "" || len(text) > 10 || !allDigits(text) {
+	if text == "" || len(text) > 10 || !AllDigits(text) {
 		return 0, false
 	}
 	var n uint64
@@ -98,6 +101,6 @@ func parseStep(text string) (job.StepID, bool) {
 	case "interactive":
 		return job.InteractiveStep, true
 	}
-	n, ok := digits(text)
+	n, ok := ParseDigits(text)
 	return job.StepID(n), ok
 }

@@ -28,7 +28,8 @@ func ParseJobRefs(text string) ([]api.JobRef, error) {
 	}
 	var refs []api.JobRef
 	for i := range n.Tasks.All {
-		ref.Task, ref.HasTask = uint32(i), true
+		ref.Task = uint32(i)
+		ref.HasTask = true
 		refs = append(refs, ref)
 	}
 	return refs, nil

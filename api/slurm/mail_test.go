@@ -14,41 +14,109 @@ func TestMailSubject(t *testing.T) {
 		f(&e)
 		return e
 	}
-	array := func(e *job.MailEvent) { e.Array, e.Summary = 7, true }
+	array := func(e *job.MailEvent) {
+		e.Array = 7
+		e.Summary = true
+	}
 	for want, e := range map[string]job.MailEvent{
-		"Slurm Job_id=7 Name=sim Began, Queued time 00:01:05": with(func(e *job.MailEvent) { e.Event, e.Timed, e.Seconds = job.MailBegin, true, 65 }),
+		"Slurm Job_id=7 Name=sim Began, Queued time 00:01:05": with(func(e *job.MailEvent) {
+			e.Event = job.MailBegin
+			e.Timed = true
+			e.Seconds = 65
+		}),
 		"Slurm Job_id=7 Name=sim Ended, Run time 1-00:00:01, COMPLETED, ExitCode 0": with(func(e *job.MailEvent) {
-			e.Event, e.Timed, e.Seconds, e.State = job.MailEnd, true, 86401, job.Completed
+			e.Event = job.MailEnd
+			e.Timed = true
+			e.Seconds = 86401
+			e.State = job.Completed
 		}),
 		"Slurm Job_id=7 Name=sim Failed, Run time 00:00:02, FAILED, ExitCode 3": with(func(e *job.MailEvent) {
-			e.Event, e.Timed, e.Seconds, e.State, e.Low, e.High = job.MailFail, true, 2, job.Failed, 768, 768
+			e.Event = job.MailFail
+			e.Timed = true
+			e.Seconds = 2
+			e.State = job.Failed
+			e.Low = 768
+			e.High = 768
 		}),
 		"Slurm Job_id=7 Name=sim Failed, Run time 00:00:02, OUT_OF_MEMORY": with(func(e *job.MailEvent) {
-			e.Event, e.Timed, e.Seconds, e.State, e.Low, e.High = job.MailFail, true, 2, job.OutOfMemory, 125, 125
+			e.Event = job.MailFail
+			e.Timed = true
+			e.Seconds = 2
+			e.State = job.OutOfMemory
+			e.Low = 125
+			e.High = 125
 		}),
-		"Slurm Job_id=7 Name=sim Ended, CANCELLED, ExitCode 0":                         with(func(e *job.MailEvent) { e.Event, e.State = job.MailEnd, job.Cancelled }),
-		"Slurm Job_id=7 Name=sim Requeued, Run time 00:00:00":                          with(func(e *job.MailEvent) { e.Event, e.Timed = job.MailRequeue, true }),
-		"Slurm Job_id=7 Name=sim Invalid dependency":                                   with(func(e *job.MailEvent) { e.Event = job.MailInvalidDepend }),
-		"Slurm Job_id=7 Name=sim Reached time limit, Run time 00:10:00":                with(func(e *job.MailEvent) { e.Event, e.Timed, e.Seconds = job.MailTimeLimit, true, 600 }),
-		"Slurm Job_id=7 Name=sim Reached 80% of time limit, Run time 00:08:00":         with(func(e *job.MailEvent) { e.Event, e.Timed, e.Seconds = job.MailTimeLimit80, true, 480 }),
-		"Slurm Job_id=7 Name=a?b?c Invalid dependency":                                 with(func(e *job.MailEvent) { e.Event, e.Name = job.MailInvalidDepend, "a\nb\x7fc" }),
-		"Slurm Array Summary Job_id=7_* (7) Name=sim Began":                            with(func(e *job.MailEvent) { array(e); e.Event, e.Timed = job.MailBegin, true }),
-		"Slurm Array Summary Job_id=7_* (7) Name=sim Ended, COMPLETED, ExitCode [0-0]": with(func(e *job.MailEvent) { array(e); e.Event, e.State = job.MailEnd, job.Completed }),
+		"Slurm Job_id=7 Name=sim Ended, CANCELLED, ExitCode 0": with(func(e *job.MailEvent) {
+			e.Event = job.MailEnd
+			e.State = job.Cancelled
+		}),
+		"Slurm Job_id=7 Name=sim Requeued, Run time 00:00:00": with(func(e *job.MailEvent) {
+			e.Event = job.MailRequeue
+			e.Timed = true
+		}),
+		"Slurm Job_id=7 Name=sim Invalid dependency": with(func(e *job.MailEvent) { e.Event = job.MailInvalidDepend }),
+		"Slurm Job_id=7 Name=sim Reached time limit, Run time 00:10:00": with(func(e *job.MailEvent) {
+			e.Event = job.MailTimeLimit
+			e.Timed = true
+			e.Seconds = 600
+		}),
+		"Slurm Job_id=7 Name=sim Reached 80% of time limit, Run time 00:08:00": with(func(e *job.MailEvent) {
+			e.Event = job.MailTimeLimit80
+			e.Timed = true
+			e.Seconds = 480
+		}),
+		"Slurm Job_id=7 Name=a?b?c Invalid dependency": with(func(e *job.MailEvent) {
+			e.Event = job.MailInvalidDepend
+			e.Name = "a\nb\x7fc"
+		}),
+		"Slurm Array Summary Job_id=7_* (7) Name=sim Began": with(func(e *job.MailEvent) {
+			array(e)
+			e.Event = job.MailBegin
+			e.Timed = true
+		}),
+		"Slurm Array Summary Job_id=7_* (7) Name=sim Ended, COMPLETED, ExitCode [0-0]": with(func(e *job.MailEvent) {
+			array(e)
+			e.Event = job.MailEnd
+			e.State = job.Completed
+		}),
 		"Slurm Array Summary Job_id=7_* (7) Name=sim Failed, Mixed, ExitCode [0-2], with requeued tasks": with(func(e *job.MailEvent) {
 			array(e)
-			e.Event, e.State, e.High, e.Requeued = job.MailFail, job.Completed, 512, true
+			e.Event = job.MailFail
+			e.State = job.Completed
+			e.High = 512
+			e.Requeued = true
 		}),
 		"Slurm Array Summary Job_id=7_* (7) Name=sim Failed, FAILED, ExitCode [1-2]": with(func(e *job.MailEvent) {
 			array(e)
-			e.Event, e.State, e.Low, e.High = job.MailFail, job.Failed, 256, 512
+			e.Event = job.MailFail
+			e.State = job.Failed
+			e.Low = 256
+			e.High = 512
 		}),
-		"Slurm Array Summary Job_id=7_* (7) Name=sim Ended, Mixed, MaxSignal [9]":    with(func(e *job.MailEvent) { array(e); e.Event, e.High = job.MailEnd, 9 }),
-		"Slurm Array Summary Job_id=7_* (7) Name=sim Failed, Mixed, MaxExitCode [1]": with(func(e *job.MailEvent) { array(e); e.Event, e.Low, e.High = job.MailFail, 9, 256 }),
+		"Slurm Array Summary Job_id=7_* (7) Name=sim Ended, Mixed, MaxSignal [9]": with(func(e *job.MailEvent) {
+			array(e)
+			e.Event = job.MailEnd
+			e.High = 9
+		}),
+		"Slurm Array Summary Job_id=7_* (7) Name=sim Failed, Mixed, MaxExitCode [1]": with(func(e *job.MailEvent) {
+			array(e)
+			e.Event = job.MailFail
+			e.Low = 9
+			e.High = 256
+		}),
 		"Slurm Array Task Job_id=5_3 (7) Name=sim Ended, Run time 00:00:04, COMPLETED, ExitCode 0": with(func(e *job.MailEvent) {
-			e.Array, e.Task, e.Event, e.Timed, e.Seconds, e.State = 5, 3, job.MailEnd, true, 4, job.Completed
+			e.Array = 5
+			e.Task = 3
+			e.Event = job.MailEnd
+			e.Timed = true
+			e.Seconds = 4
+			e.State = job.Completed
 		}),
 		"Slurm Job_id=7 Name=sim Ended, CANCELLED, ExitCode 9": with(func(e *job.MailEvent) { // what is left of an array with mails for each task
-			e.Array, e.Event, e.State, e.High = 7, job.MailEnd, job.Cancelled, 9*256
+			e.Array = 7
+			e.Event = job.MailEnd
+			e.State = job.Cancelled
+			e.High = 9 * 256
 		}),
 	} {
 		if got := MailSubject(&e); got != want {

@@ -1,6 +1,9 @@
 package slurm
 
-import "strings"
+import (
+	"errors"
+	"strings"
+)
 
 // MemBind is the value of --mem-bind (srun(1)).
 type MemBind struct {
@@ -17,7 +20,7 @@ var memLists = map[string]int{"map_mem": 10, "mask_mem": 16}
 // ParseMemBind reads the value of --mem-bind or of SLURM_MEM_BIND.
 func ParseMemBind(value string) (MemBind, error) {
 	var b MemBind
-	bad := &OptionError{Text: "unrecognized --mem-bind argument \"" + value + "\"", Code: 255}
+	bad := errors.New("unrecognized --mem-bind argument \"" + value + "\"")
 	words := strings.Split(strings.ToLower(value), ",")
 	for i, w := range words {
 		switch w {
@@ -41,8 +44,10 @@ func ParseMemBind(value string) (MemBind, error) {
 			if !ok {
 				return b, bad
 			}
-			b.Kind, b.text = kind, strings.Join(append([]string{first}, words[i+1:]...), ",")
-			if b.List, ok = bindList(b.text, base); !ok {
+			b.Kind = kind
+			b.text = strings.Join(append([]string{first}, words[i+1:]...), ",")
+			b.List, ok = bindList(b.text, base)
+			if !ok {
 				return b, bad
 			}
 			return b, nil
@@ -85,16 +90,4 @@ func (b *MemBind) Variables() []string {
 		set = append(set, "SLURM_MEM_BIND_PREFER=prefer")
 	}
 	return set
-}
-
-// setMemBind checks and keeps the value of --mem-bind.
-func setMemBind(o *Options, v string) error {
-	if v == "" {
-		return &OptionError{Text: "unrecognized --mem-bind argument \"\"", Code: 255}
-	}
-	b, err := ParseMemBind(v)
-	if err == nil {
-		o.Run.MemBind = &b
-	}
-	return err
 }

@@ -8,8 +8,8 @@ import (
 	"muster/internal/bitset"
 )
 
-// maxNodes bounds every node count.
-const maxNodes = 1 << 20
+// MaxNodes bounds every node count.
+const MaxNodes = 1 << 20
 
 // maxNodeSizes bounds the counts of a list such as 1-7:2 (Slurm's limit).
 const maxNodeSizes = 0x1ffff
@@ -40,7 +40,8 @@ func ParseNodeCount(text string) (NodeCount, error) {
 		if hiText == "" {
 			return NodeCount{}, fmt.Errorf("Maximum node count -1 is less than minimum node count %d", lo) //lint:ignore ST1005 programs read the text
 		}
-		if hi, ok = count(hiText); !ok {
+		hi, ok = count(hiText)
+		if !ok {
 			return NodeCount{}, fmt.Errorf("\"%s\" is not a valid node count", hiText)
 		}
 	}
@@ -57,13 +58,14 @@ func nodeSizes(text string) (NodeCount, error) {
 		bad := fmt.Errorf("\"%s\" is not a valid node count", part)
 		span, stepText, _ := strings.Cut(part, ":")
 		loText, hiText, isRange := strings.Cut(span, "-")
-		lo, ok := digits(loText)
-		hi, step := lo, int64(1)
+		lo, ok := ParseDigits(loText)
+		hi := lo
+		step := int64(1)
 		if ok && isRange {
-			hi, ok = digits(hiText)
+			hi, ok = ParseDigits(hiText)
 		}
 		if ok && stepText != "" {
-			step, ok = digits(stepText)
+			step, ok = ParseDigits(stepText)
 		}
 		if !ok || step < 1 || hi < lo || lo < 1 || hi >= maxNodeSizes {
 			return NodeCount{}, bad
@@ -86,13 +88,15 @@ func count(text string) (uint32, bool) {
 	if n := len(text); n > 1 {
 		switch text[n-1] {
 		case 'k', 'K':
-			factor, text = 1024, text[:n-1]
+			factor = 1024
+			text = text[:n-1]
 		case 'm', 'M':
-			factor, text = 1<<20, text[:n-1]
+			factor = 1 << 20
+			text = text[:n-1]
 		}
 	}
-	n, ok := digits(text)
-	if !ok || n*factor > maxNodes {
+	n, ok := ParseDigits(text)
+	if !ok || n*factor > MaxNodes {
 		return 0, false
 	}
 	return uint32(n * factor), true

@@ -23,10 +23,10 @@ var signalNumbers = []struct {
 // either case.
 func ParseSignalName(text string) (uint8, bool) {
 	text = strings.TrimSpace(text)
-	if n, ok := digits(text); ok {
+	if n, ok := ParseDigits(text); ok {
 		return uint8(n), n >= 1 && n <= 64
 	}
-	if rest, ok := cutFold(text, "SIG"); ok {
+	if rest, ok := CutPrefixFold(text, "SIG"); ok {
 		text = rest
 	}
 	for _, s := range signalNumbers {
@@ -40,7 +40,7 @@ func ParseSignalName(text string) (uint8, bool) {
 // ParseAnySignal is ParseSignalName for scancel, which takes any number up to 255: nobody gets
 // one that the system does not have.
 func ParseAnySignal(text string) (uint8, bool) {
-	if n, ok := digits(strings.TrimSpace(text)); ok && n <= math.MaxUint8 {
+	if n, ok := ParseDigits(strings.TrimSpace(text)); ok && n <= math.MaxUint8 {
 		return uint8(n), n > 0
 	}
 	return ParseSignalName(text)
@@ -83,7 +83,7 @@ func ParseSignal(text string) (job.Signal, error) {
 	}
 	s.Number = n
 	if hasTime {
-		t, ok := digits(before)
+		t, ok := ParseDigits(before)
 		if !ok || t > 0xffff {
 			return job.Signal{}, bad
 		}

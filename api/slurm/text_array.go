@@ -9,7 +9,8 @@ import (
 // FormatTasks writes the indices of an array as squeue shows them: like FormatIndices,
 // but a long list of indices that are equally far apart as first-last:step.
 func FormatTasks(s *bitset.Set) string {
-	first, last := s.Next(0), s.Max()
+	first := s.Next(0)
+	last := s.Max()
 	if first < 0 || last-first <= 10 || s.Len() <= 5 {
 		return FormatIndices(s)
 	}

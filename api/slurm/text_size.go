@@ -28,7 +28,8 @@ func AppendSize(dst []byte, n uint64, in, to Unit) []byte {
 		return append(dst, '0')
 	}
 	// num/den is the value in the unit that is reached so far.
-	num, shift := n, uint(0)
+	num := n
+	shift := uint(0)
 	switch {
 	case to == Exact:
 		for num>>shift >= 1024 && (num>>shift)%512 == 0 && in < Peta {
@@ -57,7 +58,8 @@ func AppendSize(dst []byte, n uint64, in, to Unit) []byte {
 
 // appendShifted writes n/2^shift: whole, or rounded to two decimals.
 func appendShifted(dst []byte, n uint64, shift uint) []byte {
-	whole, rest := n>>shift, n&(1<<shift-1)
+	whole := n >> shift
+	rest := n & (1<<shift - 1)
 	if rest == 0 {
 		return strconv.AppendUint(dst, whole, 10)
 	}
@@ -66,7 +68,8 @@ func appendShifted(dst []byte, n uint64, shift uint) []byte {
 		hundredths = rest >> (shift - 7) * 100 >> 7
 	}
 	if hundredths >= 100 {
-		whole, hundredths = whole+1, 0
+		whole = whole + 1
+		hundredths = 0
 	}
 	dst = append(strconv.AppendUint(dst, whole, 10), '.')
 	return append(dst, '0'+byte(hundredths/10), '0'+byte(hundredths%10))
@@ -78,9 +81,11 @@ func Size(n uint64, in Unit) string { return string(AppendSize(nil, n, in, Exact
 // AppendThousands writes a number as Slurm writes energy: in the unit to, with 1000 of one in the
 // next, and two decimals if it is not whole. With Exact it is the largest that leaves at least 1.
 func AppendThousands(dst []byte, n uint64, to Unit) []byte {
-	in, size := Plain, uint64(1)
+	in := Plain
+	size := uint64(1)
 	for in < Peta && (in < to || to == Exact && n/size >= 1000) {
-		in, size = in+1, size*1000
+		in = in + 1
+		size = size * 1000
 	}
 	if n%size == 0 {
 		dst = strconv.AppendUint(dst, n/size, 10)

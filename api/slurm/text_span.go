@@ -15,7 +15,9 @@ func AppendShortSpan(dst []byte, s int64) []byte {
 	if s < 0 || s > yearSeconds {
 		return append(dst, "INVALID"...)
 	}
-	d, h, m := s/86400, s/3600%24, s/60%60
+	d := s / 86400
+	h := s / 3600 % 24
+	m := s / 60 % 60
 	switch {
 	case d > 0:
 		dst = append(strconv.AppendInt(dst, d, 10), '-')
@@ -65,7 +67,8 @@ func AppendLimit(dst []byte, m job.Minutes) []byte {
 // AppendCPUTime writes processor time as sacct's TotalCPU and its like do: with
 // milliseconds below an hour (MM:SS.mmm), without from there on.
 func AppendCPUTime(dst []byte, us uint64) []byte {
-	s, ms := int64(us/1e6), int64(us/1000%1000)
+	s := int64(us / 1e6)
+	ms := int64(us / 1000 % 1000)
 	if s >= 3600 || s == 0 && ms == 0 {
 		return AppendSpan(dst, s)
 	}

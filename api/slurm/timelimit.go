@@ -3,7 +3,6 @@ package slurm
 import (
 	"errors"
 	"math"
-	"strconv"
 	"strings"
 
 	"muster/job"
@@ -42,9 +41,10 @@ func ParseSeconds(text string) (int64, error) {
 	}
 	days, clock, hasDays := strings.Cut(text, "-")
 	if !hasDays {
-		clock, days = text, "0"
+		clock = text
+		days = "0"
 	}
-	d, ok := digits(days)
+	d, ok := ParseDigits(days)
 	if !ok {
 		return 0, errTimeLimit
 	}
@@ -54,7 +54,8 @@ func ParseSeconds(text string) (int64, error) {
 	}
 	var n [3]int64
 	for i, p := range parts {
-		if n[i], ok = digits(p); !ok {
+		n[i], ok = ParseDigits(p)
+		if !ok {
 			return 0, errTimeLimit
 		}
 	}
@@ -64,32 +65,4 @@ func ParseSeconds(text string) (int64, error) {
 	default:
 		return n[0]*60 + n[1], nil
 	}
-}
-
-// blanks are what numbers may have before them, as strtol(3) passes over them.
-const blanks = " \t"
-
-// longDigits reads a decimal number of at most 18 digits.
-func longDigits(s string) (int64, bool) {
-	if s == "" || len(s) > 18 || !allDigits(s) {
-		return 0, false
-	}
-	n, err := strconv.ParseInt(s, 10, 64)
-	return n, err == nil
-}
-
-// digits reads a decimal number of at most nine digits, so that no sum of a few
-// of them can overflow.
-func digits(s string) (int64, bool) {
-	if s == "" || len(s) > 9 {
-		return 0, false
-	}
-	var n int64
-	for i := range len(s) {
-		if s[i] < '0' || s[i] > '9' {
-			return 0, false
-		}
-		n = n*10 + int64(s[i]-'0')
-	}
-	return n, true
 }

@@ -45,7 +45,11 @@ func TestParseMegabytes(t *testing.T) {
 }
 
 func TestParseTime(t *testing.T) {
-	now := noon(t)
+	zone, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		zone = time.FixedZone("CET", 3600)
+	}
+	now := time.Date(2026, 11, 30, 22, 24, 17, 0, zone) // a Monday, not in UTC
 	const layout = "2006-01-02T15:04:05"
 	for text, want := range map[string]string{
 		"now": "2026-11-30T22:24:17", "now+600": "2026-11-30T22:34:17", "now+5minutes": "2026-11-30T22:29:17", "now + 2 hours": "2026-12-01T00:24:17",
@@ -142,24 +146,6 @@ func TestParseDependency(t *testing.T) {
 	}
 	if _, _, err := ParseDependency("expand:1"); !errors.Is(err, ErrExpand) {
 		t.Errorf("expand: got %v", err)
-	}
-}
-
-func TestExpandPattern(t *testing.T) {
-	plain := &Names{Job: 128, ArrayTask: job.NoTask, Name: "nm", User: "alice", Node: "n3", Step: "batch", SLUID: "s2EHM"}
-	task := &Names{Job: 130, ArrayJob: 128, ArrayTask: 25, Name: "nm", User: "alice", Node: "n3", Step: "0", Rank: 1, NodeIndex: 2, Restarts: 3}
-	for _, test := range []struct {
-		names         *Names
-		pattern, want string
-	}{
-		{plain, "slurm-%j.out", "slurm-128.out"}, {plain, "%j-%A-%x-%u-%n-%t-%s-%%", "128-128-nm-alice-0-0-batch-%"},
-		{plain, "%x-%A_%a", "nm-128_4294967294"}, {plain, "o-%6j", "o-000128"}, {plain, "%99j", "0000000128"}, {plain, "%4x", "nm"},
-		{plain, `a\%j`, "a%j"}, {plain, "%q%", "%q"}, {plain, "x%5", "x"}, {plain, "%J", "128"}, {plain, "%N.%S", "n3.s2EHM"}, {plain, "100%%", "100%"},
-		{task, "x.%A.%4a", "x.128.0025"}, {task, "b%b", "b5"}, {task, "%J", "130.0"}, {task, "%2j-%2t-%n-%r-%s", "130-01-2-3-0"},
-	} {
-		if got := ExpandPattern(test.pattern, test.names); got != test.want {
-			t.Errorf("%q: got %q, want %q", test.pattern, got, test.want)
-		}
 	}
 }
 
@@ -261,19 +247,5 @@ func FuzzValues(f *testing.F) {
 		if e, err := ParseExport(s); err == nil {
 			e.Environment([]string{"A=1"})
 		}
-		ExpandPattern(s, &Names{Job: 1})
 	})
-}
-
-func TestSamplingFrequency(t *testing.T) {
-	for _, good := range []string{"", "30", "task=30", "Energy=0,network=5"} {
-		if _, err := samplingFrequency(good); err != nil {
-			t.Errorf("%q: %v", good, err)
-		}
-	}
-	var e *OptionError
-	if _, err := samplingFrequency("a,30,b,disk=4"); !errors.As(err, &e) ||
-		e.Explain != "Invalid --acctg-freq specification: a\nInvalid --acctg-freq specification: b" || e.Text != "Invalid --acctg-freq specification: disk=4" {
-		t.Errorf("%+v", e)
-	}
 }

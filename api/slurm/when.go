@@ -40,12 +40,13 @@ var dayWords = []struct {
 // now's zone. An empty text gives the zero time.
 func ParseTime(text string, now time.Time, dir Towards) (time.Time, error) {
 	r := timeReader{text: text, now: now, dir: dir, hour: -1, month: -1, year: -1}
-	if rest, ok := cutFold(text, "uts"); ok {
-		n, good := digits(rest)
+	if rest, ok := CutPrefixFold(text, "uts"); ok {
+		n, good := ParseDigits(rest)
 		if !good && len(rest) == 10 {
-			hi, ok1 := digits(rest[:1])
-			lo, ok2 := digits(rest[1:])
-			n, good = hi*1e9+lo, ok1 && ok2
+			hi, ok1 := ParseDigits(rest[:1])
+			lo, ok2 := ParseDigits(rest[1:])
+			n = hi*1e9 + lo
+			good = ok1 && ok2
 		}
 		if !good || n < 1000000 {
 			return time.Time{}, &TimeError{text, 0}
@@ -76,9 +77,9 @@ func (r *timeReader) word() bool {
 	rest := r.text[r.pos:]
 	switch rest[0] {
 	case ' ', '\t', '-', 'T':
-		if _, ok := cutFold(rest, "today"); !ok {
-			if _, ok := cutFold(rest, "tomorrow"); !ok {
-				if _, ok := cutFold(rest, "teatime"); !ok {
+		if _, ok := CutPrefixFold(rest, "today"); !ok {
+			if _, ok := CutPrefixFold(rest, "tomorrow"); !ok {
+				if _, ok := CutPrefixFold(rest, "teatime"); !ok {
 					r.pos++
 					return true
 				}
@@ -86,23 +87,25 @@ func (r *timeReader) word() bool {
 		}
 	}
 	for _, d := range dayWords {
-		if _, ok := cutFold(rest, d.word); ok {
-			r.hour, r.minute, r.second = d.hour, 0, 0
+		if _, ok := CutPrefixFold(rest, d.word); ok {
+			r.hour = d.hour
+			r.minute = 0
+			r.second = 0
 			r.pos += len(d.word)
 			return true
 		}
 	}
-	if _, ok := cutFold(rest, "today"); ok {
+	if _, ok := CutPrefixFold(rest, "today"); ok {
 		r.date(r.now)
 		r.pos += len("today")
 		return true
 	}
-	if _, ok := cutFold(rest, "tomorrow"); ok {
+	if _, ok := CutPrefixFold(rest, "tomorrow"); ok {
 		r.date(r.now.Add(24 * time.Hour))
 		r.pos += len("tomorrow")
 		return true
 	}
-	if _, ok := cutFold(rest, "now"); ok {
+	if _, ok := CutPrefixFold(rest, "now"); ok {
 		return r.fromNow()
 	}
 	return false
@@ -111,7 +114,9 @@ func (r *timeReader) word() bool {
 // date takes year, month and day of t.
 func (r *timeReader) date(t time.Time) {
 	y, m, d := t.Date()
-	r.year, r.month, r.day = y, int(m), d
+	r.year = y
+	r.month = int(m)
+	r.day = d
 }
 
 // spanUnits are the units after now+N; a plural comes before its singular.
@@ -145,7 +150,8 @@ func (r *timeReader) fromNow() bool {
 			r.pos = end - 1
 			return false
 		}
-		delta, p = sign*n, end
+		delta = sign * n
+		p = end
 	}
 	t := r.now.Add(time.Duration(delta) * time.Second)
 	r.date(t)
@@ -164,7 +170,7 @@ func span(text string, p int) (int64, int, bool) {
 	for p < len(text) && text[p] >= '0' && text[p] <= '9' {
 		p++
 	}
-	n, ok := digits(text[start:p])
+	n, ok := ParseDigits(text[start:p])
 	if !ok {
 		return 0, p, false
 	}
@@ -172,7 +178,7 @@ func span(text string, p int) (int64, int, bool) {
 		p++
 	}
 	for _, u := range spanUnits {
-		if _, ok := cutFold(text[p:], u.word); ok {
+		if _, ok := CutPrefixFold(text[p:], u.word); ok {
 			p += len(u.word)
 			if n > 1e9/u.seconds*10 { // three centuries are enough
 				return 0, start, false
@@ -249,14 +255,15 @@ func (r *timeReader) clock() bool {
 	}
 	s := 0
 	if r.skip(":") {
-		if s, ok = r.within(2, 0, 59); !ok {
+		s, ok = r.within(2, 0, 59)
+		if !ok {
 			return false
 		}
 	}
 	for r.skip(" \t") {
 	}
-	_, pm := cutFold(r.text[r.pos:], "pm")
-	if _, am := cutFold(r.text[r.pos:], "am"); am || pm {
+	_, pm := CutPrefixFold(r.text[r.pos:], "pm")
+	if _, am := CutPrefixFold(r.text[r.pos:], "am"); am || pm {
 		if h > 12 {
 			return false
 		}
@@ -266,7 +273,9 @@ func (r *timeReader) clock() bool {
 	if pm {
 		h += 12
 	}
-	r.hour, r.minute, r.second = h, m, s
+	r.hour = h
+	r.minute = m
+	r.second = s
 	return true
 }
 
@@ -284,7 +293,9 @@ func (r *timeReader) isoDate() bool {
 	if !ok {
 		return false
 	}
-	r.year, r.month, r.day = y, m, d
+	r.year = y
+	r.month = m
+	r.day = d
 	return true
 }
 
@@ -307,7 +318,8 @@ func (r *timeReader) shortDate() bool {
 		}
 		r.year = 2000 + y
 	}
-	r.month, r.day = m, d
+	r.month = m
+	r.day = d
 	return true
 }
 
@@ -317,7 +329,8 @@ func (r *timeReader) moment() (time.Time, error) {
 		return time.Time{}, nil
 	}
 	if r.hour < 0 {
-		r.hour, r.minute = 0, 0
+		r.hour = 0
+		r.minute = 0
 	}
 	if r.month < 0 {
 		day := r.now
@@ -353,12 +366,4 @@ func (r *timeReader) nearestYear() int {
 		}
 	}
 	return year + 1
-}
-
-// cutFold is strings.CutPrefix without regard to case.
-func cutFold(s, prefix string) (string, bool) {
-	if len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix) {
-		return s[len(prefix):], true
-	}
-	return s, false
 }

@@ -31,7 +31,8 @@ func list(lib nvml.Interface, proc fs.FS) ([]nvml.Device, []topo.NVIDIAGPU, erro
 		if err != nil {
 			return nil, nil, fmt.Errorf("GPU %d: %w", i, err)
 		}
-		devices, gpus = append(devices, d), append(gpus, g)
+		devices = append(devices, d)
+		gpus = append(gpus, g)
 	}
 	return devices, gpus, nil
 }
@@ -43,13 +44,16 @@ func describe(d nvml.Device, proc fs.FS) (g topo.NVIDIAGPU, err error) {
 		return g, fmt.Errorf("place on the bus: %v", r)
 	}
 	g.Bus = busID(pci)
-	if g.UUID, r = d.GetUUID(); r != nvml.SUCCESS {
+	g.UUID, r = d.GetUUID()
+	if r != nvml.SUCCESS {
 		return g, fmt.Errorf("id: %v", r)
 	}
-	if g.Minor, r = d.GetMinorNumber(); r != nvml.SUCCESS {
+	g.Minor, r = d.GetMinorNumber()
+	if r != nvml.SUCCESS {
 		return g, fmt.Errorf("number of the device file: %v", r)
 	}
-	if g.Model, r = d.GetName(); r != nvml.SUCCESS {
+	g.Model, r = d.GetName()
+	if r != nvml.SUCCESS {
 		return g, fmt.Errorf("model: %v", r)
 	}
 	g.Links = links(d)
@@ -116,7 +120,8 @@ func slices(d nvml.Device, minor int, proc fs.FS) ([]topo.NVIDIASlice, error) {
 
 func slice(part nvml.Device, minor int, proc fs.FS) (s topo.NVIDIASlice, err error) {
 	var r nvml.Return
-	if s.UUID, r = part.GetUUID(); r != nvml.SUCCESS {
+	s.UUID, r = part.GetUUID()
+	if r != nvml.SUCCESS {
 		return s, fmt.Errorf("id: %v", r)
 	}
 	name, r := part.GetName()

@@ -70,7 +70,8 @@ func library(events []nvml.EventData, devices ...*mock.Device) *mock.Interface {
 }
 
 func TestGPUsThenErrors(t *testing.T) {
-	a, b := gpu(0, "NVIDIA A100-SXM4-80GB", 12), gpu(1, "NVIDIA V100", 0, 16, 16)
+	a := gpu(0, "NVIDIA A100-SXM4-80GB", 12)
+	b := gpu(1, "NVIDIA V100", 0, 16, 16)
 	lib := library([]nvml.EventData{{}, {Device: b, EventType: nvml.EventTypeXidCriticalError, EventData: 79}}, a, b)
 	var out bytes.Buffer
 	err := run(lib, &out, false)

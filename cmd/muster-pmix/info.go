@@ -85,7 +85,8 @@ func (l *infos) array() (a *C.pmix_data_array_t, free func(), err error) {
 // register tells the library of the program: how many processes it has and where.
 func (s *server) register() error {
 	l := newInfos()
-	size, here := len(s.nodeOf), s.ranks()
+	size := len(s.nodeOf)
+	here := s.ranks()
 	l.text(C.PMIX_JOBID, s.World.Name)
 	l.text(C.PMIX_TMPDIR, s.Dir)
 	l.text(C.PMIX_NSDIR, s.Dir)
@@ -100,9 +101,11 @@ func (s *server) register() error {
 	l.number(C.PMIX_NODE_SIZE, len(here))
 	l.text(C.PMIX_LOCAL_PEERS, list(here))
 	l.rank(C.PMIX_LOCALLDR, here[0])
-	names, ranks := make([]string, len(s.World.Nodes)), make([]string, len(s.World.Nodes))
+	names := make([]string, len(s.World.Nodes))
+	ranks := make([]string, len(s.World.Nodes))
 	for i, n := range s.World.Nodes {
-		names[i], ranks[i] = n.Name, list(n.Ranks)
+		names[i] = n.Name
+		ranks[i] = list(n.Ranks)
 	}
 	l.regex(C.PMIX_NODE_MAP, strings.Join(names, ","), func(in *C.char, out **C.char) C.pmix_status_t { return C.PMIx_generate_regex(in, out) })
 	l.regex(C.PMIX_PROC_MAP, strings.Join(ranks, ";"), func(in *C.char, out **C.char) C.pmix_status_t { return C.PMIx_generate_ppn(in, out) })

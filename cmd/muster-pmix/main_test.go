@@ -51,7 +51,8 @@ func (h *hub) meet(m *api.Meeting) {
 		h.here[m.Name] = all
 	}
 	all.Pairs = append(all.Pairs, m.Pairs...)
-	if h.came[m.Name]++; h.came[m.Name] < int(m.Nodes) {
+	h.came[m.Name]++
+	if h.came[m.Name] < int(m.Nodes) {
 		return
 	}
 	h.said++
@@ -71,14 +72,17 @@ func (h *hub) node(start *api.PMIxStart) []api.PMIxTask {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	theirs, f := os.NewFile(uintptr(pair[0]), "theirs"), os.NewFile(uintptr(pair[1]), "ours")
+	theirs := os.NewFile(uintptr(pair[0]), "theirs")
+	f := os.NewFile(uintptr(pair[1]), "ours")
 	ours, err := net.FileConn(f)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	f.Close()
 	cmd := exec.Command(os.Args[0])
-	cmd.Args[0], cmd.ExtraFiles, cmd.Stderr = "muster-pmix", []*os.File{theirs}, os.Stderr
+	cmd.Args[0] = "muster-pmix"
+	cmd.ExtraFiles = []*os.File{theirs}
+	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		h.t.Fatal(err)
 	}
@@ -170,7 +174,8 @@ func TestOpenMPI(t *testing.T) {
 				cmd := exec.Command("timeout", "30", program)
 				cmd.Env = append(append(os.Environ(), task.Env...), setting, "OMPI_MCA_btl=self,vader,tcp", "OMPI_MCA_btl_tcp_if_include=lo",
 					"OMPI_MCA_pml=ob1", "OMPI_MCA_mpi_yield_when_idle=1", "SLURM_NODELIST=n[1-2]", "SLURM_JOBID=7", "SLURM_STEPID=0", "SLURM_STEP_ID=0") // it looks for PMIx in steps only
-				cmd.Stdout, cmd.Stderr = &outs[i], &outs[i]
+				cmd.Stdout = &outs[i]
+				cmd.Stderr = &outs[i]
 				running.Go(func() { cmd.Run() })
 			}
 			running.Wait()

@@ -80,7 +80,10 @@ func (s *server) hearNames(m *api.Meeting) {
 // find answers a question for names, or keeps it until all are known.
 func (s *server) find(l lookup, wait bool) {
 	s.mu.Lock()
-	found := slices.DeleteFunc(slices.Clone(l.keys), func(key string) bool { _, ok := s.names.known[key]; return !ok })
+	found := slices.DeleteFunc(slices.Clone(l.keys), func(key string) bool {
+		_, ok := s.names.known[key]
+		return !ok
+	})
 	if wait && len(found) < len(l.keys) {
 		s.names.lookups = append(s.names.lookups, l)
 		s.mu.Unlock()
@@ -127,7 +130,8 @@ func (s *server) unpublish(rank uint32, keys []string, then func()) {
 
 //export musterLookup
 func musterLookup(keys **C.char, count C.size_t, wait C.int, done C.pmix_lookup_cbfunc_t, object unsafe.Pointer) {
-	s, l := served, lookup{keys: texts(keys, count)}
+	s := served
+	l := lookup{keys: texts(keys, count)}
 	l.then = func(found []string) { s.answerNames(found, done, object) }
 	// What was published before is known here once this has come round.
 	s.announce("lookup", nil, func() { s.find(l, wait != 0) })

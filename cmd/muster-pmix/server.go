@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"muster/api"
-	"muster/internal/retell"
+	"muster/internal/resend"
 )
 
 // server is the part of one node in a program: it turns what the library asks into
@@ -21,7 +21,7 @@ type server struct {
 	api.PMIxStart
 	nodeOf map[uint32]int // by rank
 
-	line retell.Line // to the daemon
+	line resend.Conn // to the daemon
 
 	mu      sync.Mutex          // of what follows
 	fences  map[string]int      // how many each set of processes has begun
@@ -58,7 +58,7 @@ func (s *server) space() string { return s.World.Name + "." + s.World.Secret }
 func (s *server) ranks() []uint32 { return s.World.Nodes[s.Here].Ranks }
 
 // tell has the daemon bring something to a meeting. All nodes hear of each, this one too.
-func (s *server) tell(m api.Meeting) { s.line.Tell(m.Name, saying(m)) }
+func (s *server) tell(m api.Meeting) { s.line.Send(m.Name, saying(m)) }
 
 // saying writes down what is for a meeting.
 func saying(m api.Meeting) func(had uint64) []byte {
@@ -134,7 +134,7 @@ func (s *server) met(m *api.Meeting) {
 	for _, text := range m.Pairs {
 		size += len(text)
 	}
-	take, confirm := s.line.Hear(m.Number, name, size)
+	take, confirm := s.line.Accept(m.Number, name, size)
 	if confirm {
 		defer s.line.Confirm(saying(api.Meeting{}))
 	}

@@ -58,7 +58,8 @@ func adopt(c *cli.Context) error {
 		if user.UID == 0 {
 			return nil
 		}
-		q.UID, q.PID = user.UID, uint32(os.Getppid())
+		q.UID = user.UID
+		q.PID = uint32(os.Getppid())
 	} else {
 		if q.UID == 0 {
 			return errors.New("root's logins are in no job; PAM calls this program, with the user in PAM_USER")
@@ -82,7 +83,8 @@ func adopt(c *cli.Context) error {
 // name (pam_env(8), user_readenv), and Go keeps the first.
 func lastValue(environ []byte, name string) (value string, ok bool) {
 	for _, e := range slices.Backward(strings.Split(string(environ), "\x00")) {
-		if value, ok = strings.CutPrefix(e, name+"="); ok {
+		value, ok = strings.CutPrefix(e, name+"=")
+		if ok {
 			return value, true
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/ctld/salvage"
+	"muster/ctld/recovery"
 	"muster/internal/durable"
 	"muster/internal/wire"
 )
@@ -68,7 +68,7 @@ func writeBackup(c *cli.Context, out *os.File) error {
 		return err
 	}
 	defer client.Close()
-	w, err := salvage.NewWriter(out)
+	w, err := recovery.NewWriter(out)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func restoreCommand() *cli.Command {
 			}
 			defer in.Close()
 			log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			r, err := salvage.Restore(in, filepath.Clean(c.String("dir")), c.String("name"), log)
+			r, err := recovery.Restore(in, filepath.Clean(c.String("dir")), c.String("name"), log)
 			if err != nil {
 				return fmt.Errorf("%s: %w", c.Args().First(), err)
 			}

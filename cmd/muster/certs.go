@@ -78,7 +78,8 @@ func issueCert(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	role, out := identity.Role(c.String("role")), c.String("out")
+	role := identity.Role(c.String("role"))
+	out := c.String("out")
 	if err := authority.Issue(out, role, c.String("name"), time.Now()); err != nil {
 		return err
 	}

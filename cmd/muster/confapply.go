@@ -108,9 +108,12 @@ func apply(c *cli.Context, request *api.ConfigureRequest) error {
 	if len(shown.Ends) > 0 && !c.Bool("force") {
 		return errors.New("the configuration stays: running jobs or reservations have no place in the new one; let them end, or say --force")
 	}
-	request.Commit, request.Force, request.Base = true, c.Bool("force"), shown.Serial
+	request.Commit = true
+	request.Force = c.Bool("force")
+	request.Base = shown.Serial
 	if request.Before { // the same one, though the answer may have to be asked for twice
-		request.Undo, request.Before = shown.Undo, false
+		request.Undo = shown.Undo
+		request.Before = false
 	}
 	if _, err := client.Ask(api.MethodConfigure, request, &done); err != nil {
 		return err

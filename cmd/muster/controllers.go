@@ -296,7 +296,8 @@ func (m *membership) transferNamed() error {
 	if err != nil {
 		return err
 	}
-	from, to := leaderOf(list), m.c.Args().First()
+	from := leaderOf(list)
+	to := m.c.Args().First()
 	if from != "" && to == from {
 		return m.say("%s leads already.", to)
 	}

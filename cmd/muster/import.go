@@ -138,7 +138,8 @@ func (i *importer) read(in *bufio.Reader, zone *time.Location) error {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if number++; line == "" {
+		number++
+		if line == "" {
 			break
 		}
 		if i.table == nil {
@@ -155,7 +156,8 @@ func (i *importer) read(in *bufio.Reader, zone *time.Location) error {
 			lines = lines[:0]
 		}
 		if len(lines) == 0 {
-			of, first = raw, number
+			of = raw
+			first = number
 		}
 		lines = append(lines, line)
 	}
@@ -187,7 +189,8 @@ func (i *importer) job(line int, lines []string) error {
 	}
 	size := len(wire.Encode(nil, j))
 	if size > partBytes {
-		j.Request.SubmitLine, j.Steps = strings.ToValidUTF8(j.Request.SubmitLine[:min(len(j.Request.SubmitLine), 1024)], ""), nil
+		j.Request.SubmitLine = strings.ToValidUTF8(j.Request.SubmitLine[:min(len(j.Request.SubmitLine), 1024)], "")
+		j.Steps = nil
 		fmt.Fprintf(i.complaints, "line %d: the record is longer than 128 KiB: its steps are left out\n", line)
 		size = len(wire.Encode(nil, j))
 	}
@@ -196,7 +199,8 @@ func (i *importer) job(line int, lines []string) error {
 			return err
 		}
 	}
-	i.part.Jobs, i.size = append(i.part.Jobs, *j), i.size+size
+	i.part.Jobs = append(i.part.Jobs, *j)
+	i.size = i.size + size
 	return nil
 }
 
@@ -207,6 +211,7 @@ func (i *importer) flush() error {
 	if err := i.send(i.part); err != nil {
 		return err
 	}
-	i.part, i.size = &api.ImportRequest{Jobs: make([]job.Job, 0, api.MaxImport), Charge: i.part.Charge}, 0
+	i.part = &api.ImportRequest{Jobs: make([]job.Job, 0, api.MaxImport), Charge: i.part.Charge}
+	i.size = 0
 	return nil
 }

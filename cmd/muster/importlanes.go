@@ -51,7 +51,9 @@ func openLanes() (*lanes, error) {
 func (l *lanes) count(r *api.ImportReply, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sum.Taken, l.sum.Known, l.sum.Old = l.sum.Taken+r.Taken, l.sum.Known+r.Known, l.sum.Old+r.Old
+	l.sum.Taken = l.sum.Taken + r.Taken
+	l.sum.Known = l.sum.Known + r.Known
+	l.sum.Old = l.sum.Old + r.Old
 	if err != nil && l.err == nil {
 		l.err = err
 		close(l.ended)

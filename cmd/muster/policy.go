@@ -13,7 +13,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/conf/program"
+	"muster/conf/jobsubmit"
 	"muster/job"
 	"muster/partition"
 )
@@ -45,7 +45,7 @@ func testPolicy(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	p, err := program.Parse(string(text), c.Uint64("steps"))
+	p, err := jobsubmit.Parse(string(text), c.Uint64("steps"))
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.Args().First(), err)
 	}
@@ -66,7 +66,7 @@ func testPolicy(c *cli.Context) error {
 }
 
 // tryPolicy runs a program over recorded jobs; of an array, over its first record.
-func tryPolicy(out io.Writer, p *program.Program, jobs []api.JobRecord) error {
+func tryPolicy(out io.Writer, p *jobsubmit.Program, jobs []api.JobRecord) error {
 	seen := map[job.ID]bool{}
 	var taken, changed, refused, failed int
 	w := &lines{out: out}
@@ -105,13 +105,18 @@ func tryPolicy(out io.Writer, p *program.Program, jobs []api.JobRecord) error {
 }
 
 // recordedJob is a job as the program would have seen it, as far as that is recorded.
-func recordedJob(r *api.JobRecord) *program.Job {
-	j := &program.Job{Account: r.Account, QOS: r.QOS, Partitions: strings.Split(r.Partition, ","), Reservation: r.Reservation,
+func recordedJob(r *api.JobRecord) *jobsubmit.Job {
+	j := &jobsubmit.Job{Account: r.Account, QOS: r.QOS, Partitions: strings.Split(r.Partition, ","), Reservation: r.Reservation,
 		User: r.Owner.User, UID: r.Owner.UID, Groups: []string{r.Owner.Group}, Name: r.Name,
-		Nodes: max(1, r.Count.Nodes), Tasks: r.Count.Tasks, CPUs: 1, Memory: r.Memory.MB, TimeLimit: program.Unlimited}
+		Nodes: max(1, r.Count.Nodes), Tasks: r.Count.Tasks, CPUs: 1, Memory: r.Memory.MB, TimeLimit: jobsubmit.Unlimited}
 	if q := r.Request; q != nil {
-		j.Nodes, j.Tasks, j.CPUs = partition.NodesAsked(q), q.Size.Tasks, uint32(max(1, q.Size.CPUsPerTask))
-		j.Memory, j.Devices, j.Comment, j.Constraint = q.Memory.MB, partition.DevicesAsked(&q.Gres), q.Comment, q.Place.Constraint
+		j.Nodes = partition.NodesAsked(q)
+		j.Tasks = q.Size.Tasks
+		j.CPUs = uint32(max(1, q.Size.CPUsPerTask))
+		j.Memory = q.Memory.MB
+		j.Devices = partition.DevicesAsked(&q.Gres)
+		j.Comment = q.Comment
+		j.Constraint = q.Place.Constraint
 		if q.Timing.Limit != 0 {
 			j.TimeLimit = int64(q.Timing.Limit)
 		}
@@ -120,7 +125,7 @@ func recordedJob(r *api.JobRecord) *program.Job {
 }
 
 // differences names what a program has set.
-func differences(before, after *program.Job) []string {
+func differences(before, after *jobsubmit.Job) []string {
 	var out []string
 	for _, f := range []struct {
 		name     string

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/conf/program"
+	"muster/conf/jobsubmit"
 	"muster/gres"
 	"muster/job"
 )
 
 func TestPolicyOverRecordedJobs(t *testing.T) {
-	p, err := program.Parse(`
+	p, err := jobsubmit.Parse(`
 def job(j):
     if "gpu" in j.devices and j.account != "ml":
         refuse("no GPUs for " + j.account)

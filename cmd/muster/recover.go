@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/conf"
-	"muster/ctld/salvage"
+	"muster/ctld/recovery"
 )
 
 func recoverCommand() *cli.Command {
@@ -31,7 +31,7 @@ func recoverCommand() *cli.Command {
 				return err
 			}
 			log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			name, index, err := salvage.Recover(c.Context, c.String("data"), file, log)
+			name, index, err := recovery.Recover(c.Context, c.String("data"), file, log)
 			if err != nil {
 				return err
 			}

@@ -39,7 +39,8 @@ func makeReport(c *cli.Context) error {
 	if err := arguments(c, 1, 1, "one of "+strings.Join(report.Names(), ", ")+", after the options"); err != nil {
 		return err
 	}
-	name, format := c.Args().First(), c.String("format")
+	name := c.Args().First()
+	format := c.String("format")
 	if err := report.Known(name, format); err != nil {
 		return err
 	}
@@ -92,7 +93,8 @@ func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 		if err := write(&body); err != nil {
 			return err
 		}
-		m.subject, m.body = fmt.Sprintf("%s: %s, %s", r.Cluster, r.Name, r.Period), body.Bytes()
+		m.subject = fmt.Sprintf("%s: %s, %s", r.Cluster, r.Name, r.Period)
+		m.body = body.Bytes()
 		ctx, cancel := context.WithTimeout(c.Context, mailTime)
 		defer cancel()
 		return m.send(ctx, mailer)

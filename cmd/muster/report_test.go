@@ -14,7 +14,10 @@ import (
 // error is one line that names the file.
 func TestAFailedReportLeavesTheFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report.txt")
-	if err := replaceFile(path, func(w io.Writer) error { _, err := io.WriteString(w, "first"); return err }); err != nil {
+	if err := replaceFile(path, func(w io.Writer) error {
+		_, err := io.WriteString(w, "first")
+		return err
+	}); err != nil {
 		t.Fatal(err)
 	}
 	err := replaceFile(path, func(w io.Writer) error {
@@ -40,7 +43,10 @@ func TestAFullDisk(t *testing.T) {
 	}
 	defer full.Close()
 	path := filepath.Join(t.TempDir(), "report.txt")
-	err = replaceFile(path, func(io.Writer) error { _, err := io.WriteString(full, "x"); return err })
+	err = replaceFile(path, func(io.Writer) error {
+		_, err := io.WriteString(full, "x")
+		return err
+	})
 	if err == nil {
 		t.Error("no error")
 	}

@@ -203,7 +203,8 @@ at=5 run=10 -- -n 1 --mem=1G -d afternotok:last -t 5
 }
 
 func TestSimRecordAndReplay(t *testing.T) {
-	trace, dir := file(t, "small.swf", smallSWF), filepath.Join(t.TempDir(), "cycles")
+	trace := file(t, "small.swf", smallSWF)
+	dir := filepath.Join(t.TempDir(), "cycles")
 	if _, err := output(t, "run", "--trace", trace, "--record", dir, "--keep", "2"); err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +253,8 @@ func TestSimTableJSON(t *testing.T) {
 	if a["table"] != "sc15-kth" || a["jobs"] != 3.0 || len(a["rows"].([]any)) != 1 {
 		t.Errorf("%v", a)
 	}
-	if a = answer(t, "table", "sc15-kth", "--data", dir, "--format", "json"); a["jobs"] != nil || len(a["rows"].([]any)) != 4 {
+	a = answer(t, "table", "sc15-kth", "--data", dir, "--format", "json")
+	if a["jobs"] != nil || len(a["rows"].([]any)) != 4 {
 		t.Errorf("%v", a)
 	}
 	var b bytes.Buffer
@@ -280,8 +282,12 @@ fair_share = 1000
 }
 
 func TestSubmittedLinesKeepTheirCommas(t *testing.T) {
-	command, got := simLiveCommand(), ""
-	command.Action = func(c *cli.Context) error { got = c.String("submit"); return nil }
+	command := simLiveCommand()
+	got := ""
+	command.Action = func(c *cli.Context) error {
+		got = c.String("submit")
+		return nil
+	}
 	err := (&cli.App{Commands: []*cli.Command{command}}).Run([]string{"sim", "live", "--submit", "run=1 -- -p a,b", "--submit", "run=2"})
 	if err != nil || got != "run=1 -- -p a,b\nrun=2" {
 		t.Errorf("%q, %v", got, err)

@@ -15,7 +15,7 @@ import (
 
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/salvage"
+	"muster/ctld/recovery"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -104,7 +104,7 @@ func liveState(path string) ([]byte, error) {
 			return nil, err
 		}
 		defer in.Close()
-		if err := salvage.Read(in, take); err != nil {
+		if err := recovery.Read(in, take); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		return state.Bytes(), nil
@@ -156,7 +156,8 @@ func whatIf(c *cli.Context, live *sim.Live) (*changes, error) {
 			return nil, fmt.Errorf("--submit: %w", err)
 		}
 		var left int
-		if w.tasks, left = sim.Tasks(trace, &cluster, sim.Options{}); left > 0 {
+		w.tasks, left = sim.Tasks(trace, &cluster, sim.Options{})
+		if left > 0 {
 			return nil, fmt.Errorf("--submit: %d of the jobs are larger than the cluster", left)
 		}
 	}

@@ -104,7 +104,8 @@ func simRun(c *cli.Context) error {
 func answerOf(r *sim.Result, cluster *partition.Cluster, left int, took time.Duration) *runAnswer {
 	a := &runAnswer{Summary: r.Summary(), Policy: cluster.Policy.Order, Allocated: 100 * r.Allocated(), Unstarted: r.Unstart, LeftOut: left,
 		Cycles: r.Cycles, Steps: r.Plans, Refused: r.Refused, Delays: r.Delays, Hash: fmt.Sprintf("%x", r.Hash), Wall: took.Seconds()}
-	a.Utilization, a.ToLastStart = a.Summary.Utilization(int(r.CPUs)), a.Summary.UtilizationToLastStart(int(r.CPUs))
+	a.Utilization = a.Summary.Utilization(int(r.CPUs))
+	a.ToLastStart = a.Summary.UtilizationToLastStart(int(r.CPUs))
 	if a.Policy == "" {
 		a.Policy = partition.OrderSlurm
 	}

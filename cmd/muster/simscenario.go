@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/job"
 	"muster/sched/sim/trace"
 )
@@ -20,15 +21,15 @@ func readScenario(data []byte) (*trace.Workload, error) {
 
 // sbatchOptions reads the options of one submit. Its --dependency names lines.
 func sbatchOptions(words []string, named trace.Named) (*trace.Ask, error) {
-	given, rest, err := slurm.Getopt(words, slurm.Flags(slurm.Sbatch), true)
+	given, rest, err := opt.Getopt(words, opt.Flags(opt.Sbatch), true)
 	if err != nil {
 		return nil, err
 	}
 	if len(rest) > 0 {
 		return nil, errors.New(rest[0] + " is no option of sbatch")
 	}
-	o := slurm.NewOptions(&slurm.Input{Program: slurm.Sbatch, Now: time.Unix(0, 0).UTC(), Dir: "/", UID: 1000, ReadFile: os.ReadFile})
-	if err := o.Apply(given, slurm.FromCommandLine); err != nil {
+	o := opt.NewOptions(&opt.Input{Program: opt.Sbatch, Now: time.Unix(0, 0).UTC(), Dir: "/", UID: 1000, ReadFile: os.ReadFile})
+	if err := o.Apply(given, opt.FromCommandLine); err != nil {
 		return nil, err
 	}
 	if err := o.Finish(); err != nil {
@@ -74,13 +75,16 @@ func numbered(text string, named trace.Named) (string, error) {
 		case !ok && strings.EqualFold(part, "singleton"):
 			continue
 		case !ok:
-			kind, targets = "afterany", part // what Slurm takes a bare target for
+			// what Slurm takes a bare target for
+			kind = "afterany"
+			targets = part
 		}
 		out := []string{kind}
 		for target := range strings.SplitSeq(targets, ":") {
 			name, rest := target, ""
 			if at := strings.IndexAny(target, "_+("); at >= 0 {
-				name, rest = target[:at], target[at:]
+				name = target[:at]
+				rest = target[at:]
 			}
 			ids, err := named(name)
 			if err != nil {

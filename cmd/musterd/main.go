@@ -18,7 +18,7 @@ import (
 	"muster/ctld"
 	"muster/internal/heapfloor"
 	"muster/internal/inherited"
-	"muster/internal/loglines"
+	"muster/internal/logbuf"
 	"muster/internal/timerslack"
 )
 
@@ -94,7 +94,7 @@ func runCtld(ctx context.Context, args []string, heap *heapfloor.Floor) error {
 	if err := parse(f, args, "name", "certs"); err != nil {
 		return err
 	}
-	cfg.Lines = loglines.New(os.Stderr)
+	cfg.Lines = logbuf.New(os.Stderr)
 	cfg.Log = cfg.Lines.Logger(cfg.Level)
 	file, err := conf.Load(cfg.File)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/internal/loglines"
+	"muster/internal/logbuf"
 	"muster/noded"
 	"muster/noded/agent"
 )
@@ -64,7 +64,7 @@ func (n *nodeFlags) parse(args []string) error {
 			return fmt.Errorf("--controllers: %q: want HOST:PORT, such as c1:6817", c)
 		}
 	}
-	n.node.Lines = loglines.New(os.Stderr)
+	n.node.Lines = logbuf.New(os.Stderr)
 	n.node.Log = n.node.Lines.Logger(n.node.Level).With("node", n.node.Name)
 	return nil
 }
@@ -125,7 +125,9 @@ func runBoth(ctx context.Context, a *agent.Agent, n *nodeFlags, id *identity.Ide
 			cfg.Log.Warn("the controllers' addresses could not be taken over", "err", err)
 		}
 	}
-	cfg.Revoked, cfg.Reach, cfg.RunsStep = a.Refuse, a.Reach, a.RunsStep
+	cfg.Revoked = a.Refuse
+	cfg.Reach = a.Reach
+	cfg.RunsStep = a.RunsStep
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var errs [2]error

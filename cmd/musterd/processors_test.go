@@ -12,7 +12,8 @@ func TestProcessors(t *testing.T) {
 		used time.Duration
 		want int
 	}{{0, 1}, {calmTime, 1}, {busyTime, 1}, {busyTime + 1, 2}, {calmTime, 2}, {calmTime - 1, 1}} {
-		if has = processors(has, c.used); has != c.want {
+		has = processors(has, c.used)
+		if has != c.want {
 			t.Fatalf("%d processors after %v of CPU time, want %d", has, c.used, c.want)
 		}
 	}

@@ -10,12 +10,13 @@ import (
 
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/accounts"
 	"muster/cmd/slurm/control"
 	"muster/cmd/slurm/listing"
 	"muster/cmd/slurm/steps"
 	"muster/cmd/slurm/submit"
-	"muster/test/differ"
+	"muster/test/slurmdiff"
 )
 
 // compatibilityPage is made by TestCompatibility.
@@ -51,7 +52,7 @@ func verdict(refuse, note string) string {
 }
 
 // surfaceOf begins a command's surface with its options.
-func surfaceOf(command string, flags []slurm.Flag) *surface {
+func surfaceOf(command string, flags []opt.Flag) *surface {
 	s := &surface{command: command, entries: map[string][]entry{}}
 	for _, f := range flags {
 		if f.Name == "" {
@@ -67,9 +68,9 @@ func surfaceOf(command string, flags []slurm.Flag) *surface {
 }
 
 // jobOptions is the surface of a command that takes job options.
-func jobOptions(command string, p slurm.Program) *surface {
+func jobOptions(command string, p opt.Program) *surface {
 	s := surfaceOf(command, nil)
-	for _, o := range slurm.OptionHelp(p) {
+	for _, o := range opt.OptionHelp(p) {
 		e := entry{name: o.Name, verdict: verdict(o.Refuse, o.Note)}
 		if o.Short != 0 {
 			e.short = "-" + string(o.Short)
@@ -102,12 +103,14 @@ func addAcctFields(s *surface) {
 
 // surfaces are the commands, made from the tables that they read.
 func surfaces() []*surface {
-	squeue, sinfo := surfaceOf("squeue", listing.SqueueFlags()), surfaceOf("sinfo", listing.SinfoFlags())
+	squeue := surfaceOf("squeue", listing.SqueueFlags())
+	sinfo := surfaceOf("sinfo", listing.SinfoFlags())
 	addFields(squeue, format.JobFields())
 	addFields(squeue, format.StepFields())
 	addFields(sinfo, format.NodeFields())
 	sinfo.add("field", entry{name: "All", verdict: verdict("", "name the fields; --helpFormat lists them")})
-	sacct, sstat := surfaceOf("sacct", listing.SacctFlags()), surfaceOf("sstat", listing.SstatFlags())
+	sacct := surfaceOf("sacct", listing.SacctFlags())
+	sstat := surfaceOf("sstat", listing.SstatFlags())
 	addAcctFields(sacct)
 	addAcctFields(sstat)
 	sstat.add("field", entry{name: "Pids", verdict: "refused: `Invalid field requested`: processes of steps are not listed"})
@@ -139,7 +142,7 @@ func surfaces() []*surface {
 		scontrol.add("entity", entry{name: e.Name, verdict: said})
 	}
 	return []*surface{
-		jobOptions("sbatch", slurm.Sbatch), jobOptions("srun", slurm.Srun), jobOptions("salloc", slurm.Salloc),
+		jobOptions("sbatch", opt.Sbatch), jobOptions("srun", opt.Srun), jobOptions("salloc", opt.Salloc),
 		squeue, sinfo, surfaceOf("scancel", control.ScancelFlags()), scontrol, sacct, sprio, surfaceOf("sdiag", control.SdiagFlags()),
 		surfaceOf("sshare", slices.Concat(accounts.SshareFlags(), accounts.TableOptionFlags('h', 'o'))), surfaceOf("sreport", slices.Concat(accounts.SreportFlags(), accounts.TableOptionFlags('n', 0))),
 		surfaceOf("sacctmgr", slices.Concat(accounts.SacctmgrFlags(), accounts.TableOptionFlags('n', 0))), surfaceOf("sattach", steps.SattachFlags()), surfaceOf("swait", steps.SwaitFlags()),
@@ -180,9 +183,9 @@ func unread() map[string]string {
 // with its name, or it is in the text of the commands, or unread has it.
 func (s *surface) addVariables(t *testing.T, sources string) {
 	t.Helper()
-	p := map[string]slurm.Program{"sbatch": slurm.Sbatch, "srun": slurm.Srun, "salloc": slurm.Salloc}[s.command]
+	p := map[string]opt.Program{"sbatch": opt.Sbatch, "srun": opt.Srun, "salloc": opt.Salloc}[s.command]
 	of := map[string]string{}
-	for _, o := range slurm.OptionHelp(p) {
+	for _, o := range opt.OptionHelp(p) {
 		for _, v := range o.Variables(p) {
 			of[v] = verdict(o.Refuse, o.Note)
 		}
@@ -369,7 +372,10 @@ func page(t *testing.T, all []*surface) string {
 					name = "%" + e.name
 				}
 				mark := ""
-				if !slices.ContainsFunc(known, func(d string) bool { k, n, _ := strings.Cut(d, "="); return k == kind && e.is(kind, n) }) {
+				if !slices.ContainsFunc(known, func(d string) bool {
+					k, n, _ := strings.Cut(d, "=")
+					return k == kind && e.is(kind, n)
+				}) {
 					mark = " +"
 				}
 				fmt.Fprintf(&b, "| `%s`%s | %s |\n", name, mark, e.verdict)
@@ -380,10 +386,10 @@ func page(t *testing.T, all []*surface) string {
 	return b.String()
 }
 
-// answers writes the differences that test/differ knows.
+// answers writes the differences that test/slurmdiff knows.
 func answers(b *strings.Builder) {
 	b.WriteString("\n## Answers that differ\n\n" +
-		"`test/differ` gives the same command lines to Muster and has Slurm 26.05.3's answers to them. A difference that is not in this table fails it.\n" +
+		"`test/slurmdiff` gives the same command lines to Muster and has Slurm 26.05.3's answers to them. A difference that is not in this table fails it.\n" +
 		"*Cases* is a pattern of the command lines (behind the name of what was there before, for commands that change things), *where* one of what differs:\n" +
 		"the exit code, an output, a field of the job's record, or a variable of its environment. Of 7,344 of the submits, Debian's Slurm 22.05.8 ended 6,747 with the\n" +
 		"same exit code as 26.05.3, and 6,164 with the same texts, too.\n\n| Cases | Where | Why |\n|---|---|---|\n")
@@ -393,7 +399,7 @@ func answers(b *strings.Builder) {
 		}
 		return "`" + strings.ReplaceAll(text, "|", `\|`) + "`"
 	}
-	for _, r := range differ.Reasons() {
+	for _, r := range slurmdiff.Reasons() {
 		fmt.Fprintf(b, "| %s | %s | %s |\n", pattern(r.Cases), pattern(r.Where), r.Why)
 	}
 }
@@ -429,7 +435,7 @@ func TestCompatibility(t *testing.T) {
 // TestRefusedOptions: each option that a table refuses is refused with its reason
 // and exit code 1, before anything is asked of the cluster.
 func TestRefusedOptions(t *testing.T) {
-	for command, flags := range map[string][]slurm.Flag{
+	for command, flags := range map[string][]opt.Flag{
 		"sacct": listing.SacctFlags(), "scancel": control.ScancelFlags(), "scontrol": control.ScontrolFlags(), "sdiag": control.SdiagFlags(), "sattach": steps.SattachFlags(), "sbcast": steps.SbcastFlags(),
 		"sstat": listing.SstatFlags(), "sshare": accounts.SshareFlags(), "sacctmgr": accounts.SacctmgrFlags(), "strigger": control.StriggerFlags(), "squeue": listing.SqueueFlags(), "sinfo": listing.SinfoFlags(), "sprio": listing.SprioFlags(),
 	} {
@@ -438,7 +444,7 @@ func TestRefusedOptions(t *testing.T) {
 				continue
 			}
 			word := "--" + f.Name
-			if f.Arg == slurm.RequiredArg {
+			if f.Arg == opt.RequiredArg {
 				word += "=1"
 			}
 			code, stdout, stderr := runHere(t, t.TempDir(), "", command, word)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/accounts"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
@@ -26,15 +26,15 @@ import (
 func lookup(name string) func(*cli.Invocation) int {
 	switch name {
 	case "sbatch":
-		return cli.OfJobs(slurm.Sbatch, submit.Sbatch)
+		return cli.OfJobs(opt.Sbatch, submit.Sbatch)
 	case "scancel":
 		return control.Scancel
 	case "scontrol":
 		return control.Scontrol
 	case "srun":
-		return cli.OfJobs(slurm.Srun, steps.Srun)
+		return cli.OfJobs(opt.Srun, steps.Srun)
 	case "salloc":
-		return cli.OfJobs(slurm.Salloc, steps.Salloc)
+		return cli.OfJobs(opt.Salloc, steps.Salloc)
 	case "sattach":
 		return steps.Sattach
 	case "swait":
@@ -94,7 +94,8 @@ func run(name string, args []string) int {
 			fmt.Fprintln(os.Stderr, "muster-cmds: call it by a link named after a command, or as: muster-cmds COMMAND [OPTION...]")
 			return 1
 		}
-		name, args = args[0], args[1:]
+		name = args[0]
+		args = args[1:]
 	}
 	command := lookup(name)
 	if command == nil {

@@ -24,7 +24,8 @@ func TestSite(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &f.Cluster
-	batch, old := &c.Partitions[0], &c.Partitions[1]
+	batch := &c.Partitions[0]
+	old := &c.Partitions[1]
 	g1 := &c.Nodes[slices.IndexFunc(c.Nodes, func(n partition.Node) bool { return n.Name == "g1" })]
 	for what, pair := range map[string][2]any{
 		"name":            {c.Name, "site"},
@@ -76,7 +77,8 @@ func nodesOf(t *testing.T, expr string) string {
 
 // TestEveryParameterIsKnown: a parameter is taken over or has a reason, not both.
 func TestEveryParameterIsKnown(t *testing.T) {
-	known, why := actions(), reasons()
+	known := actions()
+	why := reasons()
 	for name := range known {
 		if _, both := why[name]; both {
 			t.Errorf("%s is taken over, and has a reason why not", name)

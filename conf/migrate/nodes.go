@@ -173,9 +173,11 @@ func (m *migration) gres(t *table, p *pair, names []string) {
 	for _, word := range splitWords(p.value) {
 		item, _, _ := strings.Cut(word, "(")
 		fields := strings.Split(strings.TrimSuffix(item, ":no_consume"), ":")
-		kind, count := fields[0], 1
+		kind := fields[0]
+		count := 1
 		if n, ok := amount(fields[len(fields)-1]); ok && len(fields) > 1 {
-			count, fields = n, fields[:len(fields)-1]
+			count = n
+			fields = fields[:len(fields)-1]
 		}
 		model := ""
 		if len(fields) > 1 {

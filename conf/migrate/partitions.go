@@ -11,7 +11,8 @@ import (
 // partitions writes a table for each line of PartitionName.
 func (m *migration) partitions(lines [][]pair) error {
 	same := map[string]string{"shared": "oversubscribe"}
-	defaults, named := values{}, false
+	defaults := values{}
+	named := false
 	for _, line := range lines {
 		v := defaults.with(line, same)
 		if strings.EqualFold(line[0].value, "DEFAULT") {
@@ -91,7 +92,8 @@ func (m *migration) partitionOwn(t *table, v values) {
 // sharing is the one word that stands here for OverSubscribe, Exclusive and ExclusiveUser; "" for none.
 func (m *migration) sharing(v values) string {
 	shared, said := v["oversubscribe"]
-	word, exclusive := strings.Replace(strings.ToUpper(shared.value), "EXCLUSIVE:", "EXCLUSIVE", 1), strings.ToUpper(v["exclusive"].value)
+	word := strings.Replace(strings.ToUpper(shared.value), "EXCLUSIVE:", "EXCLUSIVE", 1)
+	exclusive := strings.ToUpper(v["exclusive"].value)
 	switch {
 	case exclusive == "NODE" || word == "EXCLUSIVE" || m.linear && !said:
 		return "EXCLUSIVE"

@@ -40,7 +40,8 @@ func (m *migration) read(path string) ([][]pair, error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.files = append(m.files, path); len(m.files) > maxFiles {
+	m.files = append(m.files, path)
+	if len(m.files) > maxFiles {
 		return nil, fmt.Errorf("%d files are included: is one of them included by itself?", maxFiles)
 	}
 	var out [][]pair

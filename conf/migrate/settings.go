@@ -166,7 +166,8 @@ func (m *migration) settings(list []pair) {
 	for i := range list {
 		last[strings.ToLower(list[i].name)] = i
 	}
-	known, why := actions(), reasons()
+	known := actions()
+	why := reasons()
 	for i := range list {
 		p := &list[i]
 		name := strings.ToLower(p.name)

@@ -124,7 +124,8 @@ func takePropagated(m *migration, p *pair) {
 
 func takePreemptType(m *migration, p *pair) {
 	kind := strings.TrimPrefix(strings.ToLower(p.value), "preempt/")
-	m.preempts, m.preemptsByTier = kind != "none", kind == "partition_prio"
+	m.preempts = kind != "none"
+	m.preemptsByTier = kind == "partition_prio"
 	m.part("policy").text("preempt", kind)
 }
 

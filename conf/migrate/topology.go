@@ -21,7 +21,8 @@ func (m *migration) topology() error {
 	var sizes []string // of blocks
 	for _, line := range lines {
 		if line[0].is("BlockSizes") && m.topo != "" {
-			if sizes = strings.Split(line[0].value, ","); slices.ContainsFunc(sizes, notANumber) {
+			sizes = strings.Split(line[0].value, ",")
+			if slices.ContainsFunc(sizes, notANumber) {
 				m.lose(&line[0], "is no list of numbers")
 				sizes = nil
 			}

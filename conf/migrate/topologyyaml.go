@@ -49,7 +49,8 @@ func (m *migration) topologyYAML() (bool, error) {
 	if err := yaml.Unmarshal(text, &all); err != nil {
 		return true, fmt.Errorf("%s: %w", path, err)
 	}
-	m.networks, m.topo = map[string]bool{}, ""
+	m.networks = map[string]bool{}
+	m.topo = ""
 	chosen := false
 	for i := range all {
 		n := &all[i]

@@ -48,7 +48,7 @@ func (u *reservationUpdate) yieldsToJob(j *job.Job) bool {
 
 // overlaps tells whether another reservation keeps a node from this one.
 func (u *reservationUpdate) overlaps(id job.NodeID) bool {
-	for other := range u.root.Reservations() {
+	for other := range u.snap.Reservations() {
 		if slices.Contains(other.Nodes, id) && u.yieldsTo(other) {
 			return true
 		}
@@ -58,7 +58,7 @@ func (u *reservationUpdate) overlaps(id job.NodeID) bool {
 
 // busy tells whether a job keeps a node from the reservation.
 func (u *reservationUpdate) busy(id job.NodeID) bool {
-	for j := range u.root.OnNode(id) {
+	for j := range u.snap.OnNode(id) {
 		if u.yieldsToJob(j) {
 			return true
 		}
@@ -69,7 +69,7 @@ func (u *reservationUpdate) busy(id job.NodeID) bool {
 // licensesFit tells whether the cluster has the licences, beside those that others reserve meanwhile.
 func (u *reservationUpdate) licensesFit() bool {
 	v := &u.value
-	for other := range u.root.Reservations() { // most are reserved when some reservation begins
+	for other := range u.snap.Reservations() { // most are reserved when some reservation begins
 		if at := u.meeting(other); at != 0 && !u.licensesFitAt(at) {
 			return false
 		}
@@ -79,10 +79,10 @@ func (u *reservationUpdate) licensesFit() bool {
 
 func (u *reservationUpdate) licensesFitAt(at job.Time) bool {
 	left := make(map[string]int64)
-	for _, l := range u.root.Cluster().Licenses {
+	for _, l := range u.snap.Cluster().Licenses {
 		left[l.Name] = int64(l.Total)
 	}
-	for other := range u.root.Reservations() {
+	for other := range u.snap.Reservations() {
 		if other.Name != u.value.Name && other.At(u.now).Covers(at, at+1) {
 			for _, l := range other.Licenses {
 				left[l.Name] -= int64(l.Count)

@@ -9,6 +9,7 @@ import (
 	"muster/api/slurm"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // This file makes reservations that have cores of nodes, not whole ones (scontrol(1),
@@ -62,7 +63,8 @@ func (u *reservationUpdate) settlePart(settle func() error) error {
 	}
 	u.onlyFree = true
 	err := settle()
-	if u.onlyFree = false; err != nil {
+	u.onlyFree = false
+	if err != nil {
 		return settle()
 	}
 	return nil
@@ -70,15 +72,15 @@ func (u *reservationUpdate) settlePart(settle func() error) error {
 
 // free is what a reservation of a part of a node can have of it: what no other reservation
 // has in its time, and no job that may go on into it.
-func (u *reservationUpdate) free(id job.NodeID) partition.Room {
-	n := u.root.Node(id)
+func (u *reservationUpdate) free(id job.NodeID) placement.Resources {
+	n := u.snap.Node(id)
 	if n == nil {
-		return partition.Room{}
+		return placement.Resources{}
 	}
-	h := partition.NewHost(n)
+	h := placement.NewHost(n)
 	free := h.All()
 	free.Devices = slices.Clone(free.Devices)
-	for other := range u.root.Reservations() {
+	for other := range u.snap.Reservations() {
 		if !u.yieldsTo(other) {
 			continue
 		}
@@ -89,11 +91,11 @@ func (u *reservationUpdate) free(id job.NodeID) partition.Room {
 				part := h.Reserved(int(other.Cores[i]), other.GresOf(id))
 				withhold(&free, &part)
 			default:
-				return partition.Room{Devices: make([]int64, len(h.Kinds))}
+				return placement.Resources{Devices: make([]int64, len(h.Kinds))}
 			}
 		}
 	}
-	for j := range u.root.OnNode(id) {
+	for j := range u.snap.OnNode(id) {
 		if at := j.Alloc.OnNode(id); at >= 0 && u.yieldsToJob(j) {
 			held := h.Of(&j.Alloc.Nodes[at])
 			withhold(&free, &held)
@@ -103,7 +105,7 @@ func (u *reservationUpdate) free(id job.NodeID) partition.Room {
 }
 
 // withhold takes cores and devices off what is free.
-func withhold(free, r *partition.Room) {
+func withhold(free, r *placement.Resources) {
 	free.Cores -= r.Cores
 	for k, n := range r.Devices {
 		free.Devices[k] -= n
@@ -120,13 +122,13 @@ func (u *reservationUpdate) settleCores() error {
 	var nodes []*partition.Node
 	if u.chosen {
 		for _, id := range v.Nodes {
-			if n := u.root.Node(id); n != nil {
+			if n := u.snap.Node(id); n != nil {
 				nodes = append(nodes, n)
 			}
 		}
 	} else {
 		for _, name := range u.partitionNodes() {
-			if n := u.root.NodeNamed(name); n.Available() && u.featured(n) && u.freeCores(n.ID) > 0 {
+			if n := u.snap.NodeNamed(name); n.Available() && u.featured(n) && u.freeCores(n.ID) > 0 {
 				nodes = append(nodes, n)
 			}
 		}
@@ -147,7 +149,9 @@ func (u *reservationUpdate) settleCores() error {
 		}
 		u.take(names)
 	}
-	v.Cores, v.CoreCount, v.Gres = nil, uint32(u.cores), nil
+	v.Cores = nil
+	v.CoreCount = uint32(u.cores)
+	v.Gres = nil
 	for _, id := range v.Nodes {
 		v.Cores = append(v.Cores, uint32(of[id]))
 	}
@@ -163,7 +167,8 @@ func (u *reservationUpdate) deal(nodes []*partition.Node) (of map[job.NodeID]int
 		if share <= 0 {
 			return nil, false
 		}
-		of[n.ID], left = share, left-share
+		of[n.ID] = share
+		left = left - share
 	}
 	return of, left == 0
 }

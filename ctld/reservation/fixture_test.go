@@ -3,7 +3,7 @@ package reservation
 import (
 	"testing"
 
-	"muster/test/calls"
+	"muster/test/handlertest"
 )
 
-func newCore(t testing.TB) *calls.Core { return calls.New(t, Methods()) }
+func newCore(t testing.TB) *handlertest.Core { return handlertest.New(t, Methods()) }

@@ -51,10 +51,12 @@ var periods = map[string]job.Time{partition.Hourly: 3_600_000, partition.Daily: 
 
 // setFlags adds flags, or takes away those behind a minus. As in Slurm the others stay, also with a plain Flags=.
 func (u *reservationUpdate) setFlags(f api.Pair) error {
-	v, op := &u.value, f.Op
+	v := &u.value
+	op := f.Op
 	for word := range strings.FieldsFuncSeq(strings.ToUpper(f.Value), func(r rune) bool { return r == ',' }) {
 		if word[0] == '+' || word[0] == '-' {
-			op, word = word[:1], word[1:]
+			op = word[:1]
+			word = word[1:]
 		}
 		flag, ok := readFlag(word)
 		if !ok {
@@ -76,7 +78,8 @@ func readFlag(word string) (flag string, ok bool) {
 	if at < 0 {
 		return "", false
 	}
-	if flag = spellings[at].flag; flag != partition.PurgeComp {
+	flag = spellings[at].flag
+	if flag != partition.PurgeComp {
 		return flag, !timed
 	}
 	if !timed {
@@ -140,7 +143,9 @@ func Advance(r *partition.Reservation, zone *time.Location) bool {
 	weekend := func(d time.Weekday) bool { return d == time.Saturday || d == time.Sunday }
 	switch {
 	case r.Has(partition.Hourly):
-		r.Start, r.End, r.Shift = r.Start.Add(time.Hour), r.End.Add(time.Hour), 0
+		r.Start = r.Start.Add(time.Hour)
+		r.End = r.End.Add(time.Hour)
+		r.Shift = 0
 		return true
 	case r.Has(partition.Daily):
 		t = t.AddDate(0, 0, 1)
@@ -173,7 +178,7 @@ func wallClock(at job.Time, zone *time.Location) job.Time {
 // skip passes over the next occurrence of a recurring reservation, or over what is
 // left of the present one.
 func (u *reservationUpdate) skip() error {
-	zone, err := time.LoadLocation(u.root.Cluster().TimeZone)
+	zone, err := time.LoadLocation(u.snap.Cluster().TimeZone)
 	if err != nil {
 		return api.Errorf(api.ErrUnavailable, "the cluster's time zone is not known on this controller: %v", err)
 	}

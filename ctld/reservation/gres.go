@@ -9,6 +9,7 @@ import (
 	"muster/api/slurm"
 	"muster/gres"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // This file makes reservations that have devices of nodes, with cores beside them
@@ -24,7 +25,7 @@ func (u *reservationUpdate) addGres(to *gres.Spec, name, count string) error {
 	}
 	it := gres.Item{Name: kind, Count: n}
 	it.Name, it.Type, _ = strings.Cut(kind, ":")
-	for node := range u.root.Nodes() {
+	for node := range u.snap.Nodes() {
 		if slices.ContainsFunc(node.Gres.Kinds(), func(k gres.Kind) bool { return isOf(&k, &it) }) {
 			*to = append(*to, it)
 			return nil
@@ -72,11 +73,13 @@ type nodePart struct {
 func (u *reservationUpdate) settleGres() error {
 	v := &u.value
 	busy := api.Invalid(u.prefix + textBusyNodes)
-	count, names := u.count, u.partitionNodes()
+	count := u.count
+	names := u.partitionNodes()
 	if u.chosen {
-		count, names = len(v.Nodes), nil
+		count = len(v.Nodes)
+		names = nil
 		for _, id := range v.Nodes {
-			names = append(names, u.root.Node(id).Name)
+			names = append(names, u.snap.Node(id).Name)
 		}
 	} else if len(u.each) > 0 {
 		count = max(1, count)
@@ -84,7 +87,7 @@ func (u *reservationUpdate) settleGres() error {
 	left := slices.Clone(u.gres)
 	var parts []nodePart
 	for _, name := range names {
-		if n := u.root.NodeNamed(name); u.chosen || n.Available() && u.featured(n) {
+		if n := u.snap.NodeNamed(name); u.chosen || n.Available() && u.featured(n) {
 			if p, ok := u.partOf(n, left, count-len(parts)); ok {
 				parts = append(parts, p)
 			} else if u.chosen {
@@ -103,7 +106,9 @@ func (u *reservationUpdate) settleGres() error {
 		names = append(names, p.node.Name)
 	}
 	u.take(names)
-	v.Cores, v.CoreCount, v.Gres = nil, 0, nil
+	v.Cores = nil
+	v.CoreCount = 0
+	v.Gres = nil
 	for _, id := range v.Nodes {
 		p := &parts[slices.IndexFunc(parts, func(p nodePart) bool { return p.node.ID == id })]
 		v.Cores = append(v.Cores, uint32(p.cores))
@@ -125,7 +130,7 @@ func none(list gres.Spec) bool {
 func (u *reservationUpdate) partOf(n *partition.Node, left gres.Spec, nodes int) (p nodePart, ok bool) {
 	free := u.free(n.ID)
 	p = nodePart{node: n, cores: u.eachCores, free: free.Cores}
-	switch whole := partition.NewHost(n).Cores; {
+	switch whole := placement.NewHost(n).Cores; {
 	case len(u.each) > 0:
 		p.cores = max(1, p.cores)
 	case u.cores == 0 && free.Cores < whole:
@@ -175,7 +180,8 @@ func (u *reservationUpdate) dealCores(parts []nodePart) bool {
 	}
 	left := u.cores
 	for i := range parts {
-		p, nodes := &parts[i], len(parts)-i
+		p := &parts[i]
+		nodes := len(parts) - i
 		p.cores = min(p.free, (left+nodes-1)/nodes)
 		left -= p.cores
 		if p.cores == 0 {
@@ -187,7 +193,8 @@ func (u *reservationUpdate) dealCores(parts []nodePart) bool {
 
 // hasRoom tells whether a node can give a reservation what another one gave.
 func (u *reservationUpdate) hasRoom(n *partition.Node, cores uint32, devices gres.Spec) bool {
-	free, kinds := u.free(n.ID), n.Gres.Kinds()
+	free := u.free(n.ID)
+	kinds := n.Gres.Kinds()
 	for _, it := range devices {
 		k := slices.IndexFunc(kinds, func(k gres.Kind) bool { return k.Name == it.Name && k.Type == it.Type })
 		if k < 0 || free.Devices[k] < int64(it.Count) {

@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/ctld/pairs"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -29,7 +29,8 @@ func (u *reservationUpdate) setNodes(f api.Pair) error {
 	for _, part := range parts {
 		op := ""
 		if (!u.create || f.Op != "") && strings.IndexAny(part, "+-") == 0 {
-			op, part = part[:1], part[1:]
+			op = part[:1]
+			part = part[1:]
 		}
 		if err := u.changeNodes(op, part); err != nil {
 			return err
@@ -38,13 +39,14 @@ func (u *reservationUpdate) setNodes(f api.Pair) error {
 	if len(u.value.Nodes) == 0 && !u.create {
 		return api.Invalid(u.prefix + slurm.TextReservation)
 	}
-	u.chosen, u.all = true, f.Op == "" && strings.EqualFold(f.Value, "ALL")
+	u.chosen = true
+	u.all = f.Op == "" && strings.EqualFold(f.Value, "ALL")
 	return nil
 }
 
 // changeNodes replaces the nodes by those of a host list, adds these (+) or removes them (-).
 func (u *reservationUpdate) changeNodes(op, list string) error {
-	names, err := pairs.Nodes(u.root, list)
+	names, err := service.ExpandNodes(u.snap, list)
 	switch {
 	case err != nil && u.create:
 		return api.Invalid(u.prefix + slurm.TextNodeName)
@@ -53,7 +55,7 @@ func (u *reservationUpdate) changeNodes(op, list string) error {
 	}
 	var current []string
 	for _, id := range u.value.Nodes {
-		if n := u.root.Node(id); n != nil {
+		if n := u.snap.Node(id); n != nil {
 			current = append(current, n.Name)
 		}
 	}
@@ -81,14 +83,14 @@ func (u *reservationUpdate) clearNodes() {
 
 // Followed is a reservation of all nodes of the cluster or of a partition with those that are there now
 // (scontrol(1), PART_NODES). false: it has them, or is of another kind.
-func Followed(root *state.Root, r *partition.Reservation) (*partition.Reservation, bool) {
+func Followed(snap *state.Snapshot, r *partition.Reservation) (*partition.Reservation, bool) {
 	var nodes []job.NodeID
-	switch p := root.Partition(r.Partition); {
+	switch p := snap.Partition(r.Partition); {
 	case len(r.Cores) > 0:
 	case r.Has(partNodes) && p != nil:
 		nodes = p.Nodes
 	case r.Has(allNodes):
-		for n := range root.Nodes() {
+		for n := range snap.Nodes() {
 			nodes = append(nodes, n.ID)
 		}
 	}
@@ -98,9 +100,9 @@ func Followed(root *state.Root, r *partition.Reservation) (*partition.Reservatio
 	}
 	names := make([]string, len(nodes))
 	for i, id := range nodes {
-		names[i] = root.Node(id).Name
+		names[i] = snap.Node(id).Name
 	}
-	u := &reservationUpdate{root: root, value: *r}
+	u := &reservationUpdate{snap: snap, value: *r}
 	u.take(names)
 	return &u.value, true
 }

@@ -30,13 +30,13 @@ func (u *reservationUpdate) markNodes() {
 // partitionNodes lists the nodes of the reservation's partition, or of all.
 func (u *reservationUpdate) partitionNodes() []string {
 	var names []string
-	if p := u.root.Partition(u.value.Partition); p != nil {
+	if p := u.snap.Partition(u.value.Partition); p != nil {
 		for _, id := range p.Nodes {
-			names = append(names, u.root.Node(id).Name)
+			names = append(names, u.snap.Node(id).Name)
 		}
 		return names
 	}
-	for n := range u.root.Nodes() {
+	for n := range u.snap.Nodes() {
 		names = append(names, n.Name)
 	}
 	return names
@@ -49,8 +49,8 @@ func (u *reservationUpdate) featured(n *partition.Node) bool {
 }
 
 // InUse tells whether a job runs in a reservation.
-func InUse(root *state.Root, name string) bool {
-	for j := range root.Holding() {
+func InUse(snap *state.Snapshot, name string) bool {
+	for j := range snap.Holding() {
 		if j.Alloc != nil && (j.Alloc.Reservation == name || j.Request.Reservation == name) {
 			return true
 		}
@@ -59,11 +59,11 @@ func InUse(root *state.Root, name string) bool {
 }
 
 // Wanted tells whether a job runs in a reservation or waits for it.
-func Wanted(root *state.Root, name string) bool {
-	if InUse(root, name) {
+func Wanted(snap *state.Snapshot, name string) bool {
+	if InUse(snap, name) {
 		return true
 	}
-	for j := range root.Waiting() {
+	for j := range snap.Waiting() {
 		if j.Request.Reservation != "" && slices.Contains(strings.Split(j.Request.Reservation, ","), name) {
 			return true
 		}
@@ -75,23 +75,26 @@ func Wanted(root *state.Root, name string) bool {
 // are lost, and with REPLACE those that have jobs, are replaced by idle ones, as many
 // as there are. false: it is to stay as it is. Nodes that were named stay. Only a lost one is replaced by
 // one that a waiting job was promised: else the reservation's jobs could keep a large one waiting.
-func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*partition.Reservation, bool) {
+func Replenished(snap *state.Snapshot, now job.Time, r *partition.Reservation) (*partition.Reservation, bool) {
 	if keepsNodes(r) {
 		return nil, false
 	}
-	u := &reservationUpdate{root: root, now: now, value: *r}
+	u := &reservationUpdate{snap: snap, now: now, value: *r}
 	busy := func(id job.NodeID) bool {
-		for range root.OnNode(id) {
+		for range snap.OnNode(id) {
 			return true
 		}
 		return false
 	}
 	var kept, lost, used []string
-	cores, devices := map[string]uint32{}, map[string]gres.Spec{} // by node, if it has no whole ones
+	// by node, if it has no whole ones
+	cores := map[string]uint32{}
+	devices := map[string]gres.Spec{}
 	for i, id := range r.Nodes {
-		n := root.Node(id)
+		n := snap.Node(id)
 		if n != nil && i < len(r.Cores) {
-			cores[n.Name], devices[n.Name] = r.Cores[i], r.GresOf(id)
+			cores[n.Name] = r.Cores[i]
+			devices[n.Name] = r.GresOf(id)
 		}
 		switch {
 		case n == nil:
@@ -106,17 +109,20 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 	if len(lost)+len(used) == 0 {
 		return nil, false
 	}
-	free, promised := byPromise(root, r, u.partitionNodes())
-	fresh, down := 0, len(lost)
+	free, promised := byPromise(snap, r, u.partitionNodes())
+	fresh := 0
+	down := len(lost)
 	lost = append(lost, used...)
 	for i, name := range append(free, promised...) {
 		if i >= len(free) && fresh >= down {
 			break
 		}
-		n := root.NodeNamed(name)
+		n := snap.NodeNamed(name)
 		if fresh < len(lost) && !slices.Contains(r.Nodes, n.ID) && n.Available() && !busy(n.ID) && !u.overlaps(n.ID) &&
-			u.standsIn(n, root.NodeNamed(lost[fresh])) && (len(r.Cores) == 0 || u.hasRoom(n, cores[lost[fresh]], devices[lost[fresh]])) {
-			kept, cores[name], devices[name] = append(kept, name), cores[lost[fresh]], devices[lost[fresh]]
+			u.standsIn(n, snap.NodeNamed(lost[fresh])) && (len(r.Cores) == 0 || u.hasRoom(n, cores[lost[fresh]], devices[lost[fresh]])) {
+			kept = append(kept, name)
+			cores[name] = cores[lost[fresh]]
+			devices[name] = devices[lost[fresh]]
 			fresh++
 		}
 	}
@@ -125,9 +131,10 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 	}
 	u.take(append(kept, lost[fresh:]...))
 	if len(r.Cores) > 0 {
-		u.value.Cores, u.value.Gres = nil, nil
+		u.value.Cores = nil
+		u.value.Gres = nil
 		for _, id := range u.value.Nodes {
-			name := root.Node(id).Name
+			name := snap.Node(id).Name
 			u.value.Cores = append(u.value.Cores, cores[name])
 			for _, it := range devices[name] {
 				u.value.Gres = append(u.value.Gres, partition.ReservedGres{Node: id, Item: it})
@@ -139,21 +146,21 @@ func Replenished(root *state.Root, now job.Time, r *partition.Reservation) (*par
 
 // byPromise parts nodes into those that no waiting job was promised before a reservation is over, and the
 // others, which may be idle because a job gathers them.
-func byPromise(root *state.Root, r *partition.Reservation, names []string) (free, promised []string) {
+func byPromise(snap *state.Snapshot, r *partition.Reservation, names []string) (free, promised []string) {
 	taken := map[job.NodeID]bool{}
 	note := func(start job.Time, nodes []state.PlannedShare) {
 		for i := 0; i < len(nodes) && (start < r.End || r.Recurs()); i++ {
 			taken[nodes[i].Node] = true
 		}
 	}
-	for _, p := range root.Promises() {
+	for _, p := range snap.Promises() {
 		note(p.Start, p.Nodes)
 		for _, task := range p.Further {
 			note(task.Start, task.Nodes)
 		}
 	}
 	for _, name := range names {
-		if taken[root.NodeNamed(name).ID] {
+		if taken[snap.NodeNamed(name).ID] {
 			promised = append(promised, name)
 		} else {
 			free = append(free, name)

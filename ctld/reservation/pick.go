@@ -32,7 +32,8 @@ func pickGroups(nodes []*partition.Node, groups []partition.Group, count int) (n
 	for _, g := range append(slices.Clip(groups), rest) {
 		for i, n := range nodes {
 			if g.Count > 0 && !taken[i] && g.Expr.Matches(n.FeaturesOf()) {
-				names, taken[i] = append(names, n.Name), true
+				names = append(names, n.Name)
+				taken[i] = true
 				g.Count--
 			}
 		}
@@ -50,10 +51,10 @@ func (u *reservationUpdate) candidates() []*partition.Node {
 	strict := *u
 	strict.onlyFree = true
 	for _, name := range u.partitionNodes() {
-		n := u.root.NodeNamed(name)
+		n := u.snap.NodeNamed(name)
 		switch held := slices.Contains(u.value.Nodes, n.ID); {
 		case !n.Available() || u.overlaps(n.ID) || u.busy(n.ID):
-		case held && u.root.NodeUse(n.ID) != nil:
+		case held && u.snap.NodeUse(n.ID) != nil:
 			used = append(used, n)
 		case held:
 			own = append(own, n)

@@ -11,7 +11,6 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/ctld/pairs"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/hostlist"
@@ -42,15 +41,15 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	u := &reservationUpdate{root: core.Root(), now: core.Now(), by: r.Caller.User, create: req.Action == "create", prefix: pairs.TextUpdate}
+	u := &reservationUpdate{snap: core.Snapshot(), now: core.Now(), by: r.Caller.User, create: req.Action == "create", prefix: service.TextUpdate}
 	if u.create {
 		u.prefix = textCreate
 	}
-	names, fields := pairs.SplitTarget(req.Pairs, "ReservationName")
+	names, fields := service.SplitTargetPair(req.Pairs, "ReservationName")
 	if req.Action == "delete" {
 		u.prefix = "" // scontrol puts its own words before it
 	}
-	if !r.Operates(u.root) && !u.mayDelete(&req, names, r) {
+	if !r.Operates(u.snap) && !u.mayDelete(&req, names, r) {
 		return api.Denied(u.prefix + slurm.TextInvalidUser)
 	}
 	if result, ok := r.Answered(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && len(names) == 1 {
@@ -60,7 +59,7 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	if err != nil {
 		return err
 	}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, pairs.Asked(&req)))
+	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, service.DescribeUpdate(&req)))
 	if err != nil {
 		return err
 	}
@@ -93,13 +92,13 @@ func (u *reservationUpdate) mayDelete(req *api.UpdateRequest, names []string, r 
 	if req.Action != "delete" || len(names) != 1 {
 		return false
 	}
-	v := u.root.Reservation(names[0])
-	return v != nil && v.Has(partition.UserDelete) && service.MayUseReservation(u.root, r, v.Name)
+	v := u.snap.Reservation(names[0])
+	return v != nil && v.Has(partition.UserDelete) && service.MayUseReservation(u.snap, r, v.Name)
 }
 
 // reservationUpdate is one call on its way.
 type reservationUpdate struct {
-	root      *state.Root
+	snap      *state.Snapshot
 	now       job.Time
 	by        string
 	create    bool
@@ -123,7 +122,7 @@ func (u *reservationUpdate) command(action string, names []string, fields []api.
 	if len(names) > 0 {
 		name = names[0]
 	}
-	old := u.root.Reservation(name)
+	old := u.snap.Reservation(name)
 	switch {
 	case len(names) > 1 || len(name) > service.MaxText || strings.ContainsAny(name, " ,\n\x00"):
 		return nil, api.Invalid(u.prefix + "Invalid reservation name")
@@ -131,7 +130,7 @@ func (u *reservationUpdate) command(action string, names []string, fields []api.
 		return nil, api.Invalid(u.prefix + textReservedName)
 	case !u.create && old == nil:
 		return nil, &api.Error{Kind: api.ErrNotFound, Text: u.prefix + slurm.TextReservation}
-	case action == "delete" && Wanted(u.root, name):
+	case action == "delete" && Wanted(u.snap, name):
 		return nil, api.Invalid(u.prefix + textInUse)
 	case action == "delete":
 		return &state.Reservation{Delete: true, Value: *old}, nil
@@ -162,7 +161,7 @@ func (u *reservationUpdate) set(f api.Pair) error {
 	v := &u.value
 	switch f.Name {
 	case "StartTime", "EndTime":
-		t, err := pairs.Moment(f)
+		t, err := service.ParseTimePair(f)
 		if err != nil {
 			return err
 		}
@@ -173,7 +172,8 @@ func (u *reservationUpdate) set(f api.Pair) error {
 			if u.duration == 0 && v.End != 0 && v.Start != 0 {
 				v.End += t - v.Start // an update moves the whole
 			}
-			v.Start, v.Shift = t, 0
+			v.Start = t
+			v.Shift = 0
 		} else {
 			v.End = t
 		}
@@ -187,7 +187,7 @@ func (u *reservationUpdate) set(f api.Pair) error {
 	case "Users":
 		return u.changeNames(&v.Users, f)
 	case "Groups":
-		return pairs.ChangeList(&v.Groups, f)
+		return service.ChangeList(&v.Groups, f)
 	case "Accounts":
 		return u.changeNames(&v.Accounts, f)
 	case "QOS":
@@ -208,7 +208,7 @@ func (u *reservationUpdate) set(f api.Pair) error {
 		u.count = int(n.Min)
 		return nil
 	case "PartitionName":
-		if u.root.Partition(f.Value) == nil {
+		if u.snap.Partition(f.Value) == nil {
 			return api.Invalid(u.prefix + slurm.TextPartition)
 		}
 		v.Partition = f.Value
@@ -278,11 +278,11 @@ func (u *reservationUpdate) none() string {
 
 // setQOS takes the QOS that may use the reservation; each must be there.
 func (u *reservationUpdate) setQOS(f api.Pair) error {
-	if err := pairs.ChangeList(&u.value.QOS, f); err != nil {
+	if err := service.ChangeList(&u.value.QOS, f); err != nil {
 		return err
 	}
 	for _, name := range u.value.QOS {
-		if u.root.Book().QOSNamed(strings.TrimPrefix(name, "-")) == nil {
+		if u.snap.Registry().QOSNamed(strings.TrimPrefix(name, "-")) == nil {
 			return api.Invalid(u.prefix + slurm.TextQOS)
 		}
 	}
@@ -295,10 +295,10 @@ func (u *reservationUpdate) changeNames(list *[]string, f api.Pair) error {
 	words := strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
 	signed := func(w string) bool { return strings.HasPrefix(w, "+") || strings.HasPrefix(w, "-") }
 	if u.create || f.Op != "" || len(words) == 0 || slices.ContainsFunc(*list, signed) || slices.ContainsFunc(words, func(w string) bool { return !signed(w) }) {
-		return pairs.ChangeList(list, f)
+		return service.ChangeList(list, f)
 	}
 	for _, w := range words {
-		if err := pairs.ChangeList(list, api.Pair{Name: f.Name, Op: w[:1], Value: w[1:]}); err != nil {
+		if err := service.ChangeList(list, api.Pair{Name: f.Name, Op: w[:1], Value: w[1:]}); err != nil {
 			return err
 		}
 	}
@@ -310,9 +310,10 @@ func (u *reservationUpdate) take(names []string) {
 	names = slices.Clone(names)
 	hostlist.Sort(names)
 	names = slices.Compact(names) // a node may have been named twice
-	u.value.Nodes, u.value.NodeList = nil, hostlist.Compress(names)
+	u.value.Nodes = nil
+	u.value.NodeList = hostlist.Compress(names)
 	for _, n := range names {
-		u.value.Nodes = append(u.value.Nodes, u.root.NodeNamed(n).ID)
+		u.value.Nodes = append(u.value.Nodes, u.snap.NodeNamed(n).ID)
 	}
 }
 
@@ -402,7 +403,9 @@ func (u *reservationUpdate) check() error {
 func (u *reservationUpdate) settleNodes() error {
 	v := &u.value
 	if u.count > 0 || u.chosen {
-		v.Cores, v.CoreCount = nil, 0 // it has whole nodes now
+		// it has whole nodes now
+		v.Cores = nil
+		v.CoreCount = 0
 	}
 	if u.count > 0 && (!u.chosen || !u.create && u.count != len(v.Nodes)) { // in an update the count goes before the names
 		v.Flags = slices.DeleteFunc(slices.Clone(v.Flags), func(f string) bool { return f == allNodes || f == partNodes })
@@ -450,14 +453,14 @@ func (u *reservationUpdate) checkNodes() error {
 // accountsFit tells whether the accounts are there, and all users that are let in
 // have an association with each account that is.
 func (u *reservationUpdate) accountsFit() bool {
-	book := u.root.Book()
+	registry := u.snap.Registry()
 	for _, a := range u.value.Accounts {
 		name, out := strings.CutPrefix(a, "-")
-		if book.Account(name) == nil {
+		if registry.Account(name) == nil {
 			return false
 		}
 		for _, user := range u.value.Users {
-			if !out && !strings.HasPrefix(user, "-") && book.Assoc(name, user, "") == nil {
+			if !out && !strings.HasPrefix(user, "-") && registry.Assoc(name, user, "") == nil {
 				return false
 			}
 		}
@@ -470,7 +473,7 @@ const startedBefore = 600 * time.Second
 
 // defaultPartition is where nodes are counted if no partition is named; "" is all.
 func (u *reservationUpdate) defaultPartition() string {
-	for p := range u.root.Partitions() {
+	for p := range u.snap.Partitions() {
 		if p.Default {
 			return p.Name
 		}
@@ -489,7 +492,7 @@ func (u *reservationUpdate) freeName() string {
 		base = strings.TrimPrefix(names[0], "-")
 	}
 	for n := 1; ; n++ {
-		if name := base + "_" + strconv.Itoa(n); u.root.Reservation(name) == nil {
+		if name := base + "_" + strconv.Itoa(n); u.snap.Reservation(name) == nil {
 			return name
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"muster/accounting"
 	"muster/job"
 	"muster/state"
-	"muster/test/calls"
+	"muster/test/handlertest"
 )
 
 // TestReservationRefusals: what is missing or wrong is named, and nothing is reserved.
@@ -20,28 +20,28 @@ func TestReservationRefusals(t *testing.T) {
 		fields                         []string
 	}{
 		{name: "no start", action: "create", fields: []string{"Users=alice", "Nodes=n1", "Duration=5"}, err: "A start time must be given."},
-		{name: "no end", action: "create", fields: []string{"Users=alice", "Nodes=n1", calls.Tomorrow}, err: "An end time or duration must be given."},
-		{name: "nobody", action: "create", fields: []string{"Nodes=n1", calls.Tomorrow, "Duration=5"}, err: "Accounts must be specified."},
-		{name: "nothing", action: "create", fields: []string{"Users=alice", calls.Tomorrow, "Duration=5"}, err: "must be specified."},
-		{name: "account", action: "create", fields: []string{"Accounts=nosuch", "Nodes=n1", calls.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid account"},
+		{name: "no end", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow}, err: "An end time or duration must be given."},
+		{name: "nobody", action: "create", fields: []string{"Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Accounts must be specified."},
+		{name: "nothing", action: "create", fields: []string{"Users=alice", handlertest.Tomorrow, "Duration=5"}, err: "must be specified."},
+		{name: "account", action: "create", fields: []string{"Accounts=nosuch", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid account"},
 		{name: "long past", action: "create", fields: []string{"Users=alice", "Nodes=n1", "StartTime=86400", "Duration=5"}, err: "Error creating the reservation: Invalid time specified"},
-		{name: "unknown flag", action: "create", fields: []string{"Users=alice", "Nodes=n1", calls.Tomorrow, "Duration=5", "Flags=x_float"}, err: "Error parsing flags x_float.  No reservation created."},
-		{name: "two periods", action: "create", fields: []string{"Users=alice", "Nodes=n1", calls.Tomorrow, "Duration=5", "Flags=DAILY,WEEKLY"}, err: "Requested reservation is invalid"},
-		{name: "longer than its period", action: "create", fields: []string{"Users=alice", "Nodes=n1", calls.Tomorrow, "Duration=90", "Flags=HOURLY"}, err: "overlaps with another reservation"},
+		{name: "unknown flag", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=5", "Flags=x_float"}, err: "Error parsing flags x_float.  No reservation created."},
+		{name: "two periods", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=5", "Flags=DAILY,WEEKLY"}, err: "Requested reservation is invalid"},
+		{name: "longer than its period", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=90", "Flags=HOURLY"}, err: "overlaps with another reservation"},
 		{name: "overlap of a later day", action: "create", fields: []string{"Users=alice", "Nodes=n1", "StartTime=1796259200", "Duration=5"}, err: "overlaps with another reservation"},
-		{name: "overlap", action: "create", fields: []string{"Users=alice", "Nodes=n2", calls.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Requested reservation overlaps with another reservation"},
-		{name: "users and groups", action: "create", fields: []string{"Users=alice", "Groups=lab", "Nodes=n1", calls.Tomorrow, "Duration=5"}, err: "Users and Groups are mutually exclusive."},
-		{name: "no such QOS", action: "create", fields: []string{"QOS=nosuch", "Nodes=n1", calls.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid qos specification"},
-		{name: "no such licence", action: "create", fields: []string{"Users=alice", "Licenses=nosuch", calls.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid license specification"},
-		{name: "no such feature", action: "create", fields: []string{"Users=alice", "NodeCnt=1", "Features=nosuch", calls.Tomorrow, "Duration=5"}, err: "Requested node configuration is not available"},
-		{name: "a user without the account", action: "create", fields: []string{"Users=alice", "Accounts=root", "Nodes=n1", calls.Tomorrow, "Duration=5"}, err: "Invalid account"},
-		{name: "a flag that nodes give", action: "create", fields: []string{"Users=alice", "Nodes=n1", calls.Tomorrow, "Duration=5", "Flags=SPEC_NODES"}, err: "Error parsing flags SPEC_NODES.  No reservation created."},
+		{name: "overlap", action: "create", fields: []string{"Users=alice", "Nodes=n2", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Requested reservation overlaps with another reservation"},
+		{name: "users and groups", action: "create", fields: []string{"Users=alice", "Groups=lab", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Users and Groups are mutually exclusive."},
+		{name: "no such QOS", action: "create", fields: []string{"QOS=nosuch", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid qos specification"},
+		{name: "no such licence", action: "create", fields: []string{"Users=alice", "Licenses=nosuch", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid license specification"},
+		{name: "no such feature", action: "create", fields: []string{"Users=alice", "NodeCnt=1", "Features=nosuch", handlertest.Tomorrow, "Duration=5"}, err: "Requested node configuration is not available"},
+		{name: "a user without the account", action: "create", fields: []string{"Users=alice", "Accounts=root", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Invalid account"},
+		{name: "a flag that nodes give", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=5", "Flags=SPEC_NODES"}, err: "Error parsing flags SPEC_NODES.  No reservation created."},
 		{name: "update of none", action: "update", fields: []string{"Duration=5"}, err: "slurm_update error: Requested reservation is invalid"},
 		{name: "deletion of none", action: "delete", err: "Requested reservation is invalid"},
 	}
 	for _, x := range tests {
 		c := newCore(t)
-		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n2", calls.Tomorrow, "Duration=60"); err != nil {
+		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n2", handlertest.Tomorrow, "Duration=60"); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := c.Reserve(t, "create", "daily", "Users=bob", "Nodes=n1", "StartTime=1796172800", "Duration=60", "Flags=daily"); err != nil {
@@ -50,7 +50,7 @@ func TestReservationRefusals(t *testing.T) {
 		if _, err := c.Reserve(t, x.action, "r", x.fields...); err == nil || !strings.Contains(err.Error(), x.err) {
 			t.Errorf("%s: %v, want %q", x.name, err, x.err)
 		}
-		if c.Root().Reservation("r") != nil {
+		if c.Snapshot().Reservation("r") != nil {
 			t.Errorf("%s: it was reserved", x.name)
 		}
 	}
@@ -104,7 +104,7 @@ func TestReservationNodes(t *testing.T) {
 	}
 	for _, x := range tests {
 		c := newCore(t)
-		if out, err := c.Reserve(t, "create", "r", append(x.create, "Users=alice", calls.Tomorrow, "Duration=INFINITE")...); err != nil || out != "Reservation created: r" {
+		if out, err := c.Reserve(t, "create", "r", append(x.create, "Users=alice", handlertest.Tomorrow, "Duration=INFINITE")...); err != nil || out != "Reservation created: r" {
 			t.Errorf("%s: %q, %v", x.name, out, err)
 			continue
 		}
@@ -113,7 +113,7 @@ func TestReservationNodes(t *testing.T) {
 				t.Errorf("%s: %q, %v", x.name, out, err)
 			}
 		}
-		r := c.Root().Reservation("r")
+		r := c.Snapshot().Reservation("r")
 		if flags := strings.Join(r.Flags, ","); r.NodeList != x.nodes || flags != x.flags {
 			t.Errorf("%s: nodes %s, flags %s; want %s, %s", x.name, r.NodeList, flags, x.nodes, x.flags)
 		}
@@ -143,17 +143,17 @@ func TestReservationOfCores(t *testing.T) {
 		{name: "devices that are nowhere", fields: []string{"TRES=gres/foo=2"}, err: "Invalid Trackable RESource"},
 	} {
 		c := newCore(t)
-		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n1", "CoreCnt=5", calls.Tomorrow, "Duration=60"); err != nil {
+		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n1", "CoreCnt=5", handlertest.Tomorrow, "Duration=60"); err != nil {
 			t.Fatal(err)
 		}
-		_, err := c.Reserve(t, "create", "r", append(x.fields, "Users=alice", calls.Tomorrow, "Duration=60")...)
+		_, err := c.Reserve(t, "create", "r", append(x.fields, "Users=alice", handlertest.Tomorrow, "Duration=60")...)
 		if x.err != "" || err != nil {
 			if err == nil || x.err == "" || !strings.Contains(err.Error(), x.err) {
 				t.Errorf("%s: %v, want %q", x.name, err, x.err)
 			}
 			continue
 		}
-		if r := c.Root().Reservation("r"); r.NodeList != x.nodes || !slices.Equal(r.Cores, x.cores) {
+		if r := c.Snapshot().Reservation("r"); r.NodeList != x.nodes || !slices.Equal(r.Cores, x.cores) {
 			t.Errorf("%s: %s with %v cores", x.name, r.NodeList, r.Cores)
 		}
 	}
@@ -179,14 +179,14 @@ func TestReservationOfGPUs(t *testing.T) {
 		{name: "more than there are", fields: []string{"TRES=gres/gpu=40"}, err: textBusyNodes},
 	} {
 		c := newCore(t)
-		_, err := c.Reserve(t, "create", "r", append(x.fields, "Users=alice", calls.Tomorrow, "Duration=60")...)
+		_, err := c.Reserve(t, "create", "r", append(x.fields, "Users=alice", handlertest.Tomorrow, "Duration=60")...)
 		if x.err != "" || err != nil {
 			if err == nil || x.err == "" || !strings.Contains(err.Error(), x.err) {
 				t.Errorf("%s: %v, want %q", x.name, err, x.err)
 			}
 			continue
 		}
-		r := c.Root().Reservation("r")
+		r := c.Snapshot().Reservation("r")
 		var gpus []uint64
 		for _, id := range r.Nodes {
 			gpus = append(gpus, r.GresOf(id).Count("gpu"))
@@ -194,7 +194,7 @@ func TestReservationOfGPUs(t *testing.T) {
 		if r.NodeList != x.nodes || !slices.Equal(r.Cores, x.cores) || !slices.Equal(gpus, x.gpus) {
 			t.Errorf("%s: %s with %v cores and %v GPUs", x.name, r.NodeList, r.Cores, gpus)
 		}
-		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n1", "CoreCnt=1", "TRES=gres/gpu=4", calls.Tomorrow, "Duration=60"); err == nil {
+		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n1", "CoreCnt=1", "TRES=gres/gpu=4", handlertest.Tomorrow, "Duration=60"); err == nil {
 			t.Errorf("%s: another has all GPUs of n1", x.name)
 		}
 		if _, err := c.Reserve(t, "update", "r", "Nodes=n2"); err == nil {
@@ -207,7 +207,7 @@ func TestReservationOfGPUs(t *testing.T) {
 // cores, and the others what they gave before.
 func TestReservationOfCoresReplacesNodes(t *testing.T) {
 	c := newCore(t)
-	cluster := *c.Root().Cluster()
+	cluster := *c.Snapshot().Cluster()
 	third := cluster.Nodes[0]
 	third.Name = "n3"
 	cluster.Nodes = append(slices.Clip(cluster.Nodes), third)
@@ -215,11 +215,11 @@ func TestReservationOfCoresReplacesNodes(t *testing.T) {
 	cluster.Partitions[0].NodeList = "n[1-3]"
 	c.Must(t, &state.Configure{Cluster: cluster})
 	c.Must(t, &state.NodeRegister{Name: "n3", BootID: "b", Journal: "j"})
-	if _, err := c.Reserve(t, "create", "r", "Users=alice", "CoreCnt=10", "NodeCnt=2", "Flags=REPLACE_DOWN", calls.Tomorrow, "Duration=60"); err != nil {
+	if _, err := c.Reserve(t, "create", "r", "Users=alice", "CoreCnt=10", "NodeCnt=2", "Flags=REPLACE_DOWN", handlertest.Tomorrow, "Duration=60"); err != nil {
 		t.Fatal(err)
 	}
-	c.Must(t, &state.NodeSilent{Nodes: []job.NodeID{c.Root().NodeNamed("n1").ID}, Down: true})
-	next, ok := Replenished(c.Root(), c.Now(), c.Root().Reservation("r"))
+	c.Must(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeNamed("n1").ID}, Down: true})
+	next, ok := Replenished(c.Snapshot(), c.Now(), c.Snapshot().Reservation("r"))
 	if !ok || next.NodeList != "n[2-3]" || !slices.Equal(next.Cores, []uint32{2, 8}) {
 		t.Errorf("without n1, which gave 8 cores: %+v, %t", next, ok)
 	}
@@ -237,7 +237,7 @@ func TestReservationAheadOfNowMoves(t *testing.T) {
 	if _, err := c.Reserve(t, "update", "r", in(20)); err != nil {
 		t.Fatal(err)
 	}
-	r := c.Root().Reservation("r").At(c.Now())
+	r := c.Snapshot().Reservation("r").At(c.Now())
 	if ahead := r.Start.Sub(c.Now()).Round(time.Second); ahead != 20*time.Minute || r.End != r.Start+5*60_000 {
 		t.Errorf("it starts in %v and lasts %d ms", ahead, r.End-r.Start)
 	}
@@ -255,30 +255,31 @@ func TestReservationAheadOfNowMoves(t *testing.T) {
 func TestReservationWithoutItsNodes(t *testing.T) {
 	c := newCore(t)
 	for name, cores := range map[string]string{"cores": "CoreCnt=4", "nodes": "Flags=OVERLAP"} {
-		if _, err := c.Reserve(t, "create", name, "Users=alice", "Nodes=n1,n2", cores, calls.Tomorrow, "Duration=60"); err != nil {
+		if _, err := c.Reserve(t, "create", name, "Users=alice", "Nodes=n1,n2", cores, handlertest.Tomorrow, "Duration=60"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.Must(t, &state.NodeSilent{Nodes: []job.NodeID{c.Root().NodeNamed("n2").ID}, Down: true})
+	c.Must(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeNamed("n2").ID}, Down: true})
 	if _, err := c.Reserve(t, "update", "cores", "Users=alice,bob"); err != nil {
 		t.Errorf("while n2 is down: %v", err)
 	}
-	cluster := *c.Root().Cluster()
-	cluster.Nodes, cluster.Partitions = cluster.Nodes[:1], slices.Clone(cluster.Partitions)
+	cluster := *c.Snapshot().Cluster()
+	cluster.Nodes = cluster.Nodes[:1]
+	cluster.Partitions = slices.Clone(cluster.Partitions)
 	cluster.Partitions[0].NodeList = "n1"
 	c.Must(t, &state.Configure{Cluster: cluster, Force: true})
-	if _, err := c.Reserve(t, "update", "nodes", "Nodes=+n1"); err != nil || c.Root().Reservation("nodes").NodeList != "n1" {
-		t.Errorf("without n2: %v, nodes %s", err, c.Root().Reservation("nodes").NodeList)
+	if _, err := c.Reserve(t, "update", "nodes", "Nodes=+n1"); err != nil || c.Snapshot().Reservation("nodes").NodeList != "n1" {
+		t.Errorf("without n2: %v, nodes %s", err, c.Snapshot().Reservation("nodes").NodeList)
 	}
 }
 
 // TestReservationOfAccount: an account that is there may have one.
 func TestReservationOfAccount(t *testing.T) {
 	c := newCore(t)
-	if _, err := c.Reserve(t, "create", "r", "Accounts="+accounting.RootAccount, "Nodes=n1", calls.Tomorrow, "Duration=5"); err != nil {
+	if _, err := c.Reserve(t, "create", "r", "Accounts="+accounting.RootAccount, "Nodes=n1", handlertest.Tomorrow, "Duration=5"); err != nil {
 		t.Fatal(err)
 	}
-	if r := c.Root().Reservation("r"); !slices.Equal(r.Accounts, []string{accounting.RootAccount}) {
+	if r := c.Snapshot().Reservation("r"); !slices.Equal(r.Accounts, []string{accounting.RootAccount}) {
 		t.Errorf("accounts %v", r.Accounts)
 	}
 }

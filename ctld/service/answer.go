@@ -37,7 +37,7 @@ func (r *Request) Actor() state.Actor {
 // Seal makes the envelope of the one command that the call comes to. A repeated
 // try carries the same request id and is answered from memory by Apply.
 func (r *Request) Seal(core Core, c state.Command) state.Envelope {
-	e := state.Seal(c, r.Actor(), r.RequestID)
+	e := state.NewEnvelope(c, r.Actor(), r.RequestID)
 	e.FirstTry = core.Now() - job.Time(min(r.AgeMS, 1<<40))
 	return e
 }
@@ -58,7 +58,7 @@ func (r *Request) Answered(core Core, id state.RequestID) (state.Result, bool) {
 		return state.Result{}, false
 	}
 	age := job.Time(min(r.AgeMS, 1<<40))
-	return core.Root().Answered(id, core.Now()-age-age/10-answerSlack)
+	return core.Snapshot().Answered(id, core.Now()-age-age/10-answerSlack)
 }
 
 // answerSlack is by how many ms state time and the client's clock may go apart between
@@ -83,7 +83,7 @@ func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blob
 // Note records a change that no command of the state makes, before it is made: what
 // cannot be recorded is not done. n numbers the notes of one call.
 func (r *Request) Note(ctx context.Context, core Core, asked string, n int, parts ...accounting.AuditPart) error {
-	e := r.SealAsked(core, &state.Note{Parts: parts}, asked)
+	e := r.SealAsked(core, &state.AuditEvent{Parts: parts}, asked)
 	e.Request = r.Nth(n)
 	result, err := r.Propose(ctx, core, e)
 	if err != nil {

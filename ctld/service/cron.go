@@ -11,12 +11,12 @@ import (
 
 // NextRun is when a recurring job runs next after a moment, in the cluster's zone
 // (scrontab(1), LIMITATIONS).
-func NextRun(root *state.Root, spec string, after job.Time) (job.Time, error) {
+func NextRun(snap *state.Snapshot, spec string, after job.Time) (job.Time, error) {
 	s, err := crontime.Parse(spec)
 	if err != nil {
 		return 0, err
 	}
-	zone, err := time.LoadLocation(root.Cluster().TimeZone)
+	zone, err := time.LoadLocation(snap.Cluster().TimeZone)
 	if err != nil {
 		return 0, fmt.Errorf("the cluster's time zone is not known on this controller: %w", err)
 	}

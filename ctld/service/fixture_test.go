@@ -3,14 +3,14 @@ package service_test
 import (
 	"testing"
 
-	"muster/ctld/admit"
-	"muster/ctld/jobs"
-	"muster/ctld/nodes"
+	"muster/ctld/handler/admit"
+	"muster/ctld/handler/jobs"
+	"muster/ctld/handler/nodes"
+	"muster/ctld/handler/steps"
 	"muster/ctld/reservation"
-	"muster/ctld/steps"
-	"muster/test/calls"
+	"muster/test/handlertest"
 )
 
-func newCore(t testing.TB) *calls.Core {
-	return calls.New(t, admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservation.Methods())
+func newCore(t testing.TB) *handlertest.Core {
+	return handlertest.New(t, admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservation.Methods())
 }

@@ -10,7 +10,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
-	"muster/test/calls"
+	"muster/test/handlertest"
 )
 
 // TestPermissions: only the owner and root touch a job, only root the cluster.
@@ -81,7 +81,7 @@ func TestALaterTryIsNotJudgedAnew(t *testing.T) {
 		}
 	}
 	var one, two api.SubmitReply
-	request := calls.Plain()
+	request := handlertest.Plain()
 	if err := c.Again(t, 0, 1000, api.MethodSubmit, request, &one); err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func TestALaterTryHasItsStep(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(first, next) {
 		t.Errorf("the next try has %+v, %v; the first had %+v", next, err, first)
 	}
-	if n := len(c.Root().Job(id).Steps); n != 1 {
+	if n := len(c.Snapshot().Job(id).Steps); n != 1 {
 		t.Errorf("%d steps were begun", n)
 	}
 }

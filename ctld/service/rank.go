@@ -9,17 +9,17 @@ import (
 
 // Ranker works out priorities by what a root says; nil if the cluster orders jobs
 // by time of submission.
-func Ranker(root *state.Root) *priority.Ranker {
-	weights := &root.Cluster().Policy.Priority
+func Ranker(snap *state.Snapshot) *priority.Ranker {
+	weights := &snap.Cluster().Policy.Priority
 	if !weights.Multifactor {
 		return nil
 	}
-	parts := slices.Collect(root.Partitions())
-	r := priority.New(weights, parts, root.CPUs(), root.Book(), root.FairShares())
-	r.Nodes = len(root.Cluster().Nodes)
+	parts := slices.Collect(snap.Partitions())
+	r := priority.New(weights, parts, snap.CPUs(), snap.Registry(), snap.FairShares())
+	r.Nodes = len(snap.Cluster().Nodes)
 	if len(weights.TRES) > 0 {
-		r.Sizes = priority.SizesOf(parts, root.Node, root.Cluster().Licenses)
-		r.DefMemory = root.Cluster().Policy.DefMemory
+		r.Sizes = priority.SizesOf(parts, snap.Node, snap.Cluster().Licenses)
+		r.DefMemory = snap.Cluster().Policy.DefMemory
 	}
 	return r
 }

@@ -7,19 +7,19 @@ import (
 
 // MayUseReservation tells whether the caller may use a reservation, given by its name,
 // with any account that is theirs.
-func MayUseReservation(root *state.Root, r *Request, name string) bool {
-	res := root.Reservation(name)
+func MayUseReservation(snap *state.Snapshot, r *Request, name string) bool {
+	res := snap.Reservation(name)
 	if res == nil {
 		return false
 	}
-	who := partition.Asker{UID: r.Caller.UID, User: r.Caller.User, Groups: r.Caller.GroupNames, Accounts: root.Book()}
-	mine := root.Book().OfUser(r.Caller.User)
+	who := partition.Requester{UID: r.Caller.UID, User: r.Caller.User, Groups: r.Caller.GroupNames, Accounts: snap.Registry()}
+	mine := snap.Registry().OfUser(r.Caller.User)
 	if len(mine) == 0 {
 		return res.MayUse(&who)
 	}
 	for _, a := range mine {
 		who.Account = a.Account
-		for _, who.QOS = range append(root.Book().Allowed(a), "") {
+		for _, who.QOS = range append(snap.Registry().Allowed(a), "") {
 			if res.MayUse(&who) {
 				return true
 			}

@@ -1,5 +1,5 @@
 // Package service is the contract between a controller's core and the handlers
-// of clients' calls (ctld/query for reads, a package for each kind of thing that calls
+// of clients' calls (ctld/handler/query for reads, a package for each kind of thing that calls
 // change).
 package service
 
@@ -12,7 +12,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	"muster/conf/program"
+	"muster/conf/jobsubmit"
 	"muster/job"
 	"muster/sched"
 	"muster/state"
@@ -23,15 +23,15 @@ var ErrBusy = errors.New("too many are asked for; try again later")
 
 // Core is what a handler may use of the controller it runs in.
 type Core interface {
-	// Root is the last state applied here.
-	Root() *state.Root
+	// Snapshot is the last state applied here.
+	Snapshot() *state.Snapshot
 	// Now is the present state time (the leader's; a follower's best guess).
 	Now() job.Time
 	// WaitIndex returns a root that includes index, or an error when ctx ends.
-	WaitIndex(ctx context.Context, index uint64) (*state.Root, error)
+	WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, error)
 	// Changed returns a channel that is closed once a root later than r is
 	// published: wait on it, do not poll.
-	Changed(r *state.Root) <-chan struct{}
+	Changed(r *state.Snapshot) <-chan struct{}
 	// Propose commits one command and returns its result and the index of its
 	// entry. Only the leader can; others fail with api.ErrUnavailable. The
 	// blobs that the command names and the state lacks go with it.
@@ -39,13 +39,13 @@ type Core interface {
 	// Blob reads a script or environment by its hash.
 	Blob(ctx context.Context, h job.Hash) ([]byte, error)
 	// Verdict is the scheduler's last word on a waiting job.
-	Verdict(id job.ID) (sched.Verdict, bool)
+	Verdict(id job.ID) (sched.Diagnosis, bool)
 	// Explain says what holds a waiting job and what would help; false if it does
 	// not wait. It plans anew: a cycle's work for each call, one call at a time.
 	Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error)
 	// Forecast says when and where a job would start if it were submitted; nil if no start is in sight.
 	// It fails with ErrBusy while too many are asked for.
-	Forecast(ctx context.Context, root *state.Root, n *state.NewJob) (*sched.Forecast, error)
+	Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error)
 	// Signal sends a signal to an attempt's processes and waits until its
 	// nodes have taken it. Only the leader can.
 	Signal(ctx context.Context, s Signal) error
@@ -71,7 +71,7 @@ type Core interface {
 	OwnLogs(id job.ID) []api.LogLine
 	// Judge is the site's program for submits (submit.program), as the configuration has
 	// it; nil if there is none. It is read once for each configuration.
-	Judge() (*program.Program, error)
+	Judge() (*jobsubmit.Program, error)
 	// Sign signs a message with the controller's key; the certificate goes with
 	// the signature.
 	Sign(message []byte) (signature, certificate []byte, err error)

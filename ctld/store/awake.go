@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"muster/internal/bootclock"
+	"muster/internal/clock"
 )
 
 // awake knows whether this process was kept from running a short while ago: stopped,
@@ -27,7 +27,7 @@ type awake struct {
 // read all the time, so that old ones are gone long before.
 const doubtTime = 3 * time.Second
 
-func newAwake(lease time.Duration) *awake { return &awake{limit: lease / 2, now: bootclock.Now} }
+func newAwake(lease time.Duration) *awake { return &awake{limit: lease / 2, now: clock.SinceBoot} }
 
 // watch looks often enough that only a sleep makes a gap, until ctx ends.
 func (a *awake) watch(ctx context.Context) {

@@ -9,7 +9,8 @@ import (
 // Answers are doubted for a while after a gap, however often somebody looks, and not
 // before one; without a clock always.
 func TestAwake(t *testing.T) {
-	now, broken := 10*time.Second, error(nil)
+	now := 10 * time.Second
+	broken := error(nil)
 	a := &awake{limit: 200 * time.Millisecond, now: func() (time.Duration, error) { return now, broken }}
 	look := func(after time.Duration, want bool) {
 		t.Helper()

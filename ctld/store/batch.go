@@ -98,7 +98,9 @@ func (b *batcher) shut() {
 		waiting = append(waiting, q.items...)
 	}
 	clear(b.queues)
-	b.turns, b.bytes, b.commands = nil, 0, 0
+	b.turns = nil
+	b.bytes = 0
+	b.commands = 0
 	b.mu.Unlock()
 	for _, it := range waiting {
 		it.done(Outcome{Err: b.store.notLeading()})
@@ -283,7 +285,7 @@ func (b *batcher) gather() []item {
 // out: every replica has them.
 func (b *batcher) entry(items []item) []byte {
 	e := state.Entry{Now: b.store.time.now(), Commands: make([]state.Envelope, 0, len(items))}
-	root := b.store.Root()
+	snap := b.store.Snapshot()
 	known := uint32(state.Fields)
 	if b.store.cfg.Fields != nil {
 		known = b.store.cfg.Fields()
@@ -292,7 +294,7 @@ func (b *batcher) entry(items []item) []byte {
 	for _, it := range items {
 		e.Commands = append(e.Commands, state.LeaveOut(it.env, known))
 		for _, bl := range it.blobs {
-			if !seen[bl.Hash] && root.Blob(bl.Hash) == 0 {
+			if !seen[bl.Hash] && snap.Blob(bl.Hash) == 0 {
 				e.Blobs = append(e.Blobs, bl)
 			}
 			seen[bl.Hash] = true
@@ -399,7 +401,8 @@ func (s *Store) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.
 	for range list {
 		select {
 		case o := <-ch:
-			results[o.i], index = o.Result, max(index, o.Index)
+			results[o.i] = o.Result
+			index = max(index, o.Index)
 			if o.Err != nil {
 				failed = o.Err
 			}

@@ -56,7 +56,8 @@ func openBlobs(dir string) (*blobs, error) {
 		return nil, fmt.Errorf("scripts and environments in %s: %w", dir, err)
 	}
 	for _, p := range list {
-		b.packs[p.number], b.last = p, p
+		b.packs[p.number] = p
+		b.last = p
 		if err := p.scan(b.note); err != nil {
 			return nil, errors.Join(fmt.Errorf("scripts and environments in %s: %w", dir, err), b.close())
 		}
@@ -138,7 +139,8 @@ func (b *blobs) readEntry(at place, h job.Hash) ([]byte, error) {
 		if err != nil {
 			return nil, errDamaged
 		}
-		if from = (opened{at, entry}); at.size <= keptBuffer {
+		from = (opened{at, entry})
+		if at.size <= keptBuffer {
 			b.opened = from
 		}
 	}
@@ -162,7 +164,8 @@ func (b *blobs) append(entry []byte, list []state.Blob) error {
 		if err != nil {
 			return err
 		}
-		b.packs[number], b.last = p, p
+		b.packs[number] = p
+		b.last = p
 	}
 	places, err := b.last.append(entry, list)
 	if err != nil {
@@ -259,7 +262,9 @@ const freeEntries = 64
 // freeEntries between them. One sweep runs at a time.
 func (b *blobs) sweep(applied func() uint64, refs func(job.Hash) int) (removed int, err error) {
 	b.mu.Lock()
-	recent, wasFree, free := b.recent, b.free, map[job.Hash]uint64{}
+	recent := b.recent
+	wasFree := b.free
+	free := map[job.Hash]uint64{}
 	b.recent = map[job.Hash]bool{}
 	b.each(func(h job.Hash, _ place) {
 		since, known := wasFree[h]
@@ -296,12 +301,14 @@ func (b *blobs) sweep(applied func() uint64, refs func(job.Hash) int) (removed i
 func (b *blobs) each(f func(h job.Hash, at place)) {
 	n := 0
 	for h, at := range b.where { // goes on well after a change: it is made with the lock held
-		if n++; n%sweepStretch == 0 {
+		n++
+		if n%sweepStretch == 0 {
 			b.mu.Unlock()
 			runtime.Gosched()
 			b.mu.Lock()
 			var still bool
-			if at, still = b.where[h]; !still {
+			at, still = b.where[h]
+			if !still {
 				continue
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"muster/internal/bootclock"
+	"muster/internal/clock"
 	"muster/job"
 )
 
@@ -56,14 +56,14 @@ func readClock(dir, boot string) (t job.Time, clock time.Duration, err error) {
 
 // carryTime takes over the state time of the process before this one.
 func (s *Store) carryTime() {
-	boot, err := bootclock.ID()
+	boot, err := clock.BootID()
 	var t job.Time
 	var then, now time.Duration
 	if err == nil {
 		t, then, err = readClock(s.cfg.Dir, boot)
 	}
 	if err == nil {
-		now, err = bootclock.Now()
+		now, err = clock.SinceBoot()
 	}
 	if err != nil {
 		s.cfg.Log.Warn("the state time of the last run is not known; a pause of all controllers is made up for slowly", "err", err)
@@ -76,7 +76,7 @@ func (s *Store) carryTime() {
 
 // keepTime writes the file until ctx ends.
 func (s *Store) keepTime(ctx context.Context) {
-	boot, err := bootclock.ID()
+	boot, err := clock.BootID()
 	if err != nil {
 		return // said by carryTime
 	}
@@ -91,7 +91,7 @@ func (s *Store) keepTime(ctx context.Context) {
 			continue
 		}
 		pause = carryEvery
-		now, err := bootclock.Now()
+		now, err := clock.SinceBoot()
 		if err == nil {
 			err = writeClock(s.cfg.Dir, boot, now, t)
 		}

@@ -8,7 +8,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"muster/internal/bootclock"
 	"muster/internal/clock"
 	"muster/job"
 )
@@ -151,7 +150,7 @@ func TestAStoreFindsThePauseInItsStateTime(t *testing.T) {
 	r.configure()
 	r.stop("c1")
 	dir := filepath.Join(r.dir, "c1")
-	boot, err := bootclock.ID()
+	boot, err := clock.BootID()
 	if err != nil {
 		t.Fatal(err)
 	}

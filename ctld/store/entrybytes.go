@@ -46,7 +46,8 @@ func (c *entryDecoder) decode(b []byte) (*state.Entry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("unpack a raft entry: %w", err)
 	}
-	if c.plain = plain; len(plain) > 4*entryBytes {
+	c.plain = plain
+	if len(plain) > 4*entryBytes {
 		c.plain = nil // a single long command's: it is not kept for that
 	}
 	return state.DecodeEntry(plain)

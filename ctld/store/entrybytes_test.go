@@ -16,7 +16,7 @@ func TestEntriesComeBack(t *testing.T) {
 	var d entryDecoder
 	environment := bytes.Repeat([]byte("A=some text that other jobs have, too\x00"), 100)
 	for _, jobs := range []int{1, 20, 0} {
-		e := &state.Entry{Now: 5, Commands: []state.Envelope{state.Seal(&state.Tick{}, state.Actor{UID: 7}, state.RequestID{1})}}
+		e := &state.Entry{Now: 5, Commands: []state.Envelope{state.NewEnvelope(&state.Tick{}, state.Actor{UID: 7}, state.RequestID{1})}}
 		for i := range jobs {
 			e.Blobs = append(e.Blobs, state.Blob{Hash: job.Hash{byte(i + 1)}, Data: append(fmt.Appendf(nil, "OWN=%d\x00", i), environment...)})
 		}

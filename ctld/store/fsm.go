@@ -85,14 +85,14 @@ func (f *fsm) applyEntry(l *raft.Log) ([]state.Result, error) {
 
 // mark hands the hash of the state as it is now on.
 func (f *fsm) mark(to func(Mark)) {
-	r := f.machine.Root()
+	r := f.machine.Snapshot()
 	to(Mark{Index: r.Index(), Hash: r.Hash()})
 }
 
 // publish wakes all who wait for a new root.
 func (f *fsm) publish() {
 	if f.store.Leading() == 0 {
-		f.store.time.follow(f.machine.Root().Now())
+		f.store.time.follow(f.machine.Snapshot().Now())
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,12 +101,12 @@ func (f *fsm) publish() {
 }
 
 // changed is Store.Changed.
-func (f *fsm) changed(r *state.Root) <-chan struct{} {
+func (f *fsm) changed(r *state.Snapshot) <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	// The order matters: a root published after this look closes f.changes,
 	// which the lock holds back.
-	if f.machine.Root() != r {
+	if f.machine.Snapshot() != r {
 		ready := make(chan struct{})
 		close(ready)
 		return ready
@@ -116,7 +116,7 @@ func (f *fsm) changed(r *state.Root) <-chan struct{} {
 
 // Snapshot implements raft.FSM: it keeps a pointer and returns.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	return &snapshot{fsm: f, root: f.machine.Root(), size: f.size.mark()}, nil
+	return &snapshot{fsm: f, snap: f.machine.Snapshot(), size: f.size.mark()}, nil
 }
 
 // Restore implements raft.FSM.
@@ -138,7 +138,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 // snapshot is one root on its way to disk.
 type snapshot struct {
 	fsm  *fsm
-	root *state.Root
+	snap *state.Snapshot
 	size mark
 }
 
@@ -152,7 +152,7 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 		return err
 	}
 	w := bufio.NewWriterSize(sink, snapshotBuffer)
-	if err := s.root.WriteSnapshot(w); err != nil {
+	if err := s.snap.WriteSnapshot(w); err != nil {
 		return err
 	}
 	if err := w.Flush(); err != nil {
@@ -168,7 +168,7 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (s *snapshot) Release() {}
 
-// together implements state.Together: each task has a goroutine of its own, which ends with it.
+// together implements state.ParallelFunc: each task has a goroutine of its own, which ends with it.
 func together(tasks ...func()) {
 	var all sync.WaitGroup
 	for _, task := range tasks {

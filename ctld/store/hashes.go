@@ -46,7 +46,8 @@ func (r *ring) add(m Mark) {
 // reset forgets all but m: the state was replaced.
 func (r *ring) reset(m Mark) {
 	r.mu.Lock()
-	r.next, r.count = 0, 0
+	r.next = 0
+	r.count = 0
 	r.mu.Unlock()
 	r.add(m)
 }
@@ -126,24 +127,24 @@ const evidenceGlob = "diverged-*.snapshot"
 // is kept in a file beside the raft log; while it lies there the replica does not
 // start again.
 func (s *Store) Diverged(why string) {
-	root := s.Root()
-	path := filepath.Join(s.cfg.Dir, fmt.Sprintf("diverged-%d.snapshot", root.Index()))
-	err := fmt.Errorf("the state of controller %s is wrong: %s; it stops, its state at index %d is kept in %s", s.cfg.Name, why, root.Index(), path)
-	if werr := writeEvidence(path, root); werr != nil {
+	snap := s.Snapshot()
+	path := filepath.Join(s.cfg.Dir, fmt.Sprintf("diverged-%d.snapshot", snap.Index()))
+	err := fmt.Errorf("the state of controller %s is wrong: %s; it stops, its state at index %d is kept in %s", s.cfg.Name, why, snap.Index(), path)
+	if werr := writeEvidence(path, snap); werr != nil {
 		err = fmt.Errorf("the state of controller %s is wrong: %s; it stops, but its state could not be kept: %w", s.cfg.Name, why, werr)
 	}
-	s.cfg.Log.Error("this controller's state differs from that of the majority", "index", root.Index(), "err", err)
+	s.cfg.Log.Error("this controller's state differs from that of the majority", "index", snap.Index(), "err", err)
 	s.fail(err)
 }
 
-func writeEvidence(path string, root *state.Root) error {
+func writeEvidence(path string, snap *state.Snapshot) error {
 	tmp := path + ".new"
 	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriterSize(f, snapshotBuffer)
-	err = errors.Join(root.WriteSnapshot(w), w.Flush(), f.Sync(), f.Close())
+	err = errors.Join(snap.WriteSnapshot(w), w.Flush(), f.Sync(), f.Close())
 	if err == nil {
 		err = os.Rename(tmp, path)
 	}

@@ -81,7 +81,8 @@ func (s *Store) SetMember(m Member) error {
 	if m.Name == s.cfg.Name && !m.Votes {
 		return s.mustHandOn()
 	}
-	id, address := raft.ServerID(m.Name), raft.ServerAddress(m.Address)
+	id := raft.ServerID(m.Name)
+	address := raft.ServerAddress(m.Address)
 	list := s.Members()
 	i := memberNamed(list, m.Name)
 	var f raft.Future

@@ -108,7 +108,8 @@ func (n *newcomer) heard(term, index uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if index > 0 && term > n.term {
-		n.term, n.target = term, max(n.target, index)
+		n.term = term
+		n.target = max(n.target, index)
 	}
 	if n.target > 0 && n.last() >= n.target {
 		n.settle()

@@ -13,12 +13,14 @@ func TestANewcomerIsOneForATime(t *testing.T) {
 	n.fresh.Store(true)
 	for _, step := range []struct{ log, term, leader uint64 }{{0, 5, 0}, {0, 5, 100}, {60, 5, 160}, {99, 6, 120}, {110, 6, 300}} {
 		last = step.log
-		if n.heard(step.term, step.leader); !n.fresh.Load() {
+		n.heard(step.term, step.leader)
+		if !n.fresh.Load() {
 			t.Fatalf("with a log of %d it votes", step.log)
 		}
 	}
 	last = 120
-	if n.heard(6, 400); n.fresh.Load() {
+	n.heard(6, 400)
+	if n.fresh.Load() {
 		t.Error("it never votes again")
 	}
 }

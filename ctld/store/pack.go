@@ -166,7 +166,8 @@ func (p *pack) append(entry []byte, list []state.Blob) ([]place, error) {
 	if 0 < len(entry) && len(entry) < size {
 		return p.appendEntry(entry, list)
 	}
-	records, places := p.buf[:0], make([]place, len(list))
+	records := p.buf[:0]
+	places := make([]place, len(list))
 	for i, b := range list {
 		records = binary.BigEndian.AppendUint32(records, packMagic)
 		records = binary.BigEndian.AppendUint32(records, uint32(len(b.Data)))
@@ -190,7 +191,8 @@ func (p *pack) appendEntry(entry []byte, list []state.Blob) ([]place, error) {
 
 // write writes records, whose memory is kept for the next ones, behind the last.
 func (p *pack) write(records []byte) error {
-	if p.buf = records; cap(records) > keptBuffer {
+	p.buf = records
+	if cap(records) > keptBuffer {
 		p.buf = nil
 	}
 	if _, err := p.file.WriteAt(records, p.size); err != nil {

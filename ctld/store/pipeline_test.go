@@ -14,7 +14,10 @@ type unread struct {
 	closed chan struct{}
 }
 
-func (u unread) Close() error { close(u.closed); return nil }
+func (u unread) Close() error {
+	close(u.closed)
+	return nil
+}
 
 func (u unread) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	<-u.closed

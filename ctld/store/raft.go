@@ -203,11 +203,11 @@ func (s *Store) lead(ctx context.Context) {
 		return
 	}
 	s.newcomer.settle() // this log is the longest of a majority
-	s.time.found(s.Root().Now())
+	s.time.found(s.Snapshot().Now())
 	term := s.raft.CurrentTerm()
 	s.batch.open()
 	s.leading.Store(term)
-	s.cfg.Log.Info("this controller leads", "term", term, "index", s.Root().Index())
+	s.cfg.Log.Info("this controller leads", "term", term, "index", s.Snapshot().Index())
 	if s.cfg.Lead != nil {
 		s.cfg.Lead(ctx, term)
 	}

@@ -37,7 +37,7 @@ func Recover(cfg Config) (index uint64, err error) {
 	if err := raft.RecoverCluster(s.raftConfig(log), s.fsm, s.log, s.bolt, snaps, trans, alone); err != nil {
 		return 0, fmt.Errorf("recover controller %s: %w", cfg.Name, err)
 	}
-	return s.Root().Index(), s.Err()
+	return s.Snapshot().Index(), s.Err()
 }
 
 // openStopped opens the files of a replica whose controller does not run.

@@ -204,7 +204,7 @@ func (r *replicas) configure() {
 		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
 		Partitions: []partition.Partition{{Name: "debug", NodeList: "n1", Default: true}},
 		Timers:     partition.Timers{MinJobAge: 300}}
-	if res, _ := r.commit(state.Seal(&state.Configure{Cluster: c}, state.Actor{}, state.RequestID{})); res.Code != state.OK {
+	if res, _ := r.commit(state.NewEnvelope(&state.Configure{Cluster: c}, state.Actor{}, state.RequestID{})); res.Code != state.OK {
 		r.t.Fatalf("configure: %+v", res)
 	}
 }
@@ -214,7 +214,7 @@ func submission(n int) (state.Envelope, state.Blob) {
 	script := fmt.Appendf(nil, "#!/bin/sh\necho %d\n%s", n, bytes.Repeat([]byte("# padding\n"), 20))
 	blob := state.Blob{Hash: hashOf(script), Data: script}
 	req := state.RequestID{1, byte(n), byte(n >> 8), byte(n >> 16)}
-	return state.Seal(&state.Submit{Jobs: []state.NewJob{{
+	return state.NewEnvelope(&state.Submit{Jobs: []state.NewJob{{
 		Owner:    job.Owner{UID: 1000, GID: 1000, User: "user", Group: "user"},
 		Request:  job.Request{Name: fmt.Sprint("j", n), Partitions: []string{"debug"}, Batch: job.Batch{Script: blob.Hash, WorkDir: "/"}},
 		Priority: 1,
@@ -249,12 +249,12 @@ func TestNothingAcknowledgedIsLostWithTheLeader(t *testing.T) {
 		}
 		lost := r.leader().cfg.Name
 		r.stop(lost)
-		root, err := r.leader().WaitIndex(within(t), index)
+		snap, err := r.leader().WaitIndex(within(t), index)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for id, n := range ids {
-			if j := root.Job(id); j == nil || j.Request.Name != fmt.Sprint("j", n) {
+			if j := snap.Job(id); j == nil || j.Request.Name != fmt.Sprint("j", n) {
 				t.Fatalf("after leader %s was killed, job %d (submit %d) is %+v", lost, id, n, j)
 			}
 		}
@@ -278,14 +278,14 @@ func TestAllControllersAtOnce(t *testing.T) {
 		id, _ := r.submit(n)
 		ids = append(ids, id)
 	}
-	before := r.leader().Root().Now()
+	before := r.leader().Snapshot().Now()
 	for _, v := range r.voters {
 		r.stop(v.Name)
 	}
 	r.startAll()
 	s := r.leader()
 	for _, id := range ids {
-		if s.Root().Job(id) == nil {
+		if s.Snapshot().Job(id) == nil {
 			t.Errorf("job %d is lost", id)
 		}
 	}
@@ -324,12 +324,12 @@ func TestSnapshotBringsALateReplicaUpWithItsBlobs(t *testing.T) {
 		}
 	}
 	late := r.start("c3")
-	root, err := late.WaitIndex(within(t), index)
+	snap, err := late.WaitIndex(within(t), index)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := r.leader().Root(); root.Index() == want.Index() && root.Hash() != want.Hash() {
-		t.Errorf("at index %d its state differs from the leader's", root.Index())
+	if want := r.leader().Snapshot(); snap.Index() == want.Index() && snap.Hash() != want.Hash() {
+		t.Errorf("at index %d its state differs from the leader's", snap.Index())
 	}
 	for _, h := range hashes {
 		if _, err := late.Blob(within(t), h); err != nil {
@@ -360,7 +360,8 @@ func TestAWipedReplicaDoesNotVoteBeforeItIsCaughtUp(t *testing.T) {
 			rest = append(rest, v.Name)
 		}
 	}
-	behind, wiped := rest[0], rest[1]
+	behind := rest[0]
+	wiped := rest[1]
 	r.stop(behind)
 	var ids []job.ID
 	for n := range 20 {
@@ -384,12 +385,12 @@ func TestAWipedReplicaDoesNotVoteBeforeItIsCaughtUp(t *testing.T) {
 	}
 	r.start(leader)
 	for _, id := range ids {
-		if r.leader().Root().Job(id) == nil {
+		if r.leader().Snapshot().Job(id) == nil {
 			t.Errorf("job %d is lost", id)
 		}
 	}
 	// Once caught up it is a voter as the others are, also without the old leader.
-	if _, err := s.WaitIndex(within(t), r.leader().Root().Index()); err != nil {
+	if _, err := s.WaitIndex(within(t), r.leader().Snapshot().Index()); err != nil {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(20 * time.Second); s.newcomer.fresh.Load(); time.Sleep(5 * time.Millisecond) {
@@ -408,20 +409,20 @@ func TestSnapshotAndLogRestoreTheSame(t *testing.T) {
 	for n := range 40 {
 		r.submit(n)
 		if n == 20 {
-			if err := s.Snapshot(); err != nil {
+			if err := s.Compact(); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	want := s.Root()
+	want := s.Snapshot()
 	r.stop("c1")
 	s = r.start("c1")
-	root, err := s.WaitIndex(within(t), want.Index())
+	snap, err := s.WaitIndex(within(t), want.Index())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if root.Index() != want.Index() || root.Hash() != want.Hash() {
-		t.Errorf("restored to index %d hash %x, want %d %x", root.Index(), root.Hash(), want.Index(), want.Hash())
+	if snap.Index() != want.Index() || snap.Hash() != want.Hash() {
+		t.Errorf("restored to index %d hash %x, want %d %x", snap.Index(), snap.Hash(), want.Index(), want.Hash())
 	}
 	for n := range 40 {
 		_, blob := submission(n)

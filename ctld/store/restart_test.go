@@ -23,13 +23,13 @@ func seedJobs(b *testing.B, r *replicas, name string) {
 	}
 	m := state.New()
 	apply := func(list ...state.Envelope) {
-		if _, err := m.Apply(m.Root().Index()+1, &state.Entry{Now: m.Root().Now() + 10, Commands: list}); err != nil {
+		if _, err := m.Apply(m.Snapshot().Index()+1, &state.Entry{Now: m.Snapshot().Now() + 10, Commands: list}); err != nil {
 			b.Fatal(err)
 		}
 	}
 	c := partition.Cluster{Name: "test", TimeZone: "UTC", Partitions: []partition.Partition{{Name: "debug", NodeList: "n1", Default: true}},
 		Nodes: []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}
-	apply(state.Seal(&state.Configure{Cluster: c}, state.Actor{}, state.RequestID{}))
+	apply(state.NewEnvelope(&state.Configure{Cluster: c}, state.Actor{}, state.RequestID{}))
 	for i := range restartScripts {
 		one, blob := submission(i)
 		if err := seed.Blob(blob.Data); err != nil {
@@ -42,10 +42,10 @@ func seedJobs(b *testing.B, r *replicas, name string) {
 		}
 		apply(list...)
 	}
-	if n := m.Root().JobCount(); n != restartJobs {
+	if n := m.Snapshot().JobCount(); n != restartJobs {
 		b.Fatalf("%d jobs were made, want %d", n, restartJobs)
 	}
-	if err := seed.State(m.Root()); err != nil {
+	if err := seed.State(m.Snapshot()); err != nil {
 		b.Fatal(err)
 	}
 	if err := seed.Close(); err != nil {
@@ -64,7 +64,7 @@ func BenchmarkRestart(b *testing.B) {
 		s := r.start("c1")
 		r.leader()
 		b.StopTimer()
-		if s.Root().Job(job.ID(restartJobs)) == nil {
+		if s.Snapshot().Job(job.ID(restartJobs)) == nil {
 			b.Fatal("the last job is missing")
 		}
 		r.stop("c1")

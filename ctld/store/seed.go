@@ -45,7 +45,7 @@ func (s *Seed) Blob(data []byte) error {
 
 // State makes a root what the controller begins with. The blobs that it names must be
 // there. It returns when all is on disk.
-func (s *Seed) State(root *state.Root) error {
+func (s *Seed) State(snap *state.Snapshot) error {
 	if err := s.s.blobs.flush(); err != nil {
 		return err
 	}
@@ -54,12 +54,12 @@ func (s *Seed) State(root *state.Root) error {
 		return fmt.Errorf("raft log in %s: %w", s.s.cfg.Dir, err)
 	}
 	_, trans := raft.NewInmemTransport("") // it only writes addresses into the snapshot
-	sink, err := s.snaps.Create(raft.SnapshotVersionMax, root.Index(), term, configuration(s.s.cfg.Members), 1, trans)
+	sink, err := s.snaps.Create(raft.SnapshotVersionMax, snap.Index(), term, configuration(s.s.cfg.Members), 1, trans)
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriterSize(sink, snapshotBuffer)
-	err = root.WriteSnapshot(w)
+	err = snap.WriteSnapshot(w)
 	if err == nil {
 		err = w.Flush()
 	}

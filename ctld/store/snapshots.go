@@ -97,15 +97,15 @@ func (s *Store) takeSnapshots(ctx context.Context) {
 		if m.bytes < s.cfg.Timing.SnapshotBytes && m.commands < s.cfg.Timing.SnapshotCommands {
 			continue
 		}
-		if err := s.Snapshot(); err != nil && ctx.Err() == nil {
+		if err := s.Compact(); err != nil && ctx.Err() == nil {
 			s.cfg.Log.Error("snapshot failed; it is tried again", "err", err)
 			pause(ctx, 10*time.Second)
 		}
 	}
 }
 
-// Snapshot writes the state to disk and cuts the log.
-func (s *Store) Snapshot() error {
+// Compact writes the state to disk and cuts the log.
+func (s *Store) Compact() error {
 	rc := s.raft.ReloadableConfig()
 	rc.TrailingLogs = trailing(s.fsm.size.mark())
 	if err := s.raft.ReloadConfig(rc); err != nil {
@@ -133,8 +133,8 @@ func (s *Store) keepBlobs(ctx context.Context) {
 		case <-s.fsm.size.restored:
 			s.fetchMissing(ctx)
 		case <-tick.C:
-			applied := func() uint64 { return s.Root().Index() }
-			refs := func(h job.Hash) int { return s.Root().Blob(h) }
+			applied := func() uint64 { return s.Snapshot().Index() }
+			refs := func(h job.Hash) int { return s.Snapshot().Blob(h) }
 			if n, err := s.blobs.sweep(applied, refs); err != nil {
 				s.cfg.Log.Warn("old scripts and environments could not be removed", "err", err)
 			} else if n > 0 {
@@ -162,7 +162,7 @@ func (s *Store) fetchMissing(ctx context.Context) {
 		return
 	}
 	missing := map[job.Hash]bool{}
-	for j := range s.Root().Jobs() {
+	for j := range s.Snapshot().Jobs() {
 		for _, h := range []job.Hash{j.Request.Batch.Script, j.Request.Batch.Environment} {
 			if h != (job.Hash{}) && !s.blobs.has(h) {
 				missing[h] = true

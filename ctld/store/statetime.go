@@ -91,9 +91,11 @@ func (s *stateTime) found(t job.Time) {
 			at = max(at, min(went, max(s.wall(now), went-now.Sub(b.at)/pull)))
 		}
 	}
-	s.before, s.told = carried{}, true
+	s.before = carried{}
+	s.told = true
 	if at > s.ns {
-		s.ns, s.last = at, now
+		s.ns = at
+		s.last = now
 	}
 }
 
@@ -104,7 +106,8 @@ func (s *stateTime) follow(t job.Time) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ns, s.last = time.Duration(t)*time.Millisecond, s.clock.Now()
+	s.ns = time.Duration(t) * time.Millisecond
+	s.last = s.clock.Now()
 }
 
 // heard moves the clock on to the state time that the leader has: its last entry may have
@@ -115,9 +118,11 @@ func (s *stateTime) heard(t job.Time) {
 	now := s.clock.Now()
 	s.advance(now)
 	if at := time.Duration(t) * time.Millisecond; at > s.ns {
-		s.ns, s.last = at, now
+		s.ns = at
+		s.last = now
 	}
-	s.before, s.told = carried{}, true
+	s.before = carried{}
+	s.told = true
 }
 
 // now is the present state time, 0 before the first call of found.
@@ -169,6 +174,7 @@ func (s *stateTime) wall(now time.Time) time.Duration {
 	}
 	slices.Sort(clocks)
 	n := len(clocks)
-	low, high := clocks[(n-1)/2], clocks[n/2]
+	low := clocks[(n-1)/2]
+	high := clocks[n/2]
 	return low + (high-low)/2
 }

@@ -79,7 +79,8 @@ func TestStateTimeOfALeaderThatWasAway(t *testing.T) {
 func TestStateTimeWithAWrongClockAndShortLives(t *testing.T) {
 	const begin, life = 1_800_000_000_000, 2 * time.Second
 	f := clock.NewFake(time.UnixMilli(begin).Add(-time.Hour))
-	kept, entry := job.Time(begin), job.Time(begin)
+	kept := job.Time(begin)
+	entry := job.Time(begin)
 	for range 100 {
 		s := newStateTime(f)
 		s.carry(kept, life)

@@ -194,16 +194,16 @@ func (s *Store) fail(err error) {
 	})
 }
 
-// Root is the last state applied here.
-func (s *Store) Root() *state.Root { return s.fsm.machine.Root() }
+// Snapshot is the last state applied here.
+func (s *Store) Snapshot() *state.Snapshot { return s.fsm.machine.Snapshot() }
 
 // Changed returns a channel that is closed once a root later than r is published.
-func (s *Store) Changed(r *state.Root) <-chan struct{} { return s.fsm.changed(r) }
+func (s *Store) Changed(r *state.Snapshot) <-chan struct{} { return s.fsm.changed(r) }
 
 // WaitIndex returns a root that includes index, or the error of ctx.
-func (s *Store) WaitIndex(ctx context.Context, index uint64) (*state.Root, error) {
+func (s *Store) WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, error) {
 	for {
-		r := s.Root()
+		r := s.Snapshot()
 		if r.Index() >= index {
 			return r, nil
 		}

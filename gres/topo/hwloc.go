@@ -146,7 +146,8 @@ func (r *hwReader) device(o *hwObject, w where) {
 		for i := range o.Objects {
 			s := &o.Objects[i]
 			if rdma := strings.Contains(s.Sub, "OpenFabrics") || strings.HasPrefix(s.Name, "mlx") || strings.HasPrefix(s.Name, "hfi"); rdma || !c.rdma && s.Name != "" {
-				c.name, c.rdma = s.Name, rdma
+				c.name = s.Name
+				c.rdma = rdma
 			}
 		}
 		r.nics = append(r.nics, c)

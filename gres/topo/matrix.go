@@ -21,7 +21,8 @@ func readMatrix(text string) (*Machine, error) {
 	text = regexp.MustCompile(escapes).ReplaceAllString(text, "")
 	var names []string
 	rows := map[string][]string{}
-	legend, roles := map[string]string{}, map[string]string{}
+	legend := map[string]string{}
+	roles := map[string]string{}
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		switch {

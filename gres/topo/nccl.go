@@ -103,7 +103,8 @@ func (r *ncclReader) walk(list []ncclPCI, above []int, domain *card) error {
 			r.dev = append(r.dev, dev)
 		case strings.HasPrefix(class, "02"):
 			// What a topology file names is used for RDMA, whatever its class.
-			c.name, c.rdma = "NIC"+strconv.Itoa(len(r.nics)), true
+			c.name = "NIC" + strconv.Itoa(len(r.nics))
+			c.rdma = true
 			if len(p.Nets) > 0 && p.Nets[0].Name != "" {
 				c.name = p.Nets[0].Name
 			}

@@ -86,7 +86,9 @@ func (t *tree) nvidia(list []NVIDIAGPU) {
 			gpus = append(gpus, divided(c, g)...)
 			continue
 		}
-		c.uuid, c.model, c.file = g.UUID, modelWord(g.Model), fmt.Sprintf("/dev/nvidia%d", g.Minor)
+		c.uuid = g.UUID
+		c.model = modelWord(g.Model)
+		c.file = fmt.Sprintf("/dev/nvidia%d", g.Minor)
 		at[c.bus] = len(gpus)
 		gpus = append(gpus, c)
 	}
@@ -109,7 +111,9 @@ func divided(whole card, g *NVIDIAGPU) []card {
 	var out []card
 	for _, s := range g.Slices {
 		c := whole
-		c.uuid, c.model, c.file = s.UUID, s.Profile, s.File
+		c.uuid = s.UUID
+		c.model = s.Profile
+		c.file = s.File
 		c.whole = fmt.Sprintf("/dev/nvidia%d", g.Minor)
 		out = append(out, c)
 	}

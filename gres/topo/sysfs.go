@@ -78,7 +78,8 @@ func (r *sysReader) device(bus string) {
 	}
 	for _, kind := range []string{"infiniband", "net"} {
 		if list, err := fs.ReadDir(r.sys, dir+"/"+kind); err == nil && len(list) > 0 {
-			c.name, c.rdma = list[0].Name(), kind == "infiniband"
+			c.name = list[0].Name()
+			c.rdma = kind == "infiniband"
 			break
 		}
 	}

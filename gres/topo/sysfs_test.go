@@ -19,7 +19,8 @@ func sysTree(files map[string]string, links map[string]string) fstest.MapFS {
 }
 
 func TestSysfs(t *testing.T) {
-	files, links := map[string]string{}, map[string]string{}
+	files := map[string]string{}
+	links := map[string]string{}
 	put := func(bus, above, class, vendor, numa, cpus string) {
 		links["bus/pci/devices/"+bus] = "../../../devices/" + above + "/" + bus
 		dir := "devices/" + above + "/" + bus
@@ -78,7 +79,8 @@ func TestSysfsWithoutDevices(t *testing.T) {
 
 // nvidiaBus has four GPUs, two below each of two domains.
 func nvidiaBus() fstest.MapFS {
-	files, links := map[string]string{}, map[string]string{}
+	files := map[string]string{}
+	links := map[string]string{}
 	for _, at := range [][2]string{{"0000:10:00.0", "pci0000:00/0000:00:01.0"}, {"0000:20:00.0", "pci0000:00/0000:00:02.0"},
 		{"0000:90:00.0", "pci0000:80/0000:80:01.0"}, {"0000:a0:00.0", "pci0000:80/0000:80:02.0"}} {
 		dir := "devices/" + at[1] + "/" + at[0]

@@ -62,7 +62,8 @@ func (s *Set) AddRange(lo, hi int) {
 		return
 	}
 	s.grow((hi + 63) / 64)
-	first, last := lo/64, (hi-1)/64
+	first := lo / 64
+	last := (hi - 1) / 64
 	for k := first; k <= last; k++ {
 		w := ^uint64(0)
 		if k == first {
@@ -166,9 +167,11 @@ func (s *Set) Lowest(n int) *Set {
 			for range n {
 				above &= above - 1
 			}
-			w, left = w&^above, 0
+			w = w &^ above
+			left = 0
 		}
-		out.words, n = append(out.words, w), left
+		out.words = append(out.words, w)
+		n = left
 	}
 	return out
 }

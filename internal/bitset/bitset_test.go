@@ -56,7 +56,8 @@ func TestLenRange(t *testing.T) {
 		lo := rapid.IntRange(0, 350).Draw(t, "lo")
 		hi := rapid.IntRange(lo, 400).Draw(t, "hi")
 		want := Range(lo, hi)
-		if want.Intersect(s); s.LenRange(lo, hi) != want.Len() {
+		want.Intersect(s)
+		if s.LenRange(lo, hi) != want.Len() {
 			t.Fatalf("%v has %d members from %d to %d", s.Slice(), s.LenRange(lo, hi), lo, hi)
 		}
 	})

@@ -12,7 +12,8 @@ type Head struct {
 // Write never fails.
 func (h *Head) Write(b []byte) (int, error) {
 	n := min(len(b), h.Max-len(h.Bytes))
-	h.Bytes, h.Cut = append(h.Bytes, b[:n]...), h.Cut || n < len(b)
+	h.Bytes = append(h.Bytes, b[:n]...)
+	h.Cut = h.Cut || n < len(b)
 	return len(b), nil
 }
 

@@ -6,9 +6,11 @@ import (
 )
 
 func TestOutputOfAProgramIsBounded(t *testing.T) {
-	head, tail := Head{Max: 4}, Tail{Max: 7}
+	head := Head{Max: 4}
+	tail := Tail{Max: 7}
 	cmd := exec.Command("sh", "-c", "seq 100000; seq 100000 >&2")
-	cmd.Stdout, cmd.Stderr = &head, &tail
+	cmd.Stdout = &head
+	cmd.Stderr = &tail
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}

@@ -11,16 +11,26 @@ import (
 // came meanwhile share the next one.
 func TestWaitSharesTheNextAnswer(t *testing.T) {
 	var g Group[int]
-	asked, answer := make(chan struct{}), make(chan int)
-	ask := func() (int, error) { asked <- struct{}{}; return <-answer, nil }
+	asked := make(chan struct{})
+	answer := make(chan int)
+	ask := func() (int, error) {
+		asked <- struct{}{}
+		return <-answer, nil
+	}
 	first := make(chan int)
-	go func() { n, _ := g.Wait(t.Context(), ask); first <- n }()
+	go func() {
+		n, _ := g.Wait(t.Context(), ask)
+		first <- n
+	}()
 	<-asked
 	const late = 5
 	got := make(chan int, late)
 	for range late {
 		r := g.join()
-		go func() { <-r.done; got <- r.value }()
+		go func() {
+			<-r.done
+			got <- r.value
+		}()
 	}
 	answer <- 1
 	if n := <-first; n != 1 {
@@ -55,7 +65,10 @@ func TestWaitEnds(t *testing.T) {
 	asking.Add(1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := g.Wait(ctx, func() (int, error) { asking.Wait(); return 0, nil }); !errors.Is(err, context.Canceled) {
+	if _, err := g.Wait(ctx, func() (int, error) {
+		asking.Wait()
+		return 0, nil
+	}); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want the end of the context", err)
 	}
 	asking.Done()

@@ -58,7 +58,8 @@ func shorthand(word string) string {
 // line that begins with @, else the first five. ok is false if there are too few.
 func Cut(line string) (times, rest string, ok bool) {
 	count := 5
-	if line = strings.TrimLeft(line, " \t"); strings.HasPrefix(line, "@") {
+	line = strings.TrimLeft(line, " \t")
+	if strings.HasPrefix(line, "@") {
 		count = 1
 	}
 	left := line
@@ -143,7 +144,8 @@ func (f *field) span(text string) (low, high int, err error) {
 	if low, err = f.number(a); err != nil {
 		return 0, 0, err
 	}
-	if high = low; ranged {
+	high = low
+	if ranged {
 		if high, err = f.number(b); err != nil {
 			return 0, 0, err
 		}
@@ -204,7 +206,8 @@ func (s *Schedule) hasDay(t time.Time) bool {
 	if s.month>>int(t.Month())&1 == 0 {
 		return false
 	}
-	day, weekday := s.day>>t.Day()&1 != 0, s.weekday>>int(t.Weekday())&1 != 0
+	day := s.day>>t.Day()&1 != 0
+	weekday := s.weekday>>int(t.Weekday())&1 != 0
 	if s.anyDay || s.anyWeekday {
 		return day && weekday
 	}

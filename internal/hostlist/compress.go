@@ -32,7 +32,8 @@ func writeGroup(b *strings.Builder, names []string, i int, prefix string, first 
 	var spans []span
 	for next, ok := first, true; ok; {
 		spans = appendNumber(spans, next)
-		if i++; i == len(names) {
+		i++
+		if i == len(names) {
 			break
 		}
 		var p string
@@ -93,17 +94,20 @@ func compare(a, b string) int {
 	x, y := a, b
 	for x != "" && y != "" {
 		if digit(x[0]) && digit(y[0]) {
-			p, q := digits(x), digits(y)
+			p := digits(x)
+			q := digits(y)
 			if c := compareDigits(x[:p], y[:q]); c != 0 {
 				return c
 			}
-			x, y = x[p:], y[q:]
+			x = x[p:]
+			y = y[q:]
 			continue
 		}
 		if x[0] != y[0] {
 			return int(x[0]) - int(y[0])
 		}
-		x, y = x[1:], y[1:]
+		x = x[1:]
+		y = y[1:]
 	}
 	if c := len(x) - len(y); c != 0 {
 		return c
@@ -120,7 +124,8 @@ func digits(s string) int {
 }
 
 func compareDigits(a, b string) int {
-	a, b = strings.TrimLeft(a, "0"), strings.TrimLeft(b, "0")
+	a = strings.TrimLeft(a, "0")
+	b = strings.TrimLeft(b, "0")
 	if c := len(a) - len(b); c != 0 {
 		return c
 	}

@@ -89,7 +89,8 @@ func expandItem(names []string, item string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	count, longest := int64(1), 0
+	count := int64(1)
+	longest := 0
 	for _, p := range parts {
 		count *= p.names()
 		longest += len(p.text)
@@ -172,7 +173,8 @@ func parseRanges(list string) ([]span, error) {
 		}
 		hi := lo
 		if isRange {
-			if hi, ok = parseNumber(high); !ok {
+			hi, ok = parseNumber(high)
+			if !ok {
 				return nil, badNumber(high, list)
 			}
 		}

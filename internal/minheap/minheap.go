@@ -23,7 +23,8 @@ func (h *Heap[T]) Push(x T) {
 // Pop takes the least value off. The heap must not be empty.
 func (h *Heap[T]) Pop() T {
 	list := *h
-	top, last := list[0], list[len(list)-1]
+	top := list[0]
+	last := list[len(list)-1]
 	list = list[:len(list)-1]
 	*h = list
 	if len(list) == 0 {

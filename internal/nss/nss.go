@@ -123,7 +123,8 @@ func (r *Resolver) look(uid uint32) (asked chan struct{}, begun time.Time, user 
 		return nil, begun, e.user, e.err
 	}
 	if e.asked == nil {
-		e.asked, e.begun = make(chan struct{}), now
+		e.asked = make(chan struct{})
+		e.begun = now
 		r.done.Go(func() { r.question(uid, e) })
 	}
 	if known && e.err == nil && age < staleFor {

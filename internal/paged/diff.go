@@ -5,17 +5,21 @@ import "iter"
 // Diff yields the numbers whose items are not the same in two versions of one
 // table, ascending. Pages that both versions share are passed over.
 func (t *Table[T]) Diff(old *Table[T]) iter.Seq[uint64] {
-	a, b := *t, *old
+	a := *t
+	b := *old
 	return func(yield func(uint64) bool) {
 		lo, hi := a.span()
 		if l, h := b.span(); l < h {
 			if lo == hi {
-				lo, hi = l, h
+				lo = l
+				hi = h
 			}
-			lo, hi = min(lo, l), max(hi, h)
+			lo = min(lo, l)
+			hi = max(hi, h)
 		}
 		for k := lo; k < hi; k++ {
-			x, y := a.dir(k), b.dir(k)
+			x := a.dir(k)
+			y := b.dir(k)
 			if x != y && !diffDirs(x, y, k<<(pageBits+dirBits), yield) {
 				return
 			}

@@ -86,10 +86,13 @@ func (t *Table[T]) Set(e Epoch, n uint64, item *T) {
 // ownDir returns directory k for writing, made or copied as need be.
 func (t *Table[T]) ownDir(e Epoch, k uint64) *directory[T] {
 	if len(t.dirs) == 0 {
-		t.dirs, t.base, t.owner = make([]*directory[T], 1), k, e
+		t.dirs = make([]*directory[T], 1)
+		t.base = k
+		t.owner = e
 	}
 	if t.owner != e {
-		t.dirs, t.owner = append([]*directory[T](nil), t.dirs...), e
+		t.dirs = append([]*directory[T](nil), t.dirs...)
+		t.owner = e
 	}
 	if k < t.base {
 		t.dirs = append(make([]*directory[T], t.base-k), t.dirs...)

@@ -105,7 +105,8 @@ func BenchmarkSetAfterVersion(b *testing.B) {
 	for n := range uint64(size) {
 		tab.Set(1, n, new(int))
 	}
-	v, e := new(int), Epoch(2)
+	v := new(int)
+	e := Epoch(2)
 	kept := tab
 	for i := 0; b.Loop(); i++ {
 		if i%64 == 0 {

@@ -79,7 +79,8 @@ func TestRemoveTreeWithMounts(t *testing.T) {
 		t.Skip("needs root: mounts")
 	}
 	dir := t.TempDir()
-	outside, root := filepath.Join(dir, "outside"), filepath.Join(dir, "root")
+	outside := filepath.Join(dir, "outside")
+	root := filepath.Join(dir, "root")
 	for _, d := range []string{filepath.Join(outside, "d"), filepath.Join(root, "a/b"), filepath.Join(root, "c")} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
 			t.Fatal(err)

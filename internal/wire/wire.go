@@ -101,7 +101,8 @@ func DecodeUntrusted(b []byte, m Message) error {
 
 // afford counts memory against the budget; false if that is used up.
 func (c *Coder) afford(bytes uintptr) bool {
-	if c.spent += bytes; c.budget != 0 && c.spent > c.budget {
+	c.spent += bytes
+	if c.budget != 0 && c.spent > c.budget {
 		c.Fail("its lists are too long; ask for less at a time")
 	}
 	return c.err == nil

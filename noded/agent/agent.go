@@ -96,7 +96,8 @@ func (a *Agent) runs(pid int32) (end func()) {
 	return func() {
 		a.running.Lock()
 		defer a.running.Unlock()
-		if a.clients[pid]--; a.clients[pid] == 0 {
+		a.clients[pid]--
+		if a.clients[pid] == 0 {
 			delete(a.clients, pid)
 		}
 	}

@@ -35,7 +35,8 @@ type fakeController struct {
 }
 
 func (f *fakeController) Call(r *pb.CallRequest, s grpc.ServerStreamingServer[pb.CallReply]) error {
-	call, caller := new(api.Call), new(api.Caller)
+	call := new(api.Call)
+	caller := new(api.Caller)
 	if err := errors.Join(wire.Decode(r.Call, call), wire.Decode(r.Caller, caller)); err != nil {
 		return err
 	}
@@ -278,7 +279,8 @@ func TestChangeWithoutLeaderIsTriedAgainUnderOneID(t *testing.T) {
 	var ages []uint64
 	c := s.controller("", func(call *api.Call, _ *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		ages = append(ages, call.AgeMS)
-		if ids = append(ids, call.RequestID); len(ids) < 4 {
+		ids = append(ids, call.RequestID)
+		if len(ids) < 4 {
 			return &api.End{Err: api.Errorf(api.ErrUnavailable, "no leader")}
 		}
 		return index(1)
@@ -315,7 +317,8 @@ func TestRefusalsPassThrough(t *testing.T) {
 
 func TestWaitEndsWhenTheClientHangsUp(t *testing.T) {
 	s := newSite(t)
-	begun, ended := make(chan struct{}), make(chan struct{})
+	begun := make(chan struct{})
+	ended := make(chan struct{})
 	c := s.controller("", func(call *api.Call, _ *api.Caller, r grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		close(begun)
 		<-r.Context().Done()

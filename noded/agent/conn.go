@@ -68,7 +68,8 @@ func (a *Agent) serve(ctx context.Context, sock *net.UnixConn) {
 		return
 	}
 	c.caller = api.Caller{UID: k.uid, GID: k.gid, Groups: k.groups, Host: a.config.Host, PID: k.pid}
-	if c.who = a.users.enter(k.uid); c.who == nil {
+	c.who = a.users.enter(k.uid)
+	if c.who == nil {
 		c.end(&api.End{Err: api.Errorf(api.ErrBusy, "this user has %d connections to the agent of this host", userConnections)})
 		return
 	}
@@ -214,14 +215,17 @@ func (c *conn) name(ctx context.Context, read bool) ([]byte, *api.Error) {
 	number := strconv.FormatUint(uint64(caller.UID), 10)
 	switch {
 	case err == nil:
-		caller.User, caller.Group, caller.GroupNames = u.Name, u.Group, u.Groups
+		caller.User = u.Name
+		caller.Group = u.Group
+		caller.GroupNames = u.Groups
 		if u.GID != caller.GID { // newgrp(1)
 			caller.Group = strconv.FormatUint(uint64(caller.GID), 10)
 		}
 		c.coded = wire.Encode(nil, &caller)
 		return c.coded, nil
 	case read:
-		caller.User, caller.Group = number, strconv.FormatUint(uint64(caller.GID), 10)
+		caller.User = number
+		caller.Group = strconv.FormatUint(uint64(caller.GID), 10)
 		return wire.Encode(nil, &caller), nil
 	case errors.Is(err, nss.ErrUnknown):
 		return nil, &api.Error{Kind: api.ErrDenied, Text: "Invalid user id",

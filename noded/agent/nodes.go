@@ -58,7 +58,8 @@ func (n *nodes) get(at place) (*grpc.ClientConn, func(), error) {
 		c = &nodeConn{conn: conn}
 		n.conns[at] = c
 	}
-	if c.users++; c.last != nil {
+	c.users++
+	if c.last != nil {
 		c.last.Stop()
 		c.last = nil
 		n.idle--
@@ -70,7 +71,8 @@ func (n *nodes) get(at place) (*grpc.ClientConn, func(), error) {
 func (n *nodes) put(at place, c *nodeConn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if c.users--; c.users > 0 {
+	c.users--
+	if c.users > 0 {
 		return
 	}
 	if n.conns[at] != c || n.idle >= nodesIdle {

@@ -34,7 +34,9 @@ func askKernel(conn *net.UnixConn) (kernelWord, error) {
 			inner = os.NewSyscallError("SO_PEERCRED", inner)
 			return
 		}
-		k.uid, k.gid, k.pid = cred.Uid, cred.Gid, cred.Pid
+		k.uid = cred.Uid
+		k.gid = cred.Gid
+		k.pid = cred.Pid
 		k.groups, inner = peerGroups(int(fd))
 	})
 	if err == nil {

@@ -16,7 +16,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/internal/funnel"
+	"muster/internal/queue"
 )
 
 // unknownFor is how long a controller is not asked for a shared stream again that knows none.
@@ -67,7 +67,7 @@ func (l *lines) get() (*line, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.last = &line{client: l.client, calls: funnel.New[*pb.NumberedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
+	l.last = &line{client: l.client, calls: queue.New[*pb.NumberedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
 	go l.last.send(stream)
 	go l.last.receive(stream)
 	return l.last, nil
@@ -76,7 +76,7 @@ func (l *lines) get() (*line, error) {
 // line is one shared stream. Its goroutines end with it.
 type line struct {
 	client pb.ControllerClient
-	calls  *funnel.Funnel[*pb.NumberedCall]
+	calls  *queue.Funnel[*pb.NumberedCall]
 	done   chan struct{} // closed at its end
 	err    error         // why it ended; set before
 

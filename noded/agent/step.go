@@ -77,7 +77,8 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 	relay, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(flushTime, cancel) })()
-	r.ctx, r.cancel = relay, cancel
+	r.ctx = relay
+	r.cancel = cancel
 	r.leave = sync.OnceFunc(func() {
 		if ctx.Err() != nil || relay.Err() != nil || r.ended.Load() {
 			return // the client comes back to the next agent, or has its answer
@@ -98,7 +99,8 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 	defer r.dismiss()
 	gone := r.gone.Load()
 	if gone { // the nodes have killed the tasks
-		r.end.ExitCode, r.end.Signal = 0, 9
+		r.end.ExitCode = 0
+		r.end.Signal = 9
 	}
 	r.finish()
 	r.ended.Store(true)
@@ -135,7 +137,8 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	case len(r.grant.Nodes) == 0:
 		return nil, api.Errorf(api.ErrInvalid, "the grant of the step names no node")
 	}
-	r.nodes, r.links = make([]api.NodeResume, len(r.grant.Nodes)), make([]pb.Node_StepClient, len(r.grant.Nodes))
+	r.nodes = make([]api.NodeResume, len(r.grant.Nodes))
+	r.links = make([]pb.Node_StepClient, len(r.grant.Nodes))
 	if back := r.start.Resume; back != nil {
 		copy(r.nodes, back.Nodes)
 		r.end = back.End
@@ -143,7 +146,9 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 			r.over[rank] = true
 		}
 	}
-	r.end.Job, r.end.Attempt, r.end.Step = r.grant.Job, r.grant.Attempt, r.grant.Step
+	r.end.Job = r.grant.Job
+	r.end.Attempt = r.grant.Attempt
+	r.end.Step = r.grant.Step
 	return r, nil
 }
 
@@ -154,7 +159,8 @@ func (r *stepRun) link(i int, below []uint32, again bool) (pb.Node_StepClient, f
 		return nil, nil, err
 	}
 	start := *r.start
-	if start.Resume = nil; again {
+	start.Resume = nil
+	if again {
 		r.mu.Lock()
 		start.Resume = &api.StepResume{Got: r.nodes[i].Got, Taken: r.nodes[i].Taken}
 		r.mu.Unlock()
@@ -188,7 +194,9 @@ func (r *stepRun) relay(b branch, again bool, linked func()) {
 		case err == nil || r.ctx.Err() != nil || r.c.life.Err() != nil:
 			return
 		case heard:
-			end, again, pause = time.Now().Add(reachTime), true, 50*time.Millisecond
+			end = time.Now().Add(reachTime)
+			again = true
+			pause = 50 * time.Millisecond
 		case !again || time.Now().After(end):
 			r.c.agent.config.Log.Warn("agent: node of a step", "node", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
 			r.pass(i, &api.StepEvent{Lost: "the connection broke: " + err.Error()})
@@ -205,7 +213,8 @@ func (r *stepRun) relay(b branch, again bool, linked func()) {
 // listen passes events of a branch until all of it is done, with nil, or its connection breaks.
 // Then only its head is left of it. heard tells whether any came of that.
 func (r *stepRun) listen(b *branch, again bool, linked func()) (heard bool, err error) {
-	i, below := b.head, b.waits()
+	i := b.head
+	below := b.waits()
 	alone := len(below) == 0
 	defer func() {
 		linked()
@@ -343,7 +352,9 @@ func (r *stepRun) dismiss() {
 // heard before: a node's daemon that began anew tells all ends again.
 func (r *stepRun) note(i int, e *api.StepEvent) (known bool) {
 	n := &r.nodes[i]
-	n.Got, n.Taken, n.Done = max(n.Got, e.Number), max(n.Taken, e.Taken), n.Done || e.Done || e.Lost != ""
+	n.Got = max(n.Got, e.Number)
+	n.Taken = max(n.Taken, e.Taken)
+	n.Done = n.Done || e.Done || e.Lost != ""
 	switch {
 	case e.Lost != "":
 		r.end.ExitCode = max(r.end.ExitCode, 1)

@@ -253,7 +253,8 @@ func (u *upstream) ask(ctx context.Context, r *pb.CallRequest, method string, le
 				return got, nil
 			}
 			u.log.Debug("agent: a controller could not answer", "controller", c.addr, "method", method, "err", got.Err.Text)
-			end, failed = got, c
+			end = got
+			failed = c
 			u.turn(c)
 		}
 		if !pause(ctx, try, deadline) {
@@ -296,7 +297,10 @@ func askOne(ctx context.Context, c *controller, r *pb.CallRequest, method string
 		silence := time.AfterFunc(silenceMax, func() { cancel(errSilent) })
 		defer silence.Stop()
 		tell := relay
-		alive = func() error { silence.Reset(silenceMax); return tell(nil) }
+		alive = func() error {
+			silence.Reset(silenceMax)
+			return tell(nil)
+		}
 		relay = stopping(silence, relay)
 	}
 	stream, err := c.call(within, r, method)

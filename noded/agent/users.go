@@ -108,7 +108,8 @@ func take(ctx context.Context, slots chan struct{}) error {
 func (w *user) note(index uint64, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.index, w.changed = max(w.index, index), now
+	w.index = max(w.index, index)
+	w.changed = now
 }
 
 // own is the highest index that the user's own changes got, and whether the last

@@ -124,7 +124,8 @@ func (d *dealer) take(count int) []CPU {
 		core, _ := cores.next(func(c int) bool { return len(d.free[s][c]) > 0 })
 		list := d.free[s][core]
 		out = append(out, list[0])
-		if d.free[s][core] = list[1:]; len(list) == 1 {
+		d.free[s][core] = list[1:]
+		if len(list) == 1 {
 			delete(d.free[s], core)
 		}
 		visited[s] = true

@@ -73,11 +73,13 @@ func (t *Tree) Find(name string) *Group {
 	found := false
 	for c, base := range t.v1 {
 		if dir := filepath.Join(base, name); cgroups.PathExists(dir) {
-			g.dirs[c], found = dir, true
+			g.dirs[c] = dir
+			found = true
 		}
 	}
 	if dir := filepath.Join(t.v2, name); t.v2 != "" && cgroups.PathExists(dir) {
-		g.v2, found = dir, true
+		g.v2 = dir
+		found = true
 	}
 	if !found {
 		return nil

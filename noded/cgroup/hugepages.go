@@ -45,7 +45,8 @@ func handDownHugetlb(dir string) error {
 func (g *Group) limitHugePages(pages map[uint64]uint64) error {
 	dir, limit := hugetlbOf(g.dirs, g.v2)
 	for size, count := range pages {
-		prefix, bytes := filepath.Join(dir, hugetlbPrefix(size)), strconv.FormatUint(size*count, 10)
+		prefix := filepath.Join(dir, hugetlbPrefix(size))
+		bytes := strconv.FormatUint(size*count, 10)
 		err := write(prefix+limit, bytes)
 		if reserved := prefix + "rsvd." + limit; err == nil && cgroups.PathExists(reserved) {
 			err = write(reserved, bytes)

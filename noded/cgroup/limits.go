@@ -37,7 +37,8 @@ func (t *Tree) limit(g *Group, l Limits) error {
 func (g *Group) bound(l Limits) error {
 	r := &cgroups.Resources{SkipDevices: true}
 	if l.MemoryMB != g.limits.MemoryMB {
-		r.Memory, r.MemorySwap = int64(l.MemoryMB<<20), int64(l.MemoryMB<<20)
+		r.Memory = int64(l.MemoryMB << 20)
+		r.MemorySwap = int64(l.MemoryMB << 20)
 	}
 	if l.PIDs != g.limits.PIDs {
 		r.PidsLimit = new(int64(l.PIDs))

@@ -72,11 +72,13 @@ func (s *Slot) Part(name string, memoryMB uint64, deny []string, tasks bool) (*P
 // says where they are put: as Join1 and Join2. It goes with the part.
 func (p *Part) Task(name string, deny []string) (join1 []string, join2 string, err error) {
 	t := &Group{name: p.name + "/" + name, dirs: map[string]string{}, pure: p.pure}
-	join1, join2 = slices.Clone(p.join1), p.v2
+	join1 = slices.Clone(p.join1)
+	join2 = p.v2
 	dir := ""
 	if p.pure {
 		t.v2 = filepath.Join(p.v2, name)
-		dir, join2 = t.v2, t.v2
+		dir = t.v2
+		join2 = t.v2
 	} else {
 		dir = filepath.Join(p.dirs["devices"], name)
 		t.dirs["devices"] = dir

@@ -128,7 +128,8 @@ func (p *Pool) Find(mark string) *Slot {
 	if !strings.HasPrefix(name, slotPrefix) || strings.Contains(name, "/") {
 		return nil
 	}
-	if s.Group = p.tree.Find(name); s.Group == nil {
+	s.Group = p.tree.Find(name)
+	if s.Group == nil {
 		return nil
 	}
 	return s

@@ -125,7 +125,12 @@ func TestGroupsThatAreNotUsedAgain(t *testing.T) {
 		do   func(*Slot)
 	}{
 		{"is shared", Limits{MemoryMB: 64}, func(s *Slot) { s.Share() }},
-		{"is shared by one of two", Limits{MemoryMB: 64}, func(s *Slot) { s.Share(); end := s.Share(); end(); end() }},
+		{"is shared by one of two", Limits{MemoryMB: 64}, func(s *Slot) {
+			s.Share()
+			end := s.Share()
+			end()
+			end()
+		}},
 		{"was killed", Limits{MemoryMB: 64}, func(s *Slot) { s.Kill(t.Context()) }},
 		{"was frozen", Limits{MemoryMB: 64}, func(s *Slot) { s.Freeze(true) }},
 		{"has device rules", Limits{MemoryMB: 64, Deny: []string{device}}, func(*Slot) {}},
@@ -180,7 +185,8 @@ func TestSlotsAreFoundByTheNextDaemon(t *testing.T) {
 	first := take(t, p, Limits{MemoryMB: 64})
 	spin(t, first)
 	giveBack(t, first)
-	mine, free := take(t, p, Limits{MemoryMB: 64}), take(t, p, Limits{MemoryMB: 64})
+	mine := take(t, p, Limits{MemoryMB: 64})
+	free := take(t, p, Limits{MemoryMB: 64})
 	giveBack(t, free)
 	lost := take(t, p, Limits{PIDs: 9})
 	m := join(t, lost.Group, "sleep")

@@ -197,7 +197,8 @@ func reopen(saved []string) *Tree {
 		}
 		switch c {
 		case "2", "2pure":
-			t.v2, t.pure = dir, c == "2pure"
+			t.v2 = dir
+			t.pure = c == "2pure"
 		case "daemon":
 			t.leaf = dir
 		default:

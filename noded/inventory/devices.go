@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"muster/api/pb"
-	"muster/api/slurm"
+	"muster/api/slurm/env"
 	"muster/gres"
 	"muster/gres/topo"
 	"muster/internal/bitset"
@@ -36,7 +36,7 @@ const nicsVariable = "MUSTER_JOB_NICS"
 func (v *Inventory) Visible(held []*pb.PartDevice, given func(name string, index int) bool, ruled bool) []string {
 	constrained := ruled && !v.Open
 	divided := slices.ContainsFunc(v.Devices, func(d Device) bool { return d.Parent != "" })
-	var open []slurm.Device
+	var open []env.Device
 	gpus := &bitset.Set{}
 	for i := range v.Devices {
 		d := &v.Devices[i]
@@ -49,9 +49,9 @@ func (v *Inventory) Visible(held []*pb.PartDevice, given func(name string, index
 		if mine && host.Name == "gpu" {
 			gpus.Add(int(host.Index))
 		}
-		open = append(open, slurm.Device{Name: d.Name, Type: d.Type, Index: int(host.Index), UUID: d.UUID, ByUUID: divided, File: d.File, Variables: d.Visible, Given: mine})
+		open = append(open, env.Device{Name: d.Name, Type: d.Type, Index: int(host.Index), UUID: d.UUID, ByUUID: divided, File: d.File, Variables: d.Visible, Given: mine})
 	}
-	out := slurm.VisibleDevices(open, constrained)
+	out := env.VisibleDevices(open, constrained)
 	nics := strings.Join(v.nicsNear(gpus), ",")
 	if nics == "" {
 		return out
@@ -69,11 +69,11 @@ func (v *Inventory) Visible(held []*pb.PartDevice, given func(name string, index
 // DeviceVariables are the variables by which programs are told which of the node's devices are theirs. Those
 // that a user had set where the job came from mean nothing here.
 func (v *Inventory) DeviceVariables() []string {
-	var all []slurm.Device
+	var all []env.Device
 	for _, d := range v.Devices {
-		all = append(all, slurm.Device{Name: d.Name, Type: d.Type, Variables: d.Visible, Given: true})
+		all = append(all, env.Device{Name: d.Name, Type: d.Type, Variables: d.Visible, Given: true})
 	}
-	out := slurm.VisibleDevices(all, false)
+	out := env.VisibleDevices(all, false)
 	for i, e := range out {
 		out[i], _, _ = strings.Cut(e, "=")
 	}
@@ -240,7 +240,8 @@ func (v *Inventory) filesBeyond(held []*pb.PartDevice, of func(*Device) bool) []
 		d := &v.Devices[i]
 		for _, file := range []string{d.File, d.Parent} {
 			if !skip[file] && of(d) {
-				out, skip[file] = append(out, file), true
+				out = append(out, file)
+				skip[file] = true
 			}
 		}
 	}

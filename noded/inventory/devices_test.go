@@ -25,7 +25,8 @@ func declared(t *testing.T, description string) (*Inventory, error) {
 func declaredAs(t *testing.T, name, description string) (*Inventory, error) {
 	t.Helper()
 	dir := t.TempDir()
-	topo, declare := filepath.Join(dir, "topo"), filepath.Join(dir, "declare.json")
+	topo := filepath.Join(dir, "topo")
+	declare := filepath.Join(dir, "declare.json")
 	text := `{"sockets":2,"cores_per_socket":4,"threads":2,"memory_mb":1000,"tmp_disk":10,"topology":"` + topo + `","gres":[{"name":"` + name + `","type":"a100","count":2},{"name":"nvme","count":1}]}`
 	for name, text := range map[string]string{topo: description, declare: text} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {

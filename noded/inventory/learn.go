@@ -12,9 +12,12 @@ import (
 // what an earlier one said. It returns a copy, since launches read the inventory meanwhile.
 func (v *Inventory) Learn(w *pb.Welcome) *Inventory {
 	out := *v
-	out.Open, out.NICVariables = w.OpenDevices, w.NicVariables
-	out.Address, out.AddressPattern = w.TopologyAddress, w.TopologyPattern
-	out.HugePageSizes, out.Roles = w.HugePageSizes, nil
+	out.Open = w.OpenDevices
+	out.NICVariables = w.NicVariables
+	out.Address = w.TopologyAddress
+	out.AddressPattern = w.TopologyPattern
+	out.HugePageSizes = w.HugePageSizes
+	out.Roles = nil
 	for _, c := range w.NicRoles {
 		out.Roles = append(out.Roles, gres.NIC{Name: c.Name, Role: gres.Role(c.Role)})
 	}
@@ -43,21 +46,26 @@ func (v *Inventory) renumber(list []*pb.Device) {
 	for _, d := range v.found() {
 		found = append(found, gres.Device{Name: d.Name, Type: d.Type, File: d.File, Visible: d.Visible})
 	}
-	v.Devices, v.foundAt = nil, gres.Identify(declared, found)
+	v.Devices = nil
+	v.foundAt = gres.Identify(declared, found)
 	for i, d := range list {
 		var x Device
 		if k := v.foundAt[i]; k >= 0 {
 			x = v.found()[k]
 		}
-		x.Name, x.Index = d.Name, d.Index
-		x.Type, x.Visible = cmp.Or(d.Type, x.Type), cmp.Or(d.Visible, x.Visible)
-		x.File, x.UUID = cmp.Or(x.File, d.File), cmp.Or(x.UUID, d.Uuid)
+		x.Name = d.Name
+		x.Index = d.Index
+		x.Type = cmp.Or(d.Type, x.Type)
+		x.Visible = cmp.Or(d.Visible, x.Visible)
+		x.File = cmp.Or(x.File, d.File)
+		x.UUID = cmp.Or(x.UUID, d.Uuid)
 		v.Devices = append(v.Devices, x)
 	}
 	for k, d := range v.found() {
 		if !slices.Contains(v.foundAt, k) {
 			d.Index = uint32(v.count(d.Name))
-			v.Devices, v.foundAt = append(v.Devices, d), append(v.foundAt, k)
+			v.Devices = append(v.Devices, d)
+			v.foundAt = append(v.foundAt, k)
 		}
 	}
 }

@@ -44,7 +44,8 @@ func TestAJobGetsTheDeviceThatIsDeclared(t *testing.T) {
 		earlier := c.found.Learn(&pb.Welcome{Devices: []*pb.Device{{Name: "tpu", File: "/dev/gone"}}})
 		v := earlier.Learn(&pb.Welcome{Devices: []*pb.Device{c.declared}})
 		held := []*pb.PartDevice{{Name: c.declared.Name, Count: 1, Index: []uint32{0}}}
-		denied, variable := strings.Join(v.Denied(held), " "), strings.Join(v.Visible(held, nil, false), " ")
+		denied := strings.Join(v.Denied(held), " ")
+		variable := strings.Join(v.Visible(held, nil, false), " ")
 		if denied != c.denied || variable != c.variable {
 			t.Errorf("%v: %s and not %s, want %s and not %s", c.declared, variable, denied, c.variable, c.denied)
 		}

@@ -103,7 +103,10 @@ func (n *NVIDIA) stop() {
 func (n *NVIDIA) Watch(ctx context.Context, tell func(*topo.NVIDIAError)) {
 	for ctx.Err() == nil {
 		var over atomic.Bool
-		unhook := context.AfterFunc(ctx, func() { over.Store(true); n.stop() })
+		unhook := context.AfterFunc(ctx, func() {
+			over.Store(true)
+			n.stop()
+		})
 		err := n.follow(tell)
 		unhook()
 		n.stop()

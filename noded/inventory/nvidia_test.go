@@ -18,7 +18,9 @@ import (
 func nvidiaHost(t *testing.T, script string) (proc, program, errors string) {
 	t.Helper()
 	dir := t.TempDir()
-	proc, program, errors = filepath.Join(dir, "proc"), filepath.Join(dir, "nvml"), filepath.Join(dir, "errors")
+	proc = filepath.Join(dir, "proc")
+	program = filepath.Join(dir, "nvml")
+	errors = filepath.Join(dir, "errors")
 	if err := os.MkdirAll(filepath.Join(proc, "driver/nvidia"), 0o700); err != nil {
 		t.Fatal(err)
 	}

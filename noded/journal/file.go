@@ -113,7 +113,8 @@ func (j *logFile) load(b []byte) error {
 	j.next = binary.BigEndian.Uint64(first[16:])
 	for off := n; off < len(b); off += n {
 		var entries []byte
-		if entries, n = j.batch(b[off:]); entries == nil {
+		entries, n = j.batch(b[off:])
+		if entries == nil {
 			return j.torn(b, off)
 		}
 		if !j.apply(entries) {
@@ -134,7 +135,8 @@ func (j *logFile) torn(b []byte, off int) error {
 		if i < 0 {
 			return nil
 		}
-		if at += i; at < len(b) {
+		at += i
+		if at < len(b) {
 			if entries, _ := j.batch(b[at:]); entries != nil {
 				return fmt.Errorf("%w at byte %d: %s", errDamaged, off, journalRemedy)
 			}
@@ -275,7 +277,8 @@ func (j *logFile) rewrite() error {
 	if j.file != nil {
 		j.file.Close()
 	}
-	j.file, j.size = f, int64(len(b))
+	j.file = f
+	j.size = int64(len(b))
 	j.limit = max(journalLimit, 2*j.size)
 	return nil
 }

@@ -186,7 +186,8 @@ func (j *Journal) commit(ctx context.Context, batch []journalWork) {
 		if err == nil {
 			break
 		}
-		if failed++; failed >= troubleAfter {
+		failed++
+		if failed >= troubleAfter {
 			j.Trouble(err)
 		}
 		select {

@@ -37,9 +37,11 @@ func TestJournalSurvivesCrashes(t *testing.T) {
 		if rapid.Bool().Draw(t, "small") {
 			j.limit = 300 // written anew again and again
 		}
-		model, highest := map[uint64]string{}, uint64(0)
+		model := map[uint64]string{}
+		highest := uint64(0)
 		for range rapid.IntRange(1, 12).Draw(t, "batches") {
-			before, size := maps.Clone(model), j.size
+			before := maps.Clone(model)
+			size := j.size
 			var batch []entry
 			for range rapid.IntRange(1, 4).Draw(t, "entries") {
 				if known := slices.Sorted(maps.Keys(model)); len(known) > 0 && rapid.Bool().Draw(t, "forget") {
@@ -194,7 +196,10 @@ func TestReportsWaitForADiskThatFails(t *testing.T) {
 	mend := breakJournal(t, dir, j)
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan struct{})
-	go func() { j.Run(ctx); close(ended) }()
+	go func() {
+		j.Run(ctx)
+		close(ended)
+	}()
 	r := &pb.Report{Attempt: &pb.Attempt{Job: 7}, Detail: "x\xffy"} // not UTF-8
 	j.Number(r)
 	written := make(chan struct{})

@@ -77,7 +77,8 @@ func OpenLaunches(dir string) (*Launches, []Record, error) {
 			delete(r.live, k)
 			continue
 		}
-		kept[k], r.live[k] = one, frame
+		kept[k] = one
+		r.live[k] = frame
 	}
 	if err := r.rewrite(); err != nil {
 		return nil, nil, err
@@ -130,8 +131,11 @@ func Bare(l *pb.Launch) *pb.Launch {
 		Gid: l.Gid, User: l.User, Group: l.Group, Groups: l.Groups, NodeIndex: l.NodeIndex, EndMs: l.EndMs, Signal: l.Signal, StartMs: l.StartMs, LeaseS: l.LeaseS, Info: &pb.JobInfo{TimeZone: l.GetInfo().GetTimeZone(), Sluid: l.GetInfo().GetSluid()},
 		Part: &pb.Part{MemoryMb: l.GetPart().GetMemoryMb()}, Scratch: l.Scratch}
 	if l.GetPrograms().GetEpilog() != "" {
-		out.Programs, out.Nodes, out.Part = l.Programs, l.Nodes, l.Part
-		out.NodeList, out.NodeCount = l.NodeList, l.NodeCount
+		out.Programs = l.Programs
+		out.Nodes = l.Nodes
+		out.Part = l.Part
+		out.NodeList = l.NodeList
+		out.NodeCount = l.NodeCount
 		out.Info = proto.CloneOf(l.Info)
 		out.Info.Request = nil
 	}
@@ -201,7 +205,8 @@ func (r *Launches) rewrite() error {
 	if r.file != nil {
 		r.file.Close()
 	}
-	r.file, r.size = f, len(all)
+	r.file = f
+	r.size = len(all)
 	return nil
 }
 

@@ -68,7 +68,8 @@ func parseCommand(b []byte) (command, error) {
 			if len(b) == 0 || b[0] != ';' {
 				break
 			}
-			value, b = append(value, ';'), b[1:]
+			value = append(value, ';')
+			b = b[1:]
 		}
 		p.Value = string(value)
 		c = append(c, p)

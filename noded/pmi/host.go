@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"muster/internal/fdpass"
-	"muster/internal/retell"
+	"muster/internal/resend"
 	"muster/internal/wire"
 )
 
@@ -51,7 +51,7 @@ func Host() error {
 type Order struct {
 	Begin *Program // the first; with the socket where the next daemon connects
 	Task  *Task    // with the socket where it connects
-	Met   *Meeting // what all nodes have brought to one
+	Met   *Fence   // what all nodes have brought to one
 	End   bool     // all processes have ended
 }
 
@@ -70,7 +70,7 @@ type Task struct{ Rank uint32 }
 
 // Word is what a host tells the node's daemon.
 type Word struct {
-	Meeting *Meeting
+	Meeting *Fence
 	Abort   string // why the program is to end
 	Had     uint64 // Meeting.Number of the last answer that has come
 }
@@ -97,7 +97,7 @@ func (p *Program) Code(c *wire.Coder) {
 func (t *Task) Code(c *wire.Coder) { wire.Uint(c, 1, &t.Rank) }
 
 // Code implements wire.Message.
-func (m *Meeting) Code(c *wire.Coder) {
+func (m *Fence) Code(c *wire.Coder) {
 	c.String(1, &m.Name)
 	c.Bool(2, &m.Alone)
 	wire.Slice(c, 3, &m.Pairs)
@@ -122,7 +122,7 @@ func (w *Word) Code(c *wire.Coder) {
 type host struct {
 	server *Server
 	next   *net.UnixListener // where the next daemon connects
-	line   retell.Line       // to the daemon
+	line   resend.Conn       // to the daemon
 }
 
 // obey does what a daemon says until the processes have ended, or the daemon has.
@@ -162,7 +162,7 @@ func (h *host) begin(p *Program) {
 	}
 	h.server.Learn(append(p.Known, Pair{Key: MappingKey, Value: p.Mapping})...)
 	h.server.Warn = func(text string) { fmt.Fprintln(os.Stderr, "slurmstepd: error:", text) }
-	h.server.Meet = func(m Meeting) { h.line.Tell(m.Name, saying(Word{Meeting: &m})) }
+	h.server.Meet = func(m Fence) { h.line.Send(m.Name, saying(Word{Meeting: &m})) }
 }
 
 // serve answers the process that connects.
@@ -180,7 +180,7 @@ func (h *host) serve(l *net.UnixListener, rank int) {
 }
 
 // abort has the program end.
-func (h *host) abort(why error) { h.line.Tell("", saying(Word{Abort: why.Error()})) }
+func (h *host) abort(why error) { h.line.Send("", saying(Word{Abort: why.Error()})) }
 
 // saying writes a word down.
 func saying(w Word) func(had uint64) []byte {
@@ -191,7 +191,7 @@ func saying(w Word) func(had uint64) []byte {
 }
 
 // met takes the answer to a meeting, or a part of it.
-func (h *host) met(m *Meeting) {
+func (h *host) met(m *Fence) {
 	name, size := m.Name, 0
 	if m.More {
 		name = "" // nobody waits for that: it goes on with the last part
@@ -199,7 +199,7 @@ func (h *host) met(m *Meeting) {
 	for _, p := range m.Pairs {
 		size += p.bytes()
 	}
-	take, confirm := h.line.Hear(m.Number, name, size)
+	take, confirm := h.line.Accept(m.Number, name, size)
 	if !take {
 		return
 	}

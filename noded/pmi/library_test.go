@@ -44,18 +44,24 @@ func runClient(n *Server, rank int, program string, args ...string) (string, err
 	if err != nil {
 		return "", err
 	}
-	theirs, f := os.NewFile(uintptr(pair[0]), "theirs"), os.NewFile(uintptr(pair[1]), "ours")
+	theirs := os.NewFile(uintptr(pair[0]), "theirs")
+	f := os.NewFile(uintptr(pair[1]), "ours")
 	ours, err := net.FileConn(f)
 	f.Close()
 	if err != nil {
 		return "", err
 	}
 	served := make(chan error, 1)
-	go func() { served <- n.Serve(ours, rank, nil); ours.Close() }()
+	go func() {
+		served <- n.Serve(ours, rank, nil)
+		ours.Close()
+	}()
 	var out bytes.Buffer
 	cmd := exec.Command(program, args...)
 	cmd.Env = []string{"PMI_FD=3", "PMI_JOBID=" + n.Name, fmt.Sprintf("PMI_RANK=%d", rank), fmt.Sprintf("PMI_SIZE=%d", n.Size)}
-	cmd.ExtraFiles, cmd.Stdout, cmd.Stderr = []*os.File{theirs}, &out, &out
+	cmd.ExtraFiles = []*os.File{theirs}
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	err = cmd.Run()
 	theirs.Close()
 	if ended := <-served; err == nil {

@@ -23,9 +23,9 @@ const (
 	maxValue = 1024
 )
 
-// Meeting is what a node has for the others. All nodes come to a meeting of one name; to
+// Fence is what a node has for the others. All nodes come to a meeting of one name; to
 // one that is Alone only this node comes, and all hear at once what it has.
-type Meeting struct {
+type Fence struct {
 	Name   string
 	Alone  bool
 	Pairs  []Pair
@@ -40,7 +40,7 @@ type Server struct {
 	Ranks     []int  // those of this node
 	Component int    // which one the node's processes are of a program that has several, from 0
 	// Meet brings something to a meeting. Met answers it.
-	Meet func(Meeting)
+	Meet func(Fence)
 	// Warn tells the user something; nil: nobody hears it.
 	Warn func(string)
 
@@ -127,7 +127,7 @@ func (s *Server) bring(prefix string, pairs []Pair) (name string, heard <-chan s
 	s.told++
 	name, ch := fmt.Sprintf("%sof rank %d, %d", prefix, s.Ranks[0], s.told), make(chan struct{})
 	s.telling[name] = ch
-	go s.Meet(Meeting{Name: name, Alone: true, Pairs: pairs})
+	go s.Meet(Fence{Name: name, Alone: true, Pairs: pairs})
 	return name, ch
 }
 
@@ -162,8 +162,9 @@ func (s *Server) enter(late ...Pair) <-chan struct{} {
 	ch := make(chan struct{})
 	s.waiting = append(s.waiting, ch)
 	if len(s.waiting) == len(s.Ranks) {
-		go s.Meet(Meeting{Name: s.atBarrier(), Pairs: s.put})
-		s.put, s.putting = nil, 0
+		go s.Meet(Fence{Name: s.atBarrier(), Pairs: s.put})
+		s.put = nil
+		s.putting = 0
 	}
 	return ch
 }

@@ -22,8 +22,14 @@ type client struct {
 func dial(t *testing.T, s *Server, rank int) *client {
 	a, b := net.Pipe()
 	closed := make(chan struct{})
-	go func() { s.Serve(b, rank, closed); b.Close() }()
-	t.Cleanup(func() { close(closed); a.Close() })
+	go func() {
+		s.Serve(b, rank, closed)
+		b.Close()
+	}()
+	t.Cleanup(func() {
+		close(closed)
+		a.Close()
+	})
 	return &client{t, a, bufio.NewReader(a)}
 }
 
@@ -32,7 +38,8 @@ func (c *client) say(line string) { fmt.Fprintln(c.c, line) }
 func (c *client) hears(want string) {
 	c.t.Helper()
 	got, err := c.in.ReadString('\n')
-	if got = strings.TrimSpace(got); got != want {
+	got = strings.TrimSpace(got)
+	if got != want {
 		c.t.Errorf("heard %q (%v), want %q", got, err, want)
 	}
 }
@@ -66,7 +73,8 @@ func (c *client) answer() string {
 // nodes are two, the first with two processes of a program, the other with one.
 func nodes(t *testing.T) []*Server {
 	var mu sync.Mutex
-	all, here := map[string][]Pair{}, map[string]int{}
+	all := map[string][]Pair{}
+	here := map[string]int{}
 	var warned atomic.Int32
 	t.Cleanup(func() {
 		if t.Name() != "TestLibrary" && warned.Load() != 3 { // each process tries once
@@ -74,14 +82,15 @@ func nodes(t *testing.T) []*Server {
 		}
 	})
 	nodes := []*Server{{Name: "kvs", Size: 3, Ranks: []int{0, 1}}, {Name: "kvs", Size: 3, Ranks: []int{2}}}
-	meet := func(m Meeting) {
+	meet := func(m Fence) {
 		mu.Lock()
 		defer mu.Unlock()
 		if strings.HasPrefix(m.Name, SpawnName) { // as srun answers
 			m.Pairs = []Pair{{SpawnedKey(m.Name), map[string]string{"1": "", "9": "no room"}[m.Pairs[0].Value]}}
 		}
 		all[m.Name] = append(all[m.Name], m.Pairs...)
-		if here[m.Name]++; m.Alone || here[m.Name] == len(nodes) {
+		here[m.Name]++
+		if m.Alone || here[m.Name] == len(nodes) {
 			for _, n := range nodes {
 				if err := n.Met(m.Name, all[m.Name]); err != nil {
 					t.Error(err)
@@ -235,7 +244,10 @@ func TestRubbishEndsTheConnection(t *testing.T) {
 		s := &Server{Name: "kvs", Size: 4, Ranks: []int{1}}
 		a, b := net.Pipe()
 		done := make(chan error, 1)
-		go func() { done <- s.Serve(b, 1, nil); b.Close() }()
+		go func() {
+			done <- s.Serve(b, 1, nil)
+			b.Close()
+		}()
 		go bufio.NewReader(a).WriteTo(new(strings.Builder))
 		a.Write([]byte(said))
 		a.Close()

@@ -44,7 +44,8 @@ func (p *process) speak1() error {
 		case "abort":
 			return ErrAborted
 		default:
-			if answer = p.simple(f); answer == "" {
+			answer = p.simple(f)
+			if answer == "" {
 				err = fmt.Errorf("it says %q, which is not known", f["cmd"])
 			}
 		}

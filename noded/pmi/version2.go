@@ -112,7 +112,8 @@ func found(value *string) []Pair {
 // obey does what a command says.
 func (q *session2) obey(c command) error {
 	s := q.s
-	key, value := c.value("key"), c.value("value")
+	key := c.value("key")
+	value := c.value("value")
 	switch name := c.value("cmd"); name {
 	case "fullinit":
 		return q.greet(c)
@@ -182,7 +183,8 @@ func (s *Server) jobAttribute(key string) *string {
 
 // greet answers the first command. A process may say who it is; that has to be true.
 func (q *session2) greet(c command) error {
-	rank, rc := strconv.Itoa(q.rank), "0"
+	rank := strconv.Itoa(q.rank)
+	rc := "0"
 	if said := c.value("pmirank"); said != "" && said != rank {
 		rc = invalidInit
 	}
@@ -248,7 +250,8 @@ func (s *Server) attribute(key string, wait bool) (value *string, set <-chan str
 // ring tells each process what those before and after it have brought (PMIX_Ring of
 // slurm/pmi2.h).
 func (q *session2) ring(c command) error {
-	left, right := c.value("ring-left"), c.value("ring-right")
+	left := c.value("ring-left")
+	right := c.value("ring-right")
 	if len(left) > maxValue || len(right) > maxValue {
 		return q.answer(c, invalidPair, Pair{"errmsg", "the value is too long"})
 	}

@@ -85,7 +85,8 @@ func (p *Finder) scan(age time.Duration) ([]Process, error) {
 			}
 		}
 	}
-	p.last, p.at = list, now
+	p.last = list
+	p.at = now
 	return list, nil
 }
 
@@ -109,7 +110,8 @@ func (p *Finder) read(pid int) (Process, bool) {
 	one, ok := readStat(pid)
 	if variable(env, "MUSTER_SOCKET") == p.Socket {
 		id, _ := strconv.ParseUint(variable(env, "SLURM_JOB_ID"), 10, 32)
-		one.Job, one.Step = uint32(id), variable(env, "SLURM_STEP_ID")
+		one.Job = uint32(id)
+		one.Step = variable(env, "SLURM_STEP_ID")
 	}
 	if marked {
 		one.Job = uint32(mark.Cur)
@@ -159,7 +161,8 @@ func (b *Box) mine(list []Process) []Process {
 			if _, has := in[p.PID]; has || !b.owns(p, in) {
 				continue
 			}
-			in[p.PID], grown = p, true
+			in[p.PID] = p
+			grown = true
 			b.count(p)
 			out = append(out, p)
 		}

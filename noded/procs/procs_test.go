@@ -57,7 +57,8 @@ func TestSharedPagesCountOnce(t *testing.T) {
 	if kb := b.Stats().RSSKB; kb < 36<<10 || b.OverLimit() {
 		t.Errorf("13 processes that share 3 MB have %d kB resident; over 25 MB: %v", kb, b.OverLimit())
 	}
-	if b.Limit = 2; !b.OverLimit() {
+	b.Limit = 2
+	if !b.OverLimit() {
 		t.Error("3 MB are not over 2")
 	}
 }

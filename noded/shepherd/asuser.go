@@ -39,7 +39,8 @@ func execAs(args []string) error {
 	if end < 2 || end == len(args)-1 {
 		return errors.New("want UID GID [GROUP...] -- PROGRAM [ARGUMENT...]")
 	}
-	ids, command := make([]int, end), args[end+1:]
+	ids := make([]int, end)
+	command := args[end+1:]
 	for i := range ids {
 		var err error
 		if ids[i], err = strconv.Atoi(args[i]); err != nil {

@@ -87,7 +87,8 @@ func runProlog(path string, env *[]string) (status int) {
 	cmd := exec.Command(path)
 	cmd.Args = []string{filepath.Clean(path)}
 	cmd.Env = setVariable(*env, "SLURM_SCRIPT_CONTEXT", "prolog_task")
-	cmd.Stdout, cmd.Stderr = said, os.Stderr
+	cmd.Stdout = said
+	cmd.Stderr = os.Stderr
 	cmd.WaitDelay = time.Second // what it left behind may hold its output open
 	err := cmd.Run()
 	var ended *exec.ExitError
@@ -117,7 +118,8 @@ func obey(said []byte, env []string, out io.Writer) []string {
 			fmt.Fprintln(out, rest)
 		case "export":
 			name, value, ok := strings.Cut(rest, "=")
-			if name = strings.TrimRight(name, " \t"); ok && name != "" {
+			name = strings.TrimRight(name, " \t")
+			if ok && name != "" {
 				env = setVariable(env, name, value)
 			}
 		case "unset":

@@ -140,7 +140,8 @@ func (t *thread) fork(s *Spec, h *handle, files *streams, wire int) (*child, *Fa
 	if wire >= 0 {
 		cmd.files = append(cmd.files, uintptr(wire)) // as WireFD
 	}
-	leave, groups1 := t.enlist(s.Groups1, s.Group2), s.Groups1
+	leave := t.enlist(s.Groups1, s.Group2)
+	groups1 := s.Groups1
 	inheritedKB, err := t.pool.spawner.spawn(cmd, h)
 	if leave != nil {
 		leave()

@@ -30,7 +30,9 @@ func (s *Spec) Supervise(program string, failFast bool) {
 	if failFast {
 		mode = waitOnSuccess
 	}
-	s.Path, s.Args, s.Search = program, append([]string{program, SuperviseWord, mode}, s.Args...), false
+	s.Path = program
+	s.Args = append([]string{program, SuperviseWord, mode}, s.Args...)
+	s.Search = false
 }
 
 // Supervisor is that program. It runs as the user, and ends the way the task did.
@@ -76,7 +78,8 @@ func reapAll(task int, failFast bool) (status unix.WaitStatus) {
 		var ws unix.WaitStatus
 		pid, err := unix.Wait4(-1, &ws, 0, nil)
 		if pid == task {
-			status, task = ws, 0
+			status = ws
+			task = 0
 		}
 		if err != nil && err != unix.EINTR || failFast && status != 0 {
 			return status

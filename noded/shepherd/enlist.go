@@ -32,7 +32,8 @@ func (t *thread) enlist(groups1 []string, v2 string) (leave func()) {
 	}
 	back := make([]int, len(groups1))
 	for i, dir := range groups1 {
-		if back[i] = t.pool.homes.of(dir); back[i] < 0 {
+		back[i] = t.pool.homes.of(dir)
+		if back[i] < 0 {
 			return nil
 		}
 	}

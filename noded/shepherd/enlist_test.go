@@ -145,7 +145,8 @@ func TestBornInGroups(t *testing.T) {
 	c, dir := serve(t)
 	for i, then := range []string{": >ready; exec sleep 300", "until [ -e ready ]; do :; done"} { // the second ends before the first
 		s := spec(dir, uint32(i+1), "while read -r line; do echo \"$line\"; done </proc/self/cgroup; "+then)
-		s.Groups1, s.Group2 = []string{v1}, v2
+		s.Groups1 = []string{v1}
+		s.Group2 = v2
 		s.Stdout = filepath.Join(dir, fmt.Sprint("out", i))
 		c.Launch(s)
 	}

@@ -116,7 +116,8 @@ func (l *leases) enforce() time.Duration {
 			}
 			left = freezeEvery
 		}
-		if left = min(left, lookEvery); wait == 0 || left < wait {
+		left = min(left, lookEvery)
+		if wait == 0 || left < wait {
 			wait = left
 		}
 	}
@@ -224,7 +225,8 @@ func (l *leases) renew(r *Renewal) {
 			continue
 		}
 		if keep[k.Attempted()] {
-			f.frozen, f.stopped = false, nil
+			f.frozen = false
+			f.stopped = nil
 			continue
 		}
 		if err := f.thaw(); err != nil {
@@ -307,7 +309,8 @@ func (f *fence) stop() error {
 				continue
 			}
 			if unix.Kill(pid, unix.SIGSTOP) == nil {
-				f.stopped[pid], found = true, true
+				f.stopped[pid] = true
+				found = true
 			}
 		}
 		if !found {

@@ -68,7 +68,8 @@ func (b *born) unlike(list []Limit, pid int) []Limit {
 	for _, l := range list {
 		has, known := b.limits[l.Resource]
 		if !known && l.Resource == unix.RLIMIT_NOFILE {
-			if has, known = openFiles(pid); known {
+			has, known = openFiles(pid)
+			if known {
 				b.limits[l.Resource] = has
 			}
 		}

@@ -41,7 +41,10 @@ func TestOnlyOtherLimitsAreSet(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { in.Close(); child.Wait() }()
+	defer func() {
+		in.Close()
+		child.Wait()
+	}()
 	var files uint64
 	if _, err := fmt.Fscan(out, &files); err != nil {
 		t.Fatal(err)

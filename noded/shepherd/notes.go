@@ -41,7 +41,8 @@ func (f *noteFile) drop() {
 	if f == nil {
 		return
 	}
-	if f.dropped = true; len(f.waiting) == 0 {
+	f.dropped = true
+	if len(f.waiting) == 0 {
 		go unix.Close(f.fd) // the last reference to a deleted file asks the server, too
 	}
 }

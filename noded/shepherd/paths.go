@@ -61,7 +61,8 @@ func checkStream(fd int) error {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return err
 	}
-	kind, major := st.Mode&unix.S_IFMT, unix.Major(uint64(st.Rdev))
+	kind := st.Mode & unix.S_IFMT
+	major := unix.Major(uint64(st.Rdev))
 	if kind == unix.S_IFBLK || kind == unix.S_IFCHR && major != memoryMajor && major != ptsMajor {
 		return errDevice
 	}

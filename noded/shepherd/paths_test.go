@@ -16,7 +16,9 @@ func succeeds(t *testing.T, script string, edit func(*Spec)) bool {
 	t.Helper()
 	c, _ := serve(t)
 	s := spec("/", 1, script)
-	s.UID, s.GID, s.Stdout = 65534, 65534, os.DevNull
+	s.UID = 65534
+	s.GID = 65534
+	s.Stdout = os.DevNull
 	edit(s)
 	c.Launch(s)
 	for {
@@ -38,7 +40,8 @@ func privateFile(t *testing.T) (dir, file string) {
 		t.Skip("needs root: jobs of another user")
 	}
 	home := t.TempDir()
-	dir, file = filepath.Join(home, "work"), filepath.Join(home, "work", "private-file")
+	dir = filepath.Join(home, "work")
+	file = filepath.Join(home, "work", "private-file")
 	if err := errors.Join(os.Chmod(home, 0o700), os.Mkdir(dir, 0), os.Chmod(dir, 0o777), os.WriteFile(file, nil, 0o644)); err != nil {
 		t.Fatal(err)
 	}
@@ -71,9 +74,15 @@ func TestPathsLeadToNothingOfOthers(t *testing.T) {
 		"TMPDIR there":           {"test $TMPDIR != /tmp", func(s *Spec) { s.Env = []byte("TMPDIR=" + proc + "cwd/tmp") }, false},
 		"another's memory map":   {"true", func(s *Spec) { s.Stdin = proc + "maps" }, false},
 		"a file of the shepherd": {"true", func(s *Spec) { s.Stdin = fmt.Sprint("/dev/fd/", held.Fd()) }, false},
-		"a kernel setting":       {"true", func(s *Spec) { s.Stdout, s.Stderr = "/proc/sys/kernel/domainname", os.DevNull }, false},
-		"a device":               {"true", func(s *Spec) { s.Stdin = "/dev/ptmx" }, false},
-		"harmless devices":       {"true", func(s *Spec) { s.Stdin, s.Stdout = "/dev/zero", "/dev/stdout" }, true},
+		"a kernel setting": {"true", func(s *Spec) {
+			s.Stdout = "/proc/sys/kernel/domainname"
+			s.Stderr = os.DevNull
+		}, false},
+		"a device": {"true", func(s *Spec) { s.Stdin = "/dev/ptmx" }, false},
+		"harmless devices": {"true", func(s *Spec) {
+			s.Stdin = "/dev/zero"
+			s.Stdout = "/dev/stdout"
+		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := succeeds(t, c.script, c.edit); got != c.want {

@@ -63,7 +63,8 @@ func (p *puppet) setLimit(l Limit) error {
 	if _, err := unix.PtracePeekData(p.pid, p.below, old); err != nil {
 		return err
 	}
-	soft, hard := binary.NativeEndian.Uint64(old), binary.NativeEndian.Uint64(old[8:])
+	soft := binary.NativeEndian.Uint64(old)
+	hard := binary.NativeEndian.Uint64(old[8:])
 	want := min(l.Value, hard)
 	if want == soft {
 		return nil

@@ -17,7 +17,9 @@ func result(r *registers) uint64               { return r.Rax }
 func native(r *registers) bool { return r.Cs == 0x33 }
 
 func setCall(r *registers, number uint64, args []uint64) {
-	r.Rax, r.Orig_rax = number, ^uint64(0) // -1: there is no call to be begun again
+	// -1: there is no call to be begun again
+	r.Rax = number
+	r.Orig_rax = ^uint64(0)
 	for i, place := range []*uint64{&r.Rdi, &r.Rsi, &r.Rdx, &r.R10} {
 		*place = args[i]
 	}

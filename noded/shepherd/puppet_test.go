@@ -97,7 +97,10 @@ func TestMain(m *testing.M) {
 // standard input ends, and says how often it could have killed it.
 func attack(pid int) {
 	done := make(chan bool)
-	go func() { io.Copy(io.Discard, os.Stdin); close(done) }()
+	go func() {
+		io.Copy(io.Discard, os.Stdin)
+		close(done)
+	}()
 	fmt.Println("ready")
 	reached := 0
 	for {
@@ -132,7 +135,8 @@ func TestUserCannotReachTheShepherd(t *testing.T) {
 	}
 	defer self.Close()
 	cmd := exec.Command("/proc/self/fd/3")
-	cmd.ExtraFiles, cmd.Dir = []*os.File{self}, "/"
+	cmd.ExtraFiles = []*os.File{self}
+	cmd.Dir = "/"
 	cmd.Env = []string{attackVariable + "=" + strconv.Itoa(os.Getpid())}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	in, err := cmd.StdinPipe()
@@ -153,7 +157,9 @@ func TestUserCannotReachTheShepherd(t *testing.T) {
 	}
 	for id := uint32(1); id <= 50; id++ {
 		s := spec("/", id, "true")
-		s.UID, s.GID, s.Stdout = 65534, 65534, "/dev/null"
+		s.UID = 65534
+		s.GID = 65534
+		s.Stdout = "/dev/null"
 		for i := range 50 { // a user who wants the moment to be long
 			s.Limits = append(s.Limits, Limit{"NOFILE", unix.RLIMIT_NOFILE, uint64(100 + i)})
 		}

@@ -263,7 +263,8 @@ func (s *Server) known(k Key, p *proc) bool {
 // started records a running process and has its end watched.
 func (s *Server) started(k Key, p *proc, c *child) {
 	s.mu.Lock()
-	p.pid, p.pidfd = c.pid, c.pidfd
+	p.pid = c.pid
+	p.pidfd = c.pidfd
 	if c.notes != nil {
 		s.notes[k] = c.notes
 	}

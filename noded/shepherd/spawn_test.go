@@ -25,7 +25,9 @@ func TestForksAreAlike(t *testing.T) {
 		c, dir := serve(t, func(s *Server) { s.threads.spawner.fallback.Store(i == 1) })
 		s := spec(dir, 1, script)
 		if os.Getuid() == 0 {
-			s.UID, s.GID, s.Groups = 65534, 65533, []uint32{7, 8}
+			s.UID = 65534
+			s.GID = 65533
+			s.Groups = []uint32{7, 8}
 		}
 		if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o777)); err != nil {
 			t.Fatal(err)
@@ -33,7 +35,8 @@ func TestForksAreAlike(t *testing.T) {
 		c.Launch(s)
 		e := exit(t, c, 1)
 		out, _ := os.ReadFile(s.Stdout)
-		if said[i] = string(out); e.Status != 0 {
+		said[i] = string(out)
+		if e.Status != 0 {
 			t.Fatalf("%+v: %s", e, out)
 		}
 	}

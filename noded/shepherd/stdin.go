@@ -21,7 +21,8 @@ func relayInput(f *streams) error {
 			return fmt.Errorf("pipe for standard input: %w", err)
 		}
 	}
-	from, to := os.NewFile(uintptr(f.in), "input"), os.NewFile(uintptr(ends[1]), "stdin")
+	from := os.NewFile(uintptr(f.in), "input")
+	to := os.NewFile(uintptr(ends[1]), "stdin")
 	f.in = ends[0]
 	go func() {
 		defer from.Close()

@@ -14,7 +14,8 @@ func tempDir(env []byte) (changed []byte, text string) {
 	const name = "TMPDIR="
 	at := 0
 	if !bytes.HasPrefix(env, []byte(name)) {
-		if at = bytes.Index(env, []byte("\x00"+name)) + 1; at == 0 {
+		at = bytes.Index(env, []byte("\x00"+name)) + 1
+		if at == 0 {
 			return env, ""
 		}
 	}

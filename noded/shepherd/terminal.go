@@ -59,9 +59,12 @@ func openTerminal(f *streams, rows, columns uint16) (*terminal, error) {
 		return nil, t.discard(slaves, err)
 	}
 	t.resize(rows, columns)
-	t.in, t.out = os.NewFile(uintptr(f.in), "typed"), os.NewFile(uintptr(f.out), "shown")
+	t.in = os.NewFile(uintptr(f.in), "typed")
+	t.out = os.NewFile(uintptr(f.out), "shown")
 	unix.Close(f.err)
-	f.in, f.out, f.err = slaves[0], slaves[1], slaves[2]
+	f.in = slaves[0]
+	f.out = slaves[1]
+	f.err = slaves[2]
 	go pass(t.master, t.in)
 	go t.relayOutput()
 	return t, nil
@@ -84,7 +87,8 @@ func openOutputTerminal(f *streams) (*terminal, error) {
 	if err != nil {
 		return nil, t.discard(slaves, err)
 	}
-	t.out, f.out = os.NewFile(uintptr(f.out), "shown"), slaves[0]
+	t.out = os.NewFile(uintptr(f.out), "shown")
+	f.out = slaves[0]
 	go t.relayOutput()
 	return t, nil
 }

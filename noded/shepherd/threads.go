@@ -135,7 +135,8 @@ func (t *thread) loop() {
 				return
 			}
 			var stay bool
-			if f, stay = t.pool.next(t); !stay {
+			f, stay = t.pool.next(t)
+			if !stay {
 				return
 			}
 		}

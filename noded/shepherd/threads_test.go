@@ -13,7 +13,10 @@ func TestLaunchesThatHangHoldUpNoOthers(t *testing.T) {
 	var hanging, others sync.WaitGroup
 	for range 3 {
 		hanging.Add(1)
-		if err := p.run(func(*thread) { <-release; hanging.Done() }); err != nil {
+		if err := p.run(func(*thread) {
+			<-release
+			hanging.Done()
+		}); err != nil {
 			t.Fatal(err)
 		}
 		for range 5 {

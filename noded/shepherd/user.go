@@ -57,7 +57,8 @@ func setCapabilities(effective bool) error {
 		return os.NewSyscallError("capget", err)
 	}
 	for i := range sets {
-		if sets[i].Effective = 0; effective {
+		sets[i].Effective = 0
+		if effective {
 			sets[i].Effective = sets[i].Permitted
 		}
 	}

@@ -87,7 +87,8 @@ func (c *childCalls) exec(cmd *command) error {
 func (s *spawner) forkIsolated(cmd *command, h *handle) (inheritedKB uint64, err error) {
 	c := &childCalls{list: make([]childCall, 0, 24)}
 	defer c.pinned.Unpin()
-	usage, limit := new(unix.Rusage), s.openFileLimit()
+	usage := new(unix.Rusage)
+	limit := s.openFileLimit()
 	c.takeFiles(cmd.files)
 	recent := len(c.list) // so many calls need a recent kernel, or a right
 	c.becomeJob(cmd, &limit)
@@ -101,7 +102,8 @@ func (s *spawner) forkIsolated(cmd *command, h *handle) (inheritedKB uint64, err
 		pidfd: address(c, &h.pidfd), parentTID: address(c, &h.pid), exitSignal: uintptr(unix.SIGCHLD),
 	}
 	if cmd.cgroup >= 0 {
-		args.flags, args.cgroup = args.flags|unix.CLONE_INTO_CGROUP, uintptr(cmd.cgroup)
+		args.flags = args.flags | unix.CLONE_INTO_CGROUP
+		args.cgroup = uintptr(cmd.cgroup)
 	}
 	if r := vfork(args, &c.list[0]); r < 0 {
 		return 0, orUnsupported(syscall.Errno(-r))
@@ -110,7 +112,8 @@ func (s *spawner) forkIsolated(cmd *command, h *handle) (inheritedKB uint64, err
 		if call.errno == 0 {
 			continue
 		}
-		if h.discard(); i < recent {
+		h.discard()
+		if i < recent {
 			return 0, orUnsupported(call.errno)
 		}
 		return 0, call.errno

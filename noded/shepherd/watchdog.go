@@ -74,9 +74,11 @@ func (w *watchdog) look() {
 	w.mu.Lock()
 	late := false
 	for k, before := range w.pending {
-		late, w.pending[k] = late || before, true
+		late = late || before
+		w.pending[k] = true
 	}
-	if w.armed = len(w.pending) > 0; w.armed {
+	w.armed = len(w.pending) > 0
+	if w.armed {
 		time.AfterFunc(watchEvery, w.look)
 	}
 	w.mu.Unlock()

@@ -20,7 +20,8 @@ func (st *step) bindTasks() error {
 	if err != nil {
 		return fmt.Errorf("start of the step: %w", err)
 	}
-	sets, notes := make([]*bitset.Set, len(st.part.Tasks)), []string(nil)
+	sets := make([]*bitset.Set, len(st.part.Tasks))
+	notes := []string(nil)
 	cpus := st.cpus()
 	if cpus != nil {
 		sets, notes = bind.Choose(cpus, bind.Request{
@@ -121,7 +122,8 @@ func (st *step) report(local int, asked *slurm.CPUBind, set *bitset.Set) string 
 	kind, done := "MASK", " set"
 	switch {
 	case asked.Kind == "none" || set.Empty():
-		kind, done = "NONE", ""
+		kind = "NONE"
+		done = ""
 	case asked.Kind == "map_cpu":
 		kind = "MAP"
 	case asked.Kind == "rank_ldom":

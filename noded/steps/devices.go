@@ -41,9 +41,11 @@ func (t *task) devices() []string {
 	if len(ids) == 0 && hasGPU(held) {
 		out = append(out, "SLURM_GPUS_ON_NODE"+unsetMark)
 	}
-	open, given := t.step.devices(), t.given()
+	open := t.step.devices()
+	given := t.given()
 	if len(t.withheld()) > 0 {
-		open, given = t.own(), nil
+		open = t.own()
+		given = nil
 	}
 	for _, v := range t.step.runner.visible(open, given) {
 		name, _, _ := strings.Cut(v, "=")
@@ -93,7 +95,8 @@ func (st *step) devices() []*pb.PartDevice {
 
 // own are the devices that are the task's.
 func (t *task) own() []*pb.PartDevice {
-	given, out := t.given(), t.step.devices()
+	given := t.given()
+	out := t.step.devices()
 	for _, d := range out {
 		d.Index = slices.DeleteFunc(d.Index, func(i uint32) bool { return !given(d.Name, int(i)) })
 	}

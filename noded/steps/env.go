@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"muster/api/slurm"
+	"muster/api/slurm/env"
 	"muster/api/slurm/format"
 	"muster/noded/shepherd"
 )
@@ -37,11 +38,13 @@ func (t *task) describe() error {
 	}
 	s.Env = t.environment(nil)
 	if t.terminal {
-		s.Stdin, s.Stderr = "", ""
+		s.Stdin = ""
+		s.Stderr = ""
 	}
 	if t.in != nil {
 		s.Stdin = t.pipe("in")
-		s.HoldIn, s.RelayInput = s.Stdin, !st.grant.Hidden
+		s.HoldIn = s.Stdin
+		s.RelayInput = !st.grant.Hidden
 		s.HoldOut = append(s.HoldOut, s.Stdin+besideSuffix)
 	}
 	if t.out != nil {
@@ -106,7 +109,7 @@ func (t *task) file(pattern string) string {
 	}
 	st := t.step
 	short, _, _ := strings.Cut(st.runner.cfg.Node, ".")
-	name := slurm.ExpandPattern(pattern, &slurm.Names{
+	name := env.ExpandPattern(pattern, &env.Names{
 		Job: st.grant.Job, ArrayJob: st.start.ArrayJob, ArrayTask: st.start.ArrayTask, Name: st.start.JobName,
 		User: st.job.Launch.User, Node: short, NodeIndex: st.start.NodesBefore + st.number, Rank: st.start.Before + t.rank, Step: stepName(st.grant.Step),
 		SLUID: string(format.AppendSLUID(nil, st.job.Launch.GetInfo().GetSluid())),
@@ -119,7 +122,8 @@ func (t *task) file(pattern string) string {
 
 // environment is what srun sent, with what differs by node and task, and more.
 func (t *task) environment(more []string) []byte {
-	st, cfg := t.step, &t.step.runner.cfg
+	st := t.step
+	cfg := &t.step.runner.cfg
 	ids := make([]string, len(st.part.Tasks))
 	for i, r := range st.part.Tasks {
 		ids[i] = strconv.FormatUint(uint64(st.start.Before+r), 10)

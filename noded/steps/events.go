@@ -44,7 +44,8 @@ func (r *Runner) taskEvent(ctx context.Context, e *shepherd.Event) bool {
 	}
 	if t := r.tasks[k]; t != nil && e.Noted == nil && !(e.Started != nil && t.told) {
 		if e.Started != nil {
-			t.told, t.process = true, e.Started.PID
+			t.told = true
+			t.process = e.Started.PID
 		}
 		if e.Started != nil && t.step.killed {
 			r.node.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})

@@ -70,7 +70,8 @@ func (in *input) resume() error {
 	}
 	var marks [16]byte
 	in.marks.ReadAt(marks[:], 0) // what is missing is 0
-	before, with := binary.LittleEndian.Uint64(marks[markBefore:]), binary.LittleEndian.Uint64(marks[markWith:])
+	before := binary.LittleEndian.Uint64(marks[markBefore:])
+	with := binary.LittleEndian.Uint64(marks[markWith:])
 	err = in.hold(func(fd int) (err error) {
 		in.rest, err = unix.IoctlGetInt(fd, unix.TIOCINQ)
 		return err

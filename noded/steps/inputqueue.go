@@ -78,7 +78,8 @@ func (q *inputQueue) widen() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.wide && !q.closed {
-		if q.wide = q.budget.Add(-api.WideInputWindow) >= 0; !q.wide {
+		q.wide = q.budget.Add(-api.WideInputWindow) >= 0
+		if !q.wide {
 			q.budget.Add(api.WideInputWindow)
 		}
 	}
@@ -107,7 +108,8 @@ func (q *inputQueue) advance(task uint32, to uint64) {
 	defer q.mu.Unlock()
 	before := q.taken
 	q.readers[task] = to
-	if q.trim(); q.taken != before {
+	q.trim()
+	if q.taken != before {
 		q.changed.Broadcast()
 	}
 }
@@ -120,7 +122,8 @@ func (q *inputQueue) trim() {
 	}
 	for len(q.blocks) > 0 && q.taken-q.start >= pieceBytes {
 		q.blocks[0] = nil
-		q.blocks, q.start = q.blocks[1:], q.start+pieceBytes
+		q.blocks = q.blocks[1:]
+		q.start = q.start + pieceBytes
 	}
 }
 
@@ -141,6 +144,8 @@ func (q *inputQueue) close() {
 	if q.wide {
 		q.budget.Add(api.WideInputWindow)
 	}
-	q.closed, q.wide, q.blocks = true, false, nil
+	q.closed = true
+	q.wide = false
+	q.blocks = nil
 	q.changed.Broadcast()
 }

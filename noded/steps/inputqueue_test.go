@@ -40,7 +40,8 @@ func TestInputQueue(t *testing.T) {
 func TestWideWindowsShareABudget(t *testing.T) {
 	var budget atomic.Int64
 	budget.Store(api.WideInputWindow)
-	a, b := newInputQueue(1, 0, &budget), newInputQueue(1, 0, &budget)
+	a := newInputQueue(1, 0, &budget)
+	b := newInputQueue(1, 0, &budget)
 	if !a.widen() || b.widen() || !a.widen() {
 		t.Fatal("the first queue alone should have the wide window")
 	}

@@ -36,7 +36,11 @@ func TestALineThatIsFullTakesItsSrunBack(t *testing.T) {
 			l.send(&api.StepEvent{Output: &api.Output{Data: make([]byte, keptBytes/20)}})
 		}
 	}()
-	full := func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.bytes > keptBytes }
+	full := func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.bytes > keptBytes
+	}
 	for deadline := time.Now().Add(20 * time.Second); !full(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the line does not fill up")

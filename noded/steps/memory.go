@@ -46,12 +46,16 @@ func numaNodes(asked *slurm.MemBind, local int) uint64 {
 
 // memoryReport is the line of --mem-bind=verbose, as Slurm's task/affinity writes it.
 func (st *step) memoryReport(local int, asked *slurm.MemBind, m shepherd.Memory) string {
-	kind, done, mode := map[string]string{"rank": "RANK", "map_mem": "MAP", "mask_mem": "MASK", "local": "LOC"}[asked.Kind], " set", "="
+	kind := map[string]string{"rank": "RANK", "map_mem": "MAP", "mask_mem": "MASK", "local": "LOC"}[asked.Kind]
+	done := " set"
+	mode := "="
 	switch {
 	case asked.Kind == "none":
-		kind, done = "NONE", ""
+		kind = "NONE"
+		done = ""
 	case kind == "":
-		kind, done = "NULL", ""
+		kind = "NULL"
+		done = ""
 	case asked.Prefer:
 		mode = " PREFER "
 	}

@@ -55,9 +55,20 @@ func (h *mpiHelper) wire() string { return filepath.Join(h.step.dir, h.kind+".wi
 // message. The socket where the next daemon connects goes with that.
 func (h *mpiHelper) launch(like *shepherd.Spec, first []byte) error {
 	own := *like
-	own.Key.Epilog, own.Path, own.Args, own.Search = helperNumber, h.args[0], h.args, false
-	own.Stdin, own.Stdout, own.Append, own.Terminal, own.Report = "", os.DevNull, true, false, ""
-	own.HoldIn, own.HoldOut, own.CPUs, own.Limits, own.Dir = "", nil, nil, nil, "/"
+	own.Key.Epilog = helperNumber
+	own.Path = h.args[0]
+	own.Args = h.args
+	own.Search = false
+	own.Stdin = ""
+	own.Stdout = os.DevNull
+	own.Append = true
+	own.Terminal = false
+	own.Report = ""
+	own.HoldIn = ""
+	own.HoldOut = nil
+	own.CPUs = nil
+	own.Limits = nil
+	own.Dir = "/"
 	if !slices.Contains(like.HoldOut, like.Stderr) { // a file of the task's, which says itself why it can't be opened
 		own.Stderr = os.DevNull
 	}
@@ -99,7 +110,8 @@ func (h *mpiHelper) again() error {
 		return fmt.Errorf("it has ended: %w", err)
 	}
 	h.conn = c
-	r, k := h.step.runner, h.step.keyOf(h.step.part.Tasks[0])
+	r := h.step.runner
+	k := h.step.keyOf(h.step.part.Tasks[0])
 	k.Epilog = helperNumber
 	go func() {
 		defer close(h.ended)
@@ -223,7 +235,8 @@ func (q *backlog) put(b []byte, f *os.File) bool {
 		m.done(q.most)
 		return room || q.dropped
 	}
-	q.list, q.bytes = append(q.list, m), q.bytes+size
+	q.list = append(q.list, m)
+	q.bytes = q.bytes + size
 	select {
 	case q.wake <- struct{}{}:
 	default:
@@ -239,7 +252,8 @@ func (q *backlog) take() *passed {
 		return nil
 	}
 	m := q.list[0]
-	q.list, q.bytes = q.list[1:], q.bytes-int64(len(m.bytes))
+	q.list = q.list[1:]
+	q.bytes = q.bytes - int64(len(m.bytes))
 	return m
 }
 
@@ -250,5 +264,6 @@ func (q *backlog) drop() {
 	for _, m := range q.list {
 		m.done(q.most)
 	}
-	q.list, q.dropped = nil, true
+	q.list = nil
+	q.dropped = true
 }

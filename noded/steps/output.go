@@ -203,7 +203,8 @@ func (o *output) begin() error {
 		}
 	})
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		ready[0].Revents, err = unix.POLLIN, o.extend()
+		ready[0].Revents = unix.POLLIN
+		err = o.extend()
 	}
 	if err != nil {
 		return err

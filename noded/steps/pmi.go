@@ -86,7 +86,7 @@ func (p *pmiTasks) take(c net.Conn) error {
 
 // met implements mpiServer.
 func (p *pmiTasks) met(m *api.Meeting) {
-	out := &pmi.Meeting{Name: m.Name, More: m.More, Number: m.Number}
+	out := &pmi.Fence{Name: m.Name, More: m.More, Number: m.Number}
 	for i := 0; i+1 < len(m.Pairs); i += 2 {
 		out.Pairs = append(out.Pairs, pmi.Pair{Key: m.Pairs[i], Value: m.Pairs[i+1]})
 	}

@@ -36,9 +36,18 @@ func WithProlog(s *shepherd.Spec, program, site, own string) {
 func EpilogOf(s *shepherd.Spec, number uint32, path string) *shepherd.Spec {
 	e := *s
 	e.Key.Epilog = number
-	e.Path, e.Args, e.Search = path, []string{path}, false
-	e.HoldIn, e.HoldOut, e.Wire = "", nil, ""
-	e.Stdin, e.Stdout, e.Stderr, e.Append, e.Terminal, e.Report = "", os.DevNull, "", true, false, ""
+	e.Path = path
+	e.Args = []string{path}
+	e.Search = false
+	e.HoldIn = ""
+	e.HoldOut = nil
+	e.Wire = ""
+	e.Stdin = ""
+	e.Stdout = os.DevNull
+	e.Stderr = ""
+	e.Append = true
+	e.Terminal = false
+	e.Report = ""
 	e.Env = append(e.Env[:len(e.Env):len(e.Env)], "SLURM_SCRIPT_CONTEXT=epilog_task\x00"...)
 	return &e
 }
@@ -87,9 +96,11 @@ func (r *Runner) epilogEvent(e *shepherd.Event) bool {
 	case e.Started != nil:
 		return e.Started.Key.Epilog > 0
 	case e.Failed != nil:
-		k, status = e.Failed.Key, notRun
+		k = e.Failed.Key
+		status = notRun
 	case e.Exited != nil:
-		k, status = e.Exited.Key, e.Exited.Status+e.Exited.Signal
+		k = e.Exited.Key
+		status = e.Exited.Status + e.Exited.Signal
 	}
 	if k.Epilog == 0 {
 		return false

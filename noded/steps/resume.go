@@ -167,7 +167,8 @@ func (st *step) adopt() {
 		}
 		delete(r.orphans, t.key)
 		if o.last.Started != nil {
-			r.tasks[t.key], t.told = t, true
+			r.tasks[t.key] = t
+			t.told = true
 		}
 		t.events <- o.last
 	}

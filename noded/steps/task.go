@@ -185,12 +185,14 @@ func (t *task) failed(f *shepherd.Failure) {
 	switch f.Fault {
 	case shepherd.FaultExec:
 	case shepherd.FaultCalledOff: // killed before it began
-		exit.Status, exit.Signal = 0, uint8(unix.SIGKILL)
+		exit.Status = 0
+		exit.Signal = uint8(unix.SIGKILL)
 	case shepherd.FaultOutput:
 		t.step.send(&api.StepEvent{Output: &api.Output{Task: t.rank, Error: true, Data: []byte("slurmstepd: error: " + f.Text + "\n")}})
 		exit.Status = 1
 	default:
-		exit.Status, exit.Failure = 1, f.Text
+		exit.Status = 1
+		exit.Failure = f.Text
 	}
 	t.step.sendLater(&api.StepEvent{Exit: exit})
 }
@@ -205,13 +207,17 @@ func (t *task) exited(ctx context.Context, e *shepherd.Exit) {
 	// A shell says so of what it ran.
 	killed := e.Signal == uint32(unix.SIGKILL) || e.Status == 128+uint32(unix.SIGKILL)
 	if killed && t.step.memoryKills() > t.step.killsBefore {
-		exit.Status, exit.Signal = 0, outOfMemory
+		exit.Status = 0
+		exit.Signal = outOfMemory
 		t.step.lacked.Store(true)
 	}
 	t.sampling.Lock()
 	exit.Usage = t.most
 	t.sampling.Unlock()
-	exit.Usage.UserUS, exit.Usage.SystemUS, exit.Usage.ReadKB, exit.Usage.WrittenKB = e.UserUS, e.SystemUS, e.ReadKB, e.WrittenKB
+	exit.Usage.UserUS = e.UserUS
+	exit.Usage.SystemUS = e.SystemUS
+	exit.Usage.ReadKB = e.ReadKB
+	exit.Usage.WrittenKB = e.WrittenKB
 	exit.Usage.MaxRSSKB = max(exit.Usage.MaxRSSKB, e.MaxRSSKB)
 	t.step.sendLater(&api.StepEvent{Exit: exit})
 }

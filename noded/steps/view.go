@@ -98,10 +98,13 @@ func (v *viewers) remember(e *api.StepEvent) {
 	o := *e.Output
 	if over := len(o.Data) - recentBytes; over > 0 {
 		o.Data = o.Data[over+bytes.IndexByte(o.Data[over:], '\n')+1:] // from the beginning of a line
-		v.recent, v.bytes = nil, 0                                    // or there would be a gap
+		// or there would be a gap
+		v.recent = nil
+		v.bytes = 0
 	}
 	o.Data = bytes.Clone(o.Data)
-	v.recent, v.bytes = append(v.recent, api.StepEvent{Node: e.Node, Output: &o}), v.bytes+len(o.Data)
+	v.recent = append(v.recent, api.StepEvent{Node: e.Node, Output: &o})
+	v.bytes = v.bytes + len(o.Data)
 	for v.bytes > recentBytes || len(v.recent) > recentEvents {
 		v.recent, v.bytes = v.recent[1:], v.bytes-len(v.recent[0].Output.Data)
 	}

@@ -83,7 +83,7 @@ func Files(dir string) ([]string, error) {
 }
 
 // Add records one cycle: the root that was planned from, with what, and the plan.
-func (l *Log) Add(root *state.Root, now job.Time, budget sched.Budget, plan *sched.Plan) error {
+func (l *Log) Add(snap *state.Snapshot, now job.Time, budget sched.Budget, plan *sched.Plan) error {
 	var b bytes.Buffer
 	b.WriteString(magic)
 	head, err := json.Marshal(header{now, budget})
@@ -91,12 +91,12 @@ func (l *Log) Add(root *state.Root, now job.Time, budget sched.Budget, plan *sch
 		return err
 	}
 	writePart(&b, head)
-	body, err := canonical(plan, root)
+	body, err := canonical(plan, snap)
 	if err != nil {
 		return err
 	}
 	writePart(&b, body)
-	if err := root.WriteSnapshot(&b); err != nil {
+	if err := snap.WriteSnapshot(&b); err != nil {
 		return fmt.Errorf("cycle log: %w", err)
 	}
 	name := filepath.Join(l.dir, fmt.Sprintf("%016d%s", l.next, suffix))
@@ -125,23 +125,23 @@ func writePart(b *bytes.Buffer, part []byte) {
 }
 
 // canonical is all of a plan that anybody acts on, as bytes.
-func canonical(plan *sched.Plan, root *state.Root) ([]byte, error) {
+func canonical(plan *sched.Plan, snap *state.Snapshot) ([]byte, error) {
 	var b bytes.Buffer
-	commands := feed.Commands(plan, root)
-	if change := feed.Promises(plan, root); change != nil {
+	commands := feed.Commands(plan, snap)
+	if change := feed.Promises(plan, snap); change != nil {
 		commands = append(commands, change)
 	}
 	for _, c := range commands {
 		fmt.Fprintf(&b, "command %d %x\n", c.Kind(), wire.Encode(nil, c))
 	}
-	for i := range plan.Verdicts {
-		v, err := json.Marshal(&plan.Verdicts[i])
+	for i := range plan.Diagnoses {
+		v, err := json.Marshal(&plan.Diagnoses[i])
 		if err != nil {
 			return nil, err
 		}
 		fmt.Fprintf(&b, "verdict %s\n", v)
 	}
-	fmt.Fprintf(&b, "steps %d cut %v\n", plan.Steps, plan.Cut)
+	fmt.Fprintf(&b, "steps %d cut %v\n", plan.Steps, plan.Truncated)
 	return b.Bytes(), nil
 }
 
@@ -198,13 +198,13 @@ func replay(path string) (*Replayed, error) {
 	if err := m.Restore(r); err != nil {
 		return nil, err
 	}
-	view := feed.New().Update(m.Root())
+	view := feed.New().Update(m.Snapshot())
 	plan := view.Plan(h.Now, h.Budget)
-	again, err := canonical(plan, m.Root())
+	again, err := canonical(plan, m.Snapshot())
 	if err != nil {
 		return nil, err
 	}
-	out := &Replayed{Now: h.Now, Waiting: len(view.Waiting), Starts: len(plan.Starts), Same: bytes.Equal(recorded, again)}
+	out := &Replayed{Now: h.Now, Waiting: len(view.Pending), Starts: len(plan.Starts), Same: bytes.Equal(recorded, again)}
 	if !out.Same {
 		out.Differs = firstDifference(string(recorded), string(again))
 	}
@@ -225,7 +225,8 @@ func readPart(r *bytes.Reader) ([]byte, error) {
 }
 
 func firstDifference(a, b string) string {
-	x, y := strings.Split(a, "\n"), strings.Split(b, "\n")
+	x := strings.Split(a, "\n")
+	y := strings.Split(b, "\n")
 	for i := 0; i < max(len(x), len(y)); i++ {
 		var p, q string
 		if i < len(x) {

@@ -14,7 +14,7 @@ import (
 )
 
 // aRoot is the state of a node of two CPUs, with three jobs that wait.
-func aRoot(t *testing.T) *state.Root {
+func aRoot(t *testing.T) *state.Snapshot {
 	t.Helper()
 	m := state.New()
 	list := []state.Command{
@@ -31,38 +31,38 @@ func aRoot(t *testing.T) *state.Root {
 	}
 	e := &state.Entry{Now: 1_000_000}
 	for _, c := range list {
-		e.Commands = append(e.Commands, state.Seal(c, state.Actor{}, state.RequestID{}))
+		e.Commands = append(e.Commands, state.NewEnvelope(c, state.Actor{}, state.RequestID{}))
 	}
 	if _, err := m.Apply(1, e); err != nil {
 		t.Fatal(err)
 	}
-	return m.Root()
+	return m.Snapshot()
 }
 
-func add(t *testing.T, l *Log, root *state.Root, change func(*sched.Plan)) {
+func add(t *testing.T, l *Log, snap *state.Snapshot, change func(*sched.Plan)) {
 	t.Helper()
-	plan := feed.New().Update(root).Plan(root.Now(), sched.Budget{})
-	if len(plan.Starts) != 2 || len(plan.Verdicts) != 1 {
+	plan := feed.New().Update(snap).Plan(snap.Now(), sched.Budget{})
+	if len(plan.Starts) != 2 || len(plan.Diagnoses) != 1 {
 		t.Fatalf("%+v", plan)
 	}
 	if change != nil {
 		change(plan)
 	}
-	if err := l.Add(root, root.Now(), sched.Budget{}, plan); err != nil {
+	if err := l.Add(snap, snap.Now(), sched.Budget{}, plan); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestRingKeepsTheLast(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cycles")
-	root := aRoot(t)
+	snap := aRoot(t)
 	for range 2 { // the second goes on where the first ended
 		l, err := Open(dir, 3)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range 4 {
-			add(t, l, root, nil)
+			add(t, l, snap, nil)
 		}
 	}
 	files, err := Files(dir)
@@ -76,19 +76,19 @@ func TestRingKeepsTheLast(t *testing.T) {
 
 // A plan that is not the recorded one is told, with what is different.
 func TestReplayTellsDifferences(t *testing.T) {
-	root := aRoot(t)
+	snap := aRoot(t)
 	for name, change := range map[string]func(*sched.Plan){
 		"another core":   func(p *sched.Plan) { p.Starts[0].Alloc.Nodes[0].Cores.Add(1) },
 		"a start less":   func(p *sched.Plan) { p.Starts = p.Starts[:1] },
-		"another reason": func(p *sched.Plan) { p.Verdicts[0].Reasons[0].Detail += "!" },
-		"another time":   func(p *sched.Plan) { p.Verdicts[0].Planned++ },
+		"another reason": func(p *sched.Plan) { p.Diagnoses[0].Reasons[0].Detail += "!" },
+		"another time":   func(p *sched.Plan) { p.Diagnoses[0].Planned++ },
 		"more steps":     func(p *sched.Plan) { p.Steps++ },
 	} {
 		l, err := Open(t.TempDir(), 1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		add(t, l, root, change)
+		add(t, l, snap, change)
 		files, err := Files(l.Dir())
 		if err != nil {
 			t.Fatal(err)

@@ -99,7 +99,8 @@ func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
 		}
 		at, known := places[a]
 		if !known {
-			at, places[a] = len(asks), len(asks)
+			at = len(asks)
+			places[a] = len(asks)
 			asks = append(asks, a)
 		}
 		asks[at].Weight++
@@ -148,11 +149,13 @@ func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 				a.Types |= 1 << typ
 			}
 		case it.Name == gres.Shard && a.Count == 0 && 0 < count && count <= f.shards:
-			a.Count, a.Share = 1, int(count*gres.Whole/f.shards)
+			a.Count = 1
+			a.Share = int(count * gres.Whole / f.shards)
 		}
 	}
 	if gpus > 0 {
-		a.Count, a.Share = max(a.Count, int(min(gpus, maxCount))), gres.Whole
+		a.Count = max(a.Count, int(min(gpus, maxCount)))
+		a.Share = gres.Whole
 	}
 }
 
@@ -160,7 +163,8 @@ func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 func (f *Fleet) typesNamedIn(g *job.GresRequest) (types uint64) {
 	for _, list := range [...]gres.Spec{g.PerNode, g.PerSocket, g.PerTask, g.PerJob} {
 		for _, it := range list {
-			if types |= f.named[it.Name]; it.Name == gres.Shard {
+			types |= f.named[it.Name]
+			if it.Name == gres.Shard {
 				types |= f.named["gpu"]
 			}
 		}

@@ -13,11 +13,13 @@ import (
 // BenchmarkFollow is one change, the view and the plan after it, with 10,000 jobs
 // of ten shapes and an array of 1,000,000 tasks waiting on four full nodes.
 func BenchmarkFollow(b *testing.B) {
-	m, index, now := state.New(), uint64(0), job.Time(1_700_000_000_000)
+	m := state.New()
+	index := uint64(0)
+	now := job.Time(1_700_000_000_000)
 	do := func(cmd state.Command) state.Result {
 		index++
 		now += 10
-		e := &state.Entry{Now: now, Commands: []state.Envelope{state.Seal(cmd, state.Actor{User: "root"}, state.RequestID{})}}
+		e := &state.Entry{Now: now, Commands: []state.Envelope{state.NewEnvelope(cmd, state.Actor{User: "root"}, state.RequestID{})}}
 		res, err := m.Apply(index, e)
 		if err != nil || res[0].Code != state.OK {
 			b.Fatalf("%T: %+v, %v", cmd, res, err)
@@ -40,12 +42,13 @@ func BenchmarkFollow(b *testing.B) {
 		n := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Priority: 1000}
 		n.Request = job.Request{Name: "j", Partitions: []string{"main"}, Timing: job.Timing{Limit: job.Minutes(10 + i%10)}}
 		if i == 0 {
-			n.Tasks, n.Range = bitset.Range(0, 1000000), "0-999999"
+			n.Tasks = bitset.Range(0, 1000000)
+			n.Range = "0-999999"
 		}
 		last = do(&state.Submit{Jobs: []state.NewJob{n}}).Jobs[0]
 	}
 	f := New()
-	for _, s := range f.Update(m.Root()).Plan(now, sched.Budget{}).Starts {
+	for _, s := range f.Update(m.Snapshot()).Plan(now, sched.Budget{}).Starts {
 		do(&state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit})
 	}
 	prio := uint32(1)
@@ -53,6 +56,6 @@ func BenchmarkFollow(b *testing.B) {
 	for b.Loop() {
 		prio++
 		do(&state.Reprioritize{List: []state.Priority{{Job: last, Priority: prio}}})
-		f.Update(m.Root()).Plan(now, sched.Budget{})
+		f.Update(m.Snapshot()).Plan(now, sched.Budget{})
 	}
 }

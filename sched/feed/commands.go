@@ -12,15 +12,15 @@ import (
 
 // Commands turns a plan into commands: preemptions first, since starts need
 // what they free.
-func Commands(plan *sched.Plan, root *state.Root) []state.Command {
+func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	var list []state.Command
 	for _, v := range plan.Preempt {
 		if v.Suspend {
-			list = append(list, &state.Suspend{Targets: []state.Target{recordOf(root, v.Victim)}, Displaced: true})
+			list = append(list, &state.Suspend{Targets: []state.Target{recordOf(snap, v.Victim)}, Displaced: true})
 			continue
 		}
 		attempt := v.Attempt
-		end := &state.End{Targets: []state.Target{recordOf(root, v.Victim)}, To: job.Preempted, Attempt: &attempt, Grace: v.Grace}
+		end := &state.End{Targets: []state.Target{recordOf(snap, v.Victim)}, To: job.Preempted, Attempt: &attempt, Grace: v.Grace}
 		if v.Requeue {
 			end.Flags = job.Requeued
 		}
@@ -29,22 +29,23 @@ func Commands(plan *sched.Plan, root *state.Root) []state.Command {
 	if len(plan.Expired) > 0 {
 		end := &state.End{To: job.Deadline, Reason: job.ReasonDeadLine}
 		for _, id := range plan.Expired {
-			end.Targets = append(end.Targets, recordOf(root, id))
+			end.Targets = append(end.Targets, recordOf(snap, id))
 		}
 		list = append(list, end)
 	}
-	list = starts(list, plan, root)
+	list = starts(list, plan, snap)
 	for _, id := range plan.Resume {
-		list = append(list, &state.Suspend{Targets: []state.Target{recordOf(root, id)}, Resume: true, Displaced: true})
+		list = append(list, &state.Suspend{Targets: []state.Target{recordOf(snap, id)}, Resume: true, Displaced: true})
 	}
 	return list
 }
 
 // recordOf names one record: the id of an array alone would mean all its tasks.
-func recordOf(root *state.Root, id job.ID) state.Target {
+func recordOf(snap *state.Snapshot, id job.ID) state.Target {
 	t := state.Target{Job: id}
-	if j := root.Job(id); j != nil && j.Array.JobID == id {
-		if t.Tasks = j.Array.Waiting; t.Tasks == nil {
+	if j := snap.Job(id); j != nil && j.Array.JobID == id {
+		t.Tasks = j.Array.Waiting
+		if t.Tasks == nil {
 			t.Tasks = bitset.Of(int(j.Array.Task))
 		}
 	}
@@ -53,11 +54,11 @@ func recordOf(root *state.Root, id job.ID) state.Target {
 
 // starts appends one command of each start, and one of all components of a
 // heterogeneous job: it starts as a whole or not at all.
-func starts(list []state.Command, plan *sched.Plan, root *state.Root) []state.Command {
+func starts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	var together map[job.ID]*state.StartHet // by leader
 	for i := range plan.Starts {
 		s := &plan.Starts[i]
-		j := root.Job(s.Job)
+		j := snap.Job(s.Job)
 		if j == nil || j.Het.Leader == 0 {
 			list = append(list, &state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit})
 			continue
@@ -78,11 +79,13 @@ func starts(list []state.Command, plan *sched.Plan, root *state.Root) []state.Co
 
 // Promises is what differs between the promises of a plan and those of the
 // root it was made from; nil if nothing does. A quick plan leaves all as they are.
-func Promises(plan *sched.Plan, root *state.Root) *state.Promise { return New().Promises(plan, root) }
+func Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
+	return New().Promises(plan, snap)
+}
 
 // Promises is the same for a plan of the feed's last view, but sooner: the nodes of a promise that was simply
 // kept are not compared.
-func (f *Feed) Promises(plan *sched.Plan, root *state.Root) *state.Promise {
+func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
 	if plan.Quick {
 		return nil
 	}
@@ -90,7 +93,7 @@ func (f *Feed) Promises(plan *sched.Plan, root *state.Root) *state.Promise {
 	stay := 0 // promises of the root that the plan has, too
 	for i := range plan.Promises[:min(len(plan.Promises), state.MaxPromises)] {
 		n := &plan.Promises[i]
-		old := root.PromiseOf(n.Job)
+		old := snap.PromiseOf(n.Job)
 		if old != nil {
 			stay++
 		}
@@ -98,8 +101,8 @@ func (f *Feed) Promises(plan *sched.Plan, root *state.Root) *state.Promise {
 			out.Set = append(out.Set, planned(n))
 		}
 	}
-	if stay < root.PromiseCount() {
-		out.Drop = dropped(plan, root.Promises())
+	if stay < snap.PromiseCount() {
+		out.Drop = dropped(plan, snap.Promises())
 	}
 	for _, d := range plan.Delays {
 		out.Delayed = append(out.Delayed, state.Delayed{Job: d.Job, From: d.From, To: d.To, Cause: d.Cause})

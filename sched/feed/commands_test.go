@@ -5,33 +5,36 @@ import (
 	"testing"
 
 	"muster/job"
-	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched"
 	"muster/state"
-	"muster/test/machine"
+	"muster/test/statetest"
 )
 
 func promiseOf(id job.ID, start job.Time) sched.Promise {
 	return sched.Promise{Job: id, Task: job.NoTask, Start: start, Partition: "main", Shape: 9,
-		Nodes: []sched.PromisedNode{{Node: 1, Take: partition.Take{Tasks: 1, CPUs: 2, Room: partition.Room{Cores: 1, MemoryMB: 5}}}}}
+		Nodes: []sched.PromisedNode{{Node: 1, NodeShare: placement.NodeShare{Tasks: 1, CPUs: 2, Resources: placement.Resources{Cores: 1, MemoryMB: 5}}}}}
 }
 
 func TestOnlyChangedPromisesAreCommitted(t *testing.T) {
 	m := state.New()
-	ids := machine.Waiting(t, m, 4)
-	stays, moves, goes, starts := ids[0], ids[1], ids[2], ids[3]
+	ids := statetest.Waiting(t, m, 4)
+	stays := ids[0]
+	moves := ids[1]
+	goes := ids[2]
+	starts := ids[3]
 	first := &sched.Plan{Promises: []sched.Promise{promiseOf(stays, 10), promiseOf(moves, 10), promiseOf(goes, 10), promiseOf(starts, 10)}}
-	c := Promises(first, m.Root())
+	c := Promises(first, m.Snapshot())
 	if len(c.Set) != 4 || len(c.Drop) != 0 {
 		t.Fatalf("the first promises: %+v", c)
 	}
-	machine.Apply(t, m, c)
-	if c := Promises(first, m.Root()); c != nil {
+	statetest.Apply(t, m, c)
+	if c := Promises(first, m.Snapshot()); c != nil {
 		t.Fatalf("nothing has changed, and %+v would be committed", c)
 	}
 	next := &sched.Plan{Promises: []sched.Promise{promiseOf(stays, 10), promiseOf(moves, 20)}, Starts: []sched.Start{{Job: starts}},
 		Delays: []sched.Delay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
-	c = Promises(next, m.Root())
+	c = Promises(next, m.Snapshot())
 	want := &state.Promise{Drop: []job.ID{goes}, Delayed: []state.Delayed{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
 	want.Set = []state.Planned{planned(&next.Promises[1])}
 	if !reflect.DeepEqual(c, want) {
@@ -48,16 +51,17 @@ func TestComponentsBecomeOneCommand(t *testing.T) {
 		for i := range jobs {
 			jobs[i].Request.Partitions = []string{"main"}
 		}
-		res, err := m.Apply(m.Root().Index()+1, &state.Entry{Now: 1, Commands: []state.Envelope{
-			state.Seal(&state.Submit{Jobs: jobs}, state.Actor{}, state.RequestID{})}})
+		res, err := m.Apply(m.Snapshot().Index()+1, &state.Entry{Now: 1, Commands: []state.Envelope{
+			state.NewEnvelope(&state.Submit{Jobs: jobs}, state.Actor{}, state.RequestID{})}})
 		if err != nil || res[0].Code != state.OK {
 			t.Fatalf("submit: %v %+v", err, res)
 		}
 		return res[0].Jobs
 	}
-	het, plain := submit(2), submit(1)
+	het := submit(2)
+	plain := submit(1)
 	plan := &sched.Plan{Starts: []sched.Start{{Job: het[0]}, {Job: plain[0]}, {Job: het[1], Limit: 7}}}
-	list := Commands(plan, m.Root())
+	list := Commands(plan, m.Snapshot())
 	if len(list) != 2 {
 		t.Fatalf("%d commands, want 2: %+v", len(list), list)
 	}

@@ -9,6 +9,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched"
 	"muster/sched/limits"
 	"muster/state"
@@ -17,7 +18,7 @@ import (
 // Feed makes views of successive roots. One goroutine owns it. A view is good until the next one, which is
 // made in its memory: a copy of a long queue would cost more than all that changes. Plans of it may be kept.
 type Feed struct {
-	root     *state.Root        // of the last Update
+	snap     *state.Snapshot    // of the last Update
 	cluster  *partition.Cluster // that the view is of; nil: there is none yet
 	view     sched.View
 	places   map[job.NodeID]int   // of each node in view.Nodes
@@ -26,17 +27,17 @@ type Feed struct {
 	idle     int                  // classes that nobody waits for
 	numbers  []int                // of classes that are gone
 	planned  []*state.Planned     // of view.Promises
-	payers   map[limits.Payer]*limits.Payer
+	payers   map[limits.Subject]*limits.Subject
 	compiled *limits.Compiled
 	changed  []bool    // by place: the node is under change
 	dirty    []int     // places of these
 	simple   []bool    // by place: each job there has cores of its own and no devices, so Busy follows job by job
 	varying  []varying // by ascending id
 	asked    map[*job.Request]*classUse
-	out      []int           // places of entries that leave the queue; working memory of requeue
-	in       []sched.Waiting // those that come, the same
-	moves    []move          // working memory of merge
-	free     []*shape        // of records that wait no more
+	out      []int              // places of entries that leave the queue; working memory of requeue
+	in       []sched.PendingJob // those that come, the same
+	moves    []move             // working memory of merge
+	free     []*shape           // of records that wait no more
 }
 
 // shape is what is kept of a pending record.
@@ -44,7 +45,7 @@ type shape struct {
 	request *job.Request
 	use     *classUse
 	job     *job.Job // the record that known is of
-	known   sched.Known
+	known   sched.JobInfo
 }
 
 // classUse counts the pending records of a class.
@@ -59,45 +60,47 @@ func New() *Feed { return &Feed{} }
 
 // Update brings the view up to a root. The roots must be successive ones of one
 // machine; after a restored snapshot use a new feed.
-func (f *Feed) Update(root *state.Root) *sched.View {
+func (f *Feed) Update(snap *state.Snapshot) *sched.View {
 	var changes state.Changes
-	if f.root != nil {
-		changes = root.ChangesSince(f.root)
+	if f.snap != nil {
+		changes = snap.ChangesSince(f.snap)
 	}
-	f.root = root
-	view := *f.Follow(root, &changes) // the caller may give it other promises
+	f.snap = snap
+	view := *f.Follow(snap, &changes) // the caller may give it other promises
 	return &view
 }
 
 // Follow is Update for who knows what has changed since the last view. The root may be the same
 // one, changed in place. A feed serves either Update or Follow.
-func (f *Feed) Follow(root *state.Root, changes *state.Changes) *sched.View {
-	if f.cluster == nil || f.reshaped(root) || !f.follow(root, changes) {
-		f.rebuild(root)
-		f.queue(root)
-		f.promise(root)
+func (f *Feed) Follow(snap *state.Snapshot, changes *state.Changes) *sched.View {
+	if f.cluster == nil || f.reshaped(snap) || !f.follow(snap, changes) {
+		f.rebuild(snap)
+		f.queue(snap)
+		f.promise(snap)
 	} else if changes.Promises {
-		f.promise(root)
+		f.promise(snap)
 	}
-	f.cluster = root.Cluster()
+	f.cluster = snap.Cluster()
 	f.view.Policy = &f.cluster.Policy
-	f.view.Licenses, f.view.Topologies = f.cluster.Licenses, f.cluster.Topologies
+	f.view.Licenses = f.cluster.Licenses
+	f.view.Topologies = f.cluster.Topologies
 	f.view.Reservations = f.view.Reservations[:0:0]
-	for r := range root.Reservations() {
+	for r := range snap.Reservations() {
 		f.view.Reservations = append(f.view.Reservations, r)
 	}
-	f.view.Limits, f.view.Book = nil, root.Book()
-	if root.Enforces() {
-		rules := root.Rules()
-		rules.Fair = root
-		f.view.Limits = &limits.Accounts{Rules: rules, Uses: root, Known: f.compiled}
+	f.view.Limits = nil
+	f.view.Registry = snap.Registry()
+	if snap.Enforces() {
+		rules := snap.Rules()
+		rules.Fair = snap
+		f.view.Limits = &limits.Accounts{Rules: rules, Uses: snap, Known: f.compiled}
 	}
 	return &f.view
 }
 
 // promise lists the promised starts as the planner takes them. Those that have not changed stay.
-func (f *Feed) promise(root *state.Root) {
-	list := root.Promises()
+func (f *Feed) promise(snap *state.Snapshot) {
+	list := snap.Promises()
 	out := make([]sched.Promise, len(list))
 	at := 0 // in the lists before, which are by job, too
 	for i, p := range list {
@@ -110,7 +113,8 @@ func (f *Feed) promise(root *state.Root) {
 		}
 		out[i] = promised(p)
 	}
-	f.planned, f.view.Promises = list, out
+	f.planned = list
+	f.view.Promises = out
 }
 
 // promised is a promise of state as the planner takes it.
@@ -129,7 +133,10 @@ func promised(p *state.Planned) sched.Promise {
 func promisedOn(s *state.PlannedShare) sched.PromisedNode {
 	n := sched.PromisedNode{Node: s.Node}
 	n.Booked = s.Booked
-	n.Tasks, n.CPUs, n.Cores, n.MemoryMB = int(s.Tasks), int(s.CPUs), int(s.Cores), int64(s.MemoryMB)
+	n.Tasks = int(s.Tasks)
+	n.CPUs = int(s.CPUs)
+	n.Cores = int(s.Cores)
+	n.MemoryMB = int64(s.MemoryMB)
 	for _, d := range s.Devices {
 		n.Devices = append(n.Devices, int64(d))
 	}
@@ -137,12 +144,12 @@ func promisedOn(s *state.PlannedShare) sched.PromisedNode {
 }
 
 // reshaped tells whether the nodes or partitions are others than before.
-func (f *Feed) reshaped(root *state.Root) bool {
-	if root.Cluster() != f.cluster {
+func (f *Feed) reshaped(snap *state.Snapshot) bool {
+	if snap.Cluster() != f.cluster {
 		return true
 	}
 	i := 0
-	for p := range root.Partitions() {
+	for p := range snap.Partitions() {
 		if i == len(f.view.Partitions) || f.view.Partitions[i].Partition != p {
 			return true
 		}
@@ -152,31 +159,32 @@ func (f *Feed) reshaped(root *state.Root) bool {
 }
 
 // rebuild makes everything anew.
-func (f *Feed) rebuild(root *state.Root) {
+func (f *Feed) rebuild(snap *state.Snapshot) {
 	*f = Feed{
-		places: map[job.NodeID]int{}, waiting: make(map[job.ID]*shape, root.WaitingCount()), payers: map[limits.Payer]*limits.Payer{}, compiled: &limits.Compiled{},
-		classes: map[string]*classUse{}, asked: map[*job.Request]*classUse{}, root: f.root,
+		places: map[job.NodeID]int{}, waiting: make(map[job.ID]*shape, snap.WaitingCount()), payers: map[limits.Subject]*limits.Subject{}, compiled: &limits.Compiled{},
+		classes: map[string]*classUse{}, asked: map[*job.Request]*classUse{}, snap: f.snap,
 	}
-	for n := range root.Nodes() {
+	for n := range snap.Nodes() {
 		f.view.Nodes = append(f.view.Nodes, newNode(n, len(f.view.Nodes)))
 	}
 	slices.SortStableFunc(f.view.Nodes, func(a, b sched.Node) int { return cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight) })
 	f.view.Versions = make([]uint64, (len(f.view.Nodes)+63)/64)
-	f.changed, f.simple = make([]bool, len(f.view.Nodes)), make([]bool, len(f.view.Nodes))
+	f.changed = make([]bool, len(f.view.Nodes))
+	f.simple = make([]bool, len(f.view.Nodes))
 	for i := range f.view.Nodes {
 		f.places[f.view.Nodes[i].Host.Node.ID] = i
 	}
-	for p := range root.Partitions() {
+	for p := range snap.Partitions() {
 		f.view.Partitions = append(f.view.Partitions, f.partition(p))
 	}
-	for j := range root.Holding() {
+	for j := range snap.Holding() {
 		f.hold(j)
 	}
 	f.settle()
 }
 
 func newNode(n *partition.Node, place int) sched.Node {
-	h := partition.NewHost(n)
+	h := placement.NewHost(n)
 	return sched.Node{Place: place, Host: h, Version: 1, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
 }
 
@@ -193,9 +201,9 @@ func (f *Feed) partition(p *partition.Partition) sched.Partition {
 }
 
 // follow applies what has changed; false if the view must be made anew.
-func (f *Feed) follow(root *state.Root, changes *state.Changes) bool {
+func (f *Feed) follow(snap *state.Snapshot, changes *state.Changes) bool {
 	for _, id := range changes.Nodes {
-		n := root.Node(id)
+		n := snap.Node(id)
 		at, known := f.places[id]
 		if n == nil || !known || n.Weight != f.view.Nodes[at].Host.Node.Weight {
 			return false
@@ -208,7 +216,7 @@ func (f *Feed) follow(root *state.Root, changes *state.Changes) bool {
 		}
 	}
 	for _, c := range changes.Jobs {
-		j := root.Job(c.ID)
+		j := snap.Job(c.ID)
 		if j != nil && holds(j) {
 			f.hold(j)
 		}
@@ -220,6 +228,6 @@ func (f *Feed) follow(root *state.Root, changes *state.Changes) bool {
 		}
 	}
 	f.settle()
-	f.requeue(root, changes.Jobs)
+	f.requeue(snap, changes.Jobs)
 	return true
 }

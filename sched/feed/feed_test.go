@@ -60,7 +60,7 @@ func newCluster(t *rapid.T) *cluster {
 func (c *cluster) do(cmd state.Command) state.Result {
 	c.now += 1000
 	c.index++
-	e := state.Seal(cmd, state.Actor{}, state.RequestID{})
+	e := state.NewEnvelope(cmd, state.Actor{}, state.RequestID{})
 	res, err := c.m.Apply(c.index, &state.Entry{Now: c.now, Commands: []state.Envelope{e}})
 	if err != nil {
 		c.t.Fatalf("%T: %v", cmd, err)
@@ -92,7 +92,9 @@ func (c *cluster) submit() {
 	case 2:
 		r.Licenses = "lic:2"
 	case 3:
-		n.Tasks, n.Range, n.Limit = bitset.Range(0, 6), "0-5", 2
+		n.Tasks = bitset.Range(0, 6)
+		n.Range = "0-5"
+		n.Limit = 2
 	case 4:
 		r.Partitions = []string{"main", "high"}
 	case 5:
@@ -100,7 +102,8 @@ func (c *cluster) submit() {
 	case 8, 9:
 		r.Gres.PerNode = gres.Spec{{Name: "shard", Count: rapid.Uint64Range(1, 3).Draw(c.t, "shards")}}
 	case 6, 7:
-		r.Partitions, r.Timing.Limit = []string{"forced"}, job.Minutes(r.Size.Tasks)
+		r.Partitions = []string{"forced"}
+		r.Timing.Limit = job.Minutes(r.Size.Tasks)
 	}
 	n.Request = r
 	c.must(&state.Submit{Jobs: []state.NewJob{n}})
@@ -109,7 +112,7 @@ func (c *cluster) submit() {
 // finish lets one running job end: its script, or its last share.
 func (c *cluster) finish() {
 	var running []*job.Job
-	for j := range c.m.Root().Holding() {
+	for j := range c.m.Snapshot().Holding() {
 		if j.State != job.Suspended || j.Cancel != nil {
 			running = append(running, j)
 		}
@@ -132,21 +135,21 @@ func (c *cluster) finish() {
 // cancel ends one job that has nodes, suspended ones too.
 func (c *cluster) cancel() {
 	var holding []*job.Job
-	for j := range c.m.Root().Holding() {
+	for j := range c.m.Snapshot().Holding() {
 		holding = append(holding, j)
 	}
 	if len(holding) > 0 {
 		id := rapid.SampledFrom(holding).Draw(c.t, "cancelled").ID
-		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Root(), id)}, To: job.Cancelled})
+		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Snapshot(), id)}, To: job.Cancelled})
 	}
 }
 
 // cycle plans, checks the view against one made from nothing, and commits: state
 // must take every start.
 func (c *cluster) cycle() {
-	root := c.m.Root()
-	view := c.feed.Update(root)
-	fresh := New().Update(root)
+	snap := c.m.Snapshot()
+	view := c.feed.Update(snap)
+	fresh := New().Update(snap)
 	c.compare(view, fresh)
 	plan := view.Plan(c.now, sched.Budget{})
 	other := fresh.Plan(c.now, sched.Budget{})
@@ -158,7 +161,7 @@ func (c *cluster) cycle() {
 	if other := c.follower.Follow(c.simulated.Present(), &changes).Plan(c.now, sched.Budget{}); !reflect.DeepEqual(plan, other) {
 		c.t.Fatalf("the plan is %+v\nof a simulated cluster it is %+v", plan, other)
 	}
-	for _, cmd := range Commands(plan, root) {
+	for _, cmd := range Commands(plan, snap) {
 		if res := c.do(cmd); res.Code != state.OK {
 			c.t.Fatalf("state refuses %+v: %s", cmd, res.Text)
 		}
@@ -168,12 +171,12 @@ func (c *cluster) cycle() {
 // over cancels what waits and lets the rest end. Those that are suspended for others must
 // go on by themselves.
 func (c *cluster) over() {
-	for j := range c.m.Root().Waiting() {
-		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Root(), j.ID)}, To: job.Cancelled})
+	for j := range c.m.Snapshot().Waiting() {
+		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Snapshot(), j.ID)}, To: job.Cancelled})
 	}
 	for range 1000 {
 		holding := false
-		for range c.m.Root().Holding() {
+		for range c.m.Snapshot().Holding() {
 			holding = true
 		}
 		if !holding {
@@ -182,7 +185,7 @@ func (c *cluster) over() {
 		c.cycle()
 		c.finish()
 	}
-	for j := range c.m.Root().Holding() {
+	for j := range c.m.Snapshot().Holding() {
 		c.t.Errorf("job %d is still %s on %+v", j.ID, j.State, j.Alloc.Nodes)
 	}
 }
@@ -190,7 +193,7 @@ func (c *cluster) over() {
 // rewrite holds, releases or reorders one waiting job.
 func (c *cluster) rewrite() {
 	var waiting []*job.Job
-	for j := range c.m.Root().Waiting() {
+	for j := range c.m.Snapshot().Waiting() {
 		waiting = append(waiting, j)
 	}
 	if len(waiting) == 0 {
@@ -208,9 +211,9 @@ func plain(n *sched.Node) any {
 		Record *partition.Node
 		Busy   []int
 		Held   [][]int
-		Holds  []sched.Hold
+		Holds  []sched.NodeAlloc
 	}
-	out := node{Place: n.Place, Record: n.Host.Node, Busy: n.Busy.Slice(), Holds: append([]sched.Hold{}, n.Holds...)}
+	out := node{Place: n.Place, Record: n.Host.Node, Busy: n.Busy.Slice(), Holds: append([]sched.NodeAlloc{}, n.Allocs...)}
 	for k := range n.Host.Kinds {
 		out.Held = append(out.Held, n.Held[k].Slice())
 	}
@@ -227,12 +230,13 @@ func (c *cluster) compare(got, want *sched.View) {
 			c.t.Fatalf("node %+v\nwant %+v", a, b)
 		}
 	}
-	if len(got.Waiting) != len(want.Waiting) || len(got.LicenseHolds) != len(want.LicenseHolds) || !reflect.DeepEqual(got.Partitions, want.Partitions) {
+	if len(got.Pending) != len(want.Pending) || len(got.LicenseAllocs) != len(want.LicenseAllocs) || !reflect.DeepEqual(got.Partitions, want.Partitions) {
 		c.t.Fatalf("view %+v\nwant %+v", got, want)
 	}
-	for i := range got.Waiting {
-		a, b := got.Waiting[i], want.Waiting[i]
-		if a.Job != b.Job || a.Active != b.Active || sched.Key(a.Class.Request) != sched.Key(a.Job.Request) || !reflect.DeepEqual(a.Known, b.Known) {
+	for i := range got.Pending {
+		a := got.Pending[i]
+		b := want.Pending[i]
+		if a.Job != b.Job || a.Active != b.Active || sched.Key(a.Class.Request) != sched.Key(a.Job.Request) || !reflect.DeepEqual(a.Info, b.Info) {
 			c.t.Fatalf("waiting %+v, want %+v", a, b)
 		}
 	}
@@ -270,7 +274,7 @@ func TestFollowedViewIsTheFreshOne(t *testing.T) {
 			}
 		}
 		c.over()
-		if c.simulated.Root().Hash() != c.m.Root().Hash() {
+		if c.simulated.Snapshot().Hash() != c.m.Snapshot().Hash() {
 			t.Fatal("the simulated cluster has come to another state")
 		}
 	})

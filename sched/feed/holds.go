@@ -7,6 +7,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched"
 )
 
@@ -24,10 +25,10 @@ func (f *Feed) renew(at int, n *partition.Node) {
 	d := f.change(at)
 	old := *d
 	*d, f.simple[at] = newNode(n, old.Place), false
-	for _, h := range old.Holds {
+	for _, h := range old.Allocs {
 		for i := range h.Of.Alloc.Nodes {
 			if s := &h.Of.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
-				addHold(d, holdOf(d.Host, h.Of, s, h.Payer))
+				addHold(d, holdOf(d.Host, h.Of, s, h.Subject))
 			}
 		}
 	}
@@ -39,12 +40,13 @@ func (f *Feed) change(at int) *sched.Node {
 	if !f.changed[at] {
 		d.Version++
 		f.view.Versions[at/64]++
-		f.changed[at], f.dirty = true, append(f.dirty, at)
+		f.changed[at] = true
+		f.dirty = append(f.dirty, at)
 	}
 	return d
 }
 
-func holdOf(h *partition.Host, j *job.Job, s *job.Share, payer uint32) sched.Hold {
+func holdOf(h *placement.Host, j *job.Job, s *job.Share, payer uint32) sched.NodeAlloc {
 	until := j.Times.LimitEnd
 	if j.State.Ended() || j.Cancel != nil {
 		until = 1 // it is about to end
@@ -55,12 +57,12 @@ func holdOf(h *partition.Host, j *job.Job, s *job.Share, payer uint32) sched.Hol
 	if j.State == job.Suspended {
 		until = 0
 	}
-	return sched.Hold{Job: j.ID, Payer: payer, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Room: h.Of(s), Parked: s.Parked,
+	return sched.NodeAlloc{Job: j.ID, Subject: payer, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.Of(s), PreemptSuspended: s.Parked,
 		Apart: j.Request.Place.Sharing == job.ExclusiveTopo}
 }
 
 func (f *Feed) hold(j *job.Job) {
-	f.view.Parked += parked(j)
+	f.view.PreemptSuspended += parked(j)
 	payer := uint32(f.payerOf(j).Number)
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
@@ -72,8 +74,8 @@ func (f *Feed) hold(j *job.Job) {
 		}
 	}
 	if len(j.Alloc.Licenses) > 0 {
-		h := sched.LicenseHold{Job: j.ID, Until: j.Times.LimitEnd, Licenses: j.Alloc.Licenses, Reservation: j.Alloc.Reservation}
-		f.view.LicenseHolds = append(f.view.LicenseHolds, h)
+		h := sched.LicenseAlloc{Job: j.ID, Until: j.Times.LimitEnd, Licenses: j.Alloc.Licenses, Reservation: j.Alloc.Reservation}
+		f.view.LicenseAllocs = append(f.view.LicenseAllocs, h)
 	}
 }
 
@@ -86,21 +88,22 @@ func parked(j *job.Job) int {
 }
 
 func (f *Feed) release(j *job.Job) {
-	f.view.Parked -= parked(j)
+	f.view.PreemptSuspended -= parked(j)
 	for i := range j.Alloc.Nodes {
 		if at, ok := f.places[j.Alloc.Nodes[i].Node]; ok {
 			dropHold(f.change(at), j.ID)
 		}
 	}
 	if len(j.Alloc.Licenses) > 0 {
-		f.view.LicenseHolds = slices.DeleteFunc(f.view.LicenseHolds, func(h sched.LicenseHold) bool { return h.Job == j.ID })
+		f.view.LicenseAllocs = slices.DeleteFunc(f.view.LicenseAllocs, func(h sched.LicenseAlloc) bool { return h.Job == j.ID })
 	}
 }
 
 // settle completes the entries of the changed nodes.
 func (f *Feed) settle() {
 	for _, at := range f.dirty {
-		f.changed[at], f.simple[at] = false, f.simple[at] || recount(&f.view.Nodes[at])
+		f.changed[at] = false
+		f.simple[at] = f.simple[at] || recount(&f.view.Nodes[at])
 	}
 	f.dirty = f.dirty[:0]
 }
@@ -113,36 +116,36 @@ func recount(d *sched.Node) bool {
 	countShared(d)
 	countOpened(d)
 	busy(d)
-	return !slices.ContainsFunc(d.Holds, func(h sched.Hold) bool { return !isSimple(h.Share) })
+	return !slices.ContainsFunc(d.Allocs, func(h sched.NodeAlloc) bool { return !isSimple(h.Share) })
 }
 
 // dropHold takes a job off a node, if it is there.
 func dropHold(d *sched.Node, id job.ID) {
-	for i := range d.Holds {
-		if d.Holds[i].Job == id {
-			d.Busy.Subtract(d.Holds[i].Share.Cores)
-			d.Holds = slices.Delete(d.Holds, i, i+1)
+	for i := range d.Allocs {
+		if d.Allocs[i].Job == id {
+			d.Busy.Subtract(d.Allocs[i].Share.Cores)
+			d.Allocs = slices.Delete(d.Allocs, i, i+1)
 			return
 		}
 	}
 }
 
 // addHold puts a hold where it belongs among the others of a node.
-func addHold(d *sched.Node, h sched.Hold) {
-	at := len(d.Holds) // by hand: holds are large, and most jobs end late
-	for at > 0 && byEnd(&d.Holds[at-1], &h) > 0 {
+func addHold(d *sched.Node, h sched.NodeAlloc) {
+	at := len(d.Allocs) // by hand: holds are large, and most jobs end late
+	for at > 0 && byEnd(&d.Allocs[at-1], &h) > 0 {
 		at--
 	}
-	d.Holds = slices.Insert(d.Holds, at, h)
+	d.Allocs = slices.Insert(d.Allocs, at, h)
 }
 
 // byEnd is the order of the holds of a node.
-func byEnd(a, b *sched.Hold) int {
+func byEnd(a, b *sched.NodeAlloc) int {
 	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
 }
 
 func sortHolds(d *sched.Node) {
-	slices.SortFunc(d.Holds, func(a, b sched.Hold) int { return byEnd(&a, &b) })
+	slices.SortFunc(d.Allocs, func(a, b sched.NodeAlloc) int { return byEnd(&a, &b) })
 }
 
 // busy gathers the cores and devices that jobs hold of a node, in the sets that the node has.
@@ -154,8 +157,8 @@ func busy(d *sched.Node) {
 		}
 		d.Held[k].Clear()
 	}
-	for i := range d.Holds {
-		s := d.Holds[i].Share
+	for i := range d.Allocs {
+		s := d.Allocs[i].Share
 		d.Busy.Union(s.Cores)
 		for k := range s.Devices {
 			d.Host.Keep(d.Held, &s.Devices[k])

@@ -27,7 +27,7 @@ func (l *live) do(list ...state.Command) []state.Result {
 	l.index++
 	e := &state.Entry{Now: l.now}
 	for _, c := range list {
-		e.Commands = append(e.Commands, state.Seal(c, state.Actor{User: "root"}, state.RequestID{}))
+		e.Commands = append(e.Commands, state.NewEnvelope(c, state.Actor{User: "root"}, state.RequestID{}))
 	}
 	res, err := l.m.Apply(l.index, e)
 	if err != nil {
@@ -62,7 +62,8 @@ func (l *live) submit(n int, array bool) {
 	one := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Priority: 1000,
 		Request: job.Request{Name: "j", Partitions: []string{"main"}, Timing: job.Timing{Limit: 10}}}
 	if array {
-		one.Tasks, one.Range = bitset.Range(0, n), fmt.Sprintf("0-%d", n-1)
+		one.Tasks = bitset.Range(0, n)
+		one.Range = fmt.Sprintf("0-%d", n-1)
 		l.do(&state.Submit{Jobs: []state.NewJob{one}})
 		return
 	}
@@ -91,7 +92,10 @@ func BenchmarkLive(b *testing.B) {
 			array := c.array
 			l := newLive(b)
 			l.submit(3000, array)
-			f, m, done, full := New(), &sched.Memory{}, 0, job.Time(0)
+			f := New()
+			m := &sched.Cache{}
+			done := 0
+			full := job.Time(0)
 			used := time.Duration(0)
 			b.ReportAllocs()
 			b.ResetTimer()
@@ -101,9 +105,9 @@ func BenchmarkLive(b *testing.B) {
 				if !quick {
 					full = l.now
 				}
-				plan := m.Plan(f.Update(l.m.Root()), l.now, sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises, Quick: quick})
-				list := Commands(plan, l.m.Root())
-				if change := Promises(plan, l.m.Root()); change != nil {
+				plan := m.Plan(f.Update(l.m.Snapshot()), l.now, sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises, Quick: quick})
+				list := Commands(plan, l.m.Snapshot())
+				if change := Promises(plan, l.m.Snapshot()); change != nil {
 					list = append(list, change)
 				}
 				used += cpu() - before
@@ -131,14 +135,16 @@ func BenchmarkHeld(b *testing.B) {
 		Request: job.Request{Name: "j", Partitions: []string{"main"}, Timing: job.Timing{Limit: 10}}}
 	for _, quick := range []bool{true, false} {
 		b.Run(map[bool]string{true: "quick", false: "complete"}[quick], func(b *testing.B) {
-			l, f, m := newLive(b), New(), &sched.Memory{}
+			l := newLive(b)
+			f := New()
+			m := &sched.Cache{}
 			l.queue(20_000, held)
-			m.Plan(f.Update(l.m.Root()), l.now, sched.Budget{Planned: state.MaxPromises})
+			m.Plan(f.Update(l.m.Snapshot()), l.now, sched.Budget{Planned: state.MaxPromises})
 			used := time.Duration(0)
 			for range b.N {
 				l.queue(12, held)
 				before := cpu()
-				m.Plan(f.Update(l.m.Root()), l.now, sched.Budget{Planned: state.MaxPromises, Quick: quick})
+				m.Plan(f.Update(l.m.Snapshot()), l.now, sched.Budget{Planned: state.MaxPromises, Quick: quick})
 				used += cpu() - before
 			}
 			b.ReportMetric(float64(used.Nanoseconds())/float64(b.N), "cpu-ns/op")
@@ -158,12 +164,13 @@ func cpu() time.Duration {
 // finish lets jobs end that have just begun.
 func (l *live) finish(starts []sched.Start) {
 	var list []state.Command
-	for j := range l.m.Root().Holding() {
+	for j := range l.m.Snapshot().Holding() {
 		for k := range j.Alloc.Nodes {
 			s := &j.Alloc.Nodes[k]
 			rep := state.Report{Job: j.ID, Attempt: j.Attempt, Node: s.Name, BootID: "boot", At: l.now}
 			ended, released := rep, rep
-			ended.Ended, released.Released = s.Node == j.Alloc.BatchNode, true
+			ended.Ended = s.Node == j.Alloc.BatchNode
+			released.Released = true
 			list = append(list, &ended, &released)
 		}
 	}

@@ -13,19 +13,19 @@ import (
 )
 
 // queue lists all waiting records in order, each with its class.
-func (f *Feed) queue(root *state.Root) {
-	list := make([]sched.Waiting, 0, root.WaitingCount()+16)
+func (f *Feed) queue(snap *state.Snapshot) {
+	list := make([]sched.PendingJob, 0, snap.WaitingCount()+16)
 	f.varying = f.varying[:0]
-	for j := range root.Waiting() {
+	for j := range snap.Waiting() {
 		if varies(j) {
-			f.varying = append(f.varying, varyingOf(root, j))
+			f.varying = append(f.varying, varyingOf(snap, j))
 		}
-		if w, ok := f.waits(root, j); ok {
+		if w, ok := f.waits(snap, j); ok {
 			list = append(list, w)
 		}
 	}
 	slices.SortFunc(f.varying, func(a, b varying) int { return cmp.Compare(a.id, b.id) })
-	f.view.Waiting = list
+	f.view.Pending = list
 }
 
 // varying is a waiting record whose entry follows from other records, too.
@@ -35,11 +35,11 @@ type varying struct {
 	active uint32 // tasks of the array that ran when the entry was made
 }
 
-func varyingOf(root *state.Root, j *job.Job) varying {
+func varyingOf(snap *state.Snapshot, j *job.Job) varying {
 	if j.Het.Leader == j.ID {
 		return varying{id: j.ID}
 	}
-	return varying{j.ID, j.Array.JobID, root.ArrayUse(j.Array.JobID).Active}
+	return varying{j.ID, j.Array.JobID, snap.ArrayUse(j.Array.JobID).Active}
 }
 
 // varies tells whether the entry of a record follows from other records, too.
@@ -47,17 +47,18 @@ func varies(j *job.Job) bool { return j.Het.Leader == j.ID || j.Array.JobID != 0
 
 // waits makes the entry of a pending record; false if the planner does not look at it
 // by itself, or not now.
-func (f *Feed) waits(root *state.Root, j *job.Job) (sched.Waiting, bool) {
+func (f *Feed) waits(snap *state.Snapshot, j *job.Job) (sched.PendingJob, bool) {
 	if j.Flags&job.Revoked != 0 || j.Het.Leader != 0 && j.Het.Leader != j.ID {
-		return sched.Waiting{}, false // a component is looked at with its leader
+		return sched.PendingJob{}, false // a component is looked at with its leader
 	}
 	s := f.shapeOf(j)
-	w := sched.Waiting{Job: j, Class: s.use.class, Number: uint32(s.use.class.Number), Known: &s.known, Brief: s.known.Brief}
+	w := sched.PendingJob{Job: j, Class: s.use.class, Number: uint32(s.use.class.Number), Info: &s.known, JobSummary: s.known.Summary}
 	if j.Array.JobID != 0 && j.Array.Limit > 0 {
-		w.Active = root.ArrayUse(j.Array.JobID).Active
+		w.Active = snap.ArrayUse(j.Array.JobID).Active
 	}
 	if j.Het.Leader == j.ID {
-		if w.Parts = f.parts(root, j); w.Parts == nil {
+		w.Parts = f.parts(snap, j)
+		if w.Parts == nil {
 			return w, false
 		}
 	}
@@ -65,28 +66,30 @@ func (f *Feed) waits(root *state.Root, j *job.Job) (sched.Waiting, bool) {
 }
 
 // requeue brings the list up to date after some records have changed, by ascending id.
-func (f *Feed) requeue(root *state.Root, changed []state.JobChange) {
+func (f *Feed) requeue(snap *state.Snapshot, changed []state.JobChange) {
 	if len(f.varying) > 0 {
-		changed = f.withVarying(root, changed)
+		changed = f.withVarying(snap, changed)
 	}
-	if len(changed) > 64+len(f.view.Waiting)/4 {
-		f.queue(root)
+	if len(changed) > 64+len(f.view.Pending)/4 {
+		f.queue(snap)
 		return
 	}
-	old := f.view.Waiting
-	out, in := f.out[:0], f.in[:0]
+	old := f.view.Pending
+	out := f.out[:0]
+	in := f.in[:0]
 	for _, c := range changed {
-		at, was := -1, false
+		at := -1
+		was := false
 		if c.Was != nil && c.Was.State == job.Pending {
 			at, was = f.placeOf(c.Was)
 		}
-		j := root.Job(c.ID)
+		j := snap.Job(c.ID)
 		pending := j != nil && j.State == job.Pending
-		f.vary(root, c.ID, pending && varies(j))
-		var w sched.Waiting
+		f.vary(snap, c.ID, pending && varies(j))
+		var w sched.PendingJob
 		is := false
 		if pending {
-			w, is = f.waits(root, j)
+			w, is = f.waits(snap, j)
 		}
 		if was && is && len(w.Parts) == 0 && old[at].Job == j && old[at].Active == w.Active {
 			continue
@@ -101,15 +104,16 @@ func (f *Feed) requeue(root *state.Root, changed []state.JobChange) {
 	if len(out)+len(in) > 0 {
 		f.merge(out, in)
 	}
-	f.out, f.in = out, in
+	f.out = out
+	f.in = in
 }
 
 // withVarying adds the records whose entries may have changed with others.
-func (f *Feed) withVarying(root *state.Root, changed []state.JobChange) []state.JobChange {
+func (f *Feed) withVarying(snap *state.Snapshot, changed []state.JobChange) []state.JobChange {
 	all := slices.Clone(changed)
 	for _, v := range f.varying {
-		if v.array == 0 || root.ArrayUse(v.array).Active != v.active {
-			all = append(all, state.JobChange{ID: v.id, Was: root.Job(v.id)})
+		if v.array == 0 || snap.ArrayUse(v.array).Active != v.active {
+			all = append(all, state.JobChange{ID: v.id, Was: snap.Job(v.id)})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b state.JobChange) int { return cmp.Compare(a.ID, b.ID) })
@@ -117,13 +121,13 @@ func (f *Feed) withVarying(root *state.Root, changed []state.JobChange) []state.
 }
 
 // vary notes whether a record's entry follows from others.
-func (f *Feed) vary(root *state.Root, id job.ID, does bool) {
+func (f *Feed) vary(snap *state.Snapshot, id job.ID, does bool) {
 	at, did := slices.BinarySearchFunc(f.varying, id, func(v varying, id job.ID) int { return cmp.Compare(v.id, id) })
 	switch {
 	case does && did:
-		f.varying[at] = varyingOf(root, root.Job(id))
+		f.varying[at] = varyingOf(snap, snap.Job(id))
 	case does:
-		f.varying = slices.Insert(f.varying, at, varyingOf(root, root.Job(id)))
+		f.varying = slices.Insert(f.varying, at, varyingOf(snap, snap.Job(id)))
 	case did:
 		f.varying = slices.Delete(f.varying, at, at+1)
 	}
@@ -137,14 +141,14 @@ func byQueue(a, b *job.Job) int {
 // move is that the entries [from, end) of the queue come to lie from a place on.
 type move struct {
 	from, end, to int
-	behind        *sched.Waiting // a new entry that follows them; may be nil
+	behind        *sched.PendingJob // a new entry that follows them; may be nil
 }
 
 // merge takes the entries at some places out of the queue and puts others in. None is moved more than once.
-func (f *Feed) merge(out []int, in []sched.Waiting) {
-	length := len(f.view.Waiting) - len(out) + len(in)
+func (f *Feed) merge(out []int, in []sched.PendingJob) {
+	length := len(f.view.Pending) - len(out) + len(in)
 	moves := f.movesFor(out, in)
-	list := slices.Grow(f.view.Waiting, len(in))[:max(length, len(f.view.Waiting))]
+	list := slices.Grow(f.view.Pending, len(in))[:max(length, len(f.view.Pending))]
 	for _, m := range moves {
 		if m.to < m.from {
 			copy(list[m.to:], list[m.from:m.end])
@@ -161,17 +165,17 @@ func (f *Feed) merge(out []int, in []sched.Waiting) {
 		}
 	}
 	clear(list[length:]) // else their records would stay in memory
-	f.view.Waiting = list[:length]
+	f.view.Pending = list[:length]
 }
 
 // movesFor cuts the queue into the runs between entries that go or come.
-func (f *Feed) movesFor(out []int, in []sched.Waiting) []move {
-	old := f.view.Waiting
+func (f *Feed) movesFor(out []int, in []sched.PendingJob) []move {
+	old := f.view.Pending
 	slices.Sort(out)
-	slices.SortFunc(in, func(a, b sched.Waiting) int { return byQueue(a.Job, b.Job) })
+	slices.SortFunc(in, func(a, b sched.PendingJob) int { return byQueue(a.Job, b.Job) })
 	f.moves = f.moves[:0]
 	from, to := 0, 0
-	upTo := func(end int, behind *sched.Waiting) {
+	upTo := func(end int, behind *sched.PendingJob) {
 		for ; len(out) > 0 && out[0] < end; out = out[1:] {
 			f.moves = append(f.moves, move{from, out[0], to, nil})
 			from, to = out[0]+1, to+out[0]-from
@@ -189,7 +193,7 @@ func (f *Feed) movesFor(out []int, in []sched.Waiting) []move {
 
 // placeOf is where a record is in the queue, or would be.
 func (f *Feed) placeOf(j *job.Job) (at int, found bool) {
-	list := f.view.Waiting
+	list := f.view.Pending
 	return sort.Find(len(list), func(i int) int {
 		return cmp.Or(cmp.Compare(list[i].Priority, j.Priority), cmp.Compare(j.ID, list[i].ID))
 	})
@@ -197,10 +201,10 @@ func (f *Feed) placeOf(j *job.Job) (at int, found bool) {
 
 // parts gathers the components of a heterogeneous job; nil if one of them still
 // runs, so that the job cannot start as a whole. One that was cancelled is left out.
-func (f *Feed) parts(root *state.Root, leader *job.Job) []sched.Part {
+func (f *Feed) parts(snap *state.Snapshot, leader *job.Job) []sched.Part {
 	out := make([]sched.Part, 0, len(leader.Het.IDs))
 	for _, id := range leader.Het.IDs {
-		j := root.Job(id)
+		j := snap.Job(id)
 		if j == nil || j.Terminal() {
 			continue
 		}
@@ -218,7 +222,8 @@ func (f *Feed) shapeOf(j *job.Job) *shape {
 	s := f.waiting[j.ID]
 	if s == nil {
 		if last := len(f.free) - 1; last >= 0 {
-			s, f.free = f.free[last], f.free[:last]
+			s = f.free[last]
+			f.free = f.free[:last]
 		} else {
 			s = &shape{}
 		}
@@ -226,13 +231,13 @@ func (f *Feed) shapeOf(j *job.Job) *shape {
 		f.waiting[j.ID] = s
 	}
 	if s.job != j {
-		s.job, s.known = j, sched.KnownOf(j, f.payerOf(j))
+		s.job, s.known = j, sched.NewJobInfo(j, f.payerOf(j))
 	}
 	return s
 }
 
 // payerOf is one payer for all jobs that count against the same limits.
-func (f *Feed) payerOf(j *job.Job) *limits.Payer {
+func (f *Feed) payerOf(j *job.Job) *limits.Subject {
 	key := limits.PayerOf(j)
 	p := f.payers[key]
 	if p == nil {
@@ -271,7 +276,8 @@ func (f *Feed) classFor(j *job.Job) *classUse {
 	if use == nil {
 		use = &classUse{key: key, class: sched.NewClass(j.Request)}
 		if last := len(f.numbers) - 1; last >= 0 {
-			use.class.Number, f.numbers = f.numbers[last], f.numbers[:last]
+			use.class.Number = f.numbers[last]
+			f.numbers = f.numbers[:last]
 		} else {
 			use.class.Number = len(f.classes) + 1
 		}
@@ -291,10 +297,12 @@ func (f *Feed) drop(id job.ID, s *shape) {
 		s.job = nil
 		f.free = append(f.free, s)
 	}
-	if s.use.refs--; s.use.refs > 0 {
+	s.use.refs--
+	if s.use.refs > 0 {
 		return
 	}
-	if f.idle++; f.idle > mostIdle {
+	f.idle++
+	if f.idle > mostIdle {
 		f.dropIdle()
 	}
 }

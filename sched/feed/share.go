@@ -15,26 +15,26 @@ import (
 // (OverSubscribe), or one is suspended for another and goes on when that is gone.
 func countShared(d *sched.Node) {
 	several := false
-	for i := range d.Holds {
-		several = several || d.Holds[i].Parked || d.Holds[i].Share.Shared || len(d.Holds) > 1 && d.Holds[i].Share.Whole
+	for i := range d.Allocs {
+		several = several || d.Allocs[i].PreemptSuspended || d.Allocs[i].Share.Shared || len(d.Allocs) > 1 && d.Allocs[i].Share.Whole
 	}
 	if !several {
-		for i := range d.Holds { // some of its cores may have been counted for a job that has gone
-			d.Holds[i].Room.Cores = d.Host.CountCores(d.Holds[i].Share)
+		for i := range d.Allocs { // some of its cores may have been counted for a job that has gone
+			d.Allocs[i].Resources.Cores = d.Host.CountCores(d.Allocs[i].Share)
 		}
 		return
 	}
-	for i := range d.Holds {
-		if d.Holds[i].Parked {
-			d.Holds[i].Until = goesOn(d, i)
+	for i := range d.Allocs {
+		if d.Allocs[i].PreemptSuspended {
+			d.Allocs[i].Until = goesOn(d, i)
 		}
 	}
 	counted := &bitset.Set{}
 	for _, i := range longestFirst(d) {
-		own := d.Host.CoresOf(d.Holds[i].Share)
+		own := d.Host.CoresOf(d.Allocs[i].Share)
 		own.Subtract(counted)
 		counted.Union(own)
-		d.Holds[i].Room.Cores = own.Len()
+		d.Allocs[i].Resources.Cores = own.Len()
 	}
 	sortHolds(d)
 }
@@ -47,7 +47,7 @@ func countOpened(d *sched.Node) {
 	}
 	counted := &bitset.Set{}
 	for _, i := range longestFirst(d) {
-		s := d.Holds[i].Share
+		s := d.Allocs[i].Share
 		for k := range s.Devices {
 			if s.Devices[k].Name != gres.Shard {
 				continue
@@ -57,20 +57,20 @@ func countOpened(d *sched.Node) {
 			counted.Union(gpus)
 			room := d.Host.Of(s)
 			d.Host.AddGPUs(gpus, room.Devices)
-			d.Holds[i].Room.Devices = room.Devices
+			d.Allocs[i].Resources.Devices = room.Devices
 		}
 	}
 }
 
 // longestFirst are the places of a node's holds, those that last longest first.
 func longestFirst(d *sched.Node) []int {
-	places := make([]int, len(d.Holds))
+	places := make([]int, len(d.Allocs))
 	for i := range places {
 		places[i] = i
 	}
-	until := func(i int) uint64 { return uint64(d.Holds[i].Until - 1) } // 0, which is never, is the latest
+	until := func(i int) uint64 { return uint64(d.Allocs[i].Until - 1) } // 0, which is never, is the latest
 	slices.SortFunc(places, func(a, b int) int {
-		return cmp.Or(cmp.Compare(until(b), until(a)), cmp.Compare(d.Holds[a].Job, d.Holds[b].Job))
+		return cmp.Or(cmp.Compare(until(b), until(a)), cmp.Compare(d.Allocs[a].Job, d.Allocs[b].Job))
 	})
 	return places
 }
@@ -78,15 +78,15 @@ func longestFirst(d *sched.Node) []int {
 // goesOn reckons when a job that is suspended for others will have ended: it has as long
 // to run as it had, from when the last of them has to be gone. 0 is never.
 func goesOn(d *sched.Node, i int) job.Time {
-	t := &d.Holds[i].Of.Times
+	t := &d.Allocs[i].Of.Times
 	if t.LimitEnd == 0 {
 		return 0
 	}
 	from := t.Suspend
-	for k := range d.Holds {
-		if h := &d.Holds[k]; (!h.Parked || h.Of.Times.Suspend > t.Suspend) && h.Share.Cores.Overlaps(d.Holds[i].Share.Cores) {
+	for k := range d.Allocs {
+		if h := &d.Allocs[k]; (!h.PreemptSuspended || h.Of.Times.Suspend > t.Suspend) && h.Share.Cores.Overlaps(d.Allocs[i].Share.Cores) {
 			until := h.Until
-			if h.Parked { // it has displaced this one, and goes on first
+			if h.PreemptSuspended { // it has displaced this one, and goes on first
 				until = goesOn(d, k)
 			}
 			if until == 0 {

@@ -19,13 +19,13 @@ type payerKey struct {
 // passes, and what did not pass for one with less does not. Starts only take away:
 // a refusal stays true, and what passed is counted down by all starts since.
 type checks struct {
-	passed  accounting.Use // this much, and as many jobs, passed
+	passed  accounting.InUse // this much, and as many jobs, passed
 	wall    job.Minutes
-	since   accounting.Use // what had been started when it passed
-	starts  int            // how many that were
+	since   accounting.InUse // what had been started when it passed
+	starts  int              // how many that were
 	valid   bool
-	narrow  bool           // much more than a job wants did not pass
-	refused accounting.Use // this much did not
+	narrow  bool             // much more than a job wants did not pass
+	refused accounting.InUse // this much did not
 	refWall job.Minutes
 	why     accounting.Refusal
 	strange accounting.Refusal // none of these jobs belongs, or its user has used too much
@@ -34,7 +34,7 @@ type checks struct {
 }
 
 // bars judges a job by what was found out first, then by the limits.
-func (l *Ledger) bars(c *checks, k *accounting.Ask) accounting.Refusal {
+func (l *Tracker) bars(c *checks, k *accounting.LimitRequest) accounting.Refusal {
 	if c.strange.Is() {
 		return c.strange
 	}
@@ -53,7 +53,8 @@ func (l *Ledger) bars(c *checks, k *accounting.Ask) accounting.Refusal {
 				return accounting.Refusal{}
 			}
 		} else {
-			want, have := k.Want.Plus(&l.total), c.passed.Plus(&c.since)
+			want := k.Want.Plus(&l.total)
+			have := c.passed.Plus(&c.since)
 			if covers(&have, &want) {
 				return accounting.Refusal{}
 			}
@@ -61,7 +62,8 @@ func (l *Ledger) bars(c *checks, k *accounting.Ask) accounting.Refusal {
 	}
 	if !c.narrow {
 		wide := *k
-		wide.Want, wide.Wall = widened(&k.Want), job.Unlimited
+		wide.Want = widened(&k.Want)
+		wide.Wall = job.Unlimited
 		if !l.Rules.LimitsAtLeast(l, &wide).Is() {
 			c.pass(&wide, l)
 			return accounting.Refusal{}
@@ -77,26 +79,33 @@ func (l *Ledger) bars(c *checks, k *accounting.Ask) accounting.Refusal {
 }
 
 // refuse notes that an ask did not pass, if it is the first or the least that did not.
-func (c *checks) refuse(k *accounting.Ask, why accounting.Refusal) accounting.Refusal {
+func (c *checks) refuse(k *accounting.LimitRequest, why accounting.Refusal) accounting.Refusal {
 	if why.Is() && (!c.why.Is() || covers(&c.refused, &k.Want) && k.Wall <= c.refWall) {
-		c.refused, c.refWall, c.why = k.Want, k.Wall, why
+		c.refused = k.Want
+		c.refWall = k.Wall
+		c.why = why
 	}
 	return why
 }
 
 // pass notes that an ask passed after some starts. What passed before them, for
 // another job, still does if there were no starts since.
-func (c *checks) pass(k *accounting.Ask, l *Ledger) {
+func (c *checks) pass(k *accounting.LimitRequest, l *Tracker) {
 	if c.valid && c.starts == l.starts {
-		c.passed, c.wall = most(&c.passed, &k.Want), max(c.wall, k.Wall)
+		c.passed = most(&c.passed, &k.Want)
+		c.wall = max(c.wall, k.Wall)
 		return
 	}
-	c.passed, c.wall, c.since, c.starts, c.valid = k.Want, k.Wall, l.total, l.starts, true
+	c.passed = k.Want
+	c.wall = k.Wall
+	c.since = l.total
+	c.starts = l.starts
+	c.valid = true
 }
 
 // most is the greater of two amounts of everything.
-func most(a, b *accounting.Use) accounting.Use {
-	out := accounting.Use{Jobs: max(a.Jobs, b.Jobs), CPUs: max(a.CPUs, b.CPUs), Nodes: max(a.Nodes, b.Nodes),
+func most(a, b *accounting.InUse) accounting.InUse {
+	out := accounting.InUse{Jobs: max(a.Jobs, b.Jobs), CPUs: max(a.CPUs, b.CPUs), Nodes: max(a.Nodes, b.Nodes),
 		MemoryMB: max(a.MemoryMB, b.MemoryMB), Billing: max(a.Billing, b.Billing), Others: a.Others}
 	for _, x := range b.Others {
 		if n, _ := out.Others.Get(x.Name); n < x.Count {
@@ -107,7 +116,7 @@ func most(a, b *accounting.Use) accounting.Use {
 }
 
 // checksOf finds or begins the checks of the jobs that are like that of an ask.
-func (l *Ledger) checksOf(of *compiled, k *accounting.Ask) *checks {
+func (l *Tracker) checksOf(of *compiled, k *accounting.LimitRequest) *checks {
 	c := l.checks[of]
 	if c == nil {
 		c = &checks{compiled: of, strange: of.stranger}
@@ -124,11 +133,12 @@ func (l *Ledger) checksOf(of *compiled, k *accounting.Ask) *checks {
 
 // ampleFor finds an allowance that the limits on minutes of an ask's payer leave; it may be empty. Most budgets are far
 // from spent, and then a few questions serve for all jobs.
-func (l *Ledger) ampleFor(of *compiled, k accounting.Ask) allowance {
+func (l *Tracker) ampleFor(of *compiled, k accounting.LimitRequest) allowance {
 	const day = 24 * 60
 	for _, try := range [...]struct{ each, minutes uint64 }{{1 << 16, 14 * day}, {1 << 13, 4 * day}, {1 << 10, 2 * day}} {
 		a := amount{try.each, try.each, try.each / 8, try.each / 8}
-		k.Wall, k.Want = job.Minutes(try.minutes), accounting.Use{Jobs: 1, CPUs: a.cpus, Nodes: a.nodes}
+		k.Wall = job.Minutes(try.minutes)
+		k.Want = accounting.InUse{Jobs: 1, CPUs: a.cpus, Nodes: a.nodes}
 		for _, name := range of.timed {
 			if strings.Contains(name, "/") { // a gres or a licence
 				k.Want.Others = k.Want.Others.With(name, a.others)
@@ -142,8 +152,8 @@ func (l *Ledger) ampleFor(of *compiled, k accounting.Ask) allowance {
 }
 
 // widened is a good deal more of everything that is wanted.
-func widened(u *accounting.Use) accounting.Use {
-	out := accounting.Use{Jobs: u.Jobs + 64, CPUs: 4*u.CPUs + 1024, Nodes: 4*u.Nodes + 64, MemoryMB: u.MemoryMB, Billing: u.Billing}
+func widened(u *accounting.InUse) accounting.InUse {
+	out := accounting.InUse{Jobs: u.Jobs + 64, CPUs: 4*u.CPUs + 1024, Nodes: 4*u.Nodes + 64, MemoryMB: u.MemoryMB, Billing: u.Billing}
 	for _, a := range u.Others {
 		out.Others = out.Others.With(a.Name, 4*a.Count+32)
 	}
@@ -151,7 +161,7 @@ func widened(u *accounting.Use) accounting.Use {
 }
 
 // covers tells whether a is at least b in everything.
-func covers(a, b *accounting.Use) bool {
+func covers(a, b *accounting.InUse) bool {
 	if a.Jobs < b.Jobs || a.CPUs < b.CPUs || a.Nodes < b.Nodes || a.MemoryMB < b.MemoryMB || a.Billing < b.Billing {
 		return false
 	}

@@ -14,7 +14,7 @@ import (
 // each job of a long row of asks and starts. Whom a glance lets pass, the limits do, too.
 func TestChecksAgreeWithLimits(t *testing.T) {
 	let := 0
-	payer := &Payer{Number: 1, Account: "root", User: "root", QOS: "q"}
+	payer := &Subject{Number: 1, Account: "root", User: "root", QOS: "q"}
 	rapid.Check(t, func(rt *rapid.T) {
 		q := accounting.QOS{Limits: accounting.Limits{
 			GrpTRES: accounting.Amounts{{Name: "cpu", Count: rapid.Uint64Range(0, 40).Draw(rt, "cpus")}, {Name: "gres/gpu", Count: rapid.Uint64Range(0, 6).Draw(rt, "gpus")}},
@@ -24,8 +24,8 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 		limits := &Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(accounts.Book(t, q), []string{"limits"})}
 		l := limits.Begin(0)
 		for range rapid.IntRange(1, 40).Draw(rt, "asks") {
-			k := accounting.Ask{Account: "root", User: "root", Partition: "p", QOS: "q", Wall: job.Minutes(rapid.Uint32Range(1, 40).Draw(rt, "limit"))}
-			k.Want = accounting.Use{Jobs: 1, CPUs: rapid.Uint64Range(1, 12).Draw(rt, "want"), Nodes: 1}
+			k := accounting.LimitRequest{Account: "root", User: "root", Partition: "p", QOS: "q", Wall: job.Minutes(rapid.Uint32Range(1, 40).Draw(rt, "limit"))}
+			k.Want = accounting.InUse{Jobs: 1, CPUs: rapid.Uint64Range(1, 12).Draw(rt, "want"), Nodes: 1}
 			if n := rapid.Uint64Range(0, 3).Draw(rt, "gpu"); n > 0 {
 				k.Want.Others = k.Want.Others.With("gres/gpu", n)
 			}
@@ -36,7 +36,8 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 			}
 			l.Bars(payer, &k.Want, k.Partition, k.Wall) // numbers the checks
 			if glance := GlanceOf(&k.Want); l.Lets(l.ScopeOf(k.Partition), 1, &glance, k.Wall) {
-				if let++; want.Is() {
+				let++
+				if want.Is() {
 					rt.Fatalf("%+v passes at a glance, the limits say %v %q", k, want.Reason, want.Detail)
 				}
 			}
@@ -63,13 +64,14 @@ func TestAllowancesStayWithinMinutes(t *testing.T) {
 		on := rapid.SampledFrom([]*accounting.Amounts{&q.Limits.GrpTRESMins, &q.Limits.GrpTRESRunMins, &q.Limits.MaxTRESMins, &q.PerUser.TRESRunMins, &q.PerAccount.TRESRunMins}).Draw(rt, "limit")
 		*on = on.With(rapid.SampledFrom([]string{"cpu", "node", "gres/gpu"}).Draw(rt, "of"), 1<<rapid.IntRange(16, 32).Draw(rt, "minutes"))
 		l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(accounts.Book(t, q), []string{"limits", "safe"})}).Begin(0)
-		payer := &Payer{Number: 1, Account: "root", User: "root", QOS: "q"}
-		l.Bars(payer, &accounting.Use{Jobs: 1}, "p", 1)
+		payer := &Subject{Number: 1, Account: "root", User: "root", QOS: "q"}
+		l.Bars(payer, &accounting.InUse{Jobs: 1}, "p", 1)
 		for range 30 {
 			some := func() uint64 { return 1 << rapid.IntRange(0, 18).Draw(rt, "bits") }
 			k := l.askFor(payer, "p")
-			k.Wall, k.Want = job.Minutes(some()), accounting.Use{Jobs: 1, CPUs: some(), Nodes: some(), Others: accounting.Amounts{{Name: "gres/gpu", Count: some()}}}
-			glance, no := GlanceOf(&k.Want), l.Rules.StartAtLeast(l, &k)
+			k.Wall, k.Want = job.Minutes(some()), accounting.InUse{Jobs: 1, CPUs: some(), Nodes: some(), Others: accounting.Amounts{{Name: "gres/gpu", Count: some()}}}
+			glance := GlanceOf(&k.Want)
+			no := l.Rules.StartAtLeast(l, &k)
 			switch passes := l.Lets(l.ScopeOf("p"), 1, &glance, k.Wall); {
 			case passes && no.Is():
 				rt.Fatalf("%+v passes at a glance, the limits say %q", k, no.Detail)

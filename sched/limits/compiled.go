@@ -10,13 +10,13 @@ import (
 // alone. Whoever keeps a view up to date keeps them as long as partitions, policy and the numbers
 // of payers are the same; a plan is the same without.
 type Compiled struct {
-	book    *accounting.Book
-	known   map[payerKey]*compiled
-	scopes  map[string]Scope   // by partition
-	payers  [][]compiledPayer  // by scope and number
-	counts  map[holder]int     // numbers those whose use was asked for
-	holders []holder           // by these numbers
-	addedTo map[payerKey][]int // see countsOf
+	registry *accounting.Registry
+	known    map[payerKey]*compiled
+	scopes   map[string]Scope   // by partition
+	payers   [][]compiledPayer  // by scope and number
+	counts   map[holder]int     // numbers those whose use was asked for
+	holders  []holder           // by these numbers
+	addedTo  map[payerKey][]int // see countsOf
 }
 
 // Scope stands for partitions in which the same limits hold. 0 are all that have no QOS and no associations of their own.
@@ -24,22 +24,22 @@ type Scope int
 
 // holder names a count.
 type holder struct {
-	accounting.Holder
+	accounting.UsageKey
 	below bool // of an account: all below it count, too
 }
 
-func own(h accounting.Holder) holder { return holder{Holder: h} }
+func own(h accounting.UsageKey) holder { return holder{UsageKey: h} }
 
 func accountOf(name string) holder {
-	return holder{accounting.Holder{Kind: accounting.HeldByAccount, Account: name}, true}
+	return holder{accounting.UsageKey{Kind: accounting.HeldByAccount, Account: name}, true}
 }
 
 // nobody is the count of limits on each job by itself.
 const nobody = 0
 
 // reset forgets all that was compiled from another book.
-func (c *Compiled) reset(book *accounting.Book) {
-	*c = Compiled{book: book, known: map[payerKey]*compiled{}, scopes: map[string]Scope{}, payers: make([][]compiledPayer, 1),
+func (c *Compiled) reset(registry *accounting.Registry) {
+	*c = Compiled{registry: registry, known: map[payerKey]*compiled{}, scopes: map[string]Scope{}, payers: make([][]compiledPayer, 1),
 		counts: map[holder]int{}, holders: make([]holder, nobody+1), addedTo: map[payerKey][]int{}}
 }
 
@@ -48,20 +48,22 @@ func (c *Compiled) countOf(h holder) int {
 	n, known := c.counts[h]
 	if !known {
 		n = len(c.holders)
-		c.counts[h], c.holders = n, append(c.holders, h)
+		c.counts[h] = n
+		c.holders = append(c.holders, h)
 	}
 	return n
 }
 
 // ScopeOf is the scope of a partition.
-func (l *Ledger) ScopeOf(partition string) Scope {
+func (l *Tracker) ScopeOf(partition string) Scope {
 	c := l.compiled
 	scope, known := c.scopes[partition]
 	if known {
 		return scope
 	}
-	if l.partQOS(partition) != "" || slices.ContainsFunc(c.book.Assocs, func(a *accounting.Association) bool { return a.Partition == partition }) {
-		scope, c.payers = Scope(len(c.payers)), append(c.payers, nil)
+	if l.partQOS(partition) != "" || slices.ContainsFunc(c.registry.Assocs, func(a *accounting.Association) bool { return a.Partition == partition }) {
+		scope = Scope(len(c.payers))
+		c.payers = append(c.payers, nil)
 	}
 	c.scopes[partition] = scope
 	return scope
@@ -69,15 +71,15 @@ func (l *Ledger) ScopeOf(partition string) Scope {
 
 // compiledPayer is what is compiled for a payer that has its number.
 type compiledPayer struct {
-	*Payer
+	*Subject
 	*compiled
 }
 
 // compiledOf is compiledFor for the jobs of a payer in a partition.
-func (l *Ledger) compiledOf(p *Payer, partition string) *compiled {
+func (l *Tracker) compiledOf(p *Subject, partition string) *compiled {
 	scope := l.ScopeOf(partition)
 	known := at(&l.compiled.payers[scope], p.Number)
-	if known.Payer == p {
+	if known.Subject == p {
 		return known.compiled
 	}
 	k := l.askFor(p, partition)
@@ -110,7 +112,7 @@ type compiled struct {
 func (c *compiled) admits() bool { return !c.threshold && !c.stranger.Is() }
 
 // compiledFor finds what is compiled for an ask, or compiles it.
-func (l *Ledger) compiledFor(k *accounting.Ask) *compiled {
+func (l *Tracker) compiledFor(k *accounting.LimitRequest) *compiled {
 	key := payerKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.Granted}
 	if l.ScopeOf(k.Partition) != 0 {
 		key.partition = k.Partition
@@ -124,7 +126,7 @@ func (l *Ledger) compiledFor(k *accounting.Ask) *compiled {
 }
 
 // compile gathers the limits that accounting.Rules.LimitsAtLeast judges for an ask.
-func (l *Ledger) compile(k *accounting.Ask) *compiled {
+func (l *Tracker) compile(k *accounting.LimitRequest) *compiled {
 	c := &compiled{stranger: l.Rules.Member(k), counters: counters{exact: true}, foreseen: l.Rules.LeastForeseen(k)}
 	if q := l.Rules.Book.QOSNamed(k.QOS); q != nil {
 		c.threshold = q.Flags.Has(accounting.EnforceUsageThreshold)
@@ -139,8 +141,8 @@ func (l *Ledger) compile(k *accounting.Ask) *compiled {
 			c.add(all, v.Limits.MaxJobs, nil)
 			continue
 		}
-		c.part(&v.QOS.PerAccount, l.compiled.countOf(own(accounting.Holder{Kind: accounting.HeldByQOSAccount, QOS: v.QOS.Name, Account: k.Account})))
-		c.part(&v.QOS.PerUser, l.compiled.countOf(own(accounting.Holder{Kind: accounting.HeldByQOSUser, QOS: v.QOS.Name, User: k.User})))
+		c.part(&v.QOS.PerAccount, l.compiled.countOf(own(accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: v.QOS.Name, Account: k.Account})))
+		c.part(&v.QOS.PerUser, l.compiled.countOf(own(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: v.QOS.Name, User: k.User})))
 	}
 	return c
 }
@@ -149,13 +151,13 @@ func (l *Ledger) compile(k *accounting.Ask) *compiled {
 func holderOf(v *accounting.Level) holder {
 	switch a := v.Assoc; {
 	case v.QOS != nil:
-		return own(accounting.Holder{Kind: accounting.HeldByQOS, QOS: v.QOS.Name})
+		return own(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: v.QOS.Name})
 	case a.User == "":
 		return accountOf(a.Account)
 	case a.Partition != "":
-		return own(accounting.Holder{Kind: accounting.HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
+		return own(accounting.UsageKey{Kind: accounting.HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
 	default:
-		return own(accounting.Holder{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User})
+		return own(accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User})
 	}
 }
 
@@ -183,7 +185,8 @@ func (c *compiled) part(p *accounting.Part, count int) {
 // minutes notes limits that are not made into counters.
 func (c *compiled) minutes(limits accounting.Amounts) {
 	for _, a := range limits {
-		c.exact, c.timed = false, append(c.timed, a.Name)
+		c.exact = false
+		c.timed = append(c.timed, a.Name)
 	}
 }
 

@@ -46,7 +46,7 @@ func mayLast(wall accounting.Bound, limit job.Minutes) bool {
 
 // pass tells whether a job that wants so much passes all of them. What it does not want is
 // not judged.
-func (c *counters) pass(l *Ledger, least *accounting.Use, limit job.Minutes) bool {
+func (c *counters) pass(l *Tracker, least *accounting.InUse, limit job.Minutes) bool {
 	if !mayLast(c.wall, limit) {
 		return false
 	}
@@ -59,7 +59,7 @@ func (c *counters) pass(l *Ledger, least *accounting.Use, limit job.Minutes) boo
 }
 
 // pass is the same for one of them, of which so much is held.
-func (x *counter) pass(held, least *accounting.Use) bool {
+func (x *counter) pass(held, least *accounting.InUse) bool {
 	if x.jobs.Passed(held.Jobs+1) || least.CPUs > 0 && x.cpus.Passed(held.CPUs+least.CPUs) || least.Nodes > 0 && x.nodes.Passed(held.Nodes+least.Nodes) {
 		return false
 	}

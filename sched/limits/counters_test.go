@@ -42,10 +42,11 @@ func anyLimits(t *rapid.T, name string, assoc bool) accounting.Limits {
 
 // anyBook has accounts x and, in it, y, with users a and b and limits on everything;
 // user a of y has an association of its own for partition p.
-func anyBook(t *rapid.T) *accounting.Book {
+func anyBook(t *rapid.T) *accounting.Registry {
 	q := accounting.QOS{Name: "q", Limits: anyLimits(t, "qos", false)}
 	for _, own := range []*accounting.Part{&q.PerAccount, &q.PerUser} {
-		own.Jobs, own.TRES = anyBound(t, "per jobs", 8), anyAmounts(t, "per TRES", 40)
+		own.Jobs = anyBound(t, "per jobs", 8)
+		own.TRES = anyAmounts(t, "per TRES", 40)
 	}
 	list := []accounting.Change{{QOS: &q}}
 	for _, x := range [][2]string{{"x", "root"}, {"y", "x"}} {
@@ -73,13 +74,14 @@ func TestCountersAgreeWithLimits(t *testing.T) {
 		said := map[string]bool{}
 		for range rapid.IntRange(1, 60).Draw(rt, "asks") {
 			who := rapid.SampledFrom([][2]string{{"a", "x"}, {"a", "y"}, {"b", "y"}}).Draw(rt, "who")
-			k := accounting.Ask{User: who[0], Account: who[1], QOS: "q", Partition: rapid.SampledFrom([]string{"p", "o"}).Draw(rt, "partition"),
+			k := accounting.LimitRequest{User: who[0], Account: who[1], QOS: "q", Partition: rapid.SampledFrom([]string{"p", "o"}).Draw(rt, "partition"),
 				Wall: rapid.SampledFrom([]job.Minutes{0, 1, 20, 35, job.Unlimited}).Draw(rt, "limit")}
-			k.Want = accounting.Use{Jobs: 1, CPUs: rapid.Uint64Range(1, 12).Draw(rt, "want"), Nodes: rapid.Uint64Range(1, 2).Draw(rt, "nodes")}
+			k.Want = accounting.InUse{Jobs: 1, CPUs: rapid.Uint64Range(1, 12).Draw(rt, "want"), Nodes: rapid.Uint64Range(1, 2).Draw(rt, "nodes")}
 			if n := rapid.Uint64Range(0, 3).Draw(rt, "gpu"); n > 0 {
 				k.Want.Others = k.Want.Others.With("gres/gpu", n)
 			}
-			no, got := l.Rules.LimitsAtLeast(l, &k), l.bars(l.checksOf(l.compiledFor(&k), &k), &k)
+			no := l.Rules.LimitsAtLeast(l, &k)
+			got := l.bars(l.checksOf(l.compiledFor(&k), &k), &k)
 			said[no.Detail] = true
 			if l.checksOf(l.compiledFor(&k), &k).counters.exact {
 				kinds["exact"]++

@@ -26,9 +26,9 @@ type ending struct {
 	Run
 	At, began job.Time
 	id        job.ID
-	place     int             // among the starts of the plan, from 1 on: tasks of an array have one id there
-	counts    []int           // that it adds to
-	use       *accounting.Use // what it adds; nil: not worked out
+	place     int               // among the starts of the plan, from 1 on: tasks of an array have one id there
+	counts    []int             // that it adds to
+	use       *accounting.InUse // what it adds; nil: not worked out
 }
 
 // compare is the order of ends. Jobs without a time limit are taken to end in the order of their starts, so that one
@@ -41,8 +41,9 @@ func (e *ending) compare(o *ending) int {
 }
 
 // counted is what the job was counted for.
-func (e *ending) counted(now job.Time) *accounting.Use {
-	use, times := accounting.UseOf(e.Alloc), &e.Job.Times
+func (e *ending) counted(now job.Time) *accounting.InUse {
+	use := accounting.UseOf(e.Alloc)
+	times := &e.Job.Times
 	switch {
 	case e.Job.State == job.Pending: // this plan starts it
 		use = use.EndingAt(limitEnd(now, e.Limit))
@@ -100,7 +101,7 @@ func (c *countEndings) inOrder() []*ending {
 }
 
 // gather brings the endings up to the starts so far.
-func (l *Ledger) gather(running Running) {
+func (l *Tracker) gather(running Running) {
 	if l.endings.under == nil {
 		l.endings.under = make([]countEndings, len(l.compiled.holders))
 		for _, g := range running() {
@@ -115,7 +116,7 @@ func (l *Ledger) gather(running Running) {
 }
 
 // newGroup is an empty group under all counts that a job adds to in a partition.
-func (l *Ledger) newGroup(j *job.Job, partition string) *endingGroup {
+func (l *Tracker) newGroup(j *job.Job, partition string) *endingGroup {
 	g := &endingGroup{counts: l.countsOf(j, partition)}
 	for _, count := range g.counts {
 		c := at(&l.endings.under, count)
@@ -125,7 +126,7 @@ func (l *Ledger) newGroup(j *job.Job, partition string) *endingGroup {
 }
 
 // endingsUnder goes through the jobs that add to any of some counts, in the order of their ends.
-func (l *Ledger) endingsUnder(counts []int, running Running) iter.Seq[*ending] {
+func (l *Tracker) endingsUnder(counts []int, running Running) iter.Seq[*ending] {
 	l.gather(running)
 	lists := make([][]*ending, len(counts))
 	for i, count := range counts {

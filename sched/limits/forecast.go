@@ -16,31 +16,31 @@ type Run struct {
 
 // Shared numbers the counts under whose limits the jobs of a payer compete with others in a partition. That of
 // an account stands for all below it, too. The list must not be changed.
-func (l *Ledger) Shared(p *Payer, partition string) []int {
+func (l *Tracker) Shared(p *Subject, partition string) []int {
 	return l.compiledOf(p, partition).shared
 }
 
 // tally is what is held of some counts; of all others nothing is.
 type tally struct {
-	ledger *Ledger
+	ledger *Tracker
 	counts []int
-	held   []accounting.Use
-	later  bool // see accounting.Ask.AfterHalfLife
+	held   []accounting.InUse
+	later  bool // see accounting.LimitRequest.AfterHalfLife
 }
 
 // emptyTally has the counts that limit some runs, with nothing held.
-func (l *Ledger) emptyTally(runs []Run) *tally {
+func (l *Tracker) emptyTally(runs []Run) *tally {
 	t := &tally{ledger: l}
 	for _, r := range runs {
 		payer := PayerOf(r.Job)
 		t.counts = append(t.counts, l.Shared(&payer, r.Alloc.Partition)...)
 	}
-	t.held = make([]accounting.Use, len(t.counts))
+	t.held = make([]accounting.InUse, len(t.counts))
 	return t
 }
 
 // tallyNow is emptyTally with what is held now, the plan's starts included.
-func (l *Ledger) tallyNow(runs []Run) *tally {
+func (l *Tracker) tallyNow(runs []Run) *tally {
 	t := l.emptyTally(runs)
 	for i, count := range t.counts {
 		t.held[i] = l.heldOf(count).Clone()
@@ -49,17 +49,17 @@ func (l *Ledger) tallyNow(runs []Run) *tally {
 }
 
 // Use implements accounting.Uses.
-func (t *tally) Use(h accounting.Holder) accounting.Use { return t.heldBy(own(h)) }
+func (t *tally) Use(h accounting.UsageKey) accounting.InUse { return t.heldBy(own(h)) }
 
-func (t *tally) heldBy(h holder) accounting.Use {
+func (t *tally) heldBy(h holder) accounting.InUse {
 	if i := slices.IndexFunc(t.counts, func(n int) bool { return t.ledger.compiled.holders[n] == h }); i >= 0 {
 		return t.held[i]
 	}
-	return accounting.Use{}
+	return accounting.InUse{}
 }
 
 // Below implements accounting.Totals.
-func (t *tally) Below(account string) accounting.Use {
+func (t *tally) Below(account string) accounting.InUse {
 	return t.heldBy(accountOf(account))
 }
 
@@ -83,7 +83,8 @@ func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
 			t = t.with(runs[i-1], start)
 		}
 		k := t.ledger.askOf(r)
-		k.Now, k.AfterHalfLife = start, t.later
+		k.Now = start
+		k.AfterHalfLife = t.later
 		if no := t.ledger.Rules.Start(t, &k); no.Is() {
 			return no
 		}
@@ -112,7 +113,7 @@ func (t *tally) concerns(j *job.Job, partition string) bool {
 }
 
 // HoldsAll is Holds for runs that start together.
-func (l *Ledger) HoldsAll(runs []Run) accounting.Refusal {
+func (l *Tracker) HoldsAll(runs []Run) accounting.Refusal {
 	if r := runs[0]; len(runs) == 1 {
 		return l.Holds(r.Job, r.Alloc, r.Limit)
 	}
@@ -120,7 +121,7 @@ func (l *Ledger) HoldsAll(runs []Run) accounting.Refusal {
 }
 
 // HoldsAfter is HoldsAll for when some others have started, which may be anybody's.
-func (l *Ledger) HoldsAfter(others, runs []Run) accounting.Refusal {
+func (l *Tracker) HoldsAfter(others, runs []Run) accounting.Refusal {
 	if no := l.HoldsAll(runs); no.Is() || len(others) == 0 {
 		return no
 	}
@@ -135,28 +136,29 @@ func (l *Ledger) HoldsAfter(others, runs []Run) accounting.Refusal {
 
 // Possible tells whether the limits would let some runs start together if nothing else ran. Budgets are saved up
 // for one half-life at most: a job that needs nearly all of one must not stop its account for months.
-func (l *Ledger) Possible(runs []Run) bool {
+func (l *Tracker) Possible(runs []Run) bool {
 	t := l.emptyTally(runs)
 	t.later = l.Rules.Safe
 	return !t.refuses(runs, l.now).Is()
 }
 
 // AwaitsDecay tells whether runs that are Possible are so only once past use counts less.
-func (l *Ledger) AwaitsDecay(runs []Run) bool {
+func (l *Tracker) AwaitsDecay(runs []Run) bool {
 	return l.Rules.Safe && l.emptyTally(runs).refuses(runs, l.now).Is()
 }
 
 // Outspends tells of which budget a start would leave too little for a waiting job. Components count for the first.
-func (l *Ledger) Outspends(start, waiting *Want) accounting.Refusal {
+func (l *Tracker) Outspends(start, waiting *Want) accounting.Refusal {
 	if !l.Rules.Safe || waiting.counters != nil { // these tell all, so it has no budget
 		return accounting.Refusal{}
 	}
-	a, b := l.askOf(start.Runs[0]), l.askOf(waiting.Runs[0])
+	a := l.askOf(start.Runs[0])
+	b := l.askOf(waiting.Runs[0])
 	a.Want, b.Want = accounting.Judged(start.Runs[0].Job.Request, start.sum), accounting.Judged(waiting.Runs[0].Job.Request, waiting.sum)
 	return l.Rules.Outspends(l, &a, &b)
 }
 
-func (l *Ledger) askOf(r Run) accounting.Ask {
+func (l *Tracker) askOf(r Run) accounting.LimitRequest {
 	k := l.ask(r.Job, r.Alloc.Partition, r.Limit)
 	k.Want = accounting.Judged(r.Job.Request, accounting.UseOf(r.Alloc))
 	return k
@@ -183,7 +185,7 @@ type Forecast struct {
 }
 
 // Forecast finds the first moment, from one on, by which enough jobs have ended for runs that are Possible.
-func (l *Ledger) Forecast(wants []Run, from job.Time, running Running) *Forecast {
+func (l *Tracker) Forecast(wants []Run, from job.Time, running Running) *Forecast {
 	want := l.WantOf(wants)
 	f := &Forecast{Start: from, wants: wants, then: l.tallyNow(wants), known: len(l.runs)}
 	for e := range l.endingsUnder(f.then.counts, running) {
@@ -199,7 +201,8 @@ func (l *Ledger) Forecast(wants []Run, from job.Time, running Running) *Forecast
 // DelayedBy tells which limit would still hold the waiting job at its Start if some runs started now.
 func (f *Forecast) DelayedBy(runs []Run) accounting.Refusal {
 	all := f.then.ledger.runs
-	f.then, f.known = f.after(all[f.known:]), len(all)
+	f.then = f.after(all[f.known:])
+	f.known = len(all)
 	t := f.after(runs)
 	if t == f.then {
 		return accounting.Refusal{}

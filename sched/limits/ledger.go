@@ -18,55 +18,56 @@ type Accounts struct {
 }
 
 // Begin starts a plan: what it returns counts the plan's own starts, too.
-func (a *Accounts) Begin(now job.Time) *Ledger {
-	l := &Ledger{Accounts: a, now: now, started: map[int][]*accounting.Use{}, checks: map[*compiled]*checks{}}
-	if l.compiled = a.Known; l.compiled == nil {
+func (a *Accounts) Begin(now job.Time) *Tracker {
+	l := &Tracker{Accounts: a, now: now, started: map[int][]*accounting.InUse{}, checks: map[*compiled]*checks{}}
+	l.compiled = a.Known
+	if l.compiled == nil {
 		l.compiled = &Compiled{}
 	}
-	if l.compiled.book != a.Rules.Book {
+	if l.compiled.registry != a.Rules.Book {
 		l.compiled.reset(a.Rules.Book)
 	}
 	return l
 }
 
-// Ledger counts the starts of one plan on top of what is held already.
-type Ledger struct {
+// Tracker counts the starts of one plan on top of what is held already.
+type Tracker struct {
 	*Accounts
 	now      job.Time
-	started  map[int][]*accounting.Use // by count, until somebody asks for it
+	started  map[int][]*accounting.InUse // by count, until somebody asks for it
 	endings  endings
-	asked    accounting.Ask // working memory of Bars
-	total    accounting.Use // of all starts
+	asked    accounting.LimitRequest // working memory of Bars
+	total    accounting.InUse        // of all starts
 	starts   int
-	runs     []Run             // all starts
-	sum      amount            // of all starts
-	held     []*accounting.Use // by count, as far as asked, with all starts
+	runs     []Run               // all starts
+	sum      amount              // of all starts
+	held     []*accounting.InUse // by count, as far as asked, with all starts
 	checks   map[*compiled]*checks
 	slacks   [][]slack // by scope and number of the payer
 	compiled *Compiled
 }
 
 // Use implements accounting.Uses.
-func (l *Ledger) Use(h accounting.Holder) accounting.Use { return *l.heldBy(own(h)) }
+func (l *Tracker) Use(h accounting.UsageKey) accounting.InUse { return *l.heldBy(own(h)) }
 
 // Below implements accounting.Totals.
-func (l *Ledger) Below(account string) accounting.Use { return *l.heldBy(accountOf(account)) }
+func (l *Tracker) Below(account string) accounting.InUse { return *l.heldBy(accountOf(account)) }
 
 // heldBy is what is held under a count. It is kept up with the starts.
-func (l *Ledger) heldBy(h holder) *accounting.Use { return l.heldOf(l.compiled.countOf(h)) }
+func (l *Tracker) heldBy(h holder) *accounting.InUse { return l.heldOf(l.compiled.countOf(h)) }
 
 // heldOf is heldBy for the number of a holder.
-func (l *Ledger) heldOf(count int) *accounting.Use {
+func (l *Tracker) heldOf(count int) *accounting.InUse {
 	if count < len(l.held) && l.held[count] != nil {
 		return l.held[count]
 	}
-	use := &accounting.Use{}
+	use := &accounting.InUse{}
 	switch h := l.compiled.holders[count]; {
 	case count == nobody:
 	case h.below:
 		*use = l.Rules.Book.SumOf(l.Uses, h.Account)
 	default:
-		*use = l.Uses.Use(h.Holder)
+		*use = l.Uses.Use(h.UsageKey)
 	}
 	for _, more := range l.started[count] {
 		*use = use.Plus(more)
@@ -77,7 +78,7 @@ func (l *Ledger) heldOf(count int) *accounting.Use {
 
 // Bars tells, before a place is looked for, why a job of a payer that comes to at least so
 // much may not start in a partition, wherever that would be.
-func (l *Ledger) Bars(p *Payer, least *accounting.Use, partition string, limit job.Minutes) accounting.Refusal {
+func (l *Tracker) Bars(p *Subject, least *accounting.InUse, partition string, limit job.Minutes) accounting.Refusal {
 	c := l.compiledOf(p, partition)
 	counted := c.admits() && c.pass(l, least, limit)
 	if counted && c.exact {
@@ -85,7 +86,8 @@ func (l *Ledger) Bars(p *Payer, least *accounting.Use, partition string, limit j
 	}
 	k := &l.asked
 	*k = l.askFor(p, partition)
-	k.Wall, k.Want = limit, *least
+	k.Wall = limit
+	k.Want = *least
 	found := l.checksOf(c, k)
 	if want := GlanceOf(least); counted && found.ample.covers(&l.sum, &want, limit) {
 		return accounting.Refusal{}
@@ -93,24 +95,24 @@ func (l *Ledger) Bars(p *Payer, least *accounting.Use, partition string, limit j
 	return l.bars(found, k)
 }
 
-func (l *Ledger) askFor(p *Payer, partition string) accounting.Ask {
-	return accounting.Ask{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
+func (l *Tracker) askFor(p *Subject, partition string) accounting.LimitRequest {
+	return accounting.LimitRequest{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
 }
 
 // Holds tells why a job may not start with an allocation.
-func (l *Ledger) Holds(j *job.Job, a *job.Allocation, limit job.Minutes) accounting.Refusal {
+func (l *Tracker) Holds(j *job.Job, a *job.Allocation, limit job.Minutes) accounting.Refusal {
 	k := l.ask(j, a.Partition, limit)
 	k.Want = accounting.Judged(j.Request, accounting.UseOf(a))
 	return l.Rules.Start(l, &k)
 }
 
 // Foresees tells whether a job of a payer that cannot start now gets a planned start.
-func (l *Ledger) Foresees(p *Payer, priority uint32, partition string) bool {
+func (l *Tracker) Foresees(p *Subject, priority uint32, partition string) bool {
 	return uint64(priority) >= l.compiledOf(p, partition).foreseen
 }
 
 // Started counts a start.
-func (l *Ledger) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
+func (l *Tracker) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
 	use := accounting.UseOf(a).EndingAt(limitEnd(l.now, limit))
 	use.Submitted = 0 // it is in the queue already
 	l.total = l.total.Plus(&use)
@@ -127,7 +129,7 @@ func (l *Ledger) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
 }
 
 // countsOf lists the counts that a job in a partition adds to. The list must not be changed.
-func (l *Ledger) countsOf(j *job.Job, partition string) []int {
+func (l *Tracker) countsOf(j *job.Job, partition string) []int {
 	key := payerKey{account: j.Account, user: j.User(), qos: j.QOS, partition: partition}
 	list := l.compiled.addedTo[key]
 	if list != nil {
@@ -144,7 +146,7 @@ func (l *Ledger) countsOf(j *job.Job, partition string) []int {
 }
 
 // upwards names an account and those above it.
-func (l *Ledger) upwards(account string) iter.Seq[string] {
+func (l *Tracker) upwards(account string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for n := 0; account != "" && n <= len(l.Rules.Book.Assocs); n++ {
 			if !yield(account) {
@@ -159,15 +161,15 @@ func (l *Ledger) upwards(account string) iter.Seq[string] {
 	}
 }
 
-func (l *Ledger) ask(j *job.Job, partition string, limit job.Minutes) accounting.Ask {
+func (l *Tracker) ask(j *job.Job, partition string, limit job.Minutes) accounting.LimitRequest {
 	if j.Request.Timing.ByAdmin {
 		limit = 0 // MaxWall does not hold it
 	}
-	return accounting.Ask{Account: j.Account, User: j.User(), Partition: partition, QOS: j.QOS, Granted: j.Request.QOSByAdmin, Wall: limit, Now: l.now}
+	return accounting.LimitRequest{Account: j.Account, User: j.User(), Partition: partition, QOS: j.QOS, Granted: j.Request.QOSByAdmin, Wall: limit, Now: l.now}
 }
 
 // partQOS is the QOS of a partition; "" if it has none.
-func (l *Ledger) partQOS(partition string) string {
+func (l *Tracker) partQOS(partition string) string {
 	if l.Rules.Partitions == nil {
 		return ""
 	}

@@ -5,23 +5,23 @@ import (
 	"muster/job"
 )
 
-// Payer is whose limits a job counts against. Jobs of equal ones may share one.
-type Payer struct {
+// Subject is whose limits a job counts against. Jobs of equal ones may share one.
+type Subject struct {
 	Number             int // another one for each shared one of a view, from 1 on; 0: not numbered
 	Account, User, QOS string
 	Granted            bool // the QOS is an operator's choice
 }
 
 // PayerOf names whose limits a job counts against.
-func PayerOf(j *job.Job) Payer {
-	return Payer{Account: j.Account, User: j.User(), QOS: j.QOS, Granted: j.Request.QOSByAdmin}
+func PayerOf(j *job.Job) Subject {
+	return Subject{Account: j.Account, User: j.User(), QOS: j.QOS, Granted: j.Request.QOSByAdmin}
 }
 
 // Least is the least that a job comes to. What it does not ask for by itself is
 // not known before it is placed: that there is too little of it is judged then.
-func Least(j *job.Job) accounting.Use {
+func Least(j *job.Job) accounting.InUse {
 	size := &j.Request.Size
-	least := accounting.Use{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
+	least := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
 	for _, d := range j.Request.Gres.PerJob {
 		least.Others = leastOf(least.Others, d.Name, d.Type, d.Count)
 	}

@@ -16,12 +16,12 @@ type Planned struct {
 // plannedUnder are the planned starts that add to one count.
 type plannedUnder struct {
 	list []stay
-	sum  accounting.Use
+	sum  accounting.InUse
 }
 
 // Stay is a planned start of a job with the least that it comes to.
 type Stay struct {
-	Least      *accounting.Use
+	Least      *accounting.InUse
 	Start, End job.Time
 }
 
@@ -33,7 +33,7 @@ type stay struct {
 
 // Add counts a planned start of a payer's job in a partition. It is false, and counts nothing, if those that were
 // added before would fill one of its limits at that time.
-func (p *Planned) Add(l *Ledger, payer *Payer, partition string, s Stay) bool {
+func (p *Planned) Add(l *Tracker, payer *Subject, partition string, s Stay) bool {
 	counters := l.compiledOf(payer, partition).list
 	for i := range counters {
 		if under := p.byCount[counters[i].count]; under != nil && under.fills(&counters[i], s) {
@@ -62,7 +62,7 @@ func (p *Planned) under(count int) *plannedUnder {
 
 // fills tells whether the starts leave too little of a limit when another one begins.
 func (u *plannedUnder) fills(x *counter, s Stay) bool {
-	var none, then accounting.Use
+	var none, then accounting.InUse
 	if !x.passedBy(&none, &u.sum, s.Least) {
 		return false // not even all at once
 	}
@@ -76,7 +76,9 @@ func (u *plannedUnder) fills(x *counter, s Stay) bool {
 		if s.Start < other.Start || other.End <= s.Start {
 			continue
 		}
-		then.Jobs, then.CPUs, then.Nodes = then.Jobs+other.jobs, then.CPUs+other.cpus, then.Nodes+other.nodes
+		then.Jobs = then.Jobs + other.jobs
+		then.CPUs = then.CPUs + other.cpus
+		then.Nodes = then.Nodes + other.nodes
 		for i := range then.Others {
 			then.Others[i].Count += other.Least.Get(then.Others[i].Name)
 		}

@@ -8,14 +8,14 @@ import (
 	"muster/job"
 )
 
-// Glance is the least that a job comes to, as one look takes it in.
-type Glance struct {
+// MinUsage is the least that a job comes to, as one look takes it in.
+type MinUsage struct {
 	CPUs, Nodes uint32
 	Others      uint32 // the most that it wants of any gres or licence; untold if it wants something else, too
 }
 
 // GlanceOf sums up what a job comes to.
-func GlanceOf(least *accounting.Use) Glance {
+func GlanceOf(least *accounting.InUse) MinUsage {
 	others := uint64(0)
 	if least.MemoryMB+least.Billing > 0 {
 		others = untold
@@ -23,7 +23,7 @@ func GlanceOf(least *accounting.Use) Glance {
 	for _, a := range least.Others {
 		others = max(others, a.Count)
 	}
-	return Glance{CPUs: narrow(least.CPUs), Nodes: narrow(least.Nodes), Others: narrow(others)}
+	return MinUsage{CPUs: narrow(least.CPUs), Nodes: narrow(least.Nodes), Others: narrow(others)}
 }
 
 // untold is more than a glance can tell.
@@ -47,8 +47,10 @@ type allowance struct {
 // amount is a sum of starts.
 type amount struct{ jobs, cpus, nodes, others uint64 }
 
-func (a *amount) add(use *accounting.Use) {
-	a.jobs, a.cpus, a.nodes = a.jobs+use.Jobs, a.cpus+use.CPUs, a.nodes+use.Nodes
+func (a *amount) add(use *accounting.InUse) {
+	a.jobs = a.jobs + use.Jobs
+	a.cpus = a.cpus + use.CPUs
+	a.nodes = a.nodes + use.Nodes
 	for _, o := range use.Others {
 		a.others += o.Count
 	}
@@ -64,7 +66,7 @@ func (a amount) least(b amount) amount {
 
 // Lets tells whether limits surely let a job of a numbered payer start that comes to at least so much. If
 // not, Bars has the last word.
-func (l *Ledger) Lets(in Scope, payer uint32, want *Glance, limit job.Minutes) bool {
+func (l *Tracker) Lets(in Scope, payer uint32, want *MinUsage, limit job.Minutes) bool {
 	s := at(at(&l.slacks, int(in)), int(payer))
 	if s.covers(&l.sum, want, limit) {
 		return true
@@ -81,13 +83,13 @@ func (l *Ledger) Lets(in Scope, payer uint32, want *Glance, limit job.Minutes) b
 }
 
 // covers tells whether a job fits on top of what has been started.
-func (a *allowance) covers(started *amount, want *Glance, limit job.Minutes) bool {
+func (a *allowance) covers(started *amount, want *MinUsage, limit job.Minutes) bool {
 	return started.jobs < a.upTo.jobs && started.cpus+uint64(want.CPUs) <= a.upTo.cpus && started.nodes+uint64(want.Nodes) <= a.upTo.nodes &&
 		(want.Others == 0 || started.others+uint64(want.Others) <= a.upTo.others) && mayLast(a.wall, limit) && max(want.CPUs, want.Nodes, want.Others) != untold
 }
 
 // allowanceOf works out what is left to a payer after the starts so far.
-func (l *Ledger) allowanceOf(c *compiled) allowance {
+func (l *Tracker) allowanceOf(c *compiled) allowance {
 	a := amount{plenty, plenty, plenty, plenty}
 	for i := range c.list {
 		x := &c.list[i]
@@ -130,12 +132,12 @@ func left(b accounting.Bound, held uint64) uint64 {
 // Want is what a job of one or more runs wants of its limits, summed up to be compared with many others.
 type Want struct {
 	Runs     []Run
-	sum      accounting.Use
+	sum      accounting.InUse
 	counters *counters // nil: they do not tell all
 }
 
 // WantOf sums up the runs of a job.
-func (l *Ledger) WantOf(runs []Run) *Want {
+func (l *Tracker) WantOf(runs []Run) *Want {
 	w := &Want{Runs: runs}
 	for _, r := range runs {
 		use := accounting.UseOf(r.Alloc)
@@ -149,7 +151,7 @@ func (l *Ledger) WantOf(runs []Run) *Want {
 }
 
 // LetsBeside tells whether the limits would still let a job that is Possible start now, after another has.
-func (l *Ledger) LetsBeside(w, other *Want) bool {
+func (l *Tracker) LetsBeside(w, other *Want) bool {
 	if w.counters != nil && !slices.ContainsFunc(w.counters.list, func(x counter) bool { return x.count != nobody && x.passedBy(l.heldOf(x.count), &w.sum, &other.sum) }) {
 		return true
 	}
@@ -161,7 +163,7 @@ func (l *Ledger) LetsBeside(w, other *Want) bool {
 }
 
 // passedBy tells whether two more uses would be too much.
-func (x *counter) passedBy(held, a, b *accounting.Use) bool {
+func (x *counter) passedBy(held, a, b *accounting.InUse) bool {
 	return x.jobs.Passed(held.Jobs+a.Jobs+b.Jobs) || x.cpus.Passed(held.CPUs+a.CPUs+b.CPUs) || x.nodes.Passed(held.Nodes+a.Nodes+b.Nodes) ||
 		slices.ContainsFunc(x.others, func(o accounting.Amount) bool { return held.Get(o.Name)+a.Get(o.Name)+b.Get(o.Name) > o.Count })
 }

@@ -18,11 +18,11 @@ func Aging(rules *accounting.Rules, uses accounting.Uses, waiting iter.Seq[*job.
 		}
 	}
 	slices.SortFunc(jobs, func(a, b *job.Job) int { return int(a.ID) - int(b.ID) })
-	t := &agingUses{Uses: uses, begun: map[accounting.Holder]uint64{}}
+	t := &agingUses{Uses: uses, begun: map[accounting.UsageKey]uint64{}}
 	full := map[[4]string]bool{} // of whom no more jobs may
 	var list []job.ID
 	for _, j := range jobs {
-		k := accounting.Ask{Account: j.Account, User: j.User(), QOS: j.QOS}
+		k := accounting.LimitRequest{Account: j.Account, User: j.User(), QOS: j.QOS}
 		if len(j.Request.Partitions) > 0 {
 			k.Partition = j.Request.Partitions[0]
 		}
@@ -53,17 +53,17 @@ func tasks(j *job.Job) int {
 // agingUses adds the jobs of a list to those that gather age already.
 type agingUses struct {
 	accounting.Uses
-	begun map[accounting.Holder]uint64
+	begun map[accounting.UsageKey]uint64
 }
 
 // Use implements accounting.Uses.
-func (t *agingUses) Use(h accounting.Holder) accounting.Use {
+func (t *agingUses) Use(h accounting.UsageKey) accounting.InUse {
 	use := t.Uses.Use(h)
 	use.Accruing += t.begun[h]
 	return use
 }
 
-func (t *agingUses) begin(k *accounting.Ask, n uint64) {
+func (t *agingUses) begin(k *accounting.LimitRequest, n uint64) {
 	for h := range accounting.Holders(k.Account, k.User, k.Partition, k.QOS, "") {
 		t.begun[h] += n
 	}

@@ -23,7 +23,8 @@ func TestAging(t *testing.T) {
 		queue = append(queue, j)
 		return j.ID
 	}
-	a, b := submit(nil), submit(nil)
+	a := submit(nil)
+	b := submit(nil)
 	submit(nil)
 	other := submit(func(j *job.Job) { j.QOS = accounting.DefaultQOS })
 	submit(func(j *job.Job) { j.Times.Eligible = 9000 })

@@ -12,7 +12,7 @@ import (
 // Ranker works out the multifactor priorities of a cluster's jobs.
 type Ranker struct {
 	Weights *partition.Priority
-	Book    *accounting.Book
+	Book    *accounting.Registry
 	Fair    accounting.Fair
 	Nodes   int // of the cluster; 0: the size of a job goes by its CPUs alone
 	// What is weighed by resources needs both: what partitions have, by name (SizesOf),
@@ -43,16 +43,17 @@ func (k *Rank) Differs(j *job.Job) bool {
 
 // New makes a ranker from the weights, partitions, number of CPUs and book
 // of a cluster.
-func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64, book *accounting.Book, fair accounting.Fair) *Ranker {
-	r := &Ranker{Weights: weights, Book: book, Fair: fair, factor: map[string]uint64{}, parts: map[string]*partition.Partition{}, totalCPUs: cpus}
+func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64, registry *accounting.Registry, fair accounting.Fair) *Ranker {
+	r := &Ranker{Weights: weights, Book: registry, Fair: fair, factor: map[string]uint64{}, parts: map[string]*partition.Partition{}, totalCPUs: cpus}
 	for _, p := range parts {
-		r.factor[p.Name], r.parts[p.Name] = uint64(p.JobFactor), p
+		r.factor[p.Name] = uint64(p.JobFactor)
+		r.parts[p.Name] = p
 		r.maxPart = max(r.maxPart, uint64(p.JobFactor))
 	}
-	for _, q := range book.QOS {
+	for _, q := range registry.QOS {
 		r.maxQOS = max(r.maxQOS, uint64(q.Priority))
 	}
-	for _, a := range book.Assocs {
+	for _, a := range registry.Assocs {
 		if n, ok := a.Priority.Get(); ok {
 			r.maxAssoc = max(r.maxAssoc, n)
 		}
@@ -70,7 +71,8 @@ func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
 	each := []uint32{best.Priority}
 	for _, part := range j.Request.Partitions[1:] {
 		rank := r.rankIn(j, part, m)
-		if each = append(each, rank.Priority); rank.Priority > best.Priority {
+		each = append(each, rank.Priority)
+		if rank.Priority > best.Priority {
 			best = rank
 		}
 	}
@@ -84,7 +86,8 @@ func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
 
 // rankIn adds to a job's measure what depends on the partition: its factor, and the job's share of its resources.
 func (r *Ranker) rankIn(j *job.Job, part string, m Measure) Rank {
-	m.PartFactor, m.MaxPart = r.factor[part], r.maxPart
+	m.PartFactor = r.factor[part]
+	m.MaxPart = r.maxPart
 	f := FactorsOf(&m, r.Weights)
 	tres := r.tres(j, part)
 	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
@@ -111,7 +114,8 @@ func (r *Ranker) association(j *job.Job) *accounting.Association {
 // measure is what a job has in every partition. One without an association has no fair share.
 func (r *Ranker) measure(j *job.Job, now job.Time) Measure {
 	m := Measure{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
-	m.Nodes, m.TotalNodes = uint64(max(1, j.Request.Size.MinNodes)), uint64(r.Nodes)
+	m.Nodes = uint64(max(1, j.Request.Size.MinNodes))
+	m.TotalNodes = uint64(r.Nodes)
 	if q := r.Book.QOSNamed(j.QOS); q != nil {
 		m.QOSPriority = uint64(q.Priority)
 	}

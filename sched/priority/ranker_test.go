@@ -62,7 +62,8 @@ func TestStandingInEachPartition(t *testing.T) {
 	r.Nodes = 2
 	j := &job.Job{Owner: &job.Owner{}, Request: &job.Request{Partitions: []string{"a", "b"}, Size: job.Size{MinCPUs: 1}}}
 	rank := r.Rank(j, 0)
-	j.Priority, j.PriorityOffsets = rank.Priority, rank.Offsets
+	j.Priority = rank.Priority
+	j.PriorityOffsets = rank.Offsets
 	for part, want := range map[string][3]uint64{"a": {1265, 266, 1000}, "b": {3265, 266, 3000}} {
 		s := r.Standing(j, part, 0)
 		if got := [3]uint64{uint64(s.Priority), Points(s.Factors.JobSize, 1000), Points(s.Factors.Partition, 3000)}; got != want {

@@ -86,7 +86,8 @@ func amountsOf(sum map[string]uint64) accounting.Amounts {
 
 // asked is the least that a request comes to in a partition.
 func asked(q *job.Request, p *partition.Partition, def job.Memory) accounting.Amounts {
-	nodes, cpus := uint64(max(1, q.Size.MinNodes)), uint64(max(1, q.Size.MinCPUs))
+	nodes := uint64(max(1, q.Size.MinNodes))
+	cpus := uint64(max(1, q.Size.MinCPUs))
 	tasks := max(uint64(q.Size.Tasks), nodes)
 	sum := map[string]uint64{"node": nodes, "cpu": cpus}
 	for _, part := range []struct {
@@ -127,7 +128,9 @@ func (r *Ranker) tres(j *job.Job, part string) []TRESPart {
 		return nil
 	}
 	var out []TRESPart
-	want, have := asked(j.Request, r.parts[firstPartition(j)], r.DefMemory), r.Sizes[part] // Slurm counts a request once
+	// Slurm counts a request once
+	want := asked(j.Request, r.parts[firstPartition(j)], r.DefMemory)
+	have := r.Sizes[part]
 	for _, w := range r.Weights.TRES {
 		n, _ := want.Get(w.TRES)
 		total, _ := have.Get(w.TRES)

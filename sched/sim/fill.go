@@ -17,7 +17,8 @@ func Fill(c partition.Cluster, batches [][]job.Request) ([]bool, error) {
 	setup.Budget.Planned = -1 // nobody waits
 	for i, batch := range batches {
 		for _, r := range batch {
-			r.Partitions, r.Timing.Limit = []string{defaultPartition(&c)}, job.Unlimited
+			r.Partitions = []string{defaultPartition(&c)}
+			r.Timing.Limit = job.Unlimited
 			setup.Tasks = append(setup.Tasks, Task{At: epoch + job.Time(i), Run: job.Time(len(batches)), New: []state.NewJob{{Request: r}}})
 		}
 	}

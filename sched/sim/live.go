@@ -15,32 +15,33 @@ import (
 // Live is a cluster as it was at one moment, from which runs go on.
 type Live struct {
 	snapshot []byte
-	root     *state.Root
+	snap     *state.Snapshot
 }
 
-// ReadLive reads the state of a cluster as state.Root.WriteSnapshot has written it.
+// ReadLive reads the state of a cluster as state.Snapshot.WriteSnapshot has written it.
 func ReadLive(snapshot []byte) (*Live, error) {
 	m := state.New()
 	if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
 		return nil, err
 	}
-	return &Live{snapshot, m.Root()}, nil
+	return &Live{snapshot, m.Snapshot()}, nil
 }
 
 // Now is the state time of the moment.
-func (l *Live) Now() job.Time { return l.root.Now() }
+func (l *Live) Now() job.Time { return l.snap.Now() }
 
 // Cluster is the configuration in force. It may be changed.
 func (l *Live) Cluster() partition.Cluster {
-	c := *l.root.Cluster()
-	c.Nodes, c.Partitions = slices.Clone(c.Nodes), slices.Clone(c.Partitions)
+	c := *l.snap.Cluster()
+	c.Nodes = slices.Clone(c.Nodes)
+	c.Partitions = slices.Clone(c.Partitions)
 	return c
 }
 
 // Grow adds so many nodes to a configuration that are as one of the cluster is: of its
 // size, with its devices and in its partitions, in new blocks or on new switches beside its own.
 func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
-	old := l.root.NodeNamed(like)
+	old := l.snap.NodeNamed(like)
 	if old == nil {
 		return fmt.Errorf("the cluster has no node %q", like)
 	}
@@ -80,7 +81,8 @@ func grown(t *partition.Topology, like string, names []string) *partition.Topolo
 	if at < 0 {
 		return t
 	}
-	out, old := *t, t.Leaves[at]
+	out := *t
+	old := t.Leaves[at]
 	out.Leaves = slices.Clone(t.Leaves)
 	for nodes := range slices.Chunk(names, len(old.Nodes)) {
 		out.Leaves = append(out.Leaves, partition.Leaf{Name: old.Name + "-" + nodes[0], Nodes: nodes, Above: old.Above})
@@ -114,7 +116,7 @@ func (p *play) resume() error {
 	if len(p.Cluster.Nodes) > 0 {
 		list := []state.Command{&state.Configure{Cluster: p.Cluster}}
 		for i := range p.Cluster.Nodes {
-			if name := p.Cluster.Nodes[i].Name; p.Live.root.NodeNamed(name) == nil {
+			if name := p.Cluster.Nodes[i].Name; p.Live.snap.NodeNamed(name) == nil {
 				list = append(list, &state.NodeRegister{Name: name, BootID: boot, Journal: boot})
 			}
 		}
@@ -166,7 +168,7 @@ func (l *Live) Expected(r *Result) []Expected {
 		if s.Start < l.Now() || seen[s.Job] {
 			continue // it ran before, or this is a later attempt
 		}
-		if old := l.root.Job(s.Job); old != nil && old.Times.Start == s.Start {
+		if old := l.snap.Job(s.Job); old != nil && old.Times.Start == s.Start {
 			continue
 		}
 		seen[s.Job] = true

@@ -30,7 +30,7 @@ func liveAt(t *testing.T, until int64, jobs ...trace.Job) *Live {
 		}
 	}
 	var b bytes.Buffer
-	if err := p.machine.Root().WriteSnapshot(&b); err != nil {
+	if err := p.machine.Snapshot().WriteSnapshot(&b); err != nil {
 		t.Fatal(err)
 	}
 	l, err := ReadLive(b.Bytes())

@@ -119,7 +119,8 @@ func (d *drawing) steps(top int, title, colour string, list []point, most, shown
 	d.frame(top, panelHeight, title, fmt.Sprint(shown))
 	y := func(v int64) float64 { return float64(top) + panelHeight*(1-float64(v)/float64(most)) }
 	fmt.Fprintf(d.b, `<path fill="none" stroke="%s" d="M%d %.1f`, colour, pictureMargin, y(0))
-	last, pixel := int64(0), -1
+	last := int64(0)
+	pixel := -1
 	high := int64(0)
 	for i, p := range list {
 		at := int(d.x(p.at))
@@ -132,7 +133,8 @@ func (d *drawing) steps(top int, title, colour string, list []point, most, shown
 			last = p.value
 			continue
 		}
-		pixel, high = at, p.value
+		pixel = at
+		high = p.value
 		fmt.Fprintf(d.b, " H%d V%.1f V%.1f", at, y(last), y(p.value))
 		last = p.value
 	}
@@ -221,7 +223,8 @@ func (d *drawing) lanes() []int {
 		s := &d.r.Spans[i]
 		run := 0
 		for k := range until {
-			if run++; until[k] > s.Start {
+			run++
+			if until[k] > s.Start {
 				run = 0
 			}
 			if run == int(s.CPUs) {

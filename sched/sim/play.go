@@ -20,7 +20,7 @@ type play struct {
 	*Setup
 	machine *state.Simulated
 	feed    *feed.Feed
-	memory  sched.Memory
+	memory  sched.Cache
 	now     job.Time
 	next    int               // task to submit next
 	places  places            // in Tasks; of an array, by its own ID
@@ -166,7 +166,8 @@ func (p *play) submitted(others int) error {
 		return nil
 	}
 	results := p.machine.DoAfter(p.now, p.over, p.list)[others:]
-	p.list, p.over = p.list[:0], p.over[:0]
+	p.list = p.list[:0]
+	p.over = p.over[:0]
 	first := p.next - len(results)
 	for i, r := range results {
 		if r.Code != state.OK {
@@ -232,33 +233,33 @@ func (p *play) tidy() {
 // cycle plans once and applies the plan. It tells whether the planner has to look
 // again at once: the plan was cut, or it ended jobs to make room.
 func (p *play) cycle() (bool, error) {
-	root := p.machine.Present()
-	if p.parked == 0 && idle(root) {
+	snap := p.machine.Present()
+	if p.parked == 0 && idle(snap) {
 		p.wake = never
 		return false, nil
 	}
 	view := p.look()
 	budget := p.Budget
-	budget.Silent = p.Record == nil
+	budget.SkipReasons = p.Record == nil
 	plan := p.memory.Plan(view, p.now, budget)
 	p.result.Cycles++
 	p.result.Plans += plan.Steps
 	p.result.Delays += len(plan.Delays)
 	if p.Record != nil {
-		if err := p.Record.Add(p.machine.Root(), p.now, budget, plan); err != nil {
+		if err := p.Record.Add(p.machine.Snapshot(), p.now, budget, plan); err != nil {
 			return false, err
 		}
 	}
 	p.wake = p.nextWake(view, plan)
-	list := feed.Commands(plan, root)
-	if change := p.feed.Promises(plan, root); change != nil {
+	list := feed.Commands(plan, snap)
+	if change := p.feed.Promises(plan, snap); change != nil {
 		list = append(list, change)
 	}
 	if len(list) == 0 {
 		return false, nil
 	}
 	results := p.machine.Do(p.now, list)
-	again := plan.Cut
+	again := plan.Truncated
 	for i, c := range list {
 		switch c := c.(type) {
 		case *state.Start:
@@ -286,14 +287,14 @@ func (p *play) look() *sched.View {
 
 // idle tells whether there is nothing to plan: no job waits, and no promise is left
 // to be dropped.
-func idle(root *state.Root) bool { return root.WaitingCount()+root.PromiseCount() == 0 }
+func idle(snap *state.Snapshot) bool { return snap.WaitingCount()+snap.PromiseCount() == 0 }
 
 // nextWake is the first time after now at which a cycle is due though no job
 // comes or ends: a planned start, a begin time, what the plan foresees, or a
 // new reckoning of priorities.
 func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 	at := never
-	if len(v.Waiting) == 0 {
+	if len(v.Pending) == 0 {
 		return at
 	}
 	later := func(t job.Time) {
@@ -301,17 +302,17 @@ func (p *play) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 			at = min(at, t)
 		}
 	}
-	for i := range plan.Verdicts {
-		later(plan.Verdicts[i].Planned)
+	for i := range plan.Diagnoses {
+		later(plan.Diagnoses[i].Planned)
 	}
 	for i := range plan.Promises { // with slack they are later than the verdicts say
 		later(plan.Promises[i].Start)
 	}
-	for i := range v.Waiting {
-		if v.Waiting[i].Clear <= p.now {
+	for i := range v.Pending {
+		if v.Pending[i].Clear <= p.now {
 			continue
 		}
-		j := v.Waiting[i].Job
+		j := v.Pending[i].Job
 		later(j.Request.Timing.Begin)
 		for k := range j.Deps {
 			later(j.Deps[k].Due)
@@ -337,9 +338,9 @@ func (p *play) startedOne(code state.Code, started []job.ID, at int) {
 
 // ended has the nodes report, in the next turn, the jobs that the planner ends.
 func (p *play) ended(c *state.End) {
-	root := p.machine.Present()
+	snap := p.machine.Present()
 	for _, t := range c.Targets {
-		if j := root.Job(t.Job); j != nil && (j.State.Active() || j.Flags&job.Completing != 0) {
+		if j := snap.Job(t.Job); j != nil && (j.State.Active() || j.Flags&job.Completing != 0) {
 			p.ends.Push(ending{at: p.now, job: j.ID, attempt: j.Attempt})
 		}
 	}
@@ -347,10 +348,10 @@ func (p *play) ended(c *state.End) {
 
 // finish counts what is left.
 func (p *play) finish() *Result {
-	root := p.machine.Root()
-	p.result.Hash = root.Hash()
+	snap := p.machine.Snapshot()
+	p.result.Hash = snap.Hash()
 	if p.Live != nil {
-		for j := range root.Waiting() {
+		for j := range snap.Waiting() {
 			p.result.Unstart += max(1, j.Array.Waiting.Len())
 		}
 		return &p.result

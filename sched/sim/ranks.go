@@ -19,34 +19,34 @@ type ranks struct {
 
 // rank applies the priorities that are no longer right.
 func (p *play) rank() {
-	root := p.machine.Present()
-	weights := &root.Cluster().Policy.Priority
+	snap := p.machine.Present()
+	weights := &snap.Cluster().Policy.Priority
 	if !weights.Multifactor {
 		return
 	}
 	r := &p.ranks
 	if r.ranker == nil {
 		cpus := uint64(0)
-		for n := range root.Nodes() {
+		for n := range snap.Nodes() {
 			cpus += uint64(n.Size().CPUs)
 		}
-		parts := slices.Collect(root.Partitions())
-		r.ranker = priority.New(weights, parts, cpus, root.Book(), root.FairShares())
-		r.ranker.Nodes = len(root.Cluster().Nodes)
-		r.ranker.Sizes = priority.SizesOf(parts, root.Node, root.Cluster().Licenses)
-		r.ranker.DefMemory = root.Cluster().Policy.DefMemory
+		parts := slices.Collect(snap.Partitions())
+		r.ranker = priority.New(weights, parts, cpus, snap.Registry(), snap.FairShares())
+		r.ranker.Nodes = len(snap.Cluster().Nodes)
+		r.ranker.Sizes = priority.SizesOf(parts, snap.Node, snap.Cluster().Licenses)
+		r.ranker.DefMemory = snap.Cluster().Policy.DefMemory
 	}
 	jobs := p.machine.ChangedJobs()
 	if p.now >= r.due {
-		jobs = root.Waiting()
+		jobs = snap.Waiting()
 		r.due = p.now + job.Time(max(1, weights.CalcPeriod))*1000
 		r.drifts = weights.Age > 0 || weights.FairShare > 0
 		if weights.FairShare > 0 {
 			p.machine.Do(p.now, []state.Command{&state.Decay{}})
 		}
-		r.ranker.Fair = root.FairShares()
+		r.ranker.Fair = snap.FairShares()
 	}
-	if root.WaitingCount() > 0 {
+	if snap.WaitingCount() > 0 {
 		p.rankEach(jobs)
 	}
 }

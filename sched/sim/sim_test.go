@@ -168,7 +168,8 @@ func TestTasks(t *testing.T) {
 	if list[2].At != epoch+40_000 || list[0].At != epoch {
 		t.Errorf("shuffled: the first comes at %d, the last at %d", list[0].At, list[2].At)
 	}
-	if list, _ = Tasks(&trace.Workload{Jobs: []trace.Job{asked(1, 1, 1, 1), asked(2, 1, 1, 1), asked(3, 1, 1, 1)}}, &c, Options{From: 1, Count: 1}); len(list) != 1 || list[0].At != epoch+1000 {
+	list, _ = Tasks(&trace.Workload{Jobs: []trace.Job{asked(1, 1, 1, 1), asked(2, 1, 1, 1), asked(3, 1, 1, 1)}}, &c, Options{From: 1, Count: 1})
+	if len(list) != 1 || list[0].At != epoch+1000 {
 		t.Errorf("a part of it: %+v", list)
 	}
 }
@@ -249,7 +250,8 @@ func TestCyclesOnManyNodesReplay(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c, dice := Machine(4), rand.New(rand.NewSource(1))
+			c := Machine(4)
+			dice := rand.New(rand.NewSource(1))
 			c.Policy.Order = order
 			for n := c.Nodes[0]; len(c.Nodes) < nodes; {
 				n.Name = fmt.Sprint("n", len(c.Nodes)+1)
@@ -305,7 +307,9 @@ func TestRunRemembersWhatOthersDependOn(t *testing.T) {
 func TestSuspendedJobsGoOn(t *testing.T) {
 	c := Machine(4)
 	high := c.Partitions[0]
-	high.Name, high.Default, high.PriorityTier = "high", false, 5
+	high.Name = "high"
+	high.Default = false
+	high.PriorityTier = 5
 	c.Partitions = append(c.Partitions, high)
 	c.Policy.Preempt = partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptSuspend}
 	s := Setup{Cluster: c, Budget: Budget()}

@@ -40,7 +40,8 @@ func (p *play) endingOf(j *job.Job) (ending, bool) {
 	}
 	e := ending{at: j.Times.Start + run + j.Times.Suspended(), job: j.ID, attempt: j.Attempt}
 	if end := j.Times.LimitEnd; end != 0 && end < e.at {
-		e.at, e.timeout = end, true
+		e.at = end
+		e.timeout = true
 	}
 	return e, true
 }

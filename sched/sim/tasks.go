@@ -78,7 +78,8 @@ func Tasks(w *trace.Workload, c *partition.Cluster, o Options) (list []Task, lef
 			continue
 		}
 		if first || j.Submit < zero {
-			first, zero = false, j.Submit
+			first = false
+			zero = j.Submit
 		}
 		list = append(list, m.task(j))
 	}
@@ -163,7 +164,8 @@ func (m *maker) task(j *trace.Job) Task {
 		return t
 	}
 	key := plain{j.User, j.Account, j.QOS, j.Procs, minutes}
-	if t.New = m.plain[key]; t.New == nil {
+	t.New = m.plain[key]
+	if t.New == nil {
 		t.New = m.submit(j, minutes)
 		m.plain[key] = t.New
 	}
@@ -188,7 +190,9 @@ func (m *maker) submit(j *trace.Job, limit job.Minutes) []state.NewJob {
 	}
 	r.Requeue = true
 	if a := j.Array; a != nil {
-		n.Tasks, n.Limit, n.Bounds = a.Tasks, a.Limit, a.Bounds
+		n.Tasks = a.Tasks
+		n.Limit = a.Limit
+		n.Bounds = a.Bounds
 	}
 	return []state.NewJob{n}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Book has QOS q as given, which the user root of the account root may use.
-func Book(t testing.TB, q accounting.QOS) *accounting.Book {
+func Book(t testing.TB, q accounting.QOS) *accounting.Registry {
 	t.Helper()
 	q.Name = "q"
 	b, err := accounting.Initial().With([]accounting.Change{{QOS: &q},
@@ -23,4 +23,4 @@ func Book(t testing.TB, q accounting.QOS) *accounting.Book {
 type Idle struct{}
 
 // Use implements accounting.Uses.
-func (Idle) Use(accounting.Holder) accounting.Use { return accounting.Use{} }
+func (Idle) Use(accounting.UsageKey) accounting.InUse { return accounting.InUse{} }

@@ -167,7 +167,8 @@ func (b *bench) huge() error {
 
 // measure runs n jobs to their end and prints the rate and what the daemons used.
 func (b *bench) measure(what string, n int, submit func(name string) (string, error)) error {
-	before, begin := b.used(), time.Now()
+	before := b.used()
+	begin := time.Now()
 	name := strings.ReplaceAll(what, " ", "")
 	said, err := submit(name)
 	if err != nil {
@@ -192,7 +193,8 @@ func (b *bench) submit(name string, n, clients int) ([]time.Duration, error) {
 			for range n / clients {
 				d, err := sbatch("-J", name, b.script)
 				mu.Lock()
-				times, failed = append(times, d), append(failed, err)
+				times = append(times, d)
+				failed = append(failed, err)
 				mu.Unlock()
 			}
 		})

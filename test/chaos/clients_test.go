@@ -19,7 +19,8 @@ import (
 // call runs a command with little patience through one of the agents.
 func (n *network) call(socket, name string, args ...string) (string, bool) {
 	cmd := exec.Command(filepath.Join(n.c.Bin, name), args...)
-	cmd.Dir, cmd.Env = n.c.Dir, append(os.Environ(), "MUSTER_SOCKET="+socket, "MUSTER_TIMEOUT=5")
+	cmd.Dir = n.c.Dir
+	cmd.Env = append(os.Environ(), "MUSTER_SOCKET="+socket, "MUSTER_TIMEOUT=5")
 	out, err := cmd.CombinedOutput()
 	return string(out), err == nil
 }
@@ -55,11 +56,14 @@ func (n *network) client(ctx context.Context, id int, socket string) {
 		s := step{job: n.choose(chance), verb: "read"}
 		o := porcupine.Operation{Call: n.since()}
 		if chance.IntN(2) == 0 {
-			s.verb, s.value = "comment", fmt.Sprintf("v%d.%d", id, i)
+			s.verb = "comment"
+			s.value = fmt.Sprintf("v%d.%d", id, i)
 			text, ok := n.call(socket, "scontrol", "update", "JobId="+s.job, "Comment="+s.value)
 			out := answer{refused: !ok && ended(text)}
 			out.unknown = !ok && !out.refused
-			o.Input, o.Output, o.Return = s, out, n.since()
+			o.Input = s
+			o.Output = out
+			o.Return = n.since()
 			if out.unknown {
 				o.Return = never
 			}
@@ -75,7 +79,9 @@ func (n *network) client(ctx context.Context, id int, socket string) {
 		if m := comment.FindStringSubmatch(out); m != nil {
 			v.comment = m[1]
 		}
-		o.Input, o.Output, o.Return = s, answer{seen: v}, n.since()
+		o.Input = s
+		o.Output = answer{seen: v}
+		o.Return = n.since()
 		n.note(o)
 	}
 }
@@ -116,7 +122,8 @@ func (n *network) read(ctx context.Context, controller, id string) (learned bool
 	if err != nil {
 		return false
 	}
-	o.Output, o.Return = answer{seen: v}, n.since()
+	o.Output = answer{seen: v}
+	o.Return = n.since()
 	n.note(o)
 	return true
 }
@@ -132,7 +139,8 @@ const changeTime = 8 * time.Second
 
 // change makes a change at the first of some controllers that answers, and notes it.
 func (n *network) change(ctx context.Context, at []string, s step) (made bool) {
-	id, first := api.NewRequestID(), time.Now()
+	id := api.NewRequestID()
+	first := time.Now()
 	o := porcupine.Operation{Call: n.since(), Input: s, Return: never}
 	out := answer{unknown: true}
 	for i := 0; out.unknown && time.Since(first) < changeTime; i++ {
@@ -144,7 +152,8 @@ func (n *network) change(ctx context.Context, at []string, s step) (made bool) {
 		refused, err := n.direct.change(limited, controller, s, id, first)
 		cancel()
 		if err == nil {
-			out, o.Return = answer{refused: refused}, n.since()
+			out = answer{refused: refused}
+			o.Return = n.since()
 		}
 	}
 	o.Output = out
@@ -184,7 +193,8 @@ func (n *network) add() error {
 		return fmt.Errorf("sbatch: exit code %d: %s", out.Code, out.Stderr) // it tries for a minute
 	}
 	id := strings.TrimSpace(out.Stdout)
-	o.Input, o.Return = step{job: id, verb: "submit"}, n.since()
+	o.Input = step{job: id, verb: "submit"}
+	o.Return = n.since()
 	n.note(o)
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -43,7 +43,10 @@ func damages() []damage {
 				return err
 			}
 			used := int64(0) // behind that nothing is missed
-			err = db.View(func(tx *bbolt.Tx) error { used = tx.Size(); return nil })
+			err = db.View(func(tx *bbolt.Tx) error {
+				used = tx.Size()
+				return nil
+			})
 			return errors.Join(err, db.Close(), os.Truncate(path, chance.Int64N(used)))
 		}},
 	}
@@ -72,7 +75,8 @@ func says(c *cluster.Cluster, name, text string) error {
 		if log, err = os.ReadFile(path); err != nil {
 			return err
 		}
-		if log = log[before.Size():]; strings.Contains(string(log), text) {
+		log = log[before.Size():]
+		if strings.Contains(string(log), text) {
 			return nil
 		}
 	}
@@ -126,7 +130,8 @@ func TestDamagedLogs(t *testing.T) {
 		chance: rand.New(rand.NewPCG(uint64(number(t, "CHAOS_SEED", 1)), 5))}
 	count := map[string]int{}
 	for i := range number(t, "CHAOS_ROUNDS", len(damages())) {
-		d, name := damages()[i%len(damages())], controllers[r.chance.IntN(len(controllers))]
+		d := damages()[i%len(damages())]
+		name := controllers[r.chance.IntN(len(controllers))]
 		end := r.load(func(context.Context) {})
 		err := r.spoil(d, name)
 		end(err != nil)

@@ -114,9 +114,11 @@ func (d *direct) change(ctx context.Context, controller string, s step, id [16]b
 		r.Method = api.MethodUpdateJob
 		r.Body = wire.Encode(nil, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "JobId", Value: s.job}, {Name: "Comment", Value: s.value}}})
 	case "hold", "release":
-		r.Method, r.Body = api.MethodControlJob, wire.Encode(nil, &api.ControlRequest{Verb: s.verb, Jobs: []string{s.job}})
+		r.Method = api.MethodControlJob
+		r.Body = wire.Encode(nil, &api.ControlRequest{Verb: s.verb, Jobs: []string{s.job}})
 	case "cancel":
-		r.Method, r.Body = api.MethodCancel, wire.Encode(nil, &api.CancelRequest{Jobs: []string{s.job}})
+		r.Method = api.MethodCancel
+		r.Body = wire.Encode(nil, &api.CancelRequest{Jobs: []string{s.job}})
 		into = &cancelled
 	}
 	chunks, err := d.call(ctx, controller, r)

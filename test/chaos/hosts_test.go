@@ -82,7 +82,8 @@ func (h *hosts) daemon(dir, name, program string, args ...string) {
 	must(h.t, err)
 	defer log.Close()
 	cmd := h.inside(name, program, args...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	must(h.t, cmd.Start())
 	h.t.Cleanup(func() {
 		cmd.Process.Signal(syscall.SIGTERM)

@@ -146,7 +146,10 @@ func (f *fenced) round() {
 		f.c.Kill("ctld/" + name)
 		f.count["and the leader killed"]++
 		first := heal
-		heal = func() { first(); f.c.Start("") }
+		heal = func() {
+			first()
+			f.c.Start("")
+		}
 	}
 	time.Sleep(time.Duration(500+f.chance.IntN(3500)) * time.Millisecond)
 	heal()
@@ -182,7 +185,8 @@ func (f *fenced) spans() (map[string][]span, map[string]int64, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, err
 	}
-	byJob, last := map[string][]span{}, map[string]int64{}
+	byJob := map[string][]span{}
+	last := map[string]int64{}
 	for line := range strings.Lines(string(text)) {
 		w := strings.Fields(line)
 		if len(w) != 3 || !strings.HasSuffix(line, "\n") {

@@ -62,7 +62,8 @@ func newMachines(t *testing.T, seed uint64, nodes int) *machines {
 		os.RemoveAll(m.dir)
 	})
 	must(t, os.Chmod(m.dir, 0o755))
-	m.socket, m.proof = filepath.Join(m.dir, "login.sock"), filepath.Join(m.dir, "proof")
+	m.socket = filepath.Join(m.dir, "login.sock")
+	m.proof = filepath.Join(m.dir, "proof")
 	m.start()
 	return m
 }
@@ -76,7 +77,8 @@ func (m *machines) muster(args ...string) {
 // start does what docs/installing.md says, with certificates made in one place.
 func (m *machines) start() {
 	m.t.Helper()
-	text, addresses := fmt.Sprintf(machineFile, len(m.nodes)), []string{}
+	text := fmt.Sprintf(machineFile, len(m.nodes))
+	addresses := []string{}
 	for _, c := range m.controllers {
 		text += fmt.Sprintf("[[controller]]\nname = %q\naddresses = [%q]\n", c, m.address(c))
 		addresses = append(addresses, fmt.Sprintf("%s:%d", m.address(c), port))
@@ -117,7 +119,8 @@ func (m *machines) endShepherd(node string) {
 
 func (m *machines) ask(program string, args ...string) (string, bool) {
 	cmd := exec.Command(filepath.Join(m.bin, program), args...)
-	cmd.Dir, cmd.Env = m.dir, append(os.Environ(), "MUSTER_SOCKET="+m.socket, "PROOF="+m.proof)
+	cmd.Dir = m.dir
+	cmd.Env = append(os.Environ(), "MUSTER_SOCKET="+m.socket, "PROOF="+m.proof)
 	cmd.Stdin = strings.NewReader(script)
 	out, err := cmd.Output()
 	return strings.TrimSpace(string(out)), err == nil
@@ -185,7 +188,8 @@ func (m *machines) attack(kind int, leader string, cuts map[string]cut) (what st
 // round has one kind of fault, in turns, and in every other round another one at once, and
 // then heals all.
 func (m *machines) round(i int, count map[string]int) {
-	leader, cuts := m.leader(), map[string]cut{}
+	leader := m.leader()
+	cuts := map[string]cut{}
 	kinds := []int{i % 6}
 	if m.chance.IntN(2) == 0 {
 		kinds = append(kinds, (i+1+m.chance.IntN(5))%6)
@@ -222,7 +226,10 @@ func (m *machines) submit(stop <-chan struct{}) {
 
 // ranOnce compares what jobs wrote with what was acknowledged.
 func (m *machines) ranOnce() error {
-	m.await("no job is left", func() bool { out, ok := m.ask("squeue", "-h"); return ok && out == "" })
+	m.await("no job is left", func() bool {
+		out, ok := m.ask("squeue", "-h")
+		return ok && out == ""
+	})
 	text, err := os.ReadFile(m.proof)
 	if err != nil {
 		return err

@@ -39,7 +39,9 @@ func jobs() porcupine.Model {
 		Partition: byJob,
 		Init:      func() any { return view{} },
 		Step: func(state, input, output any) (bool, any) {
-			s, in, out := state.(view), input.(step), output.(answer)
+			s := state.(view)
+			in := input.(step)
+			out := output.(answer)
 			if in.verb == "read" {
 				return out.seen == s, s
 			}
@@ -69,7 +71,9 @@ func (s view) after(c step) (view, bool) {
 	case c.verb == "release":
 		s.held = false
 	case c.verb == "cancel":
-		s.cancelled, s.held = true, false // what an ended job says of it does not matter
+		// what an ended job says of it does not matter
+		s.cancelled = true
+		s.held = false
 	}
 	return s, true
 }

@@ -136,7 +136,8 @@ func (n *network) kill(names ...string) {
 // start brings back what was killed.
 func (n *network) start() {
 	c := *n.c
-	if n.starts++; n.other != "" && n.starts%2 == 1 {
+	n.starts++
+	if n.other != "" && n.starts%2 == 1 {
 		c.Bin = n.other
 	}
 	c.Start("")
@@ -152,7 +153,9 @@ func (n *network) round() string {
 	what, delay, cut := n.attack(leader)
 	if n.chance.IntN(2) == 0 {
 		also, d, more := n.attack(leader)
-		what, delay, cut = what+" + "+also, max(delay, d), append(cut, more...)
+		what = what + " + " + also
+		delay = max(delay, d)
+		cut = append(cut, more...)
 	}
 	n.links.set(delay, cut...)
 	lasts := time.Duration(1000+n.chance.IntN(1500)) * time.Millisecond
@@ -281,7 +284,8 @@ func (n *network) batch(rounds int) error {
 	if err := n.begin(); err != nil {
 		return err
 	}
-	askers, submitters := n.ask(), n.load()
+	askers := n.ask()
+	submitters := n.load()
 	for range rounds {
 		for what := range strings.SplitSeq(n.round(), " + ") {
 			n.count[what]++
@@ -294,7 +298,9 @@ func (n *network) batch(rounds int) error {
 
 // begin begins a new history, with some jobs to change and to read.
 func (n *network) begin() error {
-	n.history, n.held, n.errs = nil, nil, nil
+	n.history = nil
+	n.held = nil
+	n.errs = nil
 	for range heldJobs {
 		if err := n.add(); err != nil {
 			return err
@@ -384,7 +390,9 @@ func (n *network) ranOnce() error {
 	}
 	text, err := os.ReadFile(n.proof)
 	must(n.t, err)
-	seen, taken, errs := map[string]int{}, map[string]bool{}, []error(nil)
+	seen := map[string]int{}
+	taken := map[string]bool{}
+	errs := []error(nil)
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		switch what, device, _ := strings.Cut(line, " "); what {

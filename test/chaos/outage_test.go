@@ -36,7 +36,8 @@ func (n *network) outage(away time.Duration, rest, work func()) error {
 		}
 		n.acked = append(n.acked, strings.TrimSpace(o.Stdout))
 	}
-	askers, submitters := n.ask(), n.load()
+	askers := n.ask()
+	submitters := n.load()
 	time.Sleep(workTime)
 	submitters() // they would give up during the outage
 	n.kill(n.names...)
@@ -61,9 +62,11 @@ func (n *network) outage(away time.Duration, rest, work func()) error {
 // (go test -parallel).
 func TestOutages(t *testing.T) {
 	away := time.Duration(number(t, "CHAOS_AWAY", 5)) * time.Second
-	rounds, seed := number(t, "CHAOS_ROUNDS", 1), number(t, "CHAOS_SEED", 1)
+	rounds := number(t, "CHAOS_ROUNDS", 1)
+	seed := number(t, "CHAOS_SEED", 1)
 	busy := make(chan struct{}, 2) // clusters that work at a time
-	rest, work := func() { <-busy }, func() { busy <- struct{}{} }
+	rest := func() { <-busy }
+	work := func() { busy <- struct{}{} }
 	for i := range number(t, "CHAOS_CLUSTERS", 1) {
 		t.Run(fmt.Sprint("cluster ", seed+i), func(t *testing.T) {
 			n := newNetwork(t, uint64(seed+i))

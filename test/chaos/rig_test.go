@@ -233,7 +233,8 @@ func (r *rig) present() error {
 	if err != nil {
 		return err
 	}
-	count, given := map[string]int{}, map[string]bool{}
+	count := map[string]int{}
+	given := map[string]bool{}
 	for _, l := range strings.Split(out, "\n") {
 		id, _, _ := strings.Cut(l, "|")
 		count[id]++
@@ -273,7 +274,8 @@ func (r *rig) ran() error {
 	if err != nil {
 		return err
 	}
-	starts, ended := map[string]int{}, map[string]bool{}
+	starts := map[string]int{}
+	ended := map[string]bool{}
 	for _, l := range strings.Split(strings.TrimSpace(string(text)), "\n") {
 		mark, attempt, _ := strings.Cut(l, " ")
 		id, _, _ := strings.Cut(attempt, " ")

@@ -83,7 +83,8 @@ func (l *lives) grown(settled time.Duration, logf func(string, ...any)) error {
 		if at < 0 {
 			continue
 		}
-		then, last := held[at], held[len(held)-1]
+		then := held[at]
+		last := held[len(held)-1]
 		logf("%s: from %s to %s of its life: %d to %d MB, %d to %d descriptors, %d to %d threads", life,
 			then.age.Round(time.Second), last.age.Round(time.Second), then.memory, last.memory, then.files, last.files, then.threads, last.threads)
 		if last.memory > 2*then.memory+20 || last.files > 2*then.files+20 || last.threads > 2*then.threads+20 {

@@ -150,13 +150,17 @@ type Output struct {
 // Run runs a command of the cluster in dir, with input on its standard input.
 func (c *Cluster) Run(ctx context.Context, dir, input string, name string, args ...string) Output {
 	cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, name), args...)
-	cmd.Dir, cmd.Env = dir, c.Env()
+	cmd.Dir = dir
+	cmd.Env = c.Env()
 	var stdout, stderr bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &stdout, &stderr
+	cmd.Stdin = strings.NewReader(input)
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	err := cmd.Run()
 	o := Output{Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode()}
 	if err != nil && o.Code == 0 {
-		o.Code, o.Stderr = -1, fmt.Sprint(o.Stderr, err)
+		o.Code = -1
+		o.Stderr = fmt.Sprint(o.Stderr, err)
 	}
 	return o
 }

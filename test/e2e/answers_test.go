@@ -11,7 +11,8 @@ import (
 // job that runs, H that of one that is held.
 func TestAnswersAsSlurm(t *testing.T) {
 	s := &site{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
-	running, held := s.running("job"), s.submit("-H", "-n2", "--wrap", "true")
+	running := s.running("job")
+	held := s.submit("-H", "-n2", "--wrap", "true")
 	s.Good(s.dir, "scontrol", "suspend", running)
 	for _, c := range []struct {
 		command        string

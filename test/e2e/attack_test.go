@@ -12,7 +12,8 @@ import (
 func stepsAreContained(s *site) {
 	by := func(uid uint32, script string) string {
 		cmd := exec.Command("timeout", "60", "sh", "-c", script)
-		cmd.Dir, cmd.Env = s.dir, s.Env()
+		cmd.Dir = s.dir
+		cmd.Env = s.Env()
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 		out, _ := cmd.CombinedOutput()
 		return string(out)

@@ -59,7 +59,11 @@ func TestDevices(t *testing.T) {
 		{"tasks are bound", tasksBound},
 		{"what is refused", devicesRefused},
 	} {
-		t.Run(x.name, func(t *testing.T) { one := *s; one.t = t; x.run(&one) })
+		t.Run(x.name, func(t *testing.T) {
+			one := *s
+			one.t = t
+			x.run(&one)
+		})
 	}
 }
 

@@ -106,7 +106,8 @@ func unpack(t *testing.T, path string) []string {
 func sameRecords(t *testing.T, c *cluster.Cluster, dir string, history []string) {
 	t.Helper()
 	head := strings.Split(history[0], delimiter)
-	start, nodes := slices.Index(head, "Start"), slices.Index(head, "NodeList")
+	start := slices.Index(head, "Start")
+	nodes := slices.Index(head, "NodeList")
 	ran := func(lines []string) (out []string) {
 		for _, l := range lines[1:] {
 			if v := strings.Split(l, delimiter); v[start] != "Unknown" && v[start] != "None" && v[nodes] != "None assigned" {
@@ -200,7 +201,10 @@ func joined(lines []string, ordered bool) []string {
 		return lines
 	}
 	used := slices.Index(strings.Split(lines[4], "|"), "Used")
-	number := func(line string) int { n, _ := strconv.Atoi(strings.Split(line, "|")[used]); return n }
+	number := func(line string) int {
+		n, _ := strconv.Atoi(strings.Split(line, "|")[used])
+		return n
+	}
 	var out []string
 	at := map[string]int{}
 	for _, l := range lines {

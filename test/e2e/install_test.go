@@ -32,10 +32,12 @@ type install struct {
 func (i *install) run(stdin, program string, args ...string) string {
 	i.t.Helper()
 	cmd := exec.Command(filepath.Join(i.bin, program), args...)
-	cmd.Dir, cmd.Stdin = i.dir, strings.NewReader(stdin)
+	cmd.Dir = i.dir
+	cmd.Stdin = strings.NewReader(stdin)
 	cmd.Env = append(os.Environ(), "MUSTER_SOCKET="+i.socket)
 	var out, said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &said
+	cmd.Stdout = &out
+	cmd.Stderr = &said
 	if err := cmd.Run(); err != nil {
 		i.t.Fatalf("%s %s: %v\n%s%s", program, strings.Join(args, " "), err, &out, &said)
 	}
@@ -50,7 +52,9 @@ func (i *install) daemon(name string, args ...string) int {
 		i.t.Fatal(err)
 	}
 	cmd := exec.Command("sh", append([]string{"-c", `umask 077; exec "$0" "$@"`, filepath.Join(i.bin, "musterd")}, args...)...)
-	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, i.dir
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.Dir = i.dir
 	if err := cmd.Start(); err != nil {
 		i.t.Fatal(err)
 	}
@@ -98,7 +102,8 @@ func TestInstallation(t *testing.T) {
 		"cpus = 1\nmemory = \"100M\"\n[[partition]]\nname = \"debug\"\nnodes = \"n1\"\ndefault = true\n[policy]\nadministrators = [%q]\n", port, me.Username)
 	controller := me.Uid
 	if os.Geteuid() == 0 {
-		text, controller = "user = \"nobody\"\n"+text, strconv.Itoa(nobody)
+		text = "user = \"nobody\"\n" + text
+		controller = strconv.Itoa(nobody)
 	}
 	if err := errors.Join(os.WriteFile(file, []byte(text), 0o644), os.Chmod(dir, 0o755)); err != nil {
 		t.Fatal(err)
@@ -165,7 +170,10 @@ func (i *install) remote(address string) {
 	i.run(token, "muster", "join", "--controllers", address, "--name", "laptop", "--certs", "laptop-certs", "-")
 	socket := filepath.Join(i.dir, "laptop.sock")
 	i.daemon("laptop", "noded", "--login", "--name", "laptop", "--certs", "laptop-certs", "--controllers", address, "--socket", socket, "--data", "laptop-data")
-	i.await("the agent of the laptop answers", func() bool { _, err := os.Stat(socket); return err == nil })
+	i.await("the agent of the laptop answers", func() bool {
+		_, err := os.Stat(socket)
+		return err == nil
+	})
 	out, err := i.asUser("scontrol", "token", "lifespan=60")
 	jwt, ok := strings.CutPrefix(strings.TrimSpace(out), "SLURM_JWT=")
 	if err != nil || !ok {
@@ -192,7 +200,8 @@ func (i *install) asUser(program string, args ...string) (string, error) {
 		i.t.Fatal(err)
 	}
 	cmd := exec.Command(all, append([]string{program}, args...)...)
-	cmd.Env, cmd.Dir = append(os.Environ(), "MUSTER_SOCKET="+i.socket), "/tmp"
+	cmd.Env = append(os.Environ(), "MUSTER_SOCKET="+i.socket)
+	cmd.Dir = "/tmp"
 	if os.Geteuid() == 0 {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	}

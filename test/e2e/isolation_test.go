@@ -133,7 +133,8 @@ func controlGroups(t *testing.T, c *cluster.Cluster) []string {
 func (s *site) as(setup string, args ...string) string {
 	s.t.Helper()
 	cmd := exec.Command("sh", append([]string{"-c", setup + "\nexec sbatch --parsable \"$@\"", "sh"}, args...)...)
-	cmd.Dir, cmd.Env = s.dir, s.Env()
+	cmd.Dir = s.dir
+	cmd.Env = s.Env()
 	var groups []uint32
 	for i := range uint32(groupsMany) {
 		groups = append(groups, groupsFrom+i)
@@ -168,7 +169,8 @@ func cpusAreOwn(s *site) {
 	if err := os.WriteFile(filepath.Join(s.dir, "both"), nil, 0o644); err != nil {
 		s.t.Fatal(err)
 	}
-	la, lb := s.lines(a, "cpus.a"), s.lines(b, "cpus.b")
+	la := s.lines(a, "cpus.a")
+	lb := s.lines(b, "cpus.b")
 	for _, l := range [][]string{la, lb} {
 		if len(l) != 3 || l[0] != "n1" || l[2] != "1" || strings.ContainsAny(l[1], "-,") {
 			s.t.Errorf("host name, CPUs allowed and given are %q, want n1, one CPU and 1", l)
@@ -261,7 +263,8 @@ func nothingIsInherited(s *site) {
 // linksAreKept: the names of output files lead to root's files at one moment and to the
 // user's own at the next, so that a look before they are opened would be of no use.
 func linksAreKept(s *site) {
-	closed, own := filepath.Join(s.dir, "closed"), filepath.Join(s.dir, "own")
+	closed := filepath.Join(s.dir, "closed")
+	own := filepath.Join(s.dir, "own")
 	for _, err := range []error{os.Mkdir(closed, 0o755), os.Mkdir(own, 0o755), os.Chown(own, user, user),
 		os.WriteFile(filepath.Join(closed, "secret"), []byte("secret"), 0o644)} {
 		if err != nil {
@@ -269,7 +272,8 @@ func linksAreKept(s *site) {
 		}
 	}
 	swap := exec.Command("sh", "-c", "while :; do ln -sfn ../closed/secret out; ln -sfn ../closed dir; ln -sfn mine out; ln -sfn . dir; done")
-	swap.Dir, swap.SysProcAttr = own, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}}
+	swap.Dir = own
+	swap.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}}
 	if err := swap.Start(); err != nil {
 		s.t.Fatal(err)
 	}

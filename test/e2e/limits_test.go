@@ -109,7 +109,8 @@ func TestTimeLimitsOfWaitingJobsFollowMaxWall(t *testing.T) {
 		s.Good(s.dir, "sacctmgr", append([]string{"-i", "modify"}, strings.Fields(line)...)...)
 	}
 	set("account lab set maxwall=60")
-	none, own := s.submit("-Alab", "-H", "--wrap", "true"), s.submit("-Alab", "-H", "-t50", "--wrap", "true")
+	none := s.submit("-Alab", "-H", "--wrap", "true")
+	own := s.submit("-Alab", "-H", "-t50", "--wrap", "true")
 	has := func(want string) {
 		t.Helper()
 		s.await("the limits "+want, func() bool {

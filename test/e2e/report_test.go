@@ -15,10 +15,12 @@ import (
 // environment that has next to nothing.
 func TestReportsWhileTheLeadMoves(t *testing.T) {
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1")
-	file, socket := filepath.Join(t.TempDir(), "usage.json"), c.Socket()
+	file := filepath.Join(t.TempDir(), "usage.json")
+	socket := c.Socket()
 	report := func() {
 		cmd := exec.Command(filepath.Join(c.Bin, "muster"), "report", "--period", "today", "--format", "json", "-o", file, "usage")
-		cmd.Env, cmd.Dir = []string{"PATH=/usr/bin:/bin", "MUSTER_SOCKET=" + socket}, "/"
+		cmd.Env = []string{"PATH=/usr/bin:/bin", "MUSTER_SOCKET=" + socket}
+		cmd.Dir = "/"
 		if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 			t.Errorf("muster report: %v: %s", err, out)
 		} else if text, err := os.ReadFile(file); err != nil || !json.Valid(text) {

@@ -41,7 +41,8 @@ func directoriesAreOwn(s *site) {
 func loginsAreAdopted(s *site) {
 	login := func(socket string, env []string, uid uint32, script string) string {
 		cmd := exec.Command("sh", "-c", script)
-		cmd.Dir, cmd.Env = "/", append([]string{"PATH=" + s.Bin + ":/usr/bin:/bin", "MUSTER_SOCKET=" + socket}, env...)
+		cmd.Dir = "/"
+		cmd.Env = append([]string{"PATH=" + s.Bin + ":/usr/bin:/bin", "MUSTER_SOCKET=" + socket}, env...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 		out, _ := cmd.CombinedOutput()
 		return string(out)

@@ -28,7 +28,12 @@ func TestSteps(t *testing.T) {
 		{"a step that is cancelled, and the job that goes on", stepCancelled},
 		{"who looks at a step can leave it", lookerLeaves},
 	} {
-		if !t.Run(x.name, func(t *testing.T) { one := *s; one.t = t; one.dir = t.TempDir(); x.run(&one) }) {
+		if !t.Run(x.name, func(t *testing.T) {
+			one := *s
+			one.t = t
+			one.dir = t.TempDir()
+			x.run(&one)
+		}) {
 			return
 		}
 	}
@@ -66,7 +71,8 @@ func inputToAll(s *site) {
 func srunKilled(s *site) {
 	up := filepath.Join(s.dir, "up")
 	cmd := exec.Command(filepath.Join(s.Bin, "srun"), "-J", "doomed", "sh", "-c", "echo $$ >"+up+".new; mv "+up+".new "+up+"; exec sleep 1000")
-	cmd.Env, cmd.Dir = s.Env(), s.dir
+	cmd.Env = s.Env()
+	cmd.Dir = s.dir
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
@@ -89,7 +95,8 @@ func srunKilled(s *site) {
 func signalsPassOn(s *site) {
 	cmd := exec.Command(filepath.Join(s.Bin, "srun"), "-n2", "sh", "-c", `trap 'touch had.$SLURM_PROCID' USR1; trap 'exit 7' USR2
 		touch up.$SLURM_PROCID; while :; do sleep 0.02; done`)
-	cmd.Env, cmd.Dir = s.Env(), s.dir
+	cmd.Env = s.Env()
+	cmd.Dir = s.dir
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
@@ -97,7 +104,8 @@ func signalsPassOn(s *site) {
 	cmd.Process.Signal(syscall.SIGUSR1)
 	s.await("both tasks have the first signal", func() bool { return s.exists("had.0") && s.exists("had.1") })
 	cmd.Process.Signal(syscall.SIGUSR2)
-	if cmd.Wait(); cmd.ProcessState.ExitCode() != 7 {
+	cmd.Wait()
+	if cmd.ProcessState.ExitCode() != 7 {
 		s.t.Errorf("srun ended with %v, want the tasks' exit code 7", cmd.ProcessState)
 	}
 }
@@ -107,7 +115,8 @@ func lookerLeaves(s *site) {
 	id := s.submit("-n2", "--wrap", `srun sh -c 'touch up; while ! [ -e go.gate ]; do echo here; sleep 0.05; done'`)
 	s.await("the task runs", func() bool { return s.exists("up") })
 	cmd := exec.Command(filepath.Join(s.Bin, "sattach"), "-l", "--output-filter=1", id+".0")
-	cmd.Env, cmd.Dir = s.Env(), s.dir
+	cmd.Env = s.Env()
+	cmd.Dir = s.dir
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()

@@ -27,9 +27,11 @@ func (s *site) srun(words ...string) (stdout, stderr string, code int) {
 		words[0] = filepath.Join(s.Bin, words[0])
 	}
 	cmd := exec.Command(words[0], words[1:]...)
-	cmd.Dir, cmd.Env = s.dir, s.Env()
+	cmd.Dir = s.dir
+	cmd.Env = s.Env()
 	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	cmd.Run()
 	text := stamp.ReplaceAllStringFunc(errs.String(), func(m string) string {
 		switch {

@@ -29,7 +29,8 @@ scontrol suspend $id
 srun -N2 true
 scancel $id
 wait $! || echo ended`)
-	cmd.Dir, cmd.Env = t.TempDir(), c.Env()
+	cmd.Dir = t.TempDir()
+	cmd.Env = c.Env()
 	out, err := cmd.CombinedOutput()
 	text := string(out)
 	if !strings.Contains(text, "still:\n") || !strings.Contains(text, "then: went.0 went.1\n") || !strings.HasSuffix(text, "ended\n") {

@@ -47,8 +47,11 @@ func (s *site) terminal() *terminal {
 	}
 	defer screen.Close()
 	cmd := exec.Command("bash", "--norc", "--noediting", "-i")
-	cmd.Env, cmd.Dir = append(s.Env(), "PS1=> ", "TERM=dumb"), s.dir
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = screen, screen, screen
+	cmd.Env = append(s.Env(), "PS1=> ", "TERM=dumb")
+	cmd.Dir = s.dir
+	cmd.Stdin = screen
+	cmd.Stdout = screen
+	cmd.Stderr = screen
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)

@@ -41,7 +41,8 @@ func runCheck(t *testing.T, env []string, check string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path)
-	cmd.Dir, cmd.Env = t.TempDir(), env
+	cmd.Dir = t.TempDir()
+	cmd.Env = env
 	// PWD must say the same, since the check works below it.
 	cmd.Env = append(cmd.Env, "PWD="+cmd.Dir)
 	out, err := cmd.CombinedOutput()

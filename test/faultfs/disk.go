@@ -111,7 +111,8 @@ func (d *Disk) Stop() {
 func (d *Disk) Trap(f func(Event) bool) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.trap, d.sprung = f, make(chan struct{})
+	d.trap = f
+	d.sprung = make(chan struct{})
 	return d.sprung
 }
 
@@ -120,7 +121,8 @@ func (d *Disk) Trap(f func(Event) bool) <-chan struct{} {
 // to the disk when the power fails in the middle of the change.
 func (d *Disk) begin(cancel <-chan struct{}, e Event, half func()) fuse.Status {
 	if !d.stopped && d.trap != nil && d.trap(e) {
-		d.trap, d.stopped = nil, true
+		d.trap = nil
+		d.stopped = true
 		if half != nil {
 			half()
 		}
@@ -253,7 +255,10 @@ func (d *Disk) restore() {
 	var visit func(id uint64, path string)
 	visit = func(id uint64, path string) {
 		n := d.nodes[id]
-		n.path, n.data, n.names, n.dirty = path, slices.Clone(n.safe.data), maps.Clone(n.safe.names), map[int]bool{}
+		n.path = path
+		n.data = slices.Clone(n.safe.data)
+		n.names = maps.Clone(n.safe.names)
+		n.dirty = map[int]bool{}
 		found[id] = n
 		for name, child := range n.names {
 			visit(child, join(path, name))

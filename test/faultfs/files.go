@@ -25,15 +25,21 @@ type files struct {
 const kept = 3600
 
 func (n *node) fill(a *fuse.Attr) {
-	a.Ino, a.Mode, a.Nlink = n.id, n.attr.mode, 1
-	a.Uid, a.Gid = n.attr.uid, n.attr.gid
-	a.Size, a.Blksize = uint64(len(n.data)), 4096
+	a.Ino = n.id
+	a.Mode = n.attr.mode
+	a.Nlink = 1
+	a.Uid = n.attr.uid
+	a.Gid = n.attr.gid
+	a.Size = uint64(len(n.data))
+	a.Blksize = 4096
 	a.Blocks = (a.Size + 511) / 512
 	a.SetTimes(&n.attr.changed, &n.attr.changed, &n.attr.changed)
 }
 
 func (n *node) entry(out *fuse.EntryOut) {
-	out.NodeId, out.EntryValid, out.AttrValid = n.id, kept, kept
+	out.NodeId = n.id
+	out.EntryValid = kept
+	out.AttrValid = kept
 	n.fill(&out.Attr)
 }
 
@@ -110,7 +116,8 @@ func (f *files) make(cancel <-chan struct{}, op string, in *fuse.InHeader, name 
 	}
 	n := &node{id: d.next, attr: attr{mode: mode, uid: in.Uid, gid: in.Gid, changed: time.Now()}, dirty: map[int]bool{}}
 	if mode&syscall.S_IFMT == syscall.S_IFDIR {
-		n.names, n.safe.names = map[string]uint64{}, map[string]uint64{}
+		n.names = map[string]uint64{}
+		n.safe.names = map[string]uint64{}
 	}
 	d.next++
 	d.nodes[n.id] = n
@@ -138,7 +145,8 @@ func (f *files) Symlink(cancel <-chan struct{}, in *fuse.InHeader, to, name stri
 	defer f.disk.mu.Unlock()
 	n, s := f.make(cancel, "create", in, name, syscall.S_IFLNK|0o777, out)
 	if s == fuse.OK {
-		n.data, n.safe.data = []byte(to), []byte(to)
+		n.data = []byte(to)
+		n.safe.data = []byte(to)
 		n.entry(out)
 	}
 	return s
@@ -291,7 +299,8 @@ func (f *files) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) f
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.next++
-	f.lists[f.next], out.Fh = list, f.next
+	f.lists[f.next] = list
+	out.Fh = f.next
 	return fuse.OK
 }
 
@@ -314,7 +323,11 @@ func (f *files) ReleaseDir(in *fuse.ReleaseIn) {
 }
 
 func (f *files) StatFs(_ <-chan struct{}, _ *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
-	out.Bsize, out.Frsize, out.NameLen = 4096, 4096, 255
-	out.Blocks, out.Bfree, out.Bavail = 1<<28, 1<<28, 1<<28
+	out.Bsize = 4096
+	out.Frsize = 4096
+	out.NameLen = 255
+	out.Blocks = 1 << 28
+	out.Bfree = 1 << 28
+	out.Bavail = 1 << 28
 	return fuse.OK
 }

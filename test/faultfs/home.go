@@ -13,7 +13,9 @@ func MountHome(dir string, uid, gid uint32) (*Disk, error) {
 	d := newDisk(dir)
 	d.home = true
 	a := &d.nodes[rootID].attr
-	a.mode, a.uid, a.gid = syscall.S_IFDIR|0o700, uid, gid
+	a.mode = syscall.S_IFDIR | 0o700
+	a.uid = uid
+	a.gid = gid
 	return d, d.mount()
 }
 

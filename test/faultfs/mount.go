@@ -20,14 +20,18 @@ func Mount(dir string) (*Disk, error) {
 
 func (d *Disk) mount() error {
 	d.mu.Lock()
-	d.stopped, d.trap, d.faults, d.off = false, nil, Faults{}, make(chan struct{})
+	d.stopped = false
+	d.trap = nil
+	d.faults = Faults{}
+	d.off = make(chan struct{})
 	d.mu.Unlock()
 	answers := &files{RawFileSystem: fuse.NewDefaultRawFileSystem(), disk: d, lists: map[uint64][]fuse.DirEntry{}}
 	options := &fuse.MountOptions{AllowOther: true, DirectMountStrict: true, FsName: "faultfs", Name: "faultfs",
 		DisableXAttrs: true, DisableReadDirPlus: true, MaxWrite: 1 << 20}
 	var all fuse.RawFileSystem = home{answers}
 	if !d.home {
-		all, options.Options = answers, []string{"default_permissions"}
+		all = answers
+		options.Options = []string{"default_permissions"}
 	}
 	server, err := newServer(all, d.dir, options)
 	if err != nil {

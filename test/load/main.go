@@ -83,7 +83,8 @@ type load struct {
 }
 
 func (l *load) run(programs string) error {
-	l.entries, l.refused = map[uint64]int{}, map[string]int{}
+	l.entries = map[uint64]int{}
+	l.refused = map[string]int{}
 	for len(l.commands) < 1<<20+l.script {
 		l.commands = fmt.Appendf(l.commands, "srun ./solve --input=run/%08x.in --seed=%d --output=run/%08x.out\n", rand.Uint32(), rand.Uint32(), rand.Uint32())
 	}
@@ -122,7 +123,8 @@ func (l *load) run(programs string) error {
 
 // used is the CPU time in milliseconds and the memory in MB of the cluster's daemons, by kind.
 func used(programs string) (cpu, memory map[string]int) {
-	cpu, memory = map[string]int{}, map[string]int{}
+	cpu = map[string]int{}
+	memory = map[string]int{}
 	for _, d := range daemons.Of(programs) {
 		cpu[d.Name] += d.CPU()
 		memory[d.Name] += d.ResidentMB()

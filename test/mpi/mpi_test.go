@@ -47,7 +47,8 @@ func (s *site) shell(line string) (stdout, stderr string, code int) {
 		"OMPI_MCA_pml=ob1", "OMPI_MCA_btl=self,vader,tcp", "OMPI_MCA_btl_tcp_if_include=lo",
 		"OMPI_ALLOW_RUN_AS_ROOT=1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1")
 	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	cmd.Run()
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
@@ -249,7 +250,9 @@ func TestLostConnections(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", "exec srun --mpi=pmi2 --jobid=$(squeue -h -n held -o %i) "+program)
-	cmd.Dir, cmd.Env, cmd.Stderr = s.dir, append(s.Env(), "UNTIL="+until), os.Stderr
+	cmd.Dir = s.dir
+	cmd.Env = append(s.Env(), "UNTIL="+until)
+	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -289,7 +292,8 @@ func TestNodeStartedAnew(t *testing.T) {
 				t.Skip("needs muster-pmix")
 			}
 			program := s.compile(t, "testdata/wait.c", l.packages, "mpicc."+l.name)
-			until, said := filepath.Join(s.dir, l.name+".until"), filepath.Join(s.dir, l.name+".said")
+			until := filepath.Join(s.dir, l.name+".until")
+			said := filepath.Join(s.dir, l.name+".said")
 			ended := make(chan string, 1)
 			go func() {
 				stdout, stderr, code := s.shell("timeout 60 srun " + l.option + " -N2 -n4 " + program + " " + until + " | tee " + said)
@@ -325,7 +329,8 @@ func TestAStoppedServer(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, filepath.Join(s.Bin, "srun"), server.option, "-n1", "sh", "-c", `trap "echo got; exit 4" USR1; echo up; while :; do sleep 0.01; done`)
-		cmd.Env, cmd.Stderr = append(s.Env(), "OF="+s.dir), os.Stderr
+		cmd.Env = append(s.Env(), "OF="+s.dir)
+		cmd.Stderr = os.Stderr
 		out, err := cmd.StdoutPipe()
 		if err == nil {
 			err = cmd.Start()

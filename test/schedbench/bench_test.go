@@ -25,7 +25,9 @@ func sizeOf() Size {
 		part = 1
 	}
 	s := Full()
-	s.Nodes, s.Pending, s.Shapes = s.Nodes*part/100, s.Pending*part/100, s.Shapes*part/100
+	s.Nodes = s.Nodes * part / 100
+	s.Pending = s.Pending * part / 100
+	s.Shapes = s.Shapes * part / 100
 	return s
 }
 
@@ -42,7 +44,8 @@ func cpu() time.Duration {
 func timed(t *testing.T, what string, f func()) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	c, w := cpu(), time.Now()
+	c := cpu()
+	w := time.Now()
 	f()
 	c, wall := cpu()-c, time.Since(w)
 	runtime.ReadMemStats(&after)
@@ -75,21 +78,22 @@ func cycles(t *testing.T, s Size) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, m := feed.New(), &sched.Memory{}
+	f := feed.New()
+	m := &sched.Cache{}
 	var view *sched.View
 	var plan *sched.Plan
-	timed(t, "cold view", func() { view = f.Update(w.Root()) })
+	timed(t, "cold view", func() { view = f.Update(w.Snapshot()) })
 	if !testing.Short() {
 		timed(t, "cold plan for all", func() { plan = view.Plan(w.Now(), sched.Budget{Planned: 1 << 30}) })
-		summary(t, w.Root(), plan)
+		summary(t, w.Snapshot(), plan)
 	}
 	timed(t, "cold plan of a controller", func() { plan = m.Plan(view, w.Now(), sim.Budget()) })
-	summary(t, w.Root(), plan)
+	summary(t, w.Snapshot(), plan)
 	for range 3 {
 		commit(t, w, plan)
 		w.End(100)
 		w.Submit(100)
-		timed(t, "view after 100 + 100", func() { view = f.Update(w.Root()) })
+		timed(t, "view after 100 + 100", func() { view = f.Update(w.Snapshot()) })
 		view.Promises = plan.Promises
 		timed(t, "quick plan after 100 + 100", func() {
 			b := sim.Budget()
@@ -97,21 +101,26 @@ func cycles(t *testing.T, s Size) {
 			t.Logf("%d quick starts", len(m.Plan(view, w.Now(), b).Starts))
 		})
 		timed(t, "plan after 100 + 100", func() { plan = m.Plan(view, w.Now(), sim.Budget()) })
-		summary(t, w.Root(), plan)
+		summary(t, w.Snapshot(), plan)
 	}
 }
 
 // What feed and memory keep from cycle to cycle changes no plan, also on several words of nodes.
 func TestWarmPlansAreColdOnes(t *testing.T) {
 	s := Full()
-	s.Nodes, s.Pending, s.Shapes = 200, 300, 60
+	s.Nodes = 200
+	s.Pending = 300
+	s.Shapes = 60
 	w, err := New(s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, m, b := feed.New(), &sched.Memory{}, sched.Budget{Planned: 10}
+	f := feed.New()
+	m := &sched.Cache{}
+	b := sched.Budget{Planned: 10}
 	for cycle := range 30 {
-		warm, cold := m.Plan(f.Update(w.Root()), w.Now(), b), feed.New().Update(w.Root()).Plan(w.Now(), b)
+		warm := m.Plan(f.Update(w.Snapshot()), w.Now(), b)
+		cold := feed.New().Update(w.Snapshot()).Plan(w.Now(), b)
 		if hashOf(warm) != hashOf(cold) {
 			t.Fatalf("the plans of cycle %d differ", cycle)
 		}
@@ -127,7 +136,7 @@ func BenchmarkCold(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	view := feed.New().Update(w.Root())
+	view := feed.New().Update(w.Snapshot())
 	b.ReportAllocs()
 	for b.Loop() {
 		view.Plan(w.Now(), sched.Budget{Planned: 1 << 30})
@@ -144,8 +153,10 @@ func warm(b *testing.B, prepare func(*World)) {
 		b.Fatal(err)
 	}
 	prepare(w)
-	f, m := feed.New(), &sched.Memory{}
-	plan, delays := m.Plan(f.Update(w.Root()), w.Now(), sim.Budget()), 0
+	f := feed.New()
+	m := &sched.Cache{}
+	plan := m.Plan(f.Update(w.Snapshot()), w.Now(), sim.Budget())
+	delays := 0
 	b.ReportAllocs()
 	for b.Loop() {
 		b.StopTimer()
@@ -153,7 +164,7 @@ func warm(b *testing.B, prepare func(*World)) {
 		w.End(100)
 		w.Submit(100)
 		b.StartTimer()
-		view := f.Update(w.Root())
+		view := f.Update(w.Snapshot())
 		view.Promises = plan.Promises
 		plan = m.Plan(view, w.Now(), sim.Budget())
 		delays += len(plan.Delays)
@@ -167,8 +178,10 @@ func BenchmarkQuick(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	f, m, quick := feed.New(), &sched.Memory{}, sim.Budget()
-	plan := m.Plan(f.Update(w.Root()), w.Now(), sim.Budget())
+	f := feed.New()
+	m := &sched.Cache{}
+	quick := sim.Budget()
+	plan := m.Plan(f.Update(w.Snapshot()), w.Now(), sim.Budget())
 	quick.Quick = true
 	var longest time.Duration
 	early, all := 0, 0
@@ -179,7 +192,7 @@ func BenchmarkQuick(b *testing.B) {
 		w.Submit(100)
 		b.StartTimer()
 		start := time.Now()
-		view := f.Update(w.Root())
+		view := f.Update(w.Snapshot())
 		view.Promises = plan.Promises
 		early += len(m.Plan(view, w.Now(), quick).Starts)
 		longest = max(longest, time.Since(start))
@@ -205,7 +218,7 @@ func commit(t testing.TB, w *World, plan *sched.Plan) {
 // hashOf stands for all that a plan decides and says, so that those of two commits can be compared.
 func hashOf(p *sched.Plan) uint64 {
 	h := fnv.New64a()
-	fmt.Fprint(h, p.Preempt, p.Verdicts, p.Promises, p.Delays) // cannot fail
+	fmt.Fprint(h, p.Preempt, p.Diagnoses, p.Promises, p.Delays) // cannot fail
 	for i := range p.Starts {
 		s := &p.Starts[i]
 		fmt.Fprint(h, s.Job, s.Task, s.Limit)
@@ -217,11 +230,11 @@ func hashOf(p *sched.Plan) uint64 {
 	return h.Sum64()
 }
 
-func summary(t *testing.T, root *state.Root, p *sched.Plan) {
+func summary(t *testing.T, snap *state.Snapshot, p *sched.Plan) {
 	planned, none := 0, 0
 	by := map[job.Reason]int{}
-	for i := range p.Verdicts {
-		v := &p.Verdicts[i]
+	for i := range p.Diagnoses {
+		v := &p.Diagnoses[i]
 		if v.Planned != 0 {
 			planned++
 		}
@@ -231,11 +244,11 @@ func summary(t *testing.T, root *state.Root, p *sched.Plan) {
 		}
 		by[v.Reasons[0].Reason]++
 	}
-	t.Logf("%d starts, %d displaced, %d verdicts, %d with a planned start, %d steps; reasons %v; plan %x", len(p.Starts), len(p.Preempt), len(p.Verdicts), planned, p.Steps, by, hashOf(p))
+	t.Logf("%d starts, %d displaced, %d verdicts, %d with a planned start, %d steps; reasons %v; plan %x", len(p.Starts), len(p.Preempt), len(p.Diagnoses), planned, p.Steps, by, hashOf(p))
 	if none > 0 {
 		t.Errorf("%d verdicts without a reason", none)
 	}
-	if root.JobCount() == 0 {
+	if snap.JobCount() == 0 {
 		t.Error("the world is empty")
 	}
 }

@@ -160,7 +160,8 @@ func book() []accounting.Change {
 		out = append(out, accounting.Change{Account: &accounting.Account{Name: name}}, accounting.Change{Assoc: own})
 	}
 	for i := range users {
-		name, acct := fmt.Sprintf("u%03d", i), fmt.Sprintf("acct%02d", i%accounts)
+		name := fmt.Sprintf("u%03d", i)
+		acct := fmt.Sprintf("acct%02d", i%accounts)
 		out = append(out, accounting.Change{User: &accounting.User{Name: name, Default: acct}},
 			accounting.Change{Assoc: &accounting.Association{Account: acct, User: name, Shares: 1}})
 	}
@@ -170,7 +171,8 @@ func book() []accounting.Change {
 // reservations are of 10 to 100 neighbours, for some hours within the next week.
 func (w *World) reserve(r *rand.Rand, n int) {
 	for i := range n {
-		first, size := r.IntN(w.size.Nodes*9/10), 10+r.IntN(max(1, min(90, w.size.Nodes/20)))
+		first := r.IntN(w.size.Nodes * 9 / 10)
+		size := 10 + r.IntN(max(1, min(90, w.size.Nodes/20)))
 		begin := w.now + job.Time(1+r.IntN(7*24))*3_600_000
 		v := partition.Reservation{Name: fmt.Sprintf("resv%02d", i), Start: begin, End: begin + job.Time(1+r.IntN(24))*3_600_000,
 			Users: []string{fmt.Sprintf("u%03d", i)}}

@@ -55,14 +55,14 @@ func inPartitions(change func(*partition.Partition)) func(*World) {
 // limited changes the limits of all accounts.
 func limited(change func(*accounting.Limits)) func(*World) {
 	return func(w *World) {
-		book := w.Root().Book()
+		registry := w.Snapshot().Registry()
 		var list []accounting.Change
 		for i := range accounts {
-			a := *book.Assoc(fmt.Sprintf("acct%02d", i), "", "")
+			a := *registry.Assoc(fmt.Sprintf("acct%02d", i), "", "")
 			change(&a.Limits)
 			list = append(list, accounting.Change{Assoc: &a})
 		}
-		w.do(&state.Accounting{Seen: book.Serial, Changes: list})
+		w.do(&state.Accounting{Seen: registry.Serial, Changes: list})
 	}
 }
 
@@ -86,7 +86,10 @@ func TestShortcutsChangeNothing(t *testing.T) {
 		for _, preempt := range []bool{false, true} {
 			t.Run(fmt.Sprint(s.name, "/preempt=", preempt), func(t *testing.T) {
 				size := Full()
-				size.Nodes, size.Pending, size.Shapes, size.Preempt = 200, 600, 100, preempt
+				size.Nodes = 200
+				size.Pending = 600
+				size.Shapes = 100
+				size.Preempt = preempt
 				w, err := New(size)
 				if err != nil {
 					t.Fatal(err)
@@ -99,17 +102,21 @@ func TestShortcutsChangeNothing(t *testing.T) {
 }
 
 func compareWithFullLooks(t *testing.T, w *World) {
-	f, m, b := feed.New(), &sched.Memory{}, sched.Budget{Planned: 10}
+	f := feed.New()
+	m := &sched.Cache{}
+	b := sched.Budget{Planned: 10}
 	var promises []sched.Promise
 	for cycle := range 4 {
-		view, bare := f.Update(w.Root()), withoutShortcuts(feed.New().Update(w.Root()))
+		view := f.Update(w.Snapshot())
+		bare := withoutShortcuts(feed.New().Update(w.Snapshot()))
 		view.Promises, bare.Promises = promises, promises
-		got, want := m.Plan(view, w.Now(), b), bare.Plan(w.Now(), b)
-		for i := range min(len(got.Verdicts), len(want.Verdicts)) {
-			if a, b := got.Verdicts[i], want.Verdicts[i]; !slices.EqualFunc(a.Reasons, b.Reasons, func(x, y sched.Why) bool { return x.Reason == y.Reason }) {
+		got := m.Plan(view, w.Now(), b)
+		want := bare.Plan(w.Now(), b)
+		for i := range min(len(got.Diagnoses), len(want.Diagnoses)) {
+			if a, b := got.Diagnoses[i], want.Diagnoses[i]; !slices.EqualFunc(a.Reasons, b.Reasons, func(x, y sched.PendingReason) bool { return x.Reason == y.Reason }) {
 				t.Fatalf("cycle %d: %+v\nwant %+v", cycle, a, b)
 			}
-			got.Verdicts[i].Reasons, want.Verdicts[i].Reasons = nil, nil // their counts of free nodes are of different moments
+			got.Diagnoses[i].Reasons, want.Diagnoses[i].Reasons = nil, nil // their counts of free nodes are of different moments
 		}
 		for i := range min(len(got.Promises), len(want.Promises)) {
 			if a, b := fmt.Sprintf("%+v", got.Promises[i]), fmt.Sprintf("%+v", want.Promises[i]); a != b {
@@ -128,12 +135,12 @@ func compareWithFullLooks(t *testing.T, w *World) {
 
 // withoutShortcuts takes out of a view all that the feed has worked out of records.
 func withoutShortcuts(v *sched.View) *sched.View {
-	for i := range v.Waiting {
-		v.Waiting[i].Known, v.Waiting[i].Brief = nil, sched.Brief{}
+	for i := range v.Pending {
+		v.Pending[i].Info, v.Pending[i].JobSummary = nil, sched.JobSummary{}
 	}
 	for i := range v.Nodes {
-		for k := range v.Nodes[i].Holds {
-			v.Nodes[i].Holds[k].Payer = 0
+		for k := range v.Nodes[i].Allocs {
+			v.Nodes[i].Allocs[k].Subject = 0
 		}
 	}
 	return v

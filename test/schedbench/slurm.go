@@ -31,16 +31,16 @@ func (w *World) ForSlurm() map[string][]string {
 			first = i + 1
 		}
 	}
-	for v := range w.Root().Reservations() {
+	for v := range w.Snapshot().Reservations() {
 		var names []string
 		for _, id := range v.Nodes {
-			names = append(names, w.Root().Node(id).Name)
+			names = append(names, w.Snapshot().Node(id).Name)
 		}
 		// The generator lays reservations over running jobs and over each other. No job asks for one.
 		f.add("reservations", "ReservationName=%s StartTime=now+%dminutes Duration=%d Users=daemon Flags=IGNORE_JOBS,OVERLAP Nodes=%s",
 			v.Name, (v.Start-w.now)/60_000, (v.End-v.Start)/60_000, strings.Join(names, ","))
 	}
-	for j := range w.Root().Jobs() {
+	for j := range w.Snapshot().Jobs() {
 		if j.Alloc == nil {
 			f.add("pending", "%s", sbatchArgs(j))
 			continue
@@ -69,7 +69,8 @@ func (f slurmFiles) cluster(c *partition.Cluster) {
 	f.add("cluster.conf", "GresTypes=gpu")
 	f.add("cluster.conf", "TopologyPlugin=topology/block")
 	for i := range c.Partitions {
-		p, limit := &c.Partitions[i], "INFINITE"
+		p := &c.Partitions[i]
+		limit := "INFINITE"
 		if p.MaxTime > 0 {
 			limit = fmt.Sprintf("%d", p.MaxTime)
 		}

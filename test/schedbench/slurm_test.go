@@ -24,7 +24,7 @@ func TestForSlurm(t *testing.T) {
 		}
 	}
 	for i, id := range w.running {
-		if int(id) != i+1 || !strings.HasPrefix(files["running"][i], sbatchArgs(w.Root().Job(id))) {
+		if int(id) != i+1 || !strings.HasPrefix(files["running"][i], sbatchArgs(w.Snapshot().Job(id))) {
 			t.Fatalf("line %d of the running jobs is not job %d: dependencies would name other jobs", i+1, id)
 		}
 	}

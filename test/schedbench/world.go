@@ -32,7 +32,8 @@ func New(s Size) (w *World, err error) {
 		switch stop := recover().(type) {
 		case nil:
 		case refused:
-			w, err = nil, stop.error
+			w = nil
+			err = stop.error
 		default:
 			panic(stop)
 		}
@@ -40,11 +41,11 @@ func New(s Size) (w *World, err error) {
 	w = &World{size: s, m: state.New(), now: start, rand: rand.New(rand.NewPCG(1, 2))}
 	conf := cluster(s)
 	w.do(&state.Configure{Cluster: conf})
-	w.do(&state.Accounting{Seen: w.m.Root().Book().Serial, Changes: book()})
+	w.do(&state.Accounting{Seen: w.m.Snapshot().Registry().Serial, Changes: book()})
 	for i := range conf.Nodes {
 		n := &conf.Nodes[i]
 		w.do(&state.NodeRegister{Name: n.Name, BootID: "boot", Journal: n.Name, Found: n.Declared, Gres: partition.Node{Gres: n.Gres}})
-		w.ids = append(w.ids, w.m.Root().NodeNamed(n.Name).ID)
+		w.ids = append(w.ids, w.m.Snapshot().NodeNamed(n.Name).ID)
 	}
 	w.reserve(w.rand, s.Reservations)
 	for i := range conf.Nodes {
@@ -65,12 +66,12 @@ func (w *World) thin(conf *partition.Cluster) {
 		all += int(conf.Nodes[i].Declared.CPUs)
 	}
 	for _, id := range w.running {
-		held += int(w.Root().Job(id).Alloc.CPUs)
+		held += int(w.Snapshot().Job(id).Alloc.CPUs)
 	}
 	var ids []job.ID
 	for held*100 > all*(100-w.size.Idle) {
 		id := w.anyRunning()
-		held -= int(w.Root().Job(id).Alloc.CPUs)
+		held -= int(w.Snapshot().Job(id).Alloc.CPUs)
 		ids = append(ids, id)
 	}
 	w.end(ids)
@@ -78,7 +79,8 @@ func (w *World) thin(conf *partition.Cluster) {
 
 // anyRunning takes a job off the list of those that run.
 func (w *World) anyRunning() job.ID {
-	i, last := w.rand.IntN(len(w.running)), len(w.running)-1
+	i := w.rand.IntN(len(w.running))
+	last := len(w.running) - 1
 	id := w.running[i]
 	w.running[i], w.running = w.running[last], w.running[:last]
 	return id
@@ -87,8 +89,8 @@ func (w *World) anyRunning() job.ID {
 // refused is a command that the machine did not take.
 type refused struct{ error }
 
-// Root is the state now.
-func (w *World) Root() *state.Root { return w.m.Root() }
+// Snapshot is the state now.
+func (w *World) Snapshot() *state.Snapshot { return w.m.Snapshot() }
 
 // Now is the time of the last change.
 func (w *World) Now() job.Time { return w.now }
@@ -97,7 +99,7 @@ func (w *World) Now() job.Time { return w.now }
 func (w *World) do(list ...state.Command) []state.Result {
 	e := &state.Entry{Now: w.now}
 	for _, c := range list {
-		e.Commands = append(e.Commands, state.Seal(c, state.Actor{User: "root"}, state.RequestID{}))
+		e.Commands = append(e.Commands, state.NewEnvelope(c, state.Actor{User: "root"}, state.RequestID{}))
 	}
 	w.index++
 	res, err := w.m.Apply(w.index, e)
@@ -114,7 +116,8 @@ func (w *World) do(list ...state.Command) []state.Result {
 
 // fill starts jobs on a node until so many per cent of its cores are held.
 func (w *World) fill(n *partition.Node, id job.NodeID) {
-	cores, gpus := int(n.Declared.CPUs), len(n.Gres.Devices)
+	cores := int(n.Declared.CPUs)
+	gpus := len(n.Gres.Devices)
 	free := cores
 	for gpu := 0; free*100 > cores*(100-w.size.Full) && free > 0; {
 		take := min(free, 4+w.rand.IntN(max(1, cores/2)))
@@ -170,7 +173,9 @@ func (w *World) Submit(n int) {
 			on := w.running[w.rand.IntN(len(w.running))]
 			j.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: on, Task: job.NoTask}}
 		case 1:
-			j.Tasks, j.Range, j.Limit = bitset.Range(0, 10), "0-9", uint32(w.rand.IntN(5))
+			j.Tasks = bitset.Range(0, 10)
+			j.Range = "0-9"
+			j.Limit = uint32(w.rand.IntN(5))
 		}
 		list = append(list, &state.Submit{Jobs: []state.NewJob{j}})
 		if len(list) == 1000 || i == n-1 {
@@ -194,7 +199,7 @@ func (w *World) End(n int) {
 func (w *World) Displace(list []sched.Preemption) {
 	gone := map[job.ID]bool{}
 	var ids []job.ID
-	for _, c := range feed.Commands(&sched.Plan{Preempt: list}, w.Root()) {
+	for _, c := range feed.Commands(&sched.Plan{Preempt: list}, w.Snapshot()) {
 		w.do(c)
 	}
 	for _, v := range list {
@@ -209,12 +214,13 @@ func (w *World) Displace(list []sched.Preemption) {
 func (w *World) end(ids []job.ID) {
 	var list []state.Command
 	for _, id := range ids {
-		j := w.Root().Job(id)
+		j := w.Snapshot().Job(id)
 		for k := range j.Alloc.Nodes {
 			s := &j.Alloc.Nodes[k]
 			rep := state.Report{Job: id, Attempt: j.Attempt, Node: s.Name, BootID: "boot", At: w.now}
 			ended, released := rep, rep
-			ended.Ended, released.Released = s.Node == j.Alloc.BatchNode, true
+			ended.Ended = s.Node == j.Alloc.BatchNode
+			released.Released = true
 			list = append(list, &ended, &released)
 		}
 	}
@@ -225,7 +231,7 @@ func (w *World) end(ids []job.ID) {
 // plan's starts are of jobs alone; a heterogeneous job is not made here.
 func (w *World) Start(id job.ID, task uint32, a job.Allocation, limit job.Minutes) error {
 	e := &state.Entry{Now: w.now, Commands: []state.Envelope{
-		state.Seal(&state.Start{Job: id, Task: task, Alloc: a, Limit: limit}, state.Actor{User: "root"}, state.RequestID{})}}
+		state.NewEnvelope(&state.Start{Job: id, Task: task, Alloc: a, Limit: limit}, state.Actor{User: "root"}, state.RequestID{})}}
 	w.index++
 	res, err := w.m.Apply(w.index, e)
 	if err != nil {

@@ -253,7 +253,8 @@ func planned(r *api.JobRecord, now job.Time) int64 {
 		return 0
 	}
 	if to == 0 || r.State == job.Pending {
-		if to = now; r.State.Ended() {
+		to = now
+		if r.State.Ended() {
 			to = r.Times.End
 		}
 	}

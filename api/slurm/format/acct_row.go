@@ -39,7 +39,9 @@ func batchStep(r *api.JobRecord) job.Step {
 		s.End, s.Suspended = r.Times.End, r.Times.Suspended()
 	}
 	if r.End != nil {
-		s.ExitCode, s.Signal, s.Usage = r.End.ExitCode, r.End.Signal, r.End.Usage
+		s.ExitCode = r.End.ExitCode
+		s.Signal = r.End.Signal
+		s.Usage = r.End.Usage
 	}
 	switch {
 	case r.State == job.NodeFail:
@@ -55,7 +57,10 @@ func batchStep(r *api.JobRecord) job.Step {
 	for i := range r.Alloc.Nodes {
 		n := &r.Alloc.Nodes[i]
 		if n.Name == r.BatchHost {
-			s.Nodes, s.CPUs, s.MemoryMB, s.Devices = []job.NodeID{n.Node}, n.CPUs, n.MemoryMB, n.Devices
+			s.Nodes = []job.NodeID{n.Node}
+			s.CPUs = n.CPUs
+			s.MemoryMB = n.MemoryMB
+			s.Devices = n.Devices
 		}
 	}
 	return s
@@ -187,7 +192,8 @@ func (a *AcctRow) held() api.Resources {
 		found := false
 		for i := range r.Gres {
 			if r.Gres[i].Name == d.Name {
-				r.Gres[i].Count, found = r.Gres[i].Count+d.Count, true
+				r.Gres[i].Count = r.Gres[i].Count + d.Count
+				found = true
 			}
 		}
 		if !found {

@@ -36,7 +36,8 @@ func StepUseColumns(format string) ([]AcctField, error) { return columnsOf(stepU
 func columnsOf(fields []AcctField, format string) ([]AcctField, error) {
 	var columns []AcctField
 	for entry := range strings.SplitSeq(format, ",") {
-		if entry = strings.TrimLeft(entry, " \t\n"); entry == "" {
+		entry = strings.TrimLeft(entry, " \t\n")
+		if entry == "" {
 			continue
 		}
 		name, size, sized := strings.Cut(entry, "%")
@@ -133,7 +134,8 @@ func acctHelp(fields []AcctField) []byte {
 // AppendHead writes the line of names and, in a padded table, the dashes below.
 func (t *AcctTable) AppendHead(dst []byte) []byte {
 	for i := range t.Columns {
-		at, name := len(dst), t.Columns[i].Name
+		at := len(dst)
+		name := t.Columns[i].Name
 		if width := abs(t.Columns[i].Width); t.Parsable == Padded && width > 0 {
 			name = name[:min(len(name), width)]
 		}

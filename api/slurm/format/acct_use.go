@@ -39,7 +39,8 @@ func useOfTasks(tasks []TaskUse) StepUse {
 		t := &tasks[i]
 		at := slices.Index(u.Nodes, t.Node)
 		if at < 0 {
-			at, u.Nodes = len(u.Nodes), append(u.Nodes, t.Node)
+			at = len(u.Nodes)
+			u.Nodes = append(u.Nodes, t.Node)
 		}
 		u.Ranges = job.AddTask(u.Ranges, uint32(at), t.Task, &t.Usage)
 	}
@@ -122,9 +123,11 @@ func acctTasks() []AcctField {
 			}})
 		}
 		field("Ave"+m.name, m.widths[0], func(dst []byte, x *Context, u *StepUse, _ *job.UseRange) []byte { return m.put(dst, x, u.Mean(m.at)) })
-		most, least := "Max"+m.name, false
+		most := "Max" + m.name
+		least := false
 		if m.at == job.UseCPU { // the only one of which the least counts
-			most, least = "Min"+m.name, true
+			most = "Min" + m.name
+			least = true
 		}
 		field(most, m.widths[1], func(dst []byte, x *Context, _ *StepUse, r *job.UseRange) []byte {
 			value, _, _ := end(r, least)

@@ -17,7 +17,8 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	s := &n.Shape
 	load, free := "N/A", "N/A"
 	if n.HasLive {
-		load, free = string(appendHundredths(nil, uint64(n.Load))), decimal(n.FreeMemory)
+		load = string(appendHundredths(nil, uint64(n.Load)))
+		free = decimal(n.FreeMemory)
 	}
 	w.first("NodeName", n.Name)
 	if n.Arch != "" {
@@ -97,7 +98,8 @@ func byName(items []gres.Item) []gres.Item {
 		found := false
 		for i := range out {
 			if out[i].Name == it.Name {
-				out[i].Count, found = out[i].Count+it.Count, true
+				out[i].Count = out[i].Count + it.Count
+				found = true
 			}
 		}
 		if !found {
@@ -154,12 +156,16 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 	if most == 0 {
 		most = job.Unlimited
 	}
-	exclusive, sharing := "NO", appendText(p.OverSubscribe, "NO")
+	exclusive := "NO"
+	sharing := appendText(p.OverSubscribe, "NO")
 	switch p.OverSubscribe {
 	case "EXCLUSIVE":
-		exclusive, sharing = "NODE", "NO" // as of 26.05
+		// as of 26.05
+		exclusive = "NODE"
+		sharing = "NO"
 	case "USER":
-		exclusive, sharing = "USER", "NO"
+		exclusive = "USER"
+		sharing = "NO"
 	}
 	w.next("DefaultTime", def).and("DisableRootJobs", yesNo(p.DisableRoot)).and("Exclusive", exclusive).and("GraceTime", decimal(p.GraceTime)).and("Hidden", yesNo(p.Hidden))
 	w.next("MaxNodes", countOr(p.MaxNodes)).and("MaxTime", string(slurm.AppendLimit(nil, most))).and("MinNodes", decimal(p.MinNodes)).and("LLN", yesNo(p.LLN)).

@@ -24,7 +24,8 @@ func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time
 	} else {
 		dst = fmt.Appendf(dst, "State: %s\n", state)
 	}
-	cpus, nodes := max(1, uint64(r.Used.CPUs)), max(1, uint64(r.Used.Nodes))
+	cpus := max(1, uint64(r.Used.CPUs))
+	nodes := max(1, uint64(r.Used.Nodes))
 	if cpus == 1 {
 		dst = append(dst, "Cores: 1\n"...)
 	} else {
@@ -43,15 +44,19 @@ func appendUsed(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) []byte {
 	for _, s := range Steps(r) {
 		micros += s.Usage.UserUS + s.Usage.SystemUS
 		if use := UseOfStep(r, &s); use.Ranges != nil && use.Ranges[job.UseMemory].Total > peakKB {
-			peakKB, largest = use.Ranges[job.UseMemory].Total, use
+			peakKB = use.Ranges[job.UseMemory].Total
+			largest = use
 		}
 	}
 	used := (micros + 500_000) / 1_000_000
 	dst = fmt.Appendf(dst, "CPU Utilized: %s\nCPU Efficiency: %.2f%% of %s core-walltime\nJob Wall-clock time: %s\n",
 		span(used), percent(used, wall*cpus), span(wall*cpus), span(wall))
-	memoryKB, share, of := r.Used.MemoryMB*1024, r.Used.MemoryMB*1024/nodes, "node"
+	memoryKB := r.Used.MemoryMB * 1024
+	share := r.Used.MemoryMB * 1024 / nodes
+	of := "node"
 	if r.Memory.Per == job.MemoryPerCPU {
-		share, of = memoryKB/cpus, "core"
+		share = memoryKB / cpus
+		of = "core"
 	}
 	dst = fmt.Appendf(dst, "Memory Utilized: %s\nMemory Efficiency: %.2f%% of %s (%s/%s)\n",
 		kilobytes(peakKB), percent(peakKB, memoryKB), kilobytes(memoryKB), kilobytes(share), of)
@@ -82,9 +87,11 @@ func kilobytes(kb uint64) string {
 	if kb == 0 {
 		return "0.00 MB"
 	}
-	size, unit := float64(kb), 0
+	size := float64(kb)
+	unit := 0
 	for size >= 1024 && unit < len("KMGTPE")-1 {
-		size, unit = size/1024, unit+1
+		size = size / 1024
+		unit = unit + 1
 	}
 	return fmt.Sprintf("%.2f %cB", size, "KMGTPE"[unit])
 }

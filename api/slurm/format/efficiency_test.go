@@ -18,12 +18,18 @@ func TestEfficiency(t *testing.T) {
 			{ID: 1, Usage: job.Usage{UserUS: 400_000, MaxRSSKB: 1024}},
 		},
 	}
-	done.Times.Start, done.Times.End = 1000, 101_000
-	small, waits, runs, task := done, done, done, done
+	done.Times.Start = 1000
+	done.Times.End = 101_000
+	small := done
+	waits := done
+	runs := done
+	task := done
 	small.Used = api.Resources{CPUs: 1, Nodes: 1, MemoryMB: 100}
 	small.Memory.Per = job.MemoryPerCPU
-	waits.State, waits.End = job.Pending, nil
-	runs.State, runs.End = job.Running, nil
+	waits.State = job.Pending
+	waits.End = nil
+	runs.State = job.Running
+	runs.End = nil
 	task.Array = api.JobArray{JobID: 5, Task: 3}
 	for name, c := range map[string]struct {
 		record api.JobRecord

@@ -111,7 +111,9 @@ func TestSqueueNames(t *testing.T) {
 func TestOrderAndArrays(t *testing.T) {
 	rest := &api.JobRecord{ID: 7, Array: api.JobArray{JobID: 7, Waiting: "1-2,5", Limit: 2}, State: job.Pending, Name: "env", Partition: "gpu", Reason: job.ReasonJobArrayTaskLimit}
 	single := *rest
-	single.ID, single.Array, single.Reason = 10, api.JobArray{JobID: 7, Task: 4, Limit: 2}, job.ReasonJobHeldUser
+	single.ID = 10
+	single.Array = api.JobArray{JobID: 7, Task: 4, Limit: 2}
+	single.Reason = job.ReasonJobHeldUser
 	ids := func(jobs []*api.JobRecord) string {
 		var s []string
 		for _, r := range jobs {
@@ -157,7 +159,8 @@ func TestOrderAndArrays(t *testing.T) {
 // What a job does not have is (null), as a program that splits at blanks expects it.
 func TestShowJobWithoutAccount(t *testing.T) {
 	r := running()
-	r.Account, r.QOS = "", ""
+	r.Account = ""
+	r.QOS = ""
 	if got := string(AppendJob(nil, testContext(t), r, true, false)); !strings.Contains(got, " Account=(null) QOS=(null) ") {
 		t.Errorf("got %s", got)
 	}
@@ -203,8 +206,13 @@ func TestSacctTable(t *testing.T) {
 	}
 	table := &AcctTable{Columns: columns, Delimiter: "|"}
 	r := running()
-	r.Array, r.Name, r.State, r.Times.End = api.JobArray{}, "interactive", job.Cancelled, moments(-5)
-	r.End.By, r.End.ByUser, r.End.Signal = 1001, true, 15
+	r.Array = api.JobArray{}
+	r.Name = "interactive"
+	r.State = job.Cancelled
+	r.Times.End = moments(-5)
+	r.End.By = 1001
+	r.End.ByUser = true
+	r.End.Signal = 15
 	print := func() string {
 		out := table.AppendHead(nil)
 		out = table.AppendRow(out, testContext(t), &AcctRow{Job: r})
@@ -220,7 +228,8 @@ func TestSacctTable(t *testing.T) {
 	if got := print(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if table.Columns, _ = AcctColumns("jobid%3,exitcode%5"); string(table.AppendHead(nil)) != "Job ExitC \n--- ----- \n" {
+	table.Columns, _ = AcctColumns("jobid%3,exitcode%5")
+	if string(table.AppendHead(nil)) != "Job ExitC \n--- ----- \n" {
 		t.Errorf("names that are too long: got %q", table.AppendHead(nil))
 	}
 	table.Columns, _ = AcctColumns("JobID,State%30,TotalCPU,MaxRSS,Elapsed,ReqMem,AllocTRES,NodeList")
@@ -352,8 +361,10 @@ func TestSacctExitOfWhatTheControllerEnded(t *testing.T) {
 		{"memory", job.OutOfMemory, 0, 125, "OUT_OF_MEMORY|0:125\n", "OUT_OF_MEMORY|0:125\n", "ExitCode=0:125"},
 	} {
 		r := running()
-		r.State, r.Times.End = c.state, moments(-5)
-		r.End.ExitCode, r.End.Signal = c.code, c.signal
+		r.State = c.state
+		r.Times.End = moments(-5)
+		r.End.ExitCode = c.code
+		r.End.Signal = c.signal
 		r.End.ByUser = c.state == job.Cancelled
 		step := Steps(r)[0]
 		whole := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r}))
@@ -366,7 +377,9 @@ func TestSacctExitOfWhatTheControllerEnded(t *testing.T) {
 		}
 	}
 	r := running()
-	r.State, r.Flags, r.End.ByUser = job.Cancelled, job.Requeued, true
+	r.State = job.Cancelled
+	r.Flags = job.Requeued
+	r.End.ByUser = true
 	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); got != "REQUEUED|0:0\n" {
 		t.Errorf("an attempt that was requeued: %q", got)
 	}

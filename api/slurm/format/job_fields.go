@@ -291,11 +291,13 @@ func appendCoreSpec(dst []byte, q *job.Request) []byte {
 
 // appendJobTRES writes what a job holds, or asks for while it waits.
 func appendJobTRES(dst []byte, x *Context, r *api.JobRecord) []byte {
-	at, held := len(dst), &r.Used
+	at := len(dst)
+	held := &r.Used
 	if held.CPUs == 0 {
 		held = &r.Asked
 	}
-	if dst = slurm.AppendTRES(dst, held, x.Unit); len(dst) == at {
+	dst = slurm.AppendTRES(dst, held, x.Unit)
+	if len(dst) == at {
 		return append(dst, "N/A"...)
 	}
 	return dst

@@ -32,7 +32,8 @@ func JobOrder(text string) (*Order, error) {
 		text = defaultOrder
 	}
 	o := new(Order)
-	reverse, bad := false, byte(0)
+	reverse := false
+	bad := byte(0)
 	for i := 0; i < len(text); i++ {
 		c := text[i]
 		switch {
@@ -88,7 +89,8 @@ func (o *Order) Sort(jobs []*api.JobRecord, x *Context) {
 // startCompare compares start times; jobs without one come last, also where the
 // order is reversed.
 func startCompare(a, b *api.JobRecord, reversed bool) int {
-	s, t := StartTime(a), StartTime(b)
+	s := StartTime(a)
+	t := StartTime(b)
 	if s == 0 || t == 0 {
 		d := cmp.Compare(boolInt(s == 0), boolInt(t == 0))
 		if reversed {
@@ -230,7 +232,8 @@ func SplitArrays(jobs []*api.JobRecord) []*api.JobRecord {
 		}
 		for task := range a.Tasks.All {
 			one := *r
-			one.Array.Waiting, one.Array.Task = "", uint32(task)
+			one.Array.Waiting = ""
+			one.Array.Task = uint32(task)
 			out = append(out, &one)
 		}
 	}
@@ -289,7 +292,8 @@ func SplitPartitions(jobs []*api.JobRecord, only []string) []*api.JobRecord {
 				continue
 			}
 			one := *r
-			if one.Partition = p; i < len(r.Ranks) {
+			one.Partition = p
+			if i < len(r.Ranks) {
 				one.Ranks, one.Priority = r.Ranks[i:i+1], r.Ranks[i].Priority
 			}
 			out = append(out, &one)

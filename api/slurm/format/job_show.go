@@ -147,7 +147,8 @@ func jobMoments(w *record, x *Context, r *api.JobRecord, q *job.Request) {
 	}
 	looked, who := t.Start, "Main"
 	if r.State == job.Pending {
-		looked, who = max(t.Submit, t.Eligible), "Main"
+		looked = max(t.Submit, t.Eligible)
+		who = "Main"
 	}
 	w.next("SuspendTime", moment(x, t.Suspend, "None")).and("SecsPreSuspend", strconv.FormatInt(int64(t.PreSusp)/1000, 10)).
 		and("LastSchedEval", moment(x, looked, "Unknown")).and("Scheduler", who)
@@ -198,7 +199,8 @@ func jobSizes(w *record, x *Context, r *api.JobRecord, q *job.Request, details b
 	if details && r.Alloc != nil {
 		jobShares(w, r.Alloc)
 	}
-	memory, key := string(slurm.AppendSize(nil, r.Memory.MB, slurm.Mega, x.Unit)), "MinMemoryNode"
+	memory := string(slurm.AppendSize(nil, r.Memory.MB, slurm.Mega, x.Unit))
+	key := "MinMemoryNode"
 	switch r.Memory.Per {
 	case job.MemoryPerCPU:
 		key = "MinMemoryCPU"

@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/env"
 	"muster/internal/hostlist"
 	"muster/job"
 )
@@ -258,8 +259,8 @@ func appendPriority(dst []byte, p uint32) []byte {
 }
 
 // names fills in file name patterns.
-func names(r *api.JobRecord) *slurm.Names {
-	n := &slurm.Names{
+func names(r *api.JobRecord) *env.Names {
+	n := &env.Names{
 		Job: r.ID, ArrayTask: job.NoTask, Name: r.Name, User: r.Owner.User, Node: r.BatchHost,
 		Restarts: r.Attempt, SLUID: string(AppendSLUID(nil, r.SLUID)), Step: "batch",
 	}
@@ -315,7 +316,7 @@ func StderrPath(r *api.JobRecord, expand bool) string {
 
 func path(r *api.JobRecord, name string, expand bool) string {
 	if expand {
-		name = slurm.ExpandPattern(name, names(r))
+		name = env.ExpandPattern(name, names(r))
 	}
 	if !strings.HasPrefix(name, "/") {
 		name = strings.TrimSuffix(request(r).Batch.WorkDir, "/") + "/" + name

@@ -128,8 +128,10 @@ func Count(g *NodeGroup) (c Counts) {
 		default:
 			c.Idle++
 		}
-		used, all := uint64(n.Used.CPUs), uint64(n.Shape.CPUs)
-		c.CPUs, c.AllCPUs = c.CPUs+used, c.AllCPUs+all
+		used := uint64(n.Used.CPUs)
+		all := uint64(n.Shape.CPUs)
+		c.CPUs = c.CPUs + used
+		c.AllCPUs = c.AllCPUs + all
 		if out {
 			c.OtherCPUs += all - min(used, all)
 		} else {
@@ -255,7 +257,8 @@ func appendPartition(dst []byte, _ *Context, g *NodeGroup) []byte {
 func appendFrag(dst []byte, _ *Context, g *NodeGroup) []byte {
 	var frag, free uint64
 	for _, n := range g.Nodes {
-		frag, free = frag+n.FragGPU, free+n.FreeGPU
+		frag = frag + n.FragGPU
+		free = free + n.FreeGPU
 	}
 	if free == 0 {
 		return append(dst, "n/a"...)

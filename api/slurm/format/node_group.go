@@ -49,7 +49,8 @@ func (g *Grouping) Groups(parts []*api.PartitionRecord, nodes []api.NodeRecord, 
 		matched := false
 		for _, name := range p.NodeNames {
 			if n := byName[name]; n != nil && keep(n) {
-				all, matched = g.add(all, p, i, n), true
+				all = g.add(all, p, i, n)
+				matched = true
 			}
 		}
 		if len(all) == before && !matched && !g.ByNode && named {
@@ -238,11 +239,13 @@ func nodeNameCompare(a, b *NodeGroup) int {
 
 // naturalCompare orders names with their numbers by value.
 func naturalCompare(a, b string) int {
-	pa, pb := strings.TrimRight(a, "0123456789"), strings.TrimRight(b, "0123456789")
+	pa := strings.TrimRight(a, "0123456789")
+	pb := strings.TrimRight(b, "0123456789")
 	if pa != pb {
 		return strings.Compare(pa, pb)
 	}
-	na, nb := strings.TrimLeft(a[len(pa):], "0"), strings.TrimLeft(b[len(pb):], "0")
+	na := strings.TrimLeft(a[len(pa):], "0")
+	nb := strings.TrimLeft(b[len(pb):], "0")
 	if len(na) != len(nb) {
 		return cmp.Compare(len(na), len(nb))
 	}

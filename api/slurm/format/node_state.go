@@ -140,7 +140,8 @@ const NodeStateNames = stateNames
 func (s *NodeStateSet) Add(word string) bool {
 	a := stateAsk{}
 	if word != "" && (word[0] == '~' || word[0] == '!') {
-		a.not, word = true, word[1:]
+		a.not = true
+		word = word[1:]
 	}
 	if word == "" {
 		return false
@@ -180,9 +181,11 @@ func (a *stateAsk) set(name string) {
 	case "drain":
 		a.flags = api.NodeDrain
 	case "drained":
-		a.flags, a.bases = api.NodeDrain, []api.NodeBase{api.NodeIdle, api.NodeDown}
+		a.flags = api.NodeDrain
+		a.bases = []api.NodeBase{api.NodeIdle, api.NodeDown}
 	case "draining":
-		a.flags, a.bases = api.NodeDrain, busy
+		a.flags = api.NodeDrain
+		a.bases = busy
 	case "no_respond":
 		a.flags = api.NodeNoResponse
 	case "reserved":

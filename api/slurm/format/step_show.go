@@ -5,6 +5,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/env"
 	"muster/job"
 )
 
@@ -48,7 +49,7 @@ func StepFile(r *api.JobRecord, s *job.Step, pattern string, expand bool) string
 	}
 	n := names(r)
 	n.Step = slurm.StepName(s.ID)
-	return slurm.ExpandPattern(pattern, n)
+	return env.ExpandPattern(pattern, n)
 }
 
 // StepDist is how the tasks of a step are dealt out to its nodes.

@@ -234,7 +234,8 @@ func Names[R any](format string, fields []Field[R]) Table[R] {
 		if has {
 			c = sized[R](size)
 		}
-		if c.Field = ByName(fields, name); c.Field == nil {
+		c.Field = ByName(fields, name)
+		if c.Field == nil {
 			t.Unknown = append(t.Unknown, name)
 			c = Column[R]{Suffix: c.Suffix}
 		}
@@ -246,7 +247,8 @@ func Names[R any](format string, fields []Field[R]) Table[R] {
 // sized reads [.][width][suffix].
 func sized[R any](text string) (c Column[R]) {
 	if rest, ok := strings.CutPrefix(text, "."); ok {
-		c.Right, text = true, rest
+		c.Right = true
+		text = rest
 	}
 	digits := len(text) - len(strings.TrimLeft(text, "0123456789"))
 	n, err := strconv.Atoi(text[:digits])
@@ -278,7 +280,8 @@ func HelpLetters[R any](fields []Field[R]) []byte {
 			continue
 		}
 		if n == 8 {
-			dst, n = append(dst, '\n'), 0
+			dst = append(dst, '\n')
+			n = 0
 		}
 		dst = fmt.Appendf(dst, "%%%-5c", f.Letter)
 		n++
@@ -303,7 +306,8 @@ func HelpNames[R any](fields []Field[R]) []byte {
 			continue
 		}
 		if n == 4 {
-			dst, n = append(dst, '\n'), 0
+			dst = append(dst, '\n')
+			n = 0
 		}
 		dst = fmt.Appendf(dst, "%-20s", f.Name)
 		n++

@@ -51,7 +51,8 @@ func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEve
 		sign := int64(-1)
 		switch {
 		case e.Name == "":
-			cluster, sign = e.By, 1
+			cluster = e.By
+			sign = 1
 			if e.To == 0 {
 				e.To = until
 			}

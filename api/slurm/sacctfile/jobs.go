@@ -73,7 +73,8 @@ func (b *builder) identity() error {
 		return fmt.Errorf("JobIDRaw is %q, which is no id", b.get("jobidraw"))
 	}
 	j := b.job
-	j.ID, j.Array.Task = job.ID(raw), job.NoTask
+	j.ID = job.ID(raw)
+	j.Array.Task = job.NoTask
 	text := b.get("jobid")
 	leader, rest, isTask := strings.Cut(text, "_")
 	if !isTask {
@@ -105,7 +106,8 @@ func (b *builder) identity() error {
 		return err
 	}
 	*j.Owner = job.Owner{UID: uint32(uid), GID: uint32(gid), User: b.get("user"), Group: b.get("group")}
-	j.Account, j.QOS = b.get("account"), b.get("qos")
+	j.Account = b.get("account")
+	j.QOS = b.get("qos")
 	return nil
 }
 
@@ -155,7 +157,8 @@ func (b *builder) state() error {
 		if err != nil {
 			return fmt.Errorf("State is %q", b.get("state"))
 		}
-		j.End.By, j.End.ByUser = uint32(uid), true
+		j.End.By = uint32(uid)
+		j.End.ByUser = true
 	}
 	if j.End.ExitCode, j.End.Signal, err = exit(b.get("exitcode")); err != nil {
 		return err
@@ -182,7 +185,8 @@ func stateOf(text string) (job.State, job.Flag, error) {
 }
 
 func (b *builder) times() error {
-	j, t := b.job, &b.job.Times
+	j := b.job
+	t := &b.job.Times
 	for _, m := range []struct {
 		name string
 		to   *job.Time
@@ -208,7 +212,8 @@ func (b *builder) times() error {
 		return err
 	}
 	if pause > 0 && t.Start != 0 {
-		t.Suspend, t.PreSusp = t.End, max(0, t.End-t.Start-job.Time(pause/1000))
+		t.Suspend = t.End
+		t.PreSusp = max(0, t.End-t.Start-job.Time(pause/1000))
 	}
 	restarts, err := b.number("restarts", 1<<31)
 	j.Attempt = uint32(restarts)
@@ -218,10 +223,18 @@ func (b *builder) times() error {
 // request reads what was asked for.
 func (b *builder) request() error {
 	q := b.job.Request
-	q.Name, q.Account, q.QOS, q.WCKey = b.get("jobname"), b.job.Account, b.get("qosreq"), b.get("wckey")
-	q.Comment, q.AdminComment, q.Extra = b.get("comment"), b.get("admincomment"), b.get("extra")
-	q.SubmitLine, q.Place.Constraint, q.Batch.WorkDir = b.get("submitline"), b.get("constraints"), b.get("workdir")
-	q.Licenses, q.Reservation = b.get("licenses"), b.get("reqreservation")
+	q.Name = b.get("jobname")
+	q.Account = b.job.Account
+	q.QOS = b.get("qosreq")
+	q.WCKey = b.get("wckey")
+	q.Comment = b.get("comment")
+	q.AdminComment = b.get("admincomment")
+	q.Extra = b.get("extra")
+	q.SubmitLine = b.get("submitline")
+	q.Place.Constraint = b.get("constraints")
+	q.Batch.WorkDir = b.get("workdir")
+	q.Licenses = b.get("licenses")
+	q.Reservation = b.get("reqreservation")
 	q.Partitions = strings.Split(b.get("partition"), ",")
 	priority, err := b.number("priority", 1<<32-1)
 	if err != nil {

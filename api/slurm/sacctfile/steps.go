@@ -42,7 +42,10 @@ func (b *builder) step(r *row) error {
 	if err != nil {
 		return err
 	}
-	s.Tasks, s.CPUs, s.MemoryMB, s.Devices = uint32(tasks), held.cpus, held.memoryMB, devicesOf(held.devices)
+	s.Tasks = uint32(tasks)
+	s.CPUs = held.cpus
+	s.MemoryMB = held.memoryMB
+	s.Devices = devicesOf(held.devices)
 	names, err := hostlist.Expand(r.get("nodelist"))
 	if err != nil {
 		return fmt.Errorf("NodeList is %.60q, which is no list of nodes", r.get("nodelist"))

@@ -36,7 +36,8 @@ func span(text string) (uint64, error) {
 	bad := fmt.Errorf("%q is no span of time", text)
 	days, clock, ok := strings.Cut(text, "-")
 	if !ok {
-		days, clock = "0", text
+		days = "0"
+		clock = text
 	}
 	clock, part, _ := strings.Cut(clock, ".")
 	d, err := strconv.ParseUint(days, 10, 20)
@@ -67,7 +68,8 @@ func size(text string, shift int) (uint64, error) {
 	}
 	number, unit := text, shift
 	if at := strings.IndexByte("KMGTP", text[len(text)-1]); at >= 0 {
-		number, unit = text[:len(text)-1], 10*(at+1)
+		number = text[:len(text)-1]
+		unit = 10 * (at + 1)
 	}
 	whole, part, _ := strings.Cut(number, ".")
 	part = (part + "000")[:3]

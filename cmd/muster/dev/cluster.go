@@ -65,7 +65,9 @@ func Open(dir, programs string) (*Cluster, error) {
 		lock.Close()
 		return nil, err
 	}
-	c.lock, c.programs, c.begun = lock, programs, map[*Daemon]bool{}
+	c.lock = lock
+	c.programs = programs
+	c.begun = map[*Daemon]bool{}
 	return c, nil
 }
 
@@ -184,7 +186,8 @@ func (c *Cluster) find(what string) (d *Daemon, node bool, err error) {
 			return list[n-1], false, nil
 		}
 	case "node":
-		kind, node = kindNode, true
+		kind = kindNode
+		node = true
 	}
 	i := slices.IndexFunc(c.Daemons, func(d *Daemon) bool { return d.Kind == kind && (d.Name == name || kind == kindLogin) })
 	if i < 0 {

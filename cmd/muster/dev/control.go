@@ -38,7 +38,9 @@ func (c *Cluster) start(d *Daemon, more ...string) error {
 		args = append(args, "--boot-id", d.BootID)
 	}
 	cmd := exec.Command(filepath.Join(c.programs, "musterd"), args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = c.home(d), log, log
+	cmd.Dir = c.home(d)
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.Env = append(daemonEnvironment(), c.marker(d))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	begin := cmd.Start
@@ -52,7 +54,9 @@ func (c *Cluster) start(d *Daemon, more ...string) error {
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", d.Kind, d.Name, err)
 	}
-	d.PID, d.Start, c.Boot = p.pid, p.start, hostBoot()
+	d.PID = p.pid
+	d.Start = p.start
+	c.Boot = hostBoot()
 	c.begun[d] = true
 	go cmd.Wait() // so that one that fails at once is no zombie; it ends with this command
 	return nil
@@ -190,7 +194,8 @@ func (c *Cluster) residents(d *Daemon) ([]process, error) {
 		grown = false
 		for _, p := range all {
 			if mine[p.parent] && !mine[p.pid] {
-				mine[p.pid], grown = true, true
+				mine[p.pid] = true
+				grown = true
 			}
 		}
 	}

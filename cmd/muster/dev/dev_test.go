@@ -265,7 +265,8 @@ func TestFilesOfTheUserAreLeftAlone(t *testing.T) {
 }
 
 func TestACopyDoesNotStandForTheCluster(t *testing.T) {
-	c, other := &Cluster{Dir: t.TempDir()}, t.TempDir()
+	c := &Cluster{Dir: t.TempDir()}
+	other := t.TempDir()
 	if err := errors.Join(c.save(), os.CopyFS(other, os.DirFS(c.Dir))); err != nil {
 		t.Fatal(err)
 	}

@@ -120,7 +120,8 @@ func (c *Cluster) make(o Options) error {
 // arguments.
 func (c *Cluster) equip(d *Daemon, ca *identity.Authority) error {
 	home := c.home(d)
-	data, certs := filepath.Join(home, "data"), filepath.Join(home, "certs")
+	data := filepath.Join(home, "data")
+	certs := filepath.Join(home, "certs")
 	// Jobs of other users pass through a node's directory to their scripts.
 	if err := os.MkdirAll(data, 0o711); err != nil {
 		return err
@@ -128,7 +129,8 @@ func (c *Cluster) equip(d *Daemon, ca *identity.Authority) error {
 	role, command := identity.Compute, "noded"
 	switch d.Kind {
 	case kindController:
-		role, command = identity.Controller, "ctld"
+		role = identity.Controller
+		command = "ctld"
 		if err := os.MkdirAll(certs, 0o700); err != nil {
 			return err
 		}

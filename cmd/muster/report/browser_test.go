@@ -32,7 +32,8 @@ func TestTheChartInABrowser(t *testing.T) {
 		use.Rows = append(use.Rows, api.UseRow{Account: "phys", User: string(rune('a' + i)), Held: []api.UseAmount{{Name: "cpu", Seconds: n * 3600}}})
 	}
 	dir := t.TempDir()
-	page, picture := filepath.Join(dir, "usage.html"), filepath.Join(dir, "usage.png")
+	page := filepath.Join(dir, "usage.html")
+	picture := filepath.Join(dir, "usage.png")
 	f, err := os.Create(page)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +71,8 @@ func bars(t *testing.T, file string) []int {
 		t.Fatal(err)
 	}
 	var list []int
-	size, above := img.Bounds(), 0
+	size := img.Bounds()
+	above := 0
 	for y := size.Min.Y; y < size.Max.Y; y++ {
 		n := 0
 		for x := size.Min.X; x < size.Max.X; x++ {

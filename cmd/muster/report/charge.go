@@ -11,7 +11,8 @@ import (
 // file. Each amount is rounded to hundredths, and sums are those of rounded amounts, so
 // that an invoice adds up.
 func (r *Report) chargeback(use *api.UseReply) {
-	r.Columns, r.Labels = []string{"account", "user"}, 2
+	r.Columns = []string{"account", "user"}
+	r.Labels = 2
 	for _, p := range use.Prices {
 		r.Columns = append(r.Columns, strings.TrimPrefix(p.Resource, "gres/"))
 	}
@@ -19,10 +20,13 @@ func (r *Report) chargeback(use *api.UseReply) {
 	r.Columns = append(r.Columns, strings.TrimSuffix("total_"+use.Currency, "_"))
 	sums := make([]uint64, len(use.Prices)+1)
 	byUser(use, func(account, user string, rows []*api.UseRow) {
-		line, total := []string{account, user}, uint64(0)
+		line := []string{account, user}
+		total := uint64(0)
 		for i := range use.Prices {
 			n := cost(use.Prices, i, rows)
-			line, total, sums[i] = append(line, money(n)), total+n, sums[i]+n
+			line = append(line, money(n))
+			total = total + n
+			sums[i] = sums[i] + n
 		}
 		sums[len(sums)-1] += total
 		r.Rows = append(r.Rows, append(line, money(total)))
@@ -39,7 +43,8 @@ const everybody = "(all)"
 
 // cost is what some rows cost by one of the prices, in hundredths.
 func cost(prices []api.UsePrice, at int, rows []*api.UseRow) uint64 {
-	name, seconds := prices[at].Resource, uint64(0)
+	name := prices[at].Resource
+	seconds := uint64(0)
 	for _, row := range rows {
 		held := row.Get(name)
 		for _, p := range prices { // what has a price of its own

@@ -30,7 +30,10 @@ type Bar struct {
 // Chart draws the rows with the highest values. Where rows have no unit in common, each
 // bar is as long as the others and shows its parts alone.
 func (r *Report) Chart() Chart {
-	value := func(row []string, column int) float64 { n, _ := strconv.ParseFloat(row[column], 64); return n }
+	value := func(row []string, column int) float64 {
+		n, _ := strconv.ParseFloat(row[column], 64)
+		return n
+	}
 	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(row []string) bool { return value(row, r.Bars) <= 0 || row[0] == everybody })
 	alike := r.Name != "utilization"
 	if alike {

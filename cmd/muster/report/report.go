@@ -75,7 +75,9 @@ func (r *Report) usage(use *api.UseReply) {
 		}
 	}
 	slices.Sort(gpus)
-	r.Columns, r.Labels, r.Bars = []string{"account", "user", "cpu_hours", "gib_hours", "node_hours", "billing_hours"}, 2, 2
+	r.Columns = []string{"account", "user", "cpu_hours", "gib_hours", "node_hours", "billing_hours"}
+	r.Labels = 2
+	r.Bars = 2
 	for _, g := range gpus {
 		r.Columns = append(r.Columns, strings.TrimPrefix(g, "gres/")+"_hours")
 	}
@@ -96,7 +98,9 @@ func (r *Report) usage(use *api.UseReply) {
 
 // perUser has a line for each user of an account whose jobs ended in the period.
 func (r *Report) perUser(use *api.UseReply, columns []string, values func(*api.UseDone) []string, bars int) {
-	r.Columns, r.Labels, r.Bars = append([]string{"account", "user"}, columns...), 2, bars
+	r.Columns = append([]string{"account", "user"}, columns...)
+	r.Labels = 2
+	r.Bars = bars
 	byUser(use, func(account, user string, rows []*api.UseRow) {
 		var d api.UseDone
 		for _, row := range rows {
@@ -119,7 +123,9 @@ func waste(d *api.UseDone) []string {
 // waits says how long the jobs that ended in the period were eligible before they
 // started, on average, by partition and QOS, and for how much of that each cause held them.
 func (r *Report) waits(use *api.UseReply) {
-	r.Columns, r.Labels, r.Bars = []string{"partition", "qos", "jobs", "mean_wait_minutes", "priority", "resources", "unavailable", "limits", "unknown"}, 2, 3
+	r.Columns = []string{"partition", "qos", "jobs", "mean_wait_minutes", "priority", "resources", "unavailable", "limits", "unknown"}
+	r.Labels = 2
+	r.Bars = 3
 	r.Parts = []int{4, 5, 6, 7, 8}
 	sums := map[[2]string]*api.UseDone{}
 	var order [][2]string
@@ -147,7 +153,9 @@ func (r *Report) waits(use *api.UseReply) {
 
 // utilization says what became of the cluster's time, by resource.
 func (r *Report) utilization(use *api.UseReply) {
-	r.Columns, r.Labels, r.Bars = []string{"resource", "allocated_hours", "down_hours", "planned_down_hours", "idle_hours", "planned_hours", "reported_hours", "used_percent", "available_percent"}, 1, 6
+	r.Columns = []string{"resource", "allocated_hours", "down_hours", "planned_down_hours", "idle_hours", "planned_hours", "reported_hours", "used_percent", "available_percent"}
+	r.Labels = 1
+	r.Bars = 6
 	r.Parts = []int{1, 5, 4, 3, 2}
 	for i := range use.Parts {
 		p := &use.Parts[i]

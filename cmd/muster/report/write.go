@@ -65,7 +65,8 @@ func (r *Report) json(w io.Writer) error {
 	for _, row := range r.Rows {
 		o := map[string]any{}
 		for i, v := range row {
-			if o[r.Columns[i]] = v; i >= r.Labels {
+			o[r.Columns[i]] = v
+			if i >= r.Labels {
 				o[r.Columns[i]] = json.Number(v)
 			}
 		}

@@ -2,7 +2,7 @@ package accounts
 
 import (
 	"muster/api"
-	"muster/api/slurm/tree"
+	"muster/api/slurm/dataparser"
 	"muster/cmd/slurm/cli"
 )
 
@@ -17,8 +17,9 @@ func (o *tableOptions) structured() bool { return o.has("json") || o.has("yaml")
 // managerTree is sacctmgr show with --json or --yaml.
 func managerTree(in *cli.Invocation, q *managerQuery, yaml bool) int {
 	withAssoc := q.withAssoc
-	q.withAssoc, q.tree = false, false
-	b := &tree.Book{}
+	q.withAssoc = false
+	q.tree = false
+	b := &dataparser.Book{}
 	for _, want := range []struct {
 		to     **api.Table
 		entity string
@@ -44,7 +45,7 @@ func managerTree(in *cli.Invocation, q *managerQuery, yaml bool) int {
 	if !ok {
 		return code
 	}
-	return in.Document(yaml, clusterOf(cluster), nil, func(w *tree.Writer) { b.Write(w, q.entity) })
+	return in.Document(yaml, clusterOf(cluster), nil, func(w *dataparser.Writer) { b.Write(w, q.entity) })
 }
 
 // clusterOf is the name of the cluster that a table is about.

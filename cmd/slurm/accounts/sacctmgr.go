@@ -13,15 +13,16 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
 )
 
 // SacctmgrFlags is the grammar of sacctmgr(1).
-func SacctmgrFlags() []slurm.Flag {
-	return []slurm.Flag{
+func SacctmgrFlags() []opt.Flag {
+	return []opt.Flag{
 		{Name: "associations", Short: 's'}, {Name: "immediate", Short: 'i'}, {Name: "quiet", Short: 'Q'}, {Name: "oneliner", Short: 'o', Note: "without effect, as in Slurm"}, {Name: "readonly", Short: 'r'},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "json", Arg: slurm.OptionalArg}, {Name: "yaml", Arg: slurm.OptionalArg},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "json", Arg: opt.OptionalArg}, {Name: "yaml", Arg: opt.OptionalArg},
 	}
 }
 
@@ -157,7 +158,8 @@ func managerPairs(list []string) (names []string, where, set []api.Pair) {
 		}
 		p := api.Pair{Name: strings.ToLower(key), Value: strings.Trim(value, `"'`)}
 		if n := len(key); n > 0 && (key[n-1] == '+' || key[n-1] == '-') {
-			p.Name, p.Op = p.Name[:n-1], key[n-1:]
+			p.Name = p.Name[:n-1]
+			p.Op = key[n-1:]
 		}
 		*into = append(*into, p)
 	}
@@ -249,7 +251,8 @@ func commitChange(in *cli.Invocation, req *api.BookChange, o *tableOptions) int 
 	if !cli.IsTerminal(os.Stdin) { // the answer was not shown with a line's end
 		fmt.Fprintln(in.Stdout)
 	}
-	if answer = strings.TrimSpace(answer); answer != "y" && answer != "Y" {
+	answer = strings.TrimSpace(answer)
+	if answer != "y" && answer != "Y" {
 		fmt.Fprintln(in.Stdout, " Changes Discarded")
 		return 0
 	}

@@ -27,7 +27,8 @@ func fileWords(list []string) (file, cluster string, others []string) {
 	for _, w := range list {
 		key, value, ok := strings.Cut(w, "=")
 		value = strings.Trim(value, `"'`)
-		switch key = strings.ToLower(key); {
+		key = strings.ToLower(key)
+		switch {
 		case ok && strings.HasPrefix("file", key):
 			file = value
 		case ok && len(key) > 1 && strings.HasPrefix("clusters", key):
@@ -43,7 +44,8 @@ func fileWords(list []string) (file, cluster string, others []string) {
 func managerDump(in *cli.Invocation, list []string) int {
 	file, cluster, others := fileWords(list)
 	if cluster == "" && len(others) > 0 {
-		cluster, others = others[0], others[1:]
+		cluster = others[0]
+		others = others[1:]
 	}
 	switch {
 	case len(others) > 0:

@@ -71,7 +71,8 @@ func showQuery(in *cli.Invocation, q *managerQuery, o *tableOptions) int {
 	if table := q.table(); table != "" {
 		var ok bool
 		var code int
-		if t, ok, code = in.TableOf(&api.TableQuery{Entity: table, From: q.from, To: q.to, Deleted: q.deleted}); !ok {
+		t, ok, code = in.TableOf(&api.TableQuery{Entity: table, From: q.from, To: q.to, Deleted: q.deleted})
+		if !ok {
 			return code
 		}
 	}
@@ -120,7 +121,8 @@ func (q *managerQuery) usersOf(in *cli.Invocation) int {
 			found = append(found, r.Values[user])
 		}
 	}
-	q.users, q.names = found, nil
+	q.users = found
+	q.names = nil
 	return 0
 }
 
@@ -259,7 +261,8 @@ func (q *managerQuery) aboutAssociations(w string) bool {
 	case q.entity != "association" && !q.withAssoc:
 		return false
 	case is("wopinfo", 4):
-		q.own, q.orphans = true, true
+		q.own = true
+		q.orphans = true
 	case is("woplimits", 4), is("wolimits", 3):
 		q.own = true
 		if q.entity == "association" {
@@ -315,7 +318,8 @@ func (q *managerQuery) narrow(t *api.Table) {
 		}
 	}
 	if q.defaults {
-		account, def := cli.Column(t, "account"), cli.Column(t, "defaccount")
+		account := cli.Column(t, "account")
+		def := cli.Column(t, "defaccount")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[account] != r.Values[def] })
 	}
 	if slices.Contains([]string{"account", "user", "qos", "association"}, q.entity) {
@@ -356,7 +360,8 @@ func (q *managerQuery) narrow(t *api.Table) {
 // list one of its words will do, of an admin level its beginning.
 func (q *managerQuery) narrowRecords(t *api.Table) {
 	for field, values := range q.conditions {
-		if values = levels(field, values); len(values) == 0 {
+		values = levels(field, values)
+		if len(values) == 0 {
 			continue
 		}
 		at := cli.Column(t, field)
@@ -394,7 +399,8 @@ func levels(field string, words []string) []string {
 
 // withBelow adds to some accounts all that are in them.
 func withBelow(t *api.Table, accounts []string) []string {
-	account, parent := cli.Column(t, "account"), cli.Column(t, "parentname")
+	account := cli.Column(t, "account")
+	parent := cli.Column(t, "parentname")
 	for _, r := range t.Rows { // each account comes after the one above it
 		if slices.Contains(accounts, r.Values[parent]) && !slices.Contains(accounts, r.Values[account]) {
 			accounts = append(accounts, r.Values[account])
@@ -405,7 +411,8 @@ func withBelow(t *api.Table, accounts []string) []string {
 
 // indent sets the account names of a tree in by their depth.
 func indent(t *api.Table) {
-	account, depth := cli.Column(t, "account"), cli.Column(t, "depth")
+	account := cli.Column(t, "account")
+	depth := cli.Column(t, "depth")
 	depths := make([]int, len(t.Rows))
 	for i := range t.Rows {
 		depths[i], _ = strconv.Atoi(t.Rows[i].Values[depth])

@@ -44,7 +44,8 @@ func (q *managerQuery) period(in *cli.Invocation, start, end string) error {
 
 // showUsers writes who took nodes out of service as name(uid).
 func showUsers(t *api.Table) {
-	at, uids := cli.Column(t, "user"), make(map[string]string)
+	at := cli.Column(t, "user")
+	uids := make(map[string]string)
 	for i := range t.Rows {
 		name := t.Rows[i].Values[at]
 		if _, ok := uids[name]; !ok && name != "" {
@@ -237,7 +238,10 @@ func addSingles(t *api.Table) {
 
 // addNumbers gives associations and QOS the columns of their numbers.
 func addNumbers(t *api.Table) {
-	account, user, partition, qos := cli.Column(t, "account"), cli.Column(t, "user"), cli.Column(t, "partition"), cli.Column(t, "qos")
+	account := cli.Column(t, "account")
+	user := cli.Column(t, "user")
+	partition := cli.Column(t, "partition")
+	qos := cli.Column(t, "qos")
 	switch name := cli.Column(t, "name"); {
 	case account >= 0 && user >= 0 && partition >= 0:
 		t.Fields = append(t.Fields, "id", "qosraw")
@@ -262,7 +266,8 @@ func addNumbers(t *api.Table) {
 
 // addTexts gives associations the columns of their accounts: description and organization.
 func addTexts(t, accounts *api.Table) {
-	name, own := cli.Column(accounts, "account"), cli.Column(t, "account")
+	name := cli.Column(accounts, "account")
+	own := cli.Column(t, "account")
 	if name < 0 || own < 0 {
 		return
 	}

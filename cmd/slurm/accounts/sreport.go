@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
@@ -82,9 +83,13 @@ func reportOf(words []string) (*report, error) {
 }
 
 func newReport(name string) *report {
-	user, account := head{"Login", 9, "login", ""}, head{"Account", 15, "account", "accounts"}
-	cluster, proper := head{"Cluster", 9, "cluster", ""}, head{"Proper Name", 15, "proper", ""}
-	used, energy, wckey := head{"Used", 10, "used", ""}, head{"Energy", 10, "energy", ""}, head{"WCKey", 15, "wckey", ""}
+	user := head{"Login", 9, "login", ""}
+	account := head{"Account", 15, "account", "accounts"}
+	cluster := head{"Cluster", 9, "cluster", ""}
+	proper := head{"Proper Name", 15, "proper", ""}
+	used := head{"Used", 10, "used", ""}
+	energy := head{"Energy", 10, "energy", ""}
+	wckey := head{"WCKey", 15, "wckey", ""}
 	switch name {
 	case "cluster AccountUtilizationByUser":
 		return &report{"Cluster/Account/User Utilization", []head{cluster, account, user, proper, used, energy}, "accounts users tree", true, (*useReport).byAccount}
@@ -125,11 +130,11 @@ func reservationHeads() []head {
 }
 
 // SreportFlags is the grammar of sreport(1).
-func SreportFlags() []slurm.Flag {
-	return []slurm.Flag{
-		{Name: "all_clusters", Short: 'a', Note: cli.OneCluster}, {Name: "cluster", Short: 'M', Arg: slurm.RequiredArg}, {Name: "clusters", Short: 'M', Arg: slurm.RequiredArg},
-		{Name: "federation", Note: cli.OneCluster}, {Name: "local", Note: cli.OneCluster}, {Name: "quiet", Short: 'Q'}, {Name: "time", Short: 't', Arg: slurm.RequiredArg},
-		{Name: "tres", Short: 'T', Arg: slurm.RequiredArg}, {Name: "verbose", Short: 'v', Note: cli.Wordy},
+func SreportFlags() []opt.Flag {
+	return []opt.Flag{
+		{Name: "all_clusters", Short: 'a', Note: cli.OneCluster}, {Name: "cluster", Short: 'M', Arg: opt.RequiredArg}, {Name: "clusters", Short: 'M', Arg: opt.RequiredArg},
+		{Name: "federation", Note: cli.OneCluster}, {Name: "local", Note: cli.OneCluster}, {Name: "quiet", Short: 'Q'}, {Name: "time", Short: 't', Arg: opt.RequiredArg},
+		{Name: "tres", Short: 'T', Arg: opt.RequiredArg}, {Name: "verbose", Short: 'v', Note: cli.Wordy},
 	}
 }
 
@@ -158,7 +163,8 @@ func reportDialogue(in *cli.Invocation, o *tableOptions) int {
 		w := strings.ToLower(words[0])
 		switch {
 		case w == "parsable", w == "parsable2", w == "nonparsable":
-			o.after, o.between = w == "parsable", w == "parsable2"
+			o.after = w == "parsable"
+			o.between = w == "parsable2"
 		case len(w) >= 3 && strings.HasPrefix("time", w) && len(words) > 1:
 			o.flags["time"] = words[1]
 		case w == "quiet", w == "verbose", w == "local":
@@ -217,19 +223,22 @@ func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (fr
 	now := in.Now()
 	r.zone = now.Location()
 	y, m, d := now.Date()
-	from, to = time.Date(y, m, d-1, 0, 0, 0, 0, now.Location()), time.Date(y, m, d, 0, 0, 0, 0, now.Location())
+	from = time.Date(y, m, d-1, 0, 0, 0, 0, now.Location())
+	to = time.Date(y, m, d, 0, 0, 0, 0, now.Location())
 	var unknown error
 	if r.unit, unknown = timeUnitOf(o.flags["time"]); unknown != nil { // minutes then, as in Slurm
 		fmt.Fprintln(in.Stderr, unknown)
 		r.unit, _ = timeUnitOf("")
 	}
-	r.byTRES, r.tres = o.has("tres"), []string{"cpu"}
+	r.byTRES = o.has("tres")
+	r.tres = []string{"cpu"}
 	if r.byTRES {
 		r.tres = cli.Words(strings.ToLower(o.flags["tres"]))
 	}
 	for _, w := range list {
 		key, value, valued := strings.Cut(w, "=")
-		if key = strings.ToLower(key); key == "acct" && valued {
+		key = strings.ToLower(key)
+		if key == "acct" && valued {
 			key = "accounts"
 		}
 		switch {

@@ -307,7 +307,8 @@ func (r *useReport) reservations() *api.Table {
 			if r.byTRES && !slices.Contains(r.tres, a.Name) {
 				continue
 			}
-			whole, held := a.Seconds*seconds, e.Held[k].Seconds
+			whole := a.Seconds * seconds
+			held := e.Held[k].Seconds
 			const layout = "2006-01-02T15:04:05"
 			t.Rows = append(t.Rows, api.TableRow{Values: []string{r.use.Cluster, e.Name, e.From.Std().In(r.zone).Format(layout), e.To.Std().In(r.zone).Format(layout),
 				a.Name, r.unit.text(held, whole), r.unit.text(whole-min(held, whole), whole), hostlist.Compress(e.Nodes),

@@ -31,7 +31,8 @@ func sizes(in *cli.Invocation, r *useReport, from, to time.Time, o *tableOptions
 		fmt.Fprintln(in.Stderr, " Job report only supports a single --tres type.\n Generate a separate report for each TRES type.")
 		return 1
 	}
-	groups.unit, only.Resource = "CPUs", r.tres[0]
+	groups.unit = "CPUs"
+	only.Resource = r.tres[0]
 	if only.Resource != "cpu" {
 		groups.unit = "TRES"
 	}
@@ -46,7 +47,8 @@ func sizes(in *cli.Invocation, r *useReport, from, to time.Time, o *tableOptions
 	groups.find(r.use.Sizes)
 	second := "Time reported in " + r.unit.words()
 	if _, count := r.words["printjobcount"]; count {
-		second, r.unit = "Units are in number of jobs ran", timeUnit{per: 1}
+		second = "Units are in number of jobs ran"
+		r.unit = timeUnit{per: 1}
 	}
 	if r.byTRES {
 		second = "TRES type is " + o.flags["tres"] + "\n" + second
@@ -156,7 +158,8 @@ func (r *useReport) sizeCondition() (only api.UseOnly, err error) {
 func (r *useReport) sizeTable(groups *sizeGroups) *api.Table {
 	_, flat := r.words["flatview"]
 	_, count := r.words["printjobcount"]
-	sums, whole := map[string][]uint64{}, uint64(0)
+	sums := map[string][]uint64{}
+	whole := uint64(0)
 	for i := range r.use.Sizes {
 		s := &r.use.Sizes[i]
 		if !r.chosen("users", s.User) {
@@ -183,9 +186,11 @@ func (r *useReport) sizeTable(groups *sizeGroups) *api.Table {
 	}
 	t.Fields = append(t.Fields, "total", "part")
 	for _, account := range slices.Sorted(maps.Keys(sums)) {
-		row, total := []string{r.use.Cluster, account}, uint64(0)
+		row := []string{r.use.Cluster, account}
+		total := uint64(0)
 		for _, n := range sums[account] {
-			row, total = append(row, r.unit.text(n, whole)), total+n
+			row = append(row, r.unit.text(n, whole))
+			total = total + n
 		}
 		row = append(row, r.unit.text(total, whole), timeUnit{percent: true}.text(total, whole))
 		t.Rows = append(t.Rows, api.TableRow{Values: row})

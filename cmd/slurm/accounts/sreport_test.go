@@ -142,9 +142,11 @@ func TestTopUsageByPartition(t *testing.T) {
 	for _, of := range []string{"", "gpu"} {
 		want := []string{"300"}
 		if of != "" {
-			r.use.Partitioned, want = []api.UsePartition{{Account: "lab", User: "ann", Partition: of}}, []string{"240", "gpu 60"}
+			r.use.Partitioned = []api.UsePartition{{Account: "lab", User: "ann", Partition: of}}
+			want = []string{"240", "gpu 60"}
 		}
-		table, got := r.top(), []string(nil)
+		table := r.top()
+		got := []string(nil)
 		for _, l := range table.Rows {
 			got = append(got, strings.TrimSpace(l.Values[slices.Index(table.Fields, "partition")]+" "+l.Values[slices.Index(table.Fields, "used")]))
 		}

@@ -7,18 +7,18 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/tree"
+	"muster/api/slurm/dataparser"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
 // SshareFlags is the grammar of sshare(1).
-func SshareFlags() []slurm.Flag {
-	return []slurm.Flag{
-		{Name: "accounts", Short: 'A', Arg: slurm.RequiredArg}, {Name: "all", Short: 'a'}, {Name: "clusters", Short: 'M', Arg: slurm.RequiredArg},
+func SshareFlags() []opt.Flag {
+	return []opt.Flag{
+		{Name: "accounts", Short: 'A', Arg: opt.RequiredArg}, {Name: "all", Short: 'a'}, {Name: "clusters", Short: 'M', Arg: opt.RequiredArg},
 		{Name: "long", Short: 'l'}, {Name: "partition", Short: 'm'},
-		{Name: "users", Short: 'u', Arg: slurm.RequiredArg}, {Name: "Users", Short: 'U'}, {Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "noheader", Short: 'n'},
-		{Name: "json", Arg: slurm.OptionalArg}, {Name: "yaml", Arg: slurm.OptionalArg}, {Name: "helpformat", Short: 'e'},
+		{Name: "users", Short: 'u', Arg: opt.RequiredArg}, {Name: "Users", Short: 'U'}, {Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "noheader", Short: 'n'},
+		{Name: "json", Arg: opt.OptionalArg}, {Name: "yaml", Arg: opt.OptionalArg}, {Name: "helpformat", Short: 'e'},
 	}
 }
 
@@ -72,7 +72,7 @@ func Sshare(in *cli.Invocation) int {
 	addNumbers(t)
 	chooseShares(in, t, o)
 	if o.structured() {
-		return in.Document(o.has("yaml"), clusterOf(t), nil, func(w *tree.Writer) { tree.Shares(w, t) })
+		return in.Document(o.has("yaml"), clusterOf(t), nil, func(w *dataparser.Writer) { dataparser.Shares(w, t) })
 	}
 	indent(t)
 	printTable(in, chosen, t, o)

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
@@ -119,7 +119,8 @@ func printRow(in *cli.Invocation, heads []head, values []string, o *tableOptions
 		return
 	}
 	for i, h := range heads {
-		w, v := max(h.width, -h.width), values[i]
+		w := max(h.width, -h.width)
+		v := values[i]
 		switch {
 		case len(v) <= w, h.field == "rawusage" || h.field == "rawshares":
 		case slices.Contains([]string{"normshares", "normusage", "effectvusage", "fairshare", "levelfs"}, h.field):
@@ -148,20 +149,20 @@ func exponent(v string, width int) string {
 
 // TableOptionFlags are the options that all commands around accounts have. The letters are those
 // of noheader and format; the latter is 0 where a command has format= among its words.
-func TableOptionFlags(noHeader, format byte) []slurm.Flag {
-	help := slurm.Flag{Name: "help"}
+func TableOptionFlags(noHeader, format byte) []opt.Flag {
+	help := opt.Flag{Name: "help"}
 	if noHeader != 'h' {
 		help.Short = 'h'
 	}
-	return []slurm.Flag{
+	return []opt.Flag{
 		help, {Name: "usage"}, {Name: "version", Short: 'V'}, {Name: "parsable", Short: 'p'}, {Name: "parsable2", Short: 'P'},
-		{Name: "noheader", Short: noHeader}, {Name: "format", Short: format, Arg: slurm.RequiredArg},
+		{Name: "noheader", Short: noHeader}, {Name: "format", Short: format, Arg: opt.RequiredArg},
 	}
 }
 
 // tableFlags reads the options that all commands around accounts have; what else
 // is given must be among flags.
-func tableFlags(in *cli.Invocation, flags []slurm.Flag, noHeader, format byte) (o *tableOptions, rest []string, code int) {
+func tableFlags(in *cli.Invocation, flags []opt.Flag, noHeader, format byte) (o *tableOptions, rest []string, code int) {
 	flags = append(flags, TableOptionFlags(noHeader, format)...)
 	given, rest, ok, code := in.Options(flags, 1)
 	if !ok {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 )
 
 // autocompletion is START where the one word of the command line is --autocomplete=START.
@@ -18,7 +18,7 @@ func (in *Invocation) autocompletion() (start string, asked bool) {
 // autocompletes answers --autocomplete=START, by which Slurm's completion for bash
 // (slurm_completion.sh) asks a command for its options: those that contain START, a line each,
 // with = where a value follows. It returns false where something else is asked.
-func (in *Invocation) autocompletes(flags []slurm.Flag) bool {
+func (in *Invocation) autocompletes(flags []opt.Flag) bool {
 	start, asked := in.autocompletion()
 	if !asked {
 		return false
@@ -34,10 +34,10 @@ func (in *Invocation) autocompletes(flags []slurm.Flag) bool {
 		if f.Name == "" || start == "-" || !strings.Contains(name, start) { // after a single dash letters are meant
 			continue
 		}
-		if f.Arg != slurm.NoArg {
+		if f.Arg != opt.NoArg {
 			fmt.Fprintln(in.Stdout, name+"=")
 		}
-		if f.Arg != slurm.RequiredArg {
+		if f.Arg != opt.RequiredArg {
 			fmt.Fprintln(in.Stdout, name)
 		}
 	}
@@ -45,14 +45,14 @@ func (in *Invocation) autocompletes(flags []slurm.Flag) bool {
 }
 
 // OfJobs is a command that takes options of jobs, the site's own among them.
-func OfJobs(p slurm.Program, command func(*Invocation) int) func(*Invocation) int {
+func OfJobs(p opt.Program, command func(*Invocation) int) func(*Invocation) int {
 	return func(in *Invocation) int {
 		if _, asked := in.autocompletion(); !asked {
 			return command(in)
 		}
-		flags := slurm.Flags(p)
+		flags := opt.Flags(p)
 		for _, o := range in.siteOptions() {
-			flags = append(flags, slurm.SiteFlag(o.Name, o.Value))
+			flags = append(flags, opt.SiteFlag(o.Name, o.Value))
 		}
 		in.autocompletes(flags)
 		return 0

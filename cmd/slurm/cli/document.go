@@ -5,13 +5,13 @@ import (
 	"os/user"
 	"strconv"
 
-	"muster/api/slurm/tree"
+	"muster/api/slurm/dataparser"
 )
 
 // Document prints one JSON or YAML document: what fill writes, then the part that
 // all documents have.
-func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill func(*tree.Writer)) int {
-	w := tree.NewWriter(in.Stdout, yaml)
+func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill func(*dataparser.Writer)) int {
+	w := dataparser.NewWriter(in.Stdout, yaml)
 	if in.Env("SLURM_JSON") == "compact" {
 		w.Tighten()
 	}
@@ -20,7 +20,7 @@ func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill 
 	if who == "" {
 		who = strconv.Itoa(int(in.UID))
 	}
-	tree.Meta(w, cluster, who, ownGroup(), append([]string{in.Name}, in.Args...), errors, in.warnings)
+	dataparser.Meta(w, cluster, who, ownGroup(), append([]string{in.Name}, in.Args...), errors, in.warnings)
 	if err := w.Close(); err != nil {
 		in.Errorf("writing the output: %v", err)
 		return 1

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 )
 
 // maxScript is the longest script that sbatch reads; the cluster's own limit is
@@ -20,7 +20,7 @@ func ReadBounded(r io.Reader, what string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("reading %s: %w", strings.ToLower(what[:1])+what[1:], err)
 	case len(data) > maxScript:
-		return nil, &slurm.ScriptError{Lines: []string{fmt.Sprintf("%s is too big: more than %d bytes.", what, maxScript)}, Code: 1}
+		return nil, &opt.ScriptError{Lines: []string{fmt.Sprintf("%s is too big: more than %d bytes.", what, maxScript)}, Code: 1}
 	}
 	return data, nil
 }

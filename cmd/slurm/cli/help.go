@@ -5,20 +5,20 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 )
 
 // PrintOptions is --help of a command that takes job options.
-func PrintOptions(in *Invocation, p slurm.Program) int {
+func PrintOptions(in *Invocation, p opt.Program) int {
 	fmt.Fprintf(in.Stdout, "Usage: %s [OPTIONS...] executable [args...]\n\n", in.Name)
-	for _, o := range slurm.OptionHelp(p) {
+	for _, o := range opt.OptionHelp(p) {
 		fmt.Fprintf(in.Stdout, "%s %s\n", flagText(o.Flag), o.Help)
 	}
 	return 0
 }
 
 // PrintUsage is --usage of a command: its options without their meaning, in lines of 80 columns.
-func PrintUsage(in *Invocation, operands string, flags []slurm.Flag) {
+func PrintUsage(in *Invocation, operands string, flags []opt.Flag) {
 	line := "Usage: " + in.Name
 	indent := strings.Repeat(" ", len(line))
 	words := make([]string, 0, len(flags)+1)
@@ -38,9 +38,9 @@ func PrintUsage(in *Invocation, operands string, flags []slurm.Flag) {
 }
 
 // JobFlags are the options of a command that takes job options.
-func JobFlags(p slurm.Program) []slurm.Flag {
-	var flags []slurm.Flag
-	for _, o := range slurm.OptionHelp(p) {
+func JobFlags(p opt.Program) []opt.Flag {
+	var flags []opt.Flag
+	for _, o := range opt.OptionHelp(p) {
 		flags = append(flags, o.Flag)
 	}
 	return flags
@@ -64,7 +64,7 @@ func (in *Invocation) ListGres() int {
 }
 
 // PrintFlags is --help of a command with options of its own.
-func PrintFlags(in *Invocation, usage string, flags []slurm.Flag) {
+func PrintFlags(in *Invocation, usage string, flags []opt.Flag) {
 	fmt.Fprintf(in.Stdout, "Usage: %s\n\n", usage)
 	for _, f := range flags {
 		fmt.Fprintln(in.Stdout, flagText(f))
@@ -72,7 +72,7 @@ func PrintFlags(in *Invocation, usage string, flags []slurm.Flag) {
 }
 
 // flagText is one option as help shows it.
-func flagText(f slurm.Flag) string {
+func flagText(f opt.Flag) string {
 	short := "    "
 	if f.Short != 0 {
 		short = fmt.Sprintf("-%c, ", f.Short)
@@ -81,11 +81,11 @@ func flagText(f slurm.Flag) string {
 }
 
 // valueText is what follows the name of an option that takes a value.
-func valueText(f slurm.Flag) string {
+func valueText(f opt.Flag) string {
 	switch f.Arg {
-	case slurm.RequiredArg:
+	case opt.RequiredArg:
 		return "=value"
-	case slurm.OptionalArg:
+	case opt.OptionalArg:
 		return "[=value]"
 	}
 	return ""

@@ -9,16 +9,17 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/job"
 )
 
 // Options reads a command line by a table of options. It prints what is wrong, or which
 // option the table refuses, and returns the exit code; ok is false then.
-func (in *Invocation) Options(flags []slurm.Flag, code int) (given []slurm.Given, rest []string, ok bool, exit int) {
+func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, rest []string, ok bool, exit int) {
 	if in.autocompletes(flags) {
 		return nil, nil, false, 0
 	}
-	given, rest, err := slurm.Getopt(in.Args, flags, false)
+	given, rest, err := opt.Getopt(in.Args, flags, false)
 	if err != nil {
 		fmt.Fprintf(in.Stderr, "%s: %v\n", in.Name, err)
 		if in.Name != "sacct" && in.Name != "sstat" { // these two leave it at that
@@ -75,8 +76,8 @@ func (in *Invocation) parser(value string) (code int, stop bool) {
 
 // WithVariables puts the options before those given that input variables stand for:
 // a prefix and the option's name. The exit code is not 0 if the table refuses one.
-func (in *Invocation) WithVariables(prefix string, flags []slurm.Flag, given []slurm.Given, names ...string) ([]slurm.Given, int) {
-	var out []slurm.Given
+func (in *Invocation) WithVariables(prefix string, flags []opt.Flag, given []opt.Given, names ...string) ([]opt.Given, int) {
+	var out []opt.Given
 	for i := range flags {
 		f := &flags[i]
 		variable := prefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
@@ -87,7 +88,7 @@ func (in *Invocation) WithVariables(prefix string, flags []slurm.Flag, given []s
 			in.Errorf("%s is not supported: %s", variable, f.Refuse)
 			return nil, 1
 		default:
-			out = append(out, slurm.Given{Flag: f, Value: value, HasValue: value != ""})
+			out = append(out, opt.Given{Flag: f, Value: value, HasValue: value != ""})
 		}
 	}
 	return append(out, given...), 0
@@ -100,7 +101,8 @@ func (in *Invocation) ShownLength(jobs []api.JobRecord) {
 		return
 	}
 	for i := range jobs {
-		if jobs[i].Array.Length = n; n == 0 {
+		jobs[i].Array.Length = n
+		if n == 0 {
 			jobs[i].Array.Length = -1
 		}
 	}
@@ -173,17 +175,21 @@ func SplitWords(line string) []string {
 	for i := 0; i < len(line); i++ {
 		switch ch := line[i]; {
 		case ch == '\'':
-			quoted, in = !quoted, true
+			quoted = !quoted
+			in = true
 		case ch == '\\' && !quoted && i+1 < len(line):
 			i++
-			word, in = append(word, line[i]), true
+			word = append(word, line[i])
+			in = true
 		case !quoted && (ch == ' ' || ch == '\t'):
 			if in {
 				out = append(out, string(word))
 			}
-			word, in = word[:0], false
+			word = word[:0]
+			in = false
 		default:
-			word, in = append(word, ch), true
+			word = append(word, ch)
+			in = true
 		}
 	}
 	if in {

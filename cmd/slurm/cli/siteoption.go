@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 )
 
 // optionsTimeout bounds the question for the site's own options: it is asked to tell a
@@ -15,14 +15,14 @@ const optionsTimeout = 3 * time.Second
 
 // WithSite reads options, and if there is one that Slurm has not, again with those of the
 // site's own ([[option]] in the cluster file). So the others cost no question.
-func (in *Invocation) WithSite(input *slurm.Input, read func() error) error {
+func (in *Invocation) WithSite(input *opt.Input, read func() error) error {
 	err := read()
-	var usage *slurm.UsageError
+	var usage *opt.UsageError
 	if len(input.Site) > 0 || !errors.As(err, &usage) || !strings.HasPrefix(usage.Text, "unrecognized option '--") {
 		return err
 	}
 	for _, o := range in.siteOptions() {
-		input.Site = append(input.Site, slurm.SiteFlag(o.Name, o.Value))
+		input.Site = append(input.Site, opt.SiteFlag(o.Name, o.Value))
 	}
 	if len(input.Site) == 0 {
 		return err

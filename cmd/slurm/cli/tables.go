@@ -12,7 +12,8 @@ import (
 func (in *Invocation) FetchTable(entity string, period ...job.Time) (t *api.Table, ok bool, code int) {
 	q := &api.TableQuery{Entity: entity}
 	if len(period) == 2 {
-		q.From, q.To = period[0], period[1]
+		q.From = period[0]
+		q.To = period[1]
 	}
 	return in.TableOf(q)
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 )
 
 // UserExists tells whether the host knows a user, by name or number.
@@ -77,13 +77,13 @@ func (in *Invocation) BecomeAsked(user, group string) error {
 	if user != "" {
 		var err error
 		if who, err = LookupAccount(user, 0); err != nil {
-			return &slurm.OptionError{Text: "Invalid --uid specification", Code: 255}
+			return &opt.OptionError{Text: "Invalid --uid specification", Code: 255}
 		}
 	}
 	if group != "" {
 		var err error
 		if who.gid, err = GroupNumber(group); err != nil {
-			return &slurm.OptionError{Text: "Invalid --gid specification", Code: 255}
+			return &opt.OptionError{Text: "Invalid --gid specification", Code: 255}
 		}
 	}
 	return in.Become(who)
@@ -151,7 +151,10 @@ func ProperNames(logins []string) map[string]string {
 	file, _ := os.ReadFile("/etc/passwd")
 	take(file)
 	slices.Sort(logins)
-	logins = slices.DeleteFunc(slices.Compact(logins), func(n string) bool { _, known := names[n]; return n == "" || known })
+	logins = slices.DeleteFunc(slices.Compact(logins), func(n string) bool {
+		_, known := names[n]
+		return n == "" || known
+	})
 	for some := range slices.Chunk(logins, 1000) {
 		// It fails, too, where one of them is unknown, and prints the others.
 		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, some...)...).Output()

@@ -9,24 +9,25 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
 )
 
 // ScancelFlags is the grammar of scancel(1).
-func ScancelFlags() []slurm.Flag {
-	return []slurm.Flag{
-		{Name: "account", Short: 'A', Arg: slurm.RequiredArg}, {Name: "admin-comment", Arg: slurm.RequiredArg, Refuse: "set it with scontrol update job ID AdminComment=TEXT"},
+func ScancelFlags() []opt.Flag {
+	return []opt.Flag{
+		{Name: "account", Short: 'A', Arg: opt.RequiredArg}, {Name: "admin-comment", Arg: opt.RequiredArg, Refuse: "set it with scontrol update job ID AdminComment=TEXT"},
 		{Name: "batch", Short: 'b'}, {Name: "ctld", Note: "what is done always"}, {Name: "cron", Short: 'c', Note: "needed always for jobs of scrontab, as in Slurm with ScronParameters=explicit_scancel"}, {Name: "full", Short: 'f'}, {Name: "help"},
-		{Name: "hurry", Short: 'H', Note: "without effect: there are no burst buffers"}, {Name: "interactive", Short: 'i'}, {Name: "cluster", Short: 'M', Arg: slurm.RequiredArg},
-		{Name: "clusters", Short: 'M', Arg: slurm.RequiredArg}, {Name: "jobname", Short: 'n', Arg: slurm.RequiredArg}, {Name: "me"},
-		{Name: "name", Short: 'n', Arg: slurm.RequiredArg}, {Name: "nodelist", Short: 'w', Arg: slurm.RequiredArg},
-		{Name: "partition", Short: 'p', Arg: slurm.RequiredArg}, {Name: "qos", Short: 'q', Arg: slurm.RequiredArg}, {Name: "quiet", Short: 'Q'},
-		{Name: "reservation", Short: 'R', Arg: slurm.RequiredArg}, {Name: "sibling", Arg: slurm.RequiredArg, Refuse: "there is no federation here; use -M or nothing"},
-		{Name: "signal", Short: 's', Arg: slurm.RequiredArg}, {Name: "state", Short: 't', Arg: slurm.RequiredArg}, {Name: "usage"},
-		{Name: "user", Short: 'u', Arg: slurm.RequiredArg}, {Name: "verbose", Short: 'v'}, {Name: "version", Short: 'V'},
-		{Name: "wckey", Arg: slurm.RequiredArg},
+		{Name: "hurry", Short: 'H', Note: "without effect: there are no burst buffers"}, {Name: "interactive", Short: 'i'}, {Name: "cluster", Short: 'M', Arg: opt.RequiredArg},
+		{Name: "clusters", Short: 'M', Arg: opt.RequiredArg}, {Name: "jobname", Short: 'n', Arg: opt.RequiredArg}, {Name: "me"},
+		{Name: "name", Short: 'n', Arg: opt.RequiredArg}, {Name: "nodelist", Short: 'w', Arg: opt.RequiredArg},
+		{Name: "partition", Short: 'p', Arg: opt.RequiredArg}, {Name: "qos", Short: 'q', Arg: opt.RequiredArg}, {Name: "quiet", Short: 'Q'},
+		{Name: "reservation", Short: 'R', Arg: opt.RequiredArg}, {Name: "sibling", Arg: opt.RequiredArg, Refuse: "there is no federation here; use -M or nothing"},
+		{Name: "signal", Short: 's', Arg: opt.RequiredArg}, {Name: "state", Short: 't', Arg: opt.RequiredArg}, {Name: "usage"},
+		{Name: "user", Short: 'u', Arg: opt.RequiredArg}, {Name: "verbose", Short: 'v'}, {Name: "version", Short: 'V'},
+		{Name: "wckey", Arg: opt.RequiredArg},
 	}
 }
 
@@ -227,7 +228,8 @@ func (o *scancelOptions) setState(in *cli.Invocation, value string) (int, bool) 
 	o.request.States = []job.State{job.Completed} // none of those in question, if no other is named
 	for st := job.Pending; st <= job.OutOfMemory; st++ {
 		if set.States&(1<<st) != 0 {
-			o.request.States, o.state = []job.State{st}, st.String()
+			o.request.States = []job.State{st}
+			o.state = st.String()
 		}
 	}
 	return 0, true
@@ -372,7 +374,8 @@ func reportCancelled(in *cli.Invocation, o *scancelOptions, reply *api.CancelRep
 			o.say(in, j.Job)
 			text := slurm.TextFinished
 			if !j.Known {
-				text, code = slurm.TextNoSuchJob, max(code, failedBatch(o))
+				text = slurm.TextNoSuchJob
+				code = max(code, failedBatch(o))
 			}
 			in.Errorf("Kill job error on job id %s: %s", j.Job, text)
 		default:

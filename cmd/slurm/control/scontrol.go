@@ -6,18 +6,18 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
 // ScontrolFlags is the grammar of scontrol(1).
-func ScontrolFlags() []slurm.Flag {
-	return []slurm.Flag{
-		{Name: "all", Short: 'a'}, {Name: "cluster", Short: 'M', Arg: slurm.RequiredArg}, {Name: "clusters", Short: 'M', Arg: slurm.RequiredArg},
+func ScontrolFlags() []opt.Flag {
+	return []opt.Flag{
+		{Name: "all", Short: 'a'}, {Name: "cluster", Short: 'M', Arg: opt.RequiredArg}, {Name: "clusters", Short: 'M', Arg: opt.RequiredArg},
 		{Name: "details", Short: 'd'}, {Name: "federation", Note: cli.OneCluster}, {Name: "future", Short: 'F'}, {Name: "help", Short: 'h'}, {Name: "hide", Note: "what is done without --all"},
-		{Name: "json", Arg: slurm.OptionalArg}, {Name: "local", Note: cli.OneCluster}, {Name: "oneliner", Short: 'o'}, {Name: "quiet", Short: 'Q'}, {Name: "sibling", Note: cli.OneCluster},
-		{Name: "uid", Short: 'u', Arg: slurm.RequiredArg, Note: "for root only, who becomes that user"}, {Name: "usage"}, {Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
-		{Name: "yaml", Arg: slurm.OptionalArg},
+		{Name: "json", Arg: opt.OptionalArg}, {Name: "local", Note: cli.OneCluster}, {Name: "oneliner", Short: 'o'}, {Name: "quiet", Short: 'Q'}, {Name: "sibling", Note: cli.OneCluster},
+		{Name: "uid", Short: 'u', Arg: opt.RequiredArg, Note: "for root only, who becomes that user"}, {Name: "usage"}, {Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
+		{Name: "yaml", Arg: opt.OptionalArg},
 	}
 }
 

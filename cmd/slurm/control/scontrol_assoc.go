@@ -74,7 +74,8 @@ func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	fmt.Fprintln(in.Stdout, "Current Association Manager state")
 	gap, join := "\n", "\n    "
 	if o.oneliner {
-		gap, join = "", " "
+		gap = ""
+		join = " "
 	}
 	for _, section := range []struct{ kind, title, none string }{
 		{"users", "User Records", "No users currently cached in Slurm."}, {"assoc", "Association Records", "No associations currently cached in Slurm."},

@@ -10,8 +10,8 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/dataparser"
 	"muster/api/slurm/format"
-	"muster/api/slurm/tree"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -91,8 +91,8 @@ func noSteps(in *cli.Invocation, err error, none string) int {
 }
 
 // listed prints what was asked of a node as a document, if that is wanted.
-func listed(in *cli.Invocation, o *ScontrolOptions, name string, write func(*tree.Writer)) int {
-	return in.Document(o.yaml, "", nil, func(w *tree.Writer) { w.List(name, func() { write(w) }) })
+func listed(in *cli.Invocation, o *ScontrolOptions, name string, write func(*dataparser.Writer)) int {
+	return in.Document(o.yaml, "", nil, func(w *dataparser.Writer) { w.List(name, func() { write(w) }) })
 }
 
 func firstWord(words []string) string {
@@ -137,7 +137,7 @@ func scontrolListJobs(in *cli.Invocation, o *ScontrolOptions, words []string) in
 		}
 	}
 	if structured {
-		return listed(in, o, "jobs", func(w *tree.Writer) {
+		return listed(in, o, "jobs", func(w *dataparser.Writer) {
 			for _, id := range ids {
 				w.Map("", func() { w.Int("job_id", int64(id)) })
 			}
@@ -158,7 +158,7 @@ func scontrolListSteps(in *cli.Invocation, o *ScontrolOptions, words []string) i
 		return noSteps(in, err, noStepd)
 	}
 	if structured {
-		return listed(in, o, "steps", func(w *tree.Writer) {
+		return listed(in, o, "steps", func(w *dataparser.Writer) {
 			for _, s := range steps {
 				w.Map("", func() {
 					w.Int("job_id", int64(s.Job))
@@ -211,14 +211,15 @@ func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, words []string) in
 		return 1
 	}
 	if o.json || o.yaml {
-		return listed(in, o, "pids", func(w *tree.Writer) { writeProcesses(w, found) })
+		return listed(in, o, "pids", func(w *dataparser.Writer) { writeProcesses(w, found) })
 	}
 	fmt.Fprintf(in.Stdout, "%-8s %-8s %-8s %-7s %-8s\n", "PID", "JOBID", "STEPID", "LOCALID", "GLOBALID")
 	for _, s := range found {
 		for _, p := range s.Processes {
 			local, global := "-", "-"
 			if p.IsTask {
-				local, global = strconv.Itoa(int(p.Local)), strconv.Itoa(int(p.Rank))
+				local = strconv.Itoa(int(p.Local))
+				global = strconv.Itoa(int(p.Rank))
 			}
 			fmt.Fprintf(in.Stdout, "%-8d %-8d %-8s %-7s %-8s \n", p.PID, s.Job, slurm.StepName(s.Step), local, global)
 		}
@@ -226,7 +227,7 @@ func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, words []string) in
 	return 0
 }
 
-func writeProcesses(w *tree.Writer, steps []api.NodeStep) {
+func writeProcesses(w *dataparser.Writer, steps []api.NodeStep) {
 	for _, s := range steps {
 		for _, p := range s.Processes {
 			w.Map("", func() {
@@ -249,11 +250,13 @@ func scontrolPIDInfo(in *cli.Invocation, o *ScontrolOptions, words []string) int
 			if p.PID != uint32(pid) {
 				continue
 			}
-			now, end := in.Now(), "Unknown"
+			now := in.Now()
+			end := "Unknown"
 			left := int64(1<<31 - 1) // as good as for ever
 			if s.End != 0 {
 				at := time.UnixMilli(int64(s.End)).In(now.Location())
-				end, left = at.Format("Mon Jan 02 15:04:05 2006"), max(0, int64(at.Sub(now)/time.Second))
+				end = at.Format("Mon Jan 02 15:04:05 2006")
+				left = max(0, int64(at.Sub(now)/time.Second))
 			}
 			fmt.Fprintf(in.Stdout, "Slurm JobId=%d.%s ends at %s\nJob remaining time is %d seconds\n", s.Job, slurm.StepName(s.Step), end, left)
 			return 0
@@ -326,7 +329,8 @@ func scontrolTakeover(in *cli.Invocation, _ *ScontrolOptions, words []string) in
 		if c.Leader {
 			continue
 		}
-		if index--; index == 0 {
+		index--
+		if index == 0 {
 			return changeSaying(in, "slurm_takeover error: ", api.MethodControllers, &api.ControllersRequest{Verb: api.VerbTransfer, Name: c.Name}, &api.ChangeReply{})
 		}
 	}

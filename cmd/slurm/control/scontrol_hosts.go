@@ -17,7 +17,8 @@ import (
 // hostNames is scontrol show hostnames; without a list it is the job's own.
 func hostNames(in *cli.Invocation, list string) int {
 	if list == "" {
-		if list = in.Env("SLURM_JOB_NODELIST"); list == "" {
+		list = in.Env("SLURM_JOB_NODELIST")
+		if list == "" {
 			list = in.Env("SLURM_NODELIST")
 		}
 	}
@@ -63,7 +64,8 @@ func hostList(in *cli.Invocation, list string, sorted bool) int {
 			fmt.Fprintf(in.Stderr, "unable to read %s: %v\n", list, err)
 			return 1
 		}
-		if list = strings.Join(strings.Fields(string(data)), ","); list == "" {
+		list = strings.Join(strings.Fields(string(data)), ",")
+		if list == "" {
 			fmt.Fprintln(in.Stdout)
 			return 0
 		}

@@ -81,7 +81,8 @@ func checkTimeLimit(in *cli.Invocation, p *api.Pair) bool {
 			in.Errorf("Invalid syntax, variations of +=- are not accepted.")
 			return false
 		}
-		p.Op, p.Value = p.Value[:1], rest
+		p.Op = p.Value[:1]
+		p.Value = rest
 	}
 	if _, err := slurm.ParseTimeLimit(p.Value); err != nil {
 		in.Errorf("Invalid TimeLimit value")

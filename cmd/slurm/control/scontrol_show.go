@@ -7,8 +7,8 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/dataparser"
 	"muster/api/slurm/format"
-	"muster/api/slurm/tree"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -279,14 +279,17 @@ func showConfig(in *cli.Invocation, o *ScontrolOptions) int {
 // showSteps is scontrol show step.
 func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	q := &api.JobQuery{Fields: api.JobSteps | api.JobAllocated | api.JobRequest | api.JobEnding, States: 1<<job.Running | 1<<job.Suspended}
-	step, named := job.StepID(0), false
+	step := job.StepID(0)
+	named := false
 	if id != "" {
 		refs, err := slurm.ParseJobRefs(id)
 		if err != nil || len(refs) != 1 {
 			in.Errorf("scontrol_print_step: slurm_get_job_steps(%s) failed: JobID can not be zero", id)
 			return 1
 		}
-		q.Jobs, step, named = refs, refs[0].Step, refs[0].HasStep
+		q.Jobs = refs
+		step = refs[0].Step
+		named = refs[0].HasStep
 	}
 	var list api.JobList
 	if err := in.Fetch(api.MethodJobs, q, &list); err != nil {
@@ -295,7 +298,7 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	}
 	wanted := func(s *job.Step) bool { return !named || s.ID == step }
 	if o.json || o.yaml {
-		return in.Document(o.yaml, list.Cluster, nil, func(w *tree.Writer) { tree.Steps(w, &list, wanted) })
+		return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Steps(w, &list, wanted) })
 	}
 	x := in.Context(list.Now, list.Cluster, false)
 	shown := 0
@@ -345,7 +348,8 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 			}
 			word, name := "DOWN", ctl.Name
 			if ctl.Up {
-				word, code = "UP", 0
+				word = "UP"
+				code = 0
 			}
 			if name == "" {
 				name = ctl.Address

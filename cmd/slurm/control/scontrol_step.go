@@ -21,7 +21,9 @@ func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 				fmt.Fprintf(in.Stderr, "Invalid StepID parameter: %s=%s\nRequest aborted\n", p.Name, p.Value)
 				return 1
 			}
-			request.Job, request.Step, request.All = refs[0].ID, refs[0].Step, !refs[0].HasStep
+			request.Job = refs[0].ID
+			request.Step = refs[0].Step
+			request.All = !refs[0].HasStep
 		case abbreviates(p.Name, "TimeLimit", 2):
 			if !checkTimeLimit(in, &p) {
 				return 1
@@ -31,7 +33,9 @@ func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 				in.Errorf("%v", err)
 				return 1
 			}
-			request.Limit, request.Change, changes = limit, p.Op, true
+			request.Limit = limit
+			request.Change = p.Op
+			changes = true
 		default:
 			refuseField(in, 0, p, "")
 			return 1

@@ -83,7 +83,8 @@ func showTopology(in *cli.Invocation, args []string) int {
 			c.topology = "default" // the name that the cluster file gives one without
 		}
 	}
-	found, index := false, -1
+	found := false
+	index := -1
 	for i := range list.Network {
 		u := &list.Network[i]
 		if u.Topology == c.topology {

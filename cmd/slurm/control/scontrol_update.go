@@ -54,7 +54,8 @@ func splitPair(word string) api.Pair {
 		return p
 	}
 	if n := len(name); n > 0 && (name[n-1] == '+' || name[n-1] == '-') {
-		p.Name, p.Op = name[:n-1], name[n-1:]
+		p.Name = name[:n-1]
+		p.Op = name[n-1:]
 	}
 	return p
 }
@@ -72,7 +73,8 @@ func joinedPairs(pairs []api.Pair) []api.Pair {
 			p.Op = ""
 		case i+1 < len(pairs):
 			i++
-			p.Op, p.Value = "", pairs[i].Name
+			p.Op = ""
+			p.Value = pairs[i].Name
 			if pairs[i].Op != "!" {
 				p.Value += pairs[i].Op + "=" + pairs[i].Value
 			}
@@ -99,7 +101,8 @@ func scontrolUpdate(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 	}
 	// A first word such as "node" may stand before the pairs.
 	if entity == 0 && pairs[0].Op == "!" {
-		if entity = entityWord(pairs[0].Name); entity != 0 {
+		entity = entityWord(pairs[0].Name)
+		if entity != 0 {
 			pairs = pairs[1:]
 		}
 	}
@@ -336,9 +339,11 @@ func knownNames(in *cli.Invocation, action string, p *api.Pair) bool {
 	}
 	prefix, noUser := "Error creating the reservation", "Unspecified error" // Slurm's text
 	if action == "update" {
-		prefix, noUser = "slurm_update error", slurm.TextInvalidUser
+		prefix = "slurm_update error"
+		noUser = slurm.TextInvalidUser
 		if rest, ok := strings.CutPrefix(p.Value, "+"); ok && p.Op == "" {
-			p.Op, p.Value = "+", rest
+			p.Op = "+"
+			p.Value = rest
 		}
 	}
 	for _, name := range cli.Words(p.Value) {

@@ -8,7 +8,8 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/api/slurm/tree"
+	"muster/api/slurm/dataparser"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
@@ -17,12 +18,12 @@ import (
 const SdiagTime = "Mon Jan 02 15:04:05 2006"
 
 // SdiagFlags is the grammar of sdiag(1).
-func SdiagFlags() []slurm.Flag {
-	return []slurm.Flag{
-		{Name: "all", Short: 'a'}, {Name: "cluster", Short: 'M', Arg: slurm.RequiredArg}, {Name: "clusters", Short: 'M', Arg: slurm.RequiredArg}, {Name: "help", Short: 'h'},
-		{Name: "json", Arg: slurm.OptionalArg}, {Name: "no-trunc", Note: "what is done always"}, {Name: "reset", Short: 'r'}, {Name: "sort-by-id", Short: 'i'},
+func SdiagFlags() []opt.Flag {
+	return []opt.Flag{
+		{Name: "all", Short: 'a'}, {Name: "cluster", Short: 'M', Arg: opt.RequiredArg}, {Name: "clusters", Short: 'M', Arg: opt.RequiredArg}, {Name: "help", Short: 'h'},
+		{Name: "json", Arg: opt.OptionalArg}, {Name: "no-trunc", Note: "what is done always"}, {Name: "reset", Short: 'r'}, {Name: "sort-by-id", Short: 'i'},
 		{Name: "sort-by-time", Short: 't'}, {Name: "sort-by-time2", Short: 'T'}, {Name: "usage"}, {Name: "version", Short: 'V'},
-		{Name: "yaml", Arg: slurm.OptionalArg},
+		{Name: "yaml", Arg: opt.OptionalArg},
 	}
 }
 
@@ -32,7 +33,10 @@ func Sdiag(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	structured, yaml, reset, order := false, false, false, ""
+	structured := false
+	yaml := false
+	reset := false
+	order := ""
 	for i := range given {
 		switch given[i].Flag.Name {
 		case "help", "usage":
@@ -45,7 +49,8 @@ func Sdiag(in *cli.Invocation) int {
 				return code
 			}
 		case "json", "yaml":
-			structured, yaml = true, given[i].Flag.Name == "yaml"
+			structured = true
+			yaml = given[i].Flag.Name == "yaml"
 		case "all", "reset":
 			reset = given[i].Flag.Name == "reset"
 		case "sort-by-id", "sort-by-time", "sort-by-time2":
@@ -60,7 +65,7 @@ func Sdiag(in *cli.Invocation) int {
 		return code
 	}
 	if structured {
-		return in.Document(yaml, "", nil, func(w *tree.Writer) { tree.Stats(w, &s) })
+		return in.Document(yaml, "", nil, func(w *dataparser.Writer) { dataparser.Stats(w, &s) })
 	}
 	printStats(in, &s, order)
 	return 0
@@ -121,7 +126,8 @@ func printStats(in *cli.Invocation, s *api.StatsReply, order string) {
 	printCycles(in, s)
 	p("Latency for 1000 calls to gettimeofday(): 0 microseconds\n")
 	p("Remote Procedure Call statistics by message type")
-	rpcs, users := slurm.RPCs(s.Calls), callers(s.Users)
+	rpcs := slurm.RPCs(s.Calls)
+	users := callers(s.Users)
 	sortCalls(rpcs, order)
 	sortCalls(users, order)
 	for _, c := range rpcs {

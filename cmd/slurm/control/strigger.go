@@ -1,7 +1,7 @@
 package control
 
 import (
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
@@ -9,14 +9,14 @@ import (
 const noTriggers = "there are no triggers here; watch events with squeue and sinfo, or let jobs send mail with --mail-type"
 
 // StriggerFlags are the options of strigger(1), so that those that set triggers are refused by name.
-func StriggerFlags() []slurm.Flag {
-	const r, n = slurm.RequiredArg, slurm.NoArg
-	flags := []slurm.Flag{
+func StriggerFlags() []opt.Flag {
+	const r, n = opt.RequiredArg, opt.NoArg
+	flags := []opt.Flag{
 		{Name: "backup_slurmctld_assumed_control", Short: 'C', Arg: n}, {Name: "backup_slurmctld_failure", Short: 'B', Arg: n},
 		{Name: "backup_slurmctld_resumed_operation", Short: 'c', Arg: n}, {Name: "burst_buffer", Arg: n}, {Name: "clear", Arg: n}, {Name: "clusters", Short: 'M', Arg: r},
 		{Name: "down", Short: 'd', Arg: n}, {Name: "drained", Short: 'D', Arg: n}, {Name: "draining", Arg: n}, {Name: "fail", Short: 'F', Arg: n}, {Name: "fini", Short: 'f', Arg: n},
 		{Name: "flags", Arg: r}, {Name: "get", Arg: n}, {Name: "id", Short: 'i', Arg: r}, {Name: "idle", Short: 'I', Arg: n}, {Name: "jobid", Short: 'j', Arg: r},
-		{Name: "node", Short: 'n', Arg: slurm.OptionalArg}, {Name: "noheader", Short: 'N', Arg: n}, {Name: "offset", Short: 'o', Arg: r},
+		{Name: "node", Short: 'n', Arg: opt.OptionalArg}, {Name: "noheader", Short: 'N', Arg: n}, {Name: "offset", Short: 'o', Arg: r},
 		{Name: "primary_database_failure", Short: 'h', Arg: n}, {Name: "primary_database_resumed_operation", Short: 'H', Arg: n},
 		{Name: "primary_slurmdbd_failure", Short: 'g', Arg: n}, {Name: "primary_slurmdbd_resumed_operation", Short: 'G', Arg: n},
 		{Name: "primary_slurmctld_acct_buffer_full", Short: 'e', Arg: n}, {Name: "primary_slurmctld_failure", Short: 'a', Arg: n},
@@ -31,7 +31,7 @@ func StriggerFlags() []slurm.Flag {
 			flags[i].Refuse = noTriggers
 		}
 	}
-	return append(flags, slurm.Flag{Name: "help"}, slurm.Flag{Name: "usage"}, slurm.Flag{Name: "version", Short: 'V'})
+	return append(flags, opt.Flag{Name: "help"}, opt.Flag{Name: "usage"}, opt.Flag{Name: "version", Short: 'V'})
 }
 
 // Strigger lists no triggers and refuses to set any: strigger(1).

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
@@ -12,7 +12,7 @@ import (
 type helpTexts struct {
 	letters, names []byte // of fields, for -o and -O
 	states         string // separated by commas
-	flags          []slurm.Flag
+	flags          []opt.Flag
 }
 
 // printHelp prints the one that an option asks for: --help and its like.

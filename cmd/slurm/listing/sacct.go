@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -54,9 +55,9 @@ type acctOptions struct {
 }
 
 // SacctFlags is the grammar of sacct(1).
-func SacctFlags() []slurm.Flag {
-	const r, n, o = slurm.RequiredArg, slurm.NoArg, slurm.OptionalArg
-	return []slurm.Flag{
+func SacctFlags() []opt.Flag {
+	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	return []opt.Flag{
 		{Name: "accounts", Short: 'A', Arg: r}, {Name: "allusers", Short: 'a', Arg: n}, {Name: "allclusters", Short: 'L', Arg: n, Note: cli.OneCluster}, {Name: "allocations", Short: 'X', Arg: n}, {Short: 't', Arg: n},
 		{Name: "array", Arg: n}, {Name: "associations", Short: 'x', Arg: r}, {Name: "batch-script", Short: 'B', Arg: n}, {Name: "brief", Short: 'b', Arg: n},
 		{Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r}, {Name: "completion", Short: 'c', Arg: n, Refuse: "there is one record of jobs; leave it out"}, {Name: "constraints", Short: 'C', Arg: r}, {Name: "delimiter", Arg: r}, {Name: "duplicates", Short: 'D', Arg: n},
@@ -108,11 +109,12 @@ func fatal(in *cli.Invocation, format string, args ...any) (int, bool) {
 }
 
 // take acts on one option.
-func (o *acctOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop bool) {
+func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
 	if taken, code, stop := o.acctChoice.take(in, g); taken {
 		return code, stop
 	}
-	q, v := &o.query, g.Value
+	q := &o.query
+	v := g.Value
 	f := &q.Filter
 	switch g.Flag.Name {
 	case "accounts":
@@ -134,7 +136,8 @@ func (o *acctOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop b
 	case "long":
 		o.long = true
 	case "format", "fields":
-		o.chosen, o.fields = true, o.fields+","+v
+		o.chosen = true
+		o.fields = o.fields + "," + v
 	case "delimiter":
 		o.table.Delimiter = v
 	case "duplicates":
@@ -156,7 +159,8 @@ func (o *acctOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop b
 	case "jobs":
 		return o.setJobs(in, v)
 	case "json", "yaml":
-		o.json, o.yaml = g.Flag.Name == "json", g.Flag.Name == "yaml"
+		o.json = g.Flag.Name == "json"
+		o.yaml = g.Flag.Name == "yaml"
 	case "name":
 		f.Names = append(f.Names, cli.Words(v)...)
 	case "ncpus":
@@ -223,7 +227,8 @@ func (o *acctOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 		o.states = append(o.states, stateWord(w))
 	}
 	f := &o.query.Filter
-	f.States, f.Flags = f.States|set.States, f.Flags|set.Flags
+	f.States = f.States | set.States
+	f.Flags = f.Flags | set.Flags
 	o.query.ByState = f.States != 0 || f.Flags != 0
 	return 0, false
 }
@@ -264,7 +269,8 @@ func (o *acctOptions) setRange(in *cli.Invocation, v, what string, low, high *ui
 	}
 	switch {
 	case v == "" || v[0] == '*':
-		n, m = 1, math.MaxInt32
+		n = 1
+		m = math.MaxInt32
 	case !ok:
 		return fail(in, "Invalid numeric value \"%s\" for requested %s range.", v, what)
 	case max(n, m) > math.MaxInt32:
@@ -324,7 +330,8 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 	if o.end == "" && q.ByState && q.From != 0 {
 		q.To = q.From // or at the start that is given
 	}
-	o.windowStarts, o.windowEnds = q.From, q.To
+	o.windowStarts = q.From
+	o.windowEnds = q.To
 	second := job.TimeOf(now.Truncate(time.Second))
 	end := cmp.Or(q.To, second)
 	if end == q.From || end == second { // the end does not count, but for these
@@ -351,7 +358,8 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 	}
 	fields := strings.TrimPrefix(o.fields, ",")
 	if fields == "" {
-		if fields = in.Env("SACCT_FORMAT"); fields == "" {
+		fields = in.Env("SACCT_FORMAT")
+		if fields == "" {
 			fields = sacctDefault
 		}
 	}
@@ -374,7 +382,8 @@ func (o *acctOptions) list(in *cli.Invocation) int {
 	}
 	in.ShownLength(list.Jobs)
 	x := in.Context(list.Now, list.Cluster, false)
-	x.Unit, x.Expand = o.unit, o.expandPaths
+	x.Unit = o.unit
+	x.Expand = o.expandPaths
 	if o.truncate {
 		x.Now = min(list.Now, cmp.Or(o.windowEnds, list.Now))
 		x.Until = x.Now

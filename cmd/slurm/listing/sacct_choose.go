@@ -8,6 +8,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
@@ -31,7 +32,7 @@ type acctChoice struct {
 }
 
 // take acts on one option; false if it is none of these, or with a complaint.
-func (a *acctChoice) take(in *cli.Invocation, g *slurm.Given) (taken bool, code int, stop bool) {
+func (a *acctChoice) take(in *cli.Invocation, g *opt.Given) (taken bool, code int, stop bool) {
 	switch g.Flag.Name {
 	case "constraints":
 		a.constraints = append(a.constraints, cli.Words(g.Value)...)
@@ -60,9 +61,11 @@ func (a *acctChoice) take(in *cli.Invocation, g *slurm.Given) (taken bool, code 
 			return true, code, stop
 		}
 		if g.Flag.Name == "timelimit-min" {
-			a.limit, a.limitGiven = m, true
+			a.limit = m
+			a.limitGiven = true
 		} else {
-			a.upTo, a.upToGiven = m, true
+			a.upTo = m
+			a.upToGiven = true
 		}
 	case "whole-hetjob":
 		switch strings.ToLower(g.Value) {

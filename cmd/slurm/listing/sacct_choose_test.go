@@ -4,19 +4,20 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
 
 // TestAcctFlags: sacct --flags chooses jobs by how they were handled.
 func TestAcctFlags(t *testing.T) {
-	started, waiting := &api.JobRecord{State: job.Completed, Times: job.Times{Start: 1}}, &api.JobRecord{State: job.Pending}
+	started := &api.JobRecord{State: job.Completed, Times: job.Times{Start: 1}}
+	waiting := &api.JobRecord{State: job.Pending}
 	for list, want := range map[string][2]bool{
 		"SchedMain": {true, false}, "schedbackfill": {}, "SchedBackfill,StartReceived": {true, false}, "None": {false, true},
 	} {
 		var a acctChoice
-		if taken, code, stop := a.take(&cli.Invocation{}, &slurm.Given{Flag: &slurm.Flag{Name: "flags"}, Value: list}); !taken || stop {
+		if taken, code, stop := a.take(&cli.Invocation{}, &opt.Given{Flag: &opt.Flag{Name: "flags"}, Value: list}); !taken || stop {
 			t.Errorf("%s: taken %v, exit code %d", list, taken, code)
 		}
 		if got := [2]bool{a.keeps(started), a.keeps(waiting)}; got != want {

@@ -45,7 +45,8 @@ func (o *acctOptions) checkStrangers(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	at, known := cli.Column(t, "user"), map[string]bool{}
+	at := cli.Column(t, "user")
+	known := map[string]bool{}
 	for _, r := range t.Rows {
 		known[r.Values[at]] = true
 	}

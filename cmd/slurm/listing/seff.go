@@ -6,12 +6,13 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
-func seffFlags() []slurm.Flag {
-	const n = slurm.NoArg
-	return []slurm.Flag{{Name: "help", Short: 'h', Arg: n}, {Name: "version", Short: 'v', Arg: n}}
+func seffFlags() []opt.Flag {
+	const n = opt.NoArg
+	return []opt.Flag{{Name: "help", Short: 'h', Arg: n}, {Name: "version", Short: 'v', Arg: n}}
 }
 
 // Seff shows what one job used of what it had. Exit codes are those of Slurm's

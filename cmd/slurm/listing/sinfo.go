@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 )
@@ -50,9 +50,9 @@ type nodeOptions struct {
 }
 
 // SinfoFlags is the grammar of sinfo(1).
-func SinfoFlags() []slurm.Flag {
-	const r, n, o = slurm.RequiredArg, slurm.NoArg, slurm.OptionalArg
-	return []slurm.Flag{
+func SinfoFlags() []opt.Flag {
+	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	return []opt.Flag{
 		{Name: "all", Short: 'a', Arg: n}, {Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r}, {Name: "dead", Short: 'd', Arg: n},
 		{Name: "exact", Short: 'e', Arg: n}, {Name: "federation", Arg: n, Note: cli.OneCluster}, {Name: "Format", Short: 'O', Arg: r}, {Name: "format", Short: 'o', Arg: r},
 		{Name: "future", Short: 'F', Arg: n}, {Name: "help", Arg: n}, {Name: "helpformat", Arg: n}, {Name: "helpFormat", Arg: n}, {Name: "helpstate", Arg: n}, {Name: "hide", Arg: n},
@@ -96,7 +96,7 @@ func Sinfo(in *cli.Invocation) int {
 }
 
 // take acts on one option.
-func (o *nodeOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop bool) {
+func (o *nodeOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
 	v := g.Value
 	switch g.Flag.Name {
 	case "all":
@@ -110,9 +110,11 @@ func (o *nodeOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop b
 	case "exact":
 		o.exact = true
 	case "Format":
-		o.long, o.format = v, ""
+		o.long = v
+		o.format = ""
 	case "format":
-		o.format, o.long = v, ""
+		o.format = v
+		o.long = ""
 	case "help", "usage", "version", "helpformat", "helpFormat", "helpstate":
 		o.help = g.Flag.Name
 	case "iterate":
@@ -124,7 +126,8 @@ func (o *nodeOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop b
 	case "future":
 		o.future = true
 	case "json", "yaml":
-		o.json, o.yaml = g.Flag.Name == "json", g.Flag.Name == "yaml"
+		o.json = g.Flag.Name == "json"
+		o.yaml = g.Flag.Name == "yaml"
 	case "list-reasons":
 		o.reasons = true
 	case "long":
@@ -142,7 +145,8 @@ func (o *nodeOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop b
 	case "noheader":
 		o.noHeader = true
 	case "partition":
-		o.partitions, o.all = cli.Words(v), true
+		o.partitions = cli.Words(v)
+		o.all = true
 	case "reservation":
 		o.reservations = true
 	case "sort":

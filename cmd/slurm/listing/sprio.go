@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
@@ -61,9 +62,9 @@ const (
 )
 
 // SprioFlags is the grammar of sprio(1).
-func SprioFlags() []slurm.Flag {
-	const r, n, o = slurm.RequiredArg, slurm.NoArg, slurm.OptionalArg
-	return []slurm.Flag{
+func SprioFlags() []opt.Flag {
+	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	return []opt.Flag{
 		{Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r}, {Name: "federation", Note: cli.OneCluster}, {Name: "format", Short: 'o', Arg: r}, {Name: "help"},
 		{Name: "helpformat"}, {Name: "jobs", Short: 'j', Arg: o}, {Name: "local", Note: cli.OneCluster}, {Name: "long", Short: 'l', Arg: n}, {Name: "noheader", Short: 'h'},
 		{Name: "norm", Short: 'n', Arg: n}, {Name: "partition", Short: 'p', Arg: r}, {Name: "sibling", Note: cli.OneCluster}, {Name: "sort", Short: 'S', Arg: r}, {Name: "usage"},
@@ -83,7 +84,7 @@ type prioOptions struct {
 }
 
 // take acts on one option.
-func (o *prioOptions) take(g *slurm.Given) {
+func (o *prioOptions) take(g *opt.Given) {
 	switch g.Flag.Name {
 	case "cluster", "clusters":
 		o.SetClusters(g.Value)
@@ -92,7 +93,8 @@ func (o *prioOptions) take(g *slurm.Given) {
 	case "help", "usage", "version", "helpformat":
 		o.help = g.Flag.Name
 	case "jobs":
-		o.jobs, o.jobsApart = cli.Words(g.Value), !g.HasValue
+		o.jobs = cli.Words(g.Value)
+		o.jobsApart = !g.HasValue
 	case "long":
 		o.long = true
 	case "noheader":
@@ -122,7 +124,8 @@ func Sprio(in *cli.Invocation) int {
 		o.take(&given[i])
 	}
 	if o.jobsApart && len(rest) > 0 {
-		o.jobs, rest = cli.Words(rest[0]), rest[1:]
+		o.jobs = cli.Words(rest[0])
+		rest = rest[1:]
 	}
 	for _, u := range o.users {
 		if !cli.UserExists(u) {
@@ -180,10 +183,12 @@ func (o *prioOptions) list(in *cli.Invocation) int {
 	t := weights
 	if o.weights {
 		if len(weights.Rows) > 0 {
-			weights.Fields, weights.Rows[0].Values = append(weights.Fields, "jobid"), append(weights.Rows[0].Values, "Weights")
+			weights.Fields = append(weights.Fields, "jobid")
+			weights.Rows[0].Values = append(weights.Rows[0].Values, "Weights")
 		}
 	} else {
-		if t, ok, code = in.FetchTable("priority"); !ok {
+		t, ok, code = in.FetchTable("priority")
+		if !ok {
 			return code
 		}
 		if len(o.jobs) > 0 && len(t.Rows) == 0 {
@@ -241,7 +246,8 @@ func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 		if at < 0 {
 			return (key + "?")[0], false
 		}
-		c, down := PrioColumns()[at], strings.HasPrefix(keys[i], "-")
+		c := PrioColumns()[at]
+		down := strings.HasPrefix(keys[i], "-")
 		slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int {
 			n := compareParts(c.value(t, a), c.value(t, b))
 			if down {
@@ -267,7 +273,8 @@ func compareParts(a, b string) int {
 		if n != m || restA == "" && restB == "" {
 			return cmp.Compare(n, m)
 		}
-		a, b = restA, restB
+		a = restA
+		b = restB
 	}
 }
 
@@ -283,13 +290,16 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 	for rest := text; rest != ""; {
 		before, after, found := strings.Cut(rest, "%")
 		before = tail + before // what stood before letters that there are not
-		if tail = ""; !found {
+		tail = ""
+		if !found {
 			tail = before
 			break
 		}
-		p, right := piece{text: before}, false
+		p := piece{text: before}
+		right := false
 		if strings.HasPrefix(after, ".") {
-			right, after = true, after[1:]
+			right = true
+			after = after[1:]
 		}
 		digits := len(after) - len(strings.TrimLeft(after, "0123456789"))
 		p.width, _ = strconv.Atoi(after[:digits])
@@ -301,13 +311,15 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		}
 		if at < 0 { // passed over, as in Slurm
 			in.Errorf("Invalid job format specification: %.1s", after)
-			tail, rest = before, after[min(1, len(after)):]
+			tail = before
+			rest = after[min(1, len(after)):]
 			continue
 		}
 		if !right {
 			p.width = -p.width
 		}
-		p.col, rest = PrioColumns()[at], after[1:]
+		p.col = PrioColumns()[at]
+		rest = after[1:]
 		pieces = append(pieces, p)
 	}
 	line := func(value func(PrioColumn) string) {

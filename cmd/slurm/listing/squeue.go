@@ -10,6 +10,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -56,9 +57,9 @@ type queueOptions struct {
 const hiddenJobs = "without effect: jobs of hidden partitions are listed always"
 
 // SqueueFlags is the grammar of squeue.
-func SqueueFlags() []slurm.Flag {
-	const r, n, o = slurm.RequiredArg, slurm.NoArg, slurm.OptionalArg
-	return []slurm.Flag{
+func SqueueFlags() []opt.Flag {
+	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	return []opt.Flag{
 		{Name: "account", Short: 'A', Arg: r}, {Name: "accounts", Short: 'A', Arg: r}, {Name: "all", Short: 'a', Arg: n, Note: hiddenJobs}, {Name: "array", Short: 'r', Arg: n},
 		{Name: "array-unique", Arg: n}, {Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r},
 		{Name: "expand-patterns", Arg: n}, {Name: "federation", Arg: n, Note: cli.OneCluster}, {Name: "Format", Short: 'O', Arg: r},
@@ -126,8 +127,9 @@ func (o *queueOptions) fromEnvironment(in *cli.Invocation) {
 }
 
 // take acts on one option.
-func (o *queueOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop bool) {
-	q, v := &o.query, g.Value
+func (o *queueOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
+	q := &o.query
+	v := g.Value
 	switch name := g.Flag.Name; name {
 	case "account", "accounts", "":
 		q.Accounts = cli.Words(v)
@@ -149,15 +151,19 @@ func (o *queueOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop 
 			return o.setJobs(in, v)
 		}
 	case "json", "yaml":
-		o.json, o.yaml = name == "json", name == "yaml"
+		o.json = name == "json"
+		o.yaml = name == "yaml"
 	case "licenses":
 		q.Licenses = cli.Words(v)
 	case "long":
-		o.longTable, o.formatSet = true, true
+		o.longTable = true
+		o.formatSet = true
 	case "me":
-		q.Users, q.NotUser = []string{strconv.Itoa(int(in.UID))}, false
+		q.Users = []string{strconv.Itoa(int(in.UID))}
+		q.NotUser = false
 	case "notme":
-		q.Users, q.NotUser = []string{strconv.Itoa(int(in.UID))}, true
+		q.Users = []string{strconv.Itoa(int(in.UID))}
+		q.NotUser = true
 	case "name":
 		q.Names = cli.Words(v)
 	case "noconvert":
@@ -173,7 +179,8 @@ func (o *queueOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop 
 	case "expand-patterns":
 		o.expand = true
 	case "only-job-state":
-		o.onlyState, q.OnlyState = true, true
+		o.onlyState = true
+		q.OnlyState = true
 	case "partition", "partitions":
 		q.Partitions = cli.Words(v)
 	case "priority":
@@ -185,13 +192,15 @@ func (o *queueOptions) take(in *cli.Invocation, g *slurm.Given) (code int, stop 
 	case "sort":
 		o.sort = v
 	case "start":
-		o.start, o.formatSet = true, true
+		o.start = true
+		o.formatSet = true
 	case "states":
 		return o.setStates(in, v)
 	case "user", "users":
 		o.setUsers(in, v)
 	case "steps":
-		o.steps, o.formatSet = true, true
+		o.steps = true
+		o.formatSet = true
 		if g.HasValue {
 			return o.setSteps(in, v)
 		}
@@ -229,7 +238,9 @@ func (o *queueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 		}
 		for i := range refs {
 			if r := &refs[i]; !r.HasStep {
-				r.HasHet, r.Offset = false, 0 // who asks for one component sees all, as in Slurm
+				// who asks for one component sees all, as in Slurm
+				r.HasHet = false
+				r.Offset = 0
 			}
 		}
 		o.query.Jobs = append(o.query.Jobs, refs...)
@@ -254,7 +265,9 @@ func (o *queueOptions) setSteps(in *cli.Invocation, list string) (int, bool) {
 
 func (o *queueOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	o.noStates = list == ""
-	o.query.States, o.query.Flags, o.query.AnyState = 0, 0, strings.EqualFold(list, "all")
+	o.query.States = 0
+	o.query.Flags = 0
+	o.query.AnyState = strings.EqualFold(list, "all")
 	if o.query.AnyState {
 		return 0, false
 	}
@@ -265,12 +278,16 @@ func (o *queueOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 			return fail(in, "Valid job states include: %s\n", slurm.JobStateWords)
 		}
 	}
-	o.query.States, o.query.Flags, o.query.Plain = set.States, set.Flags, true
+	o.query.States = set.States
+	o.query.Flags = set.Flags
+	o.query.Plain = true
 	return 0, false
 }
 
 func (o *queueOptions) setUsers(in *cli.Invocation, list string) {
-	o.query.Users, o.query.NotUser, o.noUser = nil, false, false
+	o.query.Users = nil
+	o.query.NotUser = false
+	o.noUser = false
 	for _, u := range cli.Words(list) {
 		if !cli.UserExists(u) {
 			in.Errorf("Invalid user: %s\n", u)
@@ -324,7 +341,8 @@ func (o *queueOptions) finish(in *cli.Invocation, rest []string) (int, bool) {
 		return 1, true
 	}
 	if !o.formatSet {
-		if o.format = in.Env("SQUEUE_FORMAT"); o.format == "" {
+		o.format = in.Env("SQUEUE_FORMAT")
+		if o.format == "" {
 			o.long = in.Env("SQUEUE_FORMAT2")
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/api/slurm/dataparser"
 	"muster/api/slurm/format"
-	"muster/api/slurm/tree"
 	"muster/cmd/slurm/cli"
 	"muster/internal/wire"
 	"muster/job"
@@ -185,7 +185,9 @@ func (o *queueOptions) listSteps(in *cli.Invocation) int {
 		return code
 	}
 	o.query.Fields = api.JobSteps | api.JobAllocated | api.JobRequest | api.JobEnding
-	o.query.States, o.query.Flags, o.query.AnyState = 1<<job.Running|1<<job.Suspended, 0, false
+	o.query.States = 1<<job.Running | 1<<job.Suspended
+	o.query.Flags = 0
+	o.query.AnyState = false
 	list, code := o.load(in)
 	if code != 0 {
 		return code
@@ -198,7 +200,7 @@ func (o *queueOptions) listSteps(in *cli.Invocation) int {
 		for _, r := range jobs {
 			chosen.Jobs = append(chosen.Jobs, *r)
 		}
-		return in.Document(o.yaml, list.Cluster, nil, func(w *tree.Writer) { tree.Steps(w, chosen, func(*job.Step) bool { return true }) })
+		return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Steps(w, chosen, func(*job.Step) bool { return true }) })
 	}
 	var buf []byte
 	if !o.noHeader {

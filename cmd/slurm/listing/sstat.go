@@ -9,6 +9,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/wire"
 	"muster/job"
@@ -23,9 +24,9 @@ const sstatDefault = "JobID,AllocTRES,MaxVMSize,MaxVMSizeNode,MaxVMSizeTask,AveV
 	"TRESUsageOutAve,TRESUsageOutMax,TRESUsageOutMaxNode,TRESUsageOutMaxTask,TRESUsageOutMin,TRESUsageOutMinNode,TRESUsageOutMinTask,TRESUsageOutTot"
 
 // SstatFlags is the grammar of sstat(1).
-func SstatFlags() []slurm.Flag {
-	const r, n = slurm.RequiredArg, slurm.NoArg
-	return []slurm.Flag{
+func SstatFlags() []opt.Flag {
+	const r, n = opt.RequiredArg, opt.NoArg
+	return []opt.Flag{
 		{Name: "allsteps", Short: 'a', Arg: n}, {Name: "fields", Arg: r}, {Name: "format", Short: 'o', Arg: r}, {Name: "help", Short: 'h', Arg: n},
 		{Name: "helpformat", Short: 'e', Arg: n}, {Name: "jobs", Short: 'j', Arg: r}, {Name: "noheader", Short: 'n', Arg: n},
 		{Name: "parsable", Short: 'p', Arg: n}, {Name: "parsable2", Short: 'P', Arg: n}, {Name: "usage", Arg: n}, {Name: "verbose", Short: 'v', Arg: n, Note: cli.Wordy},
@@ -46,7 +47,8 @@ func Sstat(in *cli.Invocation) int {
 		return code
 	}
 	table := format.AcctTable{Delimiter: "|"}
-	fields, o := sstatDefault, statOptions{jobs: strings.Join(rest, ",")}
+	fields := sstatDefault
+	o := statOptions{jobs: strings.Join(rest, ",")}
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "format", "fields":

@@ -4,8 +4,8 @@ import (
 	"strconv"
 
 	"muster/api"
+	"muster/api/slurm/dataparser"
 	"muster/api/slurm/format"
-	"muster/api/slurm/tree"
 	"muster/cmd/slurm/cli"
 	"muster/internal/wire"
 )
@@ -30,7 +30,7 @@ func (o *queueOptions) structured(in *cli.Invocation) int {
 		list.Grow(1, o.query.Fields)
 		return list, wire.Decode(chunks[i], list)
 	}
-	code = in.Document(o.yaml, first.Cluster, nil, func(w *tree.Writer) { err = tree.Jobs(w, len(chunks), part) })
+	code = in.Document(o.yaml, first.Cluster, nil, func(w *dataparser.Writer) { err = dataparser.Jobs(w, len(chunks), part) })
 	if err != nil {
 		return in.LoadFailed("slurm_load_jobs", err)
 	}
@@ -45,12 +45,12 @@ func (o *nodeOptions) structured(in *cli.Invocation, list *api.NodeList) int {
 		in.Errorf("Invalid sort specification: %c", bad)
 		return 1
 	}
-	return in.Document(o.yaml, list.Cluster, nil, func(w *tree.Writer) { tree.NodeGroups(w, lines) })
+	return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.NodeGroups(w, lines) })
 }
 
 // structured prints accounting records as JSON or YAML.
 func (o *acctOptions) structured(in *cli.Invocation, list *api.JobList) int {
-	return in.Document(o.yaml, list.Cluster, nil, func(w *tree.Writer) {
+	return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) {
 		names := map[uint32]string{}
 		w.UserName = func(uid uint32) string {
 			if _, ok := names[uid]; !ok {
@@ -61,6 +61,6 @@ func (o *acctOptions) structured(in *cli.Invocation, list *api.JobList) int {
 			}
 			return names[uid]
 		}
-		tree.Accounting(w, list)
+		dataparser.Accounting(w, list)
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/env"
 	"muster/api/slurm/format"
 	"muster/cmd/slurm/submit"
 	"muster/internal/wire"
@@ -83,7 +84,8 @@ func (c *StepCommand) test() int {
 		return 1
 	}
 	defer c.Client.Close()
-	request.TestOnly, request.Script = true, []byte("#!/bin/sh\n")
+	request.TestOnly = true
+	request.Script = []byte("#!/bin/sh\n")
 	s := &submit.Submission{In: in}
 	for i := range request.Jobs { // each component by itself, as in Slurm
 		one := *request
@@ -92,7 +94,7 @@ func (c *StepCommand) test() int {
 		if _, err := c.Client.Ask(api.MethodSubmit, &one, &reply); err != nil {
 			return s.Refused(err, true)
 		}
-		if !c.o.Act.Quiet {
+		if !c.o.Client.Quiet {
 			s.Notes(&reply)
 			s.CouldStart(&one, &reply)
 		}
@@ -125,9 +127,12 @@ func (c *StepCommand) testJob() int {
 		return s.Refused(err, true)
 	}
 	if r.Times.Planned != 0 && r.SchedNodes != "" { // a copy of the job would come behind it
-		reply.Test.Start, reply.Test.Nodes, reply.Messages = r.Times.Planned, r.SchedNodes, nil
+		reply.Test.Start = r.Times.Planned
+		reply.Test.Nodes = r.SchedNodes
+		reply.Messages = nil
 	}
-	if reply.Test.Job = id; !c.o.Act.Quiet {
+	reply.Test.Job = id
+	if !c.o.Client.Quiet {
 		s.Notes(&reply)
 		s.CouldStart(request, &reply)
 	}
@@ -140,7 +145,7 @@ func (c *StepCommand) allocationRequest() (*api.SubmitRequest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the host's name: %w", err)
 	}
-	out := &api.SubmitRequest{Keep: c.o.Run.NoShell, AtOnce: c.o.Run.Immediate == 0 || c.o.Run.Immediate == 1}
+	out := &api.SubmitRequest{Keep: c.o.Step.NoShell, AtOnce: c.o.Step.Immediate == 0 || c.o.Step.Immediate == 1}
 	for _, one := range c.components() {
 		if one.o.Job.Name == "" {
 			one.o.Job.Name = c.o.Job.Name
@@ -165,13 +170,14 @@ func (c *StepCommand) submitJob(host string) api.SubmitJob {
 	if q.Batch.WorkDir == "" {
 		q.Batch.WorkDir = c.In.Dir
 	}
-	if len(c.args) > 0 && !c.o.Run.NoShell {
+	if len(c.args) > 0 && !c.o.Step.NoShell {
 		q.Batch.Command = c.args[0]
 	}
 	q.SubmitLine = submit.SubmitLine(c.In.Name, c.In.Args)
 	j := api.SubmitJob{Request: q, Dependency: o.Dependency, Hold: o.Hold, Requeue: job.No}
 	if o.Priority != nil {
-		j.HasPriority, j.Priority = true, *o.Priority
+		j.HasPriority = true
+		j.Priority = *o.Priority
 	}
 	return j
 }
@@ -228,7 +234,7 @@ func (c *StepCommand) await(id job.ID) (int, bool) {
 	defer signal.Stop(signals)
 	queued := time.After(time.Second)
 	var limit <-chan time.Time
-	if s := c.o.Run.Immediate; s >= 0 {
+	if s := c.o.Step.Immediate; s >= 0 {
 		limit = time.After(max(time.Second, time.Duration(s)*time.Second))
 		if s <= 1 {
 			queued = nil
@@ -238,7 +244,8 @@ func (c *StepCommand) await(id job.ID) (int, bool) {
 	if c.o.Hold {
 		c.note("Job is in held state, pending scheduler release")
 		c.queued(id)
-		said, queued = true, nil
+		said = true
+		queued = nil
 	}
 	for {
 		select {
@@ -305,7 +312,7 @@ func (c *StepCommand) queued(id job.ID) {
 
 // note prints a line of progress of srun or salloc.
 func (c *StepCommand) note(text string, args ...any) {
-	if !c.o.Act.Quiet {
+	if !c.o.Client.Quiet {
 		fmt.Fprintf(c.In.Stderr, c.In.Name+": "+text+"\n", args...)
 	}
 }
@@ -362,7 +369,7 @@ func (c *StepCommand) find(ref api.JobRef) (*api.JobRecord, error) {
 // Environment is that of the host with the job's variables.
 func (a *Allocation) Environment(base []string) []string {
 	r := a.Record
-	j := &slurm.BatchJob{
+	j := &env.BatchJob{
 		ID: r.ID, ArrayTask: job.NoTask, SLUID: string(format.AppendSLUID(nil, r.SLUID)), Cluster: a.cluster, Name: r.Name,
 		Partition: r.Partition, Account: r.Account, QOS: r.QOS, Reservation: r.Reservation, Licenses: r.Request.Licenses,
 		User: r.Owner.User, UID: r.Owner.UID, GID: r.Owner.GID, Group: r.Owner.Group, Request: r.Request,
@@ -373,11 +380,13 @@ func (a *Allocation) Environment(base []string) []string {
 	}
 	for i := range r.Alloc.Nodes {
 		n := &r.Alloc.Nodes[i]
-		j.Nodes = append(j.Nodes, slurm.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
+		j.Nodes = append(j.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
 	}
 	if len(r.Alloc.Nodes) > 0 {
-		j.CPUs, j.MemoryMB, j.Whole = r.Alloc.Nodes[0].CPUs, r.Alloc.Nodes[0].MemoryMB, r.Alloc.Nodes[0].Whole
+		j.CPUs = r.Alloc.Nodes[0].CPUs
+		j.MemoryMB = r.Alloc.Nodes[0].MemoryMB
+		j.Whole = r.Alloc.Nodes[0].Whole
 		j.Cores = r.Alloc.Nodes[0].Cores.Len()
 	}
-	return slurm.AllocationEnv(j, base)
+	return env.AllocationEnv(j, base)
 }

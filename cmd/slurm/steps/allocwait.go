@@ -75,11 +75,12 @@ func refusalAtOnce(r *api.JobRecord) string {
 func (c *StepCommand) impossible(id job.ID) int {
 	text, doing := textBusy, "Unable to allocate resources"
 	switch r := c.holds(id); {
-	case c.o.Run.Immediate > 1 && c.In.Name == "salloc":
+	case c.o.Step.Immediate > 1 && c.In.Name == "salloc":
 		text = "Connection timed out"
-	case c.o.Run.Immediate > 1 || r == nil:
+	case c.o.Step.Immediate > 1 || r == nil:
 	default:
-		if text = refusalAtOnce(r); text != textBusy {
+		text = refusalAtOnce(r)
+		if text != textBusy {
 			doing = c.refusal()
 		}
 	}

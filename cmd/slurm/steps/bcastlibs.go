@@ -85,7 +85,9 @@ func (c *StepCommand) sendLibraries(request *api.StepRequest, program, dest, exc
 	for i, name := range append([]string{makeDirectory}, files...) {
 		from := os.DevNull
 		if i > 0 {
-			from, keep = name, "force" // the directory is ours now
+			// the directory is ours now
+			from = name
+			keep = "force"
 		}
 		f, err := os.Open(from)
 		if err != nil {

@@ -6,7 +6,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/env"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
@@ -15,8 +16,8 @@ import (
 // and with words ":" those of further components (srun(1), heterogeneous jobs).
 // Options that are not of one component hold for the later ones, too. With an error
 // about an option comes the component that has it.
-func readComponents(in *cli.Invocation, p slurm.Program) (*StepCommand, error) {
-	input := &slurm.Input{Program: p, Now: in.Now(), Dir: in.Dir, UID: in.UID, InJob: jobOfEnvironment(in) != "", ReadFile: os.ReadFile}
+func readComponents(in *cli.Invocation, p opt.Program) (*StepCommand, error) {
+	input := &opt.Input{Program: p, Now: in.Now(), Dir: in.Dir, UID: in.UID, InJob: jobOfEnvironment(in) != "", ReadFile: os.ReadFile}
 	var first *StepCommand
 	err := in.WithSite(input, func() (err error) {
 		first, err = readWords(in, input)
@@ -25,26 +26,26 @@ func readComponents(in *cli.Invocation, p slurm.Program) (*StepCommand, error) {
 	return first, err
 }
 
-func readWords(in *cli.Invocation, input *slurm.Input) (*StepCommand, error) {
+func readWords(in *cli.Invocation, input *opt.Input) (*StepCommand, error) {
 	p := input.Program
 	var first *StepCommand
-	var sticky []slurm.Given
+	var sticky []opt.Given
 	for words := in.Args; ; {
-		given, rest, err := slurm.Getopt(words, input.Flags(), true)
+		given, rest, err := opt.Getopt(words, input.Flags(), true)
 		if err != nil {
 			return nil, err
 		}
 		more := false
-		c := &StepCommand{In: in, o: slurm.NewOptions(input)}
+		c := &StepCommand{In: in, o: opt.NewOptions(input)}
 		c.args, words, more = cutComponent(rest, p)
 		if err := c.o.ApplyEnvironment(in.Getenv); err != nil {
 			return nil, err
 		}
-		if err := c.o.Apply(slices.Concat(sticky, given), slurm.FromCommandLine); err != nil {
-			c.o.Act.TestOnly = slices.ContainsFunc(given, func(g slurm.Given) bool { return g.Flag.Name == "test-only" })
+		if err := c.o.Apply(slices.Concat(sticky, given), opt.FromCommandLine); err != nil {
+			c.o.Client.TestOnly = slices.ContainsFunc(given, func(g opt.Given) bool { return g.Flag.Name == "test-only" })
 			return c, err
 		}
-		sticky = append(sticky, slurm.Sticky(given)...)
+		sticky = append(sticky, opt.Sticky(given)...)
 		if first == nil {
 			first = c
 		} else {
@@ -60,9 +61,9 @@ func readWords(in *cli.Invocation, input *slurm.Input) (*StepCommand, error) {
 
 // cutComponent cuts a component's program at the next ":". The command of salloc
 // is that of all its components, and may have such a word itself.
-func cutComponent(words []string, p slurm.Program) (args, rest []string, more bool) {
+func cutComponent(words []string, p opt.Program) (args, rest []string, more bool) {
 	at := slices.Index(words, ":")
-	if at < 0 || p == slurm.Salloc && at > 0 {
+	if at < 0 || p == opt.Salloc && at > 0 {
 		return words, nil, false
 	}
 	return words[:at], words[at+1:], true
@@ -96,7 +97,7 @@ func (c *StepCommand) groups() ([]group, error) {
 	var out []group
 	for i, one := range c.components() {
 		list := []uint32{uint32(i)}
-		if text := one.o.Run.HetGroup; text != "" {
+		if text := one.o.Step.HetGroup; text != "" {
 			var err error
 			if list, err = hetGroups(text); err != nil {
 				return nil, err
@@ -113,7 +114,7 @@ func (c *StepCommand) groups() ([]group, error) {
 		return nil, fmt.Errorf("--het-group names no component")
 	}
 	slices.SortStableFunc(out, func(a, b group) int { return int(a.offset) - int(b.offset) })
-	if len(out) > 1 && slices.ContainsFunc(out, func(g group) bool { return g.command.o.Run.MultiProg }) {
+	if len(out) > 1 && slices.ContainsFunc(out, func(g group) bool { return g.command.o.Step.MultiProg }) {
 		return nil, fmt.Errorf("--multi-prog option not supported with multiple het groups")
 	}
 	return out, nil
@@ -124,13 +125,16 @@ func (c *StepCommand) groups() ([]group, error) {
 func (c *StepCommand) onOwnNodes(r *api.JobRecord, used []string) error {
 	o := *c.o
 	c.o = &o
-	if o.WasSet("ntasks") != slurm.FromCommandLine {
-		o.TaskCount, o.Job.Size.Tasks = false, 0
+	if o.WasSet("ntasks") != opt.FromCommandLine {
+		o.TaskCount = false
+		o.Job.Size.Tasks = 0
 	}
-	if o.WasSet("nodes") != slurm.FromCommandLine {
-		o.Job.Size.MinNodes, o.Job.Size.MaxNodes = 1, 1
+	if o.WasSet("nodes") != opt.FromCommandLine {
+		o.Job.Size.MinNodes = 1
+		o.Job.Size.MaxNodes = 1
 	}
-	want, all := int(o.Job.Size.MinNodes), len(r.Alloc.Nodes)
+	want := int(o.Job.Size.MinNodes)
+	all := len(r.Alloc.Nodes)
 	if len(used)+want > all {
 		return fmt.Errorf("Allocation failure of %d nodes: job size of %d, already allocated %d nodes to previous components.", want, all, len(used))
 	}
@@ -140,13 +144,13 @@ func (c *StepCommand) onOwnNodes(r *api.JobRecord, used []string) error {
 
 // hetEnvironment is what an allocation's environment says of the components of a
 // heterogeneous job.
-func hetEnvironment(records []*api.JobRecord) slurm.HetJob {
-	h := slurm.HetJob{Size: uint32(len(records))}
+func hetEnvironment(records []*api.JobRecord) env.HetJob {
+	h := env.HetJob{Size: uint32(len(records))}
 	for _, r := range records {
-		one := slurm.HetComponent{ID: r.ID, Name: r.Name, Account: r.Account, Partition: r.Partition, QOS: r.QOS, Request: r.Request}
+		one := env.HetComponent{ID: r.ID, Name: r.Name, Account: r.Account, Partition: r.Partition, QOS: r.QOS, Request: r.Request}
 		for i := range r.Alloc.Nodes {
 			n := &r.Alloc.Nodes[i]
-			one.Nodes = append(one.Nodes, slurm.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
+			one.Nodes = append(one.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
 		}
 		h.Components = append(h.Components, one)
 	}

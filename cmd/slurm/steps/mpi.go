@@ -209,7 +209,7 @@ func cutPairs(pairs []string) (part, rest []string) {
 
 // mpi is how the tasks find each other: by --mpi, or as the site has it; "" for not at all.
 func (s *stepIO) mpi() string {
-	if mpi := cmp.Or(s.c.o.Run.MPI, s.grant.MPI); mpi != "none" {
+	if mpi := cmp.Or(s.c.o.Step.MPI, s.grant.MPI); mpi != "none" {
 		return mpi
 	}
 	return ""
@@ -221,7 +221,8 @@ func shareMPI(steps []*stepIO) bool {
 	mpi, kill := "", ""
 	for _, s := range steps {
 		if one := s.mpi(); one != "" {
-			mpi, kill = one, s.c.o.Run.KillOnBad
+			mpi = one
+			kill = s.c.o.Step.KillOnBad
 		}
 	}
 	if mpi == "" {
@@ -229,7 +230,8 @@ func shareMPI(steps []*stepIO) bool {
 	}
 	for _, s := range steps {
 		o := *s.c.o
-		o.Run.MPI, o.Run.KillOnBad = mpi, cmp.Or(o.Run.KillOnBad, kill)
+		o.Step.MPI = mpi
+		o.Step.KillOnBad = cmp.Or(o.Step.KillOnBad, kill)
 		s.c.o = &o
 	}
 	return true

@@ -51,7 +51,8 @@ func (p *program) spawn(m *api.Meeting) {
 // startChild starts a program, if not too many run.
 func (p *program) startChild(pairs []string) (*exec.Cmd, error) {
 	p.mu.Lock()
-	first, full := p.steps[0], p.living >= maxLiving
+	first := p.steps[0]
+	full := p.living >= maxLiving
 	if !full {
 		p.living++
 	}
@@ -80,7 +81,8 @@ func (s *stepIO) spawned(pairs []string) (*exec.Cmd, error) {
 	options := []string{"srun", fmt.Sprintf("--jobid=%d", s.grant.Job), "--overlap", "--overcommit", "--mpi=pmi2", "--input=none", "--quiet"}
 	var args, known []string
 	for i := 0; i+1 < len(pairs); i += 2 {
-		key, value := pairs[i], pairs[i+1]
+		key := pairs[i]
+		value := pairs[i+1]
 		switch {
 		case key == spawnCount:
 			options = append(options, "--ntasks="+value)
@@ -97,7 +99,8 @@ func (s *stepIO) spawned(pairs []string) (*exec.Cmd, error) {
 	cmd := exec.Command(self)
 	cmd.Args = append(append(options, "--"), args...)
 	cmd.Env = append(slices.Clip(s.environ), knownVariable+"="+strings.Join(known, "\n"))
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} // its program ends with this one
 	return cmd, nil
 }

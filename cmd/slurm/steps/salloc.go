@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/wire"
@@ -23,7 +23,7 @@ import (
 // Salloc gets an allocation, runs a command beside it and gives it back:
 // salloc(1).
 func Salloc(in *cli.Invocation) int {
-	c, code := newStepCommand(in, slurm.Salloc)
+	c, code := newStepCommand(in, opt.Salloc)
 	if c == nil {
 		return code
 	}
@@ -35,7 +35,7 @@ func Salloc(in *cli.Invocation) int {
 	}
 	if c.o.Job.Name == "" {
 		c.o.Job.Name = "interactive"
-		if c.o.Run.NoShell {
+		if c.o.Step.NoShell {
 			c.o.Job.Name = "no-shell"
 		}
 	}
@@ -57,7 +57,7 @@ func Salloc(in *cli.Invocation) int {
 		c.note("Nodes %s are ready for job", r.Nodes)
 	}
 	c.ring(time.Since(asked))
-	if c.o.Run.NoShell {
+	if c.o.Step.NoShell {
 		return 0
 	}
 	return c.beside(a)
@@ -66,7 +66,7 @@ func Salloc(in *cli.Invocation) int {
 // ring rings the bell of a terminal: if it was asked for, or if the allocation
 // let wait for more than ten seconds (salloc(1), --bell).
 func (c *StepCommand) ring(waited time.Duration) {
-	run := &c.o.Run
+	run := &c.o.Step
 	if !run.NoBell && (run.Bell || waited > 10*time.Second) && cli.IsTerminal(os.Stdout) {
 		fmt.Fprint(os.Stdout, "\a") // c.in.stdout takes control characters out
 	}
@@ -90,7 +90,10 @@ func (c *StepCommand) beside(a *Allocation) int {
 	if errors.Is(cmd.Err, exec.ErrDot) { // the user's own PATH names this directory
 		cmd.Err = nil
 	}
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(a.Environment(in.Environ), submit.ToldByOptions(c.o)...), os.Stdin, os.Stdout, os.Stderr
+	cmd.Env = append(a.Environment(in.Environ), submit.ToldByOptions(c.o)...)
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if d := c.o.Job.Batch.WorkDir; d != "" {
 		cmd.Dir = d
 	}
@@ -104,7 +107,8 @@ func (c *StepCommand) beside(a *Allocation) int {
 	}
 	var revoked, over atomic.Bool
 	go c.watchEnd(a.ID, cmd.Process, &revoked, &over)
-	ended, hungUp := make(chan error, 1), make(chan struct{})
+	ended := make(chan error, 1)
+	hungUp := make(chan struct{})
 	go func() { ended <- cmd.Wait() }()
 	go func() {
 		for sig := range signals {
@@ -128,9 +132,11 @@ func (c *StepCommand) beside(a *Allocation) int {
 		return 0
 	}
 	status := cmd.ProcessState.Sys().(syscall.WaitStatus)
-	code, sig := status.ExitStatus(), uint8(0)
+	code := status.ExitStatus()
+	sig := uint8(0)
 	if err != nil && status.Signaled() {
-		sig, code = uint8(status.Signal()), 1
+		sig = uint8(status.Signal())
+		code = 1
 		if slices.Contains([]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGKILL}, status.Signal()) {
 			code = 0 // its user sent it, most likely
 		}
@@ -170,7 +176,7 @@ func (c *StepCommand) watchEnd(id job.ID, p *os.Process, revoked, over *atomic.B
 	}
 	revoked.Store(true)
 	fmt.Fprintf(c.In.Stderr, "salloc: Job allocation %d has been revoked.\n", id)
-	if s := c.o.Run.KillCommand; s != 0 {
+	if s := c.o.Step.KillCommand; s != 0 {
 		p.Signal(syscall.Signal(s))
 		return
 	}

@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
@@ -15,9 +16,9 @@ import (
 )
 
 // SattachFlags is the grammar of sattach(1).
-func SattachFlags() []slurm.Flag {
-	const r, n = slurm.RequiredArg, slurm.NoArg
-	return []slurm.Flag{
+func SattachFlags() []opt.Flag {
+	const r, n = opt.RequiredArg, opt.NoArg
+	return []opt.Flag{
 		{Name: "error-filter", Arg: r}, {Name: "help", Short: 'h', Arg: n}, {Name: "input-filter", Arg: r, Refuse: "the input of a step stays with its srun"}, {Name: "label", Short: 'l', Arg: n},
 		{Name: "layout", Arg: n, Note: "with --distribution=arbitrary it numbers the tasks node by node"}, {Name: "output-filter", Arg: r}, {Name: "pty", Arg: n, Refuse: "a terminal belongs to one srun"}, {Name: "quiet", Short: 'Q', Arg: n},
 		{Name: "usage", Short: 'u', Arg: n}, {Name: "verbose", Short: 'v', Arg: n, Note: cli.Wordy}, {Name: "version", Short: 'V', Arg: n},
@@ -31,7 +32,7 @@ func Sattach(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	c := &StepCommand{In: in, o: slurm.NewOptions(&slurm.Input{Program: slurm.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
+	c := &StepCommand{In: in, o: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
 	o := sattachOptions{only: [2]int64{-1, -1}}
 	if ended, code := o.take(in, c, given); ended {
 		return code
@@ -67,7 +68,9 @@ func Sattach(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	s.start.Stdin, s.start.Env, s.only = "/dev/null", nil, o.only
+	s.start.Stdin = "/dev/null"
+	s.start.Env = nil
+	s.only = o.only
 	code = s.run()
 	if s.ended < s.grant.Tasks {
 		fmt.Fprintf(in.Stderr, "sattach: the step has ended, or this end of it is lost: %d of %d tasks were seen to end\n", s.ended, s.grant.Tasks)
@@ -82,7 +85,7 @@ type sattachOptions struct {
 }
 
 // take reads the options. ended says that one of them was all that was wanted, or wrong.
-func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []slurm.Given) (ended bool, code int) {
+func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Given) (ended bool, code int) {
 	both := true // the error output is that of the same task
 	for _, g := range given {
 		switch g.Flag.Name {
@@ -95,10 +98,11 @@ func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []slurm.
 			if g.Flag.Name == "output-filter" {
 				o.only[0] = int64(n)
 			} else {
-				o.only[1], both = int64(n), false
+				o.only[1] = int64(n)
+				both = false
 			}
 		case "label":
-			c.o.Run.Label = true
+			c.o.Step.Label = true
 		case "layout":
 			o.layout = true
 		case "help", "usage":
@@ -145,7 +149,8 @@ func (s *stepIO) askToLook(ref *api.JobRef) error {
 	request := &api.StepRequest{Job: ref.ID, Attach: true, Step: ref.Step}
 	if ref.HasTask || ref.HasHet || ref.SLUID != 0 {
 		ofJob := *ref
-		ofJob.Step, ofJob.HasStep = 0, false
+		ofJob.Step = 0
+		ofJob.HasStep = false
 		r, err := s.c.find(ofJob)
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
@@ -47,9 +48,9 @@ mv -f "$part" "$to"
 trap - EXIT`
 
 // SbcastFlags is the grammar of sbcast(1).
-func SbcastFlags() []slurm.Flag {
-	const r, n, o = slurm.RequiredArg, slurm.NoArg, slurm.OptionalArg
-	return []slurm.Flag{
+func SbcastFlags() []opt.Flag {
+	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	return []opt.Flag{
 		{Name: "compress", Short: 'C', Arg: o, Note: "without effect on what arrives: the file is sent as it is"},
 		{Name: "exclude", Arg: r},
 		{Name: "fanout", Short: 'F', Arg: r}, {Name: "treewidth", Arg: r},
@@ -83,7 +84,7 @@ func Sbcast(in *cli.Invocation) int {
 	if code != 0 {
 		return code
 	}
-	b := &broadcast{c: &StepCommand{In: in, o: slurm.NewOptions(&slurm.Input{Program: slurm.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}}
+	b := &broadcast{c: &StepCommand{In: in, o: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}}
 	for i := range given {
 		if code, stop := b.take(&given[i]); stop {
 			return code
@@ -114,8 +115,9 @@ func Sbcast(in *cli.Invocation) int {
 }
 
 // take reads an option; stop says that the command is over.
-func (b *broadcast) take(g *slurm.Given) (code int, stop bool) {
-	in, run := b.c.In, &b.c.o.Run
+func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
+	in := b.c.In
+	run := &b.c.o.Step
 	switch g.Flag.Name {
 	case "force":
 		b.force = true
@@ -130,7 +132,8 @@ func (b *broadcast) take(g *slurm.Given) (code int, stop bool) {
 		run.TreeWidth = uint32(width)
 	case "send-libs":
 		var ok bool
-		if b.libraries, ok = slurm.YesOrNo(g.Value); !ok {
+		b.libraries, ok = opt.YesOrNo(g.Value)
+		if !ok {
 			in.Errorf("Invalid --send-libs value: %s", g.Value)
 			return 1, true
 		}
@@ -169,7 +172,9 @@ func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
 		in.Errorf("Can't mmap file `%s`, No such device.", source)
 		return 255
 	}
-	mode, stamp, keep := st.Mode().Perm(), "", "keep"
+	mode := st.Mode().Perm()
+	stamp := ""
+	keep := "keep"
 	if b.preserve {
 		stamp = strconv.FormatInt(st.ModTime().Unix(), 10)
 	} else {
@@ -201,7 +206,7 @@ func (b *broadcast) targets(id job.ID) ([]*api.StepRequest, error) {
 		return nil, err
 	}
 	var ref api.JobRef
-	if refs, err := slurm.ParseJobRefs(b.c.o.Run.JobID); err == nil && len(refs) == 1 {
+	if refs, err := slurm.ParseJobRefs(b.c.o.Step.JobID); err == nil && len(refs) == 1 {
 		ref = refs[0]
 	}
 	r, err := b.c.lookUp(id)
@@ -229,7 +234,8 @@ func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, 
 		var nodes []string
 		for i := range r.Alloc.Nodes {
 			if name := r.Alloc.Nodes[i].Name; !covered[name] && (len(b.nodes) == 0 || slices.Contains(b.nodes, name)) {
-				covered[name], nodes = true, append(nodes, name)
+				covered[name] = true
+				nodes = append(nodes, name)
 			}
 		}
 		if len(nodes) > 0 {

@@ -16,6 +16,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
@@ -25,25 +26,25 @@ import (
 
 // Srun runs tasks in an allocation, which it asks for if it is in none: srun(1).
 func Srun(in *cli.Invocation) int {
-	c, code := newStepCommand(in, slurm.Srun)
+	c, code := newStepCommand(in, opt.Srun)
 	if c == nil {
 		return code
 	}
-	if c.o.Run.MPI == "list" {
+	if c.o.Step.MPI == "list" {
 		fmt.Fprint(in.Stdout, mpiTypes())
 		return 0
 	}
-	if text := bindHelp(&c.o.Run); text != "" {
+	if text := bindHelp(&c.o.Step); text != "" {
 		fmt.Fprint(in.Stdout, text)
 		return 1 // as Slurm
 	}
-	if c.o.Act.TestOnly && c.o.Run.JobID != "" {
+	if c.o.Client.TestOnly && c.o.Step.JobID != "" {
 		return c.testJob()
 	}
 	if len(c.args) == 0 {
 		return fatal(in, "No command given to execute.")
 	}
-	if _, test := in.Getenv("SLURM_TEST_EXEC"); test && !c.o.Run.MultiProg {
+	if _, test := in.Getenv("SLURM_TEST_EXEC"); test && !c.o.Step.MultiProg {
 		if _, err := exec.LookPath(c.args[0]); err != nil {
 			in.Errorf("%v", err)
 			return in.Failure()
@@ -57,19 +58,19 @@ func Srun(in *cli.Invocation) int {
 	if err != nil {
 		return fatal(in, "%v", err)
 	}
-	if id == 0 && c.o.WasSet("relative") != slurm.Unset {
+	if id == 0 && c.o.WasSet("relative") != opt.Unset {
 		return fatal(in, "--relative option invalid for job allocation request")
 	}
-	if c.o.Run.Async && !c.isAsync() {
+	if c.o.Step.Async && !c.isAsync() {
 		return c.runAsync(id)
 	}
-	if _, het := in.Getenv("SLURM_HET_SIZE"); het && id != 0 && c.o.Run.HetGroup == "" && c.o.Run.JobID == "" &&
+	if _, het := in.Getenv("SLURM_HET_SIZE"); het && id != 0 && c.o.Step.HetGroup == "" && c.o.Step.JobID == "" &&
 		len(c.more) == 0 && in.Env("SLURM_JOB_NODELIST") == "" {
-		c.o.Run.HetGroup = "0" // salloc's surroundings tell of each component by itself
+		c.o.Step.HetGroup = "0" // salloc's surroundings tell of each component by itself
 	}
-	several := len(c.more) > 0 || c.o.Run.HetGroup != ""
+	several := len(c.more) > 0 || c.o.Step.HetGroup != ""
 	switch {
-	case id == 0 && c.o.Run.HetGroup != "":
+	case id == 0 && c.o.Step.HetGroup != "":
 		in.Errorf("--het-group expected to be used within an HetJob allocation")
 		return in.Failure()
 	case id == 0:
@@ -103,7 +104,7 @@ func (c *StepCommand) surroundings(id job.ID) []string {
 // StepCommand is one call of srun or salloc.
 type StepCommand struct {
 	In       *cli.Invocation
-	o        *slurm.Options
+	o        *opt.Options
 	args     []string // the program and its arguments
 	Client   *api.Client
 	more     []*StepCommand // components after this one
@@ -120,13 +121,13 @@ type StepCommand struct {
 
 // newStepCommand reads the command line; nil with an exit code if there is
 // nothing more to do.
-func newStepCommand(in *cli.Invocation, p slurm.Program) (*StepCommand, int) {
+func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 	s := &submit.Submission{In: in}
 	c, err := readComponents(in, p)
 	if err != nil {
-		return nil, failTest(s, err, c != nil && c.o.Act.TestOnly)
+		return nil, failTest(s, err, c != nil && c.o.Client.TestOnly)
 	}
-	switch act := &c.o.Act; {
+	switch act := &c.o.Client; {
 	case act.Help:
 		return nil, cli.PrintOptions(in, p)
 	case act.Usage:
@@ -137,20 +138,20 @@ func newStepCommand(in *cli.Invocation, p slurm.Program) (*StepCommand, int) {
 	}
 	for _, one := range c.components() {
 		if err := one.o.Finish(); err != nil {
-			return nil, failTest(s, err, c.o.Act.TestOnly)
+			return nil, failTest(s, err, c.o.Client.TestOnly)
 		}
 		s.Warnings = append(s.Warnings, one.o.Warnings...)
 	}
 	if c.isAsync() {
 		s.Warnings = nil // the srun that began this one has said them
 	}
-	s.Warn(c.o.Act.Quiet && p != slurm.Srun) // srun says them with --quiet, too
+	s.Warn(c.o.Client.Quiet && p != opt.Srun) // srun says them with --quiet, too
 	return c, 0
 }
 
 // currentJob is the allocation that srun is in, or is told to use; 0 if none.
 func (c *StepCommand) currentJob() (job.ID, error) {
-	text := c.o.Run.JobID
+	text := c.o.Step.JobID
 	if text == "" {
 		text = jobOfEnvironment(c.In)
 	}
@@ -179,8 +180,9 @@ func (c *StepCommand) currentJob() (job.ID, error) {
 // taken: there the cluster's reasons have a line of another form, also those that
 // are known without asking it.
 func failTest(s *submit.Submission, err error, testOnly bool) int {
-	var option *slurm.OptionError
-	switch errors.As(err, &option); {
+	var option *opt.OptionError
+	errors.As(err, &option)
+	switch {
 	case !testOnly || option == nil || option.Refused == "":
 		return s.Fail(err)
 	case option.Explain != "":
@@ -213,10 +215,11 @@ func (c *StepCommand) connect() error {
 
 // stepRequest is what the options ask of a step.
 func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
-	q, run := &c.o.Job, &c.o.Run
+	q := &c.o.Job
+	run := &c.o.Step
 	// Of nodes that srun has alone, a step of a given number of tasks takes only the CPUs for these.
-	exclusive := c.o.WasSet("exclusive") == slurm.FromCommandLine && q.Place.Sharing != job.ShareDefault && !run.ShareNodes
-	counted := c.o.TaskCount || q.Size.TasksPerNode > 0 || c.o.WasSet("cpus-per-task") != slurm.Unset
+	exclusive := c.o.WasSet("exclusive") == opt.FromCommandLine && q.Place.Sharing != job.ShareDefault && !run.ShareNodes
+	counted := c.o.TaskCount || q.Size.TasksPerNode > 0 || c.o.WasSet("cpus-per-task") != opt.Unset
 	r := &api.StepRequest{
 		Job: id, Name: q.Name, MinNodes: q.Size.MinNodes, MaxNodes: q.Size.MaxNodes,
 		CPUsPerTask: uint32(q.Size.CPUsPerTask), TasksPerNode: uint32(q.Size.TasksPerNode), Nodes: q.Place.Nodes,
@@ -230,13 +233,17 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	if host, err := os.Hostname(); err == nil {
 		r.Host, _, _ = strings.Cut(host, ".")
 	}
-	if !c.allocated && c.o.WasSet("time") != slurm.Unset {
+	if !c.allocated && c.o.WasSet("time") != opt.Unset {
 		r.Limit = q.Timing.Limit
 	}
 	if run.Launcher { // what it is to use is its own affair
-		r.CPUsPerTask, r.TasksPerNode, r.Memory, r.Gres, r.Exact = 0, 0, job.Memory{}, job.GresRequest{}, false
+		r.CPUsPerTask = 0
+		r.TasksPerNode = 0
+		r.Memory = job.Memory{}
+		r.Gres = job.GresRequest{}
+		r.Exact = false
 	}
-	if c.o.WasSet("cpus-per-gpu") == slurm.FromEnvironment && !r.Exact {
+	if c.o.WasSet("cpus-per-gpu") == opt.FromEnvironment && !r.Exact {
 		r.Gres.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
 	}
 	if n := q.Size.TasksPerGPU; n > 0 && r.Gres.Bind == "" {
@@ -246,23 +253,23 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		r.Tasks = q.Size.Tasks
 	}
 	// A job that only says how many CPUs a task needs has as many tasks as fit.
-	r.Fill = !c.o.TaskCount && (!c.allocated || exclusive) && !run.Launcher && c.o.WasSet("cpus-per-task") != slurm.Unset
-	r.GPUsOfJob = c.o.WasSet("gpus") == slurm.FromEnvironment
+	r.Fill = !c.o.TaskCount && (!c.allocated || exclusive) && !run.Launcher && c.o.WasSet("cpus-per-task") != opt.Unset
+	r.GPUsOfJob = c.o.WasSet("gpus") == opt.FromEnvironment
 	r.NoDevices = !c.allocated && c.noDevices()
 	if !c.allocated {
 		r.Constraint = q.Place.Constraint
-		if c.o.WasSet("ntasks-per-gpu") == slurm.FromCommandLine {
+		if c.o.WasSet("ntasks-per-gpu") == opt.FromCommandLine {
 			r.TasksPerGPU = q.Size.TasksPerGPU
 		}
 	}
-	if r.Name == "" || c.o.WasSet("job-name") != slurm.FromCommandLine {
+	if r.Name == "" || c.o.WasSet("job-name") != opt.FromCommandLine {
 		r.Name = filepath.Base(c.args[0])
 	}
 	c.fitTasksPerNode(r)
-	if c.o.WasSet("ntasks-per-node") == slurm.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
+	if c.o.WasSet("ntasks-per-node") == opt.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
 		r.TasksPerNode = 0 // of the job; the count given here wins
 	}
-	if c.o.WasSet("cpus-per-task") == slurm.FromCommandLine && c.o.WasSet("exact") == slurm.Unset {
+	if c.o.WasSet("cpus-per-task") == opt.FromCommandLine && c.o.WasSet("exact") == opt.Unset {
 		r.Exact = true // srun(1): -c implies --exact
 	}
 	return r
@@ -271,7 +278,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 // shownFile is the pattern of a file of the tasks, as the record of the step has it: with its
 // directory, unless it is a word such as none or the number of a task.
 func (c *StepCommand) shownFile(pattern string) string {
-	_, task := slurm.TaskNumber(pattern)
+	_, task := opt.TaskNumber(pattern)
 	if meansAll(pattern) || task || pattern == "none" || filepath.IsAbs(pattern) {
 		return pattern
 	}
@@ -280,11 +287,11 @@ func (c *StepCommand) shownFile(pattern string) string {
 
 // noDevices tells whether an option says that a step is to have none: --gres=none, --gpus=0.
 func (c *StepCommand) noDevices() bool {
-	if c.o.WasSet("gres") == slurm.FromCommandLine && c.o.Job.Gres.NodeText == "" {
+	if c.o.WasSet("gres") == opt.FromCommandLine && c.o.Job.Gres.NodeText == "" {
 		return true // whatever the environment says of the job's GPUs
 	}
 	for _, name := range []string{"gres", "gpus", "gpus-per-node"} {
-		if c.o.WasSet(name) == slurm.FromCommandLine {
+		if c.o.WasSet(name) == opt.FromCommandLine {
 			wanted := uint64(0)
 			for _, item := range slices.Concat(c.o.Job.Gres.PerNode, c.o.Job.Gres.PerJob) {
 				wanted += item.Count
@@ -301,7 +308,7 @@ func (c *StepCommand) fitTasksPerNode(r *api.StepRequest) {
 	if r.TasksPerNode == 0 {
 		return
 	}
-	if c.o.WasSet("ntasks") == slurm.FromEnvironment && c.o.WasSet("nodes") != slurm.FromEnvironment {
+	if c.o.WasSet("ntasks") == opt.FromEnvironment && c.o.WasSet("nodes") != opt.FromEnvironment {
 		r.Tasks = 0
 		return
 	}
@@ -314,18 +321,21 @@ func (c *StepCommand) fitTasksPerNode(r *api.StepRequest) {
 
 // allocateAndRun gets an allocation, runs the step in it and gives it back.
 func (c *StepCommand) allocateAndRun() int {
-	if c.o.Act.TestOnly {
+	if c.o.Client.TestOnly {
 		return c.test()
 	}
 	a, code := c.allocate()
 	if a == nil {
 		return code
 	}
-	a.Record.Request.Place.Hint, a.Record.Request.Size.TasksPerGPU = "", 0 // the tasks are told what these came to
+	// the tasks are told what these came to
+	a.Record.Request.Place.Hint = ""
+	a.Record.Request.Size.TasksPerGPU = 0
 	env := append(a.Environment(c.In.Environ), submit.ToldByOptions(c.o)...)
 	holder := c.Client // the allocation lasts as long as this connection
 	defer holder.Close()
-	c.Client, c.allocated = nil, true
+	c.Client = nil
+	c.allocated = true
 	for _, one := range c.components() {
 		one.leaveToJob()
 	}
@@ -336,7 +346,8 @@ func (c *StepCommand) allocateAndRun() int {
 	}
 	reply := api.CompleteRequest{Job: a.ID, ExitCode: uint32(code)}
 	if code > 128 && !c.launched.exitedWith(code) {
-		reply.ExitCode, reply.Signal = 0, uint8(code-128)
+		reply.ExitCode = 0
+		reply.Signal = uint8(code - 128)
 	}
 	var done api.ChangeReply
 	if _, err := holder.Ask(api.MethodComplete, &reply, &done); err != nil && !alreadyEnded(err) {
@@ -348,11 +359,14 @@ func (c *StepCommand) allocateAndRun() int {
 // leaveToJob takes away from a step's options what the allocation was made by.
 func (c *StepCommand) leaveToJob() {
 	q := &c.o.Job
-	q.Memory, q.Gres = job.Memory{}, job.GresRequest{PerTask: q.Gres.PerTask, Bind: q.Gres.Bind, Flags: q.Gres.Flags}
-	if q.Place.Exclude = nil; q.Place.Dist != "arbitrary" { // there the list says where each task goes
+	q.Memory = job.Memory{}
+	q.Gres = job.GresRequest{PerTask: q.Gres.PerTask, Bind: q.Gres.Bind, Flags: q.Gres.Flags}
+	q.Place.Exclude = nil
+	if q.Place.Dist != "arbitrary" { // there the list says where each task goes
 		q.Place.Nodes = nil
 	}
-	q.Size.MaxNodes, q.Size.MinNodes = 0, 0
+	q.Size.MaxNodes = 0
+	q.Size.MinNodes = 0
 	if q.Size.CPUsPerTask == 0 {
 		q.Size.CPUsPerTask = 1
 	}
@@ -377,7 +391,7 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 	defer c.Client.Close()
 	c.launched = newProgram(s)
 	var err error
-	if c.o.Run.Bcast {
+	if c.o.Step.Bcast {
 		err = s.broadcast()
 	}
 	if err == nil && c.isAsync() {
@@ -400,7 +414,7 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 // those that are excluded. The number is also that of the allocation, in its environment.
 func (c *StepCommand) fitsNodes(environ []string) bool {
 	has, err := strconv.Atoi(variable(environ, "SLURM_JOB_NUM_NODES"))
-	if err != nil || c.o.Run.JobID != "" {
+	if err != nil || c.o.Step.JobID != "" {
 		return true
 	}
 	out := 0
@@ -412,10 +426,10 @@ func (c *StepCommand) fitsNodes(environ []string) bool {
 		}
 	}
 	least := int(c.o.Job.Size.MinNodes)
-	if first := int(c.o.Run.Relative); first >= 0 && len(c.o.Job.Place.Nodes)+len(c.o.Job.Place.Exclude) > 0 {
+	if first := int(c.o.Step.Relative); first >= 0 && len(c.o.Job.Place.Nodes)+len(c.o.Job.Place.Exclude) > 0 {
 		c.In.Errorf("-r,--relative not allowed with -w,--nodelist or -x,--exclude.")
 		return false
-	} else if first > 0 && c.o.WasSet("nodes") == slurm.FromCommandLine && first+least > has {
+	} else if first > 0 && c.o.WasSet("nodes") == opt.FromCommandLine && first+least > has {
 		c.In.Errorf("--relative and --nodes option incompatible with count of allocated nodes (%d+%d>%d)", first, least, has)
 		return false
 	}
@@ -423,7 +437,7 @@ func (c *StepCommand) fitsNodes(environ []string) bool {
 		c.In.Errorf("Hostlist is empty!  Can't run job.")
 		return false
 	}
-	if least <= has-out || out == 0 && c.o.WasSet("nodes") != slurm.FromCommandLine {
+	if least <= has-out || out == 0 && c.o.WasSet("nodes") != opt.FromCommandLine {
 		return true
 	}
 	c.In.Errorf("Only allocated %d nodes asked for %d", has-out, least)
@@ -465,7 +479,7 @@ func (s *stepIO) begin(id job.ID) error {
 	if request.Ports != 0 && s.grant.Ports.Count == 0 {
 		return errors.New("no ports were reserved; try again when all controllers are of a version that knows --resv-ports")
 	}
-	if s.c.o.Run.MultiProg && s.grant.Tasks != request.Tasks { // the layout has settled their number
+	if s.c.o.Step.MultiProg && s.grant.Tasks != request.Tasks { // the layout has settled their number
 		if err := s.programs(s.grant.Tasks); err != nil {
 			return badPrograms{err}
 		}
@@ -479,14 +493,14 @@ const patience = 2 * time.Minute
 
 // ask gets the step. Where it has to wait long for others of the job, srun says so.
 func (s *stepIO) ask(request *api.StepRequest) error {
-	patient := !request.Immediate || s.c.o.Run.Immediate > 1
+	patient := !request.Immediate || s.c.o.Step.Immediate > 1
 	request.Immediate = true
 	_, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply)
 	var busy *api.Error
 	if !patient || !errors.As(err, &busy) || busy.Kind != api.ErrState || busy.Text != slurm.TextNodesBusy {
 		return err
 	}
-	if !s.c.o.Act.Quiet {
+	if !s.c.o.Client.Quiet {
 		defer time.AfterFunc(patience, func() {
 			s.say("Job %d step creation temporarily disabled, retrying (%s)", request.Job, busy.Text)
 			if busy.Hint != "" {
@@ -499,7 +513,7 @@ func (s *stepIO) ask(request *api.StepRequest) error {
 		return err
 	}
 	var g api.Grant
-	if wire.Decode(s.start.Grant, &g) == nil && !s.c.o.Act.Quiet {
+	if wire.Decode(s.start.Grant, &g) == nil && !s.c.o.Client.Quiet {
 		s.say("Step created for StepId=%d.%d", g.Job, g.Step)
 	}
 	return nil
@@ -508,10 +522,11 @@ func (s *stepIO) ask(request *api.StepRequest) error {
 // awaitStep waits for the step's resources; it returns busy when the time of --immediate is over.
 func (s *stepIO) awaitStep(request *api.StepRequest, busy error) error {
 	var limit <-chan time.Time
-	if seconds := s.c.o.Run.Immediate; seconds > 0 {
+	if seconds := s.c.o.Step.Immediate; seconds > 0 {
 		limit = time.After(time.Duration(seconds) * time.Second)
 	}
-	done, client := make(chan error, 1), s.c.Client
+	done := make(chan error, 1)
+	client := s.c.Client
 	go func() {
 		_, err := client.Ask(api.MethodStep, request, &s.start.StepReply)
 		done <- err

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
 	"muster/job"
 )
@@ -52,7 +52,9 @@ func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
 	}
 	var tasks, nodes uint32
 	for _, s := range steps {
-		s.start.Before, s.start.NodesBefore, s.start.Leader = tasks, nodes, leader
+		s.start.Before = tasks
+		s.start.NodesBefore = nodes
+		s.start.Leader = leader
 		tasks += s.grant.Tasks
 		nodes += uint32(len(s.grant.Nodes))
 	}
@@ -63,10 +65,12 @@ func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
 		whole = world(steps)
 	}
 	for _, s := range steps {
-		s.start.All, s.start.AllNodes, s.start.World = tasks, nodes, whole
+		s.start.All = tasks
+		s.start.AllNodes = nodes
+		s.start.World = whole
 		s.c.terminalTaken = slices.ContainsFunc(steps, func(o *stepIO) bool { return o.start.Terminal })
 		var err error
-		if s.c.o.Run.Bcast {
+		if s.c.o.Step.Bcast {
 			err = s.broadcast()
 		}
 		if err == nil {
@@ -98,7 +102,8 @@ func spreadOver(steps []*stepIO) {
 			return
 		}
 		for _, n := range s.grant.Nodes {
-			all.nodes, all.tasks = append(all.nodes, n.Name), append(all.tasks, uint32(len(n.Tasks)))
+			all.nodes = append(all.nodes, n.Name)
+			all.tasks = append(all.tasks, uint32(len(n.Tasks)))
 			for i := range s.record.Alloc.Nodes {
 				if a := &s.record.Alloc.Nodes[i]; a.Name == n.Name {
 					all.cpus = append(all.cpus, a.CPUs)
@@ -131,7 +136,8 @@ func (c *StepCommand) beginGroups(leader job.ID) (steps []*stepIO, err error) {
 		}
 		id := r.ID
 		if len(steps) > 0 && id != leader {
-			one.number, one.numbered = steps[0].grant.Step, true
+			one.number = steps[0].grant.Step
+			one.numbered = true
 		}
 		s := one.beginStep(id)
 		if s == nil {
@@ -156,7 +162,7 @@ func (c *StepCommand) component(leader job.ID, group uint32, used []string, seve
 	r, err := c.LookUpRef(api.JobRef{ID: leader, Offset: group, HasHet: true})
 	if err != nil {
 		r, err = c.LookUpRef(api.JobRef{ID: leader})
-		if err == nil && several && r.Het.Leader == 0 && c.o.Run.HetGroup == "" {
+		if err == nil && several && r.Het.Leader == 0 && c.o.Step.HetGroup == "" {
 			return r, c.onOwnNodes(r, used)
 		}
 		if err == nil && r.Het.Leader != 0 {
@@ -175,8 +181,9 @@ func (c *StepCommand) component(leader job.ID, group uint32, used []string, seve
 func (c *StepCommand) fitTo(r *api.JobRecord) {
 	o := *c.o
 	c.o = &o
-	if o.WasSet("ntasks") != slurm.FromCommandLine {
-		o.TaskCount, o.Job.Size.Tasks = false, 0
+	if o.WasSet("ntasks") != opt.FromCommandLine {
+		o.TaskCount = false
+		o.Job.Size.Tasks = 0
 		for i := range r.Alloc.Nodes {
 			o.Job.Size.Tasks += r.Alloc.Nodes[i].Tasks
 		}
@@ -185,17 +192,18 @@ func (c *StepCommand) fitTo(r *api.JobRecord) {
 		}
 		o.TaskCount = o.Job.Size.Tasks > 0
 	}
-	if o.WasSet("nodes") != slurm.FromCommandLine {
-		o.Job.Size.MinNodes, o.Job.Size.MaxNodes = 0, 0
-		if o.WasSet("ntasks") != slurm.FromCommandLine {
+	if o.WasSet("nodes") != opt.FromCommandLine {
+		o.Job.Size.MinNodes = 0
+		o.Job.Size.MaxNodes = 0
+		if o.WasSet("ntasks") != opt.FromCommandLine {
 			o.Job.Size.MinNodes = uint32(len(r.Alloc.Nodes))
 			o.Job.Size.MaxNodes = o.Job.Size.MinNodes
 		}
 	}
-	if o.WasSet("ntasks-per-node") != slurm.FromCommandLine {
+	if o.WasSet("ntasks-per-node") != opt.FromCommandLine {
 		o.Job.Size.TasksPerNode = 0
 	}
-	if o.WasSet("cpus-per-task") != slurm.FromCommandLine {
+	if o.WasSet("cpus-per-task") != opt.FromCommandLine {
 		o.Job.Size.CPUsPerTask = r.Request.Size.CPUsPerTask
 	}
 	if r.Het.Offset > 0 && !c.allocated {
@@ -207,11 +215,12 @@ func (c *StepCommand) fitTo(r *api.JobRecord) {
 // environment, by those of the step's own. A step that asks for none has all of its job's.
 func (c *StepCommand) inheritFrom(own *job.Request) {
 	typed := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return c.o.WasSet(name) == slurm.FromCommandLine })
+		return slices.ContainsFunc(names, func(name string) bool { return c.o.WasSet(name) == opt.FromCommandLine })
 	}
 	q := &c.o.Job
 	if !typed("gpus", "ntasks-per-gpu") {
-		q.Gres.PerJob, q.Size.TasksPerGPU = nil, own.Size.TasksPerGPU
+		q.Gres.PerJob = nil
+		q.Size.TasksPerGPU = own.Size.TasksPerGPU
 	}
 	if !typed("gres", "gpus-per-node") {
 		q.Gres.PerNode = nil
@@ -245,7 +254,8 @@ func runTogether(steps []*stepIO) int {
 			source = s.input
 			var w *io.PipeWriter
 			in, w = io.Pipe()
-			s.input, shared = in, append(shared, w)
+			s.input = in
+			shared = append(shared, w)
 		}
 		running.Go(func() {
 			codes[i] = s.run()

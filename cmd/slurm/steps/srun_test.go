@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
 // TestStepOfOwnAllocation: what the allocation was asked for with is the step's.
 func TestStepOfOwnAllocation(t *testing.T) {
 	in := &cli.Invocation{Name: "srun", Args: []string{"--gres=gpu:1", "-c2", "true"}, Stderr: &bytes.Buffer{}, Getenv: func(string) (string, bool) { return "", false }, Dir: "/", Now: time.Now}
-	command, _ := newStepCommand(in, slurm.Srun)
+	command, _ := newStepCommand(in, opt.Srun)
 	command.allocated = true
 	command.leaveToJob()
 	if r := command.stepRequest(7); r.NoDevices || r.Fill {
@@ -27,7 +27,7 @@ func TestStepOfOwnAllocation(t *testing.T) {
 // TestOptionsOfAllComponents: what is worked out of the options of the first component is worked out of the others', too.
 func TestOptionsOfAllComponents(t *testing.T) {
 	in := &cli.Invocation{Name: "salloc", Args: strings.Fields("--mem=100 : --mem=50 -w n3 true"), Stderr: &bytes.Buffer{}, Getenv: func(string) (string, bool) { return "", false }, Dir: "/", Now: time.Now}
-	command, _ := newStepCommand(in, slurm.Salloc)
+	command, _ := newStepCommand(in, opt.Salloc)
 	second := &command.more[0].o.Job
 	if second.Memory.MB != 50 || len(second.Place.Nodes) != 1 {
 		t.Errorf("the second component asks for %d MB on %v", second.Memory.MB, second.Place.Nodes)
@@ -54,9 +54,12 @@ func TestStepsOfABatchJob(t *testing.T) {
 		{wide, "-n1", "1 tasks, 0 a node, said"}, // that the job has more nodes,
 	} {
 		var said bytes.Buffer
-		getenv := func(name string) (string, bool) { v, ok := c.job[name]; return v, ok }
+		getenv := func(name string) (string, bool) {
+			v, ok := c.job[name]
+			return v, ok
+		}
 		in := &cli.Invocation{Name: "srun", Args: append(strings.Fields(c.options), "true"), Stderr: &said, Getenv: getenv, Dir: "/", Now: time.Now}
-		command, code := newStepCommand(in, slurm.Srun)
+		command, code := newStepCommand(in, opt.Srun)
 		if command == nil {
 			t.Fatalf("srun %s: exit code %d: %s", c.options, code, said.String())
 		}

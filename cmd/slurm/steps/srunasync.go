@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/job"
 )
 
@@ -25,10 +25,10 @@ func (c *StepCommand) runAsync(id job.ID) int {
 	case id == 0:
 		in.Errorf("--async is only valid for steps submitted within an existing job allocation.")
 		return 1
-	case c.o.Run.Terminal || c.o.Run.Immediate >= 0:
+	case c.o.Step.Terminal || c.o.Step.Immediate >= 0:
 		in.Errorf("--async is mutually exclusive with --pty and --immediate")
 		return 1
-	case len(c.more) > 0 || c.o.Run.HetGroup != "":
+	case len(c.more) > 0 || c.o.Step.HetGroup != "":
 		in.Errorf("--async is not supported with several components: begin a step for each")
 		return 1
 	}
@@ -42,7 +42,9 @@ func (c *StepCommand) runAsync(id job.ID) int {
 		return 1
 	}
 	cmd := exec.Command(self, in.Args...)
-	cmd.Args[0], cmd.Stderr, cmd.ExtraFiles = in.Name, os.Stderr, []*os.File{w}
+	cmd.Args[0] = in.Name
+	cmd.Stderr = os.Stderr
+	cmd.ExtraFiles = []*os.File{w}
 	cmd.Env = append(in.Environ[:len(in.Environ):len(in.Environ)], asyncVariable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
@@ -56,8 +58,8 @@ func (c *StepCommand) runAsync(id job.ID) int {
 		return 1
 	}
 	switch {
-	case c.o.Act.Quiet:
-	case c.o.Act.Parsable:
+	case c.o.Client.Quiet:
+	case c.o.Client.Parsable:
 		io.WriteString(in.Stdout, step)
 	default:
 		fmt.Fprintf(in.Stdout, "Submitted step %s", step)
@@ -66,13 +68,13 @@ func (c *StepCommand) runAsync(id job.ID) int {
 }
 
 // isAsync tells whether this srun stays with a step for one that has ended.
-func (c *StepCommand) isAsync() bool { return c.o.Run.Async && c.In.Env(asyncVariable) != "" }
+func (c *StepCommand) isAsync() bool { return c.o.Step.Async && c.In.Env(asyncVariable) != "" }
 
 // detach lets the srun that waits go on, and makes sure that nothing of its terminal is
 // used. The nodes write the output.
 func (s *stepIO) detach() error {
 	b := &s.c.o.Job.Batch
-	if _, one := slurm.TaskNumber(b.Stdin); b.Stdin == "" || strings.EqualFold(b.Stdin, "all") || one {
+	if _, one := opt.TaskNumber(b.Stdin); b.Stdin == "" || strings.EqualFold(b.Stdin, "all") || one {
 		b.Stdin = os.DevNull
 	}
 	if b.Stdout == "" {

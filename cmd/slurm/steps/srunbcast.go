@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
@@ -15,8 +15,9 @@ import (
 // (srun(1), --bcast). A destination that ends with / is a directory: the nodes add a
 // name of their own.
 func (s *stepIO) broadcast() error {
-	in, program := s.c.In, &s.start.Programs[0]
-	if s.c.o.Run.MultiProg {
+	in := s.c.In
+	program := &s.start.Programs[0]
+	if s.c.o.Step.MultiProg {
 		return fmt.Errorf("--bcast is not supported with --multi-prog: copy the programs with sbcast")
 	}
 	source, err := exec.LookPath(program.Args[0])
@@ -28,7 +29,7 @@ func (s *stepIO) broadcast() error {
 		return fmt.Errorf("Can't open `%s`: %w", source, err)
 	}
 	defer f.Close()
-	to := s.c.o.Run.BcastTo
+	to := s.c.o.Step.BcastTo
 	if to == "" {
 		to = "./"
 	}
@@ -38,11 +39,12 @@ func (s *stepIO) broadcast() error {
 			dir = d
 		}
 		slash := strings.HasSuffix(to, "/")
-		if to = filepath.Join(dir, to); slash {
+		to = filepath.Join(dir, to)
+		if slash {
 			to += "/"
 		}
 	}
-	send := &StepCommand{In: &cli.Invocation{}, o: slurm.NewOptions(&slurm.Input{Program: slurm.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
+	send := &StepCommand{In: &cli.Invocation{}, o: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
 	*send.In = *in
 	send.In.Stdin = f
 	target := to
@@ -58,11 +60,11 @@ func (s *stepIO) broadcast() error {
 		return fmt.Errorf("Unable to copy %s to the nodes", source)
 	}
 	program.Args = append([]string{to}, program.Args[1:]...)
-	if !s.c.o.Run.SendLibs {
+	if !s.c.o.Step.SendLibs {
 		return nil
 	}
 	beside := strings.TrimSuffix(target, "_") // one name on all nodes, so that the tasks can be told it
-	if err := send.sendLibraries(request, source, beside, s.c.o.Run.BcastExclude, true); err != nil {
+	if err := send.sendLibraries(request, source, beside, s.c.o.Step.BcastExclude, true); err != nil {
 		return err
 	}
 	s.libraries = beside + "_libs"

@@ -1,11 +1,9 @@
 package steps
 
-import (
-	"muster/api/slurm"
-)
+import "muster/api/slurm/opt"
 
 // bindHelp is what --cpu-bind=help and --mem-bind=help print; "" where neither is given.
-func bindHelp(run *slurm.Run) string {
+func bindHelp(run *opt.StepOptions) string {
 	switch {
 	case run.CPUBind != nil && run.CPUBind.Kind == "help":
 		return `--cpu-bind=WORD[,WORD...]: which CPUs of the step each task has

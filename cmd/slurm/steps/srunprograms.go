@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"muster/api/slurm"
+	"muster/api/slurm/env"
 )
 
 // What access(2) is asked for.
@@ -36,8 +37,11 @@ func (s *stepIO) around(path, context string, environ []string) int {
 		return 0
 	}
 	cmd := exec.Command(path, s.c.args...)
-	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = in.Dir, os.Stdin, os.Stdout, os.Stderr
-	cmd.Env = slurm.SplitEnvironment(slurm.SetEnvironment(environ, []string{
+	cmd.Dir = in.Dir
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
+	cmd.Env = slurm.SplitEnvironment(env.SetEnvironment(environ, []string{
 		fmt.Sprintf("SLURM_JOB_ID=%d", s.grant.Job), fmt.Sprintf("SLURM_STEP_ID=%d", s.grant.Step), fmt.Sprintf("SLURM_NTASKS=%d", s.grant.Tasks),
 		"SLURM_SCRIPT_CONTEXT=" + context,
 	}))
@@ -60,7 +64,7 @@ func (s *stepIO) around(path, context string, environ []string) int {
 // A prolog that fails lets no task begin; the epilog runs in any case, and its end
 // changes no exit code. tasks runs them.
 func (s *stepIO) runAround(environ []string, tasks func() int) int {
-	run := &s.c.o.Run
+	run := &s.c.o.Step
 	code := 1
 	if rc := s.around(cmp.Or(run.Prolog, s.grant.Prolog), "prolog_srun", environ); rc != 0 {
 		s.c.In.Errorf("srun prolog failed rc = %d. Aborting step.", rc)

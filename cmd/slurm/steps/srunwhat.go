@@ -41,7 +41,7 @@ func (c *StepCommand) program(name string) string {
 
 // programs says what the tasks run: with --multi-prog, by the file.
 func (s *stepIO) programs(tasks uint32) error {
-	if !s.c.o.Run.MultiProg {
+	if !s.c.o.Step.MultiProg {
 		args := slices.Clone(s.c.args)
 		args[0] = s.c.program(args[0])
 		s.start.Programs = []api.Program{{Args: args}}
@@ -68,7 +68,8 @@ func (s *stepIO) programs(tasks uint32) error {
 			return fmt.Errorf("%w\n%s: error: %w", err, s.c.In.Name, invalid)
 		}
 		args := append(words[1:], s.c.args[1:]...)
-		if all = words[0] == "*"; all { // a task's place among all is its number
+		all = words[0] == "*"
+		if all { // a task's place among all is its number
 			for i := range args {
 				args[i] = strings.ReplaceAll(args[i], "%o", "%t")
 			}
@@ -95,7 +96,7 @@ func programLines(name string) ([]string, error) {
 // readPrograms reads the file of --multi-prog. If no option gives the number of tasks, there are as
 // many as it names, unless the nodes that were asked for have more.
 func (c *StepCommand) readPrograms() (err error) {
-	if !c.o.Run.MultiProg {
+	if !c.o.Step.MultiProg {
 		return nil
 	}
 	if c.programLines, err = programLines(c.args[0]); err != nil || c.o.TaskCount {
@@ -103,7 +104,8 @@ func (c *StepCommand) readPrograms() (err error) {
 	}
 	size := &c.o.Job.Size
 	if named := namedTasks(c.programLines); named > 1 {
-		c.o.TaskCount, size.Tasks = true, max(named, max(1, size.MinNodes)*max(1, uint32(size.TasksPerNode)))
+		c.o.TaskCount = true
+		size.Tasks = max(named, max(1, size.MinNodes)*max(1, uint32(size.TasksPerNode)))
 	}
 	return nil
 }

@@ -61,7 +61,9 @@ func (s *stepIO) received(e *api.StepEvent) {
 	s.back.since = time.Time{}
 	s.mu.Lock()
 	n := &s.back.nodes[e.Node]
-	n.Got, n.Taken, n.Done = max(n.Got, e.Number), max(n.Taken, e.Taken), n.Done || e.Done || e.Lost != ""
+	n.Got = max(n.Got, e.Number)
+	n.Taken = max(n.Taken, e.Taken)
+	n.Done = n.Done || e.Done || e.Lost != ""
 	got := n.Got
 	s.back.widened[e.Node] = s.back.widened[e.Node] || e.Widened || n.Done
 	s.mu.Unlock()
@@ -85,7 +87,8 @@ func (b *resumption) confirmDue(e *api.StepEvent) bool {
 		}
 	}
 	at := &b.unconfirmed[e.Node]
-	if *at += size + len(e.Notice); *at <= api.ConfirmBytes {
+	*at += size + len(e.Notice)
+	if *at <= api.ConfirmBytes {
 		return false
 	}
 	*at = 0

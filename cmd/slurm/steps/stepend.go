@@ -13,7 +13,7 @@ import (
 
 // say prints a line of srun's own, unless it is to be quiet.
 func (s *stepIO) say(format string, args ...any) {
-	if s.c.o.Act.Quiet {
+	if s.c.o.Client.Quiet {
 		return
 	}
 	fmt.Fprintf(s.c.In.Stderr, "srun: "+format+"\n", args...)
@@ -65,7 +65,7 @@ func (p *program) taskExited(s *stepIO, x *api.TaskExit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.status = max(p.status, int(x.Status))
-	run := &s.c.o.Run
+	run := &s.c.o.Step
 	// The other processes of an MPI program would wait for one that has failed.
 	kill := run.KillOnBad != "0" && (run.KillOnBad != "" || p.met)
 	switch {
@@ -111,7 +111,7 @@ func (p *program) exitedWith(code int) bool {
 // endAfterFirst ends what still runs some time after the first task has ended
 // (srun(1), -W).
 func (s *stepIO) endAfterFirst() {
-	s.say("First task exited %ds ago", s.c.o.Run.Wait)
+	s.say("First task exited %ds ago", s.c.o.Step.Wait)
 	s.sayTasks()
 	s.say("Terminating %s", s.id())
 	s.abort()
@@ -158,7 +158,7 @@ func ranks(tasks []uint32) string {
 }
 
 // verbose tells whether -v was given.
-func (s *stepIO) verbose() bool { return s.c.o.Act.Verbose > 0 }
+func (s *stepIO) verbose() bool { return s.c.o.Client.Verbose > 0 }
 
 // sayLaunch says with -v what is launched where.
 func (s *stepIO) sayLaunch() {
@@ -166,13 +166,15 @@ func (s *stepIO) sayLaunch() {
 		return
 	}
 	g := s.grant
-	names, cpus := make([]string, len(g.Nodes)), make([]uint32, len(g.Nodes))
+	names := make([]string, len(g.Nodes))
+	cpus := make([]uint32, len(g.Nodes))
 	for i, n := range g.Nodes {
-		names[i], cpus[i] = n.Name, n.CPUs
+		names[i] = n.Name
+		cpus[i] = n.CPUs
 	}
 	s.say("jobid %d: nodes(%d):`%s', cpu counts: %s", g.Job, len(g.Nodes), hostlist.Compress(names), cpuCounts(cpus))
 	bound := "(null type)"
-	if b := s.c.o.Run.CPUBind; b != nil && b.Type() != "" {
+	if b := s.c.o.Step.CPUBind; b != nil && b.Type() != "" {
 		bound = strings.TrimSuffix(b.Type(), ":")
 	}
 	s.say("CpuBindType=%s", bound)
@@ -200,7 +202,8 @@ func (s *stepIO) startedOn(node uint32) {
 	if !s.verbose() || int(node) >= len(s.running) {
 		return
 	}
-	if s.running[node]++; s.running[node] == len(s.grant.Nodes[node].Tasks) {
+	s.running[node]++
+	if s.running[node] == len(s.grant.Nodes[node].Tasks) {
 		s.say("Node %s, %d tasks started", s.grant.Nodes[node].Name, s.running[node])
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"muster/api/slurm"
+	"muster/api/slurm/env"
+	"muster/api/slurm/opt"
 	"muster/job"
 )
 
@@ -14,27 +16,27 @@ import (
 func (c *StepCommand) placement(tasks uint32, nodes int) []string {
 	o := c.o
 	var set []string
-	given := slurm.Distribution(o.Job.Place.Dist)
+	given := env.Distribution(o.Job.Place.Dist)
 	switch {
 	case len(given) > 0:
 		set = append(set, given...)
-	case c.allocated && (o.WasSet("nodes") == slurm.Unset || o.WasSet("nodelist") == slurm.Unset): // it is settled when a job is there
+	case c.allocated && (o.WasSet("nodes") == opt.Unset || o.WasSet("nodelist") == opt.Unset): // it is settled when a job is there
 	case int(tasks) <= nodes: // what Slurm takes then
 		set = append(set, "SLURM_DISTRIBUTION=cyclic")
 	default:
 		set = append(set, "SLURM_DISTRIBUTION=block")
 	}
-	if n := o.Job.Size.CPUsPerTask; n > 0 && o.WasSet("cpus-per-task")|o.WasSet("tres-per-task") != slurm.Unset {
+	if n := o.Job.Size.CPUsPerTask; n > 0 && o.WasSet("cpus-per-task")|o.WasSet("tres-per-task") != opt.Unset {
 		set = append(set, fmt.Sprintf("SLURM_CPUS_PER_TASK=%d", n))
 	}
-	if !c.allocated && max(o.WasSet("cpus-per-task"), o.WasSet("gpus-per-task"), o.WasSet("tres-per-task")) == slurm.FromCommandLine {
+	if !c.allocated && max(o.WasSet("cpus-per-task"), o.WasSet("gpus-per-task"), o.WasSet("tres-per-task")) == opt.FromCommandLine {
 		q := o.Job
-		if o.WasSet("tres-per-task") != slurm.FromCommandLine {
+		if o.WasSet("tres-per-task") != opt.FromCommandLine {
 			q.Gres.TaskText = "" // that of the job
 		}
 		set = append(set, "SLURM_TRES_PER_TASK="+q.PerTaskText())
 	}
-	b := o.Run.CPUBind
+	b := o.Step.CPUBind
 	if b == nil {
 		b = impliedBind(&o.Job)
 	}
@@ -47,25 +49,25 @@ func (c *StepCommand) placement(tasks uint32, nodes int) []string {
 			set = append(set, fmt.Sprintf("SLURM_TRES_BIND=gres/gpu:single:%d", n))
 		}
 	}
-	if b := o.Run.MemBind; b != nil {
+	if b := o.Step.MemBind; b != nil {
 		set = append(set, b.Variables()...)
 	}
-	if g := slurm.GPUText(o.Job.Gres.PerJob); g != "" && o.WasSet("gpus") == slurm.FromCommandLine {
+	if g := env.GPUText(o.Job.Gres.PerJob); g != "" && o.WasSet("gpus") == opt.FromCommandLine {
 		set = append(set, "SLURM_GPUS="+g)
 	}
 	for _, s := range o.Job.Options {
-		set = append(set, slurm.OptionVariable(s.Name)+"="+s.Value)
+		set = append(set, opt.OptionVariable(s.Name)+"="+s.Value)
 	}
-	if o.Run.KillOnOOM {
+	if o.Step.KillOnOOM {
 		set = append(set, "SLURM_OOM_KILL_STEP=1")
 	} else {
 		set = append(set, "SLURM_OOM_KILL_STEP=0")
 	}
-	if o.Run.Label {
+	if o.Step.Label {
 		set = append(set, "SLURM_LABELIO=1")
 	}
-	if o.Run.MPI != "" {
-		set = append(set, "SLURM_MPI_TYPE="+o.Run.MPI)
+	if o.Step.MPI != "" {
+		set = append(set, "SLURM_MPI_TYPE="+o.Step.MPI)
 	}
 	return append(set, "SRUN_DEBUG="+strconv.Itoa(c.loudness()))
 }
@@ -99,8 +101,8 @@ func variable(environ []string, name string) string {
 // loudness is srun's level of messages as SRUN_DEBUG counts it: 3 for errors and
 // notes.
 func (c *StepCommand) loudness() int {
-	if c.o.Act.Quiet {
+	if c.o.Client.Quiet {
 		return 2
 	}
-	return 3 + c.o.Act.Verbose
+	return 3 + c.o.Client.Verbose
 }

@@ -15,7 +15,8 @@ import (
 	"syscall"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/env"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
@@ -32,7 +33,8 @@ func (s *stepIO) openInput(value string) error {
 	if task, ok := s.namedTask(value); ok && task == elsewhere {
 		value = os.DevNull
 	} else if ok {
-		s.start.Feed, value = int32(task), ""
+		s.start.Feed = int32(task)
+		value = ""
 	}
 	switch {
 	case meansAll(value):
@@ -46,7 +48,7 @@ func (s *stepIO) openInput(value string) error {
 			signal.Ignore(syscall.SIGTTIN) // it would stop srun in the background
 			s.input = keyboard{f}
 		}
-	case slurm.TaskFile(value):
+	case opt.TaskFile(value):
 		s.start.Stdin = value
 	case value == "/dev/null":
 		s.start.Stdin = value
@@ -71,7 +73,7 @@ const elsewhere = math.MaxInt64
 // namedTask reads a value of -i, -o or -e that names a task by its rank among all components. It
 // returns the task's number in this one, or elsewhere.
 func (s *stepIO) namedTask(value string) (task int64, ok bool) {
-	rank, ok := slurm.TaskNumber(value)
+	rank, ok := opt.TaskNumber(value)
 	if !ok || rank >= max(s.grant.Tasks, s.start.All) {
 		return 0, false
 	}
@@ -102,7 +104,8 @@ func (s *stepIO) openOutputs(stdout, stderr string) error {
 	} else if s.c.terminalTaken && stdout == "" && stderr == "" {
 		s.only = [2]int64{elsewhere, elsewhere}
 	}
-	s.out, s.err = os.Stdout, os.Stderr
+	s.out = os.Stdout
+	s.err = os.Stderr
 	s.start.RelayStderr = stderr != ""
 	for i, value := range []string{stdout, stderr} {
 		if task, ok := s.namedTask(value); ok {
@@ -115,8 +118,8 @@ func (s *stepIO) openOutputs(stdout, stderr string) error {
 			}
 			continue
 		}
-		if slurm.TaskFile(value) {
-			if s.c.o.Run.Label {
+		if opt.TaskFile(value) {
+			if s.c.o.Step.Label {
 				s.labelled[i] = value
 				if i == 0 && stderr == "" {
 					s.labelled[1] = value
@@ -174,7 +177,8 @@ func (s *stepIO) create(name string) (*os.File, error) {
 func (s *stepIO) outputOf(k partKey) (io.Writer, error) {
 	at, w := 0, s.out
 	if k.error {
-		at, w = 1, s.err
+		at = 1
+		w = s.err
 	}
 	if s.labelled[at] == "" {
 		return w, nil
@@ -198,16 +202,17 @@ func (s *stepIO) file(pattern string) string { return s.fileOf(pattern, 0) }
 
 // fileOf is the name of a task's file.
 func (s *stepIO) fileOf(pattern string, task uint32) string {
-	names := &slurm.Names{
+	names := &env.Names{
 		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.Before + task,
 		User: cmp.Or(variable(s.environ, "SLURM_JOB_USER"), s.c.In.Env("USER")), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: variable(s.environ, "SLURM_JOB_SLUID"),
 	}
 	for i := range s.grant.Nodes {
 		if n := &s.grant.Nodes[i]; slices.Contains(n.Tasks, task) {
-			names.Node, names.NodeIndex = n.Name, s.start.NodesBefore+uint32(i)
+			names.Node = n.Name
+			names.NodeIndex = s.start.NodesBefore + uint32(i)
 		}
 	}
-	name := slurm.ExpandPattern(pattern, names)
+	name := env.ExpandPattern(pattern, names)
 	if !filepath.IsAbs(name) {
 		name = filepath.Join(s.start.Dir, name)
 	}

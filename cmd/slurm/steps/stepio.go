@@ -13,6 +13,8 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/env"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
@@ -69,37 +71,49 @@ type partKey struct {
 func (s *stepIO) prepare(environ []string) error {
 	s.start.Known, environ = known(environ)
 	s.environ = environ
-	o, in, b := s.c.o, s.c.In, &s.c.o.Job.Batch
-	s.parts, s.had, s.window = map[partKey][]byte{}, map[partKey]uint64{}, make(chan struct{}, 1)
+	o := s.c.o
+	in := s.c.In
+	b := &s.c.o.Job.Batch
+	s.parts = map[partKey][]byte{}
+	s.had = map[partKey]uint64{}
+	s.window = make(chan struct{}, 1)
 	s.back = resumption{nodes: make([]api.NodeResume, len(s.grant.Nodes)), unconfirmed: make([]int, len(s.grant.Nodes))}
 	s.back.widened = make([]bool, len(s.grant.Nodes))
-	s.over, s.running = map[uint32]bool{}, make([]int, len(s.grant.Nodes))
+	s.over = map[uint32]bool{}
+	s.running = make([]int, len(s.grant.Nodes))
 	s.width = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.All)-1), 10))
 	st := s.start
 	st.Dir = in.Dir
 	if b.WorkDir != "" {
 		st.Dir = b.WorkDir
 	}
-	st.Umask, st.Append, st.JobName = submit.Umask(in), b.Append == job.Yes, variable(environ, "SLURM_JOB_NAME")
-	st.Terminal = o.Run.Terminal && !s.c.terminalTaken && ownTerminal(in)
-	st.Unbuffered = o.Run.Unbuffered
-	st.WaitForChildren, st.KillOnBadExit = o.Run.WaitChildren, o.Run.KillOnBad != "" && o.Run.KillOnBad != "0"
-	st.Dist, st.CPUsPerTask = o.Job.Place.Dist, uint32(o.Job.Size.CPUsPerTask)
-	st.TaskProlog, st.TaskEpilog = o.Run.TaskProlog, o.Run.TaskEpilog
-	st.MPI, st.Width = s.mpi(), o.Run.TreeWidth
-	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.WasSet("threads-per-core")|o.WasSet("hint") == slurm.FromCommandLine
-	st.ShareDevices = slurm.SharesDevices(o.Job.Gres.Flags)
-	if b := o.Run.CPUBind; b != nil {
+	st.Umask = submit.Umask(in)
+	st.Append = b.Append == job.Yes
+	st.JobName = variable(environ, "SLURM_JOB_NAME")
+	st.Terminal = o.Step.Terminal && !s.c.terminalTaken && ownTerminal(in)
+	st.Unbuffered = o.Step.Unbuffered
+	st.WaitForChildren = o.Step.WaitChildren
+	st.KillOnBadExit = o.Step.KillOnBad != "" && o.Step.KillOnBad != "0"
+	st.Dist = o.Job.Place.Dist
+	st.CPUsPerTask = uint32(o.Job.Size.CPUsPerTask)
+	st.TaskProlog = o.Step.TaskProlog
+	st.TaskEpilog = o.Step.TaskEpilog
+	st.MPI = s.mpi()
+	st.Width = o.Step.TreeWidth
+	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.WasSet("threads-per-core")|o.WasSet("hint") == opt.FromCommandLine
+	st.ShareDevices = opt.SharesDevices(o.Job.Gres.Flags)
+	if b := o.Step.CPUBind; b != nil {
 		st.CPUBind = b.String()
 	}
-	if b := o.Run.MemBind; b != nil {
+	if b := o.Step.MemBind; b != nil {
 		st.MemBind = b.String()
 	}
 	if id, err := strconv.ParseUint(in.Env("SLURM_ARRAY_JOB_ID"), 10, 32); err == nil {
 		task, _ := strconv.ParseUint(in.Env("SLURM_ARRAY_TASK_ID"), 10, 32)
-		st.ArrayJob, st.ArrayTask = job.ID(id), uint32(task)
+		st.ArrayJob = job.ID(id)
+		st.ArrayTask = uint32(task)
 	}
-	names, err := slurm.PropagatedLimits(o.Act.Propagate)
+	names, err := slurm.PropagatedLimits(o.Client.Propagate)
 	if err != nil {
 		return err
 	}
@@ -122,23 +136,28 @@ func (s *stepIO) environment(environ []string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	env := slurm.StepExport(export, environ)
+	vars := env.StepExport(export, environ)
 	g := s.grant
 	nodes := make([]string, len(g.Nodes))
 	tasks := make([]uint32, len(g.Nodes))
 	for i, n := range g.Nodes {
-		nodes[i], tasks[i] = n.Name, uint32(len(n.Tasks))
+		nodes[i] = n.Name
+		tasks[i] = uint32(len(n.Tasks))
 	}
 	if s.spread != nil {
-		nodes, tasks = s.spread.nodes, s.spread.tasks
+		nodes = s.spread.nodes
+		tasks = s.spread.tasks
 	}
 	jobID := g.Job
 	if s.start.Leader != 0 {
 		jobID = s.start.Leader
 	}
-	id, step := strconv.FormatUint(uint64(jobID), 10), strconv.FormatUint(uint64(g.Step), 10)
-	count, list := strconv.FormatUint(uint64(max(g.Tasks, s.start.All)), 10), hostlist.Compress(nodes)
-	perNode, number := slurm.CompressCounts(tasks), strconv.Itoa(len(nodes))
+	id := strconv.FormatUint(uint64(jobID), 10)
+	step := strconv.FormatUint(uint64(g.Step), 10)
+	count := strconv.FormatUint(uint64(max(g.Tasks, s.start.All)), 10)
+	list := hostlist.Compress(nodes)
+	perNode := env.CompressCounts(tasks)
+	number := strconv.Itoa(len(nodes))
 	set := []string{
 		"SLURM_JOB_ID=" + id, "SLURM_JOBID=" + id, "SLURM_STEP_ID=" + step, "SLURM_STEPID=" + step,
 		"SLURM_NTASKS=" + count, "SLURM_NPROCS=" + count, "SLURM_STEP_NUM_TASKS=" + count, "SLURM_STEP_NUM_NODES=" + number,
@@ -151,16 +170,16 @@ func (s *stepIO) environment(environ []string) ([]byte, error) {
 		set = append(set, "SLURM_SUBMIT_HOST="+host)
 	}
 	switch {
-	case s.c.o.WasSet("job-name") == slurm.FromCommandLine:
+	case s.c.o.WasSet("job-name") == opt.FromCommandLine:
 		set = append(set, "SLURM_JOB_NAME="+s.c.o.Job.Name)
 	case len(s.c.args) > 0 && variable(environ, "SLURM_JOB_NAME") == "": // a job that is not srun's own surroundings (--jobid)
 		set = append(set, "SLURM_JOB_NAME="+filepath.Base(s.c.args[0]))
 	}
 	if s.spread != nil {
-		set = append(set, "SLURM_JOB_NODELIST="+list, "SLURM_JOB_NUM_NODES="+number, "SLURM_JOB_CPUS_PER_NODE="+slurm.CompressCounts(s.spread.cpus))
+		set = append(set, "SLURM_JOB_NODELIST="+list, "SLURM_JOB_NUM_NODES="+number, "SLURM_JOB_CPUS_PER_NODE="+env.CompressCounts(s.spread.cpus))
 	}
 	set = append(set, s.c.placement(max(g.Tasks, s.start.All), len(nodes))...)
-	if s.c.o.Run.KeepCounts {
+	if s.c.o.Step.KeepCounts {
 		for _, name := range []string{"SLURM_NNODES", "SLURM_JOB_NUM_NODES", "SLURM_NTASKS", "SLURM_NPROCS"} {
 			if v := s.c.In.Env(name); v != "" {
 				set = append(set, name+"="+v)
@@ -172,18 +191,18 @@ func (s *stepIO) environment(environ []string) ([]byte, error) {
 	}
 	if s.libraries != "" {
 		path := s.libraries
-		if had := variable(env, "LD_LIBRARY_PATH"); had != "" {
+		if had := variable(vars, "LD_LIBRARY_PATH"); had != "" {
 			path += ":" + had
 		}
 		set = append(set, "LD_LIBRARY_PATH="+path)
 	}
 	if s.noDevices { // those that the batch script has are not for the step
-		env = slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
+		vars = slices.DeleteFunc(slices.Clone(vars), func(entry string) bool {
 			name, _, _ := strings.Cut(entry, "=")
-			return slurm.NamesDevices(name)
+			return env.NamesDevices(name)
 		})
 	}
-	return slurm.SetEnvironment(env, set), nil
+	return env.SetEnvironment(vars, set), nil
 }
 
 // run runs the tasks and relays until all have ended.

@@ -5,14 +5,14 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
 
 // TestNoKillSparesOtherNodes: with --no-kill a lost node fails the step, but does not end it.
 func TestNoKillSparesOtherNodes(t *testing.T) {
-	c := &StepCommand{In: &cli.Invocation{Stderr: io.Discard}, o: &slurm.Options{Job: job.Request{NoKill: true}}}
+	c := &StepCommand{In: &cli.Invocation{Stderr: io.Discard}, o: &opt.Options{Job: job.Request{NoKill: true}}}
 	s := &stepIO{c: c, start: &api.StepStart{}, grant: &api.Grant{}}
 	s.event(&api.StepEvent{Lost: "the connection broke"})
 	if s.ending.Load() || s.code != 1 {

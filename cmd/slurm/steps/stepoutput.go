@@ -22,7 +22,7 @@ func (s *stepIO) write(o *api.Output) {
 	if s.only[at] >= 0 && s.only[at] != int64(o.Task) {
 		return
 	}
-	if !s.c.o.Run.Label {
+	if !s.c.o.Step.Label {
 		s.lines(k, data)
 		return
 	}
@@ -52,7 +52,7 @@ func (s *stepIO) lines(k partKey, data []byte) {
 		data = append(kept, data...)
 	}
 	end := bytes.LastIndexByte(data, '\n') + 1
-	if len(data)-end >= mostUnended || s.c.o.Run.Unbuffered || s.start.Terminal {
+	if len(data)-end >= mostUnended || s.c.o.Step.Unbuffered || s.start.Terminal {
 		end = len(data)
 	}
 	s.raw(k, data[:end])
@@ -63,7 +63,7 @@ func (s *stepIO) lines(k partKey, data []byte) {
 func (s *stepIO) flush(k partKey) {
 	rest := s.parts[k]
 	delete(s.parts, k)
-	if len(rest) > 0 && s.c.o.Run.Label {
+	if len(rest) > 0 && s.c.o.Step.Label {
 		s.line(k, append(rest, '\n'))
 		return
 	}

@@ -25,7 +25,8 @@ func (s *stepIO) watchSignals() (stop func()) {
 		signal.Notify(ch, syscall.SIGWINCH)
 	}
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGALRM)
-	done, last := make(chan struct{}), s.program.single() && !s.first
+	done := make(chan struct{})
+	last := s.program.single() && !s.first
 	go func() {
 		var interrupts []time.Time
 		for {
@@ -68,7 +69,7 @@ func dieOf(ch <-chan os.Signal) {
 const signalTime = 200 * time.Millisecond
 
 func (s *stepIO) signalled(number syscall.Signal) {
-	if slices.Contains(s.c.o.Run.Ignore, uint8(number)) {
+	if slices.Contains(s.c.o.Step.Ignore, uint8(number)) {
 		return
 	}
 	switch number {
@@ -90,14 +91,14 @@ func (s *stepIO) signalled(number syscall.Signal) {
 
 // interrupted acts on a SIGINT by how many came before within a second each.
 func (s *stepIO) interrupted(at []time.Time) {
-	if slices.Contains(s.c.o.Run.Ignore, uint8(syscall.SIGINT)) {
+	if slices.Contains(s.c.o.Step.Ignore, uint8(syscall.SIGINT)) {
 		return
 	}
 	quick := 1
 	for i := len(at) - 1; i > 0 && at[i].Sub(at[i-1]) < time.Second; i-- {
 		quick++
 	}
-	switch run := &s.c.o.Run; {
+	switch run := &s.c.o.Step; {
 	case quick > 2:
 		s.say("forcing job termination")
 		s.abort()

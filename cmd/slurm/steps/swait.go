@@ -8,14 +8,15 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
 
 // SwaitFlags is the grammar of swait(1).
-func SwaitFlags() []slurm.Flag {
-	return []slurm.Flag{
-		{Name: "help", Short: 'h'}, {Name: "quiet", Short: 'Q'}, {Name: "timeout", Arg: slurm.RequiredArg}, {Name: "usage"},
+func SwaitFlags() []opt.Flag {
+	return []opt.Flag{
+		{Name: "help", Short: 'h'}, {Name: "quiet", Short: 'Q'}, {Name: "timeout", Arg: opt.RequiredArg}, {Name: "usage"},
 		{Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
 	}
 }

@@ -18,7 +18,8 @@ import (
 // are. restore undoes it.
 func (s *stepIO) rawTerminal() (restore func()) {
 	if rows, columns, ok := windowSize(0); ok {
-		s.start.Rows, s.start.Columns = rows, columns
+		s.start.Rows = rows
+		s.start.Columns = columns
 	}
 	var old syscall.Termios
 	if cli.TerminalCall(0, syscall.TCGETS, unsafe.Pointer(&old)) != 0 {
@@ -34,7 +35,8 @@ func (s *stepIO) rawTerminal() (restore func()) {
 	own := &rawLines{to: s.c.In.Stderr}
 	if cli.IsTerminal(os.Stderr) {
 		own.raw.Store(true)
-		s.c.In.Stderr, s.err = own, own
+		s.c.In.Stderr = own
+		s.err = own
 	}
 	return func() {
 		own.raw.Store(false)

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -20,17 +20,17 @@ import (
 
 // Sbatch submits a batch job: sbatch(1).
 func Sbatch(in *cli.Invocation) int {
-	s := &Submission{In: in, input: &slurm.Input{
-		Program: slurm.Sbatch, Now: in.Now(), Dir: in.Dir, UID: in.UID, ReadFile: os.ReadFile,
+	s := &Submission{In: in, input: &opt.Input{
+		Program: opt.Sbatch, Now: in.Now(), Dir: in.Dir, UID: in.UID, ReadFile: os.ReadFile,
 	}}
 	if err := in.WithSite(s.input, s.readCommandLine); err != nil {
 		return s.Fail(err)
 	}
-	switch act := &s.first.Act; {
+	switch act := &s.first.Client; {
 	case act.Help:
-		return cli.PrintOptions(in, slurm.Sbatch)
+		return cli.PrintOptions(in, opt.Sbatch)
 	case act.Usage:
-		cli.PrintUsage(in, "script [args...]", cli.JobFlags(slurm.Sbatch))
+		cli.PrintUsage(in, "script [args...]", cli.JobFlags(opt.Sbatch))
 		return 0
 	case act.Version:
 		return cli.PrintVersion(in)
@@ -51,13 +51,13 @@ func Sbatch(in *cli.Invocation) int {
 // Submission is one call of sbatch on its way to the controller.
 type Submission struct {
 	In       *cli.Invocation
-	input    *slurm.Input
-	cli      [][]slurm.Given // by component
-	args     []string        // script and its arguments
-	first    *slurm.Options  // environment and command line alone: what sbatch itself acts on
+	input    *opt.Input
+	cli      [][]opt.Given // by component
+	args     []string      // script and its arguments
+	first    *opt.Options  // environment and command line alone: what sbatch itself acts on
 	script   []byte
 	name     string // of the script, for messages
-	jobs     []*slurm.Options
+	jobs     []*opt.Options
 	Warnings []string
 	noted    []string // see Notes
 }
@@ -65,11 +65,12 @@ type Submission struct {
 // readCommandLine splits the words at ":" into components and reads the options
 // of each.
 func (s *Submission) readCommandLine() error {
-	flags, rest := s.input.Flags(), s.In.Args
+	flags := s.input.Flags()
+	rest := s.In.Args
 	s.cli = nil
-	s.first = slurm.NewOptions(s.input)
+	s.first = opt.NewOptions(s.input)
 	for {
-		given, left, err := slurm.Getopt(rest, flags, true)
+		given, left, err := opt.Getopt(rest, flags, true)
 		if err != nil {
 			return err
 		}
@@ -81,26 +82,26 @@ func (s *Submission) readCommandLine() error {
 		rest = left[1:]
 	}
 	for _, given := range s.cli {
-		try := slurm.NewOptions(s.input) // a bad value is said before the script is looked for
+		try := opt.NewOptions(s.input) // a bad value is said before the script is looked for
 		for _, g := range given {
 			o := try
 			switch g.Flag.Name {
 			case "help", "usage", "version", "wrap", "quiet", "verbose", "ignore-pbs", "parsable":
 				o = s.first
 			}
-			if err := o.Apply([]slurm.Given{g}, slurm.FromCommandLine); err != nil {
+			if err := o.Apply([]opt.Given{g}, opt.FromCommandLine); err != nil {
 				return err
 			}
-			if s.first.Act.Help || s.first.Act.Usage || s.first.Act.Version {
+			if s.first.Client.Help || s.first.Client.Usage || s.first.Client.Version {
 				return nil
 			}
 		}
 	}
 	if v, ok := s.In.Getenv("SBATCH_IGNORE_PBS"); ok && v != "0" {
-		s.first.Act.IgnorePBS = true
+		s.first.Client.IgnorePBS = true
 	}
-	if s.first.Act.Wrapped && len(s.args) > 0 {
-		return &slurm.OptionError{Text: "Script arguments not permitted with --wrap option", Code: 1}
+	if s.first.Client.Wrapped && len(s.args) > 0 {
+		return &opt.OptionError{Text: "Script arguments not permitted with --wrap option", Code: 1}
 	}
 	return nil
 }
@@ -108,9 +109,9 @@ func (s *Submission) readCommandLine() error {
 // readScript reads the script from its file, from --wrap or from stdin.
 func (s *Submission) readScript() error {
 	switch {
-	case s.first.Act.Wrapped:
+	case s.first.Client.Wrapped:
 		s.name = "wrap"
-		s.script = []byte("#!/bin/sh\n# This script was created by sbatch --wrap.\n\n" + s.first.Act.Wrap + "\n")
+		s.script = []byte("#!/bin/sh\n# This script was created by sbatch --wrap.\n\n" + s.first.Client.Wrap + "\n")
 		return nil
 	case len(s.args) == 0:
 		s.name = "stdin"
@@ -124,7 +125,7 @@ func (s *Submission) readScript() error {
 		s.name = filepath.Base(path)
 		f, err := os.Open(path)
 		if err != nil {
-			return &slurm.ScriptError{Lines: []string{"Unable to open file " + s.openedName(path)}, Code: 1}
+			return &opt.ScriptError{Lines: []string{"Unable to open file " + s.openedName(path)}, Code: 1}
 		}
 		defer f.Close()
 		data, err := cli.ReadBounded(f, "Script "+s.args[0])
@@ -134,7 +135,7 @@ func (s *Submission) readScript() error {
 		s.script = data
 		s.args[0] = s.recordedName(s.args[0], path)
 	}
-	return slurm.CheckScript(s.script)
+	return opt.CheckScript(s.script)
 }
 
 // openedName is the name of a script that can't be opened, as Slurm says it: where it
@@ -201,9 +202,9 @@ func readable(path string) bool {
 // environment, then command line. Options that are not reset for each component
 // are taken over by the later ones.
 func (s *Submission) readComponents() error {
-	directives := &slurm.Directives{Components: [][]slurm.Given{nil}}
-	if !s.first.Act.Wrapped {
-		d, err := slurm.ReadDirectives(s.script, s.name, s.first.Act.IgnorePBS, s.input.Site...)
+	directives := &opt.Directives{Components: [][]opt.Given{nil}}
+	if !s.first.Client.Wrapped {
+		d, err := opt.ReadDirectives(s.script, s.name, s.first.Client.IgnorePBS, s.input.Site...)
 		if err != nil {
 			return err
 		}
@@ -211,7 +212,7 @@ func (s *Submission) readComponents() error {
 	}
 	s.Warnings = append(s.Warnings, directives.Warnings...)
 	for i := range max(len(directives.Components), len(s.cli)) {
-		o := slurm.NewOptions(s.input)
+		o := opt.NewOptions(s.input)
 		err := s.component(o, directives.Components, i)
 		s.Warnings = append(s.Warnings, o.Warnings...)
 		if err != nil {
@@ -223,21 +224,22 @@ func (s *Submission) readComponents() error {
 }
 
 // component sets and checks the options of component n.
-func (s *Submission) component(o *slurm.Options, directives [][]slurm.Given, n int) error {
+func (s *Submission) component(o *opt.Options, directives [][]opt.Given, n int) error {
 	if len(s.cli) > 1 { // Slurm reads the command line twice: what is not of one component alone begins with its last value
-		if err := s.applyAll(o, s.cli, len(s.cli), slurm.FromCommandLine); err != nil {
+		if err := s.applyAll(o, s.cli, len(s.cli), opt.FromCommandLine); err != nil {
 			return err
 		}
 	}
-	if err := s.applyAll(o, directives, n, slurm.FromDirective); err != nil {
+	if err := s.applyAll(o, directives, n, opt.FromDirective); err != nil {
 		return err
 	}
 	if err := o.ApplyEnvironment(s.In.Getenv); err != nil {
 		return err
 	}
 	// The options of the last component on the command line are those of all further ones that the script has.
-	if n = min(n, len(s.cli)-1); n >= 0 {
-		if err := o.Apply(s.cli[n], slurm.FromCommandLine); err != nil {
+	n = min(n, len(s.cli)-1)
+	if n >= 0 {
+		if err := o.Apply(s.cli[n], opt.FromCommandLine); err != nil {
 			return err
 		}
 	}
@@ -245,13 +247,13 @@ func (s *Submission) component(o *slurm.Options, directives [][]slurm.Given, n i
 }
 
 // applyAll sets the options of component n after what it takes over.
-func (s *Submission) applyAll(o *slurm.Options, components [][]slurm.Given, n int, from slurm.Source) error {
+func (s *Submission) applyAll(o *opt.Options, components [][]opt.Given, n int, from opt.Source) error {
 	for i, given := range components {
 		if i > n {
 			break
 		}
 		if i < n {
-			given = slurm.Sticky(given)
+			given = opt.Sticky(given)
 		}
 		if err := o.Apply(given, from); err != nil {
 			return err
@@ -273,11 +275,11 @@ func (s *Submission) Warn(quiet bool) {
 
 // Fail prints an error as Slurm does and returns its exit code.
 func (s *Submission) Fail(err error) int {
-	s.Warn(s.first != nil && s.first.Act.Quiet)
-	var usage *slurm.UsageError
-	var script *slurm.ScriptError
-	var option *slurm.OptionError
-	var help *slurm.HelpError
+	s.Warn(s.first != nil && s.first.Client.Quiet)
+	var usage *opt.UsageError
+	var script *opt.ScriptError
+	var option *opt.OptionError
+	var help *opt.HelpError
 	switch {
 	case errors.As(err, &help):
 		s.In.Stdout.WriteString(help.Text)
@@ -318,8 +320,9 @@ func (s *Submission) Fail(err error) int {
 
 // submit sends the request and prints the answer.
 func (s *Submission) submit(request *api.SubmitRequest) int {
-	in, act := s.In, s.jobs[0].Act
-	quiet := s.first.Act.Quiet || act.Quiet
+	in := s.In
+	act := s.jobs[0].Client
+	quiet := s.first.Client.Quiet || act.Quiet
 	s.Warn(quiet)
 	if err := in.BecomeAsked(act.User, act.Group); err != nil {
 		return s.Fail(err)
@@ -397,7 +400,9 @@ func (s *Submission) componentsCouldStart(client *api.Client, request *api.Submi
 			return s.Fail(err)
 		}
 		nodes = append(nodes, names...)
-		all.Job, all.Start, all.CPUs = max(all.Job, t.Job), max(all.Start, t.Start), all.CPUs+t.CPUs
+		all.Job = max(all.Job, t.Job)
+		all.Start = max(all.Start, t.Start)
+		all.CPUs = all.CPUs + t.CPUs
 	}
 	hostlist.Sort(nodes)
 	fmt.Fprintf(s.In.Stderr, "%s: Job %d to start at %s using %d processors on %s\n", s.In.Name, all.Job,
@@ -414,9 +419,9 @@ func (s *Submission) report(reply *api.SubmitReply, quiet bool) {
 	id := strconv.FormatUint(uint64(reply.Jobs[0]), 10) // the first use of fmt costs more than all else here
 	switch {
 	case quiet:
-	case s.jobs[0].Act.Parsable && cluster != "":
+	case s.jobs[0].Client.Parsable && cluster != "":
 		s.In.Stdout.WriteString(id + ";" + cluster + "\n")
-	case s.jobs[0].Act.Parsable:
+	case s.jobs[0].Client.Parsable:
 		s.In.Stdout.WriteString(id + "\n")
 	case cluster != "":
 		s.In.Stdout.WriteString("Submitted batch job " + id + " on cluster " + cluster + "\n")
@@ -436,7 +441,8 @@ func (s *Submission) Refused(err error, testOnly bool) int {
 	lines := strings.Split(e.Text, "\n")
 	last := len(lines) - 1
 	if testOnly && strings.HasSuffix(lines[0], "can not be satisfied") { // Slurm says this of jobs alone
-		lines, last = lines[last:], 0
+		lines = lines[last:]
+		last = 0
 	}
 	for _, line := range lines[:last] {
 		s.In.Errorf("%s", line)

@@ -12,6 +12,8 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/env"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/startlimit"
 )
@@ -23,7 +25,7 @@ func (s *Submission) request() (*api.SubmitRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &api.SubmitRequest{Script: s.script, Environment: env, TestOnly: leader.Act.TestOnly}
+	r := &api.SubmitRequest{Script: s.script, Environment: env, TestOnly: leader.Client.TestOnly}
 	host, err := os.Hostname()
 	if err != nil {
 		return nil, fmt.Errorf("reading the host's name: %w", err)
@@ -35,7 +37,8 @@ func (s *Submission) request() (*api.SubmitRequest, error) {
 		}
 		j := api.SubmitJob{Request: o.Job, Array: o.Array, Dependency: o.Dependency, Hold: o.Hold, Requeue: o.RequeueChosen()}
 		if o.Priority != nil {
-			j.HasPriority, j.Priority = true, *o.Priority
+			j.HasPriority = true
+			j.Priority = *o.Priority
 		}
 		r.Jobs = append(r.Jobs, j)
 	}
@@ -43,12 +46,12 @@ func (s *Submission) request() (*api.SubmitRequest, error) {
 }
 
 // fill adds what follows from the call itself.
-func (s *Submission) fill(o *slurm.Options, host string, leader bool) error {
+func (s *Submission) fill(o *opt.Options, host string, leader bool) error {
 	r := &o.Job
 	b := &r.Batch
 	if r.Name == "" {
 		switch {
-		case s.first.Act.Wrapped:
+		case s.first.Client.Wrapped:
 			r.Name = "wrap"
 		case len(s.args) > 0:
 			r.Name = filepath.Base(s.args[0])
@@ -59,14 +62,16 @@ func (s *Submission) fill(o *slurm.Options, host string, leader bool) error {
 	if b.WorkDir == "" {
 		b.WorkDir = s.In.Dir
 	}
-	slurm.ResolveStaging(r)
-	b.SubmitDir, b.SubmitHost = s.In.Dir, host
+	opt.ResolveStaging(r)
+	b.SubmitDir = s.In.Dir
+	b.SubmitHost = host
 	b.Umask = Umask(s.In)
 	r.SubmitLine = SubmitLine(s.In.Name, s.In.Args)
 	if leader && len(s.args) > 0 {
-		b.Command, b.Args = s.args[0], s.args[1:]
+		b.Command = s.args[0]
+		b.Args = s.args[1:]
 	}
-	names, err := slurm.PropagatedLimits(o.Act.Propagate)
+	names, err := slurm.PropagatedLimits(o.Client.Propagate)
 	if err != nil {
 		return err
 	}
@@ -75,14 +80,14 @@ func (s *Submission) fill(o *slurm.Options, host string, leader bool) error {
 }
 
 // environment is what the job gets of ours, by --export and --export-file.
-func (s *Submission) environment(o *slurm.Options) (env []byte, userEnv bool, err error) {
+func (s *Submission) environment(o *opt.Options) (env []byte, userEnv bool, err error) {
 	export, err := slurm.ParseExport(o.Job.Batch.Export)
 	if err != nil {
 		return nil, false, err
 	}
-	if o.WasSet("export-file") == slurm.Unset {
+	if o.WasSet("export-file") == opt.Unset {
 		env = export.Environment(s.In.Environ)
-	} else if env, err = readExportFile(o.Act.ExportFile); err != nil {
+	} else if env, err = readExportFile(o.Client.ExportFile); err != nil {
 		return nil, false, err
 	}
 	if o.Dependency != "" {
@@ -99,31 +104,31 @@ func (s *Submission) environment(o *slurm.Options) (env []byte, userEnv bool, er
 }
 
 // ToldByOptions are variables of a job that its record does not have.
-func ToldByOptions(o *slurm.Options) []string {
-	out := slices.Clone(o.Tell)
-	if o.WasSet("gpus-per-node") != slurm.Unset { // the node can't tell it from --gres
-		out = append(out, "SLURM_GPUS_PER_NODE="+slurm.GPUText(o.Job.Gres.PerNode))
+func ToldByOptions(o *opt.Options) []string {
+	out := slices.Clone(o.ExtraEnv)
+	if o.WasSet("gpus-per-node") != opt.Unset { // the node can't tell it from --gres
+		out = append(out, "SLURM_GPUS_PER_NODE="+env.GPUText(o.Job.Gres.PerNode))
 	}
-	if o.Run.KillOnOOM {
+	if o.Step.KillOnOOM {
 		out = append(out, "SLURM_OOM_KILL_STEP=1")
 	}
-	if b := o.Run.MemBind; b != nil {
+	if b := o.Step.MemBind; b != nil {
 		out = append(out, b.Variables()...)
 	}
 	return out
 }
 
 // componentRequests adds what the components of a heterogeneous job ask for.
-func (s *Submission) componentRequests(env []byte) []byte {
+func (s *Submission) componentRequests(vars []byte) []byte {
 	for i, o := range s.jobs {
-		env = slurm.JoinEnvironment(env, slurm.ComponentRequest(i, &o.Job)...)
-		if n := o.Job.Size.Tasks; n > 0 && o.WasSet("ntasks") != slurm.Unset {
+		vars = slurm.JoinEnvironment(vars, env.ComponentRequest(i, &o.Job)...)
+		if n := o.Job.Size.Tasks; n > 0 && o.WasSet("ntasks") != opt.Unset {
 			for _, name := range []string{"SLURM_NTASKS_HET_GROUP", "SLURM_NPROCS_HET_GROUP", "SLURM_NTASKS_PACK_GROUP", "SLURM_NPROCS_PACK_GROUP"} {
-				env = slurm.JoinEnvironment(env, fmt.Sprintf("%s_%d=%d", name, i, n))
+				vars = slurm.JoinEnvironment(vars, fmt.Sprintf("%s_%d=%d", name, i, n))
 			}
 		}
 	}
-	return env
+	return vars
 }
 
 // readExportFile reads NUL separated variables from a file or, named by its
@@ -131,12 +136,12 @@ func (s *Submission) componentRequests(env []byte) []byte {
 func readExportFile(name string) ([]byte, error) {
 	f, err := openExportFile(name)
 	if err != nil {
-		return nil, &slurm.OptionError{Text: "Could not open user environment file " + name, Hint: err.Error(), Code: 1}
+		return nil, &opt.OptionError{Text: "Could not open user environment file " + name, Hint: err.Error(), Code: 1}
 	}
 	defer f.Close()
 	data, err := cli.ReadBounded(f, "Export file "+name)
 	if errors.Is(err, syscall.EBADF) {
-		return nil, &slurm.OptionError{Text: "Could not open user environment file " + name, Hint: err.Error(), Code: 1}
+		return nil, &opt.OptionError{Text: "Could not open user environment file " + name, Hint: err.Error(), Code: 1}
 	}
 	if err != nil {
 		return nil, err

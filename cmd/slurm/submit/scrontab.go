@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
@@ -27,10 +28,10 @@ const newCrontab = `# Recurring jobs. A line is an entry, a variable (NAME=value
 `
 
 // ScrontabFlags is the grammar of scrontab(1).
-func ScrontabFlags() []slurm.Flag {
-	return []slurm.Flag{
+func ScrontabFlags() []opt.Flag {
+	return []opt.Flag{
 		{Name: "e", Short: 'e'}, {Name: "help"}, {Name: "l", Short: 'l'}, {Name: "r", Short: 'r'},
-		{Name: "u", Short: 'u', Arg: slurm.RequiredArg, Note: "for root only, who becomes that user"}, {Name: "usage"}, {Name: "v", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
+		{Name: "u", Short: 'u', Arg: opt.RequiredArg, Note: "for root only, who becomes that user"}, {Name: "usage"}, {Name: "v", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
 	}
 }
 
@@ -194,7 +195,7 @@ func (c *crontabCommand) edit() int {
 		if !ok || !again {
 			return 0
 		}
-		text = slurm.MarkLines(edited, "#BAD: ", bad.First, bad.Last)
+		text = opt.MarkLines(edited, "#BAD: ", bad.First, bad.Last)
 	}
 }
 
@@ -259,7 +260,9 @@ func (c *crontabCommand) runEditor(text string) (string, error) {
 		editor = "vi"
 	}
 	cmd := exec.Command(editor, name)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.in.Stdin, os.Stdout, c.in.Stderr
+	cmd.Stdin = c.in.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = c.in.Stderr
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("editor returned non-zero exit code: %w", err)
 	}
@@ -272,8 +275,8 @@ func (c *crontabCommand) runEditor(text string) (string, error) {
 
 // install puts a crontab in the place of the user's. bad are the lines that are
 // wrong, if the exit code says that it failed because of some.
-func (c *crontabCommand) install(text string) (bad *slurm.CronError, code int) {
-	entries, err := slurm.ParseCrontab(text)
+func (c *crontabCommand) install(text string) (bad *opt.CronError, code int) {
+	entries, err := opt.ParseCrontab(text)
 	if err == nil {
 		var request *api.CrontabRequest
 		if request, err = c.request(text, entries); err == nil {
@@ -290,7 +293,7 @@ func (c *crontabCommand) install(text string) (bad *slurm.CronError, code int) {
 }
 
 // request makes the message to the controller.
-func (c *crontabCommand) request(text string, entries []slurm.CronEntry) (*api.CrontabRequest, error) {
+func (c *crontabCommand) request(text string, entries []opt.CronEntry) (*api.CrontabRequest, error) {
 	r := &api.CrontabRequest{Text: text, Environment: slurm.JoinEnvironment(nil, "SLURM_GET_USER_ENV=1")}
 	host, err := os.Hostname()
 	if err != nil {
@@ -300,7 +303,7 @@ func (c *crontabCommand) request(text string, entries []slurm.CronEntry) (*api.C
 		e := &entries[i]
 		j, err := c.job(e, host)
 		if err != nil {
-			return nil, &slurm.CronError{First: e.First, Last: e.Last, Text: err.Error()}
+			return nil, &opt.CronError{First: e.First, Last: e.Last, Text: err.Error()}
 		}
 		r.Entries = append(r.Entries, api.CrontabEntry{
 			Cron: job.Cron{Spec: e.Spec, First: uint32(e.First), Last: uint32(e.Last)}, Script: []byte(e.Script), Job: *j,
@@ -310,14 +313,14 @@ func (c *crontabCommand) request(text string, entries []slurm.CronEntry) (*api.C
 }
 
 // job makes the job of one entry.
-func (c *crontabCommand) job(e *slurm.CronEntry, host string) (*api.SubmitJob, error) {
+func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, error) {
 	in := c.in
-	input := &slurm.Input{Program: slurm.Sbatch, Now: in.Now(), Dir: c.who.Home, UID: in.UID, ReadFile: os.ReadFile}
-	o := slurm.NewOptions(input)
-	var given []slurm.Given
+	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.who.Home, UID: in.UID, ReadFile: os.ReadFile}
+	o := opt.NewOptions(input)
+	var given []opt.Given
 	var rest []string
 	err := in.WithSite(input, func() (err error) {
-		given, rest, err = slurm.Getopt(e.Options, input.Flags(), true)
+		given, rest, err = opt.Getopt(e.Options, input.Flags(), true)
 		return err
 	})
 	if err != nil {
@@ -326,7 +329,7 @@ func (c *crontabCommand) job(e *slurm.CronEntry, host string) (*api.SubmitJob, e
 	if len(rest) > 0 {
 		return nil, fmt.Errorf("Invalid option found in #SCRON line: %s", rest[0])
 	}
-	if err := o.Apply(given, slurm.FromDirective); err != nil {
+	if err := o.Apply(given, opt.FromDirective); err != nil {
 		return nil, err
 	}
 	if err := o.Finish(); err != nil {
@@ -340,17 +343,21 @@ func (c *crontabCommand) job(e *slurm.CronEntry, host string) (*api.SubmitJob, e
 	if b.WorkDir == "" {
 		b.WorkDir = c.who.Home
 	}
-	b.GetUserEnv, b.SubmitDir, b.SubmitHost, b.Umask = true, b.WorkDir, host, processUmask()
+	b.GetUserEnv = true
+	b.SubmitDir = b.WorkDir
+	b.SubmitHost = host
+	b.Umask = processUmask()
 	o.Job.SubmitLine = SubmitLine(filepath.Base(in.Name), in.Args)
 	j := &api.SubmitJob{Request: o.Job, Array: o.Array, Dependency: o.Dependency, Hold: o.Hold}
 	if o.Priority != nil {
-		j.HasPriority, j.Priority = true, *o.Priority
+		j.HasPriority = true
+		j.Priority = *o.Priority
 	}
 	return j, nil
 }
 
 // send sends a request that is about some entries and prints what came of it.
-func (c *crontabCommand) send(r *api.CrontabRequest, entries []slurm.CronEntry) (bad *slurm.CronError, code int) {
+func (c *crontabCommand) send(r *api.CrontabRequest, entries []opt.CronEntry) (bad *opt.CronError, code int) {
 	var reply api.CrontabResult
 	if code := c.call(r, &reply); code != 0 {
 		return nil, code
@@ -358,7 +365,7 @@ func (c *crontabCommand) send(r *api.CrontabRequest, entries []slurm.CronEntry) 
 	if reply.Failure != "" && int(reply.Failed) < len(entries) {
 		e := &entries[reply.Failed]
 		fmt.Fprintf(c.in.Stdout, "There was an issue with the job submission on lines %d-%d\nThe error message was: %s\n", e.First+1, e.Last+1, reply.Failure)
-		return &slurm.CronError{First: e.First, Last: e.Last, Text: reply.Failure}, 1
+		return &opt.CronError{First: e.First, Last: e.Last, Text: reply.Failure}, 1
 	}
 	for _, m := range reply.Messages {
 		fmt.Fprintf(c.in.Stderr, "%s: %s\n", c.in.Name, m)

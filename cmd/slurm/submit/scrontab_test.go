@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
 // The message that a crontab becomes.
 func TestCrontabRequest(t *testing.T) {
 	text := "A=/bin\n#SCRON -J named -o out -n 2\n@daily $A/true x\n0 5 * * * /bin/date -u\n"
-	entries, err := slurm.ParseCrontab(text)
+	entries, err := opt.ParseCrontab(text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,8 @@ func TestCrontabRequest(t *testing.T) {
 	if err != nil || len(r.Entries) != 2 || r.Text != text || string(r.Environment) != "SLURM_GET_USER_ENV=1" {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	a, b := &r.Entries[0], &r.Entries[1]
+	a := &r.Entries[0]
+	b := &r.Entries[1]
 	if q := &a.Job.Request; q.Name != "named" || q.Size.Tasks != 2 || q.Batch.Stdout != "out" || q.Batch.WorkDir != "/home/anna" || !q.Batch.GetUserEnv {
 		t.Errorf("first: %+v", q)
 	}
@@ -43,7 +44,10 @@ func TestEditor(t *testing.T) {
 		t.Fatal(err)
 	}
 	env := map[string]string{"EDITOR": editor, "TMPDIR": dir}
-	c := &crontabCommand{in: &cli.Invocation{Getenv: func(n string) (string, bool) { v, ok := env[n]; return v, ok }, Stdin: strings.NewReader(""), Stderr: os.Stderr}}
+	c := &crontabCommand{in: &cli.Invocation{Getenv: func(n string) (string, bool) {
+		v, ok := env[n]
+		return v, ok
+	}, Stdin: strings.NewReader(""), Stderr: os.Stderr}}
 	got, err := c.runEditor("before\n")
 	seen, _ := os.ReadFile(dir + "/seen")
 	if err != nil || got != "changed\n" || string(seen) != "before\n" {

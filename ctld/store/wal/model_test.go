@@ -103,7 +103,8 @@ func (s *sim) entries(most int) []*raft.Log {
 			l.Data = nil
 		}
 		if rapid.Bool().Draw(t, "more") {
-			l.Extensions, l.AppendedAt = []byte("more"), time.Unix(1_700_000_000, int64(s.term)).UTC()
+			l.Extensions = []byte("more")
+			l.AppendedAt = time.Unix(1_700_000_000, int64(s.term)).UTC()
 		}
 		logs = append(logs, l)
 	}
@@ -118,7 +119,8 @@ func (s *sim) settled(err error, c change) {
 	}
 	switch {
 	case err == nil:
-		s.want, s.perhaps = c(s.want), nil
+		s.want = c(s.want)
+		s.perhaps = nil
 	case errors.Is(err, errWrite):
 		s.perhaps = may[1:]
 	case errors.Is(err, errPower):
@@ -150,7 +152,8 @@ func (s *sim) reboot(may []model) {
 	for _, m := range may {
 		d := differs(s.log, m)
 		if d == "" {
-			s.want, s.perhaps = m, nil
+			s.want = m
+			s.perhaps = nil
 			return
 		}
 		said = append(said, d)

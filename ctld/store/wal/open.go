@@ -133,7 +133,8 @@ func (l *Log) stored(id uint64) ([]*raft.Log, error) {
 	if !valid[0] || valid[1] && l.segments[1].head.generation > l.segments[0].head.generation {
 		l.now = 1
 	}
-	last, before := l.segments[l.now], l.segments[1-l.now]
+	last := l.segments[l.now]
+	before := l.segments[1-l.now]
 	logs, err := last.records(data[l.now])
 	if err != nil || last.head.settled {
 		return logs, err

@@ -120,12 +120,14 @@ func readEntries(data []byte, count uint32) ([]*raft.Log, bool) {
 		if at := int64(le.Uint64(data[16:])); at != 0 {
 			l.AppendedAt = time.Unix(0, at).UTC()
 		}
-		n, m := uint64(le.Uint32(data[25:])), uint64(le.Uint32(data[29:]))
+		n := uint64(le.Uint32(data[25:]))
+		m := uint64(le.Uint32(data[29:]))
 		data = data[entryBytes:]
 		if n+m > uint64(len(data)) {
 			return nil, false
 		}
-		l.Data, l.Extensions = clone(data[:n]), clone(data[n:n+m])
+		l.Data = clone(data[:n])
+		l.Extensions = clone(data[n : n+m])
 		data = data[n+m:]
 		logs = append(logs, l)
 	}

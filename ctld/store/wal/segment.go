@@ -82,7 +82,9 @@ func (s *segment) begin(h header) error {
 	if _, err := s.disk.WriteAt(h.encode(), 0); err != nil {
 		return err
 	}
-	s.head, s.end, s.next = h, headRoom, h.first
+	s.head = h
+	s.end = headRoom
+	s.next = h.first
 	return nil
 }
 
@@ -122,7 +124,8 @@ func (s *segment) load() (data []byte, valid bool, err error) {
 // records reads what the segment holds, and finds its end.
 func (s *segment) records(data []byte) ([]*raft.Log, error) {
 	var logs []*raft.Log
-	s.end, s.next = headRoom, s.head.first
+	s.end = headRoom
+	s.next = s.head.first
 	for {
 		r, ok := readRecord(data[s.end:], s.head.id, s.head.generation)
 		if !ok || r.number != s.next {

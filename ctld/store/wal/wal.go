@@ -131,7 +131,8 @@ func (l *Log) turn() error {
 		return err
 	}
 	l.reading.Lock()
-	l.old, l.fresh = l.fresh, newStretch()
+	l.old = l.fresh
+	l.fresh = newStretch()
 	l.reading.Unlock()
 	done := make(chan error, 1)
 	logs := l.old.logs
@@ -157,7 +158,8 @@ func (l *Log) handOn(logs []*raft.Log) error {
 		if err := l.behind.StoreLogs(logs[:n]); err != nil {
 			return err
 		}
-		if logs = logs[n:]; len(logs) > 0 {
+		logs = logs[n:]
+		if len(logs) > 0 {
 			time.Sleep(handPause)
 		}
 	}
@@ -166,13 +168,15 @@ func (l *Log) handOn(logs []*raft.Log) error {
 
 // begin empties the other segment and makes it the one that is written.
 func (l *Log) begin(settled bool) error {
-	s, other := l.segments[l.now], l.segments[1-l.now]
+	s := l.segments[l.now]
+	other := l.segments[1-l.now]
 	h := header{id: s.head.id, generation: s.head.generation + 1, first: s.next, settled: settled}
 	if err := other.begin(h); err != nil {
 		s.shut() // the header may be on disk all the same
 		return fmt.Errorf("begin a segment of the raft log: %w", err)
 	}
-	l.now, l.doubt = 1-l.now, false
+	l.now = 1 - l.now
+	l.doubt = false
 	l.reading.Lock()
 	defer l.reading.Unlock()
 	l.least[l.now] = 0

@@ -137,7 +137,10 @@ func TestDamageIsFound(t *testing.T) {
 		{"the length of a record", 5, flip(0, headRoom+24)},
 		{"the last record of the older segment", 9, flip(0, headRoom+1800)},
 		{"all records of the older segment", 9, func(m *machine) { clear(m.disks[0].data[headRoom:]) }},
-		{"both headers", 5, func(m *machine) { flip(0, 20)(m); flip(1, 20)(m) }},
+		{"both headers", 5, func(m *machine) {
+			flip(0, 20)(m)
+			flip(1, 20)(m)
+		}},
 		{"another log's header", 5, func(m *machine) {
 			copy(m.disks[0].data, header{id: 8, generation: 2, first: 1, settled: true}.encode())
 		}},

@@ -54,7 +54,8 @@ func Of(list []Outcome) Summary {
 	if len(list) == 0 {
 		return s
 	}
-	s.FirstSubmit, s.LastStart = math.MaxInt64, math.MinInt64
+	s.FirstSubmit = math.MaxInt64
+	s.LastStart = math.MinInt64
 	lastEnd := int64(math.MinInt64)
 	for i := range list {
 		o := &list[i]
@@ -72,8 +73,10 @@ func Of(list []Outcome) Summary {
 		lastEnd = max(lastEnd, o.End)
 	}
 	n := float64(len(list))
-	s.MeanSlowdown, s.RMSSlowdown = s.sum/n, math.Sqrt(s.squares/n)
-	s.MeanWait, s.MeanTurnaround = float64(s.waits)/n, float64(s.turnround)/n
+	s.MeanSlowdown = s.sum / n
+	s.RMSSlowdown = math.Sqrt(s.squares / n)
+	s.MeanWait = float64(s.waits) / n
+	s.MeanTurnaround = float64(s.turnround) / n
 	s.Makespan = lastEnd - s.FirstSubmit
 	return s
 }

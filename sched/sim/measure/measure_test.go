@@ -42,7 +42,8 @@ func TestOf(t *testing.T) {
 	if got := s.UtilizationToLastStart(4); got != 240.0/(4*100) {
 		t.Errorf("utilization to the last start %g", got)
 	}
-	if s = Of(nil); s.Jobs != 0 || s.Utilization(4) != 0 || s.MeanSlowdown != 0 {
+	s = Of(nil)
+	if s.Jobs != 0 || s.Utilization(4) != 0 || s.MeanSlowdown != 0 {
 		t.Errorf("of nothing: %+v", s)
 	}
 }

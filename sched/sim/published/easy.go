@@ -139,7 +139,8 @@ func (r *easyRun) schedule(now int64) {
 		started++
 	}
 	r.queue = slices.Delete(r.queue, 0, started)
-	if r.blocked = len(r.queue) > 0; !r.blocked {
+	r.blocked = len(r.queue) > 0
+	if !r.blocked {
 		return
 	}
 	r.reserve(r.queue[0])
@@ -170,7 +171,8 @@ func (r *easyRun) reserve(j int32) {
 		if free < r.jobs[j].Procs || i+1 < len(r.until) && r.until[i+1].end == r.until[i].end {
 			continue
 		}
-		r.shadow, r.extra = r.until[i].end, free-r.jobs[j].Procs
+		r.shadow = r.until[i].end
+		r.extra = free - r.jobs[j].Procs
 		return
 	}
 }

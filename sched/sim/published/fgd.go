@@ -41,7 +41,8 @@ const randomDraws = 16
 
 // randomRun is FGDRun for Random.
 func (o *Openb) randomRun(seed int64) []float64 {
-	r, pods := rand.New(rand.NewSource(seed)), o.arrivals(seed, fgdArrived)
+	r := rand.New(rand.NewSource(seed))
+	pods := o.arrivals(seed, fgdArrived)
 	mean := make([]float64, fgdArrived+1)
 	for range randomDraws {
 		p := o.newPlacing(r)
@@ -57,7 +58,8 @@ func (o *Openb) randomRun(seed int64) []float64 {
 // cent, is given away when 0, 1, … per cent have been asked for.
 func (o *Openb) curve(pods []gpuPod, place func(*gpuPod) bool) []float64 {
 	var curve []float64
-	arrived, allocated := int64(0), int64(0)
+	arrived := int64(0)
+	allocated := int64(0)
 	for _, pod := range pods {
 		arrived += o.demand(&pod)
 		if place(&pod) {
@@ -99,10 +101,12 @@ func parallel(n int, f func(int)) {
 
 // FGDMean runs a policy with the seeds of the paper, 42 and on, on two threads.
 func (o *Openb) FGDMean(policy string, seeds int) (*FGDResult, error) {
-	curves, errs := make([][]float64, seeds), make([]error, seeds)
+	curves := make([][]float64, seeds)
+	errs := make([]error, seeds)
 	parallel(seeds, func(i int) { curves[i], errs[i] = o.FGDRun(policy, firstSeed+int64(i)) })
 	m := &FGDResult{Seeds: seeds, Mean: make([]float64, fgdArrived+1)}
-	low, high := math.Inf(1), math.Inf(-1)
+	low := math.Inf(1)
+	high := math.Inf(-1)
 	for i, curve := range curves {
 		if errs[i] != nil {
 			return nil, errs[i]
@@ -110,7 +114,8 @@ func (o *Openb) FGDMean(policy string, seeds int) (*FGDResult, error) {
 		for x := range m.Mean {
 			m.Mean[x] += curve[x] / float64(seeds)
 		}
-		low, high = min(low, curve[100]), max(high, curve[100])
+		low = min(low, curve[100])
+		high = max(high, curve[100])
 	}
 	m.Spread = high - low
 	return m, nil
@@ -177,7 +182,8 @@ func (p *placing) anywhere(pod *gpuPod) int {
 	}
 	for tried := 0; tried < len(p.open[pod.kind]); {
 		open := p.open[pod.kind]
-		i, last := tried+p.random.Intn(len(open)-tried), len(open)-1
+		i := tried + p.random.Intn(len(open)-tried)
+		last := len(open) - 1
 		switch n := &p.nodes[open[i]]; {
 		case !k.fits(n):
 			open[i], p.open[pod.kind] = open[last], open[:last]
@@ -185,7 +191,8 @@ func (p *placing) anywhere(pod *gpuPod) int {
 			open[i], open[tried] = open[tried], open[i]
 			tried++
 		default:
-			if p.gpu = -1; k.num == 1 {
+			p.gpu = -1
+			if k.num == 1 {
 				p.gpu = p.anyGPU(n.free, k.milli)
 			}
 			return open[i]
@@ -196,7 +203,8 @@ func (p *placing) anywhere(pod *gpuPod) int {
 
 // anyGPU picks at random a GPU that has enough.
 func (p *placing) anyGPU(free []int64, milli int64) int {
-	found, chosen := 0, -1
+	found := 0
+	chosen := -1
 	for i, f := range free {
 		if f >= milli {
 			found++
@@ -215,10 +223,12 @@ func (p *placing) scores(score func(*gpuNode, *gpuKind) (int64, int)) {
 	p.cache = make([]kindScores, len(p.kinds))
 	p.pick = func(pod *gpuPod) int {
 		k := p.fresh(pod.kind)
-		best, at := int64(-1), -1
+		best := int64(-1)
+		at := -1
 		for i, s := range k.score {
 			if s > best && pod.mib <= p.nodes[i].mib {
-				best, at = s, i
+				best = s
+				at = i
 			}
 		}
 		if at >= 0 {
@@ -229,17 +239,21 @@ func (p *placing) scores(score func(*gpuNode, *gpuKind) (int64, int)) {
 }
 
 func (p *placing) fresh(kind int32) *kindScores {
-	c, k := &p.cache[kind], &p.kinds[kind]
+	c := &p.cache[kind]
+	k := &p.kinds[kind]
 	look := func(i int32) {
-		c.score[i], c.gpu[i] = -1, -1
+		c.score[i] = -1
+		c.gpu[i] = -1
 		if n := &p.nodes[i]; k.fits(n) {
 			s, gpu := p.score(n, k)
-			c.score[i], c.gpu[i] = s, int8(gpu)
+			c.score[i] = s
+			c.gpu[i] = int8(gpu)
 		}
 	}
 	switch changed := p.recent[c.seen:]; {
 	case c.score == nil:
-		c.score, c.gpu = make([]int64, len(p.nodes)), make([]int8, len(p.nodes))
+		c.score = make([]int64, len(p.nodes))
+		c.gpu = make([]int8, len(p.nodes))
 		fallthrough
 	case len(changed) > len(p.nodes):
 		for i := range p.nodes {
@@ -308,14 +322,16 @@ func (p *placing) gradient(n *gpuNode, k *gpuKind) (int64, int) {
 		}
 		return gradientScore(before - p.fragments(n.cpu-k.cpu, &after)), -1
 	}
-	best, at := int64(-1), -1
+	best := int64(-1)
+	at := -1
 	for i, f := range n.free {
 		if f < k.milli || slices.Contains(n.free[:i], f) {
 			continue
 		}
 		after.free[i] -= k.milli
 		if s := gradientScore(before - p.fragments(n.cpu-k.cpu, &after)); s > best {
-			best, at = s, i
+			best = s
+			at = i
 		}
 		after.free[i] = f
 	}
@@ -336,13 +352,15 @@ func (p *placing) fragments(cpu int64, n *gpuNode) float64 {
 	if all == 0 {
 		return 0
 	}
-	sum, pods := int64(0), int64(0)
+	sum := int64(0)
+	pods := int64(0)
 	for i := range p.kinds[:p.typical] {
 		k := &p.kinds[i]
 		pods += k.count
 		lost := all
 		if k.num > 0 && k.cpu <= cpu && k.models&n.model != 0 {
-			small, fit := int64(0), 0
+			small := int64(0)
+			fit := 0
 			for _, f := range n.free {
 				if f < k.milli {
 					small += f

@@ -35,7 +35,8 @@ func TestKinds(t *testing.T) {
 
 func TestArrivals(t *testing.T) {
 	o := smallOpenb()
-	a, b := o.arrivals(42, 200), o.arrivals(43, 200)
+	a := o.arrivals(42, 200)
+	b := o.arrivals(43, 200)
 	if slices.Equal(a, b) || !slices.Equal(a, o.arrivals(42, 200)) {
 		t.Error("the order must depend on the seed, and on nothing else")
 	}

@@ -29,10 +29,12 @@ type allocator struct {
 func (a *allocator) place(p *gpuPod) bool {
 	ask := &a.asks[a.number[boardKind{p.kind, p.mib}]]
 	scorer := a.board.For(*ask)
-	at, best := -1, gres.Option{}
+	at := -1
+	best := gres.Option{}
 	for i, id := range a.ids {
 		if o := scorer.In(id); o.Fits && (at < 0 || o.Score > best.Score) {
-			at, best = i, o
+			at = i
+			best = o
 		}
 	}
 	if at < 0 {
@@ -114,7 +116,8 @@ func (o *Openb) queueOrders() []func(a, b gpuPod) int {
 		return cmp.Compare(o.demand(&b)/gpuWhole, o.demand(&a)/gpuWhole)
 	}
 	choosy := func(a, b gpuPod) int { // those that few models suit first
-		x, y := &o.kinds[a.kind], &o.kinds[b.kind]
+		x := &o.kinds[a.kind]
+		y := &o.kinds[b.kind]
 		return cmp.Or(largest(a, b), cmp.Compare(bits.OnesCount64(x.models), bits.OnesCount64(y.models)))
 	}
 	return []func(a, b gpuPod) int{arrival, largest, wholes, choosy}
@@ -131,7 +134,8 @@ type MusterResult struct {
 // Muster runs our own allocator with the seeds of the paper.
 func (o *Openb) Muster(seeds int) *MusterResult {
 	m := &MusterResult{Seeds: seeds, OneByOne: make([]float64, fgdArrived+1)}
-	curves, queues := make([][]float64, seeds), make([]float64, seeds)
+	curves := make([][]float64, seeds)
+	queues := make([]float64, seeds)
 	var orders [10]float64
 	parallel(seeds+len(orders), func(i int) {
 		if i >= seeds {

@@ -98,7 +98,8 @@ func (o *Openb) sortKinds(pods []trace.GPUPod, models map[string]uint64) {
 	place := make([]int32, len(order))
 	sorted := make([]gpuKind, len(order))
 	for i, k := range order {
-		place[k], sorted[i] = int32(i), o.kinds[k]
+		place[k] = int32(i)
+		sorted[i] = o.kinds[k]
 	}
 	o.kinds = sorted
 	covered := int64(0)

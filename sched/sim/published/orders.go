@@ -19,7 +19,8 @@ const express = "express"
 // ownRun plays jobs on a machine of so many processors with the real planner.
 func ownRun(jobs []trace.Job, procs int, order string, classes []uint32) (*sim.Result, error) {
 	setup := sim.Setup{Cluster: sim.Machine(procs), Budget: sim.Budget()}
-	setup.Cluster.Policy.Order, setup.Cluster.Policy.OrderClasses = order, classes
+	setup.Cluster.Policy.Order = order
+	setup.Cluster.Policy.OrderClasses = classes
 	setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})
 	if order == express {
 		addExpress(&setup)
@@ -29,7 +30,8 @@ func ownRun(jobs []trace.Job, procs int, order string, classes []uint32) (*sim.R
 
 func addExpress(s *sim.Setup) {
 	c := &s.Cluster
-	c.Policy.Order, c.Policy.Preempt = partition.OrderBalanced, partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptSuspend}
+	c.Policy.Order = partition.OrderBalanced
+	c.Policy.Preempt = partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptSuspend}
 	c.Partitions = append(c.Partitions, partition.Partition{Name: express, NodeList: "ALL", PriorityTier: c.Partitions[0].PriorityTier + 1})
 	for i := range s.Tasks {
 		if r := &s.Tasks[i].New[0].Request; r.Timing.Limit == 1 {
@@ -59,7 +61,8 @@ func ordersTable(o Options) ([]Row, error) {
 		if err != nil {
 			return nil, err
 		}
-		list, errs := make([]*Row, len(policies)), make([]error, len(policies))
+		list := make([]*Row, len(policies))
+		errs := make([]error, len(policies))
 		parallel(len(policies), func(i int) { list[i], errs[i] = orderRow(w, name, policies[i], o.Classes) })
 		for i, p := range policies {
 			if errs[i] != nil {
@@ -84,8 +87,14 @@ func orderRow(w *trace.Workload, name, order string, classes []uint32) (*Row, er
 			return nil, err
 		}
 		s := result.Summary()
-		r.Jobs, r.MeanSlowdown, r.RMSSlowdown, r.MaxSlowdown = s.Jobs, s.MeanSlowdown, s.RMSSlowdown, s.MaxSlowdown
-		r.MeanWait, r.MaxWait, r.MeanTurnaround, r.MaxTurnaround = s.MeanWait, float64(s.MaxWait), s.MeanTurnaround, s.MaxTurnaround
+		r.Jobs = s.Jobs
+		r.MeanSlowdown = s.MeanSlowdown
+		r.RMSSlowdown = s.RMSSlowdown
+		r.MaxSlowdown = s.MaxSlowdown
+		r.MeanWait = s.MeanWait
+		r.MaxWait = float64(s.MaxWait)
+		r.MeanTurnaround = s.MeanTurnaround
+		r.MaxTurnaround = s.MaxTurnaround
 		r.Utilization = s.Utilization(w.Procs)
 		return r, nil
 	}
@@ -96,6 +105,9 @@ func orderRow(w *trace.Workload, name, order string, classes []uint32) (*Row, er
 		}
 		return result.Outcomes(), nil
 	})
-	r.Jobs, r.MeanSlowdown, r.Utilization, r.MaxWait = rlWindow*len(rlWindows()), m.Slowdown, m.Utilization, m.MaxWait
+	r.Jobs = rlWindow * len(rlWindows())
+	r.MeanSlowdown = m.Slowdown
+	r.Utilization = m.Utilization
+	r.MaxWait = m.MaxWait
 	return r, err
 }

@@ -40,7 +40,10 @@ func (o *Openb) plannerRun(seed int64) ([]float64, error) {
 		return nil, err
 	}
 	next := -1
-	return o.curve(pods, func(*gpuPod) bool { next++; return started[next] }), nil
+	return o.curve(pods, func(*gpuPod) bool {
+		next++
+		return started[next]
+	}), nil
 }
 
 func shardedCluster(nodes []gpuNode) partition.Cluster {

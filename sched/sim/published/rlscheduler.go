@@ -55,10 +55,12 @@ func Windows(w *trace.Workload, f func([]trace.Job) ([]measure.Outcome, error)) 
 	if last := slices.Max(starts[:]); last+rlWindow > len(jobs) {
 		return RLResult{}, fmt.Errorf("the trace has %d jobs that ran, the windows need 10,000", len(jobs))
 	}
-	sums, errs := make([]measure.Summary, len(starts)), make([]error, len(starts))
+	sums := make([]measure.Summary, len(starts))
+	errs := make([]error, len(starts))
 	parallel(len(starts), func(i int) {
 		var list []measure.Outcome
-		if list, errs[i] = f(jobs[starts[i] : starts[i]+rlWindow]); errs[i] == nil {
+		list, errs[i] = f(jobs[starts[i] : starts[i]+rlWindow])
+		if errs[i] == nil {
 			sums[i] = measure.Of(list)
 		}
 	})

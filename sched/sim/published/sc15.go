@@ -38,7 +38,8 @@ func SC15(w *trace.Workload, policy string) (measure.Summary, error) {
 	case "easy-sjbf":
 		e.ShortestFirst = true
 	case "easy-sjbf-clairvoyant":
-		e.Clairvoyant, e.ShortestFirst = true, true
+		e.Clairvoyant = true
+		e.ShortestFirst = true
 	default:
 		return measure.Summary{}, fmt.Errorf("sc15-kth has no policy %q; it has %v", policy, SC15Policies())
 	}

@@ -91,7 +91,8 @@ func chosen(what, want string, list []string) ([]string, error) {
 // plain is a workload's name without what its file has around it.
 func plain(workload string) string {
 	workload = strings.TrimSuffix(strings.TrimSuffix(workload, ".csv"), ".swf")
-	switch workload = strings.TrimPrefix(workload, podList); workload {
+	workload = strings.TrimPrefix(workload, podList)
+	switch workload {
 	case "lublin_256":
 		return "Lublin-1"
 	case "lublin_256_new2":
@@ -265,7 +266,8 @@ func (o *Openb) fillFGD(policy string, r *Row) error {
 	if err != nil {
 		return err
 	}
-	r.Allocated, r.Spread = map[string]float64{}, m.Spread
+	r.Allocated = map[string]float64{}
+	r.Spread = m.Spread
 	for _, x := range percents() {
 		r.Allocated[strconv.Itoa(x)] = m.Mean[x]
 	}
@@ -275,7 +277,9 @@ func (o *Openb) fillFGD(policy string, r *Row) error {
 // fill sets what a row says of our own allocator: allocated is one by one up to
 // 100 per cent of arrivals, and with a queue at 130.
 func (m *MusterResult) fill(r *Row) {
-	r.Allocated, r.OneByOne, r.Spread = map[string]float64{}, map[string]float64{}, m.Spread
+	r.Allocated = map[string]float64{}
+	r.OneByOne = map[string]float64{}
+	r.Spread = m.Spread
 	for _, x := range percents() {
 		r.OneByOne[strconv.Itoa(x)] = m.OneByOne[x]
 		if x <= 100 {

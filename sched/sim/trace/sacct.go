@@ -34,7 +34,8 @@ func Sacct(data []byte) (*Workload, error) {
 			}
 			return needColumns(r, "JobID", "Submit")
 		}
-		r.values, r.err = fields, nil
+		r.values = fields
+		r.err = nil
 		if strings.Contains(r.text("JobID"), ".") {
 			return nil // a step
 		}
@@ -107,7 +108,8 @@ func sacctJob(r *row) (Job, bool, error) {
 	if err != nil {
 		return j, false, err
 	}
-	j.Procs, j.Held = int(max(1, cpus)), int(max(1, cpus))
+	j.Procs = int(max(1, cpus))
+	j.Held = int(max(1, cpus))
 	q.Size = job.Size{Tasks: uint32(j.Procs), CPUsPerTask: 1, MinCPUs: uint32(j.Procs), MinNodes: uint32(nodes)}
 	if err := sacctTRES(r.either("ReqTRES", "AllocTRES"), max(1, uint64(nodes)), q); err != nil {
 		return j, false, err
@@ -141,7 +143,8 @@ func sacctRun(r *row) (int64, error) {
 	if text := r.either("ElapsedRaw"); text != "" {
 		return strconv.ParseInt(text, 10, 64)
 	}
-	from, to := r.either("Start"), r.either("End")
+	from := r.either("Start")
+	to := r.either("End")
 	if from == "" || to == "" {
 		return 0, nil
 	}
@@ -168,7 +171,8 @@ func sacctLimit(r *row) (int64, error) {
 	}
 	days, rest, ok := strings.Cut(text, "-")
 	if !ok {
-		days, rest = "0", text
+		days = "0"
+		rest = text
 	}
 	var d, h, m, s int64
 	if _, err := fmt.Sscanf(days+" "+rest, "%d %d:%d:%d", &d, &h, &m, &s); err != nil {
@@ -192,7 +196,8 @@ func sacctNumber(r *row, names ...string) (int64, error) {
 // sacctTRES takes memory and GPUs, which it counts over all nodes, from a list
 // such as cpu=4,mem=16G,node=2,gres/gpu=2,gres/gpu:a100=2.
 func sacctTRES(text string, nodes uint64, q *job.Request) error {
-	gpus, typed := uint64(0), uint64(0)
+	gpus := uint64(0)
+	typed := uint64(0)
 	kind := ""
 	for item := range strings.SplitSeq(text, ",") {
 		name, value, ok := strings.Cut(item, "=")
@@ -212,13 +217,15 @@ func sacctTRES(text string, nodes uint64, q *job.Request) error {
 				return fmt.Errorf("%s is %q, want a whole number", name, value)
 			}
 			if t := strings.TrimPrefix(name, "gres/gpu:"); t != name {
-				kind, typed = t, n
+				kind = t
+				typed = n
 			} else {
 				gpus = n
 			}
 		}
 	}
-	if gpus = max(gpus, typed); gpus > 0 {
+	gpus = max(gpus, typed)
+	if gpus > 0 {
 		if typed != gpus {
 			kind = "" // of several types
 		}
@@ -234,13 +241,16 @@ func megabytes(text string) (uint64, error) {
 	if n := len(text); n > 0 {
 		switch text[n-1] {
 		case 'K':
-			number, unit = text[:n-1], 0
+			number = text[:n-1]
+			unit = 0
 		case 'M':
 			number = text[:n-1]
 		case 'G':
-			number, unit = text[:n-1], 1<<10
+			number = text[:n-1]
+			unit = 1 << 10
 		case 'T':
-			number, unit = text[:n-1], 1<<20
+			number = text[:n-1]
+			unit = 1 << 20
 		}
 	}
 	x, err := strconv.ParseFloat(number, 64)

@@ -80,7 +80,8 @@ func (s *scenario) named(from int64) Named {
 func (s *scenario) submit(words []string) error {
 	w := s.w
 	j := Job{User: "user", Limit: -1, Run: -1, Procs: 1, Held: 1}
-	count, every := int64(1), int64(0)
+	count := int64(1)
+	every := int64(0)
 	var own []string
 	var id string
 	for i, word := range words {
@@ -105,7 +106,8 @@ func (s *scenario) submit(words []string) error {
 		case "user":
 			j.User = value
 		case "id":
-			id, err = value, s.free(value)
+			id = value
+			err = s.free(value)
 		default:
 			err = errors.New("want at, run, user, id, count or every")
 		}
@@ -124,8 +126,12 @@ func (s *scenario) submit(words []string) error {
 		return err
 	}
 	r := ask.Request
-	j.Array, j.Deps, j.AnyDep = ask.Array, ask.Deps, ask.AnyDep
-	j.Request, j.Account, j.QOS = r, r.Account, r.QOS
+	j.Array = ask.Array
+	j.Deps = ask.Deps
+	j.AnyDep = ask.AnyDep
+	j.Request = r
+	j.Account = r.Account
+	j.QOS = r.QOS
 	if r.Timing.Limit != 0 && r.Timing.Limit != job.Unlimited {
 		j.Limit = int64(r.Timing.Limit) * 60
 	}
@@ -158,7 +164,8 @@ func seconds(text string) (int64, error) {
 	number := text
 	if n := len(text); n > 0 {
 		if u, ok := map[byte]int64{'s': 1, 'm': 60, 'h': 3600, 'd': 86400}[text[n-1]]; ok {
-			number, unit = text[:n-1], u
+			number = text[:n-1]
+			unit = u
 		}
 	}
 	n, err := strconv.ParseInt(number, 10, 32)
@@ -172,7 +179,8 @@ func seconds(text string) (int64, error) {
 func split(line string) ([]string, error) {
 	var words []string
 	var word strings.Builder
-	quote, open := rune(0), false
+	quote := rune(0)
+	open := false
 	for _, c := range line {
 		switch {
 		case quote != 0 && c == quote:
@@ -180,7 +188,8 @@ func split(line string) ([]string, error) {
 		case quote != 0:
 			word.WriteRune(c)
 		case c == '"' || c == '\'':
-			quote, open = c, true
+			quote = c
+			open = true
 		case c == '#' && !open:
 			return words, nil
 		case c == ' ' || c == '\t':

@@ -116,7 +116,8 @@ func swfNumber(b []byte) (int64, bool) {
 	if negative {
 		b = b[1:]
 	}
-	n, digits := int64(0), 0
+	n := int64(0)
+	digits := 0
 	for ; digits < len(b) && b[digits] >= '0' && b[digits] <= '9'; digits++ {
 		if digits == 18 {
 			return 0, false

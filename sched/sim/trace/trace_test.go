@@ -143,7 +143,8 @@ func TestSacct(t *testing.T) {
 	if err != nil || len(w.Jobs) != 2 {
 		t.Fatalf("%+v, %v", w, err)
 	}
-	a, b := &w.Jobs[0], &w.Jobs[1]
+	a := &w.Jobs[0]
+	b := &w.Jobs[1]
 	if a.ID != 10 || a.User != "ann" || a.Account != "chem" || a.QOS != "normal" || a.Run != 120 || a.Limit != 93600 || a.Procs != 8 {
 		t.Errorf("%+v", a)
 	}
@@ -230,7 +231,8 @@ func TestScenario(t *testing.T) {
 	if !reflect.DeepEqual(seen, [][]string{{"-n", "4", "-C", "a & b"}, nil}) {
 		t.Errorf("options %q", seen)
 	}
-	third, last := &w.Jobs[2], &w.Jobs[3]
+	third := &w.Jobs[2]
+	last := &w.Jobs[3]
 	if third.Submit != 120 || third.Run != 7200 || third.Limit != 600 || third.User != "ann" || third.ID != 3 || third.Account != "chem" {
 		t.Errorf("%+v", third)
 	}

@@ -1,0 +1,173 @@
+package accounts
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"muster/accounting"
+	"muster/accounting/rollup"
+	"muster/api"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/test/handlertest"
+)
+
+// pastCore has jobs that have ended.
+type pastCore struct {
+	*handlertest.Core
+	past pastJobs
+}
+
+func (c *pastCore) Ledger() service.Ledger { return c.past }
+
+type pastJobs []*job.Job
+
+func (p pastJobs) Audits(context.Context, job.Time, job.Time, func(*accounting.Audit) bool) error {
+	return nil
+}
+
+func (p pastJobs) Numbered(context.Context, []uint64, func(uint64, *job.Job) bool) error { return nil }
+
+func (p pastJobs) On(context.Context, []string, job.Time, job.Time, func(uint64, *job.Job) bool) error {
+	return nil
+}
+
+func (p pastJobs) Use(context.Context, job.Time, job.Time) (*rollup.Use, error) { return nil, nil }
+
+func (p pastJobs) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
+	for _, j := range p {
+		for _, id := range ids {
+			if j.ID == id && !f(j) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+func (p pastJobs) During(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+	for i, j := range p {
+		if !f(uint64(i+1), j) {
+			return nil
+		}
+	}
+	return nil
+}
+
+// Who may change what of which records, in the words of Slurm's sacctmgr.
+func TestRecordsAreCorrectedByWhomTheyConcern(t *testing.T) {
+	ended := func(id job.ID, uid uint32, user string) *job.Job {
+		return &job.Job{ID: id, SLUID: uint64(id), Owner: &job.Owner{UID: uid, User: user}, Request: &job.Request{WCKey: "*w"}, Account: "phys",
+			Times: job.Times{Submit: 1_795_000_000_000, Start: 1_795_000_000_000, End: 1_795_000_100_000}}
+	}
+	c := &pastCore{accountCore(t), pastJobs{ended(7, 1000, "alice"), ended(8, 1001, "bob"), ended(8, 1001, "bob")}}
+	c.past[2].Attempt = 1
+	const denied = " Modified jobs...\nsacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: Access/permission denied"
+	for _, x := range []struct {
+		uid        uint32
+		line, want string
+		records    int
+	}{
+		{1000, "jobid=7 set comment=mine derivedexitcode=49", " Modified jobs...\n  7 submitted at 2026-11-18T11:06:40\n", 1},
+		{1000, "jobid=8 set comment=mine", denied, 0},
+		{1000, "user=bob set comment=mine", denied, 0},
+		{1000, "jobid=7 set admincomment=mine", denied, 0},
+		{1000, "jobid=7 set systemcomment=mine", denied, 0},
+		{0, "user=bob set admincomment=seen", "  8 submitted at", 1},
+		{0, "wckey=w set newwckey=x", "  7 submitted at 2026-11-18T11:06:40\n  8 submitted at", 1},
+		{0, "jobid=9 set comment=x", " Error with request: Data has not changed since time specified", 0},
+		{0, "jobid=x set comment=x", "Bad job/step specified: x", 0},
+		{0, "jobid=7 set bogus=x", " Unknown option: bogus=x\n", 0},
+		{0, "bogus=7 set comment=x", " Unknown condition: bogus=7\n", 0},
+		{0, "jobid=7 set derivedexitcode=x", "Invalid value for DerivedExitCode (x)\n You didn't give me anything to set", 0},
+		{0, "jobid=7 set tres=cpu=9,mem=4G,energy=100", "  7 submitted at", 1},
+		{1000, "jobid=7 set tres=cpu=9", denied, 0},
+		{0, "jobid=7 set tres=gres/gpu=1", " TRES=gres/gpu=1: of a job that has ended", 0},
+		{0, "jobid=7 set tres=cpu", "want a list of cpu", 0},
+		{0, "jobid=7", " You didn't give me anything to set", 0},
+		{0, "set comment=x", " Without a condition", 0},
+	} {
+		req := &api.BookChange{Verb: "modify", Entity: "job", Commit: true}
+		into := &req.Where
+		for _, w := range strings.Fields(x.line) {
+			if w == "set" {
+				into = &req.Set
+				continue
+			}
+			key, value, _ := strings.Cut(w, "=")
+			*into = append(*into, api.Pair{Name: key, Value: value})
+		}
+		_, before := c.Snapshot().OutboxRange()
+		reply := &api.BookReply{}
+		err := c.CallOn(t, c, x.uid, api.MethodBookChange, req, reply)
+		got := reply.Text
+		if refused := (*api.Error)(nil); errors.As(err, &refused) {
+			got = refused.Output + refused.Text
+		}
+		if !strings.Contains(got, x.want) {
+			t.Errorf("%s: %q, want %q", x.line, got, x.want)
+		}
+		records := 0
+		for _, r := range c.Snapshot().Outbox(before) {
+			if r.Correction != nil {
+				records++
+				for _, a := range r.Correction.Of {
+					if a.ID == 8 && a.Number != 1 {
+						t.Errorf("%s: an attempt before the last is corrected", x.line)
+					}
+				}
+			}
+		}
+		if records != x.records {
+			t.Errorf("%s: %d corrections, want %d", x.line, records, x.records)
+		}
+	}
+}
+
+// longPast is a ledger of a million jobs of bob's.
+type longPast struct {
+	pastJobs
+	users []string // who were looked for
+	read  int
+}
+
+func (p *longPast) During(_ context.Context, _, _ job.Time, users []string, f func(uint64, *job.Job) bool) error {
+	p.users = users
+	for p.read < 1_000_000 {
+		p.read++
+		if !f(uint64(p.read), &job.Job{ID: job.ID(p.read), Owner: &job.Owner{UID: 1001, User: "bob"}, Request: &job.Request{}}) {
+			break
+		}
+	}
+	return nil
+}
+
+type longCore struct {
+	*handlertest.Core
+	past *longPast
+}
+
+func (c *longCore) Ledger() service.Ledger { return c.past }
+
+// A call that means all jobs that ever ran does not gather them in the leader's memory.
+func TestCorrectionsReadLittle(t *testing.T) {
+	for _, x := range []struct {
+		uid       uint32
+		condition api.Pair
+		most      int
+	}{{1000, api.Pair{Name: "endtime", Value: "4000000000"}, 1}, {1000, api.Pair{Name: "user", Value: "bob"}, 1}, {0, api.Pair{Name: "endtime", Value: "4000000000"}, MostCorrected + 1}} {
+		c := &longCore{accountCore(t), &longPast{}}
+		req := &api.BookChange{Verb: "modify", Entity: "job", Commit: true, Where: []api.Pair{x.condition}, Set: []api.Pair{{Name: "comment", Value: "x"}}}
+		if err := c.CallOn(t, c, x.uid, api.MethodBookChange, req, &api.BookReply{}); err == nil {
+			t.Errorf("user %d corrects %s=%s", x.uid, x.condition.Name, x.condition.Value)
+		}
+		if c.past.read > x.most {
+			t.Errorf("user %d, %s=%s: %d jobs are read, want %d", x.uid, x.condition.Name, x.condition.Value, c.past.read, x.most)
+		}
+		if x.uid != 0 && len(c.past.users) != 1 {
+			t.Errorf("user %d: jobs of %v are looked for, want those of one", x.uid, c.past.users)
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package accounts
+
+import (
+	"testing"
+
+	"muster/accounting"
+	"muster/api"
+	"muster/ctld/handler/dumpfile"
+)
+
+// Limits by resource are set, changed and removed one by one.
+func TestAmountsAreChangedOneByOne(t *testing.T) {
+	q := accounting.QOS{Name: "q"}
+	for _, x := range []struct{ value, want string }{ // want "" is a refusal
+		{"cpu=16,mem=32g", "cpu=16,mem=32G"},
+		{"gres/gpu=2", "cpu=16,mem=32G,gres/gpu=2"},
+		{"cpu=-1", "mem=32G,gres/gpu=2"},
+		{"mem-=8g,gres/gpu+=2", "mem=24G,gres/gpu=4"},
+		{"mem=-1,gres/gpu=-1,node-=3", "node=0"},
+		{"node+=4611686018427387903", "node=4611686018427387903"},
+		{"node+=1", ""},
+		{"node++=1", ""},
+		{"node+=-1", ""},
+	} {
+		err := setQOSField(&q, api.Pair{Name: "grptres", Value: x.value})
+		if got := dumpfile.Amounts(q.Limits.GrpTRES); (err != nil) != (x.want == "") || err == nil && got != x.want {
+			t.Errorf("%s: %q, %v", x.value, got, err)
+		}
+	}
+	if err := setQOSField(&q, api.Pair{Name: "grptres", Op: "+", Value: "cpu=1"}); err == nil {
+		t.Error("GrpTRES+=cpu=1 was taken, as if it were GrpTRES=cpu=1")
+	}
+	if err := setQOSField(&q, api.Pair{Name: "minpriothreshold", Value: "5"}); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,27 @@
+package accounts
+
+import (
+	"strings"
+	"testing"
+
+	"muster/accounting"
+	"muster/api"
+)
+
+// The cost of a load grows with the file, not with its square.
+func BenchmarkLoad(b *testing.B) {
+	var s strings.Builder
+	s.WriteString("Cluster - 'c'\nParent - 'root'\nAccount - 'a'\nParent - 'a'\n")
+	for i := range 10000 {
+		s.WriteString("User - 'u" + strings.Repeat("x", i%7) + string(rune('a'+i%26)) + string(rune('a'+i/26%26)) + string(rune('a'+i/676)) + "'\n")
+	}
+	for b.Loop() {
+		c := &bookChange{registry: accounting.Initial(), cluster: "c", req: &api.BookChange{Verb: "load", Entity: "tree", Text: s.String()}}
+		if err := c.loadBook(); err != nil {
+			b.Fatal(err)
+		}
+		if _, err := accounting.Initial().With(c.changes); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package accounts
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/accounting"
+	"muster/api"
+	"muster/api/slurm"
+)
+
+// setPreempt sets a field of a QOS that is about making room for other jobs.
+func setPreempt(q *accounting.QOS, p api.Pair) error {
+	switch p.Name {
+	case "preempt", "preempts":
+		return setPreempted(q, p)
+	case "preemptmode":
+		if !q.SetPreempt(p.Value) {
+			return api.Invalid(" Bad Preempt Mode given: " + p.Name + "=" + p.Value)
+		}
+	case "gracetime", "grace":
+		n, err := strconv.ParseInt(p.Value, 10, 32)
+		if err != nil || n < -1 {
+			return api.Invalid(fmt.Sprintf("sacctmgr: error: Invalid value for GraceTime (%s)\n%s", p.Value, textNothingToSet))
+		}
+		q.GraceTime = uint32(max(n, 0))
+	default:
+		return setSeconds(&q.Exempt, p)
+	}
+	return nil
+}
+
+// checkPreempted refuses a list of QOS to make room in which one is not there.
+func (b *bookChange) checkPreempted(p api.Pair) error {
+	if p.Name != "preempt" && p.Name != "preempts" {
+		return nil
+	}
+	for _, n := range lower(p.Value) {
+		if n != "-1" && b.registry.QOSNamed(n) == nil {
+			return b.badQOS(n)
+		}
+	}
+	return nil
+}
+
+// setPreempted sets, adds to or takes from the list of QOS that make room.
+func setPreempted(q *accounting.QOS, p api.Pair) error {
+	names := lower(p.Value)
+	if slices.Contains(names, q.Name) {
+		return api.Invalid("sacctmgr: error: QOS Preemption loop detected\n Error with request: QOS Preemption loop detected")
+	}
+	if p.Op == "" {
+		q.Preempt = nil
+	}
+	for _, n := range names {
+		q.Preempt = slices.DeleteFunc(slices.Clone(q.Preempt), func(s string) bool { return s == n })
+		if p.Op != "-" && n != "-1" && n != "" {
+			q.Preempt = append(q.Preempt, n)
+		}
+	}
+	return nil
+}
+
+// setSeconds reads minutes, or a time such as 01:30:00; -1 removes it.
+func setSeconds(b *accounting.Bound, p api.Pair) error {
+	if strings.TrimSpace(p.Value) == "-1" {
+		*b = 0
+		return nil
+	}
+	n, err := slurm.ParseSeconds(p.Value)
+	if err != nil {
+		return value(p, err)
+	}
+	if n < 0 {
+		return value(p, errors.New("want a time of 0 or more"))
+	}
+	*b = accounting.AtMost(uint64(n))
+	return nil
+}

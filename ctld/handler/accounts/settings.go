@@ -1,0 +1,60 @@
+package accounts
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"muster/accounting"
+	"muster/api/slurm"
+	"muster/ctld/handler/dumpfile"
+)
+
+// settings lists what an association that was just made has of its own, in sacctmgr's order
+// and words.
+func settings(a *accounting.Association, parent string) string {
+	var b strings.Builder
+	l := &a.Limits
+	text := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(&b, "  %-14s= %s\n", name, value)
+		}
+	}
+	bound := func(name string, n accounting.Bound) {
+		if count, ok := n.Get(); ok {
+			text(name, strconv.FormatUint(count, 10))
+		}
+	}
+	wall := func(name string, n accounting.Bound) {
+		if minutes, ok := n.Get(); ok {
+			text(name, string(slurm.AppendSpan(nil, int64(minutes)*60)))
+		}
+	}
+	switch a.Shares {
+	case 1:
+	case accounting.SharesOfParent:
+		text("Fairshare", "parent")
+	default:
+		text("Fairshare", strconv.FormatUint(uint64(a.Shares), 10))
+	}
+	bound("GrpJobs", l.GrpJobs)
+	bound("GrpJobsAccrue           ", l.GrpJobsAccrue)
+	bound("GrpSubmitJobs", l.GrpSubmit)
+	text("GrpTRES", dumpfile.Amounts(l.GrpTRES))
+	text("GrpTRESMins", dumpfile.Amounts(l.GrpTRESMins))
+	text("GrpTRESRunMins", dumpfile.Amounts(l.GrpTRESRunMins))
+	wall("GrpWall", l.GrpWall)
+	bound("MaxJobs", l.MaxJobs)
+	bound("MaxJobsPrioAcc", l.MaxJobsAccrue)
+	bound("MaxSubmitJobs", l.MaxSubmit)
+	text("MaxTRES", dumpfile.Amounts(l.MaxTRES))
+	text("MaxTRESPerNode", dumpfile.Amounts(l.MaxTRESPerNode))
+	text("MaxTRESMins", dumpfile.Amounts(l.MaxTRESMins))
+	wall("MaxWall", l.MaxWall)
+	bound("MinPrioThresh", l.MinPrio)
+	text("Parent", parent)
+	bound("Priority", a.Priority)
+	text("QOS", strings.Join(a.QOS, ","))
+	text("DefQOS", a.Default)
+	return b.String()
+}

@@ -1,0 +1,68 @@
+package admit
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/job"
+	"muster/test/handlertest"
+)
+
+// A QOS with RequiresReservation takes no job without a reservation: not at submit, not
+// when a job comes to the QOS, and not when it leaves its reservation.
+func TestRequiresReservation(t *testing.T) {
+	c := accountCore(t)
+	for _, line := range []string{"add qos rr flags=requiresreservation", "modify user alice set qos+=rr"} {
+		if _, err := c.Manage(t, 0, line); err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+	}
+	if _, err := c.Reserve(t, "create", "r1", "Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=60"); err != nil {
+		t.Fatal(err)
+	}
+	submit := func(qos, reservation string) (job.ID, error) {
+		return c.Submit(t, 1000, func(j *api.SubmitJob) {
+			j.Request.QOS = qos
+			j.Request.Reservation = reservation
+		})
+	}
+	refused := func(what, text string) {
+		t.Helper()
+		if !strings.Contains(text, slurm.TextQOS) {
+			t.Errorf("%s: got %q, want %q", what, text, slurm.TextQOS)
+		}
+	}
+	_, err := submit("rr", "")
+	refused("without a reservation", fmt.Sprint(err))
+	in, err := submit("rr", "r1")
+	if err != nil {
+		t.Fatalf("with a reservation: %v", err)
+	}
+	other, err := submit("normal", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	refused("out of its reservation", changeJob(t, c, 1000, in, "ReservationName", ""))
+	refused("into the QOS", changeJob(t, c, 1000, other, "QOS", "rr"))
+	if r := c.Snapshot().Job(in).Request.Reservation; r != "r1" {
+		t.Errorf("a refused change moved the job to reservation %q", r)
+	}
+}
+
+// TestNamesInAnyCase: accounts and QOS are found however they are written, as in Slurm.
+func TestNamesInAnyCase(t *testing.T) {
+	c := accountCore(t)
+	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
+		j.Request.Account = "PHYS"
+		j.Request.QOS = "Normal"
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if j := c.Snapshot().Job(id); j.Account != "phys" || j.QOS != "normal" {
+		t.Errorf("account %q, QOS %q", j.Account, j.QOS)
+	}
+}

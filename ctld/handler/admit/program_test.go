@@ -1,0 +1,91 @@
+package admit
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"muster/api"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+	"muster/test/handlertest"
+)
+
+// judgeCore is a cluster with a program for submits.
+func judgeCore(t *testing.T, admit bool, text string) *handlertest.Core {
+	t.Helper()
+	c := accountCore(t)
+	cluster := *c.Snapshot().Cluster()
+	cluster.JobSubmit = partition.JobSubmitScript{Text: text, Steps: 10_000, Admit: admit}
+	c.Must(t, &state.Configure{Cluster: cluster})
+	return c
+}
+
+const siteProgram = `
+def job(j):
+    if j.name == "mine":
+        refuse("nobody mines here")
+    if j.time_limit == UNLIMITED:
+        j.time_limit = 60
+        note("an hour, since no limit was named")
+    if "python" in j.script:
+        j.comment = "python"
+    if j.update and j.comment == "urgent":
+        refuse("not urgent")
+    if j.time_limit > 600:
+        j.partitions = ["one"]
+`
+
+func TestTheSitesProgramAtSubmit(t *testing.T) {
+	c := judgeCore(t, false, siteProgram)
+	reply := new(api.SubmitReply)
+	req := &api.SubmitRequest{Script: []byte("#!/bin/sh\npython x.py\n"), Jobs: []api.SubmitJob{{Request: job.Request{Name: "a", Size: job.Size{MinNodes: 1}, Batch: job.Batch{WorkDir: "/"}}}}}
+	if err := c.Call(t, 1000, api.MethodSubmit, req, reply); err != nil {
+		t.Fatal(err)
+	}
+	j := c.Snapshot().Job(reply.Jobs[0])
+	if j.Request.Timing.Limit != 60 || j.Request.Comment != "python" || !slices.Contains(reply.Messages, "an hour, since no limit was named") {
+		t.Errorf("limit %d, comment %q, messages %q", j.Request.Timing.Limit, j.Request.Comment, reply.Messages)
+	}
+	_, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Name = "mine" })
+	if e, ok := err.(*api.Error); !ok || e.Kind != api.ErrDenied || e.Text != "nobody mines here" {
+		t.Errorf("refused with %v", err)
+	}
+	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Timing.Limit = 700 })
+	if err != nil || !slices.Equal(c.Snapshot().Job(id).Request.Partitions, []string{"one"}) {
+		t.Errorf("a long job: %v, partitions %v", err, c.Snapshot().Job(id).Request.Partitions)
+	}
+}
+
+// What may not be submitted may not be made of a job later either.
+func TestTheSitesProgramAtChanges(t *testing.T) {
+	c := judgeCore(t, false, siteProgram)
+	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
+		j.Request.Timing.Limit = 30
+		j.Hold = true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := changeJob(t, c, 1000, id, "Comment", "urgent"); !strings.Contains(text, "not urgent") {
+		t.Errorf("answered %q", text)
+	}
+	if text := changeJob(t, c, 1000, id, "TimeLimit", "700"); text != "" || !slices.Equal(c.Snapshot().Job(id).Request.Partitions, []string{"one"}) {
+		t.Errorf("answered %q, partitions %v", text, c.Snapshot().Job(id).Request.Partitions)
+	}
+	if text := changeJob(t, c, 0, id, "Comment", "urgent"); text != "" {
+		t.Errorf("root was refused: %q", text)
+	}
+}
+
+func TestAProgramThatFails(t *testing.T) {
+	const loops = "def job(j):\n    while True: pass\n"
+	if _, err := judgeCore(t, false, loops).Submit(t, 1000, nil); err == nil || !strings.Contains(err.Error(), "program for submits failed") {
+		t.Errorf("refusing: %v", err)
+	}
+	c := judgeCore(t, true, loops)
+	if id, err := c.Submit(t, 1000, nil); err != nil || c.Snapshot().Job(id) == nil {
+		t.Errorf("admitting: %v", err)
+	}
+}

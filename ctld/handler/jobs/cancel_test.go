@@ -1,0 +1,60 @@
+package jobs
+
+import (
+	"fmt"
+	"testing"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/job"
+)
+
+// TestCancelSelectors: each selector narrows.
+func TestCancelSelectors(t *testing.T) {
+	c := newCore(t)
+	a, _ := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Partitions = []string{"one"} })
+	b, _ := c.Submit(t, 1000, nil)
+	var reply api.CancelReply
+	if err := c.Call(t, 1000, api.MethodCancel, &api.CancelRequest{Names: []string{"j"}, Partitions: []string{"one"}}, &reply); err != nil {
+		t.Fatal(err)
+	}
+	if c.Snapshot().Job(a).State != job.Cancelled || c.Snapshot().Job(b).State != job.Pending {
+		t.Errorf("states: %v %v", c.Snapshot().Job(a).State, c.Snapshot().Job(b).State)
+	}
+}
+
+// A signal changes nothing in the state; one to another's job is recorded all the same,
+// before it is sent.
+func TestSignalsToOthersAreRecorded(t *testing.T) {
+	c := newCore(t)
+	id := c.Running(t, "n1")
+	for _, uid := range []uint32{1000, 0} {
+		if err := c.Call(t, uid, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String()}, Signal: 10}, &api.CancelReply{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := fmt.Sprintf("0: scancel --signal=10 %d | job %d Signal=>10\n", id, id); c.Asked() != want || len(c.Signals) != 2 {
+		t.Errorf("got %q and %d signals, want %q", c.Asked(), len(c.Signals), want)
+	}
+}
+
+// TestSuspendedJobsTakeNoSignals: as in Slurm; one that is to end them does.
+func TestSuspendedJobsTakeNoSignals(t *testing.T) {
+	c := newCore(t)
+	id := c.Running(t, "n1")
+	if err := c.Call(t, 0, api.MethodControlJob, &api.ControlRequest{Verb: "suspend", Jobs: []string{id.String()}}, &api.ChangeReply{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, signal := range []uint8{10, 9} {
+		var reply api.CancelReply
+		if err := c.Call(t, 0, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String()}, Signal: signal}, &reply); err != nil {
+			t.Fatal(err)
+		}
+		if refused := reply.Jobs[0].Failure == slurm.TextTransition; refused != (signal == 10) || len(c.Signals) != 0 {
+			t.Errorf("signal %d: %+v, %d signals were sent", signal, reply.Jobs, len(c.Signals))
+		}
+	}
+	if s := c.Snapshot().Job(id).State; s != job.Cancelled {
+		t.Errorf("the job is %v after SIGKILL", s)
+	}
+}

@@ -1,0 +1,10 @@
+package jobs
+
+import (
+	"testing"
+
+	"muster/ctld/handler/admit"
+	"muster/test/handlertest"
+)
+
+func newCore(t testing.TB) *handlertest.Core { return handlertest.New(t, Methods(), admit.Methods()) }

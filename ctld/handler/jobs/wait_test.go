@@ -1,0 +1,47 @@
+package jobs
+
+import (
+	"testing"
+
+	"muster/api"
+	"muster/ctld/service"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/state"
+)
+
+// Who waits for an allocation whose nodes boot hears of its end, too.
+func TestAnAllocationEndsBeforeItsNodesHaveBooted(t *testing.T) {
+	c := newCore(t)
+	cluster := *c.Snapshot().Cluster()
+	cluster.Programs.Reboot = "/sbin/reboot"
+	c.Must(t, &state.Configure{Cluster: cluster})
+	id, err := c.Submit(t, 0, func(j *api.SubmitJob) {
+		j.Request.Reboot = true
+		j.Request.Interactive = true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.StartOn(t, id, "n1")
+	c.Must(t, &state.End{Targets: []state.Target{{Job: id}}, To: job.Cancelled})
+	var reply api.ReadyReply
+	if err := c.Call(t, 0, api.MethodReady, &api.ReadyRequest{Job: id}, &reply); err != nil || reply.State != job.Cancelled {
+		t.Errorf("%+v, %v", reply, err)
+	}
+}
+
+func TestAWaitForAnArrayLooksAtOneTaskUntilAllHaveEnded(t *testing.T) {
+	c := newCore(t)
+	id, err := c.Submit(t, 0, func(j *api.SubmitJob) { j.Array = "1-3" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for task, want := range []int{1, 1, 3} {
+		c.Must(t, &state.End{Targets: []state.Target{{Job: id, Tasks: bitset.Of(task + 1)}}, To: job.Cancelled})
+		records := awaited(c.Snapshot(), &api.WaitRequest{Job: id})
+		if over := service.AllFinished(records); len(records) > want || over != (want == 3) {
+			t.Errorf("after %d tasks: %d records, over: %t", task+1, len(records), over)
+		}
+	}
+}

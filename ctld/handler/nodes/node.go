@@ -1,0 +1,140 @@
+package nodes
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/partition"
+	"muster/state"
+)
+
+// nodeStates are the states that an admin may ask for; scontrol takes any start
+// of at least three letters.
+var nodeStates = []string{"CANCEL_REBOOT", "DOWN", "DRAIN", "FAIL", "FUTURE", "IDLE", "RESUME", "UNDRAIN"}
+
+// updateNode is scontrol update NodeName=: node.update. Only administrators may.
+func updateNode(ctx context.Context, core service.Core, r *service.Request) error {
+	var req api.UpdateRequest
+	if err := r.Decode(&req); err != nil {
+		return err
+	}
+	switch req.Action {
+	case "create":
+		return createNode(ctx, core, r, &req)
+	case "delete":
+		return deleteNode(ctx, core, r, &req)
+	case "reboot":
+		return rebootNodes(ctx, core, r, &req)
+	}
+	names, fields := service.SplitTargetPair(req.Pairs, "NodeName")
+	cmd := &state.NodeAdmin{}
+	for _, p := range fields {
+		if err := setNodeField(cmd, p); err != nil {
+			return err
+		}
+	}
+	if !r.Administers(core.Snapshot()) {
+		return api.Denied(service.TextUpdate + slurm.TextInvalidUser)
+	}
+	if (cmd.State == "DOWN" || cmd.State == "DRAIN" || cmd.State == "FAIL") && (cmd.Reason == nil || *cmd.Reason == "") {
+		return api.Invalid("You must specify a reason when DOWNING or DRAINING a node. Request denied")
+	}
+	snap := core.Snapshot()
+	for _, list := range names {
+		expanded, err := service.ExpandNodes(snap, list)
+		if err != nil {
+			return err
+		}
+		cmd.Names = append(cmd.Names, expanded...)
+	}
+	if len(cmd.Names) == 0 || len(fields) == 0 {
+		return api.Invalid("No changes specified")
+	}
+	if cmd.State == "RESUME" && !slices.ContainsFunc(cmd.Names, func(name string) bool { return resumable(snap.NodeNamed(name)) }) {
+		return api.Invalid(service.TextUpdate + "Invalid node state transition")
+	}
+	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, service.DescribeUpdate(&req)))
+	if err != nil {
+		return err
+	}
+	if result.Code != state.OK {
+		return &api.Error{Kind: api.ErrState, Text: service.TextUpdate + service.ResultText(result.Code, result.Text)}
+	}
+	return r.Answer(&api.ChangeReply{})
+}
+
+// resumable tells whether a node is out of service, so that it can be brought back.
+func resumable(n *partition.Node) bool {
+	return n.State != partition.NodeUp || n.Reason != "" || n.Admin&(partition.NodeDrain|partition.NodeFail|partition.NodeMaint|partition.NodeRebootRequested|partition.NodeInvalidReg) != 0
+}
+
+// setNodeField takes one field over.
+func setNodeField(cmd *state.NodeAdmin, p api.Pair) error {
+	value := p.Value
+	if len(value) > service.MaxText {
+		return service.BadValue(api.Pair{Name: p.Name, Value: "too long"})
+	}
+	if p.Op != "" {
+		return api.Invalid("Option " + p.Name + " does not accept [+|-]= syntax")
+	}
+	switch p.Name {
+	case "State":
+		word, ok := nodeState(value)
+		if strings.HasPrefix(strings.ToUpper(value), "POWER_") {
+			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + "Invalid power action", Hint: "nodes are not switched on and off here"}
+		}
+		if !ok {
+			return api.Invalid("Invalid input: state=" + value + "\nRequest aborted\n" +
+				"Valid states are: NoResp DRAIN FAIL FUTURE RESUME POWER_DOWN POWER_UP UNDRAIN\n" +
+				"Not all states are valid given a node's prior state")
+		}
+		cmd.State = word
+	case "Reason":
+		cmd.Reason = &value
+	case "Comment":
+		cmd.Comment = &value
+	case "Extra":
+		cmd.Extra = &value
+	case "Weight":
+		n, err := strconv.ParseUint(value, 10, 32)
+		if err != nil {
+			return api.Invalid("scontrol: error: Invalid value weight=" + value + " for Weight")
+		}
+		weight := uint32(n)
+		cmd.Weight = &weight
+	case "Features", "ActiveFeatures":
+		list := strings.FieldsFunc(value, func(r rune) bool { return r == ',' })
+		switch active := p.Name == "ActiveFeatures"; {
+		case active && cmd.SetFeat:
+			cmd.SetActive = true
+			cmd.Active = list
+		case !active && cmd.SetActive:
+			cmd.SetFeat = true
+			cmd.Active = cmd.Features
+			cmd.Features = list
+		default:
+			cmd.SetActive = active
+			cmd.SetFeat = !active
+			cmd.Features = list
+		}
+	default:
+		return api.Invalid("Update of this parameter is not supported: " + p.Name + "=" + value + "\nRequest aborted")
+	}
+	return nil
+}
+
+// nodeState finds the state that a word is the start of.
+func nodeState(word string) (string, bool) {
+	word = strings.ToUpper(word)
+	for _, s := range nodeStates {
+		if s == word || len(word) >= 3 && strings.HasPrefix(s, word) {
+			return s, true
+		}
+	}
+	return "", false
+}

@@ -1,0 +1,382 @@
+package nodes
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+)
+
+// updatePartition is scontrol create, update and delete PartitionName=:
+// partition.update. Only administrators may. It holds until the cluster file is applied again.
+func updatePartition(ctx context.Context, core service.Core, r *service.Request) error {
+	var req api.UpdateRequest
+	if err := r.Decode(&req); err != nil {
+		return err
+	}
+	names, fields := service.SplitTargetPair(req.Pairs, "PartitionName")
+	snap := core.Snapshot()
+	prefix := service.TextUpdate
+	switch req.Action {
+	case "create":
+		prefix = "Error creating the partition: "
+	case "delete":
+		prefix = "" // scontrol puts its own words before it
+	}
+	if !r.Administers(snap) {
+		return api.Denied(prefix + slurm.TextInvalidUser)
+	}
+	if result, ok := r.Answered(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK {
+		return r.Answer(&api.ChangeReply{})
+	}
+	if len(names) != 1 || len(fields) == 0 && req.Action == "update" {
+		return api.Invalid("No changes specified")
+	}
+	cmd := &state.Partition{Create: req.Action == "create", Delete: req.Action == "delete"}
+	p := snap.Partition(names[0])
+	switch {
+	case cmd.Create && p != nil:
+		return api.Invalid(prefix + slurm.TextPartition)
+	case cmd.Create:
+		p = &partition.Partition{Name: names[0], State: partition.PartitionUp, PriorityTier: 1, JobFactor: 1, MinNodes: 1}
+		if !validName(names[0]) {
+			return api.Invalid(prefix + slurm.TextPartition)
+		}
+		if n := len(slices.Collect(snap.Partitions())); n >= partition.MaxPartitions {
+			return api.Errorf(api.ErrInvalid, "%sthere are %d partitions already, more than %d are not possible", prefix, n, partition.MaxPartitions)
+		}
+	}
+	if p == nil {
+		return &api.Error{Kind: api.ErrNotFound, Text: prefix + slurm.TextPartition}
+	}
+	value := *p
+	for _, f := range fields {
+		if f.Op != "" && f.Name != "Nodes" {
+			return api.Invalid("Option " + f.Name + " does not accept [+|-]= syntax")
+		}
+		if err := setPartitionField(snap, &value, f); err != nil {
+			return withPrefix(err, prefix)
+		}
+	}
+	cmd.Value = value
+	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, service.DescribeUpdate(&req)))
+	if err != nil {
+		return err
+	}
+	if result.Code != state.OK {
+		return &api.Error{Kind: api.ErrState, Text: prefix + service.ResultText(result.Code, result.Text)}
+	}
+	return r.Answer(&api.ChangeReply{})
+}
+
+// withPrefix puts the words of another action in the place of those of an update.
+func withPrefix(err error, prefix string) error {
+	var e *api.Error
+	if !errors.As(err, &e) {
+		return err
+	}
+	rest, ok := strings.CutPrefix(e.Text, service.TextUpdate)
+	if !ok {
+		return err
+	}
+	other := *e
+	other.Text = prefix + rest
+	return &other
+}
+
+// validName tells whether a text can be the name of a partition: what the cluster
+// file takes.
+func validName(name string) bool {
+	return name != "" && len(name) <= service.MaxText && !strings.ContainsFunc(name, func(r rune) bool {
+		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_.", r))
+	})
+}
+
+// setPartitionField takes one field over.
+func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
+	list := func(field *[]string) error {
+		*field = strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
+		if slices.ContainsFunc(*field, func(s string) bool { return strings.EqualFold(s, "ALL") }) {
+			*field = nil
+		}
+		return nil
+	}
+	switch f.Name {
+	case "State":
+		return setPartitionState(v, f)
+	case "MaxTime":
+		return setPartitionTime(&v.MaxTime, f)
+	case "DefaultTime":
+		return setPartitionTime(&v.DefaultTime, f)
+	case "MaxNodes":
+		return setPartitionCount(&v.MaxNodes, f)
+	case "MinNodes":
+		return setPartitionCount(&v.MinNodes, f)
+	case "MaxCPUsPerNode":
+		return setPartitionCount(&v.MaxCPUsNode, f)
+	case "PreemptMode":
+		m, ok := partition.ParsePreemptMode(f.Value)
+		if !ok {
+			return service.BadValue(f)
+		}
+		v.PreemptMode = m.String()
+		return nil
+	case "GraceTime":
+		return setPartitionCount(&v.GraceTime, f)
+	case "PriorityTier":
+		return setPartitionPriority(&v.PriorityTier, f)
+	case "Priority": // the older name of both
+		if err := setPartitionPriority(&v.PriorityTier, f); err != nil {
+			return err
+		}
+		v.JobFactor = v.PriorityTier
+		return nil
+	case "PriorityJobFactor":
+		return setPartitionPriority(&v.JobFactor, f)
+	case "Hidden":
+		return setYesNo(&v.Hidden, f)
+	case "RootOnly":
+		return setYesNo(&v.RootOnly, f)
+	case "ReqResv":
+		return setYesNo(&v.ReqResv, f)
+	case "DisableRootJobs":
+		return setYesNo(&v.DisableRoot, f)
+	case "LLN":
+		return setYesNo(&v.LLN, f)
+	case "AllowAccounts":
+		return list(&v.AllowAccounts)
+	case "DenyAccounts":
+		return list(&v.DenyAccounts)
+	case "AllowGroups":
+		return list(&v.AllowGroups)
+	case "AllowQos", "DenyQos":
+		field := &v.AllowQOS
+		if f.Name == "DenyQos" {
+			field = &v.DenyQOS
+		}
+		if err := list(field); err != nil {
+			return err
+		}
+		if slices.ContainsFunc(*field, func(q string) bool { return snap.Registry().QOSNamed(q) == nil }) {
+			return api.Invalid(service.TextUpdate + slurm.TextQOS)
+		}
+		return nil
+	case "Nodes":
+		return setPartitionNodes(snap, v, f)
+	case "Default":
+		return setYesNo(&v.Default, f)
+	case "OverSubscribe":
+		return setPartitionSharing(v, f)
+	case "Exclusive", "ExclusiveUser":
+		return setPartitionExclusive(v, f)
+	case "TRESBillingWeights":
+		return setPartitionBilling(v, f)
+	case "QOS":
+		return setPartitionQOS(snap, v, f)
+	case "Alternate":
+		return setPartitionAlternate(snap, v, f)
+	case "DefMemPerCPU":
+		return setPartitionMemory(&v.DefMemory, job.MemoryPerCPU, f)
+	case "DefMemPerNode":
+		return setPartitionMemory(&v.DefMemory, job.MemoryPerNode, f)
+	case "MaxMemPerCPU":
+		return setPartitionMemory(&v.MaxMemory, job.MemoryPerCPU, f)
+	case "MaxMemPerNode":
+		return setPartitionMemory(&v.MaxMemory, job.MemoryPerNode, f)
+	}
+	return api.Invalid("Update of this parameter is not supported: " + f.Name + "=" + f.Value + "\nRequest aborted")
+}
+
+func setPartitionState(v *partition.Partition, f api.Pair) error {
+	switch strings.ToUpper(f.Value) {
+	case "UP":
+		v.State = partition.PartitionUp
+	case "DOWN":
+		v.State = partition.PartitionDown
+	case "DRAIN":
+		v.State = partition.PartitionDrain
+	case "INACTIVE":
+		v.State = partition.PartitionInactive
+	default:
+		return api.Invalid("scontrol: error: Invalid input: State=" + f.Value + "\nscontrol: error: Acceptable State values are UP, DOWN, DRAIN and INACTIVE")
+	}
+	return nil
+}
+
+func setPartitionTime(field *job.Minutes, f api.Pair) error {
+	m, err := slurm.ParseTimeLimit(f.Value)
+	if err != nil {
+		return service.BadValue(f)
+	}
+	*field = m
+	return nil
+}
+
+// setPartitionCount reads a count; UNLIMITED is none.
+func setPartitionCount(field *uint32, f api.Pair) error {
+	if strings.EqualFold(f.Value, "UNLIMITED") || strings.EqualFold(f.Value, "INFINITE") {
+		*field = 0
+		return nil
+	}
+	n, err := strconv.ParseUint(f.Value, 10, 31)
+	if err != nil {
+		return service.BadValue(f)
+	}
+	*field = uint32(n)
+	return nil
+}
+
+func setPartitionPriority(field *uint16, f api.Pair) error {
+	n, err := strconv.ParseUint(f.Value, 10, 16)
+	if err != nil {
+		return service.BadValue(f)
+	}
+	*field = uint16(n)
+	return nil
+}
+
+func setYesNo(field *bool, f api.Pair) error {
+	switch strings.ToUpper(f.Value) {
+	case "YES":
+		*field = true
+	case "NO":
+		*field = false
+	default:
+		return api.Invalid("Invalid input: " + f.Name + "=" + f.Value + "\nAcceptable " + f.Name + " values are YES and NO")
+	}
+	return nil
+}
+
+func setPartitionNodes(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
+	if f.Op == "" && f.Value != "" && strings.ContainsAny(f.Value[:1], "+-") { // Nodes=+n[2-3],-n1
+		for _, part := range signedParts(f.Value) {
+			if err := setPartitionNodes(snap, v, api.Pair{Name: f.Name, Op: part[:1], Value: part[1:]}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	all := f.Op == "" && strings.EqualFold(f.Value, "ALL")
+	names, err := service.ExpandNodes(snap, f.Value)
+	if err != nil {
+		return err
+	}
+	if f.Op != "" {
+		var held []string
+		for _, id := range v.Nodes {
+			held = append(held, snap.Node(id).Name)
+		}
+		if err := service.ChangeList(&held, api.Pair{Op: f.Op, Value: strings.Join(names, ",")}); err != nil {
+			return err
+		}
+		names = held
+		f.Value = hostlist.Compress(names)
+	}
+	v.Nodes = nil
+	v.NodeList = f.Value
+	if all {
+		v.NodeList = "ALL"
+	}
+	for _, n := range names {
+		v.Nodes = append(v.Nodes, snap.NodeNamed(n).ID)
+	}
+	return nil
+}
+
+// signedParts parts a list where a name with a sign begins.
+func signedParts(list string) []string {
+	var parts []string
+	for i := 1; i < len(list); i++ {
+		if list[i-1] == ',' && (list[i] == '+' || list[i] == '-') {
+			parts = append(parts, list[:i-1])
+			list = list[i:]
+			i = 0
+		}
+	}
+	return append(parts, list)
+}
+
+// setPartitionSharing says who may be on the cores of the partition's jobs. A word that is
+// not known is refused by scontrol, with Slurm's text.
+func setPartitionSharing(v *partition.Partition, f api.Pair) error {
+	word, ok := partition.ParseSharing(f.Value)
+	if !ok || word == partition.ForUser {
+		return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextNotSupported, Hint: "OverSubscribe is NO, YES:4, FORCE:4 or EXCLUSIVE"}
+	}
+	v.OverSubscribe = word
+	return nil
+}
+
+// setPartitionBilling reads weights with commas between them; none: CPUs are billed.
+func setPartitionBilling(v *partition.Partition, f api.Pair) error {
+	v.Billing = nil
+	for _, text := range strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' }) {
+		w, ok := partition.ParseBillingWeight(text)
+		if !ok {
+			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextTRES, Hint: "a weight has at most three decimals, as in CPU=1.0,Mem=0.25G"}
+		}
+		v.Billing = append(v.Billing, w)
+	}
+	return nil
+}
+
+// setPartitionExclusive is Exclusive=NODE, the newer name of OverSubscribe=EXCLUSIVE, and
+// Exclusive=USER, that of ExclusiveUser=YES.
+func setPartitionExclusive(v *partition.Partition, f api.Pair) error {
+	word := strings.ToUpper(f.Value)
+	if f.Name == "ExclusiveUser" && word == "YES" {
+		word = "USER"
+	}
+	switch word {
+	case "NODE":
+		v.OverSubscribe = "EXCLUSIVE"
+	case "USER":
+		v.OverSubscribe = partition.ForUser
+	case "NO", "NONE":
+		v.OverSubscribe = "NO"
+	default:
+		return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextNotSupported, Hint: "Exclusive is NO, NODE or USER"}
+	}
+	return nil
+}
+
+func setPartitionQOS(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
+	if f.Value != "" && snap.Registry().QOSNamed(f.Value) == nil {
+		return api.Invalid(service.TextUpdate + slurm.TextQOS)
+	}
+	v.QOS = f.Value
+	return nil
+}
+
+func setPartitionAlternate(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
+	if f.Value != "" && snap.Partition(f.Value) == nil {
+		return api.Invalid(service.TextUpdate + slurm.TextPartition)
+	}
+	v.Alternate = f.Value
+	return nil
+}
+
+// setPartitionMemory reads MB; 0 and UNLIMITED are none.
+func setPartitionMemory(field *job.Memory, per job.MemoryUnit, f api.Pair) error {
+	var mb uint64
+	if !strings.EqualFold(f.Value, "UNLIMITED") {
+		var err error
+		if mb, err = strconv.ParseUint(f.Value, 10, 40); err != nil {
+			return service.BadValue(f)
+		}
+	}
+	*field = job.Memory{Per: per, MB: mb}
+	if mb == 0 {
+		*field = job.Memory{}
+	}
+	return nil
+}

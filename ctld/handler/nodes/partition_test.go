@@ -1,0 +1,63 @@
+package nodes
+
+import (
+	"strings"
+	"testing"
+
+	"muster/api"
+)
+
+// TestPartitionCreateDelete: root makes and deletes partitions, others do not; what
+// is wrong is named as Slurm names it.
+func TestPartitionCreateDelete(t *testing.T) {
+	c := newCore(t)
+	call := func(uid uint32, action string, fields ...string) error {
+		req := &api.UpdateRequest{Action: action}
+		for _, f := range fields {
+			name, value, _ := strings.Cut(f, "=")
+			req.Pairs = append(req.Pairs, api.Pair{Name: name, Value: value})
+		}
+		return c.Call(t, uid, api.MethodUpdatePart, req, &api.ChangeReply{})
+	}
+	for _, x := range []struct {
+		uid    uint32
+		action string
+		fields []string
+		err    string // "" if it works
+	}{
+		{1000, "create", []string{"PartitionName=p", "Nodes=n1"}, "Invalid user id"},
+		{0, "create", []string{"PartitionName=a b", "Nodes=n1"}, "Error creating the partition: Invalid partition name specified"},
+		{0, "create", []string{"PartitionName=p", "Nodes=nosuch"}, "Invalid node name specified"},
+		{0, "create", []string{"PartitionName=p", "Nodes=n1", "MaxTime=10", "PriorityTier=7"}, ""},
+		{0, "create", []string{"PartitionName=p", "Nodes=n1"}, "Error creating the partition: Invalid partition name specified"},
+		{0, "update", []string{"PartitionName=p"}, "No changes specified"},
+		{0, "update", []string{"PartitionName=p", "State=DOWN"}, ""},
+		{1000, "delete", []string{"PartitionName=p"}, "Invalid user id"},
+		{0, "delete", []string{"PartitionName=p"}, ""},
+		{0, "delete", []string{"PartitionName=p"}, "Invalid partition name specified"},
+	} {
+		err := call(x.uid, x.action, x.fields...)
+		if (err == nil) != (x.err == "") || err != nil && !strings.Contains(err.Error(), x.err) {
+			t.Errorf("%s %v by %d: %v, want %q", x.action, x.fields, x.uid, err, x.err)
+		}
+		if p := c.Snapshot().Partition("p"); x.action == "create" && x.err == "" && (p == nil || p.MaxTime != 10 || p.PriorityTier != 7 || len(p.Nodes) != 1) {
+			t.Errorf("made: %+v", p)
+		}
+	}
+}
+
+// TestSignedNodes: Nodes=+n2,-n1 changes the nodes that a partition has.
+func TestSignedNodes(t *testing.T) {
+	c := newCore(t)
+	for _, x := range []struct{ action, value, want string }{
+		{"create", "n1", "n1"}, {"update", "+n2", "n[1-2]"}, {"update", "-n2,+n1", "n1"}, {"update", "+n2,-n1", "n2"}, {"update", "n1", "n1"},
+	} {
+		req := &api.UpdateRequest{Action: x.action, Pairs: []api.Pair{{Name: "PartitionName", Value: "p"}, {Name: "Nodes", Value: x.value}}}
+		if err := c.Call(t, 0, api.MethodUpdatePart, req, &api.ChangeReply{}); err != nil {
+			t.Fatalf("%s Nodes=%s: %v", x.action, x.value, err)
+		}
+		if got := c.Snapshot().Partition("p").NodeList; got != x.want {
+			t.Errorf("%s Nodes=%s: %s, want %s", x.action, x.value, got, x.want)
+		}
+	}
+}

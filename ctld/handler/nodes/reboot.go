@@ -1,0 +1,94 @@
+package nodes
+
+import (
+	"context"
+	"slices"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/internal/hostlist"
+	"muster/state"
+)
+
+// rebootNodes is scontrol reboot: the nodes boot anew when no job is on them.
+func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
+	snap := core.Snapshot()
+	if !r.Administers(snap) {
+		return api.Denied(textReboot + slurm.TextInvalidUser)
+	}
+	if snap.Cluster().Programs.Reboot == "" {
+		return service.NoRebootProgram()
+	}
+	cmd := &state.Reboot{}
+	var names []string
+	for _, p := range req.Pairs {
+		if len(p.Value) > service.MaxText {
+			return service.BadValue(api.Pair{Name: p.Name, Value: "too long"})
+		}
+		switch p.Name {
+		case "NodeName":
+			list, err := service.ExpandNodes(snap, p.Value)
+			if err != nil {
+				return err
+			}
+			names = append(names, list...)
+		case "ASAP":
+			cmd.ASAP = true
+		case "FORCE":
+			cmd.Force = true
+		case "Reason":
+			cmd.Reason = p.Value
+		case "NextState":
+			cmd.Down = p.Value == "DOWN"
+			cmd.Resume = p.Value == "RESUME"
+			if !cmd.Down && !cmd.Resume {
+				return service.BadValue(p)
+			}
+		default:
+			return service.BadValue(p)
+		}
+	}
+	var skipped []string
+	for _, name := range names {
+		if state.Reboots(snap.NodeNamed(name), cmd.Force) {
+			cmd.Names = append(cmd.Names, name)
+		} else {
+			skipped = append(skipped, name)
+		}
+	}
+	reply := &api.ChangeReply{}
+	if len(skipped) > 0 {
+		slices.Sort(skipped)
+		reply.Failures = []api.Failure{{Own: true, Text: "Skipping reboot of nodes " + hostlist.Compress(skipped) + " due to current node state."}}
+	}
+	if len(cmd.Names) > 0 {
+		result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, askedReboot(req)))
+		if err != nil {
+			return err
+		}
+		if result.Code != state.OK {
+			return &api.Error{Kind: api.ErrState, Text: textReboot + service.ResultText(result.Code, result.Text)}
+		}
+	}
+	return r.Answer(reply)
+}
+
+// textReboot is what scontrol prints before the reason of a refusal.
+const textReboot = "scontrol_reboot_nodes error: "
+
+// askedReboot is the request in words.
+func askedReboot(req *api.UpdateRequest) string {
+	said := new(service.Words).Add("scontrol", "reboot")
+	for _, p := range req.Pairs {
+		switch p.Name {
+		case "ASAP", "FORCE":
+			said.Add(p.Name)
+		case "NodeName":
+			said.Add(p.Value)
+		default:
+			said.Add(p.Name + "=" + p.Value)
+		}
+	}
+	return said.String()
+}

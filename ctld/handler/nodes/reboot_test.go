@@ -1,0 +1,56 @@
+package nodes
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"muster/api"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+)
+
+// Only administrators let nodes boot, and only where the site says how.
+func TestRebootRights(t *testing.T) {
+	c := newCore(t)
+	ask := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "ASAP"}, {Name: "NodeName", Value: "n1"}}}
+	boots := func(j *api.SubmitJob) { j.Request.Reboot = true }
+	refused := func(what string, uid uint32, kind api.ErrorKind) {
+		t.Helper()
+		var e *api.Error
+		if err := c.Call(t, uid, api.MethodUpdateNode, ask, &api.ChangeReply{}); !errors.As(err, &e) || e.Kind != kind {
+			t.Errorf("%s: scontrol reboot: %v", what, err)
+		}
+		if _, err := c.Submit(t, uid, boots); !errors.As(err, &e) || e.Kind != kind {
+			t.Errorf("%s: sbatch --reboot: %v", what, err)
+		}
+	}
+	refused("without a program", 0, api.ErrState)
+	cluster := *c.Snapshot().Cluster()
+	cluster.Programs.Reboot = "/sbin/reboot"
+	c.Must(t, &state.Configure{Cluster: cluster})
+	refused("a user", 1000, api.ErrDenied)
+
+	id, err := c.Submit(t, 0, boots)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Snapshot().Job(id).Request.Place.Sharing; got != job.Exclusive {
+		t.Errorf("a job that lets its nodes boot shares them: %v", got)
+	}
+	odd := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "NextState", Value: "IDLE"}}}
+	if err := c.Call(t, 0, api.MethodUpdateNode, odd, &api.ChangeReply{}); err == nil {
+		t.Error("NextState=IDLE is taken and does nothing")
+	}
+	var first, again api.ChangeReply
+	if err := c.Call(t, 0, api.MethodUpdateNode, ask, &first); err != nil || len(first.Failures) != 0 {
+		t.Fatalf("%+v, %v", first, err)
+	}
+	if n := c.Snapshot().NodeNamed("n1"); n.Admin != partition.NodeRebootRequested|partition.NodeDrain {
+		t.Errorf("flags of n1: %b", n.Admin)
+	}
+	if err := c.Call(t, 0, api.MethodUpdateNode, ask, &again); err != nil || len(again.Failures) != 1 || !strings.Contains(again.Failures[0].Text, "Skipping reboot of nodes n1") {
+		t.Errorf("asked again: %+v, %v", again, err)
+	}
+}

@@ -1,0 +1,90 @@
+package query
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/accounting"
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/internal/hostlist"
+)
+
+// auditChunk is how many records go into one chunk. One has a few hundred bytes as a
+// rule and never more than some hundred thousand.
+const auditChunk = 16
+
+// audits answers muster audit. Operators and administrators alone may read who changed
+// what.
+func audits(ctx context.Context, core service.Core, r *service.Request) error {
+	var q api.AuditQuery
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	if !r.Operates(snap) {
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "operators and administrators may read who changed what"}
+	}
+	r.Index = snap.Index()
+	out := api.AuditList{Zone: snap.Cluster().TimeZone}
+	var failed error
+	flush := func() {
+		failed = r.Answer(&out)
+		out.Records = out.Records[:0]
+	}
+	err := core.Ledger().Audits(ctx, q.From, q.To, func(a *accounting.Audit) bool {
+		if wanted(&q, a) {
+			out.Records = append(out.Records, auditRecord(a))
+		}
+		if len(out.Records) == auditChunk {
+			flush()
+		}
+		return failed == nil && ctx.Err() == nil
+	})
+	if err == nil && failed == nil {
+		flush()
+	}
+	if err == nil {
+		err = failed
+	}
+	if err == nil {
+		err = ctx.Err()
+	}
+	return err
+}
+
+// wanted tells whether a record is asked for. Where the list of objects was cut, what
+// is asked for may be in it, and the record is shown.
+func wanted(q *api.AuditQuery, a *accounting.Audit) bool {
+	if q.User != "" && q.User != a.User && q.User != strconv.FormatUint(uint64(a.UID), 10) {
+		return false
+	}
+	in := func(kind accounting.AuditKind, is func(string) bool) bool {
+		return a.Left > 0 || slices.ContainsFunc(a.Parts, func(p accounting.AuditPart) bool {
+			if p.Kind != kind {
+				return false
+			}
+			names, err := hostlist.Expand(p.Objects)
+			return p.Cut || err != nil || slices.ContainsFunc(names, is)
+		})
+	}
+	if q.Node != "" && !in(accounting.AuditNode, func(s string) bool { return s == q.Node }) {
+		return false
+	}
+	return q.Job == "" || in(accounting.AuditJob, func(s string) bool { return s == q.Job || strings.HasPrefix(s, q.Job+"_") })
+}
+
+func auditRecord(a *accounting.Audit) api.AuditRecord {
+	out := api.AuditRecord{At: a.At, UID: a.UID, User: a.User, Host: a.Host, Asked: a.Asked, Left: a.Left}
+	for _, p := range a.Parts {
+		part := api.AuditPart{Kind: p.Kind.String(), Objects: p.Objects, Count: p.Count, Cut: p.Cut, Left: p.Left}
+		for _, c := range p.Changes {
+			part.Changes = append(part.Changes, api.AuditChange(c))
+		}
+		out.Parts = append(out.Parts, part)
+	}
+	return out
+}

@@ -1,0 +1,255 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/internal/bitset"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+)
+
+// ping says who the controllers are.
+func ping(_ context.Context, core service.Core, r *service.Request) error {
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	reply := api.PingReply{Cluster: snap.Cluster().Name}
+	for _, c := range core.Controllers() {
+		reply.Controllers = append(reply.Controllers, api.ControllerRecord{Name: c.Name, Address: c.Address, Leader: c.Leader, Up: c.Up, Votes: c.Votes, Index: c.Index})
+	}
+	return r.Answer(&reply)
+}
+
+// partitions answers scontrol show partition.
+func partitions(_ context.Context, core service.Core, r *service.Request) error {
+	var q api.PartitionQuery
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	if keptFrom(snap, r, "partitions") {
+		return errPrivate()
+	}
+	if q.Network {
+		return r.Answer(&api.PartitionList{Cluster: snap.Cluster().Name, Network: network(snap.Cluster().Topologies)})
+	}
+	n := newNodeView(core, snap)
+	list := api.PartitionList{Cluster: snap.Cluster().Name}
+	for p := range snap.Partitions() {
+		if len(q.Names) == 0 || slices.Contains(q.Names, p.Name) {
+			list.Partitions = append(list.Partitions, n.partition(p, false))
+		}
+	}
+	return r.Answer(&list)
+}
+
+// network lists the switches and blocks of topologies.
+func network(topologies []*partition.Topology) []api.NetworkUnit {
+	var out []api.NetworkUnit
+	for _, t := range topologies {
+		for _, u := range t.Units() {
+			if u.Level > 0 { // a leaf has the state's own list, in the order of the file
+				hostlist.Sort(u.Nodes)
+			}
+			size := uint32(len(u.Nodes))
+			if len(t.Sizes) > 0 {
+				size = t.Sizes[u.Level]
+			}
+			out = append(out, api.NetworkUnit{
+				Topology: t.Name, Name: u.Name, Block: t.Block, Level: uint32(u.Level),
+				Nodes: hostlist.Compress(u.Nodes), Switches: hostlist.Compress(u.Below), Size: size,
+			})
+		}
+	}
+	return out
+}
+
+// coreNumbers numbers the cores that a reservation has of a node after those of reservations
+// before it in the list at the same time. Its jobs get as many cores, whatever their numbers.
+func coreNumbers(snap *state.Snapshot, res *partition.Reservation, id job.NodeID, count uint32) string {
+	first := uint32(0)
+	for other := range snap.Reservations() {
+		if other.Name == res.Name {
+			break
+		}
+		at := slices.Index(other.Nodes, id)
+		if at >= 0 && at < len(other.Cores) && other.Covers(res.Start, res.End) {
+			first += other.Cores[at]
+		}
+	}
+	return slurm.FormatTasks(bitset.Range(int(first), int(first+count)))
+}
+
+// reservations answers scontrol show reservation and sinfo -T.
+func reservations(_ context.Context, core service.Core, r *service.Request) error {
+	var q api.NameQuery
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	list := api.ReservationList{Now: core.Now(), Cluster: snap.Cluster().Name}
+	private := keptFrom(snap, r, "reservations")
+	for res := range snap.Reservations() {
+		if private && !service.MayUseReservation(snap, r, res.Name) {
+			continue
+		}
+		if len(q.Names) > 0 && !slices.Contains(q.Names, res.Name) {
+			continue
+		}
+		res = res.At(core.Now())
+		rec := api.ReservationRecord{
+			Name: res.Name, Start: res.Start, End: res.End, Users: res.Users, Accounts: res.Accounts, MaxStartDelay: res.MaxStartDelay,
+			Partition: res.Partition, Flags: res.Flags, Features: res.Features, Licenses: res.Licenses, Comment: res.Comment, Groups: res.Groups, QOS: res.QOS,
+		}
+		var names []string
+		for i, id := range res.Nodes {
+			if n := snap.Node(id); n != nil {
+				names = append(names, n.Name)
+				for _, g := range res.GresOf(id) {
+					rec.Gres = addItem(rec.Gres, g.Name, g.Count)
+				}
+				if i < len(res.Cores) {
+					rec.Parts = append(rec.Parts, api.NodeCores{Node: n.Name, Cores: coreNumbers(snap, res, id, res.Cores[i])})
+					rec.CPUs += res.Cores[i] * uint32(max(1, n.Declared.ThreadsPerCore))
+					continue
+				}
+				rec.CPUs += n.Declared.CPUs
+				rec.Cores += uint32(n.Declared.Cores())
+			}
+		}
+		hostlist.Sort(names)
+		rec.NodeCount = uint32(len(names))
+		rec.Nodes = hostlist.Compress(names)
+		if res.CoreCount != 0 {
+			rec.Cores = res.CoreCount
+		}
+		list.Reservations = append(list.Reservations, rec)
+	}
+	return r.Answer(&list)
+}
+
+// reservedOf is how many of a licence the reservations keep that are active.
+func reservedOf(snap *state.Snapshot, name string, now job.Time) (n uint32) {
+	for r := range snap.Reservations() {
+		for _, l := range r.Licenses {
+			if l.Name == name && r.Active(now) {
+				n += l.Count
+			}
+		}
+	}
+	return n
+}
+
+// licenses answers scontrol show licenses.
+func licenses(_ context.Context, core service.Core, r *service.Request) error {
+	var q api.NameQuery
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	list := api.LicenseList{Cluster: snap.Cluster().Name}
+	for _, l := range snap.Cluster().Licenses {
+		if len(q.Names) == 0 || slices.Contains(q.Names, l.Name) {
+			list.Licenses = append(list.Licenses, api.LicenseRecord{Name: l.Name, Total: l.Total, Used: snap.LicenseUse(l.Name), Reserved: reservedOf(snap, l.Name, core.Now())})
+		}
+	}
+	slices.SortFunc(list.Licenses, func(a, b api.LicenseRecord) int { return strings.Compare(a.Name, b.Name) })
+	return r.Answer(&list)
+}
+
+// script gives a job's script or environment to its owner and to root.
+func script(ctx context.Context, core service.Core, r *service.Request) error {
+	var q api.ScriptRequest
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	j, err := scriptJob(ctx, core, newView(core, snap, 0), &q.Job)
+	if err != nil {
+		return err
+	}
+	if r.Caller.UID != j.Owner.UID && !r.Operates(snap) {
+		return api.Errorf(api.ErrDenied, "Invalid user id")
+	}
+	hash := j.Request.Batch.Script
+	if q.Environment {
+		hash = j.Request.Batch.Environment
+	}
+	if hash == (job.Hash{}) {
+		return api.Errorf(api.ErrNotFound, "job script retrieval failed: Requested operation not supported on this system")
+	}
+	data, err := core.Blob(ctx, hash)
+	if err != nil {
+		return api.Errorf(api.ErrNotFound, "job %d: the script is not kept any more", j.ID)
+	}
+	return r.Answer(&api.ScriptReply{ID: j.ID, Data: data})
+}
+
+// scriptJob finds a job in the root or, if it has left memory, in the ledger.
+func scriptJob(ctx context.Context, core service.Core, v *view, ref *api.JobRef) (*job.Job, error) {
+	if found := v.find(ref); len(found) > 0 {
+		return found[0], nil
+	}
+	var last *job.Job
+	err := core.Ledger().Jobs(ctx, []job.ID{ref.ID}, func(j *job.Job) bool {
+		if !ref.HasTask || j.Array.Task == ref.Task {
+			last = j
+		}
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	if last == nil {
+		return nil, errNoJob()
+	}
+	return last, nil
+}
+
+// stats answers sdiag.
+func stats(_ context.Context, core service.Core, r *service.Request) error {
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	c := core.Counters()
+	reply := api.StatsReply{
+		Now: core.Now(), Started: c.Since, LastCycle: c.LastCycle, Backfilled: c.Backfilled, Threads: c.Threads,
+		Jobs:   api.StatsJobs{Submitted: c.Submitted, Started: c.JobsStarted, Completed: c.Completed, Cancelled: c.Cancelled, Failed: c.Failed},
+		Cycles: api.StatsCycles{Count: c.Cycles, Last: c.CyclesLastUS, Max: c.CyclesMaxUS, Sum: c.CyclesSumUS, QueueLen: c.QueueLen, LastDepth: c.LastDepth, DepthSum: c.DepthSum},
+	}
+	for range snap.Waiting() {
+		reply.Jobs.Pending++
+	}
+	for range snap.Holding() {
+		reply.Jobs.Running++
+	}
+	for name, n := range c.Calls {
+		reply.Calls = append(reply.Calls, api.StatsCall{Method: name, Count: n.Count, Sum: n.SumUS})
+	}
+	for uid, n := range c.Users {
+		reply.Users = append(reply.Users, api.StatsUser{UID: uid, User: n.User, Count: n.Count, Sum: n.SumUS})
+	}
+	slices.SortFunc(reply.Users, func(a, b api.StatsUser) int {
+		if a.Count != b.Count {
+			return cmp.Compare(b.Count, a.Count)
+		}
+		return cmp.Compare(a.UID, b.UID)
+	})
+	slices.SortFunc(reply.Calls, func(a, b api.StatsCall) int {
+		if a.Count != b.Count {
+			return int(int64(b.Count) - int64(a.Count))
+		}
+		return strings.Compare(a.Method, b.Method)
+	})
+	return r.Answer(&reply)
+}

@@ -1,0 +1,41 @@
+package query
+
+import (
+	"muster/gres"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+)
+
+// gresDetails says for each kind which of its devices jobs hold that are not completing.
+func (n *nodeView) gresDetails(node *partition.Node, kinds []gres.Item) []string {
+	if len(node.Gres.Devices) == 0 {
+		return nil
+	}
+	held := map[string]*bitset.Set{}
+	for _, k := range kinds {
+		held[k.Name] = &bitset.Set{}
+	}
+	if use := n.snap.NodeUse(node.ID); use != nil {
+		for _, d := range use.Devices {
+			if set := held[d.Name]; set != nil {
+				set.Union(d.Index)
+			}
+		}
+	}
+	for j := range n.snap.OnNode(node.ID) {
+		if j.Flags&job.Completing == 0 {
+			continue
+		}
+		for _, d := range j.Alloc.Nodes[j.Alloc.OnNode(node.ID)].Devices {
+			if set := held[d.Name]; set != nil {
+				set.Subtract(d.Index)
+			}
+		}
+	}
+	out := make([]string, len(kinds))
+	for i, k := range kinds {
+		out[i] = node.Gres.UsedDetail(k, held)
+	}
+	return out
+}

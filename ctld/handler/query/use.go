@@ -1,0 +1,152 @@
+package query
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"muster/accounting"
+	"muster/accounting/rollup"
+	"muster/api"
+	"muster/ctld/service"
+	"muster/job"
+)
+
+// aheadOfUse is how far beyond now a period may end: nothing is known of the future.
+const aheadOfUse = 366 * 24 * time.Hour
+
+// use answers sreport and muster report.
+func use(ctx context.Context, core service.Core, r *service.Request) error {
+	var q api.UseQuery
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	q.From = max(q.From, 0)
+	q.To = min(q.To, core.Now()+job.Time(aheadOfUse.Milliseconds()))
+	if q.From >= q.To {
+		return api.Errorf(api.ErrInvalid, "a period begins before it ends, and at most a year from now")
+	}
+	u, err := core.Ledger().Use(ctx, q.From, q.To)
+	if err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	reply := api.UseReply{
+		Now: core.Now(), From: job.Time(u.Begin * 1000), To: job.Time(u.To * 1000),
+		Cluster: snap.Cluster().Name, Zone: snap.Cluster().TimeZone, Accounts: accountTree(snap.Registry()),
+	}
+	policy := &snap.Cluster().Policy
+	reply.Currency = policy.Currency
+	for _, p := range policy.Prices {
+		reply.Prices = append(reply.Prices, api.UsePrice{Resource: p.TRES, Millionths: p.Millionths})
+	}
+	sees := sightOf(snap, r, "usage")
+	private := keptFrom(snap, r, "reservations")
+	reply.Rows = useRows(u, sees)
+	for _, a := range snap.Registry().Assocs {
+		if a.Partition != "" && sees.use(a.Account, a.User) {
+			reply.Partitioned = append(reply.Partitioned, api.UsePartition{Account: a.Account, User: a.User, Partition: a.Partition})
+		}
+	}
+	reply.Accounts = withGone(reply.Accounts, reply.Rows)
+	if q.Sizes {
+		if reply.Sizes, err = sizesOf(ctx, core, snap, u, sees, &q.Only); err != nil {
+			return err
+		}
+	}
+	for _, name := range u.Resources() {
+		p := u.Parts(name)
+		reply.Parts = append(reply.Parts, api.UseParts{Resource: name, Allocated: p.Allocated, Down: p.Down, PlannedDown: p.PlannedDown,
+			Idle: p.Idle, Planned: p.Planned, Reported: p.Reported, Over: p.Over})
+	}
+	reserved := &reservedUse{core: core, snap: snap, now: reply.Now.Unix(), hours: u.Whole, sees: sees}
+	for i := range u.Events {
+		e := &u.Events[i]
+		if e.To <= reply.From {
+			continue // nobody knows what was used then
+		}
+		if e.Kind == accounting.Reserved && private && !service.MayUseReservation(snap, r, e.Name) {
+			continue
+		}
+		event := api.UseEvent{Kind: e.Kind.String(), Name: e.Name, Reason: e.Reason, By: e.By, From: e.From, To: e.To, Has: useAmounts(e.Has), Nodes: e.Nodes}
+		if e.Kind == accounting.Reserved && q.Reserved {
+			event.Has = useAmounts(reservable(e.Has))
+			if err := reserved.fill(ctx, &event); err != nil {
+				return err
+			}
+		}
+		reply.Events = append(reply.Events, event)
+	}
+	return r.Answer(&reply)
+}
+
+// useRows has a row for each holder, whatever the groups and CPUs of the jobs were.
+func useRows(u *rollup.Use, sees *sight) []api.UseRow {
+	sums := map[rollup.Key]*rollup.Sum{}
+	for k, s := range u.Sums {
+		if !sees.use(k.Account, k.User) {
+			continue
+		}
+		k.GID = 0
+		k.CPUs = 0
+		if sums[k] == nil {
+			sums[k] = &rollup.Sum{}
+		}
+		sums[k].Add(s)
+	}
+	var rows []api.UseRow
+	for _, k := range slices.SortedFunc(maps.Keys(sums), rollup.Key.Compare) {
+		s := sums[k]
+		rows = append(rows, api.UseRow{Account: k.Account, User: k.User, Partition: k.Partition, QOS: k.QOS, WCKey: k.WCKey, Reservation: k.Reservation,
+			Held: useAmounts(s.Held), Done: api.UseDone(s.Done)})
+	}
+	return rows
+}
+
+func useAmounts(l accounting.Amounts) []api.UseAmount {
+	out := make([]api.UseAmount, len(l))
+	for i, a := range l {
+		out[i] = api.UseAmount{Name: a.Name, Seconds: a.Count}
+	}
+	return out
+}
+
+// accountTree lists the accounts, each after the one above it.
+func accountTree(b *accounting.Registry) []api.UseAccount {
+	var out []api.UseAccount
+	below := b.Tree()
+	var walk func(name, parent string)
+	walk = func(name, parent string) {
+		out = append(out, api.UseAccount{Name: name, Parent: parent})
+		for _, a := range below[name] {
+			if a.User == "" {
+				walk(a.Account, name)
+			}
+		}
+	}
+	if b.Serial > 0 {
+		walk(accounting.RootAccount, "")
+	}
+	return out
+}
+
+// withGone adds accounts that used something and were deleted since, below root, so that sums over
+// the tree have all that was used.
+func withGone(tree []api.UseAccount, rows []api.UseRow) []api.UseAccount {
+	known := map[string]bool{"": true} // jobs of nobody's account
+	for _, a := range tree {
+		known[a.Name] = true
+	}
+	if !known[accounting.RootAccount] {
+		return tree
+	}
+	for i := range rows {
+		if name := rows[i].Account; !known[name] {
+			known[name] = true
+			tree = append(tree, api.UseAccount{Name: name, Parent: accounting.RootAccount})
+		}
+	}
+	return tree
+}

@@ -1,0 +1,273 @@
+package steps
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+
+	"muster/api"
+	"muster/gres"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/test/handlertest"
+)
+
+// stepJobOf is a running job with 4 CPUs and 2 GPUs on each of two nodes.
+func stepJobOf(c *handlertest.Core) *job.Job {
+	j := &job.Job{ID: 5, State: job.Running, Request: &job.Request{}, Alloc: &job.Allocation{CPUs: 8}}
+	for n := range c.Snapshot().Nodes() {
+		j.Alloc.Nodes = append(j.Alloc.Nodes, job.Share{Node: n.ID, Name: n.Name, CPUs: 4, Tasks: 1, MemoryMB: 400,
+			Devices: []job.DeviceShare{{Name: "gpu", Count: 2, Index: bitset.Of(1, 3)}}})
+	}
+	return j
+}
+
+// shown writes a plan as node:ranks/CPUs.
+func shown(p *stepPlan) string {
+	var parts []string
+	for _, n := range p.nodes {
+		parts = append(parts, fmt.Sprintf("%s:%v/%d", n.share.Name, n.ranks, n.part.CPUs))
+	}
+	return strings.Join(parts, " ")
+}
+
+func TestTasksAreDealtToThreadsThatTheJobMayUse(t *testing.T) {
+	c := newCore(t)
+	j := stepJobOf(c)
+	j.Request.Size.ThreadsPerCore = 1
+	j.Alloc.Nodes[0].Cores, j.Alloc.Nodes[0].MemoryMB = bitset.Of(0, 1), 200 // of two threads each
+	p, _, err := layOut(c.Snapshot(), j, &api.StepRequest{Tasks: 6, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := shown(p), "n1:[0 1]/4 n2:[2 3 4 5]/4"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
+
+func TestLayout(t *testing.T) {
+	c := newCore(t)
+	for _, x := range []struct {
+		name string
+		req  api.StepRequest
+		want string // or the text of the refusal
+	}{
+		{"nothing said: a task a node", api.StepRequest{}, "n1:[0]/4 n2:[1]/4"},
+		{"fewer tasks than nodes", api.StepRequest{Tasks: 1}, "n1:[0]/4"},
+		{"block", api.StepRequest{Tasks: 5}, "n1:[0 1 2]/4 n2:[3 4]/4"},
+		{"packed", api.StepRequest{Tasks: 5, Dist: "block,pack"}, "n1:[0 1 2 3]/4 n2:[4]/4"},
+		{"one node is smaller than its part of the planes", api.StepRequest{Tasks: 7, Dist: "plane=3", Overcommit: true, CPUsPerTask: 2}, "n1:[0 1 2 5 6]/4 n2:[3 4]/4"},
+		{"cyclic", api.StepRequest{Tasks: 5, Dist: "cyclic"}, "n1:[0 2 4]/4 n2:[1 3]/4"},
+		{"plane", api.StepRequest{Tasks: 6, Dist: "plane=2"}, "n1:[0 1 4 5]/4 n2:[2 3]/4"},
+		{"plane, a task for each node", api.StepRequest{Tasks: 2, Dist: "plane=2"}, "n1:[0]/4 n2:[1]/4"},
+		{"arbitrary", api.StepRequest{Tasks: 4, Dist: "arbitrary", Nodes: []string{"n2", "n1", "n2", "n2"}}, "n1:[1]/4 n2:[0 2 3]/4"},
+		{"arbitrary, as many tasks as lines", api.StepRequest{Dist: "arbitrary", Nodes: []string{"n2", "n1", "n2"}}, "n1:[1]/4 n2:[0 2]/4"},
+		{"arbitrary, too many on one", api.StepRequest{Dist: "arbitrary", Nodes: []string{"n2", "n2", "n2", "n2", "n2"}}, textMoreCPUs},
+		{"arbitrary without a list", api.StepRequest{Tasks: 2, Dist: "arbitrary"}, textStepNodes},
+		{"most tasks a node", api.StepRequest{Tasks: 3, TasksPerNode: 2}, "n1:[0 1]/4 n2:[2]/4"},
+		{"tasks a node", api.StepRequest{TasksPerNode: 2}, "n1:[0 1]/4 n2:[2 3]/4"},
+		{"one node", api.StepRequest{MinNodes: 1, MaxNodes: 1, Tasks: 3}, "n1:[0 1 2]/4"},
+		{"a named node", api.StepRequest{MinNodes: 1, MaxNodes: 1, Tasks: 1, Nodes: []string{"n2"}}, "n2:[0]/4"},
+		{"not a node", api.StepRequest{Tasks: 1, Exclude: []string{"n1"}}, "n2:[0]/4"},
+		{"from the second node", api.StepRequest{Tasks: 1, Relative: 1}, "n2:[0]/4"},
+		{"as much as needed", api.StepRequest{Tasks: 2, Exact: true, CPUsPerTask: 2, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
+		{"one CPU", api.StepRequest{Tasks: 1, Exact: true}, "n1:[0]/1"},
+		{"too many", api.StepRequest{Tasks: 9}, textMoreCPUs},
+		{"too many CPUs a task", api.StepRequest{Tasks: 1, CPUsPerTask: 5}, textMoreCPUs},
+		{"overcommitted", api.StepRequest{Tasks: 10, Overcommit: true}, "n1:[0 1 2 3 4]/4 n2:[5 6 7 8 9]/4"},
+		{"as many as the CPUs are for", api.StepRequest{CPUsPerTask: 2, Fill: true}, "n1:[0 1]/4 n2:[2 3]/4"},
+		{"a node of others", api.StepRequest{Nodes: []string{"n9"}}, textStepNodes},
+		{"more nodes than there are", api.StepRequest{MinNodes: 3}, textStepNodes},
+		{"too much memory", api.StepRequest{Memory: job.Memory{Per: job.MemoryPerNode, MB: 401}}, textMemory},
+		{"too much memory by CPU", api.StepRequest{Tasks: 4, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 201}}, textMemory},
+		{"enough for the CPUs that are used", api.StepRequest{Tasks: 1, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 201}}, "n1:[0]/4"},
+		{"too much memory by GPU", api.StepRequest{Gres: perTask(2), Memory: job.Memory{Per: job.MemoryPerGPU, MB: 201}}, textMemory},
+		{"overcommitted without measure", api.StepRequest{Tasks: 1025, Overcommit: true}, textMoreCPUs},
+		{"too many GPUs", api.StepRequest{Tasks: 3, MinNodes: 1, MaxNodes: 1, Gres: perTask(1)}, textMoreCPUs},
+		{"another kind beside GPUs by task", api.StepRequest{Gres: job.GresRequest{PerTask: perTask(1).PerTask, PerNode: gres.Spec{{Name: "nic", Count: 1}}}}, textStepGres},
+		{"CPUs by GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(1).PerTask, CPUsPerGPU: 2}}, "n1:[0]/2"},
+		{"too many CPUs by GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(2).PerTask, CPUsPerGPU: 3}}, textMoreCPUs},
+		{"tasks by GPU", api.StepRequest{Tasks: 1, TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
+	} {
+		if x.req.Relative == 0 {
+			x.req.Relative = -1
+		}
+		p, busy, err := layOut(c.Snapshot(), stepJobOf(c), &x.req)
+		got := ""
+		switch {
+		case err != nil:
+			got = err.Error()
+		case busy != "":
+			got = "busy"
+		default:
+			got = shown(p)
+		}
+		if got != x.want {
+			t.Errorf("%s: got %q, want %q", x.name, got, x.want)
+		}
+	}
+}
+
+func perTask(gpus uint64) job.GresRequest {
+	return job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: gpus}}}
+}
+
+// extendStep gives the job's first step a CPU of the second node.
+func extendStep(j *job.Job) {
+	s := &j.Steps[0]
+	s.Nodes = append(s.Nodes, j.Alloc.Nodes[1].Node)
+	s.Parts = append(s.Parts, job.StepPart{CPUs: 1})
+}
+
+// TestStepsGoToFreeNodes: steps that are begun side by side go to nodes of their own, as those of
+// Slurm 26.05.3 do, and where their tasks find CPUs.
+func TestStepsGoToFreeNodes(t *testing.T) {
+	c := newCore(t)
+	one := api.StepRequest{Tasks: 1, MinNodes: 1, MaxNodes: 1, Relative: -1}
+	for _, x := range []struct {
+		name   string
+		change func(*job.Job, *api.StepRequest)
+		want   string
+	}{
+		{"the other node is free", func(*job.Job, *api.StepRequest) {}, "n2:[0]/4"},
+		{"one CPU would be free beside the other step", func(_ *job.Job, r *api.StepRequest) { r.Exact = true }, "n2:[0]/1"},
+		{"shared", func(_ *job.Job, r *api.StepRequest) { r.Overlap = true }, "n2:[0]/4"},
+		{"named", func(_ *job.Job, r *api.StepRequest) {
+			r.Nodes = []string{"n1"}
+			r.Overlap = true
+		}, "n1:[0]/4"},
+		{"the other node is too small", func(j *job.Job, r *api.StepRequest) {
+			j.Alloc.Nodes[1].CPUs = 1
+			r.Tasks = 2
+			r.Overlap = true
+		}, "n1:[0 1]/4"},
+		{"the first one is too small", func(j *job.Job, r *api.StepRequest) {
+			j.Steps = nil
+			j.Alloc.Nodes[0].CPUs = 1
+			r.Tasks = 2
+		}, "n2:[0 1]/4"},
+		{"relative", func(_ *job.Job, r *api.StepRequest) {
+			r.Relative = 0
+			r.Overlap = true
+		}, "n1:[0]/4"},
+		{"the other node has no GPU", func(j *job.Job, r *api.StepRequest) {
+			j.Alloc.Nodes[1].Devices = nil
+			r.Exact = true
+			r.Gres = perTask(1)
+		}, "n1:[0]/1"},
+		{"both are busy, one has a free GPU", func(j *job.Job, r *api.StepRequest) {
+			extendStep(j)
+			j.Steps[0].Parts[0].Devices = j.Alloc.Nodes[0].Devices
+			r.Exact = true
+			r.Gres = perTask(1)
+		}, "n2:[0]/1"},
+		{"both are busy, one has free memory", func(j *job.Job, r *api.StepRequest) {
+			extendStep(j)
+			j.Steps[0].Parts[0].MemoryMB = 400
+			r.Exact = true
+			r.Memory = job.Memory{Per: job.MemoryPerNode, MB: 1}
+		}, "n2:[0]/1"},
+		{"a range takes the free node", func(_ *job.Job, r *api.StepRequest) {
+			r.Tasks = 2
+			r.MaxNodes = 2
+		}, "n2:[0 1]/4"},
+		{"GPUs are taken where they are free", func(j *job.Job, r *api.StepRequest) {
+			j.Steps[0].Parts[0].Devices = []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
+			r.Tasks = 2
+			r.MinNodes = 2
+			r.MaxNodes = 2
+			r.Exact = true
+			r.Gres.PerJob = perTask(3).PerTask
+		}, "n1:[0]/1 n2:[1]/1"},
+		{"the step has ended", func(j *job.Job, _ *api.StepRequest) { j.Steps[0].State = job.Completed }, "n1:[0]/4"},
+	} {
+		j := stepJobOf(c)
+		req := one
+		j.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{{CPUs: 3}}}}
+		x.change(j, &req)
+		p, busy, err := layOut(c.Snapshot(), j, &req)
+		if err != nil || busy != "" || shown(p) != x.want {
+			t.Errorf("%s: busy %q, err %v, plan %+v, want %s", x.name, busy, err, p, x.want)
+		}
+	}
+}
+
+// TestLayoutBesideOthers: what running steps hold is waited for, unless the step
+// overlaps; GPUs that are free are taken first.
+func TestLayoutBesideOthers(t *testing.T) {
+	c := newCore(t)
+	j := stepJobOf(c)
+	j.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{
+		{CPUs: 3, MemoryMB: 100, Devices: []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}}}}}
+	one := api.StepRequest{Tasks: 1, MinNodes: 1, MaxNodes: 1, Relative: -1, Nodes: []string{"n1"}, Exact: true,
+		Memory: job.Memory{Per: job.MemoryPerNode, MB: 10}, Gres: perTask(1)}
+	p, busy, err := layOut(c.Snapshot(), j, &one)
+	if err != nil || busy != "" {
+		t.Fatalf("one CPU is free: busy %q, err %v", busy, err)
+	}
+	if d := p.nodes[0].part.Devices; len(d) != 1 || !d[0].Index.Has(3) || d[0].Index.Len() != 1 {
+		t.Errorf("devices %+v, want GPU 3, which is free", d)
+	}
+	two := one
+	two.Tasks = 2
+	for _, x := range []struct {
+		name    string
+		change  func(*api.StepRequest)
+		waiting bool
+	}{
+		{"two CPUs are not free", func(*api.StepRequest) {}, true},
+		{"shared", func(r *api.StepRequest) { r.Overlap = true }, false},
+		{"memory was not asked for", func(r *api.StepRequest) {
+			r.Tasks = 1
+			r.Memory = job.Memory{}
+		}, false},
+		{"memory for a GPU", func(r *api.StepRequest) {
+			r.Tasks = 1
+			r.Memory = job.Memory{Per: job.MemoryPerGPU, MB: 300}
+		}, false},
+		{"too much for a GPU", func(r *api.StepRequest) {
+			r.Tasks = 1
+			r.Memory = job.Memory{Per: job.MemoryPerGPU, MB: 301}
+		}, true},
+		{"there are two on the other node", func(r *api.StepRequest) {
+			r.Nodes = nil
+			r.Gres = job.GresRequest{}
+			r.Tasks = 1
+			r.CPUsPerTask = 2
+		}, false},
+	} {
+		req := two
+		x.change(&req)
+		if _, busy, err := layOut(c.Snapshot(), j, &req); err != nil || (busy != "") != x.waiting {
+			t.Errorf("%s: busy %q, err %v, want waiting %v", x.name, busy, err, x.waiting)
+		}
+	}
+}
+
+func TestGPUsOfAWideStepAreDealtOutOnce(t *testing.T) {
+	const nodes = 1000
+	c := newCore(t)
+	cluster := *c.Snapshot().Cluster()
+	node := cluster.Nodes[0]
+	cluster.Nodes = nil
+	for i := range nodes {
+		node.ID = 0
+		node.Name = fmt.Sprint("n", i+1)
+		cluster.Nodes = append(cluster.Nodes, node)
+	}
+	c.Configure(t, cluster)
+	j := stepJobOf(c)
+	req := &api.StepRequest{}
+	req.Gres.PerJob = gres.Spec{{Name: "gpu", Count: nodes + 1}}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	p, _, err := layOut(c.Snapshot(), j, req)
+	runtime.ReadMemStats(&after)
+	if err != nil || len(p.nodes) != nodes || p.nodes[0].gpus() != 2 || p.nodes[nodes-1].gpus() != 1 {
+		t.Fatalf("not two GPUs on the first node and one on the last: %v", err)
+	}
+	if each := (after.TotalAlloc - before.TotalAlloc) / nodes; each > 8000 {
+		t.Errorf("a node takes %d bytes", each)
+	}
+}

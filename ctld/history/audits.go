@@ -1,0 +1,34 @@
+package history
+
+import (
+	"context"
+
+	"muster/accounting"
+	"muster/job"
+)
+
+// Audits implements service.Ledger: the ledger, then what is only in the outbox.
+func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(*accounting.Audit) bool) error {
+	snap := l.cfg.Core.Snapshot()
+	last := l.Last()
+	if n := l.Missing(snap); n > 0 {
+		return l.Behind(n)
+	}
+	more := true
+	err := l.file.Audits(ctx, from, to, func(number uint64, a *accounting.Audit) bool {
+		if number > last {
+			return false // written meanwhile; it and what follows come from the outbox
+		}
+		more = f(a)
+		return more
+	})
+	if err != nil || !more {
+		return err
+	}
+	for _, r := range snap.Outbox(last + 1) {
+		if a := r.Audit; a != nil && a.At >= from && (to == 0 || a.At < to) && !f(a) {
+			break
+		}
+	}
+	return ctx.Err()
+}

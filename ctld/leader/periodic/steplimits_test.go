@@ -1,0 +1,78 @@
+package periodic
+
+import (
+	"testing"
+	"time"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+	"muster/test/statetest"
+)
+
+// TestStepsOutOfTime: a step is late once its own limit is over, then again after KillWait, and
+// not when that was raised; one without a limit is left to that of its job.
+func TestStepsOutOfTime(t *testing.T) {
+	m := state.New()
+	do := func(c state.Command) state.Result {
+		t.Helper()
+		res := statetest.Apply(t, m, c)[0]
+		if res.Code != state.OK {
+			t.Fatalf("%T: %s", c, res.Text)
+		}
+		return res
+	}
+	do(&state.Configure{Cluster: partition.Cluster{Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
+		Nodes: []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}})
+	do(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
+	id := statetest.Waiting(t, m, 1)[0]
+	node := m.Snapshot().NodeNamed("n1").ID
+	do(&state.Start{Job: id, Task: job.NoTask, Limit: 100, Alloc: job.Allocation{Partition: "main", BatchNode: node, CPUs: 1,
+		Nodes: []job.Share{{Node: node, Name: "n1", CPUs: 1, Tasks: 1, Cores: bitset.Of(0)}}}})
+	for _, limit := range []job.Minutes{2, 0, 3} {
+		do(&state.StepCreate{Job: id, Step: job.Step{Limit: limit, Overlap: true, Nodes: []job.NodeID{node}, Parts: []job.StepPart{{Tasks: 1}}}})
+	}
+	var limits stepLimits
+	begun := m.Snapshot().Now()
+	expect := func(after time.Duration, want ...lateStep) {
+		t.Helper()
+		got := limits.look(m.Snapshot(), begun.Add(after), 30*time.Second)
+		if len(got) != len(want) {
+			t.Fatalf("after %s %v are late, want %v", after, got, want)
+		}
+		for i := range want {
+			if got[i] != want[i] {
+				t.Errorf("after %s %v are late, want %v", after, got, want)
+			}
+		}
+	}
+	expect(119 * time.Second)
+	expect(2*time.Minute, lateStep{job: id, step: 0})
+	do(&state.StepCancel{Job: id, Step: 0, Late: true})
+	expect(2*time.Minute + 29*time.Second)
+	expect(2*time.Minute+30*time.Second, lateStep{job: id, step: 0, known: true})
+	do(&state.StepEnd{Job: id, Step: 0, Signal: 15})
+	do(&state.StepLimit{Job: id, Step: 2, Was: 3, Limit: 5})
+	expect(4 * time.Minute)
+	expect(5*time.Minute, lateStep{job: id, step: 2})
+
+	// What the job stood still counts for no step: not what was before the step, nor what was during it.
+	at := func(after time.Duration, c state.Command) {
+		t.Helper()
+		e := &state.Entry{Now: begun.Add(after), Commands: []state.Envelope{state.NewEnvelope(c, state.Actor{}, state.RequestID{})}}
+		if res, err := m.Apply(m.Snapshot().Index()+1, e); err != nil || res[0].Code != state.OK {
+			t.Fatalf("%T: %v %v", c, res, err)
+		}
+	}
+	targets := []state.Target{{Job: id}}
+	at(5*time.Minute, &state.Suspend{Targets: targets})
+	expect(20 * time.Minute)
+	at(15*time.Minute, &state.Suspend{Targets: targets, Resume: true})
+	at(15*time.Minute, &state.StepEnd{Job: id, Step: 2})
+	at(15*time.Minute, &state.StepCreate{Job: id, Step: job.Step{Limit: 2, Overlap: true, Nodes: []job.NodeID{node}, Parts: []job.StepPart{{Tasks: 1}}}})
+	at(16*time.Minute, &state.Suspend{Targets: targets})
+	at(26*time.Minute, &state.Suspend{Targets: targets, Resume: true})
+	expect(27*time.Minute - time.Second)
+	expect(27*time.Minute, lateStep{job: id, step: 3})
+}

@@ -1,0 +1,51 @@
+package nodeconn
+
+import (
+	"slices"
+	"testing"
+
+	"muster/api/pb"
+	"muster/ctld/leader/dispatch"
+)
+
+// leader notes the reports that it hears.
+type leader struct{ heard []uint64 }
+
+func (l *leader) Receive(m *pb.FromNode) { l.heard = append(l.heard, m.Report.GetNumber()) }
+func (l *leader) Close()                 {}
+
+// The next leader hears of the reports that the last one did not acknowledge, and of no others.
+func TestTheNextLeaderHearsWhatIsNotCommitted(t *testing.T) {
+	g := New()
+	link := g.Open(&pb.Hello{Name: "n1"})
+	defer link.Shut()
+	follow := func() *leader {
+		l := &leader{}
+		g.Use(func(*pb.Hello, dispatch.Outbox) Receiver { return l })
+		return l
+	}
+	first := follow()
+	for n := range uint64(3) {
+		link.Receive(&pb.FromNode{Report: &pb.Report{Number: n + 1}})
+	}
+	g.Deliver(&pb.RelayDown{Node: "n1", Message: &pb.ToNode{ReportAcks: []uint64{2}}})
+	second := follow()
+	if !slices.Equal(first.heard, []uint64{1, 2, 3}) || !slices.Equal(second.heard, []uint64{1, 3}) {
+		t.Errorf("the first leader heard of reports %v, the next one of %v; want 1 2 3 and 1 3", first.heard, second.heard)
+	}
+}
+
+func TestTheNextLeaderHearsWhatADaemonKnows(t *testing.T) {
+	g := New()
+	link := g.Open(&pb.Hello{Name: "n1", BriefLaunches: true})
+	defer link.Shut()
+	link.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Config: 2}})
+	var hello *pb.Hello
+	g.Use(func(h *pb.Hello, _ dispatch.Outbox) Receiver {
+		hello = h
+		return &leader{}
+	})
+	if !hello.GetBriefLaunches() || hello.GetConfig() != 2 {
+		t.Errorf("the node is introduced with %v", hello)
+	}
+}

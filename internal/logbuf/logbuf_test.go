@@ -1,0 +1,104 @@
+package logbuf
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/slogtest"
+	"time"
+)
+
+func TestLinesThatRepeatAreCounted(t *testing.T) {
+	var out strings.Builder
+	l := New(&out)
+	h := l.Logger(slog.LevelInfo).Handler()
+	at := time.Date(2026, 12, 17, 10, 0, 0, 0, time.UTC)
+	say := func(after time.Duration, text string) {
+		t.Helper()
+		if err := h.Handle(context.Background(), slog.NewRecord(at.Add(after), slog.LevelWarn, text, 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range 100 {
+		say(time.Duration(i)*time.Millisecond, "disk full")
+	}
+	say(time.Second, "another")
+	if n := strings.Count(out.String(), "disk full"); n != same {
+		t.Errorf("written %d times, want %d", n, same)
+	}
+	say(window+time.Second, "later")
+	if !strings.Contains(out.String(), `time=2026-12-17T10:00:11.000Z level=WARN msg="disk full" repeated=95`) {
+		t.Errorf("what was left out is not said:\n%s", out.String())
+	}
+}
+
+func TestFind(t *testing.T) {
+	var out strings.Builder
+	l := New(&out)
+	log := l.Logger(slog.LevelInfo).With("node", "n1")
+	for i := range 30 {
+		log.Info("started", "job", i, "attempt", 0)
+	}
+	log.Debug("not written", "job", 1)
+	if strings.Contains(out.String(), "not written") {
+		t.Error("a line below the level is written")
+	}
+	got := l.Find("job", "1")
+	if len(got) != 2 || got[0].Text != "level=INFO msg=started node=n1 job=1 attempt=0" {
+		t.Errorf("lines of job 1: %v", got)
+	}
+}
+
+func TestOldLinesAreForgotten(t *testing.T) {
+	l := New(new(strings.Builder))
+	log := l.Logger(slog.LevelInfo)
+	long := strings.Repeat("x", 64<<10)
+	for i := range 200 {
+		log.Info(long, "job", i)
+	}
+	if len(l.Find("job", "0")) != 0 || len(l.Find("job", "199")) != 1 || l.bytes > remembered {
+		t.Errorf("%d bytes are kept", l.bytes)
+	}
+}
+
+// The handler does all that log/slog asks of one.
+func TestHandler(t *testing.T) {
+	var out strings.Builder
+	h := New(&out).Logger(slog.LevelDebug).Handler()
+	results := func() []map[string]any {
+		var all []map[string]any
+		for line := range strings.Lines(out.String()) {
+			all = append(all, fields(line))
+		}
+		return all
+	}
+	if err := slogtest.TestHandler(h, results); err != nil {
+		t.Error(err)
+	}
+}
+
+// fields reads a line of key=value pairs, groups with dots.
+func fields(line string) map[string]any {
+	out := map[string]any{}
+	for _, pair := range strings.Fields(line) {
+		key, value, _ := strings.Cut(pair, "=")
+		at := out
+		parts := strings.Split(key, ".")
+		for _, g := range parts[:len(parts)-1] {
+			if at[g] == nil {
+				at[g] = map[string]any{}
+			}
+			at = at[g].(map[string]any)
+		}
+		at[parts[len(parts)-1]] = value
+	}
+	return out
+}
+
+func BenchmarkRemembered(b *testing.B) {
+	log := New(new(strings.Builder)).Logger(slog.LevelInfo).With("node", "n1")
+	for b.Loop() {
+		log.Debug("runs", "job", 12345, "attempt", 0, "pid", 4711)
+	}
+}

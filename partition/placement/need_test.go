@@ -1,0 +1,75 @@
+package placement
+
+import (
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"muster/gres"
+	"muster/job"
+	"muster/partition"
+)
+
+func gpus(n uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: n}} }
+
+// TestDataNeedsAPlace: jobs with data to copy go only where jobs have directories of their
+// own, and such nodes are not taken for others.
+func TestDataNeedsAPlace(t *testing.T) {
+	without := NewHost(&partition.Node{})
+	with := NewHost(&partition.Node{Scratch: "/local"})
+	plain := &job.Request{}
+	copies := &job.Request{Stage: job.Staging{In: []string{"/data"}}}
+	if Suits(copies, without) || !Suits(copies, with) || !Suits(plain, without) || !Suits(plain, with) {
+		t.Error("a request and a node without a place for its data are brought together, or others are not")
+	}
+	if without.Likeness() == with.Likeness() {
+		t.Error("the planner judges both by one of them")
+	}
+}
+
+// TestCountsOfOneKind: counts of one kind by job, node, task and socket are about the
+// same devices; those of other kinds stay.
+func TestCountsOfOneKind(t *testing.T) {
+	disk := gres.Item{Name: "disk", Count: 2}
+	for name, c := range map[string]struct {
+		asked           job.GresRequest
+		sockets         uint16
+		node, task, all string
+	}{
+		"node and job":              {job.GresRequest{PerNode: gpus(2), PerJob: gpus(2)}, 0, "gpu:2", "", ""},
+		"task and job":              {job.GresRequest{PerTask: gpus(1), PerJob: gpus(4)}, 0, "", "gpu:1", ""},
+		"node and task":             {job.GresRequest{PerNode: gpus(4), PerTask: gpus(2)}, 0, "gpu:4", "", ""},
+		"socket alone":              {job.GresRequest{PerSocket: gpus(1)}, 2, "gpu:2", "", ""},
+		"socket gives way to job":   {job.GresRequest{PerSocket: gpus(1), PerJob: gpus(4)}, 2, "", "", "gpu:4"},
+		"another kind":              {job.GresRequest{PerNode: gpus(2), PerJob: append(gpus(2), disk)}, 0, "gpu:2", "", "disk:2"},
+		"one by job is of one node": {job.GresRequest{PerJob: gpus(1)}, 0, "gpu:1", "", ""},
+	} {
+		r := &job.Request{Gres: c.asked, Size: job.Size{SocketsPerNode: c.sockets}}
+		n := NewRequirements(r, &partition.Partition{}, &partition.Policy{})
+		if n.Gres.Node.String() != c.node || n.Gres.Task.String() != c.task || n.Gres.Job.String() != c.all {
+			t.Errorf("%s: by node %q, task %q, job %q; want %q, %q, %q", name, n.Gres.Node, n.Gres.Task, n.Gres.Job, c.node, c.task, c.all)
+		}
+	}
+}
+
+// TestLeastIsWhatCapacityNeeds: a host that has just as much free takes so many tasks, and none
+// that has less does.
+func TestLeastIsWhatCapacityNeeds(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		draw := func(name string, low, high int) int { return rapid.IntRange(low, high).Draw(t, name) }
+		flag := func(name string) bool { return rapid.Bool().Draw(t, name) }
+		threads := draw("threads", 1, 2)
+		h := NewHost(&partition.Node{Declared: partition.Shape{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: uint16(threads), CPUs: uint32(8 * threads), MemoryMB: 1000}})
+		n := &Requirements{Tasks: draw("tasks", 0, 8), PerNode: draw("per node", 0, 4), CPUsPerTask: draw("cpus per task", 1, 3), MinCPUs: draw("least cpus", 0, 9),
+			TasksPerCore: draw("per core", 0, 2), TasksPerSocket: draw("per socket", 0, 2), Overcommit: flag("overcommit"), Track: flag("memory"), Whole: flag("whole"), Alone: flag("alone"), Cores: flag("cores")}
+		n.Memory = job.Memory{Per: job.MemoryPerCPU, MB: uint64(draw("memory", 0, 200))}
+		want := draw("want", 1, 6)
+		free := Resources{Cores: draw("free cores", 0, 8), MemoryMB: int64(draw("free memory", -10, 1000))}
+		var k NodeShare
+		takes := n.Capacity(h, &free, want, &k) == want
+		cores, memory, ok := n.Least(h, want, &k)
+		if enough := ok && free.Cores >= cores && free.MemoryMB >= memory; takes != enough {
+			t.Fatalf("takes %d tasks: %v; at least %d cores and %d MB (%v)", want, takes, cores, memory, ok)
+		}
+	})
+}

@@ -1,0 +1,44 @@
+package placement
+
+import (
+	"reflect"
+	"testing"
+
+	"muster/gres"
+)
+
+// Each field of a need, those of structs in it too, makes its bytes others.
+func TestBytesOfANeedHaveAllOfIt(t *testing.T) {
+	seen := map[string]string{string(new(Requirements).Append(nil)): "nothing"}
+	var n Requirements
+	var try func(name string, v reflect.Value)
+	try = func(name string, v reflect.Value) {
+		switch v.Interface().(type) {
+		case gres.Spec:
+			v.Set(reflect.ValueOf(gres.Spec{{Name: "gpu", Count: 1}}))
+		case []uint32:
+			v.Set(reflect.ValueOf([]uint32{7}))
+		default:
+			switch {
+			case v.Kind() == reflect.Struct:
+				for i := range v.NumField() {
+					try(name+"."+v.Type().Field(i).Name, v.Field(i))
+				}
+				return
+			case v.Kind() == reflect.Bool:
+				v.SetBool(true)
+			case v.CanInt():
+				v.SetInt(1)
+			default:
+				v.SetUint(1)
+			}
+		}
+		text := string(n.Append(nil))
+		if other, ok := seen[text]; ok {
+			t.Errorf("a need with%s has the bytes of one with%s", name, other)
+		}
+		seen[text] = name
+		v.SetZero()
+	}
+	try("", reflect.ValueOf(&n).Elem())
+}

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"bytes"
+	"strings"
+	"time"
+
+	"muster/accounting"
+	"muster/accounting/ledger"
+	"muster/api/slurm/sacctfile"
+)
+
+// write puts the jobs into a ledger as muster import would. One that was interrupted goes on
+// where it stopped.
+func (h *history) write(dir string) error {
+	l, err := ledger.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	table, err := sacctfile.Open(columns, time.UTC)
+	if err != nil {
+		return err
+	}
+	var text bytes.Buffer
+	for n := int(l.Last()) + 1; n <= h.lastJob(); {
+		var list []ledger.Numbered
+		for ; n <= h.lastJob() && len(list) < 20_000; n++ {
+			text.Reset()
+			h.job(&text, n)
+			j, err := table.Job(strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"))
+			if err != nil {
+				return err
+			}
+			j.SLUID = uint64(n)
+			j.Imported = true
+			list = append(list, ledger.Numbered{Number: uint64(n), Record: accounting.Record{Job: j}})
+		}
+		if err := l.Append(uint64(n-1), list); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,319 @@
+// Package handlertest makes clients' calls in tests of their handlers, on a controller of one
+// replica without raft.
+package handlertest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"muster/accounting"
+	"muster/accounting/rollup"
+	"muster/api"
+	"muster/conf"
+	"muster/conf/jobsubmit"
+	"muster/ctld/service"
+	"muster/gres"
+	"muster/internal/bitset"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/partition"
+	"muster/sched"
+	"muster/sched/feed"
+	"muster/state"
+)
+
+// Core is a controller: what is proposed is applied at once. The embedded interface
+// stands for what handlers must not use.
+type Core struct {
+	service.Core
+	Machine *state.Machine
+	Methods []service.Method // the calls that it answers
+	Time    job.Time
+	Signals []service.Signal // that were sent to jobs
+	Members []service.Controller
+	index   uint64
+}
+
+// Snapshot implements service.Core.
+func (c *Core) Snapshot() *state.Snapshot { return c.Machine.Snapshot() }
+
+// WaitIndex implements service.Core: all that was proposed is applied.
+func (c *Core) WaitIndex(context.Context, uint64) (*state.Snapshot, error) { return c.Snapshot(), nil }
+
+// Now implements service.Core.
+func (c *Core) Now() job.Time { return c.Time }
+
+// Ledger implements service.Core: nothing has ended yet.
+func (c *Core) Ledger() service.Ledger { return emptyLedger{} }
+
+// Controllers implements service.Core.
+func (c *Core) Controllers() []service.Controller { return c.Members }
+
+// Forecast implements service.Core.
+func (c *Core) Forecast(_ context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error) {
+	return feed.Forecast(snap, c.Time, sched.Budget{}, n), nil
+}
+
+// Sign implements service.Core.
+func (c *Core) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }
+
+// Judge implements service.Core.
+func (c *Core) Judge() (*jobsubmit.Program, error) {
+	j := c.Snapshot().Cluster().JobSubmit
+	if j.Text == "" {
+		return nil, nil
+	}
+	return jobsubmit.Parse(j.Text, uint64(j.Steps))
+}
+
+// Signal implements service.Core.
+func (c *Core) Signal(_ context.Context, s service.Signal) error {
+	c.Signals = append(c.Signals, s)
+	return nil
+}
+
+// Propose implements service.Core.
+func (c *Core) Propose(_ context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
+	c.index++
+	c.Time++
+	results, err := c.Machine.Apply(c.index, &state.Entry{Now: c.Time, Commands: []state.Envelope{e}, Blobs: blobs})
+	if err != nil {
+		return state.Result{}, 0, err
+	}
+	return results[0], c.index, nil
+}
+
+type emptyLedger struct{ service.Ledger }
+
+func (emptyLedger) Use(context.Context, job.Time, job.Time) (*rollup.Use, error) { return nil, nil }
+
+func (emptyLedger) Audits(context.Context, job.Time, job.Time, func(*accounting.Audit) bool) error {
+	return nil
+}
+
+func (emptyLedger) Jobs(context.Context, []job.ID, func(*job.Job) bool) error { return nil }
+
+// Empty is a controller without a configuration.
+func Empty(methods ...[]service.Method) *Core {
+	return &Core{Machine: state.New(), Time: 1_796_000_000_000, Methods: slices.Concat(methods...)}
+}
+
+// New makes a cluster of two nodes, n1 and n2, with 8 cores, 4000 MB and 4 GPUs each.
+func New(t testing.TB, methods ...[]service.Method) *Core {
+	t.Helper()
+	c := Empty(methods...)
+	inventory := gres.Inventory{}
+	for i := range 4 {
+		inventory.Devices = append(inventory.Devices, gres.Device{Name: "gpu", Index: i})
+	}
+	cluster := partition.Cluster{Name: "test", Licenses: []partition.License{{Name: "foo", Total: 4}},
+		Limits: partition.Limits{MaxArraySize: 1001, MaxScript: 1 << 20, MaxEnv: 1 << 20},
+		Policy: partition.Policy{Requeue: true, AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}}
+	for _, n := range []string{"n1", "n2"} {
+		cluster.Nodes = append(cluster.Nodes, partition.Node{Name: n, Gres: inventory, Features: []string{"fast"},
+			Declared: partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}})
+	}
+	cluster.Partitions = []partition.Partition{
+		{Name: "debug", NodeList: "n[1-2]", Default: true}, {Name: "one", NodeList: "n1"}, {Name: "closed", NodeList: "n1", State: partition.PartitionDrain},
+		{Name: "rootonly", NodeList: "n1", RootOnly: true}, {Name: "bio", NodeList: "n1", AllowAccounts: []string{"bio"}},
+		{Name: "staff", NodeList: "n1", AllowGroups: []string{"staff", "wheel"}},
+	}
+	c.Configure(t, cluster)
+	return c
+}
+
+// OfFile makes the cluster of a cluster file.
+func OfFile(t testing.TB, text string, methods ...[]service.Method) *Core {
+	t.Helper()
+	c := Empty(methods...)
+	file, err := conf.Parse("first", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Configure(t, file.Cluster)
+	return c
+}
+
+// Configure changes the configuration and has all its nodes register.
+func (c *Core) Configure(t testing.TB, cluster partition.Cluster) {
+	t.Helper()
+	c.Must(t, &state.Configure{Cluster: cluster})
+	for _, n := range cluster.Nodes {
+		c.Must(t, &state.NodeRegister{Name: n.Name, BootID: "b", Journal: "j"})
+	}
+}
+
+// EnforceAccounts has jobs held to the book of accounts: alice is in phys, bob in bio. The
+// calls that change the book must be among the methods.
+func (c *Core) EnforceAccounts(t testing.TB) {
+	t.Helper()
+	cluster := *c.Snapshot().Cluster()
+	cluster.Policy.Enforce = []string{"associations", "limits", "qos"}
+	c.Must(t, &state.Configure{Cluster: cluster})
+	for _, line := range []string{"add account phys bio", "add user alice account=phys", "add user bob account=bio", "add qos high priority=10", "add qos short maxwall=5 flags=denyonlimit"} {
+		if _, err := c.Manage(t, 0, line); err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+	}
+}
+
+// Must proposes a command that the state has to take.
+func (c *Core) Must(t testing.TB, cmd state.Command) {
+	t.Helper()
+	res, _, err := c.Propose(context.Background(), state.NewEnvelope(cmd, state.Actor{}, state.RequestID{}))
+	if err != nil || res.Code != state.OK {
+		t.Fatalf("%T: %+v, %v", cmd, res, err)
+	}
+}
+
+// Groups are those of a user, by the name service.
+func Groups(uid uint32) []string {
+	if uid == 1001 {
+		return []string{"bob", "wheel"}
+	}
+	return nil
+}
+
+// caller is root (0), alice (1000) or bob (1001).
+func caller(uid uint32) api.Caller {
+	user := map[uint32]string{0: "root", 1000: "alice", 1001: "bob"}[uid]
+	return api.Caller{UID: uid, GID: uid, User: user, Host: "login", GroupNames: Groups(uid)}
+}
+
+// Call makes a call as root (0), alice (1000) or bob (1001).
+func (c *Core) Call(t testing.TB, uid uint32, method string, request, reply wire.Message) error {
+	t.Helper()
+	return c.CallOn(t, c, uid, method, request, reply)
+}
+
+// CallOn is Call where another core wraps this one.
+func (c *Core) CallOn(t testing.TB, outer service.Core, uid uint32, method string, request, reply wire.Message) error {
+	t.Helper()
+	return c.handle(t, outer, caller(uid), api.Call{Method: method, Body: wire.Encode(nil, request)}, reply)
+}
+
+// Again makes a call with a request id, whose first try was so long ago.
+func (c *Core) Again(t testing.TB, ageMS uint64, uid uint32, method string, request, reply wire.Message) error {
+	t.Helper()
+	return c.handle(t, c, caller(uid), api.Call{Method: method, RequestID: [16]byte{9}, AgeMS: ageMS, Body: wire.Encode(nil, request)}, reply)
+}
+
+func (c *Core) handle(t testing.TB, outer service.Core, who api.Caller, call api.Call, reply wire.Message) error {
+	t.Helper()
+	r := &service.Request{Caller: who, Call: call, Send: func(b []byte) error { return wire.Decode(b, reply) }}
+	for _, m := range c.Methods {
+		if m.Name == call.Method {
+			return m.Handle(context.Background(), outer, r)
+		}
+	}
+	t.Fatalf("no method %s", call.Method)
+	return nil
+}
+
+// Plain is the request of a job that asks for nothing.
+func Plain() *api.SubmitRequest {
+	return &api.SubmitRequest{Script: []byte("#!/bin/sh\n"), Environment: []byte("A=1"),
+		Jobs: []api.SubmitJob{{Request: job.Request{Name: "j", Batch: job.Batch{WorkDir: "/tmp"}}}}}
+}
+
+// Submit submits a plain job as edit changes it, which may be nil.
+func (c *Core) Submit(t testing.TB, uid uint32, edit func(*api.SubmitJob)) (job.ID, error) {
+	t.Helper()
+	req := Plain()
+	if edit != nil {
+		edit(&req.Jobs[0])
+	}
+	var reply api.SubmitReply
+	if err := c.Call(t, uid, api.MethodSubmit, req, &reply); err != nil {
+		return 0, err
+	}
+	return reply.Jobs[0], nil
+}
+
+// Running submits a job of alice and starts it on a node.
+func (c *Core) Running(t testing.TB, node string) job.ID {
+	t.Helper()
+	id, err := c.Submit(t, 1000, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.StartOn(t, id, node)
+	return id
+}
+
+// StartOn starts a job with one core of a node.
+func (c *Core) StartOn(t testing.TB, id job.ID, node string) {
+	t.Helper()
+	n := c.Snapshot().NodeNamed(node)
+	a := job.Allocation{Partition: "debug", BatchNode: n.ID, CPUs: 1, MemoryMB: 10}
+	a.Nodes = []job.Share{{Node: n.ID, Name: node, CPUs: 1, Tasks: 1, MemoryMB: 10, Cores: bitset.Of(0)}}
+	c.Must(t, &state.Start{Job: id, Task: job.NoTask, Alloc: a, Limit: 10})
+}
+
+// Manage makes a change as sacctmgr would: "add user alice account=phys".
+func (c *Core) Manage(t testing.TB, uid uint32, line string) (*api.BookReply, error) {
+	t.Helper()
+	w := strings.Fields(line)
+	req := &api.BookChange{Verb: w[0], Entity: w[1], Commit: true}
+	into := &req.Where
+	if w[0] == "add" {
+		into = &req.Set
+	}
+	for _, w := range w[2:] {
+		key, value, ok := strings.Cut(w, "=")
+		switch {
+		case w == "set":
+			into = &req.Set
+		case !ok:
+			req.Names = append(req.Names, w)
+		default:
+			name := strings.TrimRight(key, "+-")
+			*into = append(*into, api.Pair{Name: name, Op: key[len(name):], Value: value})
+		}
+	}
+	reply := &api.BookReply{}
+	return reply, c.Call(t, uid, api.MethodBookChange, req, reply)
+}
+
+// Tomorrow is when the reservations of tests start.
+const Tomorrow = "StartTime=1796086400"
+
+// Reserve makes a call about a reservation as root; fields are written name=value.
+func (c *Core) Reserve(t testing.TB, action, name string, fields ...string) (string, error) {
+	t.Helper()
+	req := &api.UpdateRequest{Action: action, Pairs: []api.Pair{{Name: "ReservationName", Value: name}}}
+	for _, f := range fields {
+		field, value, _ := strings.Cut(f, "=")
+		req.Pairs = append(req.Pairs, api.Pair{Name: field, Value: value})
+	}
+	var reply api.ChangeReply
+	err := c.Call(t, 0, api.MethodUpdateResv, req, &reply)
+	return reply.Output, err
+}
+
+// Admin gives a user an admin level.
+func (c *Core) Admin(t testing.TB, name string, level accounting.AdminLevel) {
+	t.Helper()
+	c.Must(t, &state.Accounting{Seen: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{User: &accounting.User{Name: name, Admin: level}}}})
+}
+
+// Asked lists who asked for what, of all that was recorded.
+func (c *Core) Asked() string {
+	var out strings.Builder
+	for _, r := range c.Snapshot().Outbox(0) {
+		if a := r.Audit; a != nil {
+			fmt.Fprintf(&out, "%d: %s", a.UID, a.Asked)
+			for _, p := range a.Parts {
+				fmt.Fprintf(&out, " | %s %s", p.Kind, p.Objects)
+				for _, v := range p.Changes {
+					fmt.Fprintf(&out, " %s=%s>%s", v.Field, v.Before, v.After)
+				}
+			}
+			out.WriteByte('\n')
+		}
+	}
+	return out.String()
+}

@@ -1,0 +1,83 @@
+package property
+
+import (
+	"strings"
+	"testing"
+
+	"muster/conf"
+	"muster/gres/topo"
+	"muster/state"
+)
+
+const nodeWithCards = "[[node]]\nnames = \"g1\"\ncpus = 4\nmemory = 8000\n"
+
+// A job on one node leaves the GPU near the fabric to jobs that span nodes.
+func TestGPUsAreChosenByDeclaredRoles(t *testing.T) {
+	m, err := topo.Read([]byte("\tGPU0\tGPU1\tmlx5_0\tmlx5_1\nGPU0\tX\tSYS\tPIX\tSYS\nGPU1\tSYS\tX\tSYS\tPIX\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for lines, want := range map[string]int{"": 0, `nics = { storage = "mlx5_1" }`: 1, "gres = [\"gpu:2\"]\nnics = { fabric = \"mlx5_[0]\" }": 1} {
+		s := newPair(t, nodeWithCards+lines)
+		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
+		c.Gres.Gres = m.Inventory
+		s.Must(t, c)
+		if got := s.sbatch("nodelist=g1 gres=gpu:1").Alloc.Nodes[0].Devices[0].Index; !got.Has(want) {
+			t.Errorf("%q: GPU %v, want %d", lines, got.Slice(), want)
+		}
+	}
+}
+
+func TestBadCardsAndPagesAreRefused(t *testing.T) {
+	for line, want := range map[string]string{
+		`nics = { fast = "a" }`:                        "no role",
+		`nics = { fabric = "a[1-2]", control = "a2" }`: "named twice",
+		`gres = ["hugepages:3MB:4"]`:                   "their size",
+	} {
+		if _, err := conf.Parse("cluster.toml", []byte(nodeWithCards+line)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", line, err, want)
+		}
+	}
+}
+
+// The node sets its limits by the type.
+func TestHugePagesAreGivenWithTheirSize(t *testing.T) {
+	s := newPair(t, nodeWithCards+`gres = ["hugepages:2MB:8"]`)
+	for _, line := range []string{"gres=hugepages:2MB:4", "gres=hugepages:4"} {
+		if d := s.sbatch(line).Alloc.Nodes[0].Devices[0]; d.Type != "2MB" || d.Count != 4 {
+			t.Errorf("%s: %+v", line, d)
+		}
+	}
+}
+
+func TestAcceleratorsOfAnyNameAreChosenByTheirLinks(t *testing.T) {
+	m, err := topo.Read([]byte("\tGPU0\tGPU1\tGPU2\nGPU0\tX\tSYS\tPIX\nGPU1\tSYS\tX\tSYS\nGPU2\tPIX\tSYS\tX\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, variable := range map[string]string{"npu": "ASCEND_RT_VISIBLE_DEVICES", "mlu": "MLU_VISIBLE_DEVICES", "dcu": "HIP_VISIBLE_DEVICES"} {
+		for i := range m.Devices {
+			m.Devices[i].Visible = variable
+		}
+		s := newPair(t, nodeWithCards+`gres = ["`+name+`:3"]`)
+		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
+		c.Gres.Gres = m.As(s.Snapshot().NodeNamed("g1").Gres.Devices)
+		s.Must(t, c)
+		if got := s.sbatch("gres=" + name + ":2").Alloc.Nodes[0].Devices[0].Index; got.Has(1) {
+			t.Errorf("%s %v, want the two on one switch", name, got.Slice())
+		}
+	}
+}
+
+// The first node has all its cards free, the second has one left.
+func TestAcceleratorsOfAnyNameArePacked(t *testing.T) {
+	for _, name := range []string{"npu", "mlu", "dcu"} {
+		onBothSearches(t, "[[node]]\nnames = \"x[1-2]\"\ncpus = 8\nmemory = 8000\ngres = [\""+name+":4\"]\n", func(t *testing.T, s *site) {
+			s.sbatch("time=10 nodelist=x2 gres=" + name + ":3")
+			if got := s.sbatch("time=10 gres=" + name + ":1").Alloc.Nodes[0].Name; got != "x2" {
+				t.Errorf("the job of one %s runs on %s", name, got)
+			}
+			s.runsAfter(s.sbatch("time=10 gres="+name+":4").ID, 0)
+		})
+	}
+}

@@ -1,0 +1,146 @@
+package property
+
+import (
+	"fmt"
+	"testing"
+
+	"muster/job"
+	"muster/state"
+)
+
+func TestAQOSTierGoesBeforePriority(t *testing.T) {
+	for _, order := range []string{"slurm", "balanced"} {
+		for _, tier := range []bool{false, true} {
+			s := newPair(t, fmt.Sprintf("order = %q\n[priority]\njob_size = 1000\nqos_tier = %t", order, tier))
+			if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+				t.Fatal(err)
+			}
+			s.enqueue("time=5 nodes=2 exclusive")
+			if j := s.sbatch("time=5 qos=high"); (j.State == job.Running) != tier {
+				t.Errorf("order %s, qos_tier %t: the small job of the higher QOS is %v", order, tier, j.State)
+			}
+		}
+	}
+}
+
+func TestJobSizeCountsNodesAndCPUs(t *testing.T) {
+	s := newPair(t, "[priority]\njob_size = 1000")
+	for line, want := range map[string]uint32{"nodes=1 ntasks=4": 375, "nodes=2 ntasks=4": 625, "nodes=2 ntasks=16": 1000} {
+		id := s.enqueue(line)
+		if got := s.Snapshot().Job(id).Priority; got != want {
+			t.Errorf("%s: priority %d, want %d", line, got, want)
+		}
+	}
+}
+
+func TestAJobHasAPriorityInEachOfItsPartitions(t *testing.T) {
+	for _, order := range []string{"slurm", "balanced"} {
+		s := newPair(t, fmt.Sprintf("order = %q\n[priority]\npartition = 3000\n", order)+
+			"[[partition]]\nname = \"favoured\"\nnodes = \"n1\"\npriority_job_factor = 3")
+		s.sbatch("time=60 nodelist=n1 exclusive")
+		var ids []job.ID
+		for _, in := range []string{"main", "favoured,main", "main", "main,favoured", "main"} {
+			ids = append(ids, s.enqueue("time=1 exclusive partition="+in))
+		}
+		for range 2 * len(ids) {
+			s.minute()
+		}
+		for i, id := range ids[1:] {
+			if s.Snapshot().Job(id).Times.Start <= s.Snapshot().Job(ids[i]).Times.Start {
+				t.Errorf("order %s: job %d has not started after job %d", order, id, ids[i])
+			}
+		}
+	}
+}
+
+func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
+	for _, order := range []string{"slurm", "balanced"} {
+		for _, more := range []string{"", "array=1-2", "partition=main,short"} {
+			t.Run(order+" "+more, func(t *testing.T) {
+				onBothSearches(t, fmt.Sprintf("order = %q", order), func(t *testing.T, s *site) {
+					const line = "time=2 nodelist=n1 exclusive "
+					s.sbatch(line)
+					a := s.sbatch(line).ID
+					b := s.sbatch(line).ID
+					c := s.sbatch(line + more).ID
+					s.commit(&state.Reprioritize{List: []state.Priority{{Job: c, Priority: 30}, {Job: b, Priority: 20}}})
+					for range 15 {
+						s.minute()
+					}
+					if s.Snapshot().Job(c).Array.JobID != 0 {
+						c++ // its first task, which alone has a promise
+					}
+					start := func(id job.ID) job.Time { return s.Snapshot().Job(id).Times.Start }
+					if start(c) == 0 || start(c) >= start(b) || start(b) >= start(a) {
+						t.Errorf("by descending priority they started at %d, %d, %d", start(c), start(b), start(a))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAJobThatGetsAHigherQOSTierOvertakes(t *testing.T) {
+	s := newPair(t, "[priority]\nqos_tier = true")
+	high := "high"
+	if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+		t.Fatal(err)
+	}
+	const line = "time=5 nodes=2 exclusive"
+	s.sbatch(line)
+	first := s.sbatch(line).ID
+	second := s.sbatch(line).ID
+	s.commit(&state.Update{Target: state.Target{Job: second}, QOS: &high})
+	s.plan(false)
+	if a, b := s.Snapshot().PromiseOf(first).Start, s.Snapshot().PromiseOf(second).Start; b >= a {
+		t.Errorf("promised for %d, and the job of the lower tier for %d", b, a)
+	}
+}
+
+func TestVacatedRoomGoesToTheHigherQOSTier(t *testing.T) {
+	onBothSearches(t, "[priority]\nqos_tier = true", func(t *testing.T, s *site) {
+		if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+			t.Fatal(err)
+		}
+		running := []*job.Job{s.sbatch("time=5 nodelist=n1 exclusive"), s.sbatch("time=30 nodelist=n2 exclusive licenses=a:2")}
+		long := s.sbatch("time=60 qos=high nodelist=n2 exclusive licenses=b:2").ID
+		s.sbatch("time=10 qos=high exclusive licenses=a:2|b:2") // promised b, in five minutes
+		s.enqueue("time=1 nodelist=n2")
+		for _, j := range running {
+			s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+		}
+		s.plan(false)
+		if s.Snapshot().Job(long).State != job.Running {
+			t.Error("the job of the higher tier waits, though the one behind it has taken other licences")
+		}
+	})
+}
+
+func TestResourcesAreWeighedInEachPartition(t *testing.T) {
+	for _, in := range []string{"main,short", "short,main"} {
+		for nice, want := range map[int]job.State{0: job.Running, 1: job.Pending} {
+			for rival, excluded := range map[string]string{"main": "n1", "short": "n2"} {
+				s := newPair(t, "[priority]\ntres = [\"cpu=1001\"]")
+				line := "time=5 ntasks=5 nodes=1 exclude=" + excluded + " partition="
+				id := s.enqueue(fmt.Sprintf("%s%s nice=%d", line, in, nice))
+				s.sbatch(line + rival)
+				if got := s.Snapshot().Job(id).State; got != want {
+					t.Errorf("in %s with nice %d, ahead of its like in %s: %v, want %v", in, nice, rival, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestAJobHasOneAssociationInAllItsPartitions(t *testing.T) {
+	s := newPair(t, "[priority]\nassociation = 1000\n[[partition]]\nname = \"favoured\"\npriority_job_factor = 3")
+	s.limitBy("user alice set priority=1")
+	if _, err := s.Manage(t, 0, "add user alice account=phys partition=favoured priority=4"); err != nil {
+		t.Fatal(err)
+	}
+	for in, want := range map[string]uint32{"main,favoured": 250, "favoured,main": 1000} {
+		if j := s.sbatch("partition=" + in); j.Priority != want || j.PriorityOffsets != nil {
+			t.Errorf("in %s: %d less %v, want %d", in, j.Priority, j.PriorityOffsets, want)
+		}
+	}
+}

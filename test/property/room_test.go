@@ -1,0 +1,129 @@
+package property
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"muster/job"
+	"muster/sched"
+)
+
+// What the checks of a search know of partitions, components, blocks and the balanced order.
+
+// fitsFrom tells whether a job has room from now until it would end after a start, beside the bookings that count.
+func (s *search) fitsFrom(start job.Time, j *job.Job, b bookings, counts func(*job.Job) bool) bool {
+	if j.Het.Leader == 0 {
+		return slices.ContainsFunc(j.Request.Partitions, func(in string) bool { return s.suffice(j, s.nodesWithRoom(start, j, in, b, counts)) })
+	}
+	return slices.ContainsFunc([][2]bool{{false, false}, {false, true}, {true, false}, {true, true}}, func(right [2]bool) bool {
+		return s.componentsFit(start, j, b, counts, right)
+	})
+}
+
+// componentsFit is fitsFrom for a heterogeneous job. right says in which leaf each component is that waits for one.
+func (s *search) componentsFit(start job.Time, j *job.Job, b bookings, counts func(*job.Job) bool, right [2]bool) bool {
+	others := func(x *job.Job) bool { return x.Het.Leader != j.Het.Leader && counts(x) }
+	var all []job.NodeID
+	wanted := 0
+	for i, id := range s.Snapshot().Job(j.Het.Leader).Het.IDs { // Hall's condition, for two components
+		x := s.Snapshot().Job(id)
+		nodes := s.nodesWithRoom(start, x, x.Request.Partitions[0], b, others)
+		if s.waitsForLeaf(x) {
+			nodes = slices.DeleteFunc(nodes, func(n job.NodeID) bool { return int(n) > s.nodes/2 != right[i] })
+		}
+		if x.State != job.Pending || !s.suffice(x, nodes) {
+			return false
+		}
+		all = append(all, nodes...)
+		wanted = wanted + int(x.Request.Size.MinNodes)
+	}
+	slices.Sort(all)
+	return len(slices.Compact(all)) >= wanted
+}
+
+// blockSize divides the nodes into four blocks at most.
+func blockSize(nodes int) int { return max(2, (nodes+3)/4) }
+
+// blockLines are the lines of the cluster file for the topology "racks".
+func blockLines(nodes int) string {
+	size := blockSize(nodes)
+	text := fmt.Sprintf("\n[[topology]]\nname = \"racks\"\nblock_sizes = [%d, %d, %d]\n", size, 2*size, 4*size)
+	for n := 1; n <= nodes; n += size {
+		text += fmt.Sprintf("[[block]]\nname = \"b%03d\"\ntopology = \"racks\"\nnodes = \"n[%d-%d]\"\n", n, n, min(nodes, n+size-1))
+	}
+	return text
+}
+
+// switchLines are the same for the topology "net": two leaves.
+const switchLines = `
+[[switch]]
+name = "left"
+topology = "net"
+nodes = "LEFT"
+[[switch]]
+name = "right"
+topology = "net"
+nodes = "RIGHT"
+[[switch]]
+name = "top"
+topology = "net"
+switches = "left,right"
+`
+
+func (s *search) waitsForLeaf(j *job.Job) bool {
+	p := &j.Request.Place
+	return p.Switches == 1 && s.Time < j.Times.Eligible+job.Time(p.SwitchWait)*1000
+}
+
+// suffice tells whether some nodes are enough for a job, and lie as its blocks or segments must.
+func (s *search) suffice(j *job.Job, nodes []job.NodeID) bool {
+	wanted := int(j.Request.Size.MinNodes)
+	size := blockSize(s.nodes)
+	if s.waitsForLeaf(j) {
+		right := len(slices.DeleteFunc(slices.Clone(nodes), func(n job.NodeID) bool { return int(n) <= s.nodes/2 }))
+		return max(right, len(nodes)-right) >= wanted
+	}
+	if !s.blocks {
+		return len(nodes) >= wanted
+	}
+	piece := wanted
+	if segment := int(j.Request.Place.Segment); segment > 0 {
+		piece = segment
+	}
+	for size < piece {
+		size *= 2
+	}
+	groups := map[int]int{}
+	for _, n := range nodes {
+		groups[int(n-1)/size]++
+	}
+	for _, count := range groups {
+		wanted -= count / piece * piece
+	}
+	return wanted <= 0
+}
+
+// judgePlace checks that a job starts in its blocks, and with all its components on nodes of their own.
+func (s *search) judgePlace(p *sched.Plan, j *job.Job, a *job.Allocation) {
+	var nodes []job.NodeID
+	for _, n := range a.Nodes {
+		nodes = append(nodes, n.Node)
+	}
+	if !s.suffice(j, nodes) {
+		s.fail("place", j, "it starts on %v", nodes)
+	}
+	for _, id := range j.Het.IDs {
+		at := slices.IndexFunc(p.Starts, func(x sched.Start) bool { return x.Job == id })
+		if at < 0 || id != j.ID && slices.ContainsFunc(nodes, func(n job.NodeID) bool { return p.Starts[at].Alloc.OnNode(n) >= 0 }) {
+			s.fail("components", j, "job %d does not start, or on the same node", id)
+		}
+	}
+}
+
+// lengthClass is the class of a job in the balanced order (docs/simulator.md).
+func (s *search) lengthClass(j *job.Job) int {
+	root := math.Floor(256*math.Sqrt(math.Sqrt(float64(8*s.nodes)/float64(j.Request.Size.MinCPUs)))) / 256
+	class, _ := slices.BinarySearch([]float64{75, 1050, 1260}, float64(j.Request.Timing.Limit)*60/root)
+	return class
+}

@@ -1,0 +1,53 @@
+package property
+
+import (
+	"strings"
+	"testing"
+
+	"muster/job"
+	"muster/state"
+)
+
+// A small job is promised a gap before the first of the queue. Room comes free early, and the first does not take it
+// because of that promise. Then the small one moves to a third node.
+func TestVacatedRoomGoesToTheHigherQOS(t *testing.T) {
+	const conf = "[priority]\nqos_tier = true\n[[node]]\nnames = \"n3\"\ncpus = 8\nmemory = 8000\n"
+	const high = " qos=high exclusive exclude=n3"
+	for name, first := range map[string]string{
+		"plain":      "nodes=2 time=20",
+		"array":      "nodes=2 time=20 array=1-3",
+		"throttled":  "nodes=2 time=20 array=1-3%1",
+		"partitions": "nodes=2 time=20 array=1-3 partition=main,short",
+		"components": "time=20 : time=20",
+		"shortened":  "nodes=2 time=500 time-min=20",
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBothSearches(t, conf, func(t *testing.T, s *site) {
+				if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+					t.Fatal(err)
+				}
+				s.reserveAt(s.Time+200*60_000, "r", "Nodes=ALL Duration=60")
+				running := []*job.Job{s.sbatch("exclusive nodelist=n1 time=10"), s.sbatch("exclusive nodelist=n2 time=30"), s.sbatch("exclusive nodelist=n3 time=60")}
+				s.add("%s", strings.ReplaceAll(first, " :", high+" :")+high)
+				s.add("qos=high exclusive time=15")
+				lower := s.add("exclude=n3 time=5")
+				s.plan(false)
+				for _, j := range running {
+					s.endNow(j)
+				}
+				s.plan(false)
+				if s.Snapshot().Job(lower).State != job.Pending {
+					t.Error("the job of the lower QOS has started")
+				}
+				if p := s.preview(); len(p.Starts) > 0 || len(p.Delays) > 0 && p.Delays[0].Job != lower {
+					t.Errorf("the next plan starts %v and delays %v", p.Starts, p.Delays)
+				}
+			})
+		})
+	}
+}
+
+// endNow ends a job of one node.
+func (s *site) endNow(j *job.Job) {
+	s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+}
