@@ -26,11 +26,11 @@ func TestTopologies(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"[[block]]\nname = \"x\"\nnodes = \"n1\"\n[[switch]]\nname = \"a\"\nnodes = \"n2\"\n", "has switches and blocks"},
 		{"[[switch]]\nname = \"a\"\n", "want either nodes or switches"},
-		{"[[switch]]\nname = \"a\"\nnodes = \"n1\"\n[[switch]]\nname = \"b\"\nnodes = \"n1\"\n", "node n1 is in a and in b"},
+		{"[[switch]]\nname = \"a\"\nnodes = \"n1\"\n[[switch]]\nname = \"b\"\nnodes = \"n1\"\n", "node n1 is in both a and b"},
 		{"[[block]]\nname = \"x\"\nnodes = \"n1\"\ntopology = \"other\"\n", "there is no switch or block of a topology"},
 		{"[[switch]]\nname = \"a\"\nnodes = \"n1\"\n[[switch]]\nname = \"b\"\nswitches = \"a,c\"\n[[switch]]\nname = \"c\"\nswitches = \"b\"\n", "is above itself"},
-		{"[[switch]]\nname = \"a\"\nnodes = \"n1\"\n[[topology]]\nname = \"default\"\nblock_sizes = [4]\n", "are for blocks"},
-		{"[[block]]\nname = \"a\"\nnodes = \"n1\"\n[[topology]]\nname = \"default\"\nblock_sizes = [4, 12]\n", "block size 12 is not 4 times"},
+		{"[[switch]]\nname = \"a\"\nnodes = \"n1\"\n[[topology]]\nname = \"default\"\nblock_sizes = [4]\n", "block sizes require a block topology"},
+		{"[[block]]\nname = \"a\"\nnodes = \"n1\"\n[[topology]]\nname = \"default\"\nblock_sizes = [4, 12]\n", "block size 12 must be the base size 4 times"},
 		{"[[topology]]\nname = \"x\"\n", "has no switch and no block"},
 	} {
 		if _, err := Parse("cluster.toml", []byte(switched+c.text)); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// ParseBillingWeight reads one weight of TRESBillingWeights, such as cpu=1 or mem=0.25G. A
-// weight has at most three decimals. That of memory is for each MB, or for the unit
-// that it ends in (slurm.conf(5)).
+// ParseBillingWeight parses one entry of TRESBillingWeights, such as cpu=1 or mem=0.25G, and
+// reports whether it is valid. A weight has at most three decimals. A memory weight is per MB
+// unless it has a unit suffix (slurm.conf(5)).
 func ParseBillingWeight(text string) (TRESWeight, bool) {
 	name, weight, _ := strings.Cut(text, "=")
 	name = strings.ToLower(name)
-	shift := 20 // of BillingUnit: it is 1000 << 20
+	shift := 20 // BillingUnit is 1000 << 20
 	if n := len(weight); n > 0 && name == "mem" {
 		if at := strings.IndexByte("KMGTP", strings.ToUpper(weight)[n-1]); at >= 0 {
 			weight = weight[:n-1]
 			shift = 30 - 10*at
 		}
 	}
-	n, ok := milliths(weight)
+	n, ok := parseThousandths(weight)
 	if !ok || name == "" || n > 1e12 {
 		return TRESWeight{}, false
 	}
@@ -31,8 +31,8 @@ func ParseBillingWeight(text string) (TRESWeight, bool) {
 	return TRESWeight{TRES: name, Weight: n}, true
 }
 
-// milliths reads a number of at most three decimals in thousandths: "2.5" is 2500.
-func milliths(text string) (uint64, bool) {
+// parseThousandths parses a number with at most three decimals as thousandths: "2.5" is 2500.
+func parseThousandths(text string) (uint64, bool) {
 	before, after, _ := strings.Cut(text, ".")
 	if len(after) > 3 {
 		return 0, false
@@ -41,7 +41,7 @@ func milliths(text string) (uint64, bool) {
 	return n, err == nil
 }
 
-// BillingText writes weights as Slurm's documents do: CPU=1.0,Mem=0.25G.
+// FormatBillingWeights formats weights in the style of slurm.conf(5): CPU=1.0,Mem=0.25G.
 func BillingText(list []TRESWeight) string {
 	out := make([]string, len(list))
 	for i, w := range list {
@@ -49,7 +49,7 @@ func BillingText(list []TRESWeight) string {
 		unit := ""
 		weight := w.Weight >> 20
 		switch {
-		case name == "mem" && w.Weight<<10>>20<<20 == w.Weight<<10: // by GB, without a rest
+		case name == "mem" && w.Weight<<10>>20<<20 == w.Weight<<10: // exact as a weight per GB
 			name = "Mem"
 			unit = "G"
 			weight = w.Weight << 10 >> 20

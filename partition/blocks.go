@@ -10,33 +10,34 @@ import (
 	"muster/internal/hostlist"
 )
 
-// mostBlocks bounds a group (topology.conf(5)).
-const mostBlocks = 1 << 15
+// maxBlocksPerGroup is the most base blocks that one block size may span (topology.conf(5)).
+const maxBlocksPerGroup = 1 << 15
 
-func (t *Topology) checkSizes() error {
+func (t *Topology) validateSizes() error {
 	if len(t.Sizes) > 0 && !t.Block {
-		return fmt.Errorf("topology %s: block sizes are for blocks, not for switches", t.Name)
+		return fmt.Errorf("topology %s: block sizes require a block topology, but this one has switches", t.Name)
 	}
 	for i, n := range t.Sizes {
 		blocks := n / max(1, t.Sizes[0])
+		isPowerOfTwo := bits.OnesCount32(blocks) == 1
 		switch {
-		case n == 0 || n%t.Sizes[0] != 0 || bits.OnesCount32(blocks) != 1 || blocks > mostBlocks:
-			return fmt.Errorf("topology %s: block size %d is not %d times 1, 2, 4, 8 … up to %d", t.Name, n, t.Sizes[0], mostBlocks)
+		case n == 0 || n%t.Sizes[0] != 0 || !isPowerOfTwo || blocks > maxBlocksPerGroup:
+			return fmt.Errorf("topology %s: block size %d must be the base size %d times a power of two, up to %d", t.Name, n, t.Sizes[0], maxBlocksPerGroup)
 		case i > 0 && n <= t.Sizes[i-1]:
-			return fmt.Errorf("topology %s: block sizes must ascend, and %d comes after %d", t.Name, n, t.Sizes[i-1])
+			return fmt.Errorf("topology %s: block sizes must be in ascending order, but %d follows %d", t.Name, n, t.Sizes[i-1])
 		}
 	}
 	return nil
 }
 
-// groups lists the groups of more than one block. A group that the last blocks do not fill is
-// one if it has more of them than a group of the size before.
-func (t *Topology) groups() []Unit {
+// blockGroups returns the groups that span more than one block. An incomplete last group is
+// included only if it has more blocks than a group of the next smaller size.
+func (t *Topology) blockGroups() []Unit {
 	var out []Unit
 	for level := 1; level < len(t.Sizes) && int(t.Sizes[level-1]/t.Sizes[0]) < len(t.Leaves); level++ {
-		wide := int(t.Sizes[level] / t.Sizes[0])
+		width := int(t.Sizes[level] / t.Sizes[0])
 		before := int(t.Sizes[level-1] / t.Sizes[0])
-		for list := range slices.Chunk(t.Leaves, wide) {
+		for list := range slices.Chunk(t.Leaves, width) {
 			if len(list) <= before {
 				break
 			}
@@ -53,18 +54,19 @@ func (t *Topology) groups() []Unit {
 	return out
 }
 
-// Blocks are the blocks of a topology whose sizes are enforced (topology.conf(5),
-// BlockSizes): of each size there are groups of blocks that follow each other in the cluster
-// file. A job lies within one group of the smallest size that has room for all of its nodes,
-// and there in as few groups of the next smaller size as these have room for. It keeps its
-// working memory between calls and must not be used by two goroutines at once.
+// BlockSelector chooses nodes in a block topology with enforced sizes (topology.conf(5),
+// BlockSizes). For each size, consecutive blocks of cluster.toml form groups. A job must fit in
+// one group of the smallest size that can hold all its nodes and, within it, use no more groups of
+// the next smaller size than it would if they were idle.
+//
+// A BlockSelector reuses its buffers between calls and is not safe for concurrent use.
 type Blocks struct {
-	sizes      []int // nodes of a group, ascending
+	sizes      []int // nodes per group at each level, ascending
 	blocks     int
-	free, take []int // by block
+	free, take []int // node counts, indexed by block
 }
 
-// NewBlocks is nil for a topology without such sizes.
+// NewBlockSelector returns a selector for t, or nil if t does not enforce block sizes.
 func NewBlocks(t *Topology) *Blocks {
 	if len(t.Sizes) == 0 {
 		return nil
@@ -76,34 +78,36 @@ func NewBlocks(t *Topology) *Blocks {
 	return b
 }
 
-// group is some blocks next to each other, from the first up to the last excluded.
-type group struct{ from, to, free int }
+// blockGroup is the range of blocks [from, to) and its number of free nodes.
+type blockGroup struct{ from, to, free int }
 
-// groups lists the groups of a size by its number that have so many nodes free; behind the last size there is one of all.
-func (b *Blocks) groups(size, from, to, least int) []group {
-	wide := b.blocks
+// groups returns the groups of one size level within the blocks [from, to) that have at least
+// minFree free nodes. The level after the last size is a single group of all blocks.
+func (b *Blocks) groups(size, from, to, minFree int) []blockGroup {
+	width := b.blocks
 	if size < len(b.sizes) {
-		wide = b.sizes[size] / b.sizes[0]
+		width = b.sizes[size] / b.sizes[0]
 	}
-	var out []group
-	for ; from < to; from += wide {
-		g := group{from: from, to: min(to, from+wide)}
+	var out []blockGroup
+	for ; from < to; from += width {
+		g := blockGroup{from: from, to: min(to, from+width)}
 		for _, n := range b.free[g.from:g.to] {
 			g.free += n
 		}
-		if g.free >= least {
+		if g.free >= minFree {
 			out = append(out, g)
 		}
 	}
 	return out
 }
 
-// Within goes through the groups in which so many nodes may lie, those with the fewest free
-// nodes first, with what to take of each block there. free is what each block has.
+// Fits yields one placement for each group that can hold a job of the given number of nodes, the
+// group with the fewest free nodes first. free and each yielded slice are node counts indexed by
+// block. The yielded slice is reused.
 func (b *Blocks) Within(nodes int, free []int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		size, _ := slices.BinarySearch(b.sizes, nodes)
-		for _, g := range b.tightest(size, nodes, free) {
+		for _, g := range b.tightestGroups(size, nodes, free) {
 			if b.fill(g, size, nodes) && !yield(b.take) {
 				return
 			}
@@ -111,8 +115,9 @@ func (b *Blocks) Within(nodes int, free []int) iter.Seq[[]int] {
 	}
 }
 
-// Around is Within for jobs that take at least so many nodes: it goes on with the groups of
-// the larger sizes up to largest (in nodes; 0: no bound), and each block gives all that it has.
+// FitsAtLeast is like Fits for a job that needs at least the given number of nodes. It continues
+// with larger groups of up to largest nodes (0 means no limit), and yields all free nodes of each
+// group.
 func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		size, _ := slices.BinarySearch(b.sizes, nodes)
@@ -120,7 +125,7 @@ func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
 			if largest > 0 && (size == len(b.sizes) || b.sizes[size] > largest) {
 				return
 			}
-			for _, g := range b.tightest(size, nodes, free) {
+			for _, g := range b.tightestGroups(size, nodes, free) {
 				clear(b.take)
 				copy(b.take[g.from:g.to], free[g.from:g.to])
 				if !yield(b.take) {
@@ -131,36 +136,38 @@ func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
 	}
 }
 
-// tightest lists the groups of a size by its number that have so many nodes free, those with the fewest first.
-func (b *Blocks) tightest(size, nodes int, free []int) []group {
+// tightestGroups returns the groups of one size level that have enough free nodes, in ascending
+// order of free nodes.
+func (b *Blocks) tightestGroups(size, nodes int, free []int) []blockGroup {
 	copy(b.free, free)
 	list := b.groups(size, 0, b.blocks, nodes)
-	slices.SortStableFunc(list, func(x, y group) int { return cmp.Compare(x.free, y.free) })
+	slices.SortStableFunc(list, func(x, y blockGroup) int { return cmp.Compare(x.free, y.free) })
 	return list
 }
 
-// fill takes so many nodes from the fewest groups of the next smaller size, if these are not
-// more than it takes of whole ones.
-func (b *Blocks) fill(in group, size, nodes int) bool {
+// fill takes nodes from as few groups of the next smaller size as possible. It reports false if
+// that needs more groups than it would if they were idle.
+func (b *Blocks) fill(in blockGroup, size, nodes int) bool {
 	clear(b.take)
 	if size == 0 {
 		b.take[in.from] = nodes
 		return true
 	}
 	below := b.groups(size-1, in.from, in.to, 0)
-	most := (nodes + b.sizes[size-1] - 1) / b.sizes[size-1]
-	for ; nodes > 0 && most > 0 && len(below) > 0; most-- {
-		at := fitting(len(below), nodes, func(i int) int { return below[i].free })
-		nodes -= b.fromBlocks(below[at], nodes)
+	maxGroups := (nodes + b.sizes[size-1] - 1) / b.sizes[size-1]
+	for ; nodes > 0 && maxGroups > 0 && len(below) > 0; maxGroups-- {
+		at := bestFit(len(below), nodes, func(i int) int { return below[i].free })
+		nodes -= b.takeFromGroup(below[at], nodes)
 		below = slices.Delete(below, at, at+1)
 	}
 	return nodes == 0
 }
 
-// fromBlocks takes at most so many nodes from the fewest blocks of a group.
-func (b *Blocks) fromBlocks(in group, nodes int) (taken int) {
+// takeFromGroup takes up to the given number of nodes from as few blocks of a group as possible,
+// and returns how many it took.
+func (b *Blocks) takeFromGroup(in blockGroup, nodes int) (taken int) {
 	for taken < min(nodes, in.free) {
-		at := in.from + fitting(in.to-in.from, nodes-taken, func(i int) int { return b.free[in.from+i] - b.take[in.from+i] })
+		at := in.from + bestFit(in.to-in.from, nodes-taken, func(i int) int { return b.free[in.from+i] - b.take[in.from+i] })
 		n := min(nodes-taken, b.free[at]-b.take[at])
 		b.take[at] += n
 		taken += n
@@ -168,28 +175,29 @@ func (b *Blocks) fromBlocks(in group, nodes int) (taken int) {
 	return taken
 }
 
-// fitting is which of n has the fewest that suffice, or if none does, the most.
-func fitting(n, want int, free func(int) int) int {
+// bestFit returns the index in [0, n) with the smallest free count that is at least want, or with
+// the largest free count if none suffices.
+func bestFit(n, want int, free func(int) int) int {
 	best := 0
 	for i := 1; i < n; i++ {
-		if better(free(i), free(best), want) {
+		if isBetterFit(free(i), free(best), want) {
 			best = i
 		}
 	}
 	return best
 }
 
-// better tells whether a block with a free nodes is rather taken than one with b: the
-// smallest that suffices, else the largest.
-func better(a, b, left int) bool {
+// isBetterFit reports whether a block with a free nodes is preferred to one with b when left nodes
+// remain to be placed: the smallest block that suffices wins, otherwise the largest.
+func isBetterFit(a, b, left int) bool {
 	if a >= left && b >= left {
 		return a < b
 	}
 	return a > b
 }
 
-// Segments takes so many nodes in segments, each of which lies as a job by itself would; nil
-// if there is no room for all of them.
+// SelectSegments places the nodes in segments of the given size (--segment), each as if it were a
+// job of its own. It returns node counts indexed by block, or nil if the segments do not all fit.
 func (b *Blocks) Segments(nodes, segment int, free []int) []int {
 	left := slices.Clone(free)
 	sum := make([]int, len(free))
@@ -197,8 +205,8 @@ func (b *Blocks) Segments(nodes, segment int, free []int) []int {
 		found := false
 		for take := range b.Within(segment, left) {
 			for i, n := range take {
-				left[i] = left[i] - n
-				sum[i] = sum[i] + n
+				left[i] -= n
+				sum[i] += n
 			}
 			found = true
 			break
@@ -210,17 +218,19 @@ func (b *Blocks) Segments(nodes, segment int, free []int) []int {
 	return sum
 }
 
-// MostSegments is an upper bound on how many segments of a size Segments can take.
-func (b *Blocks) MostSegments(segment int, free []int) (most int) {
+// MaxSegments returns an upper bound on the number of segments of the given size that
+// SelectSegments can place.
+func (b *Blocks) MostSegments(segment int, free []int) (count int) {
 	size, _ := slices.BinarySearch(b.sizes, segment)
 	copy(b.free, free)
 	for _, g := range b.groups(size, 0, b.blocks, segment) {
-		most += g.free / segment
+		count += g.free / segment
 	}
-	return most
+	return count
 }
 
-// MostBlocks is in how many blocks Within puts so many nodes at most.
+// MaxBlocks returns the largest number of blocks over which Fits can spread a job of the given
+// number of nodes.
 func (b *Blocks) MostBlocks(nodes int) int {
 	size, _ := slices.BinarySearch(b.sizes, nodes)
 	if size == 0 {

@@ -8,21 +8,20 @@ import (
 	"pgregory.net/rapid"
 )
 
-// choices are all ways to take some of n.
-func choices(n int) int { return 1 << n }
+// numSubsets returns the number of subsets of n items.
+func numSubsets(n int) int { return 1 << n }
 
-// TestBlocksHoldWhatFits: a job has a place if and only if some group of the smallest size that
-// it fits in has enough free nodes in as few smaller groups as they take, and what is taken
-// lies there.
-func TestBlocksHoldWhatFits(t *testing.T) {
+// A job is placed in a group of the smallest sufficient size if and only if that group has enough
+// free nodes in the minimum number of subgroups.
+func TestBlockSelector_MatchesExhaustiveSearch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := rapid.IntRange(1, 4).Draw(t, "base")
 		top := &Topology{Block: true, Sizes: []uint32{uint32(base)}}
 		wides := []int{1}
-		for _, wide := range []int{2, 4, 8} {
+		for _, width := range []int{2, 4, 8} {
 			if rapid.Bool().Draw(t, "enforced") {
-				top.Sizes = append(top.Sizes, uint32(base*wide))
-				wides = append(wides, wide)
+				top.Sizes = append(top.Sizes, uint32(base*width))
+				wides = append(wides, width)
 			}
 		}
 		free := make([]int, rapid.IntRange(1, 9).Draw(t, "blocks"))
@@ -32,30 +31,30 @@ func TestBlocksHoldWhatFits(t *testing.T) {
 		}
 		nodes := rapid.IntRange(1, 12).Draw(t, "nodes")
 		size := slices.IndexFunc(wides, func(w int) bool { return base*w >= nodes })
-		wide := len(free)
+		width := len(free)
 		below := wides[len(wides)-1]
 		if size >= 0 {
-			wide = wides[size]
+			width = wides[size]
 		}
 		if size > 0 {
 			below = wides[size-1]
 		}
-		// fits tries all sets of the smaller groups within one of the larger.
+		// fits tries every set of subgroups of the group that starts at from.
 		fits := func(from int) bool {
 			var sums []int
-			for at := from; at < min(from+wide, len(free)); at += below {
+			for at := from; at < min(from+width, len(free)); at += below {
 				sum := 0
-				for _, n := range free[at:min(at+below, from+wide, len(free))] {
+				for _, n := range free[at:min(at+below, from+width, len(free))] {
 					sum += n
 				}
 				sums = append(sums, sum)
 			}
-			for set := range choices(len(sums)) {
+			for set := range numSubsets(len(sums)) {
 				count, sum := 0, 0
 				for i, n := range sums {
 					if set&(1<<i) != 0 {
-						count = count + 1
-						sum = sum + n
+						count++
+						sum += n
 					}
 				}
 				if sum >= nodes && (size == 0 || count <= (nodes+base*below-1)/(base*below)) {
@@ -65,7 +64,7 @@ func TestBlocksHoldWhatFits(t *testing.T) {
 			return false
 		}
 		want := 0
-		for from := 0; from < len(free); from += wide {
+		for from := 0; from < len(free); from += width {
 			if fits(from) {
 				want++
 			}
@@ -88,8 +87,8 @@ func TestBlocksHoldWhatFits(t *testing.T) {
 					last = i
 				}
 			}
-			if sum != nodes || first/wide != last/wide {
-				t.Fatalf("takes %v for %d nodes in groups of %d blocks", take, nodes, wide)
+			if sum != nodes || first/width != last/width {
+				t.Fatalf("takes %v for %d nodes in groups of %d blocks", take, nodes, width)
 			}
 		}
 		if got != want {
@@ -98,9 +97,9 @@ func TestBlocksHoldWhatFits(t *testing.T) {
 	})
 }
 
-// TestGroupsOfBlocks: they have the names that scontrol show topology gives them, and none is
-// listed that is a smaller one again.
-func TestGroupsOfBlocks(t *testing.T) {
+// Groups are named as in scontrol show topology, and a group that merely repeats a smaller one is
+// omitted.
+func TestUnits_BlockGroups(t *testing.T) {
 	top := Topology{Block: true, Sizes: []uint32{1, 2, 4}}
 	for _, n := range []string{"1", "2", "3", "4", "5"} {
 		top.Leaves = append(top.Leaves, Leaf{Name: "b" + n, Nodes: []string{"n" + n}})

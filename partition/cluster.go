@@ -2,13 +2,13 @@ package partition
 
 import "muster/job"
 
-// Cluster is a whole cluster as its file describes it: what enters the
-// replicated state by one command and is the configuration from then on.
+// Cluster is the parsed cluster configuration (cluster.toml). A single command installs it in the
+// replicated state.
 type Cluster struct {
 	Name       string
 	TimeZone   string // IANA name
-	Source     string // the text of cluster.toml, for show and undo
-	Nodes      []Node // ID, state and what nodes report are not set here
+	Source     string // text of cluster.toml, for `muster conf show` and `undo`
+	Nodes      []Node // declared fields only: no ID, state or reported values
 	Partitions []Partition
 	Licenses   []License
 	Options    []SiteOption
@@ -16,14 +16,14 @@ type Cluster struct {
 	Timers     Timers
 	Programs   Programs
 	Scratch    Scratch
-	Rules      []SubmitRule // in the order in which they apply
+	Rules      []SubmitRule // applied in order
 	JobSubmit  JobSubmitScript
 	Limits     Limits
 	Policy     Policy
 }
 
-// Network is the topology that holds for whatever is not of one partition: the one named
-// default, or else the first; nil if the network is flat.
+// MainTopology returns the topology to use outside any partition: the one named "default", or else
+// the first. It returns nil if the network is flat.
 func (c *Cluster) Network() *Topology {
 	for _, t := range c.Topologies {
 		if t.Name == DefaultTopology {
@@ -36,129 +36,132 @@ func (c *Cluster) Network() *Topology {
 	return nil
 }
 
-// SiteOption is an option of the site's own for jobs.
+// SiteOption is a site-defined command-line option of sbatch, salloc and srun.
 type SiteOption struct {
 	Name, Help string
-	Value      bool // it takes one
+	Value      bool // whether the option takes an argument
 }
 
-// Timers of a cluster.
+// Timers holds the cluster's timeouts and intervals.
 type Timers struct {
 	KillWait    uint32 // seconds between SIGTERM and SIGKILL
 	MinJobAge   uint32 // seconds a finished job stays in memory
-	NodeTimeout uint32 // seconds of silence after which a node is down
-	Silent      uint32 // seconds of silence after which it is not responding
-	Heartbeat   uint32 // milliseconds between heartbeats of a node
+	NodeTimeout uint32 // seconds without a heartbeat until a node is down
+	Silent      uint32 // seconds without a heartbeat until a node is NOT_RESPONDING
+	Heartbeat   uint32 // milliseconds between node heartbeats
 	OverTime    uint32 // OverTimeLimit, minutes
-	Sampling    uint32 // seconds between samples of memory use
-	BatchStart  uint32 // seconds within which a batch script must have started
-	Lease       uint32 // seconds that jobs of partitions with FenceLease go on without their leader
-	Reboot      uint32 // ResumeTimeout, seconds within which a node must have booted anew
+	Sampling    uint32 // seconds between memory usage samples
+	BatchStart  uint32 // seconds allowed for a batch script to start
+	Lease       uint32 // seconds that FenceLease jobs keep running without the leader
+	Reboot      uint32 // ResumeTimeout: seconds allowed for a node to reboot
 }
 
-// Programs are the site's own. Prolog and Epilog are run by nodes as their own user.
-// "" is none.
+// Programs holds the paths of site-provided hooks; an empty path disables a hook. Prolog and
+// Epilog run as the user of noded, normally root.
 type Programs struct {
-	Prolog string // before the first process of a job, on each of its nodes
-	Epilog string // after the last
-	Time   uint32 // seconds that each of them may take
+	Prolog string // runs on each node before the job's first process
+	Epilog string // runs on each node after the job's last process
+	Time   uint32 // seconds allowed for each of Prolog and Epilog
 
-	TaskProlog string // as the user, before each task and batch script
-	TaskEpilog string // the same after it
-	SrunProlog string // by srun, as its user and on its host, before a step
-	SrunEpilog string // the same after it
+	TaskProlog string // runs as the job's user before each task and batch script
+	TaskEpilog string // runs as the job's user after each task and batch script
+	SrunProlog string // run by srun, on its host, before a step
+	SrunEpilog string // run by srun, on its host, after a step
 
-	MPI    string // of steps whose srun has no --mpi; "": none
-	Reboot string // boots the node that runs it anew (RebootProgram)
+	MPI    string // default for srun --mpi; empty means none
+	Reboot string // RebootProgram: reboots the node that runs it
 
-	Ports job.Ports // that steps may reserve (MpiParams=ports=)
+	Ports job.Ports // range that steps may reserve (MpiParams=ports=)
 }
 
-// Scratch says what directories a job has for itself on its nodes. Where a node makes them
-// is Node.Scratch.
+// Scratch configures the per-job directories on compute nodes, which are created under
+// Node.Scratch.
 type Scratch struct {
-	Private []string // directories of the node in whose place the job sees its own
-	// Copy is the program that copies for --stage-in and --stage-out, with its first
-	// arguments; nil: there is none.
+	Private []string // paths, such as /tmp, that each job sees as a private directory
+	// Copy is the command and leading arguments that copy data for --stage-in and --stage-out. Nil
+	// disables staging.
 	Copy     []string
-	CopyTime uint32 // seconds that one copy may take
+	CopyTime uint32 // seconds allowed for one copy
 }
 
-// JobSubmitScript is the site's own program over jobs that are submitted or changed.
+// JobSubmitScript is the site's Starlark script that inspects submitted and updated jobs.
 type JobSubmitScript struct {
-	Text  string // "": there is none
-	Steps uint32 // that it may take for one job
-	Admit bool   // a job is taken as it is when the program fails; else it is refused
+	Text  string // source code; empty means no script
+	Steps uint32 // limit on interpreter steps per job
+	Admit bool   // accept the job unchanged if the script fails, instead of rejecting it
 }
 
-// Limits of a cluster.
+// Limits holds cluster-wide size limits and retention periods.
 type Limits struct {
-	MaxArraySize uint32 // the highest index must be below it
-	MaxJobs      uint32 // most jobs in memory
-	MaxScript    uint32 // bytes
-	MaxEnv       uint32 // bytes
-	// ArchiveAfter is how many months after its end a month of the ledger is packed; 0: never.
+	MaxArraySize uint32 // array indices must be below this
+	MaxJobs      uint32 // maximum number of jobs in memory
+	MaxScript    uint32 // maximum size of a batch script in bytes
+	MaxEnv       uint32 // maximum size of a job's environment in bytes
+	// ArchiveAfter is the age in months at which a month of the ledger is compressed; 0 means
+	// never.
 	ArchiveAfter uint32
 	Keep         Retention
 }
 
-// Retention is for how many months after the one in which they ended records stay in the ledger;
-// 0: for good.
+// Retention is the number of months that each kind of record stays in the ledger after the month
+// in which it ended; 0 means forever.
 type Retention struct{ Jobs, Steps, Events, Usage uint32 }
 
-// The orders of the queue (Policy.Order).
+// Values of Policy.Order.
 const (
-	OrderSlurm    = "slurm"    // by priority, then by time of submission
-	OrderBalanced = "balanced" // of jobs of equal priority, short ones first; see sched
+	OrderSlurm    = "slurm"    // by priority, then by submit time
+	OrderBalanced = "balanced" // by priority, then shorter jobs first; see package sched
 )
 
-// Policy holds the switches that decide what jobs may do.
+// Policy holds the cluster-wide scheduling and admission settings.
 type Policy struct {
 	EnforcePartLimits string   // NO, ALL, ANY
 	Requeue           bool     // JobRequeue: batch jobs may be requeued by default
-	AllocCores        bool     // allocate whole cores (CR_Core), else single CPUs
-	TrackMemory       bool     // memory is consumed (CR_*_Memory)
-	Enforce           []string // associations, limits, qos, safe
-	PropagateExcept   []string // resource limits not to propagate
+	AllocCores        bool     // allocate whole cores (CR_Core) instead of single CPUs
+	TrackMemory       bool     // memory is a consumable resource (CR_*_Memory)
+	Enforce           []string // AccountingStorageEnforce: associations, limits, qos, safe
+	PropagateExcept   []string // resource limits (ulimits) that jobs do not inherit
 	PrivateData       []string
 	Priority          Priority
 	Devices           DevicePolicy
 	Preempt           Preemption
-	SchedInterval     uint32 // milliseconds, upper bound between two cycles
-	Order             string // one of the orders; "" is OrderSlurm
-	// OrderClasses are the upper bounds of the classes of length of the balanced
-	// order, in seconds, ascending; none: those that sched has chosen.
+	SchedInterval     uint32 // maximum milliseconds between two scheduling cycles
+	Order             string // OrderSlurm or OrderBalanced; empty means OrderSlurm
+	// OrderClasses are the upper bounds, in seconds and ascending, of the time limit classes of
+	// the balanced order. Empty selects the scheduler's defaults.
 	OrderClasses []uint32
 	DefMemory    job.Memory
 	MaxMemory    job.Memory
-	// Administrators may change accounts and the configuration as root may.
+	// Administrators are the users who may change accounts and the configuration, as root may.
 	Administrators []string
-	// CompletionFile gets a line of JSON for each job that has ended, on each
-	// controller; "": none.
+	// CompletionFile is a file on each controller that receives one JSON line per finished job.
+	// Empty disables it.
 	CompletionFile string
-	// CompletionProgram gets the same lines, from the leader; "": there is none.
+	// CompletionProgram is run by the leader and receives one JSON line per finished job. Empty
+	// disables it.
 	CompletionProgram string
-	// Prices are what reports charge for resources; none: nothing is charged.
+	// Prices are the rates that usage reports charge. Empty means no charges.
 	Prices     []Price
-	Currency   string // as reports show it, such as EUR
-	MailProg   string // program that sends mail; "": none is sent
-	MailDomain string // added to the name of a user who gave no address
-	// ConfigOverrides lets nodes take jobs that have less than the cluster file says.
+	Currency   string // currency shown in reports, such as EUR
+	MailProg   string // program that sends job mail; empty disables mail
+	MailDomain string // appended to the user name if a job gives no mail address
+	// ConfigOverrides lets a node run jobs even if it reports fewer resources than cluster.toml
+	// declares.
 	ConfigOverrides bool
 }
 
-// Price is what one resource costs for an hour: one CPU, device, node or licence, 1 of
-// billing, or of memory 1 GiB.
+// Price is the hourly cost of one unit of a TRES: one CPU, GRES, node, license or billing unit, or
+// 1 GiB of memory.
 type Price struct {
-	TRES       string // as cpu, mem or gres/gpu:a100
-	Millionths uint64 // of the currency
+	TRES       string // such as cpu, mem or gres/gpu:a100
+	Millionths uint64 // millionths of the currency unit
 }
 
-// DevicePolicy says how generic resources are given to jobs.
+// GRESPolicy controls how generic resources are allocated and isolated.
 type DevicePolicy struct {
-	Open         bool     // jobs may open devices that they were not given (ConstrainDevices=no)
-	MixTypes     bool     // GPUs of one job may be of several types although it names none
-	NICVariables []string // set to the fabric cards near a job's GPUs
+	Open         bool     // jobs may open devices not allocated to them (ConstrainDevices=no)
+	MixTypes     bool     // a job that names no GPU type may get several types
+	NICVariables []string // environment variables that list the NICs near a job's GPUs
 }
 
 // Priority holds the weights of the multifactor priority
@@ -166,23 +169,23 @@ type DevicePolicy struct {
 type Priority struct {
 	Multifactor                                    bool
 	Age, FairShare, JobSize, Partition, QOS, Assoc uint32
-	MaxAge                                         uint32 // seconds
+	MaxAge                                         uint32 // seconds of waiting at which the age factor reaches its maximum
 	FavorSmall                                     bool
-	QOSTier                                        bool   // the priority of a job's QOS goes before its own
+	QOSTier                                        bool   // order jobs by QOS priority before job priority
 	UserTop                                        bool   // users may reorder their own jobs (scontrol top)
-	HalfLife, CalcPeriod                           uint32 // seconds; a half-life of 0: use does not decay
+	HalfLife, CalcPeriod                           uint32 // seconds; a HalfLife of 0 disables usage decay
 	TRES                                           []TRESWeight
-	Classic                                        bool        // fair share by the classic formula, else Fair Tree
+	Classic                                        bool        // use the classic fair-share formula instead of Fair Tree
 	Damp                                           uint32      // FairShareDampeningFactor of the classic formula, at least 1
-	Reset                                          UsageReset  // when past use is forgotten
-	Billing                                        BillingRule // of jobs in partitions with weights
+	Reset                                          UsageReset  // when accumulated usage is reset
+	Billing                                        BillingRule // how TRESBillingWeights are combined
 }
 
-// UsageReset says when past use is forgotten (slurm.conf(5),
+// UsageReset is the period at which accumulated fair-share usage is reset (slurm.conf(5),
 // PriorityUsageResetPeriod).
 type UsageReset uint8
 
-// The periods. They begin at midnight in the cluster's zone; weeks on Sunday.
+// Reset periods begin at midnight in the cluster's time zone. Weeks begin on Sunday.
 const (
 	ResetNone UsageReset = iota
 	ResetDaily
@@ -192,23 +195,24 @@ const (
 	ResetYearly
 )
 
-// BillingRule says how the weights of a partition make up what a job is billed
+// BillingRule defines how a partition's weighted TRES are combined into a job's billing value
 // (slurm.conf(5), PriorityFlags).
 type BillingRule uint8
 
-// The rules.
+// Billing rules.
 const (
-	BillSum        BillingRule = iota // the sum of all
-	BillMax                           // MAX_TRES: the highest of CPUs, memory, nodes and gres, and the sum of the rest
-	BillMaxAndGres                    // MAX_TRES_GRES: of these the gres are added and not compared
+	BillSum BillingRule = iota // sum of all weighted TRES
+	// MAX_TRES: the largest of CPUs, memory, nodes and GRES, plus the other TRES.
+	BillMax
+	BillMaxAndGres // MAX_TRES_GRES: like BillMax, but GRES are added instead of compared
 )
 
-// BillingUnit is how many parts make 1 of billing: weights of three decimals for
-// each GB or TB come to whole parts for each MB.
+// BillingUnit is the fixed-point scale of billing values. It is chosen so that a weight with three
+// decimals per GB or TB is still an integer per MB.
 const BillingUnit = 1000 << 20
 
-// TRESWeight is a weight of one trackable resource: of priorities in thousandths, of
-// billing in parts of 1/BillingUnit for each one (of memory: each MB).
+// TRESWeight is the weight of one trackable resource. Priority weights are in thousandths. Billing
+// weights are in units of 1/BillingUnit per item, or per MB for memory.
 type TRESWeight struct {
 	TRES   string
 	Weight uint64

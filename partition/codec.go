@@ -208,19 +208,6 @@ func (r *Reboot) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (s *Shape) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &s.Boards)
-	wire.Uint(c, 2, &s.Sockets)
-	wire.Uint(c, 3, &s.CoresPerSocket)
-	wire.Uint(c, 4, &s.ThreadsPerCore)
-	wire.Uint(c, 5, &s.CPUs)
-	c.Uint64(6, &s.MemoryMB)
-	c.Uint64(7, &s.TmpDiskMB)
-	wire.Uint(c, 8, &s.CoreSpec)
-	c.Uint64(9, &s.MemSpecMB)
-}
-
-// Code implements wire.Message.
 func (p *Partition) Code(c *wire.Coder) {
 	c.String(1, &p.Name)
 	wire.Ints(c, 2, &p.Nodes)

@@ -8,23 +8,23 @@ import (
 	"muster/job"
 )
 
-// Licenses is a request for licences (sbatch(1), --licenses).
+// LicenseRequest is a parsed --licenses value (sbatch(1)).
 type Licenses struct {
 	List []job.License
-	Any  bool // one of List is enough, the first that is free
+	Any  bool // the job needs only the first available entry of List
 }
 
-// LicenseError is a request that cannot be read or met.
+// LicenseError reports a license request that is malformed or can never be satisfied.
 type LicenseError struct{ Text, Why string }
 
-// Error gives Slurm's wording first.
+// Error starts with Slurm's text for the same error.
 func (e *LicenseError) Error() string {
 	return fmt.Sprintf("Invalid license specification: %q: %s", e.Text, e.Why)
 }
 
-// ParseLicenses reads name[:count] items joined by commas (all are needed) or by
-// | (one is enough); both in one request is an error. A count is 1 if it is left
-// out and at least 1. "" asks for nothing.
+// ParseLicenses parses name[:count] items separated either by commas (all are required) or by |
+// (one is enough). A count defaults to 1 and must be positive. The empty string requests nothing.
+// Errors are of type *LicenseError.
 func ParseLicenses(text string) (Licenses, error) {
 	var out Licenses
 	if text == "" {
@@ -47,14 +47,14 @@ func ParseLicenses(text string) (Licenses, error) {
 		if given {
 			var err error
 			if n, err = strconv.ParseUint(count, 10, 32); err != nil || n == 0 {
-				return out, &LicenseError{text, fmt.Sprintf("%q is no count", count)}
+				return out, &LicenseError{text, fmt.Sprintf("invalid count %q", count)}
 			}
 		}
 		if name == "" || strings.ContainsAny(name, " \t*") {
-			return out, &LicenseError{text, "a licence name is missing"}
+			return out, &LicenseError{text, "missing license name"}
 		}
 		if !out.add(name, n) {
-			return out, &LicenseError{text, "the counts add up to too much"}
+			return out, &LicenseError{text, "the total count is too large"}
 		}
 	}
 	return out, nil
@@ -72,16 +72,22 @@ func (l *Licenses) add(name string, n uint64) bool {
 	return true
 }
 
-// Check tells whether the cluster could ever give what is asked; total finds how
-// many there are of a licence, 0 if it is unknown.
+// Validate returns a *LicenseError if the cluster can never satisfy the request. text is the
+// request as written, and total returns the configured count of a license, or 0 if it is unknown.
 func (l *Licenses) Check(text string, total func(name string) uint32) error {
 	for _, x := range l.List {
 		switch has := total(x.Name); {
 		case has == 0:
-			return &LicenseError{text, fmt.Sprintf("the cluster has no licence %s", x.Name)}
+			return &LicenseError{text, fmt.Sprintf("the cluster has no license %s", x.Name)}
 		case x.Count > has:
-			return &LicenseError{text, fmt.Sprintf("the cluster has %d of %s, %d are asked for", has, x.Name, x.Count)}
+			return &LicenseError{text, fmt.Sprintf("the cluster has %d of %s, but %d were requested", has, x.Name, x.Count)}
 		}
 	}
 	return nil
+}
+
+// License is a cluster-wide countable resource, such as a software license.
+type License struct {
+	Name  string
+	Total uint32
 }

@@ -2,32 +2,30 @@ package partition
 
 import "strings"
 
-// What may be preempted by what (slurm.conf(5), PreemptType).
+// Preemption types (slurm.conf(5), PreemptType).
 const (
-	PreemptByQOS  = "qos"            // a job whose QOS is in the list of the other's QOS
-	PreemptByTier = "partition_prio" // a job in a partition of a lower PriorityTier
+	PreemptByQOS  = "qos"            // a job may preempt jobs whose QOS is in its QOS's Preempt list
+	PreemptByTier = "partition_prio" // a job may preempt jobs in partitions of a lower PriorityTier
 )
 
-// PreemptMode is what happens to a job that makes room for another (slurm.conf(5),
-// PreemptMode).
+// PreemptMode is the action taken against a preempted job (slurm.conf(5), PreemptMode).
 type PreemptMode uint8
 
-// The modes. The numbers are stored.
+// Preemption modes. The values are persisted.
 const (
-	PreemptUnset   PreemptMode = iota // what is set above it holds
-	PreemptOff                        // it is never preempted
-	PreemptCancel                     // it is ended
-	PreemptRequeue                    // it is requeued, or ended if it may not be requeued
-	PreemptSuspend                    // it stands still until the other is gone
+	PreemptUnset   PreemptMode = iota // inherit the mode from the partition or cluster
+	PreemptOff                        // never preempt the job
+	PreemptCancel                     // cancel the job
+	PreemptRequeue                    // requeue the job, or cancel it if it is not requeueable
+	PreemptSuspend                    // suspend the job until the preemptor ends
 )
 
-// preemptModes are the words by mode.
-func preemptModes() [5]string { return [5]string{"", "OFF", "CANCEL", "REQUEUE", "SUSPEND"} }
+// preemptModeNames returns Slurm's names, indexed by PreemptMode.
+func preemptModeNames() [5]string { return [5]string{"", "OFF", "CANCEL", "REQUEUE", "SUSPEND"} }
 
-// ParsePreemptMode reads a word in any case; CLUSTER and "" are PreemptUnset. ok is
-// false for words that are not known. GANG beside SUSPEND, without which Slurm resumes
-// nobody, says nothing more here. By itself it means that jobs take turns on the same
-// cores, which is not supported.
+// ParsePreemptMode parses a mode name, ignoring case; CLUSTER and "" yield PreemptUnset. GANG is
+// accepted and ignored next to SUSPEND, because Slurm needs it to resume jobs. On its own it means
+// time-slicing, which is not supported, so ok is false as for any unknown name.
 func ParsePreemptMode(word string) (m PreemptMode, ok bool) {
 	word = strings.ToUpper(word)
 	switch word {
@@ -36,7 +34,7 @@ func ParsePreemptMode(word string) (m PreemptMode, ok bool) {
 	case "SUSPEND,GANG", "GANG,SUSPEND":
 		return PreemptSuspend, true
 	}
-	for m, name := range preemptModes() {
+	for m, name := range preemptModeNames() {
 		if name == word {
 			return PreemptMode(m), true
 		}
@@ -44,26 +42,27 @@ func ParsePreemptMode(word string) (m PreemptMode, ok bool) {
 	return PreemptUnset, false
 }
 
-// String is Slurm's word, "" for PreemptUnset.
+// String returns Slurm's name for the mode, or "" for PreemptUnset.
 func (m PreemptMode) String() string {
-	if names := preemptModes(); int(m) < len(names) {
+	if names := preemptModeNames(); int(m) < len(names) {
 		return names[m]
 	}
 	return "?"
 }
 
-// Preemption is the cluster's rule for making room.
+// Preemption holds the cluster-wide preemption settings.
 type Preemption struct {
-	Type   string      // PreemptByQOS, PreemptByTier, or "": none
-	Mode   PreemptMode // where neither QOS nor partition says
-	Exempt uint32      // seconds that a job runs before it may be preempted
-	// Within: by QOS, jobs make room for those of their own QOS that have a higher priority, too. ByPriority:
-	// none does for a job of lower priority. A QOS may say so for itself.
-	Within, ByPriority bool
+	Type   string      // PreemptByQOS, PreemptByTier, or empty for no preemption
+	Mode   PreemptMode // used if neither the QOS nor the partition sets a mode
+	Exempt uint32      // seconds that a job runs before it can be preempted
+	// Within lets a job preempt lower-priority jobs of its own QOS. A QOS can also set it.
+	Within bool
+	// ByPriority prevents a job from preempting jobs of higher priority. A QOS can also set it.
+	ByPriority bool
 }
 
-// SplitPreempt reads a PreemptMode (slurm.conf(5), sacctmgr(1)) with its words in any case and order: what
-// becomes of jobs, which may be "", and whether WITHIN and PRIORITY stand beside it.
+// SplitPreemptMode splits a comma-separated PreemptMode value (slurm.conf(5), sacctmgr(1)) into
+// the mode, which may be empty, and the WITHIN and PRIORITY flags. Case and order do not matter.
 func SplitPreempt(text string) (mode string, within, byPriority bool) {
 	var rest []string
 	for word := range strings.SplitSeq(text, ",") {

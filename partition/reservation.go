@@ -9,48 +9,81 @@ import (
 	"muster/job"
 )
 
-// The flags of reservations that have a meaning here (scontrol(1), Flags=).
+// Reservation sets nodes, cores or licenses aside for certain users during a time window, which
+// may recur.
+type Reservation struct {
+	Name       string
+	Start, End job.Time
+	Nodes      []job.NodeID
+	NodeList   string
+	Users      []string
+	Accounts   []string
+	Groups     []string // Unix groups whose members may use it
+	QOS        []string
+	Partition  string
+	Flags      []string
+	Features   string
+	CoreCount  uint32
+	Cores      []uint32       // cores reserved on each of Nodes; empty means whole nodes
+	Gres       []ReservedGres // set only with Cores; whole nodes include all their GRES
+	Licenses   []job.License
+	CreatedBy  string
+	Comment    string
+	Since      job.Time // when it was created or last updated
+	Every      job.Time // recurrence period in ms; 0 if it is one-off or irregular
+	Float      job.Time // TIME_FLOAT: the start stays this many ms in the future; 0 if fixed
+	// MaxStartDelay is the longest time, in seconds, that jobs borrowing the reserved nodes may
+	// delay the reservation's own jobs. 0 disables borrowing.
+	MaxStartDelay uint32
+	// Shift is the number of milliseconds by which Start is later than the usual time of day
+	// because a daylight saving change skipped that time.
+	Shift job.Time
+}
+
+// Supported reservation flags (scontrol(1), Flags=).
 const (
 	AnyNodes        = "ANY_NODES" // its jobs may use any nodes
 	Daily           = "DAILY"
-	Flex            = "FLEX"        // its jobs may run outside of it, too, before it and after it
-	ForceStart      = "FORCE_START" // a recurring one may have begun before it was made
+	Flex            = "FLEX"        // its jobs may also use other nodes and other times
+	ForceStart      = "FORCE_START" // a recurring reservation may start in the past
 	Hourly          = "HOURLY"
 	IgnoreJobs      = "IGNORE_JOBS"
-	Magnetic        = "MAGNETIC" // draws jobs that may use it and do not ask for it
+	Magnetic        = "MAGNETIC" // attracts eligible jobs that do not request it
 	Maint           = "MAINT"
-	NoHoldJobsAfter = "NO_HOLD_JOBS_AFTER_END" // jobs that still wait for it when it is gone run anywhere
+	NoHoldJobsAfter = "NO_HOLD_JOBS_AFTER_END" // jobs still pending when it ends are not held
 	Overlap         = "OVERLAP"
-	PurgeComp       = "PURGE_COMP"   // it goes when it has had no jobs for a while: PURGE_COMP=hh:mm:ss
-	Replace         = "REPLACE"      // nodes that are lost or in use are replaced by idle ones
-	ReplaceDown     = "REPLACE_DOWN" // nodes that are lost are, as by default
-	StaticAlloc     = "STATIC"       // none are
-	TimeFloat       = "TIME_FLOAT"   // its start stays ahead by the same time
-	UserDelete      = "USER_DELETE"  // those who may use it may delete it
+	PurgeComp       = "PURGE_COMP"   // PURGE_COMP=hh:mm:ss deletes it after that long without jobs
+	Replace         = "REPLACE"      // replace down or allocated nodes with idle ones
+	ReplaceDown     = "REPLACE_DOWN" // replace down nodes (the default)
+	StaticAlloc     = "STATIC"       // never replace nodes
+	TimeFloat       = "TIME_FLOAT"   // the start stays a fixed time in the future
+	UserDelete      = "USER_DELETE"  // its users may delete it
 	Weekday         = "WEEKDAY"
 	Weekend         = "WEEKEND"
 	Weekly          = "WEEKLY"
 )
 
-// Has tells whether the reservation has a flag.
+// HasFlag reports whether the reservation has the flag.
 func (r *Reservation) Has(flag string) bool { return slices.Contains(r.Flags, flag) }
 
-// Binds tells whether jobs in the reservation may use nothing but its nodes and its
-// time. It is false without a reservation.
+// ConfinesJobs reports whether the reservation's jobs are restricted to its nodes and time window.
+// It returns false for a nil reservation.
 func (r *Reservation) Binds() bool { return r != nil && !r.Has(Flex) }
 
-// BindsNodes tells whether jobs in the reservation may use nothing but its nodes.
+// ConfinesToNodes reports whether the reservation's jobs are restricted to its nodes.
 func (r *Reservation) BindsNodes() bool { return r.Binds() && len(r.Nodes) > 0 && !r.Has(AnyNodes) }
 
-// Recurs tells whether another occurrence follows the one in the record.
+// Recurs reports whether another occurrence follows the current one.
 func (r *Reservation) Recurs() bool { return r.Every > 0 || r.Has(Weekday) || r.Has(Weekend) }
 
-// LendsTo tells whether a job outside of reservations may use its nodes until its own jobs need them.
+// LendsTo reports whether a job without a reservation may borrow the reserved nodes until the
+// reservation's own jobs need them (--signal=R:).
 func (r *Reservation) LendsTo(q *job.Request) bool {
 	return r.MaxStartDelay > 0 && q.Signal.Resv && uint32(q.Signal.Before) <= r.MaxStartDelay
 }
 
-// At is the reservation as it is at a moment: one that floats starts some time later.
+// At returns the reservation as seen at time now: a floating reservation is moved to its offset
+// from now, and any other is returned unchanged.
 func (r *Reservation) At(now job.Time) *Reservation {
 	if r.Float == 0 {
 		return r
@@ -61,8 +94,8 @@ func (r *Reservation) At(now job.Time) *Reservation {
 	return &next
 }
 
-// Covers tells whether a stretch of time overlaps an occurrence of the reservation;
-// end 0 means for ever.
+// Overlaps reports whether the interval [start, end) overlaps an occurrence of the reservation. An
+// end of 0 means forever.
 func (r *Reservation) Covers(start, end job.Time) bool {
 	if end == 0 {
 		end = math.MaxInt64
@@ -71,10 +104,9 @@ func (r *Reservation) Covers(start, end job.Time) bool {
 	return ok
 }
 
-// Occurrence is the first occurrence of the reservation that the time from one
-// moment to another overlaps; its end is 0 if it has none. The next occurrence is as
-// the record has it. Those after it are reckoned at the same distance, so that they
-// are an hour off beyond a change to or from daylight saving, until they are next.
+// Occurrence returns the first occurrence that overlaps [from, to); end is 0 if it is open-ended.
+// Occurrences after the current one are extrapolated with a fixed period, so they are an hour off
+// across a daylight saving change until they become current.
 func (r *Reservation) Occurrence(from, to job.Time) (start, end job.Time, ok bool) {
 	if r.Start < to && (r.End == 0 || from < r.End) {
 		return r.Start, r.End, true
@@ -82,25 +114,24 @@ func (r *Reservation) Occurrence(from, to job.Time) (start, end job.Time, ok boo
 	if r.Every <= 0 || r.End == 0 || from < r.End {
 		return 0, 0, false
 	}
-	ahead := ((from-r.End)/r.Every + 1) * r.Every // the first that ends after from
+	ahead := ((from-r.End)/r.Every + 1) * r.Every // to the first occurrence that ends after from
 	start = r.Start + ahead
 	end = r.End + ahead
 	return start, end, start < to
 }
 
-// Active tells whether the reservation holds at a time.
+// Active reports whether the reservation is in effect at time now.
 func (r *Reservation) Active(now job.Time) bool {
 	return r.Float == 0 && r.Start <= now && (r.End == 0 || now < r.End)
 }
 
-// ReservedGres is what a reservation has of the devices of one of its nodes: so many of a
-// kind, by name and type.
+// ReservedGRES is a count of one GRES name and type that a reservation holds on one node.
 type ReservedGres struct {
 	Node job.NodeID
 	gres.Item
 }
 
-// GresOf lists what the reservation has of a node's devices.
+// GRESOn returns the GRES that the reservation holds on a node.
 func (r *Reservation) GresOf(id job.NodeID) gres.Spec {
 	var out gres.Spec
 	for _, g := range r.Gres {
@@ -111,53 +142,54 @@ func (r *Reservation) GresOf(id job.NodeID) gres.Spec {
 	return out
 }
 
-// MayUse tells whether somebody may use the reservation (scontrol(1), Users=, Groups=,
-// Accounts=, QOS=): each of these lists that is given must let them in, and at least
-// one must be given. A - before a name keeps it out.
-func (r *Reservation) MayUse(who *Requester) bool {
+// Permits reports whether the requester passes every non-empty access list of the reservation
+// (scontrol(1), Users=, Groups=, Accounts=, QOS=). A reservation without any list permits nobody.
+// A name prefixed with "-" is denied.
+func (r *Reservation) MayUse(requester *Requester) bool {
 	if !r.Open() {
 		return false
 	}
-	return allows(r.Users, func(name string) bool { return name == who.User }) &&
-		allows(r.Groups, func(name string) bool { return slices.Contains(who.Groups, name) }) &&
-		allows(r.Accounts, who.under) &&
-		allows(r.QOS, func(name string) bool { return name == who.QOS })
+	return accessListAllows(r.Users, func(name string) bool { return name == requester.User }) &&
+		accessListAllows(r.Groups, func(name string) bool { return slices.Contains(requester.Groups, name) }) &&
+		accessListAllows(r.Accounts, requester.inAccount) &&
+		accessListAllows(r.QOS, func(name string) bool { return name == requester.QOS })
 }
 
-// Takes tells whether somebody's job may name the reservation. Root's may name any, but
-// nobody's one that floats, since that never begins.
-func (r *Reservation) Takes(who *Requester) bool {
-	return r.Float == 0 && (who.UID == 0 || r.MayUse(who))
+// AcceptsJobsFrom reports whether the requester may submit a job to the reservation. Root bypasses
+// the access lists. A floating reservation accepts no jobs, because it never starts.
+func (r *Reservation) Takes(requester *Requester) bool {
+	return r.Float == 0 && (requester.UID == 0 || r.MayUse(requester))
 }
 
-// Open tells whether the reservation is for somebody.
+// HasAccessList reports whether the reservation names any users, groups, accounts or QOS.
 func (r *Reservation) Open() bool {
 	return len(r.Users)+len(r.Groups)+len(r.Accounts)+len(r.QOS) > 0
 }
 
-// allows judges a list of names that all either carry a - or do not: one must be
-// the asker's, or none. An empty list allows everybody.
-func allows(list []string, askers func(name string) bool) bool {
+// accessListAllows evaluates a list whose names are either all allowed or all denied with a "-"
+// prefix. An empty list allows everyone.
+func accessListAllows(list []string, matches func(name string) bool) bool {
 	deny := false
 	for _, x := range list {
 		if rest, not := strings.CutPrefix(x, "-"); not {
-			if askers(rest) {
+			if matches(rest) {
 				return false
 			}
 			deny = true
 		}
 	}
-	return len(list) == 0 || deny || slices.ContainsFunc(list, askers)
+	return len(list) == 0 || deny || slices.ContainsFunc(list, matches)
 }
 
-// Maintenance tells whether the reservation is for work on the nodes.
+// IsMaintenance reports whether the reservation has the MAINT flag.
 func (r *Reservation) Maintenance() bool {
 	return slices.ContainsFunc(r.Flags, func(f string) bool { return strings.EqualFold(f, "MAINT") })
 }
 
-// Excludes tells whether the reservation keeps the jobs of another off its nodes; nil stands for
-// jobs without one. Where reservations overlap, MAINT goes before OVERLAP and that before the
-// rest; two that have the same of these flags share the nodes.
+// Excludes reports whether r keeps the jobs of the reservation other off its nodes; a nil other
+// stands for jobs without a reservation. Among overlapping reservations MAINT takes precedence
+// over OVERLAP, and OVERLAP over the rest. Two reservations with the same one of these flags share
+// the nodes.
 func (r *Reservation) Excludes(other *Reservation) bool {
 	if other == nil {
 		return true

@@ -6,38 +6,37 @@ import (
 	"strings"
 )
 
-// DefaultTopology is the name of the topology of switches and blocks that name none.
+// DefaultTopology is the topology of switches and blocks that do not name one.
 const DefaultTopology = "default"
 
-// Topology is a part of the network: a tree of switches (Slurm's topology/tree), or
-// blocks of nodes that are near each other (topology/block).
+// Topology describes a network as either a tree of switches (Slurm's topology/tree) or a list of
+// blocks of closely connected nodes (topology/block).
 type Topology struct {
 	Name   string
 	Block  bool
-	Leaves []Leaf // in the order of the cluster file
-	// Sizes are the block sizes that are enforced, in nodes, ascending: that of a block, and
-	// those of groups of 2, 4, 8 … blocks (topology.conf(5), BlockSizes); none: jobs are near
-	// each other where that is possible. See Blocks.
+	Leaves []Leaf // in the order of cluster.toml
+	// Sizes are the enforced block sizes in nodes, ascending: the base block size followed by
+	// power-of-two multiples of it (topology.conf(5), BlockSizes). If empty, jobs are packed on a
+	// best-effort basis. See BlockSelector.
 	Sizes []uint32
 }
 
-// Leaf is a switch that nodes hang on, or a block.
+// Leaf is a leaf switch or a base block.
 type Leaf struct {
 	Name  string
-	Nodes []string // by name
-	Above []string // the switches above it, the nearest first
+	Nodes []string // node names
+	Above []string // ancestor switches, parent first
 }
 
-// Unit is a switch, a block, or a group of blocks whose size is enforced, with all that is
-// below it.
+// TopologyUnit is a switch, a block or a group of blocks, with all the nodes it contains.
 type Unit struct {
-	Name  string // of a group of blocks, their names as a host list
-	Level int    // 0: a leaf
+	Name  string // for a group of blocks, a host list of their names
+	Level int    // 0 for a leaf
 	Nodes []string
-	Below []string // the units directly below it
+	Below []string // names of the child units
 }
 
-// Units are the leaves and then the switches or groups of blocks above them, level by level.
+// Units returns the leaves followed by the higher switches or block groups, in ascending level.
 func (t *Topology) Units() []Unit {
 	var out []Unit
 	for i := range t.Leaves {
@@ -60,15 +59,15 @@ func (t *Topology) Units() []Unit {
 			below = name
 		}
 	}
-	out = append(out, t.groups()...)
+	out = append(out, t.blockGroups()...)
 	slices.SortStableFunc(out, func(a, b Unit) int { return a.Level - b.Level })
 	return out
 }
 
-// Address says where a node is: the switches above it, the highest first, or its block, and
-// then the node itself, with dots between them; and what these parts are
-// (SLURM_TOPOLOGY_ADDR, sbatch(1)). Switches that some nodes have at a height and the node has
-// not leave their place empty. A flat network is nil.
+// Address returns the values of SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN for a node
+// (sbatch(1)): its switches from the root down, or its block, followed by the node name and joined
+// by dots. A level at which the node has no switch is left empty. A nil topology is a flat
+// network.
 func (t *Topology) Address(node string) (address, pattern string) {
 	if t == nil {
 		return node, "node"
@@ -94,19 +93,19 @@ func (t *Topology) Address(node string) (address, pattern string) {
 	return strings.Join(path, ".") + "." + node, strings.Repeat("switch.", len(path)) + "node"
 }
 
-// height is how many switches are below one, on the longest way down.
+// height returns the length of the longest path from the named switch down to a leaf.
 func (t *Topology) height(name string) int {
-	most := 0
+	height := 0
 	for i := range t.Leaves {
-		most = max(most, slices.Index(t.Leaves[i].Above, name)+1)
+		height = max(height, slices.Index(t.Leaves[i].Above, name)+1)
 	}
-	return most
+	return height
 }
 
-// Check tells what is wrong with a topology: a node in two leaves, a leaf without nodes,
-// or sizes that no groups of blocks have.
+// Validate returns an error if a leaf is empty, a node is in two leaves, or the block sizes are
+// invalid.
 func (t *Topology) Check() error {
-	if err := t.checkSizes(); err != nil {
+	if err := t.validateSizes(); err != nil {
 		return err
 	}
 	in := map[string]string{}
@@ -117,7 +116,7 @@ func (t *Topology) Check() error {
 		}
 		for _, n := range l.Nodes {
 			if other, twice := in[n]; twice {
-				return fmt.Errorf("topology %s: node %s is in %s and in %s", t.Name, n, other, l.Name)
+				return fmt.Errorf("topology %s: node %s is in both %s and %s", t.Name, n, other, l.Name)
 			}
 			in[n] = l.Name
 		}
@@ -125,29 +124,29 @@ func (t *Topology) Check() error {
 	return nil
 }
 
-// Spread says how a job is to lie in the network.
+// TopologyRequest describes how a job's nodes must be distributed over leaves.
 type Spread struct {
-	Nodes   int // how many it needs
-	Segment int // so many of them, or a multiple, in each leaf; 0: as it comes
-	Leaves  int // most leaves, 0: no bound
+	Nodes   int // number of nodes
+	Segment int // each leaf contributes a multiple of this; 0 means any number
+	Leaves  int // maximum number of leaves; 0 means no limit
 }
 
-// Tree is the parts of a topology. It keeps its working memory between calls and must not
-// be used by two goroutines at once.
+// TreeSelector chooses nodes in a switch hierarchy. It reuses its buffers between calls and is not
+// safe for concurrent use.
 type Tree struct {
-	parts        [][][]int // leaves by height, then part; at the last height there is the whole alone
+	subtrees     [][][]int // leaf indices by height and subtree; the last height is the whole tree
 	usable, take []int
-	sizes        []leafSize // by number of free nodes
+	sizes        []leafBucket // histogram indexed by number of free nodes
 }
 
-// NewTree works out which leaves are in each part of a topology.
+// NewTreeSelector returns a selector for the subtrees of t.
 func NewTree(t *Topology) *Tree {
 	tree := &Tree{usable: make([]int, len(t.Leaves)), take: make([]int, len(t.Leaves))}
 	single := make([][]int, len(t.Leaves))
 	for i := range single {
 		single[i] = []int{i}
 	}
-	tree.parts = append(tree.parts, single)
+	tree.subtrees = append(tree.subtrees, single)
 	const whole = "\x00"
 	for height, more := 0, true; more; height++ {
 		more = false
@@ -167,17 +166,15 @@ func NewTree(t *Topology) *Tree {
 			}
 			parts[k] = append(parts[k], i)
 		}
-		tree.parts = append(tree.parts, parts)
+		tree.subtrees = append(tree.subtrees, parts)
 	}
 	return tree
 }
 
-// Nearest chooses how many nodes to take of each leaf, when so many are free there:
-// from the lowest part of the tree that has enough, and there from the fewest leaves,
-// of which the last is the one that is left with the least; of equal parts from the
-// one with the fewest free nodes. For up to eight leaves this is tested against all choices: no
-// other takes a smaller part of the tree, nor fewer leaves of it. It is false when
-// there is not enough, or only with more leaves than allowed.
+// Select returns how many nodes to take from each leaf, given the free nodes per leaf. It picks
+// the lowest subtree with enough nodes and uses as few of its leaves as possible, with a best fit
+// for the last one. Ties go to the subtree with the fewest free nodes. It returns false if the
+// nodes do not suffice within the leaf limit.
 func (t *Tree) Nearest(s Spread, free []int) ([]int, bool) {
 	unit := max(1, s.Segment)
 	if s.Nodes%unit != 0 {
@@ -186,24 +183,24 @@ func (t *Tree) Nearest(s Spread, free []int) ([]int, bool) {
 	for i, n := range free {
 		t.usable[i] = n / unit * unit
 	}
-	for _, parts := range t.parts {
+	for _, parts := range t.subtrees {
 		var best []int
-		least := [2]int{} // leaves, free nodes
+		bestCost := [2]int{} // leaves used, free nodes
 		for _, part := range parts {
 			all := sum(t.usable, part)
 			if all < s.Nodes {
 				continue
 			}
-			leaves := t.fewest(s.Nodes, part)
+			leaves := t.takeFewestLeaves(s.Nodes, part)
 			cost := [2]int{leaves, all}
-			if (s.Leaves == 0 || leaves <= s.Leaves) && (best == nil || slices.Compare(cost[:], least[:]) < 0) {
+			if (s.Leaves == 0 || leaves <= s.Leaves) && (best == nil || slices.Compare(cost[:], bestCost[:]) < 0) {
 				best = part
-				least = cost
+				bestCost = cost
 			}
 		}
 		if best != nil {
 			clear(t.take)
-			t.fewest(s.Nodes, best)
+			t.takeFewestLeaves(s.Nodes, best)
 			return slices.Clone(t.take), true
 		}
 	}
@@ -218,14 +215,15 @@ func sum(free, leaves []int) int {
 	return n
 }
 
-// fewest takes nodes from the fewest leaves of a part, which has enough, and counts these: all of the largest until
-// one leaf suffices for the rest, and then of the smallest that does. Of equal leaves the first are taken.
-func (t *Tree) fewest(nodes int, part []int) (leaves int) {
+// takeFewestLeaves fills t.take for a subtree that has enough nodes and returns the number of
+// leaves used. It takes the largest leaves whole until one leaf can hold the remainder, and then
+// the smallest such leaf. Ties go to the first leaf.
+func (t *Tree) takeFewestLeaves(nodes int, part []int) (leaves int) {
 	largest := 0
 	for _, i := range part {
 		largest = max(largest, t.usable[i])
 	}
-	t.sizes = append(t.sizes[:0], make([]leafSize, largest+1)...)
+	t.sizes = append(t.sizes[:0], make([]leafBucket, largest+1)...)
 	for _, i := range part {
 		t.sizes[t.usable[i]].leaves++
 	}
@@ -244,10 +242,10 @@ func (t *Tree) fewest(nodes int, part []int) (leaves int) {
 	}
 	for _, i := range part {
 		n := t.usable[i]
-		switch of := &t.sizes[n]; {
-		case of.taken > 0:
+		switch bucket := &t.sizes[n]; {
+		case bucket.taken > 0:
 			t.take[i] = n
-			of.taken--
+			bucket.taken--
 		case n == size && left > 0:
 			t.take[i] = left
 			left = 0
@@ -258,5 +256,6 @@ func (t *Tree) fewest(nodes int, part []int) (leaves int) {
 	return leaves
 }
 
-// leafSize counts the leaves with so many free nodes, and those of them that are taken whole.
-type leafSize struct{ leaves, taken int }
+// leafBucket counts the leaves that have a given number of free nodes, and how many of them are
+// taken whole.
+type leafBucket struct{ leaves, taken int }

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// anyTree draws up to eight leaves below up to three switches below one at the top.
-func anyTree(t *rapid.T) (*Topology, []int) {
+// drawTree generates a three-level tree with up to eight leaves, and the free nodes of each leaf.
+func drawTree(t *rapid.T) (*Topology, []int) {
 	tree := &Topology{Name: "t"}
 	var free []int
 	for range rapid.IntRange(1, 8).Draw(t, "leaves") {
@@ -20,7 +20,7 @@ func anyTree(t *rapid.T) (*Topology, []int) {
 	return tree, free
 }
 
-// cost is the height of the part of the tree that leaves span, and their number.
+// cost returns the height of the subtree that the leaves span, and their number.
 func (t *Topology) cost(leaves []int) (height, count int) {
 	if len(leaves) <= 1 {
 		return 0, len(leaves)
@@ -32,11 +32,10 @@ func (t *Topology) cost(leaves []int) (height, count int) {
 	return 1, len(leaves)
 }
 
-// No choice of leaves is nearer than the one that is made, and none that suffices
-// is missed.
-func TestNearestIsTheNearest(t *testing.T) {
+// Select is compared with an exhaustive search over all sets of leaves.
+func TestTreeSelector_MatchesExhaustiveSearch(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		tree, free := anyTree(rt)
+		tree, free := drawTree(rt)
 		s := Spread{Segment: rapid.SampledFrom([]int{0, 1, 2, 3}).Draw(rt, "segment"), Leaves: rapid.IntRange(0, 4).Draw(rt, "most")}
 		unit := max(1, s.Segment)
 		s.Nodes = unit * rapid.IntRange(1, 12).Draw(rt, "units")
@@ -79,7 +78,7 @@ func TestNearestIsTheNearest(t *testing.T) {
 	})
 }
 
-func TestTopologyCheck(t *testing.T) {
+func TestTopology_Validate(t *testing.T) {
 	ok := &Topology{Leaves: []Leaf{{Name: "a", Nodes: []string{"n1"}}, {Name: "b", Nodes: []string{"n2"}}}}
 	if err := ok.Check(); err != nil {
 		t.Error(err)
@@ -89,12 +88,12 @@ func TestTopologyCheck(t *testing.T) {
 		{Leaves: []Leaf{{Name: "a", Nodes: []string{"n1"}}, {Name: "b", Nodes: []string{"n1"}}}},
 	} {
 		if bad.Check() == nil {
-			t.Errorf("%+v is taken", bad)
+			t.Errorf("Validate accepted %+v", bad)
 		}
 	}
 }
 
-// TestUnits: a switch has all nodes below it, and the lowest come first.
+// A switch contains all nodes below it, and lower levels come first.
 func TestUnits(t *testing.T) {
 	top := Topology{Name: "default", Leaves: []Leaf{
 		{Name: "s1", Nodes: []string{"n1", "n2"}, Above: []string{"a", "top"}},
@@ -102,15 +101,15 @@ func TestUnits(t *testing.T) {
 		{Name: "s3", Nodes: []string{"n4"}, Above: []string{"top"}},
 	}}
 	want := "[{s1 0 [n1 n2] []} {s2 0 [n3] []} {s3 0 [n4] []} {a 1 [n1 n2 n3] [s1 s2]} {top 2 [n1 n2 n3 n4] [a s3]}]"
-	for range 2 { // what is the topology's own stays as it is
+	for range 2 { // Units must not modify the topology
 		if got := fmt.Sprint(top.Units()); got != want {
 			t.Errorf("%s\nwant\n%s", got, want)
 		}
 	}
 }
 
-// TestAddress: the way from the top down to a node, with the empty places that Slurm leaves
-// where switches are missing on it.
+// An address is the path from the root to the node, with an empty part, as in Slurm, for each
+// missing level.
 func TestAddress(t *testing.T) {
 	tree := &Topology{Leaves: []Leaf{
 		{Name: "s1", Nodes: []string{"n1"}, Above: []string{"a", "top"}},

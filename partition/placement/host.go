@@ -10,34 +10,36 @@ import (
 	"muster/partition"
 )
 
-// Host is a node as placement sees it: worked out once when its record changes.
+// Host is a node with the derived values that placement needs. It is rebuilt whenever the node's
+// record changes.
 type Host struct {
 	Node    *partition.Node
 	Size    partition.Shape
-	Cores   int // cores for jobs: those numbered 0 up to this
-	Threads int // CPUs of a core
+	Cores   int // cores available to jobs, numbered from 0
+	Threads int // CPUs per core
 	Kinds   []gres.Kind
-	GPUs    []int // places of the kinds of GPUs in Kinds
-	Packed  []int // the same of what is packed: GPUs, or the accelerators in their place (gres.Device.Linked)
-	Shards  gres.Shards
-	shards  int      // their place in Kinds, -1 if there are none
-	Sockets []Socket // nil: jobs are not tied to them, see findSockets
-	idle    *SocketRoom
-	all     Resources
-	like    string
+	GPUs    []int // indices in Kinds of the GPU types
+	// Like GPUs or, without GPUs, the linked accelerators (gres.Device.Linked).
+	Packed      []int
+	Shards      gres.Shards
+	shardKind   int      // index in Kinds of the shards, or -1
+	Sockets     []Socket // nil if jobs cannot be bound to sockets; see findSockets
+	idleSockets *SocketRoom
+	total       Resources
+	key         string
 }
 
-// NewHost works out what placement needs of a node.
+// NewHost returns the Host for a node.
 func NewHost(n *partition.Node) *Host {
-	h := &Host{Node: n, Size: n.Size(), Kinds: n.Gres.Kinds(), Shards: n.Gres.Shards(), shards: -1}
+	h := &Host{Node: n, Size: n.Size(), Kinds: n.Gres.Kinds(), Shards: n.Gres.Shards(), shardKind: -1}
 	if h.Shards.Per > 0 {
-		h.shards = slices.IndexFunc(h.Kinds, func(k gres.Kind) bool { return k.Name == gres.Shard })
+		h.shardKind = slices.IndexFunc(h.Kinds, func(k gres.Kind) bool { return k.Name == gres.Shard })
 	}
 	h.Cores = max(0, h.Size.Cores()-int(h.Size.CoreSpec))
 	h.Threads = int(h.Size.ThreadsPerCore)
-	h.all = Resources{Cores: h.Cores, MemoryMB: int64(h.Size.MemoryMB) - int64(h.Size.MemSpecMB)}
+	h.total = Resources{Cores: h.Cores, MemoryMB: int64(h.Size.MemoryMB) - int64(h.Size.MemSpecMB)}
 	for i, k := range h.Kinds {
-		h.all.Devices = append(h.all.Devices, int64(k.Total))
+		h.total.Devices = append(h.total.Devices, int64(k.Total))
 		if k.Name == "gpu" {
 			h.GPUs = append(h.GPUs, i)
 		} else if slices.ContainsFunc(n.Gres.Devices, func(d gres.Device) bool { return d.Linked && d.Name == k.Name }) {
@@ -49,20 +51,20 @@ func NewHost(n *partition.Node) *Host {
 	}
 	h.Sockets = h.findSockets()
 	if h.Sockets != nil {
-		h.idle = h.SocketRoom(nil, h.NoDevices())
+		h.idleSockets = h.SocketRoom(nil, h.NoDevices())
 	}
-	h.like = h.likeness()
+	h.key = h.buildKey()
 	return h
 }
 
-// Likeness is equal for hosts that a request cannot tell apart but by their
-// names: it writes down size, devices, features and whether they take work.
-func (h *Host) Likeness() string { return h.like }
+// EquivalenceKey returns a string that is equal for hosts that no request can distinguish except
+// by name. It covers hardware, GRES, features and availability.
+func (h *Host) Likeness() string { return h.key }
 
-// Model is the same but for whether it takes work.
-func (h *Host) Model() string { return h.like[1:] }
+// HardwareKey is like EquivalenceKey but ignores whether the node is available.
+func (h *Host) Model() string { return h.key[1:] }
 
-func (h *Host) likeness() string {
+func (h *Host) buildKey() string {
 	s := &h.Size
 	b := append(make([]byte, 0, 96), '-')
 	if h.Node.Available() {
@@ -91,16 +93,16 @@ func (h *Host) likeness() string {
 	return string(b)
 }
 
-// All is the room of the node without jobs. The caller must not change it.
-func (h *Host) All() Resources { return h.all }
+// Total returns the resources of the idle node. The caller must not modify them.
+func (h *Host) All() Resources { return h.total }
 
-// GPUsIn counts the GPUs, of all types, in a room of the node.
-func (h *Host) GPUsIn(r *Resources) int64 { return r.sumOf(h.GPUs) }
+// CountGPUs returns the number of GPUs of all types in r.
+func (h *Host) GPUsIn(r *Resources) int64 { return r.sumKinds(h.GPUs) }
 
-// PackedIn is GPUsIn for Packed.
-func (h *Host) PackedIn(r *Resources) int64 { return r.sumOf(h.Packed) }
+// CountAccelerators returns the number of devices in r whose kind is in h.Accelerators.
+func (h *Host) PackedIn(r *Resources) int64 { return r.sumKinds(h.Packed) }
 
-func (r *Resources) sumOf(kinds []int) int64 {
+func (r *Resources) sumKinds(kinds []int) int64 {
 	sum := int64(0)
 	for _, k := range kinds {
 		sum += r.Devices[k]
@@ -108,7 +110,7 @@ func (r *Resources) sumOf(kinds []int) int64 {
 	return sum
 }
 
-// Reserved is the room that so many cores and devices take.
+// ResourcesFor converts a number of cores and a GRES list into Resources of this host.
 func (h *Host) Reserved(cores int, devices gres.Spec) Resources {
 	r := Resources{Cores: cores}
 	if len(devices) == 0 {
@@ -122,22 +124,23 @@ func (h *Host) Reserved(cores int, devices gres.Spec) Resources {
 			}
 		}
 	}
-	h.coverShards(r.Devices)
+	h.addShardsOfGPUs(r.Devices)
 	return r
 }
 
-// Resources is an amount of resources of one node. Devices are counted by position in
-// the node's Kinds.
+// Resources is an amount of one node's resources. Devices holds a count for each entry of
+// Host.Kinds.
 type Resources struct {
 	Cores    int
 	MemoryMB int64
 	Devices  []int64
-	// Sockets says where on the node it is free, for a need that is SocketBound; nil: anywhere.
+	// Sockets breaks free resources down by socket for socket-bound jobs. Nil means that the
+	// node's sockets are treated as idle.
 	Sockets *SocketRoom
 }
 
-// CoresOf are the cores that a share of an allocation keeps from others. The caller may
-// change the set.
+// BlockedCores returns the cores that a job's share makes unavailable to other jobs. The caller
+// may modify the set.
 func (h *Host) CoresOf(s *job.Share) *bitset.Set {
 	if s.Whole {
 		return bitset.Range(0, h.Cores)
@@ -145,7 +148,7 @@ func (h *Host) CoresOf(s *job.Share) *bitset.Set {
 	return s.Cores.Clone()
 }
 
-// CountCores is how many these are.
+// CountCores returns the number of cores that BlockedCores would return.
 func (h *Host) CountCores(s *job.Share) int {
 	if s.Whole {
 		return h.Cores
@@ -153,14 +156,14 @@ func (h *Host) CountCores(s *job.Share) int {
 	return s.Cores.Len()
 }
 
-// Of counts what a share of an allocation holds on the node.
+// ResourcesOf returns the resources that a job's share holds on the node.
 func (h *Host) Of(s *job.Share) Resources {
 	r := Resources{Cores: h.CountCores(s), MemoryMB: int64(s.MemoryMB)}
 	if len(h.Kinds) == 0 {
 		return r
 	}
 	r.Devices = make([]int64, len(h.Kinds))
-	defer h.coverShards(r.Devices)
+	defer h.addShardsOfGPUs(r.Devices)
 	for _, d := range s.Devices {
 		for i := range h.Kinds {
 			if h.Kinds[i].Name == d.Name && h.Kinds[i].Type == d.Type {

@@ -9,21 +9,22 @@ import (
 	"muster/partition"
 )
 
-// coverShards counts the shards of the GPUs that somebody has whole.
-func (h *Host) coverShards(devices []int64) {
-	if h.shards < 0 {
+// addShardsOfGPUs adds to the shard count in devices the shards of the whole GPUs that it
+// contains.
+func (h *Host) addShardsOfGPUs(devices []int64) {
+	if h.shardKind < 0 {
 		return
 	}
 	for i := range h.Kinds {
 		if h.Kinds[i].Name == "gpu" {
-			devices[h.shards] += devices[i] * int64(h.Shards.Per)
+			devices[h.shardKind] += devices[i] * int64(h.Shards.Per)
 		}
 	}
 }
 
-// ShardsOf is how many of a placement's shards are not those of its whole GPUs.
+// RequestedShards returns the shard count in devices, excluding the shards implied by whole GPUs.
 func (h *Host) ShardsOf(devices []int64) int64 {
-	n := devices[h.shards]
+	n := devices[h.shardKind]
 	for i := range h.Kinds {
 		if h.Kinds[i].Name == "gpu" {
 			n -= devices[i] * int64(h.Shards.Per)
@@ -32,43 +33,43 @@ func (h *Host) ShardsOf(devices []int64) int64 {
 	return n
 }
 
-// ShardKind is the place of shards in Kinds, -1 if the node has none.
-func (h *Host) ShardKind() int { return h.shards }
+// ShardKind returns the index of shards in Kinds, or -1 if the node has none.
+func (h *Host) ShardKind() int { return h.shardKind }
 
-// KindOfShared is the place in Kinds of the GPU with a place in Shards.GPUs.
+// KindOfShardedGPU returns the index in Kinds of the GPU Shards.GPUs[gpu].
 func (h *Host) KindOfShared(gpu int) int {
 	return h.GPUs[slices.IndexFunc(h.GPUs, func(k int) bool { return h.Kinds[k].Index.Has(h.Shards.GPUs[gpu]) })]
 }
 
-// Keep notes devices as held, by kind, with those that they keep from others: shards those
-// of their GPU, and the other way round.
+// MarkHeld adds the devices of d to held, which is indexed like Kinds. It also adds the devices
+// that they block: a shard blocks its GPU, and a whole GPU blocks its shards.
 func (h *Host) Keep(held []*bitset.Set, d *job.DeviceShare) {
-	other, bars := h.Shards.Bars(d.Name, d.Index)
+	other, blocked := h.Shards.Bars(d.Name, d.Index)
 	for k := range h.Kinds {
 		switch kind := &h.Kinds[k]; {
 		case kind.Name == d.Name && kind.Type == d.Type:
 			held[k].Union(d.Index)
 		case kind.Name == other && kind.Index != nil:
-			of := bars.Clone()
-			of.Intersect(kind.Index)
-			held[k].Union(of)
+			ofKind := blocked.Clone()
+			ofKind.Intersect(kind.Index)
+			held[k].Union(ofKind)
 		}
 	}
 }
 
-// AddGPUs counts GPUs, given by number, by kind.
+// AddGPUs adds a set of GPUs, given by device index, to the per-kind counts in devices.
 func (h *Host) AddGPUs(gpus *bitset.Set, devices []int64) {
 	for k := range h.Kinds {
 		if h.Kinds[k].Name == "gpu" {
-			of := gpus.Clone()
-			of.Intersect(h.Kinds[k].Index)
-			devices[k] += int64(of.Len())
+			ofKind := gpus.Clone()
+			ofKind.Intersect(h.Kinds[k].Index)
+			devices[k] += int64(ofKind.Len())
 		}
 	}
 }
 
-// WithGPUs adds the GPUs that a job has shards of, with the count 0, so that its node opens
-// them for it.
+// WithShardedGPUs returns list with an extra entry, of count 0, for the GPUs on which the job has
+// shards, so that noded grants access to their device files.
 func WithGPUs(n *partition.Node, list []job.DeviceShare) []job.DeviceShare {
 	at := slices.IndexFunc(list, func(d job.DeviceShare) bool { return d.Name == gres.Shard && d.Index != nil })
 	if n == nil || at < 0 {
@@ -79,7 +80,7 @@ func WithGPUs(n *partition.Node, list []job.DeviceShare) []job.DeviceShare {
 	return append(slices.Clip(list), job.DeviceShare{Name: name, Index: gpus})
 }
 
-// ShardsHeld is how many shards a job keeps from others of a GPU, which is named by its place in Shards.GPUs.
+// ShardsHeld returns how many shards of the GPU Shards.GPUs[gpu] a job's share blocks.
 func (h *Host) ShardsHeld(gpu int, s *job.Share) int {
 	count := 0
 	for i := range s.Devices {

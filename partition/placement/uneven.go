@@ -7,44 +7,48 @@ import (
 	"muster/gres"
 )
 
-// mostSplits bounds the work of unevenly: candidates times the job's most nodes times its GPUs.
-const mostSplits = 1 << 16
+// maxSplitWork bounds the work of placeUnevenly: candidates times nodes times GPUs.
+const maxSplitWork = 1 << 16
 
-// split is a way to deal some of a job's GPUs to some nodes: what the last of them gets, and the split of the rest.
-type split struct {
+// gpuSplit is an assignment of some of a job's GPUs to nodes, as a linked list with the last node
+// first.
+type gpuSplit struct {
 	cand, gpus int
-	room       int // tasks that the node can take with these GPUs
-	tasks      int // that all nodes can
-	rest       *split
+	capacity   int // tasks that this node can run with its GPUs
+	tasks      int // tasks that all nodes of the list can run
+	rest       *gpuSplit
 }
 
-// unevenly places a job with --gpus and --gres-flags=enforce-binding for which an even split has too few cores:
-// how many a node can give depends on how many GPUs it gets. It is a knapsack problem, solved by dynamic
-// programming over the candidates of pl.order until they suffice.
-func (pl *Placer) unevenly(n *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
-	list := n.Gres.Job
-	if len(list) != 1 || list[0].Name != "gpu" || list[0].Count == 0 || list[0].Count > mostSplits || n.Tasks == 0 || n.TasksPerGPU > 0 || n.Overcommit {
+// placeUnevenly places a job with --gpus and --gres-flags=enforce-binding when an even split of
+// the GPUs yields too few cores. The cores that a node can provide depend on how many GPUs it
+// gets, which makes this a knapsack problem. It is solved by dynamic programming over the
+// candidates in pl.order, stopping as soon as they suffice.
+func (pl *Placer) placeUnevenly(req *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
+	list := req.Gres.Job
+	onlyGPUs := len(list) == 1 && list[0].Name == "gpu" && list[0].Count > 0
+	fixedTasks := req.Tasks != 0 && req.TasksPerGPU <= 0 && !req.Overcommit
+	if !onlyGPUs || !fixedTasks || list[0].Count > maxSplitWork {
 		return nil, false
 	}
 	pl.picks = append(pl.picks[:0], pl.order...)
-	if !pl.enoughDevices(n) {
+	if !pl.hasEnoughJobGRES(req) {
 		return nil, false
 	}
 	gpus := int(list[0].Count)
-	high = min(cmp.Or(high, gpus), gpus, n.Tasks, len(pl.order))
-	best := [][]*split{make([]*split, gpus+1)} // by nodes and GPUs: the split with room for the most tasks
-	best[0][0] = &split{}
-	for k, i := range pl.order[:min(len(pl.order), mostSplits/(high*gpus))] {
+	high = min(cmp.Or(high, gpus), gpus, req.Tasks, len(pl.order))
+	best := [][]*gpuSplit{make([]*gpuSplit, gpus+1)} // best[nodes][gpus] is the split that runs the most tasks
+	best[0][0] = &gpuSplit{}
+	for k, i := range pl.order[:min(len(pl.order), maxSplitWork/(high*gpus))] {
 		if len(best) <= high {
-			best = append(best, make([]*split, gpus+1))
+			best = append(best, make([]*gpuSplit, gpus+1))
 		}
-		extendSplits(best, i, pl.tasksByGPUs(n, cands, i), cands[i].Required)
-		if k+1 < len(pl.order) && cands[pl.order[k+1]].Required { // these come first
+		extendSplits(best, i, pl.tasksByGPUs(req, cands, i), cands[i].Required)
+		if k+1 < len(pl.order) && cands[pl.order[k+1]].Required { // required candidates come first; include them all
 			continue
 		}
 		for nodes := low; nodes < len(best); nodes++ {
-			if s := best[nodes][gpus]; s != nil && s.tasks >= n.Tasks {
-				if placed, ok := pl.dealSplit(n, cands, s); ok {
+			if s := best[nodes][gpus]; s != nil && s.tasks >= req.Tasks {
+				if placed, ok := pl.placeSplit(req, cands, s); ok {
 					return placed, true
 				}
 			}
@@ -53,55 +57,60 @@ func (pl *Placer) unevenly(n *Requirements, cands []Candidate, low, high int) ([
 	return nil, false
 }
 
-// tasksByGPUs is how many tasks a candidate can take with 0, 1, 2, … of the job's GPUs.
-func (pl *Placer) tasksByGPUs(n *Requirements, cands []Candidate, i int) []int {
+// tasksByGPUs returns how many tasks a candidate can run, indexed by the number of GPUs that it
+// provides.
+func (pl *Placer) tasksByGPUs(req *Requirements, cands []Candidate, i int) []int {
 	c := &cands[i]
-	share := slices.Clone(n.Gres.Job)
-	most := n.Capacity(c.Host, &c.Free, n.Tasks, &pl.cost)
-	room := make([]int, pl.devicesOf(n, i)[0]+1)
-	for gpus := 1; gpus < len(room); gpus++ {
+	share := slices.Clone(req.Gres.Job)
+	limit := req.Capacity(c.Host, &c.Free, req.Tasks, &pl.scratch)
+	capacity := make([]int, pl.jobGRESCapacity(req, i)[0]+1)
+	for gpus := 1; gpus < len(capacity); gpus++ {
 		share[0].Count = uint64(gpus)
-		room[gpus] = most
-		for room[gpus] > 0 && !pl.gives(n, c, share, room[gpus], &pl.cost) {
-			room[gpus]--
+		capacity[gpus] = limit
+		for capacity[gpus] > 0 && !pl.canHost(req, c, share, capacity[gpus], &pl.scratch) {
+			capacity[gpus]--
 		}
 	}
-	return room
+	return capacity
 }
 
-// extendSplits betters the best splits by one more candidate. If that is required, those without it are dropped.
-func extendSplits(best [][]*split, cand int, room []int, required bool) {
+// extendSplits updates the table of best splits with one more candidate. If the candidate is
+// required, splits without it are dropped.
+func extendSplits(best [][]*gpuSplit, cand int, capacity []int, required bool) {
 	for nodes, row := range slices.Backward(best) {
 		if required {
 			clear(row)
 		}
 		for sum := range row {
-			for gpus := 1; nodes > 0 && gpus <= sum && gpus < len(room); gpus++ {
+			for gpus := 1; nodes > 0 && gpus <= sum && gpus < len(capacity); gpus++ {
 				rest := best[nodes-1][sum-gpus]
-				if rest != nil && room[gpus] > 0 && (row[sum] == nil || rest.tasks+room[gpus] > row[sum].tasks) {
-					row[sum] = &split{cand: cand, gpus: gpus, room: room[gpus], tasks: rest.tasks + room[gpus], rest: rest}
+				if rest == nil || capacity[gpus] <= 0 {
+					continue
+				}
+				if row[sum] == nil || rest.tasks+capacity[gpus] > row[sum].tasks {
+					row[sum] = &gpuSplit{cand: cand, gpus: gpus, capacity: capacity[gpus], tasks: rest.tasks + capacity[gpus], rest: rest}
 				}
 			}
 		}
 	}
 }
 
-// dealSplit places a job on the nodes of a split.
-func (pl *Placer) dealSplit(n *Requirements, cands []Candidate, s *split) ([]Placed, bool) {
-	var nodes []*split
+// placeSplit places the job on the nodes of a split.
+func (pl *Placer) placeSplit(req *Requirements, cands []Candidate, s *gpuSplit) ([]Placed, bool) {
+	var nodes []*gpuSplit
 	for ; s.rest != nil; s = s.rest {
 		nodes = append(nodes, s)
 	}
-	slices.SortFunc(nodes, func(a, b *split) int { return cmp.Compare(cands[a.cand].Place, cands[b.cand].Place) })
+	slices.SortFunc(nodes, func(a, b *gpuSplit) int { return cmp.Compare(cands[a.cand].Place, cands[b.cand].Place) })
 	pl.picks = pl.picks[:0]
-	pl.room = pl.room[:0]
+	pl.pickedCapacity = pl.pickedCapacity[:0]
 	var shares []gres.Spec
 	for _, x := range nodes {
-		share := slices.Clone(n.Gres.Job)
+		share := slices.Clone(req.Gres.Job)
 		share[0].Count = uint64(x.gpus)
 		pl.picks = append(pl.picks, x.cand)
-		pl.room = append(pl.room, x.room)
+		pl.pickedCapacity = append(pl.pickedCapacity, x.capacity)
 		shares = append(shares, share)
 	}
-	return pl.dealTasks(n, cands, shares)
+	return pl.distributeTasks(req, cands, shares)
 }

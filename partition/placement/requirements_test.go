@@ -12,24 +12,23 @@ import (
 
 func gpus(n uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: n}} }
 
-// TestDataNeedsAPlace: jobs with data to copy go only where jobs have directories of their
-// own, and such nodes are not taken for others.
-func TestDataNeedsAPlace(t *testing.T) {
+// Jobs that stage data run only on nodes with a scratch directory, and such nodes are not
+// equivalent to others.
+func TestSuits_StagingNeedsScratch(t *testing.T) {
 	without := NewHost(&partition.Node{})
 	with := NewHost(&partition.Node{Scratch: "/local"})
 	plain := &job.Request{}
 	copies := &job.Request{Stage: job.Staging{In: []string{"/data"}}}
 	if Suits(copies, without) || !Suits(copies, with) || !Suits(plain, without) || !Suits(plain, with) {
-		t.Error("a request and a node without a place for its data are brought together, or others are not")
+		t.Error("Suits must reject only the staging job on the node without scratch")
 	}
 	if without.Likeness() == with.Likeness() {
-		t.Error("the planner judges both by one of them")
+		t.Error("nodes with and without scratch have the same equivalence key")
 	}
 }
 
-// TestCountsOfOneKind: counts of one kind by job, node, task and socket are about the
-// same devices; those of other kinds stay.
-func TestCountsOfOneKind(t *testing.T) {
+// Several counts for one GRES name describe the same devices; other names are unaffected.
+func TestNewRequirements_MergesGRESCounts(t *testing.T) {
 	disk := gres.Item{Name: "disk", Count: 2}
 	for name, c := range map[string]struct {
 		asked           job.GresRequest
@@ -45,29 +44,28 @@ func TestCountsOfOneKind(t *testing.T) {
 		"one by job is of one node": {job.GresRequest{PerJob: gpus(1)}, 0, "gpu:1", "", ""},
 	} {
 		r := &job.Request{Gres: c.asked, Size: job.Size{SocketsPerNode: c.sockets}}
-		n := NewRequirements(r, &partition.Partition{}, &partition.Policy{})
-		if n.Gres.Node.String() != c.node || n.Gres.Task.String() != c.task || n.Gres.Job.String() != c.all {
-			t.Errorf("%s: by node %q, task %q, job %q; want %q, %q, %q", name, n.Gres.Node, n.Gres.Task, n.Gres.Job, c.node, c.task, c.all)
+		req := NewRequirements(r, &partition.Partition{}, &partition.Policy{})
+		if req.Gres.Node.String() != c.node || req.Gres.Task.String() != c.task || req.Gres.Job.String() != c.all {
+			t.Errorf("%s: by node %q, task %q, job %q; want %q, %q, %q", name, req.Gres.Node, req.Gres.Task, req.Gres.Job, c.node, c.task, c.all)
 		}
 	}
 }
 
-// TestLeastIsWhatCapacityNeeds: a host that has just as much free takes so many tasks, and none
-// that has less does.
-func TestLeastIsWhatCapacityNeeds(t *testing.T) {
+// A host can run the tasks if and only if it has at least the resources that MinFree returns.
+func TestMinFree_AgreesWithCapacity(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(name string, low, high int) int { return rapid.IntRange(low, high).Draw(t, name) }
 		flag := func(name string) bool { return rapid.Bool().Draw(t, name) }
 		threads := draw("threads", 1, 2)
 		h := NewHost(&partition.Node{Declared: partition.Shape{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: uint16(threads), CPUs: uint32(8 * threads), MemoryMB: 1000}})
-		n := &Requirements{Tasks: draw("tasks", 0, 8), PerNode: draw("per node", 0, 4), CPUsPerTask: draw("cpus per task", 1, 3), MinCPUs: draw("least cpus", 0, 9),
+		req := &Requirements{Tasks: draw("tasks", 0, 8), PerNode: draw("per node", 0, 4), CPUsPerTask: draw("cpus per task", 1, 3), MinCPUs: draw("least cpus", 0, 9),
 			TasksPerCore: draw("per core", 0, 2), TasksPerSocket: draw("per socket", 0, 2), Overcommit: flag("overcommit"), Track: flag("memory"), Whole: flag("whole"), Alone: flag("alone"), Cores: flag("cores")}
-		n.Memory = job.Memory{Per: job.MemoryPerCPU, MB: uint64(draw("memory", 0, 200))}
+		req.Memory = job.Memory{Per: job.MemoryPerCPU, MB: uint64(draw("memory", 0, 200))}
 		want := draw("want", 1, 6)
 		free := Resources{Cores: draw("free cores", 0, 8), MemoryMB: int64(draw("free memory", -10, 1000))}
 		var k NodeShare
-		takes := n.Capacity(h, &free, want, &k) == want
-		cores, memory, ok := n.Least(h, want, &k)
+		takes := req.Capacity(h, &free, want, &k) == want
+		cores, memory, ok := req.Least(h, want, &k)
 		if enough := ok && free.Cores >= cores && free.MemoryMB >= memory; takes != enough {
 			t.Fatalf("takes %d tasks: %v; at least %d cores and %d MB (%v)", want, takes, cores, memory, ok)
 		}

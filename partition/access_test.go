@@ -6,8 +6,8 @@ import (
 	"muster/job"
 )
 
-// TestTakesNodes: a request gets a partition's MinNodes unless it takes only fewer.
-func TestTakesNodes(t *testing.T) {
+// A request is raised to the partition's MinNodes unless its maximum is lower.
+func TestGrowsToMinNodes(t *testing.T) {
 	for _, c := range []struct {
 		size  job.Size
 		named int

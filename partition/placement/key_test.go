@@ -7,10 +7,10 @@ import (
 	"muster/gres"
 )
 
-// Each field of a need, those of structs in it too, makes its bytes others.
-func TestBytesOfANeedHaveAllOfIt(t *testing.T) {
+// Every field, including nested ones, must change the key.
+func TestAppendKey_CoversAllFields(t *testing.T) {
 	seen := map[string]string{string(new(Requirements).Append(nil)): "nothing"}
-	var n Requirements
+	var req Requirements
 	var try func(name string, v reflect.Value)
 	try = func(name string, v reflect.Value) {
 		switch v.Interface().(type) {
@@ -33,12 +33,12 @@ func TestBytesOfANeedHaveAllOfIt(t *testing.T) {
 				v.SetUint(1)
 			}
 		}
-		text := string(n.Append(nil))
+		text := string(req.Append(nil))
 		if other, ok := seen[text]; ok {
-			t.Errorf("a need with%s has the bytes of one with%s", name, other)
+			t.Errorf("setting %s gives the same key as %s", name, other)
 		}
 		seen[text] = name
 		v.SetZero()
 	}
-	try("", reflect.ValueOf(&n).Elem())
+	try("", reflect.ValueOf(&req).Elem())
 }

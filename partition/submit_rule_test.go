@@ -9,8 +9,7 @@ import (
 	"muster/job"
 )
 
-// TestRuleConditions: a rule is for a job that meets all its conditions; each condition
-// alone keeps a job out.
+// A rule matches only if all its conditions hold.
 func TestRuleConditions(t *testing.T) {
 	whole := SubmitRule{Users: []string{"alice", "bob"}, Groups: []string{"phys"}, Accounts: []string{"a"}, Partitions: []string{"gpu"},
 		QOS: []string{"normal"}, Device: "gpu", NodesOver: 3, TimeOver: 60, Refuse: "no"}
@@ -39,12 +38,12 @@ func TestRuleConditions(t *testing.T) {
 		}
 	}
 	if ApplyRules([]SubmitRule{{Refuse: "closed"}}, &Asked{}) == nil {
-		t.Error("a rule without conditions lets a job through")
+		t.Error("a rule without conditions did not match")
 	}
 }
 
-// TestRulesApplyInOrder: a rule sees what those before it set; the first that refuses is
-// the one named; what a rule does not set stays.
+// A rule sees the changes of earlier rules, the first rejecting rule is returned, and fields that
+// no rule sets are unchanged.
 func TestRulesApplyInOrder(t *testing.T) {
 	rules := []SubmitRule{
 		{Name: "early", Partitions: []string{"big"}, Refuse: "not yet"},
@@ -66,17 +65,17 @@ func TestRulesApplyInOrder(t *testing.T) {
 	}
 	a = &Asked{User: "bob", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 1}
 	if r := ApplyRules(rules, a); r != nil || a.Account != "a" || a.Partitions[0] != "main" {
-		t.Errorf("a job that meets nothing: %+v, %+v", r, a)
+		t.Errorf("job that matches no rule: %+v, %+v", r, a)
 	}
 	a = &Asked{Nodes: 2}
 	ApplyRules(rules[1:2], a)
 	a.Partitions[0] = "mine"
 	if rules[1].SetPartitions[0] != "big" {
-		t.Error("a job's list is the rule's own")
+		t.Error("the job's partition list aliases the rule's")
 	}
 }
 
-func TestDevicesAsked(t *testing.T) {
+func TestRequestedGRESNames(t *testing.T) {
 	g := &job.GresRequest{PerNode: gres.Spec{{Name: "nic", Count: 1}}, PerJob: gres.Spec{{Name: "gpu", Count: 2}},
 		PerTask: gres.Spec{{Name: "gpu", Count: 1}, {Name: "tpu", Count: 0}}, PerSocket: gres.Spec{{Name: "fpga", Count: 1}}}
 	if got := DevicesAsked(g); !reflect.DeepEqual(got, []string{"fpga", "gpu", "nic"}) {
@@ -84,7 +83,7 @@ func TestDevicesAsked(t *testing.T) {
 	}
 }
 
-func TestNodesAsked(t *testing.T) {
+func TestRequestedNodes(t *testing.T) {
 	for _, test := range []struct {
 		size  job.Size
 		nodes []string

@@ -9,9 +9,9 @@ import (
 	"muster/partition"
 )
 
-// hosts makes nodes of 2 sockets with 4 cores of 2 threads each, 4000 MB and 4
-// GPUs.
-func hosts(count int) []Candidate {
+// newCandidates returns idle nodes with 2 sockets, 4 cores per socket, 2 threads per core, 4000 MB
+// and 4 GPUs.
+func newCandidates(count int) []Candidate {
 	var out []Candidate
 	for i := range count {
 		n := &partition.Node{ID: job.NodeID(i + 1), Name: fmt.Sprintf("n%d", i+1), State: partition.NodeUp,
@@ -25,14 +25,13 @@ func hosts(count int) []Candidate {
 	return out
 }
 
-// TestArithmetic checks what requests take of nodes of 8 cores with 2 threads.
-func TestArithmetic(t *testing.T) {
-	gpu := func(n uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: n}} }
+func TestPlace_ResourceArithmetic(t *testing.T) {
+	gpu := func(req uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: req}} }
 	perCPU := job.Memory{Per: job.MemoryPerCPU, MB: 100}
 	cases := []struct {
 		name string
 		r    job.Request
-		want string // tasks/cores/CPUs/MB/GPUs of each node; "" if it cannot run
+		want string // tasks/cores/CPUs/MB/GPUs per node; empty if the job cannot run
 	}{
 		{"nothing said", job.Request{}, "1/1/2/200/0"},
 		{"whole cores", job.Request{Size: job.Size{Tasks: 3}}, "3/2/4/400/0"},
@@ -77,7 +76,7 @@ func TestArithmetic(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			var pl Placer
-			placed, _, _ := pl.Place(NewRequirements(&c.r, &partition.Partition{Name: "p"}, pol), hosts(3))
+			placed, _, _ := pl.Place(NewRequirements(&c.r, &partition.Partition{Name: "p"}, pol), newCandidates(3))
 			got := ""
 			for i, p := range placed {
 				if i > 0 {
@@ -86,7 +85,7 @@ func TestArithmetic(t *testing.T) {
 				got += fmt.Sprintf("%d/%d/%d/%d/%d", p.Tasks, p.Cores, p.CPUs, p.MemoryMB, p.Devices[0])
 			}
 			if got != c.want {
-				t.Errorf("takes %q, want %q", got, c.want)
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}
@@ -111,13 +110,13 @@ func TestMemoryDefaultsAndLimits(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var pl Placer
 			r := job.Request{Memory: c.ask}
-			placed, _, ok := pl.Place(NewRequirements(&r, &c.part, &c.pol), hosts(1))
+			placed, _, ok := pl.Place(NewRequirements(&r, &c.part, &c.pol), newCandidates(1))
 			got := ""
 			if ok {
 				got = fmt.Sprintf("%d/%d", placed[0].Cores, placed[0].MemoryMB)
 			}
 			if got != c.want {
-				t.Errorf("takes %q, want %q", got, c.want)
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}

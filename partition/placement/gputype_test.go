@@ -9,9 +9,8 @@ import (
 	"muster/partition"
 )
 
-// mixed are two nodes: one with two GPUs of each of two types, one with three of
-// the second.
-func mixed() []Candidate {
+// mixedCandidates returns two nodes: one with two A100 and two H100, and one with three H100.
+func mixedCandidates() []Candidate {
 	node := func(types ...string) Candidate {
 		n := &partition.Node{State: partition.NodeUp, Declared: partition.Shape{CPUs: 8, MemoryMB: 100}}
 		for i, typ := range types {
@@ -27,28 +26,28 @@ func mixed() []Candidate {
 	return list
 }
 
-func TestGPUsOfOneType(t *testing.T) {
+func TestPlace_SingleGPUType(t *testing.T) {
 	cases := []struct {
 		name  string
 		gres  job.GresRequest
 		nodes uint32
 		mix   bool
-		want  []int // nodes; nil: no place
+		want  []int // expected nodes; nil if the job does not fit
 	}{
-		{"two are there on the first", job.GresRequest{PerNode: spec("gpu", "", 2)}, 1, false, []int{0}},
-		{"three of one type are not", job.GresRequest{PerNode: spec("gpu", "", 3)}, 1, false, []int{1}},
-		{"three of any are", job.GresRequest{PerNode: spec("gpu", "", 3)}, 1, true, []int{0}},
-		{"four of one type are nowhere", job.GresRequest{PerNode: spec("gpu", "", 4)}, 1, false, nil},
-		{"named ones as they are named", job.GresRequest{PerNode: append(spec("gpu", "a100", 2), spec("gpu", "h100", 1)...)}, 1, false, []int{0}},
-		{"of several nodes too", job.GresRequest{PerNode: spec("gpu", "", 2)}, 2, false, []int{0, 1}},
-		{"by job: five of h100", job.GresRequest{PerJob: spec("gpu", "", 5)}, 2, false, []int{0, 1}},
-		{"by job: six of one are not there", job.GresRequest{PerJob: spec("gpu", "", 6)}, 2, false, nil},
+		{"two fit on the first node", job.GresRequest{PerNode: spec("gpu", "", 2)}, 1, false, []int{0}},
+		{"three of one type need the second node", job.GresRequest{PerNode: spec("gpu", "", 3)}, 1, false, []int{1}},
+		{"three of mixed types fit on the first node", job.GresRequest{PerNode: spec("gpu", "", 3)}, 1, true, []int{0}},
+		{"four of one type do not fit", job.GresRequest{PerNode: spec("gpu", "", 4)}, 1, false, nil},
+		{"explicit types", job.GresRequest{PerNode: append(spec("gpu", "a100", 2), spec("gpu", "h100", 1)...)}, 1, false, []int{0}},
+		{"multi-node", job.GresRequest{PerNode: spec("gpu", "", 2)}, 2, false, []int{0, 1}},
+		{"per job: five H100", job.GresRequest{PerJob: spec("gpu", "", 5)}, 2, false, []int{0, 1}},
+		{"per job: six of one type do not fit", job.GresRequest{PerJob: spec("gpu", "", 6)}, 2, false, nil},
 	}
 	for _, c := range cases {
 		r := &job.Request{Size: job.Size{MinNodes: c.nodes, MaxNodes: c.nodes}, Gres: c.gres}
-		n := NewRequirements(r, &partition.Partition{}, &partition.Policy{Devices: partition.DevicePolicy{MixTypes: c.mix}})
-		cands := mixed()
-		placed, _, ok := new(Placer).Place(n, cands)
+		req := NewRequirements(r, &partition.Partition{}, &partition.Policy{Devices: partition.DevicePolicy{MixTypes: c.mix}})
+		cands := mixedCandidates()
+		placed, _, ok := new(Placer).Place(req, cands)
 		if ok != (c.want != nil) || len(placed) != len(c.want) {
 			t.Errorf("%s: %v on %d nodes, want %v", c.name, ok, len(placed), c.want)
 			continue
@@ -74,11 +73,11 @@ func spec(name, typ string, count uint64) gres.Spec {
 	return gres.Spec{{Name: name, Type: typ, Count: count}}
 }
 
-// The order of nodes decides where a job of one node goes, not of which type most are free.
-func TestOrderGoesBeforeType(t *testing.T) {
-	list := mixed()
+// A single-node job follows the node order, not the GPU type with the most free GPUs.
+func TestPlace_NodeOrderBeforeGPUType(t *testing.T) {
+	list := mixedCandidates()
 	slices.Reverse(list)
-	list[0].Free.Devices = []int64{1} // of h100
+	list[0].Free.Devices = []int64{1} // one H100
 	r := &job.Request{Size: job.Size{MinNodes: 1, MaxNodes: 1}, Gres: job.GresRequest{PerNode: spec("gpu", "", 1)}}
 	list[1].Free.Devices = []int64{2, 0}
 	placed, _, ok := new(Placer).Place(NewRequirements(r, &partition.Partition{}, &partition.Policy{}), list)
@@ -87,10 +86,10 @@ func TestOrderGoesBeforeType(t *testing.T) {
 	}
 }
 
-func TestGPUsWithoutATypeAreOneType(t *testing.T) {
+func TestPlace_UntypedGPUsAreOneType(t *testing.T) {
 	for count, want := range map[uint64]bool{3: true, 4: false} {
 		for _, g := range []job.GresRequest{{PerNode: spec("gpu", "", count)}, {PerJob: spec("gpu", "", count)}} {
-			list := mixed()
+			list := mixedCandidates()
 			list[1].Host.Kinds[0].Type = ""
 			if _, _, ok := new(Placer).Place(NewRequirements(&job.Request{Gres: g}, &partition.Partition{}, &partition.Policy{}), list); ok != want {
 				t.Errorf("%+v is placed: %v, want %v", g, ok, want)

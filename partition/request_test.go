@@ -7,11 +7,11 @@ import (
 	"muster/job"
 )
 
-func TestFeatures(t *testing.T) {
+func TestConstraint_Matches(t *testing.T) {
 	has := [][]string{{"a"}, {"b"}, {"a", "b"}, {"b", "c"}, {"a", "c"}, {}}
 	cases := []struct {
 		text string
-		want []bool // for each list of has
+		want []bool // one result per entry of has
 	}{
 		{"", []bool{true, true, true, true, true, true}},
 		{"a", []bool{true, false, true, false, true, false}},
@@ -37,7 +37,7 @@ func TestFeatures(t *testing.T) {
 	}
 }
 
-func TestFeatureForms(t *testing.T) {
+func TestParseConstraint(t *testing.T) {
 	f, err := ParseFeatures("[(r1|r2)*1&r3*2]")
 	if err != nil || len(f.Groups) != 2 || f.Groups[0].Count != 1 || f.Groups[1].Count != 2 || f.Plain() {
 		t.Errorf("counts: %+v, %v", f, err)
@@ -53,12 +53,12 @@ func TestFeatureForms(t *testing.T) {
 	}
 	for _, bad := range []string{"&a", "a*2&b", "a*1&b*1", "[a*1&b]", "a|[b*1&c*1]", "[a|b]&[a|b]", "a||b", "(a", "a)", "[a", "a]", "[a&b]", "[a]b", "a*", "a*0", "a*x", "(a*2)", "a*2|b", "[[a]]", "a b"} {
 		if f, err := ParseFeatures(bad); err == nil {
-			t.Errorf("%q is taken as %+v", bad, f)
+			t.Errorf("ParseConstraint(%q) = %+v, want an error", bad, f)
 		}
 	}
 }
 
-func FuzzParseFeatures(f *testing.F) {
+func FuzzParseConstraint(f *testing.F) {
 	for _, s := range []string{"a&b|c", "[a|b]", "[(a|b)*1&c*2]", "((((((((((a", "a*9999999999"} {
 		f.Add(s)
 	}
@@ -89,7 +89,7 @@ func TestParseLicenses(t *testing.T) {
 	}
 	for _, bad := range []string{"foo,bar|foo", ",", "foo:", "foo:x", "foo:0", "foo:-1", "foo:99999999999", "foo:4294967295,foo:1"} {
 		if l, err := ParseLicenses(bad); err == nil {
-			t.Errorf("%q is taken as %+v", bad, l)
+			t.Errorf("ParseLicenses(%q) = %+v, want an error", bad, l)
 		}
 	}
 	total := func(name string) uint32 { return map[string]uint32{"foo": 4, "bar": 2}[name] }
@@ -101,15 +101,15 @@ func TestParseLicenses(t *testing.T) {
 	}
 }
 
-func TestPermit(t *testing.T) {
+func TestCheckJob(t *testing.T) {
 	nodes := []job.NodeID{1, 2, 3, 4}
 	user := Requester{UID: 1000, Account: "phys", QOS: "normal", Groups: []string{"users"}}
 	cases := []struct {
-		name string
-		p    Partition
-		r    job.Request
-		who  Requester
-		want job.Reason
+		name      string
+		p         Partition
+		r         job.Request
+		requester Requester
+		want      job.Reason
 	}{
 		{"open", Partition{Nodes: nodes}, job.Request{}, user, job.ReasonNone},
 		{"root only", Partition{Nodes: nodes, RootOnly: true}, job.Request{}, user, job.ReasonPartitionConfig},
@@ -132,7 +132,7 @@ func TestPermit(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			got, detail := c.p.Permit(&c.r, &c.who)
+			got, detail := c.p.Permit(&c.r, &c.requester)
 			if got != c.want || (got == job.ReasonNone) != (detail == "") {
 				t.Errorf("got %v (%s), want %v", got, detail, c.want)
 			}
@@ -140,10 +140,10 @@ func TestPermit(t *testing.T) {
 	}
 }
 
-func TestReservationUsers(t *testing.T) {
+func TestReservation_Permits(t *testing.T) {
 	cases := []struct {
 		r    Reservation
-		want bool // for user alice of group lab in phys with QOS normal
+		want bool // for user alice, group lab, account phys, QOS normal
 	}{
 		{Reservation{}, false},
 		{Reservation{Users: []string{"alice"}}, true},
@@ -158,9 +158,9 @@ func TestReservationUsers(t *testing.T) {
 		{Reservation{QOS: []string{"normal"}}, true},
 		{Reservation{Users: []string{"alice"}, QOS: []string{"high"}}, false},
 	}
-	who := Requester{User: "alice", Account: "phys", QOS: "normal", Groups: []string{"alice", "lab"}}
+	requester := Requester{User: "alice", Account: "phys", QOS: "normal", Groups: []string{"alice", "lab"}}
 	for _, c := range cases {
-		if got := c.r.MayUse(&who); got != c.want {
+		if got := c.r.MayUse(&requester); got != c.want {
 			t.Errorf("users %v groups %v accounts %v QOS %v: %v", c.r.Users, c.r.Groups, c.r.Accounts, c.r.QOS, got)
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"muster/job"
 )
 
-// SubmitRule is a rule of the site for jobs that are submitted or changed: what
-// job_submit plug-ins are for (slurm.conf(5), JobSubmitPlugins). A job must meet every
-// condition that is set; of a list, one entry is enough. Either Refuse is set or what
-// the job is to get.
+// SubmitRule is a declarative site policy for submitted and updated jobs, the counterpart of a
+// simple job_submit plugin (slurm.conf(5), JobSubmitPlugins). It applies to a job that matches
+// every non-empty condition; a list matches if any entry does. A rule either rejects the job or
+// sets some of its fields.
 type SubmitRule struct {
 	Name       string
 	Users      []string
@@ -19,34 +19,34 @@ type SubmitRule struct {
 	Accounts   []string
 	Partitions []string
 	QOS        []string
-	Device     string      // kind of device that the job asks for
-	NodesOver  uint32      // it asks for more nodes than this; 0: no condition
-	TimeOver   job.Minutes // its time limit is longer; 0: no condition
+	Device     string      // GRES name that the job requests
+	NodesOver  uint32      // matches jobs with more nodes than this; 0 matches all
+	TimeOver   job.Minutes // matches jobs with a longer time limit; 0 matches all
 
-	Refuse        string   // the user gets this text, and the job is not taken
-	SetPartitions []string // replaces the job's; so do the next two
+	Refuse        string   // if set, the job is rejected with this message
+	SetPartitions []string // like SetAccount and SetQOS, replaces the job's value
 	SetAccount    string
 	SetQOS        string
 }
 
-// Asked is what rules look at of a job.
+// RuleInput holds the job attributes that submit rules match and modify.
 type Asked struct {
 	User       string
 	Groups     []string
 	Account    string
 	Partitions []string
 	QOS        string
-	Devices    []string // kinds
+	Devices    []string // names of the requested GRES
 	Nodes      uint32
-	Limit      job.Minutes // the longest that it could get; job.Unlimited if there is none
+	Limit      job.Minutes // longest time limit that the job could get, or job.Unlimited
 }
 
-// ApplyRules goes through the rules in their order; each sees what those before it have
-// set in a. It returns the rule that refuses the job, nil if none does.
+// ApplyRules applies the rules to a in order, so that each rule sees the changes made by earlier
+// ones. It returns the first rule that rejects the job, or nil.
 func ApplyRules(rules []SubmitRule, a *Asked) *SubmitRule {
 	for i := range rules {
 		r := &rules[i]
-		if !r.meets(a) {
+		if !r.matches(a) {
 			continue
 		}
 		if r.Refuse != "" {
@@ -65,21 +65,21 @@ func ApplyRules(rules []SubmitRule, a *Asked) *SubmitRule {
 	return nil
 }
 
-// meets tells whether a job meets all conditions.
-func (r *SubmitRule) meets(a *Asked) bool {
-	return oneIn(r.Users, a.User) && oneIn(r.Groups, a.Groups...) && oneIn(r.Accounts, a.Account) &&
-		oneIn(r.Partitions, a.Partitions...) && oneIn(r.QOS, a.QOS) &&
+// matches reports whether a job satisfies all conditions of the rule.
+func (r *SubmitRule) matches(a *Asked) bool {
+	return matchesAny(r.Users, a.User) && matchesAny(r.Groups, a.Groups...) && matchesAny(r.Accounts, a.Account) &&
+		matchesAny(r.Partitions, a.Partitions...) && matchesAny(r.QOS, a.QOS) &&
 		(r.Device == "" || slices.Contains(a.Devices, r.Device)) &&
 		(r.NodesOver == 0 || a.Nodes > r.NodesOver) &&
 		(r.TimeOver == 0 || a.Limit > r.TimeOver)
 }
 
-// oneIn tells whether one of the values is in the list. An empty list is no condition.
-func oneIn(list []string, values ...string) bool {
+// matchesAny reports whether list contains any of the values. An empty list matches everything.
+func matchesAny(list []string, values ...string) bool {
 	return len(list) == 0 || slices.ContainsFunc(values, func(v string) bool { return slices.Contains(list, v) })
 }
 
-// DevicesAsked lists the kinds of devices that a request names, each once, in order.
+// RequestedGRESNames returns the sorted, distinct names of the GRES in a request.
 func DevicesAsked(g *job.GresRequest) []string {
 	var kinds []string
 	for _, spec := range []gres.Spec{g.PerNode, g.PerJob, g.PerSocket, g.PerTask} {
@@ -93,9 +93,9 @@ func DevicesAsked(g *job.GresRequest) []string {
 	return kinds
 }
 
-// NodesAsked is the most nodes that a request names, by a count, by a list or by tasks of
-// each node. Where only a number of tasks is given it is 1: on how many nodes those run
-// is known when they start.
+// RequestedNodes returns the largest node count that a request implies through --nodes, --nodelist
+// or --ntasks-per-node. A task count alone yields 1, because its node count is not known until the
+// job starts.
 func NodesAsked(q *job.Request) uint32 {
 	s := &q.Size
 	nodes := max(1, s.MinNodes, s.MaxNodes, uint32(len(q.Place.Nodes)))

@@ -8,12 +8,12 @@ import (
 	"muster/gres"
 )
 
-// This file keeps the GPUs of a job that names no type to one type.
+// This file restricts a job that names no GPU type to GPUs of a single type.
 
-// gpuTypes are the types of GPU among candidates, those with the most free first,
-// if a need is to have one of them only; nil if it does not matter.
-func gpuTypes(n *Requirements, cands []Candidate) []string {
-	if n.MixTypes || !untyped(n.Gres.Node, n.Gres.Task, n.Gres.Job) {
+// gpuTypes returns the candidates' GPU types in descending order of free GPUs, or nil if the job
+// is not restricted to a single type.
+func gpuTypes(req *Requirements, cands []Candidate) []string {
+	if req.MixTypes || !wantsUntypedGPUs(req.Gres.Node, req.Gres.Task, req.Gres.Job) {
 		return nil
 	}
 	type sum struct {
@@ -44,10 +44,10 @@ func gpuTypes(n *Requirements, cands []Candidate) []string {
 	return out
 }
 
-// PicksType tells whether a job of several nodes has to choose one of the types of GPU that
-// hosts have: then not all that have enough GPUs suit each other.
-func (n *Requirements) PicksType(hosts iter.Seq[*Host]) bool {
-	if n.MaxNodes == 1 || n.MixTypes || !untyped(n.Gres.Node, n.Gres.Task, n.Gres.Job) {
+// MustChooseGPUType reports whether a multi-node job has to choose between several GPU types among
+// the hosts. If so, hosts that each have enough GPUs may still be incompatible.
+func (req *Requirements) PicksType(hosts iter.Seq[*Host]) bool {
+	if req.MaxNodes == 1 || req.MixTypes || !wantsUntypedGPUs(req.Gres.Node, req.Gres.Task, req.Gres.Job) {
 		return false
 	}
 	first, found := "", false
@@ -66,9 +66,9 @@ func (n *Requirements) PicksType(hosts iter.Seq[*Host]) bool {
 	return false
 }
 
-// untyped tells whether GPUs are asked for and none by its type.
-func untyped(lists ...gres.Spec) bool {
-	asked := false
+// wantsUntypedGPUs reports whether the lists request GPUs and none of them names a type.
+func wantsUntypedGPUs(lists ...gres.Spec) bool {
+	requested := false
 	for _, list := range lists {
 		for _, it := range list {
 			if it.Name != "gpu" || it.Count == 0 {
@@ -77,15 +77,16 @@ func untyped(lists ...gres.Spec) bool {
 			if it.Type != "" {
 				return false
 			}
-			asked = true
+			requested = true
 		}
 	}
-	return asked
+	return requested
 }
 
-// ofType is a need with its GPUs of one type. Those without a type are one of their own.
-func ofType(n *Requirements, typ string) *Requirements {
-	out := *n
+// withGPUType returns a copy of n that requests GPUs of the given type. GPUs without a type count
+// as a type of their own.
+func withGPUType(req *Requirements, typ string) *Requirements {
+	out := *req
 	for _, list := range []*gres.Spec{&out.Gres.Node, &out.Gres.Task, &out.Gres.Job} {
 		*list = slices.Clone(*list)
 		for i := range *list {

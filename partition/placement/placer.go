@@ -1,0 +1,420 @@
+package placement
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"muster/gres"
+	"muster/internal/bitset"
+)
+
+// Candidate is a host that a job may use, with its free resources.
+type Candidate struct {
+	Host     *Host
+	Free     Resources
+	Index    int   // caller-defined index of the host
+	Place    int   // position in cluster.toml, which defines contiguity
+	Kind     int32 // caller-defined ID of Host.EquivalenceKey; 0 if unknown
+	Required bool  // the job must use this host (--nodelist, feature counts)
+}
+
+// IsEquivalent reports whether two candidates are certain to have the same capacity for any job.
+// It avoids repeating the computation for hundreds of idle nodes.
+func (c *Candidate) IsLike(o *Candidate) bool {
+	a := &c.Free
+	b := &o.Free
+	sameClass := c.Kind == o.Kind && c.Kind != 0
+	sameFree := a.Cores == b.Cores && a.MemoryMB == b.MemoryMB && a.Sockets == b.Sockets
+	return sameClass && sameFree && len(a.Devices) == 0
+}
+
+// Assignment is one node of a placement and the job's share of it.
+type Placed struct {
+	At int // index in the candidate list
+	NodeShare
+	Beside *bitset.Set // cores shared with other jobs, in addition to those in NodeShare
+	Shards *bitset.Set // shards from which to allocate the job's shards or GPUs; nil means any
+}
+
+// Placer chooses nodes for jobs. The zero value is ready to use. A Placer reuses its buffers
+// between calls and is not safe for concurrent use.
+type Placer struct {
+	capacity  []int   // tasks that each candidate can run
+	order     []int   // usable candidates, in the order in which to try them
+	picks     []int   // candidates picked so far
+	shortfall []int64 // tasks, then each item of GRES.Job, that the picked nodes lack
+	scratch   NodeShare
+	// Buffers for jobs with per-job GRES.
+	devices        []int // see jobGRESCapacity
+	share          gres.Spec
+	extra          []int64
+	pickedCapacity []int // tasks that each picked node can run
+}
+
+// Place chooses nodes for a job from candidates given in order of preference, and returns them in
+// the order of cluster.toml. If the candidates do not suffice, ok is false and fit is the number
+// of candidates that could run part of the job.
+func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Placed, fit int, ok bool) {
+	types := gpuTypes(req, cands)
+	if len(types) < 2 {
+		return pl.place(req, cands)
+	}
+	for _, typ := range types {
+		typed, usable, ok := pl.place(withGPUType(req, typ), cands)
+		fit = max(fit, usable)
+		if ok && (placed == nil || isBetterPlacement(req, cands, typed, placed)) {
+			placed = typed
+		}
+		fixedMultiNode := req.MinNodes > 1 && !req.Grows()
+		if fixedMultiNode && placed != nil && maxWeight(cands, placed) <= cands[0].Host.Node.Weight {
+			break // no other type can do better
+		}
+	}
+	return placed, fit, placed != nil
+}
+
+// isBetterPlacement reports whether placement a is preferred to b, whose GPU type has more free
+// GPUs.
+func isBetterPlacement(req *Requirements, cands []Candidate, a, b []Placed) bool {
+	switch {
+	case len(a) == 1 && len(b) == 1:
+		return a[0].At < b[0].At
+	case req.Grows() && len(a) != len(b):
+		return len(a) > len(b)
+	case len(a) == 1 || len(b) == 1:
+		return len(a) == 1
+	}
+	return maxWeight(cands, a) < maxWeight(cands, b)
+}
+
+// maxWeight returns the highest node weight in a placement.
+func maxWeight(cands []Candidate, placed []Placed) (weight uint32) {
+	for i := range placed {
+		weight = max(weight, cands[placed[i].At].Host.Node.Weight)
+	}
+	return weight
+}
+
+// place implements Place without restricting the job to one GPU type.
+func (pl *Placer) place(req *Requirements, cands []Candidate) (placed []Placed, fit int, ok bool) {
+	if at, done := pl.placeOnFirstFit(req, cands); done {
+		if at < 0 {
+			return nil, 0, false
+		}
+		return []Placed{{At: at, NodeShare: pl.scratch.clone()}}, 1, true
+	}
+	fit = pl.measureCapacities(req, cands)
+	if len(req.Counts) == 0 {
+		placed, ok = pl.placeOn(req, cands, req.MinNodes, req.MaxNodes)
+		return placed, fit, ok
+	}
+	for _, c := range slices.Backward(req.Counts) {
+		placed, ok = pl.placeOn(req, cands, int(c), int(c))
+		if ok {
+			return placed, fit, true
+		}
+	}
+	return nil, fit, false
+}
+
+func (s *NodeShare) clone() NodeShare {
+	c := *s
+	c.Devices = slices.Clone(s.Devices)
+	return c
+}
+
+// placeOnFirstFit is the fast path for a job that fits on one node. It returns the first candidate
+// that holds the whole job, or -1. done is false if the general search is needed.
+func (pl *Placer) placeOnFirstFit(req *Requirements, cands []Candidate) (at int, done bool) {
+	multiNode := req.MinNodes > 1 || req.MaxNodes > 1 || len(req.Counts) > 0
+	if multiNode || req.Contiguous || req.Spread || !isEmpty(req.Gres.Job) {
+		return -1, false
+	}
+	want := req.TotalTasks(1)
+	for i := range cands {
+		if cands[i].Required {
+			return -1, false
+		}
+	}
+	for i := range cands {
+		c := &cands[i]
+		if (i == 0 || !c.IsLike(&cands[i-1])) && pl.fitsWhole(req, c, want) {
+			return i, true
+		}
+	}
+	return -1, req.MaxNodes == 1 || len(cands) == 1 && req.Tasks > 0
+}
+
+func (pl *Placer) fitsWhole(req *Requirements, c *Candidate, want int) bool {
+	if c.Free.Cores == 0 || c.Free.Cores*c.Host.Threads < req.MinCPUs {
+		return false
+	}
+	if req.PerNode > 0 && want > req.PerNode {
+		return false
+	}
+	return req.Cost(c.Host, &c.Free, want, nil, &pl.scratch) && req.Inside(&pl.scratch, &c.Free)
+}
+
+// measureCapacities computes how many tasks each candidate can run and returns the number of
+// usable candidates.
+func (pl *Placer) measureCapacities(req *Requirements, cands []Candidate) int {
+	pl.capacity = pl.capacity[:0]
+	pl.devices = pl.devices[:0]
+	fit := 0
+	want := req.Tasks
+	if want == 0 {
+		want = max(1, req.PerNode)
+	}
+	tasks := 0
+	for i := range cands {
+		if i == 0 || !cands[i].IsLike(&cands[i-1]) {
+			tasks = req.Capacity(cands[i].Host, &cands[i].Free, want, &pl.scratch)
+		}
+		c := tasks
+		if len(req.Gres.Job) > 0 {
+			c = pl.measureJobGRES(req, &cands[i], c)
+		}
+		if req.Tasks == 0 && c < want {
+			c = 0 // each node must run all --ntasks-per-node tasks
+		}
+		if c > 0 {
+			fit++
+		}
+		pl.capacity = append(pl.capacity, c)
+	}
+	return fit
+}
+
+// placeOn places the job on low to high nodes; a high of 0 means no limit.
+func (pl *Placer) placeOn(req *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
+	high = req.usableNodes(low, high)
+	if req.Contiguous {
+		return pl.placeContiguous(req, cands, low, high)
+	}
+	pl.order = pl.order[:0]
+	required := false
+	for i := range cands {
+		if pl.capacity[i] > 0 {
+			pl.order = append(pl.order, i)
+			required = required || cands[i].Required
+		} else if cands[i].Required {
+			return nil, false
+		}
+	}
+	// Per-job GRES are best connected on a single node.
+	prefersOneNode := low == 1 && !req.Grows() && !isEmpty(req.Gres.Job)
+	if high == 1 || prefersOneNode {
+		if placed, ok := pl.placeOnOne(req, cands); ok || high == 1 {
+			return placed, ok
+		}
+	}
+	prefer := func(better func(i int) int64) ([]Placed, bool) {
+		slices.SortStableFunc(pl.order, func(a, b int) int {
+			return cmp.Or(cmp.Compare(requiredRank(&cands[b]), requiredRank(&cands[a])), cmp.Compare(better(b), better(a)))
+		})
+		return pl.pick(req, cands, low, high)
+	}
+	if required {
+		slices.SortStableFunc(pl.order, func(a, b int) int { return cmp.Compare(requiredRank(&cands[b]), requiredRank(&cands[a])) })
+	}
+	placed, ok := pl.pick(req, cands, low, high)
+	if !ok && high > 0 && high < len(pl.order) { // the preferred nodes were too small for the node limit
+		placed, ok = prefer(func(i int) int64 { return int64(pl.capacity[i]) })
+		if !ok && !isEmpty(req.Gres.Job) {
+			placed, ok = prefer(func(i int) int64 { return int64(pl.jobGRESCapacity(req, i)[0]) })
+			if !ok {
+				placed, ok = prefer(func(i int) int64 { return pl.jobFraction(req, i) })
+			}
+		}
+	}
+	if !ok && req.CoresNear {
+		return pl.placeUnevenly(req, cands, low, high)
+	}
+	return placed, ok
+}
+
+// placeOnOne places the job on the first single node that suffices.
+func (pl *Placer) placeOnOne(req *Requirements, cands []Candidate) ([]Placed, bool) {
+	required := slices.IndexFunc(cands, func(c Candidate) bool { return c.Required })
+	for _, i := range pl.order {
+		if required >= 0 && (i != required || slices.ContainsFunc(cands[i+1:], func(c Candidate) bool { return c.Required })) {
+			continue
+		}
+		pl.picks = append(pl.picks[:0], i)
+		if pl.capacity[i] < req.Tasks || !pl.hasEnoughJobGRES(req) {
+			continue
+		}
+		if placed, ok := pl.distribute(req, cands); ok {
+			return placed, true
+		}
+	}
+	return nil, false
+}
+
+func requiredRank(c *Candidate) int {
+	if c.Required {
+		return 1
+	}
+	return 0
+}
+
+// placeContiguous tries every start position in every run of adjacent nodes.
+func (pl *Placer) placeContiguous(req *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
+	byPosition := make([]int, 0, len(cands))
+	required := 0
+	for i := range cands {
+		byPosition = append(byPosition, i)
+		required += requiredRank(&cands[i])
+	}
+	slices.SortFunc(byPosition, func(a, b int) int { return cmp.Compare(cands[a].Place, cands[b].Place) })
+	for start := 0; start < len(byPosition); start++ {
+		pl.order = pl.order[:0]
+		pl.resetShortfall(req)
+		seen, enough := 0, false
+		for k := start; high == 0 || len(pl.order) < high; k++ {
+			endOfRun := k == len(byPosition) || pl.capacity[byPosition[k]] == 0 ||
+				k > start && cands[byPosition[k]].Place != cands[byPosition[k-1]].Place+1
+			if endOfRun {
+				if !enough { // no later start in this run can suffice either
+					start = max(start, k-1)
+				}
+				break
+			}
+			i := byPosition[k]
+			pl.order = append(pl.order, i)
+			seen += requiredRank(&cands[i])
+			enough = pl.reduceShortfall(req, i) && seen >= required && len(pl.order) >= low
+			if !enough {
+				continue
+			}
+			if placed, ok := pl.pick(req, cands, len(pl.order), len(pl.order)); ok {
+				return placed, true
+			}
+		}
+	}
+	return nil, false
+}
+
+// resetShortfall sets pl.shortfall to the job's whole demand.
+func (pl *Placer) resetShortfall(req *Requirements) {
+	pl.shortfall = append(pl.shortfall[:0], int64(req.Tasks))
+	for _, it := range req.Gres.Job {
+		pl.shortfall = append(pl.shortfall, int64(min(it.Count, math.MaxInt64)))
+	}
+}
+
+// reduceShortfall subtracts a candidate's capacity from pl.shortfall and reports whether all tasks
+// and per-job GRES are now covered.
+func (pl *Placer) reduceShortfall(req *Requirements, cand int) bool {
+	pl.shortfall[0] -= int64(pl.capacity[cand])
+	for item, count := range pl.jobGRESCapacity(req, cand) {
+		pl.shortfall[1+item] -= int64(count)
+	}
+	return slices.Max(pl.shortfall) <= 0
+}
+
+// pick takes candidates in pl.order until they suffice, then distributes the tasks and per-job
+// GRES over them.
+func (pl *Placer) pick(req *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
+	want := low
+	if req.Grows() {
+		want = max(low, min(len(pl.order), cmp.Or(high, len(pl.order))))
+	}
+	pl.picks = pl.picks[:0]
+	pl.resetShortfall(req)
+	enough := false
+	for _, i := range pl.order {
+		if high > 0 && len(pl.picks) == high {
+			break
+		}
+		if enough && len(pl.picks) >= want && !cands[i].Required {
+			break
+		}
+		pl.picks = append(pl.picks, i)
+		enough = pl.reduceShortfall(req, i)
+	}
+	if len(pl.picks) < low || !enough {
+		return nil, false
+	}
+	for _, i := range pl.order[len(pl.picks):] {
+		if cands[i].Required {
+			return nil, false
+		}
+	}
+	slices.SortFunc(pl.picks, func(a, b int) int { return cmp.Compare(cands[a].Place, cands[b].Place) })
+	return pl.distribute(req, cands)
+}
+
+// distribute assigns per-job GRES and tasks to the picked nodes. By default each node is filled
+// while one task is left for every later node (Slurm's block distribution). Tasks are spread
+// evenly with --spread-job, --ntasks-per-node, --overcommit or whole nodes.
+func (pl *Placer) distribute(req *Requirements, cands []Candidate) ([]Placed, bool) {
+	shares := pl.distributeJobGRES(req)
+	pl.pickedCapacity = pl.pickedCapacity[:0]
+	for k, i := range pl.picks {
+		pl.pickedCapacity = append(pl.pickedCapacity, pl.capacity[i])
+		limitedByGPUs := shares != nil && req.Tasks > 0 && req.TasksPerGPU > 0
+		if limitedByGPUs && shares[k].Count("gpu") > 0 {
+			pl.pickedCapacity[k] = min(pl.capacity[i], int(shares[k].Count("gpu"))*req.TasksPerGPU)
+		}
+	}
+	return pl.distributeTasks(req, cands, shares)
+}
+
+// distributeTasks assigns the tasks, given each picked node's GRES in shares and its task capacity
+// in pl.pickedCapacity.
+func (pl *Placer) distributeTasks(req *Requirements, cands []Candidate, shares []gres.Spec) ([]Placed, bool) {
+	nodes := len(pl.picks)
+	out := make([]Placed, nodes)
+	rest := req.Tasks
+	var even []int
+	spreadsEvenly := req.Spread || req.PerNode > 0 || req.Overcommit || req.Whole
+	if req.Tasks > 0 && spreadsEvenly {
+		even = pl.spreadEvenly(req.Tasks)
+	}
+	for k, i := range pl.picks {
+		t := pl.pickedCapacity[k]
+		if req.Tasks > 0 {
+			after := nodes - k - 1
+			if even != nil {
+				t = even[k]
+			} else {
+				t = max(1, min(t, rest-after))
+			}
+			rest -= t
+		}
+		var share gres.Spec
+		if shares != nil {
+			share = shares[k]
+		}
+		out[k].At = i
+		sameAsPrevious := k > 0 && shares == nil && t == out[k-1].Tasks
+		if sameAsPrevious && cands[i].IsLike(&cands[out[k-1].At]) {
+			out[k].NodeShare = out[k-1].NodeShare
+		} else if !pl.canHost(req, &cands[i], share, t, &out[k].NodeShare) {
+			return nil, false
+		}
+	}
+	return out, rest <= 0
+}
+
+// spreadEvenly distributes tasks round-robin over the picked nodes, giving each at least one and
+// at most its capacity.
+func (pl *Placer) spreadEvenly(tasks int) []int {
+	out := make([]int, len(pl.picks))
+	rest := tasks - len(out)
+	for k := range out {
+		out[k] = 1
+	}
+	for before := rest + 1; rest > 0 && rest < before; {
+		before = rest
+		rounds := max(1, rest/max(1, len(out))) // many rounds at once: --overcommit allows billions of tasks
+		for k, capacity := range pl.pickedCapacity {
+			more := max(0, min(rounds, rest, capacity-out[k]))
+			out[k] += more
+			rest -= more
+		}
+	}
+	return out
+}

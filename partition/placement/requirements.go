@@ -1,0 +1,477 @@
+package placement
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"muster/gres"
+	"muster/job"
+	"muster/partition"
+)
+
+// Requirements is a job's request resolved for one partition, with all defaults applied. Its
+// methods implement the resource arithmetic of sbatch(1).
+type Requirements struct {
+	MinNodes, MaxNodes int      // a MaxNodes of 0 means no limit
+	Counts             []uint32 // allowed node counts, ascending; empty means any
+	Tasks              int      // total tasks; 0 means TasksPerNode tasks on each node
+	PerNode            int      // maximum tasks per node; 0 means no limit
+	CPUsPerTask        int
+	CPUsPerGPU         int
+	// MinCPUs is the number of CPUs that each node must have free (--mincpus). A job without a
+	// task count is allocated that many.
+	MinCPUs int
+	// AllocateMinCPUs allocates MinCPUs even to a job with a task count, because it was given more
+	// CPUs than its tasks need (scontrol update NumCPUs=).
+	AllMinCPUs     bool
+	TasksPerCore   int
+	TasksPerSocket int
+	TasksPerGPU    int
+	GPUsPerSocket  int // 0 means any number
+	ThreadsUsed    int // threads per core that tasks may use; 0 means all
+	Overcommit     bool
+	Memory         job.Memory // 0 MB per node means all of the node's memory
+	MaxMemory      int64      // MaxMemPerNode in MB; 0 means no limit
+	Gres           Gres
+	Whole          bool // allocate whole nodes (--exclusive)
+	// Isolated keeps other jobs off the job's nodes, although it is allocated only what it
+	// requests (--exclusive=user or topo; see Partition.IsUserExclusive).
+	Alone bool
+	// MaxCoreSharers is the number of other jobs of the partition that may share each of the job's
+	// cores (OverSubscribe).
+	Others         int
+	CoreSpec       int
+	Cores          bool // CPUs are allocated in whole cores
+	Track          bool // memory is a consumable resource
+	Spread, Fewest bool
+	Contiguous     bool
+	// EnforceBinding restricts the job to cores on the sockets of its GPUs
+	// (--gres-flags=enforce-binding). DisableBinding ignores that affinity (disable-binding).
+	CoresNear, CoresAny bool
+	TasksBound          bool // set by BindTasks
+	MixTypes            bool // a request without a GPU type may get several types
+}
+
+// WantsShards reports whether the job requests GPU shards.
+func (req *Requirements) Shards() bool {
+	return req.Gres.Node.Count(gres.Shard)+req.Gres.Task.Count(gres.Shard)+req.Gres.Job.Count(gres.Shard) > 0
+}
+
+// GRESRequirements lists the GRES that a job needs per node, per task and per job.
+type Gres struct{ Node, Task, Job gres.Spec }
+
+// NewRequirements resolves a request against the settings of a partition and the cluster.
+func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Policy) *Requirements {
+	s := &r.Size
+	req := &Requirements{
+		MinNodes: int(max(1, s.MinNodes)), MaxNodes: int(s.MaxNodes), Counts: s.NodeCounts,
+		Tasks: int(s.Tasks), PerNode: int(s.TasksPerNode), CPUsPerTask: int(max(1, s.CPUsPerTask)),
+		CPUsPerGPU: int(r.Gres.CPUsPerGPU), MinCPUs: int(s.MinCPUsPerNode),
+		TasksPerCore: int(s.TasksPerCore), TasksPerSocket: int(s.TasksPerSocket), TasksPerGPU: int(s.TasksPerGPU),
+		ThreadsUsed: r.ThreadsUsed(), Overcommit: s.Overcommit,
+		Memory: memoryOrDefault(r.Memory, p, pol), Cores: pol.AllocCores, Track: pol.TrackMemory,
+		Spread: r.Place.Spread, Fewest: r.Place.MinimalN, Contiguous: r.Place.Contiguous,
+		CoreSpec: int(s.CoreSpec),
+	}
+	req.Others = p.SharersOf(r) - 1
+	req.Whole = p.WholeNodes(r)
+	req.Alone = p.NodesForUser(r) || !req.Whole && r.Place.Sharing == job.ExclusiveTopo
+	if req.Alone || req.CoreSpec > 0 || s.ThreadSpec > 0 {
+		req.Others = 0
+	}
+	req.MixTypes = pol.Devices.MixTypes
+	req.setGRES(&r.Gres, s)
+	for word := range strings.SplitSeq(strings.ToLower(r.Gres.Flags), ",") {
+		req.CoresNear = req.CoresNear || word == "enforce-binding"
+		req.CoresAny = req.CoresAny || word == "disable-binding"
+	}
+	if req.PerNode == 0 && strings.HasPrefix(r.Place.Dist, "arbitrary") {
+		req.PerNode = maxOccurrences(r.Place.Nodes)
+	}
+	req.setNodeCounts(s, len(r.Place.Nodes))
+	req.setMinCPUs(s)
+	req.limitMemory(p, pol)
+	// On a single node, per-job GRES equal per-node GRES, which are much faster to place.
+	if !isEmpty(req.Gres.Job) && req.MostNodes() == 1 {
+		req.Gres.Node = slices.Concat(req.Gres.Node, req.Gres.Job)
+		req.Gres.Job = nil
+		req.MaxNodes = 1
+	}
+	return req
+}
+
+// setMinCPUs spreads a job's minimum CPU count over its nodes if it exceeds what the task and node
+// counts imply.
+func (req *Requirements) setMinCPUs(s *job.Size) {
+	tasks := max(req.Tasks, req.MinNodes*max(1, req.PerNode))
+	if cpus := int(s.MinCPUs); cpus > max(tasks*req.CPUsPerTask, req.MinNodes*req.MinCPUs) {
+		req.AllMinCPUs = true
+		req.MinCPUs = (cpus + req.MinNodes - 1) / req.MinNodes
+		if req.MaxNodes == 0 {
+			req.MaxNodes = req.MinNodes // more nodes would allocate too many CPUs
+		}
+	}
+}
+
+// maxOccurrences returns how often the most frequent node appears in the list. With the arbitrary
+// distribution each entry stands for one task.
+func maxOccurrences(nodes []string) int {
+	highest := 0
+	count := make(map[string]int, len(nodes))
+	for _, name := range nodes {
+		count[name]++
+		highest = max(highest, count[name])
+	}
+	return highest
+}
+
+// ChoosesFromNodelist reports whether --nodelist names more nodes than the job's minimum. If so,
+// the job runs on a subset of them, as in Slurm; otherwise it needs them all.
+func PicksNodes(r *job.Request) bool {
+	return r.Size.MinNodes > 0 && len(r.Place.Nodes) > int(r.Size.MinNodes)
+}
+
+// setNodeCounts reconciles the node and task counts. named is the length of --nodelist, which is
+// the minimum node count unless --nodes is given.
+func (req *Requirements) setNodeCounts(s *job.Size, named int) {
+	gpus := req.Gres.Job.Count("gpu")
+	tasksFollowGPUs := req.Tasks == 0 && req.TasksPerGPU > 0
+	if tasksFollowGPUs && gpus > 0 && gpus < 1<<20 {
+		req.Tasks = int(gpus) * req.TasksPerGPU
+	}
+	if s.MinNodes == 0 && s.MaxNodes == 0 && len(s.NodeCounts) == 0 {
+		if req.Tasks > 0 && req.PerNode > 0 {
+			req.MinNodes = (req.Tasks + req.PerNode - 1) / req.PerNode
+		}
+		req.MinNodes = max(req.MinNodes, named)
+		if req.Tasks == 0 && isEmpty(req.Gres.Job) {
+			req.MaxNodes = req.MinNodes
+		}
+	}
+	if req.Tasks > 0 && req.MaxNodes > req.Tasks {
+		req.MaxNodes = max(req.Tasks, req.MinNodes)
+	}
+	if req.MaxNodes > 0 && req.MaxNodes < req.MinNodes {
+		req.MaxNodes = req.MinNodes
+	}
+}
+
+// setGRES normalizes the request's four GRES lists. Per-socket counts become per-node counts,
+// since --gpus-per-socket requires --sockets-per-node. Several counts for one GRES name describe
+// the same devices, so only one is kept: per node, else per task, else per job, else per socket.
+// The commands have already checked that they agree.
+func (req *Requirements) setGRES(g *job.GresRequest, s *job.Size) {
+	req.Gres.Node = g.PerNode
+	bySocket := withoutNames(withoutNames(g.PerSocket, g.PerNode), g.PerJob)
+	req.GPUsPerSocket = int(min(bySocket.Count("gpu"), math.MaxUint16))
+	for range max(1, s.SocketsPerNode) {
+		if sum, ok := req.Gres.Node.Add(bySocket); ok {
+			req.Gres.Node = sum
+		}
+	}
+	req.Gres.Task = withoutNames(g.PerTask, req.Gres.Node)
+	req.Gres.Job = withoutNames(withoutNames(g.PerJob, req.Gres.Node), req.Gres.Task)
+}
+
+// withoutNames returns the items of list whose GRES name is not in other.
+func withoutNames(list, other gres.Spec) (rest gres.Spec) {
+	for _, it := range list {
+		if other.Count(it.Name) == 0 {
+			rest = append(rest, it)
+		}
+	}
+	return rest
+}
+
+// memoryOrDefault returns m if it is set, else the partition's default, else the cluster's, else
+// all of the node's memory.
+func memoryOrDefault(m job.Memory, p *partition.Partition, pol *partition.Policy) job.Memory {
+	if m.Per != job.MemoryUnset {
+		return m
+	}
+	m = cmp.Or(p.DefMemory, pol.DefMemory)
+	switch {
+	case m.Per != job.MemoryUnset:
+	case pol.TrackMemory:
+		m.Per = job.MemoryPerNode
+	default:
+		m.Per = job.MemoryPerCPU // zero per CPU: no memory is accounted
+	}
+	return m
+}
+
+// limitMemory applies MaxMemPerNode and MaxMemPerCPU (slurm.conf(5)). A job that exceeds
+// MaxMemPerCPU gets more CPUs per task instead.
+func (req *Requirements) limitMemory(p *partition.Partition, pol *partition.Policy) {
+	limit := cmp.Or(p.MaxMemory, pol.MaxMemory)
+	if limit.Per == job.MemoryPerNode {
+		req.MaxMemory = int64(min(limit.MB, 1<<40))
+	}
+	limitedPerCPU := limit.Per == job.MemoryPerCPU && limit.MB > 0
+	if !limitedPerCPU || req.Memory.Per != job.MemoryPerCPU || req.Memory.MB <= limit.MB {
+		return
+	}
+	k := (req.Memory.MB + limit.MB - 1) / limit.MB
+	if k > 1<<16 {
+		k = 1 << 16 // no node has that many CPUs, so the job cannot run
+	}
+	req.CPUsPerTask *= int(k)
+	req.Memory.MB = (req.Memory.MB + k - 1) / k
+}
+
+// PrefersMoreNodes reports whether the job takes as many nodes as it can get instead of as few as
+// it needs.
+func (req *Requirements) Grows() bool {
+	return req.MaxNodes > req.MinNodes && !req.Fewest || req.Spread
+}
+
+// MaxUsableNodes returns the largest number of nodes that the job can use.
+func (req *Requirements) MostNodes() int {
+	limit := max(1, req.MinNodes, req.usableNodes(req.MinNodes, req.MaxNodes))
+	for _, count := range req.Counts {
+		limit = max(limit, int(count))
+	}
+	return limit
+}
+
+// usableNodes lowers the maximum node count high (0 means no limit) so that each node gets at
+// least one task and one of each per-job GRES (sbatch(1), --gpus), but not below low.
+func (req *Requirements) usableNodes(low, high int) int {
+	atMost := func(count int) {
+		if count > 0 && (high == 0 || count < high) {
+			high = max(low, count)
+		}
+	}
+	atMost(req.Tasks)
+	for _, it := range req.Gres.Job {
+		atMost(int(min(it.Count, math.MaxInt32)))
+	}
+	return high
+}
+
+// TotalTasks returns the job's task count when it runs on the given number of nodes.
+func (req *Requirements) TotalTasks(nodes int) int {
+	if req.Tasks > 0 {
+		return req.Tasks
+	}
+	return nodes * max(1, req.PerNode)
+}
+
+// NodeShare is the tasks and resources that a job gets on one node.
+type NodeShare struct {
+	Tasks, CPUs int
+	Resources
+	// BookedGPUs identifies the GPUs that a promise holds, whole or as shards, on a node with
+	// shards. Bit i stands for Host.Shards.GPUs[i]; 0 means no specific GPUs.
+	Booked uint64
+}
+
+// ComputeShare stores in share the resources that the given number of tasks need on a host. GRES
+// types are chosen from free. extra is the node's part of the per-job GRES, indexed like
+// Host.Kinds, or nil. It returns false if the GRES are not free or the tasks can never fit on the
+// host; use FitsIn to check cores and memory.
+func (req *Requirements) Cost(h *Host, free *Resources, tasks int, extra []int64, share *NodeShare) bool {
+	share.Tasks = tasks
+	share.Devices = share.Devices[:0]
+	if !req.computeGRES(h, free, tasks, extra, share) {
+		return false
+	}
+	gpus := int(h.GPUsIn(&share.Resources))
+	exceedsGPUs := req.TasksPerGPU > 0 && gpus > 0 && tasks > gpus*req.TasksPerGPU
+	exceedsSockets := req.TasksPerSocket > 0 && tasks > int(h.Size.Sockets)*req.TasksPerSocket
+	if exceedsGPUs || exceedsSockets {
+		return false
+	}
+	cpus := tasks * req.CPUsPerTask
+	if req.Overcommit {
+		cpus = 1
+	}
+	if req.Tasks > 0 && !req.Overcommit {
+		cpus = max(cpus, req.PerNode*req.CPUsPerTask) // Slurm allocates for the maximum tasks per node
+	}
+	if req.Tasks == 0 || req.AllMinCPUs {
+		cpus = max(cpus, req.MinCPUs)
+	}
+	cpus = max(cpus, gpus*req.CPUsPerGPU)
+	usable := h.Threads
+	if req.ThreadsUsed > 0 {
+		usable = min(usable, req.ThreadsUsed)
+	}
+	share.Cores = (cpus + usable - 1) / usable
+	if req.TasksPerCore > 0 && !req.Overcommit {
+		share.Cores = max(share.Cores, (tasks+req.TasksPerCore-1)/req.TasksPerCore)
+	}
+	share.CPUs = cpus
+	// An isolated job's cores are later derived from its CPU count.
+	wholeCores := req.Cores || usable < h.Threads || req.Alone && req.TasksPerCore > 0
+	if wholeCores {
+		share.CPUs = share.Cores * h.Threads
+	}
+	if req.Alone {
+		if share.Cores > h.Cores {
+			return false
+		}
+		share.Cores = h.Cores
+	}
+	if req.Whole {
+		if share.Cores > h.Cores-req.extraCoreSpec(h) {
+			return false
+		}
+		share.Cores = h.Cores
+		share.CPUs = (h.Cores - req.extraCoreSpec(h)) * h.Threads
+		copy(share.Devices, h.total.Devices)
+		gpus = int(h.GPUsIn(&share.Resources))
+	}
+	if req.SocketBound() && !req.FitsSockets(h, free.Sockets, share) {
+		return false
+	}
+	cpus = share.CPUs
+	if usable < h.Threads { // unusable threads get no memory (sbatch(1), --mem-per-cpu)
+		cpus = cpus / h.Threads * usable
+	}
+	share.MemoryMB = req.memoryMB(h, cpus, gpus)
+	return share.MemoryMB <= h.total.MemoryMB && (req.MaxMemory == 0 || share.MemoryMB <= req.MaxMemory)
+}
+
+// extraCoreSpec returns how many cores --core-spec reserves in addition to the node's own
+// specialized cores.
+func (req *Requirements) extraCoreSpec(h *Host) int { return max(0, req.CoreSpec-int(h.Size.CoreSpec)) }
+
+func (req *Requirements) computeGRES(h *Host, free *Resources, tasks int, extra []int64, share *NodeShare) bool {
+	if len(h.Kinds) == 0 {
+		return isEmpty(req.Gres.Node) && isEmpty(req.Gres.Task)
+	}
+	if cap(share.Devices) < len(h.Kinds) {
+		share.Devices = make([]int64, len(h.Kinds))
+	}
+	share.Devices = share.Devices[:len(h.Kinds)]
+	clear(share.Devices)
+	copy(share.Devices, extra)
+	if !req.Gres.Node.Match(h.Kinds, free.Devices, share.Devices) {
+		return false
+	}
+	if len(req.Gres.Task) > 0 {
+		all := make(gres.Spec, len(req.Gres.Task))
+		for i, it := range req.Gres.Task {
+			all[i] = gres.Item{Name: it.Name, Type: it.Type, Count: it.Count * uint64(tasks)}
+		}
+		if !all.Match(h.Kinds, free.Devices, share.Devices) {
+			return false
+		}
+	}
+	if h.shardKind >= 0 && share.Devices[h.shardKind] > int64(h.Shards.Per) {
+		return false // all shards must come from one GPU
+	}
+	h.addShardsOfGPUs(share.Devices)
+	return true
+}
+
+func isEmpty(s gres.Spec) bool {
+	for _, it := range s {
+		if it.Count > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// memoryMB returns the memory that the job needs on a node where it has the given CPUs and GPUs.
+func (req *Requirements) memoryMB(h *Host, cpus, gpus int) int64 {
+	mb := int64(min(req.Memory.MB, 1<<40))
+	switch {
+	case req.Memory.Per == job.MemoryPerCPU:
+		return mb * int64(cpus)
+	case req.Memory.Per == job.MemoryPerGPU:
+		return mb * int64(gpus)
+	case mb == 0 && req.MaxMemory > 0:
+		return min(req.MaxMemory, h.total.MemoryMB)
+	case mb == 0:
+		return h.total.MemoryMB
+	}
+	return mb
+}
+
+// FitsIn reports whether share fits into the free resources.
+func (req *Requirements) Inside(share *NodeShare, free *Resources) bool {
+	if share.Cores > free.Cores || req.Track && share.MemoryMB > free.MemoryMB {
+		return false
+	}
+	for i, c := range share.Devices {
+		if c > free.Devices[i] {
+			return false
+		}
+	}
+	return true
+}
+
+// Capacity returns the most tasks, up to want, that fit into a host's free resources, and stores
+// their resources in share. It returns 0 if the job cannot use the host.
+func (req *Requirements) Capacity(h *Host, free *Resources, want int, share *NodeShare) int {
+	if free.Cores == 0 || free.Cores*h.Threads < req.MinCPUs {
+		return 0
+	}
+	fits := func(t int) bool { return req.Cost(h, free, t, nil, share) && req.Inside(share, free) }
+	if req.PerNode > 0 {
+		want = min(want, req.PerNode)
+	}
+	if !req.Overcommit {
+		want = min(want, free.Cores*h.Threads)
+	}
+	if want <= 0 {
+		return 0
+	}
+	if fits(want) {
+		return want
+	}
+	lo, hi := 0, want // invariant: lo is 0 or fits, and hi does not fit
+	for hi-lo > 1 {
+		if mid := (lo + hi) / 2; fits(mid) {
+			lo = mid
+		} else {
+			hi = mid
+		}
+	}
+	if lo > 0 {
+		fits(lo)
+	}
+	return lo
+}
+
+// MinFree returns the free cores and memory that a host needs for Capacity to return the given
+// number of tasks. ok is false if the host has GRES or can never run that many tasks.
+func (req *Requirements) Least(h *Host, tasks int, share *NodeShare) (cores int, memoryMB int64, ok bool) {
+	if len(h.Kinds) > 0 || req.PerNode > 0 && tasks > req.PerNode || !req.Cost(h, &h.total, tasks, nil, share) {
+		return 0, 0, false
+	}
+	cpus := req.MinCPUs
+	if !req.Overcommit {
+		cpus = max(cpus, tasks)
+	}
+	cores = max(1, share.Cores, (cpus+h.Threads-1)/h.Threads)
+	memoryMB = math.MinInt64 // free memory can be negative
+	if req.Track {
+		memoryMB = share.MemoryMB
+	}
+	return cores, memoryMB, true
+}
+
+// Suits reports whether a host satisfies the request's hardware constraints (--sockets-per-node,
+// --cores-per-socket, --threads-per-core, --tmp) and has a scratch directory if the job stages
+// data.
+func Suits(r *job.Request, h *Host) bool {
+	if r.Stage.Any() && h.Node.Scratch == "" {
+		return false
+	}
+	if r.Place.Sharing == job.ExclusiveMCS {
+		return false // unsupported: never run it on shared nodes instead
+	}
+	s := &r.Size
+	z := &h.Size
+	if cpus := int(z.Sockets) * int(z.CoresPerSocket) * int(z.ThreadsPerCore); cpus > 0 && int(max(s.TasksPerCore, s.TasksPerSocket)) > cpus {
+		return false
+	}
+	return s.SocketsPerNode <= z.Sockets && s.CoresPerSocket <= z.CoresPerSocket &&
+		s.ThreadsPerCore <= z.ThreadsPerCore && r.Place.TmpDiskMB <= z.TmpDiskMB
+}
