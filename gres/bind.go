@@ -8,32 +8,32 @@ import (
 	"muster/internal/bitset"
 )
 
-// BindKind is a way to bind tasks to devices (srun(1), --tres-bind).
+// BindKind is a strategy for binding tasks to devices (srun(1), --tres-bind).
 type BindKind uint8
 
-// The ways.
+// Binding strategies.
 const (
-	BindNone    BindKind = iota // every task to all
-	BindClosest                 // to those near its cores
-	BindSingle                  // to one near its cores; so many tasks share one
-	BindPerTask                 // to so many of its own
-	BindMap                     // to the one that a list names
-	BindMask                    // to those that a list of masks names
+	BindNone    BindKind = iota // every task sees all devices
+	BindClosest                 // the devices near the task's cores
+	BindSingle                  // one nearby device, shared by Count tasks
+	BindPerTask                 // Count devices for each task
+	BindMap                     // the device whose number is in List
+	BindMask                    // the devices whose bits are set in a mask of List
 )
 
-// maxBindList bounds the tasks of a node that a list names.
+// maxBindList limits the length of a map or mask list after repetitions are expanded.
 const maxBindList = 4096
 
-// Binding says which of the step's devices on a node are a task's.
+// Binding is a parsed --gpu-bind value. It determines which of a step's devices on a node each
+// task may use.
 type Binding struct {
 	Verbose bool
 	Kind    BindKind
-	Count   int      // of BindSingle and BindPerTask, at least 1
-	List    []uint64 // of BindMap and BindMask: by task of the node, in turns
+	Count   int      // for BindSingle and BindPerTask; at least 1
+	List    []uint64 // for BindMap and BindMask; indexed cyclically by local task ID
 }
 
-// ParseBinding reads the argument of --gpu-bind. It is false for anything that
-// srun(1) does not have.
+// ParseBinding parses a --gpu-bind value and reports whether srun(1) defines it.
 func ParseBinding(text string) (b Binding, ok bool) {
 	low := strings.ToLower(text)
 	if rest, verbose := strings.CutPrefix(low, "verbose,"); verbose {
@@ -57,16 +57,16 @@ func ParseBinding(text string) (b Binding, ok bool) {
 		return b, err == nil && n > 0
 	case "map", "map_gpu":
 		b.Kind = BindMap
-		ok = b.list(arg, 10)
+		ok = b.parseList(arg, 10)
 	case "mask", "mask_gpu":
 		b.Kind = BindMask
-		ok = b.list(arg, 16)
+		ok = b.parseList(arg, 16)
 	}
 	return b, ok
 }
 
-// list reads numbers with an optional count of repetitions: 0*4,1*4.
-func (b *Binding) list(text string, base int) bool {
+// parseList appends to b.List a list of numbers with optional repeat counts, such as 0*4,1*4.
+func (b *Binding) parseList(text string, base int) bool {
 	for part := range strings.SplitSeq(text, ",") {
 		value, times, repeated := strings.Cut(part, "*")
 		if base == 16 {
@@ -87,17 +87,17 @@ func (b *Binding) list(text string, base int) bool {
 	return len(b.List) > 0
 }
 
-// Bindable is a device that a step has on a node.
+// BindableDevice is a device allocated to a step on one node.
 type Bindable struct {
-	Index int         // the node's number
-	Cores *bitset.Set // near it; nil: all
+	Index int         // device number on the node
+	Cores *bitset.Set // cores near the device; nil means all
 }
 
-// Pick gives the places in a list of the step's devices that are those of a task,
-// which is numbered on its node from 0; coresOf gives those that a task runs on, nil is
-// any. In lists and masks devices are numbered as they stand in the list, or, with
-// global, by the node's numbers. A task for which nothing is left has the first; ok is false then.
-func (b *Binding) Pick(task int, devices []Bindable, coresOf func(task int) *bitset.Set, global bool) (out []int, ok bool) {
+// DevicesForTask returns the indices in devices that a task may use. task is the task's ID on its
+// node, and taskCores returns the cores that a task runs on, or nil for any. Maps and masks refer
+// to positions in devices or, if global is set, to the node's device numbers. If the binding
+// selects nothing, the task gets the first device and ok is false.
+func (b *Binding) Pick(task int, devices []Bindable, taskCores func(task int) *bitset.Set, global bool) (out []int, ok bool) {
 	if len(devices) == 0 {
 		return nil, true
 	}
@@ -107,11 +107,11 @@ func (b *Binding) Pick(task int, devices []Bindable, coresOf func(task int) *bit
 			out = append(out, i)
 		}
 	case BindClosest:
-		out, _ = sides(devices, coresOf(task))
+		out, _ = splitByAffinity(devices, taskCores(task))
 	case BindSingle:
-		out = []int{b.single(task, devices, coresOf)}
+		out = []int{b.assignSingle(task, devices, taskCores)}
 	case BindPerTask:
-		out = b.perTask(task, devices, coresOf)
+		out = b.assignPerTask(task, devices, taskCores)
 	case BindMap, BindMask:
 		value := b.List[task%len(b.List)]
 		for i, d := range devices {
@@ -119,7 +119,9 @@ func (b *Binding) Pick(task int, devices []Bindable, coresOf func(task int) *bit
 			if global {
 				number = d.Index
 			}
-			if b.Kind == BindMap && value == uint64(number) || b.Kind == BindMask && number < 63 && value>>number&1 == 1 {
+			mapped := b.Kind == BindMap && value == uint64(number)
+			masked := b.Kind == BindMask && number < 63 && value>>number&1 == 1
+			if mapped || masked {
 				out = append(out, i)
 			}
 		}
@@ -130,12 +132,12 @@ func (b *Binding) Pick(task int, devices []Bindable, coresOf func(task int) *bit
 	return out, true
 }
 
-// single deals the tasks up to one out: each goes to the first device near it that is not full, and
-// when all are, a new round begins on them.
-func (b *Binding) single(task int, devices []Bindable, coresOf func(int) *bitset.Set) (at int) {
+// assignSingle replays the assignment of tasks 0 to task. Each goes to the first nearby device
+// with fewer than Count tasks; when all are full, a new round starts.
+func (b *Binding) assignSingle(task int, devices []Bindable, taskCores func(int) *bitset.Set) (at int) {
 	tasks := make([]int, len(devices))
 	for t := range task + 1 {
-		near, far := sides(devices, coresOf(t))
+		near, far := splitByAffinity(devices, taskCores(t))
 		if len(near) == 0 {
 			near = far
 		}
@@ -145,19 +147,19 @@ func (b *Binding) single(task int, devices []Bindable, coresOf func(int) *bitset
 	return at
 }
 
-// perTask gives a task its devices of those that the tasks before it have left, near ones first.
-func (b *Binding) perTask(task int, devices []Bindable, coresOf func(int) *bitset.Set) (own []int) {
+// assignPerTask gives a task Count of the devices that earlier tasks left, nearby ones first.
+func (b *Binding) assignPerTask(task int, devices []Bindable, taskCores func(int) *bitset.Set) (assigned []int) {
 	var taken []int
 	for t := range min(task, len(devices)) + 1 {
-		left := slices.DeleteFunc(slices.Concat(sides(devices, coresOf(t))), func(i int) bool { return slices.Contains(taken, i) })
-		own = left[:min(b.Count, len(left))]
-		taken = append(taken, own...)
+		left := slices.DeleteFunc(slices.Concat(splitByAffinity(devices, taskCores(t))), func(i int) bool { return slices.Contains(taken, i) })
+		assigned = left[:min(b.Count, len(left))]
+		taken = append(taken, assigned...)
 	}
-	return own
+	return assigned
 }
 
-// sides are the places of the devices near some cores, and of the others.
-func sides(devices []Bindable, cores *bitset.Set) (near, far []int) {
+// splitByAffinity returns the indices of the devices near the cores, and of the other devices.
+func splitByAffinity(devices []Bindable, cores *bitset.Set) (near, far []int) {
 	for i, d := range devices {
 		if d.Cores == nil || cores == nil || d.Cores.Overlaps(cores) {
 			near = append(near, i)

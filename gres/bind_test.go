@@ -16,18 +16,18 @@ func TestParseBinding(t *testing.T) {
 	}
 	for text, want := range cases {
 		if got, ok := ParseBinding(text); !ok || !reflect.DeepEqual(got, want) {
-			t.Errorf("%q is read as %+v, %v, want %+v", text, got, ok, want)
+			t.Errorf("ParseBinding(%q) = %+v, %v, want %+v", text, got, ok, want)
 		}
 	}
 	for _, bad := range []string{"", "bogus", "single", "single:0", "single:x", "per_task:", "map:", "map:a", "map:-1", "map:1*x", "map:1,,2", "mask:0xg", "none:1", "closest:1", "map:1*9999", "verbose"} {
 		if got, ok := ParseBinding(bad); ok {
-			t.Errorf("%q is read as %+v", bad, got)
+			t.Errorf("ParseBinding(%q) = %+v, want failure", bad, got)
 		}
 	}
 }
 
-func TestBindingPicks(t *testing.T) {
-	// The step has GPUs 4 to 7, two beside cores 0 to 3 and two beside 4 to 7.
+func TestDevicesForTask(t *testing.T) {
+	// The step has GPUs 4 to 7: two near cores 0-3 and two near cores 4-7.
 	four := []Bindable{{4, bitset.Range(0, 4)}, {5, bitset.Range(0, 4)}, {6, bitset.Range(4, 8)}, {7, bitset.Range(4, 8)}}
 	left := bitset.Range(0, 2)
 	right := bitset.Range(4, 6)
@@ -64,35 +64,35 @@ func TestBindingPicks(t *testing.T) {
 	for _, c := range cases {
 		b, ok := ParseBinding(c.bind)
 		if !ok {
-			t.Fatalf("%s is not read", c.bind)
+			t.Fatalf("ParseBinding(%q) failed", c.bind)
 		}
-		if got, _ := b.Pick(c.task, four, inTurns(c.cores), c.global); !slices.Equal(got, c.want) {
+		if got, _ := b.Pick(c.task, four, cyclicCores(c.cores), c.global); !slices.Equal(got, c.want) {
 			t.Errorf("%s, task %d on %v: %v, want %v", c.bind, c.task, c.cores.Slice(), got, c.want)
 		}
-		if got, _ := b.Pick(c.task, nil, inTurns(c.cores), c.global); got != nil {
-			t.Errorf("%s of no devices: %v", c.bind, got)
+		if got, _ := b.Pick(c.task, nil, cyclicCores(c.cores), c.global); got != nil {
+			t.Errorf("%s without devices: got %v, want nil", c.bind, got)
 		}
 	}
 }
 
-// inTurns binds tasks to sets of cores in turns.
-func inTurns(sets ...*bitset.Set) func(int) *bitset.Set {
+// cyclicCores binds tasks to the sets of cores in round-robin order.
+func cyclicCores(sets ...*bitset.Set) func(int) *bitset.Set {
 	return func(task int) *bitset.Set { return sets[task%len(sets)] }
 }
 
-func TestTasksOnTwoSocketsGetDevicesOfTheirOwn(t *testing.T) {
+func TestDevicesForTask_TwoSockets(t *testing.T) {
 	left := bitset.Range(0, 4)
 	right := bitset.Range(4, 8)
 	four := []Bindable{{0, left}, {1, left}, {2, right}, {3, right}}
 	for _, text := range []string{"single:1", "per_task:1"} {
 		b, _ := ParseBinding(text)
-		for want, coresOf := range map[[4]int]func(int) *bitset.Set{
-			{0, 1, 2, 3}: inTurns(left, left, right, right),
-			{0, 2, 1, 3}: inTurns(left, right),
+		for want, taskCores := range map[[4]int]func(int) *bitset.Set{
+			{0, 1, 2, 3}: cyclicCores(left, left, right, right),
+			{0, 2, 1, 3}: cyclicCores(left, right),
 		} {
 			for task := range want {
-				if got, _ := b.Pick(task, four, coresOf, false); !slices.Equal(got, want[task:task+1]) {
-					t.Errorf("%s: task %d has %v; all should have %v", text, task, got, want)
+				if got, _ := b.Pick(task, four, taskCores, false); !slices.Equal(got, want[task:task+1]) {
+					t.Errorf("%s: task %d got %v; want the assignment %v", text, task, got, want)
 				}
 			}
 		}
@@ -108,8 +108,8 @@ func FuzzParseBinding(f *testing.F) {
 		if !ok {
 			return
 		}
-		if got, _ := b.Pick(7, []Bindable{{Index: 2}, {Index: 5}}, inTurns(nil), true); len(got) == 0 || got[0] < 0 || got[len(got)-1] > 1 {
-			t.Errorf("%q picks %v of two", text, got)
+		if got, _ := b.Pick(7, []Bindable{{Index: 2}, {Index: 5}}, cyclicCores(nil), true); len(got) == 0 || got[0] < 0 || got[len(got)-1] > 1 {
+			t.Errorf("%q selects %v from two devices", text, got)
 		}
 	})
 }

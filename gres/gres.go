@@ -1,53 +1,64 @@
-// Package gres is about a node's devices (GPU, MIG slice, NIC, NUMA domain), the
-// links between them, and the choice of the best ones for a job.
+// Package gres models generic resources (GRES): GPUs, MIG slices, shards, NICs and plain counters.
+//
+// A [Spec] is a request as written in --gres. An [Inventory] lists a node's devices and the links
+// between them. Three decisions build on these:
+//   - which devices of a node a job gets, by interconnect and CPU affinity ([Layout.Choose]);
+//   - which node leaves the least GPU fragmentation for the expected workload ([Mix],
+//     [Scoreboard]);
+//   - which of a step's devices each task sees ([Binding]).
+//
+// The scheduler calls this package, so it is deterministic and uses no floating point.
 package gres
 
 import (
 	"muster/internal/bitset"
 )
 
-// Item asks for a count of one kind of device, of a given type or of any.
+// Item is a count of one GRES, optionally of a specific type.
 type Item struct {
-	Name  string // gpu, nic, shard, …
-	Type  string // a100, 1g.10gb, …; "" is any
+	Name  string // such as gpu, nic or shard
+	Type  string // such as a100 or 1g.10gb; empty means any
 	Count uint64
 }
 
-// NoType as the type of an item asks for devices that have none. No list can name it.
+// NoType is an Item.Type that matches only devices without a type. Users cannot write it.
 const NoType = ":"
 
-// Accepts tells whether devices of a kind serve an item.
+// Accepts reports whether devices of kind k satisfy the item.
 func (it Item) Accepts(k *Kind) bool {
-	return k.Name == it.Name && (it.Type == "" || it.Type == k.Type || k.Type == "" && it.Type == NoType)
+	typeMatches := it.Type == "" || it.Type == k.Type || k.Type == "" && it.Type == NoType
+	return typeMatches && k.Name == it.Name
 }
 
-// Spec is a list of items, as --gres and --gpus give it.
+// Spec is a GRES request, as given by --gres or --gpus.
 type Spec []Item
 
-// Device is one device of a node.
+// Device is one individually allocatable device of a node.
 type Device struct {
 	Name  string
 	Type  string
 	Index int    // number among the node's devices of this name
-	File  string // device file, "" if it is only counted
+	File  string // device file; empty if it has none
 	UUID  string
-	Cores *bitset.Set // cores near it; nil: all
-	// Visible is the variables, separated by commas, that tell programs which of
-	// these devices they may use; "": those that are usual for the name and type.
+	Cores *bitset.Set // cores near the device; nil means all
+	// VisibleEnv lists, separated by commas, the environment variables that tell programs which
+	// devices they may use, such as CUDA_VISIBLE_DEVICES. Empty selects the default for the
+	// device's name and type.
 	Visible string
-	// Linked: it is declared under another name in place of the node's GPUs, and has a row in Inventory.Links.
+	// Linked marks an accelerator that is declared under a name other than "gpu" but is treated
+	// like a GPU, with a row in Inventory.Links.
 	Linked bool
 }
 
-// Computes tells whether the device is a GPU, or an accelerator in the place of one.
-func (d *Device) Computes() bool { return d.Name == linked || d.Linked }
+// IsAccelerator reports whether the device is a GPU or is treated like one.
+func (d *Device) Computes() bool { return d.Name == gpuName || d.Linked }
 
-// Inventory is what a node has of all kinds.
+// Inventory lists all GRES of a node.
 type Inventory struct {
-	Devices []Device // with numbers, by name then index
-	Counts  []Item   // kinds that are only counted
+	Devices []Device // sorted by name, then index
+	Counts  []Item   // GRES that are only counted, without individual devices
 	NICs    []NIC
-	Roles   []NIC // the roles that the cluster file gives to cards, by name; see RoleOf
+	Roles   []NIC // NIC roles declared in cluster.toml; see NICRole
 	Links   Links
-	Found   bool // nothing is declared: it is as the node reported it
+	Found   bool // detected by the node; cluster.toml declares none
 }

@@ -21,7 +21,7 @@ func TestParseSpec(t *testing.T) {
 	}
 	for _, bad := range []string{":", ",", "gpu,", "gpu:", "gpu:a:b", "gpu:a:1:2", "gpu:-1", "gpu:a100:-1", "gpu:1x:2y", "gpu a"} {
 		if s, err := ParseSpec(bad); err == nil {
-			t.Errorf("%q is taken as %q", bad, s)
+			t.Errorf("ParseSpec(%q) = %q, want an error", bad, s)
 		}
 	}
 	if s, err := ParseCounts("gpu", "a100:2,3"); err != nil || s.String() != "gpu:a100:2,gpu:3" || s.Count("gpu") != 5 {
@@ -62,7 +62,7 @@ func TestMatch(t *testing.T) {
 	cases := []struct {
 		spec string
 		free []int64
-		want []int64 // nil: it does not fit
+		want []int64 // nil if the request does not fit
 	}{
 		{"gpu:a100:2", []int64{100, 2, 2}, []int64{0, 2, 0}},
 		{"gpu:2", []int64{100, 1, 2}, []int64{0, 0, 2}},
@@ -87,15 +87,15 @@ func TestMatch(t *testing.T) {
 func TestIndexLists(t *testing.T) {
 	for text, set := range map[string]*bitset.Set{"0-1,3": bitset.Of(0, 1, 3), "N/A": {}, "7": bitset.Of(7)} {
 		if got := FormatIndex(set); got != text {
-			t.Errorf("%v is written %q, want %q", set.Slice(), got, text)
+			t.Errorf("FormatIndex(%v) = %q, want %q", set.Slice(), got, text)
 		}
 		if got, err := ParseIndex(text); err != nil || !slices.Equal(got.Slice(), set.Slice()) {
-			t.Errorf("%q is read as %v, %v", text, got.Slice(), err)
+			t.Errorf("ParseIndex(%q) = %v, %v", text, got.Slice(), err)
 		}
 	}
 	for _, bad := range []string{"1-", "3-1", "a", "4096", "0-99999999999", ","} {
 		if got, err := ParseIndex(bad); err == nil {
-			t.Errorf("%q is read as %v", bad, got.Slice())
+			t.Errorf("ParseIndex(%q) = %v, want an error", bad, got.Slice())
 		}
 	}
 }

@@ -2,12 +2,12 @@ package gres
 
 import "slices"
 
-// Identify says of each declared device which of the found ones it is, by its place among these; -1 if none.
-// The cluster file may list devices in another order than the bus, leave some out, or call them npu, so
-// the device file decides, then the type, then the maker, and the order last.
-func Identify(declared, found []Device) []int {
+// MatchDetected returns, for each declared device, the index of the matching detected device, or
+// -1. cluster.toml may reorder devices, omit some, or name them differently (npu), so devices are
+// matched by file, then by type, then by vendor, and finally by order.
+func Identify(declared, detected []Device) []int {
 	at := slices.Repeat([]int{-1}, len(declared))
-	taken := make([]bool, len(found))
+	taken := make([]bool, len(detected))
 	for _, same := range []func(d, f *Device) bool{
 		func(d, f *Device) bool { return d.File != "" && d.File == f.File },
 		func(d, f *Device) bool { return d.Name == f.Name && d.Type != "" && d.Type == f.Type },
@@ -15,8 +15,8 @@ func Identify(declared, found []Device) []int {
 		func(d, f *Device) bool { return d.Name == f.Name },
 	} {
 		for i := range declared {
-			for k := 0; k < len(found) && at[i] < 0; k++ {
-				if !taken[k] && same(&declared[i], &found[k]) {
+			for k := 0; k < len(detected) && at[i] < 0; k++ {
+				if !taken[k] && same(&declared[i], &detected[k]) {
 					at[i] = k
 					taken[k] = true
 				}
@@ -26,8 +26,8 @@ func Identify(declared, found []Device) []int {
 	return at
 }
 
-// MakersVariable is Device.Visible of an accelerator that is found as a GPU, by what its maker calls it;
-// "" for other names.
+// VendorVisibleEnv returns Device.VisibleEnv for an accelerator that is detected as a GPU but
+// declared under its vendor's name, or "" for other names.
 func MakersVariable(name string) string {
 	switch name {
 	case "npu":
@@ -40,21 +40,22 @@ func MakersVariable(name string) string {
 	return ""
 }
 
-// As gives the devices that were found the names and numbers of the declared ones, and leaves out the others.
-// Where none are declared nothing changes.
+// Relabel returns the detected inventory v with the names and numbers of the declared devices,
+// omitting devices that are not declared. If none are declared, it returns v unchanged.
 func (v *Inventory) As(declared []Device) Inventory {
 	if len(declared) == 0 {
 		return *v
 	}
 	var out Inventory
-	var rows []int // of v.Links, for each row of the new matrix
+	var rows []int // row in v.Links of each row of the new matrix
 	gpus := v.deviceRows()
 	for i, k := range Identify(declared, v.Devices) {
 		if k < 0 {
 			continue
 		}
 		d := v.Devices[k]
-		if declared[i].hasRow() && d.Name == linked && d.Index >= 0 && d.Index < gpus {
+		hasDetectedRow := d.Name == gpuName && d.Index >= 0 && d.Index < gpus
+		if declared[i].hasRow() && hasDetectedRow {
 			rows = append(rows, d.Index)
 		}
 		d.Name = declared[i].Name

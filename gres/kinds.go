@@ -7,16 +7,16 @@ import (
 	"muster/internal/bitset"
 )
 
-// Kind is all that a node has of one name and type.
+// Kind summarizes a node's GRES of one name and type.
 type Kind struct {
 	Name, Type string
 	Total      uint64
-	Index      *bitset.Set // device numbers; nil for a kind that is only counted
-	Layout     *Layout     // of devices with numbers
+	Index      *bitset.Set // device numbers; nil if the GRES is only counted
+	Layout     *Layout     // nil if the GRES is only counted
 }
 
-// Kinds sums an inventory up, ordered by name, then type. What is free on a node
-// is counted by position in this list.
+// Kinds groups the inventory by name and type, sorted in that order. Slices of per-kind counts
+// throughout the scheduler are indexed like this list.
 func (v *Inventory) Kinds() []Kind {
 	var out []Kind
 	at := func(name, typ string) *Kind {
@@ -61,10 +61,9 @@ func (v *Inventory) Kinds() []Kind {
 	return out
 }
 
-// Match spreads a list over kinds: take[i] is what it asks of kind i when free[i]
-// are free. An item with a type takes of that kind only; one without takes from
-// the kind with the most free first (the first of equals). It is false when there
-// is not enough. take must be as long as kinds and is added to.
+// Match allocates the request from free and adds the amounts to take; both are indexed like kinds.
+// Typed items are matched first. An untyped item takes from the kind with the most free, the first
+// on a tie. Match reports whether there was enough.
 func (s Spec) Match(kinds []Kind, free, take []int64) bool {
 	for pass := range 2 {
 		for _, it := range s {
@@ -101,7 +100,7 @@ func (it Item) match(kinds []Kind, free, take []int64) bool {
 	return true
 }
 
-// Names lists the names of all kinds, each once, in order.
+// Names returns the distinct names of a sorted list of kinds.
 func Names(kinds []Kind) []string {
 	var out []string
 	for _, k := range kinds {

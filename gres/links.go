@@ -5,11 +5,11 @@ import (
 	"strconv"
 )
 
-// Path is the way between two devices of a node, from the longest to the
-// shortest, under the names of nvidia-smi topo -m.
+// Path classifies the connection between two devices of a node, from farthest to nearest. The
+// names are those of `nvidia-smi topo -m`.
 type Path uint8
 
-// The ways between devices.
+// Connection types.
 const (
 	Unknown Path = iota
 	SYS          // between NUMA domains
@@ -17,25 +17,24 @@ const (
 	PHB          // through one host bridge
 	PXB          // through several PCIe bridges
 	PIX          // through one PCIe bridge
-	XGMI         // links between AMD's devices
+	XGMI         // AMD Infinity Fabric links
 	NV           // NVLinks
 	Self         // the device itself
 )
 
-// Link is how two devices reach each other: a path, and for XGMI and NV the number
-// of bonded links.
+// Link is a Path together with, for XGMI and NV, the number of bonded links.
 type Link uint16
 
-// LinkOf makes a link; lanes is 0 but for XGMI and NV.
+// NewLink returns a Link. lanes must be 0 unless p is XGMI or NV.
 func LinkOf(p Path, lanes uint8) Link { return Link(p)<<8 | Link(lanes) }
 
-// Path is the way of the link.
+// Path returns the link's connection type.
 func (l Link) Path() Path { return Path(l >> 8) }
 
-// Lanes is the number of bonded links of XGMI and NV, else 0.
+// Lanes returns the number of bonded links for XGMI and NV, and 0 otherwise.
 func (l Link) Lanes() int { return int(l & 255) }
 
-// String writes a link as nvidia-smi topo -m does; X is the device itself.
+// String formats the link as `nvidia-smi topo -m` does; X is the device itself.
 func (l Link) String() string {
 	switch l.Path() {
 	case Self:
@@ -51,11 +50,10 @@ func (l Link) String() string {
 	return "N/A"
 }
 
-// pathNames are the names of ways without lanes.
+// pathNames holds the names of the paths that have no lane count.
 var pathNames = [...]string{SYS: "SYS", NODE: "NODE", PHB: "PHB", PXB: "PXB", PIX: "PIX", Unknown: "N/A"}
 
-// ParseLink reads what String writes, NVB# included (bonded lanes on POWER). It is
-// false for anything else.
+// ParseLink parses the output of Link.String, and also NVB# (bonded lanes on POWER systems).
 func ParseLink(text string) (Link, bool) {
 	for p, name := range pathNames {
 		if text == name {
@@ -78,9 +76,9 @@ func ParseLink(text string) (Link, bool) {
 	return 0, false
 }
 
-// Bandwidth rates a link in GB/s in one direction, to compare links by: 25 for an
-// NVLink and 50 for an XGMI link, for PCIe of the fourth generation what is left of
-// its 32 on each way. It is a ranking, not a measurement.
+// Bandwidth returns a nominal one-way bandwidth in GB/s for comparing links: 25 per NVLink, 50 per
+// XGMI link, and a fraction of PCIe 4's 32 that shrinks with distance. It is a ranking, not a
+// measurement.
 func (l Link) Bandwidth() int {
 	switch l.Path() {
 	case NV:
@@ -101,23 +99,23 @@ func (l Link) Bandwidth() int {
 	return 0
 }
 
-// Role says what a network card is for.
+// NICRole is the purpose of a network interface.
 type Role uint8
 
-// The roles.
+// NIC roles.
 const (
 	NoRole  Role = iota
-	Fabric       // traffic between the devices of a job
+	Fabric       // traffic between the GPUs of a job
 	Storage      // file systems
 	Control      // management, logins
 )
 
-// String is the name of a role, "" if there is none.
+// String returns the role's name in cluster.toml, or "" for RoleNone.
 func (r Role) String() string {
 	return [...]string{"", "fabric", "storage", "control"}[min(r, Control)]
 }
 
-// ParseRole reads what String writes; NoRole for anything else.
+// ParseNICRole parses a role name. It returns RoleNone for an unknown name.
 func ParseRole(text string) Role {
 	for r := Fabric; r <= Control; r++ {
 		if text == r.String() {
@@ -127,31 +125,30 @@ func ParseRole(text string) Role {
 	return NoRole
 }
 
-// NIC is a network card.
+// NIC is a network interface card.
 type NIC struct {
-	Name string // of its RDMA device (mlx5_0), else of the interface
+	Name string // RDMA device name (mlx5_0), or else the interface name
 	Role Role
 	RDMA bool
 }
 
-// Links are the ways between the GPUs of a node and its network cards: a square
-// matrix by rows, first the GPUs in the order of their numbers, then the cards.
-// Empty: not known.
+// Links is a square, row-major matrix of the connections within a node. GPUs come first, in order
+// of their numbers, followed by NICs. It is empty if the topology is unknown.
 type Links []Link
 
-// GiveRoles gives a role to each card that has none. Cards with RDMA that share a
-// PCIe switch with a GPU are fabric, and the others with RDMA storage; where no
-// card is as near to a GPU, all with RDMA are fabric. Cards without are control.
+// InferRoles assigns a role to each NIC that has none. RDMA NICs that share a PCIe switch with a
+// GPU are fabric, and other RDMA NICs are storage; if none is that close to a GPU, all RDMA NICs
+// are fabric. NICs without RDMA are control.
 func (v *Inventory) GiveRoles() {
 	gpus := v.deviceRows()
 	n := gpus + len(v.NICs)
 	near := make([]bool, len(v.NICs))
-	any := false
+	anyNear := false
 	for k := range v.NICs {
 		for g := range gpus {
 			if len(v.Links) == n*n && v.Links[g*n+gpus+k].Path() >= PXB {
 				near[k] = true
-				any = any || v.NICs[k].RDMA
+				anyNear = anyNear || v.NICs[k].RDMA
 			}
 		}
 	}
@@ -161,7 +158,7 @@ func (v *Inventory) GiveRoles() {
 		case nic.Role != NoRole:
 		case !nic.RDMA:
 			nic.Role = Control
-		case near[k] || !any:
+		case near[k] || !anyNear:
 			nic.Role = Fabric
 		default:
 			nic.Role = Storage
@@ -169,8 +166,8 @@ func (v *Inventory) GiveRoles() {
 	}
 }
 
-// RoleOf is the role of the k-th card: the declared one, else what GiveRoles has guessed. A role that
-// is declared for some cards is guessed for no others.
+// NICRole returns the role of the k-th NIC: the declared role, or else the inferred one. A role
+// that is declared for any NIC is never inferred for another.
 func (v *Inventory) RoleOf(k int) Role {
 	role := v.NICs[k].Role
 	for _, declared := range v.Roles {
@@ -184,10 +181,10 @@ func (v *Inventory) RoleOf(k int) Role {
 	return role
 }
 
-// hasRow tells whether the device has a row in the matrix of links.
-func (d *Device) hasRow() bool { return d.Name == linked || d.Linked }
+// hasRow reports whether the device has a row in the link matrix.
+func (d *Device) hasRow() bool { return d.Name == gpuName || d.Linked }
 
-// deviceRows is how many rows of the matrix come before those of the cards.
+// deviceRows returns the number of rows in the link matrix that precede the NICs.
 func (v *Inventory) deviceRows() int {
 	n := 0
 	for i := range v.Devices {
@@ -198,9 +195,9 @@ func (v *Inventory) deviceRows() int {
 	return n
 }
 
-// NICsNear are the fabric cards that are nearest to each of some GPUs, given by
-// number, each once, in the order of the cards.
-func (v *Inventory) NICsNear(gpus func(index int) bool) []string {
+// NearestNICs returns the names of the fabric NICs closest to any of the selected GPUs, in the
+// order of v.NICs. selected reports whether the GPU with a given number is included.
+func (v *Inventory) NICsNear(selected func(index int) bool) []string {
 	total := v.deviceRows()
 	n := total + len(v.NICs)
 	if len(v.Links) != n*n {
@@ -212,7 +209,7 @@ func (v *Inventory) NICsNear(gpus func(index int) bool) []string {
 		if !v.Devices[i].hasRow() {
 			continue
 		}
-		if gpus(v.Devices[i].Index) {
+		if selected(v.Devices[i].Index) {
 			best := 0
 			for k := range v.NICs {
 				if v.RoleOf(k) == Fabric {
@@ -236,5 +233,5 @@ func (v *Inventory) NICsNear(gpus func(index int) bool) []string {
 	return out
 }
 
-// lowest is the number of the lowest bit of a set that is not empty.
-func lowest(set uint64) int { return bits.TrailingZeros64(set) }
+// lowestBit returns the position of the lowest set bit of a non-empty set.
+func lowestBit(set uint64) int { return bits.TrailingZeros64(set) }

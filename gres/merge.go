@@ -1,11 +1,11 @@
 package gres
 
-// With is an inventory that was declared, with what was found out on the node:
-// device files, ids, cores, network cards and links. What is declared stands; a
-// node for which no devices are declared has those that were found.
-func (v *Inventory) With(found *Inventory) Inventory {
+// Merge returns the declared inventory v completed with the device files, UUIDs, cores, NICs and
+// links that the node detected. The declared set of devices is kept. If nothing is declared, the
+// result is the detected inventory.
+func (v *Inventory) With(detected *Inventory) Inventory {
 	if v.Found || len(v.Devices)+len(v.Counts) == 0 {
-		out := *found
+		out := *detected
 		out.Found = true
 		out.Roles = v.Roles
 		return out
@@ -14,7 +14,7 @@ func (v *Inventory) With(found *Inventory) Inventory {
 	out.Devices = append([]Device(nil), v.Devices...)
 	for i := range out.Devices {
 		d := &out.Devices[i]
-		f := found.device(d.Name, d.Index)
+		f := detected.findDevice(d.Name, d.Index)
 		if f == nil {
 			continue
 		}
@@ -28,16 +28,16 @@ func (v *Inventory) With(found *Inventory) Inventory {
 			d.Cores = f.Cores
 		}
 	}
-	// A matrix of other devices than the declared ones would tell nothing of these.
-	if n := v.deviceRows() + len(found.NICs); len(found.Links) == n*n {
-		out.NICs = found.NICs
-		out.Links = found.Links
+	// A matrix of a different size describes other devices than the declared ones.
+	if n := v.deviceRows() + len(detected.NICs); len(detected.Links) == n*n {
+		out.NICs = detected.NICs
+		out.Links = detected.Links
 	}
 	return out
 }
 
-// device finds a device by name and number; nil if there is none.
-func (v *Inventory) device(name string, index int) *Device {
+// findDevice returns the device with the given name and number, or nil.
+func (v *Inventory) findDevice(name string, index int) *Device {
 	for i := range v.Devices {
 		if d := &v.Devices[i]; d.Name == name && d.Index == index {
 			return d

@@ -5,44 +5,45 @@ import (
 	"slices"
 )
 
-// Mix is what is asked for, by how often, on nodes of given types: it judges what
-// the free part of a node is good for.
+// Mix is a distribution of request shapes. It estimates how useful a node's free resources will be
+// to future requests.
 type Mix struct {
-	typical []Ask // the kinds that together are 95 of 100 requests, the frequent first
-	weight  int64 // sum of their weights
-	worth   *worths
-	cpus    int64     // CPUs that requests take with each device, on average and a tenth less
-	wanted  [64]int64 // by type: see pressure
+	// The most frequent shapes, covering 95% of the weight, in descending order.
+	typical       []Ask
+	weight        int64 // total weight of typical
+	values        *valueTable
+	cpusPerDevice int64     // 90% of the mean number of CPUs requested per device
+	pressure      [64]int64 // indexed by device type; see typePressure
 }
 
-// maxTypical bounds the typical kinds of requests: judging a room takes time for each.
+// maxTypical limits the number of typical shapes, since evaluating a node costs time for each.
 const maxTypical = 128
 
-// singleWeight is what a request for one device counts among the typical ones; each further device
-// adds one. Counted alike, the rare large jobs wait longer for the sake of the small ones; counted by
-// devices, they keep nodes empty that small ones could have filled (docs/simulator.md).
-const singleWeight = 4
+// singleDeviceWeight is the weight factor of a single-device request; each further device adds 1.
+// With equal weights, rare large jobs wait longer in favor of small ones. Weighted by device
+// count, they keep nodes empty that small jobs could have used (docs/admin/simulator.md).
+const singleDeviceWeight = 4
 
-// NewMix makes a mix of requests with weights and the empty rooms that they are
-// for. Requests of weight 0 and below do not count.
-func NewMix(asks []Ask, rooms []Room) *Mix {
-	m := &Mix{worth: newWorths(asks), wanted: pressure(asks, rooms)}
+// NewMix returns the Mix of the weighted request shapes on a cluster whose idle nodes are given.
+// Shapes with a weight of 0 or less are ignored.
+func NewMix(demands []Ask, nodes []Room) *Mix {
+	m := &Mix{values: newValueTable(demands), pressure: typePressure(demands, nodes)}
 	var all, cpus, devices int64
-	for _, a := range asks {
+	for _, a := range demands {
 		if a.Weight <= 0 {
 			continue
 		}
 		a.Weight = min(a.Weight, 1<<30)
-		if n := a.amount(); n > 0 {
+		if n := a.deviceAmount(); n > 0 {
 			cpus += a.Weight * a.CPUs
 			devices += a.Weight * n
 		}
-		a.Weight *= singleWeight + int64(max(0, a.Count-1))
+		a.Weight *= singleDeviceWeight + int64(max(0, a.Count-1))
 		m.typical = append(m.typical, a)
 		all += a.Weight
 	}
 	if devices > 0 {
-		m.cpus = scaled(cpus, Whole*9/10, devices)
+		m.cpusPerDevice = mulDiv(cpus, Whole*9/10, devices)
 	}
 	slices.SortStableFunc(m.typical, func(x, y Ask) int { return cmp.Compare(y.Weight, x.Weight) })
 	for i := range m.typical {
@@ -55,23 +56,22 @@ func NewMix(asks []Ask, rooms []Room) *Mix {
 	return m
 }
 
-// amount is what a request takes of devices, in thousandths of one.
-func (a *Ask) amount() int64 { return int64(a.Count) * int64(a.Share) }
+// deviceAmount returns the total devices requested, in thousandths.
+func (a *Ask) deviceAmount() int64 { return int64(a.Count) * int64(a.Share) }
 
-// pressure is, by type of device, how much of all devices of the type would be
-// taken by requests that name types, if as much were asked for as there is; in
-// thousandths, at most 1000. A request that names several types counts for each
-// by how much there is of it.
-func pressure(asks []Ask, rooms []Room) (out [64]int64) {
+// typePressure returns, for each device type, the fraction of its devices that typed requests
+// would occupy if total demand equaled total capacity, in thousandths and capped at 1000. A
+// request that accepts several types is split among them in proportion to their capacity.
+func typePressure(demands []Ask, nodes []Room) (out [64]int64) {
 	var have, want [64]int64
 	var haveAll, wantAll int64
-	for i := range rooms {
-		have[rooms[i].Type&63] += int64(len(rooms[i].Free))
-		haveAll += int64(len(rooms[i].Free))
+	for i := range nodes {
+		have[nodes[i].Type&63] += int64(len(nodes[i].Free))
+		haveAll += int64(len(nodes[i].Free))
 	}
-	for i := range asks {
-		a := &asks[i]
-		n := min(max(0, a.Weight), 1<<30) * a.amount()
+	for i := range demands {
+		a := &demands[i]
+		n := min(max(0, a.Weight), 1<<30) * a.deviceAmount()
 		wantAll += n
 		if a.Types == 0 {
 			continue
@@ -82,37 +82,37 @@ func pressure(asks []Ask, rooms []Room) (out [64]int64) {
 		}
 		for t, h := range have {
 			if named > 0 && a.Types>>t&1 == 1 {
-				want[t] += scaled(n, h, named)
+				want[t] += mulDiv(n, h, named)
 			}
 		}
 	}
 	for t, h := range have {
 		if h > 0 && wantAll > 0 {
-			out[t] = min(1000, scaled(want[t], 1000*haveAll, wantAll)/h)
+			out[t] = min(1000, mulDiv(want[t], 1000*haveAll, wantAll)/h)
 		}
 	}
 	return out
 }
 
-// Frag is how much of the devices free in a room the next request is expected
-// not to be able to use, in thousandths of a device: all of it when it cannot run
-// there, else what is free on devices that have too little for it. Divided by what
-// is free it is the measure of fragmentation, between 0 and 1. (Weng et al.,
-// "Beware of Fragmentation", USENIX ATC 2023; but see singleWeight.)
+// Fragmentation returns the expected amount of a node's free devices that the next request cannot
+// use, in thousandths of a device: everything if the request does not fit, and otherwise the free
+// part of devices with too little left. Dividing by the total free amount gives a ratio between 0
+// and 1. See Weng et al., "Beware of Fragmentation", USENIX ATC 2023; the weights differ as
+// described at singleDeviceWeight.
 func (m *Mix) Frag(r *Room) int64 {
-	free := r.free()
+	free := r.totalFree()
 	if m.weight == 0 || free == 0 {
 		return 0
 	}
-	wholes, inWholes := r.atLeast(Whole) // what most ask for
+	wholes, inWholes := r.devicesWithFree(Whole) // the common case, computed once
 	var sum int64
 	for i := range m.typical {
 		a := &m.typical[i]
 		count, usable := wholes, inWholes
 		if a.Share != Whole {
-			count, usable = r.atLeast(a.Share)
+			count, usable = r.devicesWithFree(a.Share)
 		}
-		if a.Count == 0 || count < a.Count || !r.suits(a) {
+		if a.Count == 0 || count < a.Count || !r.fitsHost(a) {
 			usable = 0
 		}
 		sum += a.Weight * (free - usable)
@@ -120,25 +120,23 @@ func (m *Mix) Frag(r *Room) int64 {
 	return sum / m.weight
 }
 
-// Loss says how badly what is free in a room serves the requests to come, in
-// thousandths of a device; a place for a request is the better the less the loss
-// rises, or the more it falls. It adds to Frag what Frag, which looks one request
-// ahead, does not see:
-//   - what is free beyond its worth when devices are packed as well as can be;
-//   - most of the worth for which there will be no CPUs, if requests take as many
-//     as they do on average;
-//   - less what is free on types that others need, so that requests which
-//     take any type leave those alone.
+// Loss estimates how much of a node's free devices will be wasted, in thousandths of a device. The
+// best placement of a request is the one that increases the loss least.
+//
+// Fragmentation looks only one request ahead, so Loss corrects it by:
+//   - adding the free amount that even an optimal packing cannot use;
+//   - adding most of the usable amount that will lack CPUs at the mean CPU-to-device ratio;
+//   - subtracting the free amount on contended types, so that untyped requests avoid them.
 func (m *Mix) Loss(r *Room) int64 {
 	free := int64(0)
-	worth := int64(0)
+	value := int64(0)
 	for _, f := range r.Free {
 		free += int64(f)
-		worth += m.worth[f/cell]
+		value += m.values[f/cellSize]
 	}
-	loss := m.Frag(r) + free - worth - m.wanted[r.Type&63]*free/Whole
-	if m.cpus > 0 {
-		loss += max(0, worth-r.CPUs*Whole/m.cpus) * 4 / 5
+	loss := m.Frag(r) + free - value - m.pressure[r.Type&63]*free/Whole
+	if m.cpusPerDevice > 0 {
+		loss += max(0, value-r.CPUs*Whole/m.cpusPerDevice) * 4 / 5
 	}
 	return loss
 }

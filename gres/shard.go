@@ -6,20 +6,19 @@ import (
 	"muster/internal/bitset"
 )
 
-// Shard is the name of parts of GPUs (gres/shard in gres.conf(5)). Jobs with shards may have
-// a GPU together; a GPU that somebody has whole has no shards left, and one of which some
-// shards are taken is nobody's. What a job has of a node is of one GPU. Nothing keeps a
-// program from using more of it than its part.
+// Shard is the GRES name of GPU fractions (gres/shard in gres.conf(5)). Jobs with shards can share
+// a GPU. A GPU allocated whole has no free shards, and a GPU with allocated shards cannot be
+// allocated whole. A job's shards on a node all come from one GPU. Usage is not enforced.
 const Shard = "shard"
 
-// Shards says which shards of a node are of which GPU. They are numbered through: the first
-// GPU has the first ones.
+// Shards maps a node's shards to its GPUs. Shards are numbered consecutively, starting with those
+// of the first GPU.
 type Shards struct {
-	Per  int   // of each GPU; 0: there are none
-	GPUs []int // numbers, ascending
+	Per  int   // shards per GPU; 0 if the node has none
+	GPUs []int // GPU numbers, ascending
 }
 
-// Shards are those that a node declares, the same number of each of its GPUs.
+// Shards returns the node's declared shards, divided equally among its GPUs.
 func (v *Inventory) Shards() Shards {
 	total := 0
 	s := Shards{}
@@ -32,7 +31,7 @@ func (v *Inventory) Shards() Shards {
 		return s
 	}
 	for i := range v.Devices {
-		if d := &v.Devices[i]; d.Name == linked {
+		if d := &v.Devices[i]; d.Name == gpuName {
 			s.GPUs = append(s.GPUs, d.Index)
 		}
 	}
@@ -43,31 +42,31 @@ func (v *Inventory) Shards() Shards {
 	return s
 }
 
-// All are the numbers of all shards.
+// All returns the set of all shard numbers.
 func (s *Shards) All() *bitset.Set { return bitset.Range(0, s.Per*len(s.GPUs)) }
 
-// Bars are the devices that nobody else can have beside some shards or GPUs: the GPUs of the
-// shards, or the shards of the GPUs.
-func (s *Shards) Bars(name string, index *bitset.Set) (other string, bars *bitset.Set) {
-	bars = &bitset.Set{}
+// Blocked returns the GRES name and device numbers that an allocation of shards or GPUs makes
+// unavailable: the GPUs of the shards, or the shards of the GPUs.
+func (s *Shards) Bars(name string, index *bitset.Set) (other string, blocked *bitset.Set) {
+	blocked = &bitset.Set{}
 	if s.Per == 0 {
-		return "", bars
+		return "", blocked
 	}
 	for k, gpu := range s.GPUs {
 		switch {
-		case name == linked && index.Has(gpu):
-			bars.AddRange(k*s.Per, (k+1)*s.Per)
+		case name == gpuName && index.Has(gpu):
+			blocked.AddRange(k*s.Per, (k+1)*s.Per)
 		case name == Shard && s.On(k, index) > 0:
-			bars.Add(gpu)
+			blocked.Add(gpu)
 		}
 	}
 	if name == Shard {
-		return linked, bars
+		return gpuName, blocked
 	}
-	return Shard, bars
+	return Shard, blocked
 }
 
-// Of is how many of some shards are of a GPU.
+// CountOnGPU returns how many of the shards in index belong to the GPU with the given number.
 func (s *Shards) Of(gpu int, index *bitset.Set) int {
 	if k := slices.Index(s.GPUs, gpu); k >= 0 {
 		return s.On(k, index)
@@ -75,18 +74,18 @@ func (s *Shards) Of(gpu int, index *bitset.Set) int {
 	return 0
 }
 
-// On is how many of some shards are of the k-th GPU.
+// CountAt returns how many of the shards in index belong to s.GPUs[k].
 func (s *Shards) On(k int, index *bitset.Set) int { return index.LenRange(k*s.Per, (k+1)*s.Per) }
 
-// Within are those of some shards that are of the k-th GPU.
+// SubsetAt returns the shards in index that belong to s.GPUs[k].
 func (s *Shards) Within(k int, index *bitset.Set) *bitset.Set {
 	here := bitset.Range(k*s.Per, (k+1)*s.Per)
 	here.Intersect(index)
 	return here
 }
 
-// Choose takes shards of the GPU that has the fewest free ones which suffice, the first of
-// equals; nil if none has enough.
+// Choose returns count free shards of the GPU with the fewest free shards that suffice, the first
+// on a tie. It returns nil if no GPU has enough.
 func (s *Shards) Choose(free *bitset.Set, count int) *bitset.Set {
 	best := -1
 	fewest := s.Per + 1

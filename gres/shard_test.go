@@ -13,11 +13,11 @@ func TestShards(t *testing.T) {
 	if s.Per != 4 || !slices.Equal(s.GPUs, []int{0, 1}) || s.All().Len() != 8 {
 		t.Fatalf("%+v", s)
 	}
-	if name, bars := s.Bars("gpu", bitset.Of(1)); name != "shard" || !slices.Equal(bars.Slice(), []int{4, 5, 6, 7}) {
-		t.Errorf("GPU 1 bars %s %v", name, bars.Slice())
+	if name, blocked := s.Bars("gpu", bitset.Of(1)); name != "shard" || !slices.Equal(blocked.Slice(), []int{4, 5, 6, 7}) {
+		t.Errorf("GPU 1 blocks %s %v", name, blocked.Slice())
 	}
-	if name, bars := s.Bars("shard", bitset.Of(2, 3)); name != "gpu" || !slices.Equal(bars.Slice(), []int{0}) {
-		t.Errorf("shards of GPU 0 bar %s %v", name, bars.Slice())
+	if name, blocked := s.Bars("shard", bitset.Of(2, 3)); name != "gpu" || !slices.Equal(blocked.Slice(), []int{0}) {
+		t.Errorf("shards of GPU 0 block %s %v", name, blocked.Slice())
 	}
 	free := bitset.Of(0, 1, 2, 5, 6)
 	for count, want := range map[int][]int{1: {5}, 2: {5, 6}, 3: {0, 1, 2}, 4: nil} {

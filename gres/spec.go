@@ -8,29 +8,28 @@ import (
 	"strings"
 )
 
-// maxItems bounds a list, so that a hostile option costs nothing.
+// maxItems limits the length of a GRES list, which bounds the cost of hostile input.
 const maxItems = 256
 
-// ErrorText is what Slurm's commands print for a list that cannot be read or
-// names a kind that the cluster does not have.
+// ErrorText is Slurm's message for a GRES list that is malformed or names an unknown GRES.
 const ErrorText = "Invalid generic resource (gres) specification"
 
-// SpecError says what is wrong with a list of generic resources.
+// SpecError reports an invalid GRES list.
 type SpecError struct{ Text, Why string }
 
-// Error gives Slurm's wording first.
+// Error starts with Slurm's text for the same error.
 func (e *SpecError) Error() string {
 	return fmt.Sprintf("%s: %q: %s", ErrorText, e.Text, e.Why)
 }
 
-// ParseSpec reads a list as sbatch(1) documents it for --gres: items separated
-// by commas, each name, name:count, name:type or name:type:count. A count may
-// end in k, m, g or t (powers of 1024) and is 1 if it is left out. "" and "none"
-// are the empty list. Of items of the same name and type the last counts.
+// ParseSpec parses a --gres value (sbatch(1)): comma-separated items of the form name, name:count,
+// name:type or name:type:count. A count defaults to 1 and may end in k, m, g or t (powers of
+// 1024). "" and "none" yield an empty list. If a name and type repeat, the last item wins. Errors
+// are of type *SpecError.
 func ParseSpec(text string) (Spec, error) { return parseSpec(text, "") }
 
-// ParseCounts reads the list of an option that is about one kind only, such as
-// --gpus: items count, type or type:count.
+// ParseCounts parses the value of an option for one named GRES, such as --gpus. Each item is
+// count, type or type:count.
 func ParseCounts(name, text string) (Spec, error) { return parseSpec(text, name) }
 
 func parseSpec(text, name string) (Spec, error) {
@@ -38,14 +37,14 @@ func parseSpec(text, name string) (Spec, error) {
 	if text == "" || strings.EqualFold(text, "none") {
 		return nil, nil
 	}
-	parts := strings.SplitN(text, ",", maxItems+1)
-	if len(parts) > maxItems {
+	classes := strings.SplitN(text, ",", maxItems+1)
+	if len(classes) > maxItems {
 		return nil, &SpecError{text[:32] + "…", fmt.Sprintf("more than %d items", maxItems)}
 	}
-	for _, p := range parts {
-		it, why := parseItem(p, name)
-		if why != "" {
-			return nil, &SpecError{p, why}
+	for _, p := range classes {
+		it, problem := parseItem(p, name)
+		if problem != "" {
+			return nil, &SpecError{p, problem}
 		}
 		same := func(o Item) bool { return o.Name == it.Name && o.Type == it.Type }
 		if i := slices.IndexFunc(out, same); i >= 0 {
@@ -57,7 +56,8 @@ func parseSpec(text, name string) (Spec, error) {
 	return out, nil
 }
 
-// parseItem reads one item; name is given if the text holds none.
+// parseItem parses one item and returns a description of any syntax error. If name is not empty,
+// text does not contain a name.
 func parseItem(text, name string) (Item, string) {
 	text = strings.TrimPrefix(text, "gres/") // --tres-per-task=gres/gpu:1
 	fields := strings.Split(text, ":")
@@ -66,11 +66,11 @@ func parseItem(text, name string) (Item, string) {
 		it.Name = fields[0]
 		fields = fields[1:]
 	}
-	if !word(it.Name) {
-		return it, "a name has letters, digits, _, - and ., and begins with none of the last two"
+	if !isValidName(it.Name) {
+		return it, "a name may contain only letters, digits, _, - and ., and must not start with - or ."
 	}
 	if len(fields) > 2 {
-		return it, "write it as name:type:count"
+		return it, "expected name:type:count"
 	}
 	for i, f := range fields {
 		last := i == len(fields)-1
@@ -79,9 +79,9 @@ func parseItem(text, name string) (Item, string) {
 			continue
 		}
 		if i > 0 {
-			return it, fmt.Sprintf("%q is no count", f)
+			return it, fmt.Sprintf("invalid count %q", f)
 		}
-		if !word(f) {
+		if !isValidName(f) {
 			return it, fmt.Sprintf("%q is neither a type nor a count", f)
 		}
 		it.Type = f
@@ -89,7 +89,7 @@ func parseItem(text, name string) (Item, string) {
 	return it, ""
 }
 
-// parseCount reads a count with an optional suffix of a power of 1024.
+// parseCount parses a count with an optional k, m, g or t suffix (powers of 1024).
 func parseCount(s string) (uint64, bool) {
 	shift := 0
 	if n := len(s); n > 1 {
@@ -108,13 +108,15 @@ func parseCount(s string) (uint64, bool) {
 	return n << shift, true
 }
 
-// word tells whether s may be a name or a type.
-func word(s string) bool {
+// isValidName reports whether s is a valid GRES name or type.
+func isValidName(s string) bool {
 	if s == "" || len(s) > 64 || s[0] == '-' || s[0] == '.' {
 		return false
 	}
 	for _, c := range []byte(s) {
-		if c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || c == '_' || c == '-' || c == '.' {
+		isLetter := c|0x20 >= 'a' && c|0x20 <= 'z'
+		isDigit := c >= '0' && c <= '9'
+		if isLetter || isDigit || strings.IndexByte("_-.", c) >= 0 {
 			continue
 		}
 		return false
@@ -122,7 +124,7 @@ func word(s string) bool {
 	return true
 }
 
-// String writes the list as --gres takes it, with plain counts.
+// String formats the list in --gres syntax, without count suffixes.
 func (s Spec) String() string {
 	var b []byte
 	for i, it := range s {
@@ -134,7 +136,7 @@ func (s Spec) String() string {
 	return string(b)
 }
 
-// String writes name:type:count or name:count.
+// String formats the item as name:type:count or name:count.
 func (it Item) String() string { return string(it.append(nil)) }
 
 func (it Item) append(b []byte) []byte {
@@ -145,8 +147,8 @@ func (it Item) append(b []byte) []byte {
 	return strconv.AppendUint(append(b, ':'), it.Count, 10)
 }
 
-// Add is the sum of two lists: counts of the same name and type are added. It
-// is false when a count would pass 2^63.
+// Add returns the sum of two lists, combining items of the same name and type. It returns false if
+// a count would overflow an int64.
 func (s Spec) Add(t Spec) (Spec, bool) {
 	out := slices.Clone(s)
 	for _, it := range t {
@@ -172,7 +174,7 @@ func (s Spec) add(it Item) (Spec, bool) {
 	return append(s, it), true
 }
 
-// Count is the sum over all items of a name, of whatever type.
+// Count returns the total count of the named GRES over all types.
 func (s Spec) Count(name string) uint64 {
 	var n uint64
 	for _, it := range s {

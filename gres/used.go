@@ -7,17 +7,17 @@ import (
 	"muster/internal/bitset"
 )
 
-// UsedDetail says which devices of a kind are in use, as Slurm does in brackets behind a count of GresUsed:
-// "IDX:0,2" or "IDX:N/A"; of shards how many of each GPU, "3/4,-/4", with a dash for a GPU that somebody has whole.
-// It is "" for a kind without device files, and for one that has neither a type, nor cores near it, nor shards.
-// held are the numbers in use, by name.
+// UsedDetail returns the text that Slurm prints in parentheses after a GresUsed count: "IDX:0,2"
+// or "IDX:N/A" for devices, and per-GPU usage such as "3/4,-/4" for shards, where a dash marks a
+// GPU allocated whole. It returns "" for a GRES without device files, or without any of a type,
+// CPU affinity or shards. held maps each GRES name to its allocated device numbers.
 func (v *Inventory) UsedDetail(kind Item, held map[string]*bitset.Set) string {
 	if kind.Name == Shard {
 		return v.usedShards(held)
 	}
 	var used bitset.Set
 	files := false
-	described := kind.Type != "" || kind.Name == linked && v.Shards().Per > 0
+	described := kind.Type != "" || kind.Name == gpuName && v.Shards().Per > 0
 	for i := range v.Devices {
 		if d := &v.Devices[i]; d.Name == kind.Name && d.Type == kind.Type {
 			files = files || d.File != ""
@@ -38,7 +38,7 @@ func (v *Inventory) usedShards(held map[string]*bitset.Set) string {
 	var each []string
 	for k, gpu := range s.GPUs {
 		used := strconv.Itoa(s.On(k, held[Shard]))
-		if used == "0" && held[linked].Has(gpu) {
+		if used == "0" && held[gpuName].Has(gpu) {
 			used = "-"
 		}
 		each = append(each, used+"/"+strconv.Itoa(s.Per))

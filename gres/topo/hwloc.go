@@ -11,8 +11,8 @@ import (
 	"muster/internal/bitset"
 )
 
-// The XML of hwloc 2 and 3 (www-lb.open-mpi.org/projects/hwloc, "Importing and
-// exporting topologies from/to XML files").
+// These types mirror the XML format of hwloc 2 and 3 (hwloc manual, "Importing and exporting
+// topologies from/to XML files").
 
 type hwTopology struct {
 	Objects   []hwObject    `xml:"object"`
@@ -45,47 +45,47 @@ type hwDistances struct {
 	Values  []string `xml:"u64values"`
 }
 
-// laneMBps is the bandwidth of one NVLink by which hwloc's sums are counted; those
-// of the first generation have 20,000, so counts are rounded up.
+// laneMBps is the bandwidth of one NVLink in hwloc's distance matrix. First-generation links
+// report 20,000, so lane counts are rounded up.
 const laneMBps = 25_000
 
 type hwReader struct {
-	tree
+	pciTree
 	next     int
-	gpuOf    map[string]int // GPU by the number of the object or of its OS device
+	gpuByID  map[string]int // GPU index by the hwloc ID of its PCI or OS device
 	switches map[string]bool
 }
 
-// where is what objects are below.
-type where struct {
-	above []int
-	cpus  *bitset.Set
-	numa  int
+// location is the position in the hardware tree that an object inherits from its ancestors.
+type location struct {
+	ancestors []int
+	cpus      *bitset.Set
+	numa      int
 }
 
-func readHwloc(text []byte) (*Machine, error) {
+func parseHwloc(text []byte) (*Machine, error) {
 	d := xml.NewDecoder(bytes.NewReader(text))
-	d.Strict = false // the document type names a file of hwloc's
+	d.Strict = false // the DOCTYPE refers to an external hwloc DTD
 	var top hwTopology
 	if err := d.Decode(&top); err != nil {
-		return nil, fmt.Errorf("hwloc's XML: %w", err)
+		return nil, fmt.Errorf("parse hwloc XML: %w", err)
 	}
-	r := &hwReader{gpuOf: map[string]int{}, switches: map[string]bool{}}
-	r.host = true
-	r.walk(top.Objects, where{numa: -1}, 0)
+	r := &hwReader{gpuByID: map[string]int{}, switches: map[string]bool{}}
+	r.hasHostBridges = true
+	r.walk(top.Objects, location{numa: -1}, 0)
 	for _, d := range append(top.Distances, top.Same...) {
 		if d.Name == "NVLinkBandwidth" {
-			r.distances(&d)
+			r.addNVLinks(&d)
 		}
 	}
-	m, err := r.described()
+	m, err := r.machineWithGPUs()
 	if err != nil {
-		return nil, fmt.Errorf("hwloc's XML: %w", err)
+		return nil, fmt.Errorf("parse hwloc XML: %w", err)
 	}
 	return m, nil
 }
 
-func (r *hwReader) walk(list []hwObject, w where, depth int) {
+func (r *hwReader) walk(list []hwObject, w location, depth int) {
 	if depth > 64 {
 		return
 	}
@@ -93,30 +93,30 @@ func (r *hwReader) walk(list []hwObject, w where, depth int) {
 		o := &list[i]
 		in := w
 		if o.CPUs != "" && o.Type != "PU" {
-			in.cpus = mask(o.CPUs)
+			in.cpus = parseCPUMask(o.CPUs)
 		}
-		if nodes := mask(o.Nodes); nodes != nil && nodes.Len() == 1 {
+		if nodes := parseCPUMask(o.Nodes); nodes != nil && nodes.Len() == 1 {
 			in.numa = nodes.Max()
-			in.above = []int{-1 - nodes.Max()}
+			in.ancestors = []int{-1 - nodes.Max()}
 		}
 		switch o.Type {
 		case "Bridge":
-			if len(in.above) == 0 {
-				in.above = []int{0} // below the whole machine
+			if len(in.ancestors) == 0 {
+				in.ancestors = []int{0} // directly below the machine
 			}
 			r.next++
-			in.above = append(append([]int(nil), in.above...), r.next)
+			in.ancestors = append(append([]int(nil), in.ancestors...), r.next)
 		case "PCIDev":
-			r.device(o, in)
+			r.addDevice(o, in)
 			continue
 		}
 		r.walk(o.Objects, in, depth+1)
 	}
 }
 
-// device notes a GPU or a network card.
-func (r *hwReader) device(o *hwObject, w where) {
-	c := card{bus: strings.ToLower(o.Bus), above: w.above, cpus: w.cpus, numa: w.numa}
+// addDevice records a PCI device if it is a GPU, an NVSwitch or a NIC.
+func (r *hwReader) addDevice(o *hwObject, w location) {
+	c := pciDevice{bus: strings.ToLower(o.Bus), ancestors: w.ancestors, cpus: w.cpus, numa: w.numa}
 	class, _, _ := strings.Cut(o.Class, " ")
 	gpu := isGPU(class)
 	for i := range o.Objects {
@@ -130,10 +130,10 @@ func (r *hwReader) device(o *hwObject, w where) {
 		r.switches["PCIDev:"+o.GP] = true
 	case gpu:
 		at := len(r.gpus)
-		r.gpuOf["PCIDev:"+o.GP] = at
+		r.gpuByID["PCIDev:"+o.GP] = at
 		for i := range o.Objects {
 			s := &o.Objects[i]
-			r.gpuOf["OSDev:"+s.GP] = at
+			r.gpuByID["OSDev:"+s.GP] = at
 			for _, info := range s.Info {
 				if info.Name == "NVIDIAUUID" {
 					c.uuid = info.Value
@@ -145,7 +145,8 @@ func (r *hwReader) device(o *hwObject, w where) {
 		c.name = "NIC" + strconv.Itoa(len(r.nics))
 		for i := range o.Objects {
 			s := &o.Objects[i]
-			if rdma := strings.Contains(s.Sub, "OpenFabrics") || strings.HasPrefix(s.Name, "mlx") || strings.HasPrefix(s.Name, "hfi"); rdma || !c.rdma && s.Name != "" {
+			rdma := strings.Contains(s.Sub, "OpenFabrics") || strings.HasPrefix(s.Name, "mlx") || strings.HasPrefix(s.Name, "hfi")
+			if rdma || !c.rdma && s.Name != "" {
 				c.name = s.Name
 				c.rdma = rdma
 			}
@@ -154,16 +155,16 @@ func (r *hwReader) device(o *hwObject, w where) {
 	}
 }
 
-// distances reads hwloc's NVLink bandwidths, those to switches included.
-func (r *hwReader) distances(d *hwDistances) {
+// addNVLinks records the links in hwloc's NVLink bandwidth matrix, including those to NVSwitches.
+func (r *hwReader) addNVLinks(d *hwDistances) {
 	names := strings.Fields(strings.Join(d.Indexes, " "))
 	values := strings.Fields(strings.Join(d.Values, " "))
-	if len(names) > most || len(values) != len(names)*len(names) {
+	if len(names) > maxDevices || len(values) != len(names)*len(names) {
 		return
 	}
 	switched := make([]int, len(r.gpus))
 	for i, from := range names {
-		g, ok := r.gpuOf[from]
+		g, ok := r.gpuByID[from]
 		if !ok {
 			continue
 		}
@@ -173,12 +174,12 @@ func (r *hwReader) distances(d *hwDistances) {
 				continue
 			}
 			lanes := int(min((v+laneMBps-1)/laneMBps, 255))
-			if other, ok := r.gpuOf[to]; ok && other != g {
-				r.link(g, other, gres.LinkOf(gres.NV, uint8(lanes)))
+			if other, ok := r.gpuByID[to]; ok && other != g {
+				r.addLink(g, other, gres.LinkOf(gres.NV, uint8(lanes)))
 			} else if r.switches[to] {
 				switched[g] += lanes
 			}
 		}
 	}
-	r.tree.switched(switched)
+	r.pciTree.linkThroughSwitch(switched)
 }

@@ -11,14 +11,14 @@ import (
 	"muster/internal/bitset"
 )
 
-// escapes are the underlines that nvidia-smi writes even into files.
-const escapes = "\x1b\\[[0-9;]*m"
+// ansiEscapes matches the underline codes that nvidia-smi emits even into a file.
+const ansiEscapes = "\x1b\\[[0-9;]*m"
 
-// readMatrix reads the output of nvidia-smi topo -m: a line of names, a line of
-// cells for each, then for GPUs the CPUs and the NUMA domain near them, then a
-// legend with the names of network cards. Rows of cards may be missing.
-func readMatrix(text string) (*Machine, error) {
-	text = regexp.MustCompile(escapes).ReplaceAllString(text, "")
+// parseMatrix parses the output of `nvidia-smi topo -m`: a header of device names, one row of
+// links per device (GPU rows end with CPU and NUMA affinity), and a legend with the NIC names. NIC
+// rows may be missing.
+func parseMatrix(text string) (*Machine, error) {
+	text = regexp.MustCompile(ansiEscapes).ReplaceAllString(text, "")
 	var names []string
 	rows := map[string][]string{}
 	legend := map[string]string{}
@@ -42,8 +42,8 @@ func readMatrix(text string) (*Machine, error) {
 			rows[f[0]] = f[1:]
 		}
 	}
-	if len(names) > most {
-		return nil, fmt.Errorf("matrix: %d devices, want at most %d", len(names), most)
+	if len(names) > maxDevices {
+		return nil, fmt.Errorf("topology matrix has %d devices, want at most %d", len(names), maxDevices)
 	}
 	m := &Machine{}
 	links := make(gres.Links, len(names)*len(names))
@@ -51,12 +51,12 @@ func readMatrix(text string) (*Machine, error) {
 		row := rows[name]
 		gpu := strings.HasPrefix(name, "GPU") && len(m.NICs) == 0
 		if gpu && len(row) < len(names) {
-			return nil, fmt.Errorf("matrix: %s has %d cells, want one for each of %d devices", name, len(row), len(names))
+			return nil, fmt.Errorf("topology matrix: %s has %d cells, want one for each of the %d devices", name, len(row), len(names))
 		}
 		for k := range min(len(row), len(names)) {
 			l, ok := gres.ParseLink(row[k])
 			if !ok {
-				return nil, fmt.Errorf("matrix: %s to %s: %q is no link", name, names[k], row[k])
+				return nil, fmt.Errorf("topology matrix: %s to %s: unknown link type %q", name, names[k], row[k])
 			}
 			links[i*len(names)+k] = l
 			if links[k*len(names)+i] == 0 {
@@ -68,7 +68,7 @@ func readMatrix(text string) (*Machine, error) {
 			m.addGPU(row[len(names):])
 			continue
 		}
-		nic := gres.NIC{Name: name, Role: gres.ParseRole(roles[name]), RDMA: true} // only such are listed
+		nic := gres.NIC{Name: name, Role: gres.ParseRole(roles[name]), RDMA: true} // nvidia-smi lists only RDMA NICs
 		if real := legend[name]; real != "" {
 			nic.Name = real
 		}
@@ -79,12 +79,12 @@ func readMatrix(text string) (*Machine, error) {
 	return m, nil
 }
 
-// addGPU adds a GPU with what stands behind the cells of its row.
+// addGPU adds a GPU given the affinity columns of its row.
 func (m *Machine) addGPU(rest []string) {
 	d := gres.Device{Name: "gpu", Index: len(m.Devices)}
 	numa := -1
 	if len(rest) > 0 {
-		d.Cores = cpuList(rest[0])
+		d.Cores = parseCPUList(rest[0])
 	}
 	if len(rest) > 1 {
 		if n, err := strconv.Atoi(rest[1]); err == nil {
@@ -95,8 +95,8 @@ func (m *Machine) addGPU(rest []string) {
 	m.NUMA = append(m.NUMA, numa)
 }
 
-// cpuList reads 0-23,48-71; nil for what is no list.
-func cpuList(text string) *bitset.Set {
+// parseCPUList parses a list such as 0-23,48-71. It returns nil if the text is not a list.
+func parseCPUList(text string) *bitset.Set {
 	out := &bitset.Set{}
 	for part := range strings.SplitSeq(text, ",") {
 		lo, hi, ranged := strings.Cut(part, "-")
@@ -113,8 +113,8 @@ func cpuList(text string) *bitset.Set {
 	return out
 }
 
-// Write prints a machine as nvidia-smi topo -m does. Other names than NIC0 and so
-// on stand in the legend, with the role of each card.
+// Write prints the machine in the format of `nvidia-smi topo -m`, with the name and role of each
+// NIC in the legend.
 func (m *Machine) Write(w io.Writer) error {
 	var b strings.Builder
 	n := len(m.Devices) + len(m.NICs)
@@ -146,12 +146,12 @@ func (m *Machine) Write(w io.Writer) error {
 		}
 		b.WriteByte('\n')
 	}
-	m.legend(&b)
+	m.writeLegend(&b)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func (m *Machine) legend(b *strings.Builder) {
+func (m *Machine) writeLegend(b *strings.Builder) {
 	b.WriteString(`
 Legend:
 

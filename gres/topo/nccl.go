@@ -11,8 +11,8 @@ import (
 	"muster/gres"
 )
 
-// The format of NCCL_TOPO_FILE is that of NCCL's own dumps
-// (docs.nvidia.com, NCCL_TOPO_DUMP_FILE); RCCL's has xmgi elements besides.
+// These types mirror the NCCL_TOPO_FILE format, which NCCL_TOPO_DUMP_FILE produces. RCCL's variant
+// adds xgmi elements.
 
 type ncclSystem struct {
 	CPUs []ncclCPU `xml:"cpu"`
@@ -48,18 +48,18 @@ type ncclNet struct {
 	Name string `xml:"name,attr"`
 }
 
-// ncclReader walks through the elements.
+// ncclReader builds a pciTree from the elements of an NCCL topology.
 type ncclReader struct {
-	tree
-	next int // number of the next domain or bridge
+	pciTree
+	next int // last ID given to a NUMA domain or bridge
 	gpu  []*ncclGPU
 	dev  []int
 }
 
-func readNCCL(text []byte) (*Machine, error) {
+func parseNCCL(text []byte) (*Machine, error) {
 	var s ncclSystem
 	if err := xml.NewDecoder(bytes.NewReader(text)).Decode(&s); err != nil {
-		return nil, fmt.Errorf("NCCL topology: %w", err)
+		return nil, fmt.Errorf("parse NCCL topology: %w", err)
 	}
 	var r ncclReader
 	for i := range s.CPUs {
@@ -69,26 +69,26 @@ func readNCCL(text []byte) (*Machine, error) {
 			numa = -1
 		}
 		r.next++
-		if err := r.walk(c.PCI, []int{r.next}, &card{cpus: mask(c.Affinity), numa: numa}); err != nil {
+		if err := r.walk(c.PCI, []int{r.next}, &pciDevice{cpus: parseCPUMask(c.Affinity), numa: numa}); err != nil {
 			return nil, err
 		}
 	}
-	r.number()
-	r.links()
-	m, err := r.described()
+	r.sortGPUs()
+	r.addLinks()
+	m, err := r.machineWithGPUs()
 	if err != nil {
-		return nil, fmt.Errorf("NCCL topology: %w", err)
+		return nil, fmt.Errorf("parse NCCL topology: %w", err)
 	}
 	return m, nil
 }
 
-func (r *ncclReader) walk(list []ncclPCI, above []int, domain *card) error {
-	if len(above) > 64 {
-		return fmt.Errorf("NCCL topology: bridges are more than 64 deep")
+func (r *ncclReader) walk(list []ncclPCI, ancestors []int, domain *pciDevice) error {
+	if len(ancestors) > 64 {
+		return fmt.Errorf("parse NCCL topology: bridges are nested more than 64 deep")
 	}
 	for i := range list {
 		p := &list[i]
-		c := card{bus: strings.ToLower(p.Bus), above: above, cpus: domain.cpus, numa: domain.numa}
+		c := pciDevice{bus: strings.ToLower(p.Bus), ancestors: ancestors, cpus: domain.cpus, numa: domain.numa}
 		class := strings.TrimPrefix(strings.ToLower(p.Class), "0x")
 		switch {
 		case p.GPU != nil, isGPU(class):
@@ -102,7 +102,7 @@ func (r *ncclReader) walk(list []ncclPCI, above []int, domain *card) error {
 			}
 			r.dev = append(r.dev, dev)
 		case strings.HasPrefix(class, "02"):
-			// What a topology file names is used for RDMA, whatever its class.
+			// NCCL lists only the NICs that it uses for RDMA, whatever their PCI class.
 			c.name = "NIC" + strconv.Itoa(len(r.nics))
 			c.rdma = true
 			if len(p.Nets) > 0 && p.Nets[0].Name != "" {
@@ -112,7 +112,7 @@ func (r *ncclReader) walk(list []ncclPCI, above []int, domain *card) error {
 		}
 		if len(p.PCI) > 0 {
 			r.next++
-			below := append(append([]int(nil), above...), r.next)
+			below := append(append([]int(nil), ancestors...), r.next)
 			if err := r.walk(p.PCI, below, domain); err != nil {
 				return err
 			}
@@ -121,14 +121,14 @@ func (r *ncclReader) walk(list []ncclPCI, above []int, domain *card) error {
 	return nil
 }
 
-// isGPU tells whether a PCI class is one of GPUs: 3D controllers, display
-// controllers that are not VGA, and processing accelerators.
+// isGPU reports whether a PCI class code denotes a GPU: a 3D controller, a non-VGA display
+// controller or a processing accelerator.
 func isGPU(class string) bool {
 	return strings.HasPrefix(class, "0302") || strings.HasPrefix(class, "0380") || strings.HasPrefix(class, "12")
 }
 
-// number puts the GPUs in the order of their device numbers.
-func (r *ncclReader) number() {
+// sortGPUs orders the GPUs by device number.
+func (r *ncclReader) sortGPUs() {
 	sort.Stable(byDev{r})
 }
 
@@ -142,9 +142,8 @@ func (b byDev) Swap(i, k int) {
 	b.dev[i], b.dev[k] = b.dev[k], b.dev[i]
 }
 
-// links notes NVLinks and XGMI. Two GPUs with links to a switch (class 0680) reach
-// each other with as many lanes as the one with fewer has.
-func (r *ncclReader) links() {
+// addLinks records the NVLink and XGMI connections. Links to PCI class 0680 go to an NVSwitch.
+func (r *ncclReader) addLinks() {
 	at := map[string]int{}
 	for i := range r.gpus {
 		at[r.gpus[i].bus] = i
@@ -156,26 +155,27 @@ func (r *ncclReader) links() {
 		}
 		for _, l := range g.NVLink {
 			if k, ok := at[strings.ToLower(l.Target)]; ok && k != i {
-				r.link(i, k, gres.LinkOf(gres.NV, l.Count))
+				r.addLink(i, k, gres.LinkOf(gres.NV, l.Count))
 			} else if strings.HasPrefix(strings.TrimPrefix(l.Class, "0x"), "0680") {
 				switched[i] += int(l.Count)
 			}
 		}
 		for _, l := range g.XGMI {
 			if k, ok := at[strings.ToLower(l.Target)]; ok && k != i {
-				r.link(i, k, gres.LinkOf(gres.XGMI, l.Count))
+				r.addLink(i, k, gres.LinkOf(gres.XGMI, l.Count))
 			}
 		}
 	}
-	r.tree.switched(switched)
+	r.pciTree.linkThroughSwitch(switched)
 }
 
-// switched links all GPUs that have lanes to switches with each other.
-func (t *tree) switched(lanes []int) {
+// linkThroughSwitch connects every pair of GPUs that have NVSwitch lanes, with the smaller of
+// their lane counts.
+func (t *pciTree) linkThroughSwitch(lanes []int) {
 	for i := range lanes {
 		for k := range i {
 			if n := min(lanes[i], lanes[k], 255); n > 0 {
-				t.link(i, k, gres.LinkOf(gres.NV, uint8(n)))
+				t.addLink(i, k, gres.LinkOf(gres.NV, uint8(n)))
 			}
 		}
 	}

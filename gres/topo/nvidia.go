@@ -8,45 +8,44 @@ import (
 	"muster/gres"
 )
 
-// NVIDIALine is one line of what the program muster-nvml prints: first a list of the
-// GPUs, then errors of theirs as they come.
+// NVMLMessage is one JSON line from muster-nvml. The first line lists the GPUs, and later lines
+// report errors as they occur.
 type NVIDIALine struct {
 	GPUs  []NVIDIAGPU  `json:"gpus,omitempty"`
 	Error *NVIDIAError `json:"error,omitempty"`
 }
 
-// NVIDIAGPU is a GPU as NVIDIA's management library (NVML) knows it.
+// NVMLGPU is a GPU as reported by the NVIDIA Management Library (NVML).
 type NVIDIAGPU struct {
-	Bus    string        `json:"bus"` // PCI bus id, as in sysfs: 0000:07:00.0
+	Bus    string        `json:"bus"` // PCI bus ID as in sysfs, such as 0000:07:00.0
 	UUID   string        `json:"uuid"`
-	Minor  int           `json:"minor"` // its device file is /dev/nvidia and this number
+	Minor  int           `json:"minor"` // N in the device file /dev/nvidiaN
 	Model  string        `json:"model"`
 	Links  []NVIDIALink  `json:"links,omitempty"`
-	Slices []NVIDIASlice `json:"slices,omitempty"` // where the GPU is divided (MIG)
+	Slices []NVIDIASlice `json:"slices,omitempty"` // MIG instances, if MIG is enabled
 }
 
-// NVIDIALink is the NVLinks of a GPU that end at the same device.
+// NVMLLink is the bundle of a GPU's NVLinks that end at one device.
 type NVIDIALink struct {
-	To    string `json:"to,omitempty"` // PCI bus id of a GPU; "": an NVSwitch
+	To    string `json:"to,omitempty"` // PCI bus ID of the peer GPU; empty for an NVSwitch
 	Lanes int    `json:"lanes"`
 }
 
-// NVIDIASlice is a part of a GPU that programs see as a GPU of its own.
+// MIGSlice is a MIG instance, which programs see as a separate GPU.
 type NVIDIASlice struct {
 	UUID    string `json:"uuid"`
-	Profile string `json:"profile"` // 1g.10gb
-	File    string `json:"file"`    // whoever cannot open it cannot use the slice
+	Profile string `json:"profile"` // such as 1g.10gb
+	File    string `json:"file"`    // capability file that controls access to the slice
 }
 
-// NVIDIAError is an error that the driver reports of a GPU. Its number is an Xid
-// (docs.nvidia.com, XID Errors).
+// XIDError is a GPU error reported by the driver (NVIDIA, "XID Errors").
 type NVIDIAError struct {
-	UUID string `json:"uuid"` // "": of no single GPU
+	UUID string `json:"uuid"` // empty if the error is not specific to one GPU
 	XID  uint64 `json:"xid"`
 }
 
-// Serious tells whether the GPU or its links are at fault. The other errors come from
-// programs, and the GPU is well after them.
+// IsHardwareFault reports whether the GPU or its links are at fault. Other errors are caused by
+// applications and leave the GPU usable.
 func (e *NVIDIAError) Serious() bool {
 	switch e.XID {
 	case 13, 31, 43, 45, 68, 109:
@@ -55,27 +54,27 @@ func (e *NVIDIAError) Serious() bool {
 	return true
 }
 
-// ReadNVIDIA reads one line.
+// ParseNVMLMessage parses one line of muster-nvml's output.
 func ReadNVIDIA(line []byte) (*NVIDIALine, error) {
 	l := new(NVIDIALine)
 	if err := json.Unmarshal(line, l); err != nil {
-		return nil, fmt.Errorf("line of muster-nvml: %w", err)
+		return nil, fmt.Errorf("parse muster-nvml output: %w", err)
 	}
-	if len(l.GPUs) > most {
-		return nil, fmt.Errorf("muster-nvml names %d GPUs, want at most %d", len(l.GPUs), most)
+	if len(l.GPUs) > maxDevices {
+		return nil, fmt.Errorf("muster-nvml reports %d GPUs, want at most %d", len(l.GPUs), maxDevices)
 	}
 	return l, nil
 }
 
-// nvidia adds what NVML knows to the GPUs that the bus shows: ids, models and links. A
-// divided GPU gives its place to its slices.
-func (t *tree) nvidia(list []NVIDIAGPU) {
+// applyNVML adds NVML's UUIDs, models and links to the GPUs found on the PCI bus. A GPU in MIG
+// mode is replaced by its slices.
+func (t *pciTree) applyNVML(list []NVIDIAGPU) {
 	known := map[string]*NVIDIAGPU{}
 	for i := range list {
 		known[strings.ToLower(list[i].Bus)] = &list[i]
 	}
-	var gpus []card
-	at := map[string]int{} // of whole GPUs, by bus id
+	var gpus []pciDevice
+	at := map[string]int{} // index of each whole GPU, by bus ID
 	for _, c := range t.gpus {
 		g := known[c.bus]
 		switch {
@@ -83,11 +82,11 @@ func (t *tree) nvidia(list []NVIDIAGPU) {
 			gpus = append(gpus, c)
 			continue
 		case len(g.Slices) > 0:
-			gpus = append(gpus, divided(c, g)...)
+			gpus = append(gpus, migDevices(c, g)...)
 			continue
 		}
 		c.uuid = g.UUID
-		c.model = modelWord(g.Model)
+		c.model = gresType(g.Model)
 		c.file = fmt.Sprintf("/dev/nvidia%d", g.Minor)
 		at[c.bus] = len(gpus)
 		gpus = append(gpus, c)
@@ -99,30 +98,30 @@ func (t *tree) nvidia(list []NVIDIAGPU) {
 			if l.To == "" {
 				lanes[i] += l.Lanes
 			} else if k, whole := at[strings.ToLower(l.To)]; whole && k != i {
-				t.link(i, k, gres.LinkOf(gres.NV, uint8(min(max(l.Lanes, 0), 255))))
+				t.addLink(i, k, gres.LinkOf(gres.NV, uint8(min(max(l.Lanes, 0), 255))))
 			}
 		}
 	}
-	t.switched(lanes)
+	t.linkThroughSwitch(lanes)
 }
 
-// divided are the cards of a GPU that is divided. Slices reach each other by the bus only.
-func divided(whole card, g *NVIDIAGPU) []card {
-	var out []card
+// migDevices returns one device per MIG slice of a GPU. Slices have no NVLinks.
+func migDevices(whole pciDevice, g *NVIDIAGPU) []pciDevice {
+	var out []pciDevice
 	for _, s := range g.Slices {
 		c := whole
 		c.uuid = s.UUID
 		c.model = s.Profile
 		c.file = s.File
-		c.whole = fmt.Sprintf("/dev/nvidia%d", g.Minor)
+		c.parentFile = fmt.Sprintf("/dev/nvidia%d", g.Minor)
 		out = append(out, c)
 	}
 	return out
 }
 
-// modelWord is the type by which users ask for a GPU, out of the name that NVIDIA gives
-// it: a100 of "NVIDIA A100-SXM4-80GB", rtx_4090 of "NVIDIA GeForce RTX 4090".
-func modelWord(name string) string {
+// gresType derives a GRES type from NVIDIA's product name: a100 from "NVIDIA A100-SXM4-80GB", and
+// rtx_4090 from "NVIDIA GeForce RTX 4090".
+func gresType(name string) string {
 	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return r == ' ' || r == '-' })
 	for i, w := range words {
 		switch w {

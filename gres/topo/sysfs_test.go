@@ -6,8 +6,8 @@ import (
 	"testing/fstest"
 )
 
-// sysTree makes files and links of a /sys.
-func sysTree(files map[string]string, links map[string]string) fstest.MapFS {
+// fakeSysfs returns a /sys with the given files and symbolic links.
+func fakeSysfs(files map[string]string, links map[string]string) fstest.MapFS {
 	out := fstest.MapFS{}
 	for name, text := range files {
 		out[name] = &fstest.MapFile{Data: []byte(text + "\n")}
@@ -18,7 +18,7 @@ func sysTree(files map[string]string, links map[string]string) fstest.MapFS {
 	return out
 }
 
-func TestSysfs(t *testing.T) {
+func TestDetect(t *testing.T) {
 	files := map[string]string{}
 	links := map[string]string{}
 	put := func(bus, above, class, vendor, numa, cpus string) {
@@ -33,7 +33,7 @@ func TestSysfs(t *testing.T) {
 	put("0000:07:00.0", "pci0000:00/0000:00:03.0", "0x020000", "0x8086", "0", "0-3")
 	put("0000:08:00.0", "pci0000:00/0000:00:04.0", "0x020000", "0x8086", "0", "0-3") // no driver
 	put("0000:81:00.0", "pci0000:80/0000:80:01.0", "0x030000", "0x10de", "1", "4-7")
-	put("0000:82:00.0", "pci0000:80/0000:80:02.0", "0x030000", "0x1a03", "1", "4-7") // the board's own display
+	put("0000:82:00.0", "pci0000:80/0000:80:02.0", "0x030000", "0x1a03", "1", "4-7") // the BMC's display adapter
 	files["devices/pci0000:00/0000:00:02.0/0000:06:00.0/infiniband/mlx5_0/x"] = ""
 	files["devices/pci0000:00/0000:00:02.0/0000:06:00.0/net/ib0/x"] = ""
 	files["devices/pci0000:00/0000:00:03.0/0000:07:00.0/net/eth0/x"] = ""
@@ -45,7 +45,7 @@ func TestSysfs(t *testing.T) {
 	files[kfd+"2/properties"] = "domain 0\nlocation_id 1280"
 	files[kfd+"1/io_links/0/properties"] = "type 2\nnode_from 1\nnode_to 0"
 	files[kfd+"1/io_links/1/properties"] = "type 11\nnode_from 1\nnode_to 2"
-	m, err := Sysfs(sysTree(files, links), nil)
+	m, err := Sysfs(fakeSysfs(files, links), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,15 +69,15 @@ NIC1 PHB PHB PHB SYS PHB X`
 	}
 }
 
-func TestSysfsWithoutDevices(t *testing.T) {
-	for name, sys := range map[string]fstest.MapFS{"no PCI": {}, "no cards": sysTree(map[string]string{"bus/pci/devices/0000:00:00.0/class": "0x060000"}, nil)} {
+func TestDetect_NoDevices(t *testing.T) {
+	for name, sys := range map[string]fstest.MapFS{"no PCI": {}, "no cards": fakeSysfs(map[string]string{"bus/pci/devices/0000:00:00.0/class": "0x060000"}, nil)} {
 		if m, err := Sysfs(sys, nil); m != nil || err != nil {
 			t.Errorf("%s: %+v, %v", name, m, err)
 		}
 	}
 }
 
-// nvidiaBus has four GPUs, two below each of two domains.
+// nvidiaBus returns a /sys with two GPUs in each of two NUMA domains.
 func nvidiaBus() fstest.MapFS {
 	files := map[string]string{}
 	links := map[string]string{}
@@ -87,10 +87,10 @@ func nvidiaBus() fstest.MapFS {
 		links["bus/pci/devices/"+at[0]] = "../../../" + dir
 		files[dir+"/class"], files[dir+"/vendor"], files[dir+"/numa_node"] = "0x030200", "0x10de", at[1][8:9]
 	}
-	return sysTree(files, links)
+	return fakeSysfs(files, links)
 }
 
-func TestNVIDIA(t *testing.T) {
+func TestDetect_NVML(t *testing.T) {
 	line, err := ReadNVIDIA([]byte(`{"gpus":[
 		{"bus":"0000:A0:00.0","uuid":"GPU-d","minor":0,"model":"NVIDIA H100 80GB HBM3","links":[{"lanes":18}]},
 		{"bus":"0000:10:00.0","uuid":"GPU-a","minor":3,"model":"NVIDIA H100 80GB HBM3","links":[{"lanes":16},{"to":"0000:20:00.0","lanes":2}]},
@@ -121,7 +121,7 @@ GPU4 NV16 SYS PHB PHB X N/A 8`
 	}
 }
 
-func TestSeriousErrorsOfGPUs(t *testing.T) {
+func TestIsHardwareFault(t *testing.T) {
 	for xid, want := range map[uint64]bool{13: false, 31: false, 48: true, 79: true} {
 		if e := (&NVIDIAError{XID: xid}); e.Serious() != want {
 			t.Errorf("Xid %d: serious %v", xid, !want)

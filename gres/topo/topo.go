@@ -1,5 +1,8 @@
-// Package topo reads descriptions of a node's GPUs, network cards and the links
-// between them, and writes them as the matrix of nvidia-smi topo -m.
+// Package topo discovers and parses the topology of a node's GPUs and NICs.
+//
+// [Detect] reads it from sysfs and NVML. [Parse] reads it from the output of `nvidia-smi topo -m`,
+// an NCCL topology file or hwloc XML. Both return a [Machine], which [Machine.Write] prints in
+// nvidia-smi's format.
 package topo
 
 import (
@@ -11,78 +14,77 @@ import (
 	"muster/internal/bitset"
 )
 
-// most bounds the GPUs and cards of one description.
-const most = 256
+// maxDevices limits the total number of GPUs and NICs in a topology.
+const maxDevices = 256
 
-// Machine is what a description says. The Cores of its devices are the CPUs near
-// them, by the machine's own numbers; nil if it does not say.
+// Machine is the topology of one node. Device.Cores holds the operating system's numbers of the
+// nearby CPUs, or nil if they are unknown.
 type Machine struct {
 	gres.Inventory
-	NUMA    []int          // domain of each GPU, -1 if not known
-	Parents map[int]string // for each GPU that is a slice, the device file of the whole
+	NUMA    []int          // NUMA domain of each GPU; -1 if unknown
+	Parents map[int]string // device file of the parent GPU of each MIG slice, by GPU index
 }
 
-// Read finds out which kind of description it is given: the output of nvidia-smi
-// topo -m (or the same as tab-separated values), an NCCL or RCCL topology file, or
-// hwloc's XML.
+// Parse detects the format of a topology description and parses it. It accepts the output of
+// `nvidia-smi topo -m`, an NCCL or RCCL topology file, and hwloc XML.
 func Read(text []byte) (*Machine, error) {
 	head := text[:min(len(text), 4096)]
 	switch {
 	case bytes.Contains(head, []byte("<system")):
-		return readNCCL(text)
+		return parseNCCL(text)
 	case bytes.Contains(head, []byte("<topology")):
-		return readHwloc(text)
+		return parseHwloc(text)
 	case bytes.Contains(text, []byte("GPU0")):
-		return readMatrix(string(text))
+		return parseMatrix(string(text))
 	}
-	return nil, errors.New("neither nvidia-smi's matrix, nor an NCCL topology, nor hwloc's XML")
+	return nil, errors.New("unknown topology format; want the output of nvidia-smi topo -m, an NCCL topology file or hwloc XML")
 }
 
-// card is a GPU or a network card in a tree of bridges.
-type card struct {
-	name  string
-	bus   string // PCI bus id, lower case
-	above []int  // numbers of what it is below, from the NUMA domain to the last bridge
-	cpus  *bitset.Set
-	numa  int
-	model string
-	uuid  string
-	file  string // device file
-	whole string // device file of the GPU that it is a slice of
-	seen  string // variables that name the device to programs
-	rdma  bool
+// pciDevice is a GPU or NIC with its position in the PCI tree.
+type pciDevice struct {
+	name       string
+	bus        string // PCI bus ID in lower case
+	ancestors  []int  // IDs of its ancestors, from the NUMA domain down to the nearest bridge
+	cpus       *bitset.Set
+	numa       int
+	model      string
+	uuid       string
+	file       string // device file
+	parentFile string // for a MIG slice, the device file of its GPU
+	visibleEnv string // see gres.Device.VisibleEnv
+	rdma       bool
 }
 
-// tree is what the XML formats have in common. above[0] of a card is its NUMA
-// domain; where host is true, above[1] is its host bridge.
-type tree struct {
-	gpus, nics []card
-	host       bool
-	peer       map[[2]int]gres.Link // links between GPUs, both ways
+// pciTree is the intermediate form shared by all readers. A device's ancestors[0] is its NUMA
+// domain and, if hasHostBridges is set, ancestors[1] is its host bridge.
+type pciTree struct {
+	gpus, nics     []pciDevice
+	hasHostBridges bool
+	peer           map[[2]int]gres.Link // direct GPU-to-GPU links, stored in both directions
 }
 
-// machine makes the matrix out of the places in the tree.
-func (t *tree) machine() (*Machine, error) {
-	if len(t.gpus)+len(t.nics) > most {
-		return nil, fmt.Errorf("more than %d devices are described", most)
+// machine converts the tree into a Machine with a link matrix.
+func (t *pciTree) machine() (*Machine, error) {
+	if len(t.gpus)+len(t.nics) > maxDevices {
+		return nil, fmt.Errorf("the topology has more than %d devices", maxDevices)
 	}
 	m := &Machine{}
 	for i := range t.gpus {
 		g := &t.gpus[i]
-		m.Devices = append(m.Devices, gres.Device{Name: "gpu", Type: g.model, Index: i, UUID: g.uuid, Cores: g.cpus, File: g.file, Visible: g.seen})
+		m.Devices = append(m.Devices, gres.Device{Name: "gpu", Type: g.model, Index: i, UUID: g.uuid, Cores: g.cpus, File: g.file, Visible: g.visibleEnv})
 		m.NUMA = append(m.NUMA, g.numa)
-		if g.whole != "" {
+		if g.parentFile != "" {
 			if m.Parents == nil {
 				m.Parents = map[int]string{}
 			}
-			m.Parents[i] = g.whole
+			m.Parents[i] = g.parentFile
 		}
 	}
 	for i := range t.nics {
 		c := &t.nics[i]
 		m.NICs = append(m.NICs, gres.NIC{Name: c.name, RDMA: c.rdma})
 	}
-	all := append(append([]card(nil), t.gpus...), t.nics...)
+	all := append(append([]pciDevice(nil), t.gpus...), t.nics...)
 	for i := range all {
 		for k := range all {
 			l, known := t.peer[[2]int{i, k}]
@@ -96,12 +98,12 @@ func (t *tree) machine() (*Machine, error) {
 	return m, nil
 }
 
-// path is the way between two cards, by the lowest thing that both are below. A
-// switch is one bridge up and one bridge down, so cards that are at most one
-// bridge below a common one are on one switch.
-func (t *tree) path(a, b *card, same bool) gres.Path {
+// path classifies the connection between two devices by their lowest common ancestor. A PCIe
+// switch appears as an upstream and a downstream bridge, so devices at most one bridge below a
+// common bridge share a switch.
+func (t *pciTree) path(a, b *pciDevice, same bool) gres.Path {
 	common := 0
-	for common < len(a.above) && common < len(b.above) && a.above[common] == b.above[common] {
+	for common < len(a.ancestors) && common < len(b.ancestors) && a.ancestors[common] == b.ancestors[common] {
 		common++
 	}
 	switch {
@@ -109,35 +111,36 @@ func (t *tree) path(a, b *card, same bool) gres.Path {
 		return gres.Self
 	case common == 0:
 		return gres.SYS
-	case common == 1 && t.host:
+	case common == 1 && t.hasHostBridges:
 		return gres.NODE
-	case common == 1, common == 2 && t.host:
+	case common == 1, common == 2 && t.hasHostBridges:
 		return gres.PHB
-	case len(a.above)-common <= 1 && len(b.above)-common <= 1:
+	case len(a.ancestors)-common <= 1 && len(b.ancestors)-common <= 1:
 		return gres.PIX
 	}
 	return gres.PXB
 }
 
-// described is machine, for texts that are there to describe GPUs.
-func (t *tree) described() (*Machine, error) {
+// machineWithGPUs is like machine but returns an error if the tree has no GPU.
+func (t *pciTree) machineWithGPUs() (*Machine, error) {
 	if len(t.gpus) == 0 {
-		return nil, errors.New("no GPU is described; a device needs its PCI class. Give the output of nvidia-smi topo -m, of lstopo with I/O devices, or a file made with NCCL_TOPO_DUMP_FILE")
+		return nil, errors.New("the topology contains no device with a GPU's PCI class; use the output of nvidia-smi topo -m, of lstopo with I/O devices, or a file created with NCCL_TOPO_DUMP_FILE")
 	}
 	return t.machine()
 }
 
-// link notes a link between two GPUs.
-func (t *tree) link(a, b int, l gres.Link) {
+// addLink records a direct link between two GPUs.
+func (t *pciTree) addLink(a, b int, l gres.Link) {
 	if t.peer == nil {
 		t.peer = map[[2]int]gres.Link{}
 	}
-	t.peer[[2]int{a, b}], t.peer[[2]int{b, a}] = l, l
+	t.peer[[2]int{a, b}] = l
+	t.peer[[2]int{b, a}] = l
 }
 
-// mask reads a set of CPUs as the kernel writes it: words of 32 bits in hex,
-// separated by commas, the highest first. It is nil for what is none.
-func mask(text string) *bitset.Set {
+// parseCPUMask parses a kernel CPU mask: comma-separated 32-bit hexadecimal words, most
+// significant first. It returns nil if the mask is invalid or empty.
+func parseCPUMask(text string) *bitset.Set {
 	out := &bitset.Set{}
 	words := bytes.Split([]byte(text), []byte(","))
 	if len(words) > 512 {

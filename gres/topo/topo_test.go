@@ -13,11 +13,11 @@ import (
 	"muster/internal/bitset"
 )
 
-// machines are all descriptions at hand: those of testdata and, if MUSTER_TOPOLOGIES
-// names a folder, all files below it.
-func machines(t *testing.T) map[string]*Machine {
+// allMachines returns the topologies in this file, in testdata and, if it is set, under the
+// directory $MUSTER_TOPOLOGIES.
+func allMachines(t *testing.T) map[string]*Machine {
 	t.Helper()
-	out := map[string]*Machine{"nccl": read(t, nvswitch), "rccl": read(t, mesh), "hwloc": read(t, power)}
+	out := map[string]*Machine{"nccl": mustParse(t, nvswitch), "rccl": mustParse(t, mesh), "hwloc": mustParse(t, power)}
 	dirs := []string{"testdata"}
 	if more := os.Getenv("MUSTER_TOPOLOGIES"); more != "" {
 		dirs = append(dirs, more)
@@ -45,7 +45,7 @@ func machines(t *testing.T) map[string]*Machine {
 	return out
 }
 
-func read(t *testing.T, text string) *Machine {
+func mustParse(t *testing.T, text string) *Machine {
 	t.Helper()
 	m, err := Read([]byte(text))
 	if err != nil {
@@ -54,7 +54,7 @@ func read(t *testing.T, text string) *Machine {
 	return m
 }
 
-// nvswitch is a machine with a switch for each two GPUs and a card, and NVSwitches.
+// nvswitch is an NCCL topology with NVSwitches, and two GPUs and a NIC on one PCIe switch.
 const nvswitch = `<system version="1">
  <cpu numaid="0" affinity="0000ffff,00000000,0000ffff">
   <pci busid="ffff:ff:01.0" class="0x060400">
@@ -70,7 +70,7 @@ const nvswitch = `<system version="1">
  </cpu>
 </system>`
 
-// mesh is a machine of four GPUs with XGMI in a ring, a card behind one more bridge.
+// mesh is an RCCL topology of four GPUs in an XGMI ring, with a NIC behind a separate bridge.
 const mesh = `<!-- a comment --><system version="2"><cpu numaid="0" affinity="000000ff">
  <pci busid="0000:01:00.0" class="0x060400">
   <pci busid="0000:02:00.0" class="0x060400"><pci busid="0000:03:00.0" class="0x060400">
@@ -83,8 +83,8 @@ const mesh = `<!-- a comment --><system version="2"><cpu numaid="0" affinity="00
  <pci busid="0000:cd:00.0" class="0x120000"><gpu dev="3"/></pci>
 </cpu></system>`
 
-// power is hwloc's view of two sockets with two GPUs each, of which the second two
-// hang on one host bridge, with an InfiniBand card beside.
+// power is hwloc XML for two sockets with two GPUs each. The second pair shares a host bridge with
+// an InfiniBand NIC.
 const power = `<?xml version="1.0" encoding="UTF-8"?>
 <!DOCTYPE topology SYSTEM "hwloc2.dtd">
 <topology version="2.0">
@@ -111,7 +111,7 @@ const power = `<?xml version="1.0" encoding="UTF-8"?>
  </distances2hetero>
 </topology>`
 
-// cells are the rows of a matrix as Write prints them, without the rest.
+// cells returns the matrix that Write prints, without the legend.
 func cells(t *testing.T, m *Machine) string {
 	t.Helper()
 	var b bytes.Buffer
@@ -122,7 +122,7 @@ func cells(t *testing.T, m *Machine) string {
 	return strings.ReplaceAll(head, "\t", " ")
 }
 
-func TestReadsTrees(t *testing.T) {
+func TestParse_XML(t *testing.T) {
 	cases := []struct{ name, text, want string }{
 		{"NCCL with NVSwitches", nvswitch, ` GPU0 GPU1 GPU2 GPU3 NIC0 CPU Affinity NUMA Affinity
 GPU0 X NV12 NV10 SYS PIX 0-15,64-79 0
@@ -144,23 +144,22 @@ GPU3 SYS SYS PHB X PHB 32-35 1
 NIC0 SYS SYS PHB PHB X`},
 	}
 	for _, c := range cases {
-		if got := cells(t, read(t, c.text)); got != c.want {
+		if got := cells(t, mustParse(t, c.text)); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.name, got, c.want)
 		}
 	}
-	if m := read(t, power); m.NICs[0].Name != "mlx5_0" || !m.NICs[0].RDMA || m.Devices[0].UUID != "GPU-1" {
+	if m := mustParse(t, power); m.NICs[0].Name != "mlx5_0" || !m.NICs[0].RDMA || m.Devices[0].UUID != "GPU-1" {
 		t.Errorf("hwloc: card %+v, GPU 0 %+v", m.NICs[0], m.Devices[0])
 	}
 }
 
-// TestReadsWhatNvidiaSMIPrints has the escapes, the legend and the blanks of the
-// program's own output.
-func TestReadsWhatNvidiaSMIPrints(t *testing.T) {
+// The input has the escape codes, legend and padding of real nvidia-smi output.
+func TestParse_NvidiaSMI(t *testing.T) {
 	text := "\t\x1b[4mGPU0\tGPU1\tNIC0\tNIC1\tCPU Affinity\tNUMA Affinity\tGPU NUMA ID\x1b[0m\n" +
 		"GPU0\t X \tNV12\tPXB\tSYS\t0-3,8-11\t0\t\tN/A\nGPU1\tNV12\t X \tSYS\tNODE\t4-7\t1\t\tN/A\n" +
 		"NIC0\tPXB\tSYS\t X \tSYS\t\t\t\t\nNIC1\tSYS\tNODE\tSYS\t X \t\t\t\t\n\n" +
 		"Legend:\n\n  X    = Self\n  SYS  = Connection traversing PCIe\n  NV#  = Connection\n\nNIC Legend:\n\n  NIC0: mlx5_0\n  NIC1: mlx5_bond_0\n"
-	m := read(t, text)
+	m := mustParse(t, text)
 	if m.NICs[0] != (gres.NIC{Name: "mlx5_0", Role: gres.Fabric, RDMA: true}) || m.NICs[1].Name != "mlx5_bond_0" || m.NICs[1].Role != gres.Storage {
 		t.Errorf("cards %+v", m.NICs)
 	}
@@ -169,30 +168,30 @@ func TestReadsWhatNvidiaSMIPrints(t *testing.T) {
 	}
 }
 
-func TestRefusesWhatItCannotRead(t *testing.T) {
+func TestParse_RejectsInvalidInput(t *testing.T) {
 	for name, text := range map[string]string{
 		"nothing": "", "another text": "hello", "a short row": "\tGPU0\tGPU1\nGPU0\tX\n", "no row": "\tGPU0\tGPU1\nGPU0\tX\tPIX\n",
 		"no link": "\tGPU0\nGPU0\tfast\n", "no classes": `<system version="1"><cpu numaid="0"><pci busid="0000:00:16.0"/></cpu></system>`,
 		"broken XML": `<system version="1"><cpu`, "no GPU": `<topology version="2.0"></topology>`, "broken hwloc": `<topology version="2.0"><object`,
 	} {
 		if m, err := Read([]byte(text)); err == nil {
-			t.Errorf("%s is read as %+v", name, m)
+			t.Errorf("%s: Parse returned %+v, want an error", name, m)
 		}
 	}
 }
 
-func TestWhatIsWrittenReadsBack(t *testing.T) {
-	for name, m := range machines(t) {
+func TestWrite_RoundTrip(t *testing.T) {
+	for name, m := range allMachines(t) {
 		var b bytes.Buffer
 		if err := m.Write(&b); err != nil {
 			t.Fatal(err)
 		}
-		got := read(t, b.String())
+		got := mustParse(t, b.String())
 		for i := range m.Devices {
-			m.Devices[i].UUID, m.Devices[i].File, m.Devices[i].Visible = "", "", "" // not in a matrix
+			m.Devices[i].UUID, m.Devices[i].File, m.Devices[i].Visible = "", "", "" // the matrix omits these
 		}
 		for i := range m.NICs {
-			m.NICs[i].RDMA = true // only such are in a matrix
+			m.NICs[i].RDMA = true // the matrix lists only RDMA NICs
 		}
 		if !reflect.DeepEqual(got, m) {
 			t.Errorf("%s: read back\n%+v\nwant\n%+v", name, got, m)
@@ -200,7 +199,7 @@ func TestWhatIsWrittenReadsBack(t *testing.T) {
 	}
 }
 
-func FuzzRead(f *testing.F) {
+func FuzzParse(f *testing.F) {
 	for _, s := range []string{nvswitch, mesh, power, "\tGPU0\tNIC0\tCPU Affinity\nGPU0\tX\tPIX\t0-3\t0\n"} {
 		f.Add([]byte(s))
 	}
@@ -215,7 +214,7 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// rating is what a set of GPUs is worth, worked out from the matrix alone.
+// rating scores a set of GPUs from the link matrix alone, independently of Layout.
 func rating(m *Machine, set, free []int) [3]int {
 	n := len(m.Devices) + len(m.NICs)
 	bandwidth := func(set []int) (weakest, sum int) {
@@ -239,7 +238,7 @@ func rating(m *Machine, set, free []int) [3]int {
 		}
 	}
 	_, left := bandwidth(rest)
-	// The cards stand before what is left; they are held equal here.
+	// NIC proximity would rank before the remainder; the test makes it equal for all sets.
 	return [3]int{weakest, sum, left}
 }
 
@@ -252,16 +251,15 @@ func has(list []int, n int) bool {
 	return false
 }
 
-// TestNoSetOfARealMachineIsBetter holds the choice against every set of so many
-// free GPUs, on all machines.
-func TestNoSetOfARealMachineIsBetter(t *testing.T) {
+// Choose is compared with an exhaustive search on every known machine.
+func TestChoose_OptimalOnRealMachines(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for name, m := range machines(t) {
+	for name, m := range allMachines(t) {
 		gpus := len(m.Devices)
 		bare := m.Inventory
 		bare.NICs = append([]gres.NIC(nil), m.NICs...)
 		for i := range bare.NICs {
-			bare.NICs[i].Role = gres.Control // no card is nearer than another
+			bare.NICs[i].Role = gres.Control // no fabric NICs, so proximity does not matter
 		}
 		layout := bare.Kinds()[0].Layout
 		for range 12 {

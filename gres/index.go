@@ -8,11 +8,11 @@ import (
 	"muster/internal/bitset"
 )
 
-// maxIndex is one more than the highest device number in a list.
+// maxIndex is the exclusive upper bound on device numbers.
 const maxIndex = 4096
 
-// FormatIndex writes device numbers as Slurm does after IDX: 0-1,3. The empty
-// set is "N/A".
+// FormatIndex formats device numbers as Slurm does after "IDX:", such as 0-1,3. The empty set is
+// "N/A".
 func FormatIndex(s *bitset.Set) string {
 	if s.Empty() {
 		return "N/A"
@@ -35,7 +35,7 @@ func FormatIndex(s *bitset.Set) string {
 	return string(b)
 }
 
-// ParseIndex reads a list of device numbers (0-1,3), each below 4096.
+// ParseIndex parses a list of device numbers such as 0-1,3. Each must be below 4096.
 func ParseIndex(text string) (*bitset.Set, error) {
 	out := &bitset.Set{}
 	if text == "" || text == "N/A" {
@@ -49,7 +49,7 @@ func ParseIndex(text string) (*bitset.Set, error) {
 		a, err1 := strconv.ParseUint(lo, 10, 32)
 		b, err2 := strconv.ParseUint(hi, 10, 32)
 		if err1 != nil || err2 != nil || a > b || b >= maxIndex {
-			return nil, fmt.Errorf("device numbers %q: %q is no number or range below %d", text, part, maxIndex)
+			return nil, fmt.Errorf("invalid device list %q: %q is not a number or range below %d", text, part, maxIndex)
 		}
 		out.AddRange(int(a), int(b)+1)
 	}

@@ -9,16 +9,15 @@ import (
 	"muster/internal/bitset"
 )
 
-// machine makes a node with GPUs whose links are given by a function, in domains
-// of some GPUs each with 8 cores, with a fabric card for each domain if cards is
-// true.
-func machine(gpus, perDomain int, cards bool, link func(i, k int) Link) *Inventory {
+// newInventory returns a node whose GPU links are given by link. Each NUMA domain has perDomain
+// GPUs, 8 cores and, if withNICs is set, one fabric NIC.
+func newInventory(gpus, perDomain int, withNICs bool, link func(i, k int) Link) *Inventory {
 	v := &Inventory{}
 	for i := range gpus {
 		d := i / perDomain
 		v.Devices = append(v.Devices, Device{Name: "gpu", Index: i, Cores: bitset.Range(8*d, 8*d+8)})
 	}
-	if cards {
+	if withNICs {
 		for d := range gpus / perDomain {
 			v.NICs = append(v.NICs, NIC{Name: "nic" + string(rune('0'+d)), RDMA: true, Role: Fabric})
 		}
@@ -43,9 +42,9 @@ func machine(gpus, perDomain int, cards bool, link func(i, k int) Link) *Invento
 
 func path(p Path) Link { return LinkOf(p, 0) }
 
-// pairs is a machine of NVLink pairs on two sockets.
-func pairs() *Inventory {
-	return machine(8, 4, true, func(i, k int) Link {
+// nvlinkPairs returns a two-socket node whose GPUs are connected in NVLink pairs.
+func nvlinkPairs() *Inventory {
+	return newInventory(8, 4, true, func(i, k int) Link {
 		switch {
 		case i/2 == k/2:
 			return LinkOf(NV, 4)
@@ -56,7 +55,7 @@ func pairs() *Inventory {
 	})
 }
 
-func TestChoosesTheBestSet(t *testing.T) {
+func TestChoose(t *testing.T) {
 	lost := func(i, k int) Link { // GPU 2 has lost its NVLinks
 		if i == 2 || k == 2 {
 			return path(SYS)
@@ -64,30 +63,30 @@ func TestChoosesTheBestSet(t *testing.T) {
 		return LinkOf(NV, 18)
 	}
 	all := bitset.Range(0, 8)
-	switched := machine(8, 4, true, func(int, int) Link { return LinkOf(NV, 12) })
+	switched := newInventory(8, 4, true, func(int, int) Link { return LinkOf(NV, 12) })
 	cases := []struct {
 		name string
 		node *Inventory
 		want Want
 		set  *bitset.Set
 	}{
-		{"a pair with NVLink", pairs(), Want{Free: bitset.Of(1, 2, 3), Count: 2}, bitset.Of(2, 3)},
-		{"one leaves pairs whole", pairs(), Want{Free: bitset.Of(0, 1, 2), Count: 1}, bitset.Of(2)},
-		{"a pair leaves a socket whole", pairs(), Want{Free: bitset.Of(0, 1, 2, 3, 6, 7), Count: 2}, bitset.Of(6, 7)},
-		{"four of one socket", pairs(), Want{Free: bitset.Of(0, 1, 4, 5, 6, 7), Count: 4}, bitset.Of(4, 5, 6, 7)},
-		{"not the one without NVLink", machine(8, 4, false, lost), Want{Free: all, Count: 4}, bitset.Of(4, 5, 6, 7)},
-		{"it, when nothing else is asked for", machine(8, 4, false, lost), Want{Free: all, Count: 1}, bitset.Of(2)},
-		{"where cores are free", pairs(), Want{Free: all, Count: 2, Cores: bitset.Range(8, 16), Need: 4}, bitset.Of(4, 5)},
-		{"links before cores", pairs(), Want{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), Need: 4}, bitset.Of(0, 1)},
-		{"cores before links, if so asked", pairs(), Want{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), Need: 4, CoresFirst: true}, bitset.Of(4, 6)},
-		{"fewer near cores than wanted are better than none", pairs(), Want{Free: all, Count: 1, Cores: bitset.Of(0, 8, 9), Need: 4}, bitset.Of(4)},
-		{"of one domain behind a switch", switched, Want{Free: bitset.Range(1, 8), Count: 4}, bitset.Of(4, 5, 6, 7)},
-		{"one leaves a domain whole there", switched, Want{Free: bitset.Range(0, 5), Count: 1}, bitset.Of(4)},
-		{"of one socket with two domains", machine(8, 2, true, func(int, int) Link { return LinkOf(NV, 12) }),
+		{"a pair with NVLink", nvlinkPairs(), Want{Free: bitset.Of(1, 2, 3), Count: 2}, bitset.Of(2, 3)},
+		{"a single GPU leaves pairs intact", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 2), Count: 1}, bitset.Of(2)},
+		{"a pair leaves a socket whole", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 2, 3, 6, 7), Count: 2}, bitset.Of(6, 7)},
+		{"four of one socket", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 4, 5, 6, 7), Count: 4}, bitset.Of(4, 5, 6, 7)},
+		{"avoids the GPU without NVLink", newInventory(8, 4, false, lost), Want{Free: all, Count: 4}, bitset.Of(4, 5, 6, 7)},
+		{"a single-GPU job takes the GPU without NVLink", newInventory(8, 4, false, lost), Want{Free: all, Count: 1}, bitset.Of(2)},
+		{"where cores are free", nvlinkPairs(), Want{Free: all, Count: 2, Cores: bitset.Range(8, 16), Need: 4}, bitset.Of(4, 5)},
+		{"links before cores", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), Need: 4}, bitset.Of(0, 1)},
+		{"cores before links, if so asked", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), Need: 4, CoresFirst: true}, bitset.Of(4, 6)},
+		{"fewer near cores than wanted are better than none", nvlinkPairs(), Want{Free: all, Count: 1, Cores: bitset.Of(0, 8, 9), Need: 4}, bitset.Of(4)},
+		{"one NUMA domain behind an NVSwitch", switched, Want{Free: bitset.Range(1, 8), Count: 4}, bitset.Of(4, 5, 6, 7)},
+		{"a single GPU leaves a NUMA domain intact", switched, Want{Free: bitset.Range(0, 5), Count: 1}, bitset.Of(4)},
+		{"one socket with two NUMA domains", newInventory(8, 2, true, func(int, int) Link { return LinkOf(NV, 12) }),
 			Want{Free: bitset.Range(1, 8), Count: 4, SocketCores: 16}, bitset.Of(4, 5, 6, 7)},
-		{"all", pairs(), Want{Free: all, Count: 8}, all},
-		{"too few are free", pairs(), Want{Free: bitset.Of(1), Count: 2}, nil},
-		{"none", pairs(), Want{Free: all}, nil},
+		{"all", nvlinkPairs(), Want{Free: all, Count: 8}, all},
+		{"too few are free", nvlinkPairs(), Want{Free: bitset.Of(1), Count: 2}, nil},
+		{"none", nvlinkPairs(), Want{Free: all}, nil},
 		{"no links known: lowest numbers", &Inventory{Devices: []Device{{Name: "tpu", Index: 3}, {Name: "tpu", Index: 5}, {Name: "tpu", Index: 6}}},
 			Want{Free: bitset.Of(3, 5, 6), Count: 2}, bitset.Of(3, 5)},
 	}
@@ -100,23 +99,23 @@ func TestChoosesTheBestSet(t *testing.T) {
 	}
 }
 
-func TestCardsMatterToJobsThatSpanNodes(t *testing.T) {
-	v := machine(4, 2, true, func(int, int) Link { return path(NODE) })
-	v.NICs[0].Role = Storage // so only GPUs 2 and 3 are near a fabric card
+func TestChoose_FabricNICs(t *testing.T) {
+	v := newInventory(4, 2, true, func(int, int) Link { return path(NODE) })
+	v.NICs[0].Role = Storage // only GPUs 2 and 3 remain near a fabric NIC
 	l := v.Kinds()[0].Layout
 	if got := l.Choose(&Want{Free: bitset.Range(0, 4), Count: 1, Fabric: true}); !got.Has(2) {
-		t.Errorf("of several nodes: %v, want 2", got.Slice())
+		t.Errorf("multi-node job: got %v, want 2", got.Slice())
 	}
 	if got := l.Choose(&Want{Free: bitset.Range(0, 4), Count: 1}); !got.Has(0) {
-		t.Errorf("of one node: %v, want 0", got.Slice())
+		t.Errorf("single-node job: got %v, want 0", got.Slice())
 	}
 }
 
-// exhaustive is Choose by trying every set.
+// exhaustive is a reference implementation of Choose that tries every set.
 func exhaustive(l *Layout, w *Want) *bitset.Set {
-	s := &search{l: l, w: w}
+	s := &setSearch{layout: l, selection: w}
 	for _, c := range l.cores {
-		s.beside = append(s.beside, coresBeside(w.Cores, c))
+		s.nearbyFree = append(s.nearbyFree, countNearbyFree(w.Cores, c))
 	}
 	for i, n := range l.index {
 		if w.Free.Has(n) {
@@ -126,7 +125,7 @@ func exhaustive(l *Layout, w *Want) *bitset.Set {
 	for set := uint64(1); set < 1<<len(l.index); set++ {
 		if set&^s.free == 0 && bits.OnesCount64(set) == w.Count {
 			s.picked = set
-			s.keep()
+			s.keepIfBest()
 		}
 	}
 	if s.best == 0 {
@@ -134,13 +133,13 @@ func exhaustive(l *Layout, w *Want) *bitset.Set {
 	}
 	out := &bitset.Set{}
 	for set := s.best; set != 0; set &= set - 1 {
-		out.Add(l.index[lowest(set)])
+		out.Add(l.index[lowestBit(set)])
 	}
 	return out
 }
 
-// compareAll holds Choose against every set, for one node and draws of what is free.
-func compareAll(t *rapid.T, v *Inventory) {
+// compareWithExhaustive checks Choose against exhaustive for a random request on a node.
+func compareWithExhaustive(t *rapid.T, v *Inventory) {
 	l := v.Kinds()[0].Layout
 	w := &Want{Free: &bitset.Set{}, Count: rapid.IntRange(0, len(l.index)).Draw(t, "count"), Cores: &bitset.Set{},
 		Need: rapid.IntRange(0, 16).Draw(t, "need"), Fabric: rapid.Bool().Draw(t, "fabric")}
@@ -155,30 +154,30 @@ func compareAll(t *rapid.T, v *Inventory) {
 		}
 	}
 	if got, want := l.Choose(w), exhaustive(l, w); !sameSet(got, want) {
-		t.Fatalf("%v of %v free: %v, every set tried: %v", w.Count, w.Free.Slice(), got.Slice(), want.Slice())
+		t.Fatalf("%v of free %v: got %v, exhaustive search gives %v", w.Count, w.Free.Slice(), got.Slice(), want.Slice())
 	}
 }
 
-func TestNoSetIsBetter(t *testing.T) {
+func TestChoose_MatchesExhaustiveSearch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 9).Draw(t, "gpus")
 		links := map[[2]int]Link{}
 		kinds := []Link{path(SYS), path(NODE), path(PIX), LinkOf(NV, 1), LinkOf(NV, 2)}
-		v := machine(n, rapid.IntRange(1, n).Draw(t, "domain"), rapid.Bool().Draw(t, "cards"), func(i, k int) Link {
+		v := newInventory(n, rapid.IntRange(1, n).Draw(t, "domain"), rapid.Bool().Draw(t, "cards"), func(i, k int) Link {
 			at := [2]int{i, k}
 			if _, ok := links[at]; !ok {
 				links[at] = rapid.SampledFrom(kinds).Draw(t, "link")
 			}
 			return links[at]
 		})
-		compareAll(t, v)
+		compareWithExhaustive(t, v)
 	})
 }
 
-// TestChoiceOfManyIsComplete: past 16 free devices the set need not be the best,
-// but it must be of free ones and as many as asked for.
-func TestChoiceOfManyIsComplete(t *testing.T) {
-	v := machine(48, 12, false, func(i, k int) Link {
+// With more than 16 free devices the set need not be optimal, but it must have the requested size
+// and contain only free devices.
+func TestChoose_ManyDevices(t *testing.T) {
+	v := newInventory(48, 12, false, func(i, k int) Link {
 		if i/6 == k/6 {
 			return LinkOf(NV, 2)
 		}
@@ -194,14 +193,14 @@ func TestChoiceOfManyIsComplete(t *testing.T) {
 			t.Fatalf("%d of 45: %v", n, got.Slice())
 		}
 		if n == 6 && !sameSet(got, bitset.Range(6, 12)) {
-			t.Errorf("6: %v, want those with links to each other", got.Slice())
+			t.Errorf("6 GPUs: got %v, want one NVLink group", got.Slice())
 		}
 	}
 }
 
 func BenchmarkChoose(b *testing.B) {
 	for _, n := range []int{1, 2, 4, 8} {
-		l := pairs().Kinds()[0].Layout
+		l := nvlinkPairs().Kinds()[0].Layout
 		w := &Want{Free: bitset.Range(0, 8), Count: n, Cores: bitset.Range(0, 16), Need: 4}
 		b.Run(string(rune('0'+n)), func(b *testing.B) {
 			for b.Loop() {
@@ -211,24 +210,24 @@ func BenchmarkChoose(b *testing.B) {
 	}
 }
 
-func TestLinkNames(t *testing.T) {
+func TestParseLink(t *testing.T) {
 	for text, want := range map[string]Link{"X": path(Self), "SYS": path(SYS), "PIX": path(PIX), "NV18": LinkOf(NV, 18), "XGMI2": LinkOf(XGMI, 2), "N/A": path(Unknown)} {
 		got, ok := ParseLink(text)
 		if !ok || got != want || got.String() != text {
-			t.Errorf("%q is read as %v, %v", text, got, ok)
+			t.Errorf("ParseLink(%q) = %v, %v", text, got, ok)
 		}
 	}
 	if got, ok := ParseLink("NVB4"); !ok || got != LinkOf(NV, 4) {
-		t.Errorf("NVB4 is read as %v, %v", got, ok)
+		t.Errorf("ParseLink(NVB4) = %v, %v", got, ok)
 	}
 	for _, bad := range []string{"", "NV", "NV0", "NV256", "PX", "sys", "NV-1", "XGMI"} {
 		if got, ok := ParseLink(bad); ok {
-			t.Errorf("%q is read as %v", bad, got)
+			t.Errorf("ParseLink(%q) = %v, want failure", bad, got)
 		}
 	}
 }
 
-func TestRolesOfCards(t *testing.T) {
+func TestInferRoles(t *testing.T) {
 	v := &Inventory{Devices: []Device{{Name: "gpu"}}, NICs: []NIC{{Name: "near", RDMA: true}, {Name: "far", RDMA: true}, {Name: "eth0"}, {Name: "given", RDMA: true, Role: Control}}}
 	n := path(NODE)
 	v.Links = Links{path(Self), path(PIX), n, n, path(PIX), path(PIX), path(Self), n, n, n, n, n, path(Self), n, n, n, n, n, path(Self), n, path(PIX), n, n, n, path(Self)}
@@ -239,11 +238,11 @@ func TestRolesOfCards(t *testing.T) {
 		}
 	}
 	if got := v.NICsNear(func(int) bool { return true }); len(got) != 1 || got[0] != "near" {
-		t.Errorf("cards near the GPU: %v", got)
+		t.Errorf("NICs nearest to the GPU: %v", got)
 	}
 	far := &Inventory{Devices: v.Devices, NICs: []NIC{{Name: "mlx5_0", RDMA: true}}, Links: Links{path(Self), n, n, path(Self)}}
 	far.GiveRoles()
 	if far.NICs[0].Role != Fabric {
-		t.Errorf("the only card is %v, want fabric", far.NICs[0].Role)
+		t.Errorf("the only NIC has role %v, want fabric", far.NICs[0].Role)
 	}
 }

@@ -1,0 +1,53 @@
+package gres
+
+// WholeDevice is one device, in the thousandths in which fractions of devices are counted.
+const Whole = 1000
+
+// Demand is a request shape as seen by fragmentation-aware placement. CPUs and Memory may use any
+// unit, as long as NodeFree uses the same.
+type Ask struct {
+	CPUs, Memory int64
+	Count        int    // number of devices; may be 0
+	Share        int    // thousandths of each device; below WholeDevice only if Count is 1
+	Types        uint64 // bit i is set if device type i is acceptable; 0 accepts any
+	Weight       int64  // relative frequency of this shape in the workload
+}
+
+// NodeFree holds the free resources of one node.
+type Room struct {
+	CPUs, Memory int64
+	Type         int     // device type number, below 64
+	Free         []int32 // free thousandths of each device
+}
+
+// Fits reports whether the request could run on the node.
+func (r *Room) Fits(a *Ask) bool {
+	count, _ := r.devicesWithFree(a.Share)
+	return count >= a.Count && r.fitsHost(a)
+}
+
+// fitsHost checks CPUs, memory and device type, but not how much of each device is free.
+func (r *Room) fitsHost(a *Ask) bool {
+	typeOK := a.Count == 0 || a.Types == 0 || a.Types>>r.Type&1 == 1
+	return a.CPUs <= r.CPUs && a.Memory <= r.Memory && typeOK
+}
+
+// devicesWithFree returns how many devices have at least share free, and their total free amount.
+func (r *Room) devicesWithFree(share int) (count int, free int64) {
+	for _, f := range r.Free {
+		if int(f) >= share {
+			count++
+			free += int64(f)
+		}
+	}
+	return count, free
+}
+
+// totalFree returns the free thousandths summed over all devices.
+func (r *Room) totalFree() int64 {
+	var n int64
+	for _, f := range r.Free {
+		n += int64(f)
+	}
+	return n
+}
