@@ -1,6 +1,8 @@
-// Package cyclelog records cycles of the planner, each with the state that it was
-// made from, in a ring of files, and plans them again to see that the plan is the
-// same bit for bit.
+// Package cyclelog records scheduling cycles and replays them.
+//
+// A [Log] keeps the most recent cycles in a directory, each as one compressed file with the state
+// snapshot, the inputs and the resulting plan. [Replay] runs the scheduler on a record again and
+// checks that the plan is identical.
 package cyclelog
 
 import (
@@ -24,13 +26,13 @@ import (
 	"muster/state"
 )
 
-// magic begins a record; the number is its version.
+// magic starts every record and contains the format version.
 const magic = "muster cycle 1\n"
 
-// suffix is that of the files of records.
+// suffix is the file name extension of records.
 const suffix = ".cycle.zst"
 
-// Log writes records into a directory. One goroutine owns it.
+// Log writes records to a directory. It is not safe for concurrent use.
 type Log struct {
 	dir  string
 	keep int
@@ -38,11 +40,11 @@ type Log struct {
 	enc  *zstd.Encoder
 }
 
-// Open opens a log that keeps the last so many records of a directory, which it
-// makes if need be; it goes on behind those that are there.
+// Open returns a Log that keeps the latest keep records in dir, creating the directory if
+// necessary. Numbering continues after any existing records.
 func Open(dir string, keep int) (*Log, error) {
 	if keep < 1 {
-		return nil, fmt.Errorf("cycle log: to keep %d records, want 1 or more", keep)
+		return nil, fmt.Errorf("cycle log: the number of records to keep is %d, want at least 1", keep)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cycle log: %w", err)
@@ -59,14 +61,14 @@ func Open(dir string, keep int) (*Log, error) {
 	if len(names) > 0 {
 		var n uint64
 		if _, err := fmt.Sscanf(filepath.Base(names[len(names)-1]), "%d", &n); err != nil {
-			return nil, fmt.Errorf("cycle log: %s is not the name of a record", names[len(names)-1])
+			return nil, fmt.Errorf("cycle log: unexpected file name %s; remove the file", names[len(names)-1])
 		}
 		l.next = n + 1
 	}
 	return l, nil
 }
 
-// Files lists the records of a directory, oldest first.
+// Files returns the paths of the records in dir, oldest first.
 func Files(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -82,7 +84,7 @@ func Files(dir string) ([]string, error) {
 	return out, nil
 }
 
-// Add records one cycle: the root that was planned from, with what, and the plan.
+// Add records one cycle and deletes the oldest record if the log is full.
 func (l *Log) Add(snap *state.Snapshot, now job.Time, budget sched.Budget, plan *sched.Plan) error {
 	var b bytes.Buffer
 	b.WriteString(magic)
@@ -113,7 +115,7 @@ func (l *Log) Add(snap *state.Snapshot, now job.Time, budget sched.Budget, plan 
 	return nil
 }
 
-// header is what a plan was made with, besides the state.
+// header holds the scheduler's inputs other than the state.
 type header struct {
 	Now    job.Time
 	Budget sched.Budget
@@ -124,7 +126,7 @@ func writePart(b *bytes.Buffer, part []byte) {
 	b.Write(part)
 }
 
-// canonical is all of a plan that anybody acts on, as bytes.
+// canonical serializes the parts of a plan that have an effect, for comparison.
 func canonical(plan *sched.Plan, snap *state.Snapshot) ([]byte, error) {
 	var b bytes.Buffer
 	commands := feed.Commands(plan, snap)
@@ -145,16 +147,17 @@ func canonical(plan *sched.Plan, snap *state.Snapshot) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// Replayed is what came of planning a record again.
+// ReplayResult is the outcome of replaying one record.
 type Replayed struct {
 	Now     job.Time
-	Waiting int // records in the queue
+	Waiting int // pending jobs in the recorded state
 	Starts  int
-	Same    bool   // the plan is the recorded one
-	Differs string // the first line that is different: recorded, and now
+	Same    bool   // the plan equals the recorded one
+	Differs string // first differing line, as recorded and as replayed
 }
 
-// Replay plans a record again. The error is of a file that cannot be read.
+// Replay runs the scheduler on a recorded cycle. It returns an error only if the record cannot be
+// read; a different plan is reported in the result.
 func Replay(path string) (*Replayed, error) {
 	r, err := replay(path)
 	if err != nil {
@@ -180,7 +183,7 @@ func replay(path string) (*Replayed, error) {
 	r := bytes.NewReader(data)
 	start := make([]byte, len(magic))
 	if _, err := io.ReadFull(r, start); err != nil || string(start) != magic {
-		return nil, errors.New("it is no record of a cycle, or of another version")
+		return nil, errors.New("not a cycle record, or an unsupported format version")
 	}
 	var h header
 	head, err := readPart(r)
@@ -242,5 +245,5 @@ func firstDifference(a, b string) string {
 	return ""
 }
 
-// Dir is the directory of the log.
+// Dir returns the log's directory.
 func (l *Log) Dir() string { return l.dir }

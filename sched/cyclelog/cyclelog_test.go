@@ -13,7 +13,7 @@ import (
 	"muster/state"
 )
 
-// aRoot is the state of a node of two CPUs, with three jobs that wait.
+// newSnapshot returns a state with one two-CPU node and three pending jobs.
 func aRoot(t *testing.T) *state.Snapshot {
 	t.Helper()
 	m := state.New()
@@ -56,7 +56,7 @@ func add(t *testing.T, l *Log, snap *state.Snapshot, change func(*sched.Plan)) {
 func TestRingKeepsTheLast(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cycles")
 	snap := aRoot(t)
-	for range 2 { // the second goes on where the first ended
+	for range 2 { // the second Log continues the numbering
 		l, err := Open(dir, 3)
 		if err != nil {
 			t.Fatal(err)
@@ -74,7 +74,7 @@ func TestRingKeepsTheLast(t *testing.T) {
 	}
 }
 
-// A plan that is not the recorded one is told, with what is different.
+// Replay reports any difference from the recorded plan.
 func TestReplayTellsDifferences(t *testing.T) {
 	snap := aRoot(t)
 	for name, change := range map[string]func(*sched.Plan){
@@ -121,12 +121,12 @@ func TestBadRecords(t *testing.T) {
 		}
 	}
 	if _, err := Open(dir, 0); err == nil {
-		t.Error("a log that keeps nothing was opened")
+		t.Error("Open succeeded with keep = 0")
 	}
 	if err := os.WriteFile(filepath.Join(dir, "x"+suffix), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(dir, 1); err == nil {
-		t.Error("a directory with a foreign file was opened")
+		t.Error("Open succeeded with an unexpected file in the directory")
 	}
 }

@@ -1,6 +1,6 @@
-// Package demand estimates what the next jobs will ask of a node with GPUs, from the jobs that
-// run and wait now. The planner places jobs by that estimate, and the measure of fragmentation
-// goes by it.
+// Package demand estimates the per-node GPU demand of future jobs from the jobs that are running
+// and pending now. The scheduler uses the resulting [gres.Mix] to choose nodes, and the
+// fragmentation metric is based on it.
 package demand
 
 import (
@@ -16,34 +16,34 @@ import (
 )
 
 const (
-	// maxConstraints bounds how many constraints are remembered: users choose their texts.
+	// maxConstraints limits the cache of constraints, whose texts users choose.
 	maxConstraints = 1000
-	// lastType is the number that all GPU types from the 64th on share.
+	// lastType is the type number shared by the 64th and all later GPU types.
 	lastType = 63
-	// maxCount caps counts that users choose, so that their products cannot overflow.
+	// maxCount caps user-supplied counts so that their products cannot overflow.
 	maxCount = 1 << 14
 )
 
-// Fleet is the GPUs of a cluster. It is not safe for concurrent use.
+// Fleet describes the GPUs of a cluster. It is not safe for concurrent use.
 type Fleet struct {
-	types    map[kind]int      // numbers of GPU types
-	named    map[string]uint64 // the types under each name, such as gpu or npu
-	models   []model           // one for each pair of type and features
-	rooms    []gres.Room       // one for each node with GPUs: its type and how many it has
-	shards   int64             // the most shards that a GPU is cut into
-	matching map[string]uint64 // by constraint: the types of the nodes that meet it
+	types    map[kind]int      // type number of each kind
+	named    map[string]uint64 // set of type numbers under each GRES name, such as gpu or npu
+	models   []model           // distinct combinations of GPU type and node features
+	rooms    []gres.Room       // GPU type and count of each GPU node
+	shards   int64             // largest number of shards per GPU
+	matching map[string]uint64 // cache: the GPU types of the nodes that satisfy a constraint
 }
 
-// kind is the name and type of a node's GPUs, or of the accelerators in their place.
+// kind is the GRES name and type of a node's GPUs or other accelerators.
 type kind struct{ name, typ string }
 
-// model is what constraints can tell of a node.
+// model is a GPU type with the features of a node that has it.
 type model struct {
 	typ      int
 	features []string
 }
 
-// NewFleet takes stock of the GPUs of nodes. It is nil if they have none.
+// NewFleet returns the Fleet of the nodes, or nil if they have no GPUs.
 func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
 	f := &Fleet{types: map[kind]int{}, named: map[string]uint64{}, matching: map[string]uint64{}}
 	seen := map[[3]string]bool{}
@@ -71,7 +71,8 @@ func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
 	return f
 }
 
-// gpusOf counts the GPUs of a node. A node with several types counts as one of the last.
+// countGPUs returns the kind and number of a node's GPUs. If it has several types, all count as
+// the last.
 func gpusOf(n *partition.Node) (has kind, count int) {
 	for i := range n.Gres.Devices {
 		if d := &n.Gres.Devices[i]; d.Computes() {
@@ -82,13 +83,13 @@ func gpusOf(n *partition.Node) (has kind, count int) {
 	return has, count
 }
 
-// Type is the number of a node's type of GPU, for gres.Room.
+// Type returns the type number of a node's GPUs, as used in gres.NodeFree.
 func (f *Fleet) Type(n *partition.Node) int {
 	has, _ := gpusOf(n)
 	return f.types[has]
 }
 
-// Mix takes some requests as a sample of those to come. Requests without GPUs do not count.
+// Mix returns the workload mix of a sample of requests. Requests without GPUs are ignored.
 func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
 	var asks []gres.Ask
 	places := map[gres.Ask]int{}
@@ -108,8 +109,8 @@ func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
 	return gres.NewMix(asks, f.rooms)
 }
 
-// Ask is what a request asks of one of its nodes, in CPUs, MB and GPUs, as far as that can be
-// told before it is placed. Defaults of partitions are left out.
+// Demand estimates the CPUs, memory in MB and GPUs that a request needs on each of its nodes,
+// without partition defaults.
 func (f *Fleet) Ask(r *job.Request) gres.Ask {
 	nodes := int64(max(1, r.Size.MinNodes))
 	tasks := min(maxCount, cmp.Or(int64(r.Size.TasksPerNode), ceilDiv(int64(r.Size.Tasks), nodes), 1))
@@ -136,8 +137,8 @@ func (f *Fleet) Ask(r *job.Request) gres.Ask {
 	return a
 }
 
-// addGPUs notes the GPUs of a list that is asked for so many times over so many nodes. The lists
-// of one request are about the same devices (sbatch(1), --gpus), so the largest counts.
+// addGPUs adds a GRES list to a, multiplied by times and divided over nodes. The lists of one
+// request describe the same devices (sbatch(1), --gpus), so the largest count wins.
 func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 	gpus := int64(0)
 	for _, it := range list {
@@ -147,7 +148,7 @@ func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 			gpus += count
 			if typ, known := f.types[kind{it.Name, it.Type}]; known && it.Type != "" {
 				a.Types |= 1 << typ
-			}
+case it.Name == gres.Shard && a.Count == 0 && 0 < count && count <= f.shards:
 		case it.Name == gres.Shard && a.Count == 0 && 0 < count && count <= f.shards:
 			a.Count = 1
 			a.Share = int(count * gres.Whole / f.shards)
@@ -159,7 +160,8 @@ func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 	}
 }
 
-// typesNamedIn is the set of the types under the names that a job asks for: an NPU is no use to who wants a GPU.
+// typesNamedIn returns the set of types under the GRES names that a job requests, so that an NPU
+// is not offered to a job that needs a GPU.
 func (f *Fleet) typesNamedIn(g *job.GresRequest) (types uint64) {
 	for _, list := range [...]gres.Spec{g.PerNode, g.PerSocket, g.PerTask, g.PerJob} {
 		for _, it := range list {
@@ -172,13 +174,13 @@ func (f *Fleet) typesNamedIn(g *job.GresRequest) (types uint64) {
 	return types
 }
 
-// typesFor is the set of the GPU types of the nodes that meet a constraint.
+// typesFor returns the set of GPU types on the nodes that satisfy a constraint.
 func (f *Fleet) typesFor(constraint string) uint64 {
 	types, known := f.matching[constraint]
 	if known {
 		return types
 	}
-	if want, err := partition.ParseFeatures(constraint); err == nil { // else the job never runs
+	if want, err := partition.ParseFeatures(constraint); err == nil { // a job with an invalid constraint never runs
 		for _, m := range f.models {
 			if slices.ContainsFunc(want.Any, func(e partition.Expr) bool { return e.Matches(m.features) }) {
 				types |= 1 << m.typ

@@ -9,7 +9,8 @@ import (
 	"muster/partition"
 )
 
-// twoTypes is a fleet of a node with an a100 in four shards, and one with an h100 and the feature "new".
+// twoTypes returns a fleet of one node with an A100 in four shards and one with an H100 and the
+// feature "new".
 func twoTypes() *Fleet {
 	return NewFleet(slices.Values([]*partition.Node{
 		{Gres: gres.Inventory{Devices: []gres.Device{{Name: "gpu", Type: "a100"}}, Counts: []gres.Item{{Name: gres.Shard, Count: 4}}}},
@@ -62,6 +63,6 @@ func TestAnAcceleratorServesOnlyThoseWhoNameIt(t *testing.T) {
 func TestOnlyRequestsForGPUsMakeTheMix(t *testing.T) {
 	mix := twoTypes().Mix(slices.Values([]*job.Request{{}, {}, {Gres: job.GresRequest{PerNode: gpus(1)}}, {Gres: job.GresRequest{PerNode: gpus(2)}}}))
 	if got := mix.Frag(&gres.Room{CPUs: 8, Free: []int32{gres.Whole, 0}}); got != gres.Whole*5/9 {
-		t.Errorf("%d thousandths of a single free GPU are of no use, want 5/9: the request for two counts 5, the other 4", got)
+		t.Errorf("fragmentation of one free GPU is %d thousandths, want 5/9: the two-GPU request has weight 5, the other 4", got)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"muster/state"
 )
 
-// BenchmarkFollow is one change, the view and the plan after it, with 10,000 jobs
-// of ten shapes and an array of 1,000,000 tasks waiting on four full nodes.
+// BenchmarkUpdate measures one state change, the view update and a scheduling cycle, with 10,000
+// pending jobs of ten classes and a 1,000,000-task array on four full nodes.
 func BenchmarkFollow(b *testing.B) {
 	m := state.New()
 	index := uint64(0)

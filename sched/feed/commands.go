@@ -10,8 +10,8 @@ import (
 	"muster/state"
 )
 
-// Commands turns a plan into commands: preemptions first, since starts need
-// what they free.
+// Commands converts a plan into state commands. Preemptions come first, because the starts need
+// the resources that they free.
 func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	var list []state.Command
 	for _, v := range plan.Preempt {
@@ -40,7 +40,8 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	return list
 }
 
-// recordOf names one record: the id of an array alone would mean all its tasks.
+// recordTarget returns a target for exactly one job record. An array's ID alone would select all
+// of its tasks.
 func recordOf(snap *state.Snapshot, id job.ID) state.Target {
 	t := state.Target{Job: id}
 	if j := snap.Job(id); j != nil && j.Array.JobID == id {
@@ -52,10 +53,10 @@ func recordOf(snap *state.Snapshot, id job.ID) state.Target {
 	return t
 }
 
-// starts appends one command of each start, and one of all components of a
-// heterogeneous job: it starts as a whole or not at all.
+// appendStarts appends one command per start. The components of a heterogeneous job share one
+// command, so that they start atomically.
 func starts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []state.Command {
-	var together map[job.ID]*state.StartHet // by leader
+	var together map[job.ID]*state.StartHet // by leader ID
 	for i := range plan.Starts {
 		s := &plan.Starts[i]
 		j := snap.Job(s.Job)
@@ -77,20 +78,20 @@ func starts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []stat
 	return list
 }
 
-// Promises is what differs between the promises of a plan and those of the
-// root it was made from; nil if nothing does. A quick plan leaves all as they are.
+// Promises returns the command that changes the promises in snap to those of the plan, or nil if
+// they are equal. A quick plan never changes promises.
 func Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
 	return New().Promises(plan, snap)
 }
 
-// Promises is the same for a plan of the feed's last view, but sooner: the nodes of a promise that was simply
-// kept are not compared.
+// Promises is like the function Promises, for a plan made from the feed's latest view. It is
+// faster because it skips comparing the nodes of promises that were kept unchanged.
 func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
 	if plan.Quick {
 		return nil
 	}
 	var out state.Promise
-	stay := 0 // promises of the root that the plan has, too
+	stay := 0 // promises in both the snapshot and the plan
 	for i := range plan.Promises[:min(len(plan.Promises), state.MaxPromises)] {
 		n := &plan.Promises[i]
 		old := snap.PromiseOf(n.Job)
@@ -110,11 +111,12 @@ func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
 	if len(out.Set)+len(out.Drop)+len(out.Delayed) == 0 {
 		return nil
 	}
-	changes := out // made only where there are any
+	changes := out // copy, so that out escapes only if there are changes
 	return &changes
 }
 
-// dropped lists the jobs whose promises are no longer in a plan. Those that start lose theirs by that.
+// droppedPromises returns the jobs whose promises the plan no longer has. Jobs that start are
+// omitted, since starting removes their promise.
 func dropped(plan *sched.Plan, all []*state.Planned) []job.ID {
 	keeps := make(map[job.ID]bool, len(plan.Promises)+len(plan.Starts))
 	for i := range plan.Promises[:min(len(plan.Promises), state.MaxPromises)] {
@@ -132,27 +134,41 @@ func dropped(plan *sched.Plan, all []*state.Planned) []job.ID {
 	return list
 }
 
-// hasNodesOf tells whether a promise has the very list of nodes that the view was given for one of state.
+// sharesNodeList reports whether p still uses the node slice that the view holds for old.
 func (f *Feed) hasNodesOf(old *state.Planned, p *sched.Promise) bool {
 	if len(p.Nodes) < 2 {
-		return false // to compare is as quick
+		return false // comparing is just as fast
 	}
 	at, known := slices.BinarySearchFunc(f.planned, old.Job, func(x *state.Planned, id job.ID) int { return cmp.Compare(x.Job, id) })
 	return known && f.planned[at] == old && len(old.Nodes) == len(p.Nodes) && &f.view.Promises[at].Nodes[0] == &p.Nodes[0]
 }
 
-// isPlanned tells whether planned would give the same again. sameNodes: that is known of the nodes.
+// promiseUnchanged reports whether toState(p) would equal old. If sameNodes is set, the nodes are
+// already known to be equal.
 func isPlanned(old *state.Planned, p *sched.Promise, sameNodes bool) bool {
-	return old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition && old.Shape == p.Shape && old.Limit == p.Limit &&
-		old.Rank == p.Rank && old.Cleared == p.Cleared && slices.Equal(old.Licenses, p.Licenses) &&
-		slices.EqualFunc(old.Further, p.Further, func(a state.PlannedTask, b sched.Promise) bool { return isPlanned(ofTask(&a), &b, false) }) &&
-		(sameNodes || slices.EqualFunc(old.Nodes, p.Nodes, func(a state.PlannedShare, b sched.PromisedNode) bool {
-			return a.Node == b.Node && a.Tasks == uint32(b.Tasks) && a.CPUs == uint32(b.CPUs) && a.Cores == uint32(b.Cores) && a.MemoryMB == uint64(max(0, b.MemoryMB)) &&
-				a.Booked == b.Booked && slices.EqualFunc(a.Devices, b.Devices, func(x uint64, y int64) bool { return x == uint64(max(0, y)) })
-		}))
+	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition
+	sameRequest := old.Shape == p.Shape && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
+	if !sameStart || !sameRequest || old.Rank != p.Rank || old.Cleared != p.Cleared {
+		return false
+	}
+	sameTask := func(a state.PlannedTask, b sched.Promise) bool { return isPlanned(ofTask(&a), &b, false) }
+	if !slices.EqualFunc(old.Further, p.Further, sameTask) {
+		return false
+	}
+	return sameNodes || slices.EqualFunc(old.Nodes, p.Nodes, shareUnchanged)
 }
 
-// planned is a promise of the planner as state keeps it.
+// shareUnchanged reports whether a stored share equals the scheduler's share of a node.
+func shareUnchanged(a state.PlannedShare, b sched.PromisedNode) bool {
+	sameCPUs := a.Tasks == uint32(b.Tasks) && a.CPUs == uint32(b.CPUs) && a.Cores == uint32(b.Cores)
+	if a.Node != b.Node || !sameCPUs || a.MemoryMB != uint64(max(0, b.MemoryMB)) {
+		return false
+	}
+	sameCount := func(x uint64, y int64) bool { return x == uint64(max(0, y)) }
+	return a.Booked == b.Booked && slices.EqualFunc(a.Devices, b.Devices, sameCount)
+}
+
+// toState converts a scheduler promise to its stored form.
 func planned(p *sched.Promise) state.Planned {
 	out := state.Planned{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank,
 		Cleared: p.Cleared, Nodes: slices.Grow([]state.PlannedShare(nil), len(p.Nodes))}
@@ -171,7 +187,7 @@ func planned(p *sched.Promise) state.Planned {
 	return out
 }
 
-// ofTask is a further task of an array as a promise by itself.
+// taskPromise converts the promise of a later array task into a standalone promise.
 func ofTask(x *state.PlannedTask) *state.Planned {
 	return &state.Planned{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit}
 }

@@ -30,7 +30,7 @@ func TestOnlyChangedPromisesAreCommitted(t *testing.T) {
 	}
 	statetest.Apply(t, m, c)
 	if c := Promises(first, m.Snapshot()); c != nil {
-		t.Fatalf("nothing has changed, and %+v would be committed", c)
+		t.Fatalf("got command %+v for unchanged promises, want nil", c)
 	}
 	next := &sched.Plan{Promises: []sched.Promise{promiseOf(stays, 10), promiseOf(moves, 20)}, Starts: []sched.Start{{Job: starts}},
 		Delays: []sched.Delay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
@@ -38,12 +38,11 @@ func TestOnlyChangedPromisesAreCommitted(t *testing.T) {
 	want := &state.Promise{Drop: []job.ID{goes}, Delayed: []state.Delayed{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
 	want.Set = []state.Planned{planned(&next.Promises[1])}
 	if !reflect.DeepEqual(c, want) {
-		t.Errorf("committed would be %+v, want %+v", c, want)
+		t.Errorf("got %+v, want %+v", c, want)
 	}
 }
 
-// The components of a heterogeneous job become one command, whatever else is
-// planned between them; other jobs have one each.
+// The components of a heterogeneous job form one command even if other starts lie between them.
 func TestComponentsBecomeOneCommand(t *testing.T) {
 	m := state.New()
 	submit := func(n int) []job.ID {

@@ -1,5 +1,8 @@
-// Package feed keeps the planner's view of the cluster up to date from the roots
-// of state, by what differs between them.
+// Package feed connects the scheduler to the replicated state.
+//
+// A [Feed] maintains a [sched.View] incrementally from successive state snapshots. In the other
+// direction, [Commands] and [Promises] convert the resulting [sched.Plan] into state commands. The
+// controller and the simulator both use this package.
 package feed
 
 import (
@@ -15,63 +18,66 @@ import (
 	"muster/state"
 )
 
-// Feed makes views of successive roots. One goroutine owns it. A view is good until the next one, which is
-// made in its memory: a copy of a long queue would cost more than all that changes. Plans of it may be kept.
+// Feed builds scheduler views from successive snapshots. It is not safe for concurrent use.
+//
+// A view is valid only until the next update, which reuses its memory: copying a long queue would
+// cost more than applying the changes. Plans made from a view remain valid.
 type Feed struct {
-	snap     *state.Snapshot    // of the last Update
-	cluster  *partition.Cluster // that the view is of; nil: there is none yet
+	snap     *state.Snapshot    // passed to the last Update
+	cluster  *partition.Cluster // configuration of the view; nil before the first update
 	view     sched.View
-	places   map[job.NodeID]int   // of each node in view.Nodes
-	waiting  map[job.ID]*shape    // pending records with their class
+	places   map[job.NodeID]int   // index of each node in view.Nodes
+	waiting  map[job.ID]*shape    // cached data of each pending job
 	classes  map[string]*classUse // by sched.Key
-	idle     int                  // classes that nobody waits for
-	numbers  []int                // of classes that are gone
-	planned  []*state.Planned     // of view.Promises
+	idle     int                  // classes without pending jobs
+	numbers  []int                // class numbers available for reuse
+	planned  []*state.Planned     // stored form of view.Promises
 	payers   map[limits.Subject]*limits.Subject
 	compiled *limits.Compiled
-	changed  []bool    // by place: the node is under change
-	dirty    []int     // places of these
-	simple   []bool    // by place: each job there has cores of its own and no devices, so Busy follows job by job
-	varying  []varying // by ascending id
-	asked    map[*job.Request]*classUse
-	out      []int              // places of entries that leave the queue; working memory of requeue
-	in       []sched.PendingJob // those that come, the same
-	moves    []move             // working memory of merge
-	free     []*shape           // of records that wait no more
+	changed  []bool // by node index: modified in the current update
+	dirty    []int  // indices of the modified nodes
+	// By node index: all allocations are simple (see isSimple), so Busy is updated incrementally.
+	simple  []bool
+	varying []varying                  // sorted by job ID
+	asked   map[*job.Request]*classUse // cache in front of classes
+	out     []int                      // updateQueue buffer: indices of entries to remove
+	in      []sched.PendingJob         // updateQueue buffer: entries to insert
+	moves   []move                     // merge buffer
+	free    []*shape                   // entries available for reuse
 }
 
-// shape is what is kept of a pending record.
+// pendingEntry caches the derived data of a pending job.
 type shape struct {
 	request *job.Request
 	use     *classUse
-	job     *job.Job // the record that known is of
+	job     *job.Job // the record from which info was computed
 	known   sched.JobInfo
 }
 
-// classUse counts the pending records of a class.
+// classRef is a class with the number of pending jobs that use it.
 type classUse struct {
 	key   string
 	class *sched.Class
 	refs  int
 }
 
-// New makes a feed that has seen nothing.
+// New returns an empty Feed.
 func New() *Feed { return &Feed{} }
 
-// Update brings the view up to a root. The roots must be successive ones of one
-// machine; after a restored snapshot use a new feed.
+// Update returns the view of a snapshot. Successive snapshots must come from the same
+// state.Machine; after a restore, use a new Feed.
 func (f *Feed) Update(snap *state.Snapshot) *sched.View {
 	var changes state.Changes
 	if f.snap != nil {
 		changes = snap.ChangesSince(f.snap)
 	}
 	f.snap = snap
-	view := *f.Follow(snap, &changes) // the caller may give it other promises
+	view := *f.Follow(snap, &changes) // a copy, so that the caller may replace its promises
 	return &view
 }
 
-// Follow is Update for who knows what has changed since the last view. The root may be the same
-// one, changed in place. A feed serves either Update or Follow.
+// Apply is like Update for a caller that tracks the changes since the last view. snap may be the
+// previous snapshot, modified in place. Do not mix calls of Update and Apply on one Feed.
 func (f *Feed) Follow(snap *state.Snapshot, changes *state.Changes) *sched.View {
 	if f.cluster == nil || f.reshaped(snap) || !f.follow(snap, changes) {
 		f.rebuild(snap)
@@ -98,11 +104,11 @@ func (f *Feed) Follow(snap *state.Snapshot, changes *state.Changes) *sched.View 
 	return &f.view
 }
 
-// promise lists the promised starts as the planner takes them. Those that have not changed stay.
+// updatePromises converts the snapshot's promises for the view, reusing those that are unchanged.
 func (f *Feed) promise(snap *state.Snapshot) {
 	list := snap.Promises()
 	out := make([]sched.Promise, len(list))
-	at := 0 // in the lists before, which are by job, too
+	at := 0 // index in the previous lists, which are also sorted by job
 	for i, p := range list {
 		for at < len(f.planned) && f.planned[at].Job < p.Job {
 			at++
@@ -117,7 +123,7 @@ func (f *Feed) promise(snap *state.Snapshot) {
 	f.view.Promises = out
 }
 
-// promised is a promise of state as the planner takes it.
+// fromState converts a stored promise to the scheduler's form.
 func promised(p *state.Planned) sched.Promise {
 	out := sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank,
 		Cleared: p.Cleared, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
@@ -143,7 +149,7 @@ func promisedOn(s *state.PlannedShare) sched.PromisedNode {
 	return n
 }
 
-// reshaped tells whether the nodes or partitions are others than before.
+// configChanged reports whether the configuration or any partition changed since the last view.
 func (f *Feed) reshaped(snap *state.Snapshot) bool {
 	if snap.Cluster() != f.cluster {
 		return true
@@ -158,7 +164,7 @@ func (f *Feed) reshaped(snap *state.Snapshot) bool {
 	return i != len(f.view.Partitions)
 }
 
-// rebuild makes everything anew.
+// rebuild recomputes the nodes, partitions and allocations from scratch.
 func (f *Feed) rebuild(snap *state.Snapshot) {
 	*f = Feed{
 		places: map[job.NodeID]int{}, waiting: make(map[job.ID]*shape, snap.WaitingCount()), payers: map[limits.Subject]*limits.Subject{}, compiled: &limits.Compiled{},
@@ -188,7 +194,7 @@ func newNode(n *partition.Node, place int) sched.Node {
 	return sched.Node{Place: place, Host: h, Version: 1, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
 }
 
-// partition looks up where a partition's nodes are in the view.
+// partitionView resolves a partition's nodes to their indices in the view.
 func (f *Feed) partition(p *partition.Partition) sched.Partition {
 	out := sched.Partition{Partition: p}
 	for _, id := range p.Nodes {
@@ -200,7 +206,7 @@ func (f *Feed) partition(p *partition.Partition) sched.Partition {
 	return out
 }
 
-// follow applies what has changed; false if the view must be made anew.
+// applyChanges updates the view incrementally. It returns false if the view must be rebuilt.
 func (f *Feed) follow(snap *state.Snapshot, changes *state.Changes) bool {
 	for _, id := range changes.Nodes {
 		n := snap.Node(id)
@@ -210,7 +216,7 @@ func (f *Feed) follow(snap *state.Snapshot, changes *state.Changes) bool {
 		}
 		f.renew(at, n)
 	}
-	for _, c := range changes.Jobs { // first, since others may have their cores by now
+	for _, c := range changes.Jobs { // release first: other jobs may now hold the same cores
 		if c.Was != nil && holds(c.Was) {
 			f.release(c.Was)
 		}
@@ -221,9 +227,10 @@ func (f *Feed) follow(snap *state.Snapshot, changes *state.Changes) bool {
 			f.hold(j)
 		}
 		if c.Was == nil || c.Was.State != job.Pending {
-			continue // then nothing is kept of it as of one that waits
+			continue // only pending jobs have cached entries
 		}
-		if s := f.waiting[c.ID]; s != nil && (j == nil || j.State != job.Pending || j.Request != s.request) {
+		stillPending := j != nil && j.State == job.Pending
+		if s := f.waiting[c.ID]; s != nil && (!stillPending || j.Request != s.request) {
 			f.drop(c.ID, s)
 		}
 	}

@@ -14,17 +14,17 @@ import (
 	"muster/state"
 )
 
-// cluster is a real machine of state that is driven by plans.
+// cluster is a real state machine driven by the scheduler's plans.
 type cluster struct {
 	t     *rapid.T
 	m     *state.Machine
 	feed  *Feed
 	now   job.Time
 	index uint64
-	kept  []kept // plans given out, with a copy of what they said
+	kept  []kept // earlier plans, each with an independent copy
 
-	simulated *state.Simulated // does the same
-	follower  *Feed            // of it
+	simulated *state.Simulated // receives the same commands
+	follower  *Feed            // follows simulated through Feed.Apply
 }
 
 type kept struct{ plan, copy *sched.Plan }
@@ -41,7 +41,7 @@ func newCluster(t *rapid.T) *cluster {
 			{Name: "forced", NodeList: "ALL", DefaultTime: 3, OverSubscribe: "FORCE:3"},
 		},
 	}
-	if rapid.Bool().Draw(t, "jobs make room") {
+	if rapid.Bool().Draw(t, "preemption") {
 		conf.Policy.Preempt = partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptSuspend}
 	}
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -79,7 +79,7 @@ func (c *cluster) must(cmd state.Command) {
 	}
 }
 
-// submit puts one job of a random kind in.
+// submit submits one job of a random kind.
 func (c *cluster) submit() {
 	r := job.Request{Name: "j", Partitions: []string{"main"}, Requeue: true}
 	n := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Priority: rapid.Uint32Range(1, 9).Draw(c.t, "priority")}
@@ -109,7 +109,7 @@ func (c *cluster) submit() {
 	c.must(&state.Submit{Jobs: []state.NewJob{n}})
 }
 
-// finish lets one running job end: its script, or its last share.
+// finish advances one running job: it ends its script or releases its nodes.
 func (c *cluster) finish() {
 	var running []*job.Job
 	for j := range c.m.Snapshot().Holding() {
@@ -132,7 +132,7 @@ func (c *cluster) finish() {
 	}
 }
 
-// cancel ends one job that has nodes, suspended ones too.
+// cancel cancels one job that holds nodes, possibly a suspended one.
 func (c *cluster) cancel() {
 	var holding []*job.Job
 	for j := range c.m.Snapshot().Holding() {
@@ -144,8 +144,8 @@ func (c *cluster) cancel() {
 	}
 }
 
-// cycle plans, checks the view against one made from nothing, and commits: state
-// must take every start.
+// cycle compares the incremental view and its plan with ones built from scratch, and applies the
+// plan, all of which the state must accept.
 func (c *cluster) cycle() {
 	snap := c.m.Snapshot()
 	view := c.feed.Update(snap)
@@ -155,21 +155,21 @@ func (c *cluster) cycle() {
 	other := fresh.Plan(c.now, sched.Budget{})
 	c.kept = append(c.kept, kept{plan, other})
 	if !reflect.DeepEqual(plan, other) {
-		c.t.Fatalf("the followed view plans %+v\na fresh one %+v", plan, other)
+		c.t.Fatalf("plan from the incremental view: %+v\nfrom a fresh view: %+v", plan, other)
 	}
 	changes := c.simulated.Changes()
 	if other := c.follower.Follow(c.simulated.Present(), &changes).Plan(c.now, sched.Budget{}); !reflect.DeepEqual(plan, other) {
-		c.t.Fatalf("the plan is %+v\nof a simulated cluster it is %+v", plan, other)
+		c.t.Fatalf("plan: %+v\nplan of the simulated cluster: %+v", plan, other)
 	}
 	for _, cmd := range Commands(plan, snap) {
 		if res := c.do(cmd); res.Code != state.OK {
-			c.t.Fatalf("state refuses %+v: %s", cmd, res.Text)
+			c.t.Fatalf("state rejected %+v: %s", cmd, res.Text)
 		}
 	}
 }
 
-// over cancels what waits and lets the rest end. Those that are suspended for others must
-// go on by themselves.
+// drain cancels the pending jobs and finishes the others. Jobs suspended by preemption must resume
+// by themselves.
 func (c *cluster) over() {
 	for j := range c.m.Snapshot().Waiting() {
 		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Snapshot(), j.ID)}, To: job.Cancelled})
@@ -190,7 +190,7 @@ func (c *cluster) over() {
 	}
 }
 
-// rewrite holds, releases or reorders one waiting job.
+// reprioritize changes the priority of one pending job.
 func (c *cluster) rewrite() {
 	var waiting []*job.Job
 	for j := range c.m.Snapshot().Waiting() {
@@ -204,7 +204,7 @@ func (c *cluster) rewrite() {
 	c.do(&state.Reprioritize{List: []state.Priority{{Job: id, Priority: prio}}})
 }
 
-// plain is a node as values that can be compared.
+// comparableNode converts a node to a value for reflect.DeepEqual.
 func plain(n *sched.Node) any {
 	type node struct {
 		Place  int
@@ -220,11 +220,11 @@ func plain(n *sched.Node) any {
 	return out
 }
 
-// compare checks two views; classes are compared by what they ask for.
+// compare fails unless two views are equivalent. Classes are compared by key.
 func (c *cluster) compare(got, want *sched.View) {
 	for i := range want.Nodes {
 		if i > 0 && want.Nodes[i].Host.Node.Weight < want.Nodes[i-1].Host.Node.Weight {
-			c.t.Fatalf("node %d is lighter than the one before it", i)
+			c.t.Fatalf("node %d has a lower weight than its predecessor", i)
 		}
 		if a, b := plain(&got.Nodes[i]), plain(&want.Nodes[i]); !reflect.DeepEqual(a, b) {
 			c.t.Fatalf("node %+v\nwant %+v", a, b)
@@ -275,7 +275,7 @@ func TestFollowedViewIsTheFreshOne(t *testing.T) {
 		}
 		c.over()
 		if c.simulated.Snapshot().Hash() != c.m.Snapshot().Hash() {
-			t.Fatal("the simulated cluster has come to another state")
+			t.Fatal("the simulated cluster has a different state hash")
 		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"muster/state"
 )
 
-// live is a small cluster as a controller sees it: many short jobs that wait, some
-// of which end and others come between two cycles.
+// live models a busy small cluster: many short pending jobs, some of which finish or arrive
+// between cycles.
 type live struct {
 	b     testing.TB
 	m     *state.Machine
@@ -57,7 +57,7 @@ func newLive(b testing.TB) *live {
 	return l
 }
 
-// submit puts n jobs into the queue, or an array of n tasks.
+// submit submits n jobs, or one array of n tasks.
 func (l *live) submit(n int, array bool) {
 	one := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Priority: 1000,
 		Request: job.Request{Name: "j", Partitions: []string{"main"}, Timing: job.Timing{Limit: 10}}}
@@ -70,7 +70,7 @@ func (l *live) submit(n int, array bool) {
 	l.queue(n, one)
 }
 
-// queue puts n jobs that are alike into the queue.
+// queue submits n identical jobs.
 func (l *live) queue(n int, one state.NewJob) {
 	list := make([]state.Command, n)
 	for i := range list {
@@ -79,10 +79,9 @@ func (l *live) queue(n int, one state.NewJob) {
 	l.do(list...)
 }
 
-// BenchmarkLive is the view, the plan and its commands, as a controller makes them, for
-// each job that starts: on four nodes with 64 cores, while 3,000 jobs wait, or an array,
-// with a complete plan every half second and a quick one every 20 ms, or complete ones
-// only. The state's own part is left out.
+// BenchmarkLive measures the view update, scheduling cycle and command conversion per started job,
+// on four nodes with 64 cores in total and 3,000 pending jobs or array tasks. Cycles run every 20
+// ms and are quick except every 500 ms, or are all full. Applying commands is excluded.
 func BenchmarkLive(b *testing.B) {
 	for _, c := range []struct {
 		name            string
@@ -128,8 +127,8 @@ func BenchmarkLive(b *testing.B) {
 	}
 }
 
-// BenchmarkHeld is the view and the plan while 20,000 jobs are held and twelve more come before
-// each plan, a quick one or a complete one: nothing can start.
+// BenchmarkHeld measures the view update and a quick or full cycle with 20,000 held jobs and
+// twelve more before each cycle.
 func BenchmarkHeld(b *testing.B) {
 	held := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Held: job.HeldByUser,
 		Request: job.Request{Name: "j", Partitions: []string{"main"}, Timing: job.Timing{Limit: 10}}}
@@ -152,7 +151,7 @@ func BenchmarkHeld(b *testing.B) {
 	}
 }
 
-// cpu is what this process has used, in time on processors.
+// cpuTime returns the CPU time that this process has used.
 func cpu() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
@@ -161,7 +160,7 @@ func cpu() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// finish lets jobs end that have just begun.
+// finish completes the jobs that have just started.
 func (l *live) finish(starts []sched.Start) {
 	var list []state.Command
 	for j := range l.m.Snapshot().Holding() {

@@ -12,7 +12,7 @@ import (
 	"muster/state"
 )
 
-// queue lists all waiting records in order, each with its class.
+// rebuildQueue recomputes the list of pending jobs.
 func (f *Feed) queue(snap *state.Snapshot) {
 	list := make([]sched.PendingJob, 0, snap.WaitingCount()+16)
 	f.varying = f.varying[:0]
@@ -28,11 +28,12 @@ func (f *Feed) queue(snap *state.Snapshot) {
 	f.view.Pending = list
 }
 
-// varying is a waiting record whose entry follows from other records, too.
+// dependent is a pending job whose queue entry also depends on other records: a throttled array or
+// the leader of a heterogeneous job.
 type varying struct {
 	id     job.ID
-	array  job.ID // 0: it leads a heterogeneous job
-	active uint32 // tasks of the array that ran when the entry was made
+	array  job.ID // 0 for the leader of a heterogeneous job
+	active uint32 // running tasks of the array when the entry was built
 }
 
 func varyingOf(snap *state.Snapshot, j *job.Job) varying {
@@ -42,14 +43,14 @@ func varyingOf(snap *state.Snapshot, j *job.Job) varying {
 	return varying{j.ID, j.Array.JobID, snap.ArrayUse(j.Array.JobID).Active}
 }
 
-// varies tells whether the entry of a record follows from other records, too.
+// isDependent reports whether a job's queue entry also depends on other records.
 func varies(j *job.Job) bool { return j.Het.Leader == j.ID || j.Array.JobID != 0 && j.Array.Limit > 0 }
 
-// waits makes the entry of a pending record; false if the planner does not look at it
-// by itself, or not now.
+// queueEntry returns the queue entry of a pending job, or false if the job is not currently
+// scheduled on its own.
 func (f *Feed) waits(snap *state.Snapshot, j *job.Job) (sched.PendingJob, bool) {
 	if j.Flags&job.Revoked != 0 || j.Het.Leader != 0 && j.Het.Leader != j.ID {
-		return sched.PendingJob{}, false // a component is looked at with its leader
+		return sched.PendingJob{}, false // components are scheduled with their leader
 	}
 	s := f.shapeOf(j)
 	w := sched.PendingJob{Job: j, Class: s.use.class, Number: uint32(s.use.class.Number), Info: &s.known, JobSummary: s.known.Summary}
@@ -65,7 +66,7 @@ func (f *Feed) waits(snap *state.Snapshot, j *job.Job) (sched.PendingJob, bool) 
 	return w, true
 }
 
-// requeue brings the list up to date after some records have changed, by ascending id.
+// updateQueue applies job changes, sorted by ID, to the list of pending jobs.
 func (f *Feed) requeue(snap *state.Snapshot, changed []state.JobChange) {
 	if len(f.varying) > 0 {
 		changed = f.withVarying(snap, changed)
@@ -91,7 +92,8 @@ func (f *Feed) requeue(snap *state.Snapshot, changed []state.JobChange) {
 		if pending {
 			w, is = f.waits(snap, j)
 		}
-		if was && is && len(w.Parts) == 0 && old[at].Job == j && old[at].Active == w.Active {
+		unchanged := was && is && old[at].Job == j
+		if unchanged && len(w.Parts) == 0 && old[at].Active == w.Active {
 			continue
 		}
 		if was {
@@ -108,7 +110,7 @@ func (f *Feed) requeue(snap *state.Snapshot, changed []state.JobChange) {
 	f.in = in
 }
 
-// withVarying adds the records whose entries may have changed with others.
+// withDependents adds to changed the dependent jobs whose entries may be stale.
 func (f *Feed) withVarying(snap *state.Snapshot, changed []state.JobChange) []state.JobChange {
 	all := slices.Clone(changed)
 	for _, v := range f.varying {
@@ -120,7 +122,7 @@ func (f *Feed) withVarying(snap *state.Snapshot, changed []state.JobChange) []st
 	return slices.CompactFunc(all, func(a, b state.JobChange) bool { return a.ID == b.ID })
 }
 
-// vary notes whether a record's entry follows from others.
+// setDependent adds a job to f.dependents, refreshes it or removes it.
 func (f *Feed) vary(snap *state.Snapshot, id job.ID, does bool) {
 	at, did := slices.BinarySearchFunc(f.varying, id, func(v varying, id job.ID) int { return cmp.Compare(v.id, id) })
 	switch {
@@ -133,18 +135,19 @@ func (f *Feed) vary(snap *state.Snapshot, id job.ID, does bool) {
 	}
 }
 
-// byQueue is the order of the queue.
+// compareQueueOrder orders jobs by descending priority, then by ascending ID.
 func byQueue(a, b *job.Job) int {
 	return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.ID, b.ID))
 }
 
-// move is that the entries [from, end) of the queue come to lie from a place on.
+// move shifts the queue entries [from, end) to index to.
 type move struct {
 	from, end, to int
-	behind        *sched.PendingJob // a new entry that follows them; may be nil
+	behind        *sched.PendingJob // new entry to insert after them, or nil
 }
 
-// merge takes the entries at some places out of the queue and puts others in. None is moved more than once.
+// merge removes the queue entries at the indices in out and inserts those in in, moving each
+// remaining entry at most once.
 func (f *Feed) merge(out []int, in []sched.PendingJob) {
 	length := len(f.view.Pending) - len(out) + len(in)
 	moves := f.movesFor(out, in)
@@ -164,11 +167,11 @@ func (f *Feed) merge(out []int, in []sched.PendingJob) {
 			list[m.to+m.end-m.from] = *m.behind
 		}
 	}
-	clear(list[length:]) // else their records would stay in memory
+	clear(list[length:]) // let the removed records be collected
 	f.view.Pending = list[:length]
 }
 
-// movesFor cuts the queue into the runs between entries that go or come.
+// computeMoves splits the queue into the runs between removals and insertions.
 func (f *Feed) movesFor(out []int, in []sched.PendingJob) []move {
 	old := f.view.Pending
 	slices.Sort(out)
@@ -178,10 +181,12 @@ func (f *Feed) movesFor(out []int, in []sched.PendingJob) []move {
 	upTo := func(end int, behind *sched.PendingJob) {
 		for ; len(out) > 0 && out[0] < end; out = out[1:] {
 			f.moves = append(f.moves, move{from, out[0], to, nil})
-			from, to = out[0]+1, to+out[0]-from
+			to += out[0] - from
+			from = out[0] + 1
 		}
 		f.moves = append(f.moves, move{from, end, to, behind})
-		from, to = end, to+end-from+1
+		to += end - from + 1
+		from = end
 	}
 	for i := range in {
 		at, _ := f.placeOf(in[i].Job)
@@ -191,7 +196,7 @@ func (f *Feed) movesFor(out []int, in []sched.PendingJob) []move {
 	return f.moves
 }
 
-// placeOf is where a record is in the queue, or would be.
+// queueIndex returns the index at which a job is, or would be, in the queue.
 func (f *Feed) placeOf(j *job.Job) (at int, found bool) {
 	list := f.view.Pending
 	return sort.Find(len(list), func(i int) int {
@@ -199,8 +204,8 @@ func (f *Feed) placeOf(j *job.Job) (at int, found bool) {
 	})
 }
 
-// parts gathers the components of a heterogeneous job; nil if one of them still
-// runs, so that the job cannot start as a whole. One that was cancelled is left out.
+// hetComponents returns the components of a heterogeneous job, omitting those that have finished.
+// It returns nil if a component is still running, since the job cannot start as a whole yet.
 func (f *Feed) parts(snap *state.Snapshot, leader *job.Job) []sched.Part {
 	out := make([]sched.Part, 0, len(leader.Het.IDs))
 	for _, id := range leader.Het.IDs {
@@ -216,8 +221,8 @@ func (f *Feed) parts(snap *state.Snapshot, leader *job.Job) []sched.Part {
 	return out
 }
 
-// shapeOf finds what is kept of a pending record, and makes it for a new one. What
-// follows from the record alone is worked out again when the record is another.
+// entryFor returns the cached entry of a pending job, creating it or refreshing it if the record
+// changed.
 func (f *Feed) shapeOf(j *job.Job) *shape {
 	s := f.waiting[j.ID]
 	if s == nil {
@@ -227,16 +232,18 @@ func (f *Feed) shapeOf(j *job.Job) *shape {
 		} else {
 			s = &shape{}
 		}
-		s.request, s.use = j.Request, f.classOf(j)
+		s.request = j.Request
+		s.use = f.classOf(j)
 		f.waiting[j.ID] = s
 	}
 	if s.job != j {
-		s.job, s.known = j, sched.NewJobInfo(j, f.payerOf(j))
+		s.job = j
+		s.known = sched.NewJobInfo(j, f.payerOf(j))
 	}
 	return s
 }
 
-// payerOf is one payer for all jobs that count against the same limits.
+// internSubject returns the shared Subject of all jobs that count against the same limits as j.
 func (f *Feed) payerOf(j *job.Job) *limits.Subject {
 	key := limits.PayerOf(j)
 	p := f.payers[key]
@@ -249,10 +256,10 @@ func (f *Feed) payerOf(j *job.Job) *limits.Subject {
 	return p
 }
 
-// mostAsked is of how many requests the class is known by their records, which many jobs share.
+// maxCachedRequests limits the cache from request pointers, which many jobs share, to classes.
 const mostAsked = 10_000
 
-// classOf finds the class of a pending record, and makes it for the first.
+// acquireClass returns the class of a pending job and increments its reference count.
 func (f *Feed) classOf(j *job.Job) *classUse {
 	use := f.asked[j.Request]
 	if use == nil {
@@ -269,7 +276,7 @@ func (f *Feed) classOf(j *job.Job) *classUse {
 	return use
 }
 
-// classFor is classOf without a reference to the class.
+// lookupClass returns the class of a job, creating it if necessary.
 func (f *Feed) classFor(j *job.Job) *classUse {
 	key := sched.Key(j.Request)
 	use := f.classes[key]
@@ -287,10 +294,10 @@ func (f *Feed) classFor(j *job.Job) *classUse {
 	return use
 }
 
-// mostIdle is how many classes are kept that nobody waits for: many users submit the same again.
+// maxIdleClasses is how many unused classes are kept, since users often resubmit similar jobs.
 const mostIdle = 1000
 
-// drop forgets a record that waits no more, or asks for something else now.
+// dropEntry discards the cached entry of a job that is no longer pending or has a new request.
 func (f *Feed) drop(id job.ID, s *shape) {
 	delete(f.waiting, id)
 	if len(f.free) < mostIdle {
@@ -307,7 +314,7 @@ func (f *Feed) drop(id job.ID, s *shape) {
 	}
 }
 
-// dropIdle forgets all classes that nobody waits for.
+// dropIdleClasses discards all classes that have no pending jobs.
 func (f *Feed) dropIdle() {
 	maps.DeleteFunc(f.classes, func(_ string, use *classUse) bool {
 		if use.refs == 0 {
@@ -315,7 +322,7 @@ func (f *Feed) dropIdle() {
 		}
 		return use.refs == 0
 	})
-	slices.Sort(f.numbers) // the order of a map is another one each time
+	slices.Sort(f.numbers) // map order is random
 	clear(f.asked)
 	f.idle = 0
 }

@@ -6,34 +6,35 @@ import (
 	"strings"
 )
 
-// payerKey names the jobs that the same limits hold for.
+// subjectKey identifies the jobs to which the same limits apply.
 type payerKey struct {
 	account, user, qos, partition string
 	granted                       bool
 }
 
-// checks remember what a plan has found out about the limits of one payer's jobs, so
-// that not each of them is judged by all limits. Nearly each limit bounds one resource,
-// or the time, by itself (of those on their product a job may pass here that is held
-// when it is placed); so what passed for one job with more of everything
-// passes, and what did not pass for one with less does not. Starts only take away:
-// a refusal stays true, and what passed is counted down by all starts since.
+// checkCache holds the results of limit checks for one subject during a cycle, so that most jobs
+// need no full evaluation.
+//
+// Almost every limit bounds a single resource or the wall time. A job therefore passes if a larger
+// one passed, and fails if a smaller one failed. (A limit on resource-minutes may let a job pass
+// here; it is checked again with the allocation.) Starts only consume: a refusal stays valid, and
+// the amount that passed is reduced by all later starts.
 type checks struct {
-	passed  accounting.InUse // this much, and as many jobs, passed
-	wall    job.Minutes
-	since   accounting.InUse // what had been started when it passed
-	starts  int              // how many that were
+	passed  accounting.InUse // largest request known to pass
+	wall    job.Minutes      // its time limit
+	since   accounting.InUse // total usage of all starts at that time
+	starts  int              // number of starts at that time
 	valid   bool
-	narrow  bool             // much more than a job wants did not pass
-	refused accounting.InUse // this much did not
+	narrow  bool             // the widened request failed, so do not try it again
+	refused accounting.InUse // smallest request known to fail
 	refWall job.Minutes
 	why     accounting.Refusal
-	strange accounting.Refusal // none of these jobs belongs, or its user has used too much
-	ample   allowance          // see ampleFor
+	strange accounting.Refusal // refusal for all jobs: no association, or usage above the threshold
+	ample   allowance          // see budgetAllowance
 	*compiled
 }
 
-// bars judges a job by what was found out first, then by the limits.
+// checkCached evaluates a request from the cache if possible, and otherwise against the limits.
 func (l *Tracker) bars(c *checks, k *accounting.LimitRequest) accounting.Refusal {
 	if c.strange.Is() {
 		return c.strange
@@ -78,7 +79,8 @@ func (l *Tracker) bars(c *checks, k *accounting.LimitRequest) accounting.Refusal
 	return c.refuse(k, why)
 }
 
-// refuse notes that an ask did not pass, if it is the first or the least that did not.
+// recordRefusal caches a refusal if it is the first or is for a smaller request than the cached
+// one.
 func (c *checks) refuse(k *accounting.LimitRequest, why accounting.Refusal) accounting.Refusal {
 	if why.Is() && (!c.why.Is() || covers(&c.refused, &k.Want) && k.Wall <= c.refWall) {
 		c.refused = k.Want
@@ -88,8 +90,8 @@ func (c *checks) refuse(k *accounting.LimitRequest, why accounting.Refusal) acco
 	return why
 }
 
-// pass notes that an ask passed after some starts. What passed before them, for
-// another job, still does if there were no starts since.
+// recordPass caches a request that passed. It is merged with the cached one if no job has started
+// in between.
 func (c *checks) pass(k *accounting.LimitRequest, l *Tracker) {
 	if c.valid && c.starts == l.starts {
 		c.passed = most(&c.passed, &k.Want)
@@ -103,7 +105,7 @@ func (c *checks) pass(k *accounting.LimitRequest, l *Tracker) {
 	c.valid = true
 }
 
-// most is the greater of two amounts of everything.
+// maxUsage returns the element-wise maximum of two usages.
 func most(a, b *accounting.InUse) accounting.InUse {
 	out := accounting.InUse{Jobs: max(a.Jobs, b.Jobs), CPUs: max(a.CPUs, b.CPUs), Nodes: max(a.Nodes, b.Nodes),
 		MemoryMB: max(a.MemoryMB, b.MemoryMB), Billing: max(a.Billing, b.Billing), Others: a.Others}
@@ -115,7 +117,7 @@ func most(a, b *accounting.InUse) accounting.InUse {
 	return out
 }
 
-// checksOf finds or begins the checks of the jobs that are like that of an ask.
+// cacheFor returns the check cache of a subject's limits, creating it if necessary.
 func (l *Tracker) checksOf(of *compiled, k *accounting.LimitRequest) *checks {
 	c := l.checks[of]
 	if c == nil {
@@ -131,8 +133,8 @@ func (l *Tracker) checksOf(of *compiled, k *accounting.LimitRequest) *checks {
 	return c
 }
 
-// ampleFor finds an allowance that the limits on minutes of an ask's payer leave; it may be empty. Most budgets are far
-// from spent, and then a few questions serve for all jobs.
+// budgetAllowance returns a generous allowance that the subject's limits on resource-minutes
+// permit, or an empty one. Most budgets are far from exhausted, so a few probes cover all jobs.
 func (l *Tracker) ampleFor(of *compiled, k accounting.LimitRequest) allowance {
 	const day = 24 * 60
 	for _, try := range [...]struct{ each, minutes uint64 }{{1 << 16, 14 * day}, {1 << 13, 4 * day}, {1 << 10, 2 * day}} {
@@ -140,7 +142,7 @@ func (l *Tracker) ampleFor(of *compiled, k accounting.LimitRequest) allowance {
 		k.Wall = job.Minutes(try.minutes)
 		k.Want = accounting.InUse{Jobs: 1, CPUs: a.cpus, Nodes: a.nodes}
 		for _, name := range of.timed {
-			if strings.Contains(name, "/") { // a gres or a licence
+			if strings.Contains(name, "/") { // a GRES or license
 				k.Want.Others = k.Want.Others.With(name, a.others)
 			}
 		}
@@ -151,7 +153,7 @@ func (l *Tracker) ampleFor(of *compiled, k accounting.LimitRequest) allowance {
 	return allowance{}
 }
 
-// widened is a good deal more of everything that is wanted.
+// widen returns a much larger request, whose success covers many similar jobs.
 func widened(u *accounting.InUse) accounting.InUse {
 	out := accounting.InUse{Jobs: u.Jobs + 64, CPUs: 4*u.CPUs + 1024, Nodes: 4*u.Nodes + 64, MemoryMB: u.MemoryMB, Billing: u.Billing}
 	for _, a := range u.Others {
@@ -160,9 +162,12 @@ func widened(u *accounting.InUse) accounting.InUse {
 	return out
 }
 
-// covers tells whether a is at least b in everything.
+// covers reports whether a is at least b in every resource.
 func covers(a, b *accounting.InUse) bool {
-	if a.Jobs < b.Jobs || a.CPUs < b.CPUs || a.Nodes < b.Nodes || a.MemoryMB < b.MemoryMB || a.Billing < b.Billing {
+	if a.Jobs < b.Jobs || a.CPUs < b.CPUs || a.Nodes < b.Nodes {
+		return false
+	}
+	if a.MemoryMB < b.MemoryMB || a.Billing < b.Billing {
 		return false
 	}
 	for _, x := range b.Others {

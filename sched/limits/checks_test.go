@@ -10,8 +10,8 @@ import (
 	"muster/test/accounts"
 )
 
-// What the checks remember is what the limits would say: yes or no is the same for
-// each job of a long row of asks and starts. Whom a glance lets pass, the limits do, too.
+// Over a long sequence of requests and starts, the cached checks give the same verdict as the full
+// rules, and QuickCheck never passes a job that the rules refuse.
 func TestChecksAgreeWithLimits(t *testing.T) {
 	let := 0
 	payer := &Subject{Number: 1, Account: "root", User: "root", QOS: "q"}
@@ -32,13 +32,13 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 			want := l.Rules.StartAtLeast(l, &k)
 			got := l.bars(l.checksOf(l.compiledFor(&k), &k), &k)
 			if got.Is() != want.Is() {
-				rt.Fatalf("%+v: the checks say %v %q, the limits say %v %q", k, got.Reason, got.Detail, want.Reason, want.Detail)
+				rt.Fatalf("%+v: the cache returned %v %q, the rules %v %q", k, got.Reason, got.Detail, want.Reason, want.Detail)
 			}
-			l.Bars(payer, &k.Want, k.Partition, k.Wall) // numbers the checks
+			l.Bars(payer, &k.Want, k.Partition, k.Wall) // registers the subject for QuickCheck
 			if glance := GlanceOf(&k.Want); l.Lets(l.ScopeOf(k.Partition), 1, &glance, k.Wall) {
 				let++
 				if want.Is() {
-					rt.Fatalf("%+v passes at a glance, the limits say %v %q", k, want.Reason, want.Detail)
+					rt.Fatalf("%+v passed QuickCheck, but the rules returned %v %q", k, want.Reason, want.Detail)
 				}
 			}
 			if !want.Is() && rapid.Bool().Draw(rt, "start") {
@@ -52,11 +52,11 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 		}
 	})
 	if let == 0 {
-		t.Error("nobody passed at a glance")
+		t.Error("no job passed QuickCheck")
 	}
 }
 
-// A job that passes by the allowance for a large budget passes the limits on minutes.
+// A job within the budget allowance also passes the limits on resource-minutes.
 func TestAllowancesStayWithinMinutes(t *testing.T) {
 	let, barred := 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -74,7 +74,7 @@ func TestAllowancesStayWithinMinutes(t *testing.T) {
 			no := l.Rules.StartAtLeast(l, &k)
 			switch passes := l.Lets(l.ScopeOf("p"), 1, &glance, k.Wall); {
 			case passes && no.Is():
-				rt.Fatalf("%+v passes at a glance, the limits say %q", k, no.Detail)
+				rt.Fatalf("%+v passed QuickCheck, but the rules returned %q", k, no.Detail)
 			case passes:
 				let++
 			case no.Is():
@@ -83,6 +83,6 @@ func TestAllowancesStayWithinMinutes(t *testing.T) {
 		}
 	})
 	if let == 0 || barred == 0 {
-		t.Errorf("%d passed at a glance and %d were barred", let, barred)
+		t.Errorf("%d passed QuickCheck and %d were refused; want some of each", let, barred)
 	}
 }

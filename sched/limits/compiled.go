@@ -6,26 +6,27 @@ import (
 	"muster/accounting"
 )
 
-// Compiled are the limits that payers have to pass, worked out of the book of accounts
-// alone. Whoever keeps a view up to date keeps them as long as partitions, policy and the numbers
-// of payers are the same; a plan is the same without.
+// Cache holds each subject's limits, compiled from the accounting registry. It can be reused
+// across cycles while the partitions, policy and subject numbers are unchanged, and does not
+// affect the result. The zero value is ready to use.
 type Compiled struct {
 	registry *accounting.Registry
 	known    map[payerKey]*compiled
-	scopes   map[string]Scope   // by partition
-	payers   [][]compiledPayer  // by scope and number
-	counts   map[holder]int     // numbers those whose use was asked for
-	holders  []holder           // by these numbers
-	addedTo  map[payerKey][]int // see countsOf
+	scopes   map[string]Scope   // by partition name
+	payers   [][]compiledPayer  // by scope and Subject.Number
+	counts   map[holder]int     // bucket numbers, assigned on first use
+	holders  []holder           // inverse of bucketIDs
+	addedTo  map[payerKey][]int // cache of bucketsCharged
 }
 
-// Scope stands for partitions in which the same limits hold. 0 are all that have no QOS and no associations of their own.
+// Scope identifies a set of partitions with identical limits. Scope 0 holds all partitions that
+// have no QOS and no partition-specific associations.
 type Scope int
 
-// holder names a count.
+// bucket identifies a usage total that limits apply to, such as that of one user in one QOS.
 type holder struct {
 	accounting.UsageKey
-	below bool // of an account: all below it count, too
+	below bool // for an account: include all subaccounts
 }
 
 func own(h accounting.UsageKey) holder { return holder{UsageKey: h} }
@@ -34,16 +35,16 @@ func accountOf(name string) holder {
 	return holder{accounting.UsageKey{Kind: accounting.HeldByAccount, Account: name}, true}
 }
 
-// nobody is the count of limits on each job by itself.
+// perJobBucket is the always empty bucket of limits that apply to each job individually.
 const nobody = 0
 
-// reset forgets all that was compiled from another book.
+// reset empties the cache and binds it to a registry.
 func (c *Compiled) reset(registry *accounting.Registry) {
 	*c = Compiled{registry: registry, known: map[payerKey]*compiled{}, scopes: map[string]Scope{}, payers: make([][]compiledPayer, 1),
 		counts: map[holder]int{}, holders: make([]holder, nobody+1), addedTo: map[payerKey][]int{}}
 }
 
-// countOf is the number of a holder.
+// bucketID returns the number of a bucket, assigning one on first use.
 func (c *Compiled) countOf(h holder) int {
 	n, known := c.counts[h]
 	if !known {
@@ -54,7 +55,7 @@ func (c *Compiled) countOf(h holder) int {
 	return n
 }
 
-// ScopeOf is the scope of a partition.
+// ScopeOf returns the scope of a partition.
 func (l *Tracker) ScopeOf(partition string) Scope {
 	c := l.compiled
 	scope, known := c.scopes[partition]
@@ -69,13 +70,13 @@ func (l *Tracker) ScopeOf(partition string) Scope {
 	return scope
 }
 
-// compiledPayer is what is compiled for a payer that has its number.
+// numberedSubject is a cache slot for the limits of a numbered subject.
 type compiledPayer struct {
 	*Subject
 	*compiled
 }
 
-// compiledOf is compiledFor for the jobs of a payer in a partition.
+// limitsForSubject returns the compiled limits of a subject in a partition.
 func (l *Tracker) compiledOf(p *Subject, partition string) *compiled {
 	scope := l.ScopeOf(partition)
 	known := at(&l.compiled.payers[scope], p.Number)
@@ -90,7 +91,7 @@ func (l *Tracker) compiledOf(p *Subject, partition string) *compiled {
 	return found
 }
 
-// at is a place of a list, which grows to have it.
+// slot returns a pointer to the element at index, growing the slice if necessary.
 func at[T any](list *[]T, place int) *T {
 	if place >= len(*list) {
 		*list = append(*list, make([]T, place+1-len(*list))...)
@@ -98,20 +99,21 @@ func at[T any](list *[]T, place int) *T {
 	return &(*list)[place]
 }
 
-// compiled is what accounting says of the jobs of one payer.
+// subjectLimits are the compiled limits of one subject in one scope.
 type compiled struct {
 	counters
-	threshold bool               // their fair share may bar them
-	stranger  accounting.Refusal // none of them belongs
-	foreseen  uint64             // the least priority with which they get a planned start
-	shared    []int              // see Ledger.Shared
-	timed     []string           // resources whose minutes are limited
+	threshold bool               // the QOS has EnforceUsageThreshold
+	stranger  accounting.Refusal // set if the subject has no valid association
+	foreseen  uint64             // minimum priority for a backfill reservation
+	shared    []int              // see Tracker.SharedBuckets
+	timed     []string           // TRES whose resource-minutes are limited
 }
 
-// admits tells whether limits are all that these jobs have to pass.
+// onlyLimits reports whether limits are the only checks that the subject's jobs must pass.
 func (c *compiled) admits() bool { return !c.threshold && !c.stranger.Is() }
 
-// compiledFor finds what is compiled for an ask, or compiles it.
+// limitsForRequest returns the compiled limits that apply to a request, compiling them on first
+// use.
 func (l *Tracker) compiledFor(k *accounting.LimitRequest) *compiled {
 	key := payerKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.Granted}
 	if l.ScopeOf(k.Partition) != 0 {
@@ -125,7 +127,7 @@ func (l *Tracker) compiledFor(k *accounting.LimitRequest) *compiled {
 	return c
 }
 
-// compile gathers the limits that accounting.Rules.LimitsAtLeast judges for an ask.
+// compile collects the limits that accounting.Rules evaluates for a request.
 func (l *Tracker) compile(k *accounting.LimitRequest) *compiled {
 	c := &compiled{stranger: l.Rules.Member(k), counters: counters{exact: true}, foreseen: l.Rules.LeastForeseen(k)}
 	if q := l.Rules.Book.QOSNamed(k.QOS); q != nil {
@@ -147,7 +149,7 @@ func (l *Tracker) compile(k *accounting.LimitRequest) *compiled {
 	return c
 }
 
-// holderOf names the count of all jobs of a level.
+// levelBucket returns the bucket of all jobs under an association or QOS.
 func holderOf(v *accounting.Level) holder {
 	switch a := v.Assoc; {
 	case v.QOS != nil:
@@ -161,19 +163,21 @@ func holderOf(v *accounting.Level) holder {
 	}
 }
 
-// level adds the limits that both QOS and associations have. all is the count of all their jobs.
+// addLevel adds the limits that associations and QOS have in common. all is the bucket of the
+// level's jobs.
 func (c *compiled) level(l *accounting.Limits, all int) {
 	c.wall = tighter(c.wall, l.MaxWall)
 	c.add(nobody, 0, l.MaxTRES)
 	c.add(all, l.GrpJobs, l.GrpTRES)
 	c.exact = c.exact && l.GrpWall == 0
 	c.minutes(slices.Concat(l.GrpTRESMins, l.MaxTRESMins, l.GrpTRESRunMins))
-	if l.GrpJobs != 0 || l.MaxJobs != 0 || l.GrpWall != 0 || len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) > 0 {
+	limitsJobs := l.GrpJobs != 0 || l.MaxJobs != 0 || l.GrpWall != 0
+	if limitsJobs || len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) > 0 {
 		c.shared = append(c.shared, all)
 	}
 }
 
-// part adds the limits of a QOS on a part of its jobs.
+// addQOSPart adds a QOS's per-user or per-account limits.
 func (c *compiled) part(p *accounting.Part, count int) {
 	c.add(count, p.Jobs, p.TRES)
 	c.minutes(p.TRESRunMins)
@@ -182,7 +186,7 @@ func (c *compiled) part(p *accounting.Part, count int) {
 	}
 }
 
-// minutes notes limits that are not made into counters.
+// addMinuteLimits records limits on resource-minutes, which counters cannot express.
 func (c *compiled) minutes(limits accounting.Amounts) {
 	for _, a := range limits {
 		c.exact = false
@@ -190,7 +194,7 @@ func (c *compiled) minutes(limits accounting.Amounts) {
 	}
 }
 
-// add adds the limits on a count, if there are any.
+// addCounter adds a counter for a bucket if it has any limits.
 func (c *compiled) add(count int, jobs accounting.Bound, amounts accounting.Amounts) {
 	if jobs != 0 || len(amounts) > 0 {
 		c.list = append(c.list, newCounter(count, jobs, amounts))

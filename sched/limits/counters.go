@@ -5,24 +5,24 @@ import (
 	"muster/job"
 )
 
-// counters are all limits that the jobs of one payer have to pass. The ledger keeps what is
-// held of each up with its starts. So whether a job passes is a
-// few comparisons; why one does not is asked of accounting, which has the last word.
+// counters are a subject's limits in a form that can be checked with a few comparisons against the
+// Tracker's running totals. The reason for a failure always comes from package accounting, which
+// is authoritative.
 type counters struct {
-	exact bool // there are no limits on resource-minutes, which are judged by accounting alone
+	exact bool // the counters cover all limits; none is on resource-minutes
 	wall  accounting.Bound
 	list  []counter
 }
 
-// counter is the limits on one count. Those on CPUs and nodes, which all jobs want, are by
-// themselves.
+// counter holds the limits on one bucket. CPU and node limits have their own fields because every
+// job needs them.
 type counter struct {
-	count             int // see Compiled.counts
+	count             int // see Cache.bucketIDs
 	jobs, cpus, nodes accounting.Bound
 	others            accounting.Amounts
 }
 
-// newCounter is a counter of limits on numbers of jobs and on amounts.
+// newCounter returns a counter for a job limit and TRES limits.
 func newCounter(count int, jobs accounting.Bound, amounts accounting.Amounts) counter {
 	c := counter{count: count, jobs: jobs}
 	for _, a := range amounts {
@@ -38,14 +38,17 @@ func newCounter(count int, jobs accounting.Bound, amounts accounting.Amounts) co
 	return c
 }
 
-// mayLast tells whether a job may have a time limit under a bound on it; 0 is one that nothing bounds.
+// withinWall reports whether a time limit satisfies a MaxWall bound. A limit of 0 is exempt.
 func mayLast(wall accounting.Bound, limit job.Minutes) bool {
 	n, bounded := wall.Get()
-	return !bounded || limit == 0 || uint64(limit) <= n && limit != job.Unlimited
+	if !bounded || limit == 0 {
+		return true
+	}
+	return limit != job.Unlimited && uint64(limit) <= n
 }
 
-// pass tells whether a job that wants so much passes all of them. What it does not want is
-// not judged.
+// allow reports whether a job with the given minimum usage passes all counters. Resources that it
+// does not request are not checked.
 func (c *counters) pass(l *Tracker, least *accounting.InUse, limit job.Minutes) bool {
 	if !mayLast(c.wall, limit) {
 		return false
@@ -58,9 +61,11 @@ func (c *counters) pass(l *Tracker, least *accounting.InUse, limit job.Minutes) 
 	return true
 }
 
-// pass is the same for one of them, of which so much is held.
+// allows reports whether a job with the given minimum usage fits on top of held.
 func (x *counter) pass(held, least *accounting.InUse) bool {
-	if x.jobs.Passed(held.Jobs+1) || least.CPUs > 0 && x.cpus.Passed(held.CPUs+least.CPUs) || least.Nodes > 0 && x.nodes.Passed(held.Nodes+least.Nodes) {
+	tooManyCPUs := least.CPUs > 0 && x.cpus.Passed(held.CPUs+least.CPUs)
+	tooManyNodes := least.Nodes > 0 && x.nodes.Passed(held.Nodes+least.Nodes)
+	if x.jobs.Passed(held.Jobs+1) || tooManyCPUs || tooManyNodes {
 		return false
 	}
 	if len(least.Others) == 0 && least.MemoryMB == 0 && least.Billing == 0 {

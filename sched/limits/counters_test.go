@@ -10,7 +10,7 @@ import (
 	"muster/test/accounts"
 )
 
-// anyAmounts draws limits on some resources.
+// drawAmounts generates limits on a random subset of TRES.
 func anyAmounts(t *rapid.T, name string, most uint64) accounting.Amounts {
 	var out accounting.Amounts
 	for _, r := range []string{"cpu", "gres/gpu", "node"} {
@@ -40,8 +40,8 @@ func anyLimits(t *rapid.T, name string, assoc bool) accounting.Limits {
 	return l
 }
 
-// anyBook has accounts x and, in it, y, with users a and b and limits on everything;
-// user a of y has an association of its own for partition p.
+// drawRegistry generates account x with subaccount y, users a and b, and random limits on all of
+// them. User a in y has a separate association for partition p.
 func anyBook(t *rapid.T) *accounting.Registry {
 	q := accounting.QOS{Name: "q", Limits: anyLimits(t, "qos", false)}
 	for _, own := range []*accounting.Part{&q.PerAccount, &q.PerUser} {
@@ -64,9 +64,8 @@ func anyBook(t *rapid.T) *accounting.Registry {
 	return b
 }
 
-// In a row of asks and starts of several users, accounts and partitions a job is
-// let through or not exactly as accounting says, and what a refusal says is what
-// accounting said of this job or of one that wanted no more.
+// Over a sequence of requests and starts by several users, the counters agree with the full rules.
+// A cached refusal must be one that the rules gave for the same or a smaller request.
 func TestCountersAgreeWithLimits(t *testing.T) {
 	kinds := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
@@ -86,7 +85,7 @@ func TestCountersAgreeWithLimits(t *testing.T) {
 			if l.checksOf(l.compiledFor(&k), &k).counters.exact {
 				kinds["exact"]++
 				if no.Is() != got.Is() || !said[got.Detail] {
-					rt.Fatalf("%+v: the counters say %v %q, the limits say %v %q", k, got.Reason, got.Detail, no.Reason, no.Detail)
+					rt.Fatalf("%+v: the counters returned %v %q, the rules %v %q", k, got.Reason, got.Detail, no.Reason, no.Detail)
 				}
 			}
 			kinds[no.Reason.String()]++
@@ -101,6 +100,6 @@ func TestCountersAgreeWithLimits(t *testing.T) {
 		}
 	})
 	if len(kinds) < 8 {
-		t.Errorf("the draws came to few verdicts: %v", kinds)
+		t.Errorf("too few distinct outcomes were generated: %v", kinds)
 	}
 }

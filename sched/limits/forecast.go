@@ -7,28 +7,29 @@ import (
 	"muster/job"
 )
 
-// Run is a job, or a component of one, with what it has or would get.
+// Run is a job, or a heterogeneous job component, with its actual or proposed allocation.
 type Run struct {
 	Job   *job.Job
 	Alloc *job.Allocation
 	Limit job.Minutes
 }
 
-// Shared numbers the counts under whose limits the jobs of a payer compete with others in a partition. That of
-// an account stands for all below it, too. The list must not be changed.
+// SharedBuckets returns the IDs of the limited buckets in which a subject's jobs compete with
+// other jobs in a partition. An account's bucket includes its subaccounts. The caller must not
+// modify the slice.
 func (l *Tracker) Shared(p *Subject, partition string) []int {
 	return l.compiledOf(p, partition).shared
 }
 
-// tally is what is held of some counts; of all others nothing is.
+// tally is a hypothetical usage of some buckets. All other buckets are empty.
 type tally struct {
 	ledger *Tracker
 	counts []int
 	held   []accounting.InUse
-	later  bool // see accounting.LimitRequest.AfterHalfLife
+	later  bool // evaluate budgets after one half-life of usage decay
 }
 
-// emptyTally has the counts that limit some runs, with nothing held.
+// emptyTally returns a tally with no usage for the buckets that limit the runs.
 func (l *Tracker) emptyTally(runs []Run) *tally {
 	t := &tally{ledger: l}
 	for _, r := range runs {
@@ -39,7 +40,7 @@ func (l *Tracker) emptyTally(runs []Run) *tally {
 	return t
 }
 
-// tallyNow is emptyTally with what is held now, the plan's starts included.
+// tallyNow is like emptyTally with the current usage, including this cycle's starts.
 func (l *Tracker) tallyNow(runs []Run) *tally {
 	t := l.emptyTally(runs)
 	for i, count := range t.counts {
@@ -63,7 +64,7 @@ func (t *tally) Below(account string) accounting.InUse {
 	return t.heldBy(accountOf(account))
 }
 
-// with is a copy in which a run has started at some time.
+// with returns a copy of the tally in which r has started at the given time.
 func (t *tally) with(r Run, start job.Time) *tally {
 	next := &tally{t.ledger, t.counts, slices.Clone(t.held), t.later}
 	use := accounting.UseOf(r.Alloc).EndingAt(limitEnd(start, r.Limit))
@@ -76,7 +77,7 @@ func (t *tally) with(r Run, start job.Time) *tally {
 	return next
 }
 
-// refuses tells why some runs may not start together at a time.
+// check returns why the runs may not start together at the given time, or a zero Refusal.
 func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
 	for i, r := range runs {
 		if i > 0 {
@@ -92,7 +93,8 @@ func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
 	return accounting.Refusal{}
 }
 
-// isShortOf tells whether the counters of a job show that the tally refuses it. That is much quicker than to say why.
+// exceedsCounters reports whether the job's counters already show that check would fail. It is
+// much faster than check.
 func (t *tally) isShortOf(w *Want) bool {
 	if w.counters == nil {
 		return false
@@ -107,12 +109,12 @@ func (t *tally) isShortOf(w *Want) bool {
 	return false
 }
 
-// concerns tells whether a job in a partition adds to any of the counts.
+// affectedBy reports whether a job in a partition is charged to any of the tally's buckets.
 func (t *tally) concerns(j *job.Job, partition string) bool {
 	return slices.ContainsFunc(t.ledger.countsOf(j, partition), func(n int) bool { return slices.Contains(t.counts, n) })
 }
 
-// HoldsAll is Holds for runs that start together.
+// CheckStarts is like CheckStart for runs that start together.
 func (l *Tracker) HoldsAll(runs []Run) accounting.Refusal {
 	if r := runs[0]; len(runs) == 1 {
 		return l.Holds(r.Job, r.Alloc, r.Limit)
@@ -120,7 +122,7 @@ func (l *Tracker) HoldsAll(runs []Run) accounting.Refusal {
 	return l.tallyNow(runs).refuses(runs, l.now)
 }
 
-// HoldsAfter is HoldsAll for when some others have started, which may be anybody's.
+// CheckStartsAfter is like CheckStarts, assuming that others, of any subject, have started first.
 func (l *Tracker) HoldsAfter(others, runs []Run) accounting.Refusal {
 	if no := l.HoldsAll(runs); no.Is() || len(others) == 0 {
 		return no
@@ -134,27 +136,30 @@ func (l *Tracker) HoldsAfter(others, runs []Run) accounting.Refusal {
 	return t.refuses(runs, l.now)
 }
 
-// Possible tells whether the limits would let some runs start together if nothing else ran. Budgets are saved up
-// for one half-life at most: a job that needs nearly all of one must not stop its account for months.
+// Feasible reports whether the limits would let the runs start together on an otherwise idle
+// cluster. Usage is assumed to decay for at most one half-life, so that a job needing nearly the
+// whole budget does not block its account for months.
 func (l *Tracker) Possible(runs []Run) bool {
 	t := l.emptyTally(runs)
 	t.later = l.Rules.Safe
 	return !t.refuses(runs, l.now).Is()
 }
 
-// AwaitsDecay tells whether runs that are Possible are so only once past use counts less.
+// AwaitsDecay reports whether Feasible runs can start only after past usage has decayed.
 func (l *Tracker) AwaitsDecay(runs []Run) bool {
 	return l.Rules.Safe && l.emptyTally(runs).refuses(runs, l.now).Is()
 }
 
-// Outspends tells of which budget a start would leave too little for a waiting job. Components count for the first.
+// CheckBudget returns a refusal if start would leave too little of a resource-minutes budget for
+// the pending job. A heterogeneous job is charged to its first component.
 func (l *Tracker) Outspends(start, waiting *Want) accounting.Refusal {
-	if !l.Rules.Safe || waiting.counters != nil { // these tell all, so it has no budget
+	if !l.Rules.Safe || waiting.counters != nil { // a job with exact counters has no budget
 		return accounting.Refusal{}
 	}
 	a := l.askOf(start.Runs[0])
 	b := l.askOf(waiting.Runs[0])
-	a.Want, b.Want = accounting.Judged(start.Runs[0].Job.Request, start.sum), accounting.Judged(waiting.Runs[0].Job.Request, waiting.sum)
+	a.Want = accounting.Judged(start.Runs[0].Job.Request, start.sum)
+	b.Want = accounting.Judged(waiting.Runs[0].Job.Request, waiting.sum)
 	return l.Rules.Outspends(l, &a, &b)
 }
 
@@ -164,7 +169,7 @@ func (l *Tracker) askOf(r Run) accounting.LimitRequest {
 	return k
 }
 
-// end takes off what a job was counted for.
+// release removes an ended job's usage from the tally.
 func (t *tally) end(e *ending) {
 	if e.use == nil {
 		e.use = e.counted(t.ledger.now)
@@ -176,20 +181,23 @@ func (t *tally) end(e *ending) {
 	}
 }
 
-// Forecast is when the limits will let a waiting job start, and what is held under them then.
+// Forecast is the time at which limits will allow a pending job to start, and the usage at that
+// time.
 type Forecast struct {
-	Start job.Time // Someday if it waits for jobs without a time limit
+	Start job.Time // FarFuture if it waits for jobs without a time limit
 	wants []Run
 	then  *tally
-	known int // how many of the plan's starts are counted
+	known int // how many of this cycle's starts are included
 }
 
-// Forecast finds the first moment, from one on, by which enough jobs have ended for runs that are Possible.
+// Forecast returns the earliest time, not before from, at which enough jobs have ended for the
+// runs to pass their limits. The runs must be Feasible.
 func (l *Tracker) Forecast(wants []Run, from job.Time, running Running) *Forecast {
 	want := l.WantOf(wants)
 	f := &Forecast{Start: from, wants: wants, then: l.tallyNow(wants), known: len(l.runs)}
 	for e := range l.endingsUnder(f.then.counts, running) {
-		if (e.At > f.Start || e.At == Someday) && !f.then.isShortOf(want) && !f.then.refuses(wants, f.Start).Is() {
+		advancesTime := e.At > f.Start || e.At == Someday
+		if advancesTime && !f.then.isShortOf(want) && !f.then.refuses(wants, f.Start).Is() {
 			break
 		}
 		f.Start = max(f.Start, e.At)
@@ -198,7 +206,8 @@ func (l *Tracker) Forecast(wants []Run, from job.Time, running Running) *Forecas
 	return f
 }
 
-// DelayedBy tells which limit would still hold the waiting job at its Start if some runs started now.
+// DelayedBy returns the limit that would block the pending job at f.Start if the runs started now,
+// or a zero Refusal.
 func (f *Forecast) DelayedBy(runs []Run) accounting.Refusal {
 	all := f.then.ledger.runs
 	f.then = f.after(all[f.known:])
@@ -208,13 +217,13 @@ func (f *Forecast) DelayedBy(runs []Run) accounting.Refusal {
 		return accounting.Refusal{}
 	}
 	no := t.refuses(f.wants, f.Start)
-	if no.Is() && no == f.then.refuses(f.wants, f.Start) { // by a start that its QOS frees of the limit
+	if no.Is() && no == f.then.refuses(f.wants, f.Start) { // already exceeded by a start whose QOS overrides the limit
 		return accounting.Refusal{}
 	}
 	return no
 }
 
-// after is what is held at Start if some runs start now.
+// after returns the usage at f.Start if the runs start now.
 func (f *Forecast) after(runs []Run) *tally {
 	t, now := f.then, f.then.ledger.now
 	for _, r := range runs {

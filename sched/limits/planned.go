@@ -7,32 +7,32 @@ import (
 	"muster/job"
 )
 
-// Planned holds the planned starts of one plan against each other, under the limits on what jobs hold at a time.
-// Running jobs do not count. The zero value has no starts.
+// Reservations checks the backfill reservations of one cycle against each other under the limits
+// on concurrent usage. Running jobs are not counted. The zero value is empty.
 type Planned struct {
-	byCount map[int]*plannedUnder // see Compiled.counts
+	byCount map[int]*plannedUnder // see Cache.bucketIDs
 }
 
-// plannedUnder are the planned starts that add to one count.
+// bucketReservations are the reservations charged to one bucket.
 type plannedUnder struct {
 	list []stay
 	sum  accounting.InUse
 }
 
-// Stay is a planned start of a job with the least that it comes to.
+// Reservation is a job's planned run time and minimum usage.
 type Stay struct {
 	Least      *accounting.InUse
 	Start, End job.Time
 }
 
-// stay has at hand what is summed up most.
+// reservation caches the most frequently summed fields of a Reservation.
 type stay struct {
 	Stay
 	jobs, cpus, nodes uint64
 }
 
-// Add counts a planned start of a payer's job in a partition. It is false, and counts nothing, if those that were
-// added before would fill one of its limits at that time.
+// Add records a reservation for a subject's job in a partition. It returns false, and records
+// nothing, if earlier reservations exhaust one of the job's limits at its start time.
 func (p *Planned) Add(l *Tracker, payer *Subject, partition string, s Stay) bool {
 	counters := l.compiledOf(payer, partition).list
 	for i := range counters {
@@ -60,13 +60,13 @@ func (p *Planned) under(count int) *plannedUnder {
 	return p.byCount[count]
 }
 
-// fills tells whether the starts leave too little of a limit when another one begins.
+// exhausts reports whether the reservations leave too little of a limit at the start of s.
 func (u *plannedUnder) fills(x *counter, s Stay) bool {
 	var none, then accounting.InUse
 	if !x.passedBy(&none, &u.sum, s.Least) {
-		return false // not even all at once
+		return false // not even if they all overlapped
 	}
-	for _, a := range x.others { // summed in place: Use.Add would make a new list for each start
+	for _, a := range x.others { // sum in place: InUse.Add would allocate for each reservation
 		if s.Least.Get(a.Name) > 0 {
 			then.Others = append(then.Others, accounting.Amount{Name: a.Name})
 		}
@@ -76,9 +76,9 @@ func (u *plannedUnder) fills(x *counter, s Stay) bool {
 		if s.Start < other.Start || other.End <= s.Start {
 			continue
 		}
-		then.Jobs = then.Jobs + other.jobs
-		then.CPUs = then.CPUs + other.cpus
-		then.Nodes = then.Nodes + other.nodes
+		then.Jobs += other.jobs
+		then.CPUs += other.cpus
+		then.Nodes += other.nodes
 		for i := range then.Others {
 			then.Others[i].Count += other.Least.Get(then.Others[i].Name)
 		}

@@ -8,8 +8,8 @@ import (
 	"muster/job"
 )
 
-// Aging lists the waiting jobs that may begin to gather age, those submitted first to begin
-// with: for which there was no room among the jobs that do (accounting.Rules.Accrues) and now is.
+// StartAccruing returns the pending jobs that may now begin to accrue age priority, in submission
+// order, as far as the MaxJobsAccrue and GrpJobsAccrue limits allow.
 func Aging(rules *accounting.Rules, uses accounting.Uses, waiting iter.Seq[*job.Job], now job.Time) []job.ID {
 	var jobs []*job.Job
 	for j := range waiting {
@@ -19,7 +19,7 @@ func Aging(rules *accounting.Rules, uses accounting.Uses, waiting iter.Seq[*job.
 	}
 	slices.SortFunc(jobs, func(a, b *job.Job) int { return int(a.ID) - int(b.ID) })
 	t := &agingUses{Uses: uses, begun: map[accounting.UsageKey]uint64{}}
-	full := map[[4]string]bool{} // of whom no more jobs may
+	full := map[[4]string]bool{} // subjects that have reached their limit
 	var list []job.ID
 	for _, j := range jobs {
 		k := accounting.LimitRequest{Account: j.Account, User: j.User(), QOS: j.QOS}
@@ -50,7 +50,7 @@ func tasks(j *job.Job) int {
 	return j.Array.Waiting.Len()
 }
 
-// agingUses adds the jobs of a list to those that gather age already.
+// accruingUsage adds the jobs selected so far to those that already accrue age.
 type agingUses struct {
 	accounting.Uses
 	begun map[accounting.UsageKey]uint64

@@ -9,8 +9,7 @@ import (
 	"muster/test/accounts"
 )
 
-// Of the jobs that wait for room to gather age those submitted first get it, and a full
-// QOS is in nobody else's way.
+// The earliest jobs get the free accrual slots, and a full QOS does not block other QOS.
 func TestAging(t *testing.T) {
 	rules := accounting.RulesOf(accounts.Book(t, accounting.QOS{Limits: accounting.Limits{GrpJobsAccrue: accounting.AtMost(2)}}), []string{"limits"})
 	var queue []*job.Job

@@ -1,5 +1,6 @@
-// Package priority works out how urgent each waiting job is: by order of submission, or
-// by Slurm's multifactor formula (priority/multifactor) to the digit.
+// Package priority computes job priorities, either by submission order ([Basic]) or by Slurm's
+// priority/multifactor formula ([Ranker]). It uses fixed-point arithmetic so that all replicas
+// agree, and matches Slurm's results to the digit.
 package priority
 
 import (
@@ -11,21 +12,22 @@ import (
 )
 
 const (
-	// Top is what the first job gets without multifactor priority; each
-	// later one gets one less, as with Slurm's priority/basic.
+	// Top is the highest priority. Under basic priority the first job gets it and each later job
+	// one less, as with Slurm's priority/basic.
 	Top uint32 = 4294901759
 	// Min is the lowest priority of a job that is not held.
 	Min uint32 = 1
-	// One is a factor of 1. Weights go up to 2^32, so a coarser unit would show in priorities.
+	// One is the fixed-point value of a factor of 1. Weights go up to 2^32, so a coarser unit
+	// would be visible in priorities.
 	One uint64 = 1e18
-	// point is one point of priority, in the unit in which its parts are summed up.
+	// point is the fixed-point value of one priority point, used while summing terms.
 	point uint64 = 1e8
-	// lostByRounding is more than all parts together lose when each is rounded down to that unit.
-	// Without it a third of 3000 would be 999.
+	// roundingSlack exceeds the total error from rounding each term down. Without it, a third of
+	// 3000 would be 999.
 	lostByRounding = 32
 )
 
-// Basic is the priority by order of submission: seq counts the jobs from 0.
+// Basic returns the priority of the seq-th submitted job, counting from 0.
 func Basic(seq uint64) uint32 {
 	if seq >= uint64(Top)-uint64(Min) {
 		return Min
@@ -33,30 +35,29 @@ func Basic(seq uint64) uint32 {
 	return Top - uint32(seq)
 }
 
-// Factors are the parts of a multifactor priority, each from 0 to One
-// (priority/multifactor).
+// Factors are the normalized inputs of the multifactor formula, each from 0 to One.
 type Factors struct {
 	Age, FairShare, JobSize, Partition, QOS, Assoc uint64
 }
 
-// Measure is what the factors of a job come from.
+// Inputs are the raw values from which a job's Factors are computed.
 type Measure struct {
-	Accrue, Now             job.Time // since when the job gathers age; 0: it does not
-	CPUs, TotalCPUs         uint64   // asked for, and of the cluster
-	Nodes, TotalNodes       uint64   // the same
-	PartFactor, MaxPart     uint64   // PriorityJobFactor: of the job's partition, and the highest of all
+	Accrue, Now             job.Time // Accrue is when the job began to accrue age; 0 if it has not
+	CPUs, TotalCPUs         uint64   // of the request and of the cluster
+	Nodes, TotalNodes       uint64   // of the request and of the cluster
+	PartFactor, MaxPart     uint64   // PriorityJobFactor of the job's partition, and the highest of all
 	QOSPriority, MaxQOS     uint64
 	AssocPriority, MaxAssoc uint64
 	FairShare               uint64 // from 0 to One
 }
 
-// FactorsOf works out the factors of a job.
+// ComputeFactors normalizes a job's inputs.
 func FactorsOf(m *Measure, p *partition.Priority) Factors {
 	f := Factors{
 		FairShare: min(m.FairShare, One), Partition: ratio(m.PartFactor, m.MaxPart),
 		QOS: ratio(m.QOSPriority, m.MaxQOS), Assoc: ratio(m.AssocPriority, m.MaxAssoc), JobSize: ratio(m.CPUs, m.TotalCPUs),
 	}
-	if m.TotalNodes > 0 { // nodes and CPUs count half each
+	if m.TotalNodes > 0 { // nodes and CPUs each make up half
 		f.JobSize = (f.JobSize + ratio(m.Nodes, m.TotalNodes)) / 2
 	}
 	if p.FavorSmall {
@@ -68,9 +69,9 @@ func FactorsOf(m *Measure, p *partition.Priority) Factors {
 	return f
 }
 
-// Multifactor is the priority of a job by the weights of the cluster: the sum of
-// factor times weight, plus what resources add and the site's part, less nice. It is never 0, which is
-// a hold. As in Slurm the sum is rounded down, not each part.
+// Multifactor returns a job's priority: the weighted sum of its factors, plus the TRES terms and
+// the site factor, minus nice. The result is never 0, which would mean a hold. As in Slurm, the
+// sum is rounded down, not each term.
 func Multifactor(f *Factors, p *partition.Priority, tres []TRESPart, site uint32, nice int32) uint32 {
 	sum := weigh(f.Age, p.Age) + weigh(f.FairShare, p.FairShare) + weigh(f.JobSize, p.JobSize) +
 		weigh(f.Partition, p.Partition) + weigh(f.QOS, p.QOS) + weigh(f.Assoc, p.Assoc)
@@ -80,16 +81,17 @@ func Multifactor(f *Factors, p *partition.Priority, tres []TRESPart, site uint32
 	return bounded(wholePoints(sum) + int64(site) - int64(nice))
 }
 
-// Points is what a factor adds to a priority, rounded as sprio shows it: to the nearest, and a half to even.
+// Points returns a factor's contribution to the priority as sprio shows it, rounded half to even.
 func Points(factor uint64, weight uint32) uint64 {
 	n := weigh(factor, weight)
 	return (n + point/2 - 1 + n/point%2) / point
 }
 
-// InPartition is the priority of a job in one of its partitions, by its record.
+// InPartition returns the stored priority of a job in one of its partitions.
 func InPartition(j *job.Job, part string) uint32 {
 	at := slices.Index(j.Request.Partitions, part)
-	if at < 0 || len(j.PriorityOffsets) != len(j.Request.Partitions) || j.FixedPriority || j.Priority == 0 {
+	hasOffset := at >= 0 && len(j.PriorityOffsets) == len(j.Request.Partitions)
+	if !hasOffset || j.FixedPriority || j.Priority == 0 {
 		return j.Priority
 	}
 	return bounded(int64(j.Priority) - int64(j.PriorityOffsets[at]))
@@ -99,7 +101,7 @@ func bounded(points int64) uint32 { return uint32(max(int64(Min), min(points, in
 
 func wholePoints(sum uint64) int64 { return int64((sum + lostByRounding) / point) }
 
-// weigh is factor times weight in parts of a point, rounded down.
+// weigh returns factor times weight in units of 1/point, rounded down.
 func weigh(factor uint64, weight uint32) uint64 {
 	if weight == 0 {
 		return 0
@@ -107,7 +109,7 @@ func weigh(factor uint64, weight uint32) uint64 {
 	return mulDiv(factor, uint64(weight), One/point)
 }
 
-// ratio is a/b as a factor, at most One; 0 if b is 0.
+// ratio returns a/b as a factor capped at One, or 0 if b is 0.
 func ratio(a, b uint64) uint64 {
 	if b == 0 {
 		return 0

@@ -26,7 +26,7 @@ func TestMultifactor(t *testing.T) {
 	}{
 		{"nothing", Measure{}, 0, 0, 1},
 		{"half the age", Measure{Accrue: 1000, Now: 51000}, 0, 0, 500},
-		{"older than counts", Measure{Accrue: 1000, Now: 999000}, 0, 0, 1000},
+		{"age is capped", Measure{Accrue: 1000, Now: 999000}, 0, 0, 1000},
 		{"not yet eligible", Measure{Accrue: 0, Now: 999000}, 0, 0, 1},
 		{"fair share", Measure{FairShare: One / 4}, 0, 0, 2500},
 		{"size", Measure{CPUs: 8, TotalCPUs: 32}, 0, 0, 25},

@@ -9,14 +9,14 @@ import (
 	"muster/partition"
 )
 
-// Ranker works out the multifactor priorities of a cluster's jobs.
+// Ranker computes multifactor priorities for a cluster's jobs.
 type Ranker struct {
 	Weights *partition.Priority
 	Book    *accounting.Registry
 	Fair    accounting.Fair
-	Nodes   int // of the cluster; 0: the size of a job goes by its CPUs alone
-	// What is weighed by resources needs both: what partitions have, by name (SizesOf),
-	// and the memory of jobs that ask for none.
+	Nodes   int // nodes in the cluster; if 0, job size depends on CPUs only
+	// Sizes and DefMemory are required for PriorityWeightTRES. Sizes holds each partition's TRES
+	// totals (see PartitionTRES), and DefMemory applies to jobs that request no memory.
 	Sizes     map[string]accounting.Amounts
 	DefMemory job.Memory
 
@@ -28,7 +28,7 @@ type Ranker struct {
 	totalCPUs uint64
 }
 
-// Rank is the priority of a job with what it is made of.
+// Rank is a job's priority together with its components.
 type Rank struct {
 	Factors  Factors
 	TRES     []TRESPart
@@ -36,13 +36,12 @@ type Rank struct {
 	Offsets  []uint32 // see job.Job.PriorityOffsets
 }
 
-// Differs tells whether the record of a job has other priorities.
+// Differs reports whether the job's stored priorities differ from the rank.
 func (k *Rank) Differs(j *job.Job) bool {
 	return k.Priority != j.Priority || !slices.Equal(k.Offsets, j.PriorityOffsets)
 }
 
-// New makes a ranker from the weights, partitions, number of CPUs and book
-// of a cluster.
+// New returns a Ranker for a cluster with the given weights, partitions, total CPUs and accounts.
 func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64, registry *accounting.Registry, fair accounting.Fair) *Ranker {
 	r := &Ranker{Weights: weights, Book: registry, Fair: fair, factor: map[string]uint64{}, parts: map[string]*partition.Partition{}, totalCPUs: cpus}
 	for _, p := range parts {
@@ -61,7 +60,8 @@ func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64,
 	return r
 }
 
-// Rank works out the priority of a job: of several partitions, in the one where it is highest.
+// Rank computes a job's priority. For a job in several partitions it returns the highest, with the
+// differences in Offsets.
 func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
 	m := r.measure(j, now)
 	best := r.rankIn(j, firstPartition(j), m)
@@ -84,7 +84,7 @@ func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
 	return best
 }
 
-// rankIn adds to a job's measure what depends on the partition: its factor, and the job's share of its resources.
+// rankIn computes a job's rank in one partition, which determines the partition and TRES factors.
 func (r *Ranker) rankIn(j *job.Job, part string, m Measure) Rank {
 	m.PartFactor = r.factor[part]
 	m.MaxPart = r.maxPart
@@ -100,8 +100,8 @@ func firstPartition(j *job.Job) string {
 	return j.Request.Partitions[0]
 }
 
-// association is that of the first of a job's partitions that has one; nil if none has. As in Slurm
-// it counts in all of them.
+// association returns the association of the first of the job's partitions that has one, or nil.
+// As in Slurm, it applies to all of the job's partitions.
 func (r *Ranker) association(j *job.Job) *accounting.Association {
 	for _, part := range j.Request.Partitions {
 		if a := r.Book.Of(j.Account, j.User(), part); a != nil {
@@ -111,7 +111,8 @@ func (r *Ranker) association(j *job.Job) *accounting.Association {
 	return r.Book.Of(j.Account, j.User(), "")
 }
 
-// measure is what a job has in every partition. One without an association has no fair share.
+// inputs returns the partition-independent inputs of a job. A job without an association has a
+// fair-share factor of 0.
 func (r *Ranker) measure(j *job.Job, now job.Time) Measure {
 	m := Measure{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
 	m.Nodes = uint64(max(1, j.Request.Size.MinNodes))
@@ -134,8 +135,8 @@ func (r *Ranker) measure(j *job.Job, now job.Time) Measure {
 	return m
 }
 
-// Standing is the priority by which a job stands in the queue of one of its partitions, with the
-// factors at the time when that was worked out. A priority that somebody has set has none.
+// Breakdown returns a job's stored priority in one partition, with the factors as of time at, for
+// sprio. A manually set priority has no factors.
 func (r *Ranker) Standing(j *job.Job, part string, at job.Time) Rank {
 	if j.FixedPriority {
 		return Rank{Priority: j.Priority}

@@ -9,13 +9,13 @@ import (
 	"muster/test/accounts"
 )
 
-// wholeShare is a cluster in which nothing was used so far.
+// wholeShare gives every association a fair-share factor of 1.
 type wholeShare struct{}
 
 // FairShare implements accounting.Fair.
 func (wholeShare) FairShare(*accounting.Association) accounting.Fraction { return accounting.One }
 
-// thirdShare is one in which everybody has a third left.
+// thirdShare gives every association a fair-share factor of 1/3.
 type thirdShare struct{}
 
 // FairShare implements accounting.Fair.
@@ -55,7 +55,7 @@ func TestRank(t *testing.T) {
 	}
 }
 
-// The numbers are those of Slurm's sprio for such a job.
+// The expected values come from Slurm's sprio for the same job.
 func TestStandingInEachPartition(t *testing.T) {
 	parts := []*partition.Partition{{Name: "a", JobFactor: 1}, {Name: "b", JobFactor: 3}}
 	r := New(&partition.Priority{Multifactor: true, Partition: 3000, JobSize: 1000}, parts, 32, accounting.Initial(), wholeShare{})

@@ -11,22 +11,21 @@ import (
 	"muster/partition"
 )
 
-// TRESPart is what one resource adds to a priority (slurm.conf(5),
-// PriorityWeightTRES): its weight, in thousandths, times how much of what the job's
-// partition has of it the job asks for.
+// TRESTerm is the contribution of one TRES to a priority (slurm.conf(5), PriorityWeightTRES): its
+// weight times the fraction of the partition's total that the job requests.
 type TRESPart struct {
 	Name         string
 	Asked, Total uint64
 	Weight       uint64 // thousandths
 }
 
-// Thousandths is the part in thousandths, rounded down; at most 2^62.
+// Thousandths returns the term in thousandths of a point, rounded down and capped at 2^62.
 func (p *TRESPart) Thousandths() uint64 { return mulDiv(p.Asked, p.Weight, p.Total) }
 
-// Hundredths is the factor in hundredths, rounded to the nearest.
+// Hundredths returns the requested fraction in hundredths, rounded to the nearest.
 func (p *TRESPart) Hundredths() uint64 { return (mulDiv(p.Asked, 200, p.Total) + 1) / 2 }
 
-// mulDiv is a times b over c, at most 2^62; 0 if c is 0.
+// mulDiv returns a*b/c capped at 2^62, or 0 if c is 0.
 func mulDiv(a, b, c uint64) uint64 {
 	const most = 1 << 62
 	hi, lo := bits.Mul64(a, b)
@@ -40,7 +39,8 @@ func mulDiv(a, b, c uint64) uint64 {
 	return min(n, most)
 }
 
-// SizesOf is what each partition has of CPUs, memory, nodes, devices and licences.
+// PartitionTRES returns the total CPUs, memory, nodes, GRES and licenses of each partition, by
+// name.
 func SizesOf(parts []*partition.Partition, node func(job.NodeID) *partition.Node, licenses []partition.License) map[string]accounting.Amounts {
 	out := make(map[string]accounting.Amounts, len(parts))
 	for _, p := range parts {
@@ -84,7 +84,7 @@ func amountsOf(sum map[string]uint64) accounting.Amounts {
 	return out
 }
 
-// asked is the least that a request comes to in a partition.
+// requestedTRES returns the minimum TRES that a request needs in a partition.
 func asked(q *job.Request, p *partition.Partition, def job.Memory) accounting.Amounts {
 	nodes := uint64(max(1, q.Size.MinNodes))
 	cpus := uint64(max(1, q.Size.MinCPUs))
@@ -121,14 +121,14 @@ func asked(q *job.Request, p *partition.Partition, def job.Memory) accounting.Am
 	return amountsOf(sum)
 }
 
-// tres are the parts of a job's priority by resources in a partition, in the order of
-// the weights; those of which it asks for nothing are left out.
+// tresTerms returns a job's TRES terms in a partition, in the order of the weights. TRES that the
+// job does not request are omitted.
 func (r *Ranker) tres(j *job.Job, part string) []TRESPart {
 	if len(r.Weights.TRES) == 0 {
 		return nil
 	}
 	var out []TRESPart
-	// Slurm counts a request once
+	// Like Slurm, resolve the request once, against the job's first partition.
 	want := asked(j.Request, r.parts[firstPartition(j)], r.DefMemory)
 	have := r.Sizes[part]
 	for _, w := range r.Weights.TRES {

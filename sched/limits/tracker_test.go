@@ -9,8 +9,8 @@ import (
 	"muster/test/accounts"
 )
 
-// What is known of an account and all below it is what adding up gives, also after
-// starts in any of them.
+// The cached total of an account's subtree equals the recomputed sum after starts in any
+// subaccount.
 func TestSumsOfAccountsFollowStarts(t *testing.T) {
 	b := accounts.Book(t, accounting.QOS{})
 	for _, x := range [][2]string{{"a", "root"}, {"b", "a"}, {"c", "a"}, {"d", "root"}} {

@@ -11,7 +11,7 @@ import (
 	"muster/sched"
 )
 
-// holds tells whether a record holds resources anywhere.
+// holdsResources reports whether a job has unreleased resources on any node.
 func holds(j *job.Job) bool {
 	if j.Alloc == nil || !j.State.Active() && j.Flags&job.Completing == 0 {
 		return false
@@ -19,12 +19,13 @@ func holds(j *job.Job) bool {
 	return slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return !s.Released })
 }
 
-// renew replaces a node's record; what jobs hold of it is counted again, since
-// its devices may be others.
+// replaceNode installs a changed node record and recomputes its allocations, since its GRES may
+// have changed.
 func (f *Feed) renew(at int, n *partition.Node) {
 	d := f.change(at)
 	old := *d
-	*d, f.simple[at] = newNode(n, old.Place), false
+	*d = newNode(n, old.Place)
+	f.simple[at] = false
 	for _, h := range old.Allocs {
 		for i := range h.Of.Alloc.Nodes {
 			if s := &h.Of.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
@@ -34,7 +35,7 @@ func (f *Feed) renew(at int, n *partition.Node) {
 	}
 }
 
-// change gives the entry of a node that is about to be changed.
+// modifyNode marks a node as modified and returns its entry in the view.
 func (f *Feed) change(at int) *sched.Node {
 	d := &f.view.Nodes[at]
 	if !f.changed[at] {
@@ -49,7 +50,7 @@ func (f *Feed) change(at int) *sched.Node {
 func holdOf(h *placement.Host, j *job.Job, s *job.Share, payer uint32) sched.NodeAlloc {
 	until := j.Times.LimitEnd
 	if j.State.Ended() || j.Cancel != nil {
-		until = 1 // it is about to end
+		until = 1 // the job is about to end
 		if j.Cancel != nil && j.Cancel.Grace > 0 {
 			until = j.Cancel.At + job.Time(j.Cancel.Grace)*1000
 		}
@@ -79,7 +80,7 @@ func (f *Feed) hold(j *job.Job) {
 	}
 }
 
-// parked is 1 for a job that is suspended for others.
+// suspendedCount returns 1 if the job is suspended by preemption, and 0 otherwise.
 func parked(j *job.Job) int {
 	if len(j.Alloc.Nodes) > 0 && j.Alloc.Nodes[0].Parked {
 		return 1
@@ -99,7 +100,7 @@ func (f *Feed) release(j *job.Job) {
 	}
 }
 
-// settle completes the entries of the changed nodes.
+// flushNodes recomputes the derived fields of the modified nodes.
 func (f *Feed) settle() {
 	for _, at := range f.dirty {
 		f.changed[at] = false
@@ -108,10 +109,10 @@ func (f *Feed) settle() {
 	f.dirty = f.dirty[:0]
 }
 
-// isSimple tells whether what a job holds of a node can be counted without a look at the others there.
+// isSimple reports whether a share can be accounted without considering the node's other jobs.
 func isSimple(s *job.Share) bool { return !s.Parked && !s.Shared && !s.Whole && len(s.Devices) == 0 }
 
-// recount works out anew what all jobs hold of a node, and tells whether each of them is simple.
+// recount recomputes a node's allocated resources and reports whether all its shares are simple.
 func recount(d *sched.Node) bool {
 	countShared(d)
 	countOpened(d)
@@ -119,7 +120,7 @@ func recount(d *sched.Node) bool {
 	return !slices.ContainsFunc(d.Allocs, func(h sched.NodeAlloc) bool { return !isSimple(h.Share) })
 }
 
-// dropHold takes a job off a node, if it is there.
+// removeAlloc removes a job's allocation from a node, if it has one.
 func dropHold(d *sched.Node, id job.ID) {
 	for i := range d.Allocs {
 		if d.Allocs[i].Job == id {
@@ -130,16 +131,16 @@ func dropHold(d *sched.Node, id job.ID) {
 	}
 }
 
-// addHold puts a hold where it belongs among the others of a node.
+// insertAlloc adds an allocation to a node, keeping the list sorted.
 func addHold(d *sched.Node, h sched.NodeAlloc) {
-	at := len(d.Allocs) // by hand: holds are large, and most jobs end late
+	at := len(d.Allocs) // search from the back: new jobs usually end last
 	for at > 0 && byEnd(&d.Allocs[at-1], &h) > 0 {
 		at--
 	}
 	d.Allocs = slices.Insert(d.Allocs, at, h)
 }
 
-// byEnd is the order of the holds of a node.
+// compareByEnd orders a node's allocations by end time, then by job ID.
 func byEnd(a, b *sched.NodeAlloc) int {
 	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
 }
@@ -148,7 +149,7 @@ func sortHolds(d *sched.Node) {
 	slices.SortFunc(d.Allocs, func(a, b sched.NodeAlloc) int { return byEnd(&a, &b) })
 }
 
-// busy gathers the cores and devices that jobs hold of a node, in the sets that the node has.
+// recomputeBusy rebuilds a node's sets of allocated cores and devices.
 func busy(d *sched.Node) {
 	d.Busy.Clear()
 	for k := range d.Held {

@@ -8,13 +8,14 @@ import (
 	"muster/job"
 )
 
-// MinUsage is the least that a job comes to, as one look takes it in.
+// MinUsage is a compact lower bound on a job's usage, for QuickCheck.
 type MinUsage struct {
 	CPUs, Nodes uint32
-	Others      uint32 // the most that it wants of any gres or licence; untold if it wants something else, too
+	// Largest count of any GRES or license; unrepresentable if memory or billing count.
+	Others uint32
 }
 
-// GlanceOf sums up what a job comes to.
+// NewMinUsage returns the compact form of a usage.
 func GlanceOf(least *accounting.InUse) MinUsage {
 	others := uint64(0)
 	if least.MemoryMB+least.Billing > 0 {
@@ -26,31 +27,32 @@ func GlanceOf(least *accounting.InUse) MinUsage {
 	return MinUsage{CPUs: narrow(least.CPUs), Nodes: narrow(least.Nodes), Others: narrow(others)}
 }
 
-// untold is more than a glance can tell.
+// unrepresentable marks a MinUsage field whose value does not fit. QuickCheck then fails.
 const untold = math.MaxUint32
 
 func narrow(n uint64) uint32 { return uint32(min(n, untold)) }
 
-// slack is what all counters of a numbered payer leave together. Nearly each job of a long queue
-// wants less than that.
+// headroom caches the allowance of a numbered subject. Almost every job in a long queue needs
+// less.
 type slack struct {
 	allowance
-	starts int // one more than there were when it was worked out; 0: it was not
+	starts int // 1 + the number of starts when it was computed; 0 if never
 }
 
-// allowance is what a payer may surely start. All starts of the plan since it was worked out count as the payer's own.
+// allowance is an amount that a subject can certainly start. To stay conservative, all starts of
+// the cycle are charged against it, whichever subject they belong to.
 type allowance struct {
-	upTo amount           // with the starts before
-	wall accounting.Bound // on the time limit of each job
+	upTo amount           // bound on Tracker.sum
+	wall accounting.Bound // bound on each job's time limit
 }
 
-// amount is a sum of starts.
+// amount is a compact total of the usage of several jobs.
 type amount struct{ jobs, cpus, nodes, others uint64 }
 
 func (a *amount) add(use *accounting.InUse) {
-	a.jobs = a.jobs + use.Jobs
-	a.cpus = a.cpus + use.CPUs
-	a.nodes = a.nodes + use.Nodes
+	a.jobs += use.Jobs
+	a.cpus += use.CPUs
+	a.nodes += use.Nodes
 	for _, o := range use.Others {
 		a.others += o.Count
 	}
@@ -64,8 +66,8 @@ func (a amount) least(b amount) amount {
 	return amount{min(a.jobs, b.jobs), min(a.cpus, b.cpus), min(a.nodes, b.nodes), min(a.others, b.others)}
 }
 
-// Lets tells whether limits surely let a job of a numbered payer start that comes to at least so much. If
-// not, Bars has the last word.
+// QuickCheck reports whether a job of a numbered subject certainly passes the limits at its
+// minimum usage. If it returns false, call CheckMinimum for the exact answer.
 func (l *Tracker) Lets(in Scope, payer uint32, want *MinUsage, limit job.Minutes) bool {
 	s := at(at(&l.slacks, int(in)), int(payer))
 	if s.covers(&l.sum, want, limit) {
@@ -82,13 +84,17 @@ func (l *Tracker) Lets(in Scope, payer uint32, want *MinUsage, limit job.Minutes
 	return s.covers(&l.sum, want, limit)
 }
 
-// covers tells whether a job fits on top of what has been started.
+// covers reports whether a job fits into the allowance on top of the jobs already started.
 func (a *allowance) covers(started *amount, want *MinUsage, limit job.Minutes) bool {
-	return started.jobs < a.upTo.jobs && started.cpus+uint64(want.CPUs) <= a.upTo.cpus && started.nodes+uint64(want.Nodes) <= a.upTo.nodes &&
-		(want.Others == 0 || started.others+uint64(want.Others) <= a.upTo.others) && mayLast(a.wall, limit) && max(want.CPUs, want.Nodes, want.Others) != untold
+	fitsJobs := started.jobs < a.upTo.jobs
+	fitsCPUs := started.cpus+uint64(want.CPUs) <= a.upTo.cpus
+	fitsNodes := started.nodes+uint64(want.Nodes) <= a.upTo.nodes
+	fitsOthers := want.Others == 0 || started.others+uint64(want.Others) <= a.upTo.others
+	fits := fitsJobs && fitsCPUs && fitsNodes && fitsOthers
+	return fits && mayLast(a.wall, limit) && max(want.CPUs, want.Nodes, want.Others) != untold
 }
 
-// allowanceOf works out what is left to a payer after the starts so far.
+// computeAllowance returns what a subject's limits leave after the starts so far.
 func (l *Tracker) allowanceOf(c *compiled) allowance {
 	a := amount{plenty, plenty, plenty, plenty}
 	for i := range c.list {
@@ -106,7 +112,7 @@ func (l *Tracker) allowanceOf(c *compiled) allowance {
 	return allowance{l.sum.plus(a).least(ample.upTo), tighter(c.wall, ample.wall)}
 }
 
-// tighter is the lower of two bounds, of which either may not be set.
+// tighter returns the lower of two bounds, either of which may be unset.
 func tighter(a, b accounting.Bound) accounting.Bound {
 	if n, set := b.Get(); set && !a.Passed(n) {
 		return b
@@ -114,10 +120,10 @@ func tighter(a, b accounting.Bound) accounting.Bound {
 	return a
 }
 
-// plenty is more than all jobs want together.
+// unbounded is larger than the total demand of all jobs.
 const plenty = 1 << 62
 
-// left is how much more may be held under a bound.
+// remaining returns how much can be added to held under a bound.
 func left(b accounting.Bound, held uint64) uint64 {
 	most, bounded := b.Get()
 	switch {
@@ -129,14 +135,14 @@ func left(b accounting.Bound, held uint64) uint64 {
 	return most - held
 }
 
-// Want is what a job of one or more runs wants of its limits, summed up to be compared with many others.
+// Demand is the summed usage of a job's runs, prepared for comparison with many other jobs.
 type Want struct {
 	Runs     []Run
 	sum      accounting.InUse
-	counters *counters // nil: they do not tell all
+	counters *counters // nil if counters cannot decide on their own
 }
 
-// WantOf sums up the runs of a job.
+// NewDemand returns the Demand of a job's runs.
 func (l *Tracker) WantOf(runs []Run) *Want {
 	w := &Want{Runs: runs}
 	for _, r := range runs {
@@ -150,9 +156,11 @@ func (l *Tracker) WantOf(runs []Run) *Want {
 	return w
 }
 
-// LetsBeside tells whether the limits would still let a job that is Possible start now, after another has.
+// AllowsAfter reports whether the limits would still let the Feasible job w start now after other
+// has started.
 func (l *Tracker) LetsBeside(w, other *Want) bool {
-	if w.counters != nil && !slices.ContainsFunc(w.counters.list, func(x counter) bool { return x.count != nobody && x.passedBy(l.heldOf(x.count), &w.sum, &other.sum) }) {
+	exceeded := func(x counter) bool { return x.count != nobody && x.passedBy(l.heldOf(x.count), &w.sum, &other.sum) }
+	if w.counters != nil && !slices.ContainsFunc(w.counters.list, exceeded) {
 		return true
 	}
 	t := l.tallyNow(w.Runs)
@@ -162,7 +170,7 @@ func (l *Tracker) LetsBeside(w, other *Want) bool {
 	return !t.refuses(w.Runs, l.now).Is()
 }
 
-// passedBy tells whether two more uses would be too much.
+// exceededBy reports whether held, a and b together exceed the counter's limits.
 func (x *counter) passedBy(held, a, b *accounting.InUse) bool {
 	return x.jobs.Passed(held.Jobs+a.Jobs+b.Jobs) || x.cpus.Passed(held.CPUs+a.CPUs+b.CPUs) || x.nodes.Passed(held.Nodes+a.Nodes+b.Nodes) ||
 		slices.ContainsFunc(x.others, func(o accounting.Amount) bool { return held.Get(o.Name)+a.Get(o.Name)+b.Get(o.Name) > o.Count })

@@ -5,20 +5,20 @@ import (
 	"muster/job"
 )
 
-// Subject is whose limits a job counts against. Jobs of equal ones may share one.
+// Subject identifies whose limits a job counts against. Jobs may share one Subject value.
 type Subject struct {
-	Number             int // another one for each shared one of a view, from 1 on; 0: not numbered
+	Number             int // unique among a view's shared subjects, from 1; 0 if not numbered
 	Account, User, QOS string
-	Granted            bool // the QOS is an operator's choice
+	Granted            bool // an operator assigned the QOS
 }
 
-// PayerOf names whose limits a job counts against.
+// SubjectOf returns the Subject of a job.
 func PayerOf(j *job.Job) Subject {
 	return Subject{Account: j.Account, User: j.User(), QOS: j.QOS, Granted: j.Request.QOSByAdmin}
 }
 
-// Least is the least that a job comes to. What it does not ask for by itself is
-// not known before it is placed: that there is too little of it is judged then.
+// MinimumUsage returns a lower bound on a job's usage. Resources that depend on the placement are
+// checked once the job is placed.
 func Least(j *job.Job) accounting.InUse {
 	size := &j.Request.Size
 	least := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}

@@ -1,6 +1,13 @@
-// Package limits holds the starts of one plan to the limits of associations and QOS. What
-// accounting.Rules would say of each job is answered by a few comparisons, since a plan asks
-// it of all that wait.
+// Package limits enforces association and QOS limits during a scheduling cycle.
+//
+// [accounting.Rules] defines the limits, but evaluating it for every pending job would be too
+// slow. A [Tracker] keeps running totals of the cycle's starts and answers in three tiers:
+// [Tracker.QuickCheck] is a few integer comparisons, [Tracker.CheckMinimum] uses compiled limits
+// and cached results, and [Tracker.CheckStart] evaluates the full rules for an allocation.
+// [Tracker.Forecast] predicts when running jobs will have freed enough of a limit.
+//
+// A subject is the account, user and QOS that a job is charged to. A bucket is one usage total
+// that limits apply to.
 package limits
 
 import (
@@ -10,14 +17,14 @@ import (
 	"muster/job"
 )
 
-// Accounts are the limits of a cluster that enforces them, and what counts against them.
+// Accounts holds the limit rules of a cluster and the usage that counts against them.
 type Accounts struct {
 	Rules *accounting.Rules
-	Uses  accounting.Uses // at the beginning of the plan
-	Known *Compiled       // nil: worked out for each plan
+	Uses  accounting.Uses // usage at the start of the cycle
+	Known *Compiled       // if nil, limits are compiled in every cycle
 }
 
-// Begin starts a plan: what it returns counts the plan's own starts, too.
+// Begin returns a Tracker for one scheduling cycle.
 func (a *Accounts) Begin(now job.Time) *Tracker {
 	l := &Tracker{Accounts: a, now: now, started: map[int][]*accounting.InUse{}, checks: map[*compiled]*checks{}}
 	l.compiled = a.Known
@@ -30,20 +37,21 @@ func (a *Accounts) Begin(now job.Time) *Tracker {
 	return l
 }
 
-// Tracker counts the starts of one plan on top of what is held already.
+// Tracker adds the starts of one scheduling cycle to the existing usage and checks jobs against
+// the limits. It is not safe for concurrent use.
 type Tracker struct {
 	*Accounts
 	now      job.Time
-	started  map[int][]*accounting.InUse // by count, until somebody asks for it
+	started  map[int][]*accounting.InUse // by bucket: starts not yet added to held
 	endings  endings
-	asked    accounting.LimitRequest // working memory of Bars
-	total    accounting.InUse        // of all starts
+	asked    accounting.LimitRequest // buffer of CheckMinimum
+	total    accounting.InUse        // usage of all starts
 	starts   int
 	runs     []Run               // all starts
-	sum      amount              // of all starts
-	held     []*accounting.InUse // by count, as far as asked, with all starts
+	sum      amount              // total in compact form
+	held     []*accounting.InUse // by bucket, including all starts; nil until first use
 	checks   map[*compiled]*checks
-	slacks   [][]slack // by scope and number of the payer
+	slacks   [][]slack // by scope and Subject.Number
 	compiled *Compiled
 }
 
@@ -53,10 +61,10 @@ func (l *Tracker) Use(h accounting.UsageKey) accounting.InUse { return *l.heldBy
 // Below implements accounting.Totals.
 func (l *Tracker) Below(account string) accounting.InUse { return *l.heldBy(accountOf(account)) }
 
-// heldBy is what is held under a count. It is kept up with the starts.
+// usageOf returns the current usage of a bucket. Later starts update it in place.
 func (l *Tracker) heldBy(h holder) *accounting.InUse { return l.heldOf(l.compiled.countOf(h)) }
 
-// heldOf is heldBy for the number of a holder.
+// usageAt is like usageOf for a bucket ID.
 func (l *Tracker) heldOf(count int) *accounting.InUse {
 	if count < len(l.held) && l.held[count] != nil {
 		return l.held[count]
@@ -76,8 +84,8 @@ func (l *Tracker) heldOf(count int) *accounting.InUse {
 	return use
 }
 
-// Bars tells, before a place is looked for, why a job of a payer that comes to at least so
-// much may not start in a partition, wherever that would be.
+// CheckMinimum returns why a subject's job with the given minimum usage cannot start in a
+// partition on any nodes, or a zero Refusal.
 func (l *Tracker) Bars(p *Subject, least *accounting.InUse, partition string, limit job.Minutes) accounting.Refusal {
 	c := l.compiledOf(p, partition)
 	counted := c.admits() && c.pass(l, least, limit)
@@ -99,22 +107,23 @@ func (l *Tracker) askFor(p *Subject, partition string) accounting.LimitRequest {
 	return accounting.LimitRequest{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
 }
 
-// Holds tells why a job may not start with an allocation.
+// CheckStart returns why a job may not start with an allocation, or a zero Refusal.
 func (l *Tracker) Holds(j *job.Job, a *job.Allocation, limit job.Minutes) accounting.Refusal {
 	k := l.ask(j, a.Partition, limit)
 	k.Want = accounting.Judged(j.Request, accounting.UseOf(a))
 	return l.Rules.Start(l, &k)
 }
 
-// Foresees tells whether a job of a payer that cannot start now gets a planned start.
+// MayReserve reports whether a subject's job has a high enough priority to get a backfill
+// reservation (MinPrioThreshold).
 func (l *Tracker) Foresees(p *Subject, priority uint32, partition string) bool {
 	return uint64(priority) >= l.compiledOf(p, partition).foreseen
 }
 
-// Started counts a start.
+// RecordStart adds a started job to the usage.
 func (l *Tracker) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
 	use := accounting.UseOf(a).EndingAt(limitEnd(l.now, limit))
-	use.Submitted = 0 // it is in the queue already
+	use.Submitted = 0 // already counted at submission
 	l.total = l.total.Plus(&use)
 	l.starts++
 	l.runs = append(l.runs, Run{j, a, limit})
@@ -128,7 +137,8 @@ func (l *Tracker) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
 	}
 }
 
-// countsOf lists the counts that a job in a partition adds to. The list must not be changed.
+// bucketsCharged returns the IDs of the buckets that a job in a partition is charged to. The
+// caller must not modify the slice.
 func (l *Tracker) countsOf(j *job.Job, partition string) []int {
 	key := payerKey{account: j.Account, user: j.User(), qos: j.QOS, partition: partition}
 	list := l.compiled.addedTo[key]
@@ -145,7 +155,7 @@ func (l *Tracker) countsOf(j *job.Job, partition string) []int {
 	return list
 }
 
-// upwards names an account and those above it.
+// ancestors yields an account and then each account above it.
 func (l *Tracker) upwards(account string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for n := 0; account != "" && n <= len(l.Rules.Book.Assocs); n++ {
@@ -163,12 +173,12 @@ func (l *Tracker) upwards(account string) iter.Seq[string] {
 
 func (l *Tracker) ask(j *job.Job, partition string, limit job.Minutes) accounting.LimitRequest {
 	if j.Request.Timing.ByAdmin {
-		limit = 0 // MaxWall does not hold it
+		limit = 0 // an administrator's time limit is exempt from MaxWall
 	}
 	return accounting.LimitRequest{Account: j.Account, User: j.User(), Partition: partition, QOS: j.QOS, Granted: j.Request.QOSByAdmin, Wall: limit, Now: l.now}
 }
 
-// partQOS is the QOS of a partition; "" if it has none.
+// partitionQOS returns the QOS of a partition, or "" if it has none.
 func (l *Tracker) partQOS(partition string) string {
 	if l.Rules.Partitions == nil {
 		return ""
@@ -176,7 +186,7 @@ func (l *Tracker) partQOS(partition string) string {
 	return l.Rules.Partitions.QOSOf(partition)
 }
 
-// limitEnd is when the limit of a job ends it that starts now; 0 if it has none.
+// limitEnd returns when a job that starts now reaches its time limit, or 0 if it has none.
 func limitEnd(now job.Time, limit job.Minutes) job.Time {
 	if limit == 0 || limit == job.Unlimited {
 		return 0

@@ -10,16 +10,18 @@ import (
 	"muster/sched"
 )
 
-// countShared counts each core that several jobs have for the one of them that holds it
-// longest, so that what all of them hold adds up at any time. They share it
-// (OverSubscribe), or one is suspended for another and goes on when that is gone.
+// attributeSharedCores counts each core that several jobs hold only for the job that holds it
+// longest, so that the allocations add up correctly at any time. Jobs hold the same core through
+// OverSubscribe, or because one is suspended by preemption.
 func countShared(d *sched.Node) {
 	several := false
 	for i := range d.Allocs {
-		several = several || d.Allocs[i].PreemptSuspended || d.Allocs[i].Share.Shared || len(d.Allocs) > 1 && d.Allocs[i].Share.Whole
+		a := &d.Allocs[i]
+		wholeWithOthers := len(d.Allocs) > 1 && a.Share.Whole
+		several = several || a.PreemptSuspended || a.Share.Shared || wholeWithOthers
 	}
 	if !several {
-		for i := range d.Allocs { // some of its cores may have been counted for a job that has gone
+		for i := range d.Allocs { // some cores may have been attributed to a job that has ended
 			d.Allocs[i].Resources.Cores = d.Host.CountCores(d.Allocs[i].Share)
 		}
 		return
@@ -39,7 +41,7 @@ func countShared(d *sched.Node) {
 	sortHolds(d)
 }
 
-// countOpened counts each GPU of which jobs have shards for the one of them that has some
+// attributeShardedGPUs counts each GPU with allocated shards for the job that holds shards of it
 // longest.
 func countOpened(d *sched.Node) {
 	if d.Host.ShardKind() < 0 {
@@ -62,21 +64,21 @@ func countOpened(d *sched.Node) {
 	}
 }
 
-// longestFirst are the places of a node's holds, those that last longest first.
+// longestFirst returns the indices of a node's allocations, latest end first.
 func longestFirst(d *sched.Node) []int {
 	places := make([]int, len(d.Allocs))
 	for i := range places {
 		places[i] = i
 	}
-	until := func(i int) uint64 { return uint64(d.Allocs[i].Until - 1) } // 0, which is never, is the latest
+	until := func(i int) uint64 { return uint64(d.Allocs[i].Until - 1) } // 0 means never and wraps to the maximum
 	slices.SortFunc(places, func(a, b int) int {
 		return cmp.Or(cmp.Compare(until(b), until(a)), cmp.Compare(d.Allocs[a].Job, d.Allocs[b].Job))
 	})
 	return places
 }
 
-// goesOn reckons when a job that is suspended for others will have ended: it has as long
-// to run as it had, from when the last of them has to be gone. 0 is never.
+// suspendedEnd estimates when a job suspended by preemption will end: its remaining time limit
+// after the last job on its cores has ended. It returns 0 for never.
 func goesOn(d *sched.Node, i int) job.Time {
 	t := &d.Allocs[i].Of.Times
 	if t.LimitEnd == 0 {
@@ -86,7 +88,7 @@ func goesOn(d *sched.Node, i int) job.Time {
 	for k := range d.Allocs {
 		if h := &d.Allocs[k]; (!h.PreemptSuspended || h.Of.Times.Suspend > t.Suspend) && h.Share.Cores.Overlaps(d.Allocs[i].Share.Cores) {
 			until := h.Until
-			if h.PreemptSuspended { // it has displaced this one, and goes on first
+			if h.PreemptSuspended { // h preempted this job and resumes first
 				until = goesOn(d, k)
 			}
 			if until == 0 {

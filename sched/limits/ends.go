@@ -9,30 +9,30 @@ import (
 	"muster/job"
 )
 
-// Someday is when jobs without a time limit are taken to end: after all that have one.
+// FarFuture is the assumed end time of jobs without a time limit. It is later than any real end.
 const Someday = job.Time(1) << 50
 
-// Running lists the running and suspended jobs. A ledger asks once at most.
+// RunningFunc returns the running and suspended jobs. A Tracker calls it at most once.
 type Running func() []Group
 
-// Group are jobs of one payer in one partition.
+// JobGroup is the running jobs of one subject in one partition.
 type Group struct {
-	Like *job.Job                      // one that has the payer and the partition
-	Ends iter.Seq2[*job.Job, job.Time] // each with its expected end
+	Like *job.Job                      // a representative job
+	Ends iter.Seq2[*job.Job, job.Time] // yields each job with its expected end
 }
 
-// ending is a job that counts against limits until some time, Someday at the latest.
+// jobEnd is the time at which a job stops counting against limits, FarFuture at the latest.
 type ending struct {
 	Run
 	At, began job.Time
 	id        job.ID
-	place     int               // among the starts of the plan, from 1 on: tasks of an array have one id there
-	counts    []int             // that it adds to
-	use       *accounting.InUse // what it adds; nil: not worked out
+	place     int               // 1-based position among this cycle's starts; distinguishes array tasks
+	counts    []int             // buckets that the job is charged to
+	use       *accounting.InUse // its usage; nil until computed
 }
 
-// compare is the order of ends. Jobs without a time limit are taken to end in the order of their starts, so that one
-// which starts later is never waited for.
+// compare orders jobs by end time. Jobs without a time limit are assumed to end in start order, so
+// that a forecast never waits for one that started later.
 func (e *ending) compare(o *ending) int {
 	if e.At != o.At {
 		return cmp.Compare(e.At, o.At)
@@ -40,12 +40,12 @@ func (e *ending) compare(o *ending) int {
 	return cmp.Or(cmp.Compare(e.began, o.began), cmp.Compare(e.id, o.id), cmp.Compare(e.place, o.place))
 }
 
-// counted is what the job was counted for.
+// usage returns the usage that the job is charged with.
 func (e *ending) counted(now job.Time) *accounting.InUse {
 	use := accounting.UseOf(e.Alloc)
 	times := &e.Job.Times
 	switch {
-	case e.Job.State == job.Pending: // this plan starts it
+	case e.Job.State == job.Pending: // started by this cycle
 		use = use.EndingAt(limitEnd(now, e.Limit))
 	case e.Job.State == job.Suspended && times.LimitEnd != 0:
 		use = use.Stopped(uint64(max(0, (times.LimitEnd - times.Suspend).Unix())))
@@ -55,21 +55,21 @@ func (e *ending) counted(now job.Time) *accounting.InUse {
 	return &use
 }
 
-// endings are the jobs under each count, for the thousands of forecasts that a plan may make. Records are looked at
-// only of the counts that are asked for.
+// endIndex lists the job ends in each bucket, for the thousands of forecasts that a cycle may
+// make. A bucket's jobs are read only when it is first queried.
 type endings struct {
-	under []countEndings // by count; nil: not gathered yet
-	runs  int            // how many of the plan's starts are in
+	under []countEndings // by bucket; nil until first use
+	runs  int            // how many of this cycle's starts are indexed
 }
 
 type countEndings struct {
 	sorted []*ending
-	more   []*endingGroup // that are not among them yet
+	more   []*endingGroup // not yet merged into sorted
 }
 
-// endingGroup is a Group, or one start of the plan.
+// endGroup is a JobGroup or a single start of this cycle.
 type endingGroup struct {
-	ends   iter.Seq2[*job.Job, job.Time] // nil once list is made of it
+	ends   iter.Seq2[*job.Job, job.Time] // nil once list has been built from it
 	counts []int
 	list   []*ending
 }
@@ -84,7 +84,7 @@ func (g *endingGroup) all() []*ending {
 	return g.list
 }
 
-// inOrder lists the jobs in the order of their ends.
+// inOrder returns the bucket's jobs sorted by end time.
 func (c *countEndings) inOrder() []*ending {
 	if c.sorted == nil {
 		for _, g := range c.more {
@@ -93,14 +93,14 @@ func (c *countEndings) inOrder() []*ending {
 		slices.SortFunc(c.sorted, (*ending).compare)
 		c.more = nil
 	}
-	for ; len(c.more) > 0; c.more = c.more[1:] { // starts since
+	for ; len(c.more) > 0; c.more = c.more[1:] { // jobs started since the last call
 		at, _ := slices.BinarySearchFunc(c.sorted, c.more[0].list[0], (*ending).compare)
 		c.sorted = slices.Insert(c.sorted, at, c.more[0].list[0])
 	}
 	return c.sorted
 }
 
-// gather brings the endings up to the starts so far.
+// updateEndIndex builds the index if necessary and adds this cycle's latest starts.
 func (l *Tracker) gather(running Running) {
 	if l.endings.under == nil {
 		l.endings.under = make([]countEndings, len(l.compiled.holders))
@@ -115,7 +115,7 @@ func (l *Tracker) gather(running Running) {
 	}
 }
 
-// newGroup is an empty group under all counts that a job adds to in a partition.
+// newEndGroup adds an empty group to every bucket that a job is charged to in a partition.
 func (l *Tracker) newGroup(j *job.Job, partition string) *endingGroup {
 	g := &endingGroup{counts: l.countsOf(j, partition)}
 	for _, count := range g.counts {
@@ -125,7 +125,7 @@ func (l *Tracker) newGroup(j *job.Job, partition string) *endingGroup {
 	return g
 }
 
-// endingsUnder goes through the jobs that add to any of some counts, in the order of their ends.
+// endsIn yields the jobs charged to any of the buckets, in order of their end times.
 func (l *Tracker) endingsUnder(counts []int, running Running) iter.Seq[*ending] {
 	l.gather(running)
 	lists := make([][]*ending, len(counts))
