@@ -1,4 +1,4 @@
-// Package bitset is a set of small non-negative integers.
+// Package bitset implements a set of small non-negative integers.
 package bitset
 
 import (
@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// Set is a set of bits. The zero Set is empty. Methods that do not say that they
-// change the set leave it alone, so a Set may be shared once it is built.
+// Set is a bit set. The zero value is empty, and read-only methods also accept a nil *Set. A Set
+// may be shared between goroutines once it is no longer modified.
 type Set struct{ words []uint64 }
 
-// Of makes a set of the given members.
+// Of returns a set with the given members.
 func Of(members ...int) *Set {
 	s := &Set{}
 	for _, m := range members {
@@ -19,44 +19,43 @@ func Of(members ...int) *Set {
 	return s
 }
 
-// small is a set with the memory for its first members beside it, since most sets are small and
-// one allocation is cheaper than two.
-type small struct {
+// inlineSet is a Set with storage for its first words, which saves an allocation for small sets.
+type inlineSet struct {
 	Set
 	first [2]uint64
 }
 
-// sized is an empty set with memory for so many words.
-func sized(words int) *Set {
-	if words > len(small{}.first) {
+// withCapacity returns an empty set with capacity for the given number of words.
+func withCapacity(words int) *Set {
+	if words > len(inlineSet{}.first) {
 		return &Set{words: make([]uint64, 0, words)}
 	}
-	s := &small{}
+	s := &inlineSet{}
 	s.words = s.first[:0]
 	return &s.Set
 }
 
-// Range makes the set of lo, lo+1, … hi-1.
+// Range returns the set of the integers in [lo, hi).
 func Range(lo, hi int) *Set {
-	s := sized((hi + 63) / 64)
+	s := withCapacity((hi + 63) / 64)
 	s.AddRange(lo, hi)
 	return s
 }
 
-// Add puts i into the set.
+// Add adds i to the set.
 func (s *Set) Add(i int) {
 	s.grow(i/64 + 1)
 	s.words[i/64] |= 1 << (i % 64)
 }
 
-// grow makes the set at least so many words long, with one allocation at most.
+// grow extends the set to at least n words.
 func (s *Set) grow(n int) {
 	if more := n - len(s.words); more > 0 {
 		s.words = append(s.words, make([]uint64, more)...)
 	}
 }
 
-// AddRange puts lo up to hi-1 into the set.
+// AddRange adds the integers in [lo, hi) to the set.
 func (s *Set) AddRange(lo, hi int) {
 	if lo >= hi {
 		return
@@ -76,7 +75,7 @@ func (s *Set) AddRange(lo, hi int) {
 	}
 }
 
-// Remove takes i out of the set.
+// Remove removes i from the set.
 func (s *Set) Remove(i int) {
 	if i/64 < len(s.words) {
 		s.words[i/64] &^= 1 << (i % 64)
@@ -92,15 +91,15 @@ func (s *Set) trim() {
 	s.words = s.words[:n]
 }
 
-// Clear takes all members out. The set keeps its memory.
+// Clear removes all members but keeps the storage.
 func (s *Set) Clear() { s.words = s.words[:0] }
 
-// Has tells whether i is in the set. A nil set has nothing.
+// Has reports whether i is in the set.
 func (s *Set) Has(i int) bool {
 	return s != nil && i >= 0 && i/64 < len(s.words) && s.words[i/64]&(1<<(i%64)) != 0
 }
 
-// Len is the number of members.
+// Len returns the number of members.
 func (s *Set) Len() int {
 	if s == nil {
 		return 0
@@ -112,7 +111,7 @@ func (s *Set) Len() int {
 	return n
 }
 
-// LenRange is the number of members from lo up to, but without, hi; lo is not negative.
+// LenRange returns the number of members in [lo, hi). lo must not be negative.
 func (s *Set) LenRange(lo, hi int) int {
 	n := 0
 	for w := lo / 64; s != nil && w < len(s.words) && w*64 < hi; w++ {
@@ -125,10 +124,10 @@ func (s *Set) LenRange(lo, hi int) int {
 	return n
 }
 
-// Empty tells whether there are no members.
+// Empty reports whether the set has no members.
 func (s *Set) Empty() bool { return s == nil || len(s.words) == 0 }
 
-// Next is the smallest member not below i, or -1.
+// Next returns the smallest member that is at least i, or -1.
 func (s *Set) Next(i int) int {
 	if s == nil || i/64 >= len(s.words) {
 		return -1
@@ -145,20 +144,20 @@ func (s *Set) Next(i int) int {
 	return -1
 }
 
-// NextGap is the first number from i on that is not in the set.
+// NextGap returns the smallest integer that is at least i and not in the set.
 func (s *Set) NextGap(i int) int {
 	for s.Has(i) {
-		i += bits.TrailingZeros64(^(s.words[i/64] >> (i % 64))) // to the gap or the next word
+		i += bits.TrailingZeros64(^(s.words[i/64] >> (i % 64))) // skip to the gap or to the next word
 	}
 	return i
 }
 
-// Lowest is a set of the n lowest members; nil if there are fewer.
+// Lowest returns a new set of the n smallest members, or nil if there are fewer than n.
 func (s *Set) Lowest(n int) *Set {
 	if s.Len() < n {
 		return nil
 	}
-	out := sized(len(s.words))
+	out := withCapacity(len(s.words))
 	for k := 0; n > 0; k++ {
 		w := s.words[k]
 		left := n - bits.OnesCount64(w)
@@ -176,7 +175,7 @@ func (s *Set) Lowest(n int) *Set {
 	return out
 }
 
-// Max is the largest member, or -1.
+// Max returns the largest member, or -1 if the set is empty.
 func (s *Set) Max() int {
 	if s.Empty() {
 		return -1
@@ -194,7 +193,7 @@ func (s *Set) All(yield func(int) bool) {
 	}
 }
 
-// Slice lists the members in ascending order.
+// Slice returns the members in ascending order.
 func (s *Set) Slice() []int {
 	out := make([]int, 0, s.Len())
 	for i := range s.All {
@@ -203,17 +202,17 @@ func (s *Set) Slice() []int {
 	return out
 }
 
-// Clone copies the set; a nil set becomes an empty one.
+// Clone returns a copy of the set. The clone of a nil set is empty.
 func (s *Set) Clone() *Set {
 	if s == nil {
-		return sized(0)
+		return withCapacity(0)
 	}
-	c := sized(len(s.words))
+	c := withCapacity(len(s.words))
 	c.words = append(c.words, s.words...)
 	return c
 }
 
-// Copy makes the set the same as t, in the memory that it has.
+// Copy replaces the members of s with those of t, reusing its storage.
 func (s *Set) Copy(t *Set) {
 	s.words = s.words[:0]
 	if t != nil {
@@ -232,7 +231,7 @@ func (s *Set) Union(t *Set) {
 	}
 }
 
-// Subtract takes all members of t out.
+// Subtract removes all members of t.
 func (s *Set) Subtract(t *Set) {
 	if t == nil {
 		return
@@ -243,7 +242,7 @@ func (s *Set) Subtract(t *Set) {
 	s.trim()
 }
 
-// Intersect keeps only the members that t has too.
+// Intersect removes all members that are not in t.
 func (s *Set) Intersect(t *Set) {
 	if t == nil {
 		s.words = nil
@@ -256,7 +255,7 @@ func (s *Set) Intersect(t *Set) {
 	s.trim()
 }
 
-// Overlaps tells whether the sets have a member in common.
+// Overlaps reports whether the sets have a member in common.
 func (s *Set) Overlaps(t *Set) bool {
 	if s == nil || t == nil {
 		return false
@@ -269,8 +268,8 @@ func (s *Set) Overlaps(t *Set) bool {
 	return false
 }
 
-// Words are the bits, 64 to a word, without zero words at the end. The caller
-// must not change them.
+// Words returns the underlying 64-bit words, without trailing zero words. The caller must not
+// modify them.
 func (s *Set) Words() []uint64 {
 	if s == nil {
 		return nil
@@ -278,7 +277,7 @@ func (s *Set) Words() []uint64 {
 	return s.words
 }
 
-// Equal tells whether two sets have the same members; a nil set is empty.
+// Equal reports whether two sets have the same members.
 func (s *Set) Equal(o *Set) bool {
 	if s == nil || o == nil {
 		return s.Empty() && o.Empty()

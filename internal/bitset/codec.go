@@ -2,8 +2,7 @@ package bitset
 
 import "muster/internal/wire"
 
-// Code implements wire.Message. A set of many neighbours is short: a full word
-// takes one byte.
+// Code implements wire.Message. Dense sets encode compactly: a full word takes one byte.
 func (s *Set) Code(c *wire.Coder) {
 	wire.Ints(c, 1, &s.words)
 	if c.Decoding() {

@@ -1,15 +1,15 @@
-// Package capture keeps a bounded part of what a program writes. Its types embed no bytes.Buffer:
-// io.Copy would use that one's ReadFrom, which has no bound.
+// Package capture provides writers that keep a bounded part of a subprocess's output. They
+// deliberately do not embed bytes.Buffer, because io.Copy would call its unbounded ReadFrom.
 package capture
 
-// Head keeps the first Max bytes.
+// Head is an io.Writer that keeps the first Max bytes.
 type Head struct {
 	Max   int
 	Bytes []byte
-	Cut   bool // more was written
+	Cut   bool // more than Max bytes were written
 }
 
-// Write never fails.
+// Write implements io.Writer. It never fails.
 func (h *Head) Write(b []byte) (int, error) {
 	n := min(len(b), h.Max-len(h.Bytes))
 	h.Bytes = append(h.Bytes, b[:n]...)
@@ -17,13 +17,13 @@ func (h *Head) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Tail keeps the last Max bytes.
+// Tail is an io.Writer that keeps the last Max bytes.
 type Tail struct {
 	Max   int
 	Bytes []byte
 }
 
-// Write never fails.
+// Write implements io.Writer. It never fails.
 func (t *Tail) Write(b []byte) (int, error) {
 	t.Bytes = append(t.Bytes, b[max(0, len(b)-t.Max):]...)
 	t.Bytes = t.Bytes[max(0, len(t.Bytes)-t.Max):]

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOutputOfAProgramIsBounded(t *testing.T) {
+func TestHeadAndTail(t *testing.T) {
 	head := Head{Max: 4}
 	tail := Tail{Max: 7}
 	cmd := exec.Command("sh", "-c", "seq 100000; seq 100000 >&2")

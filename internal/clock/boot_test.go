@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Two processes of one boot read the same boot and the same clock.
-func TestProcessesShareIt(t *testing.T) {
+// Two processes see the same boot ID and the same boot-time clock.
+func TestBootClock_SharedByProcesses(t *testing.T) {
 	if os.Getenv("BOOTCLOCK_CHILD") != "" {
 		id, err := BootID()
 		at, err2 := SinceBoot()
@@ -22,7 +22,7 @@ func TestProcessesShareIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(os.Args[0], "-test.run=TestProcessesShareIt")
+	cmd := exec.Command(os.Args[0], "-test.run=TestBootClock_SharedByProcesses")
 	cmd.Env = append(os.Environ(), "BOOTCLOCK_CHILD=1")
 	out, err := cmd.Output()
 	if err != nil {
@@ -38,7 +38,7 @@ func TestProcessesShareIt(t *testing.T) {
 	}
 	text := string(out)
 	if len(text) < len(id)+2 || text[:len(id)] != id {
-		t.Fatalf("another process is in boot %q, this one in %q", text, id)
+		t.Fatalf("child output %q does not start with boot ID %q", text, id)
 	}
 	at, err := time.ParseDuration(text[len(id)+1 : len(text)-1])
 	if err != nil || at < before || at > after {

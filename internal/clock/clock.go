@@ -1,4 +1,5 @@
-// Package clock is time as an argument: the system's, or one that a test moves.
+// Package clock abstracts time so that tests can control it, and reads the kernel's boot ID and
+// boot-time clock.
 package clock
 
 import (
@@ -8,15 +9,15 @@ import (
 	"muster/internal/faults"
 )
 
-// Clock tells the time and wakes up later.
+// Clock is a source of the current time and of timers.
 type Clock interface {
-	// Now is the time, with a monotonic reading where the clock has one.
+	// Now returns the current time, with a monotonic reading if available.
 	Now() time.Time
-	// After delivers the time once, d from now.
+	// After returns a channel that receives the time once d has elapsed.
 	After(d time.Duration) <-chan time.Time
 }
 
-// System is the machine's clock.
+// System is the Clock of the operating system.
 type System struct{}
 
 // Now implements Clock.
@@ -25,19 +26,19 @@ func (System) Now() time.Time { return time.Now().Add(faults.ClockOffset()) }
 // After implements Clock.
 func (System) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
-// Fake is a clock that stands still until it is moved.
+// Fake is a Clock that moves only when Advance is called. It is safe for concurrent use.
 type Fake struct {
-	mu    sync.Mutex
-	now   time.Time
-	waits []wait
+	mu     sync.Mutex
+	now    time.Time
+	timers []fakeTimer
 }
 
-type wait struct {
+type fakeTimer struct {
 	at time.Time
 	ch chan time.Time
 }
 
-// NewFake makes a clock that shows t.
+// NewFake returns a Fake set to t.
 func NewFake(t time.Time) *Fake { return &Fake{now: t} }
 
 // Now implements Clock.
@@ -56,22 +57,22 @@ func (f *Fake) After(d time.Duration) <-chan time.Time {
 		ch <- f.now
 		return ch
 	}
-	f.waits = append(f.waits, wait{f.now.Add(d), ch})
+	f.timers = append(f.timers, fakeTimer{f.now.Add(d), ch})
 	return ch
 }
 
-// Advance moves the clock and wakes all whose time has come.
+// Advance moves the clock forward by d and fires the timers that are due.
 func (f *Fake) Advance(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.now = f.now.Add(d)
-	rest := f.waits[:0]
-	for _, w := range f.waits {
+	rest := f.timers[:0]
+	for _, w := range f.timers {
 		if w.at.After(f.now) {
 			rest = append(rest, w)
 			continue
 		}
 		w.ch <- f.now
 	}
-	f.waits = rest
+	f.timers = rest
 }

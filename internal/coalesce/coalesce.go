@@ -1,5 +1,6 @@
-// Package coalesce lets all callers that wait for the answer to one question share
-// one asking of it.
+// Package coalesce lets concurrent callers share one execution of a function. Unlike singleflight,
+// a caller never joins an execution that is already running, so its result is at least as fresh as
+// its call. Linearizable reads depend on that.
 package coalesce
 
 import (
@@ -7,31 +8,31 @@ import (
 	"sync"
 )
 
-// Group shares one question. The zero value is ready.
+// Group coalesces calls of one function. The zero value is ready to use.
 type Group[T any] struct {
 	mu      sync.Mutex
 	running bool
-	next    *round[T]
+	next    *execution[T]
 }
 
-type round[T any] struct {
+type execution[T any] struct {
 	done  chan struct{}
 	value T
 	err   error
 }
 
-// Wait returns the answer of an asking that began after the call: a caller that
-// comes while one runs waits for the next. ask must end by itself; every caller
-// gives the same one. The error is that of ask or of ctx.
-func (g *Group[T]) Wait(ctx context.Context, ask func() (T, error)) (T, error) {
+// Do returns the result of an execution of fn that starts after Do was called. Callers that arrive
+// during an execution share the next one. All callers must pass an equivalent fn, which must
+// return on its own. The error is that of fn or of ctx.
+func (g *Group[T]) Wait(ctx context.Context, fn func() (T, error)) (T, error) {
 	g.mu.Lock()
 	if g.next == nil {
-		g.next = &round[T]{done: make(chan struct{})}
+		g.next = &execution[T]{done: make(chan struct{})}
 	}
 	r := g.next
 	if !g.running {
 		g.running = true
-		go g.run(ask) // ends when nobody waits
+		go g.run(fn) // exits when no caller is waiting
 	}
 	g.mu.Unlock()
 	select {
@@ -43,7 +44,7 @@ func (g *Group[T]) Wait(ctx context.Context, ask func() (T, error)) (T, error) {
 	}
 }
 
-func (g *Group[T]) run(ask func() (T, error)) {
+func (g *Group[T]) run(fn func() (T, error)) {
 	for {
 		g.mu.Lock()
 		r := g.next
@@ -54,7 +55,7 @@ func (g *Group[T]) run(ask func() (T, error)) {
 			return
 		}
 		g.mu.Unlock()
-		r.value, r.err = ask()
+		r.value, r.err = fn()
 		close(r.done)
 	}
 }

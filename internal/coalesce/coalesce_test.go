@@ -7,22 +7,21 @@ import (
 	"testing"
 )
 
-// A caller never gets an answer that was asked for before it came, and all that
-// came meanwhile share the next one.
-func TestWaitSharesTheNextAnswer(t *testing.T) {
+// Callers that arrive during an execution do not get its result, and all share the next one.
+func TestDo_SharesNextExecution(t *testing.T) {
 	var g Group[int]
-	asked := make(chan struct{})
-	answer := make(chan int)
-	ask := func() (int, error) {
-		asked <- struct{}{}
-		return <-answer, nil
+	started := make(chan struct{})
+	result := make(chan int)
+	fn := func() (int, error) {
+		started <- struct{}{}
+		return <-result, nil
 	}
 	first := make(chan int)
 	go func() {
-		n, _ := g.Wait(t.Context(), ask)
+		n, _ := g.Wait(t.Context(), fn)
 		first <- n
 	}()
-	<-asked
+	<-started
 	const late = 5
 	got := make(chan int, late)
 	for range late {
@@ -32,44 +31,44 @@ func TestWaitSharesTheNextAnswer(t *testing.T) {
 			got <- r.value
 		}()
 	}
-	answer <- 1
+	result <- 1
 	if n := <-first; n != 1 {
 		t.Errorf("the first caller got answer %d", n)
 	}
-	<-asked
-	answer <- 2
+	<-started
+	result <- 2
 	for range late {
 		if n := <-got; n != 2 {
-			t.Errorf("a caller that came during the first asking got answer %d", n)
+			t.Errorf("a caller that arrived during the first execution got result %d", n)
 		}
 	}
 }
 
-// join is what Wait does before it waits, while another asking runs.
-func (g *Group[T]) join() *round[T] {
+// join registers for the next execution, as Do does before it blocks.
+func (g *Group[T]) join() *execution[T] {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.next == nil {
-		g.next = &round[T]{done: make(chan struct{})}
+		g.next = &execution[T]{done: make(chan struct{})}
 	}
 	return g.next
 }
 
-func TestWaitEnds(t *testing.T) {
+func TestDo_ReturnsErrors(t *testing.T) {
 	var g Group[int]
 	failure := errors.New("no answer")
 	if _, err := g.Wait(t.Context(), func() (int, error) { return 0, failure }); !errors.Is(err, failure) {
-		t.Errorf("got %v, want the error of the question", err)
+		t.Errorf("got %v, want the function's error", err)
 	}
-	var asking sync.WaitGroup
-	asking.Add(1)
+	var blocked sync.WaitGroup
+	blocked.Add(1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := g.Wait(ctx, func() (int, error) {
-		asking.Wait()
+		blocked.Wait()
 		return 0, nil
 	}); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want the end of the context", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
-	asking.Done()
+	blocked.Done()
 }

@@ -1,5 +1,5 @@
-// Package crontime reads the times of crontab(5) entries and works out when one
-// comes next. The clock is an argument.
+// Package crontime parses crontab(5) schedules, including Slurm's scrontab extensions, and
+// computes their next occurrence.
 package crontime
 
 import (
@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// Schedule is a set of minutes. The zero value has none.
+// Schedule is a parsed cron schedule. The zero value never fires.
 type Schedule struct {
-	minute, hour, day, month, weekday uint64 // bits of the numbers
+	minute, hour, day, month, weekday uint64 // bit sets of the allowed values
 	anyDay, anyWeekday                bool   // the field is *
 }
 
-// field is one of the five of an entry.
+// field describes one of the five fields of a schedule.
 type field struct {
 	name     string
 	min, max int
-	words    string // names of the numbers from min on, separated by blanks
+	names    string // space-separated names of the values, starting at min
 }
 
 func fields() [5]field {
@@ -30,9 +30,9 @@ func fields() [5]field {
 	}
 }
 
-// shorthand is what @hourly and alike stand for; "" if it is not known. The last
-// three are Slurm's (scrontab(1)).
-func shorthand(word string) string {
+// expandShorthand returns the five fields for a name such as @hourly, or "" if it is unknown. The
+// last three names are Slurm's (scrontab(1)).
+func expandShorthand(word string) string {
 	switch strings.ToLower(word) {
 	case "@yearly", "@annually":
 		return "0 0 1 1 *"
@@ -54,8 +54,8 @@ func shorthand(word string) string {
 	return ""
 }
 
-// Cut splits a line into the times of an entry and the rest: the first word of a
-// line that begins with @, else the first five. ok is false if there are too few.
+// Cut splits a crontab line into its schedule and its command. The schedule is the first word if
+// that starts with @, and otherwise the first five words. ok is false if no command follows.
 func Cut(line string) (times, rest string, ok bool) {
 	count := 5
 	line = strings.TrimLeft(line, " \t")
@@ -73,15 +73,14 @@ func Cut(line string) (times, rest string, ok bool) {
 	return strings.TrimRight(line[:len(line)-len(left)], " \t"), left, left != ""
 }
 
-// Parse reads the five fields, or a word such as @hourly. Numbers, names of months
-// and days, ranges, lists, steps and * may stand in a field. The error names the
-// field and what is wrong with it. Times that never come, such as 30 February,
-// are an error too.
+// Parse parses five cron fields or a shorthand such as @hourly. A field may contain numbers, month
+// and day names, ranges, lists, steps and *. A schedule that can never fire, such as 30 February,
+// is an error.
 func Parse(text string) (Schedule, error) {
 	if strings.HasPrefix(text, "@") {
-		full := shorthand(text)
+		full := expandShorthand(text)
 		if full == "" {
-			return Schedule{}, fmt.Errorf("%q is not known; use @yearly, @monthly, @weekly, @daily, @hourly, @elevenses, @fika, @teatime or five fields", text)
+			return Schedule{}, fmt.Errorf("unknown schedule %q; use @yearly, @monthly, @weekly, @daily, @hourly, @elevenses, @fika, @teatime or five fields", text)
 		}
 		text = full
 	}
@@ -98,29 +97,29 @@ func Parse(text string) (Schedule, error) {
 		sets[i] = set
 	}
 	s := Schedule{minute: sets[0], hour: sets[1], day: sets[2], month: sets[3], weekday: sets[4], anyDay: words[2] == "*", anyWeekday: words[4] == "*"}
-	if s.weekday>>7&1 != 0 { // 7 is Sunday, too
+	if s.weekday>>7&1 != 0 { // 7 also means Sunday
 		s.weekday |= 1
 	}
 	if s.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
-		return Schedule{}, fmt.Errorf("%q never comes: no such day in these months", text)
+		return Schedule{}, fmt.Errorf("schedule %q never fires: the day does not exist in those months", text)
 	}
 	return s, nil
 }
 
-// parse reads one field into a set.
+// parse parses one field into a bit set.
 func (f *field) parse(text string) (set uint64, err error) {
 	for part := range strings.SplitSeq(text, ",") {
 		span, step, stepped := strings.Cut(part, "/")
-		low, high, err := f.span(span)
+		low, high, err := f.parseRange(span)
 		if err != nil {
 			return 0, err
 		}
 		by := 1
 		if stepped {
 			if by, err = strconv.Atoi(step); err != nil || by < 1 || by > 60 {
-				return 0, fmt.Errorf("%s: the step of %q is no number from 1 to 60", f.name, part)
+				return 0, fmt.Errorf("%s: the step of %q must be a number from 1 to 60", f.name, part)
 			}
-			if high == low && span != "*" { // 5/10: from 5 on
+			if high == low && span != "*" { // 5/10 means every 10 starting at 5
 				high = f.max
 			}
 		}
@@ -131,8 +130,8 @@ func (f *field) parse(text string) (set uint64, err error) {
 	return set, nil
 }
 
-// span reads *, a number or a range.
-func (f *field) span(text string) (low, high int, err error) {
+// parseRange parses *, a single value or a range.
+func (f *field) parseRange(text string) (low, high int, err error) {
 	if text == "*" {
 		top := f.max
 		if f.max == 7 {
@@ -141,45 +140,44 @@ func (f *field) span(text string) (low, high int, err error) {
 		return f.min, top, nil
 	}
 	a, b, ranged := strings.Cut(text, "-")
-	if low, err = f.number(a); err != nil {
+	if low, err = f.parseValue(a); err != nil {
 		return 0, 0, err
 	}
 	high = low
 	if ranged {
-		if high, err = f.number(b); err != nil {
+		if high, err = f.parseValue(b); err != nil {
 			return 0, 0, err
 		}
 	}
 	if high < low {
-		return 0, 0, fmt.Errorf("%s: the range %q goes down", f.name, text)
+		return 0, 0, fmt.Errorf("%s: the range %q is descending", f.name, text)
 	}
 	return low, high, nil
 }
 
-func (f *field) number(text string) (int, error) {
-	for i, w := range strings.Fields(f.words) {
+func (f *field) parseValue(text string) (int, error) {
+	for i, w := range strings.Fields(f.names) {
 		if strings.EqualFold(w, text) {
 			return f.min + i, nil
 		}
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < f.min || n > f.max || text[0] == '+' {
-		return 0, fmt.Errorf("%s: %q is none from %d to %d", f.name, text, f.min, f.max)
+		return 0, fmt.Errorf("%s: %q is not a value from %d to %d", f.name, text, f.min, f.max)
 	}
 	return n, nil
 }
 
-// horizon is how far Next looks, in days: 29 February may be eight years off.
-const horizon = 9 * 366
+// maxSearchDays bounds the search of Next. The next 29 February can be eight years away.
+const maxSearchDays = 9 * 366
 
-// Next is the first minute of the schedule after t, in t's zone; the zero time if
-// there is none. Where clocks are set forward, a time that does not exist comes an
-// hour later; where they are set back, one that exists twice comes once.
+// Next returns the first scheduled minute after t, in t's location, or the zero time if there is
+// none. A time skipped by daylight saving fires an hour later, and a repeated time fires once.
 func (s *Schedule) Next(t time.Time) time.Time {
 	year, month, day := t.Date()
-	for d := range horizon {
+	for d := range maxSearchDays {
 		date := time.Date(year, month, day+d, 12, 0, 0, 0, t.Location()) // noon exists everywhere
-		if !s.hasDay(date) {
+		if !s.matchesDay(date) {
 			continue
 		}
 		y, m, dd := date.Date()
@@ -200,9 +198,9 @@ func (s *Schedule) Next(t time.Time) time.Time {
 	return time.Time{}
 }
 
-// hasDay: if both the day of the month and that of the week are given, one of them
-// is enough (crontab(5)).
-func (s *Schedule) hasDay(t time.Time) bool {
+// matchesDay reports whether the schedule fires on the day of t. If both the day of the month and
+// the day of the week are restricted, either may match (crontab(5)).
+func (s *Schedule) matchesDay(t time.Time) bool {
 	if s.month>>int(t.Month())&1 == 0 {
 		return false
 	}

@@ -52,8 +52,8 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// Clocks that are set: nothing comes twice, nothing is left out.
-func TestNextOverClockChanges(t *testing.T) {
+// Across daylight saving changes no occurrence is repeated or skipped.
+func TestNext_DaylightSaving(t *testing.T) {
 	zone, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Skip("no time zones on this host: ", err)
@@ -71,10 +71,10 @@ func TestNextOverClockChanges(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParse_Errors(t *testing.T) {
 	for spec, want := range map[string]string{
-		"": "0 fields", "* * * *": "4 fields", "@often": "not known", "60 * * * *": "minute", "* 24 * * *": "hour", "* * 0 * *": "day of month", "* * * 13 *": "month",
-		"* * * * 8": "day of week", "5-1 * * * *": "goes down", "*/0 * * * *": "step", "*/x * * * *": "step", "a * * * *": "minute", "0 0 30 feb *": "never comes", "0 0 31 4,6 *": "never comes",
+		"": "0 fields", "* * * *": "4 fields", "@often": "unknown schedule", "60 * * * *": "minute", "* 24 * * *": "hour", "* * 0 * *": "day of month", "* * * 13 *": "month",
+		"* * * * 8": "day of week", "5-1 * * * *": "is descending", "*/0 * * * *": "step", "*/x * * * *": "step", "a * * * *": "minute", "0 0 30 feb *": "never fires", "0 0 31 4,6 *": "never fires",
 		"1,,2 * * * *": "minute", "+1 * * * *": "minute", "-1 * * * *": "minute", "1- * * * *": "minute", "* * * mon *": "month",
 	} {
 		if _, err := Parse(spec); err == nil || !strings.Contains(err.Error(), want) {
@@ -94,8 +94,8 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// What Next gives is in the schedule, and no minute between is.
-func TestNextIsTheFirst(t *testing.T) {
+// Next returns a scheduled minute, and no earlier one is skipped.
+func TestNext_ReturnsEarliest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		spec := rapid.StringMatching(`(\*|[0-5]?[0-9]|\*/[1-9]) (\*|1?[0-9]|2-5) (\*|[1-9]) (\*|[1-9]) (\*|[0-7])`).Draw(t, "spec")
 		s, err := Parse(spec)
@@ -105,7 +105,7 @@ func TestNextIsTheFirst(t *testing.T) {
 		from := time.Unix(rapid.Int64Range(1_700_000_000, 1_900_000_000).Draw(t, "from"), 0).UTC()
 		next := s.Next(from)
 		has := func(at time.Time) bool {
-			return s.hasDay(at) && s.hour>>at.Hour()&1 != 0 && s.minute>>at.Minute()&1 != 0
+			return s.matchesDay(at) && s.hour>>at.Hour()&1 != 0 && s.minute>>at.Minute()&1 != 0
 		}
 		if !next.After(from) || !has(next) || next.Second() != 0 {
 			t.Fatalf("%s after %s: %s", spec, from, next)
@@ -122,7 +122,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("@hourly")
 	f.Fuzz(func(t *testing.T, text string) {
 		if s, err := Parse(text); err == nil && s.Next(time.Unix(0, 0).UTC()).IsZero() {
-			t.Errorf("%q was taken and never comes", text)
+			t.Errorf("%q was accepted but never fires", text)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-// Package durable makes changes of files outlive a power cut.
+// Package durable helps make file system changes survive a power failure.
 package durable
 
 import (
@@ -9,9 +9,8 @@ import (
 	"muster/internal/faults"
 )
 
-// SyncDir makes the names in a directory durable: without it a file that was made,
-// renamed or removed may be as before after a power cut, whatever was synced of
-// the file itself.
+// SyncDir fsyncs a directory. Without it, creating, renaming or removing a file may be undone by a
+// power failure even if the file itself was synced.
 func SyncDir(dir string) error {
 	if faults.On(faults.NoDirSync) {
 		return nil
@@ -23,9 +22,8 @@ func SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Start has the system begin to write a part of a file, without waiting for it: who syncs the
-// file later finds little left to do, and holds others up for less. It is no promise of anything,
-// so an error says nothing that the sync will not say.
+// StartWriteback asks the kernel to begin writing a range of a file, without waiting, so that a
+// later fsync is shorter. It guarantees nothing, and leaves errors for the fsync to report.
 func Start(f *os.File, offset, size int64) {
 	const write = 2 // SYNC_FILE_RANGE_WRITE
 	if raw, err := f.SyscallConn(); err == nil {

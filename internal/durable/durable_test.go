@@ -13,6 +13,6 @@ func TestSyncDir(t *testing.T) {
 		t.Error(err)
 	}
 	if err := SyncDir(filepath.Join(dir, "none")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a directory that is not there: %v, want fs.ErrNotExist", err)
+		t.Errorf("SyncDir of a missing directory: got %v, want fs.ErrNotExist", err)
 	}
 }

@@ -4,8 +4,8 @@ package faults
 
 import "time"
 
-// On tells whether something is to go wrong: never.
+// Enabled reports whether the named fault is injected. In this build it never is.
 func On(string) bool { return false }
 
-// ClockOffset is by how much the wall clock is wrong: not at all.
+// ClockOffset returns the injected error of the wall clock. In this build it is 0.
 func ClockOffset() time.Duration { return 0 }

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// On tells whether something is to go wrong.
+// Enabled reports whether the named fault is listed in $FAULTS.
 func On(name string) bool { return slices.Contains(strings.Split(os.Getenv("FAULTS"), ","), name) }
 
-// ClockOffset is by how much the wall clock is wrong, the same for a whole process.
+// ClockOffset returns the injected error of the wall clock, which is constant for a process.
 var ClockOffset = sync.OnceValue(func() time.Duration {
 	switch {
 	case On(ClockAhead):

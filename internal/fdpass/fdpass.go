@@ -1,4 +1,5 @@
-// Package fdpass sends open files with the bytes of a unix socket (unix(7), SCM_RIGHTS).
+// Package fdpass passes file descriptors along with the data on a Unix socket (unix(7),
+// SCM_RIGHTS).
 package fdpass
 
 import (
@@ -9,11 +10,10 @@ import (
 	"syscall"
 )
 
-// Write writes all of b, and with its first byte an open file; nil is none. The file stays
-// open here, too.
+// Write writes all of b, attaching f to the first byte unless f is nil. The caller keeps f open.
 func Write(c *net.UnixConn, b []byte, f *os.File) error {
 	if f != nil {
-		raw, err := f.SyscallConn() // Fd would have it block, and all that shares it
+		raw, err := f.SyscallConn() // f.Fd would switch the file to blocking mode for all its users
 		if err != nil {
 			return err
 		}
@@ -29,13 +29,14 @@ func Write(c *net.UnixConn, b []byte, f *os.File) error {
 	return err
 }
 
-// Reader reads a socket over which files come. It is no use to several goroutines at once.
+// Reader reads from a Unix socket and queues the files that arrive. It is not safe for concurrent
+// use.
 type Reader struct {
 	c     *net.UnixConn
 	files []*os.File
 }
 
-// NewReader reads c.
+// NewReader returns a Reader for c.
 func NewReader(c *net.UnixConn) *Reader { return &Reader{c: c} }
 
 // Read implements io.Reader.
@@ -43,21 +44,21 @@ func (r *Reader) Read(p []byte) (int, error) {
 	rights := make([]byte, syscall.CmsgSpace(4*16))
 	n, size, _, _, err := r.c.ReadMsgUnix(p, rights)
 	if size > 0 {
-		err = errors.Join(err, r.take(rights[:size]))
+		err = errors.Join(err, r.queueFiles(rights[:size]))
 	}
 	return n, err
 }
 
-// take keeps the files of a control message.
-func (r *Reader) take(b []byte) error {
+// queueFiles queues the files of a control message.
+func (r *Reader) queueFiles(b []byte) error {
 	list, err := syscall.ParseSocketControlMessage(b)
 	if err != nil {
-		return fmt.Errorf("files that came over a socket: %w", err)
+		return fmt.Errorf("parse socket control message: %w", err)
 	}
 	for i := range list {
 		fds, err := syscall.ParseUnixRights(&list[i])
 		if err != nil {
-			return fmt.Errorf("files that came over a socket: %w", err)
+			return fmt.Errorf("parse passed file descriptors: %w", err)
 		}
 		for _, fd := range fds {
 			r.files = append(r.files, os.NewFile(uintptr(fd), "passed"))
@@ -66,8 +67,8 @@ func (r *Reader) take(b []byte) error {
 	return nil
 }
 
-// File is the next file that has come; nil if there is none. That of a message is there once
-// its first byte has been read.
+// File dequeues the next received file, or returns nil. A message's file is available once its
+// first byte has been read.
 func (r *Reader) File() *os.File {
 	if len(r.files) == 0 {
 		return nil
@@ -77,21 +78,21 @@ func (r *Reader) File() *os.File {
 	return f
 }
 
-// Listener is the next file, a socket that listens.
+// Listener dequeues the next received file as a listening Unix socket.
 func (r *Reader) Listener() (*net.UnixListener, error) {
 	f := r.File()
 	if f == nil {
-		return nil, errors.New("no socket came with the message")
+		return nil, errors.New("the message has no socket attached")
 	}
 	defer f.Close()
 	l, err := net.FileListener(f)
 	if err != nil {
-		return nil, fmt.Errorf("a socket that came: %w", err)
+		return nil, fmt.Errorf("listen on the passed socket: %w", err)
 	}
 	ul, ok := l.(*net.UnixListener)
 	if !ok {
 		l.Close()
-		return nil, errors.New("a socket that came is no unix socket")
+		return nil, errors.New("the passed socket is not a Unix socket")
 	}
 	ul.SetUnlinkOnClose(false)
 	return ul, nil

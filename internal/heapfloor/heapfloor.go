@@ -1,7 +1,9 @@
-// Package heapfloor lets the garbage collector of a daemon with little memory run
-// seldom. By itself it runs whenever the heap has doubled, which for a heap of a
-// few MB means many times a second; a big heap is not let grow further than by
-// itself.
+// Package heapfloor sets a minimum heap size below which the garbage collector does not run.
+//
+// By default the runtime collects whenever the heap doubles, which for a heap of a few MB is many
+// times a second. A high GOGC would fix that but would also let a large heap grow by the same
+// factor. This package instead adjusts GOGC after each collection, returning to the default once
+// the live heap is half the floor.
 package heapfloor
 
 import (
@@ -12,39 +14,38 @@ import (
 	"time"
 )
 
-// usual is the growth that the runtime allows by itself, in percent (GOGC).
-const usual = 100
+// defaultGOGC is the runtime's default heap growth, in percent.
+const defaultGOGC = 100
 
-// A process is busy from when it fills its floor within busyTime until that takes calmTime.
+// A process becomes busy when two collections are less than busyInterval apart, and stays busy
+// until they are more than idleInterval apart.
 const (
-	busyTime = 2 * time.Second
-	calmTime = 8 * time.Second
+	busyInterval = 2 * time.Second
+	idleInterval = 8 * time.Second
 )
 
-// Floor is how far the heap of this process may grow before it is collected. It is adjusted
-// after each collection.
+// Floor is the size to which the process's heap may grow before it is collected.
 type Floor struct {
-	mu      sync.Mutex
-	bytes   uint64
-	most    uint64 // while busy
-	raised  uint64 // by Raise; 0: not
-	percent int
-	last    time.Time // of the collections
-	busy    bool
+	mu        sync.Mutex
+	bytes     uint64
+	busyBytes uint64 // floor while the process is busy
+	raised    uint64 // floor set by Raise; 0 if none
+	percent   int
+	last      time.Time // time of the last collection
+	busy      bool
 }
 
-// Set lets the heap grow to bytes before it is collected, for as long as the
-// process lives, and to busy while it fills quickly: all that is held is gone through for
-// each collection.
-func Set(bytes, busy uint64) *Floor {
-	f := &Floor{bytes: bytes, most: busy, percent: usual}
-	f.collected()
+// Set installs a floor of the given bytes for the lifetime of the process. While the heap fills
+// quickly the floor is busyBytes instead, since every collection scans the whole live heap.
+func Set(bytes, busyBytes uint64) *Floor {
+	f := &Floor{bytes: bytes, busyBytes: busyBytes, percent: defaultGOGC}
+	f.onCollection()
 	return f
 }
 
-// Raise puts the floor at bytes until lower is called, for work that allocates much and gives
-// nearly all of it to what stays: a collection meanwhile would find nothing to free. If
-// several do so at once, the floor goes back with the first that is done.
+// Raise lifts the floor to bytes until lower is called. It is for work such as a restore, whose
+// allocations mostly stay live, so that collections would free nothing. If calls overlap, the
+// first lower ends all of them.
 func (f *Floor) Raise(bytes uint64) (lower func()) {
 	f.raise(bytes)
 	return func() { f.raise(0) }
@@ -57,55 +58,55 @@ func (f *Floor) raise(bytes uint64) {
 	f.adjust()
 }
 
-// after notes a collection at that time.
-func (f *Floor) after(at time.Time) {
+// noteCollection updates the busy state for a collection at the given time.
+func (f *Floor) noteCollection(at time.Time) {
 	switch passed := at.Sub(f.last); {
-	case passed < busyTime:
+	case passed < busyInterval:
 		f.busy = true
-	case passed > calmTime:
+	case passed > idleInterval:
 		f.busy = false
 	}
 	f.last = at
 }
 
-func (f *Floor) now() uint64 {
+func (f *Floor) current() uint64 {
 	if f.busy {
-		return max(f.most, f.raised)
+		return max(f.busyBytes, f.raised)
 	}
 	return max(f.bytes, f.raised)
 }
 
-// mark becomes garbage at once, so that its cleanup tells of the next collection.
-// It has a size that no other allocation shares its memory with.
-type mark [64]byte
+// sentinel is allocated as garbage so that its cleanup signals the next collection. It is large
+// enough to avoid the tiny allocator, which would batch it with other objects.
+type sentinel [64]byte
 
-// collected is called after each collection.
-func (f *Floor) collected() {
+// onCollection runs after each garbage collection.
+func (f *Floor) onCollection() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.after(time.Now())
+	f.noteCollection(time.Now())
 	f.adjust()
-	runtime.AddCleanup(new(mark), (*Floor).collected, f)
+	runtime.AddCleanup(new(sentinel), (*Floor).onCollection, f)
 }
 
 func (f *Floor) adjust() {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	percent := growth(f.now(), live[0].Value.Uint64())
+	percent := gcPercent(f.current(), live[0].Value.Uint64())
 	if d := percent - f.percent; d < -f.percent/10 || d > f.percent/10 {
 		debug.SetGCPercent(percent)
 		f.percent = percent
 	}
 }
 
-// smallest is the heap that the runtime lets grow in any case, at the usual growth: it takes
-// percent of this, too, however little is live.
-const smallest = 4 << 20
+// runtimeMinHeap is the runtime's minimum heap goal at the default GOGC. It scales with GOGC,
+// however small the live heap is.
+const runtimeMinHeap = 4 << 20
 
-// growth is by how many percent a heap may grow.
-func growth(floor, live uint64) int {
+// gcPercent returns the GOGC value that lets a heap with the given live size grow to floor.
+func gcPercent(floor, live uint64) int {
 	if live >= floor/2 {
-		return usual
+		return defaultGOGC
 	}
-	return int(min((floor-live)*100/max(live, 1<<20), floor*usual/smallest))
+	return int(min((floor-live)*100/max(live, 1<<20), floor*defaultGOGC/runtimeMinHeap))
 }

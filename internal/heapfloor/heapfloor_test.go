@@ -12,41 +12,41 @@ import (
 	"unsafe"
 )
 
-func TestGrowth(t *testing.T) {
+func TestGCPercent(t *testing.T) {
 	const mb = 1 << 20
 	for _, c := range []struct {
 		live uint64
 		want int
 	}{{0, 1600}, {4 * mb, 1500}, {16 * mb, 300}, {32 * mb, 100}, {64 * mb, 100}, {1000 * mb, 100}} {
-		if got := growth(64*mb, c.live); got != c.want {
+		if got := gcPercent(64*mb, c.live); got != c.want {
 			t.Errorf("%d MB live: %d %%, want %d %%", c.live/mb, got, c.want)
 		}
 	}
 }
 
-// Who fills the floor quickly gets more of it for as long as that goes on.
-func TestABusyHeapIsCollectedSeldom(t *testing.T) {
+// The floor is higher for as long as collections are frequent.
+func TestFloor_HigherWhileBusy(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
-	f := &Floor{bytes: 10, most: 40}
+	f := &Floor{bytes: 10, busyBytes: 40}
 	for i, c := range []struct {
 		after time.Duration
 		want  uint64
 	}{{time.Hour, 10}, {3 * time.Second, 10}, {time.Second, 40}, {5 * time.Second, 40}, {9 * time.Second, 10}, {5 * time.Second, 10}} {
 		now = now.Add(c.after)
-		f.after(now)
-		if got := f.now(); got != c.want {
+		f.noteCollection(now)
+		if got := f.current(); got != c.want {
 			t.Errorf("collection %d, %s after the last: a floor of %d, want %d", i, c.after, got, c.want)
 		}
 	}
 }
 
-// TestASmallHeapIsCollectedSeldom allocates 1 GB of garbage. Without a floor of
-// 64 MB that takes some 250 collections; with one that works, about 20.
-func TestASmallHeapIsCollectedSeldom(t *testing.T) {
-	if !alone(t) {
+// Allocating 1 GB of garbage takes about 250 collections by default, and about 20 with a 64 MB
+// floor.
+func TestSet_ReducesCollections(t *testing.T) {
+	if !inSubprocess(t) {
 		return
 	}
-	debug.SetGCPercent(usual)
+	debug.SetGCPercent(defaultGOGC)
 	Set(64<<20, 64<<20)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -61,12 +61,12 @@ func TestASmallHeapIsCollectedSeldom(t *testing.T) {
 	}
 }
 
-// While the floor is raised nothing is collected, and afterwards as before.
-func TestARaisedFloorIsLowered(t *testing.T) {
-	if !alone(t) {
+// No collection happens while the floor is raised, and they resume once it is lowered.
+func TestRaise(t *testing.T) {
+	if !inSubprocess(t) {
 		return
 	}
-	debug.SetGCPercent(usual)
+	debug.SetGCPercent(defaultGOGC)
 	f := Set(16<<20, 16<<20)
 	collections := func() uint32 {
 		var before, after runtime.MemStats
@@ -90,11 +90,11 @@ func TestARaisedFloorIsLowered(t *testing.T) {
 	}
 }
 
-func TestHugePagesAreAskedFor(t *testing.T) {
+func TestUseHugePages(t *testing.T) {
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
 		t.Skip("needs a kernel with transparent huge pages")
 	}
-	if !alone(t) {
+	if !inSubprocess(t) {
 		return
 	}
 	UseHugePages(64 << 20)
@@ -114,12 +114,12 @@ func TestHugePagesAreAskedFor(t *testing.T) {
 			return
 		}
 	}
-	t.Error("what is allocated afterwards lies in a mapping without the advice")
+	t.Error("a later allocation is in a mapping without the huge page advice")
 }
 
-// alone tells whether a test has a process of its own. If not, it runs it in one: floors and
-// advice stay for as long as a process lives.
-func alone(t *testing.T) bool {
+// inSubprocess reports whether the test runs in its own process. If not, it runs the test in one,
+// because floors and advice last for the lifetime of a process.
+func inSubprocess(t *testing.T) bool {
 	if os.Getenv("HEAPFLOOR_ALONE") != "" {
 		return true
 	}

@@ -6,16 +6,16 @@ import (
 	"syscall"
 )
 
-// UseHugePages asks the kernel to back the next so many bytes of the heap by transparent huge
-// pages, as it does unasked where these are set to "always". A heap that is let grow touches
-// many pages for the first time, which is dear, most of all in virtual machines. It is for the
-// start of a process, takes no memory by itself, and does nothing where there are no such pages.
+// UseHugePages advises the kernel to back the next bytes of heap with transparent huge pages, as
+// it would if they were set to "always". A growing heap takes many first-touch page faults, which
+// are expensive, especially in virtual machines. Call it at process start. It commits no memory
+// and has no effect if huge pages are unavailable.
 func UseHugePages(bytes int) {
-	// The runtime maps its heap anew as it grows, which would drop the advice: so it is made to
-	// grow at once, by memory that nobody touches. The runtime would, to clear all of it, if it
-	// began in pages that were used before; the spacer takes these.
-	spacer := make([]byte, smallest)
-	_ = syscall.Madvise(make([]byte, bytes), syscall.MADV_HUGEPAGE) // only advice
+	// The runtime remaps the heap as it grows, which would discard the advice, so grow it once
+	// with an untouched allocation. The runtime zeroes (and thus touches) an allocation that
+	// starts in previously used pages; the spacer absorbs those.
+	spacer := make([]byte, runtimeMinHeap)
+	_ = syscall.Madvise(make([]byte, bytes), syscall.MADV_HUGEPAGE) // best effort
 	runtime.KeepAlive(spacer)
 	debug.FreeOSMemory()
 }

@@ -5,17 +5,16 @@ import (
 	"strings"
 )
 
-// Compress writes names as a short expression; order is kept, neighbours that
-// count up are joined. It is what Slurm prints for a node list. Only the last
-// digits of a name are gathered: row1_n1, row1_n2 become row1_n[1-2]. Expand
-// gives the same names back.
+// Compress formats names as a host list expression, as Slurm prints node lists. It keeps the order
+// and merges consecutive numbers. Only the trailing digits of a name are merged: row1_n1 and
+// row1_n2 become row1_n[1-2]. Expand inverts it.
 func Compress(names []string) string {
 	var b strings.Builder
 	for i := 0; i < len(names); {
 		if b.Len() > 0 {
 			b.WriteByte(',')
 		}
-		prefix, first, ok := cut(names[i])
+		prefix, first, ok := cutNumber(names[i])
 		if !ok {
 			b.WriteString(names[i])
 			i++
@@ -26,8 +25,8 @@ func Compress(names []string) string {
 	return b.String()
 }
 
-// writeGroup writes the names from i on that share a prefix and returns the
-// index of the first that does not.
+// writeGroup writes the run of names starting at i that share a prefix, and returns the index
+// after it.
 func writeGroup(b *strings.Builder, names []string, i int, prefix string, first number) int {
 	var spans []span
 	for next, ok := first, true; ok; {
@@ -37,7 +36,7 @@ func writeGroup(b *strings.Builder, names []string, i int, prefix string, first 
 			break
 		}
 		var p string
-		p, next, ok = cut(names[i])
+		p, next, ok = cutNumber(names[i])
 		ok = ok && p == prefix
 	}
 	b.WriteString(prefix)
@@ -60,8 +59,8 @@ func writeGroup(b *strings.Builder, names []string, i int, prefix string, first 
 	return i
 }
 
-// appendNumber makes the last span longer if n comes next in it and is written
-// as the span would write it (n9, n10 but not n9, n010).
+// appendNumber extends the last span if n follows it and has compatible padding (n9, n10 but not
+// n9, n010). Otherwise it starts a new span.
 func appendNumber(spans []span, n number) []span {
 	if k := len(spans) - 1; k >= 0 {
 		s := &spans[k]
@@ -73,29 +72,28 @@ func appendNumber(spans []span, n number) []span {
 	return append(spans, span{n.value, n.value, n.width})
 }
 
-// cut parts a name into what comes before its last digits, and these. A name
-// that ends otherwise, or in more digits than a bracket may have, has none.
-func cut(name string) (prefix string, n number, ok bool) {
+// cutNumber splits a name into a prefix and its trailing number. ok is false if the name has no
+// trailing digits or more than maxDigits.
+func cutNumber(name string) (prefix string, n number, ok bool) {
 	at := len(name)
-	for at > 0 && digit(name[at-1]) {
+	for at > 0 && isDigit(name[at-1]) {
 		at--
 	}
 	n, ok = parseNumber(name[at:])
 	return name[:at], n, ok
 }
 
-// Sort orders names with their numbers by value, in place: n2 before n10, and
-// row2_n1 before row10_n1.
+// Sort sorts names in natural order: n2 before n10, and row2_n1 before row10_n1.
 func Sort(names []string) { slices.SortFunc(names, compare) }
 
-// compare goes through two names token by token, where a run of digits is one
-// token; names that differ only in leading zeros are ordered as texts.
+// compare compares names with each run of digits taken as a number. Names that differ only in
+// leading zeros are compared as strings.
 func compare(a, b string) int {
 	x, y := a, b
 	for x != "" && y != "" {
-		if digit(x[0]) && digit(y[0]) {
-			p := digits(x)
-			q := digits(y)
+		if isDigit(x[0]) && isDigit(y[0]) {
+			p := countDigits(x)
+			q := countDigits(y)
 			if c := compareDigits(x[:p], y[:q]); c != 0 {
 				return c
 			}
@@ -115,9 +113,9 @@ func compare(a, b string) int {
 	return strings.Compare(a, b)
 }
 
-func digits(s string) int {
+func countDigits(s string) int {
 	n := 0
-	for n < len(s) && digit(s[n]) {
+	for n < len(s) && isDigit(s[n]) {
 		n++
 	}
 	return n

@@ -6,37 +6,36 @@ import (
 	"strings"
 )
 
-// Expand lists the names of an expression in the order written, repeats kept.
-// With several brackets in a name the last one counts fastest. Empty items
-// (two commas, a comma at the end) are passed over, as Slurm does.
+// Expand returns the names of a host list expression in the order written, including duplicates.
+// If a name has several brackets, the last varies fastest. Empty items are skipped, as in Slurm.
 //
-// The error names the item, what is wrong with it, and what is allowed. It is
-// an error to stand for more than Max names, or for one longer than MaxName.
+// It returns an error for invalid syntax, for more than Max names, or for a name longer than
+// MaxName.
 func Expand(expr string) ([]string, error) {
 	var names []string
 	for _, item := range split(expr) {
 		var err error
 		if names, err = expandItem(names, item); err != nil {
 			if len(expr) > len(item) {
-				err = fmt.Errorf("%s: %w", brief(item), err)
+				err = fmt.Errorf("%s: %w", quoteShort(item), err)
 			}
-			return nil, fmt.Errorf("host list %s: %w", brief(expr), err)
+			return nil, fmt.Errorf("host list %s: %w", quoteShort(expr), err)
 		}
 	}
 	return names, nil
 }
 
-// brief quotes an expression for an error, cut to a readable length.
-func brief(expr string) string {
-	const most = 80
-	if len(expr) > most {
-		return strconv.Quote(expr[:most]) + "…"
+// quoteShort quotes an expression for an error message, truncated to a readable length.
+func quoteShort(expr string) string {
+	const maxLen = 80
+	if len(expr) > maxLen {
+		return strconv.Quote(expr[:maxLen]) + "…"
 	}
 	return strconv.Quote(expr)
 }
 
-// split cuts an expression at the separators outside brackets. Brackets that do
-// not match are left for parse to complain of.
+// split splits an expression at the separators outside brackets. Unbalanced brackets are left for
+// parse to report.
 func split(expr string) []string {
 	var items []string
 	inside := false
@@ -47,7 +46,7 @@ func split(expr string) []string {
 			inside = true
 		case c == ']':
 			inside = false
-		case !inside && separator(c):
+		case !inside && isSeparator(c):
 			if i > start {
 				items = append(items, expr[start:i])
 			}
@@ -60,20 +59,20 @@ func split(expr string) []string {
 	return items
 }
 
-// part is one stretch of an item: a text, or the ranges of a bracket.
+// part is a piece of an item: either literal text or the ranges of one bracket.
 type part struct {
 	text   string
 	ranges []span
 }
 
-// span is a range of numbers written with at least width digits.
+// span is an inclusive range of numbers, zero-padded to width digits.
 type span struct {
 	lo, hi int64
 	width  int
 }
 
-// names is how many names a part stands for, at most Max+1.
-func (p part) names() int64 {
+// count returns how many names the part expands to, capped at Max+1.
+func (p part) count() int64 {
 	if p.ranges == nil {
 		return 1
 	}
@@ -92,19 +91,19 @@ func expandItem(names []string, item string) ([]string, error) {
 	count := int64(1)
 	longest := 0
 	for _, p := range parts {
-		count *= p.names()
+		count *= p.count()
 		longest += len(p.text)
 		if int64(len(names))+count > Max {
 			return nil, fmt.Errorf("more than %d names; write several shorter lists", Max)
 		}
 	}
 	if longest > MaxName {
-		return nil, fmt.Errorf("a name of more than %d bytes", MaxName)
+		return nil, fmt.Errorf("a name is longer than %d bytes", MaxName)
 	}
 	return appendProduct(names, "", parts), nil
 }
 
-// appendProduct adds every combination of the parts behind a prefix.
+// appendProduct appends prefix followed by every combination of the parts.
 func appendProduct(names []string, prefix string, parts []part) []string {
 	if len(parts) == 0 {
 		return append(names, prefix)
@@ -121,7 +120,7 @@ func appendProduct(names []string, prefix string, parts []part) []string {
 	return names
 }
 
-// padded writes v with at least width digits.
+// padded formats v zero-padded to width digits.
 func padded(v int64, width int) string {
 	s := strconv.FormatInt(v, 10)
 	if len(s) < width {
@@ -130,7 +129,7 @@ func padded(v int64, width int) string {
 	return s
 }
 
-// parse cuts one item into texts and brackets.
+// parse splits one item into literal text and brackets.
 func parse(item string) ([]part, error) {
 	var parts []part
 	for item != "" {
@@ -139,7 +138,7 @@ func parse(item string) ([]part, error) {
 			return append(parts, part{text: item}), nil
 		}
 		if item[at] == ']' {
-			return nil, fmt.Errorf("a ] without a [ before it")
+			return nil, fmt.Errorf("] has no matching [")
 		}
 		if at > 0 {
 			parts = append(parts, part{text: item[:at]})
@@ -147,10 +146,10 @@ func parse(item string) ([]part, error) {
 		item = item[at+1:]
 		end := strings.IndexAny(item, "[]")
 		if end < 0 {
-			return nil, fmt.Errorf("a [ without a ] behind it")
+			return nil, fmt.Errorf("[ has no matching ]")
 		}
 		if item[end] == '[' {
-			return nil, fmt.Errorf("a [ inside [ ]; brackets can follow each other but not nest")
+			return nil, fmt.Errorf("brackets cannot be nested")
 		}
 		ranges, err := parseRanges(item[:end])
 		if err != nil {
@@ -162,7 +161,7 @@ func parse(item string) ([]part, error) {
 	return parts, nil
 }
 
-// parseRanges reads what stands between brackets: 1-3,7,010-012.
+// parseRanges parses the content of a bracket, such as 1-3,7,010-012.
 func parseRanges(list string) ([]span, error) {
 	var ranges []span
 	for _, text := range strings.Split(list, ",") {
@@ -179,7 +178,7 @@ func parseRanges(list string) ([]span, error) {
 			}
 		}
 		if hi.value < lo.value {
-			return nil, fmt.Errorf("the range %s runs down; write the smaller number first", text)
+			return nil, fmt.Errorf("the range %s is descending; write the smaller number first", text)
 		}
 		ranges = append(ranges, span{lo.value, hi.value, lo.width})
 	}
@@ -187,5 +186,5 @@ func parseRanges(list string) ([]span, error) {
 }
 
 func badNumber(s, list string) error {
-	return fmt.Errorf("%s in [%s] is not a number of 1 to %d digits", brief(s), list, maxDigits)
+	return fmt.Errorf("%s in [%s] is not a number of 1 to %d digits", quoteShort(s), list, maxDigits)
 }

@@ -1,32 +1,31 @@
-// Package hostlist reads and writes host-list expressions: n[1-3,7],
-// rack[0-1]_node[01-16], and plain names separated by commas.
+// Package hostlist parses and formats Slurm host list expressions, such as n[1-3,7],
+// rack[0-1]_node[01-16] and comma-separated names.
 package hostlist
 
-// Max is the most names that one expression may stand for; a larger one is an
-// error, so that n[0-999999999] costs nothing.
+// Max is the largest number of names that an expression may expand to. It bounds the cost of input
+// such as n[0-999999999].
 const Max = 65536
 
-// MaxName is the most bytes that one name may have; a host name has fewer.
+// MaxName is the maximum length of a name in bytes, which exceeds that of any host name.
 const MaxName = 255
 
-// maxDigits bounds the numbers in brackets, so that they fit 63 bits.
+// maxDigits limits numbers in brackets so that they fit an int64.
 const maxDigits = 18
 
-// number is a run of digits of a name: its value and how many digits it is
-// written with at least (n07 has value 7, width 2).
+// number is a run of digits in a name: n07 has value 7 and width 2.
 type number struct {
 	value int64
 	width int
 }
 
-// parseNumber reads s, all of it digits.
+// parseNumber parses a string that consists only of digits.
 func parseNumber(s string) (number, bool) {
 	if len(s) == 0 || len(s) > maxDigits {
 		return number{}, false
 	}
 	n := number{width: len(s)}
 	for i := range len(s) {
-		if !digit(s[i]) {
+		if !isDigit(s[i]) {
 			return number{}, false
 		}
 		n.value = n.value*10 + int64(s[i]-'0')
@@ -34,8 +33,8 @@ func parseNumber(s string) (number, bool) {
 	return n, true
 }
 
-func digit(c byte) bool { return c >= '0' && c <= '9' }
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// separator tells whether c parts names outside brackets. Slurm takes white
+// isSeparator reports whether c separates names outside brackets. Like Slurm, it accepts white
 // space as well as commas.
-func separator(c byte) bool { return c == ',' || c == ' ' || c == '\t' || c == '\n' }
+func isSeparator(c byte) bool { return c == ',' || c == ' ' || c == '\t' || c == '\n' }

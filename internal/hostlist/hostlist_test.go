@@ -32,20 +32,20 @@ func TestExpand(t *testing.T) {
 
 func TestExpandErrors(t *testing.T) {
 	for expr, want := range map[string]string{
-		"n[1-3":                                "a [ without a ]",
-		"n1]":                                  "a ] without a [",
-		"n[1-[2]]":                             "brackets can follow each other but not nest",
+		"n[1-3":                                "[ has no matching ]",
+		"n1]":                                  "] has no matching [",
+		"n[1-[2]]":                             "brackets cannot be nested",
 		"n[]":                                  `"" in [] is not a number`,
 		"n[1-]":                                `"" in [1-] is not a number`,
 		"n[a]":                                 `"a" in [a]`,
 		"n[1-2-3]":                             `"2-3" in [1-2-3]`,
-		"n[3-1]":                               "3-1 runs down",
+		"n[3-1]":                               "3-1 is descending",
 		"ok,n[1- 3]":                           `"n[1- 3]"`,
 		"n[0-999999999]":                       "more than 65536 names",
 		"n[0-999][0-99]":                       "more than 65536 names",
 		"n[0-65535],m":                         "more than 65536 names",
 		"n[1234567890123456789]":               "18 digits",
-		strings.Repeat("x", MaxName+1):         "more than 255 bytes",
+		strings.Repeat("x", MaxName+1):         "longer than 255 bytes",
 		"a[0-9][0-9][0-9][0-9][0-9][0-9][0-9]": "more than 65536 names",
 		"n[0-9,0-999999999999999999,0-999999999]": "more than 65536 names",
 	} {
@@ -92,7 +92,7 @@ func TestSort(t *testing.T) {
 	got := slices.Clone(want)
 	rand.New(rand.NewPCG(1, 2)).Shuffle(len(got), func(i, j int) { got[i], got[j] = got[j], got[i] })
 	Sort(got)
-	// n01 and n1 have one value: as texts, n01 is first.
+	// n01 and n1 have the same value, so they are compared as strings.
 	i := slices.Index(want, "n1")
 	want[i], want[i+1] = want[i+1], want[i]
 	if !slices.Equal(got, want) {
@@ -100,8 +100,7 @@ func TestSort(t *testing.T) {
 	}
 }
 
-// FuzzExpand holds that whatever Expand takes, Compress writes so that Expand
-// gives the same names back, and that no bound is passed.
+// FuzzExpand checks that Compress inverts Expand and that Max is respected.
 func FuzzExpand(f *testing.F) {
 	for _, s := range []string{"n[1-4]", "n[01-03,07]", "a1,b[2-3]", "row[0,1]_rack[2-3]", "n[1-3]-ib", "n[1-[2]]",
 		"[0-9][0-9]", "n[9-10],n010", "x[0-999999999]", "]", "[", ",", "n[018446744073709551615-1]"} {
@@ -117,7 +116,7 @@ func FuzzExpand(f *testing.F) {
 		}
 		again, err := Expand(Compress(names))
 		if err != nil {
-			t.Fatalf("%q: own expression refused: %v", Compress(names), err)
+			t.Fatalf("Expand rejected the output of Compress, %q: %v", Compress(names), err)
 		}
 		if !slices.Equal(names, again) {
 			t.Fatalf("%q: %v became %v", expr, names, again)
@@ -125,7 +124,7 @@ func FuzzExpand(f *testing.F) {
 	})
 }
 
-// FuzzSort holds that the order of names does not depend on where they start.
+// FuzzSort checks that the result does not depend on the initial order.
 func FuzzSort(f *testing.F) {
 	f.Add("n1 n01 n10 n2 a", uint64(3))
 	f.Add("1 01 a1 a01b a1b2", uint64(9))

@@ -1,6 +1,6 @@
-// Package inherited keeps the files that a program was started with from the programs that it
-// starts. A daemon that was started from a shell has what was open there, and what root had
-// open is nothing for the jobs of users.
+// Package inherited stops a process from leaking its inherited file descriptors to its children. A
+// daemon started from a root shell inherits that shell's open files, which must not reach users'
+// jobs.
 package inherited
 
 import (
@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Withhold has all open files but standard input, output and error closed in programs that
-// are started from now on, unless they are handed to them.
+// SetCloseOnExec marks every open file descriptor other than standard input, output and error as
+// close-on-exec.
 func Withhold() error {
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return fmt.Errorf("open files of this program: %w", err)
+		return fmt.Errorf("list open file descriptors: %w", err)
 	}
 	for _, f := range open {
 		if fd, err := strconv.Atoi(f.Name()); err == nil && fd > 2 {

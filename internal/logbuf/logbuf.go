@@ -1,7 +1,5 @@
-// Package logbuf writes the log of a daemon: a line that comes again and again is
-// written a few times and then counted. The last lines are remembered, also those that are
-// below the level from which on lines are written, for whoever asks what became of
-// something.
+// Package logbuf is the slog backend of the daemons. It rate-limits repeated lines, and keeps the
+// most recent lines of all levels in memory so that `muster logs` can show what happened to a job.
 package logbuf
 
 import (
@@ -16,67 +14,68 @@ import (
 )
 
 const (
-	// window is how long lines are counted; same is how many equal ones are written in it.
-	window = 10 * time.Second
-	same   = 5
-	// remembered is how many bytes of lines are kept.
-	remembered = 4 << 20
+	// At most maxRepeats identical lines are written per window; the rest are counted.
+	window     = 10 * time.Second
+	maxRepeats = 5
+	// bufferBytes is the size of the in-memory history.
+	bufferBytes = 4 << 20
 )
 
-// Line is one line of a log.
+// Line is one log line.
 type Line struct {
 	At   time.Time
-	Text string // level, message and attributes, as slog.TextHandler writes them
+	Text string // level, message and attributes in slog.TextHandler format
 }
 
-// Log is where the lines go. Its methods may be called from any goroutine.
+// Log is a log destination with an in-memory history. It is safe for concurrent use.
 type Log struct {
-	mu    sync.Mutex
-	out   io.Writer
-	began time.Time      // of the window
-	seen  map[string]int // how often each line came in it
-	lines []Line
-	bytes int
+	mu          sync.Mutex
+	out         io.Writer
+	windowStart time.Time      // start of the current window
+	seen        map[string]int // occurrences of each line in the current window
+	lines       []Line
+	bytes       int
 }
 
-// New makes a log that writes to out.
+// New returns a Log that writes to out.
 func New(out io.Writer) *Log { return &Log{out: out, seen: map[string]int{}} }
 
-// Logger makes a logger. Lines from a level on are written; it may change meanwhile.
+// Logger returns a logger that writes lines at or above level, which may change over time. Lower
+// lines are only kept in memory.
 func (l *Log) Logger(level slog.Leveler) *slog.Logger {
-	h := &handler{log: l, level: level, shared: &shared{}}
+	h := &handler{log: l, level: level, shared: &formatBuffer{}}
 	h.text = slog.NewTextHandler(&h.shared.line, &slog.HandlerOptions{Level: slog.LevelDebug})
 	return slog.New(h)
 }
 
-// add takes one line, without its end, and writes it or only remembers it.
+// add records a line, given without its newline, and writes it if write is set.
 func (l *Log) add(at time.Time, text string, write bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !write {
-		l.remember(at, text)
+		l.buffer(at, text)
 		return nil
 	}
-	if at.Sub(l.began) >= window || at.Before(l.began) {
-		if err := l.turn(at); err != nil {
+	if at.Sub(l.windowStart) >= window || at.Before(l.windowStart) {
+		if err := l.startWindow(at); err != nil {
 			return err
 		}
 	}
 	l.seen[text]++
-	if l.seen[text] > same {
+	if l.seen[text] > maxRepeats {
 		return nil
 	}
 	return l.write(at, text)
 }
 
-// turn begins a new window: what was counted in the last one is said.
-func (l *Log) turn(at time.Time) error {
+// startWindow begins a new window and logs how many repeats the previous one suppressed.
+func (l *Log) startWindow(at time.Time) error {
 	before := l.seen
-	l.began = at
+	l.windowStart = at
 	l.seen = map[string]int{}
 	for text, n := range before {
-		if n > same {
-			if err := l.write(at, text+" repeated="+strconv.Itoa(n-same)); err != nil {
+		if n > maxRepeats {
+			if err := l.write(at, text+" repeated="+strconv.Itoa(n-maxRepeats)); err != nil {
 				return err
 			}
 		}
@@ -85,7 +84,7 @@ func (l *Log) turn(at time.Time) error {
 }
 
 func (l *Log) write(at time.Time, text string) error {
-	l.remember(at, text)
+	l.buffer(at, text)
 	if !at.IsZero() {
 		text = "time=" + at.Format("2006-01-02T15:04:05.000Z07:00") + " " + text
 	}
@@ -93,11 +92,11 @@ func (l *Log) write(at time.Time, text string) error {
 	return err
 }
 
-func (l *Log) remember(at time.Time, text string) {
+func (l *Log) buffer(at time.Time, text string) {
 	l.lines = append(l.lines, Line{at, text})
 	l.bytes += len(text)
 	drop := 0
-	for l.bytes > remembered {
+	for l.bytes > bufferBytes {
 		l.bytes -= len(l.lines[drop].Text)
 		l.lines[drop] = Line{}
 		drop++
@@ -105,7 +104,7 @@ func (l *Log) remember(at time.Time, text string) {
 	l.lines = l.lines[drop:]
 }
 
-// Find gives the remembered lines that have an attribute of a value, oldest first.
+// Find returns the buffered lines that have the attribute name=value, oldest first.
 func (l *Log) Find(name, value string) []Line {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,16 +118,16 @@ func (l *Log) Find(name, value string) []Line {
 	return out
 }
 
-// handler formats lines for a Log.
+// handler is the slog.Handler of a Log.
 type handler struct {
 	log    *Log
-	level  slog.Leveler // from which on lines are written
-	text   slog.Handler // writes into shared.line
-	shared *shared
+	level  slog.Leveler // minimum level that is written
+	text   slog.Handler // formats into shared.line
+	shared *formatBuffer
 }
 
-// shared is where the handlers of one logger put a line, one at a time.
-type shared struct {
+// formatBuffer is the buffer that all handlers derived from one logger share.
+type formatBuffer struct {
 	mu   sync.Mutex
 	line bytes.Buffer
 }
@@ -141,7 +140,7 @@ func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
 // Handle implements slog.Handler.
 func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	at := r.Time
-	r.Time = time.Time{} // left out of the line, so that lines can be compared
+	r.Time = time.Time{} // omit the time, so that repeated lines compare equal
 	h.shared.mu.Lock()
 	h.shared.line.Reset()
 	err := h.text.Handle(ctx, r)

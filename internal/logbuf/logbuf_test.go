@@ -9,27 +9,27 @@ import (
 	"time"
 )
 
-func TestLinesThatRepeatAreCounted(t *testing.T) {
+func TestLog_SuppressesRepeats(t *testing.T) {
 	var out strings.Builder
 	l := New(&out)
 	h := l.Logger(slog.LevelInfo).Handler()
 	at := time.Date(2026, 12, 17, 10, 0, 0, 0, time.UTC)
-	say := func(after time.Duration, text string) {
+	emit := func(after time.Duration, text string) {
 		t.Helper()
 		if err := h.Handle(context.Background(), slog.NewRecord(at.Add(after), slog.LevelWarn, text, 0)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for i := range 100 {
-		say(time.Duration(i)*time.Millisecond, "disk full")
+		emit(time.Duration(i)*time.Millisecond, "disk full")
 	}
-	say(time.Second, "another")
-	if n := strings.Count(out.String(), "disk full"); n != same {
-		t.Errorf("written %d times, want %d", n, same)
+	emit(time.Second, "another")
+	if n := strings.Count(out.String(), "disk full"); n != maxRepeats {
+		t.Errorf("written %d times, want %d", n, maxRepeats)
 	}
-	say(window+time.Second, "later")
+	emit(window+time.Second, "later")
 	if !strings.Contains(out.String(), `time=2026-12-17T10:00:11.000Z level=WARN msg="disk full" repeated=95`) {
-		t.Errorf("what was left out is not said:\n%s", out.String())
+		t.Errorf("the suppressed lines were not counted:\n%s", out.String())
 	}
 }
 
@@ -50,26 +50,26 @@ func TestFind(t *testing.T) {
 	}
 }
 
-func TestOldLinesAreForgotten(t *testing.T) {
+func TestLog_BufferIsBounded(t *testing.T) {
 	l := New(new(strings.Builder))
 	log := l.Logger(slog.LevelInfo)
 	long := strings.Repeat("x", 64<<10)
 	for i := range 200 {
 		log.Info(long, "job", i)
 	}
-	if len(l.Find("job", "0")) != 0 || len(l.Find("job", "199")) != 1 || l.bytes > remembered {
+	if len(l.Find("job", "0")) != 0 || len(l.Find("job", "199")) != 1 || l.bytes > bufferBytes {
 		t.Errorf("%d bytes are kept", l.bytes)
 	}
 }
 
-// The handler does all that log/slog asks of one.
+// The handler passes the standard slog conformance tests.
 func TestHandler(t *testing.T) {
 	var out strings.Builder
 	h := New(&out).Logger(slog.LevelDebug).Handler()
 	results := func() []map[string]any {
 		var all []map[string]any
 		for line := range strings.Lines(out.String()) {
-			all = append(all, fields(line))
+			all = append(all, parseFields(line))
 		}
 		return all
 	}
@@ -78,8 +78,8 @@ func TestHandler(t *testing.T) {
 	}
 }
 
-// fields reads a line of key=value pairs, groups with dots.
-func fields(line string) map[string]any {
+// parseFields parses a line of key=value pairs, where dots in keys denote groups.
+func parseFields(line string) map[string]any {
 	out := map[string]any{}
 	for _, pair := range strings.Fields(line) {
 		key, value, _ := strings.Cut(pair, "=")
@@ -96,7 +96,7 @@ func fields(line string) map[string]any {
 	return out
 }
 
-func BenchmarkRemembered(b *testing.B) {
+func BenchmarkBufferedLine(b *testing.B) {
 	log := New(new(strings.Builder)).Logger(slog.LevelInfo).With("node", "n1")
 	for b.Loop() {
 		log.Debug("runs", "job", 12345, "attempt", 0, "pid", 4711)

@@ -1,26 +1,27 @@
-// Package minheap is a binary heap of values, without the allocations of container/heap.
+// Package minheap implements a generic binary min-heap that avoids the allocations of
+// container/heap.
 package minheap
 
-// Heap has the least of its values on top. The zero Heap is empty.
+// Heap is a min-heap ordered by Before. The zero value is empty.
 type Heap[T interface{ Before(T) bool }] []T
 
-// Push puts a value in.
+// Push adds a value to the heap.
 func (h *Heap[T]) Push(x T) {
 	list := append(*h, x)
 	i := len(list) - 1
 	for i > 0 {
-		up := (i - 1) / 2
-		if !x.Before(list[up]) {
+		parent := (i - 1) / 2
+		if !x.Before(list[parent]) {
 			break
 		}
-		list[i] = list[up]
-		i = up
+		list[i] = list[parent]
+		i = parent
 	}
 	list[i] = x
 	*h = list
 }
 
-// Pop takes the least value off. The heap must not be empty.
+// Pop removes and returns the smallest value. The heap must not be empty.
 func (h *Heap[T]) Pop() T {
 	list := *h
 	top := list[0]
@@ -32,18 +33,18 @@ func (h *Heap[T]) Pop() T {
 	}
 	i := 0
 	for {
-		down := 2*i + 1
-		if down >= len(list) {
+		child := 2*i + 1
+		if child >= len(list) {
 			break
 		}
-		if down+1 < len(list) && list[down+1].Before(list[down]) {
-			down++
+		if child+1 < len(list) && list[child+1].Before(list[child]) {
+			child++
 		}
-		if !list[down].Before(last) {
+		if !list[child].Before(last) {
 			break
 		}
-		list[i] = list[down]
-		i = down
+		list[i] = list[child]
+		i = child
 	}
 	list[i] = last
 	return top

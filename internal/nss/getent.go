@@ -14,62 +14,62 @@ import (
 	"muster/internal/capture"
 )
 
-// notFound is getent's exit status for a key that is not in the database (getent(1)).
-const notFound = 2
+// exitNotFound is getent's exit status for an unknown key (getent(1)).
+const exitNotFound = 2
 
-// lineMax is the longest entry that is taken, in bytes: a group may list thousands
-// of members.
-const lineMax = 4 << 20
+// maxLineBytes limits the length of an entry. A group may list thousands of members.
+const maxLineBytes = 4 << 20
 
-// ask asks getent, or the files where there is none.
-func ask(ctx context.Context, uid uint32) (User, error) {
+// resolveUID looks up a user and their groups with getent, or in /etc if getent is not installed.
+func resolveUID(ctx context.Context, uid uint32) (User, error) {
 	get := getent
 	if _, err := exec.LookPath("getent"); err != nil {
-		get = fromFile
+		get = readFromFile
 	}
-	u, err := lookUp(ctx, uid, get)
+	u, err := lookupUser(ctx, uid, get)
 	if err != nil {
 		return u, err
 	}
-	limited, cancel := context.WithTimeout(ctx, groupsTime)
+	limited, cancel := context.WithTimeout(ctx, groupsTimeout)
 	defer cancel()
-	if u.Groups, err = groupsOf(limited, &u); err != nil {
-		u.Groups = nil // who is known without groups is better than nobody
+	if u.Groups, err = lookupGroups(limited, &u); err != nil {
+		u.Groups = nil // a user without groups is better than no user
 	}
 	return u, nil
 }
 
-// ByName asks for a user by name, without groups; ErrUnknown if there is none.
+// ByName looks up a user by name, without groups and without caching. The error wraps ErrUnknown
+// if there is no such user.
 func ByName(ctx context.Context, name string) (User, error) {
-	limited, cancel := context.WithTimeout(ctx, answerTime)
+	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	line, err := getent(limited, "passwd", name)
 	if err != nil {
 		return User{}, fmt.Errorf("user %s: %w", name, err)
 	}
 	u, err := parseUser(line)
-	if err == nil && u.Name != name { // a number is taken for a uid
+	if err == nil && u.Name != name { // getent interprets a numeric name as a UID
 		err = fmt.Errorf("user %s: %w", name, ErrUnknown)
 	}
 	return u, err
 }
 
-// groupsTime bounds the question for a user's groups.
-const groupsTime = 2 * time.Second
+// groupsTimeout limits the lookup of a user's groups.
+const groupsTimeout = 2 * time.Second
 
-// groupsOf names all groups of a user.
-func groupsOf(ctx context.Context, u *User) ([]string, error) {
+// lookupGroups returns the sorted names of a user's groups.
+func lookupGroups(ctx context.Context, u *User) ([]string, error) {
 	if _, err := exec.LookPath("getent"); err != nil {
 		text, err := os.ReadFile("/etc/group")
-		return membership(string(text), u), err
+		return parseMembership(string(text), u), err
 	}
 	line, err := getent(ctx, "initgroups", u.Name)
 	if err != nil {
 		return nil, err
 	}
 	keys := append(strings.Fields(line)[min(1, len(strings.Fields(line))):], strconv.FormatUint(uint64(u.GID), 10))
-	text, err := entries(ctx, "group", keys...)
-	if err != nil && !errors.Is(err, ErrUnknown) { // a group without a name is none that a partition can name
+	text, err := getentAll(ctx, "group", keys...)
+	if err != nil && !errors.Is(err, ErrUnknown) { // partitions cannot refer to a group without a name
 		return nil, err
 	}
 	var names []string
@@ -82,8 +82,8 @@ func groupsOf(ctx context.Context, u *User) ([]string, error) {
 	return slices.Compact(names), nil
 }
 
-// membership finds the groups of a user in the text of group(5).
-func membership(text string, u *User) []string {
+// parseMembership returns a user's groups from the contents of a group(5) file.
+func parseMembership(text string, u *User) []string {
 	gid := strconv.FormatUint(uint64(u.GID), 10)
 	var names []string
 	for line := range strings.Lines(text) {
@@ -96,8 +96,8 @@ func membership(text string, u *User) []string {
 	return slices.Compact(names)
 }
 
-// lookUp puts a user together from the passwd and group databases.
-func lookUp(ctx context.Context, uid uint32, get func(ctx context.Context, database, key string) (string, error)) (User, error) {
+// lookupUser builds a User from the passwd and group databases.
+func lookupUser(ctx context.Context, uid uint32, get func(ctx context.Context, database, key string) (string, error)) (User, error) {
 	line, err := get(ctx, "passwd", strconv.FormatUint(uint64(uid), 10))
 	if err != nil {
 		return User{}, fmt.Errorf("uid %d: %w", uid, err)
@@ -107,7 +107,7 @@ func lookUp(ctx context.Context, uid uint32, get func(ctx context.Context, datab
 		return User{}, err
 	}
 	if u.UID != uid {
-		return User{}, fmt.Errorf("uid %d: %w (the name service answered with uid %d)", uid, ErrUnknown, u.UID)
+		return User{}, fmt.Errorf("uid %d: %w (the name service returned uid %d)", uid, ErrUnknown, u.UID)
 	}
 	u.Group = strconv.FormatUint(uint64(u.GID), 10)
 	line, err = get(ctx, "group", u.Group)
@@ -120,11 +120,11 @@ func lookUp(ctx context.Context, uid uint32, get func(ctx context.Context, datab
 	return u, nil
 }
 
-// parseUser reads a line of passwd(5).
+// parseUser parses a passwd(5) line.
 func parseUser(line string) (User, error) {
 	f := strings.Split(line, ":")
 	if len(f) != 7 || f[0] == "" {
-		return User{}, fmt.Errorf("the name service answered %q, want a passwd line of 7 fields", line)
+		return User{}, fmt.Errorf("the name service returned %q, want a passwd line with 7 fields", line)
 	}
 	uid, err := strconv.ParseUint(f[2], 10, 32)
 	gid, err2 := strconv.ParseUint(f[3], 10, 32)
@@ -134,9 +134,9 @@ func parseUser(line string) (User, error) {
 	return User{Name: f[0], UID: uint32(uid), GID: uint32(gid), Home: f[5], Shell: f[6]}, nil
 }
 
-// getent asks the name service of the host for the entry of a number.
+// getent returns the entry for one key of a name service database.
 func getent(ctx context.Context, database, key string) (string, error) {
-	text, err := entries(ctx, database, key)
+	text, err := getentAll(ctx, database, key)
 	if err != nil {
 		return "", err
 	}
@@ -144,19 +144,20 @@ func getent(ctx context.Context, database, key string) (string, error) {
 	return line, nil
 }
 
-// entries asks for several keys at once. With ErrUnknown come those that are known.
-func entries(ctx context.Context, database string, keys ...string) (string, error) {
+// getentAll returns the entries for several keys. If some are unknown, it returns the others along
+// with ErrUnknown.
+func getentAll(ctx context.Context, database string, keys ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "getent", append([]string{database}, keys...)...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}
-	cmd.WaitDelay = time.Second // a child of a name service module may hold the pipe
-	out := capture.Head{Max: lineMax * len(keys)}
+	cmd.WaitDelay = time.Second // a child of an NSS module may keep the pipe open
+	out := capture.Head{Max: maxLineBytes * len(keys)}
 	cmd.Stdout = &out
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {
 	case out.Cut:
 		return "", fmt.Errorf("getent %s %s: more than %d bytes", database, keys[0], out.Max)
-	case errors.As(err, &exit) && exit.ExitCode() == notFound:
+	case errors.As(err, &exit) && exit.ExitCode() == exitNotFound:
 		return string(out.Bytes), ErrUnknown
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], ErrSlow)
@@ -166,8 +167,8 @@ func entries(ctx context.Context, database string, keys ...string) (string, erro
 	return string(out.Bytes), nil
 }
 
-// fromFile finds the line of /etc/passwd or /etc/group whose third field is key.
-func fromFile(_ context.Context, database, key string) (string, error) {
+// readFromFile returns the line of /etc/passwd or /etc/group whose numeric ID is key.
+func readFromFile(_ context.Context, database, key string) (string, error) {
 	text, err := os.ReadFile("/etc/" + database)
 	if err != nil {
 		return "", err

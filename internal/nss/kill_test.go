@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// kill ends the process whose id a script wrote to a file.
+// kill kills the process whose PID is stored in a file.
 func kill(t *testing.T, file string) {
 	t.Helper()
 	text, err := os.ReadFile(file)

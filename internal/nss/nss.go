@@ -1,5 +1,5 @@
-// Package nss asks the host's name service who a user is, from a program without
-// the C library: through getent, remembered, and bounded in time.
+// Package nss looks up users and groups in the host's name service (files, LDAP, SSSD) from a
+// program built without cgo. It runs getent(1), caches the results and enforces timeouts.
 package nss
 
 import (
@@ -10,37 +10,36 @@ import (
 	"time"
 )
 
-// User is what the name service says of one user.
+// User is a user's entry in the name service.
 type User struct {
 	UID, GID    uint32
-	Name, Group string // Group is the number if the group has no name
+	Name, Group string // Group is the numeric GID if the group has no name
 	Home, Shell string
-	// Groups are the names of all groups of the user, sorted; nil if the name service
-	// does not say.
+	// Groups are the sorted names of all the user's groups, or nil if they could not be looked up.
 	Groups []string
 }
 
-// ErrUnknown is wrapped by the error for a user whom the name service does not know.
+// ErrUnknown is wrapped by errors for users that the name service does not know.
 var ErrUnknown = errors.New("no such user")
 
-// ErrSlow is wrapped by the error when the name service takes too long. The question
-// stays open: a later call may find the answer.
-var ErrSlow = errors.New("the name service does not answer")
+// ErrTimeout is wrapped by errors for lookups that take too long. The lookup continues, so a later
+// call may succeed.
+var ErrSlow = errors.New("the name service timed out")
 
-// How long answers are good for, and how long questions may take.
+// Cache lifetimes, timeouts and limits.
 const (
-	freshFor    = 5 * time.Minute
-	unknownFor  = 30 * time.Second
-	failedFor   = 5 * time.Second
-	staleFor    = 24 * time.Hour // served while the name service is away
-	answerTime  = 3 * time.Second
-	questionMax = 60 * time.Second
-	asking      = 16    // questions under way at once
-	remembered  = 20000 // users
+	userTTL              = 5 * time.Minute
+	unknownTTL           = 30 * time.Second
+	failureTTL           = 5 * time.Second
+	maxStale             = 24 * time.Hour   // how long an entry is served while the name service is down
+	callTimeout          = 3 * time.Second  // how long a caller waits
+	lookupTimeout        = 60 * time.Second // how long a lookup continues in the background
+	maxConcurrentLookups = 16
+	maxCachedUsers       = 20000
 )
 
-// Resolver answers questions about users. It is safe for use by many goroutines,
-// and one user's slow answer holds up no other user.
+// Resolver is a cache of users by UID. It is safe for concurrent use, and a slow lookup of one
+// user does not delay others.
 type Resolver struct {
 	source func(ctx context.Context, uid uint32) (User, error)
 	wait   time.Duration
@@ -54,45 +53,45 @@ type Resolver struct {
 	entries map[uint32]*entry
 }
 
-// entry is what is known of one uid. A question is open while asked is not nil.
+// entry is the cached result for one UID. A lookup is in flight while done is not nil.
 type entry struct {
-	user  User
-	err   error
-	at    time.Time // of the last answer; zero if there was none
-	begun time.Time // of the open question
-	asked chan struct{}
+	user    User
+	err     error
+	at      time.Time // when the result was stored; zero if there is none
+	started time.Time // start of the lookup in flight
+	done    chan struct{}
 }
 
-// New makes a resolver that asks getent, or reads /etc/passwd and /etc/group on a
-// host that has none.
-func New() *Resolver { return newResolver(ask, answerTime, time.Now) }
+// New returns a Resolver that uses getent, or /etc/passwd and /etc/group if getent is not
+// installed.
+func New() *Resolver { return newResolver(resolveUID, callTimeout, time.Now) }
 
 func newResolver(source func(context.Context, uint32) (User, error), wait time.Duration, now func() time.Time) *Resolver {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Resolver{
 		source: source, wait: wait, now: now, ctx: ctx, stop: stop,
-		slots: make(chan struct{}, asking), entries: map[uint32]*entry{},
+		slots: make(chan struct{}, maxConcurrentLookups), entries: map[uint32]*entry{},
 	}
 }
 
-// Close ends the questions under way and waits for them.
+// Close cancels the lookups in flight and waits for them.
 func (r *Resolver) Close() {
 	r.stop()
 	r.done.Wait()
 }
 
-// User says who uid is. It waits a few seconds at most, counted from when the
-// question was first asked, and serves an old answer while it asks anew. The error
-// wraps ErrUnknown, ErrSlow, or says what failed.
+// User returns the user with the given UID. It waits at most a few seconds from the start of the
+// lookup, and serves an expired entry while refreshing it. The error may wrap ErrUnknown or
+// ErrTimeout.
 func (r *Resolver) User(ctx context.Context, uid uint32) (User, error) {
-	asked, begun, user, err := r.look(uid)
-	if asked == nil {
+	done, started, user, err := r.cachedOrPending(uid)
+	if done == nil {
 		return user, err
 	}
-	timer := time.NewTimer(r.wait - r.now().Sub(begun))
+	timer := time.NewTimer(r.wait - r.now().Sub(started))
 	defer timer.Stop()
 	select {
-	case <-asked:
+	case <-done:
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if e := r.entries[uid]; e != nil && !e.at.IsZero() {
@@ -100,56 +99,57 @@ func (r *Resolver) User(ctx context.Context, uid uint32) (User, error) {
 		}
 		return User{}, fmt.Errorf("uid %d: %w", uid, ErrSlow)
 	case <-timer.C:
-		return User{}, fmt.Errorf("uid %d: %w (asked %s ago)", uid, ErrSlow, r.now().Sub(begun).Round(time.Second))
+		return User{}, fmt.Errorf("uid %d: %w (lookup started %s ago)", uid, ErrSlow, r.now().Sub(started).Round(time.Second))
 	case <-ctx.Done():
 		return User{}, ctx.Err()
 	}
 }
 
-// look returns what is known of uid, or the channel that closes when it is.
-func (r *Resolver) look(uid uint32) (asked chan struct{}, begun time.Time, user User, err error) {
+// cachedOrPending returns the cached result for uid, or a channel that is closed when a lookup
+// completes.
+func (r *Resolver) cachedOrPending(uid uint32) (done chan struct{}, started time.Time, user User, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
 	e := r.entries[uid]
 	if e == nil {
-		r.makeRoom()
+		r.evictIfFull()
 		e = &entry{}
 		r.entries[uid] = e
 	}
 	known := !e.at.IsZero()
 	age := now.Sub(e.at)
 	if known && age < lifetime(e.err) {
-		return nil, begun, e.user, e.err
+		return nil, started, e.user, e.err
 	}
-	if e.asked == nil {
-		e.asked = make(chan struct{})
-		e.begun = now
-		r.done.Go(func() { r.question(uid, e) })
+	if e.done == nil {
+		e.done = make(chan struct{})
+		e.started = now
+		r.done.Go(func() { r.refresh(uid, e) })
 	}
-	if known && e.err == nil && age < staleFor {
-		return nil, begun, e.user, nil
+	if known && e.err == nil && age < maxStale {
+		return nil, started, e.user, nil
 	}
-	return e.asked, e.begun, User{}, nil
+	return e.done, e.started, User{}, nil
 }
 
 func lifetime(err error) time.Duration {
 	switch {
 	case err == nil:
-		return freshFor
+		return userTTL
 	case errors.Is(err, ErrUnknown):
-		return unknownFor
+		return unknownTTL
 	}
-	return failedFor
+	return failureTTL
 }
 
-// question asks the source and files the answer.
-func (r *Resolver) question(uid uint32, e *entry) {
+// refresh queries the source and stores the result in e.
+func (r *Resolver) refresh(uid uint32, e *entry) {
 	var user User
 	err := r.ctx.Err()
 	select {
 	case r.slots <- struct{}{}:
-		ctx, cancel := context.WithTimeout(r.ctx, questionMax)
+		ctx, cancel := context.WithTimeout(r.ctx, lookupTimeout)
 		user, err = r.source(ctx, uid)
 		cancel()
 		<-r.slots
@@ -159,21 +159,24 @@ func (r *Resolver) question(uid uint32, e *entry) {
 	defer r.mu.Unlock()
 	switch {
 	case err == nil || errors.Is(err, ErrUnknown):
-		e.user, e.err, e.at = user, err, r.now()
-	case e.at.IsZero() || e.err != nil: // a failure does not replace an answer
-		e.err, e.at = err, r.now()
+		e.user = user
+		e.err = err
+		e.at = r.now()
+	case e.at.IsZero() || e.err != nil: // a failure does not replace a cached user
+		e.err = err
+		e.at = r.now()
 	}
-	close(e.asked)
-	e.asked = nil
+	close(e.done)
+	e.done = nil
 }
 
-// makeRoom forgets a user when too many are remembered.
-func (r *Resolver) makeRoom() {
-	if len(r.entries) < remembered {
+// evictIfFull removes an arbitrary idle entry if the cache is full.
+func (r *Resolver) evictIfFull() {
+	if len(r.entries) < maxCachedUsers {
 		return
 	}
 	for uid, e := range r.entries {
-		if e.asked == nil {
+		if e.done == nil {
 			delete(r.entries, uid)
 			return
 		}

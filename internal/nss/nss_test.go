@@ -14,17 +14,17 @@ import (
 	"time"
 )
 
-// fakeTime is a clock that tests move.
+// fakeTime is a manually advanced clock.
 type fakeTime struct{ ns atomic.Int64 }
 
 func (f *fakeTime) now() time.Time { return time.Unix(1e9, f.ns.Load()) }
 
-func (f *fakeTime) pass(d time.Duration) { f.ns.Add(int64(d)) }
+func (f *fakeTime) advance(d time.Duration) { f.ns.Add(int64(d)) }
 
-// service is a name service that answers when it is told to.
-type service struct {
-	asked  chan uint32
-	answer chan answer
+// fakeService is a name service whose replies the test controls.
+type fakeService struct {
+	lookups chan uint32
+	answer  chan answer
 }
 
 type answer struct {
@@ -32,8 +32,8 @@ type answer struct {
 	err  error
 }
 
-func (s *service) ask(ctx context.Context, uid uint32) (User, error) {
-	s.asked <- uid
+func (s *fakeService) lookup(ctx context.Context, uid uint32) (User, error) {
+	s.lookups <- uid
 	select {
 	case a := <-s.answer:
 		return a.user, a.err
@@ -42,50 +42,50 @@ func (s *service) ask(ctx context.Context, uid uint32) (User, error) {
 	}
 }
 
-func start(t *testing.T, wait time.Duration) (*Resolver, *service, *fakeTime) {
-	s := &service{asked: make(chan uint32, 100), answer: make(chan answer, 100)}
+func start(t *testing.T, wait time.Duration) (*Resolver, *fakeService, *fakeTime) {
+	s := &fakeService{lookups: make(chan uint32, 100), answer: make(chan answer, 100)}
 	clock := &fakeTime{}
-	r := newResolver(s.ask, wait, clock.now)
+	r := newResolver(s.lookup, wait, clock.now)
 	t.Cleanup(r.Close)
 	return r, s, clock
 }
 
-func TestAnswersAreRemembered(t *testing.T) {
+func TestUser_Caching(t *testing.T) {
 	r, s, clock := start(t, time.Minute)
 	ctx := context.Background()
-	check := func(step, want string, questions int) {
+	check := func(step, want string, lookups int) {
 		t.Helper()
 		u, err := r.User(ctx, 7)
 		if err != nil || u.Name != want {
 			t.Errorf("%s: got %q, %v, want %q", step, u.Name, err, want)
 		}
-		for range questions {
-			<-s.asked
+		for range lookups {
+			<-s.lookups
 		}
-		if n := len(s.asked); n != 0 {
-			t.Errorf("%s: %d questions too many", step, n)
+		if n := len(s.lookups); n != 0 {
+			t.Errorf("%s: %d unexpected lookups", step, n)
 		}
 	}
 	s.answer <- answer{user: User{UID: 7, Name: "ann"}}
 	check("first", "ann", 1)
-	clock.pass(4 * time.Minute)
+	clock.advance(4 * time.Minute)
 	check("fresh", "ann", 0)
-	clock.pass(2 * time.Minute)
-	check("old, served while asked anew", "ann", 1)
+	clock.advance(2 * time.Minute)
+	check("expired, served during the refresh", "ann", 1)
 	s.answer <- answer{user: User{UID: 7, Name: "eve"}}
-	r.settle()
+	r.waitIdle()
 	check("new", "eve", 0)
-	clock.pass(6 * time.Minute)
+	clock.advance(6 * time.Minute)
 	check("old again", "eve", 1)
 	s.answer <- answer{err: errors.New("broken")}
-	r.settle()
+	r.waitIdle()
 	check("a failure does not replace an answer", "eve", 1)
 }
 
-// settle waits until no question is open.
-func (r *Resolver) settle() { r.done.Wait() }
+// waitIdle waits until no lookup is in flight.
+func (r *Resolver) waitIdle() { r.done.Wait() }
 
-func TestUnknownUsersAreAskedForAgainSoon(t *testing.T) {
+func TestUser_UnknownExpiresSoon(t *testing.T) {
 	r, s, clock := start(t, time.Minute)
 	s.answer <- answer{err: ErrUnknown}
 	for range 2 {
@@ -93,29 +93,29 @@ func TestUnknownUsersAreAskedForAgainSoon(t *testing.T) {
 			t.Fatalf("got %v, want ErrUnknown", err)
 		}
 	}
-	clock.pass(31 * time.Second)
+	clock.advance(31 * time.Second)
 	s.answer <- answer{user: User{UID: 9, Name: "new"}}
 	if u, err := r.User(context.Background(), 9); err != nil || u.Name != "new" {
 		t.Errorf("after half a minute: got %v, %v", u, err)
 	}
 }
 
-func TestHangingServiceHoldsUpNobodyElse(t *testing.T) {
+func TestUser_RecoversFromHang(t *testing.T) {
 	r, s, _ := start(t, 30*time.Millisecond)
 	if _, err := r.User(context.Background(), 1); !errors.Is(err, ErrSlow) {
 		t.Fatalf("got %v, want ErrSlow", err)
 	}
-	<-s.asked
+	<-s.lookups
 	done := make(chan error, 1)
 	go func() {
 		_, err := r.User(context.Background(), 2)
 		done <- err
 	}()
-	<-s.asked
-	s.answer <- answer{user: User{Name: "x"}} // one of the two gets it
+	<-s.lookups
+	s.answer <- answer{user: User{Name: "x"}} // either lookup may receive it
 	s.answer <- answer{user: User{Name: "x"}}
 	<-done
-	r.settle()
+	r.waitIdle()
 	for _, uid := range []uint32{1, 2} {
 		if u, err := r.User(context.Background(), uid); err != nil || u.Name != "x" {
 			t.Errorf("uid %d, after the service came back: got %v, %v", uid, u, err)
@@ -123,7 +123,7 @@ func TestHangingServiceHoldsUpNobodyElse(t *testing.T) {
 	}
 }
 
-func TestCallerThatGoesAway(t *testing.T) {
+func TestUser_ContextCanceled(t *testing.T) {
 	r, _, _ := start(t, time.Hour)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -135,37 +135,36 @@ func TestCallerThatGoesAway(t *testing.T) {
 func TestMemoryIsBounded(t *testing.T) {
 	r := newResolver(func(_ context.Context, uid uint32) (User, error) { return User{UID: uid}, nil }, time.Minute, time.Now)
 	defer r.Close()
-	for uid := range uint32(remembered + 100) {
+	for uid := range uint32(maxCachedUsers + 100) {
 		r.mu.Lock()
-		r.makeRoom()
+		r.evictIfFull()
 		r.entries[uid] = &entry{at: time.Now()}
 		r.mu.Unlock()
 	}
 	if _, err := r.User(context.Background(), 1<<30); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(r.entries); n > remembered {
-		t.Errorf("%d users remembered, want %d at most", n, remembered)
+	if n := len(r.entries); n > maxCachedUsers {
+		t.Errorf("%d users are cached, want at most %d", n, maxCachedUsers)
 	}
 }
 
 func TestRealNameService(t *testing.T) {
-	u, err := ask(context.Background(), 0)
+	u, err := resolveUID(context.Background(), 0)
 	if err != nil || u.Name != "root" || u.Group != "root" || u.UID != 0 || u.Home == "" {
 		t.Errorf("uid 0: got %+v, %v", u, err)
 	}
-	if _, err := ask(context.Background(), 3999999999); !errors.Is(err, ErrUnknown) {
-		t.Errorf("a uid that nobody has: got %v, want ErrUnknown", err)
+	if _, err := resolveUID(context.Background(), 3999999999); !errors.Is(err, ErrUnknown) {
+		t.Errorf("unknown uid: got %v, want ErrUnknown", err)
 	}
-	u, err = lookUp(context.Background(), 0, fromFile)
+	u, err = lookupUser(context.Background(), 0, readFromFile)
 	if err != nil || u.Name != "root" || u.Group != "root" {
 		t.Errorf("from the files: got %+v, %v", u, err)
 	}
 }
 
-// TestGetentThatHangs runs a getent that never answers, with a child that keeps
-// its output open.
-func TestGetentThatHangs(t *testing.T) {
+// The fake getent never replies, and its child keeps the output pipe open.
+func TestGetent_Timeout(t *testing.T) {
 	dir := t.TempDir()
 	script := "#!/bin/sh\nsleep 600 &\necho $! >" + filepath.Join(dir, "child") + "\nwait\n"
 	if err := os.WriteFile(filepath.Join(dir, "getent"), []byte(script), 0o755); err != nil {
@@ -174,31 +173,31 @@ func TestGetentThatHangs(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	if _, err := ask(ctx, 0); !errors.Is(err, ErrSlow) {
+	if _, err := resolveUID(ctx, 0); !errors.Is(err, ErrSlow) {
 		t.Errorf("got %v, want ErrSlow", err)
 	}
 	kill(t, filepath.Join(dir, "child"))
 }
 
-// moduleVariable is set where a name service module has been set up for the test.
+// moduleVariable is set in the subprocess in which the NSS module is configured.
 const moduleVariable = "NSS_TEST_MODULE"
 
-// TestUserOfAnotherModule asks for a user whom only a module of the C library
-// knows, extrausers. It is configured in a mount name space of the test's own.
+// The user is known only to the extrausers NSS module, which is configured in a private mount
+// namespace.
 func TestUserOfAnotherModule(t *testing.T) {
 	if os.Getenv(moduleVariable) != "" {
-		u, err := ask(context.Background(), 61234)
+		u, err := resolveUID(context.Background(), 61234)
 		want := User{UID: 61234, GID: 61235, Name: "extra", Group: "extras", Home: "/home/extra", Shell: "/bin/sh", Groups: []string{"extras"}}
 		if err != nil || !reflect.DeepEqual(u, want) {
 			t.Errorf("got %+v, %v, want %+v", u, err, want)
 		}
-		if u, err := ask(context.Background(), 0); err != nil || u.Name != "root" {
+		if u, err := resolveUID(context.Background(), 0); err != nil || u.Name != "root" {
 			t.Errorf("a user of the files: got %+v, %v", u, err)
 		}
 		return
 	}
 	if os.Getuid() != 0 {
-		t.Skip("needs root: a mount name space of its own")
+		t.Skip("needs root to create a mount namespace")
 	}
 	const files = "/var/lib/extrausers"
 	if _, err := os.Stat(files); err != nil {
@@ -215,7 +214,7 @@ func TestUserOfAnotherModule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if u, err := ask(context.Background(), 61234); !errors.Is(err, ErrUnknown) {
+	if u, err := resolveUID(context.Background(), 61234); !errors.Is(err, ErrUnknown) {
 		t.Fatalf("the host knows uid 61234 already: %+v, %v", u, err)
 	}
 	cmd := exec.Command("unshare", "--mount", "--propagation", "private", "sh", "-c",
@@ -227,9 +226,9 @@ func TestUserOfAnotherModule(t *testing.T) {
 	}
 }
 
-// TestSlowServiceOfOneUser has a getent that takes 30 s for one user: whoever asks
-// for that one is told so soon, and the others get their answers.
-func TestSlowServiceOfOneUser(t *testing.T) {
+// getent takes 30 s for one user. Lookups of that user time out quickly, and other users are
+// unaffected.
+func TestUser_SlowLookupIsIsolated(t *testing.T) {
 	real, err := exec.LookPath("getent")
 	if err != nil {
 		t.Skip("needs getent (package libc-bin)")
@@ -240,10 +239,10 @@ func TestSlowServiceOfOneUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	r := newResolver(ask, 500*time.Millisecond, time.Now)
-	defer r.Close() // ends the question, and with it getent
-	slow := make(chan error, asking)
-	for range asking { // not a question each
+	r := newResolver(resolveUID, 500*time.Millisecond, time.Now)
+	defer r.Close() // cancels the lookup and kills getent
+	slow := make(chan error, maxConcurrentLookups)
+	for range maxConcurrentLookups { // all share one lookup
 		go func() {
 			_, err := r.User(context.Background(), 4000)
 			slow <- err
@@ -252,14 +251,14 @@ func TestSlowServiceOfOneUser(t *testing.T) {
 	if u, err := r.User(context.Background(), 0); err != nil || u.Name != "root" {
 		t.Errorf("another user meanwhile: %+v, %v", u, err)
 	}
-	for range asking {
+	for range maxConcurrentLookups {
 		if err := <-slow; !errors.Is(err, ErrSlow) || !strings.Contains(err.Error(), "uid 4000") {
 			t.Errorf("the slow one: %v", err)
 		}
 	}
 }
 
-func TestWordsOfTheService(t *testing.T) {
+func TestParseUser(t *testing.T) {
 	for line, ok := range map[string]bool{
 		"ann:x:7:8:Ann:/home/ann:/bin/sh": true,
 		"ann:x:7:8::/home/ann:":           true,
@@ -274,22 +273,22 @@ func TestWordsOfTheService(t *testing.T) {
 		}
 	}
 	wrong := func(context.Context, string, string) (string, error) { return "ann:x:8:8:::", nil }
-	if _, err := lookUp(context.Background(), 7, wrong); !errors.Is(err, ErrUnknown) {
+	if _, err := lookupUser(context.Background(), 7, wrong); !errors.Is(err, ErrUnknown) {
 		t.Errorf("an answer for another uid: got %v, want ErrUnknown", err)
 	}
 }
 
 func TestMembership(t *testing.T) {
 	const text = "root:x:0:\nusers:x:100:bob,alice\nstaff:x:50:bob\nprimary:x:1000:\nbroken\nwheel:x:10:alice,\n"
-	got := membership(text, &User{Name: "alice", GID: 1000})
+	got := parseMembership(text, &User{Name: "alice", GID: 1000})
 	if want := []string{"primary", "users", "wheel"}; !slices.Equal(got, want) {
 		t.Errorf("alice is in %v, want %v", got, want)
 	}
 }
 
-// The groups by getent are those that the files say, for who is in the files.
+// The groups from getent include the user's primary group.
 func TestGroupsOfThisUser(t *testing.T) {
-	u, err := ask(t.Context(), uint32(os.Getuid()))
+	u, err := resolveUID(t.Context(), uint32(os.Getuid()))
 	if err != nil {
 		t.Skipf("the name service does not know uid %d: %v", os.Getuid(), err)
 	}

@@ -2,8 +2,8 @@ package paged
 
 import "iter"
 
-// Diff yields the numbers whose items are not the same in two versions of one
-// table, ascending. Pages that both versions share are passed over.
+// Diff yields, in ascending order, the keys whose items differ between two versions of a table. It
+// skips the pages that they share.
 func (t *Table[T]) Diff(old *Table[T]) iter.Seq[uint64] {
 	a := *t
 	b := *old
@@ -27,7 +27,7 @@ func (t *Table[T]) Diff(old *Table[T]) iter.Seq[uint64] {
 	}
 }
 
-// span is the range of directory numbers.
+// span returns the half-open range of directory numbers in use.
 func (t *Table[T]) span() (lo, hi uint64) { return t.base, t.base + uint64(len(t.dirs)) }
 
 func (t *Table[T]) dir(k uint64) *directory[T] {

@@ -1,14 +1,13 @@
-// Package paged is a sparse table by dense number whose old versions stay as
-// they were: copying the Table value keeps a version, and later changes copy
-// only the pages that they touch. Its cost in memory goes with the range between
-// the lowest and the highest number: 8 bytes for each 16,384.
+// Package paged implements a copy-on-write table indexed by dense integers, such as job IDs.
+//
+// Copying a Table value takes a snapshot, and later writes copy only the pages that they touch.
+// Besides its pages, a table uses 8 bytes per 16,384 keys between its lowest and highest key.
 package paged
 
 import "iter"
 
-// The table has three levels: a slice of directories, directories of pages, and
-// pages of pointers. One change after a version was kept copies the slice, one
-// directory (2 KiB) and one page (512 B).
+// The table has three levels: a slice of directories, directories of pages, and pages of pointers.
+// The first write after a snapshot copies the slice, one directory (2 KiB) and one page (512 B).
 const (
 	pageBits = 6
 	dirBits  = 8
@@ -16,23 +15,22 @@ const (
 	dirLen   = 1 << dirBits
 )
 
-// Epoch says which pages a writer owns: those made in its present epoch. The
-// writer takes a higher epoch after each copy of a Table that is to stay.
+// Epoch identifies the pages that the writer may modify in place: those created in its current
+// epoch. The writer must increase the epoch after each snapshot.
 type Epoch uint64
 
-// Table is one version. The zero Table is empty. A copy of the value is a
-// version of its own as long as the one writer uses a higher Epoch from then on.
-// Readers of a kept version need no lock.
+// Table is one version of a table. The zero value is empty. A copy is an immutable snapshot that
+// can be read without locking, provided that the single writer uses a higher Epoch from then on.
 type Table[T any] struct {
 	dirs  []*directory[T]
 	base  uint64 // number of the first directory in dirs
-	owner Epoch  // of the slice dirs
+	owner Epoch  // epoch in which dirs was allocated
 	len   int
 }
 
 type directory[T any] struct {
 	owner Epoch
-	used  int // pages that are not nil
+	used  int // number of non-nil pages
 	pages [dirLen]*page[T]
 }
 
@@ -42,10 +40,10 @@ type page[T any] struct {
 	items [pageLen]*T
 }
 
-// Len is the number of items.
+// Len returns the number of items.
 func (t *Table[T]) Len() int { return t.len }
 
-// Get finds the item of a number; nil if there is none.
+// Get returns the item with key n, or nil.
 func (t *Table[T]) Get(n uint64) *T {
 	d := n>>(pageBits+dirBits) - t.base
 	if d >= uint64(len(t.dirs)) || t.dirs[d] == nil {
@@ -58,14 +56,14 @@ func (t *Table[T]) Get(n uint64) *T {
 	return p.items[n&(pageLen-1)]
 }
 
-// Set puts an item, or takes it out if it is nil.
+// Set stores item under key n, or deletes the key if item is nil.
 func (t *Table[T]) Set(e Epoch, n uint64, item *T) {
 	if item == nil && t.Get(n) == nil {
 		return
 	}
-	d := t.ownDir(e, n>>(pageBits+dirBits))
+	d := t.writableDir(e, n>>(pageBits+dirBits))
 	at := n >> pageBits & (dirLen - 1)
-	p := d.ownPage(e, at)
+	p := d.writablePage(e, at)
 	old := p.items[n&(pageLen-1)]
 	p.items[n&(pageLen-1)] = item
 	switch {
@@ -83,8 +81,8 @@ func (t *Table[T]) Set(e Epoch, n uint64, item *T) {
 	}
 }
 
-// ownDir returns directory k for writing, made or copied as need be.
-func (t *Table[T]) ownDir(e Epoch, k uint64) *directory[T] {
+// writableDir returns directory k, creating or copying it if necessary.
+func (t *Table[T]) writableDir(e Epoch, k uint64) *directory[T] {
 	if len(t.dirs) == 0 {
 		t.dirs = make([]*directory[T], 1)
 		t.base = k
@@ -114,7 +112,7 @@ func (t *Table[T]) ownDir(e Epoch, k uint64) *directory[T] {
 	return d
 }
 
-func (d *directory[T]) ownPage(e Epoch, at uint64) *page[T] {
+func (d *directory[T]) writablePage(e Epoch, at uint64) *page[T] {
 	p := d.pages[at]
 	switch {
 	case p == nil:
@@ -129,8 +127,8 @@ func (d *directory[T]) ownPage(e Epoch, at uint64) *page[T] {
 	return p
 }
 
-// dropEmpty takes an empty directory out, and the empty ones at the front with
-// it, so that a table whose numbers only grow stays as long as what it holds.
+// dropEmpty removes d if it is empty and trims nil directories from both ends, so that a table
+// with ever-increasing keys does not grow.
 func (t *Table[T]) dropEmpty(d *directory[T], k uint64) {
 	if d.used > 0 {
 		return
@@ -145,7 +143,7 @@ func (t *Table[T]) dropEmpty(d *directory[T], k uint64) {
 	}
 }
 
-// From yields numbers and items from number n on, ascending.
+// From yields the keys and items in ascending order, starting at key n.
 func (t *Table[T]) From(n uint64) iter.Seq2[uint64, *T] {
 	v := *t
 	return func(yield func(uint64, *T) bool) {
@@ -176,10 +174,10 @@ func (d *directory[T]) from(first, n uint64, yield func(uint64, *T) bool) bool {
 	return true
 }
 
-// All yields all numbers and items, ascending.
+// All yields all keys and items in ascending order.
 func (t *Table[T]) All() iter.Seq2[uint64, *T] { return t.From(0) }
 
-// First is the lowest number with an item; false if the table is empty.
+// First returns the lowest key, or false if the table is empty.
 func (t *Table[T]) First() (uint64, bool) {
 	for n := range t.All() {
 		return n, true

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A table and its kept versions always agree with plain maps.
+// A table and all its snapshots agree with plain maps.
 func TestAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type version struct {
@@ -85,7 +85,7 @@ func checkDiff(t *rapid.T, tab, old *Table[int], now, before map[uint64]*int) {
 	}
 }
 
-// Numbers that only grow leave nothing behind.
+// Directories of deleted low keys are released.
 func TestFrontIsDropped(t *testing.T) {
 	var tab Table[int]
 	for n := range uint64(200_000) {

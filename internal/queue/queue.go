@@ -1,38 +1,38 @@
-// Package queue gathers what many hand over for one who takes it, all that is there at a time.
+// Package queue implements a multi-producer queue that a consumer drains in batches.
 package queue
 
 import "sync"
 
-// Funnel is a queue without an end: its users bound what is in it. Its methods may be called
-// from any goroutine.
+// Queue is an unbounded FIFO queue; its users must limit its length. It is safe for concurrent
+// use.
 type Funnel[T any] struct {
 	ready chan struct{}
 	mu    sync.Mutex
 	list  []T
 }
 
-// New makes an empty funnel.
+// New returns an empty Queue.
 func New[T any]() *Funnel[T] { return &Funnel[T]{ready: make(chan struct{}, 1)} }
 
-// Put adds one behind the others.
-func (f *Funnel[T]) Put(m T) {
-	f.mu.Lock()
-	f.list = append(f.list, m)
-	f.mu.Unlock()
+// Put appends a value. It never blocks.
+func (q *Funnel[T]) Put(m T) {
+	q.mu.Lock()
+	q.list = append(q.list, m)
+	q.mu.Unlock()
 	select {
-	case f.ready <- struct{}{}:
+	case q.ready <- struct{}{}:
 	default:
 	}
 }
 
-// Ready has an element when there is something to take.
-func (f *Funnel[T]) Ready() <-chan struct{} { return f.ready }
+// Ready returns a channel that receives a signal after Put.
+func (q *Funnel[T]) Ready() <-chan struct{} { return q.ready }
 
-// Take empties the funnel.
-func (f *Funnel[T]) Take() []T {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	list := f.list
-	f.list = nil
+// Drain removes and returns all queued values.
+func (q *Funnel[T]) Take() []T {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	list := q.list
+	q.list = nil
 	return list
 }

@@ -1,6 +1,5 @@
-// Package resend is how a program speaks with a daemon that may be started
-// anew at any time: what that had heard and not passed on the next one hears again, and what comes
-// twice is taken once.
+// Package resend delivers messages across restarts of noded. Unanswered requests are resent after
+// a reconnect, and incoming duplicates are dropped by sequence number.
 package resend
 
 import (
@@ -8,80 +7,83 @@ import (
 	"sync"
 )
 
-// How much may have come before the program has to say so, where it has nothing else to say:
-// who speaks to it keeps that.
+// The sender buffers messages until they are acknowledged, so the receiver acknowledges explicitly
+// after ackThreshold bytes if it has nothing else to send.
 const (
-	unsaidBytes  = 1 << 20
-	messageBytes = unsaidBytes / 16 // that a message counts beside its length
+	ackThreshold    = 1 << 20
+	messageOverhead = ackThreshold / 16 // charged per message, in addition to its length
 )
 
-// Conn is the way to the daemon. The zero value has none yet.
+// Conn is a helper process's logical connection to noded. The zero value is disconnected. It is
+// safe for concurrent use.
 type Conn struct {
-	mu     sync.Mutex
-	daemon io.Writer
-	said   []saying // that nobody has answered yet, oldest first
-	had    uint64   // number of the last message that has come
-	unsaid int      // bytes that have come since the program last said so
+	mu      sync.Mutex
+	daemon  io.Writer
+	pending []request // unanswered requests, oldest first
+	lastSeq uint64    // sequence number of the last accepted message
+	unacked int       // bytes received since the last acknowledgment
 }
 
-type saying struct {
+type request struct {
 	name string
 	text []byte
 }
 
-// Send says something to the daemon, and to those after it until it is answered by that name; ""
-// is never answered. encode gets the number of the last message that has come.
-func (l *Conn) Send(name string, encode func(had uint64) []byte) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	one := saying{name, encode(l.had)}
-	l.unsaid = 0
-	l.said = append(l.said, one)
-	l.write(one.text)
+// Send sends a request, and resends it after every reconnect until a message with the same name is
+// accepted. A request named "" is resent forever. encode receives the sequence number to
+// acknowledge.
+func (c *Conn) Send(name string, encode func(seq uint64) []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	req := request{name, encode(c.lastSeq)}
+	c.unacked = 0
+	c.pending = append(c.pending, req)
+	c.write(req.text)
 }
 
-// Confirm says what has come, once. It need not be said again.
-func (l *Conn) Confirm(encode func(had uint64) []byte) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.unsaid = 0
-	l.write(encode(l.had))
+// Acknowledge sends an acknowledgment, which is not resent. encode receives the sequence number to
+// acknowledge.
+func (c *Conn) Confirm(encode func(seq uint64) []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unacked = 0
+	c.write(encode(c.lastSeq))
 }
 
-// write leaves it to who reads to see that the daemon is gone.
-func (l *Conn) write(text []byte) {
-	if l.daemon != nil {
-		l.daemon.Write(text)
+// write ignores errors, because the reader detects a lost connection.
+func (c *Conn) write(text []byte) {
+	if c.daemon != nil {
+		c.daemon.Write(text)
 	}
 }
 
-// SpeakTo has a daemon hear what is not answered yet, and all from now on.
-func (l *Conn) SpeakTo(daemon io.Writer) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.daemon = daemon
-	for _, s := range l.said {
-		l.write(s.text)
+// Reconnect switches to a new connection and resends the unanswered requests.
+func (c *Conn) SpeakTo(daemon io.Writer) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.daemon = daemon
+	for _, s := range c.pending {
+		c.write(s.text)
 	}
 }
 
-// Accept tells whether a message is to be taken: the next by number. One from before has come twice,
-// and one that is further on comes again, behind what was lost. Who is of a version that does not
-// number them, 0, says each once. It answers what was told by
-// that name; "" answers nothing. confirm asks for Confirm.
-func (l *Conn) Accept(number uint64, name string, size int) (take, confirm bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if number != 0 && number != l.had+1 {
+// Accept reports whether to process an incoming message, which it does only for the next sequence
+// number. Earlier numbers are duplicates, and later ones will be resent after the lost ones.
+// Number 0 is unsequenced and always accepted. A non-empty name answers the request with that
+// name. If needAck is true, the caller should call Acknowledge.
+func (c *Conn) Accept(number uint64, name string, size int) (accepted, needAck bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if number != 0 && number != c.lastSeq+1 {
 		return false, false
 	}
-	l.had = max(l.had, number)
-	for i, s := range l.said {
+	c.lastSeq = max(c.lastSeq, number)
+	for i, s := range c.pending {
 		if name != "" && s.name == name {
-			l.said = append(l.said[:i:i], l.said[i+1:]...)
+			c.pending = append(c.pending[:i:i], c.pending[i+1:]...)
 			break
 		}
 	}
-	l.unsaid += size + messageBytes
-	return true, l.unsaid >= unsaidBytes
+	c.unacked += size + messageOverhead
+	return true, c.unacked >= ackThreshold
 }

@@ -6,65 +6,63 @@ import (
 	"testing"
 )
 
-// tell says a name and what has come until then.
-func tell(l *Conn, name string) {
-	l.Send(name, func(had uint64) []byte { return fmt.Appendf(nil, "%s after %d;", name, had) })
+// send sends a request whose text is its name and the acknowledged sequence number.
+func send(c *Conn, name string) {
+	c.Send(name, func(seq uint64) []byte { return fmt.Appendf(nil, "%s after %d;", name, seq) })
 }
 
-// TestTheNextDaemonHearsWhatIsNotAnswered, and nothing else.
-func TestTheNextDaemonHearsWhatIsNotAnswered(t *testing.T) {
-	var l Conn
+func TestReconnect_ResendsUnanswered(t *testing.T) {
+	var c Conn
 	var first, second bytes.Buffer
-	l.SpeakTo(&first)
-	tell(&l, "a")
-	tell(&l, "")
-	if take, _ := l.Accept(1, "a", 1); !take {
-		t.Error("the first answer is not taken")
+	c.SpeakTo(&first)
+	send(&c, "a")
+	send(&c, "")
+	if accepted, _ := c.Accept(1, "a", 1); !accepted {
+		t.Error("the first answer was not accepted")
 	}
-	if take, _ := l.Accept(2, "", 1); !take { // a part of an answer, say
-		t.Error("what answers nothing is not taken")
+	if accepted, _ := c.Accept(2, "", 1); !accepted { // such as a partial answer
+		t.Error("a message that answers nothing was not accepted")
 	}
-	tell(&l, "b")
-	l.SpeakTo(&second)
-	tell(&l, "c")
+	send(&c, "b")
+	c.SpeakTo(&second)
+	send(&c, "c")
 	if got := first.String(); got != "a after 0; after 0;b after 2;" {
-		t.Errorf("the first daemon hears %q", got)
+		t.Errorf("the first daemon received %q", got)
 	}
 	if got := second.String(); got != " after 0;b after 2;c after 2;" {
-		t.Errorf("the second one hears %q", got)
+		t.Errorf("the second daemon received %q", got)
 	}
 }
 
-// TestEachMessageIsTakenOnceInOrder, whatever comes again or too early.
-func TestEachMessageIsTakenOnceInOrder(t *testing.T) {
-	var l Conn
+func TestAccept_DeduplicatesInOrder(t *testing.T) {
+	var c Conn
 	var taken []uint64
 	for _, number := range []uint64{1, 2, 4, 1, 2, 3, 4, 4, 5} {
-		if take, _ := l.Accept(number, "x", 1); take {
+		if accepted, _ := c.Accept(number, "x", 1); accepted {
 			taken = append(taken, number)
 		}
 	}
-	if take, _ := l.Accept(0, "x", 1); !take {
-		t.Error("a message without a number is not taken")
+	if accepted, _ := c.Accept(0, "x", 1); !accepted {
+		t.Error("an unsequenced message was not accepted")
 	}
 	if fmt.Sprint(taken) != "[1 2 3 4 5]" {
-		t.Errorf("taken are %v", taken)
+		t.Errorf("accepted %v", taken)
 	}
 }
 
-// TestWhatHasComeIsConfirmed before the other side has to keep much.
-func TestWhatHasComeIsConfirmed(t *testing.T) {
-	var l Conn
+// An acknowledgment is requested before the sender has to buffer much.
+func TestAccept_RequestsAcknowledgment(t *testing.T) {
+	var c Conn
 	var out bytes.Buffer
-	l.SpeakTo(&out)
-	if _, confirm := l.Accept(1, "", 2*unsaidBytes); !confirm {
+	c.SpeakTo(&out)
+	if _, needAck := c.Accept(1, "", 2*ackThreshold); !needAck {
 		t.Error("a large message is not confirmed")
 	}
-	l.Confirm(func(had uint64) []byte { return fmt.Append(nil, had) })
+	c.Confirm(func(seq uint64) []byte { return fmt.Append(nil, seq) })
 	kept := 0
 	for n := uint64(2); ; n++ {
 		kept++
-		if _, confirm := l.Accept(n, "", 1); confirm {
+		if _, needAck := c.Accept(n, "", 1); needAck {
 			break
 		}
 		if kept > 16 {
@@ -72,6 +70,6 @@ func TestWhatHasComeIsConfirmed(t *testing.T) {
 		}
 	}
 	if out.String() != "1" {
-		t.Errorf("the daemon hears %q", out.String())
+		t.Errorf("the daemon received %q", out.String())
 	}
 }

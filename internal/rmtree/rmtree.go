@@ -1,5 +1,4 @@
-// Package rmtree removes directories that users could write to, whatever they have put in the
-// way.
+// Package rmtree safely removes directory trees that untrusted users could write to.
 package rmtree
 
 import (
@@ -12,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Remove removes a directory that users could write to, with all that is in it. It
-// follows no link, enters no file system that is mounted there, and however deep they have nested it, it has two directories open at
-// most: those that are not empty are moved up to the first and emptied there. What
-// somebody else removes meanwhile is no error.
+// Remove deletes root and everything below it. It follows no symbolic links and detaches mounts
+// instead of descending into them. It keeps at most two directories open at any nesting depth, by
+// moving non-empty subdirectories up to root and emptying them there. Entries that disappear
+// concurrently are not an error.
 func Remove(root string) error {
 	top, err := openDir(unix.AT_FDCWD, root)
 	if errors.Is(err, os.ErrNotExist) {
@@ -27,7 +26,7 @@ func Remove(root string) error {
 	defer top.Close()
 	moved := 0
 	for {
-		names, err := someNames(top)
+		names, err := readFirstNames(top)
 		if err == nil && len(names) == 0 {
 			err = unix.Rmdir(root)
 			if err == nil || err == unix.ENOENT {
@@ -45,8 +44,8 @@ func Remove(root string) error {
 	}
 }
 
-// clearEntry removes an entry of the first directory, but for directories in it that are
-// not empty, which it moves up.
+// clearEntry removes an entry of the top directory, after moving its non-empty subdirectories up
+// to top.
 func clearEntry(top *os.File, name string, moved *int) error {
 	if gone, err := removeAt(top, name); gone || err != nil {
 		return err
@@ -60,7 +59,7 @@ func clearEntry(top *os.File, name string, moved *int) error {
 	}
 	defer dir.Close()
 	for {
-		names, err := someNames(dir)
+		names, err := readFirstNames(dir)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -78,17 +77,17 @@ func clearEntry(top *os.File, name string, moved *int) error {
 	}
 }
 
-// moveUp removes an entry, or moves it to the first directory if something is in it.
+// moveUp removes an entry or, if it is a non-empty directory, moves it into top.
 func moveUp(dir *os.File, name string, top *os.File, moved *int) error {
 	for {
 		if gone, err := removeAt(dir, name); gone || err != nil {
 			return err
 		}
-		if os.Geteuid() != 0 { // a directory that is moved has to be writable
+		if os.Geteuid() != 0 { // moving a directory requires write permission on it
 			unix.Fchmodat(int(dir.Fd()), name, 0o700, 0)
 		}
 		*moved++
-		// A name that is taken by chance is not replaced: the next one is tried.
+		// If the name already exists, retry with the next one.
 		err := unix.Renameat2(int(dir.Fd()), name, int(top.Fd()), ".moved"+strconv.Itoa(*moved), unix.RENAME_NOREPLACE)
 		if err != unix.EEXIST {
 			return err
@@ -96,8 +95,9 @@ func moveUp(dir *os.File, name string, top *os.File, moved *int) error {
 	}
 }
 
-// removeAt removes a file, or a directory that is empty; false if there is more in it. What
-// is mounted there, as FUSE lets users do, is let go first: it is not the job's own.
+// removeAt removes a file or an empty directory, and returns false for a non-empty directory. A
+// mount on the entry, which users can create with FUSE, is detached first so that its contents
+// survive.
 func removeAt(dir *os.File, name string) (gone bool, err error) {
 	for {
 		err := unix.Unlinkat(int(dir.Fd()), name, 0)
@@ -109,17 +109,17 @@ func removeAt(dir *os.File, name string) (gone bool, err error) {
 		}
 		at := fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), name)
 		if err := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
-			return false, fmt.Errorf("let go what is mounted at %s: %w", name, err)
+			return false, fmt.Errorf("unmount %s: %w", name, err)
 		}
 	}
 }
 
-// openDir opens a directory that is no link, and makes it this daemon's own: from then on
-// nobody puts anything into it.
+// openDir opens a directory without following a symbolic link and takes ownership of it, so that
+// the user can no longer add entries.
 func openDir(at int, name string) (*os.File, error) {
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	fd, err := unix.Openat(at, name, flags, 0)
-	if err == unix.EACCES && unix.Fchmodat(at, name, 0o700, 0) == nil { // never as root
+	if err == unix.EACCES && unix.Fchmodat(at, name, 0o700, 0) == nil { // does not happen as root
 		fd, err = unix.Openat(at, name, flags, 0)
 	}
 	if err != nil {
@@ -133,13 +133,13 @@ func openDir(at int, name string) (*os.File, error) {
 	return f, nil
 }
 
-// someNames lists entries of a directory from its beginning on; none: it is empty.
-func someNames(dir *os.File) ([]string, error) {
+// readFirstNames returns the first entries of a directory, or none if it is empty.
+func readFirstNames(dir *os.File) ([]string, error) {
 	if _, err := dir.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	const some = 1024
-	names, err := dir.Readdirnames(some)
+	const batch = 1024
+	names, err := dir.Readdirnames(batch)
 	if len(names) > 0 || errors.Is(err, io.EOF) {
 		return names, nil
 	}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRemoveTree removes what a user can make to be in the way.
+// The tree has deep nesting, unreadable directories, symbolic links and colliding names.
 func TestRemoveTree(t *testing.T) {
 	dir := t.TempDir()
 	outside := filepath.Join(dir, "outside")
@@ -65,15 +65,14 @@ func TestRemoveTree(t *testing.T) {
 		t.Errorf("the directory is left: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(outside, "d")); err != nil {
-		t.Errorf("what a link led to is gone: %v", err)
+		t.Errorf("the target of a symbolic link was removed: %v", err)
 	}
 	if err := Remove(root); err != nil {
-		t.Errorf("a directory that is not there: %v", err)
+		t.Errorf("Remove of a missing directory: %v", err)
 	}
 }
 
-// TestRemoveTreeWithMounts: a file system that a user has mounted there, as FUSE lets them,
-// is let go, and nothing in it is removed.
+// A mount inside the tree is detached, and its contents are kept.
 func TestRemoveTreeWithMounts(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root: mounts")
@@ -88,7 +87,7 @@ func TestRemoveTreeWithMounts(t *testing.T) {
 	}
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // which ends with the goroutine: nobody else sees the mounts
+		runtime.LockOSThread() // the thread and its mount namespace end with the goroutine
 		err := errors.Join(unix.Unshare(unix.CLONE_NEWNS), unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
 		for _, at := range []string{"a/b", "c"} {
 			if err == nil {
@@ -107,6 +106,6 @@ func TestRemoveTreeWithMounts(t *testing.T) {
 		t.Errorf("the directory is left: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(outside, "d")); err != nil {
-		t.Errorf("what was mounted there is gone: %v", err)
+		t.Errorf("the contents of the mount were removed: %v", err)
 	}
 }

@@ -1,7 +1,7 @@
-// Package setof makes sets, for those who would else search a list once for each of thousands.
+// Package setof converts slices to sets for fast membership tests.
 package setof
 
-// List is the set of the members of a list.
+// List returns the set of the elements of list.
 func List[T comparable](list []T) map[T]bool {
 	set := make(map[T]bool, len(list))
 	for _, x := range list {

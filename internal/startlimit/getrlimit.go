@@ -2,7 +2,7 @@
 
 package startlimit
 
-// getrlimit is the system call, without the syscall package.
+// getrlimit makes the system call directly, because this package must not import syscall.
 //
 //go:noescape
 func getrlimit(resource uintptr, l *[2]uint64) (errno uintptr)

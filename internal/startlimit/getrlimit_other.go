@@ -2,5 +2,5 @@
 
 package startlimit
 
-// getrlimit is not known here: the present limit has to do.
+// getrlimit always fails on this platform, so callers fall back to the current limit.
 func getrlimit(uintptr, *[2]uint64) (errno uintptr) { return 1 }

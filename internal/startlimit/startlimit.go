@@ -1,12 +1,11 @@
-// Package startlimit knows the limit of open files that this process was
-// started with. Go's syscall package raises it to the hard limit at start, so
-// whoever wants to pass the user's limit on has to look before that. This
-// package imports nothing, and its path sorts before syscall: the language
-// initialises it first.
+// Package startlimit records the RLIMIT_NOFILE that the process was started with.
+//
+// Go's syscall package raises the soft limit during initialization, but sbatch and srun must
+// propagate the user's original limit to jobs. This package imports nothing and its path sorts
+// before "syscall", so the language specification initializes it first.
 package startlimit
 
-// OpenFiles is the soft limit of open files at the start of the process; false
-// if it is not known.
+// OpenFiles returns the soft limit on open files at process start, and whether it is known.
 func OpenFiles() (uint64, bool) { return atStart.soft, atStart.known }
 
 type limit struct {
@@ -14,10 +13,10 @@ type limit struct {
 	known bool
 }
 
-// atStart is set once, before main and before syscall's own initialisation.
-var atStart = look()
+// atStart is set before package syscall is initialized.
+var atStart = readLimit()
 
-func look() limit {
+func readLimit() limit {
 	const openFiles = 7 // RLIMIT_NOFILE
 	var l [2]uint64
 	if getrlimit(openFiles, &l) != 0 {

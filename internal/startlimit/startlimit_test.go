@@ -10,7 +10,7 @@ import (
 	"muster/internal/startlimit"
 )
 
-// TestOpenFiles starts this test again below a shell that has lowered the limit.
+// The test reruns itself under a shell that has lowered the limit.
 func TestOpenFiles(t *testing.T) {
 	if os.Getenv("STARTLIMIT_CHILD") != "" {
 		n, known := startlimit.OpenFiles()

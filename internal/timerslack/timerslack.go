@@ -1,10 +1,8 @@
-// Package timerslack says how exact the timers of a process are.
+// Package timerslack sets the timer slack of a process (prctl(2), PR_SET_TIMERSLACK).
 //
-// While a Go program is busy, one thread of its runtime sleeps for 20 µs at a
-// time to look after the others. Twelve daemons on a machine that runs jobs all
-// the time spent a quarter of their CPU time on that. The kernel may make such
-// sleeps longer by the thread's timer slack (prctl(2), PR_SET_TIMERSLACK), which
-// is 50 µs unless it is set.
+// While a Go program is busy, the runtime's sysmon thread wakes every 20 µs. Twelve daemons on a
+// machine that constantly runs jobs spent a quarter of their CPU time on that. A slack larger than
+// the default 50 µs lets the kernel lengthen these sleeps.
 package timerslack
 
 import (
@@ -18,14 +16,13 @@ import (
 )
 
 const (
-	// Daemon is the slack of our daemons. Their timers are for seconds, not for
-	// microseconds.
+	// Daemon is the slack of Muster's daemons, whose timers need no sub-millisecond precision.
 	Daemon = time.Millisecond
-	// Default is the kernel's own, which programs of users get.
+	// Default is the kernel's default slack, which users' programs get.
 	Default = 50 * time.Microsecond
 )
 
-// Get is the slack of the calling thread.
+// Get returns the slack of the calling thread.
 func Get() (time.Duration, error) {
 	ns, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err != nil {
@@ -34,8 +31,7 @@ func Get() (time.Duration, error) {
 	return time.Duration(ns), nil
 }
 
-// Set sets the slack of the calling thread, and of the threads and processes
-// that it starts.
+// Set sets the slack of the calling thread. New threads and processes inherit it.
 func Set(d time.Duration) error {
 	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(d), 0, 0, 0); err != nil {
 		return fmt.Errorf("set the timer slack to %v: %w", d, err)
@@ -43,11 +39,10 @@ func Set(d time.Duration) error {
 	return nil
 }
 
-// Exec gives the whole process at least the slack d. The threads of the runtime
-// have theirs from before main began, so the program begins once more, with the
-// same process id, arguments and open files; Exec returns in that second life.
-// It must be called before anything else is done. After an error the program
-// may go on: it costs more, that is all.
+// Exec gives every thread of the process a slack of at least d. The runtime's threads start before
+// main, so Exec re-executes the program with the same PID, arguments and open files, and returns
+// in the new image. Call it first in main. After an error the program can continue and merely uses
+// more CPU.
 func Exec(d time.Duration) error {
 	have, err := Get()
 	if err != nil || have >= d {
@@ -55,7 +50,7 @@ func Exec(d time.Duration) error {
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("begin again with a timer slack of %v: %w", d, err)
+		return fmt.Errorf("re-execute with a timer slack of %v: %w", d, err)
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -63,5 +58,5 @@ func Exec(d time.Duration) error {
 		return err
 	}
 	err = syscall.Exec(self, os.Args, os.Environ())
-	return fmt.Errorf("begin again with a timer slack of %v: %w", d, err)
+	return fmt.Errorf("re-execute with a timer slack of %v: %w", d, err)
 }

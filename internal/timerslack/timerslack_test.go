@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// child makes the test program a program that calls Exec.
-const child = "TIMERSLACK_TEST_CHILD"
+// childEnv, if set, makes the test binary call Exec and print the result.
+const childEnv = "TIMERSLACK_TEST_CHILD"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(child) == "" {
+	if os.Getenv(childEnv) == "" {
 		os.Exit(m.Run())
 	}
 	if err := Exec(Daemon); err != nil {
 		fmt.Println(err)
 		os.Exit(1)
 	}
-	// The runtime makes this thread from another one, as it does its own.
+	// This thread inherits its slack in the same way as the runtime's own.
 	slack := make(chan time.Duration)
 	go func() {
-		runtime.LockOSThread() // never unlocked: main has another thread
+		runtime.LockOSThread() // never unlocked, so it is not main's thread
 		d, _ := Get()
 		slack <- d
 	}()
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 
 func TestExecGivesAllThreadsTheSlack(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.v=false", "an argument")
-	cmd.Env = append(os.Environ(), child+"=1")
+	cmd.Env = append(os.Environ(), childEnv+"=1")
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -44,7 +44,7 @@ func TestExecGivesAllThreadsTheSlack(t *testing.T) {
 }
 
 func TestSet(t *testing.T) {
-	runtime.LockOSThread() // ends with the goroutine, so that no other test has the thread
+	runtime.LockOSThread() // the thread ends with the goroutine, so other tests are unaffected
 	if err := Set(7 * time.Microsecond); err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// AppendFrame appends m behind its length, four bytes big-endian.
+// AppendFrame appends the encoding of m, prefixed with its length as four big-endian bytes.
 func AppendFrame(b []byte, m Message) []byte {
 	at := len(b)
 	b = Encode(append(b, 0, 0, 0, 0), m)
@@ -14,20 +14,20 @@ func AppendFrame(b []byte, m Message) []byte {
 	return b
 }
 
-// ReadFrame reads one such message of at most so many bytes into m, a zero value. It
-// returns io.EOF when the other side has closed between two messages.
-func ReadFrame(r io.Reader, m Message, most int) error {
+// ReadFrame reads one frame of at most maxBytes and decodes it into m, which must be a zero value.
+// It returns io.EOF if the stream ends between frames.
+func ReadFrame(r io.Reader, m Message, maxBytes int) error {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return err
 	}
 	n := binary.BigEndian.Uint32(head[:])
-	if uint64(n) > uint64(most) {
-		return fmt.Errorf("a message of %d bytes, at most %d are taken", n, most)
+	if uint64(n) > uint64(maxBytes) {
+		return fmt.Errorf("message of %d bytes exceeds the limit of %d", n, maxBytes)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
-		return fmt.Errorf("message cut off: %w", err)
+		return fmt.Errorf("truncated message: %w", err)
 	}
 	return DecodeUntrusted(b, m)
 }

@@ -8,14 +8,14 @@ type ptr[T any] interface {
 	Message
 }
 
-// integer covers the named integer types of the domain.
+// integer is any integer type.
 type integer interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }
 
-// Uint codes any unsigned integer type; a value that does not fit is an error.
+// Uint codes an unsigned integer of any type. Decoding fails if the value overflows T.
 func Uint[T ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~uint](c *Coder, n int, v *T) {
-	if c.idle(n, *v == 0) {
+	if c.canSkip(n, *v == 0) {
 		return
 	}
 	u := uint64(*v)
@@ -28,9 +28,9 @@ func Uint[T ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~uint](c *Coder, n int, v *T)
 	}
 }
 
-// Int codes any signed integer type; a value that does not fit is an error.
+// Int codes a signed integer of any type. Decoding fails if the value overflows T.
 func Int[T ~int | ~int8 | ~int16 | ~int32 | ~int64](c *Coder, n int, v *T) {
-	if c.idle(n, *v == 0) {
+	if c.canSkip(n, *v == 0) {
 		return
 	}
 	i := int64(*v)
@@ -43,9 +43,9 @@ func Int[T ~int | ~int8 | ~int16 | ~int32 | ~int64](c *Coder, n int, v *T) {
 	}
 }
 
-// Text codes any string type.
+// Text codes a string of any type.
 func Text[T ~string](c *Coder, n int, v *T) {
-	if c.idle(n, *v == "") {
+	if c.canSkip(n, *v == "") {
 		return
 	}
 	s := string(*v)
@@ -55,72 +55,72 @@ func Text[T ~string](c *Coder, n int, v *T) {
 	}
 }
 
-// Struct codes an embedded message held by value; an empty one is absent.
+// Struct codes a nested message held by value. An empty message is omitted.
 func Struct[T any, P ptr[T]](c *Coder, n int, v *T) {
-	if c.past(n) {
+	if c.isPast(n) {
 		return
 	}
 	if !c.decoding {
-		c.message(n, P(v), false)
+		c.writeMessage(n, P(v), false)
 		return
 	}
-	if c.at(n, typeBytes) {
-		c.inner(P(v))
+	if c.seek(n, typeBytes) {
+		c.readMessage(P(v))
 	}
 }
 
-// Pointer codes an embedded message held by pointer; nil is absent, and an
-// empty message is kept apart from nil.
+// Pointer codes a nested message held by pointer. Nil is omitted and is distinct from an empty
+// message.
 func Pointer[T any, P ptr[T]](c *Coder, n int, v **T) {
-	if c.past(n) {
+	if c.isPast(n) {
 		return
 	}
 	if !c.decoding {
 		if *v != nil {
-			c.message(n, P(*v), true)
+			c.writeMessage(n, P(*v), true)
 		}
 		return
 	}
-	if c.at(n, typeBytes) && c.afford(unsafe.Sizeof(**v)) {
+	if c.seek(n, typeBytes) && c.charge(unsafe.Sizeof(**v)) {
 		*v = new(T)
-		c.inner(P(*v))
+		c.readMessage(P(*v))
 	}
 }
 
 // Slice codes a repeated message.
 func Slice[T any, P ptr[T]](c *Coder, n int, v *[]T) {
-	if c.past(n) {
+	if c.isPast(n) {
 		return
 	}
 	if !c.decoding {
 		for i := range *v {
-			c.message(n, P(&(*v)[i]), true)
+			c.writeMessage(n, P(&(*v)[i]), true)
 		}
 		return
 	}
-	for c.at(n, typeBytes) && c.afford(unsafe.Sizeof((*v)[0])) {
+	for c.seek(n, typeBytes) && c.charge(unsafe.Sizeof((*v)[0])) {
 		var none T
 		*v = append(*v, none)
-		c.inner(P(&(*v)[len(*v)-1])) // in its place: a T of its own would be as much memory again
+		c.readMessage(P(&(*v)[len(*v)-1])) // decode in place to avoid a second allocation
 	}
 }
 
-// Pointers codes a repeated message held by pointers, none of them nil.
+// Pointers codes a repeated message held by pointers, which must not be nil.
 func Pointers[T any, P ptr[T]](c *Coder, n int, v *[]*T) {
 	if !c.decoding {
 		for _, m := range *v {
-			c.message(n, P(m), true)
+			c.writeMessage(n, P(m), true)
 		}
 		return
 	}
-	for c.at(n, typeBytes) && c.afford(unsafe.Sizeof(*(*v)[0])) {
+	for c.seek(n, typeBytes) && c.charge(unsafe.Sizeof(*(*v)[0])) {
 		t := new(T)
-		c.inner(P(t))
+		c.readMessage(P(t))
 		*v = append(*v, t)
 	}
 }
 
-// Texts codes a repeated string; empty strings in it are kept.
+// Texts codes a repeated string, preserving empty elements.
 func Texts[T ~string](c *Coder, n int, v *[]T) {
 	if !c.decoding {
 		for _, s := range *v {
@@ -130,25 +130,25 @@ func Texts[T ~string](c *Coder, n int, v *[]T) {
 		}
 		return
 	}
-	for c.at(n, typeBytes) && c.afford(unsafe.Sizeof((*v)[0])) {
+	for c.seek(n, typeBytes) && c.charge(unsafe.Sizeof((*v)[0])) {
 		*v = append(*v, T(c.text(c.take(c.varint()))))
 	}
 }
 
-// Ints codes a list of integers, packed. Signed and unsigned types alike are
-// zigzag coded, so that a type may change its sign without a new number.
+// Ints codes a packed list of integers. Signed and unsigned types are both zigzag-encoded, so a
+// type can change signedness without a new field number.
 func Ints[T integer](c *Coder, n int, v *[]T) {
 	if !c.decoding {
 		if len(*v) == 0 {
 			return
 		}
-		c.message(n, packed[T]{v}, false)
+		c.writeMessage(n, packed[T]{v}, false)
 		return
 	}
-	if c.at(n, typeBytes) {
+	if c.seek(n, typeBytes) {
 		b := c.take(c.varint())
 		in := Coder{buf: b, decoding: true}
-		for in.err == nil && in.pos < len(in.buf) && c.afford(unsafe.Sizeof((*v)[0])) {
+		for in.err == nil && in.pos < len(in.buf) && c.charge(unsafe.Sizeof((*v)[0])) {
 			u := in.varint()
 			i := int64(u>>1) ^ -int64(u&1)
 			t := T(i)
@@ -163,7 +163,7 @@ func Ints[T integer](c *Coder, n int, v *[]T) {
 	}
 }
 
-// packed writes the elements of Ints without tags.
+// packed encodes the elements of Ints without tags.
 type packed[T integer] struct{ v *[]T }
 
 // Code implements Message for encoding only.

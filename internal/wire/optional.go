@@ -1,8 +1,7 @@
 package wire
 
-// OptUint codes an unsigned integer that may be absent, nil apart from zero.
-// The value is stored plus one, so the largest uint64 cannot be coded; no type
-// of the domain has it.
+// OptUint codes an optional unsigned integer, distinguishing nil from zero by storing the value
+// plus one.
 func OptUint[T ~uint8 | ~uint16 | ~uint32](c *Coder, n int, v **T) {
 	var u uint64
 	if *v != nil {
@@ -19,7 +18,7 @@ func OptUint[T ~uint8 | ~uint16 | ~uint32](c *Coder, n int, v **T) {
 	*v = &t
 }
 
-// OptString codes a text that may be absent, nil apart from empty.
+// OptString codes an optional string, distinguishing nil from empty.
 func OptString(c *Coder, n int, v **string) {
 	if !c.decoding {
 		if *v != nil {
@@ -29,7 +28,7 @@ func OptString(c *Coder, n int, v **string) {
 		}
 		return
 	}
-	if c.at(n, typeBytes) {
+	if c.seek(n, typeBytes) {
 		s := c.text(c.take(c.varint()))
 		*v = &s
 	}

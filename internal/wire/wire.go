@@ -1,23 +1,3 @@
-// Package wire is a symmetric codec: one method of a type, written once, both
-// encodes and decodes it, so the two can't drift apart.
-//
-// The bytes are the protobuf wire format (varint and length-delimited fields
-// with numbers), so records can be inspected with protobuf's tools and fields
-// can be added without breaking older readers, but nothing is registered and
-// nothing runs at program start: the protobuf runtime costs a client 1.1 ms of
-// its life, which for sbatch is a quarter of the whole.
-//
-// Rules for the author of a Code method:
-//
-//   - fields are visited in ascending order of their numbers, always;
-//   - a field with its zero value is not written, and an absent field is left
-//     at its zero value: decode into a zero value;
-//   - a number is never used again for another meaning; unknown numbers are
-//     skipped by readers;
-//   - no maps: their order is not defined. Encode a sorted slice.
-//
-// The encoding of a value is a pure function of the value, so equal values give
-// equal bytes on every machine; the state hash relies on it.
 package wire
 
 import (
@@ -37,29 +17,31 @@ const (
 // ErrCorrupt is wrapped by every decoding error.
 var ErrCorrupt = errors.New("wire: malformed message")
 
-// Message is implemented by a pointer to each type that can be coded.
+// Message is implemented by pointers to types that can be encoded.
 type Message interface {
-	// Code visits every field once, in ascending order of field numbers.
+	// Code visits every field once, in ascending order of field numbers. The same method encodes
+	// and decodes.
 	Code(c *Coder)
 }
 
-// Coder either writes or reads one message. The zero Coder encodes.
+// Coder encodes or decodes one message. The zero value encodes.
 type Coder struct {
 	buf      []byte
 	pos      int // decoding: next byte to read
 	decoding bool
-	tag      uint64 // decoding: tag already read, 0 if none, ended if no field is left
+	tag      uint64 // decoding: the tag read ahead, 0 if none, endTag after the last field
 	err      error
-	// decoding: the memory that elements of lists may take, in bytes (0: any), and what they took
+	// When decoding, budget limits the bytes allocated for list elements (0 means no limit), and
+	// spent counts them.
 	budget, spent uintptr
-	// Intern, if set, turns the bytes of short strings into strings when
-	// decoding; a restore of a million jobs shares names through it.
+	// Intern, if set, converts decoded bytes to strings. A restore of a million jobs uses it to
+	// share repeated names.
 	Intern func([]byte) string
 }
 
-// ended stands for the tag behind the last field of a message. No tag that is read is so large.
+// endTag marks the end of a message. It is larger than any valid tag.
 const (
-	ended  = ^uint64(0)
+	endTag = ^uint64(0)
 	maxTag = 1<<32 - 1
 )
 
@@ -70,45 +52,45 @@ func Encode(dst []byte, m Message) []byte {
 	return c.buf
 }
 
-// Append is Encode with a coder that is used again and again, which spares making one.
+// Append is like Encode but reuses the Coder, which saves an allocation.
 func (c *Coder) Append(dst []byte, m Message) []byte {
 	*c = Coder{buf: dst}
 	m.Code(c)
 	return c.buf
 }
 
-// Decode reads m, which must be a zero value, from b.
+// Decode decodes b into m, which must be a zero value.
 func Decode(b []byte, m Message) error {
 	c := Coder{buf: b, decoding: true}
 	return c.finish(m)
 }
 
-// What the lists of an untrusted message may take in memory, in bytes: a base, so much for each
-// byte of the message, and at most.
+// The memory budget for the lists of an untrusted message is budgetBase plus budgetPerByte for
+// each encoded byte, up to budgetMax.
 const (
 	budgetBase    = 256 << 10
 	budgetPerByte = 32
 	budgetMax     = 32 << 20
 )
 
-// DecodeUntrusted is Decode for what a user or a node has written. It refuses a message whose lists
-// would take far more memory than it has bytes: an empty element has two, and may stand for a
-// struct of a thousand.
+// DecodeUntrusted is like Decode for input from a user or a node. It rejects a message whose lists
+// would need far more memory than its encoded size: an empty element takes two bytes but can
+// decode to a struct of a kilobyte.
 func DecodeUntrusted(b []byte, m Message) error {
 	c := Coder{buf: b, decoding: true, budget: min(budgetBase+budgetPerByte*uintptr(len(b)), budgetMax)}
 	return c.finish(m)
 }
 
-// afford counts memory against the budget; false if that is used up.
-func (c *Coder) afford(bytes uintptr) bool {
+// charge counts an allocation against the budget and reports whether decoding may continue.
+func (c *Coder) charge(bytes uintptr) bool {
 	c.spent += bytes
 	if c.budget != 0 && c.spent > c.budget {
-		c.Fail("its lists are too long; ask for less at a time")
+		c.Fail("its lists are too long; split the request")
 	}
 	return c.err == nil
 }
 
-// Next is Decode for the next of many messages that one coder reads, with its Intern.
+// Next is like Decode but reuses the Coder and its Intern function.
 func (c *Coder) Next(b []byte, m Message) error {
 	*c = Coder{buf: b, decoding: true, Intern: c.Intern}
 	return c.finish(m)
@@ -116,48 +98,50 @@ func (c *Coder) Next(b []byte, m Message) error {
 
 func (c *Coder) finish(m Message) error {
 	m.Code(c)
-	for c.err == nil && c.pending() {
+	for c.err == nil && c.hasField() {
 		c.skipUnknown()
 	}
 	c.tag = 0
 	return c.err
 }
 
-// pending reads the next tag, if it is not known yet; false if no field is left.
-func (c *Coder) pending() bool {
+// hasField reads the next tag if necessary and reports whether a field remains.
+func (c *Coder) hasField() bool {
 	if c.tag == 0 {
 		if c.pos >= len(c.buf) {
-			c.tag = ended
-		} else if c.tag = c.varint(); c.err == nil && (c.tag < 1<<3 || c.tag > maxTag) {
-			c.Fail("no field has the number %d, at byte %d", c.tag>>3, c.pos)
+			c.tag = endTag
+		} else {
+			c.tag = c.varint()
+			if c.err == nil && (c.tag < 1<<3 || c.tag > maxTag) {
+				c.Fail("invalid field number %d at byte %d", c.tag>>3, c.pos)
+			}
 		}
 	}
-	return c.tag != ended && c.err == nil
+	return c.tag != endTag && c.err == nil
 }
 
-// past tells whether the message that is read has no field n: the next one is known and lies
-// behind it. Most fields of most messages are absent, so this is asked first.
-func (c *Coder) past(n int) bool { return c.tag>>3 > uint64(n) }
+// isPast reports whether the decoder's next tag is already beyond field n. Most fields are absent,
+// so this fast check comes first.
+func (c *Coder) isPast(n int) bool { return c.tag>>3 > uint64(n) }
 
-// idle is past for a number, of which a zero is not written either.
-func (c *Coder) idle(n int, zero bool) bool { return c.past(n) || zero && !c.decoding }
+// canSkip reports whether a scalar field needs no work: it is absent when decoding, or zero when
+// encoding.
+func (c *Coder) canSkip(n int, zero bool) bool { return c.isPast(n) || zero && !c.decoding }
 
-// Decoding tells whether the coder reads; a Code method may need it to build
+// Decoding reports whether the Coder is decoding. A hand-written Code method can use it to rebuild
 // derived fields.
 func (c *Coder) Decoding() bool { return c.decoding }
 
-// Fail stops the coder with an error, if it has none yet. Code methods call it
-// for values that are out of range.
+// Fail records an error, unless there already is one. Code methods call it for invalid values.
 func (c *Coder) Fail(format string, args ...any) {
 	if c.err == nil {
 		c.err = fmt.Errorf("%w: "+format, append([]any{ErrCorrupt}, args...)...)
 	}
 }
 
-// at positions the decoder on field n and reports whether it is there with the
-// wanted wire type. Fields below n that nobody asked for are skipped.
-func (c *Coder) at(n int, wireType uint64) bool {
-	for c.pending() {
+// seek skips to field n and reports whether it is present with the expected wire type.
+func (c *Coder) seek(n int, wireType uint64) bool {
+	for c.hasField() {
 		switch num := int(c.tag >> 3); {
 		case num > n:
 			return false
@@ -174,7 +158,7 @@ func (c *Coder) at(n int, wireType uint64) bool {
 	return false
 }
 
-// skipUnknown goes past the field whose tag was read.
+// skipUnknown skips the value of the field whose tag was read.
 func (c *Coder) skipUnknown() {
 	t := c.tag
 	c.tag = 0
@@ -193,7 +177,7 @@ func (c *Coder) skipUnknown() {
 }
 
 func (c *Coder) varint() uint64 {
-	if c.pos < len(c.buf) && c.buf[c.pos] < 0x80 { // most are
+	if c.pos < len(c.buf) && c.buf[c.pos] < 0x80 { // fast path for one byte
 		c.pos++
 		return uint64(c.buf[c.pos-1])
 	}
@@ -204,7 +188,7 @@ func (c *Coder) longVarint() uint64 {
 	var v uint64
 	for shift := uint(0); shift < 64; shift += 7 {
 		if c.pos >= len(c.buf) {
-			c.Fail("varint cut off at byte %d", c.pos)
+			c.Fail("truncated varint at byte %d", c.pos)
 			return 0
 		}
 		b := c.buf[c.pos]
@@ -226,7 +210,7 @@ func (c *Coder) take(n uint64) []byte {
 		return nil
 	}
 	if n > uint64(len(c.buf)-c.pos) {
-		c.Fail("%d bytes wanted at byte %d, %d left", n, c.pos, len(c.buf)-c.pos)
+		c.Fail("need %d bytes at byte %d, but only %d remain", n, c.pos, len(c.buf)-c.pos)
 		return nil
 	}
 	b := c.buf[c.pos : c.pos+int(n) : c.pos+int(n)]
@@ -249,7 +233,7 @@ func (c *Coder) putTag(n int, wireType uint64) {
 // Uint64 codes an unsigned integer.
 func (c *Coder) Uint64(n int, v *uint64) {
 	if c.decoding {
-		if c.at(n, typeVarint) {
+		if c.seek(n, typeVarint) {
 			*v = c.varint()
 		}
 		return
@@ -260,9 +244,9 @@ func (c *Coder) Uint64(n int, v *uint64) {
 	}
 }
 
-// Int64 codes a signed integer in zigzag form, small absolute values short.
+// Int64 codes a signed integer in zigzag form, which keeps small magnitudes short.
 func (c *Coder) Int64(n int, v *int64) {
-	if c.idle(n, *v == 0) {
+	if c.canSkip(n, *v == 0) {
 		return
 	}
 	u := uint64(*v)<<1 ^ uint64(*v>>63)
@@ -272,9 +256,9 @@ func (c *Coder) Int64(n int, v *int64) {
 	}
 }
 
-// Bool codes a truth value.
+// Bool codes a boolean.
 func (c *Coder) Bool(n int, v *bool) {
-	if c.idle(n, !*v) {
+	if c.canSkip(n, !*v) {
 		return
 	}
 	var u uint64
@@ -287,10 +271,10 @@ func (c *Coder) Bool(n int, v *bool) {
 	}
 }
 
-// String codes a text of any bytes.
+// String codes a string, which need not be valid UTF-8.
 func (c *Coder) String(n int, v *string) {
 	if c.decoding {
-		if c.at(n, typeBytes) {
+		if c.seek(n, typeBytes) {
 			*v = c.text(c.take(c.varint()))
 		}
 		return
@@ -309,10 +293,10 @@ func (c *Coder) text(b []byte) string {
 	return string(b)
 }
 
-// Bytes codes a byte slice; the decoded slice is a copy.
+// Bytes codes a byte slice. The decoded slice is a copy.
 func (c *Coder) Bytes(n int, v *[]byte) {
 	if c.decoding {
-		if c.at(n, typeBytes) {
+		if c.seek(n, typeBytes) {
 			if b := c.take(c.varint()); len(b) > 0 {
 				*v = append([]byte(nil), b...)
 			}
@@ -326,23 +310,22 @@ func (c *Coder) Bytes(n int, v *[]byte) {
 	}
 }
 
-// Part codes a large byte slice; the decoded one is part of what is decoded, and must not be
-// changed.
+// BytesNoCopy is like Bytes, but the decoded slice aliases the input and must not be modified.
 func (c *Coder) Part(n int, v *[]byte) {
 	if !c.decoding {
 		c.Bytes(n, v)
-	} else if c.at(n, typeBytes) {
+	} else if c.seek(n, typeBytes) {
 		if b := c.take(c.varint()); len(b) > 0 {
 			*v = b[:len(b):len(b)]
 		}
 	}
 }
 
-// Fixed codes an array of bytes of a fixed length (a hash, an id) that v
-// slices; all zeros means absent.
+// Fixed codes a fixed-length byte array, such as a hash, passed as the slice v. An all-zero array
+// is omitted.
 func (c *Coder) Fixed(n int, v []byte) {
 	if c.decoding {
-		if c.at(n, typeBytes) {
+		if c.seek(n, typeBytes) {
 			b := c.take(c.varint())
 			if c.err == nil && len(b) != len(v) {
 				c.Fail("field %d has %d bytes, want %d", n, len(b), len(v))
@@ -361,12 +344,11 @@ func (c *Coder) Fixed(n int, v []byte) {
 	}
 }
 
-// message writes or reads one embedded message at field n. present says for
-// encoding whether to write it even when it is empty.
-func (c *Coder) message(n int, m Message, present bool) {
+// writeMessage encodes m as field n. An empty message is written only if present is set.
+func (c *Coder) writeMessage(n int, m Message, present bool) {
 	c.putTag(n, typeBytes)
 	at := len(c.buf)
-	c.buf = append(c.buf, 0) // length below 128 fits in place
+	c.buf = append(c.buf, 0) // placeholder, sufficient for a length below 128
 	m.Code(c)
 	size := len(c.buf) - at - 1
 	if size == 0 && !present {
@@ -387,13 +369,12 @@ func (c *Coder) message(n int, m Message, present bool) {
 
 func tagLen(n int) int { return (bits.Len64(uint64(n)<<3|typeBytes) + 6) / 7 }
 
-// inner decodes the embedded message that the coder stands on. The coder itself reads
-// it, as if nothing came behind: one of its own for each message was a tenth of what a
-// restore took.
-func (c *Coder) inner(m Message) {
+// readMessage decodes the nested message at the current position by temporarily narrowing the
+// buffer. Allocating a Coder per message took a tenth of the time of a restore.
+func (c *Coder) readMessage(m Message) {
 	size := c.varint()
 	if c.err == nil && size > uint64(len(c.buf)-c.pos) {
-		c.Fail("%d bytes wanted at byte %d, %d left", size, c.pos, len(c.buf)-c.pos)
+		c.Fail("need %d bytes at byte %d, but only %d remain", size, c.pos, len(c.buf)-c.pos)
 	}
 	if c.err != nil {
 		return

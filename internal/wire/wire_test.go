@@ -79,7 +79,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// old knows only two of the fields of all: what it does not know is skipped.
+// old has only two of the fields of all, like a reader of an older version.
 type old struct {
 	S    string
 	Text []string
@@ -100,12 +100,12 @@ func TestUnknownFieldsAreSkipped(t *testing.T) {
 	}
 }
 
-func TestCutOffAndGarbage(t *testing.T) {
+func TestDecode_Truncated(t *testing.T) {
 	b := Encode(nil, full())
 	accepted := 0
 	for i := range 300 {
 		if err := Decode(b[:i], new(all)); err == nil {
-			accepted++ // a cut between two fields is a shorter message
+			accepted++ // truncation at a field boundary yields a valid message
 		} else if !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("cut at %d: %v is not ErrCorrupt", i, err)
 		}
@@ -124,7 +124,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		var again all
 		if err := Decode(Encode(nil, &a), &again); err != nil {
-			t.Fatalf("own encoding refused: %v", err)
+			t.Fatalf("failed to decode a re-encoded message: %v", err)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-// Package wiretest checks that a Code method forgets no field.
+// Package wiretest checks that a Code method covers every field.
 package wiretest
 
 import (
@@ -10,9 +10,9 @@ import (
 	"muster/internal/wire"
 )
 
-// RoundTrip fills every field of a value of m's type with something that is not
-// zero and no two alike, codes it and decodes it, and fails unless the result is
-// equal. A zero value must take no bytes.
+// RoundTrip fills every field of a value of m's type with distinct non-zero values, encodes and
+// decodes it, and fails unless the result is equal. It also checks that the zero value encodes to
+// no bytes.
 func RoundTrip(t *testing.T, m wire.Message) {
 	t.Helper()
 	typ := reflect.TypeOf(m).Elem()
