@@ -167,7 +167,7 @@ func Replay(path string) (*Replayed, error) {
 }
 
 func replay(path string) (*Replayed, error) {
-	packed, err := os.ReadFile(path)
+	compressed, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func replay(path string) (*Replayed, error) {
 		return nil, err
 	}
 	defer dec.Close()
-	data, err := dec.DecodeAll(packed, nil)
+	data, err := dec.DecodeAll(compressed, nil)
 	if err != nil {
 		return nil, err
 	}

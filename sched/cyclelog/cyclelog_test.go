@@ -14,7 +14,7 @@ import (
 )
 
 // newSnapshot returns a state with one two-CPU node and three pending jobs.
-func aRoot(t *testing.T) *state.Snapshot {
+func newSnapshot(t *testing.T) *state.Snapshot {
 	t.Helper()
 	m := state.New()
 	list := []state.Command{
@@ -53,9 +53,9 @@ func add(t *testing.T, l *Log, snap *state.Snapshot, change func(*sched.Plan)) {
 	}
 }
 
-func TestRingKeepsTheLast(t *testing.T) {
+func TestLog_KeepsLatest(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cycles")
-	snap := aRoot(t)
+	snap := newSnapshot(t)
 	for range 2 { // the second Log continues the numbering
 		l, err := Open(dir, 3)
 		if err != nil {
@@ -75,8 +75,8 @@ func TestRingKeepsTheLast(t *testing.T) {
 }
 
 // Replay reports any difference from the recorded plan.
-func TestReplayTellsDifferences(t *testing.T) {
-	snap := aRoot(t)
+func TestReplay_ReportsDifferences(t *testing.T) {
+	snap := newSnapshot(t)
 	for name, change := range map[string]func(*sched.Plan){
 		"another core":   func(p *sched.Plan) { p.Starts[0].Alloc.Nodes[0].Cores.Add(1) },
 		"a start less":   func(p *sched.Plan) { p.Starts = p.Starts[:1] },
@@ -105,7 +105,7 @@ func TestBadRecords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	add(t, l, aRoot(t), nil)
+	add(t, l, newSnapshot(t), nil)
 	files, _ := Files(dir)
 	data, err := os.ReadFile(files[0])
 	if err != nil {

@@ -29,7 +29,7 @@ type Fleet struct {
 	types    map[kind]int      // type number of each kind
 	named    map[string]uint64 // set of type numbers under each GRES name, such as gpu or npu
 	models   []model           // distinct combinations of GPU type and node features
-	rooms    []gres.Room       // GPU type and count of each GPU node
+	nodes    []gres.Room       // GPU type and count of each GPU node
 	shards   int64             // largest number of shards per GPU
 	matching map[string]uint64 // cache: the GPU types of the nodes that satisfy a constraint
 }
@@ -48,24 +48,24 @@ func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
 	f := &Fleet{types: map[kind]int{}, named: map[string]uint64{}, matching: map[string]uint64{}}
 	seen := map[[3]string]bool{}
 	for n := range nodes {
-		has, count := gpusOf(n)
+		gpuKind, count := countGPUs(n)
 		if count == 0 {
 			continue
 		}
-		typ, known := f.types[has]
+		typ, known := f.types[gpuKind]
 		if !known {
 			typ = min(len(f.types), lastType)
-			f.types[has] = typ
-			f.named[has.name] |= 1 << typ
+			f.types[gpuKind] = typ
+			f.named[gpuKind.name] |= 1 << typ
 		}
-		f.rooms = append(f.rooms, gres.Room{Type: typ, Free: make([]int32, count)})
+		f.nodes = append(f.nodes, gres.Room{Type: typ, Free: make([]int32, count)})
 		f.shards = max(f.shards, int64(n.Gres.Shards().Per))
-		if key := [3]string{has.name, has.typ, strings.Join(n.FeaturesOf(), ",")}; !seen[key] {
+		if key := [3]string{gpuKind.name, gpuKind.typ, strings.Join(n.FeaturesOf(), ",")}; !seen[key] {
 			seen[key] = true
 			f.models = append(f.models, model{typ, n.FeaturesOf()})
 		}
 	}
-	if len(f.rooms) == 0 {
+	if len(f.nodes) == 0 {
 		return nil
 	}
 	return f
@@ -73,40 +73,40 @@ func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
 
 // countGPUs returns the kind and number of a node's GPUs. If it has several types, all count as
 // the last.
-func gpusOf(n *partition.Node) (has kind, count int) {
+func countGPUs(n *partition.Node) (gpuKind kind, count int) {
 	for i := range n.Gres.Devices {
 		if d := &n.Gres.Devices[i]; d.Computes() {
-			has = kind{d.Name, d.Type}
+			gpuKind = kind{d.Name, d.Type}
 			count++
 		}
 	}
-	return has, count
+	return gpuKind, count
 }
 
 // Type returns the type number of a node's GPUs, as used in gres.NodeFree.
 func (f *Fleet) Type(n *partition.Node) int {
-	has, _ := gpusOf(n)
-	return f.types[has]
+	gpuKind, _ := countGPUs(n)
+	return f.types[gpuKind]
 }
 
 // Mix returns the workload mix of a sample of requests. Requests without GPUs are ignored.
 func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
-	var asks []gres.Ask
-	places := map[gres.Ask]int{}
+	var demands []gres.Ask
+	index := map[gres.Ask]int{}
 	for r := range sample {
 		a := f.Ask(r)
 		if a.Count == 0 {
 			continue
 		}
-		at, known := places[a]
+		at, known := index[a]
 		if !known {
-			at = len(asks)
-			places[a] = len(asks)
-			asks = append(asks, a)
+			at = len(demands)
+			index[a] = len(demands)
+			demands = append(demands, a)
 		}
-		asks[at].Weight++
+		demands[at].Weight++
 	}
-	return gres.NewMix(asks, f.rooms)
+	return gres.NewMix(demands, f.nodes)
 }
 
 // Demand estimates the CPUs, memory in MB and GPUs that a request needs on each of its nodes,
@@ -148,7 +148,7 @@ func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 			gpus += count
 			if typ, known := f.types[kind{it.Name, it.Type}]; known && it.Type != "" {
 				a.Types |= 1 << typ
-case it.Name == gres.Shard && a.Count == 0 && 0 < count && count <= f.shards:
+			}
 		case it.Name == gres.Shard && a.Count == 0 && 0 < count && count <= f.shards:
 			a.Count = 1
 			a.Share = int(count * gres.Whole / f.shards)

@@ -20,7 +20,7 @@ func twoTypes() *Fleet {
 
 func gpus(n uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: n}} }
 
-func TestAskOfOneNode(t *testing.T) {
+func TestDemand(t *testing.T) {
 	cases := []struct {
 		name string
 		q    job.Request
@@ -48,7 +48,7 @@ func TestAskOfOneNode(t *testing.T) {
 	}
 }
 
-func TestAnAcceleratorServesOnlyThoseWhoNameIt(t *testing.T) {
+func TestDemand_AcceleratorNames(t *testing.T) {
 	f := NewFleet(slices.Values([]*partition.Node{
 		{Gres: gres.Inventory{Devices: []gres.Device{{Name: "gpu"}}}},
 		{Gres: gres.Inventory{Devices: []gres.Device{{Name: "npu", Linked: true}}}},
@@ -60,7 +60,7 @@ func TestAnAcceleratorServesOnlyThoseWhoNameIt(t *testing.T) {
 	}
 }
 
-func TestOnlyRequestsForGPUsMakeTheMix(t *testing.T) {
+func TestMix_IgnoresCPUJobs(t *testing.T) {
 	mix := twoTypes().Mix(slices.Values([]*job.Request{{}, {}, {Gres: job.GresRequest{PerNode: gpus(1)}}, {Gres: job.GresRequest{PerNode: gpus(2)}}}))
 	if got := mix.Frag(&gres.Room{CPUs: 8, Free: []int32{gres.Whole, 0}}); got != gres.Whole*5/9 {
 		t.Errorf("fragmentation of one free GPU is %d thousandths, want 5/9: the two-GPU request has weight 5, the other 4", got)

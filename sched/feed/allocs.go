@@ -12,7 +12,7 @@ import (
 )
 
 // holdsResources reports whether a job has unreleased resources on any node.
-func holds(j *job.Job) bool {
+func holdsResources(j *job.Job) bool {
 	if j.Alloc == nil || !j.State.Active() && j.Flags&job.Completing == 0 {
 		return false
 	}
@@ -21,22 +21,22 @@ func holds(j *job.Job) bool {
 
 // replaceNode installs a changed node record and recomputes its allocations, since its GRES may
 // have changed.
-func (f *Feed) renew(at int, n *partition.Node) {
-	d := f.change(at)
+func (f *Feed) replaceNode(at int, n *partition.Node) {
+	d := f.modifyNode(at)
 	old := *d
 	*d = newNode(n, old.Place)
 	f.simple[at] = false
 	for _, h := range old.Allocs {
 		for i := range h.Of.Alloc.Nodes {
 			if s := &h.Of.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
-				addHold(d, holdOf(d.Host, h.Of, s, h.Subject))
+				insertAlloc(d, newAlloc(d.Host, h.Of, s, h.Subject))
 			}
 		}
 	}
 }
 
 // modifyNode marks a node as modified and returns its entry in the view.
-func (f *Feed) change(at int) *sched.Node {
+func (f *Feed) modifyNode(at int) *sched.Node {
 	d := &f.view.Nodes[at]
 	if !f.changed[at] {
 		d.Version++
@@ -47,7 +47,7 @@ func (f *Feed) change(at int) *sched.Node {
 	return d
 }
 
-func holdOf(h *placement.Host, j *job.Job, s *job.Share, payer uint32) sched.NodeAlloc {
+func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) sched.NodeAlloc {
 	until := j.Times.LimitEnd
 	if j.State.Ended() || j.Cancel != nil {
 		until = 1 // the job is about to end
@@ -58,18 +58,18 @@ func holdOf(h *placement.Host, j *job.Job, s *job.Share, payer uint32) sched.Nod
 	if j.State == job.Suspended {
 		until = 0
 	}
-	return sched.NodeAlloc{Job: j.ID, Subject: payer, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.Of(s), PreemptSuspended: s.Parked,
+	return sched.NodeAlloc{Job: j.ID, Subject: subject, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.Of(s), PreemptSuspended: s.Parked,
 		Apart: j.Request.Place.Sharing == job.ExclusiveTopo}
 }
 
-func (f *Feed) hold(j *job.Job) {
-	f.view.PreemptSuspended += parked(j)
-	payer := uint32(f.payerOf(j).Number)
+func (f *Feed) addJob(j *job.Job) {
+	f.view.PreemptSuspended += suspendedCount(j)
+	subject := uint32(f.internSubject(j).Number)
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
-		if at, ok := f.places[s.Node]; ok && !s.Released {
-			d := f.change(at)
-			addHold(d, holdOf(d.Host, j, s, payer))
+		if at, ok := f.nodeIndex[s.Node]; ok && !s.Released {
+			d := f.modifyNode(at)
+			insertAlloc(d, newAlloc(d.Host, j, s, subject))
 			d.Busy.Union(s.Cores)
 			f.simple[at] = f.simple[at] && isSimple(s)
 		}
@@ -81,18 +81,18 @@ func (f *Feed) hold(j *job.Job) {
 }
 
 // suspendedCount returns 1 if the job is suspended by preemption, and 0 otherwise.
-func parked(j *job.Job) int {
+func suspendedCount(j *job.Job) int {
 	if len(j.Alloc.Nodes) > 0 && j.Alloc.Nodes[0].Parked {
 		return 1
 	}
 	return 0
 }
 
-func (f *Feed) release(j *job.Job) {
-	f.view.PreemptSuspended -= parked(j)
+func (f *Feed) removeJob(j *job.Job) {
+	f.view.PreemptSuspended -= suspendedCount(j)
 	for i := range j.Alloc.Nodes {
-		if at, ok := f.places[j.Alloc.Nodes[i].Node]; ok {
-			dropHold(f.change(at), j.ID)
+		if at, ok := f.nodeIndex[j.Alloc.Nodes[i].Node]; ok {
+			removeAlloc(f.modifyNode(at), j.ID)
 		}
 	}
 	if len(j.Alloc.Licenses) > 0 {
@@ -101,7 +101,7 @@ func (f *Feed) release(j *job.Job) {
 }
 
 // flushNodes recomputes the derived fields of the modified nodes.
-func (f *Feed) settle() {
+func (f *Feed) flushNodes() {
 	for _, at := range f.dirty {
 		f.changed[at] = false
 		f.simple[at] = f.simple[at] || recount(&f.view.Nodes[at])
@@ -114,14 +114,14 @@ func isSimple(s *job.Share) bool { return !s.Parked && !s.Shared && !s.Whole && 
 
 // recount recomputes a node's allocated resources and reports whether all its shares are simple.
 func recount(d *sched.Node) bool {
-	countShared(d)
-	countOpened(d)
-	busy(d)
+	attributeSharedCores(d)
+	attributeShardedGPUs(d)
+	recomputeBusy(d)
 	return !slices.ContainsFunc(d.Allocs, func(h sched.NodeAlloc) bool { return !isSimple(h.Share) })
 }
 
 // removeAlloc removes a job's allocation from a node, if it has one.
-func dropHold(d *sched.Node, id job.ID) {
+func removeAlloc(d *sched.Node, id job.ID) {
 	for i := range d.Allocs {
 		if d.Allocs[i].Job == id {
 			d.Busy.Subtract(d.Allocs[i].Share.Cores)
@@ -132,25 +132,25 @@ func dropHold(d *sched.Node, id job.ID) {
 }
 
 // insertAlloc adds an allocation to a node, keeping the list sorted.
-func addHold(d *sched.Node, h sched.NodeAlloc) {
+func insertAlloc(d *sched.Node, h sched.NodeAlloc) {
 	at := len(d.Allocs) // search from the back: new jobs usually end last
-	for at > 0 && byEnd(&d.Allocs[at-1], &h) > 0 {
+	for at > 0 && compareByEnd(&d.Allocs[at-1], &h) > 0 {
 		at--
 	}
 	d.Allocs = slices.Insert(d.Allocs, at, h)
 }
 
 // compareByEnd orders a node's allocations by end time, then by job ID.
-func byEnd(a, b *sched.NodeAlloc) int {
+func compareByEnd(a, b *sched.NodeAlloc) int {
 	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
 }
 
-func sortHolds(d *sched.Node) {
-	slices.SortFunc(d.Allocs, func(a, b sched.NodeAlloc) int { return byEnd(&a, &b) })
+func sortAllocs(d *sched.Node) {
+	slices.SortFunc(d.Allocs, func(a, b sched.NodeAlloc) int { return compareByEnd(&a, &b) })
 }
 
 // recomputeBusy rebuilds a node's sets of allocated cores and devices.
-func busy(d *sched.Node) {
+func recomputeBusy(d *sched.Node) {
 	d.Busy.Clear()
 	for k := range d.Held {
 		if d.Held[k] == nil {

@@ -12,7 +12,7 @@ import (
 
 // BenchmarkUpdate measures one state change, the view update and a scheduling cycle, with 10,000
 // pending jobs of ten classes and a 1,000,000-task array on four full nodes.
-func BenchmarkFollow(b *testing.B) {
+func BenchmarkUpdate(b *testing.B) {
 	m := state.New()
 	index := uint64(0)
 	now := job.Time(1_700_000_000_000)

@@ -16,11 +16,11 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	var list []state.Command
 	for _, v := range plan.Preempt {
 		if v.Suspend {
-			list = append(list, &state.Suspend{Targets: []state.Target{recordOf(snap, v.Victim)}, Displaced: true})
+			list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, v.Victim)}, Displaced: true})
 			continue
 		}
 		attempt := v.Attempt
-		end := &state.End{Targets: []state.Target{recordOf(snap, v.Victim)}, To: job.Preempted, Attempt: &attempt, Grace: v.Grace}
+		end := &state.End{Targets: []state.Target{recordTarget(snap, v.Victim)}, To: job.Preempted, Attempt: &attempt, Grace: v.Grace}
 		if v.Requeue {
 			end.Flags = job.Requeued
 		}
@@ -29,20 +29,20 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	if len(plan.Expired) > 0 {
 		end := &state.End{To: job.Deadline, Reason: job.ReasonDeadLine}
 		for _, id := range plan.Expired {
-			end.Targets = append(end.Targets, recordOf(snap, id))
+			end.Targets = append(end.Targets, recordTarget(snap, id))
 		}
 		list = append(list, end)
 	}
-	list = starts(list, plan, snap)
+	list = appendStarts(list, plan, snap)
 	for _, id := range plan.Resume {
-		list = append(list, &state.Suspend{Targets: []state.Target{recordOf(snap, id)}, Resume: true, Displaced: true})
+		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Displaced: true})
 	}
 	return list
 }
 
 // recordTarget returns a target for exactly one job record. An array's ID alone would select all
 // of its tasks.
-func recordOf(snap *state.Snapshot, id job.ID) state.Target {
+func recordTarget(snap *state.Snapshot, id job.ID) state.Target {
 	t := state.Target{Job: id}
 	if j := snap.Job(id); j != nil && j.Array.JobID == id {
 		t.Tasks = j.Array.Waiting
@@ -55,8 +55,8 @@ func recordOf(snap *state.Snapshot, id job.ID) state.Target {
 
 // appendStarts appends one command per start. The components of a heterogeneous job share one
 // command, so that they start atomically.
-func starts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []state.Command {
-	var together map[job.ID]*state.StartHet // by leader ID
+func appendStarts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []state.Command {
+	var hetStarts map[job.ID]*state.StartHet // by leader ID
 	for i := range plan.Starts {
 		s := &plan.Starts[i]
 		j := snap.Job(s.Job)
@@ -64,13 +64,13 @@ func starts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []stat
 			list = append(list, &state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit})
 			continue
 		}
-		all := together[j.Het.Leader]
+		all := hetStarts[j.Het.Leader]
 		if all == nil {
 			all = &state.StartHet{}
-			if together == nil {
-				together = map[job.ID]*state.StartHet{}
+			if hetStarts == nil {
+				hetStarts = map[job.ID]*state.StartHet{}
 			}
-			together[j.Het.Leader] = all
+			hetStarts[j.Het.Leader] = all
 			list = append(list, all)
 		}
 		all.Components = append(all.Components, state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit})
@@ -91,19 +91,19 @@ func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
 		return nil
 	}
 	var out state.Promise
-	stay := 0 // promises in both the snapshot and the plan
+	retained := 0 // promises in both the snapshot and the plan
 	for i := range plan.Promises[:min(len(plan.Promises), state.MaxPromises)] {
 		n := &plan.Promises[i]
 		old := snap.PromiseOf(n.Job)
 		if old != nil {
-			stay++
+			retained++
 		}
-		if old == nil || !isPlanned(old, n, f.hasNodesOf(old, n)) {
-			out.Set = append(out.Set, planned(n))
+		if old == nil || !promiseUnchanged(old, n, f.sharesNodeList(old, n)) {
+			out.Set = append(out.Set, toState(n))
 		}
 	}
-	if stay < snap.PromiseCount() {
-		out.Drop = dropped(plan, snap.Promises())
+	if retained < snap.PromiseCount() {
+		out.Drop = droppedPromises(plan, snap.Promises())
 	}
 	for _, d := range plan.Delays {
 		out.Delayed = append(out.Delayed, state.Delayed{Job: d.Job, From: d.From, To: d.To, Cause: d.Cause})
@@ -117,7 +117,7 @@ func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
 
 // droppedPromises returns the jobs whose promises the plan no longer has. Jobs that start are
 // omitted, since starting removes their promise.
-func dropped(plan *sched.Plan, all []*state.Planned) []job.ID {
+func droppedPromises(plan *sched.Plan, all []*state.Planned) []job.ID {
 	keeps := make(map[job.ID]bool, len(plan.Promises)+len(plan.Starts))
 	for i := range plan.Promises[:min(len(plan.Promises), state.MaxPromises)] {
 		keeps[plan.Promises[i].Job] = true
@@ -135,23 +135,23 @@ func dropped(plan *sched.Plan, all []*state.Planned) []job.ID {
 }
 
 // sharesNodeList reports whether p still uses the node slice that the view holds for old.
-func (f *Feed) hasNodesOf(old *state.Planned, p *sched.Promise) bool {
+func (f *Feed) sharesNodeList(old *state.Planned, p *sched.Promise) bool {
 	if len(p.Nodes) < 2 {
 		return false // comparing is just as fast
 	}
-	at, known := slices.BinarySearchFunc(f.planned, old.Job, func(x *state.Planned, id job.ID) int { return cmp.Compare(x.Job, id) })
-	return known && f.planned[at] == old && len(old.Nodes) == len(p.Nodes) && &f.view.Promises[at].Nodes[0] == &p.Nodes[0]
+	at, known := slices.BinarySearchFunc(f.storedPromises, old.Job, func(x *state.Planned, id job.ID) int { return cmp.Compare(x.Job, id) })
+	return known && f.storedPromises[at] == old && len(old.Nodes) == len(p.Nodes) && &f.view.Promises[at].Nodes[0] == &p.Nodes[0]
 }
 
 // promiseUnchanged reports whether toState(p) would equal old. If sameNodes is set, the nodes are
 // already known to be equal.
-func isPlanned(old *state.Planned, p *sched.Promise, sameNodes bool) bool {
+func promiseUnchanged(old *state.Planned, p *sched.Promise, sameNodes bool) bool {
 	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition
 	sameRequest := old.Shape == p.Shape && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
 	if !sameStart || !sameRequest || old.Rank != p.Rank || old.Cleared != p.Cleared {
 		return false
 	}
-	sameTask := func(a state.PlannedTask, b sched.Promise) bool { return isPlanned(ofTask(&a), &b, false) }
+	sameTask := func(a state.PlannedTask, b sched.Promise) bool { return promiseUnchanged(taskPromise(&a), &b, false) }
 	if !slices.EqualFunc(old.Further, p.Further, sameTask) {
 		return false
 	}
@@ -169,11 +169,11 @@ func shareUnchanged(a state.PlannedShare, b sched.PromisedNode) bool {
 }
 
 // toState converts a scheduler promise to its stored form.
-func planned(p *sched.Promise) state.Planned {
+func toState(p *sched.Promise) state.Planned {
 	out := state.Planned{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank,
 		Cleared: p.Cleared, Nodes: slices.Grow([]state.PlannedShare(nil), len(p.Nodes))}
 	for i := range p.Further {
-		x := planned(&p.Further[i])
+		x := toState(&p.Further[i])
 		out.Further = append(out.Further, state.PlannedTask{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit})
 	}
 	for i := range p.Nodes {
@@ -188,6 +188,6 @@ func planned(p *sched.Promise) state.Planned {
 }
 
 // taskPromise converts the promise of a later array task into a standalone promise.
-func ofTask(x *state.PlannedTask) *state.Planned {
+func taskPromise(x *state.PlannedTask) *state.Planned {
 	return &state.Planned{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit}
 }

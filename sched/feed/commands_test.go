@@ -11,19 +11,19 @@ import (
 	"muster/test/statetest"
 )
 
-func promiseOf(id job.ID, start job.Time) sched.Promise {
+func newPromise(id job.ID, start job.Time) sched.Promise {
 	return sched.Promise{Job: id, Task: job.NoTask, Start: start, Partition: "main", Shape: 9,
 		Nodes: []sched.PromisedNode{{Node: 1, NodeShare: placement.NodeShare{Tasks: 1, CPUs: 2, Resources: placement.Resources{Cores: 1, MemoryMB: 5}}}}}
 }
 
-func TestOnlyChangedPromisesAreCommitted(t *testing.T) {
+func TestPromises_OnlyChanges(t *testing.T) {
 	m := state.New()
 	ids := statetest.Waiting(t, m, 4)
 	stays := ids[0]
 	moves := ids[1]
 	goes := ids[2]
 	starts := ids[3]
-	first := &sched.Plan{Promises: []sched.Promise{promiseOf(stays, 10), promiseOf(moves, 10), promiseOf(goes, 10), promiseOf(starts, 10)}}
+	first := &sched.Plan{Promises: []sched.Promise{newPromise(stays, 10), newPromise(moves, 10), newPromise(goes, 10), newPromise(starts, 10)}}
 	c := Promises(first, m.Snapshot())
 	if len(c.Set) != 4 || len(c.Drop) != 0 {
 		t.Fatalf("the first promises: %+v", c)
@@ -32,18 +32,18 @@ func TestOnlyChangedPromisesAreCommitted(t *testing.T) {
 	if c := Promises(first, m.Snapshot()); c != nil {
 		t.Fatalf("got command %+v for unchanged promises, want nil", c)
 	}
-	next := &sched.Plan{Promises: []sched.Promise{promiseOf(stays, 10), promiseOf(moves, 20)}, Starts: []sched.Start{{Job: starts}},
+	next := &sched.Plan{Promises: []sched.Promise{newPromise(stays, 10), newPromise(moves, 20)}, Starts: []sched.Start{{Job: starts}},
 		Delays: []sched.Delay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
 	c = Promises(next, m.Snapshot())
 	want := &state.Promise{Drop: []job.ID{goes}, Delayed: []state.Delayed{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
-	want.Set = []state.Planned{planned(&next.Promises[1])}
+	want.Set = []state.Planned{toState(&next.Promises[1])}
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got %+v, want %+v", c, want)
 	}
 }
 
 // The components of a heterogeneous job form one command even if other starts lie between them.
-func TestComponentsBecomeOneCommand(t *testing.T) {
+func TestCommands_HetJobStartsAtomically(t *testing.T) {
 	m := state.New()
 	submit := func(n int) []job.ID {
 		jobs := make([]state.NewJob, n)

@@ -23,39 +23,39 @@ import (
 // A view is valid only until the next update, which reuses its memory: copying a long queue would
 // cost more than applying the changes. Plans made from a view remain valid.
 type Feed struct {
-	snap     *state.Snapshot    // passed to the last Update
-	cluster  *partition.Cluster // configuration of the view; nil before the first update
-	view     sched.View
-	places   map[job.NodeID]int   // index of each node in view.Nodes
-	waiting  map[job.ID]*shape    // cached data of each pending job
-	classes  map[string]*classUse // by sched.Key
-	idle     int                  // classes without pending jobs
-	numbers  []int                // class numbers available for reuse
-	planned  []*state.Planned     // stored form of view.Promises
-	payers   map[limits.Subject]*limits.Subject
-	compiled *limits.Compiled
-	changed  []bool // by node index: modified in the current update
-	dirty    []int  // indices of the modified nodes
+	snap           *state.Snapshot    // passed to the last Update
+	cluster        *partition.Cluster // configuration of the view; nil before the first update
+	view           sched.View
+	nodeIndex      map[job.NodeID]int       // index of each node in view.Nodes
+	pending        map[job.ID]*pendingEntry // cached data of each pending job
+	classes        map[string]*classRef     // by sched.Key
+	idleClasses    int                      // classes without pending jobs
+	freeNumbers    []int                    // class numbers available for reuse
+	storedPromises []*state.Planned         // stored form of view.Promises
+	subjects       map[limits.Subject]*limits.Subject
+	limitCache     *limits.Compiled
+	changed        []bool // by node index: modified in the current update
+	dirty          []int  // indices of the modified nodes
 	// By node index: all allocations are simple (see isSimple), so Busy is updated incrementally.
-	simple  []bool
-	varying []varying                  // sorted by job ID
-	asked   map[*job.Request]*classUse // cache in front of classes
-	out     []int                      // updateQueue buffer: indices of entries to remove
-	in      []sched.PendingJob         // updateQueue buffer: entries to insert
-	moves   []move                     // merge buffer
-	free    []*shape                   // entries available for reuse
+	simple         []bool
+	dependents     []dependent                // sorted by job ID
+	classByRequest map[*job.Request]*classRef // cache in front of classes
+	removals       []int                      // updateQueue buffer: indices of entries to remove
+	insertions     []sched.PendingJob         // updateQueue buffer: entries to insert
+	moves          []move                     // merge buffer
+	freeEntries    []*pendingEntry            // entries available for reuse
 }
 
 // pendingEntry caches the derived data of a pending job.
-type shape struct {
+type pendingEntry struct {
 	request *job.Request
-	use     *classUse
+	class   *classRef
 	job     *job.Job // the record from which info was computed
-	known   sched.JobInfo
+	info    sched.JobInfo
 }
 
 // classRef is a class with the number of pending jobs that use it.
-type classUse struct {
+type classRef struct {
 	key   string
 	class *sched.Class
 	refs  int
@@ -79,12 +79,12 @@ func (f *Feed) Update(snap *state.Snapshot) *sched.View {
 // Apply is like Update for a caller that tracks the changes since the last view. snap may be the
 // previous snapshot, modified in place. Do not mix calls of Update and Apply on one Feed.
 func (f *Feed) Follow(snap *state.Snapshot, changes *state.Changes) *sched.View {
-	if f.cluster == nil || f.reshaped(snap) || !f.follow(snap, changes) {
+	if f.cluster == nil || f.configChanged(snap) || !f.applyChanges(snap, changes) {
 		f.rebuild(snap)
-		f.queue(snap)
-		f.promise(snap)
+		f.rebuildQueue(snap)
+		f.updatePromises(snap)
 	} else if changes.Promises {
-		f.promise(snap)
+		f.updatePromises(snap)
 	}
 	f.cluster = snap.Cluster()
 	f.view.Policy = &f.cluster.Policy
@@ -99,44 +99,44 @@ func (f *Feed) Follow(snap *state.Snapshot, changes *state.Changes) *sched.View 
 	if snap.Enforces() {
 		rules := snap.Rules()
 		rules.Fair = snap
-		f.view.Limits = &limits.Accounts{Rules: rules, Uses: snap, Known: f.compiled}
+		f.view.Limits = &limits.Accounts{Rules: rules, Uses: snap, Known: f.limitCache}
 	}
 	return &f.view
 }
 
 // updatePromises converts the snapshot's promises for the view, reusing those that are unchanged.
-func (f *Feed) promise(snap *state.Snapshot) {
+func (f *Feed) updatePromises(snap *state.Snapshot) {
 	list := snap.Promises()
 	out := make([]sched.Promise, len(list))
 	at := 0 // index in the previous lists, which are also sorted by job
 	for i, p := range list {
-		for at < len(f.planned) && f.planned[at].Job < p.Job {
+		for at < len(f.storedPromises) && f.storedPromises[at].Job < p.Job {
 			at++
 		}
-		if at < len(f.planned) && f.planned[at] == p {
+		if at < len(f.storedPromises) && f.storedPromises[at] == p {
 			out[i] = f.view.Promises[at]
 			continue
 		}
-		out[i] = promised(p)
+		out[i] = fromState(p)
 	}
-	f.planned = list
+	f.storedPromises = list
 	f.view.Promises = out
 }
 
 // fromState converts a stored promise to the scheduler's form.
-func promised(p *state.Planned) sched.Promise {
+func fromState(p *state.Planned) sched.Promise {
 	out := sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank,
 		Cleared: p.Cleared, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
 	for k := range p.Nodes {
-		out.Nodes = append(out.Nodes, promisedOn(&p.Nodes[k]))
+		out.Nodes = append(out.Nodes, shareFromState(&p.Nodes[k]))
 	}
 	for i := range p.Further {
-		out.Further = append(out.Further, promised(ofTask(&p.Further[i])))
+		out.Further = append(out.Further, fromState(taskPromise(&p.Further[i])))
 	}
 	return out
 }
 
-func promisedOn(s *state.PlannedShare) sched.PromisedNode {
+func shareFromState(s *state.PlannedShare) sched.PromisedNode {
 	n := sched.PromisedNode{Node: s.Node}
 	n.Booked = s.Booked
 	n.Tasks = int(s.Tasks)
@@ -150,7 +150,7 @@ func promisedOn(s *state.PlannedShare) sched.PromisedNode {
 }
 
 // configChanged reports whether the configuration or any partition changed since the last view.
-func (f *Feed) reshaped(snap *state.Snapshot) bool {
+func (f *Feed) configChanged(snap *state.Snapshot) bool {
 	if snap.Cluster() != f.cluster {
 		return true
 	}
@@ -167,8 +167,8 @@ func (f *Feed) reshaped(snap *state.Snapshot) bool {
 // rebuild recomputes the nodes, partitions and allocations from scratch.
 func (f *Feed) rebuild(snap *state.Snapshot) {
 	*f = Feed{
-		places: map[job.NodeID]int{}, waiting: make(map[job.ID]*shape, snap.WaitingCount()), payers: map[limits.Subject]*limits.Subject{}, compiled: &limits.Compiled{},
-		classes: map[string]*classUse{}, asked: map[*job.Request]*classUse{}, snap: f.snap,
+		nodeIndex: map[job.NodeID]int{}, pending: make(map[job.ID]*pendingEntry, snap.WaitingCount()), subjects: map[limits.Subject]*limits.Subject{}, limitCache: &limits.Compiled{},
+		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, snap: f.snap,
 	}
 	for n := range snap.Nodes() {
 		f.view.Nodes = append(f.view.Nodes, newNode(n, len(f.view.Nodes)))
@@ -178,27 +178,27 @@ func (f *Feed) rebuild(snap *state.Snapshot) {
 	f.changed = make([]bool, len(f.view.Nodes))
 	f.simple = make([]bool, len(f.view.Nodes))
 	for i := range f.view.Nodes {
-		f.places[f.view.Nodes[i].Host.Node.ID] = i
+		f.nodeIndex[f.view.Nodes[i].Host.Node.ID] = i
 	}
 	for p := range snap.Partitions() {
-		f.view.Partitions = append(f.view.Partitions, f.partition(p))
+		f.view.Partitions = append(f.view.Partitions, f.partitionView(p))
 	}
 	for j := range snap.Holding() {
-		f.hold(j)
+		f.addJob(j)
 	}
-	f.settle()
+	f.flushNodes()
 }
 
-func newNode(n *partition.Node, place int) sched.Node {
+func newNode(n *partition.Node, position int) sched.Node {
 	h := placement.NewHost(n)
-	return sched.Node{Place: place, Host: h, Version: 1, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
+	return sched.Node{Place: position, Host: h, Version: 1, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
 }
 
 // partitionView resolves a partition's nodes to their indices in the view.
-func (f *Feed) partition(p *partition.Partition) sched.Partition {
+func (f *Feed) partitionView(p *partition.Partition) sched.Partition {
 	out := sched.Partition{Partition: p}
 	for _, id := range p.Nodes {
-		if i, ok := f.places[id]; ok {
+		if i, ok := f.nodeIndex[id]; ok {
 			out.Nodes = append(out.Nodes, i)
 		}
 	}
@@ -207,34 +207,34 @@ func (f *Feed) partition(p *partition.Partition) sched.Partition {
 }
 
 // applyChanges updates the view incrementally. It returns false if the view must be rebuilt.
-func (f *Feed) follow(snap *state.Snapshot, changes *state.Changes) bool {
+func (f *Feed) applyChanges(snap *state.Snapshot, changes *state.Changes) bool {
 	for _, id := range changes.Nodes {
 		n := snap.Node(id)
-		at, known := f.places[id]
+		at, known := f.nodeIndex[id]
 		if n == nil || !known || n.Weight != f.view.Nodes[at].Host.Node.Weight {
 			return false
 		}
-		f.renew(at, n)
+		f.replaceNode(at, n)
 	}
 	for _, c := range changes.Jobs { // release first: other jobs may now hold the same cores
-		if c.Was != nil && holds(c.Was) {
-			f.release(c.Was)
+		if c.Was != nil && holdsResources(c.Was) {
+			f.removeJob(c.Was)
 		}
 	}
 	for _, c := range changes.Jobs {
 		j := snap.Job(c.ID)
-		if j != nil && holds(j) {
-			f.hold(j)
+		if j != nil && holdsResources(j) {
+			f.addJob(j)
 		}
 		if c.Was == nil || c.Was.State != job.Pending {
 			continue // only pending jobs have cached entries
 		}
 		stillPending := j != nil && j.State == job.Pending
-		if s := f.waiting[c.ID]; s != nil && (!stillPending || j.Request != s.request) {
-			f.drop(c.ID, s)
+		if s := f.pending[c.ID]; s != nil && (!stillPending || j.Request != s.request) {
+			f.dropEntry(c.ID, s)
 		}
 	}
-	f.settle()
-	f.requeue(snap, changes.Jobs)
+	f.flushNodes()
+	f.updateQueue(snap, changes.Jobs)
 	return true
 }

@@ -21,13 +21,13 @@ type cluster struct {
 	feed  *Feed
 	now   job.Time
 	index uint64
-	kept  []kept // earlier plans, each with an independent copy
+	kept  []retainedPlan // earlier plans, each with an independent copy
 
 	simulated *state.Simulated // receives the same commands
 	follower  *Feed            // follows simulated through Feed.Apply
 }
 
-type kept struct{ plan, copy *sched.Plan }
+type retainedPlan struct{ plan, copy *sched.Plan }
 
 func newCluster(t *rapid.T) *cluster {
 	c := &cluster{t: t, m: state.New(), feed: New(), now: 1_700_000_000_000, simulated: state.NewSimulated(state.New()), follower: New()}
@@ -140,7 +140,7 @@ func (c *cluster) cancel() {
 	}
 	if len(holding) > 0 {
 		id := rapid.SampledFrom(holding).Draw(c.t, "cancelled").ID
-		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Snapshot(), id)}, To: job.Cancelled})
+		c.do(&state.End{Targets: []state.Target{recordTarget(c.m.Snapshot(), id)}, To: job.Cancelled})
 	}
 }
 
@@ -153,7 +153,7 @@ func (c *cluster) cycle() {
 	c.compare(view, fresh)
 	plan := view.Plan(c.now, sched.Budget{})
 	other := fresh.Plan(c.now, sched.Budget{})
-	c.kept = append(c.kept, kept{plan, other})
+	c.kept = append(c.kept, retainedPlan{plan, other})
 	if !reflect.DeepEqual(plan, other) {
 		c.t.Fatalf("plan from the incremental view: %+v\nfrom a fresh view: %+v", plan, other)
 	}
@@ -170,9 +170,9 @@ func (c *cluster) cycle() {
 
 // drain cancels the pending jobs and finishes the others. Jobs suspended by preemption must resume
 // by themselves.
-func (c *cluster) over() {
+func (c *cluster) drain() {
 	for j := range c.m.Snapshot().Waiting() {
-		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Snapshot(), j.ID)}, To: job.Cancelled})
+		c.do(&state.End{Targets: []state.Target{recordTarget(c.m.Snapshot(), j.ID)}, To: job.Cancelled})
 	}
 	for range 1000 {
 		holding := false
@@ -191,7 +191,7 @@ func (c *cluster) over() {
 }
 
 // reprioritize changes the priority of one pending job.
-func (c *cluster) rewrite() {
+func (c *cluster) reprioritize() {
 	var waiting []*job.Job
 	for j := range c.m.Snapshot().Waiting() {
 		waiting = append(waiting, j)
@@ -205,7 +205,7 @@ func (c *cluster) rewrite() {
 }
 
 // comparableNode converts a node to a value for reflect.DeepEqual.
-func plain(n *sched.Node) any {
+func comparableNode(n *sched.Node) any {
 	type node struct {
 		Place  int
 		Record *partition.Node
@@ -226,7 +226,7 @@ func (c *cluster) compare(got, want *sched.View) {
 		if i > 0 && want.Nodes[i].Host.Node.Weight < want.Nodes[i-1].Host.Node.Weight {
 			c.t.Fatalf("node %d has a lower weight than its predecessor", i)
 		}
-		if a, b := plain(&got.Nodes[i]), plain(&want.Nodes[i]); !reflect.DeepEqual(a, b) {
+		if a, b := comparableNode(&got.Nodes[i]), comparableNode(&want.Nodes[i]); !reflect.DeepEqual(a, b) {
 			c.t.Fatalf("node %+v\nwant %+v", a, b)
 		}
 	}
@@ -242,7 +242,7 @@ func (c *cluster) compare(got, want *sched.View) {
 	}
 }
 
-func TestFollowedViewIsTheFreshOne(t *testing.T) {
+func TestUpdate_MatchesFreshView(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(t)
 		for range rapid.IntRange(1, 25).Draw(t, "steps") {
@@ -257,7 +257,7 @@ func TestFollowedViewIsTheFreshOne(t *testing.T) {
 				c.now += 60_000 * job.Time(rapid.IntRange(0, 5).Draw(t, "minutes"))
 				c.do(&state.Tick{})
 			case 7:
-				c.rewrite()
+				c.reprioritize()
 			case 8:
 				c.cycle()
 			case 9:
@@ -273,7 +273,7 @@ func TestFollowedViewIsTheFreshOne(t *testing.T) {
 				t.Fatalf("a later view has changed a plan to %+v\nfrom %+v", k.plan, k.copy)
 			}
 		}
-		c.over()
+		c.drain()
 		if c.simulated.Snapshot().Hash() != c.m.Snapshot().Hash() {
 			t.Fatal("the simulated cluster has a different state hash")
 		}

@@ -12,7 +12,7 @@ func Forecast(snap *state.Snapshot, now job.Time, b sched.Budget, n *state.NewJo
 	f := New()
 	f.Update(snap)
 	j := snap.Draft(n, now)
-	w, _ := f.waits(snap, j) // always succeeds for a plain job
+	w, _ := f.queueEntry(snap, j) // always succeeds for a plain job
 	f.merge(nil, []sched.PendingJob{w})
 	return f.view.Forecast(now, b, j.ID)
 }

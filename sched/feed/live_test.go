@@ -99,7 +99,7 @@ func BenchmarkLive(b *testing.B) {
 			b.ReportAllocs()
 			b.ResetTimer()
 			for done < b.N {
-				before := cpu()
+				before := cpuTime()
 				quick := l.now-full < 500 && !c.complete
 				if !quick {
 					full = l.now
@@ -109,7 +109,7 @@ func BenchmarkLive(b *testing.B) {
 				if change := Promises(plan, l.m.Snapshot()); change != nil {
 					list = append(list, change)
 				}
-				used += cpu() - before
+				used += cpuTime() - before
 				b.StopTimer()
 				l.now += 20
 				l.do(list...)
@@ -142,9 +142,9 @@ func BenchmarkHeld(b *testing.B) {
 			used := time.Duration(0)
 			for range b.N {
 				l.queue(12, held)
-				before := cpu()
+				before := cpuTime()
 				m.Plan(f.Update(l.m.Snapshot()), l.now, sched.Budget{Planned: state.MaxPromises, Quick: quick})
-				used += cpu() - before
+				used += cpuTime() - before
 			}
 			b.ReportMetric(float64(used.Nanoseconds())/float64(b.N), "cpu-ns/op")
 		})
@@ -152,7 +152,7 @@ func BenchmarkHeld(b *testing.B) {
 }
 
 // cpuTime returns the CPU time that this process has used.
-func cpu() time.Duration {
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
 		return 0

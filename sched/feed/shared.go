@@ -13,7 +13,7 @@ import (
 // attributeSharedCores counts each core that several jobs hold only for the job that holds it
 // longest, so that the allocations add up correctly at any time. Jobs hold the same core through
 // OverSubscribe, or because one is suspended by preemption.
-func countShared(d *sched.Node) {
+func attributeSharedCores(d *sched.Node) {
 	several := false
 	for i := range d.Allocs {
 		a := &d.Allocs[i]
@@ -28,7 +28,7 @@ func countShared(d *sched.Node) {
 	}
 	for i := range d.Allocs {
 		if d.Allocs[i].PreemptSuspended {
-			d.Allocs[i].Until = goesOn(d, i)
+			d.Allocs[i].Until = suspendedEnd(d, i)
 		}
 	}
 	counted := &bitset.Set{}
@@ -38,12 +38,12 @@ func countShared(d *sched.Node) {
 		counted.Union(own)
 		d.Allocs[i].Resources.Cores = own.Len()
 	}
-	sortHolds(d)
+	sortAllocs(d)
 }
 
 // attributeShardedGPUs counts each GPU with allocated shards for the job that holds shards of it
 // longest.
-func countOpened(d *sched.Node) {
+func attributeShardedGPUs(d *sched.Node) {
 	if d.Host.ShardKind() < 0 {
 		return
 	}
@@ -57,29 +57,29 @@ func countOpened(d *sched.Node) {
 			_, gpus := d.Host.Shards.Bars(gres.Shard, s.Devices[k].Index)
 			gpus.Subtract(counted)
 			counted.Union(gpus)
-			room := d.Host.Of(s)
-			d.Host.AddGPUs(gpus, room.Devices)
-			d.Allocs[i].Resources.Devices = room.Devices
+			resources := d.Host.Of(s)
+			d.Host.AddGPUs(gpus, resources.Devices)
+			d.Allocs[i].Resources.Devices = resources.Devices
 		}
 	}
 }
 
 // longestFirst returns the indices of a node's allocations, latest end first.
 func longestFirst(d *sched.Node) []int {
-	places := make([]int, len(d.Allocs))
-	for i := range places {
-		places[i] = i
+	order := make([]int, len(d.Allocs))
+	for i := range order {
+		order[i] = i
 	}
 	until := func(i int) uint64 { return uint64(d.Allocs[i].Until - 1) } // 0 means never and wraps to the maximum
-	slices.SortFunc(places, func(a, b int) int {
+	slices.SortFunc(order, func(a, b int) int {
 		return cmp.Or(cmp.Compare(until(b), until(a)), cmp.Compare(d.Allocs[a].Job, d.Allocs[b].Job))
 	})
-	return places
+	return order
 }
 
 // suspendedEnd estimates when a job suspended by preemption will end: its remaining time limit
 // after the last job on its cores has ended. It returns 0 for never.
-func goesOn(d *sched.Node, i int) job.Time {
+func suspendedEnd(d *sched.Node, i int) job.Time {
 	t := &d.Allocs[i].Of.Times
 	if t.LimitEnd == 0 {
 		return 0
@@ -89,7 +89,7 @@ func goesOn(d *sched.Node, i int) job.Time {
 		if h := &d.Allocs[k]; (!h.PreemptSuspended || h.Of.Times.Suspend > t.Suspend) && h.Share.Cores.Overlaps(d.Allocs[i].Share.Cores) {
 			until := h.Until
 			if h.PreemptSuspended { // h preempted this job and resumes first
-				until = goesOn(d, k)
+				until = suspendedEnd(d, k)
 			}
 			if until == 0 {
 				return 0

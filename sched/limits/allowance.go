@@ -16,25 +16,25 @@ type MinUsage struct {
 }
 
 // NewMinUsage returns the compact form of a usage.
-func GlanceOf(least *accounting.InUse) MinUsage {
+func GlanceOf(usage *accounting.InUse) MinUsage {
 	others := uint64(0)
-	if least.MemoryMB+least.Billing > 0 {
-		others = untold
+	if usage.MemoryMB+usage.Billing > 0 {
+		others = unrepresentable
 	}
-	for _, a := range least.Others {
+	for _, a := range usage.Others {
 		others = max(others, a.Count)
 	}
-	return MinUsage{CPUs: narrow(least.CPUs), Nodes: narrow(least.Nodes), Others: narrow(others)}
+	return MinUsage{CPUs: saturate(usage.CPUs), Nodes: saturate(usage.Nodes), Others: saturate(others)}
 }
 
 // unrepresentable marks a MinUsage field whose value does not fit. QuickCheck then fails.
-const untold = math.MaxUint32
+const unrepresentable = math.MaxUint32
 
-func narrow(n uint64) uint32 { return uint32(min(n, untold)) }
+func saturate(n uint64) uint32 { return uint32(min(n, unrepresentable)) }
 
 // headroom caches the allowance of a numbered subject. Almost every job in a long queue needs
 // less.
-type slack struct {
+type headroom struct {
 	allowance
 	starts int // 1 + the number of starts when it was computed; 0 if never
 }
@@ -62,25 +62,25 @@ func (a amount) plus(b amount) amount {
 	return amount{a.jobs + b.jobs, a.cpus + b.cpus, a.nodes + b.nodes, a.others + b.others}
 }
 
-func (a amount) least(b amount) amount {
+func (a amount) min(b amount) amount {
 	return amount{min(a.jobs, b.jobs), min(a.cpus, b.cpus), min(a.nodes, b.nodes), min(a.others, b.others)}
 }
 
 // QuickCheck reports whether a job of a numbered subject certainly passes the limits at its
 // minimum usage. If it returns false, call CheckMinimum for the exact answer.
-func (l *Tracker) Lets(in Scope, payer uint32, want *MinUsage, limit job.Minutes) bool {
-	s := at(at(&l.slacks, int(in)), int(payer))
+func (l *Tracker) Lets(in Scope, subject uint32, want *MinUsage, limit job.Minutes) bool {
+	s := slot(slot(&l.headrooms, int(in)), int(subject))
 	if s.covers(&l.sum, want, limit) {
 		return true
 	}
 	if s.starts > l.starts {
 		return false
 	}
-	c := at(&l.compiled.payers[in], int(payer)).compiled
-	if c == nil || !c.admits() || !c.exact && l.checks[c] == nil {
+	c := slot(&l.cache.byNumber[in], int(subject)).subjectLimits
+	if c == nil || !c.onlyLimits() || !c.exact && l.checks[c] == nil {
 		return false
 	}
-	*s = slack{l.allowanceOf(c), l.starts + 1}
+	*s = headroom{l.computeAllowance(c), l.starts + 1}
 	return s.covers(&l.sum, want, limit)
 }
 
@@ -91,25 +91,25 @@ func (a *allowance) covers(started *amount, want *MinUsage, limit job.Minutes) b
 	fitsNodes := started.nodes+uint64(want.Nodes) <= a.upTo.nodes
 	fitsOthers := want.Others == 0 || started.others+uint64(want.Others) <= a.upTo.others
 	fits := fitsJobs && fitsCPUs && fitsNodes && fitsOthers
-	return fits && mayLast(a.wall, limit) && max(want.CPUs, want.Nodes, want.Others) != untold
+	return fits && withinWall(a.wall, limit) && max(want.CPUs, want.Nodes, want.Others) != unrepresentable
 }
 
 // computeAllowance returns what a subject's limits leave after the starts so far.
-func (l *Tracker) allowanceOf(c *compiled) allowance {
-	a := amount{plenty, plenty, plenty, plenty}
+func (l *Tracker) computeAllowance(c *subjectLimits) allowance {
+	a := amount{unbounded, unbounded, unbounded, unbounded}
 	for i := range c.list {
 		x := &c.list[i]
-		held := l.heldOf(x.count)
-		a = a.least(amount{left(x.jobs, held.Jobs), left(x.cpus, held.CPUs), left(x.nodes, held.Nodes), plenty})
+		held := l.usageAt(x.bucket)
+		a = a.min(amount{remaining(x.jobs, held.Jobs), remaining(x.cpus, held.CPUs), remaining(x.nodes, held.Nodes), unbounded})
 		for _, o := range x.others {
-			a.others = min(a.others, left(accounting.AtMost(o.Count), held.Get(o.Name)))
+			a.others = min(a.others, remaining(accounting.AtMost(o.Count), held.Get(o.Name)))
 		}
 	}
 	if c.exact {
 		return allowance{l.sum.plus(a), c.wall}
 	}
-	ample := &l.checks[c].ample
-	return allowance{l.sum.plus(a).least(ample.upTo), tighter(c.wall, ample.wall)}
+	ample := &l.checks[c].budget
+	return allowance{l.sum.plus(a).min(ample.upTo), tighter(c.wall, ample.wall)}
 }
 
 // tighter returns the lower of two bounds, either of which may be unset.
@@ -121,18 +121,18 @@ func tighter(a, b accounting.Bound) accounting.Bound {
 }
 
 // unbounded is larger than the total demand of all jobs.
-const plenty = 1 << 62
+const unbounded = 1 << 62
 
 // remaining returns how much can be added to held under a bound.
-func left(b accounting.Bound, held uint64) uint64 {
-	most, bounded := b.Get()
+func remaining(b accounting.Bound, held uint64) uint64 {
+	limit, bounded := b.Get()
 	switch {
 	case !bounded:
-		return plenty
-	case held >= most:
+		return unbounded
+	case held >= limit:
 		return 0
 	}
-	return most - held
+	return limit - held
 }
 
 // Demand is the summed usage of a job's runs, prepared for comparison with many other jobs.
@@ -149,8 +149,8 @@ func (l *Tracker) WantOf(runs []Run) *Want {
 		use := accounting.UseOf(r.Alloc)
 		w.sum.Add(&use)
 	}
-	k := l.ask(runs[0].Job, runs[0].Alloc.Partition, 0)
-	if c := &l.compiledFor(&k).counters; c.exact && len(runs) == 1 {
+	k := l.jobRequest(runs[0].Job, runs[0].Alloc.Partition, 0)
+	if c := &l.limitsForRequest(&k).counters; c.exact && len(runs) == 1 {
 		w.counters = c
 	}
 	return w
@@ -159,7 +159,9 @@ func (l *Tracker) WantOf(runs []Run) *Want {
 // AllowsAfter reports whether the limits would still let the Feasible job w start now after other
 // has started.
 func (l *Tracker) LetsBeside(w, other *Want) bool {
-	exceeded := func(x counter) bool { return x.count != nobody && x.passedBy(l.heldOf(x.count), &w.sum, &other.sum) }
+	exceeded := func(x counter) bool {
+		return x.bucket != perJobBucket && x.exceededBy(l.usageAt(x.bucket), &w.sum, &other.sum)
+	}
 	if w.counters != nil && !slices.ContainsFunc(w.counters.list, exceeded) {
 		return true
 	}
@@ -167,11 +169,11 @@ func (l *Tracker) LetsBeside(w, other *Want) bool {
 	for _, r := range other.Runs {
 		t = t.with(r, l.now)
 	}
-	return !t.refuses(w.Runs, l.now).Is()
+	return !t.check(w.Runs, l.now).Is()
 }
 
 // exceededBy reports whether held, a and b together exceed the counter's limits.
-func (x *counter) passedBy(held, a, b *accounting.InUse) bool {
+func (x *counter) exceededBy(held, a, b *accounting.InUse) bool {
 	return x.jobs.Passed(held.Jobs+a.Jobs+b.Jobs) || x.cpus.Passed(held.CPUs+a.CPUs+b.CPUs) || x.nodes.Passed(held.Nodes+a.Nodes+b.Nodes) ||
 		slices.ContainsFunc(x.others, func(o accounting.Amount) bool { return held.Get(o.Name)+a.Get(o.Name)+b.Get(o.Name) > o.Count })
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // subjectKey identifies the jobs to which the same limits apply.
-type payerKey struct {
+type subjectKey struct {
 	account, user, qos, partition string
 	granted                       bool
 }
@@ -19,34 +19,34 @@ type payerKey struct {
 // one passed, and fails if a smaller one failed. (A limit on resource-minutes may let a job pass
 // here; it is checked again with the allocation.) Starts only consume: a refusal stays valid, and
 // the amount that passed is reduced by all later starts.
-type checks struct {
-	passed  accounting.InUse // largest request known to pass
-	wall    job.Minutes      // its time limit
-	since   accounting.InUse // total usage of all starts at that time
-	starts  int              // number of starts at that time
-	valid   bool
-	narrow  bool             // the widened request failed, so do not try it again
-	refused accounting.InUse // smallest request known to fail
-	refWall job.Minutes
-	why     accounting.Refusal
-	strange accounting.Refusal // refusal for all jobs: no association, or usage above the threshold
-	ample   allowance          // see budgetAllowance
-	*compiled
+type checkCache struct {
+	passed         accounting.InUse // largest request known to pass
+	wall           job.Minutes      // its time limit
+	since          accounting.InUse // total usage of all starts at that time
+	starts         int              // number of starts at that time
+	valid          bool
+	wideFailed     bool             // the widened request failed, so do not try it again
+	refused        accounting.InUse // smallest request known to fail
+	refusedWall    job.Minutes
+	refusal        accounting.Refusal
+	blanketRefusal accounting.Refusal // refusal for all jobs: no association, or usage above the threshold
+	budget         allowance          // see budgetAllowance
+	*subjectLimits
 }
 
 // checkCached evaluates a request from the cache if possible, and otherwise against the limits.
-func (l *Tracker) bars(c *checks, k *accounting.LimitRequest) accounting.Refusal {
-	if c.strange.Is() {
-		return c.strange
+func (l *Tracker) checkCached(c *checkCache, k *accounting.LimitRequest) accounting.Refusal {
+	if c.blanketRefusal.Is() {
+		return c.blanketRefusal
 	}
-	if c.why.Is() && covers(&k.Want, &c.refused) && k.Wall >= c.refWall {
-		return c.why
+	if c.refusal.Is() && covers(&k.Want, &c.refused) && k.Wall >= c.refusedWall {
+		return c.refusal
 	}
 	if c.counters.exact {
-		if c.counters.pass(l, &k.Want, k.Wall) {
+		if c.counters.allow(l, &k.Want, k.Wall) {
 			return accounting.Refusal{}
 		}
-		return c.refuse(k, l.Rules.LimitsAtLeast(l, k))
+		return c.recordRefusal(k, l.Rules.LimitsAtLeast(l, k))
 	}
 	if c.valid && k.Wall <= c.wall {
 		if c.starts == l.starts {
@@ -61,40 +61,40 @@ func (l *Tracker) bars(c *checks, k *accounting.LimitRequest) accounting.Refusal
 			}
 		}
 	}
-	if !c.narrow {
+	if !c.wideFailed {
 		wide := *k
-		wide.Want = widened(&k.Want)
+		wide.Want = widen(&k.Want)
 		wide.Wall = job.Unlimited
 		if !l.Rules.LimitsAtLeast(l, &wide).Is() {
-			c.pass(&wide, l)
+			c.recordPass(&wide, l)
 			return accounting.Refusal{}
 		}
-		c.narrow = true
+		c.wideFailed = true
 	}
-	why := l.Rules.LimitsAtLeast(l, k)
-	if !why.Is() {
-		c.pass(k, l)
-		return why
+	refusal := l.Rules.LimitsAtLeast(l, k)
+	if !refusal.Is() {
+		c.recordPass(k, l)
+		return refusal
 	}
-	return c.refuse(k, why)
+	return c.recordRefusal(k, refusal)
 }
 
 // recordRefusal caches a refusal if it is the first or is for a smaller request than the cached
 // one.
-func (c *checks) refuse(k *accounting.LimitRequest, why accounting.Refusal) accounting.Refusal {
-	if why.Is() && (!c.why.Is() || covers(&c.refused, &k.Want) && k.Wall <= c.refWall) {
+func (c *checkCache) recordRefusal(k *accounting.LimitRequest, refusal accounting.Refusal) accounting.Refusal {
+	if refusal.Is() && (!c.refusal.Is() || covers(&c.refused, &k.Want) && k.Wall <= c.refusedWall) {
 		c.refused = k.Want
-		c.refWall = k.Wall
-		c.why = why
+		c.refusedWall = k.Wall
+		c.refusal = refusal
 	}
-	return why
+	return refusal
 }
 
 // recordPass caches a request that passed. It is merged with the cached one if no job has started
 // in between.
-func (c *checks) pass(k *accounting.LimitRequest, l *Tracker) {
+func (c *checkCache) recordPass(k *accounting.LimitRequest, l *Tracker) {
 	if c.valid && c.starts == l.starts {
-		c.passed = most(&c.passed, &k.Want)
+		c.passed = maxUsage(&c.passed, &k.Want)
 		c.wall = max(c.wall, k.Wall)
 		return
 	}
@@ -106,7 +106,7 @@ func (c *checks) pass(k *accounting.LimitRequest, l *Tracker) {
 }
 
 // maxUsage returns the element-wise maximum of two usages.
-func most(a, b *accounting.InUse) accounting.InUse {
+func maxUsage(a, b *accounting.InUse) accounting.InUse {
 	out := accounting.InUse{Jobs: max(a.Jobs, b.Jobs), CPUs: max(a.CPUs, b.CPUs), Nodes: max(a.Nodes, b.Nodes),
 		MemoryMB: max(a.MemoryMB, b.MemoryMB), Billing: max(a.Billing, b.Billing), Others: a.Others}
 	for _, x := range b.Others {
@@ -118,30 +118,30 @@ func most(a, b *accounting.InUse) accounting.InUse {
 }
 
 // cacheFor returns the check cache of a subject's limits, creating it if necessary.
-func (l *Tracker) checksOf(of *compiled, k *accounting.LimitRequest) *checks {
-	c := l.checks[of]
+func (l *Tracker) cacheFor(limits *subjectLimits, k *accounting.LimitRequest) *checkCache {
+	c := l.checks[limits]
 	if c == nil {
-		c = &checks{compiled: of, strange: of.stranger}
-		if of.threshold && !c.strange.Is() {
-			c.strange = l.Rules.Worthy(k)
+		c = &checkCache{subjectLimits: limits, blanketRefusal: limits.noAssociation}
+		if limits.threshold && !c.blanketRefusal.Is() {
+			c.blanketRefusal = l.Rules.Worthy(k)
 		}
-		if !of.exact && of.admits() {
-			c.ample = l.ampleFor(of, *k)
+		if !limits.exact && limits.onlyLimits() {
+			c.budget = l.budgetAllowance(limits, *k)
 		}
-		l.checks[of] = c
+		l.checks[limits] = c
 	}
 	return c
 }
 
 // budgetAllowance returns a generous allowance that the subject's limits on resource-minutes
 // permit, or an empty one. Most budgets are far from exhausted, so a few probes cover all jobs.
-func (l *Tracker) ampleFor(of *compiled, k accounting.LimitRequest) allowance {
+func (l *Tracker) budgetAllowance(limits *subjectLimits, k accounting.LimitRequest) allowance {
 	const day = 24 * 60
 	for _, try := range [...]struct{ each, minutes uint64 }{{1 << 16, 14 * day}, {1 << 13, 4 * day}, {1 << 10, 2 * day}} {
 		a := amount{try.each, try.each, try.each / 8, try.each / 8}
 		k.Wall = job.Minutes(try.minutes)
 		k.Want = accounting.InUse{Jobs: 1, CPUs: a.cpus, Nodes: a.nodes}
-		for _, name := range of.timed {
+		for _, name := range limits.timed {
 			if strings.Contains(name, "/") { // a GRES or license
 				k.Want.Others = k.Want.Others.With(name, a.others)
 			}
@@ -154,7 +154,7 @@ func (l *Tracker) ampleFor(of *compiled, k accounting.LimitRequest) allowance {
 }
 
 // widen returns a much larger request, whose success covers many similar jobs.
-func widened(u *accounting.InUse) accounting.InUse {
+func widen(u *accounting.InUse) accounting.InUse {
 	out := accounting.InUse{Jobs: u.Jobs + 64, CPUs: 4*u.CPUs + 1024, Nodes: 4*u.Nodes + 64, MemoryMB: u.MemoryMB, Billing: u.Billing}
 	for _, a := range u.Others {
 		out.Others = out.Others.With(a.Name, 4*a.Count+32)

@@ -12,9 +12,9 @@ import (
 
 // Over a long sequence of requests and starts, the cached checks give the same verdict as the full
 // rules, and QuickCheck never passes a job that the rules refuse.
-func TestChecksAgreeWithLimits(t *testing.T) {
-	let := 0
-	payer := &Subject{Number: 1, Account: "root", User: "root", QOS: "q"}
+func TestCheckCache_AgreesWithRules(t *testing.T) {
+	passed := 0
+	subject := &Subject{Number: 1, Account: "root", User: "root", QOS: "q"}
 	rapid.Check(t, func(rt *rapid.T) {
 		q := accounting.QOS{Limits: accounting.Limits{
 			GrpTRES: accounting.Amounts{{Name: "cpu", Count: rapid.Uint64Range(0, 40).Draw(rt, "cpus")}, {Name: "gres/gpu", Count: rapid.Uint64Range(0, 6).Draw(rt, "gpus")}},
@@ -30,13 +30,13 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 				k.Want.Others = k.Want.Others.With("gres/gpu", n)
 			}
 			want := l.Rules.StartAtLeast(l, &k)
-			got := l.bars(l.checksOf(l.compiledFor(&k), &k), &k)
+			got := l.checkCached(l.cacheFor(l.limitsForRequest(&k), &k), &k)
 			if got.Is() != want.Is() {
 				rt.Fatalf("%+v: the cache returned %v %q, the rules %v %q", k, got.Reason, got.Detail, want.Reason, want.Detail)
 			}
-			l.Bars(payer, &k.Want, k.Partition, k.Wall) // registers the subject for QuickCheck
-			if glance := GlanceOf(&k.Want); l.Lets(l.ScopeOf(k.Partition), 1, &glance, k.Wall) {
-				let++
+			l.Bars(subject, &k.Want, k.Partition, k.Wall) // registers the subject for QuickCheck
+			if compact := GlanceOf(&k.Want); l.Lets(l.ScopeOf(k.Partition), 1, &compact, k.Wall) {
+				passed++
 				if want.Is() {
 					rt.Fatalf("%+v passed QuickCheck, but the rules returned %v %q", k, want.Reason, want.Detail)
 				}
@@ -51,38 +51,38 @@ func TestChecksAgreeWithLimits(t *testing.T) {
 			}
 		}
 	})
-	if let == 0 {
+	if passed == 0 {
 		t.Error("no job passed QuickCheck")
 	}
 }
 
 // A job within the budget allowance also passes the limits on resource-minutes.
-func TestAllowancesStayWithinMinutes(t *testing.T) {
-	let, barred := 0, 0
+func TestBudgetAllowance_WithinLimits(t *testing.T) {
+	passed, barred := 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		var q accounting.QOS
 		on := rapid.SampledFrom([]*accounting.Amounts{&q.Limits.GrpTRESMins, &q.Limits.GrpTRESRunMins, &q.Limits.MaxTRESMins, &q.PerUser.TRESRunMins, &q.PerAccount.TRESRunMins}).Draw(rt, "limit")
 		*on = on.With(rapid.SampledFrom([]string{"cpu", "node", "gres/gpu"}).Draw(rt, "of"), 1<<rapid.IntRange(16, 32).Draw(rt, "minutes"))
 		l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(accounts.Book(t, q), []string{"limits", "safe"})}).Begin(0)
-		payer := &Subject{Number: 1, Account: "root", User: "root", QOS: "q"}
-		l.Bars(payer, &accounting.InUse{Jobs: 1}, "p", 1)
+		subject := &Subject{Number: 1, Account: "root", User: "root", QOS: "q"}
+		l.Bars(subject, &accounting.InUse{Jobs: 1}, "p", 1)
 		for range 30 {
 			some := func() uint64 { return 1 << rapid.IntRange(0, 18).Draw(rt, "bits") }
-			k := l.askFor(payer, "p")
+			k := l.subjectRequest(subject, "p")
 			k.Wall, k.Want = job.Minutes(some()), accounting.InUse{Jobs: 1, CPUs: some(), Nodes: some(), Others: accounting.Amounts{{Name: "gres/gpu", Count: some()}}}
-			glance := GlanceOf(&k.Want)
-			no := l.Rules.StartAtLeast(l, &k)
-			switch passes := l.Lets(l.ScopeOf("p"), 1, &glance, k.Wall); {
-			case passes && no.Is():
-				rt.Fatalf("%+v passed QuickCheck, but the rules returned %q", k, no.Detail)
+			compact := GlanceOf(&k.Want)
+			refusal := l.Rules.StartAtLeast(l, &k)
+			switch passes := l.Lets(l.ScopeOf("p"), 1, &compact, k.Wall); {
+			case passes && refusal.Is():
+				rt.Fatalf("%+v passed QuickCheck, but the rules returned %q", k, refusal.Detail)
 			case passes:
-				let++
-			case no.Is():
+				passed++
+			case refusal.Is():
 				barred++
 			}
 		}
 	})
-	if let == 0 || barred == 0 {
-		t.Errorf("%d passed QuickCheck and %d were refused; want some of each", let, barred)
+	if passed == 0 || barred == 0 {
+		t.Errorf("%d passed QuickCheck and %d were refused; want some of each", passed, barred)
 	}
 }

@@ -10,13 +10,13 @@ import (
 // across cycles while the partitions, policy and subject numbers are unchanged, and does not
 // affect the result. The zero value is ready to use.
 type Compiled struct {
-	registry *accounting.Registry
-	known    map[payerKey]*compiled
-	scopes   map[string]Scope   // by partition name
-	payers   [][]compiledPayer  // by scope and Subject.Number
-	counts   map[holder]int     // bucket numbers, assigned on first use
-	holders  []holder           // inverse of bucketIDs
-	addedTo  map[payerKey][]int // cache of bucketsCharged
+	registry  *accounting.Registry
+	bySubject map[subjectKey]*subjectLimits
+	scopes    map[string]Scope     // by partition name
+	byNumber  [][]numberedSubject  // by scope and Subject.Number
+	bucketIDs map[bucket]int       // bucket numbers, assigned on first use
+	buckets   []bucket             // inverse of bucketIDs
+	charged   map[subjectKey][]int // cache of bucketsCharged
 }
 
 // Scope identifies a set of partitions with identical limits. Scope 0 holds all partitions that
@@ -24,112 +24,112 @@ type Compiled struct {
 type Scope int
 
 // bucket identifies a usage total that limits apply to, such as that of one user in one QOS.
-type holder struct {
+type bucket struct {
 	accounting.UsageKey
-	below bool // for an account: include all subaccounts
+	subtree bool // for an account: include all subaccounts
 }
 
-func own(h accounting.UsageKey) holder { return holder{UsageKey: h} }
+func newBucket(h accounting.UsageKey) bucket { return bucket{UsageKey: h} }
 
-func accountOf(name string) holder {
-	return holder{accounting.UsageKey{Kind: accounting.HeldByAccount, Account: name}, true}
+func accountBucket(name string) bucket {
+	return bucket{accounting.UsageKey{Kind: accounting.HeldByAccount, Account: name}, true}
 }
 
 // perJobBucket is the always empty bucket of limits that apply to each job individually.
-const nobody = 0
+const perJobBucket = 0
 
 // reset empties the cache and binds it to a registry.
 func (c *Compiled) reset(registry *accounting.Registry) {
-	*c = Compiled{registry: registry, known: map[payerKey]*compiled{}, scopes: map[string]Scope{}, payers: make([][]compiledPayer, 1),
-		counts: map[holder]int{}, holders: make([]holder, nobody+1), addedTo: map[payerKey][]int{}}
+	*c = Compiled{registry: registry, bySubject: map[subjectKey]*subjectLimits{}, scopes: map[string]Scope{}, byNumber: make([][]numberedSubject, 1),
+		bucketIDs: map[bucket]int{}, buckets: make([]bucket, perJobBucket+1), charged: map[subjectKey][]int{}}
 }
 
 // bucketID returns the number of a bucket, assigning one on first use.
-func (c *Compiled) countOf(h holder) int {
-	n, known := c.counts[h]
+func (c *Compiled) bucketID(h bucket) int {
+	n, known := c.bucketIDs[h]
 	if !known {
-		n = len(c.holders)
-		c.counts[h] = n
-		c.holders = append(c.holders, h)
+		n = len(c.buckets)
+		c.bucketIDs[h] = n
+		c.buckets = append(c.buckets, h)
 	}
 	return n
 }
 
 // ScopeOf returns the scope of a partition.
 func (l *Tracker) ScopeOf(partition string) Scope {
-	c := l.compiled
+	c := l.cache
 	scope, known := c.scopes[partition]
 	if known {
 		return scope
 	}
-	if l.partQOS(partition) != "" || slices.ContainsFunc(c.registry.Assocs, func(a *accounting.Association) bool { return a.Partition == partition }) {
-		scope = Scope(len(c.payers))
-		c.payers = append(c.payers, nil)
+	if l.partitionQOS(partition) != "" || slices.ContainsFunc(c.registry.Assocs, func(a *accounting.Association) bool { return a.Partition == partition }) {
+		scope = Scope(len(c.byNumber))
+		c.byNumber = append(c.byNumber, nil)
 	}
 	c.scopes[partition] = scope
 	return scope
 }
 
 // numberedSubject is a cache slot for the limits of a numbered subject.
-type compiledPayer struct {
+type numberedSubject struct {
 	*Subject
-	*compiled
+	*subjectLimits
 }
 
 // limitsForSubject returns the compiled limits of a subject in a partition.
-func (l *Tracker) compiledOf(p *Subject, partition string) *compiled {
+func (l *Tracker) limitsForSubject(p *Subject, partition string) *subjectLimits {
 	scope := l.ScopeOf(partition)
-	known := at(&l.compiled.payers[scope], p.Number)
+	known := slot(&l.cache.byNumber[scope], p.Number)
 	if known.Subject == p {
-		return known.compiled
+		return known.subjectLimits
 	}
-	k := l.askFor(p, partition)
-	found := l.compiledFor(&k)
+	k := l.subjectRequest(p, partition)
+	found := l.limitsForRequest(&k)
 	if p.Number != 0 {
-		*known = compiledPayer{p, found}
+		*known = numberedSubject{p, found}
 	}
 	return found
 }
 
 // slot returns a pointer to the element at index, growing the slice if necessary.
-func at[T any](list *[]T, place int) *T {
-	if place >= len(*list) {
-		*list = append(*list, make([]T, place+1-len(*list))...)
+func slot[T any](list *[]T, index int) *T {
+	if index >= len(*list) {
+		*list = append(*list, make([]T, index+1-len(*list))...)
 	}
-	return &(*list)[place]
+	return &(*list)[index]
 }
 
 // subjectLimits are the compiled limits of one subject in one scope.
-type compiled struct {
+type subjectLimits struct {
 	counters
-	threshold bool               // the QOS has EnforceUsageThreshold
-	stranger  accounting.Refusal // set if the subject has no valid association
-	foreseen  uint64             // minimum priority for a backfill reservation
-	shared    []int              // see Tracker.SharedBuckets
-	timed     []string           // TRES whose resource-minutes are limited
+	threshold          bool               // the QOS has EnforceUsageThreshold
+	noAssociation      accounting.Refusal // set if the subject has no valid association
+	minReservePriority uint64             // minimum priority for a backfill reservation
+	shared             []int              // see Tracker.SharedBuckets
+	timed              []string           // TRES whose resource-minutes are limited
 }
 
 // onlyLimits reports whether limits are the only checks that the subject's jobs must pass.
-func (c *compiled) admits() bool { return !c.threshold && !c.stranger.Is() }
+func (c *subjectLimits) onlyLimits() bool { return !c.threshold && !c.noAssociation.Is() }
 
 // limitsForRequest returns the compiled limits that apply to a request, compiling them on first
 // use.
-func (l *Tracker) compiledFor(k *accounting.LimitRequest) *compiled {
-	key := payerKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.Granted}
+func (l *Tracker) limitsForRequest(k *accounting.LimitRequest) *subjectLimits {
+	key := subjectKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.Granted}
 	if l.ScopeOf(k.Partition) != 0 {
 		key.partition = k.Partition
 	}
-	c := l.compiled.known[key]
+	c := l.cache.bySubject[key]
 	if c == nil {
 		c = l.compile(k)
-		l.compiled.known[key] = c
+		l.cache.bySubject[key] = c
 	}
 	return c
 }
 
 // compile collects the limits that accounting.Rules evaluates for a request.
-func (l *Tracker) compile(k *accounting.LimitRequest) *compiled {
-	c := &compiled{stranger: l.Rules.Member(k), counters: counters{exact: true}, foreseen: l.Rules.LeastForeseen(k)}
+func (l *Tracker) compile(k *accounting.LimitRequest) *subjectLimits {
+	c := &subjectLimits{noAssociation: l.Rules.Member(k), counters: counters{exact: true}, minReservePriority: l.Rules.LeastForeseen(k)}
 	if q := l.Rules.Book.QOSNamed(k.QOS); q != nil {
 		c.threshold = q.Flags.Has(accounting.EnforceUsageThreshold)
 	}
@@ -137,40 +137,40 @@ func (l *Tracker) compile(k *accounting.LimitRequest) *compiled {
 		return c
 	}
 	for v := range l.Rules.Levels(k) {
-		all := l.compiled.countOf(holderOf(&v))
-		c.level(&v.Limits, all)
+		all := l.cache.bucketID(levelBucket(&v))
+		c.addLevel(&v.Limits, all)
 		if v.QOS == nil {
-			c.add(all, v.Limits.MaxJobs, nil)
+			c.addCounter(all, v.Limits.MaxJobs, nil)
 			continue
 		}
-		c.part(&v.QOS.PerAccount, l.compiled.countOf(own(accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: v.QOS.Name, Account: k.Account})))
-		c.part(&v.QOS.PerUser, l.compiled.countOf(own(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: v.QOS.Name, User: k.User})))
+		c.addQOSPart(&v.QOS.PerAccount, l.cache.bucketID(newBucket(accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: v.QOS.Name, Account: k.Account})))
+		c.addQOSPart(&v.QOS.PerUser, l.cache.bucketID(newBucket(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: v.QOS.Name, User: k.User})))
 	}
 	return c
 }
 
 // levelBucket returns the bucket of all jobs under an association or QOS.
-func holderOf(v *accounting.Level) holder {
+func levelBucket(v *accounting.Level) bucket {
 	switch a := v.Assoc; {
 	case v.QOS != nil:
-		return own(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: v.QOS.Name})
+		return newBucket(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: v.QOS.Name})
 	case a.User == "":
-		return accountOf(a.Account)
+		return accountBucket(a.Account)
 	case a.Partition != "":
-		return own(accounting.UsageKey{Kind: accounting.HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
+		return newBucket(accounting.UsageKey{Kind: accounting.HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
 	default:
-		return own(accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User})
+		return newBucket(accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User})
 	}
 }
 
 // addLevel adds the limits that associations and QOS have in common. all is the bucket of the
 // level's jobs.
-func (c *compiled) level(l *accounting.Limits, all int) {
+func (c *subjectLimits) addLevel(l *accounting.Limits, all int) {
 	c.wall = tighter(c.wall, l.MaxWall)
-	c.add(nobody, 0, l.MaxTRES)
-	c.add(all, l.GrpJobs, l.GrpTRES)
+	c.addCounter(perJobBucket, 0, l.MaxTRES)
+	c.addCounter(all, l.GrpJobs, l.GrpTRES)
 	c.exact = c.exact && l.GrpWall == 0
-	c.minutes(slices.Concat(l.GrpTRESMins, l.MaxTRESMins, l.GrpTRESRunMins))
+	c.addMinuteLimits(slices.Concat(l.GrpTRESMins, l.MaxTRESMins, l.GrpTRESRunMins))
 	limitsJobs := l.GrpJobs != 0 || l.MaxJobs != 0 || l.GrpWall != 0
 	if limitsJobs || len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) > 0 {
 		c.shared = append(c.shared, all)
@@ -178,16 +178,16 @@ func (c *compiled) level(l *accounting.Limits, all int) {
 }
 
 // addQOSPart adds a QOS's per-user or per-account limits.
-func (c *compiled) part(p *accounting.Part, count int) {
-	c.add(count, p.Jobs, p.TRES)
-	c.minutes(p.TRESRunMins)
+func (c *subjectLimits) addQOSPart(p *accounting.Part, bucketID int) {
+	c.addCounter(bucketID, p.Jobs, p.TRES)
+	c.addMinuteLimits(p.TRESRunMins)
 	if p.Jobs != 0 || len(p.TRES)+len(p.TRESRunMins) > 0 {
-		c.shared = append(c.shared, count)
+		c.shared = append(c.shared, bucketID)
 	}
 }
 
 // addMinuteLimits records limits on resource-minutes, which counters cannot express.
-func (c *compiled) minutes(limits accounting.Amounts) {
+func (c *subjectLimits) addMinuteLimits(limits accounting.Amounts) {
 	for _, a := range limits {
 		c.exact = false
 		c.timed = append(c.timed, a.Name)
@@ -195,8 +195,8 @@ func (c *compiled) minutes(limits accounting.Amounts) {
 }
 
 // addCounter adds a counter for a bucket if it has any limits.
-func (c *compiled) add(count int, jobs accounting.Bound, amounts accounting.Amounts) {
+func (c *subjectLimits) addCounter(bucketID int, jobs accounting.Bound, amounts accounting.Amounts) {
 	if jobs != 0 || len(amounts) > 0 {
-		c.list = append(c.list, newCounter(count, jobs, amounts))
+		c.list = append(c.list, newCounter(bucketID, jobs, amounts))
 	}
 }

@@ -17,14 +17,14 @@ type counters struct {
 // counter holds the limits on one bucket. CPU and node limits have their own fields because every
 // job needs them.
 type counter struct {
-	count             int // see Cache.bucketIDs
+	bucket            int // see Cache.bucketIDs
 	jobs, cpus, nodes accounting.Bound
 	others            accounting.Amounts
 }
 
 // newCounter returns a counter for a job limit and TRES limits.
-func newCounter(count int, jobs accounting.Bound, amounts accounting.Amounts) counter {
-	c := counter{count: count, jobs: jobs}
+func newCounter(bucketID int, jobs accounting.Bound, amounts accounting.Amounts) counter {
+	c := counter{bucket: bucketID, jobs: jobs}
 	for _, a := range amounts {
 		switch a.Name {
 		case "cpu":
@@ -39,7 +39,7 @@ func newCounter(count int, jobs accounting.Bound, amounts accounting.Amounts) co
 }
 
 // withinWall reports whether a time limit satisfies a MaxWall bound. A limit of 0 is exempt.
-func mayLast(wall accounting.Bound, limit job.Minutes) bool {
+func withinWall(wall accounting.Bound, limit job.Minutes) bool {
 	n, bounded := wall.Get()
 	if !bounded || limit == 0 {
 		return true
@@ -49,12 +49,12 @@ func mayLast(wall accounting.Bound, limit job.Minutes) bool {
 
 // allow reports whether a job with the given minimum usage passes all counters. Resources that it
 // does not request are not checked.
-func (c *counters) pass(l *Tracker, least *accounting.InUse, limit job.Minutes) bool {
-	if !mayLast(c.wall, limit) {
+func (c *counters) allow(l *Tracker, usage *accounting.InUse, limit job.Minutes) bool {
+	if !withinWall(c.wall, limit) {
 		return false
 	}
 	for i := range c.list {
-		if x := &c.list[i]; !x.pass(l.heldOf(x.count), least) {
+		if x := &c.list[i]; !x.allows(l.usageAt(x.bucket), usage) {
 			return false
 		}
 	}
@@ -62,17 +62,17 @@ func (c *counters) pass(l *Tracker, least *accounting.InUse, limit job.Minutes) 
 }
 
 // allows reports whether a job with the given minimum usage fits on top of held.
-func (x *counter) pass(held, least *accounting.InUse) bool {
-	tooManyCPUs := least.CPUs > 0 && x.cpus.Passed(held.CPUs+least.CPUs)
-	tooManyNodes := least.Nodes > 0 && x.nodes.Passed(held.Nodes+least.Nodes)
+func (x *counter) allows(held, usage *accounting.InUse) bool {
+	tooManyCPUs := usage.CPUs > 0 && x.cpus.Passed(held.CPUs+usage.CPUs)
+	tooManyNodes := usage.Nodes > 0 && x.nodes.Passed(held.Nodes+usage.Nodes)
 	if x.jobs.Passed(held.Jobs+1) || tooManyCPUs || tooManyNodes {
 		return false
 	}
-	if len(least.Others) == 0 && least.MemoryMB == 0 && least.Billing == 0 {
+	if len(usage.Others) == 0 && usage.MemoryMB == 0 && usage.Billing == 0 {
 		return true
 	}
 	for _, a := range x.others {
-		if want := least.Get(a.Name); want > 0 && held.Get(a.Name)+want > a.Count {
+		if want := usage.Get(a.Name); want > 0 && held.Get(a.Name)+want > a.Count {
 			return false
 		}
 	}

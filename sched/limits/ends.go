@@ -22,26 +22,26 @@ type Group struct {
 }
 
 // jobEnd is the time at which a job stops counting against limits, FarFuture at the latest.
-type ending struct {
+type jobEnd struct {
 	Run
 	At, began job.Time
 	id        job.ID
-	place     int               // 1-based position among this cycle's starts; distinguishes array tasks
-	counts    []int             // buckets that the job is charged to
+	seq       int               // 1-based position among this cycle's starts; distinguishes array tasks
+	buckets   []int             // buckets that the job is charged to
 	use       *accounting.InUse // its usage; nil until computed
 }
 
 // compare orders jobs by end time. Jobs without a time limit are assumed to end in start order, so
 // that a forecast never waits for one that started later.
-func (e *ending) compare(o *ending) int {
+func (e *jobEnd) compare(o *jobEnd) int {
 	if e.At != o.At {
 		return cmp.Compare(e.At, o.At)
 	}
-	return cmp.Or(cmp.Compare(e.began, o.began), cmp.Compare(e.id, o.id), cmp.Compare(e.place, o.place))
+	return cmp.Or(cmp.Compare(e.began, o.began), cmp.Compare(e.id, o.id), cmp.Compare(e.seq, o.seq))
 }
 
 // usage returns the usage that the job is charged with.
-func (e *ending) counted(now job.Time) *accounting.InUse {
+func (e *jobEnd) usage(now job.Time) *accounting.InUse {
 	use := accounting.UseOf(e.Alloc)
 	times := &e.Job.Times
 	switch {
@@ -57,27 +57,27 @@ func (e *ending) counted(now job.Time) *accounting.InUse {
 
 // endIndex lists the job ends in each bucket, for the thousands of forecasts that a cycle may
 // make. A bucket's jobs are read only when it is first queried.
-type endings struct {
-	under []countEndings // by bucket; nil until first use
-	runs  int            // how many of this cycle's starts are indexed
+type endIndex struct {
+	byBucket []bucketEnds // by bucket; nil until first use
+	runs     int          // how many of this cycle's starts are indexed
 }
 
-type countEndings struct {
-	sorted []*ending
-	more   []*endingGroup // not yet merged into sorted
+type bucketEnds struct {
+	sorted   []*jobEnd
+	unmerged []*endGroup // not yet merged into sorted
 }
 
 // endGroup is a JobGroup or a single start of this cycle.
-type endingGroup struct {
-	ends   iter.Seq2[*job.Job, job.Time] // nil once list has been built from it
-	counts []int
-	list   []*ending
+type endGroup struct {
+	ends    iter.Seq2[*job.Job, job.Time] // nil once list has been built from it
+	buckets []int
+	list    []*jobEnd
 }
 
-func (g *endingGroup) all() []*ending {
+func (g *endGroup) all() []*jobEnd {
 	if g.ends != nil {
 		for j, end := range g.ends {
-			g.list = append(g.list, &ending{Run: Run{Job: j, Alloc: j.Alloc}, At: min(end, Someday), began: j.Times.Start, id: j.ID, counts: g.counts})
+			g.list = append(g.list, &jobEnd{Run: Run{Job: j, Alloc: j.Alloc}, At: min(end, Someday), began: j.Times.Start, id: j.ID, buckets: g.buckets})
 		}
 		g.ends = nil
 	}
@@ -85,56 +85,56 @@ func (g *endingGroup) all() []*ending {
 }
 
 // inOrder returns the bucket's jobs sorted by end time.
-func (c *countEndings) inOrder() []*ending {
+func (c *bucketEnds) inOrder() []*jobEnd {
 	if c.sorted == nil {
-		for _, g := range c.more {
+		for _, g := range c.unmerged {
 			c.sorted = append(c.sorted, g.all()...)
 		}
-		slices.SortFunc(c.sorted, (*ending).compare)
-		c.more = nil
+		slices.SortFunc(c.sorted, (*jobEnd).compare)
+		c.unmerged = nil
 	}
-	for ; len(c.more) > 0; c.more = c.more[1:] { // jobs started since the last call
-		at, _ := slices.BinarySearchFunc(c.sorted, c.more[0].list[0], (*ending).compare)
-		c.sorted = slices.Insert(c.sorted, at, c.more[0].list[0])
+	for ; len(c.unmerged) > 0; c.unmerged = c.unmerged[1:] { // jobs started since the last call
+		at, _ := slices.BinarySearchFunc(c.sorted, c.unmerged[0].list[0], (*jobEnd).compare)
+		c.sorted = slices.Insert(c.sorted, at, c.unmerged[0].list[0])
 	}
 	return c.sorted
 }
 
 // updateEndIndex builds the index if necessary and adds this cycle's latest starts.
-func (l *Tracker) gather(running Running) {
-	if l.endings.under == nil {
-		l.endings.under = make([]countEndings, len(l.compiled.holders))
+func (l *Tracker) updateEndIndex(running Running) {
+	if l.ends.byBucket == nil {
+		l.ends.byBucket = make([]bucketEnds, len(l.cache.buckets))
 		for _, g := range running() {
-			l.newGroup(g.Like, g.Like.Alloc.Partition).ends = g.Ends
+			l.newEndGroup(g.Like, g.Like.Alloc.Partition).ends = g.Ends
 		}
 	}
-	for i := &l.endings.runs; *i < len(l.runs); *i++ {
+	for i := &l.ends.runs; *i < len(l.runs); *i++ {
 		r := l.runs[*i]
-		g := l.newGroup(r.Job, r.Alloc.Partition)
-		g.list = []*ending{{Run: r, At: cmp.Or(limitEnd(l.now, r.Limit), Someday), began: l.now, id: r.Job.ID, place: *i + 1, counts: g.counts}}
+		g := l.newEndGroup(r.Job, r.Alloc.Partition)
+		g.list = []*jobEnd{{Run: r, At: cmp.Or(limitEnd(l.now, r.Limit), Someday), began: l.now, id: r.Job.ID, seq: *i + 1, buckets: g.buckets}}
 	}
 }
 
 // newEndGroup adds an empty group to every bucket that a job is charged to in a partition.
-func (l *Tracker) newGroup(j *job.Job, partition string) *endingGroup {
-	g := &endingGroup{counts: l.countsOf(j, partition)}
-	for _, count := range g.counts {
-		c := at(&l.endings.under, count)
-		c.more = append(c.more, g)
+func (l *Tracker) newEndGroup(j *job.Job, partition string) *endGroup {
+	g := &endGroup{buckets: l.bucketsCharged(j, partition)}
+	for _, bucketID := range g.buckets {
+		c := slot(&l.ends.byBucket, bucketID)
+		c.unmerged = append(c.unmerged, g)
 	}
 	return g
 }
 
 // endsIn yields the jobs charged to any of the buckets, in order of their end times.
-func (l *Tracker) endingsUnder(counts []int, running Running) iter.Seq[*ending] {
-	l.gather(running)
-	lists := make([][]*ending, len(counts))
-	for i, count := range counts {
-		lists[i] = at(&l.endings.under, count).inOrder()
+func (l *Tracker) endsIn(bucketIDs []int, running Running) iter.Seq[*jobEnd] {
+	l.updateEndIndex(running)
+	lists := make([][]*jobEnd, len(bucketIDs))
+	for i, bucketID := range bucketIDs {
+		lists[i] = slot(&l.ends.byBucket, bucketID).inOrder()
 	}
-	return func(yield func(*ending) bool) {
+	return func(yield func(*jobEnd) bool) {
 		for {
-			var first *ending
+			var first *jobEnd
 			for _, list := range lists {
 				if len(list) > 0 && (first == nil || list[0].compare(first) < 0) {
 					first = list[0]

@@ -18,42 +18,42 @@ type Run struct {
 // other jobs in a partition. An account's bucket includes its subaccounts. The caller must not
 // modify the slice.
 func (l *Tracker) Shared(p *Subject, partition string) []int {
-	return l.compiledOf(p, partition).shared
+	return l.limitsForSubject(p, partition).shared
 }
 
 // tally is a hypothetical usage of some buckets. All other buckets are empty.
 type tally struct {
-	ledger *Tracker
-	counts []int
-	held   []accounting.InUse
-	later  bool // evaluate budgets after one half-life of usage decay
+	tracker    *Tracker
+	buckets    []int
+	held       []accounting.InUse
+	afterDecay bool // evaluate budgets after one half-life of usage decay
 }
 
 // emptyTally returns a tally with no usage for the buckets that limit the runs.
 func (l *Tracker) emptyTally(runs []Run) *tally {
-	t := &tally{ledger: l}
+	t := &tally{tracker: l}
 	for _, r := range runs {
-		payer := PayerOf(r.Job)
-		t.counts = append(t.counts, l.Shared(&payer, r.Alloc.Partition)...)
+		subject := PayerOf(r.Job)
+		t.buckets = append(t.buckets, l.Shared(&subject, r.Alloc.Partition)...)
 	}
-	t.held = make([]accounting.InUse, len(t.counts))
+	t.held = make([]accounting.InUse, len(t.buckets))
 	return t
 }
 
 // tallyNow is like emptyTally with the current usage, including this cycle's starts.
 func (l *Tracker) tallyNow(runs []Run) *tally {
 	t := l.emptyTally(runs)
-	for i, count := range t.counts {
-		t.held[i] = l.heldOf(count).Clone()
+	for i, bucketID := range t.buckets {
+		t.held[i] = l.usageAt(bucketID).Clone()
 	}
 	return t
 }
 
 // Use implements accounting.Uses.
-func (t *tally) Use(h accounting.UsageKey) accounting.InUse { return t.heldBy(own(h)) }
+func (t *tally) Use(h accounting.UsageKey) accounting.InUse { return t.usageOf(newBucket(h)) }
 
-func (t *tally) heldBy(h holder) accounting.InUse {
-	if i := slices.IndexFunc(t.counts, func(n int) bool { return t.ledger.compiled.holders[n] == h }); i >= 0 {
+func (t *tally) usageOf(h bucket) accounting.InUse {
+	if i := slices.IndexFunc(t.buckets, func(n int) bool { return t.tracker.cache.buckets[n] == h }); i >= 0 {
 		return t.held[i]
 	}
 	return accounting.InUse{}
@@ -61,16 +61,16 @@ func (t *tally) heldBy(h holder) accounting.InUse {
 
 // Below implements accounting.Totals.
 func (t *tally) Below(account string) accounting.InUse {
-	return t.heldBy(accountOf(account))
+	return t.usageOf(accountBucket(account))
 }
 
 // with returns a copy of the tally in which r has started at the given time.
 func (t *tally) with(r Run, start job.Time) *tally {
-	next := &tally{t.ledger, t.counts, slices.Clone(t.held), t.later}
+	next := &tally{t.tracker, t.buckets, slices.Clone(t.held), t.afterDecay}
 	use := accounting.UseOf(r.Alloc).EndingAt(limitEnd(start, r.Limit))
-	adds := t.ledger.countsOf(r.Job, r.Alloc.Partition)
-	for i, count := range t.counts {
-		if slices.Contains(adds, count) {
+	adds := t.tracker.bucketsCharged(r.Job, r.Alloc.Partition)
+	for i, bucketID := range t.buckets {
+		if slices.Contains(adds, bucketID) {
 			next.held[i] = t.held[i].Plus(&use)
 		}
 	}
@@ -78,16 +78,16 @@ func (t *tally) with(r Run, start job.Time) *tally {
 }
 
 // check returns why the runs may not start together at the given time, or a zero Refusal.
-func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
+func (t *tally) check(runs []Run, start job.Time) accounting.Refusal {
 	for i, r := range runs {
 		if i > 0 {
 			t = t.with(runs[i-1], start)
 		}
-		k := t.ledger.askOf(r)
+		k := t.tracker.runRequest(r)
 		k.Now = start
-		k.AfterHalfLife = t.later
-		if no := t.ledger.Rules.Start(t, &k); no.Is() {
-			return no
+		k.AfterHalfLife = t.afterDecay
+		if refusal := t.tracker.Rules.Start(t, &k); refusal.Is() {
+			return refusal
 		}
 	}
 	return accounting.Refusal{}
@@ -95,14 +95,14 @@ func (t *tally) refuses(runs []Run, start job.Time) accounting.Refusal {
 
 // exceedsCounters reports whether the job's counters already show that check would fail. It is
 // much faster than check.
-func (t *tally) isShortOf(w *Want) bool {
+func (t *tally) exceedsCounters(w *Want) bool {
 	if w.counters == nil {
 		return false
 	}
 	judged := accounting.Judged(w.Runs[0].Job.Request, w.sum)
 	for k := range w.counters.list {
 		x := &w.counters.list[k]
-		if i := slices.Index(t.counts, x.count); i >= 0 && !x.pass(&t.held[i], &judged) {
+		if i := slices.Index(t.buckets, x.bucket); i >= 0 && !x.allows(&t.held[i], &judged) {
 			return true
 		}
 	}
@@ -110,8 +110,8 @@ func (t *tally) isShortOf(w *Want) bool {
 }
 
 // affectedBy reports whether a job in a partition is charged to any of the tally's buckets.
-func (t *tally) concerns(j *job.Job, partition string) bool {
-	return slices.ContainsFunc(t.ledger.countsOf(j, partition), func(n int) bool { return slices.Contains(t.counts, n) })
+func (t *tally) affectedBy(j *job.Job, partition string) bool {
+	return slices.ContainsFunc(t.tracker.bucketsCharged(j, partition), func(n int) bool { return slices.Contains(t.buckets, n) })
 }
 
 // CheckStarts is like CheckStart for runs that start together.
@@ -119,21 +119,21 @@ func (l *Tracker) HoldsAll(runs []Run) accounting.Refusal {
 	if r := runs[0]; len(runs) == 1 {
 		return l.Holds(r.Job, r.Alloc, r.Limit)
 	}
-	return l.tallyNow(runs).refuses(runs, l.now)
+	return l.tallyNow(runs).check(runs, l.now)
 }
 
 // CheckStartsAfter is like CheckStarts, assuming that others, of any subject, have started first.
 func (l *Tracker) HoldsAfter(others, runs []Run) accounting.Refusal {
-	if no := l.HoldsAll(runs); no.Is() || len(others) == 0 {
-		return no
+	if refusal := l.HoldsAll(runs); refusal.Is() || len(others) == 0 {
+		return refusal
 	}
 	t := l.tallyNow(runs)
 	for _, r := range others {
-		if t.concerns(r.Job, r.Alloc.Partition) {
+		if t.affectedBy(r.Job, r.Alloc.Partition) {
 			t = t.with(r, l.now)
 		}
 	}
-	return t.refuses(runs, l.now)
+	return t.check(runs, l.now)
 }
 
 // Feasible reports whether the limits would let the runs start together on an otherwise idle
@@ -141,13 +141,13 @@ func (l *Tracker) HoldsAfter(others, runs []Run) accounting.Refusal {
 // whole budget does not block its account for months.
 func (l *Tracker) Possible(runs []Run) bool {
 	t := l.emptyTally(runs)
-	t.later = l.Rules.Safe
-	return !t.refuses(runs, l.now).Is()
+	t.afterDecay = l.Rules.Safe
+	return !t.check(runs, l.now).Is()
 }
 
 // AwaitsDecay reports whether Feasible runs can start only after past usage has decayed.
 func (l *Tracker) AwaitsDecay(runs []Run) bool {
-	return l.Rules.Safe && l.emptyTally(runs).refuses(runs, l.now).Is()
+	return l.Rules.Safe && l.emptyTally(runs).check(runs, l.now).Is()
 }
 
 // CheckBudget returns a refusal if start would leave too little of a resource-minutes budget for
@@ -156,26 +156,26 @@ func (l *Tracker) Outspends(start, waiting *Want) accounting.Refusal {
 	if !l.Rules.Safe || waiting.counters != nil { // a job with exact counters has no budget
 		return accounting.Refusal{}
 	}
-	a := l.askOf(start.Runs[0])
-	b := l.askOf(waiting.Runs[0])
+	a := l.runRequest(start.Runs[0])
+	b := l.runRequest(waiting.Runs[0])
 	a.Want = accounting.Judged(start.Runs[0].Job.Request, start.sum)
 	b.Want = accounting.Judged(waiting.Runs[0].Job.Request, waiting.sum)
 	return l.Rules.Outspends(l, &a, &b)
 }
 
-func (l *Tracker) askOf(r Run) accounting.LimitRequest {
-	k := l.ask(r.Job, r.Alloc.Partition, r.Limit)
+func (l *Tracker) runRequest(r Run) accounting.LimitRequest {
+	k := l.jobRequest(r.Job, r.Alloc.Partition, r.Limit)
 	k.Want = accounting.Judged(r.Job.Request, accounting.UseOf(r.Alloc))
 	return k
 }
 
 // release removes an ended job's usage from the tally.
-func (t *tally) end(e *ending) {
+func (t *tally) release(e *jobEnd) {
 	if e.use == nil {
-		e.use = e.counted(t.ledger.now)
+		e.use = e.usage(t.tracker.now)
 	}
-	for i, count := range t.counts {
-		if slices.Contains(e.counts, count) {
+	for i, bucketID := range t.buckets {
+		if slices.Contains(e.buckets, bucketID) {
 			t.held[i].Remove(e.use)
 		}
 	}
@@ -184,24 +184,24 @@ func (t *tally) end(e *ending) {
 // Forecast is the time at which limits will allow a pending job to start, and the usage at that
 // time.
 type Forecast struct {
-	Start job.Time // FarFuture if it waits for jobs without a time limit
-	wants []Run
-	then  *tally
-	known int // how many of this cycle's starts are included
+	Start     job.Time // FarFuture if it waits for jobs without a time limit
+	runs      []Run
+	usage     *tally
+	numStarts int // how many of this cycle's starts are included
 }
 
 // Forecast returns the earliest time, not before from, at which enough jobs have ended for the
 // runs to pass their limits. The runs must be Feasible.
 func (l *Tracker) Forecast(wants []Run, from job.Time, running Running) *Forecast {
 	want := l.WantOf(wants)
-	f := &Forecast{Start: from, wants: wants, then: l.tallyNow(wants), known: len(l.runs)}
-	for e := range l.endingsUnder(f.then.counts, running) {
+	f := &Forecast{Start: from, runs: wants, usage: l.tallyNow(wants), numStarts: len(l.runs)}
+	for e := range l.endsIn(f.usage.buckets, running) {
 		advancesTime := e.At > f.Start || e.At == Someday
-		if advancesTime && !f.then.isShortOf(want) && !f.then.refuses(wants, f.Start).Is() {
+		if advancesTime && !f.usage.exceedsCounters(want) && !f.usage.check(wants, f.Start).Is() {
 			break
 		}
 		f.Start = max(f.Start, e.At)
-		f.then.end(e)
+		f.usage.release(e)
 	}
 	return f
 }
@@ -209,25 +209,25 @@ func (l *Tracker) Forecast(wants []Run, from job.Time, running Running) *Forecas
 // DelayedBy returns the limit that would block the pending job at f.Start if the runs started now,
 // or a zero Refusal.
 func (f *Forecast) DelayedBy(runs []Run) accounting.Refusal {
-	all := f.then.ledger.runs
-	f.then = f.after(all[f.known:])
-	f.known = len(all)
+	all := f.usage.tracker.runs
+	f.usage = f.after(all[f.numStarts:])
+	f.numStarts = len(all)
 	t := f.after(runs)
-	if t == f.then {
+	if t == f.usage {
 		return accounting.Refusal{}
 	}
-	no := t.refuses(f.wants, f.Start)
-	if no.Is() && no == f.then.refuses(f.wants, f.Start) { // already exceeded by a start whose QOS overrides the limit
+	refusal := t.check(f.runs, f.Start)
+	if refusal.Is() && refusal == f.usage.check(f.runs, f.Start) { // already exceeded by a start whose QOS overrides the limit
 		return accounting.Refusal{}
 	}
-	return no
+	return refusal
 }
 
 // after returns the usage at f.Start if the runs start now.
 func (f *Forecast) after(runs []Run) *tally {
-	t, now := f.then, f.then.ledger.now
+	t, now := f.usage, f.usage.tracker.now
 	for _, r := range runs {
-		if end := limitEnd(now, r.Limit); (end == 0 || end > f.Start) && t.concerns(r.Job, r.Alloc.Partition) {
+		if end := limitEnd(now, r.Limit); (end == 0 || end > f.Start) && t.affectedBy(r.Job, r.Alloc.Partition) {
 			t = t.with(r, now)
 		}
 	}

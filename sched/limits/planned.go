@@ -10,12 +10,12 @@ import (
 // Reservations checks the backfill reservations of one cycle against each other under the limits
 // on concurrent usage. Running jobs are not counted. The zero value is empty.
 type Planned struct {
-	byCount map[int]*plannedUnder // see Cache.bucketIDs
+	byBucket map[int]*bucketReservations // see Cache.bucketIDs
 }
 
 // bucketReservations are the reservations charged to one bucket.
-type plannedUnder struct {
-	list []stay
+type bucketReservations struct {
+	list []reservation
 	sum  accounting.InUse
 }
 
@@ -26,44 +26,44 @@ type Stay struct {
 }
 
 // reservation caches the most frequently summed fields of a Reservation.
-type stay struct {
+type reservation struct {
 	Stay
 	jobs, cpus, nodes uint64
 }
 
 // Add records a reservation for a subject's job in a partition. It returns false, and records
 // nothing, if earlier reservations exhaust one of the job's limits at its start time.
-func (p *Planned) Add(l *Tracker, payer *Subject, partition string, s Stay) bool {
-	counters := l.compiledOf(payer, partition).list
+func (p *Planned) Add(l *Tracker, subject *Subject, partition string, s Stay) bool {
+	counters := l.limitsForSubject(subject, partition).list
 	for i := range counters {
-		if under := p.byCount[counters[i].count]; under != nil && under.fills(&counters[i], s) {
+		if under := p.byBucket[counters[i].bucket]; under != nil && under.exhausts(&counters[i], s) {
 			return false
 		}
 	}
 	for i, x := range counters {
-		if x.count != nobody && !slices.ContainsFunc(counters[:i], func(y counter) bool { return y.count == x.count }) {
-			under := p.under(x.count)
-			under.list = append(under.list, stay{s, s.Least.Jobs, s.Least.CPUs, s.Least.Nodes})
+		if x.bucket != perJobBucket && !slices.ContainsFunc(counters[:i], func(y counter) bool { return y.bucket == x.bucket }) {
+			under := p.bucket(x.bucket)
+			under.list = append(under.list, reservation{s, s.Least.Jobs, s.Least.CPUs, s.Least.Nodes})
 			under.sum.Add(s.Least)
 		}
 	}
 	return true
 }
 
-func (p *Planned) under(count int) *plannedUnder {
-	if p.byCount == nil {
-		p.byCount = map[int]*plannedUnder{}
+func (p *Planned) bucket(bucketID int) *bucketReservations {
+	if p.byBucket == nil {
+		p.byBucket = map[int]*bucketReservations{}
 	}
-	if p.byCount[count] == nil {
-		p.byCount[count] = &plannedUnder{}
+	if p.byBucket[bucketID] == nil {
+		p.byBucket[bucketID] = &bucketReservations{}
 	}
-	return p.byCount[count]
+	return p.byBucket[bucketID]
 }
 
 // exhausts reports whether the reservations leave too little of a limit at the start of s.
-func (u *plannedUnder) fills(x *counter, s Stay) bool {
+func (u *bucketReservations) exhausts(x *counter, s Stay) bool {
 	var none, then accounting.InUse
-	if !x.passedBy(&none, &u.sum, s.Least) {
+	if !x.exceededBy(&none, &u.sum, s.Least) {
 		return false // not even if they all overlapped
 	}
 	for _, a := range x.others { // sum in place: InUse.Add would allocate for each reservation
@@ -83,5 +83,5 @@ func (u *plannedUnder) fills(x *counter, s Stay) bool {
 			then.Others[i].Count += other.Least.Get(then.Others[i].Name)
 		}
 	}
-	return x.passedBy(&none, &then, s.Least)
+	return x.exceededBy(&none, &then, s.Least)
 }

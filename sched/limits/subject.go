@@ -21,17 +21,17 @@ func PayerOf(j *job.Job) Subject {
 // checked once the job is placed.
 func Least(j *job.Job) accounting.InUse {
 	size := &j.Request.Size
-	least := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
+	usage := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
 	for _, d := range j.Request.Gres.PerJob {
-		least.Others = leastOf(least.Others, d.Name, d.Type, d.Count)
+		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count)
 	}
 	for _, d := range j.Request.Gres.PerNode {
-		least.Others = leastOf(least.Others, d.Name, d.Type, d.Count*least.Nodes)
+		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count*usage.Nodes)
 	}
-	return accounting.Judged(j.Request, least)
+	return accounting.Judged(j.Request, usage)
 }
 
-func leastOf(list accounting.Amounts, name, typ string, n uint64) accounting.Amounts {
+func withGRES(list accounting.Amounts, name, typ string, n uint64) accounting.Amounts {
 	list = list.With("gres/"+name, n)
 	if typ != "" {
 		list = list.With("gres/"+name+":"+typ, n)

@@ -26,13 +26,13 @@ type Accounts struct {
 
 // Begin returns a Tracker for one scheduling cycle.
 func (a *Accounts) Begin(now job.Time) *Tracker {
-	l := &Tracker{Accounts: a, now: now, started: map[int][]*accounting.InUse{}, checks: map[*compiled]*checks{}}
-	l.compiled = a.Known
-	if l.compiled == nil {
-		l.compiled = &Compiled{}
+	l := &Tracker{Accounts: a, now: now, started: map[int][]*accounting.InUse{}, checks: map[*subjectLimits]*checkCache{}}
+	l.cache = a.Known
+	if l.cache == nil {
+		l.cache = &Compiled{}
 	}
-	if l.compiled.registry != a.Rules.Book {
-		l.compiled.reset(a.Rules.Book)
+	if l.cache.registry != a.Rules.Book {
+		l.cache.reset(a.Rules.Book)
 	}
 	return l
 }
@@ -41,75 +41,75 @@ func (a *Accounts) Begin(now job.Time) *Tracker {
 // the limits. It is not safe for concurrent use.
 type Tracker struct {
 	*Accounts
-	now      job.Time
-	started  map[int][]*accounting.InUse // by bucket: starts not yet added to held
-	endings  endings
-	asked    accounting.LimitRequest // buffer of CheckMinimum
-	total    accounting.InUse        // usage of all starts
-	starts   int
-	runs     []Run               // all starts
-	sum      amount              // total in compact form
-	held     []*accounting.InUse // by bucket, including all starts; nil until first use
-	checks   map[*compiled]*checks
-	slacks   [][]slack // by scope and Subject.Number
-	compiled *Compiled
+	now       job.Time
+	started   map[int][]*accounting.InUse // by bucket: starts not yet added to held
+	ends      endIndex
+	request   accounting.LimitRequest // buffer of CheckMinimum
+	total     accounting.InUse        // usage of all starts
+	starts    int
+	runs      []Run               // all starts
+	sum       amount              // total in compact form
+	held      []*accounting.InUse // by bucket, including all starts; nil until first use
+	checks    map[*subjectLimits]*checkCache
+	headrooms [][]headroom // by scope and Subject.Number
+	cache     *Compiled
 }
 
 // Use implements accounting.Uses.
-func (l *Tracker) Use(h accounting.UsageKey) accounting.InUse { return *l.heldBy(own(h)) }
+func (l *Tracker) Use(h accounting.UsageKey) accounting.InUse { return *l.usageOf(newBucket(h)) }
 
 // Below implements accounting.Totals.
-func (l *Tracker) Below(account string) accounting.InUse { return *l.heldBy(accountOf(account)) }
+func (l *Tracker) Below(account string) accounting.InUse { return *l.usageOf(accountBucket(account)) }
 
 // usageOf returns the current usage of a bucket. Later starts update it in place.
-func (l *Tracker) heldBy(h holder) *accounting.InUse { return l.heldOf(l.compiled.countOf(h)) }
+func (l *Tracker) usageOf(h bucket) *accounting.InUse { return l.usageAt(l.cache.bucketID(h)) }
 
 // usageAt is like usageOf for a bucket ID.
-func (l *Tracker) heldOf(count int) *accounting.InUse {
-	if count < len(l.held) && l.held[count] != nil {
-		return l.held[count]
+func (l *Tracker) usageAt(bucketID int) *accounting.InUse {
+	if bucketID < len(l.held) && l.held[bucketID] != nil {
+		return l.held[bucketID]
 	}
 	use := &accounting.InUse{}
-	switch h := l.compiled.holders[count]; {
-	case count == nobody:
-	case h.below:
+	switch h := l.cache.buckets[bucketID]; {
+	case bucketID == perJobBucket:
+	case h.subtree:
 		*use = l.Rules.Book.SumOf(l.Uses, h.Account)
 	default:
 		*use = l.Uses.Use(h.UsageKey)
 	}
-	for _, more := range l.started[count] {
+	for _, more := range l.started[bucketID] {
 		*use = use.Plus(more)
 	}
-	*at(&l.held, count) = use
+	*slot(&l.held, bucketID) = use
 	return use
 }
 
 // CheckMinimum returns why a subject's job with the given minimum usage cannot start in a
 // partition on any nodes, or a zero Refusal.
-func (l *Tracker) Bars(p *Subject, least *accounting.InUse, partition string, limit job.Minutes) accounting.Refusal {
-	c := l.compiledOf(p, partition)
-	counted := c.admits() && c.pass(l, least, limit)
+func (l *Tracker) Bars(p *Subject, usage *accounting.InUse, partition string, limit job.Minutes) accounting.Refusal {
+	c := l.limitsForSubject(p, partition)
+	counted := c.onlyLimits() && c.allow(l, usage, limit)
 	if counted && c.exact {
 		return accounting.Refusal{}
 	}
-	k := &l.asked
-	*k = l.askFor(p, partition)
+	k := &l.request
+	*k = l.subjectRequest(p, partition)
 	k.Wall = limit
-	k.Want = *least
-	found := l.checksOf(c, k)
-	if want := GlanceOf(least); counted && found.ample.covers(&l.sum, &want, limit) {
+	k.Want = *usage
+	found := l.cacheFor(c, k)
+	if want := GlanceOf(usage); counted && found.budget.covers(&l.sum, &want, limit) {
 		return accounting.Refusal{}
 	}
-	return l.bars(found, k)
+	return l.checkCached(found, k)
 }
 
-func (l *Tracker) askFor(p *Subject, partition string) accounting.LimitRequest {
+func (l *Tracker) subjectRequest(p *Subject, partition string) accounting.LimitRequest {
 	return accounting.LimitRequest{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
 }
 
 // CheckStart returns why a job may not start with an allocation, or a zero Refusal.
 func (l *Tracker) Holds(j *job.Job, a *job.Allocation, limit job.Minutes) accounting.Refusal {
-	k := l.ask(j, a.Partition, limit)
+	k := l.jobRequest(j, a.Partition, limit)
 	k.Want = accounting.Judged(j.Request, accounting.UseOf(a))
 	return l.Rules.Start(l, &k)
 }
@@ -117,7 +117,7 @@ func (l *Tracker) Holds(j *job.Job, a *job.Allocation, limit job.Minutes) accoun
 // MayReserve reports whether a subject's job has a high enough priority to get a backfill
 // reservation (MinPrioThreshold).
 func (l *Tracker) Foresees(p *Subject, priority uint32, partition string) bool {
-	return uint64(priority) >= l.compiledOf(p, partition).foreseen
+	return uint64(priority) >= l.limitsForSubject(p, partition).minReservePriority
 }
 
 // RecordStart adds a started job to the usage.
@@ -128,35 +128,35 @@ func (l *Tracker) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
 	l.starts++
 	l.runs = append(l.runs, Run{j, a, limit})
 	l.sum.add(&use)
-	for _, count := range l.countsOf(j, a.Partition) {
-		if count < len(l.held) && l.held[count] != nil {
-			*l.held[count] = l.held[count].Plus(&use)
+	for _, bucketID := range l.bucketsCharged(j, a.Partition) {
+		if bucketID < len(l.held) && l.held[bucketID] != nil {
+			*l.held[bucketID] = l.held[bucketID].Plus(&use)
 		} else {
-			l.started[count] = append(l.started[count], &use)
+			l.started[bucketID] = append(l.started[bucketID], &use)
 		}
 	}
 }
 
 // bucketsCharged returns the IDs of the buckets that a job in a partition is charged to. The
 // caller must not modify the slice.
-func (l *Tracker) countsOf(j *job.Job, partition string) []int {
-	key := payerKey{account: j.Account, user: j.User(), qos: j.QOS, partition: partition}
-	list := l.compiled.addedTo[key]
+func (l *Tracker) bucketsCharged(j *job.Job, partition string) []int {
+	key := subjectKey{account: j.Account, user: j.User(), qos: j.QOS, partition: partition}
+	list := l.cache.charged[key]
 	if list != nil {
 		return list
 	}
-	for name := range l.upwards(j.Account) {
-		list = append(list, l.compiled.countOf(accountOf(name)))
+	for name := range l.ancestors(j.Account) {
+		list = append(list, l.cache.bucketID(accountBucket(name)))
 	}
-	for h := range accounting.Holders(j.Account, j.User(), partition, j.QOS, l.partQOS(partition)) {
-		list = append(list, l.compiled.countOf(own(h)))
+	for h := range accounting.Holders(j.Account, j.User(), partition, j.QOS, l.partitionQOS(partition)) {
+		list = append(list, l.cache.bucketID(newBucket(h)))
 	}
-	l.compiled.addedTo[key] = list
+	l.cache.charged[key] = list
 	return list
 }
 
 // ancestors yields an account and then each account above it.
-func (l *Tracker) upwards(account string) iter.Seq[string] {
+func (l *Tracker) ancestors(account string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for n := 0; account != "" && n <= len(l.Rules.Book.Assocs); n++ {
 			if !yield(account) {
@@ -171,7 +171,7 @@ func (l *Tracker) upwards(account string) iter.Seq[string] {
 	}
 }
 
-func (l *Tracker) ask(j *job.Job, partition string, limit job.Minutes) accounting.LimitRequest {
+func (l *Tracker) jobRequest(j *job.Job, partition string, limit job.Minutes) accounting.LimitRequest {
 	if j.Request.Timing.ByAdmin {
 		limit = 0 // an administrator's time limit is exempt from MaxWall
 	}
@@ -179,7 +179,7 @@ func (l *Tracker) ask(j *job.Job, partition string, limit job.Minutes) accountin
 }
 
 // partitionQOS returns the QOS of a partition, or "" if it has none.
-func (l *Tracker) partQOS(partition string) string {
+func (l *Tracker) partitionQOS(partition string) string {
 	if l.Rules.Partitions == nil {
 		return ""
 	}

@@ -11,7 +11,7 @@ import (
 
 // The cached total of an account's subtree equals the recomputed sum after starts in any
 // subaccount.
-func TestSumsOfAccountsFollowStarts(t *testing.T) {
+func TestBelow_TracksStarts(t *testing.T) {
 	b := accounts.Book(t, accounting.QOS{})
 	for _, x := range [][2]string{{"a", "root"}, {"b", "a"}, {"c", "a"}, {"d", "root"}} {
 		next, err := b.With([]accounting.Change{{Account: &accounting.Account{Name: x[0]}},

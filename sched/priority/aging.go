@@ -18,7 +18,7 @@ func Aging(rules *accounting.Rules, uses accounting.Uses, waiting iter.Seq[*job.
 		}
 	}
 	slices.SortFunc(jobs, func(a, b *job.Job) int { return int(a.ID) - int(b.ID) })
-	t := &agingUses{Uses: uses, begun: map[accounting.UsageKey]uint64{}}
+	t := &accruingUsage{Uses: uses, added: map[accounting.UsageKey]uint64{}}
 	full := map[[4]string]bool{} // subjects that have reached their limit
 	var list []job.ID
 	for _, j := range jobs {
@@ -26,24 +26,24 @@ func Aging(rules *accounting.Rules, uses accounting.Uses, waiting iter.Seq[*job.
 		if len(j.Request.Partitions) > 0 {
 			k.Partition = j.Request.Partitions[0]
 		}
-		whose := [...]string{k.Account, k.User, k.Partition, k.QOS}
-		if full[whose] {
+		subject := [...]string{k.Account, k.User, k.Partition, k.QOS}
+		if full[subject] {
 			continue
 		}
-		room, limited := rules.Accrues(t, &k)
-		if limited && room == 0 {
-			full[whose] = true
+		slots, limited := rules.Accrues(t, &k)
+		if limited && slots == 0 {
+			full[subject] = true
 			continue
 		}
 		list = append(list, j.ID)
 		if limited {
-			t.begin(&k, min(room, uint64(max(1, tasks(j)))))
+			t.add(&k, min(slots, uint64(max(1, pendingTasks(j)))))
 		}
 	}
 	return list
 }
 
-func tasks(j *job.Job) int {
+func pendingTasks(j *job.Job) int {
 	if j.Array.Waiting == nil {
 		return 1
 	}
@@ -51,20 +51,20 @@ func tasks(j *job.Job) int {
 }
 
 // accruingUsage adds the jobs selected so far to those that already accrue age.
-type agingUses struct {
+type accruingUsage struct {
 	accounting.Uses
-	begun map[accounting.UsageKey]uint64
+	added map[accounting.UsageKey]uint64
 }
 
 // Use implements accounting.Uses.
-func (t *agingUses) Use(h accounting.UsageKey) accounting.InUse {
+func (t *accruingUsage) Use(h accounting.UsageKey) accounting.InUse {
 	use := t.Uses.Use(h)
-	use.Accruing += t.begun[h]
+	use.Accruing += t.added[h]
 	return use
 }
 
-func (t *agingUses) begin(k *accounting.LimitRequest, n uint64) {
+func (t *accruingUsage) add(k *accounting.LimitRequest, n uint64) {
 	for h := range accounting.Holders(k.Account, k.User, k.Partition, k.QOS, "") {
-		t.begun[h] += n
+		t.added[h] += n
 	}
 }

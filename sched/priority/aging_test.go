@@ -10,7 +10,7 @@ import (
 )
 
 // The earliest jobs get the free accrual slots, and a full QOS does not block other QOS.
-func TestAging(t *testing.T) {
+func TestStartAccruing(t *testing.T) {
 	rules := accounting.RulesOf(accounts.Book(t, accounting.QOS{Limits: accounting.Limits{GrpJobsAccrue: accounting.AtMost(2)}}), []string{"limits"})
 	var queue []*job.Job
 	submit := func(f func(*job.Job)) job.ID {

@@ -24,7 +24,7 @@ const (
 	point uint64 = 1e8
 	// roundingSlack exceeds the total error from rounding each term down. Without it, a third of
 	// 3000 would be 999.
-	lostByRounding = 32
+	roundingSlack = 32
 )
 
 // Basic returns the priority of the seq-th submitted job, counting from 0.
@@ -78,7 +78,7 @@ func Multifactor(f *Factors, p *partition.Priority, tres []TRESPart, site uint32
 	for _, t := range tres {
 		sum = min(sum+mulDiv(t.Asked, mulDiv(t.Weight, point, 1000), t.Total), 1<<62)
 	}
-	return bounded(wholePoints(sum) + int64(site) - int64(nice))
+	return clamp(wholePoints(sum) + int64(site) - int64(nice))
 }
 
 // Points returns a factor's contribution to the priority as sprio shows it, rounded half to even.
@@ -94,12 +94,12 @@ func InPartition(j *job.Job, part string) uint32 {
 	if !hasOffset || j.FixedPriority || j.Priority == 0 {
 		return j.Priority
 	}
-	return bounded(int64(j.Priority) - int64(j.PriorityOffsets[at]))
+	return clamp(int64(j.Priority) - int64(j.PriorityOffsets[at]))
 }
 
-func bounded(points int64) uint32 { return uint32(max(int64(Min), min(points, int64(Top)))) }
+func clamp(points int64) uint32 { return uint32(max(int64(Min), min(points, int64(Top)))) }
 
-func wholePoints(sum uint64) int64 { return int64((sum + lostByRounding) / point) }
+func wholePoints(sum uint64) int64 { return int64((sum + roundingSlack) / point) }
 
 // weigh returns factor times weight in units of 1/point, rounded down.
 func weigh(factor uint64, weight uint32) uint64 {

@@ -7,7 +7,7 @@ import (
 	"muster/partition"
 )
 
-func TestBasicPriorityFollowsSubmission(t *testing.T) {
+func TestBasic(t *testing.T) {
 	for seq, want := range map[uint64]uint32{0: 4294901759, 1: 4294901758, 4294901757: 2, 4294901758: 1, math.MaxUint64: 1} {
 		if got := Basic(seq); got != want {
 			t.Errorf("job number %d has priority %d, want %d", seq, got, want)

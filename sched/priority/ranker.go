@@ -63,7 +63,7 @@ func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64,
 // Rank computes a job's priority. For a job in several partitions it returns the highest, with the
 // differences in Offsets.
 func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
-	m := r.measure(j, now)
+	m := r.inputs(j, now)
 	best := r.rankIn(j, firstPartition(j), m)
 	if len(j.Request.Partitions) < 2 {
 		return best
@@ -89,7 +89,7 @@ func (r *Ranker) rankIn(j *job.Job, part string, m Measure) Rank {
 	m.PartFactor = r.factor[part]
 	m.MaxPart = r.maxPart
 	f := FactorsOf(&m, r.Weights)
-	tres := r.tres(j, part)
+	tres := r.tresTerms(j, part)
 	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
 }
 
@@ -113,7 +113,7 @@ func (r *Ranker) association(j *job.Job) *accounting.Association {
 
 // inputs returns the partition-independent inputs of a job. A job without an association has a
 // fair-share factor of 0.
-func (r *Ranker) measure(j *job.Job, now job.Time) Measure {
+func (r *Ranker) inputs(j *job.Job, now job.Time) Measure {
 	m := Measure{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
 	m.Nodes = uint64(max(1, j.Request.Size.MinNodes))
 	m.TotalNodes = uint64(r.Nodes)
@@ -141,7 +141,7 @@ func (r *Ranker) Standing(j *job.Job, part string, at job.Time) Rank {
 	if j.FixedPriority {
 		return Rank{Priority: j.Priority}
 	}
-	rank := r.rankIn(j, part, r.measure(j, at))
+	rank := r.rankIn(j, part, r.inputs(j, at))
 	rank.Priority = InPartition(j, part)
 	return rank
 }

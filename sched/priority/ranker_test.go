@@ -21,7 +21,7 @@ type thirdShare struct{}
 // FairShare implements accounting.Fair.
 func (thirdShare) FairShare(*accounting.Association) accounting.Fraction { return accounting.One / 3 }
 
-func TestFairShareIsWeighed(t *testing.T) {
+func TestRank_FairShare(t *testing.T) {
 	r := New(&partition.Priority{Multifactor: true, FairShare: 9000}, nil, 8, accounts.Book(t, accounting.QOS{}), thirdShare{})
 	j := &job.Job{Owner: &job.Owner{User: "root"}, Account: "root", Request: &job.Request{}}
 	if got := r.Rank(j, 0).Priority; got != 3000 {
@@ -56,7 +56,7 @@ func TestRank(t *testing.T) {
 }
 
 // The expected values come from Slurm's sprio for the same job.
-func TestStandingInEachPartition(t *testing.T) {
+func TestBreakdown(t *testing.T) {
 	parts := []*partition.Partition{{Name: "a", JobFactor: 1}, {Name: "b", JobFactor: 3}}
 	r := New(&partition.Priority{Multifactor: true, Partition: 3000, JobSize: 1000}, parts, 32, accounting.Initial(), wholeShare{})
 	r.Nodes = 2

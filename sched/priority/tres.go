@@ -27,16 +27,16 @@ func (p *TRESPart) Hundredths() uint64 { return (mulDiv(p.Asked, 200, p.Total) +
 
 // mulDiv returns a*b/c capped at 2^62, or 0 if c is 0.
 func mulDiv(a, b, c uint64) uint64 {
-	const most = 1 << 62
+	const limit = 1 << 62
 	hi, lo := bits.Mul64(a, b)
 	switch {
 	case c == 0:
 		return 0
 	case hi >= c:
-		return most
+		return limit
 	}
 	n, _ := bits.Div64(hi, lo, c)
-	return min(n, most)
+	return min(n, limit)
 }
 
 // PartitionTRES returns the total CPUs, memory, nodes, GRES and licenses of each partition, by
@@ -64,7 +64,7 @@ func SizesOf(parts []*partition.Partition, node func(job.NodeID) *partition.Node
 		for _, l := range licenses {
 			sum["license/"+l.Name] += uint64(l.Total)
 		}
-		out[p.Name] = amountsOf(sum)
+		out[p.Name] = toAmounts(sum)
 	}
 	return out
 }
@@ -76,7 +76,7 @@ func addDevices(sum map[string]uint64, name, typ string, n uint64) {
 	}
 }
 
-func amountsOf(sum map[string]uint64) accounting.Amounts {
+func toAmounts(sum map[string]uint64) accounting.Amounts {
 	var out accounting.Amounts
 	for _, name := range slices.Sorted(maps.Keys(sum)) {
 		out = append(out, accounting.Amount{Name: name, Count: sum[name]})
@@ -85,7 +85,7 @@ func amountsOf(sum map[string]uint64) accounting.Amounts {
 }
 
 // requestedTRES returns the minimum TRES that a request needs in a partition.
-func asked(q *job.Request, p *partition.Partition, def job.Memory) accounting.Amounts {
+func requestedTRES(q *job.Request, p *partition.Partition, def job.Memory) accounting.Amounts {
 	nodes := uint64(max(1, q.Size.MinNodes))
 	cpus := uint64(max(1, q.Size.MinCPUs))
 	tasks := max(uint64(q.Size.Tasks), nodes)
@@ -118,18 +118,18 @@ func asked(q *job.Request, p *partition.Partition, def job.Memory) accounting.Am
 			sum["license/"+l.Name] += uint64(l.Count)
 		}
 	}
-	return amountsOf(sum)
+	return toAmounts(sum)
 }
 
 // tresTerms returns a job's TRES terms in a partition, in the order of the weights. TRES that the
 // job does not request are omitted.
-func (r *Ranker) tres(j *job.Job, part string) []TRESPart {
+func (r *Ranker) tresTerms(j *job.Job, part string) []TRESPart {
 	if len(r.Weights.TRES) == 0 {
 		return nil
 	}
 	var out []TRESPart
 	// Like Slurm, resolve the request once, against the job's first partition.
-	want := asked(j.Request, r.parts[firstPartition(j)], r.DefMemory)
+	want := requestedTRES(j.Request, r.parts[firstPartition(j)], r.DefMemory)
 	have := r.Sizes[part]
 	for _, w := range r.Weights.TRES {
 		n, _ := want.Get(w.TRES)

@@ -12,7 +12,7 @@ import (
 )
 
 // The job requests 2 of 8 CPUs, 1 of 8 GPUs, 400 of 8,000 MB, 1 of 2 nodes and 1 of 4 licenses.
-func TestPriorityByResources(t *testing.T) {
+func TestRank_TRESWeights(t *testing.T) {
 	p := &partition.Partition{Name: "debug", Nodes: []job.NodeID{1, 2}}
 	node := &partition.Node{Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 4000}}
 	for i := range 4 {
