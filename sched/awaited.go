@@ -219,5 +219,5 @@ func (pr *preemptor) takesLimitOfCleared(runs []limits.Run) PendingReason {
 	if !no.Is() {
 		return PendingReason{}
 	}
-	return PendingReason{no.Reason, "jobs ahead of it under the same limit have preempted and are about to start (with them: " + no.Detail + ")"}
+	return PendingReason{no.Reason, "higher-priority jobs under the same limit have preempted others and are about to start (including them: " + no.Detail + ")"}
 }

@@ -78,7 +78,7 @@ func (v *View) Explain(now job.Time, b Budget, id job.ID) (*Explanation, bool) {
 		out.Reasons = x.allReasons(&out.Diagnosis)
 	} else { // it starts in this cycle
 		out.Diagnosis = Diagnosis{Job: x.waiting.Job.ID, Planned: now,
-			Reasons: []PendingReason{{job.ReasonNone, "it starts with the next cycle of the scheduler"}}}
+			Reasons: []PendingReason{{job.ReasonNone, "it will start in the next scheduling cycle"}}}
 		out.Before, out.Sooner = nil, nil
 	}
 	return out, true
@@ -123,7 +123,7 @@ func (x *explainer) allReasons(v *Diagnosis) []PendingReason {
 	j := x.waiting.Job
 	inTime := func(name string) bool { return !x.view.late(j, x.view.partition(name), v.Planned) }
 	if v.Planned != 0 && !slices.ContainsFunc(j.Request.Partitions, inTime) {
-		whys = append(whys, PendingReason{job.ReasonDeadLine, "its planned start is too late for its deadline; it is removed unless there is room sooner"})
+		whys = append(whys, PendingReason{job.ReasonDeadLine, "its planned start is too late for its deadline; it will be canceled unless resources free up sooner"})
 	}
 	return slices.Concat(whys, x.victimReasons(v), x.reservationsInTheWay(whys), x.slackReason(v))
 }
@@ -153,11 +153,11 @@ func (x *explainer) reservationsInTheWay(whys []PendingReason) (out []PendingRea
 			continue
 		}
 		say := func(what string) {
-			out = append(out, PendingReason{job.ReasonReservation, "reservation " + resv.Name + " keeps " + what + ", within its time limit from now"})
+			out = append(out, PendingReason{job.ReasonReservation, "reservation " + resv.Name + " holds " + what + " before its time limit would end"})
 		}
 		if waitsFor(job.ReasonResources, job.ReasonReqNodeNotAvail) && resv.Excludes(t.resv) &&
 			slices.ContainsFunc(resv.Nodes, func(id job.NodeID) bool { return usable.Has(int(id)) }) {
-			say("room on nodes that it could use")
+			say("resources on nodes that it could use")
 		}
 		for _, l := range resv.Licenses {
 			if waitsFor(job.ReasonLicenses) && slices.ContainsFunc(wanted.List, func(w job.License) bool { return w.Name == l.Name }) {
@@ -244,10 +244,10 @@ func (x *explainer) changes(out *Explanation) {
 		}
 	}
 	if n, start := x.most(t.need.MinNodes-1, func(q *job.Request, n int) { setNodes(q, n) }); n > 0 {
-		add(start, "%s in place of %d (--nodes)", count(n, "node"), t.need.MinNodes)
+		add(start, "%s instead of %d (--nodes)", count(n, "node"), t.need.MinNodes)
 	}
 	if n, start := x.most(int(min(t.limit, 1<<20))-1, func(q *job.Request, n int) { q.Timing.Limit = job.Minutes(n) }); n > 0 {
-		add(start, "a limit of %s (--time)", count(n, "minute"))
+		add(start, "a time limit of %s (--time)", count(n, "minute"))
 	}
 	x.lessMemory(t, add)
 	x.fewerGPUs(add)
@@ -274,7 +274,7 @@ func (x *explainer) lessMemory(t *trial, add func(job.Time, string, ...any)) {
 	perNode := t.cost.MemoryMB
 	set := func(q *job.Request, n int) { q.Memory = job.Memory{Per: job.MemoryPerNode, MB: uint64(n)} }
 	if n, start := x.most(int(perNode)-1, set); n > 0 {
-		add(start, "%d MB of memory on each node in place of %d (--mem)", n, perNode)
+		add(start, "%d MB of memory per node instead of %d (--mem)", n, perNode)
 	}
 }
 
@@ -293,7 +293,7 @@ func (x *explainer) fewerGPUs(add func(job.Time, string, ...any)) {
 		*list = gres.Spec{{Name: "gpu", Type: all[0].Type, Count: uint64(n)}}
 	}
 	if n, start := x.most(int(min(all[0].Count, 1<<20))-1, set); n > 0 {
-		add(start, "%s in place of %d (--gres, --gpus)", count(n, "GPU"), all[0].Count)
+		add(start, "%s instead of %d (--gres, --gpus)", count(n, "GPU"), all[0].Count)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestExplain(t *testing.T) {
 			t.Errorf("%s: starts at %d, want now", s.What, s.Start)
 		}
 	}
-	if want := []string{"a limit of 20 minutes (--time)", "partition spare (--partition)"}; !slices.Equal(got, want) {
+	if want := []string{"a time limit of 20 minutes (--time)", "partition spare (--partition)"}; !slices.Equal(got, want) {
 		t.Errorf("would help: %q, want %q", got, want)
 	}
 }
@@ -60,7 +60,7 @@ func TestExplainNamesMemoryAndNodes(t *testing.T) {
 	for _, s := range x.Sooner {
 		got = append(got, s.What)
 	}
-	if want := []string{"2 nodes in place of 3 (--nodes)", "1000 MB of memory on each node in place of 4000 (--mem)"}; !slices.Equal(got, want) {
+	if want := []string{"2 nodes instead of 3 (--nodes)", "1000 MB of memory per node instead of 4000 (--mem)"}; !slices.Equal(got, want) {
 		t.Errorf("would help: %q, want %q", got, want)
 	}
 	if _, ok := w.Explain(w.now, Budget{}, 99); ok {
@@ -175,9 +175,9 @@ func TestExplainNamesVictims(t *testing.T) {
 			t.Errorf("%v, want %q", x.Reasons, want)
 		}
 	}
-	says("after the exempt time: job 1")
+	says("exempt time has passed: job 1")
 	w.now += minute
 	says("about to be preempted: job 1")
 	w.Nodes[0].Allocs[0].Of.Cancel = &job.Cancel{To: job.Preempted}
-	says("not yet gone: job 1")
+	says("still terminating: job 1")
 }

@@ -35,9 +35,9 @@ func (x *explainer) victimReasons(v *Diagnosis) (whys []PendingReason) {
 			whys = append(whys, PendingReason{job.ReasonResources, "on its nodes, " + what + ": " + someJobs(ids)})
 		}
 	}
-	say("preempted and not yet gone", ending)
+	say("preempted and still terminating", ending)
 	say("about to be preempted", next)
-	say("to be preempted after the exempt time", exempt)
+	say("to be preempted once their exempt time has passed", exempt)
 	return whys
 }
 

@@ -19,14 +19,14 @@ func (f *finder) never(t *trial) []PendingReason {
 	case len(t.absent) > 0:
 		t.hopeless = []PendingReason{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + strings.Join(t.absent, ",")}}
 	case !f.fitsPool(t):
-		t.hopeless = []PendingReason{{job.ReasonReservation, fmt.Sprintf("it needs more than reservation %s has: ask for less, or have that enlarged", t.resv.Name)}}
+		t.hopeless = []PendingReason{{job.ReasonReservation, fmt.Sprintf("it needs more than reservation %s holds; request less, or have the reservation enlarged", t.resv.Name)}}
 	case f.fitsEmpty(t, t.nodes):
 	case t.patient && f.fitsOnAnySwitches(t):
-		t.hopeless = []PendingReason{{job.ReasonResources, "it does not fit on as few switches as --switches says, and may start when that wait is over"}}
+		t.hopeless = []PendingReason{{job.ReasonResources, "it does not fit within the --switches limit, and can start once that maximum wait has passed"}}
 	case len(t.missing) > 0 && f.fitsEmpty(t, append(append([]int{}, t.nodes...), t.missing...)):
 		t.hopeless = []PendingReason{{job.ReasonReqNodeNotAvail, "UnavailableNodes:" + f.names(t.missing)}}
 	default:
-		t.hopeless = []PendingReason{{job.ReasonPartitionConfig, fmt.Sprintf("no nodes of partition %s can ever meet the request", t.part.Name)}}
+		t.hopeless = []PendingReason{{job.ReasonPartitionConfig, fmt.Sprintf("no nodes of partition %s can ever satisfy the request", t.part.Name)}}
 	}
 	return t.hopeless
 }

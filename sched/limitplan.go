@@ -49,7 +49,7 @@ func (c *cycle) planWithinLimits(s *spot) bool {
 
 // tellPlannedFull says so in the verdict of the job that is looked at, and as the cause if it loses a promise.
 func (c *cycle) tellPlannedFull(v *Diagnosis) {
-	const text = "planned starts ahead of it fill a limit of its association or QOS, so it has none yet"
+	const text = "it has no planned start yet, because the planned starts ahead of it exhaust a limit of its association or QOS"
 	if !c.budget.SkipReasons {
 		v.Reasons = append(slices.Clip(v.Reasons), PendingReason{job.ReasonPriority, text})
 	}

@@ -195,7 +195,7 @@ func (c *cycle) lookAlone(w *PendingJob, e *entry, p *pin) (Diagnosis, bool) {
 		}
 		e.state.begin(task)
 		if c.hasAllStarts() {
-			return Diagnosis{Reasons: []PendingReason{{job.ReasonPriority, "more tasks start in the next cycle"}}}, false
+			return Diagnosis{Reasons: []PendingReason{{job.ReasonPriority, "more tasks will start in the next scheduling cycle"}}}, false
 		}
 	}
 }
@@ -296,7 +296,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	}
 	a, named := c.holdings.allocation(t, s)
 	if !named {
-		return PendingReason{job.ReasonResources, "cores or devices that should be free are held"}, false
+		return PendingReason{job.ReasonResources, "cores or GRES that should be free are still allocated"}, false
 	}
 	if why = c.takesSockets(j.ID, t, s, &a); why.Reason != job.ReasonNone {
 		return why, false

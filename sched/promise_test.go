@@ -143,7 +143,7 @@ func TestWhatDelaysAPromise(t *testing.T) {
 					w.Pending[i].Job = &j
 				}
 			}
-		}, "held by its user", true},
+		}, "held by its owner", true},
 		{"its limit is raised", func(w *world, _, waits job.ID) {
 			w.Reservations = []*partition.Reservation{{Name: "later", Start: w.now + 40*minute, End: w.now + 90*minute, Nodes: []job.NodeID{1, 2}}}
 			for i := range w.Pending {

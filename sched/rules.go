@@ -34,13 +34,13 @@ func (c *cycle) rulesButLimits(w *PendingJob, part int) []PendingReason {
 		if !slices.Contains(c.plan.Expired, j.ID) { // a job is looked at in each of its partitions
 			c.plan.Expired = append(c.plan.Expired, j.ID)
 		}
-		whys = append(whys, PendingReason{job.ReasonDeadLine, "it can no longer end before its deadline"})
+		whys = append(whys, PendingReason{job.ReasonDeadLine, "it can no longer finish before its deadline"})
 	}
 	if w.Class.Bad != "" {
 		whys = append(whys, PendingReason{job.ReasonBadConstraints, w.Class.Bad})
 	}
 	if part < 0 {
-		return append(whys, PendingReason{job.ReasonPartitionDown, fmt.Sprintf("there is no partition %s", strings.Join(j.Request.Partitions, ","))})
+		return append(whys, PendingReason{job.ReasonPartitionDown, fmt.Sprintf("partition %s does not exist", strings.Join(j.Request.Partitions, ","))})
 	}
 	p := &c.view.Partitions[part]
 	if !c.shapeOf(w.Class).opens(part) {
@@ -72,10 +72,10 @@ func (c *cycle) barred(w *PendingJob, partition string, limit job.Minutes) Pendi
 // the same.
 func (c *cycle) closedTo(whys []PendingReason, j *job.Job, p *Partition) []PendingReason {
 	if r := p.Holds(); r != job.ReasonNone {
-		whys = append(whys, PendingReason{r, fmt.Sprintf("partition %s starts no jobs", p.Name)})
+		whys = append(whys, PendingReason{r, fmt.Sprintf("partition %s is not starting jobs", p.Name)})
 	}
 	if j.Request.Place.Sharing == job.ExclusiveTopo && c.networkOf(p) == nil {
-		whys = append(whys, PendingReason{job.ReasonBadConstraints, fmt.Sprintf("--exclusive=topo is given, and partition %s has no topology", p.Name)})
+		whys = append(whys, PendingReason{job.ReasonBadConstraints, fmt.Sprintf("--exclusive=topo requires a topology, but partition %s has none", p.Name)})
 	}
 	who := c.view.askerOf(j)
 	who.Waived = c.view.qosOf(j).Waives()
@@ -124,7 +124,7 @@ func own(j *job.Job, now job.Time) []PendingReason {
 	case j.Held != job.NotHeld && j.Reason != job.ReasonNone && j.Detail != "":
 		whys = append(whys, PendingReason{j.Reason, j.Detail}) // held for what happened to it
 	case j.Held == job.HeldByUser:
-		whys = append(whys, PendingReason{job.ReasonJobHeldUser, "held by its user: scontrol release"})
+		whys = append(whys, PendingReason{job.ReasonJobHeldUser, "held by its owner; release it with scontrol release"})
 	case j.Held == job.HeldByAdmin, j.Priority == 0:
 		whys = append(whys, PendingReason{job.ReasonJobHeldAdmin, "held by an administrator"})
 	}
@@ -132,10 +132,10 @@ func own(j *job.Job, now job.Time) []PendingReason {
 		whys = append(whys, why)
 	}
 	if j.Request.Timing.Begin > now {
-		whys = append(whys, PendingReason{job.ReasonBeginTime, "its begin time has not come"})
+		whys = append(whys, PendingReason{job.ReasonBeginTime, "its begin time has not been reached"})
 	}
 	if j.Flags&job.Completing != 0 {
-		whys = append(whys, PendingReason{job.ReasonCleaning, "its last attempt is still cleaned up"})
+		whys = append(whys, PendingReason{job.ReasonCleaning, "its previous attempt is still being cleaned up"})
 	}
 	if len(whys) == 0 && (j.Times.Eligible == 0 || j.Times.Eligible > now) { // state starts no other
 		why := PendingReason{j.Reason, "it is not eligible to run yet"}
@@ -167,11 +167,11 @@ func dependency(j *job.Job) PendingReason {
 	case len(j.Deps) == met, j.AnyDep && met > 0:
 		return PendingReason{}
 	case failed > 0 && !j.AnyDep, failed == len(j.Deps):
-		return PendingReason{job.ReasonDependencyNeverSatisfied, "a job that it depends on ended otherwise than asked"}
+		return PendingReason{job.ReasonDependencyNeverSatisfied, "a job that it depends on did not end in the required state"}
 	case on == 0:
-		return PendingReason{job.ReasonDependency, "another job of the same name and user comes first"}
+		return PendingReason{job.ReasonDependency, "another job with the same name and user must finish first"}
 	}
-	return PendingReason{job.ReasonDependency, fmt.Sprintf("waits for %d of %d conditions, the first on job %d", open, len(j.Deps), on)}
+	return PendingReason{job.ReasonDependency, fmt.Sprintf("waiting for %d of %d dependencies, the first on job %d", open, len(j.Deps), on)}
 }
 
 // late tells whether a job would pass its deadline if it started at some time.
@@ -237,9 +237,9 @@ func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Pe
 	case active != nil:
 		return active, nil
 	case next != nil:
-		return next, []PendingReason{{job.ReasonReservation, fmt.Sprintf("reservation %s has not begun", next.Name)}}
+		return next, []PendingReason{{job.ReasonReservation, fmt.Sprintf("reservation %s has not started", next.Name)}}
 	case denied != "":
 		return nil, []PendingReason{{job.ReasonReservationInvalid, fmt.Sprintf("its user may not use reservation %s", denied)}}
 	}
-	return nil, []PendingReason{{job.ReasonReservationDeleted, fmt.Sprintf("reservation %s is gone", j.Request.Reservation)}}
+	return nil, []PendingReason{{job.ReasonReservationDeleted, fmt.Sprintf("reservation %s no longer exists", j.Request.Reservation)}}
 }

@@ -123,7 +123,7 @@ func (x *explainer) slackReason(v *Diagnosis) []PendingReason {
 	if len(list) == 0 || list[len(list)-1].job != v.Job || x.base == 0 || x.base >= v.Planned {
 		return nil
 	}
-	return []PendingReason{{job.ReasonPriority, fmt.Sprintf("in the balanced order later jobs may pass it until its planned start; if none does, it starts within %s",
+	return []PendingReason{{job.ReasonPriority, fmt.Sprintf("in the balanced order, later jobs may overtake it until its planned start; if none does, it starts within %s",
 		count(int((x.base-x.now+59_999)/60_000), "minute"))}}
 }
 

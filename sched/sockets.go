@@ -128,7 +128,7 @@ func (f *finder) socketsTaken(t *trial, s *spot) string {
 	for i := range s.placed {
 		p := &s.placed[i]
 		if h := f.view.Nodes[p.At].Host; !t.need.FitsSockets(h, f.socketRoom(t, p.At, s.start), &p.NodeShare) {
-			return "running jobs are on sockets of node " + h.Node.Name + " that it needs"
+			return "running jobs occupy the sockets of node " + h.Node.Name + " that it needs"
 		}
 	}
 	return ""

@@ -35,10 +35,10 @@ func (c *cycle) tasks(w *PendingJob) (int, []PendingReason) {
 	if !j.IsArrayRest() { // a requeued task
 		left = min(left, 1)
 	}
-	verb := "run"
+	verb := "are running"
 	if ahead > 0 {
-		verb = "run or are ahead of it"
+		verb = "are running or ahead of it"
 	}
-	why := PendingReason{job.ReasonJobArrayTaskLimit, fmt.Sprintf("%d tasks %s, %d may at once", max(w.Active, j.Array.Limit), verb, j.Array.Limit)}
+	why := PendingReason{job.ReasonJobArrayTaskLimit, fmt.Sprintf("%d tasks %s, and at most %d may run at once", max(w.Active, j.Array.Limit), verb, j.Array.Limit)}
 	return max(0, left), []PendingReason{why}
 }

@@ -164,7 +164,7 @@ func (c *cycle) runsOf(w *PendingJob, trials []*trial, spots []spot) ([]limits.R
 	for i, t := range trials {
 		a, ok := c.holdings.allocation(t, &spots[i])
 		if !ok {
-			return nil, PendingReason{job.ReasonResources, "cores or devices that should be free are held"}
+			return nil, PendingReason{job.ReasonResources, "cores or GRES that should be free are still allocated"}
 		}
 		if why := c.outOfTurn(t, &spots[i]); why.Reason != job.ReasonNone {
 			return nil, why

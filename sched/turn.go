@@ -174,7 +174,7 @@ func (f *finder) lastEndBeside(t *trial) job.Time {
 func (c *cycle) outOfTurn(t *trial, s *spot) PendingReason {
 	for i := range c.turns {
 		if x := &c.turns[i]; x.isIn(t) && s.end > x.until || s.end > c.horizon() && x.isJoinedBy(t, s) {
-			return PendingReason{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, waits for running jobs to end, and it could outlast them", x.job)}
+			return PendingReason{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, is waiting for running jobs to end, and this job could run longer than they do", x.job)}
 		}
 	}
 	return PendingReason{}

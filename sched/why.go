@@ -53,7 +53,7 @@ func (t *trial) say(free, cpus int) []PendingReason {
 
 func (t *trial) inWords(free, cpus int) saying {
 	alone := []PendingReason{{job.ReasonResources, t.lack(free, cpus) + t.nearness() + t.namedNodes()}}
-	behind := []PendingReason{{job.ReasonPriority, "jobs ahead of it wait for the same nodes"}, alone[0]}
+	behind := []PendingReason{{job.ReasonPriority, "jobs ahead of it are waiting for the same nodes"}, alone[0]}
 	return saying{free: free, cpus: cpus, alone: alone, behind: behind}
 }
 
@@ -88,7 +88,7 @@ func (r *reasons) shortages(t *trial) []PendingReason {
 
 // unlicensed is that the licences of a trial's jobs are in use.
 func (t *trial) unlicensed() PendingReason {
-	return PendingReason{job.ReasonLicenses, "licences are in use: " + t.class.Request.Licenses}
+	return PendingReason{job.ReasonLicenses, "licenses are in use: " + t.class.Request.Licenses}
 }
 
 // waitsIn tells whether a job ahead already waits for resources of a partition; from
@@ -236,14 +236,14 @@ func (t *trial) lack(free, cpus int) string {
 		return "needs " + count(t.least, "node") + " without other jobs; " + strconv.Itoa(free) + " are free"
 	case n.Tasks > 0 && n.MinNodes <= 1 && n.MaxNodes != 1:
 		return "needs " + count(n.Tasks, "task") + " of " + count(n.CPUsPerTask, "CPU") + besidesCPUs(n) + "; " + strconv.Itoa(free) +
-			" nodes have room for one or more, " + strconv.Itoa(cpus) + " CPUs are free there"
+			" nodes can run at least one task, with " + strconv.Itoa(cpus) + " CPUs free in total"
 	}
 	tasks := least
 	if n.MinNodes > 1 {
 		tasks = max(1, n.PerNode)
 	}
-	return "needs " + count(t.least, "node") + " with room for " + count(tasks*n.CPUsPerTask, "CPU") + besidesCPUs(n) +
-		"; " + strconv.Itoa(free) + " can take a share of it now"
+	return "needs " + count(t.least, "node") + " with " + count(tasks*n.CPUsPerTask, "CPU") + besidesCPUs(n) +
+		"; " + strconv.Itoa(free) + " can run part of it now"
 }
 
 // namedNodes says that room on other nodes does not replace those that a job names; it is empty if it names none.
@@ -251,24 +251,24 @@ func (t *trial) namedNodes() string {
 	if len(t.musts) == 0 {
 		return ""
 	}
-	return "; it needs those of --nodelist among them"
+	return "; they must include the nodes of --nodelist"
 }
 
 // nearness says why not just any nodes with room will do; it is empty if they will.
 func (t *trial) nearness() string {
 	switch {
 	case t.need.Contiguous:
-		return "; its nodes must follow each other (--contiguous)"
+		return "; its nodes must be consecutive (--contiguous)"
 	case !t.strict():
 		return ""
 	case t.apart():
-		return "; no other job may be in its blocks or on its switches (--exclusive=topo)"
+		return "; no other job may use its blocks or switches (--exclusive=topo)"
 	case t.segment(1) > 0:
-		return "; each segment must lie together (--segment)"
+		return "; each segment must fit in one block or switch (--segment)"
 	case t.inBlocks():
-		return "; its nodes must lie together as the block sizes say"
+		return "; its nodes must fit the topology's block sizes"
 	}
-	return "; it still waits for nodes on few switches (--switches)"
+	return "; it is still waiting for nodes within its switch limit (--switches)"
 }
 
 // besidesCPUs lists what else a job needs of its nodes, each behind a comma.
@@ -279,7 +279,7 @@ func besidesCPUs(n *placement.Requirements) string {
 	}
 	for i, list := range [...]gres.Spec{n.Gres.Node, n.Gres.Task, n.Gres.Job} {
 		if len(list) > 0 {
-			text += ", " + list.String() + [...]string{" on each node", " for each task", " in all"}[i]
+			text += ", " + list.String() + [...]string{" on each node", " for each task", " in total"}[i]
 		}
 	}
 	if n.CPUsPerGPU > 0 {
@@ -305,7 +305,7 @@ func memoryInWords(m job.Memory) string {
 	case m.Per == job.MemoryPerGPU:
 		unit = "GPU"
 	case m.MB == 0:
-		return ", all memory of each node"
+		return ", all of each node's memory"
 	}
 	return ", " + strconv.FormatUint(m.MB, 10) + " MB for each " + unit
 }
