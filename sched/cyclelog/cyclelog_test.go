@@ -13,8 +13,8 @@ import (
 	"muster/state"
 )
 
-// aRoot is the state of a node of two CPUs, with three jobs that wait.
-func aRoot(t *testing.T) *state.Snapshot {
+// newSnapshot returns a state with one two-CPU node and three pending jobs.
+func newSnapshot(t *testing.T) *state.Snapshot {
 	t.Helper()
 	m := state.New()
 	list := []state.Command{
@@ -53,10 +53,10 @@ func add(t *testing.T, l *Log, snap *state.Snapshot, change func(*sched.Plan)) {
 	}
 }
 
-func TestRingKeepsTheLast(t *testing.T) {
+func TestLog_KeepsLatest(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cycles")
-	snap := aRoot(t)
-	for range 2 { // the second goes on where the first ended
+	snap := newSnapshot(t)
+	for range 2 { // the second Log continues the numbering
 		l, err := Open(dir, 3)
 		if err != nil {
 			t.Fatal(err)
@@ -74,9 +74,9 @@ func TestRingKeepsTheLast(t *testing.T) {
 	}
 }
 
-// A plan that is not the recorded one is told, with what is different.
-func TestReplayTellsDifferences(t *testing.T) {
-	snap := aRoot(t)
+// Replay reports any difference from the recorded plan.
+func TestReplay_ReportsDifferences(t *testing.T) {
+	snap := newSnapshot(t)
 	for name, change := range map[string]func(*sched.Plan){
 		"another core":   func(p *sched.Plan) { p.Starts[0].Alloc.Nodes[0].Cores.Add(1) },
 		"a start less":   func(p *sched.Plan) { p.Starts = p.Starts[:1] },
@@ -105,7 +105,7 @@ func TestBadRecords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	add(t, l, aRoot(t), nil)
+	add(t, l, newSnapshot(t), nil)
 	files, _ := Files(dir)
 	data, err := os.ReadFile(files[0])
 	if err != nil {
@@ -121,12 +121,12 @@ func TestBadRecords(t *testing.T) {
 		}
 	}
 	if _, err := Open(dir, 0); err == nil {
-		t.Error("a log that keeps nothing was opened")
+		t.Error("Open succeeded with keep = 0")
 	}
 	if err := os.WriteFile(filepath.Join(dir, "x"+suffix), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(dir, 1); err == nil {
-		t.Error("a directory with a foreign file was opened")
+		t.Error("Open succeeded with an unexpected file in the directory")
 	}
 }

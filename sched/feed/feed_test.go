@@ -14,20 +14,20 @@ import (
 	"muster/state"
 )
 
-// cluster is a real machine of state that is driven by plans.
+// cluster is a real state machine driven by the scheduler's plans.
 type cluster struct {
 	t     *rapid.T
 	m     *state.Machine
 	feed  *Feed
 	now   job.Time
 	index uint64
-	kept  []kept // plans given out, with a copy of what they said
+	kept  []retainedPlan // earlier plans, each with an independent copy
 
-	simulated *state.Simulated // does the same
-	follower  *Feed            // of it
+	simulated *state.Simulated // receives the same commands
+	follower  *Feed            // follows simulated through Feed.Apply
 }
 
-type kept struct{ plan, copy *sched.Plan }
+type retainedPlan struct{ plan, copy *sched.Plan }
 
 func newCluster(t *rapid.T) *cluster {
 	c := &cluster{t: t, m: state.New(), feed: New(), now: 1_700_000_000_000, simulated: state.NewSimulated(state.New()), follower: New()}
@@ -41,7 +41,7 @@ func newCluster(t *rapid.T) *cluster {
 			{Name: "forced", NodeList: "ALL", DefaultTime: 3, OverSubscribe: "FORCE:3"},
 		},
 	}
-	if rapid.Bool().Draw(t, "jobs make room") {
+	if rapid.Bool().Draw(t, "preemption") {
 		conf.Policy.Preempt = partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptSuspend}
 	}
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -79,7 +79,7 @@ func (c *cluster) must(cmd state.Command) {
 	}
 }
 
-// submit puts one job of a random kind in.
+// submit submits one job of a random kind.
 func (c *cluster) submit() {
 	r := job.Request{Name: "j", Partitions: []string{"main"}, Requeue: true}
 	n := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Priority: rapid.Uint32Range(1, 9).Draw(c.t, "priority")}
@@ -109,7 +109,7 @@ func (c *cluster) submit() {
 	c.must(&state.Submit{Jobs: []state.NewJob{n}})
 }
 
-// finish lets one running job end: its script, or its last share.
+// finish advances one running job: it ends its script or releases its nodes.
 func (c *cluster) finish() {
 	var running []*job.Job
 	for j := range c.m.Snapshot().Holding() {
@@ -132,7 +132,7 @@ func (c *cluster) finish() {
 	}
 }
 
-// cancel ends one job that has nodes, suspended ones too.
+// cancel cancels one job that holds nodes, possibly a suspended one.
 func (c *cluster) cancel() {
 	var holding []*job.Job
 	for j := range c.m.Snapshot().Holding() {
@@ -140,12 +140,12 @@ func (c *cluster) cancel() {
 	}
 	if len(holding) > 0 {
 		id := rapid.SampledFrom(holding).Draw(c.t, "cancelled").ID
-		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Snapshot(), id)}, To: job.Cancelled})
+		c.do(&state.End{Targets: []state.Target{recordTarget(c.m.Snapshot(), id)}, To: job.Cancelled})
 	}
 }
 
-// cycle plans, checks the view against one made from nothing, and commits: state
-// must take every start.
+// cycle compares the incremental view and its plan with ones built from scratch, and applies the
+// plan, all of which the state must accept.
 func (c *cluster) cycle() {
 	snap := c.m.Snapshot()
 	view := c.feed.Update(snap)
@@ -153,26 +153,26 @@ func (c *cluster) cycle() {
 	c.compare(view, fresh)
 	plan := view.Plan(c.now, sched.Budget{})
 	other := fresh.Plan(c.now, sched.Budget{})
-	c.kept = append(c.kept, kept{plan, other})
+	c.kept = append(c.kept, retainedPlan{plan, other})
 	if !reflect.DeepEqual(plan, other) {
-		c.t.Fatalf("the followed view plans %+v\na fresh one %+v", plan, other)
+		c.t.Fatalf("plan from the incremental view: %+v\nfrom a fresh view: %+v", plan, other)
 	}
 	changes := c.simulated.Changes()
 	if other := c.follower.Follow(c.simulated.Present(), &changes).Plan(c.now, sched.Budget{}); !reflect.DeepEqual(plan, other) {
-		c.t.Fatalf("the plan is %+v\nof a simulated cluster it is %+v", plan, other)
+		c.t.Fatalf("plan: %+v\nplan of the simulated cluster: %+v", plan, other)
 	}
 	for _, cmd := range Commands(plan, snap) {
 		if res := c.do(cmd); res.Code != state.OK {
-			c.t.Fatalf("state refuses %+v: %s", cmd, res.Text)
+			c.t.Fatalf("state rejected %+v: %s", cmd, res.Text)
 		}
 	}
 }
 
-// over cancels what waits and lets the rest end. Those that are suspended for others must
-// go on by themselves.
-func (c *cluster) over() {
+// drain cancels the pending jobs and finishes the others. Jobs suspended by preemption must resume
+// by themselves.
+func (c *cluster) drain() {
 	for j := range c.m.Snapshot().Waiting() {
-		c.do(&state.End{Targets: []state.Target{recordOf(c.m.Snapshot(), j.ID)}, To: job.Cancelled})
+		c.do(&state.End{Targets: []state.Target{recordTarget(c.m.Snapshot(), j.ID)}, To: job.Cancelled})
 	}
 	for range 1000 {
 		holding := false
@@ -190,8 +190,8 @@ func (c *cluster) over() {
 	}
 }
 
-// rewrite holds, releases or reorders one waiting job.
-func (c *cluster) rewrite() {
+// reprioritize changes the priority of one pending job.
+func (c *cluster) reprioritize() {
 	var waiting []*job.Job
 	for j := range c.m.Snapshot().Waiting() {
 		waiting = append(waiting, j)
@@ -204,8 +204,8 @@ func (c *cluster) rewrite() {
 	c.do(&state.Reprioritize{List: []state.Priority{{Job: id, Priority: prio}}})
 }
 
-// plain is a node as values that can be compared.
-func plain(n *sched.Node) any {
+// comparableNode converts a node to a value for reflect.DeepEqual.
+func comparableNode(n *sched.Node) any {
 	type node struct {
 		Place  int
 		Record *partition.Node
@@ -220,13 +220,13 @@ func plain(n *sched.Node) any {
 	return out
 }
 
-// compare checks two views; classes are compared by what they ask for.
+// compare fails unless two views are equivalent. Classes are compared by key.
 func (c *cluster) compare(got, want *sched.View) {
 	for i := range want.Nodes {
 		if i > 0 && want.Nodes[i].Host.Node.Weight < want.Nodes[i-1].Host.Node.Weight {
-			c.t.Fatalf("node %d is lighter than the one before it", i)
+			c.t.Fatalf("node %d has a lower weight than its predecessor", i)
 		}
-		if a, b := plain(&got.Nodes[i]), plain(&want.Nodes[i]); !reflect.DeepEqual(a, b) {
+		if a, b := comparableNode(&got.Nodes[i]), comparableNode(&want.Nodes[i]); !reflect.DeepEqual(a, b) {
 			c.t.Fatalf("node %+v\nwant %+v", a, b)
 		}
 	}
@@ -242,7 +242,7 @@ func (c *cluster) compare(got, want *sched.View) {
 	}
 }
 
-func TestFollowedViewIsTheFreshOne(t *testing.T) {
+func TestUpdate_MatchesFreshView(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(t)
 		for range rapid.IntRange(1, 25).Draw(t, "steps") {
@@ -257,7 +257,7 @@ func TestFollowedViewIsTheFreshOne(t *testing.T) {
 				c.now += 60_000 * job.Time(rapid.IntRange(0, 5).Draw(t, "minutes"))
 				c.do(&state.Tick{})
 			case 7:
-				c.rewrite()
+				c.reprioritize()
 			case 8:
 				c.cycle()
 			case 9:
@@ -273,9 +273,9 @@ func TestFollowedViewIsTheFreshOne(t *testing.T) {
 				t.Fatalf("a later view has changed a plan to %+v\nfrom %+v", k.plan, k.copy)
 			}
 		}
-		c.over()
+		c.drain()
 		if c.simulated.Snapshot().Hash() != c.m.Snapshot().Hash() {
-			t.Fatal("the simulated cluster has come to another state")
+			t.Fatal("the simulated cluster has a different state hash")
 		}
 	})
 }

@@ -9,9 +9,8 @@ import (
 	"muster/test/accounts"
 )
 
-// Of the jobs that wait for room to gather age those submitted first get it, and a full
-// QOS is in nobody else's way.
-func TestAging(t *testing.T) {
+// The earliest jobs get the free accrual slots, and a full QOS does not block other QOS.
+func TestStartAccruing(t *testing.T) {
 	rules := accounting.RulesOf(accounts.Book(t, accounting.QOS{Limits: accounting.Limits{GrpJobsAccrue: accounting.AtMost(2)}}), []string{"limits"})
 	var queue []*job.Job
 	submit := func(f func(*job.Job)) job.ID {

@@ -9,19 +9,19 @@ import (
 	"muster/test/accounts"
 )
 
-// wholeShare is a cluster in which nothing was used so far.
+// wholeShare gives every association a fair-share factor of 1.
 type wholeShare struct{}
 
 // FairShare implements accounting.Fair.
 func (wholeShare) FairShare(*accounting.Association) accounting.Fraction { return accounting.One }
 
-// thirdShare is one in which everybody has a third left.
+// thirdShare gives every association a fair-share factor of 1/3.
 type thirdShare struct{}
 
 // FairShare implements accounting.Fair.
 func (thirdShare) FairShare(*accounting.Association) accounting.Fraction { return accounting.One / 3 }
 
-func TestFairShareIsWeighed(t *testing.T) {
+func TestRank_FairShare(t *testing.T) {
 	r := New(&partition.Priority{Multifactor: true, FairShare: 9000}, nil, 8, accounts.Book(t, accounting.QOS{}), thirdShare{})
 	j := &job.Job{Owner: &job.Owner{User: "root"}, Account: "root", Request: &job.Request{}}
 	if got := r.Rank(j, 0).Priority; got != 3000 {
@@ -55,8 +55,8 @@ func TestRank(t *testing.T) {
 	}
 }
 
-// The numbers are those of Slurm's sprio for such a job.
-func TestStandingInEachPartition(t *testing.T) {
+// The expected values come from Slurm's sprio for the same job.
+func TestBreakdown(t *testing.T) {
 	parts := []*partition.Partition{{Name: "a", JobFactor: 1}, {Name: "b", JobFactor: 3}}
 	r := New(&partition.Priority{Multifactor: true, Partition: 3000, JobSize: 1000}, parts, 32, accounting.Initial(), wholeShare{})
 	r.Nodes = 2

@@ -1,0 +1,168 @@
+package feed
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+	"muster/sched"
+)
+
+// holdsResources reports whether a job has unreleased resources on any node.
+func holdsResources(j *job.Job) bool {
+	if j.Alloc == nil || !j.State.Active() && j.Flags&job.Completing == 0 {
+		return false
+	}
+	return slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return !s.Released })
+}
+
+// replaceNode installs a changed node record and recomputes its allocations, since its GRES may
+// have changed.
+func (f *Feed) replaceNode(at int, n *partition.Node) {
+	d := f.modifyNode(at)
+	old := *d
+	*d = newNode(n, old.Place)
+	f.simple[at] = false
+	for _, h := range old.Allocs {
+		for i := range h.Of.Alloc.Nodes {
+			if s := &h.Of.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
+				insertAlloc(d, newAlloc(d.Host, h.Of, s, h.Subject))
+			}
+		}
+	}
+}
+
+// modifyNode marks a node as modified and returns its entry in the view.
+func (f *Feed) modifyNode(at int) *sched.Node {
+	d := &f.view.Nodes[at]
+	if !f.changed[at] {
+		d.Version++
+		f.view.Versions[at/64]++
+		f.changed[at] = true
+		f.dirty = append(f.dirty, at)
+	}
+	return d
+}
+
+func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) sched.NodeAlloc {
+	until := j.Times.LimitEnd
+	if j.State.Ended() || j.Cancel != nil {
+		until = 1 // the job is about to end
+		if j.Cancel != nil && j.Cancel.Grace > 0 {
+			until = j.Cancel.At + job.Time(j.Cancel.Grace)*1000
+		}
+	}
+	if j.State == job.Suspended {
+		until = 0
+	}
+	return sched.NodeAlloc{Job: j.ID, Subject: subject, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.Of(s), PreemptSuspended: s.Parked,
+		Apart: j.Request.Place.Sharing == job.ExclusiveTopo}
+}
+
+func (f *Feed) addJob(j *job.Job) {
+	f.view.PreemptSuspended += suspendedCount(j)
+	subject := uint32(f.internSubject(j).Number)
+	for i := range j.Alloc.Nodes {
+		s := &j.Alloc.Nodes[i]
+		if at, ok := f.nodeIndex[s.Node]; ok && !s.Released {
+			d := f.modifyNode(at)
+			insertAlloc(d, newAlloc(d.Host, j, s, subject))
+			d.Busy.Union(s.Cores)
+			f.simple[at] = f.simple[at] && isSimple(s)
+		}
+	}
+	if len(j.Alloc.Licenses) > 0 {
+		h := sched.LicenseAlloc{Job: j.ID, Until: j.Times.LimitEnd, Licenses: j.Alloc.Licenses, Reservation: j.Alloc.Reservation}
+		f.view.LicenseAllocs = append(f.view.LicenseAllocs, h)
+	}
+}
+
+// suspendedCount returns 1 if the job is suspended by preemption, and 0 otherwise.
+func suspendedCount(j *job.Job) int {
+	if len(j.Alloc.Nodes) > 0 && j.Alloc.Nodes[0].Parked {
+		return 1
+	}
+	return 0
+}
+
+func (f *Feed) removeJob(j *job.Job) {
+	f.view.PreemptSuspended -= suspendedCount(j)
+	for i := range j.Alloc.Nodes {
+		if at, ok := f.nodeIndex[j.Alloc.Nodes[i].Node]; ok {
+			removeAlloc(f.modifyNode(at), j.ID)
+		}
+	}
+	if len(j.Alloc.Licenses) > 0 {
+		f.view.LicenseAllocs = slices.DeleteFunc(f.view.LicenseAllocs, func(h sched.LicenseAlloc) bool { return h.Job == j.ID })
+	}
+}
+
+// flushNodes recomputes the derived fields of the modified nodes.
+func (f *Feed) flushNodes() {
+	for _, at := range f.dirty {
+		f.changed[at] = false
+		f.simple[at] = f.simple[at] || recount(&f.view.Nodes[at])
+	}
+	f.dirty = f.dirty[:0]
+}
+
+// isSimple reports whether a share can be accounted without considering the node's other jobs.
+func isSimple(s *job.Share) bool { return !s.Parked && !s.Shared && !s.Whole && len(s.Devices) == 0 }
+
+// recount recomputes a node's allocated resources and reports whether all its shares are simple.
+func recount(d *sched.Node) bool {
+	attributeSharedCores(d)
+	attributeShardedGPUs(d)
+	recomputeBusy(d)
+	return !slices.ContainsFunc(d.Allocs, func(h sched.NodeAlloc) bool { return !isSimple(h.Share) })
+}
+
+// removeAlloc removes a job's allocation from a node, if it has one.
+func removeAlloc(d *sched.Node, id job.ID) {
+	for i := range d.Allocs {
+		if d.Allocs[i].Job == id {
+			d.Busy.Subtract(d.Allocs[i].Share.Cores)
+			d.Allocs = slices.Delete(d.Allocs, i, i+1)
+			return
+		}
+	}
+}
+
+// insertAlloc adds an allocation to a node, keeping the list sorted.
+func insertAlloc(d *sched.Node, h sched.NodeAlloc) {
+	at := len(d.Allocs) // search from the back: new jobs usually end last
+	for at > 0 && compareByEnd(&d.Allocs[at-1], &h) > 0 {
+		at--
+	}
+	d.Allocs = slices.Insert(d.Allocs, at, h)
+}
+
+// compareByEnd orders a node's allocations by end time, then by job ID.
+func compareByEnd(a, b *sched.NodeAlloc) int {
+	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
+}
+
+func sortAllocs(d *sched.Node) {
+	slices.SortFunc(d.Allocs, func(a, b sched.NodeAlloc) int { return compareByEnd(&a, &b) })
+}
+
+// recomputeBusy rebuilds a node's sets of allocated cores and devices.
+func recomputeBusy(d *sched.Node) {
+	d.Busy.Clear()
+	for k := range d.Held {
+		if d.Held[k] == nil {
+			d.Held[k] = &bitset.Set{}
+		}
+		d.Held[k].Clear()
+	}
+	for i := range d.Allocs {
+		s := d.Allocs[i].Share
+		d.Busy.Union(s.Cores)
+		for k := range s.Devices {
+			d.Host.Keep(d.Held, &s.Devices[k])
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package feed
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/gres"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/sched"
+)
+
+// attributeSharedCores counts each core that several jobs hold only for the job that holds it
+// longest, so that the allocations add up correctly at any time. Jobs hold the same core through
+// OverSubscribe, or because one is suspended by preemption.
+func attributeSharedCores(d *sched.Node) {
+	several := false
+	for i := range d.Allocs {
+		a := &d.Allocs[i]
+		wholeWithOthers := len(d.Allocs) > 1 && a.Share.Whole
+		several = several || a.PreemptSuspended || a.Share.Shared || wholeWithOthers
+	}
+	if !several {
+		for i := range d.Allocs { // some cores may have been attributed to a job that has ended
+			d.Allocs[i].Resources.Cores = d.Host.CountCores(d.Allocs[i].Share)
+		}
+		return
+	}
+	for i := range d.Allocs {
+		if d.Allocs[i].PreemptSuspended {
+			d.Allocs[i].Until = suspendedEnd(d, i)
+		}
+	}
+	counted := &bitset.Set{}
+	for _, i := range longestFirst(d) {
+		own := d.Host.CoresOf(d.Allocs[i].Share)
+		own.Subtract(counted)
+		counted.Union(own)
+		d.Allocs[i].Resources.Cores = own.Len()
+	}
+	sortAllocs(d)
+}
+
+// attributeShardedGPUs counts each GPU with allocated shards for the job that holds shards of it
+// longest.
+func attributeShardedGPUs(d *sched.Node) {
+	if d.Host.ShardKind() < 0 {
+		return
+	}
+	counted := &bitset.Set{}
+	for _, i := range longestFirst(d) {
+		s := d.Allocs[i].Share
+		for k := range s.Devices {
+			if s.Devices[k].Name != gres.Shard {
+				continue
+			}
+			_, gpus := d.Host.Shards.Bars(gres.Shard, s.Devices[k].Index)
+			gpus.Subtract(counted)
+			counted.Union(gpus)
+			resources := d.Host.Of(s)
+			d.Host.AddGPUs(gpus, resources.Devices)
+			d.Allocs[i].Resources.Devices = resources.Devices
+		}
+	}
+}
+
+// longestFirst returns the indices of a node's allocations, latest end first.
+func longestFirst(d *sched.Node) []int {
+	order := make([]int, len(d.Allocs))
+	for i := range order {
+		order[i] = i
+	}
+	until := func(i int) uint64 { return uint64(d.Allocs[i].Until - 1) } // 0 means never and wraps to the maximum
+	slices.SortFunc(order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(until(b), until(a)), cmp.Compare(d.Allocs[a].Job, d.Allocs[b].Job))
+	})
+	return order
+}
+
+// suspendedEnd estimates when a job suspended by preemption will end: its remaining time limit
+// after the last job on its cores has ended. It returns 0 for never.
+func suspendedEnd(d *sched.Node, i int) job.Time {
+	t := &d.Allocs[i].Of.Times
+	if t.LimitEnd == 0 {
+		return 0
+	}
+	from := t.Suspend
+	for k := range d.Allocs {
+		if h := &d.Allocs[k]; (!h.PreemptSuspended || h.Of.Times.Suspend > t.Suspend) && h.Share.Cores.Overlaps(d.Allocs[i].Share.Cores) {
+			until := h.Until
+			if h.PreemptSuspended { // h preempted this job and resumes first
+				until = suspendedEnd(d, k)
+			}
+			if until == 0 {
+				return 0
+			}
+			from = max(from, until)
+		}
+	}
+	return from + t.LimitEnd - t.Suspend
+}

@@ -1,0 +1,40 @@
+package limits
+
+import (
+	"muster/accounting"
+	"muster/job"
+)
+
+// Subject identifies whose limits a job counts against. Jobs may share one Subject value.
+type Subject struct {
+	Number             int // unique among a view's shared subjects, from 1; 0 if not numbered
+	Account, User, QOS string
+	Granted            bool // an operator assigned the QOS
+}
+
+// SubjectOf returns the Subject of a job.
+func PayerOf(j *job.Job) Subject {
+	return Subject{Account: j.Account, User: j.User(), QOS: j.QOS, Granted: j.Request.QOSByAdmin}
+}
+
+// MinimumUsage returns a lower bound on a job's usage. Resources that depend on the placement are
+// checked once the job is placed.
+func Least(j *job.Job) accounting.InUse {
+	size := &j.Request.Size
+	usage := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
+	for _, d := range j.Request.Gres.PerJob {
+		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count)
+	}
+	for _, d := range j.Request.Gres.PerNode {
+		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count*usage.Nodes)
+	}
+	return accounting.Judged(j.Request, usage)
+}
+
+func withGRES(list accounting.Amounts, name, typ string, n uint64) accounting.Amounts {
+	list = list.With("gres/"+name, n)
+	if typ != "" {
+		list = list.With("gres/"+name+":"+typ, n)
+	}
+	return list
+}

@@ -1,0 +1,38 @@
+package limits
+
+import (
+	"reflect"
+	"testing"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/test/accounts"
+)
+
+// The cached total of an account's subtree equals the recomputed sum after starts in any
+// subaccount.
+func TestBelow_TracksStarts(t *testing.T) {
+	b := accounts.Book(t, accounting.QOS{})
+	for _, x := range [][2]string{{"a", "root"}, {"b", "a"}, {"c", "a"}, {"d", "root"}} {
+		next, err := b.With([]accounting.Change{{Account: &accounting.Account{Name: x[0]}},
+			{Assoc: &accounting.Association{Account: x[0], Parent: x[1], Shares: 1}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b = next
+	}
+	l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(b, []string{"limits"})}).Begin(0)
+	for i, account := range []string{"b", "d", "a", "b", "c", "root"} {
+		l.Below([]string{"root", "a", "b", "c", "d", "a"}[i])
+		j := &job.Job{Owner: &job.Owner{User: "root"}, Account: account, QOS: "q"}
+		l.Started(j, &job.Allocation{Partition: "p", CPUs: 1 << i, Nodes: make([]job.Share, 1)}, 1)
+		for _, name := range []string{"root", "a", "b", "c", "d"} {
+			if got, want := l.Below(name), b.SumOf(l, name); !reflect.DeepEqual(got, want) {
+				t.Errorf("after a start in %s: %s and below hold %+v, want %+v", account, name, got, want)
+			}
+		}
+	}
+	if got := l.Below("a").CPUs; got != 1|4|8|16 {
+		t.Errorf("a holds %d CPUs", got)
+	}
+}
