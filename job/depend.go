@@ -1,9 +1,9 @@
 package job
 
-// DependKind is the kind of one dependency (sbatch(1), --dependency).
+// DependKind is the type of a job dependency (sbatch(1), --dependency).
 type DependKind uint8
 
-// The kinds of dependency.
+// Dependency types.
 const (
 	DependAfter DependKind = iota + 1
 	DependAfterAny
@@ -14,29 +14,29 @@ const (
 	DependAfterBurstBuffer
 )
 
-// DependState is how far one dependency is.
+// DependState records whether a dependency has been fulfilled.
 type DependState uint8
 
-// The states of a dependency. A failed one stays failed, whatever happens to
-// the other job later.
+// Dependency states. A failed dependency stays failed, regardless of what later happens to the job
+// it refers to.
 const (
 	Unfulfilled DependState = iota
 	Fulfilled
 	FailedDep
 )
 
-// Dependency is one condition on another job.
+// Dependency is a condition on another job that must be met before a job may start.
 type Dependency struct {
 	Kind  DependKind
-	On    ID     // 0 for singleton
-	Task  uint32 // NoTask: the whole job or array
-	Delay Minutes
+	On    ID      // job depended on; 0 for DependSingleton
+	Task  uint32  // array task index; NoTask means the whole job or array
+	Delay Minutes // the +time of after:job_id+time
 	State DependState
-	Due   Time // when a Delay that runs is over; 0: it does not run
+	Due   Time // when Delay expires; 0 until the delay has begun
 }
 
-// OpenDeps are the dependencies that are not fulfilled: what a listing shows.
-// Where one is enough, none is open once one is fulfilled.
+// UnfulfilledDeps returns the dependencies that job listings show: those that are not fulfilled.
+// If AnyDep is set and one dependency is fulfilled, it returns nil.
 func (j *Job) OpenDeps() []Dependency {
 	var open []Dependency
 	for _, d := range j.Deps {

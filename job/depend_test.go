@@ -2,19 +2,18 @@ package job
 
 import "testing"
 
-// TestOpenDeps: of all, those that are not fulfilled; of any, none once one is.
-func TestOpenDeps(t *testing.T) {
+func TestUnfulfilledDeps(t *testing.T) {
 	deps := []Dependency{{On: 1, State: Fulfilled}, {On: 2}, {On: 3, State: FailedDep}}
 	j := Job{Deps: deps}
 	if open := j.OpenDeps(); len(open) != 2 || open[0].On != 2 || open[1].On != 3 {
-		t.Errorf("of all: %v", open)
+		t.Errorf("all required: got %v, want the dependencies on jobs 2 and 3", open)
 	}
 	j.AnyDep = true
 	if open := j.OpenDeps(); len(open) != 0 {
-		t.Errorf("of any: %v", open)
+		t.Errorf("any suffices, one fulfilled: got %v, want none", open)
 	}
 	j.Deps = deps[1:]
 	if open := j.OpenDeps(); len(open) != 2 {
-		t.Errorf("of any, none fulfilled: %v", open)
+		t.Errorf("any suffices, none fulfilled: got %v, want 2 dependencies", open)
 	}
 }

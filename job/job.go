@@ -1,16 +1,15 @@
-// Package job says what a job is: the request, its legal states and their
-// transitions, arrays, dependencies, steps and the reasons for waiting.
 package job
 
 import "muster/internal/bitset"
 
-// NoTask is the array task id of a job that is no array task (Slurm's NO_VAL,
-// which file name patterns print as 4294967294).
+// NoTask is the array task ID of a job that is not an array task. It equals Slurm's NO_VAL, which
+// file name patterns print as 4294967294.
 const NoTask uint32 = 1<<32 - 2
 
-// Job is one record of the job table: a plain job, one started task of an
-// array, or the rest of an array that has not been started. Records are
-// immutable once they are in a table: copy, change, put back.
+// Job is one record of the job table: an ordinary job, a single array task, or an array meta
+// record, which stands for all tasks that have not started yet.
+//
+// A record is immutable once it is stored in a table. To change it, modify a copy and store that.
 type Job struct {
 	ID       ID
 	Array    Array
@@ -19,112 +18,120 @@ type Job struct {
 	Request  *Request
 	State    State
 	Flags    Flag
-	Attempt  uint32 // how often it was started again (Slurm's Restarts)
-	Priority uint32 // 0: held
+	Attempt  uint32 // number of times the job was requeued (Slurm's Restarts)
+	Priority uint32 // 0 while the job is held
 	Held     Hold
 	Reason   Reason
-	Detail   string // text for people that goes with the reason
+	Detail   string // human-readable explanation of Reason
 	Deps     []Dependency
-	AnyDep   bool // one of Deps is enough (joined by ?)
+	AnyDep   bool // one fulfilled dependency suffices (Deps were joined by "?")
 	Times    Times
-	Alloc    *Allocation // of the running or the last attempt
+	Alloc    *Allocation // resources of the current or most recent attempt
 	End      Result
-	Cancel   *Cancel // somebody asked for the end of the running attempt
-	Steps    []Step  // of an attempt that ended, or that run (state.Snapshot.WithSteps has all)
-	StepSeq  uint32  // next step number
-	Account  string  // the account that is charged (a default filled in)
-	QOS      string
-	SLUID    uint64 // orders all jobs by submission for ever, requeues included
-	// LaunchFails counts attempts in a row that could not be launched.
+	Cancel   *Cancel // set once termination of the running attempt is requested
+	// Steps holds the running steps of an active attempt, or all steps of one that has ended. Use
+	// state.Snapshot.WithSteps to get all steps in either case.
+	Steps   []Step
+	StepSeq uint32 // next step number
+	Account string // account that is charged, with the default resolved
+	QOS     string
+	SLUID   uint64 // unique for all time; orders jobs by submission or requeue
+	// LaunchFailures counts consecutive attempts that failed to launch.
 	LaunchFails uint8
-	// Delays are the last times at which its promised start moved later, and why.
+	// Delays records the most recent postponements of the job's promised start.
 	Delays []Delay
-	// FixedPriority: somebody set the priority; it is not worked out anew.
+	// FixedPriority is set if the priority was set explicitly and must not be recomputed.
 	FixedPriority bool
-	// PriorityOffsets says for each of Request.Partitions by how much its priority there is below Priority.
-	// nil: it is the same in all.
+	// PriorityOffsets holds, for each of Request.Partitions, how far the job's priority in that
+	// partition is below Priority. It is nil if the priority is the same in all of them.
 	PriorityOffsets []uint32
-	// Imported: it ran under another workload manager, whose record this is.
+	// Imported is set if the record was imported from another workload manager.
 	Imported bool
-	// Notice is the last text for who looks at the running attempt; nil: there was none.
+	// Notice is the latest message sent to the running attempt, or nil.
 	Notice *Notice
-	// Waits says what held the attempt before it started; nil: nothing, or it is not known.
+	// WaitTimes breaks down why the attempt was pending. It is nil if the attempt did not wait or
+	// the reasons are unknown.
 	Waits *Waits
 }
 
-// Notice is a text that somebody sent to who looks at a job (scontrol notify).
+// Notice is a message sent to a running job with scontrol notify.
 type Notice struct {
-	Number uint32 // counts up within the job
+	Number uint32 // per-job sequence number
 	Text   string
 }
 
-// Delay is one move of a promised start to a later time. To is 0 if there was no
-// new one at first.
+// Delay records that a job's promised start was postponed. To is 0 if no new start time was known
+// at the time.
 type Delay struct {
 	At, From, To Time
-	Cause        string // for people: what outside the planner made it so
+	Cause        string // human-readable cause, which is external to the scheduler
 }
 
-// Array is a job's place in its array.
+// Array describes a job's membership in a job array.
 type Array struct {
-	JobID   ID           // the array's own id; 0: no array
-	Task    uint32       // index; NoTask for a plain job and for the unstarted rest
-	Waiting *bitset.Set  // unstarted indices of the rest; nil otherwise
-	Range   string       // the index list as written, without the throttle
-	Limit   uint32       // most tasks at once, 0: no throttle
-	Aging   uint32       // how many of Waiting gather age, the next first; 0: all, if Times.Accrue is set
-	Bounds  *ArrayBounds // shared by all tasks
+	JobID   ID          // ID of the array; 0 if the job is not part of one
+	Task    uint32      // task index; NoTask for an ordinary job or a meta record
+	Waiting *bitset.Set // indices that have not started; nil except in a meta record
+	Range   string      // index list as the user wrote it, without the throttle
+	Limit   uint32      // maximum number of simultaneous tasks; 0 means no limit
+	// Accruing is how many of the Pending tasks, counted from the next to start, accrue age
+	// priority. 0 means all of them, provided Times.Accrue is set.
+	Aging  uint32
+	Bounds *ArrayBounds // shared by all tasks
 }
 
-// ArrayBounds is what the array's variables say in each task.
+// ArrayBounds holds the values of the SLURM_ARRAY_TASK_COUNT, _MIN, _MAX and _STEP variables,
+// which are the same for every task.
 type ArrayBounds struct{ Count, Min, Max, Step uint32 }
 
-// Het is a job's place in a heterogeneous job.
+// Het describes a job's membership in a heterogeneous job.
 type Het struct {
-	Leader ID // id of component 0; 0: no heterogeneous job
-	Offset uint32
-	IDs    []ID // all components, only in the leader
+	Leader ID     // ID of component 0; 0 if the job is not heterogeneous
+	Offset uint32 // index of this component
+	IDs    []ID   // IDs of all components; set only in the leader
 }
 
-// Hold says by whom a job is held.
+// Hold records whether a job is held, and by whom.
 type Hold uint8
 
-// The kinds of hold.
+// Hold values.
 const (
 	NotHeld Hold = iota
 	HeldByUser
 	HeldByAdmin
 )
 
-// Times of a job; 0 where it has not happened.
+// Times holds a job's timestamps and time limit. A timestamp is 0 if the event has not happened.
 type Times struct {
 	Submit   Time
-	Eligible Time // dependencies, begin time and hold satisfied
-	Start    Time // of the running or the last attempt
-	End      Time // when it ended; for a running one when its limit ends it
-	LimitEnd Time // start plus limit, suspended time not counted, or Allocation.Until; 0: never
-	Suspend  Time // when it was last suspended or resumed
-	PreSusp  Time // milliseconds that it ran before that
-	Planned  Time // promised start of a waiting job
-	Accrue   Time // when the job began to gather age; 0: it does not
-	Requeued Time // last time it went back to the queue
-	Resized  Time // since when it has its present size, if it was larger before; 0: since Start
+	Eligible Time // when dependencies, begin time and hold allowed it to start
+	Start    Time // start of the current or most recent attempt
+	End      Time // actual end; for a running job, when its time limit expires
+	// LimitEnd is when the job times out: Start plus Limit plus the time spent suspended, or
+	// Allocation.ReservationEnd if that is earlier. 0 means never.
+	LimitEnd Time
+	Suspend  Time // most recent suspend or resume
+	PreSusp  Time // milliseconds of run time before Suspend
+	Planned  Time // promised start of a pending job
+	Accrue   Time // when the job began to accrue age priority
+	Requeued Time // most recent requeue
+	Resized  Time // when the job last shrank; 0 if it has its original size
 	Limit    Minutes
 }
 
-// Came is the earliest moment that is known of a job.
+// Earliest returns the earliest of the submit, eligible and start times that are set.
 func (t *Times) Came() Time {
-	came := t.Submit
+	earliest := t.Submit
 	for _, other := range []Time{t.Eligible, t.Start} {
-		if other != 0 && (came == 0 || other < came) {
-			came = other
+		if other != 0 && (earliest == 0 || other < earliest) {
+			earliest = other
 		}
 	}
-	return came
+	return earliest
 }
 
-// Suspended is how long, in milliseconds, the job was suspended before it was
-// last suspended or resumed; a suspension that lasts is added when it ends.
+// TotalSuspended returns the milliseconds that the job has spent suspended. An ongoing suspension
+// is not included until it ends.
 func (t *Times) Suspended() Time {
 	if t.Suspend == 0 {
 		return 0
@@ -132,21 +139,21 @@ func (t *Times) Suspended() Time {
 	return t.Suspend - t.Start - t.PreSusp
 }
 
-// Result is how the last attempt ended.
+// Result describes how an attempt ended.
 type Result struct {
-	ExitCode   uint32 // of the script, 0 to 255
+	ExitCode   uint32 // exit code of the batch script, 0 to 255
 	Signal     uint8  // signal that killed the script, 0 if none
-	Derived    uint32 // highest exit code of the steps
+	Derived    uint32 // highest exit code of any step
 	DerivedSig uint8
-	By         uint32 // uid that cancelled it, when State is Cancelled
-	ByUser     bool   // By is meant
+	By         uint32 // UID that cancelled the job, if State is Cancelled
+	ByUser     bool   // whether CancelledBy is valid
 	FailedNode string
-	Usage      Usage // of the batch script and all that it started
+	Usage      Usage // resources used by the batch script and its descendants
 
-	SystemComment string // what was noted of it afterwards
+	SystemComment string // note added to the record afterwards
 }
 
-// Usage is what processes used; what could not be measured is 0.
+// Usage is the resource usage of a set of processes. Values that could not be measured are 0.
 type Usage struct {
 	UserUS, SystemUS  uint64 // CPU time in microseconds
 	MaxRSSKB          uint64
@@ -155,94 +162,97 @@ type Usage struct {
 	ReadKB, WrittenKB uint64
 }
 
-// RaisePeaks keeps the highest of what is only known while a process runs.
-func (u *Usage) RaisePeaks(now *Usage) {
-	u.MaxRSSKB = max(u.MaxRSSKB, now.MaxRSSKB)
-	u.MaxVMKB = max(u.MaxVMKB, now.MaxVMKB)
-	u.MaxPages = max(u.MaxPages, now.MaxPages)
+// UpdatePeaks raises the peak values of u to those of sample. Peaks can only be sampled while a
+// process is running.
+func (u *Usage) RaisePeaks(sample *Usage) {
+	u.MaxRSSKB = max(u.MaxRSSKB, sample.MaxRSSKB)
+	u.MaxVMKB = max(u.MaxVMKB, sample.MaxVMKB)
+	u.MaxPages = max(u.MaxPages, sample.MaxPages)
 }
 
-// Cancel is a wish, committed, that the running attempt ends.
+// Cancel is a committed request to terminate the running attempt.
 type Cancel struct {
-	By     uint32 // uid
+	By     uint32 // UID of the requester
 	At     Time
-	To     State  // state it shall end in: Cancelled, Timeout, Preempted, NodeFail, Deadline
-	Flags  Flag   // Requeued, RequeueHold
-	Reason Reason // for the record
-	Grace  uint32 // seconds between the notice to its processes and SIGKILL; 0: KillWait
+	To     State  // Cancelled, Timeout, Preempted, NodeFail or Deadline
+	Flags  Flag   // may contain Requeued or RequeueHold
+	Reason Reason // reason to record for the attempt
+	Grace  uint32 // seconds between the warning signal and SIGKILL; 0 means KillWait
 }
 
-// Allocation is what an attempt holds, node by node, in the order of its ranks.
+// Allocation lists the resources that an attempt holds on each node, in rank order.
 type Allocation struct {
 	Partition   string
 	Reservation string
 	Nodes       []Share
-	CPUs        uint32 // sum over the nodes
+	CPUs        uint32 // total over all nodes
 	MemoryMB    uint64
 	Billing     uint64
-	// Joules is what its nodes consumed while it held them, others' jobs there included; of
-	// each it is known when the node is given back. 0: nothing is, or was measured.
+	// Joules is the energy that the nodes consumed while the attempt held them, including energy
+	// used by other jobs on those nodes. Each node's part is added when the node is released. It
+	// is 0 if nothing has been measured.
 	Joules      uint64
-	BillingRest uint64 // what is billed beyond that, in parts of 1/partition.BillingUnit
+	BillingRest uint64 // fractional part of Billing, in units of 1/partition.BillingUnit
 	Licenses    []License
 	BatchNode   NodeID
-	// Lease: seconds after the last answer of a leader at which the nodes freeze it, and
-	// so the earliest at which it may start elsewhere; 0: it has none.
+	// Lease is the number of seconds after their last response from a leader at which the nodes
+	// freeze the attempt, and therefore the earliest it may restart elsewhere. 0 means no lease.
 	Lease uint32
-	// Booting: nothing of it runs before all of its nodes have booted anew (Request.Reboot).
+	// Booting is set until all nodes have rebooted for Request.Reboot. Nothing runs before then.
 	Booting bool
-	// Halted: of a job that is suspended for others (Share.Parked): somebody suspended it, too,
-	// and so it does not go on by itself when they are gone.
+	// AdminSuspended is set if a job that is suspended by preemption (Share.PreemptSuspended) was
+	// also suspended explicitly. It then does not resume automatically when its preemptors end.
 	Halted bool
-	// Until is the end of its reservation, which it does not outlast whatever its time limit; 0: none binds it.
+	// ReservationEnd is the end of the job's reservation, at which the job ends regardless of its
+	// time limit. It is 0 if no reservation bounds the job.
 	Until Time
 }
 
-// License is a count of one licence.
+// License is a number of licenses of one name.
 type License struct {
 	Name  string
 	Count uint32
 }
 
-// Share is one node's part of an allocation.
+// Share is the part of an allocation that lies on one node.
 type Share struct {
 	Node     NodeID
 	Name     string
 	CPUs     uint32
-	Cores    *bitset.Set // global core numbers of the node
+	Cores    *bitset.Set // node-wide core indices
 	MemoryMB uint64
 	Tasks    uint32
 	Devices  []DeviceShare
-	Whole    bool // exclusive
-	Shared   bool // others of the partition may be on the same cores (OverSubscribe)
-	Released bool // the node has reported that nothing of the attempt is left
-	// Parked: the job is suspended for another one, which may have its cores. Its memory and
-	// devices it keeps.
+	Whole    bool // the node is allocated exclusively
+	Shared   bool // jobs of the same partition may share the cores (OverSubscribe)
+	Released bool // the node has reported that the attempt is cleaned up
+	// PreemptSuspended is set while the job is suspended for a preemptor, which may use its cores.
+	// The job keeps its memory and GRES.
 	Parked bool
-	// Leaving: the job runs on without this node, which has yet to report that nothing of
-	// it is left there.
+	// Leaving is set if the job continues without this node and the node has not yet reported that
+	// it has cleaned up.
 	Leaving bool
-	Staging bool // the node still copies the data that the job is to find there
+	Staging bool // the node is still staging in the job's data
 }
 
-// DeviceShare is what a job holds of one kind of device on one node.
+// GresShare is the amount of one GRES that a job holds on one node.
 type DeviceShare struct {
 	Name, Type string
 	Count      uint64
-	Index      *bitset.Set // device numbers; nil for a kind without device files
+	Index      *bitset.Set // device indices; nil for a GRES without device files
 }
 
-// StepID numbers the steps of one job; the named ones are at the top as in Slurm.
+// StepID identifies a step within a job. As in Slurm, the special steps have the highest values.
 type StepID uint32
 
-// The steps that are no srun.
+// Special steps, which are not created by srun.
 const (
 	BatchStep       StepID = 0xfffffffb
 	ExternStep      StepID = 0xfffffffc
 	InteractiveStep StepID = 0xfffffffa
 )
 
-// Step is one step of a job, kept after its end for accounting.
+// Step is a job step. It is kept after it ends, for accounting.
 type Step struct {
 	ID         StepID
 	Name       string
@@ -252,40 +262,45 @@ type Step struct {
 	Tasks      uint32
 	CPUs       uint32
 	MemoryMB   uint64
-	Devices    []DeviceShare // of all its nodes, without numbers
+	Devices    []DeviceShare // totals over all nodes, without device indices
 	ExitCode   uint32
 	Signal     uint8
 	Usage      Usage
-	Parts      []StepPart // what it holds on each of Nodes
-	Overlap    bool       // --overlap: what it holds is held by others, too
-	By         uint32     // uid that cancelled it alone, when State is Cancelled
-	ByUser     bool       // By is meant
-	Limit      Minutes    // srun --time; 0 and Unlimited: that of the job
-	Late       bool       // it was ended for that
-	Suspended  Time       // milliseconds; while it runs, minus those of its job before it
-	Host       string     // where its srun runs
-	PID        uint32     // of that
-	Dist       string     // --distribution, where the tasks are not numbered node by node
-	Line       string     // the command line of its srun
-	Stdin      string     // the files of its tasks, as patterns; "": that of srun
-	Stdout     string
-	Stderr     string
-	Ranges     []UseRange // of what its tasks used, by measure; none: it had one task
-	Ports      Ports      // --resv-ports: no other step has them on its nodes
+	Parts      []StepPart // resources held on each of Nodes
+	Overlap    bool       // --overlap: the step shares its resources with other steps
+	By         uint32     // UID that cancelled only this step, if State is Cancelled
+	ByUser     bool       // whether CancelledBy is valid
+	Limit      Minutes    // srun --time; 0 and Unlimited mean the job's limit
+	Late       bool       // the step was terminated for exceeding Limit
+	// Suspended is the number of milliseconds that the step was suspended. While the step runs, it
+	// holds the negated suspended time of the job at the step's start.
+	Suspended Time
+	Host      string // host on which srun runs
+	PID       uint32 // process ID of srun
+	Dist      string // --distribution, if tasks are not numbered node by node
+	Line      string // srun command line
+	Stdin     string // file name patterns for the tasks; "" means srun's own stream
+	Stdout    string
+	Stderr    string
+	Ranges    []UseRange // per-task usage by metric; empty for a single-task step
+	Ports     Ports      // --resv-ports; exclusive to this step on its nodes
 }
 
-// Terminal tells whether nothing more happens to the job: it has ended, its
-// nodes have reported, and it does not go back to the queue.
+// IsTerminal reports whether the job is completely finished: it has ended, all its nodes have
+// cleaned up, and it will not be requeued.
 func (j *Job) Terminal() bool {
 	return j.State.Ended() && j.Flags&(Completing|Requeued|RequeueHold|SpecialExit|StageOut) == 0
 }
 
-// WaitsForAge tells whether a job may run, waits, and gathers no age, since as many do as may.
+// AwaitsAccrual reports whether the job is pending and eligible but accrues no age priority,
+// because a limit on accruing jobs has been reached.
 func (j *Job) WaitsForAge(now Time) bool {
-	return j.State == Pending && !j.Held.Is() && j.Times.Accrue == 0 && j.Times.Eligible > 0 && j.Times.Eligible <= now
+	isEligible := j.Times.Eligible > 0 && j.Times.Eligible <= now
+	isRunnable := j.State == Pending && !j.Held.Is()
+	return isRunnable && isEligible && j.Times.Accrue == 0
 }
 
-// User is the name of the job's owner; "" if it has none.
+// User returns the name of the job's owner, or "" if it has none.
 func (j *Job) User() string {
 	if j.Owner == nil {
 		return ""
@@ -293,15 +308,18 @@ func (j *Job) User() string {
 	return j.Owner.User
 }
 
-// IsArrayRest tells whether the record stands for array tasks not yet started.
+// IsArrayMeta reports whether the record stands for array tasks that have not started.
 func (j *Job) IsArrayRest() bool { return j.Array.Waiting != nil }
 
-// Forgotten tells of tasks that a user cancelled before they started, while others of their
-// array went on waiting. Slurm keeps no record of such tasks, so that listings, and programs
-// that wait until all of an array is COMPLETED, do not meet them; accounting has them.
+// IsUnlistedTask reports whether the record holds array tasks that a user cancelled before they
+// started, while the rest of the array stayed pending. Slurm keeps no job record for such tasks,
+// so they appear in accounting but not in listings, and programs that wait for a whole array to be
+// COMPLETED do not see them.
 func (j *Job) Forgotten() bool {
-	return j.State == Cancelled && j.End.ByUser && j.Times.Start == 0 && j.Array.JobID != 0 && j.ID != j.Array.JobID
+	isSplitOff := j.Array.JobID != 0 && j.ID != j.Array.JobID
+	cancelledByUser := j.State == Cancelled && j.End.ByUser
+	return isSplitOff && cancelledByUser && j.Times.Start == 0
 }
 
-// Is tells whether somebody holds the job.
+// IsHeld reports whether the job is held by its user or by an administrator.
 func (h Hold) Is() bool { return h != NotHeld }

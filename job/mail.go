@@ -2,7 +2,7 @@ package job
 
 import "muster/internal/wire"
 
-// The bits of Mail.Types: the events to send mail for (sbatch(1), --mail-type).
+// Bits of Mail.Types, which select the events that trigger mail (sbatch(1), --mail-type).
 const (
 	MailInvalidDepend uint32 = 1 << iota
 	MailBegin
@@ -14,30 +14,30 @@ const (
 	MailTimeLimit80
 	MailTimeLimit50
 	MailStageOut
-	MailArrayTasks // no event: each task of an array has its own mails
+	MailArrayTasks // not an event: send mail for each array task separately
 )
 
-// MailLimits are the events of a job that nears its time limit.
+// MailTimeLimitMask selects the events that occur as a job approaches its time limit.
 const MailLimits = MailTimeLimit | MailTimeLimit90 | MailTimeLimit80 | MailTimeLimit50
 
-// MailEvent is one event of a job that mail is due for, with all that the mail
-// says: the job may be gone when it is sent.
+// MailEvent is a job event for which mail must be sent. It carries everything the message needs,
+// because the job may have been purged by then.
 type MailEvent struct {
-	Event   uint32 // one of the bits
+	Event   uint32 // one of the Mail* bits
 	Job     ID
-	Array   ID     // 0: no task of an array
-	Task    uint32 // NoTask for an array as one
-	Summary bool   // about an array as one
+	Array   ID     // array job ID; 0 if the job is not part of an array
+	Task    uint32 // array task index; NoTask for a whole array
+	Summary bool   // the mail covers a whole array
 	Name    string
-	Owner   string // name of the job's user
-	User    string // who gets the mail, as given; "": the owner
+	Owner   string // user name of the job's owner
+	User    string // --mail-user as given; "" means the owner
 	State   State
-	// Low and High are the lowest and the highest exit code, each as code*256+signal;
-	// they differ only for an array as one.
+	// MinStatus and MaxStatus are the lowest and highest exit status, encoded as code*256+signal.
+	// They differ only in an array summary.
 	Low, High uint32
-	Requeued  bool // some task of the array was requeued
-	Timed     bool // Seconds is meant
-	Seconds   uint32
+	Requeued  bool   // at least one task of the array was requeued
+	Timed     bool   // whether Seconds is valid
+	Seconds   uint32 // queued time for MailBegin, otherwise run time
 }
 
 // Code implements wire.Message.

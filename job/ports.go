@@ -7,7 +7,7 @@ import (
 	"muster/internal/wire"
 )
 
-// Ports is a range of network ports. The zero value has none.
+// Ports is a contiguous range of network ports. The zero value is an empty range.
 type Ports struct{ First, Count uint16 }
 
 // Code implements wire.Message.
@@ -16,13 +16,13 @@ func (p *Ports) Code(c *wire.Coder) {
 	wire.Uint(c, 2, &p.Count)
 }
 
-// End is the first port after the range.
+// End returns the first port after the range.
 func (p Ports) End() int { return int(p.First) + int(p.Count) }
 
-// Overlaps tells whether two ranges have a port in common.
+// Overlaps reports whether the two ranges have a port in common.
 func (p Ports) Overlaps(o Ports) bool { return int(max(p.First, o.First)) < min(p.End(), o.End()) }
 
-// String is the range as SLURM_STEP_RESV_PORTS has it: 12000-12003, 12000, or "".
+// String formats the range as in SLURM_STEP_RESV_PORTS: "12000-12003", "12000" or "".
 func (p Ports) String() string {
 	switch p.Count {
 	case 0:

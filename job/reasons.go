@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// Reason is the code for why a job waits, or ended as it did: the words that
-// squeue(1) prints and Slurm's document of job reason codes explains.
+// Reason explains why a job is pending or why it ended. The values correspond to Slurm's job
+// reason codes, which squeue(1) prints.
 type Reason uint16
 
-// The reasons. The numbers are stored: add at the end only.
+// Reason codes. The values are persisted; only append to this list.
 const (
 	ReasonNone Reason = iota
 	ReasonProlog
@@ -229,7 +229,7 @@ const (
 	ReasonMpiPortsBusy
 )
 
-// reasonNames: the word of each Reason.
+// reasonNames maps each Reason to its Slurm name.
 var reasonNames = [...]string{
 	ReasonNone:                            "None",
 	ReasonProlog:                          "Prolog",
@@ -449,17 +449,17 @@ var reasonNames = [...]string{
 	ReasonMpiPortsBusy:                    "MpiPortsBusy",
 }
 
-// IsReason tells whether a word names a reason, in any case.
-func IsReason(word string) bool {
-	return slices.ContainsFunc(reasonNames[:], func(s string) bool { return s != "" && strings.EqualFold(s, word) })
+// IsReason reports whether name is the name of a reason, ignoring case.
+func IsReason(name string) bool {
+	return slices.ContainsFunc(reasonNames[:], func(s string) bool { return s != "" && strings.EqualFold(s, name) })
 }
 
-// ReasonWords lists the words of all reasons, in Slurm's order.
+// ReasonNames returns the names of all reasons, in Slurm's order.
 func ReasonWords() []string {
 	return slices.DeleteFunc(slices.Clone(reasonNames[:]), func(s string) bool { return s == "" })
 }
 
-// String is the word that squeue prints for %r.
+// String returns the name that squeue prints for %r.
 func (r Reason) String() string {
 	if int(r) < len(reasonNames) {
 		return reasonNames[r]

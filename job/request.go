@@ -6,32 +6,32 @@ import (
 	"muster/gres"
 )
 
-// ID numbers a job. It comes from a counter in state and is never given twice.
+// ID identifies a job. IDs come from a counter in the replicated state and are never reused.
 type ID uint32
 
-// String is the id in decimal digits.
+// String returns the ID in decimal.
 func (id ID) String() string { return strconv.FormatUint(uint64(id), 10) }
 
-// NodeID numbers a node for the life of the cluster; it is never given twice.
+// NodeID identifies a node for the lifetime of the cluster. IDs are never reused.
 type NodeID uint32
 
-// Owner is who a job runs as, resolved by the submitting host's name service.
+// Owner is the identity that a job runs as, resolved by the name service of the submitting host.
 type Owner struct {
 	UID, GID uint32
 	User     string
 	Group    string
 	Groups   []uint32 // supplementary groups, ascending
-	// GroupNames are the groups of the user by the name service, sorted; nil if it
-	// did not say.
+	// GroupNames are the sorted names of the user's groups, or nil if the name service did not
+	// provide them.
 	GroupNames []string
 }
 
-// Request is what was asked for. It is immutable: an update makes a new one, and
-// the tasks of an array share theirs.
+// Request holds the options that a job was submitted with. It is immutable: an update creates a
+// new Request, and the tasks of an array share one.
 type Request struct {
 	Name         string
 	Account      string
-	Partitions   []string // in the order given; one once the job is started
+	Partitions   []string // in the order given; reduced to one when the job starts
 	QOS          string
 	WCKey        string
 	Comment      string
@@ -50,46 +50,46 @@ type Request struct {
 	Signal       Signal
 	Mail         Mail
 	Cron         Cron
-	Nice         int32 // added to nothing, taken off the priority
+	Nice         int32 // subtracted from the priority
 	SitePriority uint32
-	Requeue      bool // may be requeued (after the default of the cluster)
+	Requeue      bool // the job may be requeued; the cluster default is already applied
 	KillOnDep    Tri  // --kill-on-invalid-dep
-	NoKill       bool // --no-kill: survives the loss of a node
-	Interactive  bool // salloc and srun: there is no batch script
-	Reboot       bool // its nodes boot anew before it begins
-	QOSByAdmin   bool // an operator gave it its QOS: its user need not be allowed to use that
+	NoKill       bool // --no-kill: keep running if a node fails
+	Interactive  bool // submitted by salloc or srun, so there is no batch script
+	Reboot       bool // --reboot: reboot the nodes before the job starts
+	QOSByAdmin   bool // an operator set the QOS, so the user needs no access to it
 	Options      []Option
 	Stage        Staging
 }
 
-// Staging is what is copied between a job's own directory on its nodes ($MUSTER_SCRATCH)
-// and places that outlive the job.
+// Staging lists the files to copy between a job's scratch directory on its nodes ($MUSTER_SCRATCH)
+// and persistent storage.
 type Staging struct {
-	In  []string // --stage-in: copied into the directory before the job begins
-	Out []Copy   // --stage-out: copied from there when it has ended
+	In  []string // --stage-in: copied to scratch before the job starts
+	Out []Copy   // --stage-out: copied from scratch after the job ends
 }
 
-// Any tells whether there is anything to copy.
+// HasFiles reports whether there is anything to stage in or out.
 func (s *Staging) Any() bool { return len(s.In)+len(s.Out) > 0 }
 
-// Copy is a name in a job's own directory and the place that it is copied to.
+// FileCopy is a path in a job's scratch directory and the destination to copy it to.
 type Copy struct{ From, To string }
 
-// Tri is a switch that may be left to the default.
+// TriState is a boolean option that may be left at its default.
 type Tri uint8
 
-// The values of a Tri.
+// TriState values.
 const (
 	Default Tri = iota
 	No
 	Yes
 )
 
-// Size is the shape of the request: how many nodes, tasks and CPUs. Zero means
-// that the user did not say.
+// Size holds the requested numbers of nodes, tasks and CPUs. A zero field means that the user did
+// not specify it.
 type Size struct {
 	MinNodes, MaxNodes uint32
-	NodeCounts         []uint32 // exact node counts of -N 1-7:2 or -N 2,4; sorted
+	NodeCounts         []uint32 // allowed node counts from -N 1-7:2 or -N 2,4; sorted
 	Tasks              uint32
 	CPUsPerTask        uint16
 	TasksPerNode       uint16
@@ -103,21 +103,25 @@ type Size struct {
 	CoreSpec           uint16 // --core-spec
 	ThreadSpec         uint16 // --thread-spec
 	Overcommit         bool
-	MinCPUs            uint32 // CPUs of the whole job that follow from the above
-	LikelyNodes        uint32 // nodes that it would get of its first partition if that were empty; 0: not looked at
-	ByAdmin            bool   // an operator set how many CPUs while the job waited: limits on them do not hold it
+	MinCPUs            uint32 // total CPUs of the job, derived from the fields above
+	// LikelyNodes is how many nodes the job would get in its first partition if that were empty.
+	// It is 0 if no estimate was made.
+	LikelyNodes uint32
+	// ByAdmin is set if an operator changed the CPU count while the job was pending, which exempts
+	// the job from CPU limits.
+	ByAdmin bool
 }
 
-// Memory is the memory asked for, in MB of 2^20 bytes.
+// Memory is a memory request in MB (2^20 bytes).
 type Memory struct {
 	Per MemoryUnit
-	MB  uint64 // 0 with Per set: all of the node's memory
+	MB  uint64 // 0 with Per set means all of the node's memory
 }
 
-// MemoryUnit says what Memory.MB is counted by.
+// MemoryUnit specifies whether Memory.MB is per node, per CPU or per GPU.
 type MemoryUnit uint8
 
-// What memory is asked for by. Unset leaves it to the partition's default.
+// Memory units. MemoryUnset selects the partition's default.
 const (
 	MemoryUnset MemoryUnit = iota
 	MemoryPerNode
@@ -125,7 +129,7 @@ const (
 	MemoryPerGPU
 )
 
-// GresRequest holds the generic resources asked for, by what each is counted.
+// GresRequest holds the generic resources (GRES) that a job requests.
 type GresRequest struct {
 	PerNode    gres.Spec // --gres, --gpus-per-node, --tres-per-node
 	PerJob     gres.Spec // --gpus, --tres-per-job
@@ -135,14 +139,14 @@ type GresRequest struct {
 	Bind       string // --gpu-bind, as given
 	Freq       string // --gpu-freq
 	Flags      string // --gres-flags, as given
-	NodeText   string // PerNode as Slurm shows what was typed; "" where that is made from the list
+	NodeText   string // PerNode as Slurm displays it; "" if derived from PerNode
 	TaskText   string // --tres-per-task, as given
 }
 
-// Sharing says who else may be on the job's nodes or cores.
+// Sharing specifies which other jobs may share a job's nodes or cores.
 type Sharing uint8
 
-// The sharing wishes of a job.
+// Sharing modes.
 const (
 	ShareDefault Sharing = iota
 	Exclusive            // --exclusive: whole nodes
@@ -152,7 +156,7 @@ const (
 	Oversubscribe // --oversubscribe
 )
 
-// Placement narrows where the job may run.
+// Placement constrains the nodes on which a job may run.
 type Placement struct {
 	Constraint string // --constraint, as given
 	Prefer     string
@@ -163,36 +167,42 @@ type Placement struct {
 	Spread     bool // --spread-job
 	MinimalN   bool // --use-min-nodes
 	Switches   uint32
-	SwitchWait uint32 // seconds to wait for that many switches
+	SwitchWait uint32 // seconds to wait for a placement within Switches switches
 	Segment    uint32
 	TmpDiskMB  uint64
 	Dist       string // --distribution, as given
 	Hint       string
 }
 
-// Timing is when the job may run and how long.
+// Timing specifies when and for how long a job may run.
 type Timing struct {
-	Limit    Minutes // 0: the partition's default
+	Limit    Minutes // 0 means the partition's default
 	MinLimit Minutes // --time-min
 	Begin    Time
 	Deadline Time
-	DelayEnd bool // --delay-boot and alike are refused, kept for layout
-	ByPolicy bool // the job asked for no limit: it has what limits on time of its QOS and association allow
-	NoTime   bool // somebody took all its time while it waited: it is shown without any, and Limit is a minute
-	ByAdmin  bool // an operator set Limit while the job waited: MaxWall does not hold it
+	DelayEnd bool // unused, since --delay-boot is rejected; kept for the wire layout
+	// ByPolicy is set if the job requested no time limit, so that Limit is the longest that its
+	// QOS and association allow.
+	ByPolicy bool
+	// ZeroLimit is set if the time limit was reduced to zero while the job was pending. The job is
+	// displayed with a limit of zero, and Limit is one minute.
+	NoTime bool
+	// ByAdmin is set if an operator changed Limit while the job was pending, which exempts the job
+	// from MaxWall.
+	ByAdmin bool
 }
 
-// Batch is the script and all that its process needs.
+// Batch describes the batch script and the environment it runs in.
 type Batch struct {
-	Script      Hash // of the script's bytes
-	Environment Hash // of the environment: NUL separated NAME=value
+	Script      Hash // blob that holds the script
+	Environment Hash // blob that holds the NUL-separated NAME=value pairs
 	Args        []string
 	WorkDir     string
-	Stdin       string // pattern, as given; "" is /dev/null
-	Stdout      string // pattern, as given; "" is the default
-	Stderr      string // pattern, as given; "" merges into Stdout
+	Stdin       string // file name pattern; "" means /dev/null
+	Stdout      string // file name pattern; "" means the default
+	Stderr      string // file name pattern; "" merges stderr into Stdout
 	Append      Tri    // --open-mode
-	Command     string // the script's path, "" for --wrap and stdin
+	Command     string // path of the script; "" for --wrap or a script on stdin
 	SubmitDir   string
 	SubmitHost  string
 	Umask       uint32
@@ -202,37 +212,36 @@ type Batch struct {
 	WaitAll     bool // --wait-all-nodes
 }
 
-// Limit is one resource limit of the submitting process. Value ^uint64(0) is
-// unlimited.
+// Rlimit is a resource limit of the submitting process. A Value of ^uint64(0) means unlimited.
 type Limit struct {
 	Name  string // NOFILE, STACK, … as in --propagate
 	Value uint64
 }
 
-// Signal is --signal: what to send how long before the end.
+// Signal holds the --signal option: a signal to send shortly before the time limit.
 type Signal struct {
-	Number uint8  // 0: none
+	Number uint8  // 0 means no signal
 	Before uint16 // seconds before the time limit
-	Shell  bool   // B: to the batch shell only
-	Resv   bool   // R: also at the start of a reservation that overlaps
+	Shell  bool   // "B:" signals only the batch shell
+	Resv   bool   // "R:" also signals before an overlapping reservation starts
 }
 
-// Cron is where a recurring job comes from: an entry of its user's crontab. After
-// each run it waits for its next time.
+// Cron identifies the crontab entry that a recurring job comes from. After each run the job is
+// pending until its next scheduled time.
 type Cron struct {
-	Spec        string // its times, as written; "": the job does not recur
-	First, Last uint32 // its lines, from 0 on
+	Spec        string // schedule as written; "" if the job does not recur
+	First, Last uint32 // zero-based line range of the entry in the crontab
 }
 
-// Mail is --mail-type and --mail-user.
+// Mail holds the --mail-type and --mail-user options.
 type Mail struct {
-	Types uint32 // bits as in api/slurm's table
+	Types uint32 // bit set of MailBegin, MailEnd and so on
 	User  string
 }
 
-// Option is a site's own option ([[option]] in the cluster file).
+// Option is the value of a site-defined option ([[option]] in cluster.toml).
 type Option struct{ Name, Value string }
 
-// Hash names a blob: the first 16 bytes of the SHA-256 of its content. Zero
-// means that there is none.
+// Hash identifies a blob by the first 16 bytes of the SHA-256 of its content. The zero value means
+// no blob.
 type Hash [16]byte

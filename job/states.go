@@ -1,10 +1,10 @@
 package job
 
-// State is the base state of a job: exactly one holds at any time. The words
-// are those of squeue(1), JOB STATE CODES.
+// State is the base state of a job; a job is in exactly one at any time. The names follow JOB
+// STATE CODES in squeue(1).
 type State uint8
 
-// The base states. The numbers are stored; never reorder them.
+// Base states. The values are persisted; never reorder them.
 const (
 	Pending State = iota + 1
 	Running
@@ -20,18 +20,19 @@ const (
 	OutOfMemory
 )
 
-// Flag adds to a base state (squeue(1) shows the flag in place of the state).
+// Flag is a set of flags that qualify the base state. squeue(1) shows most flags in place of the
+// state.
 type Flag uint32
 
-// The state flags. The numbers are stored; never reorder them.
+// State flags. The values are persisted; never reorder them.
 const (
-	Completing Flag = 1 << iota // ended; some node still cleans up
+	Completing Flag = 1 << iota // ended, but a node is still cleaning up
 	Configuring
-	Requeued    // ended attempt goes back to the queue once it is cleaned up
-	RequeueHold // as Requeued, and held then
-	SpecialExit // as RequeueHold, in special exit state
+	Requeued    // the job returns to the queue once it is cleaned up
+	RequeueHold // like Requeued, and the job is then held
+	SpecialExit // like RequeueHold, in the SPECIAL_EXIT state
 	Resizing
-	Stopped // SIGSTOP by scontrol/scancel; keeps its CPUs
+	Stopped // sent SIGSTOP by scontrol or scancel; keeps its CPUs
 	Signaling
 	StageOut
 	Revoked
@@ -39,27 +40,27 @@ const (
 	LaunchFailed
 )
 
-// Shown are the flags that hide the state (flagNames).
+// DisplayFlags are the flags that are displayed in place of the base state.
 const Shown = Completing | Configuring | Requeued | RequeueHold | SpecialExit | Resizing | Stopped | Signaling | StageOut | Revoked
 
-// Ended tells whether no attempt of the job runs or will run, unless a flag
-// says that it is requeued.
+// HasEnded reports whether s is an end state. A job in such a state runs again only if it is
+// requeued.
 func (s State) Ended() bool { return s >= Completed }
 
-// Active tells whether the job holds resources in this state.
+// IsActive reports whether s is Running or Suspended, the states in which a job holds resources.
 func (s State) Active() bool { return s == Running || s == Suspended }
 
-// Failure tells whether the job ended otherwise than by itself with success or by
-// somebody's wish (Slurm's states from FAILED on).
+// IsFailure reports whether s is an end state other than Completed or Cancelled, that is, FAILED
+// or a later state in Slurm's order.
 func (s State) Failure() bool { return s.Ended() && s != Completed && s != Cancelled }
 
-// ByController tells whether the controller ended the job. Slurm's record of it is
-// written before the script has returned, so that its exit code stays 0.
+// EndedByController reports whether s results from the controller terminating the job. Slurm
+// writes the record of such a job before the script exits, so its exit code stays 0.
 func (s State) ByController() bool {
 	return s == Cancelled || s == Timeout || s == Deadline || s == Preempted
 }
 
-// stateNames: long and compact form by State.
+// stateNames maps each State to its long and compact name.
 var stateNames = [...][2]string{
 	Pending: {"PENDING", "PD"}, Running: {"RUNNING", "R"}, Suspended: {"SUSPENDED", "S"},
 	Completed: {"COMPLETED", "CD"}, Cancelled: {"CANCELLED", "CA"}, Failed: {"FAILED", "F"},
@@ -67,7 +68,7 @@ var stateNames = [...][2]string{
 	BootFail: {"BOOT_FAIL", "BF"}, Deadline: {"DEADLINE", "DL"}, OutOfMemory: {"OUT_OF_MEMORY", "OOM"},
 }
 
-// flagNames: in the order in which Slurm lets one flag hide another and the state.
+// flagNames lists the displayed flags in Slurm's order of precedence.
 var flagNames = []struct {
 	flag          Flag
 	long, compact string
@@ -79,7 +80,7 @@ var flagNames = []struct {
 	{Revoked, "REVOKED", "RV"}, {Signaling, "SIGNALING", "SI"},
 }
 
-// String is the long word of the base state, e.g. OUT_OF_MEMORY.
+// String returns the long name of the state, such as OUT_OF_MEMORY.
 func (s State) String() string {
 	if int(s) < len(stateNames) && s != 0 {
 		return stateNames[s][0]
@@ -87,7 +88,8 @@ func (s State) String() string {
 	return "UNKNOWN"
 }
 
-// Word is what squeue prints for a state with flags: %T (long) or %t (compact).
+// StateName returns the name that squeue prints for a state and its flags: %t if compact is set,
+// otherwise %T.
 func Word(s State, f Flag, compact bool) string {
 	for _, n := range flagNames {
 		if f&n.flag != 0 {
@@ -106,7 +108,8 @@ func Word(s State, f Flag, compact bool) string {
 	return stateNames[s][0]
 }
 
-// Words lists base state and all flags in long form, as JSON output does.
+// StateNames returns the long names of the base state and of all displayed flags, as used in JSON
+// output.
 func Words(s State, f Flag) []string {
 	out := []string{s.String()}
 	for _, n := range flagNames {

@@ -5,13 +5,13 @@ import (
 	"muster/internal/wire"
 )
 
-// StepPart is what a step holds of its job's share of one node.
+// StepPart is the part of a job's share of one node that a step holds.
 type StepPart struct {
 	CPUs     uint32
 	Tasks    uint32
 	MemoryMB uint64
 	Devices  []DeviceShare
-	Cores    *bitset.Set // of the share's; nil where they do not matter
+	Cores    *bitset.Set // subset of the share's cores; nil if no specific cores are held
 }
 
 // Code implements wire.Message.
@@ -23,29 +23,29 @@ func (p *StepPart) Code(c *wire.Coder) {
 	wire.Pointer(c, 5, &p.Cores)
 }
 
-// Active tells whether the step has not ended.
+// IsActive reports whether the step has not ended.
 func (s *Step) Active() bool { return s.State.Active() }
 
-// InGrace tells whether the job was preempted and still runs, for its grace time. It may begin
-// steps meanwhile, as one that saves its work does.
+// InGraceTime reports whether the job has been preempted but is still running out its grace time.
+// It may still create steps, for example to write a checkpoint.
 func (j *Job) InGrace() bool { return j.State.Active() && j.Cancel != nil && j.Cancel.Grace > 0 }
 
-// StepRoom is what no running step holds of a job's share of a node.
+// StepCapacity is the part of a job's share of one node that no running step holds.
 type StepRoom struct {
 	Share    *Share
 	CPUs     uint32
 	MemoryMB uint64
-	Devices  map[string]*bitset.Set // numbers by name
+	Devices  map[string]*bitset.Set // free device indices by GRES name
 	Cores    *bitset.Set
 }
 
-// RoomsForStep is what no running step holds of the job's shares of some nodes, or with nil
-// of all. A step with --overlap holds nothing in this sense.
+// FreeStepCapacity returns the resources available to a new step on each of the given nodes, or on
+// all of the job's nodes if only is nil. Steps started with --overlap consume no capacity.
 func (j *Job) RoomsForStep(only map[NodeID]bool) map[NodeID]*StepRoom {
-	rooms := map[NodeID]*StepRoom{}
+	capacities := map[NodeID]*StepRoom{}
 	for i := range j.Alloc.Nodes {
 		if share := &j.Alloc.Nodes[i]; only == nil || only[share.Node] {
-			rooms[share.Node] = roomOf(share)
+			capacities[share.Node] = newStepCapacity(share)
 		}
 	}
 	for k := range j.Steps {
@@ -54,38 +54,38 @@ func (j *Job) RoomsForStep(only map[NodeID]bool) map[NodeID]*StepRoom {
 			continue
 		}
 		for n := range min(len(s.Parts), len(s.Nodes)) {
-			if room := rooms[s.Nodes[n]]; room != nil {
-				room.take(&s.Parts[n])
+			if capacity := capacities[s.Nodes[n]]; capacity != nil {
+				capacity.subtract(&s.Parts[n])
 			}
 		}
 	}
-	return rooms
+	return capacities
 }
 
-// roomOf is all of a share.
-func roomOf(share *Share) *StepRoom {
-	room := &StepRoom{Share: share, CPUs: share.CPUs, MemoryMB: share.MemoryMB, Devices: map[string]*bitset.Set{}, Cores: &bitset.Set{}}
-	room.Cores.Union(share.Cores)
+// newStepCapacity returns the capacity of a share on which no step runs.
+func newStepCapacity(share *Share) *StepRoom {
+	capacity := &StepRoom{Share: share, CPUs: share.CPUs, MemoryMB: share.MemoryMB, Devices: map[string]*bitset.Set{}, Cores: &bitset.Set{}}
+	capacity.Cores.Union(share.Cores)
 	for _, d := range share.Devices {
 		if d.Index == nil {
 			continue
 		}
-		if room.Devices[d.Name] == nil {
-			room.Devices[d.Name] = bitset.Of()
+		if capacity.Devices[d.Name] == nil {
+			capacity.Devices[d.Name] = bitset.Of()
 		}
-		room.Devices[d.Name].Union(d.Index)
+		capacity.Devices[d.Name].Union(d.Index)
 	}
-	return room
+	return capacity
 }
 
-// take takes away what a step holds.
-func (r *StepRoom) take(p *StepPart) {
-	r.CPUs -= min(r.CPUs, p.CPUs)
-	r.MemoryMB -= min(r.MemoryMB, p.MemoryMB)
-	r.Cores.Subtract(p.Cores)
+// subtract removes the resources held by a step from the capacity.
+func (c *StepRoom) subtract(p *StepPart) {
+	c.CPUs -= min(c.CPUs, p.CPUs)
+	c.MemoryMB -= min(c.MemoryMB, p.MemoryMB)
+	c.Cores.Subtract(p.Cores)
 	for _, d := range p.Devices {
-		if have := r.Devices[d.Name]; have != nil && d.Index != nil {
-			have.Subtract(d.Index)
+		if free := c.Devices[d.Name]; free != nil && d.Index != nil {
+			free.Subtract(d.Index)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package job
 
-// ThreadsUsed is how many threads of a core a job's tasks may use (--threads-per-core, --hint=nomultithread); 0: all.
+// UsableThreads returns how many threads per core the job's tasks may use (--threads-per-core,
+// --hint=nomultithread). 0 means all of them.
 func (r *Request) ThreadsUsed() int {
 	if r.Place.Hint == "nomultithread" {
 		return 1
@@ -8,8 +9,9 @@ func (r *Request) ThreadsUsed() int {
 	return int(r.Size.ThreadsPerCore)
 }
 
-// UsableCPUs is how many of the CPUs that a job holds on so many cores (0: not known) its tasks may use. Only these
-// bring memory (sbatch(1), --mem-per-cpu).
+// UsableCPUs returns how many of the allocated CPUs, spread over the given number of cores, the
+// job's tasks may use. cores is 0 if unknown. Only usable CPUs count toward --mem-per-cpu (see
+// sbatch(1)).
 func (r *Request) UsableCPUs(cpus uint32, cores int) uint32 {
 	if usable := cores * r.ThreadsUsed(); usable > 0 {
 		return min(cpus, uint32(usable))

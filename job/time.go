@@ -2,11 +2,11 @@ package job
 
 import "time"
 
-// Time is a moment of state time in milliseconds since the Unix epoch; 0 means
-// not set. State never reads a clock: every Time in it came in with a command.
+// Time is a timestamp in milliseconds since the Unix epoch; 0 means unset. The state machine never
+// reads a clock: every Time it stores arrived in a log entry.
 type Time int64
 
-// TimeOf converts a wall clock time.
+// NewTime converts t to a Time. The zero time.Time becomes 0.
 func TimeOf(t time.Time) Time {
 	if t.IsZero() {
 		return 0
@@ -14,7 +14,7 @@ func TimeOf(t time.Time) Time {
 	return Time(t.UnixMilli())
 }
 
-// Std converts to a time.Time; the zero Time becomes the zero time.Time.
+// Std converts t to a time.Time. 0 becomes the zero time.Time.
 func (t Time) Std() time.Time {
 	if t == 0 {
 		return time.Time{}
@@ -22,23 +22,22 @@ func (t Time) Std() time.Time {
 	return time.UnixMilli(int64(t))
 }
 
-// Unix is the time in whole seconds since the epoch, 0 if not set.
+// Unix returns t in whole seconds since the epoch, or 0 if t is unset.
 func (t Time) Unix() int64 { return int64(t) / 1000 }
 
-// Add moves the time by d, rounded to milliseconds.
+// Add returns t+d, with d truncated to milliseconds.
 func (t Time) Add(d time.Duration) Time { return t + Time(d/time.Millisecond) }
 
-// Sub is the time from u to t.
+// Sub returns the duration t-u.
 func (t Time) Sub(u Time) time.Duration { return time.Duration(t-u) * time.Millisecond }
 
-// Minutes is a time limit in whole minutes, the unit of Slurm's limits.
-// 0 means that none was given.
+// Minutes is a time limit in whole minutes, the unit that Slurm uses. 0 means unspecified.
 type Minutes uint32
 
-// Unlimited is the limit that never ends a job (Slurm's INFINITE).
+// Unlimited is the time limit that never expires (Slurm's INFINITE).
 const Unlimited Minutes = 1<<32 - 1
 
-// Duration converts a limit; Unlimited becomes the longest time.Duration.
+// Duration converts m to a time.Duration. Unlimited becomes the maximum duration.
 func (m Minutes) Duration() time.Duration {
 	if m == Unlimited {
 		return 1<<63 - 1

@@ -5,12 +5,12 @@ import (
 	"sort"
 )
 
-// successors is the table of legal changes of the base state: row by the state
-// before, true for each state after. Whoever changes a job goes through it.
+// transitions lists the legal changes of the base state, indexed by the old and then the new
+// state. Every change to a job record is checked against it.
 //
-// An ended job goes back to PENDING when it is requeued; an attempt that has
-// ended never changes how it ended.
-var successors = [...][OutOfMemory + 1]bool{
+// An ended job can only return to PENDING, by being requeued; the end state of an attempt never
+// changes.
+var transitions = [...][OutOfMemory + 1]bool{
 	Pending: {Running: true, Cancelled: true, Deadline: true, Failed: true, NodeFail: true, BootFail: true, Preempted: true},
 	Running: {Suspended: true, Completed: true, Cancelled: true, Failed: true, Timeout: true, NodeFail: true,
 		Preempted: true, BootFail: true, Deadline: true, OutOfMemory: true},
@@ -27,43 +27,43 @@ var successors = [...][OutOfMemory + 1]bool{
 	OutOfMemory: {Pending: true},
 }
 
-// CanBecome tells whether a job in state s may go to state next. Staying in the
-// same state is always legal.
+// CanTransitionTo reports whether a job in state s may change to state next. Staying in the same
+// state is always legal.
 func (s State) CanBecome(next State) bool {
 	if s == next {
 		return true
 	}
-	return int(s) < len(successors) && int(next) < len(successors[s]) && successors[s][next]
+	return int(s) < len(transitions) && int(next) < len(transitions[s]) && transitions[s][next]
 }
 
-// CheckTransition is an error that names what is wrong with replacing the record
-// old by next; old is nil for a new record. A job begins as PENDING; a part of a
-// waiting array may be split off straight into a state that follows PENDING.
+// CheckTransition returns an error if replacing the record old with next is illegal. old is nil
+// for a new record. A new record must be PENDING, except that tasks split off a pending array may
+// go directly to any state that can follow PENDING.
 func CheckTransition(old, next *Job) error {
-	isPart := next.Array.JobID != 0 && next.Array.JobID != next.ID
+	isSplitOff := next.Array.JobID != 0 && next.Array.JobID != next.ID
 	switch {
-	case old == nil && next.State != Pending && !(isPart && Pending.CanBecome(next.State)):
-		return fmt.Errorf("job %d would begin its life as %s", next.ID, next.State)
+	case old == nil && next.State != Pending && !(isSplitOff && Pending.CanBecome(next.State)):
+		return fmt.Errorf("job %d cannot be created in state %s", next.ID, next.State)
 	case old == nil:
 		return nil
 	case !old.State.CanBecome(next.State):
-		return fmt.Errorf("job %d cannot go from %s to %s", next.ID, old.State, next.State)
+		return fmt.Errorf("job %d cannot transition from %s to %s", next.ID, old.State, next.State)
 	case old.State.Ended() && next.State == Pending && next.Attempt != old.Attempt+1:
-		return fmt.Errorf("job %d goes back to the queue as attempt %d after attempt %d", next.ID, next.Attempt, old.Attempt)
+		return fmt.Errorf("job %d cannot be requeued as attempt %d after attempt %d", next.ID, next.Attempt, old.Attempt)
 	case old.Attempt != next.Attempt && (!old.State.Ended() || next.State != Pending):
-		return fmt.Errorf("job %d changes from attempt %d to %d while %s", next.ID, old.Attempt, next.Attempt, old.State)
+		return fmt.Errorf("job %d cannot change from attempt %d to %d while %s", next.ID, old.Attempt, next.Attempt, old.State)
 	case old.Terminal() && next.State.Ended() && !next.Terminal():
 		return fmt.Errorf("job %d has ended and cannot be completing again", next.ID)
 	case next.State == Pending && next.Alloc.Held():
-		return fmt.Errorf("job %d would wait while it holds nodes", next.ID)
+		return fmt.Errorf("job %d cannot be pending while it holds nodes", next.ID)
 	case next.State.Active() && next.Alloc == nil:
-		return fmt.Errorf("job %d would run without an allocation", next.ID)
+		return fmt.Errorf("job %d cannot run without an allocation", next.ID)
 	}
 	return nil
 }
 
-// Held tells whether some node's share is not released yet. A nil allocation
-// holds nothing.
+// HoldsNodes reports whether any share has not been released. It returns false for a nil
+// allocation.
 func (a *Allocation) Held() bool {
 	if a == nil {
 		return false
@@ -76,7 +76,7 @@ func (a *Allocation) Held() bool {
 	return false
 }
 
-// Unreleased counts the shares that are not released yet.
+// UnreleasedCount returns the number of shares that have not been released.
 func (a *Allocation) Unreleased() int {
 	n := 0
 	if a != nil {
@@ -89,14 +89,16 @@ func (a *Allocation) Unreleased() int {
 	return n
 }
 
-// OnNode finds the share of a node; -1 if there is none. Shares are mostly in the order of their
-// nodes' ids, so a binary search is tried first: callers ask for each of thousands.
+// ShareIndex returns the index in a.Nodes of the share on the given node, or -1 if there is none.
+// Callers may look up each of thousands of nodes, and shares are usually sorted by node ID, so it
+// tries a binary search first.
 func (a *Allocation) OnNode(id NodeID) int {
 	if a == nil {
 		return -1
 	}
-	if i := sort.Search(len(a.Nodes), func(i int) bool { return a.Nodes[i].Node >= id }); i < len(a.Nodes) && a.Nodes[i].Node == id {
-		return i
+	at := sort.Search(len(a.Nodes), func(i int) bool { return a.Nodes[i].Node >= id })
+	if at < len(a.Nodes) && a.Nodes[at].Node == id {
+		return at
 	}
 	for i := range a.Nodes {
 		if a.Nodes[i].Node == id {

@@ -6,7 +6,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Every state is reached from PENDING, and every ended one leads to PENDING only.
+// Every state is reachable from PENDING, and end states lead only to PENDING.
 func TestTransitionTable(t *testing.T) {
 	reached := map[State]bool{Pending: true}
 	for range OutOfMemory {
@@ -24,15 +24,15 @@ func TestTransitionTable(t *testing.T) {
 		}
 		for to := Pending; to <= OutOfMemory; to++ {
 			if s.Ended() && to != s && to != Pending && s.CanBecome(to) {
-				t.Errorf("%s may become %s: how an attempt ended would change", s, to)
+				t.Errorf("%s can transition to %s, which would change how an attempt ended", s, to)
 			}
 		}
 		if s != Pending && !s.Ended() && s.CanBecome(Pending) {
-			t.Errorf("%s may go back to the queue without an end", s)
+			t.Errorf("%s can transition to PENDING without ending first", s)
 		}
 	}
 	if State(0).CanBecome(Running) || Running.CanBecome(State(99)) {
-		t.Error("a state that is none takes part")
+		t.Error("a transition from or to an invalid state is allowed")
 	}
 }
 
@@ -43,29 +43,29 @@ func TestCheckTransition(t *testing.T) {
 		old, next *Job
 		legal     bool
 	}{
-		"new, waiting":                 {nil, &Job{State: Pending}, true},
-		"new, running":                 {nil, &Job{State: Running, Alloc: held}, false},
-		"new task, running":            {nil, &Job{ID: 2, Array: Array{JobID: 1}, State: Running, Alloc: held}, true},
-		"new task, completed":          {nil, &Job{ID: 2, Array: Array{JobID: 1}, State: Completed}, false},
-		"start":                        {&Job{State: Pending}, &Job{State: Running, Alloc: held}, true},
-		"start on nothing":             {&Job{State: Pending}, &Job{State: Running}, false},
-		"end, then requeue":            {&Job{State: Failed, Alloc: free}, &Job{State: Pending, Attempt: 1}, true},
-		"requeue, same attempt":        {&Job{State: Failed}, &Job{State: Pending}, false},
-		"requeue, holds nodes":         {&Job{State: Failed, Alloc: held}, &Job{State: Pending, Attempt: 1, Alloc: held}, false},
-		"attempt changes in the run":   {&Job{State: Running, Alloc: held}, &Job{State: Running, Attempt: 1, Alloc: held}, false},
-		"completing again":             {&Job{State: Failed}, &Job{State: Failed, Flags: Completing}, false},
-		"requeue of a completing one":  {&Job{State: Failed, Flags: Completing}, &Job{State: Failed, Flags: Completing | Requeued}, true},
-		"waits after it ran, no end":   {&Job{State: Running, Alloc: held}, &Job{State: Pending, Attempt: 1}, false},
-		"ends otherwise than it ended": {&Job{State: Failed}, &Job{State: Completed}, false},
+		"new, pending":                  {nil, &Job{State: Pending}, true},
+		"new, running":                  {nil, &Job{State: Running, Alloc: held}, false},
+		"new task, running":             {nil, &Job{ID: 2, Array: Array{JobID: 1}, State: Running, Alloc: held}, true},
+		"new task, completed":           {nil, &Job{ID: 2, Array: Array{JobID: 1}, State: Completed}, false},
+		"start":                         {&Job{State: Pending}, &Job{State: Running, Alloc: held}, true},
+		"start without allocation":      {&Job{State: Pending}, &Job{State: Running}, false},
+		"end, then requeue":             {&Job{State: Failed, Alloc: free}, &Job{State: Pending, Attempt: 1}, true},
+		"requeue, same attempt":         {&Job{State: Failed}, &Job{State: Pending}, false},
+		"requeue, holds nodes":          {&Job{State: Failed, Alloc: held}, &Job{State: Pending, Attempt: 1, Alloc: held}, false},
+		"attempt changes while running": {&Job{State: Running, Alloc: held}, &Job{State: Running, Attempt: 1, Alloc: held}, false},
+		"completing again":              {&Job{State: Failed}, &Job{State: Failed, Flags: Completing}, false},
+		"requeue while completing":      {&Job{State: Failed, Flags: Completing}, &Job{State: Failed, Flags: Completing | Requeued}, true},
+		"running to pending":            {&Job{State: Running, Alloc: held}, &Job{State: Pending, Attempt: 1}, false},
+		"end state changes":             {&Job{State: Failed}, &Job{State: Completed}, false},
 	} {
 		if err := CheckTransition(c.old, c.next); (err == nil) != c.legal {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: unexpected result %v", name, err)
 		}
 	}
 }
 
-// No walk through legal transitions leaves an end but by a new attempt.
-func TestRandomWalk(t *testing.T) {
+// In any sequence of legal transitions, each attempt ends exactly once.
+func TestCheckTransition_RandomWalk(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		j := &Job{State: Pending}
 		ends := uint32(0)
@@ -84,7 +84,7 @@ func TestRandomWalk(t *testing.T) {
 				ends++
 			}
 			j = &next
-			if over := j.Attempt; ends != over && !(j.State.Ended() && ends == over+1) {
+			if finished := j.Attempt; ends != finished && !(j.State.Ended() && ends == finished+1) {
 				t.Fatalf("%d ends after %d attempts in state %s", ends, j.Attempt, j.State)
 			}
 		}

@@ -1,8 +1,11 @@
-// Package auditfields says field by field, in words, what there is to say of jobs, nodes,
-// partitions and accounts, for the records of what somebody has changed. It is part of what the
-// state's Apply does: a change of a name or of a text is one of the cluster version.
+// Package auditfields renders jobs, nodes, partitions, reservations and registry records as lists
+// of named text fields, so that the audit log can record which fields a command changed.
 //
-// Each list has the same fields in the same order, or none if there is no such object.
+// Each function returns the same fields in the same order for every object of its type, and nil
+// for a nil object.
+//
+// The output is stored in the replicated state, so changing a field name or the format of a value
+// requires a new cluster version.
 package auditfields
 
 import (
@@ -11,26 +14,26 @@ import (
 	"muster/accounting"
 )
 
-// Field is one value of an object, as text.
+// Field is a named attribute of an object, formatted as text.
 type Field struct{ Name, Value string }
 
-// Compare notes what differs between two lists of the fields of one object. One of
-// them is empty if the object is new or gone.
-func Compare(p *accounting.AuditPart, was, now []Field) {
-	for i := range max(len(was), len(now)) {
+// Diff records in p the differences between two field lists of the same object. oldFields is empty
+// if the object was created, and newFields is empty if it was deleted.
+func Compare(p *accounting.AuditPart, oldFields, newFields []Field) {
+	for i := range max(len(oldFields), len(newFields)) {
 		var before, after Field
-		if i < len(was) {
-			before = was[i]
+		if i < len(oldFields) {
+			before = oldFields[i]
 		}
-		if i < len(now) {
-			after = now[i]
+		if i < len(newFields) {
+			after = newFields[i]
 		}
 		p.Note(max(before.Name, after.Name), before.Value, after.Value)
 	}
 }
 
-// ClusterFile are the lines of a cluster file that say something: the table and key
-// before the equals sign, and what is behind it.
+// Config returns one field per setting in the text of a cluster.toml, skipping blank lines and
+// comments. Each is named "table.key" and holds the text after the equals sign.
 func ClusterFile(text string) []Field {
 	var out []Field
 	table := ""

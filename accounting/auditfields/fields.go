@@ -10,8 +10,8 @@ import (
 	"muster/partition"
 )
 
-// JobName is a job's id, or of a task of an array that has a record of its own, the
-// array's and its index.
+// FormatJobID returns the ID of a job as users see it: "123" for an ordinary job or an array meta
+// record, and "123_4" for a single array task.
 func JobName(j *job.Job) string {
 	switch {
 	case j.Array.JobID == 0:
@@ -22,29 +22,30 @@ func JobName(j *job.Job) string {
 	return Number(j.Array.JobID) + "_" + Number(j.Array.Task)
 }
 
-// Number is a number in decimal digits.
+// FormatUint formats n in decimal.
 func Number[T ~uint8 | ~uint16 | ~uint32 | ~uint64](n T) string {
 	return strconv.FormatUint(uint64(n), 10)
 }
 
-func bound(b accounting.Bound) string {
+func formatBound(b accounting.Bound) string {
 	if n, ok := b.Get(); ok {
 		return Number(n)
 	}
 	return ""
 }
 
-func yes(b bool) string {
+func formatBool(b bool) string {
 	if b {
 		return "yes"
 	}
 	return "no"
 }
 
-// List is names with commas between them.
+// FormatList joins names with commas.
 func List(names []string) string { return strings.Join(names, ",") }
 
-// Time is a moment in UTC, whatever the zone of the replica.
+// FormatTime formats t in UTC, so that the result does not depend on the replica's time zone. It
+// returns "" for 0.
 func Time(t job.Time) string {
 	if t == 0 {
 		return ""
@@ -52,14 +53,14 @@ func Time(t job.Time) string {
 	return t.Std().UTC().Format("2006-01-02T15:04:05Z")
 }
 
-func minutes(m job.Minutes) string {
+func formatMinutes(m job.Minutes) string {
 	if m == job.Unlimited {
 		return "UNLIMITED"
 	}
 	return Number(m)
 }
 
-func amounts(l accounting.Amounts) string {
+func formatTRES(l accounting.Amounts) string {
 	var out []string
 	for _, a := range l {
 		out = append(out, a.Name+"="+Number(a.Count))
@@ -67,7 +68,7 @@ func amounts(l accounting.Amounts) string {
 	return List(out)
 }
 
-func memory(m job.Memory) string {
+func formatMemory(m job.Memory) string {
 	per := [...]string{"", " MB a node", " MB a CPU", " MB a GPU"}[min(m.Per, job.MemoryPerGPU)]
 	if per == "" {
 		return ""
@@ -75,7 +76,7 @@ func memory(m job.Memory) string {
 	return Number(m.MB) + per
 }
 
-// Node describes a node; nil: nothing. So do the others below.
+// Node returns the audited fields of a node.
 func Node(n *partition.Node) []Field {
 	if n == nil {
 		return nil
@@ -99,7 +100,7 @@ func Node(n *partition.Node) []Field {
 	}
 }
 
-// Partition describes a partition.
+// Partition returns the audited fields of a partition.
 func Partition(p *partition.Partition) []Field {
 	if p == nil {
 		return nil
@@ -111,40 +112,40 @@ func Partition(p *partition.Partition) []Field {
 		weights = append(weights, w.TRES+"="+Number(w.Weight))
 	}
 	return []Field{
-		{"Nodes", p.NodeList}, {"State", state}, {"Default", yes(p.Default)}, {"MaxTime", minutes(p.MaxTime)},
-		{"DefaultTime", minutes(p.DefaultTime)}, {"MaxNodes", Number(p.MaxNodes)}, {"MinNodes", Number(p.MinNodes)},
-		{"PriorityTier", Number(p.PriorityTier)}, {"PriorityJobFactor", Number(p.JobFactor)}, {"DefMem", memory(p.DefMemory)},
-		{"MaxMem", memory(p.MaxMemory)}, {"MaxCPUsPerNode", Number(p.MaxCPUsNode)}, {"OverSubscribe", p.OverSubscribe},
+		{"Nodes", p.NodeList}, {"State", state}, {"Default", formatBool(p.Default)}, {"MaxTime", formatMinutes(p.MaxTime)},
+		{"DefaultTime", formatMinutes(p.DefaultTime)}, {"MaxNodes", Number(p.MaxNodes)}, {"MinNodes", Number(p.MinNodes)},
+		{"PriorityTier", Number(p.PriorityTier)}, {"PriorityJobFactor", Number(p.JobFactor)}, {"DefMem", formatMemory(p.DefMemory)},
+		{"MaxMem", formatMemory(p.MaxMemory)}, {"MaxCPUsPerNode", Number(p.MaxCPUsNode)}, {"OverSubscribe", p.OverSubscribe},
 		{"AllowAccounts", List(p.AllowAccounts)}, {"DenyAccounts", List(p.DenyAccounts)}, {"AllowGroups", List(p.AllowGroups)},
-		{"AllowQos", List(p.AllowQOS)}, {"DenyQos", List(p.DenyQOS)}, {"QoS", p.QOS}, {"Hidden", yes(p.Hidden)},
-		{"RootOnly", yes(p.RootOnly)}, {"ReqResv", yes(p.ReqResv)}, {"DisableRootJobs", yes(p.DisableRoot)}, {"LLN", yes(p.LLN)},
+		{"AllowQos", List(p.AllowQOS)}, {"DenyQos", List(p.DenyQOS)}, {"QoS", p.QOS}, {"Hidden", formatBool(p.Hidden)},
+		{"RootOnly", formatBool(p.RootOnly)}, {"ReqResv", formatBool(p.ReqResv)}, {"DisableRootJobs", formatBool(p.DisableRoot)}, {"LLN", formatBool(p.LLN)},
 		{"PreemptMode", p.PreemptMode}, {"GraceTime", Number(p.GraceTime)}, {"Fence", fence}, {"Alternate", p.Alternate},
 		{"TRESBillingWeights", List(weights)}, {"Topology", p.Topology},
 	}
 }
 
-// Reservation describes a reservation, with the names of its nodes.
-func Reservation(v *partition.Reservation, nodes []string) []Field {
-	if v == nil {
+// Reservation returns the audited fields of a reservation. nodes holds the names of its nodes.
+func Reservation(r *partition.Reservation, nodes []string) []Field {
+	if r == nil {
 		return nil
 	}
 	var licenses []string
-	for _, l := range v.Licenses {
+	for _, l := range r.Licenses {
 		licenses = append(licenses, l.Name+":"+Number(l.Count))
 	}
 	delay := ""
-	if v.MaxStartDelay > 0 {
-		delay = Number(v.MaxStartDelay) + "s"
+	if r.MaxStartDelay > 0 {
+		delay = Number(r.MaxStartDelay) + "s"
 	}
 	return []Field{
-		{"StartTime", Time(v.Start)}, {"EndTime", Time(v.End)}, {"Nodes", hostlist.Compress(nodes)}, {"Users", List(v.Users)},
-		{"Accounts", List(v.Accounts)}, {"Groups", List(v.Groups)}, {"QOS", List(v.QOS)}, {"PartitionName", v.Partition},
-		{"Flags", List(v.Flags)}, {"Features", v.Features}, {"CoreCnt", Number(v.CoreCount)}, {"Licenses", List(licenses)}, {"Comment", v.Comment},
+		{"StartTime", Time(r.Start)}, {"EndTime", Time(r.End)}, {"Nodes", hostlist.Compress(nodes)}, {"Users", List(r.Users)},
+		{"Accounts", List(r.Accounts)}, {"Groups", List(r.Groups)}, {"QOS", List(r.QOS)}, {"PartitionName", r.Partition},
+		{"Flags", List(r.Flags)}, {"Features", r.Features}, {"CoreCnt", Number(r.CoreCount)}, {"Licenses", List(licenses)}, {"Comment", r.Comment},
 		{"MaxStartDelay", delay},
 	}
 }
 
-// Job describes a job and what it asks for.
+// Job returns the audited fields of a job and its request.
 func Job(j *job.Job) []Field {
 	if j == nil {
 		return nil
@@ -164,14 +165,15 @@ func jobStateFields(j *job.Job) []Field {
 		deps += Number(uint8(d.Kind)) + ":" + Number(d.On) + ":" + Number(d.Task) + " "
 	}
 	return []Field{
-		{"JobState", job.Word(j.State, j.Flags, false)}, {"Ending", ending}, {"Held", held}, {"Priority", setPriority(j)},
-		{"TimeLimit", minutes(max(j.Times.Limit, j.Request.Timing.Limit))}, {"Account", j.Account}, {"QOS", j.QOS},
+		{"JobState", job.Word(j.State, j.Flags, false)}, {"Ending", ending}, {"Held", held}, {"Priority", fixedPriority(j)},
+		{"TimeLimit", formatMinutes(max(j.Times.Limit, j.Request.Timing.Limit))}, {"Account", j.Account}, {"QOS", j.QOS},
 		{"ArrayTaskThrottle", Number(j.Array.Limit)}, {"Dependencies", strings.TrimSpace(deps)},
 	}
 }
 
-// setPriority is a priority that somebody has set; others change all the time.
-func setPriority(j *job.Job) string {
+// fixedPriority returns the job's priority if it was set explicitly, and "" otherwise. Computed
+// priorities change constantly and are not audited.
+func fixedPriority(j *job.Job) string {
 	if j.FixedPriority {
 		return Number(j.Priority)
 	}
@@ -188,74 +190,85 @@ func requestFields(r *job.Request) []Field {
 	return []Field{
 		{"JobName", r.Name}, {"Partition", List(r.Partitions)}, {"WCKey", r.WCKey}, {"Comment", r.Comment},
 		{"AdminComment", r.AdminComment}, {"Extra", r.Extra}, {"ReservationName", r.Reservation}, {"Licenses", r.Licenses},
-		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", Number(r.SitePriority)}, {"Requeue", yes(r.Requeue)},
+		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", Number(r.SitePriority)}, {"Requeue", formatBool(r.Requeue)},
 		{"NumNodes", Number(s.MinNodes) + "-" + Number(s.MaxNodes)}, {"NumTasks", Number(s.Tasks)}, {"CPUs/Task", Number(s.CPUsPerTask)},
 		{"NtasksPerNode", Number(s.TasksPerNode)}, {"MinCPUsNode", Number(s.MinCPUsPerNode)}, {"CoreSpec", Number(s.CoreSpec)},
-		{"ThreadSpec", Number(s.ThreadSpec)}, {"MinMemory", memory(r.Memory)}, {"MinTmpDisk", Number(p.TmpDiskMB)},
+		{"ThreadSpec", Number(s.ThreadSpec)}, {"MinMemory", formatMemory(r.Memory)}, {"MinTmpDisk", Number(p.TmpDiskMB)},
 		{"TresPerNode", r.Gres.PerNode.String()}, {"TresPerJob", r.Gres.PerJob.String()}, {"TresPerTask", r.Gres.PerTask.String()},
 		{"Features", p.Constraint}, {"Prefer", p.Prefer}, {"ReqNodeList", hostlist.Compress(p.Nodes)}, {"ExcNodeList", hostlist.Compress(p.Exclude)},
-		{"OverSubscribe", Number(uint8(p.Sharing))}, {"Contiguous", yes(p.Contiguous)}, {"Switches", Number(p.Switches)},
-		{"TimeMin", minutes(r.Timing.MinLimit)}, {"StartTime", begin}, {"Deadline", Time(r.Timing.Deadline)},
+		{"OverSubscribe", Number(uint8(p.Sharing))}, {"Contiguous", formatBool(p.Contiguous)}, {"Switches", Number(p.Switches)},
+		{"TimeMin", formatMinutes(r.Timing.MinLimit)}, {"StartTime", begin}, {"Deadline", Time(r.Timing.Deadline)},
 		{"StdIn", r.Batch.Stdin}, {"StdOut", r.Batch.Stdout}, {"StdErr", r.Batch.Stderr}, {"WorkDir", r.Batch.WorkDir},
 		{"MailType", Number(r.Mail.Types)}, {"MailUser", r.Mail.User},
 	}
 }
 
-// Account describes an account.
+// Account returns the audited fields of an account.
 func Account(a *accounting.Account) []Field {
 	if a == nil {
 		return nil
 	}
-	return []Field{{"Name", a.Name}, {"Description", a.Description}, {"Organization", a.Organization}, {"Coordinators", List(a.Coordinators)}, {"UsersCoordinate", map[bool]string{true: "yes"}[a.UsersCoordinate]}}
+	usersCoordinate := ""
+	if a.UsersCoordinate {
+		usersCoordinate = "yes"
+	}
+	return []Field{
+		{"Name", a.Name}, {"Description", a.Description}, {"Organization", a.Organization},
+		{"Coordinators", List(a.Coordinators)}, {"UsersCoordinate", usersCoordinate},
+	}
 }
 
-// User describes a user.
+// User returns the audited fields of a user.
 func User(u *accounting.User) []Field {
 	if u == nil {
 		return nil
 	}
-	return []Field{{"Name", u.Name}, {"DefaultAccount", u.Default}, {"AdminLevel", u.Admin.String()}, {"WCKeys", List(u.WCKeys)}, {"DefaultWCKey", u.DefaultWCKey}}
+	return []Field{
+		{"Name", u.Name}, {"DefaultAccount", u.Default}, {"AdminLevel", u.Admin.String()},
+		{"WCKeys", List(u.WCKeys)}, {"DefaultWCKey", u.DefaultWCKey},
+	}
 }
 
-// Association describes an association with its limits.
+// Association returns the audited fields of an association, including its limits.
 func Association(a *accounting.Association) []Field {
 	if a == nil {
 		return nil
 	}
 	return append([]Field{
 		{"Account", a.Account}, {"User", a.User}, {"Partition", a.Partition}, {"Parent", a.Parent}, {"Fairshare", Number(a.Shares)},
-		{"Priority", bound(a.Priority)}, {"QOS", List(a.QOS)}, {"DefaultQOS", a.Default},
+		{"Priority", formatBound(a.Priority)}, {"QOS", List(a.QOS)}, {"DefaultQOS", a.Default},
 	}, limitFields(&a.Limits)...)
 }
 
 func limitFields(l *accounting.Limits) []Field {
 	return []Field{
-		{"GrpJobs", bound(l.GrpJobs)}, {"GrpSubmit", bound(l.GrpSubmit)}, {"GrpTRES", amounts(l.GrpTRES)}, {"MaxJobs", bound(l.MaxJobs)},
-		{"MaxSubmit", bound(l.MaxSubmit)}, {"MaxTRES", amounts(l.MaxTRES)}, {"MaxWall", bound(l.MaxWall)},
-		{"GrpTRESMins", amounts(l.GrpTRESMins)}, {"GrpWall", bound(l.GrpWall)}, {"MaxTRESMins", amounts(l.MaxTRESMins)},
-		{"GrpTRESRunMins", amounts(l.GrpTRESRunMins)}, {"MaxTRESPerNode", amounts(l.MaxTRESPerNode)},
-		{"MinPrioThresh", bound(l.MinPrio)}, {"GrpJobsAccrue", bound(l.GrpJobsAccrue)}, {"MaxJobsAccrue", bound(l.MaxJobsAccrue)},
+		{"GrpJobs", formatBound(l.GrpJobs)}, {"GrpSubmit", formatBound(l.GrpSubmit)}, {"GrpTRES", formatTRES(l.GrpTRES)}, {"MaxJobs", formatBound(l.MaxJobs)},
+		{"MaxSubmit", formatBound(l.MaxSubmit)}, {"MaxTRES", formatTRES(l.MaxTRES)}, {"MaxWall", formatBound(l.MaxWall)},
+		{"GrpTRESMins", formatTRES(l.GrpTRESMins)}, {"GrpWall", formatBound(l.GrpWall)}, {"MaxTRESMins", formatTRES(l.MaxTRESMins)},
+		{"GrpTRESRunMins", formatTRES(l.GrpTRESRunMins)}, {"MaxTRESPerNode", formatTRES(l.MaxTRESPerNode)},
+		{"MinPrioThresh", formatBound(l.MinPrio)}, {"GrpJobsAccrue", formatBound(l.GrpJobsAccrue)}, {"MaxJobsAccrue", formatBound(l.MaxJobsAccrue)},
 	}
 }
 
-func partFields(per string, p *accounting.Part) []Field {
+func scopedLimitFields(scope string, p *accounting.Part) []Field {
 	return []Field{
-		{"MaxJobs" + per, bound(p.Jobs)}, {"MaxSubmit" + per, bound(p.Submit)}, {"MaxTRES" + per, amounts(p.TRES)},
-		{"MaxTRESRunMins" + per, amounts(p.TRESRunMins)}, {"MaxJobsAccrue" + per, bound(p.JobsAccrue)},
+		{"MaxJobs" + scope, formatBound(p.Jobs)}, {"MaxSubmit" + scope, formatBound(p.Submit)}, {"MaxTRES" + scope, formatTRES(p.TRES)},
+		{"MaxTRESRunMins" + scope, formatTRES(p.TRESRunMins)}, {"MaxJobsAccrue" + scope, formatBound(p.JobsAccrue)},
 	}
 }
 
-// QOS describes a quality of service with its limits.
+// QOS returns the audited fields of a QOS, including its limits.
 func QOS(q *accounting.QOS) []Field {
 	if q == nil {
 		return nil
 	}
 	out := []Field{
 		{"Name", q.Name}, {"Description", q.Description}, {"Priority", Number(q.Priority)}, {"Flags", q.Flags.String()},
-		{"UsageFactor", bound(q.UsageFactor)}, {"LimitFactor", bound(q.LimitFactor)}, {"UsageThreshold", bound(q.UsageThreshold)}, {"MinTRES", amounts(q.MinTRES)},
+		{"UsageFactor", formatBound(q.UsageFactor)}, {"LimitFactor", formatBound(q.LimitFactor)}, {"UsageThreshold", formatBound(q.UsageThreshold)}, {"MinTRES", formatTRES(q.MinTRES)},
 		{"Preempt", List(q.Preempt)}, {"PreemptMode", q.PreemptText()}, {"GraceTime", Number(q.GraceTime)},
-		{"PreemptExemptTime", bound(q.Exempt)},
+		{"PreemptExemptTime", formatBound(q.Exempt)},
 	}
 	out = append(out, limitFields(&q.Limits)...)
-	return append(append(out, partFields("PerUser", &q.PerUser)...), partFields("PerAccount", &q.PerAccount)...)
+	out = append(out, scopedLimitFields("PerUser", &q.PerUser)...)
+	return append(out, scopedLimitFields("PerAccount", &q.PerAccount)...)
 }

@@ -1,4 +1,4 @@
-// Package statetest applies commands to a state machine in tests that need no raft.
+// Package statetest provides helpers for tests that drive a state.Machine directly, without Raft.
 package statetest
 
 import (
@@ -8,11 +8,12 @@ import (
 	"muster/state"
 )
 
-// Apply applies commands to a machine as one entry, a millisecond after the last.
-func Apply(t testing.TB, m *state.Machine, list ...state.Command) []state.Result {
+// Apply applies the commands to m as one log entry, timestamped one millisecond after the previous
+// entry, and returns their results.
+func Apply(t testing.TB, m *state.Machine, commands ...state.Command) []state.Result {
 	t.Helper()
 	e := &state.Entry{Now: m.Snapshot().Now() + 1}
-	for _, c := range list {
+	for _, c := range commands {
 		e.Commands = append(e.Commands, state.NewEnvelope(c, state.Actor{}, state.RequestID{}))
 	}
 	res, err := m.Apply(m.Snapshot().Index()+1, e)
@@ -22,13 +23,14 @@ func Apply(t testing.TB, m *state.Machine, list ...state.Command) []state.Result
 	return res
 }
 
-// Waiting submits n jobs, each in an entry of its own.
+// SubmitPending submits n jobs to the partition "main", each in its own entry, and returns their
+// IDs.
 func Waiting(t testing.TB, m *state.Machine, n int) []job.ID {
 	t.Helper()
 	var ids []job.ID
 	for range n {
-		one := state.NewJob{Request: job.Request{Partitions: []string{"main"}}}
-		ids = append(ids, Apply(t, m, &state.Submit{Jobs: []state.NewJob{one}})[0].Jobs...)
+		newJob := state.NewJob{Request: job.Request{Partitions: []string{"main"}}}
+		ids = append(ids, Apply(t, m, &state.Submit{Jobs: []state.NewJob{newJob}})[0].Jobs...)
 	}
 	return ids
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSharesAreFoundInAnyOrder(t *testing.T) {
+func TestShareIndex_AnyNodeOrder(t *testing.T) {
 	for _, ids := range [][]NodeID{nil, {1, 2, 4, 5}, {5, 4, 2, 1}, {4, 5, 1, 2}} {
 		a := &Allocation{}
 		for _, id := range ids {
@@ -13,7 +13,7 @@ func TestSharesAreFoundInAnyOrder(t *testing.T) {
 		}
 		for id := range NodeID(7) {
 			if got, want := a.OnNode(id), slices.Index(ids, id); got != want {
-				t.Errorf("node %d of %v has share %d, want %d", id, ids, got, want)
+				t.Errorf("ShareIndex(%d) in %v = %d, want %d", id, ids, got, want)
 			}
 		}
 	}

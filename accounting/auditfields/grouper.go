@@ -7,39 +7,40 @@ import (
 	"muster/internal/hostlist"
 )
 
-// Groups joins objects in which the same has changed, in the order in which they come.
+// Grouper merges objects that have identical changes into one audit part. Parts keep the order in
+// which they were first added.
 type Groups struct {
 	kind  accounting.AuditKind
-	at    map[string]int // by the changes
+	index map[string]int // index into parts, keyed by the encoded changes
 	parts []accounting.AuditPart
-	names [][]string
+	names [][]string // object names of each part
 }
 
-// NewGroups makes groups for objects of one kind.
+// NewGrouper returns an empty Grouper for objects of the given kind.
 func NewGroups(kind accounting.AuditKind) *Groups {
-	return &Groups{kind: kind, at: map[string]int{}}
+	return &Groups{kind: kind, index: map[string]int{}}
 }
 
-// Add adds an object by what is said of it before and after.
-func (g *Groups) Add(name string, was, now []Field) {
+// Add adds the named object, given its fields before and after the change.
+func (g *Groups) Add(name string, oldFields, newFields []Field) {
 	p := accounting.AuditPart{Kind: g.kind}
-	Compare(&p, was, now)
+	Compare(&p, oldFields, newFields)
 	var key strings.Builder
 	for _, c := range p.Changes {
 		key.WriteString(c.Field + "\x00" + c.Before + "\x00" + c.After + "\x00")
 	}
-	at, ok := g.at[key.String()]
+	i, ok := g.index[key.String()]
 	if !ok {
-		at = len(g.parts)
-		g.at[key.String()] = at
+		i = len(g.parts)
+		g.index[key.String()] = i
 		g.parts = append(g.parts, p)
 		g.names = append(g.names, nil)
 	}
-	g.names[at] = append(g.names[at], name)
+	g.names[i] = append(g.names[i], name)
 }
 
-// Put adds the groups to a record. Beyond the bound the rest are one part, with the
-// names and without what changed in each.
+// AppendTo adds the groups to an audit record. Groups beyond accounting.MaxAuditParts are merged
+// into a final part that names the objects but omits their changes.
 func (g *Groups) Put(out *accounting.Audit) {
 	for i := range g.parts {
 		if i == accounting.MaxAuditParts-1 && len(g.parts) > accounting.MaxAuditParts {

@@ -2,7 +2,7 @@ package job
 
 import "testing"
 
-func TestRangesNameTheTasksAtTheirEnds(t *testing.T) {
+func TestAddTaskUsage_TracksMinAndMaxTasks(t *testing.T) {
 	var r []UseRange
 	for task, kb := range []uint64{30, 10, 50, 10} {
 		r = AddTask(r, uint32(task/2), uint32(task), &Usage{MaxRSSKB: kb, UserUS: 2, SystemUS: 1})
@@ -15,10 +15,10 @@ func TestRangesNameTheTasksAtTheirEnds(t *testing.T) {
 	}
 	s := Step{Tasks: 4, Nodes: make([]NodeID, 2)}
 	if !s.MayHave(r) {
-		t.Error("ranges of four tasks on two nodes are not taken for them")
+		t.Error("valid ranges for four tasks on two nodes were rejected")
 	}
 	s.Nodes = s.Nodes[:1]
 	if s.MayHave(r) || s.MayHave(r[:3]) {
-		t.Error("ranges that name a node the step has not, or lack a measure, are taken")
+		t.Error("ranges with an unknown node or a missing metric were accepted")
 	}
 }

@@ -1,0 +1,48 @@
+package job
+
+import (
+	"strconv"
+	"strings"
+
+	"muster/gres"
+)
+
+// FormatTRES formats a GRES list in Slurm's TRES notation, such as "gres/gpu:2". sep is the
+// separator placed before each count.
+func TRES(spec gres.Spec, sep string) string {
+	parts := make([]string, len(spec))
+	for i, item := range spec {
+		parts[i] = "gres/" + item.Name
+		if item.Type != "" {
+			parts[i] += ":" + item.Type
+		}
+		parts[i] += sep + strconv.FormatUint(item.Count, 10)
+	}
+	return strings.Join(parts, ",")
+}
+
+// PerNodeText returns the per-node GRES request as the user typed it.
+func (g *GresRequest) PerNodeText() string {
+	if g.NodeText != "" {
+		return g.NodeText
+	}
+	return TRES(g.PerNode, ":")
+}
+
+// PerTaskText returns the per-task TRES request in Slurm's order: cpu=N from --cpus-per-task,
+// gres/gpu=N from --gpus-per-task, then --tres-per-task as typed.
+func (r *Request) PerTaskText() string {
+	typed := r.Gres.TaskText
+	names := strings.ToLower(typed)
+	var parts []string
+	if r.Size.CPUsPerTask > 0 && !strings.Contains(names, "cpu") {
+		parts = append(parts, "cpu="+strconv.Itoa(int(r.Size.CPUsPerTask)))
+	}
+	if len(r.Gres.PerTask) > 0 && !strings.Contains(names, "gres/") {
+		parts = append(parts, TRES(r.Gres.PerTask, "="))
+	}
+	if typed != "" {
+		parts = append(parts, typed)
+	}
+	return strings.Join(parts, ",")
+}
