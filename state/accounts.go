@@ -7,10 +7,10 @@ import (
 	"muster/internal/wire"
 )
 
-// Accounting changes who may use what (sacctmgr(1)).
+// UpdateRegistry changes accounts, users, associations and QOS, as sacctmgr(1) does.
 type Accounting struct {
-	// Seen is the serial number of the book that the changes were made from. With
-	// another one now nothing is done: Conflict; look again.
+	// BaseSerial is the serial number of the registry that Changes were computed from. If the
+	// registry has changed since, the command fails with Conflict and must be recomputed.
 	Seen    uint64
 	Changes []accounting.Change
 }
@@ -24,14 +24,15 @@ func (a *Accounting) Code(c *wire.Coder) {
 	wire.Slice(c, 2, &a.Changes)
 }
 
-// Registry is who may use what.
+// Registry returns the accounts, users, associations and QOS.
 func (r *Snapshot) Registry() *accounting.Registry { return r.registry }
 
-// Enforces tells whether the configuration enforces anything of the book (policy.enforce). If
-// not, its rules let every job be.
+// EnforcesAccounting reports whether policy.enforce is set in the configuration. If it is not, the
+// accounting rules admit every job.
 func (r *Snapshot) Enforces() bool { return len(r.cluster.Policy.Enforce) > 0 }
 
-// Rules judge jobs by the book as far as the configuration enforces it.
+// Rules returns the accounting rules that the configuration enforces, based on the registry and
+// usage of this snapshot.
 func (r *Snapshot) Rules() *accounting.Rules {
 	rules := accounting.RulesOf(r.limits(), r.cluster.Policy.Enforce)
 	rules.Used = r
@@ -42,8 +43,8 @@ func (r *Snapshot) Rules() *accounting.Rules {
 	return rules
 }
 
-// accounting changes the book.
-func (m *Machine) accounting(c *Accounting) Result {
+// apply replaces the registry, then updates the stored usage and the fair shares to match.
+func (c *Accounting) apply(m *Machine) Result {
 	old := m.work.registry
 	if c.Seen != old.Serial {
 		return Result{Code: Conflict, Text: "somebody else has changed the accounts meanwhile"}
@@ -71,7 +72,8 @@ func (m *Machine) accounting(c *Accounting) Result {
 	return Result{}
 }
 
-// inUse says which association or QOS to be deleted still has jobs; "" if none.
+// checkDeletable returns an error text if changes delete an association or QOS that still has
+// jobs, and "" otherwise.
 func (m *Machine) inUse(changes []accounting.Change) string {
 	for i := range changes {
 		switch c := &changes[i]; {
@@ -94,8 +96,8 @@ func (m *Machine) inUse(changes []accounting.Change) string {
 	return ""
 }
 
-// setBook replaces the book. Records that both books have are the same ones and
-// are in the hash already.
+// setRegistry replaces the registry and updates the state hash. Unchanged records are the same
+// pointers in both registries and are not hashed again.
 func (m *Machine) setBook(next *accounting.Registry) {
 	old := bookRecords(m.work.registry)
 	fresh := map[wire.Message]bool{}
@@ -123,10 +125,10 @@ func (m *Machine) setBook(next *accounting.Registry) {
 	m.renewAccountUse()
 }
 
-// serial is the record that carries the serial number of a book.
+// serialRecord returns the record under which the registry's serial number is hashed and stored.
 func serial(b *accounting.Registry) *Accounting { return &Accounting{Seen: b.Serial} }
 
-// bookRecords lists all records of a book, by kind and name.
+// registryRecords returns all records of a registry, ordered by kind and name.
 func bookRecords(b *accounting.Registry) []wire.Message {
 	var out []wire.Message
 	for _, r := range b.Accounts {
@@ -144,7 +146,8 @@ func bookRecords(b *accounting.Registry) []wire.Message {
 	return out
 }
 
-// bookRecord codes one record of the book with its kind, as a change that puts it.
+// registryRecord encodes a registry record together with its kind, as the accounting.Change that
+// would create it.
 type bookRecord struct{ wire.Message }
 
 // Code implements wire.Message.
@@ -168,7 +171,7 @@ func asChange(r wire.Message) accounting.Change {
 	return c
 }
 
-// writeBook writes the book into a snapshot: the serial number, then the records.
+// writeRegistry writes the registry's serial number and records to the snapshot file.
 func (s *snapshotWriter) writeBook(b *accounting.Registry) {
 	all := serial(b)
 	for _, r := range bookRecords(b) {
@@ -177,7 +180,7 @@ func (s *snapshotWriter) writeBook(b *accounting.Registry) {
 	s.put(tableBook, all)
 }
 
-// readBook reads what writeBook wrote.
+// readRegistry restores a record written by writeRegistry.
 func (s *restorer) readBook(b []byte) error {
 	all := &Accounting{}
 	if err := wire.Decode(b, all); err != nil {
@@ -198,9 +201,9 @@ func (s *restorer) readBook(b []byte) error {
 	return nil
 }
 
-// mayBelong says why accounting does not let a waiting job start; "" if it does.
-// The planner has asked the same: this is for a burst of starts of one plan, and
-// for what changed since.
+// checkStartLimits returns why the accounting rules forbid starting a pending job, or "" if they
+// allow it. The scheduler has made the same check; this one catches several starts of one plan
+// that together exceed a limit, and changes made since the plan was computed.
 func (m *Machine) mayBelong(r *jobRow, c *Start) string {
 	if !m.work.Enforces() {
 		return ""
@@ -217,7 +220,8 @@ func (m *Machine) mayBelong(r *jobRow, c *Start) string {
 	return ""
 }
 
-// maySubmit says why accounting does not take new jobs; "" if it does.
+// checkSubmitLimits returns why the accounting rules reject the new jobs, or "" if they accept
+// them.
 func (m *Machine) maySubmit(jobs []NewJob) string {
 	if !m.work.Enforces() {
 		return ""
@@ -244,9 +248,9 @@ func (m *Machine) maySubmit(jobs []NewJob) string {
 	return ""
 }
 
-// AdminLevel is what a user may change: all for root and for those whom the cluster
-// file names (administrators in [policy]), else what sacctmgr gave (sacctmgr(1),
-// AdminLevel).
+// AdminLevel returns a user's administrative privileges. Root and the users listed in
+// policy.administrators of cluster.toml are administrators; other users have the AdminLevel set
+// with sacctmgr(1).
 func (r *Snapshot) AdminLevel(uid uint32, name string) accounting.AdminLevel {
 	if uid == 0 || name != "" && slices.Contains(r.Cluster().Policy.Administrators, name) {
 		return accounting.Administrator

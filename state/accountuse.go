@@ -6,24 +6,24 @@ import (
 	"muster/accounting"
 )
 
-// accountUse is what was used in each account and all below it, added up when somebody first
-// asks. Roots share it until use or the book changes, so that all of them would come to the same.
+// accountUsageCache holds the total usage of each account including its descendants. It is
+// computed on first use and shared by all snapshots with the same usage and registry.
 type accountUse struct {
 	once sync.Once
 	sums map[string]*accounting.Usage
 }
 
-// renewAccountUse lets these sums follow from what is known now.
+// invalidateAccountUsage discards the cached account totals.
 func (t *tables) renewAccountUse() { t.work.accountUse = &accountUse{} }
 
-// UsageBelow implements accounting.Sums.
+// UsageBelow returns the total usage of an account and all its descendants.
 func (r *Snapshot) UsageBelow(account string) *accounting.Usage {
 	c := r.accountUse
 	c.once.Do(func() {
 		c.sums = map[string]*accounting.Usage{}
 		for u := range r.Usages() {
 			if u.User == "" {
-				continue // of a QOS
+				continue // usage of a QOS, not of an association
 			}
 			for a := r.registry.Assoc(u.Account, "", ""); a != nil; a = r.registry.Above(a) {
 				if c.sums[a.Account] == nil {

@@ -6,8 +6,9 @@ import (
 	"muster/job"
 )
 
-// Age lets waiting jobs gather age priority for which there was no room when they became
-// eligible (sacctmgr(1), GrpJobsAccrue). Those for which there still is none are skipped.
+// StartAccrual lets pending jobs start to accrue age priority after a limit on accruing jobs
+// (GrpJobsAccrue in sacctmgr(1)) prevented that when they became eligible. Jobs that are still
+// over the limit are skipped.
 type Age struct{ Jobs []job.ID }
 
 // Kind implements Command.
@@ -16,7 +17,7 @@ func (*Age) Kind() Kind { return KindAge }
 // Code implements wire.Message.
 func (a *Age) Code(c *wire.Coder) { wire.Ints(c, 1, &a.Jobs) }
 
-func (m *Machine) ageJobs(c *Age) Result {
+func (c *Age) apply(m *Machine) Result {
 	res := Result{}
 	for _, id := range c.Jobs {
 		r := m.edit(id)
@@ -34,8 +35,8 @@ func (m *Machine) ageJobs(c *Age) Result {
 	return res
 }
 
-// age says since when an eligible job gathers age: since it is eligible, if no limit holds
-// for it, else from now on, if there is room. It does not put the row.
+// startAccrual sets the accrue time of an eligible job: its eligible time if no limit on accruing
+// jobs applies, otherwise the current time if the limit allows. The caller stores the row.
 func (m *Machine) age(r *jobRow) {
 	room, limited := m.roomToAge(r)
 	r.Times.Accrue = r.Times.Eligible
@@ -45,7 +46,7 @@ func (m *Machine) age(r *jobRow) {
 	r.fitAge(room, limited)
 }
 
-// fitAge lets no more tasks gather age than there is room for.
+// capAccrual lets at most headroom tasks of the row accrue age priority, if limited is set.
 func (r *jobRow) fitAge(room uint64, limited bool) {
 	r.Array.Aging = 0
 	switch {
@@ -56,7 +57,8 @@ func (r *jobRow) fitAge(room uint64, limited bool) {
 	}
 }
 
-// roomToAge is how many more jobs like this one may gather age.
+// accrualHeadroom returns how many more jobs with the association and QOS of r may accrue age
+// priority. limited is false if no limit applies.
 func (m *Machine) roomToAge(r *jobRow) (room uint64, limited bool) {
 	if !m.work.Enforces() {
 		return 0, false
@@ -72,8 +74,8 @@ func (m *Machine) roomToAge(r *jobRow) (room uint64, limited bool) {
 	return rules.Accrues(&m.work, &k)
 }
 
-// ageElsewhere judges anew whether a row may gather age that now has another account or
-// QOS than the one in the table, which does not count.
+// recheckAccrual reapplies the limits on accruing jobs after the account or QOS of r has changed.
+// The stored version of the row is not counted against them.
 func (m *Machine) ageElsewhere(r *jobRow) {
 	old := m.work.jobs.Get(uint64(r.ID))
 	if old == nil || r.Times.Accrue == 0 {
@@ -86,7 +88,7 @@ func (m *Machine) ageElsewhere(r *jobRow) {
 	m.recountHeld(&without, old)
 }
 
-// accruing is how many jobs that gather age a waiting row stands for.
+// accruingCount returns how many of the jobs or tasks in a pending row accrue age priority.
 func accruing(r *jobRow) uint64 {
 	switch {
 	case r.Times.Accrue == 0:
@@ -97,8 +99,8 @@ func accruing(r *jobRow) uint64 {
 	return uint64(max(1, r.tasks))
 }
 
-// divideAge divides the tasks of an array that gather age between n that are split off and
-// those left: the first to go are those that had it.
+// splitAccrual divides the accruing tasks of an array between part, which holds n tasks being
+// split off, and left, which holds the remainder. Accruing tasks are split off first.
 func divideAge(part, left *jobRow, n uint32) {
 	all := left.Array.Aging
 	if all == 0 {

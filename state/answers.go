@@ -5,7 +5,7 @@ import (
 	"muster/job"
 )
 
-// remember keeps the answer to a client's request for later tries of it.
+// storeResult records the result of a client request so that retries can be deduplicated.
 func (m *Machine) remember(id RequestID, res Result) {
 	n := m.work.counters.Answer
 	m.work.counters.Answer++
@@ -16,8 +16,8 @@ func (m *Machine) remember(id RequestID, res Result) {
 	m.answered[id] = n
 }
 
-// Answered finds the answer to a request that was given at a state time or later. It
-// looks at the answers since then one by one, the newest first.
+// LookupResult returns the stored result of a request that was applied at or after since. It scans
+// the stored results linearly, newest first.
 func (r *Snapshot) Answered(id RequestID, since job.Time) (Result, bool) {
 	for n := r.counters.Answer; n > 0; n-- {
 		a := r.answers.Get(n - 1)
@@ -31,8 +31,8 @@ func (r *Snapshot) Answered(id RequestID, since job.Time) (Result, bool) {
 	return Result{}, false
 }
 
-// forget drops the answers that are too old. They lie in order of time, so only
-// those that go are looked at.
+// expireResults drops stored results older than dedupWindow. Results are ordered by time, so it
+// stops at the first one that is still valid.
 func (m *Machine) forget() {
 	for {
 		n, ok := m.work.answers.First()
@@ -70,7 +70,8 @@ func (a *answer) Code(c *wire.Coder) {
 	wire.Uint(c, 7, &a.result.Step)
 }
 
-// skipCode gives Skip a codec; its field Code leaves no room for the method.
+// skipCodec wraps Skip for wire encoding. Skip cannot have a Code method because it has a field of
+// that name.
 type skipCode struct{ skip Skip }
 
 // Code implements wire.Message.

@@ -19,14 +19,14 @@ func (w *world) array(f func(*NewJob), tasks ...int) job.ID {
 	})
 }
 
-// startTask starts one task on core 0 of a node and returns its id.
+// startTask starts an array task on core 0 of a node and returns its job ID.
 func (w *world) startTask(array job.ID, task uint32, node string) job.ID {
 	w.t.Helper()
 	rest := w.m.Snapshot().ArrayTask(array, task)
 	return w.must(w.startCmd(rest.ID, task, 0, node)).Jobs[0]
 }
 
-// tasks lists an array as state:index words.
+// tasks returns the records of an array as "STATE:indices" strings.
 func (w *world) tasks(array job.ID) []string {
 	var out []string
 	for j := range w.m.Snapshot().Array(array) {
@@ -46,7 +46,7 @@ func (w *world) tasksAre(array job.ID, want ...string) {
 	}
 }
 
-// Started tasks get new ids; the last one has the array's own, as in Slurm.
+// Started tasks get new job IDs, except that the last one gets the array's ID, as in Slurm.
 func TestArrayIDs(t *testing.T) {
 	w := newWorld(t)
 	a := w.array(nil, 1, 2, 9)
@@ -62,7 +62,7 @@ func TestArrayIDs(t *testing.T) {
 		t.Errorf("task 9 is %+v", j)
 	}
 	if w.m.Snapshot().ArrayTask(a, 3) != nil {
-		t.Error("there is a task 3")
+		t.Error("found task 3, which is not in the array")
 	}
 	w.exit(one, 0)
 	w.exit(two, 1)
@@ -123,7 +123,7 @@ func TestHoldOneTask(t *testing.T) {
 	w.must(w.startCmd(two.ID, 2, 0, "n1"))
 }
 
-// A refused change of some tasks loses none of them.
+// A rejected update of some array tasks does not lose any task.
 func TestRefusedChangeKeepsTasks(t *testing.T) {
 	w := newWorld(t)
 	a := w.array(nil, 1, 2, 3)
@@ -142,16 +142,16 @@ func TestArrayIsPurgedWhole(t *testing.T) {
 	_, next := w.m.Snapshot().OutboxRange()
 	w.must(&OutboxDone{Through: next - 1})
 	if res := w.do(&Purge{Jobs: []job.ID{one}}); len(res.Skipped) != 1 {
-		t.Fatalf("a task was purged while another waits: %+v", res)
+		t.Fatalf("purged a task while another is pending: %+v", res)
 	}
 	if n := len(slices.Collect(w.m.Snapshot().FinishedBefore(w.now + 1))); n != 0 {
-		t.Errorf("%d records are to be purged", n)
+		t.Errorf("%d records are purgeable, want 0", n)
 	}
 	w.cancel(Target{Job: a})
 	w.must(&OutboxDone{Through: next})
 	got := slices.Collect(w.m.Snapshot().FinishedBefore(w.now + 1))
 	if len(got) != 1 || got[0].ID != a {
-		t.Fatalf("to be purged: %v", got)
+		t.Fatalf("purgeable records = %v, want only the array", got)
 	}
 	w.must(&Purge{Jobs: []job.ID{a}})
 	if n := w.m.Snapshot().JobCount(); n != 0 {
@@ -159,7 +159,7 @@ func TestArrayIsPurgedWhole(t *testing.T) {
 	}
 }
 
-// A requeued task waits as a record of its own and runs again.
+// A requeued array task stays a separate pending record and can run again.
 func TestRequeueTask(t *testing.T) {
 	w := newWorld(t)
 	a := w.array(nil, 0, 1)

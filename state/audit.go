@@ -10,8 +10,8 @@ import (
 	"muster/partition"
 )
 
-// AuditEvent records a change that somebody asked for and that is made elsewhere: of who
-// the controllers are, or a signal to somebody's job. It changes nothing itself.
+// AuditEvent adds an audit record for an action that happens outside the state machine, such as a
+// change of controller membership or a signal to another user's job. It has no other effect.
 type AuditEvent struct{ Parts []accounting.AuditPart }
 
 // Kind implements Command.
@@ -20,13 +20,13 @@ func (*AuditEvent) Kind() Kind { return KindAuditEvent }
 // Code implements wire.Message.
 func (n *AuditEvent) Code(c *wire.Coder) { wire.Slice(c, 1, &n.Parts) }
 
-// auditor keeps what a command is about to change, to compare it with what it has
-// changed. All it holds are records that are replaced and never changed.
+// auditor captures the objects that a command is about to change, so that they can be compared
+// with the result. It holds only pointers to immutable records.
 type auditor struct {
 	asked        string
 	command      Command
 	jobs         map[job.ID]*job.Job
-	nodes        []*partition.Node // as the command names them; nil: there is none
+	nodes        []*partition.Node // in the command's order; nil for an unknown node
 	partitions   []*partitionRow
 	reservations []*reservationRow
 	registry     *accounting.Registry
@@ -34,7 +34,8 @@ type auditor struct {
 	trust        *Trust
 }
 
-// before keeps what a command is about to change; nil if it is not to be recorded.
+// beginAudit captures the objects that c is about to change. It returns nil if the command is not
+// audited.
 func (m *Machine) before(e *Envelope, c Command) *auditor {
 	if e.Asked == "" {
 		return nil
@@ -61,7 +62,7 @@ func (m *Machine) before(e *Envelope, c Command) *auditor {
 	return a
 }
 
-// auditNodes are the nodes that a command is to change.
+// auditNodes returns the names of the nodes that c modifies.
 func auditNodes(c Command) []string {
 	switch c := c.(type) {
 	case *NodeAdmin:
@@ -72,7 +73,7 @@ func auditNodes(c Command) []string {
 	return nil
 }
 
-// auditTargets are the jobs that a command is to change.
+// auditTargets returns the jobs that c modifies.
 func auditTargets(c Command) []Target {
 	switch c := c.(type) {
 	case *End:
@@ -87,8 +88,8 @@ func auditTargets(c Command) []Target {
 	return nil
 }
 
-// audit is the record of what a command has changed; nil if it was refused and has
-// changed nothing.
+// finish returns the audit record of the applied command, or nil if the command failed without
+// changing anything.
 func (a *auditor) audit(m *Machine, res *Result) *accounting.Audit {
 	out := &accounting.Audit{At: m.work.now, UID: m.by.UID, User: m.by.User, Host: m.by.Host, Asked: a.asked}
 	switch c := a.command.(type) {
@@ -121,7 +122,7 @@ func (a *auditor) audit(m *Machine, res *Result) *accounting.Audit {
 	return out
 }
 
-// recordAudit puts a record into the outbox.
+// recordAudit appends an audit record to the outbox. It ignores nil.
 func (m *Machine) recordAudit(a *accounting.Audit) {
 	if a != nil {
 		m.putOut(&outboxRow{audit: a, sum: m.sum.of(tableAudits, m.work.counters.Out, a)})
@@ -146,7 +147,8 @@ func findReservation(list []*reservationRow, name string) *partition.Reservation
 	return nil
 }
 
-// reservationFields names the nodes that there still are.
+// reservationFields returns the audited fields of a reservation, omitting nodes that no longer
+// exist.
 func (m *Machine) reservationFields(v *partition.Reservation) []auditfields.Field {
 	if v == nil {
 		return nil
@@ -177,8 +179,8 @@ func (a *auditor) addNodes(m *Machine, out *accounting.Audit, names []string) {
 	g.Put(out)
 }
 
-// addJobs adds the records that a command has changed. A part that was split off an
-// array was, before, what the array was.
+// addJobs adds the changes to the given jobs. A record that was split off an array is compared
+// with the array's previous meta record.
 func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
 	g := auditfields.NewGroups(accounting.AuditJob)
 	for _, id := range ids {
@@ -195,8 +197,8 @@ func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
 	g.Put(out)
 }
 
-// addConfiguration adds the lines of the cluster file that came and went, each under
-// the name of its table and key.
+// addConfiguration adds the settings of cluster.toml that were added, removed or changed, each
+// named by table and key.
 func (a *auditor) addConfiguration(out *accounting.Audit, now Configuration) {
 	p := accounting.AuditPart{Kind: accounting.AuditConfiguration}
 	p.SetObjects("cluster file", 1)
@@ -225,7 +227,7 @@ func (a *auditor) addConfiguration(out *accounting.Audit, now Configuration) {
 	out.Add(p)
 }
 
-// addBook adds what a change of accounts did to each record.
+// addRegistry adds the changes to each registry record named in changes.
 func (a *auditor) addBook(out *accounting.Audit, changes []accounting.Change, now *accounting.Registry) {
 	for i := range changes {
 		switch c := &changes[i]; {
@@ -246,7 +248,7 @@ func (a *auditor) addBook(out *accounting.Audit, changes []accounting.Change, no
 	}
 }
 
-// addTrust adds what became of the token, or of the certificates, that a change is about.
+// addTrust adds the change to the join token or certificate revocation that c refers to.
 func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, now *Trust) {
 	id := c.Drop
 	switch {
@@ -266,13 +268,17 @@ func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, now *Trust) {
 	a.addOne(out, accounting.AuditToken, auditfields.Number(id), tokenFields(a.trust.Token(id)), tokenFields(now.Token(id)))
 }
 
-// tokenFields leaves out the secret and its hash.
+// tokenFields returns the audited fields of a join token, which exclude the hash of its secret.
 func tokenFields(t *JoinToken) []auditfields.Field {
 	if t == nil {
 		return nil
 	}
 	return []auditfields.Field{
-		{Name: "Role", Value: t.Role}, {Name: "Names", Value: t.Names}, {Name: "Subnets", Value: auditfields.List(t.Subnets)}, {Name: "Uses", Value: auditfields.Number(t.Uses)}, {Name: "Used", Value: auditfields.Number(t.Used)},
+		{Name: "Role", Value: t.Role},
+		{Name: "Names", Value: t.Names},
+		{Name: "Subnets", Value: auditfields.List(t.Subnets)},
+		{Name: "Uses", Value: auditfields.Number(t.Uses)},
+		{Name: "Used", Value: auditfields.Number(t.Used)},
 		{Name: "Expires", Value: auditfields.Time(t.Expires)},
 	}
 }

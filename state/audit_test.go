@@ -14,7 +14,7 @@ import (
 	"muster/partition"
 )
 
-// asks applies a command that a person asked for.
+// doAudited applies a command with the given audit text.
 func (w *world) asks(asked string, c Command) Result {
 	w.t.Helper()
 	w.asked = asked
@@ -22,7 +22,7 @@ func (w *world) asks(asked string, c Command) Result {
 	return w.do(c)
 }
 
-// audits lists what the outbox says of changes, a line each.
+// audits returns the audit records in the outbox, one string each.
 func (w *world) audits() []string {
 	var out []string
 	for _, r := range w.m.Snapshot().Outbox(0) {
@@ -47,12 +47,12 @@ func (w *world) audited(want ...string) {
 	}
 }
 
-// What people ask for is recorded with what it changed; what daemons do, and what is
-// refused, is not. Nodes that were in different states are told apart.
+// User requests are audited along with their changes; daemon commands and rejected requests are
+// not. Nodes with different changes are listed separately.
 func TestAuditOfNodes(t *testing.T) {
 	w := newWorld(t)
 	reason := "disk"
-	w.must(&NodeAdmin{Names: []string{"n3"}, State: "DRAIN", Reason: &reason}) // nobody asked
+	w.must(&NodeAdmin{Names: []string{"n3"}, State: "DRAIN", Reason: &reason}) // not audited
 	w.asks("drain", &NodeAdmin{Names: []string{"n1", "n2", "n3"}, State: "DRAIN", Reason: &reason})
 	if res := w.asks("unknown", &NodeAdmin{Names: []string{"n9"}, State: "DRAIN", Reason: &reason}); res.Code != NoSuchNode {
 		t.Errorf("unknown node: %+v", res)
@@ -60,7 +60,7 @@ func TestAuditOfNodes(t *testing.T) {
 	w.audited("user@login drain: node n[1-2] State=UP>UP+DRAIN Reason=>disk node n3")
 }
 
-// A request that fails half-way has changed what came first, and that is recorded.
+// The changes that a request made before it failed are audited.
 func TestAuditOfHalfAChange(t *testing.T) {
 	w := newWorld(t)
 	w.asks("features", &NodeAdmin{Names: []string{"n1"}, Features: []string{"a"}, SetFeat: true})
@@ -143,7 +143,7 @@ func TestAuditOfTheRest(t *testing.T) {
 	}
 }
 
-// A tried request has one record, whatever the number of tries.
+// A request is audited once, however often it is retried.
 func TestAuditOfTries(t *testing.T) {
 	w := newWorld(t)
 	weight := uint32(3)
@@ -159,8 +159,8 @@ func TestAuditOfTries(t *testing.T) {
 	}
 }
 
-// Whatever is changed, a record is bounded; records survive a snapshot and count in
-// the hash, and a replay gives the same hash.
+// An audit record has a bounded size regardless of the change. It is covered by the state hash and
+// survives a restore.
 func TestAuditIsBounded(t *testing.T) {
 	w := newWorld(t)
 	var names []string
@@ -168,7 +168,7 @@ func TestAuditIsBounded(t *testing.T) {
 		names = append(names, fmt.Sprintf("x%05d", i))
 	}
 	w.must(&Configure{Cluster: testCluster(names...)})
-	for i, name := range names[:200] { // 200 kinds of change
+	for i, name := range names[:200] { // 200 distinct changes
 		reason := fmt.Sprint("reason ", i)
 		w.must(&NodeAdmin{Names: []string{name}, Reason: &reason})
 	}
@@ -194,7 +194,7 @@ func TestAuditIsBounded(t *testing.T) {
 			}
 		}
 		if count != 10_000 {
-			t.Errorf("%d nodes are in it", count)
+			t.Errorf("audit record covers %d nodes, want 10000", count)
 		}
 	}
 	before := w.audits()
@@ -207,15 +207,15 @@ func TestAuditIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m.Snapshot().Hash() != w.m.Snapshot().Hash() {
-		t.Error("a restored machine has another hash")
+		t.Error("hash changed after restore")
 	}
 	w.m = m
 	if after := w.audits(); !slices.Equal(before, after) {
-		t.Error("a restored machine has other records")
+		t.Error("audit records changed after restore")
 	}
 }
 
-// A token is recorded without its secret, from when it is made to when it is used up.
+// Every stage of a token's life is audited, without its secret.
 func TestAuditOfTokens(t *testing.T) {
 	w := newWorld(t)
 	token := &JoinToken{ID: 5, Hash: []byte("hash"), Role: "compute", Names: "n[1-2]", Uses: 2, Expires: w.now + 3_600_000}

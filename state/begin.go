@@ -7,9 +7,9 @@ import (
 	"muster/partition"
 )
 
-// configured begins the time of an attempt once all of its nodes have booted that are to
-// (Allocation.Booting) and none copies data any more. Nodes that it has lost it does not
-// wait for. The caller puts the row.
+// finishConfiguring clears the CONFIGURING flag and starts the attempt's clock once all its nodes
+// have rebooted (Allocation.Booting) and staged in their data. Nodes that the job has lost are not
+// waited for. The caller stores the row.
 func (m *Machine) configured(r *jobRow) {
 	if r.Flags&job.Configuring == 0 || !r.State.Active() {
 		return
@@ -27,7 +27,7 @@ func (m *Machine) configured(r *jobRow) {
 	r.beginNow(m.work.now)
 }
 
-// waitNoLonger lets the job that waited for a node to boot go on without that.
+// stopWaitingForBoot lets the jobs on a node proceed after the node's reboot was abandoned.
 func (m *Machine) waitNoLonger(id job.NodeID) {
 	for _, j := range m.jobsOn(id) {
 		r := m.edit(j)
@@ -36,7 +36,7 @@ func (m *Machine) waitNoLonger(id job.NodeID) {
 	}
 }
 
-// anyShare tells whether something is true of a share that an attempt still has.
+// anyShare reports whether match is true for any share that is neither released nor leaving.
 func anyShare(a *job.Allocation, is func(*job.Share) bool) bool {
 	for i := range a.Nodes {
 		if s := &a.Nodes[i]; !s.Released && !s.Leaving && is(s) {
@@ -51,8 +51,8 @@ func (m *Machine) boots(id job.NodeID) bool {
 	return n != nil && n.Admin&partition.NodeRebootIssued != 0
 }
 
-// booted lets the nodes of an attempt begin with it. From now on they hear a leader, so it
-// can have a lease.
+// finishBoot starts an attempt whose nodes have all rebooted. The nodes are in contact with the
+// leader again, so the attempt can now have a lease.
 func (m *Machine) booted(r *jobRow) {
 	next := *r.Alloc
 	next.Nodes = slices.Clone(next.Nodes)
@@ -63,7 +63,7 @@ func (m *Machine) booted(r *jobRow) {
 	m.awaitData(r, &next)
 }
 
-// beginNow counts the time of an attempt from now on, as if it had not been suspended before.
+// restartClock makes now the start time of the attempt and discards any earlier suspended time.
 func (r *jobRow) beginNow(now job.Time) {
 	t := &r.Times
 	t.Start = now
@@ -76,9 +76,9 @@ func (r *jobRow) beginNow(now job.Time) {
 	r.endWithReservation()
 }
 
-// awaitData has an attempt that begins wait until its nodes have copied the data that it
-// asked for. Until then it is shown as being configured, and its time limit, which counts
-// from its real beginning, is only estimated.
+// beginStageIn puts a starting attempt into CONFIGURING if it requested stage-in, until its nodes
+// have copied the data. The time limit counts from the end of staging, so until then LimitEnd is
+// an estimate.
 func (m *Machine) awaitData(e *jobRow, alloc *job.Allocation) {
 	if len(e.Request.Stage.In) == 0 {
 		return
@@ -93,7 +93,7 @@ func (m *Machine) awaitData(e *jobRow, alloc *job.Allocation) {
 	}
 }
 
-// staged notes that a node has the data of an attempt.
+// markStaged returns a copy of a in which the share at the given index has finished staging in.
 func staged(a *job.Allocation, at int) *job.Allocation {
 	next := *a
 	next.Nodes = slices.Clone(a.Nodes)

@@ -17,8 +17,8 @@ import (
 	"muster/partition"
 )
 
-// The size that the design asks for: a million jobs of about 25 fields, of 1,000
-// users, 50 accounts and 10,000 names, with blobs of which one in ten is new.
+// benchJobs is the design target: a million jobs with about 25 fields each, from 1,000 users and
+// 50 accounts, with 10,000 names and a new blob for every tenth job.
 const benchJobs = 1_000_000
 
 const benchBatch = 64
@@ -30,7 +30,7 @@ func benchHash(kind string, n int) job.Hash {
 	return job.Hash(sum[:16])
 }
 
-// benchJob is job number i; the jobs of ten in a row have the same blobs.
+// benchJob returns the i-th benchmark job. Each run of ten jobs shares its blobs.
 func benchJob(i int) NewJob {
 	user := i / 10 % 1000
 	name := fmt.Sprintf("job-%d", i/10%10_000)
@@ -52,8 +52,8 @@ func benchJob(i int) NewJob {
 	}
 }
 
-// benchMachine is a machine with a million jobs, made once: nine in ten over, a
-// tenth waiting.
+// benchMachine returns a shared machine with a million jobs, of which 90% have ended and 10% are
+// pending.
 var benchMachine = sync.OnceValue(func() *Machine {
 	m := New()
 	c := testCluster()
@@ -86,7 +86,7 @@ func give(m *Machine, list ...Envelope) []Result {
 	return giveCoded(m, (&Entry{Now: m.Snapshot().Now() + 10, Commands: list}).Encode(nil))
 }
 
-// giveCoded does what a controller does with an entry of the log.
+// applyEncoded decodes and applies a log entry, as a controller does.
 func giveCoded(m *Machine, coded []byte) []Result {
 	e, err := DecodeEntry(coded)
 	if err != nil {
@@ -99,9 +99,10 @@ func giveCoded(m *Machine, coded []byte) []Result {
 	return res
 }
 
-// BenchmarkApply takes jobs through submit, start and end, 64 commands an entry, among a million
-// others. An operation is one transition, with the decoding of its entry. Collecting the garbage of so large a
-// heap is rare and dear: it takes -benchtime 1500000x to have a fair share of it in the result.
+// BenchmarkApply takes jobs through submit, start and end, with 64 commands per entry and a
+// million other jobs in the state. One operation is one transition, including decoding. Garbage
+// collections of so large a heap are rare and expensive; use -benchtime 1500000x to include a fair
+// share of them.
 func BenchmarkApply(b *testing.B) {
 	m := benchMachine()
 	var log [][]byte
@@ -122,7 +123,8 @@ func BenchmarkApply(b *testing.B) {
 	})
 }
 
-// benchRound is the entries that take a batch of jobs from submit to the ledger, so many rounds after a root.
+// benchRound returns the entries that take one batch of jobs from submission to the ledger. round
+// is the number of batches that precede it since snapshot r.
 func benchRound(r *Snapshot, round int) (log [][]byte) {
 	var submits, starts, ends []Envelope
 	for i := range benchBatch {
@@ -143,8 +145,8 @@ func benchRound(r *Snapshot, round int) (log [][]byte) {
 	return log
 }
 
-// cpu runs f n times and reports the CPU time of each by this process, garbage
-// collection included: on a shared machine the wall clock says little.
+// reportCPU runs f and reports the CPU time of the process, including garbage collection, divided
+// by per. Wall-clock time is unreliable on a shared machine.
 func cpu(b *testing.B, unit string, per float64, f func()) {
 	b.Helper()
 	var before, after syscall.Rusage
@@ -155,8 +157,8 @@ func cpu(b *testing.B, unit string, per float64, f func()) {
 	b.ReportMetric(float64(used)/1000/per, "cpu-us/"+unit)
 }
 
-// BenchmarkSnapshotStall is what the machine loses when a snapshot is taken: the
-// root is kept, and the first changes after it copy pages again.
+// BenchmarkSnapshotStall measures how long the machine stalls to publish a snapshot that a reader
+// then keeps.
 func BenchmarkSnapshotStall(b *testing.B) {
 	m := benchMachine()
 	var kept *Snapshot
@@ -190,8 +192,8 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// BenchmarkRestore restores a million jobs. Nothing is collected meanwhile, as in a controller
-// (store.Config.Restoring): the machine that the snapshot is from would be gone through, too.
+// BenchmarkRestore restores a million jobs. Garbage collection is disabled, as it is in a
+// restoring controller; it would otherwise also scan the source machine.
 func BenchmarkRestore(b *testing.B) {
 	var buf bytes.Buffer
 	if err := benchMachine().Snapshot().WriteSnapshot(&buf); err != nil {
@@ -209,7 +211,7 @@ func BenchmarkRestore(b *testing.B) {
 	})
 }
 
-// BenchmarkDiff is the difference of two roots that are 64 changes apart.
+// BenchmarkDiff compares two snapshots that differ in 64 jobs.
 func BenchmarkDiff(b *testing.B) {
 	m := benchMachine()
 	old := m.Snapshot()
@@ -230,8 +232,8 @@ func BenchmarkDiff(b *testing.B) {
 	}
 }
 
-// BenchmarkHugeArray starts tasks of an array of a million, 64 an entry: the
-// array is one record until then, and must not be copied for each task.
+// BenchmarkHugeArray starts tasks of a million-task array, 64 per entry. The meta record must not
+// be copied for each task.
 func BenchmarkHugeArray(b *testing.B) {
 	m := New()
 	c := testCluster()

@@ -6,20 +6,20 @@ import (
 	"muster/job"
 )
 
-// blobCounts has the number of distinct requests that name a blob. All roots share it: it is that
-// of the last command, since a version for each root, with keys that lie anywhere, would cost as much as
-// the rest of a submit's record.
+// blobCounts counts the distinct requests that refer to each blob. All snapshots share one
+// instance, which reflects the last applied command. Versioning it per snapshot would cost as much
+// as storing the rest of a submitted job, because its keys are uniformly distributed.
 type blobCounts struct {
 	mu   sync.RWMutex
 	refs map[job.Hash]int32
 }
 
-// newBlobCounts makes room for some blobs.
+// newBlobCounts returns empty counts with space for capacity blobs.
 func newBlobCounts(room int) *blobCounts {
 	return &blobCounts{refs: make(map[job.Hash]int32, room)}
 }
 
-// count counts a request n times more.
+// add adds delta to the counts of the request's script and environment blobs.
 func (c *blobCounts) count(q *job.Request, n int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,21 +7,22 @@ import (
 	"muster/job"
 )
 
-// Changes are what differs between two moments, as far as a view of the planner follows from it.
+// Changes lists the differences between two versions of the state that affect the scheduler's
+// view.
 type Changes struct {
-	Nodes    []job.NodeID // ascending
-	Jobs     []JobChange  // by ascending id
-	Promises bool
+	Nodes    []job.NodeID // sorted by ID
+	Jobs     []JobChange  // sorted by ID
+	Promises bool         // whether any promise changed
 }
 
-// JobChange names a record that is another one now, or gone. Was is the one before, nil if
-// there was none.
+// JobChange identifies a job record that was added, replaced or removed. Old is the previous
+// record, or nil if there was none.
 type JobChange struct {
 	ID  job.ID
 	Was *job.Job
 }
 
-// ChangesSince is what differs from an older root.
+// ChangesSince returns the differences from an older snapshot.
 func (r *Snapshot) ChangesSince(old *Snapshot) Changes {
 	c := Changes{Nodes: slices.Collect(r.DiffNodes(old)), Promises: !r.SamePromises(old)}
 	for id := range r.DiffJobs(old) {
@@ -30,29 +31,29 @@ func (r *Snapshot) ChangesSince(old *Snapshot) Changes {
 	return c
 }
 
-// job notes that a record is replaced, if anybody follows.
+// addJob records that a job record was replaced. It does nothing if c is nil.
 func (c *Changes) job(id job.ID, was *job.Job) {
 	if c != nil {
 		c.Jobs = append(c.Jobs, JobChange{id, was})
 	}
 }
 
-// node is job for a node.
+// addNode records that a node changed. It does nothing if c is nil.
 func (c *Changes) node(id job.NodeID) {
 	if c != nil {
 		c.Nodes = append(c.Nodes, id)
 	}
 }
 
-// promise notes that some promise is another one or gone, if anybody follows.
+// markPromises records that a promise changed. It does nothing if c is nil.
 func (c *Changes) promise() {
 	if c != nil {
 		c.Promises = true
 	}
 }
 
-// sort brings what was noted one by one into order: of several changes of a job the first
-// says what was before.
+// normalize sorts the recorded changes and removes duplicates. If a job changed several times, the
+// first change is kept, since it holds the original record.
 func (c *Changes) sort() {
 	slices.Sort(c.Nodes)
 	c.Nodes = slices.Compact(c.Nodes)
@@ -61,7 +62,7 @@ func (c *Changes) sort() {
 		at++
 	}
 	if at >= len(c.Jobs) {
-		return // as most often: few have changed
+		return // already sorted, the common case when few jobs changed
 	}
 	slices.SortStableFunc(c.Jobs, func(a, b JobChange) int { return cmp.Compare(a.ID, b.ID) })
 	c.Jobs = slices.CompactFunc(c.Jobs, func(a, b JobChange) bool { return a.ID == b.ID })

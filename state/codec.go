@@ -59,7 +59,7 @@ func (n *NewJob) Code(c *wire.Coder) {
 	wire.Struct(c, 10, &n.Bounds)
 	wire.Slice(c, 11, &n.Deps)
 	c.Bool(12, &n.AnyDep)
-	wire.Pointer(c, 13, &n.Start)
+	// Field 13 is reserved; it was Start, which was never used.
 	c.Bool(14, &n.Fixed)
 	wire.Ints(c, 15, &n.PriorityOffsets)
 }

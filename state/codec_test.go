@@ -18,8 +18,7 @@ func TestCodecs(t *testing.T) {
 	}
 }
 
-// Every kind that a command has makes the same command again, and its codec
-// forgets nothing.
+// Every kind maps to a command of that kind, and every command survives an encoding round trip.
 func TestCommandKinds(t *testing.T) {
 	known := 0
 	for k := Kind(1); k < 100; k++ {
@@ -29,7 +28,7 @@ func TestCommandKinds(t *testing.T) {
 		}
 		known++
 		if c.Kind() != k {
-			t.Errorf("kind %d makes a %T of kind %d", k, c, c.Kind())
+			t.Errorf("newCommand(%d) returned a %T of kind %d", k, c, c.Kind())
 		}
 		if reflect.TypeOf(c).Elem().NumField() > 0 {
 			wiretest.RoundTrip(t, c)

@@ -7,52 +7,58 @@ import (
 	"muster/partition"
 )
 
-// Entry is the content of one raft log entry: the commands that were gathered
-// while earlier entries were in flight.
+// Entry is the payload of one Raft log entry: a batch of the commands that arrived while earlier
+// entries were being replicated.
 type Entry struct {
-	Now      job.Time // state time that the leader gives this entry
+	Now      job.Time // timestamp assigned by the leader
 	Commands []Envelope
-	Blobs    []Blob // new large parts that commands name by hash; stored by ctld, only counted here
+	// Blobs holds new blobs that the commands refer to by hash. The controller stores them; the
+	// state machine only counts references.
+	Blobs []Blob
 }
 
-// Blob is a large part of a submit: a script or an environment.
+// Blob is a large part of a submission: a batch script or an environment.
 type Blob struct {
 	Hash job.Hash
 	Data []byte
 }
 
-// Envelope is one command with who sent it.
+// Envelope is an encoded command together with its sender and request metadata.
 type Envelope struct {
 	Kind     Kind
-	Body     []byte // the command, wire coded
+	Body     []byte // the wire-encoded command
 	By       Actor
-	Request  RequestID // zero: no duplicates are looked for (daemons' own commands)
-	FirstTry job.Time  // when the client first tried, by the leader's reckoning
-	// Asked is the request in words if a person asked for the change and it is to be
-	// recorded (accounting.Audit); "": it is not. Longer than accounting.MaxAsked it is cut.
+	Request  RequestID // zero disables deduplication, as for the daemons' own commands
+	FirstTry job.Time  // when the client first sent the request, by the leader's clock
+	// AuditText describes the user's request for the audit log. If it is empty, the command is not
+	// audited. Text beyond the audit log's length limit is truncated.
 	Asked string
 }
 
-// RequestID is made by the client, at random, once for all tries of a change.
+// RequestID identifies a client request for deduplication. The client generates it at random and
+// reuses it for every retry.
 type RequestID [16]byte
 
-// Actor is who asked for a change and from where.
+// Actor identifies the user who requested a change and the host they called from.
 type Actor struct {
 	UID  uint32
 	User string
 	Host string
 }
 
-// Command is one kind of change to the state.
+// Command is a change to the replicated state. All commands are defined in this package.
 type Command interface {
 	wire.Message
+	// Kind returns the number that identifies the command's type in the Raft log.
 	Kind() Kind
+	// apply executes the command on the machine's working state. It must be deterministic.
+	apply(m *Machine) Result
 }
 
-// Kind numbers the commands. The numbers are stored; never reuse one.
+// Kind identifies a command type. The values are persisted; never reuse one.
 type Kind uint16
 
-// The commands.
+// Command kinds.
 const (
 	KindConfigure Kind = iota + 1
 	KindSubmit
@@ -74,7 +80,7 @@ const (
 	KindStep
 	KindReprioritize
 	KindAccounting
-	KindLicenses
+	_ // 21 is reserved; it was a license command that was never used
 	KindStepEnd
 	KindComplete
 	KindStartHet
@@ -96,127 +102,129 @@ const (
 	KindSetTimeLimits
 )
 
-// Configure makes a cluster file the configuration. Nodes and partitions that
-// it no longer names are removed. Without Force it is refused as InUse if running
-// jobs have no place in it; with it they end as NODE_FAIL, but for fenced ones on
-// nodes that are removed (Loss.Fenced).
+// Configure replaces the cluster configuration. Nodes and partitions that the new one does not
+// list are removed.
+//
+// If running jobs would no longer fit, the command fails with InUse unless Force is set, in which
+// case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
+// ConfigConflict.Fenced).
 type Configure struct {
 	Cluster partition.Cluster
-	Base    uint64 // serial of the configuration that it was made from; 0: whichever is in force
+	Base    uint64 // serial of the configuration that was edited; 0 skips the check
 	Force   bool
-	Undo    uint64 // serial of the earlier configuration that it is again; 0: none
+	Undo    uint64 // serial of the earlier configuration being restored, or 0
 }
 
-// Submit puts one job, one array, or the components of a heterogeneous job into
-// the queue. Everything that needs a clock, a name service or a random number
-// was worked out before.
+// Submit queues a job, a job array, or the components of a heterogeneous job. Everything that
+// needs a clock, a name service or randomness is resolved before the command is created.
 type Submit struct {
-	Jobs []NewJob // more than one: heterogeneous
+	Jobs []NewJob // more than one makes a heterogeneous job
 }
 
-// NewJob is one job of a Submit.
+// NewJob describes a job to be created by Submit.
 type NewJob struct {
-	Owner    job.Owner
-	Request  job.Request
-	Account  string
-	QOS      string
-	Held     job.Hold
-	Priority uint32
-	Fixed    bool        // Priority was asked for and is not worked out anew
-	Tasks    *bitset.Set // array indices; nil: no array
-	Range    string      // as written, for display
-	Limit    uint32      // array throttle
-	Bounds   job.ArrayBounds
-	Deps     []job.Dependency
-	AnyDep   bool
-	Start    *Start // salloc/srun/--test: unused yet
-
-	PriorityOffsets []uint32 // see job.Job
+	Owner           job.Owner
+	Request         job.Request
+	Account         string
+	QOS             string
+	Held            job.Hold
+	Priority        uint32
+	Fixed           bool        // Priority was requested explicitly and is never recomputed
+	Tasks           *bitset.Set // array indices; nil if the job is not an array
+	Range           string      // array indices as written, for display
+	Limit           uint32      // maximum number of simultaneous array tasks
+	Bounds          job.ArrayBounds
+	Deps            []job.Dependency
+	AnyDep          bool
+	PriorityOffsets []uint32 // see job.Job.PriorityOffsets
 }
 
-// Target names a job, one task or some tasks of an array.
+// Target selects a job, a whole array, or some tasks of an array.
 type Target struct {
 	Job   job.ID
-	Tasks *bitset.Set // array indices; nil: the whole job or array
-	Alone bool        // of a heterogeneous job the one component Job, not all of them
+	Tasks *bitset.Set // array indices; nil selects the whole job or array
+	Alone bool        // select only this component of a heterogeneous job
 }
 
-// End asks for the end of jobs: waiting ones end at once, running ones are told
-// to their nodes. To is the state they end in (Cancelled, Timeout, Deadline,
-// Preempted, NodeFail); Flags may hold Requeued or RequeueHold.
+// Terminate ends jobs. Pending jobs end immediately; running jobs are killed by their nodes.
+// FinalState is Cancelled, Timeout, Deadline, Preempted or NodeFail, and Flags may contain
+// Requeued or RequeueHold.
 type End struct {
 	Targets []Target
 	To      job.State
 	Flags   job.Flag
 	Reason  job.Reason
 	Detail  string
-	Attempt *uint32 // only if the job is at this attempt (the controller's own ends)
-	Grace   uint32  // seconds between the notice to running ones and SIGKILL; 0: KillWait
-	// EvenInGrace: a job in its grace time ends now, too. Without it the end that was asked for first stands.
+	Attempt *uint32 // if set, apply only to this attempt; used by the controller itself
+	Grace   uint32  // seconds between the warning signal and SIGKILL; 0 means KillWait
+	// EvenInGrace also ends a job that is in its grace time, immediately. Otherwise the earlier
+	// termination request stands.
 	EvenInGrace bool
 }
 
-// Update replaces parts of a job; what is nil stays.
+// Update modifies a job. Nil and zero fields leave the job unchanged.
 type Update struct {
 	Target   Target
 	Request  *job.Request
 	Held     *job.Hold
 	Priority *uint32
 	Deps     *Dependencies
-	Limit    *job.Minutes // time limit of a running job
-	Throttle *uint32      // of an array
+	Limit    *job.Minutes // new time limit
+	Throttle *uint32      // maximum number of simultaneous array tasks
 	Account  *string
 	QOS      *string
-	Comment  *string      // admin comment and alike go by Request
-	Notice   *string      // for who looks at a running job
-	Keep     []job.NodeID // of a running job: it gives its other nodes back
-	Split    bool         // with Keep: what it was until now has a record of its own
-	AgeAnew  bool         // a waiting job gathers age from now on
-	Stopped  job.Tri      // somebody has sent a running job SIGSTOP, or SIGCONT
-	// Relicense: a running job holds Licenses from now on, in place of those that it has.
+	Comment  *string      // other texts, such as the admin comment, are set through Request
+	Notice   *string      // message for a running job (scontrol notify)
+	Keep     []job.NodeID // shrink a running job to these nodes
+	Split    bool         // with KeepNodes, write an accounting record for the old size
+	AgeAnew  bool         // restart the age priority of a pending job
+	Stopped  job.Tri      // Yes after SIGSTOP was sent to the job, No after SIGCONT
+	// SetLicenses replaces the licenses that a running job holds with Licenses.
 	Relicense bool
 	Licenses  []job.License
 }
 
-// Dependencies is a whole set of conditions.
+// Dependencies is a complete set of job dependencies. If Any is set, one of them suffices.
 type Dependencies struct {
 	List []job.Dependency
 	Any  bool
 }
 
-// Requeue puts running or ended batch jobs back into the queue.
+// Requeue returns running or ended batch jobs to the queue.
 type Requeue struct {
 	Targets []Target
 	Hold    job.Hold
-	Special bool // special exit state
+	Special bool // hold the jobs in the SPECIAL_EXIT state
 	Detail  string
-	Begin   job.Time // not to start again before; 0: at once
+	Begin   job.Time // earliest time of the next start; 0 means immediately
 }
 
-// Suspend stops or continues running jobs.
+// Suspend suspends or resumes running jobs.
 type Suspend struct {
 	Targets []Target
 	Resume  bool
-	// Displaced: they make room, and others may have their cores. With Resume: those are gone,
-	// and who was not suspended by somebody else, too, goes on.
+	// Preempt marks a suspension by preemption, which lets other jobs use the cores. Combined with
+	// Resume it means that the preemptors have ended; the jobs resume unless they were also
+	// suspended explicitly.
 	Displaced bool
 }
 
-// Start gives a waiting job its resources. Apply checks it against the state it
-// finds and refuses what no longer fits.
+// Start allocates resources to a pending job. The allocation is validated against the current
+// state, and the command fails with NoLongerFits if it is no longer possible.
 type Start struct {
 	Job   job.ID
-	Task  uint32 // array index to start; job.NoTask for a plain job
+	Task  uint32 // array index to start; job.NoTask for an ordinary job
 	Alloc job.Allocation
 	Limit job.Minutes
-	Waits *job.Waits // what held the job until now; nil: nothing, or it is not known
+	Waits *job.Waits // why the job was pending; nil if it did not wait or is unknown
 }
 
-// StartHet starts all waiting components of a heterogeneous job. Apply checks
-// them together and refuses all if one no longer fits.
+// StartHet starts all pending components of a heterogeneous job atomically. If one component no
+// longer fits, none is started.
 type StartHet struct{ Components []Start }
 
-// NodeRegister is a node daemon that came up, or came back, with what it found.
+// NodeRegister registers a noded that has started or reconnected, along with the hardware it
+// detected.
 type NodeRegister struct {
 	Name     string
 	BootID   string
@@ -229,168 +237,176 @@ type NodeRegister struct {
 	OS, Arch string
 	Version  string
 	Found    partition.Shape
-	Gres     partition.Node // only Gres is meant
-	Running  []AttemptID    // what it still holds
-	Problem  string         // why it must not get work, "" if all is well
+	Gres     partition.Node // only the Gres field is used
+	Running  []AttemptID    // attempts that are still present on the node
+	Problem  string         // why the node must not run jobs; "" if it is healthy
 }
 
-// AttemptID names one attempt of a job.
+// AttemptID identifies one attempt of a job.
 type AttemptID struct {
 	Job     job.ID
 	Attempt uint32
 }
 
-// NodeUnresponsive marks nodes as not responding, or, with Down, as down: their jobs
-// end as NODE_FAIL or go back to the queue.
+// NodeUnresponsive marks nodes as not responding. With Down it also sets them DOWN, and their jobs
+// end as NODE_FAIL or are requeued.
 type NodeUnresponsive struct {
 	Nodes  []job.NodeID
 	Down   bool
-	Heard  bool // they answer again
+	Heard  bool // the nodes respond again; clears the mark
 	Reason string
-	// LeaseOver, if not 0, changes nothing of the nodes: attempts whose leases are of at
-	// most so many seconds are frozen there, and lost.
+	// ExpiredLease, if not 0, leaves the nodes unchanged and instead gives up their attempts whose
+	// lease is at most this many seconds. The nodes have frozen those attempts by now.
 	LeaseOver uint32
 }
 
-// NodeAdmin is scontrol update NodeName=.
+// UpdateNodes changes the state or attributes of nodes (scontrol update NodeName=).
 type NodeAdmin struct {
 	Names    []string
-	State    string // DOWN, DRAIN, RESUME, UNDRAIN, FAIL, IDLE, FUTURE, ""; upper case
+	State    string // DOWN, DRAIN, RESUME, UNDRAIN, FAIL, IDLE, FUTURE, CANCEL_REBOOT or ""
 	Reason   *string
 	Weight   *uint32
-	Features []string // the available ones with SetFeat, the active ones with SetActive
+	Features []string // available features with SetFeatures, otherwise active features
 	SetFeat  bool
 	Comment  *string
 	Extra    *string
-	// SetActive: Features are those that jobs may ask for, out of the available. With
-	// SetFeat, too, these are in Active.
+	// SetActive sets the active features: the subset of available features that jobs may request.
+	// They are taken from Active if SetFeatures is also set, and from Features otherwise.
 	SetActive bool
 	Active    []string
 }
 
-// Reboot has nodes boot anew (scontrol reboot), by name, or says what became of it.
+// Reboot requests a reboot of nodes (scontrol reboot), or advances reboots that were requested
+// earlier.
 type Reboot struct {
-	Names  []string // they boot as soon as no job is on them
-	Reason string   // "": what it was, or that a reboot was asked for
-	ASAP   bool     // they get no more jobs until then
-	Force  bool     // the jobs on them end
-	Resume bool     // afterwards they take jobs, also if they were drained before
-	Down   bool     // afterwards they stay down
-	// Issue are nodes that are to boot now, if they still are without jobs; Late are those
-	// that were to and have not come back in time.
+	Names  []string // nodes to reboot as soon as they are idle
+	Reason string   // "" keeps the current reason or sets a default
+	ASAP   bool     // drain the nodes until they have rebooted
+	Force  bool     // terminate the jobs on the nodes
+	Resume bool     // return the nodes to service afterwards, even if they were drained
+	Down   bool     // leave the nodes DOWN afterwards
+	// Issue lists nodes to reboot now, provided they are still idle. TimedOut lists rebooting
+	// nodes that did not come back in time.
 	Issue, Late []job.NodeID
 }
 
-// Report is what a node says about an attempt: that the batch script ended, or
-// that nothing of the attempt is left on it.
+// AttemptReport is a node's report on an attempt, for example that the batch script has exited or
+// that cleanup is complete.
 type Report struct {
 	Job     job.ID
 	Attempt uint32
 	Node    string
 	BootID  string
-	// Ended: the batch script of this node has ended, with Result.
+	// Ended is set if the batch script on this node has exited, with the outcome in Result.
 	Ended  bool
 	Result job.Result
 	OOM    bool
-	// TimedOut: the node ends it, or has ended it, because its time limit had passed.
+	// TimedOut is set if the node is killing, or has killed, the attempt for exceeding its time
+	// limit.
 	TimedOut bool
-	// Released: all processes are gone and everything is cleaned up.
+	// Released is set once all processes have exited and cleanup is complete.
 	Released bool
-	// Failed: it could not be launched; Detail says why. Nothing of it is left.
+	// Failed is set if the attempt could not be launched, with the cause in Detail. It implies
+	// Released.
 	Failed bool
 	Detail string
 	At     job.Time
-	// Latest is the latest that At is believed: by the controllers' wall clocks,
-	// which are ahead of state time after a pause of all controllers. 0: state time.
+	// NotAfter is the latest plausible value of At. It comes from the controllers' wall clocks,
+	// which are ahead of state time after all controllers were paused. 0 means the current state
+	// time.
 	Latest job.Time
-	// Drain says why the node is to get no more jobs: its prolog or epilog failed.
+	// DrainReason, if set, drains the node because its prolog or epilog failed.
 	Drain string
-	// Staged: the node has copied the data that the job is to find there.
+	// Staged is set once the node has staged in the job's data.
 	Staged bool
-	// Joules is what the node has consumed since the attempt came to it; with Released.
+	// Joules is the energy that the node consumed during the attempt. It is sent with Released.
 	Joules uint64
 }
 
-// Tick moves state time on and lets what is due happen (begin times).
+// Tick is an empty command that advances state time, so that begin times and dependency delays
+// expire.
 type Tick struct{}
 
-// Purge takes finished jobs out of memory; they live on in the ledger.
+// Purge removes finished jobs from memory. Their records remain in the ledger.
 type Purge struct{ Jobs []job.ID }
 
-// OutboxDone says that the voters have all finished records up to a number on disk.
+// AckOutbox removes the outbox records numbered up to and including Through, once all voters have
+// written them to their ledgers.
 type OutboxDone struct{ Through uint64 }
 
-// Reservation creates, replaces or deletes a reservation.
+// SetReservation creates, replaces or deletes a reservation.
 type Reservation struct {
 	Delete bool
-	Create bool // refuse if the name is taken
+	Create bool // fail if the name is taken
 	Value  partition.Reservation
-	// Hold, with Delete: jobs that wait for it no longer do, and are held unless it has NO_HOLD_JOBS_AFTER_END.
+	// HoldJobs, with Delete, removes the reservation from the requests of pending jobs and holds
+	// those jobs, unless the reservation has the flag NO_HOLD_JOBS_AFTER_END.
 	Hold bool
 }
 
-// Partition creates, replaces or deletes a partition (scontrol create, update and
-// delete PartitionName=). It holds until a cluster file becomes the configuration.
+// SetPartition creates, replaces or deletes a partition (scontrol create, update or delete
+// PartitionName=). The change lasts until the next Configure.
 type Partition struct {
 	Value  partition.Partition
-	Create bool // refuse if the name is taken
-	Delete bool // refuse if a job waits for it or runs in it
+	Create bool // fail if the name is taken
+	Delete bool // fail if a job is pending or running in the partition
 }
 
-// Reprioritize sets priorities that the scheduler worked out anew.
+// Reprioritize stores recomputed priorities of pending jobs.
 type Reprioritize struct{ List []Priority }
 
-// Priority is the new priority of one waiting job.
+// JobPriority is the new priority of a pending job.
 type Priority struct {
 	Job      job.ID
 	Priority uint32
 	Offsets  []uint32 // see job.Job.PriorityOffsets
-	// With SetNice the job gets a nice value, too, by which the priority outlasts the next calculation.
+	// SetNice also sets the job's nice value to Nice, so that the change survives the next
+	// priority calculation.
 	SetNice bool
 	Nice    int32
 }
 
-// Result is what Apply answers for one command.
+// Result is the outcome of one command.
 type Result struct {
 	Code Code
-	Text string   // for people, set with a Code other than OK
-	Jobs []job.ID // ids that a Submit got, or jobs that were changed
-	// Skipped pairs ids of a list that could not be changed with why.
+	Text string   // human-readable explanation if Code is not OK
+	Jobs []job.ID // IDs of the jobs that were created or changed
+	// Skipped lists the targets that could not be changed, each with the reason.
 	Skipped []Skip
-	// Step is the number that a StepCreate got.
+	// Step is the ID that StepCreate assigned.
 	Step job.StepID
-	// Repeated: the answer is that of an earlier try of the same request.
+	// Duplicate is set if the request had already been applied and this is its stored result.
 	Repeated bool
 }
 
-// Skip is one target that was not changed.
+// Skip explains why one target of a command was not changed.
 type Skip struct {
 	Job  job.ID
 	Code Code
 	Text string
 }
 
-// Code is the outcome of a command.
+// Code classifies the outcome of a command.
 type Code uint16
 
-// The outcomes. The numbers are stored; add at the end only.
+// Result codes. The values are persisted; only append to this list.
 const (
 	OK Code = iota
 	NoSuchJob
 	NoSuchNode
 	NoSuchPartition
 	NoSuchReservation
-	AlreadyDone    // the job has ended
-	WrongState     // not possible in the job's state
-	NotRequeueable // --no-requeue
-	NoLongerFits   // a start that lost the race
-	Stale          // a report of an earlier attempt or boot
-	TooOld         // a try older than the request memory
+	AlreadyDone    // the job has already ended
+	WrongState     // not possible in the job's current state
+	NotRequeueable // the job was submitted with --no-requeue
+	NoLongerFits   // the state changed after the start was scheduled
+	Stale          // refers to an earlier attempt or boot
+	TooOld         // a retry that is older than the deduplication window
 	Exists
 	InUse
-	Invalid   // Text says what
-	StepWaits // other steps of the job hold what a step wants; no answer is kept of it
-	NoBatch   // only for jobs with a script
-	Conflict  // made from what is no longer so; no answer is kept of it
-	OverLimit // more in the queue than accounting allows
+	Invalid   // see Result.Text
+	StepWaits // other steps hold the resources; not stored for deduplication
+	NoBatch   // requires a batch job
+	Conflict  // based on outdated state; not stored for deduplication
+	OverLimit // an accounting limit would be exceeded
 )

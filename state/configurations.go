@@ -9,21 +9,21 @@ import (
 	"muster/partition"
 )
 
-// MaxConfigurations is how many configurations are remembered, the one in force
-// among them.
+// MaxConfigurations is the number of configurations kept in the history, including the current
+// one.
 const MaxConfigurations = 32
 
-// behindReason is what is shown of a node that is behind, if nothing else is.
+// staleConfigReason is the reason given to a node with a stale configuration if it has no other.
 const behindReason = "Configuration not taken"
 
-// Configuration is one text that was the configuration, and how it came to be.
+// Configuration is one version of cluster.toml in the configuration history.
 type Configuration struct {
-	Serial uint64   // counts up from 1
-	At     job.Time // state time of the entry from which on it is the configuration
+	Serial uint64   // version number, starting at 1
+	At     job.Time // when it took effect
 	By     Actor
-	Forced bool   // jobs were allowed to end for it
-	Undo   uint64 // serial of the earlier one whose text this is again; 0: a text of its own
-	Source string // the cluster file
+	Forced bool   // applied with Force, which may have ended jobs
+	Undo   uint64 // serial of the earlier version that it restores, or 0
+	Source string // text of cluster.toml
 }
 
 // Code implements wire.Message.
@@ -36,12 +36,12 @@ func (v *Configuration) Code(c *wire.Coder) {
 	c.String(6, &v.Source)
 }
 
-// SetNodeConfigStatus says which nodes have not taken the configuration in force, though
-// they could have, and which have it after all. One that is behind gets no new job.
+// SetNodeConfigStatus records which nodes have failed to apply the current configuration and which
+// have caught up. A node with a stale configuration gets no new jobs.
 type SetNodeConfigStatus struct {
-	Serial uint64       // of the configuration that is meant; for another the command is stale
-	Behind []job.NodeID // have not taken it
-	Follow []job.NodeID // have it
+	Serial uint64       // the command fails with Stale if this is not the current serial
+	Behind []job.NodeID // nodes that have not applied the configuration
+	Follow []job.NodeID // nodes that have applied it
 }
 
 // Kind implements Command.
@@ -54,14 +54,14 @@ func (f *SetNodeConfigStatus) Code(c *wire.Coder) {
 	wire.Ints(c, 3, &f.Follow)
 }
 
-// configurationRow is a configuration with its sum. Immutable.
+// configurationRow is an immutable Configuration with its hash.
 type configurationRow struct {
 	Configuration
 	sum Hash
 }
 
-// Configurations are those that are remembered, oldest first; the last is in force.
-// None before the first. The list is not to be changed.
+// Configurations returns the configuration history, oldest first; the last element is the current
+// configuration. It is empty before the first Configure. The caller must not modify the elements.
 func (r *Snapshot) Configurations() []*Configuration {
 	out := make([]*Configuration, len(r.configs))
 	for i, row := range r.configs {
@@ -70,7 +70,7 @@ func (r *Snapshot) Configurations() []*Configuration {
 	return out
 }
 
-// Configuration is the one in force; the zero value before the first.
+// Configuration returns the current configuration, or the zero value before the first Configure.
 func (r *Snapshot) Configuration() Configuration {
 	if n := len(r.configs); n > 0 {
 		return r.configs[n-1].Configuration
@@ -78,7 +78,8 @@ func (r *Snapshot) Configuration() Configuration {
 	return Configuration{}
 }
 
-// rememberConfiguration notes that a text is the configuration from this entry on.
+// recordConfiguration appends the new configuration to the history and drops the oldest beyond
+// MaxConfigurations.
 func (m *Machine) rememberConfiguration(c *Configure) {
 	row := &configurationRow{Configuration: Configuration{
 		Serial: m.work.Configuration().Serial + 1, At: m.work.now, By: m.by,
@@ -94,8 +95,8 @@ func (m *Machine) rememberConfiguration(c *Configure) {
 	m.work.configs = list
 }
 
-// nodesFollow marks the nodes that are behind, and those that are not any more.
-func (m *Machine) nodesFollow(c *SetNodeConfigStatus) Result {
+// apply sets or clears the NodeConfigStale flag on the listed nodes.
+func (c *SetNodeConfigStatus) apply(m *Machine) Result {
 	if now := m.work.Configuration().Serial; c.Serial != now {
 		return Result{Code: Stale, Text: fmt.Sprintf("the configuration is number %d, not %d", now, c.Serial)}
 	}

@@ -14,8 +14,8 @@ import (
 	"muster/partition"
 )
 
-// configure makes a cluster file the configuration: all of it or nothing.
-func (m *Machine) configure(c *Configure) Result {
+// apply validates the new configuration and installs it atomically.
+func (c *Configure) apply(m *Machine) Result {
 	if serial := m.work.Configuration().Serial; c.Base != 0 && c.Base != serial {
 		return Result{Code: Conflict, Text: fmt.Sprintf("the configuration is number %d by now, and this was made from number %d", serial, c.Base)}
 	}
@@ -36,7 +36,7 @@ func (m *Machine) configure(c *Configure) Result {
 		m.setBook(accounting.Initial())
 	}
 	for _, name := range reservations {
-		m.reservationStretch(m.work.Reservation(name)) // while it still has all of its nodes
+		m.reservationStretch(m.work.Reservation(name)) // while the reservation still has all its nodes
 	}
 	m.configureNodes(before, &c.Cluster, jobs)
 	m.configurePartitions(&c.Cluster)
@@ -45,7 +45,7 @@ func (m *Machine) configure(c *Configure) Result {
 	return Result{}
 }
 
-// checkCluster says what makes a configuration one that cannot be; "" if nothing.
+// validateCluster returns why a configuration is invalid, or "" if it is valid.
 func checkCluster(c *partition.Cluster) string {
 	if len(wire.Encode(nil, c)) == 0 {
 		return "a cluster file that says nothing"
@@ -81,7 +81,8 @@ func checkNames(c *partition.Cluster) string {
 	return ""
 }
 
-// expandNodes lists the names of a partition's nodes.
+// expandNodes returns the names of a partition's nodes, or an error text if its node list is
+// invalid.
 func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string) {
 	if strings.EqualFold(p.NodeList, "ALL") {
 		names := make([]string, len(c.Nodes))
@@ -109,8 +110,8 @@ func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string
 	return names, ""
 }
 
-// configureNodes brings the node table to what the file declares. A node keeps
-// its id and its state; lost are the jobs that have no place any more.
+// configureNodes updates the node table to match the new configuration c. Existing nodes keep
+// their ID and state. The jobs in conflicts no longer fit and are failed.
 func (m *Machine) configureNodes(before, c *partition.Cluster, lost []Loss) {
 	was := make(map[string]*partition.Node, len(before.Nodes))
 	for i := range before.Nodes {
@@ -133,7 +134,7 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, lost []Loss) {
 	for _, l := range lost {
 		n := m.work.NodeNamed(l.Node)
 		r := m.edit(l.Job)
-		if keep[n.ID] && r.State.Active() { // the node says when nothing of it is left
+		if keep[n.ID] && r.State.Active() { // the node reports later when it has cleaned up
 			m.failOn(r, n)
 			m.finish(r)
 		}
@@ -157,7 +158,7 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, lost []Loss) {
 	m.nameNodes()
 }
 
-// nameNodes sorts the nodes by name for NodeNamed.
+// indexNodeNames rebuilds the sorted name index that NodeByName searches.
 func (m *Machine) nameNodes() {
 	names := make([]nodeName, 0, len(m.work.order))
 	for _, id := range m.work.order {
@@ -167,9 +168,9 @@ func (m *Machine) nameNodes() {
 	m.work.names = names
 }
 
-// declared is a known node with what a new file says of it; before is what the file
-// in force says, nil if nothing. What the node itself reported stays: devices until
-// the file says something else of them than before.
+// reconfigureNode returns the existing node old updated with its definition in the new
+// configuration. oldDef is its definition in the current configuration, or nil. The GRES and
+// addresses that the node reported are kept unless their definition has changed.
 func declared(old, before, file *partition.Node) partition.Node {
 	n := *old
 	n.Declared = file.Declared
@@ -177,22 +178,23 @@ func declared(old, before, file *partition.Node) partition.Node {
 	n.Features = file.Features
 	n.Active = file.Active
 	n.Scratch = file.Scratch
-	if before == nil || old.BootID == "" || !sameGres(before, file) {
+	keepReported := before != nil && old.BootID != ""
+	if !keepReported || !sameGres(before, file) {
 		n.Gres = declaredGres(old, file)
 	}
-	if len(file.Address) > 0 && (before == nil || old.BootID == "" || !slices.Equal(before.Address, file.Address)) {
+	if len(file.Address) > 0 && (!keepReported || !slices.Equal(before.Address, file.Address)) {
 		n.Address = file.Address
 	}
 	return n
 }
 
-// declaredGres is what a node has by a file that says something new of its devices.
+// reconfigureGres returns the GRES inventory of a node whose GRES definition has changed.
 func declaredGres(old, file *partition.Node) gres.Inventory {
 	switch {
 	case len(file.Gres.Devices)+len(file.Gres.Counts) > 0 && old.BootID != "":
 		return file.Gres.With(&old.Gres)
 	case old.Gres.Found && old.BootID != "":
-		return file.Gres.With(&old.Gres) // none are declared: it has what it found
+		return file.Gres.With(&old.Gres) // none configured; keep what the node detected
 	}
 	return file.Gres
 }

@@ -10,11 +10,11 @@ import (
 	"muster/partition"
 )
 
-// This file counts the cores that jobs hold. Those that jobs of one partition share
-// (OverSubscribe) are in the sets of NodeUse.Shared. A core of a job that shares goes into the first set that does not
-// have it, and leaves the last one that has it.
+// This file tracks the cores that jobs hold on a node. Cores that jobs of one partition share
+// (OverSubscribe) are counted in the sets of NodeUse.Shared: a core is added to the first set that
+// lacks it and removed from the last set that has it.
 
-// giveCores counts the cores of one more job of a partition.
+// addCores adds the cores of a share that belongs to a job in partition part.
 func (u *NodeUse) giveCores(s *job.Share, part string) {
 	if s.Parked {
 		u.Parked++
@@ -30,7 +30,7 @@ func (u *NodeUse) giveCores(s *job.Share, part string) {
 	}
 }
 
-// takeCores counts those of one job less.
+// removeCores reverses addCores.
 func (u *NodeUse) takeCores(s *job.Share, part string) {
 	if s.Parked {
 		u.Parked--
@@ -47,8 +47,8 @@ func (u *NodeUse) takeCores(s *job.Share, part string) {
 	}
 }
 
-// mayHaveCores says why a job in a partition, in which so many may be on its cores,
-// cannot have those of a share on a node of some size; "" if it can.
+// checkCores returns why a job in partition part cannot have the cores of share s on a node of the
+// given size, or "" if it can. maxSharers is how many jobs may run on one core.
 func (u *NodeUse) mayHaveCores(s *job.Share, part string, most int, size *partition.Shape) string {
 	switch {
 	case u.Whole > 0 || s.Whole && u.Jobs > u.Parked:
@@ -63,7 +63,8 @@ func (u *NodeUse) mayHaveCores(s *job.Share, part string, most int, size *partit
 	return ""
 }
 
-// park lets others have the cores of a suspended job, or with false gives them back to it.
+// setPreemptSuspended makes the cores of a suspended job available to other jobs, or reclaims them
+// if suspended is false.
 func (r *jobRow) park(parked bool) {
 	next := *r.Alloc
 	next.Nodes = slices.Clone(next.Nodes)
@@ -74,7 +75,7 @@ func (r *jobRow) park(parked bool) {
 	r.Alloc = &next
 }
 
-// halt notes whether a job that is suspended for others goes on by itself.
+// setAdminSuspended sets Allocation.AdminSuspended and stores the row if that changes it.
 func (m *Machine) halt(r *jobRow, halted bool) {
 	if r.Alloc.Halted == halted {
 		return
@@ -85,12 +86,13 @@ func (m *Machine) halt(r *jobRow, halted bool) {
 	m.put(r)
 }
 
-// parked tells whether others may have the cores of a suspended job.
+// isPreemptSuspended reports whether the job is suspended by preemption, so that other jobs may
+// use its cores.
 func (r *jobRow) parked() bool {
 	return r.Alloc != nil && len(r.Alloc.Nodes) > 0 && r.Alloc.Nodes[0].Parked
 }
 
-// mayGoOn says why a job whose cores others may have cannot have them back; "" if it can.
+// checkResume returns why a job suspended by preemption cannot reclaim its cores, or "" if it can.
 func (m *Machine) mayGoOn(r *jobRow) string {
 	most := 1
 	if p := m.work.partition(r.Alloc.Partition); p != nil {
@@ -111,12 +113,13 @@ func (m *Machine) mayGoOn(r *jobRow) string {
 	return ""
 }
 
-// sharedBy finds what jobs of a partition share.
+// findShared returns the index of a partition in u.Shared, or the index to insert it at, and
+// whether it was found.
 func (u *NodeUse) sharedBy(part string) (int, bool) {
 	return slices.BinarySearchFunc(u.Shared, part, func(x SharedUse, name string) int { return strings.Compare(x.Partition, name) })
 }
 
-// lend counts one more job on cores.
+// addSharer counts one more job of partition part on the given cores.
 func (u *NodeUse) lend(part string, cores *bitset.Set) {
 	at, ok := u.sharedBy(part)
 	u.Shared = slices.Clone(u.Shared)
@@ -137,7 +140,7 @@ func (u *NodeUse) lend(part string, cores *bitset.Set) {
 	}
 }
 
-// takeBack counts one job less on cores and returns those that nobody holds then.
+// removeSharer counts one job fewer on the given cores and returns the cores that become idle.
 func (u *NodeUse) takeBack(part string, cores *bitset.Set) (free *bitset.Set) {
 	at, _ := u.sharedBy(part)
 	u.Shared = slices.Clone(u.Shared)
@@ -163,8 +166,9 @@ func (u *NodeUse) takeBack(part string, cores *bitset.Set) (free *bitset.Set) {
 	return free
 }
 
-// mayOverlap tells whether a share may have its cores beside the jobs that hold some of
-// them: all of these must share them in the same partition, and be fewer than most.
+// canOverlap reports whether share s may use its cores alongside the jobs that already hold some
+// of them. That requires all those jobs to share their cores in the same partition, with fewer
+// than maxSharers jobs on each core.
 func (u *NodeUse) mayOverlap(s *job.Share, part string, most int) bool {
 	if !s.Cores.Overlaps(u.Cores) {
 		return true
@@ -172,18 +176,21 @@ func (u *NodeUse) mayOverlap(s *job.Share, part string, most int) bool {
 	held := s.Cores.Clone()
 	held.Intersect(u.Cores)
 	at, ok := u.sharedBy(part)
-	if !s.Shared || !ok || len(u.Shared[at].Held) >= most && u.Shared[at].Held[most-1].Overlaps(held) {
+	if !s.Shared || !ok {
+		return false
+	}
+	if levels := u.Shared[at].Held; len(levels) >= most && levels[most-1].Overlaps(held) {
 		return false
 	}
 	held.Subtract(u.Shared[at].Held[0])
 	return held.Empty()
 }
 
-// ownNode tells whether the jobs that keep others off a node let those of a user on it: all
-// of them are that user's, and have the node for the user alone (--exclusive=user).
+// isExclusiveToUser reports whether the node is allocated exclusively and every job that holds it
+// exclusively is an --exclusive=user job of owner. Other jobs of that user may then run there.
 func (m *Machine) ownNode(id job.NodeID, owner *job.Owner) bool {
 	if u := m.work.NodeUse(id); u == nil || u.Whole+u.Parked == 0 {
-		return false // no job keeps others off
+		return false // no job holds the node exclusively
 	}
 	own := false
 	for j := range m.work.OnNode(id) {

@@ -9,8 +9,8 @@ import (
 	"muster/partition"
 )
 
-// Jobs of a partition with OverSubscribe are on the same cores, as many as it lets, and
-// nobody else is.
+// Jobs of a partition with OverSubscribe can share cores with each other up to its limit, but not
+// with other jobs.
 func TestJobsShareCores(t *testing.T) {
 	w := newWorld(t)
 	c := testCluster("n1", "n2", "n3", "n4")
@@ -59,13 +59,13 @@ func TestJobsShareCores(t *testing.T) {
 		core   int
 	}{
 		{"two jobs have the core", "shared", true, true, 1},
-		{"it does not share", "shared", false, false, 0},
-		{"it did not ask for it", "shared", false, true, 0},
+		{"the job does not share cores", "shared", false, false, 0},
+		{"the job did not request sharing", "shared", false, true, 0},
 		{"another partition has it", "forced", false, true, 0},
-		{"the partition lets nobody share", "main", true, true, 0},
+		{"the partition does not allow sharing", "main", true, true, 0},
 	} {
 		if _, s := start(x.part, x.asks, x.shares, x.core); w.do(s).Code != NoLongerFits {
-			t.Errorf("it starts although %s", x.why)
+			t.Errorf("job started although %s", x.why)
 		}
 	}
 	c1, s := start("shared", true, true, 0)
@@ -80,7 +80,7 @@ func TestJobsShareCores(t *testing.T) {
 	w.must(s)
 }
 
-// Who has a node for the own user alone lets that user's jobs on it, and no others.
+// A node allocated with --exclusive=user accepts further jobs of that user only.
 func TestANodeForOneUser(t *testing.T) {
 	w := newWorld(t)
 	first := w.submit(func(n *NewJob) { n.Request.Place.Sharing = job.ExclusiveUser })
@@ -93,7 +93,7 @@ func TestANodeForOneUser(t *testing.T) {
 		n.Owner.User = "other"
 	})
 	w.refuse(NoLongerFits, w.startCmd(other, job.NoTask, 1, "n1"))
-	w.refuse(NoLongerFits, w.startCmd(own, job.NoTask, 0, "n1")) // the first one's core
+	w.refuse(NoLongerFits, w.startCmd(own, job.NoTask, 0, "n1")) // the first job's core
 	w.must(w.startCmd(own, job.NoTask, 1, "n1"))
 	second := w.submit(func(n *NewJob) { n.Request.Place.Sharing = job.ExclusiveUser })
 	start = w.startCmd(second, job.NoTask, 2, "n1")

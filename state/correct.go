@@ -11,8 +11,8 @@ import (
 	"muster/job"
 )
 
-// AmendHistory changes what the ledger says of jobs that have ended. Who sends it makes sure that
-// their records are there.
+// AmendHistory corrects the ledger records of ended jobs. The sender must ensure that the records
+// exist.
 type AmendHistory struct{ accounting.Correction }
 
 // Kind implements Command.
@@ -21,7 +21,7 @@ func (*AmendHistory) Kind() Kind { return KindAmendHistory }
 // Code implements wire.Message.
 func (c *AmendHistory) Code(w *wire.Coder) { c.Correction.Code(w) }
 
-func (m *Machine) correct(c *AmendHistory) Result {
+func (c *AmendHistory) apply(m *Machine) Result {
 	if n := len(c.Of); n == 0 || n > accounting.MaxCorrected {
 		return Result{Code: Invalid, Text: fmt.Sprintf("a correction is of 1 to %d records, not %d", accounting.MaxCorrected, n)}
 	}
@@ -31,7 +31,8 @@ func (m *Machine) correct(c *AmendHistory) Result {
 	return Result{}
 }
 
-// audit names the jobs and what is said of them now. What their records said is in them.
+// auditPart returns the audit entry that names the amended jobs and their new values. The old
+// values remain in the original ledger records.
 func (c *AmendHistory) audit() accounting.AuditPart {
 	var ids []job.ID
 	for _, a := range c.Of {

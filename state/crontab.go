@@ -9,8 +9,8 @@ import (
 	"muster/job"
 )
 
-// Crontab is a user's list of recurring jobs (scrontab(1)). Each entry is one job,
-// whose request says when it recurs; the text is kept for the user to edit.
+// Crontab is a user's list of recurring jobs (scrontab(1)). Each entry is represented by a job
+// whose request holds the schedule; the text is kept only so that the user can edit it.
 type Crontab struct {
 	UID  uint32
 	Text string
@@ -27,11 +27,11 @@ type crontabRow struct {
 	sum Hash
 }
 
-// SetCrontab replaces a user's crontab and its jobs; an empty text removes it. Jobs
-// of the old one that wait are cancelled, those that run go on and do not recur.
+// SetCrontab replaces a user's crontab and its jobs; an empty text removes it. Pending jobs of the
+// old crontab are cancelled. Running ones continue but do not recur.
 type SetCrontab struct {
 	Table Crontab
-	Jobs  []NewJob // one for each entry
+	Jobs  []NewJob // one job per crontab entry
 }
 
 // Kind implements Command.
@@ -43,7 +43,7 @@ func (s *SetCrontab) Code(c *wire.Coder) {
 	wire.Slice(c, 2, &s.Jobs)
 }
 
-// Crontab finds a user's crontab; nil if there is none.
+// Crontab returns a user's crontab, or nil if there is none.
 func (r *Snapshot) Crontab(uid uint32) *Crontab {
 	if at, found := r.findCrontab(uid); found {
 		return &r.crontabs[at].Crontab
@@ -55,8 +55,7 @@ func (r *Snapshot) findCrontab(uid uint32) (at int, found bool) {
 	return slices.BinarySearchFunc(r.crontabs, uid, func(t *crontabRow, uid uint32) int { return cmp.Compare(t.UID, uid) })
 }
 
-// setCrontab does a SetCrontab.
-func (m *Machine) setCrontab(c *SetCrontab) Result {
+func (c *SetCrontab) apply(m *Machine) Result {
 	for i := range c.Jobs {
 		if n := &c.Jobs[i]; n.Owner.UID != c.Table.UID || n.Request.Cron.Spec == "" || n.Tasks != nil {
 			return Result{Code: Invalid, Text: "an entry of a crontab is one job of its user, with its times, and no array"}
@@ -78,8 +77,9 @@ func (m *Machine) setCrontab(c *SetCrontab) Result {
 	m.putCrontab(c.Table)
 	res := Result{}
 	for i := range c.Jobs {
-		one := m.submit(&Submit{Jobs: c.Jobs[i : i+1]})
-		if one.Code != OK { // those before stay: their entries are right
+		submit := Submit{Jobs: c.Jobs[i : i+1]}
+		one := submit.apply(m)
+		if one.Code != OK { // jobs already submitted stay, since their entries are valid
 			one.Jobs = res.Jobs
 			return one
 		}
@@ -88,7 +88,8 @@ func (m *Machine) setCrontab(c *SetCrontab) Result {
 	return res
 }
 
-// stopCron makes a row that is not in the table yet one that does not recur.
+// stopRecurring removes the cron schedule from r, which must not have been stored yet, and returns
+// r.
 func (m *Machine) stopCron(r *jobRow) *jobRow {
 	req := *r.Request
 	req.Cron = job.Cron{}
@@ -96,7 +97,7 @@ func (m *Machine) stopCron(r *jobRow) *jobRow {
 	return r
 }
 
-// putCrontab puts a crontab in the place of the user's old one.
+// putCrontab replaces the user's crontab, or removes it if its text is empty.
 func (m *Machine) putCrontab(t Crontab) {
 	list := slices.Clone(m.work.crontabs)
 	at, found := m.work.findCrontab(t.UID)
@@ -113,11 +114,11 @@ func (m *Machine) putCrontab(t Crontab) {
 	m.work.crontabs = list
 }
 
-// disabled marks lines of a crontab whose job was cancelled, as scrontab shows them.
+// cronDisabledPrefix marks the crontab lines of a cancelled job, as scrontab shows them.
 const disabled = "#DISABLED: "
 
-// cancelCron takes a job that somebody cancels out of its user's crontab: it does
-// not recur, and its lines are commented out.
+// disableCronEntry stops a cancelled job from recurring and comments out its lines in the owner's
+// crontab.
 func (m *Machine) cancelCron(r *jobRow) {
 	cron := r.Request.Cron
 	m.stopCron(r)

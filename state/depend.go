@@ -7,13 +7,13 @@ import (
 	"muster/job"
 )
 
-// singletonKey is what a singleton waits for in byDepend: the name and user, as
-// a number that no job id can be.
+// singletonKey returns the byDepend key of a singleton dependency: a hash of the job's name and
+// user, with the top bit set so that it cannot collide with a job ID.
 func singletonKey(j *job.Job) uint64 {
 	return 1<<63 | nameHash(j.Request.Name, false)>>1 ^ uint64(j.Owner.UID)
 }
 
-// waitsFor is the key in byDepend of one dependency.
+// dependencyKey returns the byDepend key of dependency d of job j.
 func waitsFor(j *job.Job, d *job.Dependency) uint64 {
 	if d.Kind == job.DependSingleton {
 		return singletonKey(j)
@@ -21,7 +21,7 @@ func waitsFor(j *job.Job, d *job.Dependency) uint64 {
 	return uint64(d.On)
 }
 
-// appendDependencies lists what a waiting job waits for.
+// appendDependencies appends a byDepend entry for each job that the pending job j is waiting for.
 func appendDependencies(dst []entry, j *job.Job) []entry {
 	for i := range j.Deps {
 		if d := &j.Deps[i]; d.State == job.Unfulfilled && d.Due == 0 {
@@ -34,22 +34,24 @@ func appendDependencies(dst []entry, j *job.Job) []entry {
 	return dst
 }
 
-// dueAt is when a waiting job must be looked at again for its begin time or a
-// delay of a dependency; 0: never.
+// nextDueTime returns when a pending job must be reevaluated because its begin time or a
+// dependency delay expires, or 0 if never.
 func dueAt(j *job.Job) job.Time {
 	var t job.Time
 	if j.Reason == job.ReasonBeginTime {
 		t = j.Request.Timing.Begin
 	}
 	for i := range j.Deps {
-		if d := &j.Deps[i]; d.State == job.Unfulfilled && d.Due != 0 && (t == 0 || d.Due < t) {
+		d := &j.Deps[i]
+		isDelayed := d.State == job.Unfulfilled && d.Due != 0
+		if isDelayed && (t == 0 || d.Due < t) {
 			t = d.Due
 		}
 	}
 	return t
 }
 
-// dependencyOutcome is what all dependencies of a job together come to.
+// dependencyOutcome returns the combined state of all dependencies of a job.
 func dependencyOutcome(j *job.Job) job.DependState {
 	if len(j.Deps) == 0 {
 		return job.Fulfilled
@@ -71,8 +73,8 @@ func dependencyOutcome(j *job.Job) job.DependState {
 	return job.Unfulfilled
 }
 
-// checkDependencies looks at every dependency of a waiting job that is still
-// open. A failed one stays failed, whatever happens to the other job later.
+// updateDependencies reevaluates the unfulfilled dependencies of a pending job. A failed
+// dependency stays failed, regardless of what later happens to the other job.
 func (m *Machine) checkDependencies(r *jobRow) {
 	deps := slices.Clone(r.Deps)
 	for i := range deps {
@@ -83,18 +85,18 @@ func (m *Machine) checkDependencies(r *jobRow) {
 	r.Deps = deps
 }
 
-// tally counts the jobs or tasks that a dependency names by how far they are.
+// dependencyCounts counts, by progress, the jobs or array tasks that a dependency refers to.
 type tally struct {
 	waiting, active, good, bad uint32
-	start                      job.Time // when the last of them started, or ended without; 0: not known
+	start                      job.Time // latest start, or end for a job that never started; 0 if unknown
 }
 
 func (t *tally) over() bool { return t.waiting+t.active == 0 }
 
-// judge says how far one dependency is. A job that is no longer in memory has
-// ended: good enough for after and afterany; for the others it counts as failed,
-// since how it ended is not known here (who submits looks into the ledger and
-// leaves out what is fulfilled).
+// evalDependency returns the current state of one dependency. A job that is no longer in memory
+// has ended, which fulfills after and afterany. For the other types it counts as failed, because
+// its end state is not known here; the submit handler consults the ledger and omits dependencies
+// that are already fulfilled.
 func (m *Machine) judge(r *jobRow, d *job.Dependency) job.DependState {
 	if d.Kind == job.DependSingleton {
 		return m.judgeSingleton(r)
@@ -120,8 +122,9 @@ func (m *Machine) judge(r *jobRow, d *job.Dependency) job.DependState {
 	return job.FailedDep
 }
 
-// judgeAfter: the delay runs from the start of the last of them, whatever becomes of
-// them then. Of an array as a whole that is not known: it runs from when all had started.
+// evalAfter evaluates an "after" dependency. The delay counts from the start of the last job
+// depended on, regardless of what happens to those jobs later. For a whole array that time is
+// unknown, so it counts from when all tasks are first seen to have started.
 func (m *Machine) judgeAfter(d *job.Dependency, started bool, start job.Time) job.DependState {
 	if d.Due == 0 {
 		if !started {
@@ -138,8 +141,9 @@ func (m *Machine) judgeAfter(d *job.Dependency, started bool, start job.Time) jo
 	return job.Fulfilled
 }
 
-// judgeSingleton: no earlier job of that name and user may wait, and none may
-// run; the tasks of one array, like those of one heterogeneous job, are one job.
+// evalSingleton evaluates a singleton dependency. It is fulfilled if no other job with the same
+// name and user is running, and no earlier one is pending. The tasks of an array count as one job,
+// as do the components of a heterogeneous job.
 func (m *Machine) judgeSingleton(r *jobRow) job.DependState {
 	name := nameHash(r.Request.Name, false)
 	from := key{name, uint64(r.Owner.UID) << 32}
@@ -149,9 +153,11 @@ func (m *Machine) judgeSingleton(r *jobRow) job.DependState {
 			return false
 		}
 		o := m.work.Job(k.jobOf())
-		same := o.ID == r.ID || o.Request.Name != r.Request.Name ||
-			r.Array.JobID != 0 && o.Array.JobID == r.Array.JobID || r.Het.Leader != 0 && o.Het.Leader == r.Het.Leader
-		if !same && (o.State != job.Pending || o.SLUID < r.SLUID) {
+		sameArray := r.Array.JobID != 0 && o.Array.JobID == r.Array.JobID
+		sameHetJob := r.Het.Leader != 0 && o.Het.Leader == r.Het.Leader
+		sameJob := o.ID == r.ID || sameArray || sameHetJob
+		goesFirst := o.State != job.Pending || o.SLUID < r.SLUID
+		if !sameJob && goesFirst && o.Request.Name == r.Request.Name {
 			res = job.Unfulfilled
 			return false
 		}
@@ -160,8 +166,8 @@ func (m *Machine) judgeSingleton(r *jobRow) job.DependState {
 	return res
 }
 
-// tally finds what a dependency names. found is false if nothing of it is in
-// memory.
+// countDependency counts the jobs or tasks that dependency d of r refers to. found is false if
+// none of them is in memory.
 func (m *Machine) tally(r *jobRow, d *job.Dependency) (t tally, found bool) {
 	task := d.Task
 	whole := m.work.ArrayUse(d.On)
@@ -169,7 +175,7 @@ func (m *Machine) tally(r *jobRow, d *job.Dependency) (t tally, found bool) {
 	if d.Kind == job.DependAfterCorr && isArray && r.Array.JobID != 0 {
 		task = r.Array.Task
 		if r.Array.Waiting != nil {
-			// Decided task by task, by correspond, but for tasks without a partner.
+			// splitCorresponding decides task by task; only tasks without a counterpart fail here.
 			partner := m.work.ArrayTask(d.On, uint32(r.Array.Waiting.Next(0))) != nil
 			return tally{waiting: 1}, partner || !whole.over()
 		}
@@ -218,11 +224,11 @@ func (t *tally) count(o *job.Job) {
 	}
 }
 
-// wake looks at the jobs that wait for those that started or ended, and for what
-// follows from that, until nothing follows any more. Each round ends jobs for
-// good, so it comes to an end.
+// processWakeups reevaluates the dependents of the jobs that started or ended during the current
+// command, repeating until nothing changes. It terminates because each further round ends jobs
+// permanently.
 func (m *Machine) wake() {
-	for i := 0; i < len(m.events); i++ { // it gets longer meanwhile
+	for i := 0; i < len(m.events); i++ { // the loop body may append to the slice
 		if o := m.work.jobs.Get(uint64(m.events[i])); o != nil {
 			m.wakeDependents(o)
 		}
@@ -240,7 +246,7 @@ func (m *Machine) wakeDependents(o *jobRow) {
 		}
 	}
 	if o.Terminal() {
-		// The first that waits either goes now or stands before all others.
+		// Only the earliest singleton matters: it either becomes eligible or blocks the others.
 		if ids := m.dependents(singletonKey(&o.Job)); len(ids) > 0 {
 			m.look(m.firstSubmitted(ids), o)
 		}
@@ -263,7 +269,7 @@ func (m *Machine) dependents(on uint64) []job.ID {
 	return ids
 }
 
-// look decides again about a waiting job after o started or ended.
+// reevaluate updates the dependencies of pending job id after job o has started or ended.
 func (m *Machine) look(id job.ID, o *jobRow) {
 	r := m.edit(id)
 	if r == nil || r.State != job.Pending {
@@ -272,15 +278,15 @@ func (m *Machine) look(id job.ID, o *jobRow) {
 	if r.Array.Waiting != nil && o.Array.JobID != 0 && m.correspond(r, o) {
 		r = m.edit(id)
 		if r.State != job.Pending || r.Array.Waiting == nil {
-			return // it was the last of its array
+			return // no pending tasks are left in the array
 		}
 	}
 	m.checkDependencies(r)
 	m.putWaiting(r)
 }
 
-// correspond splits the tasks off a waiting array whose partners of equal index,
-// by aftercorr, are among those that o stands for. It tells whether it did.
+// splitCorresponding resolves aftercorr dependencies on the finished record o. It splits the tasks
+// with the same indices as o off the pending array r, and reports whether there were any.
 func (m *Machine) correspond(r *jobRow, o *jobRow) bool {
 	if !o.Terminal() {
 		return false
@@ -315,7 +321,8 @@ func (m *Machine) correspond(r *jobRow, o *jobRow) bool {
 	return true
 }
 
-// correspondAll does correspond for what ended before the array was submitted.
+// splitAllCorresponding calls splitCorresponding for the tasks that finished before array id was
+// submitted.
 func (m *Machine) correspondAll(id job.ID) {
 	for _, d := range m.work.Job(id).Deps {
 		if d.Kind != job.DependAfterCorr {

@@ -5,9 +5,9 @@ import (
 	"muster/job"
 )
 
-// end ends jobs. Running ones are completing from now on: their nodes are told of the
-// wish, and hold what the job has there until nothing of it is left.
-func (m *Machine) end(c *End) Result {
+// apply ends the targeted jobs. Running jobs become COMPLETING: their nodes are told to kill them,
+// and each share stays allocated until its node has cleaned up.
+func (c *End) apply(m *Machine) Result {
 	res := Result{}
 	list := c.Targets
 	if faults.On(faults.Unsorted) {
@@ -46,7 +46,7 @@ func (m *Machine) endOne(r *jobRow, c *End) *Skip {
 	case r.State.Active():
 		m.wish(r, c)
 	case r.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0:
-		r.Flags &^= requeueFlags | job.LaunchFailed // it does not go back to the queue
+		r.Flags &^= requeueFlags | job.LaunchFailed // cancel the pending requeue
 		m.finish(r)
 	default:
 		return skip(r, AlreadyDone, "is already completing")
@@ -54,12 +54,16 @@ func (m *Machine) endOne(r *jobRow, c *End) *Skip {
 	return nil
 }
 
-// wish sets the committed wish for the end of a running attempt. The first one
-// stands, but a plain end takes a requeue off one that would be requeued, and may cut a grace time.
+// requestCancel records a termination request on a running attempt. The first request wins, with
+// two exceptions: a request without requeue overrides one with requeue, and EvenInGrace cuts a
+// grace time short.
 func (m *Machine) wish(r *jobRow, c *End) {
-	cuts := c.EvenInGrace && r.InGrace()
-	if old := r.Cancel; old != nil && !cuts && (old.Flags&requeueFlags == 0 || c.Flags&requeueFlags != 0) {
-		return
+	if old := r.Cancel; old != nil {
+		cutsGrace := c.EvenInGrace && r.InGrace()
+		dropsRequeue := old.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0
+		if !cutsGrace && !dropsRequeue {
+			return
+		}
 	}
 	r.Cancel = &job.Cancel{By: m.by.UID, At: m.work.now, To: c.To, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
 	if c.Detail != "" {
@@ -68,9 +72,9 @@ func (m *Machine) wish(r *jobRow, c *End) {
 	m.putWish(r)
 }
 
-// putWish puts a row that has a wish for its end. The attempt has ended with that, unless
-// it is given time to go (Grace): it runs until that is over. While its nodes boot nothing
-// of it is there, and nobody has to hear of it.
+// putCancelled stores a row whose Cancel field was just set. The attempt ends immediately unless
+// it has a grace time, during which it keeps running. If its nodes are still booting, nothing runs
+// on them, so they are released without waiting for reports.
 func (m *Machine) putWish(r *jobRow) {
 	if r.Cancel.Grace > 0 && !r.Alloc.Booting {
 		m.put(r)

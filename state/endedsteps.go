@@ -8,25 +8,25 @@ import (
 	"muster/job"
 )
 
-// endedStep is a step that has ended while its job runs on, linked to the one that ended
-// before it. A row has the last of them, and no version of the row copies or hashes the
-// others again: so a step costs the same however many the job has had. When the attempt
-// ends all go into its record (closeSteps).
+// endedStep is an element of an immutable linked list of the steps that have ended while their job
+// is still running. A row points to the newest element, and new versions of the row neither copy
+// nor rehash the list, so the cost of a step does not grow with the number of earlier steps.
+// closeSteps moves the list into the job record when the attempt ends.
 type endedStep struct {
 	step   *job.Step
 	before *endedStep
-	count  int  // with those before it
-	sum    Hash // over it and the sum of the one before it
+	count  int  // length of the list, including this element
+	sum    Hash // covers this step and the hash of prev
 }
 
-// append gives the list with one more step.
+// appendStep returns the list prev extended by step.
 func (s *summer) append(before *endedStep, step *job.Step) *endedStep {
 	s.start(tableSteps, 0)
 	s.buf = wire.Encode(s.buf, step)
 	return s.appendCoded(before, step)
 }
 
-// appendCoded is append for a step whose coded form the buffer holds.
+// appendEncodedStep is like appendStep for a step that is already encoded in the buffer.
 func (s *summer) appendCoded(before *endedStep, step *job.Step) *endedStep {
 	e := &endedStep{step: step, before: before, count: 1}
 	if before != nil {
@@ -37,7 +37,7 @@ func (s *summer) appendCoded(before *endedStep, step *job.Step) *endedStep {
 	return e
 }
 
-// len is how many steps have ended.
+// len returns the length of the list. A nil list is empty.
 func (e *endedStep) len() int {
 	if e == nil {
 		return 0
@@ -45,7 +45,7 @@ func (e *endedStep) len() int {
 	return e.count
 }
 
-// list is those steps in the order in which they ended.
+// list returns the steps in the order in which they ended.
 func (e *endedStep) list() []*job.Step {
 	out := make([]*job.Step, e.len())
 	for ; e != nil; e = e.before {
@@ -54,7 +54,7 @@ func (e *endedStep) list() []*job.Step {
 	return out
 }
 
-// allSteps is every step of a row's attempt, by number.
+// allSteps returns the running and ended steps of the current attempt, sorted by ID.
 func (r *jobRow) allSteps() []job.Step {
 	if r.ended == nil {
 		return r.Steps
@@ -68,7 +68,7 @@ func (r *jobRow) allSteps() []job.Step {
 	return out
 }
 
-// hadStep tells whether a step of that number has begun in the row's attempt.
+// hasStep reports whether a step with the given ID was created in the current attempt.
 func (r *jobRow) hadStep(id job.StepID) bool {
 	if uint32(id) >= r.StepSeq {
 		return false
@@ -81,9 +81,9 @@ func (r *jobRow) hadStep(id job.StepID) bool {
 	return slices.ContainsFunc(r.Steps, func(s job.Step) bool { return s.ID == id })
 }
 
-// WithSteps is a job of this root, or one that has ended, with all steps of its attempt: the
-// record of a job that runs has only those that run, too. It costs as much as the attempt has
-// had steps.
+// WithSteps returns j with all steps of its attempt, whereas the stored record of a running job
+// holds only its running steps. j must belong to this snapshot or have ended. The cost is
+// proportional to the number of steps.
 func (r *Snapshot) WithSteps(j *job.Job) *job.Job {
 	row := r.jobs.Get(uint64(j.ID))
 	if row == nil || row.ended == nil || !j.State.Active() {
@@ -94,7 +94,7 @@ func (r *Snapshot) WithSteps(j *job.Job) *job.Job {
 	return &all
 }
 
-// LastStep is the step of a job that runs which began last; nil if none has.
+// LastStep returns the most recently created step of a running job, or nil if there is none.
 func (r *Snapshot) LastStep(id job.ID) *job.Step {
 	row := r.jobs.Get(uint64(id))
 	if row == nil || row.StepSeq == 0 {

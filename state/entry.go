@@ -8,25 +8,25 @@ import (
 	"muster/internal/wire"
 )
 
-// ErrUnknown is wrapped by errors about entries, commands and snapshots that
-// this program does not know: it is too old for what the cluster does.
-var ErrUnknown = errors.New("state: not known to this version of the program")
+// ErrUnsupported is wrapped by errors about entries, commands and snapshot files that were written
+// by a newer version of the program.
+var ErrUnknown = errors.New("state: not supported by this version of the program")
 
-// entryFormat is the first byte of every entry in the raft log.
+// entryFormat is the format version, stored in the first byte of every Raft log entry.
 const entryFormat = 1
 
-// Encode appends the bytes of an entry for the raft log.
+// Encode appends the Raft log encoding of e to dst.
 func (e *Entry) Encode(dst []byte) []byte {
 	return wire.Encode(append(dst, entryFormat), e)
 }
 
-// DecodeEntry reads what Encode wrote. The bodies of its commands are parts of b.
+// DecodeEntry decodes an entry written by Encode. The command bodies alias b.
 func DecodeEntry(b []byte) (*Entry, error) {
 	if len(b) == 0 {
-		return nil, fmt.Errorf("%w: an empty entry", wire.ErrCorrupt)
+		return nil, fmt.Errorf("%w: empty entry", wire.ErrCorrupt)
 	}
 	if b[0] != entryFormat {
-		return nil, fmt.Errorf("%w: entry format %d (known: %d); upgrade this controller", ErrUnknown, b[0], entryFormat)
+		return nil, fmt.Errorf("%w: entry format %d (supported: %d); upgrade this controller", ErrUnknown, b[0], entryFormat)
 	}
 	e := new(Entry)
 	if err := wire.Decode(b[1:], e); err != nil {
@@ -35,12 +35,12 @@ func DecodeEntry(b []byte) (*Entry, error) {
 	return e, nil
 }
 
-// NewEnvelope makes an envelope of a command. FirstTry is left to the caller.
+// NewEnvelope encodes c into an envelope. The caller sets FirstSent if needed.
 func NewEnvelope(c Command, by Actor, req RequestID) Envelope {
 	return Envelope{Kind: c.Kind(), Body: wire.Encode(nil, c), By: by, Request: req}
 }
 
-// Open decodes the command in an envelope.
+// Decode decodes the command in the envelope.
 func (e *Envelope) Open() (Command, error) { return e.open(&wire.Coder{}) }
 
 func (e *Envelope) open(by *wire.Coder) (Command, error) {
@@ -54,11 +54,12 @@ func (e *Envelope) open(by *wire.Coder) (Command, error) {
 	return c, nil
 }
 
-// recentNames is a cache of the short strings of commands. Jobs name the same few accounts, partitions
-// and nodes, and with a copy each these would be most of what the garbage collector has to visit.
+// stringCache interns the short strings of decoded commands. Most jobs name the same few accounts,
+// partitions and nodes; without interning, those copies would be most of the objects that the
+// garbage collector has to scan.
 type recentNames [4096]string
 
-// longestName is the length in bytes up to which strings are shared.
+// maxInternedLen is the length in bytes of the longest string that is interned.
 const longestName = 64
 
 func (r *recentNames) intern(b []byte) string {

@@ -9,8 +9,9 @@ import (
 	"muster/partition"
 )
 
-// nodeChanged keeps since when a node is in its condition. If the condition or the
-// size is another one now, the stretch that is over becomes an event.
+// trackNodeCondition maintains updated.Since, the time at which the node entered its current
+// condition. If the condition or size has changed, it records the interval that just ended as an
+// accounting event.
 func (t *tables) nodeChanged(old, now *partition.Node) {
 	if sameCondition(old, now) {
 		now.Since = old.Since
@@ -20,15 +21,16 @@ func (t *tables) nodeChanged(old, now *partition.Node) {
 	t.nodeStretch(old)
 }
 
-// nodeStretch records the stretch in which a node was as it is, up to now.
+// recordNodeEvent records the interval from n.Since until now as an accounting event.
 func (t *tables) nodeStretch(n *partition.Node) {
 	if e := NodeStretch(n, t.work.now); e != nil {
 		t.recordEvent(e)
 	}
 }
 
-// NodeStretch is the event of a node's present condition if it ended at a time; nil
-// if the node is not part of the cluster yet, or the stretch has no length.
+// NodeEvent returns the accounting event for a node's current condition, as if that condition
+// ended at time to. It returns nil if the node is not yet part of the cluster or the interval is
+// empty.
 func NodeStretch(n *partition.Node, to job.Time) *accounting.Event {
 	kind := nodeKind(n)
 	if kind == 0 || n.Since >= to {
@@ -42,7 +44,8 @@ func NodeStretch(n *partition.Node, to job.Time) *accounting.Event {
 	return e
 }
 
-// nodeKind is the condition of a node; 0 if it has never registered or is FUTURE.
+// nodeCondition returns the event kind for a node's condition, or 0 if the node has never
+// registered or is FUTURE.
 func nodeKind(n *partition.Node) accounting.EventKind {
 	switch {
 	case n.State == partition.NodeUnknown || n.State == partition.NodeFuture:
@@ -57,19 +60,18 @@ func nodeKind(n *partition.Node) accounting.EventKind {
 
 func sameCondition(a, b *partition.Node) bool {
 	kind := nodeKind(a)
-	return kind == nodeKind(b) &&
-		(kind == accounting.NodeInService || a.Reason == b.Reason && a.ReasonBy == b.ReasonBy) &&
-		sameSize(a, b)
+	sameReason := a.Reason == b.Reason && a.ReasonBy == b.ReasonBy
+	return kind == nodeKind(b) && (kind == accounting.NodeInService || sameReason) && sameSize(a, b)
 }
 
-// sameDevices tells whether two inventories have the same numbers of devices.
+// sameDevices reports whether two inventories have the same GRES counts and devices.
 func sameDevices(a, b *gres.Inventory) bool {
 	return slices.Equal(a.Counts, b.Counts) && slices.EqualFunc(a.Devices, b.Devices, func(x, y gres.Device) bool {
 		return x.Name == y.Name && x.Type == y.Type && x.Index == y.Index
 	})
 }
 
-// NodeHas is the size of a node by trackable resource.
+// NodeTRES returns the size of a node in trackable resources (TRES).
 func NodeHas(n *partition.Node) accounting.Amounts {
 	var has accounting.Amounts
 	add := func(name string, count uint64) {
@@ -88,29 +90,33 @@ func NodeHas(n *partition.Node) accounting.Amounts {
 	return has
 }
 
-// reservationStretch records the stretch in which a reservation held as it was.
+// recordReservationEvent records the interval during which a reservation was in effect in its
+// current form, up to now.
 func (t *tables) reservationStretch(v *partition.Reservation) {
 	if e := t.work.ReservationStretch(v, t.work.now); e != nil {
 		t.recordEvent(e)
 	}
 }
 
-// goesOn tells whether a reservation that is changed has the same as before, and has it still, so
-// that its stretch lasts.
+// continuesInterval reports whether an updated reservation holds the same resources as before and
+// has not ended, so that its accounting interval continues.
 func goesOn(old, changed *partition.Reservation, now job.Time) bool {
 	lasts := func(v *partition.Reservation) bool { return v.Float == 0 && (v.End == 0 || v.End > now) }
-	return lasts(old) && lasts(changed) && old.Start == changed.Start && old.Maintenance() == changed.Maintenance() &&
-		slices.Equal(old.Nodes, changed.Nodes) && slices.Equal(old.Cores, changed.Cores) && slices.Equal(old.Licenses, changed.Licenses)
+	sameTerms := old.Start == changed.Start && old.Maintenance() == changed.Maintenance()
+	sameResources := slices.Equal(old.Nodes, changed.Nodes) &&
+		slices.Equal(old.Cores, changed.Cores) &&
+		slices.Equal(old.Licenses, changed.Licenses)
+	return lasts(old) && lasts(changed) && sameTerms && sameResources
 }
 
-// ReservationStretch is the event of a reservation as it is, if it were changed or
-// deleted at a time; nil if it has not begun by then.
+// ReservationEvent returns the accounting event for a reservation, as if it were changed or
+// deleted at time to. It returns nil if the reservation has not started by then.
 func (r *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *accounting.Event {
 	from := max(v.Start, v.Since)
 	if v.End != 0 {
 		to = min(to, v.End)
 	}
-	if from >= to || v.Float != 0 { // one that floats never begins
+	if from >= to || v.Float != 0 { // a floating reservation never starts
 		return nil
 	}
 	e := &accounting.Event{Kind: accounting.Reserved, Name: v.Name, From: from, To: to, By: v.CreatedBy, Maint: v.Maintenance()}
@@ -136,7 +142,7 @@ func (r *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *ac
 	return e
 }
 
-// recordEvent puts an event into the outbox.
+// recordEvent appends an accounting event to the outbox.
 func (t *tables) recordEvent(e *accounting.Event) {
 	n := t.work.counters.Out
 	t.putOut(&outboxRow{event: e, sum: t.sum.of(tableEvents, n, e)})

@@ -9,9 +9,9 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// fairShares are the fair shares by the use that the last Decay left. They are worked
-// out when somebody first asks, never in Apply; roots share them until accounts, use
-// or configuration change.
+// fairShareCache holds the fair-share factors for the usage as of the last DecayUsage. They are
+// computed on first use, never during Apply, and shared by snapshots until the registry, the usage
+// or the configuration changes.
 type fairShares struct {
 	registry *accounting.Registry
 	usage    *btree.BTreeG[*usageRow]
@@ -21,26 +21,26 @@ type fairShares struct {
 	factors map[*accounting.Association]accounting.Fraction
 }
 
-// renewShares lets the fair shares follow from what is known now.
+// invalidateFairShares replaces the cache with an empty one based on the current state.
 func (t *tables) renewShares() {
 	t.work.shares = &fairShares{registry: t.work.registry, usage: t.work.usage.Copy(), priority: &t.work.cluster.Policy.Priority}
 }
 
-// FairShare is the fair-share factor of a user's association of the present book, as
-// of the last Decay.
+// FairShare returns the fair-share factor of a user association as of the last DecayUsage. a must
+// belong to this snapshot's registry.
 func (r *Snapshot) FairShare(a *accounting.Association) accounting.Fraction {
 	return r.shares.FairShare(a)
 }
 
-// FairShares tells the same factors for as long as somebody likes, without the jobs of the
-// root, which would stay in memory with it.
+// FairShares returns a source of the same factors as FairShare that does not refer to the
+// snapshot. Callers can keep it without keeping the snapshot's jobs in memory.
 func (r *Snapshot) FairShares() interface {
 	FairShare(a *accounting.Association) accounting.Fraction
 } {
 	return r.shares
 }
 
-// FairShare is Root.FairShare.
+// FairShare returns the factor of an association, computing all factors on the first call.
 func (s *fairShares) FairShare(a *accounting.Association) accounting.Fraction {
 	s.once.Do(func() {
 		s.factors = map[*accounting.Association]accounting.Fraction{}

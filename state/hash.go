@@ -9,8 +9,7 @@ import (
 	"muster/job"
 )
 
-// The tables that the state hash covers. The numbers are part of the hash and of
-// the snapshot format; never reuse one.
+// Table numbers. They are part of the state hash and of the snapshot file format; never reuse one.
 const (
 	tableHeader byte = iota + 1
 	tableCluster
@@ -30,14 +29,14 @@ const (
 	tableUsage
 	tableConfigurations
 	tableTrust
-	tableSteps       // that ended, before the job that runs on
-	tableEvents = 64 // of the outbox
-	tableAudits = 65 // of the outbox
-	tableFixes  = 66 // of the outbox
+	tableSteps       // ended steps of a running job; written before the job
+	tableEvents = 64 // accounting events in the outbox
+	tableAudits = 65 // audit records in the outbox
+	tableFixes  = 66 // history corrections in the outbox
 )
 
-// add takes the hash of one more record into the sum: 128 bits, little endian,
-// carry over the top dropped. Addition does not mind the order of changes.
+// add adds the hash of a record to h, as 128-bit little-endian integers with wraparound. Addition
+// is commutative, so the result does not depend on the order of changes.
 func (h *Hash) add(s Hash) {
 	lo, c := bits.Add64(binary.LittleEndian.Uint64(h[:8]), binary.LittleEndian.Uint64(s[:8]), 0)
 	hi, _ := bits.Add64(binary.LittleEndian.Uint64(h[8:]), binary.LittleEndian.Uint64(s[8:]), c)
@@ -45,7 +44,7 @@ func (h *Hash) add(s Hash) {
 	binary.LittleEndian.PutUint64(h[8:], hi)
 }
 
-// sub takes the hash of a record out of the sum.
+// sub removes the hash of a record from h.
 func (h *Hash) sub(s Hash) {
 	lo, c := bits.Sub64(binary.LittleEndian.Uint64(h[:8]), binary.LittleEndian.Uint64(s[:8]), 0)
 	hi, _ := bits.Sub64(binary.LittleEndian.Uint64(h[8:]), binary.LittleEndian.Uint64(s[8:]), c)
@@ -53,14 +52,12 @@ func (h *Hash) sub(s Hash) {
 	binary.LittleEndian.PutUint64(h[8:], hi)
 }
 
-// summer hashes records; it reuses its buffers and serves one goroutine.
+// hasher computes record hashes. It reuses its buffers and is not safe for concurrent use.
 type summer struct {
 	coder wire.Coder
 	buf   []byte
 	job   job.Job
 }
-
-const prefixLen = 9 // table and key before the record
 
 func (s *summer) start(table byte, k uint64) {
 	s.buf = append(s.buf[:0], table)
@@ -72,16 +69,15 @@ func (s *summer) done() Hash {
 	return Hash(full[:16])
 }
 
-// of hashes a record of a table under its key.
+// hashRecord returns the hash of a record stored in table under key k.
 func (s *summer) of(table byte, k uint64, m wire.Message) Hash {
 	s.start(table, k)
 	s.buf = s.coder.Append(s.buf, m)
 	return s.done()
 }
 
-// row hashes a job. Owner and request, which many jobs share, and steps that have
-// ended enter by their own hashes, so that they are coded once and not with each change of
-// each job.
+// hashJob returns the hash of a job row. The owner, the request and the ended steps contribute
+// their own cached hashes, so they are not encoded again whenever a job changes.
 func (s *summer) row(table byte, k uint64, r *jobRow) Hash {
 	s.start(table, k)
 	s.buf = s.appendCore(s.buf, &r.Job)
@@ -97,7 +93,7 @@ func (s *summer) rowDone(r *jobRow) Hash {
 	return s.done()
 }
 
-// appendCore codes a job without its owner and request.
+// appendJob appends the encoding of a job without its owner and request.
 func (s *summer) appendCore(dst []byte, j *job.Job) []byte {
 	s.job = *j
 	s.job.Owner = nil

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -12,9 +13,9 @@ import (
 	"muster/job"
 )
 
-// heldRow counts what the jobs of one holder have in the queue and hold. It is
-// derived from the job table and built anew on restore. Roots share it: it changes only in the epoch
-// in which it was made.
+// inUseRow counts the queued jobs and allocated resources of one association, account or QOS. It
+// is derived from the job table and rebuilt on restore. Snapshots share rows, so a row may be
+// modified only in the epoch that created it.
 type heldRow struct {
 	holder accounting.UsageKey
 	use    accounting.InUse
@@ -23,8 +24,8 @@ type heldRow struct {
 
 func (h *heldRow) before(o *heldRow) bool { return h.holder.Compare(&o.holder) < 0 }
 
-// Use implements accounting.Uses: what the jobs of a holder have in the queue and
-// hold at present. Of a working root it holds until the next change.
+// Use returns the jobs and resources that currently count against an association, account or QOS.
+// On the working snapshot, the result is valid only until the next change.
 func (r *Snapshot) Use(h accounting.UsageKey) accounting.InUse {
 	if row, ok := r.held.Get(&heldRow{holder: h}); ok {
 		return row.use
@@ -32,8 +33,8 @@ func (r *Snapshot) Use(h accounting.UsageKey) accounting.InUse {
 	return accounting.InUse{}
 }
 
-// Below implements accounting.Totals: what the jobs of an account and all below it have. Few of
-// the accounts of a large cluster have jobs at a time, so these are gone through.
+// Below returns the jobs and resources that currently count against an account and all its
+// descendants. It scans the accounts that have jobs, which are few even in a large cluster.
 func (r *Snapshot) Below(account string) accounting.InUse {
 	if !slices.ContainsFunc(r.registry.Below(account), func(a *accounting.Association) bool { return a.User == "" }) {
 		return r.Use(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: account})
@@ -51,28 +52,28 @@ func (r *Snapshot) Below(account string) accounting.InUse {
 	return sum
 }
 
-// claim is for whom a record counts.
+// limitScope identifies the associations and QOS that a job counts against.
 type claim struct {
 	account, user, qos string
-	partitions         string // that it runs in or waits for, with commas between them
+	partitions         string // comma-separated partitions that the job runs in or is pending for
 }
 
-// partition is the one that limits of associations for a partition look at.
+// partition returns the first partition, which selects the partition-specific association.
 func (c *claim) partition() string {
 	first, _, _ := strings.Cut(c.partitions, ",")
 	return first
 }
 
-// burden is what one record counts for, and for whom.
+// jobLoad is the contribution of one job record to the in-use counts of its scope.
 type burden struct {
 	claim
-	submitted uint64          // 0: it counts for nothing
-	accruing  uint64          // waiting jobs that gather age
-	alloc     *job.Allocation // nil: it holds nothing
-	end       job.Time        // of its time limit; 0: none
-	still     uint64          // seconds left to it, of a suspended job
-	stands    bool            // it is suspended
-	over      bool            // it is being ended at its time limit
+	submitted uint64          // number of jobs or tasks; 0 if the record does not count
+	accruing  uint64          // number of pending jobs that accrue age priority
+	alloc     *job.Allocation // nil if the job holds no resources
+	end       job.Time        // when the time limit expires; 0 if there is none
+	still     uint64          // seconds of run time left, for a suspended job
+	stands    bool
+	over      bool // the job is being terminated at its time limit
 }
 
 func burdenOf(r *jobRow) burden {
@@ -113,8 +114,7 @@ func (t *burden) use() accounting.InUse {
 	return use
 }
 
-// recountHeld brings the counts of accounts and QOS from one row of a job to the
-// next. Either may be nil.
+// updateInUse updates the in-use counts when row old is replaced by updated. Either may be nil.
 func (t *tables) recountHeld(old, now *jobRow) {
 	if t.uncounted {
 		return
@@ -139,7 +139,8 @@ func (t *tables) recountHeld(old, now *jobRow) {
 	t.countUse(after.claim, &accounting.InUse{}, &is)
 }
 
-// countUse takes one use off all counts that a claim belongs to, and adds another. Either may be empty.
+// adjustInUse subtracts removed from, and adds added to, every count that the scope belongs to.
+// Either may be empty.
 func (t *tables) countUse(c claim, less, plus *accounting.InUse) {
 	if less.Empty() && plus.Empty() {
 		return
@@ -154,15 +155,15 @@ func (t *tables) countUse(c claim, less, plus *accounting.InUse) {
 	}
 }
 
-// claimRows are the counts that a claim belongs to.
+// scopeRows caches the in-use rows of one scope.
 type claimRows struct {
 	claim
 	rows []*heldRow
-	made paged.Epoch // in which they are in the tree and may be changed; 0: in none
+	made paged.Epoch // epoch in which rows are in the tree and mutable; 0 if invalid
 }
 
-// heldRows gives the counts that a claim belongs to, to be changed. Those of the last claim are at hand:
-// the tasks of an array and the jobs of a workflow come in a row.
+// mutableInUseRows returns the in-use rows of a scope, ready to be modified. The most recent scope
+// is cached, because the tasks of an array and the jobs of a workflow arrive consecutively.
 func (t *tables) heldRows(c claim) []*heldRow {
 	last := &t.lastHeld
 	if last.made == t.epoch && last.claim == c {
@@ -171,7 +172,7 @@ func (t *tables) heldRows(c claim) []*heldRow {
 	*last = claimRows{claim: c, rows: last.rows[:0], made: t.epoch}
 	for holder := range accounting.Holders(c.account, c.user, c.partition(), c.qos, t.partitionQOS(c.partitions)) {
 		row := &heldRow{holder: holder, made: t.epoch}
-		if old, ok := t.work.held.Set(row); ok { // most rows have to be replaced: one search does both
+		if old, ok := t.work.held.Set(row); ok { // most rows must be replaced, so look up and insert in one search
 			row.use = old.use
 			if old.made != t.epoch {
 				row.use = old.use.Clone()
@@ -182,8 +183,7 @@ func (t *tables) heldRows(c claim) []*heldRow {
 	return last.rows
 }
 
-// partitionQOS lists the QOS of some partitions, each once, with commas between them as
-// between the names.
+// partitionQOS returns the distinct QOS of the given partitions. Both lists are comma-separated.
 func (t *tables) partitionQOS(partitions string) string {
 	if !strings.Contains(partitions, ",") {
 		return t.work.QOSOf(partitions)
@@ -197,7 +197,7 @@ func (t *tables) partitionQOS(partitions string) string {
 	return strings.Join(out, ",")
 }
 
-// QOSOf implements accounting.Partitions.
+// QOSOf returns the name of a partition's QOS, or "" if it has none.
 func (r *Snapshot) QOSOf(partition string) string {
 	if p := r.partition(partition); p != nil {
 		return p.QOS
@@ -205,8 +205,8 @@ func (r *Snapshot) QOSOf(partition string) string {
 	return ""
 }
 
-// setPartitions replaces the partitions. If one has another QOS than before, all is
-// counted anew: the jobs of a partition count for its QOS.
+// setPartitions replaces the partition list. Jobs count against the QOS of their partition, so the
+// in-use counts are rebuilt if any partition's QOS has changed.
 func (t *tables) setPartitions(list []*partitionRow) {
 	before := t.work.partitions
 	t.work.partitions = list
@@ -226,7 +226,7 @@ func (t *tables) setPartitions(list []*partitionRow) {
 	}
 }
 
-// countAllHeld counts anew what the jobs of all holders have.
+// rebuildInUse recomputes all in-use counts from the job table.
 func (t *tables) countAllHeld() {
 	t.work.held = heldTree()
 	t.lastHeld = claimRows{}
@@ -241,11 +241,11 @@ func heldTree() *btree.BTreeG[*heldRow] {
 	return btree.NewBTreeGOptions((*heldRow).before, btree.Options{NoLocks: true, Degree: treeDegree})
 }
 
-// census sums up what many jobs count for. Most do so for the same few holders, so the tree
-// of these is changed once for each claim and not for each job.
+// inUseTotals accumulates the loads of many jobs by scope. Most jobs share a few scopes, so the
+// tree is then updated once per scope instead of once per job.
 type census map[claim]*accounting.InUse
 
-// hold is recountHeld for a job that was not there before.
+// addJob adds the load of a job row.
 func (t census) hold(r *jobRow) {
 	if b := burdenOf(r); b.submitted != 0 {
 		use := b.use()
@@ -262,7 +262,7 @@ func (t census) add(c claim, use *accounting.InUse) {
 	sum.Add(use)
 }
 
-// put counts all of it in the tree of what is held.
+// flush adds the totals to the in-use tree of t.
 func (t census) put(m *tables) {
 	for _, c := range slices.SortedFunc(maps.Keys(t), claim.compare) {
 		m.countUse(c, &accounting.InUse{}, t[c])
@@ -270,11 +270,10 @@ func (t census) put(m *tables) {
 }
 
 func (c claim) compare(o claim) int {
-	for _, d := range [...]int{strings.Compare(c.account, o.account), strings.Compare(c.user, o.user),
-		strings.Compare(c.partitions, o.partitions)} {
-		if d != 0 {
-			return d
-		}
-	}
-	return strings.Compare(c.qos, o.qos)
+	return cmp.Or(
+		strings.Compare(c.account, o.account),
+		strings.Compare(c.user, o.user),
+		strings.Compare(c.partitions, o.partitions),
+		strings.Compare(c.qos, o.qos),
+	)
 }

@@ -6,7 +6,8 @@ import (
 	"muster/job"
 )
 
-// TestComponentsOfAStepHaveOneNumber, whatever steps each component had alone.
+// All components of a heterogeneous step get the same ID, regardless of the steps that each
+// component ran before.
 func TestComponentsOfAStepHaveOneNumber(t *testing.T) {
 	w := newWorld(t)
 	ids := w.het(2)
@@ -28,7 +29,7 @@ func TestComponentsOfAStepHaveOneNumber(t *testing.T) {
 	if got := w.must(begin(1, both, true)).Step; got != both {
 		t.Fatalf("its part in component 1 is %d, want %d", got, both)
 	}
-	w.refuse(Invalid, begin(1, both, true)) // it is there
+	w.refuse(Invalid, begin(1, both, true)) // already exists
 	w.refuse(Invalid, begin(1, MaxSteps, true))
 	if got := w.must(begin(0, 0, false)).Step; got != 3 {
 		t.Fatalf("the next step is %d, want 3", got)
@@ -38,7 +39,7 @@ func TestComponentsOfAStepHaveOneNumber(t *testing.T) {
 	w.refuse(Invalid, &StepCreate{Job: plain, Step: stepOn(w, "n2", 0), Numbered: true})
 }
 
-// TestStepsHoldCores: a core is one step's, unless the steps overlap.
+// A core belongs to one step at a time, unless the steps use --overlap.
 func TestStepsHoldCores(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)

@@ -8,19 +8,19 @@ import (
 	"muster/job"
 )
 
-// highestImport is the highest job id that an Import may bring: Slurm's MaxJobId is
-// at most that.
+// maxImportedID is the highest job ID that can be imported. It is the upper bound of Slurm's
+// MaxJobId.
 const highestImport = 1<<26 - 1
 
-// Import takes over jobs that ended under another workload manager. They go into the
-// ledger only, as if they had ended here. Who sends it makes sure that none is there
-// already. New jobs get ids above theirs.
+// ImportJobs imports jobs that ended under another workload manager. They are written only to the
+// ledger, as if they had ended here. The sender must ensure that none was imported before. New
+// jobs get higher IDs than the imported ones.
 type Import struct {
 	Jobs []job.Job
-	// Charge counts what they used for fair shares and limits on used minutes, less
-	// what has decayed since.
+	// Charge adds the jobs' usage, decayed by its age, to fair share and to the limits on used
+	// minutes.
 	Charge bool
-	// Events are of nodes of that cluster.
+	// Events are node events of the source cluster.
 	Events []accounting.Event
 }
 
@@ -34,15 +34,18 @@ func (i *Import) Code(c *wire.Coder) {
 	wire.Slice(c, 3, &i.Events)
 }
 
-// importJobs is Import: all of it or nothing.
-func (m *Machine) importJobs(c *Import) Result {
+// apply imports all jobs and events, or none if one is invalid.
+func (c *Import) apply(m *Machine) Result {
 	for i := range c.Jobs {
 		if why := m.notImported(&c.Jobs[i]); why != "" {
 			return Result{Code: Invalid, Text: fmt.Sprintf("job %d: %s", c.Jobs[i].ID, why)}
 		}
 	}
 	for i := range c.Events {
-		if e := &c.Events[i]; e.Kind == 0 || e.Kind >= accounting.Reserved || e.From <= 0 || e.From >= e.To || e.To > m.work.now {
+		e := &c.Events[i]
+		isNodeEvent := e.Kind != 0 && e.Kind < accounting.Reserved
+		isPastInterval := 0 < e.From && e.From < e.To && e.To <= m.work.now
+		if !isNodeEvent || !isPastInterval {
 			return Result{Code: Invalid, Text: fmt.Sprintf("event of %q: it is not about a node, or not over", e.Name)}
 		}
 	}
@@ -60,9 +63,10 @@ func (m *Machine) importJobs(c *Import) Result {
 		r.Request = &r.request.Request
 		m.record(r)
 		m.work.counters.Job = max(m.work.counters.Job, r.ID+1)
-		if from := r.Times.Start; c.Charge && r.Alloc != nil && from != 0 && r.Times.End > m.work.counters.UsageReset {
+		hasRun := r.Alloc != nil && r.Times.Start != 0
+		if c.Charge && hasRun && r.Times.End > m.work.counters.UsageReset {
 			t.ago = uint64(m.work.now.Unix() - r.Times.End.Unix())
-			t.charge(&r.Job, r.Alloc, from, r.Times.End)
+			t.charge(&r.Job, r.Alloc, r.Times.Start, r.Times.End)
 		}
 	}
 	t.put()
@@ -70,7 +74,7 @@ func (m *Machine) importJobs(c *Import) Result {
 	return Result{}
 }
 
-// notImported says why a record can't be taken; "" if it can.
+// validateImport returns why a job record cannot be imported, or "" if it can.
 func (m *Machine) notImported(j *job.Job) string {
 	switch {
 	case j.ID == 0 || j.ID > highestImport || j.Array.JobID > highestImport:

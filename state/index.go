@@ -9,8 +9,8 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// key is one entry of an ordered index: a is what is looked for, b tells apart
-// those that are equal in it (mostly the job's id).
+// indexKey is an item of an ordered index. a is the value searched for, and b breaks ties; it
+// usually holds the job ID.
 type key struct{ a, b uint64 }
 
 func (k key) before(o key) bool { return k.a < o.a || k.a == o.a && k.b < o.b }
@@ -25,30 +25,29 @@ func (k key) compare(o key) int {
 	return 1
 }
 
-// indexKind numbers the ordered indices over the job table. All are derived
-// from the records and built anew on restore.
+// indexKind identifies one of the ordered indices over the job table. All indices are derived from
+// the job records and rebuilt on restore.
 type indexKind int
 
 const (
-	byUser    indexKind = iota // a: uid; b: id
-	byName                     // a: hash of the name, lowest bit set once terminal; b: uid, id
-	byArray                    // a: the array's id; b: task, id
-	byQueue                    // a: priority turned round; b: id. Pending jobs
-	byNode                     // a: node; b: id. Shares not released
-	byHolding                  // a: id. Jobs with such shares
-	byLimit                    // a: when the limit ends; b: id. Running jobs
-	byFinish                   // a: when it ended; b: id. What Purge can take
-	byDepend                   // a: what is waited for; b: id of the waiting job
-	byDue                      // a: when to look again; b: id. Pending jobs
+	byUser    indexKind = iota // a: UID; b: job ID
+	byName                     // a: name hash, with the lowest bit set if terminal; b: UID, job ID
+	byArray                    // a: array ID; b: task index, job ID
+	byQueue                    // pending jobs; a: inverted priority; b: job ID
+	byNode                     // unreleased shares; a: node ID; b: job ID
+	byHolding                  // jobs with unreleased shares; a: job ID
+	byLimit                    // running jobs; a: end of the time limit; b: job ID
+	byFinish                   // purgeable jobs; a: end time; b: job ID
+	byDepend                   // a: dependencyKey; b: ID of the dependent job
+	byDue                      // pending jobs; a: nextDueTime; b: job ID
 	indexCount
 )
 
-// indices are all of them; a copied value is a version of its own. One that is nil is not kept:
-// see Root.indexed.
+// indices holds all job indices. A nil element is not maintained; see Snapshot.jobIndex.
 type indices [indexCount]*btree.BTreeG[key]
 
-// treeDegree makes nodes a quarter of the usual size: each entry of the log copies the nodes on
-// the paths to what it changes.
+// treeDegree makes B-tree nodes a quarter of the default size, because each log entry copies the
+// nodes on the path to every key that it changes.
 const treeDegree = 8
 
 func newIndex() *btree.BTreeG[key] {
@@ -63,7 +62,7 @@ func newIndices() indices {
 	return x
 }
 
-// freeze returns a version that stays as it is while x goes on.
+// freeze returns a copy-on-write copy that later changes to x do not affect.
 func (x *indices) freeze() indices {
 	var out indices
 	for k := range x {
@@ -74,29 +73,30 @@ func (x *indices) freeze() indices {
 	return out
 }
 
-// set adds an entry to an index that is kept.
+// set adds a key to an index, if that index is maintained.
 func (x *indices) set(k indexKind, e key) {
 	if x[k] != nil {
 		x[k].Set(e)
 	}
 }
 
-// delete takes an entry out of an index that is kept.
+// delete removes a key from an index, if that index is maintained.
 func (x *indices) delete(k indexKind, e key) {
 	if x[k] != nil {
 		x[k].Delete(e)
 	}
 }
 
-// indexed is one of the indices. The working root of a simulation keeps only those that somebody has
-// read: most are there for calls and daemons, which it has none of. The first read makes the index.
+// jobIndex returns an index, building it on first use if necessary. A simulation maintains only
+// the indices that have been read, since most of them serve RPCs and daemons that a simulation
+// does not have.
 func (r *Snapshot) indexed(k indexKind) *btree.BTreeG[key] {
 	if r.indices[k] != nil {
 		return r.indices[k]
 	}
 	x := newIndex()
 	if r.jobs.Len() == 0 {
-		return x // that nothing was found says nothing of who will ask later
+		return x // a read of an empty table is no reason to maintain the index
 	}
 	var entries []entry
 	for _, row := range r.jobs.All() {
@@ -119,28 +119,28 @@ func (r *Snapshot) indexed(k indexKind) *btree.BTreeG[key] {
 	return x
 }
 
-// equal yields all entries of an index with a given a, by ascending b.
+// keysEqual yields the keys of an index whose a equals the given value, in ascending order.
 func (r *Snapshot) equal(k indexKind, a uint64) iter.Seq[key] {
 	return func(yield func(key) bool) {
 		r.indexed(k).Ascend(key{a: a}, func(e key) bool { return e.a == a && yield(e) })
 	}
 }
 
-// below yields all entries with a below a limit, ascending.
+// keysBelow yields the keys of an index whose a is less than limit, in ascending order.
 func (r *Snapshot) below(k indexKind, limit uint64) iter.Seq[key] {
 	return func(yield func(key) bool) {
 		r.indexed(k).Scan(func(e key) bool { return e.a < limit && yield(e) })
 	}
 }
 
-// entry is a key in one of the indices.
+// indexEntry is a key together with the index it belongs to.
 type entry struct {
 	kind indexKind
 	key
 }
 
-// appendEntries lists the index entries of a record, ordered by kind and key.
-// That of byFinish is not among them: it depends on the whole array (see finished).
+// appendEntries appends the index entries of a job record, sorted by kind and key. It omits
+// byFinish, which can depend on the whole array; see finishKey.
 func appendEntries(dst []entry, j *job.Job) []entry {
 	id := uint64(j.ID)
 	add := func(k indexKind, a, b uint64) { dst = append(dst, entry{k, key{a, b}}) }
@@ -178,13 +178,14 @@ func appendEntries(dst []entry, j *job.Job) []entry {
 	return dst
 }
 
-// finished is the entry in byFinish of a plain job that is over. An array has one, under its own id,
-// once its last task is: see ArrayUse.finished.
+// finishKey returns the byFinish key of a job and whether the job belongs in that index, which is
+// true for terminal jobs outside arrays. An array is indexed under its own ID once all its tasks
+// are terminal; see ArrayCounts.finishKey.
 func finished(j *job.Job) (key, bool) {
 	return key{uint64(j.Times.End), uint64(j.ID)}, j.Array.JobID == 0 && j.Terminal()
 }
 
-// update turns the entries of an old record into those of a new one.
+// update replaces the entries of an old record with those of a new one. Both lists must be sorted.
 func (x *indices) update(old, now []entry) {
 	i, k := 0, 0
 	for i < len(old) || k < len(now) {
@@ -196,8 +197,8 @@ func (x *indices) update(old, now []entry) {
 			x.set(now[k].kind, now[k].key)
 			k++
 		default:
-			i = i + 1
-			k = k + 1
+			i++
+			k++
 		}
 	}
 }
@@ -206,15 +207,15 @@ func (e entry) less(o entry) bool {
 	return e.kind < o.kind || e.kind == o.kind && e.key.before(o.key)
 }
 
-// sortEntries orders entries of one kind.
+// sortEntries sorts entries that belong to the same index.
 func sortEntries(list []entry) {
 	if len(list) > 1 {
 		slices.SortFunc(list, func(a, b entry) int { return a.key.compare(b.key) })
 	}
 }
 
-// nameHash is FNV-1a of a job name with the lowest bit saying whether the job
-// is over. Names that collide are told apart by the records.
+// nameHash returns the FNV-1a hash of a job name, with the lowest bit replaced by terminal.
+// Callers resolve collisions by comparing the names in the records.
 func nameHash(name string, over bool) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(name) {
@@ -227,5 +228,5 @@ func nameHash(name string, over bool) uint64 {
 	return h
 }
 
-// jobOf is the job id in the low half of b.
+// jobID returns the job ID stored in the low half of k.b.
 func (k key) jobOf() job.ID { return job.ID(uint32(k.b)) }

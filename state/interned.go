@@ -2,11 +2,11 @@ package state
 
 import "muster/job"
 
-// share makes a row use the one record of its owner and of its request, and
-// counts the row among their users.
+// intern points a row at the canonical copies of its owner and request and adds a reference to
+// each.
 func (t *tables) share(r *jobRow) {
 	if t.followed != nil {
-		return // see sumShared
+		return // simulations do not intern; see hashOwnerAndRequest
 	}
 	if r.owner == nil || r.Owner != &r.owner.Owner {
 		r.owner = t.ownerRow(r.Owner)
@@ -19,14 +19,16 @@ func (t *tables) share(r *jobRow) {
 	t.refer(r)
 }
 
-// sharesWith tells whether a row has the very records of owner and request that another has: it then
-// takes the other's place among their users.
+// sharesWith reports whether r points to the same owner and request rows as o, so that it can take
+// over the references of o.
 func (r *jobRow) sharesWith(o *jobRow) bool {
-	return r.Owner == o.Owner && r.Request == o.Request && r.owner == o.owner && r.request == o.request
+	sameOwner := r.Owner == o.Owner && r.owner == o.owner
+	sameRequest := r.Request == o.Request && r.request == o.request
+	return sameOwner && sameRequest
 }
 
-// refer counts a row as user of its shared records: one for the job table, one
-// for each place in the outbox.
+// addRefs adds a reference to the row's owner and request. A row holds one reference for the job
+// table and one for each outbox record.
 func (t *tables) refer(r *jobRow) {
 	if t.followed != nil {
 		return
@@ -46,7 +48,7 @@ func (t *tables) refer(r *jobRow) {
 	q.refs++
 }
 
-// unshare takes a row off the users of its records; what nobody uses goes.
+// dropRefs reverses addRefs and deletes an owner or request that is no longer referenced.
 func (t *tables) unshare(r *jobRow) {
 	if t.followed != nil {
 		return
@@ -64,8 +66,9 @@ func (t *tables) unshare(r *jobRow) {
 	}
 }
 
-// sumShared makes the records of a row's owner and request with their sums, in a simulation:
-// there each row has what its submit brought, and nobody needs sums before the state is published.
+// hashOwnerAndRequest creates the owner and request rows of r, with their hashes. It is needed
+// only in simulations, where rows keep the values they were submitted with and are not hashed
+// until a snapshot is published.
 func (t *tables) sumShared(r *jobRow) {
 	if t.followed == nil {
 		return

@@ -60,87 +60,60 @@ func (*Reprioritize) Kind() Kind { return KindReprioritize }
 // Kind implements Command.
 func (*Reboot) Kind() Kind { return KindReboot }
 
-// newCommand makes an empty command of a kind; nil for a kind that this program
-// does not know.
-func newCommand(k Kind) Command {
-	switch k {
-	case KindConfigure:
-		return new(Configure)
-	case KindSubmit:
-		return new(Submit)
-	case KindEnd:
-		return new(End)
-	case KindUpdate:
-		return new(Update)
-	case KindRequeue:
-		return new(Requeue)
-	case KindSuspend:
-		return new(Suspend)
-	case KindStart:
-		return new(Start)
-	case KindStartHet:
-		return new(StartHet)
-	case KindReport:
-		return new(Report)
-	default:
-		return newClusterCommand(k)
-	}
+// commandConstructors maps each kind to a function that returns an empty command of that kind.
+var commandConstructors = [...]func() Command{
+	KindConfigure:           func() Command { return new(Configure) },
+	KindSubmit:              func() Command { return new(Submit) },
+	KindEnd:                 func() Command { return new(End) },
+	KindUpdate:              func() Command { return new(Update) },
+	KindRequeue:             func() Command { return new(Requeue) },
+	KindSuspend:             func() Command { return new(Suspend) },
+	KindStart:               func() Command { return new(Start) },
+	KindNodeRegister:        func() Command { return new(NodeRegister) },
+	KindNodeUnresponsive:    func() Command { return new(NodeUnresponsive) },
+	KindNodeAdmin:           func() Command { return new(NodeAdmin) },
+	KindReport:              func() Command { return new(Report) },
+	KindTick:                func() Command { return new(Tick) },
+	KindPurge:               func() Command { return new(Purge) },
+	KindOutboxDone:          func() Command { return new(OutboxDone) },
+	KindPromise:             func() Command { return new(Promise) },
+	KindReservation:         func() Command { return new(Reservation) },
+	KindPartition:           func() Command { return new(Partition) },
+	KindStep:                func() Command { return new(StepCreate) },
+	KindReprioritize:        func() Command { return new(Reprioritize) },
+	KindAccounting:          func() Command { return new(Accounting) },
+	KindStepEnd:             func() Command { return new(StepEnd) },
+	KindComplete:            func() Command { return new(Complete) },
+	KindStartHet:            func() Command { return new(StartHet) },
+	KindMailDue:             func() Command { return new(MailDue) },
+	KindMailDone:            func() Command { return new(MailDone) },
+	KindSetCrontab:          func() Command { return new(SetCrontab) },
+	KindDecay:               func() Command { return new(Decay) },
+	KindSetNodeConfigStatus: func() Command { return new(SetNodeConfigStatus) },
+	KindChangeTrust:         func() Command { return new(ChangeTrust) },
+	KindAuditEvent:          func() Command { return new(AuditEvent) },
+	KindImport:              func() Command { return new(Import) },
+	KindSetJobCompCursor:    func() Command { return new(SetJobCompCursor) },
+	KindAge:                 func() Command { return new(Age) },
+	KindRetain:              func() Command { return new(Retain) },
+	KindReboot:              func() Command { return new(Reboot) },
+	KindStepCancel:          func() Command { return new(StepCancel) },
+	KindStepLimit:           func() Command { return new(StepLimit) },
+	KindAmendHistory:        func() Command { return new(AmendHistory) },
+	KindSetTimeLimits:       func() Command { return new(SetTimeLimits) },
 }
 
-// newClusterCommand is newCommand for what is not about single jobs.
-func newClusterCommand(k Kind) Command {
-	switch k {
-	case KindNodeRegister:
-		return new(NodeRegister)
-	case KindNodeUnresponsive:
-		return new(NodeUnresponsive)
-	case KindNodeAdmin:
-		return new(NodeAdmin)
-	case KindReboot:
-		return new(Reboot)
-	case KindTick:
-		return new(Tick)
-	case KindPurge:
-		return new(Purge)
-	case KindOutboxDone:
-		return new(OutboxDone)
-	case KindPromise:
-		return new(Promise)
-	case KindReservation:
-		return new(Reservation)
-	case KindPartition:
-		return new(Partition)
-	case KindReprioritize:
-		return new(Reprioritize)
-	case KindMailDue:
-		return new(MailDue)
-	case KindMailDone:
-		return new(MailDone)
-	case KindSetCrontab:
-		return new(SetCrontab)
-	case KindDecay:
-		return new(Decay)
-	case KindSetNodeConfigStatus:
-		return new(SetNodeConfigStatus)
-	case KindAccounting:
-		return new(Accounting)
-	case KindChangeTrust:
-		return new(ChangeTrust)
-	case KindAuditEvent:
-		return new(AuditEvent)
-	case KindSetTimeLimits:
-		return new(SetTimeLimits)
-	case KindAmendHistory:
-		return new(AmendHistory)
-	case KindImport:
-		return new(Import)
-	case KindSetJobCompCursor:
-		return new(SetJobCompCursor)
-	case KindAge:
-		return new(Age)
-	case KindRetain:
-		return new(Retain)
-	default:
-		return newStepCommand(k)
+// newCommand returns an empty command of the given kind, or nil if this version of the program
+// does not support that kind.
+func newCommand(k Kind) Command {
+	if int(k) >= len(commandConstructors) || commandConstructors[k] == nil {
+		return nil
 	}
+	return commandConstructors[k]()
 }
+
+// apply does nothing: Machine.advance has already processed everything that is due.
+func (*Tick) apply(*Machine) Result { return Result{} }
+
+// apply does nothing: Machine.execute writes the audit record.
+func (*AuditEvent) apply(*Machine) Result { return Result{} }

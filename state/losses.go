@@ -10,19 +10,19 @@ import (
 	"muster/partition"
 )
 
-// Loss is a running job that a new configuration has no place for.
+// ConfigConflict is a running job that would no longer fit under a new configuration.
 type Loss struct {
 	Job  job.ID
 	Node string
 	Why  string
-	// Fenced: its partition promises that no second attempt runs beside the first,
-	// which nobody could tell of a node that is gone. Force does not help.
+	// Fenced is set if the job's node would be removed and its partition guarantees that two
+	// attempts never run at once. That cannot be verified for a removed node, so Force does not
+	// override the conflict.
 	Fenced bool
 }
 
-// Losses lists what a configuration would end or break, if it were forced: running
-// jobs, by node in the order of the file in force, and reservations that have a node
-// which is gone.
+// ConfigConflicts returns what forcing the configuration c would break: the running jobs that
+// would end, in the current order of their nodes, and the reservations that would lose a node.
 func (r *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []string) {
 	next := make(map[string]*partition.Node, len(c.Nodes))
 	for i := range c.Nodes {
@@ -54,8 +54,8 @@ func (r *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []str
 	return jobs, reservations
 }
 
-// noPlace says why the jobs on a node could not go on there; "" if they could. file
-// is the node in the new configuration, nil if it is gone.
+// checkNodeConflict returns why the jobs on node n could not continue under the configuration c,
+// or "" if they could. def is the node's definition in c, or nil if it is removed.
 func (r *Snapshot) noPlace(n, file *partition.Node, c *partition.Cluster) string {
 	u := r.NodeUse(n.ID)
 	if u == nil || u.Jobs == 0 {
@@ -69,7 +69,7 @@ func (r *Snapshot) noPlace(n, file *partition.Node, c *partition.Cluster) string
 	was := n.Size()
 	size := after.Size()
 	switch {
-	// Jobs hold cores by number, and these count something else in another shape.
+	// Jobs hold cores by index, and the indices mean something else in another topology.
 	case was.Sockets != size.Sockets || was.CoresPerSocket != size.CoresPerSocket || was.ThreadsPerCore != size.ThreadsPerCore:
 		return "the node has other sockets, cores or threads"
 	case u.BusyCPUs(&size) > size.CPUs || u.Cores.Max() >= size.Cores()-int(size.CoreSpec) && size.CoreSpec > was.CoreSpec:
@@ -87,7 +87,8 @@ func (r *Snapshot) noPlace(n, file *partition.Node, c *partition.Cluster) string
 	return ""
 }
 
-// fileNode is what the configuration in force says of a node; nil if nothing.
+// nodeDefinition returns a node as defined in the current configuration, or nil if it is not
+// listed.
 func (r *Snapshot) fileNode(name string) *partition.Node {
 	i := slices.IndexFunc(r.cluster.Nodes, func(n partition.Node) bool { return n.Name == name })
 	if i < 0 {
@@ -96,7 +97,8 @@ func (r *Snapshot) fileNode(name string) *partition.Node {
 	return &r.cluster.Nodes[i]
 }
 
-// refuseLosses says why a configuration is not taken without force; "" if it is.
+// describeConflicts returns the error text for a configuration that is rejected because of
+// conflicts.
 func refuseLosses(jobs []Loss, reservations []string) string {
 	const most = 10
 	var parts []string

@@ -1,6 +1,3 @@
-// Package state is the replicated machine: versioned commands, Apply, immutable
-// roots, indices, snapshots and the state hash. It is deterministic: no clock,
-// no randomness, no floats, no goroutine, no file, no network.
 package state
 
 import (
@@ -15,29 +12,29 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// requestMemory is how long the answer to a request is kept, in milliseconds of
-// state time; a try older than that is refused, never done twice.
+// dedupWindow is how long the result of a request is kept, in milliseconds of state time. An older
+// retry is rejected, so that no request is ever applied twice.
 const requestMemory = job.Time(15 * 60 * 1000)
 
-// Machine applies entries: it knows what each command means. One goroutine owns it; Root
-// may be called by any.
+// Machine is the replicated state machine: it applies log entries and publishes a Snapshot after
+// each. Only one goroutine may use it, except that Snapshot may be called from any goroutine.
 type Machine struct {
 	tables
 	root     atomic.Pointer[Snapshot]
-	by       Actor                // who sent the command at hand
-	answered map[RequestID]uint64 // number in the answer table
-	decoder  wire.Coder           // of commands
-	gathered []releasing          // see gather; empty between entries
+	by       Actor                // sender of the current command
+	answered map[RequestID]uint64 // key of each request in the results table
+	decoder  wire.Coder           // decodes commands
+	gathered []releasing          // see tryBatchReport; empty between entries
 }
 
-// shared is an owner or a request with the number of rows, in the job table or the outbox,
-// that have it.
+// refCounted is an interned owner or request row with the number of job table and outbox rows that
+// refer to it.
 type shared[R any] struct {
 	row  *R
 	refs int
 }
 
-// New makes an empty machine.
+// New returns a machine with empty state.
 func New() *Machine {
 	m := &Machine{}
 	m.reset()
@@ -70,9 +67,10 @@ func (m *Machine) reset() {
 	m.answered = map[RequestID]uint64{}
 }
 
-// Snapshot is the last published root.
+// Snapshot returns the most recently published snapshot. It is safe for concurrent use.
 func (m *Machine) Snapshot() *Snapshot { return m.root.Load() }
 
+// publish freezes the working state as a new snapshot and starts the next epoch.
 func (m *Machine) publish() {
 	r := m.work
 	r.indices = m.work.indices.freeze()
@@ -82,9 +80,9 @@ func (m *Machine) publish() {
 	m.root.Store(&r)
 }
 
-// Apply applies one entry and publishes the root after it. There is one Result
-// for each command, in order. The error is for an entry that cannot be decoded
-// or is of a version this program does not know: the replica must stop.
+// Apply applies the log entry at the given Raft index, publishes the resulting snapshot, and
+// returns one Result per command, in order. It returns an error if a command is corrupt or
+// unsupported by this version, in which case the replica must stop.
 func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	commands := make([]Command, len(e.Commands))
 	for i := range e.Commands {
@@ -105,7 +103,7 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	return results, nil
 }
 
-// advance moves state time on for a new entry, and does what is due by then.
+// advance moves state time forward for a new entry and processes everything that has become due.
 func (m *Machine) advance(index uint64, now job.Time) {
 	m.work.index = index
 	m.work.now = max(m.work.now, now)
@@ -113,7 +111,8 @@ func (m *Machine) advance(index uint64, now job.Time) {
 	m.due()
 }
 
-// applyDeduplicated does a command unless an earlier try of the same request was done.
+// applyDeduplicated executes a command, or returns the stored result if the same request was
+// already applied.
 func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 	if e.Request == (RequestID{}) {
 		return m.do(e, c)
@@ -127,13 +126,15 @@ func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may have been done; look, then send it anew"}
 	}
 	res := m.do(e, c)
-	if res.Code != StepWaits && res.Code != Conflict { // it is tried again, with the same number, when a step has ended
+	// The client retries these outcomes under the same request ID, so they must not be stored.
+	if res.Code != StepWaits && res.Code != Conflict {
 		m.remember(e.Request, res)
 	}
 	return res
 }
 
-// do runs one command and what follows from it for jobs that depend on others.
+// execute applies one command, audits it if requested, and reevaluates the jobs that depend on the
+// jobs it started or ended.
 func (m *Machine) do(e *Envelope, c Command) Result {
 	m.by = e.By
 	m.fault = nil
@@ -142,7 +143,7 @@ func (m *Machine) do(e *Envelope, c Command) Result {
 	}
 	m.putGathered()
 	was := m.before(e, c)
-	res := m.dispatch(c)
+	res := c.apply(m)
 	m.putGathered()
 	if was != nil && m.fault == nil {
 		m.recordAudit(was.audit(m, &res))
@@ -154,90 +155,7 @@ func (m *Machine) do(e *Envelope, c Command) Result {
 	return res
 }
 
-func (m *Machine) dispatch(c Command) Result {
-	switch c := c.(type) {
-	case *Submit:
-		return m.submit(c)
-	case *Start:
-		return m.start(c)
-	case *StartHet:
-		return m.startHet(c)
-	case *Report:
-		return m.report(c)
-	case *End:
-		return m.end(c)
-	case *Update:
-		return m.update(c)
-	case *Requeue:
-		return m.requeue(c)
-	case *Suspend:
-		return m.suspend(c)
-	case *Purge:
-		return m.purge(c)
-	case *OutboxDone:
-		return m.outboxDone(c)
-	case *Promise:
-		return m.promise(c)
-	case *Reprioritize:
-		return m.reprioritize(c)
-	case *Retain:
-		return m.retain(c)
-	case *Age:
-		return m.ageJobs(c)
-	case *MailDue:
-		return m.mailLimits(c)
-	case *MailDone:
-		return m.mailDone(c)
-	case *SetCrontab:
-		return m.setCrontab(c)
-	case *Import:
-		return m.importJobs(c)
-	case *SetJobCompCursor:
-		return m.tellFrom(c)
-	case *SetTimeLimits:
-		return m.relimit(c)
-	case *AmendHistory:
-		return m.correct(c)
-	case *AuditEvent:
-		return Result{} // the record of it is all that there is
-	case *Tick:
-		return Result{} // all that is due was done when the entry began
-	default:
-		return m.dispatchCluster(c)
-	}
-}
-
-// dispatchCluster is dispatch for what is about nodes and configuration.
-func (m *Machine) dispatchCluster(c Command) Result {
-	switch c := c.(type) {
-	case *NodeRegister:
-		return m.nodeRegister(c)
-	case *NodeUnresponsive:
-		return m.nodeSilent(c)
-	case *NodeAdmin:
-		return m.nodeAdmin(c)
-	case *Reboot:
-		return m.reboot(c)
-	case *SetNodeConfigStatus:
-		return m.nodesFollow(c)
-	case *Configure:
-		return m.configure(c)
-	case *Partition:
-		return m.setPartition(c)
-	case *Reservation:
-		return m.setReservation(c)
-	case *Accounting:
-		return m.accounting(c)
-	case *Decay:
-		return m.decay(c)
-	case *ChangeTrust:
-		return m.changeTrust(c)
-	default:
-		return m.dispatchStep(c)
-	}
-}
-
-// due looks again at waiting jobs whose begin time or delay has come.
+// processDueJobs reevaluates the pending jobs whose begin time or dependency delay has expired.
 func (m *Machine) due() {
 	var ids []job.ID
 	for k := range m.work.below(byDue, uint64(m.work.now)+1) {

@@ -5,28 +5,28 @@ import (
 	"muster/job"
 )
 
-// mostMails bounds the mails that are due. What comes beyond is not sent, and
-// counted: a mail program that hangs must not fill the memory of the controllers.
+// maxQueuedMails bounds the mail queue, so that a hanging mail program cannot exhaust the
+// controllers' memory. Further mails are dropped and counted.
 const mostMails = 10_000
 
-// mailRow is a mail that is due.
+// mailRow is a queued mail with its hash.
 type mailRow struct {
 	event job.MailEvent
 	sum   Hash
 }
 
-// MailDue says that jobs have come near their time limits. The events of a job
-// are struck off its request, as Slurm does, so that each comes once.
+// QueueLimitMail queues mail for jobs that are approaching their time limit. As in Slurm, the
+// events are cleared from the job's request so that each is sent only once.
 type MailDue struct{ List []LimitMail }
 
-// LimitMail is one job with the events, of job.MailLimits, that are due.
+// LimitMail names an attempt and the events of job.MailTimeLimitMask that are due for it.
 type LimitMail struct {
 	Job     job.ID
 	Attempt uint32
 	Events  uint32
 }
 
-// MailDone says that mails were sent, or given up.
+// AckMail removes mails from the queue after they were sent or given up on.
 type MailDone struct{ Numbers []uint64 }
 
 // Kind implements Command.
@@ -48,26 +48,26 @@ func (l *LimitMail) Code(c *wire.Coder) {
 // Code implements wire.Message.
 func (d *MailDone) Code(c *wire.Coder) { wire.Ints(c, 1, &d.Numbers) }
 
-// mailOf puts the mails that a change of a record makes due into the table
-// (sbatch(1), --mail-type). before is nil for a new record. A heterogeneous job has
-// those of its first component.
+// queueTransitionMail queues the mails triggered by replacing the record before with r (sbatch(1),
+// --mail-type). before is nil for a new record. Only the first component of a heterogeneous job
+// triggers mail.
 func (t *tables) mailOf(before *job.Job, r *jobRow) {
 	types := r.Request.Mail.Types
 	if types == 0 || r.Het.Leader != 0 && r.Het.Offset != 0 {
 		return
 	}
 	if before == nil {
-		before = &job.Job{State: job.Pending} // new, or split off an array
+		before = &job.Job{State: job.Pending} // a new job, or tasks split off an array
 	}
 	if r.Array.JobID != 0 && types&job.MailArrayTasks == 0 {
 		t.mailOfArray(before, r)
 		return
 	}
+	cancelledWhilePending := before.State == job.Pending && r.State == job.Cancelled
 	switch {
 	case before.State == job.Pending && r.State == job.Running:
 		t.mailDue(r, job.MailBegin)
-	case r.State == job.Pending && r.Reason == job.ReasonDependencyNeverSatisfied && before.Reason != r.Reason,
-		before.State == job.Pending && r.State == job.Cancelled && r.Reason == job.ReasonDependencyNeverSatisfied && before.Reason != r.Reason:
+	case dependencyJustFailed(before, &r.Job) && (r.State == job.Pending || cancelledWhilePending):
 		t.mailDue(r, job.MailInvalidDepend)
 	}
 	again := r.Flags&requeueFlags != 0
@@ -79,19 +79,27 @@ func (t *tables) mailOf(before *job.Job, r *jobRow) {
 			t.mailDue(r, job.MailEnd)
 		}
 	}
-	if r.State.Ended() && again && before.Flags&requeueFlags == 0 || before.Terminal() && r.State == job.Pending && r.Request.Cron.Spec == "" {
+	markedForRequeue := r.State.Ended() && again && before.Flags&requeueFlags == 0
+	requeuedAfterEnd := before.Terminal() && r.State == job.Pending && r.Request.Cron.Spec == ""
+	if markedForRequeue || requeuedAfterEnd {
 		t.mailDue(r, job.MailRequeue)
 	}
 }
 
-// mailOfArray is mailOf for the tasks of an array that has mails as one: when the
-// first task starts and when nothing more happens to any.
+// dependencyJustFailed reports whether the job's reason has just become DependencyNeverSatisfied.
+func dependencyJustFailed(before, after *job.Job) bool {
+	return after.Reason == job.ReasonDependencyNeverSatisfied && before.Reason != after.Reason
+}
+
+// queueArrayMail is queueTransitionMail for an array that sends mail as a whole: once when its
+// first task starts, and once when all tasks are terminal.
 func (t *tables) mailOfArray(before *job.Job, r *jobRow) {
 	u := t.work.ArrayUse(r.Array.JobID)
+	isFirstTask := u.Active == 1 && u.Good+u.Bad == 0
 	switch {
-	case before.State == job.Pending && r.State == job.Running && u.Active == 1 && u.Good+u.Bad == 0:
+	case before.State == job.Pending && r.State == job.Running && isFirstTask:
 		t.mailDue(r, job.MailBegin)
-	case r.State == job.Pending && r.Reason == job.ReasonDependencyNeverSatisfied && before.Reason != r.Reason:
+	case r.State == job.Pending && dependencyJustFailed(before, &r.Job):
 		t.mailDue(r, job.MailInvalidDepend)
 	}
 	if before.Terminal() || !r.Terminal() || !u.over() {
@@ -120,8 +128,8 @@ func (t *tables) mailOfArray(before *job.Job, r *jobRow) {
 	t.queueMail(types, e, job.MailEnd)
 }
 
-// exitStatus is how a task ended, as code*256+signal. One that did not run to its
-// end counts as killed, so that an array with it is no plain success.
+// exitStatus returns the exit status of a task as code*256+signal. A task that did not run to
+// completion counts as killed, so that its array is not reported as a success.
 func exitStatus(j *job.Job) uint32 {
 	status := j.End.ExitCode*256 + uint32(j.End.Signal)
 	if j.State.ByController() {
@@ -133,10 +141,11 @@ func exitStatus(j *job.Job) uint32 {
 	return status
 }
 
-// event makes the event of a record.
+// newMailEvent returns the mail event of the given type for a job row.
 func event(r *jobRow, which uint32) job.MailEvent {
 	e := job.MailEvent{
-		Event: which, Job: r.ID, Array: r.Array.JobID, Task: r.Array.Task, Name: r.Request.Name, Owner: r.Owner.User, User: r.Request.Mail.User, State: r.State,
+		Event: which, Job: r.ID, Array: r.Array.JobID, Task: r.Array.Task,
+		Name: r.Request.Name, Owner: r.Owner.User, User: r.Request.Mail.User, State: r.State,
 		Summary: r.Array.JobID != 0 && r.Request.Mail.Types&job.MailArrayTasks == 0,
 	}
 	if e.Summary {
@@ -145,7 +154,7 @@ func event(r *jobRow, which uint32) job.MailEvent {
 	return e
 }
 
-// mailDue makes a mail about a record due, if its user wants it.
+// queueJobMail queues a mail about a job if the job requested that type of event.
 func (t *tables) mailDue(r *jobRow, which uint32) {
 	e := event(r, which)
 	at := &r.Times
@@ -167,10 +176,11 @@ func (t *tables) mailDue(r *jobRow, which uint32) {
 	t.queueMail(r.Request.Mail.Types, e, which)
 }
 
-// seconds of a stretch; a negative one counts as none.
+// toSeconds converts a duration in milliseconds to seconds. Negative durations become 0.
 func seconds(t job.Time) uint32 { return uint32(max(t, 0) / 1000) }
 
-// queueMail puts an event into the table if types has it.
+// queueMail queues e as an event of the given type, if types includes that type and a mail program
+// is configured.
 func (t *tables) queueMail(types uint32, e job.MailEvent, which uint32) {
 	if types&which == 0 || t.work.cluster.Policy.MailProg == "" {
 		return
@@ -188,12 +198,12 @@ func (t *tables) queueMail(types uint32, e job.MailEvent, which uint32) {
 	t.work.mails.Set(t.epoch, n, row)
 }
 
-// mailLimits takes in that jobs have come near their limits.
-func (m *Machine) mailLimits(c *MailDue) Result {
+func (c *MailDue) apply(m *Machine) Result {
 	res := Result{}
 	for _, l := range c.List {
 		r := m.edit(l.Job)
-		if r == nil || r.Attempt != l.Attempt || !r.State.Active() || r.Request.Mail.Types&l.Events&job.MailLimits == 0 {
+		isRunning := r != nil && r.Attempt == l.Attempt && r.State.Active()
+		if !isRunning || r.Request.Mail.Types&l.Events&job.MailLimits == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: l.Job, Code: Stale, Text: "does not run, or has had these mails"})
 			continue
 		}
@@ -211,8 +221,7 @@ func (m *Machine) mailLimits(c *MailDue) Result {
 	return res
 }
 
-// mailDone takes mails out of the table.
-func (m *Machine) mailDone(c *MailDone) Result {
+func (c *MailDone) apply(m *Machine) Result {
 	for _, n := range c.Numbers {
 		if row := m.work.mails.Get(n); row != nil {
 			m.work.hash.sub(row.sum)

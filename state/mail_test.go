@@ -11,7 +11,7 @@ import (
 
 const allMails = job.MailInvalidDepend | job.MailBegin | job.MailEnd | job.MailFail | job.MailRequeue | job.MailLimits
 
-// mails writes the mails that are due, oldest first.
+// mails returns the queued mails as strings, oldest first.
 func (w *world) mails() []string {
 	names := map[uint32]string{job.MailInvalidDepend: "invalid", job.MailBegin: "begin", job.MailEnd: "end", job.MailFail: "fail", job.MailRequeue: "requeue",
 		job.MailTimeLimit: "100", job.MailTimeLimit90: "90", job.MailTimeLimit80: "80", job.MailTimeLimit50: "50"}
@@ -35,16 +35,16 @@ func (w *world) mails() []string {
 func (w *world) wantMails(want ...string) {
 	w.t.Helper()
 	if got := w.mails(); !slices.Equal(got, want) {
-		w.t.Errorf("mails due:\n got %q\nwant %q", got, want)
+		w.t.Errorf("queued mails:\n got %q\nwant %q", got, want)
 	}
 }
 
-// wants makes a job that wants mails.
+// withMail returns a submit option that requests the given mail types.
 func wants(types uint32) func(*NewJob) {
 	return func(n *NewJob) { n.Request.Mail.Types = types }
 }
 
-// Which mails a plain job makes due.
+// Checks which mails an ordinary job triggers.
 func TestMails(t *testing.T) {
 	end := func(to job.State, flags job.Flag) func(*world, job.ID) {
 		return func(w *world, id job.ID) {
@@ -73,7 +73,7 @@ func TestMails(t *testing.T) {
 		"limit":               {allMails, end(job.Timeout, 0), []string{"begin 1 1s", "fail 1 TIMEOUT 0-0 1s"}},
 		"preempted, requeued": {allMails, end(job.Preempted, job.Requeued), []string{"begin 1 1s", "requeue 1 1s"}},
 		"preempted":           {allMails, end(job.Preempted, 0), []string{"begin 1 1s", "fail 1 PREEMPTED 0-0 1s"}},
-		"requeued by hand": {allMails, func(w *world, id job.ID) {
+		"requeued manually": {allMails, func(w *world, id job.ID) {
 			w.start(id, "n1")
 			w.must(&Requeue{Targets: []Target{{Job: id}}})
 			w.exit(id, 0)
@@ -82,7 +82,7 @@ func TestMails(t *testing.T) {
 			run(0)(w, id)
 			w.must(&Requeue{Targets: []Target{{Job: id}}})
 		}, []string{"begin 1 1s", "end 1 COMPLETED 0-0 0s", "requeue 1"}},
-		"cancelled waiting": {allMails, func(w *world, id job.ID) { w.cancel(Target{Job: id}) }, []string{"end 1 CANCELLED 0-0"}},
+		"cancelled while pending": {allMails, func(w *world, id job.ID) { w.cancel(Target{Job: id}) }, []string{"end 1 CANCELLED 0-0"}},
 		"suspended time does not count": {job.MailEnd, func(w *world, id job.ID) {
 			w.start(id, "n1")
 			w.must(&Suspend{Targets: []Target{{Job: id}}})
@@ -99,7 +99,8 @@ func TestMails(t *testing.T) {
 	}
 }
 
-// A job whose dependency can never be satisfied.
+// A dependency that can never be satisfied triggers mail, whether or not the job is then
+// cancelled.
 func TestMailOfInvalidDependency(t *testing.T) {
 	for _, kill := range []job.Tri{job.No, job.Yes} {
 		w := newWorld(t)
@@ -116,7 +117,7 @@ func TestMailOfInvalidDependency(t *testing.T) {
 	}
 }
 
-// Shares of the limit: each event comes once, and is struck off the request.
+// Each time limit event is sent once and then cleared from the request.
 func TestMailsOfLimits(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(wants(job.MailTimeLimit50 | job.MailTimeLimit90))
@@ -134,11 +135,11 @@ func TestMailsOfLimits(t *testing.T) {
 		t.Errorf("the third time: %+v", res)
 	}
 	if res := w.do(&MailDue{List: []LimitMail{{Job: 99, Events: job.MailLimits}}}); len(res.Skipped) != 1 {
-		t.Errorf("a job that there is not: %+v", res)
+		t.Errorf("unknown job: got %+v, want 1 skip", res)
 	}
 }
 
-// arrayOf submits an array of tasks 0 to n-1.
+// submitMailArray submits an array with tasks 0 to n-1 and the given mail types.
 func (w *world) arrayOf(n int, types uint32) job.ID {
 	return w.submit(func(j *NewJob) {
 		j.Request.Mail.Types = types
@@ -149,14 +150,14 @@ func (w *world) arrayOf(n int, types uint32) job.ID {
 	})
 }
 
-// runTask starts one task, on a core of its own, and tells the record that runs.
+// runTask starts an array task on its own core and returns its job ID.
 func (w *world) runTask(array job.ID, task uint32) job.ID {
 	w.t.Helper()
 	rest := w.m.Snapshot().ArrayTask(array, task)
 	return w.must(w.startCmd(rest.ID, task, int(task), "n1")).Jobs[0]
 }
 
-// An array has mails as one, of the first start and the last end.
+// By default an array sends mail as a whole, at its first start and its last end.
 func TestMailsOfArray(t *testing.T) {
 	w := newWorld(t)
 	id := w.arrayOf(3, allMails)
@@ -187,7 +188,7 @@ func TestMailsOfArrayTasks(t *testing.T) {
 	w.wantMails("end 2 COMPLETED 0-0 0s", "end 1 FAILED 256-256 0s")
 }
 
-// A heterogeneous job has the mails of its first component only.
+// Only the first component of a heterogeneous job sends mail.
 func TestMailsOfHet(t *testing.T) {
 	w := newWorld(t)
 	n := newJob()
@@ -197,7 +198,7 @@ func TestMailsOfHet(t *testing.T) {
 	w.wantMails(fmt.Sprintf("end %d CANCELLED 0-0", ids[0]))
 }
 
-// Mails leave the table when they are done, survive a snapshot, and are bounded.
+// The mail queue survives a restore, drops acknowledged mails, and is bounded.
 func TestMailTable(t *testing.T) {
 	w := newWorld(t)
 	for range 3 {
@@ -221,11 +222,11 @@ func TestMailTable(t *testing.T) {
 		m.queueMail(job.MailEnd, job.MailEvent{Job: job.ID(n)}, job.MailEnd)
 	}
 	if m.work.mails.Len() != mostMails || m.work.counters.MailLost != 5 {
-		t.Errorf("%d mails are due, %d lost", m.work.mails.Len(), m.work.counters.MailLost)
+		t.Errorf("%d mails are queued and %d were dropped", m.work.mails.Len(), m.work.counters.MailLost)
 	}
 }
 
-// Without a mail program nothing is kept.
+// No mail is queued if no mail program is configured.
 func TestNoMailProgram(t *testing.T) {
 	w := newWorld(t)
 	c := testCluster("n1", "n2", "n3", "n4")

@@ -10,9 +10,9 @@ import (
 	"muster/partition/placement"
 )
 
-// nodeKinds is what follows from the nodes and partitions alone, each part worked out when
-// somebody first asks: a submit must not look at ten thousand nodes. Roots share it until a
-// node or partition changes so that it would be another.
+// nodeCache holds data derived only from the nodes and partitions, so that a submission does not
+// have to scan thousands of nodes. Each part is computed on first use. Snapshots share the cache
+// until a relevant attribute of a node or partition changes.
 type nodeKinds struct {
 	mu       sync.Mutex
 	kinds    map[*partition.Partition][]placement.Kind
@@ -20,12 +20,12 @@ type nodeKinds struct {
 	devices  map[string]bool
 }
 
-// renewKinds lets it follow from what is known now.
+// invalidateNodeCache replaces the node cache with an empty one.
 func (t *tables) renewKinds() {
 	t.work.known = &nodeKinds{kinds: map[*partition.Partition][]placement.Kind{}}
 }
 
-// Kinds sorts the nodes of a partition of this root by kind.
+// NodeKinds groups the nodes of a partition by kind. p must belong to this snapshot.
 func (r *Snapshot) Kinds(p *partition.Partition) []placement.Kind {
 	c := r.known
 	c.mu.Lock()
@@ -48,13 +48,13 @@ func (r *Snapshot) nodesOf(ids []job.NodeID) iter.Seq[*partition.Node] {
 	}
 }
 
-// HasFeature tells whether some node may have a feature.
+// HasFeature reports whether any node has the named feature available.
 func (r *Snapshot) HasFeature(name string) bool { return r.counted().features[name] }
 
-// HasDevices tells whether some node has devices of a name.
+// HasGres reports whether any node has a GRES with the given name.
 func (r *Snapshot) HasDevices(name string) bool { return r.counted().devices[name] }
 
-// counted is nodeKinds with the names that nodes know.
+// loadNodeCache returns the node cache with its feature and GRES names filled in.
 func (r *Snapshot) counted() *nodeKinds {
 	c := r.known
 	c.mu.Lock()
@@ -78,8 +78,10 @@ func (r *Snapshot) counted() *nodeKinds {
 	return c
 }
 
-// sameKind tells whether nodeKinds are the same with either record of a node.
+// sameKind reports whether two versions of a node agree in every attribute that nodeCache depends
+// on.
 func sameKind(a, b *partition.Node) bool {
-	return a.Declared == b.Declared && a.Found == b.Found && sameDevices(&a.Gres, &b.Gres) &&
-		slices.Equal(a.Features, b.Features) && slices.Equal(a.FeaturesOf(), b.FeaturesOf()) && a.Scratch == b.Scratch
+	sameHardware := a.Declared == b.Declared && a.Found == b.Found && a.Scratch == b.Scratch
+	sameFeatures := slices.Equal(a.Features, b.Features) && slices.Equal(a.FeaturesOf(), b.FeaturesOf())
+	return sameHardware && sameFeatures && sameDevices(&a.Gres, &b.Gres)
 }

@@ -8,10 +8,10 @@ import (
 	"muster/partition"
 )
 
-// lostReason is what Slurm writes for a node that fell silent.
+// notRespondingReason is the reason that Slurm gives an unresponsive node.
 const lostReason = "Not responding"
 
-// putNode replaces a node's record.
+// putNode stores a node record and updates the hash, the caches and the accounting events.
 func (t *tables) putNode(n partition.Node) {
 	id := uint64(n.ID)
 	n.Since = t.work.now
@@ -35,10 +35,10 @@ func (t *tables) putNode(n partition.Node) {
 	t.followed.node(n.ID)
 }
 
-// nodeRegister takes in a node that came up or came back. If it has booted
-// since, or lost its store, the attempts that it no longer holds ended there; so
-// did, in any case, those that had ended for us and were only to be cleaned up.
-func (m *Machine) nodeRegister(c *NodeRegister) Result {
+// apply registers the node and releases the attempts that it no longer has. If the node has
+// rebooted or lost its journal, that includes running attempts; otherwise only those that had
+// already ended and were awaiting cleanup.
+func (c *NodeRegister) apply(m *Machine) Result {
 	old := m.work.NodeNamed(c.Name)
 	if old == nil {
 		return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not in the cluster file", c.Name)}
@@ -77,7 +77,7 @@ func (m *Machine) nodeRegister(c *NodeRegister) Result {
 	return Result{}
 }
 
-// backInService makes a node that answers usable, unless an admin took it out.
+// markResponding returns a responding node to service, unless an administrator took it down.
 func (m *Machine) backInService(n *partition.Node) {
 	n.Admin &^= partition.NodeNotResponding
 	switch {
@@ -100,7 +100,8 @@ func (m *Machine) nodeReason(n *partition.Node, reason, by string) {
 	}
 }
 
-// endUnlisted ends, on one node, the attempts that the node does not hold.
+// releaseUnlisted removes node n from the attempts that it did not list when registering. Running
+// attempts are affected only if lostState is set.
 func (m *Machine) endUnlisted(n *partition.Node, listed []AttemptID, otherBoot bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		r := m.edit(id)
@@ -126,15 +127,18 @@ func (m *Machine) jobsOn(id job.NodeID) []job.ID {
 	return ids
 }
 
-// loseShare takes one node away from a job. gone says that nothing of the job
-// can still run there, so that its share is free. Of a job whose nodes still boot nothing runs.
+// loseShare removes a failed node from a job, which ends the job unless it can continue without
+// that node. cleanedUp means that nothing of the job can still be running there, so the share is
+// released at once. That is always the case while the job's nodes are booting.
 func (m *Machine) loseShare(r *jobRow, n *partition.Node, gone bool) {
 	at := r.Alloc.OnNode(n.ID)
 	gone = gone || r.Alloc.Booting
 	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
 	if r.State.Active() {
-		if r.Alloc.Nodes[at].Leaving || r.Request.NoKill && !batch && r.Alloc.Unreleased() > 1 && r.Cancel == nil {
-			if !r.Alloc.Nodes[at].Leaving { // the node ends what is left of it there
+		isLeaving := r.Alloc.Nodes[at].Leaving
+		survives := r.Request.NoKill && !batch && r.Cancel == nil
+		if isLeaving || survives && r.Alloc.Unreleased() > 1 {
+			if !isLeaving { // the node kills whatever is left of the job there
 				m.leave(r, true, func(id job.NodeID) bool { return id == n.ID })
 			}
 			at = r.Alloc.OnNode(n.ID)
@@ -153,7 +157,8 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, gone bool) {
 	m.finish(r)
 }
 
-// failOn ends a running attempt because of one of its nodes.
+// failOnNode ends a running attempt as NODE_FAIL because of node n, and marks the job for requeue
+// if it allows that.
 func (m *Machine) failOn(r *jobRow, n *partition.Node) {
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
 	r.End.FailedNode = n.Name
@@ -162,8 +167,7 @@ func (m *Machine) failOn(r *jobRow, n *partition.Node) {
 	}
 }
 
-// nodeSilent marks nodes as not responding, as down, or as heard again.
-func (m *Machine) nodeSilent(c *NodeUnresponsive) Result {
+func (c *NodeUnresponsive) apply(m *Machine) Result {
 	for _, id := range c.Nodes {
 		old := m.work.Node(id)
 		if old == nil {
@@ -197,9 +201,9 @@ func (m *Machine) nodeSilent(c *NodeUnresponsive) Result {
 	return Result{}
 }
 
-// loseNode takes a node away from all jobs on it. With silent, nothing more is
-// heard from it: what a fenced partition started there stays in the book until
-// the node is known to have ended it. The records show all of it after putGathered.
+// evictJobs removes node n from all jobs on it. If the node is unresponsive, its shares are
+// released at once, except those of fenced jobs, which stay allocated until the node is known to
+// have ended them. Some changes are batched and become visible only after flushBatched.
 func (m *Machine) loseNode(n *partition.Node, silent bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		j := m.work.Job(id)
@@ -212,9 +216,9 @@ func (m *Machine) loseNode(n *partition.Node, silent bool) {
 	}
 }
 
-// leaseOver gives up what a node has frozen: attempts whose lease was of at most so
-// many seconds. They can't go on there unless a leader answers the node, and none
-// that knows this does.
+// expireLeases gives up the attempts on node n whose lease is at most the given number of seconds.
+// The node has frozen them, and they cannot continue until a leader responds to it, which no
+// leader does once this command is committed.
 func (m *Machine) leaseOver(n *partition.Node, seconds uint32) {
 	for _, id := range m.jobsOn(n.ID) {
 		if lease := m.work.Job(id).Alloc.Lease; lease != 0 && lease <= seconds {
@@ -223,7 +227,8 @@ func (m *Machine) leaseOver(n *partition.Node, seconds uint32) {
 	}
 }
 
-// leaseOf is the lease of an attempt that begins in a partition: seconds, or 0.
+// leaseFor returns the lease, in seconds, of an attempt that starts in the named partition, or 0
+// for no lease.
 func (m *Machine) leaseOf(r *jobRow, name string) uint32 {
 	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !requeueable(r) {
 		return 0
@@ -231,8 +236,8 @@ func (m *Machine) leaseOf(r *jobRow, name string) uint32 {
 	return m.work.cluster.Timers.Lease
 }
 
-// nodeAdmin is scontrol update NodeName=: all names or, if one is unknown, none.
-func (m *Machine) nodeAdmin(c *NodeAdmin) Result {
+// apply updates the named nodes. If any name is unknown, no node is changed.
+func (c *NodeAdmin) apply(m *Machine) Result {
 	for _, name := range c.Names {
 		if m.work.NodeNamed(name) == nil {
 			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
@@ -255,7 +260,7 @@ func (m *Machine) nodeAdmin(c *NodeAdmin) Result {
 	return Result{}
 }
 
-// setNode changes a node's record as an admin asked.
+// updateNode applies c to one node record. It returns an error text, or "" on success.
 func (m *Machine) setNode(n *partition.Node, c *NodeAdmin) string {
 	if c.Reason != nil {
 		m.nodeReason(n, *c.Reason, m.by.User)
@@ -272,7 +277,7 @@ func (m *Machine) setNode(n *partition.Node, c *NodeAdmin) string {
 	case "UNDRAIN":
 		n.Admin &^= partition.NodeDrain | partition.NodeFail
 		if n.State != partition.NodeDown {
-			m.nodeReason(n, "", "") // nothing is left that it explains
+			m.nodeReason(n, "", "") // the reason no longer applies
 		}
 	case "RESUME", "IDLE":
 		m.resumeNode(n)
@@ -312,12 +317,12 @@ func (m *Machine) setNode(n *partition.Node, c *NodeAdmin) string {
 	return ""
 }
 
-// within tells whether all of a list are in another one.
+// isSubset reports whether every element of list is in all.
 func within(list, all []string) bool {
 	return !slices.ContainsFunc(list, func(s string) bool { return !slices.Contains(all, s) })
 }
 
-// resumeNode gives a node back to service.
+// resumeNode returns a node to service and clears its drain, fail and reboot flags.
 func (m *Machine) resumeNode(n *partition.Node) {
 	n.Admin &^= partition.NodeDrain | partition.NodeFail | partition.NodeLost | partition.NodeRebootRequested | partition.NodeRebootIssued
 	n.Reboot = partition.Reboot{}

@@ -1,6 +1,7 @@
 package state
 
-// putOut puts a row, whose sum was made for the next number, into the outbox.
+// appendOutbox appends a row to the outbox. Its hash must have been computed for the next outbox
+// number.
 func (t *tables) putOut(row *outboxRow) {
 	n := t.work.counters.Out
 	t.work.counters.Out++
@@ -8,18 +9,18 @@ func (t *tables) putOut(row *outboxRow) {
 	t.work.outbox.Set(t.epoch, n, row)
 }
 
-// record puts the end of an attempt into the outbox.
+// recordAttempt appends the record of an ended attempt to the outbox.
 func (t *tables) record(r *jobRow) {
 	n := t.work.counters.Out
 	t.work.counters.Out++
 	r.out = n
 	t.refer(r)
 	t.work.outbox.Set(t.epoch, n, &outboxRow{job: r})
-	t.records = append(t.records, n)
+	t.unsummed.records = append(t.unsummed.records, n)
 }
 
-// outboxDone takes out what all voters have. The numbers in the outbox have no gaps.
-func (m *Machine) outboxDone(c *OutboxDone) Result {
+// apply removes the acknowledged records. Outbox numbers are contiguous.
+func (c *OutboxDone) apply(m *Machine) Result {
 	first, next := m.work.OutboxRange()
 	for n := first; n < next && n <= c.Through; n++ {
 		row := m.work.outbox.Get(n)

@@ -32,7 +32,7 @@ func (m *Machine) nodeIDs(names []string) []job.NodeID {
 	return ids
 }
 
-// partitionRow makes a row and takes it into the hash.
+// newPartitionRow returns a row for p and adds it to the state hash.
 func (m *Machine) partitionRow(p partition.Partition) *partitionRow {
 	row := &partitionRow{Partition: p, members: members(p.Nodes)}
 	row.sum = m.sum.of(tablePartitions, 0, &row.Partition)
@@ -40,8 +40,7 @@ func (m *Machine) partitionRow(p partition.Partition) *partitionRow {
 	return row
 }
 
-// setPartition replaces the record of a partition, or adds one.
-func (m *Machine) setPartition(c *Partition) Result {
+func (c *Partition) apply(m *Machine) Result {
 	p := c.Value
 	if p.Name == "" {
 		return Result{Code: Invalid, Text: "a partition needs a name"}
@@ -81,7 +80,7 @@ func (m *Machine) setPartition(c *Partition) Result {
 	return Result{}
 }
 
-// onlyDefault makes a partition the only one that jobs go to which name none.
+// setDefaultPartition clears the Default flag of every partition except the named one.
 func (m *Machine) onlyDefault(name string) {
 	for i, o := range m.work.partitions {
 		if o.Default && o.Name != name {
@@ -93,10 +92,14 @@ func (m *Machine) onlyDefault(name string) {
 	}
 }
 
-// wanted tells whether a job that has not ended names a partition.
+// isPartitionInUse reports whether any unfinished job requests or runs in the named partition.
 func (m *Machine) wanted(name string) bool {
 	for j := range m.work.Jobs() {
-		if !j.Terminal() && (slices.Contains(j.Request.Partitions, name) || j.Alloc != nil && j.Alloc.Partition == name) {
+		if j.Terminal() {
+			continue
+		}
+		runsThere := j.Alloc != nil && j.Alloc.Partition == name
+		if runsThere || slices.Contains(j.Request.Partitions, name) {
 			return true
 		}
 	}

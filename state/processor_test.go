@@ -12,9 +12,9 @@ import (
 	processor "golang.org/x/sys/cpu"
 )
 
-// A program built for newer processors comes to the same state: it may join a
-// multiplication and an addition of floating point numbers into one, which rounds once.
-// It is slow, since the standard library is compiled anew.
+// A build for newer processors must reach the same state, even though it may fuse floating-point
+// multiplication and addition, which changes rounding. The test is slow because it recompiles the
+// standard library.
 func TestProcessorTypesChangeNoState(t *testing.T) {
 	if runtime.GOARCH != "amd64" || !processor.X86.HasAVX2 || !processor.X86.HasFMA {
 		t.Skip("needs an x86-64 processor with AVX2 and FMA")
@@ -26,6 +26,6 @@ func TestProcessorTypesChangeNoState(t *testing.T) {
 		t.Fatalf("build for GOAMD64=v3: %v\n%s", err, out)
 	}
 	if got, want := hashesOf(t, program), hashesOf(t, os.Args[0]); got != want {
-		t.Errorf("built for GOAMD64=v3:\n%s\nas this test is built:\n%s", got, want)
+		t.Errorf("hashes with GOAMD64=v3:\n%s\nwant those of the default build:\n%s", got, want)
 	}
 }

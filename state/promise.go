@@ -9,39 +9,42 @@ import (
 	"muster/job"
 )
 
-// MaxPromises is how many waiting jobs may have a promised start.
+// MaxPromises is the maximum number of pending jobs that can have a promised start.
 const MaxPromises = 1000
 
-// maxDelays is how many delays a job's record keeps, the last ones.
+// maxDelays is the number of most recent delays that a job record keeps.
 const maxDelays = 8
 
-// Promise brings the promised starts up to date: only what differs from those
-// in force is named.
+// UpdatePromises changes the set of promises, the committed backfill reservations. It lists only
+// the differences from the current set.
 type Promise struct {
 	Set     []Planned
 	Drop    []job.ID
 	Delayed []Delayed
 }
 
-// Planned is the promised start of a waiting job, or of one task of an array.
+// PromisedStart is a promise: the start time and resources reserved for a pending job or array
+// task.
 type Planned struct {
 	Job       job.ID
-	Task      uint32 // array index; job.NoTask for a plain job
+	Task      uint32 // array index; job.NoTask for an ordinary job
 	Start     job.Time
 	Partition string
 	Nodes     []PlannedShare
 	Licenses  []job.License
-	// Shape stands for the request and the rules that the shares were made from;
-	// the planner keeps no promise that was made for another.
-	Shape   uint64
-	Limit   job.Minutes // of a job that is to start with less than its time limit (--time-min), else 0
-	Rank    uint64      // tier and priority that the job had; by it the planner sees who has overtaken since
-	Cleared bool        // jobs were preempted for this start
-	// Further are the planned starts of the next tasks of an array.
+	// Fingerprint identifies the request and rules that Nodes was computed from. The scheduler
+	// discards a promise whose fingerprint no longer matches.
+	Shape uint64
+	Limit job.Minutes // reduced time limit of a --time-min job, or 0
+	// Rank is the job's priority tier and priority when the promise was made. The scheduler uses
+	// it to detect jobs that have overtaken this one since.
+	Rank    uint64
+	Cleared bool // jobs were preempted for this start
+	// NextTasks holds the planned starts of the following tasks of an array.
 	Further []PlannedTask
 }
 
-// PlannedTask is what differs between the planned tasks of an array; see Planned.
+// PromisedTask holds the fields of PromisedStart that differ between the tasks of an array.
 type PlannedTask struct {
 	Task     uint32
 	Start    job.Time
@@ -50,27 +53,27 @@ type PlannedTask struct {
 	Limit    job.Minutes
 }
 
-// PlannedShare is what a promise holds of one node. Cores and devices are counted,
-// not named.
+// PromisedShare is the part of a promise that lies on one node. It counts cores and GRES but does
+// not identify them.
 type PlannedShare struct {
 	Node     job.NodeID
 	Tasks    uint32
 	CPUs     uint32
 	Cores    uint32
 	MemoryMB uint64
-	Devices  []uint64 // by the kinds of the node
-	Booked   uint64   // see partition.Take
+	Devices  []uint64 // counts, indexed by the node's GRES kinds
+	Booked   uint64   // see placement.NodeShare
 }
 
-// Delayed is a promise that cannot be kept, for a cause outside the planner. To
-// is the new promised start, 0 if there is none for now.
+// PromiseDelay reports that a promise cannot be kept, for a cause external to the scheduler. To is
+// the new promised start, or 0 if there is none yet.
 type Delayed struct {
 	Job      job.ID
 	From, To job.Time
 	Cause    string
 }
 
-// promiseRow is a promise with its sum.
+// promiseRow is a promise with its hash.
 type promiseRow struct {
 	Planned
 	sum Hash
@@ -128,9 +131,9 @@ func (d *Delayed) Code(c *wire.Coder) {
 	c.String(4, &d.Cause)
 }
 
-// promise changes the promised starts. Jobs that do not wait any more are
-// skipped: the planner saw an older root.
-func (m *Machine) promise(c *Promise) Result {
+// apply updates the promises. It skips jobs that are no longer pending, since the scheduler may
+// have worked on an older snapshot.
+func (c *Promise) apply(m *Machine) Result {
 	res := Result{}
 	for _, id := range c.Drop {
 		m.unpromise(id)
@@ -157,7 +160,7 @@ func (m *Machine) promise(c *Promise) Result {
 	return res
 }
 
-// setPromise puts one promise into the list; false if the list is full.
+// setPromise adds or replaces a promise. It returns false if the list is full.
 func (t *tables) setPromise(p *Planned) bool {
 	at, known := slices.BinarySearchFunc(t.work.promises, p.Job, (*promiseRow).compare)
 	if !known && len(t.work.promises) >= MaxPromises {
@@ -171,11 +174,11 @@ func (t *tables) setPromise(p *Planned) bool {
 	} else {
 		t.work.promises = slices.Insert(t.work.promises, at, row)
 	}
-	t.promised = true
+	t.unsummed.promised = true
 	return true
 }
 
-// sumPromises brings the sums of new promises into the hash.
+// hashPromises adds the promises that have no hash yet to the state hash.
 func (t *tables) sumPromises() {
 	for _, row := range t.work.promises {
 		if row.sum == (Hash{}) {
@@ -185,8 +188,7 @@ func (t *tables) sumPromises() {
 	}
 }
 
-// unpromise takes away the promise of a job that has started, ended, or has none
-// any more.
+// deletePromise removes a job's promise, if it has one.
 func (t *tables) unpromise(id job.ID) {
 	at, known := slices.BinarySearchFunc(t.work.promises, id, (*promiseRow).compare)
 	if !known {
@@ -197,8 +199,8 @@ func (t *tables) unpromise(id job.ID) {
 	t.work.promises = slices.Delete(t.work.promises, at, at+1)
 }
 
-// ownPromises makes the list one that this epoch may change: what was published
-// never changes after.
+// unsharePromises copies the promise list if it dates from an earlier epoch, so that it can be
+// modified without affecting published snapshots.
 func (t *tables) ownPromises() {
 	t.followed.promise()
 	if t.promisesOf != t.epoch {
@@ -207,8 +209,8 @@ func (t *tables) ownPromises() {
 	}
 }
 
-// Promises are the promised starts of waiting jobs, by ascending job id. The list
-// is not to be changed.
+// Promises returns the promises of pending jobs, sorted by job ID. The caller must not modify
+// them.
 func (r *Snapshot) Promises() []*Planned {
 	out := make([]*Planned, len(r.promises))
 	for i, p := range r.promises {
@@ -217,10 +219,10 @@ func (r *Snapshot) Promises() []*Planned {
 	return out
 }
 
-// PromiseCount is the number of promised starts.
+// PromiseCount returns the number of promises.
 func (r *Snapshot) PromiseCount() int { return len(r.promises) }
 
-// PromiseOf is the promised start of a job, nil if it has none.
+// PromiseFor returns the promise of a job, or nil if it has none.
 func (r *Snapshot) PromiseOf(id job.ID) *Planned {
 	if at, known := slices.BinarySearchFunc(r.promises, id, (*promiseRow).compare); known {
 		return &r.promises[at].Planned
@@ -228,8 +230,8 @@ func (r *Snapshot) PromiseOf(id job.ID) *Planned {
 	return nil
 }
 
-// SamePromises tells whether two roots have the same promises, at once if nothing
-// changed them between the two.
+// SamePromises reports whether two snapshots have the same promises. It takes constant time if the
+// list was not touched between them.
 func (r *Snapshot) SamePromises(o *Snapshot) bool {
 	if len(r.promises) != len(o.promises) {
 		return false

@@ -1,10 +1,10 @@
 package state
 
-// purgeBound is the most records that one Purge takes, so that the end of a huge
-// array does not hold everything up; the next Purge goes on.
+// maxPurgeBatch is the maximum number of records that one Purge removes, so that purging a huge
+// array does not stall other commands. The next Purge continues with the rest.
 const purgeBound = 2000
 
-func (m *Machine) purge(c *Purge) Result {
+func (c *Purge) apply(m *Machine) Result {
 	res := Result{}
 	left := purgeBound
 	for _, id := range c.Jobs {
@@ -37,7 +37,7 @@ func (m *Machine) purge(c *Purge) Result {
 	return res
 }
 
-// keep says why a job cannot leave memory; "" if it can.
+// checkPurge returns why a job must stay in memory, or "" if it can be purged.
 func (m *Machine) keep(r *jobRow) string {
 	first, _ := m.work.OutboxRange()
 	use := m.work.ArrayUse(r.Array.JobID)
@@ -52,7 +52,8 @@ func (m *Machine) keep(r *jobRow) string {
 	return ""
 }
 
-// purgeList is the tasks of an array, the record with the array's own id last.
+// purgeableTasks returns up to limit records of the array that r belongs to, with the record that
+// carries the array's own ID last. It returns nil if any task's record is still in the outbox.
 func (m *Machine) purgeList(r *jobRow, most int) []*jobRow {
 	first, _ := m.work.OutboxRange()
 	var list []*jobRow

@@ -11,18 +11,18 @@ import (
 	"pgregory.net/rapid"
 )
 
-// player draws commands that fit, more or less, the state that it sees.
+// generator draws random commands that are mostly valid for the current state.
 type player struct {
 	*rapid.T
 	w     *world
 	boots int
-	ends  map[[2]uint64]int // ends seen in the outbox by job and attempt
-	seen  uint64            // outbox numbers looked at
+	ends  map[[2]uint64]int // number of outbox records per job and attempt
+	seen  uint64            // next outbox number to check
 }
 
-// TestRandomCommands plays random commands and checks after each one that no
-// resource is promised twice and every end is recorded once; at the end, that
-// the log gives the same state with restores in between and with other entries.
+// TestRandomCommands applies random commands and checks after each that no resource is allocated
+// twice and no end is recorded twice. It then checks that replaying the log, with restores in
+// between, yields the same state.
 func TestRandomCommands(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		p := &player{T: rt, w: newWorld(rt), ends: map[[2]uint64]int{}, seen: 1}
@@ -214,7 +214,9 @@ func (p *player) updateAny() Command {
 	case 5:
 		for j := range p.w.m.Snapshot().Holding() {
 			if p.pick("this one", 2) == 0 {
-				c.Target, c.Keep, c.Split = Target{Job: j.ID}, nil, p.pick("split", 2) == 0
+				c.Target = Target{Job: j.ID}
+				c.Keep = nil
+				c.Split = p.pick("split", 2) == 0
 				for _, s := range j.Alloc.Nodes {
 					if p.pick("kept", 3) > 0 {
 						c.Keep = append(c.Keep, s.Node)
@@ -271,7 +273,7 @@ func (p *player) nodeCmd() Command {
 	return &NodeAdmin{Names: []string{name}, State: []string{"DOWN", "DRAIN", "RESUME", "CANCEL_REBOOT"}[p.pick("state", 4)]}
 }
 
-// trustCmd makes, uses and drops tokens, and revokes.
+// trustCmd returns a command that creates, uses or deletes a token, or revokes certificates.
 func (p *player) trustCmd() Command {
 	id := uint64(1 + p.pick("token", 3))
 	name := []string{"n1", "n2"}[p.pick("name", 2)]
@@ -328,7 +330,7 @@ func (p *player) housekeeping() Command {
 	return &Tick{}
 }
 
-// configureCmd takes nodes away, or brings them back, in this shape or that.
+// configureCmd returns a Configure that removes, restores or reshapes nodes.
 func (p *player) configureCmd() Command {
 	c := &Configure{Cluster: testCluster([]string{"n1", "n2", "n3", "n4"}[:2+p.pick("nodes", 3)]...), Force: p.pick("force", 2) == 0}
 	for i := range c.Cluster.Nodes {
@@ -346,7 +348,7 @@ func (p *player) configureCmd() Command {
 	return c
 }
 
-// mailCmd strikes off some mails, or makes some about limits due.
+// mailCmd returns a command that acknowledges queued mails or queues time limit mails.
 func (p *player) mailCmd() Command {
 	done := &MailDone{}
 	for n := range p.w.m.Snapshot().Mails() {
@@ -360,12 +362,12 @@ func (p *player) mailCmd() Command {
 	return &MailDue{List: []LimitMail{{Job: p.anyJob(), Events: uint32(p.pick("events", 1<<11))}}}
 }
 
-// checkEnds counts each new record of the outbox.
+// checkEnds checks the new job records in the outbox and counts them.
 func (p *player) checkEnds() {
 	for n, j := range p.w.m.Snapshot().OutboxJobs(p.seen) {
 		p.seen = n + 1
 		if j.Flags&job.Resizing != 0 {
-			continue // it went on, smaller
+			continue // the job shrank but did not end
 		}
 		k := [2]uint64{uint64(j.ID), uint64(j.Attempt)}
 		p.ends[k]++
@@ -378,7 +380,7 @@ func (p *player) checkEnds() {
 	}
 }
 
-// checkTerminal: every attempt that is over, of jobs in memory, was recorded.
+// checkTerminal checks that every finished attempt of the jobs in memory was recorded once.
 func (p *player) checkTerminal() {
 	for j := range p.w.m.Snapshot().Jobs() {
 		over := j.Attempt
@@ -387,14 +389,14 @@ func (p *player) checkTerminal() {
 		}
 		for a := range over {
 			if p.ends[[2]uint64{uint64(j.ID), uint64(a)}] != 1 {
-				p.Fatalf("attempt %d of job %d is over and was not recorded: %+v", a, j.ID, j)
+				p.Fatalf("attempt %d of job %d finished but was not recorded: %+v", a, j.ID, j)
 			}
 		}
 	}
 }
 
-// replay applies the log again, with restores in between, and with each entry
-// cut into one for each command.
+// replay applies the log to a new machine, restoring it from a snapshot file at random points, and
+// checks that it reaches the same state.
 func (p *player) replay() {
 	want := snapshot(p, p.w.m.Snapshot())
 	m := New()
@@ -413,12 +415,13 @@ func (p *player) replay() {
 		}
 	}
 	if !bytes.Equal(want, snapshot(p, m.Snapshot())) {
-		p.Fatalf("the log replayed with restores gives another snapshot")
+		p.Fatalf("replaying the log with restores produced a different snapshot")
 	}
 	sameRoots(p, p.w.m.Snapshot(), m.Snapshot())
 }
 
-// Commands give the same state in one entry or in many of the same time.
+// Commands yield the same state whether they are applied in one entry or in several with the same
+// timestamp.
 func TestEntriesMayBeCutAnyhow(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		p := &player{T: rt, w: newWorld(rt)}

@@ -7,8 +7,7 @@ import (
 	"muster/partition"
 )
 
-// reboot notes which nodes are to boot anew, or what became of those that were to.
-func (m *Machine) reboot(c *Reboot) Result {
+func (c *Reboot) apply(m *Machine) Result {
 	for _, name := range c.Names {
 		if m.work.NodeNamed(name) == nil {
 			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
@@ -33,13 +32,13 @@ func (m *Machine) reboot(c *Reboot) Result {
 	return Result{}
 }
 
-// Reboots tells whether a node can be asked to boot anew: not while it is to already,
-// unless that is done by force.
+// CanReboot reports whether a reboot of the node may be requested. FUTURE nodes cannot be
+// rebooted, and a node with a reboot already requested or issued requires force.
 func Reboots(n *partition.Node, force bool) bool {
 	return n.State != partition.NodeFuture && (force || n.Admin&(partition.NodeRebootRequested|partition.NodeRebootIssued) == 0)
 }
 
-// askReboot marks a node, to boot once no job is on it; by force its jobs end.
+// requestReboot marks a node to be rebooted once it is idle. With Force, its jobs are ended.
 func (m *Machine) askReboot(n *partition.Node, c *Reboot) {
 	n.Admin = n.Admin&^partition.NodeRebootIssued | partition.NodeRebootRequested
 	n.Reboot = partition.Reboot{Resume: c.Resume, Down: c.Down, Drained: n.Reboot.Drained}
@@ -62,7 +61,8 @@ func (m *Machine) askReboot(n *partition.Node, c *Reboot) {
 	}
 }
 
-// issueReboot takes a node without jobs out of service: its daemon is told to boot it.
+// issueReboot sets an idle node DOWN and marks its reboot as issued, which makes its noded reboot
+// it.
 func (m *Machine) issueReboot(n partition.Node) {
 	n.Admin = n.Admin&^(partition.NodeRebootRequested|partition.NodeLost) | partition.NodeRebootIssued
 	n.State = partition.NodeDown
@@ -71,7 +71,7 @@ func (m *Machine) issueReboot(n partition.Node) {
 	m.putNode(n)
 }
 
-// rebootLate gives up a node that has not come back in time.
+// failReboot sets a node DOWN that did not come back from a reboot in time, and evicts its jobs.
 func (m *Machine) rebootLate(n partition.Node) {
 	n.Admin &^= partition.NodeRebootIssued
 	n.State = partition.NodeDown
@@ -81,7 +81,7 @@ func (m *Machine) rebootLate(n partition.Node) {
 	m.loseNode(&n, true)
 }
 
-// rebooted is what follows when a node registers with another boot.
+// completeReboot finishes a requested or issued reboot when the node registers with a new boot ID.
 func (m *Machine) rebooted(n *partition.Node) {
 	const reboot = partition.NodeRebootRequested | partition.NodeRebootIssued
 	if n.Admin&reboot == 0 {
@@ -106,13 +106,14 @@ func (m *Machine) rebooted(n *partition.Node) {
 	}
 }
 
-// cancelReboot takes a request back that the node has not been told of.
+// cancelReboot withdraws a reboot request that has not been issued yet. It returns an error text,
+// or "" on success.
 func (m *Machine) cancelReboot(n *partition.Node) string {
 	switch {
 	case n.Admin&partition.NodeRebootIssued != 0:
 		return "Reboot already in progress"
 	case n.Admin&partition.NodeRebootRequested == 0:
-		return "Invalid node state specified" // Slurm's words: there is nothing to take back
+		return "Invalid node state specified" // Slurm's text when no reboot is pending
 	}
 	n.Admin &^= partition.NodeRebootRequested
 	if n.Reboot.Drained {
@@ -123,7 +124,7 @@ func (m *Machine) cancelReboot(n *partition.Node) string {
 	return ""
 }
 
-// addReason puts a text behind the reason of a node, as Slurm does.
+// appendNodeReason appends text to a node's reason, as Slurm does.
 func (m *Machine) addReason(n *partition.Node, text string) {
 	switch {
 	case strings.HasSuffix(n.Reason, text):
@@ -134,8 +135,8 @@ func (m *Machine) addReason(n *partition.Node, text string) {
 	m.nodeReason(n, text, "slurm")
 }
 
-// bootFor has the nodes of a job that starts boot anew (sbatch(1), --reboot). They are
-// still its own; it runs when all are back.
+// rebootForJob issues a reboot of the nodes of a starting job (sbatch(1), --reboot). The nodes
+// stay allocated to the job, which runs once all are back.
 func (m *Machine) bootFor(r *jobRow) {
 	for i := range r.Alloc.Nodes {
 		n := *m.work.Node(r.Alloc.Nodes[i].Node)

@@ -14,23 +14,23 @@ import (
 	"pgregory.net/rapid"
 )
 
-// recordings are logs of all cluster versions so far, each stream with the hash
-// that it came to.
+// recordings matches the recorded logs of all cluster versions. Each stream in them is stored with
+// its final state hash.
 const recordings = "../test/recorded/version-*.log"
 
-// thisVersion is the recording that is made by MUSTER_GENERATE=1. Before a version
-// is released its recording may be made anew; after that never: what changes Apply
-// is switched by the cluster version, and gets a recording of its own.
+// currentRecording is the file that MUSTER_GENERATE=1 writes. It may be regenerated only until its
+// cluster version is released. After that, any change to Apply needs a new cluster version with
+// its own recording.
 const thisVersion = "../test/recorded/version-1.log"
 
-// stream is the entries of one log and the hash after the last.
+// stream is a sequence of log entries and the state hash after the last one.
 type stream struct {
 	entries [][]byte
 	hash    Hash
 }
 
-// streams are logs that have something of everything: one by hand, and random ones
-// from fixed seeds.
+// generateStreams returns the logs to record: one written by hand and several random ones from
+// fixed seeds.
 func streams(t *testing.T) []stream {
 	w := richWorld(t)
 	out := []stream{{w.log, w.m.Snapshot().Hash()}}
@@ -82,19 +82,19 @@ func readStreams(path string) ([]stream, error) {
 		for range number() {
 			e := make([]byte, min(number(), uint64(r.Len())))
 			if _, e2 := io.ReadFull(r, e); e2 != nil || err != nil {
-				return nil, fmt.Errorf("%s is cut: %w", path, err)
+				return nil, fmt.Errorf("%s is truncated: %w", path, err)
 			}
 			s.entries = append(s.entries, e)
 		}
 		if _, err := io.ReadFull(r, s.hash[:]); err != nil {
-			return nil, fmt.Errorf("%s is cut: %w", path, err)
+			return nil, fmt.Errorf("%s is truncated: %w", path, err)
 		}
 		out = append(out, s)
 	}
 	return out, err
 }
 
-// replayed is the machine after all entries of a stream.
+// replayStream returns a new machine with all entries of s applied.
 func replayed(t *testing.T, s stream) *Machine {
 	t.Helper()
 	m := New()
@@ -135,10 +135,10 @@ func TestRecordedLogsGiveTheirHash(t *testing.T) {
 		for i, s := range list {
 			m := replayed(t, s)
 			if got := m.Snapshot().Hash(); got != s.hash {
-				t.Errorf("%s, stream %d: the hash is %x, recorded was %x. Apply does something else than it did: switch that by the cluster version. (As long as the version is not released, record anew: make generate)", path, i, got, s.hash)
+				t.Errorf("%s, stream %d: hash = %x, want the recorded %x. The behavior of Apply has changed; gate the change on the cluster version or, if that version is unreleased, run make generate", path, i, got, s.hash)
 			}
 			if again := restored(t, snapshot(t, m.Snapshot())); again.Snapshot().Hash() != s.hash {
-				t.Errorf("%s, stream %d: a snapshot gives another hash", path, i)
+				t.Errorf("%s, stream %d: hash changed after restore", path, i)
 			}
 		}
 	}
@@ -146,9 +146,8 @@ func TestRecordedLogsGiveTheirHash(t *testing.T) {
 
 const replayVariable = "MUSTER_REPLAY"
 
-// The recorded logs come to the same state, the same snapshot bytes and the same restored state in processes
-// of other processor counts, time zones, time zone files, languages and garbage
-// collection.
+// The recorded logs yield the same hashes and snapshot files regardless of GOMAXPROCS, time zone,
+// time zone database, locale and garbage collector settings.
 func TestSurroundingsChangeNoState(t *testing.T) {
 	if os.Getenv(replayVariable) != "" {
 		for _, s := range recorded(t)[thisVersion] {
@@ -174,8 +173,8 @@ func TestSurroundingsChangeNoState(t *testing.T) {
 	}
 }
 
-// hashesOf has a test program of this package replay the recorded logs, and gives the
-// hashes that it prints.
+// replayInSubprocess runs a test binary of this package to replay the recorded logs, and returns
+// the hashes that it prints.
 func hashesOf(t *testing.T, program string, env ...string) string {
 	t.Helper()
 	cmd := exec.Command(program, "-test.run=^TestSurroundingsChangeNoState$")

@@ -7,8 +7,8 @@ import (
 	"muster/job"
 )
 
-// recount brings what jobs hold, of nodes and of licences, from one record of a
-// job to the next. Either may be nil.
+// updateAllocated updates the allocated node resources and licenses when record old is replaced by
+// updated. Either may be nil.
 func (t *tables) recount(old, now *job.Job) {
 	var before, after *job.Allocation
 	if old != nil {
@@ -39,8 +39,8 @@ func (t *tables) recount(old, now *job.Job) {
 	}
 }
 
-// onlyIn yields the shares that a holds and b does not, or not in the same way. A job keeps the order of
-// its nodes, so shares are compared place by place.
+// sharesOnlyIn yields the unreleased shares of a that b does not hold in the same way. A job never
+// reorders its nodes, so shares are compared by position.
 func onlyIn(a, b *job.Allocation) func(yield func(*job.Share) bool) {
 	return func(yield func(*job.Share) bool) {
 		if a == nil {
@@ -48,7 +48,7 @@ func onlyIn(a, b *job.Allocation) func(yield func(*job.Share) bool) {
 		}
 		for i := range a.Nodes {
 			s := &a.Nodes[i]
-			if s.Released || b != nil && i < len(b.Nodes) && b.Nodes[i].Node == s.Node && !b.Nodes[i].Released && b.Nodes[i].Parked == s.Parked {
+			if s.Released || holdsShareAt(b, i, s) {
 				continue
 			}
 			if !yield(s) {
@@ -58,7 +58,16 @@ func onlyIn(a, b *job.Allocation) func(yield func(*job.Share) bool) {
 	}
 }
 
-// occupy adds a share of a job in a partition to what is held of its node.
+// holdsShareAt reports whether the share at index i of a holds the same resources as s.
+func holdsShareAt(a *job.Allocation, i int, s *job.Share) bool {
+	if a == nil || i >= len(a.Nodes) {
+		return false
+	}
+	other := &a.Nodes[i]
+	return other.Node == s.Node && !other.Released && other.Parked == s.Parked
+}
+
+// addShare adds the share of a job in partition part to the NodeUse of its node.
 func (t *tables) occupy(s *job.Share, part string) {
 	u := t.editUse(s.Node)
 	u.Jobs++
@@ -80,7 +89,7 @@ func (t *tables) occupy(s *job.Share, part string) {
 	t.work.uses.Set(t.epoch, uint64(s.Node), u)
 }
 
-// release takes a share off what is held of its node.
+// removeShare reverses addShare.
 func (t *tables) release(s *job.Share, part string) {
 	u := t.editUse(s.Node)
 	u.Jobs--
@@ -106,7 +115,8 @@ func (t *tables) release(s *job.Share, part string) {
 	t.work.uses.Set(t.epoch, uint64(s.Node), u)
 }
 
-// editUse is the use of a node for a change: a copy, unless it was made since the last root.
+// editUse returns a mutable NodeUse for a node. It copies the existing value unless that was
+// created in the current epoch.
 func (t *tables) editUse(id job.NodeID) *NodeUse {
 	old := t.work.uses.Get(uint64(id))
 	if old != nil && old.made == t.epoch {
@@ -129,7 +139,8 @@ func (t *tables) editUse(id job.NodeID) *NodeUse {
 	return u
 }
 
-// device finds the place of a kind of device in the sorted list.
+// findGres returns the index of a GRES in the sorted list, or the index to insert it at, and
+// whether it was found.
 func (u *NodeUse) device(name, typ string) (int, bool) {
 	return slices.BinarySearchFunc(u.Devices, DeviceUse{Name: name, Type: typ}, func(a, b DeviceUse) int {
 		if c := strings.Compare(a.Name, b.Name); c != 0 {
@@ -139,7 +150,7 @@ func (u *NodeUse) device(name, typ string) (int, bool) {
 	})
 }
 
-// countLicenses adds licences to those in use, or takes them off.
+// countLicenses adds licenses to those in use, or subtracts them if add is false.
 func (t *tables) countLicenses(list []job.License, add bool) {
 	for _, l := range list {
 		next := slices.Clone(t.work.licenses)
@@ -159,7 +170,8 @@ func (t *tables) countLicenses(list []job.License, add bool) {
 	}
 }
 
-// recountArray brings the counts of an array from one row of it to the next.
+// updateArrayCounts updates an array's task counts when row old is replaced by updated. Either may
+// be nil.
 func (t *tables) recountArray(old, now *jobRow) {
 	r := now
 	if r == nil {
@@ -192,16 +204,16 @@ func (t *tables) recountArray(old, now *jobRow) {
 	t.work.arrays.Set(t.epoch, uint64(u.ID), next)
 }
 
-// tasks is the number of tasks in memory.
+// total returns the number of tasks in memory.
 func (u *ArrayUse) tasks() uint32 { return u.Waiting + u.Active + u.Good + u.Bad }
 
-// over tells whether there are tasks and nothing more happens to any.
+// isFinished reports whether the array has tasks and all of them are terminal.
 func (u *ArrayUse) over() bool { return u.Waiting+u.Active == 0 && u.Good+u.Bad > 0 }
 
-// finished is the entry in byFinish of an array that is over.
+// finishKey returns the byFinish key of a finished array.
 func (u *ArrayUse) finished() key { return key{uint64(u.LastEnd), uint64(u.ID)} }
 
-// class is the count that a record belongs to.
+// counterFor returns the counter that a record of the array contributes to.
 func (u *ArrayUse) class(j *job.Job) *uint32 {
 	switch {
 	case j.State == job.Pending:
@@ -214,7 +226,8 @@ func (u *ArrayUse) class(j *job.Job) *uint32 {
 	return &u.Bad
 }
 
-// refinish keeps byFinish for a plain job. Of an array see recountArray.
+// updateFinishIndex maintains byFinish for jobs outside arrays. updateArrayCounts does so for
+// arrays.
 func (t *tables) refinish(old, now *job.Job) {
 	if old != nil {
 		if e, was := finished(old); was {

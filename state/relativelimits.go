@@ -8,18 +8,19 @@ import (
 	"muster/partition"
 )
 
-// relativeBook is the book with the limits of QOS that are percentages worked out, when
-// somebody first asks. Roots share it until the book, a partition or the size of a node
-// changes, so that all of them would come to the same.
+// absoluteLimitsCache holds the registry with relative QOS limits (percentages) converted to
+// absolute values. It is computed on first use and shared by snapshots until the registry, a
+// partition or the size of a node changes.
 type relativeBook struct {
 	once     sync.Once
 	registry *accounting.Registry
 }
 
-// renewRelative lets these limits follow from what is known now.
+// invalidateAbsoluteLimits discards the cached absolute limits.
 func (t *tables) renewRelative() { t.work.relative = &relativeBook{} }
 
-// limits is the book by which jobs are judged.
+// effectiveRegistry returns the registry that limits are enforced from, in which all limits are
+// absolute.
 func (r *Snapshot) limits() *accounting.Registry {
 	if !r.registry.Relative() {
 		return r.registry
@@ -29,8 +30,9 @@ func (r *Snapshot) limits() *accounting.Registry {
 	return c.registry
 }
 
-// wholeOf is what the limits of a QOS are parts of: the nodes of the partition that has it,
-// else the cluster. Billing counts as CPUs do.
+// relativeLimitBase returns the TRES that the relative limits of a QOS refer to: those of the
+// partition that uses the QOS, or else of the whole cluster. Billing is taken to equal the CPU
+// count.
 func (r *Snapshot) wholeOf(qos string) accounting.Amounts {
 	nodes := r.order
 	for _, p := range r.partitions {

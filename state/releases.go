@@ -7,30 +7,33 @@ import (
 	"muster/partition"
 )
 
-// When a job has ended, each of its nodes reports that it is free. A new record for each report would cost the
-// square of the number of nodes: seconds for thousands, in which the controller does nothing else. So such reports
-// that follow each other in an entry are gathered, and each job gets one new record for them. The state is then just
-// what it would be had they been applied one by one. The same goes for nodes that say that they have staged a job's
-// data, and for those that one command takes away from it.
+// When a job ends, each of its nodes reports its release separately. Storing a new job record for
+// every report would take time quadratic in the number of nodes, which stalls the controller for
+// seconds on jobs with thousands of nodes. Consecutive reports in an entry are therefore batched
+// into one new record per job. The resulting state is the same as if they had been applied one by
+// one. Stage-in reports, and nodes that one command removes from a job, are batched likewise.
 
-// fewShares is the number of nodes up to which gathering saves nothing.
+// maxUnbatchedShares is the job size, in nodes, up to which batching saves nothing.
 const fewShares = 3
 
-// mostGathered bounds the jobs that reports are gathered for at a time, since they are searched one by one.
+// maxBatchedJobs bounds the number of jobs in a batch, which is searched linearly.
 const mostGathered = 64
 
-// releasing is the next allocation of a job.
+// batchedAlloc accumulates the batched changes to one job's allocation.
 type releasing struct {
 	job   job.ID
-	alloc *job.Allocation // a copy that no record has yet
-	left  int             // shares that are not released
+	alloc *job.Allocation // private copy that no record refers to yet
+	left  int             // number of unreleased shares
 }
 
-// gather takes in a report that changes no more of a job than one share. It is false for any other, which must be
-// applied after putGathered.
+// tryBatchReport batches a report that affects only one share of a job. It returns false for any
+// other report, which the caller must apply after flushBatched.
 func (m *Machine) gather(c *Report) bool {
 	j := m.work.Job(c.Job)
-	if j == nil || j.Attempt != c.Attempt || j.Alloc == nil || len(j.Alloc.Nodes) <= fewShares {
+	if j == nil || j.Attempt != c.Attempt {
+		return false
+	}
+	if j.Alloc == nil || len(j.Alloc.Nodes) <= fewShares {
 		return false
 	}
 	n := m.work.NodeNamed(c.Node)
@@ -43,18 +46,22 @@ func (m *Machine) gather(c *Report) bool {
 	return m.gatherRelease(j, n, c)
 }
 
-// completing tells whether a job has ended and waits for its nodes.
+// isCompleting reports whether a job has ended and is waiting for its nodes to clean up.
 func completing(j *job.Job) bool { return !j.State.Active() && j.Flags&job.Completing != 0 }
 
-// gatherRelease is gather for a node of a completing job, but not for its last one or the end of its script.
+// tryBatchRelease batches a report for a completing job, unless it comes from the job's last node
+// or reports the exit of the batch script.
 func (m *Machine) gatherRelease(j *job.Job, n *partition.Node, c *Report) bool {
 	script := c.Ended && (j.Alloc.BatchNode == n.ID || j.Alloc.BatchNode == 0)
-	if !completing(j) || script || c.Joules > 0 && m.roundsUsage(j) {
+	roundsEnergy := c.Joules > 0 && m.roundsUsage(j)
+	if !completing(j) || script || roundsEnergy {
 		return false
 	}
 	r := m.releasingOf(j)
 	s := r.shareOn(n.ID)
-	if s == nil || s.Released || s.Leaving || r.left == 1 || r.alloc.Joules+c.Joules < c.Joules {
+	isHeld := s != nil && !s.Released && !s.Leaving
+	overflows := r.alloc.Joules+c.Joules < c.Joules
+	if !isHeld || r.left == 1 || overflows {
 		return false
 	}
 	if c.Drain != "" {
@@ -68,9 +75,12 @@ func (m *Machine) gatherRelease(j *job.Job, n *partition.Node, c *Report) bool {
 	return true
 }
 
-// gatherStaged is gather for a node that has the data of a job while others still copy it.
+// tryBatchStaged batches a stage-in report, provided that other nodes of the job are still
+// staging.
 func (m *Machine) gatherStaged(j *job.Job, n *partition.Node, c *Report) bool {
-	if !j.State.Active() || j.Alloc.Booting || c.Ended || c.Failed || c.TimedOut || c.Released || c.Drain != "" {
+	reportsEnd := c.Ended || c.Failed || c.TimedOut || c.Released
+	isRunning := j.State.Active() && !j.Alloc.Booting
+	if !isRunning || reportsEnd || c.Drain != "" {
 		return false
 	}
 	r := m.releasingOf(j)
@@ -82,8 +92,8 @@ func (m *Machine) gatherStaged(j *job.Job, n *partition.Node, c *Report) bool {
 	return true
 }
 
-// gatherLoss is loseShare for a node of a completing job, but not for its last one. If it is false, loseShare must
-// be called after putGathered.
+// tryBatchLoss is the batched form of loseShare for any but the last node of a completing job. If
+// it returns false, the caller must call flushBatched and then loseShare.
 func (m *Machine) gatherLoss(j *job.Job, n *partition.Node, gone bool) bool {
 	if !completing(j) || j.Alloc.Booting || len(j.Alloc.Nodes) <= fewShares {
 		return false
@@ -91,7 +101,7 @@ func (m *Machine) gatherLoss(j *job.Job, n *partition.Node, gone bool) bool {
 	r := m.releasingOf(j)
 	s := r.shareOn(n.ID)
 	switch {
-	case !gone, s.Released: // released: the command names the node twice
+	case !gone, s.Released: // already released if the command names the node twice
 		return true
 	case s.Leaving, r.left == 1:
 		return false
@@ -101,7 +111,8 @@ func (m *Machine) gatherLoss(j *job.Job, n *partition.Node, gone bool) bool {
 	return true
 }
 
-// roundsUsage tells whether what a job is charged for a sum may differ from the sum of its charges.
+// roundsUsage reports whether the job's QOS has a fractional usage factor, in which case charging
+// a sum can round differently from charging its parts.
 func (m *Machine) roundsUsage(j *job.Job) bool {
 	q := m.work.registry.QOSNamed(j.QOS)
 	if q == nil {
@@ -111,7 +122,7 @@ func (m *Machine) roundsUsage(j *job.Job) bool {
 	return set && factor%1000 != 0
 }
 
-// releasingOf is what is gathered for a job; it begins that if need be.
+// batchFor returns the batched allocation of a job, creating it if necessary.
 func (m *Machine) releasingOf(j *job.Job) *releasing {
 	for i := range m.gathered {
 		if m.gathered[i].job == j.ID {
@@ -127,7 +138,7 @@ func (m *Machine) releasingOf(j *job.Job) *releasing {
 	return &m.gathered[len(m.gathered)-1]
 }
 
-// shareOn finds the share of a node, nil if there is none.
+// shareOn returns the share on the given node, or nil if there is none.
 func (r *releasing) shareOn(id job.NodeID) *job.Share {
 	if at := r.alloc.OnNode(id); at >= 0 {
 		return &r.alloc.Nodes[at]
@@ -135,7 +146,7 @@ func (r *releasing) shareOn(id job.NodeID) *job.Share {
 	return nil
 }
 
-// putGathered gives the jobs their new records.
+// flushBatched stores a new record for each job in the batch and empties the batch.
 func (m *Machine) putGathered() {
 	for _, g := range m.gathered {
 		r := m.edit(g.job)

@@ -6,11 +6,11 @@ import (
 	"muster/job"
 )
 
-// SetTimeLimits gives waiting jobs that asked for no time limit the one that limits on time allow
-// them since accounts, QOS or partitions changed.
+// SetTimeLimits updates the time limits of pending jobs that did not request one, after a change
+// to accounts, QOS or partitions has changed their default.
 type SetTimeLimits struct{ List []NewLimit }
 
-// NewLimit is that of one job; 0: its partition's default.
+// JobTimeLimit is the new time limit of a job. A Limit of 0 selects the partition's default.
 type NewLimit struct {
 	Job   job.ID
 	Limit job.Minutes
@@ -28,8 +28,9 @@ func (n *NewLimit) Code(c *wire.Coder) {
 	wire.Uint(c, 2, &n.Limit)
 }
 
-// DefaultLimit is the time limit of a job that names none, if limits on time hold for it and
-// no partition has a default; else 0.
+// DefaultTimeLimit returns the time limit that the accounting rules give a job that requests none.
+// It returns 0 if no accounting limit on time applies or one of the job's partitions has a default
+// time.
 func (r *Snapshot) DefaultLimit(rules *accounting.Rules, q *job.Request, k accounting.LimitRequest) job.Minutes {
 	least := job.Minutes(0)
 	longest := job.Unlimited
@@ -48,8 +49,8 @@ func (r *Snapshot) DefaultLimit(rules *accounting.Rules, q *job.Request, k accou
 	return min(least, longest)
 }
 
-// Limits lists the waiting jobs whose time limit is another than that of a job like them
-// that is submitted now.
+// OutdatedTimeLimits returns new limits for the pending jobs whose default time limit differs from
+// the one they would get if submitted now.
 func (r *Snapshot) Limits() []NewLimit {
 	rules := r.Rules()
 	if !rules.Limits {
@@ -58,8 +59,8 @@ func (r *Snapshot) Limits() []NewLimit {
 	var out []NewLimit
 	for j := range r.Waiting() {
 		t := &j.Request.Timing
-		if t.Limit != 0 && !t.ByPolicy {
-			continue // it named one
+		if hasExplicitLimit(j.Request) {
+			continue
 		}
 		k := accounting.LimitRequest{Account: j.Account, User: j.Owner.User, QOS: j.QOS, Want: accounting.AskedBy(j.Request)}
 		if n := r.DefaultLimit(rules, j.Request, k); n != t.Limit {
@@ -69,11 +70,15 @@ func (r *Snapshot) Limits() []NewLimit {
 	return out
 }
 
-func (m *Machine) relimit(c *SetTimeLimits) Result {
+// hasExplicitLimit reports whether the time limit was requested rather than derived from
+// accounting limits.
+func hasExplicitLimit(q *job.Request) bool { return q.Timing.Limit != 0 && !q.Timing.ByPolicy }
+
+func (c *SetTimeLimits) apply(m *Machine) Result {
 	res := Result{}
 	for _, n := range c.List {
 		r := m.edit(n.Job)
-		if r == nil || r.State != job.Pending || r.Request.Timing.Limit != 0 && !r.Request.Timing.ByPolicy {
+		if r == nil || r.State != job.Pending || hasExplicitLimit(r.Request) {
 			res.Skipped = append(res.Skipped, Skip{Job: n.Job, Code: WrongState, Text: "not waiting, or with a limit of its own"})
 			continue
 		}

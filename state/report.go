@@ -8,16 +8,15 @@ import (
 	"muster/partition"
 )
 
-// maxLaunches is how often in a row a job may fail to be launched before it is
-// held for somebody to look at.
+// maxLaunchFailures is the number of consecutive launch failures after which a job is held.
 const maxLaunches = 3
 
-// oomSignal is what Slurm's exit codes say for a job that ran out of memory: 0:125.
+// oomSignal is the signal number in Slurm's exit code for a job that ran out of memory (0:125).
 const oomSignal = 125
 
-// report takes in what a node says about an attempt. What does not belong to the
-// present attempt and boot changes nothing.
-func (m *Machine) report(c *Report) Result {
+// apply processes the report. A report about an earlier attempt or an earlier boot of the node
+// changes nothing.
+func (c *Report) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	n := m.work.NodeNamed(c.Node)
 	switch {
@@ -42,7 +41,7 @@ func (m *Machine) report(c *Report) Result {
 	case r.State.Active() && !r.Alloc.Nodes[at].Leaving:
 		m.takeEnd(r, c, batch)
 	case r.Cancel != nil && c.Ended && batch:
-		r.returned(c.Result) // it was ended before, which decides over the state
+		r.returned(c.Result) // the earlier termination has already decided the state
 	}
 	switch {
 	case c.Released || c.Failed:
@@ -60,8 +59,8 @@ func (m *Machine) report(c *Report) Result {
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
-// drainItself takes a node out of service that says that its prolog or epilog
-// failed (slurm.conf(5), Prolog and Epilog). What an admin has said of it stays.
+// drainAfterFailure drains a node whose prolog or epilog failed (slurm.conf(5), Prolog and
+// Epilog). A node that is already drained keeps its reason.
 func (m *Machine) drainItself(old *partition.Node, why string) {
 	if old.Admin&partition.NodeDrain != 0 {
 		return
@@ -72,7 +71,8 @@ func (m *Machine) drainItself(old *partition.Node, why string) {
 	m.putNode(n)
 }
 
-// takeEnd sets how an active job ended, if the report says that it did.
+// endFromReport ends an active attempt if the report says that it has ended. batch is set if the
+// report comes from the node that runs the batch script.
 func (m *Machine) takeEnd(r *jobRow, c *Report, batch bool) {
 	at := c.At
 	if latest := max(m.work.now, c.Latest); at < r.Times.Start || at > latest {
@@ -86,13 +86,13 @@ func (m *Machine) takeEnd(r *jobRow, c *Report, batch bool) {
 	case c.TimedOut && !c.Ended && !c.Released:
 		m.timedOut(r, at)
 	case c.Released && (batch || r.Alloc.Unreleased() == 1):
-		// Nothing is left and nobody saw how it ended: not a success.
+		// Everything is cleaned up but no exit status was seen, so this cannot count as success.
 		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
 	}
 }
 
-// timedOut ends an attempt whose time is over: its node has begun to end it, and says later
-// what the script returned.
+// endTimedOut ends an attempt that its node has started to kill for exceeding the time limit. The
+// node reports the script's exit status later.
 func (m *Machine) timedOut(r *jobRow, at job.Time) {
 	if r.Cancel == nil {
 		r.Cancel = &job.Cancel{At: m.work.now, To: job.Timeout, Reason: job.ReasonTimeLimit}
@@ -100,8 +100,8 @@ func (m *Machine) timedOut(r *jobRow, at job.Time) {
 	}
 }
 
-// exited works out the state from how the batch script ended. A committed wish
-// for the end decides over what the script returned.
+// endExited ends an attempt with the state implied by the batch script's exit status. A committed
+// termination request takes precedence.
 func (m *Machine) exited(r *jobRow, c *Report, at job.Time) {
 	state, reason := job.Completed, job.ReasonNone
 	res := c.Result
@@ -126,7 +126,8 @@ func (m *Machine) exited(r *jobRow, c *Report, at job.Time) {
 	r.returned(res)
 }
 
-// returned notes what the script of an attempt that has ended returned and used.
+// setScriptResult stores the exit status and usage of the batch script of an ended attempt,
+// keeping the other fields of its result.
 func (r *jobRow) returned(res job.Result) {
 	res.By = r.End.By
 	res.ByUser = r.End.ByUser
@@ -136,11 +137,11 @@ func (r *jobRow) returned(res job.Result) {
 	r.End = res
 }
 
-// launchFailed ends an attempt that did not come to run. A batch job tries
-// again, and after some tries is held; another one has failed.
+// endLaunchFailed ends an attempt that could not be launched. A requeueable job is requeued, and
+// held after maxLaunchFailures attempts; any other job fails.
 func (m *Machine) launchFailed(r *jobRow, c *Report, at job.Time) {
 	r.LaunchFails = min(r.LaunchFails+1, maxLaunches)
-	if c.Drain != "" { // by the prolog: it is held at once
+	if c.Drain != "" { // the prolog failed, so hold the job at once
 		r.LaunchFails = maxLaunches
 	}
 	r.Detail = c.Detail
@@ -153,13 +154,14 @@ func (m *Machine) launchFailed(r *jobRow, c *Report, at job.Time) {
 	r.End.ExitCode = 1
 }
 
+// requeueFlags are the flags that send an ended job back to the queue.
 const requeueFlags = job.Requeued | job.RequeueHold | job.SpecialExit
 
-// requeueable tells whether a job may go back to the queue by itself.
+// isRequeueable reports whether a job may be requeued automatically.
 func requeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Interactive }
 
-// endAttempt sets the final state of an active row: what a committed wish says,
-// else the given one. The caller finishes the row.
+// endAttempt sets the end state of an active row: the one in its termination request if it has
+// one, otherwise the given state. The caller must then call finish.
 func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at job.Time) {
 	r.End = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
@@ -182,8 +184,8 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	deriveExit(r)
 }
 
-// releaseShare copies an allocation with one share released, or without it if the job
-// has given it back.
+// releaseShare returns a copy of a with the share at the given index released. A share that the
+// job is leaving is removed instead.
 func releaseShare(a *job.Allocation, at int) *job.Allocation {
 	next := *a
 	next.Nodes = slices.Clone(a.Nodes)

@@ -6,12 +6,11 @@ import (
 	"muster/job"
 )
 
-// requeue puts running or ended batch jobs back into the queue.
-func (m *Machine) requeue(c *Requeue) Result {
+func (c *Requeue) apply(m *Machine) Result {
 	res := Result{}
 	for _, t := range c.Targets {
 		if j := m.work.Job(t.Job); j != nil && j.Het.Leader != 0 && j.Het.Leader != j.ID {
-			// As in Slurm (ESLURM_NOT_HET_JOB_LEADER): they start together again.
+			// Components must restart together (Slurm's ESLURM_NOT_HET_JOB_LEADER).
 			res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: WrongState, Text: fmt.Sprintf("job %d is a component of job %d, which is requeued as a whole", t.Job, j.Het.Leader)})
 			continue
 		}
@@ -58,7 +57,7 @@ func (m *Machine) requeueOne(r *jobRow, c *Requeue) *Skip {
 	return nil
 }
 
-// notBefore puts off a job's next start.
+// deferBegin raises the job's begin time to begin if that is later.
 func notBefore(r *jobRow, begin job.Time) {
 	if begin > r.Request.Timing.Begin {
 		req := *r.Request
@@ -67,14 +66,13 @@ func notBefore(r *jobRow, begin job.Time) {
 	}
 }
 
-// holdRequeued holds a job that waits already.
+// holdRequeued handles a requeue with hold of a job that is already pending.
 func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
 	r.Held = job.HeldByUser
 	r.Priority = 0
 	r.Detail = "job requeued in held state"
 	if c.Special {
 		r.Flags |= job.SpecialExit
-		r.Detail = "job requeued in held state"
 	}
 	m.putWaiting(r)
 }

@@ -10,8 +10,8 @@ import (
 	"muster/partition"
 )
 
-// dropReserved takes nodes that are gone out of reservations; one that has none left
-// goes with them.
+// pruneReservations removes deleted nodes from the named reservations, and deletes a reservation
+// that has no nodes left.
 func (m *Machine) dropReserved(names []string) {
 	list := slices.Clone(m.work.reservations)
 	for _, name := range names {
@@ -32,7 +32,7 @@ func (m *Machine) dropReserved(names []string) {
 	m.work.reservations = list
 }
 
-// keepKnown leaves a reservation the nodes that there still are, each with its own cores.
+// dropDeletedNodes removes nodes that no longer exist, along with their cores, from a reservation.
 func (m *Machine) keepKnown(v *partition.Reservation) {
 	nodes := v.Nodes
 	cores := v.Cores
@@ -55,8 +55,7 @@ func (m *Machine) keepKnown(v *partition.Reservation) {
 	v.NodeList = hostlist.Compress(names)
 }
 
-// setReservation creates, replaces or deletes a reservation.
-func (m *Machine) setReservation(c *Reservation) Result {
+func (c *Reservation) apply(m *Machine) Result {
 	list := slices.Clone(m.work.reservations)
 	at, found := slices.BinarySearchFunc(list, c.Value.Name, func(v *reservationRow, n string) int { return strings.Compare(v.Name, n) })
 	switch {
@@ -96,7 +95,8 @@ func (m *Machine) setReservation(c *Reservation) Result {
 	return Result{}
 }
 
-// endWithReservation lets an attempt end no later than its reservation.
+// capAtReservationEnd lowers the attempt's LimitEnd to the end of its reservation, if that is
+// earlier.
 func (r *jobRow) endWithReservation() {
 	if r.Alloc == nil || r.Alloc.Until == 0 {
 		return
@@ -106,34 +106,39 @@ func (r *jobRow) endWithReservation() {
 	}
 }
 
-// moveEnds gives the jobs that run in a reservation its new end. Those of an occurrence that is over stay as they are.
+// updateReservationEnd applies a reservation's new end to the jobs running in it. Jobs that
+// started in an occurrence that is already over are not changed.
 func (m *Machine) moveEnds(v *partition.Reservation) {
 	now, until := m.work.now, v.End
 	if !v.Binds() {
 		until = 0
-	} else if v.Start > now { // what is left of this occurrence was skipped
+	} else if v.Start > now { // the rest of the current occurrence was skipped
 		until = now
 	}
 	var ids []job.ID
 	for j := range m.work.Holding() {
-		if a := j.Alloc; a.Reservation == v.Name && a.Until > now && a.Until != until && j.State.Active() {
+		a := j.Alloc
+		inOccurrence := a.Reservation == v.Name && a.Until > now
+		if inOccurrence && a.Until != until && j.State.Active() {
 			ids = append(ids, j.ID)
 		}
 	}
 	for _, id := range ids {
 		r := m.edit(id)
-		if r.Times.LimitEnd == r.Alloc.Until { // else its own limit comes first
+		if r.Times.LimitEnd == r.Alloc.Until { // otherwise the job's own limit expires first
 			r.Times.LimitEnd = limitEnd(r.Times.Start, r.Times.Limit, r.Times.Suspended())
 		}
 		alloc := *r.Alloc
-		alloc.Until, r.Alloc = until, &alloc
+		alloc.Until = until
+		r.Alloc = &alloc
 		r.endWithReservation()
 		m.put(r)
 	}
 }
 
-// orphan takes a reservation that is gone out of the requests of waiting jobs. One that names no other is held
-// until somebody releases it to run anywhere (scontrol(1), NO_HOLD_JOBS_AFTER).
+// detachAndHoldJobs removes a deleted reservation from the requests of pending jobs. A job that
+// requested no other reservation is held, and may run anywhere once released (scontrol(1),
+// NO_HOLD_JOBS_AFTER).
 func (m *Machine) orphan(v *partition.Reservation) {
 	var ids []job.ID
 	for j := range m.work.Waiting() {
@@ -145,7 +150,8 @@ func (m *Machine) orphan(v *partition.Reservation) {
 		r := m.edit(id)
 		req := *r.Request
 		others := slices.DeleteFunc(strings.Split(req.Reservation, ","), func(name string) bool { return name == v.Name })
-		req.Reservation, r.Request = strings.Join(others, ","), &req
+		req.Reservation = strings.Join(others, ",")
+		r.Request = &req
 		if len(others) == 0 && !v.Has(partition.NoHoldJobsAfter) && !r.Held.Is() {
 			r.Held = job.HeldByUser
 			r.Priority = 0
@@ -156,8 +162,8 @@ func (m *Machine) orphan(v *partition.Reservation) {
 	}
 }
 
-// letGo takes a reservation that is gone out of the requests of the jobs that wait
-// for it alone. It is what commands without Hold do.
+// detachJobs removes a deleted reservation from the pending jobs that requested only that one,
+// without holding them. It serves SetReservation commands that do not set HoldJobs.
 func (m *Machine) letGo(name string) {
 	var ids []job.ID
 	for j := range m.work.Waiting() {

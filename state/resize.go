@@ -7,10 +7,9 @@ import (
 	"muster/job"
 )
 
-// giveBack has a running job keep only some of its nodes (scontrol update NumNodes= and
-// ReqNodeList=). A node that it leaves is free once it has reported that nothing of
-// the job is left there. What the job used of it counts until now; with split, what it was
-// until now gets a record of its own.
+// shrinkJob reduces a running job to the nodes in keep (scontrol update NumNodes= or
+// ReqNodeList=). Each other node becomes free once it reports that it has cleaned up, and is
+// charged until now. If split is set, the job's previous size gets its own accounting record.
 func (m *Machine) giveBack(r *jobRow, keep []job.NodeID, split bool) *Skip {
 	if r.State != job.Running || r.Cancel != nil {
 		return skip(r, WrongState, "does not run, or is being ended")
@@ -21,7 +20,8 @@ func (m *Machine) giveBack(r *jobRow, keep []job.NodeID, split bool) *Skip {
 	return nil
 }
 
-// leave has an active job go on without some of its nodes; false: it can't.
+// removeNodes lets an active job continue without the nodes for which leaves returns true. It
+// returns false if that would remove the batch node or all nodes.
 func (m *Machine) leave(r *jobRow, split bool, leaves func(job.NodeID) bool) bool {
 	old := r.Alloc
 	next := *r.Alloc
@@ -32,7 +32,7 @@ func (m *Machine) leave(r *jobRow, split bool, leaves func(job.NodeID) bool) boo
 	for i := range next.Nodes {
 		s := &next.Nodes[i]
 		if s.Released {
-			continue // it was lost before
+			continue // lost earlier
 		}
 		s.Leaving = s.Leaving || leaves(s.Node)
 		if !s.Leaving {
@@ -47,10 +47,10 @@ func (m *Machine) leave(r *jobRow, split bool, leaves func(job.NodeID) bool) boo
 	if p := m.work.Partition(old.Partition); p != nil {
 		accounting.Bill(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
-	if r.Flags&job.Configuring == 0 { // else it has not begun
+	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
 		m.countSize(r, &next, split)
 	}
-	if next.Booting { // nothing of it is there yet
+	if next.Booting { // nothing runs on the nodes yet
 		next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Leaving })
 	}
 	r.Alloc = &next
@@ -58,20 +58,21 @@ func (m *Machine) leave(r *jobRow, split bool, leaves func(job.NodeID) bool) boo
 	return true
 }
 
-// countSize counts what a job has used of an allocation of which it keeps a part.
+// chargeResize settles a job's usage before its allocation is replaced by next. If split is set,
+// it also writes an accounting record for the old size.
 func (m *Machine) countSize(r *jobRow, next *job.Allocation, split bool) {
 	t := &charges{all: &m.tables, halfLife: m.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
 	from := max(r.Times.Start, m.work.counters.UsageAt)
 	t.charge(&r.Job, r.Alloc, from, m.work.now)
-	t.charge(&r.Job, next, m.work.now, from) // taken off: it is counted when the time comes
+	t.charge(&r.Job, next, m.work.now, from) // subtract what the next periodic charge will add for this interval
 	t.put()
 	if split {
 		m.recordSize(r)
 	}
 }
 
-// recordSize records a running job as one that ended now, as sacct shows each size of a job
-// (sacct(1), RESIZING). Its steps are in the record of its end.
+// recordResize writes an accounting record of a running job as if it had ended now, because sacct
+// shows one record per size (sacct(1), RESIZING). The steps appear only in the final record.
 func (m *Machine) recordSize(r *jobRow) {
 	part := &jobRow{Job: r.Job}
 	part.SLUID = m.nextSLUID()
@@ -86,7 +87,7 @@ func (m *Machine) recordSize(r *jobRow) {
 	r.Times.Resized = m.work.now
 }
 
-// mayRelicense says why a job cannot have other licences; nil if it can.
+// checkLicenseUpdate returns why a job's licenses cannot be replaced by list, or nil if they can.
 func (m *Machine) mayRelicense(r *jobRow, list []job.License) *Skip {
 	if r.State != job.Running || r.Cancel != nil {
 		return skip(r, WrongState, "does not run, or is being ended")
@@ -110,14 +111,14 @@ func (m *Machine) mayRelicense(r *jobRow, list []job.License) *Skip {
 	return nil
 }
 
-// relicense gives a running job other licences.
+// setLicenses replaces the licenses of a running job.
 func (m *Machine) relicense(r *jobRow, list []job.License) {
 	next := *r.Alloc
 	next.Licenses = list
 	if p := m.work.Partition(next.Partition); p != nil {
 		accounting.Bill(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
-	if r.Flags&job.Configuring == 0 { // else it has not begun
+	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
 		m.countSize(r, &next, false)
 	}
 	r.Alloc = &next

@@ -7,8 +7,8 @@ import (
 	"muster/job"
 )
 
-// TestJobGivesNodesBack: a node that a running job leaves is free when it has said so, and
-// what the job used of it until then counts.
+// A node that a running job gives up becomes free once it reports cleanup, and each size of the
+// job gets its own accounting record.
 func TestJobGivesNodesBack(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(func(j *NewJob) {
@@ -20,17 +20,17 @@ func TestJobGivesNodesBack(t *testing.T) {
 	n1 := start.Alloc.Nodes[0].Node
 	n2 := start.Alloc.Nodes[1].Node
 	if res := w.do(&Update{Target: Target{Job: id}, Keep: []job.NodeID{n2}}); res.Code != Invalid {
-		t.Errorf("it left the node of its script: %v", res)
+		t.Errorf("giving up the batch node: got %v, want Invalid", res)
 	}
 	w.must(&Update{Target: Target{Job: id}, Keep: []job.NodeID{n1}, Split: true})
 	j := w.m.Snapshot().Job(id)
 	if len(j.Alloc.Nodes) != 2 || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != j.Alloc.Nodes[0].CPUs || w.m.Snapshot().NodeUse(n2) == nil {
-		t.Errorf("before the node has said that nothing is left: %+v", j.Alloc)
+		t.Errorf("allocation before the node reported cleanup: %+v", j.Alloc)
 	}
 	w.must(&Report{Job: id, Attempt: j.Attempt, Node: "n2", Released: true, At: w.now})
 	j = w.m.Snapshot().Job(id)
 	if j.State != job.Running || len(j.Alloc.Nodes) != 1 || w.m.Snapshot().NodeUse(n2) != nil {
-		t.Errorf("afterwards it is %s with %+v", j.State, j.Alloc)
+		t.Errorf("after cleanup the job is %s with %+v", j.State, j.Alloc)
 	}
 	w.exit(id, 0)
 	var parts []*job.Job

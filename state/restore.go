@@ -13,17 +13,17 @@ import (
 	"muster/partition"
 )
 
-// ErrDamaged is wrapped by errors about a snapshot that is not what was written.
-var ErrDamaged = errors.New("state: the snapshot is damaged")
+// ErrCorruptSnapshot is wrapped by errors about a snapshot file that is truncated or corrupt.
+var ErrDamaged = errors.New("state: snapshot is corrupt")
 
-// largestSection bounds what a damaged length can make the reader allocate.
+// maxSectionSize bounds the memory that a corrupt length field can make the reader allocate.
 const largestSection = 1 << 28
 
-// mostRoom bounds the entries of an index for which room is made before they come.
+// maxPreallocKeys bounds the number of index keys that are preallocated based on the header.
 const mostRoom = 1 << 22
 
-// restorer builds a machine from a snapshot. It takes what is in the sections in their order.
-// Those about jobs are decoded some at a time, and meanwhile those before them are taken.
+// restorer builds a machine from a snapshot file, loading its sections in order. Job sections are
+// pipelined: one batch is decoded while the previous batch is loaded.
 type restorer struct {
 	m        *Machine
 	together ParallelFunc
@@ -32,14 +32,14 @@ type restorer struct {
 	ended    bool
 	entries  [indexCount][]key
 	decode   jobDecoders
-	old      section // what is known of the jobs of format 1
+	old      section // decoding state for the jobs of a format 1 file
 }
 
-// Restore replaces everything by a snapshot. All checksums and the state hash
-// are checked first; on an error the machine stays as it was.
+// Restore replaces the machine's state with the contents of a snapshot file. It verifies all
+// checksums and the state hash first; on error the machine is unchanged.
 func (m *Machine) Restore(r io.Reader) error { return m.RestoreTogether(r, oneByOne) }
 
-// RestoreTogether is Restore with company for what can be done at the same time.
+// RestoreParallel is like Restore but uses parallel to run independent work concurrently.
 func (m *Machine) RestoreTogether(r io.Reader, together ParallelFunc) error {
 	s := &restorer{m: &Machine{}, together: together}
 	s.m.reset()
@@ -64,7 +64,7 @@ func (m *Machine) RestoreTogether(r io.Reader, together ParallelFunc) error {
 func (s *restorer) read(r io.Reader) error {
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(r, magic); err != nil || string(magic) != snapshotMagic {
-		return fmt.Errorf("%w: it does not begin as one", ErrDamaged)
+		return fmt.Errorf("%w: bad magic number", ErrDamaged)
 	}
 	for n := 0; ; n++ {
 		next := s.decode.blank()
@@ -74,7 +74,7 @@ func (s *restorer) read(r io.Reader) error {
 		case err == io.EOF && s.ended:
 			return nil
 		case err == io.EOF:
-			err = fmt.Errorf("%w: it ends before its end mark", ErrDamaged)
+			err = fmt.Errorf("%w: missing end marker", ErrDamaged)
 		case err == nil:
 			err = s.section(next)
 		}
@@ -84,8 +84,8 @@ func (s *restorer) read(r io.Reader) error {
 	}
 }
 
-// section takes what is in a section, or hands it on to be decoded and takes what was
-// decoded before.
+// handleSection queues a job section for decoding. For any other section it first drains the
+// pipeline and then loads the section's records.
 func (s *restorer) section(next *section) error {
 	if s.head.format > 1 && !s.ended && aboutJobs(next.bytes[0]) {
 		s.decode.read = append(s.decode.read, next)
@@ -102,10 +102,10 @@ func (s *restorer) section(next *section) error {
 	defer s.decode.giveBack(next)
 	return next.records(func(table byte, record []byte) error {
 		if s.ended {
-			return fmt.Errorf("%w: records after the end mark", ErrDamaged)
+			return fmt.Errorf("%w: records after the end marker", ErrDamaged)
 		}
 		if (s.head.format == 0) != (table == tableHeader) {
-			return fmt.Errorf("%w: the header is not the first record or is not alone", ErrDamaged)
+			return fmt.Errorf("%w: the header must be the first record and appear only once", ErrDamaged)
 		}
 		if s.head.format == 1 && aboutJobs(table) {
 			return s.oldJobs(table, record)
@@ -114,7 +114,7 @@ func (s *restorer) section(next *section) error {
 	})
 }
 
-// oldJobs takes a record about jobs of format 1.
+// loadFormat1Job loads a job-related record of a format 1 file.
 func (s *restorer) oldJobs(table byte, record []byte) error {
 	if err := s.decode.all[0].record(&s.old, table, record); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (s *restorer) record(table byte, b []byte) error {
 		if err := wire.Decode(b, w.cluster); err != nil {
 			return err
 		}
-		// Before the first Configure it is in no hash.
+		// An empty cluster, before the first Configure, is not part of the hash.
 		if len(b) > 0 {
 			w.clusterSum = s.sumOf(table, 0, b)
 		}
@@ -208,7 +208,7 @@ func (s *restorer) record(table byte, b []byte) error {
 	return s.numbered(table, b)
 }
 
-// numbered is record for the tables whose records come after a number.
+// loadNumbered loads a record of a table whose records are prefixed with their key.
 func (s *restorer) numbered(table byte, b []byte) error {
 	n, size := binary.Uvarint(b)
 	b = b[max(size, 0):]
@@ -235,7 +235,7 @@ func (s *restorer) numbered(table byte, b []byte) error {
 }
 
 func unknownTable(table byte) error {
-	return fmt.Errorf("%w: table %d of a snapshot; upgrade this controller", ErrUnknown, table)
+	return fmt.Errorf("%w: snapshot table %d; upgrade this controller", ErrUnknown, table)
 }
 
 func (s *restorer) header(b []byte) error {
@@ -243,7 +243,7 @@ func (s *restorer) header(b []byte) error {
 		return err
 	}
 	if s.head.format == 0 || s.head.format > snapshotFormat {
-		return fmt.Errorf("%w: snapshot format %d (known: %d); upgrade this controller", ErrUnknown, s.head.format, snapshotFormat)
+		return fmt.Errorf("%w: snapshot format %d (supported: %d); upgrade this controller", ErrUnknown, s.head.format, snapshotFormat)
 	}
 	w := &s.m.work
 	w.index = s.head.index
@@ -251,7 +251,7 @@ func (s *restorer) header(b []byte) error {
 	w.hash = s.head.hash
 	w.counters = s.head.counts
 	w.order = s.head.order
-	for _, k := range [...]indexKind{byUser, byName, byFinish} { // most jobs are in these
+	for _, k := range [...]indexKind{byUser, byName, byFinish} { // these indices contain most jobs
 		s.entries[k] = make([]key, 0, min(s.head.jobs, mostRoom))
 	}
 	return nil
@@ -261,9 +261,9 @@ func (s *restorer) end(b []byte) error {
 	s.ended = true
 	switch {
 	case string(b) != string(s.head.hash[:]) || s.hash != s.head.hash:
-		return fmt.Errorf("%w: the records have another state hash than the header", ErrDamaged)
+		return fmt.Errorf("%w: state hash of the records does not match the header", ErrDamaged)
 	case uint64(s.m.work.jobs.Len()) != s.head.jobs:
-		return fmt.Errorf("%w: %d jobs, the header says %d", ErrDamaged, s.m.work.jobs.Len(), s.head.jobs)
+		return fmt.Errorf("%w: found %d jobs, header says %d", ErrDamaged, s.m.work.jobs.Len(), s.head.jobs)
 	}
 	for _, id := range s.m.work.order {
 		if s.m.work.Node(id) == nil {
@@ -273,8 +273,7 @@ func (s *restorer) end(b []byte) error {
 	return nil
 }
 
-// turn decodes the sections about jobs that were read, and meanwhile takes those that were
-// decoded in the turn before.
+// stepPipeline decodes the queued job sections while loading those that the previous call decoded.
 func (s *restorer) turn() error {
 	read, decoded := s.decode.read, s.decode.decoded
 	tasks := append(s.decode.tasks(read), func() {
@@ -296,7 +295,7 @@ func (s *restorer) turn() error {
 	return nil
 }
 
-// takeJobs puts the jobs that were decoded of a section into the tables.
+// loadJobs adds the decoded jobs and outbox records of a section to the tables.
 func (s *restorer) takeJobs(next *section) {
 	s.hash.add(next.hash)
 	for _, r := range next.jobs {
@@ -310,7 +309,7 @@ func (s *restorer) takeJobs(next *section) {
 	}
 }
 
-// addJob puts a job into its table; the indices are made at the end.
+// addJob adds a job to the job table. The indices are built later, by finish.
 func (s *restorer) addJob(r *jobRow) {
 	m := s.m
 	m.work.jobs.Set(m.epoch, uint64(r.ID), r)
@@ -338,7 +337,7 @@ func (s *restorer) addOutbox(n uint64, row *outboxRow) {
 	}
 }
 
-// finish makes what is derived from the tables.
+// finish builds the indices and all other data derived from the tables.
 func (s *restorer) finish() {
 	for _, u := range s.m.work.arrays.All() {
 		if u.over() {
@@ -357,13 +356,13 @@ func (s *restorer) finish() {
 	s.together(tasks...)
 }
 
-// derive makes all that is derived from the tables but the indices.
+// buildDerived builds all derived data other than the indices.
 func (s *restorer) derive() {
 	s.old.countRefs()
 	s.m.owners = s.decode.owners.rows
 	s.m.requests = s.decode.requests.rows
 	s.m.work.blobs = newBlobCounts(2 * len(s.m.requests))
-	for _, q := range s.m.requests { // order does not matter: they are counted
+	for _, q := range s.m.requests { // order does not matter: the loop only increments counters
 		s.m.work.blobs.count(&q.row.Request, 1)
 	}
 	s.decode.uses().put(&s.m.tables)
@@ -377,7 +376,7 @@ func (s *restorer) sumOf(table byte, k uint64, b []byte) Hash {
 	return sum
 }
 
-// bytes is of for a record that is coded already.
+// hashEncoded is like hashRecord for a record that is already encoded.
 func (s *summer) bytes(table byte, k uint64, b []byte) Hash {
 	s.start(table, k)
 	s.buf = append(s.buf, b...)

@@ -11,29 +11,29 @@ import (
 	"muster/job"
 )
 
-// ParallelFunc runs tasks that have nothing to do with each other, and returns when all have
-// ended. It may run several at a time: what a machine comes to is the same either way.
+// ParallelFunc runs independent tasks and returns once all have finished. It may run them
+// concurrently; the restored state is the same either way.
 type ParallelFunc func(tasks ...func())
 
-// oneByOne is Together without company.
+// runSequentially is a ParallelFunc that runs the tasks one after another.
 func oneByOne(tasks ...func()) {
 	for _, task := range tasks {
 		task()
 	}
 }
 
-// decoders is how many tasks decode sections about jobs, and mostAhead how many sections they get
-// at a time: so a restore takes a few MB beside what it builds.
+// numDecoders is the number of tasks that decode job sections, and maxQueuedSections is the size
+// of the batch they work on. Together they limit the extra memory of a restore to a few MB.
 const (
 	decoders  = 4
 	mostAhead = 4 * decoders
 )
 
-// jobDecoders turn sections about jobs into rows.
+// decoderPool decodes job sections into rows.
 type jobDecoders struct {
 	all      [decoders]jobDecoder
-	read     []*section // to be decoded
-	decoded  []*section // to be taken, in the order of the snapshot
+	read     []*section // waiting to be decoded
+	decoded  []*section // waiting to be loaded, in file order
 	spare    []*section
 	owners   sharedRows[ownerRow]
 	requests sharedRows[requestRow]
@@ -51,7 +51,8 @@ func (d *jobDecoders) start() {
 	}
 }
 
-// tasks decode sections, each by whichever decoder comes to it first.
+// tasks returns one task per decoder. Together they decode all the given sections, each task
+// claiming the next one that is left.
 func (d *jobDecoders) tasks(sections []*section) []func() {
 	var next atomic.Int64
 	out := make([]func(), len(d.all))
@@ -67,7 +68,7 @@ func (d *jobDecoders) tasks(sections []*section) []func() {
 	return out
 }
 
-// blank is a section to read into.
+// getSection returns an empty section, reusing a recycled one if possible.
 func (d *jobDecoders) blank() *section {
 	if n := len(d.spare); n > 0 {
 		next := d.spare[n-1]
@@ -77,24 +78,24 @@ func (d *jobDecoders) blank() *section {
 	return &section{}
 }
 
-// giveBack keeps the memory of a section that was taken for the next ones.
+// putSection recycles a section that has been loaded.
 func (d *jobDecoders) giveBack(s *section) {
 	s.reset()
 	d.spare = append(d.spare, s)
 }
 
-// uses is what all jobs that were decoded count for.
+// totals returns the combined in-use totals of all decoded jobs.
 func (d *jobDecoders) uses() census {
 	sum := d.all[0].census
 	for i := range d.all[1:] {
-		for c, use := range d.all[1+i].census { // order does not matter: it is a sum
+		for c, use := range d.all[1+i].census { // order does not matter: the values are summed
 			sum.add(c, use)
 		}
 	}
 	return sum
 }
 
-// sharedRows has each owner, or each request, once, whichever sections name it.
+// internTable deduplicates owner or request rows across sections. It is safe for concurrent use.
 type sharedRows[R any] struct {
 	mu   sync.Mutex
 	rows map[Hash]*shared[R]
@@ -106,7 +107,8 @@ func (t *sharedRows[R]) get(sum Hash) *shared[R] {
 	return t.rows[sum]
 }
 
-// add gives the row that is there, if another decoder was first, or else this one.
+// add stores row under its hash unless another decoder already did so, and returns the stored
+// entry.
 func (t *sharedRows[R]) add(sum Hash, row *R) *shared[R] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,18 +118,18 @@ func (t *sharedRows[R]) add(sum Hash, row *R) *shared[R] {
 	return t.rows[sum]
 }
 
-// jobDecoder decodes one section after the other.
+// jobDecoder decodes job sections, one at a time.
 type jobDecoder struct {
 	owners   *sharedRows[ownerRow]
 	requests *sharedRows[requestRow]
 	coder    wire.Coder
 	sum      summer
 	census   census
-	steps    *endedStep // of the next job
+	steps    *endedStep // ended steps that belong to the next job
 	rows     slab[jobRow]
 	entries  []entry
 	strings  map[string]string
-	recent   [64]string // of strings, some that were met last
+	recent   [64]string // small cache in front of strings
 }
 
 func (d *jobDecoder) record(s *section, table byte, b []byte) error {
@@ -177,7 +179,7 @@ func (d *jobDecoder) record(s *section, table byte, b []byte) error {
 	return d.outbox(s, table, b)
 }
 
-// outbox is record for the tables of the outbox.
+// decodeOutbox decodes a record of one of the outbox tables.
 func (d *jobDecoder) outbox(s *section, table byte, b []byte) error {
 	n, size := binary.Uvarint(b)
 	b = b[max(size, 0):]
@@ -208,18 +210,21 @@ func (d *jobDecoder) outbox(s *section, table byte, b []byte) error {
 	return err
 }
 
-// row decodes a job and takes it into the hash, over the bytes as they are.
+// decodeRow decodes a job and adds it to the section's hash, using the bytes as they were read.
 func (d *jobDecoder) row(s *section, table byte, key uint64, b []byte) (*jobRow, error) {
 	owner, n := binary.Uvarint(b)
 	request, k := binary.Uvarint(b[max(n, 0):])
-	if n <= 0 || k <= 0 || owner >= uint64(len(s.owners)) || request >= uint64(len(s.requests)) {
-		return nil, fmt.Errorf("%w: a job names an owner or request that is not there", ErrDamaged)
+	isMalformed := n <= 0 || k <= 0
+	if isMalformed || owner >= uint64(len(s.owners)) || request >= uint64(len(s.requests)) {
+		return nil, fmt.Errorf("%w: job refers to an unknown owner or request", ErrDamaged)
 	}
 	b = b[n+k:]
 	s.owners[owner].refs++
 	s.requests[request].refs++
 	row := d.rows.next()
-	row.owner, row.request, row.ended = s.owners[owner].of.row, s.requests[request].of.row, d.steps
+	row.owner = s.owners[owner].of.row
+	row.request = s.requests[request].of.row
+	row.ended = d.steps
 	d.steps = nil
 	if err := d.coder.Next(b, &row.Job); err != nil {
 		return nil, err
@@ -238,7 +243,7 @@ func (d *jobDecoder) row(s *section, table byte, key uint64, b []byte) (*jobRow,
 	return row, nil
 }
 
-// index notes the entries of a job, without that of an array in byFinish.
+// collectKeys adds a job's index keys to the section. The byFinish keys of arrays are added later.
 func (d *jobDecoder) index(s *section, j *job.Job) {
 	d.entries = appendEntries(d.entries[:0], j)
 	for _, e := range d.entries {
@@ -249,13 +254,13 @@ func (d *jobDecoder) index(s *section, j *job.Job) {
 	}
 }
 
-// intern shares short strings, of which most jobs have the same few.
+// intern deduplicates short strings, which are mostly the same across jobs.
 func (d *jobDecoder) intern(b []byte) string {
 	if len(b) == 0 || len(b) > longestName {
 		return string(b)
 	}
 	last := &d.recent[(len(b)+int(b[len(b)-1]))%len(d.recent)]
-	if *last == string(b) { // a look into the map is as much work as the rest of a short field
+	if *last == string(b) { // a map lookup would double the cost of decoding a short field
 		return *last
 	}
 	v, ok := d.strings[string(b)]
@@ -267,8 +272,8 @@ func (d *jobDecoder) intern(b []byte) string {
 	return v
 }
 
-// slab hands out zero values that lie side by side, which costs less than one allocation for
-// each. The memory of slabSize of them stays until none is used any more.
+// slab allocates values in chunks of slabSize, which is cheaper than allocating each one. A chunk
+// stays in memory until none of its values is referenced.
 type slab[T any] struct{ free []T }
 
 const slabSize = 16

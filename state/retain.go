@@ -5,8 +5,8 @@ import (
 	"muster/internal/wire"
 )
 
-// Retain says from which ends on the ledgers keep records (partition.Limits, Keep). What an
-// earlier one gave up is not kept again.
+// SetRetention sets the end times from which the ledgers keep each kind of record. The cutoffs
+// only move forward, so records that an earlier command dropped do not return.
 type Retain struct{ From accounting.Kept }
 
 // Kind implements Command.
@@ -15,10 +15,10 @@ func (*Retain) Kind() Kind { return KindRetain }
 // Code implements wire.Message.
 func (r *Retain) Code(c *wire.Coder) { wire.Struct(c, 1, &r.From) }
 
-// Kept is what the last Retain left.
+// Retention returns the current retention cutoffs of the ledgers.
 func (r *Snapshot) Kept() accounting.Kept { return r.counters.Kept }
 
-func (m *Machine) retain(c *Retain) Result {
+func (c *Retain) apply(m *Machine) Result {
 	if from := &c.From; max(from.Jobs, from.Steps, from.Events, from.Usage) > m.work.now {
 		return Result{Code: Invalid, Text: "records are kept from a time on that has not come"}
 	}

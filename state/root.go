@@ -13,8 +13,8 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Snapshot is one immutable version of the whole state. Any number of readers may
-// hold one; nothing that they see changes.
+// Snapshot is an immutable version of the whole state. It is safe for concurrent use, and readers
+// may keep it for as long as they like. Values returned by its methods must not be modified.
 type Snapshot struct {
 	index        uint64
 	now          job.Time
@@ -22,22 +22,22 @@ type Snapshot struct {
 	counters     counters
 	cluster      *partition.Cluster
 	clusterSum   Hash
-	configs      []*configurationRow // the last is in force
-	order        []job.NodeID        // of the cluster file
-	names        []nodeName          // by name
+	configs      []*configurationRow // configuration history; the last is current
+	order        []job.NodeID        // nodes in the order of cluster.toml
+	names        []nodeName          // sorted by name
 	partitions   []*partitionRow
-	reservations []*reservationRow // by name
-	licenses     []job.License     // in use, by name
-	promises     []*promiseRow     // by job
+	reservations []*reservationRow // sorted by name
+	licenses     []job.License     // licenses in use, sorted by name
+	promises     []*promiseRow     // sorted by job ID
 	jobs         paged.Table[jobRow]
 	nodes        paged.Table[nodeRow]
-	cpus         uint64 // of all nodes
+	cpus         uint64 // total over all nodes
 	uses         paged.Table[NodeUse]
 	arrays       paged.Table[ArrayUse]
 	outbox       paged.Table[outboxRow]
 	answers      paged.Table[answer]
 	mails        paged.Table[mailRow]
-	crontabs     []*crontabRow // by uid
+	crontabs     []*crontabRow // sorted by UID
 	blobs        *blobCounts
 	registry     *accounting.Registry
 	trust        *Trust
@@ -55,28 +55,29 @@ type nodeName struct {
 	id   job.NodeID
 }
 
-// NextJob is the id that the next job gets.
+// NextJobID returns the ID that the next submitted job will get.
 func (r *Snapshot) NextJob() job.ID { return r.counters.Job }
 
-// Hash is the state hash: equal on all replicas at the same index.
+// Hash is a 128-bit hash of a record or of the whole state. All replicas have the same state hash
+// at the same Raft index.
 type Hash [16]byte
 
-// Index is the raft index of the last entry applied.
+// Index returns the Raft index of the last applied entry.
 func (r *Snapshot) Index() uint64 { return r.index }
 
-// Now is the state time of that entry.
+// Now returns the state time: the timestamp of the last applied entry.
 func (r *Snapshot) Now() job.Time { return r.now }
 
-// Hash covers all tables at Index.
+// Hash returns the state hash, which covers all tables.
 func (r *Snapshot) Hash() Hash { return r.hash }
 
-// Version is the cluster version that decides what Apply does.
+// Version returns the cluster version, which selects the behavior of Apply.
 func (r *Snapshot) Version() uint32 { return r.counters.Version }
 
-// Cluster is the configuration in force; an empty one before the first Configure.
+// Cluster returns the current configuration. It is empty before the first Configure.
 func (r *Snapshot) Cluster() *partition.Cluster { return r.cluster }
 
-// Job finds a record by id; nil if there is none in memory.
+// Job returns the job record with the given ID, or nil if it is not in memory.
 func (r *Snapshot) Job(id job.ID) *job.Job {
 	if row := r.jobs.Get(uint64(id)); row != nil {
 		return &row.Job
@@ -84,14 +85,16 @@ func (r *Snapshot) Job(id job.ID) *job.Job {
 	return nil
 }
 
-// SLUIDs finds records by their SLUIDs, for one call. There is no index: a call goes through
-// all records twice at most, however many it names.
+// SLUIDFinder looks up jobs by SLUID for the duration of one RPC. There is no SLUID index: the
+// first lookup scans the job table and the second builds a map, so any number of lookups costs at
+// most two scans. The zero value is ready to use.
 type SLUIDs struct {
 	asked bool
-	all   map[uint64]*job.Job // from the second on
+	all   map[uint64]*job.Job // built on the second lookup
 }
 
-// Job is the record with a SLUID, nil if there is none. The root must always be the same.
+// Job returns the job with the given SLUID, or nil if there is none. Every call must pass the same
+// snapshot.
 func (s *SLUIDs) Job(r *Snapshot, id uint64) *job.Job {
 	if !s.asked {
 		s.asked = true
@@ -111,7 +114,7 @@ func (s *SLUIDs) Job(r *Snapshot, id uint64) *job.Job {
 	return s.all[id]
 }
 
-// Jobs yields all records by ascending id.
+// Jobs yields all job records in ascending ID order.
 func (r *Snapshot) Jobs() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for _, row := range r.jobs.All() {
@@ -122,10 +125,10 @@ func (r *Snapshot) Jobs() iter.Seq[*job.Job] {
 	}
 }
 
-// JobCount is the number of records.
+// JobCount returns the number of job records.
 func (r *Snapshot) JobCount() int { return r.jobs.Len() }
 
-// records yields the jobs whose ids are in the low halves of index keys.
+// jobsForKeys yields the job that each index key refers to.
 func (r *Snapshot) records(keys iter.Seq[key]) iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for k := range keys {
@@ -136,14 +139,15 @@ func (r *Snapshot) records(keys iter.Seq[key]) iter.Seq[*job.Job] {
 	}
 }
 
-// Array yields the records of an array: started tasks by ascending index, then
-// what is not started, if any: it may be several records, once parts of it were
-// held, changed or cancelled by themselves.
+// ArrayJobs yields the records of an array: individual tasks in ascending index order, then the
+// meta records of tasks that have not started. There can be several meta records if parts of the
+// array were held, updated or cancelled separately.
 func (r *Snapshot) Array(id job.ID) iter.Seq[*job.Job] {
 	return r.records(r.equal(byArray, uint64(id)))
 }
 
-// ArrayTask finds the record of one task: its own, or the rest that holds it.
+// ArrayTask returns the record of an array task, which is either its own or the meta record that
+// contains it. It returns nil if there is none.
 func (r *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
 	from := key{uint64(id), uint64(task) << 32}
 	var found *job.Job
@@ -169,13 +173,12 @@ func (r *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
 	return found
 }
 
-// JobsOfUser yields a user's records by ascending id.
+// JobsByUser yields a user's job records in ascending ID order.
 func (r *Snapshot) JobsOfUser(uid uint32) iter.Seq[*job.Job] {
 	return r.records(r.equal(byUser, uint64(uid)))
 }
 
-// JobsNamed yields the records of all users with a name, those that are not
-// over first.
+// JobsByName yields the job records of all users that have the given name, unfinished jobs first.
 func (r *Snapshot) JobsNamed(name string) iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for _, over := range []bool{false, true} {
@@ -188,39 +191,38 @@ func (r *Snapshot) JobsNamed(name string) iter.Seq[*job.Job] {
 	}
 }
 
-// Waiting yields the pending jobs by descending priority, then ascending id.
+// PendingJobs yields the pending jobs by descending priority, then ascending ID.
 func (r *Snapshot) Waiting() iter.Seq[*job.Job] {
 	return r.records(r.below(byQueue, 1<<32))
 }
 
-// WaitingCount is the number of pending records.
+// PendingCount returns the number of pending records. An array meta record counts once.
 func (r *Snapshot) WaitingCount() int { return r.indexed(byQueue).Len() }
 
-// OnNode yields the records of jobs that hold something on a node, by ascending id.
+// JobsOnNode yields the jobs that hold resources on a node, in ascending ID order.
 func (r *Snapshot) OnNode(n job.NodeID) iter.Seq[*job.Job] {
 	return r.records(r.equal(byNode, uint64(n)))
 }
 
-// Holding yields the jobs that hold resources anywhere, by ascending id.
+// AllocatedJobs yields the jobs that hold resources on any node, in ascending ID order.
 func (r *Snapshot) Holding() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		r.indexed(byHolding).Scan(func(k key) bool { return yield(r.Job(job.ID(k.a))) })
 	}
 }
 
-// EndingBefore yields running jobs whose limit ends before t, soonest first.
+// EndingBefore yields the running jobs whose time limit expires before t, earliest first.
 func (r *Snapshot) EndingBefore(t job.Time) iter.Seq[*job.Job] {
 	return r.records(r.below(byLimit, uint64(t)))
 }
 
-// FinishedBefore yields what Purge can take of what ended before t, oldest
-// first: terminal jobs, and the record with an array's own id once all tasks of
-// the array are terminal. It stands for the whole array.
+// FinishedBefore yields the purgeable jobs that ended before t, oldest first. An array is yielded
+// once, as the record with the array's own ID, after all its tasks are terminal.
 func (r *Snapshot) FinishedBefore(t job.Time) iter.Seq[*job.Job] {
 	return r.records(r.below(byFinish, uint64(t)))
 }
 
-// Node finds a node by id.
+// Node returns the node with the given ID, or nil if there is none.
 func (r *Snapshot) Node(id job.NodeID) *partition.Node {
 	if row := r.nodes.Get(uint64(id)); row != nil {
 		return &row.Node
@@ -228,7 +230,7 @@ func (r *Snapshot) Node(id job.NodeID) *partition.Node {
 	return nil
 }
 
-// NodeNamed finds a node by name.
+// NodeByName returns the node with the given name, or nil if there is none.
 func (r *Snapshot) NodeNamed(name string) *partition.Node {
 	i, ok := slices.BinarySearchFunc(r.names, name, func(n nodeName, s string) int { return strings.Compare(n.name, s) })
 	if !ok {
@@ -237,10 +239,10 @@ func (r *Snapshot) NodeNamed(name string) *partition.Node {
 	return r.Node(r.names[i].id)
 }
 
-// CPUs is how many all nodes have together.
+// TotalCPUs returns the number of CPUs of all nodes.
 func (r *Snapshot) CPUs() uint64 { return r.cpus }
 
-// Nodes yields all nodes in the order of the cluster file.
+// Nodes yields all nodes in the order of cluster.toml.
 func (r *Snapshot) Nodes() iter.Seq[*partition.Node] {
 	return func(yield func(*partition.Node) bool) {
 		for _, id := range r.order {
@@ -251,16 +253,16 @@ func (r *Snapshot) Nodes() iter.Seq[*partition.Node] {
 	}
 }
 
-// NodeUse is what jobs hold of a node; nil if they hold nothing.
+// NodeUse returns the resources that jobs hold on a node, or nil if the node is idle.
 func (r *Snapshot) NodeUse(id job.NodeID) *NodeUse { return r.uses.Get(uint64(id)) }
 
-// Waits tells whether a job is there and pending.
+// IsPending reports whether the job exists and is pending.
 func (r *Snapshot) Waits(id job.ID) bool {
 	j := r.Job(id)
 	return j != nil && j.State == job.Pending
 }
 
-// ArrayUse counts the tasks of an array; the zero value if there is none.
+// ArrayCounts returns the task counts of an array, or the zero value if there is no such array.
 func (r *Snapshot) ArrayUse(id job.ID) ArrayUse {
 	if u := r.arrays.Get(uint64(id)); u != nil {
 		return *u
@@ -268,7 +270,7 @@ func (r *Snapshot) ArrayUse(id job.ID) ArrayUse {
 	return ArrayUse{}
 }
 
-// LicenseUse is how many of a licence running jobs hold.
+// LicenseUse returns how many licenses of the given name jobs hold.
 func (r *Snapshot) LicenseUse(name string) uint32 {
 	for _, l := range r.licenses {
 		if l.Name == name {
@@ -278,7 +280,7 @@ func (r *Snapshot) LicenseUse(name string) uint32 {
 	return 0
 }
 
-// Partition finds a partition by name.
+// Partition returns the named partition, or nil if there is none.
 func (r *Snapshot) Partition(name string) *partition.Partition {
 	if row := r.partition(name); row != nil {
 		return &row.Partition
@@ -295,7 +297,7 @@ func (r *Snapshot) partition(name string) *partitionRow {
 	return nil
 }
 
-// Partitions yields them in the order of the cluster file.
+// Partitions yields all partitions in the order of cluster.toml.
 func (r *Snapshot) Partitions() iter.Seq[*partition.Partition] {
 	return func(yield func(*partition.Partition) bool) {
 		for _, p := range r.partitions {
@@ -306,7 +308,7 @@ func (r *Snapshot) Partitions() iter.Seq[*partition.Partition] {
 	}
 }
 
-// Reservation finds a reservation by name.
+// Reservation returns the named reservation, or nil if there is none.
 func (r *Snapshot) Reservation(name string) *partition.Reservation {
 	for _, v := range r.reservations {
 		if v.Name == name {
@@ -316,7 +318,7 @@ func (r *Snapshot) Reservation(name string) *partition.Reservation {
 	return nil
 }
 
-// Reservations yields them by name.
+// Reservations yields all reservations, sorted by name.
 func (r *Snapshot) Reservations() iter.Seq[*partition.Reservation] {
 	return func(yield func(*partition.Reservation) bool) {
 		for _, v := range r.reservations {
@@ -327,11 +329,12 @@ func (r *Snapshot) Reservations() iter.Seq[*partition.Reservation] {
 	}
 }
 
-// Blob tells how many distinct requests of jobs name a blob; 0: it may go. It goes by the last
-// command that was applied, which may be later than this root.
+// BlobRefs returns how many distinct job requests refer to a blob; at 0 the blob may be deleted.
+// The count reflects the last applied command, which may be newer than this snapshot.
 func (r *Snapshot) Blob(h job.Hash) int { return r.blobs.of(h) }
 
-// Outbox yields finished records with their numbers, from number `from` on.
+// Outbox yields the outbox records with their sequence numbers, starting at from. The outbox holds
+// accounting records until all voters have written them to their ledgers.
 func (r *Snapshot) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
 	return func(yield func(uint64, accounting.Record) bool) {
 		for n, row := range r.outbox.From(from) {
@@ -346,7 +349,7 @@ func (r *Snapshot) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
 	}
 }
 
-// OutboxJobs yields those of them that are about jobs.
+// OutboxJobs is like Outbox but yields only job records.
 func (r *Snapshot) OutboxJobs(from uint64) iter.Seq2[uint64, *job.Job] {
 	return func(yield func(uint64, *job.Job) bool) {
 		for n, rec := range r.Outbox(from) {
@@ -357,7 +360,7 @@ func (r *Snapshot) OutboxJobs(from uint64) iter.Seq2[uint64, *job.Job] {
 	}
 }
 
-// Corrections are those that are in the outbox from a number on.
+// Corrections returns the history corrections in the outbox, starting at sequence number from.
 func (r *Snapshot) Corrections(from uint64) accounting.Corrections {
 	var all accounting.Corrections
 	for _, row := range r.outbox.From(from) {
@@ -372,12 +375,13 @@ func (r *Snapshot) Corrections(from uint64) accounting.Corrections {
 	return all
 }
 
-// OutboxRange is the first number still held and the next one to be given.
+// OutboxRange returns the sequence number of the oldest outbox record and the next number to be
+// assigned.
 func (r *Snapshot) OutboxRange() (first, next uint64) {
 	return r.counters.Out - uint64(r.outbox.Len()), r.counters.Out
 }
 
-// Mails yields the mails that are due with their numbers, oldest first.
+// Mails yields the queued mails with their sequence numbers, oldest first.
 func (r *Snapshot) Mails() iter.Seq2[uint64, *job.MailEvent] {
 	return func(yield func(uint64, *job.MailEvent) bool) {
 		for n, row := range r.mails.All() {
@@ -388,11 +392,11 @@ func (r *Snapshot) Mails() iter.Seq2[uint64, *job.MailEvent] {
 	}
 }
 
-// MailsLost counts the mails that are not sent because too many were due.
+// DroppedMails returns the number of mails dropped because the queue was full.
 func (r *Snapshot) MailsLost() uint64 { return r.counters.MailLost }
 
-// DiffJobs yields the ids of jobs whose record differs between two roots
-// (old nil: all), ascending, without looking at what is equal.
+// DiffJobs yields, in ascending order, the IDs of the jobs whose record differs from that in old.
+// If old is nil, it yields all jobs. Pages that both snapshots share are skipped.
 func (r *Snapshot) DiffJobs(old *Snapshot) iter.Seq[job.ID] {
 	if old == nil {
 		old = &Snapshot{}
@@ -406,7 +410,7 @@ func (r *Snapshot) DiffJobs(old *Snapshot) iter.Seq[job.ID] {
 	}
 }
 
-// DiffNodes is the same for nodes.
+// DiffNodes is like DiffJobs for nodes.
 func (r *Snapshot) DiffNodes(old *Snapshot) iter.Seq[job.NodeID] {
 	if old == nil {
 		old = &Snapshot{}

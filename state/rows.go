@@ -8,33 +8,34 @@ import (
 	"muster/partition"
 )
 
-// jobRow is a job record with what belongs to it but is not part of it.
+// jobRow is a job record together with the job table's bookkeeping for it.
 type jobRow struct {
 	job.Job
 	owner   *ownerRow
 	request *requestRow
 	sum     Hash
-	summed  bool        // sum is valid and in the state hash
-	ended   *endedStep  // the last step that ended while the job runs; Steps has those that run
-	tasks   uint32      // array tasks that the record stands for; 0: no array
-	fresh   paged.Epoch // epoch in which Array.Waiting was made: not published yet then
-	out     uint64      // number of its last record in the outbox, 0: none
-	made    paged.Epoch // epoch in which the row was made
+	summed  bool        // hash is valid and included in the state hash
+	ended   *endedStep  // steps that ended while the job runs; Steps has the running ones
+	tasks   uint32      // number of array tasks in the record; 0 outside arrays
+	fresh   paged.Epoch // epoch that created Array.Pending and may modify it in place
+	out     uint64      // outbox number of the job's latest record, or 0
+	made    paged.Epoch // epoch that created the row
 }
 
-// ownerRow and requestRow are shared by all jobs with equal content.
+// ownerRow is an interned job.Owner, shared by all jobs with an equal owner.
 type ownerRow struct {
 	job.Owner
 	sum Hash
 }
 
+// requestRow is an interned job.Request, shared by all jobs with an equal request.
 type requestRow struct {
 	job.Request
 	sum Hash
 }
 
-// outboxRow is the record of an attempt that ended, as it was then, an event, a change
-// that somebody asked for, or a correction. One of the four is set.
+// outboxRow is one outbox record: an ended attempt, an accounting event, an audit record or a
+// history correction. Exactly one of the pointers is set.
 type outboxRow struct {
 	job   *jobRow
 	event *accounting.Event
@@ -60,7 +61,7 @@ type reservationRow struct {
 	sum     Hash
 }
 
-// answer is the remembered result of a client's request.
+// resultRow is the stored result of a client request, kept for deduplication.
 type answer struct {
 	id     RequestID
 	at     job.Time
@@ -68,26 +69,26 @@ type answer struct {
 	sum    Hash
 }
 
-// counters number what is never numbered twice.
+// counters holds the sequence counters and other scalar values of the state.
 type counters struct {
-	Job      job.ID     // next to be given
-	Node     job.NodeID // next to be given
-	SLUID    uint64     // next to be given
-	Out      uint64     // next number of the outbox; the first is 1
-	Answer   uint64     // next number in the answer table
-	Priority uint32     // next priority of a job that brings none; counts down
+	Job      job.ID     // next job ID
+	Node     job.NodeID // next node ID
+	SLUID    uint64     // next SLUID
+	Out      uint64     // next outbox number, starting at 1
+	Answer   uint64     // next key in the results table
+	Priority uint32     // next default job priority; counts down
 	Version  uint32     // cluster version
-	Mail     uint64     // number of the last mail that was due
-	MailLost uint64     // mails that found the table full
+	Mail     uint64     // number of the most recently queued mail
+	MailLost uint64     // mails dropped because the queue was full
 
-	UsageAt    job.Time // up to when the use of running jobs is counted
-	UsageReset job.Time // when past use was last forgotten, or was to be
-	TellNext   uint64   // first record that the program for ended jobs has not heard of; 0: there is none
+	UsageAt    job.Time // time up to which running jobs have been charged
+	UsageReset job.Time // most recent scheduled usage reset
+	TellNext   uint64   // see SetJobCompCursor
 
-	Kept accounting.Kept // of the ledgers
+	Kept accounting.Kept // retention cutoffs of the ledgers
 }
 
-// firstPriority is where priorities that count down begin, as in Slurm.
+// firstPriority is the value from which default job priorities count down, as in Slurm.
 const firstPriority = 4294901759
 
 func members(nodes []job.NodeID) *bitset.Set {

@@ -8,20 +8,20 @@ import (
 	"slices"
 )
 
-// section is one of a snapshot, and what was decoded of it if it is about jobs.
+// section is one section of a snapshot file and, for a job section, its decoded contents.
 type section struct {
-	number   int // in the snapshot, from 0
+	number   int // zero-based position in the file
 	bytes    []byte
-	owners   []usedBy[ownerRow] // by their numbers in the section
+	owners   []usedBy[ownerRow] // indexed by their number within the section
 	requests []usedBy[requestRow]
 	jobs     []*jobRow
 	outbox   []numberedRow
-	entries  [indexCount][]key // of the jobs
-	hash     Hash              // sum over all records
-	err      error             // of decoding it
+	entries  [indexCount][]key // index keys of jobs
+	hash     Hash              // sum of the hashes of all records
+	err      error             // decoding error
 }
 
-// usedBy is a shared record and how many rows of the section have it.
+// sectionRefs counts the rows of one section that refer to an interned owner or request.
 type usedBy[R any] struct {
 	of   *shared[R]
 	refs int
@@ -32,7 +32,8 @@ type numberedRow struct {
 	row    *outboxRow
 }
 
-// read reads the next section and checks its bytes; io.EOF says that there is none.
+// read reads the next section from r and verifies its checksum. It returns io.EOF at the end of
+// the file.
 func (s *section) read(r io.Reader) error {
 	var head [8]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -43,19 +44,20 @@ func (s *section) read(r io.Reader) error {
 	}
 	size := binary.LittleEndian.Uint32(head[:4])
 	if size == 0 || size > largestSection {
-		return fmt.Errorf("%w: it would have %d bytes", ErrDamaged, size)
+		return fmt.Errorf("%w: invalid section size of %d bytes", ErrDamaged, size)
 	}
 	s.bytes = slices.Grow(s.bytes[:0], int(size))[:size]
 	if _, err := io.ReadFull(r, s.bytes); err != nil {
-		return fmt.Errorf("%w: cut off: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: truncated section: %w", ErrDamaged, err)
 	}
 	if crc32.Checksum(s.bytes, crcTable) != binary.LittleEndian.Uint32(head[4:]) {
-		return fmt.Errorf("%w: a wrong checksum", ErrDamaged)
+		return fmt.Errorf("%w: checksum mismatch", ErrDamaged)
 	}
 	return nil
 }
 
-// aboutJobs tells whether a table is one of those whose sections can be decoded by themselves.
+// isJobTable reports whether a table is stored in job sections, which can be decoded
+// independently.
 func aboutJobs(table byte) bool {
 	switch table {
 	case tableOwners, tableRequests, tableSteps, tableJobs, tableOutbox, tableEvents, tableAudits, tableFixes:
@@ -64,13 +66,13 @@ func aboutJobs(table byte) bool {
 	return false
 }
 
-// records calls f with each record.
+// forEachRecord calls f for each record of the section, stopping at the first error.
 func (s *section) records(f func(table byte, record []byte) error) error {
 	for b := s.bytes; len(b) > 0; {
 		table := b[0]
 		size, n := binary.Uvarint(b[1:])
 		if n <= 0 || size > uint64(len(b)-1-n) {
-			return fmt.Errorf("%w: a record is longer than its section", ErrDamaged)
+			return fmt.Errorf("%w: record extends past the end of its section", ErrDamaged)
 		}
 		record := b[1+n : 1+n+int(size)]
 		b = b[1+n+int(size):]
@@ -81,7 +83,7 @@ func (s *section) records(f func(table byte, record []byte) error) error {
 	return nil
 }
 
-// reset empties the section and keeps its memory.
+// reset empties the section but keeps its buffers.
 func (s *section) reset() {
 	clear(s.owners)
 	clear(s.requests)
@@ -90,7 +92,7 @@ func (s *section) reset() {
 	s.taken()
 }
 
-// countRefs adds the rows of the section to the uses of its owners and requests.
+// commitRefs adds the section's references to the counts of the interned owners and requests.
 func (s *section) countRefs() {
 	for _, u := range s.owners {
 		u.of.refs += u.refs
@@ -100,7 +102,7 @@ func (s *section) countRefs() {
 	}
 }
 
-// taken empties it of all but the owners and requests.
+// clearRows discards the decoded contents, except for the owners and requests.
 func (s *section) taken() {
 	clear(s.jobs)
 	clear(s.outbox)

@@ -7,32 +7,33 @@ import (
 	"muster/job"
 )
 
-// Simulated is a machine for simulations, which one goroutine has for itself. It does what
-// one that applies entries does, but for what only a cluster of controllers needs: commands are
-// not coded, the state is changed in place and not kept as a new root after each entry, and its
-// hash is worked out when somebody asks for it.
+// SimMachine is a faster Machine for simulations. It applies commands with the same effect but
+// skips the work that only replication needs: commands are not encoded, the state is modified in
+// place instead of being published after each entry, and the hash is computed on demand. It is not
+// safe for concurrent use.
 type Simulated struct {
 	m        *Machine
-	daemons  Envelope // says who sends the commands
-	newer    bool     // something was done since the last root was made
-	now, was Changes
-	results  []Result // of the last Do
+	daemons  Envelope // empty envelope, as used for the daemons' own commands
+	newer    bool     // the state has changed since the last published snapshot
+	now, was Changes  // changes since, and returned by, the last call to Changes
+	results  []Result // results of the last Apply
 }
 
-// NewSimulated takes over a machine.
+// NewSimMachine wraps m, which the caller must not use afterwards.
 func NewSimulated(m *Machine) *Simulated {
 	s := &Simulated{m: m}
 	m.followed = &s.now
-	m.work.indices = indices{} // see Root.indexed
+	m.work.indices = indices{} // built on demand; see Snapshot.jobIndex
 	s.countForRules()
 	return s
 }
 
-// Do applies commands as one entry of the daemons' own. What the commands point to belongs to
-// the machine from then on. The results hold until the next call.
+// Apply applies commands as one entry sent by a daemon. The machine takes ownership of everything
+// the commands point to. The results are valid until the next call.
 func (s *Simulated) Do(now job.Time, list []Command) []Result { return s.DoAfter(now, nil, list) }
 
-// DoAfter is Do for an entry that begins with the ends of some attempts. The results are those of the commands.
+// ApplyWithEnds is like Apply but first ends the given attempts. It returns results only for the
+// commands.
 func (s *Simulated) DoAfter(now job.Time, ends []Finished, list []Command) []Result {
 	m := s.m
 	m.advance(m.work.index+1, now)
@@ -52,7 +53,7 @@ func (s *Simulated) DoAfter(now job.Time, ends []Finished, list []Command) []Res
 	return results
 }
 
-// countForRules has what accounts and QOS hold counted only while rules look at it.
+// syncInUseTracking maintains the in-use counts only while accounting rules are enforced.
 func (s *Simulated) countForRules() {
 	was := s.m.uncounted
 	s.m.uncounted = !s.m.work.Enforces()
@@ -61,19 +62,20 @@ func (s *Simulated) countForRules() {
 	}
 }
 
-// Present is the state as it is. It changes with the next Do, and has no right hash.
+// Current returns the working state. It is modified by the next Apply, and its hash is not valid.
 func (s *Simulated) Present() *Snapshot { return &s.m.work }
 
-// Changes is what has changed since the call before. It holds until the next one, and so do the
-// records that are no longer in the state.
+// Changes returns the changes since the previous call. The result, including the replaced job
+// records in it, is valid until the next call.
 func (s *Simulated) Changes() Changes {
-	s.m.tell()
+	s.m.spareRows.tell()
 	s.now.sort()
 	s.now, s.was = Changes{Nodes: s.was.Nodes[:0], Jobs: s.was.Jobs[:0]}, s.now
 	return s.was
 }
 
-// ChangedJobs lists the records that the next Changes will, in any order, and some more than once.
+// ChangedJobs yields the current records of the jobs that the next call to Changes will report, in
+// no particular order and possibly with duplicates.
 func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for _, c := range s.now.Jobs {
@@ -84,28 +86,29 @@ func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
 	}
 }
 
-// Snapshot is the state as it is, to be kept, with its hash.
+// Snapshot publishes and returns an immutable snapshot of the current state, with a valid hash.
 func (s *Simulated) Snapshot() *Snapshot {
 	if s.newer {
 		s.newer = false
 		s.m.sumChanged()
 		for k := range s.m.work.indices {
-			s.m.work.indexed(indexKind(k)) // others may read a root that is kept
+			s.m.work.indexed(indexKind(k)) // a published snapshot may be read concurrently, so build all indices
 		}
 		s.m.publish()
 	}
 	return s.m.Snapshot()
 }
 
-// Finished stands for the reports of all nodes that an attempt still holds: its script has ended,
-// and nothing of it is left.
+// AttemptEnd stands for the reports from all remaining nodes of an attempt that the script has
+// exited and cleanup is complete.
 type Finished struct {
 	Job      job.ID
 	Attempt  uint32
 	TimedOut bool
 }
 
-// finished does what these reports do. An ordinary running job gets one new record for all of them.
+// endAttempt has the same effect as the reports that e stands for. For an ordinary running job it
+// stores a single new record instead of one per node.
 func (s *Simulated) finished(e Finished, now job.Time) {
 	m := s.m
 	j := m.work.Job(e.Job)
@@ -114,7 +117,8 @@ func (s *Simulated) finished(e Finished, now job.Time) {
 	}
 	a := j.Alloc
 	c := Report{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
-	if j.State != job.Running || j.Het.Leader != 0 || a.OnNode(a.BatchNode) < 0 || anyShare(a, func(s *job.Share) bool { return s.Released || s.Leaving }) {
+	isOrdinary := j.State == job.Running && j.Het.Leader == 0 && a.OnNode(a.BatchNode) >= 0
+	if !isOrdinary || anyShare(a, func(s *job.Share) bool { return s.Released || s.Leaving }) {
 		s.reportEach(a, c)
 		return
 	}
@@ -134,7 +138,7 @@ func (s *Simulated) finished(e Finished, now job.Time) {
 	m.wake()
 }
 
-// reportEach has the nodes that are not released say the same, one after the other.
+// reportEach applies the report c once for each unreleased node of a.
 func (s *Simulated) reportEach(a *job.Allocation, c Report) {
 	for i := range a.Nodes {
 		if n := &a.Nodes[i]; !n.Released {

@@ -7,8 +7,7 @@ import (
 	"muster/job"
 )
 
-// Whoever names thousands of jobs by their SLUIDs has the controller go through all jobs twice,
-// and not once for each.
+// Looking up thousands of SLUIDs takes two scans of the job table, not one per lookup.
 func TestManySLUIDsCostLittle(t *testing.T) {
 	w := newWorld(t)
 	const jobs, rounds = 5_000, 50
@@ -23,12 +22,12 @@ func TestManySLUIDsCostLittle(t *testing.T) {
 	for range rounds {
 		for sluid, id := range ids {
 			if j := s.Job(snap, sluid); j == nil || j.ID != id {
-				t.Fatalf("SLUID %d is that of %v, want job %d", sluid, j, id)
+				t.Fatalf("SLUID %d resolved to %v, want job %d", sluid, j, id)
 			}
 		}
 	}
 	if j := s.Job(snap, 1<<60); j != nil {
-		t.Errorf("nobody's SLUID is that of job %d", j.ID)
+		t.Errorf("unknown SLUID resolved to job %d", j.ID)
 	}
 	if took := time.Since(begun); took > 2*time.Second {
 		t.Errorf("%d lookups among %d jobs took %s", rounds*jobs, jobs, took)

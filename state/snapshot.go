@@ -10,26 +10,27 @@ import (
 	"muster/job"
 )
 
-// A snapshot is the magic, then sections, then nothing. A section is its length
-// and CRC-32C, four bytes each, little endian, and that many bytes of records. A
-// record is a table number, a length and the coded record. The first is the
-// header, the last the end mark, which repeats the state hash. Records about jobs are
-// in sections of their own, of which each can be read without the others: it has the
-// owners and requests of its jobs, each once, before the first job that has it, and
-// numbered in that order. Steps that have ended come right before their job if it runs
-// on. So equal states give equal bytes.
+// A snapshot file consists of the magic string followed by sections. Each section is a 4-byte
+// length, a 4-byte CRC-32C (both little endian) and that many bytes of records. Each record is a
+// table number, a length and the encoded value. The first record is the header; the last is the
+// end marker, which repeats the state hash. Equal states produce identical files.
 //
-// Format 1 had records of all tables in any section, and numbered owners and requests over the
-// whole snapshot. It is read, so that a controller can be upgraded.
+// Job records are stored in sections of their own, each of which can be decoded independently.
+// Such a section contains every owner and request that its jobs use, once, ahead of the first job
+// that uses it; jobs refer to them by position. The ended steps of a running job directly precede
+// the job.
+//
+// Format 1 allowed any table in any section and numbered owners and requests across the whole
+// file. It can still be read, so that controllers can be upgraded.
 const (
 	snapshotMagic  = "MUSTER\x00S"
 	snapshotFormat = 2
-	sectionSize    = 256 << 10 // a section is closed once it is that long
+	sectionSize    = 256 << 10 // a section is closed once it reaches this size
 )
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
-// header is what is no table.
+// snapshotHeader holds the parts of the state that belong to no table.
 type header struct {
 	format uint32
 	index  uint64
@@ -37,7 +38,7 @@ type header struct {
 	hash   Hash
 	counts counters
 	order  []job.NodeID
-	jobs   uint64 // records in the job table
+	jobs   uint64 // number of job records
 }
 
 // Code implements wire.Message.
@@ -68,19 +69,19 @@ func (n *counters) Code(c *wire.Coder) {
 	wire.Struct(c, 13, &n.Kept)
 }
 
-// snapshotWriter writes records in sections.
+// snapshotWriter writes records to a snapshot file, grouped into sections.
 type snapshotWriter struct {
 	w        io.Writer
 	section  []byte
 	record   []byte
 	sum      summer
-	owners   map[*ownerRow]uint64 // of this section
+	owners   map[*ownerRow]uint64 // positions within the current section
 	requests map[*requestRow]uint64
 	err      error
 }
 
-// WriteSnapshot streams the state; it takes no lock and may run while the
-// machine goes on.
+// WriteSnapshot writes the state to w as a snapshot file. It takes no locks and may run while the
+// machine applies further entries.
 func (r *Snapshot) WriteSnapshot(w io.Writer) error {
 	s := &snapshotWriter{w: w, owners: map[*ownerRow]uint64{}, requests: map[*requestRow]uint64{}}
 	if _, err := io.WriteString(w, snapshotMagic); err != nil {
@@ -152,14 +153,14 @@ func (s *snapshotWriter) putOutbox(r *Snapshot) {
 	}
 }
 
-// end puts the record at hand into the section.
+// endRecord appends the buffered record to the current section.
 func (s *snapshotWriter) end(table byte) {
 	s.section = append(s.section, table)
 	s.section = binary.AppendUvarint(s.section, uint64(len(s.record)))
 	s.section = append(s.section, s.record...)
 }
 
-// flushLong closes a section that is long enough.
+// flushIfFull closes the current section if it has reached sectionSize.
 func (s *snapshotWriter) flushLong() {
 	if len(s.section) >= sectionSize {
 		s.flush()
@@ -172,15 +173,15 @@ func (s *snapshotWriter) put(table byte, m wire.Message) {
 	s.flushLong()
 }
 
-// putNumbered writes a record after its number.
+// putNumbered writes a record prefixed with its key n.
 func (s *snapshotWriter) putNumbered(table byte, n uint64, m wire.Message) {
 	s.record = wire.Encode(binary.AppendUvarint(s.record[:0], n), m)
 	s.end(table)
 	s.flushLong()
 }
 
-// putJob writes a job by the numbers of its owner and request, these first if
-// they are new to the section, and after its steps that are not in its record.
+// putJob writes a job record, preceded by its owner and request if they are new to the section,
+// and by its list of ended steps.
 func (s *snapshotWriter) putJob(table byte, key uint64, r *jobRow) {
 	owner, ok := s.owners[r.owner]
 	if !ok {
@@ -211,7 +212,7 @@ func (s *snapshotWriter) putJob(table byte, key uint64, r *jobRow) {
 	s.flushLong()
 }
 
-// flush closes the section. The next one numbers owners and requests anew.
+// flush writes out the current section. Owners and requests are numbered afresh in the next one.
 func (s *snapshotWriter) flush() {
 	clear(s.owners)
 	clear(s.requests)

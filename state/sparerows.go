@@ -1,15 +1,14 @@
 package state
 
-// spareRows is the memory of rows that a simulation has replaced and that nobody has any more: new
-// rows take it, so that a long run works in little memory. Rows of a machine whose roots are kept have
-// readers, and stay as they are.
+// rowPool recycles the job rows that a simulation has replaced, so that long runs need little
+// memory. Rows that belong to a published snapshot may have readers and are never recycled.
 type spareRows struct {
 	free   []*jobRow
-	newest []*jobRow // replaced since somebody asked for the changes: what they were is still to be told
-	told   []*jobRow // replaced before that: who follows the changes may look at them until the next
+	newest []*jobRow // replaced since the last call to Changes, and not reported yet
+	told   []*jobRow // reported by the last call to Changes; readable until the next call
 }
 
-// next is a row to be overwritten.
+// get returns a row for the caller to overwrite.
 func (s *spareRows) next() *jobRow {
 	last := len(s.free) - 1
 	if last < 0 {
@@ -20,17 +19,18 @@ func (s *spareRows) next() *jobRow {
 	return r
 }
 
-// replaced notes that a row is no longer in the job table. One that a root or the outbox has stays as it is.
+// retireRow schedules a row that has left the job table for recycling, unless a published snapshot
+// or the outbox refers to it.
 func (t *tables) replaced(r *jobRow) {
 	if t.followed == nil || r == nil || r.made != t.epoch {
 		return
 	}
 	if first, _ := t.work.OutboxRange(); r.out < first {
-		t.newest = append(t.newest, r)
+		t.spareRows.newest = append(t.spareRows.newest, r)
 	}
 }
 
-// tell notes that the changes are asked for.
+// rotate frees the rows reported by the previous call to Changes. It is called on each such call.
 func (s *spareRows) tell() {
 	s.free = append(s.free, s.told...)
 	s.newest, s.told = s.told[:0], s.newest

@@ -7,8 +7,8 @@ import (
 	"muster/partition"
 )
 
-// A job that wants data on its nodes counts as running, and its time limit as begun, when
-// the last of them has it.
+// A job with stage-in leaves CONFIGURING, and its time limit starts, when its last node has staged
+// the data.
 func TestTimeBeginsWithTheData(t *testing.T) {
 	w := newWorld(t)
 	c := testCluster("n1", "n2", "n3", "n4")
@@ -23,7 +23,7 @@ func TestTimeBeginsWithTheData(t *testing.T) {
 	}
 	w.must(&Report{Job: id, Node: "n2", Staged: true})
 	if w.job(id).Flags&job.Configuring == 0 {
-		t.Error("it counts as running although n1 still copies")
+		t.Error("job left CONFIGURING while n1 is still staging")
 	}
 	w.must(&Report{Job: id, Node: "n1", Staged: true})
 	j = w.job(id)
@@ -45,7 +45,7 @@ func TestTimeBeginsWithTheData(t *testing.T) {
 	}
 }
 
-// A job that outlives the loss of a node does not wait for the data there.
+// A --no-kill job does not wait for stage-in on a node that it has lost.
 func TestNobodyWaitsForTheDataOfALostNode(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(func(n *NewJob) {
@@ -56,6 +56,6 @@ func TestNobodyWaitsForTheDataOfALostNode(t *testing.T) {
 	w.must(&Report{Job: id, Node: "n1", Staged: true})
 	w.register("n2", "boot2")
 	if j := w.job(id); job.Word(j.State, j.Flags, true) != "R" || j.Times.Start != w.now {
-		t.Errorf("with the data on the node that is left: %s", job.Word(j.State, j.Flags, true))
+		t.Errorf("state after the remaining node has staged = %s, want R", job.Word(j.State, j.Flags, true))
 	}
 }

@@ -9,11 +9,12 @@ import (
 	"muster/partition"
 )
 
-// start gives waiting jobs their resources, if all still fits: one job, or the
-// components of a heterogeneous job. Nothing changes if one does not fit. What the starts give belongs
-// to the records from then on.
+func (c *Start) apply(m *Machine) Result { return m.start(c) }
+
+// startJobs starts one job, or all components of a heterogeneous job. If any start is no longer
+// valid, nothing changes. The job records take ownership of the allocations.
 func (m *Machine) start(list ...*Start) Result {
-	var one [1]*jobRow // most often
+	var one [1]*jobRow // avoids an allocation in the common case
 	rows := one[:0]
 	for _, c := range list {
 		r := m.work.jobs.Get(uint64(c.Job))
@@ -47,7 +48,7 @@ func (m *Machine) start(list ...*Start) Result {
 	return res
 }
 
-func (m *Machine) startHet(c *StartHet) Result {
+func (c *StartHet) apply(m *Machine) Result {
 	list := make([]*Start, len(c.Components))
 	for i := range list {
 		list[i] = &c.Components[i]
@@ -55,7 +56,8 @@ func (m *Machine) startHet(c *StartHet) Result {
 	return m.start(list...)
 }
 
-// begin makes a waiting row one that runs with what a start gives it.
+// beginAttempt turns a pending row into a running one with the allocation of c. The caller stores
+// the row.
 func (m *Machine) begin(e *jobRow, c *Start) {
 	alloc := &c.Alloc
 	for i := range alloc.Nodes {
@@ -67,7 +69,7 @@ func (m *Machine) begin(e *jobRow, c *Start) {
 	e.Alloc = alloc
 	e.Cancel = nil
 	if e.Request.Reboot {
-		// no leader is heard while a node boots
+		// A booting node has no contact with the leader, so the attempt gets no lease yet.
 		e.Flags = job.Configuring
 		alloc.Booting = true
 		alloc.Lease = 0
@@ -98,8 +100,8 @@ func (m *Machine) begin(e *jobRow, c *Start) {
 	}
 }
 
-// mayJoin says why records cannot start with one command: they must be all the
-// waiting components of one heterogeneous job, or one job that is no component.
+// checkComponents returns why the rows cannot be started together, or "" if they can. They must be
+// either a single ordinary job or all pending components of one heterogeneous job.
 func (m *Machine) mayJoin(rows []*jobRow) string {
 	if len(rows) == 0 {
 		return "the start names no job"
@@ -133,9 +135,8 @@ func (m *Machine) mayJoin(rows []*jobRow) string {
 	return ""
 }
 
-// mayStartAll says why starts cannot all be done; "" if they can. Each is checked
-// with what those before it would hold counted in; the counts are as they were
-// when it returns.
+// checkStarts returns why the starts cannot all be applied, or "" if they can. Each is checked as
+// if the preceding ones had been applied; the counts are restored before it returns.
 func (m *Machine) mayStartAll(rows []*jobRow, list []*Start) string {
 	for i, r := range rows {
 		if why := m.mayStart(r, list[i]); why != "" {
@@ -156,8 +157,8 @@ func (m *Machine) mayStartAll(rows []*jobRow, list []*Start) string {
 	return ""
 }
 
-// limitEnd is when a limit ends a job that was suspended for some milliseconds;
-// 0 if it has no limit.
+// limitEnd returns when the time limit expires for a job that has been suspended for the given
+// milliseconds, or 0 if the job has no limit.
 func limitEnd(start job.Time, limit job.Minutes, suspended job.Time) job.Time {
 	if limit == 0 || limit == job.Unlimited {
 		return 0
@@ -165,7 +166,7 @@ func limitEnd(start job.Time, limit job.Minutes, suspended job.Time) job.Time {
 	return start + job.Time(limit)*60_000 + suspended
 }
 
-// mayStart says why a start cannot be done; "" if it can.
+// checkStart returns why a start cannot be applied, or "" if it can.
 func (m *Machine) mayStart(r *jobRow, c *Start) string {
 	switch {
 	case r.State != job.Pending:
@@ -221,8 +222,9 @@ func (m *Machine) mayStart(r *jobRow, c *Start) string {
 	return ""
 }
 
-// mayReserve checks reservations: that of the start must hold now, have all the
-// nodes, and outlast nothing; nodes that others hold now are not free.
+// checkReservations returns why a start conflicts with reservations, or "" if it does not. The
+// job's own reservation must be active and contain its nodes, and no other active reservation may
+// exclude the job from them.
 func (m *Machine) mayReserve(q *job.Request, c *Start) string {
 	in := m.work.Reservation(c.Alloc.Reservation)
 	for _, v := range m.work.reservations {
@@ -231,13 +233,16 @@ func (m *Machine) mayReserve(q *job.Request, c *Start) string {
 		if own && !now && v.Binds() {
 			return fmt.Sprintf("reservation %s does not hold now", v.Name)
 		}
-		if !own && (!now || !v.Excludes(in) || in == nil && v.LendsTo(q)) {
+		if !own && !(now && v.excludesJob(q, in)) {
 			continue
 		}
 		for i := range c.Alloc.Nodes {
 			s := &c.Alloc.Nodes[i]
-			// What one that has cores only keeps from others the planner sees to.
-			if within := v.members.Has(int(s.Node)); own && !within && v.BindsNodes() || !own && within && len(v.Cores) == 0 {
+			inside := v.members.Has(int(s.Node))
+			leavesOwn := own && !inside && v.BindsNodes()
+			// Reservations of individual cores are enforced by the scheduler.
+			entersOther := !own && inside && len(v.Cores) == 0
+			if leavesOwn || entersOther {
 				return fmt.Sprintf("node %s and reservation %s do not go together", s.Name, v.Name)
 			}
 		}
@@ -263,8 +268,9 @@ func (m *Machine) mayLicense(list []job.License) string {
 	return ""
 }
 
-// mayShare says why a node cannot give a share to a job in a partition, in which so
-// many may be on the cores of the job; "" if it can. own says that the node is its user's alone.
+// checkShare returns why a node cannot provide share s to a job in partition part, or "" if it
+// can. maxSharers is how many jobs may run on one core. userExclusive is set if the node is
+// exclusive to the job's user.
 func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string {
 	n := m.work.Node(s.Node)
 	if n == nil {
@@ -278,7 +284,7 @@ func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string
 		u = &NodeUse{}
 	}
 	size := n.Size()
-	if own { // then nobody else is there
+	if own { // only this user's jobs are there, so exclusivity does not apply
 		open := *u
 		plain := *s
 		open.Whole = 0
@@ -303,8 +309,8 @@ func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string
 	return ""
 }
 
-// mayHave checks one kind of device: those with numbers by number, the others by
-// count.
+// isGresAvailable reports whether the GRES share d is free on node n. GRES with device files are
+// checked by index, others by count.
 func mayHave(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
 	if d.Index == nil {
 		total := uint64(0)
@@ -342,4 +348,11 @@ func mayHave(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
 	missing := d.Index.Clone()
 	missing.Subtract(have)
 	return missing.Empty()
+}
+
+// excludesJob reports whether the reservation keeps a job with request q off its nodes. own is the
+// reservation that the job starts in, or nil.
+func (v *reservationRow) excludesJob(q *job.Request, own *partition.Reservation) bool {
+	canBorrow := own == nil && v.LendsTo(q)
+	return v.Excludes(own) && !canBorrow
 }

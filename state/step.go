@@ -9,25 +9,26 @@ import (
 	"muster/job"
 )
 
-// Limits of what a job's record keeps of its steps.
+// Limits on the steps of a job.
 const (
-	MaxSteps     = 40_000 // of one attempt, as MaxStepCount of slurm.conf(5)
-	maxStepsOpen = 4_096  // that have not ended
+	MaxSteps     = 40_000 // per attempt, like MaxStepCount in slurm.conf(5)
+	maxStepsOpen = 4_096  // running at the same time
 )
 
-// StepCreate begins a step of a running job. Step is complete but for number,
-// state and start. With Numbered it gets the number that it has: that of the other
-// components of a heterogeneous step.
+// StepCreate starts a step of a running job. The ID, state and start time of Step are filled in
+// when the command is applied. With KeepID the given ID is used, so that all components of a
+// heterogeneous step share one.
 type StepCreate struct {
 	Job      job.ID
 	Attempt  uint32
 	Step     job.Step
 	Numbered bool
-	// EvenInGrace: a job in its grace time takes the step, too. In logs from before this field it takes none.
+	// EvenInGrace allows the step during the job's grace time. Log entries that predate this field
+	// leave it unset.
 	EvenInGrace bool
 }
 
-// StepEnd ends a step of a job.
+// StepEnd records the end of a step.
 type StepEnd struct {
 	Job      job.ID
 	Attempt  uint32
@@ -36,11 +37,11 @@ type StepEnd struct {
 	Signal   uint8
 	Usage    job.Usage
 	At       job.Time
-	Ranges   []job.UseRange // as in job.Step
+	Ranges   []job.UseRange // see job.Step.Ranges
 }
 
-// StepCancel notes who ends a step without its job, before its tasks are killed; with Late it
-// is nobody but its time limit.
+// StepCancel records who cancelled a single step, before its tasks are killed. With TimedOut it
+// records that the step reached its time limit instead.
 type StepCancel struct {
 	Job     job.ID
 	Attempt uint32
@@ -48,7 +49,8 @@ type StepCancel struct {
 	Late    bool
 }
 
-// StepLimit gives a step that runs another time limit than it had when this was made.
+// SetStepLimit changes the time limit of a running step. It fails with Conflict if the current
+// limit is not OldLimit.
 type StepLimit struct {
 	Job        job.ID
 	Attempt    uint32
@@ -56,8 +58,7 @@ type StepLimit struct {
 	Was, Limit job.Minutes
 }
 
-// Complete ends an allocation that has no batch script: salloc or srun is done
-// with it.
+// CompleteAllocation ends an allocation without a batch script when its salloc or srun exits.
 type Complete struct {
 	Job      job.ID
 	Attempt  uint32
@@ -126,49 +127,13 @@ func (s *Complete) Code(c *wire.Coder) {
 	wire.Uint(c, 4, &s.Signal)
 }
 
-// newStepCommand is newCommand for what is about steps.
-func newStepCommand(k Kind) Command {
-	switch k {
-	case KindStep:
-		return new(StepCreate)
-	case KindStepEnd:
-		return new(StepEnd)
-	case KindStepCancel:
-		return new(StepCancel)
-	case KindStepLimit:
-		return new(StepLimit)
-	case KindComplete:
-		return new(Complete)
-	default:
-		return nil
-	}
-}
-
-// dispatchStep is dispatch for what is about steps.
-func (m *Machine) dispatchStep(c Command) Result {
-	switch c := c.(type) {
-	case *StepCreate:
-		return m.stepCreate(c)
-	case *StepEnd:
-		return m.stepEnd(c)
-	case *StepCancel:
-		return m.stepCancel(c)
-	case *StepLimit:
-		return m.stepLimit(c)
-	case *Complete:
-		return m.complete(c)
-	default:
-		return Result{Code: Invalid, Text: fmt.Sprintf("internal error: no handler for command kind %d", c.Kind())}
-	}
-}
-
-// stepCreate gives a step its number and its part of the job's resources.
-func (m *Machine) stepCreate(c *StepCreate) Result {
+// apply assigns the step its ID and its part of the job's resources.
+func (c *StepCreate) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	switch {
 	case r == nil:
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
-	case r.State != job.Running || r.Attempt != c.Attempt || r.Cancel != nil && !(c.EvenInGrace && r.InGrace()):
+	case r.State != job.Running || r.Attempt != c.Attempt || r.isClosedToSteps(c.EvenInGrace):
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d takes no step: it is %s", c.Job, r.State)}
 	case r.ended.len()+len(r.Steps) >= MaxSteps:
 		return Result{Code: Invalid, Text: "Step limit reached for this job"}
@@ -205,7 +170,13 @@ func (m *Machine) stepCreate(c *StepCreate) Result {
 	return Result{Jobs: []job.ID{c.Job}, Step: s.ID}
 }
 
-// PortsOn lists the ports that running steps, of any job, have reserved on some nodes.
+// isClosedToSteps reports whether a termination request keeps the job from creating steps.
+func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
+	return r.Cancel != nil && !(allowInGrace && r.InGrace())
+}
+
+// ReservedPorts returns the port ranges that running steps of any job have reserved on the given
+// nodes.
 func (r *Snapshot) PortsOn(nodes []job.NodeID) (held []job.Ports) {
 	for _, n := range nodes {
 		for j := range r.OnNode(n) {
@@ -219,7 +190,7 @@ func (r *Snapshot) PortsOn(nodes []job.NodeID) (held []job.Ports) {
 	return held
 }
 
-// noMoreSteps says why a job takes no further step; OK if it does.
+// checkNewStep returns a failed Result if the job cannot accept the step, and an OK one otherwise.
 func (r *jobRow) noMoreSteps(c *StepCreate) Result {
 	switch {
 	case c.Numbered && r.hadStep(c.Step.ID):
@@ -234,8 +205,8 @@ func (r *jobRow) noMoreSteps(c *StepCreate) Result {
 	return Result{}
 }
 
-// nextStep is the number of a job's next step. The components of a heterogeneous
-// job count together, so that a step can have one number in all of them.
+// nextStepID returns the ID of a job's next step. The components of a heterogeneous job share one
+// sequence, so that a step can have the same ID in all of them.
 func (m *Machine) nextStep(r *jobRow) job.StepID {
 	next := r.StepSeq
 	if lead := m.work.Job(r.Het.Leader); lead != nil {
@@ -248,7 +219,8 @@ func (m *Machine) nextStep(r *jobRow) job.StepID {
 	return job.StepID(next)
 }
 
-// partFits says why a part of a step has no room in a share; "" if it has.
+// checkStepPart returns why part p of a step does not fit the free capacity of a node, or "" if it
+// fits.
 func partFits(room *job.StepRoom, p *job.StepPart, overlap bool) string {
 	share := room.Share
 	cpus := room.CPUs
@@ -285,8 +257,8 @@ func partFits(room *job.StepRoom, p *job.StepPart, overlap bool) string {
 	return ""
 }
 
-// stepEnd ends a step, unless the end of its job did.
-func (m *Machine) stepEnd(c *StepEnd) Result {
+// apply ends the step. It fails with Stale if the step was already closed with its job.
+func (c *StepEnd) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	if r == nil || r.Attempt != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
@@ -307,7 +279,7 @@ func (m *Machine) stepEnd(c *StepEnd) Result {
 		s.State = job.Timeout
 	case c.Signal == oomSignal:
 		s.State = job.OutOfMemory
-	case c.Signal != 0: // whoever sent it: so sacct says of steps, as of batch scripts
+	case c.Signal != 0: // sacct shows a signaled step as CANCELLED, whoever sent the signal
 		s.State = job.Cancelled
 	case c.ExitCode != 0:
 		s.State = job.Failed
@@ -325,7 +297,7 @@ func (m *Machine) stepEnd(c *StepEnd) Result {
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
-// endStep sets when a step ended, and how long it was suspended.
+// setStepEnd sets the end time of a step and the total time it was suspended.
 func endStep(r *jobRow, s *job.Step, at job.Time) {
 	s.End = max(at, s.Start)
 	s.Suspended += r.Times.Suspended()
@@ -334,8 +306,7 @@ func endStep(r *jobRow, s *job.Step, at job.Time) {
 	}
 }
 
-// stepCancel notes who ends a step.
-func (m *Machine) stepCancel(c *StepCancel) Result {
+func (c *StepCancel) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	if r == nil || r.Attempt != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
@@ -354,8 +325,8 @@ func (m *Machine) stepCancel(c *StepCancel) Result {
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
-// stepLimit changes how long a step may run. The limit of its job ends it anyway.
-func (m *Machine) stepLimit(c *StepLimit) Result {
+// apply changes the step's time limit. The job's own limit still applies.
+func (c *StepLimit) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	if r == nil || r.Attempt != c.Attempt {
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
@@ -373,11 +344,12 @@ func (m *Machine) stepLimit(c *StepLimit) Result {
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
-// signalTerm is what the end of a job sends to its steps.
+// signalTerm is SIGTERM, the signal that steps receive when their job ends.
 const signalTerm = 15
 
-// closeSteps puts all steps of an attempt that has ended into the job's record, and ends those that still
-// run. While the job holds nodes these go on, until they have said how they ended.
+// closeSteps moves all steps of an ended attempt into the job record. Once the job holds no nodes,
+// it also marks steps that are still running as cancelled; until then they may still report their
+// own result.
 func closeSteps(r *jobRow, at job.Time) {
 	r.Steps = slices.Clone(r.allSteps())
 	r.ended = nil
@@ -390,21 +362,21 @@ func closeSteps(r *jobRow, at job.Time) {
 	}
 }
 
-// deriveExit works out the derived exit code: the highest of the steps that have ended. A signal
-// counts less than any exit code; that by which the job itself was ended, nothing.
+// deriveExitCode sets the derived exit code to the highest exit code of the ended steps. Signals
+// only break ties between equal exit codes, and are ignored if the job itself was terminated.
 func deriveExit(r *jobRow) {
 	ended := r.Cancel != nil || r.State == job.Timeout
 	for i := range r.Steps {
 		s := &r.Steps[i]
-		if !s.Active() && (s.ExitCode > r.End.Derived || s.ExitCode == r.End.Derived && s.Signal > r.End.DerivedSig && !ended) {
+		higherSignal := s.ExitCode == r.End.Derived && s.Signal > r.End.DerivedSig && !ended
+		if !s.Active() && (s.ExitCode > r.End.Derived || higherSignal) {
 			r.End.Derived = s.ExitCode
 			r.End.DerivedSig = s.Signal
 		}
 	}
 }
 
-// complete ends an interactive allocation.
-func (m *Machine) complete(c *Complete) Result {
+func (c *Complete) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	switch {
 	case r == nil:

@@ -6,9 +6,9 @@ import (
 	"muster/job"
 )
 
-// submit puts new jobs into the queue. The request was checked before; here only
-// what would break the state is refused.
-func (m *Machine) submit(c *Submit) Result {
+// apply queues the new jobs. The RPC handler has already validated the request, so this rejects
+// only what would corrupt the state or exceed a submit limit.
+func (c *Submit) apply(m *Machine) Result {
 	if len(c.Jobs) == 0 {
 		return Result{Code: Invalid, Text: "a submit without a job"}
 	}
@@ -37,9 +37,9 @@ func (m *Machine) submit(c *Submit) Result {
 	return Result{Jobs: ids}
 }
 
-// newRow makes the record of a new job.
+// newRow returns the row of a newly submitted job.
 func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
-	r := m.next()
+	r := m.spareRows.next()
 	*r = jobRow{made: m.epoch, Job: job.Job{
 		ID: id, Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: n.Priority, Held: n.Held,
 		Array: job.Array{Task: job.NoTask}, Deps: n.Deps, AnyDep: n.AnyDep,
@@ -60,7 +60,7 @@ func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 	return r
 }
 
-// enqueue puts a new row, with its dependencies judged for the first time.
+// enqueue evaluates the dependencies of a new row and stores it.
 func (m *Machine) enqueue(r *jobRow) {
 	partners := r.Array.Waiting != nil && slices.ContainsFunc(r.Deps, func(d job.Dependency) bool {
 		return d.Kind == job.DependAfterCorr && d.State == job.Unfulfilled
@@ -79,14 +79,15 @@ func (m *Machine) enqueue(r *jobRow) {
 	m.putWaiting(r)
 }
 
-// Draft is the record that a job would get now, as a plain one without hold and dependencies. It changes nothing.
+// DraftJob returns the record that n would get if it were submitted now as an ordinary job without
+// hold or dependencies. It does not change the state.
 func (r *Snapshot) Draft(n *NewJob, now job.Time) *job.Job {
 	j := &job.Job{
 		ID: r.NextJob(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
 		Array: job.Array{Task: job.NoTask}, FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS,
 		Times: job.Times{Submit: now, Eligible: max(now, n.Request.Timing.Begin), Limit: n.Request.Timing.Limit},
 	}
-	for r.Job(j.ID) != nil { // ids have wrapped around
+	for r.Job(j.ID) != nil { // IDs have wrapped around
 		j.ID++
 	}
 	if n.Priority == 0 && !r.cluster.Policy.Priority.Multifactor {

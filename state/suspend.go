@@ -2,10 +2,9 @@ package state
 
 import "muster/job"
 
-// suspend stops running jobs, or lets stopped ones go on. A suspended job keeps
-// its memory and devices, and its cores unless it makes room for another; its time limit
-// stands still.
-func (m *Machine) suspend(c *Suspend) Result {
+// apply suspends or resumes the targeted jobs. A suspended job keeps its memory and GRES, and also
+// its cores unless it is preempted. Suspended time does not count toward the time limit.
+func (c *Suspend) apply(m *Machine) Result {
 	res := Result{}
 	for _, t := range c.Targets {
 		m.each(&res, t, func(r *jobRow) *Skip { return m.suspendOne(r, c.Resume, c.Displaced) })
@@ -16,10 +15,11 @@ func (m *Machine) suspend(c *Suspend) Result {
 func (m *Machine) suspendOne(r *jobRow, resume, displaced bool) *Skip {
 	now := m.work.now
 	t := &r.Times
+	resumesPreempted := displaced && resume && r.State == job.Suspended
 	switch {
 	case displaced && r.Cancel != nil:
 		return skip(r, AlreadyDone, "is being ended")
-	case displaced && resume && r.State == job.Suspended && (!r.parked() || r.Alloc.Halted):
+	case resumesPreempted && (!r.parked() || r.Alloc.Halted):
 		return skip(r, WrongState, "is suspended by somebody")
 	case resume && r.State == job.Suspended:
 		if r.parked() {

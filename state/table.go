@@ -6,53 +6,53 @@ import (
 	"muster/job"
 )
 
-// tables is the working root with what follows from each change of it: indices, counts,
-// sums, use, mails and records that go to the ledger. It knows no commands.
+// tables is the storage layer of Machine. It holds the working snapshot and keeps everything
+// derived from it up to date: indices, counts, hashes, usage, mail and outbox records. It knows
+// nothing about commands.
 //
-// The working root is a Root whose tables are changed in place where this epoch
-// owns them. Publishing copies the value and begins a new epoch: what was
-// published never changes after.
+// The working snapshot is modified in place wherever the current epoch owns the data, and copied
+// on write elsewhere. Publishing copies the Snapshot value and starts a new epoch, so published
+// data never changes.
 type tables struct {
-	work  Snapshot
-	epoch paged.Epoch
-	sum   summer
-	unsummed
-	events     []job.ID                     // jobs that started or ended in this command
-	promisesOf paged.Epoch                  // epoch in which the list of promises was made
-	followed   *Changes                     // what the view of a simulation follows; nil: roots are compared
-	uncounted  bool                         // nobody asks what accounts and QOS hold: it is not counted
-	fault      error                        // first illegal change that the command at hand tried
-	requests   map[Hash]*shared[requestRow] // by sum
-	owners     map[Hash]*shared[ownerRow]   // by sum
-	lastHeld   claimRows                    // see heldRows
-	spareUses  []*NodeUse                   // of nodes that have become idle; no root has them
-	old, now   []entry                      // scratch
-	spareRows
+	work       Snapshot
+	epoch      paged.Epoch
+	sum        summer
+	unsummed   unsummed
+	events     []job.ID                     // jobs that started or ended during the current command
+	promisesOf paged.Epoch                  // epoch that created the promise list
+	followed   *Changes                     // change log for a simulation; nil otherwise
+	uncounted  bool                         // in-use counts are not maintained, because nothing reads them
+	fault      error                        // first illegal job transition of the current command
+	requests   map[Hash]*shared[requestRow] // interned requests by hash
+	owners     map[Hash]*shared[ownerRow]   // interned owners by hash
+	lastHeld   claimRows                    // see mutableInUseRows
+	spareUses  []*NodeUse                   // recycled from nodes that became idle; in no snapshot
+	old, now   []entry                      // scratch buffers
+	spareRows  spareRows
 }
 
-// unsummed is what has changed since the state hash was last right.
+// dirtySet lists the records that have changed but are not yet included in the state hash.
 type unsummed struct {
-	dirty    []job.ID // jobs whose sum is still to be made
-	records  []uint64 // the same of records of ended jobs, by their number in the outbox
-	promised bool     // some promise has no sum
+	dirty    []job.ID
+	records  []uint64 // outbox numbers of ended attempts
+	promised bool     // at least one promise has no hash yet
 }
 
-// edit returns a copy of a row to change and put; nil if there is none.
+// edit returns a mutable copy of a job row, to be stored with put, or nil if there is no such job.
 func (t *tables) edit(id job.ID) *jobRow {
 	old := t.work.jobs.Get(uint64(id))
 	if old == nil {
 		return nil
 	}
-	r := t.next()
+	r := t.spareRows.next()
 	*r = *old
 	r.made = t.epoch
 	return r
 }
 
-// put is the only way into the job table: it checks the transition and keeps
-// indices, use, shared records, events and the list of sums to be made. The row
-// must not be changed after. An illegal change is refused and becomes the fault of
-// the command.
+// put stores a job row and updates all derived data. It is the only way to write to the job table,
+// and the row must not be modified afterwards. If the state transition is illegal, put stores
+// nothing, records the error in transitionErr and returns false.
 func (t *tables) put(r *jobRow) bool {
 	old := t.work.jobs.Get(uint64(r.ID))
 	var before *job.Job
@@ -72,12 +72,12 @@ func (t *tables) put(r *jobRow) bool {
 	r.tasks = r.countTasks()
 	t.now = appendEntries(t.now[:0], &r.Job)
 	if old == nil {
-		t.dirty = append(t.dirty, r.ID)
+		t.unsummed.dirty = append(t.unsummed.dirty, r.ID)
 		t.work.indices.update(nil, t.now)
 	} else {
 		if old.summed {
 			t.work.hash.sub(old.sum)
-			t.dirty = append(t.dirty, r.ID)
+			t.unsummed.dirty = append(t.unsummed.dirty, r.ID)
 		}
 		t.old = appendEntries(t.old[:0], before)
 		t.work.indices.update(t.old, t.now)
@@ -106,7 +106,7 @@ func (t *tables) put(r *jobRow) bool {
 	return true
 }
 
-// remove takes a terminal job out of the table.
+// remove deletes a terminal job from the table.
 func (t *tables) remove(old *jobRow) {
 	if old.summed {
 		t.work.hash.sub(old.sum)
@@ -123,10 +123,10 @@ func (t *tables) remove(old *jobRow) {
 	t.replaced(old)
 }
 
-// sumChanged brings the sums of jobs, records and promises that have changed into the hash. A
-// sum of zeros stands for one that is still to be made.
+// updateHash adds the changed jobs, outbox records and promises to the state hash. A zero hash
+// marks a record that has not been hashed yet.
 func (t *tables) sumChanged() {
-	for _, id := range t.dirty {
+	for _, id := range t.unsummed.dirty {
 		r := t.work.jobs.Get(uint64(id))
 		if r == nil || r.summed {
 			continue
@@ -136,23 +136,23 @@ func (t *tables) sumChanged() {
 		r.summed = true
 		t.work.hash.add(r.sum)
 	}
-	for _, n := range t.records {
+	for _, n := range t.unsummed.records {
 		if row := t.work.outbox.Get(n); row != nil {
 			t.sumShared(row.job)
 			row.sum = t.sum.row(tableOutbox, n, row.job)
 			t.work.hash.add(row.sum)
 		}
 	}
-	if t.promised {
+	if t.unsummed.promised {
 		t.sumPromises()
 	}
-	t.dirty = t.dirty[:0]
-	t.records = t.records[:0]
-	t.promised = false
+	t.unsummed.dirty = t.unsummed.dirty[:0]
+	t.unsummed.records = t.unsummed.records[:0]
+	t.unsummed.promised = false
 }
 
-// countTasks is the number of array tasks a row stands for. It is kept because
-// the set of a rest that this epoch made is changed in place.
+// countTasks returns the number of array tasks in a row. The result is cached in r.tasks, because
+// a pending set created in the current epoch is modified in place.
 func (r *jobRow) countTasks() uint32 {
 	switch {
 	case r.Array.JobID == 0:
@@ -163,9 +163,9 @@ func (r *jobRow) countTasks() uint32 {
 	return 1
 }
 
-// splitOff takes some waiting tasks out of an array's rest. It returns a copy of
-// the row for them, not yet put: with a new id, or, if nothing would be left,
-// with the rest's own: so the last task gets the array's own id, as in Slurm.
+// splitOff removes the given pending tasks from an array meta record and returns a row for them,
+// which the caller must store. The row gets a new job ID unless no tasks remain, in which case it
+// keeps the ID of the meta record. As in Slurm, the last task thus gets the array's own ID.
 func (t *tables) splitOff(rest *jobRow, tasks *bitset.Set) *jobRow {
 	n := uint32(tasks.Len())
 	part := t.edit(rest.ID)
@@ -204,8 +204,9 @@ func (t *tables) nextSLUID() uint64 {
 	return n
 }
 
-// nextPriority counts down, as Slurm's basic priority does, but not to 0. With
-// multifactor priority it is the lowest, until the leader has worked it out.
+// nextPriority returns the default priority for a job. It counts down to a minimum of 1, like
+// Slurm's priority/basic. With multifactor priority it is 1 until the leader computes the real
+// value.
 func (t *tables) nextPriority() uint32 {
 	if t.work.cluster.Policy.Priority.Multifactor {
 		return 1

@@ -7,9 +7,10 @@ import (
 	"muster/job"
 )
 
-// each calls f with a row, free to change, for each record that a target names:
-// tasks by ascending index, then the rest of an array. A rest of which only some
-// tasks are meant is split first. f puts the row and returns why it could not.
+// forEachTarget calls f with a mutable copy of each record that t selects: array tasks in
+// ascending index order, then meta records. If t selects only some tasks of a meta record, they
+// are split off first. f must either store the row or return why it was skipped. The outcomes are
+// collected in res.
 func (m *Machine) each(res *Result, t Target, f func(r *jobRow) *Skip) {
 	ids := m.targetIDs(t)
 	if len(ids) == 0 {
@@ -29,7 +30,7 @@ func (m *Machine) each(res *Result, t Target, f func(r *jobRow) *Skip) {
 	}
 }
 
-// splitTarget makes a record of its own of those tasks of a rest that are meant.
+// splitTarget splits the selected tasks off a meta record and returns a mutable row for them.
 func (m *Machine) splitTarget(rest *jobRow, tasks *bitset.Set) *jobRow {
 	some := rest.Array.Waiting.Clone()
 	some.Intersect(tasks)
@@ -41,8 +42,8 @@ func (m *Machine) splitTarget(rest *jobRow, tasks *bitset.Set) *jobRow {
 	return part
 }
 
-// targetIDs lists the records that a target names. An array's id means the whole
-// array, a heterogeneous leader's all components unless it is meant alone.
+// targetIDs returns the IDs of the records that t selects. An array's ID selects the whole array,
+// and the ID of a heterogeneous job's leader selects all components unless ComponentOnly is set.
 func (m *Machine) targetIDs(t Target) []job.ID {
 	var ids []job.ID
 	for j := range m.work.Array(t.Job) {
@@ -71,7 +72,7 @@ func (m *Machine) targetIDs(t Target) []job.ID {
 	return []job.ID{t.Job}
 }
 
-// summed makes a result of a list: the code of its one skip if nothing was done.
+// summarize returns r with the code and text of its first skip if no job was changed.
 func (r Result) summed() Result {
 	if len(r.Jobs) == 0 && len(r.Skipped) > 0 {
 		r.Code = r.Skipped[0].Code

@@ -2,8 +2,9 @@ package state
 
 import "muster/internal/wire"
 
-// SetJobCompCursor says from which record of the outbox on the site's program for ended jobs
-// has not heard yet (partition.Policy.CompletionProgram); 0: there is no such program.
+// SetJobCompCursor stores the number of the first outbox record that has not been passed to the
+// job completion program (partition.Policy.CompletionProgram). 0 means that no such program is
+// configured.
 type SetJobCompCursor struct{ Next uint64 }
 
 // Kind implements Command.
@@ -12,10 +13,10 @@ func (*SetJobCompCursor) Kind() Kind { return KindSetJobCompCursor }
 // Code implements wire.Message.
 func (t *SetJobCompCursor) Code(c *wire.Coder) { c.Uint64(1, &t.Next) }
 
-// TellNext is what the last SetJobCompCursor said.
+// JobCompCursor returns the value stored by the last SetJobCompCursor.
 func (r *Snapshot) TellNext() uint64 { return r.counters.TellNext }
 
-func (m *Machine) tellFrom(c *SetJobCompCursor) Result {
+func (c *SetJobCompCursor) apply(m *Machine) Result {
 	m.work.counters.TellNext = c.Next
 	return Result{}
 }

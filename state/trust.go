@@ -10,34 +10,34 @@ import (
 	"muster/job"
 )
 
-// Trust is whom the cluster lets in that has no certificate yet, and whose
-// certificates it refuses. It is immutable; a change makes a new one.
+// Trust holds the join tokens with which new hosts obtain certificates, and the certificate
+// revocations. It is immutable; each change creates a new value.
 type Trust struct {
-	Tokens      []JoinToken  // by id
-	Revocations []Revocation // by role and name
+	Tokens      []JoinToken  // sorted by ID
+	Revocations []Revocation // sorted by role and name
 }
 
-// JoinToken is a permission to get certificates.
+// JoinToken authorizes hosts to obtain certificates.
 type JoinToken struct {
 	ID      uint64
-	Hash    []byte   // of its secret, which nobody keeps
-	Role    string   // of the certificates
-	Names   string   // host list that the name must be in; "": any
-	Subnets []string // that the host must call from, as 10.1.0.0/16; none: anywhere
-	Uses    uint32   // how often it may be used; 0: as often as hosts like
+	Hash    []byte   // hash of the secret; the secret itself is not stored
+	Role    string   // role of the certificates it issues
+	Names   string   // host list that the certificate's name must be in; "" allows any
+	Subnets []string // allowed source subnets, such as 10.1.0.0/16; empty allows any
+	Uses    uint32   // 0 means unlimited
 	Used    uint32
 	Made    job.Time
 	Expires job.Time
-	By      string // who made it
+	By      string // user name
 }
 
-// Revocation refuses the certificates of a daemon that were made up to a moment.
+// Revocation invalidates the certificates of a daemon that were issued at or before Through.
 type Revocation struct {
 	Role, Name string
 	Through    job.Time
 }
 
-// maxTokens and maxRevocations bound what a cluster keeps.
+// Limits on the size of Trust.
 const (
 	maxTokens      = 1000
 	maxRevocations = 100_000
@@ -70,19 +70,20 @@ func (r *Revocation) Code(c *wire.Coder) {
 	wire.Int(c, 3, &r.Through)
 }
 
-// ChangeTrust is one change of whom the cluster lets in: one of its fields is set.
+// ChangeTrust creates, deletes or uses a join token, or revokes certificates. Exactly one field is
+// set.
 type ChangeTrust struct {
 	Make   *JoinToken
-	Drop   uint64 // id of a token
+	Drop   uint64 // token ID
 	Use    *TokenUse
 	Revoke *Revocation
 }
 
-// TokenUse is a host that shows a token.
+// TokenUse is a host's presentation of a join token.
 type TokenUse struct {
 	ID   uint64
-	Hash []byte // of the secret that it showed
-	Name string // that it is to have
+	Hash []byte // hash of the presented secret
+	Name string // name requested for the certificate
 }
 
 // Kind implements Command.
@@ -103,10 +104,10 @@ func (u *TokenUse) Code(c *wire.Coder) {
 	c.String(3, &u.Name)
 }
 
-// Trust is whom the cluster lets in; never nil.
+// Trust returns the join tokens and revocations. It never returns nil.
 func (r *Snapshot) Trust() *Trust { return r.trust }
 
-// Token finds a token by its id; nil if there is none.
+// Token returns the token with the given ID, or nil if there is none.
 func (t *Trust) Token(id uint64) *JoinToken {
 	if at, found := t.find(id); found {
 		return &t.Tokens[at]
@@ -118,8 +119,8 @@ func (t *Trust) find(id uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(t.Tokens, id, func(x JoinToken, id uint64) int { return cmp.Compare(x.ID, id) })
 }
 
-// RevokedThrough is up to when the certificates of a daemon count no more; -1 if all
-// do. Certificates of before tokens were there have no moment, which is 0.
+// RevokedThrough returns the issue time up to which a daemon's certificates are revoked, or -1 if
+// none are. Certificates that predate join tokens have an issue time of 0.
 func (t *Trust) RevokedThrough(role, name string) job.Time {
 	if at, found := t.findRevocation(role, name); found {
 		return t.Revocations[at].Through
@@ -127,8 +128,7 @@ func (t *Trust) RevokedThrough(role, name string) job.Time {
 	return -1
 }
 
-// Revoked tells whether a certificate that was made for a daemon at a moment counts
-// no more.
+// IsRevoked reports whether a daemon's certificate with the given issue time is revoked.
 func (t *Trust) Revoked(role, name string, made job.Time) bool {
 	return made <= t.RevokedThrough(role, name)
 }
@@ -139,7 +139,8 @@ func (t *Trust) findRevocation(role, name string) (at int, found bool) {
 	})
 }
 
-// Refuses says why a token cannot be used now with the secret of a hash; "" if it can.
+// RejectReason returns why the token cannot be used at time now with the given secret hash, or ""
+// if it can. A nil token is rejected as unknown.
 func (t *JoinToken) Refuses(hash []byte, now job.Time) string {
 	switch {
 	case t == nil:
@@ -154,8 +155,8 @@ func (t *JoinToken) Refuses(hash []byte, now job.Time) string {
 	return ""
 }
 
-// changeTrust does a ChangeTrust. Tokens that have run out go with the next change.
-func (m *Machine) changeTrust(c *ChangeTrust) Result {
+// apply makes the change and also drops expired tokens.
+func (c *ChangeTrust) apply(m *Machine) Result {
 	next := &Trust{Tokens: slices.Clone(m.work.trust.Tokens), Revocations: m.work.trust.Revocations}
 	if c.Use != nil {
 		token := next.Token(c.Use.ID)
@@ -201,7 +202,7 @@ func (m *Machine) changeTrust(c *ChangeTrust) Result {
 	return Result{}
 }
 
-// setTrust puts another record in the place of the present one.
+// setTrust replaces the trust record and updates the state hash.
 func (m *Machine) setTrust(next *Trust) {
 	if len(m.work.trust.Tokens)+len(m.work.trust.Revocations) > 0 {
 		m.work.hash.sub(m.sum.of(tableTrust, 0, m.work.trust))

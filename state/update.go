@@ -6,8 +6,7 @@ import (
 	"muster/job"
 )
 
-// update replaces parts of jobs.
-func (m *Machine) update(c *Update) Result {
+func (c *Update) apply(m *Machine) Result {
 	res := Result{}
 	m.each(&res, c.Target, func(r *jobRow) *Skip { return m.updateOne(r, c) })
 	return res.summed()
@@ -108,8 +107,8 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 	r.endWithReservation()
 }
 
-// updateHold holds or releases a job. One that runs goes on; the hold keeps it in
-// the queue if it comes back there (scontrol(1), hold).
+// updateHold applies the hold, release and priority changes of c. Holding a running job does not
+// stop it, but keeps it pending if it is requeued (scontrol(1), hold).
 func (m *Machine) updateHold(r *jobRow, c *Update) {
 	switch {
 	case c.Held != nil && c.Held.Is():
@@ -136,15 +135,17 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 	}
 }
 
-func (m *Machine) reprioritize(c *Reprioritize) Result {
+func (c *Reprioritize) apply(m *Machine) Result {
 	res := Result{}
 	for _, p := range c.List {
 		r := m.work.jobs.Get(uint64(p.Job))
-		if r == nil || r.State != job.Pending || r.Held.Is() || r.FixedPriority || p.Priority == 0 {
+		isAdjustable := r != nil && r.State == job.Pending && !r.Held.Is() && !r.FixedPriority
+		if !isAdjustable || p.Priority == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
 			continue
 		}
-		if renice := p.SetNice && p.Nice != r.Request.Nice; renice || r.Priority != p.Priority || !slices.Equal(r.PriorityOffsets, p.Offsets) {
+		renice := p.SetNice && p.Nice != r.Request.Nice
+		if renice || r.Priority != p.Priority || !slices.Equal(r.PriorityOffsets, p.Offsets) {
 			e := m.edit(p.Job)
 			if renice {
 				req := *e.Request

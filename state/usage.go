@@ -10,8 +10,8 @@ import (
 	"muster/job"
 )
 
-// usageRow is what an association or a QOS has used. One that is in a tree is never
-// changed: roots share it.
+// usageRow is the accumulated usage of an association or a QOS. Snapshots share rows, so a row is
+// immutable once it is in a tree.
 type usageRow struct {
 	accounting.Usage
 	sum Hash
@@ -19,20 +19,19 @@ type usageRow struct {
 
 func (u *usageRow) before(o *usageRow) bool { return u.Compare(&o.Usage) < 0 }
 
-// usageKey names whose use it is.
+// usageKey identifies an association (account, user and partition) or a QOS.
 type usageKey struct{ account, user, partition, qos string }
 
 func (k usageKey) usage() accounting.Usage {
 	return accounting.Usage{Account: k.account, User: k.user, Partition: k.partition, QOS: k.qos}
 }
 
-// Decay brings the use of associations and QOS up to date, once in each
-// priority.calc_period: what was used before decays, and what running jobs have used
-// since the last time is added.
+// DecayUsage updates the usage of associations and QOS. It is sent once per priority.calc_period:
+// past usage decays, and the usage of running jobs since the previous update is added.
 type Decay struct {
-	// Reset is the last moment at which past use was to be forgotten
-	// (PriorityUsageResetPeriod), in the cluster's zone; 0: never. A later one than
-	// that of the command before forgets it.
+	// Reset is the most recent time at which usage was scheduled to be reset
+	// (PriorityUsageResetPeriod), computed in the cluster's time zone, or 0 for never. Usage is
+	// cleared when Reset is later than in the previous command.
 	Reset job.Time
 }
 
@@ -42,8 +41,8 @@ func (*Decay) Kind() Kind { return KindDecay }
 // Code implements wire.Message.
 func (d *Decay) Code(c *wire.Coder) { wire.Int(c, 1, &d.Reset) }
 
-// Usage is what an association (its three names) or a QOS has used so far; of running
-// jobs up to UsageAt. It must not be changed.
+// Usage returns the accumulated usage of an association (account, user and partition) or of a QOS.
+// Running jobs are included up to UsageAt. The caller must not modify the result.
 func (r *Snapshot) Usage(account, user, partition, qos string) *accounting.Usage {
 	k := usageKey{account, user, partition, qos}
 	if row, ok := r.usage.Get(&usageRow{Usage: k.usage()}); ok {
@@ -53,18 +52,19 @@ func (r *Snapshot) Usage(account, user, partition, qos string) *accounting.Usage
 	return &u
 }
 
-// Usages yields all that was used, associations first, by name.
+// Usages yields all usage records, associations first, sorted by name.
 func (r *Snapshot) Usages() iter.Seq[*accounting.Usage] {
 	return func(yield func(*accounting.Usage) bool) {
 		r.usage.Scan(func(row *usageRow) bool { return yield(&row.Usage) })
 	}
 }
 
-// UsageAt is up to when the use of running jobs is counted; 0: not yet.
+// UsageAt returns the time up to which running jobs have been charged, or 0 before the first
+// DecayUsage.
 func (r *Snapshot) UsageAt() job.Time { return r.counters.UsageAt }
 
-// decay is Decay. The order is that of priority/multifactor: forget, decay, add.
-func (m *Machine) decay(c *Decay) Result {
+// apply resets, decays and adds usage, in the same order as Slurm's priority/multifactor.
+func (c *Decay) apply(m *Machine) Result {
 	count := &m.work.counters
 	if c.Reset > count.UsageReset {
 		if count.UsageReset != 0 {
@@ -88,10 +88,10 @@ func (m *Machine) decay(c *Decay) Result {
 	return Result{}
 }
 
-// forgetUsage sets all use to nothing.
+// resetUsage clears all usage.
 func (t *tables) forgetUsage() { t.dropUsage(func(*usageRow) bool { return true }) }
 
-// forgetUsageOf does so for one QOS, or for an association and all below it.
+// resetUsageFor clears the usage of the QOS in c, or of the association in c and its descendants.
 func (t *tables) forgetUsageOf(c *accounting.Change) {
 	registry := t.work.registry
 	t.dropUsage(func(row *usageRow) bool {
@@ -107,7 +107,7 @@ func (t *tables) forgetUsageOf(c *accounting.Change) {
 	})
 }
 
-// dropUsage takes out what some associations or QOS have used.
+// deleteUsage deletes the usage rows for which match returns true.
 func (t *tables) dropUsage(which func(*usageRow) bool) {
 	var gone []*usageRow
 	t.work.usage.Scan(func(row *usageRow) bool {
@@ -121,8 +121,8 @@ func (t *tables) dropUsage(which func(*usageRow) bool) {
 	}
 }
 
-// chargeEnd counts what an attempt used until its end, when it ends. What was counted
-// beyond the end, because the news of it came late, is taken off again.
+// chargeEnd charges an attempt's final usage when it ends, and its energy when a node is released.
+// If the end was reported late, usage already charged beyond the end time is refunded.
 func (t *tables) chargeEnd(old, now *jobRow) {
 	if old == nil || old.Alloc == nil {
 		return
@@ -136,27 +136,27 @@ func (t *tables) chargeEnd(old, now *jobRow) {
 	if ended {
 		sums.charge(&old.Job, old.Alloc, max(old.Times.Start, t.work.counters.UsageAt), max(now.Times.End, old.Times.Start))
 	}
-	if consumed { // a node was given back, now or after the end
+	if consumed { // a node was released, with or after the end of the attempt
 		sums.spend(&old.Job, old.Alloc.Partition, accounting.UsageOfEnergy(now.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)
 	}
 	sums.put()
 }
 
-// isCharged tells whether there is an association or a QOS that the use by a job counts for.
+// isCharged reports whether the job has an association or QOS to charge its usage to.
 func (t *tables) isCharged(j *job.Job, partition string) bool {
 	registry := t.work.registry
 	return registry.Of(j.Account, j.Owner.User, partition) != nil || registry.QOSNamed(j.QOS) != nil || registry.QOSNamed(t.work.QOSOf(partition)) != nil
 }
 
-// charges gathers changes of use, so that each row is written once.
+// usageBatch accumulates usage changes so that each row is written only once.
 type charges struct {
 	all      *tables
 	halfLife uint32
-	ago      uint64 // seconds since what is charged was over, for which it has decayed
+	ago      uint64 // seconds since the charged usage ended, for its decay
 	sums     map[usageKey]*accounting.Usage
 }
 
-// of is the usage to be changed.
+// get returns the mutable usage for k.
 func (t *charges) of(k usageKey) *accounting.Usage {
 	u := t.sums[k]
 	if u == nil {
@@ -166,7 +166,7 @@ func (t *charges) of(k usageKey) *accounting.Usage {
 	return u
 }
 
-// age lets all use decay, but for QOS with NoDecay.
+// decay scales all usage by f, except that of QOS with the NoDecay flag.
 func (t *charges) age(f accounting.Fraction) {
 	if f == accounting.One {
 		return
@@ -180,9 +180,9 @@ func (t *charges) age(f accounting.Fraction) {
 	})
 }
 
-// charge counts what an attempt used between two times for its association, its QOS,
-// and the QOS of its partition. Use of the past decays by its own length, as with
-// priority/multifactor. With the times the other way round it is taken off.
+// charge adds an attempt's usage between from and to to its association, its QOS and its
+// partition's QOS. As in priority/multifactor, the usage is decayed by the length of the interval.
+// If to is before from, the usage is subtracted.
 func (t *charges) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
 	seconds := to.Unix() - from.Unix()
 	join := (*accounting.Usage).Add
@@ -196,7 +196,8 @@ func (t *charges) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
 	t.spend(j, a.Partition, accounting.UsageOver(a, uint64(seconds)), uint64(seconds), join)
 }
 
-// spend joins what an attempt used in some seconds, which are over, to what was used before.
+// accumulate scales the usage of the past seconds by the QOS usage factor, decays it, and merges
+// it into the totals with combine.
 func (t *charges) spend(j *job.Job, partition string, whole accounting.Usage, seconds uint64, join func(sum, with *accounting.Usage)) {
 	registry := t.all.work.registry
 	if q := registry.QOSNamed(j.QOS); q != nil {
@@ -225,7 +226,7 @@ func (t *charges) spend(j *job.Job, partition string, whole accounting.Usage, se
 	}
 }
 
-// put writes what was gathered.
+// flush writes the accumulated usage to the table.
 func (t *charges) put() {
 	for _, k := range slices.SortedFunc(maps.Keys(t.sums), usageKey.compare) {
 		t.all.setUsage(t.sums[k], false)
@@ -238,7 +239,7 @@ func (k usageKey) compare(o usageKey) int {
 	return a.Compare(&b)
 }
 
-// setUsage replaces one usage, or takes it out; one that is empty is not kept.
+// setUsage stores a usage record. It deletes the record instead if drop is set or u is empty.
 func (t *tables) setUsage(u *accounting.Usage, drop bool) {
 	t.renewAccountUse()
 	row := &usageRow{Usage: *u}
@@ -254,17 +255,20 @@ func (t *tables) setUsage(u *accounting.Usage, drop bool) {
 	t.work.usage.Set(row)
 }
 
-// inheritUsage gives an association what its user used in it under another name.
+// inheritUsage copies the usage that a renamed user had under oldUser to the association a.
 func (t *tables) inheritUsage(a *accounting.Association, was string) {
 	u := t.work.Usage(a.Account, was, a.Partition, "").Clone()
 	u.User = a.User
 	t.setUsage(u, false)
 }
 
-// pruneUsage forgets what associations and QOS used that are no longer there.
+// pruneUsage deletes the usage of associations and QOS that no longer exist.
 func (t *tables) pruneUsage() {
 	registry := t.work.registry
 	t.dropUsage(func(row *usageRow) bool {
-		return row.QOS != "" && registry.QOSNamed(row.QOS) == nil || row.QOS == "" && registry.Assoc(row.Account, row.User, row.Partition) == nil
+		if row.QOS != "" {
+			return registry.QOSNamed(row.QOS) == nil
+		}
+		return registry.Assoc(row.Account, row.User, row.Partition) == nil
 	})
 }

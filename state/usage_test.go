@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// useWorld is accountWorld with a second user and a half-life, where nothing is
-// limited.
+// newUsageHarness is like newAccountingHarness but enforces no limits and decays usage with the
+// given half-life.
 func useWorld(t tester, halfLife uint32, q accounting.QOS) *world {
 	w := newWorld(t)
 	c := testCluster("n1", "n2", "n3", "n4")
@@ -34,7 +34,7 @@ func (w *world) raw() uint64   { return w.m.Snapshot().Usage("acct", "user", "",
 func (w *world) ofQ() uint64   { return w.m.Snapshot().Usage("", "", "", "q").Raw.Whole() }
 func (w *world) wait(ms int64) { w.now += job.Time(ms) }
 
-// run starts a job of one CPU billed as some, and gives its id.
+// run starts a one-CPU job with the given billing value and returns its ID.
 func (w *world) run(node string, billing uint64) job.ID {
 	id := w.submit(inQ)
 	start := w.startCmd(id, job.NoTask, 0, node)
@@ -43,23 +43,23 @@ func (w *world) run(node string, billing uint64) job.ID {
 	return id
 }
 
-// exitAfter ends a job after some milliseconds.
+// exitAfter advances the clock by ms milliseconds and then ends the job.
 func (w *world) exitAfter(id job.ID, ms int64) {
 	w.wait(ms)
 	w.exit(id, 0)
 }
 
-// elapsed is how long the last attempt of a job ran, in seconds as sacct shows them.
+// elapsed returns the run time of a job's last attempt in whole seconds, as sacct shows it.
 func elapsed(j *job.Job) uint64 { return uint64(j.Times.End.Unix() - j.Times.Start.Unix()) }
 
-// A job is charged for the seconds that it ran, whenever use was brought up to date.
+// A job is charged exactly its run time, regardless of when DecayUsage runs.
 func TestUseIsTheTimeThatJobsRan(t *testing.T) {
 	w := useWorld(t, 0, accounting.QOS{})
 	id := w.run("n1", 3)
 	w.wait(10_500)
 	w.must(&Decay{})
 	if r := w.m.Snapshot(); w.raw() != 3*uint64(r.UsageAt().Unix()-w.job(id).Times.Start.Unix()) {
-		t.Errorf("of a running job: %d", w.raw())
+		t.Errorf("usage of a running job = %d", w.raw())
 	}
 	w.wait(7_300)
 	w.must(&Decay{})
@@ -67,7 +67,7 @@ func TestUseIsTheTimeThatJobsRan(t *testing.T) {
 	w.exit(id, 0)
 	want := 3 * elapsed(w.job(id))
 	if w.raw() != want || w.ofQ() != want {
-		t.Errorf("got %d, of the QOS %d, want %d", w.raw(), w.ofQ(), want)
+		t.Errorf("association usage = %d, QOS usage = %d, want %d", w.raw(), w.ofQ(), want)
 	}
 	w.wait(50_000)
 	w.must(&Decay{})
@@ -76,11 +76,11 @@ func TestUseIsTheTimeThatJobsRan(t *testing.T) {
 	}
 	u := w.m.Snapshot().Usage("acct", "user", "", "")
 	if u.Get("cpu").Whole() != elapsed(w.job(id)) || u.Get("mem").Whole() != 100*elapsed(w.job(id)) || u.Wall.Whole() != elapsed(w.job(id)) {
-		t.Errorf("by resource: %+v", u)
+		t.Errorf("usage by TRES = %+v", u)
 	}
 }
 
-// The news of an end comes late, and use was brought up to date in between.
+// If an end is reported late, usage that was charged beyond the end time is refunded.
 func TestUseBeyondALateEndIsTakenOff(t *testing.T) {
 	w := useWorld(t, 0, accounting.QOS{})
 	id := w.run("n1", 2)
@@ -94,7 +94,7 @@ func TestUseBeyondALateEndIsTakenOff(t *testing.T) {
 	}
 }
 
-// An attempt that is requeued is charged, and so is the next.
+// Every attempt of a requeued job is charged.
 func TestUseOfAllAttempts(t *testing.T) {
 	w := useWorld(t, 0, accounting.QOS{})
 	id := w.run("n1", 1)
@@ -133,7 +133,7 @@ func TestUseByTheRulesOfTheQOS(t *testing.T) {
 	if w.ofQ() != want {
 		t.Errorf("NoDecay: %d, want %d", w.ofQ(), want)
 	}
-	// What it used decayed by the time it ran, then with all else.
+	// The association's usage decays by the job's run time and then with the periodic decay.
 	seconds := float64(elapsed(w.job(id))) + float64(w.m.Snapshot().UsageAt().Unix()-before.Unix())
 	if left := float64(want) * math.Pow(1-0.00693, seconds); math.Abs(float64(w.raw())-left) > 1 {
 		t.Errorf("%d of %d are left, want %g", w.raw(), want, left)
@@ -146,28 +146,28 @@ func TestUseIsForgotten(t *testing.T) {
 	day := job.Time(86_400_000)
 	w.must(&Decay{Reset: testStart})
 	if w.raw() == 0 {
-		t.Fatal("the first period begins with what was used before")
+		t.Fatal("the first reset period cleared earlier usage")
 	}
 	w.must(&Decay{Reset: testStart})
 	if w.raw() == 0 {
-		t.Fatal("the same period, forgotten")
+		t.Fatal("usage was cleared within the same reset period")
 	}
 	w.wait(int64(day))
 	w.must(&Decay{Reset: testStart + day})
 	if w.raw() != 0 || w.ofQ() != 0 {
-		t.Errorf("left: %d, of the QOS %d", w.raw(), w.ofQ())
+		t.Errorf("after the reset: association usage = %d, QOS usage = %d, want 0", w.raw(), w.ofQ())
 	}
 	w.exitAfter(w.run("n1", 1000), 5000)
 	w.must(w.change(accounting.Change{Delete: true, Assoc: &accounting.Association{Account: "acct", User: "user"}},
 		accounting.Change{User: &accounting.User{Name: "user"}}))
 	for u := range w.m.Snapshot().Usages() {
 		if u.QOS == "" {
-			t.Errorf("of an association that is gone: %+v", u)
+			t.Errorf("deleted association still has usage %+v", u)
 		}
 	}
 }
 
-// What is known of an account follows each change of what its users have used.
+// The totals of an account follow every change in its users' usage.
 func TestUseOfAnAccountFollowsItsUsers(t *testing.T) {
 	w := useWorld(t, 0, accounting.QOS{})
 	same := func() uint64 {
@@ -199,15 +199,16 @@ func TestUseOfAnAccountFollowsItsUsers(t *testing.T) {
 	}
 	w.must(w.change(accounting.Change{Forget: true, Assoc: w.m.Snapshot().Registry().Assoc("acct", "", "")}))
 	if n := same(); n != 0 {
-		t.Errorf("%d are left", n)
+		t.Errorf("usage after the reset = %d, want 0", n)
 	}
 }
 
-// An administrator may reset what a QOS, an association or an account with all below it has used.
+// An administrator can reset the usage of a QOS, an association, or an account and its
+// descendants.
 func TestUseIsReset(t *testing.T) {
 	for _, x := range []struct {
 		what         accounting.Change
-		assoc, ofQOS bool // whose use is left
+		assoc, ofQOS bool // whether the association and the QOS keep their usage
 	}{
 		{accounting.Change{QOS: &accounting.QOS{Name: "q"}}, true, false},
 		{accounting.Change{Assoc: &accounting.Association{Account: "acct", User: "user"}}, false, true},
@@ -229,13 +230,12 @@ func TestUseIsReset(t *testing.T) {
 	}
 }
 
-// ledgerOf keeps the use of one association in floating point, as a controller that
-// wakes up in each period would.
+// usageModel is a floating-point reference model of one association's usage.
 type ledgerOf struct {
-	perSecond float64 // what is left after one
+	perSecond float64 // decay factor per second
 	raw       float64
 	at        job.Time
-	running   map[job.ID]uint64 // billing
+	running   map[job.ID]uint64 // billing value of each running job
 }
 
 func (l *ledgerOf) add(billing uint64, from, to job.Time) {
@@ -255,8 +255,7 @@ func (l *ledgerOf) decay(w *world) {
 	l.at = r.UsageAt()
 }
 
-// Random histories of jobs come to what another calculation says, over snapshots and
-// restores too, and replicas agree.
+// Random job histories, with restores in between, yield the same usage as the reference model.
 func TestUseAgainstAnotherCalculation(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		halfLife := rapid.SampledFrom([]uint32{0, 1000, 86_400, 604_800}).Draw(t, "half-life")
@@ -313,7 +312,7 @@ func TestUseAgainstAnotherCalculation(t *testing.T) {
 	})
 }
 
-// Years of decay leave what the power of one second says.
+// Years of periodic decay match the closed-form result without accumulating rounding error.
 func TestUseDecaysForYearsWithoutDrift(t *testing.T) {
 	const halfLife, period, billing = 30 * 86_400, 300_000, 1 << 40
 	w := useWorld(t, halfLife, accounting.QOS{})
@@ -335,8 +334,8 @@ func TestUseDecaysForYearsWithoutDrift(t *testing.T) {
 	}
 }
 
-// What nodes consumed is charged when they are given back, and holds the next start once it is
-// more than the association may use: a minute is one of 60 J.
+// Energy is charged when a node is released, and blocks further starts once the association's
+// limit is reached. One TRES minute of energy is 60 J.
 func TestEnergyIsChargedAndLimited(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{}, accounting.Limits{GrpTRESMins: accounting.Amounts{{Name: "energy", Count: 10}}})
 	run := func(joules uint64) {
@@ -350,7 +349,7 @@ func TestEnergyIsChargedAndLimited(t *testing.T) {
 		}
 	}
 	run(599)
-	run(0) // 599 J are not ten minutes
+	run(0) // 599 J is below the limit of ten minutes
 	run(1)
 	if got := w.m.Snapshot().Usage("acct", "user", "", "").Get("energy").Whole(); got != 600 {
 		t.Errorf("%d J were charged, want 600", got)
@@ -361,7 +360,7 @@ func TestEnergyIsChargedAndLimited(t *testing.T) {
 	}
 }
 
-// A start is refused in Apply once the association has used what it may.
+// Apply rejects a start once the association has used up its TRES minutes.
 func TestUsedUpMinutesHoldStarts(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{}, accounting.Limits{GrpTRESMins: accounting.Amounts{{Name: "cpu", Count: 1}}})
 	id := w.submit(inQ)

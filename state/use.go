@@ -7,30 +7,30 @@ import (
 	"muster/partition"
 )
 
-// NodeUse is what jobs hold of one node: of running, suspended and completing
-// jobs whose share is not released yet. Immutable, derived from the jobs.
+// NodeUse is the total of the unreleased shares that running, suspended and completing jobs hold
+// on one node. It is derived from the job table and immutable once published.
 type NodeUse struct {
-	Cores    *bitset.Set // cores held; never nil
-	CPUs     uint32      // those of cores that jobs share as often as they are held
+	Cores    *bitset.Set // allocated cores; never nil
+	CPUs     uint32      // allocated CPUs; a shared core counts once per job
 	MemoryMB uint64
-	Devices  []DeviceUse // by name, then type
-	Jobs     uint32      // jobs that hold something
-	Whole    uint32      // of these, the ones that hold the node for themselves
-	Parked   uint32      // of these, the ones that are suspended for others: their cores are not counted
-	Shared   []SharedUse // cores that jobs let others on, by name of the partition
+	Devices  []DeviceUse // sorted by name, then type
+	Jobs     uint32      // number of jobs on the node
+	Whole    uint32      // number of jobs that hold the node exclusively
+	Parked   uint32      // number of jobs suspended by preemption; their cores are not counted
+	Shared   []SharedUse // oversubscribed cores, sorted by partition name
 
-	made paged.Epoch // when it was made: until it is published it is changed in place
+	made paged.Epoch // epoch that created the value and may modify it in place
 }
 
-// SharedUse is what jobs of one partition hold of a node that let others of the
-// partition on their cores. Held[i] is the cores that more than i of them hold; the
-// last set is not empty.
+// SharedUse tracks the cores of a node that jobs of one partition share with each other. Held[i]
+// is the set of cores held by more than i jobs; the last set is never empty.
 type SharedUse struct {
 	Partition string
 	Held      []*bitset.Set
 }
 
-// BusyCPUs is how many CPUs of a node of some size jobs hold, each counted once.
+// BusyCPUs returns the number of allocated CPUs on a node of the given size, counting shared CPUs
+// once.
 func (u *NodeUse) BusyCPUs(size *partition.Shape) uint32 {
 	if len(u.Shared) == 0 {
 		return u.CPUs
@@ -38,21 +38,21 @@ func (u *NodeUse) BusyCPUs(size *partition.Shape) uint32 {
 	return min(u.CPUs, uint32(u.Cores.Len())*uint32(size.ThreadsPerCore))
 }
 
-// DeviceUse is what jobs hold of one kind of device on one node.
+// GresUse is the amount of one GRES that jobs hold on a node.
 type DeviceUse struct {
 	Name, Type string
 	Count      uint64
-	Index      *bitset.Set // device numbers held; nil for a kind without device files
+	Index      *bitset.Set // allocated device indices; nil for a GRES without device files
 }
 
-// ArrayUse counts the tasks of one array by how far they are, so that throttles
-// and dependencies need not look at each task. Derived from the jobs.
+// ArrayCounts counts the tasks of an array by progress, so that throttles and dependencies need
+// not visit every task. It is derived from the job table.
 type ArrayUse struct {
 	ID      job.ID
-	Waiting uint32 // not started: in the rest, or as records of their own
-	Active  uint32 // running, suspended, or completing
+	Waiting uint32 // not started, whether in a meta record or in their own
+	Active  uint32 // running, suspended or completing
 	Good    uint32 // ended as COMPLETED
-	Bad     uint32 // ended otherwise
-	// LastEnd is when the last one so far ended.
+	Bad     uint32 // ended in any other state
+	// LastEnd is the latest end time of any task so far.
 	LastEnd job.Time
 }

@@ -4,13 +4,13 @@ import (
 	"muster/job"
 )
 
-// putWaiting puts a pending row after working out when it may run and why it
-// may not yet; a job that can never run is cancelled, if it asked for that.
+// putPending updates the eligible time and pending reason of a row and stores it. If the job's
+// dependencies can never be satisfied and it has --kill-on-invalid-dep, it is cancelled instead.
 func (m *Machine) putWaiting(r *jobRow) {
 	outcome := dependencyOutcome(&r.Job)
 	if outcome == job.FailedDep && r.Request.KillOnDep == job.Yes {
 		if old := m.work.jobs.Get(uint64(r.ID)); old == nil || old.State != job.Pending {
-			m.put(r) // every attempt begins as waiting
+			m.put(r) // every attempt must first be stored as pending
 			r = m.edit(r.ID)
 		}
 		m.endWaiting(r, job.Cancelled, job.ReasonDependencyNeverSatisfied, false)
@@ -38,7 +38,8 @@ func (m *Machine) putWaiting(r *jobRow) {
 	m.put(r)
 }
 
-// holdBack is the reason in the record itself for not running yet.
+// ineligibleReason returns the hold, dependency or begin time that keeps a job from being
+// eligible, or ReasonNone.
 func (m *Machine) holdBack(r *jobRow, outcome job.DependState) job.Reason {
 	switch {
 	case r.Held == job.HeldByUser && r.LaunchFails >= maxLaunches:
@@ -57,7 +58,7 @@ func (m *Machine) holdBack(r *jobRow, outcome job.DependState) job.Reason {
 	return job.ReasonNone
 }
 
-// heldReason is the reason that a hold gives.
+// holdReason returns the pending reason for a hold.
 func heldReason(h job.Hold) job.Reason {
 	switch h {
 	case job.HeldByUser:
@@ -68,8 +69,8 @@ func heldReason(h job.Hold) job.Reason {
 	return job.ReasonNone
 }
 
-// holdsBack tells whether a reason is one that holdBack gives, and so must go
-// when it no longer does.
+// isIneligibleReason reports whether r is one of the reasons that ineligibleReason returns, which
+// must be cleared once they no longer apply.
 func holdsBack(r job.Reason) bool {
 	switch r {
 	case job.ReasonJobLaunchFailure, job.ReasonJobHeldUser, job.ReasonJobHeldAdmin, job.ReasonBeginTime,
@@ -79,11 +80,11 @@ func holdsBack(r job.Reason) bool {
 	return false
 }
 
-// endWaiting ends a job that holds nothing. byUser says that the sender of the
-// command did it.
+// endPending ends a job that holds no resources. If byUser is set, the sender of the command is
+// recorded as having cancelled it.
 func (m *Machine) endWaiting(r *jobRow, to job.State, reason job.Reason, byUser bool) {
 	r.State = to
-	if reason != job.ReasonNone { // else it keeps the reason that it waited for, as in Slurm
+	if reason != job.ReasonNone { // otherwise keep the pending reason, as Slurm does
 		r.Reason = reason
 	}
 	r.Flags &^= job.SpecialExit
@@ -96,9 +97,9 @@ func (m *Machine) endWaiting(r *jobRow, to job.State, reason job.Reason, byUser 
 	m.finish(r)
 }
 
-// finish puts an ended row. While nodes have not released it, it is completing;
-// with nothing left to wait for, its record goes to the outbox and the job, if
-// it is to be requeued, back to the queue.
+// finish stores an ended row. The job is COMPLETING while it still holds nodes. Once all are
+// released, its record is appended to the outbox and the job is requeued if its flags request
+// that.
 func (m *Machine) finish(r *jobRow) {
 	m.endComponents(r)
 	if r.Alloc.Held() {
@@ -108,7 +109,7 @@ func (m *Machine) finish(r *jobRow) {
 	}
 	r.Flags &^= job.Completing
 	closeSteps(r, r.Times.End)
-	if r.Cancel != nil { // else steps that outlived the script say nothing of it
+	if r.Cancel != nil { // otherwise steps that outlived the script do not count
 		deriveExit(r)
 	}
 	r.Cancel = nil
@@ -121,8 +122,8 @@ func (m *Machine) finish(r *jobRow) {
 	}
 }
 
-// endComponents ends what runs of a heterogeneous job whose first component has
-// ended: the batch script, which ran there, was that of all.
+// endComponents ends the running components of a heterogeneous job when its leader has ended,
+// because the leader runs the batch script for all of them.
 func (m *Machine) endComponents(lead *jobRow) {
 	if lead.Het.Leader != lead.ID {
 		return
@@ -144,11 +145,12 @@ func (m *Machine) endComponents(lead *jobRow) {
 	}
 }
 
-// displacedFor is how long a job waits at least that made room for another one. It may come
-// before that one in the queue, and would take the room again before the other has it.
+// preemptRequeueDelay is the minimum time, in milliseconds, before a preempted job may start
+// again. It may have a higher priority than its preemptor, and would otherwise take the resources
+// back before the preemptor gets them.
 const displacedFor = 30_000
 
-// backToQueue makes an ended row wait for its next attempt.
+// returnToQueue resets an ended row for its next attempt and stores it as pending.
 func (m *Machine) backToQueue(r *jobRow) {
 	if r.State == job.Preempted {
 		q := *r.Request
@@ -197,9 +199,9 @@ func (m *Machine) backToQueue(r *jobRow) {
 	m.requeueComponents(r)
 }
 
-// requeueComponents takes the other components of a heterogeneous job back to the
-// queue when one went there by itself, since its node was lost, say: they start
-// together or not at all. What somebody is ending otherwise stays so.
+// requeueComponents requeues the other components of a heterogeneous job after one was requeued on
+// its own, for example because its node failed. Components start together or not at all. Those
+// that are being terminated for another reason are left alone.
 func (m *Machine) requeueComponents(one *jobRow) {
 	lead := m.work.Job(one.Het.Leader)
 	if lead == nil {
@@ -207,16 +209,19 @@ func (m *Machine) requeueComponents(one *jobRow) {
 	}
 	for _, id := range lead.Het.IDs {
 		r := m.edit(id)
+		if r == nil || id == one.ID || r.State == job.Pending {
+			continue
+		}
+		isCompleting := r.State.Ended() && !r.Terminal()
 		switch {
-		case r == nil || id == one.ID || r.State == job.Pending:
 		case r.State.Active() && r.Cancel == nil:
 			r.Cancel = &job.Cancel{At: m.work.now, To: job.Cancelled, Flags: job.Requeued}
 			m.putWish(r)
 		case r.Terminal() && r.Attempt < one.Attempt && r.State != job.Cancelled:
 			r.Flags |= job.Requeued
 			m.backToQueue(r)
-		case r.State.Ended() && !r.Terminal() && r.Flags&requeueFlags == 0 && r.State != job.Cancelled:
-			r.Flags |= job.Requeued // it is still cleaned up
+		case isCompleting && r.Flags&requeueFlags == 0 && r.State != job.Cancelled:
+			r.Flags |= job.Requeued // takes effect once cleanup is complete
 			m.put(r)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"muster/partition"
 )
 
-// condition is what scontrol tells of a node, but for its jobs.
+// condition returns a node's state and reason as scontrol shows them, ignoring its jobs.
 func (w *world) condition(name string) string {
 	var words []string
 	for _, f := range auditfields.Node(w.node(name)) {
@@ -21,13 +21,13 @@ func (w *world) condition(name string) string {
 	return strings.Join(words, " ")
 }
 
-// A node boots once no job is on it, and is afterwards what was asked for.
+// A node reboots once it is idle and then ends up in the requested state.
 func TestReboot(t *testing.T) {
 	const issued = "DOWN+REBOOT_ISSUED "
 	for _, c := range []struct {
 		name                  string
 		ask                   Reboot
-		drained               bool // before
+		drained               bool // drained before the request
 		asked, issued, booted string
 	}{
 		{"plain", Reboot{}, false, "UP+REBOOT_REQUESTED reboot requested", issued + "reboot requested : reboot issued", "UP"},
@@ -46,13 +46,13 @@ func TestReboot(t *testing.T) {
 		c.ask.Names = []string{"n1"}
 		w.must(&c.ask)
 		n1 := w.node("n1").ID
-		w.must(&Reboot{Issue: []job.NodeID{n1}}) // the job is still there
+		w.must(&Reboot{Issue: []job.NodeID{n1}}) // ignored while the job is running
 		if got := w.condition("n1"); got != c.asked {
-			t.Errorf("%s: asked for: %s, want %s", c.name, got, c.asked)
+			t.Errorf("%s: requested: %s, want %s", c.name, got, c.asked)
 		}
 		w.exit(id, 0)
 		w.must(&Reboot{Issue: []job.NodeID{n1}})
-		w.register("n1", "boot1") // another leader; the node has not booted yet
+		w.register("n1", "boot1") // reconnects to a new leader before rebooting
 		if got := w.condition("n1"); got != c.issued {
 			t.Errorf("%s: issued: %s, want %s", c.name, got, c.issued)
 		}
@@ -69,22 +69,22 @@ func TestRebootIsTakenBackOrLate(t *testing.T) {
 	cancel := func(name string) *NodeAdmin { return &NodeAdmin{Names: []string{name}, State: "CANCEL_REBOOT"} }
 	w.must(cancel("n1"))
 	if got := w.condition("n1"); got != "UP" {
-		t.Errorf("taken back: %s", got)
+		t.Errorf("after CANCEL_REBOOT: %s, want UP", got)
 	}
 	n2 := w.node("n2").ID
 	w.must(&Reboot{Issue: []job.NodeID{n2, w.node("n1").ID}})
 	if w.node("n1").State != partition.NodeUp {
-		t.Error("n1 boots although that was taken back")
+		t.Error("n1 reboots although the request was cancelled")
 	}
 	w.refuse(Invalid, cancel("n2"))
 	w.must(&Reboot{Late: []job.NodeID{n2}})
 	if got, want := w.condition("n2"), "DOWN+DRAIN Reboot ASAP : reboot issued : reboot timed out"; got != want {
-		t.Errorf("late: %s, want %s", got, want)
+		t.Errorf("after the timeout: %s, want %s", got, want)
 	}
 }
 
-// By force the jobs of a node go back to the queue, and those that outlive the loss of a node
-// go on without it.
+// A forced reboot requeues the node's jobs, except --no-kill jobs, which continue without the
+// node.
 func TestRebootByForce(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -103,12 +103,12 @@ func TestRebootByForce(t *testing.T) {
 	}
 	w.must(&Reboot{Issue: []job.NodeID{1}})
 	if got := w.node("n1").Admin & partition.NodeRebootIssued; got == 0 {
-		t.Error("n1 does not boot though it has no jobs")
+		t.Error("reboot of n1 was not issued although it is idle")
 	}
 }
 
-// Other jobs than the one that lets its nodes boot are not on them, not even suspended ones;
-// where a second attempt has to wait for the end of the first, a boot that fails is none.
+// A --reboot job cannot start on a node with other jobs, even suspended ones. If the reboot fails,
+// the job is requeued at once even in a fenced partition, because it never ran.
 func TestWhereAJobLetsNodesBoot(t *testing.T) {
 	w := newWorld(t)
 	other := w.submit(nil)
@@ -125,8 +125,8 @@ func TestWhereAJobLetsNodesBoot(t *testing.T) {
 	w.is(id, job.Pending, job.ReasonNone)
 }
 
-// A node that was drained only to boot is not drained afterwards, though somebody was in more
-// of a hurry meanwhile. What nobody asked for is not taken back.
+// A node that was drained only for a reboot is undrained afterwards, even if a forced reboot was
+// requested in between. CANCEL_REBOOT fails if no reboot is pending.
 func TestRebootAskedTwice(t *testing.T) {
 	w := newWorld(t)
 	w.must(&Reboot{Names: []string{"n1"}, ASAP: true})
@@ -139,8 +139,8 @@ func TestRebootAskedTwice(t *testing.T) {
 	w.refuse(Invalid, &NodeAdmin{Names: []string{"n1"}, State: "CANCEL_REBOOT"})
 }
 
-// A job that outlives the loss of a node does not wait for its boot, and neither does one
-// whose node an administrator brings back.
+// A --no-kill job stops waiting for a node's reboot when it loses or gives up the node, or when an
+// administrator resumes it.
 func TestNobodyWaitsForTheBootOfALostNode(t *testing.T) {
 	for what, c := range map[string]Command{
 		"late":    &Reboot{Late: []job.NodeID{2}},
@@ -156,7 +156,7 @@ func TestNobodyWaitsForTheBootOfALostNode(t *testing.T) {
 		w.register("n1", "boot2")
 		w.must(c)
 		if len(w.ends(id)) != 0 {
-			t.Errorf("%s: there is a record of a time in which it had not begun", what)
+			t.Errorf("%s: an accounting record was written before the job started", what)
 		}
 		if j := w.job(id); j.Alloc.Booting || job.Word(j.State, j.Flags, true) != "R" || j.Times.Start != w.now {
 			t.Errorf("%s: the job is %s, started %d ms ago, booting: %t", what, job.Word(j.State, j.Flags, true), w.now-j.Times.Start, j.Alloc.Booting)
@@ -164,8 +164,8 @@ func TestNobodyWaitsForTheBootOfALostNode(t *testing.T) {
 	}
 }
 
-// Time in which a job was suspended before it could begin is in no account of its run, and
-// once its nodes hear a leader it has a lease like others.
+// Time spent suspended while the nodes reboot does not affect the time limit. The job gets its
+// lease once the nodes are back.
 func TestAJobBeginsWhenItsNodesHaveBooted(t *testing.T) {
 	w := newWorld(t)
 	c := testCluster("n1", "n2")
@@ -178,22 +178,22 @@ func TestAJobBeginsWhenItsNodesHaveBooted(t *testing.T) {
 	w.must(&Suspend{Targets: this})
 	w.must(&Suspend{Targets: this, Resume: true})
 	if lease := w.job(id).Alloc.Lease; lease != 0 {
-		t.Errorf("a lease of %d s while nobody is heard", lease)
+		t.Errorf("lease = %d s while the node reboots, want 0", lease)
 	}
 	w.register("n1", "boot2")
 	began := w.now
 	if lease := w.job(id).Alloc.Lease; lease != 20 {
-		t.Errorf("a lease of %d s, want 20", lease)
+		t.Errorf("lease = %d s, want 20", lease)
 	}
 	limit := job.Minutes(5)
 	w.must(&Update{Target: this[0], Limit: &limit})
 	if got := w.job(id).Times.LimitEnd; got != began+5*60_000 {
-		t.Errorf("it ends %d ms after its start, want 5 minutes", got-began)
+		t.Errorf("limit expires %d ms after the start, want 5 minutes", got-began)
 	}
 }
 
-// A job with --reboot has its nodes at once and begins when all have booted; until
-// then it takes no steps. One whose node does not come back returns to the queue.
+// A --reboot job is allocated its nodes immediately but accepts no steps until all have rebooted.
+// It is requeued if a node does not come back.
 func TestJobWithReboot(t *testing.T) {
 	w := newWorld(t)
 	boots := func(n *NewJob) { n.Request.Reboot = true }

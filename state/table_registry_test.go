@@ -6,7 +6,6 @@ import (
 	"muster/accounting"
 )
 
-// TestAdminLevel: root, whom the cluster file names, whom sacctmgr made, and others.
 func TestAdminLevel(t *testing.T) {
 	w := newWorld(t)
 	w.must(w.change(accounting.Change{User: &accounting.User{Name: "op", Admin: accounting.Operator}}))

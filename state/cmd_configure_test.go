@@ -10,24 +10,24 @@ import (
 	"muster/partition"
 )
 
-// change is testCluster with something else in its first node.
+// clusterWith returns the test cluster with its first node modified by f.
 func change(f func(*partition.Node)) partition.Cluster {
 	c := testCluster("n1", "n2", "n3", "n4")
 	f(&c.Nodes[0])
 	return c
 }
 
-// A job holds core 0 and a device of n1. What leaves it its place is taken; all else
-// is refused with its number and the node, changes nothing, and ends it if forced.
+// A job holds core 0 and a GPU of n1. A configuration in which it still fits is accepted. Any
+// other is rejected without effect, naming the job and node, and ends the job if forced.
 func TestNoConfigurationEndsAJobUnforced(t *testing.T) {
 	for name, c := range map[string]struct {
 		file partition.Cluster
-		why  string // part of the refusal; "" if it is taken
+		why  string // expected part of the error text; "" if accepted
 	}{
-		"more memory":     {change(func(n *partition.Node) { n.Declared.MemoryMB = 9000 }), ""},
-		"memory enough":   {change(func(n *partition.Node) { n.Declared.MemoryMB = 100 }), ""},
-		"memory too low":  {change(func(n *partition.Node) { n.Declared.MemoryMB = 99 }), "jobs hold 100 MB, the node would have 99"},
-		"memory kept off": {change(func(n *partition.Node) { n.Declared.MemSpecMB = 7901 }), "jobs hold 100 MB, the node would have 99"},
+		"more memory":                    {change(func(n *partition.Node) { n.Declared.MemoryMB = 9000 }), ""},
+		"just enough memory":             {change(func(n *partition.Node) { n.Declared.MemoryMB = 100 }), ""},
+		"memory too low":                 {change(func(n *partition.Node) { n.Declared.MemoryMB = 99 }), "jobs hold 100 MB, the node would have 99"},
+		"memory reserved for the system": {change(func(n *partition.Node) { n.Declared.MemSpecMB = 7901 }), "jobs hold 100 MB, the node would have 99"},
 		"fewer CPUs": {change(func(n *partition.Node) {
 			n.Declared.CPUs = 2
 			n.Declared.CoresPerSocket = 2
@@ -36,11 +36,11 @@ func TestNoConfigurationEndsAJobUnforced(t *testing.T) {
 			n.Declared.Sockets = 2
 			n.Declared.CoresPerSocket = 2
 		}), "other sockets, cores or threads"},
-		"cores kept off": {change(func(n *partition.Node) { n.Declared.CoreSpec = 4 }), "jobs hold 1 CPUs"},
-		"no such device": {change(func(n *partition.Node) { n.Gres.Devices = n.Gres.Devices[:1] }), "jobs hold devices gpu"},
-		"other weight":   {change(func(n *partition.Node) { n.Weight = 7 }), ""},
-		"node removed":   {testCluster("n2", "n3", "n4"), "the node is removed"},
-		"others removed": {testCluster("n1"), ""},
+		"cores reserved for the system": {change(func(n *partition.Node) { n.Declared.CoreSpec = 4 }), "jobs hold 1 CPUs"},
+		"no such device":                {change(func(n *partition.Node) { n.Gres.Devices = n.Gres.Devices[:1] }), "jobs hold devices gpu"},
+		"other weight":                  {change(func(n *partition.Node) { n.Weight = 7 }), ""},
+		"node removed":                  {testCluster("n2", "n3", "n4"), "the node is removed"},
+		"others removed":                {testCluster("n1"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -57,30 +57,30 @@ func TestNoConfigurationEndsAJobUnforced(t *testing.T) {
 				return
 			}
 			if res.Code != InUse || !strings.Contains(res.Text, fmt.Sprintf("job %d on n1", id)) || !strings.Contains(res.Text, c.why) {
-				t.Fatalf("%+v, want a refusal that says %q of job %d on n1", res, c.why, id)
+				t.Fatalf("got %+v, want an error containing %q for job %d on n1", res, c.why, id)
 			}
 			w.is(id, job.Running, job.ReasonNone)
 			if n := len(w.m.Snapshot().Configurations()); n != 1 {
-				t.Fatalf("%d configurations are remembered after a refusal", n)
+				t.Fatalf("history has %d configurations after a rejection, want 1", n)
 			}
 			w.must(&Configure{Cluster: c.file, Force: true})
 			if got := w.job(id).State; got != job.NodeFail {
-				t.Errorf("after force it is %s", got)
+				t.Errorf("job is %s after a forced change, want NODE_FAIL", got)
 			}
 			checkRoot(t, w.m.Snapshot())
 		})
 	}
 }
 
-// Jobs that may be started again are, and what a node still holds of them stays in
-// the book until the node has ended it.
+// A forced change requeues the jobs that allow it. Their shares stay allocated until the nodes
+// have cleaned up.
 func TestForcedOutJobsAreRequeued(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(func(n *NewJob) { n.Request.NoKill = true })
 	w.start(id, "n2", "n1")
 	w.must(&Configure{Cluster: change(func(n *partition.Node) { n.Declared.Sockets = 2 }), Force: true})
 	if u := w.m.Snapshot().NodeUse(w.node("n1").ID); u == nil || u.CPUs != 1 {
-		t.Fatalf("n1 has not ended it, and holds %+v", u)
+		t.Fatalf("use of n1 before cleanup = %+v, want 1 CPU", u)
 	}
 	w.exit(id, 0)
 	w.is(id, job.Pending, job.ReasonNone)
@@ -89,7 +89,7 @@ func TestForcedOutJobsAreRequeued(t *testing.T) {
 	}
 }
 
-// Of a node that is gone nobody could tell that a fenced job has ended.
+// If its node were removed, the end of a fenced job could never be confirmed.
 func TestForceRemovesNoNodeUnderAFencedJob(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(func(n *NewJob) { n.Request.Partitions = []string{"fenced"} })
@@ -112,7 +112,7 @@ func TestReservationsLoseNodesOnlyByForce(t *testing.T) {
 	w.must(&Reservation{Create: true, Value: partition.Reservation{Name: "cores", Start: 1, Nodes: []job.NodeID{4, 2}, Cores: []uint32{1, 2}, CoreCount: 3}})
 	next := &Configure{Cluster: testCluster("n1", "n2", "n3")}
 	if res := w.do(next); res.Code != InUse || !strings.Contains(res.Text, "reservation both") || !strings.Contains(res.Text, "reservation gone") {
-		t.Fatalf("not refused by name: %+v", res)
+		t.Fatalf("got %+v, want InUse naming both reservations", res)
 	}
 	next.Force = true
 	w.must(next)
@@ -121,12 +121,12 @@ func TestReservationsLoseNodesOnlyByForce(t *testing.T) {
 		t.Errorf("reservations after: %+v %+v", r.Reservation("gone"), r.Reservation("both"))
 	}
 	if v := r.Reservation("cores"); !slices.Equal(v.Cores, []uint32{2}) || v.CoreCount != 2 {
-		t.Errorf("of node 2 it had 2 cores, now it has %v, %d in all", v.Cores, v.CoreCount)
+		t.Errorf("reservation has cores %v (%d in total), want only the 2 cores of node 2", v.Cores, v.CoreCount)
 	}
 	checkRoot(t, r)
 }
 
-// What a node said of itself stays, until the file says something else than before.
+// Values reported by a node are kept until their definition in the configuration changes.
 func TestNodesKeepWhatTheyReported(t *testing.T) {
 	w := newWorld(t)
 	found := partition.Node{}
@@ -136,14 +136,14 @@ func TestNodesKeepWhatTheyReported(t *testing.T) {
 	w.must(&Configure{Cluster: change(func(n *partition.Node) { n.Weight = 3 })})
 	n := w.node("n1")
 	if n.Weight != 3 || len(n.Gres.Devices) != 2 || n.Gres.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.1"}) {
-		t.Errorf("after another weight: %+v", n)
+		t.Errorf("after changing the weight: %+v", n)
 	}
 	w.must(&Configure{Cluster: change(func(n *partition.Node) {
 		n.Gres.Devices = n.Gres.Devices[:1]
 		n.Address = []string{"10.0.0.9"}
 	})})
 	if n := w.node("n1"); len(n.Gres.Devices) != 1 || n.Gres.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.9"}) {
-		t.Errorf("after other devices: %+v", n)
+		t.Errorf("after changing the devices: %+v", n)
 	}
 }
 
@@ -160,14 +160,14 @@ func TestConfigurationsAreRemembered(t *testing.T) {
 	got := w.m.Snapshot().Configuration()
 	want := Configuration{Serial: 3, At: w.now, By: w.by, Forced: true, Undo: 1, Source: "third"}
 	if got != want {
-		t.Errorf("in force: %+v, want %+v", got, want)
+		t.Errorf("current configuration = %+v, want %+v", got, want)
 	}
 	for i := range 2 * MaxConfigurations {
 		w.must(&Configure{Cluster: text(fmt.Sprint("number ", i+4))})
 	}
 	list := w.m.Snapshot().Configurations()
 	if len(list) != MaxConfigurations || list[0].Serial != MaxConfigurations+4 || list[len(list)-1].Source != "number 67" {
-		t.Errorf("%d remembered, from %d to %q", len(list), list[0].Serial, list[len(list)-1].Source)
+		t.Errorf("history has %d configurations, from serial %d to %q", len(list), list[0].Serial, list[len(list)-1].Source)
 	}
 	sameRoots(t, w.m.Snapshot(), restored(t, snapshot(t, w.m.Snapshot())).Snapshot())
 }
@@ -189,9 +189,9 @@ func TestNodesThatAreBehindGetNoJob(t *testing.T) {
 	w.must(&SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{n2}, Follow: []job.NodeID{n1}})
 	w.must(w.startCmd(id, job.NoTask, 1, "n1"))
 	if n := w.node("n2"); n.Admin&partition.NodeConfigStale == 0 || n.Reason != behindReason {
-		t.Errorf("n2 is not behind: %+v", n)
+		t.Errorf("n2 is not marked as stale: %+v", n)
 	}
 	if n := w.node("n1"); n.Reason != "" {
-		t.Errorf("n1 follows, and has the reason %q", n.Reason)
+		t.Errorf("n1 is up to date but has the reason %q", n.Reason)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"muster/job"
 )
 
-// What a simulation says for all nodes of a job at once leaves the state as their reports do.
+// An AttemptEnd yields the same state as the individual reports of all nodes.
 func TestFinishedDoesWhatReportsDo(t *testing.T) {
 	for name, before := range map[string]func(*world, job.ID){
 		"running":   func(*world, job.ID) {},
@@ -16,7 +16,7 @@ func TestFinishedDoesWhatReportsDo(t *testing.T) {
 			w.must(&End{Targets: []Target{{Job: id}}, To: job.Preempted, Flags: job.Requeued, Grace: 60})
 		},
 		"suspended": func(w *world, id job.ID) { w.must(&Suspend{Targets: []Target{{Job: id}}}) },
-		"awaited": func(w *world, id job.ID) {
+		"has a dependent": func(w *world, id job.ID) {
 			w.submit(func(n *NewJob) {
 				inQ(n)
 				n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: id, Task: job.NoTask}}

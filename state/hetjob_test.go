@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// het submits a heterogeneous job of n components.
+// submitHet submits a heterogeneous job with n components.
 func (w *world) het(n int) []job.ID {
 	w.t.Helper()
 	jobs := make([]NewJob, n)
@@ -21,7 +21,7 @@ func (w *world) het(n int) []job.ID {
 	return w.must(&Submit{Jobs: jobs}).Jobs
 }
 
-// hetCmd starts components on cores 0, 1, … of one node.
+// hetCmd returns a command that starts the components on consecutive cores of one node.
 func (w *world) hetCmd(node string, ids ...job.ID) *StartHet {
 	c := &StartHet{}
 	for i, id := range ids {
@@ -45,8 +45,8 @@ func TestComponentsStartTogether(t *testing.T) {
 	}
 }
 
-// What each component could have alone, both cannot have: none starts, and
-// nothing stays counted.
+// If the components fit individually but not together, none starts and no resources stay
+// allocated.
 func TestComponentsAreCheckedTogether(t *testing.T) {
 	for name, f := range map[string]func(w *world, c *StartHet){
 		"one core": func(_ *world, c *StartHet) { c.Components[1].Alloc.Nodes[0].Cores = bitset.Of(0) },
@@ -57,7 +57,7 @@ func TestComponentsAreCheckedTogether(t *testing.T) {
 			c.Components[0].Alloc.Nodes[0].MemoryMB, c.Components[1].Alloc.Nodes[0].MemoryMB = 4000, 4001
 		},
 		"whole node": func(_ *world, c *StartHet) { c.Components[1].Alloc.Nodes[0].Whole = true },
-		"licences": func(_ *world, c *StartHet) {
+		"licenses": func(_ *world, c *StartHet) {
 			for i := range c.Components {
 				c.Components[i].Alloc.Licenses = []job.License{{Name: "lic", Count: 2}}
 			}
@@ -86,7 +86,7 @@ func TestComponentsAreCheckedTogether(t *testing.T) {
 			w.refuse(NoLongerFits, c)
 			r := w.m.Snapshot()
 			if u := r.NodeUse(r.NodeNamed("n1").ID); u != nil || r.LicenseUse("lic") != 0 {
-				t.Errorf("after the refusal n1 holds %+v, %d licences are in use", u, r.LicenseUse("lic"))
+				t.Errorf("after the rejection n1 has use %+v and %d licenses are in use", u, r.LicenseUse("lic"))
 			}
 			for _, id := range ids {
 				if s := w.job(id).State; s != job.Pending {
@@ -103,7 +103,7 @@ func TestComponentsAreCheckedTogether(t *testing.T) {
 	w.refuse(NoLongerFits, w.hetCmd("n1", w.submit(nil), w.submit(nil)))
 }
 
-// Whatever is asked for, all components run afterwards or none does.
+// For any requested allocations, either all components start or none does.
 func TestAllComponentsStartOrNone(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(rt)
@@ -122,19 +122,19 @@ func TestAllComponentsStartOrNone(t *testing.T) {
 		if res.Code == OK {
 			want = job.Running
 		} else if got := w.m.Snapshot().LicenseUse("lic"); got != before {
-			rt.Fatalf("refused, but %d licences are in use, want %d", got, before)
+			rt.Fatalf("start was rejected, but %d licenses are in use, want %d", got, before)
 		}
 		for _, id := range ids {
 			if got := w.job(id).State; got != want {
-				rt.Fatalf("answered %d %q, but component %d is %s", res.Code, res.Text, id, got)
+				rt.Fatalf("result is %d %q, but component %d is %s", res.Code, res.Text, id, got)
 			}
 		}
 		checkRoot(rt, w.m.Snapshot())
 	})
 }
 
-// TestComponentsEndWithTheFirst: only the first component has a script; when that
-// ends, so do the others, with its exit code.
+// Only the first component runs the batch script. When that ends, the other components end with
+// its exit code.
 func TestComponentsEndWithTheFirst(t *testing.T) {
 	w := newWorld(t)
 	ids := w.het(2)
@@ -148,8 +148,7 @@ func TestComponentsEndWithTheFirst(t *testing.T) {
 	}
 }
 
-// A heterogeneous job goes back to the queue as a whole, whichever of its
-// components does so by itself, and starts again with all that were not cancelled.
+// If any component is requeued on its own, the whole heterogeneous job is requeued.
 func TestComponentsAreRequeuedTogether(t *testing.T) {
 	for _, lost := range []int{0, 1, 2} {
 		t.Run(fmt.Sprint("the node of component ", lost), func(t *testing.T) {
@@ -167,7 +166,7 @@ func TestComponentsAreRequeuedTogether(t *testing.T) {
 					continue
 				}
 				if j := w.job(id); j.State.Active() && (j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0) {
-					t.Errorf("component %d runs on: %+v", i, j)
+					t.Errorf("component %d is still running: %+v", i, j)
 				}
 				w.must(&Report{Job: id, Attempt: w.job(id).Attempt, Node: nodes[i], Ended: true, Released: true})
 			}
@@ -195,8 +194,7 @@ func TestAComponentIsNotRequeuedAlone(t *testing.T) {
 	}
 }
 
-// A heterogeneous job that makes room does so with all its components, which one
-// command to its first names.
+// Preempting the first component of a heterogeneous job preempts all of them.
 func TestComponentsMakeRoomTogether(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -216,7 +214,7 @@ func TestComponentsMakeRoomTogether(t *testing.T) {
 			w.must(&End{Targets: []Target{{Job: ids[0]}}, To: job.Preempted, Flags: c.flags, Attempt: &attempt, Grace: 30})
 			for i, id := range ids {
 				if k := w.job(id).Cancel; k == nil || k.To != job.Preempted || k.Grace != 30 {
-					t.Fatalf("component %d is not told: %+v", i, k)
+					t.Fatalf("component %d has termination request %+v, want Preempted with 30 s grace", i, k)
 				}
 			}
 			for i := len(ids) - 1; i >= 0; i-- {

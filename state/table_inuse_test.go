@@ -7,8 +7,8 @@ import (
 	"muster/accounting"
 )
 
-// BenchmarkHeld counts jobs of 1,000 users in 50 accounts, with a root published
-// after each 64, as a busy controller does.
+// BenchmarkInUse updates the in-use counts of 1,000 users in 50 accounts and publishes a snapshot
+// after every 64 updates, as a busy controller does.
 func BenchmarkHeld(b *testing.B) {
 	const users, accounts, entry = 1000, 50, 64
 	m := New()

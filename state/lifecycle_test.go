@@ -42,7 +42,7 @@ func TestPlainJob(t *testing.T) {
 	}
 }
 
-// How an attempt ended follows from the report and from a committed wish.
+// The end state of an attempt follows from the node's report and from any termination request.
 func TestEndStates(t *testing.T) {
 	for name, c := range map[string]struct {
 		report Report
@@ -52,12 +52,12 @@ func TestEndStates(t *testing.T) {
 		code   uint32
 		signal uint8
 	}{
-		"success":        {Report{}, nil, job.Completed, job.ReasonNone, 0, 0},
-		"code":           {Report{Result: job.Result{ExitCode: 200}}, nil, job.Failed, job.ReasonNonZeroExitCode, 200, 0},
-		"signal":         {Report{Result: job.Result{Signal: 9}}, nil, job.Failed, job.ReasonRaisedSignal, 0, 9},
-		"out of memory":  {Report{OOM: true, Result: job.Result{ExitCode: 1}}, nil, job.OutOfMemory, job.ReasonOutOfMemory, 0, 125},
-		"limit, by node": {Report{TimedOut: true, Result: job.Result{Signal: 9}}, nil, job.Timeout, job.ReasonTimeLimit, 0, 9},
-		"limit, by us": {Report{}, &End{To: job.Timeout, Reason: job.ReasonTimeLimit},
+		"success":             {Report{}, nil, job.Completed, job.ReasonNone, 0, 0},
+		"code":                {Report{Result: job.Result{ExitCode: 200}}, nil, job.Failed, job.ReasonNonZeroExitCode, 200, 0},
+		"signal":              {Report{Result: job.Result{Signal: 9}}, nil, job.Failed, job.ReasonRaisedSignal, 0, 9},
+		"out of memory":       {Report{OOM: true, Result: job.Result{ExitCode: 1}}, nil, job.OutOfMemory, job.ReasonOutOfMemory, 0, 125},
+		"time limit, by node": {Report{TimedOut: true, Result: job.Result{Signal: 9}}, nil, job.Timeout, job.ReasonTimeLimit, 0, 9},
+		"time limit, by controller": {Report{}, &End{To: job.Timeout, Reason: job.ReasonTimeLimit},
 			job.Timeout, job.ReasonTimeLimit, 0, 0},
 		"cancelled": {Report{Result: job.Result{Signal: 15}}, &End{To: job.Cancelled}, job.Cancelled, job.ReasonNone, 0, 15},
 		"preempted": {Report{Result: job.Result{Signal: 15}}, &End{To: job.Preempted}, job.Preempted, job.ReasonNone, 0, 15},
@@ -70,7 +70,7 @@ func TestEndStates(t *testing.T) {
 				c.wish.Targets = []Target{{Job: id}}
 				w.must(c.wish)
 				if j := w.job(id); j.State != c.state || j.Flags != job.Completing || j.Times.End == 0 || w.m.Snapshot().NodeUse(j.Alloc.Nodes[0].Node) == nil {
-					t.Errorf("after the wish: %+v", j) // it has ended, and holds its node
+					t.Errorf("after the termination request: %+v", j) // should have ended but still hold its node
 				}
 			}
 			c.report.Job = id
@@ -86,8 +86,8 @@ func TestEndStates(t *testing.T) {
 	}
 }
 
-// A job whose time is over has ended when its node begins to end it, not when the script is
-// gone. Its steps end by themselves meanwhile, or with it.
+// A job is TIMEOUT as soon as its node starts to kill it, before the script has exited. Its steps
+// either report their own end or are closed with the job.
 func TestTimeOverIsKnownAtOnce(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -136,16 +136,16 @@ func TestStartIsChecked(t *testing.T) {
 		"no such device": func(s *Start) {
 			s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(2)}}
 		},
-		"counted devices":  func(s *Start) { s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "scratch", Count: 3}} },
-		"licences":         func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "lic", Count: 2}} },
-		"unknown licence":  func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "other", Count: 1}} },
-		"drained node":     func(s *Start) { *s = *w.startCmd(id, job.NoTask, 1, "n4") },
-		"node twice":       func(s *Start) { *s = *w.startCmd(id, job.NoTask, 1, "n2", "n2") },
-		"no node":          func(s *Start) { s.Alloc.Nodes = nil },
-		"no partition":     func(s *Start) { s.Alloc.Partition = "x" },
-		"no reservation":   func(s *Start) { s.Alloc.Reservation = "x" },
-		"task of no array": func(s *Start) { s.Task = 3 },
-		"another job runs": func(s *Start) { s.Job = first },
+		"counted devices":                func(s *Start) { s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "scratch", Count: 3}} },
+		"licenses":                       func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "lic", Count: 2}} },
+		"unknown license":                func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "other", Count: 1}} },
+		"drained node":                   func(s *Start) { *s = *w.startCmd(id, job.NoTask, 1, "n4") },
+		"node twice":                     func(s *Start) { *s = *w.startCmd(id, job.NoTask, 1, "n2", "n2") },
+		"no node":                        func(s *Start) { s.Alloc.Nodes = nil },
+		"no partition":                   func(s *Start) { s.Alloc.Partition = "x" },
+		"no reservation":                 func(s *Start) { s.Alloc.Reservation = "x" },
+		"task index for an ordinary job": func(s *Start) { s.Task = 3 },
+		"job already running":            func(s *Start) { s.Job = first },
 	} {
 		s := w.startCmd(id, job.NoTask, 1, "n1")
 		f(s)
@@ -223,7 +223,7 @@ func TestRequeue(t *testing.T) {
 	w.refuse(NotRequeueable, &Requeue{Targets: []Target{{Job: no}}})
 }
 
-// A requeue may put off the next start, or not.
+// A requeue can optionally delay the next start.
 func TestRequeuePutsOffTheNextStart(t *testing.T) {
 	w := newWorld(t)
 	for _, c := range []struct{ begin, want job.Time }{
@@ -243,7 +243,7 @@ func TestRequeuePutsOffTheNextStart(t *testing.T) {
 	}
 }
 
-// A cancel takes a requeue back that has not happened yet.
+// Cancelling a job overrides a requeue that has not taken effect yet.
 func TestCancelBeatsRequeue(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -253,7 +253,7 @@ func TestCancelBeatsRequeue(t *testing.T) {
 	w.exit(id, 0)
 	w.is(id, job.Cancelled, job.ReasonNone)
 	if !w.job(id).Terminal() {
-		t.Error("it would go back to the queue")
+		t.Error("cancelled job would still be requeued")
 	}
 }
 
@@ -278,8 +278,8 @@ func TestLaunchFailures(t *testing.T) {
 	}
 }
 
-// TestPrologFailure: the node whose prolog failed is drained, and the job is held
-// at once; what an admin had said of a node stays.
+// A prolog failure drains the node and holds the job immediately. A node that an administrator has
+// already drained keeps its reason.
 func TestPrologFailure(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -312,7 +312,7 @@ func TestSuspendShiftsTheLimit(t *testing.T) {
 	w.must(&Suspend{Targets: []Target{{Job: id}}})
 	w.is(id, job.Suspended, job.ReasonNone)
 	if n := len(slices.Collect(w.m.Snapshot().EndingBefore(end + 1))); n != 0 {
-		t.Error("the limit of a suspended job would end it")
+		t.Error("suspended job is listed by EndingBefore")
 	}
 	w.now += 99_000
 	w.must(&Suspend{Targets: []Target{{Job: id}}, Resume: true})
@@ -343,10 +343,10 @@ func TestRequestIDs(t *testing.T) {
 	}
 	w.now += 16 * 60_000
 	if res := w.apply(e)[0]; res.Code != TooOld {
-		t.Errorf("a try of 16 minutes ago: %+v", res)
+		t.Errorf("retry after 16 minutes: got %+v, want TooOld", res)
 	}
 	if n := w.m.Snapshot().answers.Len(); n != 0 {
-		t.Errorf("%d answers are kept after 16 minutes", n)
+		t.Errorf("%d results are still stored after 16 minutes", n)
 	}
 }
 
@@ -393,18 +393,18 @@ func TestReservationsAndPartitions(t *testing.T) {
 	w.refuse(NoLongerFits, w.startCmd(w.submit(nil), job.NoTask, 0, "n2"))
 }
 
-// An end that a node saw while nobody led is believed as far as the wall clocks
-// that the leader knows go, and no farther.
+// An end time that a node observed while there was no leader is accepted, provided that it is not
+// later than the controllers' wall clocks.
 func TestAnEndDuringAPauseKeepsItsTime(t *testing.T) {
 	const hour = job.Time(3_600_000)
 	for _, c := range []struct {
 		name               string
-		at, latest, wanted job.Time // after the start
+		at, latest, wanted job.Time // offsets from the job's start
 	}{
 		{"before now", 0, 0, 0},
-		{"while nobody led", 2 * hour, 24 * hour, 2 * hour},
+		{"while there was no leader", 2 * hour, 24 * hour, 2 * hour},
 		{"later than all clocks", 25 * hour, 24 * hour, -1},
-		{"later than state time, no clock said", 2 * hour, 0, -1},
+		{"later than state time, without a wall clock", 2 * hour, 0, -1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t)
@@ -421,7 +421,7 @@ func TestAnEndDuringAPauseKeepsItsTime(t *testing.T) {
 				want = w.m.Snapshot().Now()
 			}
 			if got := w.job(id).Times.End; got != want {
-				t.Errorf("it ended %d after its start, want %d", got-start, want-start)
+				t.Errorf("job ended %d ms after its start, want %d", got-start, want-start)
 			}
 		})
 	}

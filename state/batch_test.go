@@ -11,7 +11,8 @@ import (
 	"muster/job"
 )
 
-// wideWorld has some jobs that ran on all of so many nodes, and were cancelled.
+// newWideJobHarness returns a harness with the given numbers of nodes and of cancelled jobs, each
+// of which is still completing on every node.
 func wideWorld(t *testing.T, q accounting.QOS, nodes, jobs int) (w *world, ids []job.ID, names []string) {
 	w = accountWorld(t, q, accounting.Limits{})
 	for i := range nodes {
@@ -32,7 +33,7 @@ func wideWorld(t *testing.T, q accounting.QOS, nodes, jobs int) (w *world, ids [
 	return w, ids, names
 }
 
-// staging starts a job that waits for its data.
+// startStaging starts a job on the named nodes that is waiting for stage-in.
 func (w *world) staging(names []string) job.ID {
 	id := w.submit(func(n *NewJob) {
 		inQ(n)
@@ -42,7 +43,8 @@ func (w *world) staging(names []string) job.ID {
 	return id
 }
 
-// Replicas of earlier versions apply each report by itself, and must come to the same.
+// Batching must not change the outcome, because replicas of earlier versions apply each report
+// separately.
 func TestGatheredReportsDoWhatSingleOnesDo(t *testing.T) {
 	for seed := range int64(40) {
 		var q accounting.QOS
@@ -82,7 +84,7 @@ func TestGatheredReportsDoWhatSingleOnesDo(t *testing.T) {
 	}
 }
 
-// applySingly is apply for reports, without gathering.
+// applyUnbatched is like apply but bypasses report batching.
 func (w *world) applySingly(reports []Envelope) (results []Result) {
 	w.now += 1000
 	w.index++
@@ -92,7 +94,7 @@ func (w *world) applySingly(reports []Envelope) (results []Result) {
 		if err != nil {
 			w.t.Fatalf("report %d: %v", i, err)
 		}
-		results = append(results, w.m.dispatch(c))
+		results = append(results, c.apply(w.m))
 		w.m.wake()
 	}
 	w.m.sumChanged()
@@ -112,7 +114,7 @@ func TestAWideJobIsNotCopiedForEachNodeThatItReleases(t *testing.T) {
 	w.apply(reports...)
 	runtime.ReadMemStats(&after)
 	if each := (after.TotalAlloc - before.TotalAlloc) / nodes; each > 10_000 {
-		t.Errorf("a report takes %d bytes", each)
+		t.Errorf("each report allocates %d bytes", each)
 	}
 	if !w.job(ids[0]).Terminal() {
 		t.Error("the job is still completing")
@@ -154,7 +156,7 @@ func TestAWideJobIsNotCopiedForEachNodeThatStagesFailsOrIsLost(t *testing.T) {
 		w.apply(commands...)
 		runtime.ReadMemStats(&after)
 		if each := (after.TotalAlloc - before.TotalAlloc) / count; each > 20_000 {
-			t.Errorf("a node that %s takes %d bytes", what, each)
+			t.Errorf("each node that %s allocates %d bytes", what, each)
 		}
 	}
 	var staged, failed []Envelope

@@ -12,9 +12,9 @@ import (
 	"muster/job"
 )
 
-// testdata/decay.txt is what a slurmctld 22.05.8 did and what its sshare -l then printed, with a
-// half-life of five minutes, use brought up to date once a minute, and limits enforced. The same
-// history comes to the same use and fair shares here, to 1 in 10,000.
+// testdata/decay.txt records a job history on slurmctld 22.05.8 and the resulting output of sshare
+// -l, with a half-life of five minutes, a calculation period of one minute, and limits enforced.
+// Replaying the history must yield the same usage and fair shares to within 1 part in 10,000.
 func TestUseDecaysAsInSlurm(t *testing.T) {
 	text, err := os.ReadFile("testdata/decay.txt")
 	if err != nil {
@@ -65,7 +65,7 @@ func TestUseDecaysAsInSlurm(t *testing.T) {
 	}
 }
 
-// submitAt submits a job of an account just before now.
+// submitAt submits a job under an account, just before the current time.
 func (w *world) submitAt(account string) job.ID {
 	now := w.now
 	w.now -= 2000
@@ -74,8 +74,8 @@ func (w *world) submitAt(account string) job.ID {
 	return id
 }
 
-// compareShare compares a line of sshare: account, user, RawUsage, NormUsage, EffectvUsage,
-// FairShare and LevelFS, with - for what is not there.
+// compareShare checks the state against the fields of one line of sshare output: account, user,
+// RawUsage, NormUsage, EffectvUsage, FairShare and LevelFS. "-" marks an absent value.
 func compareShare(t *testing.T, r *Snapshot, f []string) {
 	t.Helper()
 	for _, s := range accounting.SharesOf(r.Registry(), r, &r.Cluster().Policy.Priority) {
@@ -100,7 +100,7 @@ func compareShare(t *testing.T, r *Snapshot, f []string) {
 		for i, text := range f[2:] {
 			var want float64
 			if _, err := fmt.Sscan(text, &want); err != nil {
-				continue // -
+				continue // absent value
 			}
 			if math.Abs(got[i]-want) > 1e-4*want+1e-6 && got[i] != want {
 				t.Errorf("%s %s, column %d: %g, Slurm has %g", f[0], f[1], i+3, got[i], want)

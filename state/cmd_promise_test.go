@@ -35,16 +35,16 @@ func TestPromisesAreChangedOneByOne(t *testing.T) {
 	old := w.m.Snapshot()
 	w.must(&Promise{Set: []Planned{plain(b, 20, 2), plain(c, 25, 2, 3)}, Drop: []job.ID{a}})
 	if got, want := fmt.Sprint(promised(w.m.Snapshot())), fmt.Sprint(map[job.ID]job.Time{b: 20, c: 25}); got != want {
-		t.Errorf("promised are %s, want %s", got, want)
+		t.Errorf("promises = %s, want %s", got, want)
 	}
 	if p := w.m.Snapshot().PromiseOf(c); p == nil || !reflect.DeepEqual(*p, plain(c, 25, 2, 3)) {
 		t.Errorf("the promise of job %d is %+v", c, p)
 	}
 	if got, want := fmt.Sprint(promised(old)), fmt.Sprint(map[job.ID]job.Time{a: 10, c: 30}); got != want {
-		t.Errorf("the root before says now %s, want %s", got, want)
+		t.Errorf("promises of the earlier snapshot = %s, want %s", got, want)
 	}
 	if old.SamePromises(w.m.Snapshot()) {
-		t.Error("roots with different promises are said to have the same")
+		t.Error("SamePromises is true for snapshots with different promises")
 	}
 }
 
@@ -57,11 +57,11 @@ func TestAJobThatWaitsNoMoreHasNoPromise(t *testing.T) {
 	w.start(runs, "n1")
 	w.must(&End{Targets: []Target{{Job: cancelled}}, To: job.Cancelled})
 	if got := promised(w.m.Snapshot()); len(got) != 1 || got[waits] != 10 {
-		t.Errorf("promised are %v, want that of job %d alone", got, waits)
+		t.Errorf("promises = %v, want only that of job %d", got, waits)
 	}
 	res := w.do(&Promise{Set: []Planned{plain(runs, 20, 1), plain(999, 20, 1)}, Delayed: []Delayed{{Job: runs}}})
 	if len(res.Skipped) != 3 || len(w.m.Snapshot().Promises()) != 1 {
-		t.Errorf("promises of jobs that do not wait: %+v", res)
+		t.Errorf("promises for jobs that are not pending: got %+v, want 3 skips", res)
 	}
 }
 
@@ -93,8 +93,8 @@ func TestPromisesAreBounded(t *testing.T) {
 	}
 }
 
-// Whatever is set and dropped, the list is what a plain map would hold, and a
-// snapshot gives it back with the same hash.
+// After any sequence of updates the promises match a map-based model, and a restore preserves them
+// and the hash.
 func TestPromisesAreWhatAMapWouldHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
@@ -120,11 +120,11 @@ func TestPromisesAreWhatAMapWouldHold(t *testing.T) {
 			}
 		}
 		if got := promised(w.m.Snapshot()); fmt.Sprint(got) != fmt.Sprint(model) {
-			t.Fatalf("promised are %v, want %v", got, model)
+			t.Fatalf("promises = %v, want %v", got, model)
 		}
 		again := restored(t, snapshot(t, w.m.Snapshot()))
 		if fmt.Sprint(promised(again.Snapshot())) != fmt.Sprint(model) || again.Snapshot().Hash() != w.m.Snapshot().Hash() {
-			t.Fatal("a snapshot gives other promises back")
+			t.Fatal("promises or hash changed after restore")
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"muster/partition"
 )
 
-// Partitions are made and deleted; one that a job wants is not deleted.
+// Partitions can be created and deleted, except while a job requests them.
 func TestCreateAndDeletePartition(t *testing.T) {
 	w := newWorld(t)
 	names := func() (out []string) {
@@ -40,7 +40,7 @@ func TestCreateAndDeletePartition(t *testing.T) {
 	}
 }
 
-// A job that is cancelled while it waits keeps the reason it waited for.
+// A job that is cancelled while pending keeps its pending reason.
 func TestReasonOfCancelledWaitingJob(t *testing.T) {
 	w := newWorld(t)
 	heldJob := w.submit(func(n *NewJob) { n.Held = job.HeldByUser })

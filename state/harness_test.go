@@ -9,14 +9,14 @@ import (
 	"muster/partition"
 )
 
-// tester is what testing.T and rapid.T have in common.
+// tester is the subset of methods shared by testing.T and rapid.T.
 type tester interface {
 	Helper()
 	Fatalf(format string, args ...any)
 	Errorf(format string, args ...any)
 }
 
-// world is a machine with a clock, and the log of what it was given.
+// harness drives a Machine with a fake clock and keeps the log of applied entries.
 type world struct {
 	t     tester
 	m     *Machine
@@ -24,13 +24,13 @@ type world struct {
 	index uint64
 	log   [][]byte
 	by    Actor
-	asked string // of each command: it is recorded; "": none is
+	asked string // audit text for each command; "" disables auditing
 }
 
 const testStart = job.Time(1_700_000_000_000)
 
-// newWorld makes a machine with nodes n1 to n4 of 4 cores, 8000 MB and two GPUs,
-// all up, in the partitions main (default) and fenced.
+// newHarness returns a harness with the nodes n1 to n4, all up, each with 4 cores, 8000 MB and two
+// GPUs. All nodes are in the partitions "main" (the default) and "fenced".
 func newWorld(t tester) *world {
 	w := &world{t: t, m: New(), now: testStart, by: Actor{UID: 1000, User: "user", Host: "login"}}
 	w.must(&Configure{Cluster: testCluster("n1", "n2", "n3", "n4")})
@@ -63,7 +63,7 @@ func testCluster(names ...string) partition.Cluster {
 	return c
 }
 
-// do applies one command in an entry of its own, a second later.
+// do advances the clock by one second and applies c in its own entry.
 func (w *world) do(c Command) Result {
 	w.t.Helper()
 	e := NewEnvelope(c, w.by, RequestID{})
@@ -84,7 +84,7 @@ func (w *world) apply(commands ...Envelope) []Result {
 	return res
 }
 
-// must is do for what has to work.
+// must is like do but fails the test unless the command fully succeeds.
 func (w *world) must(c Command) Result {
 	w.t.Helper()
 	res := w.do(c)
@@ -94,7 +94,7 @@ func (w *world) must(c Command) Result {
 	return res
 }
 
-// refuse is do for what must not work.
+// mustFail is like do but fails the test unless the result has the given code.
 func (w *world) refuse(code Code, c Command) {
 	w.t.Helper()
 	if res := w.do(c); res.Code != code {
@@ -107,7 +107,7 @@ func (w *world) register(node, boot string, running ...AttemptID) {
 	w.must(&NodeRegister{Name: node, BootID: boot, Journal: "j" + node, Running: running})
 }
 
-// newJob is a plain batch job named "job" that may be requeued.
+// newJob returns an ordinary requeueable batch job named "job".
 func newJob() NewJob {
 	return NewJob{
 		Owner: job.Owner{UID: 1000, GID: 100, User: "user"}, Account: "acct",
@@ -116,7 +116,7 @@ func newJob() NewJob {
 	}
 }
 
-// submit puts one job in, changed by f.
+// submit submits a job, modified by f if that is not nil, and returns its ID.
 func (w *world) submit(f func(*NewJob)) job.ID {
 	w.t.Helper()
 	n := newJob()
@@ -126,7 +126,7 @@ func (w *world) submit(f func(*NewJob)) job.ID {
 	return w.must(&Submit{Jobs: []NewJob{n}}).Jobs[0]
 }
 
-// startCmd starts a job, or a task, on the named nodes, one core on each.
+// startCmd returns a command that starts a job or array task on the given core of each named node.
 func (w *world) startCmd(id job.ID, task uint32, core int, nodes ...string) *Start {
 	w.t.Helper()
 	a := job.Allocation{Partition: "main"}
@@ -140,13 +140,13 @@ func (w *world) startCmd(id job.ID, task uint32, core int, nodes ...string) *Sta
 	return &Start{Job: id, Task: task, Alloc: a, Limit: 10}
 }
 
-// start starts a plain job on core 0 of nodes.
+// start starts an ordinary job on core 0 of each named node.
 func (w *world) start(id job.ID, nodes ...string) {
 	w.t.Helper()
 	w.must(w.startCmd(id, job.NoTask, 0, nodes...))
 }
 
-// exit reports the end of a job's script with a code, and that all is released.
+// exit reports that a job's script exited with code and that all its nodes are released.
 func (w *world) exit(id job.ID, code uint32) {
 	w.t.Helper()
 	j := w.job(id)
@@ -169,7 +169,7 @@ func (w *world) job(id job.ID) *job.Job {
 	return j
 }
 
-// is checks state and reason of a job.
+// wantState fails the test unless the job has the given state and reason.
 func (w *world) is(id job.ID, s job.State, r job.Reason) {
 	w.t.Helper()
 	if j := w.job(id); j.State != s || j.Reason != r {
@@ -177,7 +177,7 @@ func (w *world) is(id job.ID, s job.State, r job.Reason) {
 	}
 }
 
-// ends lists what the outbox has of a job: one word an attempt.
+// ends returns the end state of each attempt of a job that is recorded in the outbox.
 func (w *world) ends(id job.ID) []string {
 	var out []string
 	for _, j := range w.m.Snapshot().OutboxJobs(0) {
@@ -192,5 +192,4 @@ func (w *world) cancel(targets ...Target) Result {
 	return w.do(&End{Targets: targets, To: job.Cancelled})
 }
 
-// tb makes a *testing.T a tester.
 var _ tester = (*testing.T)(nil)

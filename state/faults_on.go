@@ -2,7 +2,7 @@
 
 package state
 
-// unsorted gives the targets in the order of a map, which is another one each time.
+// shuffleTargets returns the targets in map iteration order, which makes Apply nondeterministic.
 func unsorted(list []Target) []Target {
 	at := map[int]Target{}
 	for i, t := range list {

@@ -11,7 +11,7 @@ import (
 	"muster/partition"
 )
 
-// events lists what the outbox says of nodes and reservations.
+// events returns the accounting events in the outbox for the named node or reservation.
 func (w *world) events(name string) []string {
 	var out []string
 	for _, r := range w.m.Snapshot().Outbox(0) {
@@ -23,7 +23,7 @@ func (w *world) events(name string) []string {
 	return out
 }
 
-// after lets time pass, then does a command.
+// mustAfter advances the clock by d and applies a command that must succeed.
 func (w *world) after(d job.Time, c Command) {
 	w.t.Helper()
 	w.now += d
@@ -32,8 +32,8 @@ func (w *world) after(d job.Time, c Command) {
 
 func text(s string) *string { return &s }
 
-// Each stretch of a node in one condition is recorded once, when it is over, with no
-// time between them; a change that changes no condition ends none.
+// Each interval that a node spends in one condition is recorded once, when it ends, without gaps.
+// An update that leaves the condition unchanged does not end the interval.
 func TestStretchesOfANode(t *testing.T) {
 	w := newWorld(t)
 	since := w.node("n1").Since
@@ -61,14 +61,14 @@ func TestStretchesOfANode(t *testing.T) {
 		t.Errorf("got %q, want %q", kinds, want)
 	}
 	if now := w.node("n1").Since; now != since {
-		t.Errorf("the present stretch begins at %d, want %d", now, since)
+		t.Errorf("current interval begins at %d, want %d", now, since)
 	}
 	if e := NodeStretch(w.node("n1"), since+1); e == nil || e.Kind.String() != "UP" {
-		t.Errorf("the present stretch: %+v", e)
+		t.Errorf("event of the current interval = %+v, want UP", e)
 	}
 }
 
-// A node that leaves the cluster file has its last stretch recorded.
+// Removing a node from the configuration records its last interval.
 func TestStretchOfANodeThatGoes(t *testing.T) {
 	w := newWorld(t)
 	w.after(7000, &Configure{Cluster: testCluster("n2")})
@@ -77,8 +77,8 @@ func TestStretchOfANodeThatGoes(t *testing.T) {
 	}
 }
 
-// A reservation is recorded from its start to its end, piece by piece as it was; the
-// outbox survives a snapshot.
+// A reservation is recorded from its start to its end, with one event per version of its
+// resources. The events survive a restore.
 func TestStretchesOfAReservation(t *testing.T) {
 	w := newWorld(t)
 	n1 := w.node("n1").ID
@@ -86,14 +86,14 @@ func TestStretchesOfAReservation(t *testing.T) {
 	v := partition.Reservation{Name: "r", Start: w.now + 10_000, End: w.now + 100_000, Nodes: []job.NodeID{n1}, CreatedBy: "root"}
 	w.after(1000, &Reservation{Create: true, Value: v})
 	v.Nodes = []job.NodeID{n1, n2}
-	w.after(1000, &Reservation{Value: v}) // it has not begun
+	w.after(1000, &Reservation{Value: v}) // not started yet
 	if got := w.events("r"); len(got) != 0 {
 		t.Errorf("before its start: %q", got)
 	}
 	w.now = v.Start + 5000
 	v.Nodes = []job.NodeID{n2}
 	w.must(&Reservation{Value: v})
-	// it has the same
+	// This update keeps the same resources, so the interval continues.
 	v.End = v.End - 1000
 	v.Users = []string{"bob"}
 	w.must(&Reservation{Value: v})
@@ -124,8 +124,7 @@ func TestStretchesOfAReservation(t *testing.T) {
 	}
 }
 
-// Cores that are reserved are as many CPUs as they have threads, and what is always ahead of
-// now never was reserved.
+// Reserved cores count as one CPU per thread. A floating reservation is never recorded.
 func TestWhatAReservationHad(t *testing.T) {
 	w := newWorld(t)
 	c := testCluster("n1", "n2", "n3", "n4")
@@ -140,15 +139,15 @@ func TestWhatAReservationHad(t *testing.T) {
 	r := w.m.Snapshot()
 	e := r.ReservationStretch(r.Reservation("cores"), w.now)
 	if n, _ := e.Has.Get("cpu"); n != 7 || len(e.Has) != 1 {
-		t.Errorf("3 cores of two threads and one of one: %v", e.Has)
+		t.Errorf("got TRES %v, want 7 CPUs for three 2-thread cores and one 1-thread core", e.Has)
 	}
 	if e := r.ReservationStretch(r.Reservation("ahead"), w.now); e != nil {
-		t.Errorf("it is said to have begun: %+v", e)
+		t.Errorf("floating reservation has an event: %+v", e)
 	}
 }
 
-// What a reservation had of nodes that leave the cluster is recorded, and its list of nodes
-// names no others than it has.
+// When nodes leave the cluster, their time in a reservation is recorded and they are removed from
+// its node list.
 func TestStretchOfAReservationThatLosesNodes(t *testing.T) {
 	w := newWorld(t)
 	for name, nodes := range map[string][]job.NodeID{"gone": {4}, "less": {1, 4}} {
@@ -157,9 +156,9 @@ func TestStretchOfAReservationThatLosesNodes(t *testing.T) {
 	w.after(5000, &Configure{Cluster: testCluster("n1", "n2", "n3"), Force: true})
 	less := w.m.Snapshot().Reservation("less")
 	if gone, had := w.events("gone"), w.events("less"); len(gone) != 1 || len(had) != 1 || !strings.Contains(had[0], "8 cpus") || less.Since != w.now {
-		t.Errorf("recorded: %q and %q; since %d it has less", gone, had, less.Since)
+		t.Errorf("got events %q and %q, and a new interval since %d", gone, had, less.Since)
 	}
 	if less.NodeList != "n1" {
-		t.Errorf("it has nodes %s", less.NodeList)
+		t.Errorf("node list = %s, want n1", less.NodeList)
 	}
 }

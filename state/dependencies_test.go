@@ -16,8 +16,8 @@ func after(kind job.DependKind, on ...job.ID) func(*NewJob) {
 	}
 }
 
-// What each kind comes to when the other job starts, succeeds, fails, or is
-// cancelled before it started.
+// Checks each dependency type after the other job starts, succeeds, fails, or is cancelled while
+// pending.
 func TestDependencyKinds(t *testing.T) {
 	const wait, never, none = job.ReasonDependency, job.ReasonDependencyNeverSatisfied, job.ReasonNone
 	for name, c := range map[string]struct {
@@ -76,7 +76,7 @@ func TestAllOrAny(t *testing.T) {
 	w.start(b, "n1")
 	w.exit(b, 1)
 	w.is(all, job.Pending, job.ReasonDependencyNeverSatisfied)
-	// A failed one stays failed, whatever happens to the other job later.
+	// A failed dependency stays failed even if the other job later succeeds.
 	w.must(&Requeue{Targets: []Target{{Job: b}}})
 	w.start(b, "n1")
 	w.exit(b, 0)
@@ -85,7 +85,7 @@ func TestAllOrAny(t *testing.T) {
 	w.is(all, job.Pending, job.ReasonNone)
 }
 
-// A chain of jobs that want to be cancelled goes with its first.
+// Cancelling the head of a chain of --kill-on-invalid-dep jobs cancels the whole chain.
 func TestKillOnInvalidDependency(t *testing.T) {
 	w := newWorld(t)
 	first := w.submit(nil)
@@ -100,7 +100,7 @@ func TestKillOnInvalidDependency(t *testing.T) {
 	w.cancel(Target{Job: first})
 	w.is(last, job.Cancelled, job.ReasonDependencyNeverSatisfied)
 	if n := len(slices.Collect(w.m.Snapshot().Waiting())); n != 0 {
-		t.Errorf("%d jobs still wait", n)
+		t.Errorf("%d jobs are still pending, want 0", n)
 	}
 	at := w.submit(func(n *NewJob) {
 		after(job.DependAfterOK, first)(n)
@@ -162,8 +162,8 @@ func TestDependencyOnArray(t *testing.T) {
 	w.is(all, job.Pending, job.ReasonNone)
 }
 
-// aftercorr lets each task go with its partner, whether that ends before the
-// array is submitted or after; a task without a partner never runs.
+// With aftercorr, each task depends on the task with the same index, whether that ends before or
+// after the array is submitted. A task without a counterpart never runs.
 func TestAfterCorr(t *testing.T) {
 	for name, early := range map[string]bool{"partners end first": true, "partners end later": false} {
 		t.Run(name, func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestAfterCorrOfCancelledRest(t *testing.T) {
 	w.is(w.m.Snapshot().ArrayTask(x, 0).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
 	w.is(w.m.Snapshot().ArrayTask(x, 2).ID, job.Pending, job.ReasonDependency)
 	if u := w.m.Snapshot().ArrayUse(x); u.Waiting != 3 {
-		t.Errorf("%d tasks wait, want 3", u.Waiting)
+		t.Errorf("%d tasks are pending, want 3", u.Waiting)
 	}
 }
 
@@ -219,7 +219,7 @@ func TestHeterogeneous(t *testing.T) {
 	w.is(ids[1], job.Cancelled, job.ReasonNone)
 }
 
-// A delay that runs goes on when the other job goes back to the queue.
+// A dependency delay keeps running when the other job is requeued.
 func TestDelayOutlivesARequeue(t *testing.T) {
 	w := newWorld(t)
 	a := w.submit(nil)

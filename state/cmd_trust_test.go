@@ -6,8 +6,8 @@ import (
 	"muster/job"
 )
 
-// A token is good for so many uses and so long, with its secret alone; a repeated
-// try of one use counts once.
+// A token works only with its secret, for a limited number of uses and until it expires. A retried
+// use counts once.
 func TestTokens(t *testing.T) {
 	w := newWorld(t)
 	secret := []byte("hash of the secret")
@@ -25,10 +25,10 @@ func TestTokens(t *testing.T) {
 		}
 	}
 	if used := w.m.Snapshot().Trust().Token(7).Used; used != 1 {
-		t.Errorf("two tries of one use count %d times", used)
+		t.Errorf("a retried use was counted %d times, want 1", used)
 	}
 	w.must(use(7, secret))
-	w.refuse(Invalid, use(7, secret)) // replayed
+	w.refuse(Invalid, use(7, secret)) // no uses left
 
 	w.must(&ChangeTrust{Make: &JoinToken{ID: 8, Hash: secret, Role: "compute", Expires: w.now + 10_000}})
 	w.must(use(8, secret))
@@ -36,19 +36,19 @@ func TestTokens(t *testing.T) {
 	w.refuse(Invalid, use(8, secret))
 	w.must(&ChangeTrust{Make: &JoinToken{ID: 9, Hash: secret, Expires: w.now + 3_600_000}})
 	if w.m.Snapshot().Trust().Token(8) != nil {
-		t.Error("a token that has run out was kept through a change")
+		t.Error("expired token was not dropped by the next change")
 	}
 	w.must(&ChangeTrust{Drop: 9})
 	w.refuse(Invalid, &ChangeTrust{Drop: 9})
 	w.refuse(Invalid, use(9, secret))
 }
 
-// A revocation holds for what was made up to its moment, of that daemon alone.
+// A revocation covers only the named daemon's certificates issued up to its time.
 func TestRevocations(t *testing.T) {
 	w := newWorld(t)
 	w.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n2", Through: 500}})
 	w.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n1", Through: 900}})
-	w.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n2", Through: 400}}) // takes nothing back
+	w.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n2", Through: 400}}) // an earlier time has no effect
 	for _, x := range []struct {
 		role, name string
 		made       job.Time
@@ -58,7 +58,7 @@ func TestRevocations(t *testing.T) {
 		{"login", "n2", 0, false}, {"compute", "n1", 900, true}, {"compute", "n3", 0, false},
 	} {
 		if got := w.m.Snapshot().Trust().Revoked(x.role, x.name, x.made); got != x.want {
-			t.Errorf("%s %s of %d: revoked %v", x.role, x.name, x.made, got)
+			t.Errorf("IsRevoked(%s, %s, %d) = %v", x.role, x.name, x.made, got)
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"muster/job"
 )
 
-// A job that made room goes on by itself when the others are gone, unless somebody has
-// suspended it meanwhile; and what only somebody suspended no plan lets go on.
+// The scheduler resumes a job that it suspended for preemption, unless the job was also suspended
+// explicitly. It never resumes a job that was only suspended explicitly.
 func TestWhoLetsASuspendedJobGoOn(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -30,16 +30,16 @@ func TestWhoLetsASuspendedJobGoOn(t *testing.T) {
 
 	w.must(makesRoom)
 	w.must(suspend)
-	refused("a plan lets a job go on that somebody suspended", mayGoOn)
+	refused("scheduler resumes a preempted job that was also suspended explicitly", mayGoOn)
 	w.must(resume)
 	w.must(suspend)
-	refused("the same, and it made no room", mayGoOn)
+	refused("scheduler resumes a job that was only suspended explicitly", mayGoOn)
 	w.must(resume)
 
 	w.must(makesRoom)
 	w.start(other, "n1")
 	w.must(suspend)
-	refused("another job has its cores", resume) // but it need not be asked for again
+	refused("another job has its cores", resume) // fails, but still lifts the explicit suspension
 	w.exit(other, 0)
 	w.must(mayGoOn)
 	w.is(id, job.Running, job.ReasonNone)

@@ -8,7 +8,8 @@ import (
 	"muster/job"
 )
 
-// past is a job that ran elsewhere for some seconds and ended some seconds ago.
+// foreignJob returns the record of a job of another cluster that ran for ran seconds and ended ago
+// seconds ago.
 func (w *world) past(id job.ID, ran, ago job.Time) job.Job {
 	end := w.now - ago*1000
 	return job.Job{
@@ -18,8 +19,8 @@ func (w *world) past(id job.ID, ran, ago job.Time) job.Job {
 	}
 }
 
-// Jobs that ended elsewhere are records of the outbox, are charged for what is left of
-// their use, and keep their ids from new jobs.
+// Imported jobs go to the outbox, are charged their decayed usage, and keep new jobs from reusing
+// their IDs.
 func TestImport(t *testing.T) {
 	const halfLife = 86400
 	w := useWorld(t, halfLife, accounting.QOS{})
@@ -37,7 +38,7 @@ func TestImport(t *testing.T) {
 	if len(ids) != 2 || ids[0] != 4000 || ids[1] != 30 || w.m.Snapshot().Job(4000) != nil {
 		t.Errorf("imported %v", ids)
 	}
-	if raw := w.raw(); raw < 4440 || raw > 4510 { // 3 CPUs for 1000 s, and about half of that
+	if raw := w.raw(); raw < 4440 || raw > 4510 { // 3 CPUs for 1000 s, plus about half of that for the older job
 		t.Errorf("charged %d", raw)
 	}
 	if id := w.submit(nil); id != 4001 {
@@ -46,11 +47,11 @@ func TestImport(t *testing.T) {
 	before := w.raw()
 	w.must(&Import{Jobs: []job.Job{w.past(31, 1000, 0)}})
 	if w.raw() != before {
-		t.Error("charged without being told to")
+		t.Error("import without Charge changed the usage")
 	}
 }
 
-// One record that cannot be right keeps out all that came with it.
+// One invalid record rejects the whole import.
 func TestImportRefuses(t *testing.T) {
 	w := useWorld(t, 0, accounting.QOS{})
 	for name, spoil := range map[string]func(*job.Job){

@@ -9,15 +9,15 @@ import (
 	"muster/job"
 )
 
-// Half of the cluster is two of four nodes with four CPUs each, and of a partition of one
-// node two CPUs; a replica that was restored judges alike.
+// Relative QOS limits are percentages of the cluster, or of the partition that uses the QOS. A
+// restored replica enforces the same limits.
 func TestLimitsThatAreParts(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{Flags: accounting.Relative, Limits: accounting.Limits{GrpTRES: accounting.Amounts{{Name: "cpu", Count: 13}}}}, accounting.Limits{})
 	a := w.submit(inQ)
 	b := w.submit(inQ)
 	c := w.submit(inQ)
 	w.start(a, "n1")
-	w.start(b, "n2") // 13% of 16 are 2
+	w.start(b, "n2") // 13% of 16 CPUs is 2
 	refused := func(m *world) {
 		t.Helper()
 		if res := m.do(m.startCmd(c, job.NoTask, 0, "n3")); res.Code != NoLongerFits || !strings.Contains(res.Text, "QOSGrpCpuLimit") {
@@ -30,7 +30,7 @@ func TestLimitsThatAreParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused(again)
-	// 25% of the partition's 16 CPUs, then of 4 when it has one node.
+	// Attach the QOS to a partition with a single node of 4 CPUs.
 	p := *w.m.Snapshot().Partition("fenced")
 	p.QOS = "q"
 	p.Nodes = p.Nodes[:1]
@@ -40,6 +40,6 @@ func TestLimitsThatAreParts(t *testing.T) {
 		t.Errorf("13%% of the four CPUs of a partition are %d, want 0", got)
 	}
 	if got, _ := w.m.Snapshot().Registry().QOSNamed("q").Limits.GrpTRES.Get("cpu"); got != 13 {
-		t.Errorf("the book itself says %d, want 13", got)
+		t.Errorf("stored limit = %d, want 13", got)
 	}
 }

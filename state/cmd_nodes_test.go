@@ -10,8 +10,8 @@ import (
 
 func (w *world) node(name string) *partition.Node { return w.m.Snapshot().NodeNamed(name) }
 
-// A node that comes back with another boot id ends what it no longer holds,
-// once, and goes on with what it lists.
+// When a node registers with a new boot ID, the attempts that it no longer lists end exactly once,
+// and the others keep running.
 func TestNodeReboots(t *testing.T) {
 	w := newWorld(t)
 	again := w.submit(nil)
@@ -43,12 +43,12 @@ func TestNodeReboots(t *testing.T) {
 	}
 }
 
-// A daemon that restarts under its jobs ends none.
+// Restarting noded without a reboot does not end its jobs.
 func TestNodeDaemonRestarts(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
 	w.start(id, "n1")
-	w.register("n1", "boot1") // the launch has not reached it yet
+	w.register("n1", "boot1") // the launch has not reached the node yet
 	w.is(id, job.Running, job.ReasonNone)
 	w.register("n1", "boot1", AttemptID{Job: id})
 	w.is(id, job.Running, job.ReasonNone)
@@ -80,15 +80,15 @@ func TestSilentNode(t *testing.T) {
 	if n := w.node("n1"); n.State != partition.NodeDown || n.Reason != lostReason {
 		t.Errorf("node: %+v", n)
 	}
-	w.register("n1", "boot1") // back, and it holds nothing
+	w.register("n1", "boot1") // the node returns without any attempts
 	w.is(fenced, job.Pending, job.ReasonNone)
 	if n := w.node("n1"); n.State != partition.NodeUp || n.Admin != 0 || n.Reason != "" {
-		t.Errorf("back: %+v", n)
+		t.Errorf("node after its return: %+v", n)
 	}
 }
 
-// What a node has frozen goes back to the queue and holds nothing there any more; what
-// has no lease, or a longer one, stays.
+// A job whose lease has expired is requeued and its share is released. Jobs with no lease or a
+// longer one keep running.
 func TestALeaseIsOver(t *testing.T) {
 	w := newWorld(t)
 	c := testCluster("n1", "n2", "n3")
@@ -116,16 +116,16 @@ func TestALeaseIsOver(t *testing.T) {
 		w.is(id, job.Running, job.ReasonNone)
 	}
 	if got := w.m.Snapshot().NodeUse(n1).CPUs; got != 3 {
-		t.Errorf("%d CPUs of the node are held, want 3: what is lost holds nothing", got)
+		t.Errorf("%d CPUs of the node are allocated, want 3 after releasing the expired job", got)
 	}
 	w.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, Down: true})
 	if j := w.job(longer); !j.Alloc.Held() {
-		t.Error("a node that is down is no proof that a lease is over")
+		t.Error("setting the node down released a job whose lease had not expired")
 	}
 	w.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, LeaseOver: 60})
 	w.is(longer, job.Pending, job.ReasonNone)
 	if j := w.job(stays); !j.Alloc.Held() {
-		t.Error("what may not be requeued has no lease, and was given up with those that have one")
+		t.Error("a job that cannot be requeued has no lease, but was released")
 	}
 }
 
@@ -140,7 +140,7 @@ func TestAdminDown(t *testing.T) {
 	if n := w.node("n3"); n.State != partition.NodeDown || n.Reason != "test" || n.ReasonBy != "user" {
 		t.Errorf("down: %+v", n)
 	}
-	for _, id := range []job.ID{a, b} { // the node is there and cleans up
+	for _, id := range []job.ID{a, b} { // the node is responding and cleans up
 		w.must(&Report{Job: id, Node: "n3", Ended: true, Released: true, Result: job.Result{Signal: 9}})
 	}
 	w.is(a, job.NodeFail, job.ReasonNodeDown)
@@ -156,14 +156,14 @@ func TestAdminDown(t *testing.T) {
 	w.is(b, job.Running, job.ReasonNone)
 }
 
-// A node that an admin set down, and that then falls silent, holds nothing up.
+// If a node that an administrator set down stops responding, its completing jobs are released.
 func TestDownNodeFallsSilent(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
 	w.start(id, "n1")
 	w.must(&NodeAdmin{Names: []string{"n1"}, State: "DOWN"})
 	if w.job(id).Flags&job.Completing == 0 {
-		t.Error("released before the node said so")
+		t.Error("job was released before the node reported cleanup")
 	}
 	w.must(&NodeUnresponsive{Nodes: []job.NodeID{w.node("n1").ID}})
 	w.is(id, job.Pending, job.ReasonNone)
@@ -186,7 +186,7 @@ func TestConfigureAgain(t *testing.T) {
 	bad.Partitions[0].NodeList = "n[1-2]"
 	w.refuse(Invalid, &Configure{Cluster: bad})
 	if w.node("n5") == nil {
-		t.Error("a refused configuration changed the nodes")
+		t.Error("rejected configuration changed the nodes")
 	}
 }
 
@@ -200,7 +200,7 @@ func TestProblemKeepsWorkAway(t *testing.T) {
 	}
 }
 
-// A drain that is lifted takes its reason along, unless the node is down as well.
+// UNDRAIN clears the node's reason, unless the node is also down.
 func TestUndrainTakesReason(t *testing.T) {
 	for also, want := range map[string]string{"": "", "DOWN": "disk", "FAIL": ""} {
 		w := newWorld(t)

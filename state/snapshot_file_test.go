@@ -14,7 +14,7 @@ import (
 	"muster/partition"
 )
 
-// richWorld has something in every table.
+// newPopulatedHarness returns a harness with data in every table.
 func richWorld(t tester) *world {
 	w := newWorld(t)
 	a := w.submit(nil)
@@ -44,8 +44,8 @@ func richWorld(t tester) *world {
 	return w
 }
 
-// manyJobs has so many that they take several sections, which have owners and requests in
-// common.
+// newManyJobsHarness returns a harness whose jobs span several snapshot sections that have owners
+// and requests in common.
 func manyJobs(t tester) *world {
 	w := newWorld(t)
 	for i := range 9000 {
@@ -79,7 +79,7 @@ func restored(t tester, b []byte) *Machine {
 	return m
 }
 
-// together runs tasks at the same time.
+// runConcurrently is a ParallelFunc that runs each task in its own goroutine.
 func together(tasks ...func()) {
 	var all sync.WaitGroup
 	for _, task := range tasks {
@@ -94,18 +94,18 @@ func TestSnapshotRestores(t *testing.T) {
 		m := restored(t, b)
 		sameRoots(t, w.m.Snapshot(), m.Snapshot())
 		if a, b := refs(w.m), refs(m); !maps.Equal(a, b) {
-			t.Errorf("%s: owners and requests are used %v times, want %v", name, b, a)
+			t.Errorf("%s: reference counts = %v, want %v", name, b, a)
 		}
 		if name == "many" && len(b) < 2*sectionSize {
-			t.Errorf("a snapshot of %d bytes has few sections", len(b))
+			t.Errorf("snapshot of %d bytes is too small to span several sections", len(b))
 		}
 		if again := snapshot(t, m.Snapshot()); !bytes.Equal(b, again) {
-			t.Errorf("%s: the snapshot of the restored state has other bytes", name)
+			t.Errorf("%s: the restored state produces a different snapshot file", name)
 		}
 	}
 }
 
-// TestOldSnapshotRestores: testdata/snapshot-format1 is that of richWorld, written by commit 3f14003.
+// testdata/snapshot-format1 holds the state of newPopulatedHarness, written by commit 3f14003.
 func TestOldSnapshotRestores(t *testing.T) {
 	old, err := os.ReadFile("testdata/snapshot-format1")
 	if err != nil {
@@ -114,11 +114,11 @@ func TestOldSnapshotRestores(t *testing.T) {
 	m, want := restored(t, old), restored(t, snapshot(t, richWorld(t).m.Snapshot()))
 	sameRoots(t, want.Snapshot(), m.Snapshot())
 	if a, b := refs(want), refs(m); !maps.Equal(a, b) {
-		t.Errorf("owners and requests are used %v times, want %v", b, a)
+		t.Errorf("reference counts = %v, want %v", b, a)
 	}
 }
 
-// refs is how many rows have each owner and each request.
+// refCounts returns the reference count of each interned owner and request.
 func refs(m *Machine) map[Hash]int {
 	out := map[Hash]int{}
 	for sum, o := range m.owners {
@@ -130,8 +130,8 @@ func refs(m *Machine) map[Hash]int {
 	return out
 }
 
-// Whatever single byte of a snapshot is wrong, and wherever it is cut off, the
-// restore fails and the machine keeps what it had.
+// Corrupting any byte of a snapshot file, or truncating it anywhere, makes Restore fail and leaves
+// the machine unchanged.
 func TestDamagedSnapshots(t *testing.T) {
 	good := snapshot(t, richWorld(t).m.Snapshot())
 	m := New()
@@ -139,7 +139,7 @@ func TestDamagedSnapshots(t *testing.T) {
 	try := func(b []byte, what string, at int) {
 		err := m.Restore(bytes.NewReader(b))
 		if err == nil {
-			t.Fatalf("%s at byte %d of %d was not noticed", what, at, len(good))
+			t.Fatalf("%s at byte %d of %d was not detected", what, at, len(good))
 		}
 		if m.Snapshot().Hash() != before || m.Snapshot().JobCount() != 0 {
 			t.Fatalf("%s at byte %d changed the machine", what, at)
@@ -148,16 +148,16 @@ func TestDamagedSnapshots(t *testing.T) {
 	for i := range good {
 		bad := bytes.Clone(good)
 		bad[i] ^= 0x10
-		try(bad, "damage", i)
-		try(good[:i], "a cut", i)
+		try(bad, "corruption", i)
+		try(good[:i], "truncation", i)
 	}
-	try(append(bytes.Clone(good), 0), "a byte more", len(good))
+	try(append(bytes.Clone(good), 0), "trailing byte", len(good))
 	if err := m.Restore(bytes.NewReader(good[:len(good)-1])); !errors.Is(err, ErrDamaged) {
-		t.Errorf("a cut snapshot: %v is not ErrDamaged", err)
+		t.Errorf("truncated snapshot: got %v, want ErrCorruptSnapshot", err)
 	}
 }
 
-// A root that was taken stays as it was, whatever comes after.
+// A published snapshot is not affected by later entries.
 func TestRootsDoNotChange(t *testing.T) {
 	w := richWorld(t)
 	old := w.m.Snapshot()
@@ -166,12 +166,12 @@ func TestRootsDoNotChange(t *testing.T) {
 	w.cancel(Target{Job: 4})
 	w.submit(nil)
 	if !bytes.Equal(before, snapshot(t, old)) {
-		t.Error("an old root has changed")
+		t.Error("published snapshot was modified")
 	}
 	sameRoots(t, restored(t, before).Snapshot(), old)
 }
 
-// sameRoots compares what is stored and all that is derived from it.
+// checkSameSnapshots compares the stored and the derived data of two snapshots.
 func sameRoots(t tester, a, b *Snapshot) {
 	t.Helper()
 	if a.Index() != b.Index() || a.Now() != b.Now() || a.Hash() != b.Hash() {
@@ -192,8 +192,8 @@ func sameRoots(t tester, a, b *Snapshot) {
 	sameDerived(t, a, b)
 }
 
-// keysOf lists an index; of arrays in byFinish only that they are there, since
-// the time of an end that a requeue took back is not stored.
+// indexKeys returns the keys of an index. It zeroes the end time of arrays in byFinish, because an
+// end that was undone by a requeue is not stored and cannot be restored.
 func keysOf(r *Snapshot, k indexKind) []key {
 	var out []key
 	r.indices[k].Scan(func(e key) bool {

@@ -7,7 +7,7 @@ import (
 	"muster/job"
 )
 
-// stepCmd begins, ends or cancels a step of some running job.
+// stepCmd returns a command that creates, ends or cancels a step of a random running job.
 func (p *player) stepCmd() Command {
 	for j := range p.w.m.Snapshot().Holding() {
 		if !j.State.Active() || p.pick("this job", 2) == 0 {
@@ -28,12 +28,12 @@ func (p *player) stepCmd() Command {
 	return &Tick{}
 }
 
-// checkSteps checks that each step that began is in the record once, by number, and that a
-// job that has ended has none that runs.
+// checkSteps checks that the record lists each step exactly once, in order, and that a job that
+// has ended and released its nodes has no running step.
 func checkSteps(t tester, r *Snapshot, j *job.Job) {
 	t.Helper()
 	steps := r.WithSteps(j).Steps
-	ending := j.Alloc.Held() // its steps have yet to say how they ended
+	ending := j.Alloc.Held() // steps may still report their results
 	for id := range job.StepID(j.StepSeq) {
 		if len(steps) == 0 || steps[0].ID != id {
 			if id+1 == job.StepID(j.StepSeq) || !ofAnotherComponent(r, j, id) {
@@ -47,12 +47,13 @@ func checkSteps(t tester, r *Snapshot, j *job.Job) {
 		steps = steps[1:]
 	}
 	if len(steps) > 0 {
-		t.Fatalf("job %d has had %d steps, its record has number %d besides", j.ID, j.StepSeq, steps[0].ID)
+		t.Fatalf("job %d has had %d steps, but its record also has step %d", j.ID, j.StepSeq, steps[0].ID)
 	}
 }
 
-// ofAnotherComponent tells whether a number went to another component of a heterogeneous job, which count their steps
-// together, or may have gone to one whose record of that attempt is gone.
+// belongsToOtherComponent reports whether a step ID was assigned to another component of a
+// heterogeneous job, or may have been assigned to one whose record of that attempt is gone.
+// Components share one sequence of step IDs.
 func ofAnotherComponent(r *Snapshot, j *job.Job, step job.StepID) bool {
 	lead := r.Job(j.Het.Leader)
 	return j.Het.Leader != 0 && (lead == nil || slices.ContainsFunc(lead.Het.IDs, func(id job.ID) bool {
@@ -61,7 +62,7 @@ func ofAnotherComponent(r *Snapshot, j *job.Job, step job.StepID) bool {
 	}))
 }
 
-// A step costs the same, however many the job has had (compare the two sizes).
+// BenchmarkStep shows that the cost of a step does not depend on the number of earlier steps.
 func BenchmarkStep(b *testing.B) {
 	for name, before := range map[string]int{"after 10": 10, "after 30000": 30_000} {
 		b.Run(name, func(b *testing.B) {
@@ -80,7 +81,7 @@ func BenchmarkStep(b *testing.B) {
 	}
 }
 
-// jobWithSteps is a running job that has had some steps.
+// jobWithSteps returns a running job that has completed the given number of steps.
 func jobWithSteps(w *world, steps int) job.ID {
 	id := w.submit(nil)
 	w.start(id, "n1")

@@ -6,7 +6,7 @@ import (
 	"muster/job"
 )
 
-// cronEntry is the job of one line of a crontab.
+// cronEntry returns the job for a crontab entry on lines first to last.
 func cronEntry(first, last uint32) NewJob {
 	n := newJob()
 	n.Request.Cron = job.Cron{Spec: "@daily", First: first, Last: last}
@@ -30,8 +30,8 @@ func (w *world) wantCrontab(want string) {
 	}
 }
 
-// A new crontab cancels the waiting jobs of the old one; a running one goes on and
-// does not recur.
+// A new crontab cancels the pending jobs of the old one. A running job continues but does not
+// recur.
 func TestSetCrontab(t *testing.T) {
 	w := newWorld(t)
 	plain := w.submit(nil)
@@ -58,7 +58,7 @@ func TestSetCrontab(t *testing.T) {
 	}
 }
 
-// Cancelling a job of a crontab comments its lines out, in whatever state it is.
+// Cancelling a cron job in any state comments out its lines.
 func TestCancelOfCrontabJob(t *testing.T) {
 	const text = "x\n#SCRON -t 1\n@daily a\n@daily b\n@daily c\n"
 	w := newWorld(t)
@@ -71,7 +71,7 @@ func TestCancelOfCrontabJob(t *testing.T) {
 	w.cancel(Target{Job: ids[1]})
 	w.wantCrontab("x\n#DISABLED: #SCRON -t 1\n#DISABLED: @daily a\n#DISABLED: @daily b\n@daily c\n")
 	w.start(ids[2], "n2")
-	w.exit(ids[2], 0) // has ended, and the controller has not put it back yet
+	w.exit(ids[2], 0) // ended, but not yet requeued by the controller
 	w.cancel(Target{Job: ids[2]})
 	w.wantCrontab("x\n#DISABLED: #SCRON -t 1\n#DISABLED: @daily a\n#DISABLED: @daily b\n#DISABLED: @daily c\n")
 	for _, id := range ids {
@@ -81,7 +81,7 @@ func TestCancelOfCrontabJob(t *testing.T) {
 	}
 }
 
-// A run that times out or that the controller ends in another way recurs.
+// A cron job still recurs after the controller ended a run, for example at its time limit.
 func TestControllersEndKeepsCron(t *testing.T) {
 	w := newWorld(t)
 	ids := w.crontab("@daily a\n", cronEntry(0, 0))

@@ -11,7 +11,8 @@ import (
 	"muster/partition"
 )
 
-// sameDerived compares use, arrays, licences, blobs, names, CPUs and what holders have.
+// checkSameDerived compares the derived data of two snapshots: node use, array counts, licenses,
+// blobs, node names, CPUs and in-use counts.
 func sameDerived(t tester, a, b *Snapshot) {
 	t.Helper()
 	type derived struct {
@@ -50,7 +51,7 @@ func sameDerived(t tester, a, b *Snapshot) {
 	}
 }
 
-// plainUse makes uses comparable: an empty set is an empty set.
+// normalizeUse returns u in a form that reflect.DeepEqual can compare.
 func plainUse(u NodeUse) NodeUse {
 	u.Cores = bitset.Of(u.Cores.Slice()...)
 	u.made = 0
@@ -60,8 +61,8 @@ func plainUse(u NodeUse) NodeUse {
 	return u
 }
 
-// checkRoot checks what must hold in every state: nothing is promised twice, the
-// counts are those of the records, the outbox has no gap.
+// checkInvariants checks what must hold in every snapshot: no resource is allocated twice, the
+// derived counts match the job records, and the outbox has no gaps.
 func checkRoot(t tester, r *Snapshot) {
 	t.Helper()
 	cores := map[job.NodeID]*bitset.Set{}
@@ -74,7 +75,7 @@ func checkRoot(t tester, r *Snapshot) {
 		cpus += uint64(n.Size().CPUs)
 	}
 	if cpus != r.CPUs() {
-		t.Fatalf("the nodes have %d CPUs, the root says %d", cpus, r.CPUs())
+		t.Fatalf("nodes have %d CPUs, but the snapshot's total is %d", cpus, r.CPUs())
 	}
 	tasks := map[job.ID]uint32{}
 	for j := range r.Jobs() {
@@ -98,7 +99,7 @@ func checkRoot(t tester, r *Snapshot) {
 			}
 			if !s.Parked {
 				if cores[s.Node].Overlaps(s.Cores) {
-					t.Fatalf("job %d holds cores of node %d that another holds", j.ID, s.Node)
+					t.Fatalf("job %d holds cores of node %d that another job holds", j.ID, s.Node)
 				}
 				cores[s.Node].Union(s.Cores)
 			}
@@ -109,7 +110,7 @@ func checkRoot(t tester, r *Snapshot) {
 					continue
 				}
 				if devices[s.Node].Overlaps(d.Index) {
-					t.Fatalf("job %d holds devices of node %d that another holds", j.ID, s.Node)
+					t.Fatalf("job %d holds devices of node %d that another job holds", j.ID, s.Node)
 				}
 				devices[s.Node].Union(d.Index)
 			}
@@ -126,7 +127,7 @@ func checkRoot(t tester, r *Snapshot) {
 			t.Fatalf("use of node %d is %+v, the jobs hold cores %v and %d MB", id, u, c.Slice(), memory[id])
 		}
 		if u.MemoryMB > 8000 || counts[id] > 10 {
-			t.Fatalf("node %d: %d MB and %d of scratch are promised", id, u.MemoryMB, counts[id])
+			t.Fatalf("node %d is overcommitted: %d MB and %d scratch are allocated", id, u.MemoryMB, counts[id])
 		}
 	}
 	if r.uses.Len() != len(cores) {
@@ -134,7 +135,7 @@ func checkRoot(t tester, r *Snapshot) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(licenses)) {
 		if n := licenses[name]; n > 3 || r.LicenseUse(name) != n {
-			t.Fatalf("%d licences are held, the count is %d", n, r.LicenseUse(name))
+			t.Fatalf("jobs hold %d licenses, but the count is %d", n, r.LicenseUse(name))
 		}
 	}
 	for id, n := range tasks {
@@ -154,29 +155,33 @@ func checkRoot(t tester, r *Snapshot) {
 	}
 }
 
-// checkConfiguring checks that an attempt that has not begun waits for something.
+// checkConfiguring checks that a job is CONFIGURING exactly while it is active and waits for a
+// node to boot or stage in.
 func checkConfiguring(t tester, r *Snapshot, j *job.Job) {
 	t.Helper()
 	waits := slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool {
-		return !s.Released && !s.Leaving && (s.Staging || j.Alloc.Booting && r.Node(s.Node).Admin&partition.NodeRebootIssued != 0)
+		isBooting := j.Alloc.Booting && !s.Released && !s.Leaving &&
+			r.Node(s.Node).Admin&partition.NodeRebootIssued != 0
+		isStaging := s.Staging && !s.Released && !s.Leaving
+		return isBooting || isStaging
 	})
 	if is := j.Flags&job.Configuring != 0; is && !j.State.Active() || j.State.Active() && is != waits {
 		t.Fatalf("job %d is %s, and waits for a node: %t", j.ID, job.Word(j.State, j.Flags, false), waits)
 	}
 }
 
-// checkRecord checks what must hold in every record.
+// checkRecord checks the invariants of a single job record.
 func checkRecord(t tester, j *job.Job) {
 	t.Helper()
 	switch {
 	case j.State.Active() && !j.Alloc.Held():
 		t.Fatalf("job %d is %s and holds nothing", j.ID, j.State)
 	case j.State == job.Pending && j.Alloc.Held():
-		t.Fatalf("job %d waits and holds nodes", j.ID)
+		t.Fatalf("job %d is pending but holds nodes", j.ID)
 	case j.Terminal() && (j.Alloc.Held() || j.Times.End == 0 || j.Cancel != nil):
-		t.Fatalf("job %d is over: %+v", j.ID, j)
+		t.Fatalf("terminal job %d is inconsistent: %+v", j.ID, j)
 	case j.Times.Resized != 0 && j.Times.Resized < j.Times.Start:
-		t.Fatalf("job %d had another size before it began: %+v", j.ID, j.Times)
+		t.Fatalf("job %d was resized before it started: %+v", j.ID, j.Times)
 	case (j.Priority == 0) != j.Held.Is() && j.State == job.Pending:
 		t.Fatalf("job %d has priority %d and hold %d", j.ID, j.Priority, j.Held)
 	}

@@ -8,21 +8,21 @@ import (
 	"muster/job"
 )
 
-// Jobs beyond a limit gather no age until there is room; of an array as many tasks do as
-// there is room for.
+// Jobs beyond the accrue limit accrue no age priority until others make way. In an array, only as
+// many tasks accrue as the limit allows.
 func TestJobsThatGatherAgeAreLimited(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{PerUser: accounting.Part{JobsAccrue: accounting.AtMost(2)}}, accounting.Limits{})
 	accruing := func(want uint64) {
 		t.Helper()
 		u := w.m.Snapshot().Use(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"})
 		if u.Accruing != want {
-			t.Errorf("%d jobs gather age, want %d", u.Accruing, want)
+			t.Errorf("%d jobs are accruing, want %d", u.Accruing, want)
 		}
 	}
 	since := func(id job.ID, want job.Time) {
 		t.Helper()
 		if got := w.job(id).Times.Accrue; got != want {
-			t.Errorf("job %d gathers age since %d, want %d", id, got, want)
+			t.Errorf("job %d has accrue time %d, want %d", id, got, want)
 		}
 	}
 	first := w.submit(inQ)
@@ -33,7 +33,7 @@ func TestJobsThatGatherAgeAreLimited(t *testing.T) {
 	accruing(2)
 	w.now += 60_000
 	if res := w.do(&Age{Jobs: []job.ID{second, third}}); len(res.Skipped) != 2 {
-		t.Errorf("without room: %+v", res)
+		t.Errorf("at the limit: got %+v, want 2 skips", res)
 	}
 	w.start(first, "n1")
 	accruing(1)
@@ -65,7 +65,7 @@ func TestAgeBeginsAnew(t *testing.T) {
 	w.now += 60_000
 	w.must(&Update{Target: Target{Job: id}, AgeAnew: true})
 	if got := w.job(id).Times.Accrue; got != w.now {
-		t.Errorf("age since %d, want %d", got, w.now)
+		t.Errorf("accrue time = %d, want %d", got, w.now)
 	}
 	w.start(id, "n1")
 	w.refuse(WrongState, &Update{Target: Target{Job: id}, AgeAnew: true})

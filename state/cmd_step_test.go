@@ -7,7 +7,7 @@ import (
 	"muster/job"
 )
 
-// stepOn is a step with one part.
+// stepOn returns a step that runs on a single node.
 func stepOn(w *world, node string, cpus uint32, gpus ...int) job.Step {
 	p := job.StepPart{CPUs: cpus, Tasks: 1}
 	if len(gpus) > 0 {
@@ -16,7 +16,7 @@ func stepOn(w *world, node string, cpus uint32, gpus ...int) job.Step {
 	return job.Step{Name: "s", Tasks: 1, CPUs: cpus, Nodes: []job.NodeID{w.m.Snapshot().NodeNamed(node).ID}, Parts: []job.StepPart{p}}
 }
 
-// A step that somebody ends alone says who did.
+// Cancelling a single step records who cancelled it.
 func TestWhoCancelledAStep(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -31,8 +31,8 @@ func TestWhoCancelledAStep(t *testing.T) {
 	w.refuse(AlreadyDone, &StepCancel{Job: id, Step: step})
 }
 
-// A step whose time is over is recorded as that, however its tasks ended, and its limit can be
-// another while it runs.
+// A step that reaches its time limit is recorded as TIMEOUT regardless of its exit code. The limit
+// can be changed while the step runs.
 func TestAStepOutOfTime(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -55,7 +55,7 @@ func TestAStepOutOfTime(t *testing.T) {
 	w.refuse(AlreadyDone, &StepLimit{Job: id, Step: 0, Was: 5, Limit: 7})
 }
 
-// A step stands still with its job; what the job had stood before it is not the step's.
+// A step is suspended along with its job. Suspensions before the step started do not count.
 func TestHowLongAStepWasSuspended(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -69,10 +69,10 @@ func TestHowLongAStepWasSuspended(t *testing.T) {
 	}
 	suspend(false)
 	w.wait(20_000)
-	w.must(&StepEnd{Job: id, Step: 0, Signal: 9, At: w.now + 1000}) // each command comes a second after the one before
+	w.must(&StepEnd{Job: id, Step: 0, Signal: 9, At: w.now + 1000}) // each command is applied one second after the previous one
 	suspend(true)
 	w.must(&StepEnd{Job: id, Step: 1, At: w.now + 1000})
-	w.exit(id, 0) // ends the last step, too
+	w.exit(id, 0) // also ends the last step
 	for i, want := range []job.Time{21_000, 22_000, 22_000} {
 		if s := w.job(id).Steps[i]; s.Suspended != want {
 			t.Errorf("step %d was suspended for %d ms, want %d", i, s.Suspended, want)
@@ -115,8 +115,7 @@ func TestStepsShareTheJobsResources(t *testing.T) {
 	w.refuse(WrongState, &StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
 }
 
-// TestWaitingStepIsNoAnswer: the same request is tried again and is not answered
-// from memory with its refusal.
+// A StepMustWait result is not stored, so a retry of the same request is evaluated again.
 func TestWaitingStepIsNoAnswer(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -124,16 +123,16 @@ func TestWaitingStepIsNoAnswer(t *testing.T) {
 	w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
 	again := NewEnvelope(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)}, Actor{UID: 1000}, RequestID{7})
 	if r := w.apply(again)[0]; r.Code != StepWaits {
-		t.Fatalf("code %d, want that it waits", r.Code)
+		t.Fatalf("code = %d, want StepMustWait", r.Code)
 	}
 	w.must(&StepEnd{Job: id, Step: 0})
-	for range 2 { // the second try finds the answer of the first
+	for range 2 { // the second retry gets the stored result of the first
 		if r := w.apply(again)[0]; r.Code != OK || r.Step != 1 {
 			t.Fatalf("code %d and step %d, want step 1", r.Code, r.Step)
 		}
 	}
 	if n := len(w.m.Snapshot().WithSteps(w.job(id)).Steps); n != 2 {
-		t.Errorf("%d steps, want 2: a request was done twice", n)
+		t.Errorf("got %d steps, want 2: a request was applied twice", n)
 	}
 }
 
@@ -165,13 +164,13 @@ func TestComplete(t *testing.T) {
 		w.refuse(AlreadyDone, &Complete{Job: id})
 		w.must(&Report{Job: id, Node: "n1", Released: true, At: w.now})
 		if j := w.job(id); j.Flags&job.Completing != 0 || j.State != c.state {
-			t.Errorf("job %d is %s after its node let it go", id, job.Word(j.State, j.Flags, false))
+			t.Errorf("job %d is %s after its node was released", id, job.Word(j.State, j.Flags, false))
 		}
 	}
 }
 
-// TestStepsOutliveTheScript: a step that runs when the script ends says how it ended while the nodes
-// are still the job's; what has not said so then was ended with the job.
+// A step that is still running when the script exits can report its result until the nodes are
+// released. After that it is closed as cancelled.
 func TestStepsOutliveTheScript(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)
@@ -184,18 +183,18 @@ func TestStepsOutliveTheScript(t *testing.T) {
 	w.must(&Report{Job: id, Node: "n1", Released: true, At: w.now})
 	j := w.job(id)
 	if s := j.Steps[0]; s.State != job.Failed || s.ExitCode != 3 || s.Usage.UserUS != 5 || s.End <= j.Times.End {
-		t.Errorf("the step that said how it ended is %+v", s)
+		t.Errorf("step that reported its result = %+v", s)
 	}
 	if s := j.Steps[1]; s.State != job.Cancelled || s.Signal != signalTerm {
-		t.Errorf("the step that did not is %+v", s)
+		t.Errorf("step that did not report = %+v", s)
 	}
 	if j.End.Derived != 0 || j.End.DerivedSig != 0 {
 		t.Errorf("derived exit code %d:%d, want none: the job had ended", j.End.Derived, j.End.DerivedSig)
 	}
 }
 
-// TestSignalledStep: a step that a signal ended is cancelled, and the signal counts
-// for its job unless the job itself was being ended.
+// A step killed by a signal is CANCELLED, and the signal becomes the job's derived signal unless
+// the job itself was being terminated.
 func TestSignalledStep(t *testing.T) {
 	for _, sig := range []uint8{9, 11, 15} {
 		w := newWorld(t)
@@ -210,7 +209,7 @@ func TestSignalledStep(t *testing.T) {
 	}
 }
 
-// No two steps on a node hold the same port.
+// Two steps on the same node cannot reserve the same port.
 func TestPortsAreHeldOnce(t *testing.T) {
 	w := newWorld(t)
 	id := w.submit(nil)

@@ -11,7 +11,8 @@ import (
 	"muster/job"
 )
 
-// accountWorld enforces everything and has user in account acct with the QOS q.
+// newAccountingHarness returns a harness that enforces associations, limits and QOS. It has the
+// user "user" in the account "acct", with the limits l and access to q under the name "q".
 func accountWorld(t tester, q accounting.QOS, l accounting.Limits) *world {
 	w := newWorld(t)
 	c := testCluster("n1", "n2", "n3", "n4")
@@ -33,7 +34,7 @@ func (w *world) change(list ...accounting.Change) *Accounting {
 
 func inQ(n *NewJob) { n.QOS = "q" }
 
-// Both starts of one plan were right when it was made; the second is not any more.
+// Two starts of one plan are each within the limit, but applying both would exceed it.
 func TestBurstOfStartsCannotPassALimit(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{PerUser: accounting.Part{Jobs: accounting.AtMost(1)}}, accounting.Limits{})
 	a := w.submit(inQ)
@@ -46,8 +47,8 @@ func TestBurstOfStartsCannotPassALimit(t *testing.T) {
 	w.start(b, "n2")
 }
 
-// The minutes that running jobs have left are a limit that a burst cannot pass; they
-// fall with time, and end with the job. A suspended job keeps its own.
+// The limit on remaining run minutes holds across a burst of starts. A job's remaining minutes
+// shrink as it runs, stay constant while it is suspended, and are freed when it ends.
 func TestMinutesOfRunningJobs(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{PerUser: accounting.Part{TRESRunMins: accounting.Amounts{{Name: "cpu", Count: 30}}}}, accounting.Limits{})
 	limit := job.Minutes(20)
@@ -80,7 +81,7 @@ func TestMinutesOfRunningJobs(t *testing.T) {
 	w.must(begin(c, "n3"))
 }
 
-// Jobs count for the QOS of their partition, also when it gets another one.
+// Jobs count against their partition's QOS, including after that QOS is changed.
 func TestPartitionQOSIsCounted(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{}, accounting.Limits{})
 	w.must(w.change(accounting.Change{QOS: &accounting.QOS{Name: "p", PerUser: accounting.Part{Jobs: accounting.AtMost(1)}, Limits: accounting.Limits{GrpSubmit: accounting.AtMost(3)}}}))
@@ -110,7 +111,7 @@ func TestPartitionQOSIsCounted(t *testing.T) {
 	w.must(w.startCmd(b, job.NoTask, 0, "n2"))
 	set("")
 	if got := w.m.Snapshot().Use(h); !got.Empty() {
-		t.Errorf("the partition has no QOS, and it holds %+v", got)
+		t.Errorf("partition no longer has the QOS, but its in-use count is %+v", got)
 	}
 }
 
@@ -132,8 +133,8 @@ func TestSubmitLimitCountsArrayTasks(t *testing.T) {
 	w.must(&Submit{Jobs: []NewJob{newJob()}})
 }
 
-// What was derived step by step is what a restore derives from the jobs, and the
-// book survives with the hash.
+// A restore rebuilds the same in-use counts that were maintained incrementally, and preserves the
+// registry and the hash.
 func TestAccountsSurviveASnapshot(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{Priority: 7}, accounting.Limits{})
 	a := w.submit(inQ)
@@ -153,10 +154,10 @@ func TestAccountsSurviveASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := again.Snapshot(); got.Hash() != r.Hash() || !reflect.DeepEqual(got.Registry(), r.Registry()) {
-		t.Errorf("hash %x, book %+v; want %x, %+v", got.Hash(), got.Registry(), r.Hash(), r.Registry())
+		t.Errorf("got hash %x, registry %+v; want %x, %+v", got.Hash(), got.Registry(), r.Hash(), r.Registry())
 	}
 	if r.held.Len() != again.Snapshot().held.Len() {
-		t.Errorf("%d holders, want %d", again.Snapshot().held.Len(), r.held.Len())
+		t.Errorf("got %d in-use rows, want %d", again.Snapshot().held.Len(), r.held.Len())
 	}
 	r.held.Scan(func(h *heldRow) bool {
 		if got := again.Snapshot().Use(h.holder); !reflect.DeepEqual(got, h.use) {
@@ -176,11 +177,11 @@ func TestBookChanges(t *testing.T) {
 	w.refuse(Conflict, stale)
 	w.refuse(Invalid, w.change(accounting.Change{Assoc: &accounting.Association{Account: "nope", User: "user"}}))
 	if w.m.Snapshot().Hash() != before {
-		t.Error("a refused change is in the hash")
+		t.Error("rejected change altered the hash")
 	}
 	w.must(w.change(accounting.Change{QOS: &accounting.QOS{Name: "x"}}))
 	if w.m.Snapshot().Hash() == before {
-		t.Error("a change is not in the hash")
+		t.Error("applied change did not alter the hash")
 	}
 	id := w.submit(inQ)
 	all := []accounting.Change{{Delete: true, Assoc: w.m.Snapshot().Registry().Assoc("acct", "user", "")}, {Delete: true, User: w.m.Snapshot().Registry().User("user")}}
@@ -188,7 +189,7 @@ func TestBookChanges(t *testing.T) {
 	w.cancel(Target{Job: id})
 	w.must(w.change(all...))
 	if w.m.Snapshot().Registry().User("user") != nil {
-		t.Error("the user is still there")
+		t.Error("deleted user still exists")
 	}
 }
 
@@ -202,8 +203,7 @@ func TestFixedPriorityStays(t *testing.T) {
 	}
 }
 
-// A user who gets another name keeps what he has used, and his coordinators' rights; one with
-// jobs keeps his name until they are over.
+// A renamed user keeps their usage. A user with unfinished jobs cannot be renamed.
 func TestUseGoesWithAUsersName(t *testing.T) {
 	w := accountWorld(t, accounting.QOS{}, accounting.Limits{})
 	id := w.submit(inQ)
@@ -219,21 +219,21 @@ func TestUseGoesWithAUsersName(t *testing.T) {
 			accounting.Change{Delete: true, Assoc: old}, accounting.Change{Assoc: &next, Was: from})
 	}
 	if res := w.apply(NewEnvelope(rename("user", "other"), w.by, RequestID{})); res[0].Code != InUse {
-		t.Fatalf("a user whose job runs got another name: %+v", res[0])
+		t.Fatalf("renamed a user with a running job: %+v", res[0])
 	}
 	w.now += 100_000
 	w.exit(id, 0)
 	used := w.m.Snapshot().Usage("acct", "user", "", "")
 	if used.Empty() {
-		t.Fatal("the job used nothing")
+		t.Fatal("the job was not charged")
 	}
 	w.must(rename("user", "other"))
 	now := w.m.Snapshot().Usage("acct", "other", "", "").Clone()
 	now.User = "user"
 	if !reflect.DeepEqual(now, used.Clone()) {
-		t.Errorf("has %+v, had %+v", now, used)
+		t.Errorf("usage after the rename = %+v, want %+v", now, used)
 	}
 	if left := w.m.Snapshot().Usage("acct", "user", "", ""); !left.Empty() {
-		t.Errorf("the old name has %+v still", left)
+		t.Errorf("old user name still has usage %+v", left)
 	}
 }
