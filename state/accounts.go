@@ -25,20 +25,20 @@ func (a *Accounting) Code(c *wire.Coder) {
 }
 
 // Registry returns the accounts, users, associations and QOS.
-func (r *Snapshot) Registry() *accounting.Registry { return r.registry }
+func (s *Snapshot) Registry() *accounting.Registry { return s.registry }
 
 // EnforcesAccounting reports whether policy.enforce is set in the configuration. If it is not, the
 // accounting rules admit every job.
-func (r *Snapshot) Enforces() bool { return len(r.cluster.Policy.Enforce) > 0 }
+func (s *Snapshot) Enforces() bool { return len(s.cluster.Policy.Enforce) > 0 }
 
 // Rules returns the accounting rules that the configuration enforces, based on the registry and
 // usage of this snapshot.
-func (r *Snapshot) Rules() *accounting.Rules {
-	rules := accounting.RulesOf(r.limits(), r.cluster.Policy.Enforce)
-	rules.Used = r
-	rules.Decays = r.cluster.Policy.Priority.HalfLife > 0
-	if slices.ContainsFunc(r.partitions, func(p *partitionRow) bool { return p.QOS != "" }) {
-		rules.Partitions = r
+func (s *Snapshot) Rules() *accounting.Rules {
+	rules := accounting.RulesOf(s.effectiveRegistry(), s.cluster.Policy.Enforce)
+	rules.Used = s
+	rules.Decays = s.cluster.Policy.Priority.HalfLife > 0
+	if slices.ContainsFunc(s.partitions, func(p *partitionRow) bool { return p.QOS != "" }) {
+		rules.Partitions = s
 	}
 	return rules
 }
@@ -53,10 +53,10 @@ func (c *Accounting) apply(m *Machine) Result {
 	if err != nil {
 		return Result{Code: Invalid, Text: err.Error()}
 	}
-	if in := m.inUse(c.Changes); in != "" {
-		return Result{Code: InUse, Text: in}
+	if reason := m.checkDeletable(c.Changes); reason != "" {
+		return Result{Code: InUse, Text: reason}
 	}
-	m.setBook(next)
+	m.setRegistry(next)
 	for i := range c.Changes {
 		if a := c.Changes[i].Assoc; a != nil && c.Changes[i].Was != "" {
 			m.inheritUsage(a, c.Changes[i].Was)
@@ -65,26 +65,26 @@ func (c *Accounting) apply(m *Machine) Result {
 	m.pruneUsage()
 	for i := range c.Changes {
 		if c.Changes[i].Forget {
-			m.forgetUsageOf(&c.Changes[i])
+			m.resetUsageFor(&c.Changes[i])
 		}
 	}
-	m.renewShares()
+	m.invalidateFairShares()
 	return Result{}
 }
 
 // checkDeletable returns an error text if changes delete an association or QOS that still has
 // jobs, and "" otherwise.
-func (m *Machine) inUse(changes []accounting.Change) string {
+func (m *Machine) checkDeletable(changes []accounting.Change) string {
 	for i := range changes {
 		switch c := &changes[i]; {
 		case !c.Delete:
 		case c.Assoc != nil && c.Assoc.User != "":
-			h := accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: c.Assoc.Account, User: c.Assoc.User}
+			key := accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: c.Assoc.Account, User: c.Assoc.User}
 			if c.Assoc.Partition != "" {
-				h.Kind = accounting.HeldByPart
-				h.Partition = c.Assoc.Partition
+				key.Kind = accounting.HeldByPart
+				key.Partition = c.Assoc.Partition
 			}
-			if u := m.work.Use(h); !u.Empty() {
+			if u := m.work.Use(key); !u.Empty() {
 				return "Job(s) active, cancel job(s) before remove: " + c.Assoc.String()
 			}
 		case c.QOS != nil:
@@ -98,49 +98,51 @@ func (m *Machine) inUse(changes []accounting.Change) string {
 
 // setRegistry replaces the registry and updates the state hash. Unchanged records are the same
 // pointers in both registries and are not hashed again.
-func (m *Machine) setBook(next *accounting.Registry) {
-	old := bookRecords(m.work.registry)
-	fresh := map[wire.Message]bool{}
-	for _, r := range bookRecords(next) {
-		fresh[r] = true
+func (m *Machine) setRegistry(next *accounting.Registry) {
+	old := registryRecords(m.work.registry)
+	added := map[wire.Message]bool{}
+	for _, r := range registryRecords(next) {
+		added[r] = true
 	}
 	for _, r := range old {
-		if fresh[r] {
-			delete(fresh, r)
+		if added[r] {
+			delete(added, r)
 			continue
 		}
-		m.work.hash.sub(m.sum.of(tableBook, 0, &bookRecord{r}))
+		m.work.hash.sub(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
 	}
-	for _, r := range bookRecords(next) {
-		if fresh[r] {
-			m.work.hash.add(m.sum.of(tableBook, 0, &bookRecord{r}))
+	for _, r := range registryRecords(next) {
+		if added[r] {
+			m.work.hash.add(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
 		}
 	}
 	if m.work.registry.Serial > 0 {
-		m.work.hash.sub(m.sum.of(tableBook, 1, serial(m.work.registry)))
+		m.work.hash.sub(m.hasher.hashRecord(tableRegistry, 1, serialRecord(m.work.registry)))
 	}
-	m.work.hash.add(m.sum.of(tableBook, 1, serial(next)))
+	m.work.hash.add(m.hasher.hashRecord(tableRegistry, 1, serialRecord(next)))
 	m.work.registry = next
-	m.renewRelative()
-	m.renewAccountUse()
+	m.invalidateAbsoluteLimits()
+	m.invalidateAccountUsage()
 }
 
 // serialRecord returns the record under which the registry's serial number is hashed and stored.
-func serial(b *accounting.Registry) *Accounting { return &Accounting{Seen: b.Serial} }
+func serialRecord(registry *accounting.Registry) *Accounting {
+	return &Accounting{Seen: registry.Serial}
+}
 
 // registryRecords returns all records of a registry, ordered by kind and name.
-func bookRecords(b *accounting.Registry) []wire.Message {
+func registryRecords(registry *accounting.Registry) []wire.Message {
 	var out []wire.Message
-	for _, r := range b.Accounts {
+	for _, r := range registry.Accounts {
 		out = append(out, r)
 	}
-	for _, r := range b.Users {
+	for _, r := range registry.Users {
 		out = append(out, r)
 	}
-	for _, r := range b.QOS {
+	for _, r := range registry.QOS {
 		out = append(out, r)
 	}
-	for _, r := range b.Assocs {
+	for _, r := range registry.Assocs {
 		out = append(out, r)
 	}
 	return out
@@ -148,15 +150,15 @@ func bookRecords(b *accounting.Registry) []wire.Message {
 
 // registryRecord encodes a registry record together with its kind, as the accounting.Change that
 // would create it.
-type bookRecord struct{ wire.Message }
+type registryRecord struct{ wire.Message }
 
 // Code implements wire.Message.
-func (r *bookRecord) Code(c *wire.Coder) {
-	change := asChange(r.Message)
+func (r *registryRecord) Code(c *wire.Coder) {
+	change := toChange(r.Message)
 	change.Code(c)
 }
 
-func asChange(r wire.Message) accounting.Change {
+func toChange(r wire.Message) accounting.Change {
 	var c accounting.Change
 	switch r := r.(type) {
 	case *accounting.Account:
@@ -172,16 +174,16 @@ func asChange(r wire.Message) accounting.Change {
 }
 
 // writeRegistry writes the registry's serial number and records to the snapshot file.
-func (s *snapshotWriter) writeBook(b *accounting.Registry) {
-	all := serial(b)
-	for _, r := range bookRecords(b) {
-		all.Changes = append(all.Changes, asChange(r))
+func (s *snapshotWriter) writeRegistry(registry *accounting.Registry) {
+	all := serialRecord(registry)
+	for _, r := range registryRecords(registry) {
+		all.Changes = append(all.Changes, toChange(r))
 	}
-	s.put(tableBook, all)
+	s.put(tableRegistry, all)
 }
 
 // readRegistry restores a record written by writeRegistry.
-func (s *restorer) readBook(b []byte) error {
+func (s *restorer) readRegistry(b []byte) error {
 	all := &Accounting{}
 	if err := wire.Decode(b, all); err != nil {
 		return err
@@ -194,9 +196,9 @@ func (s *restorer) readBook(b []byte) error {
 	next.Serial = all.Seen
 	m := s.m
 	m.work.registry = next
-	s.hash.add(m.sum.of(tableBook, 1, serial(next)))
-	for _, r := range bookRecords(next) {
-		s.hash.add(m.sum.of(tableBook, 0, &bookRecord{r}))
+	s.hash.add(m.hasher.hashRecord(tableRegistry, 1, serialRecord(next)))
+	for _, r := range registryRecords(next) {
+		s.hash.add(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
 	}
 	return nil
 }
@@ -204,25 +206,25 @@ func (s *restorer) readBook(b []byte) error {
 // checkStartLimits returns why the accounting rules forbid starting a pending job, or "" if they
 // allow it. The scheduler has made the same check; this one catches several starts of one plan
 // that together exceed a limit, and changes made since the plan was computed.
-func (m *Machine) mayBelong(r *jobRow, c *Start) string {
+func (m *Machine) checkStartLimits(r *jobRow, c *Start) string {
 	if !m.work.Enforces() {
 		return ""
 	}
 	rules := m.work.Rules()
-	k := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, Granted: r.Request.QOSByAdmin,
+	req := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, Granted: r.Request.QOSByAdmin,
 		Want: accounting.Judged(r.Request, accounting.UseOf(&c.Alloc)), Wall: c.Limit, Now: m.work.now}
 	if r.Request.Timing.ByAdmin {
-		k.Wall = 0
+		req.Wall = 0
 	}
-	if no := rules.Start(&m.work, &k); no.Is() {
-		return no.Reason.String() + ": " + no.Detail
+	if denial := rules.Start(&m.work, &req); denial.Is() {
+		return denial.Reason.String() + ": " + denial.Detail
 	}
 	return ""
 }
 
 // checkSubmitLimits returns why the accounting rules reject the new jobs, or "" if they accept
 // them.
-func (m *Machine) maySubmit(jobs []NewJob) string {
+func (m *Machine) checkSubmitLimits(jobs []NewJob) string {
 	if !m.work.Enforces() {
 		return ""
 	}
@@ -232,16 +234,16 @@ func (m *Machine) maySubmit(jobs []NewJob) string {
 	}
 	for i := range jobs {
 		n := &jobs[i]
-		k := accounting.LimitRequest{Account: n.Account, User: n.Owner.User, QOS: n.QOS, Want: accounting.InUse{Submitted: 1}}
+		req := accounting.LimitRequest{Account: n.Account, User: n.Owner.User, QOS: n.QOS, Want: accounting.InUse{Submitted: 1}}
 		if n.Tasks != nil {
-			k.Want.Submitted = uint64(n.Tasks.Len())
+			req.Want.Submitted = uint64(n.Tasks.Len())
 		}
 		if len(jobs) > 1 {
-			k.Want.Submitted = uint64(len(jobs))
+			req.Want.Submitted = uint64(len(jobs))
 		}
-		for _, k.Partition = range n.Request.Partitions {
-			if no := rules.Queue(&m.work, &k); no.Is() {
-				return no.Reason.String() + ": " + no.Detail
+		for _, req.Partition = range n.Request.Partitions {
+			if denial := rules.Queue(&m.work, &req); denial.Is() {
+				return denial.Reason.String() + ": " + denial.Detail
 			}
 		}
 	}
@@ -251,11 +253,11 @@ func (m *Machine) maySubmit(jobs []NewJob) string {
 // AdminLevel returns a user's administrative privileges. Root and the users listed in
 // policy.administrators of cluster.toml are administrators; other users have the AdminLevel set
 // with sacctmgr(1).
-func (r *Snapshot) AdminLevel(uid uint32, name string) accounting.AdminLevel {
-	if uid == 0 || name != "" && slices.Contains(r.Cluster().Policy.Administrators, name) {
+func (s *Snapshot) AdminLevel(uid uint32, name string) accounting.AdminLevel {
+	if uid == 0 || name != "" && slices.Contains(s.Cluster().Policy.Administrators, name) {
 		return accounting.Administrator
 	}
-	if u := r.Registry().User(name); u != nil {
+	if u := s.Registry().User(name); u != nil {
 		return u.Admin
 	}
 	return accounting.AdminNone

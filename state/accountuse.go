@@ -8,24 +8,24 @@ import (
 
 // accountUsageCache holds the total usage of each account including its descendants. It is
 // computed on first use and shared by all snapshots with the same usage and registry.
-type accountUse struct {
+type accountUsageCache struct {
 	once sync.Once
 	sums map[string]*accounting.Usage
 }
 
 // invalidateAccountUsage discards the cached account totals.
-func (t *tables) renewAccountUse() { t.work.accountUse = &accountUse{} }
+func (t *tables) invalidateAccountUsage() { t.work.accountUsage = &accountUsageCache{} }
 
 // UsageBelow returns the total usage of an account and all its descendants.
-func (r *Snapshot) UsageBelow(account string) *accounting.Usage {
-	c := r.accountUse
+func (s *Snapshot) UsageBelow(account string) *accounting.Usage {
+	c := s.accountUsage
 	c.once.Do(func() {
 		c.sums = map[string]*accounting.Usage{}
-		for u := range r.Usages() {
+		for u := range s.Usages() {
 			if u.User == "" {
 				continue // usage of a QOS, not of an association
 			}
-			for a := r.registry.Assoc(u.Account, "", ""); a != nil; a = r.registry.Above(a) {
+			for a := s.registry.Assoc(u.Account, "", ""); a != nil; a = s.registry.Above(a) {
 				if c.sums[a.Account] == nil {
 					c.sums[a.Account] = &accounting.Usage{}
 				}

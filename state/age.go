@@ -25,7 +25,7 @@ func (c *Age) apply(m *Machine) Result {
 			res.Skipped = append(res.Skipped, Skip{Job: id, Code: WrongState, Text: "not waiting, not eligible, or gathering age already"})
 			continue
 		}
-		m.age(r)
+		m.startAccrual(r)
 		if r.Times.Accrue == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: id, Code: OverLimit, Text: "as many jobs gather age as may"})
 			continue
@@ -37,29 +37,29 @@ func (c *Age) apply(m *Machine) Result {
 
 // startAccrual sets the accrue time of an eligible job: its eligible time if no limit on accruing
 // jobs applies, otherwise the current time if the limit allows. The caller stores the row.
-func (m *Machine) age(r *jobRow) {
-	room, limited := m.roomToAge(r)
+func (m *Machine) startAccrual(r *jobRow) {
+	headroom, limited := m.accrualHeadroom(r)
 	r.Times.Accrue = r.Times.Eligible
 	if limited {
 		r.Times.Accrue = m.work.now
 	}
-	r.fitAge(room, limited)
+	r.capAccrual(headroom, limited)
 }
 
 // capAccrual lets at most headroom tasks of the row accrue age priority, if limited is set.
-func (r *jobRow) fitAge(room uint64, limited bool) {
+func (r *jobRow) capAccrual(headroom uint64, limited bool) {
 	r.Array.Aging = 0
 	switch {
-	case limited && room == 0:
+	case limited && headroom == 0:
 		r.Times.Accrue = 0
-	case limited && room < uint64(r.countTasks()):
-		r.Array.Aging = uint32(room)
+	case limited && headroom < uint64(r.countTasks()):
+		r.Array.Aging = uint32(headroom)
 	}
 }
 
 // accrualHeadroom returns how many more jobs with the association and QOS of r may accrue age
 // priority. limited is false if no limit applies.
-func (m *Machine) roomToAge(r *jobRow) (room uint64, limited bool) {
+func (m *Machine) accrualHeadroom(r *jobRow) (headroom uint64, limited bool) {
 	if !m.work.Enforces() {
 		return 0, false
 	}
@@ -67,29 +67,29 @@ func (m *Machine) roomToAge(r *jobRow) (room uint64, limited bool) {
 	if !rules.Limits {
 		return 0, false
 	}
-	k := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, QOS: r.QOS}
+	req := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, QOS: r.QOS}
 	if len(r.Request.Partitions) > 0 {
-		k.Partition = r.Request.Partitions[0]
+		req.Partition = r.Request.Partitions[0]
 	}
-	return rules.Accrues(&m.work, &k)
+	return rules.Accrues(&m.work, &req)
 }
 
 // recheckAccrual reapplies the limits on accruing jobs after the account or QOS of r has changed.
 // The stored version of the row is not counted against them.
-func (m *Machine) ageElsewhere(r *jobRow) {
+func (m *Machine) recheckAccrual(r *jobRow) {
 	old := m.work.jobs.Get(uint64(r.ID))
 	if old == nil || r.Times.Accrue == 0 {
 		return
 	}
 	without := *old
 	without.Times.Accrue = 0
-	m.recountHeld(old, &without)
-	r.fitAge(m.roomToAge(r))
-	m.recountHeld(&without, old)
+	m.updateInUse(old, &without)
+	r.capAccrual(m.accrualHeadroom(r))
+	m.updateInUse(&without, old)
 }
 
 // accruingCount returns how many of the jobs or tasks in a pending row accrue age priority.
-func accruing(r *jobRow) uint64 {
+func accruingCount(r *jobRow) uint64 {
 	switch {
 	case r.Times.Accrue == 0:
 		return 0
@@ -101,7 +101,7 @@ func accruing(r *jobRow) uint64 {
 
 // splitAccrual divides the accruing tasks of an array between part, which holds n tasks being
 // split off, and left, which holds the remainder. Accruing tasks are split off first.
-func divideAge(part, left *jobRow, n uint32) {
+func splitAccrual(part, left *jobRow, n uint32) {
 	all := left.Array.Aging
 	if all == 0 {
 		return

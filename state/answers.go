@@ -6,21 +6,21 @@ import (
 )
 
 // storeResult records the result of a client request so that retries can be deduplicated.
-func (m *Machine) remember(id RequestID, res Result) {
+func (m *Machine) storeResult(id RequestID, res Result) {
 	n := m.work.counters.Answer
 	m.work.counters.Answer++
-	a := &answer{id: id, at: m.work.now, result: res}
-	a.sum = m.sum.of(tableAnswers, n, a)
-	m.work.hash.add(a.sum)
-	m.work.answers.Set(m.epoch, n, a)
-	m.answered[id] = n
+	a := &resultRow{id: id, at: m.work.now, result: res}
+	a.hash = m.hasher.hashRecord(tableResults, n, a)
+	m.work.hash.add(a.hash)
+	m.work.results.Set(m.epoch, n, a)
+	m.resultKeys[id] = n
 }
 
 // LookupResult returns the stored result of a request that was applied at or after since. It scans
 // the stored results linearly, newest first.
-func (r *Snapshot) Answered(id RequestID, since job.Time) (Result, bool) {
-	for n := r.counters.Answer; n > 0; n-- {
-		a := r.answers.Get(n - 1)
+func (s *Snapshot) Answered(id RequestID, since job.Time) (Result, bool) {
+	for n := s.counters.Answer; n > 0; n-- {
+		a := s.results.Get(n - 1)
 		if a == nil || a.at < since {
 			break
 		}
@@ -33,32 +33,32 @@ func (r *Snapshot) Answered(id RequestID, since job.Time) (Result, bool) {
 
 // expireResults drops stored results older than dedupWindow. Results are ordered by time, so it
 // stops at the first one that is still valid.
-func (m *Machine) forget() {
+func (m *Machine) expireResults() {
 	for {
-		n, ok := m.work.answers.First()
+		n, ok := m.work.results.First()
 		if !ok {
 			return
 		}
-		a := m.work.answers.Get(n)
-		if a.at >= m.work.now-requestMemory {
+		a := m.work.results.Get(n)
+		if a.at >= m.work.now-dedupWindow {
 			return
 		}
-		m.work.hash.sub(a.sum)
-		delete(m.answered, a.id)
-		m.work.answers.Set(m.epoch, n, nil)
+		m.work.hash.sub(a.hash)
+		delete(m.resultKeys, a.id)
+		m.work.results.Set(m.epoch, n, nil)
 	}
 }
 
 // Code implements wire.Message.
-func (a *answer) Code(c *wire.Coder) {
+func (a *resultRow) Code(c *wire.Coder) {
 	c.Fixed(1, a.id[:])
 	wire.Int(c, 2, &a.at)
 	wire.Uint(c, 3, &a.result.Code)
 	c.String(4, &a.result.Text)
 	wire.Ints(c, 5, &a.result.Jobs)
-	skipped := make([]skipCode, len(a.result.Skipped))
+	skipped := make([]skipCodec, len(a.result.Skipped))
 	for i, s := range a.result.Skipped {
-		skipped[i] = skipCode{s}
+		skipped[i] = skipCodec{s}
 	}
 	wire.Slice(c, 6, &skipped)
 	if c.Decoding() && len(skipped) > 0 {
@@ -72,10 +72,10 @@ func (a *answer) Code(c *wire.Coder) {
 
 // skipCodec wraps Skip for wire encoding. Skip cannot have a Code method because it has a field of
 // that name.
-type skipCode struct{ skip Skip }
+type skipCodec struct{ skip Skip }
 
 // Code implements wire.Message.
-func (s *skipCode) Code(c *wire.Coder) {
+func (s *skipCodec) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &s.skip.Job)
 	wire.Uint(c, 2, &s.skip.Code)
 	c.String(3, &s.skip.Text)

@@ -23,7 +23,7 @@ func (n *AuditEvent) Code(c *wire.Coder) { wire.Slice(c, 1, &n.Parts) }
 // auditor captures the objects that a command is about to change, so that they can be compared
 // with the result. It holds only pointers to immutable records.
 type auditor struct {
-	asked        string
+	text         string
 	command      Command
 	jobs         map[job.ID]*job.Job
 	nodes        []*partition.Node // in the command's order; nil for an unknown node
@@ -36,12 +36,12 @@ type auditor struct {
 
 // beginAudit captures the objects that c is about to change. It returns nil if the command is not
 // audited.
-func (m *Machine) before(e *Envelope, c Command) *auditor {
+func (m *Machine) beginAudit(e *Envelope, c Command) *auditor {
 	if e.Asked == "" {
 		return nil
 	}
 	a := &auditor{
-		asked: accounting.Brief(e.Asked, accounting.MaxAsked), command: c, jobs: map[job.ID]*job.Job{},
+		text: accounting.Brief(e.Asked, accounting.MaxAsked), command: c, jobs: map[job.ID]*job.Job{},
 		partitions: m.work.partitions, reservations: m.work.reservations, registry: m.work.registry, config: m.work.Configuration(), trust: m.work.trust,
 	}
 	for _, name := range auditNodes(c) {
@@ -90,21 +90,21 @@ func auditTargets(c Command) []Target {
 
 // finish returns the audit record of the applied command, or nil if the command failed without
 // changing anything.
-func (a *auditor) audit(m *Machine, res *Result) *accounting.Audit {
-	out := &accounting.Audit{At: m.work.now, UID: m.by.UID, User: m.by.User, Host: m.by.Host, Asked: a.asked}
+func (a *auditor) finish(m *Machine, res *Result) *accounting.Audit {
+	out := &accounting.Audit{At: m.work.now, UID: m.actor.UID, User: m.actor.User, Host: m.actor.Host, Asked: a.text}
 	switch c := a.command.(type) {
 	case *NodeAdmin, *Reboot:
 		a.addNodes(m, out, auditNodes(c))
 	case *Partition:
-		was := findPartition(a.partitions, c.Value.Name)
-		a.addOne(out, accounting.AuditPartition, c.Value.Name, auditfields.Partition(was), auditfields.Partition(m.work.Partition(c.Value.Name)))
+		old := findPartition(a.partitions, c.Value.Name)
+		a.addObject(out, accounting.AuditPartition, c.Value.Name, auditfields.Partition(old), auditfields.Partition(m.work.Partition(c.Value.Name)))
 	case *Reservation:
-		was := findReservation(a.reservations, c.Value.Name)
-		a.addOne(out, accounting.AuditReservation, c.Value.Name, m.reservationFields(was), m.reservationFields(m.work.Reservation(c.Value.Name)))
+		old := findReservation(a.reservations, c.Value.Name)
+		a.addObject(out, accounting.AuditReservation, c.Value.Name, m.reservationFields(old), m.reservationFields(m.work.Reservation(c.Value.Name)))
 	case *Configure:
 		a.addConfiguration(out, m.work.Configuration())
 	case *Accounting:
-		a.addBook(out, c.Changes, m.work.registry)
+		a.addRegistry(out, c.Changes, m.work.registry)
 	case *ChangeTrust:
 		a.addTrust(out, c, m.work.trust)
 	case *AuditEvent:
@@ -112,7 +112,7 @@ func (a *auditor) audit(m *Machine, res *Result) *accounting.Audit {
 			out.Add(p)
 		}
 	case *AmendHistory:
-		out.Add(c.audit())
+		out.Add(c.auditPart())
 	default:
 		a.addJobs(m, out, res.Jobs)
 	}
@@ -125,7 +125,7 @@ func (a *auditor) audit(m *Machine, res *Result) *accounting.Audit {
 // recordAudit appends an audit record to the outbox. It ignores nil.
 func (m *Machine) recordAudit(a *accounting.Audit) {
 	if a != nil {
-		m.putOut(&outboxRow{audit: a, sum: m.sum.of(tableAudits, m.work.counters.Out, a)})
+		m.appendOutbox(&outboxRow{audit: a, hash: m.hasher.hashRecord(tableAudits, m.work.counters.Out, a)})
 	}
 }
 
@@ -162,10 +162,10 @@ func (m *Machine) reservationFields(v *partition.Reservation) []auditfields.Fiel
 	return auditfields.Reservation(v, nodes)
 }
 
-func (a *auditor) addOne(out *accounting.Audit, kind accounting.AuditKind, name string, was, now []auditfields.Field) {
+func (a *auditor) addObject(out *accounting.Audit, kind accounting.AuditKind, name string, before, after []auditfields.Field) {
 	p := accounting.AuditPart{Kind: kind}
 	p.SetObjects(name, 1)
-	auditfields.Compare(&p, was, now)
+	auditfields.Compare(&p, before, after)
 	out.Add(p)
 }
 
@@ -184,72 +184,72 @@ func (a *auditor) addNodes(m *Machine, out *accounting.Audit, names []string) {
 func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
 	g := auditfields.NewGroups(accounting.AuditJob)
 	for _, id := range ids {
-		now := m.work.Job(id)
-		if now == nil {
+		after := m.work.Job(id)
+		if after == nil {
 			continue
 		}
-		was := a.jobs[id]
-		if was == nil {
-			was = a.jobs[now.Array.JobID]
+		before := a.jobs[id]
+		if before == nil {
+			before = a.jobs[after.Array.JobID]
 		}
-		g.Add(auditfields.JobName(now), auditfields.Job(was), auditfields.Job(now))
+		g.Add(auditfields.JobName(after), auditfields.Job(before), auditfields.Job(after))
 	}
 	g.Put(out)
 }
 
 // addConfiguration adds the settings of cluster.toml that were added, removed or changed, each
 // named by table and key.
-func (a *auditor) addConfiguration(out *accounting.Audit, now Configuration) {
+func (a *auditor) addConfiguration(out *accounting.Audit, updated Configuration) {
 	p := accounting.AuditPart{Kind: accounting.AuditConfiguration}
 	p.SetObjects("cluster file", 1)
-	p.Note("Serial", auditfields.Number(a.config.Serial), auditfields.Number(now.Serial))
+	p.Note("Serial", auditfields.Number(a.config.Serial), auditfields.Number(updated.Serial))
 	old := auditfields.ClusterFile(a.config.Source)
-	fresh := auditfields.ClusterFile(now.Source)
-	var came []auditfields.Field
-	for _, f := range fresh {
+	current := auditfields.ClusterFile(updated.Source)
+	var added []auditfields.Field
+	for _, f := range current {
 		if at := slices.Index(old, f); at >= 0 {
 			old = slices.Delete(old, at, at+1)
 		} else {
-			came = append(came, f)
+			added = append(added, f)
 		}
 	}
 	for _, f := range old {
 		after := ""
-		if at := slices.IndexFunc(came, func(c auditfields.Field) bool { return c.Name == f.Name }); at >= 0 {
-			after = came[at].Value
-			came = slices.Delete(came, at, at+1)
+		if at := slices.IndexFunc(added, func(c auditfields.Field) bool { return c.Name == f.Name }); at >= 0 {
+			after = added[at].Value
+			added = slices.Delete(added, at, at+1)
 		}
 		p.Note(f.Name, f.Value, after)
 	}
-	for _, f := range came {
+	for _, f := range added {
 		p.Note(f.Name, "", f.Value)
 	}
 	out.Add(p)
 }
 
 // addRegistry adds the changes to each registry record named in changes.
-func (a *auditor) addBook(out *accounting.Audit, changes []accounting.Change, now *accounting.Registry) {
+func (a *auditor) addRegistry(out *accounting.Audit, changes []accounting.Change, updated *accounting.Registry) {
 	for i := range changes {
 		switch c := &changes[i]; {
 		case c.Account != nil:
 			name := c.Account.Name
-			a.addOne(out, accounting.AuditAccount, name, auditfields.Account(a.registry.Account(name)), auditfields.Account(now.Account(name)))
+			a.addObject(out, accounting.AuditAccount, name, auditfields.Account(a.registry.Account(name)), auditfields.Account(updated.Account(name)))
 		case c.User != nil:
 			name := c.User.Name
-			a.addOne(out, accounting.AuditUser, name, auditfields.User(a.registry.User(name)), auditfields.User(now.User(name)))
+			a.addObject(out, accounting.AuditUser, name, auditfields.User(a.registry.User(name)), auditfields.User(updated.User(name)))
 		case c.Assoc != nil:
 			v := c.Assoc
-			a.addOne(out, accounting.AuditAssociation, v.String(),
-				auditfields.Association(a.registry.Assoc(v.Account, v.User, v.Partition)), auditfields.Association(now.Assoc(v.Account, v.User, v.Partition)))
+			a.addObject(out, accounting.AuditAssociation, v.String(),
+				auditfields.Association(a.registry.Assoc(v.Account, v.User, v.Partition)), auditfields.Association(updated.Assoc(v.Account, v.User, v.Partition)))
 		case c.QOS != nil:
 			name := c.QOS.Name
-			a.addOne(out, accounting.AuditQOS, name, auditfields.QOS(a.registry.QOSNamed(name)), auditfields.QOS(now.QOSNamed(name)))
+			a.addObject(out, accounting.AuditQOS, name, auditfields.QOS(a.registry.QOSNamed(name)), auditfields.QOS(updated.QOSNamed(name)))
 		}
 	}
 }
 
 // addTrust adds the change to the join token or certificate revocation that c refers to.
-func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, now *Trust) {
+func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, updated *Trust) {
 	id := c.Drop
 	switch {
 	case c.Make != nil:
@@ -261,11 +261,11 @@ func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, now *Trust) {
 		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
 		p.SetObjects(name, 1)
 		p.Note("Role", "", role)
-		p.Note("RevokedThrough", auditfields.Time(max(a.trust.RevokedThrough(role, name), 0)), auditfields.Time(now.RevokedThrough(role, name)))
+		p.Note("RevokedThrough", auditfields.Time(max(a.trust.RevokedThrough(role, name), 0)), auditfields.Time(updated.RevokedThrough(role, name)))
 		out.Add(p)
 		return
 	}
-	a.addOne(out, accounting.AuditToken, auditfields.Number(id), tokenFields(a.trust.Token(id)), tokenFields(now.Token(id)))
+	a.addObject(out, accounting.AuditToken, auditfields.Number(id), tokenFields(a.trust.Token(id)), tokenFields(updated.Token(id)))
 }
 
 // tokenFields returns the audited fields of a join token, which exclude the hash of its secret.

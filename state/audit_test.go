@@ -15,17 +15,17 @@ import (
 )
 
 // doAudited applies a command with the given audit text.
-func (w *world) asks(asked string, c Command) Result {
-	w.t.Helper()
-	w.asked = asked
-	defer func() { w.asked = "" }()
-	return w.do(c)
+func (h *harness) doAudited(text string, c Command) Result {
+	h.t.Helper()
+	h.auditText = text
+	defer func() { h.auditText = "" }()
+	return h.do(c)
 }
 
 // audits returns the audit records in the outbox, one string each.
-func (w *world) audits() []string {
+func (h *harness) audits() []string {
 	var out []string
-	for _, r := range w.m.Snapshot().Outbox(0) {
+	for _, r := range h.m.Snapshot().Outbox(0) {
 		if a := r.Audit; a != nil {
 			line := fmt.Sprintf("%s@%s %s:", a.User, a.Host, a.Asked)
 			for _, p := range a.Parts {
@@ -40,66 +40,66 @@ func (w *world) audits() []string {
 	return out
 }
 
-func (w *world) audited(want ...string) {
-	w.t.Helper()
-	if got := w.audits(); !slices.Equal(got, want) {
-		w.t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+func (h *harness) wantAudits(want ...string) {
+	h.t.Helper()
+	if got := h.audits(); !slices.Equal(got, want) {
+		h.t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
 
 // User requests are audited along with their changes; daemon commands and rejected requests are
 // not. Nodes with different changes are listed separately.
-func TestAuditOfNodes(t *testing.T) {
-	w := newWorld(t)
+func TestAudit_Nodes(t *testing.T) {
+	h := newHarness(t)
 	reason := "disk"
-	w.must(&NodeAdmin{Names: []string{"n3"}, State: "DRAIN", Reason: &reason}) // not audited
-	w.asks("drain", &NodeAdmin{Names: []string{"n1", "n2", "n3"}, State: "DRAIN", Reason: &reason})
-	if res := w.asks("unknown", &NodeAdmin{Names: []string{"n9"}, State: "DRAIN", Reason: &reason}); res.Code != NoSuchNode {
+	h.must(&NodeAdmin{Names: []string{"n3"}, State: "DRAIN", Reason: &reason}) // not audited
+	h.doAudited("drain", &NodeAdmin{Names: []string{"n1", "n2", "n3"}, State: "DRAIN", Reason: &reason})
+	if res := h.doAudited("unknown", &NodeAdmin{Names: []string{"n9"}, State: "DRAIN", Reason: &reason}); res.Code != NoSuchNode {
 		t.Errorf("unknown node: %+v", res)
 	}
-	w.audited("user@login drain: node n[1-2] State=UP>UP+DRAIN Reason=>disk node n3")
+	h.wantAudits("user@login drain: node n[1-2] State=UP>UP+DRAIN Reason=>disk node n3")
 }
 
 // The changes that a request made before it failed are audited.
-func TestAuditOfHalfAChange(t *testing.T) {
-	w := newWorld(t)
-	w.asks("features", &NodeAdmin{Names: []string{"n1"}, Features: []string{"a"}, SetFeat: true})
-	res := w.asks("active", &NodeAdmin{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
+func TestAudit_PartialFailure(t *testing.T) {
+	h := newHarness(t)
+	h.doAudited("features", &NodeAdmin{Names: []string{"n1"}, Features: []string{"a"}, SetFeat: true})
+	res := h.doAudited("active", &NodeAdmin{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
 	if res.Code != Invalid {
 		t.Fatalf("got %+v", res)
 	}
-	w.asks("weights", &NodeAdmin{Names: []string{"n1"}, Features: []string{}, SetActive: true})
-	res = w.asks("both", &NodeAdmin{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
+	h.doAudited("weights", &NodeAdmin{Names: []string{"n1"}, Features: []string{}, SetActive: true})
+	res = h.doAudited("both", &NodeAdmin{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
 	if res.Code != Invalid {
 		t.Fatalf("got %+v", res)
 	}
-	w.audited(
+	h.wantAudits(
 		"user@login features: node n1 AvailableFeatures=>a ActiveFeatures=>a",
 		"user@login weights: node n1 ActiveFeatures=a>",
 		"user@login both: node n1 ActiveFeatures=>a node n2",
 	)
 }
 
-func TestAuditOfJobs(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	array := w.submit(func(n *NewJob) {
+func TestAudit_Jobs(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	array := h.submit(func(n *NewJob) {
 		n.Tasks = bitset.Of(1, 2, 3, 4)
 		n.Range = "1-4"
 	})
-	running := w.submit(nil)
-	w.start(running, "n1")
+	running := h.submit(nil)
+	h.start(running, "n1")
 	held := job.HeldByAdmin
 	priority := uint32(7)
-	w.asks("hold", &Update{Target: Target{Job: id}, Held: &held})
-	w.asks("priority", &Update{Target: Target{Job: array, Tasks: bitset.Of(2)}, Priority: &priority})
-	request := *w.job(id).Request
+	h.doAudited("hold", &Update{Target: Target{Job: id}, Held: &held})
+	h.doAudited("priority", &Update{Target: Target{Job: array, Tasks: bitset.Of(2)}, Priority: &priority})
+	request := *h.job(id).Request
 	request.Name = "other"
 	request.Timing.Limit = 90
-	w.asks("name", &Update{Target: Target{Job: id}, Request: &request})
-	w.asks("stop", &Suspend{Targets: []Target{{Job: running}}})
-	w.asks("end", &End{Targets: []Target{{Job: id}, {Job: running}, {Job: 99}}, To: job.Cancelled})
-	got := strings.Join(w.audits(), "\n")
+	h.doAudited("name", &Update{Target: Target{Job: id}, Request: &request})
+	h.doAudited("stop", &Suspend{Targets: []Target{{Job: running}}})
+	h.doAudited("end", &End{Targets: []Target{{Job: id}, {Job: running}, {Job: 99}}, To: job.Cancelled})
+	got := strings.Join(h.audits(), "\n")
 	for _, want := range []string{
 		fmt.Sprintf("hold: job %d Held=no>by administrator", id),
 		fmt.Sprintf("priority: job %d_2 Priority=>7", array),
@@ -112,26 +112,26 @@ func TestAuditOfJobs(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
 	}
-	if n := len(w.audits()); n != 5 {
+	if n := len(h.audits()); n != 5 {
 		t.Errorf("%d records, want 5", n)
 	}
 }
 
-func TestAuditOfTheRest(t *testing.T) {
-	w := newWorld(t)
-	w.asks("create", &Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: w.now, End: w.now + 60_000, Users: []string{"u"}}})
-	w.asks("delete", &Reservation{Delete: true, Value: partition.Reservation{Name: "r"}})
-	p := *w.m.Snapshot().Partition("main")
+func TestAudit_OtherObjects(t *testing.T) {
+	h := newHarness(t)
+	h.doAudited("create", &Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: h.now, End: h.now + 60_000, Users: []string{"u"}}})
+	h.doAudited("delete", &Reservation{Delete: true, Value: partition.Reservation{Name: "r"}})
+	p := *h.m.Snapshot().Partition("main")
 	p.State = partition.PartitionDown
-	w.asks("down", &Partition{Value: p})
-	w.asks("user", &Accounting{Seen: w.m.Snapshot().Registry().Serial, Changes: []accounting.Change{
+	h.doAudited("down", &Partition{Value: p})
+	h.doAudited("user", &Accounting{Seen: h.m.Snapshot().Registry().Serial, Changes: []accounting.Change{
 		{User: &accounting.User{Name: "root", Default: "root", Admin: accounting.Operator}}}})
 	cluster := testCluster("n1", "n2", "n3")
 	cluster.Source = "[policy]\n# a comment\norder = \"fifo\"\n"
-	w.asks("apply", &Configure{Cluster: cluster})
-	w.asks("note", &AuditEvent{Parts: []accounting.AuditPart{{Kind: accounting.AuditController, Objects: "c2", Count: 1,
+	h.doAudited("apply", &Configure{Cluster: cluster})
+	h.doAudited("note", &AuditEvent{Parts: []accounting.AuditPart{{Kind: accounting.AuditController, Objects: "c2", Count: 1,
 		Changes: []accounting.AuditChange{{Field: "Member", Before: "voter", After: "remove"}}}}})
-	got := strings.Join(w.audits(), "\n")
+	got := strings.Join(h.audits(), "\n")
 	for _, want := range []string{
 		"create: reservation r StartTime=>2023-11-14T", "Users=>u", "delete: reservation r", "Users=u>",
 		"down: partition main State=UP>DOWN\n", "user: user root AdminLevel=Administrator>Operator\n",
@@ -144,42 +144,42 @@ func TestAuditOfTheRest(t *testing.T) {
 }
 
 // A request is audited once, however often it is retried.
-func TestAuditOfTries(t *testing.T) {
-	w := newWorld(t)
+func TestAudit_RetryRecordedOnce(t *testing.T) {
+	h := newHarness(t)
 	weight := uint32(3)
-	e := NewEnvelope(&NodeAdmin{Names: []string{"n1"}, Weight: &weight}, w.by, RequestID{1})
+	e := NewEnvelope(&NodeAdmin{Names: []string{"n1"}, Weight: &weight}, h.actor, RequestID{1})
 	e.Asked = "weight"
-	e.FirstTry = w.now
-	w.apply(e)
-	if res := w.apply(e)[0]; !res.Repeated {
+	e.FirstTry = h.now
+	h.apply(e)
+	if res := h.apply(e)[0]; !res.Repeated {
 		t.Fatalf("got %+v", res)
 	}
-	if got := w.audits(); len(got) != 1 {
+	if got := h.audits(); len(got) != 1 {
 		t.Errorf("got %q", got)
 	}
 }
 
 // An audit record has a bounded size regardless of the change. It is covered by the state hash and
 // survives a restore.
-func TestAuditIsBounded(t *testing.T) {
-	w := newWorld(t)
+func TestAudit_BoundedSize(t *testing.T) {
+	h := newHarness(t)
 	var names []string
 	for i := range 10_000 {
 		names = append(names, fmt.Sprintf("x%05d", i))
 	}
-	w.must(&Configure{Cluster: testCluster(names...)})
+	h.must(&Configure{Cluster: testCluster(names...)})
 	for i, name := range names[:200] { // 200 distinct changes
 		reason := fmt.Sprint("reason ", i)
-		w.must(&NodeAdmin{Names: []string{name}, Reason: &reason})
+		h.must(&NodeAdmin{Names: []string{name}, Reason: &reason})
 	}
 	comment := strings.Repeat("ä", 5000)
-	hash := w.m.Snapshot().Hash()
-	w.asks(strings.Repeat("ü", 5000), &NodeAdmin{Names: names, State: "RESUME", Comment: &comment})
-	if w.m.Snapshot().Hash() == hash {
+	hash := h.m.Snapshot().Hash()
+	h.doAudited(strings.Repeat("ü", 5000), &NodeAdmin{Names: names, State: "RESUME", Comment: &comment})
+	if h.m.Snapshot().Hash() == hash {
 		t.Error("the hash has not changed")
 	}
-	_, next := w.m.Snapshot().OutboxRange()
-	for n, r := range w.m.Snapshot().Outbox(next - 1) {
+	_, next := h.m.Snapshot().OutboxRange()
+	for n, r := range h.m.Snapshot().Outbox(next - 1) {
 		a := r.Audit
 		if a == nil || len(a.Parts) != accounting.MaxAuditParts || len(a.Asked) > accounting.MaxAsked {
 			t.Fatalf("record %d: %+v", n, r)
@@ -197,35 +197,35 @@ func TestAuditIsBounded(t *testing.T) {
 			t.Errorf("audit record covers %d nodes, want 10000", count)
 		}
 	}
-	before := w.audits()
+	before := h.audits()
 	var b bytes.Buffer
-	if err := w.m.Snapshot().WriteSnapshot(&b); err != nil {
+	if err := h.m.Snapshot().WriteSnapshot(&b); err != nil {
 		t.Fatal(err)
 	}
 	m := New()
 	if err := m.Restore(&b); err != nil {
 		t.Fatal(err)
 	}
-	if m.Snapshot().Hash() != w.m.Snapshot().Hash() {
+	if m.Snapshot().Hash() != h.m.Snapshot().Hash() {
 		t.Error("hash changed after restore")
 	}
-	w.m = m
-	if after := w.audits(); !slices.Equal(before, after) {
+	h.m = m
+	if after := h.audits(); !slices.Equal(before, after) {
 		t.Error("audit records changed after restore")
 	}
 }
 
 // Every stage of a token's life is audited, without its secret.
-func TestAuditOfTokens(t *testing.T) {
-	w := newWorld(t)
-	token := &JoinToken{ID: 5, Hash: []byte("hash"), Role: "compute", Names: "n[1-2]", Uses: 2, Expires: w.now + 3_600_000}
-	w.asks("make", &ChangeTrust{Make: token})
-	w.asks("join", &ChangeTrust{Use: &TokenUse{ID: 5, Hash: []byte("hash"), Name: "n1"}})
-	w.asks("wrong", &ChangeTrust{Use: &TokenUse{ID: 5, Hash: []byte("other"), Name: "n2"}})
-	w.asks("drop", &ChangeTrust{Drop: 5})
-	w.asks("revoke", &ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n1", Through: testStart}})
+func TestAudit_Tokens(t *testing.T) {
+	h := newHarness(t)
+	token := &JoinToken{ID: 5, Hash: []byte("hash"), Role: "compute", Names: "n[1-2]", Uses: 2, Expires: h.now + 3_600_000}
+	h.doAudited("make", &ChangeTrust{Make: token})
+	h.doAudited("join", &ChangeTrust{Use: &TokenUse{ID: 5, Hash: []byte("hash"), Name: "n1"}})
+	h.doAudited("wrong", &ChangeTrust{Use: &TokenUse{ID: 5, Hash: []byte("other"), Name: "n2"}})
+	h.doAudited("drop", &ChangeTrust{Drop: 5})
+	h.doAudited("revoke", &ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n1", Through: testStart}})
 	expires := auditfields.Time(token.Expires)
-	w.audited(
+	h.wantAudits(
 		"user@login make: token 5 Role=>compute Names=>n[1-2] Uses=>2 Used=>0 Expires=>"+expires,
 		"user@login join: token 5 Used=0>1",
 		"user@login drop: token 5 Role=compute> Names=n[1-2]> Uses=2> Used=1> Expires="+expires+">",

@@ -10,61 +10,61 @@ import (
 // finishConfiguring clears the CONFIGURING flag and starts the attempt's clock once all its nodes
 // have rebooted (Allocation.Booting) and staged in their data. Nodes that the job has lost are not
 // waited for. The caller stores the row.
-func (m *Machine) configured(r *jobRow) {
+func (m *Machine) finishConfiguring(r *jobRow) {
 	if r.Flags&job.Configuring == 0 || !r.State.Active() {
 		return
 	}
 	if r.Alloc.Booting {
-		if anyShare(r.Alloc, func(s *job.Share) bool { return m.boots(s.Node) }) {
+		if anyShare(r.Alloc, func(s *job.Share) bool { return m.isRebooting(s.Node) }) {
 			return
 		}
-		m.booted(r)
+		m.finishBoot(r)
 	}
 	if anyShare(r.Alloc, func(s *job.Share) bool { return s.Staging }) {
 		return
 	}
 	r.Flags &^= job.Configuring
-	r.beginNow(m.work.now)
+	r.restartClock(m.work.now)
 }
 
 // stopWaitingForBoot lets the jobs on a node proceed after the node's reboot was abandoned.
-func (m *Machine) waitNoLonger(id job.NodeID) {
+func (m *Machine) stopWaitingForBoot(id job.NodeID) {
 	for _, j := range m.jobsOn(id) {
 		r := m.edit(j)
-		m.configured(r)
+		m.finishConfiguring(r)
 		m.put(r)
 	}
 }
 
 // anyShare reports whether match is true for any share that is neither released nor leaving.
-func anyShare(a *job.Allocation, is func(*job.Share) bool) bool {
+func anyShare(a *job.Allocation, match func(*job.Share) bool) bool {
 	for i := range a.Nodes {
-		if s := &a.Nodes[i]; !s.Released && !s.Leaving && is(s) {
+		if s := &a.Nodes[i]; !s.Released && !s.Leaving && match(s) {
 			return true
 		}
 	}
 	return false
 }
 
-func (m *Machine) boots(id job.NodeID) bool {
+func (m *Machine) isRebooting(id job.NodeID) bool {
 	n := m.work.Node(id)
 	return n != nil && n.Admin&partition.NodeRebootIssued != 0
 }
 
 // finishBoot starts an attempt whose nodes have all rebooted. The nodes are in contact with the
 // leader again, so the attempt can now have a lease.
-func (m *Machine) booted(r *jobRow) {
+func (m *Machine) finishBoot(r *jobRow) {
 	next := *r.Alloc
 	next.Nodes = slices.Clone(next.Nodes)
 	next.Booting = false
-	next.Lease = m.leaseOf(r, next.Partition)
+	next.Lease = m.leaseFor(r, next.Partition)
 	r.Alloc = &next
-	r.beginNow(m.work.now)
-	m.awaitData(r, &next)
+	r.restartClock(m.work.now)
+	m.beginStageIn(r, &next)
 }
 
 // restartClock makes now the start time of the attempt and discards any earlier suspended time.
-func (r *jobRow) beginNow(now job.Time) {
+func (r *jobRow) restartClock(now job.Time) {
 	t := &r.Times
 	t.Start = now
 	t.PreSusp = 0
@@ -73,28 +73,28 @@ func (r *jobRow) beginNow(now job.Time) {
 		t.Suspend = now
 	}
 	t.LimitEnd = limitEnd(now, t.Limit, 0)
-	r.endWithReservation()
+	r.capAtReservationEnd()
 }
 
 // beginStageIn puts a starting attempt into CONFIGURING if it requested stage-in, until its nodes
 // have copied the data. The time limit counts from the end of staging, so until then LimitEnd is
 // an estimate.
-func (m *Machine) awaitData(e *jobRow, alloc *job.Allocation) {
-	if len(e.Request.Stage.In) == 0 {
+func (m *Machine) beginStageIn(r *jobRow, alloc *job.Allocation) {
+	if len(r.Request.Stage.In) == 0 {
 		return
 	}
-	e.Flags |= job.Configuring
+	r.Flags |= job.Configuring
 	for i := range alloc.Nodes {
 		alloc.Nodes[i].Staging = true
 	}
-	if e.Times.LimitEnd != 0 {
-		e.Times.LimitEnd += job.Time(m.work.cluster.Scratch.CopyTime) * 1000
-		e.endWithReservation()
+	if r.Times.LimitEnd != 0 {
+		r.Times.LimitEnd += job.Time(m.work.cluster.Scratch.CopyTime) * 1000
+		r.capAtReservationEnd()
 	}
 }
 
 // markStaged returns a copy of a in which the share at the given index has finished staging in.
-func staged(a *job.Allocation, at int) *job.Allocation {
+func markStaged(a *job.Allocation, at int) *job.Allocation {
 	next := *a
 	next.Nodes = slices.Clone(a.Nodes)
 	next.Nodes[at].Staging = false

@@ -61,9 +61,9 @@ var benchMachine = sync.OnceValue(func() *Machine {
 		c.Nodes = append(c.Nodes, partition.Node{Name: fmt.Sprintf("n%d", i+1),
 			Declared: partition.Shape{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}})
 	}
-	give(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
+	applyEnvelopes(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
 	for i := range 64 {
-		give(m, NewEnvelope(&NodeRegister{Name: fmt.Sprintf("n%d", i+1), BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
+		applyEnvelopes(m, NewEnvelope(&NodeRegister{Name: fmt.Sprintf("n%d", i+1), BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
 	}
 	for i := 0; i < benchJobs; i += 100 {
 		submit := make([]Envelope, 0, 100)
@@ -74,20 +74,20 @@ var benchMachine = sync.OnceValue(func() *Machine {
 				cancel.Targets = append(cancel.Targets, Target{Job: job.ID(i + k + 1)})
 			}
 		}
-		give(m, submit...)
-		give(m, NewEnvelope(cancel, Actor{}, RequestID{}))
+		applyEnvelopes(m, submit...)
+		applyEnvelopes(m, NewEnvelope(cancel, Actor{}, RequestID{}))
 		_, next := m.Snapshot().OutboxRange()
-		give(m, NewEnvelope(&OutboxDone{Through: next - 1}, Actor{}, RequestID{}))
+		applyEnvelopes(m, NewEnvelope(&OutboxDone{Through: next - 1}, Actor{}, RequestID{}))
 	}
 	return m
 })
 
-func give(m *Machine, list ...Envelope) []Result {
-	return giveCoded(m, (&Entry{Now: m.Snapshot().Now() + 10, Commands: list}).Encode(nil))
+func applyEnvelopes(m *Machine, list ...Envelope) []Result {
+	return applyEncoded(m, (&Entry{Now: m.Snapshot().Now() + 10, Commands: list}).Encode(nil))
 }
 
 // applyEncoded decodes and applies a log entry, as a controller does.
-func giveCoded(m *Machine, coded []byte) []Result {
+func applyEncoded(m *Machine, coded []byte) []Result {
 	e, err := DecodeEntry(coded)
 	if err != nil {
 		panic(err)
@@ -111,10 +111,10 @@ func BenchmarkApply(b *testing.B) {
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
-	cpu(b, "transition", float64(b.N), func() {
+	reportCPU(b, "transition", float64(b.N), func() {
 		for i, coded := range log {
 			log[i] = nil
-			for _, res := range giveCoded(m, coded) {
+			for _, res := range applyEncoded(m, coded) {
 				if res.Code != OK || res.Repeated {
 					b.Fatalf("entry %d: %+v", i, res)
 				}
@@ -147,7 +147,7 @@ func benchRound(r *Snapshot, round int) (log [][]byte) {
 
 // reportCPU runs f and reports the CPU time of the process, including garbage collection, divided
 // by per. Wall-clock time is unreliable on a shared machine.
-func cpu(b *testing.B, unit string, per float64, f func()) {
+func reportCPU(b *testing.B, unit string, per float64, f func()) {
 	b.Helper()
 	var before, after syscall.Rusage
 	syscall.Getrusage(syscall.RUSAGE_SELF, &before)
@@ -174,7 +174,7 @@ func BenchmarkSnapshotWrite(b *testing.B) {
 	r := benchMachine().Snapshot()
 	n := &countingWriter{}
 	b.ResetTimer()
-	cpu(b, "snapshot", float64(b.N), func() {
+	reportCPU(b, "snapshot", float64(b.N), func() {
 		for range b.N {
 			n.bytes = 0
 			if err := r.WriteSnapshot(n); err != nil {
@@ -202,9 +202,9 @@ func BenchmarkRestore(b *testing.B) {
 	runtime.GC()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	b.ResetTimer()
-	cpu(b, "restore", float64(b.N), func() {
+	reportCPU(b, "restore", float64(b.N), func() {
 		for range b.N {
-			if err := New().RestoreTogether(bytes.NewReader(buf.Bytes()), together); err != nil {
+			if err := New().RestoreTogether(bytes.NewReader(buf.Bytes()), runConcurrently); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -219,7 +219,7 @@ func BenchmarkDiff(b *testing.B) {
 	for i := range benchBatch {
 		list = append(list, NewEnvelope(&Reprioritize{List: []Priority{{Job: job.ID(1 + i*10_000), Priority: uint32(5 + i)}}}, Actor{}, RequestID{}))
 	}
-	give(m, list...)
+	applyEnvelopes(m, list...)
 	b.ResetTimer()
 	for b.Loop() {
 		n := 0
@@ -238,11 +238,11 @@ func BenchmarkHugeArray(b *testing.B) {
 	m := New()
 	c := testCluster()
 	c.Nodes = []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}}}
-	give(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
-	give(m, NewEnvelope(&NodeRegister{Name: "n1", BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
+	applyEnvelopes(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
+	applyEnvelopes(m, NewEnvelope(&NodeRegister{Name: "n1", BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
 	n := benchJob(0)
 	n.Tasks = bitset.Range(0, 1_000_000)
-	id := give(m, NewEnvelope(&Submit{Jobs: []NewJob{n}}, Actor{}, RequestID{}))[0].Jobs[0]
+	id := applyEnvelopes(m, NewEnvelope(&Submit{Jobs: []NewJob{n}}, Actor{}, RequestID{}))[0].Jobs[0]
 	b.ReportAllocs()
 	b.ResetTimer()
 	for task := 0; task < b.N; {
@@ -253,12 +253,12 @@ func BenchmarkHugeArray(b *testing.B) {
 			task++
 		}
 		var ends []Envelope
-		for _, r := range give(m, starts...) {
+		for _, r := range applyEnvelopes(m, starts...) {
 			if r.Code != OK {
 				b.Fatal(r.Text)
 			}
 			ends = append(ends, NewEnvelope(&Report{Job: r.Jobs[0], Node: "n1", Ended: true, Released: true}, Actor{}, RequestID{}))
 		}
-		give(m, ends...)
+		applyEnvelopes(m, ends...)
 	}
 }

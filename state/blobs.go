@@ -15,19 +15,19 @@ type blobCounts struct {
 }
 
 // newBlobCounts returns empty counts with space for capacity blobs.
-func newBlobCounts(room int) *blobCounts {
-	return &blobCounts{refs: make(map[job.Hash]int32, room)}
+func newBlobCounts(capacity int) *blobCounts {
+	return &blobCounts{refs: make(map[job.Hash]int32, capacity)}
 }
 
 // add adds delta to the counts of the request's script and environment blobs.
-func (c *blobCounts) count(q *job.Request, n int32) {
+func (c *blobCounts) add(q *job.Request, delta int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, h := range [...]job.Hash{q.Batch.Script, q.Batch.Environment} {
 		if h == (job.Hash{}) {
 			continue
 		}
-		if left := c.refs[h] + n; left > 0 {
+		if left := c.refs[h] + delta; left > 0 {
 			c.refs[h] = left
 		} else {
 			delete(c.refs, h)
@@ -35,7 +35,7 @@ func (c *blobCounts) count(q *job.Request, n int32) {
 	}
 }
 
-func (c *blobCounts) of(h job.Hash) int {
+func (c *blobCounts) get(h job.Hash) int {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return int(c.refs[h])

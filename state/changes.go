@@ -23,30 +23,30 @@ type JobChange struct {
 }
 
 // ChangesSince returns the differences from an older snapshot.
-func (r *Snapshot) ChangesSince(old *Snapshot) Changes {
-	c := Changes{Nodes: slices.Collect(r.DiffNodes(old)), Promises: !r.SamePromises(old)}
-	for id := range r.DiffJobs(old) {
+func (s *Snapshot) ChangesSince(old *Snapshot) Changes {
+	c := Changes{Nodes: slices.Collect(s.DiffNodes(old)), Promises: !s.SamePromises(old)}
+	for id := range s.DiffJobs(old) {
 		c.Jobs = append(c.Jobs, JobChange{id, old.Job(id)})
 	}
 	return c
 }
 
 // addJob records that a job record was replaced. It does nothing if c is nil.
-func (c *Changes) job(id job.ID, was *job.Job) {
+func (c *Changes) addJob(id job.ID, old *job.Job) {
 	if c != nil {
-		c.Jobs = append(c.Jobs, JobChange{id, was})
+		c.Jobs = append(c.Jobs, JobChange{id, old})
 	}
 }
 
 // addNode records that a node changed. It does nothing if c is nil.
-func (c *Changes) node(id job.NodeID) {
+func (c *Changes) addNode(id job.NodeID) {
 	if c != nil {
 		c.Nodes = append(c.Nodes, id)
 	}
 }
 
 // markPromises records that a promise changed. It does nothing if c is nil.
-func (c *Changes) promise() {
+func (c *Changes) markPromises() {
 	if c != nil {
 		c.Promises = true
 	}
@@ -54,7 +54,7 @@ func (c *Changes) promise() {
 
 // normalize sorts the recorded changes and removes duplicates. If a job changed several times, the
 // first change is kept, since it holds the original record.
-func (c *Changes) sort() {
+func (c *Changes) normalize() {
 	slices.Sort(c.Nodes)
 	c.Nodes = slices.Compact(c.Nodes)
 	at := 1

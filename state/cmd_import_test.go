@@ -10,8 +10,8 @@ import (
 
 // foreignJob returns the record of a job of another cluster that ran for ran seconds and ended ago
 // seconds ago.
-func (w *world) past(id job.ID, ran, ago job.Time) job.Job {
-	end := w.now - ago*1000
+func (h *harness) foreignJob(id job.ID, ran, ago job.Time) job.Job {
+	end := h.now - ago*1000
 	return job.Job{
 		ID: id, Owner: &job.Owner{UID: 7, User: "user"}, Request: &job.Request{Partitions: []string{"main"}}, State: job.Completed,
 		Account: "acct", QOS: "q", Times: job.Times{Submit: end - ran*1000, Start: end - ran*1000, End: end},
@@ -21,51 +21,51 @@ func (w *world) past(id job.ID, ran, ago job.Time) job.Job {
 
 // Imported jobs go to the outbox, are charged their decayed usage, and keep new jobs from reusing
 // their IDs.
-func TestImport(t *testing.T) {
+func TestImportJobs(t *testing.T) {
 	const halfLife = 86400
-	w := useWorld(t, halfLife, accounting.QOS{})
-	w.now += 1e12
-	w.must(&Tick{})
-	_, next := w.m.Snapshot().OutboxRange()
-	w.must(&Import{Jobs: []job.Job{w.past(4000, 1000, 0), w.past(30, 1000, halfLife)}, Charge: true})
+	h := newUsageHarness(t, halfLife, accounting.QOS{})
+	h.now += 1e12
+	h.must(&Tick{})
+	_, next := h.m.Snapshot().OutboxRange()
+	h.must(&Import{Jobs: []job.Job{h.foreignJob(4000, 1000, 0), h.foreignJob(30, 1000, halfLife)}, Charge: true})
 	var ids []job.ID
-	for _, j := range w.m.Snapshot().OutboxJobs(next) {
+	for _, j := range h.m.Snapshot().OutboxJobs(next) {
 		if !j.Imported || j.SLUID == 0 {
 			t.Errorf("record %+v", j)
 		}
 		ids = append(ids, j.ID)
 	}
-	if len(ids) != 2 || ids[0] != 4000 || ids[1] != 30 || w.m.Snapshot().Job(4000) != nil {
+	if len(ids) != 2 || ids[0] != 4000 || ids[1] != 30 || h.m.Snapshot().Job(4000) != nil {
 		t.Errorf("imported %v", ids)
 	}
-	if raw := w.raw(); raw < 4440 || raw > 4510 { // 3 CPUs for 1000 s, plus about half of that for the older job
+	if raw := h.assocUsage(); raw < 4440 || raw > 4510 { // 3 CPUs for 1000 s, plus about half of that for the older job
 		t.Errorf("charged %d", raw)
 	}
-	if id := w.submit(nil); id != 4001 {
+	if id := h.submit(nil); id != 4001 {
 		t.Errorf("the next job is %d", id)
 	}
-	before := w.raw()
-	w.must(&Import{Jobs: []job.Job{w.past(31, 1000, 0)}})
-	if w.raw() != before {
+	before := h.assocUsage()
+	h.must(&Import{Jobs: []job.Job{h.foreignJob(31, 1000, 0)}})
+	if h.assocUsage() != before {
 		t.Error("import without Charge changed the usage")
 	}
 }
 
 // One invalid record rejects the whole import.
-func TestImportRefuses(t *testing.T) {
-	w := useWorld(t, 0, accounting.QOS{})
-	for name, spoil := range map[string]func(*job.Job){
+func TestImportJobs_RejectsInvalidRecords(t *testing.T) {
+	h := newUsageHarness(t, 0, accounting.QOS{})
+	for name, corrupt := range map[string]func(*job.Job){
 		"ended":    func(j *job.Job) { j.State = job.Running },
-		"now":      func(j *job.Job) { j.Times.End = w.now + 60_000 },
-		"id":       func(j *job.Job) { j.ID = highestImport + 1 },
+		"now":      func(j *job.Job) { j.Times.End = h.now + 60_000 },
+		"id":       func(j *job.Job) { j.ID = maxImportedID + 1 },
 		"whole":    func(j *job.Job) { j.Owner = nil },
 		"scripts ": func(j *job.Job) { j.Request.Batch.Script[0] = 1 },
 	} {
-		bad := w.past(12, 5, 5)
-		spoil(&bad)
-		_, next := w.m.Snapshot().OutboxRange()
-		res := w.apply(NewEnvelope(&Import{Jobs: []job.Job{w.past(11, 5, 5), bad}}, w.by, RequestID{}))[0]
-		if _, now := w.m.Snapshot().OutboxRange(); res.Code != Invalid || !strings.Contains(res.Text, name) || now != next {
+		bad := h.foreignJob(12, 5, 5)
+		corrupt(&bad)
+		_, next := h.m.Snapshot().OutboxRange()
+		res := h.apply(NewEnvelope(&Import{Jobs: []job.Job{h.foreignJob(11, 5, 5), bad}}, h.actor, RequestID{}))[0]
+		if _, now := h.m.Snapshot().OutboxRange(); res.Code != Invalid || !strings.Contains(res.Text, name) || now != next {
 			t.Errorf("%s: %+v, %d records", name, res, now-next)
 		}
 	}

@@ -9,45 +9,45 @@ import (
 )
 
 // Partitions can be created and deleted, except while a job requests them.
-func TestCreateAndDeletePartition(t *testing.T) {
-	w := newWorld(t)
+func TestSetPartition_CreateAndDelete(t *testing.T) {
+	h := newHarness(t)
 	names := func() (out []string) {
-		for p := range w.m.Snapshot().Partitions() {
+		for p := range h.m.Snapshot().Partitions() {
 			out = append(out, p.Name)
 		}
 		return out
 	}
 	extra := &Partition{Value: partition.Partition{Name: "extra", NodeList: "n2"}, Create: true}
-	w.must(extra)
-	w.refuse(Exists, extra)
+	h.must(extra)
+	h.mustFail(Exists, extra)
 	if got := names(); !slices.Equal(got, []string{"main", "fenced", "extra"}) {
 		t.Fatalf("after the creation: %v", got)
 	}
-	if p := w.m.Snapshot().Partition("extra"); len(p.Nodes) != 1 || p.Nodes[0] != w.m.Snapshot().NodeNamed("n2").ID {
+	if p := h.m.Snapshot().Partition("extra"); len(p.Nodes) != 1 || p.Nodes[0] != h.m.Snapshot().NodeNamed("n2").ID {
 		t.Errorf("its nodes: %v", p.Nodes)
 	}
-	again := restored(t, snapshot(t, w.m.Snapshot()))
-	sameRoots(t, w.m.Snapshot(), again.Snapshot())
-	id := w.submit(func(n *NewJob) { n.Request.Partitions = []string{"main", "extra"} })
+	again := mustRestore(t, encodeSnapshot(t, h.m.Snapshot()))
+	checkSameSnapshots(t, h.m.Snapshot(), again.Snapshot())
+	id := h.submit(func(n *NewJob) { n.Request.Partitions = []string{"main", "extra"} })
 	gone := &Partition{Value: partition.Partition{Name: "extra"}, Delete: true}
-	w.refuse(InUse, gone)
-	w.cancel(Target{Job: id})
-	w.must(gone)
-	w.refuse(NoSuchPartition, gone)
-	w.is(id, job.Cancelled, job.ReasonNone)
+	h.mustFail(InUse, gone)
+	h.cancel(Target{Job: id})
+	h.must(gone)
+	h.mustFail(NoSuchPartition, gone)
+	h.wantState(id, job.Cancelled, job.ReasonNone)
 	if got := names(); !slices.Equal(got, []string{"main", "fenced"}) {
 		t.Errorf("after the deletion: %v", got)
 	}
 }
 
 // A job that is cancelled while pending keeps its pending reason.
-func TestReasonOfCancelledWaitingJob(t *testing.T) {
-	w := newWorld(t)
-	heldJob := w.submit(func(n *NewJob) { n.Held = job.HeldByUser })
-	later := w.submit(func(n *NewJob) { n.Request.Timing.Begin = w.now + 1_000_000 })
-	free := w.submit(nil)
-	w.cancel(Target{Job: heldJob}, Target{Job: later}, Target{Job: free})
-	w.is(heldJob, job.Cancelled, job.ReasonJobHeldUser)
-	w.is(later, job.Cancelled, job.ReasonBeginTime)
-	w.is(free, job.Cancelled, job.ReasonNone)
+func TestTerminate_KeepsPendingReason(t *testing.T) {
+	h := newHarness(t)
+	heldJob := h.submit(func(n *NewJob) { n.Held = job.HeldByUser })
+	later := h.submit(func(n *NewJob) { n.Request.Timing.Begin = h.now + 1_000_000 })
+	free := h.submit(nil)
+	h.cancel(Target{Job: heldJob}, Target{Job: later}, Target{Job: free})
+	h.wantState(heldJob, job.Cancelled, job.ReasonJobHeldUser)
+	h.wantState(later, job.Cancelled, job.ReasonBeginTime)
+	h.wantState(free, job.Cancelled, job.ReasonNone)
 }

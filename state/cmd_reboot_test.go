@@ -11,9 +11,9 @@ import (
 )
 
 // condition returns a node's state and reason as scontrol shows them, ignoring its jobs.
-func (w *world) condition(name string) string {
+func (h *harness) condition(name string) string {
 	var words []string
-	for _, f := range auditfields.Node(w.node(name)) {
+	for _, f := range auditfields.Node(h.node(name)) {
 		if f.Value != "" && slices.Contains([]string{"State", "Reason"}, f.Name) {
 			words = append(words, f.Value)
 		}
@@ -36,198 +36,198 @@ func TestReboot(t *testing.T) {
 		{"drained stays drained", Reboot{ASAP: true}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk : reboot issued", "UP+DRAIN disk : reboot issued"},
 		{"drained, to resume", Reboot{Resume: true}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk : reboot issued", "UP"},
 	} {
-		w := newWorld(t)
-		id := w.submit(nil)
-		w.start(id, "n1")
+		h := newHarness(t)
+		id := h.submit(nil)
+		h.start(id, "n1")
 		if c.drained {
 			reason := "disk"
-			w.must(&NodeAdmin{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
+			h.must(&NodeAdmin{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
 		}
 		c.ask.Names = []string{"n1"}
-		w.must(&c.ask)
-		n1 := w.node("n1").ID
-		w.must(&Reboot{Issue: []job.NodeID{n1}}) // ignored while the job is running
-		if got := w.condition("n1"); got != c.asked {
+		h.must(&c.ask)
+		n1 := h.node("n1").ID
+		h.must(&Reboot{Issue: []job.NodeID{n1}}) // ignored while the job is running
+		if got := h.condition("n1"); got != c.asked {
 			t.Errorf("%s: requested: %s, want %s", c.name, got, c.asked)
 		}
-		w.exit(id, 0)
-		w.must(&Reboot{Issue: []job.NodeID{n1}})
-		w.register("n1", "boot1") // reconnects to a new leader before rebooting
-		if got := w.condition("n1"); got != c.issued {
+		h.exit(id, 0)
+		h.must(&Reboot{Issue: []job.NodeID{n1}})
+		h.register("n1", "boot1") // reconnects to a new leader before rebooting
+		if got := h.condition("n1"); got != c.issued {
 			t.Errorf("%s: issued: %s, want %s", c.name, got, c.issued)
 		}
-		w.register("n1", "boot2")
-		if got := w.condition("n1"); got != c.booted {
+		h.register("n1", "boot2")
+		if got := h.condition("n1"); got != c.booted {
 			t.Errorf("%s: booted: %s, want %s", c.name, got, c.booted)
 		}
 	}
 }
 
-func TestRebootIsTakenBackOrLate(t *testing.T) {
-	w := newWorld(t)
-	w.must(&Reboot{Names: []string{"n1", "n2"}, ASAP: true})
+func TestReboot_CancelAndTimeout(t *testing.T) {
+	h := newHarness(t)
+	h.must(&Reboot{Names: []string{"n1", "n2"}, ASAP: true})
 	cancel := func(name string) *NodeAdmin { return &NodeAdmin{Names: []string{name}, State: "CANCEL_REBOOT"} }
-	w.must(cancel("n1"))
-	if got := w.condition("n1"); got != "UP" {
+	h.must(cancel("n1"))
+	if got := h.condition("n1"); got != "UP" {
 		t.Errorf("after CANCEL_REBOOT: %s, want UP", got)
 	}
-	n2 := w.node("n2").ID
-	w.must(&Reboot{Issue: []job.NodeID{n2, w.node("n1").ID}})
-	if w.node("n1").State != partition.NodeUp {
+	n2 := h.node("n2").ID
+	h.must(&Reboot{Issue: []job.NodeID{n2, h.node("n1").ID}})
+	if h.node("n1").State != partition.NodeUp {
 		t.Error("n1 reboots although the request was cancelled")
 	}
-	w.refuse(Invalid, cancel("n2"))
-	w.must(&Reboot{Late: []job.NodeID{n2}})
-	if got, want := w.condition("n2"), "DOWN+DRAIN Reboot ASAP : reboot issued : reboot timed out"; got != want {
+	h.mustFail(Invalid, cancel("n2"))
+	h.must(&Reboot{Late: []job.NodeID{n2}})
+	if got, want := h.condition("n2"), "DOWN+DRAIN Reboot ASAP : reboot issued : reboot timed out"; got != want {
 		t.Errorf("after the timeout: %s, want %s", got, want)
 	}
 }
 
 // A forced reboot requeues the node's jobs, except --no-kill jobs, which continue without the
 // node.
-func TestRebootByForce(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	stays := w.submit(func(n *NewJob) { n.Request.NoKill = true })
-	w.start(id, "n1")
-	w.must(w.startCmd(stays, job.NoTask, 1, "n2", "n1"))
-	w.must(&Reboot{Names: []string{"n1"}, Force: true})
-	if j := w.job(id); j.Flags&job.Requeued == 0 {
+func TestReboot_Force(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	stays := h.submit(func(n *NewJob) { n.Request.NoKill = true })
+	h.start(id, "n1")
+	h.must(h.startCmd(stays, job.NoTask, 1, "n2", "n1"))
+	h.must(&Reboot{Names: []string{"n1"}, Force: true})
+	if j := h.job(id); j.Flags&job.Requeued == 0 {
 		t.Errorf("the job is %s", job.Word(j.State, j.Flags, false))
 	}
-	if j := w.job(stays); j.State != job.Running || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != 1 {
+	if j := h.job(stays); j.State != job.Running || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != 1 {
 		t.Errorf("with --no-kill it is %s and has %+v", job.Word(j.State, j.Flags, false), j.Alloc)
 	}
 	for _, j := range []job.ID{id, stays} {
-		w.must(&Report{Job: j, Node: "n1", Released: true})
+		h.must(&Report{Job: j, Node: "n1", Released: true})
 	}
-	w.must(&Reboot{Issue: []job.NodeID{1}})
-	if got := w.node("n1").Admin & partition.NodeRebootIssued; got == 0 {
+	h.must(&Reboot{Issue: []job.NodeID{1}})
+	if got := h.node("n1").Admin & partition.NodeRebootIssued; got == 0 {
 		t.Error("reboot of n1 was not issued although it is idle")
 	}
 }
 
 // A --reboot job cannot start on a node with other jobs, even suspended ones. If the reboot fails,
 // the job is requeued at once even in a fenced partition, because it never ran.
-func TestWhereAJobLetsNodesBoot(t *testing.T) {
-	w := newWorld(t)
-	other := w.submit(nil)
-	w.start(other, "n1")
-	w.must(&Suspend{Targets: []Target{{Job: other}}, Displaced: true})
-	id := w.submit(func(n *NewJob) { n.Request.Reboot = true })
-	s := w.startCmd(id, job.NoTask, 0, "n1")
+func TestRebootJob_RequiresIdleNodes(t *testing.T) {
+	h := newHarness(t)
+	other := h.submit(nil)
+	h.start(other, "n1")
+	h.must(&Suspend{Targets: []Target{{Job: other}}, Displaced: true})
+	id := h.submit(func(n *NewJob) { n.Request.Reboot = true })
+	s := h.startCmd(id, job.NoTask, 0, "n1")
 	s.Alloc.Nodes[0].Whole = true
-	w.refuse(NoLongerFits, s)
-	s = w.startCmd(id, job.NoTask, 0, "n2")
+	h.mustFail(NoLongerFits, s)
+	s = h.startCmd(id, job.NoTask, 0, "n2")
 	s.Alloc.Partition = "fenced"
-	w.must(s)
-	w.must(&Reboot{Late: []job.NodeID{2}})
-	w.is(id, job.Pending, job.ReasonNone)
+	h.must(s)
+	h.must(&Reboot{Late: []job.NodeID{2}})
+	h.wantState(id, job.Pending, job.ReasonNone)
 }
 
 // A node that was drained only for a reboot is undrained afterwards, even if a forced reboot was
 // requested in between. CANCEL_REBOOT fails if no reboot is pending.
-func TestRebootAskedTwice(t *testing.T) {
-	w := newWorld(t)
-	w.must(&Reboot{Names: []string{"n1"}, ASAP: true})
-	w.must(&Reboot{Names: []string{"n1"}, Force: true})
-	w.must(&Reboot{Issue: []job.NodeID{w.node("n1").ID}})
-	w.register("n1", "boot2")
-	if got := w.condition("n1"); got != "UP" {
+func TestReboot_RequestedTwice(t *testing.T) {
+	h := newHarness(t)
+	h.must(&Reboot{Names: []string{"n1"}, ASAP: true})
+	h.must(&Reboot{Names: []string{"n1"}, Force: true})
+	h.must(&Reboot{Issue: []job.NodeID{h.node("n1").ID}})
+	h.register("n1", "boot2")
+	if got := h.condition("n1"); got != "UP" {
 		t.Errorf("after the boot n1 is %s", got)
 	}
-	w.refuse(Invalid, &NodeAdmin{Names: []string{"n1"}, State: "CANCEL_REBOOT"})
+	h.mustFail(Invalid, &NodeAdmin{Names: []string{"n1"}, State: "CANCEL_REBOOT"})
 }
 
 // A --no-kill job stops waiting for a node's reboot when it loses or gives up the node, or when an
 // administrator resumes it.
-func TestNobodyWaitsForTheBootOfALostNode(t *testing.T) {
+func TestRebootJob_IgnoresLostNode(t *testing.T) {
 	for what, c := range map[string]Command{
 		"late":    &Reboot{Late: []job.NodeID{2}},
 		"resumed": &NodeAdmin{Names: []string{"n2"}, State: "RESUME"},
 		"left":    &Update{Target: Target{Job: 1}, Keep: []job.NodeID{1}, Split: true},
 	} {
-		w := newWorld(t)
-		id := w.submit(func(n *NewJob) {
+		h := newHarness(t)
+		id := h.submit(func(n *NewJob) {
 			n.Request.Reboot = true
 			n.Request.NoKill = true
 		})
-		w.start(id, "n1", "n2")
-		w.register("n1", "boot2")
-		w.must(c)
-		if len(w.ends(id)) != 0 {
+		h.start(id, "n1", "n2")
+		h.register("n1", "boot2")
+		h.must(c)
+		if len(h.ends(id)) != 0 {
 			t.Errorf("%s: an accounting record was written before the job started", what)
 		}
-		if j := w.job(id); j.Alloc.Booting || job.Word(j.State, j.Flags, true) != "R" || j.Times.Start != w.now {
-			t.Errorf("%s: the job is %s, started %d ms ago, booting: %t", what, job.Word(j.State, j.Flags, true), w.now-j.Times.Start, j.Alloc.Booting)
+		if j := h.job(id); j.Alloc.Booting || job.Word(j.State, j.Flags, true) != "R" || j.Times.Start != h.now {
+			t.Errorf("%s: the job is %s, started %d ms ago, booting: %t", what, job.Word(j.State, j.Flags, true), h.now-j.Times.Start, j.Alloc.Booting)
 		}
 	}
 }
 
 // Time spent suspended while the nodes reboot does not affect the time limit. The job gets its
 // lease once the nodes are back.
-func TestAJobBeginsWhenItsNodesHaveBooted(t *testing.T) {
-	w := newWorld(t)
+func TestRebootJob_ClockStartsAfterBoot(t *testing.T) {
+	h := newHarness(t)
 	c := testCluster("n1", "n2")
 	c.Partitions[0].Fence = partition.FenceLease
 	c.Timers.Lease = 20
-	w.must(&Configure{Cluster: c})
-	id := w.submit(func(n *NewJob) { n.Request.Reboot = true })
-	w.start(id, "n1")
-	this := []Target{{Job: id}}
-	w.must(&Suspend{Targets: this})
-	w.must(&Suspend{Targets: this, Resume: true})
-	if lease := w.job(id).Alloc.Lease; lease != 0 {
+	h.must(&Configure{Cluster: c})
+	id := h.submit(func(n *NewJob) { n.Request.Reboot = true })
+	h.start(id, "n1")
+	targets := []Target{{Job: id}}
+	h.must(&Suspend{Targets: targets})
+	h.must(&Suspend{Targets: targets, Resume: true})
+	if lease := h.job(id).Alloc.Lease; lease != 0 {
 		t.Errorf("lease = %d s while the node reboots, want 0", lease)
 	}
-	w.register("n1", "boot2")
-	began := w.now
-	if lease := w.job(id).Alloc.Lease; lease != 20 {
+	h.register("n1", "boot2")
+	began := h.now
+	if lease := h.job(id).Alloc.Lease; lease != 20 {
 		t.Errorf("lease = %d s, want 20", lease)
 	}
 	limit := job.Minutes(5)
-	w.must(&Update{Target: this[0], Limit: &limit})
-	if got := w.job(id).Times.LimitEnd; got != began+5*60_000 {
+	h.must(&Update{Target: targets[0], Limit: &limit})
+	if got := h.job(id).Times.LimitEnd; got != began+5*60_000 {
 		t.Errorf("limit expires %d ms after the start, want 5 minutes", got-began)
 	}
 }
 
 // A --reboot job is allocated its nodes immediately but accepts no steps until all have rebooted.
 // It is requeued if a node does not come back.
-func TestJobWithReboot(t *testing.T) {
-	w := newWorld(t)
+func TestRebootJob(t *testing.T) {
+	h := newHarness(t)
 	boots := func(n *NewJob) { n.Request.Reboot = true }
-	id := w.submit(boots)
-	w.start(id, "n1", "n2")
-	w.register("n1", "boot2")
-	j := w.job(id)
-	if j.Flags&job.Configuring == 0 || w.condition("n1") != "UP" || w.condition("n2") != "UP+REBOOT_ISSUED" {
-		t.Fatalf("one of two nodes has booted: job %s, n1 %s, n2 %s", job.Word(j.State, j.Flags, false), w.condition("n1"), w.condition("n2"))
+	id := h.submit(boots)
+	h.start(id, "n1", "n2")
+	h.register("n1", "boot2")
+	j := h.job(id)
+	if j.Flags&job.Configuring == 0 || h.condition("n1") != "UP" || h.condition("n2") != "UP+REBOOT_ISSUED" {
+		t.Fatalf("one of two nodes has booted: job %s, n1 %s, n2 %s", job.Word(j.State, j.Flags, false), h.condition("n1"), h.condition("n2"))
 	}
-	w.refuse(StepWaits, &StepCreate{Job: id, Step: stepOn(w, "n1", 0)})
-	w.register("n2", "boot2")
-	j = w.job(id)
-	if j.Flags != 0 || j.State != job.Running || j.Times.Start != w.now || j.Times.LimitEnd != w.now+10*60_000 {
+	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 0)})
+	h.register("n2", "boot2")
+	j = h.job(id)
+	if j.Flags != 0 || j.State != job.Running || j.Times.Start != h.now || j.Times.LimitEnd != h.now+10*60_000 {
 		t.Fatalf("all nodes have booted: job %s, times %+v", job.Word(j.State, j.Flags, false), j.Times)
 	}
-	w.exit(id, 0)
+	h.exit(id, 0)
 
-	late := w.submit(boots)
-	w.start(late, "n1")
-	w.must(&Reboot{Late: []job.NodeID{w.node("n1").ID}})
-	w.is(late, job.Pending, job.ReasonNone)
+	late := h.submit(boots)
+	h.start(late, "n1")
+	h.must(&Reboot{Late: []job.NodeID{h.node("n1").ID}})
+	h.wantState(late, job.Pending, job.ReasonNone)
 
-	gone := w.submit(boots)
-	w.start(gone, "n2")
-	w.cancel(Target{Job: gone})
-	if j := w.job(gone); !j.Terminal() || j.State != job.Cancelled {
+	gone := h.submit(boots)
+	h.start(gone, "n2")
+	h.cancel(Target{Job: gone})
+	if j := h.job(gone); !j.Terminal() || j.State != job.Cancelled {
 		t.Errorf("cancelled while its node boots: %s", job.Word(j.State, j.Flags, false))
 	}
-	w.register("n2", "boot3")
+	h.register("n2", "boot3")
 
-	again := w.submit(boots)
-	w.start(again, "n2")
-	w.must(&Requeue{Targets: []Target{{Job: again}}})
-	w.is(again, job.Pending, job.ReasonNone)
-	w.must(&End{Targets: []Target{{Job: again}}, To: job.Cancelled})
+	again := h.submit(boots)
+	h.start(again, "n2")
+	h.must(&Requeue{Targets: []Target{{Job: again}}})
+	h.wantState(again, job.Pending, job.ReasonNone)
+	h.must(&End{Targets: []Target{{Job: again}}, To: job.Cancelled})
 }

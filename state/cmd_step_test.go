@@ -8,101 +8,101 @@ import (
 )
 
 // stepOn returns a step that runs on a single node.
-func stepOn(w *world, node string, cpus uint32, gpus ...int) job.Step {
+func stepOn(h *harness, node string, cpus uint32, gpus ...int) job.Step {
 	p := job.StepPart{CPUs: cpus, Tasks: 1}
 	if len(gpus) > 0 {
 		p.Devices = []job.DeviceShare{{Name: "gpu", Count: uint64(len(gpus)), Index: bitset.Of(gpus...)}}
 	}
-	return job.Step{Name: "s", Tasks: 1, CPUs: cpus, Nodes: []job.NodeID{w.m.Snapshot().NodeNamed(node).ID}, Parts: []job.StepPart{p}}
+	return job.Step{Name: "s", Tasks: 1, CPUs: cpus, Nodes: []job.NodeID{h.m.Snapshot().NodeNamed(node).ID}, Parts: []job.StepPart{p}}
 }
 
 // Cancelling a single step records who cancelled it.
-func TestWhoCancelledAStep(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	w.start(id, "n1")
-	step := w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 0)}).Step
-	w.by.UID = 77
-	w.must(&StepCancel{Job: id, Step: step})
-	w.must(&StepEnd{Job: id, Step: step, Signal: 9})
-	if s := w.m.Snapshot().WithSteps(w.job(id)).Steps[0]; s.State != job.Cancelled || !s.ByUser || s.By != 77 {
+func TestStepCancel_RecordsUser(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	step := h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 0)}).Step
+	h.actor.UID = 77
+	h.must(&StepCancel{Job: id, Step: step})
+	h.must(&StepEnd{Job: id, Step: step, Signal: 9})
+	if s := h.m.Snapshot().WithSteps(h.job(id)).Steps[0]; s.State != job.Cancelled || !s.ByUser || s.By != 77 {
 		t.Errorf("step: %+v", s)
 	}
-	w.refuse(AlreadyDone, &StepCancel{Job: id, Step: step})
+	h.mustFail(AlreadyDone, &StepCancel{Job: id, Step: step})
 }
 
 // A step that reaches its time limit is recorded as TIMEOUT regardless of its exit code. The limit
 // can be changed while the step runs.
-func TestAStepOutOfTime(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	w.start(id, "n1")
+func TestStep_TimeLimit(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
 	for range 2 {
-		s := stepOn(w, "n1", 0)
+		s := stepOn(h, "n1", 0)
 		s.Limit = 5
-		w.must(&StepCreate{Job: id, Step: s})
+		h.must(&StepCreate{Job: id, Step: s})
 	}
-	w.must(&StepLimit{Job: id, Step: 1, Was: 5, Limit: 7})
-	w.refuse(Conflict, &StepLimit{Job: id, Step: 1, Was: 5, Limit: 8})
-	if s := w.job(id).Steps; s[0].Limit != 5 || s[1].Limit != 7 {
+	h.must(&StepLimit{Job: id, Step: 1, Was: 5, Limit: 7})
+	h.mustFail(Conflict, &StepLimit{Job: id, Step: 1, Was: 5, Limit: 8})
+	if s := h.job(id).Steps; s[0].Limit != 5 || s[1].Limit != 7 {
 		t.Errorf("limits are %d and %d, want 5 and 7", s[0].Limit, s[1].Limit)
 	}
-	w.must(&StepCancel{Job: id, Step: 0, Late: true})
-	w.must(&StepEnd{Job: id, Step: 0, ExitCode: 1})
-	if s := w.m.Snapshot().WithSteps(w.job(id)).Steps[0]; s.State != job.Timeout || s.ByUser {
+	h.must(&StepCancel{Job: id, Step: 0, Late: true})
+	h.must(&StepEnd{Job: id, Step: 0, ExitCode: 1})
+	if s := h.m.Snapshot().WithSteps(h.job(id)).Steps[0]; s.State != job.Timeout || s.ByUser {
 		t.Errorf("step: %+v", s)
 	}
-	w.refuse(AlreadyDone, &StepLimit{Job: id, Step: 0, Was: 5, Limit: 7})
+	h.mustFail(AlreadyDone, &StepLimit{Job: id, Step: 0, Was: 5, Limit: 7})
 }
 
 // A step is suspended along with its job. Suspensions before the step started do not count.
-func TestHowLongAStepWasSuspended(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	w.start(id, "n1")
-	suspend := func(resume bool) { w.must(&Suspend{Targets: []Target{{Job: id}}, Resume: resume}) }
+func TestStep_SuspendedTime(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	suspend := func(resume bool) { h.must(&Suspend{Targets: []Target{{Job: id}}, Resume: resume}) }
 	suspend(false)
-	w.wait(10_000)
+	h.wait(10_000)
 	suspend(true)
 	for range 3 {
-		w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 0)})
+		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 0)})
 	}
 	suspend(false)
-	w.wait(20_000)
-	w.must(&StepEnd{Job: id, Step: 0, Signal: 9, At: w.now + 1000}) // each command is applied one second after the previous one
+	h.wait(20_000)
+	h.must(&StepEnd{Job: id, Step: 0, Signal: 9, At: h.now + 1000}) // each command is applied one second after the previous one
 	suspend(true)
-	w.must(&StepEnd{Job: id, Step: 1, At: w.now + 1000})
-	w.exit(id, 0) // also ends the last step
+	h.must(&StepEnd{Job: id, Step: 1, At: h.now + 1000})
+	h.exit(id, 0) // also ends the last step
 	for i, want := range []job.Time{21_000, 22_000, 22_000} {
-		if s := w.job(id).Steps[i]; s.Suspended != want {
+		if s := h.job(id).Steps[i]; s.Suspended != want {
 			t.Errorf("step %d was suspended for %d ms, want %d", i, s.Suspended, want)
 		}
 	}
 }
 
-func TestStepsShareTheJobsResources(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	w.refuse(WrongState, &StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
-	w.start(id, "n1")
-	w.refuse(Invalid, &StepCreate{Job: id, Step: stepOn(w, "n2", 1)})
-	if got := w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)}).Step; got != 0 {
+func TestStep_SharesJobResources(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.mustFail(WrongState, &StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+	h.start(id, "n1")
+	h.mustFail(Invalid, &StepCreate{Job: id, Step: stepOn(h, "n2", 1)})
+	if got := h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)}).Step; got != 0 {
 		t.Fatalf("the first step is %d, want 0", got)
 	}
-	w.refuse(StepWaits, &StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
-	w.refuse(StepWaits, &StepCreate{Job: id, Step: stepOn(w, "n1", 0, 0)}) // the job has no such device
-	over := stepOn(w, "n1", 1)
+	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 0, 0)}) // the job has no such device
+	over := stepOn(h, "n1", 1)
 	over.Overlap = true
-	if got := w.must(&StepCreate{Job: id, Step: over}).Step; got != 1 {
+	if got := h.must(&StepCreate{Job: id, Step: over}).Step; got != 1 {
 		t.Fatalf("the step with --overlap is %d, want 1", got)
 	}
-	w.must(&StepEnd{Job: id, Step: 0, ExitCode: 3})
-	w.refuse(Stale, &StepEnd{Job: id, Step: 0, ExitCode: 9})
-	if got := w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)}).Step; got != 2 {
+	h.must(&StepEnd{Job: id, Step: 0, ExitCode: 3})
+	h.mustFail(Stale, &StepEnd{Job: id, Step: 0, ExitCode: 9})
+	if got := h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)}).Step; got != 2 {
 		t.Fatalf("the next step is %d, want 2", got)
 	}
-	w.exit(id, 0)
-	j := w.job(id)
+	h.exit(id, 0)
+	j := h.job(id)
 	want := []job.State{job.Failed, job.Cancelled, job.Cancelled}
 	for i, s := range j.Steps {
 		if s.State != want[i] || s.End == 0 {
@@ -112,58 +112,58 @@ func TestStepsShareTheJobsResources(t *testing.T) {
 	if j.State != job.Completed || j.End.ExitCode != 0 || j.End.Derived != 3 || j.End.DerivedSig != 0 {
 		t.Errorf("the job is %s with %+v, want COMPLETED, 0 and derived 3:0", j.State, j.End)
 	}
-	w.refuse(WrongState, &StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
+	h.mustFail(WrongState, &StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
 }
 
 // A StepMustWait result is not stored, so a retry of the same request is evaluated again.
-func TestWaitingStepIsNoAnswer(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	w.start(id, "n1")
-	w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
-	again := NewEnvelope(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)}, Actor{UID: 1000}, RequestID{7})
-	if r := w.apply(again)[0]; r.Code != StepWaits {
+func TestStepCreate_MustWaitIsNotStored(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+	again := NewEnvelope(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)}, Actor{UID: 1000}, RequestID{7})
+	if r := h.apply(again)[0]; r.Code != StepWaits {
 		t.Fatalf("code = %d, want StepMustWait", r.Code)
 	}
-	w.must(&StepEnd{Job: id, Step: 0})
+	h.must(&StepEnd{Job: id, Step: 0})
 	for range 2 { // the second retry gets the stored result of the first
-		if r := w.apply(again)[0]; r.Code != OK || r.Step != 1 {
+		if r := h.apply(again)[0]; r.Code != OK || r.Step != 1 {
 			t.Fatalf("code %d and step %d, want step 1", r.Code, r.Step)
 		}
 	}
-	if n := len(w.m.Snapshot().WithSteps(w.job(id)).Steps); n != 2 {
+	if n := len(h.m.Snapshot().WithSteps(h.job(id)).Steps); n != 2 {
 		t.Errorf("got %d steps, want 2: a request was applied twice", n)
 	}
 }
 
-func TestComplete(t *testing.T) {
-	w := newWorld(t)
+func TestCompleteAllocation(t *testing.T) {
+	h := newHarness(t)
 	interactive := func(n *NewJob) {
 		n.Request.Interactive = true
 		n.Request.Requeue = false
 	}
-	batch := w.submit(nil)
-	w.start(batch, "n2")
-	w.refuse(WrongState, &Complete{Job: batch})
-	waiting := w.submit(interactive)
-	w.must(&Complete{Job: waiting, Signal: 9})
-	w.is(waiting, job.Cancelled, job.ReasonNone)
+	batch := h.submit(nil)
+	h.start(batch, "n2")
+	h.mustFail(WrongState, &Complete{Job: batch})
+	waiting := h.submit(interactive)
+	h.must(&Complete{Job: waiting, Signal: 9})
+	h.wantState(waiting, job.Cancelled, job.ReasonNone)
 	for _, c := range []struct {
 		code   uint32
 		state  job.State
 		reason job.Reason
 	}{{0, job.Completed, job.ReasonNone}, {9, job.Failed, job.ReasonNonZeroExitCode}} {
-		id := w.submit(interactive)
-		w.start(id, "n1")
-		w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
-		w.must(&Complete{Job: id, ExitCode: c.code})
-		w.is(id, c.state, c.reason)
-		if j := w.job(id); j.Flags&job.Completing == 0 || j.End.ExitCode != c.code || !j.Steps[0].Active() {
+		id := h.submit(interactive)
+		h.start(id, "n1")
+		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+		h.must(&Complete{Job: id, ExitCode: c.code})
+		h.wantState(id, c.state, c.reason)
+		if j := h.job(id); j.Flags&job.Completing == 0 || j.End.ExitCode != c.code || !j.Steps[0].Active() {
 			t.Errorf("job %d: %+v, want completing with code %d and its step running", id, j.End, c.code)
 		}
-		w.refuse(AlreadyDone, &Complete{Job: id})
-		w.must(&Report{Job: id, Node: "n1", Released: true, At: w.now})
-		if j := w.job(id); j.Flags&job.Completing != 0 || j.State != c.state {
+		h.mustFail(AlreadyDone, &Complete{Job: id})
+		h.must(&Report{Job: id, Node: "n1", Released: true, At: h.now})
+		if j := h.job(id); j.Flags&job.Completing != 0 || j.State != c.state {
 			t.Errorf("job %d is %s after its node was released", id, job.Word(j.State, j.Flags, false))
 		}
 	}
@@ -171,17 +171,17 @@ func TestComplete(t *testing.T) {
 
 // A step that is still running when the script exits can report its result until the nodes are
 // released. After that it is closed as cancelled.
-func TestStepsOutliveTheScript(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	w.start(id, "n1")
+func TestStep_OutlivesScript(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
 	for range 2 {
-		w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 0)})
+		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 0)})
 	}
-	w.must(&Report{Job: id, Node: "n1", Ended: true, At: w.now})
-	w.must(&StepEnd{Job: id, Step: 0, ExitCode: 3, Usage: job.Usage{UserUS: 5}, At: w.now + 1000})
-	w.must(&Report{Job: id, Node: "n1", Released: true, At: w.now})
-	j := w.job(id)
+	h.must(&Report{Job: id, Node: "n1", Ended: true, At: h.now})
+	h.must(&StepEnd{Job: id, Step: 0, ExitCode: 3, Usage: job.Usage{UserUS: 5}, At: h.now + 1000})
+	h.must(&Report{Job: id, Node: "n1", Released: true, At: h.now})
+	j := h.job(id)
 	if s := j.Steps[0]; s.State != job.Failed || s.ExitCode != 3 || s.Usage.UserUS != 5 || s.End <= j.Times.End {
 		t.Errorf("step that reported its result = %+v", s)
 	}
@@ -195,35 +195,35 @@ func TestStepsOutliveTheScript(t *testing.T) {
 
 // A step killed by a signal is CANCELLED, and the signal becomes the job's derived signal unless
 // the job itself was being terminated.
-func TestSignalledStep(t *testing.T) {
+func TestStep_KilledBySignal(t *testing.T) {
 	for _, sig := range []uint8{9, 11, 15} {
-		w := newWorld(t)
-		id := w.submit(nil)
-		w.start(id, "n1")
-		w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 1)})
-		w.must(&StepEnd{Job: id, Step: 0, Signal: sig})
-		w.exit(id, 0)
-		if j := w.job(id); j.Steps[0].State != job.Cancelled || j.End.DerivedSig != sig {
+		h := newHarness(t)
+		id := h.submit(nil)
+		h.start(id, "n1")
+		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+		h.must(&StepEnd{Job: id, Step: 0, Signal: sig})
+		h.exit(id, 0)
+		if j := h.job(id); j.Steps[0].State != job.Cancelled || j.End.DerivedSig != sig {
 			t.Errorf("signal %d: the step is %s, the job's derived signal %d", sig, j.Steps[0].State, j.End.DerivedSig)
 		}
 	}
 }
 
 // Two steps on the same node cannot reserve the same port.
-func TestPortsAreHeldOnce(t *testing.T) {
-	w := newWorld(t)
-	id := w.submit(nil)
-	w.start(id, "n1", "n2")
+func TestStep_PortsAreExclusive(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1", "n2")
 	reserve := func(node string, first uint16) *StepCreate {
-		c := &StepCreate{Job: id, Step: stepOn(w, node, 0)}
+		c := &StepCreate{Job: id, Step: stepOn(h, node, 0)}
 		c.Step.Ports = job.Ports{First: first, Count: 2}
 		return c
 	}
 	a := reserve("n1", 2000)
 	b := reserve("n1", 2001)
-	w.must(a)
-	w.must(reserve("n2", 2000))
-	w.refuse(StepWaits, b)
-	w.must(&StepEnd{Job: a.Job})
-	w.must(b)
+	h.must(a)
+	h.must(reserve("n2", 2000))
+	h.mustFail(StepWaits, b)
+	h.must(&StepEnd{Job: a.Job})
+	h.must(b)
 }

@@ -8,47 +8,47 @@ import (
 
 // A token works only with its secret, for a limited number of uses and until it expires. A retried
 // use counts once.
-func TestTokens(t *testing.T) {
-	w := newWorld(t)
+func TestChangeTrust_Tokens(t *testing.T) {
+	h := newHarness(t)
 	secret := []byte("hash of the secret")
 	use := func(id uint64, hash []byte) *ChangeTrust {
 		return &ChangeTrust{Use: &TokenUse{ID: id, Hash: hash, Name: "n1"}}
 	}
-	w.refuse(Invalid, use(7, secret))
-	w.must(&ChangeTrust{Make: &JoinToken{ID: 7, Hash: secret, Role: "compute", Uses: 2, Expires: w.now + 3_600_000}})
-	w.refuse(Exists, &ChangeTrust{Make: &JoinToken{ID: 7, Hash: secret, Expires: w.now + 3_600_000}})
-	w.refuse(Invalid, use(7, []byte("another")))
-	again := NewEnvelope(use(7, secret), w.by, RequestID{1})
+	h.mustFail(Invalid, use(7, secret))
+	h.must(&ChangeTrust{Make: &JoinToken{ID: 7, Hash: secret, Role: "compute", Uses: 2, Expires: h.now + 3_600_000}})
+	h.mustFail(Exists, &ChangeTrust{Make: &JoinToken{ID: 7, Hash: secret, Expires: h.now + 3_600_000}})
+	h.mustFail(Invalid, use(7, []byte("another")))
+	again := NewEnvelope(use(7, secret), h.actor, RequestID{1})
 	for range 2 {
-		if res := w.apply(again)[0]; res.Code != OK {
+		if res := h.apply(again)[0]; res.Code != OK {
 			t.Fatalf("use: %d %s", res.Code, res.Text)
 		}
 	}
-	if used := w.m.Snapshot().Trust().Token(7).Used; used != 1 {
+	if used := h.m.Snapshot().Trust().Token(7).Used; used != 1 {
 		t.Errorf("a retried use was counted %d times, want 1", used)
 	}
-	w.must(use(7, secret))
-	w.refuse(Invalid, use(7, secret)) // no uses left
+	h.must(use(7, secret))
+	h.mustFail(Invalid, use(7, secret)) // no uses left
 
-	w.must(&ChangeTrust{Make: &JoinToken{ID: 8, Hash: secret, Role: "compute", Expires: w.now + 10_000}})
-	w.must(use(8, secret))
-	w.now += 10_000
-	w.refuse(Invalid, use(8, secret))
-	w.must(&ChangeTrust{Make: &JoinToken{ID: 9, Hash: secret, Expires: w.now + 3_600_000}})
-	if w.m.Snapshot().Trust().Token(8) != nil {
+	h.must(&ChangeTrust{Make: &JoinToken{ID: 8, Hash: secret, Role: "compute", Expires: h.now + 10_000}})
+	h.must(use(8, secret))
+	h.now += 10_000
+	h.mustFail(Invalid, use(8, secret))
+	h.must(&ChangeTrust{Make: &JoinToken{ID: 9, Hash: secret, Expires: h.now + 3_600_000}})
+	if h.m.Snapshot().Trust().Token(8) != nil {
 		t.Error("expired token was not dropped by the next change")
 	}
-	w.must(&ChangeTrust{Drop: 9})
-	w.refuse(Invalid, &ChangeTrust{Drop: 9})
-	w.refuse(Invalid, use(9, secret))
+	h.must(&ChangeTrust{Drop: 9})
+	h.mustFail(Invalid, &ChangeTrust{Drop: 9})
+	h.mustFail(Invalid, use(9, secret))
 }
 
 // A revocation covers only the named daemon's certificates issued up to its time.
-func TestRevocations(t *testing.T) {
-	w := newWorld(t)
-	w.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n2", Through: 500}})
-	w.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n1", Through: 900}})
-	w.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n2", Through: 400}}) // an earlier time has no effect
+func TestChangeTrust_Revocations(t *testing.T) {
+	h := newHarness(t)
+	h.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n2", Through: 500}})
+	h.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n1", Through: 900}})
+	h.must(&ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n2", Through: 400}}) // an earlier time has no effect
 	for _, x := range []struct {
 		role, name string
 		made       job.Time
@@ -57,7 +57,7 @@ func TestRevocations(t *testing.T) {
 		{"compute", "n2", 0, true}, {"compute", "n2", 500, true}, {"compute", "n2", 501, false},
 		{"login", "n2", 0, false}, {"compute", "n1", 900, true}, {"compute", "n3", 0, false},
 	} {
-		if got := w.m.Snapshot().Trust().Revoked(x.role, x.name, x.made); got != x.want {
+		if got := h.m.Snapshot().Trust().Revoked(x.role, x.name, x.made); got != x.want {
 			t.Errorf("IsRevoked(%s, %s, %d) = %v", x.role, x.name, x.made, got)
 		}
 	}

@@ -20,13 +20,13 @@ func TestCodecs(t *testing.T) {
 
 // Every kind maps to a command of that kind, and every command survives an encoding round trip.
 func TestCommandKinds(t *testing.T) {
-	known := 0
+	found := 0
 	for k := Kind(1); k < 100; k++ {
 		c := newCommand(k)
 		if c == nil {
 			continue
 		}
-		known++
+		found++
 		if c.Kind() != k {
 			t.Errorf("newCommand(%d) returned a %T of kind %d", k, c, c.Kind())
 		}
@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if known != 39 {
-		t.Errorf("%d kinds are known, want 39", known)
+	if found != 39 {
+		t.Errorf("%d kinds are known, want 39", found)
 	}
 }
 
@@ -54,7 +54,7 @@ func TestEntryRoundTrip(t *testing.T) {
 	}
 }
 
-func TestUnknownIsAnError(t *testing.T) {
+func TestDecode_RejectsUnsupportedAndCorrupt(t *testing.T) {
 	if _, err := DecodeEntry([]byte{99}); !errors.Is(err, ErrUnknown) {
 		t.Errorf("format 99: %v", err)
 	}

@@ -14,7 +14,7 @@ import (
 const MaxConfigurations = 32
 
 // staleConfigReason is the reason given to a node with a stale configuration if it has no other.
-const behindReason = "Configuration not taken"
+const staleConfigReason = "Configuration not taken"
 
 // Configuration is one version of cluster.toml in the configuration history.
 type Configuration struct {
@@ -57,39 +57,39 @@ func (f *SetNodeConfigStatus) Code(c *wire.Coder) {
 // configurationRow is an immutable Configuration with its hash.
 type configurationRow struct {
 	Configuration
-	sum Hash
+	hash Hash
 }
 
 // Configurations returns the configuration history, oldest first; the last element is the current
 // configuration. It is empty before the first Configure. The caller must not modify the elements.
-func (r *Snapshot) Configurations() []*Configuration {
-	out := make([]*Configuration, len(r.configs))
-	for i, row := range r.configs {
+func (s *Snapshot) Configurations() []*Configuration {
+	out := make([]*Configuration, len(s.configs))
+	for i, row := range s.configs {
 		out[i] = &row.Configuration
 	}
 	return out
 }
 
 // Configuration returns the current configuration, or the zero value before the first Configure.
-func (r *Snapshot) Configuration() Configuration {
-	if n := len(r.configs); n > 0 {
-		return r.configs[n-1].Configuration
+func (s *Snapshot) Configuration() Configuration {
+	if n := len(s.configs); n > 0 {
+		return s.configs[n-1].Configuration
 	}
 	return Configuration{}
 }
 
 // recordConfiguration appends the new configuration to the history and drops the oldest beyond
 // MaxConfigurations.
-func (m *Machine) rememberConfiguration(c *Configure) {
+func (m *Machine) recordConfiguration(c *Configure) {
 	row := &configurationRow{Configuration: Configuration{
-		Serial: m.work.Configuration().Serial + 1, At: m.work.now, By: m.by,
+		Serial: m.work.Configuration().Serial + 1, At: m.work.now, By: m.actor,
 		Forced: c.Force, Undo: c.Undo, Source: c.Cluster.Source,
 	}}
-	row.sum = m.sum.of(tableConfigurations, row.Serial, &row.Configuration)
-	m.work.hash.add(row.sum)
+	row.hash = m.hasher.hashRecord(tableConfigurations, row.Serial, &row.Configuration)
+	m.work.hash.add(row.hash)
 	list := append(slices.Clone(m.work.configs), row)
 	for len(list) > MaxConfigurations {
-		m.work.hash.sub(list[0].sum)
+		m.work.hash.sub(list[0].hash)
 		list = list[1:]
 	}
 	m.work.configs = list
@@ -97,22 +97,22 @@ func (m *Machine) rememberConfiguration(c *Configure) {
 
 // apply sets or clears the NodeConfigStale flag on the listed nodes.
 func (c *SetNodeConfigStatus) apply(m *Machine) Result {
-	if now := m.work.Configuration().Serial; c.Serial != now {
-		return Result{Code: Stale, Text: fmt.Sprintf("the configuration is number %d, not %d", now, c.Serial)}
+	if current := m.work.Configuration().Serial; c.Serial != current {
+		return Result{Code: Stale, Text: fmt.Sprintf("the configuration is number %d, not %d", current, c.Serial)}
 	}
-	mark := func(list []job.NodeID, behind bool) {
+	mark := func(list []job.NodeID, stale bool) {
 		for _, id := range list {
 			old := m.work.Node(id)
-			if old == nil || behind == (old.Admin&partition.NodeConfigStale != 0) {
+			if old == nil || stale == (old.Admin&partition.NodeConfigStale != 0) {
 				continue
 			}
 			n := *old
 			n.Admin ^= partition.NodeConfigStale
 			switch {
-			case behind && n.Reason == "":
-				m.nodeReason(&n, behindReason, "slurm")
-			case !behind && n.Reason == behindReason:
-				m.nodeReason(&n, "", "")
+			case stale && n.Reason == "":
+				m.setNodeReason(&n, staleConfigReason, "slurm")
+			case !stale && n.Reason == staleConfigReason:
+				m.setNodeReason(&n, "", "")
 			}
 			m.putNode(n)
 		}

@@ -19,49 +19,49 @@ func (c *Configure) apply(m *Machine) Result {
 	if serial := m.work.Configuration().Serial; c.Base != 0 && c.Base != serial {
 		return Result{Code: Conflict, Text: fmt.Sprintf("the configuration is number %d by now, and this was made from number %d", serial, c.Base)}
 	}
-	if why := checkCluster(&c.Cluster); why != "" {
-		return Result{Code: Invalid, Text: why}
+	if reason := validateCluster(&c.Cluster); reason != "" {
+		return Result{Code: Invalid, Text: reason}
 	}
 	jobs, reservations := m.work.Losses(&c.Cluster)
 	fenced := slices.ContainsFunc(jobs, func(l Loss) bool { return l.Fenced })
 	if fenced || len(jobs)+len(reservations) > 0 && !c.Force {
-		return Result{Code: InUse, Text: refuseLosses(jobs, reservations)}
+		return Result{Code: InUse, Text: describeConflicts(jobs, reservations)}
 	}
 	before := m.work.cluster
-	m.work.hash.sub(m.work.clusterSum)
+	m.work.hash.sub(m.work.clusterHash)
 	m.work.cluster = &c.Cluster
-	m.work.clusterSum = m.sum.of(tableCluster, 0, &c.Cluster)
-	m.work.hash.add(m.work.clusterSum)
+	m.work.clusterHash = m.hasher.hashRecord(tableCluster, 0, &c.Cluster)
+	m.work.hash.add(m.work.clusterHash)
 	if m.work.registry.Serial == 0 {
-		m.setBook(accounting.Initial())
+		m.setRegistry(accounting.Initial())
 	}
 	for _, name := range reservations {
-		m.reservationStretch(m.work.Reservation(name)) // while the reservation still has all its nodes
+		m.recordReservationEvent(m.work.Reservation(name)) // while the reservation still has all its nodes
 	}
 	m.configureNodes(before, &c.Cluster, jobs)
 	m.configurePartitions(&c.Cluster)
-	m.dropReserved(reservations)
-	m.rememberConfiguration(c)
+	m.pruneReservations(reservations)
+	m.recordConfiguration(c)
 	return Result{}
 }
 
 // validateCluster returns why a configuration is invalid, or "" if it is valid.
-func checkCluster(c *partition.Cluster) string {
+func validateCluster(c *partition.Cluster) string {
 	if len(wire.Encode(nil, c)) == 0 {
 		return "a cluster file that says nothing"
 	}
-	if why := checkNames(c); why != "" {
-		return why
+	if reason := validateNames(c); reason != "" {
+		return reason
 	}
 	for i := range c.Partitions {
-		if _, why := expandNodes(c, &c.Partitions[i]); why != "" {
-			return why
+		if _, reason := expandNodes(c, &c.Partitions[i]); reason != "" {
+			return reason
 		}
 	}
 	return ""
 }
 
-func checkNames(c *partition.Cluster) string {
+func validateNames(c *partition.Cluster) string {
 	seen := make(map[string]bool, len(c.Nodes))
 	for i := range c.Nodes {
 		name := c.Nodes[i].Name
@@ -98,12 +98,12 @@ func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string
 	if err != nil {
 		return nil, fmt.Sprintf("partition %s: nodes: %v", p.Name, err)
 	}
-	known := make(map[string]bool, len(c.Nodes))
+	found := make(map[string]bool, len(c.Nodes))
 	for i := range c.Nodes {
-		known[c.Nodes[i].Name] = true
+		found[c.Nodes[i].Name] = true
 	}
 	for _, n := range names {
-		if !known[n] {
+		if !found[n] {
 			return nil, fmt.Sprintf("partition %s: node %s is not in the cluster file", p.Name, n)
 		}
 	}
@@ -112,17 +112,17 @@ func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string
 
 // configureNodes updates the node table to match the new configuration c. Existing nodes keep
 // their ID and state. The jobs in conflicts no longer fit and are failed.
-func (m *Machine) configureNodes(before, c *partition.Cluster, lost []Loss) {
-	was := make(map[string]*partition.Node, len(before.Nodes))
+func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Loss) {
+	oldDefs := make(map[string]*partition.Node, len(before.Nodes))
 	for i := range before.Nodes {
-		was[before.Nodes[i].Name] = &before.Nodes[i]
+		oldDefs[before.Nodes[i].Name] = &before.Nodes[i]
 	}
 	keep := map[job.NodeID]bool{}
 	order := make([]job.NodeID, 0, len(c.Nodes))
 	for i := range c.Nodes {
 		n := c.Nodes[i]
 		if old := m.work.NodeNamed(n.Name); old != nil {
-			n = declared(old, was[n.Name], &n)
+			n = reconfigureNode(old, oldDefs[n.Name], &n)
 		} else {
 			n.ID = m.work.counters.Node
 			m.work.counters.Node++
@@ -131,11 +131,11 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, lost []Loss) {
 		order = append(order, n.ID)
 		m.putNode(n)
 	}
-	for _, l := range lost {
+	for _, l := range conflicts {
 		n := m.work.NodeNamed(l.Node)
 		r := m.edit(l.Job)
 		if keep[n.ID] && r.State.Active() { // the node reports later when it has cleaned up
-			m.failOn(r, n)
+			m.failOnNode(r, n)
 			m.finish(r)
 		}
 	}
@@ -147,19 +147,19 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, lost []Loss) {
 		for _, on := range m.jobsOn(id) {
 			m.loseShare(m.edit(on), &row.Node, true)
 		}
-		m.nodeStretch(&row.Node)
-		m.work.hash.sub(row.sum)
+		m.recordNodeEvent(&row.Node)
+		m.work.hash.sub(row.hash)
 		m.work.cpus -= uint64(row.Size().CPUs)
 		m.work.nodes.Set(m.epoch, uint64(id), nil)
 	}
 	m.work.order = order
-	m.renewRelative()
-	m.renewKinds()
-	m.nameNodes()
+	m.invalidateAbsoluteLimits()
+	m.invalidateNodeCache()
+	m.indexNodeNames()
 }
 
 // indexNodeNames rebuilds the sorted name index that NodeByName searches.
-func (m *Machine) nameNodes() {
+func (m *Machine) indexNodeNames() {
 	names := make([]nodeName, 0, len(m.work.order))
 	for _, id := range m.work.order {
 		names = append(names, nodeName{m.work.Node(id).Name, id})
@@ -171,32 +171,32 @@ func (m *Machine) nameNodes() {
 // reconfigureNode returns the existing node old updated with its definition in the new
 // configuration. oldDef is its definition in the current configuration, or nil. The GRES and
 // addresses that the node reported are kept unless their definition has changed.
-func declared(old, before, file *partition.Node) partition.Node {
+func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	n := *old
-	n.Declared = file.Declared
-	n.Weight = file.Weight
-	n.Features = file.Features
-	n.Active = file.Active
-	n.Scratch = file.Scratch
-	keepReported := before != nil && old.BootID != ""
-	if !keepReported || !sameGres(before, file) {
-		n.Gres = declaredGres(old, file)
+	n.Declared = def.Declared
+	n.Weight = def.Weight
+	n.Features = def.Features
+	n.Active = def.Active
+	n.Scratch = def.Scratch
+	keepReported := oldDef != nil && old.BootID != ""
+	if !keepReported || !sameGres(oldDef, def) {
+		n.Gres = reconfigureGres(old, def)
 	}
-	if len(file.Address) > 0 && (!keepReported || !slices.Equal(before.Address, file.Address)) {
-		n.Address = file.Address
+	if len(def.Address) > 0 && (!keepReported || !slices.Equal(oldDef.Address, def.Address)) {
+		n.Address = def.Address
 	}
 	return n
 }
 
 // reconfigureGres returns the GRES inventory of a node whose GRES definition has changed.
-func declaredGres(old, file *partition.Node) gres.Inventory {
+func reconfigureGres(old, def *partition.Node) gres.Inventory {
 	switch {
-	case len(file.Gres.Devices)+len(file.Gres.Counts) > 0 && old.BootID != "":
-		return file.Gres.With(&old.Gres)
+	case len(def.Gres.Devices)+len(def.Gres.Counts) > 0 && old.BootID != "":
+		return def.Gres.With(&old.Gres)
 	case old.Gres.Found && old.BootID != "":
-		return file.Gres.With(&old.Gres) // none configured; keep what the node detected
+		return def.Gres.With(&old.Gres) // none configured; keep what the node detected
 	}
-	return file.Gres
+	return def.Gres
 }
 
 func sameGres(a, b *partition.Node) bool {

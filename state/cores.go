@@ -15,7 +15,7 @@ import (
 // lacks it and removed from the last set that has it.
 
 // addCores adds the cores of a share that belongs to a job in partition part.
-func (u *NodeUse) giveCores(s *job.Share, part string) {
+func (u *NodeUse) addCores(s *job.Share, part string) {
 	if s.Parked {
 		u.Parked++
 		return
@@ -26,12 +26,12 @@ func (u *NodeUse) giveCores(s *job.Share, part string) {
 	}
 	u.Cores.Union(s.Cores)
 	if s.Shared {
-		u.lend(part, s.Cores)
+		u.addSharer(part, s.Cores)
 	}
 }
 
 // removeCores reverses addCores.
-func (u *NodeUse) takeCores(s *job.Share, part string) {
+func (u *NodeUse) removeCores(s *job.Share, part string) {
 	if s.Parked {
 		u.Parked--
 		return
@@ -41,7 +41,7 @@ func (u *NodeUse) takeCores(s *job.Share, part string) {
 		u.Whole--
 	}
 	if s.Shared {
-		u.Cores.Subtract(u.takeBack(part, s.Cores))
+		u.Cores.Subtract(u.removeSharer(part, s.Cores))
 	} else {
 		u.Cores.Subtract(s.Cores)
 	}
@@ -49,15 +49,15 @@ func (u *NodeUse) takeCores(s *job.Share, part string) {
 
 // checkCores returns why a job in partition part cannot have the cores of share s on a node of the
 // given size, or "" if it can. maxSharers is how many jobs may run on one core.
-func (u *NodeUse) mayHaveCores(s *job.Share, part string, most int, size *partition.Shape) string {
+func (u *NodeUse) checkCores(s *job.Share, part string, maxSharers int, size *partition.Shape) string {
 	switch {
 	case u.Whole > 0 || s.Whole && u.Jobs > u.Parked:
 		return "a job has it for itself"
-	case s.Shared && most < 2:
+	case s.Shared && maxSharers < 2:
 		return "partition " + part + " does not let others on its cores"
 	case !s.Shared && u.BusyCPUs(size)+s.CPUs > size.CPUs:
 		return fmt.Sprintf("%d CPUs are wanted, %d of %d are held", s.CPUs, u.BusyCPUs(size), size.CPUs)
-	case !u.mayOverlap(s, part, most) || s.Cores.Max() >= size.Cores()-int(size.CoreSpec):
+	case !u.canOverlap(s, part, maxSharers) || s.Cores.Max() >= size.Cores()-int(size.CoreSpec):
 		return "cores are held or do not exist"
 	}
 	return ""
@@ -65,38 +65,38 @@ func (u *NodeUse) mayHaveCores(s *job.Share, part string, most int, size *partit
 
 // setPreemptSuspended makes the cores of a suspended job available to other jobs, or reclaims them
 // if suspended is false.
-func (r *jobRow) park(parked bool) {
+func (r *jobRow) setPreemptSuspended(suspended bool) {
 	next := *r.Alloc
 	next.Nodes = slices.Clone(next.Nodes)
 	next.Halted = false
 	for i := range next.Nodes {
-		next.Nodes[i].Parked = parked
+		next.Nodes[i].Parked = suspended
 	}
 	r.Alloc = &next
 }
 
 // setAdminSuspended sets Allocation.AdminSuspended and stores the row if that changes it.
-func (m *Machine) halt(r *jobRow, halted bool) {
-	if r.Alloc.Halted == halted {
+func (m *Machine) setAdminSuspended(r *jobRow, suspended bool) {
+	if r.Alloc.Halted == suspended {
 		return
 	}
 	next := *r.Alloc
-	next.Halted = halted
+	next.Halted = suspended
 	r.Alloc = &next
 	m.put(r)
 }
 
 // isPreemptSuspended reports whether the job is suspended by preemption, so that other jobs may
 // use its cores.
-func (r *jobRow) parked() bool {
+func (r *jobRow) isPreemptSuspended() bool {
 	return r.Alloc != nil && len(r.Alloc.Nodes) > 0 && r.Alloc.Nodes[0].Parked
 }
 
 // checkResume returns why a job suspended by preemption cannot reclaim its cores, or "" if it can.
-func (m *Machine) mayGoOn(r *jobRow) string {
-	most := 1
+func (m *Machine) checkResume(r *jobRow) string {
+	maxSharers := 1
 	if p := m.work.partition(r.Alloc.Partition); p != nil {
-		most = p.SharersOf(r.Request)
+		maxSharers = p.SharersOf(r.Request)
 	}
 	for i := range r.Alloc.Nodes {
 		s := r.Alloc.Nodes[i]
@@ -106,8 +106,8 @@ func (m *Machine) mayGoOn(r *jobRow) string {
 			continue
 		}
 		size := n.Size()
-		if why := u.mayHaveCores(&s, r.Alloc.Partition, max(most, 2), &size); why != "" {
-			return "node " + s.Name + ": " + why
+		if reason := u.checkCores(&s, r.Alloc.Partition, max(maxSharers, 2), &size); reason != "" {
+			return "node " + s.Name + ": " + reason
 		}
 	}
 	return ""
@@ -115,13 +115,13 @@ func (m *Machine) mayGoOn(r *jobRow) string {
 
 // findShared returns the index of a partition in u.Shared, or the index to insert it at, and
 // whether it was found.
-func (u *NodeUse) sharedBy(part string) (int, bool) {
+func (u *NodeUse) findShared(part string) (int, bool) {
 	return slices.BinarySearchFunc(u.Shared, part, func(x SharedUse, name string) int { return strings.Compare(x.Partition, name) })
 }
 
 // addSharer counts one more job of partition part on the given cores.
-func (u *NodeUse) lend(part string, cores *bitset.Set) {
-	at, ok := u.sharedBy(part)
+func (u *NodeUse) addSharer(part string, cores *bitset.Set) {
+	at, ok := u.findShared(part)
 	u.Shared = slices.Clone(u.Shared)
 	if !ok {
 		u.Shared = slices.Insert(u.Shared, at, SharedUse{Partition: part})
@@ -141,8 +141,8 @@ func (u *NodeUse) lend(part string, cores *bitset.Set) {
 }
 
 // removeSharer counts one job fewer on the given cores and returns the cores that become idle.
-func (u *NodeUse) takeBack(part string, cores *bitset.Set) (free *bitset.Set) {
-	at, _ := u.sharedBy(part)
+func (u *NodeUse) removeSharer(part string, cores *bitset.Set) (free *bitset.Set) {
+	at, _ := u.findShared(part)
 	u.Shared = slices.Clone(u.Shared)
 	x := &u.Shared[at]
 	x.Held = slices.Clone(x.Held)
@@ -169,17 +169,17 @@ func (u *NodeUse) takeBack(part string, cores *bitset.Set) (free *bitset.Set) {
 // canOverlap reports whether share s may use its cores alongside the jobs that already hold some
 // of them. That requires all those jobs to share their cores in the same partition, with fewer
 // than maxSharers jobs on each core.
-func (u *NodeUse) mayOverlap(s *job.Share, part string, most int) bool {
+func (u *NodeUse) canOverlap(s *job.Share, part string, maxSharers int) bool {
 	if !s.Cores.Overlaps(u.Cores) {
 		return true
 	}
 	held := s.Cores.Clone()
 	held.Intersect(u.Cores)
-	at, ok := u.sharedBy(part)
+	at, ok := u.findShared(part)
 	if !s.Shared || !ok {
 		return false
 	}
-	if levels := u.Shared[at].Held; len(levels) >= most && levels[most-1].Overlaps(held) {
+	if levels := u.Shared[at].Held; len(levels) >= maxSharers && levels[maxSharers-1].Overlaps(held) {
 		return false
 	}
 	held.Subtract(u.Shared[at].Held[0])
@@ -188,11 +188,11 @@ func (u *NodeUse) mayOverlap(s *job.Share, part string, most int) bool {
 
 // isExclusiveToUser reports whether the node is allocated exclusively and every job that holds it
 // exclusively is an --exclusive=user job of owner. Other jobs of that user may then run there.
-func (m *Machine) ownNode(id job.NodeID, owner *job.Owner) bool {
+func (m *Machine) isExclusiveToUser(id job.NodeID, owner *job.Owner) bool {
 	if u := m.work.NodeUse(id); u == nil || u.Whole+u.Parked == 0 {
 		return false // no job holds the node exclusively
 	}
-	own := false
+	found := false
 	for j := range m.work.OnNode(id) {
 		at := j.Alloc.OnNode(id)
 		if at < 0 || !j.Alloc.Nodes[at].Whole {
@@ -201,7 +201,7 @@ func (m *Machine) ownNode(id job.NodeID, owner *job.Owner) bool {
 		if p := m.work.partition(j.Alloc.Partition); p == nil || !p.NodesForUser(j.Request) || j.Owner.UID != owner.UID {
 			return false
 		}
-		own = true
+		found = true
 	}
-	return own
+	return found
 }

@@ -11,20 +11,20 @@ import (
 
 // Jobs of a partition with OverSubscribe can share cores with each other up to its limit, but not
 // with other jobs.
-func TestJobsShareCores(t *testing.T) {
-	w := newWorld(t)
+func TestStart_OverSubscribe(t *testing.T) {
+	h := newHarness(t)
 	c := testCluster("n1", "n2", "n3", "n4")
 	c.Partitions = append(c.Partitions, partition.Partition{Name: "shared", NodeList: "ALL", OverSubscribe: "YES:2"},
 		partition.Partition{Name: "forced", NodeList: "ALL", OverSubscribe: "FORCE:2"})
-	w.must(&Configure{Cluster: c})
+	h.must(&Configure{Cluster: c})
 	start := func(part string, asks, shares bool, cores ...int) (job.ID, *Start) {
-		id := w.submit(func(n *NewJob) {
+		id := h.submit(func(n *NewJob) {
 			n.Request.Partitions = []string{part}
 			if asks {
 				n.Request.Place.Sharing = job.Oversubscribe
 			}
 		})
-		s := w.startCmd(id, job.NoTask, 0, "n1")
+		s := h.startCmd(id, job.NoTask, 0, "n1")
 		s.Alloc.Partition = part
 		sh := &s.Alloc.Nodes[0]
 		sh.Cores = bitset.Of(cores...)
@@ -34,7 +34,7 @@ func TestJobsShareCores(t *testing.T) {
 	}
 	cores := func(want ...int) {
 		t.Helper()
-		u := w.m.Snapshot().NodeUse(w.node("n1").ID)
+		u := h.m.Snapshot().NodeUse(h.node("n1").ID)
 		if u == nil {
 			u = &NodeUse{Cores: bitset.Of()}
 		}
@@ -43,12 +43,12 @@ func TestJobsShareCores(t *testing.T) {
 		}
 	}
 	a, s := start("shared", true, true, 0, 1, 2)
-	w.must(s)
+	h.must(s)
 	b, s := start("shared", true, true, 1, 2, 3)
-	w.must(s)
+	h.must(s)
 	cores(0, 1, 2, 3)
-	size := w.node("n1").Size()
-	if n := w.m.Snapshot().NodeUse(w.node("n1").ID).BusyCPUs(&size); n != 4 {
+	size := h.node("n1").Size()
+	if n := h.m.Snapshot().NodeUse(h.node("n1").ID).BusyCPUs(&size); n != 4 {
 		t.Errorf("%d CPUs are held, want 4", n)
 	}
 	for _, x := range []struct {
@@ -64,47 +64,47 @@ func TestJobsShareCores(t *testing.T) {
 		{"another partition has it", "forced", false, true, 0},
 		{"the partition does not allow sharing", "main", true, true, 0},
 	} {
-		if _, s := start(x.part, x.asks, x.shares, x.core); w.do(s).Code != NoLongerFits {
+		if _, s := start(x.part, x.asks, x.shares, x.core); h.do(s).Code != NoLongerFits {
 			t.Errorf("job started although %s", x.why)
 		}
 	}
 	c1, s := start("shared", true, true, 0)
-	w.must(s)
-	w.exit(b, 0)
+	h.must(s)
+	h.exit(b, 0)
 	cores(0, 1, 2)
-	w.exit(a, 0)
+	h.exit(a, 0)
 	cores(0)
-	w.exit(c1, 0)
+	h.exit(c1, 0)
 	cores()
 	_, s = start("forced", false, true, 0)
-	w.must(s)
+	h.must(s)
 }
 
 // A node allocated with --exclusive=user accepts further jobs of that user only.
-func TestANodeForOneUser(t *testing.T) {
-	w := newWorld(t)
-	first := w.submit(func(n *NewJob) { n.Request.Place.Sharing = job.ExclusiveUser })
-	start := w.startCmd(first, job.NoTask, 0, "n1")
+func TestStart_ExclusiveUser(t *testing.T) {
+	h := newHarness(t)
+	first := h.submit(func(n *NewJob) { n.Request.Place.Sharing = job.ExclusiveUser })
+	start := h.startCmd(first, job.NoTask, 0, "n1")
 	start.Alloc.Nodes[0].Whole = true
-	w.must(start)
-	own := w.submit(nil)
-	other := w.submit(func(n *NewJob) {
+	h.must(start)
+	own := h.submit(nil)
+	other := h.submit(func(n *NewJob) {
 		n.Owner.UID = 4711
 		n.Owner.User = "other"
 	})
-	w.refuse(NoLongerFits, w.startCmd(other, job.NoTask, 1, "n1"))
-	w.refuse(NoLongerFits, w.startCmd(own, job.NoTask, 0, "n1")) // the first job's core
-	w.must(w.startCmd(own, job.NoTask, 1, "n1"))
-	second := w.submit(func(n *NewJob) { n.Request.Place.Sharing = job.ExclusiveUser })
-	start = w.startCmd(second, job.NoTask, 2, "n1")
+	h.mustFail(NoLongerFits, h.startCmd(other, job.NoTask, 1, "n1"))
+	h.mustFail(NoLongerFits, h.startCmd(own, job.NoTask, 0, "n1")) // the first job's core
+	h.must(h.startCmd(own, job.NoTask, 1, "n1"))
+	second := h.submit(func(n *NewJob) { n.Request.Place.Sharing = job.ExclusiveUser })
+	start = h.startCmd(second, job.NoTask, 2, "n1")
 	start.Alloc.Nodes[0].Whole = true
-	w.must(start)
-	all := w.submit(func(n *NewJob) { n.Request.Place.Sharing = job.Exclusive })
-	start = w.startCmd(all, job.NoTask, 3, "n1")
+	h.must(start)
+	all := h.submit(func(n *NewJob) { n.Request.Place.Sharing = job.Exclusive })
+	start = h.startCmd(all, job.NoTask, 3, "n1")
 	start.Alloc.Nodes[0].Whole = true
-	w.refuse(NoLongerFits, start)
-	w.exit(first, 0)
-	w.refuse(NoLongerFits, w.startCmd(other, job.NoTask, 0, "n1"))
-	w.exit(second, 0)
-	w.must(w.startCmd(other, job.NoTask, 0, "n1"))
+	h.mustFail(NoLongerFits, start)
+	h.exit(first, 0)
+	h.mustFail(NoLongerFits, h.startCmd(other, job.NoTask, 0, "n1"))
+	h.exit(second, 0)
+	h.must(h.startCmd(other, job.NoTask, 0, "n1"))
 }

@@ -25,15 +25,15 @@ func (c *AmendHistory) apply(m *Machine) Result {
 	if n := len(c.Of); n == 0 || n > accounting.MaxCorrected {
 		return Result{Code: Invalid, Text: fmt.Sprintf("a correction is of 1 to %d records, not %d", accounting.MaxCorrected, n)}
 	}
-	fix := c.Correction
-	fix.At = m.work.now
-	m.putOut(&outboxRow{fix: &fix, sum: m.sum.of(tableFixes, m.work.counters.Out, &fix)})
+	correction := c.Correction
+	correction.At = m.work.now
+	m.appendOutbox(&outboxRow{correction: &correction, hash: m.hasher.hashRecord(tableCorrections, m.work.counters.Out, &correction)})
 	return Result{}
 }
 
 // auditPart returns the audit entry that names the amended jobs and their new values. The old
 // values remain in the original ledger records.
-func (c *AmendHistory) audit() accounting.AuditPart {
+func (c *AmendHistory) auditPart() accounting.AuditPart {
 	var ids []job.ID
 	for _, a := range c.Of {
 		ids = append(ids, a.ID)

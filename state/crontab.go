@@ -24,7 +24,7 @@ func (t *Crontab) Code(c *wire.Coder) {
 
 type crontabRow struct {
 	Crontab
-	sum Hash
+	hash Hash
 }
 
 // SetCrontab replaces a user's crontab and its jobs; an empty text removes it. Pending jobs of the
@@ -44,15 +44,15 @@ func (s *SetCrontab) Code(c *wire.Coder) {
 }
 
 // Crontab returns a user's crontab, or nil if there is none.
-func (r *Snapshot) Crontab(uid uint32) *Crontab {
-	if at, found := r.findCrontab(uid); found {
-		return &r.crontabs[at].Crontab
+func (s *Snapshot) Crontab(uid uint32) *Crontab {
+	if at, found := s.findCrontab(uid); found {
+		return &s.crontabs[at].Crontab
 	}
 	return nil
 }
 
-func (r *Snapshot) findCrontab(uid uint32) (at int, found bool) {
-	return slices.BinarySearchFunc(r.crontabs, uid, func(t *crontabRow, uid uint32) int { return cmp.Compare(t.UID, uid) })
+func (s *Snapshot) findCrontab(uid uint32) (at int, found bool) {
+	return slices.BinarySearchFunc(s.crontabs, uid, func(t *crontabRow, uid uint32) int { return cmp.Compare(t.UID, uid) })
 }
 
 func (c *SetCrontab) apply(m *Machine) Result {
@@ -68,8 +68,8 @@ func (c *SetCrontab) apply(m *Machine) Result {
 		}
 	}
 	for _, id := range old {
-		if r := m.stopCron(m.edit(id)); r.State == job.Pending {
-			m.endWaiting(r, job.Cancelled, job.ReasonNone, true)
+		if r := m.stopRecurring(m.edit(id)); r.State == job.Pending {
+			m.endPending(r, job.Cancelled, job.ReasonNone, true)
 		} else {
 			m.put(r)
 		}
@@ -78,19 +78,19 @@ func (c *SetCrontab) apply(m *Machine) Result {
 	res := Result{}
 	for i := range c.Jobs {
 		submit := Submit{Jobs: c.Jobs[i : i+1]}
-		one := submit.apply(m)
-		if one.Code != OK { // jobs already submitted stay, since their entries are valid
-			one.Jobs = res.Jobs
-			return one
+		submitted := submit.apply(m)
+		if submitted.Code != OK { // jobs already submitted stay, since their entries are valid
+			submitted.Jobs = res.Jobs
+			return submitted
 		}
-		res.Jobs = append(res.Jobs, one.Jobs...)
+		res.Jobs = append(res.Jobs, submitted.Jobs...)
 	}
 	return res
 }
 
 // stopRecurring removes the cron schedule from r, which must not have been stored yet, and returns
 // r.
-func (m *Machine) stopCron(r *jobRow) *jobRow {
+func (m *Machine) stopRecurring(r *jobRow) *jobRow {
 	req := *r.Request
 	req.Cron = job.Cron{}
 	r.Request = &req
@@ -102,33 +102,33 @@ func (m *Machine) putCrontab(t Crontab) {
 	list := slices.Clone(m.work.crontabs)
 	at, found := m.work.findCrontab(t.UID)
 	if found {
-		m.work.hash.sub(list[at].sum)
+		m.work.hash.sub(list[at].hash)
 		list = slices.Delete(list, at, at+1)
 	}
 	if t.Text != "" {
 		row := &crontabRow{Crontab: t}
-		row.sum = m.sum.of(tableCrontabs, uint64(t.UID), &row.Crontab)
-		m.work.hash.add(row.sum)
+		row.hash = m.hasher.hashRecord(tableCrontabs, uint64(t.UID), &row.Crontab)
+		m.work.hash.add(row.hash)
 		list = slices.Insert(list, at, row)
 	}
 	m.work.crontabs = list
 }
 
 // cronDisabledPrefix marks the crontab lines of a cancelled job, as scrontab shows them.
-const disabled = "#DISABLED: "
+const cronDisabledPrefix = "#DISABLED: "
 
 // disableCronEntry stops a cancelled job from recurring and comments out its lines in the owner's
 // crontab.
-func (m *Machine) cancelCron(r *jobRow) {
+func (m *Machine) disableCronEntry(r *jobRow) {
 	cron := r.Request.Cron
-	m.stopCron(r)
+	m.stopRecurring(r)
 	t := m.work.Crontab(r.Owner.UID)
 	if t == nil {
 		return
 	}
 	lines := strings.Split(t.Text, "\n")
 	for n := cron.First; n <= cron.Last && int(n) < len(lines); n++ {
-		lines[n] = disabled + lines[n]
+		lines[n] = cronDisabledPrefix + lines[n]
 	}
 	m.putCrontab(Crontab{UID: t.UID, Text: strings.Join(lines, "\n")})
 }

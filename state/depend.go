@@ -14,7 +14,7 @@ func singletonKey(j *job.Job) uint64 {
 }
 
 // dependencyKey returns the byDepend key of dependency d of job j.
-func waitsFor(j *job.Job, d *job.Dependency) uint64 {
+func dependencyKey(j *job.Job, d *job.Dependency) uint64 {
 	if d.Kind == job.DependSingleton {
 		return singletonKey(j)
 	}
@@ -22,10 +22,10 @@ func waitsFor(j *job.Job, d *job.Dependency) uint64 {
 }
 
 // appendDependencies appends a byDepend entry for each job that the pending job j is waiting for.
-func appendDependencies(dst []entry, j *job.Job) []entry {
+func appendDependencies(dst []indexEntry, j *job.Job) []indexEntry {
 	for i := range j.Deps {
 		if d := &j.Deps[i]; d.State == job.Unfulfilled && d.Due == 0 {
-			e := entry{byDepend, key{waitsFor(j, d), uint64(j.ID)}}
+			e := indexEntry{byDepend, indexKey{dependencyKey(j, d), uint64(j.ID)}}
 			if !slices.Contains(dst[max(len(dst)-i, 0):], e) {
 				dst = append(dst, e)
 			}
@@ -36,7 +36,7 @@ func appendDependencies(dst []entry, j *job.Job) []entry {
 
 // nextDueTime returns when a pending job must be reevaluated because its begin time or a
 // dependency delay expires, or 0 if never.
-func dueAt(j *job.Job) job.Time {
+func nextDueTime(j *job.Job) job.Time {
 	var t job.Time
 	if j.Reason == job.ReasonBeginTime {
 		t = j.Request.Timing.Begin
@@ -75,38 +75,38 @@ func dependencyOutcome(j *job.Job) job.DependState {
 
 // updateDependencies reevaluates the unfulfilled dependencies of a pending job. A failed
 // dependency stays failed, regardless of what later happens to the other job.
-func (m *Machine) checkDependencies(r *jobRow) {
+func (m *Machine) updateDependencies(r *jobRow) {
 	deps := slices.Clone(r.Deps)
 	for i := range deps {
 		if deps[i].State == job.Unfulfilled {
-			deps[i].State = m.judge(r, &deps[i])
+			deps[i].State = m.evalDependency(r, &deps[i])
 		}
 	}
 	r.Deps = deps
 }
 
 // dependencyCounts counts, by progress, the jobs or array tasks that a dependency refers to.
-type tally struct {
-	waiting, active, good, bad uint32
-	start                      job.Time // latest start, or end for a job that never started; 0 if unknown
+type dependencyCounts struct {
+	pending, active, completed, failed uint32
+	start                              job.Time // latest start, or end for a job that never started; 0 if unknown
 }
 
-func (t *tally) over() bool { return t.waiting+t.active == 0 }
+func (t *dependencyCounts) isFinished() bool { return t.pending+t.active == 0 }
 
 // evalDependency returns the current state of one dependency. A job that is no longer in memory
 // has ended, which fulfills after and afterany. For the other types it counts as failed, because
 // its end state is not known here; the submit handler consults the ledger and omits dependencies
 // that are already fulfilled.
-func (m *Machine) judge(r *jobRow, d *job.Dependency) job.DependState {
+func (m *Machine) evalDependency(r *jobRow, d *job.Dependency) job.DependState {
 	if d.Kind == job.DependSingleton {
-		return m.judgeSingleton(r)
+		return m.evalSingleton(r)
 	}
-	t, found := m.tally(r, d)
+	t, found := m.countDependency(r, d)
 	switch d.Kind {
 	case job.DependAfter:
-		return m.judgeAfter(d, !found || t.waiting == 0, t.start)
+		return m.evalAfter(d, !found || t.pending == 0, t.start)
 	case job.DependAfterAny, job.DependAfterBurstBuffer:
-		if !found || t.over() {
+		if !found || t.isFinished() {
 			return job.Fulfilled
 		}
 		return job.Unfulfilled
@@ -114,9 +114,9 @@ func (m *Machine) judge(r *jobRow, d *job.Dependency) job.DependState {
 	switch {
 	case !found:
 		return job.FailedDep
-	case !t.over():
+	case !t.isFinished():
 		return job.Unfulfilled
-	case (t.bad == 0) == (d.Kind != job.DependAfterNotOK):
+	case (t.failed == 0) == (d.Kind != job.DependAfterNotOK):
 		return job.Fulfilled
 	}
 	return job.FailedDep
@@ -125,7 +125,7 @@ func (m *Machine) judge(r *jobRow, d *job.Dependency) job.DependState {
 // evalAfter evaluates an "after" dependency. The delay counts from the start of the last job
 // depended on, regardless of what happens to those jobs later. For a whole array that time is
 // unknown, so it counts from when all tasks are first seen to have started.
-func (m *Machine) judgeAfter(d *job.Dependency, started bool, start job.Time) job.DependState {
+func (m *Machine) evalAfter(d *job.Dependency, started bool, start job.Time) job.DependState {
 	if d.Due == 0 {
 		if !started {
 			return job.Unfulfilled
@@ -144,15 +144,15 @@ func (m *Machine) judgeAfter(d *job.Dependency, started bool, start job.Time) jo
 // evalSingleton evaluates a singleton dependency. It is fulfilled if no other job with the same
 // name and user is running, and no earlier one is pending. The tasks of an array count as one job,
 // as do the components of a heterogeneous job.
-func (m *Machine) judgeSingleton(r *jobRow) job.DependState {
+func (m *Machine) evalSingleton(r *jobRow) job.DependState {
 	name := nameHash(r.Request.Name, false)
-	from := key{name, uint64(r.Owner.UID) << 32}
+	from := indexKey{name, uint64(r.Owner.UID) << 32}
 	res := job.Fulfilled
-	m.work.indexed(byName).Ascend(from, func(k key) bool {
+	m.work.jobIndex(byName).Ascend(from, func(k indexKey) bool {
 		if k.a != name || uint32(k.b>>32) != r.Owner.UID {
 			return false
 		}
-		o := m.work.Job(k.jobOf())
+		o := m.work.Job(k.jobID())
 		sameArray := r.Array.JobID != 0 && o.Array.JobID == r.Array.JobID
 		sameHetJob := r.Het.Leader != 0 && o.Het.Leader == r.Het.Leader
 		sameJob := o.ID == r.ID || sameArray || sameHetJob
@@ -168,16 +168,16 @@ func (m *Machine) judgeSingleton(r *jobRow) job.DependState {
 
 // countDependency counts the jobs or tasks that dependency d of r refers to. found is false if
 // none of them is in memory.
-func (m *Machine) tally(r *jobRow, d *job.Dependency) (t tally, found bool) {
+func (m *Machine) countDependency(r *jobRow, d *job.Dependency) (t dependencyCounts, found bool) {
 	task := d.Task
-	whole := m.work.ArrayUse(d.On)
-	isArray := whole.tasks() > 0
+	array := m.work.ArrayUse(d.On)
+	isArray := array.total() > 0
 	if d.Kind == job.DependAfterCorr && isArray && r.Array.JobID != 0 {
 		task = r.Array.Task
 		if r.Array.Waiting != nil {
 			// splitCorresponding decides task by task; only tasks without a counterpart fail here.
-			partner := m.work.ArrayTask(d.On, uint32(r.Array.Waiting.Next(0))) != nil
-			return tally{waiting: 1}, partner || !whole.over()
+			hasCounterpart := m.work.ArrayTask(d.On, uint32(r.Array.Waiting.Next(0))) != nil
+			return dependencyCounts{pending: 1}, hasCounterpart || !array.isFinished()
 		}
 	}
 	switch {
@@ -186,25 +186,25 @@ func (m *Machine) tally(r *jobRow, d *job.Dependency) (t tally, found bool) {
 		if o == nil {
 			return t, false
 		}
-		t.count(o)
+		t.add(o)
 		return t, true
 	case isArray:
-		return tally{waiting: whole.Waiting, active: whole.Active, good: whole.Good, bad: whole.Bad}, true
+		return dependencyCounts{pending: array.Waiting, active: array.Active, completed: array.Good, failed: array.Bad}, true
 	}
 	o := m.work.Job(d.On)
 	if o == nil {
 		return t, false
 	}
-	t.count(o)
+	t.add(o)
 	for _, id := range o.Het.IDs {
 		if c := m.work.Job(id); c != nil && id != o.ID {
-			t.count(c)
+			t.add(c)
 		}
 	}
 	return t, true
 }
 
-func (t *tally) count(o *job.Job) {
+func (t *dependencyCounts) add(o *job.Job) {
 	if o.State != job.Pending {
 		begun := o.Times.Start
 		if begun == 0 {
@@ -214,26 +214,26 @@ func (t *tally) count(o *job.Job) {
 	}
 	switch {
 	case o.State == job.Pending:
-		t.waiting++
+		t.pending++
 	case !o.Terminal():
 		t.active++
 	case o.State == job.Completed:
-		t.good++
+		t.completed++
 	default:
-		t.bad++
+		t.failed++
 	}
 }
 
 // processWakeups reevaluates the dependents of the jobs that started or ended during the current
 // command, repeating until nothing changes. It terminates because each further round ends jobs
 // permanently.
-func (m *Machine) wake() {
-	for i := 0; i < len(m.events); i++ { // the loop body may append to the slice
-		if o := m.work.jobs.Get(uint64(m.events[i])); o != nil {
+func (m *Machine) processWakeups() {
+	for i := 0; i < len(m.wakeups); i++ { // the loop body may append to the slice
+		if o := m.work.jobs.Get(uint64(m.wakeups[i])); o != nil {
 			m.wakeDependents(o)
 		}
 	}
-	m.events = m.events[:0]
+	m.wakeups = m.wakeups[:0]
 }
 
 func (m *Machine) wakeDependents(o *jobRow) {
@@ -242,13 +242,13 @@ func (m *Machine) wakeDependents(o *jobRow) {
 			continue
 		}
 		for _, id := range m.dependents(on) {
-			m.look(id, o)
+			m.reevaluate(id, o)
 		}
 	}
 	if o.Terminal() {
 		// Only the earliest singleton matters: it either becomes eligible or blocks the others.
 		if ids := m.dependents(singletonKey(&o.Job)); len(ids) > 0 {
-			m.look(m.firstSubmitted(ids), o)
+			m.reevaluate(m.firstSubmitted(ids), o)
 		}
 	}
 }
@@ -263,31 +263,31 @@ func (m *Machine) firstSubmitted(ids []job.ID) job.ID {
 
 func (m *Machine) dependents(on uint64) []job.ID {
 	var ids []job.ID
-	for k := range m.work.equal(byDepend, on) {
-		ids = append(ids, k.jobOf())
+	for k := range m.work.keysEqual(byDepend, on) {
+		ids = append(ids, k.jobID())
 	}
 	return ids
 }
 
 // reevaluate updates the dependencies of pending job id after job o has started or ended.
-func (m *Machine) look(id job.ID, o *jobRow) {
+func (m *Machine) reevaluate(id job.ID, o *jobRow) {
 	r := m.edit(id)
 	if r == nil || r.State != job.Pending {
 		return
 	}
-	if r.Array.Waiting != nil && o.Array.JobID != 0 && m.correspond(r, o) {
+	if r.Array.Waiting != nil && o.Array.JobID != 0 && m.splitCorresponding(r, o) {
 		r = m.edit(id)
 		if r.State != job.Pending || r.Array.Waiting == nil {
 			return // no pending tasks are left in the array
 		}
 	}
-	m.checkDependencies(r)
-	m.putWaiting(r)
+	m.updateDependencies(r)
+	m.putPending(r)
 }
 
 // splitCorresponding resolves aftercorr dependencies on the finished record o. It splits the tasks
 // with the same indices as o off the pending array r, and reports whether there were any.
-func (m *Machine) correspond(r *jobRow, o *jobRow) bool {
+func (m *Machine) splitCorresponding(r *jobRow, o *jobRow) bool {
 	if !o.Terminal() {
 		return false
 	}
@@ -316,27 +316,27 @@ func (m *Machine) correspond(r *jobRow, o *jobRow) bool {
 			d.State = job.FailedDep
 		}
 	}
-	m.checkDependencies(part)
-	m.putWaiting(part)
+	m.updateDependencies(part)
+	m.putPending(part)
 	return true
 }
 
 // splitAllCorresponding calls splitCorresponding for the tasks that finished before array id was
 // submitted.
-func (m *Machine) correspondAll(id job.ID) {
+func (m *Machine) splitAllCorresponding(id job.ID) {
 	for _, d := range m.work.Job(id).Deps {
 		if d.Kind != job.DependAfterCorr {
 			continue
 		}
-		var over []job.ID
+		var finishedIDs []job.ID
 		for o := range m.work.Array(d.On) {
 			if o.Terminal() {
-				over = append(over, o.ID)
+				finishedIDs = append(finishedIDs, o.ID)
 			}
 		}
-		for _, on := range over {
+		for _, on := range finishedIDs {
 			if r := m.work.jobs.Get(uint64(id)); r.State == job.Pending && r.Array.Waiting != nil {
-				m.correspond(r, m.work.jobs.Get(uint64(on)))
+				m.splitCorresponding(r, m.work.jobs.Get(uint64(on)))
 			}
 		}
 	}

@@ -11,45 +11,45 @@ func (c *End) apply(m *Machine) Result {
 	res := Result{}
 	list := c.Targets
 	if faults.On(faults.Unsorted) {
-		list = unsorted(list)
+		list = shuffleTargets(list)
 	}
 	for _, t := range list {
-		m.each(&res, t, func(r *jobRow) *Skip { return m.endOne(r, c) })
+		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.terminateJob(r, c) })
 	}
-	return res.summed()
+	return res.summarize()
 }
 
-func (m *Machine) endOne(r *jobRow, c *End) *Skip {
+func (m *Machine) terminateJob(r *jobRow, c *End) *Skip {
 	if !c.To.Ended() || c.To == job.Completed {
-		return skip(r, Invalid, "cannot be made to end as %s", c.To)
+		return newSkip(r, Invalid, "cannot be made to end as %s", c.To)
 	}
 	if c.Attempt != nil && *c.Attempt != r.Attempt {
-		return skip(r, Stale, "is at another attempt")
+		return newSkip(r, Stale, "is at another attempt")
 	}
 	if c.To == job.Cancelled && c.Flags&requeueFlags == 0 && r.Request.Cron.Spec != "" {
-		m.cancelCron(r)
+		m.disableCronEntry(r)
 		m.put(r)
 		r = m.edit(r.ID)
 	}
 	switch {
 	case r.Terminal():
-		return skip(r, AlreadyDone, "has already ended")
+		return newSkip(r, AlreadyDone, "has already ended")
 	case r.State == job.Pending && c.Flags&requeueFlags != 0:
-		return skip(r, WrongState, "is not running")
+		return newSkip(r, WrongState, "is not running")
 	case r.State == job.Pending && !r.State.CanBecome(c.To):
-		return skip(r, WrongState, "is waiting and cannot end as %s", c.To)
+		return newSkip(r, WrongState, "is waiting and cannot end as %s", c.To)
 	case r.State == job.Pending:
 		if c.Detail != "" {
 			r.Detail = c.Detail
 		}
-		m.endWaiting(r, c.To, c.Reason, true)
+		m.endPending(r, c.To, c.Reason, true)
 	case r.State.Active():
-		m.wish(r, c)
+		m.requestCancel(r, c)
 	case r.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0:
 		r.Flags &^= requeueFlags | job.LaunchFailed // cancel the pending requeue
 		m.finish(r)
 	default:
-		return skip(r, AlreadyDone, "is already completing")
+		return newSkip(r, AlreadyDone, "is already completing")
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (m *Machine) endOne(r *jobRow, c *End) *Skip {
 // requestCancel records a termination request on a running attempt. The first request wins, with
 // two exceptions: a request without requeue overrides one with requeue, and EvenInGrace cuts a
 // grace time short.
-func (m *Machine) wish(r *jobRow, c *End) {
+func (m *Machine) requestCancel(r *jobRow, c *End) {
 	if old := r.Cancel; old != nil {
 		cutsGrace := c.EvenInGrace && r.InGrace()
 		dropsRequeue := old.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0
@@ -65,17 +65,17 @@ func (m *Machine) wish(r *jobRow, c *End) {
 			return
 		}
 	}
-	r.Cancel = &job.Cancel{By: m.by.UID, At: m.work.now, To: c.To, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+	r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, To: c.To, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
 	if c.Detail != "" {
 		r.Detail = c.Detail
 	}
-	m.putWish(r)
+	m.putCancelled(r)
 }
 
 // putCancelled stores a row whose Cancel field was just set. The attempt ends immediately unless
 // it has a grace time, during which it keeps running. If its nodes are still booting, nothing runs
 // on them, so they are released without waiting for reports.
-func (m *Machine) putWish(r *jobRow) {
+func (m *Machine) putCancelled(r *jobRow) {
 	if r.Cancel.Grace > 0 && !r.Alloc.Booting {
 		m.put(r)
 		return

@@ -13,27 +13,27 @@ import (
 // nor rehash the list, so the cost of a step does not grow with the number of earlier steps.
 // closeSteps moves the list into the job record when the attempt ends.
 type endedStep struct {
-	step   *job.Step
-	before *endedStep
-	count  int  // length of the list, including this element
-	sum    Hash // covers this step and the hash of prev
+	step  *job.Step
+	prev  *endedStep
+	count int  // length of the list, including this element
+	hash  Hash // covers this step and the hash of prev
 }
 
 // appendStep returns the list prev extended by step.
-func (s *summer) append(before *endedStep, step *job.Step) *endedStep {
-	s.start(tableSteps, 0)
-	s.buf = wire.Encode(s.buf, step)
-	return s.appendCoded(before, step)
+func (h *hasher) appendStep(prev *endedStep, step *job.Step) *endedStep {
+	h.begin(tableSteps, 0)
+	h.buf = wire.Encode(h.buf, step)
+	return h.appendEncodedStep(prev, step)
 }
 
 // appendEncodedStep is like appendStep for a step that is already encoded in the buffer.
-func (s *summer) appendCoded(before *endedStep, step *job.Step) *endedStep {
-	e := &endedStep{step: step, before: before, count: 1}
-	if before != nil {
-		e.count += before.count
-		s.buf = append(s.buf, before.sum[:]...)
+func (h *hasher) appendEncodedStep(prev *endedStep, step *job.Step) *endedStep {
+	e := &endedStep{step: step, prev: prev, count: 1}
+	if prev != nil {
+		e.count += prev.count
+		h.buf = append(h.buf, prev.hash[:]...)
 	}
-	e.sum = s.done()
+	e.hash = h.finish()
 	return e
 }
 
@@ -48,7 +48,7 @@ func (e *endedStep) len() int {
 // list returns the steps in the order in which they ended.
 func (e *endedStep) list() []*job.Step {
 	out := make([]*job.Step, e.len())
-	for ; e != nil; e = e.before {
+	for ; e != nil; e = e.prev {
 		out[e.count-1] = e.step
 	}
 	return out
@@ -56,11 +56,11 @@ func (e *endedStep) list() []*job.Step {
 
 // allSteps returns the running and ended steps of the current attempt, sorted by ID.
 func (r *jobRow) allSteps() []job.Step {
-	if r.ended == nil {
+	if r.endedSteps == nil {
 		return r.Steps
 	}
-	out := make([]job.Step, 0, r.ended.len()+len(r.Steps))
-	for _, s := range r.ended.list() {
+	out := make([]job.Step, 0, r.endedSteps.len()+len(r.Steps))
+	for _, s := range r.endedSteps.list() {
 		out = append(out, *s)
 	}
 	out = append(out, r.Steps...)
@@ -69,11 +69,11 @@ func (r *jobRow) allSteps() []job.Step {
 }
 
 // hasStep reports whether a step with the given ID was created in the current attempt.
-func (r *jobRow) hadStep(id job.StepID) bool {
+func (r *jobRow) hasStep(id job.StepID) bool {
 	if uint32(id) >= r.StepSeq {
 		return false
 	}
-	for e := r.ended; e != nil; e = e.before {
+	for e := r.endedSteps; e != nil; e = e.prev {
 		if e.step.ID == id {
 			return true
 		}
@@ -84,9 +84,9 @@ func (r *jobRow) hadStep(id job.StepID) bool {
 // WithSteps returns j with all steps of its attempt, whereas the stored record of a running job
 // holds only its running steps. j must belong to this snapshot or have ended. The cost is
 // proportional to the number of steps.
-func (r *Snapshot) WithSteps(j *job.Job) *job.Job {
-	row := r.jobs.Get(uint64(j.ID))
-	if row == nil || row.ended == nil || !j.State.Active() {
+func (s *Snapshot) WithSteps(j *job.Job) *job.Job {
+	row := s.jobs.Get(uint64(j.ID))
+	if row == nil || row.endedSteps == nil || !j.State.Active() {
 		return j
 	}
 	all := *j
@@ -95,16 +95,16 @@ func (r *Snapshot) WithSteps(j *job.Job) *job.Job {
 }
 
 // LastStep returns the most recently created step of a running job, or nil if there is none.
-func (r *Snapshot) LastStep(id job.ID) *job.Step {
-	row := r.jobs.Get(uint64(id))
+func (s *Snapshot) LastStep(id job.ID) *job.Step {
+	row := s.jobs.Get(uint64(id))
 	if row == nil || row.StepSeq == 0 {
 		return nil
 	}
 	last := job.StepID(row.StepSeq - 1)
-	if at := slices.IndexFunc(row.Steps, func(s job.Step) bool { return s.ID == last }); at >= 0 {
+	if at := slices.IndexFunc(row.Steps, func(step job.Step) bool { return step.ID == last }); at >= 0 {
 		return &row.Steps[at]
 	}
-	for e := row.ended; e != nil; e = e.before {
+	for e := row.endedSteps; e != nil; e = e.prev {
 		if e.step.ID == last {
 			return e.step
 		}

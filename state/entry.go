@@ -41,14 +41,14 @@ func NewEnvelope(c Command, by Actor, req RequestID) Envelope {
 }
 
 // Decode decodes the command in the envelope.
-func (e *Envelope) Open() (Command, error) { return e.open(&wire.Coder{}) }
+func (e *Envelope) Open() (Command, error) { return e.decode(&wire.Coder{}) }
 
-func (e *Envelope) open(by *wire.Coder) (Command, error) {
+func (e *Envelope) decode(decoder *wire.Coder) (Command, error) {
 	c := newCommand(e.Kind)
 	if c == nil {
 		return nil, fmt.Errorf("%w: command kind %d; upgrade this controller", ErrUnknown, e.Kind)
 	}
-	if err := by.Next(e.Body, c); err != nil {
+	if err := decoder.Next(e.Body, c); err != nil {
 		return nil, fmt.Errorf("decode command of kind %d: %w", e.Kind, err)
 	}
 	return c, nil
@@ -57,16 +57,16 @@ func (e *Envelope) open(by *wire.Coder) (Command, error) {
 // stringCache interns the short strings of decoded commands. Most jobs name the same few accounts,
 // partitions and nodes; without interning, those copies would be most of the objects that the
 // garbage collector has to scan.
-type recentNames [4096]string
+type stringCache [4096]string
 
 // maxInternedLen is the length in bytes of the longest string that is interned.
-const longestName = 64
+const maxInternedLen = 64
 
-func (r *recentNames) intern(b []byte) string {
-	if len(b) > longestName {
+func (c *stringCache) intern(b []byte) string {
+	if len(b) > maxInternedLen {
 		return string(b)
 	}
-	s := &r[crc32.ChecksumIEEE(b)%uint32(len(r))]
+	s := &c[crc32.ChecksumIEEE(b)%uint32(len(c))]
 	if *s != string(b) {
 		*s = string(b)
 	}

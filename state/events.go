@@ -12,17 +12,17 @@ import (
 // trackNodeCondition maintains updated.Since, the time at which the node entered its current
 // condition. If the condition or size has changed, it records the interval that just ended as an
 // accounting event.
-func (t *tables) nodeChanged(old, now *partition.Node) {
-	if sameCondition(old, now) {
-		now.Since = old.Since
+func (t *tables) trackNodeCondition(old, updated *partition.Node) {
+	if sameCondition(old, updated) {
+		updated.Since = old.Since
 		return
 	}
-	now.Since = t.work.now
-	t.nodeStretch(old)
+	updated.Since = t.work.now
+	t.recordNodeEvent(old)
 }
 
 // recordNodeEvent records the interval from n.Since until now as an accounting event.
-func (t *tables) nodeStretch(n *partition.Node) {
+func (t *tables) recordNodeEvent(n *partition.Node) {
 	if e := NodeStretch(n, t.work.now); e != nil {
 		t.recordEvent(e)
 	}
@@ -32,7 +32,7 @@ func (t *tables) nodeStretch(n *partition.Node) {
 // ended at time to. It returns nil if the node is not yet part of the cluster or the interval is
 // empty.
 func NodeStretch(n *partition.Node, to job.Time) *accounting.Event {
-	kind := nodeKind(n)
+	kind := nodeCondition(n)
 	if kind == 0 || n.Since >= to {
 		return nil
 	}
@@ -46,7 +46,7 @@ func NodeStretch(n *partition.Node, to job.Time) *accounting.Event {
 
 // nodeCondition returns the event kind for a node's condition, or 0 if the node has never
 // registered or is FUTURE.
-func nodeKind(n *partition.Node) accounting.EventKind {
+func nodeCondition(n *partition.Node) accounting.EventKind {
 	switch {
 	case n.State == partition.NodeUnknown || n.State == partition.NodeFuture:
 		return 0
@@ -59,9 +59,9 @@ func nodeKind(n *partition.Node) accounting.EventKind {
 }
 
 func sameCondition(a, b *partition.Node) bool {
-	kind := nodeKind(a)
+	kind := nodeCondition(a)
 	sameReason := a.Reason == b.Reason && a.ReasonBy == b.ReasonBy
-	return kind == nodeKind(b) && (kind == accounting.NodeInService || sameReason) && sameSize(a, b)
+	return kind == nodeCondition(b) && (kind == accounting.NodeInService || sameReason) && sameSize(a, b)
 }
 
 // sameDevices reports whether two inventories have the same GRES counts and devices.
@@ -73,10 +73,10 @@ func sameDevices(a, b *gres.Inventory) bool {
 
 // NodeTRES returns the size of a node in trackable resources (TRES).
 func NodeHas(n *partition.Node) accounting.Amounts {
-	var has accounting.Amounts
+	var tres accounting.Amounts
 	add := func(name string, count uint64) {
-		have, _ := has.Get(name)
-		has = has.With(name, have+count)
+		have, _ := tres.Get(name)
+		tres = tres.With(name, have+count)
 	}
 	add("cpu", uint64(n.Declared.CPUs))
 	add("mem", n.Declared.MemoryMB)
@@ -87,12 +87,12 @@ func NodeHas(n *partition.Node) accounting.Amounts {
 			add("gres/"+k.Name+":"+k.Type, k.Total)
 		}
 	}
-	return has
+	return tres
 }
 
 // recordReservationEvent records the interval during which a reservation was in effect in its
 // current form, up to now.
-func (t *tables) reservationStretch(v *partition.Reservation) {
+func (t *tables) recordReservationEvent(v *partition.Reservation) {
 	if e := t.work.ReservationStretch(v, t.work.now); e != nil {
 		t.recordEvent(e)
 	}
@@ -100,18 +100,18 @@ func (t *tables) reservationStretch(v *partition.Reservation) {
 
 // continuesInterval reports whether an updated reservation holds the same resources as before and
 // has not ended, so that its accounting interval continues.
-func goesOn(old, changed *partition.Reservation, now job.Time) bool {
-	lasts := func(v *partition.Reservation) bool { return v.Float == 0 && (v.End == 0 || v.End > now) }
+func continuesInterval(old, changed *partition.Reservation, now job.Time) bool {
+	isOngoing := func(v *partition.Reservation) bool { return v.Float == 0 && (v.End == 0 || v.End > now) }
 	sameTerms := old.Start == changed.Start && old.Maintenance() == changed.Maintenance()
 	sameResources := slices.Equal(old.Nodes, changed.Nodes) &&
 		slices.Equal(old.Cores, changed.Cores) &&
 		slices.Equal(old.Licenses, changed.Licenses)
-	return lasts(old) && lasts(changed) && sameTerms && sameResources
+	return isOngoing(old) && isOngoing(changed) && sameTerms && sameResources
 }
 
 // ReservationEvent returns the accounting event for a reservation, as if it were changed or
 // deleted at time to. It returns nil if the reservation has not started by then.
-func (r *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *accounting.Event {
+func (s *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *accounting.Event {
 	from := max(v.Start, v.Since)
 	if v.End != 0 {
 		to = min(to, v.End)
@@ -121,7 +121,7 @@ func (r *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *ac
 	}
 	e := &accounting.Event{Kind: accounting.Reserved, Name: v.Name, From: from, To: to, By: v.CreatedBy, Maint: v.Maintenance()}
 	for i, id := range v.Nodes {
-		n := r.Node(id)
+		n := s.Node(id)
 		if n == nil {
 			continue
 		}
@@ -145,5 +145,5 @@ func (r *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *ac
 // recordEvent appends an accounting event to the outbox.
 func (t *tables) recordEvent(e *accounting.Event) {
 	n := t.work.counters.Out
-	t.putOut(&outboxRow{event: e, sum: t.sum.of(tableEvents, n, e)})
+	t.appendOutbox(&outboxRow{event: e, hash: t.hasher.hashRecord(tableEvents, n, e)})
 }

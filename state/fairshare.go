@@ -12,7 +12,7 @@ import (
 // fairShareCache holds the fair-share factors for the usage as of the last DecayUsage. They are
 // computed on first use, never during Apply, and shared by snapshots until the registry, the usage
 // or the configuration changes.
-type fairShares struct {
+type fairShareCache struct {
 	registry *accounting.Registry
 	usage    *btree.BTreeG[*usageRow]
 	priority *partition.Priority
@@ -22,26 +22,26 @@ type fairShares struct {
 }
 
 // invalidateFairShares replaces the cache with an empty one based on the current state.
-func (t *tables) renewShares() {
-	t.work.shares = &fairShares{registry: t.work.registry, usage: t.work.usage.Copy(), priority: &t.work.cluster.Policy.Priority}
+func (t *tables) invalidateFairShares() {
+	t.work.fairShares = &fairShareCache{registry: t.work.registry, usage: t.work.usage.Copy(), priority: &t.work.cluster.Policy.Priority}
 }
 
 // FairShare returns the fair-share factor of a user association as of the last DecayUsage. a must
 // belong to this snapshot's registry.
-func (r *Snapshot) FairShare(a *accounting.Association) accounting.Fraction {
-	return r.shares.FairShare(a)
+func (s *Snapshot) FairShare(a *accounting.Association) accounting.Fraction {
+	return s.fairShares.FairShare(a)
 }
 
 // FairShares returns a source of the same factors as FairShare that does not refer to the
 // snapshot. Callers can keep it without keeping the snapshot's jobs in memory.
-func (r *Snapshot) FairShares() interface {
+func (s *Snapshot) FairShares() interface {
 	FairShare(a *accounting.Association) accounting.Fraction
 } {
-	return r.shares
+	return s.fairShares
 }
 
 // FairShare returns the factor of an association, computing all factors on the first call.
-func (s *fairShares) FairShare(a *accounting.Association) accounting.Fraction {
+func (s *fairShareCache) FairShare(a *accounting.Association) accounting.Fraction {
 	s.once.Do(func() {
 		s.factors = map[*accounting.Association]accounting.Fraction{}
 		for _, share := range accounting.SharesOf(s.registry, &Snapshot{usage: s.usage}, s.priority) {

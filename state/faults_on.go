@@ -3,7 +3,7 @@
 package state
 
 // shuffleTargets returns the targets in map iteration order, which makes Apply nondeterministic.
-func unsorted(list []Target) []Target {
+func shuffleTargets(list []Target) []Target {
 	at := map[int]Target{}
 	for i, t := range list {
 		at[i] = t

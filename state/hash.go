@@ -20,19 +20,19 @@ const (
 	tableRequests
 	tableJobs
 	tableOutbox
-	tableAnswers
+	tableResults
 	tablePromises
 	tableEnd
-	tableBook
+	tableRegistry
 	tableMails
 	tableCrontabs
 	tableUsage
 	tableConfigurations
 	tableTrust
-	tableSteps       // ended steps of a running job; written before the job
-	tableEvents = 64 // accounting events in the outbox
-	tableAudits = 65 // audit records in the outbox
-	tableFixes  = 66 // history corrections in the outbox
+	tableSteps            // ended steps of a running job; written before the job
+	tableEvents      = 64 // accounting events in the outbox
+	tableAudits      = 65 // audit records in the outbox
+	tableCorrections = 66 // history corrections in the outbox
 )
 
 // add adds the hash of a record to h, as 128-bit little-endian integers with wraparound. Addition
@@ -53,50 +53,50 @@ func (h *Hash) sub(s Hash) {
 }
 
 // hasher computes record hashes. It reuses its buffers and is not safe for concurrent use.
-type summer struct {
-	coder wire.Coder
-	buf   []byte
-	job   job.Job
+type hasher struct {
+	coder   wire.Coder
+	buf     []byte
+	scratch job.Job
 }
 
-func (s *summer) start(table byte, k uint64) {
-	s.buf = append(s.buf[:0], table)
-	s.buf = binary.LittleEndian.AppendUint64(s.buf, k)
+func (h *hasher) begin(table byte, k uint64) {
+	h.buf = append(h.buf[:0], table)
+	h.buf = binary.LittleEndian.AppendUint64(h.buf, k)
 }
 
-func (s *summer) done() Hash {
-	full := sha256.Sum256(s.buf)
+func (h *hasher) finish() Hash {
+	full := sha256.Sum256(h.buf)
 	return Hash(full[:16])
 }
 
 // hashRecord returns the hash of a record stored in table under key k.
-func (s *summer) of(table byte, k uint64, m wire.Message) Hash {
-	s.start(table, k)
-	s.buf = s.coder.Append(s.buf, m)
-	return s.done()
+func (h *hasher) hashRecord(table byte, k uint64, m wire.Message) Hash {
+	h.begin(table, k)
+	h.buf = h.coder.Append(h.buf, m)
+	return h.finish()
 }
 
 // hashJob returns the hash of a job row. The owner, the request and the ended steps contribute
 // their own cached hashes, so they are not encoded again whenever a job changes.
-func (s *summer) row(table byte, k uint64, r *jobRow) Hash {
-	s.start(table, k)
-	s.buf = s.appendCore(s.buf, &r.Job)
-	return s.rowDone(r)
+func (h *hasher) hashJob(table byte, k uint64, r *jobRow) Hash {
+	h.begin(table, k)
+	h.buf = h.appendJob(h.buf, &r.Job)
+	return h.finishJob(r)
 }
 
-func (s *summer) rowDone(r *jobRow) Hash {
-	s.buf = append(s.buf, r.owner.sum[:]...)
-	s.buf = append(s.buf, r.request.sum[:]...)
-	if r.ended != nil {
-		s.buf = append(s.buf, r.ended.sum[:]...)
+func (h *hasher) finishJob(r *jobRow) Hash {
+	h.buf = append(h.buf, r.owner.hash[:]...)
+	h.buf = append(h.buf, r.request.hash[:]...)
+	if r.endedSteps != nil {
+		h.buf = append(h.buf, r.endedSteps.hash[:]...)
 	}
-	return s.done()
+	return h.finish()
 }
 
 // appendJob appends the encoding of a job without its owner and request.
-func (s *summer) appendCore(dst []byte, j *job.Job) []byte {
-	s.job = *j
-	s.job.Owner = nil
-	s.job.Request = nil
-	return s.coder.Append(dst, &s.job)
+func (h *hasher) appendJob(dst []byte, j *job.Job) []byte {
+	h.scratch = *j
+	h.scratch.Owner = nil
+	h.scratch.Request = nil
+	return h.coder.Append(dst, &h.scratch)
 }

@@ -16,18 +16,18 @@ import (
 // inUseRow counts the queued jobs and allocated resources of one association, account or QOS. It
 // is derived from the job table and rebuilt on restore. Snapshots share rows, so a row may be
 // modified only in the epoch that created it.
-type heldRow struct {
-	holder accounting.UsageKey
-	use    accounting.InUse
-	made   paged.Epoch
+type inUseRow struct {
+	key   accounting.UsageKey
+	use   accounting.InUse
+	epoch paged.Epoch
 }
 
-func (h *heldRow) before(o *heldRow) bool { return h.holder.Compare(&o.holder) < 0 }
+func (h *inUseRow) less(o *inUseRow) bool { return h.key.Compare(&o.key) < 0 }
 
 // Use returns the jobs and resources that currently count against an association, account or QOS.
 // On the working snapshot, the result is valid only until the next change.
-func (r *Snapshot) Use(h accounting.UsageKey) accounting.InUse {
-	if row, ok := r.held.Get(&heldRow{holder: h}); ok {
+func (s *Snapshot) Use(key accounting.UsageKey) accounting.InUse {
+	if row, ok := s.inUse.Get(&inUseRow{key: key}); ok {
 		return row.use
 	}
 	return accounting.InUse{}
@@ -35,16 +35,16 @@ func (r *Snapshot) Use(h accounting.UsageKey) accounting.InUse {
 
 // Below returns the jobs and resources that currently count against an account and all its
 // descendants. It scans the accounts that have jobs, which are few even in a large cluster.
-func (r *Snapshot) Below(account string) accounting.InUse {
-	if !slices.ContainsFunc(r.registry.Below(account), func(a *accounting.Association) bool { return a.User == "" }) {
-		return r.Use(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: account})
+func (s *Snapshot) Below(account string) accounting.InUse {
+	if !slices.ContainsFunc(s.registry.Below(account), func(a *accounting.Association) bool { return a.User == "" }) {
+		return s.Use(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: account})
 	}
 	var sum accounting.InUse
-	r.held.Ascend(&heldRow{holder: accounting.UsageKey{Kind: accounting.HeldByAccount}}, func(row *heldRow) bool {
-		if row.holder.Kind != accounting.HeldByAccount {
+	s.inUse.Ascend(&inUseRow{key: accounting.UsageKey{Kind: accounting.HeldByAccount}}, func(row *inUseRow) bool {
+		if row.key.Kind != accounting.HeldByAccount {
 			return false
 		}
-		if r.registry.Within(row.holder.Account, account) {
+		if s.registry.Within(row.key.Account, account) {
 			sum.Add(&row.use)
 		}
 		return true
@@ -53,128 +53,128 @@ func (r *Snapshot) Below(account string) accounting.InUse {
 }
 
 // limitScope identifies the associations and QOS that a job counts against.
-type claim struct {
+type limitScope struct {
 	account, user, qos string
 	partitions         string // comma-separated partitions that the job runs in or is pending for
 }
 
 // partition returns the first partition, which selects the partition-specific association.
-func (c *claim) partition() string {
+func (c *limitScope) partition() string {
 	first, _, _ := strings.Cut(c.partitions, ",")
 	return first
 }
 
 // jobLoad is the contribution of one job record to the in-use counts of its scope.
-type burden struct {
-	claim
-	submitted uint64          // number of jobs or tasks; 0 if the record does not count
-	accruing  uint64          // number of pending jobs that accrue age priority
-	alloc     *job.Allocation // nil if the job holds no resources
-	end       job.Time        // when the time limit expires; 0 if there is none
-	still     uint64          // seconds of run time left, for a suspended job
-	stands    bool
-	over      bool // the job is being terminated at its time limit
+type jobLoad struct {
+	limitScope
+	submitted   uint64          // number of jobs or tasks; 0 if the record does not count
+	accruing    uint64          // number of pending jobs that accrue age priority
+	alloc       *job.Allocation // nil if the job holds no resources
+	limitEnd    job.Time        // when the time limit expires; 0 if there is none
+	secondsLeft uint64          // seconds of run time left, for a suspended job
+	suspended   bool
+	timedOut    bool // the job is being terminated at its time limit
 }
 
-func burdenOf(r *jobRow) burden {
+func newJobLoad(r *jobRow) jobLoad {
 	active := r.State.Active()
 	if r.State != job.Pending && !active {
-		return burden{}
+		return jobLoad{}
 	}
-	t := burden{claim: claim{account: r.Account, user: r.Owner.User, qos: r.QOS, partitions: strings.Join(r.Job.Request.Partitions, ",")},
+	load := jobLoad{limitScope: limitScope{account: r.Account, user: r.Owner.User, qos: r.QOS, partitions: strings.Join(r.Job.Request.Partitions, ",")},
 		submitted: uint64(max(1, r.tasks))}
 	if !active {
-		t.accruing = accruing(r)
-		return t
+		load.accruing = accruingCount(r)
+		return load
 	}
-	t.alloc = r.Alloc
-	t.end = r.Times.LimitEnd
-	t.over = r.Cancel != nil && r.Cancel.To == job.Timeout
-	t.stands = r.State == job.Suspended
-	if t.stands && t.end != 0 {
-		t.still = uint64(max(0, (t.end - r.Times.Suspend).Unix()))
+	load.alloc = r.Alloc
+	load.limitEnd = r.Times.LimitEnd
+	load.timedOut = r.Cancel != nil && r.Cancel.To == job.Timeout
+	load.suspended = r.State == job.Suspended
+	if load.suspended && load.limitEnd != 0 {
+		load.secondsLeft = uint64(max(0, (load.limitEnd - r.Times.Suspend).Unix()))
 	}
-	return t
+	return load
 }
 
-func (t *burden) use() accounting.InUse {
+func (l *jobLoad) inUse() accounting.InUse {
 	use := accounting.InUse{}
-	if t.alloc != nil {
-		use = accounting.UseOf(t.alloc)
+	if l.alloc != nil {
+		use = accounting.UseOf(l.alloc)
 		switch {
-		case t.over:
-		case t.stands && t.end != 0:
-			use = use.Stopped(t.still)
+		case l.timedOut:
+		case l.suspended && l.limitEnd != 0:
+			use = use.Stopped(l.secondsLeft)
 		default:
-			use = use.EndingAt(t.end)
+			use = use.EndingAt(l.limitEnd)
 		}
 	}
-	use.Submitted = t.submitted
-	use.Accruing = t.accruing
+	use.Submitted = l.submitted
+	use.Accruing = l.accruing
 	return use
 }
 
 // updateInUse updates the in-use counts when row old is replaced by updated. Either may be nil.
-func (t *tables) recountHeld(old, now *jobRow) {
-	if t.uncounted {
+func (t *tables) updateInUse(old, updated *jobRow) {
+	if t.skipInUse {
 		return
 	}
-	var before, after burden
+	var before, after jobLoad
 	if old != nil {
-		before = burdenOf(old)
+		before = newJobLoad(old)
 	}
-	if now != nil {
-		after = burdenOf(now)
+	if updated != nil {
+		after = newJobLoad(updated)
 	}
 	if before == after {
 		return
 	}
-	was := before.use()
-	is := after.use()
-	if before.claim == after.claim {
-		t.countUse(after.claim, &was, &is)
+	removed := before.inUse()
+	added := after.inUse()
+	if before.limitScope == after.limitScope {
+		t.adjustInUse(after.limitScope, &removed, &added)
 		return
 	}
-	t.countUse(before.claim, &was, &accounting.InUse{})
-	t.countUse(after.claim, &accounting.InUse{}, &is)
+	t.adjustInUse(before.limitScope, &removed, &accounting.InUse{})
+	t.adjustInUse(after.limitScope, &accounting.InUse{}, &added)
 }
 
 // adjustInUse subtracts removed from, and adds added to, every count that the scope belongs to.
 // Either may be empty.
-func (t *tables) countUse(c claim, less, plus *accounting.InUse) {
-	if less.Empty() && plus.Empty() {
+func (t *tables) adjustInUse(scope limitScope, removed, added *accounting.InUse) {
+	if removed.Empty() && added.Empty() {
 		return
 	}
-	for _, row := range t.heldRows(c) {
-		row.use.Remove(less)
-		row.use.Add(plus)
+	for _, row := range t.mutableInUseRows(scope) {
+		row.use.Remove(removed)
+		row.use.Add(added)
 		if row.use.Empty() {
-			t.work.held.Delete(row)
-			t.lastHeld.made = 0
+			t.work.inUse.Delete(row)
+			t.lastScope.epoch = 0
 		}
 	}
 }
 
 // scopeRows caches the in-use rows of one scope.
-type claimRows struct {
-	claim
-	rows []*heldRow
-	made paged.Epoch // epoch in which rows are in the tree and mutable; 0 if invalid
+type scopeRows struct {
+	limitScope
+	rows  []*inUseRow
+	epoch paged.Epoch // epoch in which rows are in the tree and mutable; 0 if invalid
 }
 
 // mutableInUseRows returns the in-use rows of a scope, ready to be modified. The most recent scope
 // is cached, because the tasks of an array and the jobs of a workflow arrive consecutively.
-func (t *tables) heldRows(c claim) []*heldRow {
-	last := &t.lastHeld
-	if last.made == t.epoch && last.claim == c {
+func (t *tables) mutableInUseRows(scope limitScope) []*inUseRow {
+	last := &t.lastScope
+	if last.epoch == t.epoch && last.limitScope == scope {
 		return last.rows
 	}
-	*last = claimRows{claim: c, rows: last.rows[:0], made: t.epoch}
-	for holder := range accounting.Holders(c.account, c.user, c.partition(), c.qos, t.partitionQOS(c.partitions)) {
-		row := &heldRow{holder: holder, made: t.epoch}
-		if old, ok := t.work.held.Set(row); ok { // most rows must be replaced, so look up and insert in one search
+	*last = scopeRows{limitScope: scope, rows: last.rows[:0], epoch: t.epoch}
+	for key := range accounting.Holders(scope.account, scope.user, scope.partition(), scope.qos, t.partitionQOS(scope.partitions)) {
+		row := &inUseRow{key: key, epoch: t.epoch}
+		if old, ok := t.work.inUse.Set(row); ok { // most rows must be replaced, so look up and insert in one search
 			row.use = old.use
-			if old.made != t.epoch {
+			if old.epoch != t.epoch {
 				row.use = old.use.Clone()
 			}
 		}
@@ -198,8 +198,8 @@ func (t *tables) partitionQOS(partitions string) string {
 }
 
 // QOSOf returns the name of a partition's QOS, or "" if it has none.
-func (r *Snapshot) QOSOf(partition string) string {
-	if p := r.partition(partition); p != nil {
+func (s *Snapshot) QOSOf(partition string) string {
+	if p := s.partition(partition); p != nil {
 		return p.QOS
 	}
 	return ""
@@ -210,8 +210,8 @@ func (r *Snapshot) QOSOf(partition string) string {
 func (t *tables) setPartitions(list []*partitionRow) {
 	before := t.work.partitions
 	t.work.partitions = list
-	t.renewRelative()
-	t.renewKinds()
+	t.invalidateAbsoluteLimits()
+	t.invalidateNodeCache()
 	qos := func(rows []*partitionRow) map[string]string {
 		out := map[string]string{}
 		for _, p := range rows {
@@ -222,54 +222,54 @@ func (t *tables) setPartitions(list []*partitionRow) {
 		return out
 	}
 	if !maps.Equal(qos(before), qos(list)) {
-		t.countAllHeld()
+		t.rebuildInUse()
 	}
 }
 
 // rebuildInUse recomputes all in-use counts from the job table.
-func (t *tables) countAllHeld() {
-	t.work.held = heldTree()
-	t.lastHeld = claimRows{}
-	all := census{}
+func (t *tables) rebuildInUse() {
+	t.work.inUse = newInUseTree()
+	t.lastScope = scopeRows{}
+	all := inUseTotals{}
 	for _, r := range t.work.jobs.All() {
-		all.hold(r)
+		all.addJob(r)
 	}
-	all.put(t)
+	all.flush(t)
 }
 
-func heldTree() *btree.BTreeG[*heldRow] {
-	return btree.NewBTreeGOptions((*heldRow).before, btree.Options{NoLocks: true, Degree: treeDegree})
+func newInUseTree() *btree.BTreeG[*inUseRow] {
+	return btree.NewBTreeGOptions((*inUseRow).less, btree.Options{NoLocks: true, Degree: treeDegree})
 }
 
 // inUseTotals accumulates the loads of many jobs by scope. Most jobs share a few scopes, so the
 // tree is then updated once per scope instead of once per job.
-type census map[claim]*accounting.InUse
+type inUseTotals map[limitScope]*accounting.InUse
 
 // addJob adds the load of a job row.
-func (t census) hold(r *jobRow) {
-	if b := burdenOf(r); b.submitted != 0 {
-		use := b.use()
-		t.add(b.claim, &use)
+func (totals inUseTotals) addJob(r *jobRow) {
+	if load := newJobLoad(r); load.submitted != 0 {
+		use := load.inUse()
+		totals.add(load.limitScope, &use)
 	}
 }
 
-func (t census) add(c claim, use *accounting.InUse) {
-	sum := t[c]
+func (totals inUseTotals) add(c limitScope, use *accounting.InUse) {
+	sum := totals[c]
 	if sum == nil {
 		sum = &accounting.InUse{}
-		t[c] = sum
+		totals[c] = sum
 	}
 	sum.Add(use)
 }
 
 // flush adds the totals to the in-use tree of t.
-func (t census) put(m *tables) {
-	for _, c := range slices.SortedFunc(maps.Keys(t), claim.compare) {
-		m.countUse(c, &accounting.InUse{}, t[c])
+func (totals inUseTotals) flush(t *tables) {
+	for _, c := range slices.SortedFunc(maps.Keys(totals), limitScope.compare) {
+		t.adjustInUse(c, &accounting.InUse{}, totals[c])
 	}
 }
 
-func (c claim) compare(o claim) int {
+func (c limitScope) compare(o limitScope) int {
 	return cmp.Or(
 		strings.Compare(c.account, o.account),
 		strings.Compare(c.user, o.user),

@@ -12,34 +12,34 @@ import (
 )
 
 // submitHet submits a heterogeneous job with n components.
-func (w *world) het(n int) []job.ID {
-	w.t.Helper()
+func (h *harness) submitHet(n int) []job.ID {
+	h.t.Helper()
 	jobs := make([]NewJob, n)
 	for i := range jobs {
 		jobs[i] = newJob()
 	}
-	return w.must(&Submit{Jobs: jobs}).Jobs
+	return h.must(&Submit{Jobs: jobs}).Jobs
 }
 
 // hetCmd returns a command that starts the components on consecutive cores of one node.
-func (w *world) hetCmd(node string, ids ...job.ID) *StartHet {
+func (h *harness) hetCmd(node string, ids ...job.ID) *StartHet {
 	c := &StartHet{}
 	for i, id := range ids {
-		c.Components = append(c.Components, *w.startCmd(id, job.NoTask, i, node))
+		c.Components = append(c.Components, *h.startCmd(id, job.NoTask, i, node))
 	}
 	return c
 }
 
-func TestComponentsStartTogether(t *testing.T) {
-	w := newWorld(t)
-	ids := w.het(3)
-	if res := w.must(w.hetCmd("n1", ids...)); !slices.Equal(res.Jobs, ids) {
+func TestHetJob_StartsTogether(t *testing.T) {
+	h := newHarness(t)
+	ids := h.submitHet(3)
+	if res := h.must(h.hetCmd("n1", ids...)); !slices.Equal(res.Jobs, ids) {
 		t.Errorf("started %v, want %v", res.Jobs, ids)
 	}
 	for _, id := range ids {
-		w.is(id, job.Running, job.ReasonNone)
+		h.wantState(id, job.Running, job.ReasonNone)
 	}
-	r := w.m.Snapshot()
+	r := h.m.Snapshot()
 	if u := r.NodeUse(r.NodeNamed("n1").ID); u.Jobs != 3 || u.CPUs != 3 || u.MemoryMB != 300 {
 		t.Errorf("use of n1: %+v", u)
 	}
@@ -47,101 +47,101 @@ func TestComponentsStartTogether(t *testing.T) {
 
 // If the components fit individually but not together, none starts and no resources stay
 // allocated.
-func TestComponentsAreCheckedTogether(t *testing.T) {
-	for name, f := range map[string]func(w *world, c *StartHet){
-		"one core": func(_ *world, c *StartHet) { c.Components[1].Alloc.Nodes[0].Cores = bitset.Of(0) },
-		"CPUs": func(_ *world, c *StartHet) {
+func TestHetJob_CheckedTogether(t *testing.T) {
+	for name, f := range map[string]func(h *harness, c *StartHet){
+		"one core": func(_ *harness, c *StartHet) { c.Components[1].Alloc.Nodes[0].Cores = bitset.Of(0) },
+		"CPUs": func(_ *harness, c *StartHet) {
 			c.Components[0].Alloc.Nodes[0].CPUs, c.Components[1].Alloc.Nodes[0].CPUs = 2, 3
 		},
-		"memory": func(_ *world, c *StartHet) {
+		"memory": func(_ *harness, c *StartHet) {
 			c.Components[0].Alloc.Nodes[0].MemoryMB, c.Components[1].Alloc.Nodes[0].MemoryMB = 4000, 4001
 		},
-		"whole node": func(_ *world, c *StartHet) { c.Components[1].Alloc.Nodes[0].Whole = true },
-		"licenses": func(_ *world, c *StartHet) {
+		"whole node": func(_ *harness, c *StartHet) { c.Components[1].Alloc.Nodes[0].Whole = true },
+		"licenses": func(_ *harness, c *StartHet) {
 			for i := range c.Components {
 				c.Components[i].Alloc.Licenses = []job.License{{Name: "lic", Count: 2}}
 			}
 		},
-		"device": func(_ *world, c *StartHet) {
+		"device": func(_ *harness, c *StartHet) {
 			for i := range c.Components {
 				c.Components[i].Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)}}
 			}
 		},
-		"named twice": func(_ *world, c *StartHet) { c.Components[1].Job = c.Components[0].Job },
-		"one missing": func(_ *world, c *StartHet) { c.Components = c.Components[:1] },
-		"none":        func(_ *world, c *StartHet) { c.Components = nil },
-		"another job added": func(w *world, c *StartHet) {
-			c.Components = append(c.Components, *w.startCmd(w.submit(nil), job.NoTask, 3, "n2"))
+		"named twice": func(_ *harness, c *StartHet) { c.Components[1].Job = c.Components[0].Job },
+		"one missing": func(_ *harness, c *StartHet) { c.Components = c.Components[:1] },
+		"none":        func(_ *harness, c *StartHet) { c.Components = nil },
+		"another job added": func(h *harness, c *StartHet) {
+			c.Components = append(c.Components, *h.startCmd(h.submit(nil), job.NoTask, 3, "n2"))
 		},
-		"second held": func(w *world, c *StartHet) {
+		"second held": func(h *harness, c *StartHet) {
 			held := job.HeldByUser
-			w.must(&Update{Target: Target{Job: c.Components[1].Job}, Held: &held})
+			h.must(&Update{Target: Target{Job: c.Components[1].Job}, Held: &held})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			ids := w.het(2)
-			c := w.hetCmd("n1", ids...)
-			f(w, c)
-			w.refuse(NoLongerFits, c)
-			r := w.m.Snapshot()
+			h := newHarness(t)
+			ids := h.submitHet(2)
+			c := h.hetCmd("n1", ids...)
+			f(h, c)
+			h.mustFail(NoLongerFits, c)
+			r := h.m.Snapshot()
 			if u := r.NodeUse(r.NodeNamed("n1").ID); u != nil || r.LicenseUse("lic") != 0 {
 				t.Errorf("after the rejection n1 has use %+v and %d licenses are in use", u, r.LicenseUse("lic"))
 			}
 			for _, id := range ids {
-				if s := w.job(id).State; s != job.Pending {
+				if s := h.job(id).State; s != job.Pending {
 					t.Errorf("component %d is %s", id, s)
 				}
 			}
-			checkRoot(t, r)
+			checkInvariants(t, r)
 		})
 	}
-	w := newWorld(t)
-	ids := w.het(2)
-	w.refuse(NoLongerFits, w.startCmd(ids[0], job.NoTask, 0, "n1"))
-	w.refuse(NoSuchJob, w.hetCmd("n1", ids[0], 999))
-	w.refuse(NoLongerFits, w.hetCmd("n1", w.submit(nil), w.submit(nil)))
+	h := newHarness(t)
+	ids := h.submitHet(2)
+	h.mustFail(NoLongerFits, h.startCmd(ids[0], job.NoTask, 0, "n1"))
+	h.mustFail(NoSuchJob, h.hetCmd("n1", ids[0], 999))
+	h.mustFail(NoLongerFits, h.hetCmd("n1", h.submit(nil), h.submit(nil)))
 }
 
 // For any requested allocations, either all components start or none does.
-func TestAllComponentsStartOrNone(t *testing.T) {
+func TestHetJob_StartIsAtomic(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld(rt)
-		ids := w.het(rapid.IntRange(2, 4).Draw(rt, "components"))
+		h := newHarness(rt)
+		ids := h.submitHet(rapid.IntRange(2, 4).Draw(rt, "components"))
 		c := &StartHet{}
 		for _, id := range ids {
 			node := rapid.SampledFrom([]string{"n1", "n2"}).Draw(rt, "node")
-			s := w.startCmd(id, job.NoTask, rapid.IntRange(0, 4).Draw(rt, "core"), node)
+			s := h.startCmd(id, job.NoTask, rapid.IntRange(0, 4).Draw(rt, "core"), node)
 			s.Alloc.Nodes[0].MemoryMB = uint64(1000 * rapid.IntRange(0, 5).Draw(rt, "GB"))
 			s.Alloc.Licenses = []job.License{{Name: "lic", Count: uint32(rapid.IntRange(1, 2).Draw(rt, "licences"))}}
 			c.Components = append(c.Components, *s)
 		}
-		before := w.m.Snapshot().LicenseUse("lic")
-		res := w.do(c)
+		before := h.m.Snapshot().LicenseUse("lic")
+		res := h.do(c)
 		want := job.Pending
 		if res.Code == OK {
 			want = job.Running
-		} else if got := w.m.Snapshot().LicenseUse("lic"); got != before {
+		} else if got := h.m.Snapshot().LicenseUse("lic"); got != before {
 			rt.Fatalf("start was rejected, but %d licenses are in use, want %d", got, before)
 		}
 		for _, id := range ids {
-			if got := w.job(id).State; got != want {
+			if got := h.job(id).State; got != want {
 				rt.Fatalf("result is %d %q, but component %d is %s", res.Code, res.Text, id, got)
 			}
 		}
-		checkRoot(rt, w.m.Snapshot())
+		checkInvariants(rt, h.m.Snapshot())
 	})
 }
 
 // Only the first component runs the batch script. When that ends, the other components end with
 // its exit code.
-func TestComponentsEndWithTheFirst(t *testing.T) {
-	w := newWorld(t)
-	ids := w.het(2)
-	w.must(w.hetCmd("n1", ids...))
-	w.exit(ids[0], 3)
+func TestHetJob_EndsWithLeader(t *testing.T) {
+	h := newHarness(t)
+	ids := h.submitHet(2)
+	h.must(h.hetCmd("n1", ids...))
+	h.exit(ids[0], 3)
 	for _, id := range ids {
-		j := w.job(id)
+		j := h.job(id)
 		if j.State != job.Failed || j.End.ExitCode != 3 || j.Times.End == 0 {
 			t.Errorf("component %d is %s with %+v, want FAILED with exit code 3", j.Het.Offset, j.State, j.End)
 		}
@@ -149,83 +149,83 @@ func TestComponentsEndWithTheFirst(t *testing.T) {
 }
 
 // If any component is requeued on its own, the whole heterogeneous job is requeued.
-func TestComponentsAreRequeuedTogether(t *testing.T) {
+func TestHetJob_RequeuedTogether(t *testing.T) {
 	for _, lost := range []int{0, 1, 2} {
 		t.Run(fmt.Sprint("the node of component ", lost), func(t *testing.T) {
-			w := newWorld(t)
-			ids := w.het(3)
+			h := newHarness(t)
+			ids := h.submitHet(3)
 			c := &StartHet{}
 			nodes := []string{"n1", "n2", "n3"}
 			for i, id := range ids {
-				c.Components = append(c.Components, *w.startCmd(id, job.NoTask, 0, nodes[i]))
+				c.Components = append(c.Components, *h.startCmd(id, job.NoTask, 0, nodes[i]))
 			}
-			w.must(c)
-			w.must(&NodeUnresponsive{Nodes: []job.NodeID{w.m.Snapshot().NodeNamed(nodes[lost]).ID}, Down: true, Reason: "Not responding"})
+			h.must(c)
+			h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeNamed(nodes[lost]).ID}, Down: true, Reason: "Not responding"})
 			for i, id := range ids {
 				if i == lost {
 					continue
 				}
-				if j := w.job(id); j.State.Active() && (j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0) {
+				if j := h.job(id); j.State.Active() && (j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0) {
 					t.Errorf("component %d is still running: %+v", i, j)
 				}
-				w.must(&Report{Job: id, Attempt: w.job(id).Attempt, Node: nodes[i], Ended: true, Released: true})
+				h.must(&Report{Job: id, Attempt: h.job(id).Attempt, Node: nodes[i], Ended: true, Released: true})
 			}
 			for i, id := range ids {
-				if j := w.job(id); j.State != job.Pending || j.Attempt != 1 {
+				if j := h.job(id); j.State != job.Pending || j.Attempt != 1 {
 					t.Errorf("component %d is %s at attempt %d, want PENDING at 1", i, j.State, j.Attempt)
 				}
 			}
-			checkRoot(t, w.m.Snapshot())
+			checkInvariants(t, h.m.Snapshot())
 		})
 	}
 }
 
-func TestAComponentIsNotRequeuedAlone(t *testing.T) {
-	w := newWorld(t)
-	ids := w.het(2)
-	w.must(w.hetCmd("n1", ids...))
-	w.refuse(WrongState, &Requeue{Targets: []Target{{Job: ids[1]}}})
-	w.is(ids[1], job.Running, job.ReasonNone)
-	w.must(&Requeue{Targets: []Target{{Job: ids[0]}}})
+func TestHetJob_RejectsRequeueOfComponent(t *testing.T) {
+	h := newHarness(t)
+	ids := h.submitHet(2)
+	h.must(h.hetCmd("n1", ids...))
+	h.mustFail(WrongState, &Requeue{Targets: []Target{{Job: ids[1]}}})
+	h.wantState(ids[1], job.Running, job.ReasonNone)
+	h.must(&Requeue{Targets: []Target{{Job: ids[0]}}})
 	for _, id := range ids {
-		if j := w.job(id); j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0 {
+		if j := h.job(id); j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0 {
 			t.Errorf("component %d is not requeued with the first: %+v", id, j)
 		}
 	}
 }
 
 // Preempting the first component of a heterogeneous job preempts all of them.
-func TestComponentsMakeRoomTogether(t *testing.T) {
+func TestHetJob_PreemptedTogether(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		flags job.Flag
 		want  job.State
 	}{{"requeued", job.Requeued, job.Pending}, {"ended", 0, job.Preempted}} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t)
-			ids := w.het(2)
+			h := newHarness(t)
+			ids := h.submitHet(2)
 			start := &StartHet{}
 			nodes := []string{"n1", "n2"}
 			for i, id := range ids {
-				start.Components = append(start.Components, *w.startCmd(id, job.NoTask, 0, nodes[i]))
+				start.Components = append(start.Components, *h.startCmd(id, job.NoTask, 0, nodes[i]))
 			}
-			w.must(start)
+			h.must(start)
 			attempt := uint32(0)
-			w.must(&End{Targets: []Target{{Job: ids[0]}}, To: job.Preempted, Flags: c.flags, Attempt: &attempt, Grace: 30})
+			h.must(&End{Targets: []Target{{Job: ids[0]}}, To: job.Preempted, Flags: c.flags, Attempt: &attempt, Grace: 30})
 			for i, id := range ids {
-				if k := w.job(id).Cancel; k == nil || k.To != job.Preempted || k.Grace != 30 {
+				if k := h.job(id).Cancel; k == nil || k.To != job.Preempted || k.Grace != 30 {
 					t.Fatalf("component %d has termination request %+v, want Preempted with 30 s grace", i, k)
 				}
 			}
 			for i := len(ids) - 1; i >= 0; i-- {
-				w.must(&Report{Job: ids[i], Attempt: 0, Node: nodes[i], Ended: true, Released: true})
+				h.must(&Report{Job: ids[i], Attempt: 0, Node: nodes[i], Ended: true, Released: true})
 			}
 			for i, id := range ids {
-				if j := w.job(id); j.State != c.want {
+				if j := h.job(id); j.State != c.want {
 					t.Errorf("component %d is %s, want %s", i, j.State, c.want)
 				}
 			}
-			checkRoot(t, w.m.Snapshot())
+			checkInvariants(t, h.m.Snapshot())
 		})
 	}
 }

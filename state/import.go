@@ -10,7 +10,7 @@ import (
 
 // maxImportedID is the highest job ID that can be imported. It is the upper bound of Slurm's
 // MaxJobId.
-const highestImport = 1<<26 - 1
+const maxImportedID = 1<<26 - 1
 
 // ImportJobs imports jobs that ended under another workload manager. They are written only to the
 // ledger, as if they had ended here. The sender must ensure that none was imported before. New
@@ -37,8 +37,8 @@ func (i *Import) Code(c *wire.Coder) {
 // apply imports all jobs and events, or none if one is invalid.
 func (c *Import) apply(m *Machine) Result {
 	for i := range c.Jobs {
-		if why := m.notImported(&c.Jobs[i]); why != "" {
-			return Result{Code: Invalid, Text: fmt.Sprintf("job %d: %s", c.Jobs[i].ID, why)}
+		if reason := m.validateImport(&c.Jobs[i]); reason != "" {
+			return Result{Code: Invalid, Text: fmt.Sprintf("job %d: %s", c.Jobs[i].ID, reason)}
 		}
 	}
 	for i := range c.Events {
@@ -53,32 +53,32 @@ func (c *Import) apply(m *Machine) Result {
 		m.recordEvent(&c.Events[i])
 	}
 	halfLife := m.work.cluster.Policy.Priority.HalfLife
-	t := &charges{all: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
+	batch := &usageBatch{tables: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
 	for i := range c.Jobs {
 		r := &jobRow{Job: c.Jobs[i]}
 		r.SLUID = m.nextSLUID()
 		r.Imported = true
-		r.owner, r.request = m.ownerRow(r.Owner), m.requestRow(r.Request)
+		r.owner, r.request = m.ownerRowFor(r.Owner), m.requestRowFor(r.Request)
 		r.Owner = &r.owner.Owner
 		r.Request = &r.request.Request
-		m.record(r)
+		m.recordAttempt(r)
 		m.work.counters.Job = max(m.work.counters.Job, r.ID+1)
 		hasRun := r.Alloc != nil && r.Times.Start != 0
 		if c.Charge && hasRun && r.Times.End > m.work.counters.UsageReset {
-			t.ago = uint64(m.work.now.Unix() - r.Times.End.Unix())
-			t.charge(&r.Job, r.Alloc, r.Times.Start, r.Times.End)
+			batch.ageSeconds = uint64(m.work.now.Unix() - r.Times.End.Unix())
+			batch.charge(&r.Job, r.Alloc, r.Times.Start, r.Times.End)
 		}
 	}
-	t.put()
-	m.renewShares()
+	batch.flush()
+	m.invalidateFairShares()
 	return Result{}
 }
 
 // validateImport returns why a job record cannot be imported, or "" if it can.
-func (m *Machine) notImported(j *job.Job) string {
+func (m *Machine) validateImport(j *job.Job) string {
 	switch {
-	case j.ID == 0 || j.ID > highestImport || j.Array.JobID > highestImport:
-		return fmt.Sprintf("its id is not from 1 to %d", highestImport)
+	case j.ID == 0 || j.ID > maxImportedID || j.Array.JobID > maxImportedID:
+		return fmt.Sprintf("its id is not from 1 to %d", maxImportedID)
 	case j.Owner == nil || j.Request == nil:
 		return "its record is not whole"
 	case !j.State.Ended() || j.Flags&^(job.Requeued|job.Resizing) != 0:

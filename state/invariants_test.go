@@ -13,7 +13,7 @@ import (
 
 // checkSameDerived compares the derived data of two snapshots: node use, array counts, licenses,
 // blobs, node names, CPUs and in-use counts.
-func sameDerived(t tester, a, b *Snapshot) {
+func checkSameDerived(t tester, a, b *Snapshot) {
 	t.Helper()
 	type derived struct {
 		Uses     map[uint64]NodeUse
@@ -27,15 +27,15 @@ func sameDerived(t tester, a, b *Snapshot) {
 	of := func(r *Snapshot) derived {
 		d := derived{Uses: map[uint64]NodeUse{}, Arrays: map[uint64]ArrayUse{}, Licenses: r.licenses, Names: r.names, CPUs: r.cpus, Blobs: r.blobs.refs}
 		for n, u := range r.uses.All() {
-			d.Uses[n] = plainUse(*u)
+			d.Uses[n] = normalizeUse(*u)
 		}
 		for n, u := range r.arrays.All() {
 			v := *u
 			v.LastEnd = 0
 			d.Arrays[n] = v
 		}
-		r.held.Scan(func(x *heldRow) bool {
-			d.Held = append(d.Held, fmt.Sprint(x.holder, x.use))
+		r.inUse.Scan(func(x *inUseRow) bool {
+			d.Held = append(d.Held, fmt.Sprint(x.key, x.use))
 			return true
 		})
 		if len(d.Licenses) == 0 {
@@ -52,9 +52,9 @@ func sameDerived(t tester, a, b *Snapshot) {
 }
 
 // normalizeUse returns u in a form that reflect.DeepEqual can compare.
-func plainUse(u NodeUse) NodeUse {
+func normalizeUse(u NodeUse) NodeUse {
 	u.Cores = bitset.Of(u.Cores.Slice()...)
-	u.made = 0
+	u.epoch = 0
 	if len(u.Devices) == 0 {
 		u.Devices = nil
 	}
@@ -63,7 +63,7 @@ func plainUse(u NodeUse) NodeUse {
 
 // checkInvariants checks what must hold in every snapshot: no resource is allocated twice, the
 // derived counts match the job records, and the outbox has no gaps.
-func checkRoot(t tester, r *Snapshot) {
+func checkInvariants(t tester, r *Snapshot) {
 	t.Helper()
 	cores := map[job.NodeID]*bitset.Set{}
 	memory := map[job.NodeID]uint64{}
@@ -139,7 +139,7 @@ func checkRoot(t tester, r *Snapshot) {
 		}
 	}
 	for id, n := range tasks {
-		if u := r.ArrayUse(id); u.tasks() != n {
+		if u := r.ArrayUse(id); u.total() != n {
 			t.Fatalf("array %d has %d tasks, counted as %+v", id, n, u)
 		}
 	}
@@ -160,10 +160,10 @@ func checkRoot(t tester, r *Snapshot) {
 func checkConfiguring(t tester, r *Snapshot, j *job.Job) {
 	t.Helper()
 	waits := slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool {
-		isBooting := j.Alloc.Booting && !s.Released && !s.Leaving &&
-			r.Node(s.Node).Admin&partition.NodeRebootIssued != 0
-		isStaging := s.Staging && !s.Released && !s.Leaving
-		return isBooting || isStaging
+		if s.Released || s.Leaving {
+			return false
+		}
+		return s.Staging || j.Alloc.Booting && r.Node(s.Node).Admin&partition.NodeRebootIssued != 0
 	})
 	if is := j.Flags&job.Configuring != 0; is && !j.State.Active() || j.State.Active() && is != waits {
 		t.Fatalf("job %d is %s, and waits for a node: %t", j.ID, job.Word(j.State, j.Flags, false), waits)

@@ -23,30 +23,30 @@ type Loss struct {
 
 // ConfigConflicts returns what forcing the configuration c would break: the running jobs that
 // would end, in the current order of their nodes, and the reservations that would lose a node.
-func (r *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []string) {
+func (s *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []string) {
 	next := make(map[string]*partition.Node, len(c.Nodes))
 	for i := range c.Nodes {
 		next[c.Nodes[i].Name] = &c.Nodes[i]
 	}
 	removed := bitset.Of()
-	for n := range r.Nodes() {
-		file := next[n.Name]
-		if file == nil {
+	for n := range s.Nodes() {
+		def := next[n.Name]
+		if def == nil {
 			removed.Add(int(n.ID))
 		}
-		why := r.noPlace(n, file, c)
-		if why == "" {
+		reason := s.checkNodeConflict(n, def, c)
+		if reason == "" {
 			continue
 		}
-		for j := range r.OnNode(n.ID) {
-			p := r.Partition(j.Alloc.Partition)
-			fenced := file == nil && p != nil && p.Fence != partition.FenceTimeout
+		for j := range s.OnNode(n.ID) {
+			p := s.Partition(j.Alloc.Partition)
+			fenced := def == nil && p != nil && p.Fence != partition.FenceTimeout
 			if j.State.Active() || fenced {
-				jobs = append(jobs, Loss{Job: j.ID, Node: n.Name, Why: why, Fenced: fenced})
+				jobs = append(jobs, Loss{Job: j.ID, Node: n.Name, Why: reason, Fenced: fenced})
 			}
 		}
 	}
-	for _, v := range r.reservations {
+	for _, v := range s.reservations {
 		if v.members.Overlaps(removed) {
 			reservations = append(reservations, v.Name)
 		}
@@ -56,23 +56,23 @@ func (r *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []str
 
 // checkNodeConflict returns why the jobs on node n could not continue under the configuration c,
 // or "" if they could. def is the node's definition in c, or nil if it is removed.
-func (r *Snapshot) noPlace(n, file *partition.Node, c *partition.Cluster) string {
-	u := r.NodeUse(n.ID)
+func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluster) string {
+	u := s.NodeUse(n.ID)
 	if u == nil || u.Jobs == 0 {
 		return ""
 	}
-	if file == nil {
+	if def == nil {
 		return "the node is removed"
 	}
-	before := r.fileNode(n.Name)
-	after := declared(n, before, file)
-	was := n.Size()
+	before := s.nodeDefinition(n.Name)
+	after := reconfigureNode(n, before, def)
+	oldSize := n.Size()
 	size := after.Size()
 	switch {
 	// Jobs hold cores by index, and the indices mean something else in another topology.
-	case was.Sockets != size.Sockets || was.CoresPerSocket != size.CoresPerSocket || was.ThreadsPerCore != size.ThreadsPerCore:
+	case oldSize.Sockets != size.Sockets || oldSize.CoresPerSocket != size.CoresPerSocket || oldSize.ThreadsPerCore != size.ThreadsPerCore:
 		return "the node has other sockets, cores or threads"
-	case u.BusyCPUs(&size) > size.CPUs || u.Cores.Max() >= size.Cores()-int(size.CoreSpec) && size.CoreSpec > was.CoreSpec:
+	case u.BusyCPUs(&size) > size.CPUs || u.Cores.Max() >= size.Cores()-int(size.CoreSpec) && size.CoreSpec > oldSize.CoreSpec:
 		return fmt.Sprintf("jobs hold %d CPUs, the node would have %d", u.BusyCPUs(&size), size.CPUs)
 	case c.Policy.TrackMemory && u.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
 		return fmt.Sprintf("jobs hold %d MB, the node would have %d", u.MemoryMB, size.MemoryMB-min(size.MemSpecMB, size.MemoryMB))
@@ -80,7 +80,7 @@ func (r *Snapshot) noPlace(n, file *partition.Node, c *partition.Cluster) string
 	none := &NodeUse{}
 	for i := range u.Devices {
 		d := &u.Devices[i]
-		if !mayHave(&after, none, &job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
+		if !isGresAvailable(&after, none, &job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
 			return "jobs hold devices " + d.Name + " that the node would not have"
 		}
 	}
@@ -89,22 +89,22 @@ func (r *Snapshot) noPlace(n, file *partition.Node, c *partition.Cluster) string
 
 // nodeDefinition returns a node as defined in the current configuration, or nil if it is not
 // listed.
-func (r *Snapshot) fileNode(name string) *partition.Node {
-	i := slices.IndexFunc(r.cluster.Nodes, func(n partition.Node) bool { return n.Name == name })
+func (s *Snapshot) nodeDefinition(name string) *partition.Node {
+	i := slices.IndexFunc(s.cluster.Nodes, func(n partition.Node) bool { return n.Name == name })
 	if i < 0 {
 		return nil
 	}
-	return &r.cluster.Nodes[i]
+	return &s.cluster.Nodes[i]
 }
 
 // describeConflicts returns the error text for a configuration that is rejected because of
 // conflicts.
-func refuseLosses(jobs []Loss, reservations []string) string {
-	const most = 10
+func describeConflicts(jobs []Loss, reservations []string) string {
+	const maxListed = 10
 	var parts []string
 	for i, l := range jobs {
-		if i == most {
-			parts = append(parts, fmt.Sprintf("and %d more", len(jobs)-most))
+		if i == maxListed {
+			parts = append(parts, fmt.Sprintf("and %d more", len(jobs)-maxListed))
 			break
 		}
 		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Why)

@@ -14,22 +14,22 @@ import (
 
 // dedupWindow is how long the result of a request is kept, in milliseconds of state time. An older
 // retry is rejected, so that no request is ever applied twice.
-const requestMemory = job.Time(15 * 60 * 1000)
+const dedupWindow = job.Time(15 * 60 * 1000)
 
 // Machine is the replicated state machine: it applies log entries and publishes a Snapshot after
 // each. Only one goroutine may use it, except that Snapshot may be called from any goroutine.
 type Machine struct {
 	tables
-	root     atomic.Pointer[Snapshot]
-	by       Actor                // sender of the current command
-	answered map[RequestID]uint64 // key of each request in the results table
-	decoder  wire.Coder           // decodes commands
-	gathered []releasing          // see tryBatchReport; empty between entries
+	published  atomic.Pointer[Snapshot]
+	actor      Actor                // sender of the current command
+	resultKeys map[RequestID]uint64 // key of each request in the results table
+	decoder    wire.Coder           // decodes commands
+	batched    []batchedAlloc       // see tryBatchReport; empty between entries
 }
 
 // refCounted is an interned owner or request row with the number of job table and outbox rows that
 // refer to it.
-type shared[R any] struct {
+type refCounted[R any] struct {
 	row  *R
 	refs int
 }
@@ -46,38 +46,38 @@ func (m *Machine) reset() {
 	m.work = Snapshot{
 		cluster:  &partition.Cluster{},
 		registry: &accounting.Registry{},
-		held:     heldTree(),
+		inUse:    newInUseTree(),
 		trust:    &Trust{},
-		usage:    btree.NewBTreeGOptions((*usageRow).before, btree.Options{NoLocks: true}),
+		usage:    btree.NewBTreeGOptions((*usageRow).less, btree.Options{NoLocks: true}),
 		blobs:    newBlobCounts(0),
 		indices:  newIndices(),
 		counters: counters{Job: 1, Node: 1, SLUID: 1, Out: 1, Answer: 1, Priority: firstPriority, Version: 1},
 	}
 	m.epoch++
-	m.decoder.Intern = new(recentNames).intern
-	m.unsummed = unsummed{}
-	m.events = nil
-	m.fault = nil
-	m.requests = map[Hash]*shared[requestRow]{}
-	m.owners = map[Hash]*shared[ownerRow]{}
-	m.renewShares()
-	m.renewRelative()
-	m.renewKinds()
-	m.renewAccountUse()
-	m.answered = map[RequestID]uint64{}
+	m.decoder.Intern = new(stringCache).intern
+	m.dirty = dirtySet{}
+	m.wakeups = nil
+	m.transitionErr = nil
+	m.requests = map[Hash]*refCounted[requestRow]{}
+	m.owners = map[Hash]*refCounted[ownerRow]{}
+	m.invalidateFairShares()
+	m.invalidateAbsoluteLimits()
+	m.invalidateNodeCache()
+	m.invalidateAccountUsage()
+	m.resultKeys = map[RequestID]uint64{}
 }
 
 // Snapshot returns the most recently published snapshot. It is safe for concurrent use.
-func (m *Machine) Snapshot() *Snapshot { return m.root.Load() }
+func (m *Machine) Snapshot() *Snapshot { return m.published.Load() }
 
 // publish freezes the working state as a new snapshot and starts the next epoch.
 func (m *Machine) publish() {
 	r := m.work
 	r.indices = m.work.indices.freeze()
-	r.held = m.work.held.Copy()
+	r.inUse = m.work.inUse.Copy()
 	r.usage = m.work.usage.Copy()
 	m.epoch++
-	m.root.Store(&r)
+	m.published.Store(&r)
 }
 
 // Apply applies the log entry at the given Raft index, publishes the resulting snapshot, and
@@ -86,7 +86,7 @@ func (m *Machine) publish() {
 func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	commands := make([]Command, len(e.Commands))
 	for i := range e.Commands {
-		c, err := e.Commands[i].open(&m.decoder)
+		c, err := e.Commands[i].decode(&m.decoder)
 		if err != nil {
 			return nil, fmt.Errorf("raft entry %d, command %d: %w", index, i, err)
 		}
@@ -97,8 +97,8 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	for i, c := range commands {
 		results[i] = m.applyDeduplicated(&e.Commands[i], c)
 	}
-	m.putGathered()
-	m.sumChanged()
+	m.flushBatched()
+	m.updateHash()
 	m.publish()
 	return results, nil
 }
@@ -107,64 +107,64 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 func (m *Machine) advance(index uint64, now job.Time) {
 	m.work.index = index
 	m.work.now = max(m.work.now, now)
-	m.forget()
-	m.due()
+	m.expireResults()
+	m.processDueJobs()
 }
 
 // applyDeduplicated executes a command, or returns the stored result if the same request was
 // already applied.
 func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 	if e.Request == (RequestID{}) {
-		return m.do(e, c)
+		return m.execute(e, c)
 	}
-	if n, ok := m.answered[e.Request]; ok {
-		res := m.work.answers.Get(n).result
+	if n, ok := m.resultKeys[e.Request]; ok {
+		res := m.work.results.Get(n).result
 		res.Repeated = true
 		return res
 	}
-	if e.FirstTry != 0 && e.FirstTry < m.work.now-requestMemory {
+	if e.FirstTry != 0 && e.FirstTry < m.work.now-dedupWindow {
 		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may have been done; look, then send it anew"}
 	}
-	res := m.do(e, c)
+	res := m.execute(e, c)
 	// The client retries these outcomes under the same request ID, so they must not be stored.
 	if res.Code != StepWaits && res.Code != Conflict {
-		m.remember(e.Request, res)
+		m.storeResult(e.Request, res)
 	}
 	return res
 }
 
 // execute applies one command, audits it if requested, and reevaluates the jobs that depend on the
 // jobs it started or ended.
-func (m *Machine) do(e *Envelope, c Command) Result {
-	m.by = e.By
-	m.fault = nil
-	if r, ok := c.(*Report); ok && e.Asked == "" && m.gather(r) {
+func (m *Machine) execute(e *Envelope, c Command) Result {
+	m.actor = e.By
+	m.transitionErr = nil
+	if r, ok := c.(*Report); ok && e.Asked == "" && m.tryBatchReport(r) {
 		return Result{Jobs: []job.ID{r.Job}}
 	}
-	m.putGathered()
-	was := m.before(e, c)
+	m.flushBatched()
+	audit := m.beginAudit(e, c)
 	res := c.apply(m)
-	m.putGathered()
-	if was != nil && m.fault == nil {
-		m.recordAudit(was.audit(m, &res))
+	m.flushBatched()
+	if audit != nil && m.transitionErr == nil {
+		m.recordAudit(audit.finish(m, &res))
 	}
-	m.wake()
-	if m.fault != nil {
-		return Result{Code: Invalid, Text: "internal error: " + m.fault.Error()}
+	m.processWakeups()
+	if m.transitionErr != nil {
+		return Result{Code: Invalid, Text: "internal error: " + m.transitionErr.Error()}
 	}
 	return res
 }
 
 // processDueJobs reevaluates the pending jobs whose begin time or dependency delay has expired.
-func (m *Machine) due() {
+func (m *Machine) processDueJobs() {
 	var ids []job.ID
-	for k := range m.work.below(byDue, uint64(m.work.now)+1) {
-		ids = append(ids, k.jobOf())
+	for k := range m.work.keysBelow(byDue, uint64(m.work.now)+1) {
+		ids = append(ids, k.jobID())
 	}
 	for _, id := range ids {
 		r := m.edit(id)
-		m.checkDependencies(r)
-		m.putWaiting(r)
+		m.updateDependencies(r)
+		m.putPending(r)
 	}
-	m.wake()
+	m.processWakeups()
 }

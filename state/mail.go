@@ -7,12 +7,12 @@ import (
 
 // maxQueuedMails bounds the mail queue, so that a hanging mail program cannot exhaust the
 // controllers' memory. Further mails are dropped and counted.
-const mostMails = 10_000
+const maxQueuedMails = 10_000
 
 // mailRow is a queued mail with its hash.
 type mailRow struct {
 	event job.MailEvent
-	sum   Hash
+	hash  Hash
 }
 
 // QueueLimitMail queues mail for jobs that are approaching their time limit. As in Slurm, the
@@ -51,7 +51,7 @@ func (d *MailDone) Code(c *wire.Coder) { wire.Ints(c, 1, &d.Numbers) }
 // queueTransitionMail queues the mails triggered by replacing the record before with r (sbatch(1),
 // --mail-type). before is nil for a new record. Only the first component of a heterogeneous job
 // triggers mail.
-func (t *tables) mailOf(before *job.Job, r *jobRow) {
+func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
 	types := r.Request.Mail.Types
 	if types == 0 || r.Het.Leader != 0 && r.Het.Offset != 0 {
 		return
@@ -60,29 +60,29 @@ func (t *tables) mailOf(before *job.Job, r *jobRow) {
 		before = &job.Job{State: job.Pending} // a new job, or tasks split off an array
 	}
 	if r.Array.JobID != 0 && types&job.MailArrayTasks == 0 {
-		t.mailOfArray(before, r)
+		t.queueArrayMail(before, r)
 		return
 	}
 	cancelledWhilePending := before.State == job.Pending && r.State == job.Cancelled
 	switch {
 	case before.State == job.Pending && r.State == job.Running:
-		t.mailDue(r, job.MailBegin)
+		t.queueJobMail(r, job.MailBegin)
 	case dependencyJustFailed(before, &r.Job) && (r.State == job.Pending || cancelledWhilePending):
-		t.mailDue(r, job.MailInvalidDepend)
+		t.queueJobMail(r, job.MailInvalidDepend)
 	}
-	again := r.Flags&requeueFlags != 0
+	requeued := r.Flags&requeueFlags != 0
 	if !before.State.Ended() && r.State.Ended() {
 		switch {
-		case types&job.MailFail != 0 && r.State.Failure() && !(again && r.State == job.Preempted):
-			t.mailDue(r, job.MailFail)
-		case !again:
-			t.mailDue(r, job.MailEnd)
+		case types&job.MailFail != 0 && r.State.Failure() && !(requeued && r.State == job.Preempted):
+			t.queueJobMail(r, job.MailFail)
+		case !requeued:
+			t.queueJobMail(r, job.MailEnd)
 		}
 	}
-	markedForRequeue := r.State.Ended() && again && before.Flags&requeueFlags == 0
+	markedForRequeue := r.State.Ended() && requeued && before.Flags&requeueFlags == 0
 	requeuedAfterEnd := before.Terminal() && r.State == job.Pending && r.Request.Cron.Spec == ""
 	if markedForRequeue || requeuedAfterEnd {
-		t.mailDue(r, job.MailRequeue)
+		t.queueJobMail(r, job.MailRequeue)
 	}
 }
 
@@ -93,23 +93,23 @@ func dependencyJustFailed(before, after *job.Job) bool {
 
 // queueArrayMail is queueTransitionMail for an array that sends mail as a whole: once when its
 // first task starts, and once when all tasks are terminal.
-func (t *tables) mailOfArray(before *job.Job, r *jobRow) {
+func (t *tables) queueArrayMail(before *job.Job, r *jobRow) {
 	u := t.work.ArrayUse(r.Array.JobID)
 	isFirstTask := u.Active == 1 && u.Good+u.Bad == 0
 	switch {
 	case before.State == job.Pending && r.State == job.Running && isFirstTask:
-		t.mailDue(r, job.MailBegin)
+		t.queueJobMail(r, job.MailBegin)
 	case r.State == job.Pending && dependencyJustFailed(before, &r.Job):
-		t.mailDue(r, job.MailInvalidDepend)
+		t.queueJobMail(r, job.MailInvalidDepend)
 	}
-	if before.Terminal() || !r.Terminal() || !u.over() {
+	if before.Terminal() || !r.Terminal() || !u.isFinished() {
 		return
 	}
-	own := t.work.jobs.Get(uint64(r.Array.JobID))
-	if own == nil {
-		own = r
+	arrayRow := t.work.jobs.Get(uint64(r.Array.JobID))
+	if arrayRow == nil {
+		arrayRow = r
 	}
-	e := event(own, 0)
+	e := newMailEvent(arrayRow, 0)
 	e.Low = ^uint32(0)
 	for j := range t.work.Array(r.Array.JobID) {
 		status := exitStatus(j)
@@ -142,9 +142,9 @@ func exitStatus(j *job.Job) uint32 {
 }
 
 // newMailEvent returns the mail event of the given type for a job row.
-func event(r *jobRow, which uint32) job.MailEvent {
+func newMailEvent(r *jobRow, eventType uint32) job.MailEvent {
 	e := job.MailEvent{
-		Event: which, Job: r.ID, Array: r.Array.JobID, Task: r.Array.Task,
+		Event: eventType, Job: r.ID, Array: r.Array.JobID, Task: r.Array.Task,
 		Name: r.Request.Name, Owner: r.Owner.User, User: r.Request.Mail.User, State: r.State,
 		Summary: r.Array.JobID != 0 && r.Request.Mail.Types&job.MailArrayTasks == 0,
 	}
@@ -155,46 +155,46 @@ func event(r *jobRow, which uint32) job.MailEvent {
 }
 
 // queueJobMail queues a mail about a job if the job requested that type of event.
-func (t *tables) mailDue(r *jobRow, which uint32) {
-	e := event(r, which)
-	at := &r.Times
+func (t *tables) queueJobMail(r *jobRow, eventType uint32) {
+	e := newMailEvent(r, eventType)
+	times := &r.Times
 	switch {
-	case which == job.MailBegin:
+	case eventType == job.MailBegin:
 		e.Timed = true
-		e.Seconds = seconds(at.Start - at.Submit)
-	case which&job.MailLimits != 0:
-		e.Timed, e.Seconds = true, seconds(t.work.now-at.Start-at.Suspended())
-	case which == job.MailInvalidDepend:
-	case at.Start != 0 && at.End != 0:
-		e.Timed, e.Seconds = true, seconds(at.End-at.Start-at.Suspended())
+		e.Seconds = toSeconds(times.Start - times.Submit)
+	case eventType&job.MailLimits != 0:
+		e.Timed, e.Seconds = true, toSeconds(t.work.now-times.Start-times.Suspended())
+	case eventType == job.MailInvalidDepend:
+	case times.Start != 0 && times.End != 0:
+		e.Timed, e.Seconds = true, toSeconds(times.End-times.Start-times.Suspended())
 	}
 	e.Low = r.End.ExitCode*256 + uint32(r.End.Signal)
 	if r.State.ByController() {
 		e.Low = 0
 	}
 	e.High = e.Low
-	t.queueMail(r.Request.Mail.Types, e, which)
+	t.queueMail(r.Request.Mail.Types, e, eventType)
 }
 
 // toSeconds converts a duration in milliseconds to seconds. Negative durations become 0.
-func seconds(t job.Time) uint32 { return uint32(max(t, 0) / 1000) }
+func toSeconds(t job.Time) uint32 { return uint32(max(t, 0) / 1000) }
 
 // queueMail queues e as an event of the given type, if types includes that type and a mail program
 // is configured.
-func (t *tables) queueMail(types uint32, e job.MailEvent, which uint32) {
-	if types&which == 0 || t.work.cluster.Policy.MailProg == "" {
+func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
+	if types&eventType == 0 || t.work.cluster.Policy.MailProg == "" {
 		return
 	}
-	if t.work.mails.Len() >= mostMails {
+	if t.work.mails.Len() >= maxQueuedMails {
 		t.work.counters.MailLost++
 		return
 	}
-	e.Event = which
+	e.Event = eventType
 	t.work.counters.Mail++
 	n := t.work.counters.Mail
 	row := &mailRow{event: e}
-	row.sum = t.sum.of(tableMails, n, &row.event)
-	t.work.hash.add(row.sum)
+	row.hash = t.hasher.hashRecord(tableMails, n, &row.event)
+	t.work.hash.add(row.hash)
 	t.work.mails.Set(t.epoch, n, row)
 }
 
@@ -209,7 +209,7 @@ func (c *MailDue) apply(m *Machine) Result {
 		}
 		for bit := job.MailTimeLimit; bit <= job.MailTimeLimit50; bit <<= 1 {
 			if l.Events&bit != 0 {
-				m.mailDue(r, bit)
+				m.queueJobMail(r, bit)
 			}
 		}
 		req := *r.Request
@@ -224,7 +224,7 @@ func (c *MailDue) apply(m *Machine) Result {
 func (c *MailDone) apply(m *Machine) Result {
 	for _, n := range c.Numbers {
 		if row := m.work.mails.Get(n); row != nil {
-			m.work.hash.sub(row.sum)
+			m.work.hash.sub(row.hash)
 			m.work.mails.Set(m.epoch, n, nil)
 		}
 	}

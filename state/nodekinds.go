@@ -13,7 +13,7 @@ import (
 // nodeCache holds data derived only from the nodes and partitions, so that a submission does not
 // have to scan thousands of nodes. Each part is computed on first use. Snapshots share the cache
 // until a relevant attribute of a node or partition changes.
-type nodeKinds struct {
+type nodeCache struct {
 	mu       sync.Mutex
 	kinds    map[*partition.Partition][]placement.Kind
 	features map[string]bool
@@ -21,27 +21,27 @@ type nodeKinds struct {
 }
 
 // invalidateNodeCache replaces the node cache with an empty one.
-func (t *tables) renewKinds() {
-	t.work.known = &nodeKinds{kinds: map[*partition.Partition][]placement.Kind{}}
+func (t *tables) invalidateNodeCache() {
+	t.work.nodeCache = &nodeCache{kinds: map[*partition.Partition][]placement.Kind{}}
 }
 
 // NodeKinds groups the nodes of a partition by kind. p must belong to this snapshot.
-func (r *Snapshot) Kinds(p *partition.Partition) []placement.Kind {
-	c := r.known
+func (s *Snapshot) Kinds(p *partition.Partition) []placement.Kind {
+	c := s.nodeCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	kinds, known := c.kinds[p]
-	if !known {
-		kinds = placement.KindsOf(r.nodesOf(p.Nodes))
+	kinds, found := c.kinds[p]
+	if !found {
+		kinds = placement.KindsOf(s.nodesByID(p.Nodes))
 		c.kinds[p] = kinds
 	}
 	return kinds
 }
 
-func (r *Snapshot) nodesOf(ids []job.NodeID) iter.Seq[*partition.Node] {
+func (s *Snapshot) nodesByID(ids []job.NodeID) iter.Seq[*partition.Node] {
 	return func(yield func(*partition.Node) bool) {
 		for _, id := range ids {
-			if n := r.Node(id); n != nil && !yield(n) {
+			if n := s.Node(id); n != nil && !yield(n) {
 				return
 			}
 		}
@@ -49,14 +49,14 @@ func (r *Snapshot) nodesOf(ids []job.NodeID) iter.Seq[*partition.Node] {
 }
 
 // HasFeature reports whether any node has the named feature available.
-func (r *Snapshot) HasFeature(name string) bool { return r.counted().features[name] }
+func (s *Snapshot) HasFeature(name string) bool { return s.loadNodeCache().features[name] }
 
 // HasGres reports whether any node has a GRES with the given name.
-func (r *Snapshot) HasDevices(name string) bool { return r.counted().devices[name] }
+func (s *Snapshot) HasDevices(name string) bool { return s.loadNodeCache().devices[name] }
 
 // loadNodeCache returns the node cache with its feature and GRES names filled in.
-func (r *Snapshot) counted() *nodeKinds {
-	c := r.known
+func (s *Snapshot) loadNodeCache() *nodeCache {
+	c := s.nodeCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.features != nil {
@@ -64,7 +64,7 @@ func (r *Snapshot) counted() *nodeKinds {
 	}
 	c.features = map[string]bool{}
 	c.devices = map[string]bool{}
-	for n := range r.Nodes() {
+	for n := range s.Nodes() {
 		for _, f := range n.Features {
 			c.features[f] = true
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // notRespondingReason is the reason that Slurm gives an unresponsive node.
-const lostReason = "Not responding"
+const notRespondingReason = "Not responding"
 
 // putNode stores a node record and updates the hash, the caches and the accounting events.
 func (t *tables) putNode(n partition.Node) {
@@ -17,22 +17,22 @@ func (t *tables) putNode(n partition.Node) {
 	n.Since = t.work.now
 	old := t.work.nodes.Get(id)
 	if old == nil || !sameSize(&old.Node, &n) {
-		t.renewRelative()
+		t.invalidateAbsoluteLimits()
 	}
 	if old == nil || !sameKind(&old.Node, &n) {
-		t.renewKinds()
+		t.invalidateNodeCache()
 	}
 	if old != nil {
-		t.work.hash.sub(old.sum)
+		t.work.hash.sub(old.hash)
 		t.work.cpus -= uint64(old.Size().CPUs)
-		t.nodeChanged(&old.Node, &n)
+		t.trackNodeCondition(&old.Node, &n)
 	}
 	row := &nodeRow{Node: n}
-	row.sum = t.sum.of(tableNodes, id, &row.Node)
-	t.work.hash.add(row.sum)
+	row.hash = t.hasher.hashRecord(tableNodes, id, &row.Node)
+	t.work.hash.add(row.hash)
 	t.work.cpus += uint64(row.Size().CPUs)
 	t.work.nodes.Set(t.epoch, id, row)
-	t.followed.node(n.ID)
+	t.changes.addNode(n.ID)
 }
 
 // apply registers the node and releases the attempts that it no longer has. If the node has
@@ -45,7 +45,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	}
 	n := *old
 	booted := n.BootID != "" && n.BootID != c.BootID
-	other := booted || n.BootID != "" && n.Journal != c.Journal
+	lostState := booted || n.BootID != "" && n.Journal != c.Journal
 	n.BootID = c.BootID
 	n.Journal = c.Journal
 	n.BootTime = c.BootTime
@@ -60,25 +60,25 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.Gres = n.Gres.With(&c.Gres.Gres)
 	n.LastSeen = m.work.now
 	if booted {
-		m.rebooted(&n)
+		m.completeReboot(&n)
 	}
-	m.backInService(&n)
+	m.markResponding(&n)
 	wasInvalid := n.Admin&partition.NodeInvalidReg != 0
 	switch {
 	case c.Problem != "":
 		n.Admin |= partition.NodeInvalidReg
-		m.nodeReason(&n, c.Problem, "")
+		m.setNodeReason(&n, c.Problem, "")
 	case wasInvalid:
 		n.Admin &^= partition.NodeInvalidReg
-		m.nodeReason(&n, "", "")
+		m.setNodeReason(&n, "", "")
 	}
 	m.putNode(n)
-	m.endUnlisted(&n, c.Running, other)
+	m.releaseUnlisted(&n, c.Running, lostState)
 	return Result{}
 }
 
 // markResponding returns a responding node to service, unless an administrator took it down.
-func (m *Machine) backInService(n *partition.Node) {
+func (m *Machine) markResponding(n *partition.Node) {
 	n.Admin &^= partition.NodeNotResponding
 	switch {
 	case n.State == partition.NodeUnknown:
@@ -86,11 +86,11 @@ func (m *Machine) backInService(n *partition.Node) {
 	case n.State == partition.NodeDown && n.Admin&partition.NodeLost != 0:
 		n.State = partition.NodeUp
 		n.Admin &^= partition.NodeLost
-		m.nodeReason(n, "", "")
+		m.setNodeReason(n, "", "")
 	}
 }
 
-func (m *Machine) nodeReason(n *partition.Node, reason, by string) {
+func (m *Machine) setNodeReason(n *partition.Node, reason, by string) {
 	n.Reason = reason
 	n.ReasonBy = by
 	n.ReasonAt = m.work.now
@@ -102,18 +102,18 @@ func (m *Machine) nodeReason(n *partition.Node, reason, by string) {
 
 // releaseUnlisted removes node n from the attempts that it did not list when registering. Running
 // attempts are affected only if lostState is set.
-func (m *Machine) endUnlisted(n *partition.Node, listed []AttemptID, otherBoot bool) {
+func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostState bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		r := m.edit(id)
 		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt}) {
 			continue
 		}
 		if r.Alloc.Booting && r.State.Active() && r.Cancel == nil {
-			m.configured(r)
+			m.finishConfiguring(r)
 			m.put(r)
 			continue
 		}
-		if otherBoot || r.State.Ended() {
+		if lostState || r.State.Ended() {
 			m.loseShare(r, n, true)
 		}
 	}
@@ -130,28 +130,28 @@ func (m *Machine) jobsOn(id job.NodeID) []job.ID {
 // loseShare removes a failed node from a job, which ends the job unless it can continue without
 // that node. cleanedUp means that nothing of the job can still be running there, so the share is
 // released at once. That is always the case while the job's nodes are booting.
-func (m *Machine) loseShare(r *jobRow, n *partition.Node, gone bool) {
+func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
 	at := r.Alloc.OnNode(n.ID)
-	gone = gone || r.Alloc.Booting
-	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
+	cleanedUp = cleanedUp || r.Alloc.Booting
+	isBatchNode := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
 	if r.State.Active() {
 		isLeaving := r.Alloc.Nodes[at].Leaving
-		survives := r.Request.NoKill && !batch && r.Cancel == nil
+		survives := r.Request.NoKill && !isBatchNode && r.Cancel == nil
 		if isLeaving || survives && r.Alloc.Unreleased() > 1 {
 			if !isLeaving { // the node kills whatever is left of the job there
-				m.leave(r, true, func(id job.NodeID) bool { return id == n.ID })
+				m.removeNodes(r, true, func(id job.NodeID) bool { return id == n.ID })
 			}
 			at = r.Alloc.OnNode(n.ID)
-			if gone && at >= 0 {
+			if cleanedUp && at >= 0 {
 				r.Alloc = releaseShare(r.Alloc, at)
-				m.configured(r)
+				m.finishConfiguring(r)
 			}
 			m.put(r)
 			return
 		}
-		m.failOn(r, n)
+		m.failOnNode(r, n)
 	}
-	if gone {
+	if cleanedUp {
 		r.Alloc = releaseShare(r.Alloc, at)
 	}
 	m.finish(r)
@@ -159,10 +159,10 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, gone bool) {
 
 // failOnNode ends a running attempt as NODE_FAIL because of node n, and marks the job for requeue
 // if it allows that.
-func (m *Machine) failOn(r *jobRow, n *partition.Node) {
+func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
 	r.End.FailedNode = n.Name
-	if r.State == job.NodeFail && r.Flags&requeueFlags == 0 && requeueable(r) {
+	if r.State == job.NodeFail && r.Flags&requeueFlags == 0 && isRequeueable(r) {
 		r.Flags |= job.Requeued
 	}
 }
@@ -175,11 +175,11 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		}
 		n := *old
 		if c.LeaseOver != 0 {
-			m.leaseOver(&n, c.LeaseOver)
+			m.expireLeases(&n, c.LeaseOver)
 			continue
 		}
 		if c.Heard {
-			m.backInService(&n)
+			m.markResponding(&n)
 			m.putNode(n)
 			continue
 		}
@@ -189,13 +189,13 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 			n.State = partition.NodeDown
 			n.Admin |= partition.NodeLost
 			if n.Reason == "" {
-				m.nodeReason(&n, lostReason, "slurm")
+				m.setNodeReason(&n, notRespondingReason, "slurm")
 			}
 		}
 		n.LastSeen = m.work.now
 		m.putNode(n)
 		if c.Down || wasDown {
-			m.loseNode(&n, true)
+			m.evictJobs(&n, true)
 		}
 	}
 	return Result{}
@@ -204,14 +204,14 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 // evictJobs removes node n from all jobs on it. If the node is unresponsive, its shares are
 // released at once, except those of fenced jobs, which stay allocated until the node is known to
 // have ended them. Some changes are batched and become visible only after flushBatched.
-func (m *Machine) loseNode(n *partition.Node, silent bool) {
+func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		j := m.work.Job(id)
 		p := m.work.Partition(j.Alloc.Partition)
 		fenced := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
-		if gone := silent && !fenced; !m.gatherLoss(j, n, gone) {
-			m.putGathered()
-			m.loseShare(m.edit(id), n, gone)
+		if cleanedUp := unresponsive && !fenced; !m.tryBatchLoss(j, n, cleanedUp) {
+			m.flushBatched()
+			m.loseShare(m.edit(id), n, cleanedUp)
 		}
 	}
 }
@@ -219,7 +219,7 @@ func (m *Machine) loseNode(n *partition.Node, silent bool) {
 // expireLeases gives up the attempts on node n whose lease is at most the given number of seconds.
 // The node has frozen them, and they cannot continue until a leader responds to it, which no
 // leader does once this command is committed.
-func (m *Machine) leaseOver(n *partition.Node, seconds uint32) {
+func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
 	for _, id := range m.jobsOn(n.ID) {
 		if lease := m.work.Job(id).Alloc.Lease; lease != 0 && lease <= seconds {
 			m.loseShare(m.edit(id), n, true)
@@ -229,8 +229,8 @@ func (m *Machine) leaseOver(n *partition.Node, seconds uint32) {
 
 // leaseFor returns the lease, in seconds, of an attempt that starts in the named partition, or 0
 // for no lease.
-func (m *Machine) leaseOf(r *jobRow, name string) uint32 {
-	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !requeueable(r) {
+func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
+	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !isRequeueable(r) {
 		return 0
 	}
 	return m.work.cluster.Timers.Lease
@@ -245,25 +245,25 @@ func (c *NodeAdmin) apply(m *Machine) Result {
 	}
 	for _, name := range c.Names {
 		n := *m.work.NodeNamed(name)
-		booting := m.boots(n.ID)
-		if why := m.setNode(&n, c); why != "" {
-			return Result{Code: Invalid, Text: why}
+		booting := m.isRebooting(n.ID)
+		if reason := m.updateNode(&n, c); reason != "" {
+			return Result{Code: Invalid, Text: reason}
 		}
 		m.putNode(n)
-		if booting && !m.boots(n.ID) {
-			m.waitNoLonger(n.ID)
+		if booting && !m.isRebooting(n.ID) {
+			m.stopWaitingForBoot(n.ID)
 		}
 		if c.State == "DOWN" {
-			m.loseNode(&n, n.Admin&partition.NodeNotResponding != 0)
+			m.evictJobs(&n, n.Admin&partition.NodeNotResponding != 0)
 		}
 	}
 	return Result{}
 }
 
 // updateNode applies c to one node record. It returns an error text, or "" on success.
-func (m *Machine) setNode(n *partition.Node, c *NodeAdmin) string {
+func (m *Machine) updateNode(n *partition.Node, c *NodeAdmin) string {
 	if c.Reason != nil {
-		m.nodeReason(n, *c.Reason, m.by.User)
+		m.setNodeReason(n, *c.Reason, m.actor.User)
 	}
 	switch c.State {
 	case "":
@@ -277,15 +277,15 @@ func (m *Machine) setNode(n *partition.Node, c *NodeAdmin) string {
 	case "UNDRAIN":
 		n.Admin &^= partition.NodeDrain | partition.NodeFail
 		if n.State != partition.NodeDown {
-			m.nodeReason(n, "", "") // the reason no longer applies
+			m.setNodeReason(n, "", "") // the reason no longer applies
 		}
 	case "RESUME", "IDLE":
 		m.resumeNode(n)
 	case "FUTURE":
 		n.State = partition.NodeFuture
 	case "CANCEL_REBOOT":
-		if why := m.cancelReboot(n); why != "" {
-			return why
+		if reason := m.cancelReboot(n); reason != "" {
+			return reason
 		}
 	default:
 		return fmt.Sprintf("a node cannot be set to %s; known are DOWN, DRAIN, UNDRAIN, FAIL, RESUME, IDLE, FUTURE and CANCEL_REBOOT", c.State)
@@ -295,12 +295,12 @@ func (m *Machine) setNode(n *partition.Node, c *NodeAdmin) string {
 	}
 	switch {
 	case c.SetFeat && c.SetActive:
-		if !within(c.Active, c.Features) {
+		if !isSubset(c.Active, c.Features) {
 			return "Active features not subset of available features"
 		}
 		n.Features = c.Features
 		n.Active = c.Active
-	case c.SetFeat && !within(n.Active, c.Features), c.SetActive && !within(c.Features, n.Features):
+	case c.SetFeat && !isSubset(n.Active, c.Features), c.SetActive && !isSubset(c.Features, n.Features):
 		return "Active features not subset of available features"
 	case c.SetFeat:
 		n.Features = c.Features
@@ -318,7 +318,7 @@ func (m *Machine) setNode(n *partition.Node, c *NodeAdmin) string {
 }
 
 // isSubset reports whether every element of list is in all.
-func within(list, all []string) bool {
+func isSubset(list, all []string) bool {
 	return !slices.ContainsFunc(list, func(s string) bool { return !slices.Contains(all, s) })
 }
 
@@ -332,5 +332,5 @@ func (m *Machine) resumeNode(n *partition.Node) {
 			n.State = partition.NodeUnknown
 		}
 	}
-	m.nodeReason(n, "", "")
+	m.setNodeReason(n, "", "")
 }

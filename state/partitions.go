@@ -10,14 +10,14 @@ import (
 
 func (m *Machine) configurePartitions(c *partition.Cluster) {
 	for _, p := range m.work.partitions {
-		m.work.hash.sub(p.sum)
+		m.work.hash.sub(p.hash)
 	}
 	list := make([]*partitionRow, 0, len(c.Partitions))
 	for i := range c.Partitions {
 		p := c.Partitions[i]
 		names, _ := expandNodes(c, &p)
 		p.Nodes = m.nodeIDs(names)
-		list = append(list, m.partitionRow(p))
+		list = append(list, m.newPartitionRow(p))
 	}
 	m.setPartitions(list)
 }
@@ -33,10 +33,10 @@ func (m *Machine) nodeIDs(names []string) []job.NodeID {
 }
 
 // newPartitionRow returns a row for p and adds it to the state hash.
-func (m *Machine) partitionRow(p partition.Partition) *partitionRow {
-	row := &partitionRow{Partition: p, members: members(p.Nodes)}
-	row.sum = m.sum.of(tablePartitions, 0, &row.Partition)
-	m.work.hash.add(row.sum)
+func (m *Machine) newPartitionRow(p partition.Partition) *partitionRow {
+	row := &partitionRow{Partition: p, members: nodeSet(p.Nodes)}
+	row.hash = m.hasher.hashRecord(tablePartitions, 0, &row.Partition)
+	m.work.hash.add(row.hash)
 	return row
 }
 
@@ -46,9 +46,9 @@ func (c *Partition) apply(m *Machine) Result {
 		return Result{Code: Invalid, Text: "a partition needs a name"}
 	}
 	if len(p.Nodes) == 0 && p.NodeList != "" {
-		names, why := expandNodes(m.work.cluster, &p)
-		if why != "" {
-			return Result{Code: Invalid, Text: why}
+		names, reason := expandNodes(m.work.cluster, &p)
+		if reason != "" {
+			return Result{Code: Invalid, Text: reason}
 		}
 		p.Nodes = m.nodeIDs(names)
 	}
@@ -59,41 +59,41 @@ func (c *Partition) apply(m *Machine) Result {
 		return Result{Code: Exists, Text: fmt.Sprintf("partition %s exists", p.Name)}
 	case c.Delete && at < 0:
 		return Result{Code: NoSuchPartition, Text: fmt.Sprintf("there is no partition %s", p.Name)}
-	case c.Delete && m.wanted(p.Name):
+	case c.Delete && m.isPartitionInUse(p.Name):
 		return Result{Code: InUse, Text: "Partition is in use"}
 	}
 	if at >= 0 {
-		m.work.hash.sub(list[at].sum)
+		m.work.hash.sub(list[at].hash)
 	}
 	switch {
 	case c.Delete:
 		list = slices.Delete(list, at, at+1)
 	case at < 0:
-		list = append(list, m.partitionRow(p))
+		list = append(list, m.newPartitionRow(p))
 	default:
-		list[at] = m.partitionRow(p)
+		list[at] = m.newPartitionRow(p)
 	}
 	m.setPartitions(list)
 	if p.Default && !c.Delete {
-		m.onlyDefault(p.Name)
+		m.setDefaultPartition(p.Name)
 	}
 	return Result{}
 }
 
 // setDefaultPartition clears the Default flag of every partition except the named one.
-func (m *Machine) onlyDefault(name string) {
+func (m *Machine) setDefaultPartition(name string) {
 	for i, o := range m.work.partitions {
 		if o.Default && o.Name != name {
-			m.work.hash.sub(o.sum)
+			m.work.hash.sub(o.hash)
 			other := o.Partition
 			other.Default = false
-			m.work.partitions[i] = m.partitionRow(other)
+			m.work.partitions[i] = m.newPartitionRow(other)
 		}
 	}
 }
 
 // isPartitionInUse reports whether any unfinished job requests or runs in the named partition.
-func (m *Machine) wanted(name string) bool {
+func (m *Machine) isPartitionInUse(name string) bool {
 	for j := range m.work.Jobs() {
 		if j.Terminal() {
 			continue

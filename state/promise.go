@@ -76,7 +76,7 @@ type Delayed struct {
 // promiseRow is a promise with its hash.
 type promiseRow struct {
 	Planned
-	sum Hash
+	hash Hash
 }
 
 func (p *promiseRow) compare(id job.ID) int { return cmp.Compare(p.Job, id) }
@@ -136,7 +136,7 @@ func (d *Delayed) Code(c *wire.Coder) {
 func (c *Promise) apply(m *Machine) Result {
 	res := Result{}
 	for _, id := range c.Drop {
-		m.unpromise(id)
+		m.deletePromise(id)
 	}
 	for _, d := range c.Delayed {
 		r := m.edit(d.Job)
@@ -162,79 +162,79 @@ func (c *Promise) apply(m *Machine) Result {
 
 // setPromise adds or replaces a promise. It returns false if the list is full.
 func (t *tables) setPromise(p *Planned) bool {
-	at, known := slices.BinarySearchFunc(t.work.promises, p.Job, (*promiseRow).compare)
-	if !known && len(t.work.promises) >= MaxPromises {
+	at, found := slices.BinarySearchFunc(t.work.promises, p.Job, (*promiseRow).compare)
+	if !found && len(t.work.promises) >= MaxPromises {
 		return false
 	}
 	row := &promiseRow{Planned: *p}
-	t.ownPromises()
-	if known {
-		t.work.hash.sub(t.work.promises[at].sum)
+	t.unsharePromises()
+	if found {
+		t.work.hash.sub(t.work.promises[at].hash)
 		t.work.promises[at] = row
 	} else {
 		t.work.promises = slices.Insert(t.work.promises, at, row)
 	}
-	t.unsummed.promised = true
+	t.dirty.promises = true
 	return true
 }
 
 // hashPromises adds the promises that have no hash yet to the state hash.
-func (t *tables) sumPromises() {
+func (t *tables) hashPromises() {
 	for _, row := range t.work.promises {
-		if row.sum == (Hash{}) {
-			row.sum = t.sum.of(tablePromises, uint64(row.Job), &row.Planned)
-			t.work.hash.add(row.sum)
+		if row.hash == (Hash{}) {
+			row.hash = t.hasher.hashRecord(tablePromises, uint64(row.Job), &row.Planned)
+			t.work.hash.add(row.hash)
 		}
 	}
 }
 
 // deletePromise removes a job's promise, if it has one.
-func (t *tables) unpromise(id job.ID) {
-	at, known := slices.BinarySearchFunc(t.work.promises, id, (*promiseRow).compare)
-	if !known {
+func (t *tables) deletePromise(id job.ID) {
+	at, found := slices.BinarySearchFunc(t.work.promises, id, (*promiseRow).compare)
+	if !found {
 		return
 	}
-	t.work.hash.sub(t.work.promises[at].sum)
-	t.ownPromises()
+	t.work.hash.sub(t.work.promises[at].hash)
+	t.unsharePromises()
 	t.work.promises = slices.Delete(t.work.promises, at, at+1)
 }
 
 // unsharePromises copies the promise list if it dates from an earlier epoch, so that it can be
 // modified without affecting published snapshots.
-func (t *tables) ownPromises() {
-	t.followed.promise()
-	if t.promisesOf != t.epoch {
+func (t *tables) unsharePromises() {
+	t.changes.markPromises()
+	if t.promisesEpoch != t.epoch {
 		t.work.promises = slices.Clone(t.work.promises)
-		t.promisesOf = t.epoch
+		t.promisesEpoch = t.epoch
 	}
 }
 
 // Promises returns the promises of pending jobs, sorted by job ID. The caller must not modify
 // them.
-func (r *Snapshot) Promises() []*Planned {
-	out := make([]*Planned, len(r.promises))
-	for i, p := range r.promises {
+func (s *Snapshot) Promises() []*Planned {
+	out := make([]*Planned, len(s.promises))
+	for i, p := range s.promises {
 		out[i] = &p.Planned
 	}
 	return out
 }
 
 // PromiseCount returns the number of promises.
-func (r *Snapshot) PromiseCount() int { return len(r.promises) }
+func (s *Snapshot) PromiseCount() int { return len(s.promises) }
 
 // PromiseFor returns the promise of a job, or nil if it has none.
-func (r *Snapshot) PromiseOf(id job.ID) *Planned {
-	if at, known := slices.BinarySearchFunc(r.promises, id, (*promiseRow).compare); known {
-		return &r.promises[at].Planned
+func (s *Snapshot) PromiseOf(id job.ID) *Planned {
+	if at, found := slices.BinarySearchFunc(s.promises, id, (*promiseRow).compare); found {
+		return &s.promises[at].Planned
 	}
 	return nil
 }
 
 // SamePromises reports whether two snapshots have the same promises. It takes constant time if the
 // list was not touched between them.
-func (r *Snapshot) SamePromises(o *Snapshot) bool {
-	if len(r.promises) != len(o.promises) {
+func (s *Snapshot) SamePromises(o *Snapshot) bool {
+	if len(s.promises) != len(o.promises) {
 		return false
 	}
-	return len(r.promises) == 0 || &r.promises[0] == &o.promises[0] || slices.Equal(r.promises, o.promises)
+	return len(s.promises) == 0 || &s.promises[0] == &o.promises[0] || slices.Equal(s.promises, o.promises)
 }

@@ -2,18 +2,18 @@ package state
 
 // maxPurgeBatch is the maximum number of records that one Purge removes, so that purging a huge
 // array does not stall other commands. The next Purge continues with the rest.
-const purgeBound = 2000
+const maxPurgeBatch = 2000
 
 func (c *Purge) apply(m *Machine) Result {
 	res := Result{}
-	left := purgeBound
+	left := maxPurgeBatch
 	for _, id := range c.Jobs {
 		r := m.work.jobs.Get(uint64(id))
 		if r == nil {
 			continue
 		}
-		if why := m.keep(r); why != "" {
-			res.Skipped = append(res.Skipped, Skip{Job: id, Code: InUse, Text: why})
+		if reason := m.checkPurge(r); reason != "" {
+			res.Skipped = append(res.Skipped, Skip{Job: id, Code: InUse, Text: reason})
 			continue
 		}
 		if r.Array.JobID == 0 {
@@ -25,9 +25,9 @@ func (c *Purge) apply(m *Machine) Result {
 			}
 			continue
 		}
-		for _, one := range m.purgeList(r, left) {
-			m.remove(one)
-			res.Jobs = append(res.Jobs, one.ID)
+		for _, task := range m.purgeableTasks(r, left) {
+			m.remove(task)
+			res.Jobs = append(res.Jobs, task.ID)
 			left--
 		}
 		if left == 0 {
@@ -38,7 +38,7 @@ func (c *Purge) apply(m *Machine) Result {
 }
 
 // checkPurge returns why a job must stay in memory, or "" if it can be purged.
-func (m *Machine) keep(r *jobRow) string {
+func (m *Machine) checkPurge(r *jobRow) string {
 	first, _ := m.work.OutboxRange()
 	use := m.work.ArrayUse(r.Array.JobID)
 	switch {
@@ -46,7 +46,7 @@ func (m *Machine) keep(r *jobRow) string {
 		return "the job has not ended"
 	case r.Array.JobID != 0 && use.Waiting+use.Active > 0:
 		return "other tasks of the array have not ended"
-	case r.out >= first:
+	case r.lastOutbox >= first:
 		return "its record is not in the ledger of all voters yet"
 	}
 	return ""
@@ -54,23 +54,23 @@ func (m *Machine) keep(r *jobRow) string {
 
 // purgeableTasks returns up to limit records of the array that r belongs to, with the record that
 // carries the array's own ID last. It returns nil if any task's record is still in the outbox.
-func (m *Machine) purgeList(r *jobRow, most int) []*jobRow {
+func (m *Machine) purgeableTasks(r *jobRow, limit int) []*jobRow {
 	first, _ := m.work.OutboxRange()
 	var list []*jobRow
-	var own *jobRow
+	var arrayRow *jobRow
 	for j := range m.work.Array(r.Array.JobID) {
-		one := m.work.jobs.Get(uint64(j.ID))
+		task := m.work.jobs.Get(uint64(j.ID))
 		switch {
-		case one.out >= first:
+		case task.lastOutbox >= first:
 			return nil
 		case j.ID == j.Array.JobID:
-			own = one
-		case len(list) < most:
-			list = append(list, one)
+			arrayRow = task
+		case len(list) < limit:
+			list = append(list, task)
 		}
 	}
-	if own != nil && len(list) < most {
-		list = append(list, own)
+	if arrayRow != nil && len(list) < limit {
+		list = append(list, arrayRow)
 	}
 	return list
 }

@@ -15,10 +15,10 @@ func (c *Reboot) apply(m *Machine) Result {
 	}
 	for _, name := range c.Names {
 		if n := *m.work.NodeNamed(name); Reboots(&n, c.Force) {
-			m.askReboot(&n, c)
+			m.requestReboot(&n, c)
 		}
 	}
-	m.putGathered()
+	m.flushBatched()
 	for _, id := range c.Issue {
 		if n := m.work.Node(id); n != nil && n.Admin&partition.NodeRebootRequested != 0 && len(m.jobsOn(id)) == 0 {
 			m.issueReboot(*n)
@@ -26,7 +26,7 @@ func (c *Reboot) apply(m *Machine) Result {
 	}
 	for _, id := range c.Late {
 		if n := m.work.Node(id); n != nil && n.Admin&partition.NodeRebootIssued != 0 {
-			m.rebootLate(*n)
+			m.failReboot(*n)
 		}
 	}
 	return Result{}
@@ -39,25 +39,25 @@ func Reboots(n *partition.Node, force bool) bool {
 }
 
 // requestReboot marks a node to be rebooted once it is idle. With Force, its jobs are ended.
-func (m *Machine) askReboot(n *partition.Node, c *Reboot) {
+func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
 	n.Admin = n.Admin&^partition.NodeRebootIssued | partition.NodeRebootRequested
 	n.Reboot = partition.Reboot{Resume: c.Resume, Down: c.Down, Drained: n.Reboot.Drained}
 	if c.Reason != "" {
-		m.nodeReason(n, c.Reason, m.by.User)
+		m.setNodeReason(n, c.Reason, m.actor.User)
 	}
 	if c.ASAP || c.Force {
 		n.Reboot.Drained = n.Reboot.Drained || n.Admin&partition.NodeDrain == 0
 		n.Admin |= partition.NodeDrain
 		if n.Reason == "" {
-			m.nodeReason(n, "Reboot ASAP", m.by.User)
+			m.setNodeReason(n, "Reboot ASAP", m.actor.User)
 		}
 	}
 	if n.Reason == "" {
-		m.nodeReason(n, "reboot requested", m.by.User)
+		m.setNodeReason(n, "reboot requested", m.actor.User)
 	}
 	m.putNode(*n)
 	if c.Force {
-		m.loseNode(n, n.Admin&partition.NodeNotResponding != 0)
+		m.evictJobs(n, n.Admin&partition.NodeNotResponding != 0)
 	}
 }
 
@@ -67,42 +67,42 @@ func (m *Machine) issueReboot(n partition.Node) {
 	n.Admin = n.Admin&^(partition.NodeRebootRequested|partition.NodeLost) | partition.NodeRebootIssued
 	n.State = partition.NodeDown
 	n.Reboot.Issued = m.work.now
-	m.addReason(&n, "reboot issued")
+	m.appendNodeReason(&n, "reboot issued")
 	m.putNode(n)
 }
 
 // failReboot sets a node DOWN that did not come back from a reboot in time, and evicts its jobs.
-func (m *Machine) rebootLate(n partition.Node) {
+func (m *Machine) failReboot(n partition.Node) {
 	n.Admin &^= partition.NodeRebootIssued
 	n.State = partition.NodeDown
 	n.Reboot = partition.Reboot{}
-	m.addReason(&n, "reboot timed out")
+	m.appendNodeReason(&n, "reboot timed out")
 	m.putNode(n)
-	m.loseNode(&n, true)
+	m.evictJobs(&n, true)
 }
 
 // completeReboot finishes a requested or issued reboot when the node registers with a new boot ID.
-func (m *Machine) rebooted(n *partition.Node) {
+func (m *Machine) completeReboot(n *partition.Node) {
 	const reboot = partition.NodeRebootRequested | partition.NodeRebootIssued
 	if n.Admin&reboot == 0 {
 		return
 	}
-	was := n.Reboot
+	request := n.Reboot
 	n.Admin &^= reboot
 	n.Reboot = partition.Reboot{}
-	if was.Drained || was.Resume || was.Down {
+	if request.Drained || request.Resume || request.Down {
 		n.Admin &^= partition.NodeDrain
 	}
 	switch {
-	case was.Down:
+	case request.Down:
 		n.State = partition.NodeDown
-		m.addReason(n, "reboot complete")
+		m.appendNodeReason(n, "reboot complete")
 		return
 	case n.State == partition.NodeDown:
 		n.State = partition.NodeUp
 	}
 	if n.Admin&(partition.NodeDrain|partition.NodeFail) == 0 {
-		m.nodeReason(n, "", "")
+		m.setNodeReason(n, "", "")
 	}
 }
 
@@ -118,26 +118,26 @@ func (m *Machine) cancelReboot(n *partition.Node) string {
 	n.Admin &^= partition.NodeRebootRequested
 	if n.Reboot.Drained {
 		n.Admin &^= partition.NodeDrain
-		m.nodeReason(n, "", "")
+		m.setNodeReason(n, "", "")
 	}
 	n.Reboot = partition.Reboot{}
 	return ""
 }
 
 // appendNodeReason appends text to a node's reason, as Slurm does.
-func (m *Machine) addReason(n *partition.Node, text string) {
+func (m *Machine) appendNodeReason(n *partition.Node, text string) {
 	switch {
 	case strings.HasSuffix(n.Reason, text):
 		return
 	case n.Reason != "":
 		text = n.Reason + " : " + text
 	}
-	m.nodeReason(n, text, "slurm")
+	m.setNodeReason(n, text, "slurm")
 }
 
 // rebootForJob issues a reboot of the nodes of a starting job (sbatch(1), --reboot). The nodes
 // stay allocated to the job, which runs once all are back.
-func (m *Machine) bootFor(r *jobRow) {
+func (m *Machine) rebootForJob(r *jobRow) {
 	for i := range r.Alloc.Nodes {
 		n := *m.work.Node(r.Alloc.Nodes[i].Node)
 		n.Admin = n.Admin&^partition.NodeRebootRequested | partition.NodeRebootIssued

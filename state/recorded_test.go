@@ -21,7 +21,7 @@ const recordings = "../test/recorded/version-*.log"
 // currentRecording is the file that MUSTER_GENERATE=1 writes. It may be regenerated only until its
 // cluster version is released. After that, any change to Apply needs a new cluster version with
 // its own recording.
-const thisVersion = "../test/recorded/version-1.log"
+const currentRecording = "../test/recorded/version-1.log"
 
 // stream is a sequence of log entries and the state hash after the last one.
 type stream struct {
@@ -31,19 +31,19 @@ type stream struct {
 
 // generateStreams returns the logs to record: one written by hand and several random ones from
 // fixed seeds.
-func streams(t *testing.T) []stream {
-	w := richWorld(t)
-	out := []stream{{w.log, w.m.Snapshot().Hash()}}
+func generateStreams(t *testing.T) []stream {
+	h := newPopulatedHarness(t)
+	out := []stream{{h.log, h.m.Snapshot().Hash()}}
 	random := rapid.Custom(func(rt *rapid.T) stream {
-		p := &player{T: rt, w: newWorld(rt), ends: map[[2]uint64]int{}, seen: 1}
+		g := &generator{T: rt, h: newHarness(rt), ends: map[[2]uint64]int{}, seen: 1}
 		for i := range 120 {
-			env := NewEnvelope(p.command(), p.w.by, RequestID{})
+			env := NewEnvelope(g.command(), g.h.actor, RequestID{})
 			if i%4 == 0 {
 				env.Request = RequestID{byte(1 + i%9)}
 			}
-			p.w.apply(env)
+			g.h.apply(env)
 		}
-		return stream{p.w.log, p.w.m.Snapshot().Hash()}
+		return stream{g.h.log, g.h.m.Snapshot().Hash()}
 	})
 	for seed := range 12 {
 		out = append(out, random.Example(seed))
@@ -95,7 +95,7 @@ func readStreams(path string) ([]stream, error) {
 }
 
 // replayStream returns a new machine with all entries of s applied.
-func replayed(t *testing.T, s stream) *Machine {
+func replayStream(t *testing.T, s stream) *Machine {
 	t.Helper()
 	m := New()
 	for i, b := range s.entries {
@@ -110,7 +110,7 @@ func replayed(t *testing.T, s stream) *Machine {
 	return m
 }
 
-func recorded(t *testing.T) map[string][]stream {
+func loadRecordings(t *testing.T) map[string][]stream {
 	t.Helper()
 	paths, err := filepath.Glob(recordings)
 	if err != nil || len(paths) == 0 {
@@ -127,17 +127,17 @@ func recorded(t *testing.T) map[string][]stream {
 
 func TestRecordedLogsGiveTheirHash(t *testing.T) {
 	if os.Getenv("MUSTER_GENERATE") != "" {
-		if err := writeStreams(thisVersion, streams(t)); err != nil {
+		if err := writeStreams(currentRecording, generateStreams(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for path, list := range recorded(t) {
+	for path, list := range loadRecordings(t) {
 		for i, s := range list {
-			m := replayed(t, s)
+			m := replayStream(t, s)
 			if got := m.Snapshot().Hash(); got != s.hash {
 				t.Errorf("%s, stream %d: hash = %x, want the recorded %x. The behavior of Apply has changed; gate the change on the cluster version or, if that version is unreleased, run make generate", path, i, got, s.hash)
 			}
-			if again := restored(t, snapshot(t, m.Snapshot())); again.Snapshot().Hash() != s.hash {
+			if again := mustRestore(t, encodeSnapshot(t, m.Snapshot())); again.Snapshot().Hash() != s.hash {
 				t.Errorf("%s, stream %d: hash changed after restore", path, i)
 			}
 		}
@@ -148,11 +148,11 @@ const replayVariable = "MUSTER_REPLAY"
 
 // The recorded logs yield the same hashes and snapshot files regardless of GOMAXPROCS, time zone,
 // time zone database, locale and garbage collector settings.
-func TestSurroundingsChangeNoState(t *testing.T) {
+func TestDeterminism_Environment(t *testing.T) {
 	if os.Getenv(replayVariable) != "" {
-		for _, s := range recorded(t)[thisVersion] {
-			r := restored(t, snapshot(t, replayed(t, s).Snapshot())).Snapshot()
-			fmt.Printf("hash %x snapshot %x\n", r.Hash(), (&summer{}).bytes(0, 0, snapshot(t, r)))
+		for _, s := range loadRecordings(t)[currentRecording] {
+			r := mustRestore(t, encodeSnapshot(t, replayStream(t, s).Snapshot())).Snapshot()
+			fmt.Printf("hash %x snapshot %x\n", r.Hash(), (&hasher{}).hashEncoded(0, 0, encodeSnapshot(t, r)))
 		}
 		return
 	}
@@ -163,7 +163,7 @@ func TestSurroundingsChangeNoState(t *testing.T) {
 		{"GOMAXPROCS=2", "TZ=America/New_York", "LANG=de_DE", "ZONEINFO=/dev/null", "GOGC=off"},
 		{"GOMAXPROCS=3", "TZ=:/nowhere", "LC_ALL=zz", "GODEBUG=randautoseed=0"},
 	} {
-		got := hashesOf(t, os.Args[0], env...)
+		got := replayInSubprocess(t, os.Args[0], env...)
 		if want == "" {
 			want = got
 		}
@@ -175,9 +175,9 @@ func TestSurroundingsChangeNoState(t *testing.T) {
 
 // replayInSubprocess runs a test binary of this package to replay the recorded logs, and returns
 // the hashes that it prints.
-func hashesOf(t *testing.T, program string, env ...string) string {
+func replayInSubprocess(t *testing.T, program string, env ...string) string {
 	t.Helper()
-	cmd := exec.Command(program, "-test.run=^TestSurroundingsChangeNoState$")
+	cmd := exec.Command(program, "-test.run=^TestDeterminism_Environment$")
 	cmd.Env = append(append(os.Environ(), replayVariable+"=1"), env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {

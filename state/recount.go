@@ -9,22 +9,22 @@ import (
 
 // updateAllocated updates the allocated node resources and licenses when record old is replaced by
 // updated. Either may be nil.
-func (t *tables) recount(old, now *job.Job) {
+func (t *tables) updateAllocated(old, updated *job.Job) {
 	var before, after *job.Allocation
 	if old != nil {
 		before = old.Alloc
 	}
-	if now != nil {
-		after = now.Alloc
+	if updated != nil {
+		after = updated.Alloc
 	}
 	if before == after {
 		return
 	}
-	for s := range onlyIn(before, after) {
-		t.release(s, before.Partition)
+	for s := range sharesOnlyIn(before, after) {
+		t.removeShare(s, before.Partition)
 	}
-	for s := range onlyIn(after, before) {
-		t.occupy(s, after.Partition)
+	for s := range sharesOnlyIn(after, before) {
+		t.addShare(s, after.Partition)
 	}
 	held := before.Held()
 	holds := after.Held()
@@ -41,7 +41,7 @@ func (t *tables) recount(old, now *job.Job) {
 
 // sharesOnlyIn yields the unreleased shares of a that b does not hold in the same way. A job never
 // reorders its nodes, so shares are compared by position.
-func onlyIn(a, b *job.Allocation) func(yield func(*job.Share) bool) {
+func sharesOnlyIn(a, b *job.Allocation) func(yield func(*job.Share) bool) {
 	return func(yield func(*job.Share) bool) {
 		if a == nil {
 			return
@@ -68,14 +68,14 @@ func holdsShareAt(a *job.Allocation, i int, s *job.Share) bool {
 }
 
 // addShare adds the share of a job in partition part to the NodeUse of its node.
-func (t *tables) occupy(s *job.Share, part string) {
+func (t *tables) addShare(s *job.Share, part string) {
 	u := t.editUse(s.Node)
 	u.Jobs++
 	u.MemoryMB += s.MemoryMB
-	u.giveCores(s, part)
+	u.addCores(s, part)
 	for i := range s.Devices {
 		d := &s.Devices[i]
-		at, ok := u.device(d.Name, d.Type)
+		at, ok := u.findGres(d.Name, d.Type)
 		if !ok {
 			u.Devices = slices.Insert(u.Devices, at, DeviceUse{Name: d.Name, Type: d.Type})
 		}
@@ -90,14 +90,14 @@ func (t *tables) occupy(s *job.Share, part string) {
 }
 
 // removeShare reverses addShare.
-func (t *tables) release(s *job.Share, part string) {
+func (t *tables) removeShare(s *job.Share, part string) {
 	u := t.editUse(s.Node)
 	u.Jobs--
 	u.MemoryMB -= s.MemoryMB
-	u.takeCores(s, part)
+	u.removeCores(s, part)
 	for i := range s.Devices {
 		d := &s.Devices[i]
-		at, _ := u.device(d.Name, d.Type)
+		at, _ := u.findGres(d.Name, d.Type)
 		use := &u.Devices[at]
 		use.Count -= d.Count
 		if d.Index != nil {
@@ -109,7 +109,7 @@ func (t *tables) release(s *job.Share, part string) {
 		}
 	}
 	if u.Jobs == 0 {
-		t.spareUses = append(t.spareUses, u)
+		t.freeUses = append(t.freeUses, u)
 		u = nil
 	}
 	t.work.uses.Set(t.epoch, uint64(s.Node), u)
@@ -119,14 +119,14 @@ func (t *tables) release(s *job.Share, part string) {
 // created in the current epoch.
 func (t *tables) editUse(id job.NodeID) *NodeUse {
 	old := t.work.uses.Get(uint64(id))
-	if old != nil && old.made == t.epoch {
+	if old != nil && old.epoch == t.epoch {
 		return old
 	}
-	if last := len(t.spareUses) - 1; old == nil && last >= 0 {
-		u := t.spareUses[last]
-		t.spareUses = t.spareUses[:last]
+	if last := len(t.freeUses) - 1; old == nil && last >= 0 {
+		u := t.freeUses[last]
+		t.freeUses = t.freeUses[:last]
 		u.Cores.Clear()
-		*u = NodeUse{Cores: u.Cores, made: t.epoch}
+		*u = NodeUse{Cores: u.Cores, epoch: t.epoch}
 		return u
 	}
 	u := &NodeUse{}
@@ -135,13 +135,13 @@ func (t *tables) editUse(id job.NodeID) *NodeUse {
 		u.Devices = slices.Clone(old.Devices)
 	}
 	u.Cores = u.Cores.Clone()
-	u.made = t.epoch
+	u.epoch = t.epoch
 	return u
 }
 
 // findGres returns the index of a GRES in the sorted list, or the index to insert it at, and
 // whether it was found.
-func (u *NodeUse) device(name, typ string) (int, bool) {
+func (u *NodeUse) findGres(name, typ string) (int, bool) {
 	return slices.BinarySearchFunc(u.Devices, DeviceUse{Name: name, Type: typ}, func(a, b DeviceUse) int {
 		if c := strings.Compare(a.Name, b.Name); c != 0 {
 			return c
@@ -172,8 +172,8 @@ func (t *tables) countLicenses(list []job.License, add bool) {
 
 // updateArrayCounts updates an array's task counts when row old is replaced by updated. Either may
 // be nil.
-func (t *tables) recountArray(old, now *jobRow) {
-	r := now
+func (t *tables) updateArrayCounts(old, updated *jobRow) {
+	r := updated
 	if r == nil {
 		r = old
 	}
@@ -182,39 +182,39 @@ func (t *tables) recountArray(old, now *jobRow) {
 	}
 	u := t.work.ArrayUse(r.Array.JobID)
 	u.ID = r.Array.JobID
-	if u.over() {
-		t.work.indices.delete(byFinish, u.finished())
+	if u.isFinished() {
+		t.work.indices.delete(byFinish, u.finishKey())
 	}
 	if old != nil {
-		*u.class(&old.Job) -= old.tasks
+		*u.counterFor(&old.Job) -= old.tasks
 	}
-	if now != nil {
-		*u.class(&now.Job) += now.tasks
-		if now.Terminal() {
-			u.LastEnd = max(u.LastEnd, now.Times.End)
+	if updated != nil {
+		*u.counterFor(&updated.Job) += updated.tasks
+		if updated.Terminal() {
+			u.LastEnd = max(u.LastEnd, updated.Times.End)
 		}
 	}
-	if u.over() {
-		t.work.indices.set(byFinish, u.finished())
+	if u.isFinished() {
+		t.work.indices.set(byFinish, u.finishKey())
 	}
 	next := &u
-	if u.tasks() == 0 {
+	if u.total() == 0 {
 		next = nil
 	}
 	t.work.arrays.Set(t.epoch, uint64(u.ID), next)
 }
 
 // total returns the number of tasks in memory.
-func (u *ArrayUse) tasks() uint32 { return u.Waiting + u.Active + u.Good + u.Bad }
+func (u *ArrayUse) total() uint32 { return u.Waiting + u.Active + u.Good + u.Bad }
 
 // isFinished reports whether the array has tasks and all of them are terminal.
-func (u *ArrayUse) over() bool { return u.Waiting+u.Active == 0 && u.Good+u.Bad > 0 }
+func (u *ArrayUse) isFinished() bool { return u.Waiting+u.Active == 0 && u.Good+u.Bad > 0 }
 
 // finishKey returns the byFinish key of a finished array.
-func (u *ArrayUse) finished() key { return key{uint64(u.LastEnd), uint64(u.ID)} }
+func (u *ArrayUse) finishKey() indexKey { return indexKey{uint64(u.LastEnd), uint64(u.ID)} }
 
 // counterFor returns the counter that a record of the array contributes to.
-func (u *ArrayUse) class(j *job.Job) *uint32 {
+func (u *ArrayUse) counterFor(j *job.Job) *uint32 {
 	switch {
 	case j.State == job.Pending:
 		return &u.Waiting
@@ -228,14 +228,14 @@ func (u *ArrayUse) class(j *job.Job) *uint32 {
 
 // updateFinishIndex maintains byFinish for jobs outside arrays. updateArrayCounts does so for
 // arrays.
-func (t *tables) refinish(old, now *job.Job) {
+func (t *tables) updateFinishIndex(old, updated *job.Job) {
 	if old != nil {
-		if e, was := finished(old); was {
+		if e, ok := finishKey(old); ok {
 			t.work.indices.delete(byFinish, e)
 		}
 	}
-	if now != nil {
-		if e, is := finished(now); is {
+	if updated != nil {
+		if e, ok := finishKey(updated); ok {
 			t.work.indices.set(byFinish, e)
 		}
 	}

@@ -11,53 +11,53 @@ import (
 // absoluteLimitsCache holds the registry with relative QOS limits (percentages) converted to
 // absolute values. It is computed on first use and shared by snapshots until the registry, a
 // partition or the size of a node changes.
-type relativeBook struct {
+type absoluteLimitsCache struct {
 	once     sync.Once
 	registry *accounting.Registry
 }
 
 // invalidateAbsoluteLimits discards the cached absolute limits.
-func (t *tables) renewRelative() { t.work.relative = &relativeBook{} }
+func (t *tables) invalidateAbsoluteLimits() { t.work.absoluteLimits = &absoluteLimitsCache{} }
 
 // effectiveRegistry returns the registry that limits are enforced from, in which all limits are
 // absolute.
-func (r *Snapshot) limits() *accounting.Registry {
-	if !r.registry.Relative() {
-		return r.registry
+func (s *Snapshot) effectiveRegistry() *accounting.Registry {
+	if !s.registry.Relative() {
+		return s.registry
 	}
-	c := r.relative
-	c.once.Do(func() { c.registry = r.registry.Absolute(r.wholeOf) })
+	c := s.absoluteLimits
+	c.once.Do(func() { c.registry = s.registry.Absolute(s.relativeLimitBase) })
 	return c.registry
 }
 
 // relativeLimitBase returns the TRES that the relative limits of a QOS refer to: those of the
 // partition that uses the QOS, or else of the whole cluster. Billing is taken to equal the CPU
 // count.
-func (r *Snapshot) wholeOf(qos string) accounting.Amounts {
-	nodes := r.order
-	for _, p := range r.partitions {
+func (s *Snapshot) relativeLimitBase(qos string) accounting.Amounts {
+	nodes := s.order
+	for _, p := range s.partitions {
 		if p.QOS == qos {
 			nodes = p.Nodes
 			break
 		}
 	}
-	return r.sizeOf(nodes)
+	return s.totalTRES(nodes)
 }
 
-func (r *Snapshot) sizeOf(nodes []job.NodeID) accounting.Amounts {
-	var whole accounting.Amounts
+func (s *Snapshot) totalTRES(nodes []job.NodeID) accounting.Amounts {
+	var total accounting.Amounts
 	for _, id := range nodes {
-		n := r.Node(id)
+		n := s.Node(id)
 		if n == nil {
 			continue
 		}
 		for _, a := range NodeHas(n) {
-			have, _ := whole.Get(a.Name)
-			whole = whole.With(a.Name, have+a.Count)
+			have, _ := total.Get(a.Name)
+			total = total.With(a.Name, have+a.Count)
 		}
 	}
-	cpus, _ := whole.Get("cpu")
-	return whole.With("billing", cpus)
+	cpus, _ := total.Get("cpu")
+	return total.With("billing", cpus)
 }
 
 func sameSize(a, b *partition.Node) bool {

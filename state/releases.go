@@ -14,26 +14,26 @@ import (
 // one. Stage-in reports, and nodes that one command removes from a job, are batched likewise.
 
 // maxUnbatchedShares is the job size, in nodes, up to which batching saves nothing.
-const fewShares = 3
+const maxUnbatchedShares = 3
 
 // maxBatchedJobs bounds the number of jobs in a batch, which is searched linearly.
-const mostGathered = 64
+const maxBatchedJobs = 64
 
 // batchedAlloc accumulates the batched changes to one job's allocation.
-type releasing struct {
-	job   job.ID
-	alloc *job.Allocation // private copy that no record refers to yet
-	left  int             // number of unreleased shares
+type batchedAlloc struct {
+	job        job.ID
+	alloc      *job.Allocation // private copy that no record refers to yet
+	unreleased int             // number of unreleased shares
 }
 
 // tryBatchReport batches a report that affects only one share of a job. It returns false for any
 // other report, which the caller must apply after flushBatched.
-func (m *Machine) gather(c *Report) bool {
+func (m *Machine) tryBatchReport(c *Report) bool {
 	j := m.work.Job(c.Job)
 	if j == nil || j.Attempt != c.Attempt {
 		return false
 	}
-	if j.Alloc == nil || len(j.Alloc.Nodes) <= fewShares {
+	if j.Alloc == nil || len(j.Alloc.Nodes) <= maxUnbatchedShares {
 		return false
 	}
 	n := m.work.NodeNamed(c.Node)
@@ -41,51 +41,51 @@ func (m *Machine) gather(c *Report) bool {
 		return false
 	}
 	if c.Staged {
-		return m.gatherStaged(j, n, c)
+		return m.tryBatchStaged(j, n, c)
 	}
-	return m.gatherRelease(j, n, c)
+	return m.tryBatchRelease(j, n, c)
 }
 
 // isCompleting reports whether a job has ended and is waiting for its nodes to clean up.
-func completing(j *job.Job) bool { return !j.State.Active() && j.Flags&job.Completing != 0 }
+func isCompleting(j *job.Job) bool { return !j.State.Active() && j.Flags&job.Completing != 0 }
 
 // tryBatchRelease batches a report for a completing job, unless it comes from the job's last node
 // or reports the exit of the batch script.
-func (m *Machine) gatherRelease(j *job.Job, n *partition.Node, c *Report) bool {
-	script := c.Ended && (j.Alloc.BatchNode == n.ID || j.Alloc.BatchNode == 0)
+func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *Report) bool {
+	scriptExited := c.Ended && (j.Alloc.BatchNode == n.ID || j.Alloc.BatchNode == 0)
 	roundsEnergy := c.Joules > 0 && m.roundsUsage(j)
-	if !completing(j) || script || roundsEnergy {
+	if !isCompleting(j) || scriptExited || roundsEnergy {
 		return false
 	}
-	r := m.releasingOf(j)
-	s := r.shareOn(n.ID)
+	b := m.batchFor(j)
+	s := b.shareOn(n.ID)
 	isHeld := s != nil && !s.Released && !s.Leaving
-	overflows := r.alloc.Joules+c.Joules < c.Joules
-	if !isHeld || r.left == 1 || overflows {
+	overflows := b.alloc.Joules+c.Joules < c.Joules
+	if !isHeld || b.unreleased == 1 || overflows {
 		return false
 	}
 	if c.Drain != "" {
-		m.drainItself(n, c.Drain)
+		m.drainAfterFailure(n, c.Drain)
 	}
 	if c.Released || c.Failed {
 		s.Released = true
-		r.left--
-		r.alloc.Joules += c.Joules
+		b.unreleased--
+		b.alloc.Joules += c.Joules
 	}
 	return true
 }
 
 // tryBatchStaged batches a stage-in report, provided that other nodes of the job are still
 // staging.
-func (m *Machine) gatherStaged(j *job.Job, n *partition.Node, c *Report) bool {
+func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *Report) bool {
 	reportsEnd := c.Ended || c.Failed || c.TimedOut || c.Released
 	isRunning := j.State.Active() && !j.Alloc.Booting
 	if !isRunning || reportsEnd || c.Drain != "" {
 		return false
 	}
-	r := m.releasingOf(j)
-	s := r.shareOn(n.ID)
-	if s == nil || s.Released || !anyShare(r.alloc, func(o *job.Share) bool { return o != s && o.Staging }) {
+	b := m.batchFor(j)
+	s := b.shareOn(n.ID)
+	if s == nil || s.Released || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.Staging }) {
 		return false
 	}
 	s.Staging = false
@@ -94,20 +94,20 @@ func (m *Machine) gatherStaged(j *job.Job, n *partition.Node, c *Report) bool {
 
 // tryBatchLoss is the batched form of loseShare for any but the last node of a completing job. If
 // it returns false, the caller must call flushBatched and then loseShare.
-func (m *Machine) gatherLoss(j *job.Job, n *partition.Node, gone bool) bool {
-	if !completing(j) || j.Alloc.Booting || len(j.Alloc.Nodes) <= fewShares {
+func (m *Machine) tryBatchLoss(j *job.Job, n *partition.Node, cleanedUp bool) bool {
+	if !isCompleting(j) || j.Alloc.Booting || len(j.Alloc.Nodes) <= maxUnbatchedShares {
 		return false
 	}
-	r := m.releasingOf(j)
-	s := r.shareOn(n.ID)
+	b := m.batchFor(j)
+	s := b.shareOn(n.ID)
 	switch {
-	case !gone, s.Released: // already released if the command names the node twice
+	case !cleanedUp, s.Released: // already released if the command names the node twice
 		return true
-	case s.Leaving, r.left == 1:
+	case s.Leaving, b.unreleased == 1:
 		return false
 	}
 	s.Released = true
-	r.left--
+	b.unreleased--
 	return true
 }
 
@@ -123,36 +123,36 @@ func (m *Machine) roundsUsage(j *job.Job) bool {
 }
 
 // batchFor returns the batched allocation of a job, creating it if necessary.
-func (m *Machine) releasingOf(j *job.Job) *releasing {
-	for i := range m.gathered {
-		if m.gathered[i].job == j.ID {
-			return &m.gathered[i]
+func (m *Machine) batchFor(j *job.Job) *batchedAlloc {
+	for i := range m.batched {
+		if m.batched[i].job == j.ID {
+			return &m.batched[i]
 		}
 	}
-	if len(m.gathered) == mostGathered {
-		m.putGathered()
+	if len(m.batched) == maxBatchedJobs {
+		m.flushBatched()
 	}
 	next := *j.Alloc
 	next.Nodes = slices.Clone(next.Nodes)
-	m.gathered = append(m.gathered, releasing{job: j.ID, alloc: &next, left: next.Unreleased()})
-	return &m.gathered[len(m.gathered)-1]
+	m.batched = append(m.batched, batchedAlloc{job: j.ID, alloc: &next, unreleased: next.Unreleased()})
+	return &m.batched[len(m.batched)-1]
 }
 
 // shareOn returns the share on the given node, or nil if there is none.
-func (r *releasing) shareOn(id job.NodeID) *job.Share {
-	if at := r.alloc.OnNode(id); at >= 0 {
-		return &r.alloc.Nodes[at]
+func (b *batchedAlloc) shareOn(id job.NodeID) *job.Share {
+	if at := b.alloc.OnNode(id); at >= 0 {
+		return &b.alloc.Nodes[at]
 	}
 	return nil
 }
 
 // flushBatched stores a new record for each job in the batch and empties the batch.
-func (m *Machine) putGathered() {
-	for _, g := range m.gathered {
-		r := m.edit(g.job)
-		r.Alloc = g.alloc
+func (m *Machine) flushBatched() {
+	for _, b := range m.batched {
+		r := m.edit(b.job)
+		r.Alloc = b.alloc
 		m.put(r)
 	}
-	clear(m.gathered)
-	m.gathered = m.gathered[:0]
+	clear(m.batched)
+	m.batched = m.batched[:0]
 }

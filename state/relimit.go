@@ -31,39 +31,39 @@ func (n *NewLimit) Code(c *wire.Coder) {
 // DefaultTimeLimit returns the time limit that the accounting rules give a job that requests none.
 // It returns 0 if no accounting limit on time applies or one of the job's partitions has a default
 // time.
-func (r *Snapshot) DefaultLimit(rules *accounting.Rules, q *job.Request, k accounting.LimitRequest) job.Minutes {
-	least := job.Minutes(0)
-	longest := job.Unlimited
+func (s *Snapshot) DefaultLimit(rules *accounting.Rules, q *job.Request, k accounting.LimitRequest) job.Minutes {
+	shortest := job.Minutes(0)
+	maxTime := job.Unlimited
 	for _, k.Partition = range q.Partitions {
-		p := r.Partition(k.Partition)
+		p := s.Partition(k.Partition)
 		if p == nil || p.DefaultTime != 0 {
 			return 0
 		}
-		if n := rules.DefaultWall(&k); n != 0 && (least == 0 || n < least) {
-			least = n
+		if n := rules.DefaultWall(&k); n != 0 && (shortest == 0 || n < shortest) {
+			shortest = n
 		}
 		if p.MaxTime != 0 {
-			longest = min(longest, p.MaxTime)
+			maxTime = min(maxTime, p.MaxTime)
 		}
 	}
-	return min(least, longest)
+	return min(shortest, maxTime)
 }
 
 // OutdatedTimeLimits returns new limits for the pending jobs whose default time limit differs from
 // the one they would get if submitted now.
-func (r *Snapshot) Limits() []NewLimit {
-	rules := r.Rules()
+func (s *Snapshot) Limits() []NewLimit {
+	rules := s.Rules()
 	if !rules.Limits {
 		return nil
 	}
 	var out []NewLimit
-	for j := range r.Waiting() {
+	for j := range s.Waiting() {
 		t := &j.Request.Timing
 		if hasExplicitLimit(j.Request) {
 			continue
 		}
 		k := accounting.LimitRequest{Account: j.Account, User: j.Owner.User, QOS: j.QOS, Want: accounting.AskedBy(j.Request)}
-		if n := r.DefaultLimit(rules, j.Request, k); n != t.Limit {
+		if n := s.DefaultLimit(rules, j.Request, k); n != t.Limit {
 			out = append(out, NewLimit{Job: j.ID, Limit: n})
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // maxLaunchFailures is the number of consecutive launch failures after which a job is held.
-const maxLaunches = 3
+const maxLaunchFailures = 3
 
 // oomSignal is the signal number in Slurm's exit code for a job that ran out of memory (0:125).
 const oomSignal = 125
@@ -34,23 +34,23 @@ func (c *Report) apply(m *Machine) Result {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds nothing on node %s", c.Job, c.Node)}
 	}
 	if c.Drain != "" {
-		m.drainItself(n, c.Drain)
+		m.drainAfterFailure(n, c.Drain)
 	}
 	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
 	switch {
 	case r.State.Active() && !r.Alloc.Nodes[at].Leaving:
-		m.takeEnd(r, c, batch)
+		m.endFromReport(r, c, batch)
 	case r.Cancel != nil && c.Ended && batch:
-		r.returned(c.Result) // the earlier termination has already decided the state
+		r.setScriptResult(c.Result) // the earlier termination has already decided the state
 	}
 	switch {
 	case c.Released || c.Failed:
 		r.Alloc = releaseShare(r.Alloc, at)
 		r.Alloc.Joules += c.Joules
 	case c.Staged:
-		r.Alloc = staged(r.Alloc, at)
+		r.Alloc = markStaged(r.Alloc, at)
 	}
-	m.configured(r)
+	m.finishConfiguring(r)
 	if r.State.Active() {
 		m.put(r)
 	} else {
@@ -61,30 +61,30 @@ func (c *Report) apply(m *Machine) Result {
 
 // drainAfterFailure drains a node whose prolog or epilog failed (slurm.conf(5), Prolog and
 // Epilog). A node that is already drained keeps its reason.
-func (m *Machine) drainItself(old *partition.Node, why string) {
+func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
 	if old.Admin&partition.NodeDrain != 0 {
 		return
 	}
 	n := *old
 	n.Admin |= partition.NodeDrain
-	m.nodeReason(&n, why, "root")
+	m.setNodeReason(&n, reason, "root")
 	m.putNode(n)
 }
 
 // endFromReport ends an active attempt if the report says that it has ended. batch is set if the
 // report comes from the node that runs the batch script.
-func (m *Machine) takeEnd(r *jobRow, c *Report, batch bool) {
+func (m *Machine) endFromReport(r *jobRow, c *Report, batch bool) {
 	at := c.At
 	if latest := max(m.work.now, c.Latest); at < r.Times.Start || at > latest {
 		at = m.work.now
 	}
 	switch {
 	case c.Failed:
-		m.launchFailed(r, c, at)
+		m.endLaunchFailed(r, c, at)
 	case c.Ended && batch:
-		m.exited(r, c, at)
+		m.endExited(r, c, at)
 	case c.TimedOut && !c.Ended && !c.Released:
-		m.timedOut(r, at)
+		m.endTimedOut(r, at)
 	case c.Released && (batch || r.Alloc.Unreleased() == 1):
 		// Everything is cleaned up but no exit status was seen, so this cannot count as success.
 		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
@@ -93,7 +93,7 @@ func (m *Machine) takeEnd(r *jobRow, c *Report, batch bool) {
 
 // endTimedOut ends an attempt that its node has started to kill for exceeding the time limit. The
 // node reports the script's exit status later.
-func (m *Machine) timedOut(r *jobRow, at job.Time) {
+func (m *Machine) endTimedOut(r *jobRow, at job.Time) {
 	if r.Cancel == nil {
 		r.Cancel = &job.Cancel{At: m.work.now, To: job.Timeout, Reason: job.ReasonTimeLimit}
 		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, at)
@@ -102,7 +102,7 @@ func (m *Machine) timedOut(r *jobRow, at job.Time) {
 
 // endExited ends an attempt with the state implied by the batch script's exit status. A committed
 // termination request takes precedence.
-func (m *Machine) exited(r *jobRow, c *Report, at job.Time) {
+func (m *Machine) endExited(r *jobRow, c *Report, at job.Time) {
 	state, reason := job.Completed, job.ReasonNone
 	res := c.Result
 	switch {
@@ -123,12 +123,12 @@ func (m *Machine) exited(r *jobRow, c *Report, at job.Time) {
 	}
 	r.LaunchFails = 0
 	m.endAttempt(r, state, reason, at)
-	r.returned(res)
+	r.setScriptResult(res)
 }
 
 // setScriptResult stores the exit status and usage of the batch script of an ended attempt,
 // keeping the other fields of its result.
-func (r *jobRow) returned(res job.Result) {
+func (r *jobRow) setScriptResult(res job.Result) {
 	res.By = r.End.By
 	res.ByUser = r.End.ByUser
 	res.FailedNode = r.End.FailedNode
@@ -139,14 +139,14 @@ func (r *jobRow) returned(res job.Result) {
 
 // endLaunchFailed ends an attempt that could not be launched. A requeueable job is requeued, and
 // held after maxLaunchFailures attempts; any other job fails.
-func (m *Machine) launchFailed(r *jobRow, c *Report, at job.Time) {
-	r.LaunchFails = min(r.LaunchFails+1, maxLaunches)
+func (m *Machine) endLaunchFailed(r *jobRow, c *Report, at job.Time) {
+	r.LaunchFails = min(r.LaunchFails+1, maxLaunchFailures)
 	if c.Drain != "" { // the prolog failed, so hold the job at once
-		r.LaunchFails = maxLaunches
+		r.LaunchFails = maxLaunchFailures
 	}
 	r.Detail = c.Detail
 	m.endAttempt(r, job.Failed, job.ReasonJobLaunchFailure, at)
-	if r.Flags&requeueFlags == 0 && r.State == job.Failed && requeueable(r) {
+	if r.Flags&requeueFlags == 0 && r.State == job.Failed && isRequeueable(r) {
 		r.Flags |= job.Requeued | job.LaunchFailed
 	}
 	r.End.FailedNode = c.Node
@@ -158,7 +158,7 @@ func (m *Machine) launchFailed(r *jobRow, c *Report, at job.Time) {
 const requeueFlags = job.Requeued | job.RequeueHold | job.SpecialExit
 
 // isRequeueable reports whether a job may be requeued automatically.
-func requeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Interactive }
+func isRequeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Interactive }
 
 // endAttempt sets the end state of an active row: the one in its termination request if it has
 // one, otherwise the given state. The caller must then call finish.
@@ -181,7 +181,7 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	r.Reason = reason
 	r.Times.End = at
 	closeSteps(r, at)
-	deriveExit(r)
+	deriveExitCode(r)
 }
 
 // releaseShare returns a copy of a with the share at the given index released. A share that the

@@ -14,12 +14,12 @@ func (c *Requeue) apply(m *Machine) Result {
 			res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: WrongState, Text: fmt.Sprintf("job %d is a component of job %d, which is requeued as a whole", t.Job, j.Het.Leader)})
 			continue
 		}
-		m.each(&res, t, func(r *jobRow) *Skip { return m.requeueOne(r, c) })
+		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.requeueJob(r, c) })
 	}
-	return res.summed()
+	return res.summarize()
 }
 
-func (m *Machine) requeueOne(r *jobRow, c *Requeue) *Skip {
+func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 	flags := job.Requeued
 	switch {
 	case c.Special:
@@ -29,36 +29,36 @@ func (m *Machine) requeueOne(r *jobRow, c *Requeue) *Skip {
 	}
 	switch {
 	case r.Request.Interactive:
-		return skip(r, NoBatch, "has no batch script")
+		return newSkip(r, NoBatch, "has no batch script")
 	case !r.Request.Requeue:
-		return skip(r, NotRequeueable, "may not be requeued")
+		return newSkip(r, NotRequeueable, "may not be requeued")
 	case r.State == job.Pending && flags == job.Requeued:
-		return skip(r, WrongState, "is waiting already")
+		return newSkip(r, WrongState, "is waiting already")
 	case r.State == job.Pending:
 		m.holdRequeued(r, c)
 	case r.Array.Waiting != nil:
-		return skip(r, WrongState, "is a part of an array that never ran")
+		return newSkip(r, WrongState, "is a part of an array that never ran")
 	case r.State.Active():
 		if r.Cancel != nil && r.Cancel.Flags&requeueFlags == 0 {
-			return skip(r, WrongState, "is being ended")
+			return newSkip(r, WrongState, "is being ended")
 		}
-		r.Cancel = &job.Cancel{By: m.by.UID, At: m.work.now, To: job.Cancelled, Flags: flags}
-		notBefore(r, c.Begin)
-		m.putWish(r)
+		r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, To: job.Cancelled, Flags: flags}
+		deferBegin(r, c.Begin)
+		m.putCancelled(r)
 	case !r.Terminal():
 		r.Flags = r.Flags&^requeueFlags | flags
-		notBefore(r, c.Begin)
+		deferBegin(r, c.Begin)
 		m.put(r)
 	default:
 		r.Flags |= flags
-		notBefore(r, c.Begin)
-		m.backToQueue(r)
+		deferBegin(r, c.Begin)
+		m.returnToQueue(r)
 	}
 	return nil
 }
 
 // deferBegin raises the job's begin time to begin if that is later.
-func notBefore(r *jobRow, begin job.Time) {
+func deferBegin(r *jobRow, begin job.Time) {
 	if begin > r.Request.Timing.Begin {
 		req := *r.Request
 		req.Timing.Begin = begin
@@ -74,5 +74,5 @@ func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
 	if c.Special {
 		r.Flags |= job.SpecialExit
 	}
-	m.putWaiting(r)
+	m.putPending(r)
 }

@@ -12,28 +12,28 @@ import (
 
 // pruneReservations removes deleted nodes from the named reservations, and deletes a reservation
 // that has no nodes left.
-func (m *Machine) dropReserved(names []string) {
+func (m *Machine) pruneReservations(names []string) {
 	list := slices.Clone(m.work.reservations)
 	for _, name := range names {
 		at := slices.IndexFunc(list, func(v *reservationRow) bool { return v.Name == name })
-		m.work.hash.sub(list[at].sum)
+		m.work.hash.sub(list[at].hash)
 		v := list[at].Reservation
-		m.keepKnown(&v)
+		m.dropDeletedNodes(&v)
 		if len(v.Nodes) == 0 {
 			list = slices.Delete(list, at, at+1)
 			continue
 		}
 		v.Since = m.work.now
-		row := &reservationRow{Reservation: v, members: members(v.Nodes)}
-		row.sum = m.sum.of(tableReservations, 0, &row.Reservation)
-		m.work.hash.add(row.sum)
+		row := &reservationRow{Reservation: v, members: nodeSet(v.Nodes)}
+		row.hash = m.hasher.hashRecord(tableReservations, 0, &row.Reservation)
+		m.work.hash.add(row.hash)
 		list[at] = row
 	}
 	m.work.reservations = list
 }
 
 // dropDeletedNodes removes nodes that no longer exist, along with their cores, from a reservation.
-func (m *Machine) keepKnown(v *partition.Reservation) {
+func (m *Machine) dropDeletedNodes(v *partition.Reservation) {
 	nodes := v.Nodes
 	cores := v.Cores
 	names := []string{}
@@ -68,36 +68,36 @@ func (c *Reservation) apply(m *Machine) Result {
 	}
 	since := m.work.now
 	if found {
-		if old := &list[at].Reservation; !c.Delete && goesOn(old, &c.Value, m.work.now) {
+		if old := &list[at].Reservation; !c.Delete && continuesInterval(old, &c.Value, m.work.now) {
 			since = old.Since
 		} else {
-			m.reservationStretch(old)
+			m.recordReservationEvent(old)
 		}
-		m.work.hash.sub(list[at].sum)
+		m.work.hash.sub(list[at].hash)
 		list = slices.Delete(list, at, at+1)
 	}
 	if !c.Delete {
-		row := &reservationRow{Reservation: c.Value, members: members(c.Value.Nodes)}
+		row := &reservationRow{Reservation: c.Value, members: nodeSet(c.Value.Nodes)}
 		row.Since = since
-		row.sum = m.sum.of(tableReservations, 0, &row.Reservation)
-		m.work.hash.add(row.sum)
+		row.hash = m.hasher.hashRecord(tableReservations, 0, &row.Reservation)
+		m.work.hash.add(row.hash)
 		list = slices.Insert(list, at, row)
 	}
 	m.work.reservations = list
 	switch {
 	case c.Delete && c.Hold:
-		m.orphan(&c.Value)
+		m.detachAndHoldJobs(&c.Value)
 	case c.Delete && c.Value.Has(partition.NoHoldJobsAfter):
-		m.letGo(c.Value.Name)
+		m.detachJobs(c.Value.Name)
 	case !c.Delete && found:
-		m.moveEnds(&c.Value)
+		m.updateReservationEnd(&c.Value)
 	}
 	return Result{}
 }
 
 // capAtReservationEnd lowers the attempt's LimitEnd to the end of its reservation, if that is
 // earlier.
-func (r *jobRow) endWithReservation() {
+func (r *jobRow) capAtReservationEnd() {
 	if r.Alloc == nil || r.Alloc.Until == 0 {
 		return
 	}
@@ -108,7 +108,7 @@ func (r *jobRow) endWithReservation() {
 
 // updateReservationEnd applies a reservation's new end to the jobs running in it. Jobs that
 // started in an occurrence that is already over are not changed.
-func (m *Machine) moveEnds(v *partition.Reservation) {
+func (m *Machine) updateReservationEnd(v *partition.Reservation) {
 	now, until := m.work.now, v.End
 	if !v.Binds() {
 		until = 0
@@ -131,7 +131,7 @@ func (m *Machine) moveEnds(v *partition.Reservation) {
 		alloc := *r.Alloc
 		alloc.Until = until
 		r.Alloc = &alloc
-		r.endWithReservation()
+		r.capAtReservationEnd()
 		m.put(r)
 	}
 }
@@ -139,7 +139,7 @@ func (m *Machine) moveEnds(v *partition.Reservation) {
 // detachAndHoldJobs removes a deleted reservation from the requests of pending jobs. A job that
 // requested no other reservation is held, and may run anywhere once released (scontrol(1),
 // NO_HOLD_JOBS_AFTER).
-func (m *Machine) orphan(v *partition.Reservation) {
+func (m *Machine) detachAndHoldJobs(v *partition.Reservation) {
 	var ids []job.ID
 	for j := range m.work.Waiting() {
 		if names := j.Request.Reservation; names != "" && slices.Contains(strings.Split(names, ","), v.Name) {
@@ -158,13 +158,13 @@ func (m *Machine) orphan(v *partition.Reservation) {
 			r.Reason = job.ReasonReservationDeleted
 			r.Detail = "Reservation " + v.Name + " was deleted"
 		}
-		m.putWaiting(r)
+		m.putPending(r)
 	}
 }
 
 // detachJobs removes a deleted reservation from the pending jobs that requested only that one,
 // without holding them. It serves SetReservation commands that do not set HoldJobs.
-func (m *Machine) letGo(name string) {
+func (m *Machine) detachJobs(name string) {
 	var ids []job.ID
 	for j := range m.work.Waiting() {
 		if j.Request.Reservation == name {
@@ -176,6 +176,6 @@ func (m *Machine) letGo(name string) {
 		req := *r.Request
 		req.Reservation = ""
 		r.Request = &req
-		m.putWaiting(r)
+		m.putPending(r)
 	}
 }

@@ -10,19 +10,19 @@ import (
 // shrinkJob reduces a running job to the nodes in keep (scontrol update NumNodes= or
 // ReqNodeList=). Each other node becomes free once it reports that it has cleaned up, and is
 // charged until now. If split is set, the job's previous size gets its own accounting record.
-func (m *Machine) giveBack(r *jobRow, keep []job.NodeID, split bool) *Skip {
+func (m *Machine) shrinkJob(r *jobRow, keep []job.NodeID, split bool) *Skip {
 	if r.State != job.Running || r.Cancel != nil {
-		return skip(r, WrongState, "does not run, or is being ended")
+		return newSkip(r, WrongState, "does not run, or is being ended")
 	}
-	if !m.leave(r, split, func(id job.NodeID) bool { return !slices.Contains(keep, id) }) {
-		return skip(r, Invalid, "needs the node of its script")
+	if !m.removeNodes(r, split, func(id job.NodeID) bool { return !slices.Contains(keep, id) }) {
+		return newSkip(r, Invalid, "needs the node of its script")
 	}
 	return nil
 }
 
 // removeNodes lets an active job continue without the nodes for which leaves returns true. It
 // returns false if that would remove the batch node or all nodes.
-func (m *Machine) leave(r *jobRow, split bool, leaves func(job.NodeID) bool) bool {
+func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) bool) bool {
 	old := r.Alloc
 	next := *r.Alloc
 	next.Nodes = slices.Clone(old.Nodes)
@@ -48,55 +48,55 @@ func (m *Machine) leave(r *jobRow, split bool, leaves func(job.NodeID) bool) boo
 		accounting.Bill(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
 	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
-		m.countSize(r, &next, split)
+		m.chargeResize(r, &next, split)
 	}
 	if next.Booting { // nothing runs on the nodes yet
 		next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Leaving })
 	}
 	r.Alloc = &next
-	m.configured(r)
+	m.finishConfiguring(r)
 	return true
 }
 
 // chargeResize settles a job's usage before its allocation is replaced by next. If split is set,
 // it also writes an accounting record for the old size.
-func (m *Machine) countSize(r *jobRow, next *job.Allocation, split bool) {
-	t := &charges{all: &m.tables, halfLife: m.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
+func (m *Machine) chargeResize(r *jobRow, next *job.Allocation, split bool) {
+	batch := &usageBatch{tables: &m.tables, halfLife: m.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
 	from := max(r.Times.Start, m.work.counters.UsageAt)
-	t.charge(&r.Job, r.Alloc, from, m.work.now)
-	t.charge(&r.Job, next, m.work.now, from) // subtract what the next periodic charge will add for this interval
-	t.put()
+	batch.charge(&r.Job, r.Alloc, from, m.work.now)
+	batch.charge(&r.Job, next, m.work.now, from) // subtract what the next periodic charge will add for this interval
+	batch.flush()
 	if split {
-		m.recordSize(r)
+		m.recordResize(r)
 	}
 }
 
 // recordResize writes an accounting record of a running job as if it had ended now, because sacct
 // shows one record per size (sacct(1), RESIZING). The steps appear only in the final record.
-func (m *Machine) recordSize(r *jobRow) {
+func (m *Machine) recordResize(r *jobRow) {
 	part := &jobRow{Job: r.Job}
 	part.SLUID = m.nextSLUID()
 	part.Steps = nil
 	part.State = job.Completed
 	part.Flags = job.Resizing
 	part.Times.End = m.work.now
-	part.owner, part.request = m.ownerRow(part.Owner), m.requestRow(part.Request)
+	part.owner, part.request = m.ownerRowFor(part.Owner), m.requestRowFor(part.Request)
 	part.Owner = &part.owner.Owner
 	part.Request = &part.request.Request
-	m.record(part)
+	m.recordAttempt(part)
 	r.Times.Resized = m.work.now
 }
 
 // checkLicenseUpdate returns why a job's licenses cannot be replaced by list, or nil if they can.
-func (m *Machine) mayRelicense(r *jobRow, list []job.License) *Skip {
+func (m *Machine) checkLicenseUpdate(r *jobRow, list []job.License) *Skip {
 	if r.State != job.Running || r.Cancel != nil {
-		return skip(r, WrongState, "does not run, or is being ended")
+		return newSkip(r, WrongState, "does not run, or is being ended")
 	}
 	var more []job.License
 	for i, l := range list {
 		named := func(x job.License) bool { return x.Name == l.Name }
 		if l.Count == 0 || slices.ContainsFunc(list[:i], named) {
-			return skip(r, Invalid, "names licence %s twice, or without a count", l.Name)
+			return newSkip(r, Invalid, "names licence %s twice, or without a count", l.Name)
 		}
 		if at := slices.IndexFunc(r.Alloc.Licenses, named); at >= 0 {
 			l.Count -= min(l.Count, r.Alloc.Licenses[at].Count)
@@ -105,21 +105,21 @@ func (m *Machine) mayRelicense(r *jobRow, list []job.License) *Skip {
 			more = append(more, l)
 		}
 	}
-	if why := m.mayLicense(more); why != "" {
-		return skip(r, NoLongerFits, "cannot have them: %s", why)
+	if reason := m.checkLicenses(more); reason != "" {
+		return newSkip(r, NoLongerFits, "cannot have them: %s", reason)
 	}
 	return nil
 }
 
 // setLicenses replaces the licenses of a running job.
-func (m *Machine) relicense(r *jobRow, list []job.License) {
+func (m *Machine) setLicenses(r *jobRow, list []job.License) {
 	next := *r.Alloc
 	next.Licenses = list
 	if p := m.work.Partition(next.Partition); p != nil {
 		accounting.Bill(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
 	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
-		m.countSize(r, &next, false)
+		m.chargeResize(r, &next, false)
 	}
 	r.Alloc = &next
 }

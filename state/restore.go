@@ -17,33 +17,33 @@ import (
 var ErrDamaged = errors.New("state: snapshot is corrupt")
 
 // maxSectionSize bounds the memory that a corrupt length field can make the reader allocate.
-const largestSection = 1 << 28
+const maxSectionSize = 1 << 28
 
 // maxPreallocKeys bounds the number of index keys that are preallocated based on the header.
-const mostRoom = 1 << 22
+const maxPreallocKeys = 1 << 22
 
 // restorer builds a machine from a snapshot file, loading its sections in order. Job sections are
 // pipelined: one batch is decoded while the previous batch is loaded.
 type restorer struct {
 	m        *Machine
-	together ParallelFunc
-	head     header
+	parallel ParallelFunc
+	head     snapshotHeader
 	hash     Hash
 	ended    bool
-	entries  [indexCount][]key
-	decode   jobDecoders
-	old      section // decoding state for the jobs of a format 1 file
+	entries  [indexCount][]indexKey
+	decoders decoderPool
+	format1  section // decoding state for the jobs of a format 1 file
 }
 
 // Restore replaces the machine's state with the contents of a snapshot file. It verifies all
 // checksums and the state hash first; on error the machine is unchanged.
-func (m *Machine) Restore(r io.Reader) error { return m.RestoreTogether(r, oneByOne) }
+func (m *Machine) Restore(r io.Reader) error { return m.RestoreTogether(r, runSequentially) }
 
 // RestoreParallel is like Restore but uses parallel to run independent work concurrently.
-func (m *Machine) RestoreTogether(r io.Reader, together ParallelFunc) error {
-	s := &restorer{m: &Machine{}, together: together}
+func (m *Machine) RestoreTogether(r io.Reader, parallel ParallelFunc) error {
+	s := &restorer{m: &Machine{}, parallel: parallel}
 	s.m.reset()
-	s.decode.start()
+	s.decoders.init()
 	if err := s.read(bufio.NewReaderSize(r, sectionSize)); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
@@ -52,11 +52,11 @@ func (m *Machine) RestoreTogether(r io.Reader, together ParallelFunc) error {
 	m.work = n.work
 	m.requests = n.requests
 	m.owners = n.owners
-	m.answered = n.answered
+	m.resultKeys = n.resultKeys
 	m.epoch = max(m.epoch, n.epoch) + 1
-	m.unsummed = unsummed{}
-	m.events = nil
-	m.fault = nil
+	m.dirty = dirtySet{}
+	m.wakeups = nil
+	m.transitionErr = nil
 	m.publish()
 	return nil
 }
@@ -67,7 +67,7 @@ func (s *restorer) read(r io.Reader) error {
 		return fmt.Errorf("%w: bad magic number", ErrDamaged)
 	}
 	for n := 0; ; n++ {
-		next := s.decode.blank()
+		next := s.decoders.getSection()
 		next.number = n
 		err := next.read(r)
 		switch {
@@ -76,7 +76,7 @@ func (s *restorer) read(r io.Reader) error {
 		case err == io.EOF:
 			err = fmt.Errorf("%w: missing end marker", ErrDamaged)
 		case err == nil:
-			err = s.section(next)
+			err = s.handleSection(next)
 		}
 		if err != nil {
 			return fmt.Errorf("section %d: %w", n, err)
@@ -86,49 +86,49 @@ func (s *restorer) read(r io.Reader) error {
 
 // handleSection queues a job section for decoding. For any other section it first drains the
 // pipeline and then loads the section's records.
-func (s *restorer) section(next *section) error {
-	if s.head.format > 1 && !s.ended && aboutJobs(next.bytes[0]) {
-		s.decode.read = append(s.decode.read, next)
-		if len(s.decode.read) < mostAhead {
+func (s *restorer) handleSection(next *section) error {
+	if s.head.format > 1 && !s.ended && isJobTable(next.bytes[0]) {
+		s.decoders.queued = append(s.decoders.queued, next)
+		if len(s.decoders.queued) < maxQueuedSections {
 			return nil
 		}
-		return s.turn()
+		return s.stepPipeline()
 	}
-	for len(s.decode.read)+len(s.decode.decoded) > 0 {
-		if err := s.turn(); err != nil {
+	for len(s.decoders.queued)+len(s.decoders.decoded) > 0 {
+		if err := s.stepPipeline(); err != nil {
 			return err
 		}
 	}
-	defer s.decode.giveBack(next)
-	return next.records(func(table byte, record []byte) error {
+	defer s.decoders.putSection(next)
+	return next.forEachRecord(func(table byte, record []byte) error {
 		if s.ended {
 			return fmt.Errorf("%w: records after the end marker", ErrDamaged)
 		}
 		if (s.head.format == 0) != (table == tableHeader) {
 			return fmt.Errorf("%w: the header must be the first record and appear only once", ErrDamaged)
 		}
-		if s.head.format == 1 && aboutJobs(table) {
-			return s.oldJobs(table, record)
+		if s.head.format == 1 && isJobTable(table) {
+			return s.loadFormat1Job(table, record)
 		}
-		return s.record(table, record)
+		return s.loadRecord(table, record)
 	})
 }
 
 // loadFormat1Job loads a job-related record of a format 1 file.
-func (s *restorer) oldJobs(table byte, record []byte) error {
-	if err := s.decode.all[0].record(&s.old, table, record); err != nil {
+func (s *restorer) loadFormat1Job(table byte, record []byte) error {
+	if err := s.decoders.all[0].decodeRecord(&s.format1, table, record); err != nil {
 		return err
 	}
-	s.takeJobs(&s.old)
-	s.old.taken()
+	s.loadJobs(&s.format1)
+	s.format1.clearRows()
 	return nil
 }
 
-func (s *restorer) record(table byte, b []byte) error {
+func (s *restorer) loadRecord(table byte, b []byte) error {
 	w := &s.m.work
 	switch table {
 	case tableHeader:
-		return s.header(b)
+		return s.loadHeader(b)
 	case tableCluster:
 		w.cluster = &partition.Cluster{}
 		if err := wire.Decode(b, w.cluster); err != nil {
@@ -136,7 +136,7 @@ func (s *restorer) record(table byte, b []byte) error {
 		}
 		// An empty cluster, before the first Configure, is not part of the hash.
 		if len(b) > 0 {
-			w.clusterSum = s.sumOf(table, 0, b)
+			w.clusterHash = s.addToHash(table, 0, b)
 		}
 		return nil
 	case tableNodes:
@@ -144,7 +144,7 @@ func (s *restorer) record(table byte, b []byte) error {
 		if err := wire.Decode(b, &row.Node); err != nil {
 			return err
 		}
-		row.sum = s.sumOf(table, uint64(row.ID), b)
+		row.hash = s.addToHash(table, uint64(row.ID), b)
 		w.cpus += uint64(row.Size().CPUs)
 		w.nodes.Set(s.m.epoch, uint64(row.ID), row)
 		return nil
@@ -153,7 +153,7 @@ func (s *restorer) record(table byte, b []byte) error {
 		if err := wire.Decode(b, &row.Partition); err != nil {
 			return err
 		}
-		row.members, row.sum = members(row.Nodes), s.sumOf(table, 0, b)
+		row.members, row.hash = nodeSet(row.Nodes), s.addToHash(table, 0, b)
 		w.partitions = append(w.partitions, row)
 		return nil
 	case tableReservations:
@@ -161,7 +161,7 @@ func (s *restorer) record(table byte, b []byte) error {
 		if err := wire.Decode(b, &row.Reservation); err != nil {
 			return err
 		}
-		row.members, row.sum = members(row.Nodes), s.sumOf(table, 0, b)
+		row.members, row.hash = nodeSet(row.Nodes), s.addToHash(table, 0, b)
 		w.reservations = append(w.reservations, row)
 		return nil
 	case tablePromises:
@@ -169,7 +169,7 @@ func (s *restorer) record(table byte, b []byte) error {
 		if err := wire.Decode(b, &row.Planned); err != nil {
 			return err
 		}
-		row.sum = s.sumOf(table, uint64(row.Job), b)
+		row.hash = s.addToHash(table, uint64(row.Job), b)
 		w.promises = append(w.promises, row)
 		return nil
 	case tableCrontabs:
@@ -177,7 +177,7 @@ func (s *restorer) record(table byte, b []byte) error {
 		if err := wire.Decode(b, &row.Crontab); err != nil {
 			return err
 		}
-		row.sum = s.sumOf(table, uint64(row.UID), b)
+		row.hash = s.addToHash(table, uint64(row.UID), b)
 		w.crontabs = append(w.crontabs, row)
 		return nil
 	case tableConfigurations:
@@ -185,31 +185,31 @@ func (s *restorer) record(table byte, b []byte) error {
 		if err := wire.Decode(b, &row.Configuration); err != nil {
 			return err
 		}
-		row.sum = s.sumOf(table, row.Serial, b)
+		row.hash = s.addToHash(table, row.Serial, b)
 		w.configs = append(w.configs, row)
 		return nil
-	case tableBook:
-		return s.readBook(b)
+	case tableRegistry:
+		return s.readRegistry(b)
 	case tableTrust:
 		w.trust = &Trust{}
-		s.sumOf(table, 0, b)
+		s.addToHash(table, 0, b)
 		return wire.Decode(b, w.trust)
 	case tableUsage:
 		row := &usageRow{}
 		if err := wire.Decode(b, &row.Usage); err != nil {
 			return err
 		}
-		row.sum = s.sumOf(table, 0, b)
+		row.hash = s.addToHash(table, 0, b)
 		w.usage.Set(row)
 		return nil
 	case tableEnd:
-		return s.end(b)
+		return s.loadEnd(b)
 	}
-	return s.numbered(table, b)
+	return s.loadNumbered(table, b)
 }
 
 // loadNumbered loads a record of a table whose records are prefixed with their key.
-func (s *restorer) numbered(table byte, b []byte) error {
+func (s *restorer) loadNumbered(table byte, b []byte) error {
 	n, size := binary.Uvarint(b)
 	b = b[max(size, 0):]
 	switch table {
@@ -218,27 +218,27 @@ func (s *restorer) numbered(table byte, b []byte) error {
 		if err := wire.Decode(b, &mail.event); err != nil {
 			return err
 		}
-		mail.sum = s.sumOf(table, n, b)
+		mail.hash = s.addToHash(table, n, b)
 		s.m.work.mails.Set(s.m.epoch, n, mail)
 		return nil
-	case tableAnswers:
-		a := &answer{}
+	case tableResults:
+		a := &resultRow{}
 		if err := wire.Decode(b, a); err != nil {
 			return err
 		}
-		a.sum = s.sumOf(table, n, b)
-		s.m.work.answers.Set(s.m.epoch, n, a)
-		s.m.answered[a.id] = n
+		a.hash = s.addToHash(table, n, b)
+		s.m.work.results.Set(s.m.epoch, n, a)
+		s.m.resultKeys[a.id] = n
 		return nil
 	}
-	return unknownTable(table)
+	return errUnknownTable(table)
 }
 
-func unknownTable(table byte) error {
+func errUnknownTable(table byte) error {
 	return fmt.Errorf("%w: snapshot table %d; upgrade this controller", ErrUnknown, table)
 }
 
-func (s *restorer) header(b []byte) error {
+func (s *restorer) loadHeader(b []byte) error {
 	if err := wire.Decode(b, &s.head); err != nil {
 		return err
 	}
@@ -252,12 +252,12 @@ func (s *restorer) header(b []byte) error {
 	w.counters = s.head.counts
 	w.order = s.head.order
 	for _, k := range [...]indexKind{byUser, byName, byFinish} { // these indices contain most jobs
-		s.entries[k] = make([]key, 0, min(s.head.jobs, mostRoom))
+		s.entries[k] = make([]indexKey, 0, min(s.head.jobs, maxPreallocKeys))
 	}
 	return nil
 }
 
-func (s *restorer) end(b []byte) error {
+func (s *restorer) loadEnd(b []byte) error {
 	s.ended = true
 	switch {
 	case string(b) != string(s.head.hash[:]) || s.hash != s.head.hash:
@@ -274,19 +274,19 @@ func (s *restorer) end(b []byte) error {
 }
 
 // stepPipeline decodes the queued job sections while loading those that the previous call decoded.
-func (s *restorer) turn() error {
-	read, decoded := s.decode.read, s.decode.decoded
-	tasks := append(s.decode.tasks(read), func() {
+func (s *restorer) stepPipeline() error {
+	read, decoded := s.decoders.queued, s.decoders.decoded
+	tasks := append(s.decoders.tasks(read), func() {
 		for _, next := range decoded {
-			next.countRefs()
-			s.takeJobs(next)
+			next.commitRefs()
+			s.loadJobs(next)
 		}
 	})
-	s.together(tasks...)
+	s.parallel(tasks...)
 	for _, next := range decoded {
-		s.decode.giveBack(next)
+		s.decoders.putSection(next)
 	}
-	s.decode.read, s.decode.decoded = decoded[:0], read
+	s.decoders.queued, s.decoders.decoded = decoded[:0], read
 	for _, next := range read {
 		if next.err != nil {
 			return fmt.Errorf("section %d: %w", next.number, next.err)
@@ -296,7 +296,7 @@ func (s *restorer) turn() error {
 }
 
 // loadJobs adds the decoded jobs and outbox records of a section to the tables.
-func (s *restorer) takeJobs(next *section) {
+func (s *restorer) loadJobs(next *section) {
 	s.hash.add(next.hash)
 	for _, r := range next.jobs {
 		s.addJob(r)
@@ -313,7 +313,7 @@ func (s *restorer) takeJobs(next *section) {
 func (s *restorer) addJob(r *jobRow) {
 	m := s.m
 	m.work.jobs.Set(m.epoch, uint64(r.ID), r)
-	m.recount(nil, &r.Job)
+	m.updateAllocated(nil, &r.Job)
 	if r.Array.JobID == 0 {
 		return
 	}
@@ -322,7 +322,7 @@ func (s *restorer) addJob(r *jobRow) {
 		u = &ArrayUse{ID: r.Array.JobID}
 		m.work.arrays.Set(m.epoch, uint64(u.ID), u)
 	}
-	*u.class(&r.Job) += r.tasks
+	*u.counterFor(&r.Job) += r.tasks
 	if r.Terminal() {
 		u.LastEnd = max(u.LastEnd, r.Times.End)
 	}
@@ -332,7 +332,7 @@ func (s *restorer) addOutbox(n uint64, row *outboxRow) {
 	s.m.work.outbox.Set(s.m.epoch, n, row)
 	if r := row.job; r != nil && !r.Imported && r.Flags&job.Resizing == 0 {
 		if j := s.m.work.jobs.Get(uint64(r.ID)); j != nil {
-			j.out = max(j.out, n)
+			j.lastOutbox = max(j.lastOutbox, n)
 		}
 	}
 }
@@ -340,45 +340,45 @@ func (s *restorer) addOutbox(n uint64, row *outboxRow) {
 // finish builds the indices and all other data derived from the tables.
 func (s *restorer) finish() {
 	for _, u := range s.m.work.arrays.All() {
-		if u.over() {
-			s.entries[byFinish] = append(s.entries[byFinish], u.finished())
+		if u.isFinished() {
+			s.entries[byFinish] = append(s.entries[byFinish], u.finishKey())
 		}
 	}
-	tasks := []func(){s.derive}
+	tasks := []func(){s.buildDerived}
 	for k, list := range s.entries {
 		tasks = append(tasks, func() {
-			slices.SortFunc(list, key.compare)
+			slices.SortFunc(list, indexKey.compare)
 			for _, e := range list {
 				s.m.work.indices[k].Load(e)
 			}
 		})
 	}
-	s.together(tasks...)
+	s.parallel(tasks...)
 }
 
 // buildDerived builds all derived data other than the indices.
-func (s *restorer) derive() {
-	s.old.countRefs()
-	s.m.owners = s.decode.owners.rows
-	s.m.requests = s.decode.requests.rows
+func (s *restorer) buildDerived() {
+	s.format1.commitRefs()
+	s.m.owners = s.decoders.owners.rows
+	s.m.requests = s.decoders.requests.rows
 	s.m.work.blobs = newBlobCounts(2 * len(s.m.requests))
 	for _, q := range s.m.requests { // order does not matter: the loop only increments counters
-		s.m.work.blobs.count(&q.row.Request, 1)
+		s.m.work.blobs.add(&q.row.Request, 1)
 	}
-	s.decode.uses().put(&s.m.tables)
-	s.m.renewShares()
-	s.m.nameNodes()
+	s.decoders.totals().flush(&s.m.tables)
+	s.m.invalidateFairShares()
+	s.m.indexNodeNames()
 }
 
-func (s *restorer) sumOf(table byte, k uint64, b []byte) Hash {
-	sum := s.m.sum.bytes(table, k, b)
+func (s *restorer) addToHash(table byte, k uint64, b []byte) Hash {
+	sum := s.m.hasher.hashEncoded(table, k, b)
 	s.hash.add(sum)
 	return sum
 }
 
 // hashEncoded is like hashRecord for a record that is already encoded.
-func (s *summer) bytes(table byte, k uint64, b []byte) Hash {
-	s.start(table, k)
-	s.buf = append(s.buf, b...)
-	return s.done()
+func (h *hasher) hashEncoded(table byte, k uint64, b []byte) Hash {
+	h.begin(table, k)
+	h.buf = append(h.buf, b...)
+	return h.finish()
 }

@@ -16,7 +16,7 @@ import (
 type ParallelFunc func(tasks ...func())
 
 // runSequentially is a ParallelFunc that runs the tasks one after another.
-func oneByOne(tasks ...func()) {
+func runSequentially(tasks ...func()) {
 	for _, task := range tasks {
 		task()
 	}
@@ -25,43 +25,43 @@ func oneByOne(tasks ...func()) {
 // numDecoders is the number of tasks that decode job sections, and maxQueuedSections is the size
 // of the batch they work on. Together they limit the extra memory of a restore to a few MB.
 const (
-	decoders  = 4
-	mostAhead = 4 * decoders
+	numDecoders       = 4
+	maxQueuedSections = 4 * numDecoders
 )
 
 // decoderPool decodes job sections into rows.
-type jobDecoders struct {
-	all      [decoders]jobDecoder
-	read     []*section // waiting to be decoded
+type decoderPool struct {
+	all      [numDecoders]jobDecoder
+	queued   []*section // waiting to be decoded
 	decoded  []*section // waiting to be loaded, in file order
 	spare    []*section
-	owners   sharedRows[ownerRow]
-	requests sharedRows[requestRow]
+	owners   internTable[ownerRow]
+	requests internTable[requestRow]
 }
 
-func (d *jobDecoders) start() {
-	d.owners.rows, d.requests.rows = map[Hash]*shared[ownerRow]{}, map[Hash]*shared[requestRow]{}
+func (d *decoderPool) init() {
+	d.owners.rows, d.requests.rows = map[Hash]*refCounted[ownerRow]{}, map[Hash]*refCounted[requestRow]{}
 	for i := range d.all {
-		one := &d.all[i]
-		one.owners = &d.owners
-		one.requests = &d.requests
-		one.census = census{}
-		one.strings = map[string]string{}
-		one.coder.Intern = one.intern
+		decoder := &d.all[i]
+		decoder.owners = &d.owners
+		decoder.requests = &d.requests
+		decoder.inUse = inUseTotals{}
+		decoder.strings = map[string]string{}
+		decoder.coder.Intern = decoder.intern
 	}
 }
 
 // tasks returns one task per decoder. Together they decode all the given sections, each task
 // claiming the next one that is left.
-func (d *jobDecoders) tasks(sections []*section) []func() {
+func (d *decoderPool) tasks(sections []*section) []func() {
 	var next atomic.Int64
 	out := make([]func(), len(d.all))
 	for i := range d.all {
-		one := &d.all[i]
+		decoder := &d.all[i]
 		out[i] = func() {
 			for at := next.Add(1); at <= int64(len(sections)); at = next.Add(1) {
 				s := sections[at-1]
-				s.err = s.records(func(table byte, b []byte) error { return one.record(s, table, b) })
+				s.err = s.forEachRecord(func(table byte, b []byte) error { return decoder.decodeRecord(s, table, b) })
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func (d *jobDecoders) tasks(sections []*section) []func() {
 }
 
 // getSection returns an empty section, reusing a recycled one if possible.
-func (d *jobDecoders) blank() *section {
+func (d *decoderPool) getSection() *section {
 	if n := len(d.spare); n > 0 {
 		next := d.spare[n-1]
 		d.spare = d.spare[:n-1]
@@ -79,16 +79,16 @@ func (d *jobDecoders) blank() *section {
 }
 
 // putSection recycles a section that has been loaded.
-func (d *jobDecoders) giveBack(s *section) {
+func (d *decoderPool) putSection(s *section) {
 	s.reset()
 	d.spare = append(d.spare, s)
 }
 
 // totals returns the combined in-use totals of all decoded jobs.
-func (d *jobDecoders) uses() census {
-	sum := d.all[0].census
+func (d *decoderPool) totals() inUseTotals {
+	sum := d.all[0].inUse
 	for i := range d.all[1:] {
-		for c, use := range d.all[1+i].census { // order does not matter: the values are summed
+		for c, use := range d.all[1+i].inUse { // order does not matter: the values are summed
 			sum.add(c, use)
 		}
 	}
@@ -96,12 +96,12 @@ func (d *jobDecoders) uses() census {
 }
 
 // internTable deduplicates owner or request rows across sections. It is safe for concurrent use.
-type sharedRows[R any] struct {
+type internTable[R any] struct {
 	mu   sync.Mutex
-	rows map[Hash]*shared[R]
+	rows map[Hash]*refCounted[R]
 }
 
-func (t *sharedRows[R]) get(sum Hash) *shared[R] {
+func (t *internTable[R]) get(sum Hash) *refCounted[R] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.rows[sum]
@@ -109,86 +109,86 @@ func (t *sharedRows[R]) get(sum Hash) *shared[R] {
 
 // add stores row under its hash unless another decoder already did so, and returns the stored
 // entry.
-func (t *sharedRows[R]) add(sum Hash, row *R) *shared[R] {
+func (t *internTable[R]) add(sum Hash, row *R) *refCounted[R] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.rows[sum] == nil {
-		t.rows[sum] = &shared[R]{row: row}
+		t.rows[sum] = &refCounted[R]{row: row}
 	}
 	return t.rows[sum]
 }
 
 // jobDecoder decodes job sections, one at a time.
 type jobDecoder struct {
-	owners   *sharedRows[ownerRow]
-	requests *sharedRows[requestRow]
+	owners   *internTable[ownerRow]
+	requests *internTable[requestRow]
 	coder    wire.Coder
-	sum      summer
-	census   census
+	hasher   hasher
+	inUse    inUseTotals
 	steps    *endedStep // ended steps that belong to the next job
 	rows     slab[jobRow]
-	entries  []entry
+	entries  []indexEntry
 	strings  map[string]string
 	recent   [64]string // small cache in front of strings
 }
 
-func (d *jobDecoder) record(s *section, table byte, b []byte) error {
+func (d *jobDecoder) decodeRecord(s *section, table byte, b []byte) error {
 	switch table {
 	case tableOwners:
-		sum := d.sum.bytes(table, 0, b)
-		of := d.owners.get(sum)
-		if of == nil {
-			row := &ownerRow{sum: sum}
+		sum := d.hasher.hashEncoded(table, 0, b)
+		interned := d.owners.get(sum)
+		if interned == nil {
+			row := &ownerRow{hash: sum}
 			if err := d.coder.Next(b, &row.Owner); err != nil {
 				return err
 			}
-			of = d.owners.add(sum, row)
+			interned = d.owners.add(sum, row)
 		}
-		s.owners = append(s.owners, usedBy[ownerRow]{of: of})
+		s.owners = append(s.owners, sectionRefs[ownerRow]{target: interned})
 		return nil
 	case tableRequests:
-		sum := d.sum.bytes(table, 0, b)
-		of := d.requests.get(sum)
-		if of == nil {
-			row := &requestRow{sum: sum}
+		sum := d.hasher.hashEncoded(table, 0, b)
+		interned := d.requests.get(sum)
+		if interned == nil {
+			row := &requestRow{hash: sum}
 			if err := d.coder.Next(b, &row.Request); err != nil {
 				return err
 			}
-			of = d.requests.add(sum, row)
+			interned = d.requests.add(sum, row)
 		}
-		s.requests = append(s.requests, usedBy[requestRow]{of: of})
+		s.requests = append(s.requests, sectionRefs[requestRow]{target: interned})
 		return nil
 	case tableSteps:
 		step := &job.Step{}
 		if err := d.coder.Next(b, step); err != nil {
 			return err
 		}
-		d.sum.start(table, 0)
-		d.sum.buf = append(d.sum.buf, b...)
-		d.steps = d.sum.appendCoded(d.steps, step)
+		d.hasher.begin(table, 0)
+		d.hasher.buf = append(d.hasher.buf, b...)
+		d.steps = d.hasher.appendEncodedStep(d.steps, step)
 		return nil
 	case tableJobs:
-		row, err := d.row(s, table, 0, b)
+		row, err := d.decodeRow(s, table, 0, b)
 		if err == nil {
 			s.jobs = append(s.jobs, row)
-			d.census.hold(row)
-			d.index(s, &row.Job)
+			d.inUse.addJob(row)
+			d.collectKeys(s, &row.Job)
 		}
 		return err
 	}
-	return d.outbox(s, table, b)
+	return d.decodeOutbox(s, table, b)
 }
 
 // decodeOutbox decodes a record of one of the outbox tables.
-func (d *jobDecoder) outbox(s *section, table byte, b []byte) error {
+func (d *jobDecoder) decodeOutbox(s *section, table byte, b []byte) error {
 	n, size := binary.Uvarint(b)
 	b = b[max(size, 0):]
 	row := &outboxRow{}
 	var err error
 	switch table {
 	case tableOutbox:
-		if row.job, err = d.row(s, table, n, b); err == nil {
-			row.sum = row.job.sum
+		if row.job, err = d.decodeRow(s, table, n, b); err == nil {
+			row.hash = row.job.hash
 		}
 	case tableEvents:
 		row.event = &accounting.Event{}
@@ -196,22 +196,22 @@ func (d *jobDecoder) outbox(s *section, table byte, b []byte) error {
 	case tableAudits:
 		row.audit = &accounting.Audit{}
 		err = wire.Decode(b, row.audit)
-	case tableFixes:
-		row.fix = &accounting.Correction{}
-		err = wire.Decode(b, row.fix)
+	case tableCorrections:
+		row.correction = &accounting.Correction{}
+		err = wire.Decode(b, row.correction)
 	default:
-		return unknownTable(table)
+		return errUnknownTable(table)
 	}
 	if row.job == nil {
-		row.sum = d.sum.bytes(table, n, b)
-		s.hash.add(row.sum)
+		row.hash = d.hasher.hashEncoded(table, n, b)
+		s.hash.add(row.hash)
 	}
 	s.outbox = append(s.outbox, numberedRow{n, row})
 	return err
 }
 
 // decodeRow decodes a job and adds it to the section's hash, using the bytes as they were read.
-func (d *jobDecoder) row(s *section, table byte, key uint64, b []byte) (*jobRow, error) {
+func (d *jobDecoder) decodeRow(s *section, table byte, key uint64, b []byte) (*jobRow, error) {
 	owner, n := binary.Uvarint(b)
 	request, k := binary.Uvarint(b[max(n, 0):])
 	isMalformed := n <= 0 || k <= 0
@@ -222,9 +222,9 @@ func (d *jobDecoder) row(s *section, table byte, key uint64, b []byte) (*jobRow,
 	s.owners[owner].refs++
 	s.requests[request].refs++
 	row := d.rows.next()
-	row.owner = s.owners[owner].of.row
-	row.request = s.requests[request].of.row
-	row.ended = d.steps
+	row.owner = s.owners[owner].target.row
+	row.request = s.requests[request].target.row
+	row.endedSteps = d.steps
 	d.steps = nil
 	if err := d.coder.Next(b, &row.Job); err != nil {
 		return nil, err
@@ -235,28 +235,28 @@ func (d *jobDecoder) row(s *section, table byte, key uint64, b []byte) (*jobRow,
 	if table == tableJobs {
 		key = uint64(row.ID)
 	}
-	d.sum.start(table, key)
-	d.sum.buf = append(d.sum.buf, b...)
-	row.sum = d.sum.rowDone(row)
-	row.summed = true
-	s.hash.add(row.sum)
+	d.hasher.begin(table, key)
+	d.hasher.buf = append(d.hasher.buf, b...)
+	row.hash = d.hasher.finishJob(row)
+	row.hashed = true
+	s.hash.add(row.hash)
 	return row, nil
 }
 
 // collectKeys adds a job's index keys to the section. The byFinish keys of arrays are added later.
-func (d *jobDecoder) index(s *section, j *job.Job) {
+func (d *jobDecoder) collectKeys(s *section, j *job.Job) {
 	d.entries = appendEntries(d.entries[:0], j)
 	for _, e := range d.entries {
-		s.entries[e.kind] = append(s.entries[e.kind], e.key)
+		s.entries[e.kind] = append(s.entries[e.kind], e.indexKey)
 	}
-	if e, over := finished(j); over {
+	if e, ok := finishKey(j); ok {
 		s.entries[byFinish] = append(s.entries[byFinish], e)
 	}
 }
 
 // intern deduplicates short strings, which are mostly the same across jobs.
 func (d *jobDecoder) intern(b []byte) string {
-	if len(b) == 0 || len(b) > longestName {
+	if len(b) == 0 || len(b) > maxInternedLen {
 		return string(b)
 	}
 	last := &d.recent[(len(b)+int(b[len(b)-1]))%len(d.recent)]

@@ -16,7 +16,7 @@ func (*Retain) Kind() Kind { return KindRetain }
 func (r *Retain) Code(c *wire.Coder) { wire.Struct(c, 1, &r.From) }
 
 // Retention returns the current retention cutoffs of the ledgers.
-func (r *Snapshot) Kept() accounting.Kept { return r.counters.Kept }
+func (s *Snapshot) Kept() accounting.Kept { return s.counters.Kept }
 
 func (c *Retain) apply(m *Machine) Result {
 	if from := &c.From; max(from.Jobs, from.Steps, from.Events, from.Usage) > m.work.now {

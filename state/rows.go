@@ -11,62 +11,62 @@ import (
 // jobRow is a job record together with the job table's bookkeeping for it.
 type jobRow struct {
 	job.Job
-	owner   *ownerRow
-	request *requestRow
-	sum     Hash
-	summed  bool        // hash is valid and included in the state hash
-	ended   *endedStep  // steps that ended while the job runs; Steps has the running ones
-	tasks   uint32      // number of array tasks in the record; 0 outside arrays
-	fresh   paged.Epoch // epoch that created Array.Pending and may modify it in place
-	out     uint64      // outbox number of the job's latest record, or 0
-	made    paged.Epoch // epoch that created the row
+	owner        *ownerRow
+	request      *requestRow
+	hash         Hash
+	hashed       bool        // hash is valid and included in the state hash
+	endedSteps   *endedStep  // steps that ended while the job runs; Steps has the running ones
+	tasks        uint32      // number of array tasks in the record; 0 outside arrays
+	pendingEpoch paged.Epoch // epoch that created Array.Pending and may modify it in place
+	lastOutbox   uint64      // outbox number of the job's latest record, or 0
+	epoch        paged.Epoch // epoch that created the row
 }
 
 // ownerRow is an interned job.Owner, shared by all jobs with an equal owner.
 type ownerRow struct {
 	job.Owner
-	sum Hash
+	hash Hash
 }
 
 // requestRow is an interned job.Request, shared by all jobs with an equal request.
 type requestRow struct {
 	job.Request
-	sum Hash
+	hash Hash
 }
 
 // outboxRow is one outbox record: an ended attempt, an accounting event, an audit record or a
 // history correction. Exactly one of the pointers is set.
 type outboxRow struct {
-	job   *jobRow
-	event *accounting.Event
-	audit *accounting.Audit
-	fix   *accounting.Correction
-	sum   Hash
+	job        *jobRow
+	event      *accounting.Event
+	audit      *accounting.Audit
+	correction *accounting.Correction
+	hash       Hash
 }
 
 type nodeRow struct {
 	partition.Node
-	sum Hash
+	hash Hash
 }
 
 type partitionRow struct {
 	partition.Partition
 	members *bitset.Set
-	sum     Hash
+	hash    Hash
 }
 
 type reservationRow struct {
 	partition.Reservation
 	members *bitset.Set
-	sum     Hash
+	hash    Hash
 }
 
 // resultRow is the stored result of a client request, kept for deduplication.
-type answer struct {
+type resultRow struct {
 	id     RequestID
 	at     job.Time
 	result Result
-	sum    Hash
+	hash   Hash
 }
 
 // counters holds the sequence counters and other scalar values of the state.
@@ -91,7 +91,7 @@ type counters struct {
 // firstPriority is the value from which default job priorities count down, as in Slurm.
 const firstPriority = 4294901759
 
-func members(nodes []job.NodeID) *bitset.Set {
+func nodeSet(nodes []job.NodeID) *bitset.Set {
 	s := &bitset.Set{}
 	for _, n := range nodes {
 		s.Add(int(n))

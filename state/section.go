@@ -12,19 +12,19 @@ import (
 type section struct {
 	number   int // zero-based position in the file
 	bytes    []byte
-	owners   []usedBy[ownerRow] // indexed by their number within the section
-	requests []usedBy[requestRow]
+	owners   []sectionRefs[ownerRow] // indexed by their number within the section
+	requests []sectionRefs[requestRow]
 	jobs     []*jobRow
 	outbox   []numberedRow
-	entries  [indexCount][]key // index keys of jobs
-	hash     Hash              // sum of the hashes of all records
-	err      error             // decoding error
+	entries  [indexCount][]indexKey // index keys of jobs
+	hash     Hash                   // sum of the hashes of all records
+	err      error                  // decoding error
 }
 
 // sectionRefs counts the rows of one section that refer to an interned owner or request.
-type usedBy[R any] struct {
-	of   *shared[R]
-	refs int
+type sectionRefs[R any] struct {
+	target *refCounted[R]
+	refs   int
 }
 
 type numberedRow struct {
@@ -43,7 +43,7 @@ func (s *section) read(r io.Reader) error {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	size := binary.LittleEndian.Uint32(head[:4])
-	if size == 0 || size > largestSection {
+	if size == 0 || size > maxSectionSize {
 		return fmt.Errorf("%w: invalid section size of %d bytes", ErrDamaged, size)
 	}
 	s.bytes = slices.Grow(s.bytes[:0], int(size))[:size]
@@ -58,16 +58,16 @@ func (s *section) read(r io.Reader) error {
 
 // isJobTable reports whether a table is stored in job sections, which can be decoded
 // independently.
-func aboutJobs(table byte) bool {
+func isJobTable(table byte) bool {
 	switch table {
-	case tableOwners, tableRequests, tableSteps, tableJobs, tableOutbox, tableEvents, tableAudits, tableFixes:
+	case tableOwners, tableRequests, tableSteps, tableJobs, tableOutbox, tableEvents, tableAudits, tableCorrections:
 		return true
 	}
 	return false
 }
 
 // forEachRecord calls f for each record of the section, stopping at the first error.
-func (s *section) records(f func(table byte, record []byte) error) error {
+func (s *section) forEachRecord(f func(table byte, record []byte) error) error {
 	for b := s.bytes; len(b) > 0; {
 		table := b[0]
 		size, n := binary.Uvarint(b[1:])
@@ -89,21 +89,21 @@ func (s *section) reset() {
 	clear(s.requests)
 	s.owners = s.owners[:0]
 	s.requests = s.requests[:0]
-	s.taken()
+	s.clearRows()
 }
 
 // commitRefs adds the section's references to the counts of the interned owners and requests.
-func (s *section) countRefs() {
+func (s *section) commitRefs() {
 	for _, u := range s.owners {
-		u.of.refs += u.refs
+		u.target.refs += u.refs
 	}
 	for _, u := range s.requests {
-		u.of.refs += u.refs
+		u.target.refs += u.refs
 	}
 }
 
 // clearRows discards the decoded contents, except for the owners and requests.
-func (s *section) taken() {
+func (s *section) clearRows() {
 	clear(s.jobs)
 	clear(s.outbox)
 	s.jobs = s.jobs[:0]

@@ -8,34 +8,34 @@ import (
 )
 
 // An AttemptEnd yields the same state as the individual reports of all nodes.
-func TestFinishedDoesWhatReportsDo(t *testing.T) {
-	for name, before := range map[string]func(*world, job.ID){
-		"running":   func(*world, job.ID) {},
-		"cancelled": func(w *world, id job.ID) { w.cancel(Target{Job: id}) },
-		"in grace": func(w *world, id job.ID) {
-			w.must(&End{Targets: []Target{{Job: id}}, To: job.Preempted, Flags: job.Requeued, Grace: 60})
+func TestSimMachine_AttemptEndMatchesReports(t *testing.T) {
+	for name, before := range map[string]func(*harness, job.ID){
+		"running":   func(*harness, job.ID) {},
+		"cancelled": func(h *harness, id job.ID) { h.cancel(Target{Job: id}) },
+		"in grace": func(h *harness, id job.ID) {
+			h.must(&End{Targets: []Target{{Job: id}}, To: job.Preempted, Flags: job.Requeued, Grace: 60})
 		},
-		"suspended": func(w *world, id job.ID) { w.must(&Suspend{Targets: []Target{{Job: id}}}) },
-		"has a dependent": func(w *world, id job.ID) {
-			w.submit(func(n *NewJob) {
-				inQ(n)
+		"suspended": func(h *harness, id job.ID) { h.must(&Suspend{Targets: []Target{{Job: id}}}) },
+		"has a dependent": func(h *harness, id job.ID) {
+			h.submit(func(n *NewJob) {
+				withQOS(n)
 				n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: id, Task: job.NoTask}}
 			})
 		},
-		"partly released": func(w *world, id job.ID) {
-			w.must(&Report{Job: id, Attempt: w.job(id).Attempt, Node: "n3", Released: true})
+		"partly released": func(h *harness, id job.ID) {
+			h.must(&Report{Job: id, Attempt: h.job(id).Attempt, Node: "n3", Released: true})
 		},
 	} {
 		for _, timedOut := range []bool{false, true} {
-			running := func() (*world, *job.Job) {
-				w, _, names := wideWorld(t, accounting.QOS{}, 6, 0)
-				id := w.submit(func(n *NewJob) {
-					inQ(n)
+			running := func() (*harness, *job.Job) {
+				h, _, names := newWideJobHarness(t, accounting.QOS{}, 6, 0)
+				id := h.submit(func(n *NewJob) {
+					withQOS(n)
 					n.Request.Mail.Types = job.MailEnd | job.MailFail | job.MailRequeue
 				})
-				w.start(id, names...)
-				before(w, id)
-				return w, w.job(id)
+				h.start(id, names...)
+				before(h, id)
+				return h, h.job(id)
 			}
 			want, j := running()
 			var reports []Envelope

@@ -12,19 +12,19 @@ import (
 // place instead of being published after each entry, and the hash is computed on demand. It is not
 // safe for concurrent use.
 type Simulated struct {
-	m        *Machine
-	daemons  Envelope // empty envelope, as used for the daemons' own commands
-	newer    bool     // the state has changed since the last published snapshot
-	now, was Changes  // changes since, and returned by, the last call to Changes
-	results  []Result // results of the last Apply
+	m                 *Machine
+	envelope          Envelope // empty envelope, as used for the daemons' own commands
+	dirty             bool     // the state has changed since the last published snapshot
+	pending, reported Changes  // changes since, and returned by, the last call to Changes
+	results           []Result // results of the last Apply
 }
 
 // NewSimMachine wraps m, which the caller must not use afterwards.
 func NewSimulated(m *Machine) *Simulated {
 	s := &Simulated{m: m}
-	m.followed = &s.now
+	m.changes = &s.pending
 	m.work.indices = indices{} // built on demand; see Snapshot.jobIndex
-	s.countForRules()
+	s.syncInUseTracking()
 	return s
 }
 
@@ -38,27 +38,27 @@ func (s *Simulated) DoAfter(now job.Time, ends []Finished, list []Command) []Res
 	m := s.m
 	m.advance(m.work.index+1, now)
 	for _, e := range ends {
-		s.finished(e, now)
+		s.endAttempt(e, now)
 	}
 	results := s.results[:0]
 	for _, c := range list {
-		results = append(results, m.do(&s.daemons, c))
+		results = append(results, m.execute(&s.envelope, c))
 		if c.Kind() == KindConfigure {
-			s.countForRules()
+			s.syncInUseTracking()
 		}
 	}
-	m.putGathered()
-	s.newer = true
+	m.flushBatched()
+	s.dirty = true
 	s.results = results
 	return results
 }
 
 // syncInUseTracking maintains the in-use counts only while accounting rules are enforced.
-func (s *Simulated) countForRules() {
-	was := s.m.uncounted
-	s.m.uncounted = !s.m.work.Enforces()
-	if was && !s.m.uncounted {
-		s.m.countAllHeld()
+func (s *Simulated) syncInUseTracking() {
+	wasSkipped := s.m.skipInUse
+	s.m.skipInUse = !s.m.work.Enforces()
+	if wasSkipped && !s.m.skipInUse {
+		s.m.rebuildInUse()
 	}
 }
 
@@ -68,17 +68,17 @@ func (s *Simulated) Present() *Snapshot { return &s.m.work }
 // Changes returns the changes since the previous call. The result, including the replaced job
 // records in it, is valid until the next call.
 func (s *Simulated) Changes() Changes {
-	s.m.spareRows.tell()
-	s.now.sort()
-	s.now, s.was = Changes{Nodes: s.was.Nodes[:0], Jobs: s.was.Jobs[:0]}, s.now
-	return s.was
+	s.m.rowPool.rotate()
+	s.pending.normalize()
+	s.pending, s.reported = Changes{Nodes: s.reported.Nodes[:0], Jobs: s.reported.Jobs[:0]}, s.pending
+	return s.reported
 }
 
 // ChangedJobs yields the current records of the jobs that the next call to Changes will report, in
 // no particular order and possibly with duplicates.
 func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
-		for _, c := range s.now.Jobs {
+		for _, c := range s.pending.Jobs {
 			if j := s.m.work.Job(c.ID); j != nil && !yield(j) {
 				return
 			}
@@ -88,11 +88,11 @@ func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
 
 // Snapshot publishes and returns an immutable snapshot of the current state, with a valid hash.
 func (s *Simulated) Snapshot() *Snapshot {
-	if s.newer {
-		s.newer = false
-		s.m.sumChanged()
+	if s.dirty {
+		s.dirty = false
+		s.m.updateHash()
 		for k := range s.m.work.indices {
-			s.m.work.indexed(indexKind(k)) // a published snapshot may be read concurrently, so build all indices
+			s.m.work.jobIndex(indexKind(k)) // a published snapshot may be read concurrently, so build all indices
 		}
 		s.m.publish()
 	}
@@ -109,7 +109,7 @@ type Finished struct {
 
 // endAttempt has the same effect as the reports that e stands for. For an ordinary running job it
 // stores a single new record instead of one per node.
-func (s *Simulated) finished(e Finished, now job.Time) {
+func (s *Simulated) endAttempt(e Finished, now job.Time) {
 	m := s.m
 	j := m.work.Job(e.Job)
 	if j == nil || j.Attempt != e.Attempt || j.Alloc == nil {
@@ -122,20 +122,20 @@ func (s *Simulated) finished(e Finished, now job.Time) {
 		s.reportEach(a, c)
 		return
 	}
-	m.putGathered()
-	m.by = s.daemons.By
-	m.fault = nil
+	m.flushBatched()
+	m.actor = s.envelope.By
+	m.transitionErr = nil
 	r := m.edit(e.Job)
 	next := *a
 	c.Ended = true
-	m.takeEnd(r, &c, true)
+	m.endFromReport(r, &c, true)
 	r.Alloc = &next
 	next.Nodes = slices.Clone(a.Nodes)
 	for i := range next.Nodes {
 		next.Nodes[i].Released = true
 	}
 	m.finish(r)
-	m.wake()
+	m.processWakeups()
 }
 
 // reportEach applies the report c once for each unreleased node of a.
@@ -144,7 +144,7 @@ func (s *Simulated) reportEach(a *job.Allocation, c Report) {
 		if n := &a.Nodes[i]; !n.Released {
 			c.Node = n.Name
 			c.Ended = n.Node == a.BatchNode
-			s.m.do(&s.daemons, &c)
+			s.m.execute(&s.envelope, &c)
 		}
 	}
 }

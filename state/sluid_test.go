@@ -8,15 +8,15 @@ import (
 )
 
 // Looking up thousands of SLUIDs takes two scans of the job table, not one per lookup.
-func TestManySLUIDsCostLittle(t *testing.T) {
-	w := newWorld(t)
+func TestSLUIDFinder_ManyLookups(t *testing.T) {
+	h := newHarness(t)
 	const jobs, rounds = 5_000, 50
 	ids := map[uint64]job.ID{}
 	for range jobs {
-		id := w.submit(func(n *NewJob) { n.Held = job.HeldByUser })
-		ids[w.job(id).SLUID] = id
+		id := h.submit(func(n *NewJob) { n.Held = job.HeldByUser })
+		ids[h.job(id).SLUID] = id
 	}
-	snap := w.m.Snapshot()
+	snap := h.m.Snapshot()
 	begun := time.Now()
 	var s SLUIDs
 	for range rounds {

@@ -31,7 +31,7 @@ const (
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
 // snapshotHeader holds the parts of the state that belong to no table.
-type header struct {
+type snapshotHeader struct {
 	format uint32
 	index  uint64
 	now    job.Time
@@ -42,7 +42,7 @@ type header struct {
 }
 
 // Code implements wire.Message.
-func (h *header) Code(c *wire.Coder) {
+func (h *snapshotHeader) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &h.format)
 	c.Uint64(2, &h.index)
 	wire.Int(c, 3, &h.now)
@@ -74,7 +74,7 @@ type snapshotWriter struct {
 	w        io.Writer
 	section  []byte
 	record   []byte
-	sum      summer
+	hasher   hasher
 	owners   map[*ownerRow]uint64 // positions within the current section
 	requests map[*requestRow]uint64
 	err      error
@@ -82,58 +82,58 @@ type snapshotWriter struct {
 
 // WriteSnapshot writes the state to w as a snapshot file. It takes no locks and may run while the
 // machine applies further entries.
-func (r *Snapshot) WriteSnapshot(w io.Writer) error {
-	s := &snapshotWriter{w: w, owners: map[*ownerRow]uint64{}, requests: map[*requestRow]uint64{}}
+func (s *Snapshot) WriteSnapshot(w io.Writer) error {
+	sw := &snapshotWriter{w: w, owners: map[*ownerRow]uint64{}, requests: map[*requestRow]uint64{}}
 	if _, err := io.WriteString(w, snapshotMagic); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	s.put(tableHeader, &header{format: snapshotFormat, index: r.index, now: r.now, hash: r.hash,
-		counts: r.counters, order: r.order, jobs: uint64(r.jobs.Len())})
-	s.put(tableCluster, r.cluster)
-	for _, v := range r.configs {
-		s.put(tableConfigurations, &v.Configuration)
+	sw.put(tableHeader, &snapshotHeader{format: snapshotFormat, index: s.index, now: s.now, hash: s.hash,
+		counts: s.counters, order: s.order, jobs: uint64(s.jobs.Len())})
+	sw.put(tableCluster, s.cluster)
+	for _, v := range s.configs {
+		sw.put(tableConfigurations, &v.Configuration)
 	}
-	for _, n := range r.nodes.All() {
-		s.put(tableNodes, &n.Node)
+	for _, n := range s.nodes.All() {
+		sw.put(tableNodes, &n.Node)
 	}
-	for _, p := range r.partitions {
-		s.put(tablePartitions, &p.Partition)
+	for _, p := range s.partitions {
+		sw.put(tablePartitions, &p.Partition)
 	}
-	for _, v := range r.reservations {
-		s.put(tableReservations, &v.Reservation)
+	for _, v := range s.reservations {
+		sw.put(tableReservations, &v.Reservation)
 	}
-	if r.registry.Serial > 0 {
-		s.writeBook(r.registry)
+	if s.registry.Serial > 0 {
+		sw.writeRegistry(s.registry)
 	}
-	if len(r.trust.Tokens)+len(r.trust.Revocations) > 0 {
-		s.put(tableTrust, r.trust)
+	if len(s.trust.Tokens)+len(s.trust.Revocations) > 0 {
+		sw.put(tableTrust, s.trust)
 	}
-	for u := range r.Usages() {
-		s.put(tableUsage, u)
+	for u := range s.Usages() {
+		sw.put(tableUsage, u)
 	}
-	s.flush()
-	for _, row := range r.jobs.All() {
-		s.putJob(tableJobs, 0, row)
+	sw.flush()
+	for _, row := range s.jobs.All() {
+		sw.putJob(tableJobs, 0, row)
 	}
-	s.putOutbox(r)
-	s.flush()
-	for n, a := range r.answers.All() {
-		s.putNumbered(tableAnswers, n, a)
+	sw.putOutbox(s)
+	sw.flush()
+	for n, a := range s.results.All() {
+		sw.putNumbered(tableResults, n, a)
 	}
-	for _, row := range r.crontabs {
-		s.put(tableCrontabs, &row.Crontab)
+	for _, row := range s.crontabs {
+		sw.put(tableCrontabs, &row.Crontab)
 	}
-	for n, row := range r.mails.All() {
-		s.putNumbered(tableMails, n, &row.event)
+	for n, row := range s.mails.All() {
+		sw.putNumbered(tableMails, n, &row.event)
 	}
-	for _, p := range r.promises {
-		s.put(tablePromises, &p.Planned)
+	for _, p := range s.promises {
+		sw.put(tablePromises, &p.Planned)
 	}
-	s.record = append(s.record[:0], r.hash[:]...)
-	s.end(tableEnd)
-	s.flush()
-	if s.err != nil {
-		return fmt.Errorf("write snapshot: %w", s.err)
+	sw.record = append(sw.record[:0], s.hash[:]...)
+	sw.endRecord(tableEnd)
+	sw.flush()
+	if sw.err != nil {
+		return fmt.Errorf("write snapshot: %w", sw.err)
 	}
 	return nil
 }
@@ -145,8 +145,8 @@ func (s *snapshotWriter) putOutbox(r *Snapshot) {
 			s.putNumbered(tableEvents, n, row.event)
 		case row.audit != nil:
 			s.putNumbered(tableAudits, n, row.audit)
-		case row.fix != nil:
-			s.putNumbered(tableFixes, n, row.fix)
+		case row.correction != nil:
+			s.putNumbered(tableCorrections, n, row.correction)
 		default:
 			s.putJob(tableOutbox, n, row.job)
 		}
@@ -154,14 +154,14 @@ func (s *snapshotWriter) putOutbox(r *Snapshot) {
 }
 
 // endRecord appends the buffered record to the current section.
-func (s *snapshotWriter) end(table byte) {
+func (s *snapshotWriter) endRecord(table byte) {
 	s.section = append(s.section, table)
 	s.section = binary.AppendUvarint(s.section, uint64(len(s.record)))
 	s.section = append(s.section, s.record...)
 }
 
 // flushIfFull closes the current section if it has reached sectionSize.
-func (s *snapshotWriter) flushLong() {
+func (s *snapshotWriter) flushIfFull() {
 	if len(s.section) >= sectionSize {
 		s.flush()
 	}
@@ -169,15 +169,15 @@ func (s *snapshotWriter) flushLong() {
 
 func (s *snapshotWriter) put(table byte, m wire.Message) {
 	s.record = wire.Encode(s.record[:0], m)
-	s.end(table)
-	s.flushLong()
+	s.endRecord(table)
+	s.flushIfFull()
 }
 
 // putNumbered writes a record prefixed with its key n.
 func (s *snapshotWriter) putNumbered(table byte, n uint64, m wire.Message) {
 	s.record = wire.Encode(binary.AppendUvarint(s.record[:0], n), m)
-	s.end(table)
-	s.flushLong()
+	s.endRecord(table)
+	s.flushIfFull()
 }
 
 // putJob writes a job record, preceded by its owner and request if they are new to the section,
@@ -188,18 +188,18 @@ func (s *snapshotWriter) putJob(table byte, key uint64, r *jobRow) {
 		owner = uint64(len(s.owners))
 		s.owners[r.owner] = owner
 		s.record = wire.Encode(s.record[:0], &r.owner.Owner)
-		s.end(tableOwners)
+		s.endRecord(tableOwners)
 	}
 	request, ok := s.requests[r.request]
 	if !ok {
 		request = uint64(len(s.requests))
 		s.requests[r.request] = request
 		s.record = wire.Encode(s.record[:0], &r.request.Request)
-		s.end(tableRequests)
+		s.endRecord(tableRequests)
 	}
-	for _, step := range r.ended.list() {
+	for _, step := range r.endedSteps.list() {
 		s.record = wire.Encode(s.record[:0], step)
-		s.end(tableSteps)
+		s.endRecord(tableSteps)
 	}
 	s.record = s.record[:0]
 	if table == tableOutbox {
@@ -207,9 +207,9 @@ func (s *snapshotWriter) putJob(table byte, key uint64, r *jobRow) {
 	}
 	s.record = binary.AppendUvarint(s.record, owner)
 	s.record = binary.AppendUvarint(s.record, request)
-	s.record = s.sum.appendCore(s.record, &r.Job)
-	s.end(table)
-	s.flushLong()
+	s.record = s.hasher.appendJob(s.record, &r.Job)
+	s.endRecord(table)
+	s.flushIfFull()
 }
 
 // flush writes out the current section. Owners and requests are numbered afresh in the next one.

@@ -15,53 +15,53 @@ import (
 )
 
 // newPopulatedHarness returns a harness with data in every table.
-func richWorld(t tester) *world {
-	w := newWorld(t)
-	a := w.submit(nil)
-	w.start(a, "n1", "n2")
+func newPopulatedHarness(t tester) *harness {
+	h := newHarness(t)
+	a := h.submit(nil)
+	h.start(a, "n1", "n2")
 	for range 3 {
-		w.must(&StepCreate{Job: a, Step: stepOn(w, "n1", 0)})
+		h.must(&StepCreate{Job: a, Step: stepOn(h, "n1", 0)})
 	}
-	w.must(&StepEnd{Job: a, Step: 2})
-	w.must(&StepEnd{Job: a, Step: 0, ExitCode: 1})
-	b := w.submit(func(n *NewJob) {
+	h.must(&StepEnd{Job: a, Step: 2})
+	h.must(&StepEnd{Job: a, Step: 0, ExitCode: 1})
+	b := h.submit(func(n *NewJob) {
 		n.Owner.UID = 2000
 		n.Owner.Groups = []uint32{1, 2}
 	})
-	w.start(b, "n3")
-	w.exit(b, 1)
-	w.submit(func(n *NewJob) { n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: a, Task: job.NoTask}} })
-	arr := w.submit(func(n *NewJob) {
+	h.start(b, "n3")
+	h.exit(b, 1)
+	h.submit(func(n *NewJob) { n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: a, Task: job.NoTask}} })
+	arr := h.submit(func(n *NewJob) {
 		n.Tasks = bitset.Range(0, 10)
 		n.Range = "0-9"
 	})
-	w.must(w.startCmd(arr, 0, 1, "n1"))
-	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, w.by, RequestID{9})
-	w.apply(e)
-	w.apply(NewEnvelope(&End{Targets: []Target{{Job: 99}, {Job: a}}, To: job.Cancelled}, w.by, RequestID{8}))
-	w.must(&Promise{Set: []Planned{{Job: w.submit(nil), Task: job.NoTask, Start: w.now, Partition: "debug", Nodes: []PlannedShare{{Node: 1, CPUs: 2, Devices: []uint64{1}}}}}})
-	w.must(&Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1, End: 2, Nodes: []job.NodeID{1, 3}}})
-	return w
+	h.must(h.startCmd(arr, 0, 1, "n1"))
+	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, h.actor, RequestID{9})
+	h.apply(e)
+	h.apply(NewEnvelope(&End{Targets: []Target{{Job: 99}, {Job: a}}, To: job.Cancelled}, h.actor, RequestID{8}))
+	h.must(&Promise{Set: []Planned{{Job: h.submit(nil), Task: job.NoTask, Start: h.now, Partition: "debug", Nodes: []PlannedShare{{Node: 1, CPUs: 2, Devices: []uint64{1}}}}}})
+	h.must(&Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1, End: 2, Nodes: []job.NodeID{1, 3}}})
+	return h
 }
 
 // newManyJobsHarness returns a harness whose jobs span several snapshot sections that have owners
 // and requests in common.
-func manyJobs(t tester) *world {
-	w := newWorld(t)
+func newManyJobsHarness(t tester) *harness {
+	h := newHarness(t)
 	for i := range 9000 {
-		id := w.submit(func(n *NewJob) {
+		id := h.submit(func(n *NewJob) {
 			n.Owner.UID = uint32(1000 + i%3)
 			n.Request.Name = fmt.Sprint("name", i%7)
 			n.Request.Batch.Script = job.Hash{byte(i % 5)}
 		})
 		if i%10 == 0 {
-			w.cancel(Target{Job: id})
+			h.cancel(Target{Job: id})
 		}
 	}
-	return w
+	return h
 }
 
-func snapshot(t tester, r *Snapshot) []byte {
+func encodeSnapshot(t tester, r *Snapshot) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	if err := r.WriteSnapshot(&b); err != nil {
@@ -70,17 +70,17 @@ func snapshot(t tester, r *Snapshot) []byte {
 	return b.Bytes()
 }
 
-func restored(t tester, b []byte) *Machine {
+func mustRestore(t tester, b []byte) *Machine {
 	t.Helper()
 	m := New()
-	if err := m.RestoreTogether(bytes.NewReader(b), together); err != nil {
+	if err := m.RestoreTogether(bytes.NewReader(b), runConcurrently); err != nil {
 		t.Fatalf("%v", err)
 	}
 	return m
 }
 
 // runConcurrently is a ParallelFunc that runs each task in its own goroutine.
-func together(tasks ...func()) {
+func runConcurrently(tasks ...func()) {
 	var all sync.WaitGroup
 	for _, task := range tasks {
 		all.Go(task)
@@ -88,38 +88,38 @@ func together(tasks ...func()) {
 	all.Wait()
 }
 
-func TestSnapshotRestores(t *testing.T) {
-	for name, w := range map[string]*world{"rich": richWorld(t), "many": manyJobs(t), "empty": {m: New()}} {
-		b := snapshot(t, w.m.Snapshot())
-		m := restored(t, b)
-		sameRoots(t, w.m.Snapshot(), m.Snapshot())
-		if a, b := refs(w.m), refs(m); !maps.Equal(a, b) {
+func TestRestore_RoundTrip(t *testing.T) {
+	for name, h := range map[string]*harness{"rich": newPopulatedHarness(t), "many": newManyJobsHarness(t), "empty": {m: New()}} {
+		b := encodeSnapshot(t, h.m.Snapshot())
+		m := mustRestore(t, b)
+		checkSameSnapshots(t, h.m.Snapshot(), m.Snapshot())
+		if a, b := refCounts(h.m), refCounts(m); !maps.Equal(a, b) {
 			t.Errorf("%s: reference counts = %v, want %v", name, b, a)
 		}
 		if name == "many" && len(b) < 2*sectionSize {
 			t.Errorf("snapshot of %d bytes is too small to span several sections", len(b))
 		}
-		if again := snapshot(t, m.Snapshot()); !bytes.Equal(b, again) {
+		if again := encodeSnapshot(t, m.Snapshot()); !bytes.Equal(b, again) {
 			t.Errorf("%s: the restored state produces a different snapshot file", name)
 		}
 	}
 }
 
 // testdata/snapshot-format1 holds the state of newPopulatedHarness, written by commit 3f14003.
-func TestOldSnapshotRestores(t *testing.T) {
+func TestRestore_Format1(t *testing.T) {
 	old, err := os.ReadFile("testdata/snapshot-format1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, want := restored(t, old), restored(t, snapshot(t, richWorld(t).m.Snapshot()))
-	sameRoots(t, want.Snapshot(), m.Snapshot())
-	if a, b := refs(want), refs(m); !maps.Equal(a, b) {
+	m, want := mustRestore(t, old), mustRestore(t, encodeSnapshot(t, newPopulatedHarness(t).m.Snapshot()))
+	checkSameSnapshots(t, want.Snapshot(), m.Snapshot())
+	if a, b := refCounts(want), refCounts(m); !maps.Equal(a, b) {
 		t.Errorf("reference counts = %v, want %v", b, a)
 	}
 }
 
 // refCounts returns the reference count of each interned owner and request.
-func refs(m *Machine) map[Hash]int {
+func refCounts(m *Machine) map[Hash]int {
 	out := map[Hash]int{}
 	for sum, o := range m.owners {
 		out[sum] = o.refs
@@ -132,8 +132,8 @@ func refs(m *Machine) map[Hash]int {
 
 // Corrupting any byte of a snapshot file, or truncating it anywhere, makes Restore fail and leaves
 // the machine unchanged.
-func TestDamagedSnapshots(t *testing.T) {
-	good := snapshot(t, richWorld(t).m.Snapshot())
+func TestRestore_DetectsCorruption(t *testing.T) {
+	good := encodeSnapshot(t, newPopulatedHarness(t).m.Snapshot())
 	m := New()
 	before := m.Snapshot().Hash()
 	try := func(b []byte, what string, at int) {
@@ -158,28 +158,28 @@ func TestDamagedSnapshots(t *testing.T) {
 }
 
 // A published snapshot is not affected by later entries.
-func TestRootsDoNotChange(t *testing.T) {
-	w := richWorld(t)
-	old := w.m.Snapshot()
-	before := snapshot(t, old)
-	w.register("n1", "boot2")
-	w.cancel(Target{Job: 4})
-	w.submit(nil)
-	if !bytes.Equal(before, snapshot(t, old)) {
+func TestSnapshot_IsImmutable(t *testing.T) {
+	h := newPopulatedHarness(t)
+	old := h.m.Snapshot()
+	before := encodeSnapshot(t, old)
+	h.register("n1", "boot2")
+	h.cancel(Target{Job: 4})
+	h.submit(nil)
+	if !bytes.Equal(before, encodeSnapshot(t, old)) {
 		t.Error("published snapshot was modified")
 	}
-	sameRoots(t, restored(t, before).Snapshot(), old)
+	checkSameSnapshots(t, mustRestore(t, before).Snapshot(), old)
 }
 
 // checkSameSnapshots compares the stored and the derived data of two snapshots.
-func sameRoots(t tester, a, b *Snapshot) {
+func checkSameSnapshots(t tester, a, b *Snapshot) {
 	t.Helper()
 	if a.Index() != b.Index() || a.Now() != b.Now() || a.Hash() != b.Hash() {
 		t.Fatalf("index %d, now %d, hash %x; want %d, %d, %x", b.Index(), b.Now(), b.Hash(), a.Index(), a.Now(), a.Hash())
 	}
 	for k := range a.indices {
-		x := keysOf(a, indexKind(k))
-		y := keysOf(b, indexKind(k))
+		x := indexKeys(a, indexKind(k))
+		y := indexKeys(b, indexKind(k))
 		if len(x) != len(y) {
 			t.Fatalf("index %d: %v\nwant %v", k, y, x)
 		}
@@ -189,15 +189,15 @@ func sameRoots(t tester, a, b *Snapshot) {
 			}
 		}
 	}
-	sameDerived(t, a, b)
+	checkSameDerived(t, a, b)
 }
 
 // indexKeys returns the keys of an index. It zeroes the end time of arrays in byFinish, because an
 // end that was undone by a requeue is not stored and cannot be restored.
-func keysOf(r *Snapshot, k indexKind) []key {
-	var out []key
-	r.indices[k].Scan(func(e key) bool {
-		if j := r.Job(e.jobOf()); k == byFinish && j != nil && j.Array.JobID != 0 {
+func indexKeys(r *Snapshot, k indexKind) []indexKey {
+	var out []indexKey
+	r.indices[k].Scan(func(e indexKey) bool {
+		if j := r.Job(e.jobID()); k == byFinish && j != nil && j.Array.JobID != 0 {
 			e.a = 0
 		}
 		out = append(out, e)

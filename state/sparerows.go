@@ -2,36 +2,36 @@ package state
 
 // rowPool recycles the job rows that a simulation has replaced, so that long runs need little
 // memory. Rows that belong to a published snapshot may have readers and are never recycled.
-type spareRows struct {
-	free   []*jobRow
-	newest []*jobRow // replaced since the last call to Changes, and not reported yet
-	told   []*jobRow // reported by the last call to Changes; readable until the next call
+type rowPool struct {
+	free     []*jobRow
+	retired  []*jobRow // replaced since the last call to Changes, and not reported yet
+	reported []*jobRow // reported by the last call to Changes; readable until the next call
 }
 
 // get returns a row for the caller to overwrite.
-func (s *spareRows) next() *jobRow {
-	last := len(s.free) - 1
+func (p *rowPool) get() *jobRow {
+	last := len(p.free) - 1
 	if last < 0 {
 		return new(jobRow)
 	}
-	r := s.free[last]
-	s.free = s.free[:last]
+	r := p.free[last]
+	p.free = p.free[:last]
 	return r
 }
 
 // retireRow schedules a row that has left the job table for recycling, unless a published snapshot
 // or the outbox refers to it.
-func (t *tables) replaced(r *jobRow) {
-	if t.followed == nil || r == nil || r.made != t.epoch {
+func (t *tables) retireRow(r *jobRow) {
+	if t.changes == nil || r == nil || r.epoch != t.epoch {
 		return
 	}
-	if first, _ := t.work.OutboxRange(); r.out < first {
-		t.spareRows.newest = append(t.spareRows.newest, r)
+	if first, _ := t.work.OutboxRange(); r.lastOutbox < first {
+		t.rowPool.retired = append(t.rowPool.retired, r)
 	}
 }
 
 // rotate frees the rows reported by the previous call to Changes. It is called on each such call.
-func (s *spareRows) tell() {
-	s.free = append(s.free, s.told...)
-	s.newest, s.told = s.told[:0], s.newest
+func (p *rowPool) rotate() {
+	p.free = append(p.free, p.reported...)
+	p.retired, p.reported = p.reported[:0], p.retired
 }

@@ -9,11 +9,11 @@ import (
 	"muster/partition"
 )
 
-func (c *Start) apply(m *Machine) Result { return m.start(c) }
+func (c *Start) apply(m *Machine) Result { return m.startJobs(c) }
 
 // startJobs starts one job, or all components of a heterogeneous job. If any start is no longer
 // valid, nothing changes. The job records take ownership of the allocations.
-func (m *Machine) start(list ...*Start) Result {
+func (m *Machine) startJobs(list ...*Start) Result {
 	var one [1]*jobRow // avoids an allocation in the common case
 	rows := one[:0]
 	for _, c := range list {
@@ -23,27 +23,27 @@ func (m *Machine) start(list ...*Start) Result {
 		}
 		rows = append(rows, r)
 	}
-	why := m.mayJoin(rows)
-	if why == "" {
-		why = m.mayStartAll(rows, list)
+	reason := m.checkComponents(rows)
+	if reason == "" {
+		reason = m.checkStarts(rows, list)
 	}
-	if why != "" {
-		return Result{Code: NoLongerFits, Text: why}
+	if reason != "" {
+		return Result{Code: NoLongerFits, Text: reason}
 	}
 	res := Result{}
 	for i, r := range rows {
-		var e *jobRow
+		var started *jobRow
 		if r.Array.Waiting != nil {
-			e = m.splitOff(r, bitset.Of(int(list[i].Task)))
+			started = m.splitOff(r, bitset.Of(int(list[i].Task)))
 		} else {
-			e = m.edit(r.ID)
+			started = m.edit(r.ID)
 		}
-		m.begin(e, list[i])
-		m.put(e)
-		if e.Request.Reboot {
-			m.bootFor(e)
+		m.beginAttempt(started, list[i])
+		m.put(started)
+		if started.Request.Reboot {
+			m.rebootForJob(started)
 		}
-		res.Jobs = append(res.Jobs, e.ID)
+		res.Jobs = append(res.Jobs, started.ID)
 	}
 	return res
 }
@@ -53,56 +53,56 @@ func (c *StartHet) apply(m *Machine) Result {
 	for i := range list {
 		list[i] = &c.Components[i]
 	}
-	return m.start(list...)
+	return m.startJobs(list...)
 }
 
 // beginAttempt turns a pending row into a running one with the allocation of c. The caller stores
 // the row.
-func (m *Machine) begin(e *jobRow, c *Start) {
+func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	alloc := &c.Alloc
 	for i := range alloc.Nodes {
 		alloc.Nodes[i].Released = false
 	}
-	alloc.Lease = m.leaseOf(e, alloc.Partition)
-	e.State = job.Running
-	e.Flags = 0
-	e.Alloc = alloc
-	e.Cancel = nil
-	if e.Request.Reboot {
+	alloc.Lease = m.leaseFor(r, alloc.Partition)
+	r.State = job.Running
+	r.Flags = 0
+	r.Alloc = alloc
+	r.Cancel = nil
+	if r.Request.Reboot {
 		// A booting node has no contact with the leader, so the attempt gets no lease yet.
-		e.Flags = job.Configuring
+		r.Flags = job.Configuring
 		alloc.Booting = true
 		alloc.Lease = 0
 	}
-	e.Reason = job.ReasonNone
-	e.Detail = ""
-	e.Waits = c.Waits
-	e.End = job.Result{}
-	e.Steps = nil
-	e.StepSeq = 0
-	e.Times.Start = m.work.now
-	e.Times.Limit = c.Limit
-	e.Times.Suspend = 0
-	e.Times.PreSusp = 0
-	e.Times.End = 0
-	e.Times.Planned = 0
-	e.Times.LimitEnd = limitEnd(m.work.now, c.Limit, 0)
-	if e.Request.Timing.NoTime {
-		e.Times.Limit = 0
-		e.Times.LimitEnd = m.work.now
+	r.Reason = job.ReasonNone
+	r.Detail = ""
+	r.Waits = c.Waits
+	r.End = job.Result{}
+	r.Steps = nil
+	r.StepSeq = 0
+	r.Times.Start = m.work.now
+	r.Times.Limit = c.Limit
+	r.Times.Suspend = 0
+	r.Times.PreSusp = 0
+	r.Times.End = 0
+	r.Times.Planned = 0
+	r.Times.LimitEnd = limitEnd(m.work.now, c.Limit, 0)
+	if r.Request.Timing.NoTime {
+		r.Times.Limit = 0
+		r.Times.LimitEnd = m.work.now
 	}
-	e.endWithReservation()
-	m.awaitData(e, alloc)
-	if p := e.Request.Partitions; len(p) != 1 || p[0] != alloc.Partition {
-		req := *e.Request
+	r.capAtReservationEnd()
+	m.beginStageIn(r, alloc)
+	if p := r.Request.Partitions; len(p) != 1 || p[0] != alloc.Partition {
+		req := *r.Request
 		req.Partitions = []string{alloc.Partition}
-		e.Request = &req
+		r.Request = &req
 	}
 }
 
 // checkComponents returns why the rows cannot be started together, or "" if they can. They must be
 // either a single ordinary job or all pending components of one heterogeneous job.
-func (m *Machine) mayJoin(rows []*jobRow) string {
+func (m *Machine) checkComponents(rows []*jobRow) string {
 	if len(rows) == 0 {
 		return "the start names no job"
 	}
@@ -137,21 +137,21 @@ func (m *Machine) mayJoin(rows []*jobRow) string {
 
 // checkStarts returns why the starts cannot all be applied, or "" if they can. Each is checked as
 // if the preceding ones had been applied; the counts are restored before it returns.
-func (m *Machine) mayStartAll(rows []*jobRow, list []*Start) string {
+func (m *Machine) checkStarts(rows []*jobRow, list []*Start) string {
 	for i, r := range rows {
-		if why := m.mayStart(r, list[i]); why != "" {
-			return fmt.Sprintf("job %d: %s", r.ID, why)
+		if reason := m.checkStart(r, list[i]); reason != "" {
+			return fmt.Sprintf("job %d: %s", r.ID, reason)
 		}
 		if i == len(rows)-1 {
 			break
 		}
-		would := *r
-		m.begin(&would, list[i])
-		m.recount(&r.Job, &would.Job)
-		m.recountHeld(r, &would)
+		tentative := *r
+		m.beginAttempt(&tentative, list[i])
+		m.updateAllocated(&r.Job, &tentative.Job)
+		m.updateInUse(r, &tentative)
 		defer func() {
-			m.recount(&would.Job, &r.Job)
-			m.recountHeld(&would, r)
+			m.updateAllocated(&tentative.Job, &r.Job)
+			m.updateInUse(&tentative, r)
 		}()
 	}
 	return ""
@@ -167,7 +167,7 @@ func limitEnd(start job.Time, limit job.Minutes, suspended job.Time) job.Time {
 }
 
 // checkStart returns why a start cannot be applied, or "" if it can.
-func (m *Machine) mayStart(r *jobRow, c *Start) string {
+func (m *Machine) checkStart(r *jobRow, c *Start) string {
 	switch {
 	case r.State != job.Pending:
 		return "it is " + r.State.String()
@@ -189,17 +189,17 @@ func (m *Machine) mayStart(r *jobRow, c *Start) string {
 	if p.State == partition.PartitionDown || p.State == partition.PartitionInactive {
 		return fmt.Sprintf("partition %s starts nothing now", p.Name)
 	}
-	if why := m.mayReserve(r.Request, c); why != "" {
-		return why
+	if reason := m.checkReservations(r.Request, c); reason != "" {
+		return reason
 	}
-	if why := m.mayBelong(r, c); why != "" {
-		return why
+	if reason := m.checkStartLimits(r, c); reason != "" {
+		return reason
 	}
-	if why := m.mayLicense(c.Alloc.Licenses); why != "" {
-		return why
+	if reason := m.checkLicenses(c.Alloc.Licenses); reason != "" {
+		return reason
 	}
 	var seen bitset.Set
-	most := p.SharersOf(r.Request)
+	maxSharers := p.SharersOf(r.Request)
 	for i := range c.Alloc.Nodes {
 		s := &c.Alloc.Nodes[i]
 		if len(c.Alloc.Nodes) > 1 {
@@ -211,9 +211,9 @@ func (m *Machine) mayStart(r *jobRow, c *Start) string {
 		if !p.members.Has(int(s.Node)) {
 			return fmt.Sprintf("node %s is not in partition %s", s.Name, p.Name)
 		}
-		own := (!s.Whole || p.NodesForUser(r.Request)) && m.ownNode(s.Node, r.Owner)
-		if why := m.mayShare(s, p.Name, most, own); why != "" {
-			return "node " + s.Name + ": " + why
+		userExclusive := (!s.Whole || p.NodesForUser(r.Request)) && m.isExclusiveToUser(s.Node, r.Owner)
+		if reason := m.checkShare(s, p.Name, maxSharers, userExclusive); reason != "" {
+			return "node " + s.Name + ": " + reason
 		}
 		if r.Request.Reboot && m.work.NodeUse(s.Node) != nil {
 			return "node " + s.Name + " is to boot, and other jobs are on it"
@@ -225,35 +225,35 @@ func (m *Machine) mayStart(r *jobRow, c *Start) string {
 // checkReservations returns why a start conflicts with reservations, or "" if it does not. The
 // job's own reservation must be active and contain its nodes, and no other active reservation may
 // exclude the job from them.
-func (m *Machine) mayReserve(q *job.Request, c *Start) string {
-	in := m.work.Reservation(c.Alloc.Reservation)
+func (m *Machine) checkReservations(q *job.Request, c *Start) string {
+	requested := m.work.Reservation(c.Alloc.Reservation)
 	for _, v := range m.work.reservations {
-		now := v.Active(m.work.now)
-		own := v.Name == c.Alloc.Reservation
-		if own && !now && v.Binds() {
+		isActive := v.Active(m.work.now)
+		isOwn := v.Name == c.Alloc.Reservation
+		if isOwn && !isActive && v.Binds() {
 			return fmt.Sprintf("reservation %s does not hold now", v.Name)
 		}
-		if !own && !(now && v.excludesJob(q, in)) {
+		if !isOwn && !(isActive && v.excludesJob(q, requested)) {
 			continue
 		}
 		for i := range c.Alloc.Nodes {
 			s := &c.Alloc.Nodes[i]
 			inside := v.members.Has(int(s.Node))
-			leavesOwn := own && !inside && v.BindsNodes()
+			leavesOwn := isOwn && !inside && v.BindsNodes()
 			// Reservations of individual cores are enforced by the scheduler.
-			entersOther := !own && inside && len(v.Cores) == 0
+			entersOther := !isOwn && inside && len(v.Cores) == 0
 			if leavesOwn || entersOther {
 				return fmt.Sprintf("node %s and reservation %s do not go together", s.Name, v.Name)
 			}
 		}
 	}
-	if c.Alloc.Reservation != "" && in == nil {
+	if c.Alloc.Reservation != "" && requested == nil {
 		return fmt.Sprintf("there is no reservation %q", c.Alloc.Reservation)
 	}
 	return ""
 }
 
-func (m *Machine) mayLicense(list []job.License) string {
+func (m *Machine) checkLicenses(list []job.License) string {
 	for _, l := range list {
 		total := uint32(0)
 		for _, have := range m.work.cluster.Licenses {
@@ -271,7 +271,7 @@ func (m *Machine) mayLicense(list []job.License) string {
 // checkShare returns why a node cannot provide share s to a job in partition part, or "" if it
 // can. maxSharers is how many jobs may run on one core. userExclusive is set if the node is
 // exclusive to the job's user.
-func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string {
+func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExclusive bool) string {
 	n := m.work.Node(s.Node)
 	if n == nil {
 		return "not known"
@@ -284,16 +284,16 @@ func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string
 		u = &NodeUse{}
 	}
 	size := n.Size()
-	if own { // only this user's jobs are there, so exclusivity does not apply
-		open := *u
-		plain := *s
-		open.Whole = 0
-		plain.Whole = false
-		u = &open
-		s = &plain
+	if userExclusive { // only this user's jobs are there, so exclusivity does not apply
+		relaxedUse := *u
+		relaxedShare := *s
+		relaxedUse.Whole = 0
+		relaxedShare.Whole = false
+		u = &relaxedUse
+		s = &relaxedShare
 	}
-	if why := u.mayHaveCores(s, part, most, &size); why != "" {
-		return why
+	if reason := u.checkCores(s, part, maxSharers, &size); reason != "" {
+		return reason
 	}
 	switch {
 	case s.CPUs > 0 && s.Cores.Empty():
@@ -302,7 +302,7 @@ func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string
 		return fmt.Sprintf("%d MB are wanted, %d of %d are held", s.MemoryMB, u.MemoryMB, size.MemoryMB)
 	}
 	for i := range s.Devices {
-		if !mayHave(n, u, &s.Devices[i]) {
+		if !isGresAvailable(n, u, &s.Devices[i]) {
 			return "device " + s.Devices[i].Name + " is held or does not exist"
 		}
 	}
@@ -311,7 +311,7 @@ func (m *Machine) mayShare(s *job.Share, part string, most int, own bool) string
 
 // isGresAvailable reports whether the GRES share d is free on node n. GRES with device files are
 // checked by index, others by count.
-func mayHave(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
+func isGresAvailable(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
 	if d.Index == nil {
 		total := uint64(0)
 		held := uint64(0)
@@ -320,7 +320,7 @@ func mayHave(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
 				total += c.Count
 			}
 		}
-		if at, ok := u.device(d.Name, d.Type); ok {
+		if at, ok := u.findGres(d.Name, d.Type); ok {
 			held = u.Devices[at].Count
 		}
 		return held+d.Count <= total
@@ -328,25 +328,25 @@ func mayHave(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
 	if uint64(d.Index.Len()) != d.Count {
 		return false
 	}
-	have := bitset.Of()
+	available := bitset.Of()
 	shards := n.Gres.Shards()
 	if d.Name == gres.Shard {
-		have = shards.All()
+		available = shards.All()
 	}
 	for _, dev := range n.Gres.Devices {
 		if dev.Name == d.Name {
-			have.Add(dev.Index)
+			available.Add(dev.Index)
 		}
 	}
 	for i := range u.Devices {
 		if u.Devices[i].Name == d.Name {
-			have.Subtract(u.Devices[i].Index)
-		} else if other, bars := shards.Bars(u.Devices[i].Name, u.Devices[i].Index); other == d.Name {
-			have.Subtract(bars)
+			available.Subtract(u.Devices[i].Index)
+		} else if other, blocked := shards.Bars(u.Devices[i].Name, u.Devices[i].Index); other == d.Name {
+			available.Subtract(blocked)
 		}
 	}
 	missing := d.Index.Clone()
-	missing.Subtract(have)
+	missing.Subtract(available)
 	return missing.Empty()
 }
 

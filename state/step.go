@@ -11,8 +11,8 @@ import (
 
 // Limits on the steps of a job.
 const (
-	MaxSteps     = 40_000 // per attempt, like MaxStepCount in slurm.conf(5)
-	maxStepsOpen = 4_096  // running at the same time
+	MaxSteps        = 40_000 // per attempt, like MaxStepCount in slurm.conf(5)
+	maxRunningSteps = 4_096  // running at the same time
 )
 
 // StepCreate starts a step of a running job. The ID, state and start time of Step are filled in
@@ -135,22 +135,22 @@ func (c *StepCreate) apply(m *Machine) Result {
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
 	case r.State != job.Running || r.Attempt != c.Attempt || r.isClosedToSteps(c.EvenInGrace):
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d takes no step: it is %s", c.Job, r.State)}
-	case r.ended.len()+len(r.Steps) >= MaxSteps:
+	case r.endedSteps.len()+len(r.Steps) >= MaxSteps:
 		return Result{Code: Invalid, Text: "Step limit reached for this job"}
 	case len(c.Step.Parts) == 0 || len(c.Step.Parts) != len(c.Step.Nodes):
 		return Result{Code: Invalid, Text: "the step names no nodes, or not what it holds on each"}
 	}
-	if why := r.noMoreSteps(c); why.Code != OK {
-		return why
+	if res := r.checkNewStep(c); res.Code != OK {
+		return res
 	}
-	rooms := r.RoomsForStep(setof.List(c.Step.Nodes))
+	capacities := r.RoomsForStep(setof.List(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
-		room := rooms[n]
-		if room == nil || room.Share.Released || room.Share.Leaving {
+		capacity := capacities[n]
+		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving {
 			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not the job's", n)}
 		}
-		if why := partFits(room, &c.Step.Parts[i], c.Step.Overlap); why != "" {
-			return Result{Code: StepWaits, Text: "node " + room.Share.Name + ": " + why}
+		if reason := checkStepPart(capacity, &c.Step.Parts[i], c.Step.Overlap); reason != "" {
+			return Result{Code: StepWaits, Text: "node " + capacity.Share.Name + ": " + reason}
 		}
 	}
 	if c.Step.Ports.Count > 0 && slices.ContainsFunc(m.work.PortsOn(c.Step.Nodes), c.Step.Ports.Overlaps) {
@@ -158,7 +158,7 @@ func (c *StepCreate) apply(m *Machine) Result {
 	}
 	s := c.Step
 	if !c.Numbered {
-		s.ID = m.nextStep(r)
+		s.ID = m.nextStepID(r)
 	}
 	s.State = job.Running
 	s.Start = m.work.now
@@ -177,12 +177,12 @@ func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
 
 // ReservedPorts returns the port ranges that running steps of any job have reserved on the given
 // nodes.
-func (r *Snapshot) PortsOn(nodes []job.NodeID) (held []job.Ports) {
+func (s *Snapshot) PortsOn(nodes []job.NodeID) (held []job.Ports) {
 	for _, n := range nodes {
-		for j := range r.OnNode(n) {
+		for j := range s.OnNode(n) {
 			for i := range j.Steps {
-				if s := &j.Steps[i]; s.Ports.Count > 0 && s.Active() && slices.Contains(s.Nodes, n) {
-					held = append(held, s.Ports)
+				if step := &j.Steps[i]; step.Ports.Count > 0 && step.Active() && slices.Contains(step.Nodes, n) {
+					held = append(held, step.Ports)
 				}
 			}
 		}
@@ -191,13 +191,13 @@ func (r *Snapshot) PortsOn(nodes []job.NodeID) (held []job.Ports) {
 }
 
 // checkNewStep returns a failed Result if the job cannot accept the step, and an OK one otherwise.
-func (r *jobRow) noMoreSteps(c *StepCreate) Result {
+func (r *jobRow) checkNewStep(c *StepCreate) Result {
 	switch {
-	case c.Numbered && r.hadStep(c.Step.ID):
+	case c.Numbered && r.hasStep(c.Step.ID):
 		return Result{Code: Invalid, Text: fmt.Sprintf("job %d has a step %d already", c.Job, c.Step.ID)}
 	case r.Alloc.Booting:
 		return Result{Code: StepWaits, Text: fmt.Sprintf("the nodes of job %d boot", c.Job)}
-	case len(r.Steps) >= maxStepsOpen:
+	case len(r.Steps) >= maxRunningSteps:
 		return Result{Code: StepWaits, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Steps))}
 	case c.Numbered && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):
 		return Result{Code: Invalid, Text: fmt.Sprintf("step %d.%d is no component of a heterogeneous step", c.Job, c.Step.ID)}
@@ -207,10 +207,10 @@ func (r *jobRow) noMoreSteps(c *StepCreate) Result {
 
 // nextStepID returns the ID of a job's next step. The components of a heterogeneous job share one
 // sequence, so that a step can have the same ID in all of them.
-func (m *Machine) nextStep(r *jobRow) job.StepID {
+func (m *Machine) nextStepID(r *jobRow) job.StepID {
 	next := r.StepSeq
-	if lead := m.work.Job(r.Het.Leader); lead != nil {
-		for _, id := range lead.Het.IDs {
+	if leader := m.work.Job(r.Het.Leader); leader != nil {
+		for _, id := range leader.Het.IDs {
 			if other := m.work.Job(id); other != nil {
 				next = max(next, other.StepSeq)
 			}
@@ -221,12 +221,12 @@ func (m *Machine) nextStep(r *jobRow) job.StepID {
 
 // checkStepPart returns why part p of a step does not fit the free capacity of a node, or "" if it
 // fits.
-func partFits(room *job.StepRoom, p *job.StepPart, overlap bool) string {
-	share := room.Share
-	cpus := room.CPUs
-	memory := room.MemoryMB
-	devices := room.Devices
-	cores := room.Cores
+func checkStepPart(capacity *job.StepRoom, p *job.StepPart, overlap bool) string {
+	share := capacity.Share
+	cpus := capacity.CPUs
+	memory := capacity.MemoryMB
+	devices := capacity.Devices
+	cores := capacity.Cores
 	if overlap {
 		cpus = share.CPUs
 		memory = share.MemoryMB
@@ -273,7 +273,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	s.Signal = c.Signal
 	s.Usage = c.Usage
 	s.Ranges = c.Ranges
-	endStep(r, s, min(c.At, m.work.now))
+	setStepEnd(r, s, min(c.At, m.work.now))
 	switch {
 	case s.Late:
 		s.State = job.Timeout
@@ -288,7 +288,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	}
 	if r.State.Active() {
 		r.Steps = append(slices.Clip(r.Steps[:at]), r.Steps[at+1:]...)
-		r.ended = m.sum.append(r.ended, s)
+		r.endedSteps = m.hasher.appendStep(r.endedSteps, s)
 	} else {
 		r.Steps = slices.Clone(r.Steps)
 		r.Steps[at] = step
@@ -298,7 +298,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 }
 
 // setStepEnd sets the end time of a step and the total time it was suspended.
-func endStep(r *jobRow, s *job.Step, at job.Time) {
+func setStepEnd(r *jobRow, s *job.Step, at job.Time) {
 	s.End = max(at, s.Start)
 	s.Suspended += r.Times.Suspended()
 	if r.State == job.Suspended {
@@ -319,7 +319,7 @@ func (c *StepCancel) apply(m *Machine) Result {
 	if c.Late {
 		r.Steps[at].Late = true
 	} else {
-		r.Steps[at].By, r.Steps[at].ByUser = m.by.UID, true
+		r.Steps[at].By, r.Steps[at].ByUser = m.actor.UID, true
 	}
 	m.put(r)
 	return Result{Jobs: []job.ID{c.Job}}
@@ -352,23 +352,23 @@ const signalTerm = 15
 // own result.
 func closeSteps(r *jobRow, at job.Time) {
 	r.Steps = slices.Clone(r.allSteps())
-	r.ended = nil
+	r.endedSteps = nil
 	for i := range r.Steps {
 		if s := &r.Steps[i]; s.Active() && !r.Alloc.Held() {
 			s.State = job.Cancelled
 			s.Signal = signalTerm
-			endStep(r, s, at)
+			setStepEnd(r, s, at)
 		}
 	}
 }
 
 // deriveExitCode sets the derived exit code to the highest exit code of the ended steps. Signals
 // only break ties between equal exit codes, and are ignored if the job itself was terminated.
-func deriveExit(r *jobRow) {
-	ended := r.Cancel != nil || r.State == job.Timeout
+func deriveExitCode(r *jobRow) {
+	terminated := r.Cancel != nil || r.State == job.Timeout
 	for i := range r.Steps {
 		s := &r.Steps[i]
-		higherSignal := s.ExitCode == r.End.Derived && s.Signal > r.End.DerivedSig && !ended
+		higherSignal := s.ExitCode == r.End.Derived && s.Signal > r.End.DerivedSig && !terminated
 		if !s.Active() && (s.ExitCode > r.End.Derived || higherSignal) {
 			r.End.Derived = s.ExitCode
 			r.End.DerivedSig = s.Signal
@@ -386,7 +386,7 @@ func (c *Complete) apply(m *Machine) Result {
 	case !r.Request.Interactive:
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d has a batch script, which ends it", c.Job)}
 	case r.State == job.Pending:
-		m.endWaiting(r, job.Cancelled, job.ReasonNone, true)
+		m.endPending(r, job.Cancelled, job.ReasonNone, true)
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	state, reason := job.Completed, job.ReasonNone

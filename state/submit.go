@@ -17,12 +17,12 @@ func (c *Submit) apply(m *Machine) Result {
 			return Result{Code: Invalid, Text: "an array needs at least one index and cannot be part of a heterogeneous job"}
 		}
 	}
-	if why := m.maySubmit(c.Jobs); why != "" {
-		return Result{Code: OverLimit, Text: why}
+	if reason := m.checkSubmitLimits(c.Jobs); reason != "" {
+		return Result{Code: OverLimit, Text: reason}
 	}
 	ids := make([]job.ID, len(c.Jobs))
 	for i := range ids {
-		ids[i] = m.nextJob()
+		ids[i] = m.nextJobID()
 	}
 	for i := range c.Jobs {
 		r := m.newRow(&c.Jobs[i], ids[i])
@@ -39,8 +39,8 @@ func (c *Submit) apply(m *Machine) Result {
 
 // newRow returns the row of a newly submitted job.
 func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
-	r := m.spareRows.next()
-	*r = jobRow{made: m.epoch, Job: job.Job{
+	r := m.rowPool.get()
+	*r = jobRow{epoch: m.epoch, Job: job.Job{
 		ID: id, Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: n.Priority, Held: n.Held,
 		Array: job.Array{Task: job.NoTask}, Deps: n.Deps, AnyDep: n.AnyDep,
 		FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS, SLUID: m.nextSLUID(),
@@ -49,7 +49,7 @@ func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 	if n.Tasks != nil {
 		bounds := n.Bounds
 		r.Array = job.Array{JobID: id, Task: job.NoTask, Waiting: n.Tasks, Range: n.Range, Limit: n.Limit, Bounds: &bounds}
-		r.fresh = m.epoch
+		r.pendingEpoch = m.epoch
 	}
 	switch {
 	case r.Held.Is():
@@ -62,36 +62,36 @@ func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 
 // enqueue evaluates the dependencies of a new row and stores it.
 func (m *Machine) enqueue(r *jobRow) {
-	partners := r.Array.Waiting != nil && slices.ContainsFunc(r.Deps, func(d job.Dependency) bool {
+	hasAfterCorr := r.Array.Waiting != nil && slices.ContainsFunc(r.Deps, func(d job.Dependency) bool {
 		return d.Kind == job.DependAfterCorr && d.State == job.Unfulfilled
 	})
-	if partners {
-		m.putWaiting(r)
-		m.correspondAll(r.ID)
+	if hasAfterCorr {
+		m.putPending(r)
+		m.splitAllCorresponding(r.ID)
 		r = m.edit(r.ID)
 		if r.State != job.Pending || r.Array.Waiting == nil {
 			return // all its tasks were split off
 		}
 	}
 	if len(r.Deps) > 0 {
-		m.checkDependencies(r)
+		m.updateDependencies(r)
 	}
-	m.putWaiting(r)
+	m.putPending(r)
 }
 
 // DraftJob returns the record that n would get if it were submitted now as an ordinary job without
 // hold or dependencies. It does not change the state.
-func (r *Snapshot) Draft(n *NewJob, now job.Time) *job.Job {
+func (s *Snapshot) Draft(n *NewJob, now job.Time) *job.Job {
 	j := &job.Job{
-		ID: r.NextJob(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
+		ID: s.NextJob(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
 		Array: job.Array{Task: job.NoTask}, FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS,
 		Times: job.Times{Submit: now, Eligible: max(now, n.Request.Timing.Begin), Limit: n.Request.Timing.Limit},
 	}
-	for r.Job(j.ID) != nil { // IDs have wrapped around
+	for s.Job(j.ID) != nil { // IDs have wrapped around
 		j.ID++
 	}
-	if n.Priority == 0 && !r.cluster.Policy.Priority.Multifactor {
-		j.Priority = r.counters.Priority
+	if n.Priority == 0 && !s.cluster.Policy.Priority.Multifactor {
+		j.Priority = s.counters.Priority
 	}
 	return j
 }

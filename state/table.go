@@ -14,28 +14,28 @@ import (
 // on write elsewhere. Publishing copies the Snapshot value and starts a new epoch, so published
 // data never changes.
 type tables struct {
-	work       Snapshot
-	epoch      paged.Epoch
-	sum        summer
-	unsummed   unsummed
-	events     []job.ID                     // jobs that started or ended during the current command
-	promisesOf paged.Epoch                  // epoch that created the promise list
-	followed   *Changes                     // change log for a simulation; nil otherwise
-	uncounted  bool                         // in-use counts are not maintained, because nothing reads them
-	fault      error                        // first illegal job transition of the current command
-	requests   map[Hash]*shared[requestRow] // interned requests by hash
-	owners     map[Hash]*shared[ownerRow]   // interned owners by hash
-	lastHeld   claimRows                    // see mutableInUseRows
-	spareUses  []*NodeUse                   // recycled from nodes that became idle; in no snapshot
-	old, now   []entry                      // scratch buffers
-	spareRows  spareRows
+	work                   Snapshot
+	epoch                  paged.Epoch
+	hasher                 hasher
+	dirty                  dirtySet
+	wakeups                []job.ID                         // jobs that started or ended during the current command
+	promisesEpoch          paged.Epoch                      // epoch that created the promise list
+	changes                *Changes                         // change log for a simulation; nil otherwise
+	skipInUse              bool                             // in-use counts are not maintained, because nothing reads them
+	transitionErr          error                            // first illegal job transition of the current command
+	requests               map[Hash]*refCounted[requestRow] // interned requests by hash
+	owners                 map[Hash]*refCounted[ownerRow]   // interned owners by hash
+	lastScope              scopeRows                        // see mutableInUseRows
+	freeUses               []*NodeUse                       // recycled from nodes that became idle; in no snapshot
+	oldEntries, newEntries []indexEntry                     // scratch buffers
+	rowPool                rowPool
 }
 
 // dirtySet lists the records that have changed but are not yet included in the state hash.
-type unsummed struct {
-	dirty    []job.ID
+type dirtySet struct {
+	jobs     []job.ID
 	records  []uint64 // outbox numbers of ended attempts
-	promised bool     // at least one promise has no hash yet
+	promises bool     // at least one promise has no hash yet
 }
 
 // edit returns a mutable copy of a job row, to be stored with put, or nil if there is no such job.
@@ -44,9 +44,9 @@ func (t *tables) edit(id job.ID) *jobRow {
 	if old == nil {
 		return nil
 	}
-	r := t.spareRows.next()
+	r := t.rowPool.get()
 	*r = *old
-	r.made = t.epoch
+	r.epoch = t.epoch
 	return r
 }
 
@@ -60,95 +60,95 @@ func (t *tables) put(r *jobRow) bool {
 		before = &old.Job
 	}
 	if err := job.CheckTransition(before, &r.Job); err != nil {
-		if t.fault == nil {
-			t.fault = err
+		if t.transitionErr == nil {
+			t.transitionErr = err
 		}
 		return false
 	}
 	same := old != nil && r.sharesWith(old)
 	if !same {
-		t.share(r)
+		t.intern(r)
 	}
 	r.tasks = r.countTasks()
-	t.now = appendEntries(t.now[:0], &r.Job)
+	t.newEntries = appendEntries(t.newEntries[:0], &r.Job)
 	if old == nil {
-		t.unsummed.dirty = append(t.unsummed.dirty, r.ID)
-		t.work.indices.update(nil, t.now)
+		t.dirty.jobs = append(t.dirty.jobs, r.ID)
+		t.work.indices.update(nil, t.newEntries)
 	} else {
-		if old.summed {
-			t.work.hash.sub(old.sum)
-			t.unsummed.dirty = append(t.unsummed.dirty, r.ID)
+		if old.hashed {
+			t.work.hash.sub(old.hash)
+			t.dirty.jobs = append(t.dirty.jobs, r.ID)
 		}
-		t.old = appendEntries(t.old[:0], before)
-		t.work.indices.update(t.old, t.now)
+		t.oldEntries = appendEntries(t.oldEntries[:0], before)
+		t.work.indices.update(t.oldEntries, t.newEntries)
 		if !same {
-			t.unshare(old)
+			t.dropRefs(old)
 		}
 	}
-	r.summed = false
-	t.recount(before, &r.Job)
-	t.recountArray(old, r)
-	t.recountHeld(old, r)
-	t.refinish(before, &r.Job)
+	r.hashed = false
+	t.updateAllocated(before, &r.Job)
+	t.updateArrayCounts(old, r)
+	t.updateInUse(old, r)
+	t.updateFinishIndex(before, &r.Job)
 	t.chargeEnd(old, r)
 	t.work.jobs.Set(t.epoch, uint64(r.ID), r)
-	t.followed.job(r.ID, before)
-	t.replaced(old)
+	t.changes.addJob(r.ID, before)
+	t.retireRow(old)
 	ended := r.Terminal() && (before == nil || !before.Terminal())
 	if before != nil && before.State == job.Pending && r.State != job.Pending {
-		t.unpromise(r.ID)
+		t.deletePromise(r.ID)
 	}
 	started := r.State == job.Running && (before == nil || before.State == job.Pending)
 	if ended || started {
-		t.events = append(t.events, r.ID)
+		t.wakeups = append(t.wakeups, r.ID)
 	}
-	t.mailOf(before, r)
+	t.queueTransitionMail(before, r)
 	return true
 }
 
 // remove deletes a terminal job from the table.
 func (t *tables) remove(old *jobRow) {
-	if old.summed {
-		t.work.hash.sub(old.sum)
+	if old.hashed {
+		t.work.hash.sub(old.hash)
 	}
-	t.old = appendEntries(t.old[:0], &old.Job)
-	t.work.indices.update(t.old, nil)
-	t.recount(&old.Job, nil)
-	t.recountArray(old, nil)
-	t.recountHeld(old, nil)
+	t.oldEntries = appendEntries(t.oldEntries[:0], &old.Job)
+	t.work.indices.update(t.oldEntries, nil)
+	t.updateAllocated(&old.Job, nil)
+	t.updateArrayCounts(old, nil)
+	t.updateInUse(old, nil)
 	t.work.jobs.Set(t.epoch, uint64(old.ID), nil)
-	t.followed.job(old.ID, &old.Job)
-	t.refinish(&old.Job, nil)
-	t.unshare(old)
-	t.replaced(old)
+	t.changes.addJob(old.ID, &old.Job)
+	t.updateFinishIndex(&old.Job, nil)
+	t.dropRefs(old)
+	t.retireRow(old)
 }
 
 // updateHash adds the changed jobs, outbox records and promises to the state hash. A zero hash
 // marks a record that has not been hashed yet.
-func (t *tables) sumChanged() {
-	for _, id := range t.unsummed.dirty {
+func (t *tables) updateHash() {
+	for _, id := range t.dirty.jobs {
 		r := t.work.jobs.Get(uint64(id))
-		if r == nil || r.summed {
+		if r == nil || r.hashed {
 			continue
 		}
-		t.sumShared(r)
-		r.sum = t.sum.row(tableJobs, uint64(id), r)
-		r.summed = true
-		t.work.hash.add(r.sum)
+		t.hashOwnerAndRequest(r)
+		r.hash = t.hasher.hashJob(tableJobs, uint64(id), r)
+		r.hashed = true
+		t.work.hash.add(r.hash)
 	}
-	for _, n := range t.unsummed.records {
+	for _, n := range t.dirty.records {
 		if row := t.work.outbox.Get(n); row != nil {
-			t.sumShared(row.job)
-			row.sum = t.sum.row(tableOutbox, n, row.job)
-			t.work.hash.add(row.sum)
+			t.hashOwnerAndRequest(row.job)
+			row.hash = t.hasher.hashJob(tableOutbox, n, row.job)
+			t.work.hash.add(row.hash)
 		}
 	}
-	if t.unsummed.promised {
-		t.sumPromises()
+	if t.dirty.promises {
+		t.hashPromises()
 	}
-	t.unsummed.dirty = t.unsummed.dirty[:0]
-	t.unsummed.records = t.unsummed.records[:0]
-	t.unsummed.promised = false
+	t.dirty.jobs = t.dirty.jobs[:0]
+	t.dirty.records = t.dirty.records[:0]
+	t.dirty.promises = false
 }
 
 // countTasks returns the number of array tasks in a row. The result is cached in r.tasks, because
@@ -166,19 +166,19 @@ func (r *jobRow) countTasks() uint32 {
 // splitOff removes the given pending tasks from an array meta record and returns a row for them,
 // which the caller must store. The row gets a new job ID unless no tasks remain, in which case it
 // keeps the ID of the meta record. As in Slurm, the last task thus gets the array's own ID.
-func (t *tables) splitOff(rest *jobRow, tasks *bitset.Set) *jobRow {
+func (t *tables) splitOff(meta *jobRow, tasks *bitset.Set) *jobRow {
 	n := uint32(tasks.Len())
-	part := t.edit(rest.ID)
-	if n < rest.tasks {
-		left := t.edit(rest.ID)
-		if left.fresh != t.epoch {
+	part := t.edit(meta.ID)
+	if n < meta.tasks {
+		left := t.edit(meta.ID)
+		if left.pendingEpoch != t.epoch {
 			left.Array.Waiting = left.Array.Waiting.Clone()
-			left.fresh = t.epoch
+			left.pendingEpoch = t.epoch
 		}
 		left.Array.Waiting.Subtract(tasks)
-		divideAge(part, left, n)
+		splitAccrual(part, left, n)
 		t.put(left)
-		part.ID = t.nextJob()
+		part.ID = t.nextJobID()
 		part.SLUID = t.nextSLUID()
 	}
 	part.Array.Waiting = nil
@@ -186,13 +186,13 @@ func (t *tables) splitOff(rest *jobRow, tasks *bitset.Set) *jobRow {
 		part.Array.Task = uint32(tasks.Max())
 	} else {
 		part.Array.Waiting = tasks.Clone()
-		part.fresh = t.epoch
+		part.pendingEpoch = t.epoch
 	}
-	part.summed = false
+	part.hashed = false
 	return part
 }
 
-func (t *tables) nextJob() job.ID {
+func (t *tables) nextJobID() job.ID {
 	id := t.work.counters.Job
 	t.work.counters.Job++
 	return id

@@ -7,11 +7,11 @@ import (
 )
 
 func TestAdminLevel(t *testing.T) {
-	w := newWorld(t)
-	w.must(w.change(accounting.Change{User: &accounting.User{Name: "op", Admin: accounting.Operator}}))
-	cluster := *w.m.Snapshot().Cluster()
+	h := newHarness(t)
+	h.must(h.registryUpdate(accounting.Change{User: &accounting.User{Name: "op", Admin: accounting.Operator}}))
+	cluster := *h.m.Snapshot().Cluster()
 	cluster.Policy.Administrators = []string{"carol"}
-	r := *w.m.Snapshot()
+	r := *h.m.Snapshot()
 	r.cluster = &cluster
 	for _, c := range []struct {
 		uid  uint32

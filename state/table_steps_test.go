@@ -8,21 +8,21 @@ import (
 )
 
 // stepCmd returns a command that creates, ends or cancels a step of a random running job.
-func (p *player) stepCmd() Command {
-	for j := range p.w.m.Snapshot().Holding() {
-		if !j.State.Active() || p.pick("this job", 2) == 0 {
+func (g *generator) stepCmd() Command {
+	for j := range g.h.m.Snapshot().Holding() {
+		if !j.State.Active() || g.pick("this job", 2) == 0 {
 			continue
 		}
-		step := job.StepID(p.pick("step", int(j.StepSeq)+1))
-		switch p.pick("of the step", 5) {
+		step := job.StepID(g.pick("step", int(j.StepSeq)+1))
+		switch g.pick("of the step", 5) {
 		case 0:
 			return &StepCancel{Job: j.ID, Attempt: j.Attempt, Step: step}
 		case 1, 2:
-			return &StepEnd{Job: j.ID, Attempt: j.Attempt, Step: step, ExitCode: uint32(p.pick("code", 3)), At: p.w.now}
+			return &StepEnd{Job: j.ID, Attempt: j.Attempt, Step: step, ExitCode: uint32(g.pick("code", 3)), At: g.h.now}
 		}
-		s := job.Step{Name: "s", Overlap: p.pick("overlap", 2) == 0}
+		s := job.Step{Name: "s", Overlap: g.pick("overlap", 2) == 0}
 		s.Nodes = []job.NodeID{j.Alloc.Nodes[0].Node}
-		s.Parts = []job.StepPart{{CPUs: uint32(p.pick("CPUs", 2)), Tasks: 1}}
+		s.Parts = []job.StepPart{{CPUs: uint32(g.pick("CPUs", 2)), Tasks: 1}}
 		return &StepCreate{Job: j.ID, Attempt: j.Attempt, Step: s}
 	}
 	return &Tick{}
@@ -36,7 +36,7 @@ func checkSteps(t tester, r *Snapshot, j *job.Job) {
 	ending := j.Alloc.Held() // steps may still report their results
 	for id := range job.StepID(j.StepSeq) {
 		if len(steps) == 0 || steps[0].ID != id {
-			if id+1 == job.StepID(j.StepSeq) || !ofAnotherComponent(r, j, id) {
+			if id+1 == job.StepID(j.StepSeq) || !belongsToOtherComponent(r, j, id) {
 				t.Fatalf("job %d has had %d steps, its record lacks number %d", j.ID, j.StepSeq, id)
 			}
 			continue
@@ -54,7 +54,7 @@ func checkSteps(t tester, r *Snapshot, j *job.Job) {
 // belongsToOtherComponent reports whether a step ID was assigned to another component of a
 // heterogeneous job, or may have been assigned to one whose record of that attempt is gone.
 // Components share one sequence of step IDs.
-func ofAnotherComponent(r *Snapshot, j *job.Job, step job.StepID) bool {
+func belongsToOtherComponent(r *Snapshot, j *job.Job, step job.StepID) bool {
 	lead := r.Job(j.Het.Leader)
 	return j.Het.Leader != 0 && (lead == nil || slices.ContainsFunc(lead.Het.IDs, func(id job.ID) bool {
 		o := r.Job(id)
@@ -66,32 +66,32 @@ func ofAnotherComponent(r *Snapshot, j *job.Job, step job.StepID) bool {
 func BenchmarkStep(b *testing.B) {
 	for name, before := range map[string]int{"after 10": 10, "after 30000": 30_000} {
 		b.Run(name, func(b *testing.B) {
-			w := newWorld(b)
-			id := jobWithSteps(w, before)
+			h := newHarness(b)
+			id := jobWithSteps(h, before)
 			for b.Loop() {
-				if w.job(id).StepSeq == MaxSteps {
+				if h.job(id).StepSeq == MaxSteps {
 					b.StopTimer()
-					w.exit(id, 0)
-					id = jobWithSteps(w, before)
+					h.exit(id, 0)
+					id = jobWithSteps(h, before)
 					b.StartTimer()
 				}
-				oneStep(w, id)
+				runStep(h, id)
 			}
 		})
 	}
 }
 
 // jobWithSteps returns a running job that has completed the given number of steps.
-func jobWithSteps(w *world, steps int) job.ID {
-	id := w.submit(nil)
-	w.start(id, "n1")
+func jobWithSteps(h *harness, steps int) job.ID {
+	id := h.submit(nil)
+	h.start(id, "n1")
 	for range steps {
-		oneStep(w, id)
+		runStep(h, id)
 	}
 	return id
 }
 
-func oneStep(w *world, id job.ID) {
-	s := w.must(&StepCreate{Job: id, Step: stepOn(w, "n1", 0)}).Step
-	w.must(&StepEnd{Job: id, Step: s})
+func runStep(h *harness, id job.ID) {
+	s := h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 0)}).Step
+	h.must(&StepEnd{Job: id, Step: s})
 }

@@ -11,7 +11,7 @@ import (
 // ascending index order, then meta records. If t selects only some tasks of a meta record, they
 // are split off first. f must either store the row or return why it was skipped. The outcomes are
 // collected in res.
-func (m *Machine) each(res *Result, t Target, f func(r *jobRow) *Skip) {
+func (m *Machine) forEachTarget(res *Result, t Target, f func(r *jobRow) *Skip) {
 	ids := m.targetIDs(t)
 	if len(ids) == 0 {
 		res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", t.Job)})
@@ -31,11 +31,11 @@ func (m *Machine) each(res *Result, t Target, f func(r *jobRow) *Skip) {
 }
 
 // splitTarget splits the selected tasks off a meta record and returns a mutable row for them.
-func (m *Machine) splitTarget(rest *jobRow, tasks *bitset.Set) *jobRow {
-	some := rest.Array.Waiting.Clone()
-	some.Intersect(tasks)
-	part := m.splitOff(rest, some)
-	if part.ID != rest.ID {
+func (m *Machine) splitTarget(meta *jobRow, tasks *bitset.Set) *jobRow {
+	selected := meta.Array.Waiting.Clone()
+	selected.Intersect(tasks)
+	part := m.splitOff(meta, selected)
+	if part.ID != meta.ID {
 		m.put(part)
 		part = m.edit(part.ID)
 	}
@@ -73,7 +73,7 @@ func (m *Machine) targetIDs(t Target) []job.ID {
 }
 
 // summarize returns r with the code and text of its first skip if no job was changed.
-func (r Result) summed() Result {
+func (r Result) summarize() Result {
 	if len(r.Jobs) == 0 && len(r.Skipped) > 0 {
 		r.Code = r.Skipped[0].Code
 		r.Text = r.Skipped[0].Text
@@ -81,6 +81,6 @@ func (r Result) summed() Result {
 	return r
 }
 
-func skip(r *jobRow, code Code, format string, args ...any) *Skip {
+func newSkip(r *jobRow, code Code, format string, args ...any) *Skip {
 	return &Skip{Job: r.ID, Code: code, Text: fmt.Sprintf("job %d ", r.ID) + fmt.Sprintf(format, args...)}
 }

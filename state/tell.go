@@ -14,7 +14,7 @@ func (*SetJobCompCursor) Kind() Kind { return KindSetJobCompCursor }
 func (t *SetJobCompCursor) Code(c *wire.Coder) { c.Uint64(1, &t.Next) }
 
 // JobCompCursor returns the value stored by the last SetJobCompCursor.
-func (r *Snapshot) TellNext() uint64 { return r.counters.TellNext }
+func (s *Snapshot) TellNext() uint64 { return s.counters.TellNext }
 
 func (c *SetJobCompCursor) apply(m *Machine) Result {
 	m.work.counters.TellNext = c.Next

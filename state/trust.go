@@ -105,17 +105,17 @@ func (u *TokenUse) Code(c *wire.Coder) {
 }
 
 // Trust returns the join tokens and revocations. It never returns nil.
-func (r *Snapshot) Trust() *Trust { return r.trust }
+func (s *Snapshot) Trust() *Trust { return s.trust }
 
 // Token returns the token with the given ID, or nil if there is none.
 func (t *Trust) Token(id uint64) *JoinToken {
-	if at, found := t.find(id); found {
+	if at, found := t.findToken(id); found {
 		return &t.Tokens[at]
 	}
 	return nil
 }
 
-func (t *Trust) find(id uint64) (at int, found bool) {
+func (t *Trust) findToken(id uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(t.Tokens, id, func(x JoinToken, id uint64) int { return cmp.Compare(x.ID, id) })
 }
 
@@ -129,8 +129,8 @@ func (t *Trust) RevokedThrough(role, name string) job.Time {
 }
 
 // IsRevoked reports whether a daemon's certificate with the given issue time is revoked.
-func (t *Trust) Revoked(role, name string, made job.Time) bool {
-	return made <= t.RevokedThrough(role, name)
+func (t *Trust) Revoked(role, name string, issued job.Time) bool {
+	return issued <= t.RevokedThrough(role, name)
 }
 
 func (t *Trust) findRevocation(role, name string) (at int, found bool) {
@@ -160,15 +160,15 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 	next := &Trust{Tokens: slices.Clone(m.work.trust.Tokens), Revocations: m.work.trust.Revocations}
 	if c.Use != nil {
 		token := next.Token(c.Use.ID)
-		if why := token.Refuses(c.Use.Hash, m.work.now); why != "" {
-			return Result{Code: Invalid, Text: why}
+		if reason := token.Refuses(c.Use.Hash, m.work.now); reason != "" {
+			return Result{Code: Invalid, Text: reason}
 		}
 		token.Used++
 	}
 	next.Tokens = slices.DeleteFunc(next.Tokens, func(t JoinToken) bool { return m.work.now >= t.Expires })
 	switch {
 	case c.Make != nil:
-		at, found := next.find(c.Make.ID)
+		at, found := next.findToken(c.Make.ID)
 		switch {
 		case found:
 			return Result{Code: Exists, Text: "there is a token of this id already"}
@@ -178,10 +178,10 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		token := *c.Make
 		token.Made = m.work.now
 		token.Used = 0
-		token.By = m.by.User
+		token.By = m.actor.User
 		next.Tokens = slices.Insert(next.Tokens, at, token)
 	case c.Drop != 0:
-		at, found := next.find(c.Drop)
+		at, found := next.findToken(c.Drop)
 		if !found {
 			return Result{Code: Invalid, Text: "there is no such token; it may have run out"}
 		}
@@ -205,10 +205,10 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 // setTrust replaces the trust record and updates the state hash.
 func (m *Machine) setTrust(next *Trust) {
 	if len(m.work.trust.Tokens)+len(m.work.trust.Revocations) > 0 {
-		m.work.hash.sub(m.sum.of(tableTrust, 0, m.work.trust))
+		m.work.hash.sub(m.hasher.hashRecord(tableTrust, 0, m.work.trust))
 	}
 	if len(next.Tokens)+len(next.Revocations) > 0 {
-		m.work.hash.add(m.sum.of(tableTrust, 0, next))
+		m.work.hash.add(m.hasher.hashRecord(tableTrust, 0, next))
 	}
 	m.work.trust = next
 }

@@ -8,34 +8,34 @@ import (
 
 func (c *Update) apply(m *Machine) Result {
 	res := Result{}
-	m.each(&res, c.Target, func(r *jobRow) *Skip { return m.updateOne(r, c) })
-	return res.summed()
+	m.forEachTarget(&res, c.Target, func(r *jobRow) *Skip { return m.updateJob(r, c) })
+	return res.summarize()
 }
 
-func (m *Machine) updateOne(r *jobRow, c *Update) *Skip {
+func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	pending := r.State == job.Pending
 	switch {
 	case r.Terminal():
-		return skip(r, AlreadyDone, "has already ended")
+		return newSkip(r, AlreadyDone, "has already ended")
 	case c.Notice != nil && !r.State.Active():
-		return skip(r, WrongState, "does not run")
+		return newSkip(r, WrongState, "does not run")
 	case !pending && (c.Deps != nil || c.AgeAnew):
-		return skip(r, WrongState, "is no longer pending execution")
+		return newSkip(r, WrongState, "is no longer pending execution")
 	case c.Priority != nil && *c.Priority == 0:
-		return skip(r, Invalid, "cannot have priority 0 but by a hold")
+		return newSkip(r, Invalid, "cannot have priority 0 but by a hold")
 	}
 	if c.Relicense {
-		if no := m.mayRelicense(r, c.Licenses); no != nil {
-			return no
+		if skip := m.checkLicenseUpdate(r, c.Licenses); skip != nil {
+			return skip
 		}
 	}
 	if len(c.Keep) > 0 {
-		if no := m.giveBack(r, c.Keep, c.Split); no != nil {
-			return no
+		if skip := m.shrinkJob(r, c.Keep, c.Split); skip != nil {
+			return skip
 		}
 	}
 	if c.Relicense {
-		m.relicense(r, c.Licenses)
+		m.setLicenses(r, c.Licenses)
 	}
 	if c.Request != nil {
 		req := *c.Request
@@ -79,13 +79,13 @@ func (m *Machine) updateOne(r *jobRow, c *Update) *Skip {
 		r.AnyDep = c.Deps.Any
 	}
 	if c.Account != nil || c.QOS != nil {
-		m.ageElsewhere(r)
+		m.recheckAccrual(r)
 	}
 	if c.AgeAnew && r.Times.Accrue != 0 {
 		r.Times.Accrue = m.work.now
 	}
-	m.checkDependencies(r)
-	m.putWaiting(r)
+	m.updateDependencies(r)
+	m.putPending(r)
 	return nil
 }
 
@@ -104,7 +104,7 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 	if *c.Limit == 0 {
 		r.Times.LimitEnd = m.work.now
 	}
-	r.endWithReservation()
+	r.capAtReservationEnd()
 }
 
 // updateHold applies the hold, release and priority changes of c. Holding a running job does not
@@ -124,7 +124,7 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 		r.FixedPriority = false
 	}
 	if c.Held != nil && r.State != job.Pending {
-		r.Reason = heldReason(r.Held)
+		r.Reason = holdReason(r.Held)
 	}
 	if c.Priority != nil && !r.Held.Is() {
 		r.Priority = *c.Priority

@@ -14,10 +14,10 @@ import (
 // immutable once it is in a tree.
 type usageRow struct {
 	accounting.Usage
-	sum Hash
+	hash Hash
 }
 
-func (u *usageRow) before(o *usageRow) bool { return u.Compare(&o.Usage) < 0 }
+func (u *usageRow) less(o *usageRow) bool { return u.Compare(&o.Usage) < 0 }
 
 // usageKey identifies an association (account, user and partition) or a QOS.
 type usageKey struct{ account, user, partition, qos string }
@@ -43,9 +43,9 @@ func (d *Decay) Code(c *wire.Coder) { wire.Int(c, 1, &d.Reset) }
 
 // Usage returns the accumulated usage of an association (account, user and partition) or of a QOS.
 // Running jobs are included up to UsageAt. The caller must not modify the result.
-func (r *Snapshot) Usage(account, user, partition, qos string) *accounting.Usage {
+func (s *Snapshot) Usage(account, user, partition, qos string) *accounting.Usage {
 	k := usageKey{account, user, partition, qos}
-	if row, ok := r.usage.Get(&usageRow{Usage: k.usage()}); ok {
+	if row, ok := s.usage.Get(&usageRow{Usage: k.usage()}); ok {
 		return &row.Usage
 	}
 	u := k.usage()
@@ -53,48 +53,48 @@ func (r *Snapshot) Usage(account, user, partition, qos string) *accounting.Usage
 }
 
 // Usages yields all usage records, associations first, sorted by name.
-func (r *Snapshot) Usages() iter.Seq[*accounting.Usage] {
+func (s *Snapshot) Usages() iter.Seq[*accounting.Usage] {
 	return func(yield func(*accounting.Usage) bool) {
-		r.usage.Scan(func(row *usageRow) bool { return yield(&row.Usage) })
+		s.usage.Scan(func(row *usageRow) bool { return yield(&row.Usage) })
 	}
 }
 
 // UsageAt returns the time up to which running jobs have been charged, or 0 before the first
 // DecayUsage.
-func (r *Snapshot) UsageAt() job.Time { return r.counters.UsageAt }
+func (s *Snapshot) UsageAt() job.Time { return s.counters.UsageAt }
 
 // apply resets, decays and adds usage, in the same order as Slurm's priority/multifactor.
 func (c *Decay) apply(m *Machine) Result {
 	count := &m.work.counters
 	if c.Reset > count.UsageReset {
 		if count.UsageReset != 0 {
-			m.forgetUsage()
+			m.resetUsage()
 		}
 		count.UsageReset = c.Reset
 	}
 	halfLife := m.work.cluster.Policy.Priority.HalfLife
-	t := &charges{all: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
+	batch := &usageBatch{tables: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
 	if from, to := count.UsageAt, m.work.now; from != 0 && to > from {
-		t.age(accounting.DecayOver(halfLife, uint64(to.Unix()-from.Unix())))
+		batch.decay(accounting.DecayOver(halfLife, uint64(to.Unix()-from.Unix())))
 	}
 	for j := range m.work.Holding() {
 		if j.State.Active() {
-			t.charge(j, j.Alloc, max(j.Times.Start, count.UsageAt), m.work.now)
+			batch.charge(j, j.Alloc, max(j.Times.Start, count.UsageAt), m.work.now)
 		}
 	}
-	t.put()
+	batch.flush()
 	count.UsageAt = m.work.now
-	m.renewShares()
+	m.invalidateFairShares()
 	return Result{}
 }
 
 // resetUsage clears all usage.
-func (t *tables) forgetUsage() { t.dropUsage(func(*usageRow) bool { return true }) }
+func (t *tables) resetUsage() { t.deleteUsage(func(*usageRow) bool { return true }) }
 
 // resetUsageFor clears the usage of the QOS in c, or of the association in c and its descendants.
-func (t *tables) forgetUsageOf(c *accounting.Change) {
+func (t *tables) resetUsageFor(c *accounting.Change) {
 	registry := t.work.registry
-	t.dropUsage(func(row *usageRow) bool {
+	t.deleteUsage(func(row *usageRow) bool {
 		switch {
 		case c.QOS != nil:
 			return row.QOS == c.QOS.Name
@@ -108,38 +108,38 @@ func (t *tables) forgetUsageOf(c *accounting.Change) {
 }
 
 // deleteUsage deletes the usage rows for which match returns true.
-func (t *tables) dropUsage(which func(*usageRow) bool) {
-	var gone []*usageRow
+func (t *tables) deleteUsage(match func(*usageRow) bool) {
+	var matched []*usageRow
 	t.work.usage.Scan(func(row *usageRow) bool {
-		if which(row) {
-			gone = append(gone, row)
+		if match(row) {
+			matched = append(matched, row)
 		}
 		return true
 	})
-	for _, row := range gone {
+	for _, row := range matched {
 		t.setUsage(row.Usage.Clone(), true)
 	}
 }
 
 // chargeEnd charges an attempt's final usage when it ends, and its energy when a node is released.
 // If the end was reported late, usage already charged beyond the end time is refunded.
-func (t *tables) chargeEnd(old, now *jobRow) {
+func (t *tables) chargeEnd(old, updated *jobRow) {
 	if old == nil || old.Alloc == nil {
 		return
 	}
-	ended := old.State.Active() && !now.State.Active()
-	consumed := now.Alloc != nil && now.Alloc.Joules > old.Alloc.Joules
+	ended := old.State.Active() && !updated.State.Active()
+	consumed := updated.Alloc != nil && updated.Alloc.Joules > old.Alloc.Joules
 	if !ended && !consumed || !t.isCharged(&old.Job, old.Alloc.Partition) {
 		return
 	}
-	sums := &charges{all: t, halfLife: t.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
+	batch := &usageBatch{tables: t, halfLife: t.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
 	if ended {
-		sums.charge(&old.Job, old.Alloc, max(old.Times.Start, t.work.counters.UsageAt), max(now.Times.End, old.Times.Start))
+		batch.charge(&old.Job, old.Alloc, max(old.Times.Start, t.work.counters.UsageAt), max(updated.Times.End, old.Times.Start))
 	}
 	if consumed { // a node was released, with or after the end of the attempt
-		sums.spend(&old.Job, old.Alloc.Partition, accounting.UsageOfEnergy(now.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)
+		batch.accumulate(&old.Job, old.Alloc.Partition, accounting.UsageOfEnergy(updated.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)
 	}
-	sums.put()
+	batch.flush()
 }
 
 // isCharged reports whether the job has an association or QOS to charge its usage to.
@@ -149,31 +149,31 @@ func (t *tables) isCharged(j *job.Job, partition string) bool {
 }
 
 // usageBatch accumulates usage changes so that each row is written only once.
-type charges struct {
-	all      *tables
-	halfLife uint32
-	ago      uint64 // seconds since the charged usage ended, for its decay
-	sums     map[usageKey]*accounting.Usage
+type usageBatch struct {
+	tables     *tables
+	halfLife   uint32
+	ageSeconds uint64 // seconds since the charged usage ended, for its decay
+	sums       map[usageKey]*accounting.Usage
 }
 
 // get returns the mutable usage for k.
-func (t *charges) of(k usageKey) *accounting.Usage {
-	u := t.sums[k]
+func (b *usageBatch) get(k usageKey) *accounting.Usage {
+	u := b.sums[k]
 	if u == nil {
-		u = t.all.work.Usage(k.account, k.user, k.partition, k.qos).Clone()
-		t.sums[k] = u
+		u = b.tables.work.Usage(k.account, k.user, k.partition, k.qos).Clone()
+		b.sums[k] = u
 	}
 	return u
 }
 
 // decay scales all usage by f, except that of QOS with the NoDecay flag.
-func (t *charges) age(f accounting.Fraction) {
+func (b *usageBatch) decay(f accounting.Fraction) {
 	if f == accounting.One {
 		return
 	}
-	t.all.work.usage.Scan(func(row *usageRow) bool {
-		if q := t.all.work.registry.QOSNamed(row.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
-			u := t.of(usageKey{row.Account, row.User, row.Partition, row.QOS})
+	b.tables.work.usage.Scan(func(row *usageRow) bool {
+		if q := b.tables.work.registry.QOSNamed(row.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
+			u := b.get(usageKey{row.Account, row.User, row.Partition, row.QOS})
 			u.Each(func(s accounting.Spent) accounting.Spent { return s.Scale(f) })
 		}
 		return true
@@ -183,53 +183,53 @@ func (t *charges) age(f accounting.Fraction) {
 // charge adds an attempt's usage between from and to to its association, its QOS and its
 // partition's QOS. As in priority/multifactor, the usage is decayed by the length of the interval.
 // If to is before from, the usage is subtracted.
-func (t *charges) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
+func (b *usageBatch) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
 	seconds := to.Unix() - from.Unix()
-	join := (*accounting.Usage).Add
+	combine := (*accounting.Usage).Add
 	if seconds < 0 {
 		seconds = -seconds
-		join = (*accounting.Usage).Sub
+		combine = (*accounting.Usage).Sub
 	}
 	if seconds == 0 {
 		return
 	}
-	t.spend(j, a.Partition, accounting.UsageOver(a, uint64(seconds)), uint64(seconds), join)
+	b.accumulate(j, a.Partition, accounting.UsageOver(a, uint64(seconds)), uint64(seconds), combine)
 }
 
 // accumulate scales the usage of the past seconds by the QOS usage factor, decays it, and merges
 // it into the totals with combine.
-func (t *charges) spend(j *job.Job, partition string, whole accounting.Usage, seconds uint64, join func(sum, with *accounting.Usage)) {
-	registry := t.all.work.registry
+func (b *usageBatch) accumulate(j *job.Job, partition string, usage accounting.Usage, seconds uint64, combine func(sum, with *accounting.Usage)) {
+	registry := b.tables.work.registry
 	if q := registry.QOSNamed(j.QOS); q != nil {
 		if factor, ok := q.UsageFactor.Get(); ok {
-			whole.Each(func(s accounting.Spent) accounting.Spent { return s.Thousandths(factor) })
+			usage.Each(func(s accounting.Spent) accounting.Spent { return s.Thousandths(factor) })
 		}
 	}
-	decayed := whole.Clone()
-	f := accounting.DecayOver(t.halfLife, seconds+t.ago)
+	decayed := usage.Clone()
+	f := accounting.DecayOver(b.halfLife, seconds+b.ageSeconds)
 	decayed.Each(func(s accounting.Spent) accounting.Spent { return s.Scale(f) })
-	if own := registry.Of(j.Account, j.Owner.User, partition); own != nil {
-		join(t.of(usageKey{account: own.Account, user: own.User, partition: own.Partition}), decayed)
+	if assoc := registry.Of(j.Account, j.Owner.User, partition); assoc != nil {
+		combine(b.get(usageKey{account: assoc.Account, user: assoc.User, partition: assoc.Partition}), decayed)
 	}
 	names := [2]string{j.QOS}
-	if p := t.all.work.Partition(partition); p != nil && p.QOS != j.QOS {
+	if p := b.tables.work.Partition(partition); p != nil && p.QOS != j.QOS {
 		names[1] = p.QOS
 	}
 	for _, name := range names {
 		switch q := registry.QOSNamed(name); {
 		case q == nil:
 		case q.Flags.Has(accounting.NoDecay):
-			join(t.of(usageKey{qos: name}), &whole)
+			combine(b.get(usageKey{qos: name}), &usage)
 		default:
-			join(t.of(usageKey{qos: name}), decayed)
+			combine(b.get(usageKey{qos: name}), decayed)
 		}
 	}
 }
 
 // flush writes the accumulated usage to the table.
-func (t *charges) put() {
-	for _, k := range slices.SortedFunc(maps.Keys(t.sums), usageKey.compare) {
-		t.all.setUsage(t.sums[k], false)
+func (b *usageBatch) flush() {
+	for _, k := range slices.SortedFunc(maps.Keys(b.sums), usageKey.compare) {
+		b.tables.setUsage(b.sums[k], false)
 	}
 }
 
@@ -241,23 +241,23 @@ func (k usageKey) compare(o usageKey) int {
 
 // setUsage stores a usage record. It deletes the record instead if drop is set or u is empty.
 func (t *tables) setUsage(u *accounting.Usage, drop bool) {
-	t.renewAccountUse()
+	t.invalidateAccountUsage()
 	row := &usageRow{Usage: *u}
 	if old, ok := t.work.usage.Get(row); ok {
-		t.work.hash.sub(old.sum)
+		t.work.hash.sub(old.hash)
 	}
 	if drop || u.Empty() {
 		t.work.usage.Delete(row)
 		return
 	}
-	row.sum = t.sum.of(tableUsage, 0, u)
-	t.work.hash.add(row.sum)
+	row.hash = t.hasher.hashRecord(tableUsage, 0, u)
+	t.work.hash.add(row.hash)
 	t.work.usage.Set(row)
 }
 
 // inheritUsage copies the usage that a renamed user had under oldUser to the association a.
-func (t *tables) inheritUsage(a *accounting.Association, was string) {
-	u := t.work.Usage(a.Account, was, a.Partition, "").Clone()
+func (t *tables) inheritUsage(a *accounting.Association, oldUser string) {
+	u := t.work.Usage(a.Account, oldUser, a.Partition, "").Clone()
 	u.User = a.User
 	t.setUsage(u, false)
 }
@@ -265,7 +265,7 @@ func (t *tables) inheritUsage(a *accounting.Association, was string) {
 // pruneUsage deletes the usage of associations and QOS that no longer exist.
 func (t *tables) pruneUsage() {
 	registry := t.work.registry
-	t.dropUsage(func(row *usageRow) bool {
+	t.deleteUsage(func(row *usageRow) bool {
 		if row.QOS != "" {
 			return registry.QOSNamed(row.QOS) == nil
 		}

@@ -15,18 +15,18 @@ import (
 // testdata/decay.txt records a job history on slurmctld 22.05.8 and the resulting output of sshare
 // -l, with a half-life of five minutes, a calculation period of one minute, and limits enforced.
 // Replaying the history must yield the same usage and fair shares to within 1 part in 10,000.
-func TestUseDecaysAsInSlurm(t *testing.T) {
+func TestUsage_MatchesSlurm(t *testing.T) {
 	text, err := os.ReadFile("testdata/decay.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWorld(t)
+	h := newHarness(t)
 	c := testCluster("n1", "n2", "n3", "n4")
 	c.Policy.Priority.HalfLife = 300
-	w.must(&Configure{Cluster: c})
+	h.must(&Configure{Cluster: c})
 	users := map[string]uint32{"physics": 5, "optics": 3, "chem": 3}
 	for _, a := range []accounting.Association{{Account: "physics", Parent: "root", Shares: 40}, {Account: "optics", Parent: "physics", Shares: 3}, {Account: "chem", Parent: "root", Shares: 20}} {
-		w.must(w.change(accounting.Change{Account: &accounting.Account{Name: a.Account}}, accounting.Change{Assoc: &a},
+		h.must(h.registryUpdate(accounting.Change{Account: &accounting.Account{Name: a.Account}}, accounting.Change{Assoc: &a},
 			accounting.Change{User: &accounting.User{Name: "user", Default: "physics"}},
 			accounting.Change{Assoc: &accounting.Association{Account: a.Account, User: "user", Shares: users[a.Account]}}))
 	}
@@ -37,27 +37,27 @@ func TestUseDecaysAsInSlurm(t *testing.T) {
 		var at, billing int64
 		if f[0] != "share" {
 			fmt.Sscan(f[1], &at)
-			w.now = job.Time(at * 1000)
+			h.now = job.Time(at * 1000)
 		}
 		switch f[0] {
 		case "start":
 			fmt.Sscan(f[4], &billing)
-			id := w.submitAt(f[3])
-			start := w.startCmd(id, job.NoTask, len(ids)%4, fmt.Sprint("n", 1+len(ids)/4))
+			id := h.submitAt(f[3])
+			start := h.startCmd(id, job.NoTask, len(ids)%4, fmt.Sprint("n", 1+len(ids)/4))
 			start.Alloc.Billing = uint64(billing)
-			w.now = job.Time(at*1000 - 1000)
-			w.must(start)
+			h.now = job.Time(at*1000 - 1000)
+			h.must(start)
 			ids[f[2]] = id
 		case "end":
 			id := ids[f[2]]
-			node := w.job(id).Alloc.Nodes[0].Name
-			w.must(&Report{Job: id, Attempt: w.job(id).Attempt, Node: node, Ended: true, Released: true, At: job.Time(at * 1000)})
+			node := h.job(id).Alloc.Nodes[0].Name
+			h.must(&Report{Job: id, Attempt: h.job(id).Attempt, Node: node, Ended: true, Released: true, At: job.Time(at * 1000)})
 		case "pass":
-			w.now -= 1000
-			w.must(&Decay{})
+			h.now -= 1000
+			h.must(&Decay{})
 		case "share":
 			compared++
-			compareShare(t, w.m.Snapshot(), f[1:])
+			compareShare(t, h.m.Snapshot(), f[1:])
 		}
 	}
 	if compared != 7 {
@@ -66,11 +66,11 @@ func TestUseDecaysAsInSlurm(t *testing.T) {
 }
 
 // submitAt submits a job under an account, just before the current time.
-func (w *world) submitAt(account string) job.ID {
-	now := w.now
-	w.now -= 2000
-	id := w.submit(func(n *NewJob) { n.Account = account })
-	w.now = now
+func (h *harness) submitAt(account string) job.ID {
+	now := h.now
+	h.now -= 2000
+	id := h.submit(func(n *NewJob) { n.Account = account })
+	h.now = now
 	return id
 }
 

@@ -19,7 +19,7 @@ type NodeUse struct {
 	Parked   uint32      // number of jobs suspended by preemption; their cores are not counted
 	Shared   []SharedUse // oversubscribed cores, sorted by partition name
 
-	made paged.Epoch // epoch that created the value and may modify it in place
+	epoch paged.Epoch // epoch that created the value and may modify it in place
 }
 
 // SharedUse tracks the cores of a node that jobs of one partition share with each other. Held[i]

@@ -6,18 +6,18 @@ import (
 
 // putPending updates the eligible time and pending reason of a row and stores it. If the job's
 // dependencies can never be satisfied and it has --kill-on-invalid-dep, it is cancelled instead.
-func (m *Machine) putWaiting(r *jobRow) {
+func (m *Machine) putPending(r *jobRow) {
 	outcome := dependencyOutcome(&r.Job)
 	if outcome == job.FailedDep && r.Request.KillOnDep == job.Yes {
 		if old := m.work.jobs.Get(uint64(r.ID)); old == nil || old.State != job.Pending {
 			m.put(r) // every attempt must first be stored as pending
 			r = m.edit(r.ID)
 		}
-		m.endWaiting(r, job.Cancelled, job.ReasonDependencyNeverSatisfied, false)
+		m.endPending(r, job.Cancelled, job.ReasonDependencyNeverSatisfied, false)
 		return
 	}
 	t := &r.Times
-	reason := m.holdBack(r, outcome)
+	reason := m.ineligibleReason(r, outcome)
 	switch {
 	case reason == job.ReasonBeginTime:
 		t.Eligible = r.Request.Timing.Begin
@@ -27,9 +27,9 @@ func (m *Machine) putWaiting(r *jobRow) {
 		t.Accrue = 0
 	case t.Eligible == 0 || t.Eligible > m.work.now:
 		t.Eligible = m.work.now
-		m.age(r)
+		m.startAccrual(r)
 	}
-	if reason != r.Reason && (reason != job.ReasonNone || holdsBack(r.Reason)) {
+	if reason != r.Reason && (reason != job.ReasonNone || isIneligibleReason(r.Reason)) {
 		r.Reason = reason
 		if !r.Held.Is() {
 			r.Detail = ""
@@ -40,14 +40,14 @@ func (m *Machine) putWaiting(r *jobRow) {
 
 // ineligibleReason returns the hold, dependency or begin time that keeps a job from being
 // eligible, or ReasonNone.
-func (m *Machine) holdBack(r *jobRow, outcome job.DependState) job.Reason {
+func (m *Machine) ineligibleReason(r *jobRow, outcome job.DependState) job.Reason {
 	switch {
-	case r.Held == job.HeldByUser && r.LaunchFails >= maxLaunches:
+	case r.Held == job.HeldByUser && r.LaunchFails >= maxLaunchFailures:
 		return job.ReasonJobLaunchFailure
 	case r.Held == job.HeldByUser && r.Reason == job.ReasonReservationDeleted && r.Detail != "":
 		return r.Reason
 	case r.Held.Is():
-		return heldReason(r.Held)
+		return holdReason(r.Held)
 	case outcome == job.FailedDep:
 		return job.ReasonDependencyNeverSatisfied
 	case outcome == job.Unfulfilled:
@@ -59,7 +59,7 @@ func (m *Machine) holdBack(r *jobRow, outcome job.DependState) job.Reason {
 }
 
 // holdReason returns the pending reason for a hold.
-func heldReason(h job.Hold) job.Reason {
+func holdReason(h job.Hold) job.Reason {
 	switch h {
 	case job.HeldByUser:
 		return job.ReasonJobHeldUser
@@ -71,7 +71,7 @@ func heldReason(h job.Hold) job.Reason {
 
 // isIneligibleReason reports whether r is one of the reasons that ineligibleReason returns, which
 // must be cleared once they no longer apply.
-func holdsBack(r job.Reason) bool {
+func isIneligibleReason(r job.Reason) bool {
 	switch r {
 	case job.ReasonJobLaunchFailure, job.ReasonJobHeldUser, job.ReasonJobHeldAdmin, job.ReasonBeginTime,
 		job.ReasonDependency, job.ReasonDependencyNeverSatisfied, job.ReasonReservationDeleted:
@@ -82,7 +82,7 @@ func holdsBack(r job.Reason) bool {
 
 // endPending ends a job that holds no resources. If byUser is set, the sender of the command is
 // recorded as having cancelled it.
-func (m *Machine) endWaiting(r *jobRow, to job.State, reason job.Reason, byUser bool) {
+func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser bool) {
 	r.State = to
 	if reason != job.ReasonNone { // otherwise keep the pending reason, as Slurm does
 		r.Reason = reason
@@ -91,7 +91,7 @@ func (m *Machine) endWaiting(r *jobRow, to job.State, reason job.Reason, byUser 
 	r.Times.End = m.work.now
 	r.End = job.Result{}
 	if byUser && to == job.Cancelled {
-		r.End.By = m.by.UID
+		r.End.By = m.actor.UID
 		r.End.ByUser = true
 	}
 	m.finish(r)
@@ -110,37 +110,37 @@ func (m *Machine) finish(r *jobRow) {
 	r.Flags &^= job.Completing
 	closeSteps(r, r.Times.End)
 	if r.Cancel != nil { // otherwise steps that outlived the script do not count
-		deriveExit(r)
+		deriveExitCode(r)
 	}
 	r.Cancel = nil
 	if !m.put(r) {
 		return
 	}
-	m.record(r)
+	m.recordAttempt(r)
 	if r.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
-		m.backToQueue(m.edit(r.ID))
+		m.returnToQueue(m.edit(r.ID))
 	}
 }
 
 // endComponents ends the running components of a heterogeneous job when its leader has ended,
 // because the leader runs the batch script for all of them.
-func (m *Machine) endComponents(lead *jobRow) {
-	if lead.Het.Leader != lead.ID {
+func (m *Machine) endComponents(leader *jobRow) {
+	if leader.Het.Leader != leader.ID {
 		return
 	}
-	for _, id := range lead.Het.IDs[1:] {
+	for _, id := range leader.Het.IDs[1:] {
 		r := m.edit(id)
 		if r == nil || !r.State.Active() {
 			continue
 		}
-		r.Flags |= lead.Flags & requeueFlags
-		if r.Cancel == nil && lead.Cancel != nil {
-			wish := *lead.Cancel
-			r.Cancel = &wish
+		r.Flags |= leader.Flags & requeueFlags
+		if r.Cancel == nil && leader.Cancel != nil {
+			cancel := *leader.Cancel
+			r.Cancel = &cancel
 		}
-		m.endAttempt(r, lead.State, lead.Reason, lead.Times.End)
-		r.End.ExitCode = lead.End.ExitCode
-		r.End.Signal = lead.End.Signal
+		m.endAttempt(r, leader.State, leader.Reason, leader.Times.End)
+		r.End.ExitCode = leader.End.ExitCode
+		r.End.Signal = leader.End.Signal
 		m.finish(r)
 	}
 }
@@ -148,13 +148,13 @@ func (m *Machine) endComponents(lead *jobRow) {
 // preemptRequeueDelay is the minimum time, in milliseconds, before a preempted job may start
 // again. It may have a higher priority than its preemptor, and would otherwise take the resources
 // back before the preemptor gets them.
-const displacedFor = 30_000
+const preemptRequeueDelay = 30_000
 
 // returnToQueue resets an ended row for its next attempt and stores it as pending.
-func (m *Machine) backToQueue(r *jobRow) {
+func (m *Machine) returnToQueue(r *jobRow) {
 	if r.State == job.Preempted {
 		q := *r.Request
-		q.Timing.Begin = max(q.Timing.Begin, m.work.now+displacedFor)
+		q.Timing.Begin = max(q.Timing.Begin, m.work.now+preemptRequeueDelay)
 		r.Request = &q
 	}
 	held := r.Flags&(job.RequeueHold|job.SpecialExit) != 0
@@ -167,11 +167,11 @@ func (m *Machine) backToQueue(r *jobRow) {
 	r.Steps = nil
 	r.StepSeq = 0
 	r.Waits = nil
-	why := ""
+	comment := ""
 	if r.LaunchFails > 0 {
-		why = r.End.SystemComment
+		comment = r.End.SystemComment
 	}
-	r.End = job.Result{SystemComment: why}
+	r.End = job.Result{SystemComment: comment}
 	r.SLUID = m.nextSLUID()
 	r.Times = job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
 	r.Reason = job.ReasonNone
@@ -180,7 +180,7 @@ func (m *Machine) backToQueue(r *jobRow) {
 		r.Flags = job.SpecialExit
 	}
 	switch {
-	case r.LaunchFails >= maxLaunches:
+	case r.LaunchFails >= maxLaunchFailures:
 		r.Held = job.HeldByUser
 		r.Detail = "launch failed requeued held"
 	case special:
@@ -195,31 +195,31 @@ func (m *Machine) backToQueue(r *jobRow) {
 	} else if r.Priority == 0 {
 		r.Priority = m.nextPriority()
 	}
-	m.putWaiting(r)
+	m.putPending(r)
 	m.requeueComponents(r)
 }
 
 // requeueComponents requeues the other components of a heterogeneous job after one was requeued on
 // its own, for example because its node failed. Components start together or not at all. Those
 // that are being terminated for another reason are left alone.
-func (m *Machine) requeueComponents(one *jobRow) {
-	lead := m.work.Job(one.Het.Leader)
-	if lead == nil {
+func (m *Machine) requeueComponents(requeued *jobRow) {
+	leader := m.work.Job(requeued.Het.Leader)
+	if leader == nil {
 		return
 	}
-	for _, id := range lead.Het.IDs {
+	for _, id := range leader.Het.IDs {
 		r := m.edit(id)
-		if r == nil || id == one.ID || r.State == job.Pending {
+		if r == nil || id == requeued.ID || r.State == job.Pending {
 			continue
 		}
 		isCompleting := r.State.Ended() && !r.Terminal()
 		switch {
 		case r.State.Active() && r.Cancel == nil:
 			r.Cancel = &job.Cancel{At: m.work.now, To: job.Cancelled, Flags: job.Requeued}
-			m.putWish(r)
-		case r.Terminal() && r.Attempt < one.Attempt && r.State != job.Cancelled:
+			m.putCancelled(r)
+		case r.Terminal() && r.Attempt < requeued.Attempt && r.State != job.Cancelled:
 			r.Flags |= job.Requeued
-			m.backToQueue(r)
+			m.returnToQueue(r)
 		case isCompleting && r.Flags&requeueFlags == 0 && r.State != job.Cancelled:
 			r.Flags |= job.Requeued // takes effect once cleanup is complete
 			m.put(r)
