@@ -5,20 +5,9 @@ import (
 
 	"muster/accounting"
 	"muster/accounting/auditfields"
-	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 )
-
-// AuditEvent adds an audit record for an action that happens outside the state machine, such as a
-// change of controller membership or a signal to another user's job. It has no other effect.
-type AuditEvent struct{ Parts []accounting.AuditPart }
-
-// Kind implements Command.
-func (*AuditEvent) Kind() Kind { return KindAuditEvent }
-
-// Code implements wire.Message.
-func (n *AuditEvent) Code(c *wire.Coder) { wire.Slice(c, 1, &n.Parts) }
 
 // auditor captures the objects that a command is about to change, so that they can be compared
 // with the result. It holds only pointers to immutable records.

@@ -90,7 +90,7 @@ func TestStep_SharesJobResources(t *testing.T) {
 		t.Fatalf("the first step is %d, want 0", got)
 	}
 	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
-	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 0, 0)}) // the job has no such device
+	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 0, 0)}) // the job was not allocated that GPU
 	over := stepOn(h, "n1", 1)
 	over.Overlap = true
 	if got := h.must(&StepCreate{Job: id, Step: over}).Step; got != 1 {

@@ -262,3 +262,289 @@ func (p *Priority) Code(c *wire.Coder) {
 	wire.Int(c, 4, &p.Nice)
 	wire.Ints(c, 5, &p.Offsets)
 }
+
+// Code implements wire.Message.
+func (a *Accounting) Code(c *wire.Coder) {
+	c.Uint64(1, &a.Seen)
+	wire.Slice(c, 2, &a.Changes)
+}
+
+// Code implements wire.Message.
+func (r *registryRecord) Code(c *wire.Coder) {
+	change := toChange(r.Message)
+	change.Code(c)
+}
+
+// Code implements wire.Message.
+func (a *Age) Code(c *wire.Coder) { wire.Ints(c, 1, &a.Jobs) }
+
+// Code implements wire.Message.
+func (a *resultRow) Code(c *wire.Coder) {
+	c.Fixed(1, a.id[:])
+	wire.Int(c, 2, &a.at)
+	wire.Uint(c, 3, &a.result.Code)
+	c.String(4, &a.result.Text)
+	wire.Ints(c, 5, &a.result.Jobs)
+	skipped := make([]skipCodec, len(a.result.Skipped))
+	for i, s := range a.result.Skipped {
+		skipped[i] = skipCodec{s}
+	}
+	wire.Slice(c, 6, &skipped)
+	if c.Decoding() && len(skipped) > 0 {
+		a.result.Skipped = make([]Skip, len(skipped))
+		for i, s := range skipped {
+			a.result.Skipped[i] = s.skip
+		}
+	}
+	wire.Uint(c, 7, &a.result.Step)
+}
+
+// skipCodec wraps Skip for wire encoding. Skip cannot have a Code method because it has a field of
+// that name.
+type skipCodec struct{ skip Skip }
+
+// Code implements wire.Message.
+func (s *skipCodec) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &s.skip.Job)
+	wire.Uint(c, 2, &s.skip.Code)
+	c.String(3, &s.skip.Text)
+}
+
+// Code implements wire.Message.
+func (n *AuditEvent) Code(c *wire.Coder) { wire.Slice(c, 1, &n.Parts) }
+
+// Code implements wire.Message.
+func (v *Configuration) Code(c *wire.Coder) {
+	c.Uint64(1, &v.Serial)
+	wire.Int(c, 2, &v.At)
+	wire.Struct(c, 3, &v.By)
+	c.Bool(4, &v.Forced)
+	c.Uint64(5, &v.Undo)
+	c.String(6, &v.Source)
+}
+
+// Code implements wire.Message.
+func (f *SetNodeConfigStatus) Code(c *wire.Coder) {
+	c.Uint64(1, &f.Serial)
+	wire.Ints(c, 2, &f.Behind)
+	wire.Ints(c, 3, &f.Follow)
+}
+
+// Code implements wire.Message.
+func (c *AmendHistory) Code(w *wire.Coder) { c.Correction.Code(w) }
+
+// Code implements wire.Message.
+func (t *Crontab) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &t.UID)
+	c.String(2, &t.Text)
+}
+
+// Code implements wire.Message.
+func (s *SetCrontab) Code(c *wire.Coder) {
+	wire.Struct(c, 1, &s.Table)
+	wire.Slice(c, 2, &s.Jobs)
+}
+
+// Code implements wire.Message.
+func (i *Import) Code(c *wire.Coder) {
+	wire.Slice(c, 1, &i.Jobs)
+	c.Bool(2, &i.Charge)
+	wire.Slice(c, 3, &i.Events)
+}
+
+// Code implements wire.Message.
+func (d *MailDue) Code(c *wire.Coder) { wire.Slice(c, 1, &d.List) }
+
+// Code implements wire.Message.
+func (l *LimitMail) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &l.Job)
+	wire.Uint(c, 2, &l.Attempt)
+	wire.Uint(c, 3, &l.Events)
+}
+
+// Code implements wire.Message.
+func (d *MailDone) Code(c *wire.Coder) { wire.Ints(c, 1, &d.Numbers) }
+
+// Code implements wire.Message.
+func (p *Promise) Code(c *wire.Coder) {
+	wire.Slice(c, 1, &p.Set)
+	wire.Ints(c, 2, &p.Drop)
+	wire.Slice(c, 3, &p.Delayed)
+}
+
+// Code implements wire.Message.
+func (p *Planned) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &p.Job)
+	wire.Int(c, 2, &p.Start)
+	wire.Slice(c, 3, &p.Nodes)
+	wire.Uint(c, 4, &p.Task)
+	c.String(5, &p.Partition)
+	wire.Slice(c, 6, &p.Licenses)
+	c.Uint64(7, &p.Shape)
+	wire.Uint(c, 8, &p.Limit)
+	c.Uint64(9, &p.Rank)
+	wire.Slice(c, 10, &p.Further)
+	c.Bool(11, &p.Cleared)
+}
+
+// Code implements wire.Message.
+func (p *PlannedTask) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &p.Task)
+	wire.Int(c, 2, &p.Start)
+	wire.Slice(c, 3, &p.Nodes)
+	wire.Slice(c, 4, &p.Licenses)
+	wire.Uint(c, 5, &p.Limit)
+}
+
+// Code implements wire.Message.
+func (s *PlannedShare) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &s.Node)
+	wire.Uint(c, 2, &s.Tasks)
+	wire.Uint(c, 3, &s.CPUs)
+	wire.Uint(c, 4, &s.Cores)
+	c.Uint64(5, &s.MemoryMB)
+	wire.Ints(c, 6, &s.Devices)
+	c.Uint64(7, &s.Booked)
+}
+
+// Code implements wire.Message.
+func (d *Delayed) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &d.Job)
+	wire.Int(c, 2, &d.From)
+	wire.Int(c, 3, &d.To)
+	c.String(4, &d.Cause)
+}
+
+// Code implements wire.Message.
+func (r *SetTimeLimits) Code(c *wire.Coder) { wire.Slice(c, 1, &r.List) }
+
+// Code implements wire.Message.
+func (n *NewLimit) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &n.Job)
+	wire.Uint(c, 2, &n.Limit)
+}
+
+// Code implements wire.Message.
+func (r *Retain) Code(c *wire.Coder) { wire.Struct(c, 1, &r.From) }
+
+// Code implements wire.Message.
+func (h *snapshotHeader) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &h.format)
+	c.Uint64(2, &h.index)
+	wire.Int(c, 3, &h.now)
+	c.Fixed(4, h.hash[:])
+	wire.Struct(c, 5, &h.counts)
+	wire.Ints(c, 6, &h.order)
+	c.Uint64(7, &h.jobs)
+}
+
+// Code implements wire.Message.
+func (n *counters) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &n.Job)
+	wire.Uint(c, 2, &n.Node)
+	c.Uint64(3, &n.SLUID)
+	c.Uint64(4, &n.Out)
+	c.Uint64(5, &n.Answer)
+	wire.Uint(c, 6, &n.Priority)
+	wire.Uint(c, 7, &n.Version)
+	c.Uint64(8, &n.Mail)
+	c.Uint64(9, &n.MailLost)
+	wire.Int(c, 10, &n.UsageAt)
+	wire.Int(c, 11, &n.UsageReset)
+	c.Uint64(12, &n.TellNext)
+	wire.Struct(c, 13, &n.Kept)
+}
+
+// Code implements wire.Message.
+func (s *StepCreate) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &s.Job)
+	wire.Uint(c, 2, &s.Attempt)
+	wire.Struct(c, 3, &s.Step)
+	c.Bool(4, &s.Numbered)
+	c.Bool(5, &s.EvenInGrace)
+}
+
+// Code implements wire.Message.
+func (s *StepEnd) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &s.Job)
+	wire.Uint(c, 2, &s.Attempt)
+	wire.Uint(c, 3, &s.Step)
+	wire.Uint(c, 4, &s.ExitCode)
+	wire.Uint(c, 5, &s.Signal)
+	wire.Struct(c, 6, &s.Usage)
+	wire.Int(c, 7, &s.At)
+	wire.Slice(c, 8, &s.Ranges)
+}
+
+// Code implements wire.Message.
+func (s *StepCancel) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &s.Job)
+	wire.Uint(c, 2, &s.Attempt)
+	wire.Uint(c, 3, &s.Step)
+	c.Bool(4, &s.Late)
+}
+
+// Code implements wire.Message.
+func (s *StepLimit) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &s.Job)
+	wire.Uint(c, 2, &s.Attempt)
+	wire.Uint(c, 3, &s.Step)
+	wire.Uint(c, 4, &s.Was)
+	wire.Uint(c, 5, &s.Limit)
+}
+
+// Code implements wire.Message.
+func (s *Complete) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &s.Job)
+	wire.Uint(c, 2, &s.Attempt)
+	wire.Uint(c, 3, &s.ExitCode)
+	wire.Uint(c, 4, &s.Signal)
+}
+
+// Code implements wire.Message.
+func (t *SetJobCompCursor) Code(c *wire.Coder) { c.Uint64(1, &t.Next) }
+
+// Code implements wire.Message.
+func (t *Trust) Code(c *wire.Coder) {
+	wire.Slice(c, 1, &t.Tokens)
+	wire.Slice(c, 2, &t.Revocations)
+}
+
+// Code implements wire.Message.
+func (t *JoinToken) Code(c *wire.Coder) {
+	c.Uint64(1, &t.ID)
+	c.Bytes(2, &t.Hash)
+	c.String(3, &t.Role)
+	c.String(4, &t.Names)
+	wire.Texts(c, 5, &t.Subnets)
+	wire.Uint(c, 6, &t.Uses)
+	wire.Uint(c, 7, &t.Used)
+	wire.Int(c, 8, &t.Made)
+	wire.Int(c, 9, &t.Expires)
+	c.String(10, &t.By)
+}
+
+// Code implements wire.Message.
+func (r *Revocation) Code(c *wire.Coder) {
+	c.String(1, &r.Role)
+	c.String(2, &r.Name)
+	wire.Int(c, 3, &r.Through)
+}
+
+// Code implements wire.Message.
+func (t *ChangeTrust) Code(c *wire.Coder) {
+	wire.Pointer(c, 1, &t.Make)
+	c.Uint64(2, &t.Drop)
+	wire.Pointer(c, 3, &t.Use)
+	wire.Pointer(c, 4, &t.Revoke)
+}
+
+// Code implements wire.Message.
+func (u *TokenUse) Code(c *wire.Coder) {
+	c.Uint64(1, &u.ID)
+	c.Bytes(2, &u.Hash)
+	c.String(3, &u.Name)
+}
+
+// Code implements wire.Message.
+func (d *Decay) Code(c *wire.Coder) { wire.Int(c, 1, &d.Reset) }

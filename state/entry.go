@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // ErrUnsupported is wrapped by errors about entries, commands and snapshot files that were written
@@ -14,6 +15,45 @@ var ErrUnknown = errors.New("state: not supported by this version of the program
 
 // entryFormat is the format version, stored in the first byte of every Raft log entry.
 const entryFormat = 1
+
+// Entry is the payload of one Raft log entry: a batch of the commands that arrived while earlier
+// entries were being replicated.
+type Entry struct {
+	Now      job.Time // timestamp assigned by the leader
+	Commands []Envelope
+	// Blobs holds new blobs that the commands refer to by hash. The controller stores them; the
+	// state machine only counts references.
+	Blobs []Blob
+}
+
+// Blob is a large part of a submission: a batch script or an environment.
+type Blob struct {
+	Hash job.Hash
+	Data []byte
+}
+
+// Envelope is an encoded command together with its sender and request metadata.
+type Envelope struct {
+	Kind     Kind
+	Body     []byte // the wire-encoded command
+	By       Actor
+	Request  RequestID // zero disables deduplication, as for the daemons' own commands
+	FirstTry job.Time  // when the client first sent the request, by the leader's clock
+	// AuditText describes the user's request for the audit log. If it is empty, the command is not
+	// audited. Text beyond the audit log's length limit is truncated.
+	Asked string
+}
+
+// RequestID identifies a client request for deduplication. The client generates it at random and
+// reuses it for every retry.
+type RequestID [16]byte
+
+// Actor identifies the user who requested a change and the host they called from.
+type Actor struct {
+	UID  uint32
+	User string
+	Host string
+}
 
 // Encode appends the Raft log encoding of e to dst.
 func (e *Entry) Encode(dst []byte) []byte {

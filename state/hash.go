@@ -9,6 +9,10 @@ import (
 	"muster/job"
 )
 
+// Hash is a 128-bit hash of a record or of the whole state. All replicas have the same state hash
+// at the same Raft index.
+type Hash [16]byte
+
 // Table numbers. They are part of the state hash and of the snapshot file format; never reuse one.
 const (
 	tableHeader byte = iota + 1
@@ -99,4 +103,11 @@ func (h *hasher) appendJob(dst []byte, j *job.Job) []byte {
 	h.scratch.Owner = nil
 	h.scratch.Request = nil
 	return h.coder.Append(dst, &h.scratch)
+}
+
+// hashEncoded is like hashRecord for a record that is already encoded.
+func (h *hasher) hashEncoded(table byte, k uint64, b []byte) Hash {
+	h.begin(table, k)
+	h.buf = append(h.buf, b...)
+	return h.finish()
 }

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/tidwall/btree"
+
 	"muster/accounting"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
-
-	"github.com/tidwall/btree"
 )
 
 // dedupWindow is how long the result of a request is kept, in milliseconds of state time. An older
@@ -25,13 +25,6 @@ type Machine struct {
 	resultKeys map[RequestID]uint64 // key of each request in the results table
 	decoder    wire.Coder           // decodes commands
 	batched    []batchedAlloc       // see tryBatchReport; empty between entries
-}
-
-// refCounted is an interned owner or request row with the number of job table and outbox rows that
-// refer to it.
-type refCounted[R any] struct {
-	row  *R
-	refs int
 }
 
 // New returns a machine with empty state.

@@ -1,231 +1,421 @@
 package state
 
 import (
-	"encoding/binary"
-	"fmt"
-	"hash/crc32"
-	"io"
+	"iter"
+	"slices"
+	"strings"
 
-	"muster/internal/wire"
+	"github.com/tidwall/btree"
+
+	"muster/accounting"
+	"muster/internal/paged"
 	"muster/job"
+	"muster/partition"
 )
 
-// A snapshot file consists of the magic string followed by sections. Each section is a 4-byte
-// length, a 4-byte CRC-32C (both little endian) and that many bytes of records. Each record is a
-// table number, a length and the encoded value. The first record is the header; the last is the
-// end marker, which repeats the state hash. Equal states produce identical files.
-//
-// Job records are stored in sections of their own, each of which can be decoded independently.
-// Such a section contains every owner and request that its jobs use, once, ahead of the first job
-// that uses it; jobs refer to them by position. The ended steps of a running job directly precede
-// the job.
-//
-// Format 1 allowed any table in any section and numbered owners and requests across the whole
-// file. It can still be read, so that controllers can be upgraded.
-const (
-	snapshotMagic  = "MUSTER\x00S"
-	snapshotFormat = 2
-	sectionSize    = 256 << 10 // a section is closed once it reaches this size
-)
-
-var crcTable = crc32.MakeTable(crc32.Castagnoli)
-
-// snapshotHeader holds the parts of the state that belong to no table.
-type snapshotHeader struct {
-	format uint32
-	index  uint64
-	now    job.Time
-	hash   Hash
-	counts counters
-	order  []job.NodeID
-	jobs   uint64 // number of job records
+// Snapshot is an immutable version of the whole state. It is safe for concurrent use, and readers
+// may keep it for as long as they like. Values returned by its methods must not be modified.
+type Snapshot struct {
+	index          uint64
+	now            job.Time
+	hash           Hash
+	counters       counters
+	cluster        *partition.Cluster
+	clusterHash    Hash
+	configs        []*configurationRow // configuration history; the last is current
+	order          []job.NodeID        // nodes in the order of cluster.toml
+	names          []nodeName          // sorted by name
+	partitions     []*partitionRow
+	reservations   []*reservationRow // sorted by name
+	licenses       []job.License     // licenses in use, sorted by name
+	promises       []*promiseRow     // sorted by job ID
+	jobs           paged.Table[jobRow]
+	nodes          paged.Table[nodeRow]
+	cpus           uint64 // total over all nodes
+	uses           paged.Table[NodeUse]
+	arrays         paged.Table[ArrayUse]
+	outbox         paged.Table[outboxRow]
+	results        paged.Table[resultRow]
+	mails          paged.Table[mailRow]
+	crontabs       []*crontabRow // sorted by UID
+	blobs          *blobCounts
+	registry       *accounting.Registry
+	trust          *Trust
+	inUse          *btree.BTreeG[*inUseRow]
+	usage          *btree.BTreeG[*usageRow]
+	fairShares     *fairShareCache
+	absoluteLimits *absoluteLimitsCache
+	nodeCache      *nodeCache
+	accountUsage   *accountUsageCache
+	indices        indices
 }
 
-// Code implements wire.Message.
-func (h *snapshotHeader) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &h.format)
-	c.Uint64(2, &h.index)
-	wire.Int(c, 3, &h.now)
-	c.Fixed(4, h.hash[:])
-	wire.Struct(c, 5, &h.counts)
-	wire.Ints(c, 6, &h.order)
-	c.Uint64(7, &h.jobs)
+type nodeName struct {
+	name string
+	id   job.NodeID
 }
 
-// Code implements wire.Message.
-func (n *counters) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &n.Job)
-	wire.Uint(c, 2, &n.Node)
-	c.Uint64(3, &n.SLUID)
-	c.Uint64(4, &n.Out)
-	c.Uint64(5, &n.Answer)
-	wire.Uint(c, 6, &n.Priority)
-	wire.Uint(c, 7, &n.Version)
-	c.Uint64(8, &n.Mail)
-	c.Uint64(9, &n.MailLost)
-	wire.Int(c, 10, &n.UsageAt)
-	wire.Int(c, 11, &n.UsageReset)
-	c.Uint64(12, &n.TellNext)
-	wire.Struct(c, 13, &n.Kept)
-}
+// NextJobID returns the ID that the next submitted job will get.
+func (s *Snapshot) NextJob() job.ID { return s.counters.Job }
 
-// snapshotWriter writes records to a snapshot file, grouped into sections.
-type snapshotWriter struct {
-	w        io.Writer
-	section  []byte
-	record   []byte
-	hasher   hasher
-	owners   map[*ownerRow]uint64 // positions within the current section
-	requests map[*requestRow]uint64
-	err      error
-}
+// Index returns the Raft index of the last applied entry.
+func (s *Snapshot) Index() uint64 { return s.index }
 
-// WriteSnapshot writes the state to w as a snapshot file. It takes no locks and may run while the
-// machine applies further entries.
-func (s *Snapshot) WriteSnapshot(w io.Writer) error {
-	sw := &snapshotWriter{w: w, owners: map[*ownerRow]uint64{}, requests: map[*requestRow]uint64{}}
-	if _, err := io.WriteString(w, snapshotMagic); err != nil {
-		return fmt.Errorf("write snapshot: %w", err)
-	}
-	sw.put(tableHeader, &snapshotHeader{format: snapshotFormat, index: s.index, now: s.now, hash: s.hash,
-		counts: s.counters, order: s.order, jobs: uint64(s.jobs.Len())})
-	sw.put(tableCluster, s.cluster)
-	for _, v := range s.configs {
-		sw.put(tableConfigurations, &v.Configuration)
-	}
-	for _, n := range s.nodes.All() {
-		sw.put(tableNodes, &n.Node)
-	}
-	for _, p := range s.partitions {
-		sw.put(tablePartitions, &p.Partition)
-	}
-	for _, v := range s.reservations {
-		sw.put(tableReservations, &v.Reservation)
-	}
-	if s.registry.Serial > 0 {
-		sw.writeRegistry(s.registry)
-	}
-	if len(s.trust.Tokens)+len(s.trust.Revocations) > 0 {
-		sw.put(tableTrust, s.trust)
-	}
-	for u := range s.Usages() {
-		sw.put(tableUsage, u)
-	}
-	sw.flush()
-	for _, row := range s.jobs.All() {
-		sw.putJob(tableJobs, 0, row)
-	}
-	sw.putOutbox(s)
-	sw.flush()
-	for n, a := range s.results.All() {
-		sw.putNumbered(tableResults, n, a)
-	}
-	for _, row := range s.crontabs {
-		sw.put(tableCrontabs, &row.Crontab)
-	}
-	for n, row := range s.mails.All() {
-		sw.putNumbered(tableMails, n, &row.event)
-	}
-	for _, p := range s.promises {
-		sw.put(tablePromises, &p.Planned)
-	}
-	sw.record = append(sw.record[:0], s.hash[:]...)
-	sw.endRecord(tableEnd)
-	sw.flush()
-	if sw.err != nil {
-		return fmt.Errorf("write snapshot: %w", sw.err)
+// Now returns the state time: the timestamp of the last applied entry.
+func (s *Snapshot) Now() job.Time { return s.now }
+
+// Hash returns the state hash, which covers all tables.
+func (s *Snapshot) Hash() Hash { return s.hash }
+
+// Version returns the cluster version, which selects the behavior of Apply.
+func (s *Snapshot) Version() uint32 { return s.counters.Version }
+
+// Cluster returns the current configuration. It is empty before the first Configure.
+func (s *Snapshot) Cluster() *partition.Cluster { return s.cluster }
+
+// Job returns the job record with the given ID, or nil if it is not in memory.
+func (s *Snapshot) Job(id job.ID) *job.Job {
+	if row := s.jobs.Get(uint64(id)); row != nil {
+		return &row.Job
 	}
 	return nil
 }
 
-func (s *snapshotWriter) putOutbox(r *Snapshot) {
-	for n, row := range r.outbox.All() {
-		switch {
-		case row.event != nil:
-			s.putNumbered(tableEvents, n, row.event)
-		case row.audit != nil:
-			s.putNumbered(tableAudits, n, row.audit)
-		case row.correction != nil:
-			s.putNumbered(tableCorrections, n, row.correction)
-		default:
-			s.putJob(tableOutbox, n, row.job)
+// SLUIDFinder looks up jobs by SLUID for the duration of one RPC. There is no SLUID index: the
+// first lookup scans the job table and the second builds a map, so any number of lookups costs at
+// most two scans. The zero value is ready to use.
+type SLUIDs struct {
+	scanned bool
+	all     map[uint64]*job.Job // built on the second lookup
+}
+
+// Job returns the job with the given SLUID, or nil if there is none. Every call must pass the same
+// snapshot.
+func (f *SLUIDs) Job(r *Snapshot, id uint64) *job.Job {
+	if !f.scanned {
+		f.scanned = true
+		for j := range r.Jobs() {
+			if j.SLUID == id {
+				return j
+			}
+		}
+		return nil
+	}
+	if f.all == nil {
+		f.all = map[uint64]*job.Job{}
+		for j := range r.Jobs() {
+			f.all[j.SLUID] = j
+		}
+	}
+	return f.all[id]
+}
+
+// Jobs yields all job records in ascending ID order.
+func (s *Snapshot) Jobs() iter.Seq[*job.Job] {
+	return func(yield func(*job.Job) bool) {
+		for _, row := range s.jobs.All() {
+			if !yield(&row.Job) {
+				return
+			}
 		}
 	}
 }
 
-// endRecord appends the buffered record to the current section.
-func (s *snapshotWriter) endRecord(table byte) {
-	s.section = append(s.section, table)
-	s.section = binary.AppendUvarint(s.section, uint64(len(s.record)))
-	s.section = append(s.section, s.record...)
-}
+// JobCount returns the number of job records.
+func (s *Snapshot) JobCount() int { return s.jobs.Len() }
 
-// flushIfFull closes the current section if it has reached sectionSize.
-func (s *snapshotWriter) flushIfFull() {
-	if len(s.section) >= sectionSize {
-		s.flush()
+// jobsForKeys yields the job that each index key refers to.
+func (s *Snapshot) jobsForKeys(keys iter.Seq[indexKey]) iter.Seq[*job.Job] {
+	return func(yield func(*job.Job) bool) {
+		for k := range keys {
+			if j := s.Job(k.jobID()); j != nil && !yield(j) {
+				return
+			}
+		}
 	}
 }
 
-func (s *snapshotWriter) put(table byte, m wire.Message) {
-	s.record = wire.Encode(s.record[:0], m)
-	s.endRecord(table)
-	s.flushIfFull()
+// ArrayJobs yields the records of an array: individual tasks in ascending index order, then the
+// meta records of tasks that have not started. There can be several meta records if parts of the
+// array were held, updated or cancelled separately.
+func (s *Snapshot) Array(id job.ID) iter.Seq[*job.Job] {
+	return s.jobsForKeys(s.keysEqual(byArray, uint64(id)))
 }
 
-// putNumbered writes a record prefixed with its key n.
-func (s *snapshotWriter) putNumbered(table byte, n uint64, m wire.Message) {
-	s.record = wire.Encode(binary.AppendUvarint(s.record[:0], n), m)
-	s.endRecord(table)
-	s.flushIfFull()
+// ArrayTask returns the record of an array task, which is either its own or the meta record that
+// contains it. It returns nil if there is none.
+func (s *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
+	from := indexKey{uint64(id), uint64(task) << 32}
+	var found *job.Job
+	s.jobIndex(byArray).Ascend(from, func(k indexKey) bool {
+		if k.a == from.a && uint32(k.b>>32) == task {
+			found = s.Job(k.jobID())
+		}
+		return false
+	})
+	if found != nil {
+		return found
+	}
+	from.b = uint64(job.NoTask) << 32
+	s.jobIndex(byArray).Ascend(from, func(k indexKey) bool {
+		if k.a != from.a {
+			return false
+		}
+		if j := s.Job(k.jobID()); j.Array.Waiting.Has(int(task)) {
+			found = j
+		}
+		return found == nil
+	})
+	return found
 }
 
-// putJob writes a job record, preceded by its owner and request if they are new to the section,
-// and by its list of ended steps.
-func (s *snapshotWriter) putJob(table byte, key uint64, r *jobRow) {
-	owner, ok := s.owners[r.owner]
+// JobsByUser yields a user's job records in ascending ID order.
+func (s *Snapshot) JobsOfUser(uid uint32) iter.Seq[*job.Job] {
+	return s.jobsForKeys(s.keysEqual(byUser, uint64(uid)))
+}
+
+// JobsByName yields the job records of all users that have the given name, unfinished jobs first.
+func (s *Snapshot) JobsNamed(name string) iter.Seq[*job.Job] {
+	return func(yield func(*job.Job) bool) {
+		for _, terminal := range []bool{false, true} {
+			for j := range s.jobsForKeys(s.keysEqual(byName, nameHash(name, terminal))) {
+				if j.Request.Name == name && !yield(j) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// PendingJobs yields the pending jobs by descending priority, then ascending ID.
+func (s *Snapshot) Waiting() iter.Seq[*job.Job] {
+	return s.jobsForKeys(s.keysBelow(byQueue, 1<<32))
+}
+
+// PendingCount returns the number of pending records. An array meta record counts once.
+func (s *Snapshot) WaitingCount() int { return s.jobIndex(byQueue).Len() }
+
+// JobsOnNode yields the jobs that hold resources on a node, in ascending ID order.
+func (s *Snapshot) OnNode(n job.NodeID) iter.Seq[*job.Job] {
+	return s.jobsForKeys(s.keysEqual(byNode, uint64(n)))
+}
+
+// AllocatedJobs yields the jobs that hold resources on any node, in ascending ID order.
+func (s *Snapshot) Holding() iter.Seq[*job.Job] {
+	return func(yield func(*job.Job) bool) {
+		s.jobIndex(byAllocated).Scan(func(k indexKey) bool { return yield(s.Job(job.ID(k.a))) })
+	}
+}
+
+// EndingBefore yields the running jobs whose time limit expires before t, earliest first.
+func (s *Snapshot) EndingBefore(t job.Time) iter.Seq[*job.Job] {
+	return s.jobsForKeys(s.keysBelow(byLimit, uint64(t)))
+}
+
+// FinishedBefore yields the purgeable jobs that ended before t, oldest first. An array is yielded
+// once, as the record with the array's own ID, after all its tasks are terminal.
+func (s *Snapshot) FinishedBefore(t job.Time) iter.Seq[*job.Job] {
+	return s.jobsForKeys(s.keysBelow(byFinish, uint64(t)))
+}
+
+// Node returns the node with the given ID, or nil if there is none.
+func (s *Snapshot) Node(id job.NodeID) *partition.Node {
+	if row := s.nodes.Get(uint64(id)); row != nil {
+		return &row.Node
+	}
+	return nil
+}
+
+// NodeByName returns the node with the given name, or nil if there is none.
+func (s *Snapshot) NodeNamed(name string) *partition.Node {
+	i, ok := slices.BinarySearchFunc(s.names, name, func(n nodeName, target string) int { return strings.Compare(n.name, target) })
 	if !ok {
-		owner = uint64(len(s.owners))
-		s.owners[r.owner] = owner
-		s.record = wire.Encode(s.record[:0], &r.owner.Owner)
-		s.endRecord(tableOwners)
+		return nil
 	}
-	request, ok := s.requests[r.request]
-	if !ok {
-		request = uint64(len(s.requests))
-		s.requests[r.request] = request
-		s.record = wire.Encode(s.record[:0], &r.request.Request)
-		s.endRecord(tableRequests)
-	}
-	for _, step := range r.endedSteps.list() {
-		s.record = wire.Encode(s.record[:0], step)
-		s.endRecord(tableSteps)
-	}
-	s.record = s.record[:0]
-	if table == tableOutbox {
-		s.record = binary.AppendUvarint(s.record, key)
-	}
-	s.record = binary.AppendUvarint(s.record, owner)
-	s.record = binary.AppendUvarint(s.record, request)
-	s.record = s.hasher.appendJob(s.record, &r.Job)
-	s.endRecord(table)
-	s.flushIfFull()
+	return s.Node(s.names[i].id)
 }
 
-// flush writes out the current section. Owners and requests are numbered afresh in the next one.
-func (s *snapshotWriter) flush() {
-	clear(s.owners)
-	clear(s.requests)
-	if s.err != nil || len(s.section) == 0 {
-		s.section = s.section[:0]
-		return
+// TotalCPUs returns the number of CPUs of all nodes.
+func (s *Snapshot) CPUs() uint64 { return s.cpus }
+
+// Nodes yields all nodes in the order of cluster.toml.
+func (s *Snapshot) Nodes() iter.Seq[*partition.Node] {
+	return func(yield func(*partition.Node) bool) {
+		for _, id := range s.order {
+			if !yield(s.Node(id)) {
+				return
+			}
+		}
 	}
-	var head [8]byte
-	binary.LittleEndian.PutUint32(head[:4], uint32(len(s.section)))
-	binary.LittleEndian.PutUint32(head[4:], crc32.Checksum(s.section, crcTable))
-	_, s.err = s.w.Write(head[:])
-	if s.err == nil {
-		_, s.err = s.w.Write(s.section)
+}
+
+// NodeUse returns the resources that jobs hold on a node, or nil if the node is idle.
+func (s *Snapshot) NodeUse(id job.NodeID) *NodeUse { return s.uses.Get(uint64(id)) }
+
+// IsPending reports whether the job exists and is pending.
+func (s *Snapshot) Waits(id job.ID) bool {
+	j := s.Job(id)
+	return j != nil && j.State == job.Pending
+}
+
+// ArrayCounts returns the task counts of an array, or the zero value if there is no such array.
+func (s *Snapshot) ArrayUse(id job.ID) ArrayUse {
+	if u := s.arrays.Get(uint64(id)); u != nil {
+		return *u
 	}
-	s.section = s.section[:0]
+	return ArrayUse{}
+}
+
+// LicenseUse returns how many licenses of the given name jobs hold.
+func (s *Snapshot) LicenseUse(name string) uint32 {
+	for _, l := range s.licenses {
+		if l.Name == name {
+			return l.Count
+		}
+	}
+	return 0
+}
+
+// Partition returns the named partition, or nil if there is none.
+func (s *Snapshot) Partition(name string) *partition.Partition {
+	if row := s.partition(name); row != nil {
+		return &row.Partition
+	}
+	return nil
+}
+
+func (s *Snapshot) partition(name string) *partitionRow {
+	for _, p := range s.partitions {
+		if p.Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// Partitions yields all partitions in the order of cluster.toml.
+func (s *Snapshot) Partitions() iter.Seq[*partition.Partition] {
+	return func(yield func(*partition.Partition) bool) {
+		for _, p := range s.partitions {
+			if !yield(&p.Partition) {
+				return
+			}
+		}
+	}
+}
+
+// Reservation returns the named reservation, or nil if there is none.
+func (s *Snapshot) Reservation(name string) *partition.Reservation {
+	for _, v := range s.reservations {
+		if v.Name == name {
+			return &v.Reservation
+		}
+	}
+	return nil
+}
+
+// Reservations yields all reservations, sorted by name.
+func (s *Snapshot) Reservations() iter.Seq[*partition.Reservation] {
+	return func(yield func(*partition.Reservation) bool) {
+		for _, v := range s.reservations {
+			if !yield(&v.Reservation) {
+				return
+			}
+		}
+	}
+}
+
+// BlobRefs returns how many distinct job requests refer to a blob; at 0 the blob may be deleted.
+// The count reflects the last applied command, which may be newer than this snapshot.
+func (s *Snapshot) Blob(h job.Hash) int { return s.blobs.get(h) }
+
+// Outbox yields the outbox records with their sequence numbers, starting at from. The outbox holds
+// accounting records until all voters have written them to their ledgers.
+func (s *Snapshot) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
+	return func(yield func(uint64, accounting.Record) bool) {
+		for n, row := range s.outbox.From(from) {
+			rec := accounting.Record{Event: row.event, Audit: row.audit, Correction: row.correction}
+			if row.job != nil {
+				rec.Job = &row.job.Job
+			}
+			if !yield(n, rec) {
+				return
+			}
+		}
+	}
+}
+
+// OutboxJobs is like Outbox but yields only job records.
+func (s *Snapshot) OutboxJobs(from uint64) iter.Seq2[uint64, *job.Job] {
+	return func(yield func(uint64, *job.Job) bool) {
+		for n, rec := range s.Outbox(from) {
+			if rec.Job != nil && !yield(n, rec.Job) {
+				return
+			}
+		}
+	}
+}
+
+// Corrections returns the history corrections in the outbox, starting at sequence number from.
+func (s *Snapshot) Corrections(from uint64) accounting.Corrections {
+	var all accounting.Corrections
+	for _, row := range s.outbox.From(from) {
+		if row.correction == nil {
+			continue
+		}
+		if all == nil {
+			all = accounting.Corrections{}
+		}
+		all.Add(row.correction)
+	}
+	return all
+}
+
+// OutboxRange returns the sequence number of the oldest outbox record and the next number to be
+// assigned.
+func (s *Snapshot) OutboxRange() (first, next uint64) {
+	return s.counters.Out - uint64(s.outbox.Len()), s.counters.Out
+}
+
+// Mails yields the queued mails with their sequence numbers, oldest first.
+func (s *Snapshot) Mails() iter.Seq2[uint64, *job.MailEvent] {
+	return func(yield func(uint64, *job.MailEvent) bool) {
+		for n, row := range s.mails.All() {
+			if !yield(n, &row.event) {
+				return
+			}
+		}
+	}
+}
+
+// DroppedMails returns the number of mails dropped because the queue was full.
+func (s *Snapshot) MailsLost() uint64 { return s.counters.MailLost }
+
+// DiffJobs yields, in ascending order, the IDs of the jobs whose record differs from that in old.
+// If old is nil, it yields all jobs. Pages that both snapshots share are skipped.
+func (s *Snapshot) DiffJobs(old *Snapshot) iter.Seq[job.ID] {
+	if old == nil {
+		old = &Snapshot{}
+	}
+	return func(yield func(job.ID) bool) {
+		for n := range s.jobs.Diff(&old.jobs) {
+			if !yield(job.ID(n)) {
+				return
+			}
+		}
+	}
+}
+
+// DiffNodes is like DiffJobs for nodes.
+func (s *Snapshot) DiffNodes(old *Snapshot) iter.Seq[job.NodeID] {
+	if old == nil {
+		old = &Snapshot{}
+	}
+	return func(yield func(job.NodeID) bool) {
+		for n := range s.nodes.Diff(&old.nodes) {
+			if !yield(job.NodeID(n)) {
+				return
+			}
+		}
+	}
 }

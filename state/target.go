@@ -7,6 +7,13 @@ import (
 	"muster/job"
 )
 
+// Target selects a job, a whole array, or some tasks of an array.
+type Target struct {
+	Job   job.ID
+	Tasks *bitset.Set // array indices; nil selects the whole job or array
+	Alone bool        // select only this component of a heterogeneous job
+}
+
 // forEachTarget calls f with a mutable copy of each record that t selects: array tasks in
 // ascending index order, then meta records. If t selects only some tasks of a meta record, they
 // are split off first. f must either store the row or return why it was skipped. The outcomes are

@@ -1,0 +1,112 @@
+package state
+
+import (
+	"muster/accounting"
+	"muster/job"
+)
+
+// StartAccrual lets pending jobs start to accrue age priority after a limit on accruing jobs
+// (GrpJobsAccrue in sacctmgr(1)) prevented that when they became eligible. Jobs that are still
+// over the limit are skipped.
+type Age struct{ Jobs []job.ID }
+
+// Kind implements Command.
+func (*Age) Kind() Kind { return KindAge }
+
+func (c *Age) apply(m *Machine) Result {
+	res := Result{}
+	for _, id := range c.Jobs {
+		r := m.edit(id)
+		if r == nil || !r.WaitsForAge(m.work.now) {
+			res.Skipped = append(res.Skipped, Skip{Job: id, Code: WrongState, Text: "not waiting, not eligible, or gathering age already"})
+			continue
+		}
+		m.startAccrual(r)
+		if r.Times.Accrue == 0 {
+			res.Skipped = append(res.Skipped, Skip{Job: id, Code: OverLimit, Text: "as many jobs gather age as may"})
+			continue
+		}
+		m.put(r)
+	}
+	return res
+}
+
+// startAccrual sets the accrue time of an eligible job: its eligible time if no limit on accruing
+// jobs applies, otherwise the current time if the limit allows. The caller stores the row.
+func (m *Machine) startAccrual(r *jobRow) {
+	headroom, limited := m.accrualHeadroom(r)
+	r.Times.Accrue = r.Times.Eligible
+	if limited {
+		r.Times.Accrue = m.work.now
+	}
+	r.capAccrual(headroom, limited)
+}
+
+// capAccrual lets at most headroom tasks of the row accrue age priority, if limited is set.
+func (r *jobRow) capAccrual(headroom uint64, limited bool) {
+	r.Array.Aging = 0
+	switch {
+	case limited && headroom == 0:
+		r.Times.Accrue = 0
+	case limited && headroom < uint64(r.countTasks()):
+		r.Array.Aging = uint32(headroom)
+	}
+}
+
+// accrualHeadroom returns how many more jobs with the association and QOS of r may accrue age
+// priority. limited is false if no limit applies.
+func (m *Machine) accrualHeadroom(r *jobRow) (headroom uint64, limited bool) {
+	if !m.work.Enforces() {
+		return 0, false
+	}
+	rules := m.work.Rules()
+	if !rules.Limits {
+		return 0, false
+	}
+	req := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, QOS: r.QOS}
+	if len(r.Request.Partitions) > 0 {
+		req.Partition = r.Request.Partitions[0]
+	}
+	return rules.Accrues(&m.work, &req)
+}
+
+// recheckAccrual reapplies the limits on accruing jobs after the account or QOS of r has changed.
+// The stored version of the row is not counted against them.
+func (m *Machine) recheckAccrual(r *jobRow) {
+	old := m.work.jobs.Get(uint64(r.ID))
+	if old == nil || r.Times.Accrue == 0 {
+		return
+	}
+	without := *old
+	without.Times.Accrue = 0
+	m.updateInUse(old, &without)
+	r.capAccrual(m.accrualHeadroom(r))
+	m.updateInUse(&without, old)
+}
+
+// accruingCount returns how many of the jobs or tasks in a pending row accrue age priority.
+func accruingCount(r *jobRow) uint64 {
+	switch {
+	case r.Times.Accrue == 0:
+		return 0
+	case r.Array.Aging > 0:
+		return uint64(min(r.Array.Aging, max(1, r.tasks)))
+	}
+	return uint64(max(1, r.tasks))
+}
+
+// splitAccrual divides the accruing tasks of an array between part, which holds n tasks being
+// split off, and left, which holds the remainder. Accruing tasks are split off first.
+func splitAccrual(part, left *jobRow, n uint32) {
+	all := left.Array.Aging
+	if all == 0 {
+		return
+	}
+	part.Array.Aging, left.Array.Aging = 0, all-min(all, n)
+	if all < n {
+		part.Array.Aging = all
+	}
+	if left.Array.Aging == 0 {
+		left.Times.Accrue = 0
+	}
+}

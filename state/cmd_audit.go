@@ -1,0 +1,13 @@
+package state
+
+import "muster/accounting"
+
+// AuditEvent adds an audit record for an action that happens outside the state machine, such as a
+// change of controller membership or a signal to another user's job. It has no other effect.
+type AuditEvent struct{ Parts []accounting.AuditPart }
+
+// Kind implements Command.
+func (*AuditEvent) Kind() Kind { return KindAuditEvent }
+
+// apply does nothing: Machine.execute writes the audit record.
+func (*AuditEvent) apply(*Machine) Result { return Result{} }

@@ -1,0 +1,320 @@
+package state
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"muster/accounting"
+	"muster/gres"
+	"muster/internal/hostlist"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/partition"
+)
+
+// Configure replaces the cluster configuration. Nodes and partitions that the new one does not
+// list are removed.
+//
+// If running jobs would no longer fit, the command fails with InUse unless Force is set, in which
+// case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
+// ConfigConflict.Fenced).
+type Configure struct {
+	Cluster partition.Cluster
+	Base    uint64 // serial of the configuration that was edited; 0 skips the check
+	Force   bool
+	Undo    uint64 // serial of the earlier configuration being restored, or 0
+}
+
+// Kind implements Command.
+func (*Configure) Kind() Kind { return KindConfigure }
+
+// apply validates the new configuration and installs it atomically.
+func (c *Configure) apply(m *Machine) Result {
+	if serial := m.work.Configuration().Serial; c.Base != 0 && c.Base != serial {
+		return Result{Code: Conflict, Text: fmt.Sprintf("the configuration is number %d by now, and this was made from number %d", serial, c.Base)}
+	}
+	if reason := validateCluster(&c.Cluster); reason != "" {
+		return Result{Code: Invalid, Text: reason}
+	}
+	jobs, reservations := m.work.Losses(&c.Cluster)
+	fenced := slices.ContainsFunc(jobs, func(l Loss) bool { return l.Fenced })
+	if fenced || len(jobs)+len(reservations) > 0 && !c.Force {
+		return Result{Code: InUse, Text: describeConflicts(jobs, reservations)}
+	}
+	before := m.work.cluster
+	m.work.hash.sub(m.work.clusterHash)
+	m.work.cluster = &c.Cluster
+	m.work.clusterHash = m.hasher.hashRecord(tableCluster, 0, &c.Cluster)
+	m.work.hash.add(m.work.clusterHash)
+	if m.work.registry.Serial == 0 {
+		m.setRegistry(accounting.Initial())
+	}
+	for _, name := range reservations {
+		m.recordReservationEvent(m.work.Reservation(name)) // while the reservation still has all its nodes
+	}
+	m.configureNodes(before, &c.Cluster, jobs)
+	m.configurePartitions(&c.Cluster)
+	m.pruneReservations(reservations)
+	m.recordConfiguration(c)
+	return Result{}
+}
+
+// validateCluster returns why a configuration is invalid, or "" if it is valid.
+func validateCluster(c *partition.Cluster) string {
+	if len(wire.Encode(nil, c)) == 0 {
+		return "a cluster file that says nothing"
+	}
+	if reason := validateNames(c); reason != "" {
+		return reason
+	}
+	for i := range c.Partitions {
+		if _, reason := expandNodes(c, &c.Partitions[i]); reason != "" {
+			return reason
+		}
+	}
+	return ""
+}
+
+func validateNames(c *partition.Cluster) string {
+	seen := make(map[string]bool, len(c.Nodes))
+	for i := range c.Nodes {
+		name := c.Nodes[i].Name
+		if name == "" || seen[name] {
+			return fmt.Sprintf("node name %q is empty or used twice", name)
+		}
+		seen[name] = true
+	}
+	parts := map[string]bool{}
+	for i := range c.Partitions {
+		name := c.Partitions[i].Name
+		if name == "" || parts[name] {
+			return fmt.Sprintf("partition name %q is empty or used twice", name)
+		}
+		parts[name] = true
+	}
+	return ""
+}
+
+// expandNodes returns the names of a partition's nodes, or an error text if its node list is
+// invalid.
+func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string) {
+	if strings.EqualFold(p.NodeList, "ALL") {
+		names := make([]string, len(c.Nodes))
+		for i := range c.Nodes {
+			names[i] = c.Nodes[i].Name
+		}
+		return names, ""
+	}
+	if p.NodeList == "" {
+		return nil, ""
+	}
+	names, err := hostlist.Expand(p.NodeList)
+	if err != nil {
+		return nil, fmt.Sprintf("partition %s: nodes: %v", p.Name, err)
+	}
+	found := make(map[string]bool, len(c.Nodes))
+	for i := range c.Nodes {
+		found[c.Nodes[i].Name] = true
+	}
+	for _, n := range names {
+		if !found[n] {
+			return nil, fmt.Sprintf("partition %s: node %s is not in the cluster file", p.Name, n)
+		}
+	}
+	return names, ""
+}
+
+// configureNodes updates the node table to match the new configuration c. Existing nodes keep
+// their ID and state. The jobs in conflicts no longer fit and are failed.
+func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Loss) {
+	oldDefs := make(map[string]*partition.Node, len(before.Nodes))
+	for i := range before.Nodes {
+		oldDefs[before.Nodes[i].Name] = &before.Nodes[i]
+	}
+	keep := map[job.NodeID]bool{}
+	order := make([]job.NodeID, 0, len(c.Nodes))
+	for i := range c.Nodes {
+		n := c.Nodes[i]
+		if old := m.work.NodeNamed(n.Name); old != nil {
+			n = reconfigureNode(old, oldDefs[n.Name], &n)
+		} else {
+			n.ID = m.work.counters.Node
+			m.work.counters.Node++
+		}
+		keep[n.ID] = true
+		order = append(order, n.ID)
+		m.putNode(n)
+	}
+	for _, l := range conflicts {
+		n := m.work.NodeNamed(l.Node)
+		r := m.edit(l.Job)
+		if keep[n.ID] && r.State.Active() { // the node reports later when it has cleaned up
+			m.failOnNode(r, n)
+			m.finish(r)
+		}
+	}
+	for _, id := range m.work.order {
+		if keep[id] {
+			continue
+		}
+		row := m.work.nodes.Get(uint64(id))
+		for _, on := range m.jobsOn(id) {
+			m.loseShare(m.edit(on), &row.Node, true)
+		}
+		m.recordNodeEvent(&row.Node)
+		m.work.hash.sub(row.hash)
+		m.work.cpus -= uint64(row.Size().CPUs)
+		m.work.nodes.Set(m.epoch, uint64(id), nil)
+	}
+	m.work.order = order
+	m.invalidateAbsoluteLimits()
+	m.invalidateNodeCache()
+	m.indexNodeNames()
+}
+
+// indexNodeNames rebuilds the sorted name index that NodeByName searches.
+func (m *Machine) indexNodeNames() {
+	names := make([]nodeName, 0, len(m.work.order))
+	for _, id := range m.work.order {
+		names = append(names, nodeName{m.work.Node(id).Name, id})
+	}
+	slices.SortFunc(names, func(a, b nodeName) int { return strings.Compare(a.name, b.name) })
+	m.work.names = names
+}
+
+// reconfigureNode returns the existing node old updated with its definition in the new
+// configuration. oldDef is its definition in the current configuration, or nil. The GRES and
+// addresses that the node reported are kept unless their definition has changed.
+func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
+	n := *old
+	n.Declared = def.Declared
+	n.Weight = def.Weight
+	n.Features = def.Features
+	n.Active = def.Active
+	n.Scratch = def.Scratch
+	keepReported := oldDef != nil && old.BootID != ""
+	if !keepReported || !sameGres(oldDef, def) {
+		n.Gres = reconfigureGres(old, def)
+	}
+	if len(def.Address) > 0 && (!keepReported || !slices.Equal(oldDef.Address, def.Address)) {
+		n.Address = def.Address
+	}
+	return n
+}
+
+// reconfigureGres returns the GRES inventory of a node whose GRES definition has changed.
+func reconfigureGres(old, def *partition.Node) gres.Inventory {
+	switch {
+	case len(def.Gres.Devices)+len(def.Gres.Counts) > 0 && old.BootID != "":
+		return def.Gres.With(&old.Gres)
+	case old.Gres.Found && old.BootID != "":
+		return def.Gres.With(&old.Gres) // none configured; keep what the node detected
+	}
+	return def.Gres
+}
+
+func sameGres(a, b *partition.Node) bool {
+	return bytes.Equal(wire.Encode(nil, &a.Gres), wire.Encode(nil, &b.Gres))
+}
+
+func (m *Machine) configurePartitions(c *partition.Cluster) {
+	for _, p := range m.work.partitions {
+		m.work.hash.sub(p.hash)
+	}
+	list := make([]*partitionRow, 0, len(c.Partitions))
+	for i := range c.Partitions {
+		p := c.Partitions[i]
+		names, _ := expandNodes(c, &p)
+		p.Nodes = m.nodeIDs(names)
+		list = append(list, m.newPartitionRow(p))
+	}
+	m.setPartitions(list)
+}
+
+// pruneReservations removes deleted nodes from the named reservations, and deletes a reservation
+// that has no nodes left.
+func (m *Machine) pruneReservations(names []string) {
+	list := slices.Clone(m.work.reservations)
+	for _, name := range names {
+		at := slices.IndexFunc(list, func(v *reservationRow) bool { return v.Name == name })
+		m.work.hash.sub(list[at].hash)
+		v := list[at].Reservation
+		m.dropDeletedNodes(&v)
+		if len(v.Nodes) == 0 {
+			list = slices.Delete(list, at, at+1)
+			continue
+		}
+		v.Since = m.work.now
+		row := &reservationRow{Reservation: v, members: nodeSet(v.Nodes)}
+		row.hash = m.hasher.hashRecord(tableReservations, 0, &row.Reservation)
+		m.work.hash.add(row.hash)
+		list[at] = row
+	}
+	m.work.reservations = list
+}
+
+// dropDeletedNodes removes nodes that no longer exist, along with their cores, from a reservation.
+func (m *Machine) dropDeletedNodes(v *partition.Reservation) {
+	nodes := v.Nodes
+	cores := v.Cores
+	names := []string{}
+	v.Nodes = nil
+	v.Cores = nil
+	for i, id := range nodes {
+		if m.work.Node(id) == nil {
+			if i < len(cores) {
+				v.CoreCount -= cores[i]
+			}
+			continue
+		}
+		v.Nodes = append(v.Nodes, id)
+		names = append(names, m.work.Node(id).Name)
+		if i < len(cores) {
+			v.Cores = append(v.Cores, cores[i])
+		}
+	}
+	v.NodeList = hostlist.Compress(names)
+}
+
+// staleConfigReason is the reason given to a node with a stale configuration if it has no other.
+const staleConfigReason = "Configuration not taken"
+
+// SetNodeConfigStatus records which nodes have failed to apply the current configuration and which
+// have caught up. A node with a stale configuration gets no new jobs.
+type SetNodeConfigStatus struct {
+	Serial uint64       // the command fails with Stale if this is not the current serial
+	Behind []job.NodeID // nodes that have not applied the configuration
+	Follow []job.NodeID // nodes that have applied it
+}
+
+// Kind implements Command.
+func (*SetNodeConfigStatus) Kind() Kind { return KindSetNodeConfigStatus }
+
+// apply sets or clears the NodeConfigStale flag on the listed nodes.
+func (c *SetNodeConfigStatus) apply(m *Machine) Result {
+	if current := m.work.Configuration().Serial; c.Serial != current {
+		return Result{Code: Stale, Text: fmt.Sprintf("the configuration is number %d, not %d", current, c.Serial)}
+	}
+	mark := func(list []job.NodeID, stale bool) {
+		for _, id := range list {
+			old := m.work.Node(id)
+			if old == nil || stale == (old.Admin&partition.NodeConfigStale != 0) {
+				continue
+			}
+			n := *old
+			n.Admin ^= partition.NodeConfigStale
+			switch {
+			case stale && n.Reason == "":
+				m.setNodeReason(&n, staleConfigReason, "slurm")
+			case !stale && n.Reason == staleConfigReason:
+				m.setNodeReason(&n, "", "")
+			}
+			m.putNode(n)
+		}
+	}
+	mark(c.Behind, true)
+	mark(c.Follow, false)
+	return Result{}
+}

@@ -1,0 +1,78 @@
+package state
+
+import (
+	"strings"
+
+	"muster/job"
+)
+
+// SetCrontab replaces a user's crontab and its jobs; an empty text removes it. Pending jobs of the
+// old crontab are cancelled. Running ones continue but do not recur.
+type SetCrontab struct {
+	Table Crontab
+	Jobs  []NewJob // one job per crontab entry
+}
+
+// Kind implements Command.
+func (*SetCrontab) Kind() Kind { return KindSetCrontab }
+
+func (c *SetCrontab) apply(m *Machine) Result {
+	for i := range c.Jobs {
+		if n := &c.Jobs[i]; n.Owner.UID != c.Table.UID || n.Request.Cron.Spec == "" || n.Tasks != nil {
+			return Result{Code: Invalid, Text: "an entry of a crontab is one job of its user, with its times, and no array"}
+		}
+	}
+	var old []job.ID
+	for j := range m.work.JobsOfUser(c.Table.UID) {
+		if j.Request.Cron.Spec != "" {
+			old = append(old, j.ID)
+		}
+	}
+	for _, id := range old {
+		if r := m.stopRecurring(m.edit(id)); r.State == job.Pending {
+			m.endPending(r, job.Cancelled, job.ReasonNone, true)
+		} else {
+			m.put(r)
+		}
+	}
+	m.putCrontab(c.Table)
+	res := Result{}
+	for i := range c.Jobs {
+		submit := Submit{Jobs: c.Jobs[i : i+1]}
+		submitted := submit.apply(m)
+		if submitted.Code != OK { // jobs already submitted stay, since their entries are valid
+			submitted.Jobs = res.Jobs
+			return submitted
+		}
+		res.Jobs = append(res.Jobs, submitted.Jobs...)
+	}
+	return res
+}
+
+// stopRecurring removes the cron schedule from r, which must not have been stored yet, and returns
+// r.
+func (m *Machine) stopRecurring(r *jobRow) *jobRow {
+	req := *r.Request
+	req.Cron = job.Cron{}
+	r.Request = &req
+	return r
+}
+
+// cronDisabledPrefix marks the crontab lines of a cancelled job, as scrontab shows them.
+const cronDisabledPrefix = "#DISABLED: "
+
+// disableCronEntry stops a cancelled job from recurring and comments out its lines in the owner's
+// crontab.
+func (m *Machine) disableCronEntry(r *jobRow) {
+	cron := r.Request.Cron
+	m.stopRecurring(r)
+	t := m.work.Crontab(r.Owner.UID)
+	if t == nil {
+		return
+	}
+	lines := strings.Split(t.Text, "\n")
+	for n := cron.First; n <= cron.Last && int(n) < len(lines); n++ {
+		lines[n] = cronDisabledPrefix + lines[n]
+	}
+	m.putCrontab(Crontab{UID: t.UID, Text: strings.Join(lines, "\n")})
+}

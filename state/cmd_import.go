@@ -1,0 +1,84 @@
+package state
+
+import (
+	"fmt"
+
+	"muster/accounting"
+	"muster/job"
+)
+
+// maxImportedID is the highest job ID that can be imported. It is the upper bound of Slurm's
+// MaxJobId.
+const maxImportedID = 1<<26 - 1
+
+// ImportJobs imports jobs that ended under another workload manager. They are written only to the
+// ledger, as if they had ended here. The sender must ensure that none was imported before. New
+// jobs get higher IDs than the imported ones.
+type Import struct {
+	Jobs []job.Job
+	// Charge adds the jobs' usage, decayed by its age, to fair share and to the limits on used
+	// minutes.
+	Charge bool
+	// Events are node events of the source cluster.
+	Events []accounting.Event
+}
+
+// Kind implements Command.
+func (*Import) Kind() Kind { return KindImport }
+
+// apply imports all jobs and events, or none if one is invalid.
+func (c *Import) apply(m *Machine) Result {
+	for i := range c.Jobs {
+		if reason := m.validateImport(&c.Jobs[i]); reason != "" {
+			return Result{Code: Invalid, Text: fmt.Sprintf("job %d: %s", c.Jobs[i].ID, reason)}
+		}
+	}
+	for i := range c.Events {
+		e := &c.Events[i]
+		isNodeEvent := e.Kind != 0 && e.Kind < accounting.Reserved
+		isPastInterval := 0 < e.From && e.From < e.To && e.To <= m.work.now
+		if !isNodeEvent || !isPastInterval {
+			return Result{Code: Invalid, Text: fmt.Sprintf("event of %q: it is not about a node, or not over", e.Name)}
+		}
+	}
+	for i := range c.Events {
+		m.recordEvent(&c.Events[i])
+	}
+	halfLife := m.work.cluster.Policy.Priority.HalfLife
+	batch := &usageBatch{tables: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
+	for i := range c.Jobs {
+		r := &jobRow{Job: c.Jobs[i]}
+		r.SLUID = m.nextSLUID()
+		r.Imported = true
+		r.owner, r.request = m.ownerRowFor(r.Owner), m.requestRowFor(r.Request)
+		r.Owner = &r.owner.Owner
+		r.Request = &r.request.Request
+		m.recordAttempt(r)
+		m.work.counters.Job = max(m.work.counters.Job, r.ID+1)
+		hasRun := r.Alloc != nil && r.Times.Start != 0
+		if c.Charge && hasRun && r.Times.End > m.work.counters.UsageReset {
+			batch.ageSeconds = uint64(m.work.now.Unix() - r.Times.End.Unix())
+			batch.charge(&r.Job, r.Alloc, r.Times.Start, r.Times.End)
+		}
+	}
+	batch.flush()
+	m.invalidateFairShares()
+	return Result{}
+}
+
+// validateImport returns why a job record cannot be imported, or "" if it can.
+func (m *Machine) validateImport(j *job.Job) string {
+	switch {
+	case j.ID == 0 || j.ID > maxImportedID || j.Array.JobID > maxImportedID:
+		return fmt.Sprintf("its id is not from 1 to %d", maxImportedID)
+	case j.Owner == nil || j.Request == nil:
+		return "its record is not whole"
+	case !j.State.Ended() || j.Flags&^(job.Requeued|job.Resizing) != 0:
+		return "it has not ended"
+	case j.Times.End == 0 || j.Times.End > m.work.now || j.Times.Start > j.Times.End:
+		return "its end is not between its start and now"
+	case j.Request.Batch.Script != job.Hash{} || j.Request.Batch.Environment != job.Hash{}:
+		return "scripts and environments are not taken over"
+	}
+	return ""
+}

@@ -1,0 +1,115 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"muster/accounting"
+	"muster/internal/hostlist"
+	"muster/job"
+)
+
+// AckOutbox removes the outbox records numbered up to and including Through, once all voters have
+// written them to their ledgers.
+type OutboxDone struct{ Through uint64 }
+
+// Kind implements Command.
+func (*OutboxDone) Kind() Kind { return KindOutboxDone }
+
+// apply removes the acknowledged records. Outbox numbers are contiguous.
+func (c *OutboxDone) apply(m *Machine) Result {
+	first, next := m.work.OutboxRange()
+	for n := first; n < next && n <= c.Through; n++ {
+		row := m.work.outbox.Get(n)
+		m.work.hash.sub(row.hash)
+		if row.job != nil {
+			m.dropRefs(row.job)
+		}
+		m.work.outbox.Set(m.epoch, n, nil)
+	}
+	return Result{}
+}
+
+// AmendHistory corrects the ledger records of ended jobs. The sender must ensure that the records
+// exist.
+type AmendHistory struct{ accounting.Correction }
+
+// Kind implements Command.
+func (*AmendHistory) Kind() Kind { return KindAmendHistory }
+
+func (c *AmendHistory) apply(m *Machine) Result {
+	if n := len(c.Of); n == 0 || n > accounting.MaxCorrected {
+		return Result{Code: Invalid, Text: fmt.Sprintf("a correction is of 1 to %d records, not %d", accounting.MaxCorrected, n)}
+	}
+	correction := c.Correction
+	correction.At = m.work.now
+	m.appendOutbox(&outboxRow{correction: &correction, hash: m.hasher.hashRecord(tableCorrections, m.work.counters.Out, &correction)})
+	return Result{}
+}
+
+// auditPart returns the audit entry that names the amended jobs and their new values. The old
+// values remain in the original ledger records.
+func (c *AmendHistory) auditPart() accounting.AuditPart {
+	var ids []job.ID
+	for _, a := range c.Of {
+		ids = append(ids, a.ID)
+	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		names[i] = strconv.Itoa(int(id))
+	}
+	p := accounting.AuditPart{Kind: accounting.AuditRecord}
+	p.SetObjects(hostlist.Compress(names), len(ids))
+	for _, x := range []struct {
+		name string
+		to   *string
+	}{{"Comment", c.Comment}, {"AdminComment", c.AdminComment}, {"SystemComment", c.SystemComment}, {"Extra", c.Extra}, {"WCKey", c.WCKey}} {
+		if x.to != nil {
+			p.Changes = append(p.Changes, accounting.AuditChange{Field: x.name, After: accounting.Brief(*x.to, 256)})
+		}
+	}
+	for _, a := range c.TRES {
+		p.Changes = append(p.Changes, accounting.AuditChange{Field: "TRES " + a.Name, After: strconv.FormatUint(a.Count, 10)})
+	}
+	if c.Exit != nil {
+		p.Changes = append(p.Changes, accounting.AuditChange{Field: "DerivedExitCode", After: strconv.Itoa(int(*c.Exit))})
+	}
+	return p
+}
+
+// SetRetention sets the end times from which the ledgers keep each kind of record. The cutoffs
+// only move forward, so records that an earlier command dropped do not return.
+type Retain struct{ From accounting.Kept }
+
+// Kind implements Command.
+func (*Retain) Kind() Kind { return KindRetain }
+
+func (c *Retain) apply(m *Machine) Result {
+	if from := &c.From; max(from.Jobs, from.Steps, from.Events, from.Usage) > m.work.now {
+		return Result{Code: Invalid, Text: "records are kept from a time on that has not come"}
+	}
+	m.work.counters.Kept.Raise(c.From)
+	return Result{}
+}
+
+// Retention returns the current retention cutoffs of the ledgers.
+func (s *Snapshot) Kept() accounting.Kept { return s.counters.Kept }
+
+// SetJobCompCursor stores the number of the first outbox record that has not been passed to the
+// job completion program (partition.Policy.CompletionProgram). 0 means that no such program is
+// configured.
+type SetJobCompCursor struct{ Next uint64 }
+
+// Kind implements Command.
+func (*SetJobCompCursor) Kind() Kind { return KindSetJobCompCursor }
+
+func (c *SetJobCompCursor) apply(m *Machine) Result {
+	m.work.counters.TellNext = c.Next
+	return Result{}
+}
+
+// JobCompCursor returns the value stored by the last SetJobCompCursor.
+func (s *Snapshot) TellNext() uint64 { return s.counters.TellNext }

@@ -1,0 +1,56 @@
+package state
+
+import "muster/job"
+
+// QueueLimitMail queues mail for jobs that are approaching their time limit. As in Slurm, the
+// events are cleared from the job's request so that each is sent only once.
+type MailDue struct{ List []LimitMail }
+
+// LimitMail names an attempt and the events of job.MailTimeLimitMask that are due for it.
+type LimitMail struct {
+	Job     job.ID
+	Attempt uint32
+	Events  uint32
+}
+
+// Kind implements Command.
+func (*MailDue) Kind() Kind { return KindMailDue }
+
+func (c *MailDue) apply(m *Machine) Result {
+	res := Result{}
+	for _, l := range c.List {
+		r := m.edit(l.Job)
+		isRunning := r != nil && r.Attempt == l.Attempt && r.State.Active()
+		if !isRunning || r.Request.Mail.Types&l.Events&job.MailLimits == 0 {
+			res.Skipped = append(res.Skipped, Skip{Job: l.Job, Code: Stale, Text: "does not run, or has had these mails"})
+			continue
+		}
+		for bit := job.MailTimeLimit; bit <= job.MailTimeLimit50; bit <<= 1 {
+			if l.Events&bit != 0 {
+				m.queueJobMail(r, bit)
+			}
+		}
+		req := *r.Request
+		req.Mail.Types &^= l.Events & job.MailLimits
+		r.Request = &req
+		m.put(r)
+		res.Jobs = append(res.Jobs, r.ID)
+	}
+	return res
+}
+
+// AckMail removes mails from the queue after they were sent or given up on.
+type MailDone struct{ Numbers []uint64 }
+
+// Kind implements Command.
+func (*MailDone) Kind() Kind { return KindMailDone }
+
+func (c *MailDone) apply(m *Machine) Result {
+	for _, n := range c.Numbers {
+		if row := m.work.mails.Get(n); row != nil {
+			m.work.hash.sub(row.hash)
+			m.work.mails.Set(m.epoch, n, nil)
+		}
+	}
+	return Result{}
+}

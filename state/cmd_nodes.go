@@ -1,0 +1,374 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// notRespondingReason is the reason that Slurm gives an unresponsive node.
+const notRespondingReason = "Not responding"
+
+// NodeRegister registers a noded that has started or reconnected, along with the hardware it
+// detected.
+type NodeRegister struct {
+	Name     string
+	BootID   string
+	Journal  string
+	BootTime job.Time
+	Started  job.Time
+	Address  []string
+	Port     uint16
+	HostName string
+	OS, Arch string
+	Version  string
+	Found    partition.Shape
+	Gres     partition.Node // only the Gres field is used
+	Running  []AttemptID    // attempts that are still present on the node
+	Problem  string         // why the node must not run jobs; "" if it is healthy
+}
+
+// AttemptID identifies one attempt of a job.
+type AttemptID struct {
+	Job     job.ID
+	Attempt uint32
+}
+
+// Kind implements Command.
+func (*NodeRegister) Kind() Kind { return KindNodeRegister }
+
+// apply registers the node and releases the attempts that it no longer has. If the node has
+// rebooted or lost its journal, that includes running attempts; otherwise only those that had
+// already ended and were awaiting cleanup.
+func (c *NodeRegister) apply(m *Machine) Result {
+	old := m.work.NodeNamed(c.Name)
+	if old == nil {
+		return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not in the cluster file", c.Name)}
+	}
+	n := *old
+	booted := n.BootID != "" && n.BootID != c.BootID
+	lostState := booted || n.BootID != "" && n.Journal != c.Journal
+	n.BootID = c.BootID
+	n.Journal = c.Journal
+	n.BootTime = c.BootTime
+	n.Started = c.Started
+	n.Address = c.Address
+	n.Port = c.Port
+	n.HostName = c.HostName
+	n.OS = c.OS
+	n.Arch = c.Arch
+	n.Version = c.Version
+	n.Found = c.Found
+	n.Gres = n.Gres.With(&c.Gres.Gres)
+	n.LastSeen = m.work.now
+	if booted {
+		m.completeReboot(&n)
+	}
+	m.markResponding(&n)
+	wasInvalid := n.Admin&partition.NodeInvalidReg != 0
+	switch {
+	case c.Problem != "":
+		n.Admin |= partition.NodeInvalidReg
+		m.setNodeReason(&n, c.Problem, "")
+	case wasInvalid:
+		n.Admin &^= partition.NodeInvalidReg
+		m.setNodeReason(&n, "", "")
+	}
+	m.putNode(n)
+	m.releaseUnlisted(&n, c.Running, lostState)
+	return Result{}
+}
+
+// markResponding returns a responding node to service, unless an administrator took it down.
+func (m *Machine) markResponding(n *partition.Node) {
+	n.Admin &^= partition.NodeNotResponding
+	switch {
+	case n.State == partition.NodeUnknown:
+		n.State = partition.NodeUp
+	case n.State == partition.NodeDown && n.Admin&partition.NodeLost != 0:
+		n.State = partition.NodeUp
+		n.Admin &^= partition.NodeLost
+		m.setNodeReason(n, "", "")
+	}
+}
+
+// releaseUnlisted removes node n from the attempts that it did not list when registering. Running
+// attempts are affected only if lostState is set.
+func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostState bool) {
+	for _, id := range m.jobsOn(n.ID) {
+		r := m.edit(id)
+		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt}) {
+			continue
+		}
+		if r.Alloc.Booting && r.State.Active() && r.Cancel == nil {
+			m.finishConfiguring(r)
+			m.put(r)
+			continue
+		}
+		if lostState || r.State.Ended() {
+			m.loseShare(r, n, true)
+		}
+	}
+}
+
+// loseShare removes a failed node from a job, which ends the job unless it can continue without
+// that node. cleanedUp means that nothing of the job can still be running there, so the share is
+// released at once. That is always the case while the job's nodes are booting.
+func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
+	at := r.Alloc.OnNode(n.ID)
+	cleanedUp = cleanedUp || r.Alloc.Booting
+	isBatchNode := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
+	if r.State.Active() {
+		isLeaving := r.Alloc.Nodes[at].Leaving
+		survives := r.Request.NoKill && !isBatchNode && r.Cancel == nil
+		if isLeaving || survives && r.Alloc.Unreleased() > 1 {
+			if !isLeaving { // the node kills whatever is left of the job there
+				m.removeNodes(r, true, func(id job.NodeID) bool { return id == n.ID })
+			}
+			at = r.Alloc.OnNode(n.ID)
+			if cleanedUp && at >= 0 {
+				r.Alloc = releaseShare(r.Alloc, at)
+				m.finishConfiguring(r)
+			}
+			m.put(r)
+			return
+		}
+		m.failOnNode(r, n)
+	}
+	if cleanedUp {
+		r.Alloc = releaseShare(r.Alloc, at)
+	}
+	m.finish(r)
+}
+
+// failOnNode ends a running attempt as NODE_FAIL because of node n, and marks the job for requeue
+// if it allows that.
+func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
+	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
+	r.End.FailedNode = n.Name
+	if r.State == job.NodeFail && r.Flags&requeueFlags == 0 && isRequeueable(r) {
+		r.Flags |= job.Requeued
+	}
+}
+
+// NodeUnresponsive marks nodes as not responding. With Down it also sets them DOWN, and their jobs
+// end as NODE_FAIL or are requeued.
+type NodeUnresponsive struct {
+	Nodes  []job.NodeID
+	Down   bool
+	Heard  bool // the nodes respond again; clears the mark
+	Reason string
+	// ExpiredLease, if not 0, leaves the nodes unchanged and instead gives up their attempts whose
+	// lease is at most this many seconds. The nodes have frozen those attempts by now.
+	LeaseOver uint32
+}
+
+// Kind implements Command.
+func (*NodeUnresponsive) Kind() Kind { return KindNodeUnresponsive }
+
+func (c *NodeUnresponsive) apply(m *Machine) Result {
+	for _, id := range c.Nodes {
+		old := m.work.Node(id)
+		if old == nil {
+			continue
+		}
+		n := *old
+		if c.LeaseOver != 0 {
+			m.expireLeases(&n, c.LeaseOver)
+			continue
+		}
+		if c.Heard {
+			m.markResponding(&n)
+			m.putNode(n)
+			continue
+		}
+		n.Admin |= partition.NodeNotResponding
+		wasDown := n.State == partition.NodeDown
+		if c.Down && !wasDown && n.State != partition.NodeFuture {
+			n.State = partition.NodeDown
+			n.Admin |= partition.NodeLost
+			if n.Reason == "" {
+				m.setNodeReason(&n, notRespondingReason, "slurm")
+			}
+		}
+		n.LastSeen = m.work.now
+		m.putNode(n)
+		if c.Down || wasDown {
+			m.evictJobs(&n, true)
+		}
+	}
+	return Result{}
+}
+
+// evictJobs removes node n from all jobs on it. If the node is unresponsive, its shares are
+// released at once, except those of fenced jobs, which stay allocated until the node is known to
+// have ended them. Some changes are batched and become visible only after flushBatched.
+func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
+	for _, id := range m.jobsOn(n.ID) {
+		j := m.work.Job(id)
+		p := m.work.Partition(j.Alloc.Partition)
+		fenced := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
+		if cleanedUp := unresponsive && !fenced; !m.tryBatchLoss(j, n, cleanedUp) {
+			m.flushBatched()
+			m.loseShare(m.edit(id), n, cleanedUp)
+		}
+	}
+}
+
+// expireLeases gives up the attempts on node n whose lease is at most the given number of seconds.
+// The node has frozen them, and they cannot continue until a leader responds to it, which no
+// leader does once this command is committed.
+func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
+	for _, id := range m.jobsOn(n.ID) {
+		if lease := m.work.Job(id).Alloc.Lease; lease != 0 && lease <= seconds {
+			m.loseShare(m.edit(id), n, true)
+		}
+	}
+}
+
+// leaseFor returns the lease, in seconds, of an attempt that starts in the named partition, or 0
+// for no lease.
+func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
+	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !isRequeueable(r) {
+		return 0
+	}
+	return m.work.cluster.Timers.Lease
+}
+
+// UpdateNodes changes the state or attributes of nodes (scontrol update NodeName=).
+type NodeAdmin struct {
+	Names    []string
+	State    string // DOWN, DRAIN, RESUME, UNDRAIN, FAIL, IDLE, FUTURE, CANCEL_REBOOT or ""
+	Reason   *string
+	Weight   *uint32
+	Features []string // available features with SetFeatures, otherwise active features
+	SetFeat  bool
+	Comment  *string
+	Extra    *string
+	// SetActive sets the active features: the subset of available features that jobs may request.
+	// They are taken from Active if SetFeatures is also set, and from Features otherwise.
+	SetActive bool
+	Active    []string
+}
+
+// Kind implements Command.
+func (*NodeAdmin) Kind() Kind { return KindNodeAdmin }
+
+// apply updates the named nodes. If any name is unknown, no node is changed.
+func (c *NodeAdmin) apply(m *Machine) Result {
+	for _, name := range c.Names {
+		if m.work.NodeNamed(name) == nil {
+			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
+		}
+	}
+	for _, name := range c.Names {
+		n := *m.work.NodeNamed(name)
+		booting := m.isRebooting(n.ID)
+		if reason := m.updateNode(&n, c); reason != "" {
+			return Result{Code: Invalid, Text: reason}
+		}
+		m.putNode(n)
+		if booting && !m.isRebooting(n.ID) {
+			m.stopWaitingForBoot(n.ID)
+		}
+		if c.State == "DOWN" {
+			m.evictJobs(&n, n.Admin&partition.NodeNotResponding != 0)
+		}
+	}
+	return Result{}
+}
+
+// updateNode applies c to one node record. It returns an error text, or "" on success.
+func (m *Machine) updateNode(n *partition.Node, c *NodeAdmin) string {
+	if c.Reason != nil {
+		m.setNodeReason(n, *c.Reason, m.actor.User)
+	}
+	switch c.State {
+	case "":
+	case "DOWN":
+		n.State = partition.NodeDown
+		n.Admin &^= partition.NodeLost
+	case "DRAIN":
+		n.Admin |= partition.NodeDrain
+	case "FAIL":
+		n.Admin |= partition.NodeFail
+	case "UNDRAIN":
+		n.Admin &^= partition.NodeDrain | partition.NodeFail
+		if n.State != partition.NodeDown {
+			m.setNodeReason(n, "", "") // the reason no longer applies
+		}
+	case "RESUME", "IDLE":
+		m.resumeNode(n)
+	case "FUTURE":
+		n.State = partition.NodeFuture
+	case "CANCEL_REBOOT":
+		if reason := m.cancelReboot(n); reason != "" {
+			return reason
+		}
+	default:
+		return fmt.Sprintf("a node cannot be set to %s; known are DOWN, DRAIN, UNDRAIN, FAIL, RESUME, IDLE, FUTURE and CANCEL_REBOOT", c.State)
+	}
+	if c.Weight != nil {
+		n.Weight = *c.Weight
+	}
+	switch {
+	case c.SetFeat && c.SetActive:
+		if !isSubset(c.Active, c.Features) {
+			return "Active features not subset of available features"
+		}
+		n.Features = c.Features
+		n.Active = c.Active
+	case c.SetFeat && !isSubset(n.Active, c.Features), c.SetActive && !isSubset(c.Features, n.Features):
+		return "Active features not subset of available features"
+	case c.SetFeat:
+		n.Features = c.Features
+		n.Active = slices.Clone(c.Features)
+	case c.SetActive:
+		n.Active = c.Features
+	}
+	if c.Comment != nil {
+		n.Comment = *c.Comment
+	}
+	if c.Extra != nil {
+		n.Extra = *c.Extra
+	}
+	return ""
+}
+
+// isSubset reports whether every element of list is in all.
+func isSubset(list, all []string) bool {
+	return !slices.ContainsFunc(list, func(s string) bool { return !slices.Contains(all, s) })
+}
+
+// resumeNode returns a node to service and clears its drain, fail and reboot flags.
+func (m *Machine) resumeNode(n *partition.Node) {
+	n.Admin &^= partition.NodeDrain | partition.NodeFail | partition.NodeLost | partition.NodeRebootRequested | partition.NodeRebootIssued
+	n.Reboot = partition.Reboot{}
+	if n.State == partition.NodeDown || n.State == partition.NodeFuture {
+		n.State = partition.NodeUp
+		if n.BootID == "" {
+			n.State = partition.NodeUnknown
+		}
+	}
+	m.setNodeReason(n, "", "")
+}
+
+func (m *Machine) setNodeReason(n *partition.Node, reason, by string) {
+	n.Reason = reason
+	n.ReasonBy = by
+	n.ReasonAt = m.work.now
+	if reason == "" {
+		n.ReasonBy = ""
+		n.ReasonAt = 0
+	}
+}
+
+func (m *Machine) jobsOn(id job.NodeID) []job.ID {
+	var ids []job.ID
+	for j := range m.work.OnNode(id) {
+		ids = append(ids, j.ID)
+	}
+	return ids
+}

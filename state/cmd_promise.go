@@ -1,0 +1,59 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/job"
+)
+
+// maxDelays is the number of most recent delays that a job record keeps.
+const maxDelays = 8
+
+// UpdatePromises changes the set of promises, the committed backfill reservations. It lists only
+// the differences from the current set.
+type Promise struct {
+	Set     []Planned
+	Drop    []job.ID
+	Delayed []Delayed
+}
+
+// PromiseDelay reports that a promise cannot be kept, for a cause external to the scheduler. To is
+// the new promised start, or 0 if there is none yet.
+type Delayed struct {
+	Job      job.ID
+	From, To job.Time
+	Cause    string
+}
+
+// Kind implements Command.
+func (*Promise) Kind() Kind { return KindPromise }
+
+// apply updates the promises. It skips jobs that are no longer pending, since the scheduler may
+// have worked on an older snapshot.
+func (c *Promise) apply(m *Machine) Result {
+	res := Result{}
+	for _, id := range c.Drop {
+		m.deletePromise(id)
+	}
+	for _, d := range c.Delayed {
+		r := m.edit(d.Job)
+		if r == nil || r.State != job.Pending {
+			res.Skipped = append(res.Skipped, Skip{Job: d.Job, Code: WrongState, Text: "the job does not wait"})
+			continue
+		}
+		kept := r.Delays[max(0, len(r.Delays)+1-maxDelays):]
+		r.Delays = append(slices.Clone(kept), job.Delay{At: m.work.now, From: d.From, To: d.To, Cause: d.Cause})
+		m.put(r)
+	}
+	for i := range c.Set {
+		p := &c.Set[i]
+		switch r := m.work.jobs.Get(uint64(p.Job)); {
+		case r == nil || r.State != job.Pending:
+			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "the job does not wait"})
+		case !m.setPromise(p):
+			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: Invalid, Text: fmt.Sprintf("%d jobs have a promised start already", MaxPromises)})
+		}
+	}
+	return res
+}

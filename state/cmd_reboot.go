@@ -1,0 +1,165 @@
+package state
+
+import (
+	"fmt"
+	"strings"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// Reboot requests a reboot of nodes (scontrol reboot), or advances reboots that were requested
+// earlier.
+type Reboot struct {
+	Names  []string // nodes to reboot as soon as they are idle
+	Reason string   // "" keeps the current reason or sets a default
+	ASAP   bool     // drain the nodes until they have rebooted
+	Force  bool     // terminate the jobs on the nodes
+	Resume bool     // return the nodes to service afterwards, even if they were drained
+	Down   bool     // leave the nodes DOWN afterwards
+	// Issue lists nodes to reboot now, provided they are still idle. TimedOut lists rebooting
+	// nodes that did not come back in time.
+	Issue, Late []job.NodeID
+}
+
+// Kind implements Command.
+func (*Reboot) Kind() Kind { return KindReboot }
+
+func (c *Reboot) apply(m *Machine) Result {
+	for _, name := range c.Names {
+		if m.work.NodeNamed(name) == nil {
+			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
+		}
+	}
+	for _, name := range c.Names {
+		if n := *m.work.NodeNamed(name); Reboots(&n, c.Force) {
+			m.requestReboot(&n, c)
+		}
+	}
+	m.flushBatched()
+	for _, id := range c.Issue {
+		if n := m.work.Node(id); n != nil && n.Admin&partition.NodeRebootRequested != 0 && len(m.jobsOn(id)) == 0 {
+			m.issueReboot(*n)
+		}
+	}
+	for _, id := range c.Late {
+		if n := m.work.Node(id); n != nil && n.Admin&partition.NodeRebootIssued != 0 {
+			m.failReboot(*n)
+		}
+	}
+	return Result{}
+}
+
+// CanReboot reports whether a reboot of the node may be requested. FUTURE nodes cannot be
+// rebooted, and a node with a reboot already requested or issued requires force.
+func Reboots(n *partition.Node, force bool) bool {
+	return n.State != partition.NodeFuture && (force || n.Admin&(partition.NodeRebootRequested|partition.NodeRebootIssued) == 0)
+}
+
+// requestReboot marks a node to be rebooted once it is idle. With Force, its jobs are ended.
+func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
+	n.Admin = n.Admin&^partition.NodeRebootIssued | partition.NodeRebootRequested
+	n.Reboot = partition.Reboot{Resume: c.Resume, Down: c.Down, Drained: n.Reboot.Drained}
+	if c.Reason != "" {
+		m.setNodeReason(n, c.Reason, m.actor.User)
+	}
+	if c.ASAP || c.Force {
+		n.Reboot.Drained = n.Reboot.Drained || n.Admin&partition.NodeDrain == 0
+		n.Admin |= partition.NodeDrain
+		if n.Reason == "" {
+			m.setNodeReason(n, "Reboot ASAP", m.actor.User)
+		}
+	}
+	if n.Reason == "" {
+		m.setNodeReason(n, "reboot requested", m.actor.User)
+	}
+	m.putNode(*n)
+	if c.Force {
+		m.evictJobs(n, n.Admin&partition.NodeNotResponding != 0)
+	}
+}
+
+// issueReboot sets an idle node DOWN and marks its reboot as issued, which makes its noded reboot
+// it.
+func (m *Machine) issueReboot(n partition.Node) {
+	n.Admin = n.Admin&^(partition.NodeRebootRequested|partition.NodeLost) | partition.NodeRebootIssued
+	n.State = partition.NodeDown
+	n.Reboot.Issued = m.work.now
+	m.appendNodeReason(&n, "reboot issued")
+	m.putNode(n)
+}
+
+// failReboot sets a node DOWN that did not come back from a reboot in time, and evicts its jobs.
+func (m *Machine) failReboot(n partition.Node) {
+	n.Admin &^= partition.NodeRebootIssued
+	n.State = partition.NodeDown
+	n.Reboot = partition.Reboot{}
+	m.appendNodeReason(&n, "reboot timed out")
+	m.putNode(n)
+	m.evictJobs(&n, true)
+}
+
+// completeReboot finishes a requested or issued reboot when the node registers with a new boot ID.
+func (m *Machine) completeReboot(n *partition.Node) {
+	const reboot = partition.NodeRebootRequested | partition.NodeRebootIssued
+	if n.Admin&reboot == 0 {
+		return
+	}
+	request := n.Reboot
+	n.Admin &^= reboot
+	n.Reboot = partition.Reboot{}
+	if request.Drained || request.Resume || request.Down {
+		n.Admin &^= partition.NodeDrain
+	}
+	switch {
+	case request.Down:
+		n.State = partition.NodeDown
+		m.appendNodeReason(n, "reboot complete")
+		return
+	case n.State == partition.NodeDown:
+		n.State = partition.NodeUp
+	}
+	if n.Admin&(partition.NodeDrain|partition.NodeFail) == 0 {
+		m.setNodeReason(n, "", "")
+	}
+}
+
+// cancelReboot withdraws a reboot request that has not been issued yet. It returns an error text,
+// or "" on success.
+func (m *Machine) cancelReboot(n *partition.Node) string {
+	switch {
+	case n.Admin&partition.NodeRebootIssued != 0:
+		return "Reboot already in progress"
+	case n.Admin&partition.NodeRebootRequested == 0:
+		return "Invalid node state specified" // Slurm's text when no reboot is pending
+	}
+	n.Admin &^= partition.NodeRebootRequested
+	if n.Reboot.Drained {
+		n.Admin &^= partition.NodeDrain
+		m.setNodeReason(n, "", "")
+	}
+	n.Reboot = partition.Reboot{}
+	return ""
+}
+
+// appendNodeReason appends text to a node's reason, as Slurm does.
+func (m *Machine) appendNodeReason(n *partition.Node, text string) {
+	switch {
+	case strings.HasSuffix(n.Reason, text):
+		return
+	case n.Reason != "":
+		text = n.Reason + " : " + text
+	}
+	m.setNodeReason(n, text, "slurm")
+}
+
+// rebootForJob issues a reboot of the nodes of a starting job (sbatch(1), --reboot). The nodes
+// stay allocated to the job, which runs once all are back.
+func (m *Machine) rebootForJob(r *jobRow) {
+	for i := range r.Alloc.Nodes {
+		n := *m.work.Node(r.Alloc.Nodes[i].Node)
+		n.Admin = n.Admin&^partition.NodeRebootRequested | partition.NodeRebootIssued
+		n.Reboot.Issued = m.work.now
+		m.putNode(n)
+	}
+}

@@ -1,0 +1,67 @@
+package state
+
+import "muster/accounting"
+
+// UpdateRegistry changes accounts, users, associations and QOS, as sacctmgr(1) does.
+type Accounting struct {
+	// BaseSerial is the serial number of the registry that Changes were computed from. If the
+	// registry has changed since, the command fails with Conflict and must be recomputed.
+	Seen    uint64
+	Changes []accounting.Change
+}
+
+// Kind implements Command.
+func (*Accounting) Kind() Kind { return KindAccounting }
+
+// apply replaces the registry, then updates the stored usage and the fair shares to match.
+func (c *Accounting) apply(m *Machine) Result {
+	old := m.work.registry
+	if c.Seen != old.Serial {
+		return Result{Code: Conflict, Text: "somebody else has changed the accounts meanwhile"}
+	}
+	next, err := old.With(c.Changes)
+	if err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
+	if reason := m.checkDeletable(c.Changes); reason != "" {
+		return Result{Code: InUse, Text: reason}
+	}
+	m.setRegistry(next)
+	for i := range c.Changes {
+		if a := c.Changes[i].Assoc; a != nil && c.Changes[i].Was != "" {
+			m.inheritUsage(a, c.Changes[i].Was)
+		}
+	}
+	m.pruneUsage()
+	for i := range c.Changes {
+		if c.Changes[i].Forget {
+			m.resetUsageFor(&c.Changes[i])
+		}
+	}
+	m.invalidateFairShares()
+	return Result{}
+}
+
+// checkDeletable returns an error text if changes delete an association or QOS that still has
+// jobs, and "" otherwise.
+func (m *Machine) checkDeletable(changes []accounting.Change) string {
+	for i := range changes {
+		switch c := &changes[i]; {
+		case !c.Delete:
+		case c.Assoc != nil && c.Assoc.User != "":
+			key := accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: c.Assoc.Account, User: c.Assoc.User}
+			if c.Assoc.Partition != "" {
+				key.Kind = accounting.HeldByPart
+				key.Partition = c.Assoc.Partition
+			}
+			if u := m.work.Use(key); !u.Empty() {
+				return "Job(s) active, cancel job(s) before remove: " + c.Assoc.String()
+			}
+		case c.QOS != nil:
+			if u := m.work.Use(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: c.QOS.Name}); !u.Empty() {
+				return "Job(s) active, cancel job(s) before remove: QOS " + c.QOS.Name
+			}
+		}
+	}
+	return ""
+}

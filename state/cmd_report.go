@@ -1,0 +1,190 @@
+package state
+
+import (
+	"fmt"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// maxLaunchFailures is the number of consecutive launch failures after which a job is held.
+const maxLaunchFailures = 3
+
+// oomSignal is the signal number in Slurm's exit code for a job that ran out of memory (0:125).
+const oomSignal = 125
+
+// AttemptReport is a node's report on an attempt, for example that the batch script has exited or
+// that cleanup is complete.
+type Report struct {
+	Job     job.ID
+	Attempt uint32
+	Node    string
+	BootID  string
+	// Ended is set if the batch script on this node has exited, with the outcome in Result.
+	Ended  bool
+	Result job.Result
+	OOM    bool
+	// TimedOut is set if the node is killing, or has killed, the attempt for exceeding its time
+	// limit.
+	TimedOut bool
+	// Released is set once all processes have exited and cleanup is complete.
+	Released bool
+	// Failed is set if the attempt could not be launched, with the cause in Detail. It implies
+	// Released.
+	Failed bool
+	Detail string
+	At     job.Time
+	// NotAfter is the latest plausible value of At. It comes from the controllers' wall clocks,
+	// which are ahead of state time after all controllers were paused. 0 means the current state
+	// time.
+	Latest job.Time
+	// DrainReason, if set, drains the node because its prolog or epilog failed.
+	Drain string
+	// Staged is set once the node has staged in the job's data.
+	Staged bool
+	// Joules is the energy that the node consumed during the attempt. It is sent with Released.
+	Joules uint64
+}
+
+// Kind implements Command.
+func (*Report) Kind() Kind { return KindReport }
+
+// apply processes the report. A report about an earlier attempt or an earlier boot of the node
+// changes nothing.
+func (c *Report) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	n := m.work.NodeNamed(c.Node)
+	switch {
+	case r == nil:
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not known", c.Job)}
+	case n == nil:
+		return Result{Code: Stale, Text: fmt.Sprintf("node %s is not known", c.Node)}
+	case r.Attempt != c.Attempt || r.Alloc == nil:
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d is at attempt %d, not %d", c.Job, r.Attempt, c.Attempt)}
+	case c.BootID != "" && c.BootID != n.BootID:
+		return Result{Code: Stale, Text: fmt.Sprintf("node %s has booted since", c.Node)}
+	}
+	at := r.Alloc.OnNode(n.ID)
+	if at < 0 || r.Alloc.Nodes[at].Released {
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds nothing on node %s", c.Job, c.Node)}
+	}
+	if c.Drain != "" {
+		m.drainAfterFailure(n, c.Drain)
+	}
+	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
+	switch {
+	case r.State.Active() && !r.Alloc.Nodes[at].Leaving:
+		m.endFromReport(r, c, batch)
+	case r.Cancel != nil && c.Ended && batch:
+		r.setScriptResult(c.Result) // the earlier termination has already decided the state
+	}
+	switch {
+	case c.Released || c.Failed:
+		r.Alloc = releaseShare(r.Alloc, at)
+		r.Alloc.Joules += c.Joules
+	case c.Staged:
+		r.Alloc = markStaged(r.Alloc, at)
+	}
+	m.finishConfiguring(r)
+	if r.State.Active() {
+		m.put(r)
+	} else {
+		m.finish(r)
+	}
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// drainAfterFailure drains a node whose prolog or epilog failed (slurm.conf(5), Prolog and
+// Epilog). A node that is already drained keeps its reason.
+func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
+	if old.Admin&partition.NodeDrain != 0 {
+		return
+	}
+	n := *old
+	n.Admin |= partition.NodeDrain
+	m.setNodeReason(&n, reason, "root")
+	m.putNode(n)
+}
+
+// endFromReport ends an active attempt if the report says that it has ended. batch is set if the
+// report comes from the node that runs the batch script.
+func (m *Machine) endFromReport(r *jobRow, c *Report, batch bool) {
+	at := c.At
+	if latest := max(m.work.now, c.Latest); at < r.Times.Start || at > latest {
+		at = m.work.now
+	}
+	switch {
+	case c.Failed:
+		m.endLaunchFailed(r, c, at)
+	case c.Ended && batch:
+		m.endExited(r, c, at)
+	case c.TimedOut && !c.Ended && !c.Released:
+		m.endTimedOut(r, at)
+	case c.Released && (batch || r.Alloc.Unreleased() == 1):
+		// Everything is cleaned up but no exit status was seen, so this cannot count as success.
+		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
+	}
+}
+
+// endTimedOut ends an attempt that its node has started to kill for exceeding the time limit. The
+// node reports the script's exit status later.
+func (m *Machine) endTimedOut(r *jobRow, at job.Time) {
+	if r.Cancel == nil {
+		r.Cancel = &job.Cancel{At: m.work.now, To: job.Timeout, Reason: job.ReasonTimeLimit}
+		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, at)
+	}
+}
+
+// endExited ends an attempt with the state implied by the batch script's exit status. A committed
+// termination request takes precedence.
+func (m *Machine) endExited(r *jobRow, c *Report, at job.Time) {
+	state, reason := job.Completed, job.ReasonNone
+	res := c.Result
+	switch {
+	case c.OOM:
+		state = job.OutOfMemory
+		reason = job.ReasonOutOfMemory
+		res.ExitCode = 0
+		res.Signal = oomSignal
+	case c.TimedOut:
+		state = job.Timeout
+		reason = job.ReasonTimeLimit
+	case res.Signal != 0:
+		state = job.Failed
+		reason = job.ReasonRaisedSignal
+	case res.ExitCode != 0:
+		state = job.Failed
+		reason = job.ReasonNonZeroExitCode
+	}
+	r.LaunchFails = 0
+	m.endAttempt(r, state, reason, at)
+	r.setScriptResult(res)
+}
+
+// setScriptResult stores the exit status and usage of the batch script of an ended attempt,
+// keeping the other fields of its result.
+func (r *jobRow) setScriptResult(res job.Result) {
+	res.By = r.End.By
+	res.ByUser = r.End.ByUser
+	res.FailedNode = r.End.FailedNode
+	res.Derived = r.End.Derived
+	res.DerivedSig = r.End.DerivedSig
+	r.End = res
+}
+
+// endLaunchFailed ends an attempt that could not be launched. A requeueable job is requeued, and
+// held after maxLaunchFailures attempts; any other job fails.
+func (m *Machine) endLaunchFailed(r *jobRow, c *Report, at job.Time) {
+	r.LaunchFails = min(r.LaunchFails+1, maxLaunchFailures)
+	if c.Drain != "" { // the prolog failed, so hold the job at once
+		r.LaunchFails = maxLaunchFailures
+	}
+	r.Detail = c.Detail
+	m.endAttempt(r, job.Failed, job.ReasonJobLaunchFailure, at)
+	if r.Flags&requeueFlags == 0 && r.State == job.Failed && isRequeueable(r) {
+		r.Flags |= job.Requeued | job.LaunchFailed
+	}
+	r.End.FailedNode = c.Node
+	r.End.SystemComment = c.Detail
+	r.End.ExitCode = 1
+}

@@ -1,0 +1,50 @@
+package state
+
+import (
+	"slices"
+
+	"muster/job"
+)
+
+// Reprioritize stores recomputed priorities of pending jobs.
+type Reprioritize struct{ List []Priority }
+
+// JobPriority is the new priority of a pending job.
+type Priority struct {
+	Job      job.ID
+	Priority uint32
+	Offsets  []uint32 // see job.Job.PriorityOffsets
+	// SetNice also sets the job's nice value to Nice, so that the change survives the next
+	// priority calculation.
+	SetNice bool
+	Nice    int32
+}
+
+// Kind implements Command.
+func (*Reprioritize) Kind() Kind { return KindReprioritize }
+
+func (c *Reprioritize) apply(m *Machine) Result {
+	res := Result{}
+	for _, p := range c.List {
+		r := m.work.jobs.Get(uint64(p.Job))
+		isAdjustable := r != nil && r.State == job.Pending && !r.Held.Is() && !r.FixedPriority
+		if !isAdjustable || p.Priority == 0 {
+			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
+			continue
+		}
+		renice := p.SetNice && p.Nice != r.Request.Nice
+		if renice || r.Priority != p.Priority || !slices.Equal(r.PriorityOffsets, p.Offsets) {
+			e := m.edit(p.Job)
+			if renice {
+				req := *e.Request
+				req.Nice = p.Nice
+				e.Request = &req
+				res.Jobs = append(res.Jobs, p.Job)
+			}
+			e.Priority = p.Priority
+			e.PriorityOffsets = p.Offsets
+			m.put(e)
+		}
+	}
+	return res
+}

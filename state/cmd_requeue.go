@@ -1,0 +1,90 @@
+package state
+
+import (
+	"fmt"
+
+	"muster/job"
+)
+
+// Requeue returns running or ended batch jobs to the queue.
+type Requeue struct {
+	Targets []Target
+	Hold    job.Hold
+	Special bool // hold the jobs in the SPECIAL_EXIT state
+	Detail  string
+	Begin   job.Time // earliest time of the next start; 0 means immediately
+}
+
+// Kind implements Command.
+func (*Requeue) Kind() Kind { return KindRequeue }
+
+func (c *Requeue) apply(m *Machine) Result {
+	res := Result{}
+	for _, t := range c.Targets {
+		if j := m.work.Job(t.Job); j != nil && j.Het.Leader != 0 && j.Het.Leader != j.ID {
+			// Components must restart together (Slurm's ESLURM_NOT_HET_JOB_LEADER).
+			res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: WrongState, Text: fmt.Sprintf("job %d is a component of job %d, which is requeued as a whole", t.Job, j.Het.Leader)})
+			continue
+		}
+		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.requeueJob(r, c) })
+	}
+	return res.summarize()
+}
+
+func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
+	flags := job.Requeued
+	switch {
+	case c.Special:
+		flags = job.SpecialExit
+	case c.Hold.Is():
+		flags = job.RequeueHold
+	}
+	switch {
+	case r.Request.Interactive:
+		return newSkip(r, NoBatch, "has no batch script")
+	case !r.Request.Requeue:
+		return newSkip(r, NotRequeueable, "may not be requeued")
+	case r.State == job.Pending && flags == job.Requeued:
+		return newSkip(r, WrongState, "is waiting already")
+	case r.State == job.Pending:
+		m.holdRequeued(r, c)
+	case r.Array.Waiting != nil:
+		return newSkip(r, WrongState, "is a part of an array that never ran")
+	case r.State.Active():
+		if r.Cancel != nil && r.Cancel.Flags&requeueFlags == 0 {
+			return newSkip(r, WrongState, "is being ended")
+		}
+		r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, To: job.Cancelled, Flags: flags}
+		deferBegin(r, c.Begin)
+		m.putCancelled(r)
+	case !r.Terminal():
+		r.Flags = r.Flags&^requeueFlags | flags
+		deferBegin(r, c.Begin)
+		m.put(r)
+	default:
+		r.Flags |= flags
+		deferBegin(r, c.Begin)
+		m.returnToQueue(r)
+	}
+	return nil
+}
+
+// deferBegin raises the job's begin time to begin if that is later.
+func deferBegin(r *jobRow, begin job.Time) {
+	if begin > r.Request.Timing.Begin {
+		req := *r.Request
+		req.Timing.Begin = begin
+		r.Request = &req
+	}
+}
+
+// holdRequeued handles a requeue with hold of a job that is already pending.
+func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
+	r.Held = job.HeldByUser
+	r.Priority = 0
+	r.Detail = "job requeued in held state"
+	if c.Special {
+		r.Flags |= job.SpecialExit
+	}
+	m.putPending(r)
+}

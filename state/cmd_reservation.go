@@ -1,0 +1,148 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// SetReservation creates, replaces or deletes a reservation.
+type Reservation struct {
+	Delete bool
+	Create bool // fail if the name is taken
+	Value  partition.Reservation
+	// HoldJobs, with Delete, removes the reservation from the requests of pending jobs and holds
+	// those jobs, unless the reservation has the flag NO_HOLD_JOBS_AFTER_END.
+	Hold bool
+}
+
+// Kind implements Command.
+func (*Reservation) Kind() Kind { return KindReservation }
+
+func (c *Reservation) apply(m *Machine) Result {
+	list := slices.Clone(m.work.reservations)
+	at, found := slices.BinarySearchFunc(list, c.Value.Name, func(v *reservationRow, n string) int { return strings.Compare(v.Name, n) })
+	switch {
+	case c.Value.Name == "":
+		return Result{Code: Invalid, Text: "a reservation needs a name"}
+	case c.Create && found:
+		return Result{Code: Exists, Text: fmt.Sprintf("reservation %s exists", c.Value.Name)}
+	case !c.Create && !found:
+		return Result{Code: NoSuchReservation, Text: fmt.Sprintf("there is no reservation %s", c.Value.Name)}
+	}
+	since := m.work.now
+	if found {
+		if old := &list[at].Reservation; !c.Delete && continuesInterval(old, &c.Value, m.work.now) {
+			since = old.Since
+		} else {
+			m.recordReservationEvent(old)
+		}
+		m.work.hash.sub(list[at].hash)
+		list = slices.Delete(list, at, at+1)
+	}
+	if !c.Delete {
+		row := &reservationRow{Reservation: c.Value, members: nodeSet(c.Value.Nodes)}
+		row.Since = since
+		row.hash = m.hasher.hashRecord(tableReservations, 0, &row.Reservation)
+		m.work.hash.add(row.hash)
+		list = slices.Insert(list, at, row)
+	}
+	m.work.reservations = list
+	switch {
+	case c.Delete && c.Hold:
+		m.detachAndHoldJobs(&c.Value)
+	case c.Delete && c.Value.Has(partition.NoHoldJobsAfter):
+		m.detachJobs(c.Value.Name)
+	case !c.Delete && found:
+		m.updateReservationEnd(&c.Value)
+	}
+	return Result{}
+}
+
+// capAtReservationEnd lowers the attempt's LimitEnd to the end of its reservation, if that is
+// earlier.
+func (r *jobRow) capAtReservationEnd() {
+	if r.Alloc == nil || r.Alloc.Until == 0 {
+		return
+	}
+	if t := &r.Times; t.LimitEnd == 0 || t.LimitEnd > r.Alloc.Until {
+		t.LimitEnd = r.Alloc.Until
+	}
+}
+
+// updateReservationEnd applies a reservation's new end to the jobs running in it. Jobs that
+// started in an occurrence that is already over are not changed.
+func (m *Machine) updateReservationEnd(v *partition.Reservation) {
+	now, until := m.work.now, v.End
+	if !v.Binds() {
+		until = 0
+	} else if v.Start > now { // the rest of the current occurrence was skipped
+		until = now
+	}
+	var ids []job.ID
+	for j := range m.work.Holding() {
+		a := j.Alloc
+		inOccurrence := a.Reservation == v.Name && a.Until > now
+		if inOccurrence && a.Until != until && j.State.Active() {
+			ids = append(ids, j.ID)
+		}
+	}
+	for _, id := range ids {
+		r := m.edit(id)
+		if r.Times.LimitEnd == r.Alloc.Until { // otherwise the job's own limit expires first
+			r.Times.LimitEnd = limitEnd(r.Times.Start, r.Times.Limit, r.Times.Suspended())
+		}
+		alloc := *r.Alloc
+		alloc.Until = until
+		r.Alloc = &alloc
+		r.capAtReservationEnd()
+		m.put(r)
+	}
+}
+
+// detachAndHoldJobs removes a deleted reservation from the requests of pending jobs. A job that
+// requested no other reservation is held, and may run anywhere once released (scontrol(1),
+// NO_HOLD_JOBS_AFTER).
+func (m *Machine) detachAndHoldJobs(v *partition.Reservation) {
+	var ids []job.ID
+	for j := range m.work.Waiting() {
+		if names := j.Request.Reservation; names != "" && slices.Contains(strings.Split(names, ","), v.Name) {
+			ids = append(ids, j.ID)
+		}
+	}
+	for _, id := range ids {
+		r := m.edit(id)
+		req := *r.Request
+		others := slices.DeleteFunc(strings.Split(req.Reservation, ","), func(name string) bool { return name == v.Name })
+		req.Reservation = strings.Join(others, ",")
+		r.Request = &req
+		if len(others) == 0 && !v.Has(partition.NoHoldJobsAfter) && !r.Held.Is() {
+			r.Held = job.HeldByUser
+			r.Priority = 0
+			r.Reason = job.ReasonReservationDeleted
+			r.Detail = "Reservation " + v.Name + " was deleted"
+		}
+		m.putPending(r)
+	}
+}
+
+// detachJobs removes a deleted reservation from the pending jobs that requested only that one,
+// without holding them. It serves SetReservation commands that do not set HoldJobs.
+func (m *Machine) detachJobs(name string) {
+	var ids []job.ID
+	for j := range m.work.Waiting() {
+		if j.Request.Reservation == name {
+			ids = append(ids, j.ID)
+		}
+	}
+	for _, id := range ids {
+		r := m.edit(id)
+		req := *r.Request
+		req.Reservation = ""
+		r.Request = &req
+		m.putPending(r)
+	}
+}

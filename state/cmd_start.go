@@ -1,0 +1,418 @@
+package state
+
+import (
+	"fmt"
+
+	"muster/accounting"
+	"muster/gres"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+)
+
+// Start allocates resources to a pending job. The allocation is validated against the current
+// state, and the command fails with NoLongerFits if it is no longer possible.
+type Start struct {
+	Job   job.ID
+	Task  uint32 // array index to start; job.NoTask for an ordinary job
+	Alloc job.Allocation
+	Limit job.Minutes
+	Waits *job.Waits // why the job was pending; nil if it did not wait or is unknown
+}
+
+// Kind implements Command.
+func (*Start) Kind() Kind { return KindStart }
+
+func (c *Start) apply(m *Machine) Result { return m.startJobs(c) }
+
+// StartHet starts all pending components of a heterogeneous job atomically. If one component no
+// longer fits, none is started.
+type StartHet struct{ Components []Start }
+
+// Kind implements Command.
+func (*StartHet) Kind() Kind { return KindStartHet }
+
+func (c *StartHet) apply(m *Machine) Result {
+	list := make([]*Start, len(c.Components))
+	for i := range list {
+		list[i] = &c.Components[i]
+	}
+	return m.startJobs(list...)
+}
+
+// startJobs starts one job, or all components of a heterogeneous job. If any start is no longer
+// valid, nothing changes. The job records take ownership of the allocations.
+func (m *Machine) startJobs(list ...*Start) Result {
+	var one [1]*jobRow // avoids an allocation in the common case
+	rows := one[:0]
+	for _, c := range list {
+		r := m.work.jobs.Get(uint64(c.Job))
+		if r == nil {
+			return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
+		}
+		rows = append(rows, r)
+	}
+	reason := m.checkComponents(rows)
+	if reason == "" {
+		reason = m.checkStarts(rows, list)
+	}
+	if reason != "" {
+		return Result{Code: NoLongerFits, Text: reason}
+	}
+	res := Result{}
+	for i, r := range rows {
+		var started *jobRow
+		if r.Array.Waiting != nil {
+			started = m.splitOff(r, bitset.Of(int(list[i].Task)))
+		} else {
+			started = m.edit(r.ID)
+		}
+		m.beginAttempt(started, list[i])
+		m.put(started)
+		if started.Request.Reboot {
+			m.rebootForJob(started)
+		}
+		res.Jobs = append(res.Jobs, started.ID)
+	}
+	return res
+}
+
+// beginAttempt turns a pending row into a running one with the allocation of c. The caller stores
+// the row.
+func (m *Machine) beginAttempt(r *jobRow, c *Start) {
+	alloc := &c.Alloc
+	for i := range alloc.Nodes {
+		alloc.Nodes[i].Released = false
+	}
+	alloc.Lease = m.leaseFor(r, alloc.Partition)
+	r.State = job.Running
+	r.Flags = 0
+	r.Alloc = alloc
+	r.Cancel = nil
+	if r.Request.Reboot {
+		// A booting node has no contact with the leader, so the attempt gets no lease yet.
+		r.Flags = job.Configuring
+		alloc.Booting = true
+		alloc.Lease = 0
+	}
+	r.Reason = job.ReasonNone
+	r.Detail = ""
+	r.Waits = c.Waits
+	r.End = job.Result{}
+	r.Steps = nil
+	r.StepSeq = 0
+	r.Times.Start = m.work.now
+	r.Times.Limit = c.Limit
+	r.Times.Suspend = 0
+	r.Times.PreSusp = 0
+	r.Times.End = 0
+	r.Times.Planned = 0
+	r.Times.LimitEnd = limitEnd(m.work.now, c.Limit, 0)
+	if r.Request.Timing.NoTime {
+		r.Times.Limit = 0
+		r.Times.LimitEnd = m.work.now
+	}
+	r.capAtReservationEnd()
+	m.beginStageIn(r, alloc)
+	if p := r.Request.Partitions; len(p) != 1 || p[0] != alloc.Partition {
+		req := *r.Request
+		req.Partitions = []string{alloc.Partition}
+		r.Request = &req
+	}
+}
+
+// checkComponents returns why the rows cannot be started together, or "" if they can. They must be
+// either a single ordinary job or all pending components of one heterogeneous job.
+func (m *Machine) checkComponents(rows []*jobRow) string {
+	if len(rows) == 0 {
+		return "the start names no job"
+	}
+	leader := rows[0].Het.Leader
+	if leader == 0 && len(rows) > 1 {
+		return fmt.Sprintf("job %d is no component of a heterogeneous job and starts alone", rows[0].ID)
+	}
+	if leader == 0 {
+		return ""
+	}
+	named := map[job.ID]bool{}
+	for _, r := range rows {
+		if r.Het.Leader != leader {
+			return fmt.Sprintf("jobs %d and %d are not of one heterogeneous job", rows[0].ID, r.ID)
+		}
+		if named[r.ID] {
+			return fmt.Sprintf("the start names job %d twice", r.ID)
+		}
+		named[r.ID] = true
+	}
+	first := m.work.Job(leader)
+	if first == nil {
+		return ""
+	}
+	for _, id := range first.Het.IDs {
+		if j := m.work.Job(id); j != nil && j.State == job.Pending && !named[id] {
+			return fmt.Sprintf("job %d: component %d of the same heterogeneous job waits and would not start with it", rows[0].ID, id)
+		}
+	}
+	return ""
+}
+
+// checkStarts returns why the starts cannot all be applied, or "" if they can. Each is checked as
+// if the preceding ones had been applied; the counts are restored before it returns.
+func (m *Machine) checkStarts(rows []*jobRow, list []*Start) string {
+	for i, r := range rows {
+		if reason := m.checkStart(r, list[i]); reason != "" {
+			return fmt.Sprintf("job %d: %s", r.ID, reason)
+		}
+		if i == len(rows)-1 {
+			break
+		}
+		tentative := *r
+		m.beginAttempt(&tentative, list[i])
+		m.updateAllocated(&r.Job, &tentative.Job)
+		m.updateInUse(r, &tentative)
+		defer func() {
+			m.updateAllocated(&tentative.Job, &r.Job)
+			m.updateInUse(&tentative, r)
+		}()
+	}
+	return ""
+}
+
+// limitEnd returns when the time limit expires for a job that has been suspended for the given
+// milliseconds, or 0 if the job has no limit.
+func limitEnd(start job.Time, limit job.Minutes, suspended job.Time) job.Time {
+	if limit == 0 || limit == job.Unlimited {
+		return 0
+	}
+	return start + job.Time(limit)*60_000 + suspended
+}
+
+// checkStart returns why a start cannot be applied, or "" if it can.
+func (m *Machine) checkStart(r *jobRow, c *Start) string {
+	switch {
+	case r.State != job.Pending:
+		return "it is " + r.State.String()
+	case r.Held.Is() || r.Times.Eligible == 0 || r.Times.Eligible > m.work.now:
+		return "it is held, or waits for its begin time or for other jobs"
+	case r.Array.Waiting != nil && !r.Array.Waiting.Has(int(c.Task)):
+		return fmt.Sprintf("task %d is not waiting in this record", c.Task)
+	case r.Array.Waiting == nil && c.Task != r.Array.Task:
+		return fmt.Sprintf("it is task %d, not %d", r.Array.Task, c.Task)
+	case r.Array.Limit > 0 && m.work.ArrayUse(r.Array.JobID).Active >= r.Array.Limit:
+		return "the array's throttle is reached"
+	case len(c.Alloc.Nodes) == 0:
+		return "the start names no node"
+	}
+	p := m.work.partition(c.Alloc.Partition)
+	if p == nil {
+		return fmt.Sprintf("there is no partition %q", c.Alloc.Partition)
+	}
+	if p.State == partition.PartitionDown || p.State == partition.PartitionInactive {
+		return fmt.Sprintf("partition %s starts nothing now", p.Name)
+	}
+	if reason := m.checkReservations(r.Request, c); reason != "" {
+		return reason
+	}
+	if reason := m.checkStartLimits(r, c); reason != "" {
+		return reason
+	}
+	if reason := m.checkLicenses(c.Alloc.Licenses); reason != "" {
+		return reason
+	}
+	var seen bitset.Set
+	maxSharers := p.SharersOf(r.Request)
+	for i := range c.Alloc.Nodes {
+		s := &c.Alloc.Nodes[i]
+		if len(c.Alloc.Nodes) > 1 {
+			if seen.Has(int(s.Node)) {
+				return "the start names node " + s.Name + " twice"
+			}
+			seen.Add(int(s.Node))
+		}
+		if !p.members.Has(int(s.Node)) {
+			return fmt.Sprintf("node %s is not in partition %s", s.Name, p.Name)
+		}
+		userExclusive := (!s.Whole || p.NodesForUser(r.Request)) && m.isExclusiveToUser(s.Node, r.Owner)
+		if reason := m.checkShare(s, p.Name, maxSharers, userExclusive); reason != "" {
+			return "node " + s.Name + ": " + reason
+		}
+		if r.Request.Reboot && m.work.NodeUse(s.Node) != nil {
+			return "node " + s.Name + " is to boot, and other jobs are on it"
+		}
+	}
+	return ""
+}
+
+// checkReservations returns why a start conflicts with reservations, or "" if it does not. The
+// job's own reservation must be active and contain its nodes, and no other active reservation may
+// exclude the job from them.
+func (m *Machine) checkReservations(q *job.Request, c *Start) string {
+	requested := m.work.Reservation(c.Alloc.Reservation)
+	for _, v := range m.work.reservations {
+		isActive := v.Active(m.work.now)
+		isOwn := v.Name == c.Alloc.Reservation
+		if isOwn && !isActive && v.Binds() {
+			return fmt.Sprintf("reservation %s does not hold now", v.Name)
+		}
+		if !isOwn && !(isActive && v.excludesJob(q, requested)) {
+			continue
+		}
+		for i := range c.Alloc.Nodes {
+			s := &c.Alloc.Nodes[i]
+			inside := v.members.Has(int(s.Node))
+			leavesOwn := isOwn && !inside && v.BindsNodes()
+			// Reservations of individual cores are enforced by the scheduler.
+			entersOther := !isOwn && inside && len(v.Cores) == 0
+			if leavesOwn || entersOther {
+				return fmt.Sprintf("node %s and reservation %s do not go together", s.Name, v.Name)
+			}
+		}
+	}
+	if c.Alloc.Reservation != "" && requested == nil {
+		return fmt.Sprintf("there is no reservation %q", c.Alloc.Reservation)
+	}
+	return ""
+}
+
+func (m *Machine) checkLicenses(list []job.License) string {
+	for _, l := range list {
+		total := uint32(0)
+		for _, have := range m.work.cluster.Licenses {
+			if have.Name == l.Name {
+				total = have.Total
+			}
+		}
+		if uint64(m.work.LicenseUse(l.Name))+uint64(l.Count) > uint64(total) {
+			return fmt.Sprintf("%d licences %s are wanted, %d of %d are in use", l.Count, l.Name, m.work.LicenseUse(l.Name), total)
+		}
+	}
+	return ""
+}
+
+// checkShare returns why a node cannot provide share s to a job in partition part, or "" if it
+// can. maxSharers is how many jobs may run on one core. userExclusive is set if the node is
+// exclusive to the job's user.
+func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExclusive bool) string {
+	n := m.work.Node(s.Node)
+	if n == nil {
+		return "not known"
+	}
+	if !n.Available() {
+		return "takes no new work"
+	}
+	u := m.work.NodeUse(s.Node)
+	if u == nil {
+		u = &NodeUse{}
+	}
+	size := n.Size()
+	if userExclusive { // only this user's jobs are there, so exclusivity does not apply
+		relaxedUse := *u
+		relaxedShare := *s
+		relaxedUse.Whole = 0
+		relaxedShare.Whole = false
+		u = &relaxedUse
+		s = &relaxedShare
+	}
+	if reason := u.checkCores(s, part, maxSharers, &size); reason != "" {
+		return reason
+	}
+	switch {
+	case s.CPUs > 0 && s.Cores.Empty():
+		return "no cores are named"
+	case m.work.cluster.Policy.TrackMemory && u.MemoryMB+s.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
+		return fmt.Sprintf("%d MB are wanted, %d of %d are held", s.MemoryMB, u.MemoryMB, size.MemoryMB)
+	}
+	for i := range s.Devices {
+		if !isGresAvailable(n, u, &s.Devices[i]) {
+			return "device " + s.Devices[i].Name + " is held or does not exist"
+		}
+	}
+	return ""
+}
+
+// isGresAvailable reports whether the GRES share d is free on node n. GRES with device files are
+// checked by index, others by count.
+func isGresAvailable(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
+	if d.Index == nil {
+		total := uint64(0)
+		held := uint64(0)
+		for _, c := range n.Gres.Counts {
+			if c.Name == d.Name && c.Type == d.Type {
+				total += c.Count
+			}
+		}
+		if at, ok := u.findGres(d.Name, d.Type); ok {
+			held = u.Devices[at].Count
+		}
+		return held+d.Count <= total
+	}
+	if uint64(d.Index.Len()) != d.Count {
+		return false
+	}
+	available := bitset.Of()
+	shards := n.Gres.Shards()
+	if d.Name == gres.Shard {
+		available = shards.All()
+	}
+	for _, dev := range n.Gres.Devices {
+		if dev.Name == d.Name {
+			available.Add(dev.Index)
+		}
+	}
+	for i := range u.Devices {
+		if u.Devices[i].Name == d.Name {
+			available.Subtract(u.Devices[i].Index)
+		} else if other, blocked := shards.Bars(u.Devices[i].Name, u.Devices[i].Index); other == d.Name {
+			available.Subtract(blocked)
+		}
+	}
+	missing := d.Index.Clone()
+	missing.Subtract(available)
+	return missing.Empty()
+}
+
+// excludesJob reports whether the reservation keeps a job with request q off its nodes. own is the
+// reservation that the job starts in, or nil.
+func (v *reservationRow) excludesJob(q *job.Request, own *partition.Reservation) bool {
+	canBorrow := own == nil && v.LendsTo(q)
+	return v.Excludes(own) && !canBorrow
+}
+
+// checkStartLimits returns why the accounting rules forbid starting a pending job, or "" if they
+// allow it. The scheduler has made the same check; this one catches several starts of one plan
+// that together exceed a limit, and changes made since the plan was computed.
+func (m *Machine) checkStartLimits(r *jobRow, c *Start) string {
+	if !m.work.Enforces() {
+		return ""
+	}
+	rules := m.work.Rules()
+	req := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, Granted: r.Request.QOSByAdmin,
+		Want: accounting.Judged(r.Request, accounting.UseOf(&c.Alloc)), Wall: c.Limit, Now: m.work.now}
+	if r.Request.Timing.ByAdmin {
+		req.Wall = 0
+	}
+	if denial := rules.Start(&m.work, &req); denial.Is() {
+		return denial.Reason.String() + ": " + denial.Detail
+	}
+	return ""
+}
+
+// isExclusiveToUser reports whether the node is allocated exclusively and every job that holds it
+// exclusively is an --exclusive=user job of owner. Other jobs of that user may then run there.
+func (m *Machine) isExclusiveToUser(id job.NodeID, owner *job.Owner) bool {
+	if u := m.work.NodeUse(id); u == nil || u.Whole+u.Parked == 0 {
+		return false // no job holds the node exclusively
+	}
+	found := false
+	for j := range m.work.OnNode(id) {
+		at := j.Alloc.OnNode(id)
+		if at < 0 || !j.Alloc.Nodes[at].Whole {
+			continue
+		}
+		if p := m.work.partition(j.Alloc.Partition); p == nil || !p.NodesForUser(j.Request) || j.Owner.UID != owner.UID {
+			return false
+		}
+		found = true
+	}
+	return found
+}

@@ -1,0 +1,312 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/internal/setof"
+	"muster/job"
+)
+
+// Limits on the steps of a job.
+const (
+	MaxSteps        = 40_000 // per attempt, like MaxStepCount in slurm.conf(5)
+	maxRunningSteps = 4_096  // running at the same time
+)
+
+// StepCreate starts a step of a running job. The ID, state and start time of Step are filled in
+// when the command is applied. With KeepID the given ID is used, so that all components of a
+// heterogeneous step share one.
+type StepCreate struct {
+	Job      job.ID
+	Attempt  uint32
+	Step     job.Step
+	Numbered bool
+	// EvenInGrace allows the step during the job's grace time. Log entries that predate this field
+	// leave it unset.
+	EvenInGrace bool
+}
+
+// Kind implements Command.
+func (*StepCreate) Kind() Kind { return KindStep }
+
+// apply assigns the step its ID and its part of the job's resources.
+func (c *StepCreate) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	switch {
+	case r == nil:
+		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
+	case r.State != job.Running || r.Attempt != c.Attempt || r.isClosedToSteps(c.EvenInGrace):
+		return Result{Code: WrongState, Text: fmt.Sprintf("job %d takes no step: it is %s", c.Job, r.State)}
+	case r.endedSteps.len()+len(r.Steps) >= MaxSteps:
+		return Result{Code: Invalid, Text: "Step limit reached for this job"}
+	case len(c.Step.Parts) == 0 || len(c.Step.Parts) != len(c.Step.Nodes):
+		return Result{Code: Invalid, Text: "the step names no nodes, or not what it holds on each"}
+	}
+	if res := r.checkNewStep(c); res.Code != OK {
+		return res
+	}
+	capacities := r.RoomsForStep(setof.List(c.Step.Nodes))
+	for i, n := range c.Step.Nodes {
+		capacity := capacities[n]
+		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving {
+			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not the job's", n)}
+		}
+		if reason := checkStepPart(capacity, &c.Step.Parts[i], c.Step.Overlap); reason != "" {
+			return Result{Code: StepWaits, Text: "node " + capacity.Share.Name + ": " + reason}
+		}
+	}
+	if c.Step.Ports.Count > 0 && slices.ContainsFunc(m.work.PortsOn(c.Step.Nodes), c.Step.Ports.Overlaps) {
+		return Result{Code: StepWaits, Text: "ports " + c.Step.Ports.String() + " are held by another step"}
+	}
+	s := c.Step
+	if !c.Numbered {
+		s.ID = m.nextStepID(r)
+	}
+	s.State = job.Running
+	s.Start = m.work.now
+	s.End = 0
+	s.Suspended = -r.Times.Suspended()
+	r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
+	r.Steps = append(slices.Clip(r.Steps), s)
+	m.put(r)
+	return Result{Jobs: []job.ID{c.Job}, Step: s.ID}
+}
+
+// isClosedToSteps reports whether a termination request keeps the job from creating steps.
+func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
+	return r.Cancel != nil && !(allowInGrace && r.InGrace())
+}
+
+// checkNewStep returns a failed Result if the job cannot accept the step, and an OK one otherwise.
+func (r *jobRow) checkNewStep(c *StepCreate) Result {
+	switch {
+	case c.Numbered && r.hasStep(c.Step.ID):
+		return Result{Code: Invalid, Text: fmt.Sprintf("job %d has a step %d already", c.Job, c.Step.ID)}
+	case r.Alloc.Booting:
+		return Result{Code: StepWaits, Text: fmt.Sprintf("the nodes of job %d boot", c.Job)}
+	case len(r.Steps) >= maxRunningSteps:
+		return Result{Code: StepWaits, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Steps))}
+	case c.Numbered && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):
+		return Result{Code: Invalid, Text: fmt.Sprintf("step %d.%d is no component of a heterogeneous step", c.Job, c.Step.ID)}
+	}
+	return Result{}
+}
+
+// nextStepID returns the ID of a job's next step. The components of a heterogeneous job share one
+// sequence, so that a step can have the same ID in all of them.
+func (m *Machine) nextStepID(r *jobRow) job.StepID {
+	next := r.StepSeq
+	if leader := m.work.Job(r.Het.Leader); leader != nil {
+		for _, id := range leader.Het.IDs {
+			if other := m.work.Job(id); other != nil {
+				next = max(next, other.StepSeq)
+			}
+		}
+	}
+	return job.StepID(next)
+}
+
+// checkStepPart returns why part p of a step does not fit the free capacity of a node, or "" if it
+// fits.
+func checkStepPart(capacity *job.StepRoom, p *job.StepPart, overlap bool) string {
+	share := capacity.Share
+	cpus := capacity.CPUs
+	memory := capacity.MemoryMB
+	devices := capacity.Devices
+	cores := capacity.Cores
+	if overlap {
+		cpus = share.CPUs
+		memory = share.MemoryMB
+		cores = share.Cores
+	}
+	others := p.Cores.Clone()
+	others.Subtract(cores)
+	switch {
+	case p.CPUs > cpus:
+		return fmt.Sprintf("%d CPUs are wanted, %d of %d are free", p.CPUs, cpus, share.CPUs)
+	case share.MemoryMB > 0 && p.MemoryMB > memory:
+		return fmt.Sprintf("%d MB are wanted, %d of %d are free", p.MemoryMB, memory, share.MemoryMB)
+	case !others.Empty():
+		return "cores are held by other steps"
+	}
+	for _, d := range p.Devices {
+		if d.Index == nil || overlap {
+			continue
+		}
+		rest := d.Index.Clone()
+		if free := devices[d.Name]; free != nil {
+			rest.Subtract(free)
+		}
+		if !rest.Empty() {
+			return "devices " + d.Name + " are held by other steps"
+		}
+	}
+	return ""
+}
+
+// StepEnd records the end of a step.
+type StepEnd struct {
+	Job      job.ID
+	Attempt  uint32
+	Step     job.StepID
+	ExitCode uint32
+	Signal   uint8
+	Usage    job.Usage
+	At       job.Time
+	Ranges   []job.UseRange // see job.Step.Ranges
+}
+
+// Kind implements Command.
+func (*StepEnd) Kind() Kind { return KindStepEnd }
+
+// apply ends the step. It fails with Stale if the step was already closed with its job.
+func (c *StepEnd) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	if r == nil || r.Attempt != c.Attempt {
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
+	}
+	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step && s.Active() })
+	if at < 0 {
+		return Result{Code: Stale, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
+	}
+	step := r.Steps[at]
+	s := &step
+	s.ExitCode = c.ExitCode
+	s.Signal = c.Signal
+	s.Usage = c.Usage
+	s.Ranges = c.Ranges
+	setStepEnd(r, s, min(c.At, m.work.now))
+	switch {
+	case s.Late:
+		s.State = job.Timeout
+	case c.Signal == oomSignal:
+		s.State = job.OutOfMemory
+	case c.Signal != 0: // sacct shows a signaled step as CANCELLED, whoever sent the signal
+		s.State = job.Cancelled
+	case c.ExitCode != 0:
+		s.State = job.Failed
+	default:
+		s.State = job.Completed
+	}
+	if r.State.Active() {
+		r.Steps = append(slices.Clip(r.Steps[:at]), r.Steps[at+1:]...)
+		r.endedSteps = m.hasher.appendStep(r.endedSteps, s)
+	} else {
+		r.Steps = slices.Clone(r.Steps)
+		r.Steps[at] = step
+	}
+	m.put(r)
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// setStepEnd sets the end time of a step and the total time it was suspended.
+func setStepEnd(r *jobRow, s *job.Step, at job.Time) {
+	s.End = max(at, s.Start)
+	s.Suspended += r.Times.Suspended()
+	if r.State == job.Suspended {
+		s.Suspended += max(0, s.End-r.Times.Suspend)
+	}
+}
+
+// StepCancel records who cancelled a single step, before its tasks are killed. With TimedOut it
+// records that the step reached its time limit instead.
+type StepCancel struct {
+	Job     job.ID
+	Attempt uint32
+	Step    job.StepID
+	Late    bool
+}
+
+// Kind implements Command.
+func (*StepCancel) Kind() Kind { return KindStepCancel }
+
+func (c *StepCancel) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	if r == nil || r.Attempt != c.Attempt {
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
+	}
+	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step })
+	if at < 0 || !r.State.Active() {
+		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
+	}
+	r.Steps = slices.Clone(r.Steps)
+	if c.Late {
+		r.Steps[at].Late = true
+	} else {
+		r.Steps[at].By, r.Steps[at].ByUser = m.actor.UID, true
+	}
+	m.put(r)
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// SetStepLimit changes the time limit of a running step. It fails with Conflict if the current
+// limit is not OldLimit.
+type StepLimit struct {
+	Job        job.ID
+	Attempt    uint32
+	Step       job.StepID
+	Was, Limit job.Minutes
+}
+
+// Kind implements Command.
+func (*StepLimit) Kind() Kind { return KindStepLimit }
+
+// apply changes the step's time limit. The job's own limit still applies.
+func (c *StepLimit) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	if r == nil || r.Attempt != c.Attempt {
+		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
+	}
+	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step })
+	switch {
+	case at < 0 || !r.State.Active():
+		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
+	case r.Steps[at].Limit != c.Was:
+		return Result{Code: Conflict, Text: fmt.Sprintf("step %d.%d has got another time limit meanwhile", c.Job, c.Step)}
+	}
+	r.Steps = slices.Clone(r.Steps)
+	r.Steps[at].Limit = c.Limit
+	m.put(r)
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// CompleteAllocation ends an allocation without a batch script when its salloc or srun exits.
+type Complete struct {
+	Job      job.ID
+	Attempt  uint32
+	ExitCode uint32
+	Signal   uint8
+}
+
+// Kind implements Command.
+func (*Complete) Kind() Kind { return KindComplete }
+
+func (c *Complete) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	switch {
+	case r == nil:
+		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
+	case r.Attempt != c.Attempt || r.State.Ended():
+		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d has already ended", c.Job)}
+	case !r.Request.Interactive:
+		return Result{Code: WrongState, Text: fmt.Sprintf("job %d has a batch script, which ends it", c.Job)}
+	case r.State == job.Pending:
+		m.endPending(r, job.Cancelled, job.ReasonNone, true)
+		return Result{Jobs: []job.ID{c.Job}}
+	}
+	state, reason := job.Completed, job.ReasonNone
+	switch {
+	case c.Signal != 0:
+		state = job.Failed
+		reason = job.ReasonRaisedSignal
+	case c.ExitCode != 0:
+		state = job.Failed
+		reason = job.ReasonNonZeroExitCode
+	}
+	m.endAttempt(r, state, reason, m.work.now)
+	r.End.ExitCode = c.ExitCode
+	r.End.Signal = c.Signal
+	m.finish(r)
+	return Result{Jobs: []job.ID{c.Job}}
+}

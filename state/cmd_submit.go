@@ -1,0 +1,154 @@
+package state
+
+import (
+	"slices"
+
+	"muster/accounting"
+	"muster/internal/bitset"
+	"muster/job"
+)
+
+// Submit queues a job, a job array, or the components of a heterogeneous job. Everything that
+// needs a clock, a name service or randomness is resolved before the command is created.
+type Submit struct {
+	Jobs []NewJob // more than one makes a heterogeneous job
+}
+
+// NewJob describes a job to be created by Submit.
+type NewJob struct {
+	Owner           job.Owner
+	Request         job.Request
+	Account         string
+	QOS             string
+	Held            job.Hold
+	Priority        uint32
+	Fixed           bool        // Priority was requested explicitly and is never recomputed
+	Tasks           *bitset.Set // array indices; nil if the job is not an array
+	Range           string      // array indices as written, for display
+	Limit           uint32      // maximum number of simultaneous array tasks
+	Bounds          job.ArrayBounds
+	Deps            []job.Dependency
+	AnyDep          bool
+	PriorityOffsets []uint32 // see job.Job.PriorityOffsets
+}
+
+// Kind implements Command.
+func (*Submit) Kind() Kind { return KindSubmit }
+
+// apply queues the new jobs. The RPC handler has already validated the request, so this rejects
+// only what would corrupt the state or exceed a submit limit.
+func (c *Submit) apply(m *Machine) Result {
+	if len(c.Jobs) == 0 {
+		return Result{Code: Invalid, Text: "a submit without a job"}
+	}
+	for i := range c.Jobs {
+		if t := c.Jobs[i].Tasks; t != nil && (t.Empty() || len(c.Jobs) > 1) {
+			return Result{Code: Invalid, Text: "an array needs at least one index and cannot be part of a heterogeneous job"}
+		}
+	}
+	if reason := m.checkSubmitLimits(c.Jobs); reason != "" {
+		return Result{Code: OverLimit, Text: reason}
+	}
+	ids := make([]job.ID, len(c.Jobs))
+	for i := range ids {
+		ids[i] = m.nextJobID()
+	}
+	for i := range c.Jobs {
+		r := m.newRow(&c.Jobs[i], ids[i])
+		if len(ids) > 1 {
+			r.Het = job.Het{Leader: ids[0], Offset: uint32(i)}
+			if i == 0 {
+				r.Het.IDs = slices.Clone(ids)
+			}
+		}
+		m.enqueue(r)
+	}
+	return Result{Jobs: ids}
+}
+
+// checkSubmitLimits returns why the accounting rules reject the new jobs, or "" if they accept
+// them.
+func (m *Machine) checkSubmitLimits(jobs []NewJob) string {
+	if !m.work.Enforces() {
+		return ""
+	}
+	rules := m.work.Rules()
+	if !rules.Limits {
+		return ""
+	}
+	for i := range jobs {
+		n := &jobs[i]
+		req := accounting.LimitRequest{Account: n.Account, User: n.Owner.User, QOS: n.QOS, Want: accounting.InUse{Submitted: 1}}
+		if n.Tasks != nil {
+			req.Want.Submitted = uint64(n.Tasks.Len())
+		}
+		if len(jobs) > 1 {
+			req.Want.Submitted = uint64(len(jobs))
+		}
+		for _, req.Partition = range n.Request.Partitions {
+			if denial := rules.Queue(&m.work, &req); denial.Is() {
+				return denial.Reason.String() + ": " + denial.Detail
+			}
+		}
+	}
+	return ""
+}
+
+// newRow returns the row of a newly submitted job.
+func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
+	r := m.rowPool.get()
+	*r = jobRow{epoch: m.epoch, Job: job.Job{
+		ID: id, Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: n.Priority, Held: n.Held,
+		Array: job.Array{Task: job.NoTask}, Deps: n.Deps, AnyDep: n.AnyDep,
+		FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS, SLUID: m.nextSLUID(),
+		Times: job.Times{Submit: m.work.now, Limit: n.Request.Timing.Limit},
+	}}
+	if n.Tasks != nil {
+		bounds := n.Bounds
+		r.Array = job.Array{JobID: id, Task: job.NoTask, Waiting: n.Tasks, Range: n.Range, Limit: n.Limit, Bounds: &bounds}
+		r.pendingEpoch = m.epoch
+	}
+	switch {
+	case r.Held.Is():
+		r.Priority = 0
+	case r.Priority == 0:
+		r.Priority = m.nextPriority()
+	}
+	return r
+}
+
+// enqueue evaluates the dependencies of a new row and stores it.
+func (m *Machine) enqueue(r *jobRow) {
+	hasAfterCorr := r.Array.Waiting != nil && slices.ContainsFunc(r.Deps, func(d job.Dependency) bool {
+		return d.Kind == job.DependAfterCorr && d.State == job.Unfulfilled
+	})
+	if hasAfterCorr {
+		m.putPending(r)
+		m.splitAllCorresponding(r.ID)
+		r = m.edit(r.ID)
+		if r.State != job.Pending || r.Array.Waiting == nil {
+			return // all its tasks were split off
+		}
+	}
+	if len(r.Deps) > 0 {
+		m.updateDependencies(r)
+	}
+	m.putPending(r)
+}
+
+// DraftJob returns the record that n would get if it were submitted now as an ordinary job without
+// hold or dependencies. It does not change the state.
+func (s *Snapshot) Draft(n *NewJob, now job.Time) *job.Job {
+	j := &job.Job{
+		ID: s.NextJob(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
+		Array: job.Array{Task: job.NoTask}, FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS,
+		Times: job.Times{Submit: now, Eligible: max(now, n.Request.Timing.Begin), Limit: n.Request.Timing.Limit},
+	}
+	for s.Job(j.ID) != nil { // IDs have wrapped around
+		j.ID++
+	}
+	if n.Priority == 0 && !s.cluster.Policy.Priority.Multifactor {
+		j.Priority = s.counters.Priority
+	}
+	return j
+}

@@ -1,0 +1,124 @@
+package state
+
+import (
+	"slices"
+
+	"muster/job"
+)
+
+// Suspend suspends or resumes running jobs.
+type Suspend struct {
+	Targets []Target
+	Resume  bool
+	// Preempt marks a suspension by preemption, which lets other jobs use the cores. Combined with
+	// Resume it means that the preemptors have ended; the jobs resume unless they were also
+	// suspended explicitly.
+	Displaced bool
+}
+
+// Kind implements Command.
+func (*Suspend) Kind() Kind { return KindSuspend }
+
+// apply suspends or resumes the targeted jobs. A suspended job keeps its memory and GRES, and also
+// its cores unless it is preempted. Suspended time does not count toward the time limit.
+func (c *Suspend) apply(m *Machine) Result {
+	res := Result{}
+	for _, t := range c.Targets {
+		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.suspendJob(r, c.Resume, c.Displaced) })
+	}
+	return res.summarize()
+}
+
+func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
+	now := m.work.now
+	t := &r.Times
+	resumesPreempted := preempt && resume && r.State == job.Suspended
+	switch {
+	case preempt && r.Cancel != nil:
+		return newSkip(r, AlreadyDone, "is being ended")
+	case resumesPreempted && (!r.isPreemptSuspended() || r.Alloc.Halted):
+		return newSkip(r, WrongState, "is suspended by somebody")
+	case resume && r.State == job.Suspended:
+		if r.isPreemptSuspended() {
+			if reason := m.checkResume(r); reason != "" {
+				m.setAdminSuspended(r, false)
+				return newSkip(r, NoLongerFits, "is suspended for another job, which has its cores: %s", reason)
+			}
+			r.setPreemptSuspended(false)
+		}
+		r.State = job.Running
+		if t.LimitEnd != 0 {
+			t.LimitEnd += now - t.Suspend
+			r.capAtReservationEnd()
+		}
+		t.Suspend = now
+	case !resume && r.State == job.Running:
+		r.State = job.Suspended
+		t.PreSusp += now - max(t.Suspend, t.Start)
+		t.Suspend = now
+		if preempt {
+			r.setPreemptSuspended(true)
+		}
+	case !resume && r.State == job.Suspended:
+		m.setAdminSuspended(r, !preempt && r.isPreemptSuspended() || r.Alloc.Halted)
+		return nil
+	case r.State == job.Pending:
+		return newSkip(r, WrongState, "is waiting")
+	case r.State.Ended():
+		return newSkip(r, AlreadyDone, "has already ended")
+	default:
+		return newSkip(r, WrongState, "is %s", r.State)
+	}
+	m.put(r)
+	return nil
+}
+
+// isPreemptSuspended reports whether the job is suspended by preemption, so that other jobs may
+// use its cores.
+func (r *jobRow) isPreemptSuspended() bool {
+	return r.Alloc != nil && len(r.Alloc.Nodes) > 0 && r.Alloc.Nodes[0].Parked
+}
+
+// setPreemptSuspended makes the cores of a suspended job available to other jobs, or reclaims them
+// if suspended is false.
+func (r *jobRow) setPreemptSuspended(suspended bool) {
+	next := *r.Alloc
+	next.Nodes = slices.Clone(next.Nodes)
+	next.Halted = false
+	for i := range next.Nodes {
+		next.Nodes[i].Parked = suspended
+	}
+	r.Alloc = &next
+}
+
+// setAdminSuspended sets Allocation.AdminSuspended and stores the row if that changes it.
+func (m *Machine) setAdminSuspended(r *jobRow, suspended bool) {
+	if r.Alloc.Halted == suspended {
+		return
+	}
+	next := *r.Alloc
+	next.Halted = suspended
+	r.Alloc = &next
+	m.put(r)
+}
+
+// checkResume returns why a job suspended by preemption cannot reclaim its cores, or "" if it can.
+func (m *Machine) checkResume(r *jobRow) string {
+	maxSharers := 1
+	if p := m.work.partition(r.Alloc.Partition); p != nil {
+		maxSharers = p.SharersOf(r.Request)
+	}
+	for i := range r.Alloc.Nodes {
+		s := r.Alloc.Nodes[i]
+		n := m.work.Node(s.Node)
+		u := m.work.NodeUse(s.Node)
+		if s.Released || n == nil || u == nil {
+			continue
+		}
+		size := n.Size()
+		if reason := u.checkCores(&s, r.Alloc.Partition, max(maxSharers, 2), &size); reason != "" {
+			return "node " + s.Name + ": " + reason
+		}
+	}
+	return ""
+}

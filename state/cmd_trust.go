@@ -1,0 +1,72 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+)
+
+// ChangeTrust creates, deletes or uses a join token, or revokes certificates. Exactly one field is
+// set.
+type ChangeTrust struct {
+	Make   *JoinToken
+	Drop   uint64 // token ID
+	Use    *TokenUse
+	Revoke *Revocation
+}
+
+// TokenUse is a host's presentation of a join token.
+type TokenUse struct {
+	ID   uint64
+	Hash []byte // hash of the presented secret
+	Name string // name requested for the certificate
+}
+
+// Kind implements Command.
+func (*ChangeTrust) Kind() Kind { return KindChangeTrust }
+
+// apply makes the change and also drops expired tokens.
+func (c *ChangeTrust) apply(m *Machine) Result {
+	next := &Trust{Tokens: slices.Clone(m.work.trust.Tokens), Revocations: m.work.trust.Revocations}
+	if c.Use != nil {
+		token := next.Token(c.Use.ID)
+		if reason := token.Refuses(c.Use.Hash, m.work.now); reason != "" {
+			return Result{Code: Invalid, Text: reason}
+		}
+		token.Used++
+	}
+	next.Tokens = slices.DeleteFunc(next.Tokens, func(t JoinToken) bool { return m.work.now >= t.Expires })
+	switch {
+	case c.Make != nil:
+		at, found := next.findToken(c.Make.ID)
+		switch {
+		case found:
+			return Result{Code: Exists, Text: "there is a token of this id already"}
+		case len(next.Tokens) >= maxTokens:
+			return Result{Code: Invalid, Text: fmt.Sprintf("there are %d tokens already: drop some", maxTokens)}
+		}
+		token := *c.Make
+		token.Made = m.work.now
+		token.Used = 0
+		token.By = m.actor.User
+		next.Tokens = slices.Insert(next.Tokens, at, token)
+	case c.Drop != 0:
+		at, found := next.findToken(c.Drop)
+		if !found {
+			return Result{Code: Invalid, Text: "there is no such token; it may have run out"}
+		}
+		next.Tokens = slices.Delete(next.Tokens, at, at+1)
+	case c.Revoke != nil:
+		at, found := next.findRevocation(c.Revoke.Role, c.Revoke.Name)
+		next.Revocations = slices.Clone(next.Revocations)
+		switch {
+		case found:
+			next.Revocations[at].Through = max(next.Revocations[at].Through, c.Revoke.Through)
+		case len(next.Revocations) >= maxRevocations:
+			return Result{Code: Invalid, Text: fmt.Sprintf("there are %d revocations already", maxRevocations)}
+		default:
+			next.Revocations = slices.Insert(next.Revocations, at, *c.Revoke)
+		}
+	}
+	m.setTrust(next)
+	return Result{}
+}

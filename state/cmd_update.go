@@ -1,0 +1,163 @@
+package state
+
+import "muster/job"
+
+// Update modifies a job. Nil and zero fields leave the job unchanged.
+type Update struct {
+	Target   Target
+	Request  *job.Request
+	Held     *job.Hold
+	Priority *uint32
+	Deps     *Dependencies
+	Limit    *job.Minutes // new time limit
+	Throttle *uint32      // maximum number of simultaneous array tasks
+	Account  *string
+	QOS      *string
+	Comment  *string      // other texts, such as the admin comment, are set through Request
+	Notice   *string      // message for a running job (scontrol notify)
+	Keep     []job.NodeID // shrink a running job to these nodes
+	Split    bool         // with KeepNodes, write an accounting record for the old size
+	AgeAnew  bool         // restart the age priority of a pending job
+	Stopped  job.Tri      // Yes after SIGSTOP was sent to the job, No after SIGCONT
+	// SetLicenses replaces the licenses that a running job holds with Licenses.
+	Relicense bool
+	Licenses  []job.License
+}
+
+// Dependencies is a complete set of job dependencies. If Any is set, one of them suffices.
+type Dependencies struct {
+	List []job.Dependency
+	Any  bool
+}
+
+// Kind implements Command.
+func (*Update) Kind() Kind { return KindUpdate }
+
+func (c *Update) apply(m *Machine) Result {
+	res := Result{}
+	m.forEachTarget(&res, c.Target, func(r *jobRow) *Skip { return m.updateJob(r, c) })
+	return res.summarize()
+}
+
+func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
+	pending := r.State == job.Pending
+	switch {
+	case r.Terminal():
+		return newSkip(r, AlreadyDone, "has already ended")
+	case c.Notice != nil && !r.State.Active():
+		return newSkip(r, WrongState, "does not run")
+	case !pending && (c.Deps != nil || c.AgeAnew):
+		return newSkip(r, WrongState, "is no longer pending execution")
+	case c.Priority != nil && *c.Priority == 0:
+		return newSkip(r, Invalid, "cannot have priority 0 but by a hold")
+	}
+	if c.Relicense {
+		if skip := m.checkLicenseUpdate(r, c.Licenses); skip != nil {
+			return skip
+		}
+	}
+	if len(c.Keep) > 0 {
+		if skip := m.shrinkJob(r, c.Keep, c.Split); skip != nil {
+			return skip
+		}
+	}
+	if c.Relicense {
+		m.setLicenses(r, c.Licenses)
+	}
+	if c.Request != nil {
+		req := *c.Request
+		r.Request = &req
+	}
+	if c.Comment != nil {
+		req := *r.Request
+		req.Comment = *c.Comment
+		r.Request = &req
+	}
+	if c.Account != nil {
+		r.Account = *c.Account
+	}
+	if c.QOS != nil {
+		r.QOS = *c.QOS
+	}
+	if c.Notice != nil {
+		next := job.Notice{Number: 1, Text: *c.Notice}
+		if r.Notice != nil {
+			next.Number = r.Notice.Number + 1
+		}
+		r.Notice = &next
+	}
+	switch {
+	case c.Stopped == job.Yes && r.State == job.Running:
+		r.Flags |= job.Stopped
+	case c.Stopped == job.No:
+		r.Flags &^= job.Stopped
+	}
+	if c.Throttle != nil {
+		r.Array.Limit = *c.Throttle
+	}
+	m.updateLimit(r, c)
+	m.updateHold(r, c)
+	if !pending {
+		m.put(r)
+		return nil
+	}
+	if c.Deps != nil {
+		r.Deps = c.Deps.List
+		r.AnyDep = c.Deps.Any
+	}
+	if c.Account != nil || c.QOS != nil {
+		m.recheckAccrual(r)
+	}
+	if c.AgeAnew && r.Times.Accrue != 0 {
+		r.Times.Accrue = m.work.now
+	}
+	m.updateDependencies(r)
+	m.putPending(r)
+	return nil
+}
+
+func (m *Machine) updateLimit(r *jobRow, c *Update) {
+	if c.Limit == nil {
+		return
+	}
+	r.Times.Limit = *c.Limit
+	if r.State == job.Pending {
+		req := *r.Request
+		req.Timing.Limit = *c.Limit
+		r.Request = &req
+		return
+	}
+	r.Times.LimitEnd = limitEnd(r.Times.Start, *c.Limit, r.Times.Suspended())
+	if *c.Limit == 0 {
+		r.Times.LimitEnd = m.work.now
+	}
+	r.capAtReservationEnd()
+}
+
+// updateHold applies the hold, release and priority changes of c. Holding a running job does not
+// stop it, but keeps it pending if it is requeued (scontrol(1), hold).
+func (m *Machine) updateHold(r *jobRow, c *Update) {
+	switch {
+	case c.Held != nil && c.Held.Is():
+		r.Held = *c.Held
+		r.Priority = 0
+		r.Detail = ""
+	case c.Held != nil && r.Held.Is():
+		r.Held = job.NotHeld
+		r.Detail = ""
+		r.LaunchFails = 0
+		r.Flags &^= job.SpecialExit
+		r.Priority = 0
+		r.FixedPriority = false
+	}
+	if c.Held != nil && r.State != job.Pending {
+		r.Reason = holdReason(r.Held)
+	}
+	if c.Priority != nil && !r.Held.Is() {
+		r.Priority = *c.Priority
+		r.FixedPriority = true
+	}
+	if !r.Held.Is() && r.Priority == 0 {
+		r.Priority = m.nextPriority()
+	}
+}

@@ -1,0 +1,273 @@
+package state
+
+import (
+	"slices"
+
+	"muster/job"
+)
+
+// requeueFlags are the flags that send an ended job back to the queue.
+const requeueFlags = job.Requeued | job.RequeueHold | job.SpecialExit
+
+// isRequeueable reports whether a job may be requeued automatically.
+func isRequeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Interactive }
+
+// endAttempt sets the end state of an active row: the one in its termination request if it has
+// one, otherwise the given state. The caller must then call finish.
+func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at job.Time) {
+	r.End = job.Result{}
+	r.Flags &^= job.Configuring | job.Stopped
+	if c := r.Cancel; c != nil {
+		state = c.To
+		reason = c.Reason
+		r.Flags |= c.Flags & requeueFlags
+		if state == job.Cancelled {
+			r.End.By = c.By
+			r.End.ByUser = true
+		}
+	}
+	if r.State == job.Suspended {
+		r.Times.Suspend = at
+	}
+	r.State = state
+	r.Reason = reason
+	r.Times.End = at
+	closeSteps(r, at)
+	deriveExitCode(r)
+}
+
+// releaseShare returns a copy of a with the share at the given index released. A share that the
+// job is leaving is removed instead.
+func releaseShare(a *job.Allocation, at int) *job.Allocation {
+	next := *a
+	next.Nodes = slices.Clone(a.Nodes)
+	if next.Nodes[at].Leaving {
+		next.Nodes = slices.Delete(next.Nodes, at, at+1)
+		return &next
+	}
+	next.Nodes[at].Released = true
+	return &next
+}
+
+// putPending updates the eligible time and pending reason of a row and stores it. If the job's
+// dependencies can never be satisfied and it has --kill-on-invalid-dep, it is cancelled instead.
+func (m *Machine) putPending(r *jobRow) {
+	outcome := dependencyOutcome(&r.Job)
+	if outcome == job.FailedDep && r.Request.KillOnDep == job.Yes {
+		if old := m.work.jobs.Get(uint64(r.ID)); old == nil || old.State != job.Pending {
+			m.put(r) // every attempt must first be stored as pending
+			r = m.edit(r.ID)
+		}
+		m.endPending(r, job.Cancelled, job.ReasonDependencyNeverSatisfied, false)
+		return
+	}
+	t := &r.Times
+	reason := m.ineligibleReason(r, outcome)
+	switch {
+	case reason == job.ReasonBeginTime:
+		t.Eligible = r.Request.Timing.Begin
+		t.Accrue = 0
+	case reason != job.ReasonNone:
+		t.Eligible = 0
+		t.Accrue = 0
+	case t.Eligible == 0 || t.Eligible > m.work.now:
+		t.Eligible = m.work.now
+		m.startAccrual(r)
+	}
+	if reason != r.Reason && (reason != job.ReasonNone || isIneligibleReason(r.Reason)) {
+		r.Reason = reason
+		if !r.Held.Is() {
+			r.Detail = ""
+		}
+	}
+	m.put(r)
+}
+
+// ineligibleReason returns the hold, dependency or begin time that keeps a job from being
+// eligible, or ReasonNone.
+func (m *Machine) ineligibleReason(r *jobRow, outcome job.DependState) job.Reason {
+	switch {
+	case r.Held == job.HeldByUser && r.LaunchFails >= maxLaunchFailures:
+		return job.ReasonJobLaunchFailure
+	case r.Held == job.HeldByUser && r.Reason == job.ReasonReservationDeleted && r.Detail != "":
+		return r.Reason
+	case r.Held.Is():
+		return holdReason(r.Held)
+	case outcome == job.FailedDep:
+		return job.ReasonDependencyNeverSatisfied
+	case outcome == job.Unfulfilled:
+		return job.ReasonDependency
+	case r.Request.Timing.Begin > m.work.now:
+		return job.ReasonBeginTime
+	}
+	return job.ReasonNone
+}
+
+// holdReason returns the pending reason for a hold.
+func holdReason(h job.Hold) job.Reason {
+	switch h {
+	case job.HeldByUser:
+		return job.ReasonJobHeldUser
+	case job.HeldByAdmin:
+		return job.ReasonJobHeldAdmin
+	}
+	return job.ReasonNone
+}
+
+// isIneligibleReason reports whether r is one of the reasons that ineligibleReason returns, which
+// must be cleared once they no longer apply.
+func isIneligibleReason(r job.Reason) bool {
+	switch r {
+	case job.ReasonJobLaunchFailure, job.ReasonJobHeldUser, job.ReasonJobHeldAdmin, job.ReasonBeginTime,
+		job.ReasonDependency, job.ReasonDependencyNeverSatisfied, job.ReasonReservationDeleted:
+		return true
+	}
+	return false
+}
+
+// endPending ends a job that holds no resources. If byUser is set, the sender of the command is
+// recorded as having cancelled it.
+func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser bool) {
+	r.State = to
+	if reason != job.ReasonNone { // otherwise keep the pending reason, as Slurm does
+		r.Reason = reason
+	}
+	r.Flags &^= job.SpecialExit
+	r.Times.End = m.work.now
+	r.End = job.Result{}
+	if byUser && to == job.Cancelled {
+		r.End.By = m.actor.UID
+		r.End.ByUser = true
+	}
+	m.finish(r)
+}
+
+// finish stores an ended row. The job is COMPLETING while it still holds nodes. Once all are
+// released, its record is appended to the outbox and the job is requeued if its flags request
+// that.
+func (m *Machine) finish(r *jobRow) {
+	m.endComponents(r)
+	if r.Alloc.Held() {
+		r.Flags |= job.Completing
+		m.put(r)
+		return
+	}
+	r.Flags &^= job.Completing
+	closeSteps(r, r.Times.End)
+	if r.Cancel != nil { // otherwise steps that outlived the script do not count
+		deriveExitCode(r)
+	}
+	r.Cancel = nil
+	if !m.put(r) {
+		return
+	}
+	m.recordAttempt(r)
+	if r.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
+		m.returnToQueue(m.edit(r.ID))
+	}
+}
+
+// endComponents ends the running components of a heterogeneous job when its leader has ended,
+// because the leader runs the batch script for all of them.
+func (m *Machine) endComponents(leader *jobRow) {
+	if leader.Het.Leader != leader.ID {
+		return
+	}
+	for _, id := range leader.Het.IDs[1:] {
+		r := m.edit(id)
+		if r == nil || !r.State.Active() {
+			continue
+		}
+		r.Flags |= leader.Flags & requeueFlags
+		if r.Cancel == nil && leader.Cancel != nil {
+			cancel := *leader.Cancel
+			r.Cancel = &cancel
+		}
+		m.endAttempt(r, leader.State, leader.Reason, leader.Times.End)
+		r.End.ExitCode = leader.End.ExitCode
+		r.End.Signal = leader.End.Signal
+		m.finish(r)
+	}
+}
+
+// preemptRequeueDelay is the minimum time, in milliseconds, before a preempted job may start
+// again. It may have a higher priority than its preemptor, and would otherwise take the resources
+// back before the preemptor gets them.
+const preemptRequeueDelay = 30_000
+
+// returnToQueue resets an ended row for its next attempt and stores it as pending.
+func (m *Machine) returnToQueue(r *jobRow) {
+	if r.State == job.Preempted {
+		q := *r.Request
+		q.Timing.Begin = max(q.Timing.Begin, m.work.now+preemptRequeueDelay)
+		r.Request = &q
+	}
+	held := r.Flags&(job.RequeueHold|job.SpecialExit) != 0
+	special := r.Flags&job.SpecialExit != 0
+	r.State = job.Pending
+	r.Flags = 0
+	r.Attempt++
+	r.Alloc = nil
+	r.Cancel = nil
+	r.Steps = nil
+	r.StepSeq = 0
+	r.Waits = nil
+	comment := ""
+	if r.LaunchFails > 0 {
+		comment = r.End.SystemComment
+	}
+	r.End = job.Result{SystemComment: comment}
+	r.SLUID = m.nextSLUID()
+	r.Times = job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
+	r.Reason = job.ReasonNone
+	r.Detail = ""
+	if special {
+		r.Flags = job.SpecialExit
+	}
+	switch {
+	case r.LaunchFails >= maxLaunchFailures:
+		r.Held = job.HeldByUser
+		r.Detail = "launch failed requeued held"
+	case special:
+		r.Held = job.HeldByUser
+		r.Detail = "job requeued in held state"
+	case held:
+		r.Held = job.HeldByUser
+		r.Detail = "job requeued in held state"
+	}
+	if r.Held.Is() {
+		r.Priority = 0
+	} else if r.Priority == 0 {
+		r.Priority = m.nextPriority()
+	}
+	m.putPending(r)
+	m.requeueComponents(r)
+}
+
+// requeueComponents requeues the other components of a heterogeneous job after one was requeued on
+// its own, for example because its node failed. Components start together or not at all. Those
+// that are being terminated for another reason are left alone.
+func (m *Machine) requeueComponents(requeued *jobRow) {
+	leader := m.work.Job(requeued.Het.Leader)
+	if leader == nil {
+		return
+	}
+	for _, id := range leader.Het.IDs {
+		r := m.edit(id)
+		if r == nil || id == requeued.ID || r.State == job.Pending {
+			continue
+		}
+		isCompleting := r.State.Ended() && !r.Terminal()
+		switch {
+		case r.State.Active() && r.Cancel == nil:
+			r.Cancel = &job.Cancel{At: m.work.now, To: job.Cancelled, Flags: job.Requeued}
+			m.putCancelled(r)
+		case r.Terminal() && r.Attempt < requeued.Attempt && r.State != job.Cancelled:
+			r.Flags |= job.Requeued
+			m.returnToQueue(r)
+		case isCompleting && r.Flags&requeueFlags == 0 && r.State != job.Cancelled:
+			r.Flags |= job.Requeued // takes effect once cleanup is complete
+			m.put(r)
+		}
+	}
+}

@@ -1,0 +1,399 @@
+package state
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"muster/accounting"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/partition"
+)
+
+// ErrCorruptSnapshot is wrapped by errors about a snapshot file that is truncated or corrupt.
+var ErrDamaged = errors.New("state: snapshot is corrupt")
+
+// maxSectionSize bounds the memory that a corrupt length field can make the reader allocate.
+const maxSectionSize = 1 << 28
+
+// maxPreallocKeys bounds the number of index keys that are preallocated based on the header.
+const maxPreallocKeys = 1 << 22
+
+// restorer builds a machine from a snapshot file, loading its sections in order. Job sections are
+// pipelined: one batch is decoded while the previous batch is loaded.
+type restorer struct {
+	m        *Machine
+	parallel ParallelFunc
+	head     snapshotHeader
+	hash     Hash
+	ended    bool
+	entries  [indexCount][]indexKey
+	decoders decoderPool
+	format1  section // decoding state for the jobs of a format 1 file
+}
+
+// Restore replaces the machine's state with the contents of a snapshot file. It verifies all
+// checksums and the state hash first; on error the machine is unchanged.
+func (m *Machine) Restore(r io.Reader) error { return m.RestoreTogether(r, runSequentially) }
+
+// RestoreParallel is like Restore but uses parallel to run independent work concurrently.
+func (m *Machine) RestoreTogether(r io.Reader, parallel ParallelFunc) error {
+	s := &restorer{m: &Machine{}, parallel: parallel}
+	s.m.reset()
+	s.decoders.init()
+	if err := s.read(bufio.NewReaderSize(r, sectionSize)); err != nil {
+		return fmt.Errorf("restore snapshot: %w", err)
+	}
+	s.finish()
+	n := s.m
+	m.work = n.work
+	m.requests = n.requests
+	m.owners = n.owners
+	m.resultKeys = n.resultKeys
+	m.epoch = max(m.epoch, n.epoch) + 1
+	m.dirty = dirtySet{}
+	m.wakeups = nil
+	m.transitionErr = nil
+	m.publish()
+	return nil
+}
+
+func (s *restorer) read(r io.Reader) error {
+	magic := make([]byte, len(snapshotMagic))
+	if _, err := io.ReadFull(r, magic); err != nil || string(magic) != snapshotMagic {
+		return fmt.Errorf("%w: bad magic number", ErrDamaged)
+	}
+	for n := 0; ; n++ {
+		next := s.decoders.getSection()
+		next.number = n
+		err := next.read(r)
+		switch {
+		case err == io.EOF && s.ended:
+			return nil
+		case err == io.EOF:
+			err = fmt.Errorf("%w: missing end marker", ErrDamaged)
+		case err == nil:
+			err = s.handleSection(next)
+		}
+		if err != nil {
+			return fmt.Errorf("section %d: %w", n, err)
+		}
+	}
+}
+
+// handleSection queues a job section for decoding. For any other section it first drains the
+// pipeline and then loads the section's records.
+func (s *restorer) handleSection(next *section) error {
+	if s.head.format > 1 && !s.ended && isJobTable(next.bytes[0]) {
+		s.decoders.queued = append(s.decoders.queued, next)
+		if len(s.decoders.queued) < maxQueuedSections {
+			return nil
+		}
+		return s.stepPipeline()
+	}
+	for len(s.decoders.queued)+len(s.decoders.decoded) > 0 {
+		if err := s.stepPipeline(); err != nil {
+			return err
+		}
+	}
+	defer s.decoders.putSection(next)
+	return next.forEachRecord(func(table byte, record []byte) error {
+		if s.ended {
+			return fmt.Errorf("%w: records after the end marker", ErrDamaged)
+		}
+		if (s.head.format == 0) != (table == tableHeader) {
+			return fmt.Errorf("%w: the header must be the first record and appear only once", ErrDamaged)
+		}
+		if s.head.format == 1 && isJobTable(table) {
+			return s.loadFormat1Job(table, record)
+		}
+		return s.loadRecord(table, record)
+	})
+}
+
+// loadFormat1Job loads a job-related record of a format 1 file.
+func (s *restorer) loadFormat1Job(table byte, record []byte) error {
+	if err := s.decoders.all[0].decodeRecord(&s.format1, table, record); err != nil {
+		return err
+	}
+	s.loadJobs(&s.format1)
+	s.format1.clearRows()
+	return nil
+}
+
+func (s *restorer) loadRecord(table byte, b []byte) error {
+	w := &s.m.work
+	switch table {
+	case tableHeader:
+		return s.loadHeader(b)
+	case tableCluster:
+		w.cluster = &partition.Cluster{}
+		if err := wire.Decode(b, w.cluster); err != nil {
+			return err
+		}
+		// An empty cluster, before the first Configure, is not part of the hash.
+		if len(b) > 0 {
+			w.clusterHash = s.addToHash(table, 0, b)
+		}
+		return nil
+	case tableNodes:
+		row := &nodeRow{}
+		if err := wire.Decode(b, &row.Node); err != nil {
+			return err
+		}
+		row.hash = s.addToHash(table, uint64(row.ID), b)
+		w.cpus += uint64(row.Size().CPUs)
+		w.nodes.Set(s.m.epoch, uint64(row.ID), row)
+		return nil
+	case tablePartitions:
+		row := &partitionRow{}
+		if err := wire.Decode(b, &row.Partition); err != nil {
+			return err
+		}
+		row.members, row.hash = nodeSet(row.Nodes), s.addToHash(table, 0, b)
+		w.partitions = append(w.partitions, row)
+		return nil
+	case tableReservations:
+		row := &reservationRow{}
+		if err := wire.Decode(b, &row.Reservation); err != nil {
+			return err
+		}
+		row.members, row.hash = nodeSet(row.Nodes), s.addToHash(table, 0, b)
+		w.reservations = append(w.reservations, row)
+		return nil
+	case tablePromises:
+		row := &promiseRow{}
+		if err := wire.Decode(b, &row.Planned); err != nil {
+			return err
+		}
+		row.hash = s.addToHash(table, uint64(row.Job), b)
+		w.promises = append(w.promises, row)
+		return nil
+	case tableCrontabs:
+		row := &crontabRow{}
+		if err := wire.Decode(b, &row.Crontab); err != nil {
+			return err
+		}
+		row.hash = s.addToHash(table, uint64(row.UID), b)
+		w.crontabs = append(w.crontabs, row)
+		return nil
+	case tableConfigurations:
+		row := &configurationRow{}
+		if err := wire.Decode(b, &row.Configuration); err != nil {
+			return err
+		}
+		row.hash = s.addToHash(table, row.Serial, b)
+		w.configs = append(w.configs, row)
+		return nil
+	case tableRegistry:
+		return s.readRegistry(b)
+	case tableTrust:
+		w.trust = &Trust{}
+		s.addToHash(table, 0, b)
+		return wire.Decode(b, w.trust)
+	case tableUsage:
+		row := &usageRow{}
+		if err := wire.Decode(b, &row.Usage); err != nil {
+			return err
+		}
+		row.hash = s.addToHash(table, 0, b)
+		w.usage.Set(row)
+		return nil
+	case tableEnd:
+		return s.loadEnd(b)
+	}
+	return s.loadNumbered(table, b)
+}
+
+// loadNumbered loads a record of a table whose records are prefixed with their key.
+func (s *restorer) loadNumbered(table byte, b []byte) error {
+	n, size := binary.Uvarint(b)
+	b = b[max(size, 0):]
+	switch table {
+	case tableMails:
+		mail := &mailRow{}
+		if err := wire.Decode(b, &mail.event); err != nil {
+			return err
+		}
+		mail.hash = s.addToHash(table, n, b)
+		s.m.work.mails.Set(s.m.epoch, n, mail)
+		return nil
+	case tableResults:
+		a := &resultRow{}
+		if err := wire.Decode(b, a); err != nil {
+			return err
+		}
+		a.hash = s.addToHash(table, n, b)
+		s.m.work.results.Set(s.m.epoch, n, a)
+		s.m.resultKeys[a.id] = n
+		return nil
+	}
+	return errUnknownTable(table)
+}
+
+func errUnknownTable(table byte) error {
+	return fmt.Errorf("%w: snapshot table %d; upgrade this controller", ErrUnknown, table)
+}
+
+func (s *restorer) loadHeader(b []byte) error {
+	if err := wire.Decode(b, &s.head); err != nil {
+		return err
+	}
+	if s.head.format == 0 || s.head.format > snapshotFormat {
+		return fmt.Errorf("%w: snapshot format %d (supported: %d); upgrade this controller", ErrUnknown, s.head.format, snapshotFormat)
+	}
+	w := &s.m.work
+	w.index = s.head.index
+	w.now = s.head.now
+	w.hash = s.head.hash
+	w.counters = s.head.counts
+	w.order = s.head.order
+	for _, k := range [...]indexKind{byUser, byName, byFinish} { // these indices contain most jobs
+		s.entries[k] = make([]indexKey, 0, min(s.head.jobs, maxPreallocKeys))
+	}
+	return nil
+}
+
+func (s *restorer) loadEnd(b []byte) error {
+	s.ended = true
+	switch {
+	case string(b) != string(s.head.hash[:]) || s.hash != s.head.hash:
+		return fmt.Errorf("%w: state hash of the records does not match the header", ErrDamaged)
+	case uint64(s.m.work.jobs.Len()) != s.head.jobs:
+		return fmt.Errorf("%w: found %d jobs, header says %d", ErrDamaged, s.m.work.jobs.Len(), s.head.jobs)
+	}
+	for _, id := range s.m.work.order {
+		if s.m.work.Node(id) == nil {
+			return fmt.Errorf("%w: node %d is missing", ErrDamaged, id)
+		}
+	}
+	return nil
+}
+
+// stepPipeline decodes the queued job sections while loading those that the previous call decoded.
+func (s *restorer) stepPipeline() error {
+	read, decoded := s.decoders.queued, s.decoders.decoded
+	tasks := append(s.decoders.tasks(read), func() {
+		for _, next := range decoded {
+			next.commitRefs()
+			s.loadJobs(next)
+		}
+	})
+	s.parallel(tasks...)
+	for _, next := range decoded {
+		s.decoders.putSection(next)
+	}
+	s.decoders.queued, s.decoders.decoded = decoded[:0], read
+	for _, next := range read {
+		if next.err != nil {
+			return fmt.Errorf("section %d: %w", next.number, next.err)
+		}
+	}
+	return nil
+}
+
+// loadJobs adds the decoded jobs and outbox records of a section to the tables.
+func (s *restorer) loadJobs(next *section) {
+	s.hash.add(next.hash)
+	for _, r := range next.jobs {
+		s.addJob(r)
+	}
+	for _, o := range next.outbox {
+		s.addOutbox(o.number, o.row)
+	}
+	for k, list := range next.entries {
+		s.entries[k] = append(s.entries[k], list...)
+	}
+}
+
+// addJob adds a job to the job table. The indices are built later, by finish.
+func (s *restorer) addJob(r *jobRow) {
+	m := s.m
+	m.work.jobs.Set(m.epoch, uint64(r.ID), r)
+	m.updateAllocated(nil, &r.Job)
+	if r.Array.JobID == 0 {
+		return
+	}
+	u := m.work.arrays.Get(uint64(r.Array.JobID))
+	if u == nil {
+		u = &ArrayUse{ID: r.Array.JobID}
+		m.work.arrays.Set(m.epoch, uint64(u.ID), u)
+	}
+	*u.counterFor(&r.Job) += r.tasks
+	if r.Terminal() {
+		u.LastEnd = max(u.LastEnd, r.Times.End)
+	}
+}
+
+func (s *restorer) addOutbox(n uint64, row *outboxRow) {
+	s.m.work.outbox.Set(s.m.epoch, n, row)
+	if r := row.job; r != nil && !r.Imported && r.Flags&job.Resizing == 0 {
+		if j := s.m.work.jobs.Get(uint64(r.ID)); j != nil {
+			j.lastOutbox = max(j.lastOutbox, n)
+		}
+	}
+}
+
+// finish builds the indices and all other data derived from the tables.
+func (s *restorer) finish() {
+	for _, u := range s.m.work.arrays.All() {
+		if u.isFinished() {
+			s.entries[byFinish] = append(s.entries[byFinish], u.finishKey())
+		}
+	}
+	tasks := []func(){s.buildDerived}
+	for k, list := range s.entries {
+		tasks = append(tasks, func() {
+			slices.SortFunc(list, indexKey.compare)
+			for _, e := range list {
+				s.m.work.indices[k].Load(e)
+			}
+		})
+	}
+	s.parallel(tasks...)
+}
+
+// buildDerived builds all derived data other than the indices.
+func (s *restorer) buildDerived() {
+	s.format1.commitRefs()
+	s.m.owners = s.decoders.owners.rows
+	s.m.requests = s.decoders.requests.rows
+	s.m.work.blobs = newBlobCounts(2 * len(s.m.requests))
+	for _, q := range s.m.requests { // order does not matter: the loop only increments counters
+		s.m.work.blobs.add(&q.row.Request, 1)
+	}
+	s.decoders.totals().flush(&s.m.tables)
+	s.m.invalidateFairShares()
+	s.m.indexNodeNames()
+}
+
+func (s *restorer) addToHash(table byte, k uint64, b []byte) Hash {
+	sum := s.m.hasher.hashEncoded(table, k, b)
+	s.hash.add(sum)
+	return sum
+}
+
+// readRegistry restores a record written by writeRegistry.
+func (s *restorer) readRegistry(b []byte) error {
+	all := &Accounting{}
+	if err := wire.Decode(b, all); err != nil {
+		return err
+	}
+	empty := &accounting.Registry{}
+	next, err := empty.With(all.Changes)
+	if err != nil {
+		return err
+	}
+	next.Serial = all.Seen
+	m := s.m
+	m.work.registry = next
+	s.hash.add(m.hasher.hashRecord(tableRegistry, 1, serialRecord(next)))
+	for _, r := range registryRecords(next) {
+		s.hash.add(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
+	}
+	return nil
+}

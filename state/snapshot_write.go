@@ -1,0 +1,213 @@
+package state
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"muster/accounting"
+	"muster/internal/wire"
+	"muster/job"
+)
+
+// A snapshot file consists of the magic string followed by sections. Each section is a 4-byte
+// length, a 4-byte CRC-32C (both little endian) and that many bytes of records. Each record is a
+// table number, a length and the encoded value. The first record is the header; the last is the
+// end marker, which repeats the state hash. Equal states produce identical files.
+//
+// Job records are stored in sections of their own, each of which can be decoded independently.
+// Such a section contains every owner and request that its jobs use, once, ahead of the first job
+// that uses it; jobs refer to them by position. The ended steps of a running job directly precede
+// the job.
+//
+// Format 1 allowed any table in any section and numbered owners and requests across the whole
+// file. It can still be read, so that controllers can be upgraded.
+const (
+	snapshotMagic  = "MUSTER\x00S"
+	snapshotFormat = 2
+	sectionSize    = 256 << 10 // a section is closed once it reaches this size
+)
+
+var crcTable = crc32.MakeTable(crc32.Castagnoli)
+
+// snapshotHeader holds the parts of the state that belong to no table.
+type snapshotHeader struct {
+	format uint32
+	index  uint64
+	now    job.Time
+	hash   Hash
+	counts counters
+	order  []job.NodeID
+	jobs   uint64 // number of job records
+}
+
+// snapshotWriter writes records to a snapshot file, grouped into sections.
+type snapshotWriter struct {
+	w        io.Writer
+	section  []byte
+	record   []byte
+	hasher   hasher
+	owners   map[*ownerRow]uint64 // positions within the current section
+	requests map[*requestRow]uint64
+	err      error
+}
+
+// WriteSnapshot writes the state to w as a snapshot file. It takes no locks and may run while the
+// machine applies further entries.
+func (s *Snapshot) WriteSnapshot(w io.Writer) error {
+	sw := &snapshotWriter{w: w, owners: map[*ownerRow]uint64{}, requests: map[*requestRow]uint64{}}
+	if _, err := io.WriteString(w, snapshotMagic); err != nil {
+		return fmt.Errorf("write snapshot: %w", err)
+	}
+	sw.put(tableHeader, &snapshotHeader{format: snapshotFormat, index: s.index, now: s.now, hash: s.hash,
+		counts: s.counters, order: s.order, jobs: uint64(s.jobs.Len())})
+	sw.put(tableCluster, s.cluster)
+	for _, v := range s.configs {
+		sw.put(tableConfigurations, &v.Configuration)
+	}
+	for _, n := range s.nodes.All() {
+		sw.put(tableNodes, &n.Node)
+	}
+	for _, p := range s.partitions {
+		sw.put(tablePartitions, &p.Partition)
+	}
+	for _, v := range s.reservations {
+		sw.put(tableReservations, &v.Reservation)
+	}
+	if s.registry.Serial > 0 {
+		sw.writeRegistry(s.registry)
+	}
+	if len(s.trust.Tokens)+len(s.trust.Revocations) > 0 {
+		sw.put(tableTrust, s.trust)
+	}
+	for u := range s.Usages() {
+		sw.put(tableUsage, u)
+	}
+	sw.flush()
+	for _, row := range s.jobs.All() {
+		sw.putJob(tableJobs, 0, row)
+	}
+	sw.putOutbox(s)
+	sw.flush()
+	for n, a := range s.results.All() {
+		sw.putNumbered(tableResults, n, a)
+	}
+	for _, row := range s.crontabs {
+		sw.put(tableCrontabs, &row.Crontab)
+	}
+	for n, row := range s.mails.All() {
+		sw.putNumbered(tableMails, n, &row.event)
+	}
+	for _, p := range s.promises {
+		sw.put(tablePromises, &p.Planned)
+	}
+	sw.record = append(sw.record[:0], s.hash[:]...)
+	sw.endRecord(tableEnd)
+	sw.flush()
+	if sw.err != nil {
+		return fmt.Errorf("write snapshot: %w", sw.err)
+	}
+	return nil
+}
+
+func (s *snapshotWriter) putOutbox(r *Snapshot) {
+	for n, row := range r.outbox.All() {
+		switch {
+		case row.event != nil:
+			s.putNumbered(tableEvents, n, row.event)
+		case row.audit != nil:
+			s.putNumbered(tableAudits, n, row.audit)
+		case row.correction != nil:
+			s.putNumbered(tableCorrections, n, row.correction)
+		default:
+			s.putJob(tableOutbox, n, row.job)
+		}
+	}
+}
+
+// endRecord appends the buffered record to the current section.
+func (s *snapshotWriter) endRecord(table byte) {
+	s.section = append(s.section, table)
+	s.section = binary.AppendUvarint(s.section, uint64(len(s.record)))
+	s.section = append(s.section, s.record...)
+}
+
+// flushIfFull closes the current section if it has reached sectionSize.
+func (s *snapshotWriter) flushIfFull() {
+	if len(s.section) >= sectionSize {
+		s.flush()
+	}
+}
+
+func (s *snapshotWriter) put(table byte, m wire.Message) {
+	s.record = wire.Encode(s.record[:0], m)
+	s.endRecord(table)
+	s.flushIfFull()
+}
+
+// putNumbered writes a record prefixed with its key n.
+func (s *snapshotWriter) putNumbered(table byte, n uint64, m wire.Message) {
+	s.record = wire.Encode(binary.AppendUvarint(s.record[:0], n), m)
+	s.endRecord(table)
+	s.flushIfFull()
+}
+
+// putJob writes a job record, preceded by its owner and request if they are new to the section,
+// and by its list of ended steps.
+func (s *snapshotWriter) putJob(table byte, key uint64, r *jobRow) {
+	owner, ok := s.owners[r.owner]
+	if !ok {
+		owner = uint64(len(s.owners))
+		s.owners[r.owner] = owner
+		s.record = wire.Encode(s.record[:0], &r.owner.Owner)
+		s.endRecord(tableOwners)
+	}
+	request, ok := s.requests[r.request]
+	if !ok {
+		request = uint64(len(s.requests))
+		s.requests[r.request] = request
+		s.record = wire.Encode(s.record[:0], &r.request.Request)
+		s.endRecord(tableRequests)
+	}
+	for _, step := range r.endedSteps.list() {
+		s.record = wire.Encode(s.record[:0], step)
+		s.endRecord(tableSteps)
+	}
+	s.record = s.record[:0]
+	if table == tableOutbox {
+		s.record = binary.AppendUvarint(s.record, key)
+	}
+	s.record = binary.AppendUvarint(s.record, owner)
+	s.record = binary.AppendUvarint(s.record, request)
+	s.record = s.hasher.appendJob(s.record, &r.Job)
+	s.endRecord(table)
+	s.flushIfFull()
+}
+
+// flush writes out the current section. Owners and requests are numbered afresh in the next one.
+func (s *snapshotWriter) flush() {
+	clear(s.owners)
+	clear(s.requests)
+	if s.err != nil || len(s.section) == 0 {
+		s.section = s.section[:0]
+		return
+	}
+	var head [8]byte
+	binary.LittleEndian.PutUint32(head[:4], uint32(len(s.section)))
+	binary.LittleEndian.PutUint32(head[4:], crc32.Checksum(s.section, crcTable))
+	_, s.err = s.w.Write(head[:])
+	if s.err == nil {
+		_, s.err = s.w.Write(s.section)
+	}
+	s.section = s.section[:0]
+}
+
+// writeRegistry writes the registry's serial number and records to the snapshot file.
+func (s *snapshotWriter) writeRegistry(registry *accounting.Registry) {
+	all := serialRecord(registry)
+	for _, r := range registryRecords(registry) {
+		all.Changes = append(all.Changes, toChange(r))
+	}
+	s.put(tableRegistry, all)
+}

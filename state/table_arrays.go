@@ -1,0 +1,71 @@
+package state
+
+import "muster/job"
+
+// ArrayCounts counts the tasks of an array by progress, so that throttles and dependencies need
+// not visit every task. It is derived from the job table.
+type ArrayUse struct {
+	ID      job.ID
+	Waiting uint32 // not started, whether in a meta record or in their own
+	Active  uint32 // running, suspended or completing
+	Good    uint32 // ended as COMPLETED
+	Bad     uint32 // ended in any other state
+	// LastEnd is the latest end time of any task so far.
+	LastEnd job.Time
+}
+
+// updateArrayCounts updates an array's task counts when row old is replaced by updated. Either may
+// be nil.
+func (t *tables) updateArrayCounts(old, updated *jobRow) {
+	r := updated
+	if r == nil {
+		r = old
+	}
+	if r.Array.JobID == 0 {
+		return
+	}
+	u := t.work.ArrayUse(r.Array.JobID)
+	u.ID = r.Array.JobID
+	if u.isFinished() {
+		t.work.indices.delete(byFinish, u.finishKey())
+	}
+	if old != nil {
+		*u.counterFor(&old.Job) -= old.tasks
+	}
+	if updated != nil {
+		*u.counterFor(&updated.Job) += updated.tasks
+		if updated.Terminal() {
+			u.LastEnd = max(u.LastEnd, updated.Times.End)
+		}
+	}
+	if u.isFinished() {
+		t.work.indices.set(byFinish, u.finishKey())
+	}
+	next := &u
+	if u.total() == 0 {
+		next = nil
+	}
+	t.work.arrays.Set(t.epoch, uint64(u.ID), next)
+}
+
+// total returns the number of tasks in memory.
+func (u *ArrayUse) total() uint32 { return u.Waiting + u.Active + u.Good + u.Bad }
+
+// isFinished reports whether the array has tasks and all of them are terminal.
+func (u *ArrayUse) isFinished() bool { return u.Waiting+u.Active == 0 && u.Good+u.Bad > 0 }
+
+// finishKey returns the byFinish key of a finished array.
+func (u *ArrayUse) finishKey() indexKey { return indexKey{uint64(u.LastEnd), uint64(u.ID)} }
+
+// counterFor returns the counter that a record of the array contributes to.
+func (u *ArrayUse) counterFor(j *job.Job) *uint32 {
+	switch {
+	case j.State == job.Pending:
+		return &u.Waiting
+	case !j.Terminal():
+		return &u.Active
+	case j.State == job.Completed:
+		return &u.Good
+	}
+	return &u.Bad
+}

@@ -1,0 +1,62 @@
+package state
+
+import (
+	"slices"
+
+	"muster/job"
+)
+
+// MaxConfigurations is the number of configurations kept in the history, including the current
+// one.
+const MaxConfigurations = 32
+
+// Configuration is one version of cluster.toml in the configuration history.
+type Configuration struct {
+	Serial uint64   // version number, starting at 1
+	At     job.Time // when it took effect
+	By     Actor
+	Forced bool   // applied with Force, which may have ended jobs
+	Undo   uint64 // serial of the earlier version that it restores, or 0
+	Source string // text of cluster.toml
+}
+
+// configurationRow is an immutable Configuration with its hash.
+type configurationRow struct {
+	Configuration
+	hash Hash
+}
+
+// Configurations returns the configuration history, oldest first; the last element is the current
+// configuration. It is empty before the first Configure. The caller must not modify the elements.
+func (s *Snapshot) Configurations() []*Configuration {
+	out := make([]*Configuration, len(s.configs))
+	for i, row := range s.configs {
+		out[i] = &row.Configuration
+	}
+	return out
+}
+
+// Configuration returns the current configuration, or the zero value before the first Configure.
+func (s *Snapshot) Configuration() Configuration {
+	if n := len(s.configs); n > 0 {
+		return s.configs[n-1].Configuration
+	}
+	return Configuration{}
+}
+
+// recordConfiguration appends the new configuration to the history and drops the oldest beyond
+// MaxConfigurations.
+func (m *Machine) recordConfiguration(c *Configure) {
+	row := &configurationRow{Configuration: Configuration{
+		Serial: m.work.Configuration().Serial + 1, At: m.work.now, By: m.actor,
+		Forced: c.Force, Undo: c.Undo, Source: c.Cluster.Source,
+	}}
+	row.hash = m.hasher.hashRecord(tableConfigurations, row.Serial, &row.Configuration)
+	m.work.hash.add(row.hash)
+	list := append(slices.Clone(m.work.configs), row)
+	for len(list) > MaxConfigurations {
+		m.work.hash.sub(list[0].hash)
+		list = list[1:]
+	}
+	m.work.configs = list
+}

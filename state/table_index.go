@@ -1,0 +1,247 @@
+package state
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"muster/job"
+)
+
+// indexKey is an item of an ordered index. a is the value searched for, and b breaks ties; it
+// usually holds the job ID.
+type indexKey struct{ a, b uint64 }
+
+func (k indexKey) less(o indexKey) bool { return k.a < o.a || k.a == o.a && k.b < o.b }
+
+func (k indexKey) compare(o indexKey) int {
+	switch {
+	case k.less(o):
+		return -1
+	case k == o:
+		return 0
+	}
+	return 1
+}
+
+// indexKind identifies one of the ordered indices over the job table. All indices are derived from
+// the job records and rebuilt on restore.
+type indexKind int
+
+const (
+	byUser      indexKind = iota // a: UID; b: job ID
+	byName                       // a: name hash, with the lowest bit set if terminal; b: UID, job ID
+	byArray                      // a: array ID; b: task index, job ID
+	byQueue                      // pending jobs; a: inverted priority; b: job ID
+	byNode                       // unreleased shares; a: node ID; b: job ID
+	byAllocated                  // jobs with unreleased shares; a: job ID
+	byLimit                      // running jobs; a: end of the time limit; b: job ID
+	byFinish                     // purgeable jobs; a: end time; b: job ID
+	byDepend                     // a: dependencyKey; b: ID of the dependent job
+	byDue                        // pending jobs; a: nextDueTime; b: job ID
+	indexCount
+)
+
+// indices holds all job indices. A nil element is not maintained; see Snapshot.jobIndex.
+type indices [indexCount]*btree.BTreeG[indexKey]
+
+// treeDegree makes B-tree nodes a quarter of the default size, because each log entry copies the
+// nodes on the path to every key that it changes.
+const treeDegree = 8
+
+func newIndex() *btree.BTreeG[indexKey] {
+	return btree.NewBTreeGOptions(indexKey.less, btree.Options{NoLocks: true, Degree: treeDegree})
+}
+
+func newIndices() indices {
+	var x indices
+	for k := range x {
+		x[k] = newIndex()
+	}
+	return x
+}
+
+// freeze returns a copy-on-write copy that later changes to x do not affect.
+func (x *indices) freeze() indices {
+	var out indices
+	for k := range x {
+		if x[k] != nil {
+			out[k] = x[k].Copy()
+		}
+	}
+	return out
+}
+
+// set adds a key to an index, if that index is maintained.
+func (x *indices) set(k indexKind, e indexKey) {
+	if x[k] != nil {
+		x[k].Set(e)
+	}
+}
+
+// delete removes a key from an index, if that index is maintained.
+func (x *indices) delete(k indexKind, e indexKey) {
+	if x[k] != nil {
+		x[k].Delete(e)
+	}
+}
+
+// jobIndex returns an index, building it on first use if necessary. A simulation maintains only
+// the indices that have been read, since most of them serve RPCs and daemons that a simulation
+// does not have.
+func (s *Snapshot) jobIndex(k indexKind) *btree.BTreeG[indexKey] {
+	if s.indices[k] != nil {
+		return s.indices[k]
+	}
+	x := newIndex()
+	if s.jobs.Len() == 0 {
+		return x // a read of an empty table is no reason to maintain the index
+	}
+	var entries []indexEntry
+	for _, row := range s.jobs.All() {
+		entries = appendEntries(entries[:0], &row.Job)
+		for _, e := range entries {
+			if e.kind == k {
+				x.Set(e.indexKey)
+			}
+		}
+		if e, ok := finishKey(&row.Job); ok && k == byFinish {
+			x.Set(e)
+		}
+	}
+	for _, u := range s.arrays.All() {
+		if k == byFinish && u.isFinished() {
+			x.Set(u.finishKey())
+		}
+	}
+	s.indices[k] = x
+	return x
+}
+
+// keysEqual yields the keys of an index whose a equals the given value, in ascending order.
+func (s *Snapshot) keysEqual(k indexKind, a uint64) iter.Seq[indexKey] {
+	return func(yield func(indexKey) bool) {
+		s.jobIndex(k).Ascend(indexKey{a: a}, func(e indexKey) bool { return e.a == a && yield(e) })
+	}
+}
+
+// keysBelow yields the keys of an index whose a is less than limit, in ascending order.
+func (s *Snapshot) keysBelow(k indexKind, limit uint64) iter.Seq[indexKey] {
+	return func(yield func(indexKey) bool) {
+		s.jobIndex(k).Scan(func(e indexKey) bool { return e.a < limit && yield(e) })
+	}
+}
+
+// indexEntry is a key together with the index it belongs to.
+type indexEntry struct {
+	kind indexKind
+	indexKey
+}
+
+// appendEntries appends the index entries of a job record, sorted by kind and key. It omits
+// byFinish, which can depend on the whole array; see finishKey.
+func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
+	id := uint64(j.ID)
+	add := func(k indexKind, a, b uint64) { dst = append(dst, indexEntry{k, indexKey{a, b}}) }
+	add(byUser, uint64(j.Owner.UID), id)
+	add(byName, nameHash(j.Request.Name, j.Terminal()), uint64(j.Owner.UID)<<32|id)
+	if j.Array.JobID != 0 {
+		add(byArray, uint64(j.Array.JobID), uint64(j.Array.Task)<<32|id)
+	}
+	if j.State == job.Pending {
+		add(byQueue, uint64(^j.Priority), id)
+	}
+	at := len(dst)
+	if j.Alloc != nil {
+		for i := range j.Alloc.Nodes {
+			if s := &j.Alloc.Nodes[i]; !s.Released {
+				add(byNode, uint64(s.Node), id)
+			}
+		}
+	}
+	if len(dst) > at {
+		sortEntries(dst[at:])
+		add(byAllocated, id, 0)
+	}
+	if j.State == job.Running && j.Times.LimitEnd != 0 {
+		add(byLimit, uint64(j.Times.LimitEnd), id)
+	}
+	if j.State == job.Pending {
+		at = len(dst)
+		dst = appendDependencies(dst, j)
+		sortEntries(dst[at:])
+		if due := nextDueTime(j); due != 0 {
+			add(byDue, uint64(due), id)
+		}
+	}
+	return dst
+}
+
+// finishKey returns the byFinish key of a job and whether the job belongs in that index, which is
+// true for terminal jobs outside arrays. An array is indexed under its own ID once all its tasks
+// are terminal; see ArrayCounts.finishKey.
+func finishKey(j *job.Job) (indexKey, bool) {
+	return indexKey{uint64(j.Times.End), uint64(j.ID)}, j.Array.JobID == 0 && j.Terminal()
+}
+
+// update replaces the entries of an old record with those of a new one. Both lists must be sorted.
+func (x *indices) update(old, updated []indexEntry) {
+	i, k := 0, 0
+	for i < len(old) || k < len(updated) {
+		switch {
+		case k == len(updated) || i < len(old) && old[i].less(updated[k]):
+			x.delete(old[i].kind, old[i].indexKey)
+			i++
+		case i == len(old) || updated[k].less(old[i]):
+			x.set(updated[k].kind, updated[k].indexKey)
+			k++
+		default:
+			i++
+			k++
+		}
+	}
+}
+
+func (e indexEntry) less(o indexEntry) bool {
+	return e.kind < o.kind || e.kind == o.kind && e.indexKey.less(o.indexKey)
+}
+
+// sortEntries sorts entries that belong to the same index.
+func sortEntries(list []indexEntry) {
+	if len(list) > 1 {
+		slices.SortFunc(list, func(a, b indexEntry) int { return a.indexKey.compare(b.indexKey) })
+	}
+}
+
+// nameHash returns the FNV-1a hash of a job name, with the lowest bit replaced by terminal.
+// Callers resolve collisions by comparing the names in the records.
+func nameHash(name string, terminal bool) uint64 {
+	h := uint64(14695981039346656037)
+	for i := range len(name) {
+		h = (h ^ uint64(name[i])) * 1099511628211
+	}
+	h &^= 1
+	if terminal {
+		h |= 1
+	}
+	return h
+}
+
+// jobID returns the job ID stored in the low half of k.b.
+func (k indexKey) jobID() job.ID { return job.ID(uint32(k.b)) }
+
+// updateFinishIndex maintains byFinish for jobs outside arrays. updateArrayCounts does so for
+// arrays.
+func (t *tables) updateFinishIndex(old, updated *job.Job) {
+	if old != nil {
+		if e, ok := finishKey(old); ok {
+			t.work.indices.delete(byFinish, e)
+		}
+	}
+	if updated != nil {
+		if e, ok := finishKey(updated); ok {
+			t.work.indices.set(byFinish, e)
+		}
+	}
+}

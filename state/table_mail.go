@@ -1,0 +1,163 @@
+package state
+
+import "muster/job"
+
+// maxQueuedMails bounds the mail queue, so that a hanging mail program cannot exhaust the
+// controllers' memory. Further mails are dropped and counted.
+const maxQueuedMails = 10_000
+
+// mailRow is a queued mail with its hash.
+type mailRow struct {
+	event job.MailEvent
+	hash  Hash
+}
+
+// queueTransitionMail queues the mails triggered by replacing the record before with r (sbatch(1),
+// --mail-type). before is nil for a new record. Only the first component of a heterogeneous job
+// triggers mail.
+func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
+	types := r.Request.Mail.Types
+	if types == 0 || r.Het.Leader != 0 && r.Het.Offset != 0 {
+		return
+	}
+	if before == nil {
+		before = &job.Job{State: job.Pending} // a new job, or tasks split off an array
+	}
+	if r.Array.JobID != 0 && types&job.MailArrayTasks == 0 {
+		t.queueArrayMail(before, r)
+		return
+	}
+	cancelledWhilePending := before.State == job.Pending && r.State == job.Cancelled
+	switch {
+	case before.State == job.Pending && r.State == job.Running:
+		t.queueJobMail(r, job.MailBegin)
+	case dependencyJustFailed(before, &r.Job) && (r.State == job.Pending || cancelledWhilePending):
+		t.queueJobMail(r, job.MailInvalidDepend)
+	}
+	requeued := r.Flags&requeueFlags != 0
+	if !before.State.Ended() && r.State.Ended() {
+		switch {
+		case types&job.MailFail != 0 && r.State.Failure() && !(requeued && r.State == job.Preempted):
+			t.queueJobMail(r, job.MailFail)
+		case !requeued:
+			t.queueJobMail(r, job.MailEnd)
+		}
+	}
+	markedForRequeue := r.State.Ended() && requeued && before.Flags&requeueFlags == 0
+	requeuedAfterEnd := before.Terminal() && r.State == job.Pending && r.Request.Cron.Spec == ""
+	if markedForRequeue || requeuedAfterEnd {
+		t.queueJobMail(r, job.MailRequeue)
+	}
+}
+
+// dependencyJustFailed reports whether the job's reason has just become DependencyNeverSatisfied.
+func dependencyJustFailed(before, after *job.Job) bool {
+	return after.Reason == job.ReasonDependencyNeverSatisfied && before.Reason != after.Reason
+}
+
+// queueArrayMail is queueTransitionMail for an array that sends mail as a whole: once when its
+// first task starts, and once when all tasks are terminal.
+func (t *tables) queueArrayMail(before *job.Job, r *jobRow) {
+	u := t.work.ArrayUse(r.Array.JobID)
+	isFirstTask := u.Active == 1 && u.Good+u.Bad == 0
+	switch {
+	case before.State == job.Pending && r.State == job.Running && isFirstTask:
+		t.queueJobMail(r, job.MailBegin)
+	case r.State == job.Pending && dependencyJustFailed(before, &r.Job):
+		t.queueJobMail(r, job.MailInvalidDepend)
+	}
+	if before.Terminal() || !r.Terminal() || !u.isFinished() {
+		return
+	}
+	arrayRow := t.work.jobs.Get(uint64(r.Array.JobID))
+	if arrayRow == nil {
+		arrayRow = r
+	}
+	e := newMailEvent(arrayRow, 0)
+	e.Low = ^uint32(0)
+	for j := range t.work.Array(r.Array.JobID) {
+		status := exitStatus(j)
+		e.Low = min(e.Low, status)
+		e.High = max(e.High, status)
+		e.Requeued = e.Requeued || j.Attempt > 0
+	}
+	types := r.Request.Mail.Types
+	if e.Requeued {
+		t.queueMail(types, e, job.MailRequeue)
+	}
+	if types&job.MailFail != 0 && e.High >= 256 && e.High%256 == 0 {
+		t.queueMail(types, e, job.MailFail)
+		return
+	}
+	t.queueMail(types, e, job.MailEnd)
+}
+
+// exitStatus returns the exit status of a task as code*256+signal. A task that did not run to
+// completion counts as killed, so that its array is not reported as a success.
+func exitStatus(j *job.Job) uint32 {
+	status := j.End.ExitCode*256 + uint32(j.End.Signal)
+	if j.State.ByController() {
+		status = 0
+	}
+	if status == 0 && j.State != job.Completed {
+		return 9
+	}
+	return status
+}
+
+// newMailEvent returns the mail event of the given type for a job row.
+func newMailEvent(r *jobRow, eventType uint32) job.MailEvent {
+	e := job.MailEvent{
+		Event: eventType, Job: r.ID, Array: r.Array.JobID, Task: r.Array.Task,
+		Name: r.Request.Name, Owner: r.Owner.User, User: r.Request.Mail.User, State: r.State,
+		Summary: r.Array.JobID != 0 && r.Request.Mail.Types&job.MailArrayTasks == 0,
+	}
+	if e.Summary {
+		e.Job = e.Array
+	}
+	return e
+}
+
+// queueJobMail queues a mail about a job if the job requested that type of event.
+func (t *tables) queueJobMail(r *jobRow, eventType uint32) {
+	e := newMailEvent(r, eventType)
+	times := &r.Times
+	switch {
+	case eventType == job.MailBegin:
+		e.Timed = true
+		e.Seconds = toSeconds(times.Start - times.Submit)
+	case eventType&job.MailLimits != 0:
+		e.Timed, e.Seconds = true, toSeconds(t.work.now-times.Start-times.Suspended())
+	case eventType == job.MailInvalidDepend:
+	case times.Start != 0 && times.End != 0:
+		e.Timed, e.Seconds = true, toSeconds(times.End-times.Start-times.Suspended())
+	}
+	e.Low = r.End.ExitCode*256 + uint32(r.End.Signal)
+	if r.State.ByController() {
+		e.Low = 0
+	}
+	e.High = e.Low
+	t.queueMail(r.Request.Mail.Types, e, eventType)
+}
+
+// toSeconds converts a duration in milliseconds to seconds. Negative durations become 0.
+func toSeconds(t job.Time) uint32 { return uint32(max(t, 0) / 1000) }
+
+// queueMail queues e as an event of the given type, if types includes that type and a mail program
+// is configured.
+func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
+	if types&eventType == 0 || t.work.cluster.Policy.MailProg == "" {
+		return
+	}
+	if t.work.mails.Len() >= maxQueuedMails {
+		t.work.counters.MailLost++
+		return
+	}
+	e.Event = eventType
+	t.work.counters.Mail++
+	n := t.work.counters.Mail
+	row := &mailRow{event: e}
+	row.hash = t.hasher.hashRecord(tableMails, n, &row.event)
+	t.work.hash.add(row.hash)
+	t.work.mails.Set(t.epoch, n, row)
+}

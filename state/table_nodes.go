@@ -1,0 +1,236 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"muster/internal/bitset"
+	"muster/internal/paged"
+	"muster/job"
+	"muster/partition"
+)
+
+// putNode stores a node record and updates the hash, the caches and the accounting events.
+func (t *tables) putNode(n partition.Node) {
+	id := uint64(n.ID)
+	n.Since = t.work.now
+	old := t.work.nodes.Get(id)
+	if old == nil || !sameSize(&old.Node, &n) {
+		t.invalidateAbsoluteLimits()
+	}
+	if old == nil || !sameKind(&old.Node, &n) {
+		t.invalidateNodeCache()
+	}
+	if old != nil {
+		t.work.hash.sub(old.hash)
+		t.work.cpus -= uint64(old.Size().CPUs)
+		t.trackNodeCondition(&old.Node, &n)
+	}
+	row := &nodeRow{Node: n}
+	row.hash = t.hasher.hashRecord(tableNodes, id, &row.Node)
+	t.work.hash.add(row.hash)
+	t.work.cpus += uint64(row.Size().CPUs)
+	t.work.nodes.Set(t.epoch, id, row)
+	t.changes.addNode(n.ID)
+}
+
+// NodeUse is the total of the unreleased shares that running, suspended and completing jobs hold
+// on one node. It is derived from the job table and immutable once published.
+type NodeUse struct {
+	Cores    *bitset.Set // allocated cores; never nil
+	CPUs     uint32      // allocated CPUs; a shared core counts once per job
+	MemoryMB uint64
+	Devices  []DeviceUse // sorted by name, then type
+	Jobs     uint32      // number of jobs on the node
+	Whole    uint32      // number of jobs that hold the node exclusively
+	Parked   uint32      // number of jobs suspended by preemption; their cores are not counted
+	Shared   []SharedUse // oversubscribed cores, sorted by partition name
+
+	epoch paged.Epoch // epoch that created the value and may modify it in place
+}
+
+// SharedUse tracks the cores of a node that jobs of one partition share with each other. Held[i]
+// is the set of cores held by more than i jobs; the last set is never empty.
+type SharedUse struct {
+	Partition string
+	Held      []*bitset.Set
+}
+
+// BusyCPUs returns the number of allocated CPUs on a node of the given size, counting shared CPUs
+// once.
+func (u *NodeUse) BusyCPUs(size *partition.Shape) uint32 {
+	if len(u.Shared) == 0 {
+		return u.CPUs
+	}
+	return min(u.CPUs, uint32(u.Cores.Len())*uint32(size.ThreadsPerCore))
+}
+
+// GresUse is the amount of one GRES that jobs hold on a node.
+type DeviceUse struct {
+	Name, Type string
+	Count      uint64
+	Index      *bitset.Set // allocated device indices; nil for a GRES without device files
+}
+
+// updateAllocated updates the allocated node resources and licenses when record old is replaced by
+// updated. Either may be nil.
+func (t *tables) updateAllocated(old, updated *job.Job) {
+	var before, after *job.Allocation
+	if old != nil {
+		before = old.Alloc
+	}
+	if updated != nil {
+		after = updated.Alloc
+	}
+	if before == after {
+		return
+	}
+	for s := range sharesOnlyIn(before, after) {
+		t.removeShare(s, before.Partition)
+	}
+	for s := range sharesOnlyIn(after, before) {
+		t.addShare(s, after.Partition)
+	}
+	held := before.Held()
+	holds := after.Held()
+	if held && holds && slices.Equal(before.Licenses, after.Licenses) {
+		return
+	}
+	if held {
+		t.countLicenses(before.Licenses, false)
+	}
+	if holds {
+		t.countLicenses(after.Licenses, true)
+	}
+}
+
+// sharesOnlyIn yields the unreleased shares of a that b does not hold in the same way. A job never
+// reorders its nodes, so shares are compared by position.
+func sharesOnlyIn(a, b *job.Allocation) func(yield func(*job.Share) bool) {
+	return func(yield func(*job.Share) bool) {
+		if a == nil {
+			return
+		}
+		for i := range a.Nodes {
+			s := &a.Nodes[i]
+			if s.Released || holdsShareAt(b, i, s) {
+				continue
+			}
+			if !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// holdsShareAt reports whether the share at index i of a holds the same resources as s.
+func holdsShareAt(a *job.Allocation, i int, s *job.Share) bool {
+	if a == nil || i >= len(a.Nodes) {
+		return false
+	}
+	other := &a.Nodes[i]
+	return other.Node == s.Node && !other.Released && other.Parked == s.Parked
+}
+
+// addShare adds the share of a job in partition part to the NodeUse of its node.
+func (t *tables) addShare(s *job.Share, part string) {
+	u := t.editUse(s.Node)
+	u.Jobs++
+	u.MemoryMB += s.MemoryMB
+	u.addCores(s, part)
+	for i := range s.Devices {
+		d := &s.Devices[i]
+		at, ok := u.findGres(d.Name, d.Type)
+		if !ok {
+			u.Devices = slices.Insert(u.Devices, at, DeviceUse{Name: d.Name, Type: d.Type})
+		}
+		use := &u.Devices[at]
+		use.Count += d.Count
+		if d.Index != nil {
+			use.Index = use.Index.Clone()
+			use.Index.Union(d.Index)
+		}
+	}
+	t.work.uses.Set(t.epoch, uint64(s.Node), u)
+}
+
+// removeShare reverses addShare.
+func (t *tables) removeShare(s *job.Share, part string) {
+	u := t.editUse(s.Node)
+	u.Jobs--
+	u.MemoryMB -= s.MemoryMB
+	u.removeCores(s, part)
+	for i := range s.Devices {
+		d := &s.Devices[i]
+		at, _ := u.findGres(d.Name, d.Type)
+		use := &u.Devices[at]
+		use.Count -= d.Count
+		if d.Index != nil {
+			use.Index = use.Index.Clone()
+			use.Index.Subtract(d.Index)
+		}
+		if use.Count == 0 {
+			u.Devices = slices.Delete(u.Devices, at, at+1)
+		}
+	}
+	if u.Jobs == 0 {
+		t.freeUses = append(t.freeUses, u)
+		u = nil
+	}
+	t.work.uses.Set(t.epoch, uint64(s.Node), u)
+}
+
+// editUse returns a mutable NodeUse for a node. It copies the existing value unless that was
+// created in the current epoch.
+func (t *tables) editUse(id job.NodeID) *NodeUse {
+	old := t.work.uses.Get(uint64(id))
+	if old != nil && old.epoch == t.epoch {
+		return old
+	}
+	if last := len(t.freeUses) - 1; old == nil && last >= 0 {
+		u := t.freeUses[last]
+		t.freeUses = t.freeUses[:last]
+		u.Cores.Clear()
+		*u = NodeUse{Cores: u.Cores, epoch: t.epoch}
+		return u
+	}
+	u := &NodeUse{}
+	if old != nil {
+		*u = *old
+		u.Devices = slices.Clone(old.Devices)
+	}
+	u.Cores = u.Cores.Clone()
+	u.epoch = t.epoch
+	return u
+}
+
+// findGres returns the index of a GRES in the sorted list, or the index to insert it at, and
+// whether it was found.
+func (u *NodeUse) findGres(name, typ string) (int, bool) {
+	return slices.BinarySearchFunc(u.Devices, DeviceUse{Name: name, Type: typ}, func(a, b DeviceUse) int {
+		if c := strings.Compare(a.Name, b.Name); c != 0 {
+			return c
+		}
+		return strings.Compare(a.Type, b.Type)
+	})
+}
+
+// countLicenses adds licenses to those in use, or subtracts them if add is false.
+func (t *tables) countLicenses(list []job.License, add bool) {
+	for _, l := range list {
+		next := slices.Clone(t.work.licenses)
+		i, ok := slices.BinarySearchFunc(next, l.Name, func(x job.License, n string) int { return strings.Compare(x.Name, n) })
+		if !ok {
+			next = slices.Insert(next, i, job.License{Name: l.Name})
+		}
+		if add {
+			next[i].Count += l.Count
+		} else {
+			next[i].Count -= l.Count
+		}
+		if next[i].Count == 0 {
+			next = slices.Delete(next, i, i+1)
+		}
+		t.work.licenses = next
+	}
+}

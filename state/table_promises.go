@@ -1,0 +1,140 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/job"
+)
+
+// MaxPromises is the maximum number of pending jobs that can have a promised start.
+const MaxPromises = 1000
+
+// PromisedStart is a promise: the start time and resources reserved for a pending job or array
+// task.
+type Planned struct {
+	Job       job.ID
+	Task      uint32 // array index; job.NoTask for an ordinary job
+	Start     job.Time
+	Partition string
+	Nodes     []PlannedShare
+	Licenses  []job.License
+	// Fingerprint identifies the request and rules that Nodes was computed from. The scheduler
+	// discards a promise whose fingerprint no longer matches.
+	Shape uint64
+	Limit job.Minutes // reduced time limit of a --time-min job, or 0
+	// Rank is the job's priority tier and priority when the promise was made. The scheduler uses
+	// it to detect jobs that have overtaken this one since.
+	Rank    uint64
+	Cleared bool // jobs were preempted for this start
+	// NextTasks holds the planned starts of the following tasks of an array.
+	Further []PlannedTask
+}
+
+// PromisedTask holds the fields of PromisedStart that differ between the tasks of an array.
+type PlannedTask struct {
+	Task     uint32
+	Start    job.Time
+	Nodes    []PlannedShare
+	Licenses []job.License
+	Limit    job.Minutes
+}
+
+// PromisedShare is the part of a promise that lies on one node. It counts cores and GRES but does
+// not identify them.
+type PlannedShare struct {
+	Node     job.NodeID
+	Tasks    uint32
+	CPUs     uint32
+	Cores    uint32
+	MemoryMB uint64
+	Devices  []uint64 // counts, indexed by the node's GRES kinds
+	Booked   uint64   // see placement.NodeShare
+}
+
+// promiseRow is a promise with its hash.
+type promiseRow struct {
+	Planned
+	hash Hash
+}
+
+func (p *promiseRow) compare(id job.ID) int { return cmp.Compare(p.Job, id) }
+
+// setPromise adds or replaces a promise. It returns false if the list is full.
+func (t *tables) setPromise(p *Planned) bool {
+	at, found := slices.BinarySearchFunc(t.work.promises, p.Job, (*promiseRow).compare)
+	if !found && len(t.work.promises) >= MaxPromises {
+		return false
+	}
+	row := &promiseRow{Planned: *p}
+	t.unsharePromises()
+	if found {
+		t.work.hash.sub(t.work.promises[at].hash)
+		t.work.promises[at] = row
+	} else {
+		t.work.promises = slices.Insert(t.work.promises, at, row)
+	}
+	t.dirty.promises = true
+	return true
+}
+
+// hashPromises adds the promises that have no hash yet to the state hash.
+func (t *tables) hashPromises() {
+	for _, row := range t.work.promises {
+		if row.hash == (Hash{}) {
+			row.hash = t.hasher.hashRecord(tablePromises, uint64(row.Job), &row.Planned)
+			t.work.hash.add(row.hash)
+		}
+	}
+}
+
+// deletePromise removes a job's promise, if it has one.
+func (t *tables) deletePromise(id job.ID) {
+	at, found := slices.BinarySearchFunc(t.work.promises, id, (*promiseRow).compare)
+	if !found {
+		return
+	}
+	t.work.hash.sub(t.work.promises[at].hash)
+	t.unsharePromises()
+	t.work.promises = slices.Delete(t.work.promises, at, at+1)
+}
+
+// unsharePromises copies the promise list if it dates from an earlier epoch, so that it can be
+// modified without affecting published snapshots.
+func (t *tables) unsharePromises() {
+	t.changes.markPromises()
+	if t.promisesEpoch != t.epoch {
+		t.work.promises = slices.Clone(t.work.promises)
+		t.promisesEpoch = t.epoch
+	}
+}
+
+// Promises returns the promises of pending jobs, sorted by job ID. The caller must not modify
+// them.
+func (s *Snapshot) Promises() []*Planned {
+	out := make([]*Planned, len(s.promises))
+	for i, p := range s.promises {
+		out[i] = &p.Planned
+	}
+	return out
+}
+
+// PromiseCount returns the number of promises.
+func (s *Snapshot) PromiseCount() int { return len(s.promises) }
+
+// PromiseFor returns the promise of a job, or nil if it has none.
+func (s *Snapshot) PromiseOf(id job.ID) *Planned {
+	if at, found := slices.BinarySearchFunc(s.promises, id, (*promiseRow).compare); found {
+		return &s.promises[at].Planned
+	}
+	return nil
+}
+
+// SamePromises reports whether two snapshots have the same promises. It takes constant time if the
+// list was not touched between them.
+func (s *Snapshot) SamePromises(o *Snapshot) bool {
+	if len(s.promises) != len(o.promises) {
+		return false
+	}
+	return len(s.promises) == 0 || &s.promises[0] == &o.promises[0] || slices.Equal(s.promises, o.promises)
+}

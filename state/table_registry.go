@@ -1,0 +1,111 @@
+package state
+
+import (
+	"slices"
+
+	"muster/accounting"
+	"muster/internal/wire"
+)
+
+// Registry returns the accounts, users, associations and QOS.
+func (s *Snapshot) Registry() *accounting.Registry { return s.registry }
+
+// EnforcesAccounting reports whether policy.enforce is set in the configuration. If it is not, the
+// accounting rules admit every job.
+func (s *Snapshot) Enforces() bool { return len(s.cluster.Policy.Enforce) > 0 }
+
+// Rules returns the accounting rules that the configuration enforces, based on the registry and
+// usage of this snapshot.
+func (s *Snapshot) Rules() *accounting.Rules {
+	rules := accounting.RulesOf(s.effectiveRegistry(), s.cluster.Policy.Enforce)
+	rules.Used = s
+	rules.Decays = s.cluster.Policy.Priority.HalfLife > 0
+	if slices.ContainsFunc(s.partitions, func(p *partitionRow) bool { return p.QOS != "" }) {
+		rules.Partitions = s
+	}
+	return rules
+}
+
+// setRegistry replaces the registry and updates the state hash. Unchanged records are the same
+// pointers in both registries and are not hashed again.
+func (m *Machine) setRegistry(next *accounting.Registry) {
+	old := registryRecords(m.work.registry)
+	added := map[wire.Message]bool{}
+	for _, r := range registryRecords(next) {
+		added[r] = true
+	}
+	for _, r := range old {
+		if added[r] {
+			delete(added, r)
+			continue
+		}
+		m.work.hash.sub(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
+	}
+	for _, r := range registryRecords(next) {
+		if added[r] {
+			m.work.hash.add(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
+		}
+	}
+	if m.work.registry.Serial > 0 {
+		m.work.hash.sub(m.hasher.hashRecord(tableRegistry, 1, serialRecord(m.work.registry)))
+	}
+	m.work.hash.add(m.hasher.hashRecord(tableRegistry, 1, serialRecord(next)))
+	m.work.registry = next
+	m.invalidateAbsoluteLimits()
+	m.invalidateAccountUsage()
+}
+
+// serialRecord returns the record under which the registry's serial number is hashed and stored.
+func serialRecord(registry *accounting.Registry) *Accounting {
+	return &Accounting{Seen: registry.Serial}
+}
+
+// registryRecords returns all records of a registry, ordered by kind and name.
+func registryRecords(registry *accounting.Registry) []wire.Message {
+	var out []wire.Message
+	for _, r := range registry.Accounts {
+		out = append(out, r)
+	}
+	for _, r := range registry.Users {
+		out = append(out, r)
+	}
+	for _, r := range registry.QOS {
+		out = append(out, r)
+	}
+	for _, r := range registry.Assocs {
+		out = append(out, r)
+	}
+	return out
+}
+
+// registryRecord encodes a registry record together with its kind, as the accounting.Change that
+// would create it.
+type registryRecord struct{ wire.Message }
+
+func toChange(r wire.Message) accounting.Change {
+	var c accounting.Change
+	switch r := r.(type) {
+	case *accounting.Account:
+		c.Account = r
+	case *accounting.User:
+		c.User = r
+	case *accounting.QOS:
+		c.QOS = r
+	case *accounting.Association:
+		c.Assoc = r
+	}
+	return c
+}
+
+// AdminLevel returns a user's administrative privileges. Root and the users listed in
+// policy.administrators of cluster.toml are administrators; other users have the AdminLevel set
+// with sacctmgr(1).
+func (s *Snapshot) AdminLevel(uid uint32, name string) accounting.AdminLevel {
+	if uid == 0 || name != "" && slices.Contains(s.Cluster().Policy.Administrators, name) {
+		return accounting.Administrator
+	}
+	if u := s.Registry().User(name); u != nil {
+		return u.Admin
+	}
+	return accounting.AdminNone
+}

@@ -1,0 +1,92 @@
+package state
+
+import (
+	"muster/accounting"
+	"muster/internal/bitset"
+	"muster/internal/paged"
+	"muster/job"
+	"muster/partition"
+)
+
+// jobRow is a job record together with the job table's bookkeeping for it.
+type jobRow struct {
+	job.Job
+	owner        *ownerRow
+	request      *requestRow
+	hash         Hash
+	hashed       bool        // hash is valid and included in the state hash
+	endedSteps   *endedStep  // steps that ended while the job runs; Steps has the running ones
+	tasks        uint32      // number of array tasks in the record; 0 outside arrays
+	pendingEpoch paged.Epoch // epoch that created Array.Pending and may modify it in place
+	lastOutbox   uint64      // outbox number of the job's latest record, or 0
+	epoch        paged.Epoch // epoch that created the row
+}
+
+// ownerRow is an interned job.Owner, shared by all jobs with an equal owner.
+type ownerRow struct {
+	job.Owner
+	hash Hash
+}
+
+// requestRow is an interned job.Request, shared by all jobs with an equal request.
+type requestRow struct {
+	job.Request
+	hash Hash
+}
+
+// outboxRow is one outbox record: an ended attempt, an accounting event, an audit record or a
+// history correction. Exactly one of the pointers is set.
+type outboxRow struct {
+	job        *jobRow
+	event      *accounting.Event
+	audit      *accounting.Audit
+	correction *accounting.Correction
+	hash       Hash
+}
+
+type nodeRow struct {
+	partition.Node
+	hash Hash
+}
+
+type partitionRow struct {
+	partition.Partition
+	members *bitset.Set
+	hash    Hash
+}
+
+type reservationRow struct {
+	partition.Reservation
+	members *bitset.Set
+	hash    Hash
+}
+
+// counters holds the sequence counters and other scalar values of the state.
+type counters struct {
+	Job      job.ID     // next job ID
+	Node     job.NodeID // next node ID
+	SLUID    uint64     // next SLUID
+	Out      uint64     // next outbox number, starting at 1
+	Answer   uint64     // next key in the results table
+	Priority uint32     // next default job priority; counts down
+	Version  uint32     // cluster version
+	Mail     uint64     // number of the most recently queued mail
+	MailLost uint64     // mails dropped because the queue was full
+
+	UsageAt    job.Time // time up to which running jobs have been charged
+	UsageReset job.Time // most recent scheduled usage reset
+	TellNext   uint64   // see SetJobCompCursor
+
+	Kept accounting.Kept // retention cutoffs of the ledgers
+}
+
+// firstPriority is the value from which default job priorities count down, as in Slurm.
+const firstPriority = 4294901759
+
+func nodeSet(nodes []job.NodeID) *bitset.Set {
+	s := &bitset.Set{}
+	for _, n := range nodes {
+		s.Add(int(n))
+	}
+	return s
+}

@@ -1,0 +1,160 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/internal/wire"
+	"muster/job"
+)
+
+// endedStep is an element of an immutable linked list of the steps that have ended while their job
+// is still running. A row points to the newest element, and new versions of the row neither copy
+// nor rehash the list, so the cost of a step does not grow with the number of earlier steps.
+// closeSteps moves the list into the job record when the attempt ends.
+type endedStep struct {
+	step  *job.Step
+	prev  *endedStep
+	count int  // length of the list, including this element
+	hash  Hash // covers this step and the hash of prev
+}
+
+// appendStep returns the list prev extended by step.
+func (h *hasher) appendStep(prev *endedStep, step *job.Step) *endedStep {
+	h.begin(tableSteps, 0)
+	h.buf = wire.Encode(h.buf, step)
+	return h.appendEncodedStep(prev, step)
+}
+
+// appendEncodedStep is like appendStep for a step that is already encoded in the buffer.
+func (h *hasher) appendEncodedStep(prev *endedStep, step *job.Step) *endedStep {
+	e := &endedStep{step: step, prev: prev, count: 1}
+	if prev != nil {
+		e.count += prev.count
+		h.buf = append(h.buf, prev.hash[:]...)
+	}
+	e.hash = h.finish()
+	return e
+}
+
+// len returns the length of the list. A nil list is empty.
+func (e *endedStep) len() int {
+	if e == nil {
+		return 0
+	}
+	return e.count
+}
+
+// list returns the steps in the order in which they ended.
+func (e *endedStep) list() []*job.Step {
+	out := make([]*job.Step, e.len())
+	for ; e != nil; e = e.prev {
+		out[e.count-1] = e.step
+	}
+	return out
+}
+
+// allSteps returns the running and ended steps of the current attempt, sorted by ID.
+func (r *jobRow) allSteps() []job.Step {
+	if r.endedSteps == nil {
+		return r.Steps
+	}
+	out := make([]job.Step, 0, r.endedSteps.len()+len(r.Steps))
+	for _, s := range r.endedSteps.list() {
+		out = append(out, *s)
+	}
+	out = append(out, r.Steps...)
+	slices.SortFunc(out, func(a, b job.Step) int { return cmp.Compare(a.ID, b.ID) })
+	return out
+}
+
+// hasStep reports whether a step with the given ID was created in the current attempt.
+func (r *jobRow) hasStep(id job.StepID) bool {
+	if uint32(id) >= r.StepSeq {
+		return false
+	}
+	for e := r.endedSteps; e != nil; e = e.prev {
+		if e.step.ID == id {
+			return true
+		}
+	}
+	return slices.ContainsFunc(r.Steps, func(s job.Step) bool { return s.ID == id })
+}
+
+// WithSteps returns j with all steps of its attempt, whereas the stored record of a running job
+// holds only its running steps. j must belong to this snapshot or have ended. The cost is
+// proportional to the number of steps.
+func (s *Snapshot) WithSteps(j *job.Job) *job.Job {
+	row := s.jobs.Get(uint64(j.ID))
+	if row == nil || row.endedSteps == nil || !j.State.Active() {
+		return j
+	}
+	all := *j
+	all.Steps = row.allSteps()
+	return &all
+}
+
+// LastStep returns the most recently created step of a running job, or nil if there is none.
+func (s *Snapshot) LastStep(id job.ID) *job.Step {
+	row := s.jobs.Get(uint64(id))
+	if row == nil || row.StepSeq == 0 {
+		return nil
+	}
+	last := job.StepID(row.StepSeq - 1)
+	if at := slices.IndexFunc(row.Steps, func(step job.Step) bool { return step.ID == last }); at >= 0 {
+		return &row.Steps[at]
+	}
+	for e := row.endedSteps; e != nil; e = e.prev {
+		if e.step.ID == last {
+			return e.step
+		}
+	}
+	return nil
+}
+
+// ReservedPorts returns the port ranges that running steps of any job have reserved on the given
+// nodes.
+func (s *Snapshot) PortsOn(nodes []job.NodeID) (held []job.Ports) {
+	for _, n := range nodes {
+		for j := range s.OnNode(n) {
+			for i := range j.Steps {
+				if step := &j.Steps[i]; step.Ports.Count > 0 && step.Active() && slices.Contains(step.Nodes, n) {
+					held = append(held, step.Ports)
+				}
+			}
+		}
+	}
+	return held
+}
+
+// signalTerm is SIGTERM, the signal that steps receive when their job ends.
+const signalTerm = 15
+
+// closeSteps moves all steps of an ended attempt into the job record. Once the job holds no nodes,
+// it also marks steps that are still running as cancelled; until then they may still report their
+// own result.
+func closeSteps(r *jobRow, at job.Time) {
+	r.Steps = slices.Clone(r.allSteps())
+	r.endedSteps = nil
+	for i := range r.Steps {
+		if s := &r.Steps[i]; s.Active() && !r.Alloc.Held() {
+			s.State = job.Cancelled
+			s.Signal = signalTerm
+			setStepEnd(r, s, at)
+		}
+	}
+}
+
+// deriveExitCode sets the derived exit code to the highest exit code of the ended steps. Signals
+// only break ties between equal exit codes, and are ignored if the job itself was terminated.
+func deriveExitCode(r *jobRow) {
+	terminated := r.Cancel != nil || r.State == job.Timeout
+	for i := range r.Steps {
+		s := &r.Steps[i]
+		higherSignal := s.ExitCode == r.End.Derived && s.Signal > r.End.DerivedSig && !terminated
+		if !s.Active() && (s.ExitCode > r.End.Derived || higherSignal) {
+			r.End.Derived = s.ExitCode
+			r.End.DerivedSig = s.Signal
+		}
+	}
+}

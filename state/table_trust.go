@@ -1,0 +1,105 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"muster/job"
+)
+
+// Trust holds the join tokens with which new hosts obtain certificates, and the certificate
+// revocations. It is immutable; each change creates a new value.
+type Trust struct {
+	Tokens      []JoinToken  // sorted by ID
+	Revocations []Revocation // sorted by role and name
+}
+
+// JoinToken authorizes hosts to obtain certificates.
+type JoinToken struct {
+	ID      uint64
+	Hash    []byte   // hash of the secret; the secret itself is not stored
+	Role    string   // role of the certificates it issues
+	Names   string   // host list that the certificate's name must be in; "" allows any
+	Subnets []string // allowed source subnets, such as 10.1.0.0/16; empty allows any
+	Uses    uint32   // 0 means unlimited
+	Used    uint32
+	Made    job.Time
+	Expires job.Time
+	By      string // user name
+}
+
+// Revocation invalidates the certificates of a daemon that were issued at or before Through.
+type Revocation struct {
+	Role, Name string
+	Through    job.Time
+}
+
+// Limits on the size of Trust.
+const (
+	maxTokens      = 1000
+	maxRevocations = 100_000
+)
+
+// Trust returns the join tokens and revocations. It never returns nil.
+func (s *Snapshot) Trust() *Trust { return s.trust }
+
+// Token returns the token with the given ID, or nil if there is none.
+func (t *Trust) Token(id uint64) *JoinToken {
+	if at, found := t.findToken(id); found {
+		return &t.Tokens[at]
+	}
+	return nil
+}
+
+func (t *Trust) findToken(id uint64) (at int, found bool) {
+	return slices.BinarySearchFunc(t.Tokens, id, func(x JoinToken, id uint64) int { return cmp.Compare(x.ID, id) })
+}
+
+// RevokedThrough returns the issue time up to which a daemon's certificates are revoked, or -1 if
+// none are. Certificates that predate join tokens have an issue time of 0.
+func (t *Trust) RevokedThrough(role, name string) job.Time {
+	if at, found := t.findRevocation(role, name); found {
+		return t.Revocations[at].Through
+	}
+	return -1
+}
+
+// IsRevoked reports whether a daemon's certificate with the given issue time is revoked.
+func (t *Trust) Revoked(role, name string, issued job.Time) bool {
+	return issued <= t.RevokedThrough(role, name)
+}
+
+func (t *Trust) findRevocation(role, name string) (at int, found bool) {
+	return slices.BinarySearchFunc(t.Revocations, [2]string{role, name}, func(x Revocation, want [2]string) int {
+		return cmp.Or(cmp.Compare(x.Role, want[0]), cmp.Compare(x.Name, want[1]))
+	})
+}
+
+// RejectReason returns why the token cannot be used at time now with the given secret hash, or ""
+// if it can. A nil token is rejected as unknown.
+func (t *JoinToken) Refuses(hash []byte, now job.Time) string {
+	switch {
+	case t == nil:
+		return "the token is not known: it was dropped, or has run out"
+	case !bytes.Equal(t.Hash, hash):
+		return "the token is not known: its secret is another"
+	case now >= t.Expires:
+		return "the token has run out"
+	case t.Uses > 0 && t.Used >= t.Uses:
+		return fmt.Sprintf("the token has been used %d times, as often as it may be", t.Used)
+	}
+	return ""
+}
+
+// setTrust replaces the trust record and updates the state hash.
+func (m *Machine) setTrust(next *Trust) {
+	if len(m.work.trust.Tokens)+len(m.work.trust.Revocations) > 0 {
+		m.work.hash.sub(m.hasher.hashRecord(tableTrust, 0, m.work.trust))
+	}
+	if len(next.Tokens)+len(next.Revocations) > 0 {
+		m.work.hash.add(m.hasher.hashRecord(tableTrust, 0, next))
+	}
+	m.work.trust = next
+}

@@ -1,0 +1,233 @@
+package state
+
+import (
+	"iter"
+	"maps"
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+)
+
+// usageRow is the accumulated usage of an association or a QOS. Snapshots share rows, so a row is
+// immutable once it is in a tree.
+type usageRow struct {
+	accounting.Usage
+	hash Hash
+}
+
+func (u *usageRow) less(o *usageRow) bool { return u.Compare(&o.Usage) < 0 }
+
+// usageKey identifies an association (account, user and partition) or a QOS.
+type usageKey struct{ account, user, partition, qos string }
+
+func (k usageKey) usage() accounting.Usage {
+	return accounting.Usage{Account: k.account, User: k.user, Partition: k.partition, QOS: k.qos}
+}
+
+// Usage returns the accumulated usage of an association (account, user and partition) or of a QOS.
+// Running jobs are included up to UsageAt. The caller must not modify the result.
+func (s *Snapshot) Usage(account, user, partition, qos string) *accounting.Usage {
+	k := usageKey{account, user, partition, qos}
+	if row, ok := s.usage.Get(&usageRow{Usage: k.usage()}); ok {
+		return &row.Usage
+	}
+	u := k.usage()
+	return &u
+}
+
+// Usages yields all usage records, associations first, sorted by name.
+func (s *Snapshot) Usages() iter.Seq[*accounting.Usage] {
+	return func(yield func(*accounting.Usage) bool) {
+		s.usage.Scan(func(row *usageRow) bool { return yield(&row.Usage) })
+	}
+}
+
+// UsageAt returns the time up to which running jobs have been charged, or 0 before the first
+// DecayUsage.
+func (s *Snapshot) UsageAt() job.Time { return s.counters.UsageAt }
+
+// resetUsage clears all usage.
+func (t *tables) resetUsage() { t.deleteUsage(func(*usageRow) bool { return true }) }
+
+// resetUsageFor clears the usage of the QOS in c, or of the association in c and its descendants.
+func (t *tables) resetUsageFor(c *accounting.Change) {
+	registry := t.work.registry
+	t.deleteUsage(func(row *usageRow) bool {
+		switch {
+		case c.QOS != nil:
+			return row.QOS == c.QOS.Name
+		case c.Assoc == nil || row.QOS != "":
+			return false
+		case c.Assoc.User != "":
+			return row.Account == c.Assoc.Account && row.User == c.Assoc.User && row.Partition == c.Assoc.Partition
+		}
+		return registry.Within(row.Account, c.Assoc.Account)
+	})
+}
+
+// deleteUsage deletes the usage rows for which match returns true.
+func (t *tables) deleteUsage(match func(*usageRow) bool) {
+	var matched []*usageRow
+	t.work.usage.Scan(func(row *usageRow) bool {
+		if match(row) {
+			matched = append(matched, row)
+		}
+		return true
+	})
+	for _, row := range matched {
+		t.setUsage(row.Usage.Clone(), true)
+	}
+}
+
+// chargeEnd charges an attempt's final usage when it ends, and its energy when a node is released.
+// If the end was reported late, usage already charged beyond the end time is refunded.
+func (t *tables) chargeEnd(old, updated *jobRow) {
+	if old == nil || old.Alloc == nil {
+		return
+	}
+	ended := old.State.Active() && !updated.State.Active()
+	consumed := updated.Alloc != nil && updated.Alloc.Joules > old.Alloc.Joules
+	if !ended && !consumed || !t.isCharged(&old.Job, old.Alloc.Partition) {
+		return
+	}
+	batch := &usageBatch{tables: t, halfLife: t.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
+	if ended {
+		batch.charge(&old.Job, old.Alloc, max(old.Times.Start, t.work.counters.UsageAt), max(updated.Times.End, old.Times.Start))
+	}
+	if consumed { // a node was released, with or after the end of the attempt
+		batch.accumulate(&old.Job, old.Alloc.Partition, accounting.UsageOfEnergy(updated.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)
+	}
+	batch.flush()
+}
+
+// isCharged reports whether the job has an association or QOS to charge its usage to.
+func (t *tables) isCharged(j *job.Job, partition string) bool {
+	registry := t.work.registry
+	return registry.Of(j.Account, j.Owner.User, partition) != nil || registry.QOSNamed(j.QOS) != nil || registry.QOSNamed(t.work.QOSOf(partition)) != nil
+}
+
+// usageBatch accumulates usage changes so that each row is written only once.
+type usageBatch struct {
+	tables     *tables
+	halfLife   uint32
+	ageSeconds uint64 // seconds since the charged usage ended, for its decay
+	sums       map[usageKey]*accounting.Usage
+}
+
+// get returns the mutable usage for k.
+func (b *usageBatch) get(k usageKey) *accounting.Usage {
+	u := b.sums[k]
+	if u == nil {
+		u = b.tables.work.Usage(k.account, k.user, k.partition, k.qos).Clone()
+		b.sums[k] = u
+	}
+	return u
+}
+
+// decay scales all usage by f, except that of QOS with the NoDecay flag.
+func (b *usageBatch) decay(f accounting.Fraction) {
+	if f == accounting.One {
+		return
+	}
+	b.tables.work.usage.Scan(func(row *usageRow) bool {
+		if q := b.tables.work.registry.QOSNamed(row.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
+			u := b.get(usageKey{row.Account, row.User, row.Partition, row.QOS})
+			u.Each(func(s accounting.Spent) accounting.Spent { return s.Scale(f) })
+		}
+		return true
+	})
+}
+
+// charge adds an attempt's usage between from and to to its association, its QOS and its
+// partition's QOS. As in priority/multifactor, the usage is decayed by the length of the interval.
+// If to is before from, the usage is subtracted.
+func (b *usageBatch) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
+	seconds := to.Unix() - from.Unix()
+	combine := (*accounting.Usage).Add
+	if seconds < 0 {
+		seconds = -seconds
+		combine = (*accounting.Usage).Sub
+	}
+	if seconds == 0 {
+		return
+	}
+	b.accumulate(j, a.Partition, accounting.UsageOver(a, uint64(seconds)), uint64(seconds), combine)
+}
+
+// accumulate scales the usage of the past seconds by the QOS usage factor, decays it, and merges
+// it into the totals with combine.
+func (b *usageBatch) accumulate(j *job.Job, partition string, usage accounting.Usage, seconds uint64, combine func(sum, with *accounting.Usage)) {
+	registry := b.tables.work.registry
+	if q := registry.QOSNamed(j.QOS); q != nil {
+		if factor, ok := q.UsageFactor.Get(); ok {
+			usage.Each(func(s accounting.Spent) accounting.Spent { return s.Thousandths(factor) })
+		}
+	}
+	decayed := usage.Clone()
+	f := accounting.DecayOver(b.halfLife, seconds+b.ageSeconds)
+	decayed.Each(func(s accounting.Spent) accounting.Spent { return s.Scale(f) })
+	if assoc := registry.Of(j.Account, j.Owner.User, partition); assoc != nil {
+		combine(b.get(usageKey{account: assoc.Account, user: assoc.User, partition: assoc.Partition}), decayed)
+	}
+	names := [2]string{j.QOS}
+	if p := b.tables.work.Partition(partition); p != nil && p.QOS != j.QOS {
+		names[1] = p.QOS
+	}
+	for _, name := range names {
+		switch q := registry.QOSNamed(name); {
+		case q == nil:
+		case q.Flags.Has(accounting.NoDecay):
+			combine(b.get(usageKey{qos: name}), &usage)
+		default:
+			combine(b.get(usageKey{qos: name}), decayed)
+		}
+	}
+}
+
+// flush writes the accumulated usage to the table.
+func (b *usageBatch) flush() {
+	for _, k := range slices.SortedFunc(maps.Keys(b.sums), usageKey.compare) {
+		b.tables.setUsage(b.sums[k], false)
+	}
+}
+
+func (k usageKey) compare(o usageKey) int {
+	a := k.usage()
+	b := o.usage()
+	return a.Compare(&b)
+}
+
+// setUsage stores a usage record. It deletes the record instead if drop is set or u is empty.
+func (t *tables) setUsage(u *accounting.Usage, drop bool) {
+	t.invalidateAccountUsage()
+	row := &usageRow{Usage: *u}
+	if old, ok := t.work.usage.Get(row); ok {
+		t.work.hash.sub(old.hash)
+	}
+	if drop || u.Empty() {
+		t.work.usage.Delete(row)
+		return
+	}
+	row.hash = t.hasher.hashRecord(tableUsage, 0, u)
+	t.work.hash.add(row.hash)
+	t.work.usage.Set(row)
+}
+
+// inheritUsage copies the usage that a renamed user had under oldUser to the association a.
+func (t *tables) inheritUsage(a *accounting.Association, oldUser string) {
+	u := t.work.Usage(a.Account, oldUser, a.Partition, "").Clone()
+	u.User = a.User
+	t.setUsage(u, false)
+}
+
+// pruneUsage deletes the usage of associations and QOS that no longer exist.
+func (t *tables) pruneUsage() {
+	registry := t.work.registry
+	t.deleteUsage(func(row *usageRow) bool {
+		if row.QOS != "" {
+			return registry.QOSNamed(row.QOS) == nil
+		}
+		return registry.Assoc(row.Account, row.User, row.Partition) == nil
+	})
+}
