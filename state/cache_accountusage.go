@@ -16,7 +16,7 @@ type accountUsageCache struct {
 // invalidateAccountUsage discards the cached account totals.
 func (t *tables) invalidateAccountUsage() { t.work.accountUsage = &accountUsageCache{} }
 
-// UsageBelow returns the total usage of an account and all its descendants.
+// SubtreeUsage returns the total usage of an account and all its descendants.
 func (s *Snapshot) UsageBelow(account string) *accounting.Usage {
 	c := s.accountUsage
 	c.once.Do(func() {

@@ -113,7 +113,7 @@ func TestHetJob_StartIsAtomic(t *testing.T) {
 			node := rapid.SampledFrom([]string{"n1", "n2"}).Draw(rt, "node")
 			s := h.startCmd(id, job.NoTask, rapid.IntRange(0, 4).Draw(rt, "core"), node)
 			s.Alloc.Nodes[0].MemoryMB = uint64(1000 * rapid.IntRange(0, 5).Draw(rt, "GB"))
-			s.Alloc.Licenses = []job.License{{Name: "lic", Count: uint32(rapid.IntRange(1, 2).Draw(rt, "licences"))}}
+			s.Alloc.Licenses = []job.License{{Name: "lic", Count: uint32(rapid.IntRange(1, 2).Draw(rt, "licenses"))}}
 			c.Components = append(c.Components, *s)
 		}
 		before := h.m.Snapshot().LicenseUse("lic")

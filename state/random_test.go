@@ -26,7 +26,7 @@ type generator struct {
 func TestRandomCommands(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := &generator{T: rt, h: newHarness(rt), ends: map[[2]uint64]int{}, seen: 1}
-		g.h.auditText = []string{"", "by somebody"}[g.pick("asked", 2)]
+		g.h.auditText = []string{"", "audited request"}[g.pick("asked", 2)]
 		for range rapid.IntRange(1, 40).Draw(rt, "steps") {
 			c := g.command()
 			env := NewEnvelope(c, g.h.actor, RequestID{})
@@ -160,7 +160,7 @@ func (g *generator) startCmd() Command {
 	case 1:
 		sh.Devices = []job.DeviceShare{{Name: "scratch", Count: uint64(1 + g.pick("scratch", 8))}}
 	case 2:
-		s.Alloc.Licenses = []job.License{{Name: "lic", Count: uint32(1 + g.pick("licences", 3))}}
+		s.Alloc.Licenses = []job.License{{Name: "lic", Count: uint32(1 + g.pick("licenses", 3))}}
 	case 3:
 		sh.Whole = true
 	}
@@ -207,7 +207,7 @@ func (g *generator) updateCmd() Command {
 			c.Target = Target{Job: j.ID}
 			c.Relicense = true
 			c.Licenses = nil
-			if n := g.pick("licences", 4); n > 0 {
+			if n := g.pick("licenses", 4); n > 0 {
 				c.Licenses = []job.License{{Name: "lic", Count: uint32(n)}}
 			}
 		}
@@ -425,7 +425,7 @@ func (g *generator) replay() {
 func TestApply_IndependentOfBatching(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := &generator{T: rt, h: newHarness(rt)}
-		g.h.auditText = []string{"", "by somebody"}[g.pick("asked", 2)]
+		g.h.auditText = []string{"", "audited request"}[g.pick("asked", 2)]
 		cut := New()
 		index := uint64(0)
 		give := func(e *Entry) {

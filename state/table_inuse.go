@@ -24,7 +24,7 @@ type inUseRow struct {
 
 func (h *inUseRow) less(o *inUseRow) bool { return h.key.Compare(&o.key) < 0 }
 
-// Use returns the jobs and resources that currently count against an association, account or QOS.
+// InUse returns the jobs and resources that currently count against an association, account or QOS.
 // On the working snapshot, the result is valid only until the next change.
 func (s *Snapshot) Use(key accounting.UsageKey) accounting.InUse {
 	if row, ok := s.inUse.Get(&inUseRow{key: key}); ok {
@@ -33,7 +33,7 @@ func (s *Snapshot) Use(key accounting.UsageKey) accounting.InUse {
 	return accounting.InUse{}
 }
 
-// Below returns the jobs and resources that currently count against an account and all its
+// SubtreeInUse returns the jobs and resources that currently count against an account and all its
 // descendants. It scans the accounts that have jobs, which are few even in a large cluster.
 func (s *Snapshot) Below(account string) accounting.InUse {
 	if !slices.ContainsFunc(s.registry.Below(account), func(a *accounting.Association) bool { return a.User == "" }) {
@@ -197,7 +197,7 @@ func (t *tables) partitionQOS(partitions string) string {
 	return strings.Join(out, ",")
 }
 
-// QOSOf returns the name of a partition's QOS, or "" if it has none.
+// QOSFor returns the name of a partition's QOS, or "" if it has none.
 func (s *Snapshot) QOSOf(partition string) string {
 	if p := s.partition(partition); p != nil {
 		return p.QOS
