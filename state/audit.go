@@ -151,6 +151,7 @@ func (m *Machine) reservationFields(v *partition.Reservation) []auditfields.Fiel
 	return auditfields.Reservation(v, nodes)
 }
 
+// addObject adds the changes to a single named object.
 func (a *auditor) addObject(out *accounting.Audit, kind accounting.AuditKind, name string, before, after []auditfields.Field) {
 	p := accounting.AuditPart{Kind: kind}
 	p.SetObjects(name, 1)
@@ -158,6 +159,7 @@ func (a *auditor) addObject(out *accounting.Audit, kind accounting.AuditKind, na
 	out.Add(p)
 }
 
+// addNodes adds the changes to the named nodes, grouping nodes with identical changes.
 func (a *auditor) addNodes(m *Machine, out *accounting.Audit, names []string) {
 	g := auditfields.NewGroups(accounting.AuditNode)
 	for i, name := range names {

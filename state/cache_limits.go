@@ -60,6 +60,7 @@ func (s *Snapshot) totalTRES(nodes []job.NodeID) accounting.Amounts {
 	return total.With("billing", cpus)
 }
 
+// sameSize reports whether two versions of a node have the same CPUs, memory and GRES.
 func sameSize(a, b *partition.Node) bool {
 	return a.Declared.CPUs == b.Declared.CPUs && a.Declared.MemoryMB == b.Declared.MemoryMB && sameDevices(&a.Gres, &b.Gres)
 }

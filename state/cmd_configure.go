@@ -77,6 +77,7 @@ func validateCluster(c *partition.Cluster) string {
 	return ""
 }
 
+// validateNames returns an error text if a node or partition name is empty or duplicated.
 func validateNames(c *partition.Cluster) string {
 	seen := make(map[string]bool, len(c.Nodes))
 	for i := range c.Nodes {
@@ -219,6 +220,7 @@ func sameGres(a, b *partition.Node) bool {
 	return bytes.Equal(wire.Encode(nil, &a.Gres), wire.Encode(nil, &b.Gres))
 }
 
+// configurePartitions replaces all partitions with those of the configuration c.
 func (m *Machine) configurePartitions(c *partition.Cluster) {
 	for _, p := range m.work.partitions {
 		m.work.hash.sub(p.hash)

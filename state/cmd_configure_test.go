@@ -21,8 +21,8 @@ func clusterWith(f func(*partition.Node)) partition.Cluster {
 // other is rejected without effect, naming the job and node, and ends the job if forced.
 func TestConfigure_ConflictRequiresForce(t *testing.T) {
 	for name, c := range map[string]struct {
-		file partition.Cluster
-		why  string // expected part of the error text; "" if accepted
+		file    partition.Cluster
+		wantErr string // expected part of the error text; "" if accepted
 	}{
 		"more memory":                    {clusterWith(func(n *partition.Node) { n.Declared.MemoryMB = 9000 }), ""},
 		"just enough memory":             {clusterWith(func(n *partition.Node) { n.Declared.MemoryMB = 100 }), ""},
@@ -49,15 +49,15 @@ func TestConfigure_ConflictRequiresForce(t *testing.T) {
 			start.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 1, Index: nodeSet([]job.NodeID{1})}}
 			h.must(start)
 			res := h.do(&Configure{Cluster: c.file})
-			if c.why == "" {
+			if c.wantErr == "" {
 				if res.Code != OK {
 					t.Fatalf("refused: %+v", res)
 				}
 				h.wantState(id, job.Running, job.ReasonNone)
 				return
 			}
-			if res.Code != InUse || !strings.Contains(res.Text, fmt.Sprintf("job %d on n1", id)) || !strings.Contains(res.Text, c.why) {
-				t.Fatalf("got %+v, want an error containing %q for job %d on n1", res, c.why, id)
+			if res.Code != InUse || !strings.Contains(res.Text, fmt.Sprintf("job %d on n1", id)) || !strings.Contains(res.Text, c.wantErr) {
+				t.Fatalf("got %+v, want an error containing %q for job %d on n1", res, c.wantErr, id)
 			}
 			h.wantState(id, job.Running, job.ReasonNone)
 			if n := len(h.m.Snapshot().Configurations()); n != 1 {

@@ -355,6 +355,8 @@ func (m *Machine) resumeNode(n *partition.Node) {
 	m.setNodeReason(n, "", "")
 }
 
+// setNodeReason sets a node's reason along with its author and time. An empty reason clears all
+// three.
 func (m *Machine) setNodeReason(n *partition.Node, reason, by string) {
 	n.Reason = reason
 	n.ReasonBy = by
@@ -365,6 +367,7 @@ func (m *Machine) setNodeReason(n *partition.Node, reason, by string) {
 	}
 }
 
+// jobsOn returns the IDs of the jobs on a node as a slice, so that the caller can modify them.
 func (m *Machine) jobsOn(id job.NodeID) []job.ID {
 	var ids []job.ID
 	for j := range m.work.OnNode(id) {

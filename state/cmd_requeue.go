@@ -31,6 +31,7 @@ func (c *Requeue) apply(m *Machine) Result {
 	return res.summarize()
 }
 
+// requeueJob applies c to one job, or returns why the job was skipped.
 func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 	flags := job.Requeued
 	switch {

@@ -274,6 +274,7 @@ func (m *Machine) checkReservations(q *job.Request, c *Start) string {
 	return ""
 }
 
+// checkLicenses returns why the licenses are not available, or "" if they are.
 func (m *Machine) checkLicenses(list []job.License) string {
 	for _, l := range list {
 		total := uint32(0)

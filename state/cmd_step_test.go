@@ -145,9 +145,9 @@ func TestCompleteAllocation(t *testing.T) {
 	batch := h.submit(nil)
 	h.start(batch, "n2")
 	h.mustFail(WrongState, &Complete{Job: batch})
-	waiting := h.submit(interactive)
-	h.must(&Complete{Job: waiting, Signal: 9})
-	h.wantState(waiting, job.Cancelled, job.ReasonNone)
+	pending := h.submit(interactive)
+	h.must(&Complete{Job: pending, Signal: 9})
+	h.wantState(pending, job.Cancelled, job.ReasonNone)
 	for _, c := range []struct {
 		code   uint32
 		state  job.State

@@ -29,6 +29,7 @@ func (c *Suspend) apply(m *Machine) Result {
 	return res.summarize()
 }
 
+// suspendJob suspends or resumes one job, or returns why the job was skipped.
 func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
 	now := m.work.now
 	t := &r.Times

@@ -38,6 +38,7 @@ func (c *End) apply(m *Machine) Result {
 	return res.summarize()
 }
 
+// terminateJob applies c to one job, or returns why the job was skipped.
 func (m *Machine) terminateJob(r *jobRow, c *End) *Skip {
 	if !c.To.Ended() || c.To == job.Completed {
 		return newSkip(r, Invalid, "cannot be made to end as %s", c.To)

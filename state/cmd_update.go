@@ -39,6 +39,7 @@ func (c *Update) apply(m *Machine) Result {
 	return res.summarize()
 }
 
+// updateJob applies c to one job, or returns why the job was skipped.
 func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	pending := r.State == job.Pending
 	switch {
@@ -116,6 +117,7 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	return nil
 }
 
+// updateLimit applies the time limit of c, if it has one.
 func (m *Machine) updateLimit(r *jobRow, c *Update) {
 	if c.Limit == nil {
 		return

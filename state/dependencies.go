@@ -236,6 +236,7 @@ func (m *Machine) processWakeups() {
 	m.wakeups = m.wakeups[:0]
 }
 
+// wakeDependents reevaluates the jobs that depend on o, its array or its heterogeneous job.
 func (m *Machine) wakeDependents(o *jobRow) {
 	for i, on := range [...]uint64{uint64(o.ID), uint64(o.Array.JobID), uint64(o.Het.Leader)} {
 		if on == 0 || i > 0 && on == uint64(o.ID) {
@@ -253,6 +254,7 @@ func (m *Machine) wakeDependents(o *jobRow) {
 	}
 }
 
+// firstSubmitted returns the job with the lowest SLUID.
 func (m *Machine) firstSubmitted(ids []job.ID) job.ID {
 	return slices.MinFunc(ids, func(a, b job.ID) int {
 		x := m.work.jobs.Get(uint64(a))
@@ -261,6 +263,7 @@ func (m *Machine) firstSubmitted(ids []job.ID) job.ID {
 	})
 }
 
+// dependents returns the pending jobs that have an unfulfilled dependency with the given key.
 func (m *Machine) dependents(on uint64) []job.ID {
 	var ids []job.ID
 	for k := range m.work.keysEqual(byDepend, on) {

@@ -63,11 +63,13 @@ type hasher struct {
 	scratch job.Job
 }
 
+// begin starts a new hash with the table number and key of a record.
 func (h *hasher) begin(table byte, k uint64) {
 	h.buf = append(h.buf[:0], table)
 	h.buf = binary.LittleEndian.AppendUint64(h.buf, k)
 }
 
+// finish returns the SHA-256 of the buffer, truncated to 128 bits.
 func (h *hasher) finish() Hash {
 	full := sha256.Sum256(h.buf)
 	return Hash(full[:16])
@@ -88,6 +90,7 @@ func (h *hasher) hashJob(table byte, k uint64, r *jobRow) Hash {
 	return h.finishJob(r)
 }
 
+// finishJob completes the hash of a job whose encoding is in the buffer.
 func (h *hasher) finishJob(r *jobRow) Hash {
 	h.buf = append(h.buf, r.owner.hash[:]...)
 	h.buf = append(h.buf, r.request.hash[:]...)

@@ -46,6 +46,7 @@ func anyShare(a *job.Allocation, match func(*job.Share) bool) bool {
 	return false
 }
 
+// isRebooting reports whether a reboot of the node has been issued and has not completed.
 func (m *Machine) isRebooting(id job.NodeID) bool {
 	n := m.work.Node(id)
 	return n != nil && n.Admin&partition.NodeRebootIssued != 0

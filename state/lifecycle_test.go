@@ -45,12 +45,12 @@ func TestJobLifecycle(t *testing.T) {
 // The end state of an attempt follows from the node's report and from any termination request.
 func TestEndStates(t *testing.T) {
 	for name, c := range map[string]struct {
-		report Report
-		wish   *End
-		state  job.State
-		reason job.Reason
-		code   uint32
-		signal uint8
+		report    Report
+		terminate *End
+		state     job.State
+		reason    job.Reason
+		code      uint32
+		signal    uint8
 	}{
 		"success":             {Report{}, nil, job.Completed, job.ReasonNone, 0, 0},
 		"code":                {Report{Result: job.Result{ExitCode: 200}}, nil, job.Failed, job.ReasonNonZeroExitCode, 200, 0},
@@ -66,9 +66,9 @@ func TestEndStates(t *testing.T) {
 			h := newHarness(t)
 			id := h.submit(nil)
 			h.start(id, "n1")
-			if c.wish != nil {
-				c.wish.Targets = []Target{{Job: id}}
-				h.must(c.wish)
+			if c.terminate != nil {
+				c.terminate.Targets = []Target{{Job: id}}
+				h.must(c.terminate)
 				if j := h.job(id); j.State != c.state || j.Flags != job.Completing || j.Times.End == 0 || h.m.Snapshot().NodeUse(j.Alloc.Nodes[0].Node) == nil {
 					t.Errorf("after the termination request: %+v", j) // should have ended but still hold its node
 				}

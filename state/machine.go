@@ -35,6 +35,7 @@ func New() *Machine {
 	return m
 }
 
+// reset initializes the working state as that of an empty cluster.
 func (m *Machine) reset() {
 	m.work = Snapshot{
 		cluster:  &partition.Cluster{},

@@ -132,6 +132,7 @@ type jobDecoder struct {
 	recent   [64]string // small cache in front of strings
 }
 
+// decodeRecord decodes one record of a job section into s.
 func (d *jobDecoder) decodeRecord(s *section, table byte, b []byte) error {
 	switch table {
 	case tableOwners:

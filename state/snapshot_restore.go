@@ -125,6 +125,7 @@ func (s *restorer) loadFormat1Job(table byte, record []byte) error {
 	return nil
 }
 
+// loadRecord decodes a record that is not job-related and stores it in its table.
 func (s *restorer) loadRecord(table byte, b []byte) error {
 	w := &s.m.work
 	switch table {
@@ -258,6 +259,7 @@ func (s *restorer) loadHeader(b []byte) error {
 	return nil
 }
 
+// loadEnd processes the end marker and verifies the restored state against the header.
 func (s *restorer) loadEnd(b []byte) error {
 	s.ended = true
 	switch {
@@ -371,6 +373,7 @@ func (s *restorer) buildDerived() {
 	s.m.indexNodeNames()
 }
 
+// addToHash adds an encoded record to the running state hash and returns the record's hash.
 func (s *restorer) addToHash(table byte, k uint64, b []byte) Hash {
 	sum := s.m.hasher.hashEncoded(table, k, b)
 	s.hash.add(sum)

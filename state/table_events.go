@@ -58,6 +58,7 @@ func nodeCondition(n *partition.Node) accounting.EventKind {
 	return accounting.NodeInService
 }
 
+// sameCondition reports whether two versions of a node belong to the same accounting interval.
 func sameCondition(a, b *partition.Node) bool {
 	kind := nodeCondition(a)
 	sameReason := a.Reason == b.Reason && a.ReasonBy == b.ReasonBy

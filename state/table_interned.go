@@ -90,6 +90,7 @@ func (t *tables) hashOwnerAndRequest(r *jobRow) {
 	}
 }
 
+// ownerRowFor returns the interned row that equals o, or a new row if there is none.
 func (t *tables) ownerRowFor(o *job.Owner) *ownerRow {
 	sum := t.hasher.hashRecord(tableOwners, 0, o)
 	if s := t.owners[sum]; s != nil {
@@ -98,6 +99,7 @@ func (t *tables) ownerRowFor(o *job.Owner) *ownerRow {
 	return &ownerRow{Owner: *o, hash: sum}
 }
 
+// requestRowFor returns the interned row that equals q, or a new row if there is none.
 func (t *tables) requestRowFor(q *job.Request) *requestRow {
 	sum := t.hasher.hashRecord(tableRequests, 0, q)
 	if s := t.requests[sum]; s != nil {

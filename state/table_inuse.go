@@ -76,6 +76,7 @@ type jobLoad struct {
 	timedOut    bool // the job is being terminated at its time limit
 }
 
+// newJobLoad returns the load of a job row. It is zero for a job that has ended.
 func newJobLoad(r *jobRow) jobLoad {
 	active := r.State.Active()
 	if r.State != job.Pending && !active {

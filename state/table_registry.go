@@ -82,6 +82,7 @@ func registryRecords(registry *accounting.Registry) []wire.Message {
 // would create it.
 type registryRecord struct{ wire.Message }
 
+// toChange returns the accounting.Change that creates the registry record r.
 func toChange(r wire.Message) accounting.Change {
 	var c accounting.Change
 	switch r := r.(type) {

@@ -88,6 +88,7 @@ func (r Result) summarize() Result {
 	return r
 }
 
+// newSkip returns a Skip for r whose text is "job ID " followed by the formatted message.
 func newSkip(r *jobRow, code Code, format string, args ...any) *Skip {
 	return &Skip{Job: r.ID, Code: code, Text: fmt.Sprintf("job %d ", r.ID) + fmt.Sprintf(format, args...)}
 }
