@@ -116,8 +116,8 @@ func TestJoining(t *testing.T) {
 		name  string
 		why   string
 	}{
-		{"a token that was used", once, "n1", "used 1 times"},
-		{"another secret", wrong, "n1", "not known"},
+		{"a token that was used", once, "n1", "use limit of 1"},
+		{"another secret", wrong, "n1", "secret does not match"},
 		{"another name", cs.token(leader.cfg.Name, many), "n3", "not for"},
 		{"no node of the cluster", cs.token(leader.cfg.Name, api.TokenRequest{Role: "compute", Names: "n9"}), "n9", "names no node"},
 		{"another subnet", cs.token(leader.cfg.Name, elsewhere), "n1", "not for hosts at 127.0.0.1"},

@@ -18,12 +18,12 @@ func (c *Age) apply(m *Machine) Result {
 	for _, id := range c.Jobs {
 		r := m.edit(id)
 		if r == nil || !r.WaitsForAge(m.work.now) {
-			res.Skipped = append(res.Skipped, Skip{Job: id, Code: WrongState, Text: "not waiting, not eligible, or gathering age already"})
+			res.Skipped = append(res.Skipped, Skip{Job: id, Code: WrongState, Text: "job is not pending, not eligible, or already accruing age priority"})
 			continue
 		}
 		m.startAccrual(r)
 		if r.Times.Accrue == 0 {
-			res.Skipped = append(res.Skipped, Skip{Job: id, Code: OverLimit, Text: "as many jobs gather age as may"})
+			res.Skipped = append(res.Skipped, Skip{Job: id, Code: OverLimit, Text: "limit on jobs accruing age priority reached"})
 			continue
 		}
 		m.put(r)

@@ -33,7 +33,7 @@ func (*Configure) Kind() Kind { return KindConfigure }
 // apply validates the new configuration and installs it atomically.
 func (c *Configure) apply(m *Machine) Result {
 	if serial := m.work.Configuration().Serial; c.Base != 0 && c.Base != serial {
-		return Result{Code: Conflict, Text: fmt.Sprintf("the configuration is number %d by now, and this was made from number %d", serial, c.Base)}
+		return Result{Code: Conflict, Text: fmt.Sprintf("the configuration is now version %d, but this change is based on version %d", serial, c.Base)}
 	}
 	if reason := validateCluster(&c.Cluster); reason != "" {
 		return Result{Code: Invalid, Text: reason}
@@ -64,7 +64,7 @@ func (c *Configure) apply(m *Machine) Result {
 // validateCluster returns why a configuration is invalid, or "" if it is valid.
 func validateCluster(c *partition.Cluster) string {
 	if len(wire.Encode(nil, c)) == 0 {
-		return "a cluster file that says nothing"
+		return "the configuration is empty"
 	}
 	if reason := validateNames(c); reason != "" {
 		return reason
@@ -121,7 +121,7 @@ func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string
 	}
 	for _, n := range names {
 		if !found[n] {
-			return nil, fmt.Sprintf("partition %s: node %s is not in the cluster file", p.Name, n)
+			return nil, fmt.Sprintf("partition %s: node %s is not defined in the configuration", p.Name, n)
 		}
 	}
 	return names, ""
@@ -281,7 +281,7 @@ func (m *Machine) dropDeletedNodes(v *partition.Reservation) {
 }
 
 // staleConfigReason is the reason given to a node with a stale configuration if it has no other.
-const staleConfigReason = "Configuration not taken"
+const staleConfigReason = "Configuration not applied"
 
 // SetNodeConfigStatus records which nodes have failed to apply the current configuration and which
 // have caught up. A node with a stale configuration gets no new jobs.
@@ -297,7 +297,7 @@ func (*SetNodeConfigStatus) Kind() Kind { return KindSetNodeConfigStatus }
 // apply sets or clears the NodeConfigStale flag on the listed nodes.
 func (c *SetNodeConfigStatus) apply(m *Machine) Result {
 	if current := m.work.Configuration().Serial; c.Serial != current {
-		return Result{Code: Stale, Text: fmt.Sprintf("the configuration is number %d, not %d", current, c.Serial)}
+		return Result{Code: Stale, Text: fmt.Sprintf("the current configuration is version %d, not %d", current, c.Serial)}
 	}
 	mark := func(list []job.NodeID, stale bool) {
 		for _, id := range list {

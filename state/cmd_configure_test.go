@@ -31,15 +31,15 @@ func TestConfigure_ConflictRequiresForce(t *testing.T) {
 		"fewer CPUs": {clusterWith(func(n *partition.Node) {
 			n.Declared.CPUs = 2
 			n.Declared.CoresPerSocket = 2
-		}), "other sockets, cores or threads"},
+		}), "sockets, cores or threads would change"},
 		"other sockets": {clusterWith(func(n *partition.Node) {
 			n.Declared.Sockets = 2
 			n.Declared.CoresPerSocket = 2
-		}), "other sockets, cores or threads"},
+		}), "sockets, cores or threads would change"},
 		"cores reserved for the system": {clusterWith(func(n *partition.Node) { n.Declared.CoreSpec = 4 }), "jobs hold 1 CPUs"},
-		"no such device":                {clusterWith(func(n *partition.Node) { n.Gres.Devices = n.Gres.Devices[:1] }), "jobs hold devices gpu"},
+		"no such device":                {clusterWith(func(n *partition.Node) { n.Gres.Devices = n.Gres.Devices[:1] }), "jobs hold GRES gpu"},
 		"other weight":                  {clusterWith(func(n *partition.Node) { n.Weight = 7 }), ""},
-		"node removed":                  {testCluster("n2", "n3", "n4"), "the node is removed"},
+		"node removed":                  {testCluster("n2", "n3", "n4"), "the node would be removed"},
 		"others removed":                {testCluster("n1"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -19,7 +19,7 @@ func (*SetCrontab) Kind() Kind { return KindSetCrontab }
 func (c *SetCrontab) apply(m *Machine) Result {
 	for i := range c.Jobs {
 		if n := &c.Jobs[i]; n.Owner.UID != c.Table.UID || n.Request.Cron.Spec == "" || n.Tasks != nil {
-			return Result{Code: Invalid, Text: "an entry of a crontab is one job of its user, with its times, and no array"}
+			return Result{Code: Invalid, Text: "a crontab job must belong to the crontab's user, have a schedule, and not be an array"}
 		}
 	}
 	var old []job.ID

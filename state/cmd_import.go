@@ -38,7 +38,7 @@ func (c *Import) apply(m *Machine) Result {
 		isNodeEvent := e.Kind != 0 && e.Kind < accounting.Reserved
 		isPastInterval := 0 < e.From && e.From < e.To && e.To <= m.work.now
 		if !isNodeEvent || !isPastInterval {
-			return Result{Code: Invalid, Text: fmt.Sprintf("event of %q: it is not about a node, or not over", e.Name)}
+			return Result{Code: Invalid, Text: fmt.Sprintf("event for %q is not a node event or has not ended", e.Name)}
 		}
 	}
 	for i := range c.Events {
@@ -70,15 +70,15 @@ func (c *Import) apply(m *Machine) Result {
 func (m *Machine) validateImport(j *job.Job) string {
 	switch {
 	case j.ID == 0 || j.ID > maxImportedID || j.Array.JobID > maxImportedID:
-		return fmt.Sprintf("its id is not from 1 to %d", maxImportedID)
+		return fmt.Sprintf("job id is not between 1 and %d", maxImportedID)
 	case j.Owner == nil || j.Request == nil:
-		return "its record is not whole"
+		return "record has no owner or request"
 	case !j.State.Ended() || j.Flags&^(job.Requeued|job.Resizing) != 0:
-		return "it has not ended"
+		return "job has not ended"
 	case j.Times.End == 0 || j.Times.End > m.work.now || j.Times.Start > j.Times.End:
-		return "its end is not between its start and now"
+		return "end time is not between the start time and now"
 	case j.Request.Batch.Script != job.Hash{} || j.Request.Batch.Environment != job.Hash{}:
-		return "scripts and environments are not taken over"
+		return "scripts and environments cannot be imported"
 	}
 	return ""
 }

@@ -58,7 +58,7 @@ func TestImportJobs_RejectsInvalidRecords(t *testing.T) {
 		"ended":    func(j *job.Job) { j.State = job.Running },
 		"now":      func(j *job.Job) { j.Times.End = h.now + 60_000 },
 		"id":       func(j *job.Job) { j.ID = maxImportedID + 1 },
-		"whole":    func(j *job.Job) { j.Owner = nil },
+		"no owner": func(j *job.Job) { j.Owner = nil },
 		"scripts ": func(j *job.Job) { j.Request.Batch.Script[0] = 1 },
 	} {
 		bad := h.foreignJob(12, 5, 5)

@@ -40,7 +40,7 @@ func (*AmendHistory) Kind() Kind { return KindAmendHistory }
 
 func (c *AmendHistory) apply(m *Machine) Result {
 	if n := len(c.Of); n == 0 || n > accounting.MaxCorrected {
-		return Result{Code: Invalid, Text: fmt.Sprintf("a correction is of 1 to %d records, not %d", accounting.MaxCorrected, n)}
+		return Result{Code: Invalid, Text: fmt.Sprintf("a correction must cover 1 to %d records, got %d", accounting.MaxCorrected, n)}
 	}
 	correction := c.Correction
 	correction.At = m.work.now
@@ -89,7 +89,7 @@ func (*Retain) Kind() Kind { return KindRetain }
 
 func (c *Retain) apply(m *Machine) Result {
 	if from := &c.From; max(from.Jobs, from.Steps, from.Events, from.Usage) > m.work.now {
-		return Result{Code: Invalid, Text: "records are kept from a time on that has not come"}
+		return Result{Code: Invalid, Text: "retention cutoff is in the future"}
 	}
 	m.work.counters.Kept.Raise(c.From)
 	return Result{}

@@ -22,7 +22,7 @@ func (c *MailDue) apply(m *Machine) Result {
 		r := m.edit(l.Job)
 		isRunning := r != nil && r.Attempt == l.Attempt && r.State.Active()
 		if !isRunning || r.Request.Mail.Types&l.Events&job.MailLimits == 0 {
-			res.Skipped = append(res.Skipped, Skip{Job: l.Job, Code: Stale, Text: "does not run, or has had these mails"})
+			res.Skipped = append(res.Skipped, Skip{Job: l.Job, Code: Stale, Text: "job is not running, or these mails were already sent"})
 			continue
 		}
 		for bit := job.MailTimeLimit; bit <= job.MailTimeLimit50; bit <<= 1 {

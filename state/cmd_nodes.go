@@ -45,7 +45,7 @@ func (*NodeRegister) Kind() Kind { return KindNodeRegister }
 func (c *NodeRegister) apply(m *Machine) Result {
 	old := m.work.NodeNamed(c.Name)
 	if old == nil {
-		return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not in the cluster file", c.Name)}
+		return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not defined in the configuration", c.Name)}
 	}
 	n := *old
 	booted := n.BootID != "" && n.BootID != c.BootID
@@ -308,7 +308,7 @@ func (m *Machine) updateNode(n *partition.Node, c *NodeAdmin) string {
 			return reason
 		}
 	default:
-		return fmt.Sprintf("a node cannot be set to %s; known are DOWN, DRAIN, UNDRAIN, FAIL, RESUME, IDLE, FUTURE and CANCEL_REBOOT", c.State)
+		return fmt.Sprintf("invalid node state %s; use DOWN, DRAIN, UNDRAIN, FAIL, RESUME, IDLE, FUTURE or CANCEL_REBOOT", c.State)
 	}
 	if c.Weight != nil {
 		n.Weight = *c.Weight

@@ -22,7 +22,7 @@ func (*Partition) Kind() Kind { return KindPartition }
 func (c *Partition) apply(m *Machine) Result {
 	p := c.Value
 	if p.Name == "" {
-		return Result{Code: Invalid, Text: "a partition needs a name"}
+		return Result{Code: Invalid, Text: "partition name is required"}
 	}
 	if len(p.Nodes) == 0 && p.NodeList != "" {
 		names, reason := expandNodes(m.work.cluster, &p)
@@ -35,9 +35,9 @@ func (c *Partition) apply(m *Machine) Result {
 	at := slices.IndexFunc(list, func(o *partitionRow) bool { return o.Name == p.Name })
 	switch {
 	case c.Create && at >= 0:
-		return Result{Code: Exists, Text: fmt.Sprintf("partition %s exists", p.Name)}
+		return Result{Code: Exists, Text: fmt.Sprintf("partition %s already exists", p.Name)}
 	case c.Delete && at < 0:
-		return Result{Code: NoSuchPartition, Text: fmt.Sprintf("there is no partition %s", p.Name)}
+		return Result{Code: NoSuchPartition, Text: fmt.Sprintf("partition %s does not exist", p.Name)}
 	case c.Delete && m.isPartitionInUse(p.Name):
 		return Result{Code: InUse, Text: "Partition is in use"}
 	}

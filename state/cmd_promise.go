@@ -39,7 +39,7 @@ func (c *Promise) apply(m *Machine) Result {
 	for _, d := range c.Delayed {
 		r := m.edit(d.Job)
 		if r == nil || r.State != job.Pending {
-			res.Skipped = append(res.Skipped, Skip{Job: d.Job, Code: WrongState, Text: "the job does not wait"})
+			res.Skipped = append(res.Skipped, Skip{Job: d.Job, Code: WrongState, Text: "job is not pending"})
 			continue
 		}
 		kept := r.Delays[max(0, len(r.Delays)+1-maxDelays):]
@@ -50,9 +50,9 @@ func (c *Promise) apply(m *Machine) Result {
 		p := &c.Set[i]
 		switch r := m.work.jobs.Get(uint64(p.Job)); {
 		case r == nil || r.State != job.Pending:
-			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "the job does not wait"})
+			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "job is not pending"})
 		case !m.setPromise(p):
-			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: Invalid, Text: fmt.Sprintf("%d jobs have a promised start already", MaxPromises)})
+			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: Invalid, Text: fmt.Sprintf("limit of %d promised starts reached", MaxPromises)})
 		}
 	}
 	return res

@@ -55,7 +55,7 @@ func (m *Machine) checkPurge(r *jobRow) string {
 	case r.Array.JobID != 0 && use.Waiting+use.Active > 0:
 		return "other tasks of the array have not ended"
 	case r.lastOutbox >= first:
-		return "its record is not in the ledger of all voters yet"
+		return "the job's record is not yet in every voter's ledger"
 	}
 	return ""
 }

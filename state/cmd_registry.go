@@ -17,7 +17,7 @@ func (*Accounting) Kind() Kind { return KindAccounting }
 func (c *Accounting) apply(m *Machine) Result {
 	old := m.work.registry
 	if c.Seen != old.Serial {
-		return Result{Code: Conflict, Text: "somebody else has changed the accounts meanwhile"}
+		return Result{Code: Conflict, Text: "accounts were modified concurrently; retry"}
 	}
 	next, err := old.With(c.Changes)
 	if err != nil {

@@ -62,11 +62,11 @@ func (c *Report) apply(m *Machine) Result {
 	case r.Attempt != c.Attempt || r.Alloc == nil:
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is at attempt %d, not %d", c.Job, r.Attempt, c.Attempt)}
 	case c.BootID != "" && c.BootID != n.BootID:
-		return Result{Code: Stale, Text: fmt.Sprintf("node %s has booted since", c.Node)}
+		return Result{Code: Stale, Text: fmt.Sprintf("report is from an earlier boot of node %s", c.Node)}
 	}
 	at := r.Alloc.OnNode(n.ID)
 	if at < 0 || r.Alloc.Nodes[at].Released {
-		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds nothing on node %s", c.Job, c.Node)}
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds no resources on node %s", c.Job, c.Node)}
 	}
 	if c.Drain != "" {
 		m.drainAfterFailure(n, c.Drain)

@@ -46,14 +46,14 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 	case !r.Request.Requeue:
 		return newSkip(r, NotRequeueable, "may not be requeued")
 	case r.State == job.Pending && flags == job.Requeued:
-		return newSkip(r, WrongState, "is waiting already")
+		return newSkip(r, WrongState, "is already pending")
 	case r.State == job.Pending:
 		m.holdRequeued(r, c)
 	case r.Array.Waiting != nil:
-		return newSkip(r, WrongState, "is a part of an array that never ran")
+		return newSkip(r, WrongState, "consists of array tasks that never ran")
 	case r.State.Active():
 		if r.Cancel != nil && r.Cancel.Flags&requeueFlags == 0 {
-			return newSkip(r, WrongState, "is being ended")
+			return newSkip(r, WrongState, "is being terminated")
 		}
 		r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, To: job.Cancelled, Flags: flags}
 		deferBegin(r, c.Begin)

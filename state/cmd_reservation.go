@@ -27,11 +27,11 @@ func (c *Reservation) apply(m *Machine) Result {
 	at, found := slices.BinarySearchFunc(list, c.Value.Name, func(v *reservationRow, n string) int { return strings.Compare(v.Name, n) })
 	switch {
 	case c.Value.Name == "":
-		return Result{Code: Invalid, Text: "a reservation needs a name"}
+		return Result{Code: Invalid, Text: "reservation name is required"}
 	case c.Create && found:
-		return Result{Code: Exists, Text: fmt.Sprintf("reservation %s exists", c.Value.Name)}
+		return Result{Code: Exists, Text: fmt.Sprintf("reservation %s already exists", c.Value.Name)}
 	case !c.Create && !found:
-		return Result{Code: NoSuchReservation, Text: fmt.Sprintf("there is no reservation %s", c.Value.Name)}
+		return Result{Code: NoSuchReservation, Text: fmt.Sprintf("reservation %s does not exist", c.Value.Name)}
 	}
 	since := m.work.now
 	if found {

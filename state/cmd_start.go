@@ -125,11 +125,11 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 // either a single ordinary job or all pending components of one heterogeneous job.
 func (m *Machine) checkComponents(rows []*jobRow) string {
 	if len(rows) == 0 {
-		return "the start names no job"
+		return "no job to start"
 	}
 	leader := rows[0].Het.Leader
 	if leader == 0 && len(rows) > 1 {
-		return fmt.Sprintf("job %d is no component of a heterogeneous job and starts alone", rows[0].ID)
+		return fmt.Sprintf("job %d is not a heterogeneous job component and must be started on its own", rows[0].ID)
 	}
 	if leader == 0 {
 		return ""
@@ -137,10 +137,10 @@ func (m *Machine) checkComponents(rows []*jobRow) string {
 	named := map[job.ID]bool{}
 	for _, r := range rows {
 		if r.Het.Leader != leader {
-			return fmt.Sprintf("jobs %d and %d are not of one heterogeneous job", rows[0].ID, r.ID)
+			return fmt.Sprintf("jobs %d and %d do not belong to the same heterogeneous job", rows[0].ID, r.ID)
 		}
 		if named[r.ID] {
-			return fmt.Sprintf("the start names job %d twice", r.ID)
+			return fmt.Sprintf("job %d is listed twice", r.ID)
 		}
 		named[r.ID] = true
 	}
@@ -195,20 +195,20 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 	case r.Held.Is() || r.Times.Eligible == 0 || r.Times.Eligible > m.work.now:
 		return "it is held, or waits for its begin time or for other jobs"
 	case r.Array.Waiting != nil && !r.Array.Waiting.Has(int(c.Task)):
-		return fmt.Sprintf("task %d is not waiting in this record", c.Task)
+		return fmt.Sprintf("task %d is not pending in this record", c.Task)
 	case r.Array.Waiting == nil && c.Task != r.Array.Task:
-		return fmt.Sprintf("it is task %d, not %d", r.Array.Task, c.Task)
+		return fmt.Sprintf("record is array task %d, not %d", r.Array.Task, c.Task)
 	case r.Array.Limit > 0 && m.work.ArrayUse(r.Array.JobID).Active >= r.Array.Limit:
-		return "the array's throttle is reached"
+		return "array task throttle reached"
 	case len(c.Alloc.Nodes) == 0:
-		return "the start names no node"
+		return "allocation has no nodes"
 	}
 	p := m.work.partition(c.Alloc.Partition)
 	if p == nil {
-		return fmt.Sprintf("there is no partition %q", c.Alloc.Partition)
+		return fmt.Sprintf("partition %q does not exist", c.Alloc.Partition)
 	}
 	if p.State == partition.PartitionDown || p.State == partition.PartitionInactive {
-		return fmt.Sprintf("partition %s starts nothing now", p.Name)
+		return fmt.Sprintf("partition %s is down or inactive", p.Name)
 	}
 	if reason := m.checkReservations(r.Request, c); reason != "" {
 		return reason
@@ -225,7 +225,7 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 		s := &c.Alloc.Nodes[i]
 		if len(c.Alloc.Nodes) > 1 {
 			if seen.Has(int(s.Node)) {
-				return "the start names node " + s.Name + " twice"
+				return "allocation lists node " + s.Name + " twice"
 			}
 			seen.Add(int(s.Node))
 		}
@@ -237,7 +237,7 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 			return "node " + s.Name + ": " + reason
 		}
 		if r.Request.Reboot && m.work.NodeUse(s.Node) != nil {
-			return "node " + s.Name + " is to boot, and other jobs are on it"
+			return "node " + s.Name + " must be rebooted but has other jobs"
 		}
 	}
 	return ""
@@ -252,7 +252,7 @@ func (m *Machine) checkReservations(q *job.Request, c *Start) string {
 		isActive := v.Active(m.work.now)
 		isOwn := v.Name == c.Alloc.Reservation
 		if isOwn && !isActive && v.Binds() {
-			return fmt.Sprintf("reservation %s does not hold now", v.Name)
+			return fmt.Sprintf("reservation %s is not active", v.Name)
 		}
 		if !isOwn && !(isActive && v.excludesJob(q, requested)) {
 			continue
@@ -264,12 +264,12 @@ func (m *Machine) checkReservations(q *job.Request, c *Start) string {
 			// Reservations of individual cores are enforced by the scheduler.
 			entersOther := !isOwn && inside && len(v.Cores) == 0
 			if leavesOwn || entersOther {
-				return fmt.Sprintf("node %s and reservation %s do not go together", s.Name, v.Name)
+				return fmt.Sprintf("use of node %s conflicts with reservation %s", s.Name, v.Name)
 			}
 		}
 	}
 	if c.Alloc.Reservation != "" && requested == nil {
-		return fmt.Sprintf("there is no reservation %q", c.Alloc.Reservation)
+		return fmt.Sprintf("reservation %q does not exist", c.Alloc.Reservation)
 	}
 	return ""
 }
@@ -284,7 +284,7 @@ func (m *Machine) checkLicenses(list []job.License) string {
 			}
 		}
 		if uint64(m.work.LicenseUse(l.Name))+uint64(l.Count) > uint64(total) {
-			return fmt.Sprintf("%d licences %s are wanted, %d of %d are in use", l.Count, l.Name, m.work.LicenseUse(l.Name), total)
+			return fmt.Sprintf("requested %d of license %s, but %d of %d are in use", l.Count, l.Name, m.work.LicenseUse(l.Name), total)
 		}
 	}
 	return ""
@@ -319,9 +319,9 @@ func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExcl
 	}
 	switch {
 	case s.CPUs > 0 && s.Cores.Empty():
-		return "no cores are named"
+		return "allocation specifies no cores"
 	case m.work.cluster.Policy.TrackMemory && u.MemoryMB+s.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
-		return fmt.Sprintf("%d MB are wanted, %d of %d are held", s.MemoryMB, u.MemoryMB, size.MemoryMB)
+		return fmt.Sprintf("requested %d MB, but %d of %d are allocated", s.MemoryMB, u.MemoryMB, size.MemoryMB)
 	}
 	for i := range s.Devices {
 		if !isGresAvailable(n, u, &s.Devices[i]) {

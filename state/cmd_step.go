@@ -37,11 +37,11 @@ func (c *StepCreate) apply(m *Machine) Result {
 	case r == nil:
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
 	case r.State != job.Running || r.Attempt != c.Attempt || r.isClosedToSteps(c.EvenInGrace):
-		return Result{Code: WrongState, Text: fmt.Sprintf("job %d takes no step: it is %s", c.Job, r.State)}
+		return Result{Code: WrongState, Text: fmt.Sprintf("job %d cannot start a step; its state is %s", c.Job, r.State)}
 	case r.endedSteps.len()+len(r.Steps) >= MaxSteps:
 		return Result{Code: Invalid, Text: "Step limit reached for this job"}
 	case len(c.Step.Parts) == 0 || len(c.Step.Parts) != len(c.Step.Nodes):
-		return Result{Code: Invalid, Text: "the step names no nodes, or not what it holds on each"}
+		return Result{Code: Invalid, Text: "step must list its nodes and its resources on each node"}
 	}
 	if res := r.checkNewStep(c); res.Code != OK {
 		return res
@@ -50,14 +50,14 @@ func (c *StepCreate) apply(m *Machine) Result {
 	for i, n := range c.Step.Nodes {
 		capacity := capacities[n]
 		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving {
-			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not the job's", n)}
+			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not allocated to the job", n)}
 		}
 		if reason := checkStepPart(capacity, &c.Step.Parts[i], c.Step.Overlap); reason != "" {
 			return Result{Code: StepWaits, Text: "node " + capacity.Share.Name + ": " + reason}
 		}
 	}
 	if c.Step.Ports.Count > 0 && slices.ContainsFunc(m.work.PortsOn(c.Step.Nodes), c.Step.Ports.Overlaps) {
-		return Result{Code: StepWaits, Text: "ports " + c.Step.Ports.String() + " are held by another step"}
+		return Result{Code: StepWaits, Text: "ports " + c.Step.Ports.String() + " are reserved by another step"}
 	}
 	s := c.Step
 	if !c.Numbered {
@@ -82,13 +82,13 @@ func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
 func (r *jobRow) checkNewStep(c *StepCreate) Result {
 	switch {
 	case c.Numbered && r.hasStep(c.Step.ID):
-		return Result{Code: Invalid, Text: fmt.Sprintf("job %d has a step %d already", c.Job, c.Step.ID)}
+		return Result{Code: Invalid, Text: fmt.Sprintf("job %d already has a step %d", c.Job, c.Step.ID)}
 	case r.Alloc.Booting:
-		return Result{Code: StepWaits, Text: fmt.Sprintf("the nodes of job %d boot", c.Job)}
+		return Result{Code: StepWaits, Text: fmt.Sprintf("the nodes of job %d are still rebooting", c.Job)}
 	case len(r.Steps) >= maxRunningSteps:
 		return Result{Code: StepWaits, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Steps))}
 	case c.Numbered && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):
-		return Result{Code: Invalid, Text: fmt.Sprintf("step %d.%d is no component of a heterogeneous step", c.Job, c.Step.ID)}
+		return Result{Code: Invalid, Text: fmt.Sprintf("step %d.%d is not a component of a heterogeneous step", c.Job, c.Step.ID)}
 	}
 	return Result{}
 }
@@ -124,11 +124,11 @@ func checkStepPart(capacity *job.StepRoom, p *job.StepPart, overlap bool) string
 	others.Subtract(cores)
 	switch {
 	case p.CPUs > cpus:
-		return fmt.Sprintf("%d CPUs are wanted, %d of %d are free", p.CPUs, cpus, share.CPUs)
+		return fmt.Sprintf("requested %d CPUs, but %d of %d are free", p.CPUs, cpus, share.CPUs)
 	case share.MemoryMB > 0 && p.MemoryMB > memory:
-		return fmt.Sprintf("%d MB are wanted, %d of %d are free", p.MemoryMB, memory, share.MemoryMB)
+		return fmt.Sprintf("requested %d MB, but %d of %d are free", p.MemoryMB, memory, share.MemoryMB)
 	case !others.Empty():
-		return "cores are held by other steps"
+		return "cores are in use by other steps"
 	}
 	for _, d := range p.Devices {
 		if d.Index == nil || overlap {
@@ -139,7 +139,7 @@ func checkStepPart(capacity *job.StepRoom, p *job.StepPart, overlap bool) string
 			rest.Subtract(free)
 		}
 		if !rest.Empty() {
-			return "devices " + d.Name + " are held by other steps"
+			return "GRES " + d.Name + " is in use by other steps"
 		}
 	}
 	return ""
@@ -263,7 +263,7 @@ func (c *StepLimit) apply(m *Machine) Result {
 	case at < 0 || !r.State.Active():
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
 	case r.Steps[at].Limit != c.Was:
-		return Result{Code: Conflict, Text: fmt.Sprintf("step %d.%d has got another time limit meanwhile", c.Job, c.Step)}
+		return Result{Code: Conflict, Text: fmt.Sprintf("time limit of step %d.%d was changed concurrently", c.Job, c.Step)}
 	}
 	r.Steps = slices.Clone(r.Steps)
 	r.Steps[at].Limit = c.Limit
@@ -290,7 +290,7 @@ func (c *Complete) apply(m *Machine) Result {
 	case r.Attempt != c.Attempt || r.State.Ended():
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d has already ended", c.Job)}
 	case !r.Request.Interactive:
-		return Result{Code: WrongState, Text: fmt.Sprintf("job %d has a batch script, which ends it", c.Job)}
+		return Result{Code: WrongState, Text: fmt.Sprintf("job %d is a batch job and ends when its script exits", c.Job)}
 	case r.State == job.Pending:
 		m.endPending(r, job.Cancelled, job.ReasonNone, true)
 		return Result{Jobs: []job.ID{c.Job}}

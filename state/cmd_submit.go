@@ -39,7 +39,7 @@ func (*Submit) Kind() Kind { return KindSubmit }
 // only what would corrupt the state or exceed a submit limit.
 func (c *Submit) apply(m *Machine) Result {
 	if len(c.Jobs) == 0 {
-		return Result{Code: Invalid, Text: "a submit without a job"}
+		return Result{Code: Invalid, Text: "submission contains no jobs"}
 	}
 	for i := range c.Jobs {
 		if t := c.Jobs[i].Tasks; t != nil && (t.Empty() || len(c.Jobs) > 1) {

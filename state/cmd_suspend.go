@@ -36,14 +36,14 @@ func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
 	resumesPreempted := preempt && resume && r.State == job.Suspended
 	switch {
 	case preempt && r.Cancel != nil:
-		return newSkip(r, AlreadyDone, "is being ended")
+		return newSkip(r, AlreadyDone, "is being terminated")
 	case resumesPreempted && (!r.isPreemptSuspended() || r.Alloc.Halted):
-		return newSkip(r, WrongState, "is suspended by somebody")
+		return newSkip(r, WrongState, "was suspended explicitly")
 	case resume && r.State == job.Suspended:
 		if r.isPreemptSuspended() {
 			if reason := m.checkResume(r); reason != "" {
 				m.setAdminSuspended(r, false)
-				return newSkip(r, NoLongerFits, "is suspended for another job, which has its cores: %s", reason)
+				return newSkip(r, NoLongerFits, "was preempted by a job that still uses its cores: %s", reason)
 			}
 			r.setPreemptSuspended(false)
 		}

@@ -41,10 +41,10 @@ func (c *End) apply(m *Machine) Result {
 // terminateJob applies c to one job, or returns why the job was skipped.
 func (m *Machine) terminateJob(r *jobRow, c *End) *Skip {
 	if !c.To.Ended() || c.To == job.Completed {
-		return newSkip(r, Invalid, "cannot be made to end as %s", c.To)
+		return newSkip(r, Invalid, "cannot be terminated with state %s", c.To)
 	}
 	if c.Attempt != nil && *c.Attempt != r.Attempt {
-		return newSkip(r, Stale, "is at another attempt")
+		return newSkip(r, Stale, "is at a different attempt")
 	}
 	if c.To == job.Cancelled && c.Flags&requeueFlags == 0 && r.Request.Cron.Spec != "" {
 		m.disableCronEntry(r)
@@ -57,7 +57,7 @@ func (m *Machine) terminateJob(r *jobRow, c *End) *Skip {
 	case r.State == job.Pending && c.Flags&requeueFlags != 0:
 		return newSkip(r, WrongState, "is not running")
 	case r.State == job.Pending && !r.State.CanBecome(c.To):
-		return newSkip(r, WrongState, "is waiting and cannot end as %s", c.To)
+		return newSkip(r, WrongState, "is pending and cannot end as %s", c.To)
 	case r.State == job.Pending:
 		if c.Detail != "" {
 			r.Detail = c.Detail

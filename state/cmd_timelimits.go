@@ -23,7 +23,7 @@ func (c *SetTimeLimits) apply(m *Machine) Result {
 	for _, n := range c.List {
 		r := m.edit(n.Job)
 		if r == nil || r.State != job.Pending || hasExplicitLimit(r.Request) {
-			res.Skipped = append(res.Skipped, Skip{Job: n.Job, Code: WrongState, Text: "not waiting, or with a limit of its own"})
+			res.Skipped = append(res.Skipped, Skip{Job: n.Job, Code: WrongState, Text: "job is not pending or has an explicit time limit"})
 			continue
 		}
 		q := *r.Request

@@ -40,9 +40,9 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		at, found := next.findToken(c.Make.ID)
 		switch {
 		case found:
-			return Result{Code: Exists, Text: "there is a token of this id already"}
+			return Result{Code: Exists, Text: "a token with this ID already exists"}
 		case len(next.Tokens) >= maxTokens:
-			return Result{Code: Invalid, Text: fmt.Sprintf("there are %d tokens already: drop some", maxTokens)}
+			return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d tokens reached; delete unused tokens", maxTokens)}
 		}
 		token := *c.Make
 		token.Made = m.work.now
@@ -62,7 +62,7 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		case found:
 			next.Revocations[at].Through = max(next.Revocations[at].Through, c.Revoke.Through)
 		case len(next.Revocations) >= maxRevocations:
-			return Result{Code: Invalid, Text: fmt.Sprintf("there are %d revocations already", maxRevocations)}
+			return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d revocations reached", maxRevocations)}
 		default:
 			next.Revocations = slices.Insert(next.Revocations, at, *c.Revoke)
 		}

@@ -46,11 +46,11 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	case r.Terminal():
 		return newSkip(r, AlreadyDone, "has already ended")
 	case c.Notice != nil && !r.State.Active():
-		return newSkip(r, WrongState, "does not run")
+		return newSkip(r, WrongState, "is not running")
 	case !pending && (c.Deps != nil || c.AgeAnew):
 		return newSkip(r, WrongState, "is no longer pending execution")
 	case c.Priority != nil && *c.Priority == 0:
-		return newSkip(r, Invalid, "cannot have priority 0 but by a hold")
+		return newSkip(r, Invalid, "cannot be given priority 0; hold it instead")
 	}
 	if c.Relicense {
 		if skip := m.checkLicenseUpdate(r, c.Licenses); skip != nil {

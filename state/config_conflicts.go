@@ -62,7 +62,7 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 		return ""
 	}
 	if def == nil {
-		return "the node is removed"
+		return "the node would be removed"
 	}
 	before := s.nodeDefinition(n.Name)
 	after := reconfigureNode(n, before, def)
@@ -71,7 +71,7 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 	switch {
 	// Jobs hold cores by index, and the indices mean something else in another topology.
 	case oldSize.Sockets != size.Sockets || oldSize.CoresPerSocket != size.CoresPerSocket || oldSize.ThreadsPerCore != size.ThreadsPerCore:
-		return "the node has other sockets, cores or threads"
+		return "the node's sockets, cores or threads would change"
 	case u.BusyCPUs(&size) > size.CPUs || u.Cores.Max() >= size.Cores()-int(size.CoreSpec) && size.CoreSpec > oldSize.CoreSpec:
 		return fmt.Sprintf("jobs hold %d CPUs, the node would have %d", u.BusyCPUs(&size), size.CPUs)
 	case c.Policy.TrackMemory && u.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
@@ -81,7 +81,7 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 	for i := range u.Devices {
 		d := &u.Devices[i]
 		if !isGresAvailable(&after, none, &job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
-			return "jobs hold devices " + d.Name + " that the node would not have"
+			return "jobs hold GRES " + d.Name + " that the node would not have"
 		}
 	}
 	return ""
@@ -109,12 +109,12 @@ func describeConflicts(jobs []Loss, reservations []string) string {
 		}
 		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Why)
 		if l.Fenced {
-			text += ", and its partition is fenced: cancel it, and wait for its end"
+			text += ", and its partition is fenced: cancel the job and wait for it to end"
 		}
 		parts = append(parts, text)
 	}
 	for _, name := range reservations {
-		parts = append(parts, fmt.Sprintf("reservation %s has a node that is removed", name))
+		parts = append(parts, fmt.Sprintf("reservation %s includes a node that would be removed", name))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -12,10 +12,10 @@ import (
 // charged until now. If split is set, the job's previous size gets its own accounting record.
 func (m *Machine) shrinkJob(r *jobRow, keep []job.NodeID, split bool) *Skip {
 	if r.State != job.Running || r.Cancel != nil {
-		return newSkip(r, WrongState, "does not run, or is being ended")
+		return newSkip(r, WrongState, "is not running or is being terminated")
 	}
 	if !m.removeNodes(r, split, func(id job.NodeID) bool { return !slices.Contains(keep, id) }) {
-		return newSkip(r, Invalid, "needs the node of its script")
+		return newSkip(r, Invalid, "cannot give up its batch node")
 	}
 	return nil
 }
@@ -90,13 +90,13 @@ func (m *Machine) recordResize(r *jobRow) {
 // checkLicenseUpdate returns why a job's licenses cannot be replaced by list, or nil if they can.
 func (m *Machine) checkLicenseUpdate(r *jobRow, list []job.License) *Skip {
 	if r.State != job.Running || r.Cancel != nil {
-		return newSkip(r, WrongState, "does not run, or is being ended")
+		return newSkip(r, WrongState, "is not running or is being terminated")
 	}
 	var more []job.License
 	for i, l := range list {
 		named := func(x job.License) bool { return x.Name == l.Name }
 		if l.Count == 0 || slices.ContainsFunc(list[:i], named) {
-			return newSkip(r, Invalid, "names licence %s twice, or without a count", l.Name)
+			return newSkip(r, Invalid, "lists license %s twice or without a count", l.Name)
 		}
 		if at := slices.IndexFunc(r.Alloc.Licenses, named); at >= 0 {
 			l.Count -= min(l.Count, r.Alloc.Licenses[at].Count)
@@ -106,7 +106,7 @@ func (m *Machine) checkLicenseUpdate(r *jobRow, list []job.License) *Skip {
 		}
 	}
 	if reason := m.checkLicenses(more); reason != "" {
-		return newSkip(r, NoLongerFits, "cannot have them: %s", reason)
+		return newSkip(r, NoLongerFits, "cannot get the licenses: %s", reason)
 	}
 	return nil
 }

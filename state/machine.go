@@ -117,7 +117,7 @@ func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 		return res
 	}
 	if e.FirstTry != 0 && e.FirstTry < m.work.now-dedupWindow {
-		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may have been done; look, then send it anew"}
+		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may already have been applied; check its effect before resending it"}
 	}
 	res := m.execute(e, c)
 	// The client retries these outcomes under the same request ID, so they must not be stored.

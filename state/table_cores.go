@@ -52,13 +52,13 @@ func (u *NodeUse) removeCores(s *job.Share, part string) {
 func (u *NodeUse) checkCores(s *job.Share, part string, maxSharers int, size *partition.Shape) string {
 	switch {
 	case u.Whole > 0 || s.Whole && u.Jobs > u.Parked:
-		return "a job has it for itself"
+		return "exclusive use conflicts with another job"
 	case s.Shared && maxSharers < 2:
-		return "partition " + part + " does not let others on its cores"
+		return "partition " + part + " does not allow oversubscription"
 	case !s.Shared && u.BusyCPUs(size)+s.CPUs > size.CPUs:
-		return fmt.Sprintf("%d CPUs are wanted, %d of %d are held", s.CPUs, u.BusyCPUs(size), size.CPUs)
+		return fmt.Sprintf("requested %d CPUs, but %d of %d are allocated", s.CPUs, u.BusyCPUs(size), size.CPUs)
 	case !u.canOverlap(s, part, maxSharers) || s.Cores.Max() >= size.Cores()-int(size.CoreSpec):
-		return "cores are held or do not exist"
+		return "cores are already allocated or do not exist"
 	}
 	return ""
 }

@@ -82,13 +82,13 @@ func (t *Trust) findRevocation(role, name string) (at int, found bool) {
 func (t *JoinToken) Refuses(hash []byte, now job.Time) string {
 	switch {
 	case t == nil:
-		return "the token is not known: it was dropped, or has run out"
+		return "unknown token: it was deleted or has expired"
 	case !bytes.Equal(t.Hash, hash):
-		return "the token is not known: its secret is another"
+		return "unknown token: the secret does not match"
 	case now >= t.Expires:
-		return "the token has run out"
+		return "the token has expired"
 	case t.Uses > 0 && t.Used >= t.Uses:
-		return fmt.Sprintf("the token has been used %d times, as often as it may be", t.Used)
+		return fmt.Sprintf("the token has reached its use limit of %d", t.Used)
 	}
 	return ""
 }

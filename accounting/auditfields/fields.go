@@ -69,7 +69,7 @@ func formatTRES(l accounting.Amounts) string {
 }
 
 func formatMemory(m job.Memory) string {
-	per := [...]string{"", " MB a node", " MB a CPU", " MB a GPU"}[min(m.Per, job.MemoryPerGPU)]
+	per := [...]string{"", " MB per node", " MB per CPU", " MB per GPU"}[min(m.Per, job.MemoryPerGPU)]
 	if per == "" {
 		return ""
 	}

@@ -47,7 +47,7 @@ func TestConfigureALiveCluster(t *testing.T) {
 	if code == 0 {
 		t.Errorf("a node with a running job was removed:\n%s", out)
 	}
-	s.says("the refusal", out, "+ node n5", "- node n4", "on n4: the node is removed", "--force")
+	s.says("the refusal", out, "+ node n5", "- node n4", "on n4: the node would be removed", "--force")
 	if o := s.Run(t.Context(), s.dir, "", "squeue", "-h", "-t", "R"); !strings.Contains(o.Stdout, "n4") {
 		t.Fatalf("after the refusal: %q", o.Stdout)
 	}

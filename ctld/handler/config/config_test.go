@@ -56,7 +56,7 @@ func TestConfigurePreviews(t *testing.T) {
 		"the same":     {req: edited(), same: true},
 		"a comment":    {req: edited("[[node]]", "# hm\n[[node]]")},
 		"a node added": {req: edited("n[1-3]", "n[1-4]"), changes: lines("+ node n4:"), effects: lines("node n4: gets jobs once")},
-		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), ends: lines("job 1 on n3: the node is removed")},
+		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), ends: lines("job 1 on n3: the node would be removed")},
 		"a port":       {req: edited(`"4000M"`, "\"4000M\"\nport = 7"), changes: lines("~ node n[1-3]: port: 6818 -> 7"), effects: lines("node n[1-3]: its daemon does not take port from the cluster file: restart it with --steps")},
 		"a bind":       {req: edited(`"4000M"`, "\"4000M\"\nbind = \"::1\""), changes: lines("~ node n[1-3]: bind:"), effects: lines("node n[1-3]: its daemon does not take bind")},
 		"a directory":  {req: edited(`"4000M"`, "\"4000M\"\ndata_dir = \"/d\""), changes: lines("~ node n[1-3]: data_dir:"), effects: lines("node n[1-3]: its daemon does not take data_dir")},
@@ -129,8 +129,8 @@ func TestConfigureRefuses(t *testing.T) {
 		"another controller":   {0, edited(`"c1"`, `"c2"`), api.ErrInvalid, []string{"controller c2", "controllers are not changed"}},
 		"nothing to undo":      {0, &api.ConfigureRequest{Before: true}, api.ErrState, []string{"no configuration before"}},
 		"an unknown one":       {0, &api.ConfigureRequest{Undo: 9}, api.ErrNotFound, []string{"configuration 9 is not remembered"}},
-		"a running job":        {0, edited("n[1-3]", "n[1-2]"), api.ErrState, []string{"job 1 on n3: the node is removed"}},
-		"another was in force": {0, old, api.ErrState, []string{"number 1 by now", "number 7"}},
+		"a running job":        {0, edited("n[1-3]", "n[1-2]"), api.ErrState, []string{"job 1 on n3: the node would be removed"}},
+		"another was in force": {0, old, api.ErrState, []string{"is now version 1", "based on version 7"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := handlertest.OfFile(t, fileInForce, Methods(), admit.Methods())
