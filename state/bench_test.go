@@ -17,8 +17,8 @@ import (
 	"muster/partition"
 )
 
-// The size that the design asks for: a million jobs of about 25 fields, of 1,000
-// users, 50 accounts and 10,000 names, with blobs of which one in ten is new.
+// benchJobs is the design target: a million jobs with about 25 fields each, from 1,000 users and
+// 50 accounts, with 10,000 names and a new blob for every tenth job.
 const benchJobs = 1_000_000
 
 const benchBatch = 64
@@ -30,7 +30,7 @@ func benchHash(kind string, n int) job.Hash {
 	return job.Hash(sum[:16])
 }
 
-// benchJob is job number i; the jobs of ten in a row have the same blobs.
+// benchJob returns the i-th benchmark job. Each run of ten jobs shares its blobs.
 func benchJob(i int) NewJob {
 	user := i / 10 % 1000
 	name := fmt.Sprintf("job-%d", i/10%10_000)
@@ -52,8 +52,8 @@ func benchJob(i int) NewJob {
 	}
 }
 
-// benchMachine is a machine with a million jobs, made once: nine in ten over, a
-// tenth waiting.
+// benchMachine returns a shared machine with a million jobs, of which 90% have ended and 10% are
+// pending.
 var benchMachine = sync.OnceValue(func() *Machine {
 	m := New()
 	c := testCluster()
@@ -61,9 +61,9 @@ var benchMachine = sync.OnceValue(func() *Machine {
 		c.Nodes = append(c.Nodes, partition.Node{Name: fmt.Sprintf("n%d", i+1),
 			Declared: partition.Shape{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}})
 	}
-	give(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
+	applyEnvelopes(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
 	for i := range 64 {
-		give(m, NewEnvelope(&NodeRegister{Name: fmt.Sprintf("n%d", i+1), BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
+		applyEnvelopes(m, NewEnvelope(&NodeRegister{Name: fmt.Sprintf("n%d", i+1), BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
 	}
 	for i := 0; i < benchJobs; i += 100 {
 		submit := make([]Envelope, 0, 100)
@@ -74,20 +74,20 @@ var benchMachine = sync.OnceValue(func() *Machine {
 				cancel.Targets = append(cancel.Targets, Target{Job: job.ID(i + k + 1)})
 			}
 		}
-		give(m, submit...)
-		give(m, NewEnvelope(cancel, Actor{}, RequestID{}))
+		applyEnvelopes(m, submit...)
+		applyEnvelopes(m, NewEnvelope(cancel, Actor{}, RequestID{}))
 		_, next := m.Snapshot().OutboxRange()
-		give(m, NewEnvelope(&OutboxDone{Through: next - 1}, Actor{}, RequestID{}))
+		applyEnvelopes(m, NewEnvelope(&OutboxDone{Through: next - 1}, Actor{}, RequestID{}))
 	}
 	return m
 })
 
-func give(m *Machine, list ...Envelope) []Result {
-	return giveCoded(m, (&Entry{Now: m.Snapshot().Now() + 10, Commands: list}).Encode(nil))
+func applyEnvelopes(m *Machine, list ...Envelope) []Result {
+	return applyEncoded(m, (&Entry{Now: m.Snapshot().Now() + 10, Commands: list}).Encode(nil))
 }
 
-// giveCoded does what a controller does with an entry of the log.
-func giveCoded(m *Machine, coded []byte) []Result {
+// applyEncoded decodes and applies a log entry, as a controller does.
+func applyEncoded(m *Machine, coded []byte) []Result {
 	e, err := DecodeEntry(coded)
 	if err != nil {
 		panic(err)
@@ -99,9 +99,10 @@ func giveCoded(m *Machine, coded []byte) []Result {
 	return res
 }
 
-// BenchmarkApply takes jobs through submit, start and end, 64 commands an entry, among a million
-// others. An operation is one transition, with the decoding of its entry. Collecting the garbage of so large a
-// heap is rare and dear: it takes -benchtime 1500000x to have a fair share of it in the result.
+// BenchmarkApply takes jobs through submit, start and end, with 64 commands per entry and a
+// million other jobs in the state. One operation is one transition, including decoding. Garbage
+// collections of so large a heap are rare and expensive; use -benchtime 1500000x to include a fair
+// share of them.
 func BenchmarkApply(b *testing.B) {
 	m := benchMachine()
 	var log [][]byte
@@ -110,10 +111,10 @@ func BenchmarkApply(b *testing.B) {
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
-	cpu(b, "transition", float64(b.N), func() {
+	reportCPU(b, "transition", float64(b.N), func() {
 		for i, coded := range log {
 			log[i] = nil
-			for _, res := range giveCoded(m, coded) {
+			for _, res := range applyEncoded(m, coded) {
 				if res.Code != OK || res.Repeated {
 					b.Fatalf("entry %d: %+v", i, res)
 				}
@@ -122,7 +123,8 @@ func BenchmarkApply(b *testing.B) {
 	})
 }
 
-// benchRound is the entries that take a batch of jobs from submit to the ledger, so many rounds after a root.
+// benchRound returns the entries that take one batch of jobs from submission to the ledger. round
+// is the number of batches that precede it since snapshot r.
 func benchRound(r *Snapshot, round int) (log [][]byte) {
 	var submits, starts, ends []Envelope
 	for i := range benchBatch {
@@ -143,9 +145,9 @@ func benchRound(r *Snapshot, round int) (log [][]byte) {
 	return log
 }
 
-// cpu runs f n times and reports the CPU time of each by this process, garbage
-// collection included: on a shared machine the wall clock says little.
-func cpu(b *testing.B, unit string, per float64, f func()) {
+// reportCPU runs f and reports the CPU time of the process, including garbage collection, divided
+// by per. Wall-clock time is unreliable on a shared machine.
+func reportCPU(b *testing.B, unit string, per float64, f func()) {
 	b.Helper()
 	var before, after syscall.Rusage
 	syscall.Getrusage(syscall.RUSAGE_SELF, &before)
@@ -155,8 +157,8 @@ func cpu(b *testing.B, unit string, per float64, f func()) {
 	b.ReportMetric(float64(used)/1000/per, "cpu-us/"+unit)
 }
 
-// BenchmarkSnapshotStall is what the machine loses when a snapshot is taken: the
-// root is kept, and the first changes after it copy pages again.
+// BenchmarkSnapshotStall measures how long the machine stalls to publish a snapshot that a reader
+// then keeps.
 func BenchmarkSnapshotStall(b *testing.B) {
 	m := benchMachine()
 	var kept *Snapshot
@@ -172,7 +174,7 @@ func BenchmarkSnapshotWrite(b *testing.B) {
 	r := benchMachine().Snapshot()
 	n := &countingWriter{}
 	b.ResetTimer()
-	cpu(b, "snapshot", float64(b.N), func() {
+	reportCPU(b, "snapshot", float64(b.N), func() {
 		for range b.N {
 			n.bytes = 0
 			if err := r.WriteSnapshot(n); err != nil {
@@ -190,8 +192,8 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// BenchmarkRestore restores a million jobs. Nothing is collected meanwhile, as in a controller
-// (store.Config.Restoring): the machine that the snapshot is from would be gone through, too.
+// BenchmarkRestore restores a million jobs. Garbage collection is disabled, as it is in a
+// restoring controller; it would otherwise also scan the source machine.
 func BenchmarkRestore(b *testing.B) {
 	var buf bytes.Buffer
 	if err := benchMachine().Snapshot().WriteSnapshot(&buf); err != nil {
@@ -200,16 +202,16 @@ func BenchmarkRestore(b *testing.B) {
 	runtime.GC()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	b.ResetTimer()
-	cpu(b, "restore", float64(b.N), func() {
+	reportCPU(b, "restore", float64(b.N), func() {
 		for range b.N {
-			if err := New().RestoreTogether(bytes.NewReader(buf.Bytes()), together); err != nil {
+			if err := New().RestoreTogether(bytes.NewReader(buf.Bytes()), runConcurrently); err != nil {
 				b.Fatal(err)
 			}
 		}
 	})
 }
 
-// BenchmarkDiff is the difference of two roots that are 64 changes apart.
+// BenchmarkDiff compares two snapshots that differ in 64 jobs.
 func BenchmarkDiff(b *testing.B) {
 	m := benchMachine()
 	old := m.Snapshot()
@@ -217,7 +219,7 @@ func BenchmarkDiff(b *testing.B) {
 	for i := range benchBatch {
 		list = append(list, NewEnvelope(&Reprioritize{List: []Priority{{Job: job.ID(1 + i*10_000), Priority: uint32(5 + i)}}}, Actor{}, RequestID{}))
 	}
-	give(m, list...)
+	applyEnvelopes(m, list...)
 	b.ResetTimer()
 	for b.Loop() {
 		n := 0
@@ -230,17 +232,17 @@ func BenchmarkDiff(b *testing.B) {
 	}
 }
 
-// BenchmarkHugeArray starts tasks of an array of a million, 64 an entry: the
-// array is one record until then, and must not be copied for each task.
+// BenchmarkHugeArray starts tasks of a million-task array, 64 per entry. The meta record must not
+// be copied for each task.
 func BenchmarkHugeArray(b *testing.B) {
 	m := New()
 	c := testCluster()
 	c.Nodes = []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}}}
-	give(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
-	give(m, NewEnvelope(&NodeRegister{Name: "n1", BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
+	applyEnvelopes(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
+	applyEnvelopes(m, NewEnvelope(&NodeRegister{Name: "n1", BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
 	n := benchJob(0)
 	n.Tasks = bitset.Range(0, 1_000_000)
-	id := give(m, NewEnvelope(&Submit{Jobs: []NewJob{n}}, Actor{}, RequestID{}))[0].Jobs[0]
+	id := applyEnvelopes(m, NewEnvelope(&Submit{Jobs: []NewJob{n}}, Actor{}, RequestID{}))[0].Jobs[0]
 	b.ReportAllocs()
 	b.ResetTimer()
 	for task := 0; task < b.N; {
@@ -251,12 +253,12 @@ func BenchmarkHugeArray(b *testing.B) {
 			task++
 		}
 		var ends []Envelope
-		for _, r := range give(m, starts...) {
+		for _, r := range applyEnvelopes(m, starts...) {
 			if r.Code != OK {
 				b.Fatal(r.Text)
 			}
 			ends = append(ends, NewEnvelope(&Report{Job: r.Jobs[0], Node: "n1", Ended: true, Released: true}, Actor{}, RequestID{}))
 		}
-		give(m, ends...)
+		applyEnvelopes(m, ends...)
 	}
 }

@@ -6,27 +6,67 @@ import (
 	"hash/crc32"
 
 	"muster/internal/wire"
+	"muster/job"
 )
 
-// ErrUnknown is wrapped by errors about entries, commands and snapshots that
-// this program does not know: it is too old for what the cluster does.
-var ErrUnknown = errors.New("state: not known to this version of the program")
+// ErrUnsupported is wrapped by errors about entries, commands and snapshot files that were written
+// by a newer version of the program.
+var ErrUnknown = errors.New("state: not supported by this version of the program")
 
-// entryFormat is the first byte of every entry in the raft log.
+// entryFormat is the format version, stored in the first byte of every Raft log entry.
 const entryFormat = 1
 
-// Encode appends the bytes of an entry for the raft log.
+// Entry is the payload of one Raft log entry: a batch of the commands that arrived while earlier
+// entries were being replicated.
+type Entry struct {
+	Now      job.Time // timestamp assigned by the leader
+	Commands []Envelope
+	// Blobs holds new blobs that the commands refer to by hash. The controller stores them; the
+	// state machine only counts references.
+	Blobs []Blob
+}
+
+// Blob is a large part of a submission: a batch script or an environment.
+type Blob struct {
+	Hash job.Hash
+	Data []byte
+}
+
+// Envelope is an encoded command together with its sender and request metadata.
+type Envelope struct {
+	Kind     Kind
+	Body     []byte // the wire-encoded command
+	By       Actor
+	Request  RequestID // zero disables deduplication, as for the daemons' own commands
+	FirstTry job.Time  // when the client first sent the request, by the leader's clock
+	// AuditText describes the user's request for the audit log. If it is empty, the command is not
+	// audited. Text beyond the audit log's length limit is truncated.
+	Asked string
+}
+
+// RequestID identifies a client request for deduplication. The client generates it at random and
+// reuses it for every retry.
+type RequestID [16]byte
+
+// Actor identifies the user who requested a change and the host they called from.
+type Actor struct {
+	UID  uint32
+	User string
+	Host string
+}
+
+// Encode appends the Raft log encoding of e to dst.
 func (e *Entry) Encode(dst []byte) []byte {
 	return wire.Encode(append(dst, entryFormat), e)
 }
 
-// DecodeEntry reads what Encode wrote. The bodies of its commands are parts of b.
+// DecodeEntry decodes an entry written by Encode. The command bodies alias b.
 func DecodeEntry(b []byte) (*Entry, error) {
 	if len(b) == 0 {
-		return nil, fmt.Errorf("%w: an empty entry", wire.ErrCorrupt)
+		return nil, fmt.Errorf("%w: empty entry", wire.ErrCorrupt)
 	}
 	if b[0] != entryFormat {
-		return nil, fmt.Errorf("%w: entry format %d (known: %d); upgrade this controller", ErrUnknown, b[0], entryFormat)
+		return nil, fmt.Errorf("%w: entry format %d (supported: %d); upgrade this controller", ErrUnknown, b[0], entryFormat)
 	}
 	e := new(Entry)
 	if err := wire.Decode(b[1:], e); err != nil {
@@ -35,37 +75,38 @@ func DecodeEntry(b []byte) (*Entry, error) {
 	return e, nil
 }
 
-// NewEnvelope makes an envelope of a command. FirstTry is left to the caller.
+// NewEnvelope encodes c into an envelope. The caller sets FirstSent if needed.
 func NewEnvelope(c Command, by Actor, req RequestID) Envelope {
 	return Envelope{Kind: c.Kind(), Body: wire.Encode(nil, c), By: by, Request: req}
 }
 
-// Open decodes the command in an envelope.
-func (e *Envelope) Open() (Command, error) { return e.open(&wire.Coder{}) }
+// Decode decodes the command in the envelope.
+func (e *Envelope) Open() (Command, error) { return e.decode(&wire.Coder{}) }
 
-func (e *Envelope) open(by *wire.Coder) (Command, error) {
+func (e *Envelope) decode(decoder *wire.Coder) (Command, error) {
 	c := newCommand(e.Kind)
 	if c == nil {
 		return nil, fmt.Errorf("%w: command kind %d; upgrade this controller", ErrUnknown, e.Kind)
 	}
-	if err := by.Next(e.Body, c); err != nil {
+	if err := decoder.Next(e.Body, c); err != nil {
 		return nil, fmt.Errorf("decode command of kind %d: %w", e.Kind, err)
 	}
 	return c, nil
 }
 
-// recentNames is a cache of the short strings of commands. Jobs name the same few accounts, partitions
-// and nodes, and with a copy each these would be most of what the garbage collector has to visit.
-type recentNames [4096]string
+// stringCache interns the short strings of decoded commands. Most jobs name the same few accounts,
+// partitions and nodes; without interning, those copies would be most of the objects that the
+// garbage collector has to scan.
+type stringCache [4096]string
 
-// longestName is the length in bytes up to which strings are shared.
-const longestName = 64
+// maxInternedLen is the length in bytes of the longest string that is interned.
+const maxInternedLen = 64
 
-func (r *recentNames) intern(b []byte) string {
-	if len(b) > longestName {
+func (c *stringCache) intern(b []byte) string {
+	if len(b) > maxInternedLen {
 		return string(b)
 	}
-	s := &r[crc32.ChecksumIEEE(b)%uint32(len(r))]
+	s := &c[crc32.ChecksumIEEE(b)%uint32(len(c))]
 	if *s != string(b) {
 		*s = string(b)
 	}

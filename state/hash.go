@@ -9,8 +9,11 @@ import (
 	"muster/job"
 )
 
-// The tables that the state hash covers. The numbers are part of the hash and of
-// the snapshot format; never reuse one.
+// Hash is a 128-bit hash of a record or of the whole state. All replicas have the same state hash
+// at the same Raft index.
+type Hash [16]byte
+
+// Table numbers. They are part of the state hash and of the snapshot file format; never reuse one.
 const (
 	tableHeader byte = iota + 1
 	tableCluster
@@ -21,23 +24,23 @@ const (
 	tableRequests
 	tableJobs
 	tableOutbox
-	tableAnswers
+	tableResults
 	tablePromises
 	tableEnd
-	tableBook
+	tableRegistry
 	tableMails
 	tableCrontabs
 	tableUsage
 	tableConfigurations
 	tableTrust
-	tableSteps       // that ended, before the job that runs on
-	tableEvents = 64 // of the outbox
-	tableAudits = 65 // of the outbox
-	tableFixes  = 66 // of the outbox
+	tableSteps            // ended steps of a running job; written before the job
+	tableEvents      = 64 // accounting events in the outbox
+	tableAudits      = 65 // audit records in the outbox
+	tableCorrections = 66 // history corrections in the outbox
 )
 
-// add takes the hash of one more record into the sum: 128 bits, little endian,
-// carry over the top dropped. Addition does not mind the order of changes.
+// add adds the hash of a record to h, as 128-bit little-endian integers with wraparound. Addition
+// is commutative, so the result does not depend on the order of changes.
 func (h *Hash) add(s Hash) {
 	lo, c := bits.Add64(binary.LittleEndian.Uint64(h[:8]), binary.LittleEndian.Uint64(s[:8]), 0)
 	hi, _ := bits.Add64(binary.LittleEndian.Uint64(h[8:]), binary.LittleEndian.Uint64(s[8:]), c)
@@ -45,7 +48,7 @@ func (h *Hash) add(s Hash) {
 	binary.LittleEndian.PutUint64(h[8:], hi)
 }
 
-// sub takes the hash of a record out of the sum.
+// sub removes the hash of a record from h.
 func (h *Hash) sub(s Hash) {
 	lo, c := bits.Sub64(binary.LittleEndian.Uint64(h[:8]), binary.LittleEndian.Uint64(s[:8]), 0)
 	hi, _ := bits.Sub64(binary.LittleEndian.Uint64(h[8:]), binary.LittleEndian.Uint64(s[8:]), c)
@@ -53,54 +56,61 @@ func (h *Hash) sub(s Hash) {
 	binary.LittleEndian.PutUint64(h[8:], hi)
 }
 
-// summer hashes records; it reuses its buffers and serves one goroutine.
-type summer struct {
-	coder wire.Coder
-	buf   []byte
-	job   job.Job
+// hasher computes record hashes. It reuses its buffers and is not safe for concurrent use.
+type hasher struct {
+	coder   wire.Coder
+	buf     []byte
+	scratch job.Job
 }
 
-const prefixLen = 9 // table and key before the record
-
-func (s *summer) start(table byte, k uint64) {
-	s.buf = append(s.buf[:0], table)
-	s.buf = binary.LittleEndian.AppendUint64(s.buf, k)
+// begin starts a new hash with the table number and key of a record.
+func (h *hasher) begin(table byte, k uint64) {
+	h.buf = append(h.buf[:0], table)
+	h.buf = binary.LittleEndian.AppendUint64(h.buf, k)
 }
 
-func (s *summer) done() Hash {
-	full := sha256.Sum256(s.buf)
+// finish returns the SHA-256 of the buffer, truncated to 128 bits.
+func (h *hasher) finish() Hash {
+	full := sha256.Sum256(h.buf)
 	return Hash(full[:16])
 }
 
-// of hashes a record of a table under its key.
-func (s *summer) of(table byte, k uint64, m wire.Message) Hash {
-	s.start(table, k)
-	s.buf = s.coder.Append(s.buf, m)
-	return s.done()
+// hashRecord returns the hash of a record stored in table under key k.
+func (h *hasher) hashRecord(table byte, k uint64, m wire.Message) Hash {
+	h.begin(table, k)
+	h.buf = h.coder.Append(h.buf, m)
+	return h.finish()
 }
 
-// row hashes a job. Owner and request, which many jobs share, and steps that have
-// ended enter by their own hashes, so that they are coded once and not with each change of
-// each job.
-func (s *summer) row(table byte, k uint64, r *jobRow) Hash {
-	s.start(table, k)
-	s.buf = s.appendCore(s.buf, &r.Job)
-	return s.rowDone(r)
+// hashJob returns the hash of a job row. The owner, the request and the ended steps contribute
+// their own cached hashes, so they are not encoded again whenever a job changes.
+func (h *hasher) hashJob(table byte, k uint64, r *jobRow) Hash {
+	h.begin(table, k)
+	h.buf = h.appendJob(h.buf, &r.Job)
+	return h.finishJob(r)
 }
 
-func (s *summer) rowDone(r *jobRow) Hash {
-	s.buf = append(s.buf, r.owner.sum[:]...)
-	s.buf = append(s.buf, r.request.sum[:]...)
-	if r.ended != nil {
-		s.buf = append(s.buf, r.ended.sum[:]...)
+// finishJob completes the hash of a job whose encoding is in the buffer.
+func (h *hasher) finishJob(r *jobRow) Hash {
+	h.buf = append(h.buf, r.owner.hash[:]...)
+	h.buf = append(h.buf, r.request.hash[:]...)
+	if r.endedSteps != nil {
+		h.buf = append(h.buf, r.endedSteps.hash[:]...)
 	}
-	return s.done()
+	return h.finish()
 }
 
-// appendCore codes a job without its owner and request.
-func (s *summer) appendCore(dst []byte, j *job.Job) []byte {
-	s.job = *j
-	s.job.Owner = nil
-	s.job.Request = nil
-	return s.coder.Append(dst, &s.job)
+// appendJob appends the encoding of a job without its owner and request.
+func (h *hasher) appendJob(dst []byte, j *job.Job) []byte {
+	h.scratch = *j
+	h.scratch.Owner = nil
+	h.scratch.Request = nil
+	return h.coder.Append(dst, &h.scratch)
+}
+
+// hashEncoded is like hashRecord for a record that is already encoded.
+func (h *hasher) hashEncoded(table byte, k uint64, b []byte) Hash {
+	h.begin(table, k)
+	h.buf = append(h.buf, b...)
+	return h.finish()
 }

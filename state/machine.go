@@ -1,43 +1,33 @@
-// Package state is the replicated machine: versioned commands, Apply, immutable
-// roots, indices, snapshots and the state hash. It is deterministic: no clock,
-// no randomness, no floats, no goroutine, no file, no network.
 package state
 
 import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/tidwall/btree"
+
 	"muster/accounting"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
-
-	"github.com/tidwall/btree"
 )
 
-// requestMemory is how long the answer to a request is kept, in milliseconds of
-// state time; a try older than that is refused, never done twice.
-const requestMemory = job.Time(15 * 60 * 1000)
+// dedupWindow is how long the result of a request is kept, in milliseconds of state time. An older
+// retry is rejected, so that no request is ever applied twice.
+const dedupWindow = job.Time(15 * 60 * 1000)
 
-// Machine applies entries: it knows what each command means. One goroutine owns it; Root
-// may be called by any.
+// Machine is the replicated state machine: it applies log entries and publishes a Snapshot after
+// each. Only one goroutine may use it, except that Snapshot may be called from any goroutine.
 type Machine struct {
 	tables
-	root     atomic.Pointer[Snapshot]
-	by       Actor                // who sent the command at hand
-	answered map[RequestID]uint64 // number in the answer table
-	decoder  wire.Coder           // of commands
-	gathered []releasing          // see gather; empty between entries
+	published  atomic.Pointer[Snapshot]
+	actor      Actor                // sender of the current command
+	resultKeys map[RequestID]uint64 // key of each request in the results table
+	decoder    wire.Coder           // decodes commands
+	batched    []batchedAlloc       // see tryBatchReport; empty between entries
 }
 
-// shared is an owner or a request with the number of rows, in the job table or the outbox,
-// that have it.
-type shared[R any] struct {
-	row  *R
-	refs int
-}
-
-// New makes an empty machine.
+// New returns a machine with empty state.
 func New() *Machine {
 	m := &Machine{}
 	m.reset()
@@ -45,50 +35,52 @@ func New() *Machine {
 	return m
 }
 
+// reset initializes the working state as that of an empty cluster.
 func (m *Machine) reset() {
 	m.work = Snapshot{
 		cluster:  &partition.Cluster{},
 		registry: &accounting.Registry{},
-		held:     heldTree(),
+		inUse:    newInUseTree(),
 		trust:    &Trust{},
-		usage:    btree.NewBTreeGOptions((*usageRow).before, btree.Options{NoLocks: true}),
+		usage:    btree.NewBTreeGOptions((*usageRow).less, btree.Options{NoLocks: true}),
 		blobs:    newBlobCounts(0),
 		indices:  newIndices(),
 		counters: counters{Job: 1, Node: 1, SLUID: 1, Out: 1, Answer: 1, Priority: firstPriority, Version: 1},
 	}
 	m.epoch++
-	m.decoder.Intern = new(recentNames).intern
-	m.unsummed = unsummed{}
-	m.events = nil
-	m.fault = nil
-	m.requests = map[Hash]*shared[requestRow]{}
-	m.owners = map[Hash]*shared[ownerRow]{}
-	m.renewShares()
-	m.renewRelative()
-	m.renewKinds()
-	m.renewAccountUse()
-	m.answered = map[RequestID]uint64{}
+	m.decoder.Intern = new(stringCache).intern
+	m.dirty = dirtySet{}
+	m.wakeups = nil
+	m.transitionErr = nil
+	m.requests = map[Hash]*refCounted[requestRow]{}
+	m.owners = map[Hash]*refCounted[ownerRow]{}
+	m.invalidateFairShares()
+	m.invalidateAbsoluteLimits()
+	m.invalidateNodeCache()
+	m.invalidateAccountUsage()
+	m.resultKeys = map[RequestID]uint64{}
 }
 
-// Snapshot is the last published root.
-func (m *Machine) Snapshot() *Snapshot { return m.root.Load() }
+// Snapshot returns the most recently published snapshot. It is safe for concurrent use.
+func (m *Machine) Snapshot() *Snapshot { return m.published.Load() }
 
+// publish freezes the working state as a new snapshot and starts the next epoch.
 func (m *Machine) publish() {
 	r := m.work
 	r.indices = m.work.indices.freeze()
-	r.held = m.work.held.Copy()
+	r.inUse = m.work.inUse.Copy()
 	r.usage = m.work.usage.Copy()
 	m.epoch++
-	m.root.Store(&r)
+	m.published.Store(&r)
 }
 
-// Apply applies one entry and publishes the root after it. There is one Result
-// for each command, in order. The error is for an entry that cannot be decoded
-// or is of a version this program does not know: the replica must stop.
+// Apply applies the log entry at the given Raft index, publishes the resulting snapshot, and
+// returns one Result per command, in order. It returns an error if a command is corrupt or
+// unsupported by this version, in which case the replica must stop.
 func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	commands := make([]Command, len(e.Commands))
 	for i := range e.Commands {
-		c, err := e.Commands[i].open(&m.decoder)
+		c, err := e.Commands[i].decode(&m.decoder)
 		if err != nil {
 			return nil, fmt.Errorf("raft entry %d, command %d: %w", index, i, err)
 		}
@@ -99,154 +91,74 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	for i, c := range commands {
 		results[i] = m.applyDeduplicated(&e.Commands[i], c)
 	}
-	m.putGathered()
-	m.sumChanged()
+	m.flushBatched()
+	m.updateHash()
 	m.publish()
 	return results, nil
 }
 
-// advance moves state time on for a new entry, and does what is due by then.
+// advance moves state time forward for a new entry and processes everything that has become due.
 func (m *Machine) advance(index uint64, now job.Time) {
 	m.work.index = index
 	m.work.now = max(m.work.now, now)
-	m.forget()
-	m.due()
+	m.expireResults()
+	m.processDueJobs()
 }
 
-// applyDeduplicated does a command unless an earlier try of the same request was done.
+// applyDeduplicated executes a command, or returns the stored result if the same request was
+// already applied.
 func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 	if e.Request == (RequestID{}) {
-		return m.do(e, c)
+		return m.execute(e, c)
 	}
-	if n, ok := m.answered[e.Request]; ok {
-		res := m.work.answers.Get(n).result
+	if n, ok := m.resultKeys[e.Request]; ok {
+		res := m.work.results.Get(n).result
 		res.Repeated = true
 		return res
 	}
-	if e.FirstTry != 0 && e.FirstTry < m.work.now-requestMemory {
-		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may have been done; look, then send it anew"}
+	if e.FirstTry != 0 && e.FirstTry < m.work.now-dedupWindow {
+		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may already have been applied; check its effect before resending it"}
 	}
-	res := m.do(e, c)
-	if res.Code != StepWaits && res.Code != Conflict { // it is tried again, with the same number, when a step has ended
-		m.remember(e.Request, res)
+	res := m.execute(e, c)
+	// The client retries these outcomes under the same request ID, so they must not be stored.
+	if res.Code != StepWaits && res.Code != Conflict {
+		m.storeResult(e.Request, res)
 	}
 	return res
 }
 
-// do runs one command and what follows from it for jobs that depend on others.
-func (m *Machine) do(e *Envelope, c Command) Result {
-	m.by = e.By
-	m.fault = nil
-	if r, ok := c.(*Report); ok && e.Asked == "" && m.gather(r) {
+// execute applies one command, audits it if requested, and reevaluates the jobs that depend on the
+// jobs it started or ended.
+func (m *Machine) execute(e *Envelope, c Command) Result {
+	m.actor = e.By
+	m.transitionErr = nil
+	if r, ok := c.(*Report); ok && e.Asked == "" && m.tryBatchReport(r) {
 		return Result{Jobs: []job.ID{r.Job}}
 	}
-	m.putGathered()
-	was := m.before(e, c)
-	res := m.dispatch(c)
-	m.putGathered()
-	if was != nil && m.fault == nil {
-		m.recordAudit(was.audit(m, &res))
+	m.flushBatched()
+	audit := m.beginAudit(e, c)
+	res := c.apply(m)
+	m.flushBatched()
+	if audit != nil && m.transitionErr == nil {
+		m.recordAudit(audit.finish(m, &res))
 	}
-	m.wake()
-	if m.fault != nil {
-		return Result{Code: Invalid, Text: "internal error: " + m.fault.Error()}
+	m.processWakeups()
+	if m.transitionErr != nil {
+		return Result{Code: Invalid, Text: "internal error: " + m.transitionErr.Error()}
 	}
 	return res
 }
 
-func (m *Machine) dispatch(c Command) Result {
-	switch c := c.(type) {
-	case *Submit:
-		return m.submit(c)
-	case *Start:
-		return m.start(c)
-	case *StartHet:
-		return m.startHet(c)
-	case *Report:
-		return m.report(c)
-	case *End:
-		return m.end(c)
-	case *Update:
-		return m.update(c)
-	case *Requeue:
-		return m.requeue(c)
-	case *Suspend:
-		return m.suspend(c)
-	case *Purge:
-		return m.purge(c)
-	case *OutboxDone:
-		return m.outboxDone(c)
-	case *Promise:
-		return m.promise(c)
-	case *Reprioritize:
-		return m.reprioritize(c)
-	case *Retain:
-		return m.retain(c)
-	case *Age:
-		return m.ageJobs(c)
-	case *MailDue:
-		return m.mailLimits(c)
-	case *MailDone:
-		return m.mailDone(c)
-	case *SetCrontab:
-		return m.setCrontab(c)
-	case *Import:
-		return m.importJobs(c)
-	case *SetJobCompCursor:
-		return m.tellFrom(c)
-	case *SetTimeLimits:
-		return m.relimit(c)
-	case *AmendHistory:
-		return m.correct(c)
-	case *AuditEvent:
-		return Result{} // the record of it is all that there is
-	case *Tick:
-		return Result{} // all that is due was done when the entry began
-	default:
-		return m.dispatchCluster(c)
-	}
-}
-
-// dispatchCluster is dispatch for what is about nodes and configuration.
-func (m *Machine) dispatchCluster(c Command) Result {
-	switch c := c.(type) {
-	case *NodeRegister:
-		return m.nodeRegister(c)
-	case *NodeUnresponsive:
-		return m.nodeSilent(c)
-	case *NodeAdmin:
-		return m.nodeAdmin(c)
-	case *Reboot:
-		return m.reboot(c)
-	case *SetNodeConfigStatus:
-		return m.nodesFollow(c)
-	case *Configure:
-		return m.configure(c)
-	case *Partition:
-		return m.setPartition(c)
-	case *Reservation:
-		return m.setReservation(c)
-	case *Accounting:
-		return m.accounting(c)
-	case *Decay:
-		return m.decay(c)
-	case *ChangeTrust:
-		return m.changeTrust(c)
-	default:
-		return m.dispatchStep(c)
-	}
-}
-
-// due looks again at waiting jobs whose begin time or delay has come.
-func (m *Machine) due() {
+// processDueJobs reevaluates the pending jobs whose begin time or dependency delay has expired.
+func (m *Machine) processDueJobs() {
 	var ids []job.ID
-	for k := range m.work.below(byDue, uint64(m.work.now)+1) {
-		ids = append(ids, k.jobOf())
+	for k := range m.work.keysBelow(byDue, uint64(m.work.now)+1) {
+		ids = append(ids, k.jobID())
 	}
 	for _, id := range ids {
 		r := m.edit(id)
-		m.checkDependencies(r)
-		m.putWaiting(r)
+		m.updateDependencies(r)
+		m.putPending(r)
 	}
-	m.wake()
+	m.processWakeups()
 }

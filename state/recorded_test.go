@@ -14,36 +14,36 @@ import (
 	"pgregory.net/rapid"
 )
 
-// recordings are logs of all cluster versions so far, each stream with the hash
-// that it came to.
+// recordings matches the recorded logs of all cluster versions. Each stream in them is stored with
+// its final state hash.
 const recordings = "../test/recorded/version-*.log"
 
-// thisVersion is the recording that is made by MUSTER_GENERATE=1. Before a version
-// is released its recording may be made anew; after that never: what changes Apply
-// is switched by the cluster version, and gets a recording of its own.
-const thisVersion = "../test/recorded/version-1.log"
+// currentRecording is the file that MUSTER_GENERATE=1 writes. It may be regenerated only until its
+// cluster version is released. After that, any change to Apply needs a new cluster version with
+// its own recording.
+const currentRecording = "../test/recorded/version-1.log"
 
-// stream is the entries of one log and the hash after the last.
+// stream is a sequence of log entries and the state hash after the last one.
 type stream struct {
 	entries [][]byte
 	hash    Hash
 }
 
-// streams are logs that have something of everything: one by hand, and random ones
-// from fixed seeds.
-func streams(t *testing.T) []stream {
-	w := richWorld(t)
-	out := []stream{{w.log, w.m.Snapshot().Hash()}}
+// generateStreams returns the logs to record: one written by hand and several random ones from
+// fixed seeds.
+func generateStreams(t *testing.T) []stream {
+	h := newPopulatedHarness(t)
+	out := []stream{{h.log, h.m.Snapshot().Hash()}}
 	random := rapid.Custom(func(rt *rapid.T) stream {
-		p := &player{T: rt, w: newWorld(rt), ends: map[[2]uint64]int{}, seen: 1}
+		g := &generator{T: rt, h: newHarness(rt), ends: map[[2]uint64]int{}, seen: 1}
 		for i := range 120 {
-			env := NewEnvelope(p.command(), p.w.by, RequestID{})
+			env := NewEnvelope(g.command(), g.h.actor, RequestID{})
 			if i%4 == 0 {
 				env.Request = RequestID{byte(1 + i%9)}
 			}
-			p.w.apply(env)
+			g.h.apply(env)
 		}
-		return stream{p.w.log, p.w.m.Snapshot().Hash()}
+		return stream{g.h.log, g.h.m.Snapshot().Hash()}
 	})
 	for seed := range 12 {
 		out = append(out, random.Example(seed))
@@ -82,20 +82,20 @@ func readStreams(path string) ([]stream, error) {
 		for range number() {
 			e := make([]byte, min(number(), uint64(r.Len())))
 			if _, e2 := io.ReadFull(r, e); e2 != nil || err != nil {
-				return nil, fmt.Errorf("%s is cut: %w", path, err)
+				return nil, fmt.Errorf("%s is truncated: %w", path, err)
 			}
 			s.entries = append(s.entries, e)
 		}
 		if _, err := io.ReadFull(r, s.hash[:]); err != nil {
-			return nil, fmt.Errorf("%s is cut: %w", path, err)
+			return nil, fmt.Errorf("%s is truncated: %w", path, err)
 		}
 		out = append(out, s)
 	}
 	return out, err
 }
 
-// replayed is the machine after all entries of a stream.
-func replayed(t *testing.T, s stream) *Machine {
+// replayStream returns a new machine with all entries of s applied.
+func replayStream(t *testing.T, s stream) *Machine {
 	t.Helper()
 	m := New()
 	for i, b := range s.entries {
@@ -110,7 +110,7 @@ func replayed(t *testing.T, s stream) *Machine {
 	return m
 }
 
-func recorded(t *testing.T) map[string][]stream {
+func loadRecordings(t *testing.T) map[string][]stream {
 	t.Helper()
 	paths, err := filepath.Glob(recordings)
 	if err != nil || len(paths) == 0 {
@@ -127,18 +127,18 @@ func recorded(t *testing.T) map[string][]stream {
 
 func TestRecordedLogsGiveTheirHash(t *testing.T) {
 	if os.Getenv("MUSTER_GENERATE") != "" {
-		if err := writeStreams(thisVersion, streams(t)); err != nil {
+		if err := writeStreams(currentRecording, generateStreams(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for path, list := range recorded(t) {
+	for path, list := range loadRecordings(t) {
 		for i, s := range list {
-			m := replayed(t, s)
+			m := replayStream(t, s)
 			if got := m.Snapshot().Hash(); got != s.hash {
-				t.Errorf("%s, stream %d: the hash is %x, recorded was %x. Apply does something else than it did: switch that by the cluster version. (As long as the version is not released, record anew: make generate)", path, i, got, s.hash)
+				t.Errorf("%s, stream %d: hash = %x, want the recorded %x. The behavior of Apply has changed; gate the change on the cluster version or, if that version is unreleased, run make generate", path, i, got, s.hash)
 			}
-			if again := restored(t, snapshot(t, m.Snapshot())); again.Snapshot().Hash() != s.hash {
-				t.Errorf("%s, stream %d: a snapshot gives another hash", path, i)
+			if again := mustRestore(t, encodeSnapshot(t, m.Snapshot())); again.Snapshot().Hash() != s.hash {
+				t.Errorf("%s, stream %d: hash changed after restore", path, i)
 			}
 		}
 	}
@@ -146,14 +146,13 @@ func TestRecordedLogsGiveTheirHash(t *testing.T) {
 
 const replayVariable = "MUSTER_REPLAY"
 
-// The recorded logs come to the same state, the same snapshot bytes and the same restored state in processes
-// of other processor counts, time zones, time zone files, languages and garbage
-// collection.
-func TestSurroundingsChangeNoState(t *testing.T) {
+// The recorded logs yield the same hashes and snapshot files regardless of GOMAXPROCS, time zone,
+// time zone database, locale and garbage collector settings.
+func TestDeterminism_Environment(t *testing.T) {
 	if os.Getenv(replayVariable) != "" {
-		for _, s := range recorded(t)[thisVersion] {
-			r := restored(t, snapshot(t, replayed(t, s).Snapshot())).Snapshot()
-			fmt.Printf("hash %x snapshot %x\n", r.Hash(), (&summer{}).bytes(0, 0, snapshot(t, r)))
+		for _, s := range loadRecordings(t)[currentRecording] {
+			r := mustRestore(t, encodeSnapshot(t, replayStream(t, s).Snapshot())).Snapshot()
+			fmt.Printf("hash %x snapshot %x\n", r.Hash(), (&hasher{}).hashEncoded(0, 0, encodeSnapshot(t, r)))
 		}
 		return
 	}
@@ -164,7 +163,7 @@ func TestSurroundingsChangeNoState(t *testing.T) {
 		{"GOMAXPROCS=2", "TZ=America/New_York", "LANG=de_DE", "ZONEINFO=/dev/null", "GOGC=off"},
 		{"GOMAXPROCS=3", "TZ=:/nowhere", "LC_ALL=zz", "GODEBUG=randautoseed=0"},
 	} {
-		got := hashesOf(t, os.Args[0], env...)
+		got := replayInSubprocess(t, os.Args[0], env...)
 		if want == "" {
 			want = got
 		}
@@ -174,11 +173,11 @@ func TestSurroundingsChangeNoState(t *testing.T) {
 	}
 }
 
-// hashesOf has a test program of this package replay the recorded logs, and gives the
-// hashes that it prints.
-func hashesOf(t *testing.T, program string, env ...string) string {
+// replayInSubprocess runs a test binary of this package to replay the recorded logs, and returns
+// the hashes that it prints.
+func replayInSubprocess(t *testing.T, program string, env ...string) string {
 	t.Helper()
-	cmd := exec.Command(program, "-test.run=^TestSurroundingsChangeNoState$")
+	cmd := exec.Command(program, "-test.run=^TestDeterminism_Environment$")
 	cmd.Env = append(append(os.Environ(), replayVariable+"=1"), env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {

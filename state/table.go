@@ -6,53 +6,53 @@ import (
 	"muster/job"
 )
 
-// tables is the working root with what follows from each change of it: indices, counts,
-// sums, use, mails and records that go to the ledger. It knows no commands.
+// tables is the storage layer of Machine. It holds the working snapshot and keeps everything
+// derived from it up to date: indices, counts, hashes, usage, mail and outbox records. It knows
+// nothing about commands.
 //
-// The working root is a Root whose tables are changed in place where this epoch
-// owns them. Publishing copies the value and begins a new epoch: what was
-// published never changes after.
+// The working snapshot is modified in place wherever the current epoch owns the data, and copied
+// on write elsewhere. Publishing copies the Snapshot value and starts a new epoch, so published
+// data never changes.
 type tables struct {
-	work  Snapshot
-	epoch paged.Epoch
-	sum   summer
-	unsummed
-	events     []job.ID                     // jobs that started or ended in this command
-	promisesOf paged.Epoch                  // epoch in which the list of promises was made
-	followed   *Changes                     // what the view of a simulation follows; nil: roots are compared
-	uncounted  bool                         // nobody asks what accounts and QOS hold: it is not counted
-	fault      error                        // first illegal change that the command at hand tried
-	requests   map[Hash]*shared[requestRow] // by sum
-	owners     map[Hash]*shared[ownerRow]   // by sum
-	lastHeld   claimRows                    // see heldRows
-	spareUses  []*NodeUse                   // of nodes that have become idle; no root has them
-	old, now   []entry                      // scratch
-	spareRows
+	work                   Snapshot
+	epoch                  paged.Epoch
+	hasher                 hasher
+	dirty                  dirtySet
+	wakeups                []job.ID                         // jobs that started or ended during the current command
+	promisesEpoch          paged.Epoch                      // epoch that created the promise list
+	changes                *Changes                         // change log for a simulation; nil otherwise
+	skipInUse              bool                             // in-use counts are not maintained, because nothing reads them
+	transitionErr          error                            // first illegal job transition of the current command
+	requests               map[Hash]*refCounted[requestRow] // interned requests by hash
+	owners                 map[Hash]*refCounted[ownerRow]   // interned owners by hash
+	lastScope              scopeRows                        // see mutableInUseRows
+	freeUses               []*NodeUse                       // recycled from nodes that became idle; in no snapshot
+	oldEntries, newEntries []indexEntry                     // scratch buffers
+	rowPool                rowPool
 }
 
-// unsummed is what has changed since the state hash was last right.
-type unsummed struct {
-	dirty    []job.ID // jobs whose sum is still to be made
-	records  []uint64 // the same of records of ended jobs, by their number in the outbox
-	promised bool     // some promise has no sum
+// dirtySet lists the records that have changed but are not yet included in the state hash.
+type dirtySet struct {
+	jobs     []job.ID
+	records  []uint64 // outbox numbers of ended attempts
+	promises bool     // at least one promise has no hash yet
 }
 
-// edit returns a copy of a row to change and put; nil if there is none.
+// edit returns a mutable copy of a job row, to be stored with put, or nil if there is no such job.
 func (t *tables) edit(id job.ID) *jobRow {
 	old := t.work.jobs.Get(uint64(id))
 	if old == nil {
 		return nil
 	}
-	r := t.next()
+	r := t.rowPool.get()
 	*r = *old
-	r.made = t.epoch
+	r.epoch = t.epoch
 	return r
 }
 
-// put is the only way into the job table: it checks the transition and keeps
-// indices, use, shared records, events and the list of sums to be made. The row
-// must not be changed after. An illegal change is refused and becomes the fault of
-// the command.
+// put stores a job row and updates all derived data. It is the only way to write to the job table,
+// and the row must not be modified afterwards. If the state transition is illegal, put stores
+// nothing, records the error in transitionErr and returns false.
 func (t *tables) put(r *jobRow) bool {
 	old := t.work.jobs.Get(uint64(r.ID))
 	var before *job.Job
@@ -60,99 +60,99 @@ func (t *tables) put(r *jobRow) bool {
 		before = &old.Job
 	}
 	if err := job.CheckTransition(before, &r.Job); err != nil {
-		if t.fault == nil {
-			t.fault = err
+		if t.transitionErr == nil {
+			t.transitionErr = err
 		}
 		return false
 	}
 	same := old != nil && r.sharesWith(old)
 	if !same {
-		t.share(r)
+		t.intern(r)
 	}
 	r.tasks = r.countTasks()
-	t.now = appendEntries(t.now[:0], &r.Job)
+	t.newEntries = appendEntries(t.newEntries[:0], &r.Job)
 	if old == nil {
-		t.dirty = append(t.dirty, r.ID)
-		t.work.indices.update(nil, t.now)
+		t.dirty.jobs = append(t.dirty.jobs, r.ID)
+		t.work.indices.update(nil, t.newEntries)
 	} else {
-		if old.summed {
-			t.work.hash.sub(old.sum)
-			t.dirty = append(t.dirty, r.ID)
+		if old.hashed {
+			t.work.hash.sub(old.hash)
+			t.dirty.jobs = append(t.dirty.jobs, r.ID)
 		}
-		t.old = appendEntries(t.old[:0], before)
-		t.work.indices.update(t.old, t.now)
+		t.oldEntries = appendEntries(t.oldEntries[:0], before)
+		t.work.indices.update(t.oldEntries, t.newEntries)
 		if !same {
-			t.unshare(old)
+			t.dropRefs(old)
 		}
 	}
-	r.summed = false
-	t.recount(before, &r.Job)
-	t.recountArray(old, r)
-	t.recountHeld(old, r)
-	t.refinish(before, &r.Job)
+	r.hashed = false
+	t.updateAllocated(before, &r.Job)
+	t.updateArrayCounts(old, r)
+	t.updateInUse(old, r)
+	t.updateFinishIndex(before, &r.Job)
 	t.chargeEnd(old, r)
 	t.work.jobs.Set(t.epoch, uint64(r.ID), r)
-	t.followed.job(r.ID, before)
-	t.replaced(old)
+	t.changes.addJob(r.ID, before)
+	t.retireRow(old)
 	ended := r.Terminal() && (before == nil || !before.Terminal())
 	if before != nil && before.State == job.Pending && r.State != job.Pending {
-		t.unpromise(r.ID)
+		t.deletePromise(r.ID)
 	}
 	started := r.State == job.Running && (before == nil || before.State == job.Pending)
 	if ended || started {
-		t.events = append(t.events, r.ID)
+		t.wakeups = append(t.wakeups, r.ID)
 	}
-	t.mailOf(before, r)
+	t.queueTransitionMail(before, r)
 	return true
 }
 
-// remove takes a terminal job out of the table.
+// remove deletes a terminal job from the table.
 func (t *tables) remove(old *jobRow) {
-	if old.summed {
-		t.work.hash.sub(old.sum)
+	if old.hashed {
+		t.work.hash.sub(old.hash)
 	}
-	t.old = appendEntries(t.old[:0], &old.Job)
-	t.work.indices.update(t.old, nil)
-	t.recount(&old.Job, nil)
-	t.recountArray(old, nil)
-	t.recountHeld(old, nil)
+	t.oldEntries = appendEntries(t.oldEntries[:0], &old.Job)
+	t.work.indices.update(t.oldEntries, nil)
+	t.updateAllocated(&old.Job, nil)
+	t.updateArrayCounts(old, nil)
+	t.updateInUse(old, nil)
 	t.work.jobs.Set(t.epoch, uint64(old.ID), nil)
-	t.followed.job(old.ID, &old.Job)
-	t.refinish(&old.Job, nil)
-	t.unshare(old)
-	t.replaced(old)
+	t.changes.addJob(old.ID, &old.Job)
+	t.updateFinishIndex(&old.Job, nil)
+	t.dropRefs(old)
+	t.retireRow(old)
 }
 
-// sumChanged brings the sums of jobs, records and promises that have changed into the hash. A
-// sum of zeros stands for one that is still to be made.
-func (t *tables) sumChanged() {
-	for _, id := range t.dirty {
+// updateHash adds the changed jobs, outbox records and promises to the state hash. A zero hash
+// marks a record that has not been hashed yet.
+func (t *tables) updateHash() {
+	for _, id := range t.dirty.jobs {
 		r := t.work.jobs.Get(uint64(id))
-		if r == nil || r.summed {
+		if r == nil || r.hashed {
 			continue
 		}
-		t.sumShared(r)
-		r.sum = t.sum.row(tableJobs, uint64(id), r)
-		r.summed = true
-		t.work.hash.add(r.sum)
+		t.hashOwnerAndRequest(r)
+		r.hash = t.hasher.hashJob(tableJobs, uint64(id), r)
+		r.hashed = true
+		t.work.hash.add(r.hash)
 	}
-	for _, n := range t.records {
+	for _, n := range t.dirty.records {
 		if row := t.work.outbox.Get(n); row != nil {
-			t.sumShared(row.job)
-			row.sum = t.sum.row(tableOutbox, n, row.job)
-			t.work.hash.add(row.sum)
+			t.hashOwnerAndRequest(row.job)
+			row.hash = t.hasher.hashJob(tableOutbox, n, row.job)
+			t.work.hash.add(row.hash)
 		}
 	}
-	if t.promised {
-		t.sumPromises()
+	if t.dirty.promises {
+		t.hashPromises()
 	}
-	t.dirty = t.dirty[:0]
-	t.records = t.records[:0]
-	t.promised = false
+	t.dirty.jobs = t.dirty.jobs[:0]
+	t.dirty.records = t.dirty.records[:0]
+	t.dirty.promises = false
 }
 
-// countTasks is the number of array tasks a row stands for. It is kept because
-// the set of a rest that this epoch made is changed in place.
+// countTasks returns the number of array tasks in a row. The result is cached in r.tasks, because
+// a pending set created in the current epoch is modified in place.
 func (r *jobRow) countTasks() uint32 {
 	switch {
 	case r.Array.JobID == 0:
@@ -163,22 +163,22 @@ func (r *jobRow) countTasks() uint32 {
 	return 1
 }
 
-// splitOff takes some waiting tasks out of an array's rest. It returns a copy of
-// the row for them, not yet put: with a new id, or, if nothing would be left,
-// with the rest's own: so the last task gets the array's own id, as in Slurm.
-func (t *tables) splitOff(rest *jobRow, tasks *bitset.Set) *jobRow {
+// splitOff removes the given pending tasks from an array meta record and returns a row for them,
+// which the caller must store. The row gets a new job ID unless no tasks remain, in which case it
+// keeps the ID of the meta record. As in Slurm, the last task thus gets the array's own ID.
+func (t *tables) splitOff(meta *jobRow, tasks *bitset.Set) *jobRow {
 	n := uint32(tasks.Len())
-	part := t.edit(rest.ID)
-	if n < rest.tasks {
-		left := t.edit(rest.ID)
-		if left.fresh != t.epoch {
+	part := t.edit(meta.ID)
+	if n < meta.tasks {
+		left := t.edit(meta.ID)
+		if left.pendingEpoch != t.epoch {
 			left.Array.Waiting = left.Array.Waiting.Clone()
-			left.fresh = t.epoch
+			left.pendingEpoch = t.epoch
 		}
 		left.Array.Waiting.Subtract(tasks)
-		divideAge(part, left, n)
+		splitAccrual(part, left, n)
 		t.put(left)
-		part.ID = t.nextJob()
+		part.ID = t.nextJobID()
 		part.SLUID = t.nextSLUID()
 	}
 	part.Array.Waiting = nil
@@ -186,13 +186,13 @@ func (t *tables) splitOff(rest *jobRow, tasks *bitset.Set) *jobRow {
 		part.Array.Task = uint32(tasks.Max())
 	} else {
 		part.Array.Waiting = tasks.Clone()
-		part.fresh = t.epoch
+		part.pendingEpoch = t.epoch
 	}
-	part.summed = false
+	part.hashed = false
 	return part
 }
 
-func (t *tables) nextJob() job.ID {
+func (t *tables) nextJobID() job.ID {
 	id := t.work.counters.Job
 	t.work.counters.Job++
 	return id
@@ -204,8 +204,9 @@ func (t *tables) nextSLUID() uint64 {
 	return n
 }
 
-// nextPriority counts down, as Slurm's basic priority does, but not to 0. With
-// multifactor priority it is the lowest, until the leader has worked it out.
+// nextPriority returns the default priority for a job. It counts down to a minimum of 1, like
+// Slurm's priority/basic. With multifactor priority it is 1 until the leader computes the real
+// value.
 func (t *tables) nextPriority() uint32 {
 	if t.work.cluster.Policy.Priority.Multifactor {
 		return 1

@@ -7,10 +7,18 @@ import (
 	"muster/job"
 )
 
-// each calls f with a row, free to change, for each record that a target names:
-// tasks by ascending index, then the rest of an array. A rest of which only some
-// tasks are meant is split first. f puts the row and returns why it could not.
-func (m *Machine) each(res *Result, t Target, f func(r *jobRow) *Skip) {
+// Target selects a job, a whole array, or some tasks of an array.
+type Target struct {
+	Job   job.ID
+	Tasks *bitset.Set // array indices; nil selects the whole job or array
+	Alone bool        // select only this component of a heterogeneous job
+}
+
+// forEachTarget calls f with a mutable copy of each record that t selects: array tasks in
+// ascending index order, then meta records. If t selects only some tasks of a meta record, they
+// are split off first. f must either store the row or return why it was skipped. The outcomes are
+// collected in res.
+func (m *Machine) forEachTarget(res *Result, t Target, f func(r *jobRow) *Skip) {
 	ids := m.targetIDs(t)
 	if len(ids) == 0 {
 		res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", t.Job)})
@@ -29,20 +37,20 @@ func (m *Machine) each(res *Result, t Target, f func(r *jobRow) *Skip) {
 	}
 }
 
-// splitTarget makes a record of its own of those tasks of a rest that are meant.
-func (m *Machine) splitTarget(rest *jobRow, tasks *bitset.Set) *jobRow {
-	some := rest.Array.Waiting.Clone()
-	some.Intersect(tasks)
-	part := m.splitOff(rest, some)
-	if part.ID != rest.ID {
+// splitTarget splits the selected tasks off a meta record and returns a mutable row for them.
+func (m *Machine) splitTarget(meta *jobRow, tasks *bitset.Set) *jobRow {
+	selected := meta.Array.Waiting.Clone()
+	selected.Intersect(tasks)
+	part := m.splitOff(meta, selected)
+	if part.ID != meta.ID {
 		m.put(part)
 		part = m.edit(part.ID)
 	}
 	return part
 }
 
-// targetIDs lists the records that a target names. An array's id means the whole
-// array, a heterogeneous leader's all components unless it is meant alone.
+// targetIDs returns the IDs of the records that t selects. An array's ID selects the whole array,
+// and the ID of a heterogeneous job's leader selects all components unless ComponentOnly is set.
 func (m *Machine) targetIDs(t Target) []job.ID {
 	var ids []job.ID
 	for j := range m.work.Array(t.Job) {
@@ -71,8 +79,8 @@ func (m *Machine) targetIDs(t Target) []job.ID {
 	return []job.ID{t.Job}
 }
 
-// summed makes a result of a list: the code of its one skip if nothing was done.
-func (r Result) summed() Result {
+// summarize returns r with the code and text of its first skip if no job was changed.
+func (r Result) summarize() Result {
 	if len(r.Jobs) == 0 && len(r.Skipped) > 0 {
 		r.Code = r.Skipped[0].Code
 		r.Text = r.Skipped[0].Text
@@ -80,6 +88,7 @@ func (r Result) summed() Result {
 	return r
 }
 
-func skip(r *jobRow, code Code, format string, args ...any) *Skip {
+// newSkip returns a Skip for r whose text is "job ID " followed by the formatted message.
+func newSkip(r *jobRow, code Code, format string, args ...any) *Skip {
 	return &Skip{Job: r.ID, Code: code, Text: fmt.Sprintf("job %d ", r.ID) + fmt.Sprintf(format, args...)}
 }

@@ -1,0 +1,66 @@
+package state
+
+import (
+	"sync"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/partition"
+)
+
+// absoluteLimitsCache holds the registry with relative QOS limits (percentages) converted to
+// absolute values. It is computed on first use and shared by snapshots until the registry, a
+// partition or the size of a node changes.
+type absoluteLimitsCache struct {
+	once     sync.Once
+	registry *accounting.Registry
+}
+
+// invalidateAbsoluteLimits discards the cached absolute limits.
+func (t *tables) invalidateAbsoluteLimits() { t.work.absoluteLimits = &absoluteLimitsCache{} }
+
+// effectiveRegistry returns the registry that limits are enforced from, in which all limits are
+// absolute.
+func (s *Snapshot) effectiveRegistry() *accounting.Registry {
+	if !s.registry.Relative() {
+		return s.registry
+	}
+	c := s.absoluteLimits
+	c.once.Do(func() { c.registry = s.registry.Absolute(s.relativeLimitBase) })
+	return c.registry
+}
+
+// relativeLimitBase returns the TRES that the relative limits of a QOS refer to: those of the
+// partition that uses the QOS, or else of the whole cluster. Billing is taken to equal the CPU
+// count.
+func (s *Snapshot) relativeLimitBase(qos string) accounting.Amounts {
+	nodes := s.order
+	for _, p := range s.partitions {
+		if p.QOS == qos {
+			nodes = p.Nodes
+			break
+		}
+	}
+	return s.totalTRES(nodes)
+}
+
+func (s *Snapshot) totalTRES(nodes []job.NodeID) accounting.Amounts {
+	var total accounting.Amounts
+	for _, id := range nodes {
+		n := s.Node(id)
+		if n == nil {
+			continue
+		}
+		for _, a := range NodeHas(n) {
+			have, _ := total.Get(a.Name)
+			total = total.With(a.Name, have+a.Count)
+		}
+	}
+	cpus, _ := total.Get("cpu")
+	return total.With("billing", cpus)
+}
+
+// sameSize reports whether two versions of a node have the same CPUs, memory and GRES.
+func sameSize(a, b *partition.Node) bool {
+	return a.Declared.CPUs == b.Declared.CPUs && a.Declared.MemoryMB == b.Declared.MemoryMB && sameDevices(&a.Gres, &b.Gres)
+}

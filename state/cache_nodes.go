@@ -1,0 +1,87 @@
+package state
+
+import (
+	"iter"
+	"slices"
+	"sync"
+
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+)
+
+// nodeCache holds data derived only from the nodes and partitions, so that a submission does not
+// have to scan thousands of nodes. Each part is computed on first use. Snapshots share the cache
+// until a relevant attribute of a node or partition changes.
+type nodeCache struct {
+	mu       sync.Mutex
+	kinds    map[*partition.Partition][]placement.Kind
+	features map[string]bool
+	devices  map[string]bool
+}
+
+// invalidateNodeCache replaces the node cache with an empty one.
+func (t *tables) invalidateNodeCache() {
+	t.work.nodeCache = &nodeCache{kinds: map[*partition.Partition][]placement.Kind{}}
+}
+
+// NodeKinds groups the nodes of a partition by kind. p must belong to this snapshot.
+func (s *Snapshot) Kinds(p *partition.Partition) []placement.Kind {
+	c := s.nodeCache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	kinds, found := c.kinds[p]
+	if !found {
+		kinds = placement.KindsOf(s.nodesByID(p.Nodes))
+		c.kinds[p] = kinds
+	}
+	return kinds
+}
+
+func (s *Snapshot) nodesByID(ids []job.NodeID) iter.Seq[*partition.Node] {
+	return func(yield func(*partition.Node) bool) {
+		for _, id := range ids {
+			if n := s.Node(id); n != nil && !yield(n) {
+				return
+			}
+		}
+	}
+}
+
+// HasFeature reports whether any node has the named feature available.
+func (s *Snapshot) HasFeature(name string) bool { return s.loadNodeCache().features[name] }
+
+// HasGres reports whether any node has a GRES with the given name.
+func (s *Snapshot) HasDevices(name string) bool { return s.loadNodeCache().devices[name] }
+
+// loadNodeCache returns the node cache with its feature and GRES names filled in.
+func (s *Snapshot) loadNodeCache() *nodeCache {
+	c := s.nodeCache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.features != nil {
+		return c
+	}
+	c.features = map[string]bool{}
+	c.devices = map[string]bool{}
+	for n := range s.Nodes() {
+		for _, f := range n.Features {
+			c.features[f] = true
+		}
+		for _, d := range n.Gres.Devices {
+			c.devices[d.Name] = true
+		}
+		for _, d := range n.Gres.Counts {
+			c.devices[d.Name] = true
+		}
+	}
+	return c
+}
+
+// sameKind reports whether two versions of a node agree in every attribute that nodeCache depends
+// on.
+func sameKind(a, b *partition.Node) bool {
+	sameHardware := a.Declared == b.Declared && a.Found == b.Found && a.Scratch == b.Scratch
+	sameFeatures := slices.Equal(a.Features, b.Features) && slices.Equal(a.FeaturesOf(), b.FeaturesOf())
+	return sameHardware && sameFeatures && sameDevices(&a.Gres, &b.Gres)
+}

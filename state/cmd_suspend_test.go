@@ -1,0 +1,46 @@
+package state
+
+import (
+	"testing"
+
+	"muster/job"
+)
+
+// The scheduler resumes a job that it suspended for preemption, unless the job was also suspended
+// explicitly. It never resumes a job that was only suspended explicitly.
+func TestSuspend_PreemptionAndExplicit(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	other := h.submit(nil)
+	h.start(id, "n1")
+	targets := []Target{{Job: id}}
+	preempt := &Suspend{Targets: targets, Displaced: true}
+	endPreemption := &Suspend{Targets: targets, Resume: true, Displaced: true}
+	suspend := &Suspend{Targets: targets}
+	resume := &Suspend{Targets: targets, Resume: true}
+	refused := func(what string, c Command) {
+		t.Helper()
+		if res := h.do(c); len(res.Skipped) != 1 || h.job(id).State != job.Suspended {
+			t.Errorf("%s: %+v", what, res)
+		}
+	}
+	h.must(preempt)
+	h.must(endPreemption)
+	h.wantState(id, job.Running, job.ReasonNone)
+
+	h.must(preempt)
+	h.must(suspend)
+	refused("scheduler resumes a preempted job that was also suspended explicitly", endPreemption)
+	h.must(resume)
+	h.must(suspend)
+	refused("scheduler resumes a job that was only suspended explicitly", endPreemption)
+	h.must(resume)
+
+	h.must(preempt)
+	h.start(other, "n1")
+	h.must(suspend)
+	refused("another job has its cores", resume) // fails, but still lifts the explicit suspension
+	h.exit(other, 0)
+	h.must(endPreemption)
+	h.wantState(id, job.Running, job.ReasonNone)
+}

@@ -1,0 +1,120 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+)
+
+// ConfigConflict is a running job that would no longer fit under a new configuration.
+type Loss struct {
+	Job  job.ID
+	Node string
+	Why  string
+	// Fenced is set if the job's node would be removed and its partition guarantees that two
+	// attempts never run at once. That cannot be verified for a removed node, so Force does not
+	// override the conflict.
+	Fenced bool
+}
+
+// ConfigConflicts returns what forcing the configuration c would break: the running jobs that
+// would end, in the current order of their nodes, and the reservations that would lose a node.
+func (s *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []string) {
+	next := make(map[string]*partition.Node, len(c.Nodes))
+	for i := range c.Nodes {
+		next[c.Nodes[i].Name] = &c.Nodes[i]
+	}
+	removed := bitset.Of()
+	for n := range s.Nodes() {
+		def := next[n.Name]
+		if def == nil {
+			removed.Add(int(n.ID))
+		}
+		reason := s.checkNodeConflict(n, def, c)
+		if reason == "" {
+			continue
+		}
+		for j := range s.OnNode(n.ID) {
+			p := s.Partition(j.Alloc.Partition)
+			fenced := def == nil && p != nil && p.Fence != partition.FenceTimeout
+			if j.State.Active() || fenced {
+				jobs = append(jobs, Loss{Job: j.ID, Node: n.Name, Why: reason, Fenced: fenced})
+			}
+		}
+	}
+	for _, v := range s.reservations {
+		if v.members.Overlaps(removed) {
+			reservations = append(reservations, v.Name)
+		}
+	}
+	return jobs, reservations
+}
+
+// checkNodeConflict returns why the jobs on node n could not continue under the configuration c,
+// or "" if they could. def is the node's definition in c, or nil if it is removed.
+func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluster) string {
+	u := s.NodeUse(n.ID)
+	if u == nil || u.Jobs == 0 {
+		return ""
+	}
+	if def == nil {
+		return "the node would be removed"
+	}
+	before := s.nodeDefinition(n.Name)
+	after := reconfigureNode(n, before, def)
+	oldSize := n.Size()
+	size := after.Size()
+	switch {
+	// Jobs hold cores by index, and the indices mean something else in another topology.
+	case oldSize.Sockets != size.Sockets || oldSize.CoresPerSocket != size.CoresPerSocket || oldSize.ThreadsPerCore != size.ThreadsPerCore:
+		return "the node's sockets, cores or threads would change"
+	case u.BusyCPUs(&size) > size.CPUs || u.Cores.Max() >= size.Cores()-int(size.CoreSpec) && size.CoreSpec > oldSize.CoreSpec:
+		return fmt.Sprintf("jobs hold %d CPUs, the node would have %d", u.BusyCPUs(&size), size.CPUs)
+	case c.Policy.TrackMemory && u.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
+		return fmt.Sprintf("jobs hold %d MB, the node would have %d", u.MemoryMB, size.MemoryMB-min(size.MemSpecMB, size.MemoryMB))
+	}
+	none := &NodeUse{}
+	for i := range u.Devices {
+		d := &u.Devices[i]
+		if !isGresAvailable(&after, none, &job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
+			return "jobs hold GRES " + d.Name + " that the node would not have"
+		}
+	}
+	return ""
+}
+
+// nodeDefinition returns a node as defined in the current configuration, or nil if it is not
+// listed.
+func (s *Snapshot) nodeDefinition(name string) *partition.Node {
+	i := slices.IndexFunc(s.cluster.Nodes, func(n partition.Node) bool { return n.Name == name })
+	if i < 0 {
+		return nil
+	}
+	return &s.cluster.Nodes[i]
+}
+
+// describeConflicts returns the error text for a configuration that is rejected because of
+// conflicts.
+func describeConflicts(jobs []Loss, reservations []string) string {
+	const maxListed = 10
+	var parts []string
+	for i, l := range jobs {
+		if i == maxListed {
+			parts = append(parts, fmt.Sprintf("and %d more", len(jobs)-maxListed))
+			break
+		}
+		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Why)
+		if l.Fenced {
+			text += ", and its partition is fenced: cancel the job and wait for it to end"
+		}
+		parts = append(parts, text)
+	}
+	for _, name := range reservations {
+		parts = append(parts, fmt.Sprintf("reservation %s includes a node that would be removed", name))
+	}
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,103 @@
+package state
+
+import (
+	"slices"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// finishConfiguring clears the CONFIGURING flag and starts the attempt's clock once all its nodes
+// have rebooted (Allocation.Booting) and staged in their data. Nodes that the job has lost are not
+// waited for. The caller stores the row.
+func (m *Machine) finishConfiguring(r *jobRow) {
+	if r.Flags&job.Configuring == 0 || !r.State.Active() {
+		return
+	}
+	if r.Alloc.Booting {
+		if anyShare(r.Alloc, func(s *job.Share) bool { return m.isRebooting(s.Node) }) {
+			return
+		}
+		m.finishBoot(r)
+	}
+	if anyShare(r.Alloc, func(s *job.Share) bool { return s.Staging }) {
+		return
+	}
+	r.Flags &^= job.Configuring
+	r.restartClock(m.work.now)
+}
+
+// stopWaitingForBoot lets the jobs on a node proceed after the node's reboot was abandoned.
+func (m *Machine) stopWaitingForBoot(id job.NodeID) {
+	for _, j := range m.jobsOn(id) {
+		r := m.edit(j)
+		m.finishConfiguring(r)
+		m.put(r)
+	}
+}
+
+// anyShare reports whether match is true for any share that is neither released nor leaving.
+func anyShare(a *job.Allocation, match func(*job.Share) bool) bool {
+	for i := range a.Nodes {
+		if s := &a.Nodes[i]; !s.Released && !s.Leaving && match(s) {
+			return true
+		}
+	}
+	return false
+}
+
+// isRebooting reports whether a reboot of the node has been issued and has not completed.
+func (m *Machine) isRebooting(id job.NodeID) bool {
+	n := m.work.Node(id)
+	return n != nil && n.Admin&partition.NodeRebootIssued != 0
+}
+
+// finishBoot starts an attempt whose nodes have all rebooted. The nodes are in contact with the
+// leader again, so the attempt can now have a lease.
+func (m *Machine) finishBoot(r *jobRow) {
+	next := *r.Alloc
+	next.Nodes = slices.Clone(next.Nodes)
+	next.Booting = false
+	next.Lease = m.leaseFor(r, next.Partition)
+	r.Alloc = &next
+	r.restartClock(m.work.now)
+	m.beginStageIn(r, &next)
+}
+
+// restartClock makes now the start time of the attempt and discards any earlier suspended time.
+func (r *jobRow) restartClock(now job.Time) {
+	t := &r.Times
+	t.Start = now
+	t.PreSusp = 0
+	t.Suspend = 0
+	if r.State == job.Suspended {
+		t.Suspend = now
+	}
+	t.LimitEnd = limitEnd(now, t.Limit, 0)
+	r.capAtReservationEnd()
+}
+
+// beginStageIn puts a starting attempt into CONFIGURING if it requested stage-in, until its nodes
+// have copied the data. The time limit counts from the end of staging, so until then LimitEnd is
+// an estimate.
+func (m *Machine) beginStageIn(r *jobRow, alloc *job.Allocation) {
+	if len(r.Request.Stage.In) == 0 {
+		return
+	}
+	r.Flags |= job.Configuring
+	for i := range alloc.Nodes {
+		alloc.Nodes[i].Staging = true
+	}
+	if r.Times.LimitEnd != 0 {
+		r.Times.LimitEnd += job.Time(m.work.cluster.Scratch.CopyTime) * 1000
+		r.capAtReservationEnd()
+	}
+}
+
+// markStaged returns a copy of a in which the share at the given index has finished staging in.
+func markStaged(a *job.Allocation, at int) *job.Allocation {
+	next := *a
+	next.Nodes = slices.Clone(a.Nodes)
+	next.Nodes[at].Staging = false
+	return &next
+}

@@ -1,0 +1,428 @@
+package state
+
+import (
+	"slices"
+	"testing"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+)
+
+func TestJobLifecycle(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.wantState(id, job.Pending, job.ReasonNone)
+	if got := slices.Collect(h.m.Snapshot().Waiting()); len(got) != 1 || got[0].ID != id {
+		t.Fatalf("the queue holds %v", got)
+	}
+	h.start(id, "n1", "n2")
+	r := h.m.Snapshot()
+	if j := h.job(id); j.State != job.Running || j.Times.LimitEnd != j.Times.Start+600_000 {
+		t.Errorf("started: %s, limit ends %d after the start", j.State, j.Times.LimitEnd-j.Times.Start)
+	}
+	if u := r.NodeUse(r.NodeNamed("n2").ID); u == nil || u.Jobs != 1 || u.CPUs != 1 || !u.Cores.Has(0) || u.MemoryMB != 100 {
+		t.Errorf("use of n2: %+v", u)
+	}
+	h.must(&Report{Job: id, Node: "n1", Ended: true, Released: true, Result: job.Result{ExitCode: 3}})
+	j := h.job(id)
+	if j.State != job.Failed || j.Reason != job.ReasonNonZeroExitCode || j.Flags&job.Completing == 0 || j.End.ExitCode != 3 {
+		t.Fatalf("after the end: %+v", j)
+	}
+	if n := len(h.ends(id)); n != 0 {
+		t.Errorf("%d records in the outbox before n2 is released", n)
+	}
+	h.must(&Report{Job: id, Node: "n2", Released: true})
+	if !h.job(id).Terminal() || !slices.Equal(h.ends(id), []string{"FAILED"}) {
+		t.Errorf("after release: %v, outbox %v", h.job(id), h.ends(id))
+	}
+	h.mustFail(Stale, &Report{Job: id, Node: "n2", Released: true})
+	if r := h.m.Snapshot(); r.NodeUse(r.NodeNamed("n1").ID) != nil || r.NodeUse(r.NodeNamed("n2").ID) != nil {
+		t.Error("nodes are still held")
+	}
+}
+
+// The end state of an attempt follows from the node's report and from any termination request.
+func TestEndStates(t *testing.T) {
+	for name, c := range map[string]struct {
+		report    Report
+		terminate *End
+		state     job.State
+		reason    job.Reason
+		code      uint32
+		signal    uint8
+	}{
+		"success":             {Report{}, nil, job.Completed, job.ReasonNone, 0, 0},
+		"code":                {Report{Result: job.Result{ExitCode: 200}}, nil, job.Failed, job.ReasonNonZeroExitCode, 200, 0},
+		"signal":              {Report{Result: job.Result{Signal: 9}}, nil, job.Failed, job.ReasonRaisedSignal, 0, 9},
+		"out of memory":       {Report{OOM: true, Result: job.Result{ExitCode: 1}}, nil, job.OutOfMemory, job.ReasonOutOfMemory, 0, 125},
+		"time limit, by node": {Report{TimedOut: true, Result: job.Result{Signal: 9}}, nil, job.Timeout, job.ReasonTimeLimit, 0, 9},
+		"time limit, by controller": {Report{}, &End{To: job.Timeout, Reason: job.ReasonTimeLimit},
+			job.Timeout, job.ReasonTimeLimit, 0, 0},
+		"cancelled": {Report{Result: job.Result{Signal: 15}}, &End{To: job.Cancelled}, job.Cancelled, job.ReasonNone, 0, 15},
+		"preempted": {Report{Result: job.Result{Signal: 15}}, &End{To: job.Preempted}, job.Preempted, job.ReasonNone, 0, 15},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t)
+			id := h.submit(nil)
+			h.start(id, "n1")
+			if c.terminate != nil {
+				c.terminate.Targets = []Target{{Job: id}}
+				h.must(c.terminate)
+				if j := h.job(id); j.State != c.state || j.Flags != job.Completing || j.Times.End == 0 || h.m.Snapshot().NodeUse(j.Alloc.Nodes[0].Node) == nil {
+					t.Errorf("after the termination request: %+v", j) // should have ended but still hold its node
+				}
+			}
+			c.report.Job = id
+			c.report.Node = "n1"
+			c.report.Ended = true
+			c.report.Released = true
+			h.must(&c.report)
+			h.wantState(id, c.state, c.reason)
+			if e := h.job(id).End; e.ExitCode != c.code || e.Signal != c.signal || e.ByUser != (c.state == job.Cancelled) {
+				t.Errorf("ended with %+v, want code %d signal %d", e, c.code, c.signal)
+			}
+		})
+	}
+}
+
+// A job is TIMEOUT as soon as its node starts to kill it, before the script has exited. Its steps
+// either report their own end or are closed with the job.
+func TestReport_TimeoutEndsJobImmediately(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	for range 2 {
+		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 0)})
+	}
+	h.must(&Report{Job: id, Node: "n1", TimedOut: true})
+	if j := h.job(id); j.State != job.Timeout || j.Flags != job.Completing || j.Reason != job.ReasonTimeLimit {
+		t.Errorf("after the limit: %+v", j)
+	}
+	h.must(&StepEnd{Job: id, Step: 0, Signal: 9, Usage: job.Usage{MaxRSSKB: 5}})
+	if n := len(h.ends(id)); n != 0 {
+		t.Errorf("%d records in the outbox before the node is released", n)
+	}
+	h.must(&Report{Job: id, Node: "n1", Ended: true, Released: true, TimedOut: true, Result: job.Result{Signal: 9, Usage: job.Usage{MaxRSSKB: 7}}})
+	j := h.job(id)
+	if !j.Terminal() || j.State != job.Timeout || j.End.Signal != 9 || j.End.Usage.MaxRSSKB != 7 {
+		t.Errorf("after its end: %+v", j)
+	}
+	if s := j.Steps; s[0].Signal != 9 || s[0].Usage.MaxRSSKB != 5 || s[1].State != job.Cancelled || s[1].Signal != 15 {
+		t.Errorf("steps: %+v", s)
+	}
+}
+
+func TestStart_RejectsInvalidAllocations(t *testing.T) {
+	h := newHarness(t)
+	first := h.submit(nil)
+	gpu := h.startCmd(first, job.NoTask, 0, "n1")
+	gpu.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)},
+		{Name: "scratch", Count: 8}}
+	gpu.Alloc.Licenses = []job.License{{Name: "lic", Count: 2}}
+	h.must(gpu)
+	h.must(&NodeAdmin{Names: []string{"n4"}, State: "DRAIN"})
+	id := h.submit(nil)
+	for name, f := range map[string]func(*Start){
+		"core held":    func(s *Start) { s.Alloc.Nodes[0].Cores = bitset.Of(0) },
+		"no such core": func(s *Start) { s.Alloc.Nodes[0].Cores = bitset.Of(4) },
+		"no core":      func(s *Start) { s.Alloc.Nodes[0].Cores = nil },
+		"CPUs":         func(s *Start) { s.Alloc.Nodes[0].CPUs = 4 },
+		"memory":       func(s *Start) { s.Alloc.Nodes[0].MemoryMB = 7901 },
+		"whole":        func(s *Start) { s.Alloc.Nodes[0].Whole = true },
+		"device held": func(s *Start) {
+			s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
+		},
+		"no such device": func(s *Start) {
+			s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(2)}}
+		},
+		"counted devices":                func(s *Start) { s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "scratch", Count: 3}} },
+		"licenses":                       func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "lic", Count: 2}} },
+		"unknown license":                func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "other", Count: 1}} },
+		"drained node":                   func(s *Start) { *s = *h.startCmd(id, job.NoTask, 1, "n4") },
+		"node twice":                     func(s *Start) { *s = *h.startCmd(id, job.NoTask, 1, "n2", "n2") },
+		"no node":                        func(s *Start) { s.Alloc.Nodes = nil },
+		"no partition":                   func(s *Start) { s.Alloc.Partition = "x" },
+		"no reservation":                 func(s *Start) { s.Alloc.Reservation = "x" },
+		"task index for an ordinary job": func(s *Start) { s.Task = 3 },
+		"job already running":            func(s *Start) { s.Job = first },
+	} {
+		s := h.startCmd(id, job.NoTask, 1, "n1")
+		f(s)
+		if res := h.do(s); res.Code != NoLongerFits {
+			t.Errorf("%s: code %d %q", name, res.Code, res.Text)
+		}
+	}
+	h.wantState(id, job.Pending, job.ReasonNone)
+	h.must(h.startCmd(id, job.NoTask, 1, "n1"))
+}
+
+func TestTerminate_PendingJob(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.cancel(Target{Job: id})
+	h.wantState(id, job.Cancelled, job.ReasonNone)
+	if e := h.job(id).End; !e.ByUser || e.By != 1000 {
+		t.Errorf("cancelled by %+v", e)
+	}
+	if res := h.cancel(Target{Job: id}); res.Code != AlreadyDone {
+		t.Errorf("second cancel: %+v", res)
+	}
+	if res := h.cancel(Target{Job: 999}); res.Code != NoSuchJob {
+		t.Errorf("unknown job: %+v", res)
+	}
+	if n := h.ends(id); len(n) != 1 {
+		t.Errorf("recorded %v", n)
+	}
+}
+
+func TestHoldReleaseAndBegin(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(func(n *NewJob) { n.Held = job.HeldByUser })
+	h.wantState(id, job.Pending, job.ReasonJobHeldUser)
+	h.mustFail(NoLongerFits, h.startCmd(id, job.NoTask, 0, "n1"))
+	none := job.NotHeld
+	h.must(&Update{Target: Target{Job: id}, Held: &none})
+	h.wantState(id, job.Pending, job.ReasonNone)
+	if j := h.job(id); j.Priority == 0 || j.Times.Eligible == 0 {
+		t.Errorf("released: priority %d, eligible %d", j.Priority, j.Times.Eligible)
+	}
+	late := h.submit(func(n *NewJob) { n.Request.Timing.Begin = h.now + 60_000 })
+	h.wantState(late, job.Pending, job.ReasonBeginTime)
+	h.mustFail(NoLongerFits, h.startCmd(late, job.NoTask, 0, "n1"))
+	h.now += 60_000
+	h.must(&Tick{})
+	h.wantState(late, job.Pending, job.ReasonNone)
+	h.start(late, "n1")
+}
+
+func TestRequeue(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	before := h.job(id).SLUID
+	h.must(&Requeue{Targets: []Target{{Job: id}}})
+	h.exit(id, 0)
+	j := h.job(id)
+	if j.State != job.Pending || j.Attempt != 1 || j.Alloc != nil || j.SLUID <= before {
+		t.Fatalf("requeued: %+v", j)
+	}
+	if got := h.ends(id); len(got) != 1 {
+		t.Errorf("recorded %v, want one end", got)
+	}
+	h.start(id, "n1")
+	h.mustFail(Stale, &Report{Job: id, Attempt: 0, Node: "n1", Ended: true, Released: true})
+	h.exit(id, 0)
+	h.must(&Requeue{Targets: []Target{{Job: id}}, Hold: job.HeldByUser})
+	h.wantState(id, job.Pending, job.ReasonJobHeldUser)
+	if j := h.job(id); j.Priority != 0 || j.Detail != "job requeued in held state" || j.Attempt != 2 {
+		t.Errorf("requeued and held: %+v", j)
+	}
+	no := h.submit(func(n *NewJob) { n.Request.Requeue = false })
+	h.start(no, "n2")
+	h.mustFail(NotRequeueable, &Requeue{Targets: []Target{{Job: no}}})
+}
+
+// A requeue can optionally delay the next start.
+func TestRequeue_DelaysNextStart(t *testing.T) {
+	h := newHarness(t)
+	for _, c := range []struct{ begin, want job.Time }{
+		{h.now + 121_000, h.now + 121_000},
+		{0, 0},
+	} {
+		id := h.submit(nil)
+		h.start(id, "n1")
+		h.must(&Requeue{Targets: []Target{{Job: id}}, Begin: c.begin})
+		h.exit(id, 0)
+		if got := h.job(id).Request.Timing.Begin; got != c.want {
+			t.Errorf("begin %d, want %d", got, c.want)
+		}
+		if c.want != 0 {
+			h.wantState(id, job.Pending, job.ReasonBeginTime)
+		}
+	}
+}
+
+// Cancelling a job overrides a requeue that has not taken effect yet.
+func TestTerminate_OverridesRequeue(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	h.must(&Requeue{Targets: []Target{{Job: id}}})
+	h.cancel(Target{Job: id})
+	h.exit(id, 0)
+	h.wantState(id, job.Cancelled, job.ReasonNone)
+	if !h.job(id).Terminal() {
+		t.Error("cancelled job would still be requeued")
+	}
+}
+
+func TestLaunchFailures(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	for i := range uint32(3) {
+		h.start(id, "n1")
+		h.must(&Report{Job: id, Attempt: i, Node: "n1", Failed: true, Released: true, Detail: "no script"})
+	}
+	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
+	if j := h.job(id); !j.Held.Is() || j.Detail != "launch failed requeued held" || j.Attempt != 3 {
+		t.Errorf("after three failures: %+v", j)
+	}
+	none := job.NotHeld
+	h.must(&Update{Target: Target{Job: id}, Held: &none})
+	h.start(id, "n1")
+	h.exit(id, 0)
+	h.wantState(id, job.Completed, job.ReasonNone)
+	if got := h.ends(id); len(got) != 4 {
+		t.Errorf("recorded %v, want four ends", got)
+	}
+}
+
+// A prolog failure drains the node and holds the job immediately. A node that an administrator has
+// already drained keeps its reason.
+func TestPrologFailure(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	h.must(&Report{Job: id, Node: "n1", Failed: true, Released: true, Detail: "prolog failed", Drain: "Prolog error"})
+	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
+	if j := h.job(id); !j.Held.Is() {
+		t.Errorf("the job is not held: %+v", j)
+	}
+	n := h.node("n1")
+	if n.Admin&partition.NodeDrain == 0 || n.Reason != "Prolog error" || n.ReasonBy != "root" {
+		t.Errorf("the node is not drained: %v %q by %q", n.Admin, n.Reason, n.ReasonBy)
+	}
+	other := h.submit(nil)
+	h.start(other, "n2")
+	drain := "disk is replaced"
+	h.must(&NodeAdmin{Names: []string{"n2"}, State: "DRAIN", Reason: &drain})
+	h.must(&Report{Job: other, Node: "n2", Ended: true})
+	h.must(&Report{Job: other, Node: "n2", Released: true, Drain: "Epilog error"})
+	if n := h.node("n2"); n.Reason != drain {
+		t.Errorf("the admin's reason became %q", n.Reason)
+	}
+}
+
+func TestSuspend_ExtendsTimeLimit(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	end := h.job(id).Times.LimitEnd
+	h.must(&Suspend{Targets: []Target{{Job: id}}})
+	h.wantState(id, job.Suspended, job.ReasonNone)
+	if n := len(slices.Collect(h.m.Snapshot().EndingBefore(end + 1))); n != 0 {
+		t.Error("suspended job is listed by EndingBefore")
+	}
+	h.now += 99_000
+	h.must(&Suspend{Targets: []Target{{Job: id}}, Resume: true})
+	if got := h.job(id).Times.LimitEnd - end; got != 100_000 {
+		t.Errorf("the limit moved by %d ms, want 100000", got)
+	}
+	limit := job.Minutes(20)
+	h.must(&Update{Target: Target{Job: id}, Limit: &limit})
+	if got := h.job(id).Times.LimitEnd - end; got != 700_000 {
+		t.Errorf("after an update the limit moved by %d ms, want 700000", got)
+	}
+	h.mustFail(WrongState, &Suspend{Targets: []Target{{Job: id}}, Resume: true})
+}
+
+func TestApply_DeduplicatesRequests(t *testing.T) {
+	h := newHarness(t)
+	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, h.actor, RequestID{7})
+	e.FirstTry = h.now
+	first := h.apply(e)[0]
+	again := h.apply(e, e)
+	for _, res := range again {
+		if !res.Repeated || !slices.Equal(res.Jobs, first.Jobs) {
+			t.Errorf("a retry got %+v, want job %v again", res, first.Jobs)
+		}
+	}
+	if n := h.m.Snapshot().JobCount(); n != 1 {
+		t.Errorf("%d jobs, want 1", n)
+	}
+	h.now += 16 * 60_000
+	if res := h.apply(e)[0]; res.Code != TooOld {
+		t.Errorf("retry after 16 minutes: got %+v, want TooOld", res)
+	}
+	if n := h.m.Snapshot().results.Len(); n != 0 {
+		t.Errorf("%d results are still stored after 16 minutes", n)
+	}
+}
+
+func TestPurge_WaitsForLedger(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.cancel(Target{Job: id})
+	if got := slices.Collect(h.m.Snapshot().FinishedBefore(h.now + 1)); len(got) != 1 {
+		t.Fatalf("finished: %v", got)
+	}
+	if res := h.do(&Purge{Jobs: []job.ID{id}}); len(res.Skipped) != 1 || res.Skipped[0].Code != InUse {
+		t.Errorf("purged before the ledger had it: %+v", res)
+	}
+	if h.m.Snapshot().Blob(job.Hash{1}) != 1 {
+		t.Error("the script's blob is not counted")
+	}
+	_, next := h.m.Snapshot().OutboxRange()
+	h.must(&OutboxDone{Through: next - 1})
+	h.must(&Purge{Jobs: []job.ID{id}})
+	if h.m.Snapshot().Job(id) != nil || h.m.Snapshot().Blob(job.Hash{1}) != 0 {
+		t.Error("job or blob still in memory")
+	}
+	if next := h.submit(nil); next != id+1 {
+		t.Errorf("the next job got id %d, want %d", next, id+1)
+	}
+}
+
+func TestReservationsAndPartitions(t *testing.T) {
+	h := newHarness(t)
+	r := h.m.Snapshot()
+	v := partition.Reservation{Name: "res", Start: h.now, End: h.now + 3600_000, Nodes: []job.NodeID{r.NodeNamed("n1").ID}}
+	h.must(&Reservation{Create: true, Value: v})
+	h.mustFail(Exists, &Reservation{Create: true, Value: v})
+	id := h.submit(nil)
+	h.mustFail(NoLongerFits, h.startCmd(id, job.NoTask, 0, "n1"))
+	in := h.startCmd(id, job.NoTask, 0, "n1")
+	in.Alloc.Reservation = "res"
+	h.must(in)
+	h.must(&Reservation{Delete: true, Value: partition.Reservation{Name: "res"}})
+	h.mustFail(NoSuchReservation, &Reservation{Delete: true, Value: partition.Reservation{Name: "res"}})
+	p := *r.Partition("main")
+	p.State = partition.PartitionDown
+	h.must(&Partition{Value: p})
+	h.mustFail(NoLongerFits, h.startCmd(h.submit(nil), job.NoTask, 0, "n2"))
+}
+
+// An end time that a node observed while there was no leader is accepted, provided that it is not
+// later than the controllers' wall clocks.
+func TestReport_KeepsEndTimeFromControllerPause(t *testing.T) {
+	const hour = job.Time(3_600_000)
+	for _, c := range []struct {
+		name               string
+		at, latest, wanted job.Time // offsets from the job's start
+	}{
+		{"before now", 0, 0, 0},
+		{"while there was no leader", 2 * hour, 24 * hour, 2 * hour},
+		{"later than all clocks", 25 * hour, 24 * hour, -1},
+		{"later than state time, without a wall clock", 2 * hour, 0, -1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			h := newHarness(t)
+			id := h.submit(nil)
+			h.start(id, "n1")
+			start := h.job(id).Times.Start
+			r := &Report{Job: id, Node: "n1", Ended: true, Released: true, At: start + c.at}
+			if c.latest != 0 {
+				r.Latest = start + c.latest
+			}
+			h.must(r)
+			want := start + c.wanted
+			if c.wanted < 0 {
+				want = h.m.Snapshot().Now()
+			}
+			if got := h.job(id).Times.End; got != want {
+				t.Errorf("job ended %d ms after its start, want %d", got-start, want-start)
+			}
+		})
+	}
+}

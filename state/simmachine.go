@@ -1,0 +1,150 @@
+package state
+
+import (
+	"iter"
+	"slices"
+
+	"muster/job"
+)
+
+// SimMachine is a faster Machine for simulations. It applies commands with the same effect but
+// skips the work that only replication needs: commands are not encoded, the state is modified in
+// place instead of being published after each entry, and the hash is computed on demand. It is not
+// safe for concurrent use.
+type Simulated struct {
+	m                 *Machine
+	envelope          Envelope // empty envelope, as used for the daemons' own commands
+	dirty             bool     // the state has changed since the last published snapshot
+	pending, reported Changes  // changes since, and returned by, the last call to Changes
+	results           []Result // results of the last Apply
+}
+
+// NewSimMachine wraps m, which the caller must not use afterwards.
+func NewSimulated(m *Machine) *Simulated {
+	s := &Simulated{m: m}
+	m.changes = &s.pending
+	m.work.indices = indices{} // built on demand; see Snapshot.jobIndex
+	s.syncInUseTracking()
+	return s
+}
+
+// Apply applies commands as one entry sent by a daemon. The machine takes ownership of everything
+// the commands point to. The results are valid until the next call.
+func (s *Simulated) Do(now job.Time, list []Command) []Result { return s.DoAfter(now, nil, list) }
+
+// ApplyWithEnds is like Apply but first ends the given attempts. It returns results only for the
+// commands.
+func (s *Simulated) DoAfter(now job.Time, ends []Finished, list []Command) []Result {
+	m := s.m
+	m.advance(m.work.index+1, now)
+	for _, e := range ends {
+		s.endAttempt(e, now)
+	}
+	results := s.results[:0]
+	for _, c := range list {
+		results = append(results, m.execute(&s.envelope, c))
+		if c.Kind() == KindConfigure {
+			s.syncInUseTracking()
+		}
+	}
+	m.flushBatched()
+	s.dirty = true
+	s.results = results
+	return results
+}
+
+// syncInUseTracking maintains the in-use counts only while accounting rules are enforced.
+func (s *Simulated) syncInUseTracking() {
+	wasSkipped := s.m.skipInUse
+	s.m.skipInUse = !s.m.work.Enforces()
+	if wasSkipped && !s.m.skipInUse {
+		s.m.rebuildInUse()
+	}
+}
+
+// Current returns the working state. It is modified by the next Apply, and its hash is not valid.
+func (s *Simulated) Present() *Snapshot { return &s.m.work }
+
+// Changes returns the changes since the previous call. The result, including the replaced job
+// records in it, is valid until the next call.
+func (s *Simulated) Changes() Changes {
+	s.m.rowPool.rotate()
+	s.pending.normalize()
+	s.pending, s.reported = Changes{Nodes: s.reported.Nodes[:0], Jobs: s.reported.Jobs[:0]}, s.pending
+	return s.reported
+}
+
+// ChangedJobs yields the current records of the jobs that the next call to Changes will report, in
+// no particular order and possibly with duplicates.
+func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
+	return func(yield func(*job.Job) bool) {
+		for _, c := range s.pending.Jobs {
+			if j := s.m.work.Job(c.ID); j != nil && !yield(j) {
+				return
+			}
+		}
+	}
+}
+
+// Snapshot publishes and returns an immutable snapshot of the current state, with a valid hash.
+func (s *Simulated) Snapshot() *Snapshot {
+	if s.dirty {
+		s.dirty = false
+		s.m.updateHash()
+		for k := range s.m.work.indices {
+			s.m.work.jobIndex(indexKind(k)) // a published snapshot may be read concurrently, so build all indices
+		}
+		s.m.publish()
+	}
+	return s.m.Snapshot()
+}
+
+// AttemptEnd stands for the reports from all remaining nodes of an attempt that the script has
+// exited and cleanup is complete.
+type Finished struct {
+	Job      job.ID
+	Attempt  uint32
+	TimedOut bool
+}
+
+// endAttempt has the same effect as the reports that e stands for. For an ordinary running job it
+// stores a single new record instead of one per node.
+func (s *Simulated) endAttempt(e Finished, now job.Time) {
+	m := s.m
+	j := m.work.Job(e.Job)
+	if j == nil || j.Attempt != e.Attempt || j.Alloc == nil {
+		return
+	}
+	a := j.Alloc
+	c := Report{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
+	isOrdinary := j.State == job.Running && j.Het.Leader == 0 && a.OnNode(a.BatchNode) >= 0
+	if !isOrdinary || anyShare(a, func(s *job.Share) bool { return s.Released || s.Leaving }) {
+		s.reportEach(a, c)
+		return
+	}
+	m.flushBatched()
+	m.actor = s.envelope.By
+	m.transitionErr = nil
+	r := m.edit(e.Job)
+	next := *a
+	c.Ended = true
+	m.endFromReport(r, &c, true)
+	r.Alloc = &next
+	next.Nodes = slices.Clone(a.Nodes)
+	for i := range next.Nodes {
+		next.Nodes[i].Released = true
+	}
+	m.finish(r)
+	m.processWakeups()
+}
+
+// reportEach applies the report c once for each unreleased node of a.
+func (s *Simulated) reportEach(a *job.Allocation, c Report) {
+	for i := range a.Nodes {
+		if n := &a.Nodes[i]; !n.Released {
+			c.Node = n.Name
+			c.Ended = n.Node == a.BatchNode
+			s.m.execute(&s.envelope, &c)
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package state
+
+import (
+	"slices"
+
+	"muster/accounting"
+	"muster/gres"
+	"muster/job"
+	"muster/partition"
+)
+
+// trackNodeCondition maintains updated.Since, the time at which the node entered its current
+// condition. If the condition or size has changed, it records the interval that just ended as an
+// accounting event.
+func (t *tables) trackNodeCondition(old, updated *partition.Node) {
+	if sameCondition(old, updated) {
+		updated.Since = old.Since
+		return
+	}
+	updated.Since = t.work.now
+	t.recordNodeEvent(old)
+}
+
+// recordNodeEvent records the interval from n.Since until now as an accounting event.
+func (t *tables) recordNodeEvent(n *partition.Node) {
+	if e := NodeStretch(n, t.work.now); e != nil {
+		t.recordEvent(e)
+	}
+}
+
+// NodeEvent returns the accounting event for a node's current condition, as if that condition
+// ended at time to. It returns nil if the node is not yet part of the cluster or the interval is
+// empty.
+func NodeStretch(n *partition.Node, to job.Time) *accounting.Event {
+	kind := nodeCondition(n)
+	if kind == 0 || n.Since >= to {
+		return nil
+	}
+	e := &accounting.Event{Kind: kind, Name: n.Name, From: n.Since, To: to, Has: NodeHas(n)}
+	if kind != accounting.NodeInService {
+		e.Reason = n.Reason
+		e.By = n.ReasonBy
+	}
+	return e
+}
+
+// nodeCondition returns the event kind for a node's condition, or 0 if the node has never
+// registered or is FUTURE.
+func nodeCondition(n *partition.Node) accounting.EventKind {
+	switch {
+	case n.State == partition.NodeUnknown || n.State == partition.NodeFuture:
+		return 0
+	case n.State == partition.NodeDown || n.Admin&partition.NodeInvalidReg != 0:
+		return accounting.NodeDown
+	case n.Admin&(partition.NodeDrain|partition.NodeFail) != 0:
+		return accounting.NodeDrained
+	}
+	return accounting.NodeInService
+}
+
+// sameCondition reports whether two versions of a node belong to the same accounting interval.
+func sameCondition(a, b *partition.Node) bool {
+	kind := nodeCondition(a)
+	sameReason := a.Reason == b.Reason && a.ReasonBy == b.ReasonBy
+	return kind == nodeCondition(b) && (kind == accounting.NodeInService || sameReason) && sameSize(a, b)
+}
+
+// sameDevices reports whether two inventories have the same GRES counts and devices.
+func sameDevices(a, b *gres.Inventory) bool {
+	return slices.Equal(a.Counts, b.Counts) && slices.EqualFunc(a.Devices, b.Devices, func(x, y gres.Device) bool {
+		return x.Name == y.Name && x.Type == y.Type && x.Index == y.Index
+	})
+}
+
+// NodeTRES returns the size of a node in trackable resources (TRES).
+func NodeHas(n *partition.Node) accounting.Amounts {
+	var tres accounting.Amounts
+	add := func(name string, count uint64) {
+		have, _ := tres.Get(name)
+		tres = tres.With(name, have+count)
+	}
+	add("cpu", uint64(n.Declared.CPUs))
+	add("mem", n.Declared.MemoryMB)
+	add("node", 1)
+	for _, k := range n.Gres.Kinds() {
+		add("gres/"+k.Name, k.Total)
+		if k.Type != "" {
+			add("gres/"+k.Name+":"+k.Type, k.Total)
+		}
+	}
+	return tres
+}
+
+// recordReservationEvent records the interval during which a reservation was in effect in its
+// current form, up to now.
+func (t *tables) recordReservationEvent(v *partition.Reservation) {
+	if e := t.work.ReservationStretch(v, t.work.now); e != nil {
+		t.recordEvent(e)
+	}
+}
+
+// continuesInterval reports whether an updated reservation holds the same resources as before and
+// has not ended, so that its accounting interval continues.
+func continuesInterval(old, changed *partition.Reservation, now job.Time) bool {
+	isOngoing := func(v *partition.Reservation) bool { return v.Float == 0 && (v.End == 0 || v.End > now) }
+	sameTerms := old.Start == changed.Start && old.Maintenance() == changed.Maintenance()
+	sameResources := slices.Equal(old.Nodes, changed.Nodes) &&
+		slices.Equal(old.Cores, changed.Cores) &&
+		slices.Equal(old.Licenses, changed.Licenses)
+	return isOngoing(old) && isOngoing(changed) && sameTerms && sameResources
+}
+
+// ReservationEvent returns the accounting event for a reservation, as if it were changed or
+// deleted at time to. It returns nil if the reservation has not started by then.
+func (s *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *accounting.Event {
+	from := max(v.Start, v.Since)
+	if v.End != 0 {
+		to = min(to, v.End)
+	}
+	if from >= to || v.Float != 0 { // a floating reservation never starts
+		return nil
+	}
+	e := &accounting.Event{Kind: accounting.Reserved, Name: v.Name, From: from, To: to, By: v.CreatedBy, Maint: v.Maintenance()}
+	for i, id := range v.Nodes {
+		n := s.Node(id)
+		if n == nil {
+			continue
+		}
+		e.Nodes = append(e.Nodes, n.Name)
+		if i < len(v.Cores) {
+			have, _ := e.Has.Get("cpu")
+			e.Has = e.Has.With("cpu", have+uint64(v.Cores[i])*uint64(max(1, n.Declared.ThreadsPerCore)))
+			continue
+		}
+		for _, a := range NodeHas(n) {
+			have, _ := e.Has.Get(a.Name)
+			e.Has = e.Has.With(a.Name, have+a.Count)
+		}
+	}
+	for _, l := range v.Licenses {
+		e.Has = e.Has.With("license/"+l.Name, uint64(l.Count))
+	}
+	return e
+}
+
+// recordEvent appends an accounting event to the outbox.
+func (t *tables) recordEvent(e *accounting.Event) {
+	n := t.work.counters.Out
+	t.appendOutbox(&outboxRow{event: e, hash: t.hasher.hashRecord(tableEvents, n, e)})
+}
