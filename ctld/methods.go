@@ -10,13 +10,13 @@ import (
 	"muster/ctld/handler/jobs"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/query"
+	"muster/ctld/handler/reservations"
 	"muster/ctld/handler/steps"
-	"muster/ctld/reservation"
 	"muster/ctld/service"
 )
 
 // methods are all calls that a controller answers.
 func methods() []service.Method {
-	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservation.Methods(),
+	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods())
 }

@@ -2,86 +2,24 @@ package reservation
 
 import (
 	"slices"
-	"strconv"
-	"strings"
 
-	"muster/api"
-	"muster/api/slurm"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
 )
 
-// This file makes reservations that have cores of nodes, not whole ones (scontrol(1),
-// CoreCnt= and TRES=cpu=).
-
-// setCores reads a number of cores for all nodes together.
-func (u *reservationUpdate) setCores(value string) error {
-	if strings.Contains(value, ",") {
-		return &api.Error{Kind: api.ErrInvalid, Text: "scontrol: error: Using a comma separated array for CoreCnt is no longer valid.", Hint: "CoreCnt is the number of cores on all nodes together"}
-	}
-	n, err := strconv.ParseUint(value, 10, 31)
-	if err != nil || n == 0 {
-		return &api.Error{Kind: api.ErrInvalid, Text: "scontrol: error: Invalid core count " + value + u.none(), Hint: "CoreCnt is the number of cores on all nodes together"}
-	}
-	u.cores = int(n)
-	return nil
-}
-
-// setTRES reads amounts: of CPUs, which make whole cores, of nodes, of licences and of devices.
-func (u *reservationUpdate) setTRES(f api.Pair) error {
-	var licenses []string
-	for word := range strings.SplitSeq(f.Value, ",") {
-		name, count, _ := strings.Cut(word, "=")
-		license, licensed := strings.CutPrefix(strings.ToLower(name), "license/")
-		var err error
-		switch {
-		case licensed:
-			licenses = append(licenses, license+":"+count)
-		case strings.EqualFold(name, "cpu"):
-			err = u.setCores(count)
-		case strings.EqualFold(name, "node"):
-			err = u.set(api.Pair{Name: "NodeCnt", Value: count})
-		default:
-			err = u.addGres(&u.gres, name, count)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if len(licenses) > 0 {
-		return u.setLicenses(api.Pair{Name: "Licenses", Value: strings.Join(licenses, ",")})
-	}
-	return nil
-}
-
-// settlePart gives the reservation parts of nodes that are free. As in Slurm it shares those of others, where
-// flags allow that, only if these do not suffice.
-func (u *reservationUpdate) settlePart(settle func() error) error {
-	if f, err := partition.ParseFeatures(u.value.Features); err == nil && (len(f.Groups) > 0 || len(f.Any) > 1) {
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextFeature, Hint: "counts and brackets are for whole nodes: name the nodes with Nodes="}
-	}
-	u.onlyFree = true
-	err := settle()
-	u.onlyFree = false
-	if err != nil {
-		return settle()
-	}
-	return nil
-}
-
-// free is what a reservation of a part of a node can have of it: what no other reservation
-// has in its time, and no job that may go on into it.
-func (u *reservationUpdate) free(id job.NodeID) placement.Resources {
-	n := u.snap.Node(id)
+// freeResources returns the cores and GRES of a node that are available to the reservation: those
+// not held by a concurrent reservation or by a job that may still be running when it starts.
+func (s *Selector) freeResources(id job.NodeID) placement.Resources {
+	n := s.snap.Node(id)
 	if n == nil {
 		return placement.Resources{}
 	}
 	h := placement.NewHost(n)
 	free := h.All()
 	free.Devices = slices.Clone(free.Devices)
-	for other := range u.snap.Reservations() {
-		if !u.yieldsTo(other) {
+	for other := range s.snap.Reservations() {
+		if !s.yieldsTo(other) {
 			continue
 		}
 		for i, node := range other.Nodes {
@@ -89,86 +27,87 @@ func (u *reservationUpdate) free(id job.NodeID) placement.Resources {
 			case node != id:
 			case i < len(other.Cores):
 				part := h.Reserved(int(other.Cores[i]), other.GresOf(id))
-				withhold(&free, &part)
+				subtract(&free, &part)
 			default:
 				return placement.Resources{Devices: make([]int64, len(h.Kinds))}
 			}
 		}
 	}
-	for j := range u.snap.OnNode(id) {
-		if at := j.Alloc.OnNode(id); at >= 0 && u.yieldsToJob(j) {
+	for j := range s.snap.OnNode(id) {
+		if at := j.Alloc.OnNode(id); at >= 0 && s.yieldsToJob(j) {
 			held := h.Of(&j.Alloc.Nodes[at])
-			withhold(&free, &held)
+			subtract(&free, &held)
 		}
 	}
 	return free
 }
 
-// withhold takes cores and devices off what is free.
-func withhold(free, r *placement.Resources) {
+// subtract removes the cores and GRES of r from free.
+func subtract(free, r *placement.Resources) {
 	free.Cores -= r.Cores
 	for k, n := range r.Devices {
 		free.Devices[k] -= n
 	}
 }
 
-// freeCores is how many cores of a node a reservation can have.
-func (u *reservationUpdate) freeCores(id job.NodeID) int { return u.free(id).Cores }
+// FreeCores returns the number of cores on a node that are available to the reservation.
+func (s *Selector) FreeCores(id job.NodeID) int { return s.freeResources(id).Cores }
 
-// settleCores gives the reservation its cores: some of each named node, of NodeCnt nodes, or of
-// as many nodes as there are, and what is beyond one of each from the first ones.
-func (u *reservationUpdate) settleCores() error {
-	v := &u.value
+// allocateCores reserves d.Cores cores on the named nodes, on d.Nodes nodes, or on as many nodes
+// as possible. Each node contributes at least one core and the first nodes supply the rest.
+func (s *Selector) allocateCores(d *Demand) bool {
+	v := s.value
 	var nodes []*partition.Node
-	if u.chosen {
+	if d.NodesNamed {
 		for _, id := range v.Nodes {
-			if n := u.snap.Node(id); n != nil {
+			if n := s.snap.Node(id); n != nil {
 				nodes = append(nodes, n)
 			}
 		}
 	} else {
-		for _, name := range u.partitionNodes() {
-			if n := u.snap.NodeNamed(name); n.Available() && u.featured(n) && u.freeCores(n.ID) > 0 {
+		for _, name := range s.PartitionNodes() {
+			if n := s.snap.NodeNamed(name); n.Available() && s.hasFeatures(n) && s.FreeCores(n.ID) > 0 {
 				nodes = append(nodes, n)
 			}
 		}
-		most := u.cores
-		if u.count > 0 {
-			most = u.count
+		limit := d.Cores
+		if d.Nodes > 0 {
+			limit = d.Nodes
 		}
-		nodes = nodes[:min(len(nodes), most)]
+		nodes = nodes[:min(len(nodes), limit)]
 	}
-	of, ok := u.deal(nodes)
-	if !ok || len(nodes) < u.count {
-		return api.Invalid(u.prefix + textBusyNodes)
+	coresByNode, ok := s.distributeCores(nodes, d.Cores)
+	if !ok || len(nodes) < d.Nodes {
+		return false
 	}
-	if !u.chosen {
+	if !d.NodesNamed {
 		var names []string
 		for _, n := range nodes {
 			names = append(names, n.Name)
 		}
-		u.take(names)
+		s.SetNodes(names)
 	}
 	v.Cores = nil
-	v.CoreCount = uint32(u.cores)
+	v.CoreCount = uint32(d.Cores)
 	v.Gres = nil
 	for _, id := range v.Nodes {
-		v.Cores = append(v.Cores, uint32(of[id]))
+		v.Cores = append(v.Cores, uint32(coresByNode[id]))
 	}
-	return nil
+	return true
 }
 
-// deal says how many cores each of some nodes gives; false if they have too few.
-func (u *reservationUpdate) deal(nodes []*partition.Node) (of map[job.NodeID]int, ok bool) {
-	of = map[job.NodeID]int{}
-	left := u.cores
+// distributeCores spreads total cores over nodes and returns the count for each, or false if they
+// have too few free.
+func (s *Selector) distributeCores(nodes []*partition.Node, total int) (coresByNode map[job.NodeID]int, ok bool) {
+	coresByNode = map[job.NodeID]int{}
+	left := total
 	for i, n := range nodes {
-		share := min(u.freeCores(n.ID), left-(len(nodes)-1-i))
+		share := min(s.FreeCores(n.ID), left-(len(nodes)-1-i))
 		if share <= 0 {
 			return nil, false
 		}
-		of[n.ID] = share
-		left = left - share
+		coresByNode[n.ID] = share
+		left -= share
 	}
-	return of, left == 0
+	return coresByNode, left == 0
 }

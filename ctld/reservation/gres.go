@@ -2,169 +2,127 @@ package reservation
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
-	"muster/api"
-	"muster/api/slurm"
 	"muster/gres"
 	"muster/partition"
 	"muster/partition/placement"
 )
 
-// This file makes reservations that have devices of nodes, with cores beside them
-// (scontrol(1), TRES=gres/gpu:a100=2 and TRESPerNode=). As in Slurm they have all cores of
-// their nodes if no CPUs are asked for, and one of each node if the devices are by node.
-
-// addGres reads so many of a kind of device, gres/NAME or gres/NAME:TYPE, into a list.
-func (u *reservationUpdate) addGres(to *gres.Spec, name, count string) error {
-	kind, ok := strings.CutPrefix(strings.ToLower(name), "gres/")
-	n, err := strconv.ParseUint(count, 10, 31)
-	if !ok || err != nil || n == 0 {
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTRES, Hint: "a reservation keeps cpu, node, license/NAME, gres/NAME and gres/NAME:TYPE, each with a number"}
-	}
-	it := gres.Item{Name: kind, Count: n}
-	it.Name, it.Type, _ = strings.Cut(kind, ":")
-	for node := range u.snap.Nodes() {
-		if slices.ContainsFunc(node.Gres.Kinds(), func(k gres.Kind) bool { return isOf(&k, &it) }) {
-			*to = append(*to, it)
-			return nil
-		}
-	}
-	return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTRES, Hint: "no node has " + name}
-}
-
-// isOf tells whether an item asks for devices of a kind.
-func isOf(k *gres.Kind, it *gres.Item) bool {
+// MatchesGres reports whether a GRES kind satisfies the name and optional type of a requested
+// item.
+func MatchesGres(k *gres.Kind, it *gres.Item) bool {
 	return k.Name == it.Name && (it.Type == "" || strings.EqualFold(k.Type, it.Type))
 }
 
-// setTRESPerNode reads what each node of the reservation gives.
-func (u *reservationUpdate) setTRESPerNode(value string) error {
-	for word := range strings.SplitSeq(value, ",") {
-		name, count, _ := strings.Cut(word, "=")
-		if !strings.EqualFold(name, "cpu") {
-			if err := u.addGres(&u.each, name, count); err != nil {
-				return err
-			}
-			continue
-		}
-		n, err := strconv.ParseUint(count, 10, 16)
-		if err != nil || n == 0 {
-			return api.Invalid(u.prefix + slurm.TextTRES)
-		}
-		u.eachCores = int(n)
-	}
-	if len(u.each) == 0 {
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTRES, Hint: "TRESPerNode is for devices; cores alone are asked for with CoreCnt"}
-	}
-	return nil
-}
-
-// nodePart is what a node gives to the reservation.
-type nodePart struct {
+// nodeShare holds the cores and GRES that one node contributes to a reservation.
+type nodeShare struct {
 	node        *partition.Node
 	cores, free int
 	devices     gres.Spec
 }
 
-// settleGres gives the reservation its devices: of the named nodes, of NodeCnt nodes as evenly
-// as can be, or of as many as it takes, one after the other.
-func (u *reservationUpdate) settleGres() error {
-	v := &u.value
-	busy := api.Invalid(u.prefix + textBusyNodes)
-	count := u.count
-	names := u.partitionNodes()
-	if u.chosen {
+// allocateGres reserves the GRES in d on the named nodes, evenly on d.Nodes nodes, or by filling
+// one node after another until the demand is met.
+func (s *Selector) allocateGres(d *Demand) bool {
+	v := s.value
+	count := d.Nodes
+	names := s.PartitionNodes()
+	if d.NodesNamed {
 		count = len(v.Nodes)
 		names = nil
 		for _, id := range v.Nodes {
-			names = append(names, u.snap.Node(id).Name)
+			names = append(names, s.snap.Node(id).Name)
 		}
-	} else if len(u.each) > 0 {
+	} else if len(d.GresPerNode) > 0 {
 		count = max(1, count)
 	}
-	left := slices.Clone(u.gres)
-	var parts []nodePart
+	left := slices.Clone(d.Gres)
+	var shares []nodeShare
 	for _, name := range names {
-		if n := u.snap.NodeNamed(name); u.chosen || n.Available() && u.featured(n) {
-			if p, ok := u.partOf(n, left, count-len(parts)); ok {
-				parts = append(parts, p)
-			} else if u.chosen {
-				return busy
+		if n := s.snap.NodeNamed(name); d.NodesNamed || n.Available() && s.hasFeatures(n) {
+			if p, ok := s.takeShare(n, d, left, count-len(shares)); ok {
+				shares = append(shares, p)
+			} else if d.NodesNamed {
+				return false
 			}
 		}
-		if len(parts) == count && count > 0 || count == 0 && none(left) {
+		if count > 0 && len(shares) == count {
+			break
+		}
+		if count == 0 && isSatisfied(left) {
 			break
 		}
 	}
-	if !none(left) || len(parts) == 0 || len(parts) < count || !u.dealCores(parts) {
-		return busy
+	enoughNodes := len(shares) >= max(1, count)
+	if !isSatisfied(left) || !enoughNodes || !spreadCores(shares, d.Cores) {
+		return false
 	}
 	names = nil
-	for _, p := range parts {
+	for _, p := range shares {
 		names = append(names, p.node.Name)
 	}
-	u.take(names)
+	s.SetNodes(names)
 	v.Cores = nil
 	v.CoreCount = 0
 	v.Gres = nil
 	for _, id := range v.Nodes {
-		p := &parts[slices.IndexFunc(parts, func(p nodePart) bool { return p.node.ID == id })]
+		p := &shares[slices.IndexFunc(shares, func(p nodeShare) bool { return p.node.ID == id })]
 		v.Cores = append(v.Cores, uint32(p.cores))
 		v.CoreCount += uint32(p.cores)
 		for _, it := range p.devices {
 			v.Gres = append(v.Gres, partition.ReservedGres{Node: id, Item: it})
 		}
 	}
-	return nil
+	return true
 }
 
-// none tells whether nothing is left to be given.
-func none(list gres.Spec) bool {
+// isSatisfied reports whether no GRES in list remain to be allocated.
+func isSatisfied(list gres.Spec) bool {
 	return !slices.ContainsFunc(list, func(it gres.Item) bool { return it.Count > 0 })
 }
 
-// partOf takes what a node gives off what is left to be given by so many nodes, 0: by any
-// number. It is false if the node has too little.
-func (u *reservationUpdate) partOf(n *partition.Node, left gres.Spec, nodes int) (p nodePart, ok bool) {
-	free := u.free(n.ID)
-	p = nodePart{node: n, cores: u.eachCores, free: free.Cores}
+// takeShare computes a node's contribution and subtracts it from left, the GRES still to be
+// allocated on the given number of nodes (0 means any number). It returns false if the node has
+// too little free.
+func (s *Selector) takeShare(n *partition.Node, d *Demand, left gres.Spec, nodes int) (p nodeShare, ok bool) {
+	free := s.freeResources(n.ID)
+	p = nodeShare{node: n, cores: d.CoresPerNode, free: free.Cores}
 	switch whole := placement.NewHost(n).Cores; {
-	case len(u.each) > 0:
+	case len(d.GresPerNode) > 0:
 		p.cores = max(1, p.cores)
-	case u.cores == 0 && free.Cores < whole:
+	case d.Cores == 0 && free.Cores < whole:
 		return p, false
-	case u.cores == 0:
+	case d.Cores == 0:
 		p.cores = whole
 	}
 	if free.Cores < max(1, p.cores) {
 		return p, false
 	}
 	kinds := n.Gres.Kinds()
-	for _, it := range u.each {
-		if give(&p.devices, kinds, free.Devices, &it, it.Count) < it.Count {
+	for _, it := range d.GresPerNode {
+		if takeGres(&p.devices, kinds, free.Devices, &it, it.Count) < it.Count {
 			return p, false
 		}
 	}
 	for i := range left {
-		most := left[i].Count
+		limit := left[i].Count
 		if nodes > 0 {
-			most = (most + uint64(nodes) - 1) / uint64(nodes)
+			limit = (limit + uint64(nodes) - 1) / uint64(nodes)
 		}
-		left[i].Count -= give(&p.devices, kinds, free.Devices, &left[i], most)
+		left[i].Count -= takeGres(&p.devices, kinds, free.Devices, &left[i], limit)
 	}
 	return p, len(p.devices) > 0
 }
 
-// give takes at most so many devices of an item from what a node has free, by kind, and tells
-// how many it took.
-func give(to *gres.Spec, kinds []gres.Kind, free []int64, it *gres.Item, most uint64) (got uint64) {
+// takeGres moves up to limit devices that match it from free, which is indexed like kinds, into
+// to. It returns how many it moved.
+func takeGres(to *gres.Spec, kinds []gres.Kind, free []int64, it *gres.Item, limit uint64) (got uint64) {
 	for k := range kinds {
-		if !isOf(&kinds[k], it) {
+		if !MatchesGres(&kinds[k], it) {
 			continue
 		}
-		if n := min(most-got, uint64(max(0, free[k]))); n > 0 {
+		if n := min(limit-got, uint64(max(0, free[k]))); n > 0 {
 			*to = append(*to, gres.Item{Name: kinds[k].Name, Type: kinds[k].Type, Count: n})
 			free[k] -= int64(n)
 			got += n
@@ -173,15 +131,16 @@ func give(to *gres.Spec, kinds []gres.Kind, free []int64, it *gres.Item, most ui
 	return got
 }
 
-// dealCores gives each node its part of CoreCnt, as evenly as can be.
-func (u *reservationUpdate) dealCores(parts []nodePart) bool {
-	if u.cores == 0 {
+// spreadCores distributes total cores over the shares as evenly as possible and reports whether
+// they fit. A total of 0 leaves the shares unchanged.
+func spreadCores(shares []nodeShare, total int) bool {
+	if total == 0 {
 		return true
 	}
-	left := u.cores
-	for i := range parts {
-		p := &parts[i]
-		nodes := len(parts) - i
+	left := total
+	for i := range shares {
+		p := &shares[i]
+		nodes := len(shares) - i
 		p.cores = min(p.free, (left+nodes-1)/nodes)
 		left -= p.cores
 		if p.cores == 0 {
@@ -191,9 +150,9 @@ func (u *reservationUpdate) dealCores(parts []nodePart) bool {
 	return left == 0
 }
 
-// hasRoom tells whether a node can give a reservation what another one gave.
-func (u *reservationUpdate) hasRoom(n *partition.Node, cores uint32, devices gres.Spec) bool {
-	free := u.free(n.ID)
+// canSupply reports whether a node has the given cores and GRES available for the reservation.
+func (s *Selector) canSupply(n *partition.Node, cores uint32, devices gres.Spec) bool {
+	free := s.freeResources(n.ID)
 	kinds := n.Gres.Kinds()
 	for _, it := range devices {
 		k := slices.IndexFunc(kinds, func(k gres.Kind) bool { return k.Name == it.Name && k.Type == it.Type })

@@ -9,8 +9,8 @@ import (
 	"muster/state"
 )
 
-// NextRun is when a recurring job runs next after a moment, in the cluster's zone
-// (scrontab(1), LIMITATIONS).
+// NextCronRun returns the first time after the given one that matches a crontab time
+// specification, evaluated in the cluster's time zone (scrontab(1), LIMITATIONS).
 func NextRun(snap *state.Snapshot, spec string, after job.Time) (job.Time, error) {
 	s, err := crontime.Parse(spec)
 	if err != nil {
@@ -18,11 +18,11 @@ func NextRun(snap *state.Snapshot, spec string, after job.Time) (job.Time, error
 	}
 	zone, err := time.LoadLocation(snap.Cluster().TimeZone)
 	if err != nil {
-		return 0, fmt.Errorf("the cluster's time zone is not known on this controller: %w", err)
+		return 0, fmt.Errorf("failed to load the cluster's time zone on this controller: %w", err)
 	}
 	next := s.Next(after.Std().In(zone))
 	if next.IsZero() {
-		return 0, fmt.Errorf("%q never comes", spec)
+		return 0, fmt.Errorf("time specification %q never matches a date", spec)
 	}
 	return job.TimeOf(next), nil
 }

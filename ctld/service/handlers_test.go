@@ -13,7 +13,7 @@ import (
 	"muster/test/handlertest"
 )
 
-// TestPermissions: only the owner and root touch a job, only root the cluster.
+// Only the owner and root may modify a job, and only root may modify the cluster.
 func TestPermissions(t *testing.T) {
 	c := newCore(t)
 	id, err := c.Submit(t, 1000, nil)
@@ -41,9 +41,9 @@ func TestPermissions(t *testing.T) {
 	}
 }
 
-// A later try of what was done has its answer, whatever has become of things since; a
-// first try is judged by what is so.
-func TestALaterTryIsNotJudgedAnew(t *testing.T) {
+// A retry of a request that was applied gets the stored result, regardless of later state changes.
+// A first try is validated against the current state.
+func TestRetry_ReturnsStoredResult(t *testing.T) {
 	c := newCore(t)
 	id, err := c.Submit(t, 1000, nil)
 	if err != nil {
@@ -68,16 +68,16 @@ func TestALaterTryIsNotJudgedAnew(t *testing.T) {
 			return err != nil || len(reply.Failures) > 0
 		}
 		if try(0) {
-			t.Fatalf("%s: the first try was refused", x.method)
+			t.Fatalf("%s: first try was rejected", x.method)
 		}
 		if x.method != api.MethodUpdateResv {
 			first.Must(t, &state.End{To: job.Cancelled, Targets: []state.Target{{Job: id}}})
 		}
 		if try(400) {
-			t.Errorf("%s: a later try of what was done was refused", x.method)
+			t.Errorf("%s: retry of an applied request was rejected", x.method)
 		}
 		if !try(0) {
-			t.Errorf("%s: a first try was not judged by what is so", x.method)
+			t.Errorf("%s: first try was not validated against the current state", x.method)
 		}
 	}
 	var one, two api.SubmitReply
@@ -85,22 +85,22 @@ func TestALaterTryIsNotJudgedAnew(t *testing.T) {
 	if err := c.Again(t, 0, 1000, api.MethodSubmit, request, &one); err != nil {
 		t.Fatal(err)
 	}
-	request.Script = []byte("no script") // stands for what is refused by now
+	request.Script = []byte("no script") // would be rejected if it were validated
 	if err := c.Again(t, 400, 1000, api.MethodSubmit, request, &two); err != nil || len(two.Jobs) != 1 || two.Jobs[0] != one.Jobs[0] {
-		t.Errorf("a later try of a submit: %v, %v; want job %d", two.Jobs, err, one.Jobs[0])
+		t.Errorf("retried submit: got jobs %v, error %v; want job %d", two.Jobs, err, one.Jobs[0])
 	}
 }
 
-// The answer to srun may be lost with the leader. Its next try has the step that the first one
-// began, and does not wait for what that holds.
-func TestALaterTryHasItsStep(t *testing.T) {
+// The response to srun may be lost in a failover. The retry must get the step that the first try
+// created instead of waiting for that step's resources.
+func TestRetry_ReturnsExistingStep(t *testing.T) {
 	c := newCore(t)
 	c.Must(t, &state.NodeRegister{Name: "n1", BootID: "b", Journal: "j", Address: []string{"10.0.0.1"}, Port: 7})
 	id := c.Running(t, "n1")
-	ask := &api.StepRequest{Job: id, Tasks: 1, Immediate: true}
+	req := &api.StepRequest{Job: id, Tasks: 1, Immediate: true}
 	begin := func(age uint64) (g api.Grant, err error) {
 		var reply api.StepReply
-		if err := c.Again(t, age, 1000, api.MethodStep, ask, &reply); err != nil {
+		if err := c.Again(t, age, 1000, api.MethodStep, req, &reply); err != nil {
 			return g, err
 		}
 		return g, wire.Decode(reply.Grant, &g)
@@ -112,40 +112,40 @@ func TestALaterTryHasItsStep(t *testing.T) {
 	next, err := begin(100)
 	first.Expires = next.Expires
 	if err != nil || !reflect.DeepEqual(first, next) {
-		t.Errorf("the next try has %+v, %v; the first had %+v", next, err, first)
+		t.Errorf("retry: got grant %+v, error %v; want %+v", next, err, first)
 	}
 	if n := len(c.Snapshot().Job(id).Steps); n != 1 {
-		t.Errorf("%d steps were begun", n)
+		t.Errorf("got %d steps, want 1", n)
 	}
 }
 
-// Each changing call but submits leaves a record in the words of the request; what is
-// refused leaves none.
-func TestChangesAreRecorded(t *testing.T) {
+// Every mutating RPC except submit leaves an audit record with its command line. Rejected requests
+// leave none.
+func TestChangesAreAudited(t *testing.T) {
 	c := newCore(t)
 	id, err := c.Submit(t, 1000, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := c.Asked(); got != "" {
-		t.Errorf("a submit is recorded: %s", got)
+		t.Errorf("submit left an audit record: %s", got)
 	}
 	var change api.ChangeReply
-	good := func(uid uint32, method string, q, reply wire.Message) {
+	mustCall := func(uid uint32, method string, q, reply wire.Message) {
 		t.Helper()
 		if err := c.Call(t, uid, method, q, reply); err != nil {
 			t.Fatalf("%s: %v", method, err)
 		}
 	}
 	pair := func(name, value string) api.Pair { return api.Pair{Name: name, Value: value} }
-	good(0, api.MethodControlJob, &api.ControlRequest{Verb: "hold", Jobs: []string{id.String()}}, &change)
-	good(0, api.MethodUpdateJob, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair("JobId", id.String()), pair("Comment", "a b")}}, &change)
-	good(0, api.MethodUpdateNode, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair("NodeName", "n[1-2]"), pair("Weight", "5")}}, &change)
-	good(0, api.MethodUpdatePart, &api.UpdateRequest{Action: "create", Pairs: []api.Pair{pair("PartitionName", "new"), pair("Nodes", "n1")}}, &change)
+	mustCall(0, api.MethodControlJob, &api.ControlRequest{Verb: "hold", Jobs: []string{id.String()}}, &change)
+	mustCall(0, api.MethodUpdateJob, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair("JobId", id.String()), pair("Comment", "a b")}}, &change)
+	mustCall(0, api.MethodUpdateNode, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair("NodeName", "n[1-2]"), pair("Weight", "5")}}, &change)
+	mustCall(0, api.MethodUpdatePart, &api.UpdateRequest{Action: "create", Pairs: []api.Pair{pair("PartitionName", "new"), pair("Nodes", "n1")}}, &change)
 	if err := c.Call(t, 1000, api.MethodUpdateNode, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair("NodeName", "n1"), pair("Weight", "6")}}, &change); err == nil {
-		t.Error("a user has changed a node")
+		t.Error("an unprivileged user updated a node")
 	}
-	good(1000, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String()}}, &api.CancelReply{})
+	mustCall(1000, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String()}}, &api.CancelReply{})
 	got := c.Asked()
 	for _, want := range []string{
 		fmt.Sprintf("0: scontrol hold %d | job %d Held=no>by administrator\n", id, id),
@@ -155,7 +155,7 @@ func TestChangesAreRecorded(t *testing.T) {
 		fmt.Sprintf("1000: scancel %d | job %d JobState=PENDING>CANCELLED", id, id),
 	} {
 		if !strings.Contains(got, want) {
-			t.Errorf("no %q in\n%s", want, got)
+			t.Errorf("audit log lacks %q:\n%s", want, got)
 		}
 	}
 	if n := strings.Count(got, "\n"); n != 5 {

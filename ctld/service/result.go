@@ -6,12 +6,14 @@ import (
 	"muster/state"
 )
 
-// NoRebootProgram is the refusal where the site has not said how nodes boot anew.
+// NoRebootProgramError returns the error for a reboot request on a cluster that has no reboot
+// program configured.
 func NoRebootProgram() error {
-	return &api.Error{Kind: api.ErrState, Text: "RebootProgram isn't defined", Hint: "name a program that boots a node in [programs] reboot of cluster.toml"}
+	return &api.Error{Kind: api.ErrState, Text: "RebootProgram isn't defined", Hint: "set reboot in the [programs] section of cluster.toml to a program that reboots a node"}
 }
 
-// ResultText is what Slurm says for the outcome of a command.
+// ResultText returns Slurm's error text for a command's result code. For codes without one it
+// returns text, or a generic message if text is empty.
 func ResultText(code state.Code, text string) string {
 	switch code {
 	case state.NoSuchJob:
@@ -37,8 +39,8 @@ func ResultText(code state.Code, text string) string {
 	return slurm.TextDisabled
 }
 
-// ResultError makes the error of a command that was refused as a whole; nil if
-// it was done.
+// ResultError converts the result of a rejected command into an *api.Error. It returns nil if the
+// command succeeded.
 func ResultError(res state.Result) error {
 	kind := api.ErrState
 	switch res.Code {

@@ -1,6 +1,10 @@
-// Package service is the contract between a controller's core and the handlers
-// of clients' calls (ctld/handler/query for reads, a package for each kind of thing that calls
-// change).
+// Package service defines the interface between the controller and its RPC handlers, which live
+// under ctld/handler.
+//
+// A handler is registered as a Method. It receives the Request and a Core, through which it reads
+// state snapshots and proposes commands. The package also holds the helpers that several handlers
+// share: authorization checks, deduplication of retries, resolution of job IDs (JobFinder) and
+// parsing of scontrol's Name=Value assignments.
 package service
 
 import (
@@ -18,125 +22,128 @@ import (
 	"muster/state"
 )
 
-// ErrBusy says that work of this kind has used up its share of the controller for now.
-var ErrBusy = errors.New("too many are asked for; try again later")
+// ErrBusy is returned when too many expensive requests of one kind are in progress.
+var ErrBusy = errors.New("too many concurrent requests; retry later")
 
-// Core is what a handler may use of the controller it runs in.
+// Core is the part of the controller that RPC handlers may use.
 type Core interface {
-	// Snapshot is the last state applied here.
+	// Snapshot returns the latest state applied on this controller.
 	Snapshot() *state.Snapshot
-	// Now is the present state time (the leader's; a follower's best guess).
+	// Now returns the current state time. It is exact on the leader and an estimate on a follower.
 	Now() job.Time
-	// WaitIndex returns a root that includes index, or an error when ctx ends.
+	// WaitIndex blocks until the log entry at index is applied and returns a snapshot that
+	// includes it. It returns an error if ctx is done first.
 	WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, error)
-	// Changed returns a channel that is closed once a root later than r is
-	// published: wait on it, do not poll.
-	Changed(r *state.Snapshot) <-chan struct{}
-	// Propose commits one command and returns its result and the index of its
-	// entry. Only the leader can; others fail with api.ErrUnavailable. The
-	// blobs that the command names and the state lacks go with it.
+	// Changed returns a channel that is closed when a snapshot newer than snap is published. Use
+	// it instead of polling.
+	Changed(snap *state.Snapshot) <-chan struct{}
+	// Propose commits one command and returns its result and log index. blobs holds the scripts
+	// and environments that the command references and the state may not have yet. On a follower
+	// it fails with api.ErrUnavailable.
 	Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error)
-	// Blob reads a script or environment by its hash.
+	// Blob returns the job script or environment with the given hash.
 	Blob(ctx context.Context, h job.Hash) ([]byte, error)
-	// Verdict is the scheduler's last word on a waiting job.
+	// Diagnosis returns the scheduler's latest pending reason for a job, if it has one.
 	Verdict(id job.ID) (sched.Diagnosis, bool)
-	// Explain says what holds a waiting job and what would help; false if it does
-	// not wait. It plans anew: a cycle's work for each call, one call at a time.
+	// Explain reports why a job is pending and what would let it start, or false if the job is not
+	// pending. Each call costs a full scheduling cycle, and calls are serialized.
 	Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error)
-	// Forecast says when and where a job would start if it were submitted; nil if no start is in sight.
-	// It fails with ErrBusy while too many are asked for.
+	// Forecast estimates when and where a job would start if it were submitted now. It returns nil
+	// if no start can be predicted, and ErrBusy if too many forecasts are in progress.
 	Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error)
-	// Signal sends a signal to an attempt's processes and waits until its
-	// nodes have taken it. Only the leader can.
+	// Signal sends a signal to a job's processes and waits until its nodes acknowledge it. Leader
+	// only.
 	Signal(ctx context.Context, s Signal) error
-	// NodeSteps lists the steps and processes on a node, by its daemon's word. Only the
-	// leader can.
+	// NodeSteps asks a node's daemon for the steps and processes running there. Leader only.
 	NodeSteps(ctx context.Context, node string) ([]api.NodeStep, error)
-	// LogLevel is what this controller logs; SetLogLevel changes that, SetLogLevels that
-	// of all controllers, or of the daemons of some nodes (only the leader can), until
-	// they are started again.
+	// LogLevel returns this controller's log level.
 	LogLevel() slog.Level
+	// SetLogLevel sets this controller's log level until it restarts.
 	SetLogLevel(ctx context.Context, level slog.Level) error
+	// SetLogLevels sets the log level of all controllers, or of the daemons on the given nodes
+	// (leader only), until they restart.
 	SetLogLevels(ctx context.Context, level slog.Level, nodes []string) error
-	// Live is what was last heard of a node; false if nothing.
+	// Live returns the status that a node last reported, or false if it has reported none.
 	Live(name string) (NodeLive, bool)
-	// Usage is the last sample of a running attempt, summed over its nodes.
+	// Usage returns the latest usage sample of a running job, summed over its nodes.
 	Usage(id job.ID) (job.Usage, bool)
-	// Ledger reads finished jobs (outbox and ledger as one).
+	// Ledger returns the job history, including records that are still in the outbox.
 	Ledger() Ledger
-	// Logs gives the lines about a job that the controllers and some nodes remember, and
-	// names those that did not answer. Only the leader can ask nodes.
-	Logs(ctx context.Context, id job.ID, nodes []string) (lines []api.LogLine, silent []string)
-	// OwnLogs is the part of Logs in this controller alone.
+	// Logs collects the buffered log lines about a job from the controllers and the given nodes,
+	// and lists the hosts that did not respond. Only the leader can query nodes.
+	Logs(ctx context.Context, id job.ID, nodes []string) (lines []api.LogLine, unreachable []string)
+	// LocalLogs returns this controller's buffered log lines about a job.
 	OwnLogs(id job.ID) []api.LogLine
-	// Judge is the site's program for submits (submit.program), as the configuration has
-	// it; nil if there is none. It is read once for each configuration.
+	// JobSubmitScript returns the compiled job submit script (submit.program), or nil if none is
+	// configured. It is compiled once per configuration.
 	Judge() (*jobsubmit.Program, error)
-	// Sign signs a message with the controller's key; the certificate goes with
+	// Sign signs message with the controller's key and returns the certificate needed to verify
 	// the signature.
 	Sign(message []byte) (signature, certificate []byte, err error)
-	// Authority makes certificates and join tokens.
+	// Authority returns the certificate authority, which issues certificates and tokens.
 	Authority() Authority
-	// Counters are for sdiag and metrics.
+	// Counters returns the statistics shown by sdiag and exported as metrics.
 	Counters() Counters
-	// ResetCounters begins them anew.
+	// ResetCounters resets the statistics to zero.
 	ResetCounters()
-	// Controllers lists the members and who leads.
+	// Controllers lists the Raft members and marks the leader.
 	Controllers() []Controller
-	// Backup hands over all that is needed to begin the cluster anew, in parts, as it
-	// was at one index. Only the leader can.
+	// Backup streams everything needed to restore the cluster, consistent as of one log index.
+	// Leader only.
 	Backup(ctx context.Context, send func(*api.BackupPart) error) error
-	// ChangeMember changes who the members are, or who leads. Only the leader can. It
-	// returns when a majority has the change.
+	// ChangeMember changes the Raft membership or transfers leadership, and returns when a quorum
+	// has committed the change. Leader only.
 	ChangeMember(ctx context.Context, change MemberChange) error
 }
 
-// Authority is the cluster's certificate authority, whose key each controller has.
+// Authority is the cluster's certificate authority. Every controller holds its key.
 type Authority interface {
-	// NewToken makes a join token: as people pass it on, its id, and the hash of its
-	// secret.
+	// NewJoinToken generates a join token. It returns the text to hand to the joining host, the
+	// token's ID and the hash of its secret.
 	NewToken() (text string, id uint64, hash []byte, err error)
-	// TokenHash is the hash of a secret.
+	// TokenHash returns the hash under which a join token's secret is stored.
 	TokenHash(secret []byte) []byte
-	// Certify makes the certificate (DER) of a daemon out of its request (PKCS #10). It
-	// says that it was made later than after.
+	// IssueCertificate returns a daemon's DER certificate for a PKCS #10 request. The issue time
+	// in the certificate is later than after.
 	Certify(request []byte, role, name string, after job.Time) ([]byte, error)
-	// UserToken makes a token that speaks for a user for some time.
-	UserToken(who *api.Caller, life time.Duration) (string, error)
-	// Wall is the wall clock of this controller.
+	// NewUserToken issues a token that authenticates as user for the given lifetime.
+	UserToken(user *api.Caller, lifetime time.Duration) (string, error)
+	// WallClock returns this controller's wall-clock time, as opposed to state time.
 	Wall() job.Time
 }
 
-// Ledger is the record of finished jobs, by its own queries.
+// Ledger queries the history of finished jobs. Methods that take a callback stop when it returns
+// false.
 type Ledger interface {
-	// Jobs calls f for each finished record of jobs and arrays with some ids, until f returns
-	// false. A job that was requeued has one record for each attempt.
+	// Jobs calls f for each finished record of the given jobs and arrays. A requeued job has one
+	// record per attempt.
 	Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error
-	// During does so for jobs that were there, waiting or running, in [from, to) (0: open), and for
-	// some others. With users, by name or uid, records of others may be left out. With a number
-	// other than 0 the record can be had again by Numbered.
+	// JobsDuring calls f for every job that was pending or running in [from, to); a bound of 0 is
+	// open. It may also yield jobs outside that range, and if users (names or UIDs) is set it may
+	// omit other users' jobs, so callers must filter. A nonzero record number can be passed to
+	// JobsByNumber.
 	During(ctx context.Context, from, to job.Time, users []string, f func(number uint64, j *job.Job) bool) error
-	// On is During for jobs that were on one of some nodes, and for some others.
+	// JobsOnNodes is like JobsDuring for jobs that ran on any of nodes. It may also yield other
+	// jobs.
 	On(ctx context.Context, nodes []string, from, to job.Time, f func(number uint64, j *job.Job) bool) error
-	// Numbered calls f for some of these again, by ascending numbers.
+	// JobsByNumber calls f for the records with the given numbers, in ascending order.
 	Numbered(ctx context.Context, numbers []uint64, f func(number uint64, j *job.Job) bool) error
-	// Audits calls f for each change that somebody asked for in [from, to) (0: open),
-	// oldest first, until f returns false.
+	// Audits calls f for each audit record in [from, to), oldest first; a bound of 0 is open.
 	Audits(ctx context.Context, from, to job.Time, f func(*accounting.Audit) bool) error
-	// Use sums up what was used, and what became of the cluster's time, between two
-	// moments; what lasts counts up to now. The moments are moved outwards to whole
-	// hours of the cluster's zone.
+	// Usage returns the job usage and cluster utilization between two times, which are rounded
+	// outward to whole hours in the cluster's time zone. Anything still in progress counts up to
+	// now.
 	Use(ctx context.Context, from, to job.Time) (*rollup.Use, error)
 }
 
-// Signal is a signal to a running job.
+// Signal describes a signal to deliver to a running job.
 type Signal struct {
 	Job    job.ID
 	Number uint8
-	Batch  bool        // only the batch shell
-	Full   bool        // batch shell and steps
-	Step   *job.StepID // only this step
-	Late   bool        // its time is over, and its output says so
+	Batch  bool        // signal only the batch shell
+	Full   bool        // signal the batch shell and all steps
+	Step   *job.StepID // if set, signal only this step
+	Late   bool        // the time limit expired; a notice goes to the output
 }
 
 // NodeLive is the part of a node that is not kept in state.
@@ -147,50 +154,50 @@ type NodeLive struct {
 	Heard          job.Time
 }
 
-// Counters of one controller since its start.
+// Counters holds one controller's statistics since it started or was last reset.
 type Counters struct {
-	Started                                              job.Time // of this controller
-	Since                                                job.Time // what follows is counted
+	Started                                              job.Time // when this controller started
+	Since                                                job.Time // when counting began
 	Submitted, JobsStarted, Completed, Cancelled, Failed uint64
 	Cycles, CyclesLastUS, CyclesMaxUS, CyclesSumUS       uint64
 	QueueLen, LastDepth, DepthSum                        uint64
 	Backfilled                                           uint64
 	LastCycle                                            job.Time
 	Calls                                                map[string]CallCount
-	Users                                                map[uint32]UserCount // by uid
+	Users                                                map[uint32]UserCount // by UID
 	Threads                                              int
 }
 
-// CallCount is how often a method was called and how long it took in all.
+// CallCount holds the number of RPCs and their total duration in microseconds.
 type CallCount struct{ Count, SumUS uint64 }
 
-// UserCount is how often a user called and how long that took in all.
+// UserCount holds the RPC statistics of one user.
 type UserCount struct {
 	User string
 	CallCount
 }
 
-// Controller is one controller of the cluster.
+// Controller describes one member of the Raft cluster.
 type Controller struct {
 	Name, Address string
 	Leader        bool
-	Up            bool   // heard of lately, as far as this controller knows
-	Votes         bool   // false: it answers reads and counts in no majority
-	Index         uint64 // that its state stood at when it was heard of
+	Up            bool   // this controller has had recent contact with it
+	Votes         bool   // false: serves reads but does not count toward quorum
+	Index         uint64 // its applied log index at the last contact
 }
 
-// MemberChange is a change of who the controllers are.
+// MemberChange describes a Raft membership change or a leadership transfer.
 type MemberChange struct {
 	What    MemberVerb
-	Name    string // Transfer: "" is any voter
-	Address string // AddMember: host:port
-	Force   bool   // also where fewer than half of the voters left would answer
+	Name    string // for Transfer, "" means any voter
+	Address string // host:port; for AddMember only
+	Force   bool   // proceed even if fewer than half of the remaining voters respond
 }
 
-// MemberVerb is what to do with a member.
+// MemberOp is the kind of a MemberChange.
 type MemberVerb uint8
 
-// The verbs. A new member has no vote until it is promoted.
+// Membership operations. A new member is a non-voter until it is promoted.
 const (
 	AddMember MemberVerb = 1 + iota
 	Promote
@@ -199,24 +206,31 @@ const (
 	Transfer
 )
 
-// Request is one call with what its handler needs.
+// Request is an RPC in progress, with its authenticated caller.
 type Request struct {
 	api.Call
 	Caller api.Caller
-	// Send streams one chunk of the answer; it blocks while the client is slow.
+	// Send streams one chunk of the response. It blocks while the client is not reading.
 	Send func(chunk []byte) error
-	// Index may be set by the handler: the index the answer was made from.
+	// Index is the log index that the response reflects. The handler may set it.
 	Index uint64
 }
 
-// Method binds a name to its handler.
+// Method binds an RPC name to its handler and says where and by whom it may be called.
 type Method struct {
-	Name   string
-	Leader bool // runs on the leader only; followers pass it on
-	Site   bool // changes the cluster as a whole, or reads all of it: never from a compute node
-	// Controllers: only they make this call, for a host that has no certificate.
+	Name string
+	// LeaderOnly makes followers forward the RPC to the leader.
+	Leader bool
+	// ClusterWide marks RPCs that change or read the cluster as a whole. They are never accepted
+	// from a compute node.
+	Site bool
+	// ControllersOnly marks RPCs that only a controller may send, on behalf of a host that has no
+	// certificate yet.
 	Controllers bool
-	Own         bool // a read of what is the caller's alone: scripts, environments, crontabs
-	Live        bool // shows what only the leader hears from nodes: followers pass on what must be up to date
-	Handle      func(ctx context.Context, core Core, r *Request) error
+	// OwnerOnly marks reads of a user's private data: scripts, environments and crontabs.
+	Own bool
+	// NeedsLiveStatus marks reads that show data which nodes report only to the leader. Followers
+	// forward them if the result must be up to date.
+	Live   bool
+	Handle func(ctx context.Context, core Core, r *Request) error
 }

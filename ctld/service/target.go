@@ -15,41 +15,44 @@ import (
 	"muster/state"
 )
 
-// JobTarget is what one job name stands for at present: records, and how the state
-// is told of them.
+// JobTarget is the result of resolving one job ID given by a user: the matching job records and
+// the state.Target that addresses them in a command.
 type JobTarget struct {
-	Name    string // as scancel and scontrol print it
+	Name    string // as printed by scancel and scontrol
 	Records []*job.Job
 	State   state.Target
-	// Component: one part of a heterogeneous job is named, by JOB+OFFSET.
+	// Component is set if the ID has the form JOB+OFFSET and so names one component of a
+	// heterogeneous job.
 	Component bool
-	// Array: the job's own id names an array as a whole, whatever of it has started.
+	// Array is set if the ID names a whole array, including tasks that have started.
 	Array bool
 }
 
-// maxTaskWork bounds the array indices that one call may name, in steps of work.
+// maxTaskWork limits the effort of resolving array indices in one request. A unit is one index or
+// one bitset word.
 const maxTaskWork = 64 << 20
 
-// JobFinder looks the names of one call up and counts what that costs.
+// JobFinder resolves the job IDs of one request against a snapshot. Work accumulates the cost of
+// resolving array indices, which is limited per request.
 type JobFinder struct {
 	Snapshot *state.Snapshot
 	Work     int
 	sluids   state.SLUIDs
 }
 
-// Named lists what a word of scontrol names: itself, or with name= or jobname= all
-// jobs of that name, in the order of their ids.
-func (f *JobFinder) Named(word string) ([]string, error) {
-	name, ok := strings.CutPrefix(word, nameIs)
+// ExpandName expands a scontrol argument of the form name=NAME into the sorted IDs of all jobs
+// with that name. Any other argument is returned unchanged.
+func (f *JobFinder) Named(arg string) ([]string, error) {
+	name, ok := strings.CutPrefix(arg, jobNamePrefix)
 	if !ok {
-		return []string{word}, nil
+		return []string{arg}, nil
 	}
 	ids := make(map[job.ID]bool)
 	for j := range f.Snapshot.JobsNamed(name) {
 		ids[cmp.Or(j.Array.JobID, j.Het.Leader, j.ID)] = true
 	}
 	if len(ids) > MaxTargets {
-		return nil, api.Errorf(api.ErrInvalid, "more than %d jobs have the name %q: name them by their ids", MaxTargets, name)
+		return nil, api.Errorf(api.ErrInvalid, "more than %d jobs are named %q; select them by job ID", MaxTargets, name)
 	}
 	out := make([]string, 0, len(ids))
 	for _, id := range slices.Sorted(maps.Keys(ids)) {
@@ -58,11 +61,12 @@ func (f *JobFinder) Named(word string) ([]string, error) {
 	return out, nil
 }
 
-// nameIs stands before the name of a job where a job id may stand.
-const nameIs = "name="
+// jobNamePrefix marks an argument that selects jobs by name instead of by ID.
+const jobNamePrefix = "name="
 
-// Refusal is failure for a verb that takes waiting tasks for the one record that
-// Slurm keeps of them: it names all that wait.
+// PendingArrayFailure is like Failure, but if the target consists only of pending array tasks it
+// lists all pending tasks of that array. Slurm keeps them in a single record, and commands such as
+// requeue report on that record.
 func (t *JobTarget) Refusal(text string) *api.Failure {
 	if len(t.Records) == 1 && t.Records[0].IsArrayRest() {
 		all := JobTarget{Name: t.Records[0].Array.JobID.String(), Records: t.Records}
@@ -71,7 +75,8 @@ func (t *JobTarget) Refusal(text string) *api.Failure {
 	return t.Failure(text)
 }
 
-// Failure is the answer for a target that was not changed.
+// Failure returns a failure with the given text for this target. Array tasks are formatted as
+// ID_[indices].
 func (t *JobTarget) Failure(text string) *api.Failure {
 	out := &api.Failure{Target: t.Name, Text: text}
 	id, rest, ok := strings.Cut(t.Name, "_")
@@ -93,8 +98,8 @@ func (t *JobTarget) Failure(text string) *api.Failure {
 	return out
 }
 
-// Unchanged is the answer for a target that a command left as it was; nil if it
-// changed at least one record.
+// FailureIfUnchanged returns the failure to report if a command changed none of the target's
+// records, or nil if it changed at least one.
 func (t *JobTarget) Unchanged(r *state.Result) *api.Failure {
 	switch {
 	case r.Code != state.OK:
@@ -106,7 +111,7 @@ func (t *JobTarget) Unchanged(r *state.Result) *api.Failure {
 	return nil
 }
 
-// Answer is what a change of the target came to.
+// Failures is like FailureIfUnchanged but returns a slice for use in a reply.
 func (t *JobTarget) Answer(result *state.Result) []api.Failure {
 	if f := t.Unchanged(result); f != nil {
 		return []api.Failure{*f}
@@ -114,15 +119,16 @@ func (t *JobTarget) Answer(result *state.Result) []api.Failure {
 	return nil
 }
 
-// Skipped are the records of the target that a command left as they were. It may have met
-// others, which listings have forgotten.
+// Skipped returns the entries of r.Skipped that belong to this target. The command may also have
+// skipped records that job listings no longer show.
 func (t *JobTarget) Skipped(r *state.Result) []state.Skip {
 	return slices.DeleteFunc(slices.Clone(r.Skipped), func(s state.Skip) bool {
 		return s.Job != t.State.Job && !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.ID == s.Job })
 	})
 }
 
-// JoinFailures puts the answers for tasks of one array together that say the same, by their first tasks.
+// JoinFailures merges failures of tasks of one array that have the same text, and sorts them by
+// first task. It returns parts unchanged if any of them is not an array task.
 func JoinFailures(parts []api.Failure) []api.Failure {
 	var out []api.Failure
 	var tasks []*bitset.Set
@@ -151,7 +157,8 @@ func JoinFailures(parts []api.Failure) []api.Failure {
 	return out
 }
 
-// Find looks a job's name up. No records: there is no such job in memory.
+// Find resolves a job ID such as 12, 12_[1-3] or 12+1. The target has no records if no such job is
+// in memory.
 func (f *JobFinder) Find(text string) (JobTarget, error) {
 	snap := f.Snapshot
 	n, err := slurm.ParseJobName(text)
@@ -161,7 +168,7 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 	if n.Tasks != nil {
 		f.Work += n.Tasks.Max()/64 + n.Tasks.Len()
 		if f.Work > maxTaskWork {
-			return JobTarget{Name: text}, errors.New("the call names too many array tasks: name fewer, or whole arrays")
+			return JobTarget{Name: text}, errors.New("the request names too many array tasks; name fewer tasks or whole arrays")
 		}
 	}
 	t := JobTarget{Name: text, State: state.Target{Job: n.ID, Tasks: n.Tasks}}
@@ -172,30 +179,27 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 			t.State = TargetOfRecord(j)
 		}
 	case n.HasHet:
-		t.Records = component(snap, n.ID, n.Offset)
+		t.Records = findComponent(snap, n.ID, n.Offset)
 		t.Component = true
 		if len(t.Records) == 1 {
 			t.State.Job = t.Records[0].ID
 		}
 	case n.Tasks != nil:
-		t.Records = tasks(snap, n.ID, n.Tasks)
+		t.Records = findTasks(snap, n.ID, n.Tasks)
 	default:
 		t.Records, t.State = ResolveWholeJob(snap, n.ID)
 	}
 	return t, nil
 }
 
-// Alike splits a target into records that a change finds in the same condition and with
-// the same request: what a change does not name stays each record's own, and tasks that
-// have ended keep none of the others from it. The parts are in the order of the records.
+// SplitByRequest groups the target's records so that each group has the same request, account, QOS
+// and phase (pending, active or ended). Updating group by group preserves the fields that an
+// update does not set, and keeps ended tasks from blocking the update of the others. Groups are in
+// record order.
 func (t *JobTarget) Alike() []JobTarget {
 	var parts []JobTarget
 	for _, j := range t.Records {
-		i := slices.IndexFunc(parts, func(p JobTarget) bool {
-			k := p.Records[0]
-			return k.Het.Leader == 0 && k.State.Ended() == j.State.Ended() && k.State.Active() == j.State.Active() && k.Account == j.Account && k.QOS == j.QOS &&
-				(k.Request == j.Request || reflect.DeepEqual(k.Request, j.Request))
-		})
+		i := slices.IndexFunc(parts, func(p JobTarget) bool { return canUpdateTogether(p.Records[0], j) })
 		if i < 0 {
 			i = len(parts)
 			parts = append(parts, JobTarget{Name: t.Name, Array: t.Array})
@@ -211,11 +215,23 @@ func (t *JobTarget) Alike() []JobTarget {
 	return parts
 }
 
-// TargetOfRecord names one record to the state: of the rest of an array, exactly
-// the tasks that it holds.
+// canUpdateTogether reports whether one update command can cover both jobs. Components of a
+// heterogeneous job are always updated separately.
+func canUpdateTogether(a, b *job.Job) bool {
+	samePhase := a.State.Ended() == b.State.Ended() && a.State.Active() == b.State.Active()
+	sameAccounting := a.Account == b.Account && a.QOS == b.QOS
+	if a.Het.Leader != 0 || !samePhase || !sameAccounting {
+		return false
+	}
+	return a.Request == b.Request || reflect.DeepEqual(a.Request, b.Request)
+}
+
+// TargetOfRecord returns the state.Target that addresses exactly one record. For the pending
+// remainder of an array, that is the set of tasks it holds.
 func TargetOfRecord(j *job.Job) state.Target { return TargetOfTasks(j, nil) }
 
-// TargetOfTasks is TargetOfRecord for those of the tasks that are in only; nil is all.
+// TargetOfTasks is like TargetOfRecord but restricts an array's pending remainder to the tasks in
+// only. nil means all tasks.
 func TargetOfTasks(j *job.Job, only *bitset.Set) state.Target {
 	switch {
 	case j.IsArrayRest():
@@ -230,8 +246,8 @@ func TargetOfTasks(j *job.Job, only *bitset.Set) state.Target {
 	return state.Target{Job: j.ID}
 }
 
-// TargetOfRecords is how the state is told of some tasks of an array, or of one component of a
-// heterogeneous job.
+// TargetOfRecords returns the state.Target that addresses the given tasks of one array, or a
+// single component of a heterogeneous job.
 func TargetOfRecords(records []*job.Job) state.Target {
 	j := records[0]
 	if j.Array.JobID == 0 {
@@ -248,8 +264,8 @@ func TargetOfRecords(records []*job.Job) state.Target {
 	return t
 }
 
-// component finds one part of a heterogeneous job.
-func component(snap *state.Snapshot, leader job.ID, offset uint32) []*job.Job {
+// findComponent returns the component of a heterogeneous job at offset, or nil.
+func findComponent(snap *state.Snapshot, leader job.ID, offset uint32) []*job.Job {
 	l := snap.Job(leader)
 	if l == nil || int(offset) >= len(l.Het.IDs) {
 		return nil
@@ -260,8 +276,8 @@ func component(snap *state.Snapshot, leader job.ID, offset uint32) []*job.Job {
 	return nil
 }
 
-// tasks finds the records of some tasks of an array, each once.
-func tasks(snap *state.Snapshot, id job.ID, indices *bitset.Set) []*job.Job {
+// findTasks returns the distinct records that hold the given tasks of an array.
+func findTasks(snap *state.Snapshot, id job.ID, indices *bitset.Set) []*job.Job {
 	var out []*job.Job
 	seen := make(map[job.ID]bool)
 	for i := range indices.All {
@@ -273,9 +289,9 @@ func tasks(snap *state.Snapshot, id job.ID, indices *bitset.Set) []*job.Job {
 	return out
 }
 
-// ResolveWholeJob finds all records of an id: all of an array, all components of a
-// heterogeneous job, or the one job. The id of one task that is not the array's
-// own means that task alone.
+// ResolveWholeJob returns all records that an ID refers to: every task of an array, every
+// component of a heterogeneous job, or a single job. The job ID of an individual array task refers
+// to that task only.
 func ResolveWholeJob(snap *state.Snapshot, id job.ID) ([]*job.Job, state.Target) {
 	j := snap.Job(id)
 	var out []*job.Job
@@ -305,7 +321,7 @@ func ResolveWholeJob(snap *state.Snapshot, id job.ID) ([]*job.Job, state.Target)
 	return []*job.Job{j}, state.Target{Job: id}
 }
 
-// AllFinished tells whether nothing more happens to any of the records.
+// AllFinished reports whether all records have ended and none is to be requeued.
 func AllFinished(records []*job.Job) bool {
 	for _, j := range records {
 		if !j.State.Ended() || j.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
@@ -315,7 +331,7 @@ func AllFinished(records []*job.Job) bool {
 	return true
 }
 
-// JobDisplayID is how scancel names a record.
+// JobDisplayID formats a record's ID as scancel does, for example 12, 12_3, 12_[4-9] or 12+1.
 func JobDisplayID(j *job.Job) string {
 	switch {
 	case j.IsArrayRest():

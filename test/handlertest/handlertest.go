@@ -1,5 +1,5 @@
-// Package handlertest makes clients' calls in tests of their handlers, on a controller of one
-// replica without raft.
+// Package handlertest provides a fake controller for testing RPC handlers. It applies commands
+// directly to a single state machine, without Raft or a network.
 package handlertest
 
 import (
@@ -25,14 +25,14 @@ import (
 	"muster/state"
 )
 
-// Core is a controller: what is proposed is applied at once. The embedded interface
-// stands for what handlers must not use.
+// Core is a fake service.Core that applies proposals synchronously. The embedded interface is nil,
+// so a handler that calls a method not implemented here panics.
 type Core struct {
 	service.Core
 	Machine *state.Machine
-	Methods []service.Method // the calls that it answers
+	Methods []service.Method // registered RPC handlers
 	Time    job.Time
-	Signals []service.Signal // that were sent to jobs
+	Signals []service.Signal // signals sent to jobs so far
 	Members []service.Controller
 	index   uint64
 }
@@ -40,13 +40,13 @@ type Core struct {
 // Snapshot implements service.Core.
 func (c *Core) Snapshot() *state.Snapshot { return c.Machine.Snapshot() }
 
-// WaitIndex implements service.Core: all that was proposed is applied.
+// WaitIndex implements service.Core. It never blocks, because proposals are applied synchronously.
 func (c *Core) WaitIndex(context.Context, uint64) (*state.Snapshot, error) { return c.Snapshot(), nil }
 
 // Now implements service.Core.
 func (c *Core) Now() job.Time { return c.Time }
 
-// Ledger implements service.Core: nothing has ended yet.
+// Ledger implements service.Core. The ledger is always empty.
 func (c *Core) Ledger() service.Ledger { return emptyLedger{} }
 
 // Controllers implements service.Core.
@@ -60,7 +60,7 @@ func (c *Core) Forecast(_ context.Context, snap *state.Snapshot, n *state.NewJob
 // Sign implements service.Core.
 func (c *Core) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }
 
-// Judge implements service.Core.
+// JobSubmitScript implements service.Core.
 func (c *Core) Judge() (*jobsubmit.Program, error) {
 	j := c.Snapshot().Cluster().JobSubmit
 	if j.Text == "" {
@@ -96,12 +96,12 @@ func (emptyLedger) Audits(context.Context, job.Time, job.Time, func(*accounting.
 
 func (emptyLedger) Jobs(context.Context, []job.ID, func(*job.Job) bool) error { return nil }
 
-// Empty is a controller without a configuration.
+// NewUnconfigured returns a controller that has no cluster configuration.
 func Empty(methods ...[]service.Method) *Core {
 	return &Core{Machine: state.New(), Time: 1_796_000_000_000, Methods: slices.Concat(methods...)}
 }
 
-// New makes a cluster of two nodes, n1 and n2, with 8 cores, 4000 MB and 4 GPUs each.
+// New returns a controller with two nodes, n1 and n2, each with 8 cores, 4000 MB and 4 GPUs.
 func New(t testing.TB, methods ...[]service.Method) *Core {
 	t.Helper()
 	c := Empty(methods...)
@@ -125,7 +125,7 @@ func New(t testing.TB, methods ...[]service.Method) *Core {
 	return c
 }
 
-// OfFile makes the cluster of a cluster file.
+// NewFromConfig returns a controller configured from the text of a cluster.toml.
 func OfFile(t testing.TB, text string, methods ...[]service.Method) *Core {
 	t.Helper()
 	c := Empty(methods...)
@@ -137,7 +137,7 @@ func OfFile(t testing.TB, text string, methods ...[]service.Method) *Core {
 	return c
 }
 
-// Configure changes the configuration and has all its nodes register.
+// Configure applies a configuration and registers all its nodes.
 func (c *Core) Configure(t testing.TB, cluster partition.Cluster) {
 	t.Helper()
 	c.Must(t, &state.Configure{Cluster: cluster})
@@ -146,8 +146,8 @@ func (c *Core) Configure(t testing.TB, cluster partition.Cluster) {
 	}
 }
 
-// EnforceAccounts has jobs held to the book of accounts: alice is in phys, bob in bio. The
-// calls that change the book must be among the methods.
+// EnforceAccounts turns on accounting enforcement and adds alice to account phys and bob to
+// account bio. The accounts handler must be registered.
 func (c *Core) EnforceAccounts(t testing.TB) {
 	t.Helper()
 	cluster := *c.Snapshot().Cluster()
@@ -160,7 +160,7 @@ func (c *Core) EnforceAccounts(t testing.TB) {
 	}
 }
 
-// Must proposes a command that the state has to take.
+// MustApply proposes cmd and fails the test if it is rejected.
 func (c *Core) Must(t testing.TB, cmd state.Command) {
 	t.Helper()
 	res, _, err := c.Propose(context.Background(), state.NewEnvelope(cmd, state.Actor{}, state.RequestID{}))
@@ -169,7 +169,7 @@ func (c *Core) Must(t testing.TB, cmd state.Command) {
 	}
 }
 
-// Groups are those of a user, by the name service.
+// Groups returns the names of a test user's groups.
 func Groups(uid uint32) []string {
 	if uid == 1001 {
 		return []string{"bob", "wheel"}
@@ -177,49 +177,50 @@ func Groups(uid uint32) []string {
 	return nil
 }
 
-// caller is root (0), alice (1000) or bob (1001).
-func caller(uid uint32) api.Caller {
+// callerFor returns the identity of root (0), alice (1000) or bob (1001).
+func callerFor(uid uint32) api.Caller {
 	user := map[uint32]string{0: "root", 1000: "alice", 1001: "bob"}[uid]
 	return api.Caller{UID: uid, GID: uid, User: user, Host: "login", GroupNames: Groups(uid)}
 }
 
-// Call makes a call as root (0), alice (1000) or bob (1001).
+// Call invokes an RPC as root (0), alice (1000) or bob (1001).
 func (c *Core) Call(t testing.TB, uid uint32, method string, request, reply wire.Message) error {
 	t.Helper()
 	return c.CallOn(t, c, uid, method, request, reply)
 }
 
-// CallOn is Call where another core wraps this one.
+// CallOn is like Call but passes the handler outer, a core that wraps c.
 func (c *Core) CallOn(t testing.TB, outer service.Core, uid uint32, method string, request, reply wire.Message) error {
 	t.Helper()
-	return c.handle(t, outer, caller(uid), api.Call{Method: method, Body: wire.Encode(nil, request)}, reply)
+	return c.handle(t, outer, callerFor(uid), api.Call{Method: method, Body: wire.Encode(nil, request)}, reply)
 }
 
-// Again makes a call with a request id, whose first try was so long ago.
+// Retry is like Call but uses a fixed request ID and claims that the first try was ageMS
+// milliseconds ago. An age of 0 makes it a first try.
 func (c *Core) Again(t testing.TB, ageMS uint64, uid uint32, method string, request, reply wire.Message) error {
 	t.Helper()
-	return c.handle(t, c, caller(uid), api.Call{Method: method, RequestID: [16]byte{9}, AgeMS: ageMS, Body: wire.Encode(nil, request)}, reply)
+	return c.handle(t, c, callerFor(uid), api.Call{Method: method, RequestID: [16]byte{9}, AgeMS: ageMS, Body: wire.Encode(nil, request)}, reply)
 }
 
-func (c *Core) handle(t testing.TB, outer service.Core, who api.Caller, call api.Call, reply wire.Message) error {
+func (c *Core) handle(t testing.TB, outer service.Core, caller api.Caller, call api.Call, reply wire.Message) error {
 	t.Helper()
-	r := &service.Request{Caller: who, Call: call, Send: func(b []byte) error { return wire.Decode(b, reply) }}
+	r := &service.Request{Caller: caller, Call: call, Send: func(b []byte) error { return wire.Decode(b, reply) }}
 	for _, m := range c.Methods {
 		if m.Name == call.Method {
 			return m.Handle(context.Background(), outer, r)
 		}
 	}
-	t.Fatalf("no method %s", call.Method)
+	t.Fatalf("method %s is not registered", call.Method)
 	return nil
 }
 
-// Plain is the request of a job that asks for nothing.
+// MinimalSubmit returns a submit request for a batch job with default options.
 func Plain() *api.SubmitRequest {
 	return &api.SubmitRequest{Script: []byte("#!/bin/sh\n"), Environment: []byte("A=1"),
 		Jobs: []api.SubmitJob{{Request: job.Request{Name: "j", Batch: job.Batch{WorkDir: "/tmp"}}}}}
 }
 
-// Submit submits a plain job as edit changes it, which may be nil.
+// Submit submits a minimal job, modified by edit if that is not nil.
 func (c *Core) Submit(t testing.TB, uid uint32, edit func(*api.SubmitJob)) (job.ID, error) {
 	t.Helper()
 	req := Plain()
@@ -233,7 +234,7 @@ func (c *Core) Submit(t testing.TB, uid uint32, edit func(*api.SubmitJob)) (job.
 	return reply.Jobs[0], nil
 }
 
-// Running submits a job of alice and starts it on a node.
+// RunJob submits a job as alice and starts it on node.
 func (c *Core) Running(t testing.TB, node string) job.ID {
 	t.Helper()
 	id, err := c.Submit(t, 1000, nil)
@@ -244,7 +245,7 @@ func (c *Core) Running(t testing.TB, node string) job.ID {
 	return id
 }
 
-// StartOn starts a job with one core of a node.
+// StartOn starts a job on one core of node.
 func (c *Core) StartOn(t testing.TB, id job.ID, node string) {
 	t.Helper()
 	n := c.Snapshot().NodeNamed(node)
@@ -253,7 +254,7 @@ func (c *Core) StartOn(t testing.TB, id job.ID, node string) {
 	c.Must(t, &state.Start{Job: id, Task: job.NoTask, Alloc: a, Limit: 10})
 }
 
-// Manage makes a change as sacctmgr would: "add user alice account=phys".
+// Sacctmgr runs a sacctmgr-style change such as "add user alice account=phys".
 func (c *Core) Manage(t testing.TB, uid uint32, line string) (*api.BookReply, error) {
 	t.Helper()
 	w := strings.Fields(line)
@@ -278,10 +279,11 @@ func (c *Core) Manage(t testing.TB, uid uint32, line string) (*api.BookReply, er
 	return reply, c.Call(t, uid, api.MethodBookChange, req, reply)
 }
 
-// Tomorrow is when the reservations of tests start.
+// Tomorrow is a reservation start time one day after the fake controller's initial time.
 const Tomorrow = "StartTime=1796086400"
 
-// Reserve makes a call about a reservation as root; fields are written name=value.
+// Reserve creates, updates or deletes a reservation as root and returns scontrol's output. Fields
+// have the form Name=Value.
 func (c *Core) Reserve(t testing.TB, action, name string, fields ...string) (string, error) {
 	t.Helper()
 	req := &api.UpdateRequest{Action: action, Pairs: []api.Pair{{Name: "ReservationName", Value: name}}}
@@ -294,13 +296,14 @@ func (c *Core) Reserve(t testing.TB, action, name string, fields ...string) (str
 	return reply.Output, err
 }
 
-// Admin gives a user an admin level.
+// SetAdminLevel gives the named user an administrative level.
 func (c *Core) Admin(t testing.TB, name string, level accounting.AdminLevel) {
 	t.Helper()
 	c.Must(t, &state.Accounting{Seen: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{User: &accounting.User{Name: name, Admin: level}}}})
 }
 
-// Asked lists who asked for what, of all that was recorded.
+// AuditLog formats all audit records, one per line: the caller's UID, the command line and the
+// changes.
 func (c *Core) Asked() string {
 	var out strings.Builder
 	for _, r := range c.Snapshot().Outbox(0) {

@@ -7,7 +7,7 @@ import (
 
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
-	"muster/ctld/reservation"
+	"muster/ctld/handler/reservations"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
@@ -60,7 +60,7 @@ func newLarge(t *testing.T, racks int, topology, more string) *site {
 		network += "[[switch]]\ntopology = \"tree\"\n" + rack + "[[block]]\ntopology = \"racks\"\n" + rack
 	}
 	file := fmt.Sprintf(largeFile, racks*rackNodes, network, topology, more)
-	core := handlertest.OfFile(t, file, admit.Methods(), reservation.Methods(), accounts.Methods())
+	core := handlertest.OfFile(t, file, admit.Methods(), reservations.Methods(), accounts.Methods())
 	s := &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true, toTheLimit: true}
 	s.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises}
 	return s

@@ -13,7 +13,7 @@ import (
 	"muster/api/slurm/opt"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
-	"muster/ctld/reservation"
+	"muster/ctld/handler/reservations"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
@@ -101,7 +101,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, threads uint64, topology, more string) *site {
-	core := handlertest.OfFile(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservation.Methods(), accounts.Methods())
+	core := handlertest.OfFile(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservations.Methods(), accounts.Methods())
 	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
+	"muster/ctld/handler/reservations"
 	"muster/ctld/reservation"
 	"muster/ctld/service"
 	"muster/gres"
@@ -117,7 +118,7 @@ func newSearch(t *testing.T, c scenario, nodes, seed int) *search {
 		c.conf = c.conf + switchLines
 	}
 	c.conf = strings.NewReplacer("LEFT", fmt.Sprintf("n[1-%d]", nodes/2), "RIGHT", fmt.Sprintf("n[%d-%d]", nodes/2+1, nodes)).Replace(c.conf)
-	core := handlertest.OfFile(t, fmt.Sprintf(searchFile, nodes, c.gres, c.partition, c.conf), admit.Methods(), reservation.Methods(), accounts.Methods())
+	core := handlertest.OfFile(t, fmt.Sprintf(searchFile, nodes, c.gres, c.partition, c.conf), admit.Methods(), reservations.Methods(), accounts.Methods())
 	s := &search{site: &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}, scenario: c,
 		random: rand.New(rand.NewPCG(uint64(seed), 4)), nodes: nodes, gone: map[job.ID]job.Time{}, owed: map[job.ID]job.Time{},
 		patient: map[job.ID]int{}, idle: map[job.ID]int{}}

@@ -8,7 +8,7 @@ import (
 
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
-	"muster/ctld/reservation"
+	"muster/ctld/handler/reservations"
 	"muster/job"
 	"muster/sched/feed"
 	"muster/state"
@@ -108,7 +108,7 @@ func TestSmallJobsStarveNoLargeOne(t *testing.T) {
 		t.Run(strings.TrimSpace(fmt.Sprint(c.large, " ", c.small, " ", c.partition, c.limit)), func(t *testing.T) {
 			for i, unit := range []int{1, 1, 1000, 1000, 0, 0} {
 				order := []string{"slurm", "balanced"}[i%3/2]
-				core := handlertest.OfFile(t, fmt.Sprintf(wideFile, c.partition, order), admit.Methods(), reservation.Methods(), accounts.Methods())
+				core := handlertest.OfFile(t, fmt.Sprintf(wideFile, c.partition, order), admit.Methods(), reservations.Methods(), accounts.Methods())
 				s := &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}
 				s.budget.GridNodes = i % 2
 				if c.starves(s, unit) {

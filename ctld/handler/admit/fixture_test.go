@@ -5,12 +5,12 @@ import (
 
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/jobs"
-	"muster/ctld/reservation"
+	"muster/ctld/handler/reservations"
 	"muster/test/handlertest"
 )
 
 func newCore(t testing.TB) *handlertest.Core {
-	return handlertest.New(t, Methods(), jobs.Methods(), accounts.Methods(), reservation.Methods())
+	return handlertest.New(t, Methods(), jobs.Methods(), accounts.Methods(), reservations.Methods())
 }
 
 // accountCore enforces accounts: alice is in phys, bob in bio.

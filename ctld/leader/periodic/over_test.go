@@ -8,7 +8,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/admit"
-	"muster/ctld/reservation"
+	"muster/ctld/handler/reservations"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
@@ -18,7 +18,7 @@ import (
 
 // reserved is a cluster of one CPU with reservations of it, one after the other for ten minutes each.
 func reserved(t *testing.T, flags string, names ...string) *handlertest.Core {
-	c := handlertest.OfFile(t, fmt.Sprintf(zonedFile, "UTC"), admit.Methods(), reservation.Methods())
+	c := handlertest.OfFile(t, fmt.Sprintf(zonedFile, "UTC"), admit.Methods(), reservations.Methods())
 	for i, name := range names {
 		start := fmt.Sprint("StartTime=", c.Time/1000+job.Time(i)*600)
 		if _, err := c.Reserve(t, "create", name, "Nodes=n1", "Users=-root", "Duration=10", "Flags="+flags, start); err != nil {

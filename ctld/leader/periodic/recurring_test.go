@@ -9,7 +9,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/admit"
-	"muster/ctld/reservation"
+	"muster/ctld/handler/reservations"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
@@ -29,7 +29,7 @@ func TestJobsFollowARecurringReservation(t *testing.T) {
 	}
 	for _, friday := range []time.Time{time.Date(2037, 3, 27, 8, 0, 0, 0, zone), time.Date(2037, 10, 23, 8, 0, 0, 0, zone)} {
 		for flag, days := range map[string][]int{"DAILY": {0, 1, 2, 3, 4, 5, 6, 7, 8}, "WEEKLY": {0, 7}, "WEEKDAY": {0, 3, 4, 5, 6, 7}} {
-			c := handlertest.OfFile(t, fmt.Sprintf(zonedFile, zone), admit.Methods(), reservation.Methods())
+			c := handlertest.OfFile(t, fmt.Sprintf(zonedFile, zone), admit.Methods(), reservations.Methods())
 			c.Time = job.TimeOf(friday.Add(-time.Hour))
 			if _, err := c.Reserve(t, "create", "r", "Nodes=n1", "Users=-root", "Duration=60", "Flags="+flag, fmt.Sprint("StartTime=", friday.Unix())); err != nil {
 				t.Fatal(err)
@@ -97,7 +97,7 @@ func TestAReservationInTheSkippedHourIsLateOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := handlertest.OfFile(t, fmt.Sprintf(zonedFile, name), reservation.Methods())
+		c := handlertest.OfFile(t, fmt.Sprintf(zonedFile, name), reservations.Methods())
 		if _, err := c.Reserve(t, "create", "r", "Nodes=n1", "Users=-root", "Duration=60", "Flags=DAILY", fmt.Sprint("StartTime=", first.Unix())); err != nil {
 			t.Fatal(err)
 		}

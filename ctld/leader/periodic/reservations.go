@@ -36,7 +36,7 @@ func (v *reserving) due(snap *state.Snapshot, now job.Time) []state.Command {
 			v.log.Info("a reservation that nobody uses ends", "reservation", r.Name, "flags", r.Flags)
 			list = append(list, v.over(snap, r, r.End)...)
 		default:
-			next, ok := reservation.Followed(snap, r)
+			next, ok := reservation.SyncNodes(snap, r)
 			if !ok {
 				next, ok = reservation.Replenished(snap, now, r)
 			}

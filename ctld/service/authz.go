@@ -6,12 +6,12 @@ import (
 	"muster/state"
 )
 
-// UserTokens is the role under which the tokens of a user are revoked, beside those of
-// certificates.
+// UserTokenRole is the role under which user tokens are revoked. It shares a namespace with the
+// roles of certificates.
 const UserTokens = "user"
 
-// Level is what the caller may do beyond what is their own. Compute nodes are not
-// believed about that.
+// AdminLevel returns the caller's administrative level. Requests from compute nodes are not
+// trusted with privileges and always get AdminNone.
 func (r *Request) Level(snap *state.Snapshot) accounting.AdminLevel {
 	if r.Caller.Plain {
 		return accounting.AdminNone
@@ -19,22 +19,23 @@ func (r *Request) Level(snap *state.Snapshot) accounting.AdminLevel {
 	return snap.AdminLevel(r.Caller.UID, r.Caller.User)
 }
 
-// Operates tells whether the caller may act on the jobs of all users: an operator or
-// an administrator (sacctmgr(1), AdminLevel).
+// IsOperator reports whether the caller is an operator or an administrator and so may act on any
+// user's jobs (sacctmgr(1), AdminLevel).
 func (r *Request) Operates(snap *state.Snapshot) bool { return r.Level(snap) >= accounting.Operator }
 
-// Administers tells whether the caller may change nodes and partitions.
+// IsAdministrator reports whether the caller is an administrator and so may change nodes and
+// partitions.
 func (r *Request) Administers(snap *state.Snapshot) bool {
 	return r.Level(snap) >= accounting.Administrator
 }
 
-// Coordinates tells whether the caller may act on the jobs of an account.
+// IsCoordinator reports whether the caller is a coordinator of account and so may act on its jobs.
 func (r *Request) Coordinates(snap *state.Snapshot, account string) bool {
 	return !r.Caller.Plain && snap.Registry().Coordinates(r.Caller.User, account)
 }
 
-// MayChange tells whether the caller may act on jobs: their owner, an operator, or a
-// coordinator of their accounts.
+// CanModify reports whether the caller may act on all the given jobs, as their owner, as an
+// operator or as a coordinator of their accounts.
 func (r *Request) MayChange(snap *state.Snapshot, records []*job.Job) bool {
 	if r.Operates(snap) {
 		return true

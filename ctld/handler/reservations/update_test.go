@@ -1,4 +1,4 @@
-package reservation
+package reservations
 
 import (
 	"fmt"
@@ -8,21 +8,22 @@ import (
 	"time"
 
 	"muster/accounting"
+	"muster/ctld/reservation"
 	"muster/job"
 	"muster/state"
 	"muster/test/handlertest"
 )
 
-// TestReservationRefusals: what is missing or wrong is named, and nothing is reserved.
-func TestReservationRefusals(t *testing.T) {
+// Each invalid request gets a specific error and creates no reservation.
+func TestReservation_RejectsInvalid(t *testing.T) {
 	tests := []struct {
 		name, action, reservation, err string
 		fields                         []string
 	}{
 		{name: "no start", action: "create", fields: []string{"Users=alice", "Nodes=n1", "Duration=5"}, err: "A start time must be given."},
 		{name: "no end", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow}, err: "An end time or duration must be given."},
-		{name: "nobody", action: "create", fields: []string{"Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Accounts must be specified."},
-		{name: "nothing", action: "create", fields: []string{"Users=alice", handlertest.Tomorrow, "Duration=5"}, err: "must be specified."},
+		{name: "no access list", action: "create", fields: []string{"Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Accounts must be specified."},
+		{name: "no resources", action: "create", fields: []string{"Users=alice", handlertest.Tomorrow, "Duration=5"}, err: "must be specified."},
 		{name: "account", action: "create", fields: []string{"Accounts=nosuch", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid account"},
 		{name: "long past", action: "create", fields: []string{"Users=alice", "Nodes=n1", "StartTime=86400", "Duration=5"}, err: "Error creating the reservation: Invalid time specified"},
 		{name: "unknown flag", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=5", "Flags=x_float"}, err: "Error parsing flags x_float.  No reservation created."},
@@ -32,14 +33,14 @@ func TestReservationRefusals(t *testing.T) {
 		{name: "overlap", action: "create", fields: []string{"Users=alice", "Nodes=n2", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Requested reservation overlaps with another reservation"},
 		{name: "users and groups", action: "create", fields: []string{"Users=alice", "Groups=lab", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Users and Groups are mutually exclusive."},
 		{name: "no such QOS", action: "create", fields: []string{"QOS=nosuch", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid qos specification"},
-		{name: "no such licence", action: "create", fields: []string{"Users=alice", "Licenses=nosuch", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid license specification"},
+		{name: "no such license", action: "create", fields: []string{"Users=alice", "Licenses=nosuch", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid license specification"},
 		{name: "no such feature", action: "create", fields: []string{"Users=alice", "NodeCnt=1", "Features=nosuch", handlertest.Tomorrow, "Duration=5"}, err: "Requested node configuration is not available"},
 		{name: "a user without the account", action: "create", fields: []string{"Users=alice", "Accounts=root", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Invalid account"},
-		{name: "a flag that nodes give", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=5", "Flags=SPEC_NODES"}, err: "Error parsing flags SPEC_NODES.  No reservation created."},
-		{name: "update of none", action: "update", fields: []string{"Duration=5"}, err: "slurm_update error: Requested reservation is invalid"},
-		{name: "deletion of none", action: "delete", err: "Requested reservation is invalid"},
+		{name: "derived flag", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=5", "Flags=SPEC_NODES"}, err: "Error parsing flags SPEC_NODES.  No reservation created."},
+		{name: "update of unknown reservation", action: "update", fields: []string{"Duration=5"}, err: "slurm_update error: Requested reservation is invalid"},
+		{name: "deletion of unknown reservation", action: "delete", err: "Requested reservation is invalid"},
 	}
-	for _, x := range tests {
+	for _, tt := range tests {
 		c := newCore(t)
 		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n2", handlertest.Tomorrow, "Duration=60"); err != nil {
 			t.Fatal(err)
@@ -47,18 +48,18 @@ func TestReservationRefusals(t *testing.T) {
 		if _, err := c.Reserve(t, "create", "daily", "Users=bob", "Nodes=n1", "StartTime=1796172800", "Duration=60", "Flags=daily"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Reserve(t, x.action, "r", x.fields...); err == nil || !strings.Contains(err.Error(), x.err) {
-			t.Errorf("%s: %v, want %q", x.name, err, x.err)
+		if _, err := c.Reserve(t, tt.action, "r", tt.fields...); err == nil || !strings.Contains(err.Error(), tt.err) {
+			t.Errorf("%s: %v, want %q", tt.name, err, tt.err)
 		}
 		if c.Snapshot().Reservation("r") != nil {
-			t.Errorf("%s: it was reserved", x.name)
+			t.Errorf("%s: reservation was created", tt.name)
 		}
 	}
 }
 
-// TestReservationThatHasBegun: with FORCE_START a recurring one may have begun, unless it has
-// ended by now.
-func TestReservationThatHasBegun(t *testing.T) {
+// With FORCE_START a recurring reservation may start in the past, provided that its first
+// occurrence has not ended.
+func TestReservation_ForceStart(t *testing.T) {
 	for flags, want := range map[string]string{
 		"DAILY": "Invalid time specified", "FORCE_START": "FORCE_START flag requires a reoccuring reservation", "DAILY,FORCE_START": "",
 	} {
@@ -73,9 +74,9 @@ func TestReservationThatHasBegun(t *testing.T) {
 	}
 }
 
-// TestReservationNodes: how nodes are named is kept as a flag, and a count takes
-// those first that the reservation has.
-func TestReservationNodes(t *testing.T) {
+// The way nodes were specified is recorded in the flags, and NodeCnt prefers the nodes that the
+// reservation already has.
+func TestReservation_NodesAndFlags(t *testing.T) {
 	tests := []struct {
 		name         string
 		create       []string
@@ -86,82 +87,82 @@ func TestReservationNodes(t *testing.T) {
 		{name: "all", create: []string{"Nodes=ALL", "Flags=MAINT"}, nodes: "n[1-2]", flags: "MAINT,SPEC_NODES,ALL_NODES"},
 		{name: "of a partition", create: []string{"Nodes=ALL", "PartitionName=one", "Flags=PART_NODES"}, nodes: "n1", flags: "SPEC_NODES,PART_NODES"},
 		{name: "counted", create: []string{"NodeCnt=1"}, nodes: "n1"},
-		{name: "ahead of now", create: []string{"NodeCnt=1", "Flags=time_float"}, nodes: "n1", flags: "TIME_FLOAT"},
-		{name: "twice", create: []string{"Nodes=n2,n2"}, nodes: "n2", flags: "SPEC_NODES"},
-		{name: "one more", create: []string{"Nodes=n2"}, update: []string{"Nodes=+n1"}, nodes: "n[1-2]", flags: "SPEC_NODES"},
-		{name: "one less", create: []string{"Nodes=n1,n2"}, update: []string{"Nodes=-n1"}, nodes: "n2", flags: "SPEC_NODES"},
+		{name: "floating start", create: []string{"NodeCnt=1", "Flags=time_float"}, nodes: "n1", flags: "TIME_FLOAT"},
+		{name: "duplicate node", create: []string{"Nodes=n2,n2"}, nodes: "n2", flags: "SPEC_NODES"},
+		{name: "add a node", create: []string{"Nodes=n2"}, update: []string{"Nodes=+n1"}, nodes: "n[1-2]", flags: "SPEC_NODES"},
+		{name: "remove a node", create: []string{"Nodes=n1,n2"}, update: []string{"Nodes=-n1"}, nodes: "n2", flags: "SPEC_NODES"},
 		{name: "flags in Slurm's order", create: []string{"Nodes=n2", "Flags=magnetic,ignore_jobs,OVERLAP"}, nodes: "n2", flags: "OVERLAP,IGNORE_JOBS,SPEC_NODES,MAGNETIC"},
 		{name: "other flags", create: []string{"Nodes=n2"}, update: []string{"Flags=maint"}, nodes: "n2", flags: "MAINT,SPEC_NODES"},
 		{name: "flags are added", create: []string{"NodeCnt=1", "Flags=flex"}, update: []string{"Flags=magnetic"}, nodes: "n1", flags: "FLEX,MAGNETIC"},
 		{name: "flags with signs", create: []string{"NodeCnt=1", "Flags=flex,purge_comp=1"}, update: []string{"Flags=-flex,purge_comp,+maint"}, nodes: "n1", flags: "MAINT"},
 		{name: "short flags", create: []string{"NodeCnt=1", "Flags=maintenance,ignore,purge"}, nodes: "n1", flags: "MAINT,IGNORE_JOBS,PURGE_COMP=00:05:00"},
-		{name: "another time to purge", create: []string{"NodeCnt=1", "Flags=purge_comp=1"}, update: []string{"Flags=purge_comp=90"}, nodes: "n1", flags: "PURGE_COMP=01:30:00"},
-		{name: "one for another", create: []string{"Nodes=n1"}, update: []string{"Nodes=-n1,+n2"}, nodes: "n2", flags: "SPEC_NODES"},
-		{name: "chosen anew", create: []string{"Nodes=n2"}, update: []string{"Nodes="}, nodes: "n1"},
-		{name: "the count before the names", create: []string{"Nodes=n1"}, update: []string{"Nodes=n2", "NodeCnt=2"}, nodes: "n[1-2]", flags: "SPEC_NODES"},
+		{name: "new purge time", create: []string{"NodeCnt=1", "Flags=purge_comp=1"}, update: []string{"Flags=purge_comp=90"}, nodes: "n1", flags: "PURGE_COMP=01:30:00"},
+		{name: "swap a node", create: []string{"Nodes=n1"}, update: []string{"Nodes=-n1,+n2"}, nodes: "n2", flags: "SPEC_NODES"},
+		{name: "reselect", create: []string{"Nodes=n2"}, update: []string{"Nodes="}, nodes: "n1"},
+		{name: "count overrides names", create: []string{"Nodes=n1"}, update: []string{"Nodes=n2", "NodeCnt=2"}, nodes: "n[1-2]", flags: "SPEC_NODES"},
 		{name: "no longer all", create: []string{"Nodes=ALL"}, update: []string{"NodeCnt=1"}, nodes: "n1", flags: "SPEC_NODES"},
 		{name: "counted again", create: []string{"Nodes=n2"}, update: []string{"NodeCnt=1"}, nodes: "n2", flags: "SPEC_NODES"},
 	}
-	for _, x := range tests {
+	for _, tt := range tests {
 		c := newCore(t)
-		if out, err := c.Reserve(t, "create", "r", append(x.create, "Users=alice", handlertest.Tomorrow, "Duration=INFINITE")...); err != nil || out != "Reservation created: r" {
-			t.Errorf("%s: %q, %v", x.name, out, err)
+		if out, err := c.Reserve(t, "create", "r", append(tt.create, "Users=alice", handlertest.Tomorrow, "Duration=INFINITE")...); err != nil || out != "Reservation created: r" {
+			t.Errorf("%s: %q, %v", tt.name, out, err)
 			continue
 		}
-		if x.update != nil {
-			if out, err := c.Reserve(t, "update", "r", x.update...); err != nil || out != "Reservation updated." {
-				t.Errorf("%s: %q, %v", x.name, out, err)
+		if tt.update != nil {
+			if out, err := c.Reserve(t, "update", "r", tt.update...); err != nil || out != "Reservation updated." {
+				t.Errorf("%s: %q, %v", tt.name, out, err)
 			}
 		}
 		r := c.Snapshot().Reservation("r")
-		if flags := strings.Join(r.Flags, ","); r.NodeList != x.nodes || flags != x.flags {
-			t.Errorf("%s: nodes %s, flags %s; want %s, %s", x.name, r.NodeList, flags, x.nodes, x.flags)
+		if flags := strings.Join(r.Flags, ","); r.NodeList != tt.nodes || flags != tt.flags {
+			t.Errorf("%s: nodes %s, flags %s; want %s, %s", tt.name, r.NodeList, flags, tt.nodes, tt.flags)
 		}
 		if got := r.End - r.Start; got != job.Time(365*24*3600_000) {
-			t.Errorf("%s: an unlimited duration is %d ms, want a year", x.name, got)
+			t.Errorf("%s: an unlimited duration is %d ms, want a year", tt.name, got)
 		}
 	}
 }
 
-// TestReservationOfCores: cores are counted over the nodes, beside those of others.
-func TestReservationOfCores(t *testing.T) {
-	for _, x := range []struct {
+// CoreCnt is spread over the nodes, avoiding cores that other reservations hold.
+func TestReservation_Cores(t *testing.T) {
+	for _, tt := range []struct {
 		name, err string
 		fields    []string
 		nodes     string
 		cores     []uint32
 	}{
-		{name: "so many in all", fields: []string{"CoreCnt=10"}, nodes: "n[1-2]", cores: []uint32{3, 7}},
-		{name: "of each node", fields: []string{"CoreCnt=4", "NodeCnt=2"}, nodes: "n[1-2]", cores: []uint32{3, 1}},
-		{name: "of named nodes", fields: []string{"Nodes=n1,n2", "CoreCnt=5"}, nodes: "n[1-2]", cores: []uint32{3, 2}},
-		{name: "of one", fields: []string{"CoreCnt=1"}, nodes: "n1", cores: []uint32{1}},
+		{name: "total count", fields: []string{"CoreCnt=10"}, nodes: "n[1-2]", cores: []uint32{3, 7}},
+		{name: "with node count", fields: []string{"CoreCnt=4", "NodeCnt=2"}, nodes: "n[1-2]", cores: []uint32{3, 1}},
+		{name: "named nodes", fields: []string{"Nodes=n1,n2", "CoreCnt=5"}, nodes: "n[1-2]", cores: []uint32{3, 2}},
+		{name: "one core", fields: []string{"CoreCnt=1"}, nodes: "n1", cores: []uint32{1}},
 		{name: "as TRES", fields: []string{"TRES=cpu=2,license/foo=1"}, nodes: "n[1-2]", cores: []uint32{1, 1}},
 		{name: "more than are free", fields: []string{"CoreCnt=12"}, err: textBusyNodes},
-		{name: "more than are free of one", fields: []string{"Nodes=n1", "CoreCnt=4"}, err: textBusyNodes},
-		{name: "by node", fields: []string{"Nodes=n1,n2", "CoreCnt=1,6"}, err: "no longer valid"},
-		{name: "whole nodes beside it", fields: []string{"Nodes=n1"}, err: textOverlap},
-		{name: "devices that are nowhere", fields: []string{"TRES=gres/foo=2"}, err: "Invalid Trackable RESource"},
+		{name: "more than are free on the named node", fields: []string{"Nodes=n1", "CoreCnt=4"}, err: textBusyNodes},
+		{name: "per-node list", fields: []string{"Nodes=n1,n2", "CoreCnt=1,6"}, err: "no longer valid"},
+		{name: "whole node overlaps reserved cores", fields: []string{"Nodes=n1"}, err: textOverlap},
+		{name: "unknown GRES", fields: []string{"TRES=gres/foo=2"}, err: "Invalid Trackable RESource"},
 	} {
 		c := newCore(t)
 		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n1", "CoreCnt=5", handlertest.Tomorrow, "Duration=60"); err != nil {
 			t.Fatal(err)
 		}
-		_, err := c.Reserve(t, "create", "r", append(x.fields, "Users=alice", handlertest.Tomorrow, "Duration=60")...)
-		if x.err != "" || err != nil {
-			if err == nil || x.err == "" || !strings.Contains(err.Error(), x.err) {
-				t.Errorf("%s: %v, want %q", x.name, err, x.err)
+		_, err := c.Reserve(t, "create", "r", append(tt.fields, "Users=alice", handlertest.Tomorrow, "Duration=60")...)
+		if tt.err != "" || err != nil {
+			if err == nil || tt.err == "" || !strings.Contains(err.Error(), tt.err) {
+				t.Errorf("%s: %v, want %q", tt.name, err, tt.err)
 			}
 			continue
 		}
-		if r := c.Snapshot().Reservation("r"); r.NodeList != x.nodes || !slices.Equal(r.Cores, x.cores) {
-			t.Errorf("%s: %s with %v cores", x.name, r.NodeList, r.Cores)
+		if r := c.Snapshot().Reservation("r"); r.NodeList != tt.nodes || !slices.Equal(r.Cores, tt.cores) {
+			t.Errorf("%s: %s with %v cores", tt.name, r.NodeList, r.Cores)
 		}
 	}
 }
 
-// TestReservationOfGPUs: who has how many cores and GPUs of which node, as Slurm 26.05 does it.
-func TestReservationOfGPUs(t *testing.T) {
-	for _, x := range []struct {
+// Cores and GPUs are distributed over nodes as in Slurm 26.05.
+func TestReservation_GPUs(t *testing.T) {
+	for _, tt := range []struct {
 		name, err string
 		fields    []string
 		nodes     string
@@ -174,15 +175,15 @@ func TestReservationOfGPUs(t *testing.T) {
 		{name: "by node", fields: []string{"NodeCnt=2", "TRESPerNode=gres/gpu=1"}, nodes: "n[1-2]", cores: []uint32{1, 1}, gpus: []uint64{1, 1}},
 		{name: "by node with cores", fields: []string{"NodeCnt=2", "TRESPerNode=gres/gpu=2,cpu=3"}, nodes: "n[1-2]", cores: []uint32{3, 3}, gpus: []uint64{2, 2}},
 		{name: "of named nodes", fields: []string{"Nodes=n1,n2", "TRES=gres/gpu=3"}, nodes: "n[1-2]", cores: []uint32{8, 8}, gpus: []uint64{2, 1}},
-		{name: "dealt out evenly", fields: []string{"NodeCnt=2", "TRES=gres/gpu=2,cpu=6"}, nodes: "n[1-2]", cores: []uint32{3, 3}, gpus: []uint64{1, 1}},
+		{name: "spread evenly", fields: []string{"NodeCnt=2", "TRES=gres/gpu=2,cpu=6"}, nodes: "n[1-2]", cores: []uint32{3, 3}, gpus: []uint64{1, 1}},
 		{name: "with CoreCnt", fields: []string{"Nodes=n1", "CoreCnt=2", "TRES=gres/gpu=1"}, nodes: "n1", cores: []uint32{2}, gpus: []uint64{1}},
 		{name: "more than there are", fields: []string{"TRES=gres/gpu=40"}, err: textBusyNodes},
 	} {
 		c := newCore(t)
-		_, err := c.Reserve(t, "create", "r", append(x.fields, "Users=alice", handlertest.Tomorrow, "Duration=60")...)
-		if x.err != "" || err != nil {
-			if err == nil || x.err == "" || !strings.Contains(err.Error(), x.err) {
-				t.Errorf("%s: %v, want %q", x.name, err, x.err)
+		_, err := c.Reserve(t, "create", "r", append(tt.fields, "Users=alice", handlertest.Tomorrow, "Duration=60")...)
+		if tt.err != "" || err != nil {
+			if err == nil || tt.err == "" || !strings.Contains(err.Error(), tt.err) {
+				t.Errorf("%s: %v, want %q", tt.name, err, tt.err)
 			}
 			continue
 		}
@@ -191,21 +192,21 @@ func TestReservationOfGPUs(t *testing.T) {
 		for _, id := range r.Nodes {
 			gpus = append(gpus, r.GresOf(id).Count("gpu"))
 		}
-		if r.NodeList != x.nodes || !slices.Equal(r.Cores, x.cores) || !slices.Equal(gpus, x.gpus) {
-			t.Errorf("%s: %s with %v cores and %v GPUs", x.name, r.NodeList, r.Cores, gpus)
+		if r.NodeList != tt.nodes || !slices.Equal(r.Cores, tt.cores) || !slices.Equal(gpus, tt.gpus) {
+			t.Errorf("%s: %s with %v cores and %v GPUs", tt.name, r.NodeList, r.Cores, gpus)
 		}
 		if _, err := c.Reserve(t, "create", "other", "Users=bob", "Nodes=n1", "CoreCnt=1", "TRES=gres/gpu=4", handlertest.Tomorrow, "Duration=60"); err == nil {
-			t.Errorf("%s: another has all GPUs of n1", x.name)
+			t.Errorf("%s: a second reservation got all GPUs of n1", tt.name)
 		}
 		if _, err := c.Reserve(t, "update", "r", "Nodes=n2"); err == nil {
-			t.Errorf("%s: it left its GPUs behind", x.name)
+			t.Errorf("%s: changing Nodes without TRES was accepted", tt.name)
 		}
 	}
 }
 
-// TestReservationOfCoresReplacesNodes: a node that takes the place of another gives as many
-// cores, and the others what they gave before.
-func TestReservationOfCoresReplacesNodes(t *testing.T) {
+// A replacement node contributes as many cores as the node it replaces, and the other nodes keep
+// their counts.
+func TestReplaceNodes_KeepsCoreCounts(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
 	third := cluster.Nodes[0]
@@ -219,15 +220,15 @@ func TestReservationOfCoresReplacesNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Must(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeNamed("n1").ID}, Down: true})
-	next, ok := Replenished(c.Snapshot(), c.Now(), c.Snapshot().Reservation("r"))
+	next, ok := reservation.Replenished(c.Snapshot(), c.Now(), c.Snapshot().Reservation("r"))
 	if !ok || next.NodeList != "n[2-3]" || !slices.Equal(next.Cores, []uint32{2, 8}) {
-		t.Errorf("without n1, which gave 8 cores: %+v, %t", next, ok)
+		t.Errorf("after n1 (8 cores) went down: got %+v, %t", next, ok)
 	}
 }
 
-// TestReservationAheadOfNowMoves: its start can be changed, also after the time at which it
-// was first to be.
-func TestReservationAheadOfNowMoves(t *testing.T) {
+// The start of a TIME_FLOAT reservation can be changed even after its original start time has
+// passed.
+func TestReservation_TimeFloatUpdate(t *testing.T) {
 	c := newCore(t)
 	in := func(minutes int64) string { return fmt.Sprint("StartTime=", c.Now().Unix()+minutes*60) }
 	if _, err := c.Reserve(t, "create", "r", "Users=alice", "Nodes=n1", "Flags=TIME_FLOAT", in(10), "Duration=5"); err != nil {
@@ -239,20 +240,20 @@ func TestReservationAheadOfNowMoves(t *testing.T) {
 	}
 	r := c.Snapshot().Reservation("r").At(c.Now())
 	if ahead := r.Start.Sub(c.Now()).Round(time.Second); ahead != 20*time.Minute || r.End != r.Start+5*60_000 {
-		t.Errorf("it starts in %v and lasts %d ms", ahead, r.End-r.Start)
+		t.Errorf("starts in %v and lasts %d ms, want 20m and 300000 ms", ahead, r.End-r.Start)
 	}
 	c.Time += 3600_000
 	for minutes, free := range map[int64]bool{10: true, 22: false, 30: true} {
 		if _, err := c.Reserve(t, "create", "other", "Users=alice", "Nodes=n1", in(minutes), "Duration=5"); (err == nil) != free {
-			t.Errorf("another one in %d minutes: %v", minutes, err)
+			t.Errorf("second reservation in %d minutes: %v", minutes, err)
 		}
 		c.Reserve(t, "delete", "other")
 	}
 }
 
-// TestReservationWithoutItsNodes: a reservation can be changed while a node of it is down, and
-// after one has left the cluster.
-func TestReservationWithoutItsNodes(t *testing.T) {
+// A reservation can be updated while one of its nodes is down and after one has been removed from
+// the cluster.
+func TestReservation_UpdateWithMissingNodes(t *testing.T) {
 	c := newCore(t)
 	for name, cores := range map[string]string{"cores": "CoreCnt=4", "nodes": "Flags=OVERLAP"} {
 		if _, err := c.Reserve(t, "create", name, "Users=alice", "Nodes=n1,n2", cores, handlertest.Tomorrow, "Duration=60"); err != nil {
@@ -273,8 +274,8 @@ func TestReservationWithoutItsNodes(t *testing.T) {
 	}
 }
 
-// TestReservationOfAccount: an account that is there may have one.
-func TestReservationOfAccount(t *testing.T) {
+// A reservation can be granted to an existing account.
+func TestReservation_Account(t *testing.T) {
 	c := newCore(t)
 	if _, err := c.Reserve(t, "create", "r", "Accounts="+accounting.RootAccount, "Nodes=n1", handlertest.Tomorrow, "Duration=5"); err != nil {
 		t.Fatal(err)

@@ -13,18 +13,20 @@ import (
 	"muster/state"
 )
 
-// TextUpdate is what scontrol prints before the reason of a refusal.
+// UpdateErrorPrefix is the prefix that scontrol prints before the reason why an update was
+// rejected.
 const TextUpdate = "slurm_update error: "
 
-// DescribeUpdate is the request in words, for the record.
+// DescribeUpdate formats req as a scontrol command line for the audit log.
 func DescribeUpdate(req *api.UpdateRequest) string {
 	return new(Words).Add("scontrol", req.Action).Pairs(req.Pairs).String()
 }
 
-// BadValue is Slurm's answer to a value that a field does not take.
+// InvalidValueError returns Slurm's error for an invalid value in a Name=Value assignment.
 func BadValue(p api.Pair) error { return api.Invalid("Invalid " + p.Name + " value: " + p.Value) }
 
-// SplitTargetPair takes the pair that names the target out of the pairs.
+// SplitTargetPair separates the assignments that select the objects to update, such as JobId=1,2,
+// from the rest. targets holds the comma-separated values of all pairs with the given name.
 func SplitTargetPair(pairs []api.Pair, name string) (targets []string, rest []api.Pair) {
 	for _, p := range pairs {
 		if p.Name == name {
@@ -36,7 +38,8 @@ func SplitTargetPair(pairs []api.Pair, name string) (targets []string, rest []ap
 	return targets, rest
 }
 
-// ExpandNodes lists the nodes of an expression, ALL for all; each must exist.
+// ExpandNodes expands a hostlist expression, or ALL, into node names. It returns an error if the
+// expression is malformed or names an unknown node.
 func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
 	var out []string
 	if strings.EqualFold(list, "ALL") {
@@ -51,35 +54,36 @@ func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
 	}
 	for _, n := range names {
 		if snap.NodeNamed(n) == nil {
-			return nil, &api.Error{Kind: api.ErrNotFound, Text: TextUpdate + slurm.TextNodeName, Hint: fmt.Sprintf("there is no node %q", n)}
+			return nil, &api.Error{Kind: api.ErrNotFound, Text: TextUpdate + slurm.TextNodeName, Hint: fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", n)}
 		}
 	}
 	return names, nil
 }
 
-// ChangeList replaces a list, or adds to it or takes away from it.
+// UpdateList applies an assignment of comma-separated names to list: = replaces the list, += adds
+// the names and -= removes them. It never modifies the original backing array.
 func ChangeList(list *[]string, f api.Pair) error {
-	words := strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
-	if len(words) > 1000 {
+	names := strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
+	if len(names) > 1000 {
 		return api.Invalid("More than 1000 names in " + f.Name)
 	}
 	switch f.Op {
 	case "":
-		*list = words
+		*list = names
 	case "+":
-		for _, w := range words {
-			if !slices.Contains(*list, w) {
-				*list = append(slices.Clone(*list), w)
+		for _, name := range names {
+			if !slices.Contains(*list, name) {
+				*list = append(slices.Clone(*list), name)
 			}
 		}
 	default:
-		*list = slices.DeleteFunc(slices.Clone(*list), func(x string) bool { return slices.Contains(words, x) })
+		*list = slices.DeleteFunc(slices.Clone(*list), func(x string) bool { return slices.Contains(names, x) })
 	}
 	return nil
 }
 
-// ParseTimePair reads a time that the client has resolved: seconds since the epoch, 0
-// for none.
+// ParseTimePair parses a time value that the client has already converted to Unix seconds. 0 means
+// unset.
 func ParseTimePair(p api.Pair) (job.Time, error) {
 	n, err := strconv.ParseInt(p.Value, 10, 64)
 	if err != nil || n < 0 || n > 1<<40 {

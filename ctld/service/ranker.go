@@ -7,8 +7,8 @@ import (
 	"muster/state"
 )
 
-// Ranker works out priorities by what a root says; nil if the cluster orders jobs
-// by time of submission.
+// NewRanker returns the multifactor priority calculator for snap, or nil if the cluster orders
+// jobs by submit time.
 func Ranker(snap *state.Snapshot) *priority.Ranker {
 	weights := &snap.Cluster().Policy.Priority
 	if !weights.Multifactor {

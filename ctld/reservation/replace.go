@@ -1,0 +1,166 @@
+package reservation
+
+import (
+	"slices"
+
+	"muster/gres"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+)
+
+// ReplaceNodes returns a copy of r in which unavailable nodes, and with REPLACE also nodes that
+// run jobs, are replaced by idle nodes as far as there are any. It returns false if nothing
+// changes. Explicitly named nodes are never replaced.
+//
+// A node promised to a pending job may replace only an unavailable node. Otherwise the
+// reservation's jobs could starve a large job.
+func Replenished(snap *state.Snapshot, now job.Time, r *partition.Reservation) (*partition.Reservation, bool) {
+	if keepsNodes(r) {
+		return nil, false
+	}
+	next := *r
+	s := NewSelector(snap, now, &next)
+	busy := func(id job.NodeID) bool {
+		for range snap.OnNode(id) {
+			return true
+		}
+		return false
+	}
+	var kept, lost, used []string
+	// Cores and GRES by node name, if the reservation does not hold whole nodes.
+	cores := map[string]uint32{}
+	devices := map[string]gres.Spec{}
+	for i, id := range r.Nodes {
+		n := snap.Node(id)
+		if n != nil && i < len(r.Cores) {
+			cores[n.Name] = r.Cores[i]
+			devices[n.Name] = r.GresOf(id)
+		}
+		switch {
+		case n == nil:
+		case !n.Available():
+			lost = append(lost, n.Name)
+		case r.Has(partition.Replace) && busy(id):
+			used = append(used, n.Name)
+		default:
+			kept = append(kept, n.Name)
+		}
+	}
+	if len(lost)+len(used) == 0 {
+		return nil, false
+	}
+	free, promised := splitByPromise(snap, r, s.PartitionNodes())
+	replaced := 0
+	down := len(lost)
+	lost = append(lost, used...)
+	for i, name := range append(free, promised...) {
+		if i >= len(free) && replaced >= down {
+			break
+		}
+		n := snap.NodeNamed(name)
+		if replaced >= len(lost) || slices.Contains(r.Nodes, n.ID) {
+			continue
+		}
+		idle := n.Available() && !busy(n.ID) && !s.Overlaps(n.ID)
+		old := lost[replaced]
+		if !idle || !s.canReplace(n, snap.NodeNamed(old)) {
+			continue
+		}
+		if len(r.Cores) == 0 || s.canSupply(n, cores[old], devices[old]) {
+			kept = append(kept, name)
+			cores[name] = cores[old]
+			devices[name] = devices[old]
+			replaced++
+		}
+	}
+	if replaced == 0 {
+		return nil, false
+	}
+	s.SetNodes(append(kept, lost[replaced:]...))
+	if len(r.Cores) > 0 {
+		s.value.Cores = nil
+		s.value.Gres = nil
+		for _, id := range s.value.Nodes {
+			name := snap.Node(id).Name
+			s.value.Cores = append(s.value.Cores, cores[name])
+			for _, it := range devices[name] {
+				s.value.Gres = append(s.value.Gres, partition.ReservedGres{Node: id, Item: it})
+			}
+		}
+	}
+	return &next, true
+}
+
+// splitByPromise separates the nodes that are promised to a pending job before the reservation
+// ends from the free ones. Promised nodes may be idle only because backfill is accumulating them
+// for that job.
+func splitByPromise(snap *state.Snapshot, r *partition.Reservation, names []string) (free, promised []string) {
+	taken := map[job.NodeID]bool{}
+	markPromised := func(start job.Time, nodes []state.PlannedShare) {
+		for i := 0; i < len(nodes) && (start < r.End || r.Recurs()); i++ {
+			taken[nodes[i].Node] = true
+		}
+	}
+	for _, p := range snap.Promises() {
+		markPromised(p.Start, p.Nodes)
+		for _, task := range p.Further {
+			markPromised(task.Start, task.Nodes)
+		}
+	}
+	for _, name := range names {
+		if taken[snap.NodeNamed(name).ID] {
+			promised = append(promised, name)
+		} else {
+			free = append(free, name)
+		}
+	}
+	return free, promised
+}
+
+// SyncNodes returns a copy of an ALL_NODES or PART_NODES reservation with the current nodes of the
+// cluster or partition (scontrol(1), PART_NODES). It returns false if r is up to date or has
+// neither flag.
+func SyncNodes(snap *state.Snapshot, r *partition.Reservation) (*partition.Reservation, bool) {
+	var nodes []job.NodeID
+	switch p := snap.Partition(r.Partition); {
+	case len(r.Cores) > 0:
+	case r.Has(PartNodes) && p != nil:
+		nodes = p.Nodes
+	case r.Has(AllNodes):
+		for n := range snap.Nodes() {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	sorted := func(ids []job.NodeID) []job.NodeID { return slices.Sorted(slices.Values(ids)) }
+	if len(nodes) == 0 || slices.Equal(sorted(nodes), sorted(r.Nodes)) { // with no nodes, its jobs would not be confined to any
+		return nil, false
+	}
+	names := make([]string, len(nodes))
+	for i, id := range nodes {
+		names[i] = snap.Node(id).Name
+	}
+	next := *r
+	NewSelector(snap, 0, &next).SetNodes(names)
+	return &next, true
+}
+
+// canReplace reports whether n has all the requested features that other has.
+func (s *Selector) canReplace(n, other *partition.Node) bool {
+	f, err := partition.ParseFeatures(s.value.Features)
+	if err != nil || !s.hasFeatures(n) {
+		return false
+	}
+	lacks := func(e partition.Expr) bool { return e.Matches(other.FeaturesOf()) && !e.Matches(n.FeaturesOf()) }
+	return !slices.ContainsFunc(f.Any, lacks) &&
+		!slices.ContainsFunc(f.Groups, func(g partition.Group) bool { return lacks(g.Expr) })
+}
+
+// keepsNodes reports whether a reservation keeps nodes that become unavailable. Replacing them is
+// the default (scontrol(1), REPLACE_DOWN), except for maintenance reservations and core
+// reservations that span several nodes.
+func keepsNodes(r *partition.Reservation) bool {
+	wantsReplacement := r.Has(partition.Replace) || r.Has(partition.ReplaceDown)
+	staticByDefault := r.Has(partition.StaticAlloc) || r.Maintenance() || len(r.Cores) > 1
+	return r.Has(SpecNodes) || !wantsReplacement && staticByDefault
+}

@@ -1,0 +1,108 @@
+package service
+
+import (
+	"context"
+	"errors"
+
+	"muster/accounting"
+	"muster/api"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/state"
+)
+
+// MaxTargets is the maximum number of jobs that one request may name.
+const MaxTargets = 10000
+
+// MaxTextLen is the maximum length in bytes of job names, account names and other short strings in
+// a request.
+const MaxText = 1024
+
+// Decode decodes the request body, which is untrusted input. It returns an api.ErrInvalid error if
+// the body is malformed.
+func (r *Request) Decode(into wire.Message) error {
+	if err := wire.DecodeUntrusted(r.Body, into); err != nil {
+		return api.Errorf(api.ErrInvalid, "%s: %v", r.Method, err)
+	}
+	return nil
+}
+
+// Reply encodes m and sends it to the client.
+func (r *Request) Answer(m wire.Message) error { return r.Send(wire.Encode(nil, m)) }
+
+// Actor returns the caller's identity as recorded in commands and in the audit log.
+func (r *Request) Actor() state.Actor {
+	return state.Actor{UID: r.Caller.UID, User: r.Caller.User, Host: r.Caller.Host}
+}
+
+// NewEnvelope wraps c for Propose. Every retry of a request carries the same request ID, so the
+// state machine returns the stored result instead of applying c again.
+func (r *Request) Seal(core Core, c state.Command) state.Envelope {
+	e := state.NewEnvelope(c, r.Actor(), r.RequestID)
+	e.FirstTry = core.Now() - job.Time(min(r.AgeMS, 1<<40))
+	return e
+}
+
+// NewAuditedEnvelope is like NewEnvelope for a change that belongs in the audit log (muster
+// audit). commandLine describes the request and is truncated if it is too long.
+func (r *Request) SealAsked(core Core, c state.Command, commandLine string) state.Envelope {
+	e := r.Seal(core, c)
+	e.Asked = accounting.Brief(commandLine, accounting.MaxAsked)
+	return e
+}
+
+// PriorResult returns the stored result of the command with the given ID, if this request is a
+// retry and an earlier try was applied. Handlers call it before validating: the earlier try may
+// have succeeded with only its response lost, and the retry must not be rejected because of state
+// changes since then.
+func (r *Request) Answered(core Core, id state.RequestID) (state.Result, bool) {
+	if r.AgeMS == 0 || id == (state.RequestID{}) {
+		return state.Result{}, false
+	}
+	age := job.Time(min(r.AgeMS, 1<<40))
+	return core.Snapshot().Answered(id, core.Now()-age-age/10-clockDriftSlack)
+}
+
+// clockDriftSlack is how far, in milliseconds, state time and the client's clock may drift apart
+// between two tries of a request, on top of a 10 % allowance.
+const clockDriftSlack = 5000
+
+// Propose commits one command and advances r.Index to its log index. An error means that the
+// cluster failed to commit it; a rejection by the state machine is reported in the result.
+func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blobs ...state.Blob) (state.Result, error) {
+	result, index, err := core.Propose(ctx, e, blobs...)
+	if err != nil {
+		var apiErr *api.Error
+		if errors.As(err, &apiErr) {
+			return result, err
+		}
+		return result, api.Errorf(api.ErrInternal, "%v", err)
+	}
+	r.Index = max(r.Index, index)
+	return result, nil
+}
+
+// RecordAudit writes an audit record for an action that involves no state command, such as a
+// signal. Call it before the action and skip the action if it fails. n distinguishes several
+// records of one request (see CommandID).
+func (r *Request) Note(ctx context.Context, core Core, commandLine string, n int, parts ...accounting.AuditPart) error {
+	e := r.SealAsked(core, &state.AuditEvent{Parts: parts}, commandLine)
+	e.Request = r.Nth(n)
+	result, err := r.Propose(ctx, core, e)
+	if err != nil {
+		return err
+	}
+	return ResultError(result)
+}
+
+// CommandID returns the deduplication ID for the nth command of a request that proposes several.
+// Every retry yields the same IDs. It returns the zero ID if the request has none.
+func (r *Request) Nth(n int) state.RequestID {
+	out := state.RequestID(r.RequestID)
+	if out == (state.RequestID{}) {
+		return out
+	}
+	out[15] += byte(n)
+	out[14] += byte(n >> 8)
+	return out
+}
