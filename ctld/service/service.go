@@ -130,7 +130,7 @@ type Ledger interface {
 	Numbered(ctx context.Context, numbers []uint64, f func(number uint64, j *job.Job) bool) error
 	// Audits calls f for each audit record in [from, to), oldest first; a bound of 0 is open.
 	Audits(ctx context.Context, from, to job.Time, f func(*accounting.Audit) bool) error
-	// Usage returns the job usage and cluster utilization between two times, which are rounded
+	// UsageRollup returns job usage and cluster utilization between two times, which are rounded
 	// outward to whole hours in the cluster's time zone. Anything still in progress counts up to
 	// now.
 	Use(ctx context.Context, from, to job.Time) (*rollup.Use, error)

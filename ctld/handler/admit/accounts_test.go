@@ -11,16 +11,16 @@ import (
 	"muster/state"
 )
 
-func TestAccountsAtSubmit(t *testing.T) {
-	c := accountCore(t)
+func TestSubmit_AccountAndQOS(t *testing.T) {
+	c := newAccountingCore(t)
 	if _, err := c.Manage(t, 0, "modify user alice set qos+=short"); err != nil {
 		t.Fatal(err)
 	}
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		uid          uint32
 		account, qos string
 		limit        job.Minutes
-		want, err    string // account/QOS of the job, or the refusal
+		want, err    string // expected account/QOS, or expected error
 	}{
 		{uid: 1000, want: "phys/normal"},
 		{uid: 1001, want: "bio/normal"},
@@ -32,30 +32,30 @@ func TestAccountsAtSubmit(t *testing.T) {
 		{uid: 1000, qos: "short", limit: 5, want: "phys/short"},
 		{uid: 1000, qos: "short", limit: 6, err: "QOSMaxWallDurationPerJobLimit\n" + slurm.TextPolicy},
 	} {
-		id, err := c.Submit(t, x.uid, func(j *api.SubmitJob) {
-			j.Request.Account = x.account
-			j.Request.QOS = x.qos
-			j.Request.Timing.Limit = x.limit
+		id, err := c.Submit(t, tt.uid, func(j *api.SubmitJob) {
+			j.Request.Account = tt.account
+			j.Request.QOS = tt.qos
+			j.Request.Timing.Limit = tt.limit
 		})
 		switch {
-		case x.err != "":
-			if err == nil || err.(*api.Error).Text != x.err {
-				t.Errorf("%+v: got %v", x, err)
+		case tt.err != "":
+			if err == nil || err.(*api.Error).Text != tt.err {
+				t.Errorf("%+v: got %v", tt, err)
 			}
 		case err != nil:
-			t.Errorf("%+v: %v", x, err)
+			t.Errorf("%+v: %v", tt, err)
 		default:
-			if j := c.Snapshot().Job(id); j.Account+"/"+j.QOS != x.want {
-				t.Errorf("%+v: got %s/%s", x, j.Account, j.QOS)
+			if j := c.Snapshot().Job(id); j.Account+"/"+j.QOS != tt.want {
+				t.Errorf("%+v: got %s/%s", tt, j.Account, j.QOS)
 			}
 		}
 	}
 }
 
-// With DenyOnLimit a job is refused at submit by a limit on minutes or for each node,
-// and by the QOS of its partition; without it is taken.
-func TestMoreLimitsAtSubmit(t *testing.T) {
-	for _, x := range []struct{ set, want string }{
+// With DenyOnLimit, TRES-minute and per-node limits reject a job at submit. Without it the job is
+// accepted.
+func TestSubmit_DenyOnLimit(t *testing.T) {
+	for _, tt := range []struct{ set, want string }{
 		{"grptresrunmins=cpu=100", ""},
 		{"flags=denyonlimit grptresrunmins=cpu=100", "QOSGrpCPURunMinutesLimit"},
 		{"flags=denyonlimit grpcpurunmins=100", "QOSGrpCPURunMinutesLimit"},
@@ -64,9 +64,9 @@ func TestMoreLimitsAtSubmit(t *testing.T) {
 		{"flags=denyonlimit maxtrespn=cpu=7", "QOSMaxCpuPerNode"},
 		{"flags=denyonlimit maxtrespernode=cpu=8 grptresrunmins=cpu=160", ""},
 	} {
-		t.Run(x.set, func(t *testing.T) {
-			c := accountCore(t)
-			for _, line := range []string{"modify user alice set qos+=high", "modify qos high set " + x.set} {
+		t.Run(tt.set, func(t *testing.T) {
+			c := newAccountingCore(t)
+			for _, line := range []string{"modify user alice set qos+=high", "modify qos high set " + tt.set} {
 				if _, err := c.Manage(t, 0, line); err != nil {
 					t.Fatalf("%s: %v", line, err)
 				}
@@ -77,24 +77,24 @@ func TestMoreLimitsAtSubmit(t *testing.T) {
 				j.Request.Size.Tasks = 8
 				j.Request.Size.MinCPUs = 8
 			})
-			var refused *api.Error
-			errors.As(err, &refused)
+			var rejection *api.Error
+			errors.As(err, &rejection)
 			switch {
-			case (x.want == "") != (err == nil):
-				t.Errorf("got %v, want %q", err, x.want)
-			case err != nil && refused.Text != x.want+"\n"+slurm.TextPolicy:
-				t.Errorf("got %q (%s), want %s", refused.Text, refused.Hint, x.want)
+			case (tt.want == "") != (err == nil):
+				t.Errorf("got %v, want %q", err, tt.want)
+			case err != nil && rejection.Text != tt.want+"\n"+slurm.TextPolicy:
+				t.Errorf("got %q (%s), want %s", rejection.Text, rejection.Hint, tt.want)
 			}
 		})
 	}
 }
 
-// A job that names no time limit gets the longest that limits on time allow, unless its
-// partition has a default (Slurm 22.05.8 gave these).
-func TestTimeLimitOfAJobThatNamesNone(t *testing.T) {
-	for _, x := range []struct {
+// A job without a time limit gets the longest that the accounting limits allow, unless its
+// partition has a default. Expected values come from Slurm 22.05.8.
+func TestSubmit_DefaultTimeLimit(t *testing.T) {
+	for _, tt := range []struct {
 		set          string
-		max, def     job.Minutes // of the partition
+		max, def     job.Minutes // partition MaxTime and DefaultTime
 		asked, limit job.Minutes
 	}{
 		{set: "", limit: 0},
@@ -110,14 +110,14 @@ func TestTimeLimitOfAJobThatNamesNone(t *testing.T) {
 		{set: "qos high set maxtresmins=cpu=40", limit: 0},
 		{set: "qos high set flags=denyonlimit maxtresmins=cpu=40", limit: 20},
 	} {
-		c := accountCore(t)
+		c := newAccountingCore(t)
 		cluster := *c.Snapshot().Cluster()
 		cluster.Partitions = slices.Clone(cluster.Partitions)
 		for i := range cluster.Partitions {
-			cluster.Partitions[i].MaxTime, cluster.Partitions[i].DefaultTime = x.max, x.def
+			cluster.Partitions[i].MaxTime, cluster.Partitions[i].DefaultTime = tt.max, tt.def
 		}
 		c.Must(t, &state.Configure{Cluster: cluster})
-		for _, line := range []string{"modify user alice set qos+=high", "modify " + x.set} {
+		for _, line := range []string{"modify user alice set qos+=high", "modify " + tt.set} {
 			if line != "modify " {
 				if _, err := c.Manage(t, 0, line); err != nil {
 					t.Fatal(err)
@@ -126,14 +126,14 @@ func TestTimeLimitOfAJobThatNamesNone(t *testing.T) {
 		}
 		id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
 			j.Request.QOS = "high"
-			j.Request.Timing.Limit = x.asked
+			j.Request.Timing.Limit = tt.asked
 			j.Request.Size.Tasks = 2
 			j.Request.Size.MinCPUs = 2
 		})
 		if err != nil {
-			t.Errorf("%+v: %v", x, err)
-		} else if got := c.Snapshot().Job(id).Request.Timing.Limit; got != x.limit {
-			t.Errorf("%+v: the limit is %d", x, got)
+			t.Errorf("%+v: %v", tt, err)
+		} else if got := c.Snapshot().Job(id).Request.Timing.Limit; got != tt.limit {
+			t.Errorf("%+v: got limit %d", tt, got)
 		}
 	}
 }

@@ -1,6 +1,11 @@
-// Package admit checks jobs that are submitted or changed: whether the cluster could
-// ever run them, and what their user may ask for. It works out what needs a clock or a
-// name, and proposes the command. Nothing that a client says is believed.
+// Package admit validates job submissions and job updates.
+//
+// It checks that the cluster could ever run the job and that the user may request it, applies
+// defaults, submit rules and the job submit script, resolves anything that depends on the clock or
+// on names, and proposes the state command. All client input is untrusted.
+//
+// A submission carries one job through these checks. A jobUpdate applies the fields of scontrol
+// update and reuses the same checks.
 package admit
 
 import (
@@ -8,7 +13,7 @@ import (
 	"muster/ctld/service"
 )
 
-// Methods are the calls that submit jobs and change what they ask for.
+// Methods returns the RPCs that submit jobs, update them and install crontabs.
 func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodSubmit, Leader: true, Handle: submit},

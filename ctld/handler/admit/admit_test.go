@@ -14,8 +14,8 @@ import (
 	"muster/test/handlertest"
 )
 
-// TestSubmitRefusals: each wrong request gets Slurm's text, and no job is made.
-func TestSubmitRefusals(t *testing.T) {
+// Each invalid request gets Slurm's error text and creates no job.
+func TestSubmit_RejectsInvalid(t *testing.T) {
 	tests := []struct {
 		name string
 		edit func(*api.SubmitJob)
@@ -34,19 +34,19 @@ func TestSubmitRefusals(t *testing.T) {
 			j.Request.Partitions = []string{"one"}
 			j.Request.Place.Nodes = []string{"n2"}
 		}, "Requested node configuration is not available"},
-		{"licence", func(j *api.SubmitJob) { j.Request.Licenses = "foo:5" }, "Invalid license specification"},
+		{"license", func(j *api.SubmitJob) { j.Request.Licenses = "foo:5" }, "Invalid license specification"},
 		{"reservation", func(j *api.SubmitJob) { j.Request.Reservation = "nosuch" }, "Requested reservation is invalid"},
 		{"array", func(j *api.SubmitJob) { j.Array = "1-1001" }, "Invalid job array specification"},
 		{"dependency", func(j *api.SubmitJob) { j.Dependency = "afterok:99" }, "Job dependency problem"},
 		{"nice", func(j *api.SubmitJob) { j.Request.Nice = -5 }, "Invalid --nice value"},
 		{"deadline", func(j *api.SubmitJob) { j.Request.Timing.Deadline = 1 }, "Requested time limit is invalid (missing or exceeds some limit)"},
-		{"tasks of a core beyond the node", func(j *api.SubmitJob) { j.Request.Size.TasksPerCore = 9 }, "Requested node configuration is not available"},
-		{"tasks of a socket beyond the node", func(j *api.SubmitJob) { j.Request.Size.TasksPerSocket = 9 }, "Requested node configuration is not available"},
-		{"CPUs of each node", func(j *api.SubmitJob) { j.Request.Size.MinCPUsPerNode = 9 }, "CPU count per node can not be satisfied\nRequested node configuration is not available"},
-		{"signal for making room where nothing makes room", func(j *api.SubmitJob) { j.Request.Signal = job.Signal{Number: 10, Resv: true} }, "Preemption is required but is disabled on this system"},
+		{"too many tasks per core", func(j *api.SubmitJob) { j.Request.Size.TasksPerCore = 9 }, "Requested node configuration is not available"},
+		{"too many tasks per socket", func(j *api.SubmitJob) { j.Request.Size.TasksPerSocket = 9 }, "Requested node configuration is not available"},
+		{"too many CPUs per node", func(j *api.SubmitJob) { j.Request.Size.MinCPUsPerNode = 9 }, "CPU count per node can not be satisfied\nRequested node configuration is not available"},
+		{"reservation signal without preemption", func(j *api.SubmitJob) { j.Request.Signal = job.Signal{Number: 10, Resv: true} }, "Preemption is required but is disabled on this system"},
 		{"other cluster", func(j *api.SubmitJob) { j.Request.Cluster = "a,b" },
 			"No cluster 'a' known by database.\nNo cluster 'b' known by database.\n'a,b' can't be reached now, or it is an invalid entry for --cluster.  Use 'sacctmgr list clusters' to see available clusters."},
-		{"relative directory", func(j *api.SubmitJob) { j.Request.Batch.WorkDir = "x" }, `The working directory "x" is no absolute path`},
+		{"relative directory", func(j *api.SubmitJob) { j.Request.Batch.WorkDir = "x" }, `The working directory "x" is not an absolute path`},
 	}
 	c := newCore(t)
 	for _, test := range tests {
@@ -59,13 +59,12 @@ func TestSubmitRefusals(t *testing.T) {
 		})
 	}
 	if n := c.Snapshot().JobCount(); n != 0 {
-		t.Errorf("%d jobs were made", n)
+		t.Errorf("%d jobs were created, want 0", n)
 	}
 }
 
-// TestSubmitAccepts: what waits for good is let in, and users can't say what is
-// not theirs to say.
-func TestSubmitAccepts(t *testing.T) {
+// A job that can never start is still accepted, and privileged fields sent by a user are ignored.
+func TestSubmit_IgnoresPrivilegedFields(t *testing.T) {
 	c := newCore(t)
 	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
 		j.Request.AdminComment = "mine"
@@ -84,8 +83,8 @@ func TestSubmitAccepts(t *testing.T) {
 	if j.Owner.User != "alice" || j.Request.AdminComment != "" || j.Priority == 99999 || j.QOS != "normal" || !j.Request.Requeue {
 		t.Errorf("got %+v", j)
 	}
-	if q := j.Request; q.Timing.ByAdmin || q.Size.ByAdmin || q.QOSByAdmin {
-		t.Errorf("a user says that an operator gave the job what limits would not let it have: %+v", q)
+	if req := j.Request; req.Timing.ByAdmin || req.Size.ByAdmin || req.QOSByAdmin {
+		t.Errorf("ByAdmin flags sent by a user were kept: %+v", req)
 	}
 	if id, err = c.Submit(t, 1000, func(j *api.SubmitJob) {
 		j.Hold = true
@@ -98,9 +97,8 @@ func TestSubmitAccepts(t *testing.T) {
 	}
 }
 
-// TestClusterLists: one of the clusters named must be this one; of others there is a
-// note.
-func TestClusterLists(t *testing.T) {
+// The -M list must include this cluster. Other names produce a message.
+func TestSubmit_ClusterList(t *testing.T) {
 	for list, notes := range map[string]string{
 		"": "", "test": "", "TEST": "", "all": "", "test,b": "error: No cluster 'b' known by database.", "b,test": "error: No cluster 'b' known by database.",
 	} {
@@ -118,9 +116,8 @@ func TestClusterLists(t *testing.T) {
 	}
 }
 
-// TestOrderOfPartitions: a job that may start shows the higher tier first, a held one
-// its partitions as they were given.
-func TestOrderOfPartitions(t *testing.T) {
+// An eligible job lists its partitions by descending tier, and a held job in the order given.
+func TestSubmit_PartitionOrder(t *testing.T) {
 	for held, want := range map[bool]string{false: "high debug", true: "debug high"} {
 		c := newCore(t)
 		cluster := *c.Snapshot().Cluster()
@@ -139,8 +136,8 @@ func TestOrderOfPartitions(t *testing.T) {
 	}
 }
 
-// AllowGroups is checked at submit only where enforce_part_limits says so, as in
-// Slurm; without it the job waits.
+// As in Slurm, AllowGroups is checked at submit only with enforce_part_limits. Otherwise the job
+// stays pending.
 func TestAllowGroups(t *testing.T) {
 	staff := func(s *api.SubmitJob) { s.Request.Partitions = []string{"staff"} }
 	c := newCore(t)
@@ -159,7 +156,7 @@ func TestAllowGroups(t *testing.T) {
 	c.Must(t, &state.Configure{Cluster: cluster})
 	var e *api.Error
 	if _, err := c.Submit(t, 1000, staff); !errors.As(err, &e) || e.Text != "User's group not permitted to use this partition" {
-		t.Errorf("no member: %v", err)
+		t.Errorf("non-member: %v", err)
 	}
 	for _, uid := range []uint32{0, 1001} {
 		if _, err := c.Submit(t, uid, staff); err != nil {

@@ -11,14 +11,14 @@ import (
 	"muster/state"
 )
 
-// Bounds of a crontab.
+// Limits on the size of a crontab.
 const (
 	maxCrontab        = 1 << 20 // bytes
 	maxCrontabEntries = 1000
 )
 
-// setCrontab replaces the caller's crontab: crontab.set. Each entry is checked as a
-// job that the caller submits; if one is refused, nothing is changed.
+// setCrontab handles crontab.set, which replaces the caller's crontab. Each entry is validated
+// like a submitted job. If any entry is rejected, nothing changes.
 func setCrontab(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.CrontabRequest
 	if err := r.Decode(&req); err != nil {
@@ -26,33 +26,33 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 	}
 	switch {
 	case len(req.Text) > maxCrontab || len(req.Entries) > maxCrontabEntries:
-		return api.Invalid(fmt.Sprintf("A crontab has at most %d bytes and %d entries", maxCrontab, maxCrontabEntries))
+		return api.Invalid(fmt.Sprintf("A crontab may have at most %d bytes and %d entries", maxCrontab, maxCrontabEntries))
 	case req.Text == "" && len(req.Entries) > 0:
-		return api.Invalid("The entries of a crontab come with its text")
+		return api.Invalid("The request has crontab entries but no crontab text")
 	}
 	snap := core.Snapshot()
 	cmd := &state.SetCrontab{Table: state.Crontab{UID: r.Caller.UID, Text: req.Text}, Jobs: make([]state.NewJob, len(req.Entries))}
-	env := blob(req.Environment)
+	env := newBlob(req.Environment)
 	blobs := []state.Blob{env}
 	reply := &api.CrontabResult{}
 	for i := range req.Entries {
 		e := &req.Entries[i]
 		s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now()}
-		script := blob(e.Script)
+		script := newBlob(e.Script)
 		e.Job.Request.Batch.Script = script.Hash
 		e.Job.Request.Batch.Environment = env.Hash
 		err := s.admitEntry(ctx, e, req.Environment, &cmd.Jobs[i])
-		var known *api.Error
+		var apiErr *api.Error
 		switch {
-		case errors.As(err, &known):
-			reply.Failure = known.Text
+		case errors.As(err, &apiErr):
+			reply.Failure = apiErr.Text
 			reply.Failed = uint32(i)
 			return r.Answer(reply)
 		case err != nil:
 			return err
 		}
 		blobs = append(blobs, script)
-		reply.Messages = append(reply.Messages, s.notes...)
+		reply.Messages = append(reply.Messages, s.messages...)
 	}
 	result, err := r.Propose(ctx, core, r.Seal(core, cmd), blobs...)
 	if err != nil {
@@ -65,23 +65,24 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 	return r.Answer(reply)
 }
 
-// admitEntry checks one entry and makes the job of it that waits for its first run.
+// admitEntry validates one crontab entry and fills in out as a job that is pending until the
+// entry's first run.
 func (s *submission) admitEntry(ctx context.Context, e *api.CrontabEntry, env []byte, out *state.NewJob) error {
 	whole := &api.SubmitRequest{Jobs: []api.SubmitJob{e.Job}, Script: e.Script, Environment: env}
-	if err := s.checkWhole(whole); err != nil {
+	if err := s.checkRequest(whole); err != nil {
 		return err
 	}
 	if e.Job.Array != "" {
-		return api.Invalid("An entry of a crontab can be no job array")
+		return api.Invalid("A crontab entry cannot be a job array")
 	}
 	if len(e.Cron.Spec) > service.MaxText {
-		return api.Invalid("The times of an entry are too long")
+		return api.Invalid("The time specification of the crontab entry is too long")
 	}
 	next, err := service.NextRun(s.snap, e.Cron.Spec, max(s.now, e.Job.Request.Timing.Begin))
 	if err != nil {
 		return api.Invalid(err.Error())
 	}
-	e.Job.Requeue = job.Yes // it comes back after each run
+	e.Job.Requeue = job.Yes // the job is requeued after each run
 	e.Job.Request.Cron = e.Cron
 	e.Job.Request.Timing.Begin = next
 	return s.admit(ctx, &e.Job, out)

@@ -16,8 +16,9 @@ import (
 	"muster/test/handlertest"
 )
 
-// largeCore is a cluster of so many nodes, of which the last tenth have eight GPUs.
-func largeCore(t testing.TB, nodes int) *handlertest.Core {
+// newLargeCore returns a controller with the given number of nodes. The last tenth have eight GPUs
+// each.
+func newLargeCore(t testing.TB, nodes int) *handlertest.Core {
 	t.Helper()
 	c := handlertest.Empty(Methods())
 	cluster := partition.Cluster{Name: "test", Limits: partition.Limits{MaxArraySize: 1001, MaxScript: 1 << 20, MaxEnv: 1 << 20, MaxJobs: 1 << 24},
@@ -34,50 +35,50 @@ func largeCore(t testing.TB, nodes int) *handlertest.Core {
 	return c
 }
 
-// A few nodes of each kind tell what all nodes do.
-func TestSampleTellsAsMuchAsAll(t *testing.T) {
-	c := largeCore(t, 100)
+// A sample of each node model gives the same feasibility result as all nodes.
+func TestSampleCandidates_MatchesAllNodes(t *testing.T) {
+	c := newLargeCore(t, 100)
 	snap := c.Snapshot()
 	rapid.Check(t, func(t *rapid.T) {
-		var q job.Request
-		q.Size.Tasks = rapid.Uint32Range(0, 400).Draw(t, "tasks")
-		q.Size.CPUsPerTask = uint16(rapid.IntRange(0, 80).Draw(t, "CPUs of each"))
-		q.Size.MinNodes = rapid.Uint32Range(0, 100).Draw(t, "nodes")
-		if rapid.Bool().Draw(t, "no more") {
-			q.Size.MaxNodes = q.Size.MinNodes
+		var req job.Request
+		req.Size.Tasks = rapid.Uint32Range(0, 400).Draw(t, "tasks")
+		req.Size.CPUsPerTask = uint16(rapid.IntRange(0, 80).Draw(t, "CPUs per task"))
+		req.Size.MinNodes = rapid.Uint32Range(0, 100).Draw(t, "nodes")
+		if rapid.Bool().Draw(t, "exact node count") {
+			req.Size.MaxNodes = req.Size.MinNodes
 		}
 		if gpus := rapid.Uint64Range(0, 9).Draw(t, "GPUs"); gpus > 0 {
-			q.Gres.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
-			if rapid.Bool().Draw(t, "by job") {
-				q.Gres.PerNode = nil
-				q.Gres.PerJob = gres.Spec{{Name: "gpu", Count: 3 * gpus}}
+			req.Gres.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
+			if rapid.Bool().Draw(t, "GPUs per job") {
+				req.Gres.PerNode = nil
+				req.Gres.PerJob = gres.Spec{{Name: "gpu", Count: 3 * gpus}}
 			}
 		}
 		some := rapid.SliceOfN(rapid.Map(rapid.IntRange(1, 100), func(i int) string { return fmt.Sprintf("n%d", i) }), 0, 20)
-		q.Place.Nodes = some.Draw(t, "named")
+		req.Place.Nodes = some.Draw(t, "named")
 		for _, name := range some.Draw(t, "excluded") {
-			if !slices.Contains(q.Place.Nodes, name) {
-				q.Place.Exclude = append(q.Place.Exclude, name)
+			if !slices.Contains(req.Place.Nodes, name) {
+				req.Place.Exclude = append(req.Place.Exclude, name)
 			}
 		}
 		s := &submission{snap: snap, cluster: snap.Cluster()}
 		p := snap.Partition("all")
-		need := placement.NewRequirements(&q, p, &snap.Cluster().Policy)
+		need := placement.NewRequirements(&req, p, &snap.Cluster().Policy)
 		fits := func(hosts []placement.Candidate, missing string) bool {
 			_, _, ok := new(placement.Placer).Place(need, hosts)
 			return ok && missing == ""
 		}
-		if few, all := fits(s.sample(&q, p, need)), fits(s.candidates(&q, p)); few != all {
-			t.Fatalf("%+v: %t by a sample, %t by all nodes", q, few, all)
+		if few, all := fits(s.sampleCandidates(&req, p, need)), fits(s.candidates(&req, p)); few != all {
+			t.Fatalf("%+v: fits = %t with a sample, %t with all nodes", req, few, all)
 		}
 	})
 }
 
-// BenchmarkSubmit is a submit to clusters of several sizes: of a job that fits anywhere, of
-// one that names nodes, and of one that only the last nodes can run.
+// BenchmarkSubmit measures submission to clusters of several sizes, for a job that fits anywhere,
+// one that names nodes, and one that only the last nodes can run.
 func BenchmarkSubmit(b *testing.B) {
 	for _, nodes := range []int{10, 1000, 10_000} {
-		c := largeCore(b, nodes)
+		c := newLargeCore(b, nodes)
 		for name, edit := range map[string]func(*api.SubmitJob){
 			"plain": nil,
 			"named": func(j *api.SubmitJob) {
@@ -97,7 +98,7 @@ func BenchmarkSubmit(b *testing.B) {
 	}
 }
 
-// What is remembered of nodes follows their changes.
+// Cached node information is refreshed when nodes change.
 func TestSubmitSeesChangedNodes(t *testing.T) {
 	c := newCore(t)
 	wants := func(feature string) error {
@@ -108,13 +109,13 @@ func TestSubmitSeesChangedNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if wants("new") == nil {
-		t.Error("no node has the feature yet")
+		t.Error("job was accepted before any node had the feature")
 	}
 	c.Must(t, &state.NodeAdmin{Names: []string{"n1", "n2"}, Features: []string{"new"}, SetFeat: true})
 	if err := wants("new"); err != nil {
-		t.Errorf("nodes have the feature now: %v", err)
+		t.Errorf("job was rejected although nodes have the feature: %v", err)
 	}
 	if wants("fast") == nil {
-		t.Error("no node has the feature any more")
+		t.Error("job was accepted after the feature was removed")
 	}
 }

@@ -5,8 +5,9 @@ import (
 	"muster/partition/placement"
 )
 
-// setCPUs makes a waiting job ask for the CPUs of NumCPUs=, also for more than its tasks take;
-// it keeps its tasks, as in Slurm. What an earlier update asked for stays until another one.
+// setCPUs sets a pending job's CPU count from NumCPUs=. As in Slurm the count may exceed what its
+// tasks need, and the task count does not change. A count from an earlier update persists until
+// NumCPUs= is given again.
 func (u *jobUpdate) setCPUs(s *job.Size) {
 	before := &u.job.Request.Size
 	s.MinCPUs = MinCPUs(s)
@@ -16,14 +17,14 @@ func (u *jobUpdate) setCPUs(s *job.Size) {
 	case before.MinCPUs > MinCPUs(before):
 		s.MinCPUs = max(s.MinCPUs, before.MinCPUs)
 	}
-	if most := u.largestNode(); most > 0 && s.MinCPUs > MinCPUs(s) { // on as many nodes as have so many
-		s.MinNodes = max(s.MinNodes, (s.MinCPUs+most-1)/most)
+	if limit := u.maxNodeCPUs(); limit > 0 && s.MinCPUs > MinCPUs(s) { // use enough nodes to hold that many CPUs
+		s.MinNodes = max(s.MinNodes, (s.MinCPUs+limit-1)/limit)
 	}
 }
 
-// largestNode is the most CPUs that a node of the job's first partition has.
-func (u *jobUpdate) largestNode() uint32 {
-	var most uint32
+// maxNodeCPUs returns the CPU count of the largest node in the job's first partition.
+func (u *jobUpdate) maxNodeCPUs() uint32 {
+	var limit uint32
 	if len(u.request.Partitions) == 0 {
 		return 0
 	}
@@ -31,9 +32,9 @@ func (u *jobUpdate) largestNode() uint32 {
 		for _, id := range p.Nodes {
 			if n := u.snap.Node(id); n != nil {
 				h := placement.NewHost(n)
-				most = max(most, uint32(h.Cores*h.Threads))
+				limit = max(limit, uint32(h.Cores*h.Threads))
 			}
 		}
 	}
-	return most
+	return limit
 }

@@ -10,27 +10,27 @@ import (
 	"muster/partition"
 )
 
-// asked is what the site's rules look at of a job. Account and QOS that the user left
-// open count as those he would get, so that leaving them out is no way round a rule.
-func (s *submission) asked(q *job.Request, account, qos string) *partition.Asked {
-	account, qos = s.openAccount(q, account, qos)
+// ruleInput returns the job attributes that submit rules match on. An unspecified account or QOS
+// is replaced by its default, so that omitting it cannot bypass a rule.
+func (s *submission) ruleInput(req *job.Request, account, qos string) *partition.Asked {
+	account, qos = s.withDefaultAccount(req, account, qos)
 	a := &partition.Asked{
 		User: s.owner.User, Groups: append([]string{s.owner.Group}, s.owner.GroupNames...),
-		Account: account, QOS: qos, Partitions: slices.Clone(q.Partitions),
-		Devices: partition.DevicesAsked(&q.Gres), Nodes: partition.NodesAsked(q), Limit: q.Timing.Limit,
+		Account: account, QOS: qos, Partitions: slices.Clone(req.Partitions),
+		Devices: partition.DevicesAsked(&req.Gres), Nodes: partition.NodesAsked(req), Limit: req.Timing.Limit,
 	}
 	if a.Limit == 0 {
-		for _, name := range q.Partitions {
+		for _, name := range req.Partitions {
 			if p := s.snap.Partition(name); p != nil {
-				a.Limit = max(a.Limit, p.Limit(q))
+				a.Limit = max(a.Limit, p.Limit(req))
 			}
 		}
 	}
 	return a
 }
 
-// openAccount fills in the account and QOS that a user left open.
-func (s *submission) openAccount(q *job.Request, account, qos string) (string, string) {
+// withDefaultAccount returns account and qos with empty values replaced by the user's defaults.
+func (s *submission) withDefaultAccount(req *job.Request, account, qos string) (string, string) {
 	registry := s.snap.Registry()
 	if account == "" {
 		if u := registry.User(s.owner.User); u != nil {
@@ -38,7 +38,7 @@ func (s *submission) openAccount(q *job.Request, account, qos string) (string, s
 		}
 	}
 	if qos == "" {
-		qos = registry.DefaultOf(s.association(q, account))
+		qos = registry.DefaultOf(s.association(req, account))
 		if qos == "" {
 			qos = accounting.DefaultQOS
 		}
@@ -46,72 +46,76 @@ func (s *submission) openAccount(q *job.Request, account, qos string) (string, s
 	return account, qos
 }
 
-// applyRules changes a request as the site's rules say, or refuses it with a rule's text.
-// It runs on the leader, before the command is made.
-func (s *submission) applyRules(q *job.Request) error {
+// applyRules applies the submit rules and then the job submit script to a new job. A rule may
+// modify the request or reject it with its own message. This runs on the leader, before the
+// command is built.
+func (s *submission) applyRules(req *job.Request) error {
 	if len(s.cluster.Rules) == 0 {
-		return s.applyProgram(q)
+		return s.applySubmitScript(req)
 	}
-	before := s.asked(q, q.Account, q.QOS)
+	before := s.ruleInput(req, req.Account, req.QOS)
 	after := *before
 	if r := partition.ApplyRules(s.cluster.Rules, &after); r != nil {
 		return api.Denied(r.Refuse)
 	}
 	if !slices.Equal(before.Partitions, after.Partitions) {
-		s.setPartitions(q, after.Partitions)
+		s.setPartitions(req, after.Partitions)
 	}
 	if after.Account != before.Account {
-		q.Account = after.Account
+		req.Account = after.Account
 	}
 	if after.QOS != before.QOS {
-		q.QOS = after.QOS
+		req.QOS = after.QOS
 	}
-	return s.applyProgram(q)
+	return s.applySubmitScript(req)
 }
 
-// setPartitions sends a job that is submitted to other partitions.
-func (s *submission) setPartitions(q *job.Request, names []string) {
-	q.Partitions = names
+// setPartitions replaces the partitions of a new job.
+func (s *submission) setPartitions(req *job.Request, names []string) {
+	req.Partitions = names
 	if s.held {
-		q.Partitions = onceEach(q.Partitions)
+		req.Partitions = dedupe(req.Partitions)
 	} else {
-		s.sortPartitions(q)
+		s.sortPartitions(req)
 	}
 }
 
-// applyRules judges a change of a waiting job, if it changes what rules look at: a user
-// can't submit what is allowed and make of it what is not. Root's changes stand.
+// applyRules applies the submit rules and the job submit script to an update of a pending job, so
+// that a user cannot turn an accepted job into a forbidden one. Rules run only if an attribute
+// they match on changed. Updates by root are exempt.
 func (u *jobUpdate) applyRules() error {
-	if len(u.cluster.Rules) == 0 && u.cluster.JobSubmit.Text == "" || u.byRoot() || u.job.State != job.Pending {
+	hasPolicy := len(u.cluster.Rules) > 0 || u.cluster.JobSubmit.Text != ""
+	if !hasPolicy || u.callerIsRoot() || u.job.State != job.Pending {
 		return nil
 	}
 	account, qos := u.job.Account, u.job.QOS
-	before := u.asked(u.job.Request, account, qos)
+	before := u.ruleInput(u.job.Request, account, qos)
 	if u.cmd.Account != nil {
 		account = *u.cmd.Account
 	}
 	if u.cmd.QOS != nil {
 		qos = *u.cmd.QOS
 	}
-	wanted := u.asked(&u.request, account, qos)
+	wanted := u.ruleInput(&u.request, account, qos)
 	if !reflect.DeepEqual(before, wanted) {
 		after := *wanted
 		if r := partition.ApplyRules(u.cluster.Rules, &after); r != nil {
 			return &api.Error{Kind: api.ErrDenied, Text: r.Refuse}
 		}
-		u.take(wanted, &after)
+		u.mergeRuleChanges(wanted, &after)
 		account = after.Account
 		qos = after.QOS
 	}
-	return u.applyProgram(account, qos)
+	return u.applySubmitScript(account, qos)
 }
 
-// take makes what the rules have set of a change a part of it.
-func (u *jobUpdate) take(wanted, after *partition.Asked) {
+// mergeRuleChanges adds to the update the partitions, account and QOS that differ between wanted
+// and after.
+func (u *jobUpdate) mergeRuleChanges(wanted, after *partition.Asked) {
 	if !slices.Equal(wanted.Partitions, after.Partitions) {
 		u.request.Partitions = after.Partitions
 		u.changed = true
-		u.placing = true
+		u.placementChanged = true
 		u.sortPartitions(&u.request)
 	}
 	if after.Account != wanted.Account {

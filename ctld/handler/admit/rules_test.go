@@ -14,18 +14,20 @@ import (
 	"muster/test/handlertest"
 )
 
-// ruleCore is a cluster with accounts (alice's is phys, bob's bio) and rules.
-func ruleCore(t *testing.T, rules ...partition.SubmitRule) *handlertest.Core {
+// newRuleCore returns a controller with the given submit rules, with alice in account phys and bob
+// in bio.
+func newRuleCore(t *testing.T, rules ...partition.SubmitRule) *handlertest.Core {
 	t.Helper()
-	c := accountCore(t)
+	c := newAccountingCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Rules = rules
 	c.Must(t, &state.Configure{Cluster: cluster})
 	return c
 }
 
-// changeJob is scontrol update JobId=id by a user; it returns the refusal.
-func changeJob(t *testing.T, c *handlertest.Core, uid uint32, id job.ID, name, value string) string {
+// updateField runs scontrol update JobId=id name=value as uid and returns the failure text, or ""
+// on success.
+func updateField(t *testing.T, c *handlertest.Core, uid uint32, id job.ID, name, value string) string {
 	t.Helper()
 	var reply api.ChangeReply
 	req := &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "JobId", Value: fmt.Sprint(id)}, {Name: name, Value: value}}}
@@ -38,10 +40,9 @@ func changeJob(t *testing.T, c *handlertest.Core, uid uint32, id job.ID, name, v
 	return ""
 }
 
-// TestRulesAtSubmit: rules see defaults as what the user asked for, and refuse with
-// their own text.
+// Rules match on default values as if the user had given them, and reject with their own message.
 func TestRulesAtSubmit(t *testing.T) {
-	c := ruleCore(t,
+	c := newRuleCore(t,
 		partition.SubmitRule{Name: "bio", Accounts: []string{"bio"}, Device: "gpu", Refuse: "bio has no GPUs"},
 		partition.SubmitRule{Name: "wheel", Groups: []string{"wheel"}, Partitions: []string{"debug"}, NodesOver: 1, Refuse: "one node only"},
 		partition.SubmitRule{Name: "long", TimeOver: 60, SetPartitions: []string{"one"}},
@@ -83,16 +84,16 @@ func TestRulesAtSubmit(t *testing.T) {
 			}
 		}
 	}
-	// A rule gives nobody an account that he may not use.
+	// A rule cannot give a user an account that the user may not use.
 	if _, err := c.Submit(t, 0, nil); err == nil || err.Error() != slurm.TextAccount {
-		t.Errorf("an account that is not the user's: %v", err)
+		t.Errorf("rule sets a forbidden account: %v", err)
 	}
 }
 
-// TestRulesAtUpdate: a user can't get by a change what a submit would refuse; what has
-// nothing to do with rules may be changed, and root may change all.
+// An update cannot produce a job that a submit would reject. Fields that rules ignore can still be
+// changed, and root is exempt.
 func TestRulesAtUpdate(t *testing.T) {
-	c := ruleCore(t,
+	c := newRuleCore(t,
 		partition.SubmitRule{Name: "one", Partitions: []string{"one"}, TimeOver: 30, Refuse: "30 minutes at most"},
 		partition.SubmitRule{Name: "wide", NodesOver: 1, SetPartitions: []string{"debug"}},
 	)
@@ -100,30 +101,29 @@ func TestRulesAtUpdate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := changeJob(t, c, 1000, id, "Partition", "one"); got != "30 minutes at most" || c.Snapshot().Job(id).Request.Partitions[0] != "debug" {
+	if got := updateField(t, c, 1000, id, "Partition", "one"); got != "30 minutes at most" || c.Snapshot().Job(id).Request.Partitions[0] != "debug" {
 		t.Errorf("to a partition with a rule: %q", got)
 	}
-	if got := changeJob(t, c, 0, id, "Partition", "one"); got != "" {
+	if got := updateField(t, c, 0, id, "Partition", "one"); got != "" {
 		t.Errorf("root: %q", got)
 	}
-	if got := changeJob(t, c, 1000, id, "Comment", "x"); got != "" {
+	if got := updateField(t, c, 1000, id, "Comment", "x"); got != "" {
 		t.Errorf("the comment of a job that root moved: %q", got)
 	}
-	if got := changeJob(t, c, 1000, id, "TimeLimit", "20"); got != "" {
+	if got := updateField(t, c, 1000, id, "TimeLimit", "20"); got != "" {
 		t.Errorf("to what the rule allows: %q", got)
 	}
 	if j := c.Snapshot().Job(id); j.Times.Limit != 20 || j.Request.Timing.Limit != 20 {
-		t.Errorf("a job submitted with a limit has another one since: %d, and %d in its request, want 20", j.Times.Limit, j.Request.Timing.Limit)
+		t.Errorf("after the update: time limit %d, requested limit %d, want 20 for both", j.Times.Limit, j.Request.Timing.Limit)
 	}
-	if got := changeJob(t, c, 1000, id, "NumNodes", "2"); got != "" || !slices.Equal(c.Snapshot().Job(id).Request.Partitions, []string{"debug"}) {
+	if got := updateField(t, c, 1000, id, "NumNodes", "2"); got != "" || !slices.Equal(c.Snapshot().Job(id).Request.Partitions, []string{"debug"}) {
 		t.Errorf("to two nodes: %q, partitions %q", got, c.Snapshot().Job(id).Request.Partitions)
 	}
 }
 
-// TestRulesSetAccountAndQOS: what a rule sets is what the job has, at a submit and at a
-// change.
+// The account and QOS that a rule sets take effect at submit and on update.
 func TestRulesSetAccountAndQOS(t *testing.T) {
-	c := ruleCore(t, partition.SubmitRule{Name: "short", Partitions: []string{"one"}, SetAccount: "bio", SetQOS: "short"})
+	c := newRuleCore(t, partition.SubmitRule{Name: "short", Partitions: []string{"one"}, SetAccount: "bio", SetQOS: "short"})
 	for _, line := range []string{"add user alice account=bio", "modify user alice set qos+=short"} {
 		if _, err := c.Manage(t, 0, line); err != nil {
 			t.Fatalf("%s: %v", line, err)
@@ -144,7 +144,7 @@ func TestRulesSetAccountAndQOS(t *testing.T) {
 			if j := c.Snapshot().Job(id); j.Account != "phys" || j.QOS != "normal" {
 				t.Fatalf("before the change: %s/%s", j.Account, j.QOS)
 			}
-			if got := changeJob(t, c, 1000, id, "Partition", "one"); got != "" {
+			if got := updateField(t, c, 1000, id, "Partition", "one"); got != "" {
 				t.Fatal(got)
 			}
 		}
@@ -154,8 +154,8 @@ func TestRulesSetAccountAndQOS(t *testing.T) {
 	}
 }
 
-// A user raises the limit of a waiting job to what its partition allows, root to any.
-func TestTimeLimitOfAWaitingJob(t *testing.T) {
+// A user may raise a pending job's time limit up to the partition's maximum, and root beyond it.
+func TestUpdate_PendingTimeLimit(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Partitions = slices.Clone(cluster.Partitions)
@@ -168,12 +168,12 @@ func TestTimeLimitOfAWaitingJob(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		uid         uint32
 		limit, text string
 	}{{1000, "60", ""}, {1000, "61", slurm.TextDenied}, {0, "90", ""}, {1000, "70", ""}, {1000, "UNLIMITED", slurm.TextDenied}} {
-		if got := changeJob(t, c, x.uid, id, "TimeLimit", x.limit); got != x.text {
-			t.Errorf("uid %d, %s: %q, want %q", x.uid, x.limit, got, x.text)
+		if got := updateField(t, c, tt.uid, id, "TimeLimit", tt.limit); got != tt.text {
+			t.Errorf("uid %d, %s: %q, want %q", tt.uid, tt.limit, got, tt.text)
 		}
 	}
 }

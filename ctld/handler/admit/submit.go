@@ -16,28 +16,29 @@ import (
 	"muster/state"
 )
 
-// Bounds on a submit that do not depend on the cluster's configuration.
+// Limits on a submission that are not configurable.
 const (
-	maxComponents  = 128       // of a heterogeneous job
-	maxRecordBytes = 512 << 10 // all of a request but script and environment
+	maxComponents  = 128       // components of a heterogeneous job
+	maxRecordBytes = 512 << 10 // request size without script and environment
 )
 
-// submission is one submit on its way through the checks.
+// submission holds the state needed to validate one job request.
 type submission struct {
-	hadWCKey string // of the job before it is changed: as it is, it may stay
-	core     service.Core
-	r        *service.Request
-	snap     *state.Snapshot
-	cluster  *partition.Cluster
-	now      job.Time
-	owner    job.Owner // whose job it is
-	held     bool      // the job is submitted in a hold
-	atOnce   bool      // it is an allocation that is wanted now or not at all
-	script   string    // for the site's program; "": none is at hand
-	notes    []string  // lines for the user
+	oldWCKey  string // WCKey before an update, which may be kept as it is
+	core      service.Core
+	r         *service.Request
+	snap      *state.Snapshot
+	cluster   *partition.Cluster
+	now       job.Time
+	owner     job.Owner // the job's owner
+	held      bool      // the job is submitted held
+	immediate bool      // the allocation must be granted immediately or fail
+	script    string    // batch script for the job submit script; "" if unavailable
+	messages  []string  // warnings and notices for the user
 }
 
-// submit takes a job into the queue: job.submit.
+// submit handles job.submit and interactive allocations. It validates the job and adds it to the
+// queue.
 func submit(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.SubmitRequest
 	if err := r.Decode(&req); err != nil {
@@ -50,15 +51,15 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		}
 		return r.Answer(&api.SubmitReply{Jobs: result.Jobs, Cluster: snap.Cluster().Name})
 	}
-	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), atOnce: req.AtOnce}
-	if err := s.checkWhole(&req); err != nil {
+	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.AtOnce}
+	if err := s.checkRequest(&req); err != nil {
 		return err
 	}
 	if s.cluster.JobSubmit.Text != "" {
-		s.script = scriptText(req.Script)
+		s.script = scriptHead(req.Script)
 	}
-	script := blob(req.Script)
-	env := blob(req.Environment)
+	script := newBlob(req.Script)
+	env := newBlob(req.Environment)
 	cmd := &state.Submit{Jobs: make([]state.NewJob, len(req.Jobs))}
 	for i := range req.Jobs {
 		j := &req.Jobs[i]
@@ -68,14 +69,14 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 			return err
 		}
 	}
-	reply := &api.SubmitReply{Messages: s.notes, Cluster: s.cluster.Name}
+	reply := &api.SubmitReply{Messages: s.messages, Cluster: s.cluster.Name}
 	if req.TestOnly {
-		test, err := s.willRun(ctx, &cmd.Jobs[0])
+		test, err := s.estimateStart(ctx, &cmd.Jobs[0])
 		if err != nil {
 			return err
 		}
 		reply.Test = test
-		reply.Messages = s.notes
+		reply.Messages = s.messages
 		return r.Answer(reply)
 	}
 	result, err := r.Propose(ctx, core, r.Seal(core, cmd), script, env)
@@ -89,8 +90,8 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 	return r.Answer(reply)
 }
 
-// blob names a large part by its hash. An empty part is no blob.
-func blob(data []byte) state.Blob {
+// newBlob returns data as a content-addressed blob. Empty data yields the zero Blob.
+func newBlob(data []byte) state.Blob {
 	if len(data) == 0 {
 		return state.Blob{}
 	}
@@ -98,26 +99,26 @@ func blob(data []byte) state.Blob {
 	return state.Blob{Hash: job.Hash(sum[:16]), Data: data}
 }
 
-// checkWhole looks at the request as a whole, before its jobs.
-func (s *submission) checkWhole(req *api.SubmitRequest) error {
+// checkRequest validates the request as a whole, before its components are validated individually.
+func (s *submission) checkRequest(req *api.SubmitRequest) error {
 	limits := &s.cluster.Limits
 	switch {
 	case len(req.Jobs) == 0:
-		return api.Invalid("The request names no job")
+		return api.Invalid("The request contains no job")
 	case len(req.Jobs) > maxComponents:
-		return api.Invalid(fmt.Sprintf("A heterogeneous job has at most %d components", maxComponents))
+		return api.Invalid(fmt.Sprintf("A heterogeneous job may have at most %d components", maxComponents))
 	case limits.MaxJobs > 0 && s.snap.JobCount()+len(req.Jobs) > int(limits.MaxJobs):
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextTooMany,
-			Hint: fmt.Sprintf("the cluster keeps at most %d jobs in memory (limits.max_jobs): wait until some have ended, or use one array", limits.MaxJobs)}
+			Hint: fmt.Sprintf("the cluster holds at most %d jobs in memory (limits.max_jobs); wait for jobs to finish, or submit a job array", limits.MaxJobs)}
 	case len(req.Script) == 0 && s.r.Method != api.MethodAllocate:
 		return api.Invalid(slurm.TextScriptMissing)
 	case limits.MaxScript > 0 && len(req.Script) > int(limits.MaxScript):
-		return api.Invalid(fmt.Sprintf("The script has %d bytes, the cluster's limit is %d", len(req.Script), limits.MaxScript))
+		return api.Invalid(fmt.Sprintf("The batch script is %d bytes, which exceeds the cluster's limit of %d", len(req.Script), limits.MaxScript))
 	case limits.MaxEnv > 0 && len(req.Environment) > int(limits.MaxEnv):
-		return &api.Error{Kind: api.ErrInvalid, Text: fmt.Sprintf("The environment has %d bytes, the cluster's limit is %d", len(req.Environment), limits.MaxEnv),
-			Hint: "pass less of it on, for example with --export=NONE"}
+		return &api.Error{Kind: api.ErrInvalid, Text: fmt.Sprintf("The environment is %d bytes, which exceeds the cluster's limit of %d", len(req.Environment), limits.MaxEnv),
+			Hint: "export fewer variables, for example with --export=NONE"}
 	case len(s.r.Body)-len(req.Script)-len(req.Environment) > maxRecordBytes:
-		return api.Invalid(fmt.Sprintf("The options of the job have more than %d bytes", maxRecordBytes))
+		return api.Invalid(fmt.Sprintf("The job options exceed %d bytes", maxRecordBytes))
 	}
 	if s.r.Method == api.MethodAllocate {
 		req.Script = nil
@@ -136,8 +137,8 @@ func (s *submission) checkWhole(req *api.SubmitRequest) error {
 	return checkComponents(req.Jobs)
 }
 
-// checkCluster: of the clusters that -M names, one must be this one. Others are
-// passed over with a note, as Slurm does.
+// checkCluster checks that the -M list includes this cluster. As in Slurm, other names only
+// produce a message.
 func (s *submission) checkCluster(list string) error {
 	if list == "" {
 		return nil
@@ -156,42 +157,42 @@ func (s *submission) checkCluster(list string) error {
 		return api.Invalid(strings.Join(unknown, "\n") + "\n" + slurm.TextCluster(list))
 	}
 	for _, text := range unknown {
-		s.notes = append(s.notes, "error: "+text)
+		s.messages = append(s.messages, "error: "+text)
 	}
 	return nil
 }
 
-// admit checks one component and makes the record of it.
+// admit validates one job or heterogeneous job component and fills in out.
 func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.NewJob) error {
-	q := &j.Request
+	req := &j.Request
 	c := &s.r.Caller
 	s.owner = job.Owner{UID: c.UID, GID: c.GID, User: c.User, Group: c.Group, Groups: slices.Sorted(slices.Values(c.Groups)), GroupNames: c.GroupNames}
 	out.Owner = s.owner
-	// nobody says that of a job of one's own
-	q.Timing.ByAdmin = false
-	q.Timing.ByPolicy = false
-	q.Size.ByAdmin = false
-	q.QOSByAdmin = false
-	s.fillDefaults(j, out)
+	// Only the controller may set these flags; ignore the client's values.
+	req.Timing.ByAdmin = false
+	req.Timing.ByPolicy = false
+	req.Size.ByAdmin = false
+	req.QOSByAdmin = false
+	s.applyDefaults(j, out)
 	s.held = out.Held.Is()
-	if err := s.applyRules(q); err != nil {
+	if err := s.applyRules(req); err != nil {
 		return err
 	}
-	if err := s.check(q); err != nil {
+	if err := s.checkOptions(req); err != nil {
 		return err
 	}
-	out.Account = q.Account
-	out.QOS = q.QOS
-	if err := s.settleAccount(q, &out.Account, &out.QOS); err != nil {
+	out.Account = req.Account
+	out.QOS = req.QOS
+	if err := s.resolveAccounting(req, &out.Account, &out.QOS); err != nil {
 		return err
 	}
-	if err := s.checkReservation(q, out.Account, out.QOS); err != nil {
+	if err := s.checkReservation(req, out.Account, out.QOS); err != nil {
 		return err
 	}
-	if err := s.checkPartitions(q, out.Account, out.QOS); err != nil {
+	if err := s.checkPartitions(req, out.Account, out.QOS); err != nil {
 		return err
 	}
-	if err := s.checkTimeMin(q); err != nil {
+	if err := s.checkTimeMin(req); err != nil {
 		return err
 	}
 	if err := s.setArray(j, out); err != nil {
@@ -200,78 +201,78 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	if err := s.setDependencies(ctx, j, out); err != nil {
 		return err
 	}
-	s.implyTimeMin(q)
-	out.Request = *q
-	if err := s.checkPolicy(out); err != nil {
+	s.defaultTimeMin(req)
+	out.Request = *req
+	if err := s.checkLimits(out); err != nil {
 		return err
 	}
 	s.setPriority(out)
 	return nil
 }
 
-// check makes the checks that need no partition.
-func (s *submission) check(q *job.Request) error {
+// checkOptions runs the checks that do not depend on a partition.
+func (s *submission) checkOptions(req *job.Request) error {
 	for _, check := range []func(*job.Request) error{
-		s.checkText, s.checkNumbers, s.checkReboot, s.checkDevices, s.checkLicenses, s.checkFeatures, s.checkNodes,
+		s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGres, s.checkLicenses, s.checkFeatures, s.checkNodes,
 	} {
-		if err := check(q); err != nil {
+		if err := check(req); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fillDefaults settles what the user left open and what a user may not say.
-func (s *submission) fillDefaults(j *api.SubmitJob, out *state.NewJob) {
-	q := &j.Request
+// applyDefaults fills in unspecified options and overwrites the fields that a client may not set.
+func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
+	req := &j.Request
 	switch j.Requeue {
 	case job.Yes:
-		q.Requeue = true
+		req.Requeue = true
 	case job.No:
-		q.Requeue = false
+		req.Requeue = false
 	default:
-		q.Requeue = s.cluster.Policy.Requeue
+		req.Requeue = s.cluster.Policy.Requeue
 	}
 	if j.Hold {
 		out.Held = job.HeldByUser
 	}
 	if j.HasPriority {
 		switch {
-		case s.byOperator() && j.Priority == 0:
+		case s.callerIsOperator() && j.Priority == 0:
 			out.Held = job.HeldByUser
-		case s.byOperator():
+		case s.callerIsOperator():
 			out.Priority = j.Priority
 		default:
-			s.notes = append(s.notes, "warning: --priority is for operators only, the job gets the priority that is worked out for it")
+			s.messages = append(s.messages, "warning: --priority requires operator rights and was ignored")
 		}
 	}
-	if len(q.Partitions) == 0 {
-		q.Partitions = s.defaultPartition(q)
+	if len(req.Partitions) == 0 {
+		req.Partitions = s.defaultPartition(req)
 	}
-	for i, name := range q.Partitions {
-		q.Partitions[i] = s.standIn(name)
+	for i, name := range req.Partitions {
+		req.Partitions[i] = s.resolveAlternate(name)
 	}
 	if out.Held.Is() {
-		q.Partitions = onceEach(q.Partitions)
+		req.Partitions = dedupe(req.Partitions)
 	} else {
-		s.sortPartitions(q)
+		s.sortPartitions(req)
 	}
 	if s.r.Caller.Host != "" {
-		q.Batch.SubmitHost = s.r.Caller.Host
+		req.Batch.SubmitHost = s.r.Caller.Host
 	}
-	q.Batch.Umask &= 0o777
-	q.AdminComment = ""
-	q.SitePriority = 0
-	q.Interactive = s.r.Method == api.MethodAllocate
-	q.Batch.Limits = s.allowedLimits(q.Batch.Limits)
-	q.Size.MinCPUs = MinCPUs(&q.Size)
-	q.Timing.DelayEnd = false
+	req.Batch.Umask &= 0o777
+	req.AdminComment = ""
+	req.SitePriority = 0
+	req.Interactive = s.r.Method == api.MethodAllocate
+	req.Batch.Limits = s.propagatedLimits(req.Batch.Limits)
+	req.Size.MinCPUs = MinCPUs(&req.Size)
+	req.Timing.DelayEnd = false
 }
 
-// defaultPartition is where a job goes that names no partition: to that of its reservation
-// (scontrol(1), PartitionName), else to the cluster's default; nil if there is neither.
-func (s *submission) defaultPartition(q *job.Request) []string {
-	if r := s.snap.Reservation(q.Reservation); r != nil && s.snap.Partition(r.Partition) != nil {
+// defaultPartition returns the partition for a job that names none: its reservation's
+// (scontrol(1), PartitionName), or else the cluster's default. It returns nil if there is neither.
+func (s *submission) defaultPartition(req *job.Request) []string {
+	if r := s.snap.Reservation(req.Reservation); r != nil && s.snap.Partition(r.Partition) != nil {
 		return []string{r.Partition}
 	}
 	for p := range s.snap.Partitions() {
@@ -282,10 +283,9 @@ func (s *submission) defaultPartition(q *job.Request) []string {
 	return nil
 }
 
-// standIn is the partition that takes the jobs of one that takes none at present
-// (slurm.conf(5), Alternate): the first that does along the alternates, else the one
-// that was named.
-func (s *submission) standIn(name string) string {
+// resolveAlternate follows the chain of alternate partitions (slurm.conf(5), Alternate) from name
+// to the first that accepts jobs. It returns name if there is none.
+func (s *submission) resolveAlternate(name string) string {
 	seen := map[string]bool{}
 	for at := name; !seen[at]; {
 		seen[at] = true
@@ -303,41 +303,41 @@ func (s *submission) standIn(name string) string {
 	return name
 }
 
-// onceEach drops repeated names and keeps the order: a held job shows its
-// partitions as they were given, since Slurm has not looked at it yet.
-func onceEach(names []string) []string {
-	var once []string
+// dedupe removes duplicate names and keeps the order. Held jobs use it instead of sortPartitions
+// because Slurm shows a held job's partitions in the order given.
+func dedupe(names []string) []string {
+	var unique []string
 	for _, name := range names {
-		if !slices.Contains(once, name) {
-			once = append(once, name)
+		if !slices.Contains(unique, name) {
+			unique = append(unique, name)
 		}
 	}
-	return once
+	return unique
 }
 
-// sortPartitions puts the partitions of a higher tier first, as the job tries
-// them, and drops repeated ones.
-func (s *submission) sortPartitions(q *job.Request) {
-	once := onceEach(q.Partitions)
+// sortPartitions removes duplicate partitions and sorts the rest by descending priority tier, the
+// order in which they are tried.
+func (s *submission) sortPartitions(req *job.Request) {
+	unique := dedupe(req.Partitions)
 	tier := func(name string) int {
 		if p := s.snap.Partition(name); p != nil {
 			return int(p.PriorityTier)
 		}
 		return 0
 	}
-	slices.SortStableFunc(once, func(a, b string) int { return tier(b) - tier(a) })
-	q.Partitions = once
+	slices.SortStableFunc(unique, func(a, b string) int { return tier(b) - tier(a) })
+	req.Partitions = unique
 }
 
-// byRoot tells whether root asks.
-func (s *submission) byRoot() bool { return s.r.Caller.UID == 0 }
+// callerIsRoot reports whether the caller is root.
+func (s *submission) callerIsRoot() bool { return s.r.Caller.UID == 0 }
 
-// byOperator tells whether an operator asks.
-func (s *submission) byOperator() bool { return s.r.Operates(s.snap) }
+// callerIsOperator reports whether the caller has operator rights.
+func (s *submission) callerIsOperator() bool { return s.r.Operates(s.snap) }
 
-// allowedLimits keeps the resource limits that Slurm knows and the cluster does
-// not except from being passed on.
-func (s *submission) allowedLimits(limits []job.Limit) []job.Limit {
+// propagatedLimits returns the resource limits (rlimits) that Slurm knows and that the cluster
+// does not exclude from propagation.
+func (s *submission) propagatedLimits(limits []job.Limit) []job.Limit {
 	var out []job.Limit
 	for _, l := range limits {
 		if _, ok := slurm.LimitNumber(l.Name); ok && !slices.Contains(s.cluster.Policy.PropagateExcept, l.Name) {
@@ -347,8 +347,8 @@ func (s *submission) allowedLimits(limits []job.Limit) []job.Limit {
 	return out
 }
 
-// MinCPUs is the number of CPUs of the whole job that its counts ask for: what
-// NumCPUs= shows while the job waits.
+// MinCPUs returns the total number of CPUs implied by a job's node, task and CPU counts. It is
+// shown as NumCPUs= while the job is pending.
 func MinCPUs(s *job.Size) uint32 {
 	nodes := uint64(max(1, s.MinNodes))
 	tasks := uint64(s.Tasks)
@@ -362,7 +362,7 @@ func MinCPUs(s *job.Size) uint32 {
 	return uint32(min(cpus, 1<<31))
 }
 
-// setArray reads --array.
+// setArray parses --array into out.
 func (s *submission) setArray(j *api.SubmitJob, out *state.NewJob) error {
 	if j.Array == "" {
 		return nil

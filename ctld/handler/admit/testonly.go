@@ -16,28 +16,29 @@ import (
 	"muster/state"
 )
 
-// maxReleases bounds how many ends of running jobs a test looks ahead to.
+// maxReleases limits how many completions of running jobs a rough estimate simulates.
 const maxReleases = 512
 
-// willRun answers --test-only by the planner. Where that has no answer it gives a rough one, and says so.
-// As in Slurm the answer is when there is room; a warning names whatever else would hold the job.
-func (s *submission) willRun(ctx context.Context, n *state.NewJob) (api.TestResult, error) {
+// estimateStart implements --test-only using the scheduler's forecast, falling back to a rough
+// estimate with a warning. As in Slurm, the result is the time when resources become free.
+// Anything else that would delay the job produces a warning.
+func (s *submission) estimateStart(ctx context.Context, n *state.NewJob) (api.TestResult, error) {
 	if n.Held.Is() {
-		s.warnLeftOut("that the job is held until it is released")
+		s.warnIgnored("that the job is held until it is released")
 	}
 	if len(n.Deps) > 0 {
-		s.warnLeftOut("the job's dependencies")
+		s.warnIgnored("the job's dependencies")
 	}
 	f, err := s.core.Forecast(ctx, s.snap, n)
-	why := "no start can be planned yet"
+	reason := "the scheduler cannot predict a start time yet"
 	switch {
 	case errors.Is(err, service.ErrBusy):
-		why = "too many tests are asked for just now"
+		reason = "too many --test-only requests are in progress"
 	case err != nil:
 		return api.TestResult{}, err
 	case f != nil:
 		for _, hold := range f.Holds {
-			s.warnLeftOut("that the job would wait with reason " + hold.Reason.String() + ": " + hold.Detail)
+			s.warnIgnored("that the job would be pending with reason " + hold.Reason.String() + ": " + hold.Detail)
 		}
 		var names []string
 		for _, id := range f.Nodes {
@@ -45,45 +46,48 @@ func (s *submission) willRun(ctx context.Context, n *state.NewJob) (api.TestResu
 		}
 		return api.TestResult{Job: s.snap.NextJob(), Start: f.Start, CPUs: f.CPUs, Nodes: hostlist.Compress(names), Partition: f.Partition}, nil
 	}
-	s.notes = append(s.notes, "warning: "+why+"; this estimate leaves out waiting jobs, reservations, limits and the state of partitions")
-	return s.withoutQueue(n)
+	s.messages = append(s.messages, "warning: "+reason+"; this estimate ignores pending jobs, reservations, limits and partition states")
+	return s.estimateIgnoringQueue(n)
 }
 
-func (s *submission) warnLeftOut(what string) {
-	s.notes = append(s.notes, "warning: this estimate leaves out "+what)
+func (s *submission) warnIgnored(factor string) {
+	s.messages = append(s.messages, "warning: this estimate ignores "+factor)
 }
 
-// endOf is when a running job has ended at the latest. As in Slurm, one without a limit is given a year.
-func (s *submission) endOf(j *job.Job) job.Time {
+// latestEnd returns the latest time at which a running job will end. As in Slurm, a job without a
+// time limit is assumed to run for a year.
+func (s *submission) latestEnd(j *job.Job) job.Time {
 	return cmp.Or(j.Times.LimitEnd, s.now+365*86_400_000)
 }
 
-// withoutQueue says when and where a job could start if nothing waited ahead of it:
-// now, or once enough of the running jobs have reached their limit.
-func (s *submission) withoutQueue(n *state.NewJob) (api.TestResult, error) {
+// estimateIgnoringQueue estimates when and where a job could start if no other job were pending:
+// now, or once enough running jobs have reached their time limit.
+func (s *submission) estimateIgnoringQueue(n *state.NewJob) (api.TestResult, error) {
 	for _, name := range n.Request.Partitions {
 		p := s.snap.Partition(name)
-		if r, ok := s.willRunIn(&n.Request, p); ok {
+		if r, ok := s.estimateInPartition(&n.Request, p); ok {
 			return r, nil
 		}
 	}
 	return api.TestResult{}, api.Invalid(slurm.TextNodeConfig)
 }
 
-func (s *submission) willRunIn(q *job.Request, p *partition.Partition) (api.TestResult, bool) {
-	all, _ := s.candidates(q, p)
-	lost := false // a node that the job names takes no jobs
+// estimateInPartition is estimateIgnoringQueue for one partition. It returns false if the job does
+// not fit.
+func (s *submission) estimateInPartition(req *job.Request, p *partition.Partition) (api.TestResult, bool) {
+	all, _ := s.candidates(req, p)
+	requiredDown := false // a required node is unavailable
 	hosts := slices.DeleteFunc(all, func(c placement.Candidate) bool {
-		away := !c.Host.Node.Available()
-		lost = lost || away && c.Required
-		return away
+		unavailable := !c.Host.Node.Available()
+		requiredDown = requiredDown || unavailable && c.Required
+		return unavailable
 	})
-	if lost {
+	if requiredDown {
 		return api.TestResult{}, false
 	}
-	ends := s.occupy(hosts)
-	need := placement.NewRequirements(q, p, &s.cluster.Policy)
-	start := max(s.now, q.Timing.Begin)
+	running := s.subtractRunning(hosts)
+	need := placement.NewRequirements(req, p, &s.cluster.Policy)
+	start := max(s.now, req.Timing.Begin)
 	var placer placement.Placer
 	for i := 0; ; i++ {
 		if placed, _, ok := placer.Place(need, hosts); ok {
@@ -93,18 +97,18 @@ func (s *submission) willRunIn(q *job.Request, p *partition.Partition) (api.Test
 			}
 			return r, true
 		}
-		if i == len(ends) || i == maxReleases {
+		if i == len(running) || i == maxReleases {
 			return api.TestResult{}, false
 		}
-		start = max(start, s.endOf(ends[i]))
-		s.release(hosts, ends[i])
+		start = max(start, s.latestEnd(running[i]))
+		s.release(hosts, running[i])
 	}
 }
 
-// occupy takes what running jobs hold off the hosts and lists these jobs, the
-// first to end first.
-func (s *submission) occupy(hosts []placement.Candidate) []*job.Job {
-	var ends []*job.Job
+// subtractRunning subtracts the resources of running jobs from hosts and returns those jobs,
+// earliest end first.
+func (s *submission) subtractRunning(hosts []placement.Candidate) []*job.Job {
+	var running []*job.Job
 	seen := make(map[job.ID]bool)
 	for i := range hosts {
 		h := &hosts[i]
@@ -112,34 +116,34 @@ func (s *submission) occupy(hosts []placement.Candidate) []*job.Job {
 		for j := range s.snap.OnNode(h.Host.Node.ID) {
 			for k := range j.Alloc.Nodes {
 				if share := &j.Alloc.Nodes[k]; share.Node == h.Host.Node.ID && !share.Released {
-					addRoom(&h.Free, h.Host.Of(share), -1)
+					addResources(&h.Free, h.Host.Of(share), -1)
 				}
 			}
 			if !seen[j.ID] {
 				seen[j.ID] = true
-				ends = append(ends, j)
+				running = append(running, j)
 			}
 		}
 	}
-	slices.SortFunc(ends, func(a, b *job.Job) int {
-		return cmp.Or(cmp.Compare(s.endOf(a), s.endOf(b)), cmp.Compare(a.ID, b.ID))
+	slices.SortFunc(running, func(a, b *job.Job) int {
+		return cmp.Or(cmp.Compare(s.latestEnd(a), s.latestEnd(b)), cmp.Compare(a.ID, b.ID))
 	})
-	return ends
+	return running
 }
 
-// release gives back what a job holds.
+// release adds a job's resources back to hosts.
 func (s *submission) release(hosts []placement.Candidate, j *job.Job) {
 	for i := range hosts {
 		h := &hosts[i]
 		for k := range j.Alloc.Nodes {
 			if share := &j.Alloc.Nodes[k]; share.Node == h.Host.Node.ID && !share.Released {
-				addRoom(&h.Free, h.Host.Of(share), 1)
+				addResources(&h.Free, h.Host.Of(share), 1)
 			}
 		}
 	}
 }
 
-func addRoom(to *placement.Resources, r placement.Resources, sign int) {
+func addResources(to *placement.Resources, r placement.Resources, sign int) {
 	to.Cores += sign * r.Cores
 	to.MemoryMB += int64(sign) * r.MemoryMB
 	for i := range min(len(to.Devices), len(r.Devices)) {

@@ -15,18 +15,18 @@ import (
 	"muster/state"
 )
 
-// field is one field of scontrol update JobId=.
+// field describes one job field that scontrol update JobId= can set.
 type field struct {
-	name    string
-	running bool // may be changed while the job runs, too
-	root    bool // by operators alone
-	adds    bool // takes += and -=
-	placing bool // changes where the job may run
-	set     func(u *jobUpdate, p api.Pair) error
+	name      string
+	running   bool // may also be changed while the job is running
+	operator  bool // requires operator rights
+	relative  bool // accepts += and -=
+	placement bool // affects where the job can run
+	set       func(u *jobUpdate, p api.Pair) error
 }
 
-// jobField finds a field by its full name; nil if it can't be changed here.
-func jobField(name string) *field {
+// lookupField returns the field with the given full name, or nil if it cannot be updated.
+func lookupField(name string) *field {
 	for i := range jobFields {
 		if jobFields[i].name == name {
 			return &jobFields[i]
@@ -35,19 +35,19 @@ func jobField(name string) *field {
 	return nil
 }
 
-// jobFields are the fields of a job that can be changed (scontrol(1), update).
+// jobFields lists the job fields that can be updated (scontrol(1), update).
 var jobFields = []field{
-	{name: "AdminComment", running: true, root: true, set: text(func(q *job.Request) *string { return &q.AdminComment })},
-	{name: "Comment", running: true, set: text(func(q *job.Request) *string { return &q.Comment })},
-	{name: "Extra", running: true, set: text(func(q *job.Request) *string { return &q.Extra })},
-	{name: "JobName", running: true, set: text(func(q *job.Request) *string { return &q.Name })},
-	{name: "WCKey", set: text(func(q *job.Request) *string { return &q.WCKey })},
+	{name: "AdminComment", running: true, operator: true, set: stringSetter(func(req *job.Request) *string { return &req.AdminComment })},
+	{name: "Comment", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Comment })},
+	{name: "Extra", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Extra })},
+	{name: "JobName", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Name })},
+	{name: "WCKey", set: stringSetter(func(req *job.Request) *string { return &req.WCKey })},
 	{name: "MailUser", running: true, set: setMailUser},
 	{name: "MailType", running: true, set: setMailType},
 	{name: "Requeue", running: true, set: setRequeue},
-	{name: "TimeLimit", running: true, adds: true, placing: true, set: setTimeLimit},
+	{name: "TimeLimit", running: true, relative: true, placement: true, set: setTimeLimit},
 	{name: "EndTime", running: true, set: setEndTime},
-	{name: "TimeMin", running: true, placing: true, set: setTimeMin},
+	{name: "TimeMin", running: true, placement: true, set: setTimeMin},
 	{name: "ArrayTaskThrottle", running: true, set: setThrottle},
 	{name: "Priority", running: true, set: setPriority},
 	{name: "Nice", running: true, set: setNice},
@@ -56,46 +56,47 @@ var jobFields = []field{
 	{name: "Dependency", set: setDependency},
 	{name: "StartTime", set: setStartTime},
 	{name: "Deadline", running: true, set: setDeadline},
-	{name: "Partition", placing: true, set: setPartition},
-	{name: "ReservationName", running: true, placing: true, set: setReservation},
-	{name: "Licenses", running: true, placing: true, set: setLicenses},
-	{name: "Features", placing: true, set: text(func(q *job.Request) *string { return &q.Place.Constraint })},
-	{name: "Prefer", placing: true, set: text(func(q *job.Request) *string { return &q.Place.Prefer })},
-	{name: "ReqNodeList", running: true, placing: true, set: setNodes},
-	{name: "ExcNodeList", placing: true, set: nodeList(func(q *job.Request) *[]string { return &q.Place.Exclude })},
-	{name: "StdErr", set: text(func(q *job.Request) *string { return &q.Batch.Stderr })},
-	{name: "StdIn", set: text(func(q *job.Request) *string { return &q.Batch.Stdin })},
-	{name: "StdOut", set: text(func(q *job.Request) *string { return &q.Batch.Stdout })},
-	{name: "WorkDir", set: text(func(q *job.Request) *string { return &q.Batch.WorkDir })},
-	{name: "NumNodes", running: true, placing: true, set: setNumNodes},
-	{name: "NumTasks", placing: true, set: u32(func(q *job.Request) *uint32 { return &q.Size.Tasks })},
-	{name: "NumCPUs", placing: true, set: setNumCPUs},
-	{name: "CPUsPerTask", placing: true, set: u16(func(q *job.Request) *uint16 { return &q.Size.CPUsPerTask })},
-	{name: "TasksPerNode", placing: true, root: true, set: u16(func(q *job.Request) *uint16 { return &q.Size.TasksPerNode })},
-	{name: "MinCPUsNode", placing: true, set: u16(func(q *job.Request) *uint16 { return &q.Size.MinCPUsPerNode })},
-	{name: "ReqSockets", placing: true, set: u16(func(q *job.Request) *uint16 { return &q.Size.SocketsPerNode })},
-	{name: "ReqCores", placing: true, set: u16(func(q *job.Request) *uint16 { return &q.Size.CoresPerSocket })},
-	{name: "ReqThreads", placing: true, set: u16(func(q *job.Request) *uint16 { return &q.Size.ThreadsPerCore })},
-	{name: "MinMemoryNode", running: true, placing: true, set: memory(job.MemoryPerNode)},
-	{name: "MinMemoryCPU", running: true, placing: true, set: memory(job.MemoryPerCPU)},
-	{name: "MinTmpDiskNode", placing: true, set: setTmpDisk},
-	{name: "TresPerNode", placing: true, set: devices(func(q *job.Request) *gres.Spec { return &q.Gres.PerNode })},
-	{name: "TresPerJob", placing: true, set: devices(func(q *job.Request) *gres.Spec { return &q.Gres.PerJob })},
-	{name: "TresPerSocket", placing: true, set: devices(func(q *job.Request) *gres.Spec { return &q.Gres.PerSocket })},
-	{name: "TresPerTask", placing: true, set: devices(func(q *job.Request) *gres.Spec { return &q.Gres.PerTask })},
-	{name: "OverSubscribe", placing: true, root: true, set: setSharing},
-	{name: "Reboot", placing: true, root: true, set: setReboot},
-	{name: "Contiguous", placing: true, root: true, set: setContiguous},
-	{name: "Switches", running: true, placing: true, set: setSwitches},
-	{name: "wait-for-switch", placing: true, set: setSwitchWait},
-	{name: "ResetAccrueTime", adds: true, set: setAgeAnew},
-	{name: "SiteFactor", root: true, set: setSiteFactor},
-	{name: "CoreSpec", running: true, set: refused},
-	{name: "ThreadSpec", running: true, set: refused},
-	{name: "BurstBuffer", running: true, set: unsupported},
+	{name: "Partition", placement: true, set: setPartition},
+	{name: "ReservationName", running: true, placement: true, set: setReservation},
+	{name: "Licenses", running: true, placement: true, set: setLicenses},
+	{name: "Features", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Place.Constraint })},
+	{name: "Prefer", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Place.Prefer })},
+	{name: "ReqNodeList", running: true, placement: true, set: setNodes},
+	{name: "ExcNodeList", placement: true, set: nodeListSetter(func(req *job.Request) *[]string { return &req.Place.Exclude })},
+	{name: "StdErr", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stderr })},
+	{name: "StdIn", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdin })},
+	{name: "StdOut", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdout })},
+	{name: "WorkDir", set: stringSetter(func(req *job.Request) *string { return &req.Batch.WorkDir })},
+	{name: "NumNodes", running: true, placement: true, set: setNumNodes},
+	{name: "NumTasks", placement: true, set: uint32Setter(func(req *job.Request) *uint32 { return &req.Size.Tasks })},
+	{name: "NumCPUs", placement: true, set: setNumCPUs},
+	{name: "CPUsPerTask", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CPUsPerTask })},
+	{name: "TasksPerNode", placement: true, operator: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.TasksPerNode })},
+	{name: "MinCPUsNode", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.MinCPUsPerNode })},
+	{name: "ReqSockets", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.SocketsPerNode })},
+	{name: "ReqCores", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CoresPerSocket })},
+	{name: "ReqThreads", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.ThreadsPerCore })},
+	{name: "MinMemoryNode", running: true, placement: true, set: memorySetter(job.MemoryPerNode)},
+	{name: "MinMemoryCPU", running: true, placement: true, set: memorySetter(job.MemoryPerCPU)},
+	{name: "MinTmpDiskNode", placement: true, set: setTmpDisk},
+	{name: "TresPerNode", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.Gres.PerNode })},
+	{name: "TresPerJob", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.Gres.PerJob })},
+	{name: "TresPerSocket", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.Gres.PerSocket })},
+	{name: "TresPerTask", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.Gres.PerTask })},
+	{name: "OverSubscribe", placement: true, operator: true, set: setSharing},
+	{name: "Reboot", placement: true, operator: true, set: setReboot},
+	{name: "Contiguous", placement: true, operator: true, set: setContiguous},
+	{name: "Switches", running: true, placement: true, set: setSwitches},
+	{name: "wait-for-switch", placement: true, set: setSwitchWait},
+	{name: "ResetAccrueTime", relative: true, set: resetAccrueTime},
+	{name: "SiteFactor", operator: true, set: setSiteFactor},
+	{name: "CoreSpec", running: true, set: rejectDenied},
+	{name: "ThreadSpec", running: true, set: rejectDenied},
+	{name: "BurstBuffer", running: true, set: rejectUnsupported},
 }
 
-func text(get func(*job.Request) *string) func(*jobUpdate, api.Pair) error {
+// stringSetter returns a setter for the string field that get selects.
+func stringSetter(get func(*job.Request) *string) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
 		if len(p.Value) > maxRecordBytes/8 {
 			return service.BadValue(api.Pair{Name: p.Name, Value: "too long"})
@@ -106,8 +107,8 @@ func text(get func(*job.Request) *string) func(*jobUpdate, api.Pair) error {
 	}
 }
 
-// number reads a count from 1 to max.
-func number(p api.Pair, max uint64) (uint64, error) {
+// parseCount parses an integer in the range 1 to max.
+func parseCount(p api.Pair, max uint64) (uint64, error) {
 	n, err := strconv.ParseUint(p.Value, 10, 64)
 	if err != nil || n < 1 || n > max {
 		return 0, service.BadValue(p)
@@ -115,29 +116,31 @@ func number(p api.Pair, max uint64) (uint64, error) {
 	return n, nil
 }
 
-func u32(get func(*job.Request) *uint32) func(*jobUpdate, api.Pair) error {
+func uint32Setter(get func(*job.Request) *uint32) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
-		n, err := number(p, maxCount-1)
+		n, err := parseCount(p, maxCount-1)
 		if err != nil {
 			return err
 		}
-		*get(&u.request), u.changed = uint32(n), true
+		*get(&u.request) = uint32(n)
+		u.changed = true
 		return nil
 	}
 }
 
-func u16(get func(*job.Request) *uint16) func(*jobUpdate, api.Pair) error {
+func uint16Setter(get func(*job.Request) *uint16) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
-		n, err := number(p, math.MaxUint16-2)
+		n, err := parseCount(p, math.MaxUint16-2)
 		if err != nil {
 			return err
 		}
-		*get(&u.request), u.changed = uint16(n), true
+		*get(&u.request) = uint16(n)
+		u.changed = true
 		return nil
 	}
 }
 
-func memory(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
+func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
 		if u.job.State != job.Pending {
 			return &api.Error{Kind: api.ErrState, Text: slurm.TextExternStep}
@@ -152,25 +155,27 @@ func memory(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 	}
 }
 
-func devices(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) error {
+func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
-		// what was typed holds no longer
+		// The original command-line text no longer applies.
 		u.request.Gres.NodeText = ""
 		u.request.Gres.TaskText = ""
-		if p.Value == "0" { // none any more
-			*get(&u.request), u.changed = nil, true
+		if p.Value == "0" { // removes the request
+			*get(&u.request) = nil
+			u.changed = true
 			return nil
 		}
 		spec, err := gres.ParseSpec(strings.ReplaceAll(p.Value, "=", ":"))
 		if err != nil {
 			return api.Invalid(gres.ErrorText)
 		}
-		*get(&u.request), u.changed = spec, true
+		*get(&u.request) = spec
+		u.changed = true
 		return nil
 	}
 }
 
-func nodeList(get func(*job.Request) *[]string) func(*jobUpdate, api.Pair) error {
+func nodeListSetter(get func(*job.Request) *[]string) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
 		var names []string
 		if p.Value != "" {
@@ -179,13 +184,14 @@ func nodeList(get func(*job.Request) *[]string) func(*jobUpdate, api.Pair) error
 				return api.InvalidFor(slurm.TextNodeName, err)
 			}
 		}
-		*get(&u.request), u.changed = names, true
+		*get(&u.request) = names
+		u.changed = true
 		return nil
 	}
 }
 
-// setAgeAnew takes the word alone, without a value, as scontrol does.
-func setAgeAnew(u *jobUpdate, p api.Pair) error {
+// resetAccrueTime handles ResetAccrueTime, which scontrol accepts only without a value.
+func resetAccrueTime(u *jobUpdate, p api.Pair) error {
 	if p.Op != "!" {
 		return api.Invalid("Update of this parameter is not supported: " + p.Name + "=" + p.Value)
 	}
@@ -231,14 +237,15 @@ func setThrottle(u *jobUpdate, p api.Pair) error {
 		return service.BadValue(p)
 	}
 	if !u.array {
-		return ownError{"Update of ArrayTaskThrottle is only allowed on ArrayJobId", slurm.TextNotSupported}
+		return scontrolError{"Update of ArrayTaskThrottle is only allowed on ArrayJobId", slurm.TextNotSupported}
 	}
 	limit := uint32(n)
 	u.cmd.Throttle = &limit
 	return nil
 }
 
-// setPriority: users may lower the priority, operators may set any. 0 holds the job.
+// setPriority sets the job's priority. Users may only lower it, operators may set any value, and 0
+// holds the job.
 func setPriority(u *jobUpdate, p api.Pair) error {
 	n, err := strconv.ParseUint(p.Value, 10, 32)
 	if err != nil || n >= math.MaxUint32-1 {
@@ -246,18 +253,18 @@ func setPriority(u *jobUpdate, p api.Pair) error {
 	}
 	if n == 0 {
 		held := job.HeldByUser
-		if u.byOperator() || u.job.Held == job.HeldByAdmin {
+		if u.callerIsOperator() || u.job.Held == job.HeldByAdmin {
 			held = job.HeldByAdmin
 		}
 		u.cmd.Held = &held
 		return nil
 	}
 	switch {
-	case u.job.State != job.Pending && !u.byOperator():
+	case u.job.State != job.Pending && !u.callerIsOperator():
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextPriority}
 	case u.job.State == job.Pending && u.job.Held.Is():
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextHeld}
-	case !u.byOperator() && uint32(n) >= u.job.Priority:
+	case !u.callerIsOperator() && uint32(n) >= u.job.Priority:
 		return api.Denied(slurm.TextDenied)
 	}
 	priority := uint32(n)
@@ -272,7 +279,7 @@ func setNice(u *jobUpdate, p api.Pair) error {
 		n = 100
 	case err != nil || n > math.MaxInt32-3 || n < 3-math.MaxInt32:
 		return service.BadValue(p)
-	case n < 0 && !u.byOperator():
+	case n < 0 && !u.callerIsOperator():
 		return api.Denied(slurm.TextDenied)
 	}
 	u.request.Nice = int32(n)
@@ -295,16 +302,18 @@ func setQOS(u *jobUpdate, p api.Pair) error {
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
 	}
 	u.cmd.QOS = &p.Value
-	u.request.QOS, u.request.QOSByAdmin, u.changed = p.Value, u.byOperator(), true
+	u.request.QOS = p.Value
+	u.request.QOSByAdmin = u.callerIsOperator()
+	u.changed = true
 	return nil
 }
 
-// textCircular is Slurm's answer to jobs that would wait for each other.
+// textCircular is Slurm's error for a dependency cycle.
 const textCircular = "Circular job dependency"
 
-// setDependency replaces all conditions; an empty value removes them.
+// setDependency replaces all dependencies. An empty value removes them.
 func setDependency(u *jobUpdate, p api.Pair) error {
-	list, anyOf, err := u.dependencies(u.ctx, p.Value)
+	list, anyOf, err := u.resolveDependencies(u.ctx, p.Value)
 	if err != nil {
 		return err
 	}
@@ -318,14 +327,14 @@ func setDependency(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-// maxChain bounds how many jobs are followed to find a circle.
-const maxChain = 10000
+// maxCycleSearch limits how many jobs are visited when checking for a dependency cycle.
+const maxCycleSearch = 10000
 
-// dependsOnItself tells whether the conditions lead back to the job.
+// dependsOnItself reports whether the dependencies in list lead back to the job.
 func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 	seen := make(map[job.ID]bool)
 	todo := slices.Clone(list)
-	for len(todo) > 0 && len(seen) < maxChain {
+	for len(todo) > 0 && len(seen) < maxCycleSearch {
 		on := todo[len(todo)-1].On
 		todo = todo[:len(todo)-1]
 		if on == 0 || seen[on] {
@@ -342,10 +351,11 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 	return false
 }
 
-// setPartition moves a job. A limit that it got from its partition goes with it.
+// setPartition moves the job to other partitions. A time limit inherited from the old partition is
+// kept.
 func setPartition(u *jobUpdate, p api.Pair) error {
 	if u.request.Timing.Limit == 0 {
-		u.request.Timing.Limit = u.limit()
+		u.request.Timing.Limit = u.currentLimit()
 	}
 	u.request.Partitions = strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
 	u.changed = true
@@ -370,11 +380,13 @@ func setNumNodes(u *jobUpdate, p api.Pair) error {
 
 func setNumCPUs(u *jobUpdate, p api.Pair) error {
 	low, _, _ := strings.Cut(p.Value, "-")
-	n, err := number(api.Pair{Name: p.Name, Value: low}, maxCount-1)
+	n, err := parseCount(api.Pair{Name: p.Name, Value: low}, maxCount-1)
 	if err != nil {
 		return err
 	}
-	u.numCPUs, u.request.Size.ByAdmin, u.changed = uint32(n), u.byOperator(), true
+	u.numCPUs = uint32(n)
+	u.request.Size.ByAdmin = u.callerIsOperator()
+	u.changed = true
 	return nil
 }
 
@@ -401,7 +413,7 @@ func setSharing(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-// setReboot takes YES, NO or a number; what comes of it is checked with the request.
+// setReboot accepts YES, NO or a number. Permission is checked later, by checkReboot.
 func setReboot(u *jobUpdate, p api.Pair) error {
 	u.request.Reboot = p.Value != "NO" && p.Value != "0"
 	u.changed = true
@@ -421,7 +433,8 @@ func setContiguous(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-// setSwitches reads count[@time], the time as a limit: a bare number is minutes.
+// setSwitches parses count[@time]. The time has the format of a time limit, so a bare number means
+// minutes.
 func setSwitches(u *jobUpdate, p api.Pair) error {
 	count, wait, timed := strings.Cut(p.Value, "@")
 	n, err := strconv.ParseUint(count, 10, 31)
@@ -452,14 +465,14 @@ func setSwitchWait(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-// refused is a field that nobody may change here, as in a Slurm without
+// rejectDenied is the setter for fields that nobody may change, as in Slurm without
 // AllowSpecResourcesUsage.
-func refused(*jobUpdate, api.Pair) error { return api.Denied(slurm.TextDenied) }
+func rejectDenied(*jobUpdate, api.Pair) error { return api.Denied(slurm.TextDenied) }
 
-// unsupported is a field for what this cluster does not have.
-func unsupported(*jobUpdate, api.Pair) error { return api.Invalid(slurm.TextNotSupported) }
+// rejectUnsupported is the setter for fields of features that Muster lacks.
+func rejectUnsupported(*jobUpdate, api.Pair) error { return api.Invalid(slurm.TextNotSupported) }
 
-// setSiteFactor takes what an admin adds to the job's priority.
+// setSiteFactor sets the amount that an administrator adds to the job's priority.
 func setSiteFactor(u *jobUpdate, p api.Pair) error {
 	n, err := strconv.ParseUint(p.Value, 10, 31)
 	if err != nil {

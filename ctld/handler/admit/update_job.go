@@ -18,17 +18,17 @@ import (
 	"muster/state"
 )
 
-// updateJob is scontrol update JobId=: job.update.
+// updateJob handles job.update: scontrol update JobId=.
 func updateJob(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.UpdateRequest
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	names, fields := service.SplitTargetPair(req.Pairs, "JobId")
-	var of []api.Pair
+	var userIDs []api.Pair
 	fields = slices.DeleteFunc(fields, func(p api.Pair) bool {
 		if p.Name == "UserId" {
-			of = append(of, p)
+			userIDs = append(userIDs, p)
 		}
 		return p.Name == "UserId"
 	})
@@ -37,18 +37,18 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 	case len(fields) == 0:
 		return api.Invalid("No changes specified")
 	case len(names) > service.MaxTargets:
-		return api.Errorf(api.ErrInvalid, "more than %d jobs are named in one call", service.MaxTargets)
+		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	case len(names) == 0:
-		var why *api.Failure
-		names, why = namedByField(core.Snapshot(), fields, of)
-		if why != nil {
-			reply.Failures = append(reply.Failures, *why)
+		var failure *api.Failure
+		names, failure = findJobsByName(core.Snapshot(), fields, userIDs)
+		if failure != nil {
+			reply.Failures = append(reply.Failures, *failure)
 			return r.Answer(&reply)
 		}
 	}
 	c := &updateCall{core: core, r: r, fields: fields}
 	for i, name := range names {
-		failed, err := c.one(ctx, name, i)
+		failed, err := c.updateTarget(ctx, name, i)
 		if err != nil {
 			return err
 		}
@@ -57,9 +57,9 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 	return r.Answer(&reply)
 }
 
-// namedByField finds the jobs that an update without a job id means: those that
-// are not over, of the name that is given, and of the user if one is named.
-func namedByField(snap *state.Snapshot, fields, of []api.Pair) ([]string, *api.Failure) {
+// findJobsByName returns the IDs to update when no JobId is given: the unfinished jobs with the
+// given JobName, restricted to one user if userIDs has a UserId pair.
+func findJobsByName(snap *state.Snapshot, fields, userIDs []api.Pair) ([]string, *api.Failure) {
 	i := slices.IndexFunc(fields, func(p api.Pair) bool { return p.Name == "JobName" })
 	if i < 0 {
 		return nil, &api.Failure{Text: "No job ID specified", Own: true}
@@ -67,7 +67,7 @@ func namedByField(snap *state.Snapshot, fields, of []api.Pair) ([]string, *api.F
 	name := fields[i].Value
 	var ids []string
 	for j := range snap.JobsNamed(name) {
-		if len(of) > 0 && strconv.FormatUint(uint64(j.Owner.UID), 10) != of[0].Value {
+		if len(userIDs) > 0 && strconv.FormatUint(uint64(j.Owner.UID), 10) != userIDs[0].Value {
 			continue
 		}
 		if id := cmp.Or(j.Array.JobID, j.Het.Leader, j.ID).String(); !slices.Contains(ids, id) {
@@ -77,72 +77,73 @@ func namedByField(snap *state.Snapshot, fields, of []api.Pair) ([]string, *api.F
 	switch {
 	case len(ids) > 0 && len(ids) <= service.MaxTargets:
 		return ids, nil
-	case len(ids) == 0 && len(of) > 0:
-		return nil, &api.Failure{Text: fmt.Sprintf("No jobs with user ID %s and name '%s'", of[0].Value, name), Own: true}
+	case len(ids) == 0 && len(userIDs) > 0:
+		return nil, &api.Failure{Text: fmt.Sprintf("No jobs with user ID %s and name '%s'", userIDs[0].Value, name), Own: true}
 	case len(ids) == 0:
 		return nil, &api.Failure{Text: fmt.Sprintf("No jobs with name '%s'", name), Own: true}
 	}
-	return nil, &api.Failure{Text: fmt.Sprintf("%d jobs have the name '%s': name one by its job id", len(ids), name), Own: true}
+	return nil, &api.Failure{Text: fmt.Sprintf("%d jobs are named '%s'; select them by job ID", len(ids), name), Own: true}
 }
 
-// updateCall is one call on its way.
+// updateCall holds the state of one job.update request.
 type updateCall struct {
 	core   service.Core
 	r      *service.Request
 	fields []api.Pair
-	work   int // of finding its targets so far
+	work   int // cost of resolving job IDs so far; see service.JobFinder
 }
 
-// one changes one job, or all records of the n-th name.
-func (c *updateCall) one(ctx context.Context, name string, n int) ([]api.Failure, error) {
+// updateTarget updates all records that name, the nth job ID of the request, refers to.
+func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]api.Failure, error) {
 	r := c.r
 	snap := c.core.Snapshot()
 	f := service.JobFinder{Snapshot: snap, Work: c.work}
 	t, err := f.Find(name)
 	c.work = f.Work
-	var no *api.Failure
+	var failure *api.Failure
 	switch {
 	case err != nil, strings.HasSuffix(name, "_*"):
-		no = &api.Failure{Target: name, Text: slurm.TextNoSuchJob}
+		failure = &api.Failure{Target: name, Text: slurm.TextNoSuchJob}
 	case len(t.Records) == 0:
-		no = t.Failure(slurm.TextNoSuchJob)
+		failure = t.Failure(slurm.TextNoSuchJob)
 	case !r.MayChange(snap, t.Records):
-		no = t.Failure(slurm.TextInvalidUser)
+		failure = t.Failure(slurm.TextInvalidUser)
 	case t.Records[0].Request.Cron.Spec != "":
-		no = t.Failure(slurm.TextCronModify)
+		failure = t.Failure(slurm.TextCronModify)
 	}
-	if no != nil {
+	if failure != nil {
 		if result, ok := r.Answered(c.core, r.Nth(n)); ok {
 			return t.Answer(&result), nil
 		}
-		return []api.Failure{*no}, nil
+		return []api.Failure{*failure}, nil
 	}
 	t.Array = t.State.Tasks == nil && t.Records[0].Array.JobID == t.State.Job
 	var failed []api.Failure
 	for i, part := range t.Alike() {
 		id := r.Nth(n)
-		if i > 0 { // the same with each try of the call, whatever has been changed by then
-			id = partOf(id, part.Records[0].ID)
+		if i > 0 { // stable across retries, whatever has changed in between
+			id = groupCommandID(id, part.Records[0].ID)
 		}
-		not, err := c.alike(ctx, snap, &part, id)
+		failures, err := c.updateGroup(ctx, snap, &part, id)
 		if err != nil {
 			return nil, err
 		}
-		failed = append(failed, not...)
+		failed = append(failed, failures...)
 	}
 	return service.JoinFailures(failed), nil
 }
 
-// partOf makes the request id of a command that changes a part of what a call names.
-func partOf(id state.RequestID, first job.ID) state.RequestID {
+// groupCommandID derives the command ID for one group of a target's records from the group's first
+// job ID.
+func groupCommandID(id state.RequestID, first job.ID) state.RequestID {
 	if id != (state.RequestID{}) {
 		binary.BigEndian.PutUint32(id[8:], binary.BigEndian.Uint32(id[8:])^uint32(first))
 	}
 	return id
 }
 
-// alike changes records that have the same request.
-func (c *updateCall) alike(ctx context.Context, snap *state.Snapshot, t *service.JobTarget, id state.RequestID) ([]api.Failure, error) {
+// updateGroup updates records that share the same request with a single command.
+func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *service.JobTarget, id state.RequestID) ([]api.Failure, error) {
 	r, core := c.r, c.core
 	if result, ok := r.Answered(core, id); ok {
 		return t.Answer(&result), nil
@@ -153,7 +154,7 @@ func (c *updateCall) alike(ctx context.Context, snap *state.Snapshot, t *service
 		ctx:        ctx, array: t.Array, job: j, request: *j.Request, cmd: &state.Update{Target: t.State},
 	}
 	if err := u.apply(c.fields); err != nil {
-		return refusals(t, err)
+		return toFailures(t, err)
 	}
 	e := r.SealAsked(core, u.cmd, new(service.Words).Add("scontrol", "update", "JobId="+t.Name).Pairs(c.fields).String())
 	e.Request = id
@@ -164,94 +165,102 @@ func (c *updateCall) alike(ctx context.Context, snap *state.Snapshot, t *service
 	return t.Answer(&result), nil
 }
 
-// refusals turns a refusal of ours into the answers for one target; other errors
-// end the whole call.
-func refusals(t *service.JobTarget, err error) ([]api.Failure, error) {
-	var own ownError
-	if errors.As(err, &own) {
-		if own.then == "" {
-			return []api.Failure{{Text: own.text, Own: true}}, nil
+// toFailures converts a validation error into failures for one target. Any other error is returned
+// and aborts the whole request.
+func toFailures(t *service.JobTarget, err error) ([]api.Failure, error) {
+	var scontrolErr scontrolError
+	if errors.As(err, &scontrolErr) {
+		if scontrolErr.jobText == "" {
+			return []api.Failure{{Text: scontrolErr.text, Own: true}}, nil
 		}
-		then := *t.Failure(own.then)
-		if then.Listed { // the answer for a task has its reason with it
-			then.Text += " (" + own.text + ")"
-			return []api.Failure{then}, nil
+		jobFailure := *t.Failure(scontrolErr.jobText)
+		if jobFailure.Listed { // for array tasks the reason goes on the same line
+			jobFailure.Text += " (" + scontrolErr.text + ")"
+			return []api.Failure{jobFailure}, nil
 		}
-		return []api.Failure{{Text: own.text, Own: true}, then}, nil
+		return []api.Failure{{Text: scontrolErr.text, Own: true}, jobFailure}, nil
 	}
 	var e *api.Error
-	if errors.As(err, &e) && (e.Kind == api.ErrInvalid || e.Kind == api.ErrDenied || e.Kind == api.ErrState) {
+	if errors.As(err, &e) && isRejection(e.Kind) {
 		lines := strings.Split(e.Text, "\n")
 		return []api.Failure{*t.Failure(lines[len(lines)-1])}, nil
 	}
 	return nil, err
 }
 
-// ownError is a refusal that scontrol says as an error of its own; then is the
-// answer for the job after it, if there is one.
-type ownError struct{ text, then string }
-
-func (e ownError) Error() string { return e.text }
-
-// jobUpdate is one job on its way to its new request.
-type jobUpdate struct {
-	submission
-	ctx     context.Context
-	array   bool // the whole array is changed
-	job     *job.Job
-	request job.Request // the new one
-	cmd     *state.Update
-	changed bool   // request differs
-	placing bool   // where the job may run differs
-	numCPUs uint32 // NumCPUs=, applied last
+// isRejection reports whether an error of this kind rejects the request itself, as opposed to
+// reporting a problem in the cluster.
+func isRejection(kind api.ErrorKind) bool {
+	return kind == api.ErrInvalid || kind == api.ErrDenied || kind == api.ErrState
 }
 
-// apply sets all fields and checks the result as a submit would be.
+// scontrolError is a rejection that scontrol prints as its own error rather than as a per-job
+// result. jobText, if set, is the per-job result printed after it.
+type scontrolError struct{ text, jobText string }
+
+func (e scontrolError) Error() string { return e.text }
+
+// jobUpdate builds the new request and the update command for one job. It embeds submission to
+// reuse the checks made at submit time.
+type jobUpdate struct {
+	submission
+	ctx              context.Context
+	array            bool // the update applies to the whole array
+	job              *job.Job
+	request          job.Request // the updated request
+	cmd              *state.Update
+	changed          bool   // request differs from the job's current one
+	placementChanged bool   // a field that affects placement was set
+	numCPUs          uint32 // NumCPUs=, applied last
+}
+
+// apply sets all fields and validates the result like a new submission.
 func (u *jobUpdate) apply(fields []api.Pair) error {
 	for _, p := range fields {
-		f := jobField(p.Name)
+		f := lookupField(p.Name)
 		switch {
 		case f == nil:
 			return api.Invalid("Update of this parameter is not supported: " + p.Name + "=" + p.Value)
-		case p.Op != "" && !f.adds:
+		case p.Op != "" && !f.relative:
 			return api.Invalid("Option " + p.Name + " does not accept [+|-]= syntax")
-		case f.root && f.running && !u.byOperator():
+		case f.operator && f.running && !u.callerIsOperator():
 			return api.Denied(slurm.TextDenied)
 		case u.job.State.Ended():
 			return &api.Error{Kind: api.ErrState, Text: slurm.TextEnded}
 		case u.job.State != job.Pending && !f.running:
 			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
-		case f.root && !u.byOperator():
+		case f.operator && !u.callerIsOperator():
 			return api.Denied(slurm.TextDenied)
 		}
 		if err := f.set(u, p); err != nil {
 			return err
 		}
-		u.placing = u.placing || f.placing
+		u.placementChanged = u.placementChanged || f.placement
 	}
 	return u.finish()
 }
 
-// finish checks the new request and puts it into the command.
+// finish validates the updated request and stores it in the command.
 func (u *jobUpdate) finish() error {
-	q := &u.request
-	u.hadWCKey = u.job.Request.WCKey
+	req := &u.request
+	u.oldWCKey = u.job.Request.WCKey
 	if err := u.applyRules(); err != nil {
 		return err
 	}
-	if u.job.State == job.Pending && u.placing {
-		// As in Slurm, more nodes than tasks may be asked for, but not fewer tasks than nodes.
-		if q.Size.Tasks != 0 && q.Size.Tasks < q.Size.MinNodes && q.Size.Tasks != u.job.Request.Size.Tasks {
+	if u.job.State == job.Pending && u.placementChanged {
+		// As in Slurm, the node count may be raised above the task count, but the task count may
+		// not be lowered below the node count.
+		if req.Size.Tasks != 0 && req.Size.Tasks < req.Size.MinNodes && req.Size.Tasks != u.job.Request.Size.Tasks {
 			return api.Invalid(slurm.TextTaskCount)
 		}
-		u.setCPUs(&q.Size)
-		if !u.byOperator() && q.Size.MinCPUs > u.job.Request.Size.MinCPUs {
-			q.Size.ByAdmin = false // limits hold what its user adds to it
+		u.setCPUs(&req.Size)
+		if !u.callerIsOperator() && req.Size.MinCPUs > u.job.Request.Size.MinCPUs {
+			req.Size.ByAdmin = false // CPUs added by the user are subject to limits again
 		}
-		if err := u.check(q); err != nil {
+		if err := u.checkOptions(req); err != nil {
 			return err
 		}
-		if err := cmp.Or(u.checkTimeMin(q), u.checkCount(q)); err != nil {
+		if err := cmp.Or(u.checkTimeMin(req), u.checkCPUCount(req)); err != nil {
 			return err
 		}
 		account, qos := u.job.Account, u.job.QOS
@@ -261,34 +270,34 @@ func (u *jobUpdate) finish() error {
 		if u.cmd.QOS != nil {
 			qos = *u.cmd.QOS
 		}
-		if err := u.checkReservation(q, account, qos); err != nil {
+		if err := u.checkReservation(req, account, qos); err != nil {
 			return err
 		}
-		if err := u.checkPartitions(q, account, qos); err != nil {
+		if err := u.checkPartitions(req, account, qos); err != nil {
 			return err
 		}
 	} else if u.changed {
-		if err := u.checkText(q); err != nil {
+		if err := u.checkStrings(req); err != nil {
 			return err
 		}
 	}
-	if err := u.checkAccount(); err != nil {
+	if err := u.checkAccounting(); err != nil {
 		return err
 	}
 	if u.changed {
-		u.cmd.Request = q
+		u.cmd.Request = req
 	}
 	return nil
 }
 
-// checkCount: a job that waits is not made larger than its first partition. A new one may
-// be, and waits for the partition to grow.
-func (u *jobUpdate) checkCount(q *job.Request) error {
-	if q.Size.MinCPUs <= u.job.Request.Size.MinCPUs || len(q.Partitions) == 0 {
+// checkCPUCount rejects growing a pending job beyond the CPUs of its first partition. A new job
+// may be that large, and waits for the partition to grow.
+func (u *jobUpdate) checkCPUCount(req *job.Request) error {
+	if req.Size.MinCPUs <= u.job.Request.Size.MinCPUs || len(req.Partitions) == 0 {
 		return nil
 	}
 	var all uint32
-	if p := u.snap.Partition(q.Partitions[0]); p != nil {
+	if p := u.snap.Partition(req.Partitions[0]); p != nil {
 		for _, id := range p.Nodes {
 			if n := u.snap.Node(id); n != nil {
 				h := placement.NewHost(n)
@@ -296,7 +305,7 @@ func (u *jobUpdate) checkCount(q *job.Request) error {
 			}
 		}
 	}
-	if q.Size.MinCPUs > all {
+	if req.Size.MinCPUs > all {
 		return api.Invalid(textPartitionLimits)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	"muster/partition"
 )
 
-// shrink has a running job keep its first nodes. It gets no more than it has.
+// shrink reduces a running job to its first nodes. A running job cannot grow.
 func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	var have []job.NodeID
 	for _, s := range u.job.Alloc.Nodes {
@@ -28,10 +28,10 @@ func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	return nil
 }
 
-// setNodes names the nodes that a waiting job wants, or those that a running one keeps.
+// setNodes sets the required nodes of a pending job, or the nodes that a running job keeps.
 func setNodes(u *jobUpdate, p api.Pair) error {
 	if u.job.State == job.Pending {
-		return nodeList(func(q *job.Request) *[]string { return &q.Place.Nodes })(u, p)
+		return nodeListSetter(func(req *job.Request) *[]string { return &req.Place.Nodes })(u, p)
 	}
 	names, err := hostlist.Expand(p.Value)
 	if err != nil {
@@ -53,7 +53,8 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-// setReservation moves a waiting job into a reservation, or out of any.
+// setReservation moves a pending job into a reservation, or out of its reservation if the value is
+// empty.
 func setReservation(u *jobUpdate, p api.Pair) error {
 	if u.job.State != job.Pending {
 		if p.Value != "" && u.snap.Reservation(p.Value) == nil {
@@ -61,23 +62,24 @@ func setReservation(u *jobUpdate, p api.Pair) error {
 		}
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
 	}
-	return text(func(q *job.Request) *string { return &q.Reservation })(u, p)
+	return stringSetter(func(req *job.Request) *string { return &req.Reservation })(u, p)
 }
 
-// setLicenses: operators may give a running job others, and its user may give all of them back.
+// setLicenses changes a job's licenses. For a running job, operators may set any and the owner may
+// only release them all.
 func setLicenses(u *jobUpdate, p api.Pair) error {
-	if err := text(func(q *job.Request) *string { return &q.Licenses })(u, p); err != nil || u.job.State == job.Pending {
+	if err := stringSetter(func(req *job.Request) *string { return &req.Licenses })(u, p); err != nil || u.job.State == job.Pending {
 		return err
 	}
-	if p.Value != "" && !u.byOperator() {
+	if p.Value != "" && !u.callerIsOperator() {
 		return api.Denied(slurm.TextDenied)
 	}
 	if err := u.checkLicenses(&u.request); err != nil {
 		return err
 	}
-	l, _ := partition.ParseLicenses(p.Value) // was checked
+	l, _ := partition.ParseLicenses(p.Value) // validated by checkLicenses
 	if l.Any {
-		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextLicense, Hint: "a running job has no alternatives: name those that it is to have"}
+		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextLicense, Hint: "a running job cannot have alternative licenses; list exactly the licenses it should hold"}
 	}
 	u.cmd.Relicense = true
 	u.cmd.Licenses = l.List

@@ -10,29 +10,29 @@ import (
 	"muster/job"
 )
 
-// setTimeLimit takes a limit, or one to add or take away. Only operators
-// give a running job more time.
+// setTimeLimit sets the time limit or adjusts it with += or -=. Only operators may extend a
+// running job.
 func setTimeLimit(u *jobUpdate, p api.Pair) error {
 	m, err := slurm.ParseTimeLimit(p.Value)
 	if err != nil {
 		return service.BadValue(p)
 	}
-	old := u.limit()
-	if s, _ := slurm.ParseSeconds(p.Value); s == 0 && p.Op == "" { // no time is left; for a new job it would be no limit
+	old := u.currentLimit()
+	if s, _ := slurm.ParseSeconds(p.Value); s == 0 && p.Op == "" { // here 0 means no time left; at submit it means no limit
 		if u.job.State.Active() {
 			u.cmd.Limit = new(job.Minutes)
 			return nil
 		}
-		err := u.newLimit(1, old)
+		err := u.changeLimit(1, old)
 		u.request.Timing.NoTime = true
 		return err
 	}
 	if p.Op != "" {
 		switch {
 		case old == 0 || old == job.Unlimited || m == job.Unlimited:
-			return ownError{text: "Cannot increment/decrement TimeLimit when set to UNLIMITED."}
+			return scontrolError{text: "Cannot increment/decrement TimeLimit when set to UNLIMITED."}
 		case p.Op == "-" && m >= old:
-			return ownError{text: fmt.Sprintf("TimeLimit decrement larger than current time limit (%d > %d)", m, old)}
+			return scontrolError{text: fmt.Sprintf("TimeLimit decrement larger than current time limit (%d > %d)", m, old)}
 		case p.Op == "-":
 			m = old - m
 		case old+m < old || old+m >= job.Unlimited:
@@ -41,11 +41,11 @@ func setTimeLimit(u *jobUpdate, p api.Pair) error {
 			m += old
 		}
 	}
-	return u.newLimit(m, old)
+	return u.changeLimit(m, old)
 }
 
-// limit is the time limit that the job has: its own, or its partition's.
-func (u *jobUpdate) limit() job.Minutes {
+// currentLimit returns the job's time limit, falling back to its partition's for a pending job.
+func (u *jobUpdate) currentLimit() job.Minutes {
 	if u.job.State != job.Pending {
 		return u.job.Times.Limit
 	}
@@ -59,35 +59,37 @@ func (u *jobUpdate) limit() job.Minutes {
 	return cmp.Or(p.DefaultTime, p.MaxTime)
 }
 
-func (u *jobUpdate) newLimit(m, old job.Minutes) error {
+// changeLimit changes the time limit from old to m. Without operator rights, a pending job's limit
+// may rise only to its partition's maximum and a running job's may not rise.
+func (u *jobUpdate) changeLimit(m, old job.Minutes) error {
 	if u.job.State == job.Pending {
-		most := job.Unlimited
+		limit := job.Unlimited
 		if len(u.request.Partitions) > 0 {
 			if p := u.snap.Partition(u.request.Partitions[0]); p != nil && p.MaxTime != 0 {
-				most = p.MaxTime
+				limit = p.MaxTime
 			}
 		}
-		if m > old && m > most && !u.byOperator() {
+		if m > old && m > limit && !u.callerIsOperator() {
 			return api.Denied(slurm.TextDenied)
 		}
 		t := &u.request.Timing
 		t.Limit = m
 		t.ByPolicy = false
 		t.NoTime = false
-		t.ByAdmin = u.byOperator()
+		t.ByAdmin = u.callerIsOperator()
 		u.changed = true
 		u.cmd.Limit = &m
 		return nil
 	}
-	if m > old && !u.byOperator() {
+	if m > old && !u.callerIsOperator() {
 		return api.Denied(slurm.TextDenied)
 	}
 	u.cmd.Limit = &m
 	return nil
 }
 
-// setEndTime moves the end of a running job: its limit becomes what lies between
-// its start and that time, rounded up.
+// setEndTime sets a running job's time limit to the span from its start to the given time, rounded
+// up to minutes.
 func setEndTime(u *jobUpdate, p api.Pair) error {
 	t, err := service.ParseTimePair(p)
 	if err != nil {
@@ -104,7 +106,7 @@ func setEndTime(u *jobUpdate, p api.Pair) error {
 	if minutes >= int64(job.Unlimited) {
 		return service.BadValue(p)
 	}
-	return u.newLimit(job.Minutes(minutes), u.job.Times.Limit)
+	return u.changeLimit(job.Minutes(minutes), u.job.Times.Limit)
 }
 
 func setTimeMin(u *jobUpdate, p api.Pair) error {
@@ -113,9 +115,9 @@ func setTimeMin(u *jobUpdate, p api.Pair) error {
 		return service.BadValue(p)
 	}
 	if u.job.State != job.Pending {
-		return nil // its limit is settled
+		return nil // the time limit of a started job is already fixed
 	}
-	if m == job.Unlimited { // what a 0 is read as
+	if m == job.Unlimited { // ParseTimeLimit maps 0 to Unlimited
 		m = 0
 	}
 	u.request.Timing.MinLimit = m
@@ -139,9 +141,9 @@ func setDeadline(u *jobUpdate, p api.Pair) error {
 		return api.Invalid(slurm.TextTime)
 	}
 	if u.job.State != job.Pending {
-		return err // it has met its deadline, and nothing comes of another one
+		return err // the job has already started, so a deadline has no effect
 	}
-	if !u.byOperator() {
+	if !u.callerIsOperator() {
 		return api.Denied(slurm.TextDenied)
 	}
 	u.request.Timing.Deadline = t

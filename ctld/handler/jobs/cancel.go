@@ -14,23 +14,26 @@ import (
 	"muster/state"
 )
 
-// cancel ends or signals jobs: job.cancel.
+// cancel handles job.cancel, which terminates or signals jobs.
+// sigkill is the number of SIGKILL.
+const sigkill = 9
+
 func cancel(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.CancelRequest
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	if len(req.Jobs) > service.MaxTargets {
-		return api.Errorf(api.ErrInvalid, "more than %d jobs are named in one call: use selectors such as --user or --name", service.MaxTargets)
+		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs; use a filter such as --user or --name", service.MaxTargets)
 	}
 	c := &canceller{core: core, r: r, req: &req, snap: core.Snapshot()}
-	if err := c.choose(); err != nil {
+	if err := c.selectTargets(); err != nil {
 		return err
 	}
-	if !req.List && len(c.doomed) > 0 {
+	if !req.List && len(c.targets) > 0 {
 		var err error
 		if req.Signal == 0 && !req.Batch && !req.Full {
-			err = c.end(ctx)
+			err = c.terminate(ctx)
 		} else {
 			err = c.signal(ctx)
 		}
@@ -41,31 +44,31 @@ func cancel(ctx context.Context, core service.Core, r *service.Request) error {
 	return r.Answer(&c.reply)
 }
 
-// canceller is one call on its way.
+// canceller holds the state of one job.cancel request.
 type canceller struct {
-	core   service.Core
-	r      *service.Request
-	req    *api.CancelRequest
-	snap   *state.Snapshot
-	doomed []doomed
-	reply  api.CancelReply
+	core    service.Core
+	r       *service.Request
+	req     *api.CancelRequest
+	snap    *state.Snapshot
+	targets []cancelTarget
+	reply   api.CancelReply
 }
 
-// doomed is one job that is to be ended or signalled; at is its line in the reply.
-type doomed struct {
+// cancelTarget is a job or step to terminate or signal.
+type cancelTarget struct {
 	target service.JobTarget
 	step   *job.StepID
-	at     int
+	index  int // index of its result in the reply
 }
 
-// started tells whether one of the jobs has processes.
-func (d doomed) started() bool {
-	return slices.ContainsFunc(d.target.Records, func(j *job.Job) bool { return j.State.Active() })
+// isRunning reports whether any of the target's records is active and so has processes.
+func (target cancelTarget) isRunning() bool {
+	return slices.ContainsFunc(target.target.Records, func(j *job.Job) bool { return j.State.Active() })
 }
 
-// choose finds the jobs that are meant. Those that may not be touched get their
-// refusal at once.
-func (c *canceller) choose() error {
+// selectTargets resolves the job IDs and filters of the request. Jobs that cannot be canceled get
+// their failure in the reply immediately.
+func (c *canceller) selectTargets() error {
 	if len(c.req.Jobs) == 0 {
 		for j := range c.snap.Jobs() {
 			if !j.State.Ended() && c.matches(j) {
@@ -80,8 +83,8 @@ func (c *canceller) choose() error {
 		if err != nil {
 			return api.Invalid(err.Error())
 		}
-		n, _ := slurm.ParseJobName(text) // read by find already
-		if c.selective() {
+		n, _ := slurm.ParseJobName(text) // Find has already validated it
+		if c.hasFilters() {
 			for _, j := range t.Records {
 				if c.matches(j) {
 					c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfTasks(j, n.Tasks)}, nil)
@@ -98,69 +101,76 @@ func (c *canceller) choose() error {
 	return nil
 }
 
-// selective tells whether the request narrows the jobs that it names.
-func (c *canceller) selective() bool {
-	q := c.req
-	return len(q.Users)+len(q.Names)+len(q.Partitions)+len(q.Accounts)+len(q.QOS)+len(q.Reservations)+len(q.WCKeys)+len(q.Nodes)+len(q.States) > 0
+// hasFilters reports whether the request has any filter, such as --user or --state.
+func (c *canceller) hasFilters() bool {
+	req := c.req
+	return len(req.Users)+len(req.Names)+len(req.Partitions)+len(req.Accounts)+len(req.QOS)+len(req.Reservations)+len(req.WCKeys)+len(req.Nodes)+len(req.States) > 0
 }
 
-// matches tells whether a job passes all selectors.
+// matches reports whether a job passes all filters.
 func (c *canceller) matches(j *job.Job) bool {
-	q := c.req
+	req := c.req
 	in := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
 	switch {
-	case len(q.States) > 0 && !slices.Contains(q.States, j.State),
-		len(q.Users) > 0 && !slices.Contains(q.Users, j.Owner.User) && !slices.Contains(q.Users, strconv.FormatUint(uint64(j.Owner.UID), 10)),
-		!in(q.Names, j.Request.Name), !in(q.Accounts, j.Account), !in(q.QOS, j.QOS), !in(q.WCKeys, j.Request.WCKey),
-		!in(q.Reservations, j.Request.Reservation):
+	case len(req.States) > 0 && !slices.Contains(req.States, j.State),
+		len(req.Users) > 0 && !slices.Contains(req.Users, j.Owner.User) && !slices.Contains(req.Users, strconv.FormatUint(uint64(j.Owner.UID), 10)),
+		!in(req.Names, j.Request.Name), !in(req.Accounts, j.Account), !in(req.QOS, j.QOS), !in(req.WCKeys, j.Request.WCKey),
+		!in(req.Reservations, j.Request.Reservation):
 		return false
-	case len(q.Partitions) > 0 && !slices.ContainsFunc(partitionsOf(j), func(p string) bool { return slices.Contains(q.Partitions, p) }):
+	case len(req.Partitions) > 0 && !slices.ContainsFunc(jobPartitions(j), func(p string) bool { return slices.Contains(req.Partitions, p) }):
 		return false
+	case len(req.Nodes) == 0:
+		return true
 	}
-	return len(q.Nodes) == 0 || j.Alloc != nil && j.State.Active() &&
-		slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return slices.Contains(q.Nodes, n.Name) })
+	return j.Alloc != nil && j.State.Active() &&
+		slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return slices.Contains(req.Nodes, n.Name) })
 }
 
-// partitionsOf lists the partition of a started job, those asked for of others.
-func partitionsOf(j *job.Job) []string {
+// jobPartitions returns the partition of a started job, or the requested partitions of a pending
+// one.
+func jobPartitions(j *job.Job) []string {
 	if j.Alloc != nil {
 		return []string{j.Alloc.Partition}
 	}
 	return j.Request.Partitions
 }
 
-// add notes one job, with its refusal if it may not be touched.
+// add appends a result for t to the reply and selects t unless it has finished or must be
+// rejected.
 func (c *canceller) add(t service.JobTarget, step *job.StepID) {
-	if t.Component && len(t.Records) == 1 && t.Records[0].Het.Offset == 0 && t.Records[0].State == job.Pending {
-		t.Records, t.State = service.ResolveWholeJob(c.snap, t.Records[0].ID) // the first component stands for a job that waits
+	isLeader := t.Component && len(t.Records) == 1 && t.Records[0].Het.Offset == 0
+	if isLeader && t.Records[0].State == job.Pending {
+		// The first component stands for the whole of a pending heterogeneous job.
+		t.Records, t.State = service.ResolveWholeJob(c.snap, t.Records[0].ID)
 		t.Component = false
 	}
-	line := api.CancelResult{Job: t.Name, Known: len(t.Records) > 0, Step: step != nil}
+	result := api.CancelResult{Job: t.Name, Known: len(t.Records) > 0, Step: step != nil}
 	if len(t.Records) > 0 {
-		line.Name = t.Records[0].Request.Name
-		line.Partition = first(partitionsOf(t.Records[0]))
+		result.Name = t.Records[0].Request.Name
+		result.Partition = first(jobPartitions(t.Records[0]))
 	}
+	signalOnly := c.req.Signal != 0 && c.req.Signal != sigkill
 	switch {
-	case t.Component && len(t.Records) == 0 && c.noParts(&t):
-		line.Failure = slurm.TextNotHet
-	case len(t.Records) > 0 && service.AllFinished(t.Records) && c.req.Signal != 0 && c.req.Signal != 9:
-		line.Failure = slurm.TextNoSuchJob // of those that a signal could reach
+	case t.Component && len(t.Records) == 0 && c.isNotHetJob(&t):
+		result.Failure = slurm.TextNotHet
+	case len(t.Records) > 0 && service.AllFinished(t.Records) && signalOnly:
+		result.Failure = slurm.TextNoSuchJob // no job that a signal could reach
 	case len(t.Records) == 0, service.AllFinished(t.Records):
-		line.Finished = true // scancel is silent about jobs that have ended or are not there
-	case !c.mayTouch(t.Records):
-		line.Failure = slurm.TextDenied
+		result.Finished = true // scancel is silent about finished and unknown jobs
+	case !c.r.MayChange(c.snap, t.Records):
+		result.Failure = slurm.TextDenied
 	case t.Component && c.req.Signal == 0 && t.Records[0].State == job.Pending:
-		line.Failure = slurm.TextWholeHet // components wait together or not at all
+		result.Failure = slurm.TextWholeHet // pending components can only be canceled together
 	case c.req.Signal == 0 && !c.req.Cron && slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.Request.Cron.Spec != "" }):
-		line.Failure = slurm.TextCronCancel
+		result.Failure = slurm.TextCronCancel
 	default:
-		c.doomed = append(c.doomed, doomed{t, step, len(c.reply.Jobs)})
+		c.targets = append(c.targets, cancelTarget{t, step, len(c.reply.Jobs)})
 	}
-	c.reply.Jobs = append(c.reply.Jobs, line)
+	c.reply.Jobs = append(c.reply.Jobs, result)
 }
 
-// noParts tells of a job without components that its first one is named.
-func (c *canceller) noParts(t *service.JobTarget) bool {
+// isNotHetJob reports whether t has the form JOB+0 although JOB is not a heterogeneous job.
+func (c *canceller) isNotHetJob(t *service.JobTarget) bool {
 	j := c.snap.Job(t.State.Job)
 	return j != nil && j.Het.Leader == 0 && strings.HasSuffix(t.Name, "+0")
 }
@@ -172,128 +182,123 @@ func first(list []string) string {
 	return list[0]
 }
 
-// mayTouch tells whether the caller is root or owns all the records.
-func (c *canceller) mayTouch(records []*job.Job) bool {
-	return c.r.MayChange(c.snap, records)
-}
-
-// end cancels all jobs that were chosen in one command.
-func (c *canceller) end(ctx context.Context) error {
+// terminate cancels all selected jobs with a single command. Selected steps are killed
+// individually.
+func (c *canceller) terminate(ctx context.Context) error {
 	cmd := &state.End{To: job.Cancelled, EvenInGrace: true}
-	if slices.ContainsFunc(c.doomed, func(d doomed) bool { return d.step != nil && *d.step != job.BatchStep }) {
-		if err := c.noteSignal(ctx, 9); err != nil {
+	if slices.ContainsFunc(c.targets, func(target cancelTarget) bool { return target.step != nil && *target.step != job.BatchStep }) {
+		if err := c.auditSignal(ctx, sigkill); err != nil {
 			return err
 		}
 	}
-	for _, d := range c.doomed {
-		if d.step != nil && *d.step != job.BatchStep {
-			c.endStep(ctx, d)
+	for _, target := range c.targets {
+		if target.step != nil && *target.step != job.BatchStep {
+			c.killStep(ctx, target)
 			continue
 		}
-		cmd.Targets = append(cmd.Targets, d.target.State)
+		cmd.Targets = append(cmd.Targets, target.target.State)
 	}
 	if len(cmd.Targets) == 0 {
 		return nil
 	}
-	result, err := c.r.Propose(ctx, c.core, c.r.SealAsked(c.core, cmd, askedCancel(c.req)))
+	result, err := c.r.Propose(ctx, c.core, c.r.SealAsked(c.core, cmd, describeCancel(c.req)))
 	if err != nil {
 		return err
 	}
-	if result.Code != state.OK && len(c.doomed) > 1 {
+	if result.Code != state.OK && len(c.targets) > 1 {
 		return service.ResultError(result)
 	}
-	c.skipped(result)
+	c.reportSkipped(result)
 	return nil
 }
 
-// endStep kills the tasks of one step; its srun then reports its end.
-func (c *canceller) endStep(ctx context.Context, d doomed) {
-	const sigkill = 9
-	line := &c.reply.Jobs[d.at]
-	for _, j := range d.target.Records {
+// killStep kills the tasks of one step. Its srun then reports the end of the step.
+func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
+	result := &c.reply.Jobs[target.index]
+	for _, j := range target.target.Records {
 		if j.State == job.Pending {
-			continue // it has no steps yet: there is nothing to end, and Slurm says nothing
+			continue // it has no steps yet, and Slurm reports no error
 		}
-		running := slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.ID == *d.step && s.Active() })
+		running := slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.ID == *target.step && s.Active() })
 		if !j.State.Active() || !running {
-			line.Failure = slurm.TextFinished
+			result.Failure = slurm.TextFinished
 			continue
 		}
-		who := state.NewEnvelope(&state.StepCancel{Job: j.ID, Attempt: j.Attempt, Step: *d.step}, c.r.Actor(), state.RequestID{})
-		if _, err := c.r.Propose(ctx, c.core, who); err != nil { // sacct says by whom
-			line.Failure = err.Error()
+		envelope := state.NewEnvelope(&state.StepCancel{Job: j.ID, Attempt: j.Attempt, Step: *target.step}, c.r.Actor(), state.RequestID{})
+		if _, err := c.r.Propose(ctx, c.core, envelope); err != nil { // lets sacct show who canceled it
+			result.Failure = err.Error()
 			continue
 		}
-		if err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: sigkill, Step: d.step}); err != nil {
-			line.Failure = err.Error()
+		if err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: sigkill, Step: target.step}); err != nil {
+			result.Failure = err.Error()
 		}
 	}
 }
 
-// skipped writes what the state refused into the reply.
-func (c *canceller) skipped(result state.Result) {
+// reportSkipped adds the jobs that the state machine skipped to the reply.
+func (c *canceller) reportSkipped(result state.Result) {
 	if result.Code != state.OK {
-		result.Skipped = append(result.Skipped, state.Skip{Job: c.doomed[0].target.State.Job, Code: result.Code, Text: result.Text})
+		result.Skipped = append(result.Skipped, state.Skip{Job: c.targets[0].target.State.Job, Code: result.Code, Text: result.Text})
 	}
 	for _, s := range result.Skipped {
-		for _, d := range c.doomed {
-			if d.target.State.Job != s.Job {
+		for _, target := range c.targets {
+			if target.target.State.Job != s.Job {
 				continue
 			}
 			if s.Code == state.AlreadyDone || s.Code == state.NoSuchJob {
-				c.reply.Jobs[d.at].Finished = true
+				c.reply.Jobs[target.index].Finished = true
 			} else {
-				c.reply.Jobs[d.at].Failure = service.ResultText(s.Code, s.Text)
+				c.reply.Jobs[target.index].Failure = service.ResultText(s.Code, s.Text)
 			}
 		}
 	}
 }
 
-// signal sends a signal to the running ones of the jobs that were chosen.
-// SIGKILL to a whole job ends it, waiting or running, also with --full, as in Slurm, and
-// with --batch where no script runs yet.
+// signal sends the requested signal to the selected jobs that are running. As in Slurm, SIGKILL
+// cancels the job instead, whether pending or running. The exception is --batch without --full
+// when a batch script is running.
 func (c *canceller) signal(ctx context.Context) error {
-	const sigkill = 9
 	number := c.req.Signal
 	if number == 0 {
 		number = sigkill
 	}
-	if number == sigkill && (!c.req.Batch || c.req.Full || !slices.ContainsFunc(c.doomed, doomed.started)) {
-		return c.end(ctx)
+	batchOnly := c.req.Batch && !c.req.Full && slices.ContainsFunc(c.targets, cancelTarget.isRunning)
+	if number == sigkill && !batchOnly {
+		return c.terminate(ctx)
 	}
-	const highest = 64 // that the nodes' system has
-	if number > highest {
-		return nil // nobody gets it, and Slurm says nothing
+	const maxSignal = 64 // highest signal number on the nodes
+	if number > maxSignal {
+		return nil // nothing is delivered, and Slurm reports no error
 	}
-	if err := c.noteSignal(ctx, number); err != nil {
+	if err := c.auditSignal(ctx, number); err != nil {
 		return err
 	}
-	for _, d := range c.doomed {
-		for _, j := range d.target.Records {
+	for _, target := range c.targets {
+		for _, j := range target.target.Records {
 			if !j.State.Active() {
 				if !j.State.Ended() && !c.req.Batch {
-					c.reply.Jobs[d.at].Failure = slurm.TextNoSuchJob // of those that a signal could reach
+					c.reply.Jobs[target.index].Failure = slurm.TextNoSuchJob // no job that a signal could reach
 				}
 				continue
 			}
 			if j.State == job.Suspended {
-				c.reply.Jobs[d.at].Failure = slurm.TextTransition // it stands still: nothing of it could take the signal
+				c.reply.Jobs[target.index].Failure = slurm.TextTransition // a suspended job cannot handle signals
 				continue
 			}
-			err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: d.step})
-			if err == nil && d.step == nil {
-				err = c.stopped(ctx, j, number)
+			err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step})
+			if err == nil && target.step == nil {
+				err = c.recordStopped(ctx, j, number)
 			}
 			if err != nil {
-				c.reply.Jobs[d.at].Failure = err.Error()
+				c.reply.Jobs[target.index].Failure = err.Error()
 			}
 		}
 	}
 	return nil
 }
 
-// stopped notes that a job stands still by a signal, or goes on.
-func (c *canceller) stopped(ctx context.Context, j *job.Job, number uint8) error {
+// recordStopped updates the job's Stopped flag after SIGSTOP or SIGCONT.
+func (c *canceller) recordStopped(ctx context.Context, j *job.Job, number uint8) error {
 	cmd := &state.Update{Target: service.TargetOfRecord(j)}
 	switch {
 	case number == uint8(syscall.SIGSTOP):

@@ -9,8 +9,8 @@ import (
 	"muster/job"
 )
 
-// TestCancelSelectors: each selector narrows.
-func TestCancelSelectors(t *testing.T) {
+// A job must match every filter to be canceled.
+func TestCancel_Filters(t *testing.T) {
 	c := newCore(t)
 	a, _ := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Partitions = []string{"one"} })
 	b, _ := c.Submit(t, 1000, nil)
@@ -23,9 +23,9 @@ func TestCancelSelectors(t *testing.T) {
 	}
 }
 
-// A signal changes nothing in the state; one to another's job is recorded all the same,
-// before it is sent.
-func TestSignalsToOthersAreRecorded(t *testing.T) {
+// A signal to another user's job is audited before it is sent, although it does not change the
+// state.
+func TestSignal_AuditedForOtherUsers(t *testing.T) {
 	c := newCore(t)
 	id := c.Running(t, "n1")
 	for _, uid := range []uint32{1000, 0} {
@@ -38,8 +38,8 @@ func TestSignalsToOthersAreRecorded(t *testing.T) {
 	}
 }
 
-// TestSuspendedJobsTakeNoSignals: as in Slurm; one that is to end them does.
-func TestSuspendedJobsTakeNoSignals(t *testing.T) {
+// As in Slurm, a suspended job rejects all signals except SIGKILL.
+func TestSignal_RejectedWhileSuspended(t *testing.T) {
 	c := newCore(t)
 	id := c.Running(t, "n1")
 	if err := c.Call(t, 0, api.MethodControlJob, &api.ControlRequest{Verb: "suspend", Jobs: []string{id.String()}}, &api.ChangeReply{}); err != nil {

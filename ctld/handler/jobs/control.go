@@ -14,29 +14,29 @@ import (
 	"muster/state"
 )
 
-// controlJob is scontrol's verbs on jobs: job.control. Each job that is named
-// gets its own answer.
+// controlJob handles job.control: scontrol hold, release, requeue, suspend, resume, notify and
+// top. Failures are reported per job.
 func controlJob(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.ControlRequest
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	if len(req.Jobs) > service.MaxTargets {
-		return api.Errorf(api.ErrInvalid, "more than %d jobs are named in one call", service.MaxTargets)
+		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	}
-	c := &controller{core: core, r: r, req: &req, find: service.JobFinder{Snapshot: core.Snapshot()}}
+	c := &controlCall{core: core, r: r, req: &req, finder: service.JobFinder{Snapshot: core.Snapshot()}}
 	if c.req.Verb == "top" {
 		return c.top(ctx)
 	}
 	var reply api.ChangeReply
 	n := 0
 	for _, text := range req.Jobs {
-		ids, err := c.find.Named(text)
+		ids, err := c.finder.Named(text)
 		if err != nil {
 			return err
 		}
 		for _, id := range ids {
-			failures, err := c.one(ctx, id, n)
+			failures, err := c.applyTo(ctx, id, n)
 			if err != nil {
 				return err
 			}
@@ -47,122 +47,132 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 	return r.Answer(&reply)
 }
 
-// requeueDelay is how long a job that a user requeued waits before it may start
-// again, as in Slurm (scontrol(1) requeue): time to look at it, hold or change it.
+// requeueDelay is how long a job that a user requeued must wait before it can start again, as in
+// Slurm (scontrol(1), requeue). It leaves time to inspect, hold or update the job.
 const requeueDelay = 121 * time.Second
 
-// controller is one call on its way.
-type controller struct {
-	core service.Core
-	r    *service.Request
-	req  *api.ControlRequest
-	find service.JobFinder
+// controlCall holds the state of one job.control request.
+type controlCall struct {
+	core   service.Core
+	r      *service.Request
+	req    *api.ControlRequest
+	finder service.JobFinder
 }
 
-// one applies the verb to one name; nil: it was done.
-func (c *controller) one(ctx context.Context, text string, n int) ([]api.Failure, error) {
-	t, err := c.find.Find(text)
+// applyTo applies the verb to text, the nth job ID of the request. It returns no failures on
+// success.
+func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Failure, error) {
+	t, err := c.finder.Find(text)
 	if result, ok := c.r.Answered(c.core, c.r.Nth(n)); ok {
-		return c.answer(&t, &result), nil
+		return c.failures(&t, &result), nil
 	}
 	if err != nil || len(t.Records) == 0 {
-		why := slurm.TextNoSuchJob
+		reason := slurm.TextNoSuchJob
 		if c.req.Verb == "suspend" || c.req.Verb == "resume" {
-			why = "Unexpected message received" // what Slurm says there
+			reason = "Unexpected message received" // Slurm's text for this case
 		}
-		return []api.Failure{*t.Failure(why)}, nil
+		return []api.Failure{*t.Failure(reason)}, nil
 	}
 	if c.req.Incomplete && !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State.Active() }) {
-		return nil, nil // nothing of it runs
+		return nil, nil // no part of the job is running
 	}
-	cmd, why := c.command(&t)
+	cmd, reason := c.buildCommand(&t)
+	suspendVerb := c.req.Verb == "suspend" || c.req.Verb == "resume"
+	requeueVerb := c.req.Verb == "requeue" || c.req.Verb == "requeuehold"
 	switch {
-	case why == slurm.TextDenied && (c.req.Verb == "suspend" || c.req.Verb == "resume"):
-		return []api.Failure{{Target: text, Text: why}}, nil
-	case why != "" && len(t.Records) > 1 && t.Records[0].Array.JobID != 0:
-		return c.byTask(&t), nil
-	case why != "" && (c.req.Verb == "requeue" || c.req.Verb == "requeuehold" || c.req.Verb == "suspend" || c.req.Verb == "resume"):
-		return []api.Failure{*t.Refusal(why)}, nil
-	case why != "":
-		return []api.Failure{*t.Failure(why)}, nil
+	case reason == slurm.TextDenied && suspendVerb:
+		return []api.Failure{{Target: text, Text: reason}}, nil
+	case reason != "" && len(t.Records) > 1 && t.Records[0].Array.JobID != 0:
+		return c.perTaskResults(&t), nil
+	case reason != "" && (requeueVerb || suspendVerb):
+		return []api.Failure{*t.Refusal(reason)}, nil
+	case reason != "":
+		return []api.Failure{*t.Failure(reason)}, nil
 	case cmd == nil:
-		return nil, nil // it is so already
+		return nil, nil // already in the requested state
 	}
 	if _, requeued := cmd.(*state.Requeue); requeued {
 		if err := c.holdSuspended(ctx, &t); err != nil {
 			return nil, err
 		}
 	}
-	e := c.r.SealAsked(c.core, cmd, new(service.Words).Add("scontrol", c.req.Verb).Flag("State=SpecialExit", c.req.Special).Flag("Incomplete", c.req.Incomplete).Add(text).Flag(c.req.Text, c.req.Text != "").String())
+	commandLine := new(service.Words).Add("scontrol", c.req.Verb).
+		Flag("State=SpecialExit", c.req.Special).
+		Flag("Incomplete", c.req.Incomplete).
+		Add(text).
+		Flag(c.req.Text, c.req.Text != "")
+	e := c.r.SealAsked(c.core, cmd, commandLine.String())
 	e.Request = c.r.Nth(n)
 	result, err := c.r.Propose(ctx, c.core, e)
 	if err != nil {
 		return nil, err
 	}
-	return c.answer(&t, &result), nil
+	return c.failures(&t, &result), nil
 }
 
-// answer is what the verb came to. Where it was done for some tasks of an array only Slurm
-// answers for all of them, in groups, also for those that were changed.
-func (c *controller) answer(t *service.JobTarget, r *state.Result) []api.Failure {
+// failures converts a command's result into the failures to report. If the command applied to only
+// some tasks of an array, Slurm reports on all tasks, grouped by outcome, including those that
+// succeeded.
+func (c *controlCall) failures(t *service.JobTarget, r *state.Result) []api.Failure {
 	if f := t.Unchanged(r); f != nil {
 		return []api.Failure{*f}
 	}
 	if len(t.Skipped(r)) == 0 || t.Records[0].Array.JobID == 0 {
 		return nil
 	}
-	return c.byTask(t)
+	return c.perTaskResults(t)
 }
 
-// byTask says for each task of an array whether the verb fits it.
-func (c *controller) byTask(t *service.JobTarget) []api.Failure {
+// perTaskResults reports for each task of an array whether the verb applies to it.
+func (c *controlCall) perTaskResults(t *service.JobTarget) []api.Failure {
 	var parts []api.Failure
 	for _, j := range t.Records {
-		one := service.JobTarget{Name: j.Array.JobID.String(), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}
-		_, why := c.command(&one)
-		parts = append(parts, *one.Failure(cmp.Or(why, "No error")))
+		task := service.JobTarget{Name: j.Array.JobID.String(), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}
+		_, reason := c.buildCommand(&task)
+		parts = append(parts, *task.Failure(cmp.Or(reason, "No error")))
 	}
 	return service.JoinFailures(parts)
 }
 
-// command makes the command of the verb, or says why it can't be; nil if there is nothing to do.
-func (c *controller) command(t *service.JobTarget) (state.Command, string) {
-	root := c.r.Operates(c.find.Snapshot)
-	owner := c.r.MayChange(c.find.Snapshot, t.Records)
+// buildCommand returns the state command for the verb, or the reason for rejecting it. Both are
+// empty if there is nothing to do.
+func (c *controlCall) buildCommand(t *service.JobTarget) (state.Command, string) {
+	isOperator := c.r.Operates(c.finder.Snapshot)
+	canModify := c.r.MayChange(c.finder.Snapshot, t.Records)
 	switch c.req.Verb {
 	case "hold", "uhold", "release":
-		if !owner {
+		if !canModify {
 			return nil, slurm.TextInvalidUser
 		}
-		return c.hold(t, root)
+		return c.hold(t, isOperator)
 	case "requeue", "requeuehold":
-		if !owner {
+		if !canModify {
 			return nil, slurm.TextDenied
 		}
-		return c.requeue(t, root)
+		return c.requeue(t, isOperator)
 	case "suspend", "resume":
-		if !owner {
+		if !canModify {
 			return nil, slurm.TextDenied
 		}
 		return c.suspend(t)
 	case "notify":
-		return c.notify(t, owner)
+		return c.notify(t, canModify)
 	}
-	return nil, "scontrol " + c.req.Verb + " is not known to this controller"
+	return nil, "scontrol " + c.req.Verb + " is not supported by this controller"
 }
 
-// hold is hold, uhold and release. A job that an operator holds is released by
-// operators alone, and stays theirs when its user holds it, too.
-func (c *controller) hold(t *service.JobTarget, root bool) (state.Command, string) {
+// hold builds the command for hold, uhold and release. Only an operator can release an operator's
+// hold, and a user's hold does not replace it.
+func (c *controlCall) hold(t *service.JobTarget, isOperator bool) (state.Command, string) {
 	for _, j := range t.Records {
-		if c.req.Verb == "release" && j.Held == job.HeldByAdmin && !root {
+		if c.req.Verb == "release" && j.Held == job.HeldByAdmin && !isOperator {
 			return nil, slurm.TextDenied
 		}
 	}
 	if service.AllFinished(t.Records) {
 		return nil, slurm.TextEnded
 	}
-	if c.req.Verb != "release" && !root && slices.ContainsFunc(t.Records, heldByAdmin) {
+	if c.req.Verb != "release" && !isOperator && slices.ContainsFunc(t.Records, heldByAdmin) {
 		t.Records = slices.DeleteFunc(slices.Clone(t.Records), heldByAdmin)
 		if len(t.Records) == 0 {
 			return nil, ""
@@ -173,7 +183,7 @@ func (c *controller) hold(t *service.JobTarget, root bool) (state.Command, strin
 	switch {
 	case c.req.Verb == "release":
 		held = job.NotHeld
-	case c.req.Verb == "hold" && root:
+	case c.req.Verb == "hold" && isOperator:
 		held = job.HeldByAdmin
 	}
 	return &state.Update{Target: t.State, Held: &held}, ""
@@ -181,13 +191,13 @@ func (c *controller) hold(t *service.JobTarget, root bool) (state.Command, strin
 
 func heldByAdmin(j *job.Job) bool { return j.Held == job.HeldByAdmin }
 
-// maxNotice bounds the text of notify, in bytes: it is kept with the job.
+// maxNotice is the maximum length in bytes of a notify message, which is stored in the job record.
 const maxNotice = 1024
 
-// notify sends a text to who looks at a running job.
-func (c *controller) notify(t *service.JobTarget, owner bool) (state.Command, string) {
+// notify builds the command that shows a message to the clients attached to a running job.
+func (c *controlCall) notify(t *service.JobTarget, canModify bool) (state.Command, string) {
 	switch {
-	case !owner:
+	case !canModify:
 		return nil, slurm.TextInvalidUser
 	case service.AllFinished(t.Records):
 		return nil, slurm.TextFinished
@@ -199,21 +209,21 @@ func (c *controller) notify(t *service.JobTarget, owner bool) (state.Command, st
 	return &state.Update{Target: t.State, Notice: &c.req.Text}, ""
 }
 
-// requeue is requeue and requeuehold.
-func (c *controller) requeue(t *service.JobTarget, root bool) (state.Command, string) {
+// requeue builds the command for requeue and requeuehold.
+func (c *controlCall) requeue(t *service.JobTarget, isOperator bool) (state.Command, string) {
 	if j := t.Records[0]; j.Het.Leader != 0 && j.Het.Leader != j.ID {
 		return nil, slurm.TextNotHetLeader
 	}
 	if j := t.Records[0]; len(t.Records) == 1 && j.Request.Cron.Spec != "" && c.req.Verb == "requeue" {
-		return c.skipRun(j)
+		return c.skipCronRun(j)
 	}
 	if !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return !j.Request.Interactive }) {
 		return nil, slurm.TextBatchOnly
 	}
-	waiting, forbidden := 0, 0
+	pending, forbidden := 0, 0
 	for _, j := range t.Records {
 		if j.State == job.Pending {
-			waiting++
+			pending++
 		}
 		if !j.Request.Requeue || j.Request.Interactive {
 			forbidden++
@@ -222,22 +232,22 @@ func (c *controller) requeue(t *service.JobTarget, root bool) (state.Command, st
 	switch {
 	case forbidden == len(t.Records):
 		return nil, slurm.TextDisabled
-	case waiting == len(t.Records):
+	case pending == len(t.Records):
 		return nil, slurm.TextPending
 	}
 	cmd := &state.Requeue{Targets: []state.Target{t.State}, Special: c.req.Special, Begin: c.core.Now().Add(requeueDelay)}
 	if c.req.Verb == "requeuehold" {
 		cmd.Hold = job.HeldByUser
-		if root {
+		if isOperator {
 			cmd.Hold = job.HeldByAdmin
 		}
 	}
 	return cmd, ""
 }
 
-// holdSuspended holds those of the jobs that are suspended, before they are requeued: in Slurm a
-// suspended job has priority 0, with which it comes back to the queue.
-func (c *controller) holdSuspended(ctx context.Context, t *service.JobTarget) error {
+// holdSuspended holds the suspended jobs of t before they are requeued. In Slurm a suspended job
+// has priority 0 and so returns to the queue held.
+func (c *controlCall) holdSuspended(ctx context.Context, t *service.JobTarget) error {
 	held := job.HeldByAdmin
 	for _, j := range t.Records {
 		if j.State != job.Suspended || !j.Request.Requeue || j.Held.Is() {
@@ -251,9 +261,9 @@ func (c *controller) holdSuspended(ctx context.Context, t *service.JobTarget) er
 	return nil
 }
 
-// skipRun is requeue of a job of a crontab: it leaves out its next run (scrontab(1)).
-func (c *controller) skipRun(j *job.Job) (state.Command, string) {
-	next, err := service.NextRun(c.find.Snapshot, j.Request.Cron.Spec, max(c.core.Now(), j.Request.Timing.Begin))
+// skipCronRun implements requeue for a cron job, which skips its next run (scrontab(1)).
+func (c *controlCall) skipCronRun(j *job.Job) (state.Command, string) {
+	next, err := service.NextRun(c.finder.Snapshot, j.Request.Cron.Spec, max(c.core.Now(), j.Request.Timing.Begin))
 	if err != nil {
 		return nil, err.Error()
 	}
@@ -266,16 +276,14 @@ func (c *controller) skipRun(j *job.Job) (state.Command, string) {
 	return &state.Update{Target: target, Request: &req}, ""
 }
 
-// suspend is suspend and resume.
-func (c *controller) suspend(t *service.JobTarget) (state.Command, string) {
+// suspend builds the command for suspend and resume.
+func (c *controlCall) suspend(t *service.JobTarget) (state.Command, string) {
 	resume := c.req.Verb == "resume"
-	fits := 0
-	for _, j := range t.Records {
-		if resume && j.State == job.Suspended || !resume && j.State == job.Running {
-			fits++
-		}
+	from := job.Running
+	if resume {
+		from = job.Suspended
 	}
-	if fits == 0 {
+	if !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State == from }) {
 		switch {
 		case service.AllFinished(t.Records):
 			return nil, slurm.TextFinished
@@ -284,7 +292,7 @@ func (c *controller) suspend(t *service.JobTarget) (state.Command, string) {
 		case resume:
 			return nil, "Job is not suspended"
 		}
-		// What is suspended already stays so, without an error.
+		// Suspending a suspended job is not an error.
 	}
 	return &state.Suspend{Targets: []state.Target{t.State}, Resume: resume}, ""
 }

@@ -1,5 +1,5 @@
-// Package jobs answers the calls that act on jobs: it ends, signals, holds, requeues and
-// suspends them, and waits for them.
+// Package jobs handles the RPCs that act on existing jobs: cancel, signal, hold, release, requeue,
+// suspend and reorder. It also serves the blocking RPCs that wait for a job to start or finish.
 package jobs
 
 import (
@@ -7,13 +7,13 @@ import (
 	"muster/ctld/service"
 )
 
-// Methods are the calls that act on jobs, and those that wait for them.
+// Methods returns the RPCs that control jobs or wait for them.
 func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodCancel, Leader: true, Handle: cancel},
 		{Name: api.MethodControlJob, Leader: true, Handle: controlJob},
 		{Name: api.MethodComplete, Leader: true, Handle: complete},
 		{Name: api.MethodWaitJob, Leader: false, Handle: waitJob},
-		{Name: api.MethodReady, Leader: false, Handle: ready},
+		{Name: api.MethodReady, Leader: false, Handle: waitReady},
 	}
 }

@@ -15,20 +15,21 @@ import (
 )
 
 const (
-	textSeveralPartitions = "Requested partition configuration not available now" // as Slurm says it
-	textFixedPriority     = "Priority was set by an operator, who can change it with scontrol update"
-	textLowestPriority    = "The user's jobs have the lowest priority, so none can step back: hold the others, or have weights set in [priority]"
+	textSeveralPartitions = "Requested partition configuration not available now" // Slurm's text
+	textFixedPriority     = "The job's priority was set by an operator and can only be changed with scontrol update"
+	textLowestPriority    = "The user's jobs already have the lowest priority and cannot be reordered; hold the other jobs, or ask an administrator to set weights in [priority]"
 )
 
-// top puts jobs, in the order given, ahead of the other waiting ones of the same user, partition, account
-// and QOS (scontrol(1), top). These trade their priorities, so the user gains no place in the queue.
-func (c *controller) top(ctx context.Context) error {
+// top moves jobs, in the order given, ahead of the other pending jobs with the same user,
+// partition, account and QOS (scontrol(1), top). Those jobs swap priorities among themselves, so
+// the user gains nothing over other users.
+func (c *controlCall) top(ctx context.Context) error {
 	names := strings.Join(c.req.Jobs, ",")
 	result, answered := c.r.Answered(c.core, c.r.Nth(0))
 	if !answered {
-		cmd, why := c.reorder()
-		if why != "" {
-			return c.r.Answer(&api.ChangeReply{Failures: []api.Failure{{Target: names, Text: why}}})
+		cmd, reason := c.buildTop()
+		if reason != "" {
+			return c.r.Answer(&api.ChangeReply{Failures: []api.Failure{{Target: names, Text: reason}}})
 		}
 		var err error
 		if result, err = c.r.Propose(ctx, c.core, c.r.SealAsked(c.core, cmd, "scontrol top "+names)); err != nil {
@@ -41,36 +42,36 @@ func (c *controller) top(ctx context.Context) error {
 	return c.r.Answer(&api.ChangeReply{})
 }
 
-// peers is what jobs that may trade priorities have in common.
-type peers struct {
+// peerKey identifies a group of jobs that may swap priorities.
+type peerKey struct {
 	uid                      uint32
 	partitions, account, qos string
 }
 
-func peersOf(j *job.Job) peers {
-	return peers{j.Owner.UID, strings.Join(j.Request.Partitions, ","), j.Account, j.QOS}
+func peerKeyFor(j *job.Job) peerKey {
+	return peerKey{j.Owner.UID, strings.Join(j.Request.Partitions, ","), j.Account, j.QOS}
 }
 
-// reorder makes the command of top, or says why there is none.
-func (c *controller) reorder() (*state.Reprioritize, string) {
-	places, why := c.topPlaces()
-	if why != "" {
-		return nil, why
+// buildTop returns the command for scontrol top, or the reason for rejecting it.
+func (c *controlCall) buildTop() (*state.Reprioritize, string) {
+	positions, reason := c.topPositions()
+	if reason != "" {
+		return nil, reason
 	}
-	snap := c.find.Snapshot
-	groups := map[peers][]ranked{}
-	for id := range places {
-		groups[peersOf(snap.Job(id))] = nil
+	snap := c.finder.Snapshot
+	groups := map[peerKey][]rankedJob{}
+	for id := range positions {
+		groups[peerKeyFor(snap.Job(id))] = nil
 	}
-	rank := c.ranking()
+	rank := c.rankFunc()
 	for j := range snap.Waiting() {
-		if group, ok := groups[peersOf(j)]; ok && immovable(j) == "" {
-			groups[peersOf(j)] = append(group, rank(j))
+		if group, ok := groups[peerKeyFor(j)]; ok && immovableReason(j) == "" {
+			groups[peerKeyFor(j)] = append(group, rank(j))
 		}
 	}
 	cmd := &state.Reprioritize{}
 	for _, group := range groups {
-		list, ok := trade(group, places)
+		list, ok := swapPriorities(group, positions)
 		if !ok {
 			return nil, textLowestPriority
 		}
@@ -79,40 +80,40 @@ func (c *controller) reorder() (*state.Reprioritize, string) {
 	return cmd, ""
 }
 
-// topPlaces numbers the jobs that are named from 1 on. As in Slurm, those that run or are held are passed
-// over, unless all are.
-func (c *controller) topPlaces() (places map[job.ID]int, why string) {
-	operator := c.r.Operates(c.find.Snapshot)
-	if !operator && !c.find.Snapshot.Cluster().Policy.Priority.UserTop {
+// topPositions numbers the named jobs from 1. As in Slurm, running and held jobs are skipped, and
+// it is an error only if no job remains.
+func (c *controlCall) topPositions() (positions map[job.ID]int, reason string) {
+	operator := c.r.Operates(c.finder.Snapshot)
+	if !operator && !c.finder.Snapshot.Cluster().Policy.Priority.UserTop {
 		return nil, slurm.TextDenied
 	}
-	places, passed := map[job.ID]int{}, slurm.TextNoSuchJob
+	positions, skipReason := map[job.ID]int{}, slurm.TextNoSuchJob
 	for _, name := range c.req.Jobs {
-		t, err := c.find.Find(name)
+		t, err := c.finder.Find(name)
 		if err != nil || len(t.Records) == 0 {
 			return nil, slurm.TextNoSuchJob
 		}
 		for _, j := range t.Records {
-			switch why := immovable(j); {
+			switch reason := immovableReason(j); {
 			case !operator && j.Owner.UID != c.r.Caller.UID:
 				return nil, slurm.TextDenied
-			case why == textSeveralPartitions || why == textFixedPriority:
-				return nil, why
-			case why != "":
-				passed = why
-			case places[j.ID] == 0:
-				places[j.ID] = len(places) + 1
+			case reason == textSeveralPartitions || reason == textFixedPriority:
+				return nil, reason
+			case reason != "":
+				skipReason = reason
+			case positions[j.ID] == 0:
+				positions[j.ID] = len(positions) + 1
 			}
 		}
 	}
-	if len(places) == 0 {
-		return nil, passed
+	if len(positions) == 0 {
+		return nil, skipReason
 	}
-	return places, ""
+	return positions, ""
 }
 
-// immovable says why a job cannot trade its priority; "" if it can.
-func immovable(j *job.Job) string {
+// immovableReason returns why a job's priority cannot be swapped, or "" if it can.
+func immovableReason(j *job.Job) string {
 	switch {
 	case j.State != job.Pending:
 		return slurm.TextNotPending
@@ -128,56 +129,58 @@ func immovable(j *job.Job) string {
 	return ""
 }
 
-// ranked is a waiting job with its priority as of now.
-type ranked struct {
+// rankedJob is a pending job with its current priority.
+type rankedJob struct {
 	id       job.ID
 	priority int64
-	base     int64 // what it would be without nice
+	base     int64 // priority without the nice value
 	nice     int32
 }
 
-// ranking works priorities out anew: those in the records may be a period of calculation old.
-func (c *controller) ranking() func(*job.Job) ranked {
-	ranker := service.Ranker(c.find.Snapshot)
+// rankFunc returns a function that recomputes a job's priority. The stored one may be a full
+// calculation period old.
+func (c *controlCall) rankFunc() func(*job.Job) rankedJob {
+	ranker := service.Ranker(c.finder.Snapshot)
 	now := c.core.Now()
-	return func(j *job.Job) ranked {
-		r := ranked{id: j.ID, priority: int64(j.Priority), base: int64(j.Priority) + int64(j.Request.Nice), nice: j.Request.Nice}
+	return func(j *job.Job) rankedJob {
+		r := rankedJob{id: j.ID, priority: int64(j.Priority), base: int64(j.Priority) + int64(j.Request.Nice), nice: j.Request.Nice}
 		if ranker != nil {
-			plain := *j
+			withoutNice := *j
 			req := *j.Request
-			// a sum of 0 would be raised to 1
-			plain.Request = &req
+			// Use nice -1 because a priority of 0 would be raised to 1.
+			withoutNice.Request = &req
 			req.Nice = -1
 			r.priority = int64(ranker.Rank(j, now).Priority)
-			r.base = int64(ranker.Rank(&plain, now).Priority) - 1
+			r.base = int64(ranker.Rank(&withoutNice, now).Priority) - 1
 		}
 		return r
 	}
 }
 
-// trade deals the priorities of a group out anew: the highest to the jobs that have places, the rest to the
-// others in their order. Ties are broken downwards; it is false if there is no room for that.
-func trade(group []ranked, places map[job.ID]int) ([]state.Priority, bool) {
-	slices.SortFunc(group, func(a, b ranked) int { return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.id, b.id)) })
+// swapPriorities reassigns a group's priorities: the highest go to the jobs in positions, and the
+// rest to the other jobs in their existing order. Ties are broken by lowering priorities. It
+// returns false if that would need a priority below 1.
+func swapPriorities(group []rankedJob, positions map[job.ID]int) ([]state.Priority, bool) {
+	slices.SortFunc(group, func(a, b rankedJob) int { return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.id, b.id)) })
 	order := slices.Clone(group)
-	slices.SortStableFunc(order, func(a, b ranked) int {
-		return cmp.Compare(cmp.Or(places[a.id], math.MaxInt), cmp.Or(places[b.id], math.MaxInt))
+	slices.SortStableFunc(order, func(a, b rankedJob) int {
+		return cmp.Compare(cmp.Or(positions[a.id], math.MaxInt), cmp.Or(positions[b.id], math.MaxInt))
 	})
 	out := make([]state.Priority, len(order))
-	var lowest job.ID // the last job with a place that has priority 1
+	var lowest job.ID // last job in positions that got priority 1
 	for i, j := range order {
 		priority := group[i].priority
 		if i > 0 {
-			most := int64(out[i-1].Priority)
-			if ahead := out[i-1].Job; places[ahead] != 0 || j.id < ahead {
-				most--
+			ceiling := int64(out[i-1].Priority)
+			if ahead := out[i-1].Job; positions[ahead] != 0 || j.id < ahead {
+				ceiling--
 			}
-			priority = max(1, min(priority, most))
+			priority = max(1, min(priority, ceiling))
 		}
 		if j.id < lowest {
 			return nil, false
 		}
-		if priority == 1 && places[j.id] != 0 {
+		if priority == 1 && positions[j.id] != 0 {
 			lowest = j.id
 		}
 		if priority != j.priority {

@@ -15,10 +15,10 @@ import (
 	"muster/test/handlertest"
 )
 
-// Jobs 2, 4 and 5 are of user 1000, jobs 1 and 3 of another.
-func TestTopReordersOneUsersJobs(t *testing.T) {
+// Jobs 2, 4 and 5 belong to user 1000, and jobs 1 and 3 to another user.
+func TestTop_ReordersOneUsersJobs(t *testing.T) {
 	const file = "[[node]]\nnames = \"n1\"\ncpus = 2\nmemory = 100\n[[partition]]\nname = \"main\"\n[priority]\n"
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		conf       string
 		niceStep   int32
 		uid        uint32
@@ -34,14 +34,14 @@ func TestTopReordersOneUsersJobs(t *testing.T) {
 		{"", 0, 0, "5", textLowestPriority},
 		{"", 0, 0, "9", slurm.TextNoSuchJob},
 	} {
-		c := handlertest.OfFile(t, file+x.conf, Methods(), admit.Methods())
+		c := handlertest.OfFile(t, file+tt.conf, Methods(), admit.Methods())
 		for i, uid := range []uint32{1001, 1000, 1001, 1000, 1000} {
-			if _, err := c.Submit(t, uid, func(j *api.SubmitJob) { j.Request.Nice = int32(i) * x.niceStep }); err != nil {
+			if _, err := c.Submit(t, uid, func(j *api.SubmitJob) { j.Request.Nice = int32(i) * tt.niceStep }); err != nil {
 				t.Fatal(err)
 			}
 		}
 		var reply api.ChangeReply
-		if err := c.Call(t, x.uid, api.MethodControlJob, &api.ControlRequest{Verb: "top", Jobs: strings.Split(x.jobs, ",")}, &reply); err != nil {
+		if err := c.Call(t, tt.uid, api.MethodControlJob, &api.ControlRequest{Verb: "top", Jobs: strings.Split(tt.jobs, ",")}, &reply); err != nil {
 			t.Fatal(err)
 		}
 		order := []job.ID{1, 2, 3, 4, 5}
@@ -51,12 +51,12 @@ func TestTopReordersOneUsersJobs(t *testing.T) {
 		if len(reply.Failures) > 0 {
 			got = reply.Failures[0].Text
 		}
-		if got != x.want {
-			t.Errorf("%+v: %s", x, got)
+		if got != tt.want {
+			t.Errorf("%+v: %s", tt, got)
 		}
 		for j := range snap.Waiting() {
 			if r := service.Ranker(snap); r != nil && r.Rank(j, c.Now()).Priority != j.Priority {
-				t.Errorf("%+v: the next calculation changes the priority of job %d", x, j.ID)
+				t.Errorf("%+v: the next calculation changes the priority of job %d", tt, j.ID)
 			}
 		}
 	}

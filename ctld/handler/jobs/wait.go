@@ -11,7 +11,7 @@ import (
 	"muster/state"
 )
 
-// complete ends an allocation that has no script: job.complete.
+// complete handles job.complete, which ends an interactive allocation.
 func complete(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.CompleteRequest
 	if err := r.Decode(&req); err != nil {
@@ -35,8 +35,9 @@ func complete(ctx context.Context, core service.Core, r *service.Request) error 
 	return r.Answer(&api.ChangeReply{})
 }
 
-// ready answers once a job waits no longer: job.ready.
-func ready(ctx context.Context, core service.Core, r *service.Request) error {
+// waitReady handles job.ready. It blocks until the job is no longer pending and its nodes have
+// booted, or the job is gone.
+func waitReady(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.ReadyRequest
 	if err := r.Decode(&req); err != nil {
 		return err
@@ -68,8 +69,8 @@ func ready(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 }
 
-// waitJob answers once all records of a job have ended, or one runs, or none of its steps does,
-// if that is asked for: job.wait.
+// waitJob handles job.wait. It blocks until all records of the job have finished or, if the
+// request says so, until one starts or no step is running.
 func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.WaitRequest
 	if err := r.Decode(&req); err != nil {
@@ -80,14 +81,13 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 			return api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
 		}
 	}
-	// the last notice
-	seen := uint32(0)
-	begun := false
+	var seen uint32 // number of the last notice seen
+	watching := false
 	for {
 		snap := core.Snapshot()
-		records := awaited(snap, &req)
+		records := recordsToWatch(snap, &req)
 		if len(records) == 0 {
-			reply, err := waitedInLedger(ctx, core, req.Job)
+			reply, err := outcomeFromLedger(ctx, core, req.Job)
 			if err != nil {
 				return err
 			}
@@ -96,22 +96,22 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 		if req.Start && slices.ContainsFunc(records, func(j *job.Job) bool { return j.State.Active() }) {
 			return r.Answer(&api.WaitReply{Known: true, State: job.Running})
 		}
-		if req.Steps && !stepsRun(snap.Job(req.Job)) {
+		if req.Steps && !hasRunningSteps(snap.Job(req.Job)) {
 			return r.Answer(&api.WaitReply{Known: true, State: job.Running})
 		}
 		if service.AllFinished(records) {
 			r.Index = snap.Index()
-			return r.Answer(outcome(records))
+			return r.Answer(combinedOutcome(records))
 		}
 		if n := records[0].Notice; req.Notices && n != nil && n.Number != seen {
 			seen = n.Number
-			if begun {
+			if watching {
 				if err := r.Answer(&api.WaitReply{Notice: n.Text}); err != nil {
 					return err
 				}
 			}
 		}
-		begun = true
+		watching = true
 		select {
 		case <-core.Changed(snap):
 		case <-ctx.Done():
@@ -120,9 +120,10 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 }
 
-// awaited are the records that decide whether a wait is over. It is asked after each entry of the log, so of
-// an array, which may have a million, one that has not ended stands for all as long as there is one.
-func awaited(snap *state.Snapshot, req *api.WaitRequest) []*job.Job {
+// recordsToWatch returns the records that decide whether a wait is over. It runs after every log
+// entry and an array may have a million tasks, so while any task is unfinished it returns just
+// that one.
+func recordsToWatch(snap *state.Snapshot, req *api.WaitRequest) []*job.Job {
 	if use := snap.ArrayUse(req.Job); !req.Start && use.Waiting+use.Active > 0 {
 		if own := snap.Job(req.Job); own != nil && !own.State.Ended() {
 			return []*job.Job{own}
@@ -137,13 +138,14 @@ func awaited(snap *state.Snapshot, req *api.WaitRequest) []*job.Job {
 	return records
 }
 
-// stepsRun tells whether a step of a job runs, other than its script and its salloc's shell.
-func stepsRun(j *job.Job) bool {
+// hasRunningSteps reports whether the job has a running step other than the batch script or
+// salloc's shell.
+func hasRunningSteps(j *job.Job) bool {
 	return j != nil && slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.Active() && s.ID < job.InteractiveStep })
 }
 
-// outcome is the highest exit code of some records.
-func outcome(records []*job.Job) *api.WaitReply {
+// combinedOutcome returns the result of the record with the highest exit code.
+func combinedOutcome(records []*job.Job) *api.WaitReply {
 	reply := &api.WaitReply{Known: true}
 	for _, j := range records {
 		addOutcome(reply, j)
@@ -154,7 +156,7 @@ func outcome(records []*job.Job) *api.WaitReply {
 func addOutcome(reply *api.WaitReply, j *job.Job) {
 	code := j.End.ExitCode
 	if code == 0 && (j.End.Signal != 0 || j.State != job.Completed) {
-		code = 1 // killed, or never run
+		code = 1 // killed or never started
 	}
 	if code >= reply.Exit {
 		reply.Exit = code
@@ -163,8 +165,8 @@ func addOutcome(reply *api.WaitReply, j *job.Job) {
 	}
 }
 
-// waitedInLedger is the outcome of a job that has left the memory.
-func waitedInLedger(ctx context.Context, core service.Core, id job.ID) (*api.WaitReply, error) {
+// outcomeFromLedger returns the result of a job that has been purged from memory.
+func outcomeFromLedger(ctx context.Context, core service.Core, id job.ID) (*api.WaitReply, error) {
 	reply := &api.WaitReply{}
 	err := core.Ledger().Jobs(ctx, []job.ID{id}, func(j *job.Job) bool {
 		reply.Known = true
@@ -172,7 +174,7 @@ func waitedInLedger(ctx context.Context, core service.Core, id job.ID) (*api.Wai
 		return true
 	})
 	if err != nil {
-		return nil, api.Errorf(api.ErrUnavailable, "looking up job %d in the ledger: %v", id, err)
+		return nil, api.Errorf(api.ErrUnavailable, "look up job %d in the ledger: %v", id, err)
 	}
 	return reply, nil
 }

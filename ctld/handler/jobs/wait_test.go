@@ -10,8 +10,8 @@ import (
 	"muster/state"
 )
 
-// Who waits for an allocation whose nodes boot hears of its end, too.
-func TestAnAllocationEndsBeforeItsNodesHaveBooted(t *testing.T) {
+// A client waiting for an allocation's nodes to boot is also woken when the job is canceled.
+func TestReady_JobCanceledWhileBooting(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Programs.Reboot = "/sbin/reboot"
@@ -31,7 +31,7 @@ func TestAnAllocationEndsBeforeItsNodesHaveBooted(t *testing.T) {
 	}
 }
 
-func TestAWaitForAnArrayLooksAtOneTaskUntilAllHaveEnded(t *testing.T) {
+func TestWait_WatchesOneArrayTask(t *testing.T) {
 	c := newCore(t)
 	id, err := c.Submit(t, 0, func(j *api.SubmitJob) { j.Array = "1-3" })
 	if err != nil {
@@ -39,9 +39,9 @@ func TestAWaitForAnArrayLooksAtOneTaskUntilAllHaveEnded(t *testing.T) {
 	}
 	for task, want := range []int{1, 1, 3} {
 		c.Must(t, &state.End{Targets: []state.Target{{Job: id, Tasks: bitset.Of(task + 1)}}, To: job.Cancelled})
-		records := awaited(c.Snapshot(), &api.WaitRequest{Job: id})
+		records := recordsToWatch(c.Snapshot(), &api.WaitRequest{Job: id})
 		if over := service.AllFinished(records); len(records) > want || over != (want == 3) {
-			t.Errorf("after %d tasks: %d records, over: %t", task+1, len(records), over)
+			t.Errorf("after %d tasks: %d records, finished: %t", task+1, len(records), over)
 		}
 	}
 }

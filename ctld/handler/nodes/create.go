@@ -15,13 +15,13 @@ import (
 	"muster/internal/hostlist"
 )
 
-// Nodes that scontrol creates are tables at the end of the cluster file, each behind a
-// line of its own by which delete finds it again. So they are in muster conf history,
-// and a cluster file that is applied without them removes them.
-const madeNode = "# Made by scontrol create, to be deleted by scontrol delete: "
+// createdNodeMarker precedes each [[node]] table that scontrol create appends to cluster.toml, so
+// that scontrol delete can find it. Because such nodes live in the file, they appear in muster
+// conf history, and applying a file without them removes them.
+const createdNodeMarker = "# Made by scontrol create, to be deleted by scontrol delete: "
 
-// nodeKeys are the keys of the cluster file by what slurm.conf(5) calls them for nodes;
-// quoted is for texts, listed for lists of them.
+// nodeKeys maps the node parameters of slurm.conf(5) to cluster.toml keys. quoted marks string
+// values and listed marks lists of strings.
 var nodeKeys = map[string]struct {
 	key            string
 	quoted, listed bool
@@ -33,32 +33,32 @@ var nodeKeys = map[string]struct {
 	"NODEADDR": {key: "addresses", quoted: true, listed: true},
 }
 
-// textNewNode is what scontrol prints before the reason why a node was not made.
-const textNewNode = "Error creating node(s): "
+// textCreateNode is the prefix that scontrol prints before the reason why a node was not created.
+const textCreateNode = "Error creating node(s): "
 
-// nodeTable writes the table of the cluster file for new nodes, and their names.
+// nodeTable returns the [[node]] table that defines the new nodes, and their names.
 func nodeTable(fields []api.Pair) (text string, names []string, err error) {
 	var b strings.Builder
 	for _, p := range fields {
-		word := strings.ToUpper(p.Name)
-		if word == "NODENAME" {
+		param := strings.ToUpper(p.Name)
+		if param == "NODENAME" {
 			if names, err = hostlist.Expand(p.Value); err != nil {
-				return "", nil, api.InvalidFor(textNewNode+slurm.TextNodeName, err)
+				return "", nil, api.InvalidFor(textCreateNode+slurm.TextNodeName, err)
 			}
 			fmt.Fprintf(&b, "names = %s\n", strconv.Quote(p.Value))
 			continue
 		}
-		if word == "STATE" {
+		if param == "STATE" {
 			if state := strings.ToUpper(p.Value); state != "FUTURE" && state != "CLOUD" {
-				return "", nil, api.Invalid("Only State=FUTURE, CLOUD, or EXTERNAL allowed for nodes created by scontrol\n" + textNewNode + "Invalid node state specified")
+				return "", nil, api.Invalid("Only State=FUTURE, CLOUD, or EXTERNAL allowed for nodes created by scontrol\n" + textCreateNode + "Invalid node state specified")
 			}
 			continue
 		}
-		k, ok := nodeKeys[word]
+		k, ok := nodeKeys[param]
 		switch _, err := strconv.ParseUint(p.Value, 10, 32); {
 		case !ok:
-			return "", nil, &api.Error{Kind: api.ErrInvalid, Text: textNewNode + "Update of this parameter is not supported: " + p.Name + "=" + p.Value,
-				Hint: "a node has the keys of [[node]] in docs/cluster-toml.md"}
+			return "", nil, &api.Error{Kind: api.ErrInvalid, Text: textCreateNode + "Update of this parameter is not supported: " + p.Name + "=" + p.Value,
+				Hint: "supported parameters correspond to the [[node]] keys in docs/reference/cluster-toml.md"}
 		case k.listed:
 			var words []string
 			for _, w := range strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' }) {
@@ -66,18 +66,18 @@ func nodeTable(fields []api.Pair) (text string, names []string, err error) {
 			}
 			fmt.Fprintf(&b, "%s = [%s]\n", k.key, strings.Join(words, ", "))
 		case err != nil:
-			return "", nil, api.Invalid(textNewNode + service.BadValue(p).Error())
+			return "", nil, api.Invalid(textCreateNode + service.BadValue(p).Error())
 		default:
 			fmt.Fprintf(&b, "%s = %s\n", k.key, p.Value)
 		}
 	}
 	if len(names) == 0 {
-		return "", nil, api.Invalid(textNewNode + slurm.TextNodeName)
+		return "", nil, api.Invalid(textCreateNode + slurm.TextNodeName)
 	}
-	return "\n" + madeNode + hostlist.Compress(names) + "\n[[node]]\n" + b.String(), names, nil
+	return "\n" + createdNodeMarker + hostlist.Compress(names) + "\n[[node]]\n" + b.String(), names, nil
 }
 
-// createNode is scontrol create NodeName=. Its daemon registers when it is there.
+// createNode implements scontrol create NodeName=. The node registers once its daemon is running.
 func createNode(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
 	table, names, err := nodeTable(req.Pairs)
 	if err != nil {
@@ -86,14 +86,14 @@ func createNode(ctx context.Context, core service.Core, r *service.Request, req 
 	snap := core.Snapshot()
 	for _, n := range names {
 		if snap.NodeNamed(n) != nil {
-			return &api.Error{Kind: api.ErrState, Text: textNewNode + "Invalid node name specified", Hint: "there is a node " + n + " already"}
+			return &api.Error{Kind: api.ErrState, Text: textCreateNode + "Invalid node name specified", Hint: "node " + n + " already exists"}
 		}
 	}
 	source := strings.TrimRight(snap.Cluster().Source, "\n") + "\n" + table
-	return prefixed(textNewNode, config.Revise(ctx, core, r, source, service.DescribeUpdate(req)))
+	return prefixRejection(textCreateNode, config.Revise(ctx, core, r, source, service.DescribeUpdate(req)))
 }
 
-// deleteNode is scontrol delete NodeName=, for nodes that scontrol has made.
+// deleteNode implements scontrol delete NodeName= for nodes that scontrol created.
 func deleteNode(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
 	const failed = "Error deleting node(s): "
 	snap := core.Snapshot()
@@ -107,30 +107,30 @@ func deleteNode(ctx context.Context, core service.Core, r *service.Request, req 
 	}
 	for _, name := range names {
 		if use := snap.NodeUse(snap.NodeNamed(name).ID); use != nil && use.Jobs > 0 {
-			return &api.Error{Kind: api.ErrState, Text: failed + "Requested nodes are busy", Hint: "node " + name + " has jobs"}
+			return &api.Error{Kind: api.ErrState, Text: failed + "Requested nodes are busy", Hint: "node " + name + " has running jobs; drain it and wait for them to finish"}
 		}
 	}
-	source, left := withoutNodes(snap.Cluster().Source, names)
+	source, left := removeNodeTables(snap.Cluster().Source, names)
 	if len(left) > 0 {
 		return &api.Error{Kind: api.ErrState, Text: failed + "Invalid node state specified",
-			Hint: "node " + left[0] + " was not made alone by scontrol create: take it out of the cluster file, and use muster conf apply"}
+			Hint: "node " + left[0] + " was not created by scontrol create, or was created together with other nodes; remove it from cluster.toml and run muster conf apply"}
 	}
-	return prefixed(failed, config.Revise(ctx, core, r, source, service.DescribeUpdate(req)))
+	return prefixRejection(failed, config.Revise(ctx, core, r, source, service.DescribeUpdate(req)))
 }
 
-// withoutNodes takes the tables out that scontrol made for nothing but some of the
-// names; left are the names that were not found.
-func withoutNodes(source string, names []string) (out string, left []string) {
+// removeNodeTables removes from source each table that scontrol created and whose nodes are all in
+// names. left lists the names that were not removed.
+func removeNodeTables(source string, names []string) (out string, left []string) {
 	left = slices.Clone(names)
 	var b strings.Builder
 	skipping, inTable := false, false
 	for line := range strings.Lines(source) {
-		if list, ok := strings.CutPrefix(strings.TrimSpace(line), madeNode); ok {
-			made, err := hostlist.Expand(list)
-			skipping = err == nil && !slices.ContainsFunc(made, func(n string) bool { return !slices.Contains(left, n) })
+		if list, ok := strings.CutPrefix(strings.TrimSpace(line), createdNodeMarker); ok {
+			created, err := hostlist.Expand(list)
+			skipping = err == nil && !slices.ContainsFunc(created, func(n string) bool { return !slices.Contains(left, n) })
 			inTable = false
 			if skipping {
-				left = slices.DeleteFunc(left, func(n string) bool { return slices.Contains(made, n) })
+				left = slices.DeleteFunc(left, func(n string) bool { return slices.Contains(created, n) })
 				continue
 			}
 		} else if skipping && (strings.HasPrefix(line, "[") || strings.HasPrefix(line, "#")) {
@@ -144,13 +144,18 @@ func withoutNodes(source string, names []string) (out string, left []string) {
 	return b.String(), left
 }
 
-// prefixed puts scontrol's words before the reason of a refusal.
-func prefixed(prefix string, err error) error {
+// prefixRejection prepends scontrol's prefix to an error that rejects the request. Other errors
+// are returned unchanged.
+func prefixRejection(prefix string, err error) error {
 	var e *api.Error
-	if !errors.As(err, &e) || e.Kind != api.ErrInvalid && e.Kind != api.ErrDenied && e.Kind != api.ErrState {
+	if !errors.As(err, &e) {
 		return err
 	}
-	other := *e
-	other.Text = prefix + e.Text
-	return &other
+	switch e.Kind {
+	case api.ErrInvalid, api.ErrDenied, api.ErrState:
+		prefixedErr := *e
+		prefixedErr.Text = prefix + e.Text
+		return &prefixedErr
+	}
+	return err
 }

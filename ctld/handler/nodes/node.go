@@ -13,11 +13,12 @@ import (
 	"muster/state"
 )
 
-// nodeStates are the states that an admin may ask for; scontrol takes any start
-// of at least three letters.
+// nodeStates lists the states that an administrator can set. Any prefix of at least three letters
+// is accepted.
 var nodeStates = []string{"CANCEL_REBOOT", "DOWN", "DRAIN", "FAIL", "FUTURE", "IDLE", "RESUME", "UNDRAIN"}
 
-// updateNode is scontrol update NodeName=: node.update. Only administrators may.
+// updateNode handles node.update: scontrol update, create, delete and reboot of nodes. It requires
+// administrator rights.
 func updateNode(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.UpdateRequest
 	if err := r.Decode(&req); err != nil {
@@ -41,7 +42,8 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 	if !r.Administers(core.Snapshot()) {
 		return api.Denied(service.TextUpdate + slurm.TextInvalidUser)
 	}
-	if (cmd.State == "DOWN" || cmd.State == "DRAIN" || cmd.State == "FAIL") && (cmd.Reason == nil || *cmd.Reason == "") {
+	needsReason := cmd.State == "DOWN" || cmd.State == "DRAIN" || cmd.State == "FAIL"
+	if needsReason && (cmd.Reason == nil || *cmd.Reason == "") {
 		return api.Invalid("You must specify a reason when DOWNING or DRAINING a node. Request denied")
 	}
 	snap := core.Snapshot()
@@ -55,7 +57,7 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 	if len(cmd.Names) == 0 || len(fields) == 0 {
 		return api.Invalid("No changes specified")
 	}
-	if cmd.State == "RESUME" && !slices.ContainsFunc(cmd.Names, func(name string) bool { return resumable(snap.NodeNamed(name)) }) {
+	if cmd.State == "RESUME" && !slices.ContainsFunc(cmd.Names, func(name string) bool { return canResume(snap.NodeNamed(name)) }) {
 		return api.Invalid(service.TextUpdate + "Invalid node state transition")
 	}
 	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, service.DescribeUpdate(&req)))
@@ -68,12 +70,12 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 	return r.Answer(&api.ChangeReply{})
 }
 
-// resumable tells whether a node is out of service, so that it can be brought back.
-func resumable(n *partition.Node) bool {
+// canResume reports whether a node is out of service in a way that State=RESUME clears.
+func canResume(n *partition.Node) bool {
 	return n.State != partition.NodeUp || n.Reason != "" || n.Admin&(partition.NodeDrain|partition.NodeFail|partition.NodeMaint|partition.NodeRebootRequested|partition.NodeInvalidReg) != 0
 }
 
-// setNodeField takes one field over.
+// setNodeField applies one Name=Value assignment to cmd.
 func setNodeField(cmd *state.NodeAdmin, p api.Pair) error {
 	value := p.Value
 	if len(value) > service.MaxText {
@@ -84,9 +86,9 @@ func setNodeField(cmd *state.NodeAdmin, p api.Pair) error {
 	}
 	switch p.Name {
 	case "State":
-		word, ok := nodeState(value)
+		word, ok := parseNodeState(value)
 		if strings.HasPrefix(strings.ToUpper(value), "POWER_") {
-			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + "Invalid power action", Hint: "nodes are not switched on and off here"}
+			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + "Invalid power action", Hint: "power saving is not supported"}
 		}
 		if !ok {
 			return api.Invalid("Invalid input: state=" + value + "\nRequest aborted\n" +
@@ -128,8 +130,8 @@ func setNodeField(cmd *state.NodeAdmin, p api.Pair) error {
 	return nil
 }
 
-// nodeState finds the state that a word is the start of.
-func nodeState(word string) (string, bool) {
+// parseNodeState returns the state that word abbreviates.
+func parseNodeState(word string) (string, bool) {
 	word = strings.ToUpper(word)
 	for _, s := range nodeStates {
 		if s == word || len(word) >= 3 && strings.HasPrefix(s, word) {

@@ -1,4 +1,5 @@
-// Package nodes answers the calls that change nodes and partitions.
+// Package nodes handles the RPCs that create, update and delete nodes and partitions, and that
+// reboot nodes.
 package nodes
 
 import (
@@ -6,7 +7,7 @@ import (
 	"muster/ctld/service"
 )
 
-// Methods are the calls that change nodes and partitions.
+// Methods returns the RPCs that change nodes and partitions.
 func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodUpdateNode, Leader: true, Handle: updateNode},

@@ -16,8 +16,8 @@ import (
 	"muster/state"
 )
 
-// updatePartition is scontrol create, update and delete PartitionName=:
-// partition.update. Only administrators may. It holds until the cluster file is applied again.
+// updatePartition handles partition.update: scontrol create, update and delete PartitionName=. It
+// requires administrator rights. Changes last until cluster.toml is next applied.
 func updatePartition(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.UpdateRequest
 	if err := r.Decode(&req); err != nil {
@@ -30,7 +30,7 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 	case "create":
 		prefix = "Error creating the partition: "
 	case "delete":
-		prefix = "" // scontrol puts its own words before it
+		prefix = "" // scontrol adds its own prefix
 	}
 	if !r.Administers(snap) {
 		return api.Denied(prefix + slurm.TextInvalidUser)
@@ -48,11 +48,11 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 		return api.Invalid(prefix + slurm.TextPartition)
 	case cmd.Create:
 		p = &partition.Partition{Name: names[0], State: partition.PartitionUp, PriorityTier: 1, JobFactor: 1, MinNodes: 1}
-		if !validName(names[0]) {
+		if !isValidName(names[0]) {
 			return api.Invalid(prefix + slurm.TextPartition)
 		}
 		if n := len(slices.Collect(snap.Partitions())); n >= partition.MaxPartitions {
-			return api.Errorf(api.ErrInvalid, "%sthere are %d partitions already, more than %d are not possible", prefix, n, partition.MaxPartitions)
+			return api.Errorf(api.ErrInvalid, "%sthe cluster already has %d partitions and the maximum is %d", prefix, n, partition.MaxPartitions)
 		}
 	}
 	if p == nil {
@@ -64,7 +64,7 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 			return api.Invalid("Option " + f.Name + " does not accept [+|-]= syntax")
 		}
 		if err := setPartitionField(snap, &value, f); err != nil {
-			return withPrefix(err, prefix)
+			return replacePrefix(err, prefix)
 		}
 	}
 	cmd.Value = value
@@ -78,8 +78,8 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 	return r.Answer(&api.ChangeReply{})
 }
 
-// withPrefix puts the words of another action in the place of those of an update.
-func withPrefix(err error, prefix string) error {
+// replacePrefix replaces scontrol's update prefix in err with the prefix of another action.
+func replacePrefix(err error, prefix string) error {
 	var e *api.Error
 	if !errors.As(err, &e) {
 		return err
@@ -93,15 +93,16 @@ func withPrefix(err error, prefix string) error {
 	return &other
 }
 
-// validName tells whether a text can be the name of a partition: what the cluster
-// file takes.
-func validName(name string) bool {
+// isValidName reports whether name is a partition name that cluster.toml would accept.
+func isValidName(name string) bool {
 	return name != "" && len(name) <= service.MaxText && !strings.ContainsFunc(name, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_.", r))
+		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		isDigit := r >= '0' && r <= '9'
+		return !isLetter && !isDigit && !strings.ContainsRune("-_.", r)
 	})
 }
 
-// setPartitionField takes one field over.
+// setPartitionField applies one Name=Value assignment to v.
 func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
 	list := func(field *[]string) error {
 		*field = strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
@@ -134,7 +135,7 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 		return setPartitionCount(&v.GraceTime, f)
 	case "PriorityTier":
 		return setPartitionPriority(&v.PriorityTier, f)
-	case "Priority": // the older name of both
+	case "Priority": // legacy name that sets both the tier and the job factor
 		if err := setPartitionPriority(&v.PriorityTier, f); err != nil {
 			return err
 		}
@@ -221,7 +222,7 @@ func setPartitionTime(field *job.Minutes, f api.Pair) error {
 	return nil
 }
 
-// setPartitionCount reads a count; UNLIMITED is none.
+// setPartitionCount parses a count. UNLIMITED is stored as 0.
 func setPartitionCount(field *uint32, f api.Pair) error {
 	if strings.EqualFold(f.Value, "UNLIMITED") || strings.EqualFold(f.Value, "INFINITE") {
 		*field = 0
@@ -258,7 +259,7 @@ func setYesNo(field *bool, f api.Pair) error {
 
 func setPartitionNodes(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
 	if f.Op == "" && f.Value != "" && strings.ContainsAny(f.Value[:1], "+-") { // Nodes=+n[2-3],-n1
-		for _, part := range signedParts(f.Value) {
+		for _, part := range splitSigned(f.Value) {
 			if err := setPartitionNodes(snap, v, api.Pair{Name: f.Name, Op: part[:1], Value: part[1:]}); err != nil {
 				return err
 			}
@@ -292,8 +293,8 @@ func setPartitionNodes(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 	return nil
 }
 
-// signedParts parts a list where a name with a sign begins.
-func signedParts(list string) []string {
+// splitSigned splits a node list at each comma that precedes a + or - sign.
+func splitSigned(list string) []string {
 	var parts []string
 	for i := 1; i < len(list); i++ {
 		if list[i-1] == ',' && (list[i] == '+' || list[i] == '-') {
@@ -305,32 +306,33 @@ func signedParts(list string) []string {
 	return append(parts, list)
 }
 
-// setPartitionSharing says who may be on the cores of the partition's jobs. A word that is
-// not known is refused by scontrol, with Slurm's text.
+// setPartitionSharing parses OverSubscribe=, which controls whether jobs may share cores. scontrol
+// itself rejects unknown values with Slurm's text.
 func setPartitionSharing(v *partition.Partition, f api.Pair) error {
 	word, ok := partition.ParseSharing(f.Value)
 	if !ok || word == partition.ForUser {
-		return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextNotSupported, Hint: "OverSubscribe is NO, YES:4, FORCE:4 or EXCLUSIVE"}
+		return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextNotSupported, Hint: "OverSubscribe must be NO, YES[:count], FORCE[:count] or EXCLUSIVE"}
 	}
 	v.OverSubscribe = word
 	return nil
 }
 
-// setPartitionBilling reads weights with commas between them; none: CPUs are billed.
+// setPartitionBilling parses comma-separated TRES billing weights. Without any, jobs are billed by
+// CPU.
 func setPartitionBilling(v *partition.Partition, f api.Pair) error {
 	v.Billing = nil
 	for _, text := range strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' }) {
 		w, ok := partition.ParseBillingWeight(text)
 		if !ok {
-			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextTRES, Hint: "a weight has at most three decimals, as in CPU=1.0,Mem=0.25G"}
+			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextTRES, Hint: "use TRES=weight with at most three decimals, as in CPU=1.0,Mem=0.25G"}
 		}
 		v.Billing = append(v.Billing, w)
 	}
 	return nil
 }
 
-// setPartitionExclusive is Exclusive=NODE, the newer name of OverSubscribe=EXCLUSIVE, and
-// Exclusive=USER, that of ExclusiveUser=YES.
+// setPartitionExclusive parses Exclusive= and ExclusiveUser=. Exclusive=NODE is the newer name of
+// OverSubscribe=EXCLUSIVE, and Exclusive=USER that of ExclusiveUser=YES.
 func setPartitionExclusive(v *partition.Partition, f api.Pair) error {
 	word := strings.ToUpper(f.Value)
 	if f.Name == "ExclusiveUser" && word == "YES" {
@@ -344,7 +346,7 @@ func setPartitionExclusive(v *partition.Partition, f api.Pair) error {
 	case "NO", "NONE":
 		v.OverSubscribe = "NO"
 	default:
-		return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextNotSupported, Hint: "Exclusive is NO, NODE or USER"}
+		return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextNotSupported, Hint: "Exclusive must be NO, NODE or USER"}
 	}
 	return nil
 }
@@ -365,7 +367,7 @@ func setPartitionAlternate(snap *state.Snapshot, v *partition.Partition, f api.P
 	return nil
 }
 
-// setPartitionMemory reads MB; 0 and UNLIMITED are none.
+// setPartitionMemory parses a size in MB. 0 and UNLIMITED clear the setting.
 func setPartitionMemory(field *job.Memory, per job.MemoryUnit, f api.Pair) error {
 	var mb uint64
 	if !strings.EqualFold(f.Value, "UNLIMITED") {

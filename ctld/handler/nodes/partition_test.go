@@ -7,8 +7,7 @@ import (
 	"muster/api"
 )
 
-// TestPartitionCreateDelete: root makes and deletes partitions, others do not; what
-// is wrong is named as Slurm names it.
+// Only root may create and delete partitions, and errors use Slurm's texts.
 func TestPartitionCreateDelete(t *testing.T) {
 	c := newCore(t)
 	call := func(uid uint32, action string, fields ...string) error {
@@ -19,11 +18,11 @@ func TestPartitionCreateDelete(t *testing.T) {
 		}
 		return c.Call(t, uid, api.MethodUpdatePart, req, &api.ChangeReply{})
 	}
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		uid    uint32
 		action string
 		fields []string
-		err    string // "" if it works
+		err    string // "" for success
 	}{
 		{1000, "create", []string{"PartitionName=p", "Nodes=n1"}, "Invalid user id"},
 		{0, "create", []string{"PartitionName=a b", "Nodes=n1"}, "Error creating the partition: Invalid partition name specified"},
@@ -36,28 +35,28 @@ func TestPartitionCreateDelete(t *testing.T) {
 		{0, "delete", []string{"PartitionName=p"}, ""},
 		{0, "delete", []string{"PartitionName=p"}, "Invalid partition name specified"},
 	} {
-		err := call(x.uid, x.action, x.fields...)
-		if (err == nil) != (x.err == "") || err != nil && !strings.Contains(err.Error(), x.err) {
-			t.Errorf("%s %v by %d: %v, want %q", x.action, x.fields, x.uid, err, x.err)
+		err := call(tt.uid, tt.action, tt.fields...)
+		if (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
+			t.Errorf("%s %v by %d: %v, want %q", tt.action, tt.fields, tt.uid, err, tt.err)
 		}
-		if p := c.Snapshot().Partition("p"); x.action == "create" && x.err == "" && (p == nil || p.MaxTime != 10 || p.PriorityTier != 7 || len(p.Nodes) != 1) {
-			t.Errorf("made: %+v", p)
+		if p := c.Snapshot().Partition("p"); tt.action == "create" && tt.err == "" && (p == nil || p.MaxTime != 10 || p.PriorityTier != 7 || len(p.Nodes) != 1) {
+			t.Errorf("created partition: %+v", p)
 		}
 	}
 }
 
-// TestSignedNodes: Nodes=+n2,-n1 changes the nodes that a partition has.
-func TestSignedNodes(t *testing.T) {
+// Nodes=+n2,-n1 adds to and removes from a partition's nodes.
+func TestPartition_AddAndRemoveNodes(t *testing.T) {
 	c := newCore(t)
-	for _, x := range []struct{ action, value, want string }{
+	for _, tt := range []struct{ action, value, want string }{
 		{"create", "n1", "n1"}, {"update", "+n2", "n[1-2]"}, {"update", "-n2,+n1", "n1"}, {"update", "+n2,-n1", "n2"}, {"update", "n1", "n1"},
 	} {
-		req := &api.UpdateRequest{Action: x.action, Pairs: []api.Pair{{Name: "PartitionName", Value: "p"}, {Name: "Nodes", Value: x.value}}}
+		req := &api.UpdateRequest{Action: tt.action, Pairs: []api.Pair{{Name: "PartitionName", Value: "p"}, {Name: "Nodes", Value: tt.value}}}
 		if err := c.Call(t, 0, api.MethodUpdatePart, req, &api.ChangeReply{}); err != nil {
-			t.Fatalf("%s Nodes=%s: %v", x.action, x.value, err)
+			t.Fatalf("%s Nodes=%s: %v", tt.action, tt.value, err)
 		}
-		if got := c.Snapshot().Partition("p").NodeList; got != x.want {
-			t.Errorf("%s Nodes=%s: %s, want %s", x.action, x.value, got, x.want)
+		if got := c.Snapshot().Partition("p").NodeList; got != tt.want {
+			t.Errorf("%s Nodes=%s: %s, want %s", tt.action, tt.value, got, tt.want)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"muster/state"
 )
 
-// rebootNodes is scontrol reboot: the nodes boot anew when no job is on them.
+// rebootNodes implements scontrol reboot. Each node reboots once it has no jobs.
 func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
 	snap := core.Snapshot()
 	if !r.Administers(snap) {
@@ -63,7 +63,7 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 		reply.Failures = []api.Failure{{Own: true, Text: "Skipping reboot of nodes " + hostlist.Compress(skipped) + " due to current node state."}}
 	}
 	if len(cmd.Names) > 0 {
-		result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, askedReboot(req)))
+		result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, describeReboot(req)))
 		if err != nil {
 			return err
 		}
@@ -74,21 +74,21 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 	return r.Answer(reply)
 }
 
-// textReboot is what scontrol prints before the reason of a refusal.
+// textReboot is the prefix that scontrol prints before the reason why a reboot was rejected.
 const textReboot = "scontrol_reboot_nodes error: "
 
-// askedReboot is the request in words.
-func askedReboot(req *api.UpdateRequest) string {
-	said := new(service.Words).Add("scontrol", "reboot")
+// describeReboot formats a reboot request as a scontrol command line for the audit log.
+func describeReboot(req *api.UpdateRequest) string {
+	cmdline := new(service.Words).Add("scontrol", "reboot")
 	for _, p := range req.Pairs {
 		switch p.Name {
 		case "ASAP", "FORCE":
-			said.Add(p.Name)
+			cmdline.Add(p.Name)
 		case "NodeName":
-			said.Add(p.Value)
+			cmdline.Add(p.Value)
 		default:
-			said.Add(p.Name + "=" + p.Value)
+			cmdline.Add(p.Name + "=" + p.Value)
 		}
 	}
-	return said.String()
+	return cmdline.String()
 }

@@ -11,15 +11,15 @@ import (
 	"muster/state"
 )
 
-// Only administrators let nodes boot, and only where the site says how.
-func TestRebootRights(t *testing.T) {
+// Only administrators may reboot nodes, and only if a reboot program is configured.
+func TestReboot_Permissions(t *testing.T) {
 	c := newCore(t)
-	ask := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "ASAP"}, {Name: "NodeName", Value: "n1"}}}
+	req := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "ASAP"}, {Name: "NodeName", Value: "n1"}}}
 	boots := func(j *api.SubmitJob) { j.Request.Reboot = true }
 	refused := func(what string, uid uint32, kind api.ErrorKind) {
 		t.Helper()
 		var e *api.Error
-		if err := c.Call(t, uid, api.MethodUpdateNode, ask, &api.ChangeReply{}); !errors.As(err, &e) || e.Kind != kind {
+		if err := c.Call(t, uid, api.MethodUpdateNode, req, &api.ChangeReply{}); !errors.As(err, &e) || e.Kind != kind {
 			t.Errorf("%s: scontrol reboot: %v", what, err)
 		}
 		if _, err := c.Submit(t, uid, boots); !errors.As(err, &e) || e.Kind != kind {
@@ -37,20 +37,20 @@ func TestRebootRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := c.Snapshot().Job(id).Request.Place.Sharing; got != job.Exclusive {
-		t.Errorf("a job that lets its nodes boot shares them: %v", got)
+		t.Errorf("job with --reboot is not exclusive: %v", got)
 	}
 	odd := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "NextState", Value: "IDLE"}}}
 	if err := c.Call(t, 0, api.MethodUpdateNode, odd, &api.ChangeReply{}); err == nil {
-		t.Error("NextState=IDLE is taken and does nothing")
+		t.Error("NextState=IDLE was accepted, want an error")
 	}
 	var first, again api.ChangeReply
-	if err := c.Call(t, 0, api.MethodUpdateNode, ask, &first); err != nil || len(first.Failures) != 0 {
+	if err := c.Call(t, 0, api.MethodUpdateNode, req, &first); err != nil || len(first.Failures) != 0 {
 		t.Fatalf("%+v, %v", first, err)
 	}
 	if n := c.Snapshot().NodeNamed("n1"); n.Admin != partition.NodeRebootRequested|partition.NodeDrain {
 		t.Errorf("flags of n1: %b", n.Admin)
 	}
-	if err := c.Call(t, 0, api.MethodUpdateNode, ask, &again); err != nil || len(again.Failures) != 1 || !strings.Contains(again.Failures[0].Text, "Skipping reboot of nodes n1") {
-		t.Errorf("asked again: %+v, %v", again, err)
+	if err := c.Call(t, 0, api.MethodUpdateNode, req, &again); err != nil || len(again.Failures) != 1 || !strings.Contains(again.Failures[0].Text, "Skipping reboot of nodes n1") {
+		t.Errorf("second request: %+v, %v", again, err)
 	}
 }

@@ -18,149 +18,152 @@ import (
 	"muster/state"
 )
 
-// stepPlan is where the tasks of a step go.
-type stepPlan struct {
+// stepLayout describes which nodes and resources of a job a step uses and where its tasks run.
+type stepLayout struct {
 	req     *api.StepRequest
 	nodes   []stepNode
 	perTask []job.DeviceShare
 	ports   job.Ports
-	// jobGPUs: the step has inherited its job's --gpus, and gets those of them that are on its nodes.
-	jobGPUs bool
-	dealt   map[gres.Item][]uint64 // what deal has come to
+	// jobGPUs is set if the step inherited its job's --gpus. It then gets the job's GPUs on each
+	// of its nodes.
+	jobGPUs    bool
+	gresByNode map[gres.Item][]uint64 // cached results of distributeGres
 }
 
-// stepNode is one node of a plan.
+// stepNode is one node of a stepLayout.
 type stepNode struct {
-	share  *job.Share
-	at     int // number of the share in the allocation
-	free   uint32
-	usable uint32 // CPUs of the share that tasks are dealt to
-	named  bool   // by --nodelist
-	busy   bool   // another step runs there
-	part   job.StepPart
-	ranks  []uint32
-	room   job.StepRoom // what other steps leave
-	// threads of a core.
-	threads uint32
-	// equipped: the job has the devices and the memory for the step there. available: no other step holds them.
-	equipped, available bool
+	share     *job.Share
+	index     int    // index of share in the job's allocation
+	free      uint32 // CPUs not used by other steps
+	usable    uint32 // CPUs of the share that tasks may run on
+	named     bool   // listed in --nodelist
+	busy      bool   // another step is running on the node
+	part      job.StepPart
+	ranks     []uint32
+	unused    job.StepRoom // resources not used by other steps
+	threads   uint32       // per core
+	equipped  bool         // the job has the GRES and memory that the step needs here
+	available bool         // and no other step is using them
 }
 
-// layOut places a step in its job. busy says which resource other steps hold
-// that it has to wait for; the error is for what the job has no room for at all.
-func layOut(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (p *stepPlan, busy string, err error) {
-	p, busy, err = layOutOnMost(snap, j, req)
+// layoutStep places a step within its job's allocation. If other steps hold resources that it
+// needs, busy describes them and the step must wait. An error means that the step can never fit in
+// the job.
+func layoutStep(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *stepLayout, busy string, err error) {
+	l, busy, err = layoutOnMaxNodes(snap, j, req)
 	if busy == "" || req.MaxNodes <= req.MinNodes {
-		return p, busy, err
+		return l, busy, err
 	}
-	// A range of nodes does not wait for more than have CPUs free.
+	// With a node range, use just the nodes that have free CPUs instead of waiting.
 	fewer := *req
 	fewer.MaxNodes = 0
-	for _, room := range j.RoomsForStep(nil) {
-		if free := room.CPUs; free == room.Share.CPUs || req.Exact && free >= max(1, req.CPUsPerTask) {
+	for _, unused := range j.RoomsForStep(nil) {
+		if free := unused.CPUs; free == unused.Share.CPUs || req.Exact && free >= max(1, req.CPUsPerTask) {
 			fewer.MaxNodes++
 		}
 	}
 	if fewer.MaxNodes >= max(1, req.MinNodes) && fewer.MaxNodes < req.MaxNodes {
-		if p, busy, err := layOutOnMost(snap, j, &fewer); busy == "" && err == nil {
-			return p, "", nil
+		if l, busy, err := layoutOnMaxNodes(snap, j, &fewer); busy == "" && err == nil {
+			return l, "", nil
 		}
 	}
-	return p, busy, nil
+	return l, busy, nil
 }
 
-// layOutOnMost is layOut on as many nodes as the step may have.
-func layOutOnMost(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (p *stepPlan, busy string, err error) {
-	p = &stepPlan{req: req, dealt: map[gres.Item][]uint64{},
+// layoutOnMaxNodes is layoutStep on the largest number of nodes that the request allows.
+func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *stepLayout, busy string, err error) {
+	l = &stepLayout{req: req, gresByNode: map[gres.Item][]uint64{},
 		jobGPUs: req.GPUsOfJob && req.Gres.PerJob.Count("gpu") == j.Request.Gres.PerJob.Count("gpu")}
-	if p.arbitrary() && len(req.Nodes) == 0 {
-		return nil, "", &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "--distribution=arbitrary needs a list of nodes: --nodelist or SLURM_HOSTFILE"}
+	if l.isArbitrary() && len(req.Nodes) == 0 {
+		return nil, "", &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "--distribution=arbitrary requires a node list from --nodelist or SLURM_HOSTFILE"}
 	}
-	if p.arbitrary() && req.Tasks == 0 {
+	if l.isArbitrary() && req.Tasks == 0 {
 		req.Tasks = uint32(len(req.Nodes))
 	}
-	nodes, err := p.candidates(snap, j)
+	nodes, err := l.candidates(snap, j)
 	if err != nil {
 		return nil, "", err
 	}
-	if err := p.choose(p.fromNext(snap, j, nodes)); err != nil {
+	if err := l.selectNodes(l.rotateAfterLastStep(snap, j, nodes)); err != nil {
 		return nil, "", err
 	}
-	gpuTasks, err := p.tasksOfGPUs()
+	gpuTasks, err := l.tasksForGPUs()
 	if err != nil {
 		return nil, "", err
 	}
-	count := max(p.taskCount(j), gpuTasks)
+	count := max(l.taskCount(j), gpuTasks)
 	if count > maxStepTasks {
-		return nil, "", api.Errorf(api.ErrInvalid, "a step has at most %d tasks", maxStepTasks)
+		return nil, "", api.Errorf(api.ErrInvalid, "a step may have at most %d tasks", maxStepTasks)
 	}
 	full := func(n *stepNode) uint32 { return n.share.CPUs }
-	perNode, ok := p.spread(count, full)
+	perNode, ok := l.distributeTasks(count, full)
 	if !ok {
-		return nil, "", tooMany("%d tasks of %d CPUs do not fit on the chosen nodes of job %d", count, p.cpusPerTask(), j.ID)
+		return nil, "", tooLargeError("%d tasks of %d CPUs do not fit on the chosen nodes of job %d", count, l.cpusPerTask(), j.ID)
 	}
 	if req.Exact && !req.Overlap && !req.Overcommit {
-		// As many CPUs as the tasks need: where they are free now.
+		// The step takes only the CPUs it needs, so place its tasks where CPUs are free now.
 		free := func(n *stepNode) uint32 { return n.free }
-		perNode, ok = p.spread(count, free)
+		perNode, ok = l.distributeTasks(count, free)
 		if !ok {
-			return nil, p.waitsFor(j, "CPUs", p.nodes), nil
+			return nil, l.describeBusy(j, "CPUs", l.nodes), nil
 		}
 	}
-	if err := p.fill(j, perNode); err != nil {
+	if err := l.assignResources(j, perNode); err != nil {
 		return nil, "", err
 	}
-	p.rank(perNode)
-	busy = p.wait(j)
+	l.assignRanks(perNode)
+	busy = l.busyReason(j)
 	if busy == "" && req.Ports != 0 {
-		busy, err = p.reservePorts(snap, j)
+		busy, err = l.reservePorts(snap, j)
 	}
-	return p, busy, err
+	return l, busy, err
 }
 
-// maxStepTasks bounds the tasks of one step.
+// maxStepTasks is the maximum number of tasks in a step.
 const maxStepTasks = 100_000
 
-// maxNodeTasks bounds those of one node where they outnumber its CPUs (slurm.conf(5), MaxTasksPerNode).
+// maxNodeTasks is the maximum number of a step's tasks on a node that has fewer CPUs than that
+// (slurm.conf(5), MaxTasksPerNode).
 const maxNodeTasks = 512
 
-func (p *stepPlan) cpusPerTask() uint32 { return max(1, p.req.CPUsPerTask) }
+func (l *stepLayout) cpusPerTask() uint32 { return max(1, l.req.CPUsPerTask) }
 
-// tasksOfGPUs is how many tasks --ntasks-per-gpu means for the GPUs that the step asks for, or else
-// for those that the job has on the nodes.
-func (p *stepPlan) tasksOfGPUs() (uint32, error) {
-	if p.req.TasksPerGPU == 0 {
+// tasksForGPUs returns the task count implied by --ntasks-per-gpu for the GPUs that the step
+// requests, or else for the job's GPUs on the step's nodes.
+func (l *stepLayout) tasksForGPUs() (uint32, error) {
+	if l.req.TasksPerGPU == 0 {
 		return 0, nil
 	}
-	gpus := p.req.Gres.PerJob.Count("gpu") + p.req.Gres.PerNode.Count("gpu")*uint64(len(p.nodes))
-	if gpus == 0 || p.jobGPUs {
+	gpus := l.req.Gres.PerJob.Count("gpu") + l.req.Gres.PerNode.Count("gpu")*uint64(len(l.nodes))
+	if gpus == 0 || l.jobGPUs {
 		gpus = 0
-		for i := range p.nodes {
-			gpus += devicesOf(p.nodes[i].share, gres.Item{Name: "gpu"})
+		for i := range l.nodes {
+			gpus += countGres(l.nodes[i].share, gres.Item{Name: "gpu"})
 		}
 	}
 	if gpus == 0 {
-		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGres, Hint: "--ntasks-per-gpu is for jobs that have GPUs"}
+		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGres, Hint: "--ntasks-per-gpu requires a job with GPUs"}
 	}
-	return uint32(min(gpus*uint64(p.req.TasksPerGPU), maxStepTasks)), nil
+	return uint32(min(gpus*uint64(l.req.TasksPerGPU), maxStepTasks)), nil
 }
 
-// candidates are the job's nodes that the step may use.
-func (p *stepPlan) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, error) {
-	req := p.req
+// candidates returns the job's nodes that the step may use.
+func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, error) {
+	req := l.req
 	features, err := partition.ParseFeatures(req.Constraint)
 	if err != nil {
 		return nil, api.InvalidFor(slurm.TextFeature, err)
 	}
 	var out []stepNode
 	lacking := 0
-	rooms := j.RoomsForStep(nil)
+	unusedByNode := j.RoomsForStep(nil)
 	busy := nodesWithSteps(j)
 	excluded := setof.List(req.Exclude)
 	missing := setof.List(req.Nodes)
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
-		if s.Released || s.Leaving || excluded[s.Name] || req.Relative > 0 && i < int(req.Relative) {
+		beforeRelative := req.Relative > 0 && i < int(req.Relative)
+		if s.Released || s.Leaving || excluded[s.Name] || beforeRelative {
 			continue
 		}
 		n := snap.Node(s.Node)
@@ -171,29 +174,29 @@ func (p *stepPlan) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, err
 			lacking++
 			continue
 		}
-		room := *rooms[s.Node]
-		out = append(out, stepNode{share: s, at: i, free: room.CPUs, named: missing[s.Name], busy: busy.Has(int(s.Node)),
-			usable: j.Request.UsableCPUs(s.CPUs, s.Cores.Len()), room: room, threads: max(1, uint32(n.Declared.ThreadsPerCore))})
+		unused := *unusedByNode[s.Node]
+		out = append(out, stepNode{share: s, index: i, free: unused.CPUs, named: missing[s.Name], busy: busy.Has(int(s.Node)),
+			usable: j.Request.UsableCPUs(s.CPUs, s.Cores.Len()), unused: unused, threads: max(1, uint32(n.Declared.ThreadsPerCore))})
 		delete(missing, s.Name)
 	}
 	for _, name := range req.Nodes {
 		if missing[name] {
-			return nil, &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "node " + name + " is not one of the job's, or excluded"}
+			return nil, &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "node " + name + " is not allocated to the job or is excluded"}
 		}
 	}
 	switch {
 	case len(out) == 0 && lacking > 0:
-		return nil, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextFeature, Hint: "no node of the job has " + req.Constraint}
+		return nil, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextFeature, Hint: "no node of the job matches the constraint " + req.Constraint}
 	case len(out) == 0:
-		return nil, &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "no node of the job is left for the step"}
+		return nil, &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "all nodes of the job are excluded or released; check --exclude and --relative"}
 	}
 	return out, nil
 }
 
-// choose picks the nodes: as many as are wanted, those named first, then the best ones
-// (better), in the order given.
-func (p *stepPlan) choose(all []stepNode) error {
-	req := p.req
+// selectNodes picks the step's nodes from all, in the order of compareNodes. Ties keep the order
+// of all.
+func (l *stepLayout) selectNodes(all []stepNode) error {
+	req := l.req
 	want := len(all)
 	switch {
 	case req.MaxNodes > 0:
@@ -201,7 +204,7 @@ func (p *stepPlan) choose(all []stepNode) error {
 	case req.MinNodes > 0:
 		want = int(req.MinNodes)
 	case len(req.Nodes) > 0:
-		want = distinct(req.Nodes)
+		want = countDistinct(req.Nodes)
 	}
 	if req.Tasks > 0 {
 		want = min(want, int(req.Tasks))
@@ -209,103 +212,106 @@ func (p *stepPlan) choose(all []stepNode) error {
 	if int(req.MinNodes) > len(all) {
 		return &api.Error{Kind: api.ErrInvalid, Text: "Requested node configuration is not available"}
 	}
-	if p.packed() && req.Tasks > 0 {
-		want = min(want, p.fewest(all))
+	if l.isPacked() && req.Tasks > 0 {
+		want = min(want, l.minPackedNodes(all))
 	}
-	want = min(max(want, distinct(req.Nodes)), len(all))
+	want = min(max(want, countDistinct(req.Nodes)), len(all))
 	tasks := max(1, (req.Tasks+uint32(want)-1)/uint32(want))
-	each := p.cpusPerTask() * tasks
+	cpusPerNode := l.cpusPerTask() * tasks
 	for i := range all {
-		p.assess(&all[i], tasks, want)
+		l.checkResources(&all[i], tasks, want)
 	}
-	slices.SortStableFunc(all, func(a, b stepNode) int { return p.better(&a, &b, each) })
-	p.nodes = slices.SortedFunc(slices.Values(all[:want]), func(a, b stepNode) int { return a.at - b.at })
+	slices.SortStableFunc(all, func(a, b stepNode) int { return l.compareNodes(&a, &b, cpusPerNode) })
+	l.nodes = slices.SortedFunc(slices.Values(all[:want]), func(a, b stepNode) int { return a.index - b.index })
 	return nil
 }
 
-// assess compares a node's devices and memory with what some tasks need there, of a step on so many nodes.
-func (p *stepPlan) assess(n *stepNode, tasks uint32, nodes int) {
+// checkResources sets n.equipped and n.available for the given number of tasks on n, in a step
+// that spans the given number of nodes.
+func (l *stepLayout) checkResources(n *stepNode, tasks uint32, nodes int) {
 	n.equipped = true
 	n.available = true
-	if m := p.req.Memory; m.Per == job.MemoryPerNode && n.share.MemoryMB > 0 {
+	if m := l.req.Memory; m.Per == job.MemoryPerNode && n.share.MemoryMB > 0 {
 		n.equipped = m.MB <= n.share.MemoryMB
-		n.available = m.MB <= n.room.MemoryMB
+		n.available = m.MB <= n.unused.MemoryMB
 	}
-	want, asked := p.wanted(nil, tasks)
-	if !asked && !p.jobGPUs {
-		for _, it := range p.req.Gres.PerJob {
+	want, requested := l.requestedGres(nil, tasks)
+	if !requested && !l.jobGPUs {
+		for _, it := range l.req.Gres.PerJob {
 			it.Count = (it.Count + uint64(nodes) - 1) / uint64(nodes)
 			want = append(want, it)
 		}
 	}
 	for _, it := range want {
-		n.equipped = n.equipped && it.Count <= devicesOf(n.share, it)
-		if free := n.room.Devices[it.Name]; free != nil && uint64(free.Len()) < it.Count {
+		n.equipped = n.equipped && it.Count <= countGres(n.share, it)
+		if free := n.unused.Devices[it.Name]; free != nil && uint64(free.Len()) < it.Count {
 			n.available = false
 		}
 	}
 }
 
-// fromNext puts the nodes after those of the job's last step first, as Slurm goes round them.
-func (p *stepPlan) fromNext(snap *state.Snapshot, j *job.Job, all []stepNode) []stepNode {
+// rotateAfterLastStep rotates all to start after the nodes of the job's previous step, following
+// Slurm's round-robin order.
+func (l *stepLayout) rotateAfterLastStep(snap *state.Snapshot, j *job.Job, all []stepNode) []stepNode {
 	last := snap.LastStep(j.ID)
-	if last == nil || p.req.Hidden || p.req.Relative >= 0 {
+	if last == nil || l.req.Hidden || l.req.Relative >= 0 {
 		return all
 	}
 	nodes := setof.List(last.Nodes)
-	had := func(at int) bool { return nodes[j.Alloc.Nodes[at%len(j.Alloc.Nodes)].Node] }
+	usedByLast := func(at int) bool { return nodes[j.Alloc.Nodes[at%len(j.Alloc.Nodes)].Node] }
 	next := len(j.Alloc.Nodes)
-	for next > 0 && (!had(next-1) || had(next)) {
+	for next > 0 && (!usedByLast(next-1) || usedByLast(next)) {
 		next--
 	}
-	from := slices.IndexFunc(all, func(n stepNode) bool { return n.at >= next })
+	from := slices.IndexFunc(all, func(n stepNode) bool { return n.index >= next })
 	if next == 0 || from < 0 {
 		return all
 	}
 	return slices.Concat(all[from:], all[:from])
 }
 
-// packed tells whether the tasks are to be on as few nodes as have the CPUs for them.
-func (p *stepPlan) packed() bool {
-	return slices.Contains(strings.Split(strings.ToLower(p.req.Dist), ","), "pack")
+// isPacked reports whether the tasks should be packed onto as few nodes as possible.
+func (l *stepLayout) isPacked() bool {
+	return slices.Contains(strings.Split(strings.ToLower(l.req.Dist), ","), "pack")
 }
 
-// fewest is how many of the nodes have the CPUs for all tasks. As in Slurm it is worked out only
-// where all have the same number.
-func (p *stepPlan) fewest(all []stepNode) int {
-	each := uint64(all[0].share.CPUs)
-	if each == 0 || slices.ContainsFunc(all, func(n stepNode) bool { return uint64(n.share.CPUs) != each }) {
+// minPackedNodes returns how many nodes are needed to provide CPUs for all tasks. As in Slurm it
+// is computed only if all nodes have the same CPU count; otherwise it is len(all).
+func (l *stepLayout) minPackedNodes(all []stepNode) int {
+	cpusPerNode := uint64(all[0].share.CPUs)
+	if cpusPerNode == 0 || slices.ContainsFunc(all, func(n stepNode) bool { return uint64(n.share.CPUs) != cpusPerNode }) {
 		return len(all)
 	}
-	return int((uint64(p.req.Tasks)*uint64(p.cpusPerTask()) + each - 1) / each)
+	return int((uint64(l.req.Tasks)*uint64(l.cpusPerTask()) + cpusPerNode - 1) / cpusPerNode)
 }
 
-// better compares two nodes for a step whose nodes have tasks for some CPUs each. One that was
-// named comes first, then one that has so many and the devices and memory, then one without another step
-// (but --relative keeps the order), then one where all that is free.
-// So steps that are begun side by side go to nodes of their own, as in Slurm.
-func (p *stepPlan) better(a, b *stepNode, cpus uint32) int {
-	for _, good := range []func(*stepNode) bool{
+// compareNodes orders two nodes by preference for a step that needs cpus CPUs per node. It
+// prefers, in turn, nodes that are named, have enough CPUs, have the GRES and memory, run no other
+// step (ignored with --relative), and have those resources free. Concurrent steps therefore land
+// on separate nodes, as in Slurm.
+func (l *stepLayout) compareNodes(a, b *stepNode, cpus uint32) int {
+	sharesFromRelative := l.req.Relative >= 0 && l.req.Overlap
+	for _, prefer := range []func(*stepNode) bool{
 		func(n *stepNode) bool { return n.named },
-		func(n *stepNode) bool { return p.req.Overcommit || n.share.CPUs >= cpus },
+		func(n *stepNode) bool { return l.req.Overcommit || n.share.CPUs >= cpus },
 		func(n *stepNode) bool { return n.equipped },
-		func(n *stepNode) bool { return !n.busy || p.req.Relative >= 0 },
-		func(n *stepNode) bool { return n.free >= cpus && n.available || p.req.Relative >= 0 && p.req.Overlap },
+		func(n *stepNode) bool { return !n.busy || l.req.Relative >= 0 },
+		func(n *stepNode) bool { return n.free >= cpus && n.available || sharesFromRelative },
 	} {
-		if x, y := good(a), good(b); x != y {
+		if x, y := prefer(a), prefer(b); x != y {
 			if x {
 				return -1
 			}
 			return 1
 		}
 	}
-	if a.share.CPUs < cpus { // too small, both: the larger one leaves less to others
+	if a.share.CPUs < cpus { // both are too small; the larger leaves fewer tasks to other nodes
 		return cmp.Compare(b.share.CPUs, a.share.CPUs)
 	}
 	return 0
 }
 
-// nodesWithSteps are the ids of the nodes on which a step of the job runs.
+// nodesWithSteps returns the IDs of the nodes on which the job has a running step.
 func nodesWithSteps(j *job.Job) *bitset.Set {
 	set := &bitset.Set{}
 	for i := range j.Steps {
@@ -318,27 +324,27 @@ func nodesWithSteps(j *job.Job) *bitset.Set {
 	return set
 }
 
-func distinct(names []string) int { return len(setof.List(names)) }
+func countDistinct(names []string) int { return len(setof.List(names)) }
 
-// fill works out what the step holds on each node.
-func (p *stepPlan) fill(j *job.Job, perNode []uint32) error {
-	for i := range p.nodes {
-		n := &p.nodes[i]
-		if most := max(maxNodeTasks, n.share.CPUs); perNode[i] > most {
-			return tooMany("%d tasks come to node %s, which takes %d of a step; use more nodes or more steps", perNode[i], n.share.Name, most)
+// assignResources computes the CPUs, cores, GRES and memory that the step holds on each node.
+func (l *stepLayout) assignResources(j *job.Job, perNode []uint32) error {
+	for i := range l.nodes {
+		n := &l.nodes[i]
+		if limit := max(maxNodeTasks, n.share.CPUs); perNode[i] > limit {
+			return tooLargeError("%d tasks would run on node %s, which allows %d per step; use more nodes or more steps", perNode[i], n.share.Name, limit)
 		}
 		n.part = job.StepPart{Tasks: perNode[i], CPUs: n.share.CPUs}
-		if p.req.Exact {
-			n.part.CPUs = min(n.share.CPUs, perNode[i]*p.cpusPerTask())
+		if l.req.Exact {
+			n.part.CPUs = min(n.share.CPUs, perNode[i]*l.cpusPerTask())
 		}
-		if err := p.devices(j, n); err != nil {
+		if err := l.assignGres(j, n); err != nil {
 			return err
 		}
-		if err := p.cpusForGPUs(n); err != nil {
+		if err := l.applyCPUsPerGPU(n); err != nil {
 			return err
 		}
-		n.part.Cores = n.cores()
-		n.part.MemoryMB = p.memory(n)
+		n.part.Cores = n.pickCores()
+		n.part.MemoryMB = l.memoryMB(n)
 		if n.share.MemoryMB > 0 && n.part.MemoryMB > n.share.MemoryMB {
 			return &api.Error{Kind: api.ErrInvalid, Text: textMemory}
 		}
@@ -346,11 +352,11 @@ func (p *stepPlan) fill(j *job.Job, perNode []uint32) error {
 	return nil
 }
 
-// cpusForGPUs gives a part the CPUs of --cpus-per-gpu, which implies --exact.
-func (p *stepPlan) cpusForGPUs(n *stepNode) error {
-	cpus := n.gpus() * uint64(p.req.Gres.CPUsPerGPU)
-	if cpus > uint64(n.share.CPUs) && !p.req.Overcommit {
-		return tooMany("--cpus-per-gpu comes to %d CPUs on node %s, where the job has %d", cpus, n.share.Name, n.share.CPUs)
+// applyCPUsPerGPU sets the step's CPUs on n from --cpus-per-gpu, which implies --exact.
+func (l *stepLayout) applyCPUsPerGPU(n *stepNode) error {
+	cpus := n.gpus() * uint64(l.req.Gres.CPUsPerGPU)
+	if cpus > uint64(n.share.CPUs) && !l.req.Overcommit {
+		return tooLargeError("--cpus-per-gpu requires %d CPUs on node %s, where the job has only %d", cpus, n.share.Name, n.share.CPUs)
 	}
 	if cpus > 0 {
 		n.part.CPUs = uint32(min(uint64(n.share.CPUs), max(cpus, uint64(n.part.Tasks))))
@@ -358,7 +364,7 @@ func (p *stepPlan) cpusForGPUs(n *stepNode) error {
 	return nil
 }
 
-// gpus is how many GPUs the part has.
+// gpus returns the number of GPUs that the step holds on the node.
 func (n *stepNode) gpus() (count uint64) {
 	for _, d := range n.part.Devices {
 		if d.Name == "gpu" {
@@ -368,9 +374,9 @@ func (n *stepNode) gpus() (count uint64) {
 	return count
 }
 
-// cores are those of the part: all of the share's, or as many as its CPUs need,
+// pickCores returns the step's cores on the node: all of the job's, or as many as its CPUs need,
 // free ones first.
-func (n *stepNode) cores() *bitset.Set {
+func (n *stepNode) pickCores() *bitset.Set {
 	if n.share.Cores.Empty() || n.part.CPUs >= n.share.CPUs {
 		return n.share.Cores
 	}
@@ -378,7 +384,7 @@ func (n *stepNode) cores() *bitset.Set {
 	out := &bitset.Set{}
 	for _, free := range []bool{true, false} {
 		for c := range n.share.Cores.All {
-			if out.Len() < want && n.room.Cores.Has(c) == free {
+			if out.Len() < want && n.unused.Cores.Has(c) == free {
 				out.Add(c)
 			}
 		}
@@ -386,20 +392,20 @@ func (n *stepNode) cores() *bitset.Set {
 	return out
 }
 
-// memory that the step has for itself on a node: what it asked for. One that asked for none may
-// use all of the job's, beside others, as in Slurm.
-func (p *stepPlan) memory(n *stepNode) uint64 {
-	const maxMB = 1 << 40 // so that no product overflows
-	m := p.req.Memory
+// memoryMB returns the memory that the step reserves on a node. As in Slurm, a step that requests
+// none reserves 0 and shares all of the job's memory with other steps.
+func (l *stepLayout) memoryMB(n *stepNode) uint64 {
+	const maxMB = 1 << 40 // keeps the products below from overflowing
+	m := l.req.Memory
 	if n.share.MemoryMB == 0 && m.Per != job.MemoryPerNode {
-		return 0 // the job's is not counted
+		return 0 // the job's memory is not tracked
 	}
 	switch m.Per {
 	case job.MemoryPerNode:
 		return m.MB
-	case job.MemoryPerCPU: // its tasks need theirs; of the CPUs that it holds besides it gets what there is
+	case job.MemoryPerCPU: // required for the tasks' CPUs, best effort for additional CPUs
 		mb := min(m.MB, maxMB)
-		used := min(n.part.CPUs, n.part.Tasks*p.cpusPerTask())
+		used := min(n.part.CPUs, n.part.Tasks*l.cpusPerTask())
 		return max(mb*uint64(used), min(mb*uint64(n.part.CPUs), n.share.MemoryMB))
 	case job.MemoryPerGPU:
 		return min(m.MB, maxMB) * n.gpus()
@@ -407,27 +413,28 @@ func (p *stepPlan) memory(n *stepNode) uint64 {
 	return 0
 }
 
-// wait says what other steps hold of what this one wants; "" if it can begin.
-func (p *stepPlan) wait(j *job.Job) string {
-	if p.req.Overlap || p.req.Hidden {
+// busyReason describes the resources that the step needs and other steps hold. It returns "" if
+// the step can start.
+func (l *stepLayout) busyReason(j *job.Job) string {
+	if l.req.Overlap || l.req.Hidden {
 		return ""
 	}
-	for i := range p.nodes {
-		n := &p.nodes[i]
-		cpus := n.room.CPUs
-		memory := n.room.MemoryMB
-		devices := n.room.Devices
-		here := p.nodes[i : i+1]
+	for i := range l.nodes {
+		n := &l.nodes[i]
+		cpus := n.unused.CPUs
+		memory := n.unused.MemoryMB
+		devices := n.unused.Devices
+		here := l.nodes[i : i+1]
 		switch {
 		case n.part.CPUs > cpus:
-			return p.waitsFor(j, "CPUs", here)
+			return l.describeBusy(j, "CPUs", here)
 		case n.share.MemoryMB > 0 && n.part.MemoryMB > memory:
-			return p.waitsFor(j, "memory", here)
+			return l.describeBusy(j, "memory", here)
 		}
 		cores := n.part.Cores.Clone()
-		cores.Subtract(n.room.Cores)
+		cores.Subtract(n.unused.Cores)
 		if !cores.Empty() {
-			return p.waitsFor(j, "CPUs", here)
+			return l.describeBusy(j, "CPUs", here)
 		}
 		for _, d := range n.part.Devices {
 			if d.Index == nil {
@@ -436,15 +443,15 @@ func (p *stepPlan) wait(j *job.Job) string {
 			rest := d.Index.Clone()
 			rest.Subtract(devices[d.Name])
 			if !rest.Empty() {
-				return p.waitsFor(j, d.Name, here)
+				return l.describeBusy(j, d.Name, here)
 			}
 		}
 	}
 	return ""
 }
 
-// waitsFor says what a step waits for, and which steps hold it.
-func (p *stepPlan) waitsFor(j *job.Job, what string, nodes []stepNode) string {
+// describeBusy formats the message that names a busy resource and the steps that hold it.
+func (l *stepLayout) describeBusy(j *job.Job, resource string, nodes []stepNode) string {
 	var names, steps []string
 	var ids bitset.Set
 	for i := range nodes {
@@ -457,11 +464,11 @@ func (p *stepPlan) waitsFor(j *job.Job, what string, nodes []stepNode) string {
 			steps = append(steps, strconv.FormatUint(uint64(s.ID), 10))
 		}
 	}
-	if len(steps) > mostNamed {
-		steps = append(steps[:mostNamed], "...")
+	if len(steps) > maxStepsInMessage {
+		steps = append(steps[:maxStepsInMessage], "...")
 	}
-	return fmt.Sprintf("%s on %s: held by StepId=%d.%s; --exact takes only what a step needs, --overlap shares", what, hostlist.Compress(names), j.ID, strings.Join(steps, ","))
+	return fmt.Sprintf("%s on %s: held by StepId=%d.%s; use --exact to take only the resources a step needs, or --overlap to share them", resource, hostlist.Compress(names), j.ID, strings.Join(steps, ","))
 }
 
-// mostNamed is how many steps are named in a message.
-const mostNamed = 10
+// maxStepsInMessage is the maximum number of steps listed in a message.
+const maxStepsInMessage = 10

@@ -7,154 +7,157 @@ import (
 	"muster/job"
 )
 
-// taskCount is how many tasks there are: as many as asked for, else by node.
-func (p *stepPlan) taskCount(j *job.Job) uint32 {
+// taskCount returns the requested number of tasks, or derives it from the nodes if none was given.
+func (l *stepLayout) taskCount(j *job.Job) uint32 {
 	switch {
-	case p.req.Tasks > 0:
-		return p.req.Tasks
-	case p.req.TasksPerNode > 0:
-		return p.req.TasksPerNode * uint32(len(p.nodes))
-	case p.req.Fill:
+	case l.req.Tasks > 0:
+		return l.req.Tasks
+	case l.req.TasksPerNode > 0:
+		return l.req.TasksPerNode * uint32(len(l.nodes))
+	case l.req.Fill:
 		count := uint32(0)
-		for i := range p.nodes {
-			count += max(1, p.nodes[i].usable/p.cpusPerTask())
+		for i := range l.nodes {
+			count += max(1, l.nodes[i].usable/l.cpusPerTask())
 		}
 		return count
 	}
-	return uint32(len(p.nodes))
+	return uint32(len(l.nodes))
 }
 
-// spread says how many tasks each node gets; false if there is no room. As in Slurm each
-// node must have the CPUs for a task of several, and all together those for all tasks, but not each for
-// as many as the distribution gives it.
-func (p *stepPlan) spread(count uint32, cpus func(*stepNode) uint32) ([]uint32, bool) {
-	room := make([]uint32, len(p.nodes))
+// distributeTasks returns the number of tasks for each node, and false if they do not fit in the
+// CPUs that cpus reports. As in Slurm, every node must fit one multi-CPU task and the nodes
+// together must fit all tasks, but a node may get more tasks than it has CPUs for.
+func (l *stepLayout) distributeTasks(count uint32, cpus func(*stepNode) uint32) ([]uint32, bool) {
+	capacity := make([]uint32, len(l.nodes))
 	total := uint64(0)
-	each := true
-	for i := range p.nodes {
-		has := cpus(&p.nodes[i])
-		each = each && (has >= p.cpusPerTask() || p.cpusPerTask() == 1)
+	taskFits := true
+	for i := range l.nodes {
+		has := cpus(&l.nodes[i])
+		taskFits = taskFits && (has >= l.cpusPerTask() || l.cpusPerTask() == 1)
 		total += uint64(has)
-		room[i] = max(1, min(has, p.nodes[i].usable)/p.cpusPerTask())
-		if p.req.TasksPerNode > 0 {
-			room[i] = min(room[i], p.req.TasksPerNode)
+		capacity[i] = max(1, min(has, l.nodes[i].usable)/l.cpusPerTask())
+		if l.req.TasksPerNode > 0 {
+			capacity[i] = min(capacity[i], l.req.TasksPerNode)
 		}
-		room[i] = min(room[i], p.devicesFor(&p.nodes[i]))
+		capacity[i] = min(capacity[i], l.maxTasksByGres(&l.nodes[i]))
 	}
-	enough := p.req.Overcommit || each && total >= uint64(count)*uint64(p.cpusPerTask())
-	if p.arbitrary() {
-		return p.listed(count), enough && len(p.req.Nodes) > 0
+	enough := l.req.Overcommit || taskFits && total >= uint64(count)*uint64(l.cpusPerTask())
+	if l.isArbitrary() {
+		return l.countListed(count), enough && len(l.req.Nodes) > 0
 	}
-	d := dealing{room: room, out: make([]uint32, len(room)), left: count}
-	switch dist := strings.ToLower(p.req.Dist); {
+	d := taskDistributor{capacity: capacity, assigned: make([]uint32, len(capacity)), left: count}
+	switch dist := strings.ToLower(l.req.Dist); {
 	case strings.HasPrefix(dist, "plane"):
-		d.byPlanes(max(1, p.stride()))
-	case p.stride() == 1:
+		d.plane(max(1, l.stride()))
+	case l.stride() == 1:
 		d.cyclic()
-	case p.packed():
-		d.each(1, false)
-		d.inTurns(maxStepTasks)
+	case l.isPacked():
+		d.assignRound(1, false)
+		d.roundRobin(maxStepTasks)
 	default:
-		d.inTurns(1)
+		d.roundRobin(1)
 	}
-	return d.out, enough
+	return d.assigned, enough
 }
 
-// devicesFor is for how many tasks a node of the job has the devices that each wants.
-func (p *stepPlan) devicesFor(n *stepNode) uint32 {
+// maxTasksByGres returns how many tasks the job's GRES on n suffice for, given the per-task
+// request.
+func (l *stepLayout) maxTasksByGres(n *stepNode) uint32 {
 	tasks := uint64(maxStepTasks)
-	for _, want := range p.req.Gres.PerTask {
-		tasks = min(tasks, devicesOf(n.share, want)/max(1, want.Count))
+	for _, want := range l.req.Gres.PerTask {
+		tasks = min(tasks, countGres(n.share, want)/max(1, want.Count))
 	}
 	return uint32(tasks)
 }
 
-// dealing deals tasks out to nodes that have room for some each, in the ways of Slurm's
-// distributions (srun(1), --distribution). Once all nodes are full it goes on regardless.
-type dealing struct {
-	room, out []uint32 // by node: how many it has CPUs for, and how many it got
-	left      uint32
+// taskDistributor assigns tasks to nodes following Slurm's distribution methods (srun(1),
+// --distribution). When all nodes are full it oversubscribes them.
+type taskDistributor struct {
+	capacity []uint32 // tasks that each node has CPUs for
+	assigned []uint32 // tasks assigned to each node
+	left     uint32   // tasks not yet assigned
 }
 
-// each gives every node up to so many of the tasks that are left, and says whether any got one.
-func (d *dealing) each(most uint32, full bool) bool {
+// assignRound gives each node up to limit of the remaining tasks and reports whether it assigned
+// any. Capacity is ignored if oversubscribe is set.
+func (d *taskDistributor) assignRound(limit uint32, oversubscribe bool) bool {
 	before := d.left
-	for i := range d.out {
-		n := min(most, d.left)
-		if !full {
-			n = min(n, d.room[i]-min(d.room[i], d.out[i]))
+	for i := range d.assigned {
+		n := min(limit, d.left)
+		if !oversubscribe {
+			n = min(n, d.capacity[i]-min(d.capacity[i], d.assigned[i]))
 		}
-		d.out[i] += n
+		d.assigned[i] += n
 		d.left -= n
 	}
 	return d.left < before
 }
 
-// inTurns gives every node so many in turn until they are full, then one by one.
-func (d *dealing) inTurns(turn uint32) {
-	for d.left > 0 && d.each(turn, false) {
+// roundRobin assigns tasks in batches until all nodes are full, then one at a time.
+func (d *taskDistributor) roundRobin(batch uint32) {
+	for d.left > 0 && d.assignRound(batch, false) {
 	}
 	for d.left > 0 {
-		d.each(1, true)
+		d.assignRound(1, true)
 	}
 }
 
-// cyclic is inTurns where a node that is full goes on together with the others if the tasks are too
-// many for all.
-func (d *dealing) cyclic() {
-	if total := sum(d.room); total < d.left {
-		nodes := uint32(len(d.room))
+// cyclic assigns tasks one at a time. If they exceed the total capacity, it first raises every
+// node's capacity by the same amount.
+func (d *taskDistributor) cyclic() {
+	if total := sum(d.capacity); total < d.left {
+		nodes := uint32(len(d.capacity))
 		more := (d.left - total + nodes - 1) / nodes
-		for i := range d.room {
-			d.room[i] += more
+		for i := range d.capacity {
+			d.capacity[i] += more
 		}
 	}
-	d.inTurns(1)
+	d.roundRobin(1)
 }
 
-// byPlanes gives every node one, and then up to so many in turn.
-func (d *dealing) byPlanes(size uint32) {
-	d.each(1, true)
-	d.each(size-1, false)
-	for d.left > 0 && d.each(size, false) {
+// plane gives every node one task and then assigns the rest in blocks of size.
+func (d *taskDistributor) plane(size uint32) {
+	d.assignRound(1, true)
+	d.assignRound(size-1, false)
+	for d.left > 0 && d.assignRound(size, false) {
 	}
 	for d.left > 0 {
-		d.each(size, true)
+		d.assignRound(size, true)
 	}
 }
 
-// arbitrary tells whether the tasks go where the list of nodes says, one by one.
-func (p *stepPlan) arbitrary() bool { return strings.HasPrefix(p.req.Dist, "arbitrary") }
+// isArbitrary reports whether the node list dictates the node of each task.
+func (l *stepLayout) isArbitrary() bool { return strings.HasPrefix(l.req.Dist, "arbitrary") }
 
-// listed counts how often each node is named for a task. A list that is too short
-// begins again.
-func (p *stepPlan) listed(count uint32) []uint32 {
-	out := make([]uint32, len(p.nodes))
-	places := p.places()
+// countListed returns each node's task count under the arbitrary distribution. A node list shorter
+// than count repeats.
+func (l *stepLayout) countListed(count uint32) []uint32 {
+	out := make([]uint32, len(l.nodes))
+	index := l.nodeIndex()
 	for task := range count {
-		if at, ok := places[p.nodeOf(task)]; ok {
+		if at, ok := index[l.listedNode(task)]; ok {
 			out[at]++
 		}
 	}
 	return out
 }
 
-// nodeOf is the node that the list names for a task.
-func (p *stepPlan) nodeOf(task uint32) string { return p.req.Nodes[int(task)%len(p.req.Nodes)] }
+// listedNode returns the node that the node list names for a task.
+func (l *stepLayout) listedNode(task uint32) string { return l.req.Nodes[int(task)%len(l.req.Nodes)] }
 
-// places are the numbers of the plan's nodes by their names.
-func (p *stepPlan) places() map[string]int {
-	places := make(map[string]int, len(p.nodes))
-	for i := range p.nodes {
-		places[p.nodes[i].share.Name] = i
+// nodeIndex maps node names to indexes in l.nodes.
+func (l *stepLayout) nodeIndex() map[string]int {
+	places := make(map[string]int, len(l.nodes))
+	for i := range l.nodes {
+		places[l.nodes[i].share.Name] = i
 	}
 	return places
 }
 
-// stride is how many tasks a node gets in turn: one with a cyclic distribution, N
-// with plane=N (srun(1), --distribution); 0: node by node.
-func (p *stepPlan) stride() uint32 {
-	dist, _, _ := strings.Cut(strings.ToLower(p.req.Dist), ":")
+// stride returns how many consecutive ranks a node gets per round: 1 for cyclic, N for plane=N and
+// 0 for block (srun(1), --distribution).
+func (l *stepLayout) stride() uint32 {
+	dist, _, _ := strings.Cut(strings.ToLower(l.req.Dist), ":")
 	dist, _, _ = strings.Cut(dist, ",")
 	if dist == "cyclic" {
 		return 1
@@ -167,28 +170,28 @@ func (p *stepPlan) stride() uint32 {
 	return uint32(min(n, maxStepTasks))
 }
 
-// rank numbers the tasks: node by node, or in turns of some for each node.
-func (p *stepPlan) rank(perNode []uint32) {
-	if p.arbitrary() {
-		places := p.places()
+// assignRanks gives the tasks on each node their global ranks according to the distribution.
+func (l *stepLayout) assignRanks(perNode []uint32) {
+	if l.isArbitrary() {
+		index := l.nodeIndex()
 		for task := range sum(perNode) {
-			n := &p.nodes[places[p.nodeOf(task)]]
+			n := &l.nodes[index[l.listedNode(task)]]
 			n.ranks = append(n.ranks, task)
 		}
 		return
 	}
-	turn := p.stride()
-	if turn == 0 {
-		turn = maxStepTasks
+	batch := l.stride()
+	if batch == 0 {
+		batch = maxStepTasks
 	}
 	next := uint32(0)
 	for more := true; more; {
 		more = false
-		for i := range p.nodes {
-			n := &p.nodes[i]
-			for range min(turn, perNode[i]-uint32(len(n.ranks))) {
+		for i := range l.nodes {
+			n := &l.nodes[i]
+			for range min(batch, perNode[i]-uint32(len(n.ranks))) {
 				n.ranks = append(n.ranks, next)
-				next = next + 1
+				next++
 				more = true
 			}
 		}

@@ -13,8 +13,8 @@ import (
 	"muster/test/handlertest"
 )
 
-// stepJobOf is a running job with 4 CPUs and 2 GPUs on each of two nodes.
-func stepJobOf(c *handlertest.Core) *job.Job {
+// newRunningJob returns a running job with 4 CPUs and 2 GPUs on every node of the cluster.
+func newRunningJob(c *handlertest.Core) *job.Job {
 	j := &job.Job{ID: 5, State: job.Running, Request: &job.Request{}, Alloc: &job.Allocation{CPUs: 8}}
 	for n := range c.Snapshot().Nodes() {
 		j.Alloc.Nodes = append(j.Alloc.Nodes, job.Share{Node: n.ID, Name: n.Name, CPUs: 4, Tasks: 1, MemoryMB: 400,
@@ -23,41 +23,41 @@ func stepJobOf(c *handlertest.Core) *job.Job {
 	return j
 }
 
-// shown writes a plan as node:ranks/CPUs.
-func shown(p *stepPlan) string {
+// formatLayout formats a layout as node:ranks/CPUs.
+func formatLayout(l *stepLayout) string {
 	var parts []string
-	for _, n := range p.nodes {
+	for _, n := range l.nodes {
 		parts = append(parts, fmt.Sprintf("%s:%v/%d", n.share.Name, n.ranks, n.part.CPUs))
 	}
 	return strings.Join(parts, " ")
 }
 
-func TestTasksAreDealtToThreadsThatTheJobMayUse(t *testing.T) {
+func TestLayout_UsesOnlyUsableThreads(t *testing.T) {
 	c := newCore(t)
-	j := stepJobOf(c)
+	j := newRunningJob(c)
 	j.Request.Size.ThreadsPerCore = 1
-	j.Alloc.Nodes[0].Cores, j.Alloc.Nodes[0].MemoryMB = bitset.Of(0, 1), 200 // of two threads each
-	p, _, err := layOut(c.Snapshot(), j, &api.StepRequest{Tasks: 6, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100}})
+	j.Alloc.Nodes[0].Cores, j.Alloc.Nodes[0].MemoryMB = bitset.Of(0, 1), 200 // two threads per core
+	l, _, err := layoutStep(c.Snapshot(), j, &api.StepRequest{Tasks: 6, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := shown(p), "n1:[0 1]/4 n2:[2 3 4 5]/4"; got != want {
+	if got, want := formatLayout(l), "n1:[0 1]/4 n2:[2 3 4 5]/4"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
 
 func TestLayout(t *testing.T) {
 	c := newCore(t)
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		name string
 		req  api.StepRequest
-		want string // or the text of the refusal
+		want string // layout or error text
 	}{
-		{"nothing said: a task a node", api.StepRequest{}, "n1:[0]/4 n2:[1]/4"},
+		{"default: one task per node", api.StepRequest{}, "n1:[0]/4 n2:[1]/4"},
 		{"fewer tasks than nodes", api.StepRequest{Tasks: 1}, "n1:[0]/4"},
 		{"block", api.StepRequest{Tasks: 5}, "n1:[0 1 2]/4 n2:[3 4]/4"},
 		{"packed", api.StepRequest{Tasks: 5, Dist: "block,pack"}, "n1:[0 1 2 3]/4 n2:[4]/4"},
-		{"one node is smaller than its part of the planes", api.StepRequest{Tasks: 7, Dist: "plane=3", Overcommit: true, CPUsPerTask: 2}, "n1:[0 1 2 5 6]/4 n2:[3 4]/4"},
+		{"plane exceeds a node's capacity", api.StepRequest{Tasks: 7, Dist: "plane=3", Overcommit: true, CPUsPerTask: 2}, "n1:[0 1 2 5 6]/4 n2:[3 4]/4"},
 		{"cyclic", api.StepRequest{Tasks: 5, Dist: "cyclic"}, "n1:[0 2 4]/4 n2:[1 3]/4"},
 		{"plane", api.StepRequest{Tasks: 6, Dist: "plane=2"}, "n1:[0 1 4 5]/4 n2:[2 3]/4"},
 		{"plane, a task for each node", api.StepRequest{Tasks: 2, Dist: "plane=2"}, "n1:[0]/4 n2:[1]/4"},
@@ -65,35 +65,35 @@ func TestLayout(t *testing.T) {
 		{"arbitrary, as many tasks as lines", api.StepRequest{Dist: "arbitrary", Nodes: []string{"n2", "n1", "n2"}}, "n1:[1]/4 n2:[0 2]/4"},
 		{"arbitrary, too many on one", api.StepRequest{Dist: "arbitrary", Nodes: []string{"n2", "n2", "n2", "n2", "n2"}}, textMoreCPUs},
 		{"arbitrary without a list", api.StepRequest{Tasks: 2, Dist: "arbitrary"}, textStepNodes},
-		{"most tasks a node", api.StepRequest{Tasks: 3, TasksPerNode: 2}, "n1:[0 1]/4 n2:[2]/4"},
-		{"tasks a node", api.StepRequest{TasksPerNode: 2}, "n1:[0 1]/4 n2:[2 3]/4"},
+		{"maximum tasks per node", api.StepRequest{Tasks: 3, TasksPerNode: 2}, "n1:[0 1]/4 n2:[2]/4"},
+		{"tasks per node", api.StepRequest{TasksPerNode: 2}, "n1:[0 1]/4 n2:[2 3]/4"},
 		{"one node", api.StepRequest{MinNodes: 1, MaxNodes: 1, Tasks: 3}, "n1:[0 1 2]/4"},
 		{"a named node", api.StepRequest{MinNodes: 1, MaxNodes: 1, Tasks: 1, Nodes: []string{"n2"}}, "n2:[0]/4"},
-		{"not a node", api.StepRequest{Tasks: 1, Exclude: []string{"n1"}}, "n2:[0]/4"},
+		{"excluded node", api.StepRequest{Tasks: 1, Exclude: []string{"n1"}}, "n2:[0]/4"},
 		{"from the second node", api.StepRequest{Tasks: 1, Relative: 1}, "n2:[0]/4"},
-		{"as much as needed", api.StepRequest{Tasks: 2, Exact: true, CPUsPerTask: 2, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
+		{"exact", api.StepRequest{Tasks: 2, Exact: true, CPUsPerTask: 2, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
 		{"one CPU", api.StepRequest{Tasks: 1, Exact: true}, "n1:[0]/1"},
 		{"too many", api.StepRequest{Tasks: 9}, textMoreCPUs},
-		{"too many CPUs a task", api.StepRequest{Tasks: 1, CPUsPerTask: 5}, textMoreCPUs},
+		{"too many CPUs per task", api.StepRequest{Tasks: 1, CPUsPerTask: 5}, textMoreCPUs},
 		{"overcommitted", api.StepRequest{Tasks: 10, Overcommit: true}, "n1:[0 1 2 3 4]/4 n2:[5 6 7 8 9]/4"},
-		{"as many as the CPUs are for", api.StepRequest{CPUsPerTask: 2, Fill: true}, "n1:[0 1]/4 n2:[2 3]/4"},
-		{"a node of others", api.StepRequest{Nodes: []string{"n9"}}, textStepNodes},
+		{"fill the CPUs", api.StepRequest{CPUsPerTask: 2, Fill: true}, "n1:[0 1]/4 n2:[2 3]/4"},
+		{"node outside the job", api.StepRequest{Nodes: []string{"n9"}}, textStepNodes},
 		{"more nodes than there are", api.StepRequest{MinNodes: 3}, textStepNodes},
 		{"too much memory", api.StepRequest{Memory: job.Memory{Per: job.MemoryPerNode, MB: 401}}, textMemory},
-		{"too much memory by CPU", api.StepRequest{Tasks: 4, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 201}}, textMemory},
+		{"too much memory per CPU", api.StepRequest{Tasks: 4, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 201}}, textMemory},
 		{"enough for the CPUs that are used", api.StepRequest{Tasks: 1, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 201}}, "n1:[0]/4"},
-		{"too much memory by GPU", api.StepRequest{Gres: perTask(2), Memory: job.Memory{Per: job.MemoryPerGPU, MB: 201}}, textMemory},
-		{"overcommitted without measure", api.StepRequest{Tasks: 1025, Overcommit: true}, textMoreCPUs},
+		{"too much memory per GPU", api.StepRequest{Gres: perTask(2), Memory: job.Memory{Per: job.MemoryPerGPU, MB: 201}}, textMemory},
+		{"overcommitted beyond the per-node limit", api.StepRequest{Tasks: 1025, Overcommit: true}, textMoreCPUs},
 		{"too many GPUs", api.StepRequest{Tasks: 3, MinNodes: 1, MaxNodes: 1, Gres: perTask(1)}, textMoreCPUs},
-		{"another kind beside GPUs by task", api.StepRequest{Gres: job.GresRequest{PerTask: perTask(1).PerTask, PerNode: gres.Spec{{Name: "nic", Count: 1}}}}, textStepGres},
-		{"CPUs by GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(1).PerTask, CPUsPerGPU: 2}}, "n1:[0]/2"},
-		{"too many CPUs by GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(2).PerTask, CPUsPerGPU: 3}}, textMoreCPUs},
-		{"tasks by GPU", api.StepRequest{Tasks: 1, TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
+		{"missing GRES besides GPUs per task", api.StepRequest{Gres: job.GresRequest{PerTask: perTask(1).PerTask, PerNode: gres.Spec{{Name: "nic", Count: 1}}}}, textStepGres},
+		{"CPUs per GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(1).PerTask, CPUsPerGPU: 2}}, "n1:[0]/2"},
+		{"too many CPUs per GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(2).PerTask, CPUsPerGPU: 3}}, textMoreCPUs},
+		{"tasks per GPU", api.StepRequest{Tasks: 1, TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
 	} {
-		if x.req.Relative == 0 {
-			x.req.Relative = -1
+		if tt.req.Relative == 0 {
+			tt.req.Relative = -1
 		}
-		p, busy, err := layOut(c.Snapshot(), stepJobOf(c), &x.req)
+		l, busy, err := layoutStep(c.Snapshot(), newRunningJob(c), &tt.req)
 		got := ""
 		switch {
 		case err != nil:
@@ -101,10 +101,10 @@ func TestLayout(t *testing.T) {
 		case busy != "":
 			got = "busy"
 		default:
-			got = shown(p)
+			got = formatLayout(l)
 		}
-		if got != x.want {
-			t.Errorf("%s: got %q, want %q", x.name, got, x.want)
+		if got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
 	}
 }
@@ -113,19 +113,18 @@ func perTask(gpus uint64) job.GresRequest {
 	return job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: gpus}}}
 }
 
-// extendStep gives the job's first step a CPU of the second node.
+// extendStep adds one CPU on the second node to the job's first step.
 func extendStep(j *job.Job) {
 	s := &j.Steps[0]
 	s.Nodes = append(s.Nodes, j.Alloc.Nodes[1].Node)
 	s.Parts = append(s.Parts, job.StepPart{CPUs: 1})
 }
 
-// TestStepsGoToFreeNodes: steps that are begun side by side go to nodes of their own, as those of
-// Slurm 26.05.3 do, and where their tasks find CPUs.
-func TestStepsGoToFreeNodes(t *testing.T) {
+// Concurrent steps land on separate nodes that have CPUs for their tasks, as in Slurm 26.05.3.
+func TestLayout_PrefersFreeNodes(t *testing.T) {
 	c := newCore(t)
 	one := api.StepRequest{Tasks: 1, MinNodes: 1, MaxNodes: 1, Relative: -1}
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		name   string
 		change func(*job.Job, *api.StepRequest)
 		want   string
@@ -182,43 +181,43 @@ func TestStepsGoToFreeNodes(t *testing.T) {
 		}, "n1:[0]/1 n2:[1]/1"},
 		{"the step has ended", func(j *job.Job, _ *api.StepRequest) { j.Steps[0].State = job.Completed }, "n1:[0]/4"},
 	} {
-		j := stepJobOf(c)
+		j := newRunningJob(c)
 		req := one
 		j.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{{CPUs: 3}}}}
-		x.change(j, &req)
-		p, busy, err := layOut(c.Snapshot(), j, &req)
-		if err != nil || busy != "" || shown(p) != x.want {
-			t.Errorf("%s: busy %q, err %v, plan %+v, want %s", x.name, busy, err, p, x.want)
+		tt.change(j, &req)
+		l, busy, err := layoutStep(c.Snapshot(), j, &req)
+		if err != nil || busy != "" || formatLayout(l) != tt.want {
+			t.Errorf("%s: busy %q, err %v, layout %+v, want %s", tt.name, busy, err, l, tt.want)
 		}
 	}
 }
 
-// TestLayoutBesideOthers: what running steps hold is waited for, unless the step
-// overlaps; GPUs that are free are taken first.
-func TestLayoutBesideOthers(t *testing.T) {
+// A step waits for resources that running steps hold unless it uses --overlap. Free GPUs are taken
+// first.
+func TestLayout_WithRunningSteps(t *testing.T) {
 	c := newCore(t)
-	j := stepJobOf(c)
+	j := newRunningJob(c)
 	j.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{
 		{CPUs: 3, MemoryMB: 100, Devices: []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}}}}}
 	one := api.StepRequest{Tasks: 1, MinNodes: 1, MaxNodes: 1, Relative: -1, Nodes: []string{"n1"}, Exact: true,
 		Memory: job.Memory{Per: job.MemoryPerNode, MB: 10}, Gres: perTask(1)}
-	p, busy, err := layOut(c.Snapshot(), j, &one)
+	l, busy, err := layoutStep(c.Snapshot(), j, &one)
 	if err != nil || busy != "" {
 		t.Fatalf("one CPU is free: busy %q, err %v", busy, err)
 	}
-	if d := p.nodes[0].part.Devices; len(d) != 1 || !d[0].Index.Has(3) || d[0].Index.Len() != 1 {
+	if d := l.nodes[0].part.Devices; len(d) != 1 || !d[0].Index.Has(3) || d[0].Index.Len() != 1 {
 		t.Errorf("devices %+v, want GPU 3, which is free", d)
 	}
 	two := one
 	two.Tasks = 2
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		name    string
 		change  func(*api.StepRequest)
 		waiting bool
 	}{
 		{"two CPUs are not free", func(*api.StepRequest) {}, true},
 		{"shared", func(r *api.StepRequest) { r.Overlap = true }, false},
-		{"memory was not asked for", func(r *api.StepRequest) {
+		{"no memory requested", func(r *api.StepRequest) {
 			r.Tasks = 1
 			r.Memory = job.Memory{}
 		}, false},
@@ -238,14 +237,14 @@ func TestLayoutBesideOthers(t *testing.T) {
 		}, false},
 	} {
 		req := two
-		x.change(&req)
-		if _, busy, err := layOut(c.Snapshot(), j, &req); err != nil || (busy != "") != x.waiting {
-			t.Errorf("%s: busy %q, err %v, want waiting %v", x.name, busy, err, x.waiting)
+		tt.change(&req)
+		if _, busy, err := layoutStep(c.Snapshot(), j, &req); err != nil || (busy != "") != tt.waiting {
+			t.Errorf("%s: busy %q, err %v, want waiting %v", tt.name, busy, err, tt.waiting)
 		}
 	}
 }
 
-func TestGPUsOfAWideStepAreDealtOutOnce(t *testing.T) {
+func TestLayout_DistributesGPUsOnce(t *testing.T) {
 	const nodes = 1000
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
@@ -257,17 +256,17 @@ func TestGPUsOfAWideStepAreDealtOutOnce(t *testing.T) {
 		cluster.Nodes = append(cluster.Nodes, node)
 	}
 	c.Configure(t, cluster)
-	j := stepJobOf(c)
+	j := newRunningJob(c)
 	req := &api.StepRequest{}
 	req.Gres.PerJob = gres.Spec{{Name: "gpu", Count: nodes + 1}}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	p, _, err := layOut(c.Snapshot(), j, req)
+	l, _, err := layoutStep(c.Snapshot(), j, req)
 	runtime.ReadMemStats(&after)
-	if err != nil || len(p.nodes) != nodes || p.nodes[0].gpus() != 2 || p.nodes[nodes-1].gpus() != 1 {
+	if err != nil || len(l.nodes) != nodes || l.nodes[0].gpus() != 2 || l.nodes[nodes-1].gpus() != 1 {
 		t.Fatalf("not two GPUs on the first node and one on the last: %v", err)
 	}
 	if each := (after.TotalAlloc - before.TotalAlloc) / nodes; each > 8000 {
-		t.Errorf("a node takes %d bytes", each)
+		t.Errorf("allocated %d bytes per node, want at most 8000", each)
 	}
 }

@@ -8,43 +8,44 @@ import (
 	"muster/state"
 )
 
-// textPorts is Slurm's refusal of --resv-ports.
+// textPorts is Slurm's error for a --resv-ports request that cannot be met.
 const textPorts = "Requires more ports than can be reserved"
 
-// reservePorts chooses the ports of --resv-ports: a range that no step holds on any node of the plan.
-// busy and the error are as those of layOut.
-func (p *stepPlan) reservePorts(snap *state.Snapshot, j *job.Job) (busy string, err error) {
-	count := int(p.req.Ports)
+// reservePorts chooses a port range for --resv-ports that no step holds on any of the layout's
+// nodes. The results mean the same as those of layoutStep.
+func (l *stepLayout) reservePorts(snap *state.Snapshot, j *job.Job) (busy string, err error) {
+	count := int(l.req.Ports)
 	pool := snap.Cluster().Programs.Ports
 	var nodes []job.NodeID
-	for i := range p.nodes {
-		nodes = append(nodes, p.nodes[i].share.Node)
-		if p.req.Ports == api.PortsByTasks {
-			count = max(count, len(p.nodes[i].ranks)+1)
+	for i := range l.nodes {
+		nodes = append(nodes, l.nodes[i].share.Node)
+		if l.req.Ports == api.PortsByTasks {
+			count = max(count, len(l.nodes[i].ranks)+1)
 		}
 	}
 	switch {
 	case pool.Count == 0:
-		return "", &api.Error{Kind: api.ErrInvalid, Text: textPorts, Hint: "the cluster file sets none aside: ports in [programs]"}
+		return "", &api.Error{Kind: api.ErrInvalid, Text: textPorts, Hint: "no port range is configured; set ports in the [programs] section of cluster.toml"}
 	case count < 1 || count > int(pool.Count):
-		return "", &api.Error{Kind: api.ErrInvalid, Text: textPorts, Hint: "the cluster has " + pool.String() + "; ask for fewer with --resv-ports=COUNT"}
+		return "", &api.Error{Kind: api.ErrInvalid, Text: textPorts, Hint: "the cluster reserves ports " + pool.String() + "; request fewer with --resv-ports=COUNT"}
 	}
 	held := snap.PortsOn(nodes)
-	places := int(pool.Count) - count + 1
-	// Each step looks from another place on: a port that was just closed may not be bound again at once.
+	offsets := int(pool.Count) - count + 1
+	// Start at a different offset for each step, because a port that was just closed may not be
+	// bindable yet.
 	from := (int(j.ID) + int(j.StepSeq)) % (int(pool.Count) / count) * count
-	for i := range places {
-		p.ports = job.Ports{First: pool.First + uint16((from+i)%places), Count: uint16(count)}
-		if !slices.ContainsFunc(held, p.ports.Overlaps) {
+	for i := range offsets {
+		l.ports = job.Ports{First: pool.First + uint16((from+i)%offsets), Count: uint16(count)}
+		if !slices.ContainsFunc(held, l.ports.Overlaps) {
 			return "", nil
 		}
 	}
 	return "ports " + pool.String() + ": held by other steps on its nodes", nil
 }
 
-// portsOf are the ports that the record of a step has. While the cluster is upgraded it may lack
-// those that were proposed (state.LeaveOut).
-func portsOf(j *job.Job, id job.StepID) job.Ports {
+// stepPorts returns the ports in a step's record. During a rolling upgrade the record may lack the
+// proposed ports.
+func stepPorts(j *job.Job, id job.StepID) job.Ports {
 	if j != nil {
 		if at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id }); at >= 0 {
 			return j.Steps[at].Ports

@@ -1,4 +1,9 @@
-// Package steps gives the steps of a running job their part of what it has.
+// Package steps handles the RPCs that create job steps, change their time limits and record their
+// end.
+//
+// Creating a step computes a stepLayout, which assigns part of the job's nodes, CPUs, memory and
+// GRES to the step and distributes its tasks. The client receives a signed api.Grant, which it
+// presents to the nodes to launch the tasks.
 package steps
 
 import (
@@ -6,11 +11,11 @@ import (
 	"muster/ctld/service"
 )
 
-// Methods are the calls that change steps.
+// Methods returns the RPCs that create, update and end steps.
 func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodStep, Leader: true, Handle: createStep},
 		{Name: api.MethodStepEnd, Leader: true, Handle: endStep},
-		{Name: api.MethodLimit, Leader: true, Handle: limitStep},
+		{Name: api.MethodLimit, Leader: true, Handle: updateTimeLimit},
 	}
 }

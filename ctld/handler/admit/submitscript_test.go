@@ -12,17 +12,18 @@ import (
 	"muster/test/handlertest"
 )
 
-// judgeCore is a cluster with a program for submits.
-func judgeCore(t *testing.T, admit bool, text string) *handlertest.Core {
+// newScriptCore returns a controller with the given job submit script. admit says whether jobs are
+// accepted when the script fails.
+func newScriptCore(t *testing.T, admit bool, text string) *handlertest.Core {
 	t.Helper()
-	c := accountCore(t)
+	c := newAccountingCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.JobSubmit = partition.JobSubmitScript{Text: text, Steps: 10_000, Admit: admit}
 	c.Must(t, &state.Configure{Cluster: cluster})
 	return c
 }
 
-const siteProgram = `
+const testSubmitScript = `
 def job(j):
     if j.name == "mine":
         refuse("nobody mines here")
@@ -37,8 +38,8 @@ def job(j):
         j.partitions = ["one"]
 `
 
-func TestTheSitesProgramAtSubmit(t *testing.T) {
-	c := judgeCore(t, false, siteProgram)
+func TestSubmitScript_AtSubmit(t *testing.T) {
+	c := newScriptCore(t, false, testSubmitScript)
 	reply := new(api.SubmitReply)
 	req := &api.SubmitRequest{Script: []byte("#!/bin/sh\npython x.py\n"), Jobs: []api.SubmitJob{{Request: job.Request{Name: "a", Size: job.Size{MinNodes: 1}, Batch: job.Batch{WorkDir: "/"}}}}}
 	if err := c.Call(t, 1000, api.MethodSubmit, req, reply); err != nil {
@@ -50,7 +51,7 @@ func TestTheSitesProgramAtSubmit(t *testing.T) {
 	}
 	_, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Name = "mine" })
 	if e, ok := err.(*api.Error); !ok || e.Kind != api.ErrDenied || e.Text != "nobody mines here" {
-		t.Errorf("refused with %v", err)
+		t.Errorf("got error %v, want the script's rejection", err)
 	}
 	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Timing.Limit = 700 })
 	if err != nil || !slices.Equal(c.Snapshot().Job(id).Request.Partitions, []string{"one"}) {
@@ -58,9 +59,9 @@ func TestTheSitesProgramAtSubmit(t *testing.T) {
 	}
 }
 
-// What may not be submitted may not be made of a job later either.
-func TestTheSitesProgramAtChanges(t *testing.T) {
-	c := judgeCore(t, false, siteProgram)
+// The script also runs on updates, so a job cannot be changed into one that it would reject.
+func TestSubmitScript_AtUpdate(t *testing.T) {
+	c := newScriptCore(t, false, testSubmitScript)
 	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
 		j.Request.Timing.Limit = 30
 		j.Hold = true
@@ -68,24 +69,24 @@ func TestTheSitesProgramAtChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := changeJob(t, c, 1000, id, "Comment", "urgent"); !strings.Contains(text, "not urgent") {
-		t.Errorf("answered %q", text)
+	if text := updateField(t, c, 1000, id, "Comment", "urgent"); !strings.Contains(text, "not urgent") {
+		t.Errorf("got failure %q", text)
 	}
-	if text := changeJob(t, c, 1000, id, "TimeLimit", "700"); text != "" || !slices.Equal(c.Snapshot().Job(id).Request.Partitions, []string{"one"}) {
-		t.Errorf("answered %q, partitions %v", text, c.Snapshot().Job(id).Request.Partitions)
+	if text := updateField(t, c, 1000, id, "TimeLimit", "700"); text != "" || !slices.Equal(c.Snapshot().Job(id).Request.Partitions, []string{"one"}) {
+		t.Errorf("got failure %q, partitions %v", text, c.Snapshot().Job(id).Request.Partitions)
 	}
-	if text := changeJob(t, c, 0, id, "Comment", "urgent"); text != "" {
+	if text := updateField(t, c, 0, id, "Comment", "urgent"); text != "" {
 		t.Errorf("root was refused: %q", text)
 	}
 }
 
-func TestAProgramThatFails(t *testing.T) {
+func TestSubmitScript_Failure(t *testing.T) {
 	const loops = "def job(j):\n    while True: pass\n"
-	if _, err := judgeCore(t, false, loops).Submit(t, 1000, nil); err == nil || !strings.Contains(err.Error(), "program for submits failed") {
-		t.Errorf("refusing: %v", err)
+	if _, err := newScriptCore(t, false, loops).Submit(t, 1000, nil); err == nil || !strings.Contains(err.Error(), "job submit script failed") {
+		t.Errorf("reject on failure: %v", err)
 	}
-	c := judgeCore(t, true, loops)
+	c := newScriptCore(t, true, loops)
 	if id, err := c.Submit(t, 1000, nil); err != nil || c.Snapshot().Job(id) == nil {
-		t.Errorf("admitting: %v", err)
+		t.Errorf("admit on failure: %v", err)
 	}
 }

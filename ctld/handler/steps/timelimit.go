@@ -11,8 +11,9 @@ import (
 	"muster/state"
 )
 
-// limitStep gives steps that run another time limit (scontrol update StepId=): step.limit.
-func limitStep(ctx context.Context, core service.Core, r *service.Request) error {
+// updateTimeLimit handles step.limit, which changes the time limit of running steps (scontrol
+// update StepId=).
+func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.StepLimitRequest
 	if err := r.Decode(&req); err != nil {
 		return err
@@ -33,7 +34,7 @@ func limitStep(ctx context.Context, core service.Core, r *service.Request) error
 			continue
 		}
 		found = true
-		if err := limitOne(ctx, core, r, &req, s.ID); err != nil {
+		if err := updateStepLimit(ctx, core, r, &req, s.ID); err != nil {
 			return err
 		}
 	}
@@ -43,8 +44,9 @@ func limitStep(ctx context.Context, core service.Core, r *service.Request) error
 	return r.Answer(&api.ChangeReply{})
 }
 
-// limitOne changes the limit of one step, from what it has then. One that has ended needs none.
-func limitOne(ctx context.Context, core service.Core, r *service.Request, req *api.StepLimitRequest, id job.StepID) error {
+// updateStepLimit changes one step's time limit and retries if it was changed concurrently. It
+// does nothing if the step has ended.
+func updateStepLimit(ctx context.Context, core service.Core, r *service.Request, req *api.StepLimitRequest, id job.StepID) error {
 	for {
 		j := core.Snapshot().Job(req.Job)
 		if j == nil {
@@ -55,12 +57,14 @@ func limitOne(ctx context.Context, core service.Core, r *service.Request, req *a
 			return nil
 		}
 		was := j.Steps[at].Limit
-		limit, err := changedLimit(was, req)
+		limit, err := newLimit(was, req)
 		if err != nil {
 			return err
 		}
 		e := r.Seal(core, &state.StepLimit{Job: j.ID, Attempt: j.Attempt, Step: id, Was: was, Limit: limit})
-		e.Request[0], e.Request[1] = e.Request[0]^byte(id), e.Request[1]^byte(id>>8) // one request may change many steps
+		// One request may change many steps, and each command needs its own ID.
+		e.Request[0] ^= byte(id)
+		e.Request[1] ^= byte(id >> 8)
 		result, err := r.Propose(ctx, core, e)
 		if err != nil || result.Code == state.AlreadyDone {
 			return err
@@ -71,18 +75,18 @@ func limitOne(ctx context.Context, core service.Core, r *service.Request, req *a
 	}
 }
 
-// changedLimit is the limit of a step that has one now, or none.
-func changedLimit(now job.Minutes, req *api.StepLimitRequest) (job.Minutes, error) {
-	none := now == 0 || now == job.Unlimited
+// newLimit applies the request to a step's current time limit.
+func newLimit(current job.Minutes, req *api.StepLimitRequest) (job.Minutes, error) {
+	unlimited := current == 0 || current == job.Unlimited
 	switch {
 	case req.Change == "":
 		return req.Limit, nil
-	case none:
-		return 0, api.Errorf(api.ErrInvalid, "the step has no time limit of its own that could be changed by so much")
-	case req.Change == "-" && req.Limit >= now:
-		return 0, api.Errorf(api.ErrInvalid, "TimeLimit decrement larger than current time limit (%d > %d)", req.Limit, now)
+	case unlimited:
+		return 0, api.Errorf(api.ErrInvalid, "cannot adjust the time limit of a step that has none; set it with TimeLimit=")
+	case req.Change == "-" && req.Limit >= current:
+		return 0, api.Errorf(api.ErrInvalid, "TimeLimit decrement larger than current time limit (%d > %d)", req.Limit, current)
 	case req.Change == "-":
-		return now - req.Limit, nil
+		return current - req.Limit, nil
 	}
-	return min(now+req.Limit, job.Unlimited-1), nil
+	return min(current+req.Limit, job.Unlimited-1), nil
 }

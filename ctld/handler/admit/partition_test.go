@@ -11,8 +11,8 @@ import (
 	"muster/state"
 )
 
-// TestSubmitFits: what is judged at submission and what is left to the queue.
-func TestSubmitFits(t *testing.T) {
+// Some infeasible jobs are rejected at submit, while others are left pending.
+func TestSubmit_Feasibility(t *testing.T) {
 	nowhere := func(j *api.SubmitJob) { j.Request.Place.Exclude = []string{"n1", "n2"} }
 	tests := []struct {
 		name, enforce, err string
@@ -35,20 +35,20 @@ func TestSubmitFits(t *testing.T) {
 		{name: "another account's partition", edit: func(j *api.SubmitJob) { j.Request.Partitions = []string{"bio"} }},
 		{name: "another account's partition, enforced", enforce: "ANY", edit: func(j *api.SubmitJob) { j.Request.Partitions = []string{"bio"} }, err: "account not permitted"},
 	}
-	for _, x := range tests {
+	for _, tt := range tests {
 		c := newCore(t)
 		cluster := *c.Snapshot().Cluster()
-		cluster.Policy.EnforcePartLimits = x.enforce
+		cluster.Policy.EnforcePartLimits = tt.enforce
 		c.Must(t, &state.Configure{Cluster: cluster})
-		_, err := c.Submit(t, 1000, x.edit)
+		_, err := c.Submit(t, 1000, tt.edit)
 		switch {
-		case x.err == "" && err != nil, x.err != "" && (err == nil || !strings.Contains(err.Error(), x.err)):
-			t.Errorf("%s: %v, want %q", x.name, err, x.err)
+		case tt.err == "" && err != nil, tt.err != "" && (err == nil || !strings.Contains(err.Error(), tt.err)):
+			t.Errorf("%s: %v, want %q", tt.name, err, tt.err)
 		}
 	}
 }
 
-// TestCircularDependency: jobs may not wait for each other, nor for themselves.
+// A job may not depend on itself, directly or indirectly.
 func TestCircularDependency(t *testing.T) {
 	c := newCore(t)
 	first, err := c.Submit(t, 1000, nil)
@@ -68,8 +68,8 @@ func TestCircularDependency(t *testing.T) {
 	}
 }
 
-// TestDependencyNamedTwice: a condition that is repeated counts once.
-func TestDependencyNamedTwice(t *testing.T) {
+// A repeated dependency is stored once.
+func TestDuplicateDependency(t *testing.T) {
 	c := newCore(t)
 	first, err := c.Submit(t, 1000, nil)
 	if err != nil {
@@ -84,12 +84,12 @@ func TestDependencyNamedTwice(t *testing.T) {
 	}
 }
 
-// TestAlternatePartitions: a partition that takes no jobs hands them on, along its
-// alternates, but not in a circle.
+// A partition that accepts no jobs redirects them along its chain of alternates, and a cycle in
+// that chain is rejected.
 func TestAlternatePartitions(t *testing.T) {
-	for _, x := range []struct{ asked, second, third, want, err string }{
+	for _, tt := range []struct{ asked, second, third, want, err string }{
 		{asked: "closed", second: "one", want: "one"},
-		{asked: "one", second: "debug", want: "one"}, // it takes jobs itself
+		{asked: "one", second: "debug", want: "one"}, // accepts jobs itself
 		{asked: "closed", err: "Required partition not available"},
 		{asked: "closed", second: "shut", third: "debug", want: "debug"},
 		{asked: "closed", second: "shut", third: "closed", err: "Required partition not available"},
@@ -97,29 +97,28 @@ func TestAlternatePartitions(t *testing.T) {
 		c := newCore(t)
 		cluster := *c.Snapshot().Cluster()
 		for i := range cluster.Partitions {
-			if p := &cluster.Partitions[i]; p.Name == x.asked {
-				p.Alternate = x.second
+			if p := &cluster.Partitions[i]; p.Name == tt.asked {
+				p.Alternate = tt.second
 			}
 		}
-		cluster.Partitions = append(cluster.Partitions, partition.Partition{Name: "shut", NodeList: "n1", State: partition.PartitionInactive, Alternate: x.third})
+		cluster.Partitions = append(cluster.Partitions, partition.Partition{Name: "shut", NodeList: "n1", State: partition.PartitionInactive, Alternate: tt.third})
 		c.Must(t, &state.Configure{Cluster: cluster})
-		id, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Partitions = []string{x.asked} })
+		id, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Partitions = []string{tt.asked} })
 		switch {
-		case x.err != "":
-			if err == nil || !strings.Contains(err.Error(), x.err) {
-				t.Errorf("%+v: %v", x, err)
+		case tt.err != "":
+			if err == nil || !strings.Contains(err.Error(), tt.err) {
+				t.Errorf("%+v: %v", tt, err)
 			}
 		case err != nil:
-			t.Errorf("%+v: %v", x, err)
-		case c.Snapshot().Job(id).Request.Partitions[0] != x.want:
-			t.Errorf("%+v: it is in %v", x, c.Snapshot().Job(id).Request.Partitions)
+			t.Errorf("%+v: %v", tt, err)
+		case c.Snapshot().Job(id).Request.Partitions[0] != tt.want:
+			t.Errorf("%+v: got partitions %v", tt, c.Snapshot().Job(id).Request.Partitions)
 		}
 	}
 }
 
-// TestMostJobs: a full queue refuses jobs by name and takes them again once there is
-// room.
-func TestMostJobs(t *testing.T) {
+// A full queue rejects jobs with Slurm's error and accepts them again once the limit is raised.
+func TestSubmit_MaxJobs(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Limits.MaxJobs = 2
@@ -135,6 +134,6 @@ func TestMostJobs(t *testing.T) {
 	cluster.Limits.MaxJobs = 3
 	c.Must(t, &state.Configure{Cluster: cluster})
 	if _, err := c.Submit(t, 1000, nil); err != nil {
-		t.Errorf("with room for it: %v", err)
+		t.Errorf("after raising the limit: %v", err)
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"muster/test/handlertest"
 )
 
-// A QOS with RequiresReservation takes no job without a reservation: not at submit, not
-// when a job comes to the QOS, and not when it leaves its reservation.
+// A QOS with RequiresReservation rejects jobs without a reservation: at submit, when a job moves
+// to the QOS, and when a job leaves its reservation.
 func TestRequiresReservation(t *testing.T) {
-	c := accountCore(t)
+	c := newAccountingCore(t)
 	for _, line := range []string{"add qos rr flags=requiresreservation", "modify user alice set qos+=rr"} {
 		if _, err := c.Manage(t, 0, line); err != nil {
 			t.Fatalf("%s: %v", line, err)
@@ -29,14 +29,14 @@ func TestRequiresReservation(t *testing.T) {
 			j.Request.Reservation = reservation
 		})
 	}
-	refused := func(what, text string) {
+	wantRejected := func(what, text string) {
 		t.Helper()
 		if !strings.Contains(text, slurm.TextQOS) {
 			t.Errorf("%s: got %q, want %q", what, text, slurm.TextQOS)
 		}
 	}
 	_, err := submit("rr", "")
-	refused("without a reservation", fmt.Sprint(err))
+	wantRejected("without a reservation", fmt.Sprint(err))
 	in, err := submit("rr", "r1")
 	if err != nil {
 		t.Fatalf("with a reservation: %v", err)
@@ -45,16 +45,16 @@ func TestRequiresReservation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused("out of its reservation", changeJob(t, c, 1000, in, "ReservationName", ""))
-	refused("into the QOS", changeJob(t, c, 1000, other, "QOS", "rr"))
+	wantRejected("leaving the reservation", updateField(t, c, 1000, in, "ReservationName", ""))
+	wantRejected("moving to the QOS", updateField(t, c, 1000, other, "QOS", "rr"))
 	if r := c.Snapshot().Job(in).Request.Reservation; r != "r1" {
-		t.Errorf("a refused change moved the job to reservation %q", r)
+		t.Errorf("a rejected update moved the job to reservation %q", r)
 	}
 }
 
-// TestNamesInAnyCase: accounts and QOS are found however they are written, as in Slurm.
-func TestNamesInAnyCase(t *testing.T) {
-	c := accountCore(t)
+// Account and QOS names are case-insensitive, as in Slurm.
+func TestSubmit_CaseInsensitiveNames(t *testing.T) {
+	c := newAccountingCore(t)
 	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
 		j.Request.Account = "PHYS"
 		j.Request.QOS = "Normal"

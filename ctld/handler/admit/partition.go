@@ -1,0 +1,404 @@
+package admit
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/internal/setof"
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+)
+
+// textPartitionLimits is Slurm's error for a request that exceeds a partition's limits, when those
+// are enforced at submission.
+const textPartitionLimits = "Requested partition configuration not available now"
+
+// textPartitionDown is Slurm's message for a partition that accepts jobs but starts none.
+const textPartitionDown = "Partition in DOWN state"
+
+// checkPartitions checks that all the job's partitions exist and that at least one (every one,
+// with EnforcePartLimits=ALL) accepts new jobs, admits the user and could run the job if it were
+// empty. The last check is skipped for a held job, which may be changed before it is released.
+func (s *submission) checkPartitions(req *job.Request, account, qos string) error {
+	if len(req.Partitions) == 0 {
+		return &api.Error{Kind: api.ErrInvalid, Text: "No partition specified or system default partition",
+			Hint: "use --partition, or mark a partition as the default in cluster.toml"}
+	}
+	requester := s.requester(account, qos)
+	var rejections []error
+	req.Size.LikelyNodes = 0
+	if !requester.Waived.MinNodes {
+		s.raiseMinNodes(req)
+	}
+	for _, name := range req.Partitions {
+		p := s.snap.Partition(name)
+		if p == nil {
+			return api.Invalid("invalid partition specified: " + name + "\n" + slurm.TextPartition)
+		}
+		if !p.Accepts() {
+			rejections = append(rejections, api.Invalid(slurm.TextPartitionDown))
+			continue
+		}
+		if p.State == partition.PartitionDown && len(req.Partitions) == 1 {
+			if s.immediate {
+				return api.Invalid(textPartitionDown)
+			}
+			s.warnPending(textPartitionDown)
+		}
+		rejection, err := s.checkAccess(req, p, requester)
+		if err != nil {
+			return err
+		}
+		if rejection == nil && !s.held {
+			var nodes int
+			nodes, rejection = s.checkFeasible(req, p)
+			if req.Size.LikelyNodes == 0 {
+				req.Size.LikelyNodes = uint32(nodes)
+			}
+		}
+		if rejection != nil {
+			rejections = append(rejections, rejection)
+		}
+	}
+	if len(rejections) == len(req.Partitions) || len(rejections) > 0 && s.cluster.Policy.EnforcePartLimits == "ALL" {
+		return rejections[0]
+	}
+	return nil
+}
+
+// raiseMinNodes raises the job's node count to its partition's minimum (slurm.conf(5), MinNodes),
+// unless the job's own maximum is lower. With several partitions it uses the lowest minimum; the
+// scheduler applies the higher ones per partition.
+func (s *submission) raiseMinNodes(req *job.Request) {
+	minNodes := uint32(math.MaxUint32)
+	for _, name := range req.Partitions {
+		if p := s.snap.Partition(name); p != nil {
+			minNodes = min(minNodes, p.MinNodes)
+		}
+	}
+	if minNodes != math.MaxUint32 && partition.TakesNodes(req, minNodes) {
+		req.Size.MinNodes = minNodes
+	}
+}
+
+// checkAccess applies a partition's access rules and limits. rejection rules out this partition
+// only, while err rejects the whole job.
+func (s *submission) checkAccess(req *job.Request, p *partition.Partition, requester *partition.Requester) (rejection, err error) {
+	reason, detail := p.Permit(req, requester)
+	enforce := s.cluster.Policy.EnforcePartLimits
+	lenient := enforce == "" || enforce == "NO" // the job is accepted and stays pending with a reason
+	switch reason {
+	case job.ReasonNone:
+		return nil, nil
+	case job.ReasonPartitionConfig:
+		if p.AdmitsGroups(requester) {
+			break
+		}
+		if lenient {
+			return nil, nil
+		}
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextGroup, Hint: detail}, nil
+	case job.ReasonAccountNotAllowed, job.ReasonQOSNotAllowed:
+		if lenient {
+			return nil, nil
+		}
+	case job.ReasonPartitionNodeLimit, job.ReasonPartitionTimeLimit:
+		if lenient {
+			if reason == job.ReasonPartitionNodeLimit {
+				s.warnPending(textPartitionLimits)
+			}
+			return nil, nil
+		}
+	}
+	switch reason {
+	case job.ReasonAccountNotAllowed:
+		return nil, &api.Error{Kind: api.ErrDenied, Text: "Job's account not permitted to use this partition (" + detail + ")"}
+	case job.ReasonQOSNotAllowed:
+		return nil, &api.Error{Kind: api.ErrDenied, Text: "Job's QOS not permitted to use this partition (" + detail + ")"}
+	case job.ReasonPartitionNodeLimit, job.ReasonPartitionTimeLimit:
+		text := textPartitionLimits
+		if reason == job.ReasonPartitionTimeLimit {
+			text = slurm.TextTimeLimit
+		}
+		return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: detail}, nil
+	case job.ReasonReservation:
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: detail}, nil
+	}
+	return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: detail}, nil
+}
+
+// warnPending warns the user of an interactive allocation that the partition cannot currently run
+// it. Batch submissions get no warning, because nobody is waiting on them.
+func (s *submission) warnPending(text string) {
+	if s.r.Method == api.MethodAllocate && !slices.Contains(s.messages, text) {
+		s.messages = append(s.messages, text)
+	}
+}
+
+// checkFeasible checks whether the job could run on the partition's nodes if they were all up and
+// idle. It returns the number of nodes needed, or 0 if unknown. A job that needs more nodes or
+// tasks than the partition has is accepted and stays pending, because the partition may grow.
+func (s *submission) checkFeasible(req *job.Request, p *partition.Partition) (nodes int, rejection error) {
+	need := placement.NewRequirements(req, p, &s.cluster.Policy)
+	if need.MinNodes > len(p.Nodes) {
+		s.warnPending(textPartitionLimits)
+		return 0, nil
+	}
+	hosts, missing := s.sampleCandidates(req, p, need)
+	if missing != "" && s.shapeExcludesNodes(req, p) {
+		return 0, s.nodeConfigError(need, nil, true)
+	}
+	if missing != "" && s.bindingReservation(req) != nil {
+		return 0, &api.Error{Kind: api.ErrInvalid, Text: "Problem using reservation\n" + slurm.TextNodeConfig, Hint: fmt.Sprintf("node %s is not part of reservation %s in partition %s", missing, req.Reservation, p.Name)}
+	}
+	if missing != "" {
+		return 0, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig, Hint: fmt.Sprintf("node %s is not in partition %s", missing, p.Name)}
+	}
+	counted, rejection := checkFeatureCounts(req, hosts)
+	if rejection != nil {
+		return 0, rejection
+	}
+	var placer placement.Placer
+	if placed, _, ok := placer.Place(need, hosts); ok {
+		return max(len(placed), counted), nil
+	}
+	if need.MaxNodes == 0 && need.Tasks > need.MinNodes {
+		small := *need
+		small.Tasks = need.MinNodes
+		if _, _, ok := placer.Place(&small, hosts); ok {
+			s.warnPending(textPartitionLimits)
+			return 0, nil
+		}
+	}
+	return 0, s.nodeConfigError(need, hosts, len(hosts) == 0 && s.shapeExcludesNodes(req, p))
+}
+
+// checkFeatureCounts checks that enough hosts match each counted group of --constraint, and
+// returns the sum of the counts.
+func checkFeatureCounts(req *job.Request, hosts []placement.Candidate) (nodes int, rejection error) {
+	f, err := partition.ParseFeatures(req.Place.Constraint)
+	if err != nil {
+		return 0, api.InvalidFor(slurm.TextFeature, err)
+	}
+	for i := range f.Groups {
+		g := &f.Groups[i]
+		have := 0
+		for k := range hosts {
+			if g.Expr.Matches(hosts[k].Host.Node.FeaturesOf()) {
+				have++
+			}
+		}
+		if have < g.Count {
+			return 0, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig, Hint: fmt.Sprintf("need %d nodes for --constraint=%s, but only %d match", g.Count, req.Place.Constraint, have)}
+		}
+		nodes += g.Count
+	}
+	return nodes, nil
+}
+
+// nodeConfigError returns the error for a job that does not fit on hosts, naming the resource that
+// no node has enough of. badShape means that the socket, core or thread request ruled out the
+// nodes.
+func (s *submission) nodeConfigError(need *placement.Requirements, hosts []placement.Candidate, badShape bool) error {
+	var cpus int
+	var memory int64
+	for _, h := range hosts {
+		cpus = max(cpus, h.Free.Cores*h.Host.Threads)
+		memory = max(memory, h.Free.MemoryMB)
+	}
+	text := slurm.TextNodeConfig
+	switch {
+	case len(hosts) == 0 && badShape:
+		text = "Socket, core and/or thread specification can not be satisfied\n" + text
+	case len(hosts) == 0:
+	case int64(minNodeMemory(need)) > memory:
+		text = "Memory specification can not be satisfied\n" + text
+	case max(need.CPUsPerTask*max(need.PerNode, 1), need.MinCPUs) > cpus:
+		text = "CPU count per node can not be satisfied\n" + text
+	}
+	return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: oneTypeHint(need, hosts)}
+}
+
+// oneTypeHint returns a hint if the job would fit only with GPUs of mixed types, which Slurm would
+// allow. Otherwise it returns "".
+func oneTypeHint(need *placement.Requirements, hosts []placement.Candidate) string {
+	mixed := *need
+	placer := placement.Placer{}
+	mixed.MixTypes = true
+	if _, _, fits := placer.Place(need, hosts); fits {
+		return ""
+	}
+	if _, _, fits := placer.Place(&mixed, hosts); !fits {
+		return ""
+	}
+	return "all GPUs of a job must have the same type on this cluster (gres.one_type); request fewer, or name each type, as in --gres=gpu:a:1,gpu:b:2"
+}
+
+// minNodeMemory returns the memory in MB that a node needs to run one task of the job.
+func minNodeMemory(need *placement.Requirements) uint64 {
+	switch need.Memory.Per {
+	case job.MemoryPerNode:
+		return need.Memory.MB
+	case job.MemoryPerCPU:
+		return need.Memory.MB * uint64(max(need.CPUsPerTask, 1))
+	}
+	return 0
+}
+
+// shapeExcludesNodes reports whether the job's socket, core or thread request rules out a node of
+// p that would otherwise be suitable.
+func (s *submission) shapeExcludesNodes(req *job.Request, p *partition.Partition) bool {
+	bare := *req
+	bare.Size.SocketsPerNode = 0
+	bare.Size.CoresPerSocket = 0
+	bare.Size.ThreadsPerCore = 0
+	return slices.ContainsFunc(s.snap.Kinds(p), func(k placement.Kind) bool {
+		return placement.Suits(&bare, k.Host) && !placement.Suits(req, k.Host)
+	})
+}
+
+// sampleCandidates is like candidates but returns, besides the named nodes, only as many nodes of
+// each hardware model as the job could use. The feasibility result is the same and the cost does
+// not grow with the cluster.
+func (s *submission) sampleCandidates(req *job.Request, p *partition.Partition, need *placement.Requirements) (hosts []placement.Candidate, missing string) {
+	features, err := partition.ParseFeatures(req.Place.Constraint)
+	if err != nil || len(features.Groups) > 0 {
+		return s.candidates(req, p)
+	}
+	if need.Contiguous || s.bindingReservation(req) != nil {
+		return s.candidates(req, p) // nodes of the same model are not interchangeable
+	}
+	suits := func(h *placement.Host) bool {
+		return placement.Suits(req, h) && (req.Place.Constraint == "" || mayMatch(features, h.Node.FeaturesOf()))
+	}
+	add := func(h *placement.Host, required bool) {
+		free := h.All()
+		if limit := int(p.MaxCPUsNode); limit > 0 {
+			free.Cores = min(free.Cores, limit/h.Threads)
+		}
+		hosts = append(hosts, placement.Candidate{Host: h, Free: free, Place: len(hosts), Required: required})
+	}
+	listed := map[string]int{} // number of named or excluded nodes, by model
+	picks := placement.PicksNodes(req)
+	for name := range setof.List(req.Place.Exclude) {
+		if h := s.hostIn(p, name); h != nil {
+			listed[h.Model()]++
+		}
+	}
+	added := map[string]bool{}
+	for _, name := range req.Place.Nodes {
+		switch h := s.hostIn(p, name); {
+		case added[name]:
+		case h != nil && suits(h):
+			added[name] = true
+			listed[h.Model()]++
+			add(h, !picks)
+		case !picks:
+			return hosts, name
+		}
+	}
+	if picks {
+		return hosts, ""
+	}
+	limit := need.MostNodes()
+	for _, k := range s.snap.Kinds(p) {
+		if suits(k.Host) {
+			for range min(limit, k.Count-listed[k.Host.Model()]) {
+				add(k.Host, false)
+			}
+		}
+	}
+	return hosts, ""
+}
+
+// hostIn returns the named node of partition p, or nil if p has no such node.
+func (s *submission) hostIn(p *partition.Partition, name string) *placement.Host {
+	if n := s.snap.NodeNamed(name); n != nil && slices.Contains(p.Nodes, n.ID) {
+		return placement.NewHost(n)
+	}
+	return nil
+}
+
+// candidates returns the nodes of p that the request does not rule out, with all their resources
+// free. missing names a required node (--nodelist) that is not among them.
+func (s *submission) candidates(req *job.Request, p *partition.Partition) (hosts []placement.Candidate, missing string) {
+	var features *partition.Features
+	if req.Place.Constraint != "" {
+		features, _ = partition.ParseFeatures(req.Place.Constraint) // already validated
+	}
+	found := make(map[string]bool)
+	picks := placement.PicksNodes(req)
+	excluded := setof.List(req.Place.Exclude)
+	named := setof.List(req.Place.Nodes)
+	var reserved map[job.NodeID]bool
+	if r := s.bindingReservation(req); r != nil {
+		reserved = setof.List(r.Nodes)
+	}
+	for i, id := range p.Nodes {
+		n := s.snap.Node(id)
+		outsideReservation := reserved != nil && !reserved[id]
+		if n == nil || excluded[n.Name] || outsideReservation {
+			continue
+		}
+		h := placement.NewHost(n)
+		if !placement.Suits(req, h) || features != nil && !mayMatch(features, n.FeaturesOf()) {
+			continue
+		}
+		required := named[n.Name]
+		if picks && !required {
+			continue
+		}
+		found[n.Name] = required
+		hosts = append(hosts, placement.Candidate{Host: h, Free: h.All(), Place: i, Required: required && !picks})
+	}
+	for _, name := range req.Place.Nodes {
+		if !picks && !found[name] {
+			return hosts, name
+		}
+	}
+	return hosts, ""
+}
+
+// reservationStartSlack is how far, in milliseconds, the clock of a client that created a
+// reservation starting "now" may be ahead of the cluster's.
+const reservationStartSlack = 30_000
+
+// bindingReservation returns the active reservation that confines the job to its nodes, or nil. A
+// reservation that has not started does not count, because its nodes may still change.
+func (s *submission) bindingReservation(req *job.Request) *partition.Reservation {
+	if req.Reservation == "" {
+		return nil
+	}
+	r := s.snap.Reservation(req.Reservation) // nil if the job lists several
+	if r == nil || !r.BindsNodes() || !r.Active(s.now+reservationStartSlack) {
+		return nil
+	}
+	return r
+}
+
+// nodeNames returns the names of the hosts that a placement uses.
+func nodeNames(hosts []placement.Candidate, placed []placement.Placed) []string {
+	var names []string
+	for _, p := range placed {
+		names = append(names, hosts[p.At].Host.Node.Name)
+	}
+	return names
+}
+
+// mayMatch reports whether a node with the given features could be part of an allocation that
+// satisfies f.
+func mayMatch(f *partition.Features, has []string) bool {
+	if len(f.Groups) > 0 {
+		return true // nodes outside the counted groups may have any features
+	}
+	for i := range f.Any {
+		if f.Any[i].Matches(has) {
+			return true
+		}
+	}
+	return false
+}
