@@ -119,7 +119,7 @@ func TestJoining(t *testing.T) {
 		{"a token that was used", once, "n1", "used 1 times"},
 		{"another secret", wrong, "n1", "not known"},
 		{"another name", cs.token(leader.cfg.Name, many), "n3", "not for"},
-		{"no node of the cluster", cs.token(leader.cfg.Name, api.TokenRequest{Role: "compute", Names: "n9"}), "n9", "names no node"},
+		{"no node of the cluster", cs.token(leader.cfg.Name, api.TokenRequest{Role: "compute", Names: "n9"}), "n9", "is not defined in cluster.toml"},
 		{"another subnet", cs.token(leader.cfg.Name, elsewhere), "n1", "not for hosts at 127.0.0.1"},
 		{"another cluster's authority", &stranger, "n1", "no controller of the cluster"},
 	} {

@@ -59,7 +59,7 @@ func judgedChanges() []entry {
 		{where: "code|stdout|stderr", key: `accounts: .*modify account t1 set parent=.*`, reason: "an account that would be below itself or below none is refused with an exit code"},
 		{where: "code|stdout|stderr|record:.*", key: `accounts: .*delete account where parent=t1`, reason: "accounts are deleted by their names"},
 		{where: "stderr", key: `accounts: sacctmgr -i (add account new|add qos new|delete user games)`, less: "message type: DBD_FINI", reason: "there is no daemon for accounting to which a connection could break off after a refusal"},
-		{where: "stderr", key: `accounts: .*set defaultqos=q1`, want: `.*\n Error with request: This request would make it so .*`, got: `sacctmgr: error: .* may not use its default QOS q1: give it that first, with qos\+=q1\n Error with request: This request would make it so .*`,
+		{where: "stderr", key: `accounts: .*set defaultqos=q1`, want: `.*\n Error with request: This request would make it so .*`, got: `sacctmgr: error: .* may not use its default QOS q1; grant it first with qos\+=q1\n Error with request: This request would make it so .*`,
 			reason: "refused with the same last line; before it stands what to do"},
 		{where: "stdout|stderr|code", key: `waiting: scontrol (suspend 9999999|show step @0@|write batch_script)`, reason: wording},
 	}

@@ -1,5 +1,9 @@
-// Package accounts answers the calls that change accounts, users, associations, QOS and
-// what is kept of jobs that have ended: sacctmgr's add, modify, delete and load.
+// Package accounts handles sacctmgr add, modify, delete and load for accounts, users, associations
+// and QOS, as well as sacctmgr modify job for finished jobs.
+//
+// A transaction turns one request into a list of accounting.Change values and the text that
+// sacctmgr prints, checks that the caller may make those changes, and proposes them atomically.
+// The output and most error texts imitate Slurm's sacctmgr, including its leading spaces.
 package accounts
 
 import (
@@ -17,18 +21,19 @@ import (
 	"muster/state"
 )
 
-// Methods are the calls that change accounts, users, QOS and the records of ended jobs.
+// Methods returns the RPC that changes accounts, users, QOS and the records of finished jobs.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodBookChange, Leader: true, Site: true, Handle: change}}
+	return []service.Method{{Name: api.MethodBookChange, Leader: true, Site: true, Handle: handleChange}}
 }
 
-// changeTries bounds how often a change is made anew because another one came
-// between.
-const changeTries = 16
+// maxConflictRetries is how many times a request is attempted if concurrent updates keep
+// invalidating it.
+const maxConflictRetries = 16
 
-// change is sacctmgr add, modify, delete and load: book.change. A change is made
-// from the present book and refused by the state if that is no longer the one.
-func change(ctx context.Context, core service.Core, r *service.Request) error {
+// handleChange handles book.change: sacctmgr add, modify, delete and load. It uses optimistic
+// concurrency: the changes are computed from the current registry, and recomputed if the state
+// machine reports that the registry has changed since.
+func handleChange(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.BookChange
 	if err := r.Decode(&req); err != nil {
 		return err
@@ -37,94 +42,96 @@ func change(ctx context.Context, core service.Core, r *service.Request) error {
 		return err
 	}
 	if req.Verb+" "+req.Entity == "modify job" {
-		return correctJobs(ctx, core, r, &req)
+		return modifyJobs(ctx, core, r, &req)
 	}
-	for range changeTries {
+	for range maxConflictRetries {
 		snap := core.Snapshot()
-		b := &bookChange{registry: snap.Registry(), cluster: snap.Cluster().Name, req: &req}
-		own, err := b.beginFor(snap, r)
+		tx := &transaction{registry: snap.Registry(), cluster: snap.Cluster().Name, req: &req}
+		selfOnly, err := tx.precheckAccess(snap, r)
 		if err != nil {
 			return err
 		}
-		if own && b.nothingOfOwn(r.Caller.User) {
-			return r.Answer(&api.BookReply{Text: b.text.String(), Nothing: true})
+		if selfOnly && tx.ignoreOwnLimits(r.Caller.User) {
+			return r.Answer(&api.BookReply{Text: tx.output.String(), Nothing: true})
 		}
-		if err := b.work(); err != nil {
+		if err := tx.build(); err != nil {
 			return err
 		}
-		b.registry = snap.Registry() // load works on from one with its QOS
-		if err := b.judge(snap, r); err != nil {
+		tx.registry = snap.Registry() // load replaces tx.registry with one that has the file's QOS
+		if err := tx.validate(snap, r); err != nil {
 			return err
 		}
-		reply := &api.BookReply{Text: b.text.String(), Nothing: len(b.changes) == 0 && !b.settled, Settled: len(b.changes) == 0 && b.settled}
-		if len(b.changes) == 0 || !req.Commit {
+		reply := &api.BookReply{Text: tx.output.String(), Nothing: len(tx.changes) == 0 && !tx.noopOK, Settled: len(tx.changes) == 0 && tx.noopOK}
+		if len(tx.changes) == 0 || !req.Commit {
 			return r.Answer(reply)
 		}
-		if done, err := b.commit(ctx, core, r); err != nil {
+		if done, err := tx.commit(ctx, core, r); err != nil {
 			return err
 		} else if done {
 			return r.Answer(reply)
 		}
 	}
-	return api.Errorf(api.ErrUnavailable, "the accounts are changed by others all the time; try again")
+	return api.Errorf(api.ErrUnavailable, "conflicting concurrent account updates; retry")
 }
 
-// beginFor refuses who may change nothing of what is named. own says that the caller can
-// change no more than defaults of his own.
-func (b *bookChange) beginFor(snap *state.Snapshot, r *service.Request) (own bool, err error) {
-	if mayManage(snap, r) {
+// precheckAccess rejects a caller who could not be allowed any part of the request. selfOnly means
+// that the caller may change only their own defaults.
+func (tx *transaction) precheckAccess(snap *state.Snapshot, r *service.Request) (selfOnly bool, err error) {
+	if r.Operates(snap) {
 		return false, nil
 	}
-	coordinates := len(b.registry.Coordinated(r.Caller.User)) > 0
-	deletes := b.req.Verb == "delete" && b.req.Entity == "account" // as in Slurm coordinators only add them
-	if deletes || !coordinates && !b.aboutOnly(r.Caller.User) {
-		return false, b.denied()
+	coordinates := len(tx.registry.Coordinated(r.Caller.User)) > 0
+	deletes := tx.req.Verb == "delete" && tx.req.Entity == "account" // as in Slurm, coordinators may only add accounts
+	if deletes || !coordinates && !tx.modifiesOnlyUser(r.Caller.User) {
+		return false, tx.deniedError()
 	}
 	return !coordinates, nil
 }
 
-// judge refuses changes that the caller may not make, and those that would leave the book
-// in disorder.
-func (b *bookChange) judge(snap *state.Snapshot, r *service.Request) error {
-	if !mayManage(snap, r) {
-		if err := b.coordinated(r.Caller.User); err != nil {
+// validate rejects changes that the caller may not make or that would leave the registry
+// inconsistent.
+func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error {
+	if !r.Operates(snap) {
+		if err := tx.checkUnprivileged(r.Caller.User); err != nil {
 			return err
 		}
 	}
-	if !r.Administers(snap) && b.raises() {
+	if !r.Administers(snap) && tx.changesAdminLevel() {
 		return api.Denied("sacctmgr: error: only administrators may change admin levels; operators may add new operators\n Error with request: " + slurm.TextDenied)
 	}
-	if !r.Administers(snap) && slices.ContainsFunc(b.changes, func(c accounting.Change) bool { return c.Forget }) {
-		return api.Denied("sacctmgr: error: only administrators may reset what was used\n Error with request: " + slurm.TextDenied)
+	if !r.Administers(snap) && slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return c.Forget }) {
+		return api.Denied("sacctmgr: error: only administrators may reset usage\n Error with request: " + slurm.TextDenied)
 	}
-	if err := b.removesDefault(); err != nil {
+	if err := tx.checkDefaultAccountKept(); err != nil {
 		return err
 	}
-	next, err := b.registry.With(b.changes)
+	next, err := tx.registry.With(tx.changes)
 	if err != nil {
 		return api.Invalid(" Error with request: " + err.Error())
 	}
-	return b.checkDefaults(next)
+	return tx.checkDefaultQOS(next)
 }
 
-// coordinated refuses what somebody who does not manage the accounts may not do: others'
-// names are no affair of coordinators, nor is what lies outside of their accounts.
-func (b *bookChange) coordinated(user string) error {
-	if slices.ContainsFunc(b.changes, func(c accounting.Change) bool { return c.Was != "" }) {
-		return b.denied()
+// checkUnprivileged authorizes the changes for a user without operator rights. Such a user may
+// change their own defaults and anything within accounts they coordinate, but may not rename
+// users.
+func (tx *transaction) checkUnprivileged(user string) error {
+	if slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return c.Was != "" }) {
+		return tx.deniedError()
 	}
-	if b.ownDefaults(user) {
+	if tx.changesOnlyOwnDefaults(user) {
 		return nil
 	}
-	if !b.withinCoordination(user) {
-		return b.denied()
+	if !tx.coordinatorMayApply(user) {
+		return tx.deniedError()
 	}
-	return b.overreaches()
+	return tx.checkCoordinatorLimits()
 }
 
-// commit makes the changes. It is not done if somebody else's came first.
-func (b *bookChange) commit(ctx context.Context, core service.Core, r *service.Request) (done bool, err error) {
-	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.Accounting{Seen: b.registry.Serial, Changes: b.changes}, asked(b.req)))
+// commit proposes the changes. done is false, with a nil error, if a concurrent update came first
+// and the request must be recomputed.
+func (tx *transaction) commit(ctx context.Context, core service.Core, r *service.Request) (done bool, err error) {
+	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.Accounting{Seen: tx.registry.Serial, Changes: tx.changes}, describeRequest(tx.req)))
 	if err != nil {
 		return false, err
 	}
@@ -137,66 +144,61 @@ func (b *bookChange) commit(ctx context.Context, core service.Core, r *service.R
 	}
 	text := result.Text
 	if active, _, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(text, textActive) {
-		text = active + b.activeJobs(core.Snapshot())
+		text = active + tx.listBlockingJobs(core.Snapshot())
 	}
 	return false, &api.Error{Kind: api.ErrState, Text: " Error with request: " + text}
 }
 
-// mayManage tells whether a caller may change accounts: one of admin level Operator
-// or Administrator.
-func mayManage(snap *state.Snapshot, r *service.Request) bool {
-	return r.Operates(snap)
-}
-
-// bookChange is one change on its way.
-type bookChange struct {
+// transaction accumulates the registry changes and the output of one sacctmgr request.
+type transaction struct {
 	registry *accounting.Registry
 	cluster  string
 	req      *api.BookChange
 	changes  []accounting.Change
-	text     strings.Builder
-	settled  bool // it is a success even if nothing was to be changed
+	output   strings.Builder
+	noopOK   bool // report success even if there are no changes
 }
 
-// raises tells whether the change is one of admin levels that an operator may not make: an
-// administrator may do all that root may. New operators are no such change.
-func (b *bookChange) raises() bool {
-	return slices.ContainsFunc(b.changes, func(c accounting.Change) bool {
+// changesAdminLevel reports whether the changes alter an existing user's admin level or add an
+// administrator. Operators may do neither, because an administrator can do everything that root
+// can. They may add new operators.
+func (tx *transaction) changesAdminLevel() bool {
+	return slices.ContainsFunc(tx.changes, func(c accounting.Change) bool {
 		if c.User == nil || c.Delete {
 			return false
 		}
-		if old := b.registry.User(c.User.Name); old != nil {
+		if old := tx.registry.User(c.User.Name); old != nil {
 			return c.User.Admin != old.Admin
 		}
 		return c.User.Admin > accounting.Operator
 	})
 }
 
-// aboutOnly tells whether a user is to be modified who can only be the caller. To look for others
-// would tell of them, also where nothing is changed.
-func (b *bookChange) aboutOnly(caller string) bool {
-	if b.req.Verb != "modify" || b.req.Entity != "user" {
+// modifiesOnlyUser reports whether the request is a modify user that names only caller. Searching
+// for other users would reveal them even if nothing were changed.
+func (tx *transaction) modifiesOnlyUser(caller string) bool {
+	if tx.req.Verb != "modify" || tx.req.Entity != "user" {
 		return false
 	}
-	c, err := b.conditions()
+	c, err := tx.parseConditions()
 	if err != nil {
-		return true // which is said
+		return true // the same error is reported later
 	}
 	return len(c.names) > 0 && !slices.ContainsFunc(c.names, func(name string) bool { return name != caller })
 }
 
-// ownDefaults tells whether all that changes is which account, workload key or QOS the
-// jobs of the caller have that name none.
-func (b *bookChange) ownDefaults(caller string) bool {
-	for i := range b.changes {
-		if b.ownDefaultQOS(&b.changes[i], caller) {
+// changesOnlyOwnDefaults reports whether the changes touch only the caller's default account,
+// WCKey or QOS.
+func (tx *transaction) changesOnlyOwnDefaults(caller string) bool {
+	for i := range tx.changes {
+		if tx.isOwnDefaultQOS(&tx.changes[i], caller) {
 			continue
 		}
-		u := b.changes[i].User
-		if u == nil || b.changes[i].Delete || u.Name != caller {
+		u := tx.changes[i].User
+		if u == nil || tx.changes[i].Delete || u.Name != caller {
 			return false
 		}
-		old := b.registry.User(u.Name)
+		old := tx.registry.User(u.Name)
 		if old == nil {
 			return false
 		}
@@ -207,17 +209,20 @@ func (b *bookChange) ownDefaults(caller string) bool {
 			return false
 		}
 	}
-	return len(b.changes) > 0
+	return len(tx.changes) > 0
 }
 
-// ownDefaultQOS tells whether a change is that of the default QOS of one of the caller's
+// isOwnDefaultQOS reports whether c changes only the default QOS of one of the caller's
 // associations.
-func (b *bookChange) ownDefaultQOS(c *accounting.Change, caller string) bool {
+func (tx *transaction) isOwnDefaultQOS(c *accounting.Change, caller string) bool {
 	a := c.Assoc
-	if a == nil || c.Delete || c.Forget || a.User != caller {
+	if a == nil || a.User != caller {
 		return false
 	}
-	old := b.registry.Assoc(a.Account, a.User, a.Partition)
+	if c.Delete || c.Forget {
+		return false
+	}
+	old := tx.registry.Assoc(a.Account, a.User, a.Partition)
 	if old == nil {
 		return false
 	}
@@ -226,129 +231,133 @@ func (b *bookChange) ownDefaultQOS(c *accounting.Change, caller string) bool {
 	return reflect.DeepEqual(&same, old)
 }
 
-// nothingOfOwn tells whether a user wants to change only what of his own associations is
-// not his to change. As in Slurm that changes nothing, where others' would be refused.
-func (b *bookChange) nothingOfOwn(caller string) bool {
-	names := b.names()
-	where := b.req.Where
-	also, _ := take(&where, "name", 1)
-	users, _ := take(&where, "user", 1)
-	for _, name := range slices.Concat(names, also, users) {
+// ignoreOwnLimits reports whether the request only sets fields of the caller's own associations
+// that users may not change, and if so prints "Nothing modified". Slurm treats that as a no-op,
+// but denies the same request for other users' associations.
+func (tx *transaction) ignoreOwnLimits(caller string) bool {
+	names := tx.names()
+	where := tx.req.Where
+	extra, _ := extractOption(&where, "name", 1)
+	users, _ := extractOption(&where, "user", 1)
+	for _, name := range slices.Concat(names, extra, users) {
 		if name != caller {
 			return false
 		}
 	}
-	for _, p := range b.req.Set {
-		if b.ofUser(p) || isField(p.Name, "defaultqos", 8) || p.Name == "defqos" || b.setAssoc(&accounting.Association{User: caller}, p) != nil {
+	for _, p := range tx.req.Set {
+		isDefaultQOS := isField(p.Name, "defaultqos", 8) || p.Name == "defqos"
+		if tx.isEntityField(p) || isDefaultQOS || tx.setAssoc(&accounting.Association{User: caller}, p) != nil {
 			return false
 		}
 	}
-	if len(b.req.Set) == 0 || len(names)+len(also)+len(users) == 0 {
+	if len(tx.req.Set) == 0 || len(names)+len(extra)+len(users) == 0 {
 		return false
 	}
-	b.printf(" Modified user associations...\n  Nothing modified\n")
+	tx.printf(" Modified user associations...\n  Nothing modified\n")
 	return true
 }
 
-// checkDefaults: an association may use the QOS that its jobs have by default.
-func (b *bookChange) checkDefaults(next *accounting.Registry) error {
-	for i := range b.changes {
-		c := b.changes[i].Assoc
-		if c == nil || b.changes[i].Delete || c.Default == "" {
+// checkDefaultQOS checks that every changed association is allowed to use its default QOS in next.
+func (tx *transaction) checkDefaultQOS(next *accounting.Registry) error {
+	for i := range tx.changes {
+		c := tx.changes[i].Assoc
+		if c == nil || tx.changes[i].Delete || c.Default == "" {
 			continue
 		}
 		if a := next.Assoc(c.Account, c.User, c.Partition); a != nil && !slices.Contains(next.Allowed(a), c.Default) {
-			b.text.Reset()
-			if b.req.Verb == "modify" {
-				b.printf(" Modified %s associations...\n", b.req.Entity)
+			tx.output.Reset()
+			if tx.req.Verb == "modify" {
+				tx.printf(" Modified %s associations...\n", tx.req.Entity)
 			}
-			return b.refused(api.ErrInvalid, fmt.Sprintf("sacctmgr: error: %s may not use its default QOS %s: give it that first, with qos+=%s\n"+
+			return tx.errorWithOutput(api.ErrInvalid, fmt.Sprintf("sacctmgr: error: %s may not use its default QOS %s; grant it first with qos+=%s\n"+
 				" Error with request: This request would make it so some associations would not have access to their default qos.",
-				strings.Join(strings.Fields(b.line(a)), " "), c.Default, c.Default))
+				strings.Join(strings.Fields(tx.formatAssoc(a)), " "), c.Default, c.Default))
 		}
 	}
 	return nil
 }
 
-// refused is an error behind what was said so far.
-func (b *bookChange) refused(kind api.ErrorKind, text string) error {
-	return &api.Error{Kind: kind, Text: text, Output: b.text.String()}
+// errorWithOutput returns an error that carries the output printed so far.
+func (tx *transaction) errorWithOutput(kind api.ErrorKind, text string) error {
+	return &api.Error{Kind: kind, Text: text, Output: tx.output.String()}
 }
 
-// denied is the refusal of a caller who may not make the change. What Slurm's sacctmgr
-// says before it asks comes first.
-func (b *bookChange) denied() error {
-	said := b.text.String()
-	b.text.Reset()
-	switch b.req.Verb + " " + b.req.Entity {
+// deniedError returns the permission error for the request, preceded by the output that Slurm's
+// sacctmgr prints before it contacts the database.
+func (tx *transaction) deniedError() error {
+	output := tx.output.String()
+	tx.output.Reset()
+	switch tx.req.Verb + " " + tx.req.Entity {
 	case "add qos":
-		if said == "" {
-			if err := b.work(); err != nil {
+		if output == "" {
+			if err := tx.build(); err != nil {
 				return err
 			}
-			said = b.text.String()
+			output = tx.output.String()
 		}
-		return &api.Error{Kind: api.ErrDenied, Output: said, Text: " Problem adding QOS: " + slurm.TextDenied}
+		return &api.Error{Kind: api.ErrDenied, Output: output, Text: " Problem adding QOS: " + slurm.TextDenied}
 	case "add user":
 		return api.Denied(" error: Problem adding user associations: " + slurm.TextDenied + " (Only admins/operators/coordinators can add accounts)")
 	case "add account", "add coordinator":
-		return api.Denied(" error: Only admins/operators/coordinators can add " + b.req.Entity + "s")
+		return api.Denied(" error: Only admins/operators/coordinators can add " + tx.req.Entity + "s")
 	case "modify account", "modify user":
-		about := " associations"
-		if slices.ContainsFunc(b.req.Set, b.ofUser) {
-			about = "s"
+		suffix := " associations"
+		if slices.ContainsFunc(tx.req.Set, tx.isEntityField) {
+			suffix = "s"
 		}
-		b.printf(" Modified %s%s...\n", b.req.Entity, about)
+		tx.printf(" Modified %s%s...\n", tx.req.Entity, suffix)
 	}
-	return b.refused(api.ErrDenied, "sacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: "+slurm.TextDenied)
+	return tx.errorWithOutput(api.ErrDenied, "sacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: "+slurm.TextDenied)
 }
 
-func (b *bookChange) printf(format string, args ...any) { fmt.Fprintf(&b.text, format, args...) }
+func (tx *transaction) printf(format string, args ...any) { fmt.Fprintf(&tx.output, format, args...) }
 
-func (b *bookChange) work() error {
-	if err := b.takeCluster(); err != nil {
+// build computes the changes and the output for the request.
+func (tx *transaction) build() error {
+	if err := tx.stripCluster(); err != nil {
 		return err
 	}
-	switch b.req.Verb + " " + b.req.Entity {
+	switch tx.req.Verb + " " + tx.req.Entity {
 	case "add account":
-		return b.addAccounts()
+		return tx.addAccounts()
 	case "add user":
-		return b.addUsers()
+		return tx.addUsers()
 	case "add qos":
-		return b.addQOS()
+		return tx.addQOS()
 	case "modify account", "modify user":
-		return b.modifyAssocs()
+		return tx.modifyAssocs()
 	case "modify cluster":
-		return b.modifyCluster()
+		return tx.modifyCluster()
 	case "modify qos":
-		return b.modifyQOS()
+		return tx.modifyQOS()
 	case "add coordinator":
-		return b.addCoordinators()
+		return tx.addCoordinators()
 	case "delete coordinator":
-		return b.deleteCoordinators()
+		return tx.deleteCoordinators()
 	case "load tree":
-		return b.loadBook()
+		return tx.loadDump()
 	case "delete account":
-		return b.deleteAccounts()
+		return tx.deleteAccounts()
 	case "delete user":
-		return b.deleteUsers()
+		return tx.deleteUsers()
 	case "delete qos":
-		return b.deleteQOS()
+		return tx.deleteQOS()
 	}
-	return api.Invalid(fmt.Sprintf(" sacctmgr %s %s is not done by this version", b.req.Verb, b.req.Entity))
+	return api.Invalid(fmt.Sprintf(" sacctmgr %s %s is not supported by this version", tx.req.Verb, tx.req.Entity))
 }
 
-// takeCluster takes cluster= out of the conditions: there is only one.
-func (b *bookChange) takeCluster() error {
-	for _, list := range []*[]api.Pair{&b.req.Where, &b.req.Set} {
+// stripCluster removes cluster= from the request after checking that it names this cluster, the
+// only one there is.
+func (tx *transaction) stripCluster() error {
+	for _, list := range []*[]api.Pair{&tx.req.Where, &tx.req.Set} {
 		var rest []api.Pair
 		for _, p := range *list {
 			switch {
 			case !strings.HasPrefix("clusters", p.Name) || len(p.Name) < 2:
 				rest = append(rest, p)
-			case p.Value != b.cluster && b.req.Verb+b.req.Entity == "addaccount":
+			case p.Value != tx.cluster && tx.req.Verb+tx.req.Entity == "addaccount":
 				return api.Invalid(fmt.Sprintf(" error: Cluster '%s' has not been added yet, please contact your admin before adding accounts to it", p.Value))
-			case p.Value != b.cluster:
+			case p.Value != tx.cluster:
 				return api.Invalid(fmt.Sprintf(" This cluster '%s' doesn't exist.", p.Value))
 			}
 		}
@@ -357,23 +366,23 @@ func (b *bookChange) takeCluster() error {
 	return nil
 }
 
-// take removes the pairs of a name, given with its least abbreviation, and returns
-// the values of all of them; ok is false if there are none.
-func take(list *[]api.Pair, name string, least int) (values []string, ok bool) {
+// extractOption removes from list all pairs named name, which may be plural or abbreviated to
+// minLen letters, and returns their values in lower case. ok is false if there are none.
+func extractOption(list *[]api.Pair, name string, minLen int) (values []string, ok bool) {
 	*list = slices.DeleteFunc(slices.Clone(*list), func(p api.Pair) bool {
 		single := strings.TrimSuffix(p.Name, "s")
-		if len(single) < least || !strings.HasPrefix(name, single) {
+		if len(single) < minLen || !strings.HasPrefix(name, single) {
 			return false
 		}
-		values = append(values, lower(p.Value)...)
+		values = append(values, splitNames(p.Value)...)
 		ok = true
 		return true
 	})
 	return values, ok
 }
 
-// lower splits a list of names, which Slurm keeps in lower case.
-func lower(list string) []string {
+// splitNames splits a comma-separated list and converts it to lower case, as Slurm stores names.
+func splitNames(list string) []string {
 	var out []string
 	for n := range strings.SplitSeq(strings.ToLower(list), ",") {
 		n = strings.Trim(n, `"' `)
@@ -384,56 +393,59 @@ func lower(list string) []string {
 	return out
 }
 
-// checkPairs refuses values that no line of output could hold.
+// checkPairs rejects values that are too long or would break line-oriented output.
 func checkPairs(req *api.BookChange) error {
 	for _, p := range slices.Concat(req.Where, req.Set) {
 		if len(p.Value) > service.MaxText || strings.ContainsAny(p.Value, "\x00\n|") {
-			return api.Invalid(fmt.Sprintf(" The value of %s is longer than %d bytes or has a line break or | in it", p.Name, service.MaxText))
+			return api.Invalid(fmt.Sprintf(" The value of %s is longer than %d bytes or contains a line break or |", p.Name, service.MaxText))
 		}
 	}
 	return nil
 }
 
-// names are all names that are given.
-func (b *bookChange) names(also ...string) []string {
+// names returns the request's positional names in lower case, followed by extra.
+func (tx *transaction) names(extra ...string) []string {
 	var out []string
-	for _, n := range b.req.Names {
-		out = append(out, lower(n)...)
+	for _, n := range tx.req.Names {
+		out = append(out, splitNames(n)...)
 	}
-	return append(out, also...)
+	return append(out, extra...)
 }
 
-// checkName refuses what could not be a name.
-func checkName(what, name string) error {
-	if len(name) > service.MaxText || strings.ContainsAny(name, "\x00\n|,= \t") || strings.HasPrefix(name, "+") || strings.HasPrefix(name, "-") {
-		return api.Invalid(fmt.Sprintf(" %q is no name for %s", name, what))
+// checkName rejects an invalid name. kind, such as "a user", is used in the message.
+func checkName(kind, name string) error {
+	hasSign := strings.HasPrefix(name, "+") || strings.HasPrefix(name, "-")
+	if len(name) > service.MaxText || strings.ContainsAny(name, "\x00\n|,= \t") || hasSign {
+		return api.Invalid(fmt.Sprintf(" %q is not a valid name for %s", name, kind))
 	}
 	return nil
 }
 
-// unknown is the refusal of an option.
-func unknown(p api.Pair) error { return api.Invalid(unknownText(p)) }
+// unknownOptionError returns Slurm's error for an unknown option.
+func unknownOptionError(p api.Pair) error { return api.Invalid(unknownOptionText(p)) }
 
-func unknownText(p api.Pair) string {
+func unknownOptionText(p api.Pair) string {
 	return fmt.Sprintf(" Unknown option: %s%s=%s\n Use keyword 'where' to modify condition", p.Name, p.Op, p.Value)
 }
 
-// said is a refusal that sacctmgr prints to its standard output, as Slurm's does what it
-// finds wrong with a QOS.
-func said(text string) error { return &api.Error{Kind: api.ErrInvalid, Output: text + "\n"} }
+// stdoutError returns an error that sacctmgr prints to standard output, as Slurm's does for
+// invalid QOS options.
+func stdoutError(text string) error { return &api.Error{Kind: api.ErrInvalid, Output: text + "\n"} }
 
-// value is the refusal of an option's value.
-func value(p api.Pair, err error) error {
-	var known *api.Error
-	if errors.As(err, &known) {
+// badValueError returns the error for an invalid option value. An *api.Error is returned
+// unchanged.
+func badValueError(p api.Pair, err error) error {
+	var apiErr *api.Error
+	if errors.As(err, &apiErr) {
 		return err
 	}
 	return api.Invalid(fmt.Sprintf(" Bad value for %s: %s: %v", p.Name, p.Value, err))
 }
 
-func (b *bookChange) put(c accounting.Change) { b.changes = append(b.changes, c) }
+func (tx *transaction) addChange(c accounting.Change) { tx.changes = append(tx.changes, c) }
 
-func asked(q *api.BookChange) string {
+// describeRequest formats the request as a sacctmgr command line for the audit log.
+func describeRequest(q *api.BookChange) string {
 	w := new(service.Words).Add("sacctmgr", q.Verb, q.Entity).Add(q.Names...)
 	if len(q.Where) > 0 {
 		w.Add("where").Pairs(q.Where)

@@ -9,29 +9,29 @@ import (
 	"muster/api"
 )
 
-// addAccounts is sacctmgr add account.
-func (b *bookChange) addAccounts() error {
-	set := b.req.Set
-	also, _ := take(&set, "name", 1)
-	parents, _ := take(&set, "parent", 1)
+// addAccounts implements sacctmgr add account.
+func (tx *transaction) addAccounts() error {
+	set := tx.req.Set
+	extra, _ := extractOption(&set, "name", 1)
+	parents, _ := extractOption(&set, "parent", 1)
 	a := accounting.Association{Parent: accounting.RootAccount, Shares: 1}
 	if len(parents) > 0 {
 		a.Parent = parents[0]
 	}
-	if b.registry.Account(a.Parent) == nil {
-		return api.Invalid(fmt.Sprintf(" error: No parent account '%s' on cluster '%s'", a.Parent, b.cluster))
+	if tx.registry.Account(a.Parent) == nil {
+		return api.Invalid(fmt.Sprintf(" error: No parent account '%s' on cluster '%s'", a.Parent, tx.cluster))
 	}
-	names := b.names(also...)
+	names := tx.names(extra...)
 	if len(names) == 0 {
 		return api.Invalid(" Need name of account to add.")
 	}
 	var account accounting.Account
-	known := ""
+	existing := ""
 	for _, p := range set {
-		if setAccountText(&account, p) {
+		if setAccountField(&account, p) {
 			continue
 		}
-		if err := b.setAssoc(&a, p); err != nil {
+		if err := tx.setAssoc(&a, p); err != nil {
 			return err
 		}
 	}
@@ -39,51 +39,54 @@ func (b *bookChange) addAccounts() error {
 		if err := checkName("an account", name); err != nil {
 			return err
 		}
-		if b.registry.Account(name) != nil {
-			known += fmt.Sprintf("Already existing account %s on cluster %s\n", name, b.cluster)
+		if tx.registry.Account(name) != nil {
+			existing += fmt.Sprintf("Already existing account %s on cluster %s\n", name, tx.cluster)
 			continue
 		}
-		one, place := account, a
-		one.Name = name
-		place.Account = name
-		one.Description = orName(one.Description, name)
-		one.Organization = orName(one.Organization, orName(a.Parent, name))
-		if len(b.changes) == 0 {
-			b.printf(" Adding Account(s)\n")
+		newAccount := account
+		assoc := a
+		newAccount.Name = name
+		assoc.Account = name
+		newAccount.Description = orDefault(newAccount.Description, name)
+		newAccount.Organization = orDefault(newAccount.Organization, orDefault(a.Parent, name))
+		if len(tx.changes) == 0 {
+			tx.printf(" Adding Account(s)\n")
 		}
-		b.printf("  %s\n", name)
-		b.put(accounting.Change{Account: &one})
-		b.put(accounting.Change{Assoc: &place})
+		tx.printf("  %s\n", name)
+		tx.addChange(accounting.Change{Account: &newAccount})
+		tx.addChange(accounting.Change{Assoc: &assoc})
 	}
-	if len(b.changes) == 0 {
-		b.printf(" %s", known)
+	if len(tx.changes) == 0 {
+		tx.printf(" %s", existing)
 		return nil
 	}
-	b.printf(" Settings\n  Description     = %s\n  Organization    = %s\n%s", orName(account.Description, "Account Name"), orName(account.Organization, "Parent/Account Name"), orName(known, " Associations =\n"))
-	for _, c := range b.changes {
+	tx.printf(" Settings\n  Description     = %s\n  Organization    = %s\n%s", orDefault(account.Description, "Account Name"), orDefault(account.Organization, "Parent/Account Name"), orDefault(existing, " Associations =\n"))
+	for _, c := range tx.changes {
 		if c.Assoc != nil {
-			b.printf("  %s\n", b.line(c.Assoc))
+			tx.printf("  %s\n", tx.formatAssoc(c.Assoc))
 		}
 	}
 	parent := ""
 	if len(parents) > 0 {
 		parent = a.Parent
 	}
-	if own := settings(&a, parent); own != "" || len(set) > 0 {
-		b.printf(" Settings\n%s", own)
+	if text := formatSettings(&a, parent); text != "" || len(set) > 0 {
+		tx.printf(" Settings\n%s", text)
 	}
 	return nil
 }
 
-func orName(text, name string) string {
+// orDefault returns text, or fallback if text is empty or "root".
+func orDefault(text, fallback string) string {
 	if text == "" || text == accounting.RootAccount {
-		return name
+		return fallback
 	}
 	return text
 }
 
-// setAccountText sets what an account itself has.
-func setAccountText(a *accounting.Account, p api.Pair) bool {
+// setAccountField applies p if it names a field of the account itself rather than of its
+// association, and reports whether it did.
+func setAccountField(a *accounting.Account, p api.Pair) bool {
 	switch {
 	case isField(p.Name, "description", 1):
 		a.Description = p.Value
@@ -99,15 +102,15 @@ func setAccountText(a *accounting.Account, p api.Pair) bool {
 	return true
 }
 
-// addUsers is sacctmgr add user.
-func (b *bookChange) addUsers() error {
-	set := b.req.Set
-	also, _ := take(&set, "name", 1)
-	accounts, _ := take(&set, "account", 2)
-	partitions, _ := take(&set, "partition", 2)
-	defaults, _ := take(&set, "defaultaccount", 8)
-	keys, _ := take(&set, "wckey", 1)
-	defaultKeys, _ := take(&set, "defaultwckey", 8)
+// addUsers implements sacctmgr add user.
+func (tx *transaction) addUsers() error {
+	set := tx.req.Set
+	extra, _ := extractOption(&set, "name", 1)
+	accounts, _ := extractOption(&set, "account", 2)
+	partitions, _ := extractOption(&set, "partition", 2)
+	defaults, _ := extractOption(&set, "defaultaccount", 8)
+	keys, _ := extractOption(&set, "wckey", 1)
+	defaultKeys, _ := extractOption(&set, "defaultwckey", 8)
 	a := accounting.Association{Shares: 1}
 	u := accounting.User{}
 	for _, p := range set {
@@ -115,7 +118,7 @@ func (b *bookChange) addUsers() error {
 			if err := setAdmin(&u, p); err != nil {
 				return err
 			}
-		} else if err := b.setAssoc(&a, p); err != nil {
+		} else if err := tx.setAssoc(&a, p); err != nil {
 			return err
 		}
 	}
@@ -125,7 +128,7 @@ func (b *bookChange) addUsers() error {
 			accounts = append(accounts, u.Default)
 		}
 	}
-	names := b.names(also...)
+	names := tx.names(extra...)
 	switch {
 	case len(names) == 0:
 		return api.Invalid(" Need name of user to add.")
@@ -133,9 +136,9 @@ func (b *bookChange) addUsers() error {
 		return api.Invalid(" Need name of account or wckey to add.")
 	}
 	for _, name := range accounts {
-		if b.registry.Account(name) == nil {
-			b.printf("No account %s on cluster %s, skipping.\n%s\n", name, b.cluster, textNothingAdded)
-			return b.refused(api.ErrInvalid, "")
+		if tx.registry.Account(name) == nil {
+			tx.printf("No account %s on cluster %s, skipping.\n%s\n", name, tx.cluster, textNothingAdded)
+			return tx.errorWithOutput(api.ErrInvalid, "")
 		}
 	}
 	if len(partitions) == 0 {
@@ -145,92 +148,94 @@ func (b *bookChange) addUsers() error {
 		u.DefaultWCKey = defaultKeys[0]
 		keys = append(keys, u.DefaultWCKey)
 	}
-	return b.addAssocs(names, accounts, partitions, keys, &a, &u)
+	return tx.addAssocs(names, accounts, partitions, keys, &a, &u)
 }
 
-// addAssocs makes the users who are not there yet, and their associations and workload
-// keys. who has what is the same for all of them.
-func (b *bookChange) addAssocs(names, accounts, partitions, keys []string, like *accounting.Association, who *accounting.User) error {
-	var fresh []string
+// addAssocs creates the missing users, associations and WCKeys. New associations and users are
+// copies of assocTemplate and userTemplate.
+func (tx *transaction) addAssocs(names, accounts, partitions, keys []string, assocTemplate *accounting.Association, userTemplate *accounting.User) error {
+	var newUsers []string
 	var lines string
 	for _, name := range names {
 		if err := checkName("a user", name); err != nil {
 			return err
 		}
-		u := *who
-		if b.registry.User(name) == nil {
+		u := *userTemplate
+		if tx.registry.User(name) == nil {
 			u.Name = name
 			u.DefaultWCKey = ""
 			if len(accounts) > 0 {
-				u.Default = orName(u.Default, accounts[0])
+				u.Default = orDefault(u.Default, accounts[0])
 			}
-			fresh = append(fresh, name)
-			b.put(accounting.Change{User: &u})
+			newUsers = append(newUsers, name)
+			tx.addChange(accounting.Change{User: &u})
 		}
 		for _, account := range accounts {
 			for _, partition := range partitions {
-				if b.registry.Assoc(account, name, partition) != nil {
+				if tx.registry.Assoc(account, name, partition) != nil {
 					continue
 				}
-				a := *like
+				a := *assocTemplate
 				a.Account = account
 				a.User = name
 				a.Partition = partition
-				b.put(accounting.Change{Assoc: &a})
-				lines += "  " + b.line(&a) + "\n"
+				tx.addChange(accounting.Change{Assoc: &a})
+				lines += "  " + tx.formatAssoc(&a) + "\n"
 			}
 		}
 	}
-	keyLines, err := b.addWCKeys(names, keys, who.DefaultWCKey)
+	keyLines, err := tx.addWCKeys(names, keys, userTemplate.DefaultWCKey)
 	if err != nil {
 		return err
 	}
-	if len(b.changes) == 0 && len(accounts) == 0 {
-		b.printf(" Nothing new added.\n")
+	if len(tx.changes) == 0 && len(accounts) == 0 {
+		tx.printf(" Nothing new added.\n")
 		return nil
 	}
-	if len(b.changes) == 0 {
-		b.printf("Request didn't affect anything\n%s\n", textNothingAdded)
+	if len(tx.changes) == 0 {
+		tx.printf("Request didn't affect anything\n%s\n", textNothingAdded)
 		return nil
 	}
-	if len(fresh) > 0 {
-		b.printf(" Adding User(s)\n")
-		for _, name := range fresh {
-			b.printf("  %s\n", name)
+	if len(newUsers) > 0 {
+		tx.printf(" Adding User(s)\n")
+		for _, name := range newUsers {
+			tx.printf("  %s\n", name)
 		}
-		b.printf(" Settings\n")
+		tx.printf(" Settings\n")
 	}
-	if who.Default != "" && len(fresh) > 0 {
-		b.printf("  Default Account = %s\n", who.Default)
+	if userTemplate.Default != "" && len(newUsers) > 0 {
+		tx.printf("  Default Account = %s\n", userTemplate.Default)
 	}
-	if who.DefaultWCKey != "" {
-		b.printf("  Default WCKey   = %s\n", who.DefaultWCKey)
+	if userTemplate.DefaultWCKey != "" {
+		tx.printf("  Default WCKey   = %s\n", userTemplate.DefaultWCKey)
 	}
 	if lines != "" {
-		b.printf(" Associations =\n%s", lines)
-		if own := settings(like, ""); own != "" {
-			b.printf(" Non Default Settings\n%s", own)
+		tx.printf(" Associations =\n%s", lines)
+		if text := formatSettings(assocTemplate, ""); text != "" {
+			tx.printf(" Non Default Settings\n%s", text)
 		}
 	}
 	if keyLines != "" {
-		b.printf(" WCKeys =\n%s", keyLines)
+		tx.printf(" WCKeys =\n%s", keyLines)
 	}
 	return nil
 }
 
-// textNothingAdded is Slurm's last word where no association came about.
+// textNothingAdded is Slurm's closing message when no association was created.
 const textNothingAdded = "Nothing added.\nMake sure the accounts requested here have been added to the system/cluster. (sacctmgr add account...)"
 
-// line names an association as sacctmgr does.
-func (b *bookChange) line(a *accounting.Association) string {
-	return b.lineOf(a, 20)
+// formatAssoc formats an association as sacctmgr prints it.
+func (tx *transaction) formatAssoc(a *accounting.Association) string {
+	return tx.formatAssocWidth(a, 20)
 }
 
-// shortLine is line with the account as narrow as it is where users are deleted.
-func (b *bookChange) shortLine(a *accounting.Association) string { return b.lineOf(a, 10) }
+// formatAssocNarrow is like formatAssoc with the narrower account column of sacctmgr delete user.
+func (tx *transaction) formatAssocNarrow(a *accounting.Association) string {
+	return tx.formatAssocWidth(a, 10)
+}
 
-func (b *bookChange) lineOf(a *accounting.Association, width int) string {
-	s := fmt.Sprintf("C = %-10s A = %-*s", b.cluster, width, a.Account)
+func (tx *transaction) formatAssocWidth(a *accounting.Association, width int) string {
+	s := fmt.Sprintf("C = %-10s A = %-*s", tx.cluster, width, a.Account)
 	if a.User != "" {
 		s += fmt.Sprintf(" U = %-9s", a.User)
 	}
@@ -240,17 +245,17 @@ func (b *bookChange) lineOf(a *accounting.Association, width int) string {
 	return s
 }
 
-// addQOS is sacctmgr add qos.
-func (b *bookChange) addQOS() error {
-	set := b.req.Set
-	also, _ := take(&set, "name", 1)
+// addQOS implements sacctmgr add qos.
+func (tx *transaction) addQOS() error {
+	set := tx.req.Set
+	extra, _ := extractOption(&set, "name", 1)
 	var q accounting.QOS
 	for _, p := range set {
 		if err := setQOSField(&q, p); err != nil {
 			return err
 		}
 	}
-	names := b.names(also...)
+	names := tx.names(extra...)
 	if len(names) == 0 {
 		return api.Invalid(" Need name of qos to add.")
 	}
@@ -258,25 +263,25 @@ func (b *bookChange) addQOS() error {
 		if err := checkName("a QOS", name); err != nil {
 			return err
 		}
-		if b.registry.QOSNamed(name) != nil {
+		if tx.registry.QOSNamed(name) != nil {
 			continue
 		}
-		one := q
-		one.Name = name
-		one.Description = orName(q.Description, name)
-		if len(b.changes) == 0 {
-			b.printf(" Adding QOS(s)\n")
+		qos := q
+		qos.Name = name
+		qos.Description = orDefault(q.Description, name)
+		if len(tx.changes) == 0 {
+			tx.printf(" Adding QOS(s)\n")
 		}
-		b.printf("  %s\n", name)
-		b.put(accounting.Change{QOS: &one})
+		tx.printf("  %s\n", name)
+		tx.addChange(accounting.Change{QOS: &qos})
 	}
-	if len(b.changes) == 0 {
-		b.printf(" Nothing new added.\n")
+	if len(tx.changes) == 0 {
+		tx.printf(" Nothing new added.\n")
 		return nil
 	}
-	b.printf(" Settings\n  Description    = %s\n", orName(q.Description, b.changes[len(b.changes)-1].QOS.Name)) // of the last, as in Slurm
-	for _, p := range asPrinted(set) {
-		b.printf("  %-24s = %s\n", p.Name, p.Value)
+	tx.printf(" Settings\n  Description    = %s\n", orDefault(q.Description, tx.changes[len(tx.changes)-1].QOS.Name)) // Slurm shows the last one's name
+	for _, p := range normalizeQOSOptions(set) {
+		tx.printf("  %-24s = %s\n", p.Name, p.Value)
 	}
 	return nil
 }

@@ -7,17 +7,17 @@ import (
 	"muster/api"
 )
 
-// bookChangeCase is one change of accounts in the words of sacctmgr, and what it answers.
-type bookChangeCase struct {
+// changeCase is one sacctmgr command and its expected outcome.
+type changeCase struct {
 	uid   uint32
 	line  string
-	text  string // part of what is printed
-	none  bool
-	fails string // part of the refusal
+	text  string // substring of the output
+	none  bool   // the reply says that nothing changed
+	fails string // substring of the error
 }
 
-func bookChangeCases() []bookChangeCase {
-	return []bookChangeCase{
+func changeCases() []changeCase {
+	return []changeCase{
 		{uid: 1000, line: "add account mine", fails: "Only admins/operators/coordinators can add accounts"},
 		{uid: 1000, line: "modify user alice set maxjobs=9", text: " Modified user associations...\n  Nothing modified\n", none: true},
 		{uid: 1000, line: "modify user bob set maxjobs=9", fails: " Modified user associations...\nsacctmgr: error: Your user doesn't have privilege"},
@@ -45,7 +45,7 @@ func bookChangeCases() []bookChangeCase {
 		{line: "modify qos high set flags=nosuch", fails: "Unknown QOS flag"},
 		{line: "modify qos high set flags=noreserve,partitiontimelimit usagethreshold=0.000001 minprio=7 maxcpusperuser=3 mincpus=1 maxnodespu=2", text: "high"},
 		{line: "modify qos high set usagethreshold=0.0000001", fails: "Bad value"},
-		{line: "modify qos high set maxsubmitpu=1", fails: "Unknown option"}, // as in Slurm, whose heading it is
+		{line: "modify qos high set maxsubmitpu=1", fails: "Unknown option"}, // a column heading only, as in Slurm
 		{line: "modify qos high set priority=-1", text: "high"},
 		{line: "modify user alice set minprio=3 grpcpur=100", text: "alice"},
 		{line: "modify user alice set maxjobsaccrue=4 grpjobsaccrue=9", text: "alice"},
@@ -57,7 +57,7 @@ func bookChangeCases() []bookChangeCase {
 		{line: "add coordinator account=bio names=alice", text: " Adding Coordinator User(s)\n  alice\n To Account(s) and all sub-accounts\n  bio\n"},
 		{uid: 1000, line: "add user dora account=bio", text: " Adding User(s)\n  dora\n"},
 		{uid: 1000, line: "modify user dora account=bio set maxjobs=3", text: "U = dora"},
-		{uid: 1000, line: "modify user dora account=bio set maxjobs=4", fails: "MaxJobs of user dora in account bio is more than what holds now"},
+		{uid: 1000, line: "modify user dora account=bio set maxjobs=4", fails: "MaxJobs of user dora in account bio exceeds the current limit"},
 		{uid: 1000, line: "modify user dora account=bio set maxjobs=2 fairshare=3", text: "U = dora"},
 		{uid: 1000, line: "modify user dora account=bio set qos+=high", fails: "Access/permission denied"},
 		{uid: 1000, line: "modify account bio set maxjobs=3", fails: "Access/permission denied"},
@@ -73,11 +73,11 @@ func bookChangeCases() []bookChangeCase {
 		{uid: 1000, line: "add qos mine", fails: "  Description    = mine\n Problem adding QOS: Access/permission denied"},
 		{uid: 1000, line: "delete user dora account=bio", text: " Deleting user associations...\n"},
 		{uid: 1000, line: "add coordinator account=bio names=alice", fails: "Only admins/operators/coordinators"},
-		{line: "delete coordinator account=lab", text: " Nothing removed\n", none: true}, // its only one is gone
+		{line: "delete coordinator account=lab", text: " Nothing removed\n", none: true}, // its only coordinator was deleted
 		{line: "delete coordinator account=lab names=alice", text: " Nothing removed\n", none: true},
 		{line: "modify account bio set maxjobs=7", text: "A = lab"},
 		{line: "delete account lab", text: " Deleting accounts...\n  lab\n"},
-		{line: "modify user alice set newname=bob", fails: "there is a user bob already"},
+		{line: "modify user alice set newname=bob", fails: "user bob already exists"},
 		{line: "modify user alice,bob set newname=ann", fails: "Can only change one at a time"},
 		{uid: 1001, line: "modify user bob set newname=ann", fails: "Access/permission denied"},
 		{uid: 1000, line: "modify user bob set newname=ann", fails: "Access/permission denied"},
@@ -106,10 +106,10 @@ func bookChangeCases() []bookChangeCase {
 	}
 }
 
-// Each case begins where the one before left the accounts.
-func TestBookChangesByText(t *testing.T) {
-	c := accountCore(t)
-	for _, x := range bookChangeCases() {
+// The cases run in order against one registry.
+func TestChange_Commands(t *testing.T) {
+	c := newAccountingCore(t)
+	for _, x := range changeCases() {
 		line := strings.Replace(x.line, " where ", " ", 1)
 		reply, err := c.Manage(t, x.uid, line)
 		switch {
@@ -118,17 +118,17 @@ func TestBookChangesByText(t *testing.T) {
 				t.Errorf("%s: %v", x.line, err)
 			}
 		case x.fails != "":
-			t.Errorf("%s: done: %q", x.line, reply.Text)
+			t.Errorf("%s: succeeded with %q, want an error", x.line, reply.Text)
 		case !strings.Contains(reply.Text, x.text) || reply.Nothing != x.none:
 			t.Errorf("%s: got %q, nothing %v", x.line, reply.Text, reply.Nothing)
 		}
 	}
 }
 
-// A deleted QOS leaves no trace in associations; what an account may use changes
-// for those below it.
-func TestQOSListsFollowTheTree(t *testing.T) {
-	c := accountCore(t)
+// Deleting a QOS removes it from associations, and QOS changes on an account are inherited below
+// it.
+func TestQOSList_Inherited(t *testing.T) {
+	c := newAccountingCore(t)
 	allowed := func(want string) {
 		t.Helper()
 		b := c.Snapshot().Registry()
@@ -151,9 +151,9 @@ func TestQOSListsFollowTheTree(t *testing.T) {
 	}
 }
 
-// Users of an account with UsersAreCoords manage it and what is below it, others do not.
-func TestUsersWhoCoordinate(t *testing.T) {
-	c := accountCore(t)
+// With UsersAreCoords, the users of an account may manage its subtree.
+func TestUsersAreCoords(t *testing.T) {
+	c := newAccountingCore(t)
 	change := func(uid uint32, line string, allowed bool) {
 		t.Helper()
 		if _, err := c.Manage(t, uid, line); (err == nil) != allowed {
@@ -170,9 +170,9 @@ func TestUsersWhoCoordinate(t *testing.T) {
 	change(0, "modify account phys set flags=Coords", false)
 }
 
-// RawUsage=0 of an account, a user or a QOS is an administrator's; other values are refused.
-func TestWhatWasUsedIsReset(t *testing.T) {
-	c := accountCore(t)
+// Only administrators may set RawUsage on an account, user or QOS, and only to 0.
+func TestResetRawUsage(t *testing.T) {
+	c := newAccountingCore(t)
 	if _, err := c.Manage(t, 0, "modify user alice set adminlevel=operator"); err != nil {
 		t.Fatal(err)
 	}
@@ -184,14 +184,14 @@ func TestWhatWasUsedIsReset(t *testing.T) {
 			t.Errorf("%s5: %v", line, err)
 		}
 		if _, err := c.Manage(t, 1000, line+"0"); err == nil || !strings.Contains(err.Error(), "administrators") {
-			t.Errorf("%s0 of an operator: %v", line, err)
+			t.Errorf("%s0 as an operator: %v", line, err)
 		}
 	}
 }
 
-// Operators manage accounts, but make nobody an administrator, themselves neither, in no way.
-func TestOperatorsRaiseNobody(t *testing.T) {
-	c := accountCore(t)
+// Operators may manage accounts but cannot make anyone, including themselves, an administrator.
+func TestOperator_CannotGrantAdmin(t *testing.T) {
+	c := newAccountingCore(t)
 	if _, err := c.Manage(t, 0, "modify user alice set adminlevel=operator"); err != nil {
 		t.Fatal(err)
 	}
@@ -214,15 +214,15 @@ func TestOperatorsRaiseNobody(t *testing.T) {
 	}
 }
 
-// A user chooses the account of one's own jobs that name none, and nothing else.
+// Users may change their own default account and nothing else.
 func TestOwnDefaults(t *testing.T) {
-	c := accountCore(t)
+	c := newAccountingCore(t)
 	for line, allowed := range map[string]bool{
 		"modify user alice set defaultaccount=phys":           true,
 		"modify user alice set defaultaccount=phys maxjobs=5": false,
 		"modify user alice set adminlevel=operator":           false,
 		"modify user bob set defaultaccount=bio":              false,
-		"modify user bob where account=phys set maxjobs=5":    false, // he is not in it, which is not told
+		"modify user bob where account=phys set maxjobs=5":    false, // must not reveal that bob is not in phys
 		"modify user account=nosuch set maxjobs=5":            false,
 	} {
 		if _, err := c.Manage(t, 1000, line); (err == nil) != allowed {
@@ -231,9 +231,9 @@ func TestOwnDefaults(t *testing.T) {
 	}
 }
 
-// A default QOS is one that the association may use.
+// An association's default QOS must be one that it may use.
 func TestDefaultQOSIsAllowed(t *testing.T) {
-	c := accountCore(t)
+	c := newAccountingCore(t)
 	for _, x := range []struct {
 		line    string
 		allowed bool

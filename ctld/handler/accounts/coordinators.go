@@ -9,33 +9,33 @@ import (
 	"muster/api"
 )
 
-// coordination reads the accounts and users that sacctmgr add or delete coordinator
-// is about. Either list may be empty.
-func (b *bookChange) coordination() (accounts, users []string, err error) {
-	list := append(slices.Clone(b.req.Where), b.req.Set...)
-	also, _ := take(&list, "name", 1)
-	more, _ := take(&list, "user", 1)
-	accounts, _ = take(&list, "account", 1)
+// parseCoordinatorArgs returns the accounts and users named by sacctmgr add or delete coordinator.
+// Either list may be empty.
+func (tx *transaction) parseCoordinatorArgs() (accounts, users []string, err error) {
+	list := append(slices.Clone(tx.req.Where), tx.req.Set...)
+	extra, _ := extractOption(&list, "name", 1)
+	more, _ := extractOption(&list, "user", 1)
+	accounts, _ = extractOption(&list, "account", 1)
 	if len(list) > 0 {
 		return nil, nil, api.Invalid(fmt.Sprintf(" Unknown condition: %s=%s", list[0].Name, list[0].Value))
 	}
-	users = append(b.names(also...), more...)
+	users = append(tx.names(extra...), more...)
 	for _, name := range accounts {
-		if b.registry.Account(name) == nil {
+		if tx.registry.Account(name) == nil {
 			return nil, nil, api.Invalid(fmt.Sprintf(" You specified a non-existent account '%s'.", name))
 		}
 	}
 	for _, name := range users {
-		if b.registry.User(name) == nil {
+		if tx.registry.User(name) == nil {
 			return nil, nil, api.Invalid(fmt.Sprintf(" You specified a non-existent user '%s'.", name))
 		}
 	}
 	return accounts, users, nil
 }
 
-// addCoordinators is sacctmgr add coordinator.
-func (b *bookChange) addCoordinators() error {
-	accounts, users, err := b.coordination()
+// addCoordinators implements sacctmgr add coordinator.
+func (tx *transaction) addCoordinators() error {
+	accounts, users, err := tx.parseCoordinatorArgs()
 	switch {
 	case err != nil:
 		return err
@@ -44,50 +44,50 @@ func (b *bookChange) addCoordinators() error {
 	case len(accounts) == 0:
 		return api.Invalid(" You need to specify an account list here.")
 	}
-	b.printf(" Adding Coordinator User(s)\n")
+	tx.printf(" Adding Coordinator User(s)\n")
 	for _, name := range users {
-		b.printf("  %s\n", name)
+		tx.printf("  %s\n", name)
 	}
-	b.printf(" To Account(s) and all sub-accounts\n")
+	tx.printf(" To Account(s) and all sub-accounts\n")
 	for _, name := range accounts {
-		b.printf("  %s\n", name)
-		next := *b.registry.Account(name)
+		tx.printf("  %s\n", name)
+		next := *tx.registry.Account(name)
 		next.Coordinators = append(slices.Clone(next.Coordinators), users...)
 		slices.Sort(next.Coordinators)
 		next.Coordinators = slices.Compact(next.Coordinators)
-		b.put(accounting.Change{Account: &next})
+		tx.addChange(accounting.Change{Account: &next})
 	}
 	return nil
 }
 
-// deleteCoordinators is sacctmgr delete coordinator: users from accounts, all users
-// from accounts, or users from all accounts.
-func (b *bookChange) deleteCoordinators() error {
-	accounts, users, err := b.coordination()
+// deleteCoordinators implements sacctmgr delete coordinator. An empty user or account list means
+// all.
+func (tx *transaction) deleteCoordinators() error {
+	accounts, users, err := tx.parseCoordinatorArgs()
 	switch {
 	case err != nil:
 		return err
 	case len(users) == 0 && len(accounts) == 0:
 		return api.Invalid(" You need to specify a user list or account list here.")
 	}
-	say := func(head string, names []string) {
-		b.printf(" %s\n", head)
+	printList := func(head string, names []string) {
+		tx.printf(" %s\n", head)
 		for _, name := range names {
-			b.printf("  %s\n", name)
+			tx.printf("  %s\n", name)
 		}
 	}
 	switch {
 	case len(users) == 0:
-		say("Removing all users from Accounts", accounts)
+		printList("Removing all users from Accounts", accounts)
 	case len(accounts) == 0:
-		say("Removing Coordinators with user name", users)
-		b.printf(" From all accounts\n")
+		printList("Removing Coordinators with user name", users)
+		tx.printf(" From all accounts\n")
 	default:
-		say("Removing Coordinators with user name", users)
-		say("From Account(s)", accounts)
+		printList("Removing Coordinators with user name", users)
+		printList("From Account(s)", accounts)
 	}
 	var lines string
-	for _, a := range b.registry.Accounts {
+	for _, a := range tx.registry.Accounts {
 		if len(accounts) > 0 && !slices.Contains(accounts, a.Name) {
 			continue
 		}
@@ -101,49 +101,50 @@ func (b *bookChange) deleteCoordinators() error {
 			lines += fmt.Sprintf("  U = %-9s A = %-10s\n", name, a.Name)
 		}
 		if len(next.Coordinators) != len(a.Coordinators) {
-			b.put(accounting.Change{Account: &next})
+			tx.addChange(accounting.Change{Account: &next})
 		}
 	}
-	if len(b.changes) == 0 {
-		b.printf(" Nothing removed\n")
+	if len(tx.changes) == 0 {
+		tx.printf(" Nothing removed\n")
 		return nil
 	}
-	b.printf(" Removed Coordinators (sub accounts not listed)...\n%s", lines)
+	tx.printf(" Removed Coordinators (sub accounts not listed)...\n%s", lines)
 	return nil
 }
 
-// withinCoordination tells whether a coordinator may make the changes: of accounts
-// below those that the user coordinates, their coordinators, and associations in them
-// (sacctmgr(1), Coordinator). Not of the account itself, of QOS, or of rights.
-func (b *bookChange) withinCoordination(user string) bool {
+// coordinatorMayApply reports whether all changes are within user's rights as a coordinator
+// (sacctmgr(1), Coordinator). Those cover the sub-accounts of a coordinated account, their
+// coordinators, and user associations in any of these accounts. They do not cover the coordinated
+// account itself, QOS or admin levels.
+func (tx *transaction) coordinatorMayApply(user string) bool {
 	below := func(a *accounting.Association) bool {
 		if a.User != "" {
-			return b.registry.Coordinates(user, a.Account)
+			return tx.registry.Coordinates(user, a.Account)
 		}
-		return b.registry.Coordinates(user, a.Parent)
+		return tx.registry.Coordinates(user, a.Parent)
 	}
-	// Accounts that are being made have their place among the changes.
-	places := map[string]*accounting.Association{}
-	for i := range b.changes {
-		if a := b.changes[i].Assoc; a != nil && a.User == "" {
-			places[a.Account] = a
+	// The association of a new account exists only in the changes.
+	newAssocs := map[string]*accounting.Association{}
+	for i := range tx.changes {
+		if a := tx.changes[i].Assoc; a != nil && a.User == "" {
+			newAssocs[a.Account] = a
 		}
 	}
-	for i := range b.changes {
-		c := &b.changes[i]
+	for i := range tx.changes {
+		c := &tx.changes[i]
 		ok := false
 		switch {
 		case c.Assoc != nil:
-			old := b.registry.Assoc(c.Assoc.Account, c.Assoc.User, c.Assoc.Partition)
+			old := tx.registry.Assoc(c.Assoc.Account, c.Assoc.User, c.Assoc.Partition)
 			ok = below(c.Assoc) && (old == nil || below(old))
 		case c.Account != nil:
-			place := b.registry.Assoc(c.Account.Name, "", "")
-			if place == nil {
-				place = places[c.Account.Name]
+			assoc := tx.registry.Assoc(c.Account.Name, "", "")
+			if assoc == nil {
+				assoc = newAssocs[c.Account.Name]
 			}
-			ok = place != nil && below(place)
+			ok = assoc != nil && below(assoc)
 		case c.User != nil:
-			ok = b.mayPutUser(user, c)
+			ok = tx.coordinatorMayChangeUser(user, c)
 		}
 		if !ok {
 			return false
@@ -152,46 +153,46 @@ func (b *bookChange) withinCoordination(user string) bool {
 	return true
 }
 
-// overreaches refuses what a coordinator may not give to others: more than a limit that
-// holds now, and QOS that what is above them may not use.
-func (b *bookChange) overreaches() error {
-	for i := range b.changes {
-		a := b.changes[i].Assoc
-		if a == nil || b.changes[i].Delete {
+// checkCoordinatorLimits rejects a coordinator's attempt to raise a limit above its current
+// effective value or to grant a QOS that the parent association lacks.
+func (tx *transaction) checkCoordinatorLimits() error {
+	for i := range tx.changes {
+		a := tx.changes[i].Assoc
+		if a == nil || tx.changes[i].Delete {
 			continue
 		}
-		may := b.registry.Allowed(b.registry.Above(a))
+		allowed := tx.registry.Allowed(tx.registry.Above(a))
 		for _, q := range a.QOS {
-			if name := strings.TrimPrefix(q, "+"); q[0] != '-' && !slices.Contains(may, name) {
-				return b.denied()
+			if name := strings.TrimPrefix(q, "+"); q[0] != '-' && !slices.Contains(allowed, name) {
+				return tx.deniedError()
 			}
 		}
-		now := b.registry.Above(a)
-		if old := b.registry.Assoc(a.Account, a.User, a.Partition); old != nil {
-			now = old
+		current := tx.registry.Above(a)
+		if old := tx.registry.Assoc(a.Account, a.User, a.Partition); old != nil {
+			current = old
 		}
-		if now == nil {
-			continue // below an account that comes with this change
+		if current == nil {
+			continue // the parent account is created by this request
 		}
-		old := b.registry.Effective(now)
-		next := b.registry.Effective(a)
+		old := tx.registry.Effective(current)
+		next := tx.registry.Effective(a)
 		if name := next.Raises(&old); name != "" {
-			return b.refused(api.ErrDenied, fmt.Sprintf("sacctmgr: error: %s of %s is more than what holds now\n Error with request: Coordinators can not increase job limits beyond the parent ones", name, a))
+			return tx.errorWithOutput(api.ErrDenied, fmt.Sprintf("sacctmgr: error: %s of %s exceeds the current limit\n Error with request: Coordinators can not increase job limits beyond the parent ones", name, a))
 		}
 	}
 	return nil
 }
 
-// mayPutUser tells whether a coordinator may make, change or delete a user's own
-// record. What a user belongs to is judged by the associations; the default account
-// may only move between accounts that the coordinator has.
-func (b *bookChange) mayPutUser(coordinator string, c *accounting.Change) bool {
-	old := b.registry.User(c.User.Name)
+// coordinatorMayChangeUser reports whether a coordinator may create, change or delete a user
+// record. Account membership is checked separately, on the associations. The default account may
+// move only between accounts that the coordinator coordinates.
+func (tx *transaction) coordinatorMayChangeUser(coordinator string, c *accounting.Change) bool {
+	old := tx.registry.User(c.User.Name)
 	switch {
 	case c.User.Admin != accounting.AdminNone, old != nil && old.Admin != accounting.AdminNone:
 		return false
 	case c.Delete, old == nil:
 		return true
 	}
-	return b.registry.Coordinates(coordinator, old.Default) && b.registry.Coordinates(coordinator, c.User.Default)
+	return tx.registry.Coordinates(coordinator, old.Default) && tx.registry.Coordinates(coordinator, c.User.Default)
 }

@@ -14,12 +14,12 @@ import (
 	"muster/job"
 )
 
-// isField tells whether a word names a field, with its least abbreviation.
-func isField(word, name string, least int) bool {
-	return len(word) >= least && strings.HasPrefix(name, word)
+// isField reports whether word is name or an abbreviation of it with at least minLen letters.
+func isField(word, name string, minLen int) bool {
+	return len(word) >= minLen && strings.HasPrefix(name, word)
 }
 
-// qosNames are the options of a QOS as sacctmgr prints them, in its order.
+// qosNames lists the QOS options in the spelling and order in which sacctmgr prints them.
 var qosNames = []string{
 	"Flags", "GraceTime", "GrpJobs", "GrpJobsAccrue", "GrpSubmitJobs", "GrpTRES", "GrpTRESMins", "GrpTRESRunMins", "GrpWall",
 	"MaxJobsAccruePerAccount", "MaxJobsAccruePA", "MaxJobsAccruePerUser", "MaxJobsAccruePU", "MaxJobsPerAccount", "MaxJobsPerUser", "MaxSubmitJobsPerAccount", "MaxSubmitJobsPerUser",
@@ -27,10 +27,10 @@ var qosNames = []string{
 	"MaxWall", "Preempt", "PreemptMode", "PreemptExemptTime", "Priority", "UsageFactor", "UsageThreshold", "LimitFactor",
 }
 
-// asPrinted are the options of a new QOS with the names and in the order of qosNames;
-// others stay as they were typed, at the end.
-func asPrinted(set []api.Pair) []api.Pair {
-	place := func(p api.Pair) int {
+// normalizeQOSOptions returns the options of a new QOS for printing, spelled and ordered as in
+// qosNames. Other options stay as typed and come last.
+func normalizeQOSOptions(set []api.Pair) []api.Pair {
+	position := func(p api.Pair) int {
 		i := slices.IndexFunc(qosNames, func(name string) bool {
 			return strings.EqualFold(strings.TrimSuffix(name, "PerJob"), strings.TrimSuffix(p.Name, "perjob"))
 		})
@@ -41,28 +41,29 @@ func asPrinted(set []api.Pair) []api.Pair {
 		if isField(p.Name, "description", 1) {
 			continue
 		}
-		if i := place(p); i <= len(qosNames) {
+		if i := position(p); i <= len(qosNames) {
 			p.Name = qosNames[i-1]
 		}
 		switch {
 		case p.Name == "PreemptMode":
 			p.Value = strings.ToUpper(p.Value)
 		case p.Name == "Flags":
-			p.Value = flagsPrinted(p.Value)
+			p.Value = normalizeFlags(p.Value)
 		case strings.Contains(p.Name, "TRES"):
-			p.Value = amountsPrinted(p.Value)
+			p.Value = normalizeTRES(p.Value)
 		}
-		if m, err := wallOf(p.Value); err == nil && strings.HasSuffix(p.Name, "Wall") {
+		if m, err := parseWall(p.Value); err == nil && strings.HasSuffix(p.Name, "Wall") {
 			p.Value = string(slurm.AppendLimit(nil, m))
 		}
 		out = append(out, p)
 	}
-	slices.SortStableFunc(out, func(a, b api.Pair) int { return place(a) - place(b) })
+	slices.SortStableFunc(out, func(a, b api.Pair) int { return position(a) - position(b) })
 	return out
 }
 
-// flagsPrinted names flags as they are listed; what is no flag stays.
-func flagsPrinted(text string) string {
+// normalizeFlags returns a QOS flag list in canonical form, or text unchanged if it contains an
+// unknown flag.
+func normalizeFlags(text string) string {
 	var all accounting.QOSFlags
 	for name := range strings.SplitSeq(text, ",") {
 		f := accounting.QOSFlag(name)
@@ -74,8 +75,8 @@ func flagsPrinted(text string) string {
 	return all.String()
 }
 
-// amountsPrinted gives memory that has no unit that of MB.
-func amountsPrinted(text string) string {
+// normalizeTRES appends the unit M to a mem= value that has none.
+func normalizeTRES(text string) string {
 	items := strings.Split(text, ",")
 	for i, item := range items {
 		if n, ok := strings.CutPrefix(item, "mem="); ok && n != "" && strings.Trim(n, "0123456789") == "" {
@@ -85,60 +86,61 @@ func amountsPrinted(text string) string {
 	return strings.Join(items, ",")
 }
 
-// option is a field that associations and QOS both have, by the name and the least
-// abbreviation that sacctmgr takes.
-type option struct {
-	name  string
-	least int
-	bound *accounting.Bound   // a number
-	wall  *accounting.Bound   // minutes
-	list  *accounting.Amounts // amounts of resources
-	of    string              // the only resource that is meant, as the list's name is without it
-	past  bool                // it is about what was used, so that it may name energy
+// limitOption describes one limit option of an association or QOS. Exactly one of count, wall and
+// tres points to the field to set.
+type limitOption struct {
+	name        string
+	minLen      int                 // shortest accepted abbreviation
+	count       *accounting.Bound   // a job count or priority
+	wall        *accounting.Bound   // minutes
+	tres        *accounting.Amounts // a TRES list
+	tresName    string              // set if the option addresses one TRES, as GrpCPUs does
+	allowEnergy bool                // the limit is on past usage, so it may include energy
 }
 
-// limitOptions are the limits, in the order in which sacctmgr looks for them.
-func limitOptions(l *accounting.Limits) []option {
-	return []option{
-		{name: "grpcpumins", least: 7, list: &l.GrpTRESMins, of: "cpu"}, {name: "grpcpurunmins", least: 7, list: &l.GrpTRESRunMins, of: "cpu"},
-		{name: "grpcpus", least: 7, list: &l.GrpTRES, of: "cpu"}, {name: "grpjobs", least: 4, bound: &l.GrpJobs},
-		{name: "grpjobsaccrue", least: 8, bound: &l.GrpJobsAccrue},
-		{name: "grpmemory", least: 4, list: &l.GrpTRES, of: "mem"}, {name: "grpnodes", least: 4, list: &l.GrpTRES, of: "node"},
-		{name: "grpsubmitjobs", least: 4, bound: &l.GrpSubmit}, {name: "grptres", least: 7, list: &l.GrpTRES},
-		{name: "grptresmins", least: 8, list: &l.GrpTRESMins, past: true}, {name: "grptresrunmins", least: 8, list: &l.GrpTRESRunMins},
-		{name: "grpwall", least: 4, wall: &l.GrpWall}, {name: "maxcpuminsperjob", least: 7, list: &l.MaxTRESMins, of: "cpu"},
-		{name: "maxcpusperjob", least: 7, list: &l.MaxTRES, of: "cpu"}, {name: "maxnodesperjob", least: 4, list: &l.MaxTRES, of: "node"},
-		{name: "minpriothreshold", least: 4, bound: &l.MinPrio},
-		{name: "maxtres", least: 7, list: &l.MaxTRES}, {name: "maxtrespj", least: 9, list: &l.MaxTRES}, {name: "maxtresperjob", least: 11, list: &l.MaxTRES},
-		{name: "maxtrespernode", least: 11, list: &l.MaxTRESPerNode}, {name: "maxtrespn", least: 9, list: &l.MaxTRESPerNode},
-		{name: "maxtresminsperjob", least: 8, list: &l.MaxTRESMins}, {name: "maxtresminspj", least: 13, list: &l.MaxTRESMins},
-		{name: "maxwalldurationperjob", least: 4, wall: &l.MaxWall},
+// limitOptions returns the limits that associations and QOS share, in the order in which sacctmgr
+// matches abbreviations.
+func limitOptions(l *accounting.Limits) []limitOption {
+	return []limitOption{
+		{name: "grpcpumins", minLen: 7, tres: &l.GrpTRESMins, tresName: "cpu"}, {name: "grpcpurunmins", minLen: 7, tres: &l.GrpTRESRunMins, tresName: "cpu"},
+		{name: "grpcpus", minLen: 7, tres: &l.GrpTRES, tresName: "cpu"}, {name: "grpjobs", minLen: 4, count: &l.GrpJobs},
+		{name: "grpjobsaccrue", minLen: 8, count: &l.GrpJobsAccrue},
+		{name: "grpmemory", minLen: 4, tres: &l.GrpTRES, tresName: "mem"}, {name: "grpnodes", minLen: 4, tres: &l.GrpTRES, tresName: "node"},
+		{name: "grpsubmitjobs", minLen: 4, count: &l.GrpSubmit}, {name: "grptres", minLen: 7, tres: &l.GrpTRES},
+		{name: "grptresmins", minLen: 8, tres: &l.GrpTRESMins, allowEnergy: true}, {name: "grptresrunmins", minLen: 8, tres: &l.GrpTRESRunMins},
+		{name: "grpwall", minLen: 4, wall: &l.GrpWall}, {name: "maxcpuminsperjob", minLen: 7, tres: &l.MaxTRESMins, tresName: "cpu"},
+		{name: "maxcpusperjob", minLen: 7, tres: &l.MaxTRES, tresName: "cpu"}, {name: "maxnodesperjob", minLen: 4, tres: &l.MaxTRES, tresName: "node"},
+		{name: "minpriothreshold", minLen: 4, count: &l.MinPrio},
+		{name: "maxtres", minLen: 7, tres: &l.MaxTRES}, {name: "maxtrespj", minLen: 9, tres: &l.MaxTRES}, {name: "maxtresperjob", minLen: 11, tres: &l.MaxTRES},
+		{name: "maxtrespernode", minLen: 11, tres: &l.MaxTRESPerNode}, {name: "maxtrespn", minLen: 9, tres: &l.MaxTRESPerNode},
+		{name: "maxtresminsperjob", minLen: 8, tres: &l.MaxTRESMins}, {name: "maxtresminspj", minLen: 13, tres: &l.MaxTRESMins},
+		{name: "maxwalldurationperjob", minLen: 4, wall: &l.MaxWall},
 	}
 }
 
-// setOption sets the field that a pair means; ok is false if it is none of them.
-func setOption(list []option, p api.Pair) (ok bool, err error) {
-	at := slices.IndexFunc(list, func(o option) bool { return isField(p.Name, o.name, o.least) })
+// setOption applies p to the first matching option. ok is false if none matches.
+func setOption(list []limitOption, p api.Pair) (ok bool, err error) {
+	at := slices.IndexFunc(list, func(o limitOption) bool { return isField(p.Name, o.name, o.minLen) })
 	if at < 0 {
 		return false, nil
 	}
 	o := &list[at]
 	switch {
-	case o.bound != nil:
-		return true, setBound(o.bound, p)
+	case o.count != nil:
+		return true, setBound(o.count, p)
 	case o.wall != nil:
 		return true, setWall(o.wall, p)
-	case o.of != "":
-		return true, setAmounts(o.list, api.Pair{Name: p.Name, Value: o.of + "=" + p.Value}, o.past)
+	case o.tresName != "":
+		return true, setTRES(o.tres, api.Pair{Name: p.Name, Value: o.tresName + "=" + p.Value}, o.allowEnergy)
 	}
-	return true, setAmounts(o.list, p, o.past)
+	return true, setTRES(o.tres, p, o.allowEnergy)
 }
 
-// setAssoc sets a field of an association.
-func (b *bookChange) setAssoc(a *accounting.Association, p api.Pair) error {
-	own := []option{{name: "maxjobs", least: 4, bound: &a.Limits.MaxJobs}, {name: "maxjobsaccrue", least: 8, bound: &a.Limits.MaxJobsAccrue},
-		{name: "maxsubmitjobs", least: 4, bound: &a.Limits.MaxSubmit}}
-	if ok, err := setOption(append(own, limitOptions(&a.Limits)...), p); ok {
+// setAssoc applies one Name=Value assignment to an association.
+func (tx *transaction) setAssoc(a *accounting.Association, p api.Pair) error {
+	assocOnly := []limitOption{{name: "maxjobs", minLen: 4, count: &a.Limits.MaxJobs}, {name: "maxjobsaccrue", minLen: 8, count: &a.Limits.MaxJobsAccrue},
+		{name: "maxsubmitjobs", minLen: 4, count: &a.Limits.MaxSubmit}}
+	if ok, err := setOption(append(assocOnly, limitOptions(&a.Limits)...), p); ok {
 		return err
 	}
 	switch p.Name {
@@ -147,13 +149,13 @@ func (b *bookChange) setAssoc(a *accounting.Association, p api.Pair) error {
 	case "fairshare", "share", "shares":
 		return setShares(a, p)
 	case "qos", "qoslevel":
-		return b.setAllowed(a, p)
+		return tx.setQOSList(a, p)
 	case "defaultqos", "defqos":
 		name := strings.ToLower(p.Value)
 		switch {
 		case name == "-1":
 			name = ""
-		case b.registry.QOSNamed(name) == nil:
+		case tx.registry.QOSNamed(name) == nil:
 			return api.Invalid("You gave a bad default qos '" + name + "'.  Use 'list qos' to get complete list.")
 		}
 		a.Default = name
@@ -164,7 +166,7 @@ func (b *bookChange) setAssoc(a *accounting.Association, p api.Pair) error {
 			return nil
 		}
 	}
-	return unknown(p)
+	return unknownOptionError(p)
 }
 
 func setShares(a *accounting.Association, p api.Pair) error {
@@ -174,7 +176,7 @@ func setShares(a *accounting.Association, p api.Pair) error {
 	}
 	n, err := strconv.ParseInt(p.Value, 10, 32)
 	if err != nil || n < -1 {
-		return value(p, errors.New("want a number of shares, or parent"))
+		return badValueError(p, errors.New("want a number of shares or \"parent\""))
 	}
 	a.Shares = uint32(max(n, 0))
 	if n == -1 {
@@ -183,12 +185,12 @@ func setShares(a *accounting.Association, p api.Pair) error {
 	return nil
 }
 
-// setAllowed sets or changes the list of QOS.
-func (b *bookChange) setAllowed(a *accounting.Association, p api.Pair) error {
-	names := lower(p.Value)
+// setQOSList replaces, extends or reduces the list of QOS that an association may use.
+func (tx *transaction) setQOSList(a *accounting.Association, p api.Pair) error {
+	names := splitNames(p.Value)
 	for _, n := range names {
-		if b.registry.QOSNamed(strings.TrimLeft(n, "+-")) == nil {
-			return api.Invalid(fmt.Sprintf("%s\n%s", b.badQOS(n), unknown(p)))
+		if tx.registry.QOSNamed(strings.TrimLeft(n, "+-")) == nil {
+			return api.Invalid(fmt.Sprintf("%s\n%s", tx.unknownQOSError(n), unknownOptionError(p)))
 		}
 	}
 	if p.Op == "" {
@@ -200,7 +202,7 @@ func (b *bookChange) setAllowed(a *accounting.Association, p api.Pair) error {
 		list = slices.DeleteFunc(list, func(s string) bool { return strings.TrimLeft(s, "+-") == n })
 		relative := len(list) == 0 || strings.ContainsAny(list[0][:1], "+-")
 		switch {
-		case relative && (p.Op == "+" || slices.Contains(b.registry.Allowed(b.registry.Above(a)), n)):
+		case relative && (p.Op == "+" || slices.Contains(tx.registry.Allowed(tx.registry.Above(a)), n)):
 			list = append(list, p.Op+n)
 		case !relative && p.Op == "+":
 			list = append(list, n)
@@ -210,13 +212,14 @@ func (b *bookChange) setAllowed(a *accounting.Association, p api.Pair) error {
 	return nil
 }
 
-// textNothingToSet is also Slurm's last word on a value that it can't read.
+// textNothingToSet is Slurm's error for an empty set clause. Slurm also prints it after a value
+// that it cannot parse.
 const textNothingToSet = " You didn't give me anything to set"
 
-// badQOS is the refusal of a QOS that is not there.
-func (b *bookChange) badQOS(name string) error {
+// unknownQOSError returns Slurm's error for a QOS that does not exist.
+func (tx *transaction) unknownQOSError(name string) error {
 	var known []string
-	for _, q := range b.registry.QOS {
+	for _, q := range tx.registry.QOS {
 		known = append(known, q.Name)
 	}
 	return api.Invalid(fmt.Sprintf("sacctmgr: error: You gave a bad qos '%s'. Valid QOS's are %s", name, strings.Join(known, ",")))
@@ -231,40 +234,41 @@ func setAdmin(u *accounting.User, p api.Pair) error {
 	case isField(level, "administrator", 1):
 		u.Admin = accounting.Administrator
 	default:
-		return value(p, errors.New("want None, Operator or Administrator"))
+		return badValueError(p, errors.New("want None, Operator or Administrator"))
 	}
 	return nil
 }
 
-// qosOptions are the limits that only QOS have.
-func qosOptions(q *accounting.QOS) []option {
+// qosOptions returns the limits that only a QOS has.
+func qosOptions(q *accounting.QOS) []limitOption {
 	u := &q.PerUser
 	a := &q.PerAccount
-	return []option{
-		{name: "maxcpusperuser", least: 11, list: &u.TRES, of: "cpu"}, {name: "maxcpuspu", least: 9, list: &u.TRES, of: "cpu"},
-		{name: "maxjobsaccrueperaccount", least: 17, bound: &a.JobsAccrue}, {name: "maxjobsaccruepa", least: 15, bound: &a.JobsAccrue},
-		{name: "maxjobsaccrueperuser", least: 17, bound: &u.JobsAccrue}, {name: "maxjobsaccruepu", least: 15, bound: &u.JobsAccrue},
-		{name: "maxjobsperaccount", least: 11, bound: &a.Jobs}, {name: "maxjobspa", least: 9, bound: &a.Jobs},
-		{name: "maxjobsperuser", least: 4, bound: &u.Jobs}, {name: "maxjobspu", least: 4, bound: &u.Jobs},
-		{name: "maxnodesperuser", least: 9, list: &u.TRES, of: "node"}, {name: "maxnodespu", least: 10, list: &u.TRES, of: "node"},
-		{name: "maxsubmitjobsperaccount", least: 17, bound: &a.Submit}, {name: "maxsubmitjobspa", least: 15, bound: &a.Submit},
-		{name: "maxsubmitjobsperuser", least: 4, bound: &u.Submit}, {name: "maxsubmitjobspu", least: 4, bound: &u.Submit},
-		{name: "maxtresperaccount", least: 11, list: &a.TRES}, {name: "maxtrespa", least: 9, list: &a.TRES},
-		{name: "maxtresperuser", least: 11, list: &u.TRES}, {name: "maxtrespu", least: 9, list: &u.TRES},
-		{name: "maxtresrunminsperaccount", least: 20, list: &a.TRESRunMins}, {name: "maxtresrunminsperacct", least: 20, list: &a.TRESRunMins},
-		{name: "maxtresrunminspa", least: 16, list: &a.TRESRunMins},
-		{name: "maxtresrunminsperuser", least: 20, list: &u.TRESRunMins}, {name: "maxtresrunminspu", least: 16, list: &u.TRESRunMins},
-		{name: "mincpusperjob", least: 7, list: &q.MinTRES, of: "cpu"}, {name: "mintresperjob", least: 7, list: &q.MinTRES},
+	return []limitOption{
+		{name: "maxcpusperuser", minLen: 11, tres: &u.TRES, tresName: "cpu"}, {name: "maxcpuspu", minLen: 9, tres: &u.TRES, tresName: "cpu"},
+		{name: "maxjobsaccrueperaccount", minLen: 17, count: &a.JobsAccrue}, {name: "maxjobsaccruepa", minLen: 15, count: &a.JobsAccrue},
+		{name: "maxjobsaccrueperuser", minLen: 17, count: &u.JobsAccrue}, {name: "maxjobsaccruepu", minLen: 15, count: &u.JobsAccrue},
+		{name: "maxjobsperaccount", minLen: 11, count: &a.Jobs}, {name: "maxjobspa", minLen: 9, count: &a.Jobs},
+		{name: "maxjobsperuser", minLen: 4, count: &u.Jobs}, {name: "maxjobspu", minLen: 4, count: &u.Jobs},
+		{name: "maxnodesperuser", minLen: 9, tres: &u.TRES, tresName: "node"}, {name: "maxnodespu", minLen: 10, tres: &u.TRES, tresName: "node"},
+		{name: "maxsubmitjobsperaccount", minLen: 17, count: &a.Submit}, {name: "maxsubmitjobspa", minLen: 15, count: &a.Submit},
+		{name: "maxsubmitjobsperuser", minLen: 4, count: &u.Submit}, {name: "maxsubmitjobspu", minLen: 4, count: &u.Submit},
+		{name: "maxtresperaccount", minLen: 11, tres: &a.TRES}, {name: "maxtrespa", minLen: 9, tres: &a.TRES},
+		{name: "maxtresperuser", minLen: 11, tres: &u.TRES}, {name: "maxtrespu", minLen: 9, tres: &u.TRES},
+		{name: "maxtresrunminsperaccount", minLen: 20, tres: &a.TRESRunMins}, {name: "maxtresrunminsperacct", minLen: 20, tres: &a.TRESRunMins},
+		{name: "maxtresrunminspa", minLen: 16, tres: &a.TRESRunMins},
+		{name: "maxtresrunminsperuser", minLen: 20, tres: &u.TRESRunMins}, {name: "maxtresrunminspu", minLen: 16, tres: &u.TRESRunMins},
+		{name: "mincpusperjob", minLen: 7, tres: &q.MinTRES, tresName: "cpu"}, {name: "mintresperjob", minLen: 7, tres: &q.MinTRES},
 	}
 }
 
-// setQOSField sets a field of a QOS.
+// setQOSField applies one Name=Value assignment to a QOS.
 func setQOSField(q *accounting.QOS, p api.Pair) error {
-	// Those of both come behind: maxtres is not the beginning of maxtresperuser here.
+	// Match the shared limits first, so that maxtres is not taken as an abbreviation of
+	// maxtresperuser.
 	if ok, err := setOption(append(limitOptions(&q.Limits), qosOptions(q)...), p); ok {
 		return err
 	}
-	is := func(name string, least int) bool { return isField(p.Name, name, least) }
+	is := func(name string, minLen int) bool { return isField(p.Name, name, minLen) }
 	switch {
 	case is("description", 1):
 		q.Description = p.Value
@@ -287,10 +291,10 @@ func setQOSField(q *accounting.QOS, p api.Pair) error {
 	case "preempt", "preempts", "preemptmode", "gracetime", "grace", "preemptexempttime", "preemptexempt":
 		return setPreempt(q, p)
 	}
-	return said(unknownText(p))
+	return stdoutError(unknownOptionText(p))
 }
 
-// setQOSPriority sets the priority of a QOS; -1 sets it to 0.
+// setQOSPriority sets the priority of a QOS. -1 resets it to 0.
 func setQOSPriority(q *accounting.QOS, p api.Pair) error {
 	n, err := strconv.ParseInt(p.Value, 10, 32)
 	if err != nil || n < -1 {
@@ -300,19 +304,19 @@ func setQOSPriority(q *accounting.QOS, p api.Pair) error {
 	return nil
 }
 
-// setFlags replaces the flags; with + or - it adds or takes away; -1 clears them.
+// setFlags replaces a QOS's flags, or adds or removes flags with += and -=. -1 clears them.
 func setFlags(q *accounting.QOS, p api.Pair) error {
 	flags := q.Flags
 	if p.Op == "" {
 		flags = 0
 	}
-	for _, name := range lower(p.Value) {
+	for _, name := range splitNames(p.Value) {
 		f := accounting.QOSFlag(name)
 		switch {
 		case name == "-1":
 			flags = 0
 		case f == 0:
-			return said(fmt.Sprintf(" Unknown QOS flag used in:\n  '%s'\n Valid QOS flags are\n  'DenyOnLimit,EnforceUsageThreshold,PartitionMinNodes,PartitionMaxNodes,"+
+			return stdoutError(fmt.Sprintf(" Unknown QOS flag used in:\n  '%s'\n Valid QOS flags are\n  'DenyOnLimit,EnforceUsageThreshold,PartitionMinNodes,PartitionMaxNodes,"+
 				"PartitionTimeLimit,RequiresReservation,OverPartQOS,NoReserve,NoDecay,Relative,UsageFactorSafe'", p.Value))
 		case p.Op == "-":
 			flags &^= f
@@ -324,8 +328,8 @@ func setFlags(q *accounting.QOS, p api.Pair) error {
 	return nil
 }
 
-// setFactor reads a factor of at most some decimals, kept as a whole number; -1 sets
-// it to its default.
+// setFactor parses a decimal with at most the given number of fractional digits and stores it as a
+// scaled integer. -1 restores the default.
 func setFactor(b *accounting.Bound, p api.Pair, decimals int) error {
 	if p.Value == "-1" {
 		*b = 0
@@ -335,17 +339,17 @@ func setFactor(b *accounting.Bound, p api.Pair, decimals int) error {
 	rest = strings.TrimRight(rest, "0")
 	n, err := strconv.ParseUint(whole+(rest + "000000")[:decimals], 10, 31)
 	if err != nil || len(rest) > decimals || p.Op != "" {
-		return value(p, fmt.Errorf("want a factor of at most %d decimals, such as 0.5", decimals))
+		return badValueError(p, fmt.Errorf("want a number with at most %d decimals, such as 0.5", decimals))
 	}
 	*b = accounting.AtMost(n)
 	return nil
 }
 
-// setBound reads a number; -1 removes the limit.
+// setBound parses a numeric limit. -1 removes the limit.
 func setBound(b *accounting.Bound, p api.Pair) error {
 	n, err := strconv.ParseInt(p.Value, 10, 32)
 	if err != nil || n < -1 || p.Op != "" {
-		return value(p, errors.New("want a number, or -1 for no limit"))
+		return badValueError(p, errors.New("want a number, or -1 for no limit"))
 	}
 	*b = 0
 	if n >= 0 {
@@ -359,9 +363,9 @@ func setWall(b *accounting.Bound, p api.Pair) error {
 		*b = 0
 		return nil
 	}
-	m, err := wallOf(p.Value)
+	m, err := parseWall(p.Value)
 	if err != nil {
-		return value(p, err)
+		return badValueError(p, err)
 	}
 	*b = 0
 	if m != job.Unlimited {
@@ -370,8 +374,9 @@ func setWall(b *accounting.Bound, p api.Pair) error {
 	return nil
 }
 
-// wallOf reads a limit on time: 0 is none at all, where sbatch means no limit.
-func wallOf(text string) (job.Minutes, error) {
+// parseWall parses a wall time limit. Unlike in sbatch, 0 means zero minutes rather than
+// unlimited.
+func parseWall(text string) (job.Minutes, error) {
 	m, err := slurm.ParseTimeLimit(text)
 	if m == job.Unlimited && text[0] >= '0' && text[0] <= '9' {
 		m = 0
@@ -379,28 +384,28 @@ func wallOf(text string) (job.Minutes, error) {
 	return m, err
 }
 
-// setAmounts reads a list such as cpu=4,gres/gpu=2; -1 removes one, += and -= change one, which
-// goes no lower than 0. past lets it name energy.
-func setAmounts(l *accounting.Amounts, p api.Pair, past bool) error {
+// setTRES updates a TRES list from a value such as cpu=4,gres/gpu=2. Per TRES, -1 removes the
+// entry and += and -= adjust it, with a floor of 0. Energy is accepted only if allowEnergy is set.
+func setTRES(l *accounting.Amounts, p api.Pair, allowEnergy bool) error {
 	if p.Value == "-1" || p.Value == "" {
 		*l = nil
 		return nil
 	}
 	if p.Op != "" {
-		return api.Invalid(fmt.Sprintf(" Invalid operator '%s=' in %s%s=%s\n Name the resource that is to change, such as %s=cpu%s=4", p.Op, p.Name, p.Op, p.Value, p.Name, p.Op))
+		return api.Invalid(fmt.Sprintf(" Invalid operator '%s=' in %s%s=%s\n Put the operator on the TRES to change, as in %s=cpu%s=4", p.Op, p.Name, p.Op, p.Value, p.Name, p.Op))
 	}
 	next := *l
-	for _, item := range lower(p.Value) {
+	for _, item := range splitNames(p.Value) {
 		name, text, ok := strings.Cut(item, "=")
 		sign := name[len(strings.TrimRight(name, "+-")):]
 		name = strings.TrimSuffix(name, sign)
 		family, _, named := strings.Cut(name, "/")
 		switch {
-		case name == accounting.Energy && !past && text != "-1":
-			return value(p, errors.New("energy is known when a job has ended, so that only GrpTRESMins can limit it"))
+		case name == accounting.Energy && !allowEnergy && text != "-1":
+			return badValueError(p, errors.New("energy is known only after a job ends, so only GrpTRESMins can limit it"))
 		case name == accounting.Energy && ok:
 		case !ok, len(sign) > 1, named != (family == "gres" || family == "license"), !slices.Contains([]string{"cpu", "mem", "node", "billing", "gres", "license"}, family):
-			return value(p, errors.New("want a list of cpu, mem, node, billing, gres/NAME or license/NAME with =COUNT"))
+			return badValueError(p, errors.New("want a list of cpu, mem, node, billing, gres/NAME or license/NAME with =COUNT"))
 		case text == "-1" && sign == "":
 			next = next.Without(name)
 			continue
@@ -410,14 +415,14 @@ func setAmounts(l *accounting.Amounts, p api.Pair, past bool) error {
 			n, err = slurm.ParseMegabytes(text)
 		}
 		if err != nil {
-			return value(p, fmt.Errorf("%s: %q is no count", name, text))
+			return badValueError(p, fmt.Errorf("%s: %q is not a valid count", name, text))
 		}
 		have, _ := next.Get(name)
 		switch sign {
 		case "+":
-			n = have + n // both below 2^62, but for sums of sums
+			n = have + n // each term is below 2^62, so this cannot wrap
 			if n >= 1<<62 {
-				return value(p, fmt.Errorf("%s: the sum is too large", name))
+				return badValueError(p, fmt.Errorf("%s: the sum is too large", name))
 			}
 		case "-":
 			n = have - min(have, n)

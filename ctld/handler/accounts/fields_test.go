@@ -8,10 +8,10 @@ import (
 	"muster/ctld/handler/dumpfile"
 )
 
-// Limits by resource are set, changed and removed one by one.
-func TestAmountsAreChangedOneByOne(t *testing.T) {
+// TRES limits are set, adjusted and removed individually.
+func TestSetTRES_PerResource(t *testing.T) {
 	q := accounting.QOS{Name: "q"}
-	for _, x := range []struct{ value, want string }{ // want "" is a refusal
+	for _, x := range []struct{ value, want string }{ // an empty want means an error
 		{"cpu=16,mem=32g", "cpu=16,mem=32G"},
 		{"gres/gpu=2", "cpu=16,mem=32G,gres/gpu=2"},
 		{"cpu=-1", "mem=32G,gres/gpu=2"},
@@ -28,7 +28,7 @@ func TestAmountsAreChangedOneByOne(t *testing.T) {
 		}
 	}
 	if err := setQOSField(&q, api.Pair{Name: "grptres", Op: "+", Value: "cpu=1"}); err == nil {
-		t.Error("GrpTRES+=cpu=1 was taken, as if it were GrpTRES=cpu=1")
+		t.Error("GrpTRES+=cpu=1 was accepted, want an error")
 	}
 	if err := setQOSField(&q, api.Pair{Name: "minpriothreshold", Value: "5"}); err != nil {
 		t.Error(err)

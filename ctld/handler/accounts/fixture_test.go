@@ -9,8 +9,9 @@ import (
 
 func newCore(t testing.TB) *handlertest.Core { return handlertest.New(t, Methods(), admit.Methods()) }
 
-// accountCore enforces accounts: alice is in phys, bob in bio.
-func accountCore(t testing.TB) *handlertest.Core {
+// newAccountingCore returns a controller that enforces accounting, with alice in account phys and
+// bob in bio.
+func newAccountingCore(t testing.TB) *handlertest.Core {
 	t.Helper()
 	c := newCore(t)
 	c.EnforceAccounts(t)

@@ -11,32 +11,37 @@ import (
 	"muster/ctld/handler/dumpfile"
 )
 
-// loader makes the changes that sacctmgr load needs: those that turn the present book
-// into one that has all that the file says. Unlike Slurm, which stops half-way at a
-// line that is wrong, all of the file is taken or nothing.
+// loader computes the changes that make the registry contain everything in a dump file. The file
+// is applied atomically, whereas Slurm stops halfway at an invalid line.
 type loader struct {
-	b      *bookChange
-	parent string // the account that the lines belong to
+	tx     *transaction
+	parent string // account named by the last Parent line
 	seen   map[[3]string]bool
-	// What the changes so far put, by name.
+	// Records changed so far. Associations are keyed by account, user and partition.
 	accounts map[string]*accounting.Account
 	users    map[string]*accounting.User
 	assocs   map[[3]string]*accounting.Association
-	order    []func() accounting.Change
-	// Who is to coordinate what, by the lines so far.
-	coordinators []coordination
+	order    []func() accounting.Change // yields each change in file order, with its final value
+	// Coordinators named so far, resolved at the end of the file.
+	coordinators []coordinatorRef
 }
 
-// loadBook is sacctmgr load: the file's text is in the request; where may name the
-// cluster that stands in the file, and "clean" among the names deletes what the file
-// does not have.
-func (b *bookChange) loadBook() error {
-	lines, err := dumpfile.Parse(b.req.Text)
+// loadDump implements sacctmgr load. The request carries the file's text. Among its names,
+// cluster=NAME permits loading a file of another cluster, and "clean" deletes everything that the
+// file does not list.
+func (tx *transaction) loadDump() error {
+	lines, err := dumpfile.Parse(tx.req.Text)
 	if err != nil {
 		return api.Invalid(" " + err.Error())
 	}
-	l := &loader{b: b, seen: map[[3]string]bool{}, accounts: map[string]*accounting.Account{}, users: map[string]*accounting.User{}, assocs: map[[3]string]*accounting.Association{}}
-	lines, err = l.takeQOS(lines)
+	l := &loader{
+		tx:       tx,
+		seen:     map[[3]string]bool{},
+		accounts: map[string]*accounting.Account{},
+		users:    map[string]*accounting.User{},
+		assocs:   map[[3]string]*accounting.Association{},
+	}
+	lines, err = l.loadQOS(lines)
 	if err != nil {
 		return err
 	}
@@ -44,35 +49,36 @@ func (b *bookChange) loadBook() error {
 	if at != 0 {
 		return api.Invalid(" You need to specify a cluster name first with 'Cluster - $NAME' in your file")
 	}
-	if name := strings.ToLower(lines[0].Name); name != b.cluster && !slices.Contains(b.req.Names, "cluster="+b.cluster) {
-		return api.Invalid(fmt.Sprintf(" The file is of cluster %s, this is %s: give cluster=%s to load it here", name, b.cluster, b.cluster))
+	if name := strings.ToLower(lines[0].Name); name != tx.cluster && !slices.Contains(tx.req.Names, "cluster="+tx.cluster) {
+		return api.Invalid(fmt.Sprintf(" The file is for cluster %s but this is %s; give cluster=%s to load it here", name, tx.cluster, tx.cluster))
 	}
-	b.printf("For cluster %s\n", b.cluster)
+	tx.printf("For cluster %s\n", tx.cluster)
 	for i := range lines {
-		if err := l.take(&lines[i]); err != nil {
+		if err := l.loadLine(&lines[i]); err != nil {
 			return api.Invalid(fmt.Sprintf("%s\n Problem with line(%d)", strings.TrimRight(err.Error(), "\n"), lines[i].Number))
 		}
 	}
-	if err := l.coordinate(); err != nil {
+	if err := l.applyCoordinators(); err != nil {
 		return err
 	}
 	for _, c := range l.order {
-		b.put(c())
+		tx.addChange(c())
 	}
-	if slices.Contains(b.req.Names, "clean") {
-		l.clean()
+	if slices.Contains(tx.req.Names, "clean") {
+		l.deleteUnlisted()
 	}
-	b.settled = true
-	if len(b.changes) == 0 {
-		b.printf(" Nothing new added.\n")
+	tx.noopOK = true
+	if len(tx.changes) == 0 {
+		tx.printf(" Nothing new added.\n")
 	}
 	return nil
 }
 
-// takeQOS takes the lines of QOS, which the others name, and works on from the book
-// that has them. Those that are there stay as they are, as in Slurm.
-func (l *loader) takeQOS(lines []dumpfile.Line) (rest []dumpfile.Line, err error) {
-	b := l.b
+// loadQOS processes the QOS lines first, because other lines refer to them, and switches the
+// transaction to a registry that includes them. As in Slurm, existing QOS are not modified. It
+// returns the remaining lines.
+func (l *loader) loadQOS(lines []dumpfile.Line) (rest []dumpfile.Line, err error) {
+	tx := l.tx
 	for i := range lines {
 		x := &lines[i]
 		if x.Kind != "QOS" {
@@ -83,15 +89,15 @@ func (l *loader) takeQOS(lines []dumpfile.Line) (rest []dumpfile.Line, err error
 		if err := checkName("a QOS", name); err != nil {
 			return nil, err
 		}
-		if b.registry.QOSNamed(name) != nil {
+		if tx.registry.QOSNamed(name) != nil {
 			continue
 		}
 		q := &accounting.QOS{Name: name, Description: name}
-		for _, p := range pairs(x) {
-			if p.Name == "preemptexempttime" { // seconds here, minutes where it is typed
+		for _, p := range linePairs(x) {
+			if p.Name == "preemptexempttime" { // seconds in a dump, but minutes on the command line
 				n, err := strconv.ParseUint(p.Value, 10, 31)
 				if err != nil {
-					return nil, lineError(x, value(p, err))
+					return nil, lineError(x, badValueError(p, err))
 				}
 				q.Exempt = accounting.AtMost(n)
 				continue
@@ -100,10 +106,10 @@ func (l *loader) takeQOS(lines []dumpfile.Line) (rest []dumpfile.Line, err error
 				return nil, lineError(x, err)
 			}
 		}
-		b.printf(" Adding QOS        %s\n", name)
-		b.put(accounting.Change{QOS: q})
+		tx.printf(" Adding QOS        %s\n", name)
+		tx.addChange(accounting.Change{QOS: q})
 	}
-	if b.registry, err = b.registry.With(b.changes); err != nil {
+	if tx.registry, err = tx.registry.With(tx.changes); err != nil {
 		return nil, api.Invalid(" Error with request: " + err.Error())
 	}
 	return rest, nil
@@ -113,8 +119,8 @@ func lineError(x *dumpfile.Line, err error) error {
 	return api.Invalid(fmt.Sprintf("%s\n Problem with line(%d)", strings.TrimRight(err.Error(), "\n"), x.Number))
 }
 
-// pairs are a line's options as sacctmgr would send them.
-func pairs(x *dumpfile.Line) []api.Pair {
+// linePairs converts a line's options to the pairs that sacctmgr would send.
+func linePairs(x *dumpfile.Line) []api.Pair {
 	var out []api.Pair
 	for _, o := range x.Options {
 		out = append(out, api.Pair{Name: strings.ToLower(o.Name), Value: o.Value})
@@ -122,58 +128,62 @@ func pairs(x *dumpfile.Line) []api.Pair {
 	return out
 }
 
-// take takes one line after those of QOS.
-func (l *loader) take(x *dumpfile.Line) error {
+// loadLine processes one line other than a QOS line.
+func (l *loader) loadLine(x *dumpfile.Line) error {
 	name := strings.ToLower(x.Name)
 	switch x.Kind {
 	case "Cluster":
 		if l.parent != "" {
-			return fmt.Errorf(" A second cluster %s: a file is of one", name)
+			return fmt.Errorf(" Found a second cluster %s; a file may describe only one", name)
 		}
 		l.parent = accounting.RootAccount
-		return l.assoc([3]string{accounting.RootAccount}, "", "Cluster", pairs(x))
+		return l.loadAssoc([3]string{accounting.RootAccount}, "", "Cluster", linePairs(x))
 	case "Parent":
-		if l.assocOf([3]string{name}) == nil {
+		if l.lookupAssoc([3]string{name}) == nil {
 			return fmt.Errorf(" You need to add this parent (%s) as a child before you can add children to it.", name)
 		}
 		l.parent = name
 		return nil
 	case "Account":
-		return l.account(name, pairs(x))
+		return l.loadAccount(name, linePairs(x))
 	}
-	return l.user(name, pairs(x), x.Number)
+	return l.loadUser(name, linePairs(x), x.Number)
 }
 
-// account takes the line of an account.
-func (l *loader) account(name string, set []api.Pair) error {
+// loadAccount processes an Account line.
+func (l *loader) loadAccount(name string, set []api.Pair) error {
 	if err := checkName("an account", name); err != nil {
 		return err
 	}
-	next := accounting.Account{Name: name, Description: name, Organization: orName(l.parent, name)}
-	old := l.accountOf(name)
+	next := accounting.Account{Name: name, Description: name, Organization: orDefault(l.parent, name)}
+	old := l.lookupAccount(name)
 	if old != nil {
 		next = *old
 	}
-	set = slices.DeleteFunc(set, func(p api.Pair) bool { return setAccountText(&next, p) })
+	set = slices.DeleteFunc(set, func(p api.Pair) bool { return setAccountField(&next, p) })
 	switch {
 	case old == nil:
-		l.b.printf(" Adding Account    %s\n", name)
+		l.tx.printf(" Adding Account    %s\n", name)
 	default:
-		l.changed("description", old.Description, next.Description, "Account", name)
-		l.changed("organization", old.Organization, next.Organization, "Account", name)
+		l.printChange("description", old.Description, next.Description, "Account", name)
+		l.printChange("organization", old.Organization, next.Organization, "Account", name)
 	}
-	if old == nil || old.Description != next.Description || old.Organization != next.Organization || old.UsersCoordinate != next.UsersCoordinate {
+	unchanged := old != nil &&
+		old.Description == next.Description &&
+		old.Organization == next.Organization &&
+		old.UsersCoordinate == next.UsersCoordinate
+	if !unchanged {
 		l.putAccount(&next)
 	}
-	return l.assoc([3]string{name}, l.parent, "Account", set)
+	return l.loadAssoc([3]string{name}, l.parent, "Account", set)
 }
 
-// accountOf is an account as the changes so far leave it; nil if there is none.
-func (l *loader) accountOf(name string) *accounting.Account {
+// lookupAccount returns an account including the changes so far, or nil.
+func (l *loader) lookupAccount(name string) *accounting.Account {
 	if a := l.accounts[name]; a != nil {
 		return a
 	}
-	return l.b.registry.Account(name)
+	return l.tx.registry.Account(name)
 }
 
 func (l *loader) putAccount(a *accounting.Account) {
@@ -184,13 +194,13 @@ func (l *loader) putAccount(a *accounting.Account) {
 	l.accounts[name] = a
 }
 
-// coordinate makes a user a coordinator of accounts. Slurm's dump may name accounts
-// that stand further down in the file: they are looked up at the end.
-func (l *loader) coordinate() error {
+// applyCoordinators adds the coordinators that the file names. It runs last because Slurm's dumps
+// may refer to accounts defined further down.
+func (l *loader) applyCoordinators() error {
 	for _, c := range l.coordinators {
-		old := l.accountOf(c.account)
+		old := l.lookupAccount(c.account)
 		if old == nil {
-			return api.Invalid(fmt.Sprintf(" User %s would coordinate account %s, which is not there\n Problem with line(%d)", c.user, c.account, c.line))
+			return api.Invalid(fmt.Sprintf(" User %s is a coordinator of account %s, which does not exist\n Problem with line(%d)", c.user, c.account, c.line))
 		}
 		if slices.Contains(old.Coordinators, c.user) {
 			continue
@@ -198,27 +208,28 @@ func (l *loader) coordinate() error {
 		next := *old
 		next.Coordinators = append(slices.Clone(old.Coordinators), c.user)
 		slices.Sort(next.Coordinators)
-		l.b.printf(" Adding Coordinator %s of account %s\n", c.user, c.account)
+		l.tx.printf(" Adding Coordinator %s of account %s\n", c.user, c.account)
 		l.putAccount(&next)
 	}
 	return nil
 }
 
-// coordination is a user who is to coordinate an account, and where the file says so.
-type coordination struct {
+// coordinatorRef records that a line of the file makes a user coordinator of an account.
+type coordinatorRef struct {
 	user, account string
 	line          int
 }
 
-// user takes the line of a user: himself, and his association with the parent.
-func (l *loader) user(name string, set []api.Pair, line int) error {
+// loadUser processes a User line, which defines the user and an association with the current
+// parent account.
+func (l *loader) loadUser(name string, set []api.Pair, line int) error {
 	if err := checkName("a user", name); err != nil {
 		return err
 	}
 	next := accounting.User{Name: name, Default: l.parent}
 	old := l.users[name]
 	if old == nil {
-		old = l.b.registry.User(name)
+		old = l.tx.registry.User(name)
 	}
 	if old != nil {
 		next = *old
@@ -235,12 +246,12 @@ func (l *loader) user(name string, set []api.Pair, line int) error {
 		case "adminlevel":
 			err = setAdmin(&next, p)
 		case "wckeys", "wckey":
-			next = *withWCKeys(next, lower(p.Value), next.DefaultWCKey)
+			next = *withWCKeys(next, splitNames(p.Value), next.DefaultWCKey)
 		case "defaultwckey":
-			next = *withWCKeys(next, lower(p.Value), strings.ToLower(p.Value))
+			next = *withWCKeys(next, splitNames(p.Value), strings.ToLower(p.Value))
 		case "coordinator":
-			for _, account := range lower(p.Value) {
-				l.coordinators = append(l.coordinators, coordination{name, account, line})
+			for _, account := range splitNames(p.Value) {
+				l.coordinators = append(l.coordinators, coordinatorRef{name, account, line})
 			}
 		default:
 			rest = append(rest, p)
@@ -250,51 +261,56 @@ func (l *loader) user(name string, set []api.Pair, line int) error {
 		}
 	}
 	if old == nil {
-		l.b.printf(" Adding User       %s\n", name)
+		l.tx.printf(" Adding User       %s\n", name)
 	} else {
-		l.changed("default account", old.Default, next.Default, "User", name)
-		l.changed("admin level", old.Admin.String(), next.Admin.String(), "User", name)
-		l.changed("wckeys", strings.Join(old.WCKeys, ","), strings.Join(next.WCKeys, ","), "User", name)
-		l.changed("default wckey", old.DefaultWCKey, next.DefaultWCKey, "User", name)
+		l.printChange("default account", old.Default, next.Default, "User", name)
+		l.printChange("admin level", old.Admin.String(), next.Admin.String(), "User", name)
+		l.printChange("wckeys", strings.Join(old.WCKeys, ","), strings.Join(next.WCKeys, ","), "User", name)
+		l.printChange("default wckey", old.DefaultWCKey, next.DefaultWCKey, "User", name)
 	}
-	if old == nil || old.Default != next.Default || old.Admin != next.Admin || old.DefaultWCKey != next.DefaultWCKey || !slices.Equal(old.WCKeys, next.WCKeys) {
+	unchanged := old != nil &&
+		old.Default == next.Default &&
+		old.Admin == next.Admin &&
+		old.DefaultWCKey == next.DefaultWCKey &&
+		slices.Equal(old.WCKeys, next.WCKeys)
+	if !unchanged {
 		if l.users[name] == nil {
 			l.order = append(l.order, func() accounting.Change { return accounting.Change{User: l.users[name]} })
 		}
 		l.users[name] = &next
 	}
-	return l.assoc([3]string{l.parent, name, partition}, "", "User", rest)
+	return l.loadAssoc([3]string{l.parent, name, partition}, "", "User", rest)
 }
 
-// changed tells of one field of a record that is there already.
-func (l *loader) changed(field, from, to, kind, name string) {
+// printChange reports a changed field of an existing record. It prints nothing if from equals to.
+func (l *loader) printChange(field, from, to, kind, name string) {
 	if from != to {
-		l.b.printf(" Changed %-20s for %-7s %-10s %8s -> %s\n", field, kind, name, from, to)
+		l.tx.printf(" Changed %-20s for %-7s %-10s %8s -> %s\n", field, kind, name, from, to)
 	}
 }
 
-// assocOf is an association as the changes so far leave it; nil if there is none.
-func (l *loader) assocOf(key [3]string) *accounting.Association {
+// lookupAssoc returns an association including the changes so far, or nil.
+func (l *loader) lookupAssoc(key [3]string) *accounting.Association {
 	if a := l.assocs[key]; a != nil {
 		return a
 	}
-	return l.b.registry.Assoc(key[0], key[1], key[2])
+	return l.tx.registry.Assoc(key[0], key[1], key[2])
 }
 
-// assoc sets fields of an association, which is made if it is not there.
-func (l *loader) assoc(key [3]string, parent, kind string, set []api.Pair) error {
+// loadAssoc sets the fields of an association, creating it if necessary.
+func (l *loader) loadAssoc(key [3]string, parent, kind string, set []api.Pair) error {
 	if l.seen[key] {
-		return fmt.Errorf(" %s stands twice in the file", strings.Trim(strings.Join(key[:], " "), " "))
+		return fmt.Errorf(" %s appears twice in the file", strings.Trim(strings.Join(key[:], " "), " "))
 	}
 	l.seen[key] = true
 	next := accounting.Association{Account: key[0], User: key[1], Partition: key[2], Parent: parent, Shares: 1}
-	old := l.b.registry.Assoc(key[0], key[1], key[2])
+	old := l.tx.registry.Assoc(key[0], key[1], key[2])
 	if old != nil {
 		next = *old
 		next.Parent = parent
 	}
 	for _, p := range set {
-		if err := l.b.setAssoc(&next, p); err != nil {
+		if err := l.tx.setAssoc(&next, p); err != nil {
 			return err
 		}
 	}
@@ -308,16 +324,16 @@ func (l *loader) assoc(key [3]string, parent, kind string, set []api.Pair) error
 		if key[1] != "" {
 			name = key[1]
 		}
-		l.changed("parent", old.Parent, next.Parent, kind, name)
-		l.differ(before, after, kind, name)
+		l.printChange("parent", old.Parent, next.Parent, kind, name)
+		l.printDiff(before, after, kind, name)
 	}
 	l.assocs[key] = &next
 	l.order = append(l.order, func() accounting.Change { return accounting.Change{Assoc: &next} })
 	return nil
 }
 
-// differ tells of each option that two lists do not have alike.
-func (l *loader) differ(before, after []dumpfile.Option, kind, name string) {
+// printDiff reports each option that differs between before and after.
+func (l *loader) printDiff(before, after []dumpfile.Option, kind, name string) {
 	value := func(list []dumpfile.Option, option string) string {
 		for _, o := range list {
 			if o.Name == option {
@@ -327,46 +343,47 @@ func (l *loader) differ(before, after []dumpfile.Option, kind, name string) {
 		return ""
 	}
 	for _, o := range before {
-		l.changed(strings.ToLower(o.Name), o.Value, value(after, o.Name), kind, name)
+		l.printChange(strings.ToLower(o.Name), o.Value, value(after, o.Name), kind, name)
 	}
 	for _, o := range after {
 		if value(before, o.Name) == "" {
-			l.changed(strings.ToLower(o.Name), "", o.Value, kind, name)
+			l.printChange(strings.ToLower(o.Name), "", o.Value, kind, name)
 		}
 	}
 }
 
-// clean deletes the accounts, users and associations that the file does not have;
-// root stays.
-func (l *loader) clean() {
-	b, root := l.b, accounting.RootAccount
-	placed := map[string]bool{root: true}
+// deleteUnlisted deletes the accounts, users and associations that the file does not list, except
+// for root.
+func (l *loader) deleteUnlisted() {
+	tx, root := l.tx, accounting.RootAccount
+	listed := map[string]bool{root: true}
 	for key := range l.seen {
-		placed[key[1]] = true
+		listed[key[1]] = true
 	}
-	for _, a := range b.registry.Assocs {
-		if l.seen[[3]string{a.Account, a.User, a.Partition}] || a.Account == root && (a.User == "" || a.User == root) {
+	for _, a := range tx.registry.Assocs {
+		isRoot := a.Account == root && (a.User == "" || a.User == root)
+		if isRoot || l.seen[[3]string{a.Account, a.User, a.Partition}] {
 			continue
 		}
-		b.printf(" Deleting          %s\n", a)
-		b.put(accounting.Change{Delete: true, Assoc: a})
+		tx.printf(" Deleting          %s\n", a)
+		tx.addChange(accounting.Change{Delete: true, Assoc: a})
 		if a.User == "" {
-			b.put(accounting.Change{Delete: true, Account: b.registry.Account(a.Account)})
+			tx.addChange(accounting.Change{Delete: true, Account: tx.registry.Account(a.Account)})
 		}
 	}
-	for _, u := range b.registry.Users {
-		if !placed[u.Name] {
-			b.put(accounting.Change{Delete: true, User: u})
+	for _, u := range tx.registry.Users {
+		if !listed[u.Name] {
+			tx.addChange(accounting.Change{Delete: true, User: u})
 		}
 	}
-	for _, a := range b.registry.Accounts {
+	for _, a := range tx.registry.Accounts {
 		if !l.seen[[3]string{a.Name}] && a.Name != root {
 			continue
 		}
-		next := *l.accountOf(a.Name)
-		next.Coordinators = slices.DeleteFunc(slices.Clone(next.Coordinators), func(u string) bool { return !placed[u] })
-		if len(next.Coordinators) < len(l.accountOf(a.Name).Coordinators) {
-			b.put(accounting.Change{Account: &next})
+		next := *l.lookupAccount(a.Name)
+		next.Coordinators = slices.DeleteFunc(slices.Clone(next.Coordinators), func(u string) bool { return !listed[u] })
+		if len(next.Coordinators) < len(l.lookupAccount(a.Name).Coordinators) {
+			tx.addChange(accounting.Change{Account: &next})
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"muster/api"
 )
 
-// The cost of a load grows with the file, not with its square.
+// The cost of a load should be linear in the size of the file.
 func BenchmarkLoad(b *testing.B) {
 	var s strings.Builder
 	s.WriteString("Cluster - 'c'\nParent - 'root'\nAccount - 'a'\nParent - 'a'\n")
@@ -16,8 +16,8 @@ func BenchmarkLoad(b *testing.B) {
 		s.WriteString("User - 'u" + strings.Repeat("x", i%7) + string(rune('a'+i%26)) + string(rune('a'+i/26%26)) + string(rune('a'+i/676)) + "'\n")
 	}
 	for b.Loop() {
-		c := &bookChange{registry: accounting.Initial(), cluster: "c", req: &api.BookChange{Verb: "load", Entity: "tree", Text: s.String()}}
-		if err := c.loadBook(); err != nil {
+		c := &transaction{registry: accounting.Initial(), cluster: "c", req: &api.BookChange{Verb: "load", Entity: "tree", Text: s.String()}}
+		if err := c.loadDump(); err != nil {
 			b.Fatal(err)
 		}
 		if _, err := accounting.Initial().With(c.changes); err != nil {

@@ -12,11 +12,11 @@ import (
 	"muster/api/slurm"
 )
 
-// setPreempt sets a field of a QOS that is about making room for other jobs.
+// setPreempt sets one of a QOS's preemption fields.
 func setPreempt(q *accounting.QOS, p api.Pair) error {
 	switch p.Name {
 	case "preempt", "preempts":
-		return setPreempted(q, p)
+		return setPreemptList(q, p)
 	case "preemptmode":
 		if !q.SetPreempt(p.Value) {
 			return api.Invalid(" Bad Preempt Mode given: " + p.Name + "=" + p.Value)
@@ -33,22 +33,22 @@ func setPreempt(q *accounting.QOS, p api.Pair) error {
 	return nil
 }
 
-// checkPreempted refuses a list of QOS to make room in which one is not there.
-func (b *bookChange) checkPreempted(p api.Pair) error {
+// checkPreemptList rejects a Preempt= list that names an unknown QOS. Other fields pass.
+func (tx *transaction) checkPreemptList(p api.Pair) error {
 	if p.Name != "preempt" && p.Name != "preempts" {
 		return nil
 	}
-	for _, n := range lower(p.Value) {
-		if n != "-1" && b.registry.QOSNamed(n) == nil {
-			return b.badQOS(n)
+	for _, n := range splitNames(p.Value) {
+		if n != "-1" && tx.registry.QOSNamed(n) == nil {
+			return tx.unknownQOSError(n)
 		}
 	}
 	return nil
 }
 
-// setPreempted sets, adds to or takes from the list of QOS that make room.
-func setPreempted(q *accounting.QOS, p api.Pair) error {
-	names := lower(p.Value)
+// setPreemptList replaces, extends or reduces the list of QOS that q may preempt.
+func setPreemptList(q *accounting.QOS, p api.Pair) error {
+	names := splitNames(p.Value)
 	if slices.Contains(names, q.Name) {
 		return api.Invalid("sacctmgr: error: QOS Preemption loop detected\n Error with request: QOS Preemption loop detected")
 	}
@@ -64,7 +64,7 @@ func setPreempted(q *accounting.QOS, p api.Pair) error {
 	return nil
 }
 
-// setSeconds reads minutes, or a time such as 01:30:00; -1 removes it.
+// setSeconds parses minutes or a time such as 01:30:00 and stores it in seconds. -1 clears it.
 func setSeconds(b *accounting.Bound, p api.Pair) error {
 	if strings.TrimSpace(p.Value) == "-1" {
 		*b = 0
@@ -72,10 +72,10 @@ func setSeconds(b *accounting.Bound, p api.Pair) error {
 	}
 	n, err := slurm.ParseSeconds(p.Value)
 	if err != nil {
-		return value(p, err)
+		return badValueError(p, err)
 	}
 	if n < 0 {
-		return value(p, errors.New("want a time of 0 or more"))
+		return badValueError(p, errors.New("want a time of 0 or more"))
 	}
 	*b = accounting.AtMost(uint64(n))
 	return nil

@@ -12,7 +12,7 @@ import (
 func TestSetPreempt(t *testing.T) {
 	for _, c := range []struct {
 		pairs []api.Pair
-		want  accounting.QOS // "" in Name: an error is wanted
+		want  accounting.QOS // an empty Name means an error
 	}{
 		{[]api.Pair{{Name: "preempt", Value: "low,Mid"}}, accounting.QOS{Name: "q", Preempt: []string{"low", "mid"}}},
 		{[]api.Pair{{Name: "preempt", Value: "low,mid"}, {Name: "preempt", Op: "-", Value: "low"}, {Name: "preempt", Op: "+", Value: "x"}},
@@ -35,9 +35,10 @@ func TestSetPreempt(t *testing.T) {
 				err = setQOSField(&q, p)
 			}
 		}
+		q.Preempt = append([]string(nil), q.Preempt...) // treat an empty list as nil
 		if (err != nil) != (c.want.Name == "") {
 			t.Errorf("%v: error %v", c.pairs, err)
-		} else if q.Preempt = append([]string(nil), q.Preempt...); err == nil && !reflect.DeepEqual(q, c.want) {
+		} else if err == nil && !reflect.DeepEqual(q, c.want) {
 			t.Errorf("%v: %+v, want %+v", c.pairs, q, c.want)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"muster/ctld/handler/dumpfile"
 )
 
-// settings lists what an association that was just made has of its own, in sacctmgr's order
-// and words.
-func settings(a *accounting.Association, parent string) string {
+// formatSettings lists the non-default settings of a new association, with sacctmgr's labels and
+// order.
+func formatSettings(a *accounting.Association, parent string) string {
 	var b strings.Builder
 	l := &a.Limits
 	text := func(name, value string) {

@@ -9,11 +9,11 @@ import (
 	"muster/internal/wire"
 )
 
-// backup streams all that the cluster knows: backup. It holds the scripts and
-// environments of all users, so it is root's alone.
+// backup streams a backup of the whole cluster. Only root may call it, because the backup contains
+// every user's scripts and environments.
 func backup(ctx context.Context, core service.Core, r *service.Request) error {
 	if r.Caller.UID != 0 {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser, Hint: "the whole state holds what all users submitted: root gets it, on a controller's or login host"}
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser, Hint: "a backup contains all users' job scripts; run it as root on a controller or login host"}
 	}
 	return core.Backup(ctx, func(p *api.BackupPart) error { return r.Send(wire.Encode(nil, p)) })
 }

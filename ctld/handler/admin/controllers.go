@@ -11,9 +11,9 @@ import (
 	"muster/ctld/service"
 )
 
-// memberVerb is the step that a word names; 0 if none.
-func memberVerb(word string) service.MemberVerb {
-	switch word {
+// parseMemberOp returns the membership operation that verb names, or 0.
+func parseMemberOp(verb string) service.MemberVerb {
+	switch verb {
 	case api.VerbAdd:
 		return service.AddMember
 	case api.VerbPromote:
@@ -28,50 +28,52 @@ func memberVerb(word string) service.MemberVerb {
 	return 0
 }
 
-// controllers changes who the controllers are: controllers.change.
-func controllers(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.ControllersRequest
-	if err := r.Decode(&q); err != nil {
+// changeControllers handles controllers.change, which changes the Raft membership or transfers
+// leadership.
+func changeControllers(ctx context.Context, core service.Core, r *service.Request) error {
+	var req api.ControllersRequest
+	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	if !r.Administers(core.Snapshot()) {
 		return api.Denied(slurm.TextInvalidUser)
 	}
-	c := service.MemberChange{What: memberVerb(q.Verb), Name: q.Name, Address: q.Address, Force: q.Force}
+	c := service.MemberChange{What: parseMemberOp(req.Verb), Name: req.Name, Address: req.Address, Force: req.Force}
 	switch {
 	case c.What == 0:
-		return api.Invalid("controllers are not changed by " + strconv.Quote(q.Verb) + ", but by add, promote, demote, remove and transfer")
+		return api.Invalid("unknown controller operation " + strconv.Quote(req.Verb) + "; use add, promote, demote, remove or transfer")
 	case c.Name == "" && c.What != service.Transfer:
-		return api.Invalid("which controller? Give its name")
+		return api.Invalid("a controller name is required")
 	case c.What == service.AddMember:
 		if host, port, err := net.SplitHostPort(c.Address); err != nil || host == "" || port == "" {
-			return api.Invalid("controller " + c.Name + ": " + strconv.Quote(c.Address) + " is no address: want host:port")
+			return api.Invalid("controller " + c.Name + ": " + strconv.Quote(c.Address) + " is not a valid address; want host:port")
 		}
 	}
-	return changeMember(ctx, core, r, &q, c)
+	return changeMember(ctx, core, r, &req, c)
 }
 
-// changeMember records the change and makes it. One that fails is followed by a record
-// of that, if there still is a leader to make it.
-func changeMember(ctx context.Context, core service.Core, r *service.Request, q *api.ControllersRequest, c service.MemberChange) error {
-	asked := new(service.Words).Add("muster", "controllers", q.Verb).Option("", q.Name).Flag(q.Address, q.Address != "").Flag("--force", q.Force).String()
+// changeMember audits the change and then applies it. If it fails, a second audit record is
+// written, provided that this controller is still the leader.
+func changeMember(ctx context.Context, core service.Core, r *service.Request, req *api.ControllersRequest, c service.MemberChange) error {
+	commandLine := new(service.Words).Add("muster", "controllers", req.Verb).Option("", req.Name).Flag(req.Address, req.Address != "").Flag("--force", req.Force).String()
 	p := accounting.AuditPart{Kind: accounting.AuditController}
-	p.SetObjects(q.Name, 1)
-	p.Note("Member", memberNow(core, q.Name), q.Verb)
-	if err := r.Note(ctx, core, asked, 0, p); err != nil {
+	p.SetObjects(req.Name, 1)
+	p.Note("Member", memberRole(core, req.Name), req.Verb)
+	if err := r.Note(ctx, core, commandLine, 0, p); err != nil {
 		return err
 	}
 	err := core.ChangeMember(ctx, c)
 	if err != nil {
 		p.Changes = nil
 		p.Note("Failed", "", err.Error())
-		_ = r.Note(ctx, core, asked, 1, p) // the error that counts is the first
+		_ = r.Note(ctx, core, commandLine, 1, p) // best effort; the caller needs the first error
 	}
 	return err
 }
 
-// memberNow says what a controller is: leader, voter, not a voter, or "" for none.
-func memberNow(core service.Core, name string) string {
+// memberRole returns "leader", "voter" or "not a voter" for a controller, or "" if it is not a
+// member.
+func memberRole(core service.Core, name string) string {
 	for _, m := range core.Controllers() {
 		switch {
 		case m.Name != name:

@@ -8,10 +8,10 @@ import (
 	"muster/test/handlertest"
 )
 
-// What of changes of the controllers never reaches the core.
-func TestChangesOfControllersThatAreRefused(t *testing.T) {
+// Invalid or unauthorized membership changes are rejected before they reach the core.
+func TestChangeControllers_RejectsInvalid(t *testing.T) {
 	c := handlertest.New(t, Methods())
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		uid  uint32
 		req  api.ControllersRequest
 		want string
@@ -22,9 +22,9 @@ func TestChangesOfControllersThatAreRefused(t *testing.T) {
 		{0, api.ControllersRequest{Verb: api.VerbAdd, Name: "c4", Address: "here"}, "host:port"},
 		{0, api.ControllersRequest{Verb: api.VerbAdd, Name: "c4", Address: ":6817"}, "host:port"},
 	} {
-		err := c.Call(t, x.uid, api.MethodControllers, &x.req, &api.ConfigureReply{})
-		if err == nil || !strings.Contains(err.Error(), x.want) {
-			t.Errorf("%+v by %d: error %v, want one with %q", x.req, x.uid, err, x.want)
+		err := c.Call(t, tt.uid, api.MethodControllers, &tt.req, &api.ConfigureReply{})
+		if err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%+v by %d: error %v, want one with %q", tt.req, tt.uid, err, tt.want)
 		}
 	}
 }

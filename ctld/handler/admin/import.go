@@ -11,55 +11,57 @@ import (
 	"muster/state"
 )
 
-// importWaiting is how many records may wait to be written to disk before more are
-// taken over: they are kept in memory until then.
-const importWaiting = 50_000
+// maxOutboxBacklog is the outbox length at which imports pause. Records stay in memory until they
+// are written to the ledger.
+const maxOutboxBacklog = 50_000
 
-// importJobs is muster import: one part of a history.
+// importJobs handles one batch of muster import. Jobs and events that are already in the ledger
+// are skipped.
 func importJobs(ctx context.Context, core service.Core, r *service.Request) error {
 	if !r.Administers(core.Snapshot()) {
-		return api.Denied("only an administrator may import a history")
+		return api.Denied("only an administrator may import job history")
 	}
 	var req api.ImportRequest
 	if len(r.Body) > api.MaxImportBytes {
-		return api.Invalid("a part of a history is at most 256 KiB long; send less at once")
+		return api.Invalid("an import batch may be at most 256 KiB; send smaller batches")
 	}
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	if n := len(req.Jobs) + len(req.Events); n == 0 || n > api.MaxImport {
-		return api.Invalid("a part of a history has from 1 to 256 jobs and events")
+		return api.Invalid("an import batch must contain 1 to 256 jobs and events")
 	}
-	if err := outboxRoom(ctx, core); err != nil {
+	if err := waitForOutbox(ctx, core); err != nil {
 		return err
 	}
-	// What is not kept would be taken for new, and counted, each time that it comes.
-	kept := core.Snapshot().Kept()
+	// Drop records older than the retention period. They would never be found in the ledger, so
+	// every import would count them again.
+	retainedSince := core.Snapshot().Kept()
 	all := len(req.Jobs) + len(req.Events)
-	req.Jobs = slices.DeleteFunc(req.Jobs, func(j job.Job) bool { return j.Times.End < kept.Jobs })
-	req.Events = slices.DeleteFunc(req.Events, func(e api.UseEvent) bool { return e.To < kept.Events })
-	old := all - len(req.Jobs) - len(req.Events)
-	fresh, err := unknownJobs(ctx, core, req.Jobs)
+	req.Jobs = slices.DeleteFunc(req.Jobs, func(j job.Job) bool { return j.Times.End < retainedSince.Jobs })
+	req.Events = slices.DeleteFunc(req.Events, func(e api.UseEvent) bool { return e.To < retainedSince.Events })
+	expired := all - len(req.Jobs) - len(req.Events)
+	fresh, err := filterNewJobs(ctx, core, req.Jobs)
 	if err != nil {
 		return err
 	}
-	events, err := unknownEvents(ctx, core, req.Events)
+	events, err := filterNewEvents(ctx, core, req.Events)
 	if err != nil {
 		return err
 	}
 	for i := range fresh {
-		billExactly(core.Snapshot(), &fresh[i])
+		restoreBillingFraction(core.Snapshot(), &fresh[i])
 	}
-	reply := &api.ImportReply{Taken: uint32(len(fresh) + len(events)), Old: uint32(old)}
+	reply := &api.ImportReply{Taken: uint32(len(fresh) + len(events)), Old: uint32(expired)}
 	reply.Known = uint32(len(req.Jobs)+len(req.Events)) - reply.Taken
 	if reply.Taken == 0 {
 		return r.Answer(reply)
 	}
-	asked := ""
+	commandLine := ""
 	if req.Name != "" {
-		asked = new(service.Words).Add("muster", "import", req.Name).String()
+		commandLine = new(service.Words).Add("muster", "import", req.Name).String()
 	}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.Import{Jobs: fresh, Charge: req.Charge, Events: events}, asked))
+	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.Import{Jobs: fresh, Charge: req.Charge, Events: events}, commandLine))
 	if err != nil {
 		return err
 	}
@@ -69,9 +71,9 @@ func importJobs(ctx context.Context, core service.Core, r *service.Request) erro
 	return r.Answer(reply)
 }
 
-// billExactly adds what sacct leaves out of a billing, the part below 1, by the weights
-// of the partition of that name here, if they come to the same whole number.
-func billExactly(snap *state.Snapshot, j *job.Job) {
+// restoreBillingFraction restores the fractional part of a job's billing, which sacct omits. It
+// uses the weights of the local partition with the same name, if those give the same integer part.
+func restoreBillingFraction(snap *state.Snapshot, j *job.Job) {
 	if j.Alloc == nil {
 		return
 	}
@@ -86,23 +88,23 @@ func billExactly(snap *state.Snapshot, j *job.Job) {
 	}
 }
 
-// outboxRoom waits while many records are not on disk yet.
-func outboxRoom(ctx context.Context, core service.Core) error {
+// waitForOutbox blocks until the outbox is shorter than maxOutboxBacklog.
+func waitForOutbox(ctx context.Context, core service.Core) error {
 	for {
 		snap := core.Snapshot()
-		if first, next := snap.OutboxRange(); next-first < importWaiting {
+		if first, next := snap.OutboxRange(); next-first < maxOutboxBacklog {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return api.Errorf(api.ErrUnavailable, "finished jobs are not written to disk fast enough; try again")
+			return api.Errorf(api.ErrUnavailable, "timed out waiting for finished jobs to be written to the ledger; retry")
 		case <-core.Changed(snap):
 		}
 	}
 }
 
-// unknownEvents are those that the ledger lacks.
-func unknownEvents(ctx context.Context, core service.Core, list []api.UseEvent) ([]accounting.Event, error) {
+// filterNewEvents returns the events in list that are not in the ledger yet.
+func filterNewEvents(ctx context.Context, core service.Core, list []api.UseEvent) ([]accounting.Event, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}
@@ -122,7 +124,7 @@ func unknownEvents(ctx context.Context, core service.Core, list []api.UseEvent) 
 		to = max(to, list[i].To)
 	}
 	if from <= 0 || from >= to || to > core.Now() {
-		return nil, api.Invalid("an event begins before it ends, and has ended")
+		return nil, api.Invalid("an imported event must start before it ends and must end in the past")
 	}
 	use, err := core.Ledger().Use(ctx, from, to)
 	if err != nil {
@@ -138,43 +140,44 @@ func unknownEvents(ctx context.Context, core service.Core, list []api.UseEvent) 
 		e := &list[i]
 		if n := (event{kinds[e.Kind], e.Name, e.From, e.To}); !known[n] {
 			known[n] = true
-			fresh = append(fresh, accounting.Event{Kind: n.kind, Name: e.Name, From: e.From, To: e.To, Reason: e.Reason, By: e.By, Has: sizeOf(core.Snapshot(), e)})
+			fresh = append(fresh, accounting.Event{Kind: n.kind, Name: e.Name, From: e.From, To: e.To, Reason: e.Reason, By: e.By, Has: eventTRES(core.Snapshot(), e)})
 		}
 	}
 	return fresh, nil
 }
 
-// sizeOf is what the node of an event had: as it says, or else as the node of that name here.
-func sizeOf(snap *state.Snapshot, e *api.UseEvent) accounting.Amounts {
-	var has accounting.Amounts
+// eventTRES returns the TRES of an event's node: those in the event, or else those of the local
+// node with that name.
+func eventTRES(snap *state.Snapshot, e *api.UseEvent) accounting.Amounts {
+	var tres accounting.Amounts
 	for _, a := range e.Has {
-		has = has.With(a.Name, a.Seconds)
+		tres = tres.With(a.Name, a.Seconds)
 	}
-	if n := snap.NodeNamed(e.Name); n != nil && len(has) == 0 {
+	if n := snap.NodeNamed(e.Name); n != nil && len(tres) == 0 {
 		return state.NodeHas(n)
 	}
-	return has
+	return tres
 }
 
-// foreignJob names one attempt of a job, its times in seconds as sacct prints them.
-type foreignJob struct {
+// attemptKey identifies one attempt of a job. Times are in seconds, the precision of sacct.
+type attemptKey struct {
 	id, array     job.ID
 	submit, start int64
 }
 
-func attemptOf(j *job.Job) foreignJob {
-	return foreignJob{j.ID, j.Array.JobID, j.Times.Submit.Unix(), j.Times.Start.Unix()}
+func attemptKeyFor(j *job.Job) attemptKey {
+	return attemptKey{j.ID, j.Array.JobID, j.Times.Submit.Unix(), j.Times.Start.Unix()}
 }
 
-// unknownJobs are those that the ledger lacks, each once.
-func unknownJobs(ctx context.Context, core service.Core, jobs []job.Job) ([]job.Job, error) {
-	known := make(map[foreignJob]bool, len(jobs))
+// filterNewJobs returns the jobs that are not in the ledger yet, without duplicates.
+func filterNewJobs(ctx context.Context, core service.Core, jobs []job.Job) ([]job.Job, error) {
+	known := make(map[attemptKey]bool, len(jobs))
 	ids := make([]job.ID, len(jobs))
 	for i := range jobs {
 		ids[i] = jobs[i].ID
 	}
 	err := core.Ledger().Jobs(ctx, ids, func(j *job.Job) bool {
-		known[attemptOf(j)] = true
+		known[attemptKeyFor(j)] = true
 		return true
 	})
 	if err != nil {
@@ -182,7 +185,7 @@ func unknownJobs(ctx context.Context, core service.Core, jobs []job.Job) ([]job.
 	}
 	var fresh []job.Job
 	for i := range jobs {
-		if n := attemptOf(&jobs[i]); !known[n] {
+		if n := attemptKeyFor(&jobs[i]); !known[n] {
 			known[n] = true
 			fresh = append(fresh, jobs[i])
 		}

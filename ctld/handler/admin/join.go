@@ -16,41 +16,42 @@ import (
 	"muster/state"
 )
 
-// The roles that certificates are made for, and the lifetimes that a token may have.
+// Certificate roles, and the default and maximum lifetime of a join token.
 const (
 	roleCompute    = "compute"
 	roleLogin      = "login"
 	roleRemote     = "remote"
 	roleController = "controller"
 
-	defaultLifetime = time.Hour
-	longestLifetime = 366 * 24 * time.Hour
+	defaultTokenLifetime = time.Hour
+	maxTokenLifetime     = 366 * 24 * time.Hour
 )
 
-// tokens makes, lists and drops join tokens: tokens.change. For administrators: whoever
-// has a token of a login host will be believed about all users but root.
-func tokens(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.TokenRequest
-	if err := r.Decode(&q); err != nil {
+// manageTokens handles tokens.change, which creates, lists and drops join tokens. It requires
+// administrator rights, because a login host that joins with a token can act as any user except
+// root.
+func manageTokens(ctx context.Context, core service.Core, r *service.Request) error {
+	var req api.TokenRequest
+	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	if !r.Administers(core.Snapshot()) {
 		return api.Denied(slurm.TextInvalidUser)
 	}
-	switch q.Verb {
+	switch req.Verb {
 	case "create":
-		return makeToken(ctx, core, r, &q)
+		return createJoinToken(ctx, core, r, &req)
 	case "list":
 		return listTokens(core, r)
 	case "drop":
-		return commitTrust(ctx, core, r, &state.ChangeTrust{Drop: q.ID}, new(service.Words).Add("muster", "token", "drop", strconv.FormatUint(q.ID, 10)))
+		return commitTrust(ctx, core, r, &state.ChangeTrust{Drop: req.ID}, new(service.Words).Add("muster", "token", "drop", strconv.FormatUint(req.ID, 10)))
 	}
-	return api.Invalid(fmt.Sprintf("tokens are not changed by %q, but by create, list and drop", q.Verb))
+	return api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list or drop", req.Verb))
 }
 
-// commitTrust proposes a change, and answers with an empty message.
-func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *state.ChangeTrust, asked *service.Words) error {
-	result, err := r.Propose(ctx, core, r.SealAsked(core, c, asked.String()))
+// commitTrust proposes a trust change and sends an empty reply.
+func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *state.ChangeTrust, commandLine *service.Words) error {
+	result, err := r.Propose(ctx, core, r.SealAsked(core, c, commandLine.String()))
 	if err != nil {
 		return err
 	}
@@ -60,32 +61,32 @@ func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *
 	return r.Answer(&api.TokenReply{})
 }
 
-func makeToken(ctx context.Context, core service.Core, r *service.Request, q *api.TokenRequest) error {
-	life := time.Duration(q.Lifetime) * time.Second
-	if life == 0 {
-		life = defaultLifetime
+func createJoinToken(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) error {
+	lifetime := time.Duration(req.Lifetime) * time.Second
+	if lifetime == 0 {
+		lifetime = defaultTokenLifetime
 	}
-	names, err := hostlist.Expand(q.Names)
+	names, err := hostlist.Expand(req.Names)
 	switch {
-	case q.Role != roleCompute && q.Role != roleLogin && q.Role != roleRemote:
-		return api.Invalid(fmt.Sprintf("role %q: want compute, login or remote; controllers get their certificates from `muster certs issue`", q.Role))
+	case req.Role != roleCompute && req.Role != roleLogin && req.Role != roleRemote:
+		return api.Invalid(fmt.Sprintf("role %q: want compute, login or remote; controllers get their certificates from `muster certs issue`", req.Role))
 	case err != nil:
-		return api.Invalid(fmt.Sprintf("names %q: %v", q.Names, err))
-	case len(names) == 0 && q.Uses != 1:
-		return api.Invalid("a token that may be used more than once needs the names of its hosts")
-	case life > longestLifetime:
-		return api.Invalid(fmt.Sprintf("a lifetime of %s: want at most %s", life, longestLifetime))
+		return api.Invalid(fmt.Sprintf("names %q: %v", req.Names, err))
+	case len(names) == 0 && req.Uses != 1:
+		return api.Invalid("a reusable token must list the host names that may use it")
+	case lifetime > maxTokenLifetime:
+		return api.Invalid(fmt.Sprintf("token lifetime %s exceeds the maximum of %s", lifetime, maxTokenLifetime))
 	}
-	for _, s := range q.Subnets {
+	for _, s := range req.Subnets {
 		if _, err := netip.ParsePrefix(s); err != nil {
-			return api.Invalid(fmt.Sprintf("subnet %q: want an address with the length of its prefix, as 10.1.0.0/16", s))
+			return api.Invalid(fmt.Sprintf("subnet %q: want CIDR notation, such as 10.1.0.0/16", s))
 		}
 	}
 	text, id, hash, err := core.Authority().NewToken()
 	if err != nil {
-		return api.Errorf(api.ErrInternal, "making a token: %v", err)
+		return api.Errorf(api.ErrInternal, "create join token: %v", err)
 	}
-	token := &state.JoinToken{ID: id, Hash: hash, Role: q.Role, Names: q.Names, Subnets: q.Subnets, Uses: q.Uses, Expires: core.Now().Add(life)}
+	token := &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, Uses: req.Uses, Expires: core.Now().Add(lifetime)}
 	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.ChangeTrust{Make: token}, "muster token create"))
 	if err != nil {
 		return err
@@ -93,8 +94,8 @@ func makeToken(ctx context.Context, core service.Core, r *service.Request, q *ap
 	if err := service.ResultError(result); err != nil {
 		return err
 	}
-	if result.Repeated { // its secret went with the reply that was lost
-		return api.Errorf(api.ErrUnavailable, "the token was made, and the reply that had it was lost: drop the newest token of `muster token list`, and make another")
+	if result.Repeated { // the secret was only in the lost reply
+		return api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; drop the newest token in `muster token list` and create another")
 	}
 	return r.Answer(&api.TokenReply{Token: text})
 }
@@ -111,48 +112,49 @@ func listTokens(core service.Core, r *service.Request) error {
 	return r.Answer(reply)
 }
 
-// join gives a host that shows a token a certificate: identity.join. It comes from
-// controllers alone, which have seen the host's address.
+// join handles identity.join, which issues a certificate to a host that presents a valid join
+// token. Only controllers may call it, because they observe the host's address.
 func join(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.JoinRequest
-	if err := r.Decode(&q); err != nil {
+	var req api.JoinRequest
+	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
-	hash := core.Authority().TokenHash(q.Secret)
-	token := snap.Trust().Token(q.ID)
-	why := token.Refuses(hash, core.Now())
-	if why == "" {
-		why = hostRefused(token, &q)
+	hash := core.Authority().TokenHash(req.Secret)
+	token := snap.Trust().Token(req.ID)
+	reason := token.Refuses(hash, core.Now())
+	if reason == "" {
+		reason = hostMismatch(token, &req)
 	}
-	if why == "" && token.Role == roleCompute && snap.NodeNamed(q.Name) == nil {
-		why = fmt.Sprintf("the cluster file names no node %q", q.Name)
+	if reason == "" && token.Role == roleCompute && snap.NodeNamed(req.Name) == nil {
+		reason = fmt.Sprintf("node %q is not defined in cluster.toml", req.Name)
 	}
-	if why != "" {
-		return api.Denied(why)
+	if reason != "" {
+		return api.Denied(reason)
 	}
-	after := snap.Trust().RevokedThrough(token.Role, q.Name)
-	cert, err := core.Authority().Certify(q.Certificate, token.Role, q.Name, max(core.Now(), after))
+	after := snap.Trust().RevokedThrough(token.Role, req.Name)
+	cert, err := core.Authority().Certify(req.Certificate, token.Role, req.Name, max(core.Now(), after))
 	if err != nil {
 		return api.Invalid(err.Error())
 	}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.ChangeTrust{Use: &state.TokenUse{ID: q.ID, Hash: hash, Name: q.Name}},
-		new(service.Words).Add("join", q.Name, "from", q.From).String()))
+	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name}},
+		new(service.Words).Add("join", req.Name, "from", req.From).String()))
 	switch {
 	case err != nil:
 		return err
 	case result.Code != state.OK:
-		return api.Denied(result.Text) // another host was faster
+		return api.Denied(result.Text) // another host used the token first
 	}
 	reply := &api.JoinReply{Certificate: cert, Role: token.Role, Cluster: snap.Cluster().Name}
-	describeHost(reply, q.Name, snap.Cluster().Source, core.Controllers())
+	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
 	return r.Answer(reply)
 }
 
-// describeHost adds what the cluster file has for the command line of a host's daemon.
-func describeHost(reply *api.JoinReply, name, source string, members []service.Controller) {
+// addHostSettings adds to reply the cluster.toml settings that the joining daemon needs on its
+// command line.
+func addHostSettings(reply *api.JoinReply, name, source string, members []service.Controller) {
 	file, err := conf.ParseAccepted("cluster.toml", []byte(source))
-	if err != nil { // the certificate is good all the same
+	if err != nil { // the certificate is still usable without these settings
 		file = new(conf.File)
 	}
 	if n, ok := file.Node(name); ok && reply.Role == roleCompute {
@@ -170,41 +172,43 @@ func describeHost(reply *api.JoinReply, name, source string, members []service.C
 	}
 }
 
-// hostRefused says why a token is not for a host; "" if it is.
-func hostRefused(token *state.JoinToken, q *api.JoinRequest) string {
-	if names, err := hostlist.Expand(token.Names); err != nil || len(names) > 0 && !slices.Contains(names, q.Name) {
-		return fmt.Sprintf("the token is not for %q, but for %s", q.Name, token.Names)
+// hostMismatch returns why the token's name or subnet restrictions exclude the host, or "" if they
+// do not.
+func hostMismatch(token *state.JoinToken, req *api.JoinRequest) string {
+	if names, err := hostlist.Expand(token.Names); err != nil || len(names) > 0 && !slices.Contains(names, req.Name) {
+		return fmt.Sprintf("the token is not for %q; it is restricted to %s", req.Name, token.Names)
 	}
 	if len(token.Subnets) == 0 {
 		return ""
 	}
-	from, err := netip.ParseAddr(q.From)
+	from, err := netip.ParseAddr(req.From)
 	for _, s := range token.Subnets {
 		if net, bad := netip.ParsePrefix(s); err == nil && bad == nil && net.Contains(from.Unmap()) {
 			return ""
 		}
 	}
-	return fmt.Sprintf("the token is not for hosts at %s", q.From)
+	return fmt.Sprintf("the token is not for hosts at %s", req.From)
 }
 
-// revoke has the certificates refused that a daemon has had so far, or the tokens of a
-// user: identity.revoke. A member of the controllers is refused: the others would wait for
-// its vote, and a cluster of which half is refused has no leader.
+// revoke handles identity.revoke, which revokes all certificates issued so far to a daemon, or all
+// tokens of a user. A current Raft member cannot be revoked: it would still count toward quorum,
+// so the cluster could lose its leader.
 func revoke(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.RevokeRequest
-	if err := r.Decode(&q); err != nil {
+	var req api.RevokeRequest
+	if err := r.Decode(&req); err != nil {
 		return err
 	}
+	knownRoles := []string{roleCompute, roleLogin, roleRemote, roleController, service.UserTokens}
 	switch {
 	case !r.Administers(core.Snapshot()):
 		return api.Denied(slurm.TextInvalidUser)
-	case q.Role == roleController && slices.ContainsFunc(core.Controllers(), func(c service.Controller) bool { return c.Name == q.Name }):
-		return api.Invalid(fmt.Sprintf("%s is one of the controllers: take it out first with `muster controllers remove %s`", q.Name, q.Name))
-	case q.Role != roleCompute && q.Role != roleLogin && q.Role != roleRemote && q.Role != roleController && q.Role != service.UserTokens:
-		return api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or controller, or user for somebody's tokens", q.Role))
-	case q.Name == "":
-		return api.Invalid("whose certificate or tokens? Give the name of the host or user")
+	case req.Role == roleController && slices.ContainsFunc(core.Controllers(), func(c service.Controller) bool { return c.Name == req.Name }):
+		return api.Invalid(fmt.Sprintf("%s is still a controller; remove it first with `muster controllers remove %s`", req.Name, req.Name))
+	case !slices.Contains(knownRoles, req.Role):
+		return api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or controller, or user to revoke a user's tokens", req.Role))
+	case req.Name == "":
+		return api.Invalid("the name of the host or user to revoke is required")
 	}
-	return commitTrust(ctx, core, r, &state.ChangeTrust{Revoke: &state.Revocation{Role: q.Role, Name: q.Name, Through: max(core.Now(), core.Authority().Wall())}},
-		new(service.Words).Add("muster", "certs", "revoke", "--role", q.Role, q.Name))
+	return commitTrust(ctx, core, r, &state.ChangeTrust{Revoke: &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().Wall())}},
+		new(service.Words).Add("muster", "certs", "revoke", "--role", req.Role, req.Name))
 }

@@ -11,24 +11,24 @@ import (
 	"muster/internal/hostlist"
 )
 
-// logLevel is scontrol setdebug: what the controllers, or some nodes' daemons, log
-// until they are started again.
-func logLevel(ctx context.Context, core service.Core, r *service.Request) error {
+// setLogLevel implements scontrol setdebug. It sets the log level of the controllers, or of the
+// named nodes' daemons, until they restart.
+func setLogLevel(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.LogLevelRequest
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	if !r.Administers(snap) {
-		return api.Denied("Permission denied") // the system's text, not Slurm's own as elsewhere
+		return api.Denied("Permission denied") // Slurm uses the errno text here
 	}
 	for _, n := range req.Nodes {
 		if snap.NodeNamed(n) == nil {
 			return api.Errorf(api.ErrNotFound, "%s", slurm.TextNodeName)
 		}
 	}
-	word := slurm.LogWord(req.Level)
-	w := new(service.Words).Add("scontrol", "setdebug", word)
+	levelName := slurm.LogWord(req.Level)
+	w := new(service.Words).Add("scontrol", "setdebug", levelName)
 	part := accounting.AuditPart{Kind: accounting.AuditNode}
 	names := req.Nodes
 	if len(names) > 0 {
@@ -40,7 +40,7 @@ func logLevel(ctx context.Context, core service.Core, r *service.Request) error 
 		}
 	}
 	part.SetObjects(hostlist.Compress(names), len(names))
-	part.Note("LogLevel", "", word)
+	part.Note("LogLevel", "", levelName)
 	if err := r.Note(ctx, core, w.String(), 0, part); err != nil {
 		return err
 	}
@@ -50,8 +50,8 @@ func logLevel(ctx context.Context, core service.Core, r *service.Request) error 
 	return r.Answer(&api.ChangeReply{})
 }
 
-// ownLogLevel is the part of logLevel in a controller that another one asks.
-func ownLogLevel(ctx context.Context, core service.Core, r *service.Request) error {
+// setLocalLogLevel sets this controller's log level at the request of another controller.
+func setLocalLogLevel(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.LogLevelRequest
 	if err := r.Decode(&req); err != nil {
 		return err
@@ -62,8 +62,8 @@ func ownLogLevel(ctx context.Context, core service.Core, r *service.Request) err
 	return r.Answer(&api.ChangeReply{})
 }
 
-// resetStats is sdiag --reset, for operators: the counters of the leader, which are the
-// ones that sdiag shows.
+// resetStats implements sdiag --reset, which requires operator rights. It resets the leader's
+// counters, the ones that sdiag shows.
 func resetStats(_ context.Context, core service.Core, r *service.Request) error {
 	if !r.Operates(core.Snapshot()) {
 		return api.Denied(slurm.TextDenied)

@@ -9,27 +9,28 @@ import (
 	"muster/ctld/service"
 )
 
-// longestUserToken bounds how long a token speaks for a user.
-const longestUserToken = 366 * 24 * time.Hour
+// maxUserTokenLifetime is the maximum lifetime of a user token.
+const maxUserTokenLifetime = 366 * 24 * time.Hour
 
-// userToken makes a token that speaks for the caller: user.token. Nothing is kept of
-// it; it runs out, or all tokens of the user are revoked.
-func userToken(_ context.Context, core service.Core, r *service.Request) error {
-	var q api.UserTokenRequest
-	if err := r.Decode(&q); err != nil {
+// createUserToken handles user.token, which issues a token that authenticates as the caller.
+// Tokens are not stored. A token is valid until it expires or all of the user's tokens are
+// revoked.
+func createUserToken(_ context.Context, core service.Core, r *service.Request) error {
+	var req api.UserTokenRequest
+	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	if q.Lifetime == 0 {
-		q.Lifetime = api.DefaultUserToken
+	if req.Lifetime == 0 {
+		req.Lifetime = api.DefaultUserToken
 	}
-	life := time.Duration(q.Lifetime) * time.Second
+	lifetime := time.Duration(req.Lifetime) * time.Second
 	switch {
 	case r.Caller.UID == 0:
-		return api.Denied("root gets no token: whoever finds it would have all rights everywhere; use one of an administrator (policy.administrators)")
-	case life > longestUserToken:
-		return api.Invalid(fmt.Sprintf("a token for %d seconds: want at most %d", q.Lifetime, longestUserToken/time.Second))
+		return api.Denied("tokens are not issued to root, because a leaked one would grant full access everywhere; use an administrator account (policy.administrators)")
+	case lifetime > maxUserTokenLifetime:
+		return api.Invalid(fmt.Sprintf("token lifetime of %d seconds exceeds the maximum of %d", req.Lifetime, maxUserTokenLifetime/time.Second))
 	}
-	text, err := core.Authority().UserToken(&r.Caller, life)
+	text, err := core.Authority().UserToken(&r.Caller, lifetime)
 	if err != nil {
 		return api.Errorf(api.ErrInternal, "%v", err)
 	}

@@ -1,5 +1,5 @@
-// Package config makes a cluster file the configuration, and says before what that
-// would change.
+// Package config handles muster conf apply and undo. It validates a cluster.toml, previews its
+// changes and their consequences, and makes it the active configuration.
 package config
 
 import (
@@ -18,12 +18,13 @@ import (
 	"muster/state"
 )
 
-// Methods are the calls that change the configuration.
+// Methods returns the RPC that changes the configuration.
 func Methods() []service.Method {
 	return []service.Method{{Name: api.MethodConfigure, Leader: true, Site: true, Handle: configure}}
 }
 
-func askedConfigure(q *api.ConfigureRequest) string {
+// describeRequest describes a configuration change for the audit log.
+func describeRequest(q *api.ConfigureRequest) string {
 	w := new(service.Words)
 	if q.Undo != 0 {
 		w.Add("configuration", "back", "to", strconv.FormatUint(q.Undo, 10))
@@ -33,8 +34,8 @@ func askedConfigure(q *api.ConfigureRequest) string {
 	return w.Flag("--force", q.Force).String()
 }
 
-// configure says what a cluster file would change, or makes it the configuration:
-// config.apply. The text is checked here whatever the client said of it.
+// configure handles config.apply. It previews a cluster.toml and, if Commit is set, applies it.
+// The text is always validated here, even if the client has done so.
 func configure(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.ConfigureRequest
 	if err := r.Decode(&req); err != nil {
@@ -45,7 +46,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		return api.Denied(slurm.TextInvalidUser)
 	}
 	reply := api.ConfigureReply{Serial: snap.Configuration().Serial}
-	if err := chooseText(snap, &req, &reply); err != nil {
+	if err := resolveUndo(snap, &req, &reply); err != nil {
 		return err
 	}
 	after, err := conf.Parse(req.Name, []byte(req.Source))
@@ -54,7 +55,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	for _, o := range after.Cluster.Options {
 		if opt.IsJobOption(o.Name) {
-			return api.Invalid(fmt.Sprintf("%s: Slurm has an option --%s, which keeps its meaning: give the site's own another name", req.Name, o.Name))
+			return api.Invalid(fmt.Sprintf("%s: site option --%s conflicts with a Slurm option; choose another name", req.Name, o.Name))
 		}
 	}
 	reply.Warnings = after.WarningLines(req.Name)
@@ -62,8 +63,8 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		reply.Same = true
 		return r.Answer(&reply)
 	}
-	p := preview{snap: snap, after: after, newControllers: req.Undo != 0 || namesMembers(after, core.Controllers())}
-	if err := p.make(); err != nil {
+	p := preview{snap: snap, after: after, newControllers: req.Undo != 0 || matchesMembers(after, core.Controllers())}
+	if err := p.compute(); err != nil {
 		return api.Invalid(req.Name + ": " + err.Error())
 	}
 	reply.Changes = p.changes
@@ -73,17 +74,17 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		return r.Answer(&reply)
 	}
 	cmd := &state.Configure{Cluster: after.Cluster, Base: req.Base, Force: req.Force, Undo: req.Undo}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, askedConfigure(&req)))
+	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, describeRequest(&req)))
 	if err != nil {
 		return err
 	}
 	switch result.Code {
 	case state.OK:
 	case state.InUse:
-		return &api.Error{Kind: api.ErrState, Text: "the configuration stays, running jobs have no place in the new one: " + result.Text,
-			Hint: "let them end, or end them with --force"}
+		return &api.Error{Kind: api.ErrState, Text: "configuration not applied because it conflicts with running jobs: " + result.Text,
+			Hint: "wait for them to finish, or terminate them with --force"}
 	case state.Conflict:
-		return &api.Error{Kind: api.ErrState, Text: "the configuration stays: " + result.Text, Hint: "look at the difference again"}
+		return &api.Error{Kind: api.ErrState, Text: "configuration not applied: " + result.Text, Hint: "review the diff again and retry"}
 	default:
 		return service.ResultError(result)
 	}
@@ -95,9 +96,10 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	return r.Answer(&reply)
 }
 
-// namesMembers tells whether the controllers of a file are the cluster's present ones. The file
-// does not change them, but it has to follow when they were changed.
-func namesMembers(file *conf.File, members []service.Controller) bool {
+// matchesMembers reports whether the controllers in file are exactly the current Raft members.
+// Applying a file never changes the membership, but the file must be updated after the membership
+// has changed.
+func matchesMembers(file *conf.File, members []service.Controller) bool {
 	for _, m := range members {
 		d, ok := file.Controller(m.Name)
 		at := func(host string) bool { return net.JoinHostPort(host, strconv.Itoa(int(d.Port))) == m.Address }
@@ -108,23 +110,24 @@ func namesMembers(file *conf.File, members []service.Controller) bool {
 	return len(members) == len(file.Controllers)
 }
 
-// Revise makes another text of the cluster file the configuration, for a change that
-// somebody asked for in other words. Nothing that runs may end by it.
-func Revise(ctx context.Context, core service.Core, r *service.Request, source, asked string) error {
+// Apply makes source the active cluster.toml on behalf of another RPC, such as scontrol create,
+// and sends the reply. commandLine goes into the audit log. It fails rather than terminate running
+// jobs.
+func Revise(ctx context.Context, core service.Core, r *service.Request, source, commandLine string) error {
 	snap := core.Snapshot()
 	if !r.Administers(snap) {
 		return api.Denied(slurm.TextDenied)
 	}
-	after, err := conf.Parse("the cluster file", []byte(source))
+	after, err := conf.Parse("cluster.toml", []byte(source))
 	if err != nil {
 		return api.Invalid(err.Error())
 	}
 	p := preview{snap: snap, after: after}
-	if err := p.make(); err != nil {
+	if err := p.compute(); err != nil {
 		return api.Invalid(err.Error())
 	}
 	cmd := &state.Configure{Cluster: after.Cluster, Base: snap.Configuration().Serial}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, asked))
+	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, commandLine))
 	if err != nil {
 		return err
 	}
@@ -134,19 +137,19 @@ func Revise(ctx context.Context, core service.Core, r *service.Request, source, 
 	return r.Answer(&api.ChangeReply{})
 }
 
-// chooseText puts the text of an earlier configuration into the request, if one is
-// to come back.
-func chooseText(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.ConfigureReply) error {
+// resolveUndo replaces the request's text with that of an earlier configuration if the request is
+// an undo.
+func resolveUndo(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.ConfigureReply) error {
 	list := snap.Configurations()
 	if req.Before {
 		if len(list) < 2 {
-			return &api.Error{Kind: api.ErrState, Text: "there is no configuration before the one in force"}
+			return &api.Error{Kind: api.ErrState, Text: "there is no previous configuration to restore"}
 		}
 		req.Undo = list[len(list)-2].Serial
 	}
 	if req.Undo == 0 {
 		if req.Source == "" {
-			return api.Invalid("a cluster file without any text")
+			return api.Invalid("the configuration file is empty")
 		}
 		return nil
 	}
@@ -158,11 +161,11 @@ func chooseText(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.Conf
 			return nil
 		}
 	}
-	return &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("configuration %d is not remembered", req.Undo), Hint: "muster conf history lists those that are"}
+	return &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("configuration %d is not in the history", req.Undo), Hint: "list the available ones with muster conf history"}
 }
 
-// errFixed refuses what a live cluster cannot change.
+// Errors for settings that cannot be changed by applying a file.
 var (
-	errFixedName        = errors.New("the name of a cluster is in all its certificates and stays: write the old one")
-	errFixedControllers = errors.New("controllers are not changed by this; change them with muster controllers first, and have the [[controller]] tables say what muster controllers list shows")
+	errFixedName        = errors.New("the cluster name cannot be changed because all certificates contain it; restore the old name")
+	errFixedControllers = errors.New("controllers cannot be changed through cluster.toml; run muster controllers first, then make the [[controller]] tables match muster controllers list")
 )

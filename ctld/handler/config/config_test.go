@@ -16,7 +16,7 @@ import (
 	"muster/test/handlertest"
 )
 
-const fileInForce = `name = "test"
+const activeConfig = `name = "test"
 [[controller]]
 name = "c1"
 [[node]]
@@ -31,11 +31,11 @@ nodes = "n[1-2]"
 `
 
 func edited(pairs ...string) *api.ConfigureRequest {
-	return &api.ConfigureRequest{Name: "new.toml", Source: strings.NewReplacer(pairs...).Replace(fileInForce)}
+	return &api.ConfigureRequest{Name: "new.toml", Source: strings.NewReplacer(pairs...).Replace(activeConfig)}
 }
 
-func TestConfigurePreviews(t *testing.T) {
-	c := handlertest.OfFile(t, fileInForce, Methods(), admit.Methods())
+func TestConfigure_Preview(t *testing.T) {
+	c := handlertest.OfFile(t, activeConfig, Methods(), admit.Methods())
 	c.Running(t, "n3")
 	c.Must(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeNamed("n2").ID}})
 	weight := uint32(9)
@@ -46,52 +46,53 @@ func TestConfigurePreviews(t *testing.T) {
 	made := partition.Partition{Name: "made", NodeList: "n1"}
 	c.Must(t, &state.Partition{Value: made})
 	lines := func(s ...string) []string { return s }
-	always := lines("partition debug: what was changed with scontrol goes back", "partition made: was made with scontrol and goes", "node n1: weight and features that were changed", "node n2: does not answer")
-	for name, x := range map[string]struct {
+	always := lines("partition debug: changes made with scontrol will be reverted", "partition made: created with scontrol and will be removed", "node n1: weight and features changed with scontrol", "node n2: not responding")
+	for name, tt := range map[string]struct {
 		req           *api.ConfigureRequest
 		same          bool
 		changes, ends []string
-		effects       []string // before those that are always there
+		effects       []string // expected before those in always
 	}{
 		"the same":     {req: edited(), same: true},
 		"a comment":    {req: edited("[[node]]", "# hm\n[[node]]")},
-		"a node added": {req: edited("n[1-3]", "n[1-4]"), changes: lines("+ node n4:"), effects: lines("node n4: gets jobs once")},
+		"a node added": {req: edited("n[1-3]", "n[1-4]"), changes: lines("+ node n4:"), effects: lines("node n4: will receive jobs once")},
 		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), ends: lines("job 1 on n3: the node is removed")},
-		"a port":       {req: edited(`"4000M"`, "\"4000M\"\nport = 7"), changes: lines("~ node n[1-3]: port: 6818 -> 7"), effects: lines("node n[1-3]: its daemon does not take port from the cluster file: restart it with --steps")},
-		"a bind":       {req: edited(`"4000M"`, "\"4000M\"\nbind = \"::1\""), changes: lines("~ node n[1-3]: bind:"), effects: lines("node n[1-3]: its daemon does not take bind")},
-		"a directory":  {req: edited(`"4000M"`, "\"4000M\"\ndata_dir = \"/d\""), changes: lines("~ node n[1-3]: data_dir:"), effects: lines("node n[1-3]: its daemon does not take data_dir")},
+		"a port":       {req: edited(`"4000M"`, "\"4000M\"\nport = 7"), changes: lines("~ node n[1-3]: port: 6818 -> 7"), effects: lines("node n[1-3]: the daemon does not read port from cluster.toml; restart it with --steps")},
+		"a bind":       {req: edited(`"4000M"`, "\"4000M\"\nbind = \"::1\""), changes: lines("~ node n[1-3]: bind:"), effects: lines("node n[1-3]: the daemon does not read bind")},
+		"a directory":  {req: edited(`"4000M"`, "\"4000M\"\ndata_dir = \"/d\""), changes: lines("~ node n[1-3]: data_dir:"), effects: lines("node n[1-3]: the daemon does not read data_dir")},
 		"devices":      {req: edited(`"4000M"`, "\"4000M\"\ngres = \"gpu:2\""), changes: lines("~ node n[1-3]: gres: (none) -> [gpu:2]")},
 		"less memory":  {req: edited(`"4000M"`, `"9M"`), changes: lines("~ node n[1-3]: memory: 4000 -> 9"), ends: lines("job 1 on n3: jobs hold 10 MB, the node would have 9")},
 		"an option":    {req: edited("[[node]]", "[[option]]\nname = \"image\"\nhelp = \"x\"\n[[node]]"), changes: lines("+ option image")},
-		"records go":   {req: edited("[[node]]", "[limits]\nkeep_jobs = 3\n[[node]]"), changes: lines("~ limits: keep_jobs: 0 -> 3"), effects: lines("records of jobs that ended more than 3 months before this one are deleted")},
-		"no partition": {req: edited("debug", "other"), changes: lines("+ partition other", "- partition debug"), effects: lines("partition debug is gone: 1 jobs that run in it run on")},
+		"records go":   {req: edited("[[node]]", "[limits]\nkeep_jobs = 3\n[[node]]"), changes: lines("~ limits: keep_jobs: 0 -> 3"), effects: lines("records of finished jobs from more than 3 months before the current month will be permanently deleted")},
+		"no partition": {req: edited("debug", "other"), changes: lines("+ partition other", "- partition debug"), effects: lines("partition debug is removed: 1 running jobs will keep running")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got api.ConfigureReply
-			if err := c.Call(t, 0, api.MethodConfigure, x.req, &got); err != nil {
+			if err := c.Call(t, 0, api.MethodConfigure, tt.req, &got); err != nil {
 				t.Fatal(err)
 			}
-			effects := x.effects
-			if !x.same {
+			effects := tt.effects
+			if !tt.same {
 				for _, l := range always {
 					if name != "no partition" || !strings.HasPrefix(l, "partition debug") {
 						effects = append(effects, l)
 					}
 				}
 			}
-			if got.Same != x.same || !begin(got.Changes, x.changes) || !begin(got.Ends, x.ends) || !begin(got.Effects, effects) || got.Serial != 1 {
-				t.Errorf("got  %+v\nwant %q, %q, %q", got, x.changes, effects, x.ends)
+			if got.Same != tt.same || !hasPrefixes(got.Changes, tt.changes) || !hasPrefixes(got.Ends, tt.ends) || !hasPrefixes(got.Effects, effects) || got.Serial != 1 {
+				t.Errorf("got  %+v\nwant %q, %q, %q", got, tt.changes, effects, tt.ends)
 			}
 		})
 	}
 	if n := len(c.Snapshot().Configurations()); n != 1 {
-		t.Errorf("looking made %d configurations", n)
+		t.Errorf("got %d configurations after previews, want 1", n)
 	}
 }
 
-// Earlier versions stored the names of the nodes in place of ALL.
-func TestAllNodesByNameIsNoChangeByHand(t *testing.T) {
-	c := handlertest.OfFile(t, fileInForce, Methods())
+// Earlier versions stored node names in place of ALL. That must not be reported as a change made
+// with scontrol.
+func TestConfigure_ExpandedNodeListIsNotReverted(t *testing.T) {
+	c := handlertest.OfFile(t, activeConfig, Methods())
 	earlier := *c.Snapshot().Cluster()
 	earlier.Partitions = slices.Clone(earlier.Partitions)
 	earlier.Partitions[0].NodeList = "n[1-3]"
@@ -102,19 +103,19 @@ func TestAllNodesByNameIsNoChangeByHand(t *testing.T) {
 	}
 }
 
-// begin tells whether each line begins as wanted.
-func begin(got, want []string) bool {
+// hasPrefixes reports whether each line of got starts with the corresponding line of want.
+func hasPrefixes(got, want []string) bool {
 	return slices.EqualFunc(got, want, strings.HasPrefix)
 }
 
-func TestConfigureRefuses(t *testing.T) {
+func TestConfigure_Rejects(t *testing.T) {
 	commit := func(r *api.ConfigureRequest) *api.ConfigureRequest {
 		r.Commit = true
 		return r
 	}
 	old := edited("n[1-3]", "n[1-4]")
 	old.Base = 7
-	for name, x := range map[string]struct {
+	for name, tt := range map[string]struct {
 		uid  uint32
 		req  *api.ConfigureRequest
 		kind api.ErrorKind
@@ -122,40 +123,40 @@ func TestConfigureRefuses(t *testing.T) {
 	}{
 		"a user":               {1000, edited("n[1-3]", "n[1-4]"), api.ErrDenied, []string{"Invalid user id"}},
 		"an operator":          {1001, edited("n[1-3]", "n[1-4]"), api.ErrDenied, []string{"Invalid user id"}},
-		"a fault":              {0, edited("cpus = 8", "cpus = 8\ncpsu = 9"), api.ErrInvalid, []string{"new.toml:7: unknown key cpsu in [[node]]"}},
-		"no text":              {0, &api.ConfigureRequest{Name: "x"}, api.ErrInvalid, []string{"without any text"}},
-		"an option of Slurm":   {0, edited("[[node]]", "[[option]]\nname = \"time\"\nhelp = \"x\"\n[[node]]"), api.ErrInvalid, []string{"Slurm has an option --time"}},
-		"another name":         {0, edited(`"test"`, `"other"`), api.ErrInvalid, []string{"the name of a cluster", "stays"}},
-		"another controller":   {0, edited(`"c1"`, `"c2"`), api.ErrInvalid, []string{"controller c2", "controllers are not changed"}},
-		"nothing to undo":      {0, &api.ConfigureRequest{Before: true}, api.ErrState, []string{"no configuration before"}},
-		"an unknown one":       {0, &api.ConfigureRequest{Undo: 9}, api.ErrNotFound, []string{"configuration 9 is not remembered"}},
+		"unknown key":          {0, edited("cpus = 8", "cpus = 8\ncpsu = 9"), api.ErrInvalid, []string{"new.toml:7: unknown key cpsu in [[node]]"}},
+		"no text":              {0, &api.ConfigureRequest{Name: "x"}, api.ErrInvalid, []string{"file is empty"}},
+		"a Slurm option":       {0, edited("[[node]]", "[[option]]\nname = \"time\"\nhelp = \"x\"\n[[node]]"), api.ErrInvalid, []string{"--time conflicts with a Slurm option"}},
+		"another name":         {0, edited(`"test"`, `"other"`), api.ErrInvalid, []string{"the cluster name", "cannot be changed"}},
+		"another controller":   {0, edited(`"c1"`, `"c2"`), api.ErrInvalid, []string{"controller c2", "controllers cannot be changed"}},
+		"nothing to undo":      {0, &api.ConfigureRequest{Before: true}, api.ErrState, []string{"no previous configuration"}},
+		"unknown serial":       {0, &api.ConfigureRequest{Undo: 9}, api.ErrNotFound, []string{"configuration 9 is not in the history"}},
 		"a running job":        {0, edited("n[1-3]", "n[1-2]"), api.ErrState, []string{"job 1 on n3: the node is removed"}},
 		"another was in force": {0, old, api.ErrState, []string{"number 1 by now", "number 7"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := handlertest.OfFile(t, fileInForce, Methods(), admit.Methods())
+			c := handlertest.OfFile(t, activeConfig, Methods(), admit.Methods())
 			c.Running(t, "n3")
 			c.Admin(t, "bob", accounting.Operator)
-			err := c.Call(t, x.uid, api.MethodConfigure, commit(x.req), &api.ConfigureReply{})
+			err := c.Call(t, tt.uid, api.MethodConfigure, commit(tt.req), &api.ConfigureReply{})
 			var e *api.Error
-			if !errors.As(err, &e) || e.Kind != x.kind {
-				t.Fatalf("got %v, want kind %v", err, x.kind)
+			if !errors.As(err, &e) || e.Kind != tt.kind {
+				t.Fatalf("got %v, want kind %v", err, tt.kind)
 			}
-			for _, s := range x.says {
+			for _, s := range tt.says {
 				if !strings.Contains(e.Text, s) {
-					t.Errorf("it says %q, want %q in it", e.Text, s)
+					t.Errorf("got error %q, want it to contain %q", e.Text, s)
 				}
 			}
 			if n := len(c.Snapshot().Configurations()); n != 1 {
-				t.Errorf("a refused file made %d configurations", n)
+				t.Errorf("got %d configurations after a rejected file, want 1", n)
 			}
 		})
 	}
 }
 
-// An administrator who is not root applies, forces, and goes back and forth.
+// A non-root administrator can apply, force, undo and redo configurations.
 func TestConfigureAndUndo(t *testing.T) {
-	c := handlertest.OfFile(t, fileInForce, Methods(), admit.Methods())
+	c := handlertest.OfFile(t, activeConfig, Methods(), admit.Methods())
 	id := c.Running(t, "n3")
 	c.Admin(t, "bob", accounting.Administrator)
 	do := func(r *api.ConfigureRequest) api.ConfigureReply {
@@ -174,15 +175,15 @@ func TestConfigureAndUndo(t *testing.T) {
 		t.Errorf("forced: %+v", got)
 	}
 	if got := c.Snapshot().Job(id).State; got != job.NodeFail && got != job.Pending {
-		t.Errorf("the job is %s", got)
+		t.Errorf("job state is %s, want NODE_FAIL or PENDING", got)
 	}
-	if got := do(&api.ConfigureRequest{Before: true}); got.Serial != 3 || got.Undo != 1 || !begin(got.Changes, []string{"+ node n3"}) {
+	if got := do(&api.ConfigureRequest{Before: true}); got.Serial != 3 || got.Undo != 1 || !hasPrefixes(got.Changes, []string{"+ node n3"}) {
 		t.Errorf("undo: %+v", got)
 	}
 	if got := do(&api.ConfigureRequest{Before: true}); got.Serial != 4 || got.Undo != 2 || c.Snapshot().NodeNamed("n3") != nil {
 		t.Errorf("undo of the undo: %+v", got)
 	}
-	if got := do(&api.ConfigureRequest{Undo: 1}); got.Serial != 5 || c.Snapshot().Cluster().Source != fileInForce {
+	if got := do(&api.ConfigureRequest{Undo: 1}); got.Serial != 5 || c.Snapshot().Cluster().Source != activeConfig {
 		t.Errorf("back to the first: %+v", got)
 	}
 	if got := do(edited()); !got.Same || got.Serial != 5 {
@@ -190,13 +191,13 @@ func TestConfigureAndUndo(t *testing.T) {
 	}
 	now := c.Snapshot().Configuration()
 	if now.By.User != "bob" || now.Undo != 1 || now.Forced || c.Snapshot().NodeNamed("n3").State != partition.NodeUnknown {
-		t.Errorf("in force: %+v", now)
+		t.Errorf("active configuration: %+v", now)
 	}
 }
 
-// A controller that is added has to be in the cluster file, which is applied again later.
-func TestTheFileFollowsTheMembers(t *testing.T) {
-	c := handlertest.OfFile(t, fileInForce, Methods())
+// A file may change its [[controller]] tables only to match the current members.
+func TestConfigure_ControllersMustMatchMembers(t *testing.T) {
+	c := handlertest.OfFile(t, activeConfig, Methods())
 	c.Members = []service.Controller{{Name: "c2", Address: "c2:6817", Votes: true}}
 	for table, ok := range map[string]bool{`"c1"`: true, `"c2"`: true, `"c3"`: false, "\"c2\"\nport = 7": false} {
 		if err := c.Call(t, 0, api.MethodConfigure, edited(`"c1"`, table), new(api.ConfigureReply)); (err == nil) != ok {

@@ -13,19 +13,23 @@ import (
 	"muster/state"
 )
 
-// preview works out what a cluster file would change, and what would follow.
+// preview computes the differences between the active configuration and a new file, and their
+// consequences.
 type preview struct {
 	snap  *state.Snapshot
 	after *conf.File
-	// newControllers: the [[controller]] tables may differ from those in force.
+	// newControllers allows the [[controller]] tables to differ from the active ones.
 	newControllers bool
 
-	changes, effects, ends []string
+	changes []string // differences between the files
+	effects []string // side effects that the administrator should know about
+	ends    []string // jobs and reservations that would lose their nodes
 }
 
-// make fills the lists. Its error says what cannot be changed at all.
-func (p *preview) make() error {
-	before, err := conf.ParseAccepted("the configuration in force", []byte(p.snap.Cluster().Source))
+// compute fills in changes, effects and ends. It returns an error if the file changes a setting
+// that cannot be changed.
+func (p *preview) compute() error {
+	before, err := conf.ParseAccepted("the active configuration", []byte(p.snap.Cluster().Source))
 	if err != nil {
 		return err
 	}
@@ -37,133 +41,138 @@ func (p *preview) make() error {
 			return fmt.Errorf("%s: %w", c, errFixedControllers)
 		}
 		p.changes = append(p.changes, c.String())
-		p.daemons(&c)
+		p.noteDaemonEffects(&c)
 	}
-	p.deletes(&before.Cluster.Limits.Keep, &p.after.Cluster.Limits.Keep)
-	p.losses()
-	p.partitions()
-	p.overridden(before)
-	p.absent()
+	p.noteShorterRetention(&before.Cluster.Limits.Keep, &p.after.Cluster.Limits.Keep)
+	p.noteLosses()
+	p.noteRemovedPartitions()
+	p.noteRevertedChanges(before)
+	p.noteUnresponsiveNodes()
 	return nil
 }
 
-func (p *preview) effect(format string, args ...any) {
+func (p *preview) addEffect(format string, args ...any) {
 	p.effects = append(p.effects, fmt.Sprintf(format, args...))
 }
 
-// daemons tells of what a node has to be started anew for, or to register first.
-func (p *preview) daemons(c *conf.Change) {
+// noteDaemonEffects reports node changes that take effect only after the daemon registers or
+// restarts.
+func (p *preview) noteDaemonEffects(c *conf.Change) {
 	if c.Table != "node" {
 		return
 	}
 	switch c.Key {
 	case "":
 		if c.Old == "" {
-			p.effect("node %s: gets jobs once its daemon has registered", c.Names)
+			p.addEffect("node %s: will receive jobs once its daemon has registered", c.Names)
 		}
 	case "bind", "port":
-		p.effect("node %s: its daemon does not take %s from the cluster file: restart it with --steps BIND:PORT", c.Names, c.Key)
+		p.addEffect("node %s: the daemon does not read %s from cluster.toml; restart it with --steps BIND:PORT", c.Names, c.Key)
 	case "data_dir":
-		p.effect("node %s: its daemon does not take data_dir from the cluster file: when it has no jobs, restart it with --data DIR", c.Names)
+		p.addEffect("node %s: the daemon does not read data_dir from cluster.toml; when the node has no jobs, restart it with --data DIR", c.Names)
 	case "real":
-		p.effect("node %s: %s counts from the next start of its daemon on", c.Names, c.Key)
+		p.addEffect("node %s: %s takes effect when its daemon restarts", c.Names, c.Key)
 	}
 }
 
-// deletes tells of records that are kept for a shorter time, since nothing brings them back.
-func (p *preview) deletes(old, next *partition.Retention) {
+// noteShorterRetention warns about shortened retention periods, because deleted records cannot be
+// recovered.
+func (p *preview) noteShorterRetention(old, next *partition.Retention) {
 	for _, k := range []struct {
 		of        string
 		old, next uint32
 	}{
-		{"jobs that ended", old.Jobs, next.Jobs}, {"steps that ended", old.Steps, next.Steps},
-		{"nodes, reservations and changes", old.Events, next.Events}, {"what was used", old.Usage, next.Usage},
+		{"finished jobs", old.Jobs, next.Jobs}, {"finished steps", old.Steps, next.Steps},
+		{"node events, reservations and audited changes", old.Events, next.Events}, {"usage", old.Usage, next.Usage},
 	} {
 		if k.next != 0 && (k.old == 0 || k.next < k.old) {
-			p.effect("records of %s more than %d months before this one are deleted on all controllers, for good", k.of, k.next)
+			p.addEffect("records of %s from more than %d months before the current month will be permanently deleted on all controllers", k.of, k.next)
 		}
 	}
 }
 
-// losses lists what would end.
-func (p *preview) losses() {
+// noteLosses lists the running jobs and reservations that the new configuration has no room for.
+func (p *preview) noteLosses() {
 	jobs, reservations := p.snap.Losses(&p.after.Cluster)
 	for _, l := range jobs {
 		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Why)
 		if l.Fenced {
-			text += "; its partition is fenced, so it has to be cancelled first"
+			text += "; its partition is fenced, so cancel the job first"
 		}
 		p.ends = append(p.ends, text)
 	}
 	for _, name := range reservations {
-		p.ends = append(p.ends, fmt.Sprintf("reservation %s: nodes of it are removed", name))
+		p.ends = append(p.ends, fmt.Sprintf("reservation %s: some of its nodes are removed", name))
 	}
 }
 
-// partitions tells of jobs whose partitions are gone.
-func (p *preview) partitions() {
-	there := func(name string) bool {
+// noteRemovedPartitions reports jobs in partitions that the file removes.
+func (p *preview) noteRemovedPartitions() {
+	exists := func(name string) bool {
 		return slices.ContainsFunc(p.after.Cluster.Partitions, func(n partition.Partition) bool { return n.Name == name })
 	}
-	waiting := map[string]int{}
+	pending := map[string]int{}
 	running := map[string]int{}
 	for j := range p.snap.Waiting() {
-		if list := j.Request.Partitions; len(list) > 0 && !slices.ContainsFunc(list, there) {
-			waiting[list[0]]++
+		if list := j.Request.Partitions; len(list) > 0 && !slices.ContainsFunc(list, exists) {
+			pending[list[0]]++
 		}
 	}
 	for j := range p.snap.Holding() {
-		if j.State != job.Pending && !there(j.Alloc.Partition) {
+		if j.State != job.Pending && !exists(j.Alloc.Partition) {
 			running[j.Alloc.Partition]++
 		}
 	}
 	for old := range p.snap.Partitions() {
-		if n := waiting[old.Name]; n > 0 {
-			p.effect("partition %s is gone: %d waiting jobs stay until it is back, or until they are moved", old.Name, n)
+		if n := pending[old.Name]; n > 0 {
+			p.addEffect("partition %s is removed: %d pending jobs will wait until it is restored or they are moved", old.Name, n)
 		}
 		if n := running[old.Name]; n > 0 {
-			p.effect("partition %s is gone: %d jobs that run in it run on", old.Name, n)
+			p.addEffect("partition %s is removed: %d running jobs will keep running", old.Name, n)
 		}
 	}
 }
 
-// overridden tells of changes that scontrol made since, and that the file takes back.
-func (p *preview) overridden(before *conf.File) {
-	for now := range p.snap.Partitions() {
-		// Not from before: an earlier version may have read that text otherwise.
-		old := partitionNamed(p.snap.Cluster(), now.Name)
-		next := partitionNamed(&p.after.Cluster, now.Name)
+// noteRevertedChanges reports changes made with scontrol that applying the file would revert.
+func (p *preview) noteRevertedChanges(before *conf.File) {
+	for current := range p.snap.Partitions() {
+		// Compare with the stored configuration rather than before: an earlier version may have
+		// parsed the same text differently.
+		old := partitionNamed(p.snap.Cluster(), current.Name)
+		next := partitionNamed(&p.after.Cluster, current.Name)
+		inBoth := old != nil && next != nil
 		switch {
 		case old == nil && next == nil:
-			p.effect("partition %s: was made with scontrol and goes, since the file does not have it", now.Name)
-		case old != nil && next != nil && !samePartition(now, old) && !samePartition(now, next):
-			p.effect("partition %s: what was changed with scontrol goes back to what the file says", now.Name)
+			p.addEffect("partition %s: created with scontrol and will be removed, because it is not in the file", current.Name)
+		case inBoth && !samePartition(current, old) && !samePartition(current, next):
+			p.addEffect("partition %s: changes made with scontrol will be reverted to the file's values", current.Name)
 		}
 	}
 	var nodes []string
-	for now := range p.snap.Nodes() {
-		old := nodeNamed(before, now.Name)
-		next := nodeNamed(p.after, now.Name)
-		if old != nil && next != nil && !sameNode(now, old) && !sameNode(now, next) {
-			nodes = append(nodes, now.Name)
+	for current := range p.snap.Nodes() {
+		old := nodeNamed(before, current.Name)
+		next := nodeNamed(p.after, current.Name)
+		inBoth := old != nil && next != nil
+		if inBoth && !sameNode(current, old) && !sameNode(current, next) {
+			nodes = append(nodes, current.Name)
 		}
 	}
 	if len(nodes) > 0 {
-		p.effect("node %s: weight and features that were changed with scontrol go back to what the file says", hostlist.Compress(nodes))
+		p.addEffect("node %s: weight and features changed with scontrol will be reverted to the file's values", hostlist.Compress(nodes))
 	}
 }
 
-// absent tells which nodes cannot follow now.
-func (p *preview) absent() {
+// noteUnresponsiveNodes reports nodes that cannot receive the new configuration now.
+func (p *preview) noteUnresponsiveNodes() {
 	var names []string
 	for n := range p.snap.Nodes() {
-		silent := n.State == partition.NodeDown || n.Admin&partition.NodeNotResponding != 0
-		if n.BootID != "" && silent && nodeNamed(p.after, n.Name) != nil {
+		unresponsive := n.State == partition.NodeDown || n.Admin&partition.NodeNotResponding != 0
+		if n.BootID != "" && unresponsive && nodeNamed(p.after, n.Name) != nil {
 			names = append(names, n.Name)
 		}
 	}
 	if len(names) > 0 {
-		p.effect("node %s: does not answer; it is behind, and gets no job, until it returns", hostlist.Compress(names))
+		p.addEffect("node %s: not responding; it keeps the old configuration and receives no jobs until it reconnects", hostlist.Compress(names))
 	}
 }
 
@@ -185,12 +194,13 @@ func nodeNamed(f *conf.File, name string) *partition.Node {
 	return nil
 }
 
-// samePartition compares all that a file says of a partition.
+// samePartition reports whether two partitions agree in all settings that cluster.toml can
+// express.
 func samePartition(a, b *partition.Partition) bool {
-	x := *a
+	tt := *a
 	y := *b
-	x.Nodes, y.Nodes = nil, nil
-	return bytes.Equal(wire.Encode(nil, &x), wire.Encode(nil, &y))
+	tt.Nodes, y.Nodes = nil, nil
+	return bytes.Equal(wire.Encode(nil, &tt), wire.Encode(nil, &y))
 }
 
 func sameNode(a, b *partition.Node) bool {

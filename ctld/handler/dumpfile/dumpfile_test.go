@@ -8,9 +8,8 @@ import (
 	"muster/accounting"
 )
 
-// What real Slurm 26.05 dumps is read, with quotation marks, colons in texts and
-// devices with types.
-func TestLinesOfSlurmAreRead(t *testing.T) {
+// Parse accepts the output of Slurm 26.05, including quotes, colons in text and typed GRES.
+func TestParse_SlurmDump(t *testing.T) {
 	lines, err := Parse("# a comment\n\nQOS - 'high':Description='a: b':Flags='DenyOnLimit,NoReserve':GrpTRES=cpu=10,gres/gpu:a100=4:Priority=10\n" +
 		"Cluster - 'conform':Fairshare=1:QOS='normal'\n\tuser - alice:Partition='debug':MaxTRESPerJob=gres/gpu=2:MaxJobs=3\n")
 	if err != nil {
@@ -30,11 +29,11 @@ func TestLinesOfSlurmAreRead(t *testing.T) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	if lines[2].Number != 5 {
-		t.Errorf("the third record is said to be in line %d, it is in line 5", lines[2].Number)
+		t.Errorf("third record: got line number %d, want 5", lines[2].Number)
 	}
 }
 
-func TestBadLinesAreNamed(t *testing.T) {
+func TestParse_Errors(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"\nFoo - 'x'", "line(2)"}, {"User - ''", "without a name"}, {"User - 'x':Zork", `"Zork": want OPTION=VALUE`},
 		{"User - 'x':Description='open", "not closed"}, {"Account x", "want QOS"}, {"User - '" + strings.Repeat("x", maxLine) + "'", "longer"},
@@ -45,8 +44,8 @@ func TestBadLinesAreNamed(t *testing.T) {
 	}
 }
 
-// The lines are those of sacctmgr 26.05.3 for the same book.
-func TestLinesAreThoseOfSlurm(t *testing.T) {
+// The output matches that of sacctmgr 26.05.3 for the same registry.
+func TestLines_MatchSlurm(t *testing.T) {
 	b, err := accounting.Initial().With([]accounting.Change{
 		{QOS: &accounting.QOS{Name: "high", Description: "high", Priority: 1000, Preempt: []string{"normal"}, GraceTime: 60, Limits: accounting.Limits{MaxWall: accounting.AtMost(1440)}}},
 		{Account: &accounting.Account{Name: "lab", Description: "one's", Organization: "phys", Coordinators: []string{"alice"}}}, {Account: &accounting.Account{Name: "phys", Description: "physics", Organization: "sci"}},
@@ -79,7 +78,7 @@ User - 'alice':Partition='debug':DefaultAccount='phys':Coordinator='lab':Default
 	}
 }
 
-// FuzzParse: no text stops the reader.
+// FuzzParse checks that no input makes Parse panic.
 func FuzzParse(f *testing.F) {
 	f.Add("QOS - 'a':Flags='b':GrpTRES=gres/gpu:x=1\nUser - 'c'")
 	f.Fuzz(func(t *testing.T, text string) { Parse(text) })

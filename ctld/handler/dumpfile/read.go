@@ -6,11 +6,10 @@ import (
 	"strings"
 )
 
-// maxLine is the longest line of a file in bytes.
+// maxLine is the maximum length of a line in bytes.
 const maxLine = 64 << 10
 
-// Parse reads a file. Empty lines and those that begin with # are passed over. An
-// error names the line.
+// Parse parses a dump file, skipping blank lines and # comments. Errors include the line number.
 func Parse(text string) ([]Line, error) {
 	var out []Line
 	n := 0
@@ -36,15 +35,15 @@ func parseLine(raw string) (Line, error) {
 	}
 	kind, rest, ok := strings.Cut(raw, "-")
 	kind = strings.TrimSpace(kind)
-	at := slices.IndexFunc(kinds(), func(k string) bool { return strings.EqualFold(k, kind) })
+	at := slices.IndexFunc(lineKinds(), func(k string) bool { return strings.EqualFold(k, kind) })
 	if !ok || at < 0 {
 		return Line{}, fmt.Errorf("%.60q: want QOS, Cluster, Parent, Account or User, then - and a name", raw)
 	}
-	fields, err := split(rest)
+	fields, err := splitFields(rest)
 	if err != nil {
 		return Line{}, err
 	}
-	l := Line{Kind: kinds()[at], Name: bare(fields[0])}
+	l := Line{Kind: lineKinds()[at], Name: unquote(fields[0])}
 	if l.Name == "" {
 		return Line{}, fmt.Errorf("%s without a name", l.Kind)
 	}
@@ -52,20 +51,20 @@ func parseLine(raw string) (Line, error) {
 		name, value, ok := strings.Cut(f, "=")
 		name = strings.TrimSpace(name)
 		if name == "" && !ok {
-			continue // two colons in a row
+			continue // empty field
 		}
 		if !ok || name == "" {
 			return Line{}, fmt.Errorf("%q: want OPTION=VALUE", f)
 		}
-		l.Options = append(l.Options, Option{Name: name, Value: bare(value)})
+		l.Options = append(l.Options, Option{Name: name, Value: unquote(value)})
 	}
 	return l, nil
 }
 
-func kinds() []string { return []string{"QOS", "Cluster", "Parent", "Account", "User"} }
+func lineKinds() []string { return []string{"QOS", "Cluster", "Parent", "Account", "User"} }
 
-// split cuts at colons that are not between quotation marks.
-func split(s string) ([]string, error) {
+// splitFields splits s at colons outside quotes and GRES names.
+func splitFields(s string) ([]string, error) {
 	var out []string
 	var quote rune
 	from := 0
@@ -83,22 +82,23 @@ func split(s string) ([]string, error) {
 		}
 	}
 	if quote != 0 {
-		return nil, fmt.Errorf("a quotation mark %c is not closed", quote)
+		return nil, fmt.Errorf("quotation mark %c is not closed", quote)
 	}
 	return append(out, s[from:]), nil
 }
 
-// inGres tells whether a colon after s is that between a device and its type, as in
-// GrpTRES=gres/gpu:a100=4: the item that it stands in has no count yet.
+// inGres reports whether a colon after s separates a GRES name from its type, as in
+// GrpTRES=gres/gpu:a100=4. That is the case if s ends in a gres/ item that has no count yet.
 func inGres(s string) bool {
 	item := s[strings.LastIndexAny(s, ",=")+1:]
 	return strings.HasPrefix(item, "gres/")
 }
 
-// bare takes blanks and quotation marks off a value.
-func bare(s string) string {
+// unquote strips surrounding whitespace and matching quotes from a value.
+func unquote(s string) string {
 	s = strings.TrimSpace(s)
-	if len(s) >= 2 && (s[0] == '\'' || s[0] == '"') && s[len(s)-1] == s[0] {
+	hasOpenQuote := len(s) >= 2 && (s[0] == '\'' || s[0] == '"')
+	if hasOpenQuote && s[len(s)-1] == s[0] {
 		s = s[1 : len(s)-1]
 	}
 	return strings.TrimSpace(s)

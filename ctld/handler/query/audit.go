@@ -13,42 +13,41 @@ import (
 	"muster/internal/hostlist"
 )
 
-// auditChunk is how many records go into one chunk. One has a few hundred bytes as a
-// rule and never more than some hundred thousand.
+// auditChunk is the number of audit records per response chunk. A record is typically a few
+// hundred bytes, and at most a few hundred thousand.
 const auditChunk = 16
 
-// audits answers muster audit. Operators and administrators alone may read who changed
-// what.
-func audits(ctx context.Context, core service.Core, r *service.Request) error {
+// listAudits serves muster audit. It requires operator rights.
+func listAudits(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.AuditQuery
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	if !r.Operates(snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "operators and administrators may read who changed what"}
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the audit log"}
 	}
 	r.Index = snap.Index()
 	out := api.AuditList{Zone: snap.Cluster().TimeZone}
-	var failed error
+	var sendErr error
 	flush := func() {
-		failed = r.Answer(&out)
+		sendErr = r.Answer(&out)
 		out.Records = out.Records[:0]
 	}
 	err := core.Ledger().Audits(ctx, q.From, q.To, func(a *accounting.Audit) bool {
-		if wanted(&q, a) {
+		if auditMatches(&q, a) {
 			out.Records = append(out.Records, auditRecord(a))
 		}
 		if len(out.Records) == auditChunk {
 			flush()
 		}
-		return failed == nil && ctx.Err() == nil
+		return sendErr == nil && ctx.Err() == nil
 	})
-	if err == nil && failed == nil {
+	if err == nil && sendErr == nil {
 		flush()
 	}
 	if err == nil {
-		err = failed
+		err = sendErr
 	}
 	if err == nil {
 		err = ctx.Err()
@@ -56,9 +55,9 @@ func audits(ctx context.Context, core service.Core, r *service.Request) error {
 	return err
 }
 
-// wanted tells whether a record is asked for. Where the list of objects was cut, what
-// is asked for may be in it, and the record is shown.
-func wanted(q *api.AuditQuery, a *accounting.Audit) bool {
+// auditMatches reports whether a record matches the query. A record whose object list was
+// truncated always matches a job or node filter, because the object may have been cut off.
+func auditMatches(q *api.AuditQuery, a *accounting.Audit) bool {
 	if q.User != "" && q.User != a.User && q.User != strconv.FormatUint(uint64(a.UID), 10) {
 		return false
 	}

@@ -10,16 +10,16 @@ import (
 	"muster/state"
 )
 
-// Operators read what was changed, by user, job, node and time; others are refused.
+// Operators can filter the audit log by user, job, node and time. Other users are denied.
 func TestAuditList(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, nil)
-	asks := func(uid uint32, user, asked string, cmd state.Command) {
+	applyAs := func(uid uint32, user, commandLine string, cmd state.Command) {
 		t.Helper()
 		c.index++
 		c.now += 1000
 		e := state.NewEnvelope(cmd, state.Actor{UID: uid, User: user, Host: "login"}, state.RequestID{})
-		e.Asked = asked
+		e.Asked = commandLine
 		if _, err := c.m.Apply(c.index, &state.Entry{Now: c.now, Commands: []state.Envelope{e}}); err != nil {
 			t.Fatal(err)
 		}
@@ -27,8 +27,8 @@ func TestAuditList(t *testing.T) {
 	weight := uint32(9)
 	priority := uint32(3)
 	begin := c.now
-	asks(0, "root", "weight", &state.NodeAdmin{Names: []string{"n1", "n2"}, Weight: &weight})
-	asks(1001, "oper", "priority", &state.Update{Target: state.Target{Job: id}, Priority: &priority})
+	applyAs(0, "root", "weight", &state.NodeAdmin{Names: []string{"n1", "n2"}, Weight: &weight})
+	applyAs(1001, "oper", "priority", &state.Update{Target: state.Target{Job: id}, Priority: &priority})
 	list := func(q api.AuditQuery) string {
 		t.Helper()
 		var reply api.AuditList
@@ -64,6 +64,6 @@ func TestAuditList(t *testing.T) {
 	}
 	var denied *api.Error
 	if err := c.call(t, 1000, api.MethodAudit, &api.AuditQuery{}, &api.AuditList{}); !errors.As(err, &denied) || denied.Kind != api.ErrDenied {
-		t.Errorf("a user: %v", err)
+		t.Errorf("unprivileged user: got %v, want ErrDenied", err)
 	}
 }

@@ -18,10 +18,10 @@ import (
 	"muster/state"
 )
 
-// BenchmarkSqueue10000 is squeue of 10,000 waiting jobs without the network: the
-// controller's answer, and the client's reading and printing of it.
+// BenchmarkSqueue10000 measures squeue on 10,000 pending jobs without the network: the
+// controller's response, and the client's decoding and printing.
 func BenchmarkSqueue10000(b *testing.B) {
-	c := benchCore(b)
+	c := newBenchCore(b)
 	times, err := slurm.NewTimeFormat("", time.UnixMilli(int64(c.now)).UTC())
 	if err != nil {
 		b.Fatal(err)
@@ -31,10 +31,10 @@ func BenchmarkSqueue10000(b *testing.B) {
 		b.Run(name+"/server", func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				c.answer(b, query)
+				c.queryChunks(b, query)
 			}
 		})
-		chunks := c.answer(b, query)
+		chunks := c.queryChunks(b, query)
 		b.Run(name+"/client", func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
@@ -74,8 +74,8 @@ func BenchmarkSqueue10000(b *testing.B) {
 	}
 }
 
-// benchCore is a cluster with 10,000 waiting jobs.
-func benchCore(b *testing.B) *core {
+// newBenchCore returns a controller with 10,000 pending jobs.
+func newBenchCore(b *testing.B) *fakeCore {
 	c := newCore(b)
 	for range 100 {
 		var jobs []state.Envelope
@@ -92,20 +92,20 @@ func benchCore(b *testing.B) *core {
 	return c
 }
 
-// answer runs a query and returns its chunks.
-func (c *core) answer(b *testing.B, q *api.JobQuery) (chunks [][]byte) {
+// queryChunks runs a job query and returns the encoded chunks.
+func (c *fakeCore) queryChunks(b *testing.B, q *api.JobQuery) (chunks [][]byte) {
 	r := &service.Request{Call: api.Call{Body: wire.Encode(nil, q)}}
 	r.Send = func(chunk []byte) error {
 		chunks = append(chunks, append([]byte(nil), chunk...))
 		return nil
 	}
-	if err := jobs(b.Context(), c, r); err != nil {
+	if err := listJobs(b.Context(), c, r); err != nil {
 		b.Fatal(err)
 	}
 	return chunks
 }
 
-// 20,000 users in 5,050 accounts of three levels.
+// BenchmarkAssociations lists 20,000 users in a three-level tree of 5,050 accounts.
 func BenchmarkAssociations(b *testing.B) {
 	c := newCore(b)
 	var list []accounting.Change
@@ -124,12 +124,12 @@ func BenchmarkAssociations(b *testing.B) {
 		}
 		list = append(list, accounting.Change{User: &accounting.User{Name: user, Default: group}}, accounting.Change{Assoc: &accounting.Association{Account: group, User: user, Shares: 1}})
 	}
-	c.do(b, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: list})
+	c.mustApply(b, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: list})
 	for _, entity := range []string{"assoc", "share", "dump"} {
 		b.Run(entity, func(b *testing.B) {
 			for b.Loop() {
 				r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.TableQuery{Entity: entity})}, Send: func([]byte) error { return nil }}
-				if err := bookList(b.Context(), c, r); err != nil {
+				if err := listTable(b.Context(), c, r); err != nil {
 					b.Fatal(err)
 				}
 			}

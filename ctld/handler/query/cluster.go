@@ -16,47 +16,49 @@ import (
 	"muster/state"
 )
 
-// ping says who the controllers are.
+// ping replies with the list of controllers and their status.
 func ping(_ context.Context, core service.Core, r *service.Request) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	reply := api.PingReply{Cluster: snap.Cluster().Name}
 	for _, c := range core.Controllers() {
-		reply.Controllers = append(reply.Controllers, api.ControllerRecord{Name: c.Name, Address: c.Address, Leader: c.Leader, Up: c.Up, Votes: c.Votes, Index: c.Index})
+		reply.Controllers = append(reply.Controllers, api.ControllerRecord{
+			Name: c.Name, Address: c.Address, Leader: c.Leader, Up: c.Up, Votes: c.Votes, Index: c.Index,
+		})
 	}
 	return r.Answer(&reply)
 }
 
-// partitions answers scontrol show partition.
-func partitions(_ context.Context, core service.Core, r *service.Request) error {
+// listPartitions serves scontrol show partition and topology.
+func listPartitions(_ context.Context, core service.Core, r *service.Request) error {
 	var q api.PartitionQuery
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	if keptFrom(snap, r, "partitions") {
+	if isPrivate(snap, r, "partitions") {
 		return errPrivate()
 	}
 	if q.Network {
-		return r.Answer(&api.PartitionList{Cluster: snap.Cluster().Name, Network: network(snap.Cluster().Topologies)})
+		return r.Answer(&api.PartitionList{Cluster: snap.Cluster().Name, Network: topologyUnits(snap.Cluster().Topologies)})
 	}
 	n := newNodeView(core, snap)
 	list := api.PartitionList{Cluster: snap.Cluster().Name}
 	for p := range snap.Partitions() {
 		if len(q.Names) == 0 || slices.Contains(q.Names, p.Name) {
-			list.Partitions = append(list.Partitions, n.partition(p, false))
+			list.Partitions = append(list.Partitions, n.partitionRecord(p, false))
 		}
 	}
 	return r.Answer(&list)
 }
 
-// network lists the switches and blocks of topologies.
-func network(topologies []*partition.Topology) []api.NetworkUnit {
+// topologyUnits lists the switches and blocks of the given topologies.
+func topologyUnits(topologies []*partition.Topology) []api.NetworkUnit {
 	var out []api.NetworkUnit
 	for _, t := range topologies {
 		for _, u := range t.Units() {
-			if u.Level > 0 { // a leaf has the state's own list, in the order of the file
+			if u.Level > 0 { // a leaf's list is shared with the state and keeps the file's order
 				hostlist.Sort(u.Nodes)
 			}
 			size := uint32(len(u.Nodes))
@@ -72,9 +74,10 @@ func network(topologies []*partition.Topology) []api.NetworkUnit {
 	return out
 }
 
-// coreNumbers numbers the cores that a reservation has of a node after those of reservations
-// before it in the list at the same time. Its jobs get as many cores, whatever their numbers.
-func coreNumbers(snap *state.Snapshot, res *partition.Reservation, id job.NodeID, count uint32) string {
+// reservedCoreIDs returns the core IDs to display for a reservation on a node. They follow the
+// cores of earlier-listed reservations that overlap in time. Only the count is real: its jobs may
+// get any cores.
+func reservedCoreIDs(snap *state.Snapshot, res *partition.Reservation, id job.NodeID, count uint32) string {
 	first := uint32(0)
 	for other := range snap.Reservations() {
 		if other.Name == res.Name {
@@ -88,8 +91,8 @@ func coreNumbers(snap *state.Snapshot, res *partition.Reservation, id job.NodeID
 	return slurm.FormatTasks(bitset.Range(int(first), int(first+count)))
 }
 
-// reservations answers scontrol show reservation and sinfo -T.
-func reservations(_ context.Context, core service.Core, r *service.Request) error {
+// listReservations serves scontrol show reservation and sinfo -T.
+func listReservations(_ context.Context, core service.Core, r *service.Request) error {
 	var q api.NameQuery
 	if err := r.Decode(&q); err != nil {
 		return err
@@ -97,7 +100,7 @@ func reservations(_ context.Context, core service.Core, r *service.Request) erro
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	list := api.ReservationList{Now: core.Now(), Cluster: snap.Cluster().Name}
-	private := keptFrom(snap, r, "reservations")
+	private := isPrivate(snap, r, "reservations")
 	for res := range snap.Reservations() {
 		if private && !service.MayUseReservation(snap, r, res.Name) {
 			continue
@@ -118,7 +121,7 @@ func reservations(_ context.Context, core service.Core, r *service.Request) erro
 					rec.Gres = addItem(rec.Gres, g.Name, g.Count)
 				}
 				if i < len(res.Cores) {
-					rec.Parts = append(rec.Parts, api.NodeCores{Node: n.Name, Cores: coreNumbers(snap, res, id, res.Cores[i])})
+					rec.Parts = append(rec.Parts, api.NodeCores{Node: n.Name, Cores: reservedCoreIDs(snap, res, id, res.Cores[i])})
 					rec.CPUs += res.Cores[i] * uint32(max(1, n.Declared.ThreadsPerCore))
 					continue
 				}
@@ -137,8 +140,8 @@ func reservations(_ context.Context, core service.Core, r *service.Request) erro
 	return r.Answer(&list)
 }
 
-// reservedOf is how many of a licence the reservations keep that are active.
-func reservedOf(snap *state.Snapshot, name string, now job.Time) (n uint32) {
+// reservedLicenses returns how many licenses with the given name active reservations hold.
+func reservedLicenses(snap *state.Snapshot, name string, now job.Time) (n uint32) {
 	for r := range snap.Reservations() {
 		for _, l := range r.Licenses {
 			if l.Name == name && r.Active(now) {
@@ -149,8 +152,8 @@ func reservedOf(snap *state.Snapshot, name string, now job.Time) (n uint32) {
 	return n
 }
 
-// licenses answers scontrol show licenses.
-func licenses(_ context.Context, core service.Core, r *service.Request) error {
+// listLicenses serves scontrol show licenses.
+func listLicenses(_ context.Context, core service.Core, r *service.Request) error {
 	var q api.NameQuery
 	if err := r.Decode(&q); err != nil {
 		return err
@@ -160,22 +163,24 @@ func licenses(_ context.Context, core service.Core, r *service.Request) error {
 	list := api.LicenseList{Cluster: snap.Cluster().Name}
 	for _, l := range snap.Cluster().Licenses {
 		if len(q.Names) == 0 || slices.Contains(q.Names, l.Name) {
-			list.Licenses = append(list.Licenses, api.LicenseRecord{Name: l.Name, Total: l.Total, Used: snap.LicenseUse(l.Name), Reserved: reservedOf(snap, l.Name, core.Now())})
+			list.Licenses = append(list.Licenses, api.LicenseRecord{
+				Name: l.Name, Total: l.Total, Used: snap.LicenseUse(l.Name), Reserved: reservedLicenses(snap, l.Name, core.Now()),
+			})
 		}
 	}
 	slices.SortFunc(list.Licenses, func(a, b api.LicenseRecord) int { return strings.Compare(a.Name, b.Name) })
 	return r.Answer(&list)
 }
 
-// script gives a job's script or environment to its owner and to root.
-func script(ctx context.Context, core service.Core, r *service.Request) error {
+// getScript returns a job's batch script or environment to its owner or an operator.
+func getScript(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.ScriptRequest
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	j, err := scriptJob(ctx, core, newView(core, snap, 0), &q.Job)
+	j, err := findScriptJob(ctx, core, newJobView(core, snap, 0), &q.Job)
 	if err != nil {
 		return err
 	}
@@ -191,13 +196,13 @@ func script(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	data, err := core.Blob(ctx, hash)
 	if err != nil {
-		return api.Errorf(api.ErrNotFound, "job %d: the script is not kept any more", j.ID)
+		return api.Errorf(api.ErrNotFound, "job %d: the batch script is no longer stored", j.ID)
 	}
 	return r.Answer(&api.ScriptReply{ID: j.ID, Data: data})
 }
 
-// scriptJob finds a job in the root or, if it has left memory, in the ledger.
-func scriptJob(ctx context.Context, core service.Core, v *view, ref *api.JobRef) (*job.Job, error) {
+// findScriptJob looks up a job in the snapshot or, if it has been purged, in the ledger.
+func findScriptJob(ctx context.Context, core service.Core, v *jobView, ref *api.JobRef) (*job.Job, error) {
 	if found := v.find(ref); len(found) > 0 {
 		return found[0], nil
 	}
@@ -217,15 +222,18 @@ func scriptJob(ctx context.Context, core service.Core, v *view, ref *api.JobRef)
 	return last, nil
 }
 
-// stats answers sdiag.
-func stats(_ context.Context, core service.Core, r *service.Request) error {
+// getStats serves sdiag.
+func getStats(_ context.Context, core service.Core, r *service.Request) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	c := core.Counters()
 	reply := api.StatsReply{
 		Now: core.Now(), Started: c.Since, LastCycle: c.LastCycle, Backfilled: c.Backfilled, Threads: c.Threads,
-		Jobs:   api.StatsJobs{Submitted: c.Submitted, Started: c.JobsStarted, Completed: c.Completed, Cancelled: c.Cancelled, Failed: c.Failed},
-		Cycles: api.StatsCycles{Count: c.Cycles, Last: c.CyclesLastUS, Max: c.CyclesMaxUS, Sum: c.CyclesSumUS, QueueLen: c.QueueLen, LastDepth: c.LastDepth, DepthSum: c.DepthSum},
+		Jobs: api.StatsJobs{Submitted: c.Submitted, Started: c.JobsStarted, Completed: c.Completed, Cancelled: c.Cancelled, Failed: c.Failed},
+		Cycles: api.StatsCycles{
+			Count: c.Cycles, Last: c.CyclesLastUS, Max: c.CyclesMaxUS, Sum: c.CyclesSumUS,
+			QueueLen: c.QueueLen, LastDepth: c.LastDepth, DepthSum: c.DepthSum,
+		},
 	}
 	for range snap.Waiting() {
 		reply.Jobs.Pending++

@@ -18,14 +18,15 @@ import (
 	"muster/partition"
 )
 
-// config answers scontrol show config: what is set here under Slurm's names. Left out is what
-// nobody could act on, such as places of files of daemons that are not there.
-func config(_ context.Context, core service.Core, r *service.Request) error {
+// showConfig serves scontrol show config, which presents the configuration under Slurm's parameter
+// names. It omits parameters that would be meaningless, such as file locations of daemons that
+// Muster does not have.
+func showConfig(_ context.Context, core service.Core, r *service.Request) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	c := snap.Cluster()
 	reply := api.ConfigReply{Now: core.Now(), Cluster: c.Name}
-	reply.Pairs = settings(core, c)
+	reply.Pairs = configPairs(core, c)
 	for _, o := range c.Options {
 		reply.Options = append(reply.Options, api.SiteOption(o))
 		reply.Pairs = append(reply.Pairs, api.ConfigPair{Key: "--" + o.Name, Value: o.Help})
@@ -36,25 +37,25 @@ func config(_ context.Context, core service.Core, r *service.Request) error {
 	return r.Answer(&reply)
 }
 
-// settings lists the configuration by name.
-func settings(core service.Core, c *partition.Cluster) []api.ConfigPair {
+// configPairs returns the configuration as Slurm parameters, sorted by name.
+func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 	t := &c.Timers
 	l := &c.Limits
 	p := &c.Policy
 	pairs := []api.ConfigPair{
 		{Key: "AccountingStorageEnforce", Value: orNone(p.Enforce)},
-		{Key: "AccountingStorageTRES", Value: strings.Join(trackedResources(c), ",")},
+		{Key: "AccountingStorageTRES", Value: strings.Join(trackedTRES(c), ",")},
 		{Key: "AccountingStorageType", Value: "accounting_storage/muster"},
 		{Key: "AcctGatherNodeFreq", Value: "0 sec"},
-		{Key: "BatchStartTimeout", Value: seconds(t.BatchStart)},
+		{Key: "BatchStartTimeout", Value: formatSeconds(t.BatchStart)},
 		{Key: "BOOT_TIME", Value: strconv.FormatInt(core.Counters().Started.Unix(), 10)},
 		{Key: "ClusterName", Value: c.Name},
 		memorySetting("DefMem", p.DefMemory),
-		{Key: "EnforcePartLimits", Value: orText(p.EnforcePartLimits, "NO")},
-		{Key: "Epilog", Value: orText(c.Programs.Epilog, "(null)")},
+		{Key: "EnforcePartLimits", Value: orDefault(p.EnforcePartLimits, "NO")},
+		{Key: "Epilog", Value: orDefault(c.Programs.Epilog, "(null)")},
 		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.Damp)))},
 		{Key: "FirstJobId", Value: "1"},
-		{Key: "GresTypes", Value: orText(strings.Join(gresTypes(c), ","), "(null)")},
+		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(c), ","), "(null)")},
 		{Key: "InactiveLimit", Value: "0 sec"},
 		{Key: "DisableRootJobs", Value: "no"},
 		{Key: "JobAcctGatherType", Value: "jobacct_gather/cgroup"},
@@ -63,28 +64,28 @@ func settings(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "TmpFS", Value: "/tmp"},
 		{Key: "TrackWCKey", Value: yesIf(slices.Contains(p.Enforce, "wckeys"))},
 		{Key: "JobAcctGatherFrequency", Value: strconv.Itoa(int(t.Sampling))},
-		{Key: "JobCompType", Value: completionType(p)},
+		{Key: "JobCompType", Value: jobCompType(p)},
 		{Key: "JobFileAppend", Value: "0"},
 		{Key: "JobRequeue", Value: oneIf(p.Requeue)},
 		{Key: "KillOnBadExit", Value: "0"},
-		{Key: "KillWait", Value: seconds(t.KillWait)},
+		{Key: "KillWait", Value: formatSeconds(t.KillWait)},
 		{Key: "Licenses", Value: licenseList(c.Licenses)},
 		{Key: "MaxArraySize", Value: strconv.Itoa(int(l.MaxArraySize))},
 		{Key: "MaxJobCount", Value: strconv.Itoa(int(l.MaxJobs))},
 		memorySetting("MaxMem", p.MaxMemory),
 		{Key: "MaxNodeCount", Value: strconv.Itoa(len(c.Nodes))},
-		{Key: "MinJobAge", Value: seconds(t.MinJobAge)},
-		{Key: "MpiDefault", Value: orText(c.Programs.MPI, "(null)")},
+		{Key: "MinJobAge", Value: formatSeconds(t.MinJobAge)},
+		{Key: "MpiDefault", Value: orDefault(c.Programs.MPI, "(null)")},
 		{Key: "MpiParams", Value: mpiParams(&c.Programs)},
 		{Key: "OverTimeLimit", Value: fmt.Sprintf("%d min", t.OverTime)},
 		{Key: "PreemptExemptTime", Value: string(slurm.AppendSpan(nil, int64(p.Preempt.Exempt)))},
 		{Key: "PreemptMode", Value: preemptMode(p)},
 		{Key: "PreemptType", Value: preemptType(p)},
-		{Key: "PriorityCalcPeriod", Value: span(p.Priority.CalcPeriod)},
-		{Key: "PriorityDecayHalfLife", Value: span(p.Priority.HalfLife)},
+		{Key: "PriorityCalcPeriod", Value: formatSpan(p.Priority.CalcPeriod)},
+		{Key: "PriorityDecayHalfLife", Value: formatSpan(p.Priority.HalfLife)},
 		{Key: "PriorityFavorSmall", Value: yesIf(p.Priority.FavorSmall)},
 		{Key: "PriorityFlags", Value: priorityFlags(&p.Priority)},
-		{Key: "PriorityMaxAge", Value: span(p.Priority.MaxAge)},
+		{Key: "PriorityMaxAge", Value: formatSpan(p.Priority.MaxAge)},
 		{Key: "PriorityType", Value: priorityType(p)},
 		{Key: "PriorityUsageResetPeriod", Value: [...]string{"NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"}[min(p.Priority.Reset, partition.ResetYearly)]},
 		{Key: "PriorityWeightAge", Value: strconv.Itoa(int(p.Priority.Age))},
@@ -93,14 +94,14 @@ func settings(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "PriorityWeightJobSize", Value: strconv.Itoa(int(p.Priority.JobSize))},
 		{Key: "PriorityWeightPartition", Value: strconv.Itoa(int(p.Priority.Partition))},
 		{Key: "PriorityWeightQOS", Value: strconv.Itoa(int(p.Priority.QOS))},
-		{Key: "PriorityWeightTRES", Value: cmp.Or(tresWeights(p.Priority.TRES), "(null)")},
+		{Key: "PriorityWeightTRES", Value: cmp.Or(formatTRESWeights(p.Priority.TRES), "(null)")},
 		{Key: "PrivateData", Value: orNone(p.PrivateData)},
-		{Key: "Prolog", Value: orText(c.Programs.Prolog, "(null)")},
+		{Key: "Prolog", Value: orDefault(c.Programs.Prolog, "(null)")},
 		{Key: "PrologEpilogTimeout", Value: strconv.Itoa(int(c.Programs.Time))},
 		{Key: "PropagateResourceLimits", Value: map[bool]string{true: "ALL", false: "(null)"}[len(p.PropagateExcept) == 0]},
-		{Key: "PropagateResourceLimitsExcept", Value: orText(strings.Join(p.PropagateExcept, ","), "(null)")},
-		{Key: "RebootProgram", Value: orText(c.Programs.Reboot, "(null)")},
-		{Key: "ResumeTimeout", Value: seconds(t.Reboot)},
+		{Key: "PropagateResourceLimitsExcept", Value: orDefault(strings.Join(p.PropagateExcept, ","), "(null)")},
+		{Key: "RebootProgram", Value: orDefault(c.Programs.Reboot, "(null)")},
+		{Key: "ResumeTimeout", Value: formatSeconds(t.Reboot)},
 		{Key: "ResvOverRun", Value: "0 min"},
 		{Key: "ReturnToService", Value: "1"},
 		{Key: "SchedulerParameters", Value: "(null)"},
@@ -109,19 +110,19 @@ func settings(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "SelectType", Value: "select/cons_tres"},
 		{Key: "SelectTypeParameters", Value: selectParameters(p)},
 		{Key: "SLURM_VERSION", Value: api.SlurmVersion},
-		{Key: "SrunEpilog", Value: orText(c.Programs.SrunEpilog, "(null)")},
-		{Key: "SrunProlog", Value: orText(c.Programs.SrunProlog, "(null)")},
-		{Key: "TaskEpilog", Value: orText(c.Programs.TaskEpilog, "(null)")},
-		{Key: "TaskProlog", Value: orText(c.Programs.TaskProlog, "(null)")},
+		{Key: "SrunEpilog", Value: orDefault(c.Programs.SrunEpilog, "(null)")},
+		{Key: "SrunProlog", Value: orDefault(c.Programs.SrunProlog, "(null)")},
+		{Key: "TaskEpilog", Value: orDefault(c.Programs.TaskEpilog, "(null)")},
+		{Key: "TaskProlog", Value: orDefault(c.Programs.TaskProlog, "(null)")},
 		{Key: "TopologyPlugin", Value: topologyPlugin(c)},
 		{Key: "UsePam", Value: "no"},
 		{Key: "WaitTime", Value: "0 sec"},
 		{Key: "SlurmctldDebug", Value: slurm.LogWord(int32(core.LogLevel()))},
-		{Key: "SlurmUser", Value: ownUser()},
+		{Key: "SlurmUser", Value: processUser()},
 		{Key: "SlurmdUser", Value: "root(0)"},
-		{Key: "SlurmdTimeout", Value: seconds(t.NodeTimeout)},
+		{Key: "SlurmdTimeout", Value: formatSeconds(t.NodeTimeout)},
 	}
-	pairs = append(pairs, slurmSettings(core, c)...)
+	pairs = append(pairs, fixedParameters(core, c)...)
 	for i, ctl := range core.Controllers() {
 		host, _, err := net.SplitHostPort(ctl.Address)
 		if err != nil {
@@ -135,16 +136,16 @@ func settings(core service.Core, c *partition.Cluster) []api.ConfigPair {
 	return pairs
 }
 
-func seconds(n uint32) string { return strconv.Itoa(int(n)) + " sec" }
+func formatSeconds(n uint32) string { return strconv.Itoa(int(n)) + " sec" }
 
-func orText(s, instead string) string {
+func orDefault(s, fallback string) string {
 	if s == "" {
-		return instead
+		return fallback
 	}
 	return s
 }
 
-func orNone(list []string) string { return orText(strings.Join(list, ","), "none") }
+func orNone(list []string) string { return orDefault(strings.Join(list, ","), "none") }
 
 func oneIf(b bool) string {
 	if b {
@@ -160,11 +161,11 @@ func yesIf(b bool) string {
 	return "no"
 }
 
-// span writes seconds as Slurm does.
-func span(s uint32) string { return string(slurm.AppendSpan(nil, int64(s))) }
+// formatSpan formats seconds as a Slurm time span.
+func formatSpan(s uint32) string { return string(slurm.AppendSpan(nil, int64(s))) }
 
-// completionType says where lines of ended jobs go, as slurm.conf does.
-func completionType(p *partition.Policy) string {
+// jobCompType returns the JobCompType that corresponds to the job completion settings.
+func jobCompType(p *partition.Policy) string {
 	switch {
 	case p.CompletionProgram != "":
 		return "jobcomp/script"
@@ -174,7 +175,7 @@ func completionType(p *partition.Policy) string {
 	return "(null)"
 }
 
-// topologyPlugin names the kind of the default topology as slurm.conf does.
+// topologyPlugin returns the TopologyPlugin that corresponds to the default topology.
 func topologyPlugin(c *partition.Cluster) string {
 	switch t := c.Network(); {
 	case t == nil:
@@ -185,8 +186,8 @@ func topologyPlugin(c *partition.Cluster) string {
 	return "topology/tree"
 }
 
-// ownUser is who the controller runs as, with the uid, as in root(0).
-func ownUser() string {
+// processUser returns the user that the controller runs as, formatted like root(0).
+func processUser() string {
 	uid := strconv.Itoa(os.Getuid())
 	if u, err := user.LookupId(uid); err == nil {
 		return u.Username + "(" + uid + ")"
@@ -194,7 +195,7 @@ func ownUser() string {
 	return uid + "(" + uid + ")"
 }
 
-// gresTypes are the names of the devices that any node declares.
+// gresTypes returns the sorted names of all GRES that nodes declare.
 func gresTypes(c *partition.Cluster) []string {
 	var names []string
 	add := func(name string) {
@@ -214,8 +215,8 @@ func gresTypes(c *partition.Cluster) []string {
 	return names
 }
 
-// trackedResources are the resources that accounting counts.
-func trackedResources(c *partition.Cluster) []string {
+// trackedTRES returns the TRES that accounting records.
+func trackedTRES(c *partition.Cluster) []string {
 	tres := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"}
 	for _, name := range gresTypes(c) {
 		tres = append(tres, "gres/"+name)
@@ -223,7 +224,8 @@ func trackedResources(c *partition.Cluster) []string {
 	return tres
 }
 
-// memorySetting is a default or limit under the name of the unit that it counts by.
+// memorySetting returns a memory default or limit, with PerCPU or PerNode appended to name
+// according to its unit.
 func memorySetting(name string, m job.Memory) api.ConfigPair {
 	pair := api.ConfigPair{Key: name + "PerNode", Value: "UNLIMITED"}
 	if m.Per == job.MemoryPerCPU {
@@ -240,10 +242,10 @@ func licenseList(list []partition.License) string {
 	for i, l := range list {
 		texts[i] = l.Name + ":" + strconv.Itoa(int(l.Total))
 	}
-	return orText(strings.Join(texts, ","), "(null)")
+	return orDefault(strings.Join(texts, ","), "(null)")
 }
 
-// priorityFlags are the flags of PriorityFlags that the settings amount to.
+// priorityFlags returns the PriorityFlags that correspond to the priority settings.
 func priorityFlags(p *partition.Priority) string {
 	var out []string
 	if p.Classic {
@@ -276,7 +278,7 @@ func selectParameters(p *partition.Policy) string {
 	return s
 }
 
-// preemptType names the rule for making room as slurm.conf does.
+// preemptType returns the PreemptType that corresponds to the preemption policy.
 func preemptType(p *partition.Policy) string {
 	if p.Preempt.Type == "" {
 		return "(null)"
@@ -284,12 +286,12 @@ func preemptType(p *partition.Policy) string {
 	return "preempt/" + p.Preempt.Type
 }
 
-// preemptMode is what happens to jobs that make room.
+// preemptMode returns the cluster's PreemptMode in Slurm's syntax.
 func preemptMode(p *partition.Policy) string {
 	if p.Preempt.Type == "" {
 		return "OFF"
 	}
-	mode := preemptWord(p.Preempt.Mode)
+	mode := formatPreemptMode(p.Preempt.Mode)
 	if p.Preempt.ByPriority {
 		mode = "PRIORITY," + mode
 	}
@@ -299,15 +301,15 @@ func preemptMode(p *partition.Policy) string {
 	return mode
 }
 
-// preemptWord is a mode as Slurm shows it, where SUSPEND needs GANG.
-func preemptWord(m partition.PreemptMode) string {
+// formatPreemptMode formats a mode as Slurm does, where SUSPEND implies GANG.
+func formatPreemptMode(m partition.PreemptMode) string {
 	if m == partition.PreemptSuspend {
 		return "GANG,SUSPEND"
 	}
 	return m.String()
 }
 
-// mpiParams names the ports that steps may reserve.
+// mpiParams returns MpiParams, the port range that steps may reserve.
 func mpiParams(p *partition.Programs) string {
 	if p.Ports.Count == 0 {
 		return "(null)"

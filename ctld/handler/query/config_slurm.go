@@ -12,9 +12,9 @@ import (
 	"muster/state"
 )
 
-// unset are settings of Slurm for things that Muster has no setting of, and that are not done:
-// no program is called, no plugin loaded. Scripts read them to find out just that.
-const unset = `
+// unsetParameters lists the Slurm parameters for programs and plugins that Muster does not have.
+// They are shown as (null), because scripts read them to detect those features.
+const unsetParameters = `
 AccountingStorageExternalHost AccountingStorageParameters AcctGatherFilesystemType
 AcctGatherInterconnectType AcctGatherProfileType AuthAltParameters AuthAltTypes AuthInfo BcastParameters
 BurstBufferType CliFilterParameters CliFilterPlugins CommunicationParameters DebugFlags
@@ -30,8 +30,9 @@ TLSParameters UrlParserType SuspendExcNodes SuspendExcParts SuspendExcStates Sus
 TaskPluginParam TopologyParam UnkillableStepProgram X11Parameters
 `
 
-// slurmSettings are the settings that Muster has no choice in, under Slurm's names.
-func slurmSettings(core service.Core, c *partition.Cluster) []api.ConfigPair {
+// fixedParameters returns the Slurm parameters that mostly have no cluster.toml equivalent, with
+// values that describe Muster's behavior.
+func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 	pairs := []api.ConfigPair{
 		{Key: "AccountingStoreFlags", Value: "job_comment,job_env,job_script"},
 		{Key: "AcctGatherEnergyType", Value: "acct_gather_energy/rapl"},
@@ -40,16 +41,16 @@ func slurmSettings(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "CpuFreqDef", Value: "Unknown"},
 		{Key: "CredType", Value: "cred/muster"},
 		{Key: "CompleteWait", Value: "0 sec"},
-		{Key: "GroupUpdateForce", Value: "1"}, // groups are asked for with each job
+		{Key: "GroupUpdateForce", Value: "1"}, // groups are looked up for each job
 		{Key: "GroupUpdateTime", Value: "0 sec"},
 		{Key: "HealthCheckInterval", Value: "0 sec"},
 		{Key: "HealthCheckNodeState", Value: "ANY"},
 		{Key: "HealthCheckTimeout", Value: "0 sec"},
 		{Key: "JobSubmitPlugins", Value: submitPlugin(c)},
 		{Key: "LogTimeFormat", Value: "rfc5424_ms"},
-		{Key: "MailProg", Value: orText(c.Policy.MailProg, "(null)")},
+		{Key: "MailProg", Value: orDefault(c.Policy.MailProg, "(null)")},
 		{Key: "MaxStepCount", Value: strconv.Itoa(state.MaxSteps)},
-		{Key: "MessageTimeout", Value: seconds(uint32(api.ReadTimeout / time.Second))},
+		{Key: "MessageTimeout", Value: formatSeconds(uint32(api.ReadTimeout / time.Second))},
 		{Key: "MULTIPLE_SLURMD", Value: "yes"},
 		{Key: "NEXT_JOB_ID", Value: core.Snapshot().NextJob().String()},
 		{Key: "PropagatePrioProcess", Value: "0"},
@@ -62,10 +63,10 @@ func slurmSettings(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "TreeWidth", Value: "16"},
 		{Key: "VSizeFactor", Value: "0 percent"},
 	}
-	for name := range strings.FieldsSeq(unset) {
+	for name := range strings.FieldsSeq(unsetParameters) {
 		pairs = append(pairs, api.ConfigPair{Key: name, Value: "(null)"})
 	}
-	if all := core.Controllers(); len(all) > 0 { // they do the accounting, too
+	if all := core.Controllers(); len(all) > 0 { // the controllers also do the accounting
 		host, port, _ := net.SplitHostPort(all[0].Address)
 		backup := "(null)"
 		if len(all) > 1 {
@@ -78,8 +79,8 @@ func slurmSettings(core service.Core, c *partition.Cluster) []api.ConfigPair {
 	return pairs
 }
 
-// submitPlugin names the site's own program over submitted jobs by its language, as Slurm does
-// with lua.
+// submitPlugin returns JobSubmitPlugins: the language of the job submit script, like Slurm's
+// "lua".
 func submitPlugin(c *partition.Cluster) string {
 	if c.JobSubmit.Text == "" {
 		return "(null)"

@@ -7,8 +7,8 @@ import (
 	"muster/ctld/service"
 )
 
-// crontab answers with the caller's crontab: crontab.show.
-func crontab(_ context.Context, core service.Core, r *service.Request) error {
+// getCrontab handles crontab.show, which returns the caller's crontab.
+func getCrontab(_ context.Context, core service.Core, r *service.Request) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	reply := &api.CrontabReply{}

@@ -10,18 +10,15 @@ import (
 	"muster/ctld/service"
 )
 
-// deletedKinds are the tables that can have what was deleted, too (sacctmgr, WithDeleted):
-// which changes tell of it, what names a record, and which of its fields is in which column.
-func deletedKinds() map[string]struct {
+// deletedTable describes how to rebuild the deleted rows of one table from the audit log.
+type deletedTable struct {
 	kind    accounting.AuditKind
-	names   []string
-	columns map[string]string
-} {
-	type kind = struct {
-		kind    accounting.AuditKind
-		names   []string
-		columns map[string]string
-	}
+	names   []string          // columns that identify a row
+	columns map[string]string // audit field for each column
+}
+
+// deletedTables returns the tables that support sacctmgr's WithDeleted, by entity.
+func deletedTables() map[string]deletedTable {
 	limits := map[string]string{
 		"grpjobs": "GrpJobs", "grptres": "GrpTRES", "grpsubmit": "GrpSubmit", "maxjobs": "MaxJobs", "maxtres": "MaxTRES", "maxsubmit": "MaxSubmit",
 		"grptresmins": "GrpTRESMins", "maxtresmins": "MaxTRESMins", "grptresrunmins": "GrpTRESRunMins", "maxtrespernode": "MaxTRESPerNode",
@@ -35,9 +32,9 @@ func deletedKinds() map[string]struct {
 		}
 		return more
 	}
-	assoc := kind{accounting.AuditAssociation, []string{"account", "user", "partition"},
+	assoc := deletedTable{accounting.AuditAssociation, []string{"account", "user", "partition"},
 		with(map[string]string{"account": "Account", "user": "User", "partition": "Partition", "parentname": "Parent", "share": "Fairshare", "qos": "QOS", "defaultqos": "DefaultQOS"})}
-	return map[string]kind{
+	return map[string]deletedTable{
 		"account": {accounting.AuditAccount, []string{"account"}, map[string]string{"account": "Name", "descr": "Description", "org": "Organization"}},
 		"user":    {accounting.AuditUser, []string{"user"}, map[string]string{"user": "Name", "adminlevel": "AdminLevel"}},
 		"assoc":   assoc, "ownassoc": assoc,
@@ -45,10 +42,10 @@ func deletedKinds() map[string]struct {
 	}
 }
 
-// deleted adds what was deleted and is not there again, as it was then. It follows from the
-// changes that the ledger has, so it goes with them.
-func (t *tables) deleted(ctx context.Context, core service.Core, entity string) error {
-	k, ok := deletedKinds()[entity]
+// addDeletedRows adds the records that were deleted and not recreated, with their last values.
+// They come from the audit log and so disappear when its records expire.
+func (t *tableBuilder) addDeletedRows(ctx context.Context, core service.Core, entity string) error {
+	k, ok := deletedTables()[entity]
 	if !ok {
 		return nil
 	}
@@ -59,11 +56,11 @@ func (t *tables) deleted(ctx context.Context, core service.Core, entity string) 
 		}
 		return strings.Join(parts, "\x00")
 	}
-	there := map[string]bool{}
+	exists := map[string]bool{}
 	for _, row := range t.out.Rows {
-		there[name(func(column string) string { return row.Values[slices.Index(t.out.Fields, column)] })] = true
+		exists[name(func(column string) string { return row.Values[slices.Index(t.out.Fields, column)] })] = true
 	}
-	gone := map[string]api.TableRow{}
+	deleted := map[string]api.TableRow{}
 	var order []string
 	err := core.Ledger().Audits(ctx, 0, 0, func(a *accounting.Audit) bool {
 		for i := range a.Parts {
@@ -72,9 +69,10 @@ func (t *tables) deleted(ctx context.Context, core service.Core, entity string) 
 			for _, c := range p.Changes {
 				was[c.Field] = c.Before
 			}
-			// Of what is deleted the name has no value any more.
+			// A deletion is a change that clears the record's name.
 			at := slices.IndexFunc(p.Changes, func(c accounting.AuditChange) bool { return c.Field == k.columns[k.names[0]] })
-			if p.Kind != k.kind || at < 0 || p.Changes[at].Before == "" || p.Changes[at].After != "" {
+			isDeletion := at >= 0 && p.Changes[at].Before != "" && p.Changes[at].After == ""
+			if p.Kind != k.kind || !isDeletion {
 				continue
 			}
 			row := api.TableRow{Values: make([]string, len(t.out.Fields))}
@@ -90,20 +88,20 @@ func (t *tables) deleted(ctx context.Context, core service.Core, entity string) 
 				}
 			}
 			id := name(func(column string) string { return was[k.columns[column]] })
-			if !there[id] {
-				if _, known := gone[id]; !known {
+			if !exists[id] {
+				if _, known := deleted[id]; !known {
 					order = append(order, id)
 				}
-				gone[id] = row
+				deleted[id] = row
 			}
 		}
-		return len(order) < mostRows
+		return len(order) < maxHistoryRows
 	})
 	slices.Sort(order)
 	for _, id := range order {
-		t.out.Rows = append(t.out.Rows, gone[id])
+		t.out.Rows = append(t.out.Rows, deleted[id])
 	}
-	if entity != "assoc" && entity != "ownassoc" { // those are in the order of the tree
+	if entity != "assoc" && entity != "ownassoc" { // associations stay in tree order
 		slices.SortStableFunc(t.out.Rows, func(a, b api.TableRow) int { return strings.Compare(a.Values[0], b.Values[0]) })
 	}
 	return err

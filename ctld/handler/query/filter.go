@@ -9,20 +9,20 @@ import (
 	"muster/job"
 )
 
-// filter decides which jobs an answer holds.
+// filter selects the jobs that match a query.
 type filter struct {
-	q     *api.JobQuery
-	uids  map[uint32]bool
-	users map[string]bool
-	names map[string]bool
-	nodes map[string]bool
-	sees  *sight
-	all   bool // also tasks that listings forget
+	q             *api.JobQuery
+	uids          map[uint32]bool
+	users         map[string]bool
+	names         map[string]bool
+	nodes         map[string]bool
+	visibility    *visibility
+	includeHidden bool // include array tasks that listings normally hide
 }
 
-// newFilter prepares a query of a caller who sees some jobs.
-func newFilter(q *api.JobQuery, sees *sight) *filter {
-	f := &filter{q: q, sees: sees, names: set(q.Names), nodes: set(q.Nodes)}
+// newFilter returns a filter for q that also enforces the caller's visibility.
+func newFilter(q *api.JobQuery, vis *visibility) *filter {
+	f := &filter{q: q, visibility: vis, names: toSet(q.Names), nodes: toSet(q.Nodes)}
 	for _, u := range q.Users {
 		if n, err := strconv.ParseUint(u, 10, 32); err == nil {
 			if f.uids == nil {
@@ -39,7 +39,7 @@ func newFilter(q *api.JobQuery, sees *sight) *filter {
 	return f
 }
 
-func set(list []string) map[string]bool {
+func toSet(list []string) map[string]bool {
 	if len(list) == 0 {
 		return nil
 	}
@@ -50,11 +50,11 @@ func set(list []string) map[string]bool {
 	return m
 }
 
-// match tells whether a job belongs to the answer, its state aside.
+// match reports whether a job passes all filters except the state filter.
 func (f *filter) match(j *job.Job) bool {
 	q := f.q
 	switch {
-	case !f.sees.job(j), j.Forgotten() && !f.all:
+	case !f.visibility.canSeeJob(j), j.Forgotten() && !f.includeHidden:
 		return false
 	case len(q.Users) > 0 && (f.uids[j.Owner.UID] || f.users[j.Owner.User]) == q.NotUser:
 		return false
@@ -66,15 +66,15 @@ func (f *filter) match(j *job.Job) bool {
 		return false
 	case len(q.Partitions) > 0 && !f.inPartition(j):
 		return false
-	case len(q.Reservations) > 0 && !slices.Contains(q.Reservations, reservation(j)):
+	case len(q.Reservations) > 0 && !slices.Contains(q.Reservations, jobReservation(j)):
 		return false
-	case len(q.Licenses) > 0 && !holdsLicense(j, q.Licenses):
+	case len(q.Licenses) > 0 && !usesLicense(j, q.Licenses):
 		return false
 	}
 	return f.nodes == nil || f.onNode(j)
 }
 
-// inState tells whether the job is in one of the states asked for.
+// inState reports whether the job is in one of the requested states.
 func (f *filter) inState(j *job.Job) bool {
 	if f.q.Plain && j.Flags&job.Shown != 0 {
 		return j.Flags&f.q.Flags != 0
@@ -106,8 +106,8 @@ func (f *filter) onNode(j *job.Job) bool {
 	return false
 }
 
-// holdsLicense tells whether a job has one of some licences, or waits for it.
-func holdsLicense(j *job.Job, names []string) bool {
+// usesLicense reports whether a job holds or requests any of the named licenses.
+func usesLicense(j *job.Job, names []string) bool {
 	if j.Alloc == nil || j.State == job.Pending {
 		return slices.ContainsFunc(strings.FieldsFunc(j.Request.Licenses, func(r rune) bool { return r == ',' || r == '|' }), func(item string) bool {
 			name, _, _ := strings.Cut(item, ":")
@@ -117,8 +117,8 @@ func holdsLicense(j *job.Job, names []string) bool {
 	return slices.ContainsFunc(j.Alloc.Licenses, func(l job.License) bool { return slices.Contains(names, l.Name) })
 }
 
-// reservation is the one that a job runs in, or asks for.
-func reservation(j *job.Job) string {
+// jobReservation returns the reservation that a job runs in or, if it has not started, requests.
+func jobReservation(j *job.Job) string {
 	if j.Alloc != nil && j.State != job.Pending {
 		return j.Alloc.Reservation
 	}

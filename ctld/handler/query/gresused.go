@@ -7,7 +7,8 @@ import (
 	"muster/partition"
 )
 
-// gresDetails says for each kind which of its devices jobs hold that are not completing.
+// gresDetails describes, for each GRES kind, which of the node's devices are in use, excluding
+// completing jobs.
 func (n *nodeView) gresDetails(node *partition.Node, kinds []gres.Item) []string {
 	if len(node.Gres.Devices) == 0 {
 		return nil

@@ -10,27 +10,27 @@ import (
 	"muster/job"
 )
 
-// errNoJob is Slurm's text for a job id that nobody knows.
+// errNoJob returns Slurm's error for an unknown job ID.
 func errNoJob() error { return api.Errorf(api.ErrNotFound, "Invalid job id specified") }
 
-// jobs answers squeue and scontrol show job.
-func jobs(ctx context.Context, core service.Core, r *service.Request) error {
+// listJobs serves squeue and scontrol show job.
+func listJobs(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.JobQuery
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	v := newView(core, snap, q.Fields)
+	v := newJobView(core, snap, q.Fields)
 	s := &jobStream{ctx: ctx, r: r, fields: q.Fields, list: api.JobList{Now: core.Now(), Cluster: v.cluster.Name, Zone: v.cluster.TimeZone}}
 	for _, name := range q.Nodes {
 		if snap.NodeNamed(name) == nil {
 			return api.Errorf(api.ErrNotFound, "%s%s", api.InvalidNode, name)
 		}
 	}
-	f := newFilter(&q, sightOf(snap, r, "jobs"))
+	f := newFilter(&q, visibilityFor(snap, r, "jobs"))
 	if len(q.Jobs) > 0 {
-		return v.named(s, f, &q)
+		return v.sendByID(s, f, &q)
 	}
 	for j := range v.candidates(&q) {
 		if !f.inState(j) || !f.match(j) {
@@ -45,32 +45,32 @@ func jobs(ctx context.Context, core service.Core, r *service.Request) error {
 	return s.close()
 }
 
-// candidates are the jobs that a query without job ids may mean: it uses an index
-// where one narrows.
-func (v *view) candidates(q *api.JobQuery) func(func(*job.Job) bool) {
+// candidates returns the jobs to filter for a query without job IDs, using the name index if
+// possible.
+func (v *jobView) candidates(q *api.JobQuery) func(func(*job.Job) bool) {
 	if len(q.Names) == 1 {
 		return v.snap.JobsNamed(q.Names[0])
 	}
 	return v.snap.Jobs()
 }
 
-// named answers a query by job ids. A single id that is unknown is an error, as
-// in Slurm; unknown ones among several are left out.
-func (v *view) named(s *jobStream, f *filter, q *api.JobQuery) error {
+// sendByID serves a query for specific job IDs. As in Slurm, a single unknown ID is an error,
+// while unknown IDs among several are skipped.
+func (v *jobView) sendByID(s *jobStream, f *filter, q *api.JobQuery) error {
 	seen := map[job.ID]*bitset.Set{}
-	together := v.together(q.Jobs)
+	grouped := v.groupPendingTasks(q.Jobs)
 	for i := range q.Jobs {
 		found := v.find(&q.Jobs[i])
-		if len(found) == 1 && together[found[0].ID] != nil {
+		if len(found) == 1 && grouped[found[0].ID] != nil {
 			rest := *v.snap.Job(found[0].ID)
-			rest.Array.Waiting = together[rest.ID]
+			rest.Array.Waiting = grouped[rest.ID]
 			found[0] = &rest
 		}
-		if len(found) == 0 && len(q.Jobs) == 1 && !v.emptyTask(&q.Jobs[i]) {
+		if len(found) == 0 && len(q.Jobs) == 1 && !v.isMissingPart(&q.Jobs[i]) {
 			return errNoJob()
 		}
 		for _, j := range found {
-			if !f.inState(j) || !f.match(j) || again(seen, j) {
+			if !f.inState(j) || !f.match(j) || markListed(seen, j) {
 				continue
 			}
 			rec, err := s.next()
@@ -83,41 +83,42 @@ func (v *view) named(s *jobStream, f *filter, q *api.JobQuery) error {
 	return s.close()
 }
 
-// together finds the waiting tasks of one array of which several are named by themselves:
-// they are shown as one line.
-func (v *view) together(refs []api.JobRef) map[job.ID]*bitset.Set {
-	var of map[job.ID]*bitset.Set
+// groupPendingTasks finds arrays of which several pending tasks are named individually, so that
+// they can be shown on one line. It maps the ID of the array's pending record to those tasks.
+func (v *jobView) groupPendingTasks(refs []api.JobRef) map[job.ID]*bitset.Set {
+	var grouped map[job.ID]*bitset.Set
 	for i := range refs {
 		if !refs[i].HasTask || refs[i].Task == job.NoTask || len(refs) == 1 {
 			continue
 		}
 		if j := v.snap.ArrayTask(refs[i].ID, refs[i].Task); j != nil && j.IsArrayRest() {
-			if of == nil {
-				of = map[job.ID]*bitset.Set{}
+			if grouped == nil {
+				grouped = map[job.ID]*bitset.Set{}
 			}
-			if of[j.ID] == nil {
-				of[j.ID] = &bitset.Set{}
+			if grouped[j.ID] == nil {
+				grouped[j.ID] = &bitset.Set{}
 			}
-			of[j.ID].Add(int(refs[i].Task))
+			grouped[j.ID].Add(int(refs[i].Task))
 		}
 	}
-	for id, tasks := range of { // order does not matter
+	for id, tasks := range grouped { // order does not matter: each entry is tested on its own
 		if tasks.Len() < 2 {
-			delete(of, id)
+			delete(grouped, id)
 		}
 	}
-	return of
+	return grouped
 }
 
-// emptyTask tells whether a reference names a task or a component that a job, which
-// is known, does not have. Slurm takes that for a job without anything to show.
-func (v *view) emptyTask(ref *api.JobRef) bool {
-	return (ref.HasTask || ref.HasHet) && (v.isArray(ref.ID) || v.snap.Job(ref.ID) != nil)
+// isMissingPart reports whether ref names a task or component of a job that exists. If that part
+// is not found, Slurm shows nothing instead of reporting an error.
+func (v *jobView) isMissingPart(ref *api.JobRef) bool {
+	namesPart := ref.HasTask || ref.HasHet
+	return namesPart && (v.isArray(ref.ID) || v.snap.Job(ref.ID) != nil)
 }
 
-// again tells whether a job was listed before, and remembers it. Parts of the
-// rest of an array are apart from each other.
-func again(seen map[job.ID]*bitset.Set, j *job.Job) bool {
+// markListed records that j is being listed and reports whether it already was. Disjoint task sets
+// of an array's pending remainder count as different jobs.
+func markListed(seen map[job.ID]*bitset.Set, j *job.Job) bool {
 	tasks := j.Array.Waiting
 	if tasks == nil && j.Array.JobID != 0 {
 		tasks = bitset.Of(int(j.Array.Task))
@@ -134,9 +135,9 @@ func again(seen map[job.ID]*bitset.Set, j *job.Job) bool {
 	return false
 }
 
-// find lists the jobs that a reference names, by ascending id. One task of an
-// array that has not been started is shown alone.
-func (v *view) find(ref *api.JobRef) []*job.Job {
+// find returns the jobs that ref names, by ascending ID. A pending array task is returned as a
+// record of its own.
+func (v *jobView) find(ref *api.JobRef) []*job.Job {
 	snap := v.snap
 	if ref.SLUID != 0 {
 		if j := v.sluids.Job(snap, ref.SLUID); j != nil {
@@ -146,10 +147,10 @@ func (v *view) find(ref *api.JobRef) []*job.Job {
 	}
 	if ref.HasTask {
 		j := snap.ArrayTask(ref.ID, ref.Task)
-		if j == nil || ref.Task == job.NoTask { // which finds the array's rest, and a set with it has 512 MiB
+		if j == nil || ref.Task == job.NoTask { // NoTask would match the pending remainder and need a 512 MiB bitset
 			return nil
 		}
-		return []*job.Job{oneTask(j, ref.Task)}
+		return []*job.Job{singleTask(j, ref.Task)}
 	}
 	var found []*job.Job
 	if ref.HasHet {
@@ -183,8 +184,9 @@ func (v *view) find(ref *api.JobRef) []*job.Job {
 	return found
 }
 
-// oneTask narrows the rest of an array to one of its tasks.
-func oneTask(j *job.Job, task uint32) *job.Job {
+// singleTask narrows an array's pending remainder to one task. Other records are returned
+// unchanged.
+func singleTask(j *job.Job, task uint32) *job.Job {
 	if !j.IsArrayRest() {
 		return j
 	}

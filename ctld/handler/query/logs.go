@@ -8,12 +8,12 @@ import (
 	"muster/ctld/service"
 )
 
-// mostAsked bounds the nodes that are asked for lines about one job.
-const mostAsked = 1024
+// maxLogNodes is the maximum number of nodes queried for the log lines of one job.
+const maxLogNodes = 1024
 
-// logs gives what the daemons remember of a job: log.job. Lines name files and hosts, so
-// they are for operators.
-func logs(ctx context.Context, core service.Core, r *service.Request) error {
+// getLogs handles log.job, which collects the daemons' buffered log lines about a job. It requires
+// operator rights, because the lines mention files and hosts.
+func getLogs(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.LogsRequest
 	if err := r.Decode(&q); err != nil {
 		return err
@@ -23,12 +23,13 @@ func logs(ctx context.Context, core service.Core, r *service.Request) error {
 		return api.Errorf(api.ErrDenied, "%s", slurm.TextDenied)
 	}
 	reply := &api.LogsReply{Zone: snap.Cluster().TimeZone}
-	reply.Lines, reply.Silent = core.Logs(ctx, q.Job, q.Nodes[:min(len(q.Nodes), mostAsked)])
+	reply.Lines, reply.Silent = core.Logs(ctx, q.Job, q.Nodes[:min(len(q.Nodes), maxLogNodes)])
 	return r.Answer(reply)
 }
 
-// ownLogs is the part of logs in a controller that another one asks.
-func ownLogs(_ context.Context, core service.Core, r *service.Request) error {
+// getLocalLogs returns this controller's log lines about a job at the request of another
+// controller.
+func getLocalLogs(_ context.Context, core service.Core, r *service.Request) error {
 	var q api.LogsRequest
 	if err := r.Decode(&q); err != nil {
 		return err

@@ -13,35 +13,38 @@ import (
 	"muster/state"
 )
 
-// chunkNodes is how many node records go into one chunk.
+// chunkNodes is the number of node records per response chunk.
 const chunkNodes = 512
 
-// nodes answers sinfo and scontrol show node.
-func nodes(ctx context.Context, core service.Core, r *service.Request) error {
+// listNodes serves sinfo and scontrol show node.
+func listNodes(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.NodeQuery
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	if keptFrom(snap, r, "nodes") {
+	if isPrivate(snap, r, "nodes") {
 		return errPrivate()
 	}
 	n := newNodeView(core, snap)
-	var frag *fragments
+	var frag *fragmentationModel
 	if q.WithFrag {
-		frag = newFragments(snap)
+		frag = newFragmentationModel(snap)
 	}
 	list := api.NodeList{Now: n.now, Cluster: snap.Cluster().Name}
 	for p := range snap.Partitions() {
-		if keptFrom(snap, r, "partitions") {
+		if isPrivate(snap, r, "partitions") {
 			break
 		}
-		list.Partitions = append(list.Partitions, n.partition(p, true))
+		list.Partitions = append(list.Partitions, n.partitionRecord(p, true))
 	}
-	names := set(q.Names)
+	names := toSet(q.Names)
 	for node := range snap.Nodes() {
-		if names != nil && !names[node.Name] || len(q.Partitions) > 0 && !n.inOne(node, q.Partitions) {
+		if names != nil && !names[node.Name] {
+			continue
+		}
+		if len(q.Partitions) > 0 && !n.inAnyPartition(node, q.Partitions) {
 			continue
 		}
 		if len(list.Nodes) == chunkNodes {
@@ -55,7 +58,7 @@ func nodes(ctx context.Context, core service.Core, r *service.Request) error {
 		}
 		record := n.record(node)
 		if frag != nil {
-			a, b := frag.of(node)
+			a, b := frag.forNode(node)
 			record.FragGPU = uint64(a)
 			record.FreeGPU = uint64(b)
 		}
@@ -64,21 +67,28 @@ func nodes(ctx context.Context, core service.Core, r *service.Request) error {
 	return r.Answer(&list)
 }
 
-// nodeView turns nodes of one root into records.
+// nodeView converts the nodes and partitions of one snapshot to API records.
 type nodeView struct {
-	core    service.Core
-	snap    *state.Snapshot
-	now     job.Time
-	parts   map[job.NodeID][]string
-	planned map[job.NodeID]bool
-	resv    map[job.NodeID]*partition.Reservation
+	core       service.Core
+	snap       *state.Snapshot
+	now        job.Time
+	partitions map[job.NodeID][]string
+	planned    map[job.NodeID]bool
+	resv       map[job.NodeID]*partition.Reservation
 }
 
 func newNodeView(core service.Core, snap *state.Snapshot) *nodeView {
-	n := &nodeView{core: core, snap: snap, now: core.Now(), parts: map[job.NodeID][]string{}, planned: map[job.NodeID]bool{}, resv: map[job.NodeID]*partition.Reservation{}}
+	n := &nodeView{
+		core:       core,
+		snap:       snap,
+		now:        core.Now(),
+		partitions: map[job.NodeID][]string{},
+		planned:    map[job.NodeID]bool{},
+		resv:       map[job.NodeID]*partition.Reservation{},
+	}
 	for p := range snap.Partitions() {
 		for _, id := range p.Nodes {
-			n.parts[id] = append(n.parts[id], p.Name)
+			n.partitions[id] = append(n.partitions[id], p.Name)
 		}
 	}
 	for _, promise := range snap.Promises() {
@@ -96,8 +106,8 @@ func newNodeView(core service.Core, snap *state.Snapshot) *nodeView {
 	return n
 }
 
-func (n *nodeView) inOne(node *partition.Node, names []string) bool {
-	for _, p := range n.parts[node.ID] {
+func (n *nodeView) inAnyPartition(node *partition.Node, names []string) bool {
+	for _, p := range n.partitions[node.ID] {
 		if slices.Contains(names, p) {
 			return true
 		}
@@ -105,11 +115,11 @@ func (n *nodeView) inOne(node *partition.Node, names []string) bool {
 	return false
 }
 
-// record turns one node into a record.
+// record converts a node to its API record.
 func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 	r := api.NodeRecord{
-		Name: node.Name, Shape: shape(node.Declared), Found: shape(node.Found),
-		Features: node.Features, Active: node.Active, Partitions: n.parts[node.ID],
+		Name: node.Name, Shape: toNodeShape(node.Declared), Found: toNodeShape(node.Found),
+		Features: node.Features, Active: node.Active, Partitions: n.partitions[node.ID],
 		Weight: node.Weight, Comment: node.Comment, Extra: node.Extra,
 		Reason: node.Reason, ReasonBy: node.ReasonBy, ReasonAt: node.ReasonAt,
 		Port: node.Port, HostName: node.HostName, OS: node.OS, Arch: node.Arch, Version: node.Version,
@@ -127,40 +137,40 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 		r.LastBusy = max(r.LastBusy, live.LastBusy)
 	}
 	if use := n.snap.NodeUse(node.ID); use != nil {
-		n.used(&r, node, use)
+		n.fillUsage(&r, node, use)
 	}
-	n.state(&r, node)
+	n.fillState(&r, node)
 	return r
 }
 
-// used fills in what jobs hold of the node. What those hold that are completing is shown as
-// free, as Slurm does, though nobody gets it yet.
-func (n *nodeView) used(r *api.NodeRecord, node *partition.Node, use *state.NodeUse) {
-	var leaving api.Resources
+// fillUsage fills in the resources that jobs hold on the node. As in Slurm, those of completing
+// jobs are shown as free although they cannot be allocated yet.
+func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state.NodeUse) {
+	var completing api.Resources
 	whole := use.Whole
 	for j := range n.snap.OnNode(node.ID) {
 		if j.Flags&job.Completing == 0 {
 			continue
 		}
 		s := &j.Alloc.Nodes[j.Alloc.OnNode(node.ID)]
-		leaving.CPUs += s.CPUs
-		leaving.MemoryMB += s.MemoryMB
+		completing.CPUs += s.CPUs
+		completing.MemoryMB += s.MemoryMB
 		if s.Whole {
 			whole--
 		}
 		for _, d := range s.Devices {
-			leaving.Gres = addItem(leaving.Gres, d.Name+":"+d.Type, d.Count)
+			completing.Gres = addItem(completing.Gres, d.Name+":"+d.Type, d.Count)
 		}
 	}
-	r.Used = api.Resources{MemoryMB: use.MemoryMB - leaving.MemoryMB}
+	r.Used = api.Resources{MemoryMB: use.MemoryMB - completing.MemoryMB}
 	if size := node.Size(); whole > 0 {
 		r.Used.CPUs = node.Declared.CPUs
-	} else if busy := use.BusyCPUs(&size); busy > leaving.CPUs {
-		r.Used.CPUs = busy - leaving.CPUs
+	} else if busy := use.BusyCPUs(&size); busy > completing.CPUs {
+		r.Used.CPUs = busy - completing.CPUs
 	}
 	for _, d := range use.Devices {
 		count := d.Count
-		for _, l := range leaving.Gres {
+		for _, l := range completing.Gres {
 			if l.Name == d.Name+":"+d.Type {
 				count -= l.Count
 			}
@@ -172,9 +182,9 @@ func (n *nodeView) used(r *api.NodeRecord, node *partition.Node, use *state.Node
 	}
 }
 
-// state works out the state that Slurm shows: what the jobs on the node, the
-// plans and the reservations make of it.
-func (n *nodeView) state(r *api.NodeRecord, node *partition.Node) {
+// fillState derives the node state that Slurm shows from the node's jobs, promises and
+// reservations.
+func (n *nodeView) fillState(r *api.NodeRecord, node *partition.Node) {
 	r.Flags = api.NodeFlag(node.Admin)
 	for j := range n.snap.OnNode(node.ID) {
 		if j.Flags&job.Completing != 0 {
@@ -211,7 +221,7 @@ func (n *nodeView) state(r *api.NodeRecord, node *partition.Node) {
 	}
 }
 
-// inventory counts a node's devices by name and type.
+// inventory counts a node's GRES by name and type.
 func inventory(inv *gres.Inventory) []gres.Item {
 	var items []gres.Item
 	for _, d := range inv.Devices {
@@ -225,18 +235,18 @@ func inventory(inv *gres.Inventory) []gres.Item {
 	return append(items, inv.Counts...)
 }
 
-func shape(s partition.Shape) api.NodeShape {
+func toNodeShape(s partition.Shape) api.NodeShape {
 	return api.NodeShape{
 		Boards: s.Boards, Sockets: s.Sockets, CoresPerSocket: s.CoresPerSocket, ThreadsPerCore: s.ThreadsPerCore,
 		CPUs: s.CPUs, MemoryMB: s.MemoryMB, TmpDiskMB: s.TmpDiskMB, CoreSpec: s.CoreSpec, MemSpecMB: s.MemSpecMB,
 	}
 }
 
-// partition turns a partition into a record; names says whether to list its
-// nodes one by one.
-func (n *nodeView) partition(p *partition.Partition, names bool) api.PartitionRecord {
+// partitionRecord converts a partition to its API record. withNodeNames also lists its nodes
+// individually.
+func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) api.PartitionRecord {
 	r := api.PartitionRecord{
-		Name: p.Name, NodeList: p.NodeList, Default: p.Default, State: partitionStates(p.State),
+		Name: p.Name, NodeList: p.NodeList, Default: p.Default, State: partitionStateName(p.State),
 		MaxTime: p.MaxTime, DefaultTime: p.DefaultTime, MaxNodes: p.MaxNodes, MinNodes: p.MinNodes,
 		PriorityTier: p.PriorityTier, JobFactor: p.JobFactor, MaxCPUsNode: p.MaxCPUsNode,
 		DefMemory: api.JobMemory{Per: p.DefMemory.Per, MB: p.DefMemory.MB}, MaxMemory: api.JobMemory{Per: p.MaxMemory.Per, MB: p.MaxMemory.MB},
@@ -260,7 +270,7 @@ func (n *nodeView) partition(p *partition.Partition, names bool) api.PartitionRe
 		}
 	}
 	r.Total.Billing = uint64(r.Total.CPUs)
-	if names {
+	if withNodeNames {
 		r.NodeNames = slices.Clone(list)
 	}
 	hostlist.Sort(list)
@@ -268,17 +278,16 @@ func (n *nodeView) partition(p *partition.Partition, names bool) api.PartitionRe
 	return r
 }
 
-// preemptMode is what happens to jobs of a partition that make room: its own mode, else
-// the cluster's.
+// preemptMode returns the partition's preemption mode, or the cluster's if it has none.
 func (n *nodeView) preemptMode(p *partition.Partition) string {
 	if m, _ := partition.ParsePreemptMode(p.PreemptMode); m != partition.PreemptUnset {
-		return preemptWord(m)
+		return formatPreemptMode(m)
 	}
 	return preemptMode(&n.snap.Cluster().Policy)
 }
 
-// partitionStates is Slurm's word for a partition's state.
-func partitionStates(s partition.PartitionState) string {
+// partitionStateName returns Slurm's name for a partition state.
+func partitionStateName(s partition.PartitionState) string {
 	switch s {
 	case partition.PartitionDown:
 		return "DOWN"

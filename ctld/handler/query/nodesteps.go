@@ -7,8 +7,8 @@ import (
 	"muster/ctld/service"
 )
 
-// nodeSteps lists what runs on a node, by the node's own word.
-func nodeSteps(ctx context.Context, core service.Core, r *service.Request) error {
+// listNodeSteps returns the steps running on a node, as reported by its daemon.
+func listNodeSteps(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.NodeStepsRequest
 	if err := r.Decode(&q); err != nil {
 		return err
@@ -16,17 +16,19 @@ func nodeSteps(ctx context.Context, core service.Core, r *service.Request) error
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	if snap.NodeNamed(q.Node) == nil {
-		return api.Errorf(api.ErrNotFound, "node %s is no node of this cluster", q.Node)
+		return api.Errorf(api.ErrNotFound, "node %s does not exist in this cluster", q.Node)
 	}
 	steps, err := core.NodeSteps(ctx, q.Node)
 	if err != nil {
 		return err
 	}
 	reply := api.NodeStepsReply{}
-	sees := sightOf(snap, r, "jobs")
+	vis := visibilityFor(snap, r, "jobs")
 	for _, s := range steps {
 		j := snap.Job(s.Job)
-		if !sees.all && s.UID != sees.uid && (j == nil || !sees.job(j)) {
+		isOwn := s.UID == vis.uid
+		jobVisible := j != nil && vis.canSeeJob(j)
+		if !vis.all && !isOwn && !jobVisible {
 			continue
 		}
 		if j != nil {

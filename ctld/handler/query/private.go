@@ -10,51 +10,55 @@ import (
 	"muster/state"
 )
 
-// keptFrom tells whether the cluster keeps what a word of PrivateData names from the
-// caller (slurm.conf(5)). Root and operators see all.
-func keptFrom(snap *state.Snapshot, r *service.Request, word string) bool {
-	return slices.Contains(snap.Cluster().Policy.PrivateData, word) && !r.Operates(snap)
+// isPrivate reports whether a PrivateData category, such as "jobs", is hidden from the caller
+// (slurm.conf(5)). Root and operators see everything.
+func isPrivate(snap *state.Snapshot, r *service.Request, category string) bool {
+	return slices.Contains(snap.Cluster().Policy.PrivateData, category) && !r.Operates(snap)
 }
 
-// sight is whose jobs and use a caller may see: his own and those of accounts that he
-// coordinates, or all.
-type sight struct {
+// visibility says whose jobs and usage a caller may see: everyone's, or only the caller's own and
+// those of the accounts that the caller coordinates.
+type visibility struct {
 	all      bool
 	uid      uint32
 	user     string
 	accounts map[string]bool
 }
 
-// sightOf is the sight that a word of PrivateData leaves the caller.
-func sightOf(snap *state.Snapshot, r *service.Request, word string) *sight {
-	if !keptFrom(snap, r, word) {
-		return &sight{all: true}
+// visibilityFor returns which records the caller may see in a PrivateData category.
+func visibilityFor(snap *state.Snapshot, r *service.Request, category string) *visibility {
+	if !isPrivate(snap, r, category) {
+		return &visibility{all: true}
 	}
-	s := &sight{uid: r.Caller.UID, user: r.Caller.User}
+	v := &visibility{uid: r.Caller.UID, user: r.Caller.User}
 	registry := snap.Registry()
-	if r.Caller.Plain || len(registry.Coordinated(s.user)) == 0 {
-		return s
+	if r.Caller.Plain || len(registry.Coordinated(v.user)) == 0 {
+		return v
 	}
-	s.accounts = map[string]bool{}
+	v.accounts = map[string]bool{}
 	for _, a := range registry.Accounts {
-		s.accounts[a.Name] = registry.Coordinates(s.user, a.Name)
+		v.accounts[a.Name] = registry.Coordinates(v.user, a.Name)
 	}
-	return s
+	return v
 }
 
-func (s *sight) job(j *job.Job) bool { return s.all || j.Owner.UID == s.uid || s.accounts[j.Account] }
-
-func (s *sight) use(account, user string) bool {
-	return s.all || user == s.user || s.accounts[account]
+func (v *visibility) canSeeJob(j *job.Job) bool {
+	return v.all || j.Owner.UID == v.uid || v.accounts[j.Account]
 }
 
-// users narrows what has to be read to those who can be seen; nil if that is not known.
-func (s *sight) users() []string {
-	if s.all || len(s.accounts) > 0 {
+func (v *visibility) canSeeUsage(account, user string) bool {
+	return v.all || user == v.user || v.accounts[account]
+}
+
+// users returns the users whose records are visible, to narrow a ledger query. It returns nil if
+// visibility is not limited to one user.
+func (v *visibility) users() []string {
+	if v.all || len(v.accounts) > 0 {
 		return nil
 	}
-	return []string{s.user}
+	return []string{v.user}
 }
 
-// errPrivate refuses what Slurm refuses as a whole: nodes and partitions.
+// errPrivate returns the error for private nodes and partitions, which Slurm denies entirely
+// instead of filtering.
 func errPrivate() error { return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied} }

@@ -13,11 +13,11 @@ import (
 	"muster/state"
 )
 
-// TestPrivateData: what each word keeps from a user, and that root and operators see it.
+// Each PrivateData category hides its records from ordinary users but not from root or operators.
 func TestPrivateData(t *testing.T) {
-	c := sharedCore(t)
-	id := c.submit(t, nil) // uid 1001's
-	c.do(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{{User: &accounting.User{Name: "carol", Admin: accounting.Operator}},
+	c := newSharesCore(t)
+	id := c.submit(t, nil) // owned by UID 1001
+	c.mustApply(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{{User: &accounting.User{Name: "carol", Admin: accounting.Operator}},
 		{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
 	for name, res := range map[string]partition.Reservation{
 		"all": {}, "alices": {Users: []string{"alice"}}, "bobs": {Users: []string{"bob"}}, "phys": {Accounts: []string{"phys"}}, "notphys": {Accounts: []string{"-phys"}},
@@ -26,7 +26,7 @@ func TestPrivateData(t *testing.T) {
 		res.Start = c.now + job.Time(3_600_000)
 		res.End = c.now + job.Time(7_200_000)
 		res.Nodes = []job.NodeID{1}
-		c.do(t, &state.Reservation{Create: true, Value: res})
+		c.mustApply(t, &state.Reservation{Create: true, Value: res})
 	}
 	as := func(user string, uid uint32, method string, q, reply wire.Message) string {
 		for _, m := range Methods() {
@@ -45,28 +45,28 @@ func TestPrivateData(t *testing.T) {
 		if private {
 			cluster.Policy.PrivateData = []string{"jobs", "nodes", "partitions", "reservations"}
 		}
-		c.do(t, &state.Configure{Cluster: cluster})
-		for _, who := range []struct {
+		c.mustApply(t, &state.Configure{Cluster: cluster})
+		for _, caller := range []struct {
 			user string
 			uid  uint32
 		}{{"root", 0}, {"alice", 1000}, {"bob", 1002}, {"carol", 1003}} {
-			hidden := private && (who.user == "alice" || who.user == "bob")
-			refusal := map[bool]string{true: "Access/permission denied"}[hidden]
+			hidden := private && (caller.user == "alice" || caller.user == "bob")
+			wantErr := map[bool]string{true: "Access/permission denied"}[hidden]
 			var nodes api.NodeList
-			if got := as(who.user, who.uid, api.MethodNodes, &api.NodeQuery{}, &nodes); got != refusal {
-				t.Errorf("nodes, private %v, %s: %q", private, who.user, got)
+			if got := as(caller.user, caller.uid, api.MethodNodes, &api.NodeQuery{}, &nodes); got != wantErr {
+				t.Errorf("nodes, private %v, %s: %q", private, caller.user, got)
 			}
 			var parts api.PartitionList
-			if got := as(who.user, who.uid, api.MethodPartitions, &api.PartitionQuery{}, &parts); got != refusal {
-				t.Errorf("partitions, private %v, %s: %q", private, who.user, got)
+			if got := as(caller.user, caller.uid, api.MethodPartitions, &api.PartitionQuery{}, &parts); got != wantErr {
+				t.Errorf("partitions, private %v, %s: %q", private, caller.user, got)
 			}
 			var jobs api.JobList
-			as(who.user, who.uid, api.MethodJobs, &api.JobQuery{AnyState: true}, &jobs)
-			if seen := slices.ContainsFunc(jobs.Jobs, func(j api.JobRecord) bool { return j.ID == id }); seen == (hidden && who.user != "bob") { // who coordinates its account
-				t.Errorf("job of another, private %v, %s: seen %v", private, who.user, seen)
+			as(caller.user, caller.uid, api.MethodJobs, &api.JobQuery{AnyState: true}, &jobs)
+			if seen := slices.ContainsFunc(jobs.Jobs, func(j api.JobRecord) bool { return j.ID == id }); seen == (hidden && caller.user != "bob") { // bob coordinates its account
+				t.Errorf("another user's job, private %v, %s: seen %v", private, caller.user, seen)
 			}
 			var list api.ReservationList
-			as(who.user, who.uid, api.MethodReservations, &api.NameQuery{}, &list)
+			as(caller.user, caller.uid, api.MethodReservations, &api.NameQuery{}, &list)
 			var names []string
 			for _, r := range list.Reservations {
 				names = append(names, r.Name)
@@ -74,25 +74,25 @@ func TestPrivateData(t *testing.T) {
 			slices.Sort(names)
 			want := []string{"alices", "all", "bobs", "notphys", "phys"}
 			if hidden {
-				want = []string{who.user + "s", "phys"}
+				want = []string{caller.user + "s", "phys"}
 			}
 			if !slices.Equal(names, want) {
-				t.Errorf("reservations, private %v, %s: %q", private, who.user, names)
+				t.Errorf("reservations, private %v, %s: %q", private, caller.user, names)
 			}
 		}
 	}
 }
 
-func TestACoordinatorSeesNoMoreFromAComputeNode(t *testing.T) {
-	c := sharedCore(t)
-	c.do(t, &state.Accounting{Seen: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
+func TestVisibility_NoCoordinatorRightsFromComputeNode(t *testing.T) {
+	c := newSharesCore(t)
+	c.mustApply(t, &state.Accounting{Seen: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.PrivateData = []string{"jobs"}
-	c.do(t, &state.Configure{Cluster: cluster})
+	c.mustApply(t, &state.Configure{Cluster: cluster})
 	for _, plain := range []bool{false, true} {
 		r := &service.Request{Caller: api.Caller{UID: 1002, User: "bob", Plain: plain}}
-		if sees := sightOf(c.Snapshot(), r, "jobs").job(&job.Job{Owner: &job.Owner{}, Account: "phys"}); sees == plain {
-			t.Errorf("from a compute node: %t, sees another's job: %t", plain, sees)
+		if vis := visibilityFor(c.Snapshot(), r, "jobs").canSeeJob(&job.Job{Owner: &job.Owner{}, Account: "phys"}); vis == plain {
+			t.Errorf("from a compute node: %t, sees another's job: %t", plain, vis)
 		}
 	}
 }

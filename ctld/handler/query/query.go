@@ -1,6 +1,10 @@
-// Package query answers the calls that read: jobs, nodes, partitions,
-// reservations, licences, accounting, configuration and counters. It filters
-// where the data is and sends what was asked for, in chunks.
+// Package query handles the read-only RPCs: jobs, nodes, partitions, reservations, licenses,
+// accounting, configuration and statistics.
+//
+// Handlers read one snapshot, and the ledger for finished jobs. They filter on the controller,
+// apply PrivateData (see visibility) and stream large results in chunks. jobView and nodeView
+// convert state to API records, and tableBuilder produces the text tables of sacctmgr, sshare and
+// sprio.
 package query
 
 import (
@@ -13,44 +17,44 @@ import (
 	"muster/job"
 )
 
-// Methods are the reading calls with their handlers. Every controller answers
-// them from its own root; the leader is asked for what it alone hears.
+// Methods returns the read-only RPCs. Any controller serves them from its own snapshot, except
+// where they need data that nodes report only to the leader.
 func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodPing, Handle: ping},
-		{Name: api.MethodJobs, Handle: jobs},
-		{Name: api.MethodScript, Own: true, Handle: script},
-		{Name: api.MethodNodes, Live: true, Handle: nodes},
-		{Name: api.MethodPartitions, Handle: partitions},
-		{Name: api.MethodReservations, Handle: reservations},
-		{Name: api.MethodLicenses, Handle: licenses},
-		{Name: api.MethodConfig, Live: true, Handle: config},
-		{Name: api.MethodAccounting, Live: true, Handle: acctJobs},
-		{Name: api.MethodStats, Live: true, Handle: stats},
-		{Name: api.MethodWhy, Handle: why},
-		{Name: api.MethodConfigs, Handle: configs},
-		{Name: api.MethodBookList, Handle: bookList},
-		{Name: api.MethodCrontab, Own: true, Handle: crontab},
-		{Name: api.MethodUse, Live: true, Handle: use},
-		{Name: api.MethodNodeSteps, Live: true, Handle: nodeSteps},
-		{Name: api.MethodAudit, Site: true, Handle: audits},
-		{Name: api.MethodLogs, Leader: true, Site: true, Handle: logs},
-		{Name: api.MethodOwnLogs, Controllers: true, Handle: ownLogs},
+		{Name: api.MethodJobs, Handle: listJobs},
+		{Name: api.MethodScript, Own: true, Handle: getScript},
+		{Name: api.MethodNodes, Live: true, Handle: listNodes},
+		{Name: api.MethodPartitions, Handle: listPartitions},
+		{Name: api.MethodReservations, Handle: listReservations},
+		{Name: api.MethodLicenses, Handle: listLicenses},
+		{Name: api.MethodConfig, Live: true, Handle: showConfig},
+		{Name: api.MethodAccounting, Live: true, Handle: listAccounting},
+		{Name: api.MethodStats, Live: true, Handle: getStats},
+		{Name: api.MethodWhy, Handle: explainJob},
+		{Name: api.MethodConfigs, Handle: listConfigHistory},
+		{Name: api.MethodBookList, Handle: listTable},
+		{Name: api.MethodCrontab, Own: true, Handle: getCrontab},
+		{Name: api.MethodUse, Live: true, Handle: reportUsage},
+		{Name: api.MethodNodeSteps, Live: true, Handle: listNodeSteps},
+		{Name: api.MethodAudit, Site: true, Handle: listAudits},
+		{Name: api.MethodLogs, Leader: true, Site: true, Handle: getLogs},
+		{Name: api.MethodOwnLogs, Controllers: true, Handle: getLocalLogs},
 	}
 }
 
-// jobStream sends job records in chunks.
+// jobStream sends job records to the client in chunks.
 type jobStream struct {
 	ctx    context.Context
 	r      *service.Request
 	list   api.JobList
 	buf    []byte
 	sent   bool
-	fields api.JobFields // of the records
+	fields api.JobFields // optional parts that the records include
 }
 
-// next makes room for one more record and returns it; the chunk is sent first if
-// it is full. The record is valid until the next call.
+// next appends an empty record and returns it, sending the current chunk first if it is full. The
+// record is valid until the next call.
 func (s *jobStream) next() (*api.JobRecord, error) {
 	if len(s.list.Jobs) == api.ChunkRecords(s.fields) {
 		if err := s.flush(); err != nil {
@@ -61,7 +65,7 @@ func (s *jobStream) next() (*api.JobRecord, error) {
 	return &s.list.Jobs[len(s.list.Jobs)-1], nil
 }
 
-// flush sends what there is.
+// flush sends the buffered records.
 func (s *jobStream) flush() error {
 	if err := s.ctx.Err(); err != nil {
 		return err
@@ -72,8 +76,8 @@ func (s *jobStream) flush() error {
 	return err
 }
 
-// send sends records in as many chunks as their length needs: those of one user must not make the
-// listings of all fail.
+// send sends records, splitting them until each chunk fits in a frame. One user's oversized jobs
+// must not break everyone's listings.
 func (s *jobStream) send(records []api.JobRecord) error {
 	list := s.list
 	list.Jobs = records
@@ -86,27 +90,28 @@ func (s *jobStream) send(records []api.JobRecord) error {
 		}
 		return s.send(records[half:])
 	default:
-		records[0].Steps = withShortTexts(records[0].Steps)
+		records[0].Steps = truncateStepText(records[0].Steps)
 		s.buf = wire.Encode(s.buf[:0], &list)
 	}
 	return s.r.Send(s.buf)
 }
 
-// withShortTexts cuts what a user wrote of steps, for a job whose record is longer than a frame.
-func withShortTexts(steps []job.Step) []job.Step {
-	const most = 32
+// truncateStepText returns a copy of steps with user-supplied strings shortened, for a job whose
+// record exceeds a frame.
+func truncateStepText(steps []job.Step) []job.Step {
+	const maxLen = 32
 	steps = slices.Clone(steps)
 	for i := range steps {
 		s := &steps[i]
 		for _, text := range []*string{&s.Name, &s.Host, &s.Line, &s.Stdin, &s.Stdout, &s.Stderr} {
-			*text = (*text)[:min(len(*text), most)]
+			*text = (*text)[:min(len(*text), maxLen)]
 		}
 	}
 	return steps
 }
 
-// close sends the rest; an answer has at least one chunk, so that the reader
-// knows the time and the cluster's name.
+// close sends the remaining records. A response always has at least one chunk, which tells the
+// client the time and the cluster name.
 func (s *jobStream) close() error {
 	if len(s.list.Jobs) == 0 && s.sent {
 		return nil

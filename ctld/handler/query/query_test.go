@@ -24,43 +24,43 @@ import (
 	"muster/state"
 )
 
-// core is a controller with a real state machine and nothing else around it.
-// What a handler must not use is left nil.
-type core struct {
+// fakeCore is a controller that consists only of a real state machine. It also serves as its own
+// ledger. The embedded interface is nil, so unimplemented methods panic.
+type fakeCore struct {
 	service.Core
-	m        *state.Machine
-	now      job.Time
-	index    uint64
-	verdicts map[job.ID]sched.Diagnosis
-	blobs    map[job.Hash][]byte
+	m         *state.Machine
+	now       job.Time
+	index     uint64
+	diagnoses map[job.ID]sched.Diagnosis
+	blobs     map[job.Hash][]byte
 }
 
-func (c *core) Snapshot() *state.Snapshot      { return c.m.Snapshot() }
-func (c *core) Now() job.Time                  { return c.now }
-func (c *core) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
-func (c *core) Live(string) (service.NodeLive, bool) {
+func (c *fakeCore) Snapshot() *state.Snapshot      { return c.m.Snapshot() }
+func (c *fakeCore) Now() job.Time                  { return c.now }
+func (c *fakeCore) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
+func (c *fakeCore) Live(string) (service.NodeLive, bool) {
 	return service.NodeLive{LoadHundredths: 62}, true
 }
-func (c *core) LogLevel() slog.Level                                   { return slog.LevelInfo }
-func (c *core) Ledger() service.Ledger                                 { return c }
-func (c *core) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }
-func (c *core) Counters() service.Counters                             { return service.Counters{Submitted: 3} }
-func (c *core) Controllers() []service.Controller {
+func (c *fakeCore) LogLevel() slog.Level                                   { return slog.LevelInfo }
+func (c *fakeCore) Ledger() service.Ledger                                 { return c }
+func (c *fakeCore) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }
+func (c *fakeCore) Counters() service.Counters                             { return service.Counters{Submitted: 3} }
+func (c *fakeCore) Controllers() []service.Controller {
 	return []service.Controller{{Name: "c1", Leader: true, Up: true}}
 }
-func (c *core) Verdict(id job.ID) (v sched.Diagnosis, ok bool) {
-	v, ok = c.verdicts[id]
+func (c *fakeCore) Verdict(id job.ID) (v sched.Diagnosis, ok bool) {
+	v, ok = c.diagnoses[id]
 	return
 }
-func (c *core) Blob(_ context.Context, h job.Hash) ([]byte, error) {
+func (c *fakeCore) Blob(_ context.Context, h job.Hash) ([]byte, error) {
 	if b, ok := c.blobs[h]; ok {
 		return b, nil
 	}
 	return nil, errors.New("no such blob")
 }
 
-// Audits is the ledger: the outbox of the root.
-func (c *core) Audits(_ context.Context, from, to job.Time, f func(*accounting.Audit) bool) error {
+// Audits implements service.Ledger from the snapshot's outbox.
+func (c *fakeCore) Audits(_ context.Context, from, to job.Time, f func(*accounting.Audit) bool) error {
 	for _, r := range c.m.Snapshot().Outbox(0) {
 		if a := r.Audit; a != nil && a.At >= from && (to == 0 || a.At < to) && !f(a) {
 			return nil
@@ -69,13 +69,13 @@ func (c *core) Audits(_ context.Context, from, to job.Time, f func(*accounting.A
 	return nil
 }
 
-// Jobs is the ledger: the outbox of the root.
-func (c *core) Jobs(ctx context.Context, _ []job.ID, f func(*job.Job) bool) error {
+// Jobs implements service.Ledger from the snapshot's outbox.
+func (c *fakeCore) Jobs(ctx context.Context, _ []job.ID, f func(*job.Job) bool) error {
 	return c.During(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool { return f(j) })
 }
 
-// During is the ledger, too.
-func (c *core) During(_ context.Context, from, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+// JobsDuring implements service.Ledger.
+func (c *fakeCore) During(_ context.Context, from, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
 	for n, j := range c.m.Snapshot().OutboxJobs(0) {
 		if (from == 0 || j.Times.End >= from) && !f(n, j) {
 			return nil
@@ -84,17 +84,17 @@ func (c *core) During(_ context.Context, from, _ job.Time, _ []string, f func(ui
 	return nil
 }
 
-// On is the ledger, too.
-func (c *core) On(ctx context.Context, _ []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
+// JobsOnNodes implements service.Ledger.
+func (c *fakeCore) On(ctx context.Context, _ []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
 	return c.During(ctx, from, to, nil, f)
 }
 
-// Numbered is the ledger, too.
-func (c *core) Numbered(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
+// JobsByNumber implements service.Ledger.
+func (c *fakeCore) Numbered(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
 	return c.During(ctx, 0, 0, nil, func(n uint64, j *job.Job) bool { return !slices.Contains(numbers, n) || f(n, j) })
 }
 
-func (c *core) do(t testing.TB, cmd state.Command) state.Result {
+func (c *fakeCore) mustApply(t testing.TB, cmd state.Command) state.Result {
 	t.Helper()
 	c.now += 1000
 	c.index++
@@ -109,10 +109,10 @@ func (c *core) do(t testing.TB, cmd state.Command) state.Result {
 	return res[0]
 }
 
-// newCore makes a cluster of four nodes with 8 CPUs and four GPUs each.
-func newCore(t testing.TB) *core {
+// newCore returns a controller with four nodes, each with 8 CPUs and 4 GPUs.
+func newCore(t testing.TB) *fakeCore {
 	t.Helper()
-	c := &core{m: state.New(), now: 1_700_000_000_000, verdicts: map[job.ID]sched.Diagnosis{}, blobs: map[job.Hash][]byte{{1}: []byte("#!/bin/sh\ntrue\n")}}
+	c := &fakeCore{m: state.New(), now: 1_700_000_000_000, diagnoses: map[job.ID]sched.Diagnosis{}, blobs: map[job.Hash][]byte{{1}: []byte("#!/bin/sh\ntrue\n")}}
 	cluster := partition.Cluster{
 		Name: "test", Licenses: []partition.License{{Name: "foo", Total: 4}, {Name: "bar", Total: 2}},
 		Policy:     partition.Policy{TrackMemory: true, AllocCores: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}},
@@ -127,14 +127,14 @@ func newCore(t testing.TB) *core {
 			Gres:     gres.Inventory{Devices: []gres.Device{{Name: "gpu", Index: 0}, {Name: "gpu", Index: 1}, {Name: "gpu", Index: 2}, {Name: "gpu", Index: 3}}},
 		})
 	}
-	c.do(t, &state.Configure{Cluster: cluster})
+	c.mustApply(t, &state.Configure{Cluster: cluster})
 	for i := range 4 {
-		c.do(t, &state.NodeRegister{Name: fmt.Sprintf("n%d", i+1), BootID: "b", Journal: "j", HostName: "host"})
+		c.mustApply(t, &state.NodeRegister{Name: fmt.Sprintf("n%d", i+1), BootID: "b", Journal: "j", HostName: "host"})
 	}
 	return c
 }
 
-func (c *core) submit(t *testing.T, change func(*state.NewJob)) job.ID {
+func (c *fakeCore) submit(t *testing.T, change func(*state.NewJob)) job.ID {
 	t.Helper()
 	n := state.NewJob{
 		Owner: job.Owner{UID: 1001, GID: 100, User: "alice", Group: "users"}, Account: "phys", QOS: "normal", Priority: 100,
@@ -143,10 +143,10 @@ func (c *core) submit(t *testing.T, change func(*state.NewJob)) job.ID {
 	if change != nil {
 		change(&n)
 	}
-	return c.do(t, &state.Submit{Jobs: []state.NewJob{n}}).Jobs[0]
+	return c.mustApply(t, &state.Submit{Jobs: []state.NewJob{n}}).Jobs[0]
 }
 
-func (c *core) start(t *testing.T, id job.ID, task uint32, node string) {
+func (c *fakeCore) start(t *testing.T, id job.ID, task uint32, node string) {
 	t.Helper()
 	n := c.m.Snapshot().NodeNamed(node)
 	use := c.m.Snapshot().NodeUse(n.ID)
@@ -154,20 +154,20 @@ func (c *core) start(t *testing.T, id job.ID, task uint32, node string) {
 	if use != nil {
 		first = use.Cores.Len()
 	}
-	c.do(t, &state.Start{Job: id, Task: task, Limit: 10, Alloc: job.Allocation{
+	c.mustApply(t, &state.Start{Job: id, Task: task, Limit: 10, Alloc: job.Allocation{
 		Partition: "debug", CPUs: 2, MemoryMB: 200, BatchNode: n.ID,
 		Nodes: []job.Share{{Node: n.ID, Name: node, CPUs: 2, Tasks: 2, MemoryMB: 200, Cores: bitset.Of(first, first+1)}},
 	}})
 }
 
-func (c *core) exit(t *testing.T, id job.ID, code uint32) {
+func (c *fakeCore) exit(t *testing.T, id job.ID, code uint32) {
 	t.Helper()
 	j := c.m.Snapshot().Job(id)
-	c.do(t, &state.Report{Job: id, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, BootID: "b", Ended: true, Released: true, Result: job.Result{ExitCode: code}, At: c.now})
+	c.mustApply(t, &state.Report{Job: id, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, BootID: "b", Ended: true, Released: true, Result: job.Result{ExitCode: code}, At: c.now})
 }
 
-// call runs a method as a user and decodes all chunks into reply.
-func (c *core) call(t *testing.T, uid uint32, method string, query, reply wire.Message) error {
+// call invokes an RPC as uid and decodes all chunks into reply.
+func (c *fakeCore) call(t *testing.T, uid uint32, method string, query, reply wire.Message) error {
 	t.Helper()
 	for _, m := range Methods() {
 		if m.Name != method {
@@ -189,7 +189,7 @@ func (c *core) call(t *testing.T, uid uint32, method string, query, reply wire.M
 	return nil
 }
 
-func (c *core) jobs(t *testing.T, q api.JobQuery) *api.JobList {
+func (c *fakeCore) jobs(t *testing.T, q api.JobQuery) *api.JobList {
 	t.Helper()
 	var list api.JobList
 	if err := c.call(t, 0, api.MethodJobs, &q, &list); err != nil {
@@ -198,7 +198,7 @@ func (c *core) jobs(t *testing.T, q api.JobQuery) *api.JobList {
 	return &list
 }
 
-func names(list *api.JobList) string {
+func formatJobs(list *api.JobList) string {
 	var s []string
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
@@ -246,7 +246,7 @@ func TestJobFilters(t *testing.T) {
 		{api.JobQuery{States: live, Jobs: []api.JobRef{{ID: done}}}, ""},
 		{api.JobQuery{AnyState: true, Jobs: []api.JobRef{{ID: b}, {ID: 99}, {ID: b}}}, "2:PD"},
 	} {
-		if got := names(c.jobs(t, q.query)); got != q.want {
+		if got := formatJobs(c.jobs(t, q.query)); got != q.want {
 			t.Errorf("%+v:\ngot  %s\nwant %s", q.query, got, q.want)
 		}
 	}
@@ -263,21 +263,21 @@ func TestJobRecord(t *testing.T) {
 		n.Request.Size.MinCPUs = 6
 		n.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}
 	})
-	c.verdicts[id] = sched.Diagnosis{Job: id, Planned: c.now + 60_000, Nodes: []job.NodeID{c.m.Snapshot().NodeNamed("n3").ID},
+	c.diagnoses[id] = sched.Diagnosis{Job: id, Planned: c.now + 60_000, Nodes: []job.NodeID{c.m.Snapshot().NodeNamed("n3").ID},
 		Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
 	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 	r := &list.Jobs[0]
-	if format.Reason(r) != "ReqNodeNotAvail, UnavailableNodes:n4" || r.SchedNodes != "n3" || r.Times.Planned != c.verdicts[id].Planned {
-		t.Errorf("verdict: %s, %s, %d", format.Reason(r), r.SchedNodes, r.Times.Planned)
+	if format.Reason(r) != "ReqNodeNotAvail, UnavailableNodes:n4" || r.SchedNodes != "n3" || r.Times.Planned != c.diagnoses[id].Planned {
+		t.Errorf("diagnosis: %s, %s, %d", format.Reason(r), r.SchedNodes, r.Times.Planned)
 	}
 	if r.Count != (api.JobCount{Nodes: 1, MaxNodes: 2, CPUs: 6, Tasks: 2}) || r.Times.Limit != 10 || r.Memory.MB != 100 || r.Memory.Per != job.MemoryPerCPU {
 		t.Errorf("defaults: %+v, limit %d, memory %+v", r.Count, r.Times.Limit, r.Memory)
 	}
 	if a := r.Asked; a.CPUs != 6 || a.MemoryMB != 600 || a.Nodes != 1 || len(a.Gres) != 1 || a.Gres[0] != (gres.Item{Name: "gpu", Count: 1}) {
-		t.Errorf("asked: %+v", a)
+		t.Errorf("requested TRES: %+v", a)
 	}
 	if base := c.jobs(t, api.JobQuery{AnyState: true}).Jobs[0]; base.Request != nil || base.Alloc != nil || base.Asked.CPUs != 0 || base.End != nil || base.SchedNodes != "" {
-		t.Errorf("parts were sent that nobody asked for: %+v", base)
+		t.Errorf("record has parts that were not requested: %+v", base)
 	}
 	c.start(t, id, job.NoTask, "n2")
 	r = &c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs[0]
@@ -298,7 +298,7 @@ func TestChunks(t *testing.T) {
 		chunks++
 		return wire.Decode(b, &list)
 	}
-	if err := jobs(t.Context(), c, r); err != nil {
+	if err := listJobs(t.Context(), c, r); err != nil {
 		t.Fatal(err)
 	}
 	if chunks != 2 || len(list.Jobs) != api.ChunkRecords(0)+5 {
@@ -306,20 +306,20 @@ func TestChunks(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := jobs(ctx, c, r); !errors.Is(err, context.Canceled) {
-		t.Errorf("a caller who left: %v", err)
+	if err := listJobs(ctx, c, r); !errors.Is(err, context.Canceled) {
+		t.Errorf("canceled request: got %v, want context.Canceled", err)
 	}
 }
 
 func TestAccounting(t *testing.T) {
 	c := newCore(t)
-	ask := func(q api.AcctQuery) string {
+	query := func(q api.AcctQuery) string {
 		t.Helper()
 		var list api.JobList
 		if err := c.call(t, 0, api.MethodAccounting, &q, &list); err != nil {
 			t.Fatal(err)
 		}
-		return names(&list)
+		return formatJobs(&list)
 	}
 	good := c.submit(t, nil)
 	bad := c.submit(t, nil)
@@ -345,11 +345,11 @@ func TestAccounting(t *testing.T) {
 		{api.AcctQuery{MinCPUs: 1}, "1:CD 2:F 3:R"},
 		{api.AcctQuery{Groups: []string{"none"}}, ""},
 	} {
-		if got := ask(q.query); got != q.want {
+		if got := query(q.query); got != q.want {
 			t.Errorf("%+v: got %s, want %s", q.query, got, q.want)
 		}
 	}
-	// One that may not begin yet is found by a time after its begin, or by its id.
+	// A job with a future begin time is found by a period that extends past it, or by its ID.
 	c.submit(t, func(n *state.NewJob) { n.Request.Timing.Begin = c.now + 3_600_000 })
 	for _, q := range []struct {
 		query api.AcctQuery
@@ -359,13 +359,13 @@ func TestAccounting(t *testing.T) {
 		{api.AcctQuery{From: c.now + 1, To: c.now + 7_200_000}, "3:R 4:PD 5:PD"},
 		{api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{{ID: 5}}}}, "5:PD"},
 	} {
-		if got := ask(q.query); got != q.want {
+		if got := query(q.query); got != q.want {
 			t.Errorf("%+v: got %s, want %s", q.query, got, q.want)
 		}
 	}
-	// What has left memory is still there.
-	c.do(t, &state.Purge{Jobs: []job.ID{good, bad}})
-	if got := ask(api.AcctQuery{}); got != "1:CD 2:F 3:R 4:PD" {
+	// Purged jobs are still listed.
+	c.mustApply(t, &state.Purge{Jobs: []job.ID{good, bad}})
+	if got := query(api.AcctQuery{}); got != "1:CD 2:F 3:R 4:PD" {
 		t.Errorf("after the purge: %s", got)
 	}
 }
@@ -375,7 +375,7 @@ func TestNodes(t *testing.T) {
 	id := c.submit(t, nil)
 	c.start(t, id, job.NoTask, "n2")
 	reason := "bad disk"
-	c.do(t, &state.NodeAdmin{Names: []string{"n4"}, State: "DRAIN", Reason: &reason})
+	c.mustApply(t, &state.NodeAdmin{Names: []string{"n4"}, State: "DRAIN", Reason: &reason})
 	var list api.NodeList
 	if err := c.call(t, 1001, api.MethodNodes, &api.NodeQuery{}, &list); err != nil {
 		t.Fatal(err)
@@ -397,12 +397,12 @@ func TestNodes(t *testing.T) {
 	}
 }
 
-func TestClusterCalls(t *testing.T) {
+func TestClusterQueries(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, nil)
 	var licenses api.LicenseList
 	if err := c.call(t, 1, api.MethodLicenses, &api.NameQuery{}, &licenses); err != nil || len(licenses.Licenses) != 2 || licenses.Licenses[0].Name != "bar" {
-		t.Errorf("licences: %+v, %v", licenses, err)
+		t.Errorf("licenses: %+v, %v", licenses, err)
 	}
 	var conf api.ConfigReply
 	if err := c.call(t, 1, api.MethodConfig, &api.NameQuery{}, &conf); err != nil || conf.Source != "" {
@@ -436,7 +436,7 @@ func TestClusterCalls(t *testing.T) {
 	}
 }
 
-// badMessage has a number where a query has a list.
+// badMessage encodes a number in a field where a job query has a list.
 type badMessage struct{}
 
 func (*badMessage) Code(w *wire.Coder) {
@@ -444,8 +444,9 @@ func (*badMessage) Code(w *wire.Coder) {
 	w.Uint64(2, &n)
 }
 
-// Use is the ledger's sums: what the outbox of the root comes to.
-func (c *core) Use(_ context.Context, from, to job.Time) (*rollup.Use, error) {
+// UsageRollup implements service.Ledger by summing the snapshot's outbox, running jobs and
+// reservations.
+func (c *fakeCore) Use(_ context.Context, from, to job.Time) (*rollup.Use, error) {
 	u := rollup.NewUse(rollup.Calendar{Zone: time.UTC}, from.Unix(), to.Unix())
 	for _, r := range c.m.Snapshot().Outbox(0) {
 		u.Add(&r, c.now.Unix())
@@ -461,9 +462,9 @@ func (c *core) Use(_ context.Context, from, to job.Time) (*rollup.Use, error) {
 	return u, nil
 }
 
-// A job that wants more nodes than are left is told so in Slurm's words, unless it
-// names its nodes.
-func TestTooFewNodesAreLeft(t *testing.T) {
+// A job that needs more nodes than are available gets Slurm's special reason text, unless it names
+// its nodes.
+func TestReason_NodesDown(t *testing.T) {
 	for named, want := range map[string]string{"": textNodesDown, "n4": "ReqNodeNotAvail, UnavailableNodes:n4"} {
 		c := newCore(t)
 		id := c.submit(t, func(n *state.NewJob) {
@@ -472,7 +473,7 @@ func TestTooFewNodesAreLeft(t *testing.T) {
 				n.Request.Place.Nodes = []string{named}
 			}
 		})
-		c.verdicts[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
+		c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
 		list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 		if got := format.Reason(&list.Jobs[0]); got != want {
 			t.Errorf("nodes %q: %s, want %s", named, got, want)
@@ -480,18 +481,18 @@ func TestTooFewNodesAreLeft(t *testing.T) {
 	}
 }
 
-func TestMaintenanceIsNamedInTheReason(t *testing.T) {
+func TestReason_Maintenance(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, func(*state.NewJob) {})
-	c.verdicts[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "Reserved for maintenance"}}}
+	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "Reserved for maintenance"}}}
 	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 	if got := format.Reason(&list.Jobs[0]); got != "ReqNodeNotAvail, Reserved for maintenance" {
 		t.Errorf("the reason is %q", got)
 	}
 }
 
-// The rest of an array whose throttle is reached says so before any plan has.
-func TestAThrottledArraySaysSo(t *testing.T) {
+// A throttled array shows JobArrayTaskLimit even before a scheduling cycle has run.
+func TestReason_ArrayThrottled(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, func(n *state.NewJob) {
 		n.Tasks = bitset.Range(0, 3)
@@ -507,16 +508,16 @@ func TestAThrottledArraySaysSo(t *testing.T) {
 		return r
 	}
 	if got := reason(); got != job.ReasonNone {
-		t.Errorf("before one runs it waits for %s", got)
+		t.Errorf("before a task runs: got reason %s", got)
 	}
 	c.start(t, id, 0, "n1")
 	if got := reason(); got != job.ReasonJobArrayTaskLimit {
-		t.Errorf("while one runs it waits for %s", got)
+		t.Errorf("while a task runs: got reason %s", got)
 	}
 }
 
-// TestTheLastWaitingTaskIsNamedByItsIndex: as in Slurm, once others of the array were started.
-func TestTheLastWaitingTaskIsNamedByItsIndex(t *testing.T) {
+// As in Slurm, the last pending task is shown by its index once other tasks have started.
+func TestJobRecord_LastPendingTask(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, func(n *state.NewJob) {
 		n.Tasks = bitset.Range(0, 3)
@@ -527,11 +528,11 @@ func TestTheLastWaitingTaskIsNamedByItsIndex(t *testing.T) {
 	}
 	c.start(t, id, 0, "n1")
 	if a := waiting(); a.Waiting != "1-2" {
-		t.Errorf("two that wait: %+v", a)
+		t.Errorf("two pending tasks: %+v", a)
 	}
 	c.start(t, id, 1, "n1")
 	if a := waiting(); a.Waiting != "" || a.Task != 2 {
-		t.Errorf("one that waits: %+v", a)
+		t.Errorf("one pending task: %+v", a)
 	}
 	one := c.submit(t, func(n *state.NewJob) { n.Tasks = bitset.Of(5) })
 	if a := c.jobs(t, api.JobQuery{Jobs: []api.JobRef{{ID: one}}, AnyState: true}).Jobs[0].Array; a.Waiting != "5" {
@@ -539,33 +540,34 @@ func TestTheLastWaitingTaskIsNamedByItsIndex(t *testing.T) {
 	}
 }
 
-// So does a job whose partitions are all down, also right after it was released.
-func TestAJobInAPartitionThatIsDownSaysSo(t *testing.T) {
+// A job whose partitions are all down shows PartitionDown without a diagnosis, even right after
+// being released.
+func TestReason_PartitionDown(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, nil)
 	p := *c.m.Snapshot().Partition(c.m.Snapshot().Job(id).Request.Partitions[0])
 	p.State = partition.PartitionDown
-	c.do(t, &state.Partition{Value: p})
-	c.verdicts[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonJobHeldUser}}}
+	c.mustApply(t, &state.Partition{Value: p})
+	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonJobHeldUser}}}
 	for range 2 {
 		if got := c.jobs(t, api.JobQuery{AnyState: true}).Jobs[0].Reason; got != job.ReasonPartitionDown {
-			t.Errorf("it waits for %s", got)
+			t.Errorf("got reason %s, want PartitionDown", got)
 		}
-		delete(c.verdicts, id)
+		delete(c.diagnoses, id)
 	}
 }
 
-func TestLongRecordsFitIntoFrames(t *testing.T) {
+func TestJobStream_SplitsLargeRecords(t *testing.T) {
 	var got api.JobList
 	s := &jobStream{ctx: t.Context(), r: &service.Request{Send: func(b []byte) error {
 		if len(b) >= api.MaxFrame {
-			t.Errorf("a chunk of %d bytes", len(b))
+			t.Errorf("chunk of %d bytes exceeds a frame", len(b))
 		}
 		return wire.Decode(b, &got)
 	}}}
 	steps := slices.Repeat([]job.Step{{Line: strings.Repeat("x", 4096)}}, 5000)
 	s.list.Jobs = []api.JobRecord{{Steps: steps[:2500]}, {Steps: steps[:2500]}, {Steps: steps}}
 	if err := s.close(); err != nil || len(got.Jobs) != 3 || got.Jobs[1].Steps[0].Line != steps[0].Line || len(got.Jobs[2].Steps) != len(steps) {
-		t.Errorf("%d records, or not whole ones; %v", len(got.Jobs), err)
+		t.Errorf("got %d records, want 3 with all their steps; error %v", len(got.Jobs), err)
 	}
 }

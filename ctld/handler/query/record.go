@@ -15,39 +15,39 @@ import (
 	"muster/state"
 )
 
-// view turns jobs of one root into records.
-type view struct {
-	core    service.Core
-	snap    *state.Snapshot
-	cluster *partition.Cluster
-	fields  api.JobFields
-	now     job.Time
-	shape   map[string]partitionShape // by name, filled in when first asked for
-	sluids  state.SLUIDs
+// jobView converts the jobs of one snapshot to API records.
+type jobView struct {
+	core     service.Core
+	snap     *state.Snapshot
+	cluster  *partition.Cluster
+	fields   api.JobFields
+	now      job.Time
+	maxSizes map[string]nodeSize // by partition name; computed on first use
+	sluids   state.SLUIDs
 }
 
-// partitionShape is what the records of waiting jobs need to know of a partition.
-type partitionShape struct {
-	cpus     uint32 // of its largest node
+// nodeSize holds the largest CPU count and memory size among a partition's nodes.
+type nodeSize struct {
+	cpus     uint32
 	memoryMB uint64
 }
 
-func newView(core service.Core, snap *state.Snapshot, fields api.JobFields) *view {
-	return &view{core: core, snap: snap, cluster: snap.Cluster(), fields: fields, now: core.Now(), shape: map[string]partitionShape{}}
+func newJobView(core service.Core, snap *state.Snapshot, fields api.JobFields) *jobView {
+	return &jobView{core: core, snap: snap, cluster: snap.Cluster(), fields: fields, now: core.Now(), maxSizes: map[string]nodeSize{}}
 }
 
-// has tells whether a part of the record was asked for.
-func (v *view) has(f api.JobFields) bool { return v.fields&f != 0 }
+// wants reports whether the query requested an optional part of the record.
+func (v *jobView) wants(f api.JobFields) bool { return v.fields&f != 0 }
 
-// fill turns a job into a record.
-func (v *view) fill(r *api.JobRecord, j *job.Job) {
+// fill fills r from j.
+func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	q := j.Request
 	r.ID = j.ID
 	r.State = j.State
 	r.Flags = j.Flags
 	r.Priority = j.Priority
 	if j.State == job.Suspended {
-		r.Priority = 0 // as Slurm shows it; it goes on with its own
+		r.Priority = 0 // as in Slurm; the job keeps its priority for when it resumes
 	}
 	r.Name = q.Name
 	r.Account = j.Account
@@ -57,51 +57,51 @@ func (v *view) fill(r *api.JobRecord, j *job.Job) {
 	r.SLUID = j.SLUID
 	r.Held = j.Held
 	r.Times = j.Times
-	r.Reservation = reservation(j)
-	v.place(r, j)
-	v.array(r, j)
-	v.reason(r, j)
-	v.begin(r, j)
-	preempted(r, j)
-	p := v.snap.Partition(first(r.Partition))
-	r.Memory = v.memory(q, p)
-	r.Times.Limit = v.limit(j, p)
-	r.Count = v.count(j, p)
-	v.parts(r, j, p)
+	r.Reservation = jobReservation(j)
+	v.fillPlacement(r, j)
+	v.fillArrayAndHet(r, j)
+	v.fillReason(r, j)
+	v.fillEarliestStart(r, j)
+	fillPreemption(r, j)
+	p := v.snap.Partition(firstItem(r.Partition))
+	r.Memory = v.memoryLimit(q, p)
+	r.Times.Limit = v.timeLimit(j, p)
+	r.Count = v.counts(j, p)
+	v.fillOptional(r, j, p)
 }
 
-// parts fills in the parts that were asked for.
-func (v *view) parts(r *api.JobRecord, j *job.Job, p *partition.Partition) {
-	if v.has(api.JobRequest) {
-		r.Request = v.request(j.Request, p)
-		r.Preemptable = v.preemptable(j, p)
+// fillOptional fills in the optional parts that the query requested.
+func (v *jobView) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition) {
+	if v.wants(api.JobRequest) {
+		r.Request = v.displayedRequest(j.Request, p)
+		r.Preemptable = v.preemptableAt(j, p)
 		if open := j.OpenDeps(); len(open) > 0 {
 			r.Deps = slurm.FormatDependency(open, j.AnyDep, v.isArray)
 		}
 	}
-	if v.has(api.JobAllocated) && j.State != job.Pending {
-		r.Alloc = staying(j.Alloc)
+	if v.wants(api.JobAllocated) && j.State != job.Pending {
+		r.Alloc = withoutLeavingNodes(j.Alloc)
 	}
-	if v.has(api.JobSteps) {
+	if v.wants(api.JobSteps) {
 		r.Steps = v.snap.WithSteps(j).Steps
 	}
-	if v.has(api.JobResources) {
-		r.Asked = v.asked(j, &r.Count, r.Memory, p)
+	if v.wants(api.JobResources) {
+		r.Asked = v.requestedTRES(j, &r.Count, r.Memory, p)
 		if j.State != job.Pending && j.Alloc != nil {
-			r.Used = held(staying(j.Alloc))
+			r.Used = allocatedTRES(withoutLeavingNodes(j.Alloc))
 		}
 	}
-	if v.has(api.JobRanked) {
+	if v.wants(api.JobRanked) {
 		r.Ranks = v.ranks(r, j)
 	}
-	if v.has(api.JobEnding) {
-		r.End = v.ending(j)
+	if v.wants(api.JobEnding) {
+		r.End = v.result(j)
 	}
 }
 
-// request is what a job asked for, as Slurm shows it: in a partition where all jobs are on
-// the cores of others it says so, whatever it asked for.
-func (v *view) request(q *job.Request, p *partition.Partition) *job.Request {
+// displayedRequest returns a job's request as Slurm shows it. In a partition that forces
+// oversubscription, every job appears to have requested it.
+func (v *jobView) displayedRequest(q *job.Request, p *partition.Partition) *job.Request {
 	if p == nil || q.Place.Sharing == job.Oversubscribe {
 		return q
 	}
@@ -113,8 +113,8 @@ func (v *view) request(q *job.Request, p *partition.Partition) *job.Request {
 	return &shown
 }
 
-// ending is the result, with what is known so far of a running attempt.
-func (v *view) ending(j *job.Job) *job.Result {
+// result returns a job's result, with the latest usage sample if it is still running.
+func (v *jobView) result(j *job.Job) *job.Result {
 	if !j.State.Active() {
 		return &j.End
 	}
@@ -125,22 +125,23 @@ func (v *view) ending(j *job.Job) *job.Result {
 	return &end
 }
 
-func (v *view) isArray(id job.ID) bool {
+func (v *jobView) isArray(id job.ID) bool {
 	for range v.snap.Array(id) {
 		return true
 	}
 	return false
 }
 
-// place fills in partition and nodes: those held, or the partitions asked for.
-func (v *view) place(r *api.JobRecord, j *job.Job) {
+// fillPlacement fills in the allocated partition and nodes, or the requested partitions of a
+// pending job.
+func (v *jobView) fillPlacement(r *api.JobRecord, j *job.Job) {
 	if j.State == job.Pending || j.Alloc == nil {
 		r.Partition = strings.Join(j.Request.Partitions, ",")
 		return
 	}
 	r.Partition = j.Alloc.Partition
-	a := staying(j.Alloc)
-	r.Nodes = shareNames(a)
+	a := withoutLeavingNodes(j.Alloc)
+	r.Nodes = allocatedNodeList(a)
 	for i := range a.Nodes {
 		if s := &a.Nodes[i]; s.Node == j.Alloc.BatchNode || i == 0 {
 			r.BatchHost = s.Name
@@ -148,8 +149,9 @@ func (v *view) place(r *api.JobRecord, j *job.Job) {
 	}
 }
 
-// staying is an allocation without the nodes that the job has given back.
-func staying(a *job.Allocation) *job.Allocation {
+// withoutLeavingNodes returns an allocation without the nodes that the job has given up by
+// shrinking.
+func withoutLeavingNodes(a *job.Allocation) *job.Allocation {
 	left := func(s job.Share) bool { return s.Leaving }
 	if a == nil || !slices.ContainsFunc(a.Nodes, left) {
 		return a
@@ -159,8 +161,8 @@ func staying(a *job.Allocation) *job.Allocation {
 	return &out
 }
 
-// shareNames writes the nodes of an allocation as a host list.
-func shareNames(a *job.Allocation) string {
+// allocatedNodeList formats the nodes of an allocation as a hostlist.
+func allocatedNodeList(a *job.Allocation) string {
 	switch len(a.Nodes) {
 	case 0:
 		return ""
@@ -175,8 +177,8 @@ func shareNames(a *job.Allocation) string {
 	return hostlist.Compress(names)
 }
 
-// array fills in the places in an array and in a heterogeneous job.
-func (v *view) array(r *api.JobRecord, j *job.Job) {
+// fillArrayAndHet fills in the job's position in its array or heterogeneous job.
+func (v *jobView) fillArrayAndHet(r *api.JobRecord, j *job.Job) {
 	if a := &j.Array; a.JobID != 0 {
 		r.Array = api.JobArray{JobID: a.JobID, Limit: a.Limit}
 		if v.fields&api.JobRequest != 0 && a.Waiting == nil {
@@ -185,7 +187,7 @@ func (v *view) array(r *api.JobRecord, j *job.Job) {
 		switch {
 		case a.Waiting == nil:
 			r.Array.Task = a.Task
-		case v.lastOfArray(j):
+		case v.isLastPendingTask(j):
 			r.Array.Task = uint32(a.Waiting.Max())
 		default:
 			r.Array.Waiting = slurm.FormatTasks(a.Waiting)
@@ -199,9 +201,9 @@ func (v *view) array(r *api.JobRecord, j *job.Job) {
 	}
 }
 
-// lastOfArray tells whether a record has the one task of an array that is left after others were
-// started or changed. Slurm shows it by its index, as those, and not as a list of one.
-func (v *view) lastOfArray(j *job.Job) bool {
+// isLastPendingTask reports whether j holds the only task left after other tasks of its array were
+// started or updated. Slurm shows that task by its index rather than as a one-element list.
+func (v *jobView) isLastPendingTask(j *job.Job) bool {
 	if j.State != job.Pending || j.Array.Waiting.Len() != 1 {
 		return false
 	}
@@ -209,18 +211,18 @@ func (v *view) lastOfArray(j *job.Job) bool {
 		return true
 	}
 	for other := range v.snap.Array(j.Array.JobID) {
-		if other.ID != j.ID && (other.State != job.Cancelled || other.Times.Start != 0) { // what is cancelled before it starts leaves a list
+		if other.ID != j.ID && (other.State != job.Cancelled || other.Times.Start != 0) { // tasks canceled before starting do not count
 			return true
 		}
 	}
 	return false
 }
 
-// reason fills in why a job waits or how it ended, and its planned start.
-func (v *view) reason(r *api.JobRecord, j *job.Job) {
+// fillReason fills in why a job is pending or how it ended, and its planned start.
+func (v *jobView) fillReason(r *api.JobRecord, j *job.Job) {
 	r.Reason = j.Reason
 	if j.State != job.Pending {
-		r.Waited = lastHeld(j)
+		r.Waited = lastPendingReason(j)
 		if j.Reason == job.ReasonRaisedSignal && j.End.Signal != 0 {
 			r.Detail = "RaisedSignal:" + strconv.Itoa(int(j.End.Signal)) + "(" + signalText(j.End.Signal) + ")"
 		}
@@ -231,7 +233,7 @@ func (v *view) reason(r *api.JobRecord, j *job.Job) {
 		r.Detail = j.Detail
 		return
 	case j.Held == job.HeldByUser:
-		// as: job requeued in held state
+		// Detail may be, for example, "job requeued in held state".
 		r.Reason = job.ReasonJobHeldUser
 		r.Detail = j.Detail
 		return
@@ -239,63 +241,64 @@ func (v *view) reason(r *api.JobRecord, j *job.Job) {
 		r.Reason = job.ReasonJobHeldAdmin
 		return
 	}
-	verdict, ok := v.core.Verdict(cmp.Or(j.Het.Leader, j.ID)) // components wait together
-	if ok && len(verdict.Reasons) > 0 {
-		was := verdict.Reasons[0].Reason
-		ok = was != job.ReasonJobHeldUser && was != job.ReasonJobHeldAdmin // it has been released since that plan
+	diagnosis, ok := v.core.Verdict(cmp.Or(j.Het.Leader, j.ID)) // components share the leader's diagnosis
+	if ok && len(diagnosis.Reasons) > 0 {
+		was := diagnosis.Reasons[0].Reason
+		ok = was != job.ReasonJobHeldUser && was != job.ReasonJobHeldAdmin // a hold reason is stale: the job has since been released
 	}
 	if !ok {
 		if r.Reason == job.ReasonNone {
-			r.Reason = v.unplanned(j)
+			r.Reason = v.fallbackReason(j)
 		}
 		return
 	}
-	if j.Reason == job.ReasonNone || len(verdict.Reasons) > 0 && verdict.Reasons[0].Reason != job.ReasonNone {
-		v.verdictReason(r, j, verdict.Reasons)
+	if j.Reason == job.ReasonNone || len(diagnosis.Reasons) > 0 && diagnosis.Reasons[0].Reason != job.ReasonNone {
+		v.fillDiagnosedReason(r, j, diagnosis.Reasons)
 	}
-	if verdict.Planned != 0 {
-		r.Times.Planned = verdict.Planned
+	if diagnosis.Planned != 0 {
+		r.Times.Planned = diagnosis.Planned
 	}
-	if v.has(api.JobPlanned) {
-		r.SchedNodes = v.nodeNames(v.plannedNodes(j, verdict.Nodes))
+	if v.wants(api.JobPlanned) {
+		r.SchedNodes = v.nodeNames(v.plannedNodes(j, diagnosis.Nodes))
 	}
 }
 
-// lastHeld is what held a job last that started; of others accounting keeps nothing, as in Slurm.
-func lastHeld(j *job.Job) job.Reason {
+// lastPendingReason returns the last pending reason of a job that started. As in Slurm, none is
+// kept for other jobs.
+func lastPendingReason(j *job.Job) job.Reason {
 	if j.Waits == nil {
 		return job.ReasonNone
 	}
 	return j.Waits.Last
 }
 
-// unplanned is what holds a job to which no complete plan has come yet, as far as that can be
-// told without one.
-func (v *view) unplanned(j *job.Job) job.Reason {
-	if v.throttled(j) {
+// fallbackReason returns the pending reason of a job that no full scheduling cycle has diagnosed
+// yet, as far as it can be determined without one.
+func (v *jobView) fallbackReason(j *job.Job) job.Reason {
+	if v.isThrottled(j) {
 		return job.ReasonJobArrayTaskLimit
 	}
-	held := job.ReasonNone
+	reason := job.ReasonNone
 	for _, name := range j.Request.Partitions {
 		p := v.snap.Partition(name)
 		if p == nil || p.Holds() == job.ReasonNone {
 			return job.ReasonNone
 		}
-		if held == job.ReasonNone {
-			held = p.Holds()
+		if reason == job.ReasonNone {
+			reason = p.Holds()
 		}
 	}
-	return held
+	return reason
 }
 
-// throttled tells whether as many tasks of an array run as may.
-func (v *view) throttled(j *job.Job) bool {
+// isThrottled reports whether an array has reached its limit on running tasks.
+func (v *jobView) isThrottled(j *job.Job) bool {
 	return j.IsArrayRest() && j.Array.Limit > 0 && v.snap.ArrayUse(j.Array.JobID).Active >= j.Array.Limit
 }
 
-// begin fills in when a waiting job may run at the earliest, whatever else holds
-// it back: at its begin time, or with its reservation.
-func (v *view) begin(r *api.JobRecord, j *job.Job) {
+// fillEarliestStart delays a pending job's planned start to its begin time or the start of its
+// reservation.
+func (v *jobView) fillEarliestStart(r *api.JobRecord, j *job.Job) {
 	if t := j.Request.Timing.Begin; j.State == job.Pending && t > v.now {
 		r.Times.Eligible = t
 		r.Times.Planned = max(r.Times.Planned, t)
@@ -307,8 +310,8 @@ func (v *view) begin(r *api.JobRecord, j *job.Job) {
 	}
 }
 
-// nodeNames writes nodes as a host list.
-func (v *view) nodeNames(ids []job.NodeID) string {
+// nodeNames formats node IDs as a hostlist.
+func (v *jobView) nodeNames(ids []job.NodeID) string {
 	names := make([]string, 0, len(ids))
 	for _, id := range ids {
 		if n := v.snap.Node(id); n != nil {
@@ -319,14 +322,13 @@ func (v *view) nodeNames(ids []job.NodeID) string {
 	return hostlist.Compress(names)
 }
 
-func first(list string) string {
+func firstItem(list string) string {
 	name, _, _ := strings.Cut(list, ",")
 	return name
 }
 
-// longest is the longest of the default limits of the partitions of a job that
-// may start in several.
-func (v *view) longest(q *job.Request) (limit job.Minutes) {
+// maxDefaultLimit returns the longest default time limit among the job's partitions that are up.
+func (v *jobView) maxDefaultLimit(q *job.Request) (limit job.Minutes) {
 	for _, name := range q.Partitions {
 		p := v.snap.Partition(name)
 		if p == nil || p.State != partition.PartitionUp {
@@ -338,17 +340,17 @@ func (v *view) longest(q *job.Request) (limit job.Minutes) {
 	return cmp.Or(limit, job.Unlimited)
 }
 
-// limit is the time limit with the defaults of the partition.
-func (v *view) limit(j *job.Job, p *partition.Partition) job.Minutes {
+// timeLimit returns the job's time limit, falling back to its partition's defaults.
+func (v *jobView) timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
 	switch {
 	case j.Request.Timing.NoTime:
 		return 0
 	case j.Times.Limit != 0, j.Times.LimitEnd != 0:
-		return j.Times.Limit // 0: somebody took all its time while it ran
+		return j.Times.Limit // 0 if the limit was set to zero while it ran
 	case j.Request.Timing.Limit != 0:
 		return j.Request.Timing.Limit
 	case j.State == job.Pending && len(j.Request.Partitions) > 1:
-		return v.longest(j.Request)
+		return v.maxDefaultLimit(j.Request)
 	case p != nil && p.DefaultTime != 0:
 		return p.DefaultTime
 	case p != nil && p.MaxTime != 0:

@@ -10,8 +10,9 @@ import (
 	"muster/sched/priority"
 )
 
-// preempted fills in when a job was told to make room. One that has a grace time ends when that is over.
-func preempted(r *api.JobRecord, j *job.Job) {
+// fillPreemption fills in when a job was preempted. A job with a grace time ends when that
+// expires.
+func fillPreemption(r *api.JobRecord, j *job.Job) {
 	switch c := j.Cancel; {
 	case c != nil && c.To == job.Preempted:
 		r.Preempted = c.At
@@ -23,9 +24,11 @@ func preempted(r *api.JobRecord, j *job.Job) {
 	}
 }
 
-// preemptable is when the exempt time of a job is over; 0 if it waits or is never preempted.
-func (v *view) preemptable(j *job.Job, p *partition.Partition) job.Time {
-	if j.State == job.Pending || j.Times.Start == 0 || v.cluster == nil || v.cluster.Policy.Preempt.Type == "" {
+// preemptableAt returns when a job's preemption exemption ends, or 0 if it is pending or cannot be
+// preempted.
+func (v *jobView) preemptableAt(j *job.Job, p *partition.Partition) job.Time {
+	hasStarted := j.State != job.Pending && j.Times.Start != 0
+	if !hasStarted || v.cluster == nil || v.cluster.Policy.Preempt.Type == "" {
 		return 0
 	}
 	mode, exempt, _ := sched.PreemptionOf(&v.cluster.Policy, v.snap.Registry(), j, p)
@@ -35,8 +38,8 @@ func (v *view) preemptable(j *job.Job, p *partition.Partition) job.Time {
 	return j.Times.Start + job.Time(exempt)*1000
 }
 
-// ranks lists tier and priority for each partition that the record names.
-func (v *view) ranks(r *api.JobRecord, j *job.Job) []api.JobRank {
+// ranks returns the priority tier and job priority for each partition of the record.
+func (v *jobView) ranks(r *api.JobRecord, j *job.Job) []api.JobRank {
 	var out []api.JobRank
 	for name := range strings.SplitSeq(r.Partition, ",") {
 		rank := api.JobRank{Priority: r.Priority}
@@ -51,9 +54,10 @@ func (v *view) ranks(r *api.JobRecord, j *job.Job) []api.JobRank {
 	return out
 }
 
-// plannedNodes are those of a verdict that are for the job itself. That of a heterogeneous job has the nodes of
-// all components; which are whose, only their promises say.
-func (v *view) plannedNodes(j *job.Job, all []job.NodeID) []job.NodeID {
+// plannedNodes returns the nodes in all that are planned for j itself. The diagnosis of a
+// heterogeneous job lists the nodes of all components, so a component's own are taken from its
+// promise.
+func (v *jobView) plannedNodes(j *job.Job, all []job.NodeID) []job.NodeID {
 	if j.Het.Leader == 0 || len(all) == 0 {
 		return all
 	}

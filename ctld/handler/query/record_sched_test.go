@@ -13,22 +13,22 @@ import (
 	"muster/state"
 )
 
-// reconfigure changes the cluster file.
-func (c *core) reconfigure(t *testing.T, change func(*partition.Cluster)) {
+// reconfigure applies a modified copy of the current configuration.
+func (c *fakeCore) reconfigure(t *testing.T, change func(*partition.Cluster)) {
 	next := *c.m.Snapshot().Cluster()
 	next.Partitions = slices.Clone(next.Partitions)
 	change(&next)
-	c.do(t, &state.Configure{Cluster: next})
+	c.mustApply(t, &state.Configure{Cluster: next})
 }
 
-func TestTheTimesOfAPreemptionAreShown(t *testing.T) {
+func TestJobRecord_PreemptionTimes(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, nil)
 	c.start(t, id, job.NoTask, "n1")
 	start := c.now
 	record := func() *api.JobRecord { return &c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs[0] }
 	if r := record(); r.Preemptable != 0 {
-		t.Errorf("nobody preempts, and it may be from %d on", r.Preemptable)
+		t.Errorf("preemption is off, but Preemptable = %d", r.Preemptable)
 	}
 	c.reconfigure(t, func(x *partition.Cluster) {
 		x.Policy.Preempt.Type = partition.PreemptByTier
@@ -38,13 +38,13 @@ func TestTheTimesOfAPreemptionAreShown(t *testing.T) {
 	if r := record(); r.Preemptable != start+1000 || r.Preempted != 0 {
 		t.Errorf("started at %d, preemptable at %d, preempted at %d", start, r.Preemptable, r.Preempted)
 	}
-	c.do(t, &state.End{Targets: []state.Target{{Job: id}}, To: job.Preempted, Grace: 30})
+	c.mustApply(t, &state.End{Targets: []state.Target{{Job: id}}, To: job.Preempted, Grace: 30})
 	if r := record(); r.Preempted != c.now || format.EndTime(r) != c.now+30_000 {
-		t.Errorf("at %d it is preempted at %d, and ends at %d", c.now, r.Preempted, format.EndTime(r))
+		t.Errorf("at %d: preempted at %d, ends at %d", c.now, r.Preempted, format.EndTime(r))
 	}
 }
 
-func TestTheQueueByPriorityGoesByTierAndPriorityInEachPartition(t *testing.T) {
+func TestJobRecord_RanksPerPartition(t *testing.T) {
 	c := newCore(t)
 	c.reconfigure(t, func(x *partition.Cluster) { x.Partitions[1].PriorityTier = 5 })
 	c.submit(t, func(n *state.NewJob) {
@@ -52,7 +52,7 @@ func TestTheQueueByPriorityGoesByTierAndPriorityInEachPartition(t *testing.T) {
 		n.Priority = 0
 	})
 	c.submit(t, func(n *state.NewJob) { n.Priority = 950 })
-	c.do(t, &state.Reprioritize{List: []state.Priority{{Job: 1, Priority: 900, Offsets: []uint32{800, 0}}}})
+	c.mustApply(t, &state.Reprioritize{List: []state.Priority{{Job: 1, Priority: 900, Offsets: []uint32{800, 0}}}})
 	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobRanked})
 	rows := format.SplitPartitions([]*api.JobRecord{&list.Jobs[0], &list.Jobs[1]}, nil)
 	order, err := format.JobOrder("-p")
@@ -69,28 +69,28 @@ func TestTheQueueByPriorityGoesByTierAndPriorityInEachPartition(t *testing.T) {
 	}
 }
 
-func TestEachComponentShowsItsOwnPlannedNodes(t *testing.T) {
+func TestJobRecord_HetPlannedNodes(t *testing.T) {
 	c := newCore(t)
 	part := state.NewJob{Owner: job.Owner{UID: 1001, User: "alice"}, Request: job.Request{Partitions: []string{"debug"}, Batch: job.Batch{Script: job.Hash{1}}}}
-	ids := c.do(t, &state.Submit{Jobs: []state.NewJob{part, part}}).Jobs
+	ids := c.mustApply(t, &state.Submit{Jobs: []state.NewJob{part, part}}).Jobs
 	nodes := []job.NodeID{c.m.Snapshot().NodeNamed("n2").ID, c.m.Snapshot().NodeNamed("n3").ID}
 	start := c.now + 600_000
-	c.verdicts[ids[0]] = sched.Diagnosis{Job: ids[0], Reasons: []sched.PendingReason{{Reason: job.ReasonResources}}, Planned: start, Nodes: nodes}
+	c.diagnoses[ids[0]] = sched.Diagnosis{Job: ids[0], Reasons: []sched.PendingReason{{Reason: job.ReasonResources}}, Planned: start, Nodes: nodes}
 	for i, id := range ids {
-		c.do(t, &state.Promise{Set: []state.Planned{{Job: id, Task: job.NoTask, Start: start, Partition: "debug", Nodes: []state.PlannedShare{{Node: nodes[i]}}}}})
+		c.mustApply(t, &state.Promise{Set: []state.Planned{{Job: id, Task: job.NoTask, Start: start, Partition: "debug", Nodes: []state.PlannedShare{{Node: nodes[i]}}}}})
 	}
 	if list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs; list[0].SchedNodes != "n2" || list[1].SchedNodes != "n3" {
-		t.Errorf("they are planned on %q and %q", list[0].SchedNodes, list[1].SchedNodes)
+		t.Errorf("got planned nodes %q and %q, want n2 and n3", list[0].SchedNodes, list[1].SchedNodes)
 	}
 }
 
-func TestAJobIsExpectedWhenItsReservationBegins(t *testing.T) {
+func TestJobRecord_StartsWithReservation(t *testing.T) {
 	c := newCore(t)
 	start := c.now + 3600_000
-	c.do(t, &state.Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: start, End: start + 60_000, Users: []string{"alice"}}})
+	c.mustApply(t, &state.Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: start, End: start + 60_000, Users: []string{"alice"}}})
 	id := c.submit(t, func(n *state.NewJob) { n.Request.Reservation = "r" })
-	c.verdicts[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReservation}}}
+	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReservation}}}
 	if got := format.StartTime(&c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs[0]); got != start {
-		t.Errorf("it is expected at %d, want %d", got, start)
+		t.Errorf("got expected start %d, want %d", got, start)
 	}
 }

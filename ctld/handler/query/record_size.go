@@ -14,14 +14,14 @@ import (
 	"muster/sched"
 )
 
-// verdictReason shows the reason that binds. Slurm adds particulars to one word
-// only; all of them are for muster why.
-func (v *view) verdictReason(r *api.JobRecord, j *job.Job, whys []sched.PendingReason) {
-	if len(whys) == 0 {
+// fillDiagnosedReason shows the first, binding reason of a diagnosis. Slurm adds details only to
+// ReqNodeNotAvail; muster why shows the rest.
+func (v *jobView) fillDiagnosedReason(r *api.JobRecord, j *job.Job, reasons []sched.PendingReason) {
+	if len(reasons) == 0 {
 		return
 	}
-	r.Reason = whys[0].Reason
-	d := whys[0].Detail
+	r.Reason = reasons[0].Reason
+	d := reasons[0].Detail
 	if missing, ok := strings.CutPrefix(d, "UnavailableNodes:"); ok && v.lacksNodes(j, missing) {
 		r.Reason = job.ReasonResources
 		r.Detail = textNodesDown
@@ -32,12 +32,13 @@ func (v *view) verdictReason(r *api.JobRecord, j *job.Job, whys []sched.PendingR
 	}
 }
 
-// textNodesDown is what Slurm says instead of a reason where too many nodes are missing.
+// textNodesDown is the text that Slurm shows instead of a reason when too many nodes are
+// unavailable.
 const textNodesDown = "Nodes required for job are DOWN, DRAINED or reserved for jobs in higher priority partitions"
 
-// lacksNodes tells whether a job that names no nodes needs more than its partition has
-// without those that are missing.
-func (v *view) lacksNodes(j *job.Job, missing string) bool {
+// lacksNodes reports whether a job that names no nodes needs more than its partition has without
+// the missing ones, given as a hostlist.
+func (v *jobView) lacksNodes(j *job.Job, missing string) bool {
 	q := j.Request
 	if len(q.Place.Nodes) > 0 || len(q.Partitions) == 0 {
 		return false
@@ -47,10 +48,11 @@ func (v *view) lacksNodes(j *job.Job, missing string) bool {
 	return p != nil && err == nil && int(max(1, q.Size.MinNodes)) > len(p.Nodes)-len(names)
 }
 
-// firstRealTime is the first signal that the C library leaves to programs.
-const firstRealTime = 34
+// firstRealTimeSignal is SIGRTMIN, the first real-time signal that the C library leaves to
+// programs.
+const firstRealTimeSignal = 34
 
-// signalText is what strsignal(3) says of a signal.
+// signalText returns the description of a signal as strsignal(3) does.
 func signalText(n uint8) string {
 	texts := map[uint8]string{
 		1: "Hangup", 2: "Interrupt", 3: "Quit", 4: "Illegal instruction", 5: "Trace/breakpoint trap",
@@ -64,15 +66,15 @@ func signalText(n uint8) string {
 	if s, ok := texts[n]; ok {
 		return s
 	}
-	if n >= firstRealTime && n <= 64 {
-		return fmt.Sprintf("Real-time signal %d", n-firstRealTime)
+	if n >= firstRealTimeSignal && n <= 64 {
+		return fmt.Sprintf("Real-time signal %d", n-firstRealTimeSignal)
 	}
 	return fmt.Sprintf("Unknown signal %d", n)
 }
 
-// memory is the memory limit of a job after the defaults of partition and
-// cluster (slurm.conf(5), DefMemPerCPU and its like).
-func (v *view) memory(q *job.Request, p *partition.Partition) api.JobMemory {
+// memoryLimit returns a job's memory limit after applying the partition and cluster defaults
+// (slurm.conf(5), DefMemPerCPU and related parameters).
+func (v *jobView) memoryLimit(q *job.Request, p *partition.Partition) api.JobMemory {
 	m := q.Memory
 	if m.Per == job.MemoryUnset && p != nil {
 		m = p.DefMemory
@@ -83,26 +85,27 @@ func (v *view) memory(q *job.Request, p *partition.Partition) api.JobMemory {
 	return api.JobMemory{Per: m.Per, MB: m.MB}
 }
 
-// largest is the size of the largest node of a partition.
-func (v *view) largest(p *partition.Partition) partitionShape {
+// maxNodeSize returns the largest CPU count and memory size among the nodes of p.
+func (v *jobView) maxNodeSize(p *partition.Partition) nodeSize {
 	if p == nil {
-		return partitionShape{cpus: 1}
+		return nodeSize{cpus: 1}
 	}
-	if s, ok := v.shape[p.Name]; ok {
+	if s, ok := v.maxSizes[p.Name]; ok {
 		return s
 	}
-	var s partitionShape
+	var s nodeSize
 	for _, k := range v.snap.Kinds(p) {
 		s.cpus = max(s.cpus, k.Host.Node.Declared.CPUs)
 		s.memoryMB = max(s.memoryMB, k.Host.Node.Declared.MemoryMB)
 	}
 	s.cpus = max(s.cpus, 1)
-	v.shape[p.Name] = s
+	v.maxSizes[p.Name] = s
 	return s
 }
 
-// count is how much a job holds or held, or the least that it asks for.
-func (v *view) count(j *job.Job, p *partition.Partition) api.JobCount {
+// counts returns the nodes, tasks and CPUs allocated to a job, or the minimum that it requests if
+// it has not started.
+func (v *jobView) counts(j *job.Job, p *partition.Partition) api.JobCount {
 	s := &j.Request.Size
 	c := api.JobCount{Tasks: s.Tasks}
 	if a := j.Alloc; a != nil && j.State != job.Pending {
@@ -114,7 +117,7 @@ func (v *view) count(j *job.Job, p *partition.Partition) api.JobCount {
 		}
 		return c
 	}
-	nodes := leastNodes(s)
+	nodes := minNodes(s)
 	if c.Tasks == 0 {
 		c.Tasks = max(1, uint32(s.TasksPerNode)) * nodes
 	}
@@ -122,18 +125,19 @@ func (v *view) count(j *job.Job, p *partition.Partition) api.JobCount {
 	if s.Overcommit {
 		c.CPUs = max(s.MinCPUs, nodes)
 	}
-	countWaiting(&c, j, nodes, v.largest(p).cpus)
-	if s.MaxNodes > c.Nodes && !j.Held.Is() && !j.Request.Place.MinimalN && p != nil {
-		c.Nodes = max(c.Nodes, min(s.MaxNodes, uint32(len(p.Nodes)))) // as many as there are
+	fillPendingNodeRange(&c, j, nodes, v.maxNodeSize(p).cpus)
+	prefersMoreNodes := s.MaxNodes > c.Nodes && !j.Request.Place.MinimalN
+	if prefersMoreNodes && !j.Held.Is() && p != nil {
+		c.Nodes = max(c.Nodes, min(s.MaxNodes, uint32(len(p.Nodes)))) // up to the partition's size
 	}
 	if per := j.Request.Gres.CPUsPerGPU; per > 0 {
-		c.CPUs = max(c.CPUs, uint32(per)*askedGPUs(j.Request, &c))
+		c.CPUs = max(c.CPUs, uint32(per)*requestedGPUs(j.Request, &c))
 	}
 	return c
 }
 
-// leastNodes is the least number of nodes that follows from the counts alone.
-func leastNodes(s *job.Size) uint32 {
+// minNodes returns the minimum number of nodes implied by the node and task counts.
+func minNodes(s *job.Size) uint32 {
 	n := max(s.MinNodes, 1)
 	if per := uint32(s.TasksPerNode); s.Tasks != 0 && per != 0 && s.MinNodes == 0 {
 		n = (s.Tasks + per - 1) / per
@@ -141,39 +145,38 @@ func leastNodes(s *job.Size) uint32 {
 	return n
 }
 
-// countWaiting works out the range of nodes that a waiting job shows: the least
-// is what the job would get if the partition were empty, or where that is not
-// known, as for a held job, what follows from the counts and the CPUs of the
-// largest node. There is no upper bound where none was asked for and none follows
-// from a number of tasks.
-func countWaiting(c *api.JobCount, j *job.Job, least, cpus uint32) {
+// fillPendingNodeRange sets the node range shown for a pending job. The lower bound is what the
+// job would get in an empty partition. If that is unknown, as for a held job, it is derived from
+// the counts and cpus, the size of the largest node. There is no upper bound unless one was
+// requested or follows from the task count.
+func fillPendingNodeRange(c *api.JobCount, j *job.Job, lowest, cpus uint32) {
 	s := &j.Request.Size
 	switch {
 	case s.MaxNodes != 0:
 		c.MaxNodes = s.MaxNodes
 	case s.Tasks != 0 || s.TasksPerNode != 0:
-		c.MaxNodes = max(c.Tasks, least)
+		c.MaxNodes = max(c.Tasks, lowest)
 	}
 	switch {
 	case s.LikelyNodes != 0 && !j.Held.Is():
 		c.Nodes = s.LikelyNodes
 	case s.TasksPerNode != 0:
-		c.Nodes = max(least, c.Tasks/uint32(s.TasksPerNode))
+		c.Nodes = max(lowest, c.Tasks/uint32(s.TasksPerNode))
 	case s.CPUsPerTask > 1:
-		c.Nodes = max(least, c.Tasks/max(1, cpus/uint32(s.CPUsPerTask)))
+		c.Nodes = max(lowest, c.Tasks/max(1, cpus/uint32(s.CPUsPerTask)))
 	case s.TasksPerCore != 0:
-		c.Nodes = max(least, (c.Tasks+cpus-1)/cpus)
+		c.Nodes = max(lowest, (c.Tasks+cpus-1)/cpus)
 	default:
-		c.Nodes = max(least, (c.CPUs+cpus-1)/cpus)
+		c.Nodes = max(lowest, (c.CPUs+cpus-1)/cpus)
 		if j.Held.Is() {
 			c.MaxNodes = max(c.MaxNodes, c.Nodes)
 		}
 	}
 }
 
-// askedGPUs is how many GPUs a job asks for in all.
-func askedGPUs(q *job.Request, c *api.JobCount) (n uint32) {
-	for _, it := range askedGres(q, c) {
+// requestedGPUs returns the total number of GPUs that a job requests.
+func requestedGPUs(q *job.Request, c *api.JobCount) (n uint32) {
+	for _, it := range requestedGres(q, c) {
 		if it.Name == "gpu" {
 			n += uint32(it.Count)
 		}
@@ -181,9 +184,9 @@ func askedGPUs(q *job.Request, c *api.JobCount) (n uint32) {
 	return n
 }
 
-// askedGres are the devices that a job asks for in all. Counts of one kind by
-// job, node, task and socket are about the same devices.
-func askedGres(q *job.Request, c *api.JobCount) (all []gres.Item) {
+// requestedGres returns the total GRES that a job requests. Per-job, per-node, per-task and
+// per-socket counts of one GRES describe the same devices, so only the first that is set counts.
+func requestedGres(q *job.Request, c *api.JobCount) (all []gres.Item) {
 	g := &q.Gres
 	for _, by := range []struct {
 		spec  gres.Spec
@@ -203,17 +206,17 @@ func askedGres(q *job.Request, c *api.JobCount) (all []gres.Item) {
 	return all
 }
 
-// asked is what a job asks for, as trackable resources.
-func (v *view) asked(j *job.Job, c *api.JobCount, m api.JobMemory, p *partition.Partition) api.Resources {
+// requestedTRES returns the TRES that a job requests.
+func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p *partition.Partition) api.Resources {
 	q := j.Request
-	least := *c
-	least.Nodes = leastNodes(&q.Size) // what was asked for, not what the tasks will take
+	requested := *c
+	requested.Nodes = minNodes(&q.Size) // as requested, not as the tasks will be spread
 	if q.Size.MinCPUs > 0 && (q.Place.Sharing == job.Exclusive || j.Imported) {
-		least.CPUs = q.Size.MinCPUs // not all that the nodes have
+		requested.CPUs = q.Size.MinCPUs // not all CPUs of the nodes
 	}
-	c = &least
+	c = &requested
 	r := api.Resources{CPUs: c.CPUs, Nodes: c.Nodes, Billing: uint64(c.CPUs)}
-	r.Gres = askedGres(q, c)
+	r.Gres = requestedGres(q, c)
 	switch m.Per {
 	case job.MemoryPerCPU:
 		r.MemoryMB = m.MB * uint64(c.CPUs)
@@ -226,17 +229,17 @@ func (v *view) asked(j *job.Job, c *api.JobCount, m api.JobMemory, p *partition.
 	default:
 		r.MemoryMB = m.MB * uint64(c.Nodes)
 		if m.MB == 0 {
-			r.MemoryMB = v.largest(p).memoryMB * uint64(c.Nodes)
+			r.MemoryMB = v.maxNodeSize(p).memoryMB * uint64(c.Nodes)
 		}
 	}
 	if p != nil && len(p.Billing) > 0 {
-		r.Billing = v.billed(&r, p)
+		r.Billing = v.billing(&r, p)
 	}
 	return r
 }
 
-// billed is what resources are billed in a partition.
-func (v *view) billed(r *api.Resources, p *partition.Partition) uint64 {
+// billing returns the billing TRES of r in partition p.
+func (v *jobView) billing(r *api.Resources, p *partition.Partition) uint64 {
 	a := job.Allocation{CPUs: r.CPUs, MemoryMB: r.MemoryMB, Nodes: make([]job.Share, max(1, r.Nodes))}
 	for _, d := range r.Gres {
 		a.Nodes[0].Devices = append(a.Nodes[0].Devices, job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count})
@@ -245,7 +248,7 @@ func (v *view) billed(r *api.Resources, p *partition.Partition) uint64 {
 	return a.Billing
 }
 
-// addItems adds n times a list of devices, their types left out.
+// addItems adds n times the GRES in spec to a list, ignoring their types.
 func addItems(to []gres.Item, spec gres.Spec, n uint64) []gres.Item {
 	for _, it := range spec {
 		to = addItem(to, it.Name, it.Count*n)
@@ -263,8 +266,8 @@ func addItem(to []gres.Item, name string, n uint64) []gres.Item {
 	return append(to, gres.Item{Name: name, Count: n})
 }
 
-// held is what an attempt holds or held, as trackable resources.
-func held(a *job.Allocation) api.Resources {
+// allocatedTRES returns the TRES of an allocation.
+func allocatedTRES(a *job.Allocation) api.Resources {
 	r := api.Resources{CPUs: a.CPUs, Nodes: uint32(len(a.Nodes)), MemoryMB: a.MemoryMB, Billing: a.Billing, Licenses: a.Licenses, Joules: a.Joules}
 	if r.Billing == 0 {
 		r.Billing = uint64(a.CPUs)

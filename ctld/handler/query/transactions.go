@@ -15,33 +15,34 @@ import (
 	"muster/job"
 )
 
-// mostRows bounds a listing of what happened.
-const mostRows = 100_000
+// maxHistoryRows is the maximum number of rows in a listing of transactions, events or deleted
+// records.
+const maxHistoryRows = 100_000
 
-// happened answers sacctmgr show transactions and show events. Times are in seconds
-// since the epoch: the client writes them in its zone.
-func (t *tables) happened(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) error {
-	if !r.Operates(t.snap) && keptFrom(t.snap, r, "events") {
+// history implements sacctmgr show transactions, events and reservations. Times are Unix seconds,
+// which the client formats in its own time zone.
+func (t *tableBuilder) history(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) error {
+	if !r.Operates(t.snap) && isPrivate(t.snap, r, "events") {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied}
 	}
 	if q.Entity != "transaction" {
 		return t.events(ctx, core, r, q)
 	}
 	if !r.Operates(t.snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "operators and administrators may read who changed what"}
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the audit log"}
 	}
-	t.fields("time action actor where info accounts users")
+	t.setColumns("time action actor where info accounts users")
 	return core.Ledger().Audits(ctx, q.From, q.To, func(a *accounting.Audit) bool {
 		for i := range a.Parts {
-			t.transaction(a, &a.Parts[i])
+			t.addTransactionRow(a, &a.Parts[i])
 		}
-		return len(t.out.Rows) < mostRows
+		return len(t.out.Rows) < maxHistoryRows
 	})
 }
 
-// transaction adds a row for a change of accounts, users, associations or QOS. Info are
-// the values that were set.
-func (t *tables) transaction(a *accounting.Audit, p *accounting.AuditPart) {
+// addTransactionRow adds a row for an audited change to accounts, users, associations, QOS or job
+// records. The info column lists the values that were set.
+func (t *tableBuilder) addTransactionRow(a *accounting.Audit, p *accounting.AuditPart) {
 	entity := map[accounting.AuditKind]string{
 		accounting.AuditAccount: "Accounts", accounting.AuditUser: "Users", accounting.AuditAssociation: "Associations", accounting.AuditQOS: "QOS",
 		accounting.AuditRecord: "Job",
@@ -75,12 +76,12 @@ func (t *tables) transaction(a *accounting.Audit, p *accounting.AuditPart) {
 	case accounting.AuditUser:
 		users = p.Objects
 	}
-	t.row(strconv.FormatInt(a.At.Unix(), 10), verb+" "+entity, a.User, p.Objects, strings.Join(info, ", "), accounts, users)
+	t.addRow(strconv.FormatInt(a.At.Unix(), 10), verb+" "+entity, a.User, p.Objects, strings.Join(info, ", "), accounts, users)
 }
 
-// events are the stretches in which nodes were out of service, or those of reservations,
-// by their begin. One that lasts has no end.
-func (t *tables) events(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) error {
+// events lists the periods in which nodes were down or drained, or the periods of reservations, by
+// start time. An ongoing node event has no end time.
+func (t *tableBuilder) events(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) error {
 	from, to := q.From, q.To
 	if from == 0 {
 		from = 1000
@@ -95,36 +96,39 @@ func (t *tables) events(ctx context.Context, core service.Core, r *service.Reque
 	}
 	slices.SortStableFunc(use.Events, func(a, b accounting.Event) int { return int(a.From/1000 - b.From/1000) })
 	if q.Entity == "reservation" {
-		if keptFrom(t.snap, r, "reservations") {
+		if isPrivate(t.snap, r, "reservations") {
 			use.Events = slices.DeleteFunc(use.Events, func(e accounting.Event) bool { return !service.MayUseReservation(t.snap, r, e.Name) })
 		}
-		t.reserved(use, from, to)
+		t.reservations(use, from, to)
 		return nil
 	}
-	t.fields("cluster nodename timestart timeend duration event state reason user tres")
+	t.setColumns("cluster nodename timestart timeend duration event state reason user tres")
 	for i := range use.Events {
 		e := &use.Events[i]
-		if e.Kind != accounting.NodeDown && e.Kind != accounting.NodeDrained || e.To < from || e.From >= to {
+		isOutage := e.Kind == accounting.NodeDown || e.Kind == accounting.NodeDrained
+		if !isOutage || e.To < from || e.From >= to {
 			continue
 		}
-		t.row(t.cluster, e.Name, strconv.FormatInt(e.From.Unix(), 10), t.endOf(e), string(slurm.AppendSpan(nil, e.To.Unix()-e.From.Unix())), "Node", e.Kind.String(), e.Reason, e.By, amountsOf(e.Has))
-		if len(t.out.Rows) == mostRows {
+		duration := string(slurm.AppendSpan(nil, e.To.Unix()-e.From.Unix()))
+		t.addRow(t.cluster, e.Name, strconv.FormatInt(e.From.Unix(), 10), t.eventEnd(e), duration,
+			"Node", e.Kind.String(), e.Reason, e.By, formatAmounts(e.Has))
+		if len(t.out.Rows) == maxHistoryRows {
 			break
 		}
 	}
 	return nil
 }
 
-// reserved lists reservations. UnusedWall is the time for which nobody used them, as if
-// all of their CPUs were idle at once, over all stretches of a reservation.
-func (t *tables) reserved(use *rollup.Use, from, to job.Time) {
-	t.fields("cluster name tres timestart timeend unusedwall")
-	had := map[string]uint64{}
+// reservations lists reservation periods. UnusedWall is a reservation's idle CPU time over all its
+// periods, divided by its CPU count.
+func (t *tableBuilder) reservations(use *rollup.Use, from, to job.Time) {
+	t.setColumns("cluster name tres timestart timeend unusedwall")
+	reserved := map[string]uint64{}
 	used := map[string]uint64{}
 	for i := range use.Events {
 		if e := &use.Events[i]; e.Kind == accounting.Reserved {
 			cpus, _ := e.Has.Get("cpu")
-			had[e.Name] += cpus * uint64(max(0, min(e.To, to).Unix()-max(e.From, from).Unix()))
+			reserved[e.Name] += cpus * uint64(max(0, min(e.To, to).Unix()-max(e.From, from).Unix()))
 		}
 	}
 	for k, s := range use.Sums {
@@ -133,25 +137,26 @@ func (t *tables) reserved(use *rollup.Use, from, to job.Time) {
 	}
 	for i := range use.Events {
 		e := &use.Events[i]
-		if e.Kind != accounting.Reserved || e.To < from || e.From >= to || len(t.out.Rows) == mostRows {
+		inPeriod := e.To >= from && e.From < to
+		if e.Kind != accounting.Reserved || !inPeriod || len(t.out.Rows) == maxHistoryRows {
 			continue
 		}
 		cpus, _ := e.Has.Get("cpu")
-		idle := (had[e.Name] - min(had[e.Name], used[e.Name])) / max(1, cpus)
+		idle := (reserved[e.Name] - min(reserved[e.Name], used[e.Name])) / max(1, cpus)
 		end := plannedEnd(t.snap, e.Name, e.From, e.To)
-		t.row(t.cluster, e.Name, amountsOf(reservable(e.Has)), strconv.FormatInt(e.From.Unix(), 10), strconv.FormatInt(end.Unix(), 10), strconv.FormatUint(idle, 10))
+		t.addRow(t.cluster, e.Name, formatAmounts(reservableTRES(e.Has)), strconv.FormatInt(e.From.Unix(), 10), strconv.FormatInt(end.Unix(), 10), strconv.FormatUint(idle, 10))
 	}
 }
 
-// endOf is the end of an event; "" of one that lasts: its node is as it was.
-func (t *tables) endOf(e *accounting.Event) string {
+// eventEnd formats the end time of an event, or "" if the node is still in that state.
+func (t *tableBuilder) eventEnd(e *accounting.Event) string {
 	if n := t.snap.NodeNamed(e.Name); n != nil && n.Since == e.From {
 		return ""
 	}
 	return strconv.FormatInt(max(e.To, job.Time(1)).Unix(), 10)
 }
 
-func amountsOf(l accounting.Amounts) string {
+func formatAmounts(l accounting.Amounts) string {
 	var out []string
 	for _, a := range l {
 		out = append(out, fmt.Sprintf("%s=%d", a.Name, a.Count))
@@ -159,12 +164,12 @@ func amountsOf(l accounting.Amounts) string {
 	return strings.Join(out, ",")
 }
 
-// wckeys are the workload keys, by key and user.
-func (t *tables) wckeys() {
-	t.fields("wckey cluster user")
+// wckeys lists the WCKeys, sorted by key and user.
+func (t *tableBuilder) wckeys() {
+	t.setColumns("wckey cluster user")
 	for _, u := range t.registry.Users {
 		for _, k := range u.WCKeys {
-			t.row(k, t.cluster, u.Name)
+			t.addRow(k, t.cluster, u.Name)
 		}
 	}
 	slices.SortStableFunc(t.out.Rows, func(a, b api.TableRow) int { return strings.Compare(a.Values[0], b.Values[0]) })

@@ -9,26 +9,26 @@ import (
 	"muster/job"
 )
 
-// why explains what holds a waiting job.
-func why(ctx context.Context, core service.Core, r *service.Request) error {
+// explainJob serves muster why, which explains why a job is pending.
+func explainJob(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.WhyRequest
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	v := newView(core, snap, 0)
+	v := newJobView(core, snap, 0)
 	found := v.find(&q.Job)
-	if len(found) == 0 || !sightOf(snap, r, "jobs").job(found[0]) {
+	if len(found) == 0 || !visibilityFor(snap, r, "jobs").canSeeJob(found[0]) {
 		return errNoJob()
 	}
 	j := found[0]
-	for _, other := range found { // of an array, what still waits
+	for _, other := range found { // for an array, pick the pending part
 		if other.State == job.Pending {
 			j = other
 		}
 	}
-	reply := api.WhyReply{Job: named(j), State: j.State, Zone: v.cluster.TimeZone}
+	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
 		return r.Answer(&reply)
 	}
@@ -37,7 +37,7 @@ func why(ctx context.Context, core service.Core, r *service.Request) error {
 		return err
 	}
 	if !ok {
-		return api.Errorf(api.ErrState, "job %s does not wait any more, or not all components of its heterogeneous job do", reply.Job)
+		return api.Errorf(api.ErrState, "job %s is no longer pending, or another component of its heterogeneous job is not", reply.Job)
 	}
 	reply.Ahead = uint32(x.Ahead)
 	reply.Planned = x.Planned
@@ -57,8 +57,9 @@ func why(ctx context.Context, core service.Core, r *service.Request) error {
 	return r.Answer(&reply)
 }
 
-// named writes a job as squeue does, without the list of an array's waiting tasks.
-func named(j *job.Job) string {
+// displayID formats a job ID for muster why. An array's pending remainder is shown with the
+// array's original index range.
+func displayID(j *job.Job) string {
 	switch {
 	case j.Array.JobID != 0 && !j.IsArrayRest():
 		return fmt.Sprintf("%d_%d", j.Array.JobID, j.Array.Task)

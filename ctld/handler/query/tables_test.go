@@ -11,8 +11,9 @@ import (
 	"muster/state"
 )
 
-// sharedCore has alice (3 shares) and bob (1) in phys, and bio empty.
-func sharedCore(t *testing.T) *core {
+// newSharesCore returns a controller with alice (3 shares) and bob (1 share) in account phys, and
+// an empty account bio.
+func newSharesCore(t *testing.T) *fakeCore {
 	c := newCore(t)
 	own := func(name string, shares uint32) []accounting.Change {
 		return []accounting.Change{{Account: &accounting.Account{Name: name}}, {Assoc: &accounting.Association{Account: name, Parent: "root", Shares: shares}}}
@@ -23,17 +24,18 @@ func sharedCore(t *testing.T) *core {
 			accounting.Change{Assoc: &accounting.Association{Account: "phys", User: name, Shares: shares, Limits: accounting.Limits{
 				GrpTRES: accounting.Amounts{}.With("mem", 2048).With("gres/gpu", 2).With("cpu", 4), MaxWall: accounting.AtMost(1440)}}})
 	}
-	c.do(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: list})
+	c.mustApply(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: list})
 	return c
 }
 
-// table lists chosen columns of a table as a user sees it, one word a row.
-func (c *core) table(t *testing.T, user, entity string, fields ...string) string {
+// table returns the given columns of a table as user sees it. Rows are separated by spaces and
+// columns by |.
+func (c *fakeCore) table(t *testing.T, user, entity string, fields ...string) string {
 	t.Helper()
 	var out api.Table
 	r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.TableQuery{Entity: entity})}, Caller: api.Caller{UID: 1001, User: user}}
 	r.Send = func(b []byte) error { return wire.Decode(b, &out) }
-	if err := bookList(t.Context(), c, r); err != nil {
+	if err := listTable(t.Context(), c, r); err != nil {
 		t.Fatal(err)
 	}
 	var words []string
@@ -52,15 +54,15 @@ func (c *core) table(t *testing.T, user, entity string, fields ...string) string
 }
 
 func TestShares(t *testing.T) {
-	c := sharedCore(t)
+	c := newSharesCore(t)
 	want := "root|||0.000000 root|root|1|0.250000 bio||1|0.250000 phys||2|0.500000 phys|alice|3|0.750000 phys|bob|1|0.250000"
 	if got := c.table(t, "alice", "share", "account", "user", "rawshares", "normshares"); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
 
-func TestLimitsAsText(t *testing.T) {
-	c := sharedCore(t)
+func TestAssocTable_FormatsLimits(t *testing.T) {
+	c := newSharesCore(t)
 	want := "root||| root|root|| bio||| phys||| phys|alice|cpu=4,gres/gpu=2,mem=2G|1-00:00:00 phys|bob|cpu=4,gres/gpu=2,mem=2G|1-00:00:00"
 	if got := c.table(t, "alice", "assoc", "account", "user", "grptres", "maxwall"); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
@@ -68,10 +70,10 @@ func TestLimitsAsText(t *testing.T) {
 }
 
 func TestPrivateAccounts(t *testing.T) {
-	c := sharedCore(t)
+	c := newSharesCore(t)
 	cluster := *c.m.Snapshot().Cluster()
 	cluster.Policy.PrivateData = []string{"accounts", "users", "usage"}
-	c.do(t, &state.Configure{Cluster: cluster})
+	c.mustApply(t, &state.Configure{Cluster: cluster})
 	for entity, want := range map[string]string{
 		"account": "phys", "user": "alice", "assoc": "phys| phys|alice", "share": "phys| phys|alice", "qos": "",
 	} {
@@ -82,7 +84,7 @@ func TestPrivateAccounts(t *testing.T) {
 	if got := c.table(t, "root", "user", "user"); got != "alice bob root" {
 		t.Errorf("an administrator sees %q", got)
 	}
-	c.do(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
+	c.mustApply(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
 	for entity, want := range map[string]string{"user": "bob", "assoc": "phys| phys|alice phys|bob", "share": "phys| phys|alice phys|bob"} {
 		if got := c.table(t, "bob", entity, "account", "user"); got != want {
 			t.Errorf("%s: the coordinator sees %q, want %q", entity, got, want)
@@ -90,10 +92,10 @@ func TestPrivateAccounts(t *testing.T) {
 	}
 }
 
-// An account that no user is in is a problem, also one with accounts below it; root has
-// root.
+// An account without users of its own is reported as a problem, even if it has sub-accounts. The
+// root account has user root.
 func TestProblems(t *testing.T) {
-	c := sharedCore(t)
+	c := newSharesCore(t)
 	if got, want := c.table(t, "root", "problem", "account", "user", "problem"), "bio||Account has no users"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -13,19 +13,20 @@ import (
 	"muster/job"
 )
 
-// aheadOfUse is how far beyond now a period may end: nothing is known of the future.
-const aheadOfUse = 366 * 24 * time.Hour
+// maxReportLookahead is how far in the future a report period may end. Later end times are
+// clamped, since there is no data for them.
+const maxReportLookahead = 366 * 24 * time.Hour
 
-// use answers sreport and muster report.
-func use(ctx context.Context, core service.Core, r *service.Request) error {
+// reportUsage serves sreport and muster report.
+func reportUsage(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.UseQuery
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
 	q.From = max(q.From, 0)
-	q.To = min(q.To, core.Now()+job.Time(aheadOfUse.Milliseconds()))
+	q.To = min(q.To, core.Now()+job.Time(maxReportLookahead.Milliseconds()))
 	if q.From >= q.To {
-		return api.Errorf(api.ErrInvalid, "a period begins before it ends, and at most a year from now")
+		return api.Errorf(api.ErrInvalid, "the report period must start before it ends and at most a year from now")
 	}
 	u, err := core.Ledger().Use(ctx, q.From, q.To)
 	if err != nil {
@@ -42,17 +43,17 @@ func use(ctx context.Context, core service.Core, r *service.Request) error {
 	for _, p := range policy.Prices {
 		reply.Prices = append(reply.Prices, api.UsePrice{Resource: p.TRES, Millionths: p.Millionths})
 	}
-	sees := sightOf(snap, r, "usage")
-	private := keptFrom(snap, r, "reservations")
-	reply.Rows = useRows(u, sees)
+	vis := visibilityFor(snap, r, "usage")
+	private := isPrivate(snap, r, "reservations")
+	reply.Rows = usageRows(u, vis)
 	for _, a := range snap.Registry().Assocs {
-		if a.Partition != "" && sees.use(a.Account, a.User) {
+		if a.Partition != "" && vis.canSeeUsage(a.Account, a.User) {
 			reply.Partitioned = append(reply.Partitioned, api.UsePartition{Account: a.Account, User: a.User, Partition: a.Partition})
 		}
 	}
-	reply.Accounts = withGone(reply.Accounts, reply.Rows)
+	reply.Accounts = withDeletedAccounts(reply.Accounts, reply.Rows)
 	if q.Sizes {
-		if reply.Sizes, err = sizesOf(ctx, core, snap, u, sees, &q.Only); err != nil {
+		if reply.Sizes, err = usageBySize(ctx, core, snap, u, vis, &q.Only); err != nil {
 			return err
 		}
 	}
@@ -61,18 +62,18 @@ func use(ctx context.Context, core service.Core, r *service.Request) error {
 		reply.Parts = append(reply.Parts, api.UseParts{Resource: name, Allocated: p.Allocated, Down: p.Down, PlannedDown: p.PlannedDown,
 			Idle: p.Idle, Planned: p.Planned, Reported: p.Reported, Over: p.Over})
 	}
-	reserved := &reservedUse{core: core, snap: snap, now: reply.Now.Unix(), hours: u.Whole, sees: sees}
+	reserved := &reservationUsage{core: core, snap: snap, now: reply.Now.Unix(), wholeHours: u.Whole, visibility: vis}
 	for i := range u.Events {
 		e := &u.Events[i]
 		if e.To <= reply.From {
-			continue // nobody knows what was used then
+			continue // no usage data exists for that time
 		}
 		if e.Kind == accounting.Reserved && private && !service.MayUseReservation(snap, r, e.Name) {
 			continue
 		}
-		event := api.UseEvent{Kind: e.Kind.String(), Name: e.Name, Reason: e.Reason, By: e.By, From: e.From, To: e.To, Has: useAmounts(e.Has), Nodes: e.Nodes}
+		event := api.UseEvent{Kind: e.Kind.String(), Name: e.Name, Reason: e.Reason, By: e.By, From: e.From, To: e.To, Has: toUseAmounts(e.Has), Nodes: e.Nodes}
 		if e.Kind == accounting.Reserved && q.Reserved {
-			event.Has = useAmounts(reservable(e.Has))
+			event.Has = toUseAmounts(reservableTRES(e.Has))
 			if err := reserved.fill(ctx, &event); err != nil {
 				return err
 			}
@@ -82,11 +83,11 @@ func use(ctx context.Context, core service.Core, r *service.Request) error {
 	return r.Answer(&reply)
 }
 
-// useRows has a row for each holder, whatever the groups and CPUs of the jobs were.
-func useRows(u *rollup.Use, sees *sight) []api.UseRow {
+// usageRows returns the visible usage, merging the sums that differ only in group ID or job size.
+func usageRows(u *rollup.Use, vis *visibility) []api.UseRow {
 	sums := map[rollup.Key]*rollup.Sum{}
 	for k, s := range u.Sums {
-		if !sees.use(k.Account, k.User) {
+		if !vis.canSeeUsage(k.Account, k.User) {
 			continue
 		}
 		k.GID = 0
@@ -100,12 +101,12 @@ func useRows(u *rollup.Use, sees *sight) []api.UseRow {
 	for _, k := range slices.SortedFunc(maps.Keys(sums), rollup.Key.Compare) {
 		s := sums[k]
 		rows = append(rows, api.UseRow{Account: k.Account, User: k.User, Partition: k.Partition, QOS: k.QOS, WCKey: k.WCKey, Reservation: k.Reservation,
-			Held: useAmounts(s.Held), Done: api.UseDone(s.Done)})
+			Held: toUseAmounts(s.Held), Done: api.UseDone(s.Done)})
 	}
 	return rows
 }
 
-func useAmounts(l accounting.Amounts) []api.UseAmount {
+func toUseAmounts(l accounting.Amounts) []api.UseAmount {
 	out := make([]api.UseAmount, len(l))
 	for i, a := range l {
 		out[i] = api.UseAmount{Name: a.Name, Seconds: a.Count}
@@ -113,29 +114,29 @@ func useAmounts(l accounting.Amounts) []api.UseAmount {
 	return out
 }
 
-// accountTree lists the accounts, each after the one above it.
-func accountTree(b *accounting.Registry) []api.UseAccount {
+// accountTree lists all accounts, each after its parent.
+func accountTree(registry *accounting.Registry) []api.UseAccount {
 	var out []api.UseAccount
-	below := b.Tree()
+	children := registry.Tree()
 	var walk func(name, parent string)
 	walk = func(name, parent string) {
 		out = append(out, api.UseAccount{Name: name, Parent: parent})
-		for _, a := range below[name] {
+		for _, a := range children[name] {
 			if a.User == "" {
 				walk(a.Account, name)
 			}
 		}
 	}
-	if b.Serial > 0 {
+	if registry.Serial > 0 {
 		walk(accounting.RootAccount, "")
 	}
 	return out
 }
 
-// withGone adds accounts that used something and were deleted since, below root, so that sums over
-// the tree have all that was used.
-func withGone(tree []api.UseAccount, rows []api.UseRow) []api.UseAccount {
-	known := map[string]bool{"": true} // jobs of nobody's account
+// withDeletedAccounts adds deleted accounts that have usage as children of root, so that totals
+// over the tree are complete.
+func withDeletedAccounts(tree []api.UseAccount, rows []api.UseRow) []api.UseAccount {
+	known := map[string]bool{"": true} // jobs without an account
 	for _, a := range tree {
 		known[a.Name] = true
 	}

@@ -23,8 +23,8 @@ func dump(c *handlertest.Core) string {
 	return s.String()
 }
 
-func TestLoadBringsATreeAlong(t *testing.T) {
-	c := accountCore(t)
+func TestLoad_Dump(t *testing.T) {
+	c := newAccountingCore(t)
 	file := `QOS - 'normal':Description='Normal QOS default'
 QOS - 'gold':Description='gold':Flags='DenyOnLimit':MaxWallDurationPerJob=60:Preempt='normal':PreemptExemptTime=300:Priority=50
 Cluster - 'elsewhere':Fairshare=1:QOS='normal'
@@ -54,12 +54,12 @@ User - 'dora':DefaultAccount='sub':Coordinator='newa':Fairshare=2
 			t.Errorf("got %v, want an error with %q", err, x.want)
 		}
 		if dump(c) != before {
-			t.Fatalf("a file with %q changed something:\n%s", x.want, dump(c))
+			t.Fatalf("a load that failed with %q changed the registry:\n%s", x.want, dump(c))
 		}
 	}
 	own := "cluster=" + c.Snapshot().Cluster().Name
 	if _, err := load(t, c, 1000, file, own); err == nil {
-		t.Error("alice may load a tree")
+		t.Error("an unprivileged user loaded a dump")
 	}
 	if _, err := load(t, c, 0, file, own); err != nil {
 		t.Fatal(err)
@@ -68,13 +68,13 @@ User - 'dora':DefaultAccount='sub':Coordinator='newa':Fairshare=2
 	for _, line := range strings.Split(strings.TrimSpace(file), "\n")[1:] {
 		line = strings.Replace(line, "elsewhere", c.Snapshot().Cluster().Name, 1)
 		if !strings.Contains(after, line+"\n") {
-			t.Errorf("after the load there is no line %s in\n%s", line, after)
+			t.Errorf("dump after the load lacks line %s:\n%s", line, after)
 		}
 	}
 	if !c.Snapshot().Registry().Coordinates("dora", "sub") || c.Snapshot().Registry().Coordinates("dora", "bio") {
-		t.Error("dora coordinates newa and what is below it, nothing else")
+		t.Error("want dora to coordinate only newa and its sub-accounts")
 	}
-	// What was dumped changes nothing when it is loaded.
+	// Loading a fresh dump changes nothing.
 	reply, err := load(t, c, 0, after)
 	if err != nil || !reply.Settled || !strings.Contains(reply.Text, "Nothing new added.") {
 		t.Errorf("loaded again: %+v, %v", reply, err)
@@ -83,6 +83,6 @@ User - 'dora':DefaultAccount='sub':Coordinator='newa':Fairshare=2
 		t.Fatal(err)
 	}
 	if b := c.Snapshot().Registry(); b.Account("phys") != nil || b.User("alice") != nil || b.User("root") == nil || b.Account("sub") == nil {
-		t.Errorf("clean leaves what the file has, and root:\n%s", dump(c))
+		t.Errorf("clean should keep only the file's records and root:\n%s", dump(c))
 	}
 }

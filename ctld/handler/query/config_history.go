@@ -11,9 +11,9 @@ import (
 	"muster/partition"
 )
 
-// configs lists the configurations that are remembered (config.history). The text of
-// one is for those who may change it.
-func configs(_ context.Context, core service.Core, r *service.Request) error {
+// listConfigHistory handles config.history, which lists the stored configurations. Only
+// administrators may fetch the text of one.
+func listConfigHistory(_ context.Context, core service.Core, r *service.Request) error {
 	var q api.ConfigsRequest
 	if err := r.Decode(&q); err != nil {
 		return err
@@ -34,14 +34,14 @@ func configs(_ context.Context, core service.Core, r *service.Request) error {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser}
 	}
 	if !found {
-		return api.Errorf(api.ErrNotFound, "configuration %d is not remembered", q.Serial)
+		return api.Errorf(api.ErrNotFound, "configuration %d is not in the history", q.Serial)
 	}
-	var behind []string
+	var stale []string
 	for n := range snap.Nodes() {
 		if n.Admin&partition.NodeConfigStale != 0 {
-			behind = append(behind, n.Name)
+			stale = append(stale, n.Name)
 		}
 	}
-	reply.Behind = hostlist.Compress(behind)
+	reply.Behind = hostlist.Compress(stale)
 	return r.Answer(&reply)
 }

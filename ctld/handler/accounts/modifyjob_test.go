@@ -14,29 +14,31 @@ import (
 	"muster/test/handlertest"
 )
 
-// pastCore has jobs that have ended.
-type pastCore struct {
+// historyCore is a fake controller whose ledger holds finished jobs.
+type historyCore struct {
 	*handlertest.Core
-	past pastJobs
+	past fakeLedger
 }
 
-func (c *pastCore) Ledger() service.Ledger { return c.past }
+func (c *historyCore) Ledger() service.Ledger { return c.past }
 
-type pastJobs []*job.Job
+type fakeLedger []*job.Job
 
-func (p pastJobs) Audits(context.Context, job.Time, job.Time, func(*accounting.Audit) bool) error {
+func (p fakeLedger) Audits(context.Context, job.Time, job.Time, func(*accounting.Audit) bool) error {
 	return nil
 }
 
-func (p pastJobs) Numbered(context.Context, []uint64, func(uint64, *job.Job) bool) error { return nil }
-
-func (p pastJobs) On(context.Context, []string, job.Time, job.Time, func(uint64, *job.Job) bool) error {
+func (p fakeLedger) Numbered(context.Context, []uint64, func(uint64, *job.Job) bool) error {
 	return nil
 }
 
-func (p pastJobs) Use(context.Context, job.Time, job.Time) (*rollup.Use, error) { return nil, nil }
+func (p fakeLedger) On(context.Context, []string, job.Time, job.Time, func(uint64, *job.Job) bool) error {
+	return nil
+}
 
-func (p pastJobs) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
+func (p fakeLedger) Use(context.Context, job.Time, job.Time) (*rollup.Use, error) { return nil, nil }
+
+func (p fakeLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
 	for _, j := range p {
 		for _, id := range ids {
 			if j.ID == id && !f(j) {
@@ -47,7 +49,7 @@ func (p pastJobs) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) e
 	return nil
 }
 
-func (p pastJobs) During(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+func (p fakeLedger) During(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
 	for i, j := range p {
 		if !f(uint64(i+1), j) {
 			return nil
@@ -56,13 +58,14 @@ func (p pastJobs) During(_ context.Context, _, _ job.Time, _ []string, f func(ui
 	return nil
 }
 
-// Who may change what of which records, in the words of Slurm's sacctmgr.
-func TestRecordsAreCorrectedByWhomTheyConcern(t *testing.T) {
+// Checks who may modify which fields of finished jobs, and that the messages match Slurm's
+// sacctmgr.
+func TestModifyJob_Permissions(t *testing.T) {
 	ended := func(id job.ID, uid uint32, user string) *job.Job {
 		return &job.Job{ID: id, SLUID: uint64(id), Owner: &job.Owner{UID: uid, User: user}, Request: &job.Request{WCKey: "*w"}, Account: "phys",
 			Times: job.Times{Submit: 1_795_000_000_000, Start: 1_795_000_000_000, End: 1_795_000_100_000}}
 	}
-	c := &pastCore{accountCore(t), pastJobs{ended(7, 1000, "alice"), ended(8, 1001, "bob"), ended(8, 1001, "bob")}}
+	c := &historyCore{newAccountingCore(t), fakeLedger{ended(7, 1000, "alice"), ended(8, 1001, "bob"), ended(8, 1001, "bob")}}
 	c.past[2].Attempt = 1
 	const denied = " Modified jobs...\nsacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: Access/permission denied"
 	for _, x := range []struct {
@@ -84,7 +87,7 @@ func TestRecordsAreCorrectedByWhomTheyConcern(t *testing.T) {
 		{0, "jobid=7 set derivedexitcode=x", "Invalid value for DerivedExitCode (x)\n You didn't give me anything to set", 0},
 		{0, "jobid=7 set tres=cpu=9,mem=4G,energy=100", "  7 submitted at", 1},
 		{1000, "jobid=7 set tres=cpu=9", denied, 0},
-		{0, "jobid=7 set tres=gres/gpu=1", " TRES=gres/gpu=1: of a job that has ended", 0},
+		{0, "jobid=7 set tres=gres/gpu=1", " TRES=gres/gpu=1: only cpu, mem, billing and energy", 0},
 		{0, "jobid=7 set tres=cpu", "want a list of cpu", 0},
 		{0, "jobid=7", " You didn't give me anything to set", 0},
 		{0, "set comment=x", " Without a condition", 0},
@@ -115,7 +118,7 @@ func TestRecordsAreCorrectedByWhomTheyConcern(t *testing.T) {
 				records++
 				for _, a := range r.Correction.Of {
 					if a.ID == 8 && a.Number != 1 {
-						t.Errorf("%s: an attempt before the last is corrected", x.line)
+						t.Errorf("%s: modified an attempt other than the last", x.line)
 					}
 				}
 			}
@@ -126,14 +129,14 @@ func TestRecordsAreCorrectedByWhomTheyConcern(t *testing.T) {
 	}
 }
 
-// longPast is a ledger of a million jobs of bob's.
-type longPast struct {
-	pastJobs
-	users []string // who were looked for
+// largeLedger is a ledger of one million jobs owned by bob.
+type largeLedger struct {
+	fakeLedger
+	users []string // user filter of the last query
 	read  int
 }
 
-func (p *longPast) During(_ context.Context, _, _ job.Time, users []string, f func(uint64, *job.Job) bool) error {
+func (p *largeLedger) During(_ context.Context, _, _ job.Time, users []string, f func(uint64, *job.Job) bool) error {
 	p.users = users
 	for p.read < 1_000_000 {
 		p.read++
@@ -144,30 +147,30 @@ func (p *longPast) During(_ context.Context, _, _ job.Time, users []string, f fu
 	return nil
 }
 
-type longCore struct {
+type largeHistoryCore struct {
 	*handlertest.Core
-	past *longPast
+	past *largeLedger
 }
 
-func (c *longCore) Ledger() service.Ledger { return c.past }
+func (c *largeHistoryCore) Ledger() service.Ledger { return c.past }
 
-// A call that means all jobs that ever ran does not gather them in the leader's memory.
-func TestCorrectionsReadLittle(t *testing.T) {
+// A request that matches all jobs must not load them all into the leader's memory.
+func TestModifyJob_BoundsLedgerScan(t *testing.T) {
 	for _, x := range []struct {
 		uid       uint32
 		condition api.Pair
 		most      int
-	}{{1000, api.Pair{Name: "endtime", Value: "4000000000"}, 1}, {1000, api.Pair{Name: "user", Value: "bob"}, 1}, {0, api.Pair{Name: "endtime", Value: "4000000000"}, MostCorrected + 1}} {
-		c := &longCore{accountCore(t), &longPast{}}
+	}{{1000, api.Pair{Name: "endtime", Value: "4000000000"}, 1}, {1000, api.Pair{Name: "user", Value: "bob"}, 1}, {0, api.Pair{Name: "endtime", Value: "4000000000"}, maxAmendedJobs + 1}} {
+		c := &largeHistoryCore{newAccountingCore(t), &largeLedger{}}
 		req := &api.BookChange{Verb: "modify", Entity: "job", Commit: true, Where: []api.Pair{x.condition}, Set: []api.Pair{{Name: "comment", Value: "x"}}}
 		if err := c.CallOn(t, c, x.uid, api.MethodBookChange, req, &api.BookReply{}); err == nil {
-			t.Errorf("user %d corrects %s=%s", x.uid, x.condition.Name, x.condition.Value)
+			t.Errorf("user %d, %s=%s: request succeeded, want an error", x.uid, x.condition.Name, x.condition.Value)
 		}
 		if c.past.read > x.most {
-			t.Errorf("user %d, %s=%s: %d jobs are read, want %d", x.uid, x.condition.Name, x.condition.Value, c.past.read, x.most)
+			t.Errorf("user %d, %s=%s: read %d jobs, want at most %d", x.uid, x.condition.Name, x.condition.Value, c.past.read, x.most)
 		}
 		if x.uid != 0 && len(c.past.users) != 1 {
-			t.Errorf("user %d: jobs of %v are looked for, want those of one", x.uid, c.past.users)
+			t.Errorf("user %d: queried jobs of %v, want exactly one user", x.uid, c.past.users)
 		}
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"muster/state"
 )
 
-// What a node was for counts in the answer, as what became of the cluster's time; a
-// period that ends before it begins, or is too long, is refused.
-func TestUse(t *testing.T) {
+// The report period is rounded to whole hours and clamped. An empty period, or one far in the
+// future, is rejected.
+func TestUsage_Period(t *testing.T) {
 	c := newCore(t)
 	from := c.now - c.now%3_600_000
 	var reply api.UseReply
@@ -27,17 +27,17 @@ func TestUse(t *testing.T) {
 	}
 	var all api.UseReply
 	if err := c.call(t, 0, api.MethodUse, &api.UseQuery{From: -1 << 60, To: 1 << 60}, &all); err != nil || all.From != 0 || all.To < c.now {
-		t.Errorf("all of the time: %v, %d to %d", err, all.From, all.To)
+		t.Errorf("unbounded period: %v, %d to %d", err, all.From, all.To)
 	}
 	for _, q := range []api.UseQuery{{From: 5000, To: 5000}, {From: -5, To: -1}, {From: job.Time(1) << 50, To: job.Time(1) << 51}} {
 		if err := c.call(t, 0, api.MethodUse, &q, &reply); err == nil {
-			t.Errorf("%+v was taken", q)
+			t.Errorf("%+v was accepted, want an error", q)
 		}
 	}
 }
 
-// Sizes are those of the jobs that are chosen.
-func TestSizesOfSomeJobs(t *testing.T) {
+// The job size report includes only the selected jobs.
+func TestUsage_SizeFilters(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, nil)
 	c.start(t, id, job.NoTask, "n1")
@@ -45,7 +45,7 @@ func TestSizesOfSomeJobs(t *testing.T) {
 	c.start(t, other, job.NoTask, "n2")
 	c.now += 60_000
 	c.exit(t, other, 0)
-	for _, x := range []struct {
+	for _, tt := range []struct {
 		only api.UseOnly
 		want string
 	}{
@@ -57,46 +57,46 @@ func TestSizesOfSomeJobs(t *testing.T) {
 		{api.UseOnly{Nodes: []string{"n2", "n3"}}, "bob"},
 	} {
 		var reply api.UseReply
-		if err := c.call(t, 0, api.MethodUse, &api.UseQuery{From: c.now - 3_600_000, To: c.now + 1, Sizes: true, Only: x.only}, &reply); err != nil {
+		if err := c.call(t, 0, api.MethodUse, &api.UseQuery{From: c.now - 3_600_000, To: c.now + 1, Sizes: true, Only: tt.only}, &reply); err != nil {
 			t.Fatal(err)
 		}
 		var users []string
 		for _, s := range reply.Sizes {
 			users = append(users, s.User)
 		}
-		if got := strings.Join(users, " "); got != x.want {
-			t.Errorf("%+v: %q, want %q", x.only, got, x.want)
+		if got := strings.Join(users, " "); got != tt.want {
+			t.Errorf("%+v: %q, want %q", tt.only, got, tt.want)
 		}
 	}
 }
 
-// What was used in an account that is gone is below root.
-func TestUseOfAnAccountThatIsGone(t *testing.T) {
+// Usage of a deleted account is reported under root.
+func TestUsage_DeletedAccount(t *testing.T) {
 	tree := []api.UseAccount{{Name: "root"}, {Name: "lab", Parent: "root"}}
-	got := withGone(tree, []api.UseRow{{Account: "lab"}, {Account: "gone"}, {Account: ""}, {Account: "gone", User: "ann"}})
+	got := withDeletedAccounts(tree, []api.UseRow{{Account: "lab"}, {Account: "gone"}, {Account: ""}, {Account: "gone", User: "ann"}})
 	if want := append(tree, api.UseAccount{Name: "gone", Parent: "root"}); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := withGone(nil, []api.UseRow{{Account: "gone"}}); len(got) != 0 {
+	if got := withDeletedAccounts(nil, []api.UseRow{{Account: "gone"}}); len(got) != 0 {
 		t.Errorf("without any accounts: %v", got)
 	}
 }
 
-// Each stretch in which a reservation held as it was has what its jobs held then and nothing else,
-// whatever the hours are; of one that lasts the end is the planned one.
-func TestUseOfReservations(t *testing.T) {
+// Each unchanged period of a reservation reports exactly its jobs' usage in that period,
+// regardless of hour boundaries. An ongoing period ends at the planned end.
+func TestUsage_Reservations(t *testing.T) {
 	c := newCore(t)
 	begun := (c.now/3_600_000 + 1) * 3_600_000                             // the start of an hour
-	at := func(minutes job.Time) { c.now = begun + minutes*60_000 - 1000 } // the next command comes a second later
+	at := func(minutes job.Time) { c.now = begun + minutes*60_000 - 1000 } // the next command adds one second
 	r := partition.Reservation{Name: "r", Start: begun, End: begun + 8*3_600_000, Nodes: []job.NodeID{1}}
 	at(0)
-	c.do(t, &state.Reservation{Create: true, Value: r})
+	c.mustApply(t, &state.Reservation{Create: true, Value: r})
 	run := func(node string, from, to job.Time, reservation string) {
 		at(from)
 		id := c.submit(t, nil)
 		at(from)
 		n := c.m.Snapshot().NodeNamed(node)
-		c.do(t, &state.Start{Job: id, Task: job.NoTask, Limit: 600, Alloc: job.Allocation{
+		c.mustApply(t, &state.Start{Job: id, Task: job.NoTask, Limit: 600, Alloc: job.Allocation{
 			Partition: "debug", Reservation: reservation, CPUs: 2, MemoryMB: 200, BatchNode: n.ID,
 			Nodes: []job.Share{{Node: n.ID, Name: node, CPUs: 2, Tasks: 2, MemoryMB: 200, Cores: bitset.Of(0, 1)}},
 		}})
@@ -107,13 +107,13 @@ func TestUseOfReservations(t *testing.T) {
 		}
 	}
 	run("n1", 10, 20, "r")
-	run("n2", 20, 25, "") // not in it
+	run("n2", 20, 25, "") // outside the reservation
 	at(30)
 	r.End = r.End + 3_600_000
 	r.Nodes = []job.NodeID{1, 3}
-	c.do(t, &state.Reservation{Value: r})
+	c.mustApply(t, &state.Reservation{Value: r})
 	run("n1", 40, 190, "r")
-	run("n1", 200, 0, "r") // runs on
+	run("n1", 200, 0, "r") // still running
 	at(210)
 	c.now += 1000
 	var reply api.UseReply
@@ -126,7 +126,7 @@ func TestUseOfReservations(t *testing.T) {
 			got = append(got, fmt.Sprintf("%d-%d %v held %v", (e.From-begun)/60_000, (e.To-begun)/60_000, e.Has, e.Held))
 		}
 	}
-	// In minutes of two CPUs: ten in the first stretch, 150 and ten up to now in the second.
+	// Two CPUs for 10 minutes in the first period, and for 150 plus 10 minutes in the second.
 	if want := []string{"0-30 [{cpu 8}] held [{cpu 1200}]", "30-540 [{cpu 16}] held [{cpu 19200}]"}; !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}

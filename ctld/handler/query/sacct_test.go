@@ -10,9 +10,9 @@ import (
 	"muster/job"
 )
 
-// By the second of submission; of jobs of one second those of no array come first, then
-// tasks by their index, what still waits of an array last.
-func TestOrderOfAccounting(t *testing.T) {
+// Jobs are sorted by submit second. Within a second, non-array jobs come first, then array tasks
+// by index, then the array's pending remainder.
+func TestSacct_Order(t *testing.T) {
 	one := func(submit job.Time, id, array job.ID, task, attempt uint32) *job.Job {
 		return &job.Job{ID: id, Attempt: attempt, Array: job.Array{JobID: array, Task: task}, Times: job.Times{Submit: submit}}
 	}
@@ -21,7 +21,7 @@ func TestOrderOfAccounting(t *testing.T) {
 		one(5500, 13, 12, 1, 0), one(5500, 14, 12, 2, 0), one(5500, 12, 12, job.NoTask, 0), one(6000, 8, 0, job.NoTask, 0),
 	}
 	got := []*job.Job{want[4], want[6], want[1], want[3], want[5], want[0], want[2]}
-	slices.SortStableFunc(got, func(x, y *job.Job) int { return hitOf(0, x).compare(hitOf(0, y)) })
+	slices.SortStableFunc(got, func(x, y *job.Job) int { return newHit(0, x).compare(newHit(0, y)) })
 	for i := range want {
 		if got[i] != want[i] {
 			t.Errorf("%d: job %d attempt %d, want job %d attempt %d", i, got[i].ID, got[i].Attempt, want[i].ID, want[i].Attempt)
@@ -29,15 +29,15 @@ func TestOrderOfAccounting(t *testing.T) {
 	}
 }
 
-// A job of this cluster is not hidden by one that was imported with its id.
-func TestImportedJobsGiveWay(t *testing.T) {
+// An imported job does not hide a local job with the same ID.
+func TestSacct_PrefersLocalJobs(t *testing.T) {
 	past := &job.Job{ID: 5, Imported: true, State: job.Completed, Attempt: 2, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
 	own := &job.Job{ID: 5, State: job.Running, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 3, Eligible: 3, Start: 4}}
 	ended := *own
 	ended.State = job.Failed
 	ended.Times.End = 5
 	for _, list := range [][]*job.Job{{past, &ended}, {&ended, past}} {
-		a := &acct{q: &api.AcctQuery{}, f: newFilter(&api.JobQuery{}, &sight{all: true}), last: map[job.ID]int{}}
+		a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, &visibility{all: true}), last: map[job.ID]int{}}
 		for _, j := range list {
 			a.add(0, j)
 		}
@@ -45,26 +45,26 @@ func TestImportedJobsGiveWay(t *testing.T) {
 			t.Errorf("found %+v", a.found)
 		}
 	}
-	a := &acct{q: &api.AcctQuery{}, f: newFilter(&api.JobQuery{}, &sight{all: true}), last: map[job.ID]int{}}
+	a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, &visibility{all: true}), last: map[job.ID]int{}}
 	a.add(0, past)
-	a.present(own)
+	a.addLive(own)
 	if len(a.found) != 1 || a.found[0].job != own {
-		t.Errorf("of a running job: %+v", a.found)
+		t.Errorf("with a running local job: found %+v", a.found)
 	}
 }
 
-// Jobs that were not kept whole come in their places.
-func TestLongAnswersAreReadAgain(t *testing.T) {
+// Records that were not kept in memory are reread and sent in order.
+func TestSacct_RereadsLargeResults(t *testing.T) {
 	past := map[uint64]*job.Job{}
-	a := &acct{q: &api.AcctQuery{}, f: newFilter(&api.JobQuery{}, &sight{all: true}), last: map[job.ID]int{}, whole: mostWhole - 3}
+	a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, &visibility{all: true}), last: map[job.ID]int{}, full: maxFullRecords - 3}
 	for n := range uint64(10) {
 		j := &job.Job{ID: job.ID(n + 1), State: job.Completed, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
 		past[n+1] = j
 		a.add(n+1, j)
 	}
-	delete(past, 9) // it is not kept any longer
+	delete(past, 9) // expired from the ledger
 	var got []job.ID
-	err := a.each(t.Context(), &pastLedger{jobs: past}, func(j *job.Job) error {
+	err := a.each(t.Context(), &fakeLedger{jobs: past}, func(j *job.Job) error {
 		got = append(got, j.ID)
 		return nil
 	})
@@ -72,24 +72,23 @@ func TestLongAnswersAreReadAgain(t *testing.T) {
 		t.Errorf("%v (%v), want %v", got, err, want)
 	}
 	if a.found[2].job == nil || a.found[3].job != nil {
-		t.Error("not the first three are whole")
+		t.Error("want exactly the first three records kept in full")
 	}
 }
 
-// Of a heterogeneous job that has left memory all components are found by the first one's id, or by
-// their place in it.
-func TestHeterogeneousJobsOfThePast(t *testing.T) {
+// The components of a purged heterogeneous job are found by the leader's ID or by their offset.
+func TestSacct_PurgedHetJob(t *testing.T) {
 	part := func(id job.ID, ids ...job.ID) *job.Job {
 		return &job.Job{ID: id, State: job.Completed, Het: job.Het{Leader: 5, Offset: uint32(id - 5), IDs: ids}, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
 	}
-	past := &pastLedger{jobs: map[uint64]*job.Job{1: part(6), 2: part(5, 5, 6), 3: {ID: 7, State: job.Completed, Request: &job.Request{}, Owner: &job.Owner{}}}}
+	past := &fakeLedger{jobs: map[uint64]*job.Job{1: part(6), 2: part(5, 5, 6), 3: {ID: 7, State: job.Completed, Request: &job.Request{}, Owner: &job.Owner{}}}}
 	for _, c := range []struct {
 		ref  api.JobRef
 		want []job.ID
 	}{{api.JobRef{ID: 5}, []job.ID{5, 6}}, {api.JobRef{ID: 5, HasHet: true, Offset: 1}, []job.ID{6}}, {api.JobRef{ID: 6}, []job.ID{6}}} {
-		v := newView(newCore(t), newCore(t).Snapshot(), 0)
+		v := newJobView(newCore(t), newCore(t).Snapshot(), 0)
 		q := &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{c.ref}}}
-		a := &acct{v: v, q: q, f: newFilter(&q.Filter, &sight{all: true})}
+		a := &sacctQuery{view: v, q: q, filter: newFilter(&q.Filter, &visibility{all: true})}
 		if err := a.collect(t.Context(), past); err != nil {
 			t.Fatal(err)
 		}
@@ -104,14 +103,14 @@ func TestHeterogeneousJobsOfThePast(t *testing.T) {
 	}
 }
 
-// pastLedger has some records.
-type pastLedger struct {
+// fakeLedger is a ledger with a fixed set of records.
+type fakeLedger struct {
 	service.Ledger
 	jobs map[uint64]*job.Job
 }
 
-// Numbered implements service.Ledger.
-func (l *pastLedger) Numbered(_ context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
+// JobsByNumber implements service.Ledger.
+func (l *fakeLedger) Numbered(_ context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
 	for _, n := range numbers {
 		if j := l.jobs[n]; j != nil {
 			f(n, j)
@@ -121,7 +120,7 @@ func (l *pastLedger) Numbered(_ context.Context, numbers []uint64, f func(uint64
 }
 
 // Jobs implements service.Ledger.
-func (l *pastLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
+func (l *fakeLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
 	for _, j := range l.jobs {
 		if slices.Contains(ids, j.ID) {
 			f(j)

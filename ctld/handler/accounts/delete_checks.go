@@ -1,0 +1,102 @@
+package accounts
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"muster/accounting"
+	"muster/api"
+	"muster/job"
+	"muster/state"
+)
+
+// textActive starts the state machine's error for deleting a record that unfinished jobs use.
+const textActive = "Job(s) active"
+
+// maxListedJobs is the maximum number of jobs listed in that error.
+const maxListedJobs = 100
+
+// checkDefaultAccountKept rejects removing a user from their default account.
+func (tx *transaction) checkDefaultAccountKept() error {
+	var lines []string
+	for _, c := range tx.changes {
+		a := c.Assoc
+		isUserAssoc := a != nil && a.User != "" && a.Partition == ""
+		if !c.Delete || !isUserAssoc {
+			continue
+		}
+		u := tx.registry.User(a.User)
+		if u == nil || u.Default != a.Account || slices.ContainsFunc(tx.changes, func(o accounting.Change) bool { return o.User != nil && o.User.Name == a.User }) {
+			continue
+		}
+		lines = append(lines, fmt.Sprintf("  C = %-15s A = %-10s U = %-9s", tx.cluster, a.Account, a.User))
+	}
+	if lines == nil {
+		return nil
+	}
+	return api.Invalid(" Error with request: You can not remove the default account of a user\n" + strings.Join(lines, "\n") +
+		"\n You must change the default account of these users or remove the users completely from the affected clusters to allow these changes.\n Changes Discarded")
+}
+
+// checkNotDefaultQOS rejects deleting a QOS that is the default of an association.
+func (tx *transaction) checkNotDefaultQOS(names []string) error {
+	var lines strings.Builder
+	for _, a := range tx.registry.Assocs {
+		if a.Default == "" || !slices.Contains(names, a.Default) {
+			continue
+		}
+		fmt.Fprintf(&lines, "  DefQOS = %-10s C = %-10s A = %-20s", a.Default, tx.cluster, a.Account)
+		if a.User != "" {
+			fmt.Fprintf(&lines, " U = %-9s", a.User)
+		}
+		if a.Partition != "" {
+			fmt.Fprintf(&lines, " P = %s", a.Partition)
+		}
+		lines.WriteByte('\n')
+	}
+	if lines.Len() == 0 {
+		return nil
+	}
+	return api.Invalid(" Associations listed below have these as their Default QOS.\n" + lines.String() +
+		" Please either remove the qos' listed above from list and resubmit,\n or change the default qos to remove the qos.\n Changes Discarded")
+}
+
+// listBlockingJobs formats the unfinished jobs that prevent the deletion of accounts, users or
+// QOS.
+func (tx *transaction) listBlockingJobs(snap *state.Snapshot) string {
+	var out strings.Builder
+	n := 0
+	for j := range snap.Jobs() {
+		if j.State.Ended() || !slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return deletesRecordOf(&c, j) }) {
+			continue
+		}
+		n++
+		if n > maxListedJobs {
+			continue
+		}
+		indent := "  "
+		if tx.req.Entity == "qos" {
+			indent = " "
+		}
+		fmt.Fprintf(&out, "\n%sJobID = %-10d C = %-10s A = %-10s U = %-9s Q = %-9s", indent, j.ID, tx.cluster, j.Account, j.Owner.User, j.QOS)
+	}
+	if n > maxListedJobs {
+		fmt.Fprintf(&out, "\n  and %d more", n-maxListedJobs)
+	}
+	return out.String()
+}
+
+// deletesRecordOf reports whether c deletes the QOS or association that j uses.
+func deletesRecordOf(c *accounting.Change, j *job.Job) bool {
+	switch {
+	case !c.Delete:
+		return false
+	case c.QOS != nil:
+		return c.QOS.Name == j.QOS
+	case c.Assoc != nil && c.Assoc.User != "":
+		samePartition := c.Assoc.Partition == "" || slices.Contains(j.Request.Partitions, c.Assoc.Partition)
+		return c.Assoc.Account == j.Account && c.Assoc.User == j.Owner.User && samePartition
+	}
+	return false
+}

@@ -1,0 +1,266 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"muster/api"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// listAccounting serves sacct. It combines finished attempts from the ledger with pending and
+// running jobs from the snapshot. The snapshot is taken first, so a job that ends in between is
+// not missed. A job found in both is shown once, as finished.
+func listAccounting(ctx context.Context, core service.Core, r *service.Request) error {
+	var q api.AcctQuery
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	a := &sacctQuery{
+		view: newJobView(core, snap, q.Filter.Fields), q: &q, now: core.Now(),
+		filter: newFilter(&q.Filter, visibilityFor(snap, r, "jobs")),
+	}
+	a.filter.includeHidden = q.Duplicates
+	if err := a.collect(ctx, core.Ledger()); err != nil {
+		return err
+	}
+	s := &jobStream{ctx: ctx, r: r, fields: q.Filter.Fields, list: api.JobList{Now: a.now, Cluster: a.view.cluster.Name, Zone: a.view.cluster.TimeZone}}
+	err := a.each(ctx, core.Ledger(), func(j *job.Job) error {
+		rec, err := s.next()
+		if err == nil {
+			a.view.fill(rec, j)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return s.close()
+}
+
+// sacctQuery collects the jobs for one sacct response.
+type sacctQuery struct {
+	view   *jobView
+	q      *api.AcctQuery
+	filter *filter
+	now    job.Time
+	found  []hit
+	full   int            // entries of found that hold a full job
+	last   map[job.ID]int // index in found of each job's latest attempt
+}
+
+// collect gathers the matching finished and live jobs and sorts them.
+func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
+	a.last = map[job.ID]int{}
+	users := a.q.Filter.Users
+	if a.q.Filter.NotUser {
+		users = nil
+	}
+	visit := func(n uint64, j *job.Job) bool {
+		a.add(n, j)
+		return ctx.Err() == nil
+	}
+	var err error
+	switch nodes := a.q.Filter.Nodes; {
+	case len(a.q.Filter.Jobs) > 0:
+		err = ledgerRecords(ctx, ledger, a.view.snap, a.q.Filter.Jobs, func(j *job.Job) bool { return visit(0, j) })
+	case len(users) == 0 && len(nodes) > 0:
+		err = ledger.On(ctx, nodes, a.q.From, a.q.To, visit)
+	default:
+		err = ledger.During(ctx, a.q.From, a.q.To, users, visit)
+	}
+	if err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if len(a.q.Filter.Jobs) > 0 {
+		for i := range a.q.Filter.Jobs {
+			for _, j := range a.view.find(&a.q.Filter.Jobs[i]) {
+				a.addLive(j)
+			}
+		}
+	} else {
+		for j := range a.view.candidates(&a.q.Filter) {
+			a.addLive(j)
+		}
+	}
+	slices.SortStableFunc(a.found, hit.compare)
+	return nil
+}
+
+// ledgerRecords calls visit for the finished records of the referenced jobs, arrays and
+// heterogeneous jobs. The other components of a heterogeneous job are found through its leader,
+// which may be in the snapshot or in the ledger.
+func ledgerRecords(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, refs []api.JobRef, visit func(*job.Job) bool) error {
+	var ids, others []job.ID
+	for i := range refs {
+		ids = append(ids, refs[i].ID)
+		if j := snap.Job(refs[i].ID); j != nil {
+			ids = append(ids, j.Het.IDs...)
+		}
+	}
+	more := true
+	err := ledger.Jobs(ctx, ids, func(j *job.Job) bool {
+		for _, id := range j.Het.IDs {
+			if !slices.Contains(ids, id) && !slices.Contains(others, id) {
+				others = append(others, id)
+			}
+		}
+		more = visit(j)
+		return more
+	})
+	if err != nil || !more || len(others) == 0 {
+		return err
+	}
+	return ledger.Jobs(ctx, others, visit)
+}
+
+// addLive adds a job from the snapshot, unless the ledger has already supplied the end of that
+// attempt.
+func (a *sacctQuery) addLive(j *job.Job) {
+	if i, ok := a.last[j.ID]; ok && j.State != job.Pending {
+		if h := &a.found[i]; !h.imported && !h.resizing && h.attempt >= j.Attempt {
+			return
+		}
+	}
+	a.add(0, j)
+}
+
+// add adds a job to the result if it matches the query. Unless duplicates were requested, only a
+// job's latest attempt is kept, and a local job takes precedence over an imported one with the
+// same ID.
+func (a *sacctQuery) add(number uint64, j *job.Job) {
+	j = afterResize(j)
+	if !a.isReferenced(j) || !a.filter.match(j) {
+		return
+	}
+	if !a.matches(j) || !a.inWindow(j) {
+		return
+	}
+	h := newHit(number, j)
+	if number == 0 || a.full < maxFullRecords {
+		h.job = j
+		a.full++
+	}
+	if i, ok := a.last[j.ID]; ok && !a.q.Duplicates {
+		old := &a.found[i]
+		replacesImported := old.imported && !h.imported
+		isLaterAttempt := old.imported == h.imported && h.attempt >= old.attempt
+		if replacesImported || isLaterAttempt {
+			*old = h
+		}
+		return
+	}
+	a.last[j.ID] = len(a.found)
+	a.found = append(a.found, h)
+}
+
+// afterResize returns a job as accounting shows it after it has shrunk: submitted and started at
+// the time of the resize, as in Slurm. The period before has its own record.
+func afterResize(j *job.Job) *job.Job {
+	if j.Times.Resized == 0 {
+		return j
+	}
+	out := *j
+	t := &out.Times
+	t.Submit = t.Resized
+	t.Eligible = t.Resized
+	t.Start = t.Resized
+	return &out
+}
+
+// isReferenced reports whether a job is among those named in the query. It is true if the query
+// names none.
+func (a *sacctQuery) isReferenced(j *job.Job) bool {
+	refs := a.q.Filter.Jobs
+	if len(refs) == 0 {
+		return true
+	}
+	for i := range refs {
+		ref := &refs[i]
+		switch {
+		case ref.HasTask:
+			if j.Array.JobID == ref.ID && j.Array.Waiting == nil && j.Array.Task == ref.Task {
+				return true
+			}
+		case ref.HasHet:
+			if j.Het.Leader == ref.ID && j.Het.Offset == ref.Offset {
+				return true
+			}
+		case j.ID == ref.ID || j.Array.JobID == ref.ID || j.Het.Leader == ref.ID:
+			return true
+		}
+	}
+	return false
+}
+
+// matches applies the filters that only sacct has.
+func (a *sacctQuery) matches(j *job.Job) bool {
+	q := a.q
+	if len(q.Groups) > 0 && !slices.Contains(q.Groups, j.Owner.Group) {
+		return false
+	}
+	if len(q.WCKeys) > 0 && !slices.Contains(q.WCKeys, strings.TrimPrefix(j.Request.WCKey, "*")) {
+		return false
+	}
+	var nodes, cpus uint32
+	if j.Alloc != nil {
+		nodes = uint32(len(j.Alloc.Nodes))
+		cpus = j.Alloc.CPUs
+	}
+	inRange := func(n, lo, hi uint32) bool { return n >= lo && (hi == 0 || n <= hi) }
+	return inRange(nodes, q.MinNodes, q.MaxNodes) && inRange(cpus, q.MinCPUs, q.MaxCPUs)
+}
+
+// inWindow reports whether the job existed between From and To. With a state filter it must have
+// been in one of those states then (sacct(1), --state): pending from eligibility to start, running
+// from start to end, or in its final state at its end.
+func (a *sacctQuery) inWindow(j *job.Job) bool {
+	t := &j.Times
+	from, to := a.q.From, a.q.To
+	end := t.End
+	if !j.State.Ended() {
+		end = 0
+	}
+	if !a.q.ByState {
+		begin := t.Eligible
+		notEligible := begin == 0 || to == 0 && begin > a.now.Add(time.Second)
+		if notEligible && len(a.q.Filter.Jobs) == 0 {
+			return false // as in Slurm, such a job is found only by ID
+		}
+		return overlaps(cmp.Or(begin, t.Submit), end, from, to)
+	}
+	states := a.q.Filter.States
+	wants := func(s job.State) bool { return states>>s&1 != 0 }
+	// Without a start time, only the job's current state counts.
+	wantsPending := wants(job.Pending) && (j.State == job.Pending || from != 0)
+	wantsRunning := wants(job.Running) && (j.State == job.Running || from != 0)
+	hasStarted := t.Start != 0 && j.State != job.Pending
+	switch {
+	case j.State.Ended() && wants(j.State) && overlaps(t.End, t.End, from, to):
+		return true
+	case j.Flags&a.q.Filter.Flags != 0 && overlaps(t.End, t.End, from, to):
+		return true
+	case wantsPending && t.Eligible != 0 && overlaps(t.Eligible, t.Start, from, to):
+		return true
+	case wantsRunning && hasStarted && overlaps(t.Start, end, from, to):
+		return true
+	}
+	return wants(job.Suspended) && j.State == job.Suspended
+}
+
+// overlaps reports whether [begin, end] intersects [from, to). A zero end, from or to is
+// unbounded.
+func overlaps(begin, end, from, to job.Time) bool {
+	endsAfterFrom := from == 0 || end == 0 || end >= from
+	return endsAfterFrom && (to == 0 || begin < to)
+}

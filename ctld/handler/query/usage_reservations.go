@@ -1,0 +1,121 @@
+package query
+
+import (
+	"context"
+	"strings"
+
+	"muster/accounting"
+	"muster/accounting/rollup"
+	"muster/api"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// reservationUsage computes how much of a reservation its jobs used.
+type reservationUsage struct {
+	core       service.Core
+	snap       *state.Snapshot
+	visibility *visibility
+	now        int64
+	wholeHours func(from, to int64) (first, last int64)
+}
+
+// fill adds to e, a period in which a reservation was unchanged, its jobs' usage of the reserved
+// TRES. If the period is ongoing it sets the planned end. As in Slurm, nothing is clipped to the
+// report period.
+func (u *reservationUsage) fill(ctx context.Context, e *api.UseEvent) error {
+	amounts, err := u.sumUsage(ctx, e.Name, e.From.Unix(), e.To.Unix())
+	if err != nil {
+		return err
+	}
+	for _, a := range e.Has {
+		n, _ := amounts.Get(a.Name)
+		e.Held = append(e.Held, api.UseAmount{Name: a.Name, Seconds: n})
+	}
+	e.To = plannedEnd(u.snap, e.Name, e.From, e.To)
+	return nil
+}
+
+// sumUsage returns the usage of a reservation's jobs between two Unix times. Whole hours come from
+// the rollups, and the partial hours at either end from job records.
+func (u *reservationUsage) sumUsage(ctx context.Context, name string, from, to int64) (accounting.Amounts, error) {
+	first, last := u.wholeHours(from, to)
+	var sum accounting.Amounts
+	if first >= last {
+		return sum, u.addFromRecords(ctx, &sum, name, from, to)
+	}
+	whole, err := u.core.Ledger().Use(ctx, job.Time(first*1000), job.Time(last*1000))
+	if err != nil {
+		return nil, err
+	}
+	for k, s := range whole.Sums {
+		if k.Reservation == name && u.visibility.canSeeUsage(k.Account, k.User) {
+			addScaled(&sum, s.Held, 1)
+		}
+	}
+	if err := u.addFromRecords(ctx, &sum, name, from, first); err != nil {
+		return nil, err
+	}
+	return sum, u.addFromRecords(ctx, &sum, name, last, to)
+}
+
+// addFromRecords adds the usage between two Unix times to sum, computed from job records. Running
+// jobs come from the snapshot, which is older than the ledger. A job that ended in between is in
+// both and is counted once, as finished.
+func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.Amounts, name string, from, to int64) error {
+	if from >= to {
+		return nil
+	}
+	addJob := func(j *job.Job) {
+		if j.Alloc == nil || j.Alloc.Reservation != name || !u.visibility.canSeeUsage(j.Account, j.Owner.User) {
+			return
+		}
+		if first, last := rollup.Runs(j, u.now); max(first, from) < min(last, to) {
+			addScaled(sum, rollup.HeldBy(j.Alloc), uint64(min(last, to)-max(first, from)))
+		}
+	}
+	running := map[uint64]*job.Job{}
+	for j := range u.snap.Holding() {
+		running[j.SLUID] = j
+	}
+	err := u.core.Ledger().During(ctx, job.Time(from*1000), job.Time(to*1000), nil, func(_ uint64, j *job.Job) bool {
+		if r := running[j.SLUID]; r != nil && r.Attempt == j.Attempt && j.Flags&job.Resizing == 0 {
+			delete(running, j.SLUID)
+		}
+		addJob(j)
+		return ctx.Err() == nil
+	})
+	for _, j := range running {
+		addJob(j)
+	}
+	return err
+}
+
+// addScaled adds list, multiplied by times, to a sum.
+func addScaled(to *accounting.Amounts, list accounting.Amounts, times uint64) {
+	for _, a := range list {
+		have, _ := to.Get(a.Name)
+		*to = to.With(a.Name, have+a.Count*times)
+	}
+}
+
+// reservableTRES returns the TRES that Slurm shows for a reservation: CPUs and licenses.
+func reservableTRES(has accounting.Amounts) accounting.Amounts {
+	var out accounting.Amounts
+	for _, a := range has {
+		if a.Name == "cpu" || strings.HasPrefix(a.Name, "license/") {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// plannedEnd returns the end of a reservation's period [from, to), or the reservation's planned
+// end if that period is ongoing.
+func plannedEnd(snap *state.Snapshot, name string, from, to job.Time) job.Time {
+	if v := snap.Reservation(name); v != nil && max(v.Start, v.Since) == from {
+		return max(v.End, to)
+	}
+	return to
+}
