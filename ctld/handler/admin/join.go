@@ -209,6 +209,7 @@ func revoke(ctx context.Context, core service.Core, r *service.Request) error {
 	case req.Name == "":
 		return api.Invalid("the name of the host or user to revoke is required")
 	}
-	return commitTrust(ctx, core, r, &state.ChangeTrust{Revoke: &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().Wall())}},
+	revocation := &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().Wall())}
+	return commitTrust(ctx, core, r, &state.ChangeTrust{Revoke: revocation},
 		new(service.Words).Add("muster", "certs", "revoke", "--role", req.Role, req.Name))
 }

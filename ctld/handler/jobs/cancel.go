@@ -104,7 +104,9 @@ func (c *canceller) selectTargets() error {
 // hasFilters reports whether the request has any filter, such as --user or --state.
 func (c *canceller) hasFilters() bool {
 	req := c.req
-	return len(req.Users)+len(req.Names)+len(req.Partitions)+len(req.Accounts)+len(req.QOS)+len(req.Reservations)+len(req.WCKeys)+len(req.Nodes)+len(req.States) > 0
+	filters := len(req.Users) + len(req.Names) + len(req.Partitions) + len(req.Accounts) + len(req.QOS) +
+		len(req.Reservations) + len(req.WCKeys) + len(req.Nodes) + len(req.States)
+	return filters > 0
 }
 
 // matches reports whether a job passes all filters.

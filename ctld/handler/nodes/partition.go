@@ -324,7 +324,7 @@ func setPartitionBilling(v *partition.Partition, f api.Pair) error {
 	for _, text := range strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' }) {
 		w, ok := partition.ParseBillingWeight(text)
 		if !ok {
-			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextTRES, Hint: "use TRES=weight with at most three decimals, as in CPU=1.0,Mem=0.25G"}
+			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextTRES, Hint: "use NAME=WEIGHT with at most three decimals, as in CPU=1.0,Mem=0.25G"}
 		}
 		v.Billing = append(v.Billing, w)
 	}

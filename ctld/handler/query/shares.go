@@ -37,7 +37,8 @@ func (t *tableBuilder) shares() {
 			running = &accounting.Usage{}
 		}
 		t.addRow(t.cluster, a.Account, a.User, a.Partition, raw, formatRatio(s.Norm), strconv.FormatUint(s.Used.Raw.Whole(), 10), normal, formatRatio(s.Effective),
-			factor, level, dumpfile.Amounts(a.Limits.GrpTRESMins), formatUsage(names, running.Get, 60), formatUsage(names, s.Used.Get, 60), strconv.Itoa(s.Depth), a.Parent,
+			factor, level, dumpfile.Amounts(a.Limits.GrpTRESMins),
+			formatUsage(names, running.Get, 60), formatUsage(names, s.Used.Get, 60), strconv.Itoa(s.Depth), a.Parent,
 			formatUsage(names, s.Used.Get, 1), formatUsage(names, running.Get, 1))
 	}
 }

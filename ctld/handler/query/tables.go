@@ -389,7 +389,8 @@ func (t *tableBuilder) addPriorityRow(j *job.Job, partitionName string, rank pri
 	t.addRow(jobLabel(j), partitionName, j.Owner.User, j.Account, strconv.Itoa(int(rank.Priority)), strconv.Itoa(int(j.Request.SitePriority)),
 		part(f.Age, w.Age), part(f.Assoc, w.Assoc), part(f.FairShare, w.FairShare), part(f.JobSize, w.JobSize), part(f.Partition, w.Partition),
 		j.QOS, part(f.QOS, w.QOS), strconv.Itoa(int(j.Request.Nice)),
-		formatPriorityFactor(f.Age), formatPriorityFactor(f.Assoc), formatPriorityFactor(f.FairShare), formatPriorityFactor(f.JobSize), formatPriorityFactor(f.Partition), formatPriorityFactor(f.QOS),
+		formatPriorityFactor(f.Age), formatPriorityFactor(f.Assoc), formatPriorityFactor(f.FairShare),
+		formatPriorityFactor(f.JobSize), formatPriorityFactor(f.Partition), formatPriorityFactor(f.QOS),
 		strconv.FormatUint(j.SLUID, 10), t.snap.Cluster().Name, formatWeightedTRES(rank.TRES), formatNormalizedTRES(rank.TRES))
 }
 

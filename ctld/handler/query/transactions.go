@@ -144,7 +144,8 @@ func (t *tableBuilder) reservations(use *rollup.Use, from, to job.Time) {
 		cpus, _ := e.Has.Get("cpu")
 		idle := (reserved[e.Name] - min(reserved[e.Name], used[e.Name])) / max(1, cpus)
 		end := plannedEnd(t.snap, e.Name, e.From, e.To)
-		t.addRow(t.cluster, e.Name, formatAmounts(reservableTRES(e.Has)), strconv.FormatInt(e.From.Unix(), 10), strconv.FormatInt(end.Unix(), 10), strconv.FormatUint(idle, 10))
+		t.addRow(t.cluster, e.Name, formatAmounts(reservableTRES(e.Has)),
+			strconv.FormatInt(e.From.Unix(), 10), strconv.FormatInt(end.Unix(), 10), strconv.FormatUint(idle, 10))
 	}
 }
 

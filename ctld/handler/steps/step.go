@@ -130,7 +130,8 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		if err != nil {
 			return err
 		}
-		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)), CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
+		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)),
+			CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
 			Devices: placement.WithGPUs(snap.Node(n.share.Node), n.part.Devices), PerTask: l.perTask, Tasks: n.ranks, Cores: n.part.Cores}
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
