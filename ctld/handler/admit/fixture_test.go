@@ -5,16 +5,17 @@ import (
 
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/jobs"
-	"muster/ctld/reservation"
+	"muster/ctld/handler/reservations"
 	"muster/test/handlertest"
 )
 
 func newCore(t testing.TB) *handlertest.Core {
-	return handlertest.New(t, Methods(), jobs.Methods(), accounts.Methods(), reservation.Methods())
+	return handlertest.New(t, Methods(), jobs.Methods(), accounts.Methods(), reservations.Methods())
 }
 
-// accountCore enforces accounts: alice is in phys, bob in bio.
-func accountCore(t testing.TB) *handlertest.Core {
+// newAccountingCore returns a controller that enforces accounting, with alice in account phys and
+// bob in bio.
+func newAccountingCore(t testing.TB) *handlertest.Core {
 	t.Helper()
 	c := newCore(t)
 	c.EnforceAccounts(t)

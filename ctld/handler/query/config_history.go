@@ -1,0 +1,47 @@
+package query
+
+import (
+	"cmp"
+	"context"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/internal/hostlist"
+	"muster/partition"
+)
+
+// listConfigHistory handles config.history, which lists the stored configurations. Only
+// administrators may fetch the text of one.
+func listConfigHistory(_ context.Context, core service.Core, r *service.Request) error {
+	var q api.ConfigsRequest
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	reply := api.ConfigsReply{Zone: snap.Cluster().TimeZone}
+	found := q.Serial == 0
+	for _, c := range snap.Configurations() {
+		reply.Configs = append(reply.Configs, api.ConfigRecord{Serial: c.Serial, At: c.At, By: cmp.Or(c.By.User, c.By.Host),
+			Host: c.By.Host, Undo: c.Undo, Forced: c.Forced})
+		if c.Serial == q.Serial {
+			found = true
+			reply.Source = c.Source
+		}
+	}
+	if q.Serial != 0 && !r.Administers(snap) {
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser}
+	}
+	if !found {
+		return api.Errorf(api.ErrNotFound, "configuration %d is not in the history", q.Serial)
+	}
+	var stale []string
+	for n := range snap.Nodes() {
+		if n.Admin&partition.NodeConfigStale != 0 {
+			stale = append(stale, n.Name)
+		}
+	}
+	reply.Behind = hostlist.Compress(stale)
+	return r.Answer(&reply)
+}

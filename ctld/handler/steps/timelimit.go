@@ -1,0 +1,92 @@
+package steps
+
+import (
+	"context"
+	"slices"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// updateTimeLimit handles step.limit, which changes the time limit of running steps (scontrol
+// update StepId=).
+func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request) error {
+	var req api.StepLimitRequest
+	if err := r.Decode(&req); err != nil {
+		return err
+	}
+	snap := core.Snapshot()
+	j := snap.Job(req.Job)
+	switch {
+	case j == nil:
+		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+	case j.Owner.UID != r.Caller.UID && !r.Operates(snap):
+		return api.Denied(slurm.TextDenied)
+	case !j.State.Active():
+		return &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
+	}
+	found := false
+	for _, s := range j.Steps {
+		if !s.Active() || !req.All && s.ID != req.Step {
+			continue
+		}
+		found = true
+		if err := updateStepLimit(ctx, core, r, &req, s.ID); err != nil {
+			return err
+		}
+	}
+	if !found && !req.All {
+		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+	}
+	return r.Answer(&api.ChangeReply{})
+}
+
+// updateStepLimit changes one step's time limit and retries if it was changed concurrently. It
+// does nothing if the step has ended.
+func updateStepLimit(ctx context.Context, core service.Core, r *service.Request, req *api.StepLimitRequest, id job.StepID) error {
+	for {
+		j := core.Snapshot().Job(req.Job)
+		if j == nil {
+			return nil
+		}
+		at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id })
+		if at < 0 {
+			return nil
+		}
+		was := j.Steps[at].Limit
+		limit, err := newLimit(was, req)
+		if err != nil {
+			return err
+		}
+		e := r.Seal(core, &state.StepLimit{Job: j.ID, Attempt: j.Attempt, Step: id, Was: was, Limit: limit})
+		// One request may change many steps, and each command needs its own ID.
+		e.Request[0] ^= byte(id)
+		e.Request[1] ^= byte(id >> 8)
+		result, err := r.Propose(ctx, core, e)
+		if err != nil || result.Code == state.AlreadyDone {
+			return err
+		}
+		if result.Code != state.Conflict {
+			return service.ResultError(result)
+		}
+	}
+}
+
+// newLimit applies the request to a step's current time limit.
+func newLimit(current job.Minutes, req *api.StepLimitRequest) (job.Minutes, error) {
+	unlimited := current == 0 || current == job.Unlimited
+	switch {
+	case req.Change == "":
+		return req.Limit, nil
+	case unlimited:
+		return 0, api.Errorf(api.ErrInvalid, "cannot adjust the time limit of a step that has none; set it with TimeLimit=")
+	case req.Change == "-" && req.Limit >= current:
+		return 0, api.Errorf(api.ErrInvalid, "TimeLimit decrement larger than current time limit (%d > %d)", req.Limit, current)
+	case req.Change == "-":
+		return current - req.Limit, nil
+	}
+	return min(current+req.Limit, job.Unlimited-1), nil
+}

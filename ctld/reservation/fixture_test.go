@@ -1,9 +1,0 @@
-package reservation
-
-import (
-	"testing"
-
-	"muster/test/handlertest"
-)
-
-func newCore(t testing.TB) *handlertest.Core { return handlertest.New(t, Methods()) }
