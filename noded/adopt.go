@@ -17,8 +17,8 @@ import (
 	"muster/noded/shepherd"
 )
 
-// findShepherd connects to the node's shepherd, or starts one.
-func (n *Node) findShepherd() (*shepherd.Welcome, error) {
+// connectShepherd connects to the node's shepherd, starting one if none is running.
+func (n *Node) connectShepherd() (*shepherd.Welcome, error) {
 	c, w, err := shepherd.Connect(n.cfg.DataDir)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED) {
 		if err := n.startShepherd(); err != nil {
@@ -29,20 +29,20 @@ func (n *Node) findShepherd() (*shepherd.Welcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.client = c
+	n.shepherd = c
 	n.instance = w.Instance
 	n.lease.renewed = w.Renewed
-	n.lease.known = w.Leases
-	n.scratch.views = w.Views
+	n.lease.supported = w.Leases
+	n.scratch.canMount = w.Views
 	n.steps.Joined(w)
 	return w, nil
 }
 
-// startShepherd starts one and leaves its process id in shepherd.pid.
+// startShepherd starts a shepherd and writes its process ID to shepherd.pid.
 func (n *Node) startShepherd() error {
 	log, err := os.OpenFile(filepath.Join(n.cfg.DataDir, "shepherd.log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		return fmt.Errorf("log of the shepherd: %w", err)
+		return fmt.Errorf("open shepherd log: %w", err)
 	}
 	defer log.Close()
 	host := ""
@@ -53,166 +53,168 @@ func (n *Node) startShepherd() error {
 	if err != nil {
 		return err
 	}
-	go cmd.Wait() // takes its exit status whenever that comes
+	go cmd.Wait() // reap the shepherd whenever it exits
 	pid := strconv.Itoa(cmd.Process.Pid) + "\n"
 	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, shepherd.PIDFile), []byte(pid), 0o600); err != nil {
-		return fmt.Errorf("process id of the shepherd: %w", err)
+		return fmt.Errorf("write shepherd PID file: %w", err)
 	}
 	return nil
 }
 
-// adopt takes over what the daemon before left: jobs that the shepherd has,
-// records of jobs that it never got, and jobs whose shepherd has died.
+// adopt takes over the jobs of the previous noded process: those that the shepherd is running,
+// those that have a launch record but never reached the shepherd, and those whose shepherd has
+// died.
 func (n *Node) adopt(ctx context.Context, w *shepherd.Welcome) {
 	held := map[shepherd.Key]int{}
 	for _, r := range w.Running {
 		held[r.Key] = r.PID
 	}
 	known := map[shepherd.Key]bool{}
-	for _, r := range n.left {
-		k := keyOf(r.Launch.Attempt)
+	for _, r := range n.inherited {
+		k := toKey(r.Launch.Attempt)
 		known[k] = true
-		if r.Launch.BootId != n.boot || r.Launch.JournalId != n.journal.ID {
-			n.bury(ctx, k, r)
+		if r.Launch.BootId != n.bootID || r.Launch.JournalId != n.journal.ID {
+			n.removeStaleAttempt(ctx, k, r)
 			continue
 		}
 		if n.done.has(k) {
 			n.removeFiles(k, r.Launch.Batch)
-			n.client.Taken(k)
-			n.client.Gone(k)
+			n.shepherd.Taken(k)
+			n.shepherd.Gone(k)
 			continue
 		}
-		n.adoptOne(ctx, r, w, held)
+		n.adoptAttempt(ctx, r, w, held)
 	}
-	ofStep := func(k shepherd.Key) bool { return k.Step > 0 && k.Epilog == 0 && known[k.Attempted()] }
+	isStepTask := func(k shepherd.Key) bool { return k.Step > 0 && k.Epilog == 0 && known[k.Attempted()] }
 	for _, e := range w.Exits {
 		switch {
-		case ofStep(e.Key):
+		case isStepTask(e.Key):
 			n.steps.Adopt(ctx, e.Key, &shepherd.Event{Exited: &e})
-		case !known[e.Key]: // the record goes when the report is on disk
-			n.client.Taken(e.Key)
+		case !known[e.Key]: // a launch record is removed only after its report is on disk
+			n.shepherd.Taken(e.Key)
 		}
 	}
 	for _, f := range w.Failures {
 		switch {
-		case ofStep(f.Key):
+		case isStepTask(f.Key):
 			n.steps.Adopt(ctx, f.Key, &shepherd.Event{Failed: &f})
 		case !known[f.Key]:
-			n.client.Taken(f.Key)
+			n.shepherd.Taken(f.Key)
 		}
 	}
 	for _, r := range w.Running {
 		switch {
-		case ofStep(r.Key):
+		case isStepTask(r.Key):
 			n.steps.Adopt(ctx, r.Key, &shepherd.Event{Started: &r})
-		case !known[r.Key] && r.Key.Epilog == 0: // an epilog has a time of its own
-			n.log.Error("the shepherd has a job without a launch record; it is ended", "job", r.Key.Job, "attempt", r.Key.Attempt)
-			n.client.Signal(&shepherd.Signal{Key: r.Key, Number: uint32(unix.SIGKILL), Group: true})
+		case !known[r.Key] && r.Key.Epilog == 0: // an epilog has its own timeout
+			n.log.Error("killing job that the shepherd runs without a launch record", "job", r.Key.Job, "attempt", r.Key.Attempt)
+			n.shepherd.Signal(&shepherd.Signal{Key: r.Key, Number: uint32(unix.SIGKILL), Group: true})
 		}
 	}
-	n.sweepBoxes()
-	n.left = nil
+	n.sweepCgroups()
+	n.inherited = nil
 }
 
-// sweepBoxes removes the control groups that the daemon before had for jobs to
-// come.
-func (n *Node) sweepBoxes() {
+// sweepCgroups removes the idle cgroups that the previous noded process had pooled for future
+// jobs.
+func (n *Node) sweepCgroups() {
 	if n.pool == nil {
 		return
 	}
 	var used []string
-	for _, r := range n.left {
+	for _, r := range n.inherited {
 		used = append(used, r.Box)
 	}
 	for _, name := range n.pool.Sweep(used) {
-		n.log.Error("a control group has processes of no known job", "group", name)
+		n.log.Error("cgroup contains processes of an unknown job", "group", name)
 	}
 }
 
-// adoptOne takes over one attempt of this boot.
-func (n *Node) adoptOne(ctx context.Context, r journal.Record, w *shepherd.Welcome, held map[shepherd.Key]int) {
-	k := keyOf(r.Launch.Attempt)
-	a := &attempt{key: k, launch: r.Launch, index: r.Index, box: n.findBox(r), joules: n.meter.Joules()}
-	a.begun.Store(true)
-	if a.leased() && a.box != nil {
-		a.box.Share() // for good: the shepherd might freeze it
+// adoptAttempt takes over one attempt that was launched during the current boot. held maps the
+// shepherd's running processes to their PIDs.
+func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.Welcome, held map[shepherd.Key]int) {
+	k := toKey(r.Launch.Attempt)
+	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules()}
+	a.prologStarted.Store(true)
+	if a.hasLease() && a.tracker != nil {
+		a.tracker.Share() // never released: the shepherd might freeze the cgroup
 	}
 	for _, e := range w.Exits {
 		if e.Key == k {
 			n.attempts[k] = a
-			n.exited(ctx, e)
+			n.handleExit(ctx, e)
 			return
 		}
 	}
 	for _, f := range w.Failures {
 		if f.Key == k {
 			n.attempts[k] = a
-			n.launchFailed(ctx, f)
+			n.handleLaunchFailure(ctx, f)
 			return
 		}
 	}
-	pid, has := held[k]
-	waited := len(r.Launch.GetScratch().GetStaging().GetIn()) > 0 && !n.marked(r.Launch, begunMark) // for its data
+	pid, isHeld := held[k]
+	wasStaging := len(r.Launch.GetScratch().GetStaging().GetIn()) > 0 && !n.hasMarker(r.Launch, startedMarker)
 	switch {
-	case !r.Launch.Batch && !waited:
+	case !r.Launch.Batch && !wasStaging:
 		a.state = holding
 		n.attempts[k] = a
-	case has:
+	case isHeld:
 		n.attempts[k] = a
 		a.state = starting
-		n.armLimit(ctx, a, a.launch.EndMs)
+		n.armTimeLimit(ctx, a, a.launch.EndMs)
 		if pid != 0 {
-			n.running(ctx, shepherd.Running{Key: k, PID: pid})
+			n.handleStarted(ctx, shepherd.Running{Key: k, PID: pid})
 		}
-	case waited, r.Instance == w.Instance:
-		// The shepherd lives and never got it: nothing of it has run. The leader
-		// sends it again.
-		if a.box != nil {
-			a.box.Remove()
+	case wasStaging, r.Instance == w.Instance:
+		// The shepherd survived but never received the launch, so nothing has run. The leader will
+		// send the launch again.
+		if a.tracker != nil {
+			a.tracker.Remove()
 		}
 		n.removeScratch(r.Launch)
 		n.removeFiles(k, r.Launch.Batch)
 	default:
 		n.attempts[k] = a
-		n.orphaned(ctx, a)
+		n.finishOrphan(ctx, a)
 	}
 }
 
-// orphaned ends an attempt whose shepherd is gone: its exit status is lost, so
-// it is never reported as a success.
-func (n *Node) orphaned(ctx context.Context, a *attempt) {
-	n.log.Error("the shepherd of a job has died, the job is ended", "job", a.key.Job, "attempt", a.key.Attempt)
-	n.finish(ctx, a, &outcome{signal: uint32(unix.SIGKILL), detail: "the shepherd died; how the job ended was not seen"})
+// finishOrphan finishes an attempt whose shepherd has died. The exit status is lost, so the
+// attempt is never reported as successful.
+func (n *Node) finishOrphan(ctx context.Context, a *attempt) {
+	n.log.Error("shepherd died; terminating job", "job", a.key.Job, "attempt", a.key.Attempt)
+	n.finish(ctx, a, &outcome{signal: uint32(unix.SIGKILL), detail: "the shepherd died; the job's exit status is unknown"})
 }
 
-// bury removes what is left of an attempt of another boot. If the machine really
-// was started anew there is nothing left of it but files.
-func (n *Node) bury(ctx context.Context, k shepherd.Key, r journal.Record) {
-	n.log.Info("job of an earlier boot removed", "job", k.Job, "attempt", k.Attempt, "boot", r.Launch.BootId)
-	if b := n.findBox(r); b != nil {
+// removeStaleAttempt cleans up an attempt from an earlier boot. After a real reboot only its files
+// remain.
+func (n *Node) removeStaleAttempt(ctx context.Context, k shepherd.Key, r journal.Record) {
+	n.log.Info("removing job from an earlier boot", "job", k.Job, "attempt", k.Attempt, "boot", r.Launch.BootId)
+	if tracker := n.findTracker(r); tracker != nil {
 		wait, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		if err := errors.Join(b.Kill(wait), b.Remove()); err != nil {
-			n.log.Error("job of an earlier boot can't be removed", "job", k.Job, "err", err)
+		if err := errors.Join(tracker.Kill(wait), tracker.Remove()); err != nil {
+			n.log.Error("failed to remove job from an earlier boot", "job", k.Job, "err", err)
 		}
 	}
-	n.client.Taken(k)
-	n.client.Gone(k)
+	n.shepherd.Taken(k)
+	n.shepherd.Gone(k)
 	if r.Launch.Scratch == nil {
 		n.removeFiles(k, r.Launch.Batch)
 		return
 	}
-	n.work(ctx, func() { // which may take long
-		if !n.marked(r.Launch, outMark) { // which goes on when a controller is found
+	n.runWorker(ctx, func() { // removal may be slow
+		if !n.hasMarker(r.Launch, stageOutMarker) { // a pending stage-out resumes once a controller is connected
 			n.removeScratch(r.Launch)
 		}
 		n.removeFiles(k, r.Launch.Batch)
 	})
 }
 
-// listen passes the shepherd's events to the loop. When the connection breaks,
-// the shepherd is connected again, or a new one is started.
-func (n *Node) listen(ctx context.Context, c *shepherd.Client) {
+// readShepherdEvents forwards the shepherd's events to the event loop until ctx is canceled. If
+// the connection breaks, it reconnects or starts a new shepherd.
+func (n *Node) readShepherdEvents(ctx context.Context, c *shepherd.Client) {
 	for {
 		e, err := c.Next()
 		if ctx.Err() != nil {
@@ -220,59 +222,59 @@ func (n *Node) listen(ctx context.Context, c *shepherd.Client) {
 		}
 		if err != nil {
 			if err != io.EOF {
-				n.log.Error("shepherd", "err", err)
+				n.log.Error("failed to read shepherd event", "err", err)
 			}
 			c.Close()
-			c = n.rejoin(ctx)
+			c = n.reconnectShepherd(ctx)
 			if c == nil {
 				return
 			}
 			continue
 		}
-		n.do(ctx, func() { n.event(ctx, e) })
+		n.post(ctx, func() { n.handleShepherdEvent(ctx, e) })
 	}
 }
 
-func (n *Node) event(ctx context.Context, e *shepherd.Event) {
+func (n *Node) handleShepherdEvent(ctx context.Context, e *shepherd.Event) {
 	switch {
 	case n.steps.Take(ctx, e):
 	case e.Started != nil:
-		n.running(ctx, *e.Started)
+		n.handleStarted(ctx, *e.Started)
 	case e.Failed != nil:
-		n.launchFailed(ctx, *e.Failed)
+		n.handleLaunchFailure(ctx, *e.Failed)
 	case e.Exited != nil:
-		n.exited(ctx, *e.Exited)
+		n.handleExit(ctx, *e.Exited)
 	case e.Entered != nil:
-		if next := n.scratch.entering[e.Entered.PID]; next != nil {
-			delete(n.scratch.entering, e.Entered.PID)
+		if next := n.scratch.pendingLogins[e.Entered.PID]; next != nil {
+			delete(n.scratch.pendingLogins, e.Entered.PID)
 			next(e.Entered)
 		}
 	case e.Noted != nil:
-		if a := n.attempts[*e.Noted]; a != nil && a.next != nil {
-			a.next()
+		if a := n.attempts[*e.Noted]; a != nil && a.onMessageWritten != nil {
+			a.onMessageWritten()
 		}
 	}
 }
 
-// rejoin finds or starts a shepherd again; nil when ctx ends.
-func (n *Node) rejoin(ctx context.Context) *shepherd.Client {
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
+// reconnectShepherd retries connectShepherd with backoff. It returns nil if ctx is canceled.
+func (n *Node) reconnectShepherd(ctx context.Context) *shepherd.Client {
+	for backoff := 10 * time.Millisecond; ; backoff = min(2*backoff, 2*time.Second) {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pause/2 + rand.N(pause)):
+		case <-time.After(backoff/2 + rand.N(backoff)):
 		}
 		joined := make(chan *shepherd.Client, 1)
-		n.do(ctx, func() {
-			before := n.instance
-			w, err := n.findShepherd()
+		n.post(ctx, func() {
+			oldInstance := n.instance
+			w, err := n.connectShepherd()
 			if err != nil {
-				n.log.Error("shepherd not found again", "err", err)
+				n.log.Error("failed to reconnect to shepherd", "err", err)
 				joined <- nil
 				return
 			}
-			n.rejoined(ctx, before, w)
-			joined <- n.client
+			n.resyncWithShepherd(ctx, oldInstance, w)
+			joined <- n.shepherd
 		})
 		select {
 		case c := <-joined:
@@ -285,24 +287,25 @@ func (n *Node) rejoin(ctx context.Context) *shepherd.Client {
 	}
 }
 
-// rejoined goes through the attempts after the connection was lost.
-func (n *Node) rejoined(ctx context.Context, before string, w *shepherd.Welcome) {
-	if w.Instance != before {
+// resyncWithShepherd brings the attempts up to date after a reconnect. oldInstance identifies the
+// shepherd that was connected before; if it differs, that shepherd's jobs are lost.
+func (n *Node) resyncWithShepherd(ctx context.Context, oldInstance string, w *shepherd.Welcome) {
+	if w.Instance != oldInstance {
 		n.steps.ShepherdDied()
 		for _, a := range n.attempts {
 			if a.state == starting || a.state == running {
-				n.orphaned(ctx, a)
+				n.finishOrphan(ctx, a)
 			}
 		}
 		return
 	}
 	for _, r := range w.Running {
-		n.event(ctx, &shepherd.Event{Started: &r})
+		n.handleShepherdEvent(ctx, &shepherd.Event{Started: &r})
 	}
 	for _, e := range w.Exits {
-		n.event(ctx, &shepherd.Event{Exited: &e})
+		n.handleShepherdEvent(ctx, &shepherd.Event{Exited: &e})
 	}
 	for _, f := range w.Failures {
-		n.event(ctx, &shepherd.Event{Failed: &f})
+		n.handleShepherdEvent(ctx, &shepherd.Event{Failed: &f})
 	}
 }

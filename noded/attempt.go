@@ -14,75 +14,78 @@ import (
 	"muster/noded/steps"
 )
 
-// phase is how far an attempt is.
+// phase is the lifecycle state of an attempt on this node.
 type phase uint8
 
 const (
-	preparing phase = iota // files and control groups are being made
-	starting               // the shepherd has it
-	running
-	finishing // the script has ended; what it left is being removed
-	holding   // another node runs the script: nothing runs here yet
-	staging   // the data that it is to find is being copied, here or on another node
+	preparing phase = iota // files and cgroups are being created
+	starting               // sent to the shepherd, not yet running
+	running                // the batch script is running
+	finishing              // the script has exited; cleanup is in progress
+	holding                // no batch script on this node; resources are held for steps
+	staging                // waiting for stage-in, on this node or another
 )
 
-// attempt is one attempt of a job on this node. The loop owns it.
+// attempt is this node's state for one run of a job. It is owned by the event loop.
 type attempt struct {
-	key      shepherd.Key
-	launch   *pb.Launch
-	index    uint64 // of the message that asked for it
-	termSaid bool   // its output says that a user sent its script SIGTERM
-	joules   uint64 // on the node's meter when it came, or when this daemon found it
-	state    phase
-	box      box
-	pid      int
-	cancel   context.CancelFunc // of the preparation
-	// begun: the prolog has been started, or there was none; so the epilog must run
-	begun atomic.Bool
-	// instance of the shepherd that it is meant for
+	key           shepherd.Key
+	launch        *pb.Launch
+	index         uint64 // Raft index of the message that requested the launch
+	sigtermLogged bool   // the job's output already reports a user's SIGTERM
+	startJoules   uint64 // energy meter reading at launch or adoption
+	state         phase
+	tracker       procTracker
+	pid           int                // PID of the batch script
+	cancel        context.CancelFunc // cancels preparation or stage-in
+	// prologStarted is set once the prolog has been started (or skipped), so the epilog must run.
+	prologStarted atomic.Bool
+	// instance identifies the shepherd that the launch is meant for.
 	instance string
 
-	failure   string     // why it could not be launched
-	ending    *pb.Ending // somebody wants its end
-	timedOut  bool       // its end is that of its time limit
-	reported  bool       // its last report was put into the journal
-	suspended bool
-	resume    bool         // somebody resumed it while its lease was over
-	early     []*pb.Signal // came before it was known to run
-	usage     pb.Usage     // highest samples, steps included
-	script    job.Usage    // highest samples of what the script has in memory
-	stepsUsed pb.Usage     // by tasks of steps that have ended here
+	failure       string     // reason the launch failed
+	ending        *pb.Ending // termination request; nil if there is none
+	timedOut      bool       // terminated by its time limit
+	reported      bool       // the final report has been written to the journal
+	suspended     bool
+	resumePending bool         // a resume arrived while the lease was expired
+	queuedSignals []*pb.Signal // signals received before the job was running
+	usage         pb.Usage     // peak samples, including steps
+	scriptPeak    job.Usage    // peak memory samples of the batch script
+	stepUsage     pb.Usage     // CPU time of step tasks that have exited on this node
 
-	// epilog is the site's program for the end of each task, where this one has a
-	// script: it runs after it. nil: none
-	epilog     *shepherd.Spec
-	epilogRuns bool
+	// taskEpilog launches the TaskEpilog after the batch script exits; nil if there is none.
+	taskEpilog        *shepherd.Spec
+	taskEpilogStarted bool
 
-	staged *ready // its data is here
-	called bool   // and on all its other nodes
+	staged    *preparedLaunch // set once stage-in has completed on this node
+	allStaged bool            // stage-in has completed on all of the job's nodes
 
-	// graceEnds is when SIGKILL follows the SIGTERM that it got; nil: it got none. It is read beside the loop.
-	graceEnds atomic.Pointer[time.Time]
+	// killDeadline is when SIGKILL follows SIGTERM; nil until SIGTERM has been sent. It is also
+	// read outside the event loop.
+	killDeadline atomic.Pointer[time.Time]
 
-	next   func()      // goes on with the end when the line is in the output
-	count  countdown   // to the time limit
-	limit  *time.Timer // at the time limit
-	before *time.Timer // --signal
-	kill   *time.Timer // end of KillWait
+	onMessageWritten func()      // runs once the pending message has been written to the job's output
+	countdown        countdown   // tracks the time limit
+	limitTimer       *time.Timer // fires at the time limit
+	warnTimer        *time.Timer // fires when --signal is due
+	killTimer        *time.Timer // fires when KillWait expires
 }
 
+// isActive reports whether the attempt has started on this node and is not yet finishing.
+func (a *attempt) isActive() bool { return a.state == running || a.state == holding }
+
 func (a *attempt) stopTimers() {
-	for _, t := range []*time.Timer{a.limit, a.before, a.kill} {
+	for _, t := range []*time.Timer{a.limitTimer, a.warnTimer, a.killTimer} {
 		if t != nil {
 			t.Stop()
 		}
 	}
 }
 
-// after runs f in the loop in a while, if the attempt is still there.
-func (n *Node) after(ctx context.Context, a *attempt, d time.Duration, f func()) *time.Timer {
+// afterFunc runs f on the event loop after d, unless the attempt has been removed by then.
+func (n *Node) afterFunc(ctx context.Context, a *attempt, d time.Duration, f func()) *time.Timer {
 	return time.AfterFunc(d, func() {
-		n.do(ctx, func() {
+		n.post(ctx, func() {
 			if n.attempts[a.key] == a {
 				f()
 			}
@@ -90,50 +93,53 @@ func (n *Node) after(ctx context.Context, a *attempt, d time.Duration, f func())
 	})
 }
 
-// warnIn is the time until --signal is sent to a job that has left. A script whose
-// limit is not longer than what it asks for has a moment to set its trap.
-func warnIn(left, before time.Duration) time.Duration {
+// warnSignalDelay returns how long to wait before sending the --signal signal, which is due
+// `before` ahead of a time limit that is `left` away. If the limit is too short for that, the
+// script still gets a moment to install its trap.
+func warnSignalDelay(left, before time.Duration) time.Duration {
 	return max(left-before, min(5*time.Second, left/2))
 }
 
-// armLimit sets the timers of the time limit.
-func (n *Node) armLimit(ctx context.Context, a *attempt, endMS int64) {
+// armTimeLimit (re)starts the timers for the time limit and for --signal. endMS is the end time on
+// the leader's clock; 0 means no limit.
+func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 	a.launch.EndMs = endMS
-	left := a.count.set(endMS, n.leaderNow(), time.Now())
-	for _, t := range []*time.Timer{a.limit, a.before} {
+	left := a.countdown.set(endMS, n.leaderNow(), time.Now())
+	for _, t := range []*time.Timer{a.limitTimer, a.warnTimer} {
 		if t != nil {
 			t.Stop()
 		}
 	}
-	if endMS == 0 || a.state == preparing || a.state == staging || a.state == finishing || a.ending != nil {
+	isEnding := a.state == finishing || a.ending != nil
+	if endMS == 0 || a.state == preparing || a.state == staging || isEnding {
 		return
 	}
-	if a.leads() {
-		a.limit = n.after(ctx, a, left, func() {
+	if a.enforcesTimeLimit() {
+		a.limitTimer = n.afterFunc(ctx, a, left, func() {
 			a.timedOut = true
-			n.tell(ctx, a, &pb.Report{Attempt: attemptOf(a.key), AtMs: n.leaderNow().UnixMilli(), TimedOut: true})
-			n.end(ctx, a, &pb.Ending{Attempt: attemptOf(a.key), Why: "TIMEOUT"})
+			n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: n.leaderNow().UnixMilli(), TimedOut: true})
+			n.terminate(ctx, a, &pb.Ending{Attempt: toPBAttempt(a.key), Why: "TIMEOUT"})
 		})
 	}
 	s := a.launch.Signal
 	if s.GetNumber() == 0 {
 		return
 	}
-	a.before = n.after(ctx, a, warnIn(left, time.Duration(s.BeforeS)*time.Second), func() {
+	a.warnTimer = n.afterFunc(ctx, a, warnSignalDelay(left, time.Duration(s.BeforeS)*time.Second), func() {
 		switch {
 		case !s.Shell:
 			n.steps.Signal(a.key, s.Number, nil)
 		case a.launch.Batch:
-			n.client.Signal(&shepherd.Signal{Key: a.key, Number: s.Number})
+			n.shepherd.Signal(&shepherd.Signal{Key: a.key, Number: s.Number})
 		}
 	})
 }
 
-// end begins the end of an attempt: the line in its output, SIGCONT and SIGTERM
-// to all its processes, SIGKILL after KillWait.
-func (n *Node) end(ctx context.Context, a *attempt, e *pb.Ending) {
+// terminate starts terminating an attempt: it writes the cancellation message to the job's output,
+// sends SIGCONT and SIGTERM to all its processes, and sends SIGKILL after KillWait.
+func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Ending) {
 	if a.inGrace() && e.GraceS == 0 && !e.Now {
-		n.endInGrace(ctx, a, e)
+		n.terminateInGrace(ctx, a, e)
 		return
 	}
 	if a.ending != nil && !(e.Now && !a.ending.Now) {
@@ -147,85 +153,89 @@ func (n *Node) end(ctx context.Context, a *attempt, e *pb.Ending) {
 		return
 	case staging:
 		a.cancel()
-		if a.staged != nil { // nobody else would notice
-			n.staged(ctx, a, a.staged, nil)
+		if a.staged != nil { // stage-in is done, so no goroutine would see the cancellation
+			n.handleStagedIn(ctx, a, a.staged, nil)
 		}
 		return
 	case finishing:
-		return // it ends anyway
+		return // already ending
 	case starting:
-		// running takes it up, unless its files hang.
-		wait := n.goes.killWait
+		// handleStarted will terminate it; the timer covers a launch that hangs opening its files.
+		wait := n.settings.killWait
 		if e.Now {
 			wait = 0
 		}
-		a.kill = n.after(ctx, a, wait, func() { n.callOff(a) })
+		a.killTimer = n.afterFunc(ctx, a, wait, func() { n.abortLaunch(a) })
 		return
 	case holding:
-		n.endHolding(ctx, a, first)
+		n.terminateHolding(ctx, a, first)
 		return
 	}
-	if a.limit != nil {
-		a.limit.Stop()
+	if a.limitTimer != nil {
+		a.limitTimer.Stop()
 	}
-	n.log.Info("job is ended", "job", a.key.Job, "attempt", a.key.Attempt, "why", e.Why, "now", e.Now)
+	n.log.Info("terminating job", "job", a.key.Job, "attempt", a.key.Attempt, "reason", e.Why, "immediate", e.Now)
 	if !first {
-		n.strike(ctx, a)
+		n.sendTermSignals(ctx, a)
 		return
 	}
-	// The line comes before the signal, unless the output file hangs.
-	late := n.after(ctx, a, noteTime, func() { n.strike(ctx, a) })
-	a.next = func() {
-		late.Stop()
-		n.strike(ctx, a)
+	// Write the message before sending the signal, unless the output file hangs.
+	timeout := n.afterFunc(ctx, a, messageTimeout, func() { n.sendTermSignals(ctx, a) })
+	a.onMessageWritten = func() {
+		timeout.Stop()
+		n.sendTermSignals(ctx, a)
 	}
 	n.steps.SayEnding(a.key, e)
-	n.client.Note(&shepherd.Note{Key: a.key, Text: steps.EndLine(a.launch, fmt.Sprintf("JOB %d", a.key.Job), n.cfg.Name, e, n.leaderNow())})
+	n.shepherd.Note(&shepherd.Note{Key: a.key, Text: steps.EndLine(a.launch, fmt.Sprintf("JOB %d", a.key.Job), n.cfg.Name, e, n.leaderNow())})
 }
 
-// endInGrace takes in that a job has ended before its grace time is over. If it did so by itself, its tasks
-// keep that time. If somebody has ended it, they get a new notice and KillWait at most.
-func (n *Node) endInGrace(ctx context.Context, a *attempt, e *pb.Ending) {
+// terminateInGrace handles a job that ends during its preemption grace time. If the job ended on
+// its own, its tasks keep the rest of the grace time. If it was canceled, they get another SIGTERM
+// and at most KillWait.
+func (n *Node) terminateInGrace(ctx context.Context, a *attempt, e *pb.Ending) {
 	cancelled := e.Why != a.ending.Why
 	a.ending = e
-	if cancelled && a.graceLeft() > n.goes.killWait {
+	if cancelled && a.timeUntilKill() > n.settings.killWait {
 		if a.state == finishing {
-			a.graceEnds.Store(new(time.Now().Add(n.goes.killWait))) // afterGrace waits for it
+			a.killDeadline.Store(new(time.Now().Add(n.settings.killWait))) // runAfterGrace waits for this deadline
 			return
 		}
-		n.killAfterNotice(ctx, a)
+		n.terminateThenKill(ctx, a)
 	}
 	n.finishIfIdle(ctx, a)
 }
 
-// killAfterNotice gives the processes of an attempt notice, and kills them when their time to go is over.
-func (n *Node) killAfterNotice(ctx context.Context, a *attempt) {
-	if a.kill != nil {
-		a.kill.Stop()
+// terminateThenKill sends SIGTERM to an attempt's processes and kills them after killDelay.
+func (n *Node) terminateThenKill(ctx context.Context, a *attempt) {
+	if a.killTimer != nil {
+		a.killTimer.Stop()
 	}
-	n.giveNotice(a)
-	a.graceEnds.Store(new(time.Now().Add(n.patience(a.ending))))
-	a.kill = n.after(ctx, a, n.patience(a.ending), func() {
+	n.sendSIGTERM(a)
+	a.killDeadline.Store(new(time.Now().Add(n.killDelay(a.ending))))
+	a.killTimer = n.afterFunc(ctx, a, n.killDelay(a.ending), func() {
 		if a.state == holding {
-			n.finish(ctx, a, a.held())
+			n.finish(ctx, a, a.holdingOutcome())
 		} else {
 			n.killAll(ctx, a)
 		}
 	})
 }
 
-// graceLeft is the time until SIGKILL follows the notice; not above 0 if there was none.
-func (a *attempt) graceLeft() time.Duration {
-	if end := a.graceEnds.Load(); end != nil {
+// timeUntilKill returns the time left until SIGKILL follows SIGTERM. It is zero or negative if no
+// SIGTERM has been sent or the deadline has passed.
+func (a *attempt) timeUntilKill() time.Duration {
+	if end := a.killDeadline.Load(); end != nil {
 		return time.Until(*end)
 	}
 	return 0
 }
 
-// endHolding begins the end of an attempt of which only steps run here.
-func (n *Node) endHolding(ctx context.Context, a *attempt, first bool) {
-	if a.ending.Now || !n.steps.HasTasks(a.key) && !a.inGrace() || n.standsStill(a) {
-		n.finish(ctx, a, a.held())
+// terminateHolding starts terminating an attempt that runs only steps on this node. first is false
+// if termination was already requested.
+func (n *Node) terminateHolding(ctx context.Context, a *attempt, first bool) {
+	isIdle := !n.steps.HasTasks(a.key) && !a.inGrace()
+	if a.ending.Now || isIdle || n.mustKillAtOnce(a) {
+		n.finish(ctx, a, a.holdingOutcome())
 		return
 	}
 	if !first {
@@ -233,111 +243,120 @@ func (n *Node) endHolding(ctx context.Context, a *attempt, first bool) {
 	}
 	n.steps.SayEnding(a.key, a.ending)
 	n.thaw(a)
-	n.killAfterNotice(ctx, a)
+	n.terminateThenKill(ctx, a)
 }
 
-// leads tells whether this node is the one that ends the attempt at its limit:
-// that of the script, or without one the first.
-func (a *attempt) leads() bool { return a.launch.Batch || a.launch.NodeIndex == 0 }
+// enforcesTimeLimit reports whether this node terminates the attempt at its time limit. That is
+// the job of the batch host or, if there is no script, of the first node.
+func (a *attempt) enforcesTimeLimit() bool { return a.launch.Batch || a.launch.NodeIndex == 0 }
 
-// held is how an attempt without a script ended here. That of the leading node
-// is the end of the job, if its time was over.
-func (a *attempt) held() *outcome {
-	return &outcome{quiet: !a.timedOut, signal: uint32(unix.SIGTERM)}
+// holdingOutcome returns the outcome of an attempt that has no script on this node. It ends the
+// job only if this node enforced the time limit.
+func (a *attempt) holdingOutcome() *outcome {
+	return &outcome{releaseOnly: !a.timedOut, signal: uint32(unix.SIGTERM)}
 }
 
-// callOff ends an attempt that does not come to run.
-func (n *Node) callOff(a *attempt) {
+// abortLaunch kills an attempt that is still stuck in the starting phase.
+func (n *Node) abortLaunch(a *attempt) {
 	if a.state == starting {
-		n.client.Signal(&shepherd.Signal{Key: a.key, Number: uint32(unix.SIGKILL)})
+		n.shepherd.Signal(&shepherd.Signal{Key: a.key, Number: uint32(unix.SIGKILL)})
 	}
 }
 
-// noteTime is how long a line for the job's output may take.
-const noteTime = time.Second
+// messageTimeout bounds the wait for a message to be written to a job's output.
+const messageTimeout = time.Second
 
-// strike sends the signals that end an attempt.
-func (n *Node) strike(ctx context.Context, a *attempt) {
-	a.next = nil
+// sendTermSignals sends the signals that terminate a running attempt.
+func (n *Node) sendTermSignals(ctx context.Context, a *attempt) {
+	a.onMessageWritten = nil
 	if a.state != running {
 		return
 	}
-	if a.ending.Now || n.standsStill(a) {
+	if a.ending.Now || n.mustKillAtOnce(a) {
 		a.suspended = false
-		n.killAll(ctx, a) // also what is frozen: it runs no further
+		n.killAll(ctx, a) // includes frozen processes, which do not run again
 		return
 	}
 	n.thaw(a)
-	if a.kill == nil {
-		n.killAfterNotice(ctx, a)
+	if a.killTimer == nil {
+		n.terminateThenKill(ctx, a)
 	}
 }
 
-// standsStill tells whether the processes of an attempt that is ended take no signal but
-// SIGKILL: as in Slurm, a suspended one is killed at once, unless it is given time to go.
-func (n *Node) standsStill(a *attempt) bool {
-	return n.frozen(a) || a.suspended && a.ending.GraceS == 0
+// mustKillAtOnce reports whether a terminating attempt gets SIGKILL without SIGTERM. That applies
+// if its lease has expired or, as in Slurm, if it is suspended and has no grace time.
+func (n *Node) mustKillAtOnce(a *attempt) bool {
+	return n.isLeaseExpired(a) || a.suspended && a.ending.GraceS == 0
 }
 
-// thaw lets an attempt that is suspended take the signals that end it.
+// thaw resumes a suspended attempt so that it can receive termination signals.
 func (n *Node) thaw(a *attempt) {
 	if a.suspended {
 		a.suspended = false
-		a.box.Freeze(false)
+		a.tracker.Freeze(false)
 	}
 }
 
-// patience is the time between SIGTERM and SIGKILL.
-func (n *Node) patience(e *pb.Ending) time.Duration {
+// killDelay returns the time between SIGTERM and SIGKILL: the grace time if there is one,
+// otherwise KillWait.
+func (n *Node) killDelay(e *pb.Ending) time.Duration {
 	if e.GraceS > 0 {
 		return time.Duration(e.GraceS) * time.Second
 	}
-	return n.goes.killWait
+	return n.settings.killWait
 }
 
-// killAll kills every process of the attempt; its exit record follows.
+// killAll kills every process of a running attempt in the background. The shepherd then reports
+// the exit.
 func (n *Node) killAll(ctx context.Context, a *attempt) {
 	if a.state != running {
 		return
 	}
-	n.work(ctx, func() {
-		limited, cancel := context.WithTimeout(ctx, time.Minute)
+	n.runWorker(ctx, func() {
+		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		if err := a.box.Kill(limited); err != nil && ctx.Err() == nil {
-			n.log.Error("job can't be killed", "job", a.key.Job, "err", err)
+		if err := a.tracker.Kill(timeoutCtx); err != nil && ctx.Err() == nil {
+			n.log.Error("failed to kill job", "job", a.key.Job, "err", err)
 		}
 	})
 }
 
-// inGrace tells whether the attempt was preempted and its job still runs (job.Job.InGrace).
+// inGrace reports whether the attempt was preempted and is in its grace time (see
+// job.Job.InGrace).
 func (a *attempt) inGrace() bool { return a.ending != nil && a.ending.GraceS > 0 && !a.ending.Now }
 
-// finishIfIdle finishes an attempt without a script that is to end, if no task runs or may still come.
+// finishIfIdle finishes a terminating attempt that has no script on this node, provided that no
+// task is running and none can still start.
 func (n *Node) finishIfIdle(ctx context.Context, a *attempt) {
-	if a.state == holding && a.ending != nil && !a.inGrace() && !n.steps.HasTasks(a.key) {
-		n.finish(ctx, a, a.held())
+	if a.state != holding || a.ending == nil {
+		return
+	}
+	if !a.inGrace() && !n.steps.HasTasks(a.key) {
+		n.finish(ctx, a, a.holdingOutcome())
 	}
 }
 
-// giveNotice sends SIGCONT and SIGTERM to the processes of an attempt that is to end. In a grace time
-// its sruns get no SIGTERM: they would leave after KillWait, and their tasks would not have all of it.
-func (n *Node) giveNotice(a *attempt) {
+// sendSIGTERM sends SIGCONT and SIGTERM to the processes of a terminating attempt. During a grace
+// time srun processes get no SIGTERM: they would exit after KillWait and cut their tasks' grace
+// time short.
+func (n *Node) sendSIGTERM(a *attempt) {
 	n.signalAll(a, unix.SIGCONT)
 	if a.inGrace() {
-		n.signalAllBut(a, unix.SIGTERM, n.cfg.RunsStep)
+		n.signalAllExcept(a, unix.SIGTERM, n.cfg.RunsStep)
 	} else {
 		n.signalAll(a, unix.SIGTERM)
 	}
 }
 
 // signalAll sends a signal to every process of the attempt.
-func (n *Node) signalAll(a *attempt, sig unix.Signal) { n.signalAllBut(a, sig, nil) }
+func (n *Node) signalAll(a *attempt, sig unix.Signal) { n.signalAllExcept(a, sig, nil) }
 
-// signalAllBut is signalAll without the processes that are spared; nil spares none.
-func (n *Node) signalAllBut(a *attempt, sig unix.Signal, spared func(pid int) bool) {
-	pids, err := a.box.PIDs()
+// signalAllExcept is like signalAll but skips processes for which spared returns true. spared may
+// be nil.
+func (n *Node) signalAllExcept(a *attempt, sig unix.Signal, spared func(pid int) bool) {
+	pids, err := a.tracker.PIDs()
 	if err != nil {
-		n.log.Error("signal not sent", "job", a.key.Job, "signal", int(sig), "err", err)
+		n.log.Error("failed to list job processes to signal", "job", a.key.Job, "signal", int(sig), "err", err)
 		return
 	}
 	for _, pid := range pids {
@@ -345,45 +364,47 @@ func (n *Node) signalAllBut(a *attempt, sig unix.Signal, spared func(pid int) bo
 			continue
 		}
 		if err := unix.Kill(pid, sig); err != nil && err != unix.ESRCH {
-			n.log.Error("signal not sent", "job", a.key.Job, "pid", pid, "signal", int(sig), "err", err)
+			n.log.Error("failed to signal job process", "job", a.key.Job, "pid", pid, "signal", int(sig), "err", err)
 		}
 	}
 }
 
-// maxEarly bounds the signals that wait for a job to run.
-const maxEarly = 64
+// maxQueuedSignals bounds the signals queued for a job that is not running yet.
+const maxQueuedSignals = 64
 
-// signal carries out a user's signal and answers it. One that comes while the job
-// is being started is sent when it runs.
-func (n *Node) signal(s *pb.Signal) *pb.SignalDone {
+// handleSignal delivers a user's signal and returns the response for the leader. A signal that
+// arrives while the job is starting is queued until it runs.
+func (n *Node) handleSignal(s *pb.Signal) *pb.SignalDone {
 	done := &pb.SignalDone{Id: s.Id}
-	a := n.attempts[keyOf(s.Attempt)]
+	a := n.attempts[toKey(s.Attempt)]
 	switch {
 	case a == nil || a.state == finishing:
 		done.Error = fmt.Sprintf("job %d has ended", s.GetAttempt().GetJob())
 	case s.Number == 0 || s.Number > 64:
-		done.Error = fmt.Sprintf("there is no signal %d", s.Number)
-	case s.Number == uint32(unix.SIGCONT) && n.frozen(a):
-		done.Error = fmt.Sprintf("job %d is frozen until a leader answers its node; try again", a.key.Job)
-	case a.state == running || a.state == holding:
+		done.Error = fmt.Sprintf("invalid signal %d", s.Number)
+	case s.Number == uint32(unix.SIGCONT) && n.isLeaseExpired(a):
+		done.Error = fmt.Sprintf("job %d is frozen until its node reaches the leader again; retry later", a.key.Job)
+	case a.isActive():
 		n.sendSignal(a, s)
-	case len(a.early) == maxEarly:
-		done.Error = fmt.Sprintf("job %d has not started yet and %d signals wait for it; try again when it runs", a.key.Job, maxEarly)
+	case len(a.queuedSignals) == maxQueuedSignals:
+		done.Error = fmt.Sprintf("job %d has not started and already has %d signals queued; retry when it is running", a.key.Job, maxQueuedSignals)
 	default:
-		a.early = append(a.early, s)
+		a.queuedSignals = append(a.queuedSignals, s)
 	}
 	return done
 }
 
-// sayTerminated writes into the output of what a user sends SIGTERM to that it got it, as Slurm
-// does, once for each.
-func (n *Node) sayTerminated(a *attempt, s *pb.Signal) {
-	script := s.BatchOnly || s.Full || s.HasStep && s.Step == uint32(job.BatchStep)
-	if script && a.launch.Batch && a.state == running && !a.termSaid {
-		a.termSaid = true
-		n.client.Note(&shepherd.Note{Key: a.key, Text: steps.CancelledLine(a.launch, fmt.Sprintf("JOB %d ON %s", a.key.Job, n.cfg.Name), steps.ByTerm, n.leaderNow())})
+// logUserSIGTERM writes Slurm's cancellation message to the output of the script or steps that a
+// user sent SIGTERM to, once for each.
+func (n *Node) logUserSIGTERM(a *attempt, s *pb.Signal) {
+	isBatchStep := s.HasStep && s.Step == uint32(job.BatchStep)
+	targetsScript := s.BatchOnly || s.Full || isBatchStep
+	scriptRuns := a.launch.Batch && a.state == running
+	if targetsScript && scriptRuns && !a.sigtermLogged {
+		a.sigtermLogged = true
+		n.shepherd.Note(&shepherd.Note{Key: a.key, Text: steps.CancelledLine(a.launch, fmt.Sprintf("JOB %d ON %s", a.key.Job, n.cfg.Name), steps.ByTerm, n.leaderNow())})
 	}
-	if s.BatchOnly || script && s.HasStep {
+	if s.BatchOnly || targetsScript && s.HasStep {
 		return
 	}
 	if s.HasStep {
@@ -393,15 +414,16 @@ func (n *Node) sayTerminated(a *attempt, s *pb.Signal) {
 	}
 }
 
-// sendSignal sends a signal to the part of a job that it is for.
+// sendSignal delivers a signal to its target: the batch script, one step, all steps or all
+// processes.
 func (n *Node) sendSignal(a *attempt, s *pb.Signal) {
 	if s.Number == uint32(unix.SIGTERM) {
-		n.sayTerminated(a, s)
+		n.logUserSIGTERM(a, s)
 	}
 	switch {
 	case s.HasStep && s.Step == uint32(job.BatchStep), s.BatchOnly:
 		if a.launch.Batch {
-			n.client.Signal(&shepherd.Signal{Key: a.key, Number: s.Number})
+			n.shepherd.Signal(&shepherd.Signal{Key: a.key, Number: s.Number})
 		}
 	case s.HasStep:
 		if s.Late {
@@ -417,27 +439,27 @@ func (n *Node) sendSignal(a *attempt, s *pb.Signal) {
 	}
 }
 
-// suspend stops all processes of an attempt, or lets them go on. One that has not
-// begun, as far as is known here, is stopped when it has.
-func (n *Node) suspend(a *attempt, on bool) {
+// setSuspended freezes or thaws all processes of an attempt. An attempt that is not yet known to
+// be running is frozen once it starts.
+func (n *Node) setSuspended(a *attempt, on bool) {
 	if a.state == preparing || a.state == staging || a.state == starting {
 		a.suspended = on
 		return
 	}
 	if on {
-		a.resume = false
+		a.resumePending = false
 	}
-	// A daemon that was started anew does not know who stands still, so nobody is passed over
-	// who is to go on.
-	if a.suspended && on || a.state != running && a.state != holding || a.box == nil || a.ending != nil {
+	// A restarted noded does not know which jobs are frozen, so a resume is never skipped.
+	alreadySuspended := a.suspended && on
+	if alreadySuspended || !a.isActive() || a.tracker == nil || a.ending != nil {
 		return
 	}
-	if !on && n.frozen(a) {
-		a.resume = true // a leader has yet to answer
+	if !on && n.isLeaseExpired(a) {
+		a.resumePending = true // deferred until the leader renews the lease
 		return
 	}
-	if err := a.box.Freeze(on); err != nil {
-		n.log.Error("job not suspended or resumed", "job", a.key.Job, "suspend", on, "err", err)
+	if err := a.tracker.Freeze(on); err != nil {
+		n.log.Error("failed to suspend or resume job", "job", a.key.Job, "suspend", on, "err", err)
 		return
 	}
 	a.suspended = on

@@ -15,35 +15,35 @@ import (
 	"muster/job"
 )
 
-// atOnce is how many jobs BenchmarkLaunch has on the node: that many CPUs are busy.
-const atOnce = 16
+// concurrentJobs is how many jobs BenchmarkLaunch keeps on the node, as if that many CPUs were
+// busy.
+const concurrentJobs = 16
 
-// BenchmarkLaunch runs b.N trivial jobs, some at a time, and reports what the
-// daemons cost: CPU of the shepherd, and of this process, which is the node
-// daemon together with the test's controller.
+// BenchmarkLaunch runs b.N trivial jobs and reports the CPU time per job of the shepherd and of
+// this process, which contains both noded and the fake leader.
 func BenchmarkLaunch(b *testing.B) {
-	s := newSite(b)
+	s := newTestNode(b)
 	s.launch(1, "true", stdout("/dev/null"))
-	s.released(1)
+	s.waitReleased(1)
 	var all []*pb.Launch
 	for i := range b.N {
-		all = append(all, s.launchOf(uint32(i+2), "true", stdout("/dev/null"), likeSbatch))
+		all = append(all, s.newLaunch(uint32(i+2), "true", stdout("/dev/null"), likeSbatch))
 	}
-	own := ownCPU(b)
-	shep := cpuOf(b, s.shepherdPID())
+	own := selfCPU(b)
+	shep := processCPU(b, s.shepherdPID())
 	b.ResetTimer()
 	for i, l := range all {
-		s.wait("room for a job", func() bool { return len(s.reports) >= 1+i-atOnce })
-		s.tell(&pb.ToNode{Desired: &pb.Desired{Launch: []*pb.Launch{l}}})
+		s.waitFor("free job slot", func() bool { return len(s.reports) >= 1+i-concurrentJobs })
+		s.send(&pb.ToNode{Desired: &pb.Desired{Launch: []*pb.Launch{l}}})
 	}
-	s.wait("all ends", func() bool { return len(s.reports) >= b.N+1 })
+	s.waitFor("final report of every job", func() bool { return len(s.reports) >= b.N+1 })
 	b.StopTimer()
-	b.ReportMetric(float64(ownCPU(b)-own)/float64(b.N)/1e6, "noded-ms/job")
-	b.ReportMetric(float64(cpuOf(b, s.shepherdPID())-shep)/float64(b.N)/1e6, "shepherd-ms/job")
+	b.ReportMetric(float64(selfCPU(b)-own)/float64(b.N)/1e6, "noded-ms/job")
+	b.ReportMetric(float64(processCPU(b, s.shepherdPID())-shep)/float64(b.N)/1e6, "shepherd-ms/job")
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "jobs/s")
 }
 
-func ownCPU(b *testing.B) time.Duration {
+func selfCPU(b *testing.B) time.Duration {
 	var ru syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &ru); err != nil {
 		b.Fatal(err)
@@ -51,8 +51,8 @@ func ownCPU(b *testing.B) time.Duration {
 	return time.Duration(ru.Utime.Nano() + ru.Stime.Nano())
 }
 
-// cpuOf is the CPU time of a process without its children, in clock ticks of 10 ms.
-func cpuOf(b *testing.B, pid int) time.Duration {
+// processCPU returns the CPU time of a process, excluding children, at a resolution of 10 ms.
+func processCPU(b *testing.B, pid int) time.Duration {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		b.Fatal(err)
@@ -63,8 +63,8 @@ func cpuOf(b *testing.B, pid int) time.Duration {
 	return time.Duration(user+system) * 10 * time.Millisecond
 }
 
-// likeSbatch has a job ask for what sbatch passes on: the limits of the submitter,
-// which here are those of this process.
+// likeSbatch makes a job propagate the submitter's resource limits, as sbatch does. It uses the
+// limits of this process.
 func likeSbatch(l *pb.Launch, r *job.Request) {
 	l.Part.MemoryMb = 100
 	for _, name := range []string{"CPU", "FSIZE", "STACK", "CORE", "NPROC", "NOFILE"} {

@@ -12,25 +12,25 @@ import (
 	"muster/api/pb"
 )
 
-// blobs keeps the last scripts and environments. A controller sends one again
-// only when it has sent 32 others since; it is fetched if it is not here.
-type blobs struct {
+// blobCache holds recently used scripts and environments by hash. A controller resends a blob only
+// after it has sent 32 others; on a miss the node fetches it. It is safe for concurrent use.
+type blobCache struct {
 	mu   sync.Mutex
 	data map[[16]byte][]byte
 	ring [64][16]byte
 	next int
 }
 
-func newBlobs() *blobs { return &blobs{data: map[[16]byte][]byte{}} }
+func newBlobCache() *blobCache { return &blobCache{data: map[[16]byte][]byte{}} }
 
-func (b *blobs) get(h [16]byte) ([]byte, bool) {
+func (b *blobCache) get(h [16]byte) ([]byte, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	d, ok := b.data[h]
 	return d, ok
 }
 
-func (b *blobs) put(h [16]byte, d []byte) {
+func (b *blobCache) put(h [16]byte, d []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, ok := b.data[h]; ok {
@@ -42,14 +42,14 @@ func (b *blobs) put(h [16]byte, d []byte) {
 	b.data[h] = d
 }
 
-// blob is the content for a hash: what came with the launch, what is kept, or
-// what a controller has.
-func (p *preparer) blob(ctx context.Context, hash, inline []byte) ([]byte, error) {
+// resolveBlob returns the content for a hash: the inline copy sent with the launch, the cached
+// copy, or one fetched from a controller.
+func (p *preparer) resolveBlob(ctx context.Context, hash, inline []byte) ([]byte, error) {
 	if len(hash) == 0 {
 		return inline, nil
 	}
 	if len(hash) != 16 {
-		return nil, fmt.Errorf("a hash of %d bytes, want 16", len(hash))
+		return nil, fmt.Errorf("blob hash has %d bytes, want 16", len(hash))
 	}
 	h := [16]byte(hash)
 	if len(inline) > 0 {
@@ -59,7 +59,7 @@ func (p *preparer) blob(ctx context.Context, hash, inline []byte) ([]byte, error
 	if d, ok := p.blobs.get(h); ok {
 		return d, nil
 	}
-	d, err := p.fetch(ctx, h)
+	d, err := p.fetchBlob(ctx, h)
 	if err != nil {
 		return nil, fmt.Errorf("fetch blob %x: %w", h, err)
 	}
@@ -67,35 +67,34 @@ func (p *preparer) blob(ctx context.Context, hash, inline []byte) ([]byte, error
 	return d, nil
 }
 
-// fetchTries bounds the tries to fetch a blob, fetchPause the time between two.
-// Together they outlast a change of leader.
+// Retry limits for fetching a blob. Together they outlast a leader failover.
 const (
-	fetchTries = 10
-	fetchPause = 2 * time.Second
+	maxFetchAttempts = 10
+	maxFetchBackoff  = 2 * time.Second
 )
 
-// fetch gets a blob from the controller that the node is connected to.
-func (p *preparer) fetch(ctx context.Context, h [16]byte) ([]byte, error) {
-	pause := 10 * time.Millisecond
+// fetchBlob fetches a blob from the connected controller, retrying with backoff.
+func (p *preparer) fetchBlob(ctx context.Context, h [16]byte) ([]byte, error) {
+	backoff := 10 * time.Millisecond
 	for try := 1; ; try++ {
-		client, err := p.link.client(ctx)
+		client, err := p.link.waitForClient(ctx)
 		if err != nil {
 			return nil, err
 		}
-		d, err := fetchFrom(ctx, client, h)
-		if err == nil || try == fetchTries {
+		d, err := downloadBlob(ctx, client, h)
+		if err == nil || try == maxFetchAttempts {
 			return d, err
 		}
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-time.After(pause/2 + rand.N(pause)):
+		case <-time.After(backoff/2 + rand.N(backoff)):
 		}
-		pause = min(2*pause, fetchPause)
+		backoff = min(2*backoff, maxFetchBackoff)
 	}
 }
 
-func fetchFrom(ctx context.Context, client pb.ControllerClient, h [16]byte) ([]byte, error) {
+func downloadBlob(ctx context.Context, client pb.ControllerClient, h [16]byte) ([]byte, error) {
 	stream, err := client.Blob(ctx, &pb.BlobRequest{Hash: h[:]})
 	if err != nil {
 		return nil, err
@@ -112,7 +111,7 @@ func fetchFrom(ctx context.Context, client pb.ControllerClient, h [16]byte) ([]b
 		d = append(d, chunk.Data...)
 	}
 	if sum := sha256.Sum256(d); [16]byte(sum[:16]) != h {
-		return nil, fmt.Errorf("the %d bytes that came have another hash", len(d))
+		return nil, fmt.Errorf("received %d bytes that do not match the hash", len(d))
 	}
 	return d, nil
 }

@@ -9,47 +9,47 @@ import (
 	"muster/api/pb"
 )
 
-// A node takes what a new configuration says, says so at once, keeps to it when a
-// leader that was sends an older one, and says it again on its next stream.
-func TestANodeFollowsTheConfiguration(t *testing.T) {
-	s := newSite(t)
+// A node applies a new configuration and confirms it at once, ignores an older one from a former
+// leader, and reports the serial again on its next stream.
+func TestWelcome_AppliesNewestConfig(t *testing.T) {
+	s := newTestNode(t)
 	hour := &pb.Welcome{HeartbeatMs: 3_600_000, Config: 4, KillWaitS: 9}
-	s.tell(&pb.ToNode{Welcome: hour})
-	s.wait("word that the node goes by it", func() bool { return s.beat.GetConfig() == 4 })
-	s.tell(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 100, Config: 3, KillWaitS: 2}})
-	s.tell(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 3_600_000, Config: 5}})
-	s.wait("word that the node goes by the next", func() bool { return s.beat.GetConfig() == 5 })
+	s.send(&pb.ToNode{Welcome: hour})
+	s.waitFor("heartbeat confirming configuration 4", func() bool { return s.heartbeat.GetConfig() == 4 })
+	s.send(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 100, Config: 3, KillWaitS: 2}})
+	s.send(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 3_600_000, Config: 5}})
+	s.waitFor("heartbeat confirming configuration 5", func() bool { return s.heartbeat.GetConfig() == 5 })
 	killWait := make(chan time.Duration)
-	s.node.do(t.Context(), func() { killWait <- s.node.goes.killWait })
+	s.node.post(t.Context(), func() { killWait <- s.node.settings.killWait })
 	if got := <-killWait; got != 9*time.Second {
-		t.Errorf("KillWait is %v, want the 9 s of configuration 4", got)
+		t.Errorf("KillWait = %v, want 9s from configuration 4", got)
 	}
-	s.node.link.again()
-	s.wait("another hello", func() bool { return s.hellos > 1 })
+	s.node.link.reconnect()
+	s.waitFor("another hello", func() bool { return s.hellos > 1 })
 	if s.hello.Config != 5 {
-		t.Errorf("the next hello says configuration %d", s.hello.Config)
+		t.Errorf("next hello has configuration %d, want 5", s.hello.Config)
 	}
 }
 
-// A node whose device files are missing takes no jobs until they are there: a driver may be loaded late.
-func TestANodeWaitsForItsDevices(t *testing.T) {
-	s := newSite(t)
+// A node accepts no jobs until its device files exist, since a driver may be loaded late.
+func TestDevices_MissingFileSetsProblem(t *testing.T) {
+	s := newTestNode(t)
 	file := filepath.Join(t.TempDir(), "gpu0")
-	s.tell(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 100, Config: 4, Devices: []*pb.Device{{Name: "gpu", File: file}, {Name: "gpu", Index: 1, File: os.DevNull}}}})
-	s.wait("word that a device is missing", func() bool { return s.hello.Problem == "no such device file: "+file })
+	s.send(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 100, Config: 4, Devices: []*pb.Device{{Name: "gpu", File: file}, {Name: "gpu", Index: 1, File: os.DevNull}}}})
+	s.waitFor("hello reporting the missing device", func() bool { return s.hello.Problem == "no such device file: "+file })
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.wait("word that it is there", func() bool { return s.hello.Problem == "" })
+	s.waitFor("hello without a problem", func() bool { return s.hello.Problem == "" })
 }
 
-func TestTimersMayBeZero(t *testing.T) {
-	s := newSite(t)
-	s.tell(&pb.ToNode{Welcome: &pb.Welcome{Cluster: "test", Config: 4}})
-	s.wait("word that the node goes by it", func() bool { return s.beat.GetConfig() == 4 })
-	goes := make(chan settings)
-	s.node.do(t.Context(), func() { goes <- s.node.goes })
-	if got := <-goes; got.killWait != 0 || got.sampling != 0 {
-		t.Errorf("the node goes by %+v", got)
+func TestWelcome_AllowsZeroTimers(t *testing.T) {
+	s := newTestNode(t)
+	s.send(&pb.ToNode{Welcome: &pb.Welcome{Cluster: "test", Config: 4}})
+	s.waitFor("heartbeat confirming configuration 4", func() bool { return s.heartbeat.GetConfig() == 4 })
+	result := make(chan settings)
+	s.node.post(t.Context(), func() { result <- s.node.settings })
+	if got := <-result; got.killWait != 0 || got.samplingInterval != 0 {
+		t.Errorf("settings = %+v, want zero killWait and sampling", got)
 	}
 }

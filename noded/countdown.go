@@ -2,26 +2,27 @@ package noded
 
 import "time"
 
-// countdown is when a time limit ends an attempt, on this machine's monotonic
-// clock. It is reckoned from the leader's time once. After that only what the limit
-// itself is changed by moves it: a leader's time that is behind, as it is after a
-// pause of all controllers, gives no job more time than it asked for.
+// countdown tracks an attempt's time limit on this machine's monotonic clock. The deadline is
+// derived from the leader's clock once; afterwards it moves only by the amount that the limit
+// changes. A leader clock that lags, as it does after all controllers were paused, therefore never
+// gives a job extra time.
 type countdown struct {
-	end int64 // the limit as the leader names it, in ms of its time; 0: none
-	due time.Time
+	end      int64     // end time in Unix ms on the leader's clock; 0 means no limit
+	deadline time.Time // deadline on the local clock
 }
 
-// set takes the limit's end by the leader's time, and returns how long is left.
+// set updates the end time (Unix ms on the leader's clock, 0 for no limit) and returns the time
+// left. leader and now are the current times on the leader's and the local clock.
 func (c *countdown) set(end int64, leader, now time.Time) time.Duration {
 	switch {
 	case end == 0:
 		*c = countdown{}
 		return 0
 	case c.end == 0:
-		c.due = now.Add(time.UnixMilli(end).Sub(leader))
+		c.deadline = now.Add(time.UnixMilli(end).Sub(leader))
 	default:
-		c.due = c.due.Add(time.Duration(end-c.end) * time.Millisecond)
+		c.deadline = c.deadline.Add(time.Duration(end-c.end) * time.Millisecond)
 	}
 	c.end = end
-	return c.due.Sub(now)
+	return c.deadline.Sub(now)
 }

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-func TestALimitIsReckonedFromTheLeadersTimeOnce(t *testing.T) {
+func TestCountdown_UsesLeaderClockOnce(t *testing.T) {
 	now := time.UnixMilli(1_800_000_000_000)
 	const hour = int64(time.Hour / time.Millisecond)
 	for _, c := range []struct {
 		name   string
-		passed time.Duration // on this machine, since the first time
-		leader time.Duration // the leader's time then, against this machine's
-		change int64         // of the limit's end
+		passed time.Duration // local time elapsed since the first call
+		leader time.Duration // offset of the leader's clock at the second call
+		change int64         // change of the end time, in ms
 		left   time.Duration
 	}{
 		{"at once", 0, 0, 0, 2 * time.Hour},
@@ -27,13 +27,13 @@ func TestALimitIsReckonedFromTheLeadersTimeOnce(t *testing.T) {
 			d.set(end, now, now)
 			later := now.Add(c.passed)
 			if got := d.set(end+c.change, later.Add(c.leader), later); got != c.left {
-				t.Errorf("%s are left, want %s", got, c.left)
+				t.Errorf("time left = %s, want %s", got, c.left)
 			}
 		})
 	}
 }
 
-func TestALimitOfAResumedJobIsReckonedAnew(t *testing.T) {
+func TestCountdown_RestartsAfterResume(t *testing.T) {
 	now := time.UnixMilli(1_800_000_000_000)
 	var d countdown
 	d.set(now.UnixMilli()+60_000, now, now)
@@ -42,18 +42,17 @@ func TestALimitOfAResumedJobIsReckonedAnew(t *testing.T) {
 	}
 	later := now.Add(time.Hour)
 	if got := d.set(later.UnixMilli()+30_000, later, later); got != 30*time.Second {
-		t.Errorf("%s are left, want 30s", got)
+		t.Errorf("time left = %s, want 30s", got)
 	}
 }
 
-// --signal=B:USR1@60 in a job of one minute must not kill the shell that is about to
-// set its trap.
-func TestSignalOfAShortLimit(t *testing.T) {
+// --signal=B:USR1@60 in a one-minute job must not kill the shell before it sets its trap.
+func TestWarnSignalDelay(t *testing.T) {
 	for _, x := range []struct{ left, before, want time.Duration }{
 		{time.Hour, time.Minute, 59 * time.Minute}, {time.Minute, time.Minute, 5 * time.Second}, {time.Minute, time.Hour, 5 * time.Second}, {2 * time.Second, time.Minute, time.Second},
 	} {
-		if got := warnIn(x.left, x.before); got != x.want {
-			t.Errorf("%v left, %v before: in %v, want %v", x.left, x.before, got, x.want)
+		if got := warnSignalDelay(x.left, x.before); got != x.want {
+			t.Errorf("warnSignalDelay(%v, %v) = %v, want %v", x.left, x.before, got, x.want)
 		}
 	}
 }

@@ -19,57 +19,56 @@ import (
 	"muster/noded/steps"
 )
 
-// outcome is how an attempt ended on this node.
+// outcome describes how an attempt ended on this node.
 type outcome struct {
 	code, signal uint32
-	failed       bool // it could not be launched
-	quiet        bool // no script ran here: there is nothing to say but that it is released
+	failed       bool // the launch failed
+	releaseOnly  bool // no script ran here; report only that the node is released
 	detail       string
-	drain        string // why the node must get no more jobs
-	at           int64  // milliseconds since the epoch; 0: now
+	drain        string // if set, the reason to drain the node
+	endMS        int64  // end time in Unix ms; 0 means now
 	usage        pb.Usage
-	steps        pb.Usage // what tasks of steps used, which have records of their own
+	steps        pb.Usage // usage of step tasks, which is accounted separately
 }
 
-// exited takes an exit record.
-func (n *Node) exited(ctx context.Context, e shepherd.Exit) {
+// handleExit processes the shepherd's report that a batch script has exited.
+func (n *Node) handleExit(ctx context.Context, e shepherd.Exit) {
 	a := n.attempts[e.Key]
 	if a == nil {
 		if n.done.has(e.Key) {
-			n.client.Taken(e.Key)
+			n.shepherd.Taken(e.Key)
 		}
 		return
 	}
 	if a.state == finishing {
 		return
 	}
-	n.scriptEnded(ctx, a, &outcome{code: e.Status, signal: e.Signal, at: e.At,
+	n.handleScriptEnd(ctx, a, &outcome{code: e.Status, signal: e.Signal, endMS: e.At,
 		usage: pb.Usage{UserUs: e.UserUS, SystemUs: e.SystemUS, MaxRssKb: e.MaxRSSKB, ReadKb: e.ReadKB, WrittenKb: e.WrittenKB}})
 }
 
-// scriptEnded goes on with an attempt whose script has ended, after the site's
-// epilog for tasks if there is one.
-func (n *Node) scriptEnded(ctx context.Context, a *attempt, o *outcome) {
+// handleScriptEnd runs the TaskEpilog, if one is configured, and then finishes the attempt.
+func (n *Node) handleScriptEnd(ctx context.Context, a *attempt, o *outcome) {
 	switch path := a.launch.GetPrograms().GetTaskEpilog(); {
-	case path == "" || a.box == nil:
+	case path == "" || a.tracker == nil:
 		n.finish(ctx, a, o)
 		return
-	case a.epilogRuns:
+	case a.taskEpilogStarted:
 		return
-	case a.epilog == nil: // the daemon before prepared it: the user's own variables are not at hand
+	case a.taskEpilog == nil: // launched before a noded restart: the user's environment is gone
 		req := new(job.Request)
 		if err := wire.Decode(a.launch.GetInfo().GetRequest(), req); err != nil {
-			n.log.Error("request of a job", "job", a.key.Job, "err", err)
+			n.log.Error("failed to decode job request", "job", a.key.Job, "err", err)
 		}
-		a.epilog = steps.EpilogOf(n.spec(a.launch, req, path, nil, a.box), 1, path)
+		a.taskEpilog = steps.EpilogOf(n.scriptSpec(a.launch, req, path, nil, a.tracker), 1, path)
 	}
-	a.epilogRuns = true
+	a.taskEpilogStarted = true
 	go func() {
-		status := n.steps.RunEpilog(ctx, a.epilog, time.Duration(a.launch.GetPrograms().GetTimeS())*time.Second)
+		status := n.steps.RunEpilog(ctx, a.taskEpilog, time.Duration(a.launch.GetPrograms().GetTimeS())*time.Second)
 		if status != 0 {
 			n.log.Warn("TaskEpilog failed", "job", a.key.Job, "attempt", a.key.Attempt, "status", status)
 		}
-		n.do(ctx, func() {
+		n.post(ctx, func() {
 			if n.attempts[a.key] == a && a.state != finishing {
 				n.finish(ctx, a, o)
 			}
@@ -77,28 +76,27 @@ func (n *Node) scriptEnded(ctx context.Context, a *attempt, o *outcome) {
 	}()
 }
 
-// finish removes what is left of an attempt, and reports its end. A job that
-// leaves nothing behind, as nearly all do, is reported ended and released at
-// once.
+// finish cleans up an attempt and reports its end. A job that leaves no processes behind, the
+// usual case, is reported as ended and released in a single report.
 func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 	a.stopTimers()
 	if a.state == holding {
-		a.graceEnds.Store(nil) // only what a script has left is waited for
+		a.killDeadline.Store(nil) // only processes left by a script are waited for
 	}
 	a.state = finishing
 	if o.failed {
 		a.failure = o.detail
 	}
-	n.steps.Arrived(a.key) // steps that wait for it wait in vain
-	o.steps.UserUs = a.stepsUsed.UserUs
-	o.steps.SystemUs = a.stepsUsed.SystemUs
-	if o.at == 0 {
-		o.at = n.leaderNow().UnixMilli()
+	n.steps.Arrived(a.key) // wake waiting steps so that they fail
+	o.steps.UserUs = a.stepUsage.UserUs
+	o.steps.SystemUs = a.stepUsage.SystemUs
+	if o.endMS == 0 {
+		o.endMS = n.leaderNow().UnixMilli()
 	}
-	itself := a.ending == nil
-	n.afterGrace(ctx, a, func() {
-		r := &pb.Report{Attempt: attemptOf(a.key), AtMs: o.at, TimedOut: a.timedOut}
-		if !o.quiet {
+	endedOnItsOwn := a.ending == nil
+	n.runAfterGrace(ctx, a, func() {
+		r := &pb.Report{Attempt: toPBAttempt(a.key), AtMs: o.endMS, TimedOut: a.timedOut}
+		if !o.releaseOnly {
 			r.Ended = !o.failed
 			r.Failed = o.failed
 			r.ExitCode = o.code
@@ -106,105 +104,108 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 			r.Detail = o.detail
 		}
 		r.Drain = o.drain
-		if a.box == nil {
+		if a.tracker == nil {
 			n.release(ctx, a, o, r)
 			return
 		}
-		used := a.box.Final()
+		used := a.tracker.Final()
 		r.Oom = used.OOMKills > 0
 		if r.Oom && a.launch.Batch {
-			n.sayOutOfMemory(ctx, a, used.OOMKills)
+			n.writeOOMMessage(ctx, a, used.OOMKills)
 		}
-		err := a.box.Remove()
+		err := a.tracker.Remove()
 		busy := errors.Is(err, cgroup.ErrBusy)
 		if busy {
 			running := n.steps.Use(a.key)
-			o.steps.UserUs = o.steps.UserUs + running.UserUS
-			o.steps.SystemUs = o.steps.SystemUs + running.SystemUS
+			o.steps.UserUs += running.UserUS
+			o.steps.SystemUs += running.SystemUS
 		}
 		if r.Ended {
-			r.Usage = usageOf(a, o, used)
+			r.Usage = batchUsage(a, o, used)
 		}
 		switch {
 		case !busy:
-			n.emptied(ctx, a, o, r, err)
-		case itself:
-			n.tell(ctx, a, r)
-			n.endSteps(ctx, a, o, func() { n.clearUp(ctx, a, o) })
+			n.handleTrackerRemoved(ctx, a, o, r, err)
+		case endedOnItsOwn:
+			n.report(ctx, a, r)
+			n.terminateSteps(ctx, a, o, func() { n.killAndRelease(ctx, a, o) })
 		default:
-			n.tell(ctx, a, r)
-			n.clearUp(ctx, a, o)
+			n.report(ctx, a, r)
+			n.killAndRelease(ctx, a, o)
 		}
 	})
 }
 
-// clearUp ends an attempt of which something lives on. That the job has ended is said; its share
-// of the node is given back when all is gone.
-func (n *Node) clearUp(ctx context.Context, a *attempt, o *outcome) {
-	r := &pb.Report{Attempt: attemptOf(a.key)}
-	err := n.clear(ctx, a)
+// killAndRelease kills the leftover processes of an attempt whose end has already been reported,
+// and releases its resources once all have exited.
+func (n *Node) killAndRelease(ctx context.Context, a *attempt, o *outcome) {
+	r := &pb.Report{Attempt: toPBAttempt(a.key)}
+	err := n.killLeftovers(ctx, a)
 	r.AtMs = n.leaderNow().UnixMilli()
-	n.emptied(ctx, a, o, r, err)
+	n.handleTrackerRemoved(ctx, a, o, r, err)
 }
 
-// emptied goes on when no process of an attempt is left. err says what was wrong with its box.
-func (n *Node) emptied(ctx context.Context, a *attempt, o *outcome, r *pb.Report, err error) {
+// handleTrackerRemoved releases an attempt that has no processes left. err is the error from
+// removing its tracker.
+func (n *Node) handleTrackerRemoved(ctx context.Context, a *attempt, o *outcome, r *pb.Report, err error) {
 	if ctx.Err() != nil {
 		return
 	}
 	if err != nil {
-		n.log.Error("control group stays", "job", a.key.Job, "err", err)
+		n.log.Error("failed to remove job cgroup", "job", a.key.Job, "err", err)
 	}
 	n.release(ctx, a, o, r)
 }
 
-// lastStepTime is how long a job that was ended waits for those who run its steps to say how they ended.
-const lastStepTime = time.Second
+// stepExitTimeout is how long a terminated job waits for its srun processes to report how their
+// steps ended.
+const stepExitTimeout = time.Second
 
-// afterGrace runs f beside the loop. Where an attempt was told to end, what its script has left
-// has as long for that as the script had: srun, say, tells how the tasks end.
-func (n *Node) afterGrace(ctx context.Context, a *attempt, f func()) {
-	said := time.Now().Add(lastStepTime)
-	waits := func() bool {
-		if a.graceLeft() > 0 {
-			left, err := a.box.PIDs()
+// runAfterGrace runs f on a worker. If the attempt is being terminated, processes left by its
+// script first get the rest of the time until SIGKILL, so that srun, for example, can report how
+// its tasks ended.
+func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
+	stepDeadline := time.Now().Add(stepExitTimeout)
+	mustWait := func() bool {
+		if a.timeUntilKill() > 0 {
+			left, err := a.tracker.PIDs()
 			return err == nil && len(left) > 0
-		} else if time.Now().After(said) {
+		} else if time.Now().After(stepDeadline) {
 			return false
 		}
 		return n.steps.HasSteps(a.key)
 	}
-	if a.box == nil || a.ending == nil || !waits() {
-		n.work(ctx, f)
+	if a.tracker == nil || a.ending == nil || !mustWait() {
+		n.runWorker(ctx, f)
 		return
 	}
-	n.busy.Go(func() { // not as a worker: it may take all of KillWait
-		for pause := 5 * time.Millisecond; ctx.Err() == nil && waits(); pause = min(2*pause, 100*time.Millisecond) {
-			time.Sleep(pause)
+	n.background.Go(func() { // not on a worker: this may take all of KillWait
+		for backoff := 5 * time.Millisecond; ctx.Err() == nil && mustWait(); backoff = min(2*backoff, 100*time.Millisecond) {
+			time.Sleep(backoff)
 		}
-		n.work(ctx, f)
+		n.runWorker(ctx, f)
 	})
 }
 
-// clear kills what a job left behind, for as long as it takes: its share is not
-// given to another job while anything of it lives.
-func (n *Node) clear(ctx context.Context, a *attempt) error {
-	if left, err := a.box.PIDs(); err == nil && len(left) > 0 {
-		n.log.Info("processes that outlive their job are killed", "job", a.key.Job, "attempt", a.key.Attempt, "count", len(left))
+// killLeftovers kills the processes that a job left behind and removes its tracker. It retries
+// indefinitely, because the resources must not go to another job while any process survives.
+func (n *Node) killLeftovers(ctx context.Context, a *attempt) error {
+	if left, err := a.tracker.PIDs(); err == nil && len(left) > 0 {
+		n.log.Info("killing processes that outlived their job", "job", a.key.Job, "attempt", a.key.Attempt, "count", len(left))
 	}
 	for try := 1; ; try++ {
-		limited, cancel := context.WithTimeout(ctx, time.Minute)
-		err := a.box.Kill(limited)
+		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)
+		err := a.tracker.Kill(timeoutCtx)
 		cancel()
 		if err == nil {
-			if err = a.box.Remove(); !errors.Is(err, cgroup.ErrBusy) {
+			if err = a.tracker.Remove(); !errors.Is(err, cgroup.ErrBusy) {
 				return err
 			}
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		n.log.Error("processes of a job do not die", "job", a.key.Job, "try", try, "err", err)
+		n.log.Error("failed to kill job processes; retrying", "job", a.key.Job, "try", try, "err", err)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -213,11 +214,19 @@ func (n *Node) clear(ctx context.Context, a *attempt) error {
 	}
 }
 
-// usageOf is what an attempt used but for its steps: the box knows all processes,
-// those of steps too, the exit record only those that were waited for.
-func usageOf(a *attempt, o *outcome, used cgroup.Stats) *pb.Usage {
-	u := &pb.Usage{UserUs: o.usage.UserUs, SystemUs: o.usage.SystemUs, MaxRssKb: max(o.usage.MaxRssKb, a.script.MaxRSSKB), MaxVmKb: a.script.MaxVMKB, MaxPages: a.script.MaxPages,
-		ReadKb: o.usage.ReadKb, WrittenKb: o.usage.WrittenKb}
+// batchUsage returns an attempt's resource usage excluding its steps. It combines the tracker's
+// counters, which cover all processes including steps, with the exit record, which covers only
+// processes that were waited for.
+func batchUsage(a *attempt, o *outcome, used cgroup.Stats) *pb.Usage {
+	u := &pb.Usage{
+		UserUs:    o.usage.UserUs,
+		SystemUs:  o.usage.SystemUs,
+		MaxRssKb:  max(o.usage.MaxRssKb, a.scriptPeak.MaxRSSKB),
+		MaxVmKb:   a.scriptPeak.MaxVMKB,
+		MaxPages:  a.scriptPeak.MaxPages,
+		ReadKb:    o.usage.ReadKb,
+		WrittenKb: o.usage.WrittenKb,
+	}
 	if used.UserUS+used.SystemUS > 0 {
 		u.UserUs = max(u.UserUs, used.UserUS-min(used.UserUS, o.steps.UserUs))
 		u.SystemUs = max(u.SystemUs, used.SystemUS-min(used.SystemUS, o.steps.SystemUs))
@@ -225,34 +234,35 @@ func usageOf(a *attempt, o *outcome, used cgroup.Stats) *pb.Usage {
 	return u
 }
 
-// release has results copied away, then cleans up. That the job has ended is said before.
+// release runs stage-out, if any, and then cleans up. The job's end is reported before stage-out
+// starts.
 func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report) {
-	if !n.hasResults(a.launch) {
+	if !n.needsStageOut(a.launch) {
 		n.cleanUp(ctx, a, o, r, true)
 		return
 	}
 	if r.Ended {
-		n.tell(ctx, a, r)
-		r = &pb.Report{Attempt: attemptOf(a.key), Drain: r.Drain}
+		n.report(ctx, a, r)
+		r = &pb.Report{Attempt: toPBAttempt(a.key), Drain: r.Drain}
 	}
-	n.busy.Go(func() { // not as a worker: it may take hours
-		copied := n.stageOut(ctx, a.launch)
+	n.background.Go(func() { // not on a worker: this may take hours
+		stagedOut := n.stageOut(ctx, a.launch)
 		if ctx.Err() == nil {
 			r.AtMs = n.leaderNow().UnixMilli()
-			n.cleanUp(ctx, a, o, r, copied)
+			n.cleanUp(ctx, a, o, r, stagedOut)
 		}
 	})
 }
 
-// cleanUp runs the epilog, removes what the job had for itself, and sends the last report
-// of an attempt. That the job has ended is said before the epilog.
-func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report, copied bool) {
-	if a.launch.GetPrograms().GetEpilog() != "" && a.begun.Load() {
+// cleanUp runs the epilog, removes the job's scratch directories unless stage-out failed, and
+// sends the attempt's final report. The job's end is reported before the epilog starts.
+func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report, stagedOut bool) {
+	if a.launch.GetPrograms().GetEpilog() != "" && a.prologStarted.Load() {
 		if r.Ended {
-			n.tell(ctx, a, r)
-			r = &pb.Report{Attempt: attemptOf(a.key)}
+			n.report(ctx, a, r)
+			r = &pb.Report{Attempt: toPBAttempt(a.key)}
 		}
-		if drain := n.epilog(ctx, a, o); drain != "" && r.Drain == "" {
+		if drain := n.runEpilog(ctx, a, o); drain != "" && r.Drain == "" {
 			r.Drain = drain
 		}
 		if ctx.Err() != nil {
@@ -260,41 +270,42 @@ func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 		}
 		r.AtMs = n.leaderNow().UnixMilli()
 	}
-	if copied {
+	if stagedOut {
 		n.removeScratch(a.launch)
 	}
 	r.Released = true
-	r.Joules = n.meter.Joules() - a.joules
-	n.tell(ctx, a, r)
+	r.Joules = n.meter.Joules() - a.startJoules
+	n.report(ctx, a, r)
 }
 
-// maxDetail bounds each text of a report. Users have a hand in them, and controllers end the
-// stream of a node at a report that is too long.
-const maxDetail = 1 << 10
+// maxReportText bounds each text field of a report, in bytes. Users can influence these texts, and
+// controllers close a node's stream on an oversized report.
+const maxReportText = 1 << 10
 
-// shorten leaves out the middle of a long text: what failed is at its start, and why at its end.
-func shorten(text string) string {
+// truncateMiddle shortens text to maxReportText by cutting its middle, since the start says what
+// failed and the end says why.
+func truncateMiddle(text string) string {
 	const gap = " ... "
-	if half := (maxDetail - len(gap)) / 2; len(text) > maxDetail {
+	if half := (maxReportText - len(gap)) / 2; len(text) > maxReportText {
 		text = text[:half] + gap + text[len(text)-half:]
 	}
 	return strings.ToValidUTF8(text, "?")
 }
 
-// tell puts a report into the journal and, when it is there, sends it. What was
-// made for the attempt goes only when its last report is on disk.
-func (n *Node) tell(ctx context.Context, a *attempt, r *pb.Report) {
-	r.Detail = shorten(r.Detail)
-	r.Drain = shorten(r.Drain)
-	n.log.Debug("report of a job", "job", a.key.Job, "attempt", a.key.Attempt, "ended", r.Ended, "code", r.ExitCode, "signal", r.ExitSignal,
+// report writes r to the journal and sends it to the leader once it is on disk. The attempt's
+// files are removed only after its final report is durable.
+func (n *Node) report(ctx context.Context, a *attempt, r *pb.Report) {
+	r.Detail = truncateMiddle(r.Detail)
+	r.Drain = truncateMiddle(r.Drain)
+	n.log.Debug("reporting job", "job", a.key.Job, "attempt", a.key.Attempt, "ended", r.Ended, "code", r.ExitCode, "signal", r.ExitSignal,
 		"failed", r.Failed, "released", r.Released, "detail", r.Detail)
-	n.do(ctx, func() {
+	n.post(ctx, func() {
 		n.journal.Number(r)
 		n.journal.Put(r, func() {
 			if r.Released {
 				n.removeFiles(a.key, a.launch.Batch)
 			}
-			n.do(ctx, func() { n.told(ctx, a, r) })
+			n.post(ctx, func() { n.handleReportDurable(ctx, a, r) })
 		})
 		a.reported = r.Released
 		if n.allReported() {
@@ -303,7 +314,8 @@ func (n *Node) tell(ctx context.Context, a *attempt, r *pb.Report) {
 	})
 }
 
-// allReported tells whether the node is idle but for reports that are being written.
+// allReported reports whether every attempt has queued its final report, so that the node is
+// otherwise idle.
 func (n *Node) allReported() bool {
 	for _, a := range n.attempts {
 		if !a.reported {
@@ -313,47 +325,48 @@ func (n *Node) allReported() bool {
 	return true
 }
 
-// journalTrouble takes no more work while reports can't be written: with err the
-// node is shown as unfit, with nil as well again. It is called again and again.
-func (n *Node) journalTrouble(ctx context.Context, err error) {
-	n.do(ctx, func() {
+// handleJournalError keeps new jobs off the node while the journal cannot be written. A non-nil
+// err sets the node's problem and nil clears it. It may be called repeatedly.
+func (n *Node) handleJournalError(ctx context.Context, err error) {
+	n.post(ctx, func() {
 		switch {
-		case err == nil && n.unfit("journal", ""):
-			n.log.Info("reports are kept again, jobs are taken")
-		case err != nil && n.unfit("journal", "the node can not keep the reports of its jobs: "+err.Error()):
-			n.log.Error("reports can't be kept, no more jobs are taken; is the disk full?", "err", err)
+		case err == nil && n.setProblem("journal", ""):
+			n.log.Info("journal is writable again; accepting jobs")
+		case err != nil && n.setProblem("journal", "cannot write job reports to the journal: "+err.Error()):
+			n.log.Error("failed to write journal; not accepting jobs (is the disk full?)", "err", err)
 		}
 	})
 }
 
-// unfit notes what is wrong with one part of the node, "" if nothing is any more. If
-// that is news, it tells the controllers and returns true.
-func (n *Node) unfit(part, problem string) bool {
-	if (n.problems[part] == "") == (problem == "") {
+// setProblem records a problem with one component of the node, or clears it if problem is "". If
+// the component changed between healthy and faulty, it notifies the controllers and returns true.
+func (n *Node) setProblem(component, problem string) bool {
+	if (n.problems[component] == "") == (problem == "") {
 		return false
 	}
 	if problem == "" {
-		delete(n.problems, part)
+		delete(n.problems, component)
 	} else {
-		n.problems[part] = problem
+		n.problems[component] = problem
 	}
-	n.link.again()
+	n.link.reconnect()
 	return true
 }
 
-// problem is why the node must not get work; "" if all is well.
-func (n *Node) problem() string {
+// problemSummary returns the reasons why the node must not get jobs, or "" if it is healthy.
+func (n *Node) problemSummary() string {
 	var list []string
-	for _, part := range slices.Sorted(maps.Keys(n.problems)) {
-		list = append(list, n.problems[part])
+	for _, component := range slices.Sorted(maps.Keys(n.problems)) {
+		list = append(list, n.problems[component])
 	}
 	return strings.Join(list, "; ")
 }
 
-// told goes on when a report is on disk.
-func (n *Node) told(ctx context.Context, a *attempt, r *pb.Report) {
+// handleReportDurable sends a report that has reached the disk, and forgets the attempt if the
+// report was its last.
+func (n *Node) handleReportDurable(ctx context.Context, a *attempt, r *pb.Report) {
 	if faults.On(faults.DropReport) && r.Number%10 == 0 {
-		n.journal.Forget(r.Number) // the fault: nobody hears of it
+		n.journal.Forget(r.Number) // injected fault: the report is lost
 	} else {
 		n.reports[r.Number] = r
 		n.link.send(&pb.FromNode{Report: r})
@@ -362,22 +375,22 @@ func (n *Node) told(ctx context.Context, a *attempt, r *pb.Report) {
 		return
 	}
 	if a.launch.Batch {
-		n.client.Taken(a.key)
+		n.shepherd.Taken(a.key)
 	}
-	if a.leased() || a.launch.GetScratch() != nil {
-		n.client.Gone(a.key)
+	if a.hasLease() || a.launch.GetScratch() != nil {
+		n.shepherd.Gone(a.key)
 	}
 	n.steps.Forget(a.key)
-	n.changed = true
+	n.attemptsChanged = true
 	delete(n.attempts, a.key)
 	if faults.On(faults.StartTwice) && a.launch.Batch {
-		n.start(ctx, a.launch, a.index) // the fault: it is not known yet that it was here
+		n.startAttempt(ctx, a.launch, a.index) // injected fault: relaunch before it is marked done
 	}
 	n.done.add(a.key, a.failure)
 }
 
-// acked forgets a report that the leader has.
-func (n *Node) acked(number uint64) {
+// handleReportAck drops a report that the leader has acknowledged.
+func (n *Node) handleReportAck(number uint64) {
 	if n.reports[number] == nil {
 		return
 	}
@@ -385,16 +398,16 @@ func (n *Node) acked(number uint64) {
 	n.journal.Forget(number)
 }
 
-// gpuFailed takes no more work when a GPU is at fault. That stands until this daemon
-// is started again: by then somebody has reset the GPU or replaced it.
-func (n *Node) gpuFailed(ctx context.Context, e *topo.NVIDIAError) {
+// handleGPUError keeps new jobs off the node after a serious GPU error. The problem persists until
+// noded restarts, by which time the GPU should have been reset or replaced.
+func (n *Node) handleGPUError(ctx context.Context, e *topo.NVIDIAError) {
 	if !e.Serious() {
-		n.log.Info("a program caused an error of a GPU", "gpu", e.UUID, "xid", e.XID)
+		n.log.Info("GPU error caused by an application", "gpu", e.UUID, "xid", e.XID)
 		return
 	}
-	n.do(ctx, func() {
-		if n.unfit("GPU "+e.UUID, fmt.Sprintf("GPU %s failed with Xid %d; reset it, then start the node's daemon again", e.UUID, e.XID)) {
-			n.log.Error("a GPU failed, no more jobs are taken", "gpu", e.UUID, "xid", e.XID)
+	n.post(ctx, func() {
+		if n.setProblem("GPU "+e.UUID, fmt.Sprintf("GPU %s failed with Xid %d; reset it, then restart the node daemon", e.UUID, e.XID)) {
+			n.log.Error("GPU failed; not accepting jobs", "gpu", e.UUID, "xid", e.XID)
 		}
 	})
 }

@@ -18,33 +18,33 @@ import (
 	"muster/job"
 )
 
-// TestAGrantIsBelievedByItsSignature: whoever reaches a node's port runs nothing there
-// without a controller's word for this node, this moment, and the user of the job.
-func TestAGrantIsBelievedByItsSignature(t *testing.T) {
-	s := newSite(t, func(c *Config) {
+// Access to a node's port is not enough to run a step: the grant must be signed by a controller,
+// unexpired, and valid for this node and for the job's user.
+func TestStep_RequiresValidGrant(t *testing.T) {
+	s := newTestNode(t, func(c *Config) {
 		c.Verify = func(message, signature, _ []byte) error {
 			if string(signature) != "signed "+string(message) {
-				return errors.New("no controller has signed it")
+				return errors.New("not signed by a controller")
 			}
 			return nil
 		}
 	})
 	s.launch(1, "echo up; sleep 600", stdout("o"))
-	s.appears("o", "up")
+	s.waitForOutput("o", "up")
 	client := stepClient(t, s.node.steps.Handler(t.Context()))
 	soon := job.TimeOf(time.Now().Add(time.Minute))
 	for _, c := range []struct {
 		what   string
 		change func(*api.Grant)
 		forged bool
-		below  []uint32 // nodes that are to be reached through this one
+		below  []uint32 // nodes to be reached through this one
 		want   string
 	}{
-		{"its user's step", func(*api.Grant) {}, false, nil, ""},
-		{"a grant that was changed", func(*api.Grant) {}, true, nil, "no controller has signed it"},
+		{"valid grant", func(*api.Grant) {}, false, nil, ""},
+		{"tampered grant", func(*api.Grant) {}, true, nil, "not signed by a controller"},
 		{"a grant for another node", func(g *api.Grant) { g.Nodes[0].Name = "n2" }, false, nil, "is not for node n1"},
 		{"an old grant", func(g *api.Grant) { g.Expires = 1 }, false, nil, "too old"},
-		{"another user's job", func(g *api.Grant) { g.UID++ }, false, nil, "takes no steps"},
+		{"another user's job", func(g *api.Grant) { g.UID++ }, false, nil, "does not accept steps"},
 		{"more nodes than the step has", func(*api.Grant) {}, false, make([]uint32, 1000), "it has 1"},
 	} {
 		g := &api.Grant{Job: 1, UID: s.uid, Expires: soon, Tasks: 1, Nodes: []api.GrantNode{{Name: "n1", Tasks: []uint32{0}}}}
@@ -63,7 +63,7 @@ func TestAGrantIsBelievedByItsSignature(t *testing.T) {
 	}
 }
 
-// stepClient connects to a node's port without TLS, which is the business of api/rpc.
+// stepClient serves node and connects to it without TLS, which api/rpc tests separately.
 func stepClient(t *testing.T, node pb.NodeServer) pb.NodeClient {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -82,8 +82,8 @@ func stepClient(t *testing.T, node pb.NodeServer) pb.NodeClient {
 	return pb.NewNodeClient(conn)
 }
 
-// runStep has a node run a step and returns why it did not; "" if its task ended well.
-func runStep(t *testing.T, client pb.NodeClient, up *pb.StepUp) (why string) {
+// runStep runs a step and returns the failure reason, or "" if its task succeeded.
+func runStep(t *testing.T, client pb.NodeClient, up *pb.StepUp) (reason string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -91,7 +91,7 @@ func runStep(t *testing.T, client pb.NodeClient, up *pb.StepUp) (why string) {
 	if err == nil {
 		err = stream.Send(up)
 	}
-	why = "its task has not ended well"
+	reason = "the task did not succeed"
 	for err == nil {
 		var m *pb.StepDown
 		if m, err = stream.Recv(); err != nil {
@@ -102,10 +102,10 @@ func runStep(t *testing.T, client pb.NodeClient, up *pb.StepUp) (why string) {
 			break
 		}
 		if e.Exit != nil && *e.Exit == (api.TaskExit{Usage: e.Exit.Usage}) {
-			why = ""
+			reason = ""
 		}
 		if e.Lost != "" || e.Done {
-			return cmp.Or(e.Lost, why)
+			return cmp.Or(e.Lost, reason)
 		}
 	}
 	t.Fatal(err)

@@ -26,7 +26,7 @@ import (
 	"muster/noded/shepherd"
 )
 
-// The test program is its own shepherd: it is started again under that name.
+// TestMain lets the test binary act as the shepherd when it is executed under that name.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "muster-shepherd" {
 		if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserWord {
@@ -38,37 +38,37 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	if len(os.Args) == 2 && os.Args[1] == countHugePagesWord {
+	if len(os.Args) == 2 && os.Args[1] == countHugePagesArg {
 		fmt.Println(countHugePages())
 		return
 	}
 	os.Exit(m.Run())
 }
 
-// leader is a controller that says what the test wants and remembers what the
-// node says. Reports are acknowledged when ack is set.
-type leader struct {
+// fakeLeader is a controller that sends whatever the test tells it to and records the node's
+// messages. It acknowledges reports if ack is set.
+type fakeLeader struct {
 	pb.UnimplementedControllerServer
 	t    testing.TB
 	addr string
 
-	mu      sync.Mutex
-	cond    *sync.Cond
-	stream  pb.Controller_SyncServer
-	hello   *pb.Hello
-	hellos  int
-	reports []*pb.Report
-	beat    *pb.Heartbeat // the last
-	signals map[uint64]string
-	blobs   map[[16]byte][]byte
-	asked   int // for a blob
-	ack     bool
-	full    *pb.Desired // sent to each new stream
-	index   uint64
+	mu           sync.Mutex
+	cond         *sync.Cond
+	stream       pb.Controller_SyncServer
+	hello        *pb.Hello
+	hellos       int
+	reports      []*pb.Report
+	heartbeat    *pb.Heartbeat // most recent heartbeat
+	signals      map[uint64]string
+	blobs        map[[16]byte][]byte
+	blobRequests int // number of Blob calls
+	ack          bool
+	full         *pb.Desired // sent on each new stream
+	index        uint64
 }
 
-func newLeader(t testing.TB) *leader {
-	l := &leader{t: t, ack: true, full: &pb.Desired{Full: true}, blobs: map[[16]byte][]byte{}, signals: map[uint64]string{}}
+func newFakeLeader(t testing.TB) *fakeLeader {
+	l := &fakeLeader{t: t, ack: true, full: &pb.Desired{Full: true}, blobs: map[[16]byte][]byte{}, signals: map[uint64]string{}}
 	l.cond = sync.NewCond(&l.mu)
 	s := grpc.NewServer()
 	pb.RegisterControllerServer(s, l)
@@ -82,7 +82,7 @@ func newLeader(t testing.TB) *leader {
 	return l
 }
 
-func (l *leader) Sync(s pb.Controller_SyncServer) error {
+func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 	for {
 		m, err := s.Recv()
 		if err != nil {
@@ -94,14 +94,14 @@ func (l *leader) Sync(s pb.Controller_SyncServer) error {
 			l.stream = s
 			l.hello = m.Hello
 			l.hellos++
-			l.send(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 200, KillWaitS: 1, SamplingS: 30, Cluster: "test"}, Desired: l.full})
+			l.sendLocked(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 200, KillWaitS: 1, SamplingS: 30, Cluster: "test"}, Desired: l.full})
 		case m.Report != nil:
 			l.reports = append(l.reports, m.Report)
 			if l.ack {
-				l.send(&pb.ToNode{ReportAcks: []uint64{m.Report.Number}})
+				l.sendLocked(&pb.ToNode{ReportAcks: []uint64{m.Report.Number}})
 			}
 		case m.Heartbeat != nil:
-			l.beat = m.Heartbeat
+			l.heartbeat = m.Heartbeat
 		case m.SignalDone != nil:
 			l.signals[m.SignalDone.Id] = m.SignalDone.Error
 		}
@@ -110,10 +110,10 @@ func (l *leader) Sync(s pb.Controller_SyncServer) error {
 	}
 }
 
-func (l *leader) Blob(r *pb.BlobRequest, s pb.Controller_BlobServer) error {
+func (l *fakeLeader) Blob(r *pb.BlobRequest, s pb.Controller_BlobServer) error {
 	l.mu.Lock()
 	d, ok := l.blobs[[16]byte(r.Hash)]
-	l.asked++
+	l.blobRequests++
 	l.cond.Broadcast()
 	l.mu.Unlock()
 	if !ok {
@@ -129,8 +129,8 @@ func (l *leader) Blob(r *pb.BlobRequest, s pb.Controller_BlobServer) error {
 	return nil
 }
 
-// send sends to the node; the caller holds the lock.
-func (l *leader) send(m *pb.ToNode) {
+// sendLocked sends a message to the node. The caller must hold l.mu.
+func (l *fakeLeader) sendLocked(m *pb.ToNode) {
 	m.Term = 1
 	m.LeaderTimeMs = time.Now().UnixMilli()
 	if m.Desired != nil {
@@ -142,14 +142,14 @@ func (l *leader) send(m *pb.ToNode) {
 	}
 }
 
-func (l *leader) tell(m *pb.ToNode) {
+func (l *fakeLeader) send(m *pb.ToNode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.send(m)
+	l.sendLocked(m)
 }
 
-// wait waits until ok says so; it is called with the lock held.
-func (l *leader) wait(what string, ok func() bool) {
+// waitFor blocks until ok, which is called with l.mu held, returns true.
+func (l *fakeLeader) waitFor(what string, ok func() bool) {
 	l.t.Helper()
 	late := time.AfterFunc(30*time.Second, func() {
 		l.mu.Lock()
@@ -162,18 +162,18 @@ func (l *leader) wait(what string, ok func() bool) {
 	defer l.mu.Unlock()
 	for !ok() {
 		if time.Now().After(end) {
-			l.t.Fatalf("no %s after 30 s; reports: %v", what, l.reports)
+			l.t.Fatalf("timed out after 30s waiting for %s; reports: %v", what, l.reports)
 		}
 		l.cond.Wait()
 	}
 }
 
-// released waits for the end of a job and returns what was reported of it, in
-// one report or in two.
-func (l *leader) released(id uint32) *pb.Report {
+// waitReleased waits until a job is released and returns the report of its end, which may precede
+// the release report.
+func (l *fakeLeader) waitReleased(id uint32) *pb.Report {
 	l.t.Helper()
 	var out *pb.Report
-	l.wait(fmt.Sprintf("end of job %d", id), func() bool {
+	l.waitFor(fmt.Sprintf("end of job %d", id), func() bool {
 		var ended *pb.Report
 		for _, r := range l.reports {
 			if r.Attempt.Job != id {
@@ -195,18 +195,18 @@ func (l *leader) released(id uint32) *pb.Report {
 	return out
 }
 
-// site is a node under test, its leader and a directory for its jobs' output.
-type site struct {
-	*leader
+// testNode is a node under test, with its fake leader and a directory for job output.
+type testNode struct {
+	*fakeLeader
 	cfg  Config
-	node *Node  // the daemon that runs
+	node *Node  // the running daemon
 	work string // working directory of the jobs
 	uid  uint32
 	gid  uint32
-	stop func() // ends the daemon, not its jobs
+	stop func() // stops the daemon but not its jobs
 }
 
-func newSite(t testing.TB, change ...func(*Config)) *site {
+func newTestNode(t testing.TB, change ...func(*Config)) *testNode {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "noded-test-")
 	if err != nil {
@@ -215,9 +215,9 @@ func newSite(t testing.TB, change ...func(*Config)) *site {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	s := &site{leader: newLeader(t), work: filepath.Join(dir, "work"), uid: uint32(os.Getuid()), gid: uint32(os.Getgid())}
+	s := &testNode{fakeLeader: newFakeLeader(t), work: filepath.Join(dir, "work"), uid: uint32(os.Getuid()), gid: uint32(os.Getgid())}
 	if os.Getuid() == 0 {
-		// nobody
+		// Run jobs as the user nobody.
 		s.uid = 65534
 		s.gid = 65534
 	}
@@ -237,7 +237,7 @@ func newSite(t testing.TB, change ...func(*Config)) *site {
 	}
 	s.cfg = Config{
 		Name: "n1", DataDir: filepath.Join(dir, "data"), Controllers: []string{s.addr}, Shepherd: prog,
-		Socket: filepath.Join(dir, "agent.sock"), Dial: dialPlain, BootID: "boot-1",
+		Socket: filepath.Join(dir, "agent.sock"), Dial: dialInsecure, BootID: "boot-1",
 		Log: slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	for _, f := range change {
@@ -247,7 +247,7 @@ func newSite(t testing.TB, change ...func(*Config)) *site {
 	t.Cleanup(func() {
 		s.stop()
 		s.killShepherd()
-		removeGroups(s.cfg.DataDir)
+		removeCgroups(s.cfg.DataDir)
 		os.RemoveAll(dir)
 	})
 	return s
@@ -260,7 +260,7 @@ func (l testLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func dialPlain(addr string) (pb.ControllerClient, io.Closer, error) {
+func dialInsecure(addr string) (pb.ControllerClient, io.Closer, error) {
 	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return nil, nil, err
@@ -268,8 +268,8 @@ func dialPlain(addr string) (pb.ControllerClient, io.Closer, error) {
 	return pb.NewControllerClient(c), c, nil
 }
 
-// start starts the daemon and waits until it has said hello.
-func (s *site) start() {
+// start starts the daemon and waits for its hello.
+func (s *testNode) start() {
 	s.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -289,10 +289,10 @@ func (s *site) start() {
 		}
 		s.stop = func() {}
 	}
-	s.wait("hello", func() bool { return s.hellos > before })
+	s.waitFor("hello", func() bool { return s.hellos > before })
 }
 
-func (s *site) shepherdPID() int {
+func (s *testNode) shepherdPID() int {
 	b, err := os.ReadFile(filepath.Join(s.cfg.DataDir, "shepherd.pid"))
 	if err != nil {
 		s.t.Fatal(err)
@@ -304,37 +304,37 @@ func (s *site) shepherdPID() int {
 	return pid
 }
 
-func (s *site) killShepherd() { syscall.Kill(s.shepherdPID(), syscall.SIGKILL) }
+func (s *testNode) killShepherd() { syscall.Kill(s.shepherdPID(), syscall.SIGKILL) }
 
-// removeGroups ends what is left in a node's control groups, and removes them.
-func removeGroups(dataDir string) {
+// removeCgroups kills any processes left in a node's cgroups and removes the cgroups.
+func removeCgroups(dataDir string) {
 	b, _ := os.ReadFile(filepath.Join(dataDir, "cgroups"))
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	slices.Reverse(lines) // v2 is last in the list, and can kill
+	slices.Reverse(lines) // v2 is listed last and supports cgroup.kill
 	for _, line := range lines {
 		kind, dir, ok := strings.Cut(line, " ")
-		if !ok || kind == "daemon" { // which this process is in
+		if !ok || kind == "daemon" { // this process is in the daemon cgroup
 			continue
 		}
 		os.WriteFile(filepath.Join(dir, "cgroup.kill"), []byte("1"), 0o600)
 		jobs, _ := filepath.Glob(filepath.Join(dir, "slot_*"))
 		for _, group := range append(jobs, dir) {
 			for end := time.Now().Add(5 * time.Second); syscall.Rmdir(group) == syscall.EBUSY && time.Now().Before(end); {
-				time.Sleep(2 * time.Millisecond) // a process that was killed is not gone at once
+				time.Sleep(2 * time.Millisecond) // a killed process takes a moment to exit
 			}
 		}
 	}
 }
 
-// option changes a launch or its request before it is sent.
-type option func(*pb.Launch, *job.Request)
+// launchOption modifies a launch or its request before it is sent.
+type launchOption func(*pb.Launch, *job.Request)
 
-// launch has a script started as job id.
-func (s *site) launch(id uint32, script string, options ...option) {
-	s.tell(&pb.ToNode{Desired: &pb.Desired{Launch: []*pb.Launch{s.launchOf(id, script, options...)}}})
+// launch tells the node to run script as job id.
+func (s *testNode) launch(id uint32, script string, options ...launchOption) {
+	s.send(&pb.ToNode{Desired: &pb.Desired{Launch: []*pb.Launch{s.newLaunch(id, script, options...)}}})
 }
 
-func (s *site) launchOf(id uint32, script string, options ...option) *pb.Launch {
+func (s *testNode) newLaunch(id uint32, script string, options ...launchOption) *pb.Launch {
 	body := []byte("#!/bin/sh\n" + script + "\n")
 	if strings.HasPrefix(script, "#!") {
 		body = []byte(script + "\n")
@@ -355,8 +355,8 @@ func (s *site) launchOf(id uint32, script string, options ...option) *pb.Launch 
 	return l
 }
 
-// output is a file that a job wrote.
-func (s *site) output(name string) string {
+// output returns the contents of a file in the jobs' working directory.
+func (s *testNode) output(name string) string {
 	s.t.Helper()
 	b, err := os.ReadFile(filepath.Join(s.work, name))
 	if err != nil {
@@ -365,8 +365,8 @@ func (s *site) output(name string) string {
 	return string(b)
 }
 
-// appears waits until a job has written text into a file.
-func (s *site) appears(name, text string) {
+// waitForOutput waits until the named file in the working directory contains text.
+func (s *testNode) waitForOutput(name, text string) {
 	s.t.Helper()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		b, _ := os.ReadFile(filepath.Join(s.work, name))
@@ -374,11 +374,11 @@ func (s *site) appears(name, text string) {
 			return
 		}
 		if time.Now().After(end) {
-			s.t.Fatalf("%s does not get %q; it has %q", name, text, b)
+			s.t.Fatalf("timed out waiting for %s to contain %q; got %q", name, text, b)
 		}
 	}
 }
 
-func stdout(name string) option {
+func stdout(name string) launchOption {
 	return func(_ *pb.Launch, r *job.Request) { r.Batch.Stdout = name }
 }

@@ -11,8 +11,8 @@ import (
 	"muster/api"
 )
 
-// TestHelloSaysWhatTheMachineIs compares with uname(1), and with a later hello.
-func TestHelloSaysWhatTheMachineIs(t *testing.T) {
+// The hello must agree with uname(1) and with later hellos.
+func TestHello_DescribesMachine(t *testing.T) {
 	uname := func(option string) string {
 		out, err := exec.Command("uname", option).Output()
 		if err != nil {
@@ -21,7 +21,7 @@ func TestHelloSaysWhatTheMachineIs(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	before := time.Now()
-	s := newSite(t)
+	s := newTestNode(t)
 	h := s.hello
 	if want := uname("-srv"); h.Os != want {
 		t.Errorf("system %q, want %q", h.Os, want)
@@ -38,18 +38,18 @@ func TestHelloSaysWhatTheMachineIs(t *testing.T) {
 	if at := time.UnixMilli(h.BootTimeMs); at.After(before) {
 		t.Errorf("booted %v, after the start of this test", at)
 	}
-	s.node.link.again()
-	s.wait("another hello", func() bool { return s.hellos > 1 })
+	s.node.link.reconnect()
+	s.waitFor("another hello", func() bool { return s.hellos > 1 })
 	if s.hello.BootTimeMs != h.BootTimeMs || s.hello.StartedMs != h.StartedMs {
 		t.Errorf("booted %d, then %d; started %d, then %d", h.BootTimeMs, s.hello.BootTimeMs, h.StartedMs, s.hello.StartedMs)
 	}
 }
 
-func TestADeclaredNodeSaysThatItBindsNothing(t *testing.T) {
+func TestHello_DeclaredCPUsHaveNoCpuset(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "declare.json")
 	if err := os.WriteFile(file, []byte(`{"cores_per_socket": 999}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := newSite(t, func(c *Config) { c.Declare = file })
-	s.wait("a hello that says so", func() bool { return strings.Contains(s.hello.GetOs(), "no cpuset") })
+	s := newTestNode(t, func(c *Config) { c.Declare = file })
+	s.waitFor("hello that mentions the missing cpuset", func() bool { return strings.Contains(s.hello.GetOs(), "no cpuset") })
 }

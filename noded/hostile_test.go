@@ -13,45 +13,46 @@ import (
 	"muster/job"
 )
 
-func TestAReportIsShortWhateverTheUserNames(t *testing.T) {
-	s := newSite(t)
+func TestReport_TruncatesDetail(t *testing.T) {
+	s := newTestNode(t)
 	s.launch(1, "true", stdout(strings.Repeat("%x", 30)), func(l *pb.Launch, _ *job.Request) { l.Info.Name = strings.Repeat("x", 1000) })
-	if r := s.released(1); len(r.Detail) > 1<<10 || !strings.HasSuffix(r.Detail, "file name too long") {
+	if r := s.waitReleased(1); len(r.Detail) > 1<<10 || !strings.HasSuffix(r.Detail, "file name too long") {
 		t.Errorf("a detail of %d bytes: %.100q", len(r.Detail), r.Detail)
 	}
 }
 
-func TestALongOptionFailsNoProlog(t *testing.T) {
-	s := newSite(t)
-	s.launch(1, "true", programs(&pb.Programs{Prolog: "/bin/true", TimeS: 60}),
+func TestProlog_SurvivesLongOption(t *testing.T) {
+	s := newTestNode(t)
+	s.launch(1, "true", withPrograms(&pb.Programs{Prolog: "/bin/true", TimeS: 60}),
 		func(l *pb.Launch, _ *job.Request) { l.Info.Licenses = strings.Repeat("l,", 100_000) })
-	if r := s.released(1); r.Drain != "" {
+	if r := s.waitReleased(1); r.Drain != "" {
 		t.Errorf("the node is drained: %s", r.Detail)
 	}
 }
 
-// Users decide what the program for staging writes: --stage-out to /dev/stdout.
-func TestOutputOfASiteProgramIsBounded(t *testing.T) {
-	err := runWithin(t.Context(), time.Minute, []string{"sh", "-c", "seq 100000; false"}, func(*exec.Cmd) {}, nil)
-	if err == nil || len(err.Error()) > 2*programTail {
-		t.Errorf("want an error with the end of the output alone, got %.100v", err)
+// Users control the output of the copy program, for example with --stage-out to /dev/stdout.
+func TestRunWithTimeout_BoundsOutput(t *testing.T) {
+	err := runWithTimeout(t.Context(), time.Minute, []string{"sh", "-c", "seq 100000; false"}, func(*exec.Cmd) {}, nil)
+	if err == nil || len(err.Error()) > 2*maxProgramOutput {
+		t.Errorf("got %.100v, want an error with only the tail of the output", err)
 	}
 }
 
-func TestUnknownUserIsRefusedOnANodeWithoutTheScript(t *testing.T) {
+func TestLaunch_RejectsUnknownUserWithoutScript(t *testing.T) {
 	needRoot(t)
-	s := newSite(t)
+	s := newTestNode(t)
 	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) {
 		l.Uid = 3_999_999_111
 		l.Batch = false
 	})
-	if r := s.released(1); !r.Failed || !strings.Contains(r.Detail, "3999999111") {
+	if r := s.waitReleased(1); !r.Failed || !strings.Contains(r.Detail, "3999999111") {
 		t.Errorf("reported %v", r)
 	}
 }
 
-// The directory of its script belongs to a job, which can nest deeper than the daemon has descriptors.
-func TestADeepJobDirectoryIsRemoved(t *testing.T) {
+// A job owns its script directory and can nest directories deeper than the daemon has file
+// descriptors.
+func TestRemoveJobDir_DeepTree(t *testing.T) {
 	const descriptors = 512
 	dir := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(dir, strings.Repeat("d/", 2*descriptors)), 0o700); err != nil {

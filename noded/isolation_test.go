@@ -17,18 +17,17 @@ import (
 	"muster/noded/inventory"
 )
 
-// NeedRoot skips what only root's jobs have.
+// needRoot skips the test unless it runs as root.
 func needRoot(t *testing.T) {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Skip("needs root: control groups and device files")
+		t.Skip("needs root for cgroups and device files")
 	}
 }
 
-// TestDevicesOfOthersAreClosed makes device nodes that no driver answers: opening
-// one that is allowed gives ENXIO, one that is not allowed EPERM. Drivers have
-// major numbers below 512.
-func TestDevicesOfOthersAreClosed(t *testing.T) {
+// The test creates device nodes without a driver (real major numbers are below 512), so opening an
+// allowed one gives ENXIO and a denied one EPERM.
+func TestDevices_UnallocatedAreDenied(t *testing.T) {
 	needRoot(t)
 	dir := t.TempDir()
 	if err := os.Chmod(dir, 0o755); err != nil {
@@ -41,7 +40,7 @@ func TestDevicesOfOthersAreClosed(t *testing.T) {
 	for i := range 2 {
 		name := filepath.Join(dir, "gpu"+string(rune('0'+i)))
 		if err := unix.Mknod(name, unix.S_IFCHR|0o666, int(unix.Mkdev(4000, uint32(i)))); err != nil {
-			t.Skipf("needs the right to make device files: %v", err)
+			t.Skipf("needs permission to create device files: %v", err)
 		}
 		if err := os.Chmod(name, 0o666); err != nil {
 			t.Fatal(err)
@@ -54,7 +53,7 @@ func TestDevicesOfOthersAreClosed(t *testing.T) {
 	if err := os.WriteFile(declare, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s := newSite(t, func(c *Config) { c.Declare = declare })
+	s := newTestNode(t, func(c *Config) { c.Declare = declare })
 	if n := len(s.hello.Found.Devices); n != 2 || s.hello.Found.Cpus != 4 {
 		t.Fatalf("found %v", s.hello.Found)
 	}
@@ -62,25 +61,25 @@ func TestDevicesOfOthersAreClosed(t *testing.T) {
 		func(l *pb.Launch, _ *job.Request) {
 			l.Part.Devices = []*pb.PartDevice{{Name: "gpu", Type: "a100", Count: 1, Index: []uint32{1}}}
 		})
-	s.released(1)
+	s.waitReleased(1)
 	lines := strings.Split(strings.TrimSpace(s.output("o")), "\n")
 	if len(lines) != 4 || !strings.Contains(lines[0], "Operation not permitted") || !strings.Contains(lines[1], "No such device") {
-		t.Fatalf("output %q: want the first device refused and the second reached", lines)
+		t.Fatalf("output %q: want the first device denied and the second allowed", lines)
 	}
 	if lines[2] != "0 1" || lines[3] != "node-x" {
 		t.Errorf("visible devices and host name are %q", lines[2:])
 	}
 }
 
-func TestCPUsAreThoseOfTheJob(t *testing.T) {
+func TestCPUs_LimitedToAllocation(t *testing.T) {
 	needRoot(t)
-	s := newSite(t)
+	s := newTestNode(t)
 	if len(s.hello.Found.GetDevices()) != 0 || s.hello.Found.Cpus < 2 {
-		t.Skip("needs a machine of two CPUs")
+		t.Skip("needs at least two CPUs")
 	}
 	s.launch(1, "grep Cpus_allowed_list /proc/self/status", stdout("o"),
 		func(l *pb.Launch, _ *job.Request) { l.Part.Cores = []uint32{0} })
-	s.released(1)
+	s.waitReleased(1)
 	v, err := inventory.Take("", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -91,37 +90,34 @@ func TestCPUsAreThoseOfTheJob(t *testing.T) {
 	}
 }
 
-func TestForkBombStopsAtTheProcessLimit(t *testing.T) {
+func TestMaxPIDs_StopsForkBomb(t *testing.T) {
 	needRoot(t)
-	s := newSite(t, func(c *Config) { c.MaxPIDs = 40 })
-	if s.cfg.tracked(t) != "control groups" {
-		t.Skip("needs control groups")
+	s := newTestNode(t, func(c *Config) { c.MaxPIDs = 40 })
+	if !s.cfg.usesCgroups() {
+		t.Skip("needs cgroups")
 	}
 	s.launch(1, "i=0; while [ $i -lt 200 ]; do sleep 300 & i=$((i+1)); done; echo all", stdout("o"))
-	r := s.released(1)
+	r := s.waitReleased(1)
 	if out := s.output("o"); !strings.Contains(out, "fork") || strings.Contains(out, "all") || r.ExitCode == 0 {
 		t.Errorf("reported %v, output %q", r, out)
 	}
-	s.launch(2, "sleep 0 & wait; echo fine", stdout("o2")) // the others may still
-	s.released(2)
+	s.launch(2, "sleep 0 & wait; echo fine", stdout("o2")) // other jobs can still fork
+	s.waitReleased(2)
 	if got := s.output("o2"); got != "fine\n" {
-		t.Errorf("the next job says %q", got)
+		t.Errorf("output of the next job = %q, want fine", got)
 	}
 }
 
-// tracked says by what the daemon holds its jobs' processes.
-func (c *Config) tracked(t *testing.T) string {
-	t.Helper()
-	if b, err := os.ReadFile(filepath.Join(c.DataDir, "cgroups")); err == nil && len(b) > 0 {
-		return "control groups"
-	}
-	return "process groups"
+// usesCgroups reports whether the daemon tracks job processes with cgroups.
+func (c *Config) usesCgroups() bool {
+	b, err := os.ReadFile(filepath.Join(c.DataDir, "cgroups"))
+	return err == nil && len(b) > 0
 }
 
-// TestAllGroupsOfTheUser starts a job of a user of 200 groups.
-func TestAllGroupsOfTheUser(t *testing.T) {
+// A job gets all supplementary groups of a user who has 200.
+func TestLaunch_SetsAllGroups(t *testing.T) {
 	needRoot(t)
-	s := newSite(t)
+	s := newTestNode(t)
 	want := map[string]bool{strconv.Itoa(int(s.gid)): true}
 	s.launch(1, "id -G", stdout("o"), func(l *pb.Launch, _ *job.Request) {
 		for g := range uint32(200) {
@@ -129,7 +125,7 @@ func TestAllGroupsOfTheUser(t *testing.T) {
 			want[strconv.Itoa(int(80000+g))] = true
 		}
 	})
-	s.released(1)
+	s.waitReleased(1)
 	got := map[string]bool{}
 	for _, g := range strings.Fields(s.output("o")) {
 		got[g] = true
@@ -139,23 +135,23 @@ func TestAllGroupsOfTheUser(t *testing.T) {
 	}
 }
 
-func TestLimitAboveTheHardOneIsCut(t *testing.T) {
-	s := newSite(t)
+func TestRlimit_ClampedToHardLimit(t *testing.T) {
+	s := newTestNode(t)
 	s.launch(1, "ulimit -Sn; ulimit -Hn", stdout("o"), func(_ *pb.Launch, r *job.Request) {
 		r.Batch.Limits = []job.Limit{{Name: "NOFILE", Value: 1 << 40}}
 	})
-	s.released(1)
+	s.waitReleased(1)
 	if f := strings.Fields(s.output("o")); len(f) != 2 || f[0] != f[1] {
 		t.Errorf("soft and hard limit are %q, want the same", f)
 	}
 }
 
-func TestLimitsAreThoseOfTheSubmitter(t *testing.T) {
-	s := newSite(t)
+func TestRlimit_Propagated(t *testing.T) {
+	s := newTestNode(t)
 	s.launch(1, "ulimit -Sn; ulimit -St; ulimit -Hn", stdout("o"), func(_ *pb.Launch, r *job.Request) {
 		r.Batch.Limits = []job.Limit{{Name: "NOFILE", Value: 333}, {Name: "CPU", Value: 4444}}
 	})
-	s.released(1)
+	s.waitReleased(1)
 	got := strings.Fields(s.output("o"))
 	if len(got) != 3 || got[0] != "333" || got[1] != "4444" || got[2] == "333" {
 		t.Errorf("soft NOFILE, soft CPU and hard NOFILE are %q", got)
@@ -165,38 +161,38 @@ func TestLimitsAreThoseOfTheSubmitter(t *testing.T) {
 	}
 }
 
-func TestSuspendedJobStandsStill(t *testing.T) {
-	s := newSite(t)
+func TestSuspend_FreezesJob(t *testing.T) {
+	s := newTestNode(t)
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo went", stdout("o"))
-	s.appears("o", "up")
+	s.waitForOutput("o", "up")
 	a := []*pb.Attempt{{Job: 1}}
-	s.tell(&pb.ToNode{Desired: &pb.Desired{Suspend: a}})
-	s.tell(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered after the suspension
-	s.wait("answer", func() bool { return len(s.signals) == 1 })
+	s.send(&pb.ToNode{Desired: &pb.Desired{Suspend: a}})
+	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered only after the suspension
+	s.waitFor("answer", func() bool { return len(s.signals) == 1 })
 	if err := os.WriteFile(filepath.Join(s.work, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s.launch(2, "sleep 0.2") // time in which job 1 would go on
-	s.released(2)
+	s.launch(2, "sleep 0.2") // gives job 1 time to run if it wrongly could
+	s.waitReleased(2)
 	if strings.Contains(s.output("o"), "went") {
-		t.Error("a suspended job went on")
+		t.Error("suspended job kept running")
 	}
-	s.tell(&pb.ToNode{Desired: &pb.Desired{Resume: a}})
-	if r := s.released(1); r.ExitCode != 0 || r.ExitSignal != 0 {
+	s.send(&pb.ToNode{Desired: &pb.Desired{Resume: a}})
+	if r := s.waitReleased(1); r.ExitCode != 0 || r.ExitSignal != 0 {
 		t.Errorf("reported %v", r)
 	}
 }
 
-// A job that is resumed while the daemon is not there goes on when that is back, though it does
-// not know that the job stands still.
-func TestResumedWhileTheDaemonWasAway(t *testing.T) {
-	s := newSite(t)
+// A job that is resumed while noded is down continues after the restart, although the new process
+// does not know that it is frozen.
+func TestResume_AfterDaemonRestart(t *testing.T) {
+	s := newTestNode(t)
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done", stdout("o"))
-	s.appears("o", "up")
+	s.waitForOutput("o", "up")
 	a := []*pb.Attempt{{Job: 1}}
-	s.tell(&pb.ToNode{Desired: &pb.Desired{Suspend: a}})
-	s.tell(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered after the suspension
-	s.wait("answer", func() bool { return len(s.signals) == 1 })
+	s.send(&pb.ToNode{Desired: &pb.Desired{Suspend: a}})
+	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered only after the suspension
+	s.waitFor("answer", func() bool { return len(s.signals) == 1 })
 	s.stop()
 	s.mu.Lock()
 	s.full = &pb.Desired{Full: true, Keep: a, Resume: a}
@@ -205,33 +201,33 @@ func TestResumedWhileTheDaemonWasAway(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.work, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if r := s.released(1); r.ExitCode != 0 || r.ExitSignal != 0 {
+	if r := s.waitReleased(1); r.ExitCode != 0 || r.ExitSignal != 0 {
 		t.Errorf("reported %v", r)
 	}
 }
 
-func TestUnknownUserIsRefused(t *testing.T) {
+func TestLaunch_RejectsUnknownUser(t *testing.T) {
 	needRoot(t)
-	s := newSite(t)
+	s := newTestNode(t)
 	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) { l.Uid = 3_999_999_111 })
-	if r := s.released(1); !r.Failed || !strings.Contains(r.Detail, "3999999111") {
+	if r := s.waitReleased(1); !r.Failed || !strings.Contains(r.Detail, "3999999111") {
 		t.Errorf("reported %v", r)
 	}
 }
 
-func TestLoginVariablesWithoutTheSubmitters(t *testing.T) {
-	s := newSite(t)
+func TestGetUserEnv_AddsLoginVariables(t *testing.T) {
+	s := newTestNode(t)
 	s.launch(1, "echo $HOME $USER", stdout("o"), func(l *pb.Launch, r *job.Request) {
 		r.Batch.GetUserEnv = true
 		l.Script.EnvironmentData = []byte("USER=given")
 	})
-	s.released(1)
+	s.waitReleased(1)
 	if got := strings.Fields(s.output("o")); len(got) != 2 || !filepath.IsAbs(got[0]) || got[1] != "given" {
 		t.Errorf("home and user are %q", got)
 	}
 }
 
-func TestAJobLeavesProcessIDsToOthers(t *testing.T) {
+func TestDefaultMaxPIDs(t *testing.T) {
 	for pidMax, want := range map[string]uint64{"32768\n": 16_384, "4194304\n": 32_768} {
 		if got := defaultMaxPIDs(fstest.MapFS{"pid_max": {Data: []byte(pidMax)}}); got != want {
 			t.Errorf("with pid_max %q a job may have %d processes, want %d", pidMax, got, want)

@@ -14,33 +14,34 @@ import (
 	"muster/noded/shepherd"
 )
 
-// removeFiles removes what was made for an attempt.
+// removeFiles removes an attempt's launch record and, for a batch launch, its job directory.
 func (p *preparer) removeFiles(k shepherd.Key, batch bool) {
 	if batch {
 		if err := p.removeJobDir(p.jobDir(k)); err != nil {
-			p.log.Warn("job directory stays", "job", k.Job, "err", err)
+			p.log.Warn("failed to remove job directory", "job", k.Job, "err", err)
 		}
 	}
-	if err := p.records.Strike(attemptOf(k)); err != nil {
-		p.log.Error("launch record stays", "job", k.Job, "err", err)
+	if err := p.records.Strike(toPBAttempt(k)); err != nil {
+		p.log.Error("failed to remove launch record", "job", k.Job, "err", err)
 	}
 }
 
-// scriptName is the file that the job's script is in.
+// scriptName is the file name of the batch script in the job directory.
 const scriptName = "slurm_script"
 
-// removeJobDir removes a job's directory, which nearly always holds the script and
-// nothing else: to look through it costs twice as much. But the user can nest anything there.
+// removeJobDir removes a job directory. It nearly always holds only the script, and unlinking that
+// directly costs half as much as walking the directory. The fallback handles whatever tree the
+// user has created.
 func (p *preparer) removeJobDir(dir string) error {
-	p.disk.Lock()
-	gone := unix.Unlink(filepath.Join(dir, scriptName)) == nil && unix.Rmdir(dir) == nil
-	p.disk.Unlock()
-	if gone {
+	p.diskMu.Lock()
+	removed := unix.Unlink(filepath.Join(dir, scriptName)) == nil && unix.Rmdir(dir) == nil
+	p.diskMu.Unlock()
+	if removed {
 		return nil
 	}
 	err := rmtree.Remove(dir)
 	if errors.Is(err, os.ErrPermission) && os.Geteuid() != 0 {
-		// Without root the modes count that the job, our own user, has set.
+		// Without root the job ran as our own user, and the modes it set apply to us.
 		if err = os.Chmod(dir, 0o700); err == nil {
 			err = rmtree.Remove(dir)
 		}
@@ -48,7 +49,7 @@ func (p *preparer) removeJobDir(dir string) error {
 	return err
 }
 
-// jobDir is the directory of the job's script, which belongs to the job's user.
+// jobDir returns the directory that holds an attempt's script. The job's user owns it.
 func (p *preparer) jobDir(k shepherd.Key) string {
 	name := fmt.Sprintf("job%05d", k.Job)
 	if k.Attempt > 0 {
@@ -57,50 +58,52 @@ func (p *preparer) jobDir(k shepherd.Key) string {
 	return filepath.Join(p.cfg.SpoolDir, name)
 }
 
-// writeScript puts the script where its user can run it, and returns its name.
-// The directory belongs to the user only after the file is in it.
+// writeScript writes the batch script to the job directory and returns its path. The directory is
+// handed to the user only after the file is in place.
 func (p *preparer) writeScript(l *pb.Launch, script []byte) (string, error) {
-	p.disk.Lock()
-	defer p.disk.Unlock()
-	k := keyOf(l.Attempt)
+	p.diskMu.Lock()
+	defer p.diskMu.Unlock()
+	k := toKey(l.Attempt)
 	dir := p.jobDir(k)
 	err := os.Mkdir(dir, 0o700)
 	if errors.Is(err, os.ErrNotExist) {
-		// Somebody has cleaned up where the spool was.
-		if err = ownDir(p.cfg.SpoolDir); err == nil {
+		// The spool directory was deleted, for example by a cleanup job.
+		if err = ensureOwnedDir(p.cfg.SpoolDir); err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
 	}
 	if err != nil {
 		if !errors.Is(err, os.ErrExist) {
-			return "", fmt.Errorf("directory of job %s: %w", k, err)
+			return "", fmt.Errorf("create directory for job %s: %w", k, err)
 		}
-		// Left by an attempt that was never launched.
+		// Left over from an attempt that was never launched.
 		if err := errors.Join(rmtree.Remove(dir), os.Mkdir(dir, 0o700)); err != nil {
-			return "", fmt.Errorf("directory of job %s: %w", k, err)
+			return "", fmt.Errorf("create directory for job %s: %w", k, err)
 		}
 	}
 	name := filepath.Join(dir, scriptName)
-	if err := writeFor(name, script, int(l.Uid), int(l.Gid)); err != nil {
-		return "", fmt.Errorf("script of job %s: %w", k, err)
+	if err := writeExecutable(name, script, int(l.Uid), int(l.Gid)); err != nil {
+		return "", fmt.Errorf("write script of job %s: %w", k, err)
 	}
 	if os.Geteuid() == 0 {
 		if err := os.Chown(dir, int(l.Uid), int(l.Gid)); err != nil {
-			return "", fmt.Errorf("script of job %s: %w", k, err)
+			return "", fmt.Errorf("chown directory of job %s: %w", k, err)
 		}
 	}
 	return name, nil
 }
 
-// writeFor writes a program that belongs to a user.
-func writeFor(name string, text []byte, uid, gid int) error {
+// writeExecutable creates an executable file. When running as root it gives the file to uid and
+// gid.
+func writeExecutable(name string, text []byte, uid, gid int) error {
 	fd, err := unix.Open(name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o700)
 	if err != nil {
 		return err
 	}
 	for err == nil && len(text) > 0 {
 		var n int
-		if n, err = unix.Write(fd, text); err == unix.EINTR {
+		n, err = unix.Write(fd, text)
+		if err == unix.EINTR {
 			err = nil
 		}
 		text = text[max(n, 0):]
@@ -111,6 +114,6 @@ func writeFor(name string, text []byte, uid, gid int) error {
 	return errors.Join(err, unix.Close(fd))
 }
 
-func keyOf(a *pb.Attempt) shepherd.Key { return shepherd.Key{Job: a.GetJob(), Attempt: a.GetAttempt()} }
+func toKey(a *pb.Attempt) shepherd.Key { return shepherd.Key{Job: a.GetJob(), Attempt: a.GetAttempt()} }
 
-func attemptOf(k shepherd.Key) *pb.Attempt { return &pb.Attempt{Job: k.Job, Attempt: k.Attempt} }
+func toPBAttempt(k shepherd.Key) *pb.Attempt { return &pb.Attempt{Job: k.Job, Attempt: k.Attempt} }

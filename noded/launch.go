@@ -26,44 +26,46 @@ import (
 	"muster/noded/steps"
 )
 
-// start begins an attempt that should be here.
-func (n *Node) start(ctx context.Context, l *pb.Launch, index uint64) {
-	k := keyOf(l.Attempt)
+// startAttempt starts preparing the attempt described by l, unless it is already present or ended
+// recently. index is the Raft index of the message that carried l.
+func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
+	k := toKey(l.Attempt)
 	if n.attempts[k] != nil || n.done.has(k) {
 		return
 	}
-	n.keepBlobs(l.Script)
-	a := &attempt{key: k, launch: l, index: index, instance: n.instance, joules: n.meter.Joules()}
+	n.cacheBlobs(l.Script)
+	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules()}
 	n.attempts[k] = a
-	n.changed = true
-	n.log.Debug("job comes to this node", "job", k.Job, "attempt", k.Attempt, "script", l.Batch)
-	if l.BootId != n.boot || l.JournalId != n.journal.ID {
-		n.finish(ctx, a, &outcome{failed: true, detail: "the job was meant for another boot or another data directory of this node"})
+	n.attemptsChanged = true
+	n.log.Debug("received job launch", "job", k.Job, "attempt", k.Attempt, "script", l.Batch)
+	if l.BootId != n.bootID || l.JournalId != n.journal.ID {
+		n.finish(ctx, a, &outcome{failed: true, detail: "the launch was meant for a different boot or data directory of this node"})
 		return
 	}
 	prepare, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
-	n.work(prepare, func() {
-		a.begun.Store(true)
-		var r *ready
-		err := n.prolog(ctx, a)
+	n.runWorker(prepare, func() {
+		a.prologStarted.Store(true)
+		var r *preparedLaunch
+		err := n.runProlog(ctx, a)
 		if err == nil {
 			r, err = n.prepare(prepare, a)
 		}
-		n.do(ctx, func() { n.prepared(ctx, a, r, err) })
+		n.post(ctx, func() { n.handlePrepared(ctx, a, r, err) })
 	})
-	// A preparation that never got its turn is still answered.
+	// Finish the attempt even if it is canceled while still waiting for a worker.
 	context.AfterFunc(prepare, func() {
-		n.do(ctx, func() {
-			if n.attempts[k] == a && a.state == preparing && a.ending != nil && !a.begun.Load() {
-				n.prepared(ctx, a, nil, context.Canceled)
+		n.post(ctx, func() {
+			isCurrent := n.attempts[k] == a && a.state == preparing
+			if isCurrent && a.ending != nil && !a.prologStarted.Load() {
+				n.handlePrepared(ctx, a, nil, context.Canceled)
 			}
 		})
 	})
 }
 
-// keepBlobs keeps what came with a launch before any other launch needs it.
-func (p *preparer) keepBlobs(b *pb.Batch) {
+// cacheBlobs caches the blobs sent inline with a launch, before a later launch refers to them.
+func (p *preparer) cacheBlobs(b *pb.Batch) {
 	if b == nil {
 		return
 	}
@@ -75,98 +77,98 @@ func (p *preparer) keepBlobs(b *pb.Batch) {
 	}
 }
 
-// ready is what a preparation gives.
-type ready struct {
-	spec *shepherd.Spec // nil: nothing to run here
-	box  box
-	// epilog is that of attempt.
-	epilog *shepherd.Spec
+// preparedLaunch is the result of preparing an attempt.
+type preparedLaunch struct {
+	spec    *shepherd.Spec // nil if no script runs on this node
+	tracker procTracker
+	// taskEpilog is copied to attempt.taskEpilog.
+	taskEpilog *shepherd.Spec
 }
 
-// prepare makes what an attempt needs. It runs beside the loop and touches
-// nothing that the user named.
-func (p *preparer) prepare(ctx context.Context, a *attempt) (*ready, error) {
+// prepare creates the script, process tracker and directories of an attempt. It runs outside the
+// event loop and touches no user-supplied path.
+func (p *preparer) prepare(ctx context.Context, a *attempt) (*preparedLaunch, error) {
 	l := a.launch
-	user, err := p.knownUser(ctx, l.Uid)
+	user, err := p.lookupUser(ctx, l.Uid)
 	if err != nil {
 		return nil, err
 	}
 	if !l.Batch {
-		return p.prepareSteps(a)
+		return p.prepareForSteps(a)
 	}
 	req := new(job.Request)
 	if err := wire.Decode(l.GetInfo().GetRequest(), req); err != nil {
-		return nil, fmt.Errorf("request of the job: %w", err)
+		return nil, fmt.Errorf("decode job request: %w", err)
 	}
-	script, err := p.blob(ctx, l.Script.GetScript(), l.Script.GetScriptData())
+	script, err := p.resolveBlob(ctx, l.Script.GetScript(), l.Script.GetScriptData())
 	if err != nil {
-		return nil, fmt.Errorf("script: %w", err)
+		return nil, fmt.Errorf("get batch script: %w", err)
 	}
-	env, err := p.blob(ctx, l.Script.GetEnvironment(), l.Script.GetEnvironmentData())
+	env, err := p.resolveBlob(ctx, l.Script.GetEnvironment(), l.Script.GetEnvironmentData())
 	if err != nil {
-		return nil, fmt.Errorf("environment: %w", err)
+		return nil, fmt.Errorf("get job environment: %w", err)
 	}
 	if req.Batch.GetUserEnv {
-		env = withLogin(slices.Clip(env), user)
+		env = withLoginEnv(slices.Clip(env), user)
 	}
 	name, err := p.writeScript(l, script)
 	if err != nil {
 		return nil, err
 	}
-	b, err := p.recordedBox(a, a.instance)
+	tracker, err := p.allocateAndRecord(a, a.instance)
 	if err != nil {
 		return nil, err
 	}
-	r := &ready{spec: p.spec(l, req, name, env, b), box: b}
-	site := l.GetPrograms()
-	if site.GetTaskEpilog() != "" {
-		r.epilog = steps.EpilogOf(r.spec, 1, site.GetTaskEpilog())
+	r := &preparedLaunch{spec: p.scriptSpec(l, req, name, env, tracker), tracker: tracker}
+	programs := l.GetPrograms()
+	if programs.GetTaskEpilog() != "" {
+		r.taskEpilog = steps.EpilogOf(r.spec, 1, programs.GetTaskEpilog())
 	}
-	steps.WithProlog(r.spec, p.cfg.Shepherd, site.GetTaskProlog(), "")
+	steps.WithProlog(r.spec, p.cfg.Shepherd, programs.GetTaskProlog(), "")
 	return r, nil
 }
 
-// prepareSteps makes what the steps of an attempt need on a node that runs no
-// script.
-func (p *preparer) prepareSteps(a *attempt) (*ready, error) {
-	if err := ownDir(p.cfg.SpoolDir); err != nil {
+// prepareForSteps prepares an attempt on a node that runs steps but not the batch script.
+func (p *preparer) prepareForSteps(a *attempt) (*preparedLaunch, error) {
+	if err := ensureOwnedDir(p.cfg.SpoolDir); err != nil {
 		return nil, err
 	}
-	b, err := p.recordedBox(a, "")
-	return &ready{box: b}, err
+	tracker, err := p.allocateAndRecord(a, "")
+	return &preparedLaunch{tracker: tracker}, err
 }
 
-// recordedBox makes the box of an attempt and the record that names both.
-func (p *preparer) recordedBox(a *attempt, instance string) (box, error) {
-	b, err := p.newBox(a.key, p.limits(a.launch))
+// allocateAndRecord creates an attempt's process tracker, writes the launch record that refers to
+// it, and creates the scratch directories.
+func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, error) {
+	tracker, err := p.newTracker(a.key, p.cgroupLimits(a.launch))
 	if err != nil {
 		return nil, err
 	}
-	p.nameCopies(a.launch)
-	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, Launch: a.launch, Box: boxMark(b)}); err != nil {
-		return nil, errors.Join(err, b.Remove())
+	p.expandStageOutPaths(a.launch)
+	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, Launch: a.launch, Box: trackerID(tracker)}); err != nil {
+		return nil, errors.Join(err, tracker.Remove())
 	}
-	if err := p.makeScratch(a.launch); err != nil {
-		return nil, errors.Join(err, b.Remove())
+	if err := p.createScratch(a.launch); err != nil {
+		return nil, errors.Join(err, tracker.Remove())
 	}
-	return b, nil
+	return tracker, nil
 }
 
-// knownUser refuses a user that this node's name service says does not exist. A
-// name service that does not answer holds nobody up: the ids are known.
-func (p *preparer) knownUser(ctx context.Context, uid uint32) (nss.User, error) {
+// lookupUser resolves uid and fails only if the node's name service says that the user does not
+// exist. An unreachable name service does not block the launch, which already carries the IDs.
+func (p *preparer) lookupUser(ctx context.Context, uid uint32) (nss.User, error) {
 	user, err := p.names.User(ctx, uid)
 	if errors.Is(err, nss.ErrUnknown) {
 		return user, fmt.Errorf("uid %d is not known on node %s; check its name service with: getent passwd %d", uid, p.cfg.Name, uid)
 	}
 	if err != nil {
-		p.log.Warn("user not checked", "uid", uid, "err", err)
+		p.log.Warn("failed to look up user; launching anyway", "uid", uid, "err", err)
 	}
 	return user, nil
 }
 
-// limits are the bounds of an attempt's control group.
-func (p *preparer) limits(l *pb.Launch) cgroup.Limits {
+// cgroupLimits returns the limits for an attempt's cgroup.
+func (p *preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
 	lim := cgroup.Limits{MemoryMB: l.GetPart().GetMemoryMb(), PIDs: p.cfg.MaxPIDs}
 	if !l.GetPart().GetWhole() {
 		lim.CPUs = p.inventory().CPUList(l.GetPart().GetCores())
@@ -178,20 +180,21 @@ func (p *preparer) limits(l *pb.Launch) cgroup.Limits {
 	return lim
 }
 
-// spec says how the script is run.
-func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, vars []byte, b box) *shepherd.Spec {
-	bt := &req.Batch
-	names := p.patterns(l)
-	path := func(pattern, otherwise string) string {
+// scriptSpec builds the shepherd's launch specification for a batch script. vars is the submitted
+// environment.
+func (p *preparer) scriptSpec(l *pb.Launch, req *job.Request, script string, vars []byte, tracker procTracker) *shepherd.Spec {
+	batch := &req.Batch
+	names := p.patternNames(l)
+	path := func(pattern, fallback string) string {
 		if pattern == "" {
-			pattern = otherwise
+			pattern = fallback
 		}
 		if pattern == "" {
 			return ""
 		}
 		file := env.ExpandPattern(pattern, names)
 		if !filepath.IsAbs(file) {
-			file = filepath.Join(bt.WorkDir, file)
+			file = filepath.Join(batch.WorkDir, file)
 		}
 		return file
 	}
@@ -200,15 +203,15 @@ func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, vars []by
 		out = "slurm-%A_%a.out"
 	}
 	s := &shepherd.Spec{
-		Key: keyOf(l.Attempt), Path: script, Args: append([]string{script}, bt.Args...), Dir: bt.WorkDir,
-		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: bt.Umask, Append: bt.Append == job.Yes,
-		Stdin: path(bt.Stdin, ""), Stdout: path(bt.Stdout, out), Stderr: path(bt.Stderr, ""),
-		Groups1: b.Join1(), Group2: b.Join2(), Env: p.environment(l, req, vars), Lease: lease(l, b), View: p.view(l),
+		Key: toKey(l.Attempt), Path: script, Args: append([]string{script}, batch.Args...), Dir: batch.WorkDir,
+		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: batch.Umask, Append: batch.Append == job.Yes,
+		Stdin: path(batch.Stdin, ""), Stdout: path(batch.Stdout, out), Stderr: path(batch.Stderr, ""),
+		Groups1: tracker.Join1(), Group2: tracker.Join2(), Env: p.batchEnv(l, req, vars), Lease: shepherdLease(l, tracker), View: p.mountNamespace(l),
 	}
-	if found, ok := b.(*procs.Box); ok {
-		s.Limits = append(s.Limits, found.Mark())
+	if polled, ok := tracker.(*procs.Box); ok {
+		s.Limits = append(s.Limits, polled.Mark())
 	}
-	for _, lim := range bt.Limits {
+	for _, lim := range batch.Limits {
 		if number, ok := slurm.LimitNumber(lim.Name); ok {
 			s.Limits = append(s.Limits, shepherd.Limit{Name: lim.Name, Resource: number, Value: lim.Value})
 		}
@@ -216,21 +219,20 @@ func (p *preparer) spec(l *pb.Launch, req *job.Request, script string, vars []by
 	return s
 }
 
-func (p *preparer) patterns(l *pb.Launch) *env.Names {
-	in := l.GetInfo()
+func (p *preparer) patternNames(l *pb.Launch) *env.Names {
+	info := l.GetInfo()
 	short, _, _ := strings.Cut(p.cfg.Name, ".")
 	return &env.Names{
-		Job: job.ID(l.Attempt.Job), ArrayJob: job.ID(in.GetArrayJob()), ArrayTask: in.GetArrayTask(), Name: in.GetName(),
-		User: l.User, Node: short, NodeIndex: l.NodeIndex, Restarts: in.GetRestarts(), SLUID: sluid(in), Step: "batch",
+		Job: job.ID(l.Attempt.Job), ArrayJob: job.ID(info.GetArrayJob()), ArrayTask: info.GetArrayTask(), Name: info.GetName(),
+		User: l.User, Node: short, NodeIndex: l.NodeIndex, Restarts: info.GetRestarts(), SLUID: sluid(info), Step: "batch",
 	}
 }
 
-func sluid(in *pb.JobInfo) string { return string(format.AppendSLUID(nil, in.GetSluid())) }
+func sluid(info *pb.JobInfo) string { return string(format.AppendSLUID(nil, info.GetSluid())) }
 
-// withLogin adds what a login would have set and the submitter did not pass on
-// (--export=NONE, --get-user-env). Unlike Slurm it does not run the user's login
-// scripts.
-func withLogin(base []byte, u nss.User) []byte {
+// withLoginEnv adds the variables that a login would set and that base lacks (--export=NONE,
+// --get-user-env). Unlike Slurm, it does not run the user's login scripts.
+func withLoginEnv(base []byte, u nss.User) []byte {
 	has := map[string]bool{}
 	for _, e := range slurm.SplitEnvironment(base) {
 		name, _, _ := strings.Cut(e, "=")
@@ -244,10 +246,10 @@ func withLogin(base []byte, u nss.User) []byte {
 	return base
 }
 
-// hetJob is what the environment says of a heterogeneous job.
-func hetJob(in *pb.JobInfo) env.HetJob {
-	h := env.HetJob{Size: uint32(len(in.Het))}
-	for _, p := range in.Het {
+// hetJobEnv returns the heterogeneous job information for the job's environment.
+func hetJobEnv(info *pb.JobInfo) env.HetJob {
+	h := env.HetJob{Size: uint32(len(info.Het))}
+	for _, p := range info.Het {
 		c := env.HetComponent{ID: job.ID(p.Job), Name: p.Name, Account: p.Account, Partition: p.Partition, QOS: p.Qos, MemoryPerCPU: p.MemoryPerCpu}
 		for _, n := range p.Nodes {
 			c.Nodes = append(c.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.Cpus, Tasks: n.Tasks})
@@ -257,33 +259,33 @@ func hetJob(in *pb.JobInfo) env.HetJob {
 	return h
 }
 
-// environment is the submitted one with the job's variables and the socket of
-// this node's agent. The shepherd fills in the process id.
-func (p *preparer) environment(l *pb.Launch, req *job.Request, base []byte) []byte {
-	in := l.GetInfo()
+// batchEnv returns the submitted environment plus the job's variables and the path of this node's
+// agent socket, as NUL-terminated entries. The shepherd adds the process ID.
+func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte {
+	info := l.GetInfo()
 	j := &env.BatchJob{
-		ID: job.ID(l.Attempt.Job), ArrayJob: job.ID(in.ArrayJob), ArrayTask: in.ArrayTask,
-		Bounds:   job.ArrayBounds{Count: in.ArrayCount, Min: in.ArrayMin, Max: in.ArrayMax, Step: in.ArrayStep},
-		Restarts: in.Restarts, SLUID: sluid(in), Cluster: in.Cluster, Name: in.Name, Partition: in.Partition,
-		Account: in.Account, QOS: in.Qos, Reservation: in.Reservation, Licenses: in.Licenses,
+		ID: job.ID(l.Attempt.Job), ArrayJob: job.ID(info.ArrayJob), ArrayTask: info.ArrayTask,
+		Bounds:   job.ArrayBounds{Count: info.ArrayCount, Min: info.ArrayMin, Max: info.ArrayMax, Step: info.ArrayStep},
+		Restarts: info.Restarts, SLUID: sluid(info), Cluster: info.Cluster, Name: info.Name, Partition: info.Partition,
+		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,
 		User: l.User, UID: l.Uid, GID: l.Gid, Group: l.Group, Request: req,
 		Node: p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetPart().GetCpus(), MemoryMB: l.GetPart().GetMemoryMb(),
 		Cores: len(l.GetPart().GetCores()), Whole: l.GetPart().GetWhole(), Start: job.Time(l.StartMs), End: job.Time(l.EndMs),
 	}
-	for _, on := range l.Nodes {
-		j.Nodes = append(j.Nodes, env.NodeTasks{Name: on.Name, CPUs: on.Cpus, Tasks: on.Tasks})
+	for _, node := range l.Nodes {
+		j.Nodes = append(j.Nodes, env.NodeTasks{Name: node.Name, CPUs: node.Cpus, Tasks: node.Tasks})
 	}
 	j.Devices = deviceIDs(l.GetPart().GetDevices())
-	j.Visible = p.visible(l.GetPart().GetDevices())
-	j.Het = hetJob(in)
+	j.Visible = p.visibleDevicesEnv(l.GetPart().GetDevices())
+	j.Het = hetJobEnv(info)
 	j.Address = p.inventory().Address
 	j.AddressPattern = p.inventory().AddressPattern
-	foreign := p.inventory().DeviceVariables()
+	deviceVars := p.inventory().DeviceVariables()
 	env := env.BatchEnv(j, slices.DeleteFunc(slurm.SplitEnvironment(base), func(e string) bool {
 		name, _, _ := strings.Cut(e, "=")
-		return slices.Contains(foreign, name)
+		return slices.Contains(deviceVars, name)
 	}))
-	size := 1 << 10 // of what comes behind them
+	size := 1 << 10 // room for the variables appended below
 	for _, e := range env {
 		size += len(e) + 1
 	}
@@ -295,14 +297,14 @@ func (p *preparer) environment(l *pb.Launch, req *job.Request, base []byte) []by
 		b = append(append(b, e...), 0)
 	}
 	b = append(append(b, "MUSTER_SOCKET="+p.cfg.Socket...), 0)
-	b = append(append(b, "MUSTER_BOOT_ID="+p.boot...), 0) // which life of the node this attempt belongs to
-	for _, v := range p.scratchVariable(l) {
+	b = append(append(b, "MUSTER_BOOT_ID="+p.bootID...), 0) // the boot of the node that this attempt belongs to
+	for _, v := range p.scratchEnv(l) {
 		b = append(append(b, v...), 0)
 	}
 	return b
 }
 
-// deviceIDs are the devices that an attempt has on this node.
+// deviceIDs returns the GRES allocated to an attempt on this node.
 func deviceIDs(parts []*pb.PartDevice) []env.DeviceIDs {
 	var out []env.DeviceIDs
 	for _, d := range parts {
@@ -318,105 +320,113 @@ func deviceIDs(parts []*pb.PartDevice) []env.DeviceIDs {
 	return out
 }
 
-// prepared hands a job to the shepherd.
-func (n *Node) prepared(ctx context.Context, a *attempt, r *ready, err error) {
+// handlePrepared continues an attempt after preparation: it finishes it on failure, and otherwise
+// starts stage-in or launches it.
+func (n *Node) handlePrepared(ctx context.Context, a *attempt, r *preparedLaunch, err error) {
 	if n.attempts[a.key] != a || a.state != preparing {
 		return
 	}
 	if r != nil {
-		a.box = r.box
-		a.epilog = r.epilog
+		a.tracker = r.tracker
+		a.taskEpilog = r.taskEpilog
 	}
-	var failed prologFailure
-	var lacking scratchFailure
+	var prologErr prologError
+	var scratchErr scratchError
 	switch {
-	case errors.As(err, &failed):
-		n.finish(ctx, a, &outcome{failed: a.ending == nil, quiet: a.ending != nil && !a.launch.Batch, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: prologError})
+	case errors.As(err, &prologErr):
+		n.finish(ctx, a, &outcome{
+			failed:      a.ending == nil,
+			releaseOnly: a.ending != nil && !a.launch.Batch,
+			signal:      uint32(unix.SIGTERM),
+			detail:      err.Error(),
+			drain:       reasonPrologError,
+		})
 	case a.ending != nil:
-		n.finish(ctx, a, &outcome{signal: uint32(unix.SIGTERM), quiet: !a.launch.Batch})
-	case errors.As(err, &lacking):
-		n.log.Error("no directories for a job, the node takes no more jobs", "job", a.key.Job, "err", err)
-		n.finish(ctx, a, &outcome{failed: true, detail: err.Error(), drain: lacking.Error()})
+		n.finish(ctx, a, &outcome{signal: uint32(unix.SIGTERM), releaseOnly: !a.launch.Batch})
+	case errors.As(err, &scratchErr):
+		n.log.Error("failed to create scratch directories; draining node", "job", a.key.Job, "err", err)
+		n.finish(ctx, a, &outcome{failed: true, detail: err.Error(), drain: scratchErr.Error()})
 	case err != nil:
 		n.finish(ctx, a, &outcome{failed: true, detail: err.Error()})
-	case len(a.launch.GetScratch().GetPrivate()) > 0 && !n.scratch.views:
-		n.finish(ctx, a, &outcome{failed: true, detail: noViews, drain: noViews})
-	case a.leased() && !n.lease.known:
-		n.finish(ctx, a, &outcome{failed: true, detail: oldShepherd, drain: oldShepherd})
+	case len(a.launch.GetScratch().GetPrivate()) > 0 && !n.scratch.canMount:
+		n.finish(ctx, a, &outcome{failed: true, detail: reasonNoPrivateDirs, drain: reasonNoPrivateDirs})
+	case a.hasLease() && !n.lease.supported:
+		n.finish(ctx, a, &outcome{failed: true, detail: reasonNoLeaseSupport, drain: reasonNoLeaseSupport})
 	case len(a.launch.GetScratch().GetStaging().GetIn()) > 0:
 		n.stageIn(ctx, a, r)
 	default:
-		n.begin(ctx, a, r)
+		n.launchPrepared(ctx, a, r)
 	}
 }
 
-// begin lets an attempt run for which all is made.
-func (n *Node) begin(ctx context.Context, a *attempt, r *ready) {
-	n.markBegun(a.launch)
+// launchPrepared sends a fully prepared attempt to the shepherd or, if it has no script here,
+// opens it for steps.
+func (n *Node) launchPrepared(ctx context.Context, a *attempt, r *preparedLaunch) {
+	n.markStarted(a.launch)
 	if r.spec == nil {
 		a.state = holding
-		if a.suspended { // meanwhile
+		if a.suspended { // suspended during preparation
 			a.suspended = false
-			n.suspend(a, true)
+			n.setSuspended(a, true)
 		}
 	} else {
 		a.state = starting
-		n.client.Launch(r.spec)
+		n.shepherd.Launch(r.spec)
 	}
-	if a.leased() {
-		n.takeLease(a)
+	if a.hasLease() {
+		n.startLease(a)
 	}
-	n.armLimit(ctx, a, a.launch.EndMs)
+	n.armTimeLimit(ctx, a, a.launch.EndMs)
 	if r.spec == nil {
 		n.steps.Arrived(a.key)
 	}
 }
 
-// running takes the shepherd's word that a job has started.
-func (n *Node) running(ctx context.Context, r shepherd.Running) {
+// handleStarted processes the shepherd's report that a batch script has started.
+func (n *Node) handleStarted(ctx context.Context, r shepherd.Running) {
 	a := n.attempts[r.Key]
 	if a == nil || a.state != starting || r.PID == 0 {
 		return
 	}
 	a.state = running
 	a.pid = r.PID
-	n.log.Debug("job runs", "job", a.key.Job, "attempt", a.key.Attempt, "pid", r.PID)
-	if b, ok := a.box.(*procs.Box); ok {
-		b.Lead(r.PID)
+	n.log.Debug("job started", "job", a.key.Job, "attempt", a.key.Attempt, "pid", r.PID)
+	if tracker, ok := a.tracker.(*procs.Box); ok {
+		tracker.Lead(r.PID)
 	}
-	if a.box == nil { // its groups are gone: it can only have ended
-		n.log.Error("running job without its control group", "job", a.key.Job)
-		a.box = n.procs.Box(a.key, 0)
+	if a.tracker == nil { // its cgroups are gone, so it must have ended
+		n.log.Error("running job has no cgroup", "job", a.key.Job)
+		a.tracker = n.procs.Box(a.key, 0)
 	}
 	if e := a.ending; e != nil {
 		a.stopTimers()
 		a.ending = nil
-		a.kill = nil
-		n.end(ctx, a, e)
+		a.killTimer = nil
+		n.terminate(ctx, a, e)
 		return
 	}
-	n.armLimit(ctx, a, a.launch.EndMs)
-	for _, s := range a.early {
+	n.armTimeLimit(ctx, a, a.launch.EndMs)
+	for _, s := range a.queuedSignals {
 		n.sendSignal(a, s)
 	}
-	a.early = nil
+	a.queuedSignals = nil
 	if a.suspended {
 		a.suspended = false
-		n.suspend(a, true)
+		n.setSuspended(a, true)
 	}
 	n.steps.Arrived(a.key)
 }
 
-// launchFailed reports a job that the shepherd could not start.
-func (n *Node) launchFailed(ctx context.Context, f shepherd.Failure) {
+// handleLaunchFailure finishes an attempt that the shepherd could not start.
+func (n *Node) handleLaunchFailure(ctx context.Context, f shepherd.Failure) {
 	a := n.attempts[f.Key]
 	if a == nil || a.state == finishing {
 		return
 	}
-	o := &outcome{detail: f.Text, at: time.Now().UnixMilli()}
+	o := &outcome{detail: f.Text, endMS: time.Now().UnixMilli()}
 	switch f.Fault {
 	case shepherd.FaultOutput:
-		o.signal = outputSignal
+		o.signal = outputFailureSignal
 	case shepherd.FaultExec:
 		o.code = f.Errno
 	case shepherd.FaultCalledOff:
@@ -427,6 +437,6 @@ func (n *Node) launchFailed(ctx context.Context, f shepherd.Failure) {
 	n.finish(ctx, a, o)
 }
 
-// outputSignal is what Slurm shows as the signal of a job whose output file
-// could not be opened (ExitCode 0:53).
-const outputSignal = 53
+// outputFailureSignal is the signal number that Slurm shows for a job whose output file could not
+// be opened (ExitCode 0:53).
+const outputFailureSignal = 53

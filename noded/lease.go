@@ -7,47 +7,50 @@ import (
 	"muster/noded/shepherd"
 )
 
-// leased tells whether an attempt may go on only while a leader answers.
-func (a *attempt) leased() bool { return a.launch.LeaseS != 0 }
+// hasLease reports whether the attempt may run only while the leader keeps answering heartbeats.
+func (a *attempt) hasLease() bool { return a.launch.LeaseS != 0 }
 
-// lease is what the shepherd has to know of an attempt's lease.
-func lease(l *pb.Launch, b box) shepherd.Lease {
-	return shepherd.Lease{Length: time.Duration(l.LeaseS) * time.Second, Freezer: b.Freezer()}
+// shepherdLease returns the lease parameters that the shepherd needs to freeze an attempt.
+func shepherdLease(l *pb.Launch, tracker procTracker) shepherd.Lease {
+	return shepherd.Lease{Length: time.Duration(l.LeaseS) * time.Second, Freezer: tracker.Freezer()}
 }
 
-// oldShepherd is why a node takes no job with a lease: its shepherd outlives its daemon.
-const oldShepherd = "the node's shepherd is of a version without leases; it goes when the node is started anew"
+// reasonNoLeaseSupport is the drain reason when the running shepherd, which survives noded
+// upgrades, predates leases.
+const reasonNoLeaseSupport = "the node's shepherd is too old to support leases; reboot the node to replace it"
 
-// frozen tells whether the lease of an attempt is over, so that the shepherd has
-// stopped it, or is about to.
-func (n *Node) frozen(a *attempt) bool {
-	return a.leased() && (n.lease.renewed == 0 || shepherd.SinceBoot() >= n.lease.renewed+int64(a.launch.LeaseS)*int64(time.Second))
+// isLeaseExpired reports whether an attempt's lease has expired, so that the shepherd has frozen
+// it or is about to.
+func (n *Node) isLeaseExpired(a *attempt) bool {
+	return a.hasLease() && (n.lease.renewed == 0 || shepherd.SinceBoot() >= n.lease.renewed+int64(a.launch.LeaseS)*int64(time.Second))
 }
 
-// sentNow is the time for a heartbeat, if an attempt here needs its answer.
-func (n *Node) sentNow() int64 {
+// leaseTimestamp returns the send time to put in a heartbeat, in nanoseconds since boot, or 0 if
+// no attempt needs a lease renewal.
+func (n *Node) leaseTimestamp() int64 {
 	for _, a := range n.attempts {
-		if a.leased() {
+		if a.hasLease() {
 			return shepherd.SinceBoot()
 		}
 	}
 	return 0
 }
 
-// takeLease asks for the first answer at once, so that the attempt does not wait for the next
-// heartbeat, and keeps its groups from other jobs, which the shepherd might freeze.
-func (n *Node) takeLease(a *attempt) {
-	if a.box != nil {
-		a.box.Share() // for good
+// startLease requests the first renewal at once, so that the attempt need not wait for the next
+// heartbeat. It also keeps the attempt's cgroups from being reused, since the shepherd might
+// freeze them.
+func (n *Node) startLease(a *attempt) {
+	if a.tracker != nil {
+		a.tracker.Share() // never released
 	}
-	if n.frozen(a) {
-		n.link.send(&pb.FromNode{Heartbeat: n.heartbeatMessage(firstBeat)})
+	if n.isLeaseExpired(a) {
+		n.link.send(&pb.FromNode{Heartbeat: n.heartbeatMessage(extraHeartbeatSeq)})
 	}
 }
 
-// renew takes the answer to a heartbeat that was sent at a time. What a leader before
-// this one answered does not count: it did not know what this one has decided.
-func (n *Node) renew(m *pb.ToNode) {
+// renewLease extends the lease from the send time of the heartbeat that m answers. Answers from an
+// earlier term are ignored: that leader did not know the current leader's decisions.
+func (n *Node) renewLease(m *pb.ToNode) {
 	if m.Term < n.term || m.LeaseNs <= n.lease.renewed || m.LeaseNs > shepherd.SinceBoot() {
 		return
 	}
@@ -55,19 +58,19 @@ func (n *Node) renew(m *pb.ToNode) {
 	r := &shepherd.Renewal{From: m.LeaseNs}
 	var resume []*attempt
 	for k, a := range n.attempts {
-		if !a.leased() {
+		if !a.hasLease() {
 			continue
 		}
-		if a.resume && !n.frozen(a) {
-			a.resume = false
+		if a.resumePending && !n.isLeaseExpired(a) {
+			a.resumePending = false
 			resume = append(resume, a)
 		}
 		if a.suspended || a.ending != nil && a.ending.Now {
 			r.Keep = append(r.Keep, k)
 		}
 	}
-	n.client.Renew(r)
+	n.shepherd.Renew(r)
 	for _, a := range resume {
-		n.suspend(a, false)
+		n.setSuspended(a, false)
 	}
 }

@@ -12,33 +12,33 @@ import (
 	"muster/api/pb"
 )
 
-// link keeps one stream to one controller, any of them. While there is none,
-// nothing is queued: what must not be lost is in the journal.
+// link maintains one stream to any one of the controllers. Messages sent while it is disconnected
+// are dropped; anything that must not be lost is in the journal.
 type link struct {
 	n *Node
 
-	mu    sync.Mutex
-	addrs []string
-	out   *outQueue           // of the stream; nil: none
-	conn  pb.ControllerClient // of the stream
-	up    chan struct{}       // closed when there is a stream
-	end   func(error)         // ends the stream
+	mu     sync.Mutex
+	addrs  []string
+	out    *sendQueue          // send queue of the current stream; nil if disconnected
+	conn   pb.ControllerClient // client of the current stream
+	up     chan struct{}       // closed once a stream is open
+	cancel func(error)         // cancels the current stream
 
-	opened uint64 // streams so far; of the node's loop
+	opened uint64 // number of streams opened so far; owned by the event loop
 }
 
 func newLink(n *Node) *link {
-	return &link{n: n, addrs: slices.Clone(n.cfg.Controllers), up: make(chan struct{}), end: func(error) {}}
+	return &link{n: n, addrs: slices.Clone(n.cfg.Controllers), up: make(chan struct{}), cancel: func(error) {}}
 }
 
-// outQueue is what waits to be sent on a stream.
-type outQueue struct {
+// sendQueue holds the messages waiting to be sent on a stream.
+type sendQueue struct {
 	mu   sync.Mutex
 	list []*pb.FromNode
 	wake chan struct{}
 }
 
-func (q *outQueue) add(m ...*pb.FromNode) {
+func (q *sendQueue) add(m ...*pb.FromNode) {
 	q.mu.Lock()
 	q.list = append(q.list, m...)
 	q.mu.Unlock()
@@ -48,7 +48,7 @@ func (q *outQueue) add(m ...*pb.FromNode) {
 	}
 }
 
-func (q *outQueue) take() []*pb.FromNode {
+func (q *sendQueue) take() []*pb.FromNode {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	list := q.list
@@ -56,7 +56,7 @@ func (q *outQueue) take() []*pb.FromNode {
 	return list
 }
 
-// send queues a message, if there is a stream.
+// send queues a message, or drops it if there is no stream.
 func (l *link) send(m *pb.FromNode) {
 	l.mu.Lock()
 	q := l.out
@@ -66,16 +66,15 @@ func (l *link) send(m *pb.FromNode) {
 	}
 }
 
-// again has the node say anew what it is: it ends the stream, and a new one begins
-// with a hello.
-func (l *link) again() {
+// reconnect closes the current stream, so that the node registers again with a fresh hello.
+func (l *link) reconnect() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.end(errors.New("the node has something new to say of itself"))
+	l.cancel(errors.New("reconnecting to report a change in node status"))
 }
 
-// client waits for a controller that answers.
-func (l *link) client(ctx context.Context) (pb.ControllerClient, error) {
+// waitForClient blocks until a stream is open and returns its controller client.
+func (l *link) waitForClient(ctx context.Context) (pb.ControllerClient, error) {
 	for {
 		l.mu.Lock()
 		c, up := l.conn, l.up
@@ -86,13 +85,14 @@ func (l *link) client(ctx context.Context) (pb.ControllerClient, error) {
 		select {
 		case <-up:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("no controller answers: %w", ctx.Err())
+			return nil, fmt.Errorf("no controller is reachable: %w", ctx.Err())
 		}
 	}
 }
 
-// learn takes the addresses of the controllers that one of them named.
-func (l *link) learn(addrs []string) {
+// setAddrs replaces the controller addresses with a list received from a controller. An empty list
+// is ignored.
+func (l *link) setAddrs(addrs []string) {
 	if len(addrs) == 0 {
 		return
 	}
@@ -105,75 +105,75 @@ func (l *link) learn(addrs []string) {
 	}
 }
 
-// Pauses between the rounds through all controllers.
+// Backoff between rounds of connection attempts.
 const (
-	firstPause = 50 * time.Millisecond
-	maxPause   = 2 * time.Second
+	minReconnectBackoff = 50 * time.Millisecond
+	maxReconnectBackoff = 2 * time.Second
 )
 
-// run holds a stream until ctx ends: to one controller after the other, with a
-// growing pause after each round in which none answered.
+// run keeps a stream open until ctx is canceled. It tries the controllers in turn and backs off
+// after each round in which none responded.
 func (l *link) run(ctx context.Context) {
-	pause := firstPause
-	next := rand.N(1 << 16) // nodes spread over the controllers
+	backoff := minReconnectBackoff
+	next := rand.N(1 << 16) // spread the nodes over the controllers
 	for tried := 1; ctx.Err() == nil; tried++ {
 		l.mu.Lock()
 		addr := l.addrs[next%len(l.addrs)]
-		all := len(l.addrs)
+		numAddrs := len(l.addrs)
 		l.mu.Unlock()
 		next++
-		heard, err := l.stream(ctx, addr)
+		responded, err := l.runStream(ctx, addr)
 		if ctx.Err() != nil {
 			return
 		}
-		l.n.log.Info("stream to a controller ended", "controller", addr, "err", err)
-		if heard {
+		l.n.log.Info("controller stream closed", "controller", addr, "err", err)
+		if responded {
 			tried = 0
-			pause = firstPause
+			backoff = minReconnectBackoff
 		}
-		if tried < all && !heard {
+		if tried < numAddrs && !responded {
 			continue
 		}
 		tried = 0
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pause/2 + rand.N(pause)):
+		case <-time.After(backoff/2 + rand.N(backoff)):
 		}
-		pause = min(2*pause, maxPause)
+		backoff = min(2*backoff, maxReconnectBackoff)
 	}
 }
 
-// answerTime is how long a controller may take for its first word.
-const answerTime = 5 * time.Second
+// firstResponseTimeout is how long a controller may take to send its first message.
+const firstResponseTimeout = 5 * time.Second
 
-// stream runs one stream until it breaks. heard tells whether the controller
-// said anything.
-func (l *link) stream(ctx context.Context, addr string) (heard bool, err error) {
-	life := ctx // of what the controller asks for: it does not end with the stream
+// runStream runs one stream until it fails. responded reports whether the controller sent any
+// message.
+func (l *link) runStream(ctx context.Context, addr string) (responded bool, err error) {
+	nodeCtx := ctx // work requested by the controller outlives the stream
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	l.mu.Lock()
-	l.end = cancel
+	l.cancel = cancel
 	l.mu.Unlock()
 	client, closer, err := l.n.cfg.Dial(addr)
 	if err != nil {
 		return false, err
 	}
 	defer closer.Close()
-	first := time.AfterFunc(answerTime, func() { cancel(errors.New("it does not answer")) })
-	defer first.Stop()
+	timeout := time.AfterFunc(firstResponseTimeout, func() { cancel(errors.New("controller did not respond in time")) })
+	defer timeout.Stop()
 	s, err := client.Sync(ctx)
 	if err != nil {
 		return false, err
 	}
-	q := &outQueue{wake: make(chan struct{}, 1)}
+	q := &sendQueue{wake: make(chan struct{}, 1)}
 	if !l.open(ctx, q, client) {
 		return false, ctx.Err()
 	}
 	var sender sync.WaitGroup
 	sender.Go(func() {
-		if err := l.write(ctx, s, q); err != nil {
+		if err := l.writeLoop(ctx, s, q); err != nil {
 			cancel(err)
 		}
 	})
@@ -183,26 +183,26 @@ func (l *link) stream(ctx context.Context, addr string) (heard bool, err error) 
 	for {
 		m, err := s.Recv()
 		if err != nil {
-			return heard, errors.Join(err, context.Cause(ctx))
+			return responded, errors.Join(err, context.Cause(ctx))
 		}
-		if !heard {
-			heard = true
-			first.Stop()
+		if !responded {
+			responded = true
+			timeout.Stop()
 		}
-		l.n.do(life, func() { l.n.hear(life, m) })
+		l.n.post(nodeCtx, func() { l.n.handleMessage(nodeCtx, m) })
 	}
 }
 
-// open makes q the queue of the stream, with the node's hello and all reports
-// that the leader has not acknowledged in it.
-func (l *link) open(ctx context.Context, q *outQueue, client pb.ControllerClient) bool {
+// open installs q as the stream's queue, primed with the node's hello and all unacknowledged
+// reports. It returns false if ctx is canceled first.
+func (l *link) open(ctx context.Context, q *sendQueue, client pb.ControllerClient) bool {
 	opened := make(chan struct{})
-	l.n.do(ctx, func() {
-		hello := l.n.hello()
+	l.n.post(ctx, func() {
+		hello := l.n.helloMessage()
 		l.opened++
 		hello.Stream = l.opened
 		q.add(&pb.FromNode{Hello: hello})
-		for _, r := range l.n.unacked() {
+		for _, r := range l.n.unackedReports() {
 			q.add(&pb.FromNode{Report: r})
 		}
 		l.mu.Lock()
@@ -235,24 +235,24 @@ func (l *link) close() {
 	}
 }
 
-// write sends what is queued, and a heartbeat at its time.
-func (l *link) write(ctx context.Context, s pb.Controller_SyncClient, q *outQueue) error {
-	due := time.Now().Add(l.n.beat())
-	for beat := uint64(1); ; {
-		// However much is said otherwise: only heartbeats renew leases.
-		due = earlier(due, time.Now().Add(l.n.beat()))
+// writeLoop sends queued messages and periodic heartbeats until ctx is canceled or a send fails.
+func (l *link) writeLoop(ctx context.Context, s pb.Controller_SyncClient, q *sendQueue) error {
+	due := time.Now().Add(l.n.heartbeatInterval())
+	for nextSeq := uint64(1); ; {
+		// Other traffic never postpones a heartbeat: only heartbeats renew leases.
+		due = earlier(due, time.Now().Add(l.n.heartbeatInterval()))
 		timer := time.NewTimer(time.Until(due))
 		select {
 		case <-q.wake:
 		case <-timer.C:
-			number := beat
-			beat++
-			due = time.Now().Add(l.n.beat())
-			l.n.do(ctx, func() {
+			seq := nextSeq
+			nextSeq++
+			due = time.Now().Add(l.n.heartbeatInterval())
+			l.n.post(ctx, func() {
 				if l.n.problems["devices"] != "" {
-					l.n.seeDevices()
+					l.n.checkDevices()
 				}
-				q.add(&pb.FromNode{Heartbeat: l.n.heartbeatMessage(number)})
+				q.add(&pb.FromNode{Heartbeat: l.n.heartbeatMessage(seq)})
 			})
 		case <-ctx.Done():
 			timer.Stop()

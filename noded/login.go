@@ -12,84 +12,94 @@ import (
 	"muster/noded/shepherd"
 )
 
-// Logins is where the agent of a node asks for the job that a login belongs to.
-type Logins chan *login
+// Logins carries requests from the node's agent to adopt an SSH login into a job.
+type Logins chan *loginRequest
 
-// login is one such question.
-type login struct {
-	api.AdoptRequest
-	answer chan loginAnswer // of room one
+// loginRequest is one adoption request and the channel for its result.
+type loginRequest struct {
+	req    api.AdoptRequest
+	result chan loginResult // buffered, capacity 1
 }
 
-type loginAnswer struct {
+type loginResult struct {
 	job job.ID
 	err error
 }
 
-// adoptTime is how long a login waits for its place in a job.
-const adoptTime = 10 * time.Second
+// adoptTimeout bounds how long a login waits to be adopted.
+const adoptTimeout = 10 * time.Second
 
-// Adopt finds the job of a login, and puts its process there if one is named.
+// Adopt returns the job that a login belongs to. If q names a process, it also moves that process
+// into the job.
 func (l Logins) Adopt(ctx context.Context, q *api.AdoptRequest) (job.ID, error) {
-	ctx, cancel := context.WithTimeout(ctx, adoptTime)
+	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()
-	one := &login{AdoptRequest: *q, answer: make(chan loginAnswer, 1)}
+	login := &loginRequest{req: *q, result: make(chan loginResult, 1)}
 	select {
-	case l <- one:
+	case l <- login:
 	case <-ctx.Done():
-		return 0, errors.New("the node's daemon does not answer")
+		return 0, errors.New("timed out waiting for the node daemon")
 	}
 	select {
-	case a := <-one.answer:
+	case a := <-login.result:
 		return a.job, a.err
 	case <-ctx.Done():
-		return 0, errors.New("the node's shepherd does not answer")
+		return 0, errors.New("timed out waiting for the node's shepherd")
 	}
 }
 
-// takeLogin answers a login, or has the shepherd do the rest.
-func (n *Node) takeLogin(ctx context.Context, l *login) {
-	a, err := n.jobForLogin(l.UID, uint32(l.Job))
+// handleLogin adopts a login into a job. If the job has private directories, the result is sent
+// after the shepherd has moved the process into the job's mount namespace.
+func (n *Node) handleLogin(ctx context.Context, l *loginRequest) {
+	a, err := n.jobForLogin(l.req.UID, uint32(l.req.Job))
 	if err != nil {
-		l.answer <- loginAnswer{err: err}
+		l.result <- loginResult{err: err}
 		return
 	}
-	done := loginAnswer{job: job.ID(a.key.Job)}
-	if l.PID == 0 {
-		l.answer <- done
+	done := loginResult{job: job.ID(a.key.Job)}
+	if l.req.PID == 0 {
+		l.result <- done
 		return
 	}
-	slot, ok := a.box.(*cgroup.Slot)
+	slot, ok := a.tracker.(*cgroup.Slot)
 	if !ok {
-		l.answer <- loginAnswer{err: fmt.Errorf("node %s has no control groups, by which logins would end with their job", n.cfg.Name)}
+		l.result <- loginResult{err: fmt.Errorf("node %s has no cgroups, which are required to end a login with its job", n.cfg.Name)}
 		return
 	}
-	if err := slot.Enter(int(l.PID)); err != nil {
-		l.answer <- loginAnswer{err: err}
+	if err := slot.Enter(int(l.req.PID)); err != nil {
+		l.result <- loginResult{err: err}
 		return
 	}
-	n.log.Info("login taken into a job", "job", a.key.Job, "uid", l.UID, "pid", l.PID)
-	view := n.view(a.launch)
-	if len(view.Mounts) == 0 {
-		l.answer <- done
+	n.log.Info("adopted login into job", "job", a.key.Job, "uid", l.req.UID, "pid", l.req.PID)
+	ns := n.mountNamespace(a.launch)
+	if len(ns.Mounts) == 0 {
+		l.result <- done
 		return
 	}
-	pid := int(l.PID)
-	n.scratch.entering[pid] = func(e *shepherd.Entered) {
+	pid := int(l.req.PID)
+	n.scratch.pendingLogins[pid] = func(e *shepherd.Entered) {
 		if e.Err != "" {
-			done = loginAnswer{err: fmt.Errorf("private directories of job %d: %s", a.key.Job, e.Err)}
+			done = loginResult{err: fmt.Errorf("enter private directories of job %d: %s", a.key.Job, e.Err)}
 		}
-		l.answer <- done
+		l.result <- done
 	}
-	time.AfterFunc(adoptTime, func() { n.do(ctx, func() { delete(n.scratch.entering, pid) }) })
-	n.client.Enter(&shepherd.Entry{PID: pid, Key: a.key, UID: a.launch.Uid, GID: a.launch.Gid, View: view})
+	time.AfterFunc(adoptTimeout, func() { n.post(ctx, func() { delete(n.scratch.pendingLogins, pid) }) })
+	n.shepherd.Enter(&shepherd.Entry{PID: pid, Key: a.key, UID: a.launch.Uid, GID: a.launch.Gid, View: ns})
 }
 
-// jobForLogin is the user's job here that began last, or the one of a number. The error is
-// for the user.
+// jobForLogin returns the user's job with the given ID or, if id is 0, the user's most recently
+// started job on this node. The error is shown to the user.
+// startedAfter reports whether a started later than b. The higher job ID breaks a tie.
+func (a *attempt) startedAfter(b *attempt) bool {
+	if a.launch.StartMs != b.launch.StartMs {
+		return a.launch.StartMs > b.launch.StartMs
+	}
+	return a.key.Job > b.key.Job
+}
+
 func (n *Node) jobForLogin(uid, id uint32) (*attempt, error) {
 	var newest *attempt
-	var why error
+	var refusal error
 	for _, a := range n.attempts {
 		if a.launch.Uid != uid || id != 0 && a.key.Job != id {
 			continue
@@ -97,24 +107,24 @@ func (n *Node) jobForLogin(uid, id uint32) (*attempt, error) {
 		switch {
 		case a.ending != nil || a.state == finishing:
 			continue
-		case a.state != running && a.state != holding || a.box == nil:
-			why = fmt.Errorf("job %d is only just starting on node %s; try again", a.key.Job, n.cfg.Name)
+		case !a.isActive() || a.tracker == nil:
+			refusal = fmt.Errorf("job %d is still starting on node %s; try again", a.key.Job, n.cfg.Name)
 			continue
-		case a.suspended || n.frozen(a):
-			why = fmt.Errorf("job %d is suspended on node %s", a.key.Job, n.cfg.Name)
+		case a.suspended || n.isLeaseExpired(a):
+			refusal = fmt.Errorf("job %d is suspended on node %s", a.key.Job, n.cfg.Name)
 			continue
 		}
-		if newest == nil || a.launch.StartMs > newest.launch.StartMs || a.launch.StartMs == newest.launch.StartMs && a.key.Job > newest.key.Job {
+		if newest == nil || a.startedAfter(newest) {
 			newest = a
 		}
 	}
 	switch {
 	case newest != nil:
 		return newest, nil
-	case why != nil:
-		return nil, why
+	case refusal != nil:
+		return nil, refusal
 	case id != 0:
 		return nil, fmt.Errorf("job %d is not yours or does not run on node %s", id, n.cfg.Name)
 	}
-	return nil, fmt.Errorf("you have no job on node %s; ask for one with salloc or sbatch first", n.cfg.Name)
+	return nil, fmt.Errorf("you have no job on node %s; allocate one with salloc or sbatch first", n.cfg.Name)
 }

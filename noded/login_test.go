@@ -13,23 +13,23 @@ import (
 	"muster/job"
 )
 
-// TestLogins takes a process of root, as a login by ssh has one, into the newest job of a
-// user: it sees that job's /tmp and ends with it.
-func TestLogins(t *testing.T) {
+// A root process, like that of an SSH login, is adopted into the user's newest job: it sees that
+// job's /tmp and is killed with the job.
+func TestLogins_AdoptsIntoJob(t *testing.T) {
 	needRoot(t)
-	s := newSite(t, func(c *Config) { c.Logins = make(Logins) })
-	if s.cfg.tracked(t) != "control groups" {
-		t.Skip("needs control groups")
+	s := newTestNode(t, func(c *Config) { c.Logins = make(Logins) })
+	if !s.cfg.usesCgroups() {
+		t.Skip("needs cgroups")
 	}
 	ctx := context.Background()
 	if _, err := s.cfg.Logins.Adopt(ctx, &api.AdoptRequest{UID: s.uid}); err == nil || !strings.Contains(err.Error(), "no job on node n1") {
-		t.Errorf("a user without a job is told %v", err)
+		t.Errorf("Adopt for a user without a job: got %v, want a no-job error", err)
 	}
-	own := scratch(scratchBase(t, ""), "/tmp")
+	own := withScratch(scratchBase(t, ""), "/tmp")
 	for id := range uint32(3) {
 		later := func(l *pb.Launch, _ *job.Request) { l.StartMs += int64(id) * 1000 }
 		s.launch(3-id, fmt.Sprintf("echo job %d > /tmp/mine; echo up; exec sleep 600", 3-id), stdout(fmt.Sprint("o", 3-id)), own, later)
-		s.appears(fmt.Sprint("o", 3-id), "up")
+		s.waitForOutput(fmt.Sprint("o", 3-id), "up")
 	}
 	shell := exec.Command("sh", "-c", `while read line; do eval "$line"; done`)
 	in, err1 := shell.StdinPipe()
@@ -42,16 +42,16 @@ func TestLogins(t *testing.T) {
 	for _, c := range []struct{ ask, want job.ID }{{0, 1}, {2, 2}} {
 		id, err := s.cfg.Logins.Adopt(ctx, &api.AdoptRequest{UID: s.uid, PID: uint32(shell.Process.Pid), Job: c.ask})
 		if err != nil || id != c.want {
-			t.Fatalf("the login that asks for job %d is taken into job %d, %v", c.ask, id, err)
+			t.Fatalf("login requesting job %d was adopted into job %d, error %v", c.ask, id, err)
 		}
 		fmt.Fprintln(in, "cat /tmp/mine")
 		if line, err := out.ReadString('\n'); err != nil || line != fmt.Sprintf("job %d\n", c.want) {
-			t.Errorf("the login sees %q, %v in place of the file of job %d", line, err, c.want)
+			t.Errorf("login read %q, %v; want the file of job %d", line, err, c.want)
 		}
 	}
-	s.tell(&pb.ToNode{Desired: &pb.Desired{Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: 2}, Why: "CANCELLED"}}}})
-	s.released(2)
+	s.send(&pb.ToNode{Desired: &pb.Desired{Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: 2}, Why: "CANCELLED"}}}})
+	s.waitReleased(2)
 	if err := shell.Wait(); err == nil || !strings.Contains(err.Error(), "signal") {
-		t.Errorf("when its job had ended the login went on, or ended by itself: %v", err)
+		t.Errorf("login was not killed with its job: %v", err)
 	}
 }

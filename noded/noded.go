@@ -1,6 +1,3 @@
-// Package noded is a node's daemon: it says what the node has, starts what the
-// controllers want to run there, ends what they don't, and reports every end
-// until the leader has it.
 package noded
 
 import (
@@ -32,110 +29,107 @@ import (
 	"muster/noded/steps"
 )
 
-// Config is what a node daemon needs.
+// Config configures a node daemon.
 type Config struct {
-	Name        string   // of the node, as in its certificate
-	DataDir     string   // belongs to this daemon alone
-	SpoolDir    string   // for the jobs' scripts; "" for one in memory, or below DataDir
-	Controllers []string // host:port; the controllers name others when they answer
+	Name        string   // node name, as in its certificate
+	DataDir     string   // used by this daemon only
+	SpoolDir    string   // holds batch scripts; "" picks a directory in memory or under DataDir
+	Controllers []string // initial host:port addresses; controllers supply the rest
 	// Dial connects to a controller.
 	Dial func(addr string) (pb.ControllerClient, io.Closer, error)
-	// Learned, if set, is told the addresses of the controllers.
+	// OnControllers, if set, is called when the list of controller addresses changes.
 	Learned func([]string)
-	// Revoked, if set, is told which certificates no longer count, beside earlier ones.
+	// OnRevoked, if set, is called with certificate revocations to add to those already known.
 	Revoked   func([]*pb.Revocation)
-	Socket    string // the agent's socket, for jobs' MUSTER_SOCKET
-	Declare   string // file that says what the node has, instead of the machine; "" to look
-	HostName  string // for jobs, in a name space of their own when root; "" for the host's
-	BootID    string // "" for the kernel's
-	Shepherd  string // program; "" for muster-shepherd beside this program
-	NVML      string // program; "" for muster-nvml beside this program
+	Socket    string // path of the agent's socket, passed to jobs as MUSTER_SOCKET
+	Declare   string // file that declares the node's hardware; "" detects it
+	HostName  string // host name seen by jobs (own UTS namespace, root only); "" keeps it
+	BootID    string // "" uses the kernel's boot ID
+	Shepherd  string // path of muster-shepherd; "" looks next to this executable
+	NVML      string // path of muster-nvml; "" looks next to this executable
 	Addresses []string
 	Port      uint32
-	Version   string // as scontrol show node has it; "" for that of the commands
-	MaxPIDs   uint64 // processes of one job, 0: see defaultMaxPIDs
-	// Steps accepts the connections of agents that bring steps; nil: none are served.
+	Version   string // version shown by scontrol show node; "" uses api.SlurmVersion
+	MaxPIDs   uint64 // process limit per job; 0 uses defaultMaxPIDs
+	// Steps accepts step connections from agents. If it is nil, no steps are served.
 	Steps net.Listener
-	// Reach connects to another node, for a step that is there, too, and returns what to call when
-	// that is not needed any more; nil: no node is reached through this one.
+	// DialNode connects to another node of a step and returns a function that releases the
+	// connection. If it is nil, this node does not relay steps to other nodes.
 	Reach func(name, addr string) (*grpc.ClientConn, func(), error)
-	// RunsStep tells whether a process of this host runs a step, through its agent; nil: none does.
+	// RunsStep, if set, reports whether a local process is running a step through the agent, as
+	// srun does.
 	RunsStep func(pid int) bool
-	// Logins is where questions for the job of a login come from; nil: nobody asks.
+	// Logins delivers login adoption requests. It may be nil.
 	Logins Logins
-	// Verify checks that a controller has signed a message.
+	// Verify checks that a message was signed by a controller.
 	Verify func(message, signature, certificate []byte) error
 	Log    *slog.Logger
-	// Level, if set, is that of Log: a leader may change it (scontrol setdebug).
+	// Level, if set, is the level of Log, which the leader can change (scontrol setdebug).
 	Level *slog.LevelVar
-	// Lines is where Log goes, for muster logs; nil: nobody remembers them.
+	// LogBuffer, if set, holds the recent output of Log for `muster logs`.
 	Lines *logbuf.Log
 }
 
-// Node is a running daemon. Its loop owns the attempts; all else sends it
-// functions to run.
+// Node is a running node daemon. Its event loop owns the attempts; other goroutines post functions
+// to the loop.
 type Node struct {
 	preparer
-	hardware
-	started time.Time
-	journal *journal.Journal
-	left    []journal.Record // that the daemon before left
+	nvidia    *inventory.NVIDIA // nil without NVIDIA GPUs or the NVML helper
+	meter     *energy.Meter     // nil if the machine has no energy counters
+	started   time.Time
+	journal   *journal.Journal
+	inherited []journal.Record // launch records left by the previous noded process
 
-	todo    chan func()   // for the loop
-	workers chan struct{} // bounds the work under way beside the loop
-	busy    sync.WaitGroup
+	events     chan func()   // functions for the event loop to run
+	workers    chan struct{} // semaphore that bounds background work
+	background sync.WaitGroup
 
-	// Owned by the loop.
-	attempts map[shepherd.Key]*attempt
-	steps    *steps.Runner
-	reports  map[uint64]*pb.Report // on disk, not acknowledged
-	done     *recent               // attempts that ended lately: never started again
-	client   *shepherd.Client
-	instance string
-	term     uint64
-	index    uint64
-	goes     settings // what the node goes by
-	lease    leaseState
-	scratch  scratchState
-	rebooted int64             // when the last boot was asked for that this daemon began, the leader's time in ms
-	samples  []*pb.StepUsage   // for the next heartbeat
-	problems map[string]string // why the node must not get work, by the part that is at fault
-	changed  bool              // the list of attempts, since the last heartbeat
+	// Owned by the event loop.
+	attempts        map[shepherd.Key]*attempt
+	steps           *steps.Runner
+	reports         map[uint64]*pb.Report // journaled but not yet acknowledged, by sequence number
+	done            *recentAttempts       // recently ended attempts, which are never started again
+	shepherd        *shepherd.Client
+	instance        string // identifies the connected shepherd process
+	term            uint64 // Raft term of the last desired state applied
+	index           uint64 // Raft index of the last desired state applied
+	settings        settings
+	lease           leaseState
+	scratch         scratchState
+	lastRebootMS    int64             // leader time (Unix ms) of the last reboot request acted on
+	samples         []*pb.StepUsage   // usage samples for the next heartbeat
+	problems        map[string]string // reasons to refuse jobs, by faulty component
+	attemptsChanged bool              // the set of attempts changed since the last heartbeat
 
-	heartbeatNS atomic.Int64 // time between heartbeats
+	heartbeatNS atomic.Int64 // heartbeat interval in nanoseconds
 }
 
-// hardware is what knows more of the machine than its kernel's files say at the start.
-type hardware struct {
-	nvidia *inventory.NVIDIA // nil: no GPUs of theirs, or nobody to ask
-	meter  *energy.Meter     // nil: the machine does not count what it consumes
-}
-
-// leaseState is what the node knows of the lease by which jobs run.
+// leaseState tracks the lease under which jobs run.
 type leaseState struct {
-	renewed int64 // when the last heartbeat was sent that a leader answered, on the clock since boot
-	known   bool  // the shepherd knows of leases
+	renewed   int64 // send time of the last answered heartbeat, in ns since boot
+	supported bool  // the shepherd supports leases
 }
 
-// scratchState is what the loop knows of the directories that jobs have for themselves.
+// scratchState is the event loop's state for per-job scratch and private directories.
 type scratchState struct {
-	views bool   // the shepherd can give jobs private directories
-	base  string // where jobs to come have them; "": they have none
-	// entering are logins whose process is on its way into a job's private directories
-	entering map[int]func(*shepherd.Entered)
+	canMount bool   // the shepherd can give jobs private mount namespaces
+	base     string // base directory for new jobs; "" if there is none
+	// pendingLogins holds, by PID, the callbacks of logins that are being moved into a job's mount
+	// namespace.
+	pendingLogins map[int]func(*shepherd.Entered)
 }
 
-// settings are what the cluster's configuration says for nodes.
+// settings holds the parts of the cluster configuration that apply to nodes.
 type settings struct {
-	config   uint64 // serial of that configuration; 0: none yet
-	killWait time.Duration
-	sampling time.Duration
+	serial           uint64 // configuration serial; 0 until one is received
+	killWait         time.Duration
+	samplingInterval time.Duration
 }
 
-// maxWorkers is how many launches and ends are worked on beside the loop.
+// maxWorkers bounds the launches and cleanups that run concurrently outside the event loop.
 const maxWorkers = 16
 
-// Run runs a node's daemon until ctx ends. The jobs live on.
+// Run runs a node daemon until ctx is canceled. Running jobs are not affected when it returns.
 func Run(ctx context.Context, cfg Config) error {
 	n, err := open(cfg)
 	if err != nil {
@@ -144,22 +138,22 @@ func Run(ctx context.Context, cfg Config) error {
 	return n.run(ctx)
 }
 
-// run is Run of a node that is open; it closes it.
+// run runs a node returned by open until ctx is canceled, and then closes it.
 func (n *Node) run(ctx context.Context) error {
 	defer n.names.Close()
 	inner, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var journalDone sync.WaitGroup
 	writing, stopWriting := context.WithCancel(context.Background())
-	n.journal.Trouble = func(err error) { n.journalTrouble(inner, err) }
+	n.journal.Trouble = func(err error) { n.handleJournalError(inner, err) }
 	journalDone.Go(func() { n.journal.Run(writing) })
 	err := n.serve(inner)
 	cancel()
-	n.drain()
+	n.waitForWorkers()
 	stopWriting()
 	journalDone.Wait()
 	n.records.Close()
-	os.Remove(n.cfg.SpoolDir) // goes if no job is in it
+	os.Remove(n.cfg.SpoolDir) // succeeds only if no job directory remains
 	if n.tree != nil {
 		n.pool.Close()
 		n.tree.Close()
@@ -170,7 +164,7 @@ func (n *Node) run(ctx context.Context) error {
 	return nil
 }
 
-// open prepares everything that needs no other program.
+// open initializes a Node from local state, without connecting to the shepherd or a controller.
 func open(cfg Config) (*Node, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -178,7 +172,7 @@ func open(cfg Config) (*Node, error) {
 	if cfg.Shepherd == "" {
 		self, err := os.Executable()
 		if err != nil {
-			return nil, fmt.Errorf("where the shepherd program is: %w", err)
+			return nil, fmt.Errorf("locate muster-shepherd: %w", err)
 		}
 		cfg.Shepherd = filepath.Join(filepath.Dir(self), "muster-shepherd")
 	}
@@ -186,33 +180,46 @@ func open(cfg Config) (*Node, error) {
 		cfg.MaxPIDs = defaultMaxPIDs(os.DirFS("/proc/sys/kernel"))
 	}
 	n := &Node{
-		preparer: preparer{cfg: cfg, log: cfg.Log, boot: cfg.BootID, blobs: newBlobs(), names: nss.New(), procs: &procs.Finder{Socket: cfg.Socket}},
-		started:  time.Now(), todo: make(chan func(), 256), workers: make(chan struct{}, maxWorkers),
-		attempts: map[shepherd.Key]*attempt{}, scratch: scratchState{entering: map[int]func(*shepherd.Entered){}}, reports: map[uint64]*pb.Report{}, done: newRecent(), problems: map[string]string{},
-		goes: settings{killWait: 30 * time.Second, sampling: 30 * time.Second},
+		preparer: preparer{
+			cfg:    cfg,
+			log:    cfg.Log,
+			bootID: cfg.BootID,
+			blobs:  newBlobCache(),
+			names:  nss.New(),
+			procs:  &procs.Finder{Socket: cfg.Socket},
+		},
+		started:  time.Now(),
+		events:   make(chan func(), 256),
+		workers:  make(chan struct{}, maxWorkers),
+		attempts: map[shepherd.Key]*attempt{},
+		scratch:  scratchState{pendingLogins: map[int]func(*shepherd.Entered){}},
+		reports:  map[uint64]*pb.Report{},
+		done:     newRecentAttempts(),
+		problems: map[string]string{},
+		settings: settings{killWait: 30 * time.Second, samplingInterval: 30 * time.Second},
 	}
-	n.setBeat(5 * time.Second)
+	n.setHeartbeatInterval(5 * time.Second)
 	var err error
-	if n.boot == "" {
-		if n.boot, err = inventory.BootID(); err != nil {
+	if n.bootID == "" {
+		if n.bootID, err = inventory.BootID(); err != nil {
 			return nil, err
 		}
 	}
 	if cfg.Declare == "" {
 		n.nvidia = inventory.FindNVIDIA("/proc", cfg.NVML, n.log)
 	}
-	found, err := inventory.Take(cfg.Declare, n.nvidia)
+	inv, err := inventory.Take(cfg.Declare, n.nvidia)
 	if err != nil {
 		return nil, err
 	}
-	n.found.Store(found)
-	if found.Counters != "" {
-		n.meter = energy.Find(os.DirFS(found.Counters))
+	n.inv.Store(inv)
+	if inv.Counters != "" {
+		n.meter = energy.Find(os.DirFS(inv.Counters))
 	}
 	if n.cfg.HostName == "" {
 		n.cfg.HostName = n.inventory().HostName
 	}
-	// Users pass through it to their scripts.
+	// Users must be able to traverse the directory to reach their scripts.
 	if err := errors.Join(os.MkdirAll(cfg.DataDir, 0o711), os.Chmod(cfg.DataDir, 0o711)); err != nil {
 		return nil, err
 	}
@@ -220,45 +227,45 @@ func open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	if n.cfg.SpoolDir == "" {
-		if n.cfg.SpoolDir, err = chooseSpool(cfg.DataDir, n.journal.ID); err != nil {
+		if n.cfg.SpoolDir, err = createSpoolDir(cfg.DataDir, n.journal.ID); err != nil {
 			n.journal.Close()
 			return nil, err
 		}
 	}
-	if n.records, n.left, err = journal.OpenLaunches(cfg.DataDir); err != nil {
+	if n.records, n.inherited, err = journal.OpenLaunches(cfg.DataDir); err != nil {
 		n.journal.Close()
 		return nil, err
 	}
-	n.openTree()
-	n.steps = newSteps(n)
+	n.openCgroups()
+	n.steps = newStepRunner(n)
 	return n, nil
 }
 
-// openTree makes the control groups' directories and notes where they are, for
-// the next daemon and for whoever ends all jobs of the node.
-func (n *Node) openTree() {
+// openCgroups creates the node's cgroup directories and saves their paths, for the next noded
+// process and for tools that kill all jobs of the node.
+func (n *Node) openCgroups() {
 	file := filepath.Join(n.cfg.DataDir, "cgroups")
 	saved, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		n.log.Warn("saved control groups", "err", err)
+		n.log.Warn("failed to read saved cgroup paths", "err", err)
 	}
 	name := "muster_" + n.cfg.Name + "_" + n.journal.ID[:8]
 	n.tree, err = cgroup.Open(name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
 	if err != nil {
 		n.tree = nil
-		n.log.Warn("jobs run in process groups, their memory is looked at now and then", "err", err)
+		n.log.Warn("cgroups unavailable; tracking jobs by process group and polling their memory", "err", err)
 		return
 	}
 	n.pool = cgroup.NewPool(n.tree)
 	if err := n.tree.DeviceRules(); err != nil && n.inventory().HasDeviceFiles() {
-		n.log.Error("the devices of this node are not kept from jobs that were not given them", "err", err)
+		n.log.Error("cannot restrict device access; jobs can use devices they were not allocated", "err", err)
 	}
 	if err := os.WriteFile(file, []byte(strings.Join(n.tree.Bases(), "\n")+"\n"), 0o600); err != nil {
-		n.log.Warn("saved control groups", "err", err)
+		n.log.Warn("failed to save cgroup paths", "err", err)
 	}
 }
 
-// serve finds the jobs of the daemon before, then runs the loop.
+// serve adopts the jobs of the previous noded process and then runs the event loop.
 func (n *Node) serve(ctx context.Context) error {
 	unsent, err := n.journal.Unsent()
 	if err != nil {
@@ -267,21 +274,21 @@ func (n *Node) serve(ctx context.Context) error {
 	for _, r := range unsent {
 		n.reports[r.Number] = r
 		if r.Released {
-			n.done.add(keyOf(r.Attempt), "")
+			n.done.add(toKey(r.Attempt), "")
 		}
 	}
-	welcome, err := n.findShepherd()
+	welcome, err := n.connectShepherd()
 	if err != nil {
 		return err
 	}
 	n.adopt(ctx, welcome)
 	n.link = newLink(n)
 	var loops sync.WaitGroup
-	loops.Go(func() { n.listen(ctx, n.client) })
+	loops.Go(func() { n.readShepherdEvents(ctx, n.shepherd) })
 	loops.Go(func() { n.link.run(ctx) })
-	loops.Go(func() { n.watchUse(ctx) })
+	loops.Go(func() { n.monitorUsage(ctx) })
 	if n.nvidia != nil {
-		loops.Go(func() { n.nvidia.Watch(ctx, func(e *topo.NVIDIAError) { n.gpuFailed(ctx, e) }) })
+		loops.Go(func() { n.nvidia.Watch(ctx, func(e *topo.NVIDIAError) { n.handleGPUError(ctx, e) }) })
 	}
 	if n.cfg.Steps != nil {
 		loops.Go(func() { n.serveSteps(ctx) })
@@ -289,29 +296,29 @@ func (n *Node) serve(ctx context.Context) error {
 	defer loops.Wait()
 	for {
 		select {
-		case f := <-n.todo:
+		case f := <-n.events:
 			f()
 		case l := <-n.cfg.Logins:
-			n.takeLogin(ctx, l)
+			n.handleLogin(ctx, l)
 		case <-ctx.Done():
-			n.client.Close()
+			n.shepherd.Close()
 			return nil
 		}
 	}
 }
 
-// drain lets work under way end after the loop: what it has to say is dropped,
-// the next daemon finds it out again.
-func (n *Node) drain() {
-	gone := make(chan struct{})
+// waitForWorkers waits for background work after the event loop has stopped. Results are
+// discarded; the next noded process rediscovers them.
+func (n *Node) waitForWorkers() {
+	done := make(chan struct{})
 	go func() {
-		n.busy.Wait()
-		close(gone)
+		n.background.Wait()
+		close(done)
 	}()
 	for {
 		select {
-		case <-n.todo:
-		case <-gone:
+		case <-n.events:
+		case <-done:
 			for _, a := range n.attempts {
 				a.stopTimers()
 			}
@@ -320,17 +327,18 @@ func (n *Node) drain() {
 	}
 }
 
-// do runs f in the loop, soon.
-func (n *Node) do(ctx context.Context, f func()) {
+// post queues f to run on the event loop. f is dropped if ctx is canceled first.
+func (n *Node) post(ctx context.Context, f func()) {
 	select {
-	case n.todo <- f:
+	case n.events <- f:
 	case <-ctx.Done():
 	}
 }
 
-// work runs f beside the loop, as soon as there is room.
-func (n *Node) work(ctx context.Context, f func()) {
-	n.busy.Go(func() {
+// runWorker runs f in the background as soon as a worker slot is free, unless ctx is canceled
+// first.
+func (n *Node) runWorker(ctx context.Context, f func()) {
+	n.background.Go(func() {
 		select {
 		case n.workers <- struct{}{}:
 			defer func() { <-n.workers }()
@@ -340,35 +348,38 @@ func (n *Node) work(ctx context.Context, f func()) {
 	})
 }
 
-// leaderNow is the leader's time.
-func (p *preparer) leaderNow() time.Time { return time.Now().Add(time.Duration(p.aheadNS.Load())) }
-
-// recent remembers a bounded number of attempts, and why they were not launched, if so.
-type recent struct {
-	in   map[shepherd.Key]string
-	ring []shepherd.Key
-	next int
+// leaderNow returns the current time on the leader's clock.
+func (p *preparer) leaderNow() time.Time {
+	return time.Now().Add(time.Duration(p.clockOffsetNS.Load()))
 }
 
-const recentSize = 8192
+// recentAttempts remembers a bounded number of ended attempts, each with its launch failure
+// reason, if any.
+type recentAttempts struct {
+	reasons map[shepherd.Key]string
+	ring    []shepherd.Key
+	next    int
+}
 
-func newRecent() *recent { return &recent{in: map[shepherd.Key]string{}} }
+const maxRecentAttempts = 8192
 
-func (r *recent) add(k shepherd.Key, why string) {
+func newRecentAttempts() *recentAttempts { return &recentAttempts{reasons: map[shepherd.Key]string{}} }
+
+func (r *recentAttempts) add(k shepherd.Key, reason string) {
 	if r.has(k) {
 		return
 	}
-	r.in[k] = why
-	if len(r.ring) < recentSize {
+	r.reasons[k] = reason
+	if len(r.ring) < maxRecentAttempts {
 		r.ring = append(r.ring, k)
 		return
 	}
-	delete(r.in, r.ring[r.next])
+	delete(r.reasons, r.ring[r.next])
 	r.ring[r.next] = k
-	r.next = (r.next + 1) % recentSize
+	r.next = (r.next + 1) % maxRecentAttempts
 }
 
-func (r *recent) has(k shepherd.Key) bool {
-	_, has := r.in[k]
+func (r *recentAttempts) has(k shepherd.Key) bool {
+	_, has := r.reasons[k]
 	return has
 }

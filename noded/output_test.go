@@ -15,7 +15,8 @@ import (
 	"muster/api/pb"
 )
 
-// stallingFS is a file system on which close(2) waits while it is locked, as on one whose server is away.
+// stallingFS is a file system on which close(2) blocks while the mutex is held, as if its server
+// were unreachable.
 type stallingFS struct {
 	fuse.RawFileSystem
 	sync.Mutex
@@ -27,7 +28,7 @@ func (s *stallingFS) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status {
 	return fuse.OK
 }
 
-// mountStalling shows a directory at a new place.
+// mountStalling mounts a stallingFS that mirrors source.
 func mountStalling(t *testing.T, source string) (dir string, server *stallingFS) {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -52,39 +53,39 @@ func cancellation(id uint32) *pb.ToNode {
 	return &pb.ToNode{Desired: &pb.Desired{Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: id}, Why: "CANCELLED"}}}}
 }
 
-func TestOutputThatHangsLaterHoldsUpItsOwnJobOnly(t *testing.T) {
-	s := newSite(t)
+func TestOutput_LateStallBlocksOnlyItsJob(t *testing.T) {
+	s := newTestNode(t)
 	dir, server := mountStalling(t, s.work)
 	s.launch(1, "echo up; exec sleep 300", stdout(filepath.Join(dir, "o1")))
-	s.appears("o1", "up")
-	s.launch(2, "true", stdout("o2")) // by its end the first launch is through
-	s.released(2)
+	s.waitForOutput("o1", "up")
+	s.launch(2, "true", stdout("o2")) // once it ends, the first launch has completed
+	s.waitReleased(2)
 	func() {
 		server.Lock()
 		defer server.Unlock()
 		s.launch(3, "true", stdout("o3"))
-		s.released(3)
+		s.waitReleased(3)
 	}()
-	s.tell(cancellation(1))
-	s.released(1)
+	s.send(cancellation(1))
+	s.waitReleased(1)
 }
 
-func TestNotesFollowARenamedOutput(t *testing.T) {
-	s := newSite(t)
+func TestOutput_MessagesFollowRename(t *testing.T) {
+	s := newTestNode(t)
 	s.launch(1, "mv o moved; echo up; sleep 300", stdout("o"))
-	s.appears("moved", "up")
-	s.tell(cancellation(1))
-	s.released(1)
-	s.appears("moved", "CANCELLED AT")
+	s.waitForOutput("moved", "up")
+	s.send(cancellation(1))
+	s.waitReleased(1)
+	s.waitForOutput("moved", "CANCELLED AT")
 }
 
-// A daemon that was started by nohup ignores SIGHUP.
-func TestJobsInheritNoIgnoredSignal(t *testing.T) {
+// A daemon started with nohup ignores SIGHUP; its jobs must not.
+func TestLaunch_ResetsIgnoredSignals(t *testing.T) {
 	signal.Ignore(syscall.SIGHUP)
-	defer signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // Reset would leave it ignored in children
-	s := newSite(t)
+	defer signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // signal.Reset would leave it ignored in children
+	s := newTestNode(t)
 	s.launch(1, "kill -HUP $$", stdout("o"))
-	if r := s.released(1); r.ExitSignal != uint32(syscall.SIGHUP) {
+	if r := s.waitReleased(1); r.ExitSignal != uint32(syscall.SIGHUP) {
 		t.Errorf("reported %v", r)
 	}
 }

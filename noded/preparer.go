@@ -13,34 +13,35 @@ import (
 	"muster/noded/procs"
 )
 
-// preparer makes on the node what an attempt needs, and takes it away again: script,
-// environment, control group, directories, data, the site's programs. It works beside the
-// node's loop and knows nothing of what that owns.
+// preparer creates and removes the node resources of an attempt: script, environment, cgroup,
+// directories and staged data. It also runs the prolog and epilog. Its methods run outside the
+// event loop and never touch state that the loop owns.
 type preparer struct {
 	cfg     Config
 	log     *slog.Logger
-	boot    string
+	bootID  string // boot ID
 	records *journal.Launches
-	tree    *cgroup.Tree  // nil: no control groups
-	pool    *cgroup.Pool  // of its groups; nil too
-	procs   *procs.Finder // instead of them
+	tree    *cgroup.Tree  // nil if cgroups are unavailable
+	pool    *cgroup.Pool  // nil if cgroups are unavailable
+	procs   *procs.Finder // fallback without cgroups
 	names   *nss.Resolver
-	blobs   *blobs
-	found   atomic.Pointer[inventory.Inventory]
+	blobs   *blobCache
+	inv     atomic.Pointer[inventory.Inventory]
 	link    *link
-	// disk is held for work on the node's own directories: the kernel lets threads
-	// that meet in one directory spin, which cost twice the work itself.
-	disk    sync.Mutex
-	aheadNS atomic.Int64 // the leader's time minus ours
+	// diskMu serializes changes to the spool directory. Threads that contend for one directory
+	// spin in the kernel, which cost twice as much as the work itself.
+	diskMu        sync.Mutex
+	clockOffsetNS atomic.Int64 // leader clock minus local clock, in nanoseconds
 }
 
-// inventory is what the node has, as far as it is known now.
-func (p *preparer) inventory() *inventory.Inventory { return p.found.Load() }
+// inventory returns the node's current hardware inventory.
+func (p *preparer) inventory() *inventory.Inventory { return p.inv.Load() }
 
-// deviceRules tells whether control groups keep devices from jobs that were not given them.
-func (p *preparer) deviceRules() bool { return p.tree != nil && p.tree.DeviceRules() == nil }
+// restrictsDevices reports whether cgroups deny jobs access to devices they were not allocated.
+func (p *preparer) restrictsDevices() bool { return p.tree != nil && p.tree.DeviceRules() == nil }
 
-// visible are the variables for the devices that a job is to use.
-func (p *preparer) visible(held []*pb.PartDevice) []string {
-	return p.inventory().Visible(held, nil, p.deviceRules())
+// visibleDevicesEnv returns the environment entries, such as CUDA_VISIBLE_DEVICES, that select a
+// job's devices.
+func (p *preparer) visibleDevicesEnv(held []*pb.PartDevice) []string {
+	return p.inventory().Visible(held, nil, p.restrictsDevices())
 }

@@ -17,122 +17,125 @@ import (
 	"muster/noded/shepherd"
 )
 
-// The directories that a job has for itself are below the base that the cluster file
-// names: BASE/NODE/JOB.ATTEMPT, which belongs to root, and in it scratchName and one for
-// each private directory, which belong to the user.
+// A job's directories live under the scratch base set in cluster.toml. BASE/NODE/JOB.ATTEMPT is
+// owned by root. It contains the scratch directory and one directory for each private mount, all
+// owned by the job's user.
 
-// scratchName is the directory that ScratchVariable names.
+// scratchName is the name of the directory that ScratchVariable points to.
 const scratchName = "scratch"
 
-// ScratchVariable tells a job's processes where the job's own directory on their node is.
+// ScratchVariable is the environment variable that holds the job's scratch directory on the node.
 const ScratchVariable = "MUSTER_SCRATCH"
 
-// memoryMount is the private directory that is in memory.
-const memoryMount = "/dev/shm"
+// shmMount is the private directory that is backed by memory instead of the scratch disk.
+const shmMount = "/dev/shm"
 
-// noViews is why a node takes no job with private directories.
-const noViews = "the node can not give jobs private directories: its daemon runs without root, or its shepherd is of an older version and goes when the node is started anew"
+// reasonNoPrivateDirs is the drain reason for a node that cannot mount private directories.
+const reasonNoPrivateDirs = "cannot give jobs private directories: the node daemon is not running as root, or the shepherd is too old (reboot the node to replace it)"
 
-// scratchDir is what a node keeps for an attempt; "" if that is nothing.
+// scratchDir returns the root-owned directory of an attempt, or "" if no scratch base is
+// configured.
 func (p *preparer) scratchDir(l *pb.Launch) string {
 	if l.GetScratch().GetBase() == "" {
 		return ""
 	}
-	return filepath.Join(l.Scratch.Base, p.cfg.Name, keyOf(l.Attempt).String())
+	return filepath.Join(l.Scratch.Base, p.cfg.Name, toKey(l.Attempt).String())
 }
 
-// scratchVariable is the entry of the environment, nil if there is none.
-func (p *preparer) scratchVariable(l *pb.Launch) []string {
+// scratchEnv returns the ScratchVariable environment entry, or nil if the attempt has no scratch
+// directory.
+func (p *preparer) scratchEnv(l *pb.Launch) []string {
 	if dir := p.scratchDir(l); dir != "" {
 		return []string{ScratchVariable + "=" + filepath.Join(dir, scratchName)}
 	}
 	return nil
 }
 
-// makeScratch makes the directories of an attempt, empty. The private ones are given to
-// the user by the shepherd, when they are in place.
-func (p *preparer) makeScratch(l *pb.Launch) error {
+// createScratch creates the empty directories of an attempt. The shepherd gives the private ones
+// to the user after mounting them.
+func (p *preparer) createScratch(l *pb.Launch) error {
 	dir := p.scratchDir(l)
 	if dir == "" {
 		if l.GetScratch().GetStaging() != nil {
-			return fmt.Errorf("jobs have no directories of their own on node %s, to which data could be copied", p.cfg.Name)
+			return fmt.Errorf("cannot stage data: node %s has no job scratch directory configured", p.cfg.Name)
 		}
 		return nil
 	}
-	err := safeBase(l.Scratch.Base)
+	err := validateScratchBase(l.Scratch.Base)
 	if err == nil {
-		err = ownDir(filepath.Dir(dir)) // before anything is removed below it
+		err = ensureOwnedDir(filepath.Dir(dir)) // verify ownership before removing anything below it
 	}
 	if err == nil {
 		err = rmtree.Remove(dir)
 	}
 	if err == nil {
-		err = ownDir(dir)
+		err = ensureOwnedDir(dir)
 	}
-	own := filepath.Join(dir, scratchName)
+	userDir := filepath.Join(dir, scratchName)
 	if err == nil {
-		err = os.Mkdir(own, 0o700)
+		err = os.Mkdir(userDir, 0o700)
 	}
 	if err == nil && os.Geteuid() == 0 {
-		err = os.Chown(own, int(l.Uid), int(l.Gid))
+		err = os.Chown(userDir, int(l.Uid), int(l.Gid))
 	}
-	for _, m := range p.view(l).Mounts {
+	for _, m := range p.mountNamespace(l).Mounts {
 		if err == nil && m.From != "" {
 			err = os.Mkdir(m.From, 0o700)
 		}
 	}
 	if err != nil {
-		return scratchFailure{fmt.Errorf("scratch directory of jobs on node %s: %w", p.cfg.Name, err)}
+		return scratchError{fmt.Errorf("create job scratch directory on node %s: %w", p.cfg.Name, err)}
 	}
 	return nil
 }
 
-// safeBase refuses a directory in which users could put others in the place of those that
-// root makes.
-func safeBase(base string) error {
+// validateScratchBase rejects a base directory in which users could replace the directories that
+// root creates.
+func validateScratchBase(base string) error {
 	var st unix.Stat_t
 	if err := unix.Stat(base, &st); err != nil {
 		return fmt.Errorf("%s: %w", base, err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		return fmt.Errorf("%s is no directory", base)
+		return fmt.Errorf("%s is not a directory", base)
 	}
 	if st.Mode&0o022 != 0 && st.Mode&unix.S_ISVTX == 0 {
-		return fmt.Errorf("others may write to %s; take that right away, or set the sticky bit", base)
+		return fmt.Errorf("%s is writable by other users; remove that permission or set the sticky bit", base)
 	}
 	return nil
 }
 
-// scratchFailure is a node that can't give a job its directories.
-type scratchFailure struct{ error }
+// scratchError marks a failure to create a job's directories, which drains the node.
+type scratchError struct{ err error }
 
-func (s scratchFailure) Unwrap() error { return s.error }
+func (s scratchError) Error() string { return s.err.Error() }
+func (s scratchError) Unwrap() error { return s.err }
 
-// view is what the processes of an attempt see in place of directories of the node.
-func (p *preparer) view(l *pb.Launch) shepherd.View {
-	var v shepherd.View
+// mountNamespace returns the private mounts of an attempt. It is empty if the attempt has none.
+func (p *preparer) mountNamespace(l *pb.Launch) shepherd.View {
+	var ns shepherd.View
 	dir := p.scratchDir(l)
 	if dir == "" || len(l.Scratch.Private) == 0 {
-		return v
+		return ns
 	}
 	for _, at := range l.Scratch.Private {
 		m := shepherd.Mount{At: at}
-		if at != memoryMount {
+		if at != shmMount {
 			m.From = filepath.Join(dir, strings.ReplaceAll(at, "/", "_"))
 		}
-		v.Mounts = append(v.Mounts, m)
+		ns.Mounts = append(ns.Mounts, m)
 	}
-	v.Keep = []string{p.cfg.SpoolDir, filepath.Dir(p.cfg.Socket), dir, filepath.Dir(p.cfg.Shepherd)}
-	return v
+	ns.Keep = []string{p.cfg.SpoolDir, filepath.Dir(p.cfg.Socket), dir, filepath.Dir(p.cfg.Shepherd)}
+	return ns
 }
 
-// removeScratch removes the directories of an attempt of which no process is left.
+// removeScratch removes the directories of an attempt that has no processes left.
 func (p *preparer) removeScratch(l *pb.Launch) {
 	dir := p.scratchDir(l)
 	if dir == "" {
 		return
 	}
-	err := isOwn(filepath.Dir(dir))
+	err := checkOwnedDir(filepath.Dir(dir))
 	if errors.Is(err, os.ErrNotExist) {
 		return
 	}
@@ -140,50 +143,50 @@ func (p *preparer) removeScratch(l *pb.Launch) {
 		err = rmtree.Remove(dir)
 	}
 	if err != nil {
-		p.log.Error("scratch directory stays", "job", l.Attempt.Job, "dir", dir, "err", err)
+		p.log.Error("failed to remove scratch directory", "job", l.Attempt.Job, "dir", dir, "err", err)
 	}
 }
 
-// learnScratch takes in where jobs of this node have their directories: --tmp is about the
-// disk that they are on.
-func (n *Node) learnScratch(ctx context.Context, base string) {
+// setScratchBase applies the configured scratch base and updates the node's temporary disk size,
+// since --tmp refers to the disk that holds the scratch directories.
+func (n *Node) setScratchBase(ctx context.Context, base string) {
 	if base == n.scratch.base {
 		return
 	}
 	n.scratch.base = base
 	size, err := inventory.DiskMB(cmp.Or(base, inventory.TmpDir))
 	if err != nil {
-		n.log.Error("scratch directory of jobs", "err", err)
+		n.log.Error("failed to get size of scratch disk", "err", err)
 		return
 	}
 	if size != n.inventory().TmpDiskMB {
-		found := *n.inventory()
-		found.TmpDiskMB = size
-		n.found.Store(&found)
-		n.link.again()
+		inv := *n.inventory()
+		inv.TmpDiskMB = size
+		n.inv.Store(&inv)
+		n.link.reconnect()
 	}
 	if base != "" {
 		n.sweepScratch(ctx, filepath.Join(base, n.cfg.Name))
 	}
 }
 
-// sweepScratch removes beside the loop what lies in a directory of jobs that nobody
-// remembers: the launch records are lost with the disk that they are on, or in a crash.
-// Where all may write to the base, a user could have made the directory or a link of its
-// name: nothing there is removed, or believed.
+// sweepScratch removes, in the background, the entries of dir that belong to no known attempt.
+// They remain when launch records are lost in a crash or with their disk. If the base is
+// world-writable, a user could have created dir or a symlink with its name; in that case nothing
+// in it is removed or trusted.
 func (n *Node) sweepScratch(ctx context.Context, dir string) {
-	err := errors.Join(safeBase(filepath.Dir(dir)), isOwn(dir))
+	err := errors.Join(validateScratchBase(filepath.Dir(dir)), checkOwnedDir(dir))
 	if errors.Is(err, os.ErrNotExist) {
-		return // there was never a job
+		return // no job has run yet
 	}
 	if err != nil {
-		n.log.Error("scratch directories of forgotten jobs stay", "err", err)
+		n.log.Error("failed to sweep orphaned scratch directories", "err", err)
 		return
 	}
-	var left []string
+	var orphans []string
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		n.log.Error("scratch directories of forgotten jobs stay", "err", err)
+		n.log.Error("failed to sweep orphaned scratch directories", "err", err)
 	}
 	known := map[string]bool{}
 	for k := range n.attempts {
@@ -191,20 +194,20 @@ func (n *Node) sweepScratch(ctx context.Context, dir string) {
 	}
 	for _, e := range entries {
 		if !known[e.Name()] {
-			left = append(left, filepath.Join(dir, e.Name()))
+			orphans = append(orphans, filepath.Join(dir, e.Name()))
 		}
 	}
-	if len(left) == 0 {
+	if len(orphans) == 0 {
 		return
 	}
-	n.busy.Go(func() { // not as a worker: it may take hours
-		for _, dir := range left {
-			if !n.resumeOut(ctx, dir) {
+	n.background.Go(func() { // not on a worker: this may take hours
+		for _, dir := range orphans {
+			if !n.resumeStageOut(ctx, dir) {
 				continue
 			}
-			n.log.Info("scratch directory of a forgotten job removed", "dir", dir)
+			n.log.Info("removing orphaned scratch directory", "dir", dir)
 			if err := rmtree.Remove(dir); err != nil {
-				n.log.Error("scratch directory stays", "dir", dir, "err", err)
+				n.log.Error("failed to remove scratch directory", "dir", dir, "err", err)
 			}
 		}
 	})

@@ -24,85 +24,87 @@ import (
 	"muster/noded/shepherd"
 )
 
-// What a job wants to find in its scratch directory is copied there on each of its nodes
-// before the job begins, and what it names of that directory is copied away when it has
-// ended. The site's program copies, with the rights of the job's user.
+// Data staging. Stage-in copies a job's input to the scratch directory on each of its nodes before
+// the job starts. Stage-out copies the named results away after it ends. Both use the site's copy
+// program, run as the job's user.
 
-// Files in an attempt's directory, which belong to root.
+// Root-owned marker files in an attempt's directory.
 const (
-	begunMark = "begun"     // its data was there, and it began
-	outMark   = "stage-out" // the launch, while its results are copied away
+	startedMarker  = "begun"     // stage-in completed and the attempt started
+	stageOutMarker = "stage-out" // holds the launch while stage-out is pending
 )
 
-// A copying of results that fails is tried anew after a pause, then when the daemon starts.
+// Retry limits for stage-out. Once they are exhausted, the next noded process tries again.
 const (
-	outTries = 3
-	outPause = 10 * time.Second
+	maxStageOutAttempts   = 3
+	stageOutRetryInterval = 10 * time.Second
 )
 
-// stageIn copies beside the loop, and not as one of its workers: it may take hours.
-func (n *Node) stageIn(ctx context.Context, a *attempt, r *ready) {
+// stageIn copies the job's input in the background. It does not use a worker, because it may take
+// hours.
+func (n *Node) stageIn(ctx context.Context, a *attempt, r *preparedLaunch) {
 	a.state = staging
 	copying, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
-	n.busy.Go(func() {
+	n.background.Go(func() {
 		defer cancel()
 		g := a.launch.Scratch.Staging
 		var err error
 		for _, from := range g.In {
 			if err == nil {
-				err = n.copyFor(copying, a.launch, "in", from, filepath.Join(n.scratchDir(a.launch), scratchName)+"/")
+				err = n.runCopyProgram(copying, a.launch, "in", from, filepath.Join(n.scratchDir(a.launch), scratchName)+"/")
 			}
 		}
 		if err == nil {
-			n.tell(ctx, a, &pb.Report{Attempt: a.launch.Attempt, Staged: true, AtMs: n.leaderNow().UnixMilli()})
+			n.report(ctx, a, &pb.Report{Attempt: a.launch.Attempt, Staged: true, AtMs: n.leaderNow().UnixMilli()})
 		}
-		n.do(ctx, func() { n.staged(ctx, a, r, err) })
+		n.post(ctx, func() { n.handleStagedIn(ctx, a, r, err) })
 	})
 }
 
-// staged goes on when the data is there, or can't be had.
-func (n *Node) staged(ctx context.Context, a *attempt, r *ready, err error) {
+// handleStagedIn continues an attempt after stage-in has completed or failed.
+func (n *Node) handleStagedIn(ctx context.Context, a *attempt, r *preparedLaunch, err error) {
 	if n.attempts[a.key] != a || a.state != staging {
 		return
 	}
 	switch {
 	case a.ending != nil:
-		n.finish(ctx, a, &outcome{signal: uint32(unix.SIGTERM), quiet: !a.launch.Batch})
+		n.finish(ctx, a, &outcome{signal: uint32(unix.SIGTERM), releaseOnly: !a.launch.Batch})
 	case err != nil:
-		n.log.Error("a job's data can't be had", "job", a.key.Job, "err", err)
+		n.log.Error("stage-in failed", "job", a.key.Job, "err", err)
 		n.finish(ctx, a, &outcome{failed: true, detail: err.Error()})
 	default:
 		a.staged = r
-		if a.called || a.launch.Scratch.Staging.Begun {
-			n.call(ctx, a)
+		if a.allStaged || a.launch.Scratch.Staging.Begun {
+			n.handleAllStaged(ctx, a)
 		}
 	}
 }
 
-// call lets an attempt begin whose data is there on all of its nodes.
-func (n *Node) call(ctx context.Context, a *attempt) {
-	a.called = true
+// handleAllStaged starts an attempt whose stage-in has completed on all of its nodes.
+func (n *Node) handleAllStaged(ctx context.Context, a *attempt) {
+	a.allStaged = true
 	r := a.staged
 	if a.state != staging || r == nil {
-		return // it is not ready itself, or runs already
+		return // not staged locally yet, or already running
 	}
 	a.staged = nil
-	n.begin(ctx, a, r)
+	n.launchPrepared(ctx, a, r)
 }
 
-// markBegun notes that an attempt begins, for the next daemon and for stageOut.
-func (p *preparer) markBegun(l *pb.Launch) {
+// markStarted records that an attempt with staging has started, for stage-out and for the next
+// noded process.
+func (p *preparer) markStarted(l *pb.Launch) {
 	if l.GetScratch().GetStaging() == nil {
 		return
 	}
-	if err := os.WriteFile(filepath.Join(p.scratchDir(l), begunMark), nil, 0o600); err != nil {
-		p.log.Error("the results of a job will not be copied", "job", l.Attempt.Job, "err", err)
+	if err := os.WriteFile(filepath.Join(p.scratchDir(l), startedMarker), nil, 0o600); err != nil {
+		p.log.Error("failed to write start marker; stage-out will be skipped", "job", l.Attempt.Job, "err", err)
 	}
 }
 
-// marked tells whether there is a mark in an attempt's directory.
-func (p *preparer) marked(l *pb.Launch, mark string) bool {
+// hasMarker reports whether the given marker file exists in an attempt's directory.
+func (p *preparer) hasMarker(l *pb.Launch, mark string) bool {
 	dir := p.scratchDir(l)
 	if dir == "" {
 		return false
@@ -111,52 +113,53 @@ func (p *preparer) marked(l *pb.Launch, mark string) bool {
 	return err == nil
 }
 
-// hasResults tells whether something of an attempt that has ended is to be copied.
-func (p *preparer) hasResults(l *pb.Launch) bool {
-	return len(l.GetScratch().GetStaging().GetOut()) > 0 && p.marked(l, begunMark)
+// needsStageOut reports whether an ended attempt has results to copy.
+func (p *preparer) needsStageOut(l *pb.Launch) bool {
+	return len(l.GetScratch().GetStaging().GetOut()) > 0 && p.hasMarker(l, startedMarker)
 }
 
-// stageOut copies the results of an attempt away. False: they are still there, and the
-// next daemon tries again.
+// stageOut copies an attempt's results away and reports whether it succeeded. On failure the
+// results stay, and the next noded process retries.
 func (p *preparer) stageOut(ctx context.Context, l *pb.Launch) bool {
 	dir := p.scratchDir(l)
-	err := p.keepLaunch(l)
+	err := p.saveLaunch(l)
 	for try := 1; err == nil && ctx.Err() == nil; try++ {
 		var failed error
 		for _, c := range l.Scratch.Staging.Out {
 			from := filepath.Join(dir, scratchName, c.From)
 			if _, err := os.Lstat(from); errors.Is(err, os.ErrNotExist) {
-				p.log.Info("the job has left nothing to copy here", "job", l.Attempt.Job, "name", c.From)
+				p.log.Info("stage-out source does not exist on this node", "job", l.Attempt.Job, "name", c.From)
 				continue
 			}
-			failed = errors.Join(failed, p.copyFor(ctx, l, "out", from, c.To))
+			failed = errors.Join(failed, p.runCopyProgram(ctx, l, "out", from, c.To))
 		}
 		if failed == nil {
 			return true
 		}
-		if try == outTries {
+		if try == maxStageOutAttempts {
 			err = failed
 			break
 		}
 		select {
-		case <-time.After(outPause):
+		case <-time.After(stageOutRetryInterval):
 		case <-ctx.Done():
 		}
 	}
 	if ctx.Err() == nil {
-		p.log.Error("results of a job are not copied; they stay until the node's daemon starts anew and tries again", "job", l.Attempt.Job, "dir", dir, "err", err)
+		p.log.Error("stage-out failed; keeping the results and retrying when noded restarts", "job", l.Attempt.Job, "dir", dir, "err", err)
 	}
 	return false
 }
 
-// keepLaunch notes in an attempt's directory what a later daemon needs to copy its results.
-func (p *preparer) keepLaunch(l *pb.Launch) error {
+// saveLaunch durably writes the launch to the attempt's directory, so that a later noded process
+// can resume stage-out.
+func (p *preparer) saveLaunch(l *pb.Launch) error {
 	b, err := proto.Marshal(journal.Bare(l))
 	if err != nil {
 		return err
 	}
 	dir := p.scratchDir(l)
-	f, err := os.OpenFile(filepath.Join(dir, outMark), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, stageOutMarker), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -164,10 +167,10 @@ func (p *preparer) keepLaunch(l *pb.Launch) error {
 	return errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(dir))
 }
 
-// resumeOut goes on with the copying that an earlier daemon began in an attempt's
-// directory. False: what is there has to stay.
-func (p *preparer) resumeOut(ctx context.Context, dir string) bool {
-	b, err := os.ReadFile(filepath.Join(dir, outMark))
+// resumeStageOut completes a stage-out that an earlier noded process began in dir. It reports
+// whether dir may be removed.
+func (p *preparer) resumeStageOut(ctx context.Context, dir string) bool {
+	b, err := os.ReadFile(filepath.Join(dir, stageOutMarker))
 	if errors.Is(err, os.ErrNotExist) {
 		return true
 	}
@@ -176,30 +179,30 @@ func (p *preparer) resumeOut(ctx context.Context, dir string) bool {
 		err = proto.Unmarshal(b, l)
 	}
 	if err != nil || p.scratchDir(l) != dir || l.Scratch.Staging == nil {
-		p.log.Error("results of a job that can't be copied: nobody knows whose they are", "dir", dir, "err", err)
+		p.log.Error("cannot resume stage-out: invalid launch record", "dir", dir, "err", err)
 		return false
 	}
 	return p.stageOut(ctx, l)
 }
 
-// copyFor has the site's program copy something as the job's user. It ends with this daemon.
-// Such programs run what the user names (ssh's ProxyCommand), so they have the job's
-// bounds and nothing of them stays.
-func (p *preparer) copyFor(ctx context.Context, l *pb.Launch, way, from, to string) error {
+// runCopyProgram runs the site's copy program as the job's user; direction is "in" or "out". The
+// program is killed if noded exits. Such programs can run commands of the user's choosing (ssh's
+// ProxyCommand), so it gets the job's cgroup limits and any leftover processes are killed.
+func (p *preparer) runCopyProgram(ctx context.Context, l *pb.Launch, direction, from, to string) error {
 	g := l.Scratch.Staging
 	home := ""
 	if u, err := p.names.User(ctx, l.Uid); err == nil {
 		home = u.Home
 	}
-	runtime.LockOSThread() // whose end would be that of the program
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	defer runtime.UnlockOSThread()
 	var enter func(pid int) error
 	if p.pool != nil {
-		slot, err := p.pool.Take(p.limits(l))
+		slot, err := p.pool.Take(p.cgroupLimits(l))
 		if err != nil {
-			return fmt.Errorf("stage-%s on node %s: %w", way, p.cfg.Name, err)
+			return fmt.Errorf("stage-%s on node %s: %w", direction, p.cfg.Name, err)
 		}
-		defer p.empty(l, slot)
+		defer p.removeCopyCgroup(l, slot)
 		enter = func(pid int) error {
 			return errors.Join(shepherd.AwaitStop(pid), slot.Enter(pid), unix.PtraceDetach(pid))
 		}
@@ -209,30 +212,31 @@ func (p *preparer) copyFor(ctx context.Context, l *pb.Launch, way, from, to stri
 	if os.Geteuid() == 0 {
 		command = shepherd.AsUserArgs(p.cfg.Shepherd, l.Uid, l.Gid, l.Groups, args)
 	}
-	err := runWithin(ctx, time.Duration(g.TimeS)*time.Second, command, func(cmd *exec.Cmd) {
+	err := runWithTimeout(ctx, time.Duration(g.TimeS)*time.Second, command, func(cmd *exec.Cmd) {
 		cmd.Dir = filepath.Join(p.scratchDir(l), scratchName)
-		cmd.Env = append(append(p.programEnvironment(l), p.scratchVariable(l)...), "MUSTER_STAGE="+way, "HOME="+home, "USER="+l.User)
+		cmd.Env = append(append(p.siteProgramEnv(l), p.scratchEnv(l)...), "MUSTER_STAGE="+direction, "HOME="+home, "USER="+l.User)
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-		cmd.SysProcAttr.Ptrace = enter != nil // it stands still until it is in its control group
+		cmd.SysProcAttr.Ptrace = enter != nil // keep it stopped until it is in its cgroup
 	}, enter)
 	if err != nil {
-		return fmt.Errorf("stage-%s on node %s: %s: %w", way, p.cfg.Name, strings.Join(args, " "), err)
+		return fmt.Errorf("stage-%s on node %s: %s: %w", direction, p.cfg.Name, strings.Join(args, " "), err)
 	}
 	return nil
 }
 
-// empty ends what a copying program has left behind, and removes its control group.
-func (p *preparer) empty(l *pb.Launch, slot *cgroup.Slot) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // also when this daemon ends
+// removeCopyCgroup kills any processes that a copy program left behind and removes its cgroup.
+func (p *preparer) removeCopyCgroup(l *pb.Launch, slot *cgroup.Slot) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // must also run during shutdown
 	defer cancel()
 	if err := errors.Join(slot.Kill(ctx), slot.Remove()); err != nil {
-		p.log.Error("control group of a copying program stays", "job", l.Attempt.Job, "err", err)
+		p.log.Error("failed to remove cgroup of copy program", "job", l.Attempt.Job, "err", err)
 	}
 }
 
-// nameCopies fills in the patterns of where results go (sbatch(1), FILENAME PATTERN).
-func (p *preparer) nameCopies(l *pb.Launch) {
+// expandStageOutPaths expands filename patterns (sbatch(1), FILENAME PATTERN) in the stage-out
+// destinations.
+func (p *preparer) expandStageOutPaths(l *pb.Launch) {
 	for _, c := range l.GetScratch().GetStaging().GetOut() {
-		c.To = env.ExpandPattern(c.To, p.patterns(l))
+		c.To = env.ExpandPattern(c.To, p.patternNames(l))
 	}
 }

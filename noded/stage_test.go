@@ -11,18 +11,18 @@ import (
 	"muster/job"
 )
 
-// staged has a job find a file in its directory and leave one in the directory of jobs.
-func (s *site) staged(base, program string) option {
+// withStaging makes a job stage in one file and stage out another to the working directory.
+func (s *testNode) withStaging(base, program string) launchOption {
 	return func(l *pb.Launch, _ *job.Request) {
 		l.Scratch = &pb.Scratch{Base: base, Staging: &pb.Staging{Program: []string{program}, TimeS: 20,
 			In: []string{filepath.Join(s.work, "data")}, Out: []*pb.Copy{{From: "result", To: filepath.Join(s.work, "result-%j-%N")}}}}
 	}
 }
 
-// reported waits until ok is true of a report about a job.
-func (s *site) reported(id uint32, what string, ok func(*pb.Report) bool) {
+// waitForReport waits for a report about job id that satisfies ok.
+func (s *testNode) waitForReport(id uint32, what string, ok func(*pb.Report) bool) {
 	s.t.Helper()
-	s.wait(what, func() bool {
+	s.waitFor(what, func() bool {
 		for _, r := range s.reports {
 			if r.Attempt.Job == id && ok(r) {
 				return true
@@ -32,16 +32,15 @@ func (s *site) reported(id uint32, what string, ok func(*pb.Report) bool) {
 	})
 }
 
-// TestStaging: a job finds its data when it begins, which it does when all its nodes have
-// theirs, and its result is copied when it has ended, although the daemon is started anew
-// both times while the site's program copies.
+// A job starts once all its nodes have staged in, finds its data, and has its result staged out
+// after it ends, although noded restarts during both copies.
 func TestStaging(t *testing.T) {
-	s := newSite(t)
+	s := newTestNode(t)
 	if err := os.WriteFile(filepath.Join(s.work, "data"), []byte("data\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	base := scratchBase(t, "")
-	copier := filepath.Join(s.work, "copy") // the job's user runs it
+	copier := filepath.Join(s.work, "copy") // must be accessible to the job's user
 	if err := os.WriteFile(copier, fmt.Appendf(nil, `#!/bin/sh
 cd %s; echo $MUSTER_STAGE >> log; while [ ! -e $MUSTER_STAGE.now ]; do sleep 0.02; done; exec cp -a "$1" "$2"
 `, s.work), 0o755); err != nil {
@@ -60,40 +59,40 @@ cd %s; echo $MUSTER_STAGE >> log; while [ ! -e $MUSTER_STAGE.now ]; do sleep 0.0
 		s.start()
 	}
 	script := `cat $MUSTER_SCRATCH/data; cp $MUSTER_SCRATCH/data $MUSTER_SCRATCH/result; exit 3`
-	s.launch(7, script, stdout("o"), s.staged(base, copier))
-	s.appears("log", "in\n")
-	again := s.launchOf(7, script, stdout("o"), s.staged(base, copier))
+	s.launch(7, script, stdout("o"), s.withStaging(base, copier))
+	s.waitForOutput("log", "in\n")
+	again := s.newLaunch(7, script, stdout("o"), s.withStaging(base, copier))
 	restart(&pb.Desired{Full: true, Launch: []*pb.Launch{again}})
-	s.appears("log", "in\nin\n")
+	s.waitForOutput("log", "in\nin\n")
 	ready("in.now")
-	s.reported(7, "word that the data is there", func(r *pb.Report) bool { return r.Staged })
-	s.tell(&pb.ToNode{Desired: &pb.Desired{Begin: []*pb.Attempt{{Job: 7}}}})
-	s.appears("log", "in\nin\nout\n")
-	s.reported(7, "end before the result is copied", func(r *pb.Report) bool { return r.Ended && r.ExitCode == 3 && !r.Released })
+	s.waitForReport(7, "stage-in report", func(r *pb.Report) bool { return r.Staged })
+	s.send(&pb.ToNode{Desired: &pb.Desired{Begin: []*pb.Attempt{{Job: 7}}}})
+	s.waitForOutput("log", "in\nin\nout\n")
+	s.waitForReport(7, "end report before stage-out completes", func(r *pb.Report) bool { return r.Ended && r.ExitCode == 3 && !r.Released })
 	restart(&pb.Desired{Full: true, Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: 7}}}})
-	s.appears("log", "in\nin\nout\nout\n")
+	s.waitForOutput("log", "in\nin\nout\nout\n")
 	ready("out.now")
-	s.released(7)
+	s.waitReleased(7)
 	if got := s.output("o") + s.output("result-7-n1"); got != "data\ndata\n" {
 		t.Errorf("script and result have %q", got)
 	}
-	gone(t, filepath.Join(base, "n1", "7.0"))
+	waitRemoved(t, filepath.Join(base, "n1", "7.0"))
 }
 
-// TestStagingThatFails: a job does not begin without its data, and a result that can't be
-// copied now is copied by a later daemon, although nobody remembers the job.
-func TestStagingThatFails(t *testing.T) {
-	s := newSite(t)
+// A job does not start if stage-in fails. A pending stage-out is completed by a later noded
+// process, even without a launch record.
+func TestStaging_Failure(t *testing.T) {
+	s := newTestNode(t)
 	base := scratchBase(t, "")
-	s.launch(1, "echo ran", stdout("o"), s.staged(base, "/bin/cp"))
-	if r := s.released(1); !r.Failed || !strings.Contains(r.Detail, "stage-in on node n1") || !strings.Contains(r.Detail, "data") {
-		t.Errorf("a job whose data is not there: %v", r)
+	s.launch(1, "echo ran", stdout("o"), s.withStaging(base, "/bin/cp"))
+	if r := s.waitReleased(1); !r.Failed || !strings.Contains(r.Detail, "stage-in on node n1") || !strings.Contains(r.Detail, "data") {
+		t.Errorf("job with missing input: %v", r)
 	}
 	if _, err := os.Stat(filepath.Join(s.work, "o")); err == nil {
-		t.Error("it began without its data")
+		t.Error("job started although stage-in failed")
 	}
-	l := s.launchOf(2, "", s.staged(base, "/bin/cp"))
-	s.node.nameCopies(l)
+	l := s.newLaunch(2, "", s.withStaging(base, "/bin/cp"))
+	s.node.expandStageOutPaths(l)
 	dir := s.node.scratchDir(l)
 	if err := os.MkdirAll(filepath.Join(dir, scratchName), 0o755); err != nil {
 		t.Fatal(err)
@@ -101,21 +100,21 @@ func TestStagingThatFails(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, scratchName, "result"), []byte("kept\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.node.keepLaunch(l); err != nil {
+	if err := s.node.saveLaunch(l); err != nil {
 		t.Fatal(err)
 	}
-	s.tell(&pb.ToNode{Welcome: &pb.Welcome{Scratch: base}})
-	gone(t, dir)
+	s.send(&pb.ToNode{Welcome: &pb.Welcome{Scratch: base}})
+	waitRemoved(t, dir)
 	if got := s.output("result-2-n1"); got != "kept\n" {
 		t.Errorf("the result is %q", got)
 	}
 }
 
-// TestStagingLeavesNothing: the site's program runs as the user, who may make it start
-// others. They can't get away from the job's bounds, and end with it.
-func TestStagingLeavesNothing(t *testing.T) {
+// The copy program runs as the user, who can make it start other processes. They cannot escape the
+// job's limits and are killed with it.
+func TestStaging_KillsLeftoverProcesses(t *testing.T) {
 	needRoot(t)
-	s := newSite(t)
+	s := newTestNode(t)
 	if err := os.WriteFile(filepath.Join(s.work, "data"), []byte("data\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -126,17 +125,17 @@ while [ ! -s %s/stray ]; do sleep 0.02; done; exec cp "$1" "$2"
 `, s.work, s.work), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	s.launch(1, "exit 3", s.staged(scratchBase(t, ""), copier))
-	s.reported(1, "word that the data is there", func(r *pb.Report) bool { return r.Staged })
+	s.launch(1, "exit 3", s.withStaging(scratchBase(t, ""), copier))
+	s.waitForReport(1, "stage-in report", func(r *pb.Report) bool { return r.Staged })
 	if ids := s.output("ids"); strings.Count(ids, fmt.Sprint("\t", s.uid)) != 8 {
-		t.Errorf("the program keeps ids that are not the user's:\n%s", ids)
+		t.Errorf("copy program has IDs other than the user's:\n%s", ids)
 	}
 	stray := strings.TrimSpace(s.output("stray"))
-	gone(t, filepath.Join("/proc", stray))
+	waitRemoved(t, filepath.Join("/proc", stray))
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if got := s.output("groups"); err != nil || got == string(own) || !strings.Contains(got, "slot_") {
 		t.Errorf("the program ran in %q, the daemon in %q (%v)", got, own, err)
 	}
-	s.tell(&pb.ToNode{Desired: &pb.Desired{Begin: []*pb.Attempt{{Job: 1}}}})
-	s.released(1)
+	s.send(&pb.ToNode{Desired: &pb.Desired{Begin: []*pb.Attempt{{Job: 1}}}})
+	s.waitReleased(1)
 }

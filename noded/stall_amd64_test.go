@@ -15,11 +15,11 @@ import (
 	"muster/job"
 )
 
-// What these tests ask for takes the shepherd's own fork, which only x86-64 has.
+// These tests depend on the shepherd's own fork implementation, which exists only for amd64.
 
-// The launch of job 1 has its input open on a server that stalls, and waits for a reader of its output.
-func TestFileOfAStalledLaunchHoldsUpNoOther(t *testing.T) {
-	s := newSite(t)
+// Job 1's launch has its input open on a stalled server and is waiting for a reader of its output.
+func TestLaunch_StalledFileBlocksOnlyItsJob(t *testing.T) {
+	s := newTestNode(t)
 	dir, server := mountStalling(t, s.work)
 	out := filepath.Join(s.work, "o1")
 	errs := filepath.Join(s.work, "e1")
@@ -30,62 +30,63 @@ func TestFileOfAStalledLaunchHoldsUpNoOther(t *testing.T) {
 		r.Batch.Stdin = filepath.Join(dir, "in")
 		r.Batch.Stderr = errs
 	})
-	s.until("job 1 opens its files", func() bool { return unix.Access(out, unix.F_OK) == nil })
+	s.poll("job 1 opens its files", func() bool { return unix.Access(out, unix.F_OK) == nil })
 	func() {
 		server.Lock()
 		defer server.Unlock()
 		s.launch(2, "true", stdout("o2"))
-		s.released(2)
+		s.waitReleased(2)
 	}()
 	if _, err := os.ReadFile(errs); err != nil {
 		t.Fatal(err)
 	}
-	s.released(1)
+	s.waitReleased(1)
 }
 
-// The interpreter of an interpreter is first met by the kernel, as is the loader of a program.
-func TestStalledExecHoldsUpItsOwnJobOnly(t *testing.T) {
-	t.Setenv("GOMAXPROCS", "1") // of the shepherd, which also collects garbage all the time
+// Only the kernel opens the interpreter of an interpreter, or the loader of a program, so the
+// stall happens inside execve.
+func TestLaunch_StalledExecBlocksOnlyItsJob(t *testing.T) {
+	t.Setenv("GOMAXPROCS", "1") // for the shepherd, which also collects garbage constantly
 	t.Setenv("GOGC", "1")
-	s := newSite(t)
-	var end func() // of job 2's server
+	s := newTestNode(t)
+	var end func() // stops job 2's file server
 	for id := range uint32(2) {
 		var dir string
-		dir, end = hangingDir(t) // one each: who waits for another's lookup can't be killed
+		dir, end = hangingDir(t) // one each: a process waiting for another's lookup cannot be killed
 		wrapper := filepath.Join(s.work, fmt.Sprint("wrapper", id))
 		if err := os.WriteFile(wrapper, []byte("#!"+dir+"/sh\n"), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		s.launch(id+1, "#!"+wrapper+"\n", stdout(os.DevNull))
-		s.until("the job is forked", func() bool { return childrenOf(s.shepherdPID()) > int(id) })
+		s.poll("the job is forked", func() bool { return countChildren(s.shepherdPID()) > int(id) })
 	}
 	for id := uint32(10); id < 20; id++ {
 		s.launch(id, "true", stdout(os.DevNull))
-		if r := s.released(id); r.ExitCode != 0 || r.ExitSignal != 0 || r.Failed {
-			t.Errorf("a job beside them: %v", r)
+		if r := s.waitReleased(id); r.ExitCode != 0 || r.ExitSignal != 0 || r.Failed {
+			t.Errorf("unaffected job: %v", r)
 		}
 	}
-	s.tell(cancellation(1))
-	if r := s.released(1); r.ExitSignal == 0 || r.Failed {
+	s.send(cancellation(1))
+	if r := s.waitReleased(1); r.ExitSignal == 0 || r.Failed {
 		t.Errorf("cancelled during its exec: %v", r)
 	}
 	end()
-	if r := s.released(2); r.ExitCode == 0 || r.Failed {
+	if r := s.waitReleased(2); r.ExitCode == 0 || r.Failed {
 		t.Errorf("job whose interpreter is gone: %v", r)
 	}
 }
 
-// until waits for something that has no event.
-func (s *site) until(what string, ok func() bool) {
+// poll waits for a condition that has no associated event.
+func (s *testNode) poll(what string, ok func() bool) {
 	s.t.Helper()
 	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
-			s.t.Fatalf("still not: %s", what)
+			s.t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-func childrenOf(pid int) (n int) {
+func countChildren(pid int) (n int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	for _, list := range lists {
 		text, _ := os.ReadFile(list)
@@ -94,15 +95,15 @@ func childrenOf(pid int) (n int) {
 	return n
 }
 
-func TestPeakMemoryIsNotTheShepherds(t *testing.T) {
+func TestUsage_PeakExcludesShepherd(t *testing.T) {
 	needRoot(t)
-	s := newSite(t)
+	s := newTestNode(t)
 	s.launch(1, "#!/bin/sh\ntrue", stdout(os.DevNull))
 	s.launch(2, "#!/bin/sh\ndd if=/dev/zero bs=80M count=1", stdout(os.DevNull))
-	if kb := s.released(1).Usage.MaxRssKb; kb > 3<<10 {
-		t.Errorf("a shell that did nothing had %d KB", kb)
+	if kb := s.waitReleased(1).Usage.MaxRssKb; kb > 3<<10 {
+		t.Errorf("peak RSS of an idle shell = %d KB, want at most 3 MB", kb)
 	}
-	if kb := s.released(2).Usage.MaxRssKb; kb < 80<<10 || kb > 90<<10 {
+	if kb := s.waitReleased(2).Usage.MaxRssKb; kb < 80<<10 || kb > 90<<10 {
 		t.Errorf("a short job with a buffer of 80 MB had %d KB", kb)
 	}
 }

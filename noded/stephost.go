@@ -12,90 +12,91 @@ import (
 	"muster/noded/steps"
 )
 
-// stepHost is the node as the steps on it see it.
+// stepHost adapts Node to the steps.Host interface.
 type stepHost struct{ n *Node }
 
-// newSteps makes what runs the steps of a node whose control groups and directories are open.
-func newSteps(n *Node) *steps.Runner {
+// newStepRunner creates the step runner. The node's cgroups and directories must already be open.
+func newStepRunner(n *Node) *steps.Runner {
 	return steps.New(steps.Config{
-		Node: n.cfg.Name, BootID: n.boot, Socket: n.cfg.Socket, SpoolDir: n.cfg.SpoolDir, Shepherd: n.cfg.Shepherd,
-		Groups: n.tree != nil, DeviceRules: n.deviceRules(), Verify: n.cfg.Verify, Reach: n.cfg.Reach,
+		Node: n.cfg.Name, BootID: n.bootID, Socket: n.cfg.Socket, SpoolDir: n.cfg.SpoolDir, Shepherd: n.cfg.Shepherd,
+		Groups: n.tree != nil, DeviceRules: n.restrictsDevices(), Verify: n.cfg.Verify, Reach: n.cfg.Reach,
 		Inventory: n.inventory, LeaderNow: n.leaderNow, Log: n.log,
 	}, stepHost{n})
 }
 
-// lastWords is how long a daemon that ends still sends what its tasks have written.
-const lastWords = time.Second
+// stepFlushTimeout is how long noded keeps sending task output during shutdown.
+const stepFlushTimeout = time.Second
 
-// serveSteps serves steps to their srun until ctx ends.
+// serveSteps serves step connections until ctx is canceled.
 func (n *Node) serveSteps(ctx context.Context) {
 	server := rpc.NewServer()
 	pb.RegisterNodeServer(server, n.steps.Handler(ctx))
-	// What is under way still goes out.
+	// On shutdown, give in-flight output time to be sent.
 	defer context.AfterFunc(ctx, func() {
-		defer time.AfterFunc(lastWords, server.Stop).Stop()
+		defer time.AfterFunc(stepFlushTimeout, server.Stop).Stop()
 		server.GracefulStop()
 	})()
 	if err := server.Serve(n.cfg.Steps); err != nil && ctx.Err() == nil {
-		n.log.Error("steps are not served any more", "err", err)
+		n.log.Error("step server stopped", "err", err)
 	}
 }
 
-// Do implements steps.Node.
-func (h stepHost) Do(ctx context.Context, f func()) { h.n.do(ctx, f) }
+// Post implements steps.Host.
+func (h stepHost) Do(ctx context.Context, f func()) { h.n.post(ctx, f) }
 
-// Work implements steps.Node.
-func (h stepHost) Work(ctx context.Context, f func()) { h.n.work(ctx, f) }
+// RunWorker implements steps.Host.
+func (h stepHost) Work(ctx context.Context, f func()) { h.n.runWorker(ctx, f) }
 
-// Shepherd implements steps.Node.
-func (h stepHost) Shepherd() *shepherd.Client { return h.n.client }
+// Shepherd implements steps.Host.
+func (h stepHost) Shepherd() *shepherd.Client { return h.n.shepherd }
 
-// Job implements steps.Node.
+// Job implements steps.Host.
 func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	n := h.n
-	a := h.n.attempts[k]
+	a := n.attempts[k]
+	isEnding := a != nil && (a.ending != nil && !a.inGrace() || a.state == finishing)
 	switch {
-	case n.done.has(k), a != nil && (a.ending != nil && !a.inGrace() || a.state == finishing):
-		why := n.done.in[k]
+	case n.done.has(k), isEnding:
+		reason := n.done.reasons[k]
 		if a != nil {
-			why = a.failure
+			reason = a.failure
 		}
-		if why == "" {
-			why = fmt.Sprintf("job %d is ending on node %s", k.Job, n.cfg.Name)
+		if reason == "" {
+			reason = fmt.Sprintf("job %d is ending on node %s", k.Job, n.cfg.Name)
 		}
-		return nil, errors.New(why)
-	case a == nil || a.state != running && a.state != holding:
+		return nil, errors.New(reason)
+	case a == nil || !a.isActive():
 		return nil, steps.ErrNotYet
-	case a.box == nil || a.launch.User == "" || a.launch.Uid != uid:
-		return nil, fmt.Errorf("job %d on node %s takes no steps", k.Job, n.cfg.Name)
+	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
+		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, n.cfg.Name)
 	}
-	return &steps.Job{Launch: a.launch, Box: a.box, Env: n.scratchVariable(a.launch), View: n.view(a.launch), Lease: lease(a.launch, a.box),
+	return &steps.Job{Launch: a.launch, Box: a.tracker, Env: n.scratchEnv(a.launch), View: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker),
 		InGrace: a.inGrace()}, nil
 }
 
-// Script implements steps.Node.
-func (h stepHost) Script(k shepherd.Key, uid uint32) (b steps.Box, pid int) {
+// Script implements steps.Host.
+func (h stepHost) Script(k shepherd.Key, uid uint32) (tracker steps.Box, pid int) {
 	if a := h.n.attempts[k]; a != nil && a.state == running && a.launch.Uid == uid {
-		return a.box, a.pid
+		return a.tracker, a.pid
 	}
 	return nil, 0
 }
 
-// HasGrace implements steps.Node.
+// HasGrace implements steps.Host.
 func (h stepHost) HasGrace(k shepherd.Key) bool {
 	a := h.n.attempts[k]
 	return a != nil && a.ending != nil && !a.ending.Now
 }
 
-// TaskExited implements steps.Node.
+// TaskExited implements steps.Host.
 func (h stepHost) TaskExited(e *shepherd.Exit) {
 	if a := h.n.attempts[e.Key.Attempted()]; a != nil {
-		a.stepsUsed.UserUs += e.UserUS
-		a.stepsUsed.SystemUs += e.SystemUS
+		a.stepUsage.UserUs += e.UserUS
+		a.stepUsage.SystemUs += e.SystemUS
 	}
 }
 
-// TasksEnded implements steps.Node: an attempt that is to end may have waited for its last task.
+// TasksEnded implements steps.Host. A terminating attempt may have been waiting for its last task.
 func (h stepHost) TasksEnded(ctx context.Context, k shepherd.Key) {
 	if a := h.n.attempts[k]; a != nil {
 		h.n.finishIfIdle(ctx, a)

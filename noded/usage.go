@@ -18,98 +18,99 @@ import (
 	"muster/noded/steps"
 )
 
-// memoryEvery is how often the memory of jobs is looked at where no control
-// group bounds it.
-const memoryEvery = 100 * time.Millisecond
+// memoryPollInterval is how often job memory is checked when no cgroup limits it.
+const memoryPollInterval = 100 * time.Millisecond
 
-// beat is the time between two heartbeats.
-func (n *Node) beat() time.Duration { return time.Duration(n.heartbeatNS.Load()) }
+// heartbeatInterval returns the time between heartbeats.
+func (n *Node) heartbeatInterval() time.Duration { return time.Duration(n.heartbeatNS.Load()) }
 
-func (n *Node) setBeat(d time.Duration) { n.heartbeatNS.Store(int64(d)) }
+func (n *Node) setHeartbeatInterval(d time.Duration) { n.heartbeatNS.Store(int64(d)) }
 
-// heartbeatMessage is a sign of life.
-func (n *Node) heartbeatMessage(number uint64) *pb.Heartbeat {
-	h := &pb.Heartbeat{Seq: number, LoadHundredths: load(), FreeMemoryMb: inventory.FreeMemoryMB(), Usage: n.samples, Config: n.goes.config, SentNs: n.sentNow()}
+// heartbeatMessage builds a heartbeat and consumes the pending usage samples. It includes the list
+// of attempts in every tenth heartbeat and whenever the list has changed.
+func (n *Node) heartbeatMessage(seq uint64) *pb.Heartbeat {
+	h := &pb.Heartbeat{Seq: seq, LoadHundredths: loadAverage(), FreeMemoryMb: inventory.FreeMemoryMB(), Usage: n.samples, Config: n.settings.serial, SentNs: n.leaseTimestamp()}
 	n.samples = nil
-	if number%10 == 0 || n.changed {
+	if seq%10 == 0 || n.attemptsChanged {
 		h.HasRunning = true
-		h.Running = n.present()
-		n.changed = false
+		h.Running = n.presentAttempts()
+		n.attemptsChanged = false
 	}
 	return h
 }
 
-// watched is a running attempt to be looked at.
-type watched struct {
-	a   *attempt
-	box box
-	pid int
+// monitoredAttempt holds the fields of a running attempt that are needed outside the event loop.
+type monitoredAttempt struct {
+	a       *attempt
+	tracker procTracker
+	pid     int
 }
 
-// watchUse samples what running jobs use, and holds those to their memory that
-// no control group holds.
-func (n *Node) watchUse(ctx context.Context) {
-	var last, metered time.Time
+// monitorUsage samples the resource usage of running jobs until ctx is canceled. Without cgroups
+// it also enforces their memory limits.
+func (n *Node) monitorUsage(ctx context.Context) {
+	var lastSample, lastMetered time.Time
 	for {
-		pause := time.Second
+		interval := time.Second
 		if n.tree == nil {
-			pause = memoryEvery
+			interval = memoryPollInterval
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(interval):
 		case <-ctx.Done():
 			return
 		}
-		if time.Since(metered) >= energy.ReadWithin {
-			metered = time.Now()
+		if time.Since(lastMetered) >= energy.ReadWithin {
+			lastMetered = time.Now()
 			n.meter.Joules()
 		}
-		var list []watched
+		var list []monitoredAttempt
 		var sample bool
-		asked := make(chan struct{})
-		n.do(ctx, func() {
-			sample = n.goes.sampling > 0 && time.Since(last) >= n.goes.sampling
+		collected := make(chan struct{})
+		n.post(ctx, func() {
+			sample = n.settings.samplingInterval > 0 && time.Since(lastSample) >= n.settings.samplingInterval
 			if sample || n.tree == nil {
 				for _, a := range n.attempts {
 					if a.state == running {
-						list = append(list, watched{a, a.box, a.pid})
+						list = append(list, monitoredAttempt{a, a.tracker, a.pid})
 					}
 				}
 			}
-			close(asked)
+			close(collected)
 		})
 		select {
-		case <-asked:
+		case <-collected:
 		case <-ctx.Done():
 			return
 		}
 		if sample {
-			last = time.Now()
+			lastSample = time.Now()
 		}
 		for _, w := range list {
-			n.look(ctx, w, sample)
+			n.checkUsage(ctx, w, sample)
 		}
 	}
 }
 
-// look looks at one running attempt.
-func (n *Node) look(ctx context.Context, w watched, sample bool) {
-	b, found := w.box.(*procs.Box)
-	over := found && b.OverLimit()
-	if sample || over { // nobody waits for what is killed, so its peak is in no exit record
-		s := w.box.Stats()
-		script := steps.ScriptUse(w.box, w.pid).Usage
+// checkUsage enforces the memory limit of one running attempt and, if sample is set, records its
+// usage.
+func (n *Node) checkUsage(ctx context.Context, w monitoredAttempt, sample bool) {
+	tracker, isPolled := w.tracker.(*procs.Box)
+	overLimit := isPolled && tracker.OverLimit()
+	if sample || overLimit { // killed processes are not waited for, so no exit record has their peak
+		s := w.tracker.Stats()
+		script := steps.ScriptUse(w.tracker, w.pid).Usage
 		n.steps.Sample(w.a.key)
-		n.do(ctx, func() { n.sampled(w.a, s, script) })
+		n.post(ctx, func() { n.recordSample(w.a, s, script) })
 	}
-	if over {
-		err := b.KillForMemory(ctx)
-		n.log.Info("job killed: it had more memory than it may", "job", w.a.key.Job, "limit_mb", b.Limit, "err", err)
+	if overLimit {
+		err := tracker.KillForMemory(ctx)
+		n.log.Info("killed job for exceeding its memory limit", "job", w.a.key.Job, "limit_mb", tracker.Limit, "err", err)
 	}
 }
 
-// sampled notes a sample; it goes out with the next heartbeat.
-func (n *Node) sampled(a *attempt, s cgroup.Stats, script job.Usage) {
+// recordSample records a usage sample and queues it for the next heartbeat.
+func (n *Node) recordSample(a *attempt, s cgroup.Stats, script job.Usage) {
 	if n.attempts[a.key] != a || a.state != running {
 		return
 	}
@@ -117,36 +118,36 @@ func (n *Node) sampled(a *attempt, s cgroup.Stats, script job.Usage) {
 	u.UserUs = s.UserUS
 	u.SystemUs = s.SystemUS
 	u.MaxRssKb = max(u.MaxRssKb, s.RSSKB)
-	a.script.RaisePeaks(&script)
-	n.samples = append(n.samples, &pb.StepUsage{Attempt: attemptOf(a.key),
+	a.scriptPeak.RaisePeaks(&script)
+	n.samples = append(n.samples, &pb.StepUsage{Attempt: toPBAttempt(a.key),
 		Usage: &pb.Usage{UserUs: u.UserUs, SystemUs: u.SystemUs, MaxRssKb: u.MaxRssKb}})
 }
 
-// load is the load of the last minute, in hundredths.
-func load() uint32 {
+// loadAverage returns the one-minute load average in hundredths, or 0 if it is unavailable.
+func loadAverage() uint32 {
 	b, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
 		return 0
 	}
 	first, _, _ := strings.Cut(string(b), " ")
 	whole, part, _ := strings.Cut(first, ".")
-	n, _ := strconv.ParseUint(whole+part, 10, 32) // two digits after the point
+	n, _ := strconv.ParseUint(whole+part, 10, 32) // the kernel prints two decimal places
 	return uint32(n)
 }
 
-// sayOutOfMemory writes into the output of a script that has ended why its processes were killed,
-// and waits for that unless the file hangs. It runs beside the loop.
-func (n *Node) sayOutOfMemory(ctx context.Context, a *attempt, kills uint64) {
+// writeOOMMessage writes Slurm's out-of-memory message to the output of an ended script and waits
+// up to messageTimeout for the write. It must not run on the event loop.
+func (n *Node) writeOOMMessage(ctx context.Context, a *attempt, kills uint64) {
 	events := "events"
 	if kills == 1 {
 		events = "event"
 	}
 	text := fmt.Sprintf("slurmstepd: error: Detected %d oom_kill %s in StepId=%d.batch. Some of the step tasks have been OOM Killed.\n", kills, events, a.key.Job)
-	wait, written := context.WithTimeout(ctx, noteTime)
+	wait, written := context.WithTimeout(ctx, messageTimeout)
 	defer written()
-	n.do(ctx, func() {
-		a.next = written
-		n.client.Note(&shepherd.Note{Key: a.key, Text: text})
+	n.post(ctx, func() {
+		a.onMessageWritten = written
+		n.shepherd.Note(&shepherd.Note{Key: a.key, Text: text})
 	})
 	<-wait.Done()
 }

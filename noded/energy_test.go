@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// What the machine counts while a job is there is in the last report of the job.
-func TestEnergyOfAJobIsReported(t *testing.T) {
+// The energy consumed while a job is on the node appears in its final report.
+func TestReport_IncludesEnergy(t *testing.T) {
 	dir := t.TempDir()
 	zone := filepath.Join(dir, "class/powercap/intel-rapl:0")
 	if err := os.MkdirAll(zone, 0o755); err != nil {
@@ -25,14 +25,14 @@ func TestEnergyOfAJobIsReported(t *testing.T) {
 	write(counter, "262143000000\n")
 	declare := filepath.Join(dir, "declare.json")
 	write(declare, `{"sockets":1,"cores_per_socket":4,"threads":1,"memory_mb":1000,"counters":"`+dir+`"}`)
-	s := newSite(t, func(c *Config) { c.Declare = declare })
+	s := newTestNode(t, func(c *Config) { c.Declare = declare })
 	s.launch(1, "echo yes >began; while [ -e began ]; do sleep 0.05; done", stdout("o"))
-	s.appears("began", "yes")
-	write(counter, "41671150\n") // it began anew: 0.32885 J and 41.67115 J more
+	s.waitForOutput("began", "yes")
+	write(counter, "41671150\n") // the counter wrapped: 0.32885 J before, 41.67115 J after
 	if err := os.Remove(filepath.Join(s.work, "began")); err != nil {
 		t.Fatal(err)
 	}
-	s.released(1)
+	s.waitReleased(1)
 	joules := uint64(0)
 	s.mu.Lock()
 	for _, r := range s.reports {
@@ -40,6 +40,6 @@ func TestEnergyOfAJobIsReported(t *testing.T) {
 	}
 	s.mu.Unlock()
 	if joules != 42 {
-		t.Errorf("%d J are reported, want 42", joules)
+		t.Errorf("reported %d J, want 42", joules)
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"muster/noded/journal"
 )
 
-// siteProgram writes a program of the site, which writes to a file of its own
-// that programs and job share.
-func siteProgram(t *testing.T, s *site, name, text string) string {
+// siteProgram writes a shell script and returns its path. In the script, $LOG names a file shared
+// by site programs and the job.
+func siteProgram(t *testing.T, s *testNode, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, []byte("#!/bin/sh\nLOG="+filepath.Join(s.work, "log")+"\n"+text+"\n"), 0o755); err != nil {
@@ -25,17 +25,17 @@ func siteProgram(t *testing.T, s *site, name, text string) string {
 	return path
 }
 
-func programs(p *pb.Programs) option {
+func withPrograms(p *pb.Programs) launchOption {
 	return func(l *pb.Launch, _ *job.Request) { l.Programs = p }
 }
 
-// log are the lines that programs and job have written.
-func (s *site) log() []string {
+// log returns the words that site programs and the job have written to $LOG.
+func (s *testNode) log() []string {
 	return strings.Fields(s.output("log"))
 }
 
-// reportsOf are all reports about a job, in order.
-func (s *site) reportsOf(id uint32) (out []*pb.Report) {
+// reportsFor returns all reports about a job, in order.
+func (s *testNode) reportsFor(id uint32) (out []*pb.Report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.reports {
@@ -46,27 +46,27 @@ func (s *site) reportsOf(id uint32) (out []*pb.Report) {
 	return out
 }
 
-// TestProgramsAroundAJob: the prolog has ended before the script begins, the
-// epilog begins when its last process is gone; neither sees the user's variables.
-func TestProgramsAroundAJob(t *testing.T) {
-	s := newSite(t)
+// The prolog ends before the script starts, and the epilog starts after the job's last process has
+// exited. Neither sees the user's environment.
+func TestPrologEpilog_Order(t *testing.T) {
+	s := newTestNode(t)
 	line := `echo "$SLURM_SCRIPT_CONTEXT:$SLURM_JOB_ID:$SLURM_JOB_USER:$SLURMD_NODENAME:$MYVAR:$SLURM_JOB_EXIT_CODE2" >> $LOG; chmod 666 $LOG`
 	p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", "sleep 0.2; "+line), Epilog: siteProgram(t, s, "epilog", line), TimeS: 20}
-	s.launch(31, `echo job >> log; (sleep 0.3; echo late >> log) & exit 4`, programs(p))
-	s.released(31)
-	user := s.reportsOf(31)
+	s.launch(31, `echo job >> log; (sleep 0.3; echo late >> log) & exit 4`, withPrograms(p))
+	s.waitReleased(31)
+	reports := s.reportsFor(31)
 	want := []string{
 		fmt.Sprintf("prolog_slurmd:31:%s:%s::", "nobody", s.cfg.Name), "job",
 		fmt.Sprintf("epilog_slurmd:31:%s:%s::4:0", "nobody", s.cfg.Name),
 	}
-	got := slices.DeleteFunc(s.log(), func(l string) bool { return l == "late" }) // killed, or it ended first
+	got := slices.DeleteFunc(s.log(), func(l string) bool { return l == "late" }) // written only if the child won the race with the kill
 	if !slices.Equal(got, want) {
 		t.Errorf("order\n%q, want\n%q", got, want)
 	}
-	if len(user) < 2 || !user[0].Ended || user[0].Released || user[0].ExitCode != 4 {
-		t.Errorf("the end was not reported before the epilog: %v", user)
+	if len(reports) < 2 || !reports[0].Ended || reports[0].Released || reports[0].ExitCode != 4 {
+		t.Errorf("the end was not reported before the epilog: %v", reports)
 	}
-	for _, r := range user {
+	for _, r := range reports {
 		if r.Drain != "" {
 			t.Errorf("drained: %v", r)
 		}
@@ -74,15 +74,15 @@ func TestProgramsAroundAJob(t *testing.T) {
 }
 
 func TestPrologFails(t *testing.T) {
-	s := newSite(t)
+	s := newTestNode(t)
 	for id, text := range map[uint32]string{41: "echo no disk >&2; exit 3", 42: "sleep 60"} {
 		p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", text), TimeS: 1}
-		s.launch(id, `touch ran`, programs(p))
-		r := s.released(id)
-		if !r.Failed || r.Drain != prologError || r.Ended {
+		s.launch(id, `touch ran`, withPrograms(p))
+		r := s.waitReleased(id)
+		if !r.Failed || r.Drain != reasonPrologError || r.Ended {
 			t.Errorf("job %d: reported %v", id, r)
 		}
-		if id == 41 && !strings.Contains(r.Detail, "exit status 3: no disk") || id == 42 && !strings.Contains(r.Detail, "not ended after 1s") {
+		if id == 41 && !strings.Contains(r.Detail, "exit status 3: no disk") || id == 42 && !strings.Contains(r.Detail, "killed after timeout of 1s") {
 			t.Errorf("job %d: detail %q", id, r.Detail)
 		}
 	}
@@ -92,23 +92,22 @@ func TestPrologFails(t *testing.T) {
 }
 
 func TestEpilogFails(t *testing.T) {
-	s := newSite(t)
-	s.launch(51, `exit 0`, programs(&pb.Programs{Epilog: siteProgram(t, s, "epilog", "exit 1"), TimeS: 20}))
-	s.released(51)
-	all := s.reportsOf(51)
+	s := newTestNode(t)
+	s.launch(51, `exit 0`, withPrograms(&pb.Programs{Epilog: siteProgram(t, s, "epilog", "exit 1"), TimeS: 20}))
+	s.waitReleased(51)
+	all := s.reportsFor(51)
 	last := all[len(all)-1]
-	if len(all) != 2 || !all[0].Ended || all[0].Drain != "" || last.Drain != epilogError || !last.Released {
+	if len(all) != 2 || !all[0].Ended || all[0].Drain != "" || last.Drain != reasonEpilogError || !last.Released {
 		t.Errorf("reported %v", all)
 	}
 }
 
-// TestEpilogAfterRestart: a daemon that finds the end of a job which it did not
-// start runs its epilog.
+// A restarted noded runs the epilog of a job that its predecessor launched.
 func TestEpilogAfterRestart(t *testing.T) {
-	s := newSite(t)
+	s := newTestNode(t)
 	p := &pb.Programs{Epilog: siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`), TimeS: 20}
-	s.launch(61, `echo running > up; while [ ! -e go ]; do sleep 0.05; done`, programs(p))
-	s.appears("up", "running")
+	s.launch(61, `echo running > up; while [ ! -e go ]; do sleep 0.05; done`, withPrograms(p))
+	s.waitForOutput("up", "running")
 	s.stop()
 	if err := os.WriteFile(filepath.Join(s.work, "go"), nil, 0o666); err != nil {
 		t.Fatal(err)
@@ -117,20 +116,20 @@ func TestEpilogAfterRestart(t *testing.T) {
 	s.full = &pb.Desired{Full: true, Keep: []*pb.Attempt{{Job: 61}}}
 	s.mu.Unlock()
 	s.start()
-	s.released(61)
+	s.waitReleased(61)
 	if got := s.log(); len(got) != 1 || !strings.HasPrefix(got[0], "61:") {
 		t.Errorf("the epilog wrote %q", got)
 	}
 }
 
-func TestProgramsGetTheNodesNumbersOfGPUs(t *testing.T) {
+func TestSiteProgramEnv_UsesNodeGPUIndexes(t *testing.T) {
 	v := &inventory.Inventory{}
 	for i := range uint32(4) {
 		v.Devices = append(v.Devices, inventory.Device{Name: "gpu", Index: i, File: fmt.Sprint("/dev/gpu", i)})
 	}
 	p := &preparer{}
-	p.found.Store(v)
-	env := p.programEnvironment(&pb.Launch{Attempt: &pb.Attempt{}, Part: &pb.Part{Devices: []*pb.PartDevice{
+	p.inv.Store(v)
+	env := p.siteProgramEnv(&pb.Launch{Attempt: &pb.Attempt{}, Part: &pb.Part{Devices: []*pb.PartDevice{
 		{Name: "gpu", Type: "t4", Index: []uint32{1}}, {Name: "gpu", Type: "v100", Index: []uint32{2, 3}}}}})
 	for _, name := range []string{"SLURM_JOB_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
 		if !slices.Contains(env, name+"=1,2,3") {
@@ -139,17 +138,17 @@ func TestProgramsGetTheNodesNumbersOfGPUs(t *testing.T) {
 	}
 }
 
-func TestProgramsSeeTheSameOfABriefLaunch(t *testing.T) {
-	s := newSite(t)
+func TestSiteProgramEnv_SameForBriefLaunch(t *testing.T) {
+	s := newTestNode(t)
 	if !s.hello.BriefLaunches {
 		t.Error("the daemon does not ask for brief launches")
 	}
 	a := &pb.Attempt{Job: 1}
 	p := &pb.Programs{Epilog: "/bin/true"}
-	want := s.node.programEnvironment(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})
+	want := s.node.siteProgramEnv(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})
 	brief := &pb.Launch{Attempt: a, Programs: p, Info: &pb.JobInfo{}, NodeList: "n[1-2]", NodeCount: 2}
 	for _, l := range []*pb.Launch{brief, journal.Bare(brief)} {
-		if got := s.node.programEnvironment(l); !slices.Equal(got, want) {
+		if got := s.node.siteProgramEnv(l); !slices.Equal(got, want) {
 			t.Errorf("environment\n%q, want\n%q", got, want)
 		}
 	}

@@ -1,0 +1,121 @@
+package noded
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+	"muster/job"
+	"muster/noded/shepherd"
+	"muster/noded/steps"
+)
+
+// handleCommand executes a one-off command from the leader and returns the response.
+func (n *Node) handleCommand(cmd *pb.Order) *pb.Answer {
+	resp := &pb.Answer{Id: cmd.Id}
+	if cmd.LogLevel != "" {
+		if n.cfg.Level == nil {
+			resp.Error = "the log level of this daemon cannot be changed"
+		} else if err := n.cfg.Level.UnmarshalText([]byte(cmd.LogLevel)); err != nil {
+			resp.Error = fmt.Sprintf("set log level: %v", err)
+		}
+	}
+	if cmd.LogJob != 0 && n.cfg.Lines != nil {
+		for _, l := range n.cfg.Lines.Find("job", strconv.FormatUint(uint64(cmd.LogJob), 10)) {
+			resp.Lines = append(resp.Lines, &pb.LogLine{AtMs: l.At.UnixMilli(), Text: l.Text})
+		}
+	}
+	if cmd.Steps {
+		resp.Steps = n.listSteps()
+	}
+	return resp
+}
+
+// listSteps returns the steps running on this node, ordered by job, with each job's batch step
+// first.
+func (n *Node) listSteps() []*pb.NodeStep {
+	var out []*pb.NodeStep
+	for _, a := range n.attempts {
+		if a.tracker == nil || !a.isActive() {
+			continue
+		}
+		pids, err := a.tracker.PIDs()
+		if err != nil {
+			n.log.Warn("failed to list job processes", "job", a.key.Job, "err", err)
+			continue
+		}
+		out = append(out, n.groupByStep(a, pids)...)
+	}
+	slices.SortFunc(out, func(a, b *pb.NodeStep) int {
+		if a.Attempt.Job != b.Attempt.Job {
+			return int(int64(a.Attempt.Job) - int64(b.Attempt.Job))
+		}
+		return int(int32(a.Step) - int32(b.Step)) // the batch step's ID is negative as an int32
+	})
+	return out
+}
+
+// groupByStep assigns the processes of an attempt to its steps. Each task is a session leader, so
+// a process belongs to the task with its session ID. All other processes are attributed to the
+// batch script.
+func (n *Node) groupByStep(a *attempt, pids []int) []*pb.NodeStep {
+	found := map[job.StepID]*pb.NodeStep{}
+	step := func(id job.StepID) *pb.NodeStep {
+		if found[id] == nil {
+			found[id] = &pb.NodeStep{Attempt: toPBAttempt(a.key), Step: uint32(id), Uid: a.launch.Uid}
+		}
+		return found[id]
+	}
+	leaders := map[int]steps.Leader{}
+	for _, l := range n.steps.Leaders(a.key) {
+		leaders[l.PID] = l
+	}
+	if a.launch.Batch {
+		step(job.BatchStep).Processes = []*pb.Process{{Pid: uint32(a.pid), IsTask: true}}
+	}
+	for _, l := range leaders {
+		s := step(l.Step)
+		s.Processes = append(s.Processes, &pb.Process{Pid: uint32(l.PID), IsTask: true, Rank: l.Rank, Local: l.Local})
+	}
+	for _, s := range found {
+		slices.SortFunc(s.Processes, func(a, b *pb.Process) int { return int(a.Local) - int(b.Local) })
+	}
+	for _, pid := range pids {
+		if _, isLeader := leaders[pid]; isLeader || pid == a.pid {
+			continue
+		}
+		sid, err := unix.Getsid(pid)
+		if err != nil {
+			continue // the process has exited
+		}
+		id := job.BatchStep
+		if l, inTask := leaders[sid]; inTask {
+			id = l.Step
+		} else if !a.launch.Batch {
+			continue // left over from a step
+		}
+		s := step(id)
+		s.Processes = append(s.Processes, &pb.Process{Pid: uint32(pid)})
+	}
+	out := make([]*pb.NodeStep, 0, len(found))
+	for _, s := range found {
+		out = append(out, s)
+	}
+	return out
+}
+
+// notify shows a message to the job's user: in the batch script's output or, if there is no
+// script, through the srun of a running step.
+func (n *Node) notify(m *pb.Notice) {
+	a := n.attempts[toKey(m.Attempt)]
+	switch {
+	case a == nil || !a.isActive():
+	case a.launch.Batch:
+		n.shepherd.Note(&shepherd.Note{Key: a.key, Text: "slurmstepd: error: " + m.Text + "\n"})
+	default:
+		n.steps.Notify(a.key, m.Text)
+	}
+}

@@ -1,0 +1,85 @@
+package noded
+
+import (
+	"context"
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"muster/noded/cgroup"
+	"muster/noded/journal"
+	"muster/noded/shepherd"
+)
+
+// procTracker tracks the processes of one attempt so that none outlives it. It is backed by a
+// cgroup or, without root, by scanning /proc.
+type procTracker interface {
+	// PIDs returns the IDs of all tracked processes.
+	PIDs() ([]int, error)
+	// Kill kills all processes and waits until they have exited.
+	Kill(ctx context.Context) error
+	// Freeze stops all processes, or resumes them if on is false.
+	Freeze(on bool) error
+	// Stats returns the current resource usage.
+	Stats() cgroup.Stats
+	// FinalStats returns the counters that remain meaningful after all processes have exited.
+	Final() cgroup.Stats
+	// OOMKills returns FinalStats().OOMKills.
+	MemoryKills() uint64
+	// Remove releases the tracker. It returns cgroup.ErrBusy while processes remain.
+	Remove() error
+	// NonStepPIDs returns the processes that do not belong to a step.
+	OwnPIDs() []int
+	// Share records that processes other than the batch script are being started in the tracker,
+	// until end is called.
+	Share() (end func())
+	// V1JoinFiles and V2JoinDir identify the v1 and v2 cgroups that the shepherd puts a new
+	// process into.
+	Join1() []string
+	Join2() string
+	// FreezerFile returns the control file that freezes all processes, or "" if there is none.
+	Freezer() string
+}
+
+// newTracker creates the process tracker of an attempt.
+func (p *preparer) newTracker(k shepherd.Key, l cgroup.Limits) (procTracker, error) {
+	if p.pool == nil {
+		return p.procs.Box(k, l.MemoryMB), nil
+	}
+	return p.pool.Take(l)
+}
+
+// trackerID returns the string that identifies a tracker in the launch record, or "" if it is not
+// a cgroup.
+func trackerID(tracker procTracker) string {
+	if s, ok := tracker.(*cgroup.Slot); ok {
+		return s.Mark()
+	}
+	return ""
+}
+
+// findTracker returns the tracker that an earlier noded process created for an attempt, or nil if
+// it no longer exists.
+func (p *preparer) findTracker(r journal.Record) procTracker {
+	if p.pool == nil {
+		return p.procs.Box(toKey(r.Launch.Attempt), r.Launch.GetPart().GetMemoryMb())
+	}
+	if s := p.pool.Find(r.Box); s != nil {
+		return s
+	}
+	return nil
+}
+
+// defaultMaxPIDs returns the default limit on a job's processes and threads: 32,768, but at most
+// half of the machine-wide kernel limits, so that a fork bomb cannot exhaust them. kernel is
+// /proc/sys/kernel.
+func defaultMaxPIDs(kernel fs.FS) uint64 {
+	limit := uint64(32_768)
+	for _, name := range []string{"pid_max", "threads-max"} {
+		text, _ := fs.ReadFile(kernel, name) // an unreadable file imposes no limit
+		if n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil {
+			limit = min(limit, n/2)
+		}
+	}
+	return limit
+}

@@ -1,0 +1,234 @@
+package noded
+
+import (
+	"context"
+	"os"
+	"slices"
+	"time"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/noded/cgroup"
+	"muster/noded/inventory"
+	"muster/noded/shepherd"
+)
+
+// applyDevices merges the device configuration sent by the leader into the node's inventory.
+func (n *Node) applyDevices(w *pb.Welcome) {
+	inv := n.inventory().Learn(w)
+	if names := inv.UnknownNICs(); names != nil {
+		n.log.Warn("NICs configured in cluster.toml were not found; `muster gres show` lists the detected ones", "nics", names)
+	}
+	inv.HugePageSizes = slices.DeleteFunc(slices.Clone(inv.HugePageSizes), func(size uint64) bool {
+		err := cgroup.ErrNone
+		if n.tree != nil {
+			err = n.tree.EnableHugePages(size)
+		}
+		if err != nil {
+			n.log.Warn("cannot enforce huge page limits; jobs can use more than they requested", "page_bytes", size, "err", err)
+		}
+		return err != nil
+	})
+	n.inv.Store(inv)
+}
+
+// checkDevices keeps jobs off the node while any of its device files is missing.
+func (n *Node) checkDevices() {
+	problem := n.inventory().Missing()
+	if n.setProblem("devices", problem) {
+		n.log.Warn("device health changed", "problem", problem)
+	}
+}
+
+// helloMessage builds the first message of a controller stream.
+func (n *Node) helloMessage() *pb.Hello {
+	host := n.cfg.HostName
+	if host == "" {
+		host, _ = os.Hostname()
+	}
+	system, arch := inventory.System()
+	if n.inventory().Cores == nil { // the only node-supplied free text in scontrol show node
+		system += " (declared CPUs: jobs get no cpuset)"
+	}
+	version := n.cfg.Version
+	if version == "" {
+		version = api.SlurmVersion // the Slurm version that Muster's commands emulate
+	}
+	h := &pb.Hello{
+		Name: n.cfg.Name, BootId: n.bootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
+		BootTimeMs: n.inventory().Booted.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
+		Os: system, Arch: arch, Version: version, Found: n.inventory().Message(),
+		Problem: n.problemSummary(), Config: n.settings.serial, BriefLaunches: true,
+	}
+	h.Running = n.presentAttempts()
+	return h
+}
+
+// presentAttempts returns the attempts on this node, sorted by job ID. It includes those whose
+// final report is unacknowledged, because the leader still considers them running.
+func (n *Node) presentAttempts() []*pb.Attempt {
+	seen := map[shepherd.Key]bool{}
+	for k := range n.attempts {
+		seen[k] = true
+	}
+	for _, r := range n.reports {
+		seen[toKey(r.Attempt)] = true
+	}
+	out := make([]*pb.Attempt, 0, len(seen))
+	for k := range seen {
+		out = append(out, toPBAttempt(k))
+	}
+	slices.SortFunc(out, func(a, b *pb.Attempt) int { return int(int64(a.Job) - int64(b.Job)) })
+	return out
+}
+
+// unackedReports returns the reports that the leader has not acknowledged, in sequence order.
+func (n *Node) unackedReports() []*pb.Report {
+	out := make([]*pb.Report, 0, len(n.reports))
+	for _, r := range n.reports {
+		out = append(out, r)
+	}
+	slices.SortFunc(out, func(a, b *pb.Report) int { return int(int64(a.Number - b.Number)) })
+	return out
+}
+
+// handleMessage processes one message from the leader.
+func (n *Node) handleMessage(ctx context.Context, m *pb.ToNode) {
+	if m.LeaderTimeMs != 0 {
+		n.clockOffsetNS.Store(int64(time.Until(time.UnixMilli(m.LeaderTimeMs))))
+	}
+	for _, number := range m.ReportAcks {
+		n.handleReportAck(number)
+	}
+	if w := m.Welcome; w != nil {
+		n.applyWelcome(ctx, w)
+	}
+	if len(m.Revoked) > 0 && n.cfg.Revoked != nil {
+		n.cfg.Revoked(m.Revoked)
+	}
+	if m.LeaseNs != 0 {
+		n.renewLease(m)
+	}
+	if m.Signal != nil {
+		n.link.send(&pb.FromNode{SignalDone: n.handleSignal(m.Signal)})
+	}
+	if m.Order != nil {
+		n.link.send(&pb.FromNode{Answer: n.handleCommand(m.Order)})
+	}
+	if m.Desired == nil {
+		return
+	}
+	if m.Term < n.term || m.Term == n.term && m.Index < n.index {
+		n.log.Debug("ignoring stale desired state", "term", m.Term, "index", m.Index)
+		return
+	}
+	n.term = m.Term
+	n.index = m.Index
+	n.log.Debug("received desired state", "index", m.Index, "all", m.Desired.Full, "launch", len(m.Desired.Launch), "end", len(m.Desired.Ending))
+	n.reconcile(ctx, m.Desired, m.Index)
+}
+
+// applyWelcome applies the node configuration in w and, if its serial is new, confirms it with a
+// heartbeat.
+func (n *Node) applyWelcome(ctx context.Context, w *pb.Welcome) {
+	if w.Config < n.settings.serial {
+		return // sent by a former leader
+	}
+	if w.HeartbeatMs > 0 {
+		n.setHeartbeatInterval(time.Duration(w.HeartbeatMs) * time.Millisecond)
+	}
+	configured := w.Cluster != "" // in a complete configuration, zero values are intentional
+	if configured || w.KillWaitS > 0 {
+		n.settings.killWait = time.Duration(w.KillWaitS) * time.Second
+	}
+	if configured || w.SamplingS > 0 {
+		n.settings.samplingInterval = time.Duration(w.SamplingS) * time.Second
+	}
+	n.applyDevices(w)
+	n.checkDevices()
+	n.setScratchBase(ctx, w.Scratch)
+	if len(w.ControllerRoutes) > 0 {
+		n.link.setAddrs(w.ControllerRoutes)
+	} else { // a leader of an earlier version
+		n.link.setAddrs(w.Controllers)
+	}
+	if w.Config != n.settings.serial {
+		n.settings.serial = w.Config
+		n.log.Info("applied new configuration", "serial", w.Config)
+		n.link.send(&pb.FromNode{Heartbeat: n.heartbeatMessage(extraHeartbeatSeq)})
+	}
+}
+
+// extraHeartbeatSeq is the sequence number of a heartbeat sent outside the regular schedule.
+const extraHeartbeatSeq = 1
+
+// reconcile launches, terminates, suspends and resumes attempts to match the desired state d,
+// which the leader computed at the given Raft index.
+func (n *Node) reconcile(ctx context.Context, d *pb.Desired, index uint64) {
+	if d.Full {
+		n.terminateUnlisted(ctx, d, index)
+	}
+	for _, l := range d.Launch {
+		n.startAttempt(ctx, l, index)
+	}
+	for _, e := range d.Ending {
+		k := toKey(e.Attempt)
+		if a := n.attempts[k]; a != nil {
+			n.terminate(ctx, a, e)
+		} else if !n.done.has(k) {
+			n.reportUnknownAttempt(ctx, k, e)
+		}
+	}
+	for _, l := range d.Limits {
+		if a := n.attempts[toKey(l.Attempt)]; a != nil {
+			n.armTimeLimit(ctx, a, l.EndMs)
+		}
+	}
+	for _, b := range d.Begin {
+		if a := n.attempts[toKey(b)]; a != nil {
+			n.handleAllStaged(ctx, a)
+		}
+	}
+	for _, s := range d.Suspend {
+		if a := n.attempts[toKey(s)]; a != nil {
+			n.setSuspended(a, true)
+		}
+	}
+	for _, s := range d.Resume {
+		if a := n.attempts[toKey(s)]; a != nil {
+			n.setSuspended(a, false)
+		}
+	}
+	for _, m := range d.Notices {
+		n.notify(m)
+	}
+	n.reboot(d.Reboot)
+}
+
+// terminateUnlisted kills the attempts missing from a full desired state, except those launched at
+// a later Raft index than d.
+func (n *Node) terminateUnlisted(ctx context.Context, d *pb.Desired, index uint64) {
+	listed := map[shepherd.Key]bool{}
+	for _, l := range d.Launch {
+		listed[toKey(l.Attempt)] = true
+	}
+	for _, e := range d.Ending {
+		listed[toKey(e.Attempt)] = true
+	}
+	for _, k := range d.Keep {
+		listed[toKey(k)] = true
+	}
+	for k, a := range n.attempts {
+		if !listed[k] && a.index <= index {
+			n.terminate(ctx, a, &pb.Ending{Attempt: toPBAttempt(k), Now: true})
+		}
+	}
+}
+
+// reportUnknownAttempt answers a termination request for an attempt that this node never received:
+// it reports the attempt as released and unsuccessful.
+func (n *Node) reportUnknownAttempt(ctx context.Context, k shepherd.Key, e *pb.Ending) {
+	a := &attempt{key: k, launch: &pb.Launch{Attempt: e.Attempt}, ending: e}
+	n.attempts[k] = a
+	n.finish(ctx, a, &outcome{signal: 15, releaseOnly: e.Why == "", detail: "terminated before it reached this node"})
+}

@@ -1,0 +1,56 @@
+package noded
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+)
+
+// terminateSteps terminates the steps that are still running after an attempt's script has exited.
+// As slurm.conf(5) describes for KillWait, they get SIGCONT and SIGTERM and that much time to
+// exit. A background srun of the script, and whatever it writes to, stay alive meanwhile. next is
+// then called on a worker and must kill any survivors.
+func (n *Node) terminateSteps(ctx context.Context, a *attempt, o *outcome, next func()) {
+	n.steps.Sample(a.key) // last chance: exit records are useless for small tasks
+	n.post(ctx, func() {
+		if !n.hasRunningSteps(a) || n.isLeaseExpired(a) {
+			n.runWorker(ctx, next)
+			return
+		}
+		e := &pb.Ending{Attempt: toPBAttempt(a.key)}
+		if o.code != 0 || o.signal != 0 {
+			e.Why = "FAILED"
+		}
+		n.steps.SayEnding(a.key, e)
+		n.steps.Signal(a.key, uint32(unix.SIGCONT), nil)
+		n.steps.Signal(a.key, uint32(unix.SIGTERM), nil)
+		until := time.Now().Add(n.settings.killWait)
+		n.background.Go(func() { // not on a worker: this may take all of KillWait
+			for backoff := 5 * time.Millisecond; ctx.Err() == nil && time.Now().Before(until) && n.hasRunningSteps(a); backoff = min(2*backoff, 100*time.Millisecond) {
+				time.Sleep(backoff)
+			}
+			n.runWorker(ctx, next)
+		})
+	})
+}
+
+// hasRunningSteps reports whether a step of the attempt runs on this node, or a step started from
+// this node runs anywhere.
+func (n *Node) hasRunningSteps(a *attempt) bool {
+	if n.steps.HasSteps(a.key) {
+		return true
+	}
+	pids, err := a.tracker.PIDs()
+	if err != nil || n.cfg.RunsStep == nil {
+		return false
+	}
+	for _, pid := range pids {
+		if n.cfg.RunsStep(pid) {
+			return true
+		}
+	}
+	return false
+}
