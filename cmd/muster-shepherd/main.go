@@ -1,5 +1,5 @@
-// Command muster-shepherd is the parent of every job process of a node. The
-// node daemon starts it and finds it again after a restart.
+// Command muster-shepherd is the parent of every job process on a node. noded starts it and
+// reconnects to it after a restart. Its subcommands are internal helpers for launching tasks.
 package main
 
 import (
@@ -15,11 +15,11 @@ import (
 	"muster/noded/shepherd"
 )
 
-// heapFloor is the memory that the shepherd may use before it collects garbage.
+// heapFloor is the heap size, in bytes, below which the shepherd does not collect garbage.
 const heapFloor = 16 << 20
 
-// The first thread launches nothing: a process goes by it, and a launching thread visits the
-// control groups of jobs.
+// Keep the main thread out of the launch pool: launch threads join jobs' cgroups, and the main
+// thread represents the whole process there.
 func init() { runtime.LockOSThread() }
 
 func main() {
@@ -34,13 +34,13 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == pmi.HostWord {
 		if err := pmi.Host(); err != nil {
-			fmt.Fprintln(os.Stderr, "muster-shepherd: the processes of an MPI program are not served any more:", err)
+			fmt.Fprintln(os.Stderr, "muster-shepherd: PMI server failed:", err)
 			os.Exit(1)
 		}
 		return
 	}
 	if err := timerslack.Exec(timerslack.Daemon); err != nil {
-		fmt.Fprintln(os.Stderr, "muster-shepherd: goes on with the kernel's timers:", err)
+		fmt.Fprintln(os.Stderr, "muster-shepherd: keeping the default timer slack:", err)
 	}
 	heapfloor.Set(heapFloor, heapFloor)
 	err := shepherd.Main(os.Args[1:])

@@ -13,13 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AsUserWord is the first argument of this program when it is to run another one as a user. The
-// node's daemon starts such programs so: a child that is the user's before its exec can be stopped
-// by the user, and whoever forked it would wait for good.
+// AsUserCommand is the muster-shepherd subcommand that runs a program as another user. noded uses
+// it instead of setting credentials in its own child, because a user can stop a child that has
+// their identity before it execs, which would block the forking parent forever.
 const AsUserWord = "as-user"
 
-// AsUserArgs is the command line by which program, which is this one, runs args as a user, and
-// ends it with its parent.
+// AsUserArgs returns the command line that runs args as the given user and kills it when its
+// parent exits. program is the path of muster-shepherd.
 func AsUserArgs(program string, uid, gid uint32, groups []uint32, args []string) []string {
 	out := []string{program, AsUserWord}
 	for _, id := range append([]uint32{uid, gid}, groups...) {
@@ -28,7 +28,8 @@ func AsUserArgs(program string, uid, gid uint32, groups []uint32, args []string)
 	return append(append(out, "--"), args...)
 }
 
-// AsUser takes the arguments behind AsUserWord. It returns only if it fails, with an exit code.
+// AsUserMain implements AsUserCommand; args are the arguments that follow it. It returns only on
+// failure, with an exit code.
 func AsUser(args []string) int {
 	fmt.Fprintln(os.Stderr, "muster-shepherd:", execAs(args))
 	return 1
@@ -37,7 +38,7 @@ func AsUser(args []string) int {
 func execAs(args []string) error {
 	end := slices.Index(args, "--")
 	if end < 2 || end == len(args)-1 {
-		return errors.New("want UID GID [GROUP...] -- PROGRAM [ARGUMENT...]")
+		return errors.New("usage: as-user UID GID [GROUP...] -- PROGRAM [ARGUMENT...]")
 	}
 	ids := make([]int, end)
 	command := args[end+1:]
@@ -49,14 +50,14 @@ func execAs(args []string) error {
 	}
 	parent := os.Getppid()
 	if err := errors.Join(syscall.Setgroups(ids[2:]), syscall.Setgid(ids[1]), syscall.Setuid(ids[0])); err != nil {
-		return fmt.Errorf("become uid %d: %w", ids[0], err)
+		return fmt.Errorf("switch to uid %d: %w", ids[0], err)
 	}
-	runtime.LockOSThread() // the signal is set for a thread, and a change of user has cleared it
+	runtime.LockOSThread() // the death signal is per thread, and changing the user cleared it
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
-		return fmt.Errorf("end with the parent: %w", err)
+		return fmt.Errorf("set parent death signal: %w", err)
 	}
 	if os.Getppid() != parent {
-		return errors.New("the parent has ended")
+		return errors.New("parent process has exited")
 	}
 	path, err := exec.LookPath(command[0])
 	if err != nil {

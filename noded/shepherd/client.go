@@ -12,25 +12,25 @@ import (
 	"syscall"
 )
 
-// socketName is the shepherd's socket in the daemon's data directory.
+// socketName is the name of the shepherd's socket in noded's data directory.
 const socketName = "shepherd.sock"
 
-// PIDFile is where the daemon notes the process id of its shepherd, in its data directory.
+// PIDFile is the name of the file in noded's data directory that holds the shepherd's process ID.
 const PIDFile = "shepherd.pid"
 
-// Client is the daemon's end of the connection to its shepherd.
+// Client is noded's end of the connection to its shepherd. Its request methods queue a message and
+// do not block; results arrive through Next.
 type Client struct {
-	peer  *peer
-	r     *bufio.Reader
-	watch *watchdog
+	peer     *peer
+	r        *bufio.Reader
+	watchdog *watchdog
 }
 
-// Connect connects to the shepherd that serves a data directory and returns all
-// that it has. The error is os.ErrNotExist or syscall.ECONNREFUSED when there is
-// none.
+// Connect connects to the shepherd that serves dataDir and returns its current state. If no
+// shepherd is running, the error wraps os.ErrNotExist or syscall.ECONNREFUSED.
 func Connect(dataDir string) (*Client, *Welcome, error) {
 	var conn net.Conn
-	err := shortPath(dataDir, func(dir string) (err error) {
+	err := withShortPath(dataDir, func(dir string) (err error) {
 		conn, err = net.Dial("unix", filepath.Join(dir, socketName))
 		return err
 	})
@@ -42,48 +42,50 @@ func Connect(dataDir string) (*Client, *Welcome, error) {
 		c.Close()
 		return nil, nil, fmt.Errorf("connect to the shepherd: %w", err)
 	}
-	cl := &Client{peer: newPeer(c), r: bufio.NewReaderSize(c, 64<<10), watch: newWatchdog(dataDir)}
-	cl.watch.expect(Key{})
+	cl := &Client{peer: newPeer(c), r: bufio.NewReaderSize(c, 64<<10), watchdog: newWatchdog(dataDir)}
+	cl.watchdog.expect(Key{})
 	var e Event
 	if err := readFrame(cl.r, &e); err != nil || e.Welcome == nil {
 		cl.Close()
-		return nil, nil, fmt.Errorf("the shepherd did not greet: %v", err)
+		return nil, nil, fmt.Errorf("no welcome message from the shepherd: %v", err)
 	}
-	cl.watch.heard(&e)
+	cl.watchdog.observe(&e)
 	return cl, e.Welcome, nil
 }
 
-// Launch has a process started; a Started or Failed event answers.
+// Launch asks the shepherd to start a process. A Started or Failed event follows.
 func (c *Client) Launch(s *Spec) {
-	c.watch.expect(s.Key)
+	c.watchdog.expect(s.Key)
 	c.peer.send(&Request{Launch: s})
 }
 
-// Signal has a signal sent.
+// Signal asks the shepherd to signal a process.
 func (c *Client) Signal(s *Signal) { c.peer.send(&Request{Signal: s}) }
 
-// Note has a text written to a job's standard error.
+// WriteMessage asks the shepherd to write a message to a job's stderr.
 func (c *Client) Note(n *Note) { c.peer.send(&Request{Note: n}) }
 
-// Taken lets the shepherd forget records that are safe elsewhere, at the next opportunity.
-func (c *Client) Taken(keys ...Key) { c.peer.sendLater(&Request{Taken: keys}) }
+// Ack lets the shepherd drop exit and failure records that are safely stored elsewhere. It is sent
+// lazily.
+func (c *Client) Taken(keys ...Key) { c.peer.sendLazily(&Request{Taken: keys}) }
 
-// EndInput closes what is held of a process's input pipe.
+// CloseStdin closes the shepherd's write end of a process's input pipe.
 func (c *Client) EndInput(k Key) { c.peer.send(&Request{EndInput: &k}) }
 
-// Resize tells the terminal of a process its size.
+// Resize sets the size of a process's terminal.
 func (c *Client) Resize(r *Resize) { c.peer.send(&Request{Resize: r}) }
 
-// Renew begins all leases anew.
+// Renew renews all leases.
 func (c *Client) Renew(r *Renewal) { c.peer.send(&Request{Renew: r}) }
 
-// Gone lets the shepherd forget the leases of attempts of which nothing is left.
+// Release drops the leases and mount namespaces of attempts that have been fully cleaned up.
 func (c *Client) Gone(keys ...Key) { c.peer.send(&Request{Gone: keys}) }
 
-// Enter asks for an entry, which an Entered event answers.
+// JoinNamespace asks the shepherd to move a process into a job's mount namespace. A Joined event
+// follows.
 func (c *Client) Enter(e *Entry) { c.peer.send(&Request{Enter: e}) }
 
-// Next waits for the next event. It returns io.EOF when the connection ends.
+// Next blocks until the next event arrives. It returns io.EOF when the connection is closed.
 func (c *Client) Next() (*Event, error) {
 	e := new(Event)
 	err := readFrame(c.r, e)
@@ -93,56 +95,56 @@ func (c *Client) Next() (*Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.watch.heard(e)
+	c.watchdog.observe(e)
 	return e, nil
 }
 
-// Close ends the connection; the shepherd and its processes live on.
+// Close closes the connection. The shepherd and its processes keep running.
 func (c *Client) Close() {
-	c.watch.stop()
+	c.watchdog.stop()
 	c.peer.close()
 }
 
-// Command says how a shepherd is started.
+// StartConfig describes how to start a shepherd.
 type Command struct {
-	Program  string
+	Program  string // path of muster-shepherd
 	DataDir  string
-	HostName string // given to the shepherd and its jobs in a name space of their own; "" for the host's
-	Log      *os.File
+	HostName string   // host name in a new UTS namespace; "" keeps the machine's
+	Log      *os.File // receives the shepherd's stderr
 }
 
-// Start starts a shepherd in a session of its own and returns its process id. It
-// can be connected to at once. The caller reaps it, or leaves that to init.
-func Start(cmd Command) (*exec.Cmd, error) {
-	l, err := listen(cmd.DataDir)
+// Start starts a shepherd in its own session. Its socket accepts connections as soon as Start
+// returns. The caller must reap the process or leave that to init.
+func Start(cfg Command) (*exec.Cmd, error) {
+	l, err := listen(cfg.DataDir)
 	if err != nil {
-		return nil, fmt.Errorf("socket of the shepherd: %w", err)
+		return nil, fmt.Errorf("create shepherd socket: %w", err)
 	}
 	defer l.Close()
 	f, err := l.File()
 	if err != nil {
-		return nil, fmt.Errorf("socket of the shepherd: %w", err)
+		return nil, fmt.Errorf("duplicate shepherd socket: %w", err)
 	}
 	defer f.Close()
-	c := exec.Command(cmd.Program)
+	c := exec.Command(cfg.Program)
 	c.Dir = "/"
-	c.Stderr = cmd.Log
+	c.Stderr = cfg.Log
 	c.ExtraFiles = []*os.File{f}
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if cmd.HostName != "" {
-		c.Args = append(c.Args, "--hostname", cmd.HostName)
+	if cfg.HostName != "" {
+		c.Args = append(c.Args, "--hostname", cfg.HostName)
 		c.SysProcAttr.Cloneflags = syscall.CLONE_NEWUTS
 	}
 	if err := c.Start(); err != nil {
-		return nil, fmt.Errorf("start the shepherd %s: %w", cmd.Program, err)
+		return nil, fmt.Errorf("start the shepherd %s: %w", cfg.Program, err)
 	}
 	return c, nil
 }
 
-// listen makes the socket, in place of one that nobody serves any more.
+// listen creates the shepherd's socket, replacing a stale one.
 func listen(dataDir string) (*net.UnixListener, error) {
 	var l *net.UnixListener
-	err := shortPath(dataDir, func(dir string) error {
+	err := withShortPath(dataDir, func(dir string) error {
 		name := filepath.Join(dir, socketName)
 		if err := os.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
@@ -158,9 +160,9 @@ func listen(dataDir string) (*net.UnixListener, error) {
 	return l, err
 }
 
-// shortPath calls f with a name of dir that is short enough for a socket
-// address, which has 108 bytes.
-func shortPath(dir string, f func(string) error) error {
+// withShortPath calls f with a path to dir that is short enough for a Unix socket address (108
+// bytes).
+func withShortPath(dir string, f func(string) error) error {
 	if len(dir)+len(socketName) < 100 {
 		return f(dir)
 	}

@@ -9,8 +9,7 @@ import (
 	"muster/internal/wire"
 )
 
-// Whatever comes over the socket is a message or an error; what is a message says the same
-// when it is written and read again.
+// Any input yields a message or an error, and a message survives a round trip unchanged.
 func FuzzReadFrame(f *testing.F) {
 	key := Key{Job: 7, Attempt: 1, Step: 2, Task: 3}
 	f.Add(wire.AppendFrame(nil, &Request{Launch: &Spec{Key: key, Path: "/bin/true", Args: []string{"true"}, Env: []byte("A=1\x00"), Groups: []uint32{1, 2},
@@ -19,10 +18,10 @@ func FuzzReadFrame(f *testing.F) {
 	f.Add(wire.AppendFrame(nil, &Event{Welcome: &Welcome{Instance: "x", Exits: []Exit{{Key: key, Status: 1}}, Failures: []Failure{{Key: key, Text: "no"}}}}))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var q, again Request
-		if readFrame(bufio.NewReader(bytes.NewReader(b)), &q) == nil {
-			if err := readFrame(bufio.NewReader(bytes.NewReader(wire.AppendFrame(nil, &q))), &again); err != nil || !reflect.DeepEqual(q, again) {
-				t.Errorf("%+v became %+v, %v", q, again, err)
+		var req, again Request
+		if readFrame(bufio.NewReader(bytes.NewReader(b)), &req) == nil {
+			if err := readFrame(bufio.NewReader(bytes.NewReader(wire.AppendFrame(nil, &req))), &again); err != nil || !reflect.DeepEqual(req, again) {
+				t.Errorf("%+v became %+v, %v", req, again, err)
 			}
 		}
 		var e, same Event

@@ -15,11 +15,11 @@ import (
 	"muster/internal/wire"
 )
 
-// Lease is how long a process may go on after the last renewal. It is the shepherd
-// that stops it then, so a daemon that is stopped or dead changes nothing.
+// Lease limits how long a process may keep running after the last renewal. The shepherd enforces
+// it, so it holds even if noded is stopped or dead.
 type Lease struct {
-	Length  time.Duration // 0: for ever
-	Freezer string        // file that freezes all processes of the job; "": their sessions are stopped
+	Length  time.Duration // 0 means no lease
+	Freezer string        // cgroup freezer file of the job; "" stops its sessions with SIGSTOP
 }
 
 // Code implements wire.Message.
@@ -28,10 +28,10 @@ func (l *Lease) Code(w *wire.Coder) {
 	w.String(2, &l.Freezer)
 }
 
-// Renewal lets all leases begin anew.
+// Renewal restarts all leases.
 type Renewal struct {
-	From int64 // SinceBoot at which the leases begin
-	Keep []Key // attempts that stay as they are, by their Attempted keys: somebody else stopped them
+	From int64 // start of the new lease period, as returned by SinceBoot
+	Keep []Key // attempts (by AttemptKey) that are frozen for another reason
 }
 
 // Code implements wire.Message.
@@ -40,52 +40,52 @@ func (r *Renewal) Code(w *wire.Coder) {
 	wire.Slice(w, 2, &r.Keep)
 }
 
-// SinceBoot is the machine's clock since its boot, in nanoseconds. Other than Go's
-// monotonic clock it goes on while the machine sleeps.
+// SinceBoot returns the nanoseconds since the machine booted. Unlike Go's monotonic clock, it
+// includes time spent in system suspend.
 func SinceBoot() int64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		return 1<<63 - 1 // then no lease stands
+		return 1<<63 - 1 // makes every lease count as expired
 	}
 	return t.Nano()
 }
 
-// leases stops processes whose lease is over.
-type leases struct {
+// leaseEnforcer freezes processes whose lease has expired and thaws them on renewal.
+type leaseEnforcer struct {
 	log *slog.Logger
 
-	mu      sync.Mutex
-	renewed *sync.Cond
-	stirred int
-	from    int64 // the last renewal
-	fences  map[Key]*fence
-	wake    chan struct{} // has one element when the loop must look again
+	mu        sync.Mutex
+	renewed   *sync.Cond
+	wakeups   int   // incremented by wakeWaiters
+	renewedAt int64 // time of the last renewal
+	fences    map[Key]*fence
+	wake      chan struct{} // signals run to check the leases again
 }
 
-// fence is one process with a lease, or one that is being started.
+// fence is the lease state of one running or starting process.
 type fence struct {
-	Lease
-	session int // of the process; 0: none yet
+	lease   Lease
+	session int // session ID of the process; 0 until it has started
 	frozen  bool
-	stopped map[int]bool // processes that were stopped, without a freezer
+	stopped map[int]bool // PIDs stopped with SIGSTOP, if there is no freezer
 }
 
-func newLeases(log *slog.Logger) *leases {
-	l := &leases{log: log, fences: map[Key]*fence{}, wake: make(chan struct{}, 1)}
+func newLeaseEnforcer(log *slog.Logger) *leaseEnforcer {
+	l := &leaseEnforcer{log: log, fences: map[Key]*fence{}, wake: make(chan struct{}, 1)}
 	l.renewed = sync.NewCond(&l.mu)
 	return l
 }
 
 const (
-	// lookEvery is how often the clock is compared: a machine may have slept.
-	lookEvery = time.Second
-	// freezeEvery is how often a lease that is over is enforced again: processes may
-	// have been made since.
-	freezeEvery = 100 * time.Millisecond
+	// leaseCheckInterval bounds the time between checks, because timers do not run during system
+	// suspend.
+	leaseCheckInterval = time.Second
+	// refreezeInterval is how often an expired lease is enforced again, to catch new processes.
+	refreezeInterval = 100 * time.Millisecond
 )
 
-// run freezes what must stop, for as long as the shepherd lives.
-func (l *leases) run() {
+// run enforces leases for the lifetime of the shepherd.
+func (l *leaseEnforcer) run() {
 	for {
 		wait := l.enforce()
 		if wait == 0 {
@@ -101,22 +101,22 @@ func (l *leases) run() {
 	}
 }
 
-// enforce freezes all whose lease is over, and says when to look again; 0: nothing
-// has a lease.
-func (l *leases) enforce() time.Duration {
+// enforce freezes all processes with an expired lease and returns the time until the next check,
+// or 0 if there are no leases.
+func (l *leaseEnforcer) enforce() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := SinceBoot()
 	var wait time.Duration
 	for k, f := range l.fences {
-		left := f.left(l.from, now)
+		left := f.remaining(l.renewedAt, now)
 		if left <= 0 && !faults.On(faults.NoFreeze) {
 			if err := f.freeze(); err != nil {
-				l.log.Error("a job whose lease is over can't be stopped", "job", k.Job, "err", err)
+				l.log.Error("failed to freeze job with expired lease", "job", k.Job, "err", err)
 			}
-			left = freezeEvery
+			left = refreezeInterval
 		}
-		left = min(left, lookEvery)
+		left = min(left, leaseCheckInterval)
 		if wait == 0 || left < wait {
 			wait = left
 		}
@@ -124,79 +124,80 @@ func (l *leases) enforce() time.Duration {
 	return wait
 }
 
-// left is how much of a lease is left.
-func (f *fence) left(from, now int64) time.Duration {
+// remaining returns the time left of a lease last renewed at from. It is 0 if there has been no
+// renewal.
+func (f *fence) remaining(from, now int64) time.Duration {
 	if from == 0 {
 		return 0
 	}
-	return time.Duration(from-now) + f.Length
+	return time.Duration(from-now) + f.lease.Length
 }
 
-func (l *leases) look() {
+func (l *leaseEnforcer) triggerCheck() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-// add takes in a process that is to be started.
-func (l *leases) add(k Key, lease Lease) {
+// add registers the lease of a process that is about to be launched.
+func (l *leaseEnforcer) add(k Key, lease Lease) {
 	if lease.Length == 0 {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.fences[k] == nil {
-		l.fences[k] = &fence{Lease: lease}
+		l.fences[k] = &fence{lease: lease}
 	}
-	l.look()
+	l.triggerCheck()
 }
 
-// wait returns when a process may begin: its lease stands, or goOn is false, which is
-// asked without the lock. Whoever changes what goOn says calls stir.
-func (l *leases) wait(k Key, goOn func() bool) {
+// waitValid blocks until the lease of k is valid or keepWaiting returns false. keepWaiting is
+// called without the lock; call wakeWaiters after changing its result.
+func (l *leaseEnforcer) waitValid(k Key, keepWaiting func() bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for !l.stands(k) {
-		stirred := l.stirred
+	for !l.isValidLocked(k) {
+		wakeups := l.wakeups
 		l.mu.Unlock()
-		on := goOn()
+		ok := keepWaiting()
 		l.mu.Lock()
-		if !on {
+		if !ok {
 			return
 		}
-		for !l.stands(k) && l.stirred == stirred {
+		for !l.isValidLocked(k) && l.wakeups == wakeups {
 			l.renewed.Wait()
 		}
 	}
 }
 
-// stands tells whether a process may run; the caller holds the lock.
-func (l *leases) stands(k Key) bool {
+// isValidLocked reports whether the process k may run. The caller must hold l.mu.
+func (l *leaseEnforcer) isValidLocked(k Key) bool {
 	f := l.fences[k]
-	return f == nil || f.left(l.from, SinceBoot()) > 0
+	return f == nil || f.remaining(l.renewedAt, SinceBoot()) > 0
 }
 
-// stir has those who wait look again.
-func (l *leases) stir() {
+// wakeWaiters makes callers of waitValid check their condition again.
+func (l *leaseEnforcer) wakeWaiters() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stirred++
+	l.wakeups++
 	l.renewed.Broadcast()
 }
 
-// began notes the session of a process.
-func (l *leases) began(k Key, pid int) {
+// setSession records the session ID of a started process.
+func (l *leaseEnforcer) setSession(k Key, pid int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if f := l.fences[k]; f != nil {
 		f.session = pid
-		l.look()
+		l.triggerCheck()
 	}
 }
 
-// forget drops an attempt with all its processes, or one process of a step.
-func (l *leases) forget(k Key) {
+// forget drops the lease of one step task or, given an attempt's key, of all its processes.
+func (l *leaseEnforcer) forget(k Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for o := range l.fences {
@@ -206,22 +207,23 @@ func (l *leases) forget(k Key) {
 	}
 }
 
-// renew begins all leases anew, and lets what was frozen for them go on. A renewal
-// from before the last one, or that is over already, changes nothing.
-func (l *leases) renew(r *Renewal) {
+// renew restarts all leases and thaws the processes that were frozen because theirs had expired. A
+// renewal that is older than the last one or lies in the future is ignored, and one that has
+// already expired thaws nothing.
+func (l *leaseEnforcer) renew(r *Renewal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := SinceBoot()
-	if r.From <= l.from || r.From > now {
+	if r.From <= l.renewedAt || r.From > now {
 		return
 	}
-	l.from = r.From
+	l.renewedAt = r.From
 	keep := map[Key]bool{}
 	for _, k := range r.Keep {
 		keep[k] = true
 	}
 	for k, f := range l.fences {
-		if !f.frozen || f.left(l.from, now) <= 0 {
+		if !f.frozen || f.remaining(l.renewedAt, now) <= 0 {
 			continue
 		}
 		if keep[k.Attempted()] {
@@ -230,56 +232,56 @@ func (l *leases) renew(r *Renewal) {
 			continue
 		}
 		if err := f.thaw(); err != nil {
-			l.log.Error("a job whose lease was renewed can't go on", "job", k.Job, "err", err)
+			l.log.Error("failed to thaw job after lease renewal", "job", k.Job, "err", err)
 		}
 	}
 	l.renewed.Broadcast()
-	l.look()
+	l.triggerCheck()
 }
 
-// last is the last renewal.
-func (l *leases) last() int64 {
+// lastRenewal returns the time of the last renewal, or 0 if there has been none.
+func (l *leaseEnforcer) lastRenewal() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.from
+	return l.renewedAt
 }
 
-// states are what is written into a freezer's file, by its name.
-func states(file string) (frozen, thawed string) {
+// freezerValues returns the values that freeze and thaw a cgroup. The file name tells cgroup v2
+// from v1.
+func freezerValues(file string) (frozen, thawed string) {
 	if filepath.Base(file) == "cgroup.freeze" {
 		return "1", "0"
 	}
 	return "FROZEN", "THAWED"
 }
 
-// freeze stops all processes; what was stopped before by somebody else stays theirs.
+// freeze stops all processes. It is repeated while the lease is expired, in case something else
+// has thawed them.
 func (f *fence) freeze() error {
-	if f.Freezer == "" {
-		return f.stop()
-	}
-	frozen, _ := states(f.Freezer)
-	if f.frozen {
-		return write(f.Freezer, frozen) // somebody may have thawed it
+	if f.lease.Freezer == "" {
+		return f.stopSession()
 	}
 	f.frozen = true
-	return write(f.Freezer, frozen)
+	frozen, _ := freezerValues(f.lease.Freezer)
+	return writeCgroupFile(f.lease.Freezer, frozen)
 }
 
 func (f *fence) thaw() error {
 	f.frozen = false
-	if f.Freezer == "" {
+	if f.lease.Freezer == "" {
 		for pid := range f.stopped {
 			unix.Kill(pid, unix.SIGCONT)
 		}
 		f.stopped = nil
 		return nil
 	}
-	_, thawed := states(f.Freezer)
-	return write(f.Freezer, thawed)
+	_, thawed := freezerValues(f.lease.Freezer)
+	return writeCgroupFile(f.lease.Freezer, thawed)
 }
 
-// write writes a file of a control group; one that is gone holds no process.
-func write(name, text string) error {
+// writeCgroupFile writes a cgroup control file. A missing cgroup has no processes and is not an
+// error.
+func writeCgroupFile(name, text string) error {
 	err := os.WriteFile(name, []byte(text), 0)
 	if os.IsNotExist(err) {
 		return nil
@@ -287,9 +289,10 @@ func write(name, text string) error {
 	return err
 }
 
-// stop stops the processes of the session that run, again and again until none is
-// left that might have been made meanwhile.
-func (f *fence) stop() error {
+// stopSession sends SIGSTOP to the running processes of the session, repeating to catch any that
+// were forked meanwhile. Processes that were already stopped are not recorded, so thaw leaves them
+// stopped.
+func (f *fence) stopSession() error {
 	f.frozen = true
 	if f.session == 0 {
 		return nil
@@ -305,7 +308,7 @@ func (f *fence) stop() error {
 		}
 		for _, e := range list {
 			pid, err := strconv.Atoi(e.Name())
-			if err != nil || !runsIn(pid, f.session) {
+			if err != nil || !isRunningInSession(pid, f.session) {
 				continue
 			}
 			if unix.Kill(pid, unix.SIGSTOP) == nil {
@@ -320,13 +323,14 @@ func (f *fence) stop() error {
 	return nil
 }
 
-// runsIn tells whether a process is of a session and neither stopped nor dead.
-func runsIn(pid, session int) bool {
+// isRunningInSession reports whether a process belongs to the session and is neither stopped nor
+// dead.
+func isRunningInSession(pid, session int) bool {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return false
 	}
-	// The name in brackets may hold anything: the fields follow the last one.
+	// The command name may contain any character, so parse from the last parenthesis.
 	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 	return len(fields) > 3 && !strings.ContainsAny(fields[0], "TZX") && fields[3] == strconv.Itoa(session)
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// size is how much a file holds; 0 if it is not there.
-func size(name string) int64 {
+// fileSize returns the size of a file, or 0 if it does not exist.
+func fileSize(name string) int64 {
 	info, err := os.Stat(name)
 	if err != nil {
 		return 0
@@ -18,95 +18,96 @@ func size(name string) int64 {
 	return info.Size()
 }
 
-// eventually waits until something is so.
-func eventually(t *testing.T, what string, so func() bool) {
+// eventually waits until cond returns true.
+func eventually(t *testing.T, subject string, cond func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	for !so() {
+	for !cond() {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("not so after 20 s: %s", what)
+			t.Fatalf("timed out after 20s waiting until %s", subject)
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }
 
-// still tells whether a file did not grow for a while in which its writer, if it ran,
-// would have written many times.
-func still(name string) bool {
-	before := size(name)
-	time.Sleep(200 * time.Millisecond) // that nothing happens has no event
-	return size(name) == before
+// isStalled reports whether a file does not grow during a period in which a running writer would
+// write many times.
+func isStalled(name string) bool {
+	before := fileSize(name)
+	time.Sleep(200 * time.Millisecond) // there is no event for "nothing happened"
+	return fileSize(name) == before
 }
 
-// writer writes without an end, from a process of its own below the script.
-func writer(dir string, id uint32, length time.Duration) (*Spec, string) {
-	s := spec(dir, id, `(while :; do echo x; sleep 0.01; done) & wait`)
+// writerSpec returns a job that writes forever from a child of its script, and the path of its
+// output.
+func writerSpec(dir string, id uint32, length time.Duration) (*Spec, string) {
+	s := newSpec(dir, id, `(while :; do echo x; sleep 0.01; done) & wait`)
 	s.Stdout = filepath.Join(dir, "out"+strconv.Itoa(int(id)))
 	s.Lease = Lease{Length: length}
 	return s, s.Stdout
 }
 
-// A process with a lease does not begin before there is a renewal, stops when it is
-// over without a word of the daemon, and goes on with the next.
-func TestWhatHasALeaseStopsWithIt(t *testing.T) {
+// A process with a lease does not start before the first renewal, stops when the lease expires
+// without any message from noded, and continues on the next renewal.
+func TestLease_FreezesOnExpiry(t *testing.T) {
 	c, dir := serve(t)
-	leased, out := writer(dir, 1, 300*time.Millisecond)
-	free, other := writer(dir, 2, 0)
+	leased, out := writerSpec(dir, 1, 300*time.Millisecond)
+	free, other := writerSpec(dir, 2, 0)
 	t.Cleanup(func() {
 		for _, id := range []uint32{1, 2} {
 			c.Signal(&Signal{Key: Key{Job: id}, Number: 9, Group: true})
-			exit(t, c, id)
+			waitExit(t, c, id)
 		}
 	})
 	c.Launch(leased)
 	c.Launch(free)
-	eventually(t, "the job without a lease writes", func() bool { return size(other) > 0 })
-	if size(out) != 0 {
+	eventually(t, "the job without a lease writes", func() bool { return fileSize(other) > 0 })
+	if fileSize(out) != 0 {
 		t.Error("a job ran before any renewal")
 	}
 	from := SinceBoot()
 	c.Renew(&Renewal{From: from})
-	eventually(t, "the job with a lease writes", func() bool { return size(out) > 0 })
-	eventually(t, "it stops", func() bool { return SinceBoot() > from+int64(500*time.Millisecond) })
-	if !still(out) {
-		t.Error("it went on after its lease")
+	eventually(t, "the job with a lease writes", func() bool { return fileSize(out) > 0 })
+	eventually(t, "the lease has expired", func() bool { return SinceBoot() > from+int64(500*time.Millisecond) })
+	if !isStalled(out) {
+		t.Error("job kept running after its lease expired")
 	}
-	if still(other) {
+	if isStalled(other) {
 		t.Error("the job without a lease was stopped, too")
 	}
-	c.Renew(&Renewal{From: from}) // it came late: the lease is over already
+	c.Renew(&Renewal{From: from}) // arrives late: the lease has already expired
 	c.Renew(&Renewal{From: from - 1})
 	c.Renew(&Renewal{From: SinceBoot() + int64(time.Hour)})
-	if !still(out) {
-		t.Error("it went on after a renewal that is no more, or not yet, true")
+	if !isStalled(out) {
+		t.Error("job resumed after an expired or future renewal")
 	}
-	before := size(out)
+	before := fileSize(out)
 	c.Renew(&Renewal{From: SinceBoot()})
-	eventually(t, "it goes on", func() bool { return size(out) > before })
+	eventually(t, "the job resumes", func() bool { return fileSize(out) > before })
 }
 
-// One that somebody else stopped stays stopped when its lease is renewed.
-func TestARenewalLeavesWhatItIsToldTo(t *testing.T) {
+// A job listed in Renewal.KeepFrozen stays frozen when its lease is renewed.
+func TestLease_KeepFrozen(t *testing.T) {
 	c, dir := serve(t)
-	s, out := writer(dir, 1, 200*time.Millisecond)
+	s, out := writerSpec(dir, 1, 200*time.Millisecond)
 	c.Renew(&Renewal{From: SinceBoot()})
 	c.Launch(s)
-	eventually(t, "it writes", func() bool { return size(out) > 0 })
-	eventually(t, "it stops", func() bool { return still(out) })
+	eventually(t, "the job writes", func() bool { return fileSize(out) > 0 })
+	eventually(t, "the job is frozen", func() bool { return isStalled(out) })
 	c.Renew(&Renewal{From: SinceBoot(), Keep: []Key{{Job: 1}}})
-	if !still(out) {
-		t.Error("it goes on")
+	if !isStalled(out) {
+		t.Error("job resumed although it was to stay frozen")
 	}
 	c.Signal(&Signal{Key: Key{Job: 1}, Number: 9, Group: true})
-	exit(t, c, 1)
+	waitExit(t, c, 1)
 }
 
-// One that waits for its lease can be called off.
-func TestAJobThatWaitsForItsLeaseIsCalledOff(t *testing.T) {
+// A launch that is waiting for its lease can be aborted.
+func TestLease_AbortWhileWaiting(t *testing.T) {
 	c, dir := serve(t)
-	s, out := writer(dir, 1, time.Minute)
+	s, out := writerSpec(dir, 1, time.Minute)
 	c.Launch(s)
 	c.Signal(&Signal{Key: Key{Job: 1}, Number: 9})
 	for {
@@ -116,25 +117,25 @@ func TestAJobThatWaitsForItsLeaseIsCalledOff(t *testing.T) {
 		}
 		if e.Failed != nil {
 			if e.Failed.Fault != FaultCalledOff {
-				t.Errorf("it failed as %+v", e.Failed)
+				t.Errorf("got failure %+v, want FaultAborted", e.Failed)
 			}
 			break
 		}
 	}
 	c.Renew(&Renewal{From: SinceBoot()})
-	if !still(out) || size(out) != 0 {
-		t.Error("it ran")
+	if !isStalled(out) || fileSize(out) != 0 {
+		t.Error("aborted job ran")
 	}
 }
 
-// The file that freezes a group takes the words of its version.
-func TestAFreezerIsWritten(t *testing.T) {
+// The freezer file is written with the values of its cgroup version.
+func TestFence_WritesFreezerFile(t *testing.T) {
 	for file, want := range map[string][2]string{"cgroup.freeze": {"1", "0"}, "freezer.state": {"FROZEN", "THAWED"}} {
 		name := filepath.Join(t.TempDir(), file)
 		if err := os.WriteFile(name, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		f := &fence{Lease: Lease{Length: time.Second, Freezer: name}}
+		f := &fence{lease: Lease{Length: time.Second, Freezer: name}}
 		for i, do := range []func() error{f.freeze, f.thaw} {
 			if err := do(); err != nil {
 				t.Fatal(err)
@@ -144,8 +145,8 @@ func TestAFreezerIsWritten(t *testing.T) {
 			}
 		}
 	}
-	gone := &fence{Lease: Lease{Length: time.Second, Freezer: filepath.Join(t.TempDir(), "none", "cgroup.freeze")}}
+	gone := &fence{lease: Lease{Length: time.Second, Freezer: filepath.Join(t.TempDir(), "none", "cgroup.freeze")}}
 	if err := gone.freeze(); err != nil {
-		t.Errorf("a group that is gone: %v", err)
+		t.Errorf("freeze of a missing cgroup: %v", err)
 	}
 }

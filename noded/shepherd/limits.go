@@ -10,79 +10,77 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setLimits sets the soft limits of a child that stands still and returns what
-// the job is to be told. A value above the hard limit becomes the hard limit,
-// as in Slurm.
+// setLimits sets the soft resource limits of a stopped child and returns any error messages for
+// the job's stderr. As in Slurm, values are clamped to the hard limit.
 func (t *thread) setLimits(s *Spec, pid int) string {
-	list := t.pool.born.unlike(s.Limits, pid)
+	list := t.pool.limits.differing(s.Limits, pid)
 	if len(list) == 0 {
 		return ""
 	}
 	set := func(l Limit) error { return setLimit(pid, l) }
-	if t.root && !t.pool.mayLimit {
-		// Without CAP_SYS_RESOURCE the kernel lets a process set the limits of
-		// another only under the same real user id. A thread of ours that took it
-		// could be killed by that user, and the shepherd with it. So the child
-		// does it itself.
-		p, err := puppetOf(pid)
+	if t.root && !t.pool.canSetLimits {
+		// Without CAP_SYS_RESOURCE, prlimit(2) on another process requires the same real UID. If a
+		// shepherd thread took that UID, the user could kill it and the whole shepherd with it.
+		// The child is therefore made to set its own limits.
+		p, err := newTracee(pid)
 		if err != nil {
-			return cannotPropagate(list, err)
+			return propagateErrorText(list, err)
 		}
-		defer p.release()
+		defer p.restore()
 		set = p.setLimit
 	}
 	var text strings.Builder
 	for _, l := range list {
 		if err := set(l); err != nil {
-			text.WriteString(cannotPropagate([]Limit{l}, err))
+			text.WriteString(propagateErrorText([]Limit{l}, err))
 		}
 	}
 	return text.String()
 }
 
-// born is what limits children are born with: those that this process had when it
-// began, but for the number of open files, which the Go runtime raises for itself
-// and not for its children. That one is learned from the first child.
-type born struct {
+// inheritedLimits holds the resource limits that children start with. They are the shepherd's
+// limits at startup, except RLIMIT_NOFILE, which the Go runtime raises for itself but not for
+// children. That limit is read from the first child.
+type inheritedLimits struct {
 	mu     sync.Mutex
 	limits map[int]unix.Rlimit
 }
 
-// newBorn reads this process's limits, 16 of them (getrlimit(2)).
-func newBorn() *born {
-	b := &born{limits: map[int]unix.Rlimit{}}
+// newInheritedLimits reads the 16 resource limits of this process (getrlimit(2)).
+func newInheritedLimits() *inheritedLimits {
+	il := &inheritedLimits{limits: map[int]unix.Rlimit{}}
 	for resource := range 16 {
 		var own unix.Rlimit
 		if err := unix.Prlimit(0, resource, nil, &own); err == nil && resource != unix.RLIMIT_NOFILE {
-			b.limits[resource] = own
+			il.limits[resource] = own
 		}
 	}
-	return b
+	return il
 }
 
-// unlike picks the limits that a child, which stands still, was not born with.
-func (b *born) unlike(list []Limit, pid int) []Limit {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// differing returns the limits in list that differ from those the stopped child pid inherited.
+func (il *inheritedLimits) differing(list []Limit, pid int) []Limit {
+	il.mu.Lock()
+	defer il.mu.Unlock()
 	var out []Limit
 	for _, l := range list {
-		has, known := b.limits[l.Resource]
+		current, known := il.limits[l.Resource]
 		if !known && l.Resource == unix.RLIMIT_NOFILE {
-			has, known = openFiles(pid)
+			current, known = readNofileLimit(pid)
 			if known {
-				b.limits[l.Resource] = has
+				il.limits[l.Resource] = current
 			}
 		}
-		if !known || min(l.Value, has.Max) != has.Cur {
+		if !known || min(l.Value, current.Max) != current.Cur {
 			out = append(out, l)
 		}
 	}
 	return out
 }
 
-// openFiles is a process's limit of open files, as proc(5) shows it: "Max open
-// files", soft and hard limit, unit.
-func openFiles(pid int) (unix.Rlimit, bool) {
+// readNofileLimit reads a process's RLIMIT_NOFILE from the "Max open files" line of
+// /proc/PID/limits (proc(5)).
+func readNofileLimit(pid int) (unix.Rlimit, bool) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/limits")
 	if err != nil {
 		return unix.Rlimit{}, false
@@ -92,16 +90,16 @@ func openFiles(pid int) (unix.Rlimit, bool) {
 	if len(f) < 2 {
 		return unix.Rlimit{}, false
 	}
-	soft, err1 := strconv.ParseUint(f[0], 10, 64) // it is never unlimited
+	soft, err1 := strconv.ParseUint(f[0], 10, 64) // this limit is never "unlimited"
 	hard, err2 := strconv.ParseUint(f[1], 10, 64)
 	return unix.Rlimit{Cur: soft, Max: hard}, err1 == nil && err2 == nil
 }
 
-// cannotPropagate is what Slurm writes for limits that can't be set.
-func cannotPropagate(list []Limit, err error) string {
+// propagateErrorText returns Slurm's error messages for limits that could not be set.
+func propagateErrorText(list []Limit, err error) string {
 	var text strings.Builder
 	for _, l := range list {
-		fmt.Fprintf(&text, "slurmstepd: error: Can't propagate RLIMIT_%s of %s from submit host: %s\n", l.Name, limitText(l.Value), describe(err))
+		fmt.Fprintf(&text, "slurmstepd: error: Can't propagate RLIMIT_%s of %s from submit host: %s\n", l.Name, limitText(l.Value), strerror(err))
 	}
 	return text.String()
 }
@@ -125,8 +123,8 @@ func limitText(v uint64) string {
 	return strconv.FormatUint(v, 10)
 }
 
-// mayLimitOthers tells whether this process has CAP_SYS_RESOURCE.
-func mayLimitOthers() bool {
+// hasCapSysResource reports whether this process has CAP_SYS_RESOURCE.
+func hasCapSysResource() bool {
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		return false
@@ -135,7 +133,7 @@ func mayLimitOthers() bool {
 	if !found {
 		return false
 	}
-	word, _, _ := strings.Cut(rest, "\n")
-	caps, err := strconv.ParseUint(word, 16, 64)
+	hex, _, _ := strings.Cut(rest, "\n")
+	caps, err := strconv.ParseUint(hex, 16, 64)
 	return err == nil && caps&(1<<unix.CAP_SYS_RESOURCE) != 0
 }

@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOnlyOtherLimitsAreSet: a child is born with the limits of this process, and
-// setting one costs it two calls.
-func TestOnlyOtherLimitsAreSet(t *testing.T) {
+// Limits that a child already inherits are skipped, because setting one costs two injected calls.
+func TestInheritedLimits_Differing(t *testing.T) {
 	own := func(resource int) unix.Rlimit {
 		var l unix.Rlimit
 		if err := unix.Prlimit(0, resource, nil, &l); err != nil {
@@ -28,7 +27,7 @@ func TestOnlyOtherLimitsAreSet(t *testing.T) {
 	if own(unix.RLIMIT_STACK).Cur == unix.RLIM_INFINITY {
 		list[1].Value = 8 << 20
 	}
-	// Run by a program that is not of Go's, so that nothing raises the limit.
+	// Use a child not written in Go, so that nothing raises its limit.
 	child := exec.Command("/bin/sh", "-c", "ulimit -n; read end")
 	in, err := child.StdinPipe()
 	if err != nil {
@@ -49,18 +48,18 @@ func TestOnlyOtherLimitsAreSet(t *testing.T) {
 	if _, err := fmt.Fscan(out, &files); err != nil {
 		t.Fatal(err)
 	}
-	b := newBorn()
+	b := newInheritedLimits()
 	for _, c := range []struct {
 		files uint64
 		want  string
 	}{{files, "STACK NONE"}, {files - 1, "STACK NOFILE NONE"}, {files, "STACK NONE"}} {
 		list[2].Value = c.files
 		var got []string
-		for _, l := range b.unlike(list, child.Process.Pid) {
+		for _, l := range b.differing(list, child.Process.Pid) {
 			got = append(got, l.Name)
 		}
 		if strings.Join(got, " ") != c.want {
-			t.Errorf("to be set: %v; want %s: STACK is another, NONE is to fail", got, c.want)
+			t.Errorf("differing limits = %v, want %s", got, c.want)
 		}
 	}
 }

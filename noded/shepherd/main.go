@@ -13,14 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listenFD is where the daemon that starts a shepherd leaves the socket.
+// listenFD is the descriptor on which the shepherd inherits its listening socket from noded.
 const listenFD = 3
 
-// Main is the program: it serves the socket that it was started with until it is
-// killed. args are the command line without the program's name.
+// Main runs the shepherd: it serves the inherited socket until the process is killed. args
+// excludes the program name.
 func Main(args []string) error {
 	flags := flag.NewFlagSet("muster-shepherd", flag.ContinueOnError)
-	host := flags.String("hostname", "", "host name for this process and its jobs, which have their own UTS name space")
+	host := flags.String("hostname", "", "host name to set in the UTS namespace of this process and its jobs")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -29,11 +29,11 @@ func Main(args []string) error {
 	l, err := net.FileListener(f)
 	f.Close()
 	if err != nil {
-		return fmt.Errorf("descriptor %d is no socket (%w); the node daemon starts this program, do not start it by hand", listenFD, err)
+		return fmt.Errorf("descriptor %d is not a socket (%w); muster-shepherd is started by the node daemon, not by hand", listenFD, err)
 	}
 	ul, ok := l.(*net.UnixListener)
 	if !ok {
-		return errors.New("the socket is no unix socket")
+		return errors.New("inherited socket is not a Unix socket")
 	}
 	ul.SetUnlinkOnClose(false)
 	if *host != "" {
@@ -41,7 +41,7 @@ func Main(args []string) error {
 			return fmt.Errorf("set the host name %s: %w", *host, err)
 		}
 	}
-	catchIgnored()
+	catchIgnoredSignals()
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	s, err := NewServer(log)
 	if err != nil {
@@ -51,9 +51,10 @@ func Main(args []string) error {
 	return s.Serve(context.Background(), ul)
 }
 
-// catchIgnored keeps jobs from inheriting signals that this process was started to ignore, as by
-// nohup: exec resets those that are caught.
-func catchIgnored() {
+// catchIgnoredSignals keeps jobs from inheriting signals that were ignored when the shepherd
+// started, for example under nohup. exec resets caught signals to their default, but not ignored
+// ones.
+func catchIgnoredSignals() {
 	unread := make(chan os.Signal, 1)
 	for sig := unix.SIGHUP; sig <= unix.SIGSYS; sig++ {
 		if signal.Ignored(sig) {

@@ -7,31 +7,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Policies of linux/mempolicy.h.
+// NUMA memory policies from linux/mempolicy.h.
 const (
 	mpolPreferred = 1
 	mpolBind      = 2
 )
 
-// bindMemory binds the pages that a process will touch, which only it can do itself; the text says
-// why that was not possible.
+// bindMemory sets the NUMA memory policy of a stopped child. Only the process itself can do that,
+// so the system call is injected. On failure it returns a message for the job's stderr.
 func bindMemory(m Memory, pid int) string {
 	if m.Nodes == 0 {
 		return ""
 	}
-	p, err := puppetOf(pid)
+	p, err := newTracee(pid)
 	if err == nil {
-		defer p.release()
+		defer p.restore()
 		mode := uint64(mpolBind)
 		if m.Prefer {
 			mode = mpolPreferred
 		}
-		if _, err = unix.PtracePokeData(pid, p.below, binary.NativeEndian.AppendUint64(nil, m.Nodes)); err == nil {
-			err = p.call(unix.SYS_SET_MEMPOLICY, mode, uint64(p.below), 65, 0) // bits, and one more as the kernel counts
+		_, err = unix.PtracePokeData(pid, p.scratchAddr, binary.NativeEndian.AppendUint64(nil, m.Nodes))
+		if err == nil {
+			err = p.call(unix.SYS_SET_MEMPOLICY, mode, uint64(p.scratchAddr), 65, 0) // maxnode is the number of bits plus one
 		}
 	}
 	if err != nil {
-		return fmt.Sprintf("slurmstepd: error: binding to the memory of NUMA nodes 0x%X: %s\n", m.Nodes, describe(err))
+		return fmt.Sprintf("slurmstepd: error: binding to the memory of NUMA nodes 0x%X: %s\n", m.Nodes, strerror(err))
 	}
 	return ""
 }

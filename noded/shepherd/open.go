@@ -10,10 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// streams are the open files of a process. out and err may be the same.
+// streams holds the descriptors of a process's standard streams. out and err may refer to the same
+// open file.
 type streams struct {
 	in, out, err int
-	held         *pipes
+	held         *heldPipes
 }
 
 func (f *streams) close() {
@@ -25,38 +26,42 @@ func (f *streams) close() {
 	f.held.close()
 }
 
-// open opens the standard streams as the user that the thread has become. With
-// one name for both outputs there is one open file, so that they share their
-// place in it.
-func open(s *Spec) (*streams, error) {
+// openStreams opens the standard streams with the thread's current identity. If stdout and stderr
+// have the same name, they share one open file and thus its offset.
+func openStreams(s *Spec) (*streams, error) {
 	f := &streams{in: -1, out: -1, err: -1}
 	var err error
 	in := s.Stdin
 	if in == "" {
 		in = "/dev/null"
 	}
-	if f.in, err = openStream(in, unix.O_RDONLY); err != nil {
+	f.in, err = openStream(in, unix.O_RDONLY)
+	if err != nil {
 		return nil, fmt.Errorf("could not open stdin file %s: %w", in, err)
 	}
-	if f.out, err = s.files.open(s.Stdout, s.Append); err != nil {
+	f.out, err = s.files.open(s.Stdout, s.Append)
+	if err != nil {
 		f.close()
 		return nil, fmt.Errorf("could not open stdout file %s: %w", s.Stdout, err)
 	}
 	if s.Stderr == "" || s.Stderr == s.Stdout {
-		if f.err, err = unix.FcntlInt(uintptr(f.out), unix.F_DUPFD_CLOEXEC, 3); err != nil {
+		f.err, err = unix.FcntlInt(uintptr(f.out), unix.F_DUPFD_CLOEXEC, 3)
+		if err != nil {
 			f.close()
 			return nil, fmt.Errorf("could not share stdout as stderr: %w", err)
 		}
 		return f, nil
 	}
-	if f.err, err = s.files.open(s.Stderr, s.Append); err != nil {
+	f.err, err = s.files.open(s.Stderr, s.Append)
+	if err != nil {
 		f.close()
 		return nil, fmt.Errorf("could not open stderr file %s: %w", s.Stderr, err)
 	}
 	return f, nil
 }
 
-// openOutput opens a file for output and makes the directories that it lacks.
+// openOutput opens an output file, creating missing parent directories. It truncates the file
+// unless keep is set.
 func openOutput(name string, keep bool) (int, error) {
 	flags := unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND
 	if !keep {
@@ -72,7 +77,7 @@ func openOutput(name string, keep bool) (int, error) {
 	return openStream(name, flags)
 }
 
-// makeDirs is mkdir -p with the thread's own identity and umask.
+// makeDirs is like mkdir -p, using the thread's identity and umask.
 func makeDirs(dir string) error {
 	err := makeDir(dir, 0o777)
 	if err == nil || err == unix.EEXIST {
@@ -90,25 +95,25 @@ func makeDirs(dir string) error {
 	return nil
 }
 
-// enter changes to the working directory, or to /tmp as Slurm does; the text is
-// for the job's standard error.
-func enter(dir string) (string, error) {
+// enterWorkDir changes to dir or, like Slurm, falls back to /tmp. In that case it returns a
+// message for the job's stderr.
+func enterWorkDir(dir string) (string, error) {
 	err := changeDir(dir)
 	if err == nil {
 		return "", nil
 	}
-	text := fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to /tmp instead\n", dir, describe(err))
+	text := fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to /tmp instead\n", dir, strerror(err))
 	if err := unix.Chdir("/tmp"); err != nil {
 		return text, fmt.Errorf("couldn't chdir to /tmp either: %w", err)
 	}
 	return text, nil
 }
 
-// touchInterpreter opens what the script's #! line names. A file system that hangs
-// is better met here than in the exec: there is no process yet, which might not
-// die. What it finds doesn't matter: exec says what is wrong.
-func touchInterpreter(script string) {
-	name, ok := interpreter(script)
+// probeInterpreter reads the interpreter named in a script's #! line, so that a hanging file
+// system blocks here rather than in exec, where the process might be unkillable. Errors are
+// ignored; exec reports them.
+func probeInterpreter(script string) {
+	name, ok := readInterpreter(script)
 	if !ok {
 		return
 	}
@@ -120,8 +125,8 @@ func touchInterpreter(script string) {
 	unix.Pread(fd, make([]byte, 64), 0)
 }
 
-// interpreter is the program that a script's first line names.
-func interpreter(script string) (string, bool) {
+// readInterpreter returns the program named in a script's #! line.
+func readInterpreter(script string) (string, bool) {
 	fd, err := openStream(script, unix.O_RDONLY)
 	if err != nil {
 		return "", false
@@ -129,7 +134,7 @@ func interpreter(script string) (string, bool) {
 	defer unix.Close(fd)
 	head := make([]byte, 256)
 	n, err := unix.Pread(fd, head, 0)
-	if err != nil || n < 3 || head[0] != '#' || head[1] != '!' {
+	if err != nil || n < 3 || !bytes.HasPrefix(head, []byte("#!")) {
 		return "", false
 	}
 	line, _, _ := bytes.Cut(head[2:n], []byte("\n"))
@@ -140,22 +145,22 @@ func interpreter(script string) (string, bool) {
 	return words[0], true
 }
 
-// describe is the C library's text for an error number, as Slurm prints it.
-func describe(err error) string {
-	var no unix.Errno
-	if !errors.As(err, &no) {
+// strerror formats an error like the C library's strerror, as Slurm prints it.
+func strerror(err error) string {
+	var errno unix.Errno
+	if !errors.As(err, &errno) {
 		return err.Error()
 	}
-	text := no.Error()
+	text := errno.Error()
 	if text == "" {
 		return text
 	}
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// say writes a line to a job's standard error; a full disk there is the job's
-// own affair.
-func say(fd int, text string) {
+// writeStderr writes text to a job's stderr. Errors such as a full disk are the job's concern and
+// are ignored.
+func writeStderr(fd int, text string) {
 	if text != "" {
 		unix.Write(fd, []byte(text))
 	}

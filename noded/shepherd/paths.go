@@ -9,39 +9,41 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A launching thread has the user's ids for files, but it is still a thread of the shepherd:
-// /proc/self leads to the open files of all jobs, /proc/sys goes by its effective uid, which is
-// root's, and the job's device rules do not apply to it. So paths that a user names are opened by
-// the functions of this file.
+// A launch thread has the user's file system IDs but is still a thread of the shepherd: /proc/self
+// exposes the open files of all jobs, /proc/sys checks the effective UID, which is root's, and the
+// job's device restrictions do not apply. User-supplied paths must therefore be opened through the
+// functions in this file.
 
 var (
-	errProc   = errors.New("it is in /proc: redirect to it in the job's own command")
-	errDevice = errors.New("it is a device: redirect to it in the job's own command")
+	errProc   = errors.New("files in /proc are not allowed; redirect inside the job's script instead")
+	errDevice = errors.New("device files are not allowed; redirect inside the job's script instead")
 )
 
-// Major numbers of the character devices that may be standard streams (the kernel's devices.txt).
+// Major numbers of the character devices allowed as standard streams (see the kernel's
+// devices.txt).
 const (
 	memoryMajor = 1 // null, zero, urandom
 	ptsMajor    = 136
 )
 
-// openPath is open(2) that follows no magic link, such as /proc/PID/cwd or /proc/self/fd/N.
+// openPath is like open(2) but does not follow magic links such as /proc/PID/cwd or
+// /proc/self/fd/N.
 func openPath(name string, flags int) (int, error) {
 	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC), Resolve: unix.RESOLVE_NO_MAGICLINKS}
 	if flags&unix.O_CREAT != 0 {
 		how.Mode = 0o666
 	}
 	fd, err := unix.Openat2(unix.AT_FDCWD, name, &how)
-	if err == unix.ENOSYS { // before Linux 5.6; docs/security.md says what stays open there
+	if err == unix.ENOSYS { // before Linux 5.6; see docs/admin/security.md for the remaining risk
 		return unix.Open(name, int(how.Flags), uint32(how.Mode))
 	}
 	return fd, err
 }
 
-// openStream opens a file as a standard stream of a job.
+// openStream opens a file for use as a job's standard stream.
 func openStream(name string, flags int) (int, error) {
 	switch name {
-	case "/dev/stdin", "/dev/stdout", "/dev/stderr": // the job has none yet
+	case "/dev/stdin", "/dev/stdout", "/dev/stderr": // the job has no streams yet
 		name = os.DevNull
 	}
 	fd, err := openPath(name, flags|unix.O_NOCTTY)
@@ -55,7 +57,7 @@ func openStream(name string, flags int) (int, error) {
 	return fd, nil
 }
 
-// checkStream refuses a file that the job itself might not have been allowed to open.
+// checkStream rejects a file that the job itself might not be allowed to open.
 func checkStream(fd int) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -63,17 +65,18 @@ func checkStream(fd int) error {
 	}
 	kind := st.Mode & unix.S_IFMT
 	major := unix.Major(uint64(st.Rdev))
-	if kind == unix.S_IFBLK || kind == unix.S_IFCHR && major != memoryMajor && major != ptsMajor {
+	isAllowedCharDevice := major == memoryMajor || major == ptsMajor
+	if kind == unix.S_IFBLK || kind == unix.S_IFCHR && !isAllowedCharDevice {
 		return errDevice
 	}
 	var fs unix.Statfs_t
-	if unix.Fstatfs(fd, &fs) == nil && fs.Type == unix.PROC_SUPER_MAGIC { // for which it never fails
+	if unix.Fstatfs(fd, &fs) == nil && fs.Type == unix.PROC_SUPER_MAGIC { // fstatfs never fails on procfs
 		return errProc
 	}
 	return nil
 }
 
-// changeDir is chdir(2) by way of openPath.
+// changeDir is like chdir(2) but resolves the path with openPath.
 func changeDir(name string) error {
 	fd, err := openPath(name, unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
@@ -83,7 +86,7 @@ func changeDir(name string) error {
 	return unix.Fchdir(fd)
 }
 
-// makeDir is mkdir(2) by way of openPath.
+// makeDir is like mkdir(2) but resolves the parent with openPath.
 func makeDir(name string, mode uint32) error {
 	parent, last := filepath.Split(strings.TrimRight(name, "/"))
 	fd, err := openPath(parent+".", unix.O_PATH|unix.O_DIRECTORY)

@@ -11,11 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// succeeds runs a process as nobody, and tells whether it started and exited with 0.
+// succeeds runs a script as the user nobody and reports whether it started and exited with status
+// 0.
 func succeeds(t *testing.T, script string, edit func(*Spec)) bool {
 	t.Helper()
 	c, _ := serve(t)
-	s := spec("/", 1, script)
+	s := newSpec("/", 1, script)
 	s.UID = 65534
 	s.GID = 65534
 	s.Stdout = os.DevNull
@@ -33,11 +34,12 @@ func succeeds(t *testing.T, script string, edit func(*Spec)) bool {
 	}
 }
 
-// privateFile makes a file that only a closed directory further up protects, as in a home.
+// privateFile creates a file protected only by an inaccessible ancestor directory, as in a home
+// directory.
 func privateFile(t *testing.T) (dir, file string) {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Skip("needs root: jobs of another user")
+		t.Skip("needs root to run jobs as another user")
 	}
 	home := t.TempDir()
 	dir = filepath.Join(home, "work")
@@ -48,9 +50,9 @@ func privateFile(t *testing.T) (dir, file string) {
 	return dir, file
 }
 
-func TestPathsLeadToNothingOfOthers(t *testing.T) {
+func TestLaunch_RejectsUnsafePaths(t *testing.T) {
 	dir, file := privateFile(t)
-	held, err := os.Open(file) // as the shepherd holds the output of each job
+	held, err := os.Open(file) // as the shepherd holds every job's output
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,12 +70,12 @@ func TestPathsLeadToNothingOfOthers(t *testing.T) {
 		edit   func(*Spec)
 		want   bool
 	}{
-		"another's directory":    {"test -e private-file", func(s *Spec) { s.Dir = proc + "cwd" }, false},
-		"input from there":       {"true", func(s *Spec) { s.Stdin = proc + "cwd/private-file" }, false},
-		"output to there":        {"true", func(s *Spec) { s.Stdout = proc + "cwd/new/out" }, false},
-		"TMPDIR there":           {"test $TMPDIR != /tmp", func(s *Spec) { s.Env = []byte("TMPDIR=" + proc + "cwd/tmp") }, false},
-		"another's memory map":   {"true", func(s *Spec) { s.Stdin = proc + "maps" }, false},
-		"a file of the shepherd": {"true", func(s *Spec) { s.Stdin = fmt.Sprint("/dev/fd/", held.Fd()) }, false},
+		"another's directory":           {"working directory via another process", func(s *Spec) { s.Dir = proc + "cwd" }, false},
+		"stdin via another process":     {"true", func(s *Spec) { s.Stdin = proc + "cwd/private-file" }, false},
+		"stdout via another process":    {"true", func(s *Spec) { s.Stdout = proc + "cwd/new/out" }, false},
+		"TMPDIR via another process":    {"test $TMPDIR != /tmp", func(s *Spec) { s.Env = []byte("TMPDIR=" + proc + "cwd/tmp") }, false},
+		"memory map of another process": {"true", func(s *Spec) { s.Stdin = proc + "maps" }, false},
+		"a file of the shepherd":        {"true", func(s *Spec) { s.Stdin = fmt.Sprint("/dev/fd/", held.Fd()) }, false},
 		"a kernel setting": {"true", func(s *Spec) {
 			s.Stdout = "/proc/sys/kernel/domainname"
 			s.Stderr = os.DevNull
@@ -86,14 +88,14 @@ func TestPathsLeadToNothingOfOthers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := succeeds(t, c.script, c.edit); got != c.want {
-				t.Errorf("the job succeeds: %t, want %t", got, c.want)
+				t.Errorf("job succeeded = %t, want %t", got, c.want)
 			}
 		})
 	}
 }
 
-// To open a device, such as a watchdog, can be enough to do harm.
-func TestRootDoesNotOpenAProgramThatFails(t *testing.T) {
+// Merely opening a device, such as a watchdog, can do harm.
+func TestLaunch_FailedExecOpensNothingAsRoot(t *testing.T) {
 	_, file := privateFile(t)
 	events, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	if err != nil {
@@ -105,6 +107,6 @@ func TestRootDoesNotOpenAProgramThatFails(t *testing.T) {
 	}
 	succeeds(t, "", func(s *Spec) { s.Path = file })
 	if _, err := unix.Read(events, make([]byte, 256)); err != unix.EAGAIN {
-		t.Errorf("a file that the user can't reach was opened (%v)", err)
+		t.Errorf("a file inaccessible to the user was opened (%v)", err)
 	}
 }

@@ -8,30 +8,30 @@ import (
 	"muster/internal/wire"
 )
 
-// peer is one end of a connection. Messages are queued and written by one
-// goroutine, many at a time, so nothing that reaps processes waits for a reader.
+// peer is one end of a shepherd connection. Messages are queued and written in batches by one
+// goroutine, so reaping processes never waits for a slow reader.
 type peer struct {
 	c    *net.UnixConn
 	wake chan struct{}
 	done chan struct{}
 
-	mu     sync.Mutex
-	out    []byte
-	later  *time.Timer // has out written in a while; nil: nothing waits for that
-	closed bool
+	mu         sync.Mutex
+	out        []byte
+	flushTimer *time.Timer // flushes lazily sent messages; nil if there are none
+	closed     bool
 }
 
-// laterTime is how long a message waits at most that is sent later.
-const laterTime = 50 * time.Millisecond
+// lazyFlushDelay is the longest that a message passed to sendLazily waits.
+const lazyFlushDelay = 50 * time.Millisecond
 
 func newPeer(c *net.UnixConn) *peer {
 	p := &peer{c: c, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	go p.write()
+	go p.writeLoop()
 	return p
 }
 
-// send queues a message. The queue holds at most what the processes of the node
-// can make: a few messages each.
+// send queues a message. The queue is bounded in practice, since each process on the node produces
+// only a few messages.
 func (p *peer) send(m wire.Message) {
 	p.mu.Lock()
 	p.out = wire.AppendFrame(p.out, m)
@@ -39,18 +39,18 @@ func (p *peer) send(m wire.Message) {
 	p.flush()
 }
 
-// sendLater queues a message that has time, so that the next one takes it along: the other end
-// is woken once for both.
-func (p *peer) sendLater(m wire.Message) {
+// sendLazily queues a message that is not urgent, to go out with the next one so that the receiver
+// wakes only once.
+func (p *peer) sendLazily(m wire.Message) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.out = wire.AppendFrame(p.out, m)
-	if p.later == nil {
-		p.later = time.AfterFunc(laterTime, p.flush)
+	if p.flushTimer == nil {
+		p.flushTimer = time.AfterFunc(lazyFlushDelay, p.flush)
 	}
 }
 
-// flush has what is queued written soon.
+// flush wakes the writer goroutine.
 func (p *peer) flush() {
 	select {
 	case p.wake <- struct{}{}:
@@ -58,8 +58,8 @@ func (p *peer) flush() {
 	}
 }
 
-// write sends what is queued until the connection is closed.
-func (p *peer) write() {
+// writeLoop writes queued messages until the connection is closed.
+func (p *peer) writeLoop() {
 	var spare []byte
 	for {
 		select {
@@ -70,9 +70,9 @@ func (p *peer) write() {
 		p.mu.Lock()
 		b := p.out
 		p.out = spare[:0]
-		if p.later != nil {
-			p.later.Stop()
-			p.later = nil
+		if p.flushTimer != nil {
+			p.flushTimer.Stop()
+			p.flushTimer = nil
 		}
 		p.mu.Unlock()
 		if _, err := p.c.Write(b); err != nil {
@@ -83,7 +83,7 @@ func (p *peer) write() {
 	}
 }
 
-// close ends the connection; it may be called more than once.
+// close closes the connection. It is idempotent.
 func (p *peer) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

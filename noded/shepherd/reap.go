@@ -12,25 +12,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reaper waits for processes by their pidfd. Waiting for "any child" would take
-// the stops of a child that another thread is just setting up.
+// reaper waits for processes through their pidfds. Waiting for any child would steal the ptrace
+// stops of a child that another thread is still setting up.
 type reaper struct {
-	epoll int      // has the pidfds
-	file  *os.File // of epoll: the runtime waits for it, so no thread stands still
-	ended func(Exit)
+	epoll  int      // epoll instance that watches the pidfds
+	file   *os.File // wraps epoll so that the runtime poller waits instead of a thread
+	onExit func(Exit)
 
 	mu    sync.Mutex
-	procs map[int32]watched // by pidfd
+	procs map[int32]watchedProc // by pidfd
 }
 
-type watched struct {
+type watchedProc struct {
 	key         Key
 	pid         int
-	inheritedKB uint64 // see child
+	inheritedKB uint64 // see child.inheritedKB
 }
 
-// newReaper makes a reaper that calls ended with each record.
-func newReaper(ended func(Exit)) (*reaper, error) {
+// newReaper returns a reaper that calls onExit with each exit record.
+func newReaper(onExit func(Exit)) (*reaper, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("epoll: %w", err)
@@ -38,11 +38,11 @@ func newReaper(ended func(Exit)) (*reaper, error) {
 	if err := unix.SetNonblock(fd, true); err != nil {
 		return nil, errors.Join(fmt.Errorf("epoll: %w", err), unix.Close(fd))
 	}
-	return &reaper{epoll: fd, file: os.NewFile(uintptr(fd), "epoll"), ended: ended, procs: map[int32]watched{}}, nil
+	return &reaper{epoll: fd, file: os.NewFile(uintptr(fd), "epoll"), onExit: onExit, procs: map[int32]watchedProc{}}, nil
 }
 
-// watch has the end of a process reported. pidfd stays open until then.
-func (r *reaper) watch(w watched, pidfd int) error {
+// watch registers a process for reaping. pidfd must stay open until its exit is reported.
+func (r *reaper) watch(w watchedProc, pidfd int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.procs[int32(pidfd)] = w
@@ -54,26 +54,26 @@ func (r *reaper) watch(w watched, pidfd int) error {
 	return nil
 }
 
-// run reaps until ctx ends.
+// run reaps processes until ctx is canceled.
 func (r *reaper) run(ctx context.Context) {
 	stop := context.AfterFunc(ctx, func() { r.file.Close() })
 	defer stop()
 	conn, err := r.file.SyscallConn()
 	if err != nil {
-		panic(fmt.Sprintf("wait for processes: %v", err)) // the descriptor is our own
+		panic(fmt.Sprintf("wait for processes: %v", err)) // cannot happen for our own descriptor
 	}
 	events := make([]unix.EpollEvent, 64)
 	for {
 		var n int
-		var failed error
+		var waitErr error
 		err := conn.Read(func(fd uintptr) bool {
-			n, failed = unix.EpollWait(int(fd), events, 0)
-			return n > 0 || failed != nil && failed != unix.EINTR
+			n, waitErr = unix.EpollWait(int(fd), events, 0)
+			return n > 0 || waitErr != nil && waitErr != unix.EINTR
 		})
 		if ctx.Err() != nil {
 			return
 		}
-		if err := errors.Join(err, failed); err != nil {
+		if err := errors.Join(err, waitErr); err != nil {
 			panic(fmt.Sprintf("wait for processes: %v", err))
 		}
 		for _, ev := range events[:max(n, 0)] {
@@ -82,7 +82,7 @@ func (r *reaper) run(ctx context.Context) {
 	}
 }
 
-// reap takes the record of a process that has ended.
+// reap collects the exit record of the process that pidfd refers to.
 func (r *reaper) reap(pidfd int32) {
 	r.mu.Lock()
 	w, ok := r.procs[pidfd]
@@ -95,43 +95,43 @@ func (r *reaper) reap(pidfd int32) {
 	r.wait(w)
 }
 
-// transferred is how many bytes a process has read and written, with the children that it has
-// waited for: files, pipes and sockets alike, as Slurm counts (proc_pid_io(5), rchar and wchar). Of one that
-// has ended the kernel knows that until it is reaped.
-func transferred(pid int) (read, written uint64) {
-	text, err := readFile("/proc/"+strconv.Itoa(pid)+"/io", make([]byte, 512))
+// readIOBytes returns the bytes that a process and its reaped children have read and written. Like
+// Slurm, it counts files, pipes and sockets alike (rchar and wchar in proc_pid_io(5)). For an
+// exited process the counters are available until it is reaped.
+func readIOBytes(pid int) (read, written uint64) {
+	text, err := readKernelFile("/proc/"+strconv.Itoa(pid)+"/io", make([]byte, 512))
 	if err != nil {
-		return 0, 0 // a kernel without it, or a shepherd that is not root
+		return 0, 0 // no kernel support, or the shepherd is not root
 	}
 	fmt.Sscanf(string(text), "rchar: %d\nwchar: %d\n", &read, &written)
 	return read, written
 }
 
-// ownPeak is the kernel's figure for the peak memory of a process, or 0 if that is only the size of the
-// shepherd, whose memory it had until its exec.
-func (w watched) ownPeak(kb uint64) uint64 {
-	const growthKB = 512 // other threads go on between the child's look and its exec
+// ownPeakKB returns kb, the kernel's peak RSS for the process, or 0 if that only reflects the
+// shepherd's memory, which the process shared until its exec.
+func (w watchedProc) ownPeakKB(kb uint64) uint64 {
+	const growthKB = 512 // the shepherd may grow between the child's getrusage and its exec
 	if kb <= w.inheritedKB+growthKB {
 		return 0
 	}
 	return kb
 }
 
-// wait reaps one process that has ended, or waits until it has.
-func (r *reaper) wait(w watched) {
+// wait blocks until a process has exited, reaps it and reports its exit record.
+func (r *reaper) wait(w watchedProc) {
 	k, pid := w.key, w.pid
 	var ws unix.WaitStatus
 	var ru unix.Rusage
-	read, written := transferred(pid)
+	read, written := readIOBytes(pid)
 	for {
 		_, err := unix.Wait4(pid, &ws, 0, &ru)
 		if err == unix.EINTR {
 			continue
 		}
 		if err != nil {
-			// It was our child and nobody else reaps: its status is unknown, and
-			// unknown is never success.
-			r.ended(Exit{Key: k, PID: pid, Signal: uint32(unix.SIGKILL), At: time.Now().UnixMilli()})
+			// Nothing else reaps our children, so the status is lost. An unknown status must never
+			// count as success.
+			r.onExit(Exit{Key: k, PID: pid, Signal: uint32(unix.SIGKILL), At: time.Now().UnixMilli()})
 			return
 		}
 		break
@@ -140,12 +140,12 @@ func (r *reaper) wait(w watched) {
 		Key: k, PID: pid, At: time.Now().UnixMilli(),
 		UserUS:   uint64(ru.Utime.Nano() / 1000),
 		SystemUS: uint64(ru.Stime.Nano() / 1000),
-		MaxRSSKB: w.ownPeak(uint64(ru.Maxrss)), ReadKB: read >> 10, WrittenKB: written >> 10,
+		MaxRSSKB: w.ownPeakKB(uint64(ru.Maxrss)), ReadKB: read >> 10, WrittenKB: written >> 10,
 	}
 	if ws.Signaled() {
 		e.Signal = uint32(ws.Signal())
 	} else {
 		e.Status = uint32(ws.ExitStatus())
 	}
-	r.ended(e)
+	r.onExit(e)
 }

@@ -8,11 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// search finds a program in the PATH of the process's own environment and with the
-// identity that the thread has. Without a PATH nothing is found, as in Slurm. A file
-// that is there but is not to be run is returned, so that the kernel says what is
-// wrong; false if there is none.
-func search(name string, env []byte) (string, bool) {
+// searchPath looks up a program in the PATH of env, with the thread's current identity. As in
+// Slurm, nothing is found without a PATH. If only a non-executable file matches, it is returned so
+// that exec reports the error. The result is false if nothing matches.
+func searchPath(name string, env []byte) (string, bool) {
 	if strings.Contains(name, "/") || name == "" {
 		return name, true
 	}
@@ -38,7 +37,7 @@ func search(name string, env []byte) (string, bool) {
 			return file, true
 		}
 		if found == "" {
-			found = file // there, but not to be run: that is what the kernel will say
+			found = file // not executable; exec will report that
 		}
 	}
 	if found != "" {

@@ -17,56 +17,57 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Server owns the processes. Its methods are called by the connection of the
-// daemon; one connection is served at a time, a new one takes over.
+// Server starts, signals and reaps job processes on behalf of noded. It serves one connection at a
+// time; a new connection replaces the current one.
 type Server struct {
 	log      *slog.Logger
 	instance string
-	reap     *reaper
-	threads  *threads
-	leases   *leases
+	reaper   *reaper
+	threads  *threadPool
+	leases   *leaseEnforcer
 
-	mu       sync.Mutex
-	procs    map[Key]*proc
-	exits    map[Key]Exit
-	failures map[Key]Failure
-	held     map[Key]*pipes     // until the end of the process is taken
-	notes    map[Key]*noteFile  // the same
-	files    map[Key]*stepFiles // by stepKey
-	conn     *peer              // nil: nobody is connected
+	mu           sync.Mutex
+	procs        map[Key]*proc
+	exits        map[Key]Exit
+	failures     map[Key]Failure
+	held         map[Key]*heldPipes   // kept until the process's exit is acknowledged
+	messageFiles map[Key]*messageFile // kept until the process's exit is acknowledged
+	files        map[Key]*stepFiles   // by stepKey
+	conn         *peer                // nil while noded is not connected
 }
 
-// proc is a process that was asked for and has not been reaped.
+// proc is a process that has been requested and not yet reaped.
 type proc struct {
-	pid    int // 0 until it is started
+	pid    int // 0 until it has started
 	pidfd  int
-	forked bool   // or about to be: from here on it is called off by killing it
-	killed bool   // SIGKILL was asked for between fork and start
-	handle handle // valid until it is started
+	forked bool   // forked or about to be, so aborting means killing it
+	killed bool   // SIGKILL was requested between fork and start
+	handle handle // valid until it has started
 }
 
-// NewServer makes a server without processes.
+// NewServer returns a server with no processes.
 func NewServer(log *slog.Logger) (*Server, error) {
 	id := make([]byte, 8)
 	if _, err := rand.Read(id); err != nil {
-		return nil, fmt.Errorf("instance id: %w", err)
+		return nil, fmt.Errorf("generate instance ID: %w", err)
 	}
 	s := &Server{
-		log:      log,
-		instance: hex.EncodeToString(id),
-		procs:    map[Key]*proc{},
-		exits:    map[Key]Exit{},
-		failures: map[Key]Failure{},
-		held:     map[Key]*pipes{}, files: map[Key]*stepFiles{},
-		notes:  map[Key]*noteFile{},
-		leases: newLeases(log),
+		log:          log,
+		instance:     hex.EncodeToString(id),
+		procs:        map[Key]*proc{},
+		exits:        map[Key]Exit{},
+		failures:     map[Key]Failure{},
+		held:         map[Key]*heldPipes{},
+		files:        map[Key]*stepFiles{},
+		messageFiles: map[Key]*messageFile{},
+		leases:       newLeaseEnforcer(log),
 	}
-	r, err := newReaper(s.ended)
+	r, err := newReaper(s.recordExit)
 	if err != nil {
 		return nil, err
 	}
-	s.reap = r
-	v, err := newViews()
+	s.reaper = r
+	namespaces, err := newNamespaceTable()
 	if err != nil {
 		return nil, err
 	}
@@ -74,35 +75,35 @@ func NewServer(log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.threads = &threads{mayLimit: mayLimitOthers(), born: newBorn(), views: v, spawner: sp}
+	s.threads = &threadPool{canSetLimits: hasCapSysResource(), limits: newInheritedLimits(), namespaces: namespaces, spawner: sp}
 	return s, nil
 }
 
-// Serve accepts the daemon's connections until ctx ends or the listener fails.
-// The processes live on when it returns.
+// Serve accepts connections from noded until ctx is canceled or the listener fails. Job processes
+// keep running when it returns.
 func (s *Server) Serve(ctx context.Context, l *net.UnixListener) error {
 	stop := context.AfterFunc(ctx, func() { l.Close() })
 	defer stop()
-	go s.reap.run(ctx)
-	go s.leases.run() // as long as the process
+	go s.reaper.run(ctx)
+	go s.leases.run() // runs until the process exits
 	for {
 		c, err := l.AcceptUnix()
 		if err != nil {
 			if ctx.Err() != nil {
 				return nil
 			}
-			return fmt.Errorf("accept the node daemon: %w", err)
+			return fmt.Errorf("accept connection: %w", err)
 		}
 		if err := checkPeer(c); err != nil {
-			s.log.Warn("connection refused", "err", err)
+			s.log.Warn("rejected connection", "err", err)
 			c.Close()
 			continue
 		}
-		go s.talk(newPeer(c))
+		go s.serveConn(newPeer(c))
 	}
 }
 
-// checkPeer refuses everybody but the user that the shepherd runs as.
+// checkPeer returns an error unless the peer runs as the same user as this process.
 func checkPeer(c *net.UnixConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -116,7 +117,7 @@ func checkPeer(c *net.UnixConn) error {
 		return err
 	}
 	if credErr != nil {
-		return fmt.Errorf("who connects: %w", credErr)
+		return fmt.Errorf("get peer credentials: %w", credErr)
 	}
 	if int(cred.Uid) != os.Geteuid() {
 		return fmt.Errorf("process %d of uid %d is not the node daemon", cred.Pid, cred.Uid)
@@ -124,26 +125,26 @@ func checkPeer(c *net.UnixConn) error {
 	return nil
 }
 
-// talk serves one connection. It takes over from the one before.
-func (s *Server) talk(p *peer) {
+// serveConn serves one connection, replacing the previous one.
+func (s *Server) serveConn(p *peer) {
 	defer p.close()
 	s.mu.Lock()
 	if s.conn != nil {
 		s.conn.close()
 	}
 	s.conn = p
-	p.send(&Event{Welcome: s.welcome()})
+	p.send(&Event{Welcome: s.welcomeLocked()})
 	s.mu.Unlock()
 	r := bufio.NewReaderSize(p.c, 64<<10)
 	for {
-		var q Request
-		if err := readFrame(r, &q); err != nil {
+		var req Request
+		if err := readFrame(r, &req); err != nil {
 			if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
-				s.log.Warn("connection of the node daemon lost", "err", err)
+				s.log.Warn("lost connection to node daemon", "err", err)
 			}
 			break
 		}
-		s.do(&q)
+		s.handleRequest(&req)
 	}
 	s.mu.Lock()
 	if s.conn == p {
@@ -152,9 +153,9 @@ func (s *Server) talk(p *peer) {
 	s.mu.Unlock()
 }
 
-// welcome lists all that there is; the caller holds the lock.
-func (s *Server) welcome() *Welcome {
-	w := &Welcome{Instance: s.instance, PID: os.Getpid(), Renewed: s.leases.last(), Leases: true, Views: s.threads.views.host >= 0, Wires: true}
+// welcomeLocked returns the server's full state. The caller must hold s.mu.
+func (s *Server) welcomeLocked() *Welcome {
+	w := &Welcome{Instance: s.instance, PID: os.Getpid(), Renewed: s.leases.lastRenewal(), Leases: true, Views: s.threads.namespaces.host >= 0, Wires: true}
 	for k, p := range s.procs {
 		w.Running = append(w.Running, Running{Key: k, PID: p.pid})
 	}
@@ -167,142 +168,142 @@ func (s *Server) welcome() *Welcome {
 	return w
 }
 
-// do carries out one request.
-func (s *Server) do(q *Request) {
+// handleRequest executes one request.
+func (s *Server) handleRequest(req *Request) {
 	switch {
-	case q.Launch != nil:
-		s.leases.add(q.Launch.Key, q.Launch.Lease)
-		s.launch(q.Launch)
-	case q.Signal != nil:
-		s.signal(q.Signal)
-	case q.Note != nil:
-		s.note(q.Note)
-	case q.Enter != nil:
-		s.enter(q.Enter)
-	case q.Renew != nil:
-		s.leases.renew(q.Renew)
+	case req.Launch != nil:
+		s.leases.add(req.Launch.Key, req.Launch.Lease)
+		s.launch(req.Launch)
+	case req.Signal != nil:
+		s.signal(req.Signal)
+	case req.Note != nil:
+		s.queueMessage(req.Note)
+	case req.Enter != nil:
+		s.joinNamespace(req.Enter)
+	case req.Renew != nil:
+		s.leases.renew(req.Renew)
 	}
-	for _, k := range q.Gone {
+	for _, k := range req.Gone {
 		s.leases.forget(k)
-		s.threads.views.forget(k)
+		s.threads.namespaces.forget(k)
 	}
 	s.mu.Lock()
-	if q.EndInput != nil {
-		s.held[*q.EndInput].endInput()
+	if req.EndInput != nil {
+		s.held[*req.EndInput].closeStdin()
 	}
-	if r := q.Resize; r != nil {
+	if r := req.Resize; r != nil {
 		s.held[r.Key].resize(r.Rows, r.Columns)
 	}
-	for _, k := range q.Taken {
+	for _, k := range req.Taken {
 		if s.procs[k] == nil {
-			s.held[k].drop()
+			s.held[k].release()
 			delete(s.held, k)
-			s.notes[k].drop()
-			delete(s.notes, k)
+			s.messageFiles[k].release()
+			delete(s.messageFiles, k)
 		}
-		delete(s.files, k.stepKey()) // the tasks of a step are taken together
+		delete(s.files, k.stepKey()) // all tasks of a step are acknowledged together
 		delete(s.exits, k)
 		delete(s.failures, k)
 	}
 	s.mu.Unlock()
 }
 
-// launch starts a process on a thread of its own choice. A key that is known
-// already is not started again: the daemon gets its answer a second time.
+// launch starts a process on a launch thread. It is idempotent: for a known key it only resends
+// the latest event.
 func (s *Server) launch(spec *Spec) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e, ok := s.exits[spec.Key]; ok {
-		s.send(&Event{Exited: &e})
+		s.sendLocked(&Event{Exited: &e})
 		return
 	}
 	if f, ok := s.failures[spec.Key]; ok {
-		s.send(&Event{Failed: &f})
+		s.sendLocked(&Event{Failed: &f})
 		return
 	}
 	if p, ok := s.procs[spec.Key]; ok {
 		if p.pid != 0 {
-			s.send(&Event{Started: &Running{spec.Key, p.pid}})
+			s.sendLocked(&Event{Started: &Running{spec.Key, p.pid}})
 		}
 		return
 	}
 	p := &proc{pidfd: -1}
 	s.procs[spec.Key] = p
-	spec.files = s.filesOf(spec.Key)
+	spec.files = s.stepFilesLocked(spec.Key)
 	err := s.threads.run(func(t *thread) {
-		c, fail := t.start(spec, &p.handle, func() bool { return s.wanted(spec.Key, p) })
+		c, fail := t.start(spec, &p.handle, func() bool { return s.proceedToFork(spec.Key, p) })
 		switch {
 		case fail != nil:
-			s.failed(p, fail)
+			s.recordFailure(p, fail)
 		case c != nil:
-			s.started(spec.Key, p, c)
+			s.recordStart(spec.Key, p, c)
 		}
 	})
 	if err != nil {
-		s.fail(&Failure{spec.Key, FaultNode, 0, err.Error()})
+		s.failLocked(&Failure{spec.Key, FaultNode, 0, err.Error()})
 	}
 }
 
-// wanted tells a launching thread whether to go on with a process now that
-// nothing that the user named can hold it up any more.
-func (s *Server) wanted(k Key, p *proc) bool {
-	s.leases.wait(k, func() bool { return s.known(k, p) })
+// proceedToFork is called by a launch thread once no user-supplied path can block it any more. It
+// waits for a valid lease and reports whether the launch is still wanted.
+func (s *Server) proceedToFork(k Key, p *proc) bool {
+	s.leases.waitValid(k, func() bool { return s.isCurrent(k, p) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p.forked = s.procs[k] == p
 	return p.forked
 }
 
-// known tells whether a process was not called off.
-func (s *Server) known(k Key, p *proc) bool {
+// isCurrent reports whether the launch of p has not been aborted.
+func (s *Server) isCurrent(k Key, p *proc) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.procs[k] == p
 }
 
-// started records a running process and has its end watched.
-func (s *Server) started(k Key, p *proc, c *child) {
+// recordStart records a running process and registers it with the reaper.
+func (s *Server) recordStart(k Key, p *proc, c *child) {
 	s.mu.Lock()
 	p.pid = c.pid
 	p.pidfd = c.pidfd
-	if c.notes != nil {
-		s.notes[k] = c.notes
+	if c.messages != nil {
+		s.messageFiles[k] = c.messages
 	}
 	if c.pipes != nil {
 		s.held[k] = c.pipes
 	}
-	s.send(&Event{Started: &Running{k, c.pid}})
+	s.sendLocked(&Event{Started: &Running{k, c.pid}})
 	s.mu.Unlock()
-	s.leases.began(k, c.pid)
-	w := watched{k, c.pid, c.inheritedKB}
-	if err := s.reap.watch(w, c.pidfd); err != nil {
-		s.log.Error("process can't be watched, it is ended", "job", k.Job, "pid", c.pid, "err", err)
+	s.leases.setSession(k, c.pid)
+	w := watchedProc{k, c.pid, c.inheritedKB}
+	if err := s.reaper.watch(w, c.pidfd); err != nil {
+		s.log.Error("failed to watch process; killing it", "job", k.Job, "pid", c.pid, "err", err)
 		unix.Kill(c.pid, unix.SIGKILL)
-		go s.reap.wait(w)
+		go s.reaper.wait(w)
 	}
 }
 
-// failed records that a process could not be started, unless it was called off.
-func (s *Server) failed(p *proc, f *Failure) {
+// recordFailure records a failed launch, unless it has already been reported as aborted.
+func (s *Server) recordFailure(p *proc, f *Failure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.killed {
-		f = calledOff(f.Key)
+		f = abortedFailure(f.Key)
 	}
 	if s.procs[f.Key] == p {
-		s.fail(f)
+		s.failLocked(f)
 	}
 }
 
-// fail records a failure; the caller holds the lock.
-func (s *Server) fail(f *Failure) {
+// failLocked stores a failure and sends it to noded. The caller must hold s.mu.
+func (s *Server) failLocked(f *Failure) {
 	delete(s.procs, f.Key)
 	s.failures[f.Key] = *f
-	s.send(&Event{Failed: f})
+	s.sendLocked(&Event{Failed: f})
 }
 
-// ended is called by the reaper with each exit record.
-func (s *Server) ended(e Exit) {
+// recordExit stores an exit record from the reaper and sends it to noded.
+func (s *Server) recordExit(e Exit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.procs[e.Key]; p != nil {
@@ -311,45 +312,45 @@ func (s *Server) ended(e Exit) {
 		}
 		delete(s.procs, e.Key)
 	}
-	s.held[e.Key].endInput()
+	s.held[e.Key].closeStdin()
 	s.exits[e.Key] = e
-	s.send(&Event{Exited: &e})
+	s.sendLocked(&Event{Exited: &e})
 }
 
-// signal sends a signal to a process that has not been reaped, so its number
-// can't belong to another one. SIGKILL calls off one that is not started yet: its
-// thread may hang in the user's directory for ever.
-func (s *Server) signal(q *Signal) {
+// signal signals a process. It has not been reaped, so its PID cannot have been reused. For a
+// process that has not started, SIGKILL aborts the launch, whose thread might hang in the user's
+// directory forever.
+func (s *Server) signal(req *Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := s.procs[q.Key]
+	p := s.procs[req.Key]
 	if p == nil {
-		return // it has ended: the daemon hears of it anyway
+		return // already exited; noded gets the exit record
 	}
 	if p.pid == 0 {
-		if unix.Signal(q.Number) == unix.SIGKILL {
-			s.callOff(q.Key, p)
+		if unix.Signal(req.Number) == unix.SIGKILL {
+			s.abortLocked(req.Key, p)
 		}
 		return
 	}
 	pid := p.pid
-	if q.Group {
-		pid = -pid // Setsid made it the leader of its own group
+	if req.Group {
+		pid = -pid // setsid made it a process group leader
 	}
-	if err := unix.Kill(pid, unix.Signal(q.Number)); err != nil && !errors.Is(err, unix.ESRCH) {
-		s.log.Error("signal not sent", "job", q.Key.Job, "signal", q.Number, "err", err)
+	if err := unix.Kill(pid, unix.Signal(req.Number)); err != nil && !errors.Is(err, unix.ESRCH) {
+		s.log.Error("failed to signal process", "job", req.Key.Job, "signal", req.Number, "err", err)
 	}
 }
 
-// launchGrace is how long a forked process that is called off may take to start. If it does, the
-// daemon ends it in the usual way.
+// launchGrace is how long an aborted launch that has already forked gets to complete. If it does,
+// noded terminates the process in the usual way.
 const launchGrace = 250 * time.Millisecond
 
-// callOff ends a launch; the caller holds the lock.
-func (s *Server) callOff(k Key, p *proc) {
+// abortLocked aborts a launch. The caller must hold s.mu.
+func (s *Server) abortLocked(k Key, p *proc) {
 	if !p.forked {
-		s.fail(calledOff(k))
-		go s.leases.stir() // it looks at what is locked here
+		s.failLocked(abortedFailure(k))
+		go s.leases.wakeWaiters() // asynchronous, because waiters take s.mu
 		return
 	}
 	if !p.killed {
@@ -358,7 +359,8 @@ func (s *Server) callOff(k Key, p *proc) {
 	}
 }
 
-// killIfStuck kills a process after each launchGrace until its launch is over: it may not be born yet.
+// killIfStuck kills a launching process every launchGrace until its launch ends. One try is not
+// enough, since the fork may not have happened yet.
 func (s *Server) killIfStuck(k Key, p *proc) {
 	time.AfterFunc(launchGrace, func() {
 		s.mu.Lock()
@@ -370,13 +372,13 @@ func (s *Server) killIfStuck(k Key, p *proc) {
 	})
 }
 
-func calledOff(k Key) *Failure {
-	return &Failure{k, FaultCalledOff, 0, "called off while a file of the job was waited for"}
+func abortedFailure(k Key) *Failure {
+	return &Failure{k, FaultCalledOff, 0, "launch aborted while waiting for one of the job's files"}
 }
 
-// send queues an event for the daemon, if there is one; the caller holds the
-// lock. What is not sent is in the next welcome.
-func (s *Server) send(e *Event) {
+// sendLocked queues an event for noded, if it is connected; otherwise the next Welcome carries the
+// information. The caller must hold s.mu.
+func (s *Server) sendLocked(e *Event) {
 	if s.conn != nil {
 		s.conn.send(e)
 	}

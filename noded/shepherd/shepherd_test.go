@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// serve runs a server in this process and connects to it.
+// serve starts a server in this process and returns a client and the data directory.
 func serve(t *testing.T, changes ...func(*Server)) (*Client, string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -43,13 +43,13 @@ func serve(t *testing.T, changes ...func(*Server)) (*Client, string) {
 	return c, dir
 }
 
-func spec(dir string, id uint32, script string) *Spec {
+func newSpec(dir string, id uint32, script string) *Spec {
 	return &Spec{Key: Key{Job: id}, Path: "/bin/sh", Args: []string{"sh", "-c", script}, Env: []byte("A=1\x00B=two words"),
 		Dir: dir, UID: uint32(os.Getuid()), GID: uint32(os.Getgid()), Stdout: filepath.Join(dir, "out")}
 }
 
-// exit waits for the exit record of a job.
-func exit(t *testing.T, c *Client, id uint32) *Exit {
+// waitExit waits for the exit record of a job.
+func waitExit(t *testing.T, c *Client, id uint32) *Exit {
 	t.Helper()
 	for {
 		e, err := c.Next()
@@ -65,10 +65,10 @@ func exit(t *testing.T, c *Client, id uint32) *Exit {
 	}
 }
 
-func TestExitRecordStaysUntilItIsTaken(t *testing.T) {
+func TestExit_KeptUntilAcknowledged(t *testing.T) {
 	c, dir := serve(t)
-	c.Launch(spec(dir, 1, `echo "$A $B"; exit 9`))
-	if e := exit(t, c, 1); e.Status != 9 || e.Signal != 0 {
+	c.Launch(newSpec(dir, 1, `echo "$A $B"; exit 9`))
+	if e := waitExit(t, c, 1); e.Status != 9 || e.Signal != 0 {
 		t.Errorf("exit record %+v", e)
 	}
 	if b, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || string(b) != "1 two words\n" {
@@ -80,43 +80,43 @@ func TestExitRecordStaysUntilItIsTaken(t *testing.T) {
 	}
 	defer again.Close()
 	if len(w.Exits) != 1 || w.Exits[0].Status != 9 {
-		t.Fatalf("a second daemon finds %+v", w)
+		t.Fatalf("second connection got welcome %+v", w)
 	}
-	again.Launch(spec(dir, 1, "exit 0")) // the same attempt: not started again
-	if e := exit(t, again, 1); e.Status != 9 {
-		t.Errorf("asked for once more: %+v", e)
+	again.Launch(newSpec(dir, 1, "exit 0")) // same key, so it is not started again
+	if e := waitExit(t, again, 1); e.Status != 9 {
+		t.Errorf("repeated launch: got %+v, want the first exit record", e)
 	}
 	again.Taken(Key{Job: 1})
-	again.Launch(spec(dir, 2, "true"))
-	exit(t, again, 2)
+	again.Launch(newSpec(dir, 2, "true"))
+	waitExit(t, again, 2)
 	_, w, err = Connect(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(w.Exits) != 1 || w.Exits[0].Key.Job != 2 {
-		t.Errorf("after the first record was taken: %+v", w.Exits)
+		t.Errorf("exits after acknowledging the first = %+v", w.Exits)
 	}
 }
 
-// What a process and its children have read and written is in its exit record, although only the kernel
-// knows it, and until they are reaped.
-func TestExitRecordSaysWhatWasWritten(t *testing.T) {
+// The exit record includes the I/O of a process and its children, which the kernel keeps only
+// until they are reaped.
+func TestExit_IncludesIO(t *testing.T) {
 	if _, err := os.Stat("/proc/self/io"); err != nil {
-		t.Skip("the kernel does not count it")
+		t.Skip("kernel has no I/O accounting")
 	}
 	if os.Getuid() != 0 {
-		t.Skip("only root may ask what a process that has ended read and wrote")
+		t.Skip("needs root to read the I/O counters of an exited process")
 	}
 	c, dir := serve(t)
-	c.Launch(spec(dir, 1, "head -c 3000000 /dev/zero >/dev/null"))
-	if e := exit(t, c, 1); e.WrittenKB < 2900 || e.ReadKB < 2900 || e.WrittenKB > 4000 {
-		t.Errorf("of 3,000,000 bytes that are read and written the record has %d and %d KB", e.ReadKB, e.WrittenKB)
+	c.Launch(newSpec(dir, 1, "head -c 3000000 /dev/zero >/dev/null"))
+	if e := waitExit(t, c, 1); e.WrittenKB < 2900 || e.ReadKB < 2900 || e.WrittenKB > 4000 {
+		t.Errorf("record has %d KB read and %d KB written, want about 3,000,000 bytes each", e.ReadKB, e.WrittenKB)
 	}
 }
 
 func TestSignalReachesTheProcess(t *testing.T) {
 	c, dir := serve(t)
-	c.Launch(spec(dir, 1, "exec sleep 300"))
+	c.Launch(newSpec(dir, 1, "exec sleep 300"))
 	for {
 		e, err := c.Next()
 		if err != nil {
@@ -127,12 +127,12 @@ func TestSignalReachesTheProcess(t *testing.T) {
 		}
 	}
 	c.Signal(&Signal{Key: Key{Job: 1}, Number: uint32(unix.SIGUSR1)})
-	if e := exit(t, c, 1); e.Signal != uint32(unix.SIGUSR1) {
+	if e := waitExit(t, c, 1); e.Signal != uint32(unix.SIGUSR1) {
 		t.Errorf("exit record %+v", e)
 	}
 }
 
-func TestSocketInALongDirectory(t *testing.T) {
+func TestListen_LongDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 120))
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -147,12 +147,12 @@ func TestSocketInALongDirectory(t *testing.T) {
 	}
 }
 
-func TestLimitThatCannotBeSetIsNamed(t *testing.T) {
+func TestLimits_ReportsFailure(t *testing.T) {
 	c, dir := serve(t)
-	s := spec(dir, 1, "ulimit -Sn")
+	s := newSpec(dir, 1, "ulimit -Sn")
 	s.Limits = []Limit{{"NONE", 99, 12}, {"NOFILE", unix.RLIMIT_NOFILE, 99}}
 	c.Launch(s)
-	exit(t, c, 1)
+	waitExit(t, c, 1)
 	b, err := os.ReadFile(filepath.Join(dir, "out"))
 	want := "slurmstepd: error: Can't propagate RLIMIT_NONE of 12 from submit host: Invalid argument\n99\n"
 	if err != nil || string(b) != want {

@@ -4,74 +4,69 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"runtime"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/inherited"
 )
 
-// With syscall.ForkExec one job's stalled file server holds up other jobs in three ways:
+// With syscall.ForkExec, one job's stalled file server blocks other jobs in three ways:
 //
-//   - Until the exec is through, the Go runtime takes the thread for running. It keeps its
-//     processor, and the next garbage collection stops the whole process to wait for it.
-//   - The child gets copies of the files that other launches have open, and closes them at its exec.
-//     On NFS and FUSE close(2) waits for the server.
-//   - While its exec hangs it holds the pipes of other jobs, whose readers see no end.
+//   - Until the exec completes, the Go runtime considers the thread running. It keeps its P, and
+//     the next garbage collection stops the whole process to wait for it.
+//   - The child inherits the files that other launches have open and closes them on exec. On NFS
+//     and FUSE, close(2) waits for the server.
+//   - While its exec hangs, the child holds other jobs' pipes open, so their readers never see
+//     EOF.
 //
-// So the shepherd has a fork of its own (forkIsolated), and uses ForkExec only where that can't work.
+// The shepherd therefore has its own fork (forkIsolated) and uses ForkExec only as a fallback.
 
-// command is what a child is started with. It leads a new session, and is traced by the calling thread.
+// command describes a child to spawn. The child leads a new session and is traced by the calling
+// thread.
 type command struct {
 	path      string
 	args, env []string
-	files     []uintptr           // become its descriptors 0, 1, …
-	user      *syscall.Credential // nil: ours
-	cgroup    int                 // open directory of the v2 group that it is born in; -1: ours
-	terminal  bool                // its standard input becomes its controlling terminal
+	files     []uintptr           // become descriptors 0, 1, ...
+	user      *syscall.Credential // nil keeps the shepherd's credentials
+	cgroup    int                 // open v2 cgroup directory to start in; -1 keeps the shepherd's
+	terminal  bool                // make stdin the controlling terminal
 }
 
-// unsupported is why forkIsolated does not work on this machine.
-type unsupported struct{ error }
+// unsupportedError means that forkIsolated does not work on this machine.
+type unsupportedError struct{ err error }
 
-// spawner starts children.
+func (u unsupportedError) Error() string { return u.err.Error() }
+
+// spawner creates child processes.
 type spawner struct {
-	log       *slog.Logger
-	openFiles uint64      // soft limit that this process had before the Go runtime raised it
-	fallback  atomic.Bool // forkIsolated has failed where forkExec worked
+	log         *slog.Logger
+	nofileLimit uint64      // soft RLIMIT_NOFILE before the Go runtime raised it
+	fallback    atomic.Bool // forkIsolated is unsupported but forkExec works
 }
 
 func newSpawner(log *slog.Logger) (*spawner, error) {
-	if err := hideInherited(); err != nil {
-		return nil, fmt.Errorf("list open descriptors: %w", err)
+	// Children of forkExec must not get descriptors left open by whoever started noded.
+	if err := inherited.Withhold(); err != nil {
+		return nil, err
 	}
-	limit, err := originalOpenFiles()
+	limit, err := originalNofileLimit()
 	if err != nil {
-		return nil, fmt.Errorf("start a traced process, as for each job: %w", err)
+		return nil, fmt.Errorf("start a traced test process: %w", err)
 	}
 	if err := occupyLowDescriptors(); err != nil {
 		return nil, fmt.Errorf("reserve descriptors: %w", err)
 	}
-	return &spawner{log: log, openFiles: limit}, nil
+	return &spawner{log: log, nofileLimit: limit}, nil
 }
 
-// hideInherited keeps descriptors that whoever started the daemon left open from the children of forkExec.
-func hideInherited() error {
-	list, err := os.ReadDir("/proc/self/fd")
-	for _, e := range list {
-		if fd, _ := strconv.Atoi(e.Name()); fd > unix.Stderr {
-			unix.CloseOnExec(fd)
-		}
-	}
-	return err
-}
-
-// originalOpenFiles asks a child that never runs: the Go runtime tells the limit to nobody else.
-func originalOpenFiles() (uint64, error) {
-	runtime.LockOSThread() // the tracer is a thread
+// originalNofileLimit returns the soft RLIMIT_NOFILE that this process started with. The Go
+// runtime reveals it only by restoring it in children, so it is read from a child that never runs.
+func originalNofileLimit() (uint64, error) {
+	runtime.LockOSThread() // ptrace is per thread
 	defer runtime.UnlockOSThread()
 	var h handle
 	if err := forkExec(&command{path: "/proc/self/exe", args: []string{"muster-shepherd"}, cgroup: -1}, &h); err != nil {
@@ -83,8 +78,9 @@ func originalOpenFiles() (uint64, error) {
 	return limit.Cur, err
 }
 
-// occupyLowDescriptors keeps the files of jobs out of the descriptors that the kernel copies and closes
-// even for a child that asks for an empty table (NR_OPEN_DEFAULT, fs/file.c).
+// occupyLowDescriptors fills the lowest descriptors so that no job file lands there. The kernel
+// copies and closes those even for a child that asks for an empty table (NR_OPEN_DEFAULT in
+// fs/file.c).
 func occupyLowDescriptors() error {
 	const alwaysCopied = 64
 	for {
@@ -98,26 +94,27 @@ func occupyLowDescriptors() error {
 	}
 }
 
-// spawn starts a child as h, and returns after its exec or its death; the error is a syscall.Errno.
-// inheritedKB is the peak memory that the kernel ascribes to it for having been part of this process,
-// 0 if unknown.
+// spawn starts a child, records it in h, and returns once it has called exec or died. Errors are
+// of type syscall.Errno. inheritedKB is the peak RSS that the kernel attributes to the child for
+// having shared this process's memory, or 0 if unknown.
 func (s *spawner) spawn(cmd *command, h *handle) (inheritedKB uint64, err error) {
 	if s.fallback.Load() {
 		return 0, forkExec(cmd, h)
 	}
 	inheritedKB, err = s.forkIsolated(cmd, h)
-	why, is := errors.AsType[unsupported](err)
-	if !is {
+	cause, isUnsupported := errors.AsType[unsupportedError](err)
+	if !isUnsupported {
 		return inheritedKB, err
 	}
-	if err = forkExec(cmd, h); err == nil && !s.fallback.Swap(true) {
-		s.log.Warn("a file server that stalls during a launch can hold up other launches: "+
-			"preventing that takes x86-64, Linux 5.9 and the right to call clone3 and pidfd_getfd", "err", why)
+	err = forkExec(cmd, h)
+	if err == nil && !s.fallback.Swap(true) {
+		s.log.Warn("falling back to the standard fork, so a stalled file server can block other launches; "+
+			"isolated launches need x86-64, Linux 5.9 and permission to call clone3 and pidfd_getfd", "err", cause)
 	}
 	return 0, err
 }
 
-// forkExec is spawn by the standard library.
+// forkExec spawns a child with syscall.ForkExec.
 func forkExec(cmd *command, h *handle) error {
 	pidfd := -1
 	sys := &syscall.SysProcAttr{Setsid: true, PidFD: &pidfd, Ptrace: true, Setctty: cmd.terminal,
@@ -128,11 +125,11 @@ func forkExec(cmd *command, h *handle) error {
 	return err
 }
 
-// handle names a child that is being launched. The kernel fills it in at the fork, so others can
-// kill a child for whose exec the launching thread still waits.
+// handle refers to a child that is being launched. The kernel fills it in during the fork, so
+// other goroutines can kill the child while the launch thread still waits for its exec.
 type handle struct {
 	mu    sync.Mutex   // keeps pidfd open
-	pid   atomic.Int32 // 0: there is no child, and pidfd means nothing
+	pid   atomic.Int32 // 0 means there is no child and pidfd is invalid
 	pidfd atomic.Int32
 }
 
@@ -145,7 +142,7 @@ func (h *handle) kill() {
 	}
 }
 
-// discard kills and reaps the child, unless that was done, and empties the handle.
+// discard kills and reaps the child, if that has not happened yet, and resets the handle.
 func (h *handle) discard() {
 	h.kill()
 	var info unix.Siginfo

@@ -7,18 +7,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// relayInput puts an anonymous pipe between a process and the named pipe that is its standard input.
-// Programs open /dev/stdin, and opening a named pipe blocks for ever once its writer has closed it.
+// relayInput inserts an anonymous pipe between a process and the FIFO that is its stdin. Programs
+// may open /dev/stdin, and opening a FIFO blocks forever once its writer has closed it.
 func relayInput(f *streams) error {
 	var ends [2]int
 	if err := unix.Pipe2(ends[:], unix.O_CLOEXEC); err != nil {
-		return fmt.Errorf("pipe for standard input: %w", err)
+		return fmt.Errorf("create stdin pipe: %w", err)
 	}
 	for _, fd := range []int{f.in, ends[1]} {
-		if err := unix.SetNonblock(fd, true); err != nil { // the runtime waits for them
+		if err := unix.SetNonblock(fd, true); err != nil { // use the runtime poller
 			unix.Close(ends[0])
 			unix.Close(ends[1])
-			return fmt.Errorf("pipe for standard input: %w", err)
+			return fmt.Errorf("set up stdin pipe: %w", err)
 		}
 	}
 	from := os.NewFile(uintptr(f.in), "input")
@@ -27,7 +27,7 @@ func relayInput(f *streams) error {
 	go func() {
 		defer from.Close()
 		defer to.Close()
-		pass(to, from)
+		relay(to, from)
 	}()
 	return nil
 }

@@ -2,13 +2,14 @@ package shepherd
 
 import "sync"
 
-// stepFiles are the output files of the tasks of one step. Tasks may share a file (--output=%n)
-// and start concurrently, so only the first to open it truncates it.
+// stepFiles tracks the output files of one step's tasks. Tasks may share a file (--output=%n) and
+// start concurrently, so only the first to open a file truncates it.
 type stepFiles struct {
-	truncated sync.Map // *sync.Once by name
+	truncated sync.Map // file name to *sync.Once
 }
 
-// open is openOutput for a task of the step; f is nil for other processes.
+// open is like openOutput but truncates each file at most once. f is nil for processes that are
+// not step tasks.
 func (f *stepFiles) open(name string, keep bool) (fd int, err error) {
 	if f == nil || keep {
 		return openOutput(name, keep)
@@ -25,14 +26,15 @@ func (f *stepFiles) open(name string, keep bool) (fd int, err error) {
 	return openOutput(name, true)
 }
 
-// stepKey is the key that all tasks of a step have in common.
+// stepKey returns the key shared by all tasks of k's step.
 func (k Key) stepKey() Key {
 	k.Task = 0
 	return k
 }
 
-// filesOf returns the files of a task's step, nil if k is not a task. The caller holds the lock.
-func (s *Server) filesOf(k Key) *stepFiles {
+// stepFilesLocked returns the output files of a task's step, or nil if k is not a task. The caller
+// must hold s.mu.
+func (s *Server) stepFilesLocked(k Key) *stepFiles {
 	if k.Step == 0 || k.Epilog != 0 {
 		return nil
 	}

@@ -8,9 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tempDir makes the directory that TMPDIR names, if it is not there, with the identity that
-// the thread has. Where that fails the process gets /tmp, and text says why.
-func tempDir(env []byte) (changed []byte, text string) {
+// ensureTempDir creates the directory named by TMPDIR in env, if it is missing, with the thread's
+// identity. If that fails, it returns the environment with TMPDIR=/tmp and a message for the job's
+// stderr.
+func ensureTempDir(env []byte) (changed []byte, text string) {
 	const name = "TMPDIR="
 	at := 0
 	if !bytes.HasPrefix(env, []byte(name)) {
@@ -34,7 +35,7 @@ func tempDir(env []byte) (changed []byte, text string) {
 	case errors.Is(err, unix.EEXIST):
 		text = fmt.Sprintf("slurmstepd: error: TMPDIR [%s] is not a directory\n", dir)
 	default:
-		text = fmt.Sprintf("slurmstepd: error: Unable to create TMPDIR [%s]: %s\n", dir, describe(err))
+		text = fmt.Sprintf("slurmstepd: error: Unable to create TMPDIR [%s]: %s\n", dir, strerror(err))
 	}
 	changed = append(append(bytes.Clone(env[:at]), name+"/tmp"...), env[end:]...)
 	return changed, text + "slurmstepd: error: Setting TMPDIR to /tmp\n"

@@ -9,18 +9,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal is the pseudo terminal of a task. What is typed and what is shown go through
-// the task's two pipes, so that it notices nothing while the node's daemon is away.
+// terminal is a task's pseudoterminal. Input and output are relayed through the task's two pipes,
+// so the task is unaffected while noded is down.
 type terminal struct {
 	master  *os.File
-	in, out *os.File // the pipes; in is nil if the terminal is for output only
+	in, out *os.File // the task's pipes; in is nil for an output-only terminal
 }
 
-// newTerminal makes a terminal of the thread's identity and opens its slave side so many times.
+// newTerminal allocates a pseudoterminal with the thread's identity and opens its slave side count
+// times.
 func newTerminal(count int) (t *terminal, slaves []int, err error) {
 	master, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, nil, fmt.Errorf("terminal: %w", err)
+		return nil, nil, fmt.Errorf("open terminal: %w", err)
 	}
 	t = &terminal{master: os.NewFile(uintptr(master), "/dev/ptmx")}
 	number, err := unix.IoctlGetInt(master, unix.TIOCGPTN)
@@ -29,7 +30,8 @@ func newTerminal(count int) (t *terminal, slaves []int, err error) {
 	}
 	for err == nil && len(slaves) < count {
 		var fd int
-		if fd, err = unix.Open("/dev/pts/"+strconv.Itoa(number), unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0); err == nil {
+		fd, err = unix.Open("/dev/pts/"+strconv.Itoa(number), unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
+		if err == nil {
 			slaves = append(slaves, fd)
 		}
 	}
@@ -39,38 +41,40 @@ func newTerminal(count int) (t *terminal, slaves []int, err error) {
 	return t, slaves, nil
 }
 
-// discard closes a terminal that could not be set up, and returns the error for that.
+// discard closes a terminal whose setup failed and returns the wrapped cause.
 func (t *terminal) discard(slaves []int, cause error) error {
 	for _, fd := range slaves {
 		unix.Close(fd)
 	}
 	t.master.Close()
-	return fmt.Errorf("terminal: %w", cause)
+	return fmt.Errorf("set up terminal: %w", cause)
 }
 
-// openTerminal makes a terminal between the pipes of f, and puts it in their place.
+// openTerminal allocates a terminal that relays to and from the pipes in f, and replaces them in f
+// with its slave side.
 func openTerminal(f *streams, rows, columns uint16) (*terminal, error) {
 	t, slaves, err := newTerminal(3)
 	if err != nil {
 		return nil, err
 	}
-	// The runtime waits for the pipes.
+	// Non-blocking mode lets the runtime poller wait for the pipes.
 	if err := errors.Join(unix.SetNonblock(f.in, true), unix.SetNonblock(f.out, true)); err != nil {
 		return nil, t.discard(slaves, err)
 	}
 	t.resize(rows, columns)
-	t.in = os.NewFile(uintptr(f.in), "typed")
-	t.out = os.NewFile(uintptr(f.out), "shown")
+	t.in = os.NewFile(uintptr(f.in), "terminal input")
+	t.out = os.NewFile(uintptr(f.out), "terminal output")
 	unix.Close(f.err)
 	f.in = slaves[0]
 	f.out = slaves[1]
 	f.err = slaves[2]
-	go pass(t.master, t.in)
+	go relay(t.master, t.in)
 	go t.relayOutput()
 	return t, nil
 }
 
-// openOutputTerminal does so for standard output alone. This terminal changes no byte.
+// openOutputTerminal is like openTerminal for stdout only. Output processing is disabled, so bytes
+// pass unchanged.
 func openOutputTerminal(f *streams) (*terminal, error) {
 	t, slaves, err := newTerminal(1)
 	if err != nil {
@@ -87,20 +91,21 @@ func openOutputTerminal(f *streams) (*terminal, error) {
 	if err != nil {
 		return nil, t.discard(slaves, err)
 	}
-	t.out = os.NewFile(uintptr(f.out), "shown")
+	t.out = os.NewFile(uintptr(f.out), "terminal output")
 	f.out = slaves[0]
 	go t.relayOutput()
 	return t, nil
 }
 
-// relayOutput passes on what is shown until the last process has let go of the terminal.
+// relayOutput copies the terminal's output to the pipe until the last process has closed the
+// terminal.
 func (t *terminal) relayOutput() {
-	pass(t.out, t.master)
+	relay(t.out, t.master)
 	t.close()
 }
 
-// pass copies until either side is closed.
-func pass(to, from *os.File) {
+// relay copies data until either file is closed.
+func relay(to, from *os.File) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
@@ -115,7 +120,7 @@ func pass(to, from *os.File) {
 	}
 }
 
-// resize tells the terminal its size.
+// resize sets the terminal's size. t may be nil.
 func (t *terminal) resize(rows, columns uint16) {
 	if t == nil {
 		return
@@ -127,7 +132,7 @@ func (t *terminal) resize(rows, columns uint16) {
 	}
 }
 
-// close ends the terminal also for processes that still have it.
+// close closes the terminal, even for processes that still have it open. t may be nil.
 func (t *terminal) close() {
 	if t != nil {
 		t.master.Close()

@@ -12,74 +12,74 @@ import (
 	"muster/internal/timerslack"
 )
 
-// A launch needs an OS thread of its own: its working directory, umask and
-// file-system identity become the job's for a while, and a directory that hangs
-// holds up this one job only.
+// Each launch runs on a dedicated OS thread, which temporarily takes on the job's working
+// directory, umask and file system identity. A hanging directory then blocks only that job.
 
 const (
-	// maxThreads bounds the launches under way, hanging ones included. The Go
-	// runtime gives up at 10,000 threads.
+	// maxThreads bounds the launches in progress, including hanging ones. The Go runtime aborts at
+	// 10,000 threads.
 	maxThreads = 2000
-	// maxIdle is how many threads are kept for the next launches.
-	maxIdle = 8
+	// maxIdleThreads is how many threads are kept for later launches.
+	maxIdleThreads = 8
 )
 
-// stuckAfter is how long a launch may take before those that wait for its thread
-// get another one. A launch that nothing holds up takes a fraction of it.
-const stuckAfter = 2 * time.Millisecond
+// stuckThreshold is how long a launch may take before queued launches get another thread. An
+// unobstructed launch takes a fraction of it.
+const stuckThreshold = 2 * time.Millisecond
 
-// threads is the pool of launching threads. While one is at work and gets on, the
-// next launches wait for it: waking another costs more than the rest of a launch,
-// and the forks themselves come one after the other in any case.
-type threads struct {
-	mu    sync.Mutex
-	live  int
-	idle  []*thread
-	queue []func(*thread)
-	taken time.Time   // when a thread last took a launch; zero: none is at work
-	watch *time.Timer // finds a queue that does not get on; nil: not set
-	// mayLimit: this process may set the limits of any other.
-	mayLimit bool
-	born     *born
-	spawner  *spawner
-	views    *views
-	homes    homes
+// threadPool is the pool of launch threads. While a thread is making progress, new launches queue
+// behind it: waking another thread costs more than the rest of a launch, and forks are serialized
+// anyway.
+type threadPool struct {
+	mu         sync.Mutex
+	live       int
+	idle       []*thread
+	queue      []func(*thread)
+	lastStart  time.Time   // when a thread last began a launch; zero if none is busy
+	stuckTimer *time.Timer // detects a stalled queue; nil if not armed
+	// canSetLimits is true if this process may set the resource limits of any process.
+	canSetLimits bool
+	limits       *inheritedLimits
+	spawner      *spawner
+	namespaces   *namespaceTable
+	homes        homeCgroups
 }
 
-// errThread is why a launch can't be done on a thread.
-var errThread = errors.New("the launching thread could not get a working directory of its own (unshare CLONE_FS)")
+// errThreadSetup is reported when a launch thread could not be initialized.
+var errThreadSetup = errors.New("failed to give the launch thread its own working directory (unshare CLONE_FS)")
 
-// thread is a goroutine locked to an OS thread that shares neither working
-// directory nor umask with the rest of the process.
+// thread is a goroutine locked to an OS thread that has its own working directory and umask.
 type thread struct {
-	pool *threads
+	pool *threadPool
 	work chan func(*thread)
 	root bool
-	// stray is why it could not come back from the control groups of a job; it serves no further launch.
-	stray error
+	// cgroupErr is set if the thread could not leave a job's cgroups. It then runs no more
+	// launches.
+	cgroupErr error
 }
 
-// run calls f on a thread of its own, soon. It fails when too many launches hang.
-func (p *threads) run(f func(*thread)) error {
+// run schedules f on a launch thread. f receives nil if the thread could not be initialized. run
+// fails if too many launches are hanging.
+func (p *threadPool) run(f func(*thread)) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.live-len(p.idle)+len(p.queue) >= maxThreads {
-		return fmt.Errorf("%d launches are under way and none gets on; look for a file system that hangs", p.live)
+		return fmt.Errorf("%d launches are stuck; check for a hanging file system", p.live)
 	}
-	if p.taken.IsZero() || time.Since(p.taken) > stuckAfter {
-		p.wake(f)
+	if p.lastStart.IsZero() || time.Since(p.lastStart) > stuckThreshold {
+		p.dispatchLocked(f)
 		return nil
 	}
 	p.queue = append(p.queue, f)
-	if p.watch == nil {
-		p.watch = time.AfterFunc(stuckAfter, p.look)
+	if p.stuckTimer == nil {
+		p.stuckTimer = time.AfterFunc(stuckThreshold, p.checkStuck)
 	}
 	return nil
 }
 
-// wake has an idle thread or a new one call f; the caller holds the lock.
-func (p *threads) wake(f func(*thread)) {
-	p.taken = time.Now()
+// dispatchLocked hands f to an idle or new thread. The caller must hold p.mu.
+func (p *threadPool) dispatchLocked(f func(*thread)) {
+	p.lastStart = time.Now()
 	if n := len(p.idle); n > 0 {
 		t := p.idle[n-1]
 		p.idle = p.idle[:n-1]
@@ -92,46 +92,46 @@ func (p *threads) wake(f func(*thread)) {
 	go t.loop()
 }
 
-// look gives a queue whose threads do not get on another thread.
-func (p *threads) look() {
+// checkStuck dispatches a queued launch to another thread if the busy threads are stalled.
+func (p *threadPool) checkStuck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.watch = nil
+	p.stuckTimer = nil
 	if len(p.queue) == 0 {
 		return
 	}
-	if time.Since(p.taken) >= stuckAfter {
-		p.wake(p.pop())
+	if time.Since(p.lastStart) >= stuckThreshold {
+		p.dispatchLocked(p.popLocked())
 	}
 	if len(p.queue) > 0 {
-		p.watch = time.AfterFunc(stuckAfter, p.look)
+		p.stuckTimer = time.AfterFunc(stuckThreshold, p.checkStuck)
 	}
 }
 
-// pop takes the first launch of the queue; the caller holds the lock.
-func (p *threads) pop() func(*thread) {
+// popLocked removes and returns the first queued launch. The caller must hold p.mu.
+func (p *threadPool) popLocked() func(*thread) {
 	f := p.queue[0]
 	p.queue[0] = nil
 	p.queue = p.queue[1:]
 	return f
 }
 
-// loop does the work that comes. When the pool has threads enough the goroutine
-// ends while it is locked, which ends the OS thread too.
+// loop runs launches until the pool has enough idle threads. The goroutine then exits while still
+// locked, which also terminates the OS thread.
 func (t *thread) loop() {
 	runtime.LockOSThread()
-	unshared := unix.Unshare(unix.CLONE_FS)
-	// Jobs get exact timers, and not the daemon's. It always works (prctl(2)).
+	unshareErr := unix.Unshare(unix.CLONE_FS)
+	// Jobs get the default timer slack, not the daemon's. The call cannot fail (prctl(2)).
 	_ = timerslack.Set(timerslack.Default)
 	for f := range t.work {
 		for f != nil {
-			if unshared != nil {
+			if unshareErr != nil {
 				f(nil)
 			} else {
 				f(t)
 			}
-			if t.stray != nil {
-				t.pool.lose()
+			if t.cgroupErr != nil {
+				t.pool.retire()
 				return
 			}
 			var stay bool
@@ -143,28 +143,28 @@ func (t *thread) loop() {
 	}
 }
 
-// lose gives up a thread whose goroutine ends.
-func (p *threads) lose() {
+// retire accounts for a thread that exits because it is unusable.
+func (p *threadPool) retire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.live--
-	p.taken = time.Time{}
+	p.lastStart = time.Time{}
 	if len(p.queue) > 0 {
-		p.wake(p.pop())
+		p.dispatchLocked(p.popLocked())
 	}
 }
 
-// next gives a thread its next launch, nil to wait for one, or sends it away if
-// there are enough threads.
-func (p *threads) next(t *thread) (f func(*thread), stay bool) {
+// next returns the next launch for t, or nil if t should wait for one. stay is false if t should
+// exit because enough threads are idle.
+func (p *threadPool) next(t *thread) (f func(*thread), stay bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.queue) > 0 {
-		p.taken = time.Now()
-		return p.pop(), true
+		p.lastStart = time.Now()
+		return p.popLocked(), true
 	}
-	p.taken = time.Time{}
-	if len(p.idle) >= maxIdle {
+	p.lastStart = time.Time{}
+	if len(p.idle) >= maxIdleThreads {
 		p.live--
 		return nil, false
 	}

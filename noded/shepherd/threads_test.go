@@ -5,10 +5,9 @@ import (
 	"testing"
 )
 
-// TestLaunchesThatHangHoldUpNoOthers has some launches hang, and others come right
-// behind them.
-func TestLaunchesThatHangHoldUpNoOthers(t *testing.T) {
-	p := &threads{born: newBorn()}
+// Hanging launches do not block those queued right behind them.
+func TestThreadPool_HangingLaunchesDoNotBlock(t *testing.T) {
+	p := &threadPool{limits: newInheritedLimits()}
 	release := make(chan struct{})
 	var hanging, others sync.WaitGroup
 	for range 3 {
@@ -31,10 +30,9 @@ func TestLaunchesThatHangHoldUpNoOthers(t *testing.T) {
 	hanging.Wait()
 }
 
-// TestLaunchesFollowEachOtherOnOneThread: what comes while a launch is under way is
-// taken up by its thread.
-func TestLaunchesFollowEachOtherOnOneThread(t *testing.T) {
-	p := &threads{born: newBorn()}
+// Launches that arrive while another is in progress run on the same thread.
+func TestThreadPool_ReusesThread(t *testing.T) {
+	p := &threadPool{limits: newInheritedLimits()}
 	var all sync.WaitGroup
 	used := map[*thread]int{} // guarded by p.mu
 	all.Add(21)
@@ -57,19 +55,19 @@ func TestLaunchesFollowEachOtherOnOneThread(t *testing.T) {
 	all.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	most := 0
+	busiest := 0
 	for _, n := range used {
-		most = max(most, n)
+		busiest = max(busiest, n)
 	}
-	// Another thread may come to help if the machine is slow, not one for each.
-	if len(used) > 10 || most < 2 {
-		t.Errorf("21 launches took %d threads, one at most %d", len(used), most)
+	// A slow machine may need extra threads, but not one per launch.
+	if len(used) > 10 || busiest < 2 {
+		t.Errorf("21 launches used %d threads; the busiest ran %d", len(used), busiest)
 	}
 }
 
-func TestTooManyHangingLaunchesAreRefused(t *testing.T) {
-	p := &threads{live: maxThreads, born: newBorn()}
+func TestThreadPool_RejectsWhenFull(t *testing.T) {
+	p := &threadPool{live: maxThreads, limits: newInheritedLimits()}
 	if err := p.run(func(*thread) {}); err == nil {
-		t.Error("taken")
+		t.Error("run succeeded at maxThreads, want an error")
 	}
 }

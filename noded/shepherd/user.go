@@ -8,48 +8,49 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// become gives the calling thread the user's identity for files: groups,
-// file-system ids and umask. It has no effective capability from then on: with
-// CAP_SYS_PTRACE, say, it could look into the processes of all users.
-func (t *thread) become(s *Spec) error {
+// impersonate gives the calling thread the user's file identity: groups, file system IDs and
+// umask. It also clears all effective capabilities; with CAP_SYS_PTRACE, for example, the thread
+// could inspect other users' processes.
+func (t *thread) impersonate(s *Spec) error {
 	unix.Umask(int(s.Umask) & 0o777)
 	if !t.root {
 		if int(s.UID) != os.Geteuid() {
-			return fmt.Errorf("the node daemon runs without root as uid %d and can't start a job of uid %d", os.Geteuid(), s.UID)
+			return fmt.Errorf("the node daemon runs unprivileged as uid %d and cannot start a job for uid %d", os.Geteuid(), s.UID)
 		}
 		return nil
 	}
 	if err := setGroups(s.Groups); err != nil {
 		return fmt.Errorf("set the groups of uid %d: %w", s.UID, err)
 	}
-	setFS(int(s.UID), int(s.GID))
+	setFSIDs(int(s.UID), int(s.GID))
 	if uid, err := unix.SetfsuidRetUid(-1); err != nil || uid != int(s.UID) {
-		return fmt.Errorf("become uid %d for files: the thread is uid %d", s.UID, uid)
+		return fmt.Errorf("set file system uid to %d: thread still has uid %d", s.UID, uid)
 	}
 	return setCapabilities(s.UID == 0)
 }
 
-// regainRoot gives the thread root's ids for files and its capabilities back.
+// regainRoot restores the thread's root file system IDs and its capabilities.
 func (t *thread) regainRoot() {
 	if !t.root {
 		return
 	}
 	if err := setCapabilities(true); err != nil {
-		panic(err) // they are permitted
+		panic(err) // cannot happen: they are in the permitted set
 	}
-	setFS(0, 0)
+	setFSIDs(0, 0)
 }
 
-// enterView takes a thread that has become the user into the job's mount name space.
-func (t *thread) enterView(s *Spec, view int) error {
+// enterNamespace moves a thread that is impersonating the user into the job's mount namespace.
+func (t *thread) enterNamespace(s *Spec, nsFD int) error {
 	t.regainRoot()
-	if err := unix.Setns(view, unix.CLONE_NEWNS); err != nil {
+	if err := unix.Setns(nsFD, unix.CLONE_NEWNS); err != nil {
 		return err
 	}
-	return t.become(s)
+	return t.impersonate(s)
 }
 
-// setCapabilities makes all permitted capabilities of the calling thread effective, or none.
+// setCapabilities makes either all or none of the calling thread's permitted capabilities
+// effective.
 func setCapabilities(effective bool) error {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var sets [2]unix.CapUserData
@@ -65,12 +66,12 @@ func setCapabilities(effective bool) error {
 	return os.NewSyscallError("capset", unix.Capset(&header, &sets[0]))
 }
 
-// unbecome makes the thread root again and lets go of the job's directory.
-func (t *thread) unbecome() {
+// resetIdentity undoes impersonate and leaves the job's working directory.
+func (t *thread) resetIdentity() {
 	t.regainRoot()
 	if t.root {
 		if err := setGroups(nil); err != nil {
-			panic(fmt.Sprintf("drop a user's groups: %v", err)) // root may always
+			panic(fmt.Sprintf("drop a user's groups: %v", err)) // cannot happen as root
 		}
 	}
 	unix.Umask(0o022)
@@ -79,14 +80,14 @@ func (t *thread) unbecome() {
 	}
 }
 
-// setFS sets the file-system ids of the calling thread only.
-func setFS(uid, gid int) {
+// setFSIDs sets the file system IDs of the calling thread only.
+func setFSIDs(uid, gid int) {
 	unix.Setfsgid(gid)
 	unix.Setfsuid(uid)
 }
 
-// setGroups sets the supplementary groups of the calling thread only; the
-// function of the standard library would change all threads.
+// setGroups sets the supplementary groups of the calling thread only. syscall.Setgroups would
+// change all threads.
 func setGroups(groups []uint32) error {
 	var p unsafe.Pointer
 	if len(groups) > 0 {

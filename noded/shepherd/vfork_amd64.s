@@ -18,7 +18,8 @@ TEXT ·vfork(SB),NOSPLIT,$0-24
 	CALL	runtime·exitsyscall(SB)
 	RET
 
-	// The child leaves the stack alone: it is the parent's.
+	// The child shares the parent's stack and must not touch it. It executes the childCall
+	// array in BX until execve succeeds or a call fails.
 child:
 	MOVQ	childCall_number(BX), AX
 	MOVQ	(childCall_args+0)(BX), DI

@@ -4,7 +4,7 @@ package shepherd
 
 import "errors"
 
-// forkIsolated needs a few lines of assembly for each type of processor.
+// forkIsolated is unsupported here: it needs a few lines of assembly for each architecture.
 func (*spawner) forkIsolated(*command, *handle) (uint64, error) {
-	return 0, unsupported{errors.ErrUnsupported}
+	return 0, unsupportedError{errors.ErrUnsupported}
 }

@@ -11,22 +11,24 @@ import (
 	"time"
 )
 
-// A child is the user's a moment before its exec, and a signal that the user sends then stops it.
-// Its thread waits in vfork for good, and with forkExec a garbage collection would make the whole
-// shepherd wait. So the daemon looks for such children while it waits for an answer, and kills them.
+// A child has the user's identity for a moment before its exec, so the user can stop it with a
+// signal. Its launch thread then blocks in vfork forever, and with forkExec a garbage collection
+// would block the whole shepherd. While noded waits for a response, it therefore looks for such
+// children and kills them.
 
-// watchEvery is how often it looks.
-const watchEvery = time.Second
+// watchdogInterval is how often the watchdog checks for overdue responses.
+const watchdogInterval = time.Second
 
-// forkNoExec is PF_FORKNOEXEC among the flags of a process (proc(5)).
+// forkNoExec is the PF_FORKNOEXEC bit in a process's flags (proc(5)).
 const forkNoExec = 0x40
 
-// watchdog knows the launches that the shepherd has not answered. The zero Key is its greeting.
+// watchdog runs in noded and tracks the launches that the shepherd has not answered. The zero Key
+// stands for the Welcome.
 type watchdog struct {
-	pidFile string // of the shepherd, which may be past answering
+	pidFile string // the shepherd's PID file; it may be too stuck to report its PID
 
 	mu      sync.Mutex
-	pending map[Key]bool // true: also at the last look
+	pending map[Key]bool // true if it was already pending at the previous check
 	armed   bool
 }
 
@@ -40,11 +42,11 @@ func (w *watchdog) expect(k Key) {
 	w.pending[k] = false
 	if !w.armed {
 		w.armed = true
-		time.AfterFunc(watchEvery, w.look)
+		time.AfterFunc(watchdogInterval, w.check)
 	}
 }
 
-func (w *watchdog) heard(e *Event) {
+func (w *watchdog) observe(e *Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -70,19 +72,19 @@ func (w *watchdog) stop() {
 	clear(w.pending)
 }
 
-func (w *watchdog) look() {
+func (w *watchdog) check() {
 	w.mu.Lock()
-	late := false
+	overdue := false
 	for k, before := range w.pending {
-		late = late || before
+		overdue = overdue || before
 		w.pending[k] = true
 	}
 	w.armed = len(w.pending) > 0
 	if w.armed {
-		time.AfterFunc(watchEvery, w.look)
+		time.AfterFunc(watchdogInterval, w.check)
 	}
 	w.mu.Unlock()
-	if !late {
+	if !overdue {
 		return
 	}
 	text, _ := os.ReadFile(w.pidFile)
@@ -91,15 +93,15 @@ func (w *watchdog) look() {
 	}
 }
 
-// killStoppedForks kills the children of a process that were stopped before their exec. What can't
-// be read has ended.
+// killStoppedForks kills the children of parent that were stopped before their exec. Read errors
+// mean that a process has exited and are ignored.
 func killStoppedForks(parent int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
 	for _, list := range lists {
 		text, _ := os.ReadFile(list)
-		for word := range strings.FieldsSeq(string(text)) {
-			pid, _ := strconv.Atoi(word)
-			p, _ := os.FindProcess(pid) // by a pidfd: the number may be given out again
+		for field := range strings.FieldsSeq(string(text)) {
+			pid, _ := strconv.Atoi(field)
+			p, _ := os.FindProcess(pid) // takes a pidfd, guarding against PID reuse
 			if isStoppedFork(pid, parent) {
 				p.Kill()
 			}
@@ -110,14 +112,14 @@ func killStoppedForks(parent int) {
 
 func isStoppedFork(pid, parent int) bool {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])) // state, parent, four others, flags
+	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])) // state, ppid, four other fields, flags
 	if len(f) < 7 || !strings.EqualFold(f[0], "t") || f[1] != strconv.Itoa(parent) {
 		return false
 	}
 	if flags, _ := strconv.ParseUint(f[6], 10, 64); flags&forkNoExec == 0 {
 		return false
 	}
-	own, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
-	parents, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", parent))
-	return own != "" && own == parents // else it is an orphan of a job
+	exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
+	parentExe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", parent))
+	return exe != "" && exe == parentExe // a different executable means an orphan of a job
 }

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// A shell stands for the shepherd: the moment before an exec can't be hit at will.
-func TestAChildStoppedBeforeItsExecIsKilled(t *testing.T) {
+// A shell stands in for the shepherd, because the window before a real exec cannot be hit
+// reliably.
+func TestWatchdog_KillsStoppedFork(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	parent := exec.CommandContext(ctx, "bash", "-c", `bash -c 'kill -STOP $$' & (kill -STOP $BASHPID); kill -CONT $!; wait $!`)
@@ -22,10 +23,10 @@ func TestAChildStoppedBeforeItsExecIsKilled(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, PIDFile), []byte(strconv.Itoa(parent.Process.Pid)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := spec("/", 1, "true")
+	s := newSpec("/", 1, "true")
 	s.Stdout = os.DevNull
-	c.Launch(s) // whose answer is not read
+	c.Launch(s) // the response is never read
 	if err := parent.Wait(); err != nil {
-		t.Errorf("want the child killed that has made no exec, and the other left alone: %v", err)
+		t.Errorf("want only the child that has not called exec to be killed: %v", err)
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestMoveWhileSignalsCome: a login that gets signals all the time, as sshd hears of its
-// children, is moved to a mount name space all the same, and goes on.
-func TestMoveWhileSignalsCome(t *testing.T) {
+// A login that constantly receives signals, as sshd does from its children, is still moved into a
+// mount namespace and keeps running.
+func TestMoveToNamespace_UnderSignals(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
@@ -43,7 +43,7 @@ func TestMoveWhileSignalsCome(t *testing.T) {
 		}
 	}()
 	moved := make(chan error)
-	go func() { moved <- moveOften(pid) }()
+	go func() { moved <- moveRepeatedly(pid) }()
 	if err := <-moved; err != nil {
 		t.Error(err)
 	}
@@ -51,31 +51,31 @@ func TestMoveWhileSignalsCome(t *testing.T) {
 	<-stopped
 	login.Process.Kill()
 	if err := login.Wait(); err == nil || err.Error() != "signal: killed" {
-		t.Errorf("the login ended by itself: %v", err)
+		t.Errorf("login exited before it was killed: %v", err)
 	}
 }
 
-// moveOften moves a process to new mount name spaces, one after the other. The calling
-// goroutine's thread ends with it.
-func moveOften(pid int) error {
+// moveRepeatedly moves a process through a series of new mount namespaces. It locks the calling
+// goroutine to its thread, which exits with it.
+func moveRepeatedly(pid int) error {
 	runtime.LockOSThread()
 	for n := range 300 {
 		if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 			return err
 		}
-		space, err := ownSpace()
+		nsFD, err := openCurrentNamespace()
 		if err != nil {
 			return err
 		}
-		err = moveTo(pid, space)
-		unix.Close(space)
+		err = moveToNamespace(pid, nsFD)
+		unix.Close(nsFD)
 		if err != nil {
 			return fmt.Errorf("move %d: %w", n, err)
 		}
-		its, err1 := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid))
+		got, err1 := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid))
 		want, err2 := os.Readlink("/proc/thread-self/ns/mnt")
-		if its != want {
-			return fmt.Errorf("after move %d it is in %s %v, want %s %v", n, its, err1, want, err2)
+		if got != want {
+			return fmt.Errorf("after move %d it is in %s %v, want %s %v", n, got, err1, want, err2)
 		}
 	}
 	return nil

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// TestObey: what a prolog says changes the environment and the output of its task.
-func TestObey(t *testing.T) {
+// A prolog's output changes the environment and the output of its task.
+func TestApplyPrologOutput(t *testing.T) {
 	var out strings.Builder
-	env := obey([]byte("export A=1 = one \nprint  hello  you\nunset B\nexport C\nexport =x\nnonsense\nunset\nprint\nexport D=last"),
+	env := applyPrologOutput([]byte("export A=1 = one \nprint  hello  you\nunset B\nexport C\nexport =x\nnonsense\nunset\nprint\nexport D=last"),
 		[]string{"A=0", "B=2", "PATH=/bin"}, &out)
 	if want := []string{"PATH=/bin", "A=1 = one ", "D=last"}; !slices.Equal(env, want) {
 		t.Errorf("environment %q, want %q", env, want)

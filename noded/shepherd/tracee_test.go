@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestChildSetsItsOwnLimits has a child that stands still set its limits, as
-// where root may not set those of other users, and then run as if nothing had been.
-func TestChildSetsItsOwnLimits(t *testing.T) {
-	runtime.LockOSThread() // the tracer is a thread
+// A stopped child is made to set its own limits, as when root lacks CAP_SYS_RESOURCE, and then
+// runs normally.
+func TestTracee_SetsOwnLimits(t *testing.T) {
+	runtime.LockOSThread() // ptrace is per thread
 	defer runtime.UnlockOSThread()
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -45,7 +45,7 @@ func TestChildSetsItsOwnLimits(t *testing.T) {
 	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &files); err != nil {
 		t.Fatal(err)
 	}
-	p, err := puppetOf(pid)
+	p, err := newTracee(pid)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,9 +55,9 @@ func TestChildSetsItsOwnLimits(t *testing.T) {
 		}
 	}
 	if err := p.setLimit(Limit{"NONE", 99, 1}); err != unix.EINVAL {
-		t.Errorf("a limit that does not exist: %v", err)
+		t.Errorf("unknown limit: got %v, want EINVAL", err)
 	}
-	p.release()
+	p.restore()
 	var after registers
 	if err := getRegisters(pid, &after); err != nil {
 		t.Fatal(err)
@@ -78,11 +78,11 @@ func TestChildSetsItsOwnLimits(t *testing.T) {
 	}
 	f := strings.Fields(string(out))
 	if len(f) != 5 || f[0] != "77" || f[1] != limitText(files.Max) || f[2] != f[3] || f[4] != "sh" {
-		t.Errorf("the child says %q, want soft files 77, hard files %s, soft core as hard, its name", f, limitText(files.Max))
+		t.Errorf("child printed %q, want soft NOFILE 77, hard NOFILE %s, soft CORE equal to hard, and its name", f, limitText(files.Max))
 	}
 }
 
-// attackVariable makes the test program try to reach a process with signals.
+// attackVariable names the PID that the test binary attacks instead of running tests.
 const attackVariable = "SHEPHERD_TEST_ATTACK"
 
 func TestMain(m *testing.M) {
@@ -93,8 +93,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// attack says ready, then tries all threads of a process with signal 0 until its
-// standard input ends, and says how often it could have killed it.
+// attack prints "ready", probes all threads of a process with signal 0 until stdin is closed, and
+// prints how many probes were permitted.
 func attack(pid int) {
 	done := make(chan bool)
 	go func() {
@@ -122,14 +122,13 @@ func attack(pid int) {
 	}
 }
 
-// TestUserCannotReachTheShepherd has a user try to signal the shepherd's threads
-// all the while that jobs of his are started with limits.
-func TestUserCannotReachTheShepherd(t *testing.T) {
+// A user cannot signal any shepherd thread while it launches that user's jobs with limits.
+func TestLaunch_UserCannotSignalShepherd(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("needs root: jobs of another user")
+		t.Skip("needs root to run jobs as another user")
 	}
 	c, _ := serve(t)
-	self, err := os.Open("/proc/self/exe") // another user may not reach its path
+	self, err := os.Open("/proc/self/exe") // the other user may not have access to its path
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,21 +152,21 @@ func TestUserCannotReachTheShepherd(t *testing.T) {
 	defer cmd.Wait()
 	out := bufio.NewReader(pipe)
 	if line, err := out.ReadString('\n'); err != nil || line != "ready\n" {
-		t.Fatalf("the attacker said %q (%v)", line, err)
+		t.Fatalf("attacker printed %q (%v)", line, err)
 	}
 	for id := uint32(1); id <= 50; id++ {
-		s := spec("/", id, "true")
+		s := newSpec("/", id, "true")
 		s.UID = 65534
 		s.GID = 65534
 		s.Stdout = "/dev/null"
-		for i := range 50 { // a user who wants the moment to be long
+		for i := range 50 { // many limits widen the attack window
 			s.Limits = append(s.Limits, Limit{"NOFILE", unix.RLIMIT_NOFILE, uint64(100 + i)})
 		}
 		c.Launch(s)
-		exit(t, c, id)
+		waitExit(t, c, id)
 	}
 	in.Close()
 	if line, err := out.ReadString('\n'); err != nil || line != "0\n" {
-		t.Errorf("the user could have killed the shepherd; times: %q (%v)", line, err)
+		t.Errorf("permitted signals to the shepherd = %q (%v), want 0", line, err)
 	}
 }

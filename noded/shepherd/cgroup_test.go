@@ -13,28 +13,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// groupsOfV1 makes a group in the pids hierarchy of version 1 and one in that of version 2, and
-// gives their paths in /proc/self/cgroup, too. It skips the test where there are not both.
-func groupsOfV1(t *testing.T) (v1, v2 string, paths []string) {
+// createHybridCgroups creates a cgroup in the v1 pids hierarchy and one in the v2 hierarchy, and
+// also returns their paths as listed in /proc/self/cgroup. It skips the test unless both
+// hierarchies exist.
+func createHybridCgroups(t *testing.T) (v1, v2 string, paths []string) {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Skip("control groups need root")
+		t.Skip("needs root for cgroups")
 	}
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		t.Fatal(err)
 	}
-	make := func(line, mount string) string {
+	create := func(line, mount string) string {
 		for l := range strings.Lines(string(own)) {
 			if _, at, ok := strings.Cut(strings.TrimSpace(l), line); ok {
 				path := filepath.Join(at, fmt.Sprint("muster_test_", t.Name(), os.Getpid()))
 				dir := filepath.Join(mount, path)
 				if err := os.Mkdir(dir, 0o755); err != nil {
-					t.Skipf("no group in the hierarchy %q: %v", line, err)
+					t.Skipf("cannot create cgroup in hierarchy %q: %v", line, err)
 				}
 				t.Cleanup(func() {
 					if err := unix.Rmdir(dir); err != nil {
-						t.Errorf("the group is not as it was: %v", err)
+						t.Errorf("remove cgroup: %v", err)
 					}
 				})
 				paths = append(paths, path)
@@ -44,14 +45,14 @@ func groupsOfV1(t *testing.T) (v1, v2 string, paths []string) {
 		t.Skipf("no hierarchy %q", line)
 		return ""
 	}
-	v1 = make(":pids:", "/sys/fs/cgroup/pids")
-	v2 = make("0::", "/sys/fs/cgroup/unified")
+	v1 = create(":pids:", "/sys/fs/cgroup/pids")
+	v2 = create("0::", "/sys/fs/cgroup/unified")
 	return v1, v2, paths
 }
 
-// TestAThreadKeepsItsCPUs: a visit to a group that has one CPU leaves the thread all that it had.
-func TestAThreadKeepsItsCPUs(t *testing.T) {
-	_, v2, _ := groupsOfV1(t)
+// A thread gets its CPU affinity back after visiting a cpuset with one CPU.
+func TestJoinCgroups_RestoresAffinity(t *testing.T) {
+	_, v2, _ := createHybridCgroups(t)
 	const root = "/sys/fs/cgroup/cpuset"
 	dir := filepath.Join(root, fmt.Sprint("muster_test_", t.Name(), os.Getpid()))
 	if err := os.Mkdir(dir, 0o755); err != nil {
@@ -69,24 +70,24 @@ func TestAThreadKeepsItsCPUs(t *testing.T) {
 	onTwoThreads(t, func(th *thread) bool {
 		var before, there, after unix.CPUSet
 		unix.SchedGetaffinity(0, &before)
-		leave := th.enlist([]string{dir}, v2)
+		leave := th.joinCgroups([]string{dir}, v2)
 		if leave != nil {
 			unix.SchedGetaffinity(0, &there)
 			leave()
 			unix.SchedGetaffinity(0, &after)
 			if there.Count() != 1 || after != before {
-				t.Errorf("it had %d CPUs before, %d there and %d after", before.Count(), there.Count(), after.Count())
+				t.Errorf("thread had %d CPUs before, %d in the cgroup and %d after", before.Count(), there.Count(), after.Count())
 			}
 		}
 		return leave != nil
 	})
 }
 
-// onTwoThreads calls f on two launching threads at once, one of which is not the first of this process. One
-// call at least must return true.
+// onTwoThreads calls f on two launch threads at once, so that at least one is not the main thread.
+// At least one call must return true.
 func onTwoThreads(t *testing.T, f func(*thread) bool) {
 	t.Helper()
-	p := &threads{born: newBorn()}
+	p := &threadPool{limits: newInheritedLimits()}
 	var both, over sync.WaitGroup
 	var some atomic.Bool
 	both.Add(2)
@@ -105,14 +106,13 @@ func onTwoThreads(t *testing.T, f func(*thread) bool) {
 	}
 	over.Wait()
 	if !some.Load() {
-		t.Error("no thread was in the group")
+		t.Error("no thread joined the cgroup")
 	}
 }
 
-// TestAThreadVisitsGroups: the launching thread goes into the groups of a job and comes back; the
-// first thread never goes.
-func TestAThreadVisitsGroups(t *testing.T) {
-	v1, v2, paths := groupsOfV1(t)
+// A launch thread joins a job's cgroups and returns; the main thread never joins.
+func TestJoinCgroups_JoinsAndLeaves(t *testing.T) {
+	v1, v2, paths := createHybridCgroups(t)
 	where := func() bool {
 		text, err := os.ReadFile("/proc/thread-self/cgroup")
 		if err != nil {
@@ -121,36 +121,35 @@ func TestAThreadVisitsGroups(t *testing.T) {
 		return strings.Contains(string(text), "pids:"+paths[0]+"\n")
 	}
 	onTwoThreads(t, func(th *thread) bool {
-		leave := th.enlist([]string{v1}, v2)
+		leave := th.joinCgroups([]string{v1}, v2)
 		if first := unix.Gettid() == unix.Getpid(); (leave != nil) == first || where() == first {
-			t.Errorf("the thread is the first: %v; it may go: %v; it is there: %v", first, leave != nil, where())
+			t.Errorf("main thread: %v; joined: %v; in the cgroup: %v", first, leave != nil, where())
 		}
 		if leave != nil {
 			leave()
 		}
-		if where() || th.stray != nil {
-			t.Errorf("the thread is not back: %v", th.stray)
+		if where() || th.cgroupErr != nil {
+			t.Errorf("thread did not leave the cgroup: %v", th.cgroupErr)
 		}
 		return leave != nil
 	})
 }
 
-// TestBornInGroups: a process is in the groups of its job from the first, also where these have as
-// many processes as they may.
-func TestBornInGroups(t *testing.T) {
-	v1, v2, paths := groupsOfV1(t)
+// A process is in its job's cgroups from the start, even if they have reached pids.max.
+func TestLaunch_StartsInCgroups(t *testing.T) {
+	v1, v2, paths := createHybridCgroups(t)
 	if err := os.WriteFile(filepath.Join(v1, "pids.max"), []byte("1"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	c, dir := serve(t)
-	for i, then := range []string{": >ready; exec sleep 300", "until [ -e ready ]; do :; done"} { // the second ends before the first
-		s := spec(dir, uint32(i+1), "while read -r line; do echo \"$line\"; done </proc/self/cgroup; "+then)
+	for i, then := range []string{": >ready; exec sleep 300", "until [ -e ready ]; do :; done"} { // the second job exits before the first
+		s := newSpec(dir, uint32(i+1), "while read -r line; do echo \"$line\"; done </proc/self/cgroup; "+then)
 		s.Groups1 = []string{v1}
 		s.Group2 = v2
 		s.Stdout = filepath.Join(dir, fmt.Sprint("out", i))
 		c.Launch(s)
 	}
-	for started, ended := false, false; !started || !ended; { // a signal reaches only what is known to have started
+	for started, ended := false, false; !started || !ended; { // only a started process can be signaled
 		e, err := c.Next()
 		if err != nil || e.Failed != nil {
 			t.Fatalf("%+v, %v", e, err)
@@ -159,11 +158,11 @@ func TestBornInGroups(t *testing.T) {
 		ended = ended || e.Exited != nil && e.Exited.Key.Job == 2
 	}
 	c.Signal(&Signal{Key: Key{Job: 1}, Number: uint32(unix.SIGKILL)})
-	exit(t, c, 1)
+	waitExit(t, c, 1)
 	for _, name := range []string{"out0", "out1"} {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil || !strings.Contains(string(text), "pids:"+paths[0]+"\n") || !strings.Contains(string(text), "0::"+paths[1]+"\n") {
-			t.Errorf("%v; a process is in\n%swant %v", err, text, paths)
+			t.Errorf("%v; process is in\n%swant %v", err, text, paths)
 		}
 	}
 }

@@ -1,0 +1,69 @@
+package shepherd
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// ControlFD is the descriptor on which a process talks to noded (see Spec.ControlSocket).
+const WireFD = 3
+
+// ListenControl creates the control socket for one process. Only the user running noded and the
+// shepherd can connect, so all traffic on it comes from that process or from one it passed the
+// descriptor to.
+func ListenWire(name string) (*net.UnixListener, error) {
+	var l *net.UnixListener
+	err := withShortPath(filepath.Dir(name), func(dir string) error {
+		short := filepath.Join(dir, filepath.Base(name))
+		var err error
+		l, err = net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
+		if err != nil {
+			return err
+		}
+		l.SetUnlinkOnClose(false) // the short path may refer to something else by then
+		return os.Chmod(short, 0o600)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("create control socket: %w", err)
+	}
+	return l, nil
+}
+
+// DialControl connects to a socket created by ListenControl.
+func DialWire(name string) (*net.UnixConn, error) {
+	fd, err := dialControlFD(name)
+	if err != nil {
+		return nil, err
+	}
+	f := os.NewFile(uintptr(fd), name)
+	defer f.Close()
+	c, err := net.FileConn(f)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", name, err)
+	}
+	return c.(*net.UnixConn), nil
+}
+
+// dialControlFD connects to a control socket and returns the descriptor, or -1 if name is "".
+func dialControlFD(name string) (int, error) {
+	if name == "" {
+		return -1, nil
+	}
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err == nil {
+		err = withShortPath(filepath.Dir(name), func(dir string) error {
+			return unix.Connect(fd, &unix.SockaddrUnix{Name: filepath.Join(dir, filepath.Base(name))})
+		})
+		if err != nil {
+			unix.Close(fd)
+		}
+	}
+	if err != nil {
+		return -1, fmt.Errorf("connect to control socket %s: %w", name, err)
+	}
+	return fd, nil
+}

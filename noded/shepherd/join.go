@@ -1,0 +1,120 @@
+package shepherd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"muster/internal/wire"
+)
+
+// JoinRequest asks to move a running process, such as an SSH login, into an attempt's mount
+// namespace. The process must be single-threaded and owned by root.
+type Entry struct {
+	PID  int
+	Key  Key // the attempt to join
+	UID  uint32
+	GID  uint32
+	View View
+}
+
+// Code implements wire.Message.
+func (e *Entry) Code(w *wire.Coder) {
+	wire.Int(w, 1, &e.PID)
+	wire.Struct(w, 2, &e.Key)
+	wire.Uint(w, 3, &e.UID)
+	wire.Uint(w, 4, &e.GID)
+	wire.Struct(w, 5, &e.View)
+}
+
+// JoinResult is the response to a JoinRequest.
+type Entered struct {
+	PID int
+	Err string // "" on success
+}
+
+// Code implements wire.Message.
+func (e *Entered) Code(w *wire.Coder) {
+	wire.Int(w, 1, &e.PID)
+	w.String(2, &e.Err)
+}
+
+// joinNamespace handles a JoinRequest on a launch thread, because all ptrace calls must come from
+// one thread.
+func (s *Server) joinNamespace(e *Entry) {
+	respond := func(err error) {
+		done := &Entered{PID: e.PID}
+		if err != nil {
+			done.Err = err.Error()
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.sendLocked(&Event{Entered: done})
+	}
+	err := s.threads.run(func(t *thread) {
+		if t == nil {
+			respond(errThreadSetup)
+			return
+		}
+		nsFD, err := t.pool.namespaces.open(&Spec{Key: e.Key, UID: e.UID, GID: e.GID, View: e.View})
+		if err == nil && nsFD >= 0 {
+			defer unix.Close(nsFD)
+			err = moveToNamespace(e.PID, nsFD)
+		}
+		respond(err)
+	})
+	if err != nil {
+		respond(err)
+	}
+}
+
+// waitForInterrupt waits until a process stops after PTRACE_INTERRUPT. Signals that arrive first
+// are delivered to it.
+func waitForInterrupt(pid int) error {
+	for {
+		s, err := waitStopReason(pid)
+		if err != nil || s.isEventStop {
+			return err
+		}
+		if err := unix.PtraceCont(pid, int(s.signal)); err != nil {
+			return fmt.Errorf("continue process %d: %w", pid, err)
+		}
+	}
+}
+
+// moveToNamespace moves a process into the mount namespace nsFD. Only the process itself can call
+// setns, so it is stopped, made to execute the system calls, and resumed where it was.
+func moveToNamespace(pid, nsFD int) (err error) {
+	if err := unix.PtraceSeize(pid); err != nil {
+		return fmt.Errorf("trace process %d: %w", pid, err)
+	}
+	if err := unix.PtraceInterrupt(pid); err != nil {
+		return fmt.Errorf("stop process %d: %w", pid, err)
+	}
+	if err := waitForInterrupt(pid); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, unix.PtraceDetach(pid)) }()
+	t, err := newTracee(pid)
+	if err != nil {
+		return err
+	}
+	defer t.restore()
+	// The process fetches the namespace descriptor from the shepherd through a pidfd.
+	pidfd, err := t.callResult(unix.SYS_PIDFD_OPEN, uint64(os.Getpid()), 0, 0, 0)
+	if err != nil {
+		return fmt.Errorf("open shepherd pidfd in process %d: %w", pid, err)
+	}
+	defer t.call(unix.SYS_CLOSE, pidfd, 0, 0, 0)
+	remoteFD, err := t.callResult(unix.SYS_PIDFD_GETFD, pidfd, uint64(nsFD), 0, 0)
+	if err != nil {
+		return fmt.Errorf("pass mount namespace to process %d: %w", pid, err)
+	}
+	defer t.call(unix.SYS_CLOSE, remoteFD, 0, 0, 0)
+	if err := t.call(unix.SYS_SETNS, remoteFD, unix.CLONE_NEWNS, 0, 0); err != nil {
+		return fmt.Errorf("move process %d into the job's mount namespace: %w", pid, err)
+	}
+	return nil
+}

@@ -1,0 +1,238 @@
+package shepherd
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"muster/internal/wire"
+)
+
+// MountNamespace describes the private mounts shared by the processes of one attempt. Creating it
+// requires root.
+type View struct {
+	Mounts []Mount
+	// Keep lists directories of noded that must stay visible even if one of the mounts covers
+	// them.
+	Keep []string
+}
+
+// Mount describes one private directory.
+type Mount struct {
+	At   string // mount point
+	From string // directory to bind-mount there; "" mounts an empty tmpfs
+}
+
+// Code implements wire.Message.
+func (v *View) Code(w *wire.Coder) {
+	wire.Slice(w, 1, &v.Mounts)
+	wire.Texts(w, 2, &v.Keep)
+}
+
+// Code implements wire.Message.
+func (m *Mount) Code(w *wire.Coder) {
+	w.String(1, &m.At)
+	w.String(2, &m.From)
+}
+
+// namespaceTable holds the mount namespaces of attempts. An empty namespace is kept alive only by
+// its open descriptor, so nothing is left behind when the shepherd exits.
+type namespaceTable struct {
+	host int // the node's namespace; -1 without root, which setns requires
+
+	mu  sync.Mutex
+	all map[Key]*namespace
+}
+
+// namespace is the mount namespace of one attempt, created by its first launch.
+type namespace struct {
+	mu sync.Mutex
+	fd int // -1 until it is created
+}
+
+func newNamespaceTable() (*namespaceTable, error) {
+	nt := &namespaceTable{host: -1, all: map[Key]*namespace{}}
+	if unix.Geteuid() != 0 {
+		return nt, nil
+	}
+	var err error
+	nt.host, err = openCurrentNamespace()
+	if err != nil {
+		return nil, err
+	}
+	return nt, nil
+}
+
+// openCurrentNamespace opens the mount namespace of the calling thread.
+func openCurrentNamespace() (int, error) {
+	fd, err := unix.Open("/proc/thread-self/ns/mnt", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, fmt.Errorf("open mount namespace: %w", err)
+	}
+	return fd, nil
+}
+
+// open returns a descriptor for the mount namespace of s's attempt, creating the namespace if
+// needed, or -1 if the attempt uses the node's. The caller must close it. The calling thread is in
+// the node's namespace on return.
+func (nt *namespaceTable) open(s *Spec) (int, error) {
+	spec := &s.View
+	if len(spec.Mounts) == 0 {
+		return -1, nil
+	}
+	if nt.host < 0 {
+		return -1, fmt.Errorf("a private %s requires the node daemon to run as root", spec.Mounts[0].At)
+	}
+	nt.mu.Lock()
+	ns := nt.all[s.Key.Attempted()]
+	if ns == nil {
+		ns = &namespace{fd: -1}
+		nt.all[s.Key.Attempted()] = ns
+	}
+	nt.mu.Unlock()
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if ns.fd < 0 {
+		defer nt.leave()
+		var err error
+		ns.fd, err = spec.create(int(s.UID), int(s.GID))
+		if err != nil {
+			return -1, fmt.Errorf("create private directories: %w", err)
+		}
+	}
+	fd, err := unix.FcntlInt(uintptr(ns.fd), unix.F_DUPFD_CLOEXEC, 3)
+	if err != nil {
+		return -1, fmt.Errorf("duplicate mount namespace descriptor: %w", err)
+	}
+	return fd, nil
+}
+
+// leave returns the calling thread to the node's mount namespace.
+func (nt *namespaceTable) leave() {
+	if nt.host < 0 {
+		return
+	}
+	if err := unix.Setns(nt.host, unix.CLONE_NEWNS); err != nil {
+		panic(fmt.Sprintf("leave a job's mount namespace: %v", err)) // cannot happen as root
+	}
+}
+
+// forget closes the namespace of an attempt that has been cleaned up.
+func (nt *namespaceTable) forget(k Key) {
+	nt.mu.Lock()
+	s := nt.all[k]
+	delete(nt.all, k)
+	nt.mu.Unlock()
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.fd >= 0 {
+		unix.Close(s.fd)
+		s.fd = -1
+	}
+}
+
+// create moves the calling thread into a new mount namespace, sets up the mounts and returns a
+// descriptor for it. The mounted directories stay owned by root until the last step gives them to
+// uid and gid.
+func (ns *View) create(uid, gid int) (int, error) {
+	unix.Umask(0o022)
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return -1, fmt.Errorf("create mount namespace: %w", err)
+	}
+	// Later mounts on the node propagate into the namespace, but not the other way.
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return -1, fmt.Errorf("set mount propagation: %w", err)
+	}
+	dirs, err := ns.openSources() // open all first, since one mount may cover another source
+	defer dirs.close()
+	if err != nil {
+		return -1, err
+	}
+	for i, m := range ns.Mounts {
+		if m.From == "" {
+			err = unix.Mount("tmpfs", m.At, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=1777")
+		} else {
+			err = dirs.bind(i, m.At)
+		}
+		if err != nil {
+			return -1, fmt.Errorf("mount %s: %w", m.At, err)
+		}
+	}
+	for i, name := range ns.Keep {
+		if !ns.covers(name) {
+			continue
+		}
+		// The user cannot write there yet, so the path cannot have been redirected.
+		if err := os.MkdirAll(name, 0o755); err != nil {
+			return -1, err
+		}
+		if err := dirs.bind(len(ns.Mounts)+i, name); err != nil {
+			return -1, fmt.Errorf("mount %s: %w", name, err)
+		}
+	}
+	for i, m := range ns.Mounts {
+		if m.From == "" {
+			continue
+		}
+		if err := unix.Fchownat(dirs[i], "", uid, gid, unix.AT_EMPTY_PATH); err != nil {
+			return -1, fmt.Errorf("chown %s: %w", m.From, err)
+		}
+	}
+	return openCurrentNamespace()
+}
+
+// openDirs is a list of directory descriptors; -1 marks an entry without a directory.
+type openDirs []int
+
+// openSources opens the mount sources followed by the Keep directories.
+func (ns *View) openSources() (openDirs, error) {
+	names := make([]string, 0, len(ns.Mounts)+len(ns.Keep))
+	for _, m := range ns.Mounts {
+		names = append(names, m.From)
+	}
+	names = append(names, ns.Keep...)
+	dirs := make(openDirs, 0, len(names))
+	for _, name := range names {
+		fd := -1
+		if name != "" {
+			var err error
+			fd, err = unix.Open(name, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+			if err != nil {
+				return dirs, fmt.Errorf("%s: %w", name, err)
+			}
+		}
+		dirs = append(dirs, fd)
+	}
+	return dirs, nil
+}
+
+// bind bind-mounts the i'th directory on target.
+func (d openDirs) bind(i int, target string) error {
+	return unix.Mount("/proc/self/fd/"+strconv.Itoa(d[i]), target, "", unix.MS_BIND, "")
+}
+
+func (d openDirs) close() {
+	for _, fd := range d {
+		if fd >= 0 {
+			unix.Close(fd)
+		}
+	}
+}
+
+// covers reports whether a directory is at or below one of the mount points.
+func (ns *View) covers(name string) bool {
+	for _, m := range ns.Mounts {
+		if strings.HasPrefix(filepath.Clean(name)+"/", filepath.Clean(m.At)+"/") {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,102 @@
+package shepherd
+
+import (
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// SuperviseCommand is the muster-shepherd subcommand that runs a task and waits for all its
+// descendants (srun --wait-for-children).
+const SuperviseWord = "supervise"
+
+// Values of the supervisor's mode argument, which says when it waits for descendants.
+const (
+	waitAlways    = "always"
+	waitOnSuccess = "on-success"
+)
+
+// Supervise rewrites s to run the task under a supervisor that exits with the task's last
+// descendant or, if failFast is set, as soon as the task fails. program is the path of
+// muster-shepherd.
+func (s *Spec) Supervise(program string, failFast bool) {
+	if s.Path != program { // TaskPrologMain searches PATH and reports exec errors as usual
+		s.Args = Becoming(program, nil, s.Args)
+	}
+	mode := waitAlways
+	if failFast {
+		mode = waitOnSuccess
+	}
+	s.Path = program
+	s.Args = append([]string{program, SuperviseWord, mode}, s.Args...)
+	s.Search = false
+}
+
+// SuperviseMain implements SuperviseCommand. It runs as the user and exits with the task's exit
+// code or signal.
+func Supervisor(args []string) (code int) {
+	if len(args) < 2 {
+		fmt.Fprintln(os.Stderr, "muster-shepherd: usage: supervise always|on-success PROGRAM [ARGUMENT...] (internal to the node daemon)")
+		return 2
+	}
+	signals := make(chan os.Signal, 16)
+	signal.Notify(signals) // catch rather than ignore: the task would inherit SIG_IGN
+	var task int
+	err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+	if err == nil {
+		task, err = syscall.ForkExec(args[1], args[1:], &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}})
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "slurmstepd: error: --wait-for-children: %s\n", strerror(err))
+		return 1
+	}
+	os.Stdin.Close()
+	go forwardSignals(signals, task)
+	status := reapAll(task, args[0] == waitOnSuccess)
+	if status.Signaled() {
+		dieBySignal(status.Signal())
+		return 128 + int(status.Signal())
+	}
+	return status.ExitStatus()
+}
+
+// forwardSignals relays signals to the task's process group, if it has created one. Otherwise the
+// task is in the supervisor's group and has already received them.
+func forwardSignals(signals <-chan os.Signal, task int) {
+	for sig := range signals {
+		if sig != unix.SIGCHLD && sig != unix.SIGURG { // SIGURG belongs to the Go runtime
+			unix.Kill(-task, sig.(syscall.Signal))
+		}
+	}
+}
+
+// reapAll waits until no children remain, or until the task fails if failFast is set, and returns
+// the task's wait status.
+func reapAll(task int, failFast bool) (status unix.WaitStatus) {
+	for {
+		var ws unix.WaitStatus
+		pid, err := unix.Wait4(-1, &ws, 0, nil)
+		if pid == task {
+			status = ws
+			task = 0
+		}
+		noChildren := err != nil && err != unix.EINTR
+		if noChildren || failFast && status != 0 {
+			return status
+		}
+	}
+}
+
+// dieBySignal terminates this process with sig, bypassing the Go runtime's handler and without
+// dumping core.
+func dieBySignal(sig unix.Signal) {
+	const sigsetBytes = 8
+	var defaultAction [4]uint64 // struct sigaction with SIG_DFL
+	unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
+	unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&defaultAction)), 0, sigsetBytes, 0, 0)
+	unix.Tgkill(os.Getpid(), unix.Gettid(), sig)
+}
