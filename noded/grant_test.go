@@ -43,9 +43,9 @@ func TestStep_RequiresValidGrant(t *testing.T) {
 		{"valid grant", func(*api.Grant) {}, false, nil, ""},
 		{"tampered grant", func(*api.Grant) {}, true, nil, "not signed by a controller"},
 		{"a grant for another node", func(g *api.Grant) { g.Nodes[0].Name = "n2" }, false, nil, "is not for node n1"},
-		{"an old grant", func(g *api.Grant) { g.Expires = 1 }, false, nil, "too old"},
+		{"an old grant", func(g *api.Grant) { g.Expires = 1 }, false, nil, "has expired"},
 		{"another user's job", func(g *api.Grant) { g.UID++ }, false, nil, "does not accept steps"},
-		{"more nodes than the step has", func(*api.Grant) {}, false, make([]uint32, 1000), "it has 1"},
+		{"more nodes than the step has", func(*api.Grant) {}, false, make([]uint32, 1000), "the step has only 1"},
 	} {
 		g := &api.Grant{Job: 1, UID: s.uid, Expires: soon, Tasks: 1, Nodes: []api.GrantNode{{Name: "n1", Tasks: []uint32{0}}}}
 		c.change(g)

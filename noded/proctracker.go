@@ -33,7 +33,7 @@ type procTracker interface {
 	// Share records that processes other than the batch script are being started in the tracker,
 	// until end is called.
 	Share() (end func())
-	// V1JoinFiles and V2JoinDir identify the v1 and v2 cgroups that the shepherd puts a new
+	// V1Dirs and V2Dir return the v1 and v2 cgroups that the shepherd puts a new
 	// process into.
 	Join1() []string
 	Join2() string

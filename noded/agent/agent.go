@@ -1,6 +1,9 @@
-// Package agent is the local socket of a host: it learns from the kernel who
-// calls, from the name service what they are called, and passes the call on to a
-// controller.
+// Package agent serves the Unix socket through which Slurm commands on a host reach the cluster.
+//
+// The Agent authenticates each client with the kernel's peer credentials, resolves its names
+// through the name service, and forwards its requests to a controller, retrying across failovers.
+// For srun it also relays a step's streams to the step's nodes. Per-user limits keep one user from
+// exhausting the agent.
 package agent
 
 import (
@@ -24,42 +27,42 @@ import (
 	"muster/job"
 )
 
-// Config is what an agent needs.
+// Config configures an Agent.
 type Config struct {
-	Socket      string             // path of the unix socket
+	Socket      string             // path of the Unix socket
 	Host        string             // name of this node or login host
-	Identity    *identity.Identity // to the controllers
+	Identity    *identity.Identity // TLS identity used toward controllers and nodes
 	Controllers []string           // host:port, at least one
 	Log         *slog.Logger
-	// Adopt finds the job of a login on this node, and puts a process there if one is
-	// named; nil: no jobs run here.
+	// Adopt returns the job that a login belongs to and, if a process is named, moves it into that
+	// job. It is nil on hosts that run no jobs.
 	Adopt func(context.Context, *api.AdoptRequest) (job.ID, error)
 }
 
-// connectionsMax is how many connections are open at once, of all users together.
-const connectionsMax = 4096
+// maxConnections bounds the open client connections of all users together.
+const maxConnections = 4096
 
-// pathMax is the longest path of a unix socket (unix(7)).
-const pathMax = 107
+// maxSocketPath is the maximum length of a Unix socket path (unix(7)).
+const maxSocketPath = 107
 
-// Agent serves the socket.
+// Agent serves the host's client socket.
 type Agent struct {
 	config   Config
 	listener *net.UnixListener
 	names    *nss.Resolver
-	up       *upstream
-	users    *users
-	nodes    *nodes
+	upstream *upstream
+	users    *userTable
+	nodes    *nodePool
 
-	running sync.Mutex    // of clients
-	clients map[int32]int // processes that run steps, and how many
+	mu          sync.Mutex    // guards stepClients
+	stepClients map[int32]int // number of running steps, by client PID
 }
 
-// Listen opens the socket, in place of one that a dead agent left behind. Anybody
+// Listen creates the socket, replacing a stale one, and returns an agent ready to Serve. Any user
 // on the host may connect.
 func Listen(c Config) (*Agent, error) {
 	if len(c.Controllers) == 0 {
-		return nil, errors.New("agent: no controller is named")
+		return nil, errors.New("agent: no controller addresses configured")
 	}
 	listener, err := listen(c.Socket)
 	if err != nil {
@@ -70,78 +73,77 @@ func Listen(c Config) (*Agent, error) {
 		listener.Close()
 		return nil, err
 	}
-	a := &Agent{config: c, listener: listener, names: nss.New(), up: up, users: newUsers(), clients: map[int32]int{}}
-	a.nodes = newNodes(func(at place) (*grpc.ClientConn, error) { return rpc.DialNode(c.Identity, at.node, at.addr) })
+	a := &Agent{config: c, listener: listener, names: nss.New(), upstream: up, users: newUserTable(), stepClients: map[int32]int{}}
+	a.nodes = newNodePool(func(at nodeAddr) (*grpc.ClientConn, error) { return rpc.DialNode(c.Identity, at.node, at.addr) })
 	return a, nil
 }
 
-// Reach connects to a node, as the steps of this host do, and returns what to call when the
-// connection is not needed any more.
+// DialNode returns a pooled connection to a node and a function that releases it.
 func (a *Agent) Reach(name, addr string) (*grpc.ClientConn, func(), error) {
-	return a.nodes.get(place{name, addr})
+	return a.nodes.get(nodeAddr{name, addr})
 }
 
-// RunsStep tells whether a process of this host runs a step through this agent.
+// RunsStep reports whether a local process is running a step through this agent.
 func (a *Agent) RunsStep(pid int) bool {
-	a.running.Lock()
-	defer a.running.Unlock()
-	return a.clients[int32(pid)] > 0
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.stepClients[int32(pid)] > 0
 }
 
-// runs notes that a process runs a step, until end is called.
-func (a *Agent) runs(pid int32) (end func()) {
-	a.running.Lock()
-	defer a.running.Unlock()
-	a.clients[pid]++
+// trackStepClient records that a process is running a step, until end is called.
+func (a *Agent) trackStepClient(pid int32) (end func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.stepClients[pid]++
 	return func() {
-		a.running.Lock()
-		defer a.running.Unlock()
-		a.clients[pid]--
-		if a.clients[pid] == 0 {
-			delete(a.clients, pid)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.stepClients[pid]--
+		if a.stepClients[pid] == 0 {
+			delete(a.stepClients, pid)
 		}
 	}
 }
 
 // SetControllers replaces the addresses of the controllers.
-func (a *Agent) SetControllers(addrs []string) error { return a.up.set(addrs) }
+func (a *Agent) SetControllers(addrs []string) error { return a.upstream.setAddrs(addrs) }
 
-// Serve answers until ctx ends, then waits for the connections to end with it.
+// Serve serves clients until ctx is canceled, and then waits for their connections to close.
 func (a *Agent) Serve(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { a.listener.Close() })
 	defer stop()
-	var open sync.WaitGroup
+	var wg sync.WaitGroup
 	if a.config.Identity.Role != identity.Compute {
-		open.Go(func() { a.followRevocations(ctx) })
+		wg.Go(func() { a.followRevocations(ctx) })
 	}
-	slots := make(chan struct{}, connectionsMax)
-	var failed error
+	slots := make(chan struct{}, maxConnections)
+	var acceptErr error
 	for {
 		conn, err := a.listener.AcceptUnix()
 		if err != nil {
-			if ctx.Err() == nil && !errors.Is(err, net.ErrClosed) && temporary(ctx, a.config.Log, err) {
+			if ctx.Err() == nil && !errors.Is(err, net.ErrClosed) && backOffAccept(ctx, a.config.Log, err) {
 				continue
 			}
 			if ctx.Err() == nil {
-				failed = fmt.Errorf("agent socket: %w", err)
+				acceptErr = fmt.Errorf("agent socket: %w", err)
 			}
 			break
 		}
 		slots <- struct{}{}
-		open.Go(func() {
+		wg.Go(func() {
 			defer func() { <-slots }()
-			a.serve(ctx, conn)
+			a.serveConn(ctx, conn)
 		})
 	}
 	cancel()
-	open.Wait()
+	wg.Wait()
 	a.close()
-	return failed
+	return acceptErr
 }
 
-// Close gives up an agent that was never served.
+// Close releases an agent on which Serve was never called.
 func (a *Agent) Close() error {
 	err := a.listener.Close()
 	a.close()
@@ -151,16 +153,17 @@ func (a *Agent) Close() error {
 func (a *Agent) close() {
 	a.names.Close()
 	a.nodes.close()
-	a.up.close()
+	a.upstream.close()
 }
 
-// temporary waits a moment after a failed accept that may go better next time.
-func temporary(ctx context.Context, log *slog.Logger, err error) bool {
-	if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) && !errors.Is(err, syscall.ENOMEM) &&
-		!errors.Is(err, syscall.ECONNABORTED) {
+// backOffAccept reports whether a failed accept should be retried and, if so, pauses first.
+func backOffAccept(ctx context.Context, log *slog.Logger, err error) bool {
+	temporary := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) ||
+		errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.ECONNABORTED)
+	if !temporary {
 		return false
 	}
-	log.Warn("agent: accept a connection", "err", err)
+	log.Warn("agent: failed to accept connection; retrying", "err", err)
 	select {
 	case <-time.After(50 * time.Millisecond):
 		return true
@@ -169,29 +172,29 @@ func temporary(ctx context.Context, log *slog.Logger, err error) bool {
 	}
 }
 
-// listen binds beside the path and moves the socket there, so that the path is
-// never without one while an agent is started again.
+// listen binds a temporary path and renames it into place, so that path always exists while an
+// agent restarts.
 func listen(path string) (*net.UnixListener, error) {
-	if len(path)+len(".new") > pathMax {
-		return nil, fmt.Errorf("%s: longer than %d bytes: choose a shorter path", path, pathMax-len(".new"))
+	if len(path)+len(".new") > maxSocketPath {
+		return nil, fmt.Errorf("%s: longer than %d bytes: choose a shorter path", path, maxSocketPath-len(".new"))
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
 	if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
 		conn.Close()
-		return nil, fmt.Errorf("%s: another agent answers there: stop it, or choose another path", path)
+		return nil, fmt.Errorf("%s: another agent is listening there; stop it or choose another path", path)
 	}
-	beside := path + ".new"
-	if err := os.Remove(beside); err != nil && !os.IsNotExist(err) {
+	tmpPath := path + ".new"
+	if err := os.Remove(tmpPath); err != nil && !os.IsNotExist(err) {
 		return nil, err
 	}
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: beside, Net: "unix"})
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: tmpPath, Net: "unix"})
 	if err != nil {
 		return nil, err
 	}
 	l.SetUnlinkOnClose(false) // the path may belong to the next agent by then
-	if err := errors.Join(os.Chmod(beside, 0o666), os.Rename(beside, path)); err != nil {
+	if err := errors.Join(os.Chmod(tmpPath, 0o666), os.Rename(tmpPath, path)); err != nil {
 		l.Close()
 		return nil, err
 	}

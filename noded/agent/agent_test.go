@@ -25,7 +25,7 @@ import (
 	"muster/internal/wire"
 )
 
-// fakeController answers calls with a function of the test.
+// fakeController answers requests with a function supplied by the test.
 type fakeController struct {
 	pb.UnimplementedControllerServer
 	addr   string
@@ -46,29 +46,29 @@ func (f *fakeController) Call(r *pb.CallRequest, s grpc.ServerStreamingServer[pb
 	return errors.New("no answer")
 }
 
-// stop ends a controller as a crash does: the connections break.
+// stop stops the controller abruptly, as in a crash.
 func (f *fakeController) stop() {
 	f.server.Stop()
 	f.port.Close()
 }
 
-// site is a cluster's authority with controllers and one agent.
-type site struct {
+// testCluster is a certificate authority with controllers and one agent.
+type testCluster struct {
 	t     testing.TB
 	ca    *identity.Authority
 	agent *Agent
 	path  string
 }
 
-func newSite(t testing.TB) *site {
+func newTestCluster(t testing.TB) *testCluster {
 	ca, err := identity.NewAuthority("test", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &site{t: t, ca: ca}
+	return &testCluster{t: t, ca: ca}
 }
 
-func (s *site) identity(role identity.Role, name string) *identity.Identity {
+func (s *testCluster) identity(role identity.Role, name string) *identity.Identity {
 	dir := filepath.Join(s.t.TempDir(), name)
 	if err := s.ca.Issue(dir, role, name, time.Now()); err != nil {
 		s.t.Fatal(err)
@@ -80,14 +80,14 @@ func (s *site) identity(role identity.Role, name string) *identity.Identity {
 	return id
 }
 
-// controller starts one at addr, or at a free port of loopback.
-func (s *site) controller(addr string, answer func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End) *fakeController {
+// startController starts a fake controller at addr, or on a free loopback port if addr is "".
+func (s *testCluster) startController(addr string, answer func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End) *fakeController {
 	s.t.Helper()
-	return s.serve(addr, nil, answer)
+	return s.startServer(addr, nil, answer)
 }
 
-// serve starts a controller whose calls another server answers; nil: itself.
-func (s *site) serve(addr string, by pb.ControllerServer, answer func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End) *fakeController {
+// startServer is like startController but serves impl instead, unless that is nil.
+func (s *testCluster) startServer(addr string, impl pb.ControllerServer, answer func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End) *fakeController {
 	s.t.Helper()
 	if addr == "" {
 		addr = "127.0.0.1:0"
@@ -97,10 +97,10 @@ func (s *site) serve(addr string, by pb.ControllerServer, answer func(*api.Call,
 		s.t.Fatal(err)
 	}
 	f := &fakeController{addr: port.Addr().String(), answer: answer, server: rpc.NewServer(), port: port}
-	if by == nil {
-		by = f
+	if impl == nil {
+		impl = f
 	}
-	pb.RegisterControllerServer(f.server, by)
+	pb.RegisterControllerServer(f.server, impl)
 	var serving sync.WaitGroup
 	serving.Go(func() { f.server.Serve(port.GRPC()) })
 	s.t.Cleanup(func() {
@@ -110,8 +110,8 @@ func (s *site) serve(addr string, by pb.ControllerServer, answer func(*api.Call,
 	return f
 }
 
-// start runs the agent with the given controllers until the test ends.
-func (s *site) start(controllers ...string) {
+// startAgent runs the agent with the given controllers until the test ends.
+func (s *testCluster) startAgent(controllers ...string) {
 	s.t.Helper()
 	s.path = filepath.Join(s.t.TempDir(), "a.sock")
 	a, err := Listen(Config{Socket: s.path, Host: "login", Identity: s.identity(identity.Login, "login"),
@@ -131,22 +131,22 @@ func (s *site) start(controllers ...string) {
 	})
 }
 
-func (s *site) client() *api.Client {
+func (s *testCluster) client() *api.Client {
 	c := api.New(s.path)
 	s.t.Cleanup(func() { c.Close() })
 	return c
 }
 
-func index(n uint64) *api.End { return &api.End{Index: n} }
+func endAt(n uint64) *api.End { return &api.End{Index: n} }
 
-func TestCallerIsTheKernelsWord(t *testing.T) {
-	s := newSite(t)
+func TestAgent_CallerFromPeerCredentials(t *testing.T) {
+	s := newTestCluster(t)
 	callers := make(chan *api.Caller, 1)
-	c := s.controller("", func(call *api.Call, caller *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	c := s.startController("", func(call *api.Call, caller *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		callers <- caller
-		return index(1)
+		return endAt(1)
 	})
-	s.start(c.addr)
+	s.startAgent(c.addr)
 	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -165,18 +165,18 @@ func TestCallerIsTheKernelsWord(t *testing.T) {
 	}
 }
 
-func TestAnswersAreStreamed(t *testing.T) {
-	s := newSite(t)
+func TestAgent_StreamsResponses(t *testing.T) {
+	s := newTestCluster(t)
 	part := bytes.Repeat([]byte("x"), 1<<20)
-	c := s.controller("", func(call *api.Call, _ *api.Caller, r grpc.ServerStreamingServer[pb.CallReply]) *api.End {
-		r.Send(&pb.CallReply{}) // it says that it is making the answer, which is no part of it
+	c := s.startController("", func(call *api.Call, _ *api.Caller, r grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+		r.Send(&pb.CallReply{}) // a keepalive, which is not part of the response
 		r.Send(&pb.CallReply{Chunk: call.Body})
 		for range 20 {
 			r.Send(&pb.CallReply{Chunk: part})
 		}
-		return index(9)
+		return endAt(9)
 	})
-	s.start(c.addr)
+	s.startAgent(c.addr)
 	body := bytes.Repeat([]byte("b"), 3<<20)
 	chunks, end, err := s.client().All(&api.Call{Method: api.MethodJobs, Body: body})
 	if err != nil {
@@ -187,23 +187,23 @@ func TestAnswersAreStreamed(t *testing.T) {
 	}
 }
 
-func TestReadsSeeTheUsersOwnChanges(t *testing.T) {
-	s := newSite(t)
+func TestAgent_ReadYourWrites(t *testing.T) {
+	s := newTestCluster(t)
 	mins := make(chan uint64, 1)
 	answer := func(call *api.Call, _ *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		if call.Method == api.MethodSubmit {
-			return index(42)
+			return endAt(42)
 		}
 		mins <- call.MinIndex
-		return index(50)
+		return endAt(50)
 	}
-	s.start(s.controller("", answer).addr)
+	s.startAgent(s.startController("", answer).addr)
 	for _, c := range []struct {
 		method string
-		min    uint64 // that the caller asks for
+		min    uint64 // MinIndex of the request
 		want   uint64
 	}{{api.MethodJobs, 0, 0}, {api.MethodSubmit, 0, 0}, {api.MethodJobs, 0, 42}, {api.MethodJobs, 41, 42}, {api.MethodJobs, 60, 60}} {
-		// Each on its own connection: the index belongs to the user.
+		// Use a new connection each time: the index belongs to the user.
 		if _, err := s.client().Do(&api.Call{Method: c.method, MinIndex: c.min}, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -211,23 +211,23 @@ func TestReadsSeeTheUsersOwnChanges(t *testing.T) {
 			continue
 		}
 		if got := <-mins; got != c.want {
-			t.Errorf("a read that asked for %d was passed on with %d, want %d", c.min, got, c.want)
+			t.Errorf("read with MinIndex %d was forwarded with %d, want %d", c.min, got, c.want)
 		}
 	}
 }
 
-func TestAnotherControllerIsAsked(t *testing.T) {
-	s := newSite(t)
+func TestAgent_FailsOver(t *testing.T) {
+	s := newTestCluster(t)
 	var first, second atomic.Int32
-	a := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	a := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		first.Add(1)
-		return index(1)
+		return endAt(1)
 	})
-	b := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	b := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		second.Add(1)
-		return index(2)
+		return endAt(2)
 	})
-	s.start(a.addr, b.addr)
+	s.startAgent(a.addr, b.addr)
 	client := s.client()
 	do := func() {
 		t.Helper()
@@ -243,25 +243,25 @@ func TestAnotherControllerIsAsked(t *testing.T) {
 		t.Errorf("the second controller answered %d calls, the first %d", second.Load(), first.Load())
 	}
 	b.stop()
-	s.controller(a.addr, a.answer) // comes back while a call waits
+	s.startController(a.addr, a.answer) // restarts while a request is waiting
 	do()
 }
 
-func TestLeaderIsAskedOnceItIsKnown(t *testing.T) {
-	s := newSite(t)
+func TestAgent_PrefersKnownLeader(t *testing.T) {
+	s := newTestCluster(t)
 	var leaderCalls, followerCalls atomic.Int32
-	leader := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	leader := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		leaderCalls.Add(1)
-		return index(1)
+		return endAt(1)
 	})
-	follower := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	follower := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		followerCalls.Add(1)
 		return &api.End{Index: 1, Leader: leader.addr}
 	})
-	s.start(follower.addr, leader.addr)
-	s.agent.up.learn(follower.addr)
-	for _, c := range s.agent.up.conns { // one that is not connected yet is not asked
-		reach(t, c.conn, connectivity.Ready, false)
+	s.startAgent(follower.addr, leader.addr)
+	s.agent.upstream.setLeader(follower.addr)
+	for _, c := range s.agent.upstream.conns { // pick skips controllers that are not connected yet
+		waitForState(t, c.conn, connectivity.Ready, false)
 	}
 	for range 5 {
 		if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
@@ -273,41 +273,41 @@ func TestLeaderIsAskedOnceItIsKnown(t *testing.T) {
 	}
 }
 
-func TestChangeWithoutLeaderIsTriedAgainUnderOneID(t *testing.T) {
-	s := newSite(t)
+func TestAgent_RetriesWithSameRequestID(t *testing.T) {
+	s := newTestCluster(t)
 	var ids []([16]byte)
 	var ages []uint64
-	c := s.controller("", func(call *api.Call, _ *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	c := s.startController("", func(call *api.Call, _ *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		ages = append(ages, call.AgeMS)
 		ids = append(ids, call.RequestID)
 		if len(ids) < 4 {
 			return &api.End{Err: api.Errorf(api.ErrUnavailable, "no leader")}
 		}
-		return index(1)
+		return endAt(1)
 	})
-	s.start(c.addr)
+	s.startAgent(c.addr)
 	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range ids {
 		if id != ids[0] {
-			t.Errorf("tries under ids %x", ids)
+			t.Errorf("retries used different request IDs: %x", ids)
 		}
 	}
-	for i := 1; i < len(ages); i++ { // a controller looks for the answer to an earlier try by that
+	for i := 1; i < len(ages); i++ { // controllers recognize a retry by its age
 		if ages[i] <= ages[i-1] {
-			t.Errorf("tries say that the first was %d ms ago, want more each time", ages)
+			t.Errorf("request ages = %d ms, want increasing", ages)
 			break
 		}
 	}
 }
 
-func TestRefusalsPassThrough(t *testing.T) {
-	s := newSite(t)
-	c := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+func TestAgent_ForwardsErrors(t *testing.T) {
+	s := newTestCluster(t)
+	c := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		return &api.End{Err: &api.Error{Kind: api.ErrNotFound, Text: "Invalid job id specified", Hint: "hint"}}
 	})
-	s.start(c.addr)
+	s.startAgent(c.addr)
 	_, err := s.client().Do(&api.Call{Method: api.MethodCancel}, nil)
 	var refused *api.Error
 	if !errors.As(err, &refused) || refused.Kind != api.ErrNotFound || refused.Hint != "hint" {
@@ -315,17 +315,17 @@ func TestRefusalsPassThrough(t *testing.T) {
 	}
 }
 
-func TestWaitEndsWhenTheClientHangsUp(t *testing.T) {
-	s := newSite(t)
+func TestAgent_CancelsOnHangup(t *testing.T) {
+	s := newTestCluster(t)
 	begun := make(chan struct{})
 	ended := make(chan struct{})
-	c := s.controller("", func(call *api.Call, _ *api.Caller, r grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	c := s.startController("", func(call *api.Call, _ *api.Caller, r grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		close(begun)
 		<-r.Context().Done()
 		close(ended)
-		return index(1)
+		return endAt(1)
 	})
-	s.start(c.addr)
+	s.startAgent(c.addr)
 	raw, err := net.Dial("unix", s.path)
 	if err != nil {
 		t.Fatal(err)
@@ -338,10 +338,10 @@ func TestWaitEndsWhenTheClientHangsUp(t *testing.T) {
 	<-ended
 }
 
-func TestGarbageIsRefusedAndTheNextServed(t *testing.T) {
-	s := newSite(t)
-	c := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return index(1) })
-	s.start(c.addr)
+func TestAgent_SurvivesGarbage(t *testing.T) {
+	s := newTestCluster(t)
+	c := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return endAt(1) })
+	s.startAgent(c.addr)
 	for _, junk := range []string{"GET / HTTP/1.1\r\n\r\n", "\x00\x00\x00\x02\x09x", "\x00\x00\x00\x03\x01\xff\xff", "\x00"} {
 		raw, err := net.Dial("unix", s.path)
 		if err != nil {
@@ -351,8 +351,8 @@ func TestGarbageIsRefusedAndTheNextServed(t *testing.T) {
 			t.Fatal(err)
 		}
 		raw.(*net.UnixConn).CloseWrite()
-		var said bytes.Buffer
-		said.ReadFrom(raw) // ends when the agent closes
+		var response bytes.Buffer
+		response.ReadFrom(raw) // returns when the agent closes the connection
 		raw.Close()
 	}
 	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
@@ -360,29 +360,29 @@ func TestGarbageIsRefusedAndTheNextServed(t *testing.T) {
 	}
 }
 
-func TestManyConnectionsOfOneUserAreRefused(t *testing.T) {
-	u := newUsers()
-	for range userConnections {
-		if u.enter(7) == nil {
+func TestUserTable_LimitsConnections(t *testing.T) {
+	u := newUserTable()
+	for range maxUserConnections {
+		if u.connect(7) == nil {
 			t.Fatal("refused too early")
 		}
 	}
-	if u.enter(7) != nil {
-		t.Error("one more was let in")
+	if u.connect(7) != nil {
+		t.Error("connection over the limit was accepted")
 	}
-	if u.enter(8) == nil {
+	if u.connect(8) == nil {
 		t.Error("another user was refused")
 	}
-	u.leave(u.all[7])
-	if u.enter(7) == nil {
-		t.Error("refused although one had left")
+	u.disconnect(u.all[7])
+	if u.connect(7) == nil {
+		t.Error("connection refused after another was closed")
 	}
 }
 
 func TestSocket(t *testing.T) {
-	s := newSite(t)
-	c := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return index(1) })
-	s.start(c.addr)
+	s := newTestCluster(t)
+	c := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return endAt(1) })
+	s.startAgent(c.addr)
 	info, err := os.Stat(s.path)
 	if err != nil || info.Mode().Perm() != 0o666 {
 		t.Errorf("mode of the socket: %v, %v", info, err)
@@ -400,19 +400,19 @@ func TestSocket(t *testing.T) {
 	}
 	l.SetUnlinkOnClose(false)
 	l.Close()
-	again, err := listen(dead)
+	replaced, err := listen(dead)
 	if err != nil {
-		t.Fatalf("in place of a dead agent's: %v", err)
+		t.Fatalf("replace a stale socket: %v", err)
 	}
-	again.Close()
+	replaced.Close()
 }
 
-// BenchmarkCall is one change through the agent to a controller and back, each with
-// its own connection to the agent, as sbatch makes it.
+// BenchmarkCall measures a write through the agent to a controller, with a new client connection
+// each time, as sbatch does.
 func BenchmarkCall(b *testing.B) {
-	s := newSite(b)
-	c := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return index(1) })
-	s.start(c.addr)
+	s := newTestCluster(b)
+	c := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return endAt(1) })
+	s.startAgent(c.addr)
 	body := make([]byte, 8<<10)
 	for b.Loop() {
 		client := api.New(s.path)
@@ -423,8 +423,8 @@ func BenchmarkCall(b *testing.B) {
 	}
 }
 
-func TestLongCallsThatLastAreCounted(t *testing.T) {
-	if !counted(api.MethodWaitJob, largeFrame) || counted(api.MethodWaitJob, 100) || counted(api.MethodRun, largeFrame) {
-		t.Error("of calls that last, want those counted that have a controller keep a long request")
+func TestCountsTowardLimit(t *testing.T) {
+	if !countsTowardLimit(api.MethodWaitJob, largeFrameBytes) || countsTowardLimit(api.MethodWaitJob, 100) || countsTowardLimit(api.MethodRun, largeFrameBytes) {
+		t.Error("want long-running requests to count only if they are large and held by a controller")
 	}
 }

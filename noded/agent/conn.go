@@ -18,77 +18,77 @@ import (
 	"muster/job"
 )
 
-// How long a client may take.
+// Client timeouts.
 const (
-	idleMax  = 10 * time.Minute // between calls
-	sendMax  = 30 * time.Second // for the rest of a request that has begun
-	stallMax = time.Hour        // to take a part of the answer: `squeue | less` may be left open
+	idleTimeout  = 10 * time.Minute // between requests
+	readTimeout  = 30 * time.Second // to finish sending a request
+	writeTimeout = time.Hour        // to accept part of a response; `squeue | less` may stay open
 )
 
-// readBuffer takes a submit with a usual environment at once.
-const readBuffer = 8 << 10
+// readBufferSize fits a submit request with a typical environment.
+const readBufferSize = 8 << 10
 
-// flushAt is how many bytes of an answer are gathered before they are sent.
-const flushAt = 32 << 10
+// flushThreshold is how many response bytes are buffered before they are written.
+const flushThreshold = 32 << 10
 
-// conn is one connection of a client. It carries one call after the other.
+// conn is one client connection. It carries one request at a time.
 type conn struct {
-	agent  *Agent
-	sock   *net.UnixConn
-	in     *bufio.Reader
-	out    []byte // of the answer, not yet sent
-	who    *user
-	caller api.Caller
-	coded  []byte // caller, once its names are known
-	life   context.Context
-	held   []job.ID             // allocations that end with the connection
-	begun  []api.StepEndRequest // steps that were created and do not run yet
-	grant  []byte               // of the last of them, as a controller gave it to this agent
+	agent        *Agent
+	sock         *net.UnixConn
+	in           *bufio.Reader
+	out          []byte // buffered response bytes
+	user         *user
+	caller       api.Caller
+	callerBytes  []byte               // encoded caller, cached once its names are resolved
+	agentCtx     context.Context      // the agent's lifetime
+	allocations  []job.ID             // allocations that end when the connection closes
+	pendingSteps []api.StepEndRequest // steps that were created but not yet run
+	grant        []byte               // grant of the latest step, as received from a controller
 
-	running atomic.Bool // a step
+	running atomic.Bool // a step is running
 }
 
-// flushTime is how long an agent that ends still passes on what steps have written.
-const flushTime = 300 * time.Millisecond
+// shutdownFlushDelay is how long a stopping agent keeps relaying step output.
+const shutdownFlushDelay = 300 * time.Millisecond
 
-// serve answers the calls of one connection.
-func (a *Agent) serve(ctx context.Context, sock *net.UnixConn) {
+// serveConn serves the requests of one connection.
+func (a *Agent) serveConn(ctx context.Context, sock *net.UnixConn) {
 	defer sock.Close()
-	c := &conn{agent: a, sock: sock, in: bufio.NewReaderSize(sock, readBuffer), life: ctx}
+	c := &conn{agent: a, sock: sock, in: bufio.NewReaderSize(sock, readBufferSize), agentCtx: ctx}
 	stop := context.AfterFunc(ctx, func() {
 		if c.running.Load() {
-			time.Sleep(flushTime)
+			time.Sleep(shutdownFlushDelay)
 		}
 		sock.Close()
 	})
 	defer stop()
-	k, err := askKernel(sock)
+	creds, err := readPeerCreds(sock)
 	if err != nil {
-		a.config.Log.Error("agent: who is calling", "err", err)
+		a.config.Log.Error("agent: failed to get peer credentials", "err", err)
 		return
 	}
-	c.caller = api.Caller{UID: k.uid, GID: k.gid, Groups: k.groups, Host: a.config.Host, PID: k.pid}
-	c.who = a.users.enter(k.uid)
-	if c.who == nil {
-		c.end(&api.End{Err: api.Errorf(api.ErrBusy, "this user has %d connections to the agent of this host", userConnections)})
+	c.caller = api.Caller{UID: creds.uid, GID: creds.gid, Groups: creds.groups, Host: a.config.Host, PID: creds.pid}
+	c.user = a.users.connect(creds.uid)
+	if c.user == nil {
+		c.writeEnd(&api.End{Err: api.Errorf(api.ErrBusy, "too many connections to this host's agent: the limit is %d per user", maxUserConnections)})
 		return
 	}
-	defer a.users.leave(c.who)
-	defer c.letGo()
+	defer a.users.disconnect(c.user)
+	defer c.releaseResources()
 	for {
-		if err := c.next(ctx); err != nil {
+		if err := c.serveRequest(ctx); err != nil {
 			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
-				a.config.Log.Debug("agent: connection ends", "uid", k.uid, "pid", k.pid, "err", err)
+				a.config.Log.Debug("agent: connection closed with error", "uid", creds.uid, "pid", creds.pid, "err", err)
 			}
 			return
 		}
 	}
 }
 
-// next reads a call and answers it. The error ends the connection.
-func (c *conn) next(ctx context.Context) error {
-	idle := time.Now().Add(idleMax)
-	if len(c.held) > 0 {
+// serveRequest reads and answers one request. An error closes the connection.
+func (c *conn) serveRequest(ctx context.Context) error {
+	idle := time.Now().Add(idleTimeout)
+	if len(c.allocations) > 0 {
 		idle = time.Time{}
 	}
 	if err := c.sock.SetReadDeadline(idle); err != nil {
@@ -98,146 +98,149 @@ func (c *conn) next(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if binary.BigEndian.Uint32(length) > largeFrame {
-		if err := take(ctx, c.who.large); err != nil {
+	if binary.BigEndian.Uint32(length) > largeFrameBytes {
+		if err := acquireSlot(ctx, c.user.large); err != nil {
 			return c.refuse(err)
 		}
-		defer func() { <-c.who.large }()
+		defer func() { <-c.user.large }()
 	}
-	if err := c.sock.SetReadDeadline(time.Now().Add(sendMax)); err != nil {
+	if err := c.sock.SetReadDeadline(time.Now().Add(readTimeout)); err != nil {
 		return err
 	}
 	kind, payload, err := api.ReadFrame(c.in, nil)
 	if err != nil {
 		return err
 	}
-	var call head
+	var call callHeader
 	if err := wire.Decode(payload, &call); err != nil || kind != api.FrameCall {
-		return c.refuse(api.Errorf(api.ErrInvalid, "the agent can not read the call (frame kind %d): %v", kind, err))
+		return c.refuse(api.Errorf(api.ErrInvalid, "malformed request (frame kind %d): %v", kind, err))
 	}
-	if counted(call.method, len(payload)) {
-		if err := take(ctx, c.who.calls); err != nil {
+	if countsTowardLimit(call.method, len(payload)) {
+		if err := acquireSlot(ctx, c.user.calls); err != nil {
 			return c.refuse(err)
 		}
-		defer func() { <-c.who.calls }()
+		defer func() { <-c.user.calls }()
 	}
-	return c.answer(ctx, call, payload)
+	return c.handleRequest(ctx, call, payload)
 }
 
-// refuse tells the client why, then ends the connection.
+// refuse sends err to the client if it is an API error, and returns it so that the connection
+// closes.
 func (c *conn) refuse(err error) error {
-	var told *api.Error
-	if errors.As(err, &told) {
-		c.end(&api.End{Err: told})
+	var apiErr *api.Error
+	if errors.As(err, &apiErr) {
+		c.writeEnd(&api.End{Err: apiErr})
 	}
 	return err
 }
 
-// head is what the agent must know of a call. The rest, which may be long, passes
-// through unread.
-type head struct {
+// callHeader holds the fields of an api.Call that the agent needs. The rest, which may be large,
+// is forwarded without decoding.
+type callHeader struct {
 	method   string
 	minIndex uint64
 }
 
-// Code implements wire.Message with the numbers of api.Call.
-func (h *head) Code(w *wire.Coder) {
+// Code implements wire.Message using the field numbers of api.Call.
+func (h *callHeader) Code(w *wire.Coder) {
 	w.String(1, &h.method)
 	w.Uint64(6, &h.minIndex)
 }
 
-// answer passes a call on and streams the answer back.
-func (c *conn) answer(ctx context.Context, call head, payload []byte) error {
+// handleRequest forwards a request to a controller and streams the response back. Step runs and
+// login adoption are handled locally.
+func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byte) error {
 	switch call.method {
 	case api.MethodRun:
 		return c.runStep(ctx, payload)
 	case api.MethodAdopt:
 		return c.adopt(ctx, payload)
 	}
-	read := api.Reads(call.method)
-	caller, told := c.name(ctx, read)
-	if told != nil {
-		return c.end(&api.End{Err: told})
+	isRead := api.Reads(call.method)
+	caller, apiErr := c.encodedCaller(ctx, isRead)
+	if apiErr != nil {
+		return c.writeEnd(&api.End{Err: apiErr})
 	}
-	leader := !read
-	if read {
-		index, recent := c.who.own(time.Now())
-		leader = recent
+	wantLeader := !isRead
+	if isRead {
+		index, recent := c.user.lastWrite(time.Now())
+		wantLeader = recent
 		if index > call.minIndex {
 			payload = withMinIndex(payload, index)
 		}
 	}
-	lasts := api.Lasts(call.method)
-	if lasts {
+	isLongRunning := api.Lasts(call.method)
+	if isLongRunning {
 		var release func()
-		ctx, release = c.watch(ctx)
+		ctx, release = c.cancelOnHangup(ctx)
 		defer release()
 	}
 	relay := func(b []byte) error {
 		if len(b) == 0 {
-			return c.alive()
+			return c.writeKeepalive()
 		}
-		c.answered(call.method, payload, b)
-		return c.chunk(b, lasts)
+		c.trackResponse(call.method, payload, b)
+		return c.writeChunk(b, isLongRunning)
 	}
-	end, err := c.agent.up.ask(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, leader, relay)
+	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, wantLeader, relay)
 	if err != nil {
 		return err
 	}
-	if !read && end.Err == nil {
-		c.who.note(end.Index, time.Now())
+	if !isRead && end.Err == nil {
+		c.user.recordWrite(end.Index, time.Now())
 		if call.method == api.MethodComplete {
-			c.completed(payload)
+			c.forgetAllocation(payload)
 		}
 	}
-	end.Leader = "" // between agents and controllers only
-	return c.end(end)
+	end.Leader = "" // used only between agents and controllers
+	return c.writeEnd(end)
 }
 
-// withMinIndex writes another index into a call that was decoded before.
+// withMinIndex returns the encoded request with its MinIndex replaced.
 func withMinIndex(payload []byte, index uint64) []byte {
 	var call api.Call
 	if err := wire.Decode(payload, &call); err != nil {
-		return payload // the controller will say what is wrong with it
+		return payload // let the controller report the error
 	}
 	call.MinIndex = index
 	return wire.Encode(nil, &call)
 }
 
-// name returns the coded caller with the names of the name service. Who only looks
-// is served without them; a change waits until it is known whose it is.
-func (c *conn) name(ctx context.Context, read bool) ([]byte, *api.Error) {
-	if c.coded != nil {
-		return c.coded, nil
+// encodedCaller returns the encoded caller with its user and group names. If the name service
+// fails, reads proceed with numeric names, but writes are rejected.
+func (c *conn) encodedCaller(ctx context.Context, isRead bool) ([]byte, *api.Error) {
+	if c.callerBytes != nil {
+		return c.callerBytes, nil
 	}
 	caller := c.caller
 	u, err := c.agent.names.User(ctx, caller.UID)
-	number := strconv.FormatUint(uint64(caller.UID), 10)
+	uid := strconv.FormatUint(uint64(caller.UID), 10)
 	switch {
 	case err == nil:
 		caller.User = u.Name
 		caller.Group = u.Group
 		caller.GroupNames = u.Groups
-		if u.GID != caller.GID { // newgrp(1)
+		if u.GID != caller.GID { // changed by newgrp(1)
 			caller.Group = strconv.FormatUint(uint64(caller.GID), 10)
 		}
-		c.coded = wire.Encode(nil, &caller)
-		return c.coded, nil
-	case read:
-		caller.User = number
+		c.callerBytes = wire.Encode(nil, &caller)
+		return c.callerBytes, nil
+	case isRead:
+		caller.User = uid
 		caller.Group = strconv.FormatUint(uint64(caller.GID), 10)
 		return wire.Encode(nil, &caller), nil
 	case errors.Is(err, nss.ErrUnknown):
 		return nil, &api.Error{Kind: api.ErrDenied, Text: "Invalid user id",
-			Hint: "the name service of " + caller.Host + " has no user " + number}
+			Hint: "the name service of " + caller.Host + " has no user " + uid}
 	}
-	c.agent.config.Log.Warn("agent: name of a caller", "uid", caller.UID, "err", err)
-	return nil, &api.Error{Kind: api.ErrUnavailable, Text: err.Error(), Hint: "try `getent passwd " + number + "` on " + caller.Host}
+	c.agent.config.Log.Warn("agent: failed to look up caller", "uid", caller.UID, "err", err)
+	return nil, &api.Error{Kind: api.ErrUnavailable, Text: err.Error(), Hint: "try `getent passwd " + uid + "` on " + caller.Host}
 }
 
-// watch ends the context when the client hangs up during a call that lasts. The
-// client sends nothing meanwhile. release must be called before the next read.
-func (c *conn) watch(ctx context.Context) (context.Context, func()) {
+// cancelOnHangup returns a context that is canceled if the client disconnects during a
+// long-running request, in which it sends nothing. The returned function must be called before the
+// next read.
+func (c *conn) cancelOnHangup(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	c.sock.SetReadDeadline(time.Time{})
@@ -254,18 +257,19 @@ func (c *conn) watch(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-// chunk puts a part of the answer into the buffer and sends what is there once it
-// is worth a system call, or at once if the next part may be long in coming.
-func (c *conn) chunk(b []byte, now bool) error {
+// writeChunk buffers part of a response. It flushes when flushThreshold is reached, or at once if
+// now is set because the next part may take a while.
+func (c *conn) writeChunk(b []byte, now bool) error {
 	var err error
-	if c.out, err = api.AppendFrame(c.out, api.FrameChunk, b); err != nil || len(c.out) < flushAt && !now {
+	c.out, err = api.AppendFrame(c.out, api.FrameChunk, b)
+	if err != nil || len(c.out) < flushThreshold && !now {
 		return err
 	}
 	return c.flush()
 }
 
-// alive tells the client that the answer is being made.
-func (c *conn) alive() error {
+// writeKeepalive tells the client that the response is still being prepared.
+func (c *conn) writeKeepalive() error {
 	var err error
 	if c.out, err = api.AppendFrame(c.out, api.FrameAlive, nil); err != nil {
 		return err
@@ -273,8 +277,8 @@ func (c *conn) alive() error {
 	return c.flush()
 }
 
-// end closes an answer and sends it.
-func (c *conn) end(e *api.End) error {
+// writeEnd completes a response and flushes it.
+func (c *conn) writeEnd(e *api.End) error {
 	var err error
 	if c.out, err = api.AppendMessage(c.out, api.FrameEnd, e); err != nil {
 		return err
@@ -283,7 +287,7 @@ func (c *conn) end(e *api.End) error {
 }
 
 func (c *conn) flush() error {
-	if err := c.sock.SetWriteDeadline(time.Now().Add(stallMax)); err != nil {
+	if err := c.sock.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return err
 	}
 	_, err := c.sock.Write(c.out)

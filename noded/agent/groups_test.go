@@ -15,7 +15,7 @@ import (
 	"muster/api/pb"
 )
 
-// childVariable makes this test binary a client of the socket that it names.
+// childVariable makes the test binary act as a client of the socket that it names.
 const childVariable = "AGENT_TEST_SOCKET"
 
 func TestMain(m *testing.M) {
@@ -27,27 +27,27 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	// A change is refused to a user whom the name service does not know.
+	// Writes are rejected for a user unknown to the name service.
 	_, err := api.New(path).Do(&api.Call{Method: api.MethodSubmit}, nil)
 	fmt.Println(err)
 	os.Exit(0)
 }
 
-// TestUserOfManyGroups calls as a user of 200 groups who is in no name service.
+// The caller has 200 groups and is unknown to the name service.
 func TestUserOfManyGroups(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root: it starts a process as another user")
+		t.Skip("needs root to start a process as another user")
 	}
-	s := newSite(t)
+	s := newTestCluster(t)
 	callers := make(chan *api.Caller, 1)
-	c := s.controller("", func(call *api.Call, caller *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	c := s.startController("", func(call *api.Call, caller *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		if call.Method == api.MethodSubmit {
-			t.Error("the change of an unknown user was passed on")
+			t.Error("a write by an unknown user was forwarded")
 		}
 		callers <- caller
-		return index(1)
+		return endAt(1)
 	})
-	s.start(c.addr)
+	s.startAgent(c.addr)
 	for dir := s.path; dir != "/"; dir = filepath.Dir(dir) {
 		if info, err := os.Stat(dir); err == nil && info.IsDir() && info.Mode().Perm()&0o001 == 0 {
 			if err := os.Chmod(dir, info.Mode().Perm()|0o011); err != nil {
@@ -59,7 +59,7 @@ func TestUserOfManyGroups(t *testing.T) {
 	for g := range uint32(200) {
 		groups = append(groups, 70000+g)
 	}
-	exe, err := os.Open("/proc/self/exe") // another user may not reach the path
+	exe, err := os.Open("/proc/self/exe") // the other user may not have access to its path
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,6 +82,6 @@ func TestUserOfManyGroups(t *testing.T) {
 		t.Errorf("names of an unknown user: %s, %s: want the numbers", got.User, got.Group)
 	}
 	if string(out) != "Invalid user id\n" {
-		t.Errorf("a change was answered with %q", out)
+		t.Errorf("write returned %q, want Invalid user id", out)
 	}
 }

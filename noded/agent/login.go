@@ -7,29 +7,29 @@ import (
 	"muster/internal/wire"
 )
 
-// adopt answers who asks for the job of a login: login.adopt. Users hear of their own
-// jobs; processes are put into jobs for root alone, who lets users in.
+// adopt handles login.adopt, which finds the job that a login belongs to. Users may look up their
+// own jobs; only root, which admits logins, may move a process into a job.
 func (c *conn) adopt(ctx context.Context, payload []byte) error {
 	var call api.Call
-	q := new(api.AdoptRequest)
+	req := new(api.AdoptRequest)
 	if err := wire.Decode(payload, &call); err != nil {
-		return c.end(&api.End{Err: api.Errorf(api.ErrInvalid, "malformed call: %v", err)})
+		return c.writeEnd(&api.End{Err: api.Errorf(api.ErrInvalid, "malformed request: %v", err)})
 	}
-	if err := wire.Decode(call.Body, q); err != nil {
-		return c.end(&api.End{Err: api.Errorf(api.ErrInvalid, "malformed question for the job of a login: %v", err)})
+	if err := wire.Decode(call.Body, req); err != nil {
+		return c.writeEnd(&api.End{Err: api.Errorf(api.ErrInvalid, "malformed login adoption request: %v", err)})
 	}
-	if c.caller.UID != 0 && (q.UID != c.caller.UID || q.PID != 0) {
-		return c.end(&api.End{Err: api.Errorf(api.ErrDenied, "only root puts logins into jobs")})
+	if c.caller.UID != 0 && (req.UID != c.caller.UID || req.PID != 0) {
+		return c.writeEnd(&api.End{Err: api.Errorf(api.ErrDenied, "only root can adopt a login into a job")})
 	}
 	if c.agent.config.Adopt == nil {
-		return c.end(&api.End{Err: api.Errorf(api.ErrInvalid, "no jobs run on %s", c.agent.config.Host)})
+		return c.writeEnd(&api.End{Err: api.Errorf(api.ErrInvalid, "host %s does not run jobs", c.agent.config.Host)})
 	}
-	id, err := c.agent.config.Adopt(ctx, q)
+	id, err := c.agent.config.Adopt(ctx, req)
 	if err != nil {
-		return c.end(&api.End{Err: api.Errorf(api.ErrDenied, "%v", err)})
+		return c.writeEnd(&api.End{Err: api.Errorf(api.ErrDenied, "%v", err)})
 	}
-	if err := c.chunk(wire.Encode(nil, &api.AdoptReply{Job: id, Node: c.agent.config.Host}), false); err != nil {
+	if err := c.writeChunk(wire.Encode(nil, &api.AdoptReply{Job: id, Node: c.agent.config.Host}), false); err != nil {
 		return err
 	}
-	return c.end(&api.End{})
+	return c.writeEnd(&api.End{})
 }

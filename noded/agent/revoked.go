@@ -9,42 +9,42 @@ import (
 	"muster/api/pb"
 )
 
-// Refuse has the certificates refused that a controller says are revoked, by all that
-// goes by this host's identity.
+// AddRevocations makes everything that uses this host's identity reject the given certificates.
 func (a *Agent) Refuse(list []*pb.Revocation) {
-	more := make([]identity.Revocation, len(list))
+	revocations := make([]identity.Revocation, len(list))
 	for i, r := range list {
-		more[i] = identity.Revocation{Role: identity.Role(r.Role), Name: r.Name, Through: r.ThroughMs}
+		revocations[i] = identity.Revocation{Role: identity.Role(r.Role), Name: r.Name, Through: r.ThroughMs}
 	}
-	if err := a.config.Identity.Refuse(more); err != nil {
-		a.config.Log.Warn("revoked certificates are refused, but perhaps not after the next start of this daemon", "err", err)
+	if err := a.config.Identity.Refuse(revocations); err != nil {
+		a.config.Log.Warn("failed to persist certificate revocations; they may be forgotten on restart", "err", err)
 	}
 }
 
-// revocationsPause is how long the agent waits before it asks again for revocations.
-const revocationsPause = time.Second
+// revocationsRetryInterval is the minimum pause before the agent resubscribes to revocations.
+const revocationsRetryInterval = time.Second
 
-// followRevocations hears of them from one controller after the other, until ctx ends.
-// It is for login hosts: a node hears of them with its orders.
+// followRevocations subscribes to revocations from any available controller until ctx is canceled.
+// Only login hosts need it; nodes receive revocations on their controller stream.
 func (a *Agent) followRevocations(ctx context.Context) {
 	for ctx.Err() == nil {
-		if c := a.up.pick(false, nil); c != nil {
-			a.hearRevocations(ctx, c)
+		if c := a.upstream.pick(false, nil); c != nil {
+			a.receiveRevocations(ctx, c)
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(revocationsPause + rand.N(revocationsPause)):
+		case <-time.After(revocationsRetryInterval + rand.N(revocationsRetryInterval)):
 		}
 	}
 }
 
-func (a *Agent) hearRevocations(ctx context.Context, c *controller) {
+func (a *Agent) receiveRevocations(ctx context.Context, c *controller) {
 	stream, err := c.client.Revocations(ctx, &pb.RevocationsRequest{})
 	for err == nil {
 		var m *pb.RevocationsReply
-		if m, err = stream.Recv(); err == nil {
+		m, err = stream.Recv()
+		if err == nil {
 			a.Refuse(m.Revoked)
 		}
 	}
-	a.config.Log.Debug("agent: a controller tells no more revocations", "controller", c.addr, "err", err)
+	a.config.Log.Debug("agent: revocation stream closed", "controller", c.addr, "err", err)
 }

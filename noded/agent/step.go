@@ -21,108 +21,108 @@ import (
 	"muster/job"
 )
 
-// How long the agent tries to tell the controllers that a step or an allocation
-// has ended, when its client is gone or waits for that.
-const endFor = 2 * time.Minute
+// endReportTimeout is how long the agent keeps trying to report the end of a step or allocation to
+// the controllers, whether the client is waiting or gone.
+const endReportTimeout = 2 * time.Minute
 
-// lastWords is how long an agent that ends itself still tries.
-const lastWords = time.Second
+// shutdownReportTimeout is how much longer it tries once the agent is stopping.
+const shutdownReportTimeout = time.Second
 
-// reachTime is how long the agent tries to reach a node again whose connection broke: its
-// daemon may be starting anew, and the tasks go on meanwhile.
-const reachTime = 45 * time.Second
+// nodeReconnectTimeout is how long the agent tries to reconnect to a node. Its noded may be
+// restarting while the tasks keep running.
+const nodeReconnectTimeout = 45 * time.Second
 
-// leaveTime is how long the nodes may take to end the tasks of a client that is gone.
-const leaveTime = 10 * time.Second
+// leaveTimeout is how long the nodes may take to kill the tasks of a disconnected client.
+const leaveTimeout = 10 * time.Second
 
-// stepRun is one step that a client runs through this agent.
+// stepRun is the state of one step that a client runs through this agent.
 type stepRun struct {
-	c      *conn
-	start  *api.StepStart
-	grant  *api.Grant
-	ctx    context.Context
-	cancel context.CancelFunc // of ctx
-	gone   atomic.Bool        // the client
-	ended  atomic.Bool        // the step, and the controllers know it
-	leave  func()             // tells the nodes so, once
+	c          *conn
+	start      *api.StepStart
+	grant      *api.Grant
+	ctx        context.Context
+	cancel     context.CancelFunc // cancels ctx
+	clientGone atomic.Bool        // the client has disconnected
+	ended      atomic.Bool        // the step's end has been reported to the controllers
+	leave      func()             // tells the nodes that the client is gone; runs once
 
-	receiving sync.WaitGroup
-	linked    sync.WaitGroup // first tries to reach the nodes
-	linking   sync.Mutex     // of links
-	links     []pb.Node_StepClient
-	heard     []lastHeard
-	releases  []func() // of connections to nodes that are done
+	relays   sync.WaitGroup
+	linked   sync.WaitGroup // pending first connection attempts
+	linksMu  sync.Mutex     // guards links, finished and releases
+	links    []pb.Node_StepClient
+	finished []finishedNode
+	releases []func() // release the connections of finished nodes
 
-	mu    sync.Mutex // for what follows and for writing to the client
-	nodes []api.NodeResume
-	over  map[uint32]bool // tasks that have ended
-	end   api.StepEndRequest
-	late  *time.Timer // writes what waits for the client; nil: nothing does
+	mu         sync.Mutex // guards the fields below and writes to the client
+	nodes      []api.NodeResume
+	exited     map[uint32]bool // ranks of the tasks that have exited
+	end        api.StepEndRequest
+	flushTimer *time.Timer // flushes buffered events; nil if there are none
 }
 
-// runStep relays a step between its client and the nodes, then tells the
-// controllers how it ended: step.run. The nodes check the grant, too.
+// runStep handles step.run. It relays a step between the client and the nodes, and then reports
+// its end to the controllers. The nodes verify the grant again.
 func (c *conn) runStep(ctx context.Context, payload []byte) error {
 	r, err := c.newStepRun(payload)
 	if err != nil {
-		return c.end(&api.End{Err: err})
+		return c.writeEnd(&api.End{Err: err})
 	}
-	c.begun = slices.DeleteFunc(c.begun, func(e api.StepEndRequest) bool {
+	c.pendingSteps = slices.DeleteFunc(c.pendingSteps, func(e api.StepEndRequest) bool {
 		return e.Job == r.grant.Job && e.Attempt == r.grant.Attempt && e.Step == r.grant.Step
 	})
 	c.running.Store(true)
 	defer c.running.Store(false)
-	defer c.agent.runs(c.caller.PID)()
-	// When this agent ends, what is under way still reaches the client.
-	relay, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer c.agent.trackStepClient(c.caller.PID)()
+	// If the agent stops, give in-flight events time to reach the client.
+	relayCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(flushTime, cancel) })()
-	r.ctx = relay
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(shutdownFlushDelay, cancel) })()
+	r.ctx = relayCtx
 	r.cancel = cancel
 	r.leave = sync.OnceFunc(func() {
-		if ctx.Err() != nil || relay.Err() != nil || r.ended.Load() {
-			return // the client comes back to the next agent, or has its answer
+		if ctx.Err() != nil || relayCtx.Err() != nil || r.ended.Load() {
+			return // the client will resume with the next agent, or is finished
 		}
-		r.gone.Store(true)
-		r.send(&pb.StepUp{Input: wire.Encode(nil, &api.StepInput{Leave: true})})
-		time.AfterFunc(leaveTime, cancel)
+		r.clientGone.Store(true)
+		r.broadcast(&pb.StepUp{Input: wire.Encode(nil, &api.StepInput{Leave: true})})
+		time.AfterFunc(leaveTimeout, cancel)
 	})
 	for _, b := range r.branches() {
 		r.linked.Add(1)
-		r.receiving.Go(func() { r.relay(b, r.start.Resume != nil, sync.OnceFunc(r.linked.Done)) })
+		r.relays.Go(func() { r.relayBranch(b, r.start.Resume != nil, sync.OnceFunc(r.linked.Done)) })
 	}
-	go r.input()
-	r.receiving.Wait()
+	go r.forwardInput()
+	r.relays.Wait()
 	if ctx.Err() != nil {
 		return io.ErrUnexpectedEOF
 	}
-	defer r.dismiss()
-	gone := r.gone.Load()
+	defer r.dismissNodes()
+	gone := r.clientGone.Load()
 	if gone { // the nodes have killed the tasks
 		r.end.ExitCode = 0
 		r.end.Signal = 9
 	}
-	r.finish()
+	r.reportEnd()
 	r.ended.Store(true)
 	if gone {
 		return io.ErrUnexpectedEOF
 	}
-	// The reader of the client's input may still wait for it, so the connection
-	// carries no further call.
+	// A goroutine may still be blocked reading the client's input, so the connection cannot carry
+	// another request.
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := c.end(&api.End{}); err != nil {
+	if err := c.writeEnd(&api.End{}); err != nil {
 		return err
 	}
 	return io.EOF
 }
 
-// newStepRun reads what a client wants to run.
+// newStepRun decodes and validates a client's step.run request.
 func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	var call api.Call
-	r := &stepRun{c: c, start: new(api.StepStart), grant: new(api.Grant), over: map[uint32]bool{}}
+	r := &stepRun{c: c, start: new(api.StepStart), grant: new(api.Grant), exited: map[uint32]bool{}}
 	err := errors.Join(wire.Decode(payload, &call), wire.DecodeUntrusted(call.Body, r.start))
-	// A daemon of root's connects only where a controller says.
+	// The agent runs as root and must connect only to nodes that a controller named.
 	if err == nil && (len(c.grant) == 0 || !bytes.Equal(c.grant, r.start.Grant)) {
 		err = c.agent.config.Identity.Verify(r.start.Grant, r.start.Signature, r.start.Certificate, identity.Controller)
 	}
@@ -133,17 +133,17 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	case err == nil && r.grant.UID != c.caller.UID && c.caller.UID != 0:
 		return nil, api.Errorf(api.ErrDenied, "Access/permission denied")
 	case err != nil:
-		return nil, api.Errorf(api.ErrInvalid, "malformed start of a step: %v", err)
+		return nil, api.Errorf(api.ErrInvalid, "invalid step start request: %v", err)
 	case len(r.grant.Nodes) == 0:
-		return nil, api.Errorf(api.ErrInvalid, "the grant of the step names no node")
+		return nil, api.Errorf(api.ErrInvalid, "the step's grant contains no nodes")
 	}
 	r.nodes = make([]api.NodeResume, len(r.grant.Nodes))
 	r.links = make([]pb.Node_StepClient, len(r.grant.Nodes))
-	if back := r.start.Resume; back != nil {
-		copy(r.nodes, back.Nodes)
-		r.end = back.End
-		for _, rank := range back.Over {
-			r.over[rank] = true
+	if resume := r.start.Resume; resume != nil {
+		copy(r.nodes, resume.Nodes)
+		r.end = resume.End
+		for _, rank := range resume.Over {
+			r.exited[rank] = true
 		}
 	}
 	r.end.Job = r.grant.Job
@@ -152,79 +152,80 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	return r, nil
 }
 
-// link opens a stream to a node and sends the start on it; again if the node has had it.
-func (r *stepRun) link(i int, below []uint32, again bool) (pb.Node_StepClient, func(), error) {
-	conn, done, err := r.c.agent.nodes.get(place{r.grant.Nodes[i].Name, r.grant.Nodes[i].Route()})
+// openStream opens a stream to node i and sends the start message. If resume is set, it asks the
+// node to resume a step it already has.
+func (r *stepRun) openStream(i int, below []uint32, resume bool) (pb.Node_StepClient, func(), error) {
+	conn, done, err := r.c.agent.nodes.get(nodeAddr{r.grant.Nodes[i].Name, r.grant.Nodes[i].Route()})
 	if err != nil {
 		return nil, nil, err
 	}
 	start := *r.start
 	start.Resume = nil
-	if again {
+	if resume {
 		r.mu.Lock()
 		start.Resume = &api.StepResume{Got: r.nodes[i].Got, Taken: r.nodes[i].Taken}
 		r.mu.Unlock()
 	}
 	stream, err := pb.NewNodeClient(conn).Step(r.ctx)
 	if err == nil {
-		err = stream.Send(&pb.StepUp{Start: wire.Encode(nil, &start), Node: uint32(i), Below: below, Width: cmp.Or(r.start.Width, treeWidth)})
+		err = stream.Send(&pb.StepUp{Start: wire.Encode(nil, &start), Node: uint32(i), Below: below, Width: cmp.Or(r.start.Width, defaultTreeWidth)})
 	}
 	if err != nil {
 		done()
 		return nil, nil, err
 	}
-	r.linking.Lock()
+	r.linksMu.Lock()
 	r.links[i] = stream
-	r.linking.Unlock()
-	if r.gone.Load() {
+	r.linksMu.Unlock()
+	if r.clientGone.Load() {
 		stream.Send(&pb.StepUp{Input: wire.Encode(nil, &api.StepInput{Leave: true})})
 	}
 	return stream, done, nil
 }
 
-// relay passes the events of a branch to the client, those of its head over as many
-// connections as it takes.
-func (r *stepRun) relay(b branch, again bool, linked func()) {
+// relayBranch relays a branch's events to the client, reconnecting to its head as often as needed.
+func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 	i := b.head
 	defer linked()
-	end := time.Now().Add(reachTime)
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		heard, err := r.listen(&b, again, linked)
+	deadline := time.Now().Add(nodeReconnectTimeout)
+	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
+		responded, err := r.relayStream(&b, resume, linked)
 		switch {
-		case err == nil || r.ctx.Err() != nil || r.c.life.Err() != nil:
+		case err == nil || r.ctx.Err() != nil || r.c.agentCtx.Err() != nil:
 			return
-		case heard:
-			end = time.Now().Add(reachTime)
-			again = true
-			pause = 50 * time.Millisecond
-		case !again || time.Now().After(end):
-			r.c.agent.config.Log.Warn("agent: node of a step", "node", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
-			r.pass(i, &api.StepEvent{Lost: "the connection broke: " + err.Error()})
+		case responded:
+			deadline = time.Now().Add(nodeReconnectTimeout)
+			resume = true
+			backoff = 50 * time.Millisecond
+		case !resume || time.Now().After(deadline):
+			r.c.agent.config.Log.Warn("agent: lost connection to step node", "node", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
+			r.forwardEvent(i, &api.StepEvent{Lost: "connection lost: " + err.Error()})
 			return
 		}
 		select {
-		case <-time.After(pause/2 + rand.N(pause)):
+		case <-time.After(backoff/2 + rand.N(backoff)):
 		case <-r.ctx.Done():
 			return
 		}
 	}
 }
 
-// listen passes events of a branch until all of it is done, with nil, or its connection breaks.
-// Then only its head is left of it. heard tells whether any came of that.
-func (r *stepRun) listen(b *branch, again bool, linked func()) (heard bool, err error) {
+// relayStream relays a branch's events over one stream. It returns nil once all nodes are done, or
+// an error if the stream breaks. Unfinished nodes below the head are then connected directly,
+// leaving only the head in b. responded reports whether the head sent any event.
+func (r *stepRun) relayStream(b *branch, resume bool, linked func()) (responded bool, err error) {
 	i := b.head
-	below := b.waits()
-	alone := len(below) == 0
+	below := b.belowSet()
+	isLinked := len(below) == 0
 	defer func() {
 		linked()
 		for _, n := range slices.Sorted(maps.Keys(below)) {
-			r.alone(n)
+			r.reconnectDirectly(n)
 		}
 		b.below = nil
 	}()
-	stream, release, err := r.link(i, b.below, again)
-	if alone {
+	stream, release, err := r.openStream(i, b.below, resume)
+	if isLinked {
 		linked()
 	}
 	if err != nil {
@@ -235,22 +236,22 @@ func (r *stepRun) listen(b *branch, again bool, linked func()) (heard bool, err 
 			release()
 			return
 		}
-		r.linking.Lock()
-		defer r.linking.Unlock()
+		r.linksMu.Lock()
+		defer r.linksMu.Unlock()
 		r.releases = append(r.releases, release)
 	}()
 	for done := false; !done || len(below) > 0; {
 		m, err := stream.Recv()
 		if err != nil {
 			if done {
-				err = nil // of the head
+				err = nil // the head itself has finished
 			}
-			return heard, err
+			return responded, err
 		}
-		if !alone {
-			alone = true
+		if !isLinked {
+			isLinked = true
 			if !m.Spread {
-				r.apart(below)
+				r.splitBranch(below)
 			}
 			linked()
 		}
@@ -259,85 +260,86 @@ func (r *stepRun) listen(b *branch, again bool, linked func()) (heard bool, err 
 		}
 		var e api.StepEvent
 		if err := wire.DecodeUntrusted(m.Event, &e); err != nil {
-			return heard, fmt.Errorf("it sent something malformed: %w", err)
+			return responded, fmt.Errorf("malformed event from node: %w", err)
 		}
 		if m.Node != 0 {
-			r.through(b.head, m, &e, below)
+			r.handleRelayed(b.head, m, &e, below)
 			continue
 		}
-		if again && !heard && e.Lost == "" {
-			r.pass(i, &api.StepEvent{Again: true})
+		if resume && !responded && e.Lost == "" {
+			r.forwardEvent(i, &api.StepEvent{Again: true})
 		}
-		heard = true
-		r.pass(i, &e)
-		r.lastWord(i, i, &e)
+		responded = true
+		r.forwardEvent(i, &e)
+		r.recordIfFinal(i, i, &e)
 		done = done || e.Done || e.Lost != ""
 	}
 	return true, nil
 }
 
-// pass writes an event to the client. It waits while the client is slow, and
-// then so does the node.
-func (r *stepRun) pass(i int, e *api.StepEvent) {
+// forwardEvent writes an event from node i to the client. It blocks while the client is slow,
+// which applies backpressure to the node.
+func (r *stepRun) forwardEvent(i int, e *api.StepEvent) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.Node = uint32(i)
-	if known := r.note(i, e); known || r.gone.Load() {
+	if duplicate := r.recordEvent(i, e); duplicate || r.clientGone.Load() {
 		return
 	}
-	waits := e.Started != nil || e.Exit != nil || e.Done
-	if r.c.chunk(wire.Encode(nil, e), !waits) != nil {
+	canDefer := e.Started != nil || e.Exit != nil || e.Done
+	if r.c.writeChunk(wire.Encode(nil, e), !canDefer) != nil {
 		go r.leave()
 	}
-	if waits && r.late == nil {
-		r.late = time.AfterFunc(lateTime, r.flush)
+	if canDefer && r.flushTimer == nil {
+		r.flushTimer = time.AfterFunc(lazyFlushDelay, r.flush)
 	}
 }
 
-// lateTime is how long the client may wait for an event that the next one, or the end of the step, mostly follows at
-// once: each time that it wakes costs it much of what a short step does.
-const lateTime = 20 * time.Millisecond
+// lazyFlushDelay is how long an event may be buffered if it is usually followed at once by another
+// or by the step's end. Each wakeup of the client is a large share of a short step's cost.
+const lazyFlushDelay = 20 * time.Millisecond
 
-// flush writes what waits.
+// flush writes buffered events to the client.
 func (r *stepRun) flush() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.late = nil
+	r.flushTimer = nil
 	if len(r.c.out) > 0 && r.c.flush() != nil {
 		go r.leave()
 	}
 }
 
-// lastHeard is a node whose last word has come, over the connection to the head of its branch.
-type lastHeard struct{ head, node int }
+// finishedNode is a node whose final event arrived on the stream to head.
+type finishedNode struct{ head, node int }
 
-// lastWord notes it if an event is the last of a node.
-func (r *stepRun) lastWord(head, i int, e *api.StepEvent) {
+// recordIfFinal records node i as finished if e is its final event.
+func (r *stepRun) recordIfFinal(head, i int, e *api.StepEvent) {
 	if e.Number == 0 || !e.Done && e.Lost == "" {
 		return
 	}
-	r.linking.Lock()
-	defer r.linking.Unlock()
-	r.heard = append(r.heard, lastHeard{head, i})
+	r.linksMu.Lock()
+	defer r.linksMu.Unlock()
+	r.finished = append(r.finished, finishedNode{head, i})
 }
 
-// dismissTime is how long nodes may take to forget a step.
-const dismissTime = time.Second
+// dismissTimeout is how long the nodes may take to clean up a step.
+const dismissTimeout = time.Second
 
-// dismiss tells the nodes that their last word has come, and waits until they have forgotten the step. They
-// hear it when the controllers know how the step ended: until then a node keeps a job that is ending.
-func (r *stepRun) dismiss() {
-	r.linking.Lock()
+// dismissNodes acknowledges the nodes' final events and waits until they have cleaned up the step.
+// It is called only after the controllers know how the step ended; until then a node holds on to a
+// terminating job.
+func (r *stepRun) dismissNodes() {
+	r.linksMu.Lock()
 	var heads []pb.Node_StepClient
-	for _, h := range r.heard {
+	for _, h := range r.finished {
 		s := r.links[h.head]
 		if s.Send(&pb.StepUp{Input: wire.Encode(nil, &api.StepInput{Node: uint32(h.node), Got: api.GotAll})}) == nil && !slices.Contains(heads, s) {
 			heads = append(heads, s)
 		}
 	}
 	releases := r.releases
-	r.linking.Unlock()
-	defer time.AfterFunc(dismissTime, r.cancel).Stop()
+	r.linksMu.Unlock()
+	defer time.AfterFunc(dismissTimeout, r.cancel).Stop()
 	for _, s := range heads {
 		for err := error(nil); err == nil; {
 			_, err = s.Recv()
@@ -348,9 +350,9 @@ func (r *stepRun) dismiss() {
 	}
 }
 
-// note adds an event to what is known of the step. known is set for an end that was
-// heard before: a node's daemon that began anew tells all ends again.
-func (r *stepRun) note(i int, e *api.StepEvent) (known bool) {
+// recordEvent updates the step's state with an event. It returns true for a duplicate task exit; a
+// restarted noded resends them all.
+func (r *stepRun) recordEvent(i int, e *api.StepEvent) (duplicate bool) {
 	n := &r.nodes[i]
 	n.Got = max(n.Got, e.Number)
 	n.Taken = max(n.Taken, e.Taken)
@@ -359,33 +361,33 @@ func (r *stepRun) note(i int, e *api.StepEvent) (known bool) {
 	case e.Lost != "":
 		r.end.ExitCode = max(r.end.ExitCode, 1)
 	case e.Exit != nil:
-		if r.over[e.Exit.Task] {
+		if r.exited[e.Exit.Task] {
 			return true
 		}
-		r.over[e.Exit.Task] = true
+		r.exited[e.Exit.Task] = true
 		r.end.Add(uint32(i), e.Exit)
 	}
 	return false
 }
 
-// input passes what the client sends to the nodes until the client is gone.
-func (r *stepRun) input() {
+// forwardInput forwards the client's messages to the nodes until the client disconnects.
+func (r *stepRun) forwardInput() {
 	defer r.leave()
-	r.linked.Wait() // what comes before would be lost
+	r.linked.Wait() // messages sent before the links are up would be lost
 	r.c.sock.SetReadDeadline(time.Time{})
 	for {
 		kind, payload, err := api.ReadFrame(r.c.in, nil)
 		if err != nil || kind != api.FrameInput {
 			return
 		}
-		r.send(&pb.StepUp{Input: payload})
+		r.broadcast(&pb.StepUp{Input: payload})
 	}
 }
 
-// send gives a message to all nodes; that a connection is broken is seen by relay.
-func (r *stepRun) send(m *pb.StepUp) {
-	r.linking.Lock()
-	defer r.linking.Unlock()
+// broadcast sends a message to all connected nodes. relayBranch detects broken streams.
+func (r *stepRun) broadcast(m *pb.StepUp) {
+	r.linksMu.Lock()
+	defer r.linksMu.Unlock()
 	for _, s := range r.links {
 		if s != nil {
 			s.Send(m)
@@ -393,54 +395,56 @@ func (r *stepRun) send(m *pb.StepUp) {
 	}
 }
 
-// finish tells the controllers how the step ended; a step that was broken off
-// was killed.
-func (r *stepRun) finish() {
+// reportEnd reports the step's result to the controllers. A step with unfinished tasks and no
+// other failure counts as killed.
+func (r *stepRun) reportEnd() {
 	if r.grant.Hidden || r.grant.Attach {
 		return
 	}
-	if len(r.over) < int(r.grant.Tasks) && r.end.ExitCode == 0 {
+	if len(r.exited) < int(r.grant.Tasks) && r.end.ExitCode == 0 {
 		r.end.Signal = 9
 	}
-	r.c.change(api.MethodStepEnd, &r.end)
+	r.c.writeAsCaller(api.MethodStepEnd, &r.end)
 }
 
-// change makes a change in the name of the connection's user, whether the
-// client is still there or not.
-func (c *conn) change(method string, m wire.Message) {
-	ctx, cancel := context.WithTimeout(context.Background(), endFor)
+// writeAsCaller sends a write request on behalf of the connection's user, even if the client is
+// gone, retrying for up to endReportTimeout.
+func (c *conn) writeAsCaller(method string, m wire.Message) {
+	ctx, cancel := context.WithTimeout(context.Background(), endReportTimeout)
 	defer cancel()
-	defer context.AfterFunc(c.life, func() { time.AfterFunc(lastWords, cancel) })()
-	caller, told := c.name(ctx, false)
-	if told != nil {
-		c.agent.config.Log.Error("agent: not told to the controllers", "method", method, "uid", c.caller.UID, "err", told)
+	defer context.AfterFunc(c.agentCtx, func() { time.AfterFunc(shutdownReportTimeout, cancel) })()
+	caller, apiErr := c.encodedCaller(ctx, false)
+	if apiErr != nil {
+		c.agent.config.Log.Error("agent: failed to send request on behalf of client", "method", method, "uid", c.caller.UID, "err", apiErr)
 		return
 	}
 	call := api.Call{Method: method, Body: wire.Encode(nil, m), RequestID: api.NewRequestID(), FirstTry: time.Now().UnixMilli(), Version: api.Version}
 	for ctx.Err() == nil {
 		call.AgeMS = uint64(max(0, time.Now().UnixMilli()-call.FirstTry))
-		end, err := c.agent.up.ask(ctx, &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: caller}, method, true, func([]byte) error { return nil })
+		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: caller}, method, true, func([]byte) error { return nil })
 		if err == nil && (end.Err == nil || !end.Err.Retry()) {
 			if end.Err == nil {
-				c.who.note(end.Index, time.Now())
+				c.user.recordWrite(end.Index, time.Now())
 			}
 			return
 		}
 	}
-	c.agent.config.Log.Error("agent: not told to the controllers", "method", method, "uid", c.caller.UID)
+	c.agent.config.Log.Error("agent: gave up sending request on behalf of client", "method", method, "uid", c.caller.UID)
 }
 
-// answered notes what a client has got that ends with its connection: the
-// allocation, or the step that it does not run yet.
-func (c *conn) answered(method string, payload, chunk []byte) {
+// trackResponse records the resources in a response that must be released when the connection
+// closes: an allocation, or a step that is not running yet.
+func (c *conn) trackResponse(method string, payload, chunk []byte) {
 	switch method {
 	case api.MethodAllocate:
 		var call api.Call
 		var request api.SubmitRequest
 		var reply api.SubmitReply
-		if wire.Decode(payload, &call) == nil && wire.Decode(call.Body, &request) == nil && !request.Keep &&
-			wire.Decode(chunk, &reply) == nil {
-			c.held = append(c.held, reply.Jobs...)
+		if wire.Decode(payload, &call) != nil || wire.Decode(call.Body, &request) != nil {
+			return
+		}
+		if !request.Keep && wire.Decode(chunk, &reply) == nil {
+			c.allocations = append(c.allocations, reply.Jobs...)
 		}
 	case api.MethodStep:
 		var reply api.StepReply
@@ -450,39 +454,39 @@ func (c *conn) answered(method string, payload, chunk []byte) {
 		}
 		c.grant = reply.Grant
 		if !g.Hidden && !g.Attach {
-			c.begun = append(c.begun, api.StepEndRequest{Job: g.Job, Attempt: g.Attempt, Step: g.Step})
+			c.pendingSteps = append(c.pendingSteps, api.StepEndRequest{Job: g.Job, Attempt: g.Attempt, Step: g.Step})
 		}
 	}
 }
 
-// completed forgets an allocation that the client itself has ended.
-func (c *conn) completed(payload []byte) {
+// forgetAllocation stops tracking an allocation that the client has completed itself.
+func (c *conn) forgetAllocation(payload []byte) {
 	var call api.Call
 	var req api.CompleteRequest
 	if wire.Decode(payload, &call) != nil || wire.Decode(call.Body, &req) != nil {
 		return
 	}
 	var left []job.ID
-	for _, id := range c.held {
+	for _, id := range c.allocations {
 		if id != req.Job {
 			left = append(left, id)
 		}
 	}
-	c.held = left
+	c.allocations = left
 }
 
-// letGo ends what a client has left that is gone. When it is the agent that ends,
-// allocations stay: salloc ends its own over the next agent.
-func (c *conn) letGo() {
-	for _, e := range c.begun {
-		if c.life.Err() == nil {
+// releaseResources ends the steps and allocations of a disconnected client. If the agent itself is
+// stopping, they are kept: salloc will end its allocation through the next agent.
+func (c *conn) releaseResources() {
+	for _, e := range c.pendingSteps {
+		if c.agentCtx.Err() == nil {
 			e.Signal = 9
-			c.change(api.MethodStepEnd, &e)
+			c.writeAsCaller(api.MethodStepEnd, &e)
 		}
 	}
-	for _, id := range c.held {
-		if c.life.Err() == nil {
-			c.change(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: 9})
+	for _, id := range c.allocations {
+		if c.agentCtx.Err() == nil {
+			c.writeAsCaller(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: 9})
 		}
 	}
 }

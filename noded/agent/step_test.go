@@ -11,20 +11,20 @@ import (
 	"muster/internal/wire"
 )
 
-// The agent connects to the nodes that a controller has named, and to no others: not even those that
-// another grant names than the one that the controller gave to this connection.
-func TestOnlyWhatAControllerGrantedIsRun(t *testing.T) {
+// The agent connects only to nodes named by a controller. A grant that differs from the one issued
+// on this connection is rejected unless it is signed.
+func TestRunStep_RejectsForgedGrant(t *testing.T) {
 	caller := make(chan uint32, 1)
 	grant := func(uid, step uint32) []byte {
 		return wire.Encode(nil, &api.Grant{Job: 7, UID: uid, Hidden: true, Tasks: 1, Nodes: []api.GrantNode{{Name: "n1", Address: "127.0.0.1:1", Tasks: []uint32{step}}}})
 	}
-	s := newSite(t)
-	c := s.controller("", func(call *api.Call, from *api.Caller, to grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+	s := newTestCluster(t)
+	c := s.startController("", func(call *api.Call, from *api.Caller, to grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		caller <- from.UID
 		to.Send(&pb.CallReply{Chunk: wire.Encode(nil, &api.StepReply{Grant: grant(from.UID, 0)})})
-		return index(1)
+		return endAt(1)
 	})
-	s.start(c.addr)
+	s.startAgent(c.addr)
 	for _, forged := range []bool{false, true} {
 		client := s.client()
 		start := &api.StepStart{}
@@ -42,7 +42,7 @@ func TestOnlyWhatAControllerGrantedIsRun(t *testing.T) {
 		_, err = stream.Next(&e)
 		var refused *api.Error
 		if errors.As(err, &refused) != forged || !forged && e.Lost == "" {
-			t.Errorf("forged: %v; the answer: %+v, %v", forged, e, err)
+			t.Errorf("forged = %v: got event %+v, error %v", forged, e, err)
 		}
 	}
 }

@@ -25,47 +25,47 @@ import (
 	"muster/internal/wire"
 )
 
-// How long the agent tries for before it tells the client, which tries on for as
-// long as its user wants; and how long a controller may keep silent before another
-// is asked. Asking twice is safe: a change carries its request id.
+// retryTimeout is how long the agent retries before returning an error to the client, which may
+// keep retrying. responseTimeout is how long a controller may stay silent before another is tried.
+// Retries are safe because writes carry a request ID.
 const (
-	tryFor     = 10 * time.Second
-	silenceMax = 5 * time.Second
+	retryTimeout    = 10 * time.Second
+	responseTimeout = 5 * time.Second
 )
 
-// idleTime is how long a compute node's connections to the controllers stay without a
-// call. Thousands of nodes would have several each otherwise, for which nobody asks.
-const idleTime = 5 * time.Minute
+// controllerIdleTimeout is how long a compute node keeps unused controller connections. Otherwise
+// thousands of nodes would each hold several for nothing.
+const controllerIdleTimeout = 5 * time.Minute
 
-// upstream holds a connection to each controller and picks the one to ask. On a compute
-// node, where few ask, they are made with the first call.
+// upstream holds a connection to each controller and chooses one for each request. On compute
+// nodes, which make few requests, connections are established on demand.
 type upstream struct {
 	id  *identity.Identity
 	log *slog.Logger
 
 	mu     sync.Mutex
 	conns  []*controller
-	leader string // as far as is known
-	next   int    // where to look for one that answers
+	leader string // address of the last known leader
+	next   int    // index at which pick starts searching
 }
 
-// controller is the connection to one of them.
+// controller is the connection to one controller.
 type controller struct {
 	addr   string
 	conn   *grpc.ClientConn
 	client pb.ControllerClient
-	lines  *lines // nil: each call has a stream of its own
+	mux    *muxDialer // nil if every request gets its own stream
 }
 
-// call asks it.
-func (c *controller) call(ctx context.Context, r *pb.CallRequest, method string) (replies, error) {
-	if c.lines != nil && shares(method, r) {
-		line, err := c.lines.get()
+// call sends a request, on the multiplexed stream if possible.
+func (c *controller) call(ctx context.Context, r *pb.CallRequest, method string) (replyStream, error) {
+	if c.mux != nil && canMultiplex(method, r) {
+		stream, err := c.mux.get()
 		if err != nil {
 			return nil, err
 		}
-		if line != nil {
-			return line.ask(ctx, r), nil
+		if stream != nil {
+			return stream.call(ctx, r), nil
 		}
 	}
 	return c.client.Call(ctx, r)
@@ -73,17 +73,17 @@ func (c *controller) call(ctx context.Context, r *pb.CallRequest, method string)
 
 func newUpstream(id *identity.Identity, addrs []string, log *slog.Logger) (*upstream, error) {
 	u := &upstream{id: id, log: log}
-	// Agents start at different controllers, each always at the same one.
+	// Spread agents over the controllers by a stable hash of their name.
 	h := fnv.New32a()
 	h.Write([]byte(id.Name))
 	u.next = int(h.Sum32() % 1021)
-	return u, u.set(addrs)
+	return u, u.setAddrs(addrs)
 }
 
-// set replaces the controllers, keeping the connections that stay.
-func (u *upstream) set(addrs []string) error {
+// setAddrs replaces the set of controllers, keeping existing connections to those that remain.
+func (u *upstream) setAddrs(addrs []string) error {
 	if len(addrs) == 0 {
-		return errors.New("agent: no controller is named")
+		return errors.New("agent: no controller addresses configured")
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -109,18 +109,18 @@ func (u *upstream) set(addrs []string) error {
 }
 
 func (u *upstream) connect(addr string) (*controller, error) {
-	var rest []grpc.DialOption
+	var opts []grpc.DialOption
 	if u.id.Role == identity.Compute {
-		rest = append(rest, grpc.WithIdleTimeout(idleTime))
+		opts = append(opts, grpc.WithIdleTimeout(controllerIdleTimeout))
 	}
-	conn, err := rpc.Dial(u.id, addr, rest...)
+	conn, err := rpc.Dial(u.id, addr, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("controller %s: %w", addr, err)
 	}
 	c := &controller{addr: addr, conn: conn, client: pb.NewControllerClient(conn)}
-	if u.id.Role != identity.Compute { // there an open stream would keep the connection
+	if u.id.Role != identity.Compute { // on a compute node an open stream would defeat the idle timeout
 		conn.Connect()
-		c.lines = &lines{client: c.client}
+		c.mux = &muxDialer{client: c.client}
 	}
 	return c, nil
 }
@@ -133,12 +133,13 @@ func (u *upstream) close() {
 	}
 }
 
-// pick chooses whom to ask: the leader if it is wanted and known, else the one that
-// answered last, else any that is connected. It is nil while there is none.
-func (u *upstream) pick(leader bool, not *controller) *controller {
+// pick chooses a connected controller: the leader if wantLeader is set and it is known, otherwise
+// the one used last or the next in turn. It returns avoid only if there is no other, and nil if
+// none is connected.
+func (u *upstream) pick(wantLeader bool, avoid *controller) *controller {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	var spare *controller
+	var fallback *controller
 	for i := range u.conns {
 		at := (u.next + i) % len(u.conns)
 		c := u.conns[at]
@@ -146,19 +147,20 @@ func (u *upstream) pick(leader bool, not *controller) *controller {
 			c.conn.Connect()
 			continue
 		}
+		prefersLeader := wantLeader && avoid == nil && u.leader != ""
 		switch {
-		case c == not:
-			spare = c
-		case leader && u.leader != "" && c.addr != u.leader && not == nil && u.isReady(u.leader):
-			// The leader comes later in the list.
+		case c == avoid:
+			fallback = c
+		case prefersLeader && c.addr != u.leader && u.isReady(u.leader):
+			// Keep going; the leader is later in the list.
 		default:
-			if !leader {
+			if !wantLeader {
 				u.next = at
 			}
 			return c
 		}
 	}
-	return spare
+	return fallback
 }
 
 func (u *upstream) isReady(addr string) bool {
@@ -167,20 +169,21 @@ func (u *upstream) isReady(addr string) bool {
 	})
 }
 
-// maxControllers bounds the controllers that an agent knows.
+// maxControllers bounds the number of controllers that an agent tracks.
 const maxControllers = 32
 
-// learn remembers who leads. A login host hears of new controllers in this way only.
-func (u *upstream) learn(addr string) {
+// setLeader records the leader's address and connects to it if it is new. This is the only way a
+// login host learns of new controllers.
+func (u *upstream) setLeader(addr string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, c := range u.conns {
-		if strings.HasPrefix(c.addr, addr+",") { // a controller of several addresses goes by the first
+		if strings.HasPrefix(c.addr, addr+",") { // a controller with several addresses is known by its first
 			addr = c.addr
 		}
 	}
-	known := slices.ContainsFunc(u.conns, func(c *controller) bool { return c.addr == addr })
-	if !known && len(u.conns) < maxControllers {
+	duplicate := slices.ContainsFunc(u.conns, func(c *controller) bool { return c.addr == addr })
+	if !duplicate && len(u.conns) < maxControllers {
 		if c, err := u.connect(addr); err == nil {
 			u.conns = append(slices.Clip(u.conns), c)
 		}
@@ -190,8 +193,8 @@ func (u *upstream) learn(addr string) {
 	}
 }
 
-// turn makes the next pick begin behind a controller that failed.
-func (u *upstream) turn(c *controller) {
+// markFailed makes the next pick start after the controller c, which has failed.
+func (u *upstream) markFailed(c *controller) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.leader == c.addr {
@@ -202,8 +205,8 @@ func (u *upstream) turn(c *controller) {
 	}
 }
 
-// wait returns when a controller that was not connected may be now.
-func (u *upstream) wait(ctx context.Context) {
+// waitForStateChange waits briefly for any controller connection to change state.
+func (u *upstream) waitForStateChange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
 	u.mu.Lock()
@@ -226,52 +229,53 @@ func (u *upstream) wait(ctx context.Context) {
 	watching.Wait()
 }
 
-// ask passes a call on and hands each chunk of the answer to relay. It tries one
-// controller after the other until one answers or the time is up. An empty chunk says that a
-// controller still works on the answer. The End is never nil; what could not be done stands in it.
-func (u *upstream) ask(ctx context.Context, r *pb.CallRequest, method string, leader bool, relay func([]byte) error) (*api.End, error) {
-	begun := time.Now()
-	deadline := begun.Add(tryFor)
-	var end *api.End // what the last one said that could not answer
+// forward sends a request and passes each chunk of the response to relay; an empty chunk is a
+// keepalive. It tries the controllers in turn until one responds or retryTimeout passes.
+// Controller and transport failures are returned in the End; an error means that relay failed, the
+// response was malformed or ctx was canceled.
+func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method string, wantLeader bool, relay func([]byte) error) (*api.End, error) {
+	start := time.Now()
+	deadline := start.Add(retryTimeout)
+	var end *api.End // the most recent failure
 	var failed *controller
 	for try := 0; ; try++ {
-		if c := u.pick(leader, failed); c == nil {
-			u.wait(ctx)
+		if c := u.pick(wantLeader, failed); c == nil {
+			u.waitForStateChange(ctx)
 		} else {
 			sent := r
 			if failed != nil {
-				sent = again(r, time.Since(begun))
+				sent = asRetry(r, time.Since(start))
 			}
-			got, handed, err := askOne(ctx, c, sent, method, relay)
+			got, relayed, err := forwardOnce(ctx, c, sent, method, relay)
 			if err != nil {
 				return nil, err
 			}
-			if got.Err == nil || got.Err.Kind != api.ErrUnavailable || handed {
+			if got.Err == nil || got.Err.Kind != api.ErrUnavailable || relayed {
 				if got.Leader != "" {
-					u.learn(got.Leader)
+					u.setLeader(got.Leader)
 				}
 				return got, nil
 			}
-			u.log.Debug("agent: a controller could not answer", "controller", c.addr, "method", method, "err", got.Err.Text)
+			u.log.Debug("agent: controller unavailable; retrying", "controller", c.addr, "method", method, "err", got.Err.Text)
 			end = got
 			failed = c
-			u.turn(c)
+			u.markFailed(c)
 		}
-		if !pause(ctx, try, deadline) {
+		if !backOff(ctx, try, deadline) {
 			if end == nil {
-				end = unavailable("no controller answers (%s)", u.addresses())
+				end = unavailable("no controller is reachable (%s)", u.addresses())
 			}
 			return end, ctx.Err()
 		}
 	}
 }
 
-// again is a call for another try, so long after the first: only of one that says that it is
-// a later one do controllers look whether it was done, and the answer lost.
-func again(r *pb.CallRequest, since time.Duration) *pb.CallRequest {
+// asRetry returns a copy of r marked as a retry, with its age increased by since. Controllers look
+// up the stored result of a request only for retries.
+func asRetry(r *pb.CallRequest, since time.Duration) *pb.CallRequest {
 	var call api.Call
 	if err := wire.Decode(r.Call, &call); err != nil {
-		return r // the controllers say what is wrong with it
+		return r // let the controller report the error
 	}
 	call.AgeMS += uint64(since.Milliseconds()) + 1
 	return &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: r.Caller, Hops: r.Hops}
@@ -287,73 +291,74 @@ func (u *upstream) addresses() []string {
 	return out
 }
 
-// askOne makes one try at one controller. handed tells whether a chunk was relayed;
-// the error is only relay's or that of ctx.
-func askOne(ctx context.Context, c *controller, r *pb.CallRequest, method string, relay func([]byte) error) (end *api.End, handed bool, err error) {
-	within, cancel := context.WithCancelCause(ctx)
+// forwardOnce makes one attempt on one controller. relayed reports whether any chunk was passed to
+// relay. Transport errors are returned in end, not in err.
+func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method string, relay func([]byte) error) (end *api.End, relayed bool, err error) {
+	callCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	alive := func() error { return nil }
+	keepalive := func() error { return nil }
 	if !api.Lasts(method) {
-		silence := time.AfterFunc(silenceMax, func() { cancel(errSilent) })
-		defer silence.Stop()
-		tell := relay
-		alive = func() error {
-			silence.Reset(silenceMax)
-			return tell(nil)
+		timeout := time.AfterFunc(responseTimeout, func() { cancel(errNoResponse) })
+		defer timeout.Stop()
+		relayKeepalive := relay
+		keepalive = func() error {
+			timeout.Reset(responseTimeout)
+			return relayKeepalive(nil)
 		}
-		relay = stopping(silence, relay)
+		relay = stopTimerOnChunk(timeout, relay)
 	}
-	stream, err := c.call(within, r, method)
+	stream, err := c.call(callCtx, r, method)
 	for err == nil {
 		var reply *pb.CallReply
-		if reply, err = stream.Recv(); err != nil {
+		reply, err = stream.Recv()
+		if err != nil {
 			break
 		}
 		if reply.End == nil && len(reply.Chunk) == 0 {
-			if err := alive(); err != nil {
-				return nil, handed, err
+			if err := keepalive(); err != nil {
+				return nil, relayed, err
 			}
 			continue
 		}
 		if reply.End == nil {
-			handed = true
+			relayed = true
 			if err := relay(reply.Chunk); err != nil {
-				return nil, handed, err
+				return nil, relayed, err
 			}
 			continue
 		}
 		end = new(api.End)
 		if err := wire.Decode(reply.End, end); err != nil {
-			return nil, handed, fmt.Errorf("controller %s: %w", c.addr, err)
+			return nil, relayed, fmt.Errorf("controller %s: %w", c.addr, err)
 		}
 	}
 	switch {
 	case end != nil:
-		return end, handed, nil
+		return end, relayed, nil
 	case ctx.Err() != nil:
-		return nil, handed, ctx.Err()
-	case errors.Is(err, io.EOF): // an End of zeros is no bytes
-		return &api.End{}, handed, nil
+		return nil, relayed, ctx.Err()
+	case errors.Is(err, io.EOF): // a zero End encodes to no bytes
+		return &api.End{}, relayed, nil
 	}
-	if errors.Is(context.Cause(within), errSilent) {
-		err = errSilent
+	if errors.Is(context.Cause(callCtx), errNoResponse) {
+		err = errNoResponse
 	}
-	return failure(c.addr, err), handed, nil
+	return transportFailure(c.addr, err), relayed, nil
 }
 
-// errSilent ends a try at a controller that does not answer in time.
-var errSilent = fmt.Errorf("it has said nothing for %s", silenceMax)
+// errNoResponse cancels an attempt on a controller that does not respond in time.
+var errNoResponse = fmt.Errorf("no response for %s", responseTimeout)
 
-// stopping stops the timer at the first chunk.
-func stopping(t *time.Timer, relay func([]byte) error) func([]byte) error {
+// stopTimerOnChunk wraps relay so that the first chunk stops t.
+func stopTimerOnChunk(t *time.Timer, relay func([]byte) error) func([]byte) error {
 	return func(b []byte) error {
 		t.Stop()
 		return relay(b)
 	}
 }
 
-// failure turns an error of the transport into the end of an answer.
-func failure(addr string, err error) *api.End {
+// transportFailure converts a gRPC error to the End of a response.
+func transportFailure(addr string, err error) *api.End {
 	switch s := status.Convert(err); s.Code() {
 	case codes.PermissionDenied, codes.Unauthenticated:
 		return &api.End{Err: api.Errorf(api.ErrDenied, "%s", s.Message())}
@@ -366,12 +371,13 @@ func failure(addr string, err error) *api.End {
 
 func unavailable(format string, args ...any) *api.End {
 	e := api.Errorf(api.ErrUnavailable, format, args...)
-	e.Hint = "are the controllers running? see their logs, or scontrol ping"
+	e.Hint = "check that the controllers are running: run `scontrol ping` or see their logs"
 	return &api.End{Err: e}
 }
 
-// pause waits a moment between tries; false if the time is up.
-func pause(ctx context.Context, try int, deadline time.Time) bool {
+// backOff sleeps before the next retry. It returns false if that would pass the deadline or ctx is
+// canceled.
+func backOff(ctx context.Context, try int, deadline time.Time) bool {
 	d := 5 * time.Millisecond << min(try, 6)
 	d += time.Duration(rand.Int64N(int64(d)))
 	if time.Until(deadline) < d {

@@ -8,85 +8,86 @@ import (
 	"muster/api"
 )
 
-// What one user may take of an agent.
+// Per-user limits of an agent.
 const (
-	userConnections = 512     // open at once
-	userCalls       = 64      // under way at once
-	userLarge       = 4       // of them with a large request
-	largeFrame      = 1 << 20 // bytes
+	maxUserConnections = 512     // open connections
+	maxUserCalls       = 64      // requests in flight
+	maxUserLargeCalls  = 4       // large requests in flight
+	largeFrameBytes    = 1 << 20 // size in bytes above which a request is large
 )
 
-// lastingBytes is how long the request of a call that lasts may be without being one of userCalls.
-const lastingBytes = 64 << 10
+// maxUncountedBytes is the largest long-running request that is exempt from maxUserCalls.
+const maxUncountedBytes = 64 << 10
 
-// counted tells whether a call is one of userCalls. Controllers keep only so many bytes for a host,
-// and one user must not have them all. A step that runs keeps nothing there.
-func counted(method string, bytes int) bool {
-	return !api.Lasts(method) || method != api.MethodRun && bytes > lastingBytes
+// countsTowardLimit reports whether a request counts toward maxUserCalls. Controllers buffer a
+// limited number of bytes per host, and one user must not take them all. A running step holds
+// nothing on a controller.
+func countsTowardLimit(method string, bytes int) bool {
+	return !api.Lasts(method) || method != api.MethodRun && bytes > maxUncountedBytes
 }
 
-// usersKept is how many users without a connection are remembered.
-const usersKept = 4096
+// maxTrackedUsers is the table size at which users without a connection are evicted.
+const maxTrackedUsers = 4096
 
-// ownLasts is for how long a user's reads go to the leader after a change: it has
-// the change at once, the others a moment later.
-const ownLasts = 2 * time.Second
+// leaderReadWindow is how long after a write a user's reads go to the leader, which has applied
+// the write while followers may briefly lag.
+const leaderReadWindow = 2 * time.Second
 
-// user is one uid's share of the agent, and the index of its last change.
+// user holds one UID's request semaphores and the Raft index of its last write.
 type user struct {
 	calls, large chan struct{}
 
-	mu      sync.Mutex
-	open    int // guarded by users.mu
-	index   uint64
-	changed time.Time
+	mu          sync.Mutex
+	open        int // open connections; guarded by userTable.mu
+	index       uint64
+	lastWriteAt time.Time
 }
 
-// users has one user for each uid that is connected or was.
-type users struct {
+// userTable holds the state of current and recent users, by UID.
+type userTable struct {
 	mu  sync.Mutex
 	all map[uint32]*user
 }
 
-func newUsers() *users { return &users{all: map[uint32]*user{}} }
+func newUserTable() *userTable { return &userTable{all: map[uint32]*user{}} }
 
-// enter counts a connection; nil if the user has too many.
-func (u *users) enter(uid uint32) *user {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	who := u.all[uid]
-	if who == nil {
-		u.makeRoom()
-		who = &user{calls: make(chan struct{}, userCalls), large: make(chan struct{}, userLarge)}
-		u.all[uid] = who
+// connect counts a new connection and returns the user, or nil if the user has too many.
+func (t *userTable) connect(uid uint32) *user {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	usr := t.all[uid]
+	if usr == nil {
+		t.evictIdle()
+		usr = &user{calls: make(chan struct{}, maxUserCalls), large: make(chan struct{}, maxUserLargeCalls)}
+		t.all[uid] = usr
 	}
-	if who.open >= userConnections {
+	if usr.open >= maxUserConnections {
 		return nil
 	}
-	who.open++
-	return who
+	usr.open++
+	return usr
 }
 
-func (u *users) leave(who *user) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	who.open--
+func (t *userTable) disconnect(usr *user) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	usr.open--
 }
 
-// makeRoom forgets those who are not connected when there are too many.
-func (u *users) makeRoom() {
-	if len(u.all) < usersKept {
+// evictIdle removes all users without a connection if the table is full.
+func (t *userTable) evictIdle() {
+	if len(t.all) < maxTrackedUsers {
 		return
 	}
-	for uid, who := range u.all {
-		if who.open == 0 {
-			delete(u.all, uid)
+	for uid, usr := range t.all {
+		if usr.open == 0 {
+			delete(t.all, uid)
 		}
 	}
 }
 
-// take waits for one of the user's slots.
-func take(ctx context.Context, slots chan struct{}) error {
+// acquireSlot takes a slot from a user's semaphore, waiting up to five seconds.
+func acquireSlot(ctx context.Context, slots chan struct{}) error {
 	select {
 	case slots <- struct{}{}:
 		return nil
@@ -98,24 +99,24 @@ func take(ctx context.Context, slots chan struct{}) error {
 	case slots <- struct{}{}:
 		return nil
 	case <-timer.C:
-		return api.Errorf(api.ErrBusy, "%d calls of this user are under way on this host", cap(slots))
+		return api.Errorf(api.ErrBusy, "too many requests in flight on this host: the limit is %d per user", cap(slots))
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// note remembers the index that a change got.
-func (w *user) note(index uint64, now time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.index = max(w.index, index)
-	w.changed = now
+// recordWrite records the Raft index of a successful write.
+func (u *user) recordWrite(index uint64, now time.Time) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.index = max(u.index, index)
+	u.lastWriteAt = now
 }
 
-// own is the highest index that the user's own changes got, and whether the last
-// of them was a moment ago.
-func (w *user) own(now time.Time) (index uint64, recent bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.index, !w.changed.IsZero() && now.Sub(w.changed) < ownLasts
+// lastWrite returns the highest Raft index of the user's writes, and whether the last one was
+// within leaderReadWindow.
+func (u *user) lastWrite(now time.Time) (index uint64, recent bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.index, !u.lastWriteAt.IsZero() && now.Sub(u.lastWriteAt) < leaderReadWindow
 }

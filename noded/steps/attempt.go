@@ -1,32 +1,33 @@
 package steps
 
-// What the daemon asks of the steps of one attempt.
+// This file holds the Runner methods that cover all steps of one attempt.
 
 import (
 	"muster/job"
 	"muster/noded/shepherd"
 )
 
-// Leader is the first process of a task.
+// TaskProcess identifies the main process of a task, which is a session leader.
 type Leader struct {
 	PID   int
 	Step  job.StepID
-	Rank  uint32 // of the task in its step
-	Local uint32 // its number on this node
+	Rank  uint32 // task rank within the step
+	Local uint32 // task index on this node
 }
 
-// Leaders lists the tasks of an attempt that have started here and not ended.
+// TaskProcesses returns the attempt's tasks that are running on this node.
 func (r *Runner) Leaders(attempt shepherd.Key) []Leader {
 	var out []Leader
 	for k, t := range r.tasks {
-		if k.Attempted() == attempt && t.process != 0 {
-			out = append(out, Leader{PID: t.process, Step: t.step.grant.Step, Rank: t.rank, Local: t.local})
+		if k.Attempted() == attempt && t.loopPID != 0 {
+			out = append(out, Leader{PID: t.loopPID, Step: t.step.grant.Step, Rank: t.rank, Local: t.local})
 		}
 	}
 	return out
 }
 
-// HasTasks tells whether tasks of an attempt run here, those of the daemon before too.
+// HasTasks reports whether tasks of an attempt run on this node, including tasks started by a
+// previous noded process.
 func (r *Runner) HasTasks(attempt shepherd.Key) bool {
 	for k, o := range r.orphans {
 		if k.Attempted() == attempt && o.last.Started != nil {
@@ -41,44 +42,46 @@ func (r *Runner) HasTasks(attempt shepherd.Key) bool {
 	return false
 }
 
-// HasSteps tells whether steps of an attempt run here, or have ended and their srun does not know
-// it yet. Any goroutine may call it.
-func (r *Runner) HasSteps(attempt shepherd.Key) bool { return len(r.shows.of(attempt)) > 0 }
+// HasSteps reports whether an attempt has steps on this node that are running, or whose end srun
+// has not yet received. It is safe for concurrent use.
+func (r *Runner) HasSteps(attempt shepherd.Key) bool { return len(r.steps.byAttempt(attempt)) > 0 }
 
-// Use is what the steps of an attempt that run here have used together. Any goroutine may call it.
+// Usage returns the combined resource usage of an attempt's running steps. It is safe for
+// concurrent use.
 func (r *Runner) Use(attempt shepherd.Key) job.Usage {
 	var sum job.Usage
-	for _, st := range r.shows.of(attempt) {
-		for _, task := range st.use() {
-			add(&sum, &task.Usage)
+	for _, st := range r.steps.byAttempt(attempt) {
+		for _, task := range st.usage() {
+			addUsage(&sum, &task.Usage)
 		}
 	}
 	return sum
 }
 
-// Sample notes what the tasks of an attempt have in memory now: the most of it is told when they end.
-// Any goroutine may call it.
+// Sample records the current memory usage of an attempt's tasks; the peaks are reported when they
+// exit. It is safe for concurrent use.
 func (r *Runner) Sample(attempt shepherd.Key) {
-	for _, st := range r.shows.of(attempt) {
+	for _, st := range r.steps.byAttempt(attempt) {
 		st.sample()
 	}
 }
 
-// Notify has each srun show a text that runs a step of an attempt, by one of the step's nodes.
+// Notify asks the srun of each of the attempt's steps to print text. Only a step's first node
+// sends it.
 func (r *Runner) Notify(attempt shepherd.Key, text string) {
-	for _, st := range r.shows.of(attempt) {
-		if st.number == 0 {
+	for _, st := range r.steps.byAttempt(attempt) {
+		if st.nodeIndex == 0 {
 			select {
 			case st.notices <- text:
-			default: // srun does not read
+			default: // srun is not reading; drop the message
 			}
 		}
 	}
 }
 
-// Forget drops what is known of the steps of an attempt that is over.
+// Forget drops the record of which steps a finished attempt has launched.
 func (r *Runner) Forget(attempt shepherd.Key) {
-	r.shows.mu.Lock()
-	defer r.shows.mu.Unlock()
-	delete(r.shows.used, attempt)
+	r.steps.mu.Lock()
+	defer r.steps.mu.Unlock()
+	delete(r.steps.launched, attempt)
 }

@@ -11,80 +11,81 @@ import (
 	"muster/noded/shepherd"
 )
 
-// bindTasks chooses the CPUs of the step's tasks on this node. Where the node
-// declares CPUs that are not the machine's, nothing is bound; tasks whose step asked
-// for it are told.
+// bindTasks computes the CPU and memory bindings of the step's tasks on this node. If the node
+// declares CPUs that differ from the machine's, tasks are not bound to CPUs, and a step that
+// requested binding gets a warning.
 func (st *step) bindTasks() error {
 	s := st.start
-	asked, err := slurm.ParseCPUBind(s.CPUBind)
+	requested, err := slurm.ParseCPUBind(s.CPUBind)
 	if err != nil {
-		return fmt.Errorf("start of the step: %w", err)
+		return fmt.Errorf("invalid --cpu-bind: %w", err)
 	}
-	sets := make([]*bitset.Set, len(st.part.Tasks))
-	notes := []string(nil)
+	sets := make([]*bitset.Set, len(st.nodeGrant.Tasks))
+	warnings := []string(nil)
 	cpus := st.cpus()
 	if cpus != nil {
-		sets, notes = bind.Choose(cpus, bind.Request{
-			Bind: asked, Tasks: len(sets), CPUsPerTask: int(s.CPUsPerTask), OneThread: s.OneThread, Dist: s.Dist,
+		sets, warnings = bind.Choose(cpus, bind.Request{
+			Bind: requested, Tasks: len(sets), CPUsPerTask: int(s.CPUsPerTask), OneThread: s.OneThread, Dist: s.Dist,
 		})
-	} else if asked.Kind != "" && asked.Kind != "none" {
-		notes = []string{"--cpu-bind: node " + st.runner.cfg.Node + " declares other CPUs than its machine has: tasks are not bound"}
+	} else if requested.Kind != "" && requested.Kind != "none" {
+		warnings = []string{"--cpu-bind: node " + st.runner.cfg.Node + " is configured with CPUs that differ from its hardware; tasks are not bound"}
 	}
 	st.bindings = make([]binding, len(sets))
 	for i, set := range sets {
 		b := &st.bindings[i]
-		if set == nil && st.part.Cores != nil { // a step of some of its job's cores keeps to them
-			set = allOf(cpus)
+		if set == nil && st.nodeGrant.Cores != nil { // confine a step to its share of the job's cores
+			set = cpuSet(cpus)
 		}
 		for cpu := range set.All {
 			b.cpus = append(b.cpus, uint32(cpu))
 		}
-		if st.grant.GPUBind != "" || len(st.part.PerTask) > 0 && len(b.cpus) > 0 {
-			b.cores = st.coresOf(uint32(i))
+		if st.grant.GPUBind != "" || len(st.nodeGrant.PerTask) > 0 && len(b.cpus) > 0 {
+			b.cores = st.taskCores(uint32(i))
 		}
-		if asked.Verbose {
-			b.report = st.report(i, &asked, set)
+		if requested.Verbose {
+			b.report = st.cpuBindReport(i, &requested, set)
 		}
 	}
 	if err := st.bindMemory(); err != nil {
 		return err
 	}
-	if len(notes) > 0 && len(st.bindings) > 0 {
-		st.bindings[0].report = "slurmstepd: error: " + strings.Join(slices.Compact(notes), "\nslurmstepd: error: ") + "\n" + st.bindings[0].report
+	if len(warnings) > 0 && len(st.bindings) > 0 {
+		st.bindings[0].report = "slurmstepd: error: " + strings.Join(slices.Compact(warnings), "\nslurmstepd: error: ") + "\n" + st.bindings[0].report
 	}
 	return nil
 }
 
-// binding is what a task is bound to, and what it says of that.
+// binding holds a task's CPU and memory binding.
 type binding struct {
 	cpus   []uint32
-	cores  *bitset.Set // see coresOf; only where they decide which GPUs the task gets
+	cores  *bitset.Set // see taskCores; set only if needed to choose the task's GPUs
 	memory shepherd.Memory
-	report string
+	report string // verbose output and warnings for the task's stderr
 }
 
-// cpus are the machine's CPUs of the step; nil where the node's are not those.
+// cpus returns the machine CPUs allocated to the step, or nil if the node's declared CPUs are not
+// the machine's.
 func (st *step) cpus() []bind.CPU {
-	v := st.runner.cfg.Inventory()
-	if v.Cores == nil {
+	inv := st.runner.cfg.Inventory()
+	if inv.Cores == nil {
 		return nil
 	}
 	var out []bind.CPU
 	for c := range st.cores().All {
-		if c >= len(v.Cores) {
+		if c >= len(inv.Cores) {
 			return nil
 		}
-		for _, id := range v.Cores[c] {
-			out = append(out, bind.CPU{ID: id, Core: c, Socket: c / int(max(1, v.CoresPerSocket))})
+		for _, id := range inv.Cores[c] {
+			out = append(out, bind.CPU{ID: id, Core: c, Socket: c / int(max(1, inv.CoresPerSocket))})
 		}
 	}
 	return out
 }
 
-// cores are those of the node that the step has.
+// cores returns the node's cores that are allocated to the step.
 func (st *step) cores() *bitset.Set {
-	if st.part.Cores != nil {
-		return st.part.Cores
+	if st.nodeGrant.Cores != nil {
+		return st.nodeGrant.Cores
 	}
 	out := &bitset.Set{}
 	for _, c := range st.job.Launch.GetPart().GetCores() {
@@ -93,9 +94,9 @@ func (st *step) cores() *bitset.Set {
 	return out
 }
 
-// coresOf are the cores of the node that a task is bound to, or else all of the
-// step's.
-func (st *step) coresOf(local uint32) *bitset.Set {
+// taskCores returns the cores that a task is bound to, or all of the step's cores if it is
+// unbound.
+func (st *step) taskCores(local uint32) *bitset.Set {
 	cpus := st.bindings[local].cpus
 	if len(cpus) == 0 {
 		return st.cores()
@@ -109,7 +110,7 @@ func (st *step) coresOf(local uint32) *bitset.Set {
 	return out
 }
 
-func allOf(cpus []bind.CPU) *bitset.Set {
+func cpuSet(cpus []bind.CPU) *bitset.Set {
 	out := &bitset.Set{}
 	for _, c := range cpus {
 		out.Add(c.ID)
@@ -117,25 +118,25 @@ func allOf(cpus []bind.CPU) *bitset.Set {
 	return out
 }
 
-// report is the line of --cpu-bind=verbose, as Slurm's task/affinity writes it.
-func (st *step) report(local int, asked *slurm.CPUBind, set *bitset.Set) string {
-	kind, done := "MASK", " set"
+// cpuBindReport returns the --cpu-bind=verbose line in the format of Slurm's task/affinity plugin.
+func (st *step) cpuBindReport(local int, requested *slurm.CPUBind, set *bitset.Set) string {
+	kind, suffix := "MASK", " set"
 	switch {
-	case asked.Kind == "none" || set.Empty():
+	case requested.Kind == "none" || set.Empty():
 		kind = "NONE"
-		done = ""
-	case asked.Kind == "map_cpu":
+		suffix = ""
+	case requested.Kind == "map_cpu":
 		kind = "MAP"
-	case asked.Kind == "rank_ldom":
+	case requested.Kind == "rank_ldom":
 		kind = "LDRANK"
-	case asked.Kind == "map_ldom":
+	case requested.Kind == "map_ldom":
 		kind = "LDMAP"
-	case asked.Kind == "mask_ldom":
+	case requested.Kind == "mask_ldom":
 		kind = "LDMASK"
 	}
 	if set.Empty() {
-		set = allOf(st.cpus())
+		set = cpuSet(st.cpus())
 	}
 	return fmt.Sprintf("cpu-bind=%s - %s, task %2d %2d [%s]: mask %s%s\n", kind, st.runner.cfg.Node,
-		st.start.Before+st.part.Tasks[local], local, shepherd.PIDMark, bind.Mask(set), done)
+		st.start.Before+st.nodeGrant.Tasks[local], local, shepherd.PIDMark, bind.Mask(set), suffix)
 }

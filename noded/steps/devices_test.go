@@ -10,8 +10,9 @@ import (
 	"muster/noded/inventory"
 )
 
-// Two tasks share four GPUs of two types; the first two are near core 1, the others near core 0.
-func TestGPUsOfEachTask(t *testing.T) {
+// Two tasks share four GPUs of two types. The first two GPUs are near core 1, the others near core
+// 0.
+func TestAssignedDevices(t *testing.T) {
 	v := &inventory.Inventory{}
 	for i := range 4 {
 		v.Devices = append(v.Devices, inventory.Device{Name: "gpu", Index: uint32(i), Cores: bitset.Of(1 - i/2)})
@@ -31,9 +32,9 @@ func TestGPUsOfEachTask(t *testing.T) {
 		"by a map":         {bind: "map_gpu:3,0", want: "[3] [0]"},
 		"near its cores":   {perTask: two, cores: [2]binding{{cores: bitset.Of(0)}, {cores: bitset.Of(1)}}, want: "[2 3] [0 1]"},
 	} {
-		st := &step{runner: runner, grant: &api.Grant{GPUBind: c.bind}, part: &api.GrantNode{Devices: devices, PerTask: c.perTask}, bindings: c.cores[:]}
-		if got := fmt.Sprint((&task{step: st}).givenOf("gpu"), (&task{step: st, local: 1}).givenOf("gpu")); got != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
+		st := &step{runner: runner, grant: &api.Grant{GPUBind: c.bind}, nodeGrant: &api.GrantNode{Devices: devices, PerTask: c.perTask}, bindings: c.cores[:]}
+		if acked := fmt.Sprint((&task{step: st}).assignedDevices("gpu"), (&task{step: st, local: 1}).assignedDevices("gpu")); acked != c.want {
+			t.Errorf("%s: %s, want %s", name, acked, c.want)
 		}
 	}
 }

@@ -13,28 +13,46 @@ import (
 	"muster/noded/shepherd"
 )
 
-// describe says how the task is launched: the user and the groups are those of
-// the job as the controllers gave it to this node.
-func (t *task) describe() error {
+// buildSpec builds the task's launch specification. The user and groups come from the job's
+// launch, as sent by the controllers.
+func (t *task) buildSpec() error {
 	st, l := t.step, t.step.job.Launch
-	args, err := t.program()
+	args, err := t.commandLine()
 	if err != nil {
 		return err
 	}
 	if strings.HasSuffix(args[0], "/") { // --bcast into a directory
 		args = append([]string{fmt.Sprintf("%sslurm_bcast_%d.%d_%s", args[0], st.grant.Job, st.grant.Step, st.runner.cfg.Node)}, args[1:]...)
 	}
-	groups1, group2, err := t.joins()
+	cgroupsV1, cgroupV2, err := t.cgroups()
 	if err != nil {
 		return err
 	}
+	bound := &st.bindings[t.local]
 	s := &shepherd.Spec{
-		Key: t.key, Path: args[0], Args: args, Search: true, Dir: st.start.Dir,
-		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: st.start.Umask, Append: st.start.Append,
-		Groups1: groups1, Group2: group2, Stdin: t.file(st.start.Stdin),
-		Stdout: t.file(st.start.Stdout), Stderr: t.file(st.start.Stderr), Terminal: t.terminal,
-		Rows: st.start.Rows, Columns: st.start.Columns,
-		CPUs: st.bindings[t.local].cpus, Memory: st.bindings[t.local].memory, Report: st.bindings[t.local].report + t.bindReport(), Lease: st.job.Lease, View: st.job.View,
+		Key:      t.key,
+		Path:     args[0],
+		Args:     args,
+		Search:   true,
+		Dir:      st.start.Dir,
+		UID:      l.Uid,
+		GID:      l.Gid,
+		Groups:   l.Groups,
+		Umask:    st.start.Umask,
+		Append:   st.start.Append,
+		Groups1:  cgroupsV1,
+		Group2:   cgroupV2,
+		Stdin:    t.expandPath(st.start.Stdin),
+		Stdout:   t.expandPath(st.start.Stdout),
+		Stderr:   t.expandPath(st.start.Stderr),
+		Terminal: t.terminal,
+		Rows:     st.start.Rows,
+		Columns:  st.start.Columns,
+		CPUs:     bound.cpus,
+		Memory:   bound.memory,
+		Report:   bound.report + t.gpuBindReport(),
+		Lease:    st.job.Lease,
+		View:     st.job.View,
 	}
 	s.Env = t.environment(nil)
 	if t.terminal {
@@ -42,18 +60,18 @@ func (t *task) describe() error {
 		s.Stderr = ""
 	}
 	if t.in != nil {
-		s.Stdin = t.pipe("in")
+		s.Stdin = t.pipePath("in")
 		s.HoldIn = s.Stdin
 		s.RelayInput = !st.grant.Hidden
-		s.HoldOut = append(s.HoldOut, s.Stdin+besideSuffix)
+		s.HoldOut = append(s.HoldOut, s.Stdin+stagingSuffix)
 	}
 	if t.out != nil {
-		s.Stdout = t.pipe("out")
+		s.Stdout = t.pipePath("out")
 		s.OutputTerminal = st.start.Unbuffered && !t.terminal
 		s.HoldOut = append(s.HoldOut, s.Stdout)
 	}
 	if t.err != nil {
-		s.Stderr = t.pipe("err")
+		s.Stderr = t.pipePath("err")
 		s.HoldOut = append(s.HoldOut, s.Stderr)
 	}
 	for _, lim := range st.start.Limits {
@@ -61,12 +79,12 @@ func (t *task) describe() error {
 			s.Limits = append(s.Limits, shepherd.Limit{Name: lim.Name, Resource: number, Value: lim.Value})
 		}
 	}
-	more, err := st.equipMPI(t, s)
+	extra, err := st.setUpMPITask(t, s)
 	if err != nil {
 		return err
 	}
-	if len(more) > 0 {
-		s.Env = t.environment(more)
+	if len(extra) > 0 {
+		s.Env = t.environment(extra)
 	}
 	t.spec = s
 	if st.grant.Hidden {
@@ -79,8 +97,9 @@ func (t *task) describe() error {
 	return nil
 }
 
-// program is the command line of the task.
-func (t *task) program() ([]string, error) {
+// commandLine returns the program and arguments for the task's rank, expanding %t and %o in
+// --multi-prog entries.
+func (t *task) commandLine() ([]string, error) {
 	for _, p := range t.step.start.Programs {
 		if len(p.Args) == 0 {
 			continue
@@ -99,11 +118,11 @@ func (t *task) program() ([]string, error) {
 		}
 		return out, nil
 	}
-	return nil, fmt.Errorf("no program is named for task %d", t.rank)
+	return nil, fmt.Errorf("no program is specified for task %d", t.rank)
 }
 
-// file is the name of a file that the user chose for the task.
-func (t *task) file(pattern string) string {
+// expandPath expands a user's filename pattern for the task and makes it absolute.
+func (t *task) expandPath(pattern string) string {
 	if pattern == "" {
 		return ""
 	}
@@ -111,7 +130,7 @@ func (t *task) file(pattern string) string {
 	short, _, _ := strings.Cut(st.runner.cfg.Node, ".")
 	name := env.ExpandPattern(pattern, &env.Names{
 		Job: st.grant.Job, ArrayJob: st.start.ArrayJob, ArrayTask: st.start.ArrayTask, Name: st.start.JobName,
-		User: st.job.Launch.User, Node: short, NodeIndex: st.start.NodesBefore + st.number, Rank: st.start.Before + t.rank, Step: stepName(st.grant.Step),
+		User: st.job.Launch.User, Node: short, NodeIndex: st.start.NodesBefore + st.nodeIndex, Rank: st.start.Before + t.rank, Step: stepName(st.grant.Step),
 		SLUID: string(format.AppendSLUID(nil, st.job.Launch.GetInfo().GetSluid())),
 	})
 	if !filepath.IsAbs(name) {
@@ -120,28 +139,29 @@ func (t *task) file(pattern string) string {
 	return name
 }
 
-// environment is what srun sent, with what differs by node and task, and more.
-func (t *task) environment(more []string) []byte {
+// environment returns the task's NUL-separated environment: the one sent by srun, overridden by
+// the per-node and per-task variables and by extra.
+func (t *task) environment(extra []string) []byte {
 	st := t.step
 	cfg := &t.step.runner.cfg
-	ids := make([]string, len(st.part.Tasks))
-	for i, r := range st.part.Tasks {
+	ids := make([]string, len(st.nodeGrant.Tasks))
+	for i, r := range st.nodeGrant.Tasks {
 		ids[i] = strconv.FormatUint(uint64(st.start.Before+r), 10)
 	}
 	number := func(v uint32) string { return strconv.FormatUint(uint64(v), 10) }
 	set := []string{
-		"SLURM_PROCID=" + number(st.start.Before+t.rank), "SLURM_LOCALID=" + number(t.local), "SLURM_NODEID=" + number(st.start.NodesBefore+st.number),
+		"SLURM_PROCID=" + number(st.start.Before+t.rank), "SLURM_LOCALID=" + number(t.local), "SLURM_NODEID=" + number(st.start.NodesBefore+st.nodeIndex),
 		"SLURM_GTIDS=" + strings.Join(ids, ","), "SLURMD_NODENAME=" + cfg.Node,
-		"SLURM_CPUS_ON_NODE=" + number(st.part.CPUs), "SLURM_TOPOLOGY_ADDR=" + cfg.Inventory().Address, "SLURM_TOPOLOGY_ADDR_PATTERN=" + cfg.Inventory().AddressPattern,
+		"SLURM_CPUS_ON_NODE=" + number(st.nodeGrant.CPUs), "SLURM_TOPOLOGY_ADDR=" + cfg.Inventory().Address, "SLURM_TOPOLOGY_ADDR_PATTERN=" + cfg.Inventory().AddressPattern,
 		"SLURM_PRIO_PROCESS=0", "SLURMD_DEBUG=2",
 		"MUSTER_SOCKET=" + cfg.Socket, "MUSTER_BOOT_ID=" + cfg.BootID,
 	}
 	set = append(set, st.job.Env...)
-	set = append(set, more...)
-	if st.peer != "" { // where srun runs
+	set = append(set, extra...)
+	if st.peer != "" { // the host where srun runs
 		set = append(set, "SLURM_LAUNCH_NODE_IPADDR="+st.peer, "SLURM_SRUN_COMM_HOST="+st.peer)
 	}
-	set = append(set, t.devices()...)
+	set = append(set, t.deviceEnv()...)
 	names := map[string]bool{shepherd.PIDVariable: true}
 	for _, e := range set {
 		name, _, _ := strings.Cut(e, "=")
@@ -160,12 +180,12 @@ func (t *task) environment(more []string) []byte {
 		set = append(set, "TMPDIR=/tmp")
 	}
 	for _, e := range set {
-		if !strings.HasSuffix(e, unsetMark) {
+		if !strings.HasSuffix(e, unsetSuffix) {
 			b = append(append(b, e...), 0)
 		}
 	}
 	return b
 }
 
-// unsetMark ends an entry that only takes a variable away.
-const unsetMark = "=\x01"
+// unsetSuffix marks an environment entry that removes the variable instead of setting it.
+const unsetSuffix = "=\x01"

@@ -8,15 +8,15 @@ import (
 	"muster/noded/shepherd"
 )
 
-// Take takes the shepherd's word on a task, or on a program that runs after one; false if
-// it is on neither.
+// HandleEvent processes a shepherd event about a step task or a task epilog. It returns false if
+// the event concerns neither.
 func (r *Runner) Take(ctx context.Context, e *shepherd.Event) bool {
-	return r.epilogEvent(e) || r.taskEvent(ctx, e)
+	return r.handleEpilogEvent(e) || r.handleTaskEvent(ctx, e)
 }
 
-// taskEvent passes the shepherd's word on a task to its goroutine; false if it
-// is none of a task's.
-func (r *Runner) taskEvent(ctx context.Context, e *shepherd.Event) bool {
+// handleTaskEvent passes a shepherd event to the task's goroutine. It returns false if the event
+// is not about a task.
+func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
 	var k shepherd.Key
 	switch {
 	case e.Started != nil:
@@ -34,24 +34,24 @@ func (r *Runner) taskEvent(ctx context.Context, e *shepherd.Event) bool {
 	if o := r.orphans[k]; o != nil {
 		o.last = e
 		if e.Exited != nil {
-			r.node.TasksEnded(ctx, k.Attempted())
+			r.host.TasksEnded(ctx, k.Attempted())
 		}
 		return true
 	}
 	ended := e.Failed != nil || e.Exited != nil
 	if r.tasks[k] == nil && ended {
-		r.node.Shepherd().Taken(k) // it says again what it has said before the connection broke
+		r.host.Shepherd().Taken(k) // a duplicate, resent after the connection broke
 	}
-	if t := r.tasks[k]; t != nil && e.Noted == nil && !(e.Started != nil && t.told) {
+	if t := r.tasks[k]; t != nil && e.Noted == nil && !(e.Started != nil && t.startDelivered) {
 		if e.Started != nil {
-			t.told = true
-			t.process = e.Started.PID
+			t.startDelivered = true
+			t.loopPID = e.Started.PID
 		}
 		if e.Started != nil && t.step.killed {
-			r.node.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
+			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
 		}
 		if e.Exited != nil {
-			r.node.TaskExited(e.Exited)
+			r.host.TaskExited(e.Exited)
 		}
 		if ended {
 			delete(r.tasks, k)
@@ -61,21 +61,22 @@ func (r *Runner) taskEvent(ctx context.Context, e *shepherd.Event) bool {
 	return true
 }
 
-// ShepherdDied ends the tasks of a shepherd that has died: nobody saw how they ended.
+// ShepherdDied fails all tasks and epilogs after the shepherd has died, since their exit status is
+// lost.
 func (r *Runner) ShepherdDied() {
 	for k, o := range r.orphans {
-		o.last = &shepherd.Event{Failed: r.notSeen(k)}
+		o.last = &shepherd.Event{Failed: r.lostFailure(k)}
 	}
 	for k := range r.epilogs {
-		r.epilogEnded(k, notRun)
+		r.finishEpilog(k, statusNotRun)
 	}
 	for k, t := range r.tasks {
 		delete(r.tasks, k)
-		t.events <- &shepherd.Event{Failed: r.notSeen(k)}
+		t.events <- &shepherd.Event{Failed: r.lostFailure(k)}
 	}
 }
 
-// notSeen is the end of a task that nobody saw.
-func (r *Runner) notSeen(k shepherd.Key) *shepherd.Failure {
+// lostFailure returns the failure reported for a task whose exit status is lost.
+func (r *Runner) lostFailure(k shepherd.Key) *shepherd.Failure {
 	return &shepherd.Failure{Key: k, Fault: shepherd.FaultNode, Text: "the shepherd of node " + r.cfg.Node + " died"}
 }

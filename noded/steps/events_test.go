@@ -9,18 +9,18 @@ import (
 	"muster/noded/shepherd"
 )
 
-// counting is a node that counts what its tasks have used.
-type counting struct {
+// countingHost is a Host that sums the CPU time of exited tasks.
+type countingHost struct {
 	Node
 	client *shepherd.Client
 	userUS uint64
 }
 
-func (c *counting) Shepherd() *shepherd.Client  { return c.client }
-func (c *counting) TaskExited(e *shepherd.Exit) { c.userUS += e.UserUS }
+func (c *countingHost) Shepherd() *shepherd.Client  { return c.client }
+func (c *countingHost) TaskExited(e *shepherd.Exit) { c.userUS += e.UserUS }
 
-// A shepherd whose connection broke says again how its tasks ended: what they used counts once.
-func TestATaskThatEndsTwiceCountsOnce(t *testing.T) {
+// The shepherd resends exit records after a reconnect; their usage must count only once.
+func TestHandleEvent_DuplicateExitCountsOnce(t *testing.T) {
 	dir := t.TempDir()
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(dir, "shepherd.sock")})
 	if err != nil {
@@ -36,13 +36,13 @@ func TestATaskThatEndsTwiceCountsOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	node := &counting{client: client}
+	node := &countingHost{client: client}
 	r := New(Config{}, node)
 	k := shepherd.Key{Job: 7, Attempt: 1, Step: 1}
 	r.tasks[k] = &task{events: make(chan *shepherd.Event, 1)}
 	for range 2 {
 		if !r.Take(t.Context(), &shepherd.Event{Exited: &shepherd.Exit{Key: k, UserUS: 5}}) {
-			t.Fatal("a task's end is not taken")
+			t.Fatal("exit event was not handled")
 		}
 	}
 	if node.userUS != 5 {

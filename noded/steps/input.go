@@ -9,177 +9,183 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// input is the way of srun's input into a task. Each piece is first put into a pipe beside the task's own, which
-// the shepherd holds, too, and the kernel moves it from there. A file in memory says how much has come before and with
-// the piece. So a daemon that is started after this one was killed knows to the byte what the task has been given.
+// input delivers srun's stdin to one task in a way that survives a crash of noded. Each chunk is
+// first written to a staging pipe, which the shepherd also holds open, and then spliced into the
+// task's pipe. An in-memory offsets file records the stream position before and after the chunk,
+// so a restarted noded knows exactly which bytes the task has received.
 type input struct {
-	task   *task
-	pipe   *os.File // the task's, to write
-	reader *os.File // keeps that open until the task has it
-	beside *os.File // the other one, for both
-	rest   int      // bytes in that
-	fed    uint64   // bytes that the task has
-	marks  *os.File // nil until there is input
+	task      *task
+	pipe      *os.File // write end of the task's pipe
+	reader    *os.File // keeps the pipe open until the task has opened it
+	staging   *os.File // staging pipe, open for reading and writing
+	staged    int      // bytes in the staging pipe
+	delivered uint64   // bytes delivered to the task
+	offsets   *os.File // offsets file; nil until there is input
 }
 
-// Places in the file of marks. While a piece is under way the second number is the higher one.
+// Positions of the two values in the offsets file. While a chunk is in flight, the second is
+// larger.
 const (
-	markBefore = 0
-	markWith   = 8
+	posChunkStart = 0
+	posChunkEnd   = 8
 )
 
-// Names beside the task's pipe.
+// Suffixes of the files next to the task's pipe.
 const (
-	besideSuffix = ".next"
-	marksSuffix  = ".at"
+	stagingSuffix = ".next"
+	offsetsSuffix = ".at"
 )
 
-// openInput makes the pipes for a task's input.
+// openInput creates the pipes for a task's input.
 func (t *task) openInput() (*input, error) {
 	in := &input{task: t}
-	name := t.pipe("in")
-	if err := errors.Join(t.fifo(name), t.fifo(name+besideSuffix)); err != nil {
+	name := t.pipePath("in")
+	if err := errors.Join(t.createFIFO(name), t.createFIFO(name+stagingSuffix)); err != nil {
 		return in, err
 	}
 	var err error
-	// A reader first: opening for writing fails while there is none.
-	if in.reader, err = os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0); err != nil {
+	// Open a reader first: a non-blocking open for writing fails without one.
+	in.reader, err = os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
 		return in, err
 	}
-	if in.pipe, err = os.OpenFile(name, os.O_WRONLY|unix.O_NONBLOCK, 0); err != nil {
+	in.pipe, err = os.OpenFile(name, os.O_WRONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
 		return in, err
 	}
-	if in.beside, err = os.OpenFile(name+besideSuffix, os.O_RDWR|unix.O_NONBLOCK, 0); err != nil {
+	in.staging, err = os.OpenFile(name+stagingSuffix, os.O_RDWR|unix.O_NONBLOCK, 0)
+	if err != nil {
 		return in, err
 	}
-	if !t.step.again {
+	if !t.step.resumed {
 		return in, nil
 	}
 	return in, in.resume()
 }
 
-// resume works out what the task has of what the daemon before has given it, and how much of a piece is still to
-// come: that is in the pipe beside.
+// resume recovers, after a restart of noded, how much input the task has received and how much is
+// still in the staging pipe.
 func (in *input) resume() error {
-	err := in.openMarks(0)
+	err := in.openOffsets(0)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // there was no input yet
+		return nil // no input has been sent yet
 	}
 	if err != nil {
 		return err
 	}
-	var marks [16]byte
-	in.marks.ReadAt(marks[:], 0) // what is missing is 0
-	before := binary.LittleEndian.Uint64(marks[markBefore:])
-	with := binary.LittleEndian.Uint64(marks[markWith:])
-	err = in.hold(func(fd int) (err error) {
-		in.rest, err = unix.IoctlGetInt(fd, unix.TIOCINQ)
+	var buf [16]byte
+	in.offsets.ReadAt(buf[:], 0) // missing bytes read as 0
+	start := binary.LittleEndian.Uint64(buf[posChunkStart:])
+	end := binary.LittleEndian.Uint64(buf[posChunkEnd:])
+	err = in.withStagingFD(func(fd int) (err error) {
+		in.staged, err = unix.IoctlGetInt(fd, unix.TIOCINQ)
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("rest of a task's input: %w", err)
+		return fmt.Errorf("get size of staged input: %w", err)
 	}
-	if with <= before { // no piece was under way, or one whose mark was still to come
-		with = before + uint64(in.rest)
+	if end <= start { // no chunk was in flight, or its end was not recorded yet
+		end = start + uint64(in.staged)
 	}
-	in.fed = with - uint64(in.rest)
-	return errors.Join(in.mark(markWith, with), in.mark(markBefore, in.fed))
+	in.delivered = end - uint64(in.staged)
+	return errors.Join(in.writeOffset(posChunkEnd, end), in.writeOffset(posChunkStart, in.delivered))
 }
 
-func (in *input) openMarks(flag int) error {
+func (in *input) openOffsets(flag int) error {
 	var err error
-	in.marks, err = os.OpenFile(in.task.pipe("in")+marksSuffix, os.O_RDWR|flag, 0o600)
+	in.offsets, err = os.OpenFile(in.task.pipePath("in")+offsetsSuffix, os.O_RDWR|flag, 0o600)
 	return err
 }
 
-func (in *input) mark(at int64, n uint64) error {
-	_, err := in.marks.WriteAt(binary.LittleEndian.AppendUint64(nil, n), at)
+func (in *input) writeOffset(at int64, n uint64) error {
+	_, err := in.offsets.WriteAt(binary.LittleEndian.AppendUint64(nil, n), at)
 	return err
 }
 
-// begin is called before the first piece. The task's pipe is to take more of them than usual: each has places
-// of its own there, however short it is.
-func (in *input) begin() error {
-	if in.marks != nil {
+// init creates the offsets file before the first chunk. It also enlarges the task's pipe, because
+// every spliced chunk occupies its own pipe buffer, however short it is.
+func (in *input) init() error {
+	if in.offsets != nil {
 		return nil
 	}
-	const room = 1 << 20
+	const pipeSize = 1 << 20
 	if c, err := in.pipe.SyscallConn(); err == nil {
-		c.Control(func(fd uintptr) { unix.FcntlInt(fd, unix.F_SETPIPE_SZ, room) }) // with less it works, too
+		c.Control(func(fd uintptr) { unix.FcntlInt(fd, unix.F_SETPIPE_SZ, pipeSize) }) // best effort
 	}
-	return in.openMarks(os.O_CREATE)
+	return in.openOffsets(os.O_CREATE)
 }
 
-// give gives the task data, of which from bytes came before, but what it has of that.
-func (in *input) give(data []byte, from uint64) error {
-	if err := in.finish(); err != nil {
+// deliver gives the task data, which starts at stream offset from, skipping any part it already
+// has.
+func (in *input) deliver(data []byte, from uint64) error {
+	if err := in.flushStaged(); err != nil {
 		return err
 	}
-	data = data[min(uint64(len(data)), in.fed-min(in.fed, from)):]
+	data = data[min(uint64(len(data)), in.delivered-min(in.delivered, from)):]
 	for len(data) > 0 {
-		piece := data[:min(len(data), pieceBytes)]
-		// The pipe beside is empty, so it takes at least a part at once.
-		err := in.hold(func(fd int) (err error) {
-			in.rest, err = unix.Write(fd, piece)
+		chunk := data[:min(len(data), chunkBytes)]
+		// The staging pipe is empty, so the write accepts at least part of the chunk.
+		err := in.withStagingFD(func(fd int) (err error) {
+			in.staged, err = unix.Write(fd, chunk)
 			return err
 		})
 		if err != nil {
-			in.rest = 0
+			in.staged = 0
 			return err
 		}
-		data = data[in.rest:]
-		if err := errors.Join(in.mark(markWith, in.fed+uint64(in.rest)), in.finish()); err != nil {
+		data = data[in.staged:]
+		if err := errors.Join(in.writeOffset(posChunkEnd, in.delivered+uint64(in.staged)), in.flushStaged()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// finish moves what is in the pipe beside to the task.
-func (in *input) finish() error {
-	if in.rest == 0 {
+// flushStaged splices the contents of the staging pipe into the task's pipe.
+func (in *input) flushStaged() error {
+	if in.staged == 0 {
 		return nil
 	}
 	to, err := in.pipe.SyscallConn()
 	if err != nil {
 		return err
 	}
-	for in.rest > 0 {
-		var failed error
+	for in.staged > 0 {
+		var opErr error
 		err := to.Write(func(fd uintptr) bool {
-			failed = in.hold(func(beside int) error {
-				n, err := unix.Splice(beside, nil, int(fd), nil, in.rest, unix.SPLICE_F_NONBLOCK)
-				in.rest -= int(max(n, 0))
-				in.fed += uint64(max(n, 0))
+			opErr = in.withStagingFD(func(staging int) error {
+				n, err := unix.Splice(staging, nil, int(fd), nil, in.staged, unix.SPLICE_F_NONBLOCK)
+				in.staged -= int(max(n, 0))
+				in.delivered += uint64(max(n, 0))
 				return err
 			})
-			return failed != unix.EAGAIN
+			return opErr != unix.EAGAIN
 		})
-		if err == nil && failed != unix.EINTR {
-			err = failed
+		if err == nil && opErr != unix.EINTR {
+			err = opErr
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return in.mark(markBefore, in.fed)
+	return in.writeOffset(posChunkStart, in.delivered)
 }
 
-// hold calls f with the descriptor of the pipe beside.
-func (in *input) hold(f func(fd int) error) error {
-	c, err := in.beside.SyscallConn()
+// withStagingFD calls f with the descriptor of the staging pipe.
+func (in *input) withStagingFD(f func(fd int) error) error {
+	c, err := in.staging.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var failed error
-	if err := c.Control(func(fd uintptr) { failed = f(int(fd)) }); err != nil {
+	var opErr error
+	if err := c.Control(func(fd uintptr) { opErr = f(int(fd)) }); err != nil {
 		return err
 	}
-	return failed
+	return opErr
 }
 
-// begun leaves the task the only reader of its input.
-func (in *input) begun() {
+// closeReader closes our read end, leaving the task as the only reader of its input.
+func (in *input) closeReader() {
 	if in.reader != nil {
 		in.reader.Close()
 		in.reader = nil
@@ -187,7 +193,7 @@ func (in *input) begun() {
 }
 
 func (in *input) close() {
-	for _, f := range []*os.File{in.pipe, in.reader, in.beside, in.marks} {
+	for _, f := range []*os.File{in.pipe, in.reader, in.staging, in.offsets} {
 		if f != nil {
 			f.Close()
 		}

@@ -8,31 +8,31 @@ import (
 	"muster/api"
 )
 
-// inputBudget is the memory of a node for wide input windows, those of all steps together.
+// inputBudget is the memory, in bytes, that all steps on a node may use for wide input windows.
 const inputBudget = 8 * api.WideInputWindow
 
-// inputQueue holds a step's standard input until every task on the node has it. Each task reads at
-// its own pace. Offsets count from the beginning of the input.
+// inputQueue buffers a step's stdin until every task on the node has consumed it. Each task reads
+// at its own pace. Offsets count from the start of the input. It is safe for concurrent use.
 type inputQueue struct {
-	mu      sync.Mutex
-	changed *sync.Cond
-	blocks  [][]byte // all but the last have pieceBytes
-	start   uint64   // offset of the first block
-	end     uint64
-	eof     bool
-	readers []uint64      // offset of each task, or detached
-	taken   uint64        // the lowest of them, at most end
-	budget  *atomic.Int64 // the node's
-	wide    bool          // api.WideInputWindow is reserved from it
-	closed  bool
+	mu       sync.Mutex
+	changed  *sync.Cond
+	blocks   [][]byte // all but the last hold chunkBytes bytes
+	start    uint64   // offset of the first block
+	end      uint64   // offset after the last byte
+	eof      bool
+	readers  []uint64      // offset of each task, or detached
+	consumed uint64        // lowest reader offset, at most end
+	budget   *atomic.Int64 // remaining part of the node's inputBudget
+	wide     bool          // api.WideInputWindow is reserved from budget
+	closed   bool
 }
 
-// detached is the offset of a task that takes no input.
+// detached is the reader offset of a task that accepts no input.
 const detached = math.MaxUint64
 
-// newInputQueue makes a queue for tasks that have the input up to an offset.
+// newInputQueue returns a queue for tasks that have already consumed the input up to offset from.
 func newInputQueue(tasks int, from uint64, budget *atomic.Int64) *inputQueue {
-	q := &inputQueue{start: from, end: from, taken: from, readers: make([]uint64, tasks), budget: budget}
+	q := &inputQueue{start: from, end: from, consumed: from, readers: make([]uint64, tasks), budget: budget}
 	q.changed = sync.NewCond(&q.mu)
 	for i := range q.readers {
 		q.readers[i] = from
@@ -40,32 +40,33 @@ func newInputQueue(tasks int, from uint64, budget *atomic.Int64) *inputQueue {
 	return q
 }
 
-// put adds what is new in a message. It blocks only a sender that exceeds its window: signals and
-// acknowledgements come over the same stream.
+// put appends the part of a message that is new. It blocks only if the sender exceeds its window,
+// because signals and acknowledgments arrive on the same stream.
 func (q *inputQueue) put(in *api.StepInput) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for !q.closed && q.end-q.taken > q.capacity() {
+	for !q.closed && q.end-q.consumed > q.capacity() {
 		q.changed.Wait()
 	}
-	if q.closed || in.From > q.end { // the gap was lost with a connection, and is sent again
+	if q.closed || in.From > q.end { // the gap was lost with a connection and will be resent
 		return
 	}
 	for data := in.Data[min(uint64(len(in.Data)), q.end-in.From):]; len(data) > 0; {
-		if (q.end-q.start)%pieceBytes == 0 {
+		if (q.end-q.start)%chunkBytes == 0 {
 			q.blocks = append(q.blocks, nil)
 		}
 		last := &q.blocks[len(q.blocks)-1]
-		n := min(len(data), pieceBytes-len(*last))
-		*last, data = append(*last, data[:n]...), data[n:]
+		n := min(len(data), chunkBytes-len(*last))
+		*last = append(*last, data[:n]...)
+		data = data[n:]
 		q.end += uint64(n)
 	}
 	q.eof = q.eof || in.EOF
-	q.trim()
+	q.trimLocked()
 	q.changed.Broadcast()
 }
 
-// capacity is the window, and room for the message that fills it.
+// capacity returns the window size plus room for the message that fills it.
 func (q *inputQueue) capacity() uint64 {
 	if q.wide {
 		return api.WideInputWindow + api.InputWindow
@@ -73,7 +74,7 @@ func (q *inputQueue) capacity() uint64 {
 	return 2 * api.InputWindow
 }
 
-// widen reserves the wide window; false if the node has no memory left for that.
+// widen reserves the wide window and reports whether the node's budget allowed it.
 func (q *inputQueue) widen() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -86,8 +87,8 @@ func (q *inputQueue) widen() bool {
 	return q.wide
 }
 
-// next waits for input that a task lacks. data is nil at the end of the input; ok is false once
-// the queue is closed.
+// next blocks until there is input that the task has not consumed. data is nil at the end of the
+// input; ok is false once the queue is closed.
 func (q *inputQueue) next(task uint32) (data []byte, from uint64, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -99,45 +100,46 @@ func (q *inputQueue) next(task uint32) (data []byte, from uint64, ok bool) {
 		return nil, from, !q.closed
 	}
 	at := from - q.start
-	return q.blocks[at/pieceBytes][at%pieceBytes:], from, true
+	return q.blocks[at/chunkBytes][at%chunkBytes:], from, true
 }
 
-// advance notes that a task has the input up to an offset.
+// advance records that a task has consumed the input up to offset to.
 func (q *inputQueue) advance(task uint32, to uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	before := q.taken
+	before := q.consumed
 	q.readers[task] = to
-	q.trim()
-	if q.taken != before {
+	q.trimLocked()
+	if q.consumed != before {
 		q.changed.Broadcast()
 	}
 }
 
-// trim frees the blocks that all tasks have; the caller holds the lock.
-func (q *inputQueue) trim() {
-	q.taken = q.end
+// trimLocked frees the blocks that all tasks have consumed. The caller must hold q.mu.
+func (q *inputQueue) trimLocked() {
+	q.consumed = q.end
 	for _, offset := range q.readers {
-		q.taken = min(q.taken, offset)
+		q.consumed = min(q.consumed, offset)
 	}
-	for len(q.blocks) > 0 && q.taken-q.start >= pieceBytes {
+	for len(q.blocks) > 0 && q.consumed-q.start >= chunkBytes {
 		q.blocks[0] = nil
 		q.blocks = q.blocks[1:]
-		q.start = q.start + pieceBytes
+		q.start += chunkBytes
 	}
 }
 
-// awaitTaken waits until all tasks have more than before; ok is false once the queue is closed.
-func (q *inputQueue) awaitTaken(before uint64) (taken uint64, ok bool) {
+// waitConsumed blocks until the offset consumed by all tasks differs from before, and returns it.
+// ok is false once the queue is closed.
+func (q *inputQueue) waitConsumed(before uint64) (consumed uint64, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for !q.closed && q.taken == before {
+	for !q.closed && q.consumed == before {
 		q.changed.Wait()
 	}
-	return q.taken, !q.closed
+	return q.consumed, !q.closed
 }
 
-// close frees the queue's memory and ends all waiting.
+// close frees the queue's memory and wakes all waiters.
 func (q *inputQueue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

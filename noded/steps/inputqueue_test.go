@@ -8,7 +8,7 @@ import (
 	"muster/api"
 )
 
-// TestInputQueue: a window of single bytes does not block the sender, repeats and gaps are dropped,
+// A full window of one-byte messages does not block the sender, duplicates and gaps are dropped,
 // and no task waits for another.
 func TestInputQueue(t *testing.T) {
 	const begin = 7
@@ -20,24 +20,24 @@ func TestInputQueue(t *testing.T) {
 	q.put(&api.StepInput{Data: []byte("after a gap"), From: 1 << 30})
 	q.put(&api.StepInput{Data: want, From: begin, EOF: true})
 	for task := range uint32(2) {
-		if q.taken != begin {
-			t.Errorf("taken is %d before task %d has read", q.taken, task)
+		if q.consumed != begin {
+			t.Errorf("consumed = %d before task %d has read", q.consumed, task)
 		}
-		var got []byte
+		var acked []byte
 		for data, from, _ := q.next(task); data != nil; data, from, _ = q.next(task) {
-			got = append(got, data...)
+			acked = append(acked, data...)
 			q.advance(task, from+uint64(len(data)))
 		}
-		if !bytes.Equal(got, want) {
-			t.Errorf("task %d: its %d bytes are not the %d sent", task, len(got), len(want))
+		if !bytes.Equal(acked, want) {
+			t.Errorf("task %d: the %d bytes read differ from the %d sent", task, len(acked), len(want))
 		}
 	}
-	if q.taken != q.end || len(q.blocks) > 1 {
-		t.Errorf("%d of %d bytes taken, %d blocks kept", q.taken, q.end, len(q.blocks))
+	if q.consumed != q.end || len(q.blocks) > 1 {
+		t.Errorf("%d of %d bytes consumed, %d blocks retained", q.consumed, q.end, len(q.blocks))
 	}
 }
 
-func TestWideWindowsShareABudget(t *testing.T) {
+func TestInputQueue_WideWindowsShareBudget(t *testing.T) {
 	var budget atomic.Int64
 	budget.Store(api.WideInputWindow)
 	a := newInputQueue(1, 0, &budget)

@@ -9,59 +9,60 @@ import (
 	"muster/noded/shepherd"
 )
 
-// bindMemory chooses the NUMA nodes of the tasks' memory (srun(1), --mem-bind), and what they say of it.
+// bindMemory computes the tasks' NUMA memory policies (srun(1), --mem-bind) and their verbose
+// output.
 func (st *step) bindMemory() error {
-	asked, err := slurm.ParseMemBind(st.start.MemBind)
+	requested, err := slurm.ParseMemBind(st.start.MemBind)
 	if err != nil {
-		return fmt.Errorf("start of the step: %w", err)
+		return fmt.Errorf("invalid --mem-bind: %w", err)
 	}
 	for i := range st.bindings {
 		b := &st.bindings[i]
-		b.memory = shepherd.Memory{Nodes: numaNodes(&asked, i), Prefer: asked.Prefer}
-		if asked.Verbose {
-			b.report += st.memoryReport(i, &asked, b.memory)
+		b.memory = shepherd.Memory{Nodes: numaMask(&requested, i), Prefer: requested.Prefer}
+		if requested.Verbose {
+			b.report += st.memBindReport(i, &requested, b.memory)
 		}
 	}
 	return nil
 }
 
-// numaNodes are those of a task, by its number on the node; 0: the kernel's own rule, which is that
-// memory is near the CPU that touches it first.
-func numaNodes(asked *slurm.MemBind, local int) uint64 {
-	switch asked.Kind {
+// numaMask returns the NUMA node mask for the task with the given local index. 0 selects the
+// kernel's default, which places memory near the CPU that first touches it.
+func numaMask(requested *slurm.MemBind, local int) uint64 {
+	switch requested.Kind {
 	case "rank":
 		return 1 << (local % 64)
 	case "map_mem":
-		n, err := strconv.ParseUint(asked.List[local%len(asked.List)], 0, 6)
+		n, err := strconv.ParseUint(requested.List[local%len(requested.List)], 0, 6)
 		if err != nil {
 			return 0
 		}
 		return 1 << n
 	case "mask_mem":
-		n, _ := strconv.ParseUint(strings.TrimPrefix(asked.List[local%len(asked.List)], "0x"), 16, 64)
+		n, _ := strconv.ParseUint(strings.TrimPrefix(requested.List[local%len(requested.List)], "0x"), 16, 64)
 		return n
 	}
 	return 0
 }
 
-// memoryReport is the line of --mem-bind=verbose, as Slurm's task/affinity writes it.
-func (st *step) memoryReport(local int, asked *slurm.MemBind, m shepherd.Memory) string {
-	kind := map[string]string{"rank": "RANK", "map_mem": "MAP", "mask_mem": "MASK", "local": "LOC"}[asked.Kind]
-	done := " set"
+// memBindReport returns the --mem-bind=verbose line in the format of Slurm's task/affinity plugin.
+func (st *step) memBindReport(local int, requested *slurm.MemBind, m shepherd.Memory) string {
+	kind := map[string]string{"rank": "RANK", "map_mem": "MAP", "mask_mem": "MASK", "local": "LOC"}[requested.Kind]
+	suffix := " set"
 	mode := "="
 	switch {
-	case asked.Kind == "none":
+	case requested.Kind == "none":
 		kind = "NONE"
-		done = ""
+		suffix = ""
 	case kind == "":
 		kind = "NULL"
-		done = ""
-	case asked.Prefer:
+		suffix = ""
+	case requested.Prefer:
 		mode = " PREFER "
 	}
-	if v := st.runner.cfg.Inventory(); m.Nodes == 0 && v.Cores != nil { // all that there are
-		m.Nodes = 1<<((len(v.Cores)+int(v.CoresPerSocket)-1)/int(max(1, v.CoresPerSocket))) - 1
+	if inv := st.runner.cfg.Inventory(); m.Nodes == 0 && inv.Cores != nil { // the default policy allows all NUMA nodes
+		m.Nodes = 1<<((len(inv.Cores)+int(inv.CoresPerSocket)-1)/int(max(1, inv.CoresPerSocket))) - 1
 	}
 	return fmt.Sprintf("mem-bind%s%s - %s, task %2d %2d [%s]: mask 0x%X%s\n", mode, kind, st.runner.cfg.Node,
-		st.start.Before+st.part.Tasks[local], local, shepherd.PIDMark, m.Nodes, done)
+		st.start.Before+st.nodeGrant.Tasks[local], local, shepherd.PIDMark, m.Nodes, suffix)
 }

@@ -9,23 +9,23 @@ import (
 	"muster/noded/shepherd"
 )
 
-// mpiServer serves the tasks of an MPI program on this node.
+// mpiServer is the PMI or PMIx server for an MPI step's tasks on this node.
 type mpiServer interface {
-	// begin starts the server; like says how the first task is launched.
-	begin(like *shepherd.Spec) error
-	// again takes up the server of the daemon before.
-	again() error
-	// equip gives a task what it needs to find the server: variables, and where the
-	// server has a connection to each, Spec.Wire.
-	equip(t *task, s *shepherd.Spec) (env []string, err error)
-	// met takes what all nodes have brought to a meeting. It does not wait.
-	met(m *api.Meeting)
-	// end is called when all tasks have ended.
-	end()
+	// start starts the server. template is the launch specification of the first task.
+	start(template *shepherd.Spec) error
+	// reattach reconnects to a server started by a previous noded process.
+	reattach() error
+	// setUpTask returns the environment that a task needs to find the server. It also sets
+	// Spec.ControlSocket if the server has a connection to each task.
+	setUpTask(t *task, s *shepherd.Spec) (env []string, err error)
+	// completeFence delivers the data that all nodes contributed to a fence. It does not block.
+	completeFence(m *api.Meeting)
+	// stop is called after all tasks have exited.
+	stop()
 }
 
-// findMPI finds the server for the tasks, which is not begun yet.
-func (st *step) findMPI(ctx context.Context) error {
+// selectMPI creates the step's MPI server, if it needs one, without starting it.
+func (st *step) selectMPI(ctx context.Context) error {
 	if st.start.MPI == "" {
 		return nil
 	}
@@ -33,11 +33,11 @@ func (st *step) findMPI(ctx context.Context) error {
 	if err == nil {
 		switch st.start.MPI {
 		case "pmi2":
-			st.mpi = st.newPMI(ctx, world)
+			st.mpi = st.newPMIServer(ctx, world)
 		case "pmix":
-			st.mpi, err = st.newPMIx(ctx, world)
+			st.mpi, err = st.newPMIxServer(ctx, world)
 		default:
-			err = errors.New("this node does not know it")
+			err = errors.New("not supported on this node")
 		}
 	}
 	if err != nil {
@@ -46,18 +46,19 @@ func (st *step) findMPI(ctx context.Context) error {
 	return nil
 }
 
-// equipMPI gives a task what it needs to find the server, which begins with the first.
-func (st *step) equipMPI(t *task, s *shepherd.Spec) ([]string, error) {
-	if st.mpi == nil || st.again { // those of the daemon before have it
+// setUpMPITask connects a task to the MPI server and returns its MPI environment. The first task
+// also starts the server.
+func (st *step) setUpMPITask(t *task, s *shepherd.Spec) ([]string, error) {
+	if st.mpi == nil || st.resumed { // resumed tasks are already connected
 		return nil, nil
 	}
 	var env []string
 	var err error
 	if t.local == 0 {
-		err = st.mpi.begin(s)
+		err = st.mpi.start(s)
 	}
 	if err == nil {
-		env, err = st.mpi.equip(t, s)
+		env, err = st.mpi.setUpTask(t, s)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--mpi=%s: %w", st.start.MPI, err)
@@ -65,18 +66,20 @@ func (st *step) equipMPI(t *task, s *shepherd.Spec) ([]string, error) {
 	return env, nil
 }
 
-// resumeMPI takes up the server of the daemon before.
+// resumeMPI reconnects to the MPI server after a restart of noded, and aborts the MPI program if
+// that fails.
 func (st *step) resumeMPI() {
 	if st.mpi == nil {
 		return
 	}
-	if err := st.mpi.again(); err != nil {
-		st.abortMPI("the program by which the processes of this one find each other: " + err.Error())
+	if err := st.mpi.reattach(); err != nil {
+		st.abortMPI("failed to reconnect to the PMI server: " + err.Error())
 	}
 }
 
-// world is the program that the step is a part of. That of several components is what
-// srun says, which is the user's: it has to fit the grant, and itself.
+// world returns the layout of the MPI program that the step is part of. For a heterogeneous step
+// the layout comes from srun, so it is untrusted and is validated against the grant and for
+// consistency.
 func (st *step) world() (*api.World, error) {
 	w := st.start.World
 	if w == nil {
@@ -85,49 +88,49 @@ func (st *step) world() (*api.World, error) {
 			w.Nodes = append(w.Nodes, api.WorldNode{Name: n.Name, Ranks: n.Tasks})
 		}
 	}
-	here := int(st.start.NodesBefore + st.number)
-	if here >= len(w.Nodes) || len(w.Nodes[here].Ranks) != len(st.part.Tasks) || len(st.part.Tasks) == 0 {
-		return nil, fmt.Errorf("the program has no part of %d tasks on this node", len(st.part.Tasks))
+	nodeIndex := int(st.start.NodesBefore + st.nodeIndex)
+	if nodeIndex >= len(w.Nodes) || len(w.Nodes[nodeIndex].Ranks) != len(st.nodeGrant.Tasks) || len(st.nodeGrant.Tasks) == 0 {
+		return nil, fmt.Errorf("the MPI layout does not place %d tasks on this node", len(st.nodeGrant.Tasks))
 	}
-	for i, rank := range st.part.Tasks {
-		if w.Nodes[here].Ranks[i] != st.start.Before+rank {
-			return nil, fmt.Errorf("task %d is not rank %d of the program", rank, w.Nodes[here].Ranks[i])
+	for i, rank := range st.nodeGrant.Tasks {
+		if w.Nodes[nodeIndex].Ranks[i] != st.start.Before+rank {
+			return nil, fmt.Errorf("task %d does not match rank %d in the MPI layout", rank, w.Nodes[nodeIndex].Ranks[i])
 		}
 	}
-	if _, err := nodeOf(w); err != nil {
+	if _, err := rankToNode(w); err != nil {
 		return nil, err
 	}
 	return w, nil
 }
 
-// nodeOf is the number of the node of each rank.
-func nodeOf(w *api.World) ([]int, error) {
+// rankToNode returns the node index of each rank. It fails unless every rank occurs exactly once.
+func rankToNode(w *api.World) ([]int, error) {
 	size := 0
 	for _, n := range w.Nodes {
 		size += len(n.Ranks)
 	}
-	at := make([]int, size)
-	for i := range at {
-		at[i] = -1
+	nodes := make([]int, size)
+	for i := range nodes {
+		nodes[i] = -1
 	}
 	for i, n := range w.Nodes {
 		for _, rank := range n.Ranks {
-			if int(rank) >= size || at[rank] >= 0 {
-				return nil, fmt.Errorf("rank %d of %d is there twice or too high", rank, size)
+			if int(rank) >= size || nodes[rank] >= 0 {
+				return nil, fmt.Errorf("rank %d of %d is duplicated or out of range", rank, size)
 			}
-			at[rank] = i
+			nodes[rank] = i
 		}
 	}
-	return at, nil
+	return nodes, nil
 }
 
-// meet brings something to a meeting of the program's nodes.
-func (st *step) meet(m *api.Meeting) {
+// sendFence sends this node's contribution to a fence, or an abort, to srun.
+func (st *step) sendFence(m *api.Meeting) {
 	if m.Abort != "" {
-		st.runner.cfg.Log.Info("an MPI program is ended", "job", st.grant.Job, "step", st.grant.Step, "why", m.Abort)
+		st.runner.cfg.Log.Info("aborting MPI program", "job", st.grant.Job, "step", st.grant.Step, "reason", m.Abort)
 	}
 	st.send(&api.StepEvent{Meeting: m})
 }
 
-// abortMPI ends the whole program.
-func (st *step) abortMPI(why string) { st.meet(&api.Meeting{Abort: why}) }
+// abortMPI terminates the MPI program on all nodes.
+func (st *step) abortMPI(reason string) { st.sendFence(&api.Meeting{Abort: reason}) }

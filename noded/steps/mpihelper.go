@@ -16,122 +16,122 @@ import (
 	"muster/noded/shepherd"
 )
 
-// How long a helper may take to begin, and to end when its tasks have.
+// How long a helper may take to start, and to exit after its tasks have.
 const (
-	helperBegin = 30 * time.Second
-	helperEnd   = 2 * time.Second
+	helperStartTimeout = 30 * time.Second
+	helperExitTimeout  = 2 * time.Second
 )
 
-// helperNumber is that of a helper among the programs beside the first task of a step
-// (shepherd.Key.Epilog).
-const helperNumber = 3
+// helperEpilogID is the shepherd.Key.Epilog value that identifies the helper, alongside the key of
+// the step's first task.
+const helperEpilogID = 3
 
-// mpiHelper is the program that answers the tasks of an MPI program on this node. It runs as
-// their user, so no code of root's reads what they say, and outlives this daemon: the next
-// one connects to it again. What it has for other nodes this daemon passes on.
+// mpiHelper manages the process that serves PMI or PMIx to a step's tasks on this node. The helper
+// runs as the job's user, so no root code parses the tasks' messages. It outlives noded, which
+// reconnects after a restart and relays the helper's traffic to other nodes.
 type mpiHelper struct {
-	ctx  context.Context // of the daemon
+	ctx  context.Context // the daemon's lifetime
 	step *step
-	kind string // in the name of the socket by which it and the daemons find each other
+	kind string // "pmi" or "pmix"; names the helper's control socket
 	args []string
-	// hear takes one message of the helper.
-	hear func(r net.Conn) error
+	// readMessage reads and handles one message from the helper.
+	readMessage func(r net.Conn) error
 
-	conn   *net.UnixConn
-	queue  backlog
-	ending chan struct{} // closed when the tasks have ended
-	ended  chan struct{} // closed when the helper has
+	conn     *net.UnixConn
+	queue    backlog
+	stopping chan struct{} // closed when the tasks have exited
+	exited   chan struct{} // closed when the helper has exited
 }
 
 func newMPIHelper(ctx context.Context, st *step, kind string, args ...string) *mpiHelper {
-	return &mpiHelper{ctx: ctx, step: st, kind: kind, args: args, queue: backlog{wake: make(chan struct{}, 1), most: &st.runner.helped},
-		ending: make(chan struct{}), ended: make(chan struct{})}
+	return &mpiHelper{ctx: ctx, step: st, kind: kind, args: args, queue: backlog{wake: make(chan struct{}, 1), budget: &st.runner.helperBudget},
+		stopping: make(chan struct{}), exited: make(chan struct{})}
 }
 
-// wire is the name of the socket.
-func (h *mpiHelper) wire() string { return filepath.Join(h.step.dir, h.kind+".wire") }
+// socketPath returns the path of the helper's control socket.
+func (h *mpiHelper) socketPath() string { return filepath.Join(h.step.dir, h.kind+".wire") }
 
-// launch starts the helper, which is launched like the first task, and tells it the first
-// message. The socket where the next daemon connects goes with that.
-func (h *mpiHelper) launch(like *shepherd.Spec, first []byte) error {
-	own := *like
-	own.Key.Epilog = helperNumber
-	own.Path = h.args[0]
-	own.Args = h.args
-	own.Search = false
-	own.Stdin = ""
-	own.Stdout = os.DevNull
-	own.Append = true
-	own.Terminal = false
-	own.Report = ""
-	own.HoldIn = ""
-	own.HoldOut = nil
-	own.CPUs = nil
-	own.Limits = nil
-	own.Dir = "/"
-	if !slices.Contains(like.HoldOut, like.Stderr) { // a file of the task's, which says itself why it can't be opened
-		own.Stderr = os.DevNull
+// launch starts the helper with a specification derived from template and sends it the first
+// message. The listening socket is passed along so that a restarted noded can reconnect.
+func (h *mpiHelper) launch(template *shepherd.Spec, first []byte) error {
+	spec := *template
+	spec.Key.Epilog = helperEpilogID
+	spec.Path = h.args[0]
+	spec.Args = h.args
+	spec.Search = false
+	spec.Stdin = ""
+	spec.Stdout = os.DevNull
+	spec.Append = true
+	spec.Terminal = false
+	spec.Report = ""
+	spec.HoldIn = ""
+	spec.HoldOut = nil
+	spec.CPUs = nil
+	spec.Limits = nil
+	spec.Dir = "/"
+	if !slices.Contains(template.HoldOut, template.Stderr) { // the task reports itself if its stderr file cannot be opened
+		spec.Stderr = os.DevNull
 	}
-	own.Wire = h.wire()
-	l, err := shepherd.ListenWire(own.Wire)
+	spec.Wire = h.socketPath()
+	l, err := shepherd.ListenWire(spec.Wire)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
 	go func() {
-		defer close(h.ended)
-		defer l.Close() // it may have ended before it began
-		h.step.runner.RunEpilog(h.ctx, &own, math.MaxInt64)
+		defer close(h.exited)
+		defer l.Close() // unblock Accept if the helper exits without connecting
+		h.step.runner.RunEpilog(h.ctx, &spec, math.MaxInt64)
 	}()
-	limit := time.Now().Add(helperBegin)
-	l.SetDeadline(limit)
+	deadline := time.Now().Add(helperStartTimeout)
+	l.SetDeadline(deadline)
 	c, err := l.AcceptUnix()
 	if err != nil {
-		return fmt.Errorf("it did not begin: %w", err)
+		return fmt.Errorf("wait for the PMI server to start: %w", err)
 	}
 	f, err := l.File()
 	if err == nil {
 		defer f.Close()
-		c.SetDeadline(limit)
+		c.SetDeadline(deadline)
 		err = fdpass.Write(c, first, f)
 	}
 	if err != nil {
 		c.Close()
-		return fmt.Errorf("it did not begin: %w", err)
+		return fmt.Errorf("initialize the PMI server: %w", err)
 	}
 	h.conn = c
 	return nil
 }
 
-// again implements mpiServer: it connects to the helper that a daemon before has started.
-func (h *mpiHelper) again() error {
-	c, err := shepherd.DialWire(h.wire())
+// reattach implements mpiServer.
+func (h *mpiHelper) reattach() error {
+	c, err := shepherd.DialWire(h.socketPath())
 	if err != nil {
-		return fmt.Errorf("it has ended: %w", err)
+		return fmt.Errorf("the server has exited: %w", err)
 	}
 	h.conn = c
 	r := h.step.runner
-	k := h.step.keyOf(h.step.part.Tasks[0])
-	k.Epilog = helperNumber
+	k := h.step.taskKey(h.step.nodeGrant.Tasks[0])
+	k.Epilog = helperEpilogID
 	go func() {
-		defer close(h.ended)
-		r.awaitEpilog(h.ctx, k)
+		defer close(h.exited)
+		r.waitForEpilog(h.ctx, k)
 	}()
-	h.relay()
+	h.startRelay()
 	return nil
 }
 
-// relay passes on what there is until the helper or the daemon ends.
-func (h *mpiHelper) relay() {
+// startRelay relays messages in both directions until the helper exits or noded stops.
+func (h *mpiHelper) startRelay() {
 	h.conn.SetDeadline(time.Time{})
-	go h.listen()
-	go h.speak()
+	go h.readLoop()
+	go h.writeLoop()
 }
 
-func (h *mpiHelper) listen() {
+func (h *mpiHelper) readLoop() {
 	for {
-		h.step.line.awaitRoom() // it is the user's, and might say more than srun takes
-		err := h.hear(h.conn)
+		h.step.events.waitForSpace() // the helper is untrusted and might send faster than srun reads
+		err := h.readMessage(h.conn)
 		switch {
 		case err == nil:
 			continue
@@ -139,15 +139,15 @@ func (h *mpiHelper) listen() {
 			return
 		}
 		select {
-		case <-h.ending:
+		case <-h.stopping:
 		default:
-			h.step.abortMPI("the program by which the processes of this one find each other has ended on node " + h.step.runner.cfg.Node)
+			h.step.abortMPI("the PMI server exited on node " + h.step.runner.cfg.Node)
 		}
 		return
 	}
 }
 
-func (h *mpiHelper) speak() {
+func (h *mpiHelper) writeLoop() {
 	defer h.conn.Close()
 	defer h.queue.drop()
 	for {
@@ -155,12 +155,12 @@ func (h *mpiHelper) speak() {
 		case <-h.queue.wake:
 			for m := h.queue.take(); m != nil; m = h.queue.take() {
 				err := fdpass.Write(h.conn, m.bytes, m.file)
-				m.done(h.queue.most)
+				m.release(h.queue.budget)
 				if err != nil {
-					return // listen sees it, too
+					return // readLoop sees the failure too
 				}
 			}
-		case <-h.ended:
+		case <-h.exited:
 			return
 		case <-h.ctx.Done():
 			return
@@ -168,75 +168,76 @@ func (h *mpiHelper) speak() {
 	}
 }
 
-// put tells the helper something, with an open file or nil. It never waits: who has it comes
-// from srun may have a signal to take next, and a helper may have been stopped by its user.
-func (h *mpiHelper) put(b []byte, f *os.File) {
+// send queues a message for the helper, with an optional open file. It never blocks: the caller
+// may have a signal from srun to handle next, and the user may have stopped the helper.
+func (h *mpiHelper) send(b []byte, f *os.File) {
 	if !h.queue.put(b, f) {
-		h.step.abortMPI("the program by which the processes of this one find each other takes nothing any more on node " + h.step.runner.cfg.Node)
+		h.step.abortMPI("the PMI server is not reading its messages on node " + h.step.runner.cfg.Node)
 	}
 }
 
-// end has the helper end when its tasks have. One that does not is killed with what else the
-// tasks have left behind.
-func (h *mpiHelper) end(last []byte) {
+// shutdown sends the helper its last message and waits briefly for it to exit. A helper that does
+// not is killed with the step's other leftover processes.
+func (h *mpiHelper) shutdown(last []byte) {
 	if h.conn == nil {
 		return
 	}
-	close(h.ending)
-	h.put(last, nil)
+	close(h.stopping)
+	h.send(last, nil)
 	select {
-	case <-h.ended:
-	case <-time.After(helperEnd):
+	case <-h.exited:
+	case <-time.After(helperExitTimeout):
 	case <-h.ctx.Done():
 	}
 	h.conn.Close()
 }
 
-// How much the daemon keeps for helpers that do not take it yet. Their users may have stopped
-// them on purpose: one has at most a part of what is left, so there is always some for others.
+// Limits on the memory that noded uses for messages that helpers have not read. Users can stop
+// their helpers on purpose, so each helper may use only a fraction of the remaining budget, which
+// always leaves some for others.
 const (
-	helpedBytes = 1 << 30
-	helpedPart  = 4
+	helperBudgetBytes  = 1 << 30
+	helperShareDivisor = 4
 )
 
-// backlog is what a helper has not taken yet.
+// backlog is the queue of messages that a helper has not read yet.
 type backlog struct {
-	wake chan struct{}
-	most *atomic.Int64 // how many more bytes the daemon may keep for all helpers
+	wake   chan struct{}
+	budget *atomic.Int64 // bytes still available to all helpers on the node
 
-	mu      sync.Mutex // of what follows
-	list    []*passed
-	bytes   int64 // of list
+	mu      sync.Mutex // guards the fields below
+	list    []*helperMessage
+	bytes   int64 // total size of list
 	dropped bool
 }
 
-// passed is a message, with an open file or nil.
-type passed struct {
+// helperMessage is a message for a helper, with an optional open file.
+type helperMessage struct {
 	bytes []byte
 	file  *os.File
 }
 
-// done gives back what a message cost.
-func (m *passed) done(most *atomic.Int64) {
-	most.Add(int64(len(m.bytes)))
+// release returns the message's size to the budget and closes its file.
+func (m *helperMessage) release(budget *atomic.Int64) {
+	budget.Add(int64(len(m.bytes)))
 	if m.file != nil {
 		m.file.Close()
 	}
 }
 
-// put adds a message; false if there is no room.
+// put queues a message and reports whether it fit the budget. After drop, messages are discarded.
 func (q *backlog) put(b []byte, f *os.File) bool {
-	m := &passed{b, f}
+	m := &helperMessage{b, f}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	size := int64(len(b))
-	room := q.bytes+size <= q.most.Add(-size)/helpedPart
-	if !room || q.dropped {
-		m.done(q.most)
-		return room || q.dropped
+	fits := q.bytes+size <= q.budget.Add(-size)/helperShareDivisor
+	if !fits || q.dropped {
+		m.release(q.budget)
+		return fits || q.dropped
 	}
 	q.list = append(q.list, m)
-	q.bytes = q.bytes + size
+	q.bytes += size
 	select {
 	case q.wake <- struct{}{}:
 	default:
@@ -244,8 +245,8 @@ func (q *backlog) put(b []byte, f *os.File) bool {
 	return true
 }
 
-// take takes the oldest message away; nil if there is none.
-func (q *backlog) take() *passed {
+// take removes and returns the oldest message, or nil if there is none.
+func (q *backlog) take() *helperMessage {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.list) == 0 {
@@ -253,16 +254,16 @@ func (q *backlog) take() *passed {
 	}
 	m := q.list[0]
 	q.list = q.list[1:]
-	q.bytes = q.bytes - int64(len(m.bytes))
+	q.bytes -= int64(len(m.bytes))
 	return m
 }
 
-// drop forgets all: nobody takes it any more.
+// drop discards all queued and future messages.
 func (q *backlog) drop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, m := range q.list {
-		m.done(q.most)
+		m.release(q.budget)
 	}
 	q.list = nil
 	q.dropped = true

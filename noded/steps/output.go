@@ -13,90 +13,94 @@ import (
 	"muster/api"
 )
 
-// output is one stream of what a task writes. The kernel moves it from the task's pipe into
-// a file in memory (splice(2)), from which it is sent and which keeps it until srun has it. So nothing
-// is in the memory of this daemon only, and one that is started after it was killed goes on from the file.
+// output relays a task's stdout or stderr to srun in a way that survives a crash of noded. Data is
+// spliced (splice(2)) from the task's pipe into an in-memory spool file and stays there until srun
+// acknowledges it. Nothing exists only in noded's memory, so a restarted noded can resume from the
+// file.
 type output struct {
-	task  *task
-	error bool
-	name  string   // of the pipe
-	pipe  *os.File // our end of it
+	task     *task
+	isStderr bool
+	path     string   // path of the pipe
+	pipe     *os.File // read end of the pipe
 
-	// direct: what is written goes through this daemon's memory, since there is no room for the file.
+	// direct is set if the spool file could not be used, so that data passes only through noded's
+	// memory.
 	direct bool
-	end    uint64 // bytes that the task has written
+	end    uint64 // total bytes that the task has written
 
 	midLine bool // the last byte sent was not a newline
-	overdue bool // the deadline of expire has been renewed
-	tail    int  // bytes read since then
+	overdue bool // the deadline set by expire has been extended
+	tail    int  // bytes read since the first extension
 
-	mu   sync.Mutex // for what follows
-	kept int        // descriptor of the file; -1: none yet
-	cut  uint64     // bytes that are not in it any more
+	mu      sync.Mutex // guards the fields below
+	spoolFD int        // descriptor of the spool file; -1 if not created yet
+	trimmed uint64     // offset up to which the spool file has been freed
 }
 
-// cutBytes is how much srun has of a file before that is cut off.
-const cutBytes = 64 << 10
+// minTrimBytes is how much acknowledged data accumulates before it is freed from the spool file.
+const minTrimBytes = 64 << 10
 
-// Names of the file beside the pipe.
+// Suffixes of the spool file, which is next to the pipe.
 const (
-	keptSuffix   = ".kept"
-	directSuffix = ".direct" // it had to be given up: what it says of the stream's length is wrong
+	spoolSuffix  = ".kept"
+	directSuffix = ".direct" // spooling was abandoned, so the file's size is not the stream offset
 )
 
-// openOutput makes a pipe for the task to write to.
+// openOutput creates a pipe for the task to write to. kind is "out" or "err".
 func (t *task) openOutput(kind string) (*output, error) {
-	o := &output{task: t, error: kind == "err", name: t.pipe(kind), kept: -1}
-	err := t.fifo(o.name)
+	o := &output{task: t, isStderr: kind == "err", path: t.pipePath(kind), spoolFD: -1}
+	err := t.createFIFO(o.path)
 	if err == nil {
-		o.pipe, err = os.OpenFile(o.name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+		o.pipe, err = os.OpenFile(o.path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	}
-	if err == nil && t.step.again {
+	if err == nil && t.step.resumed {
 		err = o.resume()
 	}
 	return o, err
 }
 
-// resume finds what the daemon before has left.
+// resume reopens the spool file left by a previous noded process.
 func (o *output) resume() error {
-	if _, err := os.Lstat(o.name + directSuffix); err == nil {
+	if _, err := os.Lstat(o.path + directSuffix); err == nil {
 		o.direct = true
 		return nil
 	}
-	fd, err := unix.Open(o.name+keptSuffix, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	fd, err := unix.Open(o.path+spoolSuffix, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err == unix.ENOENT {
-		return nil // the task had written nothing
+		return nil // the task has written nothing yet
 	}
 	if err != nil {
-		return fmt.Errorf("output that is kept: %w", err)
+		return fmt.Errorf("open output spool file: %w", err)
 	}
 	end, err := unix.Seek(fd, 0, io.SeekEnd)
 	if err != nil {
 		unix.Close(fd)
-		return fmt.Errorf("output that is kept: %w", err)
+		return fmt.Errorf("seek output spool file: %w", err)
 	}
-	o.kept, o.end, o.cut = fd, uint64(end), uint64(end)
-	const seekData = 3 // SEEK_DATA: what was cut off is a hole
+	o.spoolFD = fd
+	o.end = uint64(end)
+	o.trimmed = uint64(end)
+	const seekData = 3 // SEEK_DATA: the freed prefix is a hole
 	if first, err := unix.Seek(fd, 0, seekData); err == nil {
-		o.cut = uint64(first)
+		o.trimmed = uint64(first)
 	}
 	return nil
 }
 
-// relay sends what the task writes. Sending waits for srun, so a task that writes more than is
-// taken has to wait in its turn.
+// relay sends the task's output until the stream ends. Sending waits for srun, which applies
+// backpressure to the task.
 func (o *output) relay() {
 	var err error
-	if !o.direct && o.kept < 0 {
-		err = o.begin()
+	if !o.direct && o.spoolFD < 0 {
+		err = o.createSpool()
 	}
 	var buf []byte
 	if err == nil {
-		buf = make([]byte, pieceBytes)
-		err = o.sendKept(buf)
+		buf = make([]byte, chunkBytes)
+		err = o.resendSpooled(buf)
 	}
 	for n := 0; err == nil; {
-		o.task.step.line.awaitRoom()
+		o.task.step.events.waitForSpace()
 		n, err = o.read(buf)
 		o.send(buf[:n], o.end)
 		if o.overdue {
@@ -107,24 +111,24 @@ func (o *output) relay() {
 		}
 	}
 	if o.midLine {
-		o.task.step.send(&api.StepEvent{Output: &api.Output{Task: o.task.rank, Error: o.error, EOF: true}})
+		o.task.step.send(&api.StepEvent{Output: &api.Output{Task: o.task.rank, Error: o.isStderr, EOF: true}})
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, os.ErrClosed) {
-		o.task.step.runner.cfg.Log.Warn("output of a task", "job", o.task.key.Job, "task", o.task.key.String(), "err", err)
+		o.task.step.runner.cfg.Log.Warn("failed to relay task output", "job", o.task.key.Job, "task", o.task.key.String(), "err", err)
 	}
 }
 
-// expire limits the wait for the end of the stream once the task has ended: a process that it left
-// behind may hold the pipe open.
+// expire sets a deadline for the end of the stream after the task has exited, since a leftover
+// process may hold the pipe open.
 func (o *output) expire() {
 	if o != nil && o.pipe != nil {
-		o.pipe.SetReadDeadline(time.Now().Add(tailWait))
+		o.pipe.SetReadDeadline(time.Now().Add(drainTimeout))
 	}
 }
 
-// tailBytes is more than a pipe and a terminal can hold. What follows it was not written by a task
-// that has ended.
-const tailBytes = 2 << 20
+// maxTailBytes exceeds what a pipe and a terminal can buffer, so anything beyond it was not
+// written by the exited task.
+const maxTailBytes = 2 << 20
 
 // extend renews the deadline if the pipe still has data, since the time was then spent waiting for
 // srun. Otherwise it returns io.EOF.
@@ -133,9 +137,9 @@ func (o *output) extend() error {
 	if err != nil {
 		return err
 	}
-	pending := 0 // also for a pipe that has been closed
+	pending := 0 // stays 0 if the pipe has been closed
 	conn.Control(func(fd uintptr) { pending, _ = unix.IoctlGetInt(int(fd), unix.TIOCINQ) })
-	if pending == 0 || o.tail > tailBytes {
+	if pending == 0 || o.tail > maxTailBytes {
 		return io.EOF
 	}
 	o.overdue = true
@@ -143,25 +147,26 @@ func (o *output) extend() error {
 	return nil
 }
 
-// send gives a piece to srun, which ends so many bytes after the beginning of the stream.
-func (o *output) send(piece []byte, end uint64) {
-	if len(piece) == 0 {
+// send sends a chunk to srun. end is the stream offset after the chunk.
+func (o *output) send(chunk []byte, end uint64) {
+	if len(chunk) == 0 {
 		return
 	}
 	if o.direct {
 		end = 0
 	}
-	o.midLine = piece[len(piece)-1] != '\n'
-	o.task.step.sendOf(o, &api.StepEvent{Output: &api.Output{Task: o.task.rank, Error: o.error, Data: piece, End: end}})
+	o.midLine = chunk[len(chunk)-1] != '\n'
+	o.task.step.sendOutput(o, &api.StepEvent{Output: &api.Output{Task: o.task.rank, Error: o.isStderr, Data: chunk, End: end}})
 }
 
-// sendKept sends what the daemon before has left. srun knows what it has of that.
-func (o *output) sendKept(buf []byte) error {
-	for at := o.cut; at < o.end; {
-		o.task.step.line.awaitRoom()
-		n, err := unix.Pread(o.kept, buf[:min(uint64(len(buf)), o.end-at)], int64(at))
+// resendSpooled sends the data left in the spool file by a previous noded process. srun drops what
+// it already has.
+func (o *output) resendSpooled(buf []byte) error {
+	for at := o.trimmed; at < o.end; {
+		o.task.step.events.waitForSpace()
+		n, err := unix.Pread(o.spoolFD, buf[:min(uint64(len(buf)), o.end-at)], int64(at))
 		if err != nil || n == 0 {
-			return fmt.Errorf("read output that is kept: %w", errors.Join(err, io.ErrUnexpectedEOF))
+			return fmt.Errorf("read output spool file: %w", errors.Join(err, io.ErrUnexpectedEOF))
 		}
 		at += uint64(n)
 		o.send(buf[:n], at)
@@ -169,14 +174,14 @@ func (o *output) sendKept(buf []byte) error {
 	return nil
 }
 
-// read reads a piece of what the task writes, which then is in the file.
+// read moves a chunk of the task's output into the spool file and copies it to buf.
 func (o *output) read(buf []byte) (int, error) {
 	if o.direct {
 		return o.pipe.Read(buf)
 	}
-	n, err := o.move(len(buf))
+	n, err := o.splice(len(buf))
 	if err == unix.ENOSPC || err == unix.EINVAL || err == unix.EFBIG {
-		return 0, o.giveUp(err)
+		return 0, o.abandonSpool(err)
 	}
 	if err != nil {
 		return 0, err
@@ -185,22 +190,23 @@ func (o *output) read(buf []byte) (int, error) {
 		return 0, io.EOF
 	}
 	o.end += uint64(n)
-	if got, err := unix.Pread(o.kept, buf[:n], int64(o.end)-int64(n)); err != nil || got != n {
-		return 0, fmt.Errorf("read output that is kept: %w", errors.Join(err, io.ErrUnexpectedEOF))
+	if nread, err := unix.Pread(o.spoolFD, buf[:n], int64(o.end)-int64(n)); err != nil || nread != n {
+		return 0, fmt.Errorf("read output spool file: %w", errors.Join(err, io.ErrUnexpectedEOF))
 	}
 	return n, nil
 }
 
-// begin waits until the task writes something, as most short steps never do, and makes the file.
-func (o *output) begin() error {
+// createSpool waits for the task's first output, which most short steps never produce, and then
+// creates the spool file.
+func (o *output) createSpool() error {
 	ready := []unix.PollFd{{Events: unix.POLLIN}}
-	err := o.wait(func(fd int) error {
+	err := o.retryWhenReadable(func(fd int) error {
 		ready[0].Fd = int32(fd)
-		if n, err := unix.Poll(ready, 0); n == 0 && err == nil {
+		n, err := unix.Poll(ready, 0)
+		if n == 0 && err == nil {
 			return unix.EAGAIN
-		} else {
-			return err
 		}
+		return err
 	})
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		ready[0].Revents = unix.POLLIN
@@ -212,92 +218,94 @@ func (o *output) begin() error {
 	if ready[0].Revents&unix.POLLIN == 0 {
 		return io.EOF
 	}
-	fd, err := unix.Open(o.name+keptSuffix, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
+	fd, err := unix.Open(o.path+spoolSuffix, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
 	if err != nil {
-		return o.giveUp(err)
+		return o.abandonSpool(err)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.kept = fd
+	o.spoolFD = fd
 	return nil
 }
 
-// move has the kernel move what is in the pipe to the end of the file.
-func (o *output) move(most int) (n int, err error) {
-	err = o.wait(func(fd int) error {
+// splice moves up to limit bytes from the pipe to the end of the spool file.
+func (o *output) splice(limit int) (n int, err error) {
+	err = o.retryWhenReadable(func(fd int) error {
 		at := int64(o.end)
-		moved, err := unix.Splice(fd, nil, o.kept, &at, most, unix.SPLICE_F_NONBLOCK)
+		moved, err := unix.Splice(fd, nil, o.spoolFD, &at, limit, unix.SPLICE_F_NONBLOCK)
 		n = int(moved)
 		return err
 	})
 	return n, err
 }
 
-// wait calls try, now and whenever there is something new of the pipe, until it does not say EAGAIN.
-func (o *output) wait(try func(fd int) error) error {
+// retryWhenReadable calls try, and again whenever the pipe becomes readable, until it returns
+// something other than EAGAIN.
+func (o *output) retryWhenReadable(try func(fd int) error) error {
 	conn, err := o.pipe.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var failed error
+	var opErr error
 	err = conn.Read(func(fd uintptr) bool {
-		for failed = unix.EINTR; failed == unix.EINTR; {
-			failed = try(int(fd))
+		for opErr = unix.EINTR; opErr == unix.EINTR; {
+			opErr = try(int(fd))
 		}
-		return failed != unix.EAGAIN
+		return opErr != unix.EAGAIN
 	})
 	if err != nil {
 		return err
 	}
-	return failed
+	return opErr
 }
 
-// giveUp does without the file from now on: there is no room for it. The next daemon hears of that.
-func (o *output) giveUp(why error) error {
-	o.task.step.runner.cfg.Log.Warn("output of a task is lost if this daemon is killed", "task", o.task.key.String(), "err", why)
+// abandonSpool switches to direct mode, typically because the file system is full, and renames the
+// spool file to tell the next noded process.
+func (o *output) abandonSpool(cause error) error {
+	o.task.step.runner.cfg.Log.Warn("cannot spool task output; it will be lost if noded crashes", "task", o.task.key.String(), "err", cause)
 	o.direct = true
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.kept < 0 {
+	if o.spoolFD < 0 {
 		return nil
 	}
-	unix.Ftruncate(o.kept, 0)
-	unix.Close(o.kept)
-	o.kept = -1
-	return os.Rename(o.name+keptSuffix, o.name+directSuffix)
+	unix.Ftruncate(o.spoolFD, 0)
+	unix.Close(o.spoolFD)
+	o.spoolFD = -1
+	return os.Rename(o.path+spoolSuffix, o.path+directSuffix)
 }
 
-// confirmed cuts off what srun has.
-func (o *output) confirmed(end uint64) {
+// ack frees the part of the spool file before offset end, which srun has acknowledged.
+func (o *output) ack(end uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	const page = 4096 // a file system frees whole ones
+	const page = 4096 // file systems free whole pages only
 	end -= end % page
-	if o.kept < 0 || end < o.cut+cutBytes {
+	if o.spoolFD < 0 || end < o.trimmed+minTrimBytes {
 		return
 	}
 	const punch = 2 | 1 // FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
-	if unix.Fallocate(o.kept, punch, int64(o.cut), int64(end-o.cut)) == nil {
-		o.cut = end
+	if unix.Fallocate(o.spoolFD, punch, int64(o.trimmed), int64(end-o.trimmed)) == nil {
+		o.trimmed = end
 	}
 }
 
-// stop closes the pipe.
-func (o *output) stop() {
+// closePipe closes the pipe. o may be nil.
+func (o *output) closePipe() {
 	if o != nil && o.pipe != nil {
 		o.pipe.Close()
 	}
 }
 
-// forget closes the file, too, when nothing is read any more.
-func (o *output) forget() {
+// closeSpool closes the spool file after the last read. o may be nil.
+func (o *output) closeSpool() {
 	if o == nil {
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.kept >= 0 {
-		unix.Close(o.kept)
-		o.kept = -1
+	if o.spoolFD >= 0 {
+		unix.Close(o.spoolFD)
+		o.spoolFD = -1
 	}
 }

@@ -12,38 +12,38 @@ import (
 	"muster/noded/shepherd"
 )
 
-// pmiTasks are the tasks of a program that speaks PMI-1 or PMI-2. The shepherd's program
-// answers them (pmi.Host).
-type pmiTasks struct {
+// pmiServer is the mpiServer for PMI-1 and PMI-2. Its helper is a subcommand of muster-shepherd
+// (see pmi.Host).
+type pmiServer struct {
 	*mpiHelper
 	program pmi.Program
 }
 
-func (st *step) newPMI(ctx context.Context, world *api.World) *pmiTasks {
-	at, _ := nodeOf(world) // checked
-	here := world.Nodes[st.start.NodesBefore+st.number]
-	p := &pmiTasks{newMPIHelper(ctx, st, "pmi", st.runner.cfg.Shepherd, pmi.HostWord), pmi.Program{Name: world.Name, Size: uint32(len(at)),
-		Ranks: here.Ranks, Component: here.Component, Mapping: pmi.Mapping(at)}}
+func (st *step) newPMIServer(ctx context.Context, world *api.World) *pmiServer {
+	rankNodes, _ := rankToNode(world) // already validated by step.world
+	local := world.Nodes[st.start.NodesBefore+st.nodeIndex]
+	p := &pmiServer{newMPIHelper(ctx, st, "pmi", st.runner.cfg.Shepherd, pmi.HostWord), pmi.Program{Name: world.Name, Size: uint32(len(rankNodes)),
+		Ranks: local.Ranks, Component: local.Component, Mapping: pmi.Mapping(rankNodes)}}
 	for i := 0; i+1 < len(st.start.Known); i += 2 {
 		p.program.Known = append(p.program.Known, pmi.Pair{Key: st.start.Known[i], Value: st.start.Known[i+1]})
 	}
-	p.hear = p.take
+	p.readMessage = p.forwardFence
 	return p
 }
 
-// begin implements mpiServer.
-func (p *pmiTasks) begin(like *shepherd.Spec) error {
-	if err := p.launch(like, wire.AppendFrame(nil, &pmi.Order{Begin: &p.program})); err != nil {
+// start implements mpiServer.
+func (p *pmiServer) start(template *shepherd.Spec) error {
+	if err := p.launch(template, wire.AppendFrame(nil, &pmi.Order{Begin: &p.program})); err != nil {
 		return err
 	}
-	p.relay()
+	p.startRelay()
 	return nil
 }
 
-// equip implements mpiServer with the variables that Slurm sets.
-func (p *pmiTasks) equip(t *task, s *shepherd.Spec) ([]string, error) {
+// setUpTask implements mpiServer. It sets the same variables as Slurm.
+func (p *pmiServer) setUpTask(t *task, s *shepherd.Spec) ([]string, error) {
 	rank := t.step.start.Before + t.rank
-	s.Wire = t.pipe("mpi")
+	s.Wire = t.pipePath("mpi")
 	l, err := shepherd.ListenWire(s.Wire)
 	if err != nil {
 		return nil, err
@@ -51,21 +51,21 @@ func (p *pmiTasks) equip(t *task, s *shepherd.Spec) ([]string, error) {
 	defer l.Close()
 	f, err := l.File()
 	if err != nil {
-		return nil, fmt.Errorf("socket for a process: %w", err)
+		return nil, fmt.Errorf("duplicate PMI socket: %w", err)
 	}
-	p.put(wire.AppendFrame(nil, &pmi.Order{Task: &pmi.Task{Rank: rank}}), f)
-	spawned := "PMI_SPAWNED" + unsetMark
+	p.send(wire.AppendFrame(nil, &pmi.Order{Task: &pmi.Task{Rank: rank}}), f)
+	spawned := "PMI_SPAWNED" + unsetSuffix
 	if len(p.program.Known) > 0 {
 		spawned = "PMI_SPAWNED=1"
 	}
 	return []string{
 		spawned, "PMI_FD=" + strconv.Itoa(shepherd.WireFD), "PMI_JOBID=" + p.program.Name, fmt.Sprintf("PMI_RANK=%d", rank),
-		fmt.Sprintf("PMI_SIZE=%d", p.program.Size), "PMI_PORT" + unsetMark, "PMI_ID" + unsetMark,
+		fmt.Sprintf("PMI_SIZE=%d", p.program.Size), "PMI_PORT" + unsetSuffix, "PMI_ID" + unsetSuffix,
 	}, nil
 }
 
-// take passes on what the processes here have for the other nodes.
-func (p *pmiTasks) take(c net.Conn) error {
+// forwardFence reads one message from the helper and forwards it to the other nodes.
+func (p *pmiServer) forwardFence(c net.Conn) error {
 	var w pmi.Word
 	if err := wire.ReadFrame(c, &w, pmi.MaxFrame); err != nil {
 		return err
@@ -80,18 +80,18 @@ func (p *pmiTasks) take(c net.Conn) error {
 			out.Pairs = append(out.Pairs, pair.Key, pair.Value)
 		}
 	}
-	p.step.meet(out)
+	p.step.sendFence(out)
 	return nil
 }
 
-// met implements mpiServer.
-func (p *pmiTasks) met(m *api.Meeting) {
+// completeFence implements mpiServer.
+func (p *pmiServer) completeFence(m *api.Meeting) {
 	out := &pmi.Fence{Name: m.Name, More: m.More, Number: m.Number}
 	for i := 0; i+1 < len(m.Pairs); i += 2 {
 		out.Pairs = append(out.Pairs, pmi.Pair{Key: m.Pairs[i], Value: m.Pairs[i+1]})
 	}
-	p.put(wire.AppendFrame(nil, &pmi.Order{Met: out}), nil)
+	p.send(wire.AppendFrame(nil, &pmi.Order{Met: out}), nil)
 }
 
-// end implements mpiServer.
-func (p *pmiTasks) end() { p.mpiHelper.end(wire.AppendFrame(nil, &pmi.Order{End: true})) }
+// stop implements mpiServer.
+func (p *pmiServer) stop() { p.mpiHelper.shutdown(wire.AppendFrame(nil, &pmi.Order{End: true})) }

@@ -15,134 +15,136 @@ import (
 	"muster/noded/shepherd"
 )
 
-// resumeTime is how long the tasks of a step go on without their srun: while its
-// connection is lost, or this daemon or srun's agent is being started again.
-const resumeTime = 2 * time.Minute
+// resumeTimeout is how long a step's tasks keep running without srun, for example while the
+// connection is down or noded or srun's agent restarts.
+const resumeTimeout = 2 * time.Minute
 
-// orphan is a task that the daemon before has started and whose srun has not come back.
+// orphan is a task started by a previous noded process whose srun has not reconnected yet. last is
+// the shepherd's latest event about it.
 type orphan struct{ last *shepherd.Event }
 
-// Adopt keeps a task of the daemon before for its srun; when that does not come the task is
-// ended. e is the last that the shepherd has to say of it.
+// Adopt keeps a task from a previous noded process until its srun reconnects, and kills it if that
+// takes longer than resumeTimeout. e is the shepherd's latest event about it.
 func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
 	o := &orphan{e}
 	r.orphans[k] = o
-	time.AfterFunc(resumeTime, func() {
-		r.node.Do(ctx, func() {
+	time.AfterFunc(resumeTimeout, func() {
+		r.host.Do(ctx, func() {
 			if r.orphans[k] != o {
 				return
 			}
-			r.cfg.Log.Warn("the srun of a step has not come back, its task is ended", "task", k.String())
+			r.cfg.Log.Warn("srun did not reconnect; terminating task", "task", k.String())
 			delete(r.orphans, k)
-			r.node.Work(ctx, func() {
+			r.host.Work(ctx, func() {
 				if err := rmtree.Remove(r.stepDir(k)); err != nil {
-					r.cfg.Log.Warn("directory of a step stays", "task", k.String(), "err", err)
+					r.cfg.Log.Warn("failed to remove step directory", "task", k.String(), "err", err)
 				}
 			})
 			if o.last.Started != nil {
-				r.node.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
+				r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
 			} else {
-				r.node.Shepherd().Taken(k)
+				r.host.Shepherd().Taken(k)
 			}
 		})
 	})
 }
 
-// stepDir is where the pipes of a task are: those of a step's tasks are together.
+// stepDir returns the directory that holds the pipes of all tasks in k's step.
 func (r *Runner) stepDir(k shepherd.Key) string {
 	k.Task = 0
 	return filepath.Join(r.cfg.SpoolDir, "step"+k.String())
 }
 
-// resume brings srun back to its step: one that runs under this daemon, or one whose
-// tasks the daemon before has started.
+// resume reconnects srun to a step that is running in this process or whose tasks were started by
+// a previous one.
 func (s *server) resume(stream pb.Node_StepServer, st *step) error {
-	back := st.start.Resume
-	if running := s.runner.shows.find(showKey{st.grant.Job, st.grant.Attempt, st.grant.Step}); running != nil {
-		if running.grant.UID != st.grant.UID || running.number != st.number || running.line == nil {
-			return refused(stream, errors.New("the step is not this one"))
+	position := st.start.Resume
+	if running := s.runner.steps.find(stepKey{st.grant.Job, st.grant.Attempt, st.grant.Step}); running != nil {
+		if running.grant.UID != st.grant.UID || running.nodeIndex != st.nodeIndex || running.events == nil {
+			return refuse(stream, errors.New("the resumed step does not match the running one"))
 		}
-		go running.sayTaken()
-		return s.keep(stream, running, back.Got)
+		go running.ackInput()
+		return s.serveStream(stream, running, position.Got)
 	}
 	ctx := stream.Context()
-	if err := s.runner.stepJob(ctx, st); err != nil {
-		return refused(stream, err)
+	if err := s.runner.waitForJob(ctx, st); err != nil {
+		return refuse(stream, err)
 	}
 	found := make(chan bool, 1)
-	s.runner.node.Do(ctx, func() {
-		any := false
-		for _, rank := range st.part.Tasks {
-			any = any || s.runner.orphans[st.keyOf(rank)] != nil
+	s.runner.host.Do(ctx, func() {
+		hasOrphans := false
+		for _, rank := range st.nodeGrant.Tasks {
+			hasOrphans = hasOrphans || s.runner.orphans[st.taskKey(rank)] != nil
 		}
-		found <- any
+		found <- hasOrphans
 	})
 	select {
-	case any := <-found:
-		if !any {
-			st.leave()
-			return refused(stream, fmt.Errorf("step %d.%d is not known any more on node %s", st.grant.Job, st.grant.Step, s.runner.cfg.Node))
+	case hasOrphans := <-found:
+		if !hasOrphans {
+			st.unshare()
+			return refuse(stream, fmt.Errorf("step %d.%d is no longer known on node %s", st.grant.Job, st.grant.Step, s.runner.cfg.Node))
 		}
 	case <-ctx.Done():
-		st.leave()
+		st.unshare()
 		return ctx.Err()
 	}
-	st.again = true
-	st.taken.Store(back.Taken)
-	return s.launch(stream, st, back.Got)
+	st.resumed = true
+	st.inputConsumed.Store(position.Taken)
+	return s.launch(stream, st, position.Got)
 }
 
-// launch runs the step, whatever becomes of the connection that asked for it, and
-// serves that.
-func (s *server) launch(stream pb.Node_StepServer, st *step, got uint64) error {
-	st.line = newLine(got)
-	st.input = newInputQueue(len(st.part.Tasks), st.taken.Load(), &s.runner.inputRoom)
-	if err := st.findMPI(s.ctx); err != nil {
-		st.leave()
-		return refused(stream, err)
+// launch starts running the step, independently of the stream, and then serves the stream. acked
+// is the last event that srun has.
+func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error {
+	st.events = newEventQueue(acked)
+	st.input = newInputQueue(len(st.nodeGrant.Tasks), st.inputConsumed.Load(), &s.runner.inputBudget)
+	if err := st.selectMPI(s.ctx); err != nil {
+		st.unshare()
+		return refuse(stream, err)
 	}
-	if !s.runner.shows.add(st) {
-		st.leave()
-		return refused(stream, errors.New("this step was launched before"))
+	if !s.runner.steps.add(st) {
+		st.unshare()
+		return refuse(stream, errors.New("the step has already been launched"))
 	}
 	go func() {
-		defer close(st.over)
+		defer close(st.done)
 		st.run(s.ctx)
-		if s.ctx.Err() != nil { // its tasks may not have ended
+		if s.ctx.Err() != nil { // noded is stopping; the tasks may still be running
 			return
 		}
-		st.leave()
+		st.unshare()
 		st.ended.Store(true)
 		st.send(&api.StepEvent{Done: true})
 		st.viewers.end()
-		st.forget(s.ctx)
-		s.runner.shows.remove(st)
+		st.cleanUp(s.ctx)
+		s.runner.steps.remove(st)
 	}()
-	return s.keep(stream, st, got)
+	return s.serveStream(stream, st, acked)
 }
 
-// keep serves a connection of srun to its step until one of the two ends.
-func (s *server) keep(stream pb.Node_StepServer, st *step, got uint64) error {
-	st.line.attach(stream, got)
-	gone := make(chan struct{})
+// serveStream serves srun's stream until it or the step ends. If srun does not reconnect within
+// resumeTimeout, the step is abandoned.
+func (s *server) serveStream(stream pb.Node_StepServer, st *step, acked uint64) error {
+	st.events.attach(stream, acked)
+	disconnected := make(chan struct{})
 	go func() {
-		defer close(gone)
-		st.hear(s.ctx, stream)
+		defer close(disconnected)
+		st.receiveLoop(s.ctx, stream)
 	}()
 	select {
-	case <-st.over:
+	case <-st.done:
 		return nil
-	case <-gone:
+	case <-disconnected:
 	}
-	st.line.detach(stream)
+	st.events.detach(stream)
 	if st.ended.Load() {
 		return nil
 	}
-	time.AfterFunc(resumeTime, func() {
+	time.AfterFunc(resumeTimeout, func() {
 		select {
-		case <-st.over:
+		case <-st.done:
 		default:
-			if !st.line.attached() {
+			if !st.events.isAttached() {
 				st.abandon(s.ctx)
 			}
 		}
@@ -150,25 +152,24 @@ func (s *server) keep(stream pb.Node_StepServer, st *step, got uint64) error {
 	return nil
 }
 
-// abandon ends a step whose srun is gone for good.
+// abandon kills a step whose srun is gone for good.
 func (st *step) abandon(ctx context.Context) {
-	st.line.close()
+	st.events.close()
 	st.signal(ctx, unix.SIGKILL)
 }
 
-// adopt hands the tasks of the daemon before over to their step; it is called in the
-// loop.
-func (st *step) adopt() {
+// adoptOrphans hands the tasks of a previous noded process to the step. It runs on the event loop.
+func (st *step) adoptOrphans() {
 	r := st.runner
 	for _, t := range st.tasks {
 		o := r.orphans[t.key]
 		if o == nil {
-			o = &orphan{&shepherd.Event{Failed: r.notSeen(t.key)}}
+			o = &orphan{&shepherd.Event{Failed: r.lostFailure(t.key)}}
 		}
 		delete(r.orphans, t.key)
 		if o.last.Started != nil {
 			r.tasks[t.key] = t
-			t.told = true
+			t.startDelivered = true
 		}
 		t.events <- o.last
 	}

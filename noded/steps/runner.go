@@ -1,5 +1,9 @@
-// Package steps runs the part of each job step that is on one node: it has the shepherd
-// start the tasks, and carries what they read, write and come to between them and their srun.
+// Package steps runs the node-local part of job steps. It launches tasks through the shepherd and
+// relays their input, output, signals and exit status to and from srun.
+//
+// A Runner belongs to noded, which it reaches through the Host interface. Each gRPC stream from
+// srun's agent carries a signed grant and becomes a step with one task per rank. Streams can
+// resume after a lost connection or a restart of noded without losing data.
 package steps
 
 import (
@@ -16,105 +20,110 @@ import (
 	"muster/noded/shepherd"
 )
 
-// Config is what steps have to know of their node. It stays as it is.
+// Config holds the node settings that steps need. It does not change after New.
 type Config struct {
-	Node     string // name
-	BootID   string // which life of the node this is
-	Socket   string // that of the node's agent, for the tasks' MUSTER_SOCKET
-	SpoolDir string // for the tasks' pipes
-	Shepherd string // program; it also runs the prologs of tasks and answers MPI programs
-	// Groups tells whether jobs have control groups, DeviceRules whether those keep devices
-	// from jobs and tasks that were not given them.
+	Node     string // node name
+	BootID   string // identifies the current boot of the node
+	Socket   string // path of the agent's socket, passed to tasks as MUSTER_SOCKET
+	SpoolDir string // holds the tasks' pipes
+	Shepherd string // path of muster-shepherd, which also runs task prologs and PMI
+	// HasCgroups is true if jobs run in cgroups, and RestrictsDevices if those deny access to
+	// unallocated devices.
 	Groups, DeviceRules bool
-	// Verify checks that a controller has signed a message.
+	// Verify checks that a message was signed by a controller.
 	Verify func(message, signature, certificate []byte) error
-	// Reach connects to another node, for a step that is there, too, and returns what to call
-	// when that is not needed any more; nil: no node is reached through this one.
+	// DialNode connects to another node of a step and returns a function that releases the
+	// connection. If it is nil, this node does not relay steps to other nodes.
 	Reach func(name, addr string) (*grpc.ClientConn, func(), error)
-	// Inventory is what the node has, as far as it is known now.
+	// Inventory returns the node's current hardware inventory.
 	Inventory func() *inventory.Inventory
-	LeaderNow func() time.Time // the leader's time
+	LeaderNow func() time.Time // current time on the leader's clock
 	Log       *slog.Logger
 }
 
-// Node is the daemon under which steps run. Its loop owns the jobs: all methods but Do and Work are
-// called there.
+// Host is the node daemon as seen by a Runner. All methods except Post and RunWorker must be
+// called on its event loop.
 type Node interface {
-	// Do runs f in the loop, soon, unless ctx ends before.
+	// Post queues f to run on the event loop, unless ctx is canceled first.
 	Do(ctx context.Context, f func())
-	// Work runs f beside the loop, as soon as there is room, unless ctx ends before.
+	// RunWorker runs f in the background once a worker is free, unless ctx is canceled first.
 	Work(ctx context.Context, f func())
-	// Shepherd is the connection to the shepherd as it is now.
+	// Shepherd returns the current connection to the shepherd.
 	Shepherd() *shepherd.Client
-	// Job is an attempt for a step of a user. The error is ErrNotYet if the attempt may still come to
-	// run here, else it tells the user why it takes no steps.
+	// Job returns the attempt in which the user uid wants to run a step. It returns
+	// ErrJobNotStarted if the attempt may still start here; any other error tells the user why the
+	// step cannot run.
 	Job(attempt shepherd.Key, uid uint32) (*Job, error)
-	// Script is where the script of a user's attempt runs, and its first process; nil if none runs here.
+	// Script returns the process tracker and PID of the batch script of uid's attempt, or nil if
+	// no such script runs here.
 	Script(attempt shepherd.Key, uid uint32) (b Box, pid int)
-	// HasGrace tells whether an attempt is being ended, and its processes were given time for that.
+	// HasGrace reports whether an attempt is being terminated with a delay before SIGKILL.
 	HasGrace(attempt shepherd.Key) bool
-	// TaskExited is told what a task has used, which is a part of what its attempt has.
+	// TaskExited reports a task's exit record, so that its usage can be separated from the
+	// attempt's.
 	TaskExited(e *shepherd.Exit)
-	// TasksEnded is told when tasks of an attempt have ended and nothing of them is left to do in the
-	// job's box: an attempt that is being ended may have waited for the last.
+	// TasksEnded reports that some of an attempt's tasks have exited and been cleaned up. A
+	// terminating attempt may be waiting for its last task.
 	TasksEnded(ctx context.Context, attempt shepherd.Key)
 }
 
-// ErrNotYet says that a job has not come to its node yet, or is only just starting there.
-var ErrNotYet = errors.New("the job does not run yet")
+// ErrJobNotStarted means that a job has not reached this node yet or is still starting.
+var ErrNotYet = errors.New("the job has not started yet")
 
-// Job is an attempt of a job that runs on this node, as its steps see it.
+// Job describes a running attempt to the steps in it.
 type Job struct {
 	Launch  *pb.Launch
 	Box     Box
-	Env     []string       // variables that all processes of the job have on this node
-	View    shepherd.View  // directories that they see in place of the node's
-	Lease   shepherd.Lease // by which they run
-	InGrace bool           // it had been preempted when the step came
+	Env     []string      // environment entries for all of the job's processes on this node
+	View    shepherd.View // the job's private mounts
+	Lease   shepherd.Lease
+	InGrace bool // the job was already preempted when the step arrived
 }
 
-// Box holds the processes of a job: a *cgroup.Slot, or a *procs.Box where there are no control groups.
+// ProcTracker tracks a job's processes. It is a *cgroup.Slot or, without cgroups, a
+// *procs.Tracker.
 type Box interface {
-	// Join1 and Join2 are the groups of version 1 and 2 that a process is started in.
+	// V1Dirs and V2Dir return the v1 and v2 cgroups that new processes start in.
 	Join1() []string
 	Join2() string
-	// OwnPIDs lists the processes that no step began.
+	// NonStepPIDs returns the processes that do not belong to a step.
 	OwnPIDs() []int
-	// MemoryKills is how many processes were killed for memory.
+	// OOMKills returns how many processes were killed for exceeding the memory limit.
 	MemoryKills() uint64
-	// Share notes that processes may be started in the box, until end is called.
+	// Share records that step processes may be started in the tracker, until end is called.
 	Share() (end func())
 }
 
-// Runner runs the steps of a node's jobs. The node's loop calls its methods; those that other
-// goroutines may call say so.
+// Runner runs the steps of a node's jobs. Its methods must be called on the Host's event loop
+// unless documented otherwise.
 type Runner struct {
-	cfg     Config
-	node    Node
-	tasks   map[shepherd.Key]*task
-	epilogs map[shepherd.Key]chan uint32 // programs that run after a task; they get its status
-	orphans map[shepherd.Key]*orphan     // tasks of the daemon before, whose srun has not come back
-	awaited map[shepherd.Key][]func()    // steps that came before their job
-	wires   bool                         // the shepherd knows shepherd.Spec.Wire
+	cfg               Config
+	host              Node
+	tasks             map[shepherd.Key]*task
+	epilogs           map[shepherd.Key]chan uint32 // running epilogs; each channel receives the exit status
+	orphans           map[shepherd.Key]*orphan     // inherited tasks whose srun has not reconnected
+	waiting           map[shepherd.Key][]func()    // steps that arrived before their job
+	hasControlSockets bool                         // the shepherd supports Spec.ControlSocket
 
-	// For all goroutines.
-	shows     *shows       // steps that run, for sattach
-	helped    atomic.Int64 // bytes that may be kept for all helpers (mpiHelper)
-	inputRoom atomic.Int64 // what is left of inputBudget
+	// Safe for concurrent use.
+	steps        *stepTable   // running steps
+	helperBudget atomic.Int64 // remainder of helperBudgetBytes
+	inputBudget  atomic.Int64 // remainder of inputBudget
 }
 
-// New makes what runs the steps of a node.
-func New(cfg Config, node Node) *Runner {
-	r := &Runner{cfg: cfg, node: node, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan uint32{},
-		orphans: map[shepherd.Key]*orphan{}, awaited: map[shepherd.Key][]func(){}, shows: newShows()}
-	r.helped.Store(helpedBytes)
-	r.inputRoom.Store(inputBudget)
+// New returns a Runner for a node.
+func New(cfg Config, host Node) *Runner {
+	r := &Runner{cfg: cfg, host: host, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan uint32{},
+		orphans: map[shepherd.Key]*orphan{}, waiting: map[shepherd.Key][]func(){}, steps: newStepTable()}
+	r.helperBudget.Store(helperBudgetBytes)
+	r.inputBudget.Store(inputBudget)
 	return r
 }
 
-// Handler serves the steps to their srun until ctx, which is the daemon's, ends. The tasks go on: the
-// shepherd holds their pipes, and their srun comes back to the next daemon. Any goroutine may call it.
+// Handler returns the gRPC service that serves steps until ctx, the daemon's context, is canceled.
+// Tasks keep running after that: the shepherd holds their pipes, and srun reconnects to the next
+// noded process. It is safe for concurrent use.
 func (r *Runner) Handler(ctx context.Context) pb.NodeServer { return &server{runner: r, ctx: ctx} }
 
-// Joined takes what a shepherd says of itself when the daemon connects to it.
-func (r *Runner) Joined(w *shepherd.Welcome) { r.wires = w.Wires }
+// ShepherdConnected records the capabilities of a newly connected shepherd.
+func (r *Runner) Joined(w *shepherd.Welcome) { r.hasControlSockets = w.Wires }

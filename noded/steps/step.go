@@ -15,165 +15,165 @@ import (
 	"muster/noded/shepherd"
 )
 
-// tailWait is how long a step waits for output that processes left behind hold open when all
-// tasks have ended.
-const tailWait = 2 * time.Second
+// drainTimeout is how long a step waits, after its tasks have exited, for output pipes that
+// leftover processes hold open.
+const drainTimeout = 2 * time.Second
 
-// step is the part of one step on this node.
+// step is the part of a job step that runs on this node.
 type step struct {
-	runner *Runner
-	grant  *api.Grant
-	number uint32 // of this node in the grant
-	part   *api.GrantNode
-	start  *api.StepStart
-	job    *Job
-	group  *cgroup.Part // its own within the box; nil without control groups
-	// killsBefore is memoryKills before it began.
-	killsBefore uint64
-	lacked      atomic.Bool // a task of it was killed for memory
-	leave       func()      // when nothing is started in the box any more
-	dir         string
-	tasks       []*task
-	bindings    []binding   // by task
-	mpi         mpiServer   // nil: no MPI program
-	peer        string      // address of srun's host
-	killed      bool        // the loop's: tasks that are still being started are killed, too
-	notices     chan string // for srun to show
-	endSaid     atomic.Bool // its output says why it ends
-	viewers
-	line  *line         // to srun
-	ended atomic.Bool   // only the last word to srun may be missing
-	over  chan struct{} // closed when the step has ended here, or the daemon ends
-	again bool          // its tasks were started by the daemon before
-	input *inputQueue
-	taken atomic.Uint64 // bytes of input that all tasks have
+	runner    *Runner
+	grant     *api.Grant
+	nodeIndex uint32         // index of this node in the grant
+	nodeGrant *api.GrantNode // this node's entry in the grant
+	start     *api.StepStart
+	job       *Job
+	cgroup    *cgroup.Part // the step's cgroup; nil without cgroups
+	// oomKillsBefore is the value of oomKills when the step started.
+	oomKillsBefore    uint64
+	oomKilled         atomic.Bool // a task was killed for exceeding the memory limit
+	unshare           func()      // ends the ProcTracker.Share
+	dir               string
+	tasks             []*task
+	bindings          []binding   // by local task index
+	mpi               mpiServer   // nil unless this is an MPI step
+	peer              string      // address of srun's host
+	killed            bool        // also kill tasks that are still starting; owned by the event loop
+	notices           chan string // messages for srun to print
+	cancelLineWritten atomic.Bool // the cancellation message has been written
+	viewers           viewers
+	events            *eventQueue   // events for srun
+	ended             atomic.Bool   // finished, although srun may still lack the last events
+	done              chan struct{} // closed when the step has ended here or noded stops
+	resumed           bool          // the tasks were started by a previous noded process
+	input             *inputQueue
+	inputConsumed     atomic.Uint64 // input bytes that all tasks have consumed
 }
 
-// send gives an event to srun and to those who look. It tells whether srun was there.
-func (st *step) send(e *api.StepEvent) bool { return st.sendOf(nil, e) }
+// send sends an event to srun and to attached viewers. It reports whether srun was connected.
+func (st *step) send(e *api.StepEvent) bool { return st.sendOutput(nil, e) }
 
-// sendLater is send for an event that may wait for the next one.
-func (st *step) sendLater(e *api.StepEvent) {
-	e.Node = st.number
-	st.show(e)
-	st.line.sendLater(e)
+// sendLazily is like send for an event that may wait for the next one.
+func (st *step) sendLazily(e *api.StepEvent) {
+	e.Node = st.nodeIndex
+	st.viewers.broadcast(e)
+	st.events.sendLazily(e)
 }
 
-// sendOf sends a piece of a task's output.
-func (st *step) sendOf(o *output, e *api.StepEvent) bool {
-	e.Node = st.number
-	st.show(e)
-	return st.line.sendOf(o, e)
+// sendOutput is like send for a chunk of the output stream o, which may be nil.
+func (st *step) sendOutput(o *output, e *api.StepEvent) bool {
+	e.Node = st.nodeIndex
+	st.viewers.broadcast(e)
+	return st.events.sendOutput(o, e)
 }
 
-// run runs the tasks until all have ended and all that they wrote is on its way. When
-// the daemon ends it leaves them as they are.
-func (st *step) run(daemon context.Context) {
+// run runs the tasks until all have exited and their output has been queued. If noded stops first,
+// the tasks are left running.
+func (st *step) run(daemonCtx context.Context) {
 	r := st.runner
-	life, end := context.WithCancel(daemon)
-	var telling sync.WaitGroup
-	defer telling.Wait()
-	defer end()
+	ctx, cancel := context.WithCancel(daemonCtx)
+	var notices sync.WaitGroup
+	defer notices.Wait()
+	defer cancel()
 	defer st.input.close()
-	telling.Go(func() { st.tell(life) })
+	notices.Go(func() { st.forwardNotices(ctx) })
 	if err := st.prepare(); err != nil {
 		if st.mpi != nil {
-			st.mpi.end()
+			st.mpi.stop()
 		}
 		st.close()
 		st.removeFiles()
-		if st.group != nil {
-			st.group.Remove()
+		if st.cgroup != nil {
+			st.cgroup.Remove()
 		}
 		st.send(&api.StepEvent{Lost: err.Error()})
 		return
 	}
-	if st.again {
+	if st.resumed {
 		st.resumeMPI()
 	}
-	r.node.Do(daemon, func() {
-		if st.again {
-			st.adopt()
+	r.host.Do(daemonCtx, func() {
+		if st.resumed {
+			st.adoptOrphans()
 			return
 		}
 		for _, t := range st.tasks {
 			r.tasks[t.key] = t
-			r.node.Shepherd().Launch(t.spec)
+			r.host.Shepherd().Launch(t.spec)
 		}
 	})
-	go st.feed(life)
+	go st.feedInput(ctx)
 	var running sync.WaitGroup
 	for _, t := range st.tasks {
-		running.Go(func() { t.live(daemon) })
+		running.Go(func() { t.run(daemonCtx) })
 	}
 	running.Wait()
-	if daemon.Err() != nil {
+	if daemonCtx.Err() != nil {
 		st.close()
 		return
 	}
-	st.sayMemory()
+	st.writeOOMMessage()
 	if st.mpi != nil {
-		st.mpi.end()
+		st.mpi.stop()
 	}
-	st.sweep(daemon)
+	st.killLeftovers(daemonCtx)
 	st.drain()
-	r.node.Do(daemon, func() { r.node.TasksEnded(daemon, st.keyOf(0).Attempted()) })
+	r.host.Do(daemonCtx, func() { r.host.TasksEnded(daemonCtx, st.taskKey(0).Attempted()) })
 }
 
-// forget drops what is left of a step that has ended, once its srun has all of it. Until then the next daemon can
-// tell how it ended, if this one is killed.
-func (st *step) forget(daemon context.Context) {
+// cleanUp removes the files and exit records of a finished step once srun has acknowledged all its
+// events. Until then, a restarted noded can still report how the step ended.
+func (st *step) cleanUp(daemonCtx context.Context) {
 	st.close()
-	late := time.AfterFunc(resumeTime, st.line.close)
-	defer late.Stop()
-	defer context.AfterFunc(daemon, st.line.close)()
-	st.line.awaitEmpty()
-	if daemon.Err() != nil {
+	timeout := time.AfterFunc(resumeTimeout, st.events.close)
+	defer timeout.Stop()
+	defer context.AfterFunc(daemonCtx, st.events.close)()
+	st.events.waitUntilAcked()
+	if daemonCtx.Err() != nil {
 		return
 	}
 	st.removeFiles()
 	keys := make([]shepherd.Key, len(st.tasks))
 	for i, t := range st.tasks {
-		t.out.forget()
-		t.err.forget()
+		t.out.closeSpool()
+		t.err.closeSpool()
 		keys[i] = t.key
 	}
-	st.runner.node.Do(daemon, func() { st.runner.node.Shepherd().Taken(keys...) })
+	st.runner.host.Do(daemonCtx, func() { st.runner.host.Shepherd().Taken(keys...) })
 }
 
-// removeFiles removes the pipes of the tasks, and what they have left beside them.
+// removeFiles removes the step's directory with its pipes and spool files.
 func (st *step) removeFiles() {
 	if err := rmtree.Remove(st.dir); err != nil {
-		st.runner.cfg.Log.Warn("directory of a step stays", "job", st.grant.Job, "step", st.grant.Step, "err", err)
+		st.runner.cfg.Log.Warn("failed to remove step directory", "job", st.grant.Job, "step", st.grant.Step, "err", err)
 	}
 }
 
-// userDir makes a directory of the step's user.
-func (st *step) userDir(name string) error {
+// createUserDir creates a directory owned by the step's user.
+func (st *step) createUserDir(name string) error {
 	err := os.Mkdir(name, 0o700)
 	if err == nil && os.Geteuid() == 0 {
 		err = os.Chown(name, int(st.job.Launch.Uid), int(st.job.Launch.Gid))
 	}
 	if err != nil {
-		return fmt.Errorf("directory of step %d.%d: %w", st.grant.Job, st.grant.Step, err)
+		return fmt.Errorf("create directory for step %d.%d: %w", st.grant.Job, st.grant.Step, err)
 	}
 	return nil
 }
 
-// close closes this daemon's ends of the pipes.
+// close closes noded's ends of the tasks' pipes.
 func (st *step) close() {
 	for _, t := range st.tasks {
 		t.close()
 	}
 }
 
-// keyOf is the key of a task.
-func (st *step) keyOf(rank uint32) shepherd.Key {
+// taskKey returns the shepherd key of the task with the given rank.
+func (st *step) taskKey(rank uint32) shepherd.Key {
 	return shepherd.Key{Job: uint32(st.grant.Job), Attempt: st.grant.Attempt, Step: uint64(st.grant.Step) + 1, Task: rank}
 }
 
-// tell passes notices on to srun until ctx ends.
-func (st *step) tell(ctx context.Context) {
+// forwardNotices sends notices to srun until ctx is canceled.
+func (st *step) forwardNotices(ctx context.Context) {
 	for {
 		select {
 		case text := <-st.notices:
@@ -184,39 +184,40 @@ func (st *step) tell(ctx context.Context) {
 	}
 }
 
-// prepare makes the pipes of the tasks and says how each is launched.
+// prepare creates the step's directory, cgroup and pipes, and builds each task's launch
+// specification.
 func (st *step) prepare() error {
-	k := st.keyOf(0)
+	k := st.taskKey(0)
 	st.dir = st.runner.stepDir(k)
-	if err := os.Mkdir(st.dir, 0o711); err != nil && !(st.again && errors.Is(err, os.ErrExist)) {
-		return fmt.Errorf("directory of step %s: %w", k, err)
+	if err := os.Mkdir(st.dir, 0o711); err != nil && !(st.resumed && errors.Is(err, os.ErrExist)) {
+		return fmt.Errorf("create directory for step %s: %w", k, err)
 	}
-	if err := errors.Join(st.bindTasks(), st.enclose()); err != nil {
+	if err := errors.Join(st.bindTasks(), st.createCgroup()); err != nil {
 		return err
 	}
-	if st.again || st.group == nil || !st.group.LimitsMemory() { // else the group is new
-		st.killsBefore = st.memoryKills()
+	if st.resumed || st.cgroup == nil || !st.cgroup.LimitsMemory() { // otherwise the counter is that of a new cgroup
+		st.oomKillsBefore = st.oomKills()
 	}
-	for local, rank := range st.part.Tasks {
+	for local, rank := range st.nodeGrant.Tasks {
 		k.Task = rank
 		t := &task{step: st, key: k, rank: rank, local: uint32(local), events: make(chan *shepherd.Event, 4), ready: make(chan struct{})}
 		st.tasks = append(st.tasks, t)
-		if err := t.open(); err != nil {
-			return fmt.Errorf("pipes of task %d: %w", rank, err)
+		if err := t.openPipes(); err != nil {
+			return fmt.Errorf("create pipes for task %d: %w", rank, err)
 		}
-		if err := t.describe(); err != nil {
+		if err := t.buildSpec(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// drain waits for the rest of the output.
+// drain waits for the tasks' remaining output.
 func (st *step) drain() {
 	for _, t := range st.tasks {
 		t.expire()
 	}
 	for _, t := range st.tasks {
-		t.reading.Wait()
+		t.relays.Wait()
 	}
 }

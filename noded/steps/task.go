@@ -18,59 +18,60 @@ import (
 
 // task is one task of a step on this node.
 type task struct {
-	step     *step
-	key      shepherd.Key
-	rank     uint32
-	local    uint32 // number on this node
-	spec     *shepherd.Spec
-	events   chan *shepherd.Event // from the loop, at most one of each kind
-	told     bool                 // started is among them; the loop's
-	process  int                  // its number, once it has started; the loop's
-	pid      int
-	first    atomic.Int32  // the same for other goroutines
-	ready    chan struct{} // closed when the task has its ends of the pipes, or never will
-	in       *input        // nil if it has a file instead
-	out, err *output       // as well
-	terminal bool          // between it and its pipes; what it writes is all in out then
-	writing  sync.Mutex    // of in
-	reading  sync.WaitGroup
-	sampling sync.Mutex // of most
-	most     job.Usage  // highest samples of what it has in memory
+	step           *step
+	key            shepherd.Key
+	rank           uint32
+	local          uint32 // index among the step's tasks on this node
+	spec           *shepherd.Spec
+	events         chan *shepherd.Event // from the event loop; at most one of each kind
+	startDelivered bool                 // the Started event was delivered; owned by the event loop
+	loopPID        int                  // PID once started; owned by the event loop
+	pid            int                  // PID once started; owned by the task's goroutine
+	sharedPID      atomic.Int32         // PID for all other goroutines
+	ready          chan struct{}        // closed once the task has opened its pipes, or never will
+	in             *input               // nil if stdin is not relayed from srun
+	out, err       *output              // nil if redirected to a file
+	terminal       bool                 // has a terminal, so stdout and stderr both go to out
+	inMu           sync.Mutex           // guards in
+	relays         sync.WaitGroup
+	peakMu         sync.Mutex // guards peak
+	peak           job.Usage  // peak memory samples
 }
 
-// pieceBytes is the longest piece of output in one message.
-const pieceBytes = 32 << 10
+// chunkBytes is the maximum size of a chunk of input or output.
+const chunkBytes = 32 << 10
 
-// pipe is the name of a pipe of the task.
-func (t *task) pipe(kind string) string {
+// pipePath returns the path of one of the task's pipes.
+func (t *task) pipePath(kind string) string {
 	return filepath.Join(t.step.dir, kind+strconv.FormatUint(uint64(t.rank), 10))
 }
 
-// open makes the task's pipes. They belong to its user; the directory does not, so the
-// names stay what they are.
-func (t *task) open() error {
+// openPipes creates the task's pipes. The user owns the pipes but not their directory, and so
+// cannot replace them.
+func (t *task) openPipes() error {
 	s := t.step.start
 	t.terminal = s.Terminal && t.rank == 0
-	var failed error
-	if (s.Stdin == "" || t.terminal) && t.wanted() {
-		t.in, failed = t.openInput()
+	var err error
+	if (s.Stdin == "" || t.terminal) && t.receivesStdin() {
+		t.in, err = t.openInput()
 	}
-	if failed == nil && (t.terminal || s.Stdout == "") {
-		t.out, failed = t.openOutput("out")
+	if err == nil && (t.terminal || s.Stdout == "") {
+		t.out, err = t.openOutput("out")
 	}
-	if failed == nil && !t.terminal && (s.Stdout == "" || s.RelayStderr) && s.Stderr == "" {
-		t.err, failed = t.openOutput("err")
+	relaysStderr := !t.terminal && s.Stderr == "" && (s.Stdout == "" || s.RelayStderr)
+	if err == nil && relaysStderr {
+		t.err, err = t.openOutput("err")
 	}
-	return failed
+	return err
 }
 
-// fifo makes a pipe that the task's user may open.
-func (t *task) fifo(name string) error {
+// createFIFO creates a named pipe that the task's user can open.
+func (t *task) createFIFO(name string) error {
 	if err := unix.Mkfifo(name, 0o600); err != nil {
-		if t.step.again && err == unix.EEXIST {
+		if t.step.resumed && err == unix.EEXIST {
 			return nil
 		}
-		return fmt.Errorf("make pipe %s: %w", name, err)
+		return fmt.Errorf("create pipe %s: %w", name, err)
 	}
 	if os.Geteuid() != 0 {
 		return nil
@@ -78,113 +79,114 @@ func (t *task) fifo(name string) error {
 	return os.Chown(name, int(t.step.job.Launch.Uid), int(t.step.job.Launch.Gid))
 }
 
-// wanted tells whether the task gets srun's input.
-func (t *task) wanted() bool {
+// receivesStdin reports whether srun's stdin is directed to this task.
+func (t *task) receivesStdin() bool {
 	feed := t.step.start.Feed
 	return feed == api.FeedAll || feed >= 0 && uint32(feed) == t.rank
 }
 
-// wantsInput tells whether input still reaches the task.
-func (t *task) wantsInput() bool {
-	t.writing.Lock()
-	defer t.writing.Unlock()
+// isInputOpen reports whether input can still be delivered to the task.
+func (t *task) isInputOpen() bool {
+	t.inMu.Lock()
+	defer t.inMu.Unlock()
 	return t.in != nil
 }
 
-// write gives input to the task, of which from bytes came before; nil is its end. A task
-// that does not read any more gets no more.
-func (t *task) write(ctx context.Context, data []byte, from uint64) {
+// writeInput delivers data, which starts at stream offset from, to the task. nil data means EOF.
+// If the task no longer reads, its input is closed.
+func (t *task) writeInput(ctx context.Context, data []byte, from uint64) {
 	if data == nil && t.terminal {
-		data = []byte{4} // end of file, as typed
+		data = []byte{4} // Ctrl-D, the terminal's EOF
 	}
-	t.writing.Lock()
+	t.inMu.Lock()
 	in := t.in
 	var err error
 	if in != nil && data != nil {
-		err = in.begin()
+		err = in.init()
 	}
-	t.writing.Unlock()
+	t.inMu.Unlock()
 	if in == nil {
 		return
 	}
 	if err == nil {
-		err = in.give(data, from)
+		err = in.deliver(data, from)
 	}
 	if (data == nil || err != nil) && ctx.Err() == nil {
 		t.closeInput()
-		t.step.runner.node.Do(ctx, func() { t.step.runner.node.Shepherd().EndInput(t.key) })
+		t.step.runner.host.Do(ctx, func() { t.step.runner.host.Shepherd().EndInput(t.key) })
 	}
 }
 
 func (t *task) closeInput() {
-	t.writing.Lock()
-	defer t.writing.Unlock()
+	t.inMu.Lock()
+	defer t.inMu.Unlock()
 	if t.in != nil {
 		t.in.close()
 		t.in = nil
 	}
 }
 
-// live follows the task until it has ended.
-func (t *task) live(ctx context.Context) {
-	begun := sync.OnceFunc(func() { close(t.ready) })
-	defer begun()
+// run handles the task's events until it has ended.
+func (t *task) run(ctx context.Context) {
+	markReady := sync.OnceFunc(func() { close(t.ready) })
+	defer markReady()
 	for {
 		select {
 		case e := <-t.events:
 			switch {
 			case e.Started != nil:
-				t.begun(e.Started.PID)
-				begun()
+				t.handleStarted(e.Started.PID)
+				markReady()
 			case e.Failed != nil:
-				t.failed(e.Failed)
+				t.handleFailure(e.Failed)
 				return
 			case e.Exited != nil:
-				t.exited(ctx, e.Exited)
+				t.handleExit(ctx, e.Exited)
 				return
 			}
 		case <-ctx.Done():
-			return // the daemon ends
+			return // noded is stopping
 		}
 	}
 }
 
-// begun starts reading what the task writes. Until now nobody had the other end.
-func (t *task) begun(pid int) {
+// handleStarted reports the task's start and begins relaying its output, which had no writer until
+// now.
+func (t *task) handleStarted(pid int) {
 	if t.pid != 0 {
 		return
 	}
 	t.pid = pid
-	t.first.Store(int32(pid))
-	t.step.sendLater(&api.StepEvent{Started: &api.TaskStarted{Task: t.rank, PID: int32(pid)}})
-	t.read()
-	t.writing.Lock()
-	defer t.writing.Unlock()
+	t.sharedPID.Store(int32(pid))
+	t.step.sendLazily(&api.StepEvent{Started: &api.TaskStarted{Task: t.rank, PID: int32(pid)}})
+	t.startRelays()
+	t.inMu.Lock()
+	defer t.inMu.Unlock()
 	if t.in != nil {
-		t.in.begun()
+		t.in.closeReader()
 	}
 }
 
-func (t *task) read() {
+func (t *task) startRelays() {
 	for _, o := range []*output{t.out, t.err} {
 		if o != nil {
-			t.reading.Go(o.relay)
+			t.relays.Go(o.relay)
 		}
 	}
 }
 
-// failed reports a task that never ran. What the shepherd wrote for its user is
-// in its pipe.
-func (t *task) failed(f *shepherd.Failure) {
+// handleFailure reports a task that never ran, after relaying any error message that the shepherd
+// wrote to its pipe.
+func (t *task) handleFailure(f *shepherd.Failure) {
 	if t.pid == 0 {
-		t.read()
+		t.startRelays()
 	}
-	t.expire() // muster-pmix may hold its error output open
-	t.reading.Wait()
+	t.expire() // muster-pmix may hold the task's stderr open
+	t.relays.Wait()
 	exit := &api.TaskExit{Task: t.rank, Status: f.Errno}
 	switch f.Fault {
 	case shepherd.FaultExec:
-	case shepherd.FaultCalledOff: // killed before it began
+	case shepherd.FaultCalledOff: // killed before it started
 		exit.Status = 0
 		exit.Signal = uint8(unix.SIGKILL)
 	case shepherd.FaultOutput:
@@ -194,43 +196,43 @@ func (t *task) failed(f *shepherd.Failure) {
 		exit.Status = 1
 		exit.Failure = f.Text
 	}
-	t.step.sendLater(&api.StepEvent{Exit: exit})
+	t.step.sendLazily(&api.StepEvent{Exit: exit})
 }
 
-func (t *task) exited(ctx context.Context, e *shepherd.Exit) {
+func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	if t.pid == 0 {
-		t.begun(e.PID)
+		t.handleStarted(e.PID)
 	}
 	t.closeInput()
-	t.epilogs(ctx)
+	t.runEpilogs(ctx)
 	exit := &api.TaskExit{Task: t.rank, Status: e.Status, Signal: uint8(e.Signal)}
-	// A shell says so of what it ran.
+	// A shell reports a child killed by a signal as 128 plus the signal number.
 	killed := e.Signal == uint32(unix.SIGKILL) || e.Status == 128+uint32(unix.SIGKILL)
-	if killed && t.step.memoryKills() > t.step.killsBefore {
+	if killed && t.step.oomKills() > t.step.oomKillsBefore {
 		exit.Status = 0
-		exit.Signal = outOfMemory
-		t.step.lacked.Store(true)
+		exit.Signal = oomSignal
+		t.step.oomKilled.Store(true)
 	}
-	t.sampling.Lock()
-	exit.Usage = t.most
-	t.sampling.Unlock()
+	t.peakMu.Lock()
+	exit.Usage = t.peak
+	t.peakMu.Unlock()
 	exit.Usage.UserUS = e.UserUS
 	exit.Usage.SystemUS = e.SystemUS
 	exit.Usage.ReadKB = e.ReadKB
 	exit.Usage.WrittenKB = e.WrittenKB
 	exit.Usage.MaxRSSKB = max(exit.Usage.MaxRSSKB, e.MaxRSSKB)
-	t.step.sendLater(&api.StepEvent{Exit: exit})
+	t.step.sendLazily(&api.StepEvent{Exit: exit})
 }
 
-// expire limits the wait for output that processes left behind hold open.
+// expire limits the wait for output pipes that leftover processes hold open.
 func (t *task) expire() {
 	t.out.expire()
 	t.err.expire()
 }
 
-// close closes all that is open.
+// close closes noded's ends of the task's pipes.
 func (t *task) close() {
 	t.closeInput()
-	t.out.stop()
-	t.err.stop()
+	t.out.closePipe()
+	t.err.closePipe()
 }

@@ -11,25 +11,25 @@ import (
 	"muster/internal/wire"
 )
 
-// sharing is a controller that answers the calls of shared streams all at once, when so many are
-// there; with none it ends each stream at its first call.
-type sharing struct {
+// muxController answers the requests on a multiplexed stream together, once batchSize have
+// arrived. If batchSize is 0, it closes each stream after the first request.
+type muxController struct {
 	pb.UnimplementedControllerServer
-	together int
-	streams  int
+	batchSize int
+	streams   int
 }
 
-func (s *sharing) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]) error {
+func (s *muxController) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]) error {
 	s.streams++
 	var calls []*pb.NumberedCall
-	for len(calls) < max(1, s.together) {
+	for len(calls) < max(1, s.batchSize) {
 		m, err := stream.Recv()
 		if err != nil {
 			return err
 		}
 		calls = append(calls, m.Calls...)
 	}
-	if s.together == 0 {
+	if s.batchSize == 0 {
 		return nil
 	}
 	down := &pb.CallsDown{}
@@ -38,7 +38,7 @@ func (s *sharing) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown
 		if err := wire.Decode(c.Call.Call, &call); err != nil {
 			return err
 		}
-		end := index(uint64(call.Body[0]))
+		end := endAt(uint64(call.Body[0]))
 		down.Answers = append(down.Answers, &pb.NumberedAnswer{Number: c.Number,
 			Replies: []*pb.CallReply{{Chunk: call.Body}, {End: wire.Encode(nil, end)}}})
 	}
@@ -49,11 +49,11 @@ func (s *sharing) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown
 	return nil
 }
 
-func TestSubmitsShareAStream(t *testing.T) {
+func TestMux_SubmitsShareStream(t *testing.T) {
 	const clients = 20
-	s := newSite(t)
-	c := &sharing{together: clients}
-	s.start(s.serve("", c, nil).addr)
+	s := newTestCluster(t)
+	c := &muxController{batchSize: clients}
+	s.startAgent(s.startServer("", c, nil).addr)
 	var all sync.WaitGroup
 	for n := range byte(clients) {
 		client := s.client()
@@ -70,13 +70,13 @@ func TestSubmitsShareAStream(t *testing.T) {
 	}
 }
 
-// A submit whose stream ends unanswered goes to another controller.
-func TestASharedStreamThatEndsAnswersNothing(t *testing.T) {
-	s := newSite(t)
-	c := s.serve("", &sharing{}, nil)
-	other := s.controller("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return index(7) })
-	s.start(c.addr, other.addr)
-	s.agent.up.learn(c.addr)
+// A submit whose stream ends without a response is retried on another controller.
+func TestMux_RetriesWhenStreamEnds(t *testing.T) {
+	s := newTestCluster(t)
+	c := s.startServer("", &muxController{}, nil)
+	other := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return endAt(7) })
+	s.startAgent(c.addr, other.addr)
+	s.agent.upstream.setLeader(c.addr)
 	end, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil)
 	if err != nil || end.Index != 7 {
 		t.Errorf("%+v, %v; want the other controller's answer", end, err)

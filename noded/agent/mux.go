@@ -1,0 +1,200 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/api/rpc"
+	"muster/internal/queue"
+)
+
+// muxRetryInterval is how long the agent waits before trying a multiplexed stream again on a
+// controller that does not support it.
+const muxRetryInterval = time.Minute
+
+// maxCallsPerMessage bounds the requests batched in one message. gRPC allocates and zeroes 1 MiB
+// for every message larger than 32 KiB.
+const maxCallsPerMessage = 4
+
+// canMultiplex reports whether a request uses the multiplexed stream. Submits arrive by the
+// thousand, and a stream for each would cost both ends more than the submit itself.
+func canMultiplex(method string, r *pb.CallRequest) bool {
+	return method == api.MethodSubmit && len(r.Call)+len(r.Caller) <= rpc.SharedBytes
+}
+
+// replyStream yields a controller's replies to one request, followed by io.EOF.
+type replyStream interface {
+	Recv() (*pb.CallReply, error)
+}
+
+// muxDialer opens the multiplexed stream to one controller on demand.
+type muxDialer struct {
+	client pb.ControllerClient
+
+	mu               sync.Mutex
+	stream           *muxStream // most recent stream; nil if there is none
+	unsupportedUntil time.Time  // assume no multiplexing support until this time
+}
+
+// get returns the open stream, opening one if needed. It returns nil if the controller does not
+// support multiplexing.
+func (d *muxDialer) get() (*muxStream, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stream != nil {
+		err := d.stream.closedErr()
+		if err == nil {
+			return d.stream, nil
+		}
+		if status.Code(err) == codes.Unimplemented {
+			d.unsupportedUntil = time.Now().Add(muxRetryInterval)
+		}
+		d.stream = nil
+	}
+	if time.Now().Before(d.unsupportedUntil) {
+		return nil, nil
+	}
+	stream, err := d.client.Calls(context.Background()) // lives as long as the connection
+	if err != nil {
+		return nil, err
+	}
+	d.stream = &muxStream{client: d.client, calls: queue.New[*pb.NumberedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
+	go d.stream.sendLoop(stream)
+	go d.stream.receiveLoop(stream)
+	return d.stream, nil
+}
+
+// muxStream is one gRPC stream that carries many requests. Its goroutines exit when it ends.
+type muxStream struct {
+	client pb.ControllerClient
+	calls  *queue.Funnel[*pb.NumberedCall]
+	done   chan struct{} // closed when the stream ends
+	err    error         // why it ended; set before done is closed
+
+	mu      sync.Mutex
+	lastID  uint64 // ID of the last request
+	waiting map[uint64]chan []*pb.CallReply
+}
+
+// closedErr returns the error that ended the stream, or nil while it is open.
+func (s *muxStream) closedErr() error {
+	select {
+	case <-s.done:
+		return s.err
+	default:
+		return nil
+	}
+}
+
+func (s *muxStream) sendLoop(stream grpc.BidiStreamingClient[pb.CallsUp, pb.CallsDown]) {
+	for {
+		select {
+		case <-s.calls.Ready():
+		case <-s.done:
+			return
+		}
+		runtime.Gosched() // let other senders queue first, for larger batches
+		for list := range slices.Chunk(s.calls.Take(), maxCallsPerMessage) {
+			if stream.Send(&pb.CallsUp{Calls: list}) != nil {
+				return // receiveLoop gets the error
+			}
+		}
+	}
+}
+
+func (s *muxStream) receiveLoop(stream grpc.BidiStreamingClient[pb.CallsUp, pb.CallsDown]) {
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) { // io.EOF would look like a complete response
+			err = status.Error(codes.Unavailable, "stream closed by the controller")
+		}
+		if err != nil {
+			s.err = err
+			close(s.done)
+			return
+		}
+		for _, a := range m.Answers {
+			s.mu.Lock()
+			result := s.waiting[a.Number]
+			delete(s.waiting, a.Number)
+			s.mu.Unlock()
+			if result != nil { // nil if the caller gave up
+				result <- a.Replies
+			}
+		}
+	}
+}
+
+// call queues a request. All its replies arrive together.
+func (s *muxStream) call(ctx context.Context, r *pb.CallRequest) *muxCall {
+	c := &muxCall{ctx: ctx, stream: s, call: &pb.NumberedCall{Call: r}, result: make(chan []*pb.CallReply, 1)}
+	s.mu.Lock()
+	s.lastID++
+	c.call.Number = s.lastID
+	s.waiting[s.lastID] = c.result
+	s.mu.Unlock()
+	s.calls.Put(c.call)
+	return c
+}
+
+// muxCall is one request in flight on a muxStream.
+type muxCall struct {
+	ctx     context.Context
+	stream  *muxStream
+	call    *pb.NumberedCall
+	result  chan []*pb.CallReply
+	replies replyStream // nil until the replies arrive
+}
+
+// Recv implements replyStream.
+func (c *muxCall) Recv() (*pb.CallReply, error) {
+	if c.replies == nil {
+		var err error
+		c.replies, err = c.wait()
+		if err != nil {
+			return nil, err
+		}
+	}
+	return c.replies.Recv()
+}
+
+func (c *muxCall) wait() (replyStream, error) {
+	select {
+	case list := <-c.result:
+		return &bufferedReplies{list}, nil
+	case <-c.stream.done:
+		if status.Code(c.stream.err) == codes.Unimplemented {
+			return c.stream.client.Call(c.ctx, c.call.Call)
+		}
+		return nil, c.stream.err
+	case <-c.ctx.Done():
+		c.stream.mu.Lock()
+		defer c.stream.mu.Unlock()
+		delete(c.stream.waiting, c.call.Number)
+		return nil, c.ctx.Err()
+	}
+}
+
+// bufferedReplies is a replyStream over replies that have already arrived.
+type bufferedReplies struct{ replies []*pb.CallReply }
+
+// Recv implements replyStream.
+func (b *bufferedReplies) Recv() (*pb.CallReply, error) {
+	if len(b.replies) == 0 {
+		return nil, io.EOF
+	}
+	next := b.replies[0]
+	b.replies = b.replies[1:]
+	return next, nil
+}

@@ -1,0 +1,206 @@
+package steps
+
+import (
+	"bytes"
+	"fmt"
+	"sync"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/noded/shepherd"
+)
+
+// stepTable indexes the steps that run on this node. It is safe for concurrent use.
+type stepTable struct {
+	mu       sync.Mutex
+	steps    map[stepKey]*step
+	launched map[shepherd.Key]map[job.StepID]bool // steps launched so far, by attempt; a grant is valid once
+}
+
+type stepKey struct {
+	job     job.ID
+	attempt uint32
+	step    job.StepID
+}
+
+func newStepTable() *stepTable {
+	return &stepTable{steps: map[stepKey]*step{}, launched: map[shepherd.Key]map[job.StepID]bool{}}
+}
+
+// add registers a step that is about to run. It returns false if the step has been launched
+// before.
+func (t *stepTable) add(st *step) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := shepherd.Key{Job: uint32(st.grant.Job), Attempt: st.grant.Attempt}
+	if t.launched[k][st.grant.Step] {
+		return false
+	}
+	if t.launched[k] == nil {
+		t.launched[k] = map[job.StepID]bool{}
+	}
+	t.launched[k][st.grant.Step] = true
+	t.steps[stepKey{st.grant.Job, st.grant.Attempt, st.grant.Step}] = st
+	return true
+}
+
+// remove unregisters a step and disconnects its viewers.
+func (t *stepTable) remove(st *step) {
+	t.mu.Lock()
+	delete(t.steps, stepKey{st.grant.Job, st.grant.Attempt, st.grant.Step})
+	t.mu.Unlock()
+	st.viewers.end()
+}
+
+func (t *stepTable) find(k stepKey) *step {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.steps[k]
+}
+
+// byAttempt returns the attempt's steps that are running or whose end has not reached srun.
+func (t *stepTable) byAttempt(k shepherd.Key) []*step {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var out []*step
+	for at, st := range t.steps {
+		if uint32(at.job) == k.Job && at.attempt == k.Attempt {
+			out = append(out, st)
+		}
+	}
+	return out
+}
+
+// maxViewerLag is how many events a viewer may fall behind before it is disconnected, so that it
+// never slows down the step.
+const maxViewerLag = 1024
+
+// viewers broadcasts a step's output and task exits to sattach clients.
+type viewers struct {
+	mu    sync.Mutex
+	list  []chan []byte   // encoded events, one channel per viewer
+	exits []api.StepEvent // replayed to viewers that join later
+	ended bool
+
+	recent []api.StepEvent // latest output, also replayed
+	bytes  int             // output bytes in recent
+}
+
+// Limits on the recent output that is kept for viewers that join later.
+const (
+	maxRecentBytes  = 8 << 10
+	maxRecentEvents = 128
+)
+
+// remember appends a chunk to the recent output and evicts older chunks.
+func (v *viewers) remember(e *api.StepEvent) {
+	o := *e.Output
+	if excess := len(o.Data) - maxRecentBytes; excess > 0 {
+		o.Data = o.Data[excess+bytes.IndexByte(o.Data[excess:], '\n')+1:] // start at a line boundary
+		// Drop the older chunks, which would leave a gap.
+		v.recent = nil
+		v.bytes = 0
+	}
+	o.Data = bytes.Clone(o.Data)
+	v.recent = append(v.recent, api.StepEvent{Node: e.Node, Output: &o})
+	v.bytes += len(o.Data)
+	for v.bytes > maxRecentBytes || len(v.recent) > maxRecentEvents {
+		v.bytes -= len(v.recent[0].Output.Data)
+		v.recent = v.recent[1:]
+	}
+}
+
+func (v *viewers) join() chan []byte {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	ch := make(chan []byte, maxViewerLag+len(v.recent)+len(v.exits))
+	for i := range v.recent {
+		ch <- wire.Encode(nil, &v.recent[i])
+	}
+	for i := range v.exits {
+		ch <- wire.Encode(nil, &v.exits[i])
+	}
+	if v.ended {
+		close(ch)
+		return ch
+	}
+	v.list = append(v.list, ch)
+	return ch
+}
+
+func (v *viewers) leave(ch chan []byte) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for i, c := range v.list {
+		if c == ch {
+			v.list = append(v.list[:i], v.list[i+1:]...)
+			return
+		}
+	}
+}
+
+// broadcast sends output and exit events to the viewers and ignores all other events.
+func (v *viewers) broadcast(e *api.StepEvent) {
+	if e.Output == nil && e.Exit == nil {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if e.Output != nil {
+		v.remember(e)
+	}
+	if e.Exit != nil {
+		v.exits = append(v.exits, *e)
+	}
+	if len(v.list) == 0 {
+		return
+	}
+	encoded := wire.Encode(nil, e)
+	kept := v.list[:0]
+	for _, ch := range v.list {
+		select {
+		case ch <- encoded:
+			kept = append(kept, ch)
+		default:
+			close(ch)
+		}
+	}
+	v.list = kept
+}
+
+func (v *viewers) end() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.ended = true
+	for _, ch := range v.list {
+		close(ch)
+	}
+	v.list = nil
+}
+
+// attach streams the output of a running step until it ends.
+func (s *server) attach(stream pb.Node_StepServer, g *api.Grant) error {
+	st := s.runner.steps.find(stepKey{g.Job, g.Attempt, g.Step})
+	if st == nil || st.job.Launch.Uid != g.UID {
+		return refuse(stream, fmt.Errorf("step %d.%d is not running on node %s", g.Job, g.Step, s.runner.cfg.Node))
+	}
+	events := st.viewers.join()
+	defer st.viewers.leave(events)
+	for {
+		select {
+		case encoded, ok := <-events:
+			if !ok {
+				return stream.Send(&pb.StepDown{Event: wire.Encode(nil, &api.StepEvent{Done: true})})
+			}
+			if err := stream.Send(&pb.StepDown{Event: encoded}); err != nil {
+				return err
+			}
+		case <-stream.Context().Done():
+			return nil
+		case <-s.ctx.Done():
+			return nil
+		}
+	}
+}

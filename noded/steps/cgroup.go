@@ -1,0 +1,140 @@
+package steps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/job"
+	"muster/noded/cgroup"
+	"muster/noded/procs"
+)
+
+// killTimeout is how long a step's leftover processes may take to die.
+const killTimeout = 10 * time.Second
+
+// createCgroup creates the step's cgroup inside its job's, so that no process outlives the step.
+// The cgroup limits memory if the step has less than the job, and denies the job's devices that
+// the step was not allocated.
+func (st *step) createCgroup() error {
+	slot, ok := st.job.Box.(*cgroup.Slot)
+	if !ok {
+		return nil
+	}
+	memory := st.nodeGrant.MemoryMB
+	if memory >= st.job.Launch.GetPart().GetMemoryMb() {
+		memory = 0
+	}
+	var err error
+	withheld := st.runner.cfg.Inventory().Withheld(st.job.Launch.GetPart().GetDevices(), st.devices())
+	st.cgroup, err = slot.Part("step_"+stepName(st.grant.Step), memory, withheld, len(st.nodeGrant.Devices) > 0 && st.isolatesTaskDevices())
+	return err
+}
+
+// oomKills returns how many processes have been killed for exceeding the memory limit that applies
+// to the step, by the kernel or, without cgroups, by noded.
+func (st *step) oomKills() uint64 {
+	if st.cgroup != nil && st.cgroup.LimitsMemory() {
+		return st.cgroup.MemoryKills()
+	}
+	return st.job.Box.MemoryKills()
+}
+
+// oomSignal is the signal number that Slurm shows for a process killed for exceeding its memory
+// limit.
+const oomSignal = 125
+
+// writeOOMMessage writes Slurm's out-of-memory message to the step's output if any task was
+// killed.
+func (st *step) writeOOMMessage() {
+	if !st.oomKilled.Load() {
+		return
+	}
+	n := st.oomKills() - st.oomKillsBefore
+	plural := "s"
+	if n == 1 {
+		plural = ""
+	}
+	st.writeStderr(fmt.Sprintf("slurmstepd: error: Detected %d oom_kill event%s in StepId=%d.%d. Some of the step tasks have been OOM Killed.\n",
+		n, plural, st.grant.Job, st.grant.Step))
+}
+
+// cgroups returns the v1 and v2 cgroups that the step's tasks start in.
+func (st *step) cgroups() (v1 []string, v2 string) {
+	if st.cgroup != nil {
+		return st.cgroup.Join1(), st.cgroup.Join2()
+	}
+	return st.job.Box.Join1(), st.job.Box.Join2()
+}
+
+// killLeftovers kills the processes that the tasks left behind and removes the step's cgroup.
+func (st *step) killLeftovers(ctx context.Context) {
+	if st.cgroup == nil {
+		st.killScanned()
+		return
+	}
+	err := st.cgroup.Remove()
+	if err == nil {
+		return // the usual case
+	}
+	timeoutCtx, cancel := context.WithTimeout(ctx, killTimeout)
+	defer cancel()
+	err = st.cgroup.Kill(timeoutCtx)
+	if err == nil {
+		err = st.cgroup.Remove()
+	}
+	if err != nil { // the job's cleanup will try again
+		st.runner.cfg.Log.Warn("failed to kill leftover step processes; they remain until the job ends", "job", st.grant.Job, "step", st.grant.Step, "err", err)
+	}
+}
+
+// killScanned kills the step's processes that can be found without cgroups.
+func (st *step) killScanned() {
+	for _, pid := range st.scanPIDs(0) {
+		unix.Kill(pid, unix.SIGKILL)
+	}
+}
+
+// scanPIDs finds the processes of a step that has no cgroup: those in its tasks' sessions and
+// those whose environment names the step. maxAge is how stale the scan of /proc may be.
+func (st *step) scanPIDs(maxAge time.Duration) []int {
+	b, ok := st.job.Box.(*procs.Box)
+	if !ok {
+		return nil
+	}
+	list, err := b.Processes(maxAge)
+	if err != nil {
+		return nil
+	}
+	var sessions, out []int
+	for _, t := range st.tasks {
+		if t.pid != 0 {
+			sessions = append(sessions, t.pid)
+		}
+	}
+	for _, p := range list {
+		if slices.Contains(sessions, p.Session) || p.Job == b.Key.Job && p.Step == stepName(st.grant.Step) {
+			out = append(out, p.PID)
+		}
+	}
+	return out
+}
+
+// pids returns the step's current processes.
+func (st *step) pids() []int {
+	if st.cgroup == nil {
+		return st.scanPIDs(procs.ScanAge)
+	}
+	out, err := st.cgroup.PIDs()
+	if err != nil {
+		st.runner.cfg.Log.Warn("failed to list step processes", "job", st.grant.Job, "err", err)
+	}
+	return out
+}
+
+// stepName formats a step ID for use in file names.
+func stepName(id job.StepID) string { return strconv.FormatUint(uint64(id), 10) }

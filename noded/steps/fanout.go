@@ -1,0 +1,129 @@
+package steps
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+
+	"muster/api/pb"
+)
+
+// fanoutStream wraps the stream of a large step, on which the agent talks to this node and,
+// through it, to further nodes. To the local step it looks like an ordinary stream.
+type fanoutStream struct {
+	pb.Node_StepServer
+	local chan *pb.StepUp // messages for this node; closed when the agent's stream ends
+
+	sendMu   sync.Mutex // serializes sends to the agent
+	mu       sync.Mutex // guards children
+	children []pb.Node_StepClient
+}
+
+// Send implements pb.Node_StepServer.
+func (f *fanoutStream) Send(m *pb.StepDown) error {
+	f.sendMu.Lock()
+	defer f.sendMu.Unlock()
+	return f.Node_StepServer.Send(m)
+}
+
+// Recv implements pb.Node_StepServer.
+func (f *fanoutStream) Recv() (*pb.StepUp, error) {
+	if m := <-f.local; m != nil {
+		return m, nil
+	}
+	return nil, io.EOF
+}
+
+// serveFanout serves a stream that also carries the traffic of further nodes. They all belong to
+// the same step, so broadcasting to them reveals nothing to another user.
+func (s *server) serveFanout(stream pb.Node_StepServer, first *pb.StepUp, st *step) error {
+	f := &fanoutStream{Node_StepServer: stream, local: make(chan *pb.StepUp)}
+	if err := f.Send(&pb.StepDown{Spread: true}); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(stream.Context())
+	defer cancel()
+	var relays, linked sync.WaitGroup
+	for _, subtree := range pb.Branches(first.Below, int(first.Width)) {
+		linked.Add(1)
+		relays.Go(func() {
+			reason := f.relaySubtree(ctx, st, first, subtree, sync.OnceFunc(linked.Done))
+			for _, node := range subtree { // the agent ignores this for nodes that are done
+				f.Send(&pb.StepDown{Node: node + 1, Lost: reason})
+			}
+		})
+	}
+	localDone := make(chan struct{})
+	go func() {
+		linked.Wait() // messages forwarded before the links are up would be lost
+		f.broadcast(localDone)
+	}()
+	err := s.serve(f, st)
+	close(localDone)
+	relays.Wait()
+	return err
+}
+
+// broadcast forwards the agent's messages to the child nodes and, until localDone is closed, to
+// the local step.
+func (f *fanoutStream) broadcast(localDone <-chan struct{}) {
+	defer close(f.local)
+	for {
+		m, err := f.Node_StepServer.Recv()
+		if err != nil {
+			return
+		}
+		f.mu.Lock()
+		for _, l := range f.children {
+			l.Send(m) // relaySubtree notices a broken link
+		}
+		f.mu.Unlock()
+		select {
+		case f.local <- m:
+		case <-localDone:
+		}
+	}
+}
+
+// relaySubtree connects to the first node of subtree, which relays to the others, and forwards
+// their messages to the agent until the stream ends. It returns the reason for the end.
+func (f *fanoutStream) relaySubtree(ctx context.Context, st *step, first *pb.StepUp, subtree []uint32, linked func()) string {
+	defer linked()
+	if int(subtree[0]) >= len(st.grant.Nodes) {
+		return fmt.Sprintf("the step has no node %d", subtree[0])
+	}
+	cfg := &st.runner.cfg
+	if cfg.Reach == nil {
+		return "node " + cfg.Node + " cannot relay steps to other nodes"
+	}
+	to := &st.grant.Nodes[subtree[0]]
+	conn, release, err := cfg.Reach(to.Name, to.Route())
+	if err != nil {
+		return err.Error()
+	}
+	defer release()
+	link, err := pb.NewNodeClient(conn).Step(ctx)
+	if err == nil {
+		err = link.Send(&pb.StepUp{Start: first.Start, Node: subtree[0], Below: subtree[1:], Width: first.Width, From: st.peer})
+	}
+	if err != nil {
+		return err.Error()
+	}
+	f.mu.Lock()
+	f.children = append(f.children, link)
+	f.mu.Unlock()
+	linked()
+	for {
+		m, err := link.Recv()
+		if err != nil {
+			return err.Error()
+		}
+		if m.Node == 0 {
+			m.Node = subtree[0] + 1
+		}
+		if err := f.Send(m); err != nil {
+			return err.Error()
+		}
+	}
+}

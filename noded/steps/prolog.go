@@ -1,0 +1,143 @@
+package steps
+
+import (
+	"context"
+	"os"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+	"muster/noded/shepherd"
+)
+
+// userEpilogTimeout is how long the --task-epilog program may run.
+const userEpilogTimeout = 5 * time.Second
+
+// AddTaskPrologs rewrites s to run the site's TaskProlog (slurm.conf(5)) and the user's
+// --task-prolog first. Either may be "". program is the path of muster-shepherd, which runs them.
+func WithProlog(s *shepherd.Spec, program, site, user string) {
+	var list []shepherd.Prolog
+	if site != "" {
+		list = append(list, shepherd.Prolog{Name: "TaskProlog", Path: site})
+	}
+	if user != "" {
+		list = append(list, shepherd.Prolog{Name: "--task-prolog", Path: user})
+	}
+	if len(list) == 0 {
+		return
+	}
+	s.Args = shepherd.Becoming(program, list, append([]string{s.Path}, s.Args[1:]...))
+	s.Path = program
+	s.Search = false
+}
+
+// EpilogSpec returns the launch specification of an epilog for the process s, with the same user,
+// cgroups and directory. number becomes its Key.Epilog.
+func EpilogOf(s *shepherd.Spec, number uint32, path string) *shepherd.Spec {
+	e := *s
+	e.Key.Epilog = number
+	e.Path = path
+	e.Args = []string{path}
+	e.Search = false
+	e.HoldIn = ""
+	e.HoldOut = nil
+	e.Wire = ""
+	e.Stdin = ""
+	e.Stdout = os.DevNull
+	e.Stderr = ""
+	e.Append = true
+	e.Terminal = false
+	e.Report = ""
+	e.Env = append(e.Env[:len(e.Env):len(e.Env)], "SLURM_SCRIPT_CONTEXT=epilog_task\x00"...)
+	return &e
+}
+
+// RunEpilog runs an epilog, killing it after limit, and returns its exit code or, as Slurm reports
+// it, its signal number. It blocks and must not be called on the event loop.
+func (r *Runner) RunEpilog(ctx context.Context, s *shepherd.Spec, limit time.Duration) (status uint32) {
+	ended := make(chan uint32, 1)
+	r.host.Do(ctx, func() {
+		r.epilogs[s.Key] = ended
+		r.host.Shepherd().Launch(s)
+	})
+	timeout := time.AfterFunc(limit, func() {
+		r.host.Do(ctx, func() {
+			if r.epilogs[s.Key] == ended {
+				r.host.Shepherd().Signal(&shepherd.Signal{Key: s.Key, Number: uint32(unix.SIGKILL), Group: true})
+			}
+		})
+	})
+	defer timeout.Stop()
+	select {
+	case status = <-ended:
+	case <-ctx.Done():
+	}
+	return status
+}
+
+// waitForEpilog waits for an epilog or MPI helper started by a previous noded process to exit.
+func (r *Runner) waitForEpilog(ctx context.Context, k shepherd.Key) {
+	ended := make(chan uint32, 1)
+	r.host.Do(ctx, func() { r.epilogs[k] = ended })
+	select {
+	case <-ended:
+	case <-ctx.Done():
+	}
+}
+
+// statusNotRun is the exit code of an epilog that could not be started.
+const statusNotRun = 127
+
+// handleEpilogEvent processes a shepherd event about an epilog. It returns false for any other
+// event.
+func (r *Runner) handleEpilogEvent(e *shepherd.Event) bool {
+	var k shepherd.Key
+	var status uint32
+	switch {
+	case e.Started != nil:
+		return e.Started.Key.Epilog > 0
+	case e.Failed != nil:
+		k = e.Failed.Key
+		status = statusNotRun
+	case e.Exited != nil:
+		k = e.Exited.Key
+		status = e.Exited.Status + e.Exited.Signal
+	}
+	if k.Epilog == 0 {
+		return false
+	}
+	r.host.Shepherd().Taken(k)
+	r.finishEpilog(k, status)
+	return true
+}
+
+func (r *Runner) finishEpilog(k shepherd.Key, status uint32) {
+	if ended := r.epilogs[k]; ended != nil {
+		delete(r.epilogs, k)
+		ended <- status
+	}
+}
+
+// runEpilogs runs the user's and then the site's task epilog. Hidden steps have none.
+func (t *task) runEpilogs(ctx context.Context) {
+	st := t.step
+	if st.grant.Hidden {
+		return
+	}
+	site := st.job.Launch.GetPrograms()
+	for i, p := range []struct {
+		path  string
+		limit time.Duration
+	}{{st.start.TaskEpilog, userEpilogTimeout}, {site.GetTaskEpilog(), programTimeout(site)}} {
+		if p.path == "" {
+			continue
+		}
+		if status := st.runner.RunEpilog(ctx, EpilogOf(t.spec, uint32(i)+1, p.path), p.limit); status != 0 {
+			st.writeStderr("slurmstepd: error: TaskEpilog failed status=" + strconv.FormatUint(uint64(status), 10) + "\n")
+		}
+	}
+}
+
+func programTimeout(p *pb.Programs) time.Duration { return time.Duration(p.GetTimeS()) * time.Second }

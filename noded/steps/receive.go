@@ -1,0 +1,120 @@
+package steps
+
+import (
+	"context"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/internal/wire"
+	"muster/noded/shepherd"
+)
+
+// receiveLoop handles messages from srun until the stream ends.
+func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer) {
+	widened := false
+	for {
+		m, err := stream.Recv()
+		if err != nil {
+			return
+		}
+		var in api.StepInput
+		if err := wire.DecodeUntrusted(m.Input, &in); err != nil {
+			return
+		}
+		if in.Leave {
+			st.abandon(daemonCtx)
+		}
+		if in.Got > 0 && in.Node == st.nodeIndex {
+			st.events.ack(in.Got)
+		}
+		if in.Got == api.GotAll && in.Node == st.nodeIndex {
+			st.events.close()
+		}
+		if in.Signal > 0 && in.Signal <= 64 {
+			st.announceKill(in.Ends)
+			st.signal(daemonCtx, unix.Signal(in.Signal))
+		}
+		if in.Meeting != nil && st.mpi != nil {
+			st.mpi.completeFence(in.Meeting)
+		}
+		if in.Rows > 0 {
+			st.resize(daemonCtx, in.Rows, in.Columns)
+		}
+		if in.Widen && !widened && st.input.widen() {
+			widened = true
+			go st.send(&api.StepEvent{Widened: true}) // srun may be slow to accept it
+		}
+		if len(in.Data) > 0 || in.EOF {
+			st.input.put(&in)
+		}
+	}
+}
+
+// ackInput tells srun how many input bytes all tasks have consumed. After a reconnect this also
+// tells srun that the node is back and where to resume sending.
+func (st *step) ackInput() { st.send(&api.StepEvent{Taken: st.inputConsumed.Load()}) }
+
+// feedInput starts delivering input to the tasks and acknowledges their progress to srun.
+func (st *step) feedInput(ctx context.Context) {
+	if st.resumed {
+		st.ackInput()
+	}
+	for _, t := range st.tasks {
+		go t.feedInput(ctx)
+	}
+	for {
+		consumed, ok := st.input.waitConsumed(st.inputConsumed.Load())
+		if !ok || ctx.Err() != nil {
+			return // a restarted noded resumes from what the tasks have received
+		}
+		st.inputConsumed.Store(consumed)
+		st.ackInput()
+	}
+}
+
+// feedInput copies the step's input to the task until the input ends or the task stops reading.
+func (t *task) feedInput(ctx context.Context) {
+	q := t.step.input
+	defer q.advance(t.local, detached)
+	<-t.ready // the task could not open the FIFO if we had already closed it
+	for t.isInputOpen() && ctx.Err() == nil {
+		data, from, ok := q.next(t.local)
+		if !ok {
+			return
+		}
+		t.writeInput(ctx, data, from)
+		if data == nil {
+			return
+		}
+		q.advance(t.local, from+uint64(len(data)))
+	}
+}
+
+// resize sets the terminal size of task 0, if it has a terminal.
+func (st *step) resize(ctx context.Context, rows, columns uint16) {
+	for _, t := range st.tasks {
+		if t.terminal {
+			st.runner.host.Do(ctx, func() { st.runner.host.Shepherd().Resize(&shepherd.Resize{Key: t.key, Rows: rows, Columns: columns}) })
+		}
+	}
+}
+
+// signal signals the process groups of all tasks. While the job is being terminated, SIGKILL from
+// srun is ignored so that the tasks get all of KillWait: srun may be running in the job's script
+// and have received the same SIGTERM.
+func (st *step) signal(ctx context.Context, sig unix.Signal) {
+	r := st.runner
+	r.host.Do(ctx, func() {
+		if sig == unix.SIGKILL && !st.job.InGrace && r.host.HasGrace(st.taskKey(0).Attempted()) {
+			return
+		}
+		st.killed = st.killed || sig == unix.SIGKILL
+		for _, t := range st.tasks {
+			if r.tasks[t.key] == t {
+				r.host.Shepherd().Signal(&shepherd.Signal{Key: t.key, Number: uint32(sig), Group: true})
+			}
+		}
+	})
+}

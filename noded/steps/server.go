@@ -1,0 +1,142 @@
+package steps
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/peer"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/noded/shepherd"
+)
+
+// server implements the node's gRPC service, through which srun's agent runs steps.
+type server struct {
+	pb.UnimplementedNodeServer
+	runner *Runner
+	ctx    context.Context // the daemon's lifetime
+}
+
+// Step implements pb.NodeServer.
+func (s *server) Step(stream pb.Node_StepServer) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	st, err := s.runner.admitStep(first)
+	if err != nil {
+		return refuse(stream, err)
+	}
+	if p, ok := peer.FromContext(stream.Context()); ok {
+		st.peer, _, _ = net.SplitHostPort(p.Addr.String())
+	}
+	if first.From != "" {
+		st.peer = first.From
+	}
+	if len(first.Below) > 0 {
+		return s.serveFanout(stream, first, st)
+	}
+	return s.serve(stream, st)
+}
+
+// serve dispatches a stream that launches a step, resumes it, attaches to it or queries its usage.
+func (s *server) serve(stream pb.Node_StepServer, st *step) error {
+	switch {
+	case st.grant.Attach && st.start.Stat:
+		return s.serveUsage(stream, st.grant)
+	case st.grant.Attach:
+		return s.attach(stream, st.grant)
+	}
+	if st.start.Resume != nil {
+		return s.resume(stream, st)
+	}
+	if err := s.runner.waitForJob(stream.Context(), st); err != nil {
+		return refuse(stream, err)
+	}
+	return s.launch(stream, st, 0)
+}
+
+// refuse tells srun why the node will not run its part of the step.
+func refuse(stream pb.Node_StepServer, err error) error {
+	return stream.Send(&pb.StepDown{Event: wire.Encode(nil, &api.StepEvent{Lost: err.Error()})})
+}
+
+// admitStep validates the first message of a stream and returns the step it describes. Only the
+// grant, which a controller has signed, is trusted.
+func (r *Runner) admitStep(m *pb.StepUp) (*step, error) {
+	st := &step{runner: r, nodeIndex: m.Node, start: new(api.StepStart), grant: new(api.Grant), done: make(chan struct{}), notices: make(chan string, 8)}
+	if err := wire.DecodeUntrusted(m.Start, st.start); err != nil {
+		return nil, fmt.Errorf("malformed step start message: %w", err)
+	}
+	g := st.grant
+	if err := r.cfg.Verify(st.start.Grant, st.start.Signature, st.start.Certificate); err != nil {
+		return nil, fmt.Errorf("verify step grant: %w", err)
+	}
+	if err := wire.Decode(st.start.Grant, g); err != nil {
+		return nil, fmt.Errorf("decode step grant: %w", err)
+	}
+	switch {
+	case int(m.Node) >= len(g.Nodes) || g.Nodes[m.Node].Name != r.cfg.Node:
+		return nil, fmt.Errorf("part %d of step %d.%d is not for node %s", m.Node, g.Job, g.Step, r.cfg.Node)
+	case job.TimeOf(r.cfg.LeaderNow()) > g.Expires && st.start.Resume == nil:
+		return nil, fmt.Errorf("the grant of step %d.%d has expired", g.Job, g.Step)
+	case len(m.Below) >= len(g.Nodes):
+		return nil, fmt.Errorf("asked to relay to %d nodes of step %d.%d through node %s, but the step has only %d", len(m.Below), g.Job, g.Step, r.cfg.Node, len(g.Nodes))
+	case len(st.start.Programs) == 0:
+		return nil, errors.New("the step has no program to run")
+	}
+	st.nodeGrant = &g.Nodes[m.Node]
+	return st, nil
+}
+
+// jobWaitTimeout is how long a step waits for its job to start on this node.
+const jobWaitTimeout = 20 * time.Second
+
+// waitForJob waits until the step's attempt is running on this node and sets st.job.
+func (r *Runner) waitForJob(ctx context.Context, st *step) error {
+	k := shepherd.Key{Job: uint32(st.grant.Job), Attempt: st.grant.Attempt}
+	result := make(chan error, 1)
+	r.host.Do(ctx, func() { r.resolveJob(k, st, result) })
+	wait, cancel := context.WithTimeout(ctx, jobWaitTimeout)
+	defer cancel()
+	select {
+	case err := <-result:
+		return err
+	case <-wait.Done():
+		return fmt.Errorf("timed out waiting for job %d to start on node %s", st.grant.Job, r.cfg.Node)
+	}
+}
+
+// resolveJob sends to result once the attempt k is running here or never will be. It runs on the
+// event loop.
+func (r *Runner) resolveJob(k shepherd.Key, st *step, result chan error) {
+	j, err := r.host.Job(k, st.grant.UID)
+	switch {
+	case errors.Is(err, ErrNotYet):
+		r.waiting[k] = append(r.waiting[k], func() { r.resolveJob(k, st, result) })
+	case err != nil:
+		result <- err
+	case st.start.MPI != "" && !r.hasControlSockets:
+		result <- errors.New("--mpi=" + st.start.MPI + ": the node's shepherd is too old to support MPI; the node must be rebooted")
+	default:
+		st.job = j
+		st.unshare = j.Box.Share()
+		result <- nil
+	}
+}
+
+// WakeWaiting wakes the steps that wait for an attempt, because it is now running or never will
+// be.
+func (r *Runner) Arrived(k shepherd.Key) {
+	waiting := r.waiting[k]
+	delete(r.waiting, k)
+	for _, f := range waiting {
+		f()
+	}
+}

@@ -1,0 +1,123 @@
+package steps
+
+import (
+	"fmt"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/noded/shepherd"
+)
+
+// announceTimeout is how long a signal is delayed so that its reason reaches srun first.
+const announceTimeout = 200 * time.Millisecond
+
+// announceKill calls writeKillReason but waits at most announceTimeout: an srun whose output is
+// blocked accepts no events, and the tasks must still get the signal.
+func (st *step) announceKill(cause uint8) {
+	if cause == 0 {
+		return
+	}
+	sent := make(chan struct{})
+	go func() { // exits when the connection does, at the latest
+		defer close(sent)
+		st.writeKillReason(cause)
+	}()
+	select {
+	case <-sent:
+	case <-time.After(announceTimeout):
+	}
+}
+
+// writeKillReason writes to the step's output why srun is terminating it.
+func (st *step) writeKillReason(cause uint8) {
+	switch cause {
+	case api.EndsKilled:
+		st.writeCancelLine(ByKill)
+	case api.EndsFailure:
+		st.writeCancelLine(" DUE TO TASK FAILURE")
+	}
+}
+
+// announceTermination tells srun that its step is being terminated externally, and why.
+func (st *step) announceTermination(reason string) {
+	if st.nodeIndex == 0 {
+		st.send(&api.StepEvent{Ending: true})
+	}
+	st.writeCancelLine(reason)
+}
+
+// writeCancelLine writes the step's cancellation message, once and only on its first node.
+func (st *step) writeCancelLine(reason string) {
+	if st.nodeIndex == 0 && !st.cancelLineWritten.Swap(true) {
+		st.writeStderr(CancelledLine(st.job.Launch, fmt.Sprintf("STEP %d.%d ON %s", st.grant.Job, st.grant.Step, st.runner.cfg.Node), reason, st.runner.cfg.LeaderNow()))
+	}
+}
+
+// writeStderr sends a message from the node to the step's stderr.
+func (st *step) writeStderr(text string) {
+	if len(st.nodeGrant.Tasks) > 0 {
+		st.send(&api.StepEvent{Output: &api.Output{Task: st.nodeGrant.Tasks[0], Error: true, Data: []byte(text)}})
+	}
+}
+
+// AnnounceStepEnd tells the srun of one step that the step is being terminated. reason is one of
+// the Reason constants.
+func (r *Runner) SayStepEnding(attempt shepherd.Key, id uint32, reason string) {
+	for k, t := range r.tasks {
+		if k.Attempted() == attempt && k.Step == uint64(id)+1 {
+			go t.step.announceTermination(reason)
+			return
+		}
+	}
+}
+
+// AnnounceSIGTERM writes the message for a user's SIGTERM to the output of one step or, if only is
+// nil, of all steps of the attempt.
+func (r *Runner) SayTerminated(attempt shepherd.Key, only *uint32) {
+	for k, t := range r.tasks {
+		if matchesStep(k, attempt, only) && t.step.nodeIndex == 0 {
+			go t.step.writeCancelLine(ByTerm) // srun may be slow to accept it
+		}
+	}
+}
+
+// matchesStep reports whether the task k belongs to attempt and, unless only is nil, to that step.
+func matchesStep(k, attempt shepherd.Key, only *uint32) bool {
+	return k.Attempted() == attempt && (only == nil || k.Step == uint64(*only)+1)
+}
+
+// Signal signals the tasks of one step or, if only is nil, of all steps of the attempt.
+func (r *Runner) Signal(attempt shepherd.Key, number uint32, only *uint32) {
+	for k, t := range r.tasks {
+		if matchesStep(k, attempt, only) {
+			t.step.killed = t.step.killed || number == uint32(unix.SIGKILL)
+			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: number, Group: true})
+		}
+	}
+}
+
+// AnnounceJobEnd tells the srun of each of the attempt's steps why the job is being terminated.
+func (r *Runner) SayEnding(attempt shepherd.Key, e *pb.Ending) {
+	if e.Why == "" && e.Now { // the job no longer belongs on this node
+		return
+	}
+	announced := map[*step]bool{}
+	for k, t := range r.tasks {
+		st := t.step
+		if k.Attempted() != attempt || announced[st] || st.nodeIndex != 0 {
+			continue
+		}
+		announced[st] = true
+		text := EndLine(st.job.Launch, fmt.Sprintf("STEP %d.%d", st.grant.Job, st.grant.Step), r.cfg.Node, e, r.cfg.LeaderNow())
+		// srun may be slow to accept events, and the event loop must not wait.
+		go func() {
+			st.send(&api.StepEvent{Ending: true})
+			if !st.cancelLineWritten.Swap(true) {
+				st.writeStderr(text)
+			}
+		}()
+	}
+}
