@@ -1,5 +1,6 @@
-// Package bind chooses the CPUs of each task of a step on one node: srun(1),
-// --cpu-bind and --distribution.
+// Package bind chooses the CPUs for each task of a step on one node, following --cpu-bind and
+// --distribution in srun(1). Choose is the entry point; it only computes CPU sets and does not
+// apply them.
 package bind
 
 import (
@@ -12,21 +13,21 @@ import (
 	"muster/internal/bitset"
 )
 
-// CPU is one of those that the step has on the node.
+// CPU is one of the CPUs allocated to the step, with its position in the node's topology.
 type CPU struct{ ID, Core, Socket int }
 
-// Request is what is asked for.
+// Request holds the binding options of a step on one node.
 type Request struct {
 	Bind        slurm.CPUBind
 	Tasks       int
 	CPUsPerTask int
-	OneThread   bool   // of each core: --threads-per-core=1, --hint=nomultithread
-	Dist        string // of --distribution
+	OneThread   bool   // one thread per core (--threads-per-core=1, --hint=nomultithread)
+	Dist        string // value of --distribution
 }
 
-// Choose returns the CPUs of each task; nil for one that may use all of the
-// step's. What can't be done as asked is said in a note, and the task is not bound.
-func Choose(cpus []CPU, r Request) (sets []*bitset.Set, notes []string) {
+// Choose returns the CPU set of each task; nil means that the task may use all of the step's CPUs.
+// If a task cannot be bound as requested, it is left unbound and a warning is returned.
+func Choose(cpus []CPU, r Request) (sets []*bitset.Set, warnings []string) {
 	sets = make([]*bitset.Set, r.Tasks)
 	usable := cpus
 	if r.OneThread {
@@ -37,26 +38,26 @@ func Choose(cpus []CPU, r Request) (sets []*bitset.Set, notes []string) {
 	}
 	kind := r.Bind.Kind
 	if kind == "" {
-		kind = automatic(usable, r.Tasks*max(1, r.CPUsPerTask))
+		kind = autoBindKind(usable, r.Tasks*max(1, r.CPUsPerTask))
 	}
 	switch kind {
 	case "threads", "cores", "sockets", "ldoms":
-		d := newDealer(usable, r.Dist)
+		d := newDistributor(usable, r.Dist)
 		for i := range sets {
 			sets[i] = widen(d.take(max(1, r.CPUsPerTask)), usable, kind)
 		}
 	case "rank_ldom":
 		for i := range sets {
-			sets[i] = domain(usable, i%(highest(usable, socketOf)+1))
+			sets[i] = numaDomainCPUs(usable, i%(maxKey(usable, socketOf)+1))
 		}
 	case "":
 		if r.OneThread {
 			for i := range sets {
-				sets[i] = ids(usable)
+				sets[i] = cpuSet(usable)
 			}
 		}
 	default:
-		return listed(usable, r)
+		return bindByList(usable, r)
 	}
 	return sets, nil
 }
@@ -64,7 +65,7 @@ func Choose(cpus []CPU, r Request) (sets []*bitset.Set, notes []string) {
 func socketOf(c CPU) int { return c.Socket }
 func coreOf(c CPU) int   { return c.Core }
 
-// firstThreads leaves one CPU of each core.
+// firstThreads returns the first CPU of each core.
 func firstThreads(cpus []CPU) []CPU {
 	var out []CPU
 	for _, c := range cpus {
@@ -75,13 +76,13 @@ func firstThreads(cpus []CPU) []CPU {
 	return out
 }
 
-// automatic is the kind of which the step has as many as its tasks need; "" if
-// there is none.
-func automatic(cpus []CPU, need int) string {
+// autoBindKind returns the binding kind whose unit count equals the number of CPUs that the tasks
+// need, or "" if none does.
+func autoBindKind(cpus []CPU, need int) string {
 	switch need {
-	case distinct(cpus, socketOf):
+	case countDistinct(cpus, socketOf):
 		return "sockets"
-	case distinct(cpus, coreOf):
+	case countDistinct(cpus, coreOf):
 		return "cores"
 	case len(cpus):
 		return "threads"
@@ -89,23 +90,23 @@ func automatic(cpus []CPU, need int) string {
 	return ""
 }
 
-func distinct(cpus []CPU, of func(CPU) int) int {
+func countDistinct(cpus []CPU, key func(CPU) int) int {
 	seen := map[int]bool{}
 	for _, c := range cpus {
-		seen[of(c)] = true
+		seen[key(c)] = true
 	}
 	return len(seen)
 }
 
-func highest(cpus []CPU, of func(CPU) int) int {
+func maxKey(cpus []CPU, key func(CPU) int) int {
 	n := 0
 	for _, c := range cpus {
-		n = max(n, of(c))
+		n = max(n, key(c))
 	}
 	return n
 }
 
-func ids(cpus []CPU) *bitset.Set {
+func cpuSet(cpus []CPU) *bitset.Set {
 	out := &bitset.Set{}
 	for _, c := range cpus {
 		out.Add(c.ID)
@@ -113,8 +114,9 @@ func ids(cpus []CPU) *bitset.Set {
 	return out
 }
 
-// domain is a NUMA domain: a socket. nil if the step has nothing there.
-func domain(cpus []CPU, n int) *bitset.Set {
+// numaDomainCPUs returns the step's CPUs in NUMA domain n, which is taken to be a socket, or nil
+// if there are none.
+func numaDomainCPUs(cpus []CPU, n int) *bitset.Set {
 	out := &bitset.Set{}
 	for _, c := range cpus {
 		if c.Socket == n {
@@ -127,35 +129,35 @@ func domain(cpus []CPU, n int) *bitset.Set {
 	return out
 }
 
-// widen adds the rest of the cores or sockets in which a task has CPUs, as far as
-// they are the step's.
+// widen extends a task's CPUs to the step's share of the cores or sockets that contain them.
 func widen(taken []CPU, all []CPU, kind string) *bitset.Set {
-	out := ids(taken)
-	of := coreOf
+	out := cpuSet(taken)
+	key := coreOf
 	switch kind {
 	case "threads":
 		return out
 	case "sockets", "ldoms":
-		of = socketOf
+		key = socketOf
 	}
 	for _, c := range all {
-		if slices.ContainsFunc(taken, func(t CPU) bool { return of(t) == of(c) }) {
+		if slices.ContainsFunc(taken, func(t CPU) bool { return key(t) == key(c) }) {
 			out.Add(c.ID)
 		}
 	}
 	return out
 }
 
-// listed reads a list of CPUs, domains or masks; tasks beyond its end begin again.
-func listed(cpus []CPU, r Request) (sets []*bitset.Set, notes []string) {
-	have := ids(cpus)
+// bindByList binds tasks by an explicit list of CPUs, NUMA domains or masks. The list wraps around
+// if there are more tasks.
+func bindByList(cpus []CPU, r Request) (sets []*bitset.Set, warnings []string) {
+	have := cpuSet(cpus)
 	for i := range r.Tasks {
 		text := r.Bind.List[i%len(r.Bind.List)]
 		var want *bitset.Set
 		switch r.Bind.Kind {
 		case "map_cpu", "map_ldom":
 			n, err := strconv.ParseInt(text, 0, 32)
-			if err != nil { // leading zeros
+			if err != nil { // a decimal with leading zeros
 				n, _ = strconv.ParseInt(text, 10, 32)
 			}
 			want = bitset.Of(int(n))
@@ -163,23 +165,23 @@ func listed(cpus []CPU, r Request) (sets []*bitset.Set, notes []string) {
 			want = ParseMask(text)
 		}
 		if strings.HasSuffix(r.Bind.Kind, "ldom") {
-			cpusOf := &bitset.Set{}
+			domainCPUs := &bitset.Set{}
 			for n := range want.All {
-				cpusOf.Union(domain(cpus, n))
+				domainCPUs.Union(numaDomainCPUs(cpus, n))
 			}
-			want = cpusOf
+			want = domainCPUs
 		}
 		want.Intersect(have)
 		if want.Empty() {
-			notes = append(notes, fmt.Sprintf("--cpu-bind=%s:%s: none of these CPUs is the step's, task %d on this node is not bound", r.Bind.Kind, text, i))
+			warnings = append(warnings, fmt.Sprintf("--cpu-bind=%s:%s: none of these CPUs is allocated to the step; local task %d is not bound", r.Bind.Kind, text, i))
 			want = nil
 		}
 		sets = append(sets, want)
 	}
-	return sets, notes
+	return sets, warnings
 }
 
-// ParseMask reads a hexadecimal mask, however long; what is no digit counts as 0.
+// ParseMask parses a hexadecimal mask of any length. Invalid digits count as 0.
 func ParseMask(text string) *bitset.Set {
 	out := &bitset.Set{}
 	digits := strings.TrimPrefix(strings.ToLower(text), "0x")
@@ -194,7 +196,7 @@ func ParseMask(text string) *bitset.Set {
 	return out
 }
 
-// Mask writes a set as a hexadecimal mask.
+// Mask formats a set as a hexadecimal mask.
 func Mask(s *bitset.Set) string {
 	var b strings.Builder
 	for digit := s.Max() / 4; digit >= 0; digit-- {

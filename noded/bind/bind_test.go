@@ -10,8 +10,8 @@ import (
 	"muster/api/slurm"
 )
 
-// machine has sockets of cores of threads; the CPUs of a core are numbered as
-// Linux does: first all first threads, then all second ones.
+// machine returns the CPUs of a machine, numbered as in Linux: the first thread of every core,
+// then the second.
 func machine(sockets, cores, threads int) []CPU {
 	var out []CPU
 	for c := range sockets * cores {
@@ -22,8 +22,8 @@ func machine(sockets, cores, threads int) []CPU {
 	return out
 }
 
-func shown(cpus []CPU, r Request) string {
-	sets, notes := Choose(cpus, r)
+func formatChoice(cpus []CPU, r Request) string {
+	sets, warnings := Choose(cpus, r)
 	var out []string
 	for _, s := range sets {
 		if s == nil {
@@ -32,8 +32,8 @@ func shown(cpus []CPU, r Request) string {
 			out = append(out, Mask(s))
 		}
 	}
-	if len(notes) > 0 {
-		out = append(out, fmt.Sprintf("%d notes", len(notes)))
+	if len(warnings) > 0 {
+		out = append(out, fmt.Sprintf("%d notes", len(warnings)))
 	}
 	return strings.Join(out, " ")
 }
@@ -50,22 +50,22 @@ func TestChoose(t *testing.T) {
 		{"none", machine(1, 4, 1), "none", "", 4, 1, false, "- - - -"},
 		{"as many tasks as cores", machine(1, 4, 1), "", "", 4, 1, false, "0x1 0x2 0x4 0x8"},
 		{"as many CPUs as cores", machine(1, 4, 1), "", "", 2, 2, false, "0x3 0xc"},
-		{"neither: all of the step's", machine(1, 4, 1), "", "", 3, 1, false, "- - -"},
+		{"no automatic match leaves tasks unbound", machine(1, 4, 1), "", "", 3, 1, false, "- - -"},
 		{"a task on each core has its threads", machine(1, 2, 2), "", "", 2, 1, false, "0x5 0xa"},
 		{"one thread of each", machine(1, 2, 2), "", "", 2, 1, true, "0x1 0x2"},
 		{"threads", machine(1, 2, 2), "threads", "", 4, 1, false, "0x1 0x2 0x4 0x8"},
 		{"cores, more tasks than cores", machine(1, 2, 1), "cores", "", 3, 1, false, "0x1 0x2 0x1"},
-		{"sockets in turns", machine(2, 2, 1), "cores", "", 4, 1, false, "0x1 0x4 0x2 0x8"},
+		{"sockets cyclic", machine(2, 2, 1), "cores", "", 4, 1, false, "0x1 0x4 0x2 0x8"},
 		{"sockets block", machine(2, 2, 1), "cores", "block:block", 4, 1, false, "0x1 0x2 0x4 0x8"},
-		{"each CPU in turns", machine(2, 2, 1), "cores", "block:fcyclic", 2, 2, false, "0x5 0xa"},
+		{"sockets fcyclic", machine(2, 2, 1), "cores", "block:fcyclic", 2, 2, false, "0x5 0xa"},
 		{"a task stays in its socket", machine(2, 2, 1), "cores", "block:cyclic", 2, 2, false, "0x3 0xc"},
 		{"sockets", machine(2, 2, 1), "sockets", "", 2, 1, false, "0x3 0xc"},
 		{"ldoms by rank", machine(2, 2, 1), "rank_ldom", "", 3, 1, false, "0x3 0xc 0x3"},
 		{"map", machine(1, 4, 1), "map_cpu:3,0x1", "", 3, 1, false, "0x8 0x2 0x8"},
 		{"map with repetition", machine(1, 4, 1), "map_cpu:0*2,3", "", 3, 1, false, "0x1 0x1 0x8"},
-		{"map of others' CPUs", machine(1, 2, 1), "map_cpu:0,7", "", 2, 1, false, "0x1 - 1 notes"},
+		{"map with unallocated CPUs", machine(1, 2, 1), "map_cpu:0,7", "", 2, 1, false, "0x1 - 1 notes"},
 		{"mask", machine(1, 4, 1), "mask_cpu:0x3,c", "", 2, 1, false, "0x3 0xc"},
-		{"mask beyond the step's", machine(1, 2, 1), "mask_cpu:f", "", 1, 1, false, "0x3"},
+		{"mask beyond the allocation", machine(1, 2, 1), "mask_cpu:f", "", 1, 1, false, "0x3"},
 		{"ldom map and mask", machine(2, 2, 1), "map_ldom:1,0", "", 2, 1, false, "0xc 0x3"},
 		{"ldom mask", machine(2, 2, 1), "mask_ldom:3", "", 1, 1, false, "0xf"},
 	} {
@@ -74,14 +74,14 @@ func TestChoose(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := Request{Bind: b, Tasks: x.tasks, CPUsPerTask: x.cpt, OneThread: x.one, Dist: x.dist}
-		if got := shown(x.cpus, r); got != x.want {
+		if got := formatChoice(x.cpus, r); got != x.want {
 			t.Errorf("%s: %s, want %s", x.name, got, x.want)
 		}
 	}
 }
 
-// TestNoCPUTwice: while there are CPUs enough, no two tasks that are bound to
-// threads share one, and each has as many as it asked for, of the step's.
+// If there are enough CPUs, tasks bound to threads get disjoint sets of the requested size within
+// the step's allocation.
 func TestNoCPUTwice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cpus := machine(rapid.IntRange(1, 3).Draw(t, "sockets"), rapid.IntRange(1, 4).Draw(t, "cores"), rapid.IntRange(1, 2).Draw(t, "threads"))
@@ -97,7 +97,7 @@ func TestNoCPUTwice(t *testing.T) {
 			}
 			for cpu := range s.All {
 				if seen[cpu] || cpu >= len(cpus) {
-					t.Fatalf("CPU %d of task %d is another's, or none of the step's", cpu, i)
+					t.Fatalf("CPU %d of task %d is assigned twice or outside the allocation", cpu, i)
 				}
 				seen[cpu] = true
 			}

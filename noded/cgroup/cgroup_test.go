@@ -22,36 +22,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// workVariable makes the test program do a piece of work in a job's groups,
-// so that these tests need no other program.
+// workVariable makes the test binary run a workload instead of the tests, so that they need no
+// other program.
 const workVariable = "CGROUP_TEST_WORK"
 
 func TestMain(m *testing.M) {
-	if what := os.Getenv(workVariable); what != "" {
+	if workload := os.Getenv(workVariable); workload != "" {
 		in := bufio.NewReader(os.Stdin)
-		in.ReadString('\n') // until it is in its groups
-		fmt.Println(work(strings.Fields(what)))
-		in.ReadString('\n') // until the test has looked at it
+		in.ReadString('\n') // wait until the test has moved us into the cgroups
+		fmt.Println(work(strings.Fields(workload)))
+		in.ReadString('\n') // wait until the test has inspected us
 		return
 	}
 	os.Exit(m.Run())
 }
 
-// absent is a major number of devices that the kernel gives to no driver.
-const absent = 4000
+// unusedMajor is a device major number that no driver uses.
+const unusedMajor = 4000
 
-// work does what a test asks for and says how it went.
-func work(what []string) string {
-	switch what[0] {
-	case "memory": // touches so many MB
-		mb, _ := strconv.Atoi(what[1])
+// work runs a workload and returns its result.
+func work(workload []string) string {
+	switch workload[0] {
+	case "memory": // touch the given number of MB
+		mb, _ := strconv.Atoi(workload[1])
 		b := make([]byte, mb<<20)
 		for i := 0; i < len(b); i += 4096 {
 			b[i] = 1
 		}
 		return fmt.Sprint("touched ", len(b)>>20)
 	case "open":
-		f, err := os.OpenFile(what[1], os.O_RDWR, 0)
+		f, err := os.OpenFile(workload[1], os.O_RDWR, 0)
 		if err != nil {
 			return errors.Unwrap(err).Error()
 		}
@@ -72,7 +72,7 @@ func work(what []string) string {
 	case "spin":
 		fmt.Println("spinning")
 		var ru syscall.Rusage
-		for ru.Utime.Nano()+ru.Stime.Nano() < 200e6 { // of its own time, however busy the machine is
+		for ru.Utime.Nano()+ru.Stime.Nano() < 200e6 { // CPU time, so machine load does not matter
 			if err := syscall.Getrusage(syscall.RUSAGE_SELF, &ru); err != nil {
 				return err.Error()
 			}
@@ -84,15 +84,15 @@ func work(what []string) string {
 	return ""
 }
 
-// open makes a tree of its own for a test.
-func open(t *testing.T) *Tree {
+// openTree creates a tree for one test.
+func openTree(t *testing.T) *Tree {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Skip("needs root: control groups")
+		t.Skip("needs root for cgroups")
 	}
 	tree, err := Open("muster_test_"+strconv.Itoa(os.Getpid())+"_"+t.Name(), nil)
 	if err != nil {
-		t.Skipf("needs control groups that can be made: %v", err)
+		t.Skipf("needs cgroups: %v", err)
 	}
 	t.Cleanup(func() {
 		tree.Close()
@@ -109,8 +109,8 @@ func open(t *testing.T) *Tree {
 	return tree
 }
 
-// create makes a job's groups, which go when the test ends.
-func create(t *testing.T, tree *Tree, name string, l Limits) *Group {
+// createGroup creates a group that is removed when the test ends.
+func createGroup(t *testing.T, tree *Tree, name string, l Limits) *Group {
 	t.Helper()
 	g, err := tree.Create(name, l)
 	if err != nil {
@@ -126,21 +126,21 @@ func create(t *testing.T, tree *Tree, name string, l Limits) *Group {
 	return g
 }
 
-// member is a process in a job's groups.
+// member is a test process in a group.
 type member struct {
 	cmd *exec.Cmd
 	in  io.Closer
 	out *bufio.Reader
 }
 
-// join starts a piece of work in a group. With a path for what, that program.
-func join(t *testing.T, g *Group, what string, program ...string) *member {
+// join starts a workload in a group, or the given program if there is one.
+func join(t *testing.T, g *Group, workload string, program ...string) *member {
 	t.Helper()
-	return joinAt(t, g.Join1(), g.Join2(), what, program...)
+	return joinAt(t, g.Join1(), g.Join2(), workload, program...)
 }
 
-// joinAt is join for a process that is put into some directories.
-func joinAt(t *testing.T, join1 []string, join2, what string, program ...string) *member {
+// joinAt is like join for explicit v1 and v2 directories.
+func joinAt(t *testing.T, v1Dirs []string, v2Dir, workload string, program ...string) *member {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -150,9 +150,9 @@ func joinAt(t *testing.T, join1 []string, join2, what string, program ...string)
 	if len(program) > 0 {
 		cmd = exec.Command(program[0], program[1:]...)
 	}
-	cmd.Env = append(os.Environ(), workVariable+"="+what)
-	if join2 != "" {
-		fd, err := unix.Open(join2, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	cmd.Env = append(os.Environ(), workVariable+"="+workload)
+	if v2Dir != "" {
+		fd, err := unix.Open(v2Dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func joinAt(t *testing.T, join1 []string, join2, what string, program ...string)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range join1 {
+	for _, dir := range v1Dirs {
 		if err := write(filepath.Join(dir, "cgroup.procs"), strconv.Itoa(cmd.Process.Pid)); err != nil {
 			t.Fatal(err)
 		}
@@ -180,14 +180,14 @@ func joinAt(t *testing.T, join1 []string, join2, what string, program ...string)
 	return &member{cmd, in, bufio.NewReader(out)}
 }
 
-// line is the next that the process says; "" when it has ended.
-func (m *member) line() string {
+// readLine returns the process's next line of output, or "" once it has exited.
+func (m *member) readLine() string {
 	s, _ := m.out.ReadString('\n')
 	return strings.TrimSpace(s)
 }
 
-// signal lets the process end. It is what killed it, 0 if nothing did.
-func (m *member) signal() syscall.Signal {
+// wait lets the process exit and returns the signal that killed it, or 0.
+func (m *member) wait() syscall.Signal {
 	m.in.Close()
 	m.cmd.Wait()
 	if ws := m.cmd.ProcessState.Sys().(syscall.WaitStatus); ws.Signaled() {
@@ -197,29 +197,29 @@ func (m *member) signal() syscall.Signal {
 }
 
 func TestMemoryLimitKills(t *testing.T) {
-	g := create(t, open(t), "job", Limits{MemoryMB: 256}) // the race detector takes several times what is touched
+	g := createGroup(t, openTree(t), "job", Limits{MemoryMB: 256}) // the race detector multiplies memory use
 	m := join(t, g, "memory 30")
-	if got := m.line(); got != "touched 30" || m.signal() != 0 {
+	if got := m.readLine(); got != "touched 30" || m.wait() != 0 {
 		t.Errorf("below the limit: %q", got)
 	}
 	if n := g.Final().OOMKills; n != 0 {
-		t.Errorf("%d processes killed for memory before any was", n)
+		t.Errorf("OOMKills = %d below the limit, want 0", n)
 	}
 	m = join(t, g, "memory 600")
-	if got, sig := m.line(), m.signal(); got != "" || sig != syscall.SIGKILL {
+	if got, sig := m.readLine(), m.wait(); got != "" || sig != syscall.SIGKILL {
 		t.Errorf("above the limit: %q, %v", got, sig)
 	}
 	if n := g.Final().OOMKills; n == 0 {
-		t.Error("the kill for memory is not counted")
+		t.Error("OOMKills = 0 after an OOM kill")
 	}
 }
 
 func TestForkBombStopsAtTheLimit(t *testing.T) {
-	g := create(t, open(t), "job", Limits{PIDs: 12})
+	g := createGroup(t, openTree(t), "job", Limits{PIDs: 12})
 	m := join(t, g, "-", "/bin/sh", "-c", `read go; i=0; while [ $i -lt 100 ]; do sleep 1000 & i=$((i+1)); done; echo all`)
-	for line := m.line(); line != ""; line = m.line() {
+	for line := m.readLine(); line != ""; line = m.readLine() {
 		if line == "all" {
-			t.Fatal("100 processes were made")
+			t.Fatal("all 100 processes were created")
 		}
 		if strings.Contains(line, "fork") {
 			break
@@ -227,14 +227,14 @@ func TestForkBombStopsAtTheLimit(t *testing.T) {
 	}
 	pids, err := g.PIDs()
 	if err != nil || len(pids) > 12 || len(pids) < 10 {
-		t.Errorf("%d processes (%v), want the 11 or 12 that may be", len(pids), err)
+		t.Errorf("%d processes (%v), want 10 to 12", len(pids), err)
 	}
-	end(t, g)
-	m.signal()
+	killGroup(t, g)
+	m.wait()
 }
 
-// end kills a group.
-func end(t *testing.T, g *Group) {
+// killGroup kills all processes in a group.
+func killGroup(t *testing.T, g *Group) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -243,22 +243,22 @@ func end(t *testing.T, g *Group) {
 	}
 }
 
-func TestCPUsAreBound(t *testing.T) {
+func TestLimits_CPUs(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		t.Skip("needs two CPUs")
 	}
-	g := create(t, open(t), "job", Limits{CPUs: "1"})
+	g := createGroup(t, openTree(t), "job", Limits{CPUs: "1"})
 	m := join(t, g, "cpus")
-	if got := m.line(); got != "1" {
+	if got := m.readLine(); got != "1" {
 		t.Errorf("may run on %q, want CPU 1", got)
 	}
-	m.signal()
+	m.wait()
 }
 
-// TestDevicesAreKept makes device files that no driver answers: one that may be
-// opened gives ENXIO, one that may not EPERM.
-func TestDevicesAreKept(t *testing.T) {
-	tree := open(t)
+// The test creates device files without a driver, so opening an allowed one gives ENXIO and a
+// denied one EPERM.
+func TestDevices_DeniedToJob(t *testing.T) {
+	tree := openTree(t)
 	if err := tree.DeviceRules(); err != nil {
 		t.Fatal(err)
 	}
@@ -266,29 +266,29 @@ func TestDevicesAreKept(t *testing.T) {
 	var files []string
 	for i := range 3 {
 		name := filepath.Join(dir, strconv.Itoa(i))
-		if err := unix.Mknod(name, unix.S_IFCHR|0o600, int(unix.Mkdev(absent, uint32(i)))); err != nil {
+		if err := unix.Mknod(name, unix.S_IFCHR|0o600, int(unix.Mkdev(unusedMajor, uint32(i)))); err != nil {
 			t.Fatal(err)
 		}
 		files = append(files, name)
 	}
-	g := create(t, tree, "job", Limits{Deny: []string{files[0], files[2], "/no/such/file", dir}})
+	g := createGroup(t, tree, "job", Limits{Deny: []string{files[0], files[2], "/no/such/file", dir}})
 	for i, want := range []unix.Errno{unix.EPERM, unix.ENXIO, unix.EPERM} {
 		m := join(t, g, "open "+files[i])
-		if got := m.line(); got != want.Error() {
+		if got := m.readLine(); got != want.Error() {
 			t.Errorf("device %d: %q, want %q", i, got, want)
 		}
-		m.signal()
+		m.wait()
 	}
 	m := join(t, g, "open /dev/null")
-	if got := m.line(); got != "opened" {
+	if got := m.readLine(); got != "opened" {
 		t.Errorf("/dev/null: %q", got)
 	}
-	m.signal()
+	m.wait()
 }
 
-// TestPartsAreKeptFromDevices: a part of a job may open fewer devices than the job.
-func TestPartsAreKeptFromDevices(t *testing.T) {
-	tree := open(t)
+// A step can be denied devices that its job may open.
+func TestDevices_DeniedToStep(t *testing.T) {
+	tree := openTree(t)
 	if err := tree.DeviceRules(); err != nil {
 		t.Fatal(err)
 	}
@@ -296,7 +296,7 @@ func TestPartsAreKeptFromDevices(t *testing.T) {
 	files := make([]string, 2)
 	for i := range files {
 		files[i] = filepath.Join(dir, strconv.Itoa(i))
-		if err := unix.Mknod(files[i], unix.S_IFCHR|0o600, int(unix.Mkdev(absent, uint32(i)))); err != nil {
+		if err := unix.Mknod(files[i], unix.S_IFCHR|0o600, int(unix.Mkdev(unusedMajor, uint32(i)))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -307,35 +307,34 @@ func TestPartsAreKeptFromDevices(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer slot.Remove()
-	for range 2 { // the second time as for a daemon that was started anew
+	for range 2 { // the second round simulates a restarted noded
 		part, err := slot.Part("step", 0, files[1:], true)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, want := range []unix.Errno{unix.ENXIO, unix.EPERM} {
 			m := join(t, &part.Group, "open "+files[i])
-			if got := m.line(); got != want.Error() {
+			if got := m.readLine(); got != want.Error() {
 				t.Errorf("device %d: %q, want %q", i, got, want)
 			}
-			m.signal()
+			m.wait()
 		}
 	}
 	m := join(t, slot.Group, "open "+files[1])
-	if got := m.line(); got != unix.ENXIO.Error() {
+	if got := m.readLine(); got != unix.ENXIO.Error() {
 		t.Errorf("the job itself: %q", got)
 	}
-	m.signal()
+	m.wait()
 }
 
-// TestTasksAreKeptFromDevices: a task of a part may open fewer devices than the part, whose other
-// processes may open all.
-func TestTasksAreKeptFromDevices(t *testing.T) {
-	tree := open(t)
+// A task can be denied devices that the other processes of its step may open.
+func TestDevices_DeniedToTask(t *testing.T) {
+	tree := openTree(t)
 	if err := tree.DeviceRules(); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "device")
-	if err := unix.Mknod(file, unix.S_IFCHR|0o600, int(unix.Mkdev(absent, 0))); err != nil {
+	if err := unix.Mknod(file, unix.S_IFCHR|0o600, int(unix.Mkdev(unusedMajor, 0))); err != nil {
 		t.Fatal(err)
 	}
 	pool := NewPool(tree)
@@ -349,66 +348,65 @@ func TestTasksAreKeptFromDevices(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second time as for a daemon that was started anew
-		join1, join2, err := part.Task("task", []string{file})
+	for range 2 { // the second round simulates a restarted noded
+		v1Dirs, v2Dir, err := part.Task("task", []string{file})
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := joinAt(t, join1, join2, "open "+file)
-		if got := m.line(); got != unix.EPERM.Error() {
+		m := joinAt(t, v1Dirs, v2Dir, "open "+file)
+		if got := m.readLine(); got != unix.EPERM.Error() {
 			t.Errorf("the task: %q, want %q", got, unix.EPERM)
 		}
 		if pids, err := part.PIDs(); err != nil || len(pids) != 1 {
-			t.Errorf("the part has processes %v, %v; want that of the task", pids, err)
+			t.Errorf("step has processes %v, %v; want only the task's", pids, err)
 		}
-		m.signal()
+		m.wait()
 	}
 	m := join(t, &part.Group, "open "+file)
-	if got := m.line(); got != unix.ENXIO.Error() {
-		t.Errorf("the part itself: %q, want %q", got, unix.ENXIO)
+	if got := m.readLine(); got != unix.ENXIO.Error() {
+		t.Errorf("step process: %q, want %q", got, unix.ENXIO)
 	}
-	m.signal()
+	m.wait()
 	if err := part.Remove(); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestDeviceRulesOfV2 tries the rules of v2 on every kernel with a v2 hierarchy,
-// whichever controllers that has.
-func TestDeviceRulesOfV2(t *testing.T) {
-	tree := open(t)
+// v2 device rules work in any v2 hierarchy, whichever controllers it has.
+func TestSetDeviceRulesV2(t *testing.T) {
+	tree := openTree(t)
 	if tree.v2 == "" {
 		t.Skip("needs a cgroup v2 hierarchy")
 	}
-	g := create(t, tree, "job", Limits{})
+	g := createGroup(t, tree, "job", Limits{})
 	dir := t.TempDir()
 	name := filepath.Join(dir, "d")
-	if err := unix.Mknod(name, unix.S_IFCHR|0o600, int(unix.Mkdev(absent, 7))); err != nil {
+	if err := unix.Mknod(name, unix.S_IFCHR|0o600, int(unix.Mkdev(unusedMajor, 7))); err != nil {
 		t.Fatal(err)
 	}
-	if err := denyDevices(g.v2, []*devices.Rule{denial(devices.BlockDevice, absent, 7), denial(devices.CharDevice, absent+1, 7), denial(devices.CharDevice, absent, 6)}); err != nil {
+	if err := setDeviceRulesV2(g.v2, []*devices.Rule{denyRule(devices.BlockDevice, unusedMajor, 7), denyRule(devices.CharDevice, unusedMajor+1, 7), denyRule(devices.CharDevice, unusedMajor, 6)}); err != nil {
 		t.Fatal(err)
 	}
 	m := join(t, g, "open "+name)
-	if got := m.line(); got != unix.ENXIO.Error() {
-		t.Errorf("with rules for others: %q", got)
+	if got := m.readLine(); got != unix.ENXIO.Error() {
+		t.Errorf("with rules for other devices: %q", got)
 	}
-	m.signal()
-	if err := denyDevices(g.v2, denials([]string{name})); err != nil {
+	m.wait()
+	if err := setDeviceRulesV2(g.v2, denyRules([]string{name})); err != nil {
 		t.Fatal(err)
 	}
 	m = join(t, g, "open "+name)
-	if got := m.line(); got != unix.EPERM.Error() {
-		t.Errorf("with a rule for it: %q", got)
+	if got := m.readLine(); got != unix.EPERM.Error() {
+		t.Errorf("with a rule for this device: %q", got)
 	}
-	m.signal()
+	m.wait()
 }
 
 func TestFreezeAndKill(t *testing.T) {
-	g := create(t, open(t), "job", Limits{MemoryMB: 100, PIDs: 100})
+	g := createGroup(t, openTree(t), "job", Limits{MemoryMB: 100, PIDs: 100})
 	m := join(t, g, "sleep")
-	if m.line() != "asleep" {
-		t.Fatal("it does not sleep")
+	if m.readLine() != "asleep" {
+		t.Fatal("sleep workload did not start")
 	}
 	if pids, err := g.PIDs(); err != nil || !slices.Equal(pids, []int{m.cmd.Process.Pid}) {
 		t.Errorf("processes %v (%v), want %d", pids, err, m.cmd.Process.Pid)
@@ -419,8 +417,8 @@ func TestFreezeAndKill(t *testing.T) {
 	if err := g.Freeze(true); err != nil {
 		t.Fatal(err)
 	}
-	end(t, g) // a frozen one dies too
-	if sig := m.signal(); sig != syscall.SIGKILL {
+	killGroup(t, g) // frozen processes must die too
+	if sig := m.wait(); sig != syscall.SIGKILL {
 		t.Errorf("ended by %v", sig)
 	}
 	if pids, err := g.PIDs(); err != nil || len(pids) != 0 {
@@ -428,21 +426,21 @@ func TestFreezeAndKill(t *testing.T) {
 	}
 }
 
-func TestUseIsMeasured(t *testing.T) {
-	g := create(t, open(t), "job", Limits{MemoryMB: 500})
+func TestFinalStats_CPUTime(t *testing.T) {
+	g := createGroup(t, openTree(t), "job", Limits{MemoryMB: 500})
 	m := join(t, g, "spin")
-	if m.line() != "spinning" || m.line() != "spun" {
-		t.Fatal("it does not spin")
+	if m.readLine() != "spinning" || m.readLine() != "spun" {
+		t.Fatal("spin workload did not run")
 	}
-	m.signal()
+	m.wait()
 	if s := g.Final(); s.UserUS+s.SystemUS < 50_000 {
 		t.Errorf("used %d us of user and %d of system time", s.UserUS, s.SystemUS)
 	}
 }
 
-func TestGroupsAreFoundAgain(t *testing.T) {
-	tree := open(t)
-	g := create(t, tree, "job_1.0", Limits{MemoryMB: 100})
+func TestOpen_ReusesSavedTree(t *testing.T) {
+	tree := openTree(t)
+	g := createGroup(t, tree, "job_1.0", Limits{MemoryMB: 100})
 	again, err := Open("another name", tree.Bases())
 	if err != nil {
 		t.Fatal(err)
@@ -450,27 +448,27 @@ func TestGroupsAreFoundAgain(t *testing.T) {
 	if got := again.List(); !slices.Equal(got, []string{"job_1.0"}) {
 		t.Errorf("jobs found: %q", got)
 	}
-	if f := again.Find("job_1.0"); f == nil || !slices.Equal(f.all(), g.all()) {
+	if f := again.Find("job_1.0"); f == nil || !slices.Equal(f.allDirs(), g.allDirs()) {
 		t.Errorf("found %+v, want %+v", f, g)
 	}
 	if f := again.Find("job_2.0"); f != nil {
-		t.Errorf("found what is not there: %+v", f)
+		t.Errorf("Find of a missing group = %+v, want nil", f)
 	}
 	if _, err := Open("", nil); !errors.Is(err, ErrNone) {
-		t.Errorf("a tree without a name, which would be the whole hierarchy: %v", err)
+		t.Errorf("Open with an empty name = %v, want ErrUnavailable", err)
 	}
 	if gone := reopen(append(tree.Bases(), "memory /no/such/directory")); gone != nil {
-		t.Error("taken over though a part is gone")
+		t.Error("reopen succeeded although a directory is missing")
 	}
 }
 
-func TestJobsOwnGroupsBelowGoToo(t *testing.T) {
-	tree := open(t)
+func TestRemove_NestedCgroups(t *testing.T) {
+	tree := openTree(t)
 	g, err := tree.Create("job", Limits{MemoryMB: 100})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range g.all() {
+	for _, dir := range g.allDirs() {
 		if err := os.MkdirAll(filepath.Join(dir, "a", "b"), 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -6,21 +6,21 @@ import (
 
 	"github.com/moby/sys/userns"
 	"github.com/opencontainers/cgroups"
-	_ "github.com/opencontainers/cgroups/devices" // without it the library refuses device rules
+	_ "github.com/opencontainers/cgroups/devices" // registers the library's device rule support
 	devices "github.com/opencontainers/cgroups/devices/config"
 	"golang.org/x/sys/unix"
 )
 
-// anyAccess is to read, to write and to make a device file.
+// anyAccess is the device permission string for read, write and mknod.
 const anyAccess = "rwm"
 
-// denial is the rule that closes one device.
-func denial(kind devices.Type, major, minor uint32) *devices.Rule {
+// denyRule returns the rule that denies all access to one device.
+func denyRule(kind devices.Type, major, minor uint32) *devices.Rule {
 	return &devices.Rule{Type: kind, Major: int64(major), Minor: int64(minor), Permissions: anyAccess}
 }
 
-// denials close those files of a list that are device files.
-func denials(files []string) []*devices.Rule {
+// denyRules returns a deny rule for each entry of files that is a device file.
+func denyRules(files []string) []*devices.Rule {
 	var rules []*devices.Rule
 	for _, name := range files {
 		var st unix.Stat_t
@@ -29,55 +29,56 @@ func denials(files []string) []*devices.Rule {
 		}
 		switch major, minor := unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev)); st.Mode & unix.S_IFMT {
 		case unix.S_IFCHR:
-			rules = append(rules, denial(devices.CharDevice, major, minor))
+			rules = append(rules, denyRule(devices.CharDevice, major, minor))
 		case unix.S_IFBLK:
-			rules = append(rules, denial(devices.BlockDevice, major, minor))
+			rules = append(rules, denyRule(devices.BlockDevice, major, minor))
 		}
 	}
 	return rules
 }
 
-// deny keeps the group's processes from opening device files. The rules of the groups above it
-// hold as well.
-func (g *Group) deny(files []string) error {
-	if g.pure {
-		return denyDevices(g.v2, denials(files))
+// denyDeviceFiles prevents the group's processes from opening the given device files. The rules of
+// parent cgroups also apply.
+func (g *Group) denyDeviceFiles(files []string) error {
+	if g.unified {
+		return setDeviceRulesV2(g.v2, denyRules(files))
 	}
-	// Rule by rule: the library's Set would first allow all devices, which the kernel refuses
-	// below a group that allows only some, as that of a container.
-	for _, rule := range denials(files) {
+	// Write the rules one by one. The library's Set would first allow all devices, which the
+	// kernel rejects under a cgroup that allows only some, such as a container's.
+	for _, rule := range denyRules(files) {
 		if err := cgroups.WriteFile(g.dirs["devices"], "devices.deny", rule.CgroupString()); err != nil {
-			return fmt.Errorf("device rules of control group %s: %w", g.name, err)
+			return fmt.Errorf("set device rules of cgroup %s: %w", g.name, err)
 		}
 	}
 	return nil
 }
 
-// denyDevices is deny for a v2 group, in place of the rules that it had.
-func denyDevices(dir string, rules []*devices.Rule) error {
-	others := &devices.Rule{Type: devices.WildcardDevice, Major: devices.Wildcard, Minor: devices.Wildcard, Permissions: anyAccess, Allow: true}
-	if err := set2(dir, &cgroups.Resources{Devices: append([]*devices.Rule{others}, rules...)}); err != nil {
-		return fmt.Errorf("device rules of control group %s: %w", dir, err)
+// setDeviceRulesV2 replaces the device rules of a v2 cgroup, allowing everything that rules do not
+// deny.
+func setDeviceRulesV2(dir string, rules []*devices.Rule) error {
+	allowAll := &devices.Rule{Type: devices.WildcardDevice, Major: devices.Wildcard, Minor: devices.Wildcard, Permissions: anyAccess, Allow: true}
+	if err := setV2(dir, &cgroups.Resources{Devices: append([]*devices.Rule{allowAll}, rules...)}); err != nil {
+		return fmt.Errorf("set device rules of cgroup %s: %w", dir, err)
 	}
 	return nil
 }
 
-// DeviceRules tells why devices can't be kept from jobs here; nil if they can.
-func (t *Tree) DeviceRules() error { return t.noDevices }
+// DeviceRulesError returns why device access cannot be restricted on this host, or nil if it can.
+func (t *Tree) DeviceRules() error { return t.deviceRulesErr }
 
-// tryDevices finds that out.
-func (t *Tree) tryDevices() error {
+// probeDeviceRules tests whether device access can be restricted.
+func (t *Tree) probeDeviceRules() error {
 	switch {
-	case !t.pure && t.v1["devices"] == "":
-		return errors.New("cgroup v1 without its devices controller")
-	case !t.pure:
+	case !t.unified && t.v1["devices"] == "":
+		return errors.New("the cgroup v1 devices controller is not mounted")
+	case !t.unified:
 		return nil
-	case userns.RunningInUserNS(): // the library would pass over the kernel's refusal
-		return errors.New("cgroup v2 takes no device rules from a user namespace")
+	case userns.RunningInUserNS(): // the library would ignore the kernel's error
+		return errors.New("cgroup v2 device rules cannot be set from a user namespace")
 	}
 	g, err := t.Create("probe", Limits{})
 	if err != nil {
 		return err
 	}
-	return errors.Join(g.deny([]string{"/dev/null"}), g.Remove())
+	return errors.Join(g.denyDeviceFiles([]string{"/dev/null"}), g.Remove())
 }

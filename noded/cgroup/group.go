@@ -13,22 +13,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Group is the control groups of one job.
+// Group is the set of cgroups of one job or step, one in each hierarchy that it needs.
 type Group struct {
-	name string
-	dirs map[string]string // v1, by controller
-	v2   string
-	pure bool
+	name    string
+	dirs    map[string]string // v1 directories, by controller
+	v2      string            // v2 directory; "" without a v2 hierarchy
+	unified bool              // the controllers are in v2 (see Tree)
 
-	files  kept
-	limits Limits // that were set last
+	files  fileCache
+	limits Limits // the limits most recently set
 }
 
-// Create makes the groups of a job and sets their limits.
+// Create creates the cgroups of a job and sets their limits.
 func (t *Tree) Create(name string, l Limits) (*Group, error) {
-	g := &Group{name: name, dirs: map[string]string{}, pure: t.pure}
-	for _, c := range controllers1 {
-		if t.v1[c] == "" || !t.needed(c, l) {
+	g := &Group{name: name, dirs: map[string]string{}, unified: t.unified}
+	for _, c := range v1Controllers {
+		if t.v1[c] == "" || !t.needsController(c, l) {
 			continue
 		}
 		g.dirs[c] = filepath.Join(t.v1[c], name)
@@ -36,27 +36,27 @@ func (t *Tree) Create(name string, l Limits) (*Group, error) {
 	if t.v2 != "" {
 		g.v2 = filepath.Join(t.v2, name)
 	}
-	for _, dir := range g.all() {
+	for _, dir := range g.allDirs() {
 		if err := unix.Mkdir(dir, 0o755); err != nil && err != unix.EEXIST {
 			g.Remove()
-			return nil, fmt.Errorf("make control group %s: %w", dir, err)
+			return nil, fmt.Errorf("create cgroup %s: %w", dir, err)
 		}
 	}
-	if err := errors.Join(t.limit(g, l), g.limitHugePages(l.HugePages)); err != nil {
+	if err := errors.Join(t.applyLimits(g, l), g.limitHugePages(l.HugePages)); err != nil {
 		g.Remove()
 		return nil, err
 	}
 	return g, nil
 }
 
-// needed tells whether a job needs a group of a v1 controller. The v2 hierarchy
-// does the freezer's and the accountant's work for less.
-func (t *Tree) needed(controller string, l Limits) bool {
+// needsController reports whether a job needs a cgroup for a v1 controller. A v2 hierarchy
+// replaces freezer and cpuacct at lower cost.
+func (t *Tree) needsController(controller string, l Limits) bool {
 	switch controller {
 	case "cpuset":
 		return l.CPUs != ""
 	case "devices":
-		return l.rules()
+		return l.needsDeviceRules()
 	case "hugetlb":
 		return len(l.HugePages) > 0
 	case "pids":
@@ -67,9 +67,9 @@ func (t *Tree) needed(controller string, l Limits) bool {
 	return true
 }
 
-// Find is the groups of a job that an earlier daemon made; nil if there are none.
+// Find returns the existing cgroups with the given name, or nil if there are none.
 func (t *Tree) Find(name string) *Group {
-	g := &Group{name: name, dirs: map[string]string{}, pure: t.pure}
+	g := &Group{name: name, dirs: map[string]string{}, unified: t.unified}
 	found := false
 	for c, base := range t.v1 {
 		if dir := filepath.Join(base, name); cgroups.PathExists(dir) {
@@ -87,7 +87,7 @@ func (t *Tree) Find(name string) *Group {
 	return g
 }
 
-// List names the jobs that have groups.
+// List returns the names of the existing job cgroups.
 func (t *Tree) List() []string {
 	base := t.v2
 	if base == "" {
@@ -106,11 +106,10 @@ func (t *Tree) List() []string {
 	return out
 }
 
-// Join1 lists the v1 directories that a process must be put into, and Join2 the
-// v2 directory that it is born in; "" if there is none.
+// V1Dirs returns the v1 directories that a process must join.
 func (g *Group) Join1() []string {
 	var out []string
-	for _, c := range controllers1 {
+	for _, c := range v1Controllers {
 		if d := g.dirs[c]; d != "" {
 			out = append(out, d)
 		}
@@ -118,10 +117,10 @@ func (g *Group) Join1() []string {
 	return out
 }
 
-// Join2 is the v2 directory that a process is born in; "" if there is none.
+// V2Dir returns the v2 directory that a process is created in, or "" if there is none.
 func (g *Group) Join2() string { return g.v2 }
 
-func (g *Group) all() []string {
+func (g *Group) allDirs() []string {
 	dirs := g.Join1()
 	if g.v2 != "" {
 		dirs = append(dirs, g.v2)
@@ -129,8 +128,8 @@ func (g *Group) all() []string {
 	return dirs
 }
 
-// tracker is the directory that knows every process of the job.
-func (g *Group) tracker() string {
+// trackingDir returns the cgroup directory that contains every process of the group.
+func (g *Group) trackingDir() string {
 	if g.v2 != "" {
 		return g.v2
 	}
@@ -140,23 +139,23 @@ func (g *Group) tracker() string {
 	return g.dirs["memory"]
 }
 
-// PIDs lists the processes of the job, also those in groups within its own.
+// PIDs returns the group's processes, including those in nested cgroups.
 func (g *Group) PIDs() ([]int, error) {
-	pids, err := cgroups.GetAllPids(g.tracker())
-	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENODEV) { // else it has just gone
-		return nil, fmt.Errorf("processes of %s: %w", g.name, err)
+	pids, err := cgroups.GetAllPids(g.trackingDir())
+	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENODEV) { // those two mean it was just removed
+		return nil, fmt.Errorf("list processes of cgroup %s: %w", g.name, err)
 	}
-	return visible(pids), nil
+	return dropForeignPIDs(pids), nil
 }
 
-// visible leaves out the processes of other PID namespaces. They are listed as 0, and a signal
-// to that would hit the daemon's own process group.
-func visible(pids []int) []int {
+// dropForeignPIDs removes processes of other PID namespaces. They are listed as 0, and signaling
+// PID 0 would hit noded's own process group.
+func dropForeignPIDs(pids []int) []int {
 	return slices.DeleteFunc(pids, func(pid int) bool { return pid <= 0 })
 }
 
-// Freezer is the file that stops all processes of the job; "" if there is none. That of
-// version 2, cgroup.freeze, takes 1 and 0, that of version 1 FROZEN and THAWED.
+// FreezerFile returns the control file that freezes the group, or "" if there is none. The v2
+// file, cgroup.freeze, takes 1 and 0; the v1 file takes FROZEN and THAWED.
 func (g *Group) Freezer() string {
 	if g.v2 != "" {
 		return filepath.Join(g.v2, "cgroup.freeze")
@@ -167,21 +166,21 @@ func (g *Group) Freezer() string {
 	return ""
 }
 
-// Freeze stops all processes of the job, or lets them go on.
+// Freeze stops all processes in the group, or resumes them if on is false.
 func (g *Group) Freeze(on bool) error {
-	words := map[bool]string{true: "FROZEN", false: "THAWED"}
+	values := map[bool]string{true: "FROZEN", false: "THAWED"}
 	if g.v2 != "" {
-		words = map[bool]string{true: "1", false: "0"}
+		values = map[bool]string{true: "1", false: "0"}
 	}
 	if f := g.Freezer(); f != "" {
-		return write(f, words[on])
+		return write(f, values[on])
 	}
-	return fmt.Errorf("%s can't be suspended: no freezer", g.name)
+	return fmt.Errorf("cannot freeze cgroup %s: no freezer is available", g.name)
 }
 
-// Kill ends all processes of the job and waits until they are gone, or ctx ends.
+// Kill kills all processes in the group and waits until they have exited or ctx is canceled.
 func (g *Group) Kill(ctx context.Context) error {
-	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+	for backoff := time.Millisecond; ; backoff = min(2*backoff, 100*time.Millisecond) {
 		pids, err := g.PIDs()
 		if err != nil || len(pids) == 0 {
 			return err
@@ -191,18 +190,19 @@ func (g *Group) Kill(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s: %d processes do not die: %w", g.name, len(pids), ctx.Err())
-		case <-time.After(pause):
+			return fmt.Errorf("cgroup %s: %d processes survived SIGKILL: %w", g.name, len(pids), ctx.Err())
+		case <-time.After(backoff):
 		}
 	}
 }
 
-// killEach kills on a kernel without cgroup.kill. The group is frozen meanwhile,
-// so that no process forks away from it; on v1 a frozen one dies when thawed.
+// killEach kills processes one by one, for kernels without cgroup.kill. The group is frozen
+// meanwhile so that no process escapes by forking. On v1, frozen processes die when they are
+// thawed.
 func (g *Group) killEach(pids []int) {
 	g.Freeze(true)
-	if again, err := g.PIDs(); err == nil {
-		pids = again
+	if current, err := g.PIDs(); err == nil {
+		pids = current
 	}
 	for _, pid := range pids {
 		unix.Kill(pid, unix.SIGKILL)
@@ -210,28 +210,28 @@ func (g *Group) killEach(pids []int) {
 	g.Freeze(false)
 }
 
-// ErrBusy is returned by Remove while processes are left.
-var ErrBusy = errors.New("processes are left")
+// ErrBusy is returned by Remove while processes remain.
+var ErrBusy = errors.New("processes remain")
 
-// Remove takes the groups away. The v2 one goes first: while it has processes
-// nothing is removed.
+// Remove removes the cgroups. It starts with the v2 cgroup, so nothing is removed while that has
+// processes.
 func (g *Group) Remove() error {
 	g.files.close()
-	dirs := g.all()
+	dirs := g.allDirs()
 	for i := len(dirs) - 1; i >= 0; i-- {
 		err := rmdir(dirs[i], i == len(dirs)-1)
 		if err == unix.EBUSY {
-			return fmt.Errorf("control group %s: %w", dirs[i], ErrBusy)
+			return fmt.Errorf("cgroup %s: %w", dirs[i], ErrBusy)
 		}
 		if err != nil {
-			return fmt.Errorf("remove control group %s: %w", dirs[i], err)
+			return fmt.Errorf("remove cgroup %s: %w", dirs[i], err)
 		}
 	}
 	return nil
 }
 
-// rmdir removes one directory and what a job made below it. A process that has
-// just ended may hold a v1 group for a moment longer.
+// rmdir removes a cgroup and any that the job created below it. Unless it is the group's first, it
+// retries briefly, since a process that has just exited can keep a v1 cgroup busy.
 func rmdir(dir string, first bool) error {
 	for try := 0; ; try++ {
 		err := unix.Rmdir(dir)
@@ -243,7 +243,7 @@ func rmdir(dir string, first bool) error {
 		case err != unix.EBUSY && err != unix.ENOTEMPTY:
 			return err
 		}
-		removeBelow(dir)
+		removeChildren(dir)
 		if first || try == 40 {
 			if err := unix.Rmdir(dir); err == nil {
 				return nil
@@ -254,14 +254,14 @@ func rmdir(dir string, first bool) error {
 	}
 }
 
-func removeBelow(dir string) {
+func removeChildren(dir string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return
 	}
 	for _, e := range entries {
 		if e.IsDir() {
-			removeBelow(filepath.Join(dir, e.Name()))
+			removeChildren(filepath.Join(dir, e.Name()))
 			unix.Rmdir(filepath.Join(dir, e.Name()))
 		}
 	}

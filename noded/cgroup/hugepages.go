@@ -10,40 +10,43 @@ import (
 	"github.com/opencontainers/cgroups"
 )
 
-// EnableHugePages readies the tree for limits on huge pages of a size in bytes, or tells why there can be none.
+// EnableHugePages prepares the tree to limit huge pages of the given size in bytes. It returns an
+// error if they cannot be limited.
 func (t *Tree) EnableHugePages(size uint64) error {
-	dir, limit := hugetlbOf(t.v1, t.v2)
+	dir, limit := hugetlbDir(t.v1, t.v2)
 	if dir == "" {
-		return errors.New("the controller hugetlb is not mounted")
+		return errors.New("the hugetlb controller is not mounted")
 	}
 	if dir == t.v2 {
-		if err := handDownHugetlb(dir); err != nil {
-			return fmt.Errorf("controller hugetlb: %w", err)
+		if err := delegateHugetlb(dir); err != nil {
+			return fmt.Errorf("enable hugetlb controller: %w", err)
 		}
 	}
 	if !cgroups.PathExists(filepath.Join(dir, hugetlbPrefix(size)+limit)) {
-		return errors.New("the kernel has no pages of this size; /sys/kernel/mm/hugepages lists its sizes")
+		return errors.New("the kernel does not support this page size; see /sys/kernel/mm/hugepages")
 	}
 	return nil
 }
 
-// handDownHugetlb gives the controller to the groups below a v2 group. If that has not got it itself, it is
-// enabled further up first, as container runtimes do: systemd does not delegate this one.
-func handDownHugetlb(dir string) error {
+// delegateHugetlb enables the hugetlb controller for the children of a v2 cgroup. systemd does not
+// delegate this controller, so, like container runtimes, it enables it in the ancestors first if
+// necessary.
+func delegateHugetlb(dir string) error {
 	file := filepath.Join(dir, "cgroup.subtree_control")
-	if err := write(file, "+hugetlb"); !errors.Is(err, os.ErrNotExist) || len(dir) <= len(mount2()) {
+	if err := write(file, "+hugetlb"); !errors.Is(err, os.ErrNotExist) || len(dir) <= len(v2MountPoint()) {
 		return err
 	}
-	if err := handDownHugetlb(filepath.Dir(dir)); err != nil {
+	if err := delegateHugetlb(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	return write(file, "+hugetlb")
 }
 
-// limitHugePages sets Limits.HugePages. The limit on reservations (Linux 5.7) makes mmap fail; with that on
-// use alone a program gets SIGBUS later (kernel documentation, HugeTLB Controller).
+// limitHugePages applies Limits.HugePages. The reservation limit (Linux 5.7) makes mmap fail; with
+// only the usage limit, a program would get SIGBUS later (kernel documentation, "HugeTLB
+// Controller").
 func (g *Group) limitHugePages(pages map[uint64]uint64) error {
-	dir, limit := hugetlbOf(g.dirs, g.v2)
+	dir, limit := hugetlbDir(g.dirs, g.v2)
 	for size, count := range pages {
 		prefix := filepath.Join(dir, hugetlbPrefix(size))
 		bytes := strconv.FormatUint(size*count, 10)
@@ -52,22 +55,23 @@ func (g *Group) limitHugePages(pages map[uint64]uint64) error {
 			err = write(reserved, bytes)
 		}
 		if err != nil {
-			return fmt.Errorf("huge pages of control group %s: %w", g.name, err)
+			return fmt.Errorf("set huge page limit of cgroup %s: %w", g.name, err)
 		}
 	}
 	return nil
 }
 
-// hugetlbOf picks the directory that has the controller, and says how names of limits end there. Where
-// it is not mounted as v1, even an otherwise bare v2 hierarchy has it.
-func hugetlbOf(v1 map[string]string, v2 string) (dir, limit string) {
+// hugetlbDir returns the directory that has the hugetlb controller and the suffix of its limit
+// files. Unless it is mounted as v1, the controller is in the v2 hierarchy, even an otherwise
+// empty one.
+func hugetlbDir(v1 map[string]string, v2 string) (dir, limit string) {
 	if dir := v1["hugetlb"]; dir != "" {
 		return dir, "limit_in_bytes"
 	}
 	return v2, "max"
 }
 
-// hugetlbPrefix begins the names of the files for pages of a size in bytes.
+// hugetlbPrefix returns the file name prefix for pages of the given size in bytes.
 func hugetlbPrefix(size uint64) string {
 	switch {
 	case size >= 1<<30:

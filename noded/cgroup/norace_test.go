@@ -2,4 +2,4 @@
 
 package cgroup
 
-const raced = false
+const raceEnabled = false

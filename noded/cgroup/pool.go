@@ -10,96 +10,93 @@ import (
 	"sync"
 )
 
-// Pool lends control groups to jobs. Making and removing those of a job costs
-// more than all the rest that a node daemon does for it, so groups that a job
-// left as it found them serve the next one. The kernel's counters run on in them:
-// each job is told the difference.
+// Pool lends cgroups to jobs. Creating and removing cgroups costs more than everything else noded
+// does for a job, so groups that a job leaves clean are reused. Their kernel counters keep
+// running, and each job is charged the difference. A Pool is safe for concurrent use.
 type Pool struct {
 	tree *Tree
 
 	mu   sync.Mutex
-	free []*Slot // the last one that came back is taken first: the kernel has it at hand
-	next uint64  // number of the next group that is made
+	free []*Slot // used as a stack: the latest is warmest in the kernel's caches
+	next uint64  // number of the next group to create
 }
 
 const (
-	// mostFree is how many groups wait for jobs. Each holds some memory of the
-	// kernel, for each CPU of the machine.
-	mostFree = 64
-	// mostLeft is how many bytes may still be charged to a group that is used
-	// again: files in /dev/shm that outlive a job, and cache. They count against
-	// the next job.
-	mostLeft = 1 << 20
+	// maxFreeSlots bounds the idle groups. Each holds some kernel memory per CPU.
+	maxFreeSlots = 64
+	// maxResidualBytes is how much memory may still be charged to a reused group, for page cache
+	// and leftover files in /dev/shm. It counts against the next job's limit.
+	maxResidualBytes = 1 << 20
 )
 
-// Slot is a group while one job has it.
+// Slot is a Group on loan to one job.
 type Slot struct {
 	*Group
 	pool  *Pool
-	shape shape
-	base  Stats  // what was used before the job
-	last  *Stats // what was used when it was seen empty; nil if it was not
-	// The pool's lock guards:
-	spent  bool // not to be used again
-	shares int  // others that may start processes in it
+	kinds limitKinds
+	base  Stats  // counters when the job got the group
+	last  *Stats // counters when the group was seen empty; nil until then
+	// Guarded by pool.mu.
+	retired bool // must not be reused
+	shares  int  // outstanding Share calls
 }
 
-// shape says which limits a group has: it is used again only for such as have
-// the same.
-type shape struct {
+// limitKinds records which kinds of limits a group has. A group is reused only for a job with the
+// same kinds.
+type limitKinds struct {
 	memory, pids, cpus bool
-	pageSizes          uint64 // of huge pages, which are powers of two: a bit for each
+	pageSizes          uint64 // OR of the huge page sizes, which are powers of two
 }
 
-func shapeOf(l Limits) shape {
-	s := shape{memory: l.MemoryMB != 0, pids: l.PIDs != 0, cpus: l.CPUs != ""}
+func limitKindsFor(l Limits) limitKinds {
+	s := limitKinds{memory: l.MemoryMB != 0, pids: l.PIDs != 0, cpus: l.CPUs != ""}
 	for size := range l.HugePages {
 		s.pageSizes |= size
 	}
 	return s
 }
 
-// singleUse tells whether a job needs groups that serve no other. Rules for devices can't be taken
-// back, and huge pages in files that outlive a job would count against the next.
-func (l *Limits) singleUse() bool {
+// isSingleUse reports whether a job needs groups that are not reused. Device rules cannot be
+// revoked, and huge pages in leftover files would count against the next job.
+func (l *Limits) isSingleUse() bool {
 	for _, pages := range l.HugePages {
 		if pages > 0 {
 			return true
 		}
 	}
-	return l.rules()
+	return l.needsDeviceRules()
 }
 
-// NewPool makes a pool of a tree's groups.
+// NewPool returns a pool that creates its groups in t.
 func NewPool(t *Tree) *Pool { return &Pool{tree: t, next: 1} }
 
-// slotPrefix begins the names of the groups of a pool.
+// slotPrefix is the name prefix of pooled groups.
 const slotPrefix = "slot_"
 
-// Take gives a job groups with its limits: some that are free, or new ones.
+// Acquire returns a slot with the given limits, reusing a free group if possible.
 func (p *Pool) Take(l Limits) (*Slot, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	want := shapeOf(l)
-	for i := len(p.free) - 1; i >= 0 && !l.singleUse(); i-- {
+	want := limitKindsFor(l)
+	for i := len(p.free) - 1; i >= 0 && !l.isSingleUse(); i-- {
 		s := p.free[i]
-		if s.shape != want {
+		if s.kinds != want {
 			continue
 		}
 		p.free = append(p.free[:i], p.free[i+1:]...)
-		if err := p.tree.limit(s.Group, l); err != nil {
-			s.Group.Remove() // what is wrong with it does not concern the job
+		if err := p.tree.applyLimits(s.Group, l); err != nil {
+			s.Group.Remove() // discard it and create a new one instead of failing the job
 			break
 		}
 		return s, nil
 	}
-	return p.make(l, want)
+	return p.createLocked(l, want)
 }
 
-// make makes groups; the caller holds the lock.
-func (p *Pool) make(l Limits, want shape) (*Slot, error) {
+// createLocked creates a new group. The caller must hold p.mu.
+func (p *Pool) createLocked(l Limits, want limitKinds) (*Slot, error) {
 	name := ""
-	for name == "" || p.tree.Find(name) != nil { // those of an earlier daemon's jobs
+	for name == "" || p.tree.Find(name) != nil { // skip the groups of a previous noded process
 		name = slotPrefix + strconv.FormatUint(p.next, 10)
 		p.next++
 	}
@@ -107,22 +104,21 @@ func (p *Pool) make(l Limits, want shape) (*Slot, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Only the v2 hierarchy says for certain that nothing lives in a group.
-	return &Slot{Group: g, pool: p, shape: want, spent: g.v2 == "" || l.singleUse()}, nil
+	// Only v2 can reliably report that a cgroup is empty.
+	return &Slot{Group: g, pool: p, kinds: want, retired: g.v2 == "" || l.isSingleUse()}, nil
 }
 
-// Mark names the slot and what was used before its job, for Find by a later
-// daemon.
+// ID encodes the slot's name and base counters, so that a later noded process can Find it.
 func (s *Slot) Mark() string {
 	return fmt.Sprintf("%s %d %d %d", s.name, s.base.UserUS, s.base.SystemUS, s.base.OOMKills)
 }
 
-// Find is the slot of a job that an earlier daemon's pool lent it; nil if its
-// groups are gone.
-func (p *Pool) Find(mark string) *Slot {
-	s := &Slot{pool: p, spent: true}
+// Find returns the slot with the given ID from a previous noded process, or nil if its cgroups no
+// longer exist.
+func (p *Pool) Find(id string) *Slot {
+	s := &Slot{pool: p, retired: true}
 	var name string
-	if _, err := fmt.Sscanf(mark, "%s %d %d %d", &name, &s.base.UserUS, &s.base.SystemUS, &s.base.OOMKills); err != nil {
+	if _, err := fmt.Sscanf(id, "%s %d %d %d", &name, &s.base.UserUS, &s.base.SystemUS, &s.base.OOMKills); err != nil {
 		return nil
 	}
 	if !strings.HasPrefix(name, slotPrefix) || strings.Contains(name, "/") {
@@ -135,13 +131,13 @@ func (p *Pool) Find(mark string) *Slot {
 	return s
 }
 
-// Sweep removes the groups that an earlier daemon's pool had, but those that the
-// marks name. Processes in them belong to no job that is known: they are left,
-// and the names of their groups are returned.
-func (p *Pool) Sweep(marks []string) []string {
+// Sweep removes the pooled groups of a previous noded process, except those listed in ids. Groups
+// that still have processes belong to no known job; they are left alone and their names are
+// returned.
+func (p *Pool) Sweep(ids []string) []string {
 	used := map[string]bool{}
-	for _, m := range marks {
-		name, _, _ := strings.Cut(m, " ")
+	for _, id := range ids {
+		name, _, _ := strings.Cut(id, " ")
 		used[name] = true
 	}
 	var busy []string
@@ -156,7 +152,7 @@ func (p *Pool) Sweep(marks []string) []string {
 	return busy
 }
 
-// Close removes the groups that are free.
+// Close removes the free groups.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -166,94 +162,94 @@ func (p *Pool) Close() {
 	p.free = nil
 }
 
-// Share says that more than the job's first process may be started in the slot,
-// until the returned function is called. A slot that is given back while it is
-// shared is not used again: a start that comes late must not end up among the
-// processes of another job.
+// Share records that processes other than the job's first may be started in the slot, until end is
+// called. A slot released while shared is not reused, so that a late launch cannot land among
+// another job's processes.
 func (s *Slot) Share() (end func()) {
-	s.share(1)
-	return sync.OnceFunc(func() { s.share(-1) })
+	s.addShares(1)
+	return sync.OnceFunc(func() { s.addShares(-1) })
 }
 
-func (s *Slot) share(n int) {
+func (s *Slot) addShares(n int) {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
 	s.shares += n
 }
 
-// spend has the groups removed after this job.
-func (s *Slot) spend() {
+// retire marks the slot for removal, rather than reuse, after this job.
+func (s *Slot) retire() {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
-	s.spent = true
+	s.retired = true
 }
 
-// Freeze is Group.Freeze. A group that may be frozen is not used again.
+// Freeze is like Group.Freeze. A group that may be frozen is not reused.
 func (s *Slot) Freeze(on bool) error {
-	s.spend()
+	s.retire()
 	return s.Group.Freeze(on)
 }
 
-// Kill is Group.Kill. A group that was killed is not used again: kernels from 6.12
-// on kill what is born into it later.
+// Kill is like Group.Kill. A killed group is not reused, because since Linux 6.12 the kernel also
+// kills processes created in it later.
 func (s *Slot) Kill(ctx context.Context) error {
-	s.spend()
+	s.retire()
 	return s.Group.Kill(ctx)
 }
 
-// Stats is Group.Stats of this job.
-func (s *Slot) Stats() Stats { return s.Group.Stats().less(s.base) }
+// Stats is like Group.Stats but counts only this job.
+func (s *Slot) Stats() Stats { return s.Group.Stats().since(s.base) }
 
-// MemoryKills is Group.MemoryKills of this job.
+// OOMKills is like Group.OOMKills but counts only this job.
 func (s *Slot) MemoryKills() uint64 {
 	kills := s.Group.MemoryKills()
 	return kills - min(kills, s.base.OOMKills)
 }
 
-// Final is Group.Final of this job.
+// FinalStats is like Group.FinalStats but counts only this job. Remove reuses the group only if
+// this call found it empty.
 func (s *Slot) Final() Stats {
 	s.pool.mu.Lock()
-	alone := !s.spent && s.shares == 0
+	exclusive := !s.retired && s.shares == 0
 	s.pool.mu.Unlock()
-	empty := alone && s.empty() // asked first: nothing is used after it
+	empty := exclusive && s.isEmpty() // check first, so that the counters read next are final
 	now := s.Group.Final()
 	if empty {
 		s.last = &now
 	}
-	return now.less(s.base)
+	return now.since(s.base)
 }
 
-// empty tells whether no process is in the slot.
-func (s *Slot) empty() bool {
+// isEmpty reports whether the slot has no processes.
+func (s *Slot) isEmpty() bool {
 	populated := uint64(1)
-	s.files.values(filepath.Join(s.v2, "cgroup.events"), map[string]*uint64{"populated": &populated})
+	s.files.readKeyed(filepath.Join(s.v2, "cgroup.events"), map[string]*uint64{"populated": &populated})
 	return populated == 0
 }
 
-// Remove gives the groups back, or removes them; ErrBusy while processes are left.
+// Remove returns the group to the pool or removes it. It returns ErrBusy while processes remain.
 func (s *Slot) Remove() error {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
-	if s.spent || s.shares > 0 || s.last == nil || len(s.pool.free) >= mostFree || !s.asBefore() {
+	reusable := !s.retired && s.shares == 0 && s.last != nil
+	if !reusable || len(s.pool.free) >= maxFreeSlots || !s.isClean() {
 		return s.Group.Remove()
 	}
-	s.pool.free = append(s.pool.free, &Slot{Group: s.Group, pool: s.pool, shape: s.shape, base: *s.last})
+	s.pool.free = append(s.pool.free, &Slot{Group: s.Group, pool: s.pool, kinds: s.kinds, base: *s.last})
 	return nil
 }
 
-// asBefore tells whether a job has left its groups as it found them: no groups
-// of its own below them, and nearly no memory.
-func (s *Slot) asBefore() bool {
-	for _, dir := range s.all() {
-		if s.files.hasGroups(dir) {
+// isClean reports whether the job left no child cgroups and almost no memory charged.
+func (s *Slot) isClean() bool {
+	for _, dir := range s.allDirs() {
+		if s.files.hasChildren(dir) {
 			return false
 		}
 	}
-	if s.pure {
-		return s.files.number(filepath.Join(s.v2, "memory.current")) <= mostLeft
+	if s.unified {
+		return s.files.readUint(filepath.Join(s.v2, "memory.current")) <= maxResidualBytes
 	}
 	if d := s.dirs["memory"]; d != "" {
-		return s.files.number(filepath.Join(d, "memory.usage_in_bytes")) <= mostLeft
+		return s.files.readUint(filepath.Join(d, "memory.usage_in_bytes")) <= maxResidualBytes
 	}
 	return true
 }

@@ -13,20 +13,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pool makes a pool of a test's own tree.
-func pool(t *testing.T) *Pool {
+// newTestPool creates a pool with its own tree.
+func newTestPool(t *testing.T) *Pool {
 	t.Helper()
-	tree := open(t)
+	tree := openTree(t)
 	if tree.v2 == "" {
-		t.Skip("needs a cgroup v2 hierarchy: without one no group is used again")
+		t.Skip("needs a cgroup v2 hierarchy to reuse groups")
 	}
 	p := NewPool(tree)
 	t.Cleanup(p.Close)
 	return p
 }
 
-// take takes a slot, which is given back when the test ends, if it was not before.
-func take(t *testing.T, p *Pool, l Limits) *Slot {
+// acquire acquires a slot that is removed when the test ends, if it still exists.
+func acquire(t *testing.T, p *Pool, l Limits) *Slot {
 	t.Helper()
 	s, err := p.Take(l)
 	if err != nil {
@@ -34,15 +34,15 @@ func take(t *testing.T, p *Pool, l Limits) *Slot {
 	}
 	t.Cleanup(func() {
 		if cgroups.PathExists(s.v2) {
-			end(t, s.Group)
+			killGroup(t, s.Group)
 			s.Group.Remove()
 		}
 	})
 	return s
 }
 
-// giveBack ends a job as the node daemon does.
-func giveBack(t *testing.T, s *Slot) Stats {
+// release releases a slot the way noded does and returns its usage.
+func release(t *testing.T, s *Slot) Stats {
 	t.Helper()
 	used := s.Final()
 	if err := s.Remove(); err != nil {
@@ -51,78 +51,78 @@ func giveBack(t *testing.T, s *Slot) Stats {
 	return used
 }
 
-// spin uses a fifth of a second of CPU time in a slot.
+// spin uses 200 ms of CPU time in a slot.
 func spin(t *testing.T, s *Slot) {
 	t.Helper()
 	m := join(t, s.Group, "spin")
-	if m.line() != "spinning" || m.line() != "spun" || m.signal() != 0 {
-		t.Fatal("it does not spin")
+	if m.readLine() != "spinning" || m.readLine() != "spun" || m.wait() != 0 {
+		t.Fatal("spin workload did not run")
 	}
 }
 
-func TestGroupsServeTheNextJob(t *testing.T) {
-	p := pool(t)
-	first := take(t, p, Limits{MemoryMB: 64, PIDs: 20})
+func TestPool_ReusesGroups(t *testing.T) {
+	p := newTestPool(t)
+	first := acquire(t, p, Limits{MemoryMB: 64, PIDs: 20})
 	spin(t, first)
-	if used := giveBack(t, first); used.UserUS+used.SystemUS < 50_000 {
+	if used := release(t, first); used.UserUS+used.SystemUS < 50_000 {
 		t.Errorf("the first job used %+v", used)
 	}
-	second := take(t, p, Limits{MemoryMB: 128, PIDs: 10})
-	second.Share()() // others started something in it, and are done
+	second := acquire(t, p, Limits{MemoryMB: 128, PIDs: 10})
+	second.Share()() // shared briefly, as by a finished step
 	if second.name != first.name {
 		t.Fatalf("the second job has %s, want %s again", second.name, first.name)
 	}
 	if used := second.Final(); used != (Stats{}) {
-		t.Errorf("the second job has not begun and has used %+v", used)
+		t.Errorf("second job has usage %+v before it started", used)
 	}
-	third := take(t, p, Limits{MemoryMB: 128, PIDs: 10})
+	third := acquire(t, p, Limits{MemoryMB: 128, PIDs: 10})
 	if third.name == second.name {
 		t.Error("two jobs have one group")
 	}
-	giveBack(t, second)
-	if fourth := take(t, p, Limits{MemoryMB: 128, PIDs: 10}); fourth.name != second.name {
-		t.Error("not used again after it was shared")
+	release(t, second)
+	if fourth := acquire(t, p, Limits{MemoryMB: 128, PIDs: 10}); fourth.name != second.name {
+		t.Error("group was not reused after sharing ended")
 	}
 }
 
-// TestLimitsAreThoseOfTheJob gives a group to jobs with more and with less memory.
-func TestLimitsAreThoseOfTheJob(t *testing.T) {
-	if raced {
+// A reused group gets each job's memory limit, whether higher or lower.
+func TestPool_UpdatesLimits(t *testing.T) {
+	if raceEnabled {
 		t.Skip("the race detector takes more memory than the limits of this test leave")
 	}
-	p := pool(t)
+	p := newTestPool(t)
 	name := ""
 	for i, c := range []struct {
 		limit uint64
 		use   int
 		dies  bool
 	}{{100, 60, false}, {40, 60, true}, {200, 120, false}, {100, 60, false}} {
-		s := take(t, p, Limits{MemoryMB: c.limit})
+		s := acquire(t, p, Limits{MemoryMB: c.limit})
 		if i > 0 && s.name != name {
 			t.Fatalf("job %d has another group", i)
 		}
 		name = s.name
 		m := join(t, s.Group, "memory "+strconv.Itoa(c.use))
-		if died := m.signal() == syscall.SIGKILL; died != c.dies {
+		if died := m.wait() == syscall.SIGKILL; died != c.dies {
 			t.Errorf("job %d with %d of %d MB: died %v", i, c.use, c.limit, died)
 		}
-		if used := giveBack(t, s); used.OOMKills > 0 != c.dies {
-			t.Errorf("job %d: %d kills for memory, want some: %v", i, used.OOMKills, c.dies)
+		if used := release(t, s); used.OOMKills > 0 != c.dies {
+			t.Errorf("job %d: OOMKills = %d, want nonzero: %v", i, used.OOMKills, c.dies)
 		}
 	}
 }
 
-// TestGroupsThatAreNotUsedAgain lists what makes a group unfit for another job.
-func TestGroupsThatAreNotUsedAgain(t *testing.T) {
-	p := pool(t)
+// Each case makes a group unfit for reuse.
+func TestPool_DoesNotReuse(t *testing.T) {
+	p := newTestPool(t)
 	device := filepath.Join(t.TempDir(), "d")
-	if err := unix.Mknod(device, unix.S_IFCHR|0o600, int(unix.Mkdev(absent, 1))); err != nil {
+	if err := unix.Mknod(device, unix.S_IFCHR|0o600, int(unix.Mkdev(unusedMajor, 1))); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		what string
-		with Limits
-		do   func(*Slot)
+		workload string
+		with     Limits
+		do       func(*Slot)
 	}{
 		{"is shared", Limits{MemoryMB: 64}, func(s *Slot) { s.Share() }},
 		{"is shared by one of two", Limits{MemoryMB: 64}, func(s *Slot) {
@@ -139,56 +139,56 @@ func TestGroupsThatAreNotUsedAgain(t *testing.T) {
 			name := "/dev/shm/" + s.name + "." + strconv.Itoa(os.Getpid())
 			t.Cleanup(func() { os.Remove(name) })
 			m := join(t, s.Group, "-", "/bin/sh", "-c", "read go; head -c 3000000 /dev/zero >"+name)
-			m.signal()
+			m.wait()
 			if st, err := os.Stat(name); err != nil || st.Size() != 3_000_000 {
 				t.Fatal(err)
 			}
 		}},
 		{"other limits", Limits{MemoryMB: 64, PIDs: 5}, func(*Slot) {}},
 	} {
-		s := take(t, p, c.with)
+		s := acquire(t, p, c.with)
 		c.do(s)
-		giveBack(t, s)
-		next := take(t, p, Limits{MemoryMB: 64})
+		release(t, s)
+		next := acquire(t, p, Limits{MemoryMB: 64})
 		if next.name == s.name {
-			t.Errorf("%s: used again", c.what)
+			t.Errorf("%s: group was reused", c.workload)
 		}
-		next.spend()
-		giveBack(t, next)
+		next.retire()
+		release(t, next)
 	}
 }
 
-func TestASlotWithProcessesIsBusy(t *testing.T) {
-	p := pool(t)
-	s := take(t, p, Limits{MemoryMB: 64})
+func TestSlot_RemoveBusy(t *testing.T) {
+	p := newTestPool(t)
+	s := acquire(t, p, Limits{MemoryMB: 64})
 	m := join(t, s.Group, "sleep")
-	if m.line() != "asleep" {
-		t.Fatal("it does not sleep")
+	if m.readLine() != "asleep" {
+		t.Fatal("sleep workload did not start")
 	}
 	s.Final()
 	if err := s.Remove(); !errors.Is(err, ErrBusy) {
-		t.Errorf("given back with a process in it: %v", err)
+		t.Errorf("Remove with a process in the slot = %v, want ErrBusy", err)
 	}
-	end(t, s.Group)
-	m.signal()
+	killGroup(t, s.Group)
+	m.wait()
 	if err := s.Remove(); err != nil {
 		t.Error(err)
 	}
-	// What was used after the last look is not known, so nobody may count from it.
-	if next := take(t, p, Limits{MemoryMB: 64}); next.name == s.name {
-		t.Error("used again though its counters went on")
+	// Usage after the last reading is unknown, so the group has no valid base for another job.
+	if next := acquire(t, p, Limits{MemoryMB: 64}); next.name == s.name {
+		t.Error("group was reused although its counters kept running")
 	}
 }
 
-func TestSlotsAreFoundByTheNextDaemon(t *testing.T) {
-	p := pool(t)
-	first := take(t, p, Limits{MemoryMB: 64})
+func TestPool_FindAndSweepAfterRestart(t *testing.T) {
+	p := newTestPool(t)
+	first := acquire(t, p, Limits{MemoryMB: 64})
 	spin(t, first)
-	giveBack(t, first)
-	mine := take(t, p, Limits{MemoryMB: 64})
-	free := take(t, p, Limits{MemoryMB: 64})
-	giveBack(t, free)
-	lost := take(t, p, Limits{PIDs: 9})
+	release(t, first)
+	mine := acquire(t, p, Limits{MemoryMB: 64})
+	free := acquire(t, p, Limits{MemoryMB: 64})
+	release(t, free)
+	lost := acquire(t, p, Limits{PIDs: 9})
 	m := join(t, lost.Group, "sleep")
 
 	tree, err := Open("", p.tree.Bases())
@@ -201,24 +201,24 @@ func TestSlotsAreFoundByTheNextDaemon(t *testing.T) {
 		t.Fatalf("%q: found %+v", mine.Mark(), found)
 	}
 	if used := found.Final(); used != (Stats{}) {
-		t.Errorf("of the job before it is counted: %+v", used)
+		t.Errorf("usage of the previous job was counted: %+v", used)
 	}
-	for _, mark := range []string{"", "slot_999 0 0 0", "../x 0 0 0", "slot_/../../x 0 0 0", strings.Fields(mine.Mark())[0]} {
-		if s := later.Find(mark); s != nil {
-			t.Errorf("%q: found %s", mark, s.name)
+	for _, id := range []string{"", "slot_999 0 0 0", "../x 0 0 0", "slot_/../../x 0 0 0", strings.Fields(mine.Mark())[0]} {
+		if s := later.Find(id); s != nil {
+			t.Errorf("%q: found %s", id, s.name)
 		}
 	}
 	if busy := later.Sweep([]string{mine.Mark()}); len(busy) != 1 || busy[0] != lost.name {
 		t.Errorf("busy %q, want %s", busy, lost.name)
 	}
 	if cgroups.PathExists(free.v2) || !cgroups.PathExists(mine.v2) {
-		t.Errorf("after the sweep: free one there %v, the job's there %v", cgroups.PathExists(free.v2), cgroups.PathExists(mine.v2))
+		t.Errorf("after Sweep: free group exists = %v, job's group exists = %v", cgroups.PathExists(free.v2), cgroups.PathExists(mine.v2))
 	}
-	p.free = nil // it was another's
-	fresh := take(t, later, Limits{MemoryMB: 64})
+	p.free = nil // the other pool has removed them
+	fresh := acquire(t, later, Limits{MemoryMB: 64})
 	if fresh.name == mine.name || fresh.name == lost.name {
-		t.Errorf("%s is taken", fresh.name)
+		t.Errorf("new slot %s is already in use", fresh.name)
 	}
-	end(t, lost.Group)
-	m.signal()
+	killGroup(t, lost.Group)
+	m.wait()
 }

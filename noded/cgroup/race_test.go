@@ -2,5 +2,5 @@
 
 package cgroup
 
-// raced: the race detector multiplies the memory of the test programs.
-const raced = true
+// raceEnabled is true under the race detector, which multiplies the workloads' memory use.
+const raceEnabled = true

@@ -1,8 +1,9 @@
-// Package cgroup makes a control group for each job: cgroup v2, or v1 with the
-// bare v2 hierarchy beside it where the host has one, for tracking and killing.
+// Package cgroup manages the cgroups of jobs, steps and tasks. It supports cgroup v2 and v1; on
+// hybrid hosts it uses the v2 hierarchy for tracking and killing.
 //
-// opencontainers/cgroups finds the hierarchies, sets limits and device rules, and lists and moves
-// processes. What is here is how the groups of jobs, steps and tasks are nested and used again.
+// A Tree is noded's subtree in each hierarchy. A Pool lends its Groups to jobs as Slots and reuses
+// them, and a StepGroup is nested in a Slot. Discovering hierarchies, setting limits and device
+// rules, and listing and moving processes are delegated to opencontainers/cgroups.
 package cgroup
 
 import (
@@ -17,115 +18,114 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Tree is the part of the control group hierarchies that belongs to one node
-// daemon: a directory below the daemon's own group in each.
+// Tree is the part of the cgroup hierarchies that belongs to one noded: a directory below the
+// daemon's own cgroup in each.
 type Tree struct {
 	v1 map[string]string // base directory by controller
 	v2 string            // base directory; "" without a v2 hierarchy
-	// pure: v2 has the controllers, there is no v1.
-	pure bool
-	leaf string // v2 group that the daemon itself moved into, if pure
-	// noDevices is why devices can't be kept from jobs.
-	noDevices error
+	// unified is true if the controllers are in v2 and there is no v1.
+	unified bool
+	leaf    string // v2 cgroup that the daemon moved itself into, if unified
+	// deviceRulesErr is why device access cannot be restricted, or nil.
+	deviceRulesErr error
 }
 
-// controllers1 are the v1 controllers that are used where they exist.
-var controllers1 = []string{"memory", "pids", "cpuset", "devices", "freezer", "cpuacct", "hugetlb"}
+// v1Controllers lists the v1 controllers that are used if they are mounted.
+var v1Controllers = []string{"memory", "pids", "cpuset", "devices", "freezer", "cpuacct", "hugetlb"}
 
-// ErrNone is returned by Open where no control group can be made.
-var ErrNone = errors.New("no control group can be made here")
+// ErrUnavailable is returned by Open if cgroups cannot be created on this host.
+var ErrNone = errors.New("cgroups are unavailable")
 
-// Open makes the daemon's directories, called name, below its own groups. The
-// bases that an earlier daemon left in saved (as Bases lists them) are used
-// again if they still exist: its jobs are in them.
+// Open creates directories called name below the daemon's own cgroups. If saved, the output of
+// BaseDirs from a previous noded process, lists directories that still exist, it uses those
+// instead, since they contain that process's jobs.
 func Open(name string, saved []string) (*Tree, error) {
 	if t := reopen(saved); t != nil {
 		return t, nil
 	}
 	if name == "" || strings.Contains(name, "/") {
-		return nil, fmt.Errorf("%w: %q is no name for one", ErrNone, name)
+		return nil, fmt.Errorf("%w: invalid cgroup name %q", ErrNone, name)
 	}
 	if os.Geteuid() != 0 {
-		return nil, fmt.Errorf("%w: not root", ErrNone)
+		return nil, fmt.Errorf("%w: not running as root", ErrNone)
 	}
 	if !cgroups.PathExists(fs2.UnifiedMountpoint) { // the library would panic
-		return nil, fmt.Errorf("%w: there is no %s", ErrNone, fs2.UnifiedMountpoint)
+		return nil, fmt.Errorf("%w: %s does not exist", ErrNone, fs2.UnifiedMountpoint)
 	}
 	t := &Tree{v1: map[string]string{}}
-	for _, c := range controllers1 {
+	for _, c := range v1Controllers {
 		own, err := cgroups.GetOwnCgroupPath(c)
 		if cgroups.IsCgroup2UnifiedMode() || cgroups.IsNotFound(err) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("own control group of %s: %w", c, err)
+			return nil, fmt.Errorf("find own %s cgroup: %w", c, err)
 		}
 		dir := filepath.Join(own, name)
-		if err := makeBase(c, dir); err != nil {
+		if err := createBaseV1(c, dir); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrNone, err)
 		}
 		t.v1[c] = dir
 	}
-	if mount := mount2(); mount != "" {
+	if mount := v2MountPoint(); mount != "" {
 		own, err := cgroups.ParseCgroupFile("/proc/self/cgroup")
 		if err != nil {
-			return nil, fmt.Errorf("own control group: %w", err)
+			return nil, fmt.Errorf("find own cgroup: %w", err)
 		}
-		t.pure = len(t.v1) == 0
-		if err := t.openV2(mount, filepath.Join(mount, own[""]), name); err != nil && t.pure {
+		t.unified = len(t.v1) == 0
+		if err := t.openV2(mount, filepath.Join(mount, own[""]), name); err != nil && t.unified {
 			return nil, fmt.Errorf("%w: %w", ErrNone, err)
 		}
 	}
 	if t.v2 == "" && len(t.v1) == 0 {
 		return nil, fmt.Errorf("%w: no hierarchy is mounted", ErrNone)
 	}
-	t.noDevices = t.tryDevices()
+	t.deviceRulesErr = t.probeDeviceRules()
 	return t, nil
 }
 
-// openV2 makes the base in the v2 hierarchy, which is mounted at mount, below own.
-// Where v2 has the controllers, only a group without processes of its own can
-// hand them down. Below a group that others live in too, as a login session, that
-// can't be; then the nearest group above it that can is taken.
+// openV2 creates the base directory below own in the v2 hierarchy mounted at mount. In unified
+// mode only a cgroup without processes can delegate controllers. If own is shared with other
+// processes, as in a login session, the nearest ancestor that can delegate is used instead.
 func (t *Tree) openV2(mount, own, name string) error {
-	if !t.pure {
-		return t.useV2(own, name)
+	if !t.unified {
+		return t.createBaseV2(own, name)
 	}
-	var first error
-	for at := own; ; at = filepath.Dir(at) {
-		err := t.delegate(at, name, at == own && at != mount)
+	var firstErr error
+	for parent := own; ; parent = filepath.Dir(parent) {
+		err := t.delegate(parent, name, parent == own && parent != mount)
 		if err == nil {
 			return nil
 		}
-		if first == nil {
-			first = err
+		if firstErr == nil {
+			firstErr = err
 		}
-		if len(at) <= len(mount) {
-			return first
+		if len(parent) <= len(mount) {
+			return firstErr
 		}
 	}
 }
 
-// useV2 makes the base below a group.
-func (t *Tree) useV2(at, name string) error {
-	dir := filepath.Join(at, name)
+// createBaseV2 creates the base directory below parent.
+func (t *Tree) createBaseV2(parent, name string) error {
+	dir := filepath.Join(parent, name)
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("make control group: %w", err)
+		return fmt.Errorf("create cgroup: %w", err)
 	}
 	t.v2 = dir
 	return nil
 }
 
-// delegate makes the base below a group and has it hand down the controllers.
-// From its own group (mine) the daemon moves into a leaf first.
-func (t *Tree) delegate(at, name string, mine bool) (err error) {
-	if err := t.useV2(at, name); err != nil {
+// delegate creates the base directory below parent and enables the controllers for it. If parent
+// is the daemon's own cgroup (isOwn), the daemon first moves into a leaf.
+func (t *Tree) delegate(parent, name string, isOwn bool) (err error) {
+	if err := t.createBaseV2(parent, name); err != nil {
 		return err
 	}
-	if mine {
-		t.leaf = filepath.Join(at, name+"_daemon")
+	if isOwn {
+		t.leaf = filepath.Join(parent, name+"_daemon")
 		if err := os.Mkdir(t.leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
-			return fmt.Errorf("make control group: %w", err)
+			return fmt.Errorf("create cgroup: %w", err)
 		}
 		if err := write(filepath.Join(t.leaf, "cgroup.procs"), "0"); err != nil {
 			return err
@@ -133,42 +133,42 @@ func (t *Tree) delegate(at, name string, mine bool) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			t.giveUp(at)
+			t.undoDelegate(parent)
 		}
 	}()
-	for _, d := range []string{at, t.v2} {
+	for _, d := range []string{parent, t.v2} {
 		for _, c := range []string{"memory", "pids", "cpuset", "cpu"} {
 			if err := write(filepath.Join(d, "cgroup.subtree_control"), "+"+c); err != nil {
-				return fmt.Errorf("controller %s: %w", c, err)
+				return fmt.Errorf("enable %s controller: %w", c, err)
 			}
 		}
 	}
 	return nil
 }
 
-// giveUp takes back what delegate has done below a group.
-func (t *Tree) giveUp(at string) {
+// undoDelegate reverts a failed delegate.
+func (t *Tree) undoDelegate(parent string) {
 	unix.Rmdir(t.v2)
 	t.v2 = ""
 	if t.leaf != "" {
-		_ = write(filepath.Join(at, "cgroup.procs"), "0") // else the leaf stays
+		_ = write(filepath.Join(parent, "cgroup.procs"), "0") // on failure the leaf just remains
 		unix.Rmdir(t.leaf)
 		t.leaf = ""
 	}
 }
 
-// Bases lists the directories, for the next daemon and for whoever must end all
-// jobs of a node: controller, a blank, directory. The v2 hierarchy is called 2,
-// or 2pure where it has the controllers; daemon is the group of the daemon itself.
+// BaseDirs lists the tree's directories as "controller directory" lines, for the next noded
+// process and for tools that kill all jobs of a node. The v2 hierarchy is listed as "2", or
+// "2pure" in unified mode, and the daemon's own cgroup as "daemon".
 func (t *Tree) Bases() []string {
 	var out []string
-	for _, c := range controllers1 {
+	for _, c := range v1Controllers {
 		if t.v1[c] != "" {
 			out = append(out, c+" "+t.v1[c])
 		}
 	}
 	switch {
-	case t.v2 != "" && t.pure:
+	case t.v2 != "" && t.unified:
 		out = append(out, "2pure "+t.v2)
 		if t.leaf != "" {
 			out = append(out, "daemon "+t.leaf)
@@ -179,7 +179,7 @@ func (t *Tree) Bases() []string {
 	return out
 }
 
-// Close removes the directories if no job is in them.
+// Close removes the tree's directories, unless they contain jobs.
 func (t *Tree) Close() {
 	for _, line := range t.Bases() {
 		_, dir, _ := strings.Cut(line, " ")
@@ -187,7 +187,7 @@ func (t *Tree) Close() {
 	}
 }
 
-// reopen takes over what an earlier daemon made; nil if not all of it is there.
+// reopen returns the tree described by saved, or nil if any of its directories is missing.
 func reopen(saved []string) *Tree {
 	t := &Tree{v1: map[string]string{}}
 	for _, line := range saved {
@@ -198,7 +198,7 @@ func reopen(saved []string) *Tree {
 		switch c {
 		case "2", "2pure":
 			t.v2 = dir
-			t.pure = c == "2pure"
+			t.unified = c == "2pure"
 		case "daemon":
 			t.leaf = dir
 		default:
@@ -208,23 +208,23 @@ func reopen(saved []string) *Tree {
 	if t.v2 == "" && len(t.v1) == 0 {
 		return nil
 	}
-	t.noDevices = t.tryDevices()
+	t.deviceRulesErr = t.probeDeviceRules()
 	return t
 }
 
-// makeBase makes a v1 directory.
-func makeBase(controller, dir string) error {
+// createBaseV1 creates the base directory for a v1 controller.
+func createBaseV1(controller, dir string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("make control group: %w", err)
+		return fmt.Errorf("create cgroup: %w", err)
 	}
 	if controller != "cpuset" {
 		return nil
 	}
-	return setCPUs(dir, &cgroups.Resources{})
+	return initCpuset(dir, &cgroups.Resources{})
 }
 
-// mount2 is where the v2 hierarchy is mounted, "" if it is not.
-func mount2() string {
+// v2MountPoint returns where the v2 hierarchy is mounted, or "" if it is not.
+func v2MountPoint() string {
 	switch {
 	case cgroups.IsCgroup2UnifiedMode():
 		return fs2.UnifiedMountpoint
@@ -234,7 +234,7 @@ func mount2() string {
 	return ""
 }
 
-// write writes a file of a control group.
+// write writes a cgroup control file.
 func write(name, text string) error {
 	return cgroups.WriteFile(filepath.Dir(name), filepath.Base(name), text)
 }

@@ -1,5 +1,5 @@
-// Package energy reads how much energy a machine has consumed: what its processors and
-// their memory count themselves (RAPL), which Linux shows as powercap.
+// Package energy measures a machine's energy consumption with the RAPL counters of its processors
+// and memory, which Linux exposes through powercap.
 package energy
 
 import (
@@ -11,28 +11,27 @@ import (
 	"time"
 )
 
-// ReadWithin is how often a meter has to be read at least. Counters begin anew after some
-// 60,000 J, which memory takes ten minutes for and a processor five.
+// MaxReadInterval is the longest allowed time between two calls of Meter.Joules. The counters wrap
+// at about 60,000 J, which takes about ten minutes for memory and five for a processor.
 const ReadWithin = time.Minute
 
-// Meter adds up the counters of one machine. It may be used by several goroutines.
+// Meter sums the energy counters of one machine. It is safe for concurrent use.
 type Meter struct {
-	sys    fs.FS
-	mu     sync.Mutex
-	zones  []zone
-	micros uint64 // microjoules since Find
+	sys         fs.FS
+	mu          sync.Mutex
+	zones       []zone
+	microjoules uint64 // microjoules since NewMeter
 }
 
-// zone is one counter.
+// zone is one powercap counter.
 type zone struct {
-	file  string
-	last  uint64 // microjoules
-	reach uint64 // its highest value, after which it begins anew
+	file   string
+	last   uint64 // last reading, in microjoules
+	wrapAt uint64 // value at which the counter wraps
 }
 
-// Find finds the counters below a directory such as /sys: those of whole processors and of
-// memory beside them. It is nil if there is none that may be read, as on most virtual
-// machines and for all but root.
+// NewMeter returns a meter for the package and DRAM counters under sys, normally /sys. It returns
+// nil if none is readable, as on most virtual machines and without root.
 func Find(sys fs.FS) *Meter {
 	const dir = "class/powercap"
 	entries, err := fs.ReadDir(sys, dir)
@@ -43,15 +42,15 @@ func Find(sys fs.FS) *Meter {
 	for _, e := range entries {
 		zoneDir := dir + "/" + e.Name()
 		name, err := fs.ReadFile(sys, zoneDir+"/name")
-		// Cores and graphics are parts of their package, and psys counts all of them again.
+		// Core and graphics zones are part of their package, and psys counts everything again.
 		if err != nil || !strings.HasPrefix(string(name), "package-") && strings.TrimSpace(string(name)) != "dram" {
 			continue
 		}
-		z := zone{file: zoneDir + "/energy_uj", reach: math.MaxUint64}
-		if n, ok := m.number(zoneDir + "/max_energy_range_uj"); ok {
-			z.reach = n
+		z := zone{file: zoneDir + "/energy_uj", wrapAt: math.MaxUint64}
+		if n, ok := m.readUint(zoneDir + "/max_energy_range_uj"); ok {
+			z.wrapAt = n
 		}
-		if n, ok := m.number(z.file); ok {
+		if n, ok := m.readUint(z.file); ok {
 			z.last = n
 			m.zones = append(m.zones, z)
 		}
@@ -62,8 +61,8 @@ func Find(sys fs.FS) *Meter {
 	return m
 }
 
-// Joules is what the machine has consumed since Find. A counter that can't be read now
-// counts when it can be again. It is 0 for nil.
+// Joules returns the energy consumed since NewMeter, or 0 if m is nil. A counter that is
+// temporarily unreadable catches up on a later call.
 func (m *Meter) Joules() uint64 {
 	if m == nil {
 		return 0
@@ -72,21 +71,21 @@ func (m *Meter) Joules() uint64 {
 	defer m.mu.Unlock()
 	for i := range m.zones {
 		z := &m.zones[i]
-		now, ok := m.number(z.file)
+		now, ok := m.readUint(z.file)
 		if !ok {
 			continue
 		}
 		if now < z.last {
-			m.micros += z.reach - z.last
+			m.microjoules += z.wrapAt - z.last
 			z.last = 0
 		}
-		m.micros += now - z.last
+		m.microjoules += now - z.last
 		z.last = now
 	}
-	return m.micros / 1_000_000
+	return m.microjoules / 1_000_000
 }
 
-func (m *Meter) number(file string) (uint64, bool) {
+func (m *Meter) readUint(file string) (uint64, bool) {
 	text, err := fs.ReadFile(m.sys, file)
 	if err != nil {
 		return 0, false

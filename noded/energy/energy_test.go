@@ -5,8 +5,8 @@ import (
 	"testing/fstest"
 )
 
-// machine is the part of sysfs that counts energy: two processors, one of them with
-// memory, a part of it, and the counter of the whole platform.
+// machine returns a powercap sysfs with two packages, the first with core and DRAM subzones, and a
+// platform counter.
 func machine() fstest.MapFS {
 	sys := fstest.MapFS{}
 	for dir, name := range map[string]string{"intel-rapl:0": "package-0", "intel-rapl:0:0": "core", "intel-rapl:0:1": "dram",
@@ -23,7 +23,7 @@ func set(sys fstest.MapFS, dir, file, text string) {
 	sys["class/powercap/"+dir+"/"+file] = &fstest.MapFile{Data: []byte(text + "\n")}
 }
 
-func TestProcessorsAndMemoryCountOnce(t *testing.T) {
+func TestMeter_CountsPackagesAndDRAM(t *testing.T) {
 	sys := machine()
 	m := Find(sys)
 	if n := m.Joules(); n != 0 {
@@ -34,10 +34,10 @@ func TestProcessorsAndMemoryCountOnce(t *testing.T) {
 		want     uint64
 	}{
 		{"intel-rapl:0", "7500000", 2},   // 2.5 J
-		{"intel-rapl:0:0", "9000000", 2}, // a part of it
-		{"intel-rapl:2", "9000000", 2},   // all of it again
-		{"intel-rapl:0:1", "5500000", 3}, // and 0.5 J of memory
-		{"intel-rapl:1", "1000000", 99},  // begins anew after 100 J: 95 and 1 more
+		{"intel-rapl:0:0", "9000000", 2}, // part of the package, so not counted
+		{"intel-rapl:2", "9000000", 2},   // psys, not counted
+		{"intel-rapl:0:1", "5500000", 3}, // plus 0.5 J of DRAM
+		{"intel-rapl:1", "1000000", 99},  // wraps at 100 J: 95 J before, 1 J after
 		{"intel-rapl:1", "not now", 99},
 		{"intel-rapl:1", "3000000", 101},
 	} {
@@ -48,11 +48,11 @@ func TestProcessorsAndMemoryCountOnce(t *testing.T) {
 	}
 }
 
-func TestAMachineWithoutCountersHasNoMeter(t *testing.T) {
+func TestNewMeter_NoCounters(t *testing.T) {
 	locked := machine()
 	for name, f := range locked {
 		if f.Data[0] == '5' {
-			delete(locked, name) // as for users other than root
+			delete(locked, name) // unreadable, as without root
 		}
 	}
 	for _, sys := range []fstest.MapFS{{}, locked} {

@@ -12,11 +12,12 @@ import (
 	"muster/internal/bitset"
 )
 
-// twoSockets is a machine of two sockets with a GPU and a card each.
+// twoSockets describes a machine with two sockets, each with a GPU and a NIC.
 const twoSockets = "\tGPU0\tGPU1\tNIC0\tNIC1\tCPU Affinity\tNUMA Affinity\n" +
 	"GPU0\tX\tNV4\tPIX\tSYS\t64-127\t1\nGPU1\tNV4\tX\tSYS\tPIX\t0-63\t0\n\nNIC Legend:\n\n  NIC0: mlx5_0\n  NIC1: mlx5_1\n"
 
-// declared makes the inventory of a node that declares two GPUs and a description.
+// declared returns the inventory of a node that declares two GPUs and the given topology
+// description.
 func declared(t *testing.T, description string) (*Inventory, error) {
 	t.Helper()
 	return declaredAs(t, "gpu", description)
@@ -36,50 +37,50 @@ func declaredAs(t *testing.T, name, description string) (*Inventory, error) {
 	return Take(declare, nil)
 }
 
-func TestDescriptionOfDevices(t *testing.T) {
-	v, err := declared(t, twoSockets)
+func TestTopology_Applied(t *testing.T) {
+	inv, err := declared(t, twoSockets)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := v.Message()
+	m := inv.Message()
 	if len(m.Devices) != 3 || len(m.Nics) != 2 || len(m.Links) != 16 {
 		t.Fatalf("message %v", m)
 	}
-	// GPU 0 is in the second NUMA domain, so near the second half of the cores.
+	// GPU 0 is in the second NUMA domain, so it is near the second half of the cores.
 	for i, want := range [][]uint32{{4, 5, 6, 7}, {0, 1, 2, 3}, nil} {
 		if !slices.Equal(m.Devices[i].Cores, want) {
 			t.Errorf("%s %d is near %v, want %v", m.Devices[i].Name, m.Devices[i].Index, m.Devices[i].Cores, want)
 		}
 	}
 	if m.Nics[1].Name != "mlx5_1" || m.Nics[1].Role != uint32(gres.Fabric) || m.Links[1] != uint32(gres.LinkOf(gres.NV, 4)) {
-		t.Errorf("cards %v, links %v", m.Nics, m.Links)
+		t.Errorf("NICs %v, links %v", m.Nics, m.Links)
 	}
-	if got := v.nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
-		t.Errorf("cards near GPU 1: %v", got)
+	if got := inv.nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
+		t.Errorf("NICs near GPU 1 = %v, want mlx5_1", got)
 	}
 }
 
-func TestDescriptionOfOtherDevicesIsPassedOver(t *testing.T) {
-	v, err := declared(t, "\tGPU0\nGPU0\tX\t0-3\t0\n")
+func TestTopology_IgnoredOnMismatch(t *testing.T) {
+	inv, err := declared(t, "\tGPU0\nGPU0\tX\t0-3\t0\n")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := v.Message(); len(m.Nics)+len(m.Links) != 0 || m.Devices[0].Cores != nil {
+	if m := inv.Message(); len(m.Nics)+len(m.Links) != 0 || m.Devices[0].Cores != nil {
 		t.Errorf("one GPU described, two declared: %v", m)
 	}
 	if _, err := declared(t, "nonsense"); err == nil || !strings.Contains(err.Error(), "topo") {
-		t.Errorf("a description that cannot be read: %v", err)
+		t.Errorf("invalid topology: got %v, want an error that names the file", err)
 	}
 }
 
-func TestCoresOfTheMachineItself(t *testing.T) {
-	v := &Inventory{Devices: []Device{{Name: "gpu"}}, Cores: [][]int{{0, 2}, {1, 3}, {4}}}
-	m, err := describedBy(write(t, "\tGPU0\nGPU0\tX\t2-3\t0\n"))
+func TestTopology_RealCores(t *testing.T) {
+	inv := &Inventory{Devices: []Device{{Name: "gpu"}}, Cores: [][]int{{0, 2}, {1, 3}, {4}}}
+	m, err := loadTopology(write(t, "\tGPU0\nGPU0\tX\t2-3\t0\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	v.describe(m)
-	if got := v.Devices[0].Cores.Slice(); !slices.Equal(got, []int{0, 1}) {
+	inv.applyTopology(m)
+	if got := inv.Devices[0].Cores.Slice(); !slices.Equal(got, []int{0, 1}) {
 		t.Errorf("near cores %v, want 0 and 1", got)
 	}
 }
@@ -93,7 +94,7 @@ func write(t *testing.T, text string) string {
 	return name
 }
 
-func TestLearnsWhatTheClusterFileDeclares(t *testing.T) {
+func TestWithConfig_MergesDevices(t *testing.T) {
 	found := &Inventory{Devices: []Device{{Name: "gpu", Index: 0, File: "/dev/nvidia0", UUID: "GPU-1"}}}
 	got := found.Learn(&pb.Welcome{NicVariables: []string{"NCCL_IB_HCA"}, Devices: []*pb.Device{
 		{Name: "gpu", Type: "a100", Index: 0, File: "/dev/other", Visible: "V"}, {Name: "tpu", Index: 0, File: "/dev/accel0"}}})
@@ -102,39 +103,39 @@ func TestLearnsWhatTheClusterFileDeclares(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if len(found.Devices) != 1 || found.Devices[0].Type != "" {
-		t.Errorf("the inventory that launches read has changed: %+v", found)
+		t.Errorf("WithConfig modified its receiver: %+v", found)
 	}
 	deny := got.Denied([]*pb.PartDevice{{Name: "gpu", Count: 1, Index: []uint32{0}}})
 	if !slices.Equal(deny, []string{"/dev/accel0"}) {
-		t.Errorf("a job with the GPU may not open %v", deny)
+		t.Errorf("files denied to a job with the GPU = %v, want /dev/accel0", deny)
 	}
 	if open := got.Learn(&pb.Welcome{OpenDevices: true}); open.Denied(nil) != nil {
-		t.Errorf("devices are open, but a job may not open %v", open.Denied(nil))
+		t.Errorf("files denied with open devices = %v, want none", open.Denied(nil))
 	}
 }
 
-func TestDeclaredRolesGoBeforeGuesses(t *testing.T) {
-	v, err := declared(t, twoSockets)
+func TestWithConfig_NICRolesOverrideDetected(t *testing.T) {
+	inv, err := declared(t, twoSockets)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []*pb.NIC{{Name: "mlx5_1", Role: uint32(gres.Storage)}, {Name: "mlx5_0", Role: uint32(gres.Fabric)}} {
-		v = v.Learn(&pb.Welcome{NicRoles: []*pb.NIC{c, {Name: "eth9", Role: uint32(gres.Control)}}})
-		if got := v.nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_0"}) || !slices.Equal(v.UnknownNICs(), []string{"eth9"}) {
-			t.Errorf("with %v GPU 1 has cards %v; unknown are %v", c, got, v.UnknownNICs())
+		inv = inv.Learn(&pb.Welcome{NicRoles: []*pb.NIC{c, {Name: "eth9", Role: uint32(gres.Control)}}})
+		if got := inv.nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_0"}) || !slices.Equal(inv.UnknownNICs(), []string{"eth9"}) {
+			t.Errorf("with %v: NICs near GPU 1 = %v, unknown NICs = %v", c, got, inv.UnknownNICs())
 		}
 	}
-	if got := v.Learn(&pb.Welcome{}).nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
-		t.Errorf("without roles GPU 1 has cards %v", got)
+	if got := inv.Learn(&pb.Welcome{}).nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
+		t.Errorf("without roles: NICs near GPU 1 = %v", got)
 	}
 }
 
-func TestDescriptionOfOtherAccelerators(t *testing.T) {
-	v, err := declaredAs(t, "npu", twoSockets)
+func TestTopology_OtherAccelerators(t *testing.T) {
+	inv, err := declaredAs(t, "npu", twoSockets)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := v.Message(); len(m.Links) != 16 || m.Devices[1].Index != 1 || m.Devices[1].Visible != "ASCEND_RT_VISIBLE_DEVICES" {
+	if m := inv.Message(); len(m.Links) != 16 || m.Devices[1].Index != 1 || m.Devices[1].Visible != "ASCEND_RT_VISIBLE_DEVICES" {
 		t.Errorf("message %v", m)
 	}
 }

@@ -1,5 +1,7 @@
-// Package inventory says what a node has: processors, memory, disk, and devices with the links
-// between them.
+// Package inventory detects a node's hardware: CPUs, memory, temporary disk, GRES devices, NICs
+// and the links between them. An Inventory combines that with the device configuration in
+// cluster.toml and derives the environment and device restrictions of jobs. NVIDIA runs the helper
+// that queries and monitors NVIDIA GPUs.
 package inventory
 
 import (
@@ -17,31 +19,31 @@ import (
 	"muster/gres/topo"
 )
 
-// Inventory is what the node has.
+// Inventory describes a node's hardware. It must not be modified once it is shared.
 type Inventory struct {
 	Sockets, CoresPerSocket, ThreadsPerCore uint32
 	MemoryMB, TmpDiskMB                     uint64
 	Devices                                 []Device
 	NICs                                    []gres.NIC
-	Roles                                   []gres.NIC // of cards, by the cluster file
-	HugePageSizes                           []uint64   // bytes; of these jobs may use only the pages that they were given
-	Links                                   gres.Links // of GPUs and cards
+	Roles                                   []gres.NIC // NIC roles configured in cluster.toml
+	HugePageSizes                           []uint64   // page sizes in bytes for which job usage is enforced
+	Links                                   gres.Links // interconnects between GPUs and NICs
 	Open                                    bool       // jobs may open all devices
-	NICVariables                            []string   // for the cards near a job's GPUs
-	Address, AddressPattern                 string     // where the node is in the network, and what the parts of that are
-	HostName                                string     // declared; "" if none is
-	Cores                                   [][]int    // CPU numbers of each core; nil where the declaration is not the machine
+	NICVariables                            []string   // extra variables set to the NICs near a job's GPUs
+	Address, AddressPattern                 string     // SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN
+	HostName                                string     // declared host name; "" if none
+	Cores                                   [][]int    // CPU numbers of each core; nil if the declared CPUs are not real
 	Booted                                  time.Time
-	Counters                                string // directory such as /sys with those of energy; "" if there is none
+	Counters                                string // sysfs root with the energy counters; "" if there is none
 
-	original *Inventory // before anything was learned; nil: this one
-	foundAt  []int      // place of each device among those of original; -1: it is only declared
+	detected      *Inventory // the inventory before WithConfig; nil if this is it
+	detectedIndex []int      // index of each device in detected.Devices; -1 if only configured
 }
 
-// Take reads the declaration, or looks at the machine. gpus knows NVIDIA's
-// GPUs; nil if nobody does.
+// Detect returns the inventory declared in the file declare or, if that is "", the machine's real
+// hardware. gpus supplies details of NVIDIA GPUs and may be nil.
 func Take(declare string, gpus *NVIDIA) (*Inventory, error) {
-	machine, err := lookAround("/sys/devices/system/cpu")
+	machine, err := detectMachine("/sys/devices/system/cpu")
 	if err != nil {
 		return nil, err
 	}
@@ -52,64 +54,68 @@ func Take(declare string, gpus *NVIDIA) (*Inventory, error) {
 			known = gpus.GPUs
 		}
 		machine.Counters = "/sys"
-		err := machine.look(os.DirFS("/sys"), known)
+		err := machine.detectGPUs(os.DirFS("/sys"), known)
 		return machine, err
 	}
-	return machine.declared(declare)
+	return machine.withDeclaration(declare)
 }
 
-// declared is what a node of a throw-away cluster says it has.
-func (machine *Inventory) declared(declare string) (*Inventory, error) {
+// withDeclaration returns the inventory that a node of a development cluster declares. Unset
+// values come from the real machine.
+func (machine *Inventory) withDeclaration(declare string) (*Inventory, error) {
 	d, err := conf.LoadDeclaration(declare)
 	if err != nil {
 		return nil, err
 	}
-	v := &Inventory{
+	inv := &Inventory{
 		Sockets: max(d.Sockets, 1), CoresPerSocket: max(d.CoresPerSocket, 1), ThreadsPerCore: max(d.Threads, 1),
 		MemoryMB: cmp.Or(d.MemoryMB, machine.MemoryMB), TmpDiskMB: cmp.Or(d.TmpDiskMB, machine.TmpDiskMB),
 		HostName: d.HostName, Booted: machine.Booted, Counters: d.Counters,
 	}
 	if d.Real {
-		if n := v.Sockets * v.CoresPerSocket; int(n) > len(machine.Cores) {
-			return nil, fmt.Errorf("declaration of the node %s: real, with %d cores, but the machine has %d", declare, n, len(machine.Cores))
+		if n := inv.Sockets * inv.CoresPerSocket; int(n) > len(machine.Cores) {
+			return nil, fmt.Errorf("node declaration %s: requests %d real cores, but the machine has %d", declare, n, len(machine.Cores))
 		}
-		v.Cores = machine.Cores
+		inv.Cores = machine.Cores
 	}
 	for _, g := range d.Gres {
 		if len(g.Files) > 0 && g.Count != 0 && int(g.Count) != len(g.Files) {
-			return nil, fmt.Errorf("declaration of the node %s: %d devices %s but %d files", declare, g.Count, g.Name, len(g.Files))
+			return nil, fmt.Errorf("node declaration %s: has %d %s devices but %d files", declare, g.Count, g.Name, len(g.Files))
 		}
-		v.add(g)
+		inv.addDeclared(g)
 	}
 	if d.Topology != "" {
-		m, err := describedBy(d.Topology)
+		m, err := loadTopology(d.Topology)
 		if err != nil {
 			return nil, err
 		}
-		v.showAsGPUs()
-		v.describe(m)
+		inv.presentAsGPUs()
+		inv.applyTopology(m)
 	}
-	return v, nil
+	return inv, nil
 }
 
-// showAsGPUs has a throw-away node without GPUs show its other accelerators the way sysfs would, so
-// that a description of links applies to them.
-func (v *Inventory) showAsGPUs() {
-	if v.count("gpu") > 0 {
+// presentAsGPUs makes a declared node without GPUs list its other accelerators as GPUs, the way
+// sysfs detection would, so that a topology description applies to them.
+func (inv *Inventory) presentAsGPUs() {
+	if inv.count("gpu") > 0 {
 		return
 	}
-	for i := range v.Devices {
-		d := &v.Devices[i]
+	for i := range inv.Devices {
+		d := &inv.Devices[i]
 		if variable := gres.MakersVariable(d.Name); variable != "" {
-			d.Name, d.Index, d.Visible = "gpu", uint32(v.count("gpu")), variable
+			d.Index = uint32(inv.count("gpu")) // before d itself counts as a GPU
+			d.Name = "gpu"
+			d.Visible = variable
 		}
 	}
 }
 
-// add adds the devices of one kind, numbered after those of the same name.
-func (v *Inventory) add(g conf.DeclaredGres) {
+// addDeclared adds the devices of one declared GRES, numbered after existing devices of the same
+// name.
+func (inv *Inventory) addDeclared(g conf.DeclaredGres) {
 	var next uint32
-	for _, d := range v.Devices {
+	for _, d := range inv.Devices {
 		if d.Name == g.Name {
 			next++
 		}
@@ -119,39 +125,39 @@ func (v *Inventory) add(g conf.DeclaredGres) {
 		if int(i) < len(g.Files) {
 			d.File = g.Files[i]
 		}
-		v.Devices = append(v.Devices, d)
+		inv.Devices = append(inv.Devices, d)
 	}
 }
 
-// HasDeviceFiles tells whether there is any device to keep from jobs.
-func (v *Inventory) HasDeviceFiles() bool {
-	return slices.ContainsFunc(v.Devices, func(d Device) bool { return d.File != "" })
+// HasDeviceFiles reports whether any device has a file whose access could be restricted.
+func (inv *Inventory) HasDeviceFiles() bool {
+	return slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File != "" })
 }
 
-// CPUList is the machine's CPUs for cores of the node, as a cpuset wants them;
-// "" where jobs are not bound.
-func (v *Inventory) CPUList(cores []uint32) string {
-	if v.Cores == nil {
+// CPUList returns the cpuset list of the machine CPUs in the given cores, or "" if jobs cannot be
+// bound.
+func (inv *Inventory) CPUList(cores []uint32) string {
+	if inv.Cores == nil {
 		return ""
 	}
 	var out []string
 	for _, c := range cores {
-		if int(c) >= len(v.Cores) {
+		if int(c) >= len(inv.Cores) {
 			return ""
 		}
-		for _, cpu := range v.Cores[c] {
+		for _, cpu := range inv.Cores[c] {
 			out = append(out, strconv.Itoa(cpu))
 		}
 	}
 	return strings.Join(out, ",")
 }
 
-// Message is the inventory for the controllers.
-func (v *Inventory) Message() *pb.Inventory {
+// Message returns the inventory in the form sent to the controllers.
+func (inv *Inventory) Message() *pb.Inventory {
 	m := &pb.Inventory{
-		Boards: 1, Sockets: v.Sockets, CoresPerSocket: v.CoresPerSocket, ThreadsPerCore: v.ThreadsPerCore,
-		Cpus: v.Sockets * v.CoresPerSocket * v.ThreadsPerCore, MemoryMb: v.MemoryMB, TmpDiskMb: v.TmpDiskMB,
+		Boards: 1, Sockets: inv.Sockets, CoresPerSocket: inv.CoresPerSocket, ThreadsPerCore: inv.ThreadsPerCore,
+		Cpus: inv.Sockets * inv.CoresPerSocket * inv.ThreadsPerCore, MemoryMb: inv.MemoryMB, TmpDiskMb: inv.TmpDiskMB,
 	}
-	v.devicesMessage(m)
+	inv.addDevicesTo(m)
 	return m
 }

@@ -15,21 +15,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lookAround finds out what the machine has. CPUs that are off are left out.
-func lookAround(cpus string) (*Inventory, error) {
-	online, err := os.ReadFile(filepath.Join(cpus, "online"))
+// detectMachine detects the online CPUs, memory and temporary disk. cpuDir is the sysfs CPU
+// directory.
+func detectMachine(cpuDir string) (*Inventory, error) {
+	online, err := os.ReadFile(filepath.Join(cpuDir, "online"))
 	if err != nil {
-		return nil, fmt.Errorf("processors of this machine: %w", err)
+		return nil, fmt.Errorf("read online CPUs: %w", err)
 	}
 	list, err := parseCPUs(strings.TrimSpace(string(online)))
 	if err != nil {
-		return nil, fmt.Errorf("processors of this machine: %w", err)
+		return nil, fmt.Errorf("parse online CPUs: %w", err)
 	}
 	type coreID struct{ socket, core int }
 	byCore := map[coreID][]int{}
 	sockets := map[int]bool{}
 	for _, c := range list {
-		dir := filepath.Join(cpus, "cpu"+strconv.Itoa(c), "topology")
+		dir := filepath.Join(cpuDir, "cpu"+strconv.Itoa(c), "topology")
 		id := coreID{readInt(filepath.Join(dir, "physical_package_id"), 0), readInt(filepath.Join(dir, "core_id"), c)}
 		sockets[id.socket] = true
 		byCore[id] = append(byCore[id], c)
@@ -41,41 +42,41 @@ func lookAround(cpus string) (*Inventory, error) {
 	slices.SortFunc(ids, func(a, b coreID) int {
 		return cmp.Or(cmp.Compare(a.socket, b.socket), cmp.Compare(a.core, b.core))
 	})
-	v := &Inventory{Sockets: uint32(len(sockets)), ThreadsPerCore: 1, MemoryMB: memInfoKB("MemTotal") / 1024}
+	inv := &Inventory{Sockets: uint32(len(sockets)), ThreadsPerCore: 1, MemoryMB: memInfoKB("MemTotal") / 1024}
 	for _, id := range ids {
-		v.Cores = append(v.Cores, byCore[id])
-		v.ThreadsPerCore = max(v.ThreadsPerCore, uint32(len(byCore[id])))
+		inv.Cores = append(inv.Cores, byCore[id])
+		inv.ThreadsPerCore = max(inv.ThreadsPerCore, uint32(len(byCore[id])))
 	}
-	v.CoresPerSocket = uint32(len(ids)) / v.Sockets
-	v.TmpDiskMB, _ = DiskMB(TmpDir) // 0: unknown
-	return v, nil
+	inv.CoresPerSocket = uint32(len(ids)) / inv.Sockets
+	inv.TmpDiskMB, _ = DiskMB(TmpDir) // 0 if unknown
+	return inv, nil
 }
 
-// TmpDir is where jobs without directories of their own put temporary files.
+// TmpDir is where jobs without a scratch directory put temporary files.
 const TmpDir = "/tmp"
 
-// DiskMB is the size of the file system that a directory is on, in MB of 2^20 bytes.
+// DiskMB returns the size of the file system that contains dir, in units of 2^20 bytes.
 func DiskMB(dir string) (uint64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("size of the disk of %s: %w", dir, err)
+		return 0, fmt.Errorf("get disk size of %s: %w", dir, err)
 	}
 	return st.Blocks * uint64(st.Bsize) >> 20, nil
 }
 
-func readInt(file string, otherwise int) int {
+func readInt(file string, fallback int) int {
 	b, err := os.ReadFile(file)
 	if err != nil {
-		return otherwise
+		return fallback
 	}
 	n, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	if err != nil || n < 0 {
-		return otherwise
+		return fallback
 	}
 	return n
 }
 
-// parseCPUs reads a list such as 0-3,8.
+// parseCPUs parses a CPU list such as "0-3,8".
 func parseCPUs(text string) ([]int, error) {
 	var out []int
 	for part := range strings.SplitSeq(text, ",") {
@@ -86,7 +87,7 @@ func parseCPUs(text string) ([]int, error) {
 		a, err1 := strconv.Atoi(from)
 		b, err2 := strconv.Atoi(to)
 		if err := errors.Join(err1, err2); err != nil || a > b {
-			return nil, fmt.Errorf("%q is no list of processors", text)
+			return nil, fmt.Errorf("invalid CPU list %q", text)
 		}
 		for c := a; c <= b; c++ {
 			out = append(out, c)
@@ -95,7 +96,7 @@ func parseCPUs(text string) ([]int, error) {
 	return out, nil
 }
 
-// bootTime is when the machine was started.
+// bootTime returns when the machine booted, or the current time if that is unknown.
 func bootTime() time.Time {
 	b, err := os.ReadFile("/proc/uptime")
 	if err != nil {
@@ -109,27 +110,27 @@ func bootTime() time.Time {
 	return time.Now().Add(-up)
 }
 
-// System is the operating system as Slurm shows it, name, release and version, and
-// the machine's kind as the kernel calls it.
+// System returns the operating system in Slurm's format (name, release and version) and the
+// kernel's name for the architecture.
 func System() (os, arch string) {
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return "Linux", runtime.GOARCH
 	}
-	word := func(b [65]byte) string { return unix.ByteSliceToString(b[:]) }
-	return word(u.Sysname) + " " + word(u.Release) + " " + word(u.Version), word(u.Machine)
+	field := func(b [65]byte) string { return unix.ByteSliceToString(b[:]) }
+	return field(u.Sysname) + " " + field(u.Release) + " " + field(u.Version), field(u.Machine)
 }
 
-// BootID is the kernel's name for this run of the machine.
+// BootID returns the kernel's random ID for the current boot.
 func BootID() (string, error) {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return "", fmt.Errorf("boot id: %w", err)
+		return "", fmt.Errorf("read boot ID: %w", err)
 	}
 	return string(b[:min(36, len(b))]), nil
 }
 
-// FreeMemoryMB is the memory that nothing uses.
+// FreeMemoryMB returns the machine's unused memory (MemFree).
 func FreeMemoryMB() uint64 { return memInfoKB("MemFree") / 1024 }
 
 func memInfoKB(name string) uint64 {

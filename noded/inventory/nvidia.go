@@ -18,27 +18,27 @@ import (
 	"muster/gres/topo"
 )
 
-// NVIDIA runs the program muster-nvml, which knows models, ids and links of NVIDIA's
-// GPUs and tells their errors. There is none on a host without NVIDIA's driver.
+// NVIDIA manages the muster-nvml helper, which reports the models, UUIDs, links and errors of
+// NVIDIA GPUs.
 type NVIDIA struct {
 	program string
 	log     *slog.Logger
-	GPUs    []topo.NVIDIAGPU // as of the start
+	GPUs    []topo.NVIDIAGPU // as reported when the helper started
 
 	cmd   *exec.Cmd
 	lines *bufio.Scanner
 }
 
 const (
-	// nvidiaTime is how long the driver may take to wake all GPUs.
-	nvidiaTime = time.Minute
-	// nvidiaAgain is the shortest time between two starts of the program.
-	nvidiaAgain = time.Minute
+	// nvidiaStartTimeout is how long the driver may take to initialize all GPUs.
+	nvidiaStartTimeout = time.Minute
+	// nvidiaRestartDelay is the minimum time between two starts of the helper.
+	nvidiaRestartDelay = time.Minute
 )
 
-// FindNVIDIA asks for the GPUs, if proc, the host's /proc, shows that there are any.
-// program is "" for muster-nvml beside this program. Without an answer it is nil, and
-// the log says what is missing by that.
+// FindNVIDIA starts the helper if proc, the host's /proc, shows that the NVIDIA driver is loaded.
+// An empty program means muster-nvml next to this executable. It returns nil if there is no driver
+// or the helper fails, which is logged.
 func FindNVIDIA(proc, program string, log *slog.Logger) *NVIDIA {
 	if _, err := os.Stat(filepath.Join(proc, "driver/nvidia/version")); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -52,13 +52,13 @@ func FindNVIDIA(proc, program string, log *slog.Logger) *NVIDIA {
 	}
 	n := &NVIDIA{program: program, log: log}
 	if err := n.start(); err != nil {
-		log.Warn("models, links and errors of NVIDIA's GPUs are not known; what the cluster file declares holds", "err", err)
+		log.Warn("failed to query NVIDIA GPUs; using only cluster.toml and not monitoring GPU errors", "err", err)
 		return nil
 	}
 	return n
 }
 
-// start runs the program and takes its first line.
+// start starts the helper and reads the GPU list from its first line.
 func (n *NVIDIA) start() error {
 	n.cmd = exec.Command(n.program)
 	n.cmd.Stderr = os.Stderr
@@ -71,9 +71,9 @@ func (n *NVIDIA) start() error {
 	}
 	n.lines = bufio.NewScanner(out)
 	n.lines.Buffer(nil, 1<<20)
-	late := time.AfterFunc(nvidiaTime, n.stop)
-	line, err := n.next()
-	late.Stop()
+	timeout := time.AfterFunc(nvidiaStartTimeout, n.stop)
+	line, err := n.readLine()
+	timeout.Stop()
 	if err != nil {
 		n.stop()
 		return errors.Join(err, n.cmd.Wait())
@@ -82,8 +82,8 @@ func (n *NVIDIA) start() error {
 	return nil
 }
 
-// next waits for a line.
-func (n *NVIDIA) next() (*topo.NVIDIALine, error) {
+// readLine blocks until the helper writes a line.
+func (n *NVIDIA) readLine() (*topo.NVIDIALine, error) {
 	if !n.lines.Scan() {
 		if err := n.lines.Err(); err != nil {
 			return nil, fmt.Errorf("%s: %w", n.program, err)
@@ -93,48 +93,49 @@ func (n *NVIDIA) next() (*topo.NVIDIALine, error) {
 	return topo.ReadNVIDIA(n.lines.Bytes())
 }
 
-// stop ends the program, and with it a wait for a line.
+// stop kills the helper, which also unblocks readLine.
 func (n *NVIDIA) stop() {
-	// It fails only for a program that has ended.
+	// Kill fails only if the helper has already exited.
 	_ = n.cmd.Process.Kill()
 }
 
-// Watch tells errors of GPUs until ctx ends. A program that ends is started again.
-func (n *NVIDIA) Watch(ctx context.Context, tell func(*topo.NVIDIAError)) {
+// Watch calls onError for each GPU error until ctx is canceled. It restarts the helper if it
+// exits.
+func (n *NVIDIA) Watch(ctx context.Context, onError func(*topo.NVIDIAError)) {
 	for ctx.Err() == nil {
-		var over atomic.Bool
+		var canceled atomic.Bool
 		unhook := context.AfterFunc(ctx, func() {
-			over.Store(true)
+			canceled.Store(true)
 			n.stop()
 		})
-		err := n.follow(tell)
+		err := n.forwardErrors(onError)
 		unhook()
 		n.stop()
 		err = errors.Join(err, n.cmd.Wait())
-		if over.Load() {
+		if canceled.Load() {
 			return
 		}
-		n.log.Warn("errors of GPUs are not watched for a while", "err", err)
+		n.log.Warn("muster-nvml exited; GPU errors are not monitored until it restarts", "err", err)
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(nvidiaAgain + rand.N(nvidiaAgain)):
+		case <-time.After(nvidiaRestartDelay + rand.N(nvidiaRestartDelay)):
 		}
 		if err := n.start(); err != nil {
-			n.log.Warn("errors of GPUs are not watched", "err", err)
+			n.log.Warn("failed to restart muster-nvml; GPU errors are not monitored", "err", err)
 		}
 	}
 }
 
-// follow hands errors on until the program ends.
-func (n *NVIDIA) follow(tell func(*topo.NVIDIAError)) error {
+// forwardErrors calls onError for each GPU error until the helper exits.
+func (n *NVIDIA) forwardErrors(onError func(*topo.NVIDIAError)) error {
 	for {
-		line, err := n.next()
+		line, err := n.readLine()
 		if err != nil {
 			return err
 		}
 		if line.Error != nil {
-			tell(line.Error)
+			onError(line.Error)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"muster/gres/topo"
 )
 
-// nvidiaHost is a host whose muster-nvml names a GPU and then says what the test
-// writes into the file errors.
+// nvidiaHost fakes a host whose muster-nvml runs script and then prints whatever the test writes
+// to the FIFO errors.
 func nvidiaHost(t *testing.T, script string) (proc, program, errors string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -36,19 +36,19 @@ func nvidiaHost(t *testing.T, script string) (proc, program, errors string) {
 	return proc, program, errors
 }
 
-func TestErrorsOfGPUsAreTold(t *testing.T) {
+func TestNVIDIA_WatchReportsErrors(t *testing.T) {
 	proc, program, errors := nvidiaHost(t, `echo '{"gpus":[{"bus":"0000:10:00.0","uuid":"GPU-a","minor":0,"model":"NVIDIA A100"}]}'`)
 	n := FindNVIDIA(proc, program, slog.New(slog.DiscardHandler))
 	if n == nil || len(n.GPUs) != 1 || n.GPUs[0].UUID != "GPU-a" {
 		t.Fatalf("GPUs: %+v", n)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	told := make(chan uint64)
+	xids := make(chan uint64)
 	var watching sync.WaitGroup
-	watching.Go(func() { n.Watch(ctx, func(e *topo.NVIDIAError) { told <- e.XID }) })
+	watching.Go(func() { n.Watch(ctx, func(e *topo.NVIDIAError) { xids <- e.XID }) })
 	defer watching.Wait()
 	defer cancel()
-	pipe, err := os.OpenFile(errors, os.O_RDWR, 0) // both ways, so that its end does not end the program
+	pipe, err := os.OpenFile(errors, os.O_RDWR, 0) // read-write, so that the helper does not see EOF
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,8 +56,8 @@ func TestErrorsOfGPUsAreTold(t *testing.T) {
 	if _, err := pipe.WriteString(`{"error":{"uuid":"GPU-a","xid":31}}` + "\n" + `{"error":{"uuid":"GPU-a","xid":79}}` + "\n"); err != nil {
 		t.Fatal(err)
 	}
-	if first, second := <-told, <-told; first != 31 || second != 79 {
-		t.Errorf("errors told: %d, %d; want 31, 79", first, second)
+	if first, second := <-xids, <-xids; first != 31 || second != 79 {
+		t.Errorf("got Xids %d, %d; want 31, 79", first, second)
 	}
 }
 

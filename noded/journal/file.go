@@ -17,55 +17,52 @@ import (
 	"muster/internal/durable"
 )
 
-// logFile is a file of batches, one after the other. A batch is on disk as a
-// whole or not at all: it has a checksum, and it is the last one until the disk
-// has it. So a crash can only spoil the end of the file, and what it spoils was
-// never said to be there.
+// logFile is an append-only file of checksummed batches. A batch is synced before the next is
+// written, so a crash can corrupt only the last one, which was never reported as durable.
 //
-// A batch is
+// A batch consists of:
 //
-//	4 bytes    mark
-//	4 bytes    length of the entries
-//	4 bytes    CRC-32C of the journal's id and the entries
-//	entries    each: number (uvarint), length of the report (uvarint), report
+//	4 bytes  magic number
+//	4 bytes  length of the entries
+//	4 bytes  CRC-32C of the journal ID and the entries
+//	entries  each: sequence number (uvarint), report length (uvarint), report
 //
-// with the numbers big-endian. An entry without a report says that the one of its
-// number is not needed any more. The file begins with the journal's id, 16
-// letters, and the number of the next report, 8 bytes, as a batch of their own
-// kind.
+// Fixed-size numbers are big-endian. An entry without a report deletes the report with that
+// number. The first batch is special: it holds the 16-character journal ID and the next sequence
+// number in 8 bytes.
 //
-// The file is written anew when it has grown, and at each start.
+// The file is compacted when it is opened and whenever it grows too large.
 type logFile struct {
 	name string
 	id   string
-	next uint64 // one more than the highest number that was ever used
-	live map[uint64][]byte
+	next uint64            // one more than the highest sequence number ever used
+	live map[uint64][]byte // undeleted reports, by sequence number
 
 	file *os.File
 	lock *os.File
-	size int64 // of what is good
-	// limit is the size at which the file is written anew.
-	limit int64
+	size int64 // length of the valid part of the file
+	// compactAt is the file size that triggers compaction.
+	compactAt int64
 }
 
-// entry is a report, or the number of one that is not needed any more.
+// entry is a report or the deletion of one.
 type entry struct {
 	number uint64
-	report []byte // nil: forget it
+	report []byte // nil deletes the report
 }
 
 const (
-	journalMark  = 0x4d4a_0a1e
-	journalHead  = 12
-	journalFirst = 24      // bytes in the first batch
-	journalLimit = 1 << 20 // bytes, at least, before a file is written anew
+	batchMagic      = 0x4d4a_0a1e
+	batchHeaderSize = 12
+	firstBatchSize  = 24      // payload bytes of the first batch
+	minCompactSize  = 1 << 20 // minimum file size that triggers compaction
 )
 
-// errDamaged is a journal with something wrong before its end.
-var errDamaged = errors.New("damaged")
+// errCorrupt means that a journal is invalid somewhere before its last batch.
+var errCorrupt = errors.New("corrupt")
 
-// openLog reads a journal, or makes one with the given id. Two processes
-// can't have it at once.
+// openLog opens a journal file, creating it with the given id if it does not exist. A lock file
+// prevents two processes from opening it at once.
 func openLog(name, id string) (*logFile, error) {
 	lock, err := lockFile(name + ".lock")
 	if err != nil {
@@ -77,7 +74,7 @@ func openLog(name, id string) (*logFile, error) {
 		err = j.load(b)
 	}
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = j.rewrite()
+		err = j.compact()
 	}
 	if err != nil {
 		lock.Close()
@@ -86,7 +83,7 @@ func openLog(name, id string) (*logFile, error) {
 	return j, nil
 }
 
-// lockFile locks a file for as long as it is open.
+// lockFile opens and exclusively locks a file. Closing the file releases the lock.
 func lockFile(name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -99,77 +96,77 @@ func lockFile(name string) (*os.File, error) {
 	return f, nil
 }
 
-// load takes in the contents of a file.
+// load parses the contents of a journal file.
 func (j *logFile) load(b []byte) error {
-	const at = journalHead
-	if len(b) < at+journalFirst {
-		return fmt.Errorf("%w: it is shorter than its beginning: %s", errDamaged, journalRemedy)
+	const at = batchHeaderSize
+	if len(b) < at+firstBatchSize {
+		return fmt.Errorf("%w: the file header is truncated: %s", errCorrupt, corruptionHint)
 	}
-	j.id = string(b[at : at+16]) // the checksum is over it
-	first, n := j.batch(b)
-	if first == nil || len(first) != journalFirst {
-		return fmt.Errorf("%w at its beginning: %s", errDamaged, journalRemedy)
+	j.id = string(b[at : at+16]) // needed first, since the checksum covers it
+	first, n := j.parseBatch(b)
+	if first == nil || len(first) != firstBatchSize {
+		return fmt.Errorf("%w file header: %s", errCorrupt, corruptionHint)
 	}
 	j.next = binary.BigEndian.Uint64(first[16:])
 	for off := n; off < len(b); off += n {
 		var entries []byte
-		entries, n = j.batch(b[off:])
+		entries, n = j.parseBatch(b[off:])
 		if entries == nil {
-			return j.torn(b, off)
+			return j.checkTail(b, off)
 		}
-		if !j.apply(entries) {
-			return fmt.Errorf("%w at byte %d: %s", errDamaged, off, journalRemedy)
+		if !j.applyBatch(entries) {
+			return fmt.Errorf("%w at byte %d: %s", errCorrupt, off, corruptionHint)
 		}
 	}
 	return nil
 }
 
-const journalRemedy = "move it away and start the node again; what its jobs reported last, and the controllers did not get, is lost"
+const corruptionHint = "move the file away and restart the node daemon; job reports that the controllers have not yet received will be lost"
 
-// torn judges what follows the last good batch: the rest of a write that a crash
-// cut off, or, if something good comes after it, damage.
-func (j *logFile) torn(b []byte, off int) error {
-	mark := binary.BigEndian.AppendUint32(nil, journalMark)
+// checkTail examines the invalid data at off. It is a harmless torn write unless a valid batch
+// follows, which means corruption.
+func (j *logFile) checkTail(b []byte, off int) error {
+	magic := binary.BigEndian.AppendUint32(nil, batchMagic)
 	for at := off + 1; ; at++ {
-		i := bytes.Index(b[at:], mark)
+		i := bytes.Index(b[at:], magic)
 		if i < 0 {
 			return nil
 		}
 		at += i
 		if at < len(b) {
-			if entries, _ := j.batch(b[at:]); entries != nil {
-				return fmt.Errorf("%w at byte %d: %s", errDamaged, off, journalRemedy)
+			if entries, _ := j.parseBatch(b[at:]); entries != nil {
+				return fmt.Errorf("%w at byte %d: %s", errCorrupt, off, corruptionHint)
 			}
 		}
 	}
 }
 
-// batch reads the batch that b begins with: its entries, nil if it is not whole,
-// and its length.
-func (j *logFile) batch(b []byte) ([]byte, int) {
-	if len(b) < journalHead || binary.BigEndian.Uint32(b) != journalMark {
+// parseBatch returns the entries and total length of the batch at the start of b. The entries are
+// nil if the batch is invalid.
+func (j *logFile) parseBatch(b []byte) ([]byte, int) {
+	if len(b) < batchHeaderSize || binary.BigEndian.Uint32(b) != batchMagic {
 		return nil, 0
 	}
 	n := int(binary.BigEndian.Uint32(b[4:]))
-	if n == 0 || n > len(b)-journalHead {
+	if n == 0 || n > len(b)-batchHeaderSize {
 		return nil, 0
 	}
-	entries := b[journalHead : journalHead+n]
-	if binary.BigEndian.Uint32(b[8:]) != j.sum(entries) {
+	entries := b[batchHeaderSize : batchHeaderSize+n]
+	if binary.BigEndian.Uint32(b[8:]) != j.checksum(entries) {
 		return nil, 0
 	}
-	return entries, journalHead + n
+	return entries, batchHeaderSize + n
 }
 
-// sum has the journal's id in it, which users do not know: no text of a report
-// can be taken for a batch.
-func (j *logFile) sum(entries []byte) uint32 {
+// checksum includes the journal ID, which users do not know, so that user-controlled text in a
+// report cannot pass for a batch.
+func (j *logFile) checksum(entries []byte) uint32 {
 	table := crc32.MakeTable(crc32.Castagnoli)
 	return crc32.Update(crc32.Checksum([]byte(j.id), table), table, entries)
 }
 
-// apply takes in the entries of a batch; false if they make no sense.
-func (j *logFile) apply(b []byte) bool {
+// applyBatch applies the entries of a batch. It returns false if they are malformed.
+func (j *logFile) applyBatch(b []byte) bool {
 	for len(b) > 0 {
 		number, n := binary.Uvarint(b)
 		if n <= 0 {
@@ -180,14 +177,14 @@ func (j *logFile) apply(b []byte) bool {
 		if n <= 0 || size > uint64(len(b)-n) {
 			return false
 		}
-		j.one(entry{number, b[n : n+int(size)]})
+		j.applyEntry(entry{number, b[n : n+int(size)]})
 		b = b[n+int(size):]
 	}
 	return true
 }
 
-// one takes in an entry.
-func (j *logFile) one(e entry) {
+// applyEntry adds or deletes one report.
+func (j *logFile) applyEntry(e entry) {
 	if len(e.report) == 0 {
 		delete(j.live, e.number)
 		return
@@ -196,20 +193,20 @@ func (j *logFile) one(e entry) {
 	j.next = max(j.next, e.number+1)
 }
 
-// numbers are those of the reports that are needed, in order.
-func (j *logFile) numbers() []uint64 { return slices.Sorted(maps.Keys(j.live)) }
+// liveNumbers returns the sequence numbers of the undeleted reports, in order.
+func (j *logFile) liveNumbers() []uint64 { return slices.Sorted(maps.Keys(j.live)) }
 
-// append writes a batch and waits until it is on disk. After an error nothing of
-// it is there, and it can be tried again.
+// append writes a batch and syncs it. After an error the batch has had no effect and can be
+// retried.
 func (j *logFile) append(entries []entry) error {
-	b := j.frame(func(b []byte) []byte {
+	b := j.encodeBatch(func(b []byte) []byte {
 		for _, e := range entries {
 			b = appendEntry(b, e)
 		}
 		return b
 	})
-	if j.size+int64(len(b)) > j.limit {
-		if err := j.rewrite(); err != nil {
+	if j.size+int64(len(b)) > j.compactAt {
+		if err := j.compact(); err != nil {
 			return err
 		}
 	}
@@ -218,14 +215,14 @@ func (j *logFile) append(entries []entry) error {
 		err = unix.Fdatasync(int(j.file.Fd()))
 	}
 	if err != nil {
-		// The kernel may have dropped what it could not write, and would say so
-		// only once: this file is not to be trusted any more.
-		j.limit = 0
-		return fmt.Errorf("write the journal %s: %w", j.name, err)
+		// After a write error the kernel may drop the dirty pages and report that only once, so
+		// force a rewrite instead of trusting this file.
+		j.compactAt = 0
+		return fmt.Errorf("write journal %s: %w", j.name, err)
 	}
 	j.size += int64(len(b))
 	for _, e := range entries {
-		j.one(e)
+		j.applyEntry(e)
 	}
 	return nil
 }
@@ -236,22 +233,21 @@ func appendEntry(b []byte, e entry) []byte {
 	return append(b, e.report...)
 }
 
-// frame makes a batch of what fill appends.
-func (j *logFile) frame(fill func([]byte) []byte) []byte {
-	b := fill(make([]byte, journalHead, 512))
-	binary.BigEndian.PutUint32(b, journalMark)
-	binary.BigEndian.PutUint32(b[4:], uint32(len(b)-journalHead))
-	binary.BigEndian.PutUint32(b[8:], j.sum(b[journalHead:]))
+// encodeBatch returns a batch whose entries are appended by fill.
+func (j *logFile) encodeBatch(fill func([]byte) []byte) []byte {
+	b := fill(make([]byte, batchHeaderSize, 512))
+	binary.BigEndian.PutUint32(b, batchMagic)
+	binary.BigEndian.PutUint32(b[4:], uint32(len(b)-batchHeaderSize))
+	binary.BigEndian.PutUint32(b[8:], j.checksum(b[batchHeaderSize:]))
 	return b
 }
 
-// rewrite puts a file with what is needed in place of the one that is there. A
-// crash leaves one or the other.
-func (j *logFile) rewrite() error {
-	b := j.frame(func(b []byte) []byte { return binary.BigEndian.AppendUint64(append(b, j.id...), j.next) })
+// compact atomically replaces the file with one that holds only the undeleted reports.
+func (j *logFile) compact() error {
+	b := j.encodeBatch(func(b []byte) []byte { return binary.BigEndian.AppendUint64(append(b, j.id...), j.next) })
 	if len(j.live) > 0 {
-		b = append(b, j.frame(func(b []byte) []byte {
-			for _, n := range j.numbers() {
+		b = append(b, j.encodeBatch(func(b []byte) []byte {
+			for _, n := range j.liveNumbers() {
 				b = appendEntry(b, entry{n, j.live[n]})
 			}
 			return b
@@ -261,7 +257,8 @@ func (j *logFile) rewrite() error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(b); err == nil {
+	_, err = f.Write(b)
+	if err == nil {
 		err = f.Sync()
 	}
 	if err == nil {
@@ -272,14 +269,14 @@ func (j *logFile) rewrite() error {
 	}
 	if err != nil {
 		f.Close()
-		return fmt.Errorf("write the journal anew: %w", err)
+		return fmt.Errorf("compact journal: %w", err)
 	}
 	if j.file != nil {
 		j.file.Close()
 	}
 	j.file = f
 	j.size = int64(len(b))
-	j.limit = max(journalLimit, 2*j.size)
+	j.compactAt = max(minCompactSize, 2*j.size)
 	return nil
 }
 

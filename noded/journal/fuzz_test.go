@@ -11,7 +11,7 @@ import (
 	"muster/api/pb"
 )
 
-// A journal with anything behind its good part is refused, or gives all of that part.
+// A valid journal followed by arbitrary bytes is either rejected or yields all its valid reports.
 func FuzzJournal(f *testing.F) {
 	name := filepath.Join(f.TempDir(), "journal")
 	j, err := openLog(name, "0123456789abcdef")
@@ -26,7 +26,7 @@ func FuzzJournal(f *testing.F) {
 		f.Fatal(err)
 	}
 	good = good[:j.size]
-	more := j.frame(func(b []byte) []byte { return appendEntry(b, entry{3, []byte("three")}) })
+	more := j.encodeBatch(func(b []byte) []byte { return appendEntry(b, entry{3, []byte("three")}) })
 	f.Add(more)
 	f.Add(more[:len(more)-1])
 	f.Add(append([]byte("x"), more...))
@@ -34,18 +34,18 @@ func FuzzJournal(f *testing.F) {
 	f.Fuzz(func(t *testing.T, tail []byte) {
 		k := &logFile{next: 1, live: map[uint64][]byte{}}
 		if err := k.load(append(bytes.Clone(good), tail...)); err == nil && (string(k.live[1]) != "one" || string(k.live[2]) != "two") {
-			// Only a batch with the right checksum strikes a report out.
-			if entries, _ := k.batch(tail); entries == nil {
+			// Only a batch with a valid checksum may delete a report.
+			if entries, _ := k.parseBatch(tail); entries == nil {
 				t.Errorf("reports are lost: %v", k.live)
 			}
 		}
-		(&logFile{next: 1, live: map[uint64][]byte{}}).load(tail) // whatever it is, it returns
+		(&logFile{next: 1, live: map[uint64][]byte{}}).load(tail) // must not panic or hang on any input
 	})
 }
 
-// A launch record is read as it was written, or refused.
+// Any input is either rejected or survives a round trip.
 func FuzzParseRecord(f *testing.F) {
-	b, err := frameOf(recordLaunch, Record{Index: 5, Instance: "i", Box: "b", Launch: &pb.Launch{Attempt: &pb.Attempt{Job: 1}, User: "alice"}})
+	b, err := encodeRecord(recordLaunch, Record{Index: 5, Instance: "i", Box: "b", Launch: &pb.Launch{Attempt: &pb.Attempt{Job: 1}, User: "alice"}})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func FuzzParseRecord(f *testing.F) {
 		if err != nil {
 			return
 		}
-		written, err := frameOf(recordLaunch, r)
+		written, err := encodeRecord(recordLaunch, r)
 		if err != nil {
 			t.Fatal(err)
 		}

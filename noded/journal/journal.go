@@ -1,5 +1,6 @@
-// Package journal keeps on disk what a node's daemon must know when it is started again: reports
-// that no leader has acknowledged, and what was launched.
+// Package journal persists the state that noded needs after a restart. A Journal durably stores
+// job reports until the leader has acknowledged them, and Launches records which jobs were
+// launched during the current boot.
 package journal
 
 import (
@@ -17,35 +18,35 @@ import (
 	"muster/api/pb"
 )
 
-// Journal keeps the node's reports on disk until the leader has acknowledged
-// them. Many are written with one sync.
+// Journal stores the node's reports on disk until the leader has acknowledged them. Reports are
+// written in batches with one sync each.
 //
-// Launches are not in it: their records are in another file (launches.go),
-// which a crash of the daemon leaves and a crash of the machine makes void.
+// Launch records are kept separately (see Launches), because they need to survive only a restart
+// of noded, not a machine crash.
 type Journal struct {
 	log  *logFile
-	ID   string // random, made with the file
-	next uint64 // number of the next report
+	ID   string // random ID, generated when the file is created
+	next uint64 // next sequence number
 
-	// Trouble is told what is wrong when reports can't be written, again and
-	// again, and nil when they can. It is called from the journal's goroutine.
+	// OnError is called repeatedly with the error while reports cannot be written, and with nil
+	// once they can again. It runs on the goroutine of Run.
 	Trouble func(error)
 
-	mu    sync.Mutex
-	work  []journalWork // at most a few for each attempt of the node
-	wake  chan struct{}
-	hurry chan struct{}
+	mu      sync.Mutex
+	pending []pendingOp // at most a few per attempt on the node
+	wake    chan struct{}
+	flush   chan struct{}
 }
 
-// journalWork is a report to be written, or a number to be forgotten.
-type journalWork struct {
+// pendingOp is a report to write or, if report is nil, the sequence number of one to delete.
+type pendingOp struct {
 	report *pb.Report
 	done   func() // called once the report is on disk
 	acked  uint64
 }
 
-// Open opens the journal of a data directory, or makes it. It is this
-// process's alone until run ends.
+// Open opens or creates the journal in a data directory. It stays locked until Run returns or
+// Close is called.
 func Open(dir string) (*Journal, error) {
 	name := filepath.Join(dir, "journal")
 	id := make([]byte, 8)
@@ -56,16 +57,16 @@ func Open(dir string) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Journal{log: log, ID: log.id, next: log.next, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), Trouble: func(error) {}}, nil
+	return &Journal{log: log, ID: log.id, next: log.next, wake: make(chan struct{}, 1), flush: make(chan struct{}, 1), Trouble: func(error) {}}, nil
 }
 
-// Close closes a journal that does not run.
+// Close closes a journal on which Run was never called.
 func (j *Journal) Close() { j.log.close() }
 
-// Unsent reads the reports that are not acknowledged, in their order.
+// Unacked returns the unacknowledged reports in sequence order. Call it before the first Put.
 func (j *Journal) Unsent() ([]*pb.Report, error) {
 	var out []*pb.Report
-	for _, number := range j.log.numbers() {
+	for _, number := range j.log.liveNumbers() {
 		r := new(pb.Report)
 		if err := proto.Unmarshal(j.log.live[number], r); err != nil {
 			return nil, fmt.Errorf("journal %s: report %d: %w", j.log.name, number, err)
@@ -75,100 +76,101 @@ func (j *Journal) Unsent() ([]*pb.Report, error) {
 	return out, nil
 }
 
-// Number gives a report its number. Only the node's loop calls it.
+// AssignNumber gives a report the next sequence number. It must be called only from the node's
+// event loop.
 func (j *Journal) Number(r *pb.Report) {
 	r.Number = j.next
 	j.next++
 }
 
-// Put writes a report; done is called from the journal's goroutine when it is on
-// disk, which is never if the daemon ends before. It does not wait.
+// Put queues a report without blocking. done is called on the goroutine of Run once the report is
+// on disk, or never if noded stops first.
 func (j *Journal) Put(r *pb.Report, done func()) {
-	j.add(journalWork{report: r, done: done})
+	j.add(pendingOp{report: r, done: done})
 	select {
 	case j.wake <- struct{}{}:
 	default:
 	}
 }
 
-// Hurry says that no more reports are to come for now, so that those which were put do not wait for any.
+// FlushSoon hints that no more reports are expected for now, so queued ones need not wait for a
+// larger batch.
 func (j *Journal) Hurry() {
 	select {
-	case j.hurry <- struct{}{}:
+	case j.flush <- struct{}{}:
 	default:
 	}
 }
 
-// Forget removes an acknowledged report, with one of the next writes.
-func (j *Journal) Forget(number uint64) { j.add(journalWork{acked: number}) }
+// Delete removes an acknowledged report as part of a later write.
+func (j *Journal) Forget(number uint64) { j.add(pendingOp{acked: number}) }
 
-func (j *Journal) add(w journalWork) {
+func (j *Journal) add(w pendingOp) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.work = append(j.work, w)
+	j.pending = append(j.pending, w)
 }
 
-// forgetEvery is how long acknowledged reports wait at most for a report whose
-// write they can go with.
-const forgetEvery = time.Second
+// deleteFlushInterval is the longest that deletions wait for a report write to be batched with.
+const deleteFlushInterval = time.Second
 
-// While reports follow each other within busyGap, each write waits for a while so
-// that more go with it; a report that comes alone is written at once.
+// A report that arrives within busyThreshold of the last write waits batchDelay for others to join
+// it. An isolated report is written at once.
 const (
-	busyGap = 20 * time.Millisecond
-	gather  = 8 * time.Millisecond
+	busyThreshold = 20 * time.Millisecond
+	batchDelay    = 8 * time.Millisecond
 )
 
-// Run writes until ctx ends and everything that came before is written, or can't
-// be.
+// Run writes queued reports until ctx is canceled. It then makes one last attempt to write what is
+// queued, and closes the journal.
 func (j *Journal) Run(ctx context.Context) {
 	defer j.log.close()
-	tick := time.NewTicker(forgetEvery)
+	tick := time.NewTicker(deleteFlushInterval)
 	defer tick.Stop()
-	var last time.Time // when the last write was done
+	var last time.Time // end of the last write
 	for {
 		select {
 		case <-j.wake:
-			if time.Since(last) < busyGap {
+			if time.Since(last) < busyThreshold {
 				select {
-				case <-time.After(gather):
-				case <-j.hurry:
+				case <-time.After(batchDelay):
+				case <-j.flush:
 				}
 			}
 		case <-tick.C:
 		case <-ctx.Done():
-			j.commit(ctx, j.take())
+			j.commit(ctx, j.takePending())
 			return
 		}
-		j.commit(ctx, j.take())
+		j.commit(ctx, j.takePending())
 		last = time.Now()
 	}
 }
 
-// take takes all that has gathered.
-func (j *Journal) take() []journalWork {
+// takePending removes and returns all queued operations.
+func (j *Journal) takePending() []pendingOp {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	select {
-	case <-j.hurry: // it was for these
+	case <-j.flush: // the hint applied to this batch
 	default:
 	}
-	w := j.work
-	j.work = nil
+	w := j.pending
+	j.pending = nil
 	return w
 }
 
-// Pauses between tries of a write that fails; after troubleAfter of them the
-// node asks for no more work.
+// Backoff for failed writes. After failuresBeforeError failures, OnError is called so that the
+// node stops accepting jobs.
 const (
-	firstRetry   = 20 * time.Millisecond
-	longestRetry = 5 * time.Second
-	troubleAfter = 5
+	minRetryBackoff     = 20 * time.Millisecond
+	maxRetryBackoff     = 5 * time.Second
+	failuresBeforeError = 5
 )
 
-// commit writes a batch. A disk that is full or does not answer may get better,
-// and the ends of jobs may not be lost, so it is tried until ctx ends.
-func (j *Journal) commit(ctx context.Context, batch []journalWork) {
+// commit writes a batch, retrying until ctx is canceled: a full or unresponsive disk may recover,
+// and job results must not be lost.
+func (j *Journal) commit(ctx context.Context, batch []pendingOp) {
 	if len(batch) == 0 {
 		return
 	}
@@ -180,23 +182,23 @@ func (j *Journal) commit(ctx context.Context, batch []journalWork) {
 		}
 		entries = append(entries, e)
 	}
-	failed := 0
-	for pause := firstRetry; ; pause = min(2*pause, longestRetry) {
+	failures := 0
+	for backoff := minRetryBackoff; ; backoff = min(2*backoff, maxRetryBackoff) {
 		err := j.log.append(entries)
 		if err == nil {
 			break
 		}
-		failed++
-		if failed >= troubleAfter {
+		failures++
+		if failures >= failuresBeforeError {
 			j.Trouble(err)
 		}
 		select {
-		case <-time.After(pause/2 + mrand.N(pause)):
+		case <-time.After(backoff/2 + mrand.N(backoff)):
 		case <-ctx.Done():
 			return
 		}
 	}
-	if failed >= troubleAfter {
+	if failures >= failuresBeforeError {
 		j.Trouble(nil)
 	}
 	for _, w := range batch {
@@ -206,11 +208,11 @@ func (j *Journal) commit(ctx context.Context, batch []journalWork) {
 	}
 }
 
-// marshalReport codes a report, never as nothing at all.
+// marshalReport encodes a report. The result is never empty, which would mean a deletion.
 func marshalReport(r *pb.Report) []byte {
 	b, err := proto.Marshal(r)
 	if err != nil {
-		panic(fmt.Sprintf("report of job %d can't be coded: %v", r.GetAttempt().GetJob(), err))
+		panic(fmt.Sprintf("encode report of job %d: %v", r.GetAttempt().GetJob(), err))
 	}
 	return b
 }

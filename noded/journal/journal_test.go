@@ -15,7 +15,7 @@ import (
 	"muster/api/pb"
 )
 
-// openAt opens a journal's file in a test.
+// openAt opens a journal file or fails the test.
 func openAt(t rapid.TB, name string) *logFile {
 	j, err := openLog(name, "0123456789abcdef")
 	if err != nil {
@@ -24,8 +24,8 @@ func openAt(t rapid.TB, name string) *logFile {
 	return j
 }
 
-// TestJournalSurvivesCrashes writes batches, and crashes at some: what was written
-// before is there, and of the batch itself all or nothing.
+// After a crash during a write, all earlier batches are present and the interrupted one is present
+// entirely or not at all.
 func TestJournalSurvivesCrashes(t *testing.T) {
 	dir := t.TempDir()
 	runs := 0
@@ -35,7 +35,7 @@ func TestJournalSurvivesCrashes(t *testing.T) {
 		j := openAt(t, name)
 		defer func() { j.close() }()
 		if rapid.Bool().Draw(t, "small") {
-			j.limit = 300 // written anew again and again
+			j.compactAt = 300 // force frequent compaction
 		}
 		model := map[uint64]string{}
 		highest := uint64(0)
@@ -62,9 +62,9 @@ func TestJournalSurvivesCrashes(t *testing.T) {
 				continue
 			}
 			j.close()
-			whole := !rapid.Bool().Draw(t, "crash") || j.size < size // written anew: by a rename
+			whole := !rapid.Bool().Draw(t, "crash") || j.size < size // a compaction is atomic
 			if !whole {
-				spoil(t, name, size)
+				corruptTail(t, name, size)
 				model = before
 			}
 			j = openAt(t, name)
@@ -87,9 +87,8 @@ func texts(j *logFile) map[uint64]string {
 	return out
 }
 
-// spoil does to what follows a place in a file what a crash may do: some of it is
-// cut off, and some that is there is zero or anything.
-func spoil(t *rapid.T, name string, from int64) {
+// corruptTail simulates a torn write after offset from, by truncating the file or changing a byte.
+func corruptTail(t *rapid.T, name string, from int64) {
 	b, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
@@ -109,9 +108,8 @@ func spoil(t *rapid.T, name string, from int64) {
 	}
 }
 
-// TestDamagedJournalIsNotTaken spoils a byte before the last batch: it is never
-// passed over, whichever it is.
-func TestDamagedJournalIsNotTaken(t *testing.T) {
+// Corruption of any byte before the last batch is detected.
+func TestJournal_DetectsCorruption(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "journal")
 	j := openAt(t, name)
@@ -133,15 +131,15 @@ func TestDamagedJournalIsNotTaken(t *testing.T) {
 			t.Fatal(err)
 		}
 		if j, err := openLog(name, "0123456789abcdef"); err == nil {
-			t.Errorf("byte %d spoilt: %v is taken", i, texts(j))
+			t.Errorf("byte %d corrupted: journal was accepted with %v", i, texts(j))
 			j.close()
-		} else if !errors.Is(err, errDamaged) {
-			t.Errorf("byte %d spoilt: %v", i, err)
+		} else if !errors.Is(err, errCorrupt) {
+			t.Errorf("byte %d corrupted: got %v, want errCorrupt", i, err)
 		}
 	}
 }
 
-func TestJournalIsOneDaemons(t *testing.T) {
+func TestJournal_ExclusiveLock(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "journal")
 	j := openAt(t, name)
 	if _, err := openLog(name, "0123456789abcdef"); err == nil {
@@ -151,27 +149,26 @@ func TestJournalIsOneDaemons(t *testing.T) {
 	openAt(t, name).close()
 }
 
-func TestJournalStaysShort(t *testing.T) {
+func TestJournal_Compacts(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "journal")
 	j := openAt(t, name)
 	defer j.close()
-	j.limit = 4000
+	j.compactAt = 4000
 	var longest int64
 	for n := range uint64(500) {
 		if err := j.append([]entry{{n + 1, make([]byte, 100)}, {number: n}}); err != nil {
 			t.Fatal(err)
 		}
 		longest = max(longest, j.size)
-		j.limit = min(j.limit, 4000)
+		j.compactAt = min(j.compactAt, 4000)
 	}
 	if longest > 4000 || len(j.live) != 1 {
 		t.Errorf("%d bytes with %d reports", longest, len(j.live))
 	}
 }
 
-// breakJournal makes writes to a journal fail until the returned function is
-// called, as a full disk would.
-func breakJournal(t *testing.T, dir string, j *Journal) (mend func()) {
+// breakJournal makes journal writes fail, like a full disk, until the returned function is called.
+func breakJournal(t *testing.T, dir string, j *Journal) (restore func()) {
 	t.Helper()
 	j.log.file.Close()
 	inTheWay := filepath.Join(dir, "journal.new")
@@ -185,7 +182,7 @@ func breakJournal(t *testing.T, dir string, j *Journal) (mend func()) {
 	}
 }
 
-func TestReportsWaitForADiskThatFails(t *testing.T) {
+func TestJournal_RetriesFailedWrites(t *testing.T) {
 	dir := t.TempDir()
 	j, err := Open(dir)
 	if err != nil {
@@ -193,26 +190,26 @@ func TestReportsWaitForADiskThatFails(t *testing.T) {
 	}
 	states := make(chan error, 100)
 	j.Trouble = func(err error) { states <- err }
-	mend := breakJournal(t, dir, j)
+	restore := breakJournal(t, dir, j)
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
 		j.Run(ctx)
 		close(ended)
 	}()
-	r := &pb.Report{Attempt: &pb.Attempt{Job: 7}, Detail: "x\xffy"} // not UTF-8
+	r := &pb.Report{Attempt: &pb.Attempt{Job: 7}, Detail: "x\xffy"} // invalid UTF-8
 	j.Number(r)
 	written := make(chan struct{})
 	j.Put(r, func() { close(written) })
 	if err := <-states; err == nil {
-		t.Error("no trouble")
+		t.Error("OnError got nil, want an error")
 	}
 	select {
 	case <-written:
-		t.Error("written to a disk that fails")
+		t.Error("report was confirmed although the write failed")
 	default:
 	}
-	mend()
+	restore()
 	<-written
 	for err := range states {
 		if err == nil {

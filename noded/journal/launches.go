@@ -13,53 +13,52 @@ import (
 	"muster/api/pb"
 )
 
-// Launches are the records of what was launched. One is written before a job is handed to the shepherd, and struck
-// out when the job's last report is in the journal. A daemon that starts finds in
-// them what its predecessor launched.
+// Launches stores a record of each launched attempt, so that a restarted noded knows what its
+// predecessor launched. A record is added before the job goes to the shepherd and removed once the
+// job's final report is in the journal. It is safe for concurrent use.
 //
-// They are appended to one file and not synced: what a crash of the machine takes
-// away it makes void too, since a record counts only for the boot that it names.
-// A file for each job would cost ten times the CPU.
+// Records are appended to a single file; one file per job would cost ten times the CPU. The file
+// is not synced, since a record is valid only for the boot that it names.
 type Launches struct {
 	name string
 
 	mu   sync.Mutex
 	file *os.File
 	size int
-	live map[attemptKey][]byte // frames, for writing the file anew
+	live map[attemptKey][]byte // encoded records, kept for compaction
 }
 
-// Record is what is kept of a launch.
+// Record is the stored state of one launch.
 type Record struct {
-	Instance string // of the shepherd that got the job; "" if none did
-	Index    uint64 // of the message that asked for it
+	Instance string // ID of the shepherd that got the job; "" if none did
+	Index    uint64 // Raft index of the message that requested the launch
 	Launch   *pb.Launch
-	Box      string // how its box is found again (boxMark)
+	Box      string // identifies the attempt's cgroups (see cgroup.Slot.ID)
 }
 
-// attemptKey is a pb.Attempt that can be compared.
+// attemptKey is a comparable form of pb.Attempt.
 type attemptKey struct{ job, attempt uint32 }
 
 func launchKey(a *pb.Attempt) attemptKey { return attemptKey{a.GetJob(), a.GetAttempt()} }
 
-// rewriteSize is how long the file may grow before it is written anew.
-const rewriteSize = 4 << 20
+// launchesCompactSize is the file size above which the launch records may be compacted.
+const launchesCompactSize = 4 << 20
 
-// The kinds of entries.
+// Entry kinds.
 const (
-	recordLaunch = 1
-	recordStruck = 2
+	recordLaunch  = 1
+	recordRemoved = 2
 )
 
-// OpenLaunches reads the file and returns the records that are not struck out. An
-// entry that was cut off by a crash of the machine ends the file.
+// OpenLaunches opens the launch records in dir and returns those that have not been removed.
+// Reading stops at an entry truncated by a machine crash.
 func OpenLaunches(dir string) (*Launches, []Record, error) {
-	r := &Launches{name: filepath.Join(dir, "launches"), live: map[attemptKey][]byte{}}
-	b, err := os.ReadFile(r.name)
+	l := &Launches{name: filepath.Join(dir, "launches"), live: map[attemptKey][]byte{}}
+	b, err := os.ReadFile(l.name)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, nil, fmt.Errorf("launch records: %w", err)
+		return nil, nil, fmt.Errorf("read launch records: %w", err)
 	}
-	kept := map[attemptKey]Record{}
+	records := map[attemptKey]Record{}
 	for len(b) >= 5 {
 		n := int(binary.BigEndian.Uint32(b))
 		if n < 1 || n > len(b)-4 {
@@ -67,56 +66,57 @@ func OpenLaunches(dir string) (*Launches, []Record, error) {
 		}
 		frame := b[:4+n]
 		b = b[4+n:]
-		one, err := parseRecord(frame[5:])
+		rec, err := parseRecord(frame[5:])
 		if err != nil {
 			break
 		}
-		k := launchKey(one.Launch.Attempt)
-		if frame[4] == recordStruck {
-			delete(kept, k)
-			delete(r.live, k)
+		k := launchKey(rec.Launch.Attempt)
+		if frame[4] == recordRemoved {
+			delete(records, k)
+			delete(l.live, k)
 			continue
 		}
-		kept[k] = one
-		r.live[k] = frame
+		records[k] = rec
+		l.live[k] = frame
 	}
-	if err := r.rewrite(); err != nil {
+	if err := l.compact(); err != nil {
 		return nil, nil, err
 	}
-	out := make([]Record, 0, len(kept))
-	for _, one := range kept {
-		out = append(out, one)
+	out := make([]Record, 0, len(records))
+	for _, rec := range records {
+		out = append(out, rec)
 	}
-	return r, out, nil
+	return l, out, nil
 }
 
-var errCutOff = errors.New("cut off")
+var errTruncated = errors.New("truncated record")
 
 func parseRecord(b []byte) (Record, error) {
 	if len(b) < 8 {
-		return Record{}, errCutOff
+		return Record{}, errTruncated
 	}
 	r := Record{Index: binary.BigEndian.Uint64(b), Launch: new(pb.Launch)}
 	b = b[8:]
 	for _, text := range []*string{&r.Instance, &r.Box} {
 		if len(b) < 1 || len(b) < 1+int(b[0]) {
-			return Record{}, errCutOff
+			return Record{}, errTruncated
 		}
-		*text, b = string(b[1:1+b[0]]), b[1+b[0]:]
+		*text = string(b[1 : 1+b[0]])
+		b = b[1+b[0]:]
 	}
 	if err := proto.Unmarshal(b, r.Launch); err != nil {
 		return Record{}, err
 	}
 	if r.Launch.Attempt == nil {
-		return Record{}, errors.New("no attempt in it")
+		return Record{}, errors.New("record has no attempt")
 	}
 	return r, nil
 }
 
-func frameOf(kind byte, r Record) ([]byte, error) {
+func encodeRecord(kind byte, r Record) ([]byte, error) {
 	b := append(make([]byte, 4), kind)
 	b = binary.BigEndian.AppendUint64(b, r.Index)
-	for _, text := range []string{r.Instance, r.Box} { // both are short
+	for _, text := range []string{r.Instance, r.Box} { // both fit a one-byte length
 		b = append(append(b, byte(len(text))), text...)
 	}
 	b, err := proto.MarshalOptions{}.MarshalAppend(b, r.Launch)
@@ -124,12 +124,28 @@ func frameOf(kind byte, r Record) ([]byte, error) {
 	return b, err
 }
 
-// Bare is a launch without script, environment and request, and with what only an epilog
-// wants to know only if there is one.
+// StripLaunch returns a copy of l without the script, environment and request. Fields that only
+// the epilog needs are kept only if there is one.
 func Bare(l *pb.Launch) *pb.Launch {
-	out := &pb.Launch{Attempt: l.Attempt, BootId: l.BootId, JournalId: l.JournalId, Batch: l.Batch, Uid: l.Uid,
-		Gid: l.Gid, User: l.User, Group: l.Group, Groups: l.Groups, NodeIndex: l.NodeIndex, EndMs: l.EndMs, Signal: l.Signal, StartMs: l.StartMs, LeaseS: l.LeaseS, Info: &pb.JobInfo{TimeZone: l.GetInfo().GetTimeZone(), Sluid: l.GetInfo().GetSluid()},
-		Part: &pb.Part{MemoryMb: l.GetPart().GetMemoryMb()}, Scratch: l.Scratch}
+	out := &pb.Launch{
+		Attempt:   l.Attempt,
+		BootId:    l.BootId,
+		JournalId: l.JournalId,
+		Batch:     l.Batch,
+		Uid:       l.Uid,
+		Gid:       l.Gid,
+		User:      l.User,
+		Group:     l.Group,
+		Groups:    l.Groups,
+		NodeIndex: l.NodeIndex,
+		StartMs:   l.StartMs,
+		EndMs:     l.EndMs,
+		Signal:    l.Signal,
+		LeaseS:    l.LeaseS,
+		Info:      &pb.JobInfo{TimeZone: l.GetInfo().GetTimeZone(), Sluid: l.GetInfo().GetSluid()},
+		Part:      &pb.Part{MemoryMb: l.GetPart().GetMemoryMb()},
+		Scratch:   l.Scratch,
+	}
 	if l.GetPrograms().GetEpilog() != "" {
 		out.Programs = l.Programs
 		out.Nodes = l.Nodes
@@ -142,73 +158,74 @@ func Bare(l *pb.Launch) *pb.Launch {
 	return out
 }
 
-// Add writes a record.
-func (r *Launches) Add(one Record) error {
-	l := one.Launch
-	one.Launch = Bare(l)
-	b, err := frameOf(recordLaunch, one)
+// Add appends a record, with its launch reduced by StripLaunch.
+func (l *Launches) Add(rec Record) error {
+	launch := rec.Launch
+	rec.Launch = Bare(launch)
+	b, err := encodeRecord(recordLaunch, rec)
 	if err != nil {
-		return fmt.Errorf("launch record of job %d: %w", l.Attempt.Job, err)
+		return fmt.Errorf("encode launch record of job %d: %w", launch.Attempt.Job, err)
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.live[launchKey(l.Attempt)] = b
-	return r.write(b)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.live[launchKey(launch.Attempt)] = b
+	return l.writeLocked(b)
 }
 
-// Strike strikes a record out.
-func (r *Launches) Strike(a *pb.Attempt) error {
-	b, err := frameOf(recordStruck, Record{Launch: &pb.Launch{Attempt: a}})
+// Remove marks an attempt's record as removed. It does nothing if there is none.
+func (l *Launches) Strike(a *pb.Attempt) error {
+	b, err := encodeRecord(recordRemoved, Record{Launch: &pb.Launch{Attempt: a}})
 	if err != nil {
-		return fmt.Errorf("launch record of job %d: %w", a.Job, err)
+		return fmt.Errorf("encode launch record of job %d: %w", a.Job, err)
 	}
 	k := launchKey(a)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.live[k] == nil {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.live[k] == nil {
 		return nil
 	}
-	delete(r.live, k)
-	return r.write(b)
+	delete(l.live, k)
+	return l.writeLocked(b)
 }
 
-// write appends an entry, or writes the file anew; the caller holds the lock.
-func (r *Launches) write(b []byte) error {
-	if r.size+len(b) > rewriteSize && r.size > 2*len(r.live)*len(b) {
-		return r.rewrite()
+// writeLocked appends an entry, or compacts the file if it is mostly garbage. The caller must hold
+// the mutex.
+func (l *Launches) writeLocked(b []byte) error {
+	if l.size+len(b) > launchesCompactSize && l.size > 2*len(l.live)*len(b) {
+		return l.compact()
 	}
-	if _, err := r.file.Write(b); err != nil {
-		return fmt.Errorf("launch records: %w", err)
+	if _, err := l.file.Write(b); err != nil {
+		return fmt.Errorf("write launch records: %w", err)
 	}
-	r.size += len(b)
+	l.size += len(b)
 	return nil
 }
 
-// rewrite puts a file with the live records in place of the one that is there.
-func (r *Launches) rewrite() error {
-	f, err := os.OpenFile(r.name+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY|os.O_APPEND, 0o600)
+// compact replaces the file with one that holds only the live records.
+func (l *Launches) compact() error {
+	f, err := os.OpenFile(l.name+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		return fmt.Errorf("launch records: %w", err)
+		return fmt.Errorf("compact launch records: %w", err)
 	}
 	var all []byte
-	for _, b := range r.live {
+	for _, b := range l.live {
 		all = append(all, b...)
 	}
 	if _, err := f.Write(all); err != nil {
 		f.Close()
-		return fmt.Errorf("launch records: %w", err)
+		return fmt.Errorf("compact launch records: %w", err)
 	}
-	if err := os.Rename(r.name+".new", r.name); err != nil {
+	if err := os.Rename(l.name+".new", l.name); err != nil {
 		f.Close()
-		return fmt.Errorf("launch records: %w", err)
+		return fmt.Errorf("compact launch records: %w", err)
 	}
-	if r.file != nil {
-		r.file.Close()
+	if l.file != nil {
+		l.file.Close()
 	}
-	r.file = f
-	r.size = len(all)
+	l.file = f
+	l.size = len(all)
 	return nil
 }
 
 // Close closes the file.
-func (r *Launches) Close() { r.file.Close() }
+func (l *Launches) Close() { l.file.Close() }

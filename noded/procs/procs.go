@@ -1,5 +1,6 @@
-// Package procs finds the processes of jobs where there are no control groups, and holds them as
-// these would.
+// Package procs tracks job processes by scanning /proc, as a fallback for hosts without cgroups. A
+// Scanner caches the scans and hands out one Tracker per attempt, which offers the same operations
+// as a cgroup.
 package procs
 
 import (
@@ -19,113 +20,118 @@ import (
 	"muster/noded/shepherd"
 )
 
-// Finder finds the processes of jobs where there are no control groups: by the
-// variables that every job's environment has, by Box.Mark, by session, by parent, and by
-// having been found before.
+// Scanner finds the processes of jobs. It recognizes them by their environment, by
+// Tracker.MarkerLimit, by session, by parent, and by having seen them before. It is safe for
+// concurrent use.
 type Finder struct {
-	Socket string // the node's agent socket: marks this node's jobs among those of others
+	// Agent socket path; tells this node's jobs from other nodes' on the host.
+	Socket string
 
-	mu   sync.Mutex
-	last []Process // of the last scan
-	at   time.Time
+	mu     sync.Mutex
+	last   []Process // result of the last scan
+	lastAt time.Time // time of the last scan
 }
 
-// Process is one process of this user.
+// Process describes one of this user's processes.
 type Process struct {
 	PID, ppid, Session int
-	start              uint64 // clock ticks since boot: with pid, it names one process
+	start              uint64 // start time in clock ticks since boot; guards against PID reuse
 	rssKB              uint64
 	cpu                cpuTime
-	Job                uint32 // from its mark or environment; 0: not one of this node's jobs
-	Step               string // from its environment; "": none
+	Job                uint32 // from the marker or environment; 0 if not a job of this node
+	Step               string // from the environment; "" if none
 }
 
-// ScanAge is how old a list of processes may be for looking at what they use.
+// MaxScanAge is how stale a scan may be when it is used to measure usage.
 const ScanAge = 50 * time.Millisecond
 
-// Box is the box of one attempt.
+// Tracker tracks the processes of one attempt. It is safe for concurrent use.
 type Box struct {
-	procs  *Finder
-	Key    shepherd.Key
-	Limit  uint64 // MB, 0: none
-	mu     sync.Mutex
-	leader int
-	known  map[int]Process // as they were last seen, by number
-	cpu    cpuTime         // of all that were ever seen
-	oom    uint64
+	scanner  *Finder
+	Key      shepherd.Key
+	Limit    uint64 // memory limit; 0 means none
+	mu       sync.Mutex
+	leader   int             // session leader; 0 if unknown
+	known    map[int]Process // processes as last seen, by PID
+	cpu      cpuTime         // total of all processes ever seen
+	oomKills uint64
 }
 
-// Box is the box of an attempt that may have so much memory, in MB; 0: any.
-func (p *Finder) Box(k shepherd.Key, memoryMB uint64) *Box {
-	return &Box{procs: p, Key: k, Limit: memoryMB}
+// NewTracker returns a tracker for an attempt with the given memory limit in MB, or 0 for none.
+func (s *Finder) Box(k shepherd.Key, memoryMB uint64) *Box {
+	return &Box{scanner: s, Key: k, Limit: memoryMB}
 }
 
-// scan reads /proc, or returns a scan that is not older than age.
-func (p *Finder) scan(age time.Duration) ([]Process, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Since(p.at) < age {
-		return p.last, nil
+// scan reads /proc, or returns the cached scan if it is younger than maxAge.
+func (s *Finder) scan(maxAge time.Duration) ([]Process, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.lastAt) < maxAge {
+		return s.last, nil
 	}
 	dir, err := os.Open("/proc")
 	if err != nil {
-		return nil, fmt.Errorf("processes: %w", err)
+		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	defer dir.Close()
 	names, err := dir.Readdirnames(-1)
 	if err != nil {
-		return nil, fmt.Errorf("processes: %w", err)
+		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	now := time.Now()
 	list := make([]Process, 0, len(names))
 	for _, name := range names {
 		if pid, err := strconv.Atoi(name); err == nil {
-			if one, ok := p.read(pid); ok {
-				list = append(list, one)
+			if proc, ok := s.read(pid); ok {
+				list = append(list, proc)
 			}
 		}
 	}
-	p.last = list
-	p.at = now
+	s.last = list
+	s.lastAt = now
 	return list, nil
 }
 
-// Mark is a resource limit that names node and job. Descendants keep it when they leave their session
-// and clear their environment, and Linux has not enforced RLIMIT_LOCKS since 2.4.25 (getrlimit(2)).
-func (b *Box) Mark() shepherd.Limit {
-	return shepherd.Limit{Name: "LOCKS", Resource: unix.RLIMIT_LOCKS, Value: b.procs.nodeMark()<<32 | uint64(b.Key.Job)}
+// MarkerLimit returns a resource limit whose value identifies the node and job. Descendants keep
+// it even if they leave their session and clear their environment, and Linux has not enforced
+// RLIMIT_LOCKS since 2.4.25 (getrlimit(2)).
+func (t *Box) Mark() shepherd.Limit {
+	return shepherd.Limit{Name: "LOCKS", Resource: unix.RLIMIT_LOCKS, Value: t.scanner.nodeMarker()<<32 | uint64(t.Key.Job)}
 }
 
-// nodeMark is the upper half of this node's marks: neither that of a small limit nor that of none.
-func (p *Finder) nodeMark() uint64 { return 1<<30 | uint64(crc32.ChecksumIEEE([]byte(p.Socket))>>2) }
+// nodeMarker returns the upper half of this node's markers. It never resembles a small or infinite
+// limit.
+func (s *Finder) nodeMarker() uint64 { return 1<<30 | uint64(crc32.ChecksumIEEE([]byte(s.Socket))>>2) }
 
-// read reads one process; false if it is gone, a zombie or another user's.
-func (p *Finder) read(pid int) (Process, bool) {
+// read reads one process. It returns false if the process has exited, is a zombie or belongs to
+// another user.
+func (s *Finder) read(pid int) (Process, bool) {
 	var mark unix.Rlimit
-	marked := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &mark) == nil && mark.Cur>>32 == p.nodeMark()
+	marked := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &mark) == nil && mark.Cur>>32 == s.nodeMarker()
 	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
-	if err != nil && !marked { // some keep it from their own user, such as ssh-agent
+	if err != nil && !marked { // some processes, such as ssh-agent, hide it from their own user
 		return Process{}, false
 	}
-	one, ok := readStat(pid)
-	if variable(env, "MUSTER_SOCKET") == p.Socket {
-		id, _ := strconv.ParseUint(variable(env, "SLURM_JOB_ID"), 10, 32)
-		one.Job = uint32(id)
-		one.Step = variable(env, "SLURM_STEP_ID")
+	proc, ok := readStat(pid)
+	if getenv(env, "MUSTER_SOCKET") == s.Socket {
+		id, _ := strconv.ParseUint(getenv(env, "SLURM_JOB_ID"), 10, 32)
+		proc.Job = uint32(id)
+		proc.Step = getenv(env, "SLURM_STEP_ID")
 	}
 	if marked {
-		one.Job = uint32(mark.Cur)
+		proc.Job = uint32(mark.Cur)
 	}
-	return one, ok
+	return proc, ok
 }
 
-// readStat reads what proc_pid_stat(5) says of a process; false if it is gone or a zombie.
+// readStat parses /proc/PID/stat (proc_pid_stat(5)). It returns false if the process has exited or
+// is a zombie.
 func readStat(pid int) (Process, bool) {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return Process{}, false
 	}
-	// The name in brackets may hold anything: the fields follow the last one.
+	// The command name may contain any character, so parse from the last parenthesis.
 	f := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
 	if len(f) < 22 || f[0][0] == 'Z' {
 		return Process{}, false
@@ -141,8 +147,8 @@ func readStat(pid int) (Process, bool) {
 		rssKB: pages * uint64(os.Getpagesize()) / 1024, cpu: cpuTime{user * tickUS, system * tickUS}}, true
 }
 
-// variable is a value in a NUL separated environment.
-func variable(env []byte, name string) string {
+// getenv returns the value of a variable in a NUL-separated environment.
+func getenv(env []byte, name string) string {
 	for part := range bytes.SplitSeq(env, []byte{0}) {
 		if v, ok := bytes.CutPrefix(part, []byte(name+"=")); ok {
 			return string(v)
@@ -151,42 +157,43 @@ func variable(env []byte, name string) string {
 	return ""
 }
 
-// mine picks the box's processes out of a scan, and remembers them. The caller holds the lock.
-func (b *Box) mine(list []Process) []Process {
-	in := map[int]Process{}
+// selectLocked returns the attempt's processes in a scan and remembers them. The caller must hold
+// t.mu.
+func (t *Box) selectLocked(list []Process) []Process {
+	selected := map[int]Process{}
 	var out []Process
 	for grown := true; grown; {
 		grown = false
 		for _, p := range list {
-			if _, has := in[p.PID]; has || !b.owns(p, in) {
+			if _, has := selected[p.PID]; has || !t.ownsLocked(p, selected) {
 				continue
 			}
-			in[p.PID] = p
+			selected[p.PID] = p
 			grown = true
-			b.count(p)
+			t.addCPULocked(p)
 			out = append(out, p)
 		}
 	}
-	b.known = in
+	t.known = selected
 	return out
 }
 
-// owns tells whether a process is of the box, as are those in in. The caller
-// holds the lock.
-func (b *Box) owns(p Process, in map[int]Process) bool {
-	if p.Job == b.Key.Job || b.leader != 0 && p.Session == b.leader {
+// ownsLocked reports whether p belongs to the attempt, given the processes selected so far. The
+// caller must hold t.mu.
+func (t *Box) ownsLocked(p Process, selected map[int]Process) bool {
+	if p.Job == t.Key.Job || t.leader != 0 && p.Session == t.leader {
 		return true
 	}
-	if before, seen := b.known[p.PID]; seen && before.start == p.start {
+	if before, seen := t.known[p.PID]; seen && before.start == p.start {
 		return true
 	}
-	_, child := in[p.ppid]
+	_, child := selected[p.ppid]
 	return child
 }
 
-// OwnPIDs lists the processes of the box that no step began.
-func (b *Box) OwnPIDs() []int {
-	list, err := b.Processes(ScanAge)
+// NonStepPIDs returns the attempt's processes that do not belong to a step.
+func (t *Box) OwnPIDs() []int {
+	list, err := t.Processes(ScanAge)
 	if err != nil {
 		return nil
 	}
@@ -199,27 +206,27 @@ func (b *Box) OwnPIDs() []int {
 	return out
 }
 
-// Lead names the first process of the box.
-func (b *Box) Lead(pid int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.leader = pid
+// SetLeader records the PID of the attempt's first process, whose session is then tracked.
+func (t *Box) Lead(pid int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.leader = pid
 }
 
-// Processes lists what is in the box. age is how old the list may be.
-func (b *Box) Processes(age time.Duration) ([]Process, error) {
-	b.mu.Lock() // around the scan, too: an older one must not be counted after a newer one
-	defer b.mu.Unlock()
-	list, err := b.procs.scan(age)
+// Processes returns the attempt's processes, from a scan that is at most maxAge old.
+func (t *Box) Processes(maxAge time.Duration) ([]Process, error) {
+	t.mu.Lock() // held across the scan, so that scans are counted in order
+	defer t.mu.Unlock()
+	list, err := t.scanner.scan(maxAge)
 	if err != nil {
 		return nil, err
 	}
-	return b.mine(list), nil
+	return t.selectLocked(list), nil
 }
 
-// PIDs implements a box of noded.
-func (b *Box) PIDs() ([]int, error) {
-	list, err := b.Processes(0)
+// PIDs returns the attempt's process IDs from a fresh scan.
+func (t *Box) PIDs() ([]int, error) {
+	list, err := t.Processes(0)
 	if err != nil {
 		return nil, err
 	}
@@ -230,10 +237,10 @@ func (b *Box) PIDs() ([]int, error) {
 	return out, nil
 }
 
-// Kill implements a box of noded.
-func (b *Box) Kill(ctx context.Context) error {
-	for pause := time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) {
-		pids, err := b.PIDs()
+// Kill kills all of the attempt's processes and waits until they have exited or ctx is canceled.
+func (t *Box) Kill(ctx context.Context) error {
+	for backoff := time.Millisecond; ; backoff = min(2*backoff, 200*time.Millisecond) {
+		pids, err := t.PIDs()
 		if err != nil || len(pids) == 0 {
 			return err
 		}
@@ -242,15 +249,15 @@ func (b *Box) Kill(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("job %s: %d processes do not die: %w", b.Key, len(pids), ctx.Err())
-		case <-time.After(pause):
+			return fmt.Errorf("job %s: %d processes survived SIGKILL: %w", t.Key, len(pids), ctx.Err())
+		case <-time.After(backoff):
 		}
 	}
 }
 
-// Freeze implements a box of noded.
-func (b *Box) Freeze(on bool) error {
-	pids, err := b.PIDs()
+// Freeze sends SIGSTOP to all of the attempt's processes, or SIGCONT if on is false.
+func (t *Box) Freeze(on bool) error {
+	pids, err := t.PIDs()
 	if err != nil {
 		return err
 	}
@@ -264,9 +271,9 @@ func (b *Box) Freeze(on bool) error {
 	return nil
 }
 
-// Remove implements a box of noded.
-func (b *Box) Remove() error {
-	pids, err := b.PIDs()
+// Remove returns cgroup.ErrBusy if processes remain. There is nothing to remove.
+func (t *Box) Remove() error {
+	pids, err := t.PIDs()
 	if err != nil {
 		return err
 	}
@@ -276,14 +283,14 @@ func (b *Box) Remove() error {
 	return nil
 }
 
-// Join1 implements a box of noded.
-func (b *Box) Join1() []string { return nil }
+// V1Dirs returns nil, since there are no cgroups to join.
+func (t *Box) Join1() []string { return nil }
 
-// Join2 implements a box of noded.
-func (b *Box) Join2() string { return "" }
+// V2Dir returns "", since there is no cgroup to join.
+func (t *Box) Join2() string { return "" }
 
-// Share implements a box of noded: a box is never given to another job.
-func (b *Box) Share() (end func()) { return func() {} }
+// Share does nothing, since a Tracker is never reused for another job.
+func (t *Box) Share() (end func()) { return func() {} }
 
-// Freezer implements a box of noded.
-func (b *Box) Freezer() string { return "" }
+// FreezerFile returns "", since there is no cgroup freezer.
+func (t *Box) Freezer() string { return "" }

@@ -16,10 +16,11 @@ import (
 	"muster/noded/shepherd"
 )
 
-// run starts a shell in a box, marked as the shepherd does it, and waits for its first line.
+// run starts a shell with a tracker's marker, as the shepherd would, and returns its first line of
+// output.
 func run(t *testing.T, limitMB uint64, script string) (*Box, string) {
 	t.Helper()
-	b := (&Finder{Socket: t.TempDir()}).Box(shepherd.Key{Job: 7}, limitMB)
+	tracker := (&Finder{Socket: t.TempDir()}).Box(shepherd.Key{Job: 7}, limitMB)
 	cmd := exec.Command("sh", "-c", "read go; "+script)
 	in, err1 := cmd.StdinPipe()
 	out, err2 := cmd.StdoutPipe()
@@ -27,49 +28,49 @@ func run(t *testing.T, limitMB uint64, script string) (*Box, string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		b.Kill(context.Background())
+		tracker.Kill(context.Background())
 		in.Close()
 		cmd.Wait()
 	})
-	mark := b.Mark()
+	mark := tracker.Mark()
 	if err := unix.Prlimit(cmd.Process.Pid, mark.Resource, &unix.Rlimit{Cur: mark.Value, Max: unix.RLIM_INFINITY}, nil); err != nil {
 		t.Fatal(err)
 	}
 	fmt.Fprintln(in)
 	line, _ := bufio.NewReader(out).ReadString('\n')
-	return b, strings.TrimSpace(line)
+	return tracker, strings.TrimSpace(line)
 }
 
-func TestAnOrphanThatWasNeverSeenIsFound(t *testing.T) {
-	b, line := run(t, 0, `echo $(env -i setsid sh -c 'sleep 30 >&- & echo $!')`)
+func TestTracker_FindsOrphanByMarker(t *testing.T) {
+	own, line := run(t, 0, `echo $(env -i setsid sh -c 'sleep 30 >&- & echo $!')`)
 	orphan, _ := strconv.Atoi(line)
-	for box, want := range map[*Box]bool{
-		b: true, b.procs.Box(shepherd.Key{Job: 8}, 0): false, (&Finder{Socket: "another node"}).Box(b.Key, 0): false,
+	for tracker, want := range map[*Box]bool{
+		own: true, own.scanner.Box(shepherd.Key{Job: 8}, 0): false, (&Finder{Socket: "another node"}).Box(own.Key, 0): false,
 	} {
-		if pids, err := box.PIDs(); err != nil || slices.Contains(pids, orphan) != want {
-			t.Errorf("job %v of %s has %v, the orphan is %d: %v", box.Key, box.procs.Socket, pids, orphan, err)
+		if pids, err := tracker.PIDs(); err != nil || slices.Contains(pids, orphan) != want {
+			t.Errorf("job %v of %s has PIDs %v, orphan is %d: %v", tracker.Key, tracker.scanner.Socket, pids, orphan, err)
 		}
 	}
 }
 
 func TestSharedPagesCountOnce(t *testing.T) {
-	b, _ := run(t, 25, `big=$(head -c 3M /dev/zero | tr '\0' x); exec 3<&0; for i in $(seq 12); do read end <&3 & done; echo; wait`)
-	if kb := b.Stats().RSSKB; kb < 36<<10 || b.OverLimit() {
-		t.Errorf("13 processes that share 3 MB have %d kB resident; over 25 MB: %v", kb, b.OverLimit())
+	tracker, _ := run(t, 25, `big=$(head -c 3M /dev/zero | tr '\0' x); exec 3<&0; for i in $(seq 12); do read end <&3 & done; echo; wait`)
+	if kb := tracker.Stats().RSSKB; kb < 36<<10 || tracker.OverLimit() {
+		t.Errorf("13 processes that share 3 MB have %d kB resident; over 25 MB: %v", kb, tracker.OverLimit())
 	}
-	b.Limit = 2
-	if !b.OverLimit() {
-		t.Error("3 MB are not over 2")
+	tracker.Limit = 2
+	if !tracker.OverLimit() {
+		t.Error("IsOverLimit = false for 3 MB with a limit of 2 MB")
 	}
 }
 
 func TestCPUTimeOfKilledProcessesCounts(t *testing.T) {
-	b, _ := run(t, 0, `until read stat </proc/$$/stat; set -- $stat; [ ${14} -ge 3 ]; do :; done; echo; read end`)
-	b.Stats()
-	if err := b.KillForMemory(t.Context()); err != nil {
+	tracker, _ := run(t, 0, `until read stat </proc/$$/stat; set -- $stat; [ ${14} -ge 3 ]; do :; done; echo; read end`)
+	tracker.Stats()
+	if err := tracker.KillForMemory(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if s := b.Final(); s.UserUS < 30_000 || s.UserUS >= 60_000 || s.OOMKills != 1 {
+	if s := tracker.Final(); s.UserUS < 30_000 || s.UserUS >= 60_000 || s.OOMKills != 1 {
 		t.Errorf("after 30 ms of work: %+v", s)
 	}
 }

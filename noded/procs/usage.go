@@ -10,56 +10,58 @@ import (
 	"muster/noded/cgroup"
 )
 
-// cpuTime is what processes have used themselves, without their children, in microseconds.
+// cpuTime is CPU time in microseconds, excluding that of children.
 type cpuTime struct{ user, system uint64 }
 
-// count adds what a process has used since it was last seen. The caller holds the lock.
-func (b *Box) count(p Process) {
+// addCPULocked adds the CPU time that p has used since it was last seen. The caller must hold
+// t.mu.
+func (t *Box) addCPULocked(p Process) {
 	var before cpuTime
-	if seen, ok := b.known[p.PID]; ok && seen.start == p.start {
+	if seen, ok := t.known[p.PID]; ok && seen.start == p.start {
 		before = seen.cpu
 	}
-	b.cpu.user += p.cpu.user - min(before.user, p.cpu.user)
-	b.cpu.system += p.cpu.system - min(before.system, p.cpu.system)
+	t.cpu.user += p.cpu.user - min(before.user, p.cpu.user)
+	t.cpu.system += p.cpu.system - min(before.system, p.cpu.system)
 }
 
-// Stats implements a box of noded.
-func (b *Box) Stats() cgroup.Stats {
-	list, _ := b.Processes(ScanAge) // what can't be measured is 0
-	s := b.Final()
+// Stats returns the attempt's current usage.
+func (t *Box) Stats() cgroup.Stats {
+	list, _ := t.Processes(ScanAge) // on error the usage reads as 0
+	s := t.Final()
 	for _, p := range list {
 		s.RSSKB += p.rssKB
 	}
 	return s
 }
 
-// Final implements a box of noded. It lacks what each process used after the last look at it.
-func (b *Box) Final() cgroup.Stats {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return cgroup.Stats{UserUS: b.cpu.user, SystemUS: b.cpu.system, OOMKills: b.oom}
+// FinalStats returns the cumulative counters. They miss whatever each process used after it was
+// last scanned.
+func (t *Box) Final() cgroup.Stats {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return cgroup.Stats{UserUS: t.cpu.user, SystemUS: t.cpu.system, OOMKills: t.oomKills}
 }
 
-// MemoryKills implements a box of noded.
-func (b *Box) MemoryKills() uint64 { return b.Final().OOMKills }
+// OOMKills returns how often KillForMemory has been called.
+func (t *Box) MemoryKills() uint64 { return t.Final().OOMKills }
 
-// OverLimit tells whether the job has more memory than it may. Pages that its processes share
-// count once, as in a control group; that is costly to read, so it is done only where it matters.
-func (b *Box) OverLimit() bool {
-	resident := b.Stats().RSSKB // also to know its processes when they have left it
-	if b.Limit == 0 || resident <= b.Limit*1024 {
+// IsOverLimit reports whether the job exceeds its memory limit. Shared pages count once, as in a
+// cgroup. That is costly to measure, so it is done only if the plain RSS sum is over the limit.
+func (t *Box) OverLimit() bool {
+	resident := t.Stats().RSSKB // also scans, so that processes are known before they detach
+	if t.Limit == 0 || resident <= t.Limit*1024 {
 		return false
 	}
-	list, _ := b.Processes(ScanAge)
+	list, _ := t.Processes(ScanAge)
 	var usedKB uint64
 	for _, p := range list {
 		usedKB += p.proportionalKB()
 	}
-	return usedKB > b.Limit*1024
+	return usedKB > t.Limit*1024
 }
 
-// proportionalKB is the memory of a process, each page divided among those that have it
-// (proc_pid_smaps(5), Pss); 0 if it has ended.
+// proportionalKB returns a process's proportional set size (Pss in proc_pid_smaps(5)). It falls
+// back to the RSS, which is 0 if the process has exited.
 func (p Process) proportionalKB() (kb uint64) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(p.PID) + "/smaps_rollup")
 	if err != nil {
@@ -71,10 +73,10 @@ func (p Process) proportionalKB() (kb uint64) {
 	return kb
 }
 
-// KillForMemory is Kill, counted as one for lack of memory.
-func (b *Box) KillForMemory(ctx context.Context) error {
-	b.mu.Lock()
-	b.oom++
-	b.mu.Unlock()
-	return b.Kill(ctx)
+// KillForMemory is like Kill but also counts an OOM kill.
+func (t *Box) KillForMemory(ctx context.Context) error {
+	t.mu.Lock()
+	t.oomKills++
+	t.mu.Unlock()
+	return t.Kill(ctx)
 }

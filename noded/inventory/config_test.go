@@ -10,7 +10,8 @@ import (
 	"muster/gres/topo"
 )
 
-// twoCards is what a node finds that has two PCI devices of a class and a vendor.
+// twoCards returns the inventory detected on a node with two PCI devices of the given class and
+// vendor.
 func twoCards(t *testing.T, class, vendor string, nvidia ...topo.NVIDIAGPU) *Inventory {
 	sys := fstest.MapFS{}
 	for i := range 2 {
@@ -18,21 +19,21 @@ func twoCards(t *testing.T, class, vendor string, nvidia ...topo.NVIDIAGPU) *Inv
 			sys[fmt.Sprintf("bus/pci/devices/0000:0%d:00.0/%s", i, name)] = &fstest.MapFile{Data: []byte(text)}
 		}
 	}
-	v := &Inventory{}
-	if err := v.look(sys, nvidia); err != nil {
+	inv := &Inventory{}
+	if err := inv.detectGPUs(sys, nvidia); err != nil {
 		t.Fatal(err)
 	}
-	return v
+	return inv
 }
 
-func TestAJobGetsTheDeviceThatIsDeclared(t *testing.T) {
+func TestWithConfig_MatchesConfiguredDevice(t *testing.T) {
 	mig := twoCards(t, "0x030200", "0x10de",
 		topo.NVIDIAGPU{Bus: "0000:00:00.0", Slices: []topo.NVIDIASlice{{UUID: "MIG-a", Profile: "1c", File: "cap"}, {UUID: "MIG-b", Profile: "1c", File: "cap"}}},
 		topo.NVIDIAGPU{Bus: "0000:01:00.0", Minor: 1, Model: "A100", UUID: "GPU-c"})
 	for _, c := range []struct {
 		found            *Inventory
 		declared         *pb.Device
-		denied, variable string // the variable as it is without device rules
+		denied, variable string // variable is the value without device restrictions
 	}{
 		{twoCards(t, "0x120000", "0x1002"), &pb.Device{Name: "gpu", File: "/dev/dri/renderD129"}, "/dev/dri/renderD128", "ROCR_VISIBLE_DEVICES=1"},
 		{twoCards(t, "0x120000", "0x19e5"), &pb.Device{Name: "npu", File: "/dev/davinci0"}, "/dev/davinci1", "ASCEND_RT_VISIBLE_DEVICES=0"},
@@ -42,12 +43,12 @@ func TestAJobGetsTheDeviceThatIsDeclared(t *testing.T) {
 		{mig, &pb.Device{Name: "gpu", Type: "a100"}, "cap /dev/nvidia0", "CUDA_VISIBLE_DEVICES=GPU-c"},
 	} {
 		earlier := c.found.Learn(&pb.Welcome{Devices: []*pb.Device{{Name: "tpu", File: "/dev/gone"}}})
-		v := earlier.Learn(&pb.Welcome{Devices: []*pb.Device{c.declared}})
+		inv := earlier.Learn(&pb.Welcome{Devices: []*pb.Device{c.declared}})
 		held := []*pb.PartDevice{{Name: c.declared.Name, Count: 1, Index: []uint32{0}}}
-		denied := strings.Join(v.Denied(held), " ")
-		variable := strings.Join(v.Visible(held, nil, false), " ")
+		denied := strings.Join(inv.Denied(held), " ")
+		variable := strings.Join(inv.Visible(held, nil, false), " ")
 		if denied != c.denied || variable != c.variable {
-			t.Errorf("%v: %s and not %s, want %s and not %s", c.declared, variable, denied, c.variable, c.denied)
+			t.Errorf("%v: got %s with %s denied, want %s with %s denied", c.declared, variable, denied, c.variable, c.denied)
 		}
 	}
 }

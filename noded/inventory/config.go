@@ -1,0 +1,73 @@
+package inventory
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/api/pb"
+	"muster/gres"
+)
+
+// WithConfig returns a copy of the inventory with the device and topology settings from
+// cluster.toml, replacing any applied earlier. The receiver is unchanged, since launches may be
+// reading it.
+func (inv *Inventory) Learn(w *pb.Welcome) *Inventory {
+	out := *inv
+	out.Open = w.OpenDevices
+	out.NICVariables = w.NicVariables
+	out.Address = w.TopologyAddress
+	out.AddressPattern = w.TopologyPattern
+	out.HugePageSizes = w.HugePageSizes
+	out.Roles = nil
+	for _, c := range w.NicRoles {
+		out.Roles = append(out.Roles, gres.NIC{Name: c.Name, Role: gres.Role(c.Role)})
+	}
+	out.detected = cmp.Or(inv.detected, inv)
+	out.renumber(w.Devices)
+	return &out
+}
+
+// detectedDevices returns the devices as detected, before any configuration.
+func (inv *Inventory) detectedDevices() []Device { return cmp.Or(inv.detected, inv).Devices }
+
+// hostDevice returns the i'th device with the name and index that it has on the host.
+func (inv *Inventory) hostDevice(i int) *Device {
+	if i < len(inv.detectedIndex) && inv.detectedIndex[i] >= 0 {
+		return &inv.detectedDevices()[inv.detectedIndex[i]]
+	}
+	return &inv.Devices[i]
+}
+
+// renumber rebuilds Devices: first the configured devices, merged with their detected details,
+// then the remaining detected ones.
+func (inv *Inventory) renumber(list []*pb.Device) {
+	var declared, found []gres.Device
+	for _, d := range list {
+		declared = append(declared, gres.Device{Name: d.Name, Type: d.Type, File: d.File})
+	}
+	for _, d := range inv.detectedDevices() {
+		found = append(found, gres.Device{Name: d.Name, Type: d.Type, File: d.File, Visible: d.Visible})
+	}
+	inv.Devices = nil
+	inv.detectedIndex = gres.Identify(declared, found)
+	for i, d := range list {
+		var x Device
+		if k := inv.detectedIndex[i]; k >= 0 {
+			x = inv.detectedDevices()[k]
+		}
+		x.Name = d.Name
+		x.Index = d.Index
+		x.Type = cmp.Or(d.Type, x.Type)
+		x.Visible = cmp.Or(d.Visible, x.Visible)
+		x.File = cmp.Or(x.File, d.File)
+		x.UUID = cmp.Or(x.UUID, d.Uuid)
+		inv.Devices = append(inv.Devices, x)
+	}
+	for k, d := range inv.detectedDevices() {
+		if !slices.Contains(inv.detectedIndex, k) {
+			d.Index = uint32(inv.count(d.Name))
+			inv.Devices = append(inv.Devices, d)
+			inv.detectedIndex = append(inv.detectedIndex, k)
+		}
+	}
+}
