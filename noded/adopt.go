@@ -192,9 +192,9 @@ func (n *Node) finishOrphan(ctx context.Context, a *attempt) {
 func (n *Node) removeStaleAttempt(ctx context.Context, k shepherd.Key, r journal.Record) {
 	n.log.Info("removing job from an earlier boot", "job", k.Job, "attempt", k.Attempt, "boot", r.Launch.BootId)
 	if tracker := n.findTracker(r); tracker != nil {
-		wait, cancel := context.WithTimeout(ctx, 10*time.Second)
+		timeoutCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		if err := errors.Join(tracker.Kill(wait), tracker.Remove()); err != nil {
+		if err := errors.Join(tracker.Kill(timeoutCtx), tracker.Remove()); err != nil {
 			n.log.Error("failed to remove job from an earlier boot", "job", k.Job, "err", err)
 		}
 	}

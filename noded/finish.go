@@ -168,8 +168,8 @@ func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 	stepDeadline := time.Now().Add(stepExitTimeout)
 	mustWait := func() bool {
 		if a.timeUntilKill() > 0 {
-			left, err := a.tracker.PIDs()
-			return err == nil && len(left) > 0
+			pids, err := a.tracker.PIDs()
+			return err == nil && len(pids) > 0
 		} else if time.Now().After(stepDeadline) {
 			return false
 		}
@@ -190,8 +190,8 @@ func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 // killLeftovers kills the processes that a job left behind and removes its tracker. It retries
 // indefinitely, because the resources must not go to another job while any process survives.
 func (n *Node) killLeftovers(ctx context.Context, a *attempt) error {
-	if left, err := a.tracker.PIDs(); err == nil && len(left) > 0 {
-		n.log.Info("killing processes that outlived their job", "job", a.key.Job, "attempt", a.key.Attempt, "count", len(left))
+	if pids, err := a.tracker.PIDs(); err == nil && len(pids) > 0 {
+		n.log.Info("killing processes that outlived their job", "job", a.key.Job, "attempt", a.key.Attempt, "count", len(pids))
 	}
 	for try := 1; ; try++ {
 		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)

@@ -29,12 +29,12 @@ type loginResult struct {
 // adoptTimeout bounds how long a login waits to be adopted.
 const adoptTimeout = 10 * time.Second
 
-// Adopt returns the job that a login belongs to. If q names a process, it also moves that process
+// Adopt returns the job that a login belongs to. If req names a process, it also moves that process
 // into the job.
-func (l Logins) Adopt(ctx context.Context, q *api.AdoptRequest) (job.ID, error) {
+func (l Logins) Adopt(ctx context.Context, req *api.AdoptRequest) (job.ID, error) {
 	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()
-	login := &loginRequest{req: *q, result: make(chan loginResult, 1)}
+	login := &loginRequest{req: *req, result: make(chan loginResult, 1)}
 	select {
 	case l <- login:
 	case <-ctx.Done():

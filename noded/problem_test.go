@@ -25,7 +25,7 @@ func TestGPUError_SetsProblem(t *testing.T) {
 func fullDisk(t *testing.T, dir string) (restore func()) {
 	t.Helper()
 	name := filepath.Join(dir, "journal")
-	inTheWay := filepath.Join(dir, "journal.new")
+	blocker := filepath.Join(dir, "journal.new")
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -48,11 +48,11 @@ func fullDisk(t *testing.T, dir string) (restore func()) {
 	if found != 1 {
 		t.Fatalf("%s is open %d times", name, found)
 	}
-	if err := os.Mkdir(inTheWay, 0o700); err != nil { // also prevent the file from being rewritten
+	if err := os.Mkdir(blocker, 0o700); err != nil { // also prevent the file from being rewritten
 		t.Fatal(err)
 	}
 	return func() {
-		if err := os.Remove(inTheWay); err != nil {
+		if err := os.Remove(blocker); err != nil {
 			t.Error(err)
 		}
 	}

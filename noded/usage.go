@@ -29,7 +29,14 @@ func (n *Node) setHeartbeatInterval(d time.Duration) { n.heartbeatNS.Store(int64
 // heartbeatMessage builds a heartbeat and consumes the pending usage samples. It includes the list
 // of attempts in every tenth heartbeat and whenever the list has changed.
 func (n *Node) heartbeatMessage(seq uint64) *pb.Heartbeat {
-	h := &pb.Heartbeat{Seq: seq, LoadHundredths: loadAverage(), FreeMemoryMb: inventory.FreeMemoryMB(), Usage: n.samples, Config: n.settings.serial, SentNs: n.leaseTimestamp()}
+	h := &pb.Heartbeat{
+		Seq:            seq,
+		LoadHundredths: loadAverage(),
+		FreeMemoryMb:   inventory.FreeMemoryMB(),
+		Usage:          n.samples,
+		Config:         n.settings.serial,
+		SentNs:         n.leaseTimestamp(),
+	}
 	n.samples = nil
 	if seq%10 == 0 || n.attemptsChanged {
 		h.HasRunning = true
@@ -143,11 +150,11 @@ func (n *Node) writeOOMMessage(ctx context.Context, a *attempt, kills uint64) {
 		events = "event"
 	}
 	text := fmt.Sprintf("slurmstepd: error: Detected %d oom_kill %s in StepId=%d.batch. Some of the step tasks have been OOM Killed.\n", kills, events, a.key.Job)
-	wait, written := context.WithTimeout(ctx, messageTimeout)
+	timeoutCtx, written := context.WithTimeout(ctx, messageTimeout)
 	defer written()
 	n.post(ctx, func() {
 		a.onMessageWritten = written
 		n.shepherd.Note(&shepherd.Note{Key: a.key, Text: text})
 	})
-	<-wait.Done()
+	<-timeoutCtx.Done()
 }

@@ -466,13 +466,13 @@ func (c *conn) forgetAllocation(payload []byte) {
 	if wire.Decode(payload, &call) != nil || wire.Decode(call.Body, &req) != nil {
 		return
 	}
-	var left []job.ID
+	var remaining []job.ID
 	for _, id := range c.allocations {
 		if id != req.Job {
-			left = append(left, id)
+			remaining = append(remaining, id)
 		}
 	}
-	c.allocations = left
+	c.allocations = remaining
 }
 
 // releaseResources ends the steps and allocations of a disconnected client. If the agent itself is

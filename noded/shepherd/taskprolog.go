@@ -79,7 +79,7 @@ func Become(args []string) (code int) {
 
 // runProlog runs one prolog, applies its output to env and to the task's stdout (slurm.conf(5),
 // TaskProlog), and returns its exit status. The prolog shares the task's stderr.
-func runProlog(path string, env *[]string) (status int) {
+func runProlog(path string, env *[]string) (exitCode int) {
 	if !strings.Contains(path, "/") {
 		path = "./" + path
 	}
@@ -95,7 +95,7 @@ func runProlog(path string, env *[]string) (status int) {
 	switch {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 	case errors.As(err, &exitErr) && exitErr.Exited():
-		status = exitErr.ExitCode()
+		exitCode = exitErr.ExitCode()
 	case errors.As(err, &exitErr):
 		fmt.Fprintf(os.Stderr, "slurmstepd: error: %s: %v\n", path, err)
 		return 1
@@ -104,7 +104,7 @@ func runProlog(path string, env *[]string) (status int) {
 		return 1
 	}
 	*env = applyPrologOutput(output.Bytes, *env, os.Stdout)
-	return status
+	return exitCode
 }
 
 // applyPrologOutput executes the directives in a prolog's output ("export NAME=value", "unset

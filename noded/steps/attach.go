@@ -158,16 +158,16 @@ func (v *viewers) broadcast(e *api.StepEvent) {
 		return
 	}
 	encoded := wire.Encode(nil, e)
-	kept := v.list[:0]
+	remaining := v.list[:0]
 	for _, ch := range v.list {
 		select {
 		case ch <- encoded:
-			kept = append(kept, ch)
+			remaining = append(remaining, ch)
 		default:
 			close(ch)
 		}
 	}
-	v.list = kept
+	v.list = remaining
 }
 
 func (v *viewers) end() {

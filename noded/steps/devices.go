@@ -148,16 +148,16 @@ func (t *task) cgroups() (v1 []string, v2 string, err error) {
 // If the binding matches none, ok is false and the task gets the first GPU.
 func (t *task) boundGPUs(bind *gres.Binding, ids []int) (out []int, ok bool) {
 	inv := t.step.runner.cfg.Inventory()
-	list := make([]gres.Bindable, len(ids))
+	gpus := make([]gres.Bindable, len(ids))
 	for i, id := range ids {
-		list[i].Index = id
+		gpus[i].Index = id
 		if at := slices.IndexFunc(inv.Devices, func(d inventory.Device) bool { return d.Name == "gpu" && int(d.Index) == id }); at >= 0 {
-			list[i].Cores = inv.Devices[at].Cores
+			gpus[i].Cores = inv.Devices[at].Cores
 		}
 	}
 	cores := func(task int) *bitset.Set { return t.step.bindings[task].cores }
 	global := inv.Open || !t.step.runner.cfg.Groups
-	picked, ok := bind.Pick(int(t.local), list, cores, global)
+	picked, ok := bind.Pick(int(t.local), gpus, cores, global)
 	for _, at := range picked {
 		out = append(out, ids[at])
 	}
@@ -172,9 +172,9 @@ func (t *task) gpuBindReport() string {
 	if !ok || all.Empty() {
 		return ""
 	}
-	assigned, named := t.boundGPUs(&bind, all.Slice())
+	assigned, matched := t.boundGPUs(&bind, all.Slice())
 	text := ""
-	if !named {
+	if !matched {
 		reason := "Invalid map or mask value specified."
 		if bind.Kind == gres.BindPerTask {
 			reason = fmt.Sprintf("Not enough gres to bind %d per task", bind.Count)
@@ -229,8 +229,8 @@ func (t *task) assignedDevices(name string) (assigned []int) {
 		ids := t.step.deviceIndexes(name, p.Type).Slice()
 		if name != "gpu" {
 			assigned = append(assigned, window(ids, int(p.Count)*int(t.local), int(p.Count))...)
-		} else if near, ok := t.boundGPUs(&gres.Binding{Kind: gres.BindPerTask, Count: int(p.Count)}, ids); ok {
-			assigned = append(assigned, near...)
+		} else if gpus, ok := t.boundGPUs(&gres.Binding{Kind: gres.BindPerTask, Count: int(p.Count)}, ids); ok {
+			assigned = append(assigned, gpus...)
 		}
 	}
 	if !byTask {
