@@ -1,0 +1,155 @@
+package noded
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"muster/api/pb"
+	"muster/job"
+	"muster/noded/inventory"
+	"muster/noded/journal"
+)
+
+// siteProgram writes a shell script and returns its path. In the script, $LOG names a file shared
+// by site programs and the job.
+func siteProgram(t *testing.T, s *testNode, name, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, []byte("#!/bin/sh\nLOG="+filepath.Join(s.work, "log")+"\n"+text+"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func withPrograms(p *pb.Programs) launchOption {
+	return func(l *pb.Launch, _ *job.Request) { l.Programs = p }
+}
+
+// log returns the words that site programs and the job have written to $LOG.
+func (s *testNode) log() []string {
+	return strings.Fields(s.output("log"))
+}
+
+// reportsFor returns all reports about a job, in order.
+func (s *testNode) reportsFor(id uint32) (out []*pb.Report) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.reports {
+		if r.Attempt.Job == id {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// The prolog ends before the script starts, and the epilog starts after the job's last process has
+// exited. Neither sees the user's environment.
+func TestPrologEpilog_Order(t *testing.T) {
+	s := newTestNode(t)
+	line := `echo "$SLURM_SCRIPT_CONTEXT:$SLURM_JOB_ID:$SLURM_JOB_USER:$SLURMD_NODENAME:$MYVAR:$SLURM_JOB_EXIT_CODE2" >> $LOG; chmod 666 $LOG`
+	p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", "sleep 0.2; "+line), Epilog: siteProgram(t, s, "epilog", line), TimeS: 20}
+	s.launch(31, `echo job >> log; (sleep 0.3; echo late >> log) & exit 4`, withPrograms(p))
+	s.waitReleased(31)
+	reports := s.reportsFor(31)
+	want := []string{
+		fmt.Sprintf("prolog_slurmd:31:%s:%s::", "nobody", s.cfg.Name), "job",
+		fmt.Sprintf("epilog_slurmd:31:%s:%s::4:0", "nobody", s.cfg.Name),
+	}
+	got := slices.DeleteFunc(s.log(), func(l string) bool { return l == "late" }) // written only if the child won the race with the kill
+	if !slices.Equal(got, want) {
+		t.Errorf("order\n%q, want\n%q", got, want)
+	}
+	if len(reports) < 2 || !reports[0].Ended || reports[0].Released || reports[0].ExitCode != 4 {
+		t.Errorf("the end was not reported before the epilog: %v", reports)
+	}
+	for _, r := range reports {
+		if r.Drain != "" {
+			t.Errorf("drained: %v", r)
+		}
+	}
+}
+
+func TestPrologFails(t *testing.T) {
+	s := newTestNode(t)
+	for id, text := range map[uint32]string{41: "echo no disk >&2; exit 3", 42: "sleep 60"} {
+		p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", text), TimeS: 1}
+		s.launch(id, `touch ran`, withPrograms(p))
+		r := s.waitReleased(id)
+		if !r.Failed || r.Drain != reasonPrologError || r.Ended {
+			t.Errorf("job %d: reported %v", id, r)
+		}
+		if id == 41 && !strings.Contains(r.Detail, "exit status 3: no disk") || id == 42 && !strings.Contains(r.Detail, "killed after timeout of 1s") {
+			t.Errorf("job %d: detail %q", id, r.Detail)
+		}
+	}
+	if _, err := os.Stat(filepath.Join(s.work, "ran")); err == nil {
+		t.Error("the script ran though the prolog had failed")
+	}
+}
+
+func TestEpilogFails(t *testing.T) {
+	s := newTestNode(t)
+	s.launch(51, `exit 0`, withPrograms(&pb.Programs{Epilog: siteProgram(t, s, "epilog", "exit 1"), TimeS: 20}))
+	s.waitReleased(51)
+	all := s.reportsFor(51)
+	last := all[len(all)-1]
+	if len(all) != 2 || !all[0].Ended || all[0].Drain != "" || last.Drain != reasonEpilogError || !last.Released {
+		t.Errorf("reported %v", all)
+	}
+}
+
+// A restarted noded runs the epilog of a job that its predecessor launched.
+func TestEpilogAfterRestart(t *testing.T) {
+	s := newTestNode(t)
+	p := &pb.Programs{Epilog: siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`), TimeS: 20}
+	s.launch(61, `echo running > up; while [ ! -e go ]; do sleep 0.05; done`, withPrograms(p))
+	s.waitForOutput("up", "running")
+	s.stop()
+	if err := os.WriteFile(filepath.Join(s.work, "go"), nil, 0o666); err != nil {
+		t.Fatal(err)
+	}
+	s.mu.Lock()
+	s.full = &pb.Desired{Full: true, Keep: []*pb.Attempt{{Job: 61}}}
+	s.mu.Unlock()
+	s.start()
+	s.waitReleased(61)
+	if got := s.log(); len(got) != 1 || !strings.HasPrefix(got[0], "61:") {
+		t.Errorf("the epilog wrote %q", got)
+	}
+}
+
+func TestSiteProgramEnv_UsesNodeGPUIndexes(t *testing.T) {
+	v := &inventory.Inventory{}
+	for i := range uint32(4) {
+		v.Devices = append(v.Devices, inventory.Device{Name: "gpu", Index: i, File: fmt.Sprint("/dev/gpu", i)})
+	}
+	p := &preparer{}
+	p.inv.Store(v)
+	env := p.siteProgramEnv(&pb.Launch{Attempt: &pb.Attempt{}, Part: &pb.Part{Devices: []*pb.PartDevice{
+		{Name: "gpu", Type: "t4", Index: []uint32{1}}, {Name: "gpu", Type: "v100", Index: []uint32{2, 3}}}}})
+	for _, name := range []string{"SLURM_JOB_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
+		if !slices.Contains(env, name+"=1,2,3") {
+			t.Errorf("no %s=1,2,3 in %q", name, env)
+		}
+	}
+}
+
+func TestSiteProgramEnv_SameForBriefLaunch(t *testing.T) {
+	s := newTestNode(t)
+	if !s.hello.BriefLaunches {
+		t.Error("the daemon does not ask for brief launches")
+	}
+	a := &pb.Attempt{Job: 1}
+	p := &pb.Programs{Epilog: "/bin/true"}
+	want := s.node.siteProgramEnv(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})
+	brief := &pb.Launch{Attempt: a, Programs: p, Info: &pb.JobInfo{}, NodeList: "n[1-2]", NodeCount: 2}
+	for _, l := range []*pb.Launch{brief, journal.Bare(brief)} {
+		if got := s.node.siteProgramEnv(l); !slices.Equal(got, want) {
+			t.Errorf("environment\n%q, want\n%q", got, want)
+		}
+	}
+}
