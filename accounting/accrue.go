@@ -1,38 +1,39 @@
 package accounting
 
-// Accrues tells how many more waiting jobs like the one of an ask may gather age
-// (resource_limits of Slurm's documents, GrpJobsAccrue): the smallest limit of its own
-// QOS says so, else that of the nearest association which has one. Of those above the
-// job's own only GrpJobsAccrue counts, since MaxJobsAccrue is handed down. limited is false if
-// there is no limit. The QOS of a partition has no say.
-func (r *Rules) Accrues(uses Uses, k *LimitRequest) (room uint64, limited bool) {
+// AccrueSlots returns how many more pending jobs like req may accrue age priority (Slurm's
+// resource_limits document, GrpJobsAccrue). limited is false if no limit applies.
+//
+// The smallest limit of the job's QOS decides, or else that of the nearest association that has
+// one. For ancestors of the job's association only GrpJobsAccrue counts, because MaxJobsAccrue is
+// inherited. The partition QOS is ignored.
+func (r *Rules) Accrues(inUse Uses, req *LimitRequest) (slots uint64, limited bool) {
 	if !r.Limits {
 		return 0, false
 	}
-	c := &check{rules: r, uses: uses, ask: k}
-	least := Bound(0)
-	look := func(b Bound, of func(*Level) InUse, l *Level) {
-		if b == 0 || least != 0 && least <= b {
+	c := &limitCheck{rules: r, inUse: inUse, req: req}
+	tightest := Bound(0)
+	consider := func(b Bound, useFor func(*Level) InUse, l *Level) {
+		if b == 0 || tightest != 0 && tightest <= b {
 			return
 		}
 		n, _ := b.Get()
-		use := of(l)
-		least = b
-		room = n - min(n, use.Accruing)
+		use := useFor(l)
+		tightest = b
+		slots = n - min(n, use.Accruing)
 	}
-	if q := r.Book.QOSNamed(k.QOS); q != nil {
+	if q := r.Book.QOSNamed(req.QOS); q != nil {
 		l := &Level{QOS: q}
-		look(q.Limits.GrpJobsAccrue, c.useOf, l)
-		look(q.PerAccount.JobsAccrue, c.useOfAccount, l)
-		look(q.PerUser.JobsAccrue, c.useOfUser, l)
+		consider(q.Limits.GrpJobsAccrue, c.levelUse, l)
+		consider(q.PerAccount.JobsAccrue, c.qosAccountUse, l)
+		consider(q.PerUser.JobsAccrue, c.qosUserUse, l)
 	}
-	own := r.Book.Of(k.Account, k.User, k.Partition)
-	for a := own; a != nil && least == 0; a = r.Book.Above(a) {
+	own := r.Book.Of(req.Account, req.User, req.Partition)
+	for a := own; a != nil && tightest == 0; a = r.Book.Above(a) {
 		l := &Level{Assoc: a}
-		look(a.Limits.GrpJobsAccrue, c.useOf, l)
+		consider(a.Limits.GrpJobsAccrue, c.levelUse, l)
 		if a == own {
-			look(r.Book.Effective(a).MaxJobsAccrue, c.useOf, l)
+			consider(r.Book.Effective(a).MaxJobsAccrue, c.levelUse, l)
 		}
 	}
-	return room, least != 0
+	return slots, tightest != 0
 }

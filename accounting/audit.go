@@ -8,42 +8,43 @@ import (
 	"muster/job"
 )
 
-// Audit is one change that somebody asked for, as it was done: who, from where,
-// when, in which words, and what it changed. The state makes it when it applies the
-// change, so that all replicas have the same one. Refused requests leave none.
+// Audit records one administrative change: who requested it, from where and when, and what it
+// changed. The state machine creates it while applying the change, so it is identical on all
+// replicas. Rejected requests leave no record.
 type Audit struct {
 	At    job.Time // state time
 	UID   uint32
 	User  string
-	Host  string // of the agent that the request came through
-	Asked string // the request in words, at most MaxAsked bytes
+	Host  string // host of the agent that forwarded the request
+	Asked string // human-readable request, at most MaxAuditRequestBytes
 	Parts []AuditPart
-	Left  uint32 // further parts that are not listed (MaxAuditParts)
+	Left  uint32 // number of parts dropped beyond MaxAuditParts
 }
 
-// Bounds of an audit record, so that no request makes one that is large.
+// Size limits of an audit record, so that no request can produce a large one.
 const (
 	MaxAsked        = 2048
 	MaxAuditParts   = 64
-	MaxAuditChanges = 64    // of a part
-	maxAuditValue   = 256   // bytes of a value
-	maxAuditObjects = 16384 // bytes of a list of objects
+	MaxAuditChanges = 64    // per part
+	maxAuditValue   = 256   // bytes per value
+	maxAuditObjects = 16384 // bytes per object list
 )
 
-// AuditPart is some objects of one kind in which the same was changed from the same.
+// AuditPart groups objects of one kind that received identical changes.
 type AuditPart struct {
 	Kind    AuditKind
-	Objects string // a host list of nodes or jobs, else one name
-	Count   uint32 // how many objects
-	Cut     bool   // Objects is longer and ends early
+	Objects string // hostlist expression of nodes or jobs, or a single name
+	Count   uint32 // number of objects
+	Cut     bool   // Objects was cut short
 	Changes []AuditChange
-	Left    uint32 // further changes that are not listed
+	Left    uint32 // number of changes dropped beyond MaxAuditChanges
 }
 
-// AuditKind says what an object is. The numbers are stored.
+// AuditKind is the type of object that an audit record refers to. The numeric values are
+// persisted.
 type AuditKind uint8
 
-// The kinds of object.
+// Audited object types.
 const (
 	AuditJob AuditKind = iota + 1
 	AuditNode
@@ -57,36 +58,36 @@ const (
 	AuditController
 	AuditToken
 	AuditCertificate
-	AuditRecord // of a job that has ended
+	AuditRecord // history record of a finished job
 )
 
-// String is the kind's word.
+// String returns the lower-case name of the kind.
 func (k AuditKind) String() string {
-	words := [...]string{"unknown", "job", "node", "partition", "reservation", "account", "user", "association", "qos", "configuration", "controller", "token", "certificate", "record"}
-	if int(k) >= len(words) {
-		return words[0]
+	names := [...]string{"unknown", "job", "node", "partition", "reservation", "account", "user", "association", "qos", "configuration", "controller", "token", "certificate", "record"}
+	if int(k) >= len(names) {
+		return names[0]
 	}
-	return words[k]
+	return names[k]
 }
 
-// AuditChange is one value before and after. Before is "" of what is new, After of
-// what is gone.
+// AuditChange holds the old and new value of one field. Before is empty for a created object,
+// After for a deleted one.
 type AuditChange struct{ Field, Before, After string }
 
-// Brief is a text of at most so many bytes, in whole characters; a longer one ends
-// with three dots.
-func Brief(s string, most int) string {
-	if len(s) <= most {
+// Truncate shortens s to at most maxBytes bytes without splitting a UTF-8 character. A shortened
+// string ends in "...".
+func Brief(s string, maxBytes int) string {
+	if len(s) <= maxBytes {
 		return s
 	}
-	end := most - 3
+	end := maxBytes - 3
 	for end > 0 && !utf8.RuneStart(s[end]) {
 		end--
 	}
 	return s[:end] + "..."
 }
 
-// SetObjects names the objects, cut at a comma if the list is too long.
+// SetObjects sets the object list and count. An overlong list is truncated at a comma.
 func (p *AuditPart) SetObjects(list string, count int) {
 	p.Objects = list
 	p.Count = uint32(count)
@@ -103,7 +104,8 @@ func (p *AuditPart) SetObjects(list string, count int) {
 	}
 }
 
-// Note adds a change; values that are equal are none.
+// AddChange records a field change, unless before and after are equal. Changes beyond
+// MaxAuditChanges are only counted.
 func (p *AuditPart) Note(field, before, after string) {
 	switch {
 	case before == after:
@@ -114,7 +116,7 @@ func (p *AuditPart) Note(field, before, after string) {
 	}
 }
 
-// Add adds a part.
+// Add appends a part. Parts beyond MaxAuditParts are only counted.
 func (a *Audit) Add(p AuditPart) {
 	if len(a.Parts) == MaxAuditParts {
 		a.Left++

@@ -6,55 +6,59 @@ import (
 	"strings"
 )
 
-// Change puts one record into the book, in place of that of the same name if
-// there is one, or deletes it. Exactly one of the records is set.
+// Change inserts, replaces or deletes one registry record. Exactly one of Account, User, Assoc and
+// QOS is set.
 type Change struct {
-	Delete  bool
-	Forget  bool   // what the association and all below it, or the QOS, has used is forgotten (RawUsage=0)
-	Was     string // of an association that is new: its user's name before, whose use in it goes over
+	Delete bool
+	// ResetUsage clears the usage of the QOS, or of the association and everything below it
+	// (RawUsage=0).
+	Forget bool
+	// RenamedFrom is the previous name of a new association's user. Usage recorded under that name
+	// moves to the new association.
+	Was     string
 	Account *Account
 	User    *User
 	Assoc   *Association
 	QOS     *QOS
 }
 
-// With is the book after some changes, which are all made or none. What the
-// records name must be there after the last of them.
-func (b *Registry) With(changes []Change) (*Registry, error) {
+// With returns a new registry with the changes applied atomically. References between records are
+// validated after the last change.
+func (r *Registry) With(changes []Change) (*Registry, error) {
 	next := &Registry{
-		Serial: b.Serial + 1, Accounts: slices.Clone(b.Accounts), Users: slices.Clone(b.Users),
-		Assocs: slices.Clone(b.Assocs), QOS: slices.Clone(b.QOS),
+		Serial: r.Serial + 1, Accounts: slices.Clone(r.Accounts), Users: slices.Clone(r.Users),
+		Assocs: slices.Clone(r.Assocs), QOS: slices.Clone(r.QOS),
 	}
 	for i := range changes {
-		if err := next.change(&changes[i]); err != nil {
+		if err := next.applyChange(&changes[i]); err != nil {
 			return nil, err
 		}
 	}
-	next.index()
-	return next, next.check()
+	next.buildIndex()
+	return next, next.validate()
 }
 
-func (b *Registry) change(c *Change) error {
+func (r *Registry) applyChange(c *Change) error {
 	switch {
 	case c.Account != nil:
-		return replace(&b.Accounts, c.Account, c.Delete)
+		return upsertOrDelete(&r.Accounts, c.Account, c.Delete)
 	case c.User != nil:
-		return replace(&b.Users, c.User, c.Delete)
+		return upsertOrDelete(&r.Users, c.User, c.Delete)
 	case c.Assoc != nil:
-		return replace(&b.Assocs, c.Assoc, c.Delete)
+		return upsertOrDelete(&r.Assocs, c.Assoc, c.Delete)
 	case c.QOS != nil:
-		return replace(&b.QOS, c.QOS, c.Delete)
+		return upsertOrDelete(&r.QOS, c.QOS, c.Delete)
 	}
-	return fmt.Errorf("a change of nothing")
+	return fmt.Errorf("change contains no account, user, association or QOS")
 }
 
-func replace[E entity](list *[]E, e E, remove bool) error {
-	at, found := slices.BinarySearchFunc(*list, e, order[E])
+func upsertOrDelete[E entity](list *[]E, e E, remove bool) error {
+	at, found := slices.BinarySearchFunc(*list, e, compareEntities[E])
 	switch {
 	case e.key()[0] == "":
-		return fmt.Errorf("a record without a name")
+		return fmt.Errorf("account, user, association or QOS has an empty name")
 	case remove && !found:
-		return fmt.Errorf("%s is not there to be deleted", strings.Trim(strings.Join(slices.Collect(slices.Values(keyOf(e))), "/"), "/"))
+		return fmt.Errorf("cannot delete %s: not found", strings.Trim(strings.Join(keyParts(e), "/"), "/"))
 	case remove:
 		*list = slices.Delete(*list, at, at+1)
 	case found:
@@ -65,69 +69,68 @@ func replace[E entity](list *[]E, e E, remove bool) error {
 	return nil
 }
 
-func keyOf[E entity](e E) []string {
+func keyParts[E entity](e E) []string {
 	k := e.key()
 	return k[:]
 }
 
-// check refuses a book in which a record names what is not there.
-func (b *Registry) check() error {
-	for _, a := range b.Accounts {
-		if b.Assoc(a.Name, "", "") == nil {
-			return fmt.Errorf("account %s has no place in the tree", a.Name)
+// validate returns an error if a record refers to one that does not exist.
+func (r *Registry) validate() error {
+	for _, a := range r.Accounts {
+		if r.Assoc(a.Name, "", "") == nil {
+			return fmt.Errorf("account %s has no account association", a.Name)
 		}
 		for _, name := range a.Coordinators {
-			if b.User(name) == nil {
-				return fmt.Errorf("account %s: its coordinator %s is no user", a.Name, name)
+			if r.User(name) == nil {
+				return fmt.Errorf("account %s: coordinator %s is not a known user", a.Name, name)
 			}
 		}
 	}
-	for _, u := range b.Users {
-		if u.Default != "" && !b.belongs(u.Name, u.Default) {
-			return fmt.Errorf("user %s is not in account %s, his default", u.Name, u.Default)
+	for _, u := range r.Users {
+		if u.Default != "" && !r.isMember(u.Name, u.Default) {
+			return fmt.Errorf("user %s is not a member of their default account %s", u.Name, u.Default)
 		}
 		if u.DefaultWCKey != "" && !slices.Contains(u.WCKeys, u.DefaultWCKey) {
-			return fmt.Errorf("user %s does not have wckey %s, his default", u.Name, u.DefaultWCKey)
+			return fmt.Errorf("user %s does not have their default wckey %s", u.Name, u.DefaultWCKey)
 		}
 	}
-	for _, a := range b.Assocs {
-		if err := b.checkAssoc(a); err != nil {
+	for _, a := range r.Assocs {
+		if err := r.validateAssoc(a); err != nil {
 			return err
 		}
 	}
-	for _, q := range b.QOS {
+	for _, q := range r.QOS {
 		for _, n := range q.Preempt {
-			if b.QOSNamed(n) == nil {
-				return fmt.Errorf("QOS %s would preempt jobs of QOS %s, which is not there", q.Name, n)
+			if r.QOSNamed(n) == nil {
+				return fmt.Errorf("QOS %s: preempt list names unknown QOS %s", q.Name, n)
 			}
 		}
 	}
 	return nil
 }
 
-// belongs tells whether a user has an association in an account, for whatever
-// partition.
-func (b *Registry) belongs(user, account string) bool {
-	at, _ := slices.BinarySearchFunc(b.Assocs, [3]string{account, user}, byKey[*Association])
-	return at < len(b.Assocs) && b.Assocs[at].Account == account && b.Assocs[at].User == user
+// isMember reports whether user has an association with the account, for any partition.
+func (r *Registry) isMember(user, account string) bool {
+	at, _ := slices.BinarySearchFunc(r.Assocs, [3]string{account, user}, compareKey[*Association])
+	return at < len(r.Assocs) && r.Assocs[at].Account == account && r.Assocs[at].User == user
 }
 
-func (b *Registry) checkAssoc(a *Association) error {
+func (r *Registry) validateAssoc(a *Association) error {
 	switch {
-	case b.Account(a.Account) == nil:
-		return fmt.Errorf("there is no account %s", a.Account)
-	case a.User != "" && b.User(a.User) == nil:
-		return fmt.Errorf("there is no user %s", a.User)
+	case r.Account(a.Account) == nil:
+		return fmt.Errorf("account %s does not exist", a.Account)
+	case a.User != "" && r.User(a.User) == nil:
+		return fmt.Errorf("user %s does not exist", a.User)
 	case a.User == "" && a.Account == RootAccount && a.Parent != "":
-		return fmt.Errorf("account root has no parent")
-	case a.User == "" && a.Account != RootAccount && !b.Within(a.Parent, RootAccount):
-		return fmt.Errorf("account %s: its parent %q is below it or not in the tree", a.Account, a.Parent)
-	case a.User == "" && a.Account != RootAccount && b.Within(a.Parent, a.Account):
-		return fmt.Errorf("account %s would be below itself", a.Account)
+		return fmt.Errorf("the root account cannot have a parent")
+	case a.User == "" && a.Account != RootAccount && !r.Within(a.Parent, RootAccount):
+		return fmt.Errorf("account %s: parent %q is one of its sub-accounts or is not in the account tree", a.Account, a.Parent)
+	case a.User == "" && a.Account != RootAccount && r.Within(a.Parent, a.Account):
+		return fmt.Errorf("account %s cannot be its own ancestor", a.Account)
 	}
 	for _, q := range append(slices.Clone(a.QOS), a.Default) {
-		if name := strings.TrimLeft(q, "+-"); name != "" && b.QOSNamed(name) == nil {
-			return fmt.Errorf("there is no QOS %s", name)
+		if name := strings.TrimLeft(q, "+-"); name != "" && r.QOSNamed(name) == nil {
+			return fmt.Errorf("QOS %s does not exist", name)
 		}
 	}
 	return nil

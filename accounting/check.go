@@ -7,46 +7,46 @@ import (
 	"muster/job"
 )
 
-// check judges one job by all levels that set limits for it.
-type check struct {
-	rules  *Rules
-	uses   Uses
-	ask    *LimitRequest
-	qos    *QOS // its own
-	levels levels
-	early  bool // the job is not placed yet
-	alone  bool // nobody holds or has used anything
+// limitCheck evaluates one job against all levels that set limits for it.
+type limitCheck struct {
+	rules    *Rules
+	inUse    Uses
+	req      *LimitRequest
+	qos      *QOS // the job's QOS; never nil
+	levels   levels
+	unplaced bool // the job has no node selection yet
+	isolated bool // assume no other jobs and no past usage
 }
 
-// start judges all that keeps a job from starting, what does not depend on its place
-// first.
-func (c *check) start() Refusal {
+// checkStart checks all limits that can keep a job from starting, beginning with those that do not
+// depend on its placement.
+func (c *limitCheck) checkStart() Refusal {
 	for l := range c.levels.each {
-		if no := c.counts(&l); no.Is() {
-			return no
+		if refusal := c.checkJobLimits(&l); refusal.Is() {
+			return refusal
 		}
 	}
 	for l := range c.levels.each {
-		if no := c.sizes(&l); no.Is() {
-			return no
+		if refusal := c.checkTRESLimits(&l); refusal.Is() {
+			return refusal
 		}
 	}
 	return Refusal{}
 }
 
-// possible judges whether a job could start if it were the only one.
-func (c *check) possible() Refusal {
+// checkFeasible checks whether the job could start on an otherwise empty cluster.
+func (c *limitCheck) checkFeasible() Refusal {
 	for l := range c.levels.each {
-		for _, judge := range []func(*Level) Refusal{c.wall, c.walls, c.sizes} {
-			if no := judge(&l); no.Is() {
-				return no
+		for _, checkFn := range []func(*Level) Refusal{c.checkMaxWall, c.checkGrpWall, c.checkTRESLimits} {
+			if refusal := checkFn(&l); refusal.Is() {
+				return refusal
 			}
 		}
 	}
 	return Refusal{}
 }
 
-// String names a level for people.
+// String returns the level's name for use in messages.
 func (l *Level) String() string {
 	if l.QOS != nil {
 		return "QOS " + l.QOS.Name
@@ -54,89 +54,89 @@ func (l *Level) String() string {
 	return l.Assoc.String()
 }
 
-// pick is the reason of a limit that both QOS and associations have.
-func (l *Level) pick(qos, assoc job.Reason) job.Reason {
+// pickReason returns qos for a QOS level and assoc for an association level.
+func (l *Level) pickReason(qos, assoc job.Reason) job.Reason {
 	if l.QOS != nil {
 		return qos
 	}
 	return assoc
 }
 
-// kind is the same for places in a row of reasons.
-func (l *Level) kind(qos, assoc int) int {
+// pickKind is like pickReason for indexes into the tables of resourceReasons and minuteReasons.
+func (l *Level) pickKind(qos, assoc int) int {
 	if l.QOS != nil {
 		return qos
 	}
 	return assoc
 }
 
-// over makes the refusal of a count that would pass a limit.
-func over(r job.Reason, who, what string, limit, held uint64) Refusal {
-	return Refusal{r, fmt.Sprintf("%s: %s is limited to %d, %d are held", who, what, limit, held)}
+// limitReached returns the refusal for a count that would exceed its limit.
+func limitReached(r job.Reason, level, limitName string, limit, held uint64) Refusal {
+	return Refusal{r, fmt.Sprintf("%s: %s is limited to %d, %d in use", level, limitName, limit, held)}
 }
 
-// counts judges the limits of a level on numbers of jobs and on time.
-func (c *check) counts(l *Level) Refusal {
-	if no := c.jobs(l, l.Limits.GrpJobs, c.useOf, l.pick(job.ReasonQOSGrpJobsLimit, job.ReasonAssocGrpJobsLimit), "GrpJobs"); no.Is() {
-		return no
+// checkJobLimits checks a level's limits on job counts and wall time.
+func (c *limitCheck) checkJobLimits(l *Level) Refusal {
+	if refusal := c.checkJobCount(l, l.Limits.GrpJobs, c.levelUse, l.pickReason(job.ReasonQOSGrpJobsLimit, job.ReasonAssocGrpJobsLimit), "GrpJobs"); refusal.Is() {
+		return refusal
 	}
-	if no := c.walls(l); no.Is() {
-		return no
+	if refusal := c.checkGrpWall(l); refusal.Is() {
+		return refusal
 	}
 	if l.QOS != nil {
-		if no := c.jobs(l, l.QOS.PerAccount.Jobs, c.useOfAccount, job.ReasonMaxJobsPerAccount, "MaxJobsPerAccount"); no.Is() {
-			return no
+		if refusal := c.checkJobCount(l, l.QOS.PerAccount.Jobs, c.qosAccountUse, job.ReasonMaxJobsPerAccount, "MaxJobsPerAccount"); refusal.Is() {
+			return refusal
 		}
-		if no := c.jobs(l, l.QOS.PerUser.Jobs, c.useOfUser, job.ReasonQOSMaxJobsPerUserLimit, "MaxJobsPerUser"); no.Is() {
-			return no
+		if refusal := c.checkJobCount(l, l.QOS.PerUser.Jobs, c.qosUserUse, job.ReasonQOSMaxJobsPerUserLimit, "MaxJobsPerUser"); refusal.Is() {
+			return refusal
 		}
-	} else if no := c.jobs(l, l.Limits.MaxJobs, c.useOf, job.ReasonAssocMaxJobsLimit, "MaxJobs"); no.Is() {
-		return no
+	} else if refusal := c.checkJobCount(l, l.Limits.MaxJobs, c.levelUse, job.ReasonAssocMaxJobsLimit, "MaxJobs"); refusal.Is() {
+		return refusal
 	}
-	return c.wall(l)
+	return c.checkMaxWall(l)
 }
 
-func (c *check) jobs(l *Level, b Bound, of func(*Level) InUse, r job.Reason, what string) Refusal {
+func (c *limitCheck) checkJobCount(l *Level, b Bound, useFor func(*Level) InUse, r job.Reason, limitName string) Refusal {
 	n, ok := b.Get()
 	if !ok {
 		return Refusal{}
 	}
-	if use := of(l); use.Jobs+1 > n {
-		return over(r, l.String(), what, n, use.Jobs)
+	if use := useFor(l); use.Jobs+1 > n {
+		return limitReached(r, l.String(), limitName, n, use.Jobs)
 	}
 	return Refusal{}
 }
 
-// sizes judges the limits of a level on resources.
-func (c *check) sizes(l *Level) Refusal {
-	if no := c.usedUp(l); no.Is() {
-		return no
+// checkTRESLimits checks a level's limits on resources.
+func (c *limitCheck) checkTRESLimits(l *Level) Refusal {
+	if refusal := c.checkGrpMinutes(l); refusal.Is() {
+		return refusal
 	}
-	if no := c.amounts(l, l.Limits.GrpTRES, c.useOf, l.kind(group, assocGroup)); no.Is() {
-		return no
+	if refusal := c.checkTRES(l, l.Limits.GrpTRES, c.levelUse, l.pickKind(qosGroup, assocGroup)); refusal.Is() {
+		return refusal
 	}
-	if no := c.running(l, l.Limits.GrpTRESRunMins, c.useOf, l.kind(qosRunMinutes, assocRunMinutes)); no.Is() {
-		return no
+	if refusal := c.checkRunMinutes(l, l.Limits.GrpTRESRunMins, c.levelUse, l.pickKind(qosRunMinutes, assocRunMinutes)); refusal.Is() {
+		return refusal
 	}
-	if no := c.jobMinutes(l); no.Is() {
-		return no
+	if refusal := c.checkJobMinutes(l); refusal.Is() {
+		return refusal
 	}
-	if no := c.amounts(l, l.Limits.MaxTRES, nothing, l.kind(perJob, assocJob)); no.Is() {
-		return no
+	if refusal := c.checkTRES(l, l.Limits.MaxTRES, noUse, l.pickKind(qosPerJob, assocPerJob)); refusal.Is() {
+		return refusal
 	}
-	if no := c.perNode(l); no.Is() || l.QOS == nil {
-		return no
+	if refusal := c.checkTRESPerNode(l); refusal.Is() || l.QOS == nil {
+		return refusal
 	}
-	return c.qosSizes(l)
+	return c.checkQOSTRES(l)
 }
 
-// qosSizes judges what only a QOS has.
-func (c *check) qosSizes(l *Level) Refusal {
+// checkQOSTRES checks the resource limits that only a QOS has.
+func (c *limitCheck) checkQOSTRES(l *Level) Refusal {
 	q := l.QOS
 	for _, a := range q.MinTRES {
-		waived := a.Name == "cpu" && c.ask.Want.CPUs == 0 // see Judged
-		if n := c.ask.Want.Get(a.Name); n < a.Count && !c.early && !waived {
-			return Refusal{resourceReason(a.Name)[least], fmt.Sprintf("%s: at least %d of %s are to be asked for, not %d", l, a.Count, a.Name, n)}
+		waived := a.Name == "cpu" && c.req.Want.CPUs == 0 // see EnforcedUse
+		if n := c.req.Want.Get(a.Name); n < a.Count && !c.unplaced && !waived {
+			return Refusal{resourceReasons(a.Name)[qosMin], fmt.Sprintf("%s: a job must request at least %d %s, not %d", l, a.Count, a.Name, n)}
 		}
 	}
 	for _, part := range []struct {
@@ -144,103 +144,107 @@ func (c *check) qosSizes(l *Level) Refusal {
 		use        func(*Level) InUse
 		size, left int
 	}{
-		{&q.PerAccount, c.useOfAccount, perAccount, accountRunMinutes}, {&q.PerUser, c.useOfUser, perUser, userRunMinutes},
+		{&q.PerAccount, c.qosAccountUse, qosPerAccount, accountRunMinutes}, {&q.PerUser, c.qosUserUse, qosPerUser, userRunMinutes},
 	} {
-		if no := c.amounts(l, part.of.TRES, part.use, part.size); no.Is() {
-			return no
+		if refusal := c.checkTRES(l, part.of.TRES, part.use, part.size); refusal.Is() {
+			return refusal
 		}
-		if no := c.running(l, part.of.TRESRunMins, part.use, part.left); no.Is() {
-			return no
+		if refusal := c.checkRunMinutes(l, part.of.TRESRunMins, part.use, part.left); refusal.Is() {
+			return refusal
 		}
 	}
 	return Refusal{}
 }
 
-// submits judges the limits on the number of jobs in the queue.
-func (c *check) submits() Refusal {
-	want := max(c.ask.Want.Submitted, 1)
-	passed := func(b Bound, of func(*Level) InUse, l *Level) bool { return b != 0 && b.Passed(of(l).Submitted+want) }
+// checkSubmit checks the limits on the number of queued jobs.
+func (c *limitCheck) checkSubmit() Refusal {
+	want := max(c.req.Want.Submitted, 1)
+	exceeded := func(b Bound, useFor func(*Level) InUse, l *Level) bool {
+		return b != 0 && b.Passed(useFor(l).Submitted+want)
+	}
 	for l := range c.levels.each {
 		switch {
-		case passed(l.Limits.GrpSubmit, c.useOf, &l):
-			return Refusal{l.pick(job.ReasonQOSGrpSubmitJobsLimit, job.ReasonAssocGrpSubmitJobsLimit), l.String() + ": GrpSubmitJobs"}
-		case l.QOS == nil && passed(l.Limits.MaxSubmit, c.useOf, &l):
+		case exceeded(l.Limits.GrpSubmit, c.levelUse, &l):
+			return Refusal{l.pickReason(job.ReasonQOSGrpSubmitJobsLimit, job.ReasonAssocGrpSubmitJobsLimit), l.String() + ": GrpSubmitJobs"}
+		case l.QOS == nil && exceeded(l.Limits.MaxSubmit, c.levelUse, &l):
 			return Refusal{job.ReasonAssocMaxSubmitJobLimit, l.String() + ": MaxSubmitJobs"}
 		case l.QOS == nil:
-		case passed(l.QOS.PerAccount.Submit, c.useOfAccount, &l):
+		case exceeded(l.QOS.PerAccount.Submit, c.qosAccountUse, &l):
 			return Refusal{job.ReasonMaxSubmitJobsPerAccount, l.String() + ": MaxSubmitJobsPerAccount"}
-		case passed(l.QOS.PerUser.Submit, c.useOfUser, &l):
+		case exceeded(l.QOS.PerUser.Submit, c.qosUserUse, &l):
 			return Refusal{job.ReasonQOSMaxSubmitJobPerUserLimit, l.String() + ": MaxSubmitJobsPerUser"}
 		}
 	}
 	return Refusal{}
 }
 
-// wall judges the time limit of the job.
-func (c *check) wall(l *Level) Refusal {
+// checkMaxWall checks the job's time limit against MaxWall.
+func (c *limitCheck) checkMaxWall(l *Level) Refusal {
 	n, ok := l.Limits.MaxWall.Get()
-	if !ok || c.ask.Wall == 0 || uint64(c.ask.Wall) <= n && c.ask.Wall != job.Unlimited {
+	withinLimit := uint64(c.req.Wall) <= n && c.req.Wall != job.Unlimited
+	if !ok || c.req.Wall == 0 || withinLimit {
 		return Refusal{}
 	}
-	return Refusal{l.pick(job.ReasonQOSMaxWallDurationPerJobLimit, job.ReasonAssocMaxWallDurationPerJobLimit), fmt.Sprintf("%s: MaxWall is %d minutes", l, n)}
+	return Refusal{l.pickReason(job.ReasonQOSMaxWallDurationPerJobLimit, job.ReasonAssocMaxWallDurationPerJobLimit), fmt.Sprintf("%s: MaxWall is %d minutes", l, n)}
 }
 
-// amounts judges limits on what is held of resources.
-func (c *check) amounts(l *Level, list Amounts, of func(*Level) InUse, kind int) Refusal {
-	if len(list) == 0 {
+// checkTRES checks that the resources in use plus the request stay within limits.
+func (c *limitCheck) checkTRES(l *Level, limits Amounts, useFor func(*Level) InUse, kind int) Refusal {
+	if len(limits) == 0 {
 		return Refusal{}
 	}
-	use := of(l)
-	for _, a := range list {
-		if held, want := use.Get(a.Name), c.ask.Want.Get(a.Name); want > 0 && held+want > a.Count {
-			return over(resourceReason(a.Name)[kind], l.String(), a.Name, a.Count, held)
+	use := useFor(l)
+	for _, a := range limits {
+		if held, want := use.Get(a.Name), c.req.Want.Get(a.Name); want > 0 && held+want > a.Count {
+			return limitReached(resourceReasons(a.Name)[kind], l.String(), a.Name, a.Count, held)
 		}
 	}
 	return Refusal{}
 }
 
-// perNode judges what a job has on each of its nodes on average, as Slurm does. How
-// many these are is not known before it is placed.
-func (c *check) perNode(l *Level) Refusal {
+// checkTRESPerNode checks the job's average resources per node, as Slurm does. It is skipped
+// before placement, when the node count is unknown.
+func (c *limitCheck) checkTRESPerNode(l *Level) Refusal {
 	for _, a := range l.Limits.MaxTRESPerNode {
-		if n := c.ask.Want.Get(a.Name) / max(c.ask.Want.Nodes, 1); n > a.Count && !c.early {
-			return Refusal{resourceReason(a.Name)[l.kind(qosNode, assocNode)],
-				fmt.Sprintf("%s: %s is limited to %d for each node, the job has %d", l, a.Name, a.Count, n)}
+		if n := c.req.Want.Get(a.Name) / max(c.req.Want.Nodes, 1); n > a.Count && !c.unplaced {
+			return Refusal{resourceReasons(a.Name)[l.pickKind(qosPerNode, assocPerNode)],
+				fmt.Sprintf("%s: %s is limited to %d per node, the job has %d", l, a.Name, a.Count, n)}
 		}
 	}
 	return Refusal{}
 }
 
-func nothing(*Level) InUse { return InUse{} }
+func noUse(*Level) InUse { return InUse{} }
 
-// useOf is what all jobs of a level hold: of an account, all below it.
-func (c *check) useOf(l *Level) InUse {
+// levelUse returns the resources held by all jobs of a level. For an account this includes its
+// sub-accounts.
+func (c *limitCheck) levelUse(l *Level) InUse {
 	a := l.Assoc
 	switch {
 	case l.QOS != nil:
-		return c.uses.Use(UsageKey{Kind: HeldByQOS, QOS: l.QOS.Name})
+		return c.inUse.Use(UsageKey{Kind: HeldByQOS, QOS: l.QOS.Name})
 	case a.User != "" && a.Partition != "":
-		return c.uses.Use(UsageKey{Kind: HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
+		return c.inUse.Use(UsageKey{Kind: HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
 	case a.User != "":
-		return c.uses.Use(UsageKey{Kind: HeldByAssoc, Account: a.Account, User: a.User})
+		return c.inUse.Use(UsageKey{Kind: HeldByAssoc, Account: a.Account, User: a.User})
 	}
-	if known, ok := c.uses.(Totals); ok {
-		return known.Below(a.Account)
+	if totals, ok := c.inUse.(Totals); ok {
+		return totals.Below(a.Account)
 	}
-	return c.rules.Book.SumOf(c.uses, a.Account)
+	return c.rules.Book.SumOf(c.inUse, a.Account)
 }
 
-// useOfUser is what the job's user holds in a QOS.
-func (c *check) useOfUser(l *Level) InUse {
-	return c.uses.Use(UsageKey{Kind: HeldByQOSUser, QOS: l.QOS.Name, User: c.ask.User})
+// qosUserUse returns the resources that the job's user holds in the level's QOS.
+func (c *limitCheck) qosUserUse(l *Level) InUse {
+	return c.inUse.Use(UsageKey{Kind: HeldByQOSUser, QOS: l.QOS.Name, User: c.req.User})
 }
 
-// useOfAccount is what the job's account holds in a QOS.
-func (c *check) useOfAccount(l *Level) InUse {
-	return c.uses.Use(UsageKey{Kind: HeldByQOSAccount, QOS: l.QOS.Name, Account: c.ask.Account})
+// qosAccountUse returns the resources that the job's account holds in the level's QOS.
+func (c *limitCheck) qosAccountUse(l *Level) InUse {
+	return c.inUse.Use(UsageKey{Kind: HeldByQOSAccount, QOS: l.QOS.Name, Account: c.req.Account})
 }
 
-// String names an association for people.
+// String returns the association's name for use in messages.
 func (a *Association) String() string {
 	switch {
 	case a.User == "":
@@ -251,21 +255,21 @@ func (a *Association) String() string {
 	return fmt.Sprintf("user %s in account %s", a.User, a.Account)
 }
 
-// The kinds of limit on resources, as places in a row of reasons.
+// Kinds of resource limit, used as indexes into the result of resourceReasons.
 const (
-	perJob = iota
-	group
-	perAccount
-	perUser
-	least
+	qosPerJob = iota
+	qosGroup
+	qosPerAccount
+	qosPerUser
+	qosMin
 	assocGroup
-	assocJob
-	qosNode
-	assocNode
+	assocPerJob
+	qosPerNode
+	assocPerNode
 )
 
-// resourceReason is the row of reasons of a resource, by kind of limit.
-func resourceReason(name string) [9]job.Reason {
+// resourceReasons returns the pending reasons for a resource, indexed by kind of limit.
+func resourceReasons(name string) [9]job.Reason {
 	family, _, _ := strings.Cut(name, "/")
 	switch family {
 	case "cpu":

@@ -5,42 +5,42 @@ import (
 	"muster/job"
 )
 
-// Correction says what the records of some attempts that have ended are to say from now on
-// (sacctmgr modify job). The records themselves stay as they are: a reader lays the
-// correction over them.
+// Correction amends the history records of finished attempts (sacctmgr modify job). The stored
+// records are not rewritten; readers apply the correction on top of them.
 type Correction struct {
 	At job.Time // state time
 	Of []Attempt
 	Corrected
 }
 
-// Attempt names the record of one.
+// Attempt identifies the history record of one run of a job.
 type Attempt struct {
-	ID     job.ID // of the job
+	ID     job.ID
 	SLUID  uint64
 	Number uint32 // job.Job.Attempt
 }
 
-// AttemptOf names the attempt that a job's record is about.
+// AttemptOf returns the attempt that a job record describes.
 func AttemptOf(j *job.Job) Attempt { return Attempt{ID: j.ID, SLUID: j.SLUID, Number: j.Attempt} }
 
-// Corrected are the values in place of those of a record; nil leaves one as it is.
+// CorrectedFields holds replacement values for a job record. A nil field leaves the value
+// unchanged.
 type Corrected struct {
 	Comment, AdminComment, SystemComment, Extra, WCKey *string
 	Exit                                               *uint32 // the derived exit code
-	TRES                                               Amounts // cpu, mem, billing and energy; those that are left out stay
+	TRES                                               Amounts // cpu, mem, billing and energy; omitted TRES are unchanged
 }
 
-// MaxCorrected is how many attempts one correction may name.
+// MaxCorrectedAttempts is the maximum number of attempts in one correction.
 const MaxCorrected = 4096
 
-// Over lays these values over earlier ones.
+// Overlay returns earlier with the fields that are set in c replaced.
 func (c Corrected) Over(earlier Corrected) Corrected {
-	mine := c.texts()
-	theirs := earlier.texts()
-	for i := range mine {
-		if *mine[i] != nil {
-			*theirs[i] = *mine[i]
+	src := c.stringFields()
+	dst := earlier.stringFields()
+	for i := range src {
+		if *src[i] != nil {
+			*dst[i] = *src[i]
 		}
 	}
 	if c.Exit != nil {
@@ -52,11 +52,11 @@ func (c Corrected) Over(earlier Corrected) Corrected {
 	return earlier
 }
 
-func (c *Corrected) texts() []**string {
+func (c *Corrected) stringFields() []**string {
 	return []**string{&c.Comment, &c.AdminComment, &c.SystemComment, &c.Extra, &c.WCKey}
 }
 
-// Job is a job's record with the values in it. The one that is given stays as it is.
+// Apply returns a copy of j with the corrected values. It does not modify j.
 func (c *Corrected) Job(j *job.Job) *job.Job {
 	out := *j
 	q := job.Request{}
@@ -77,12 +77,12 @@ func (c *Corrected) Job(j *job.Job) *job.Job {
 	}
 	out.Request = &q
 	if j.Alloc != nil && len(c.TRES) > 0 {
-		out.Alloc = c.allocation(j.Alloc)
+		out.Alloc = c.applyToAllocation(j.Alloc)
 	}
 	return &out
 }
 
-func (c *Corrected) allocation(a *job.Allocation) *job.Allocation {
+func (c *Corrected) applyToAllocation(a *job.Allocation) *job.Allocation {
 	out := *a
 	for _, t := range c.TRES {
 		switch t.Name {
@@ -100,23 +100,23 @@ func (c *Corrected) allocation(a *job.Allocation) *job.Allocation {
 	return &out
 }
 
-// Corrections are what holds of attempts.
+// Corrections holds the accumulated corrections of each attempt.
 type Corrections map[Attempt]Corrected
 
-// Add takes in a later correction.
+// Add merges in a correction that is newer than all those added before.
 func (c Corrections) Add(later *Correction) {
 	for _, a := range later.Of {
 		c[a] = later.Over(c[a])
 	}
 }
 
-// Job is a job's record with what holds of it.
+// Apply returns a corrected copy of j, or j itself if it has no correction.
 func (c Corrections) Job(j *job.Job) *job.Job {
 	if len(c) == 0 {
 		return j
 	}
-	if now, ok := c[AttemptOf(j)]; ok {
-		return now.Job(j)
+	if fields, ok := c[AttemptOf(j)]; ok {
+		return fields.Job(j)
 	}
 	return j
 }
@@ -137,7 +137,7 @@ func (a *Attempt) Code(w *wire.Coder) {
 
 // Code implements wire.Message.
 func (c *Corrected) Code(w *wire.Coder) {
-	for i, t := range c.texts() {
+	for i, t := range c.stringFields() {
 		wire.OptString(w, 1+i, t)
 	}
 	wire.OptUint(w, 6, &c.Exit)

@@ -5,32 +5,33 @@ import (
 	"muster/job"
 )
 
-// Event is a stretch of time, now over, in which a node was in one condition and
-// had one size, or in which a reservation held as it was. With the records of jobs
-// they say what a cluster had and what became of it (sreport(1), Utilization).
+// Event is a closed time interval during which a node's state and size, or a reservation, did not
+// change. Together with job records, events yield the cluster's capacity and utilization
+// (sreport(1), Utilization).
 type Event struct {
 	Kind     EventKind
-	Name     string // of the node or the reservation
+	Name     string // node or reservation name
 	From, To job.Time
-	Reason   string // of a node that was out of service
-	By       string // user that took it out of service; "" if it was no user
+	Reason   string // why the node was out of service
+	By       string // user who took the node out of service, if any
 	Has      Amounts
-	Nodes    []string // of a reservation
-	Maint    bool     // a reservation with the flag MAINT
+	Nodes    []string // reserved nodes
+	Maint    bool     // the reservation has the MAINT flag
 }
 
-// EventKind says what an event is about. The numbers are stored.
+// EventKind is the node state or reservation that an event records. The numeric values are
+// persisted.
 type EventKind uint8
 
-// The kinds of event.
+// Event kinds.
 const (
 	NodeInService EventKind = iota + 1
-	NodeDown                // down, failed, lost, or registered with less than it declares
-	NodeDrained             // taken out of service by somebody, whatever still ran there
+	NodeDown                // down, failed, lost, or registered with too few resources
+	NodeDrained             // drained on request, whether or not jobs were still running
 	Reserved
 )
 
-// String is the kind's word.
+// String returns the upper-case name of the kind.
 func (k EventKind) String() string {
 	switch k {
 	case NodeInService:
@@ -58,9 +59,8 @@ func (e *Event) Code(c *wire.Coder) {
 	c.Bool(9, &e.Maint)
 }
 
-// Record is what the outbox of state and the ledger hold under one number: the end
-// of an attempt of a job, an event, a change that somebody asked for, or what is corrected
-// in records of jobs.
+// Record is one numbered entry of the outbox and the ledger: a finished job attempt, an event, an
+// audit record or a correction. Exactly one field is set.
 type Record struct {
 	Job   *job.Job
 	Event *Event
@@ -68,12 +68,12 @@ type Record struct {
 
 	Correction *Correction
 
-	// Of a record that was deleted (Kept.Reduce) there is one of these.
-	Used *job.Job // what sums are made from
-	Gone job.Time // its end
+	// A purged record (see Retention.Reduce) keeps one of the following.
+	Used *job.Job // the job fields that usage rollups need
+	Gone job.Time // end time of a fully purged record
 }
 
-// Whole tells whether exactly one of the parts is set, as it must be.
+// IsValid reports whether exactly one field is set.
 func (r *Record) Whole() bool {
 	n := 0
 	for _, set := range []bool{r.Job != nil, r.Event != nil, r.Audit != nil, r.Correction != nil, r.Used != nil, r.Gone != 0} {
@@ -84,7 +84,7 @@ func (r *Record) Whole() bool {
 	return n == 1
 }
 
-// End is the time at which what the record is about was over.
+// End returns the time at which the recorded job, event or change ended.
 func (r *Record) End() job.Time {
 	switch {
 	case r.Event != nil:
@@ -99,8 +99,8 @@ func (r *Record) End() job.Time {
 	return r.Counted().Times.End
 }
 
-// Counted is the job that a record is about, whole or as far as sums need it; nil: it is
-// about none.
+// JobForUsage returns the record's job, complete or reduced to its usage fields, or nil if the
+// record is not about a job.
 func (r *Record) Counted() *job.Job {
 	if r.Job != nil {
 		return r.Job

@@ -5,36 +5,35 @@ import (
 	"strings"
 )
 
-// A limit of one job, or of one user, that an association does not have is that of
-// the nearest association above it which has it (sacctmgr(1), GENERAL
-// SPECIFICATIONS FOR ASSOCIATION BASED ENTITIES). Grp limits hold for all below and
-// are not handed down.
+// An association inherits each per-job and per-user limit that it does not set from its nearest
+// ancestor that does (sacctmgr(1), GENERAL SPECIFICATIONS FOR ASSOCIATION BASED ENTITIES). Grp
+// limits cover a whole subtree and are not inherited.
 
-// Effective are the limits of an association with those that it inherits.
-func (b *Registry) Effective(a *Association) Limits {
+// EffectiveLimits returns the limits of an association, including inherited ones.
+func (r *Registry) Effective(a *Association) Limits {
 	l := a.Limits
-	for up := b.Above(a); up != nil; up = b.Above(up) {
-		inherit(&l.MaxJobs, up.Limits.MaxJobs)
-		inherit(&l.MaxSubmit, up.Limits.MaxSubmit)
-		inherit(&l.MaxWall, up.Limits.MaxWall)
-		inherit(&l.MinPrio, up.Limits.MinPrio)
-		inherit(&l.MaxJobsAccrue, up.Limits.MaxJobsAccrue)
-		l.MaxTRES = l.MaxTRES.or(up.Limits.MaxTRES)
-		l.MaxTRESMins = l.MaxTRESMins.or(up.Limits.MaxTRESMins)
-		l.MaxTRESPerNode = l.MaxTRESPerNode.or(up.Limits.MaxTRESPerNode)
+	for parent := r.Above(a); parent != nil; parent = r.Above(parent) {
+		inherit(&l.MaxJobs, parent.Limits.MaxJobs)
+		inherit(&l.MaxSubmit, parent.Limits.MaxSubmit)
+		inherit(&l.MaxWall, parent.Limits.MaxWall)
+		inherit(&l.MinPrio, parent.Limits.MinPrio)
+		inherit(&l.MaxJobsAccrue, parent.Limits.MaxJobsAccrue)
+		l.MaxTRES = l.MaxTRES.withDefaults(parent.Limits.MaxTRES)
+		l.MaxTRESMins = l.MaxTRESMins.withDefaults(parent.Limits.MaxTRESMins)
+		l.MaxTRESPerNode = l.MaxTRESPerNode.withDefaults(parent.Limits.MaxTRESPerNode)
 	}
 	return l
 }
 
-func inherit(b *Bound, above Bound) {
+func inherit(b *Bound, parent Bound) {
 	if _, ok := b.Get(); !ok {
-		*b = above
+		*b = parent
 	}
 }
 
-// or adds the resources of another list that this one lacks.
-func (l Amounts) or(above Amounts) Amounts {
-	for _, a := range above {
+// withDefaults returns l plus the entries of defaults that l lacks.
+func (l Amounts) withDefaults(defaults Amounts) Amounts {
+	for _, a := range defaults {
 		if _, ok := l.Get(a.Name); !ok {
 			l = l.With(a.Name, a.Count)
 		}
@@ -42,11 +41,12 @@ func (l Amounts) or(above Amounts) Amounts {
 	return l
 }
 
-// Inherited tells of a change of an association from old to next which others below it
-// reaches: those that lack what was changed, or all if it got another parent. Asked with nil it tells whether anything is
-// handed down at all.
+// InheritsChange returns a predicate that reports whether changing an association from old to next
+// affects a descendant. That is so if the descendant does not set a changed value itself, or if
+// the parent changed. Called with nil, the predicate reports whether any inheritable value
+// changed.
 func Inherited(old, next *Association) func(below *Association) bool {
-	limits := inheritedLimits(&old.Limits, &next.Limits)
+	limits := inheritsLimitChange(&old.Limits, &next.Limits)
 	qos := !slices.Equal(old.QOS, next.QOS)
 	def := old.Default != next.Default
 	priority := old.Priority != next.Priority
@@ -56,20 +56,25 @@ func Inherited(old, next *Association) func(below *Association) bool {
 			return true
 		}
 		if below == nil {
-			return qos || def || priority || limits(nil)
+			otherChanged := qos || def || priority
+			return otherChanged || limits(nil)
 		}
-		_, own := below.Priority.Get()
-		return qos && below.relative() || def && below.Default == "" || priority && !own || limits(&below.Limits)
+		_, ownPriority := below.Priority.Get()
+		inheritsQOS := qos && below.inheritsQOS()
+		inheritsDefault := def && below.Default == ""
+		inheritsPriority := priority && !ownPriority
+		return inheritsQOS || inheritsDefault || inheritsPriority || limits(&below.Limits)
 	}
 }
 
-// relative tells whether an association takes its QOS from what is above it, though it
-// may add or remove some.
-func (a *Association) relative() bool {
+// inheritsQOS reports whether the association takes its QOS list from its parent, possibly with
+// additions and removals.
+func (a *Association) inheritsQOS() bool {
 	return len(a.QOS) == 0 || strings.ContainsAny(a.QOS[0][:1], "+-")
 }
 
-func inheritedLimits(old, next *Limits) func(below *Limits) bool {
+// inheritsLimitChange is InheritsChange for limits only.
+func inheritsLimitChange(old, next *Limits) func(below *Limits) bool {
 	lacks := func(b Bound) bool {
 		_, ok := b.Get()
 		return !ok
@@ -77,22 +82,28 @@ func inheritedLimits(old, next *Limits) func(below *Limits) bool {
 	jobs := old.MaxJobs != next.MaxJobs
 	submit := old.MaxSubmit != next.MaxSubmit
 	wall := old.MaxWall != next.MaxWall
-	tres := differ(old.MaxTRES, next.MaxTRES)
-	mins := differ(old.MaxTRESMins, next.MaxTRESMins)
+	tres := diffTRES(old.MaxTRES, next.MaxTRES)
+	mins := diffTRES(old.MaxTRESMins, next.MaxTRESMins)
 	prio := old.MinPrio != next.MinPrio
 	accrue := old.MaxJobsAccrue != next.MaxJobsAccrue
-	node := differ(old.MaxTRESPerNode, next.MaxTRESPerNode)
+	node := diffTRES(old.MaxTRESPerNode, next.MaxTRESPerNode)
 	return func(below *Limits) bool {
 		if below == nil {
 			return jobs || submit || wall || prio || accrue || len(tres)+len(mins)+len(node) > 0
 		}
-		return prio && lacks(below.MinPrio) || accrue && lacks(below.MaxJobsAccrue) || jobs && lacks(below.MaxJobs) || submit && lacks(below.MaxSubmit) || wall && lacks(below.MaxWall) ||
-			tres.lacking(below.MaxTRES) || mins.lacking(below.MaxTRESMins) || node.lacking(below.MaxTRESPerNode)
+		return prio && lacks(below.MinPrio) ||
+			accrue && lacks(below.MaxJobsAccrue) ||
+			jobs && lacks(below.MaxJobs) ||
+			submit && lacks(below.MaxSubmit) ||
+			wall && lacks(below.MaxWall) ||
+			tres.anyMissingFrom(below.MaxTRES) ||
+			mins.anyMissingFrom(below.MaxTRESMins) ||
+			node.anyMissingFrom(below.MaxTRESPerNode)
 	}
 }
 
-// differ lists the resources of which two lists say different things.
-func differ(a, b Amounts) Amounts {
+// diffTRES returns the entries that differ between a and b or occur in only one of them.
+func diffTRES(a, b Amounts) Amounts {
 	var out Amounts
 	for _, pair := range [][2]Amounts{{a, b}, {b, a}} {
 		for _, x := range pair[0] {
@@ -104,8 +115,8 @@ func differ(a, b Amounts) Amounts {
 	return out
 }
 
-// lacking tells whether another list lacks any of the resources of this one.
-func (l Amounts) lacking(other Amounts) bool {
+// anyMissingFrom reports whether l has a TRES that other lacks.
+func (l Amounts) anyMissingFrom(other Amounts) bool {
 	for _, a := range l {
 		if _, ok := other.Get(a.Name); !ok {
 			return true

@@ -2,8 +2,8 @@ package accounting
 
 import "testing"
 
-// Limits of jobs and users come from the nearest association that has them; Grp
-// limits do not come down.
+// Per-job and per-user limits come from the nearest association that sets them. Grp limits are not
+// inherited.
 func TestEffectiveLimits(t *testing.T) {
 	b, err := Initial().With([]Change{
 		{Account: &Account{Name: "a"}}, {Account: &Account{Name: "b"}}, {User: &User{Name: "u"}},
@@ -26,18 +26,18 @@ func TestEffectiveLimits(t *testing.T) {
 	after := with(Limits{MaxJobs: AtMost(4), MaxWall: AtMost(60), GrpJobs: AtMost(1), MaxTRES: Amounts{}.With("cpu", 4).With("mem", 7)})
 	reaches := Inherited(before, after)
 	if reaches(b.Assoc("b", "", "")) {
-		t.Error("a change of what b has itself reaches b")
+		t.Error("b inherits a change to a limit that it sets itself")
 	}
 	if !reaches(with(Limits{MaxJobs: AtMost(1)})) || !reaches(with(Limits{MaxTRES: Amounts{}.With("cpu", 1)})) {
-		t.Error("a change of what others lack does not reach them")
+		t.Error("a change is not inherited by associations that lack the limit")
 	}
 	if only := Inherited(before, with(Limits{MaxJobs: AtMost(5), MaxWall: AtMost(60), MaxTRES: before.Limits.MaxTRES})); only(nil) {
-		t.Error("a Grp limit is handed down")
+		t.Error("a Grp limit is inherited")
 	}
 }
 
-// QOS, the default QOS and the priority come down, too, to those that have none.
-func TestWhatElseIsInherited(t *testing.T) {
+// The QOS list, default QOS and priority are inherited by associations that do not set them.
+func TestInheritsChange_QOSAndPriority(t *testing.T) {
 	old := &Association{}
 	for name, x := range map[string]struct{ next, reached, kept Association }{
 		"QOS":         {Association{QOS: []string{"high"}}, Association{QOS: []string{"+low"}}, Association{QOS: []string{"low"}}},
@@ -45,7 +45,7 @@ func TestWhatElseIsInherited(t *testing.T) {
 		"priority":    {Association{Priority: AtMost(3)}, Association{}, Association{Priority: AtMost(0)}},
 	} {
 		if reaches := Inherited(old, &x.next); !reaches(nil) || !reaches(&x.reached) || reaches(&x.kept) {
-			t.Errorf("%s: not handed down to those that lack it alone", name)
+			t.Errorf("%s: must be inherited by exactly the associations that do not set it", name)
 		}
 	}
 }

@@ -5,37 +5,36 @@ import (
 	"math/bits"
 )
 
-// levels are who sets limits for one job, the first to be asked first: the QOS of its
-// partition, its own QOS (the other way round with OverPartQOS), its association and
-// those above it. What one of them limits, none behind it limits again
-// (resource_limits of Slurm's documents).
+// levels lists the sources of limits for one job in order of precedence: the partition QOS, the
+// job's QOS (swapped with OverPartQOS), the job's association, and its ancestors. A limit set at
+// one level overrides the same limit at all later ones (Slurm's resource_limits document).
 type levels struct {
-	registry *Registry
-	qos      []*QOS       // without what those before them limit; at most two
-	own      *Association // nil: none
-	over     overrides
+	registry  *Registry
+	qos       []*QOS       // at most two, with overridden limits removed
+	assoc     *Association // the job's association, or nil
+	overrides overrides
 }
 
-// overrides is what QOS limit, in place of associations.
+// overrides collects the QOS limits that override those of associations.
 type overrides struct {
 	Limits
 	factor       Bound // LimitFactor
-	jobs, submit bool  // of a user or an account
+	jobs, submit bool  // a per-user or per-account job or submit limit is set
 	first        *QOS
 }
 
-// Level is one that sets limits.
+// Level is one QOS or association together with the limits that it imposes on a job.
 type Level struct {
 	Limits Limits
-	QOS    *QOS         // nil: the level of an association
-	Assoc  *Association // nil: that of a QOS
+	QOS    *QOS         // nil for an association level
+	Assoc  *Association // nil for a QOS level
 }
 
-// levelsOf finds who sets limits for an ask.
-func (r *Rules) levelsOf(k *LimitRequest) levels {
-	l := levels{registry: r.Book, own: r.Book.Of(k.Account, k.User, k.Partition)}
-	first := r.Book.QOSNamed(r.partQOS(k.Partition))
-	second := r.Book.QOSNamed(k.QOS)
+// levelsFor returns the levels that apply to req.
+func (r *Rules) levelsFor(req *LimitRequest) levels {
+	l := levels{registry: r.Book, assoc: r.Book.Of(req.Account, req.User, req.Partition)}
+	first := r.Book.QOSNamed(r.partitionQOS(req.Partition))
+	second := r.Book.QOSNamed(req.QOS)
 	if first == second {
 		second = nil
 	}
@@ -44,20 +43,20 @@ func (r *Rules) levelsOf(k *LimitRequest) levels {
 	}
 	if first != nil {
 		l.qos = append(l.qos, first)
-		l.over.add(first)
+		l.overrides.add(first)
 	}
 	if second != nil {
-		l.qos = append(l.qos, l.over.without(second))
-		l.over.add(second)
+		l.qos = append(l.qos, l.overrides.maskQOS(second))
+		l.overrides.add(second)
 	}
 	return l
 }
 
-// Levels yields the levels of an ask, the limits of each without those that an
-// earlier one hides. Max limits of one job and of one association stand in the level
-// of the job's own association, wherever above it they were set.
-func (r *Rules) Levels(k *LimitRequest) iter.Seq[Level] {
-	l := r.levelsOf(k)
+// Levels yields the levels that apply to req, each without the limits that an earlier level
+// overrides. Inherited Max limits appear at the level of the job's association, whichever ancestor
+// set them.
+func (r *Rules) Levels(req *LimitRequest) iter.Seq[Level] {
+	l := r.levelsFor(req)
 	return l.each
 }
 
@@ -67,15 +66,15 @@ func (l *levels) each(yield func(Level) bool) {
 			return
 		}
 	}
-	for a := l.own; a != nil; a = l.registry.Above(a) {
-		if !yield(Level{Limits: l.limitsOf(a), Assoc: a}) {
+	for a := l.assoc; a != nil; a = l.registry.Above(a) {
+		if !yield(Level{Limits: l.assocLimits(a), Assoc: a}) {
 			return
 		}
 	}
 }
 
-// flag tells whether one of the QOS has a flag.
-func (l *levels) flag(f QOSFlags) bool {
+// hasFlag reports whether either QOS has the flag.
+func (l *levels) hasFlag(f QOSFlags) bool {
 	for _, q := range l.qos {
 		if q.Flags.Has(f) {
 			return true
@@ -84,11 +83,11 @@ func (l *levels) flag(f QOSFlags) bool {
 	return false
 }
 
-// limitsOf are the limits of an association that no QOS hides. Of those above the
-// job's own only Grp limits count: the others are handed down to it.
-func (l *levels) limitsOf(a *Association) Limits {
+// assocLimits returns the limits of an association that no QOS overrides. Ancestors contribute
+// only Grp limits; the job's association inherits their others.
+func (l *levels) assocLimits(a *Association) Limits {
 	out := a.Limits
-	if a == l.own {
+	if a == l.assoc {
 		out = l.registry.Effective(a)
 	} else {
 		out.MaxJobs = 0
@@ -99,20 +98,21 @@ func (l *levels) limitsOf(a *Association) Limits {
 		out.MaxTRESMins = nil
 		out.MaxTRESPerNode = nil
 	}
-	out = l.over.Limits.hide(out)
-	if l.over.jobs {
+	out = l.overrides.Limits.mask(out)
+	if l.overrides.jobs {
 		out.MaxJobs = 0
 	}
-	if l.over.submit {
+	if l.overrides.submit {
 		out.MaxSubmit = 0
 	}
-	if n, ok := l.over.factor.Get(); ok && n > 0 {
-		out.GrpTRES, out.MaxTRES = out.GrpTRES.thousandths(n), out.MaxTRES.thousandths(n)
+	if n, ok := l.overrides.factor.Get(); ok && n > 0 {
+		out.GrpTRES = out.GrpTRES.mulThousandths(n)
+		out.MaxTRES = out.MaxTRES.mulThousandths(n)
 	}
 	return out
 }
 
-// add notes the limits of a QOS.
+// add records the limits of a QOS.
 func (o *overrides) add(q *QOS) {
 	if o.first == nil {
 		o.first = q
@@ -123,49 +123,58 @@ func (o *overrides) add(q *QOS) {
 	inherit(&o.MaxWall, l.MaxWall)
 	inherit(&o.GrpWall, l.GrpWall)
 	inherit(&o.factor, q.LimitFactor)
-	o.GrpTRES, o.MaxTRES = o.GrpTRES.or(l.GrpTRES), o.MaxTRES.or(l.MaxTRES)
-	o.GrpTRESMins, o.MaxTRESMins = o.GrpTRESMins.or(l.GrpTRESMins), o.MaxTRESMins.or(l.MaxTRESMins)
-	o.GrpTRESRunMins, o.MaxTRESPerNode = o.GrpTRESRunMins.or(l.GrpTRESRunMins), o.MaxTRESPerNode.or(l.MaxTRESPerNode)
+	o.GrpTRES = o.GrpTRES.withDefaults(l.GrpTRES)
+	o.MaxTRES = o.MaxTRES.withDefaults(l.MaxTRES)
+	o.GrpTRESMins = o.GrpTRESMins.withDefaults(l.GrpTRESMins)
+	o.MaxTRESMins = o.MaxTRESMins.withDefaults(l.MaxTRESMins)
+	o.GrpTRESRunMins = o.GrpTRESRunMins.withDefaults(l.GrpTRESRunMins)
+	o.MaxTRESPerNode = o.MaxTRESPerNode.withDefaults(l.MaxTRESPerNode)
 	o.jobs = o.jobs || q.PerUser.Jobs != 0 || q.PerAccount.Jobs != 0
 	o.submit = o.submit || q.PerUser.Submit != 0 || q.PerAccount.Submit != 0
 }
 
-// without is the second QOS of a job as the first one, which was added, leaves it.
-func (o *overrides) without(q *QOS) *QOS {
+// maskQOS returns a copy of the job's second QOS without the limits that the first one sets. The
+// first must already have been added.
+func (o *overrides) maskQOS(q *QOS) *QOS {
 	first := o.first
 	next := *q
-	next.Limits = o.Limits.hide(q.Limits)
-	next.PerUser, next.PerAccount = first.PerUser.hide(q.PerUser), first.PerAccount.hide(q.PerAccount)
+	next.Limits = o.Limits.mask(q.Limits)
+	next.PerUser = first.PerUser.mask(q.PerUser)
+	next.PerAccount = first.PerAccount.mask(q.PerAccount)
 	next.MinTRES = q.MinTRES.except(first.MinTRES)
 	return &next
 }
 
-// hide leaves out of other limits what these limit.
-func (l *Limits) hide(out Limits) Limits {
-	hideBound(&out.GrpJobs, l.GrpJobs)
-	hideBound(&out.GrpSubmit, l.GrpSubmit)
-	hideBound(&out.MaxWall, l.MaxWall)
-	hideBound(&out.GrpWall, l.GrpWall)
-	out.GrpTRES, out.MaxTRES = out.GrpTRES.except(l.GrpTRES), out.MaxTRES.except(l.MaxTRES)
-	out.GrpTRESMins, out.MaxTRESMins = out.GrpTRESMins.except(l.GrpTRESMins), out.MaxTRESMins.except(l.MaxTRESMins)
-	out.GrpTRESRunMins, out.MaxTRESPerNode = out.GrpTRESRunMins.except(l.GrpTRESRunMins), out.MaxTRESPerNode.except(l.MaxTRESPerNode)
+// mask returns out without the limits that l sets.
+func (l *Limits) mask(out Limits) Limits {
+	maskBound(&out.GrpJobs, l.GrpJobs)
+	maskBound(&out.GrpSubmit, l.GrpSubmit)
+	maskBound(&out.MaxWall, l.MaxWall)
+	maskBound(&out.GrpWall, l.GrpWall)
+	out.GrpTRES = out.GrpTRES.except(l.GrpTRES)
+	out.MaxTRES = out.MaxTRES.except(l.MaxTRES)
+	out.GrpTRESMins = out.GrpTRESMins.except(l.GrpTRESMins)
+	out.MaxTRESMins = out.MaxTRESMins.except(l.MaxTRESMins)
+	out.GrpTRESRunMins = out.GrpTRESRunMins.except(l.GrpTRESRunMins)
+	out.MaxTRESPerNode = out.MaxTRESPerNode.except(l.MaxTRESPerNode)
 	return out
 }
 
-func (p *Part) hide(out Part) Part {
-	hideBound(&out.Jobs, p.Jobs)
-	hideBound(&out.Submit, p.Submit)
-	out.TRES, out.TRESRunMins = out.TRES.except(p.TRES), out.TRESRunMins.except(p.TRESRunMins)
+func (p *Part) mask(out Part) Part {
+	maskBound(&out.Jobs, p.Jobs)
+	maskBound(&out.Submit, p.Submit)
+	out.TRES = out.TRES.except(p.TRES)
+	out.TRESRunMins = out.TRESRunMins.except(p.TRESRunMins)
 	return out
 }
 
-func hideBound(b *Bound, by Bound) {
+func maskBound(b *Bound, by Bound) {
 	if by != 0 {
 		*b = 0
 	}
 }
 
-// except is the list without the resources of another one.
+// except returns l without the TRES that occur in other.
 func (l Amounts) except(other Amounts) Amounts {
 	for _, a := range other {
 		if _, ok := l.Get(a.Name); ok {
@@ -175,8 +184,8 @@ func (l Amounts) except(other Amounts) Amounts {
 	return l
 }
 
-// thousandths is the list with n/1000 of each amount, rounded down.
-func (l Amounts) thousandths(n uint64) Amounts {
+// mulThousandths returns l with each count multiplied by n/1000, rounded down.
+func (l Amounts) mulThousandths(n uint64) Amounts {
 	out := make(Amounts, len(l))
 	for i, a := range l {
 		hi, lo := bits.Mul64(a.Count, n)

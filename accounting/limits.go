@@ -5,34 +5,34 @@ import (
 	"strings"
 )
 
-// Bound is a limit that may be absent: 0 is none, and n+1 is a limit of n, so
-// that a limit of 0, which lets nothing start, can be told from none.
+// Bound is an optional limit. The zero value means unset, and n+1 encodes a limit of n, so that a
+// limit of 0 (which blocks all jobs) differs from no limit.
 type Bound uint64
 
-// AtMost is the bound of n.
+// AtMost returns a Bound with the limit n.
 func AtMost(n uint64) Bound { return Bound(n) + 1 }
 
-// Get is the limit; ok is false if there is none.
+// Get returns the limit and whether it is set.
 func (b Bound) Get() (n uint64, ok bool) { return uint64(b) - 1, b != 0 }
 
-// Passed tells whether n is above the limit.
+// ExceededBy reports whether the limit is set and n is above it.
 func (b Bound) Passed(n uint64) bool { return b != 0 && n > uint64(b)-1 }
 
-// Amount is a count of one trackable resource: cpu, mem (in MB), node, billing,
+// TRESCount is a quantity of one trackable resource (TRES): cpu, mem (in MB), node, billing,
 // gres/NAME, gres/NAME:TYPE or license/NAME.
 type Amount struct {
 	Name  string
 	Count uint64
 }
 
-// Energy is the resource that nobody asks for: what a job consumed is known when its nodes
-// were given back.
+// Energy is the name of the energy TRES. Jobs do not request it; their consumption is known once
+// their nodes are released.
 const Energy = "energy"
 
-// Amounts is a list of resources, by name, each once.
+// TRESList is a list of TRES counts, sorted by name and without duplicates.
 type Amounts []Amount
 
-// Get is the amount of a resource; ok is false if it is not in the list.
+// Get returns the count of a TRES and whether it is in the list.
 func (l Amounts) Get(name string) (n uint64, ok bool) {
 	i, ok := slices.BinarySearchFunc(l, name, func(a Amount, s string) int { return strings.Compare(a.Name, s) })
 	if !ok {
@@ -41,7 +41,7 @@ func (l Amounts) Get(name string) (n uint64, ok bool) {
 	return l[i].Count, true
 }
 
-// With returns the list with an amount set.
+// With returns a copy of the list with the count of a TRES set to n.
 func (l Amounts) With(name string, n uint64) Amounts {
 	i, ok := slices.BinarySearchFunc(l, name, func(a Amount, s string) int { return strings.Compare(a.Name, s) })
 	if ok {
@@ -52,37 +52,36 @@ func (l Amounts) With(name string, n uint64) Amounts {
 	return slices.Insert(slices.Clone(l), i, Amount{name, n})
 }
 
-// Without returns the list without a resource.
+// Without returns a copy of the list without the named TRES.
 func (l Amounts) Without(name string) Amounts {
 	return slices.DeleteFunc(slices.Clone(l), func(a Amount) bool { return a.Name == name })
 }
 
-// Limits are those that an association and a QOS both have. Grp limits hold for
-// all jobs of the association, or of the QOS, together. Max limits of an
-// association hold for it alone and are inherited from above where it has none;
-// those of a QOS hold for one job.
+// Limits holds the limits common to associations and QOS. Grp limits apply to all their jobs
+// together. The Max limits of an association apply to it alone and are inherited where unset;
+// those of a QOS apply per job.
 type Limits struct {
 	GrpJobs, GrpSubmit Bound
 	GrpTRES            Amounts
 	MaxJobs, MaxSubmit Bound   // associations only
-	MaxTRES            Amounts // of one job
-	MaxWall            Bound   // minutes, of one job
+	MaxTRES            Amounts // per job
+	MaxWall            Bound   // minutes per job
 
-	GrpTRESMins Amounts // resource-minutes used so far
-	GrpWall     Bound   // minutes that jobs ran so far
-	MaxTRESMins Amounts // resource-minutes of one job, by its time limit
+	GrpTRESMins Amounts // total TRES-minutes of past usage
+	GrpWall     Bound   // total wall-clock minutes of past usage
+	MaxTRESMins Amounts // TRES-minutes per job, based on its time limit
 
-	GrpTRESRunMins Amounts // resource-minutes that running jobs have left to their time limits
-	MaxTRESPerNode Amounts // of one job, for each of its nodes on average
+	GrpTRESRunMins Amounts // TRES-minutes that running jobs have left until their time limits
+	MaxTRESPerNode Amounts // per job, averaged over its nodes
 
-	MinPrio Bound // MinPrioThreshold: below this priority no room is kept for a job
+	MinPrio Bound // MinPrioThreshold: minimum priority for a backfill reservation
 
-	GrpJobsAccrue Bound // waiting jobs that gather age at a time
-	MaxJobsAccrue Bound // the same; associations only
+	GrpJobsAccrue Bound // pending jobs that may accrue age priority at once
+	MaxJobsAccrue Bound // like GrpJobsAccrue; associations only
 }
 
-// Raises names the first limit that is higher than in old, "" if there is none. One that
-// is not set on both sides is no higher one.
+// FirstRaised returns the name of the first limit that is higher in l than in old, or "" if there
+// is none. Limits that are unset on either side are ignored.
 func (l *Limits) Raises(old *Limits) string {
 	higher := func(a, b Bound) bool { return a != 0 && b != 0 && a > b }
 	for _, x := range []struct {

@@ -7,166 +7,167 @@ import (
 	"muster/job"
 )
 
-// jobMinutes judges what the job would use by its time limit (MaxTRESMins).
-func (c *check) jobMinutes(l *Level) Refusal {
+// checkJobMinutes checks the job's usage over its full time limit against MaxTRESMins.
+func (c *limitCheck) checkJobMinutes(l *Level) Refusal {
 	for _, a := range l.Limits.MaxTRESMins {
-		if want := c.wouldUse(a.Name); want.Compare(Over(a.Count, 60)) > 0 {
-			return Refusal{minuteReason(a.Name)[l.kind(qosJobMinutes, assocJobMinutes)],
-				fmt.Sprintf("%s: a job is limited to %d minutes of %s, this one may use %d", l, a.Count, a.Name, want.Whole()/60)}
+		if want := c.projectedUsage(a.Name); want.Compare(Over(a.Count, 60)) > 0 {
+			return Refusal{minuteReasons(a.Name)[l.pickKind(qosJobMinutes, assocJobMinutes)],
+				fmt.Sprintf("%s: a job is limited to %d %s minutes, this job could use %d", l, a.Count, a.Name, want.Whole()/60)}
 		}
 	}
 	return Refusal{}
 }
 
-// usedUp judges what was used so far (GrpTRESMins). With safe limits a job starts only
-// if it can run to its time limit, as those that run do. (What these used since use was
-// last brought up to date is in neither count.)
-func (c *check) usedUp(l *Level) Refusal {
+// checkGrpMinutes checks past usage against GrpTRESMins. With safe limits a job starts only if it
+// and all running jobs can reach their time limits. Usage accrued since the last usage update
+// counts as neither past nor remaining.
+func (c *limitCheck) checkGrpMinutes(l *Level) Refusal {
 	var used *Usage
 	for _, a := range l.Limits.GrpTRESMins {
-		if a.Name != Energy && c.ask.Want.Get(a.Name) == 0 { // all jobs consume energy
+		if a.Name != Energy && c.req.Want.Get(a.Name) == 0 { // all jobs consume energy
 			continue
 		}
 		if used == nil {
-			used = c.usedBy(l)
+			used = c.levelUsage(l)
 		}
-		have := c.past(l, used.Get(a.Name))
+		have := c.pastUsage(l, used.Get(a.Name))
 		left := Spent{}
-		if c.free() {
+		if c.isUncharged() {
 			have = Spent{}
-		} else if c.rules.Safe && !c.alone {
-			use := c.useOf(l)
-			left = use.LeftAt(a.Name, c.ask.Now)
+		} else if c.rules.Safe && !c.isolated {
+			use := c.levelUse(l)
+			left = use.LeftAt(a.Name, c.req.Now)
 		}
-		if c.full(have, left, c.wouldUse(a.Name), Over(a.Count, 60)) {
-			return Refusal{minuteReason(a.Name)[l.kind(qosMinutes, assocMinutes)],
-				fmt.Sprintf("%s: %d of %d minutes of %s are used", l, have.Whole()/60, a.Count, a.Name)}
+		if c.exceedsBudget(have, left, c.projectedUsage(a.Name), Over(a.Count, 60)) {
+			return Refusal{minuteReasons(a.Name)[l.pickKind(qosMinutes, assocMinutes)],
+				fmt.Sprintf("%s: %d of %d %s minutes used", l, have.Whole()/60, a.Count, a.Name)}
 		}
 	}
 	return Refusal{}
 }
 
-// walls judges for how long jobs ran so far (GrpWall).
-func (c *check) walls(l *Level) Refusal {
+// checkGrpWall checks the accumulated run time of jobs against GrpWall.
+func (c *limitCheck) checkGrpWall(l *Level) Refusal {
 	n, ok := l.Limits.GrpWall.Get()
 	if !ok {
 		return Refusal{}
 	}
-	if have := c.past(l, c.usedBy(l).Wall); c.full(have, Spent{}, Over(uint64(c.ask.Wall), 60), Over(n, 60)) {
-		return Refusal{minuteReason("")[l.kind(qosWall, assocWall)], fmt.Sprintf("%s: %d of %d minutes are used (GrpWall)", l, have.Whole()/60, n)}
+	if have := c.pastUsage(l, c.levelUsage(l).Wall); c.exceedsBudget(have, Spent{}, Over(uint64(c.req.Wall), 60), Over(n, 60)) {
+		return Refusal{minuteReasons("")[l.pickKind(qosWall, assocWall)], fmt.Sprintf("%s: %d of %d minutes used (GrpWall)", l, have.Whole()/60, n)}
 	}
 	return Refusal{}
 }
 
-// Overspent tells whether a running job is to be ended, since those that it counts for have
-// used all that they may (sacctmgr(1), GrpTRESMins and GrpWall), or since it has run for longer than
-// the limits of one job are by now (MaxTRESMins): Wall of the ask is for how long it has run. With safe limits
-// a job that was started runs to its end. As in Slurm limits on use of the account root keep jobs from
-// starting, but end none.
-func (r *Rules) Overspent(k *LimitRequest) Refusal {
+// CheckRunning returns a refusal if a running job must be terminated: a group it belongs to has
+// exhausted its budget (sacctmgr(1), GrpTRESMins and GrpWall), or the job has exceeded the current
+// MaxTRESMins. req.Wall is the job's elapsed time.
+//
+// With safe limits a started job always runs to completion. As in Slurm, usage limits on the root
+// account block new jobs but never terminate one.
+func (r *Rules) Overspent(req *LimitRequest) Refusal {
 	if !r.Limits || r.Safe {
 		return Refusal{}
 	}
-	c := r.check(nobody{}, k)
+	c := r.newLimitCheck(emptyCluster{}, req)
 	for l := range c.levels.each {
 		if l.Assoc != nil && l.Assoc.User == "" && l.Assoc.Account == RootAccount {
 			break
 		}
-		for _, judge := range []func(*Level) Refusal{c.usedUp, c.walls, c.jobMinutes} {
-			if no := judge(&l); no.Is() {
-				return no
+		for _, checkFn := range []func(*Level) Refusal{c.checkGrpMinutes, c.checkGrpWall, c.checkJobMinutes} {
+			if refusal := checkFn(&l); refusal.Is() {
+				return refusal
 			}
 		}
 	}
 	return Refusal{}
 }
 
-// full tells whether a limit on use is reached, or, with safe limits or for a job
-// alone, would be passed: safe limits count what running jobs have left, too.
-func (c *check) full(have, left, want, limit Spent) bool {
-	if c.alone {
+// exceedsBudget reports whether a usage limit has been reached. With safe limits it also reports
+// whether the request plus the remaining use of running jobs would exceed it. When checking in
+// isolation, only the request counts.
+func (c *limitCheck) exceedsBudget(have, left, want, limit Spent) bool {
+	if c.isolated {
 		return want.Compare(limit) > 0
 	}
-	return have.Compare(limit) >= 0 || c.rules.Safe && have.Plus(left).Plus(c.counted(want)).Compare(limit) > 0
+	return have.Compare(limit) >= 0 || c.rules.Safe && have.Plus(left).Plus(c.charged(want)).Compare(limit) > 0
 }
 
-// running judges limits on what running jobs have left to use until their time limits:
-// the job's own share counts in full (GrpTRESRunMins, MaxTRESRunMinsPerUser).
-func (c *check) running(l *Level, list Amounts, of func(*Level) InUse, kind int) Refusal {
-	if len(list) == 0 {
+// checkRunMinutes checks the remaining use of running jobs, plus the job's full use, against
+// limits (GrpTRESRunMins, MaxTRESRunMinsPerUser).
+func (c *limitCheck) checkRunMinutes(l *Level, limits Amounts, useFor func(*Level) InUse, kind int) Refusal {
+	if len(limits) == 0 {
 		return Refusal{}
 	}
-	use := of(l)
-	for _, a := range list {
-		want := c.counted(c.wouldUse(a.Name))
+	use := useFor(l)
+	for _, a := range limits {
+		want := c.charged(c.projectedUsage(a.Name))
 		if want.IsZero() {
 			continue
 		}
-		// Slurm counts whole minutes of what runs.
-		left := use.LeftAt(a.Name, c.ask.Now).Whole() / 60
-		if c.free() {
+		// Slurm counts only whole minutes for running jobs.
+		left := use.LeftAt(a.Name, c.req.Now).Whole() / 60
+		if c.isUncharged() {
 			left = 0
 		}
 		if Over(left, 60).Plus(want).Compare(Over(a.Count, 60)) > 0 {
-			return Refusal{minuteReason(a.Name)[kind],
-				fmt.Sprintf("%s: running jobs are limited to %d minutes of %s, they have %d left and this one would add %d", l, a.Count, a.Name, left, want.Whole()/60)}
+			return Refusal{minuteReasons(a.Name)[kind],
+				fmt.Sprintf("%s: running jobs are limited to %d %s minutes, they have %d remaining and this job would add %d", l, a.Count, a.Name, left, want.Whole()/60)}
 		}
 	}
 	return Refusal{}
 }
 
-// free tells whether what the job uses is never counted (UsageFactor=0). What others used, or
-// have left to use, keeps it from nothing then.
-func (c *check) free() bool {
+// isUncharged reports whether the job's usage is never charged (UsageFactor=0). Such a job is not
+// blocked by the past or remaining usage of others.
+func (c *limitCheck) isUncharged() bool {
 	factor, ok := c.qos.UsageFactor.Get()
 	return ok && factor == 0
 }
 
-// counted is what of a use would be added to what was used: with UsageFactorSafe the
-// QOS's UsageFactor counts before the job starts, as it does after its end
-// (sacctmgr(1), Flags).
-func (c *check) counted(want Spent) Spent {
+// charged returns the part of want that counts against a budget. With UsageFactorSafe, the QOS's
+// UsageFactor applies before the job starts as well as afterwards (sacctmgr(1), Flags).
+func (c *limitCheck) charged(want Spent) Spent {
 	if factor, ok := c.qos.UsageFactor.Get(); ok && c.qos.Flags.Has(UsageFactorSafe) {
 		return want.Thousandths(factor)
 	}
 	return want
 }
 
-// wouldUse is what the job uses of a resource if it runs to its time limit.
-func (c *check) wouldUse(name string) Spent {
-	return Over(c.ask.Want.Get(name), 60).Times(uint64(c.ask.Wall))
+// projectedUsage returns the job's usage of a resource if it runs to its time limit.
+func (c *limitCheck) projectedUsage(name string) Spent {
+	return Over(c.req.Want.Get(name), 60).Times(uint64(c.req.Wall))
 }
 
-// usedBy is what a level has used: of an account, all below it.
-func (c *check) usedBy(l *Level) *Usage {
+// levelUsage returns the past usage of a level. For an account this includes its sub-accounts.
+func (c *limitCheck) levelUsage(l *Level) *Usage {
 	switch a := l.Assoc; {
-	case c.alone:
+	case c.isolated:
 		return &Usage{}
 	case l.QOS != nil:
 		return c.rules.Used.Usage("", "", "", l.QOS.Name)
 	case a.User != "":
 		return c.rules.Used.Usage(a.Account, a.User, a.Partition, "")
 	}
-	if known, ok := c.rules.Used.(Sums); ok {
-		return known.UsageBelow(l.Assoc.Account)
+	if totals, ok := c.rules.Used.(Sums); ok {
+		return totals.UsageBelow(l.Assoc.Account)
 	}
 	sum := &Usage{}
-	c.addUsed(sum, l.Assoc.Account)
+	c.addAccountUsage(sum, l.Assoc.Account)
 	return sum
 }
 
-// addUsed adds what was used in an account and in all below it.
-func (c *check) addUsed(sum *Usage, account string) {
+// addAccountUsage adds the past usage of an account and its sub-accounts to sum.
+func (c *limitCheck) addAccountUsage(sum *Usage, account string) {
 	for _, a := range c.rules.Book.Below(account) {
 		if a.User == "" {
-			c.addUsed(sum, a.Account)
+			c.addAccountUsage(sum, a.Account)
 		} else {
 			sum.Add(c.rules.Used.Usage(a.Account, a.User, a.Partition, ""))
 		}
 	}
 }
 
-// The kinds of limit on minutes, as places in a row of reasons.
+// Kinds of limit on minutes, used as indexes into the result of minuteReasons.
 const (
 	qosMinutes = iota
 	qosJobMinutes
@@ -180,8 +181,8 @@ const (
 	userRunMinutes
 )
 
-// minuteReason is the row of reasons of a resource, by kind of limit.
-func minuteReason(name string) [10]job.Reason {
+// minuteReasons returns the pending reasons for a resource, indexed by kind of limit on minutes.
+func minuteReasons(name string) [10]job.Reason {
 	row := func(qosGroup, qosJob, assocGroup, assocJob, qosRun, assocRun, accountRun, userRun job.Reason) [10]job.Reason {
 		return [10]job.Reason{qosMinutes: qosGroup, qosJobMinutes: qosJob, assocMinutes: assocGroup, assocJobMinutes: assocJob,
 			qosWall: job.ReasonQOSGrpWallLimit, assocWall: job.ReasonAssocGrpWallLimit,

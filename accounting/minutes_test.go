@@ -6,8 +6,8 @@ import (
 	"muster/job"
 )
 
-// A job of two CPUs asks to start where ann has used an hour of them.
-func TestLimitsOnMinutes(t *testing.T) {
+// A 2-CPU job tries to start after ann has used two CPUs for an hour.
+func TestCheckStart_MinuteLimits(t *testing.T) {
 	assoc := func(l Limits) Change {
 		return Change{Assoc: &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}, Limits: l}}
 	}
@@ -16,8 +16,8 @@ func TestLimitsOnMinutes(t *testing.T) {
 	}
 	qos := func(l Limits) Change { return Change{QOS: &QOS{Name: "q", Limits: l}} }
 	cpu := func(n uint64) Amounts { return Amounts{{"cpu", n}} }
-	used := minutesBy{"q": 120, "ann": 120}
-	// A job of 20 CPU minutes counts for 40.
+	used := minutesUsed{"q": 120, "ann": 120}
+	// With a factor of 2, a job of 20 CPU minutes is charged 40.
 	factored := func(f QOSFlags, minutes uint64) Change {
 		return Change{QOS: &QOS{Name: "q", Flags: f, UsageFactor: AtMost(2000), Limits: Limits{GrpTRESMins: cpu(minutes)}}}
 	}
@@ -30,55 +30,54 @@ func TestLimitsOnMinutes(t *testing.T) {
 		want    job.Reason
 	}{
 		{"nothing set", "limits", nil, 10, job.ReasonNone},
-		{"the account above has used all", "limits", []Change{dept(Limits{GrpTRESMins: cpu(120)})}, 10, job.ReasonAssocGrpCPUMinutesLimit},
+		{"ancestor account exhausted", "limits", []Change{dept(Limits{GrpTRESMins: cpu(120)})}, 10, job.ReasonAssocGrpCPUMinutesLimit},
 		{"a minute is left", "limits", []Change{dept(Limits{GrpTRESMins: cpu(121)})}, 10, job.ReasonNone},
 		{"a minute is left, and safe", "safe", []Change{dept(Limits{GrpTRESMins: cpu(121)})}, 10, job.ReasonAssocGrpCPUMinutesLimit},
 		{"just enough is left, and safe", "safe", []Change{dept(Limits{GrpTRESMins: cpu(140)})}, 10, job.ReasonNone},
-		{"the user has used all", "limits", []Change{assoc(Limits{GrpTRESMins: cpu(100)})}, 10, job.ReasonAssocGrpCPUMinutesLimit},
-		{"the QOS has used all", "limits", []Change{qos(Limits{GrpTRESMins: cpu(120)})}, 10, job.ReasonQOSGrpCPUMinutesLimit},
-		{"the QOS hides it", "limits", []Change{qos(Limits{GrpTRESMins: cpu(500)}), assoc(Limits{GrpTRESMins: cpu(1)})}, 10, job.ReasonNone},
-		{"of what the job does not ask for", "limits", []Change{qos(Limits{GrpTRESMins: Amounts{{"license/x", 0}}})}, 10, job.ReasonNone},
-		{"of energy, which none asks for", "limits", []Change{qos(Limits{GrpTRESMins: Amounts{{Energy, 120}}})}, 10, job.ReasonQOSGrpEnergyMinutes},
-		{"of energy, in an account", "safe", []Change{dept(Limits{GrpTRESMins: Amounts{{Energy, 120}}})}, 10, job.ReasonAssocGrpEnergyMinutes},
+		{"user exhausted", "limits", []Change{assoc(Limits{GrpTRESMins: cpu(100)})}, 10, job.ReasonAssocGrpCPUMinutesLimit},
+		{"QOS exhausted", "limits", []Change{qos(Limits{GrpTRESMins: cpu(120)})}, 10, job.ReasonQOSGrpCPUMinutesLimit},
+		{"QOS overrides association", "limits", []Change{qos(Limits{GrpTRESMins: cpu(500)}), assoc(Limits{GrpTRESMins: cpu(1)})}, 10, job.ReasonNone},
+		{"TRES not requested", "limits", []Change{qos(Limits{GrpTRESMins: Amounts{{"license/x", 0}}})}, 10, job.ReasonNone},
+		{"energy applies without being requested", "limits", []Change{qos(Limits{GrpTRESMins: Amounts{{Energy, 120}}})}, 10, job.ReasonQOSGrpEnergyMinutes},
+		{"energy limit of an account", "safe", []Change{dept(Limits{GrpTRESMins: Amounts{{Energy, 120}}})}, 10, job.ReasonAssocGrpEnergyMinutes},
 		{"a minute of energy is left", "safe", []Change{dept(Limits{GrpTRESMins: Amounts{{Energy, 121}}})}, 10, job.ReasonNone},
-		{"what counts for nothing is held by nothing", "limits", []Change{dept(Limits{GrpTRESMins: cpu(1)}), free}, 10, job.ReasonNone},
+		{"UsageFactor 0 ignores past usage", "limits", []Change{dept(Limits{GrpTRESMins: cpu(1)}), free}, 10, job.ReasonNone},
 		{"GrpWall of the QOS", "limits", []Change{qos(Limits{GrpWall: AtMost(60)})}, 10, job.ReasonQOSGrpWallLimit},
 		{"GrpWall, a minute left", "limits", []Change{qos(Limits{GrpWall: AtMost(61)})}, 10, job.ReasonNone},
 		{"GrpWall, a minute left, and safe", "safe", []Change{assoc(Limits{GrpWall: AtMost(61)})}, 10, job.ReasonAssocGrpWallLimit},
-		{"a factor counts with UsageFactorSafe", "safe", []Change{factored(UsageFactorSafe, 160)}, 10, job.ReasonNone},
-		{"and a minute less is too little", "safe", []Change{factored(UsageFactorSafe, 159)}, 10, job.ReasonQOSGrpCPUMinutesLimit},
-		{"it does not without the flag", "safe", []Change{factored(0, 140)}, 10, job.ReasonNone},
-		{"nor without safe limits", "limits", []Change{factored(UsageFactorSafe, 121)}, 10, job.ReasonNone},
+		{"UsageFactorSafe applies the factor", "safe", []Change{factored(UsageFactorSafe, 160)}, 10, job.ReasonNone},
+		{"UsageFactorSafe, one minute short", "safe", []Change{factored(UsageFactorSafe, 159)}, 10, job.ReasonQOSGrpCPUMinutesLimit},
+		{"factor ignored without UsageFactorSafe", "safe", []Change{factored(0, 140)}, 10, job.ReasonNone},
+		{"factor ignored without safe limits", "limits", []Change{factored(UsageFactorSafe, 121)}, 10, job.ReasonNone},
 		{"a job of 20 CPU minutes", "limits", []Change{qos(Limits{MaxTRESMins: cpu(19)})}, 10, job.ReasonQOSMaxCpuMinutesPerJobLimit},
 		{"just enough", "limits", []Change{qos(Limits{MaxTRESMins: cpu(20)})}, 10, job.ReasonNone},
 		{"inherited", "limits", []Change{dept(Limits{MaxTRESMins: cpu(19)})}, 10, job.ReasonAssocMaxCpuMinutesPerJobLimit},
-		{"nearer goes first", "limits", []Change{dept(Limits{MaxTRESMins: cpu(1)}), assoc(Limits{MaxTRESMins: cpu(20)})}, 10, job.ReasonNone},
+		{"nearest association wins", "limits", []Change{dept(Limits{MaxTRESMins: cpu(1)}), assoc(Limits{MaxTRESMins: cpu(20)})}, 10, job.ReasonNone},
 		{"without a time limit", "limits", []Change{assoc(Limits{MaxTRESMins: cpu(1 << 30)})}, job.Unlimited, job.ReasonAssocMaxCpuMinutesPerJobLimit},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := RulesOf(book(t, c.change...), []string{c.enforce})
+			r := RulesOf(newTestRegistry(t, c.change...), []string{c.enforce})
 			r.Used = used
-			k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
-			if got := r.Start(held{}, &k); got.Reason != c.want {
+			req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
+			if got := r.Start(fakeInUse{}, &req); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)
 			}
 		})
 	}
 }
 
-// minutesBy is what was used of CPUs and of energy, in minutes, in half as many minutes of jobs:
-// by user, or by QOS.
-type minutesBy map[string]uint64
+// minutesUsed maps a user or QOS to its CPU and energy minutes. The wall time is half of that.
+type minutesUsed map[string]uint64
 
-// Usage implements Used.
-func (m minutesBy) Usage(_, user, _, qos string) *Usage {
+// Usage implements UsageSource.
+func (m minutesUsed) Usage(_, user, _, qos string) *Usage {
 	n := m[user+qos]
 	return &Usage{Wall: Over(n/2, 60), TRES: []TRESSpent{{"cpu", Over(n, 60)}, {Energy, Over(n, 60)}}}
 }
 
-// Running jobs are ended when what was used has reached a limit, whatever they have left, but
-// not with safe limits.
-func TestJobsThatMayUseNoMore(t *testing.T) {
+// Running jobs are terminated once past usage reaches a limit, regardless of their remaining time,
+// except with safe limits.
+func TestCheckRunning_ExhaustedBudget(t *testing.T) {
 	for _, x := range []struct {
 		limits  Limits
 		enforce string
@@ -92,40 +91,40 @@ func TestJobsThatMayUseNoMore(t *testing.T) {
 		{Limits{GrpTRESMins: Amounts{{"cpu", 1}}}, "associations", job.ReasonNone},
 		{Limits{MaxTRESMins: Amounts{{"cpu", 59}}}, "limits", job.ReasonAssocMaxCpuMinutesPerJobLimit}, // it has run for 30 minutes
 		{Limits{MaxTRESMins: Amounts{{"cpu", 60}}}, "limits", job.ReasonNone},
-		{Limits{GrpTRES: Amounts{{"cpu", 1}}, GrpJobs: AtMost(0), MaxWall: AtMost(1)}, "limits", job.ReasonNone}, // for starts alone
+		{Limits{GrpTRES: Amounts{{"cpu", 1}}, GrpJobs: AtMost(0), MaxWall: AtMost(1)}, "limits", job.ReasonNone}, // checked only at job start
 	} {
-		r := RulesOf(book(t, Change{Assoc: &Association{Account: "lab", Parent: "dept", Shares: 1, Limits: x.limits}}), []string{x.enforce})
-		r.Used = minutesBy{"ann": 120}
-		k := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
-		if got := r.Overspent(&k); got.Reason != x.want {
+		r := RulesOf(newTestRegistry(t, Change{Assoc: &Association{Account: "lab", Parent: "dept", Shares: 1, Limits: x.limits}}), []string{x.enforce})
+		r.Used = minutesUsed{"ann": 120}
+		req := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
+		if got := r.Overspent(&req); got.Reason != x.want {
 			t.Errorf("%+v, %s: got %v (%s), want %v", x.limits, x.enforce, got.Reason, got.Detail, x.want)
 		}
 	}
-	// Limits of the account root keep jobs from starting, and end none.
-	r := RulesOf(book(t, Change{Assoc: &Association{Account: RootAccount, Shares: 1, Limits: Limits{GrpTRESMins: Amounts{{"cpu", 1}}, GrpWall: AtMost(1)}}}), []string{"limits"})
-	r.Used = minutesBy{"ann": 120}
-	k := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
-	if start, end := r.Start(held{}, &k), r.Overspent(&k); start.Reason != job.ReasonAssocGrpWallLimit || end.Is() {
-		t.Errorf("limits of root: a start gets %v, a running job %v", start.Reason, end.Reason)
+	// Limits on the root account block new jobs but do not terminate running ones.
+	r := RulesOf(newTestRegistry(t, Change{Assoc: &Association{Account: RootAccount, Shares: 1, Limits: Limits{GrpTRESMins: Amounts{{"cpu", 1}}, GrpWall: AtMost(1)}}}), []string{"limits"})
+	r.Used = minutesUsed{"ann": 120}
+	req := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
+	if start, end := r.Start(fakeInUse{}, &req), r.Overspent(&req); start.Reason != job.ReasonAssocGrpWallLimit || end.Is() {
+		t.Errorf("root account limits: got %v for a starting job and %v for a running job", start.Reason, end.Reason)
 	}
 }
 
-// What was used says nothing about what could ever start.
-func TestPastUseDeniesNoSubmit(t *testing.T) {
-	r := RulesOf(book(t, Change{QOS: &QOS{Name: "q", Flags: DenyOnLimit, Limits: Limits{GrpTRESMins: Amounts{{"cpu", 100}}, MaxTRESMins: Amounts{{"cpu", 20}}}}}), []string{"limits"})
-	r.Used = minutesBy{"q": 100}
-	k := LimitRequest{Account: "lab", User: "ann", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
-	if got := r.Possible(&k); got.Is() {
+// Past usage must not affect whether a job could ever start.
+func TestCheckFeasible_IgnoresPastUsage(t *testing.T) {
+	r := RulesOf(newTestRegistry(t, Change{QOS: &QOS{Name: "q", Flags: DenyOnLimit, Limits: Limits{GrpTRESMins: Amounts{{"cpu", 100}}, MaxTRESMins: Amounts{{"cpu", 20}}}}}), []string{"limits"})
+	r.Used = minutesUsed{"q": 100}
+	req := LimitRequest{Account: "lab", User: "ann", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
+	if got := r.Possible(&req); got.Is() {
 		t.Errorf("refused: %v", got)
 	}
-	k.Wall = 11
-	if got := r.Possible(&k); got.Reason != job.ReasonQOSMaxCpuMinutesPerJobLimit {
+	req.Wall = 11
+	if got := r.Possible(&req); got.Reason != job.ReasonQOSMaxCpuMinutesPerJobLimit {
 		t.Errorf("got %v", got)
 	}
 }
 
-// Safe limits leave running jobs what they have left: 120 minutes are used, 60 are left
-// to them, and the job asks for 20.
+// Safe limits reserve the remaining use of running jobs: 120 minutes are used, 60 remain, and the
+// job requests 20.
 func TestSafeLimitsCountRunningJobs(t *testing.T) {
 	const now = job.Time(1_000_000_000)
 	for _, x := range []struct {
@@ -137,11 +136,11 @@ func TestSafeLimitsCountRunningJobs(t *testing.T) {
 		{"safe", 199, job.ReasonAssocGrpCPUMinutesLimit},
 		{"safe", 200, job.ReasonNone},
 	} {
-		r := RulesOf(book(t, Change{Assoc: &Association{Account: "dept", Parent: "root", Limits: Limits{GrpTRESMins: Amounts{{"cpu", x.limit}}}}}), []string{x.enforce})
-		r.Used = minutesBy{"ann": 120}
-		k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10, Now: now}
-		uses := held{{Kind: HeldByAccount, Account: "lab"}: UseOf(alloc(2)).EndingAt(now + 30*60_000)}
-		if got := r.Start(uses, &k); got.Reason != x.want {
+		r := RulesOf(newTestRegistry(t, Change{Assoc: &Association{Account: "dept", Parent: "root", Limits: Limits{GrpTRESMins: Amounts{{"cpu", x.limit}}}}}), []string{x.enforce})
+		r.Used = minutesUsed{"ann": 120}
+		req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10, Now: now}
+		inUse := fakeInUse{{Kind: HeldByAccount, Account: "lab"}: UseOf(alloc(2)).EndingAt(now + 30*60_000)}
+		if got := r.Start(inUse, &req); got.Reason != x.want {
 			t.Errorf("%s, %d: got %v (%s), want %v", x.enforce, x.limit, got.Reason, got.Detail, x.want)
 		}
 	}

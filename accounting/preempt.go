@@ -7,22 +7,23 @@ import (
 	"muster/partition"
 )
 
-// MakesRoom tells whether a running job of a QOS may have to make room for a waiting one of
-// this QOS (preempt/qos): one of a QOS in its list or, if it or the cluster says so, of its own. byPriority
-// is set if it does so only for a job of higher priority than its own.
-func (q *QOS) MakesRoom(of string, rule *partition.Preemption) (may, byPriority bool) {
-	if of == q.Name {
+// CanPreempt reports whether a pending job of q may preempt a running job of victimQOS
+// (preempt/qos). The victim's QOS must be in q.Preempt, or be q itself if q or the cluster allows
+// preemption within a QOS. byPriority is true if the preemptor must also have the higher priority.
+func (q *QOS) MakesRoom(victimQOS string, rule *partition.Preemption) (allowed, byPriority bool) {
+	if victimQOS == q.Name {
 		return q.Within || rule.Within, true
 	}
 	for _, name := range q.Preempt {
-		if name == of {
+		if name == victimQOS {
 			return true, q.ByPriority || rule.ByPriority
 		}
 	}
 	return false, false
 }
 
-// PreemptText is what a QOS says of making room as Slurm shows it: within,requeue.
+// PreemptModeString formats the QOS's PreemptMode as Slurm prints it, for example
+// "within,requeue".
 func (q *QOS) PreemptText() string {
 	var words []string
 	if q.Within {
@@ -37,15 +38,15 @@ func (q *QOS) PreemptText() string {
 	return cmp.Or(strings.Join(words, ","), "cluster")
 }
 
-// SetPreempt reads such a text, with its words in any case and order; false if one of them
-// is not known.
+// SetPreemptMode parses a PreemptMode string, ignoring case and keyword order. It returns false if
+// a keyword is unknown.
 func (q *QOS) SetPreempt(text string) bool {
 	word, within, byPriority := partition.SplitPreempt(text)
 	mode, ok := partition.ParsePreemptMode(word)
 	if !ok {
 		return false
 	}
-	if mode == partition.PreemptOff { // as cluster: what is in nobody's list makes no room
+	if mode == partition.PreemptOff { // same as "cluster": a QOS in no Preempt list is never preempted
 		mode = partition.PreemptUnset
 	}
 	q.Within = within

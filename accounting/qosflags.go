@@ -7,52 +7,52 @@ import (
 	"muster/partition"
 )
 
-// QOSFlags are the flags of a QOS (sacctmgr(1), Flags), as bits.
+// QOSFlags is a bit set of QOS flags (sacctmgr(1), Flags).
 type QOSFlags uint32
 
-// The flags.
+// QOS flags.
 const (
-	// DenyOnLimit: what passes a limit by itself is refused at submit.
+	// DenyOnLimit rejects a job at submission if it exceeds a limit on its own.
 	DenyOnLimit QOSFlags = 1 << iota
-	// EnforceUsageThreshold: no job whose fair share is below UsageThreshold starts.
+	// EnforceUsageThreshold blocks jobs whose fair-share factor is below UsageThreshold.
 	EnforceUsageThreshold
-	// NoDecay: the QOS's own use does not decay.
+	// NoDecay exempts the QOS's usage from decay.
 	NoDecay
-	// NoReserve: its jobs get no promised start.
+	// NoReserve denies the QOS's jobs backfill reservations.
 	NoReserve
-	// OverPartQOS: its limits go before those of the partition's QOS.
+	// OverPartQOS gives the QOS's limits precedence over those of the partition QOS.
 	OverPartQOS
-	// PartitionMaxNodes, PartitionMinNodes and PartitionTimeLimit: these limits of a
-	// partition do not hold for its jobs.
+	// PartitionMaxNodes, PartitionMinNodes and PartitionTimeLimit exempt the QOS's jobs from the
+	// corresponding partition limit.
 	PartitionMaxNodes
 	PartitionMinNodes
 	PartitionTimeLimit
-	// RequiresReservation: its jobs must name a reservation, at submit and after.
+	// RequiresReservation requires jobs to name a reservation, at submission and afterwards.
 	RequiresReservation
-	// UsageFactorSafe: with safe limits UsageFactor counts for what a job would add, by
-	// its time limit, to what GrpTRESMins and GrpWall bound.
+	// UsageFactorSafe applies UsageFactor to a job's projected usage when GrpTRESMins and GrpWall
+	// are checked with safe limits.
 	UsageFactorSafe
-	// Relative: its limits on resources are percentages of what the cluster has, or the
-	// partition whose QOS it is.
+	// Relative makes the QOS's TRES limits percentages of the cluster, or of the partition if it
+	// is a partition QOS.
 	Relative
 )
 
-// Has tells whether all of some flags are set.
+// Has reports whether all flags in g are set.
 func (f QOSFlags) Has(g QOSFlags) bool { return f&g == g }
 
-// qosFlagNames are the names by bit.
+// qosFlagNames returns the flag names, indexed by bit number.
 func qosFlagNames() []string {
 	return []string{"DenyOnLimit", "EnforceUsageThreshold", "NoDecay", "NoReserve", "OverPartQOS", "PartitionMaxNodes",
 		"PartitionMinNodes", "PartitionTimeLimit", "RequiresReservation", "UsageFactorSafe", "Relative"}
 }
 
-// shown are the flags in the order in which Slurm prints them.
-func shown() []QOSFlags {
+// flagsInDisplayOrder returns the flags in the order in which Slurm prints them.
+func flagsInDisplayOrder() []QOSFlags {
 	return []QOSFlags{DenyOnLimit, EnforceUsageThreshold, PartitionMinNodes, PartitionMaxNodes, PartitionTimeLimit,
 		RequiresReservation, OverPartQOS, NoReserve, NoDecay, Relative, UsageFactorSafe}
 }
 
-// Waives is which limits of partitions do not hold for jobs of a QOS; it may be nil.
+// WaivedLimits returns the partition limits that do not apply to jobs of q, which may be nil.
 func (q *QOS) Waives() partition.Waived {
 	if q == nil {
 		return partition.Waived{}
@@ -60,11 +60,11 @@ func (q *QOS) Waives() partition.Waived {
 	return partition.Waived{MaxNodes: q.Flags.Has(PartitionMaxNodes), MinNodes: q.Flags.Has(PartitionMinNodes), Time: q.Flags.Has(PartitionTimeLimit)}
 }
 
-// String lists the names with commas between them.
+// String returns the comma-separated flag names.
 func (f QOSFlags) String() string {
 	var out []string
 	names := qosFlagNames()
-	for _, g := range shown() {
+	for _, g := range flagsInDisplayOrder() {
 		if f.Has(g) {
 			out = append(out, names[bits.TrailingZeros32(uint32(g))])
 		}
@@ -72,7 +72,7 @@ func (f QOSFlags) String() string {
 	return strings.Join(out, ",")
 }
 
-// QOSFlag finds a flag by its name, in any case; 0 if there is none.
+// ParseQOSFlag returns the flag with the given name, ignoring case, or 0 if there is none.
 func QOSFlag(name string) QOSFlags {
 	for i, known := range qosFlagNames() {
 		if strings.EqualFold(name, known) {

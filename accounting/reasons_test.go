@@ -8,9 +8,9 @@ import (
 	"muster/job"
 )
 
-// The reason of each limit on a resource, in Slurm's words: first that of an association,
-// then that of a QOS. A job of ann's on two nodes asks for 4 CPUs, 400 MB, 4 GPUs and 4 licences for ten
-// minutes, and is billed 4.
+// limitReasons lists Slurm's pending reason for each limit and TRES, first for an association and
+// then for a QOS. The test job requests two nodes, 4 CPUs, 400 MB, 4 GPUs and 4 licenses for ten
+// minutes, with a billing of 4.
 const limitReasons = `
 GrpTRES          cpu             AssocGrpCpuLimit                QOSGrpCpuLimit
 GrpTRES          mem             AssocGrpMemLimit                QOSGrpMemLimit
@@ -78,8 +78,8 @@ MinTRES          billing         -                               QOSMinBilling
 MinTRES          gres/gpu        -                               QOSMinGRES
 MinTRES          license/matlab  -                               QOSMinLicense`
 
-// place is where a limit of that name stands.
-func place(q *QOS, l *Limits, name string) *Amounts {
+// limitField returns the field that stores the named limit.
+func limitField(q *QOS, l *Limits, name string) *Amounts {
 	return map[string]*Amounts{
 		"GrpTRES": &l.GrpTRES, "GrpTRESMins": &l.GrpTRESMins, "GrpTRESRunMins": &l.GrpTRESRunMins,
 		"MaxTRES": &l.MaxTRES, "MaxTRESMins": &l.MaxTRESMins, "MaxTRESPerNode": &l.MaxTRESPerNode,
@@ -88,7 +88,7 @@ func place(q *QOS, l *Limits, name string) *Amounts {
 	}[name]
 }
 
-func TestEachLimitHasItsReason(t *testing.T) {
+func TestCheckStart_ReasonPerLimit(t *testing.T) {
 	half := job.Share{CPUs: 2, MemoryMB: 200, Devices: []job.DeviceShare{{Name: "gpu", Type: "a", Count: 2}}}
 	want := UseOf(&job.Allocation{Partition: "main", CPUs: 4, MemoryMB: 400, Billing: 4, Nodes: []job.Share{half, half},
 		Licenses: []job.License{{Name: "matlab", Count: 4}}})
@@ -111,10 +111,10 @@ func TestEachLimitHasItsReason(t *testing.T) {
 				tight, wide = wide, tight
 			}
 			for limit, expected := range map[uint64]string{tight: reason, wide: "None"} {
-				*place(q, limits, name) = Amounts{{resource, limit}}
-				r := RulesOf(book(t, Change{QOS: q}, Change{Assoc: a}), []string{"safe", "qos"})
-				k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: want, Wall: 10, Now: 1}
-				if got := r.Start(held{}, &k); got.Reason.String() != expected {
+				*limitField(q, limits, name) = Amounts{{resource, limit}}
+				r := RulesOf(newTestRegistry(t, Change{QOS: q}, Change{Assoc: a}), []string{"safe", "qos"})
+				req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: want, Wall: 10, Now: 1}
+				if got := r.Start(fakeInUse{}, &req); got.Reason.String() != expected {
 					t.Errorf("%s=%s=%d: got %v (%s), want %s", name, resource, limit, got.Reason, got.Detail, expected)
 				}
 			}

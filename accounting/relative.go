@@ -5,22 +5,23 @@ import (
 	"slices"
 )
 
-// Relative tells whether the book has a QOS whose limits are percentages.
-func (b *Registry) Relative() bool {
-	return slices.ContainsFunc(b.QOS, func(q *QOS) bool { return q.Flags.Has(Relative) })
+// HasRelativeQOS reports whether any QOS has the Relative flag.
+func (r *Registry) Relative() bool {
+	return slices.ContainsFunc(r.QOS, func(q *QOS) bool { return q.Flags.Has(Relative) })
 }
 
-// Absolute is the book with the limits on resources of such QOS worked out from what they
-// are parts of: that of a QOS by its name (sacctmgr(1), Relative).
-func (b *Registry) Absolute(of func(qos string) Amounts) *Registry {
-	out := *b
-	out.QOS = slices.Clone(b.QOS)
-	for i, q := range b.QOS {
+// ResolveRelative returns a copy of the registry in which the percentage limits of each Relative
+// QOS are converted to absolute counts (sacctmgr(1), Relative). totalFor returns the resources
+// that a QOS's percentages refer to.
+func (r *Registry) Absolute(totalFor func(qos string) Amounts) *Registry {
+	out := *r
+	out.QOS = slices.Clone(r.QOS)
+	for i, q := range r.QOS {
 		if !q.Flags.Has(Relative) {
 			continue
 		}
 		next := *q
-		whole := of(q.Name)
+		whole := totalFor(q.Name)
 		for _, l := range []*Amounts{
 			&next.Limits.GrpTRES, &next.Limits.GrpTRESMins, &next.Limits.GrpTRESRunMins, &next.Limits.MaxTRES, &next.Limits.MaxTRESMins, &next.Limits.MaxTRESPerNode,
 			&next.PerUser.TRES, &next.PerUser.TRESRunMins, &next.PerAccount.TRES, &next.PerAccount.TRESRunMins, &next.MinTRES,
@@ -32,7 +33,8 @@ func (b *Registry) Absolute(of func(qos string) Amounts) *Registry {
 	return &out
 }
 
-// percentOf is the list with each number taken as a percentage, at most 100, and rounded down.
+// percentOf interprets each count in l as a percentage (capped at 100) of whole and returns the
+// absolute counts, rounded down.
 func (l Amounts) percentOf(whole Amounts) Amounts {
 	out := slices.Clone(l)
 	for i := range out {

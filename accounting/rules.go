@@ -8,34 +8,34 @@ import (
 	"muster/job"
 )
 
-// Rules judge jobs by a book, as far as the cluster enforces it (policy.enforce,
-// AccountingStorageEnforce in slurm.conf(5)).
+// Rules checks jobs against a registry, to the extent that the cluster enforces it
+// (policy.enforce; AccountingStorageEnforce in slurm.conf(5)).
 type Rules struct {
 	Book         *Registry
 	Associations bool // jobs need an association
-	QOS          bool // and a QOS that it may use
+	QOS          bool // jobs need a QOS that their association allows
 	Limits       bool
-	Safe         bool       // a job starts only if its limits let it run to its end
-	Decays       bool       // what was used counts less as time passes
-	Used         Used       // what was used so far; needed for limits
-	Partitions   Partitions // nil: no partition has a QOS
-	Fair         Fair       // nil: UsageThreshold is not judged
+	Safe         bool       // a job starts only if its limits let it run to completion
+	Decays       bool       // past usage decays over time
+	Used         Used       // past usage; required if Limits is set
+	Partitions   Partitions // nil if no partition has a QOS
+	Fair         Fair       // nil disables UsageThreshold
 }
 
-// Fair tells the fair-share factor of a user's association.
+// FairShareSource provides the fair-share factor of a user's association.
 type Fair interface {
 	FairShare(a *Association) Fraction
 }
 
-// Partitions tells which QOS the partitions have; "" for none.
+// PartitionQOSSource provides the QOS of each partition, or "" if it has none.
 type Partitions interface {
 	QOSOf(partition string) string
 }
 
-// RulesOf reads the words of policy.enforce: limits, qos and safe each need
-// associations, and safe needs limits.
-func RulesOf(b *Registry, enforce []string) *Rules {
-	r := &Rules{Book: b, Used: unused{}}
+// NewRules returns the rules for the keywords of policy.enforce. "limits", "qos" and "safe" each
+// imply "associations", and "safe" implies "limits".
+func RulesOf(reg *Registry, enforce []string) *Rules {
+	r := &Rules{Book: reg, Used: noUsage{}}
 	for _, w := range enforce {
 		r.Associations = true
 		r.QOS = r.QOS || w == "qos"
@@ -45,17 +45,18 @@ func RulesOf(b *Registry, enforce []string) *Rules {
 	return r
 }
 
-// LimitRequest is what a job wants: to be submitted, or to start.
+// LimitRequest describes a job that is to be submitted or started.
 type LimitRequest struct {
 	Account, User, Partition, QOS string
-	Want                          InUse       // Submitted: of how many tasks it is
-	Wall                          job.Minutes // its time limit, Unlimited included; 0: not known yet
-	Now                           job.Time    // for limits on what running jobs have left
-	AfterHalfLife                 bool        // past use counts half, where it decays
-	Granted                       bool        // an operator gave the job its QOS: the user may have none of it
+	Want                          InUse       // requested resources; Submitted is the number of array tasks
+	Wall                          job.Minutes // time limit, possibly Unlimited; 0 if not yet known
+	Now                           job.Time    // reference time for limits on remaining run minutes
+	AfterHalfLife                 bool        // count decaying past usage at half its value
+	Granted                       bool        // an operator assigned the QOS, so the user needs no access to it
 }
 
-// Judged is what a job uses as far as limits hold it: none of the CPUs that an operator gave it.
+// EnforcedUse returns the part of u that counts against limits. CPUs are exempt if an operator set
+// the job's size.
 func Judged(q *job.Request, u InUse) InUse {
 	if q.Size.ByAdmin {
 		u.CPUs = 0
@@ -63,78 +64,84 @@ func Judged(q *job.Request, u InUse) InUse {
 	return u
 }
 
-// Uses tells what is held at present.
+// InUseSource provides the resources that jobs currently hold.
 type Uses interface {
 	Use(h UsageKey) InUse
 }
 
-// Totals are uses that know what an account and all below it hold, so that it need
-// not be added up for each job.
+// InUseTotals is an InUseSource with precomputed totals for each account subtree, which saves
+// summing them for every job.
 type Totals interface {
 	Uses
 	Below(account string) InUse
 }
 
-// SumOf adds up what an account and all below it hold.
-func (b *Registry) SumOf(uses Uses, account string) InUse {
-	sum := uses.Use(UsageKey{Kind: HeldByAccount, Account: account})
-	for _, a := range b.Below(account) {
+// SubtreeInUse sums the resources held by an account and its sub-accounts.
+func (r *Registry) SumOf(inUse Uses, account string) InUse {
+	sum := inUse.Use(UsageKey{Kind: HeldByAccount, Account: account})
+	for _, a := range r.Below(account) {
 		if a.User == "" {
-			more := b.SumOf(uses, a.Account)
+			more := r.SumOf(inUse, a.Account)
 			sum = sum.Plus(&more)
 		}
 	}
 	return sum
 }
 
-// Refusal is why a job may not start, or not be submitted. The zero value is
-// consent.
+// Refusal explains why a job may not be submitted or started. The zero value means that it may.
 type Refusal struct {
 	Reason job.Reason
 	Detail string
 }
 
-// Is tells whether anything is refused.
+// Refused reports whether r is an actual refusal rather than the zero value.
 func (r Refusal) Is() bool { return r.Reason != job.ReasonNone }
 
-// Member tells whether a job belongs: it has an association, and may use its QOS.
-func (r *Rules) Member(k *LimitRequest) Refusal {
+// CheckAccess checks that the job has an association and may use its QOS.
+func (r *Rules) Member(req *LimitRequest) Refusal {
 	if !r.Associations {
 		return Refusal{}
 	}
-	a := r.Book.Of(k.Account, k.User, k.Partition)
+	a := r.Book.Of(req.Account, req.User, req.Partition)
 	if a == nil {
-		return Refusal{job.ReasonInvalidAccount, fmt.Sprintf("user %s is not in account %q", k.User, k.Account)}
+		return Refusal{job.ReasonInvalidAccount, fmt.Sprintf("user %s is not in account %q", req.User, req.Account)}
 	}
-	if r.QOS && (r.Book.QOSNamed(k.QOS) == nil || !k.Granted && !slices.Contains(r.Book.Allowed(a), k.QOS)) {
-		return Refusal{job.ReasonInvalidQOS, fmt.Sprintf("user %s in account %s may not use QOS %q", k.User, k.Account, k.QOS)}
+	if r.QOS && !r.mayUseQOS(a, req) {
+		return Refusal{job.ReasonInvalidQOS, fmt.Sprintf("user %s in account %s may not use QOS %q", req.User, req.Account, req.QOS)}
 	}
 	return Refusal{}
 }
 
-// Worthy tells whether a member's fair share is not below the threshold of its QOS
-// (sacctmgr(1), EnforceUsageThreshold). Starts do not change it before use is counted
-// anew, so that it is not judged at each again.
-func (r *Rules) Worthy(k *LimitRequest) Refusal {
-	q := r.Book.QOSNamed(k.QOS)
-	own := r.Book.Of(k.Account, k.User, k.Partition)
-	if r.Fair == nil || q == nil || own == nil || !q.Flags.Has(EnforceUsageThreshold) {
+// mayUseQOS reports whether the requested QOS exists and is either allowed for a
+// or was assigned by an operator.
+func (r *Rules) mayUseQOS(a *Association, req *LimitRequest) bool {
+	return r.Book.QOSNamed(req.QOS) != nil && (req.Granted || slices.Contains(r.Book.Allowed(a), req.QOS))
+}
+
+// CheckUsageThreshold checks the association's fair-share factor against the QOS's threshold
+// (sacctmgr(1), EnforceUsageThreshold). The factor changes only when usage is updated, so the
+// check need not be repeated after each job start.
+func (r *Rules) Worthy(req *LimitRequest) Refusal {
+	q := r.Book.QOSNamed(req.QOS)
+	own := r.Book.Of(req.Account, req.User, req.Partition)
+	enforced := q != nil && q.Flags.Has(EnforceUsageThreshold)
+	if !enforced || r.Fair == nil || own == nil {
 		return Refusal{}
 	}
 	n, ok := q.UsageThreshold.Get()
 	if have := r.Fair.FairShare(own).Millionths(); ok && have < n {
-		return Refusal{job.ReasonQOSUsageThreshold, fmt.Sprintf("QOS %s: its fair share is %d millionths, UsageThreshold is %d", q.Name, have, n)}
+		return Refusal{job.ReasonQOSUsageThreshold, fmt.Sprintf("QOS %s: fair-share factor %d is below UsageThreshold %d (both in millionths)", q.Name, have, n)}
 	}
 	return Refusal{}
 }
 
-// LeastForeseen is the least priority of a job for which room is kept when it cannot start
-// now: MinPrioThreshold of the first level that has one.
-func (r *Rules) LeastForeseen(k *LimitRequest) uint64 {
+// MinPrioThreshold returns the minimum priority that a job needs to get a backfill reservation,
+// taken from the first level that sets one. It returns 0 if none does.
+func (r *Rules) LeastForeseen(req *LimitRequest) uint64 {
 	if !r.Limits {
 		return 0
 	}
-	for l := range r.Levels(k) {
+	for l := range r.Levels(req) {
 		if n, ok := l.Limits.MinPrio.Get(); ok && n > 0 {
 			return n
 		}
@@ -142,121 +149,133 @@ func (r *Rules) LeastForeseen(k *LimitRequest) uint64 {
 	return 0
 }
 
-// Start tells whether a job may start, by what others of the same account, user
-// and QOS hold.
-func (r *Rules) Start(uses Uses, k *LimitRequest) Refusal {
-	if no := r.Member(k); no.Is() || !r.Limits {
-		return no
+// CheckStart checks whether a job may start, given the resources held by other jobs of the same
+// account, user and QOS.
+func (r *Rules) Start(inUse Uses, req *LimitRequest) Refusal {
+	if refusal := r.Member(req); refusal.Is() || !r.Limits {
+		return refusal
 	}
-	return r.check(uses, k).start()
+	return r.newLimitCheck(inUse, req).checkStart()
 }
 
-// StartAtLeast is Start for a job that is not placed yet: Want is the least that
-// it can come to, so what asks for a least amount is not judged.
-func (r *Rules) StartAtLeast(uses Uses, k *LimitRequest) Refusal {
-	if no := r.Member(k); no.Is() {
-		return no
+// CheckStartUnplaced is CheckStart for a job whose nodes are not selected yet. req.Want is only a
+// lower bound, so minimum and per-node limits are not checked.
+func (r *Rules) StartAtLeast(inUse Uses, req *LimitRequest) Refusal {
+	if refusal := r.Member(req); refusal.Is() {
+		return refusal
 	}
-	return r.LimitsAtLeast(uses, k)
+	return r.LimitsAtLeast(inUse, req)
 }
 
-// MinutesAtLeast is LimitsAtLeast for the limits on minutes of jobs and of resources alone.
-func (r *Rules) MinutesAtLeast(uses Uses, k *LimitRequest) Refusal {
-	c := r.check(uses, k)
-	c.early = true
+// CheckMinutesUnplaced is CheckLimitsUnplaced restricted to the limits on wall-clock minutes and
+// TRES-minutes.
+func (r *Rules) MinutesAtLeast(inUse Uses, req *LimitRequest) Refusal {
+	c := r.newLimitCheck(inUse, req)
+	c.unplaced = true
 	for l := range c.levels.each {
-		no := cmp.Or(c.walls(&l), c.usedUp(&l), c.running(&l, l.Limits.GrpTRESRunMins, c.useOf, l.kind(qosRunMinutes, assocRunMinutes)), c.jobMinutes(&l))
+		refusal := cmp.Or(
+			c.checkGrpWall(&l),
+			c.checkGrpMinutes(&l),
+			c.checkRunMinutes(&l, l.Limits.GrpTRESRunMins, c.levelUse, l.pickKind(qosRunMinutes, assocRunMinutes)),
+			c.checkJobMinutes(&l),
+		)
 		if q := l.QOS; q != nil {
-			no = cmp.Or(no, c.running(&l, q.PerAccount.TRESRunMins, c.useOfAccount, accountRunMinutes), c.running(&l, q.PerUser.TRESRunMins, c.useOfUser, userRunMinutes))
+			refusal = cmp.Or(
+				refusal,
+				c.checkRunMinutes(&l, q.PerAccount.TRESRunMins, c.qosAccountUse, accountRunMinutes),
+				c.checkRunMinutes(&l, q.PerUser.TRESRunMins, c.qosUserUse, userRunMinutes),
+			)
 		}
-		if no.Is() {
-			return no
+		if refusal.Is() {
+			return refusal
 		}
 	}
 	return Refusal{}
 }
 
-// LimitsAtLeast is StartAtLeast for a job that is known to belong.
-func (r *Rules) LimitsAtLeast(uses Uses, k *LimitRequest) Refusal {
+// CheckLimitsUnplaced is CheckStartUnplaced for a job that has already passed CheckAccess.
+func (r *Rules) LimitsAtLeast(inUse Uses, req *LimitRequest) Refusal {
 	if !r.Limits {
 		return Refusal{}
 	}
-	c := r.check(uses, k)
-	c.early = true
-	return c.start()
+	c := r.newLimitCheck(inUse, req)
+	c.unplaced = true
+	return c.checkStart()
 }
 
-// Queue tells whether a job may be in the queue: that no submit limit is passed.
-func (r *Rules) Queue(uses Uses, k *LimitRequest) Refusal {
+// CheckSubmit checks that queuing the job exceeds no submit limit.
+func (r *Rules) Queue(inUse Uses, req *LimitRequest) Refusal {
 	if !r.Limits {
 		return Refusal{}
 	}
-	return r.check(uses, k).submits()
+	return r.newLimitCheck(inUse, req).checkSubmit()
 }
 
-// Possible tells, for a QOS with DenyOnLimit, whether a job could ever start: that
-// it passes no limit even when nobody else has a job.
-func (r *Rules) Possible(k *LimitRequest) Refusal {
-	c := r.check(nobody{}, k)
-	if !r.Limits || !c.levels.flag(DenyOnLimit) {
+// CheckFeasible checks whether a job could ever start, that is, whether it stays within all limits
+// when no other jobs exist. It applies only if a QOS of the job has DenyOnLimit.
+func (r *Rules) Possible(req *LimitRequest) Refusal {
+	c := r.newLimitCheck(emptyCluster{}, req)
+	if !r.Limits || !c.levels.hasFlag(DenyOnLimit) {
 		return Refusal{}
 	}
-	c.alone = true
-	return c.possible()
+	c.isolated = true
+	return c.checkFeasible()
 }
 
-// DefaultWall is the time limit that a job gets which names none, in a partition without a default:
-// the longest that limits on time allow; 0 if there are none. With DenyOnLimit those on minutes
-// of one job count, too.
-func (r *Rules) DefaultWall(k *LimitRequest) job.Minutes {
+// DefaultTimeLimit returns the time limit for a job that specifies none in a partition without a
+// default: the longest that the wall-time limits allow, or 0 if there are none. With DenyOnLimit,
+// MaxTRESMins counts too.
+func (r *Rules) DefaultWall(req *LimitRequest) job.Minutes {
 	if !r.Limits {
 		return 0
 	}
-	c := r.check(nobody{}, k)
-	least := uint64(0)
-	take := func(n uint64, ok bool) {
-		if ok && n > 0 && (least == 0 || n < least) {
-			least = n
+	c := r.newLimitCheck(emptyCluster{}, req)
+	shortest := uint64(0)
+	consider := func(n uint64, ok bool) {
+		tighter := shortest == 0 || n < shortest
+		if ok && n > 0 && tighter {
+			shortest = n
 		}
 	}
 	for l := range c.levels.each {
-		take(l.Limits.MaxWall.Get())
+		consider(l.Limits.MaxWall.Get())
 		if l.QOS != nil {
-			take(l.Limits.GrpWall.Get())
+			consider(l.Limits.GrpWall.Get())
 		}
 		for _, a := range l.Limits.MaxTRESMins {
-			if want := k.Want.Get(a.Name); want > 0 && c.levels.flag(DenyOnLimit) {
-				take(a.Count/want, true)
+			if want := req.Want.Get(a.Name); want > 0 && c.levels.hasFlag(DenyOnLimit) {
+				consider(a.Count/want, true)
 			}
 		}
 	}
-	return job.Minutes(min(least, uint64(job.Unlimited)))
+	return job.Minutes(min(shortest, uint64(job.Unlimited)))
 }
 
-func (r *Rules) check(uses Uses, k *LimitRequest) *check {
-	c := &check{rules: r, uses: uses, ask: k, qos: r.Book.QOSNamed(k.QOS), levels: r.levelsOf(k)}
+func (r *Rules) newLimitCheck(inUse Uses, req *LimitRequest) *limitCheck {
+	c := &limitCheck{rules: r, inUse: inUse, req: req, qos: r.Book.QOSNamed(req.QOS), levels: r.levelsFor(req)}
 	if c.qos == nil {
 		c.qos = &QOS{}
 	}
 	return c
 }
 
-// partQOS is the QOS of a partition; "" if it has none.
-func (r *Rules) partQOS(partition string) string {
+// partitionQOS returns the QOS of a partition, or "" if it has none.
+func (r *Rules) partitionQOS(partition string) string {
 	if r.Partitions == nil {
 		return ""
 	}
 	return r.Partitions.QOSOf(partition)
 }
 
-// nobody holds anything: what is refused even so can never start.
-type nobody struct{}
+// emptyCluster is an InUseSource without any jobs. A job that is refused against it can never
+// start.
+type emptyCluster struct{}
 
-// Use implements Uses.
-func (nobody) Use(UsageKey) InUse { return InUse{} }
+// InUse implements InUseSource.
+func (emptyCluster) Use(UsageKey) InUse { return InUse{} }
 
-// unused is a cluster in which nothing was used so far.
-type unused struct{}
+// noUsage is a UsageSource without any past usage.
+type noUsage struct{}
 
-// Usage implements Used.
-func (unused) Usage(string, string, string, string) *Usage { return &Usage{} }
+// Usage implements UsageSource.
+func (noUsage) Usage(string, string, string, string) *Usage { return &Usage{} }

@@ -7,14 +7,14 @@ import (
 	"muster/job"
 )
 
-// held is what is in use in a test.
-type held map[UsageKey]InUse
+// fakeInUse is an InUseSource backed by a map.
+type fakeInUse map[UsageKey]InUse
 
-// Use implements Uses.
-func (h held) Use(k UsageKey) InUse { return h[k] }
+// InUse implements InUseSource.
+func (h fakeInUse) Use(k UsageKey) InUse { return h[k] }
 
-// add counts a job of ann's in account lab as running.
-func (h held) add(a *job.Allocation) held {
+// add counts a running job of user ann in account lab.
+func (h fakeInUse) add(a *job.Allocation) fakeInUse {
 	use := UseOf(a)
 	for k := range Holders("lab", "ann", "main", "q", "") {
 		have := h[k]
@@ -27,8 +27,9 @@ func alloc(cpus uint32) *job.Allocation {
 	return &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Nodes: []job.Share{{CPUs: cpus, Devices: []job.DeviceShare{{Name: "gpu", Type: "a", Count: 1}}}}}
 }
 
-// book has root > dept > lab > ann, and a QOS q that ann may use.
-func book(t *testing.T, changes ...Change) *Registry {
+// newTestRegistry returns the tree root > dept > lab > ann with a QOS q that ann may use, after
+// applying changes.
+func newTestRegistry(t *testing.T, changes ...Change) *Registry {
 	t.Helper()
 	base := []Change{
 		{Account: &Account{Name: "dept"}}, {Assoc: &Association{Account: "dept", Parent: "root", Shares: 1}},
@@ -36,14 +37,14 @@ func book(t *testing.T, changes ...Change) *Registry {
 		{User: &User{Name: "ann", Default: "lab"}}, {QOS: &QOS{Name: "q"}},
 		{Assoc: &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}}},
 	}
-	b, err := Initial().With(append(base, changes...))
+	reg, err := Initial().With(append(base, changes...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b
+	return reg
 }
 
-func TestLimitsHoldJobs(t *testing.T) {
+func TestCheckStart_Limits(t *testing.T) {
 	cpu := Amounts{{"cpu", 3}}
 	ann := func(l Limits) Change {
 		return Change{Assoc: &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}, Limits: l}}
@@ -67,46 +68,46 @@ func TestLimitsHoldJobs(t *testing.T) {
 		{"QOS jobs", q(QOS{Limits: Limits{GrpJobs: AtMost(1)}}), 10, job.ReasonQOSGrpJobsLimit},
 		{"QOS CPUs", q(QOS{Limits: Limits{GrpTRES: cpu}}), 10, job.ReasonQOSGrpCpuLimit},
 		{"QOS CPUs of a user", q(QOS{PerUser: Part{TRES: cpu}}), 10, job.ReasonQOSMaxCpuPerUserLimit},
-		{"QOS devices of a user by type", q(QOS{PerUser: Part{TRES: Amounts{{"gres/gpu:a", 1}}}}), 10, job.ReasonQOSMaxGRESPerUser},
+		{"QOS typed GRES per user", q(QOS{PerUser: Part{TRES: Amounts{{"gres/gpu:a", 1}}}}), 10, job.ReasonQOSMaxGRESPerUser},
 		{"QOS CPUs of a job, enough", q(QOS{Limits: Limits{MaxTRES: cpu}}), 10, job.ReasonNone},
 		{"QOS CPUs of a job", q(QOS{Limits: Limits{MaxTRES: Amounts{{"cpu", 1}}}}), 10, job.ReasonQOSMaxCpuPerJobLimit},
 		{"QOS time", q(QOS{Limits: Limits{MaxWall: AtMost(9)}}), 10, job.ReasonQOSMaxWallDurationPerJobLimit},
 		{"QOS time, just enough", q(QOS{Limits: Limits{MaxWall: AtMost(10)}}), 10, job.ReasonNone},
 		{"QOS time and no limit", q(QOS{Limits: Limits{MaxWall: AtMost(10)}}), job.Unlimited, job.ReasonQOSMaxWallDurationPerJobLimit},
-		{"QOS least CPUs", q(QOS{MinTRES: cpu}), 10, job.ReasonQOSMinCpuNotSatisfied},
+		{"QOS minimum CPUs", q(QOS{MinTRES: cpu}), 10, job.ReasonQOSMinCpuNotSatisfied},
 		{"jobs of a user", ann(Limits{MaxJobs: AtMost(1)}), 10, job.ReasonAssocMaxJobsLimit},
 		{"jobs of users of an account, inherited", dept(Limits{MaxJobs: AtMost(1)}), 10, job.ReasonAssocMaxJobsLimit},
-		{"no jobs of an account above", dept(Limits{GrpJobs: AtMost(0)}), 10, job.ReasonAssocGrpJobsLimit},
-		{"CPUs of an account above", dept(Limits{GrpTRES: cpu}), 10, job.ReasonAssocGrpCpuLimit},
+		{"GrpJobs=0 on an ancestor", dept(Limits{GrpJobs: AtMost(0)}), 10, job.ReasonAssocGrpJobsLimit},
+		{"CPUs of an ancestor", dept(Limits{GrpTRES: cpu}), 10, job.ReasonAssocGrpCpuLimit},
 		{"time inherited", dept(Limits{MaxWall: AtMost(5)}), 10, job.ReasonAssocMaxWallDurationPerJobLimit},
 		{"CPUs of a job", ann(Limits{MaxTRES: Amounts{{"cpu", 1}}}), 10, job.ReasonAssocMaxCpuPerJobLimit},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := RulesOf(book(t, c.change), []string{"limits", "qos"})
-			k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
-			if got := r.Start(held{}.add(alloc(2)), &k); got.Reason != c.want {
+			r := RulesOf(newTestRegistry(t, c.change), []string{"limits", "qos"})
+			req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
+			if got := r.Start(fakeInUse{}.add(alloc(2)), &req); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)
 			}
 			r.Limits = false
-			if got := r.Start(held{}.add(alloc(2)), &k); got.Is() {
-				t.Errorf("limits that are not enforced hold a job: %v", got.Reason)
+			if got := r.Start(fakeInUse{}.add(alloc(2)), &req); got.Is() {
+				t.Errorf("job refused although limits are not enforced: %v", got.Reason)
 			}
 		})
 	}
 }
 
-// A limit that the QOS sets takes the place of the association's.
-func TestQOSGoesBeforeAssociation(t *testing.T) {
-	b := book(t, Change{QOS: &QOS{Name: "q", PerUser: Part{Jobs: AtMost(5)}}},
+// A QOS limit overrides the association's.
+func TestCheckStart_QOSOverridesAssociation(t *testing.T) {
+	reg := newTestRegistry(t, Change{QOS: &QOS{Name: "q", PerUser: Part{Jobs: AtMost(5)}}},
 		Change{Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+q"}, Limits: Limits{MaxJobs: AtMost(1)}}})
-	k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2))}
-	if got := RulesOf(b, []string{"limits"}).Start(held{}.add(alloc(2)), &k); got.Is() {
-		t.Errorf("held by %v", got.Reason)
+	req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2))}
+	if got := RulesOf(reg, []string{"limits"}).Start(fakeInUse{}.add(alloc(2)), &req); got.Is() {
+		t.Errorf("refused with %v", got.Reason)
 	}
 }
 
-func TestMembers(t *testing.T) {
-	b := book(t)
+func TestCheckAccess(t *testing.T) {
+	reg := newTestRegistry(t)
 	for _, c := range []struct {
 		user, account, qos string
 		enforce            []string
@@ -121,52 +122,52 @@ func TestMembers(t *testing.T) {
 		{"ann", "lab", "other", []string{"associations"}, job.ReasonNone},
 		{"root", "root", "q", []string{"qos"}, job.ReasonInvalidQOS},
 	} {
-		k := LimitRequest{User: c.user, Account: c.account, QOS: c.qos}
-		if got := RulesOf(b, c.enforce).Member(&k); got.Reason != c.want {
+		req := LimitRequest{User: c.user, Account: c.account, QOS: c.qos}
+		if got := RulesOf(reg, c.enforce).Member(&req); got.Reason != c.want {
 			t.Errorf("%s in %s with %s, enforcing %v: got %v, want %v", c.user, c.account, c.qos, c.enforce, got.Reason, c.want)
 		}
 	}
 }
 
 func TestSubmitLimits(t *testing.T) {
-	b := book(t, Change{Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+q"}, Limits: Limits{MaxSubmit: AtMost(3)}}})
-	r := RulesOf(b, []string{"limits"})
-	k := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: InUse{Submitted: 2}}
-	if got := r.Queue(held{}.add(alloc(1)), &k); got.Is() {
-		t.Errorf("the third is refused: %v", got.Reason)
+	reg := newTestRegistry(t, Change{Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+q"}, Limits: Limits{MaxSubmit: AtMost(3)}}})
+	r := RulesOf(reg, []string{"limits"})
+	req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: InUse{Submitted: 2}}
+	if got := r.Queue(fakeInUse{}.add(alloc(1)), &req); got.Is() {
+		t.Errorf("third job refused: %v", got.Reason)
 	}
-	k.Want.Submitted = 3 // an array counts by its tasks
-	if got := r.Queue(held{}.add(alloc(1)), &k); got.Reason != job.ReasonAssocMaxSubmitJobLimit {
+	req.Want.Submitted = 3 // each array task counts
+	if got := r.Queue(fakeInUse{}.add(alloc(1)), &req); got.Reason != job.ReasonAssocMaxSubmitJobLimit {
 		t.Errorf("got %v", got.Reason)
 	}
 }
 
-func TestUnfitBooksAreRefused(t *testing.T) {
-	b := book(t)
+func TestRegistry_RejectsInvalidChanges(t *testing.T) {
+	reg := newTestRegistry(t)
 	for name, c := range map[string]Change{
-		"user of no account":    {User: &User{Name: "x", Default: "lab"}},
-		"unknown account":       {Assoc: &Association{Account: "nope", User: "ann"}},
-		"unknown user":          {Assoc: &Association{Account: "lab", User: "nope"}},
-		"unknown QOS":           {Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+nope"}}},
-		"unknown parent":        {Assoc: &Association{Account: "lab", Parent: "nope"}},
-		"circle":                {Assoc: &Association{Account: "dept", Parent: "lab"}},
-		"QOS in use":            {Delete: true, QOS: &QOS{Name: "q"}},
-		"default account lost":  {Delete: true, Assoc: &Association{Account: "lab", User: "ann"}},
-		"account without place": {Account: &Account{Name: "new"}},
-		"delete what is not":    {Delete: true, Account: &Account{Name: "nope"}},
-		"nothing":               {},
-		"account still in tree": {Delete: true, Account: &Account{Name: "dept"}},
+		"user not in default account": {User: &User{Name: "x", Default: "lab"}},
+		"unknown account":             {Assoc: &Association{Account: "nope", User: "ann"}},
+		"unknown user":                {Assoc: &Association{Account: "lab", User: "nope"}},
+		"unknown QOS":                 {Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+nope"}}},
+		"unknown parent":              {Assoc: &Association{Account: "lab", Parent: "nope"}},
+		"cycle":                       {Assoc: &Association{Account: "dept", Parent: "lab"}},
+		"QOS in use":                  {Delete: true, QOS: &QOS{Name: "q"}},
+		"default account lost":        {Delete: true, Assoc: &Association{Account: "lab", User: "ann"}},
+		"account without association": {Account: &Account{Name: "new"}},
+		"delete unknown account":      {Delete: true, Account: &Account{Name: "nope"}},
+		"empty change":                {},
+		"account still in tree":       {Delete: true, Account: &Account{Name: "dept"}},
 	} {
-		if _, err := b.With([]Change{c}); err == nil {
-			t.Errorf("%s: taken", name)
+		if _, err := reg.With([]Change{c}); err == nil {
+			t.Errorf("%s: accepted, want an error", name)
 		}
 	}
-	if b.Serial != 2 || b.Account("dept") == nil {
-		t.Error("a refused change left its mark")
+	if reg.Serial != 2 || reg.Account("dept") == nil {
+		t.Error("a rejected change modified the registry")
 	}
 }
 
-func TestUseAddsUp(t *testing.T) {
+func TestInUse_AddAndRemove(t *testing.T) {
 	a := UseOf(alloc(2))
 	b := UseOf(alloc(5))
 	sum := a.Plus(&b)

@@ -9,21 +9,20 @@ import (
 	"muster/partition"
 )
 
-// Usage is what the jobs of one association, or of one QOS, have used so far, less
-// what has decayed since (slurm.conf(5), PriorityDecayHalfLife). What an account has
-// used is the sum over the associations of users below it.
+// Usage is the decayed past usage of one association or one QOS (slurm.conf(5),
+// PriorityDecayHalfLife). The usage of an account is the sum over the user associations below it.
 type Usage struct {
-	Account, User, Partition string // of an association, as in the book
-	QOS                      string // of a QOS; then the others are ""
+	Account, User, Partition string // identify an association
+	QOS                      string // identifies a QOS; the fields above are then empty
 
 	Raw  Spent // billing times seconds (RawUsage)
-	Wall Spent // seconds, whatever the size of the job (for GrpWall)
+	Wall Spent // run time regardless of job size (for GrpWall)
 	TRES []TRESSpent
 }
 
-// TRESSpent is the use of one resource.
+// TRESUsage is the past usage of one resource.
 type TRESSpent struct {
-	Name string // as in Amount
+	Name string // TRES name, as in TRESCount
 	Used Spent
 }
 
@@ -44,7 +43,7 @@ func (t *TRESSpent) Code(c *wire.Coder) {
 	wire.Struct(c, 2, &t.Used)
 }
 
-// Compare orders by whose use it is.
+// Compare orders usages by QOS, account, user and partition.
 func (u *Usage) Compare(o *Usage) int {
 	for _, d := range [...]int{strings.Compare(u.QOS, o.QOS), strings.Compare(u.Account, o.Account), strings.Compare(u.User, o.User)} {
 		if d != 0 {
@@ -54,12 +53,12 @@ func (u *Usage) Compare(o *Usage) int {
 	return strings.Compare(u.Partition, o.Partition)
 }
 
-// Empty tells whether nothing is left of it.
+// IsZero reports whether all counters are zero.
 func (u *Usage) Empty() bool {
 	return u.Raw.IsZero() && u.Wall.IsZero() && !slices.ContainsFunc(u.TRES, func(t TRESSpent) bool { return !t.Used.IsZero() })
 }
 
-// Get is what was used of a resource.
+// Get returns the usage of one resource.
 func (u *Usage) Get(name string) Spent {
 	if name == "billing" {
 		return u.Raw
@@ -74,14 +73,15 @@ func (u *Usage) find(name string) (int, bool) {
 	return slices.BinarySearchFunc(u.TRES, name, func(t TRESSpent, s string) int { return strings.Compare(t.Name, s) })
 }
 
-// Add takes another usage in; its list is changed in place.
+// Add adds o to u, modifying u.TRES in place.
 func (u *Usage) Add(o *Usage) { u.merge(o, Spent.Plus) }
 
-// Sub takes it off again.
+// Sub subtracts o from u, modifying u.TRES in place.
 func (u *Usage) Sub(o *Usage) { u.merge(o, Spent.Less) }
 
 func (u *Usage) merge(o *Usage, join func(a, b Spent) Spent) {
-	u.Raw, u.Wall = join(u.Raw, o.Raw), join(u.Wall, o.Wall)
+	u.Raw = join(u.Raw, o.Raw)
+	u.Wall = join(u.Wall, o.Wall)
 	for i := range o.TRES {
 		t := &o.TRES[i]
 		at, ok := u.find(t.Name)
@@ -92,22 +92,23 @@ func (u *Usage) merge(o *Usage, join func(a, b Spent) Spent) {
 	}
 }
 
-// Each changes every number; its list is changed in place.
-func (u *Usage) Each(change func(Spent) Spent) {
-	u.Raw, u.Wall = change(u.Raw), change(u.Wall)
+// Transform applies fn to every counter, modifying u.TRES in place.
+func (u *Usage) Each(fn func(Spent) Spent) {
+	u.Raw = fn(u.Raw)
+	u.Wall = fn(u.Wall)
 	for i := range u.TRES {
-		u.TRES[i].Used = change(u.TRES[i].Used)
+		u.TRES[i].Used = fn(u.TRES[i].Used)
 	}
 }
 
-// Clone is a copy that shares nothing.
+// Clone returns a deep copy.
 func (u *Usage) Clone() *Usage {
 	c := *u
 	c.TRES = slices.Clone(u.TRES)
 	return &c
 }
 
-// UsageOver is what an allocation uses in some seconds.
+// AllocationUsage returns the usage of an allocation over the given number of seconds.
 func UsageOver(a *job.Allocation, seconds uint64) Usage {
 	use := UseOf(a)
 	u := Usage{Raw: Rate(a).Times(seconds), Wall: Over(1, seconds)}
@@ -126,18 +127,19 @@ func UsageOver(a *job.Allocation, seconds uint64) Usage {
 	return u
 }
 
-// UsageOfEnergy is the use of some joules. One of them is a watt for a second, so that
-// limits on minutes count 60 J as one, as sreport does.
+// EnergyUsage converts joules to usage. A joule is a watt-second, so limits on minutes count 60 J
+// as one minute, as sreport does.
 func UsageOfEnergy(joules uint64) Usage {
 	return Usage{TRES: []TRESSpent{{Energy, Over(joules, 1)}}}
 }
 
-// Rate is the exact billing of an allocation for one second.
+// BillingRate returns the exact billing of an allocation for one second.
 func Rate(a *job.Allocation) Spent { return Over(a.Billing, 1).Plus(Parts(a.BillingRest)) }
 
-// Bill sets what an allocation is billed by the weights of its partition
-// (slurm.conf(5), TRESBillingWeights): without any, its CPUs; else the sum of amount
-// times weight or, by rule, the highest of what nodes have and the sum of the rest.
+// SetBilling sets an allocation's billing from its partition's weights (slurm.conf(5),
+// TRESBillingWeights). Without weights the billing is the CPU count. Otherwise it is the sum of
+// amount times weight or, depending on rule, the largest node-level term plus the sum of the
+// others.
 func Bill(a *job.Allocation, weights []partition.TRESWeight, rule partition.BillingRule) {
 	if len(weights) == 0 {
 		a.Billing = uint64(a.CPUs)
@@ -145,21 +147,21 @@ func Bill(a *job.Allocation, weights []partition.TRESWeight, rule partition.Bill
 		return
 	}
 	use := UseOf(a)
-	var highest, devices, sum Spent
+	var highest, gres, sum Spent
 	for _, w := range weights {
-		part := Parts(w.Weight).Times(use.Get(w.TRES))
+		term := Parts(w.Weight).Times(use.Get(w.TRES))
 		family, _, _ := strings.Cut(w.TRES, "/")
-		ofNodes := family == "cpu" || family == "mem" || family == "node" || family == "gres"
+		nodeLevel := family == "cpu" || family == "mem" || family == "node" || family == "gres"
 		switch {
-		case rule == partition.BillSum || !ofNodes:
-			sum = sum.Plus(part)
+		case rule == partition.BillSum || !nodeLevel:
+			sum = sum.Plus(term)
 		case rule == partition.BillMaxAndGres && family == "gres":
-			devices = devices.Plus(part)
-		case part.Compare(highest) > 0:
-			highest = part
+			gres = gres.Plus(term)
+		case term.Compare(highest) > 0:
+			highest = term
 		}
 	}
-	all := sum.Plus(devices).Plus(highest)
+	all := sum.Plus(gres).Plus(highest)
 	a.Billing = all.Whole()
 	a.BillingRest = all.Less(Over(a.Billing, 1)).Lo
 }

@@ -9,55 +9,56 @@ import (
 	"muster/job"
 )
 
-// UsageKey names one count of use. What does not belong to its kind is "".
+// UsageKey identifies one InUse counter. Fields that its kind does not use are empty.
 type UsageKey struct {
 	Kind                     UsageKeyKind
 	Account, User, Partition string
 	QOS                      string
 }
 
-// UsageKeyKind says whose use is counted.
+// UsageKeyKind selects the group of jobs that a UsageKey covers.
 type UsageKeyKind uint8
 
-// The kinds of holder.
+// Kinds of UsageKey.
 const (
 	HeldByAssoc      UsageKeyKind = iota + 1 // jobs of a user in an account
-	HeldByPart                               // of these, those in one partition
-	HeldByAccount                            // of all users in an account itself, not of accounts below it
-	HeldByQOS                                // of a QOS
-	HeldByQOSUser                            // of a user in a QOS
-	HeldByQOSAccount                         // of an account in a QOS
+	HeldByPart                               // jobs of a user in an account and partition
+	HeldByAccount                            // jobs of an account, excluding sub-accounts
+	HeldByQOS                                // jobs in a QOS
+	HeldByQOSUser                            // jobs of a user in a QOS
+	HeldByQOSAccount                         // jobs of an account in a QOS
 )
 
-// Compare orders holders.
-func (h *UsageKey) Compare(o *UsageKey) int {
-	switch { // not cmp.Or, which would compare all: each change of a job comes here some hundred times
-	case h.Kind != o.Kind:
-		return cmp.Compare(h.Kind, o.Kind)
-	case h.QOS != o.QOS:
-		return strings.Compare(h.QOS, o.QOS)
-	case h.Account != o.Account:
-		return strings.Compare(h.Account, o.Account)
-	case h.User != o.User:
-		return strings.Compare(h.User, o.User)
+// Compare orders keys by kind, QOS, account, user and partition.
+func (k *UsageKey) Compare(o *UsageKey) int {
+	// cmp.Or would evaluate every comparison, and each job update calls this hundreds of times.
+	switch {
+	case k.Kind != o.Kind:
+		return cmp.Compare(k.Kind, o.Kind)
+	case k.QOS != o.QOS:
+		return strings.Compare(k.QOS, o.QOS)
+	case k.Account != o.Account:
+		return strings.Compare(k.Account, o.Account)
+	case k.User != o.User:
+		return strings.Compare(k.User, o.User)
 	}
-	return strings.Compare(h.Partition, o.Partition)
+	return strings.Compare(k.Partition, o.Partition)
 }
 
-// InUse is what jobs of a holder hold at present.
+// InUse counts the jobs of one group and the resources that they currently hold.
 type InUse struct {
 	Jobs      uint64 // running or suspended
-	Submitted uint64 // of these and waiting, array tasks counted singly
-	Accruing  uint64 // of those waiting, the ones that gather age
+	Submitted uint64 // running, suspended or pending; each array task counts
+	Accruing  uint64 // pending jobs that accrue age priority
 	CPUs      uint64
 	MemoryMB  uint64
 	Nodes     uint64
 	Billing   uint64
-	Others    Amounts // gres and licences
-	Left      []Left  // what running jobs have left to their time limits, by name
+	Others    Amounts // GRES and licenses
+	Left      []Left  // use left until the jobs' time limits, sorted by TRES name
 }
 
-// Get is how much of a resource is held.
+// Get returns the amount held of one resource.
 func (u *InUse) Get(name string) uint64 {
 	switch name {
 	case "cpu":
@@ -73,14 +74,14 @@ func (u *InUse) Get(name string) uint64 {
 	return n
 }
 
-// Clone is a copy that Add and Remove may change.
+// Clone returns a copy that is safe to modify with Add and Remove.
 func (u *InUse) Clone() InUse {
 	out := *u
 	out.Left = slices.Clone(u.Left)
 	return out
 }
 
-// Plus is the use of both.
+// Plus returns the sum of u and o without modifying either.
 func (u *InUse) Plus(o *InUse) InUse {
 	out := *u
 	if len(o.Left) > 0 {
@@ -90,7 +91,7 @@ func (u *InUse) Plus(o *InUse) InUse {
 	return out
 }
 
-// Add adds o to a use that is the caller's own: a zero value or a clone.
+// Add adds o to u in place. u must not be shared: start from a zero value or a Clone.
 func (u *InUse) Add(o *InUse) {
 	u.Jobs += o.Jobs
 	u.Submitted += o.Submitted
@@ -103,10 +104,10 @@ func (u *InUse) Add(o *InUse) {
 		have, _ := u.Others.Get(a.Name)
 		u.Others = u.Others.With(a.Name, have+a.Count)
 	}
-	u.Left = joinLeft(u.Left, o.Left, Left.plus)
+	u.Left = mergeRemaining(u.Left, o.Left, Left.add)
 }
 
-// Remove takes off what Add has added.
+// Remove undoes Add.
 func (u *InUse) Remove(o *InUse) {
 	u.Jobs -= o.Jobs
 	u.Submitted -= o.Submitted
@@ -122,13 +123,13 @@ func (u *InUse) Remove(o *InUse) {
 			u.Others = u.Others.With(a.Name, have-a.Count)
 		}
 	}
-	u.Left = joinLeft(u.Left, o.Left, Left.less)
+	u.Left = mergeRemaining(u.Left, o.Left, Left.sub)
 }
 
-// Empty tells whether nothing is held or waits.
+// IsEmpty reports whether the group has no running or pending jobs.
 func (u *InUse) Empty() bool { return u.Submitted == 0 && u.Jobs == 0 }
 
-// UseOf is what a job with an allocation holds.
+// AllocationInUse returns the resources held by one job with the given allocation.
 func UseOf(a *job.Allocation) InUse {
 	u := InUse{Jobs: 1, Submitted: 1, CPUs: uint64(a.CPUs), MemoryMB: a.MemoryMB, Nodes: uint64(len(a.Nodes)), Billing: a.Billing}
 	add := func(name string, n uint64) {
@@ -149,29 +150,29 @@ func UseOf(a *job.Allocation) InUse {
 	return u
 }
 
-// Holders are all counts that a job of an account, user, partition and QOS belongs
-// to; also lists other QOS that it counts for, those of partitions, with commas between
-// them.
-func Holders(account, user, partition, qos, also string) iter.Seq[UsageKey] {
+// UsageKeys yields the keys of all counters that a job counts toward. partitionQOS is a
+// comma-separated list of further QOS (those of its partitions) that it also counts toward.
+func Holders(account, user, partition, qos, partitionQOS string) iter.Seq[UsageKey] {
 	return func(yield func(UsageKey) bool) {
 		more := yield(UsageKey{Kind: HeldByAssoc, Account: account, User: user}) &&
 			yield(UsageKey{Kind: HeldByPart, Account: account, User: user, Partition: partition}) &&
-			yield(UsageKey{Kind: HeldByAccount, Account: account}) && ofQOS(qos, account, user, yield)
-		for name := ""; more && also != ""; {
-			name, also, _ = strings.Cut(also, ",")
+			yield(UsageKey{Kind: HeldByAccount, Account: account}) && yieldQOSKeys(qos, account, user, yield)
+		for name := ""; more && partitionQOS != ""; {
+			name, partitionQOS, _ = strings.Cut(partitionQOS, ",")
 			if name != qos {
-				more = ofQOS(name, account, user, yield)
+				more = yieldQOSKeys(name, account, user, yield)
 			}
 		}
 	}
 }
 
-func ofQOS(qos, account, user string, yield func(UsageKey) bool) bool {
+func yieldQOSKeys(qos, account, user string, yield func(UsageKey) bool) bool {
 	return yield(UsageKey{Kind: HeldByQOS, QOS: qos}) && yield(UsageKey{Kind: HeldByQOSUser, QOS: qos, User: user}) &&
 		yield(UsageKey{Kind: HeldByQOSAccount, QOS: qos, Account: account})
 }
 
-// AskedBy is the least that a job comes to by its request, before it has a place.
+// MinRequested returns a lower bound on a job's resources, derived from its request before
+// placement.
 func AskedBy(q *job.Request) InUse {
 	u := InUse{Submitted: 1, CPUs: uint64(q.Size.MinCPUs), Nodes: uint64(max(1, q.Size.MinNodes))}
 	switch q.Memory.Per {

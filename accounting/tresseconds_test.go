@@ -14,24 +14,24 @@ func (s Spent) big() *big.Int {
 	return n.Lsh(n, 64).Add(n, new(big.Int).SetUint64(s.Lo))
 }
 
-// clamp is what an exact number becomes as Spent.
+// clamp limits an exact number to the range of TRESSeconds.
 func clamp(n *big.Int) *big.Int {
 	if n.Sign() < 0 {
 		return new(big.Int)
 	}
-	if n.Cmp(most().big()) > 0 {
-		return most().big()
+	if n.Cmp(maxTRESSeconds().big()) > 0 {
+		return maxTRESSeconds().big()
 	}
 	return n
 }
 
-// rounded is n/d to the nearest, halves up.
+// rounded returns n/d rounded to nearest, with halves rounded up.
 func rounded(n, d *big.Int) *big.Int {
 	half := new(big.Int).Rsh(d, 1)
 	return new(big.Int).Div(new(big.Int).Add(n, half), d)
 }
 
-func spent(t *rapid.T, label string) Spent {
+func drawTRESSeconds(t *rapid.T, label string) Spent {
 	s := Spent{rapid.Uint64().Draw(t, label+"hi"), rapid.Uint64().Draw(t, label+"lo")}
 	if rapid.Bool().Draw(t, label+"small") {
 		s.Hi = 0
@@ -39,11 +39,11 @@ func spent(t *rapid.T, label string) Spent {
 	return s
 }
 
-// All arithmetic is that of exact numbers, held within 128 bits.
-func TestSpentCountsExactly(t *testing.T) {
+// All arithmetic must match math/big, saturated to 128 bits.
+func TestTRESSeconds_ExactArithmetic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a := spent(t, "a")
-		b := spent(t, "b")
+		a := drawTRESSeconds(t, "a")
+		b := drawTRESSeconds(t, "b")
 		n := rapid.Uint64().Draw(t, "n")
 		x := a.big()
 		y := b.big()
@@ -76,24 +76,24 @@ func TestSpentCountsExactly(t *testing.T) {
 			t.Fatalf("%v by %d thousandths: got %v, want %v", small.big(), milli, got, want)
 		}
 		if a.Compare(b) != x.Cmp(y) {
-			t.Fatalf("%v and %v are ordered otherwise", x, y)
+			t.Fatalf("wrong order for %v and %v", x, y)
 		}
 	})
 }
 
-// A big cluster for ten years, by a heavy weight on each MB, is still counted.
-func TestSpentHoldsTenYearsOfABigCluster(t *testing.T) {
+// Ten years of a large cluster with a heavy weight per MB must not overflow.
+func TestTRESSeconds_NoOverflowOnLargeCluster(t *testing.T) {
 	const nodes, memory, seconds, weight = 10_000, 2 << 20, 10 * 366 * 86400, 1_000_000
 	got := Over(nodes*memory, seconds).Times(weight)
 	want := new(big.Int).Mul(big.NewInt(nodes*memory), big.NewInt(seconds))
 	want.Mul(want, big.NewInt(weight)).Mul(want, big.NewInt(SpentUnit))
-	if got == most() || got.big().Cmp(want) != 0 {
+	if got == maxTRESSeconds() || got.big().Cmp(want) != 0 {
 		t.Errorf("got %v, want %v", got.big(), want)
 	}
 }
 
-// Decay is the power of that of one second, over years too.
-func TestDecayIsThePowerOfOneSecond(t *testing.T) {
+// The decay factor equals the one-second factor raised to the elapsed time, even over years.
+func TestDecayFactor_Precision(t *testing.T) {
 	for _, c := range []struct {
 		halfLife uint32
 		seconds  uint64
@@ -112,7 +112,7 @@ func TestDecayIsThePowerOfOneSecond(t *testing.T) {
 		got.Quo(got, new(big.Float).SetPrec(precision).SetUint64(uint64(One)))
 		diff, _ := got.Sub(got, want).Quo(got, want).Float64()
 		if diff < -1e-10 || diff > 1e-10 {
-			t.Errorf("half-life %d, %d s: off by %g of it", c.halfLife, c.seconds, diff)
+			t.Errorf("half-life %d, %d s: relative error %g", c.halfLife, c.seconds, diff)
 		}
 	}
 	if DecayOver(0, 1000) != One {

@@ -7,36 +7,37 @@ import (
 	"muster/partition"
 )
 
-// Spent is use over time: an amount of a resource, or of billing, times seconds. It
-// counts parts of 1/SpentUnit, so that billing by weights of three decimals for each
-// MB, GB or TB adds up without rounding. It does not wrap: what would pass 2^128
-// stays at the highest value, and what would pass 0 stays at 0. (10,000 nodes of 2 TB
-// for ten years come to 2^93 without a weight.)
+// TRESSeconds is an amount of a resource, or of billing, multiplied by seconds. It is a 128-bit
+// fixed-point number in units of 1/UnitsPerTRESSecond, so that billing weights with three decimals
+// per MB, GB or TB add up without rounding.
+//
+// Arithmetic saturates at 0 and at 2^128-1. For scale, 10,000 nodes of 2 TB for ten years come to
+// 2^93 without a weight.
 type Spent struct{ Hi, Lo uint64 }
 
-// SpentUnit is how many parts make one resource-second.
+// UnitsPerTRESSecond is the fixed-point scale of TRESSeconds.
 const SpentUnit = partition.BillingUnit
 
-// most is the highest value.
-func most() Spent { return Spent{^uint64(0), ^uint64(0)} }
+// maxTRESSeconds returns the value at which arithmetic saturates.
+func maxTRESSeconds() Spent { return Spent{^uint64(0), ^uint64(0)} }
 
-// Over is an amount held for some seconds.
+// NewTRESSeconds returns the usage of holding amount for the given number of seconds.
 func Over(amount, seconds uint64) Spent { return Parts(SpentUnit).Times(amount).Times(seconds) }
 
-// Parts is a number of parts.
+// TRESSecondsFromUnits converts a count of fixed-point units to TRESSeconds.
 func Parts(n uint64) Spent { return Spent{Lo: n} }
 
-// Plus is the sum.
+// Add returns s+o, saturating on overflow.
 func (s Spent) Plus(o Spent) Spent {
 	lo, c := bits.Add64(s.Lo, o.Lo, 0)
 	hi, c := bits.Add64(s.Hi, o.Hi, c)
 	if c != 0 {
-		return most()
+		return maxTRESSeconds()
 	}
 	return Spent{hi, lo}
 }
 
-// Less is the difference, at least 0.
+// Sub returns s-o, or 0 if o is larger.
 func (s Spent) Less(o Spent) Spent {
 	lo, b := bits.Sub64(s.Lo, o.Lo, 0)
 	hi, b := bits.Sub64(s.Hi, o.Hi, b)
@@ -46,23 +47,23 @@ func (s Spent) Less(o Spent) Spent {
 	return Spent{hi, lo}
 }
 
-// Times is the product with a whole number.
+// Mul returns s*n, saturating on overflow.
 func (s Spent) Times(n uint64) Spent {
 	over, high := bits.Mul64(s.Hi, n)
 	carry, lo := bits.Mul64(s.Lo, n)
 	hi, c := bits.Add64(high, carry, 0)
 	if over != 0 || c != 0 {
-		return most()
+		return maxTRESSeconds()
 	}
 	return Spent{hi, lo}
 }
 
-// Scale is the product with a fraction, rounded to the nearest part.
+// Scale returns s*f, rounded to the nearest unit.
 func (s Spent) Scale(f Fraction) Spent {
 	if f >= One {
 		return s
 	}
-	// The product has 192 bits: a, b, c from the highest.
+	// The product has 192 bits: a, b, c from most to least significant.
 	b1, c := bits.Mul64(s.Lo, uint64(f))
 	a, b2 := bits.Mul64(s.Hi, uint64(f))
 	b, carry := bits.Add64(b1, b2, 0)
@@ -73,13 +74,13 @@ func (s Spent) Scale(f Fraction) Spent {
 	return Spent{a<<1 | b>>63, b<<1 | c>>63}
 }
 
-// Thousandths is the product with n/1000, rounded to the nearest part.
+// MulThousandths returns s*n/1000, rounded to the nearest unit.
 func (s Spent) Thousandths(n uint64) Spent {
 	if n == 1000 {
 		return s
 	}
 	p := s.Times(n)
-	if p == most() {
+	if p == maxTRESSeconds() {
 		return p
 	}
 	p = p.Plus(Parts(500))
@@ -89,7 +90,7 @@ func (s Spent) Thousandths(n uint64) Spent {
 	return Spent{hi, lo}
 }
 
-// Whole is the number of whole resource-seconds, at most 2^64-1.
+// Seconds returns the number of whole TRES-seconds, capped at 2^64-1.
 func (s Spent) Whole() uint64 {
 	if s.Hi >= SpentUnit {
 		return ^uint64(0)
@@ -98,10 +99,10 @@ func (s Spent) Whole() uint64 {
 	return n
 }
 
-// IsZero tells whether nothing was used.
+// IsZero reports whether s is zero.
 func (s Spent) IsZero() bool { return s == Spent{} }
 
-// Compare orders by size.
+// Compare returns -1, 0 or +1 as s is less than, equal to or greater than o.
 func (s Spent) Compare(o Spent) int {
 	switch {
 	case s == o:
@@ -118,36 +119,36 @@ func (s *Spent) Code(c *wire.Coder) {
 	c.Uint64(2, &s.Lo)
 }
 
-// Fraction is a number from 0 to One.
+// Fraction is a fixed-point number between 0 and One.
 type Fraction uint64
 
-// One is the fraction 1.
+// One is the Fraction that represents 1.
 const One Fraction = 1 << 63
 
-// Times is the product, rounded to the nearest.
+// Mul returns f*g, rounded to nearest.
 func (f Fraction) Times(g Fraction) Fraction {
 	hi, lo := bits.Mul64(uint64(f), uint64(g))
 	lo, c := bits.Add64(lo, 1<<62, 0)
 	return Fraction((hi+c)<<1 | lo>>63)
 }
 
-// Millionths is the fraction in millionths, rounded down.
+// Millionths returns f in millionths, rounded down.
 func (f Fraction) Millionths() uint64 {
 	hi, lo := bits.Mul64(uint64(f), 1_000_000)
 	return hi<<1 | lo>>63
 }
 
-// DecayOver is what is left of past use after some seconds with a half-life in
-// seconds; 0 is no decay. In one second 0.693 parts of the half-life go, as in
-// priority/multifactor: use is counted as there, so that both come to the same.
+// DecayFactor returns the fraction of past usage that remains after the given number of seconds.
+// halfLife is in seconds; 0 disables decay. Each second removes 0.693/halfLife, as in Slurm's
+// priority/multifactor, so that both arrive at the same usage.
 func DecayOver(halfLife uint32, seconds uint64) Fraction {
 	if halfLife == 0 {
 		return One
 	}
 	hi, lo := bits.Mul64(693, uint64(One))
-	gone, _ := bits.Div64(hi, lo, 1000*uint64(halfLife))
+	lossPerSecond, _ := bits.Div64(hi, lo, 1000*uint64(halfLife))
 	left := One
-	base := One - min(One, Fraction(gone))
+	base := One - min(One, Fraction(lossPerSecond))
 	for n := seconds; n > 0; n >>= 1 {
 		if n&1 != 0 {
 			left = left.Times(base)

@@ -1,0 +1,273 @@
+package accounting
+
+import (
+	"cmp"
+	"math/big"
+	"math/bits"
+	"slices"
+
+	"muster/partition"
+)
+
+// Share holds the fair-share figures of one association, as shown by sshare(1). Ratios are exact
+// rationals; callers round them for display.
+type Share struct {
+	Assoc *Association
+	Depth int
+
+	// NormShares is relative to the siblings' shares with Fair Tree, and to the whole tree with
+	// the classic algorithm.
+	Norm *big.Rat
+	Used Usage // for an account, the sum over its subtree
+	// EffectiveUsage is sshare's EffectvUsage: with Fair Tree the fraction of the parent account's
+	// usage, with the classic algorithm the fraction of all usage that is charged to the
+	// association.
+	Effective *big.Rat
+	// NormUsage is the fraction of the whole cluster's usage.
+	Normal *big.Rat
+	// LevelFS is NormShares divided by EffectiveUsage (Fair Tree only); nil means infinity.
+	Level *big.Rat
+	// Factor is sshare's FairShare. It is set for users only.
+	Factor Fraction
+	// Rank is a user's Fair Tree rank. The best rank equals Users, the number of user
+	// associations.
+	Rank, Users uint32
+
+	parent      *Share   // nearest ancestor that has shares of its own
+	children    []*Share // shares whose parent is this one
+	childShares int64    // sum of the children's shares
+}
+
+// UsageSource provides the past usage of an association or a QOS.
+type Used interface {
+	Usage(account, user, partition, qos string) *Usage
+}
+
+// UsageTotals is a UsageSource with precomputed totals for each account subtree, which saves
+// summing them for every job. Callers must not modify the results.
+type Sums interface {
+	Used
+	UsageBelow(account string) *Usage
+}
+
+// ComputeShares returns the fair shares of all associations in tree order: an account, its users,
+// then its sub-accounts. It follows Slurm's fair_tree and classic_fair_share documents.
+func SharesOf(reg *Registry, used Used, p *partition.Priority) []*Share {
+	t := &shareTree{}
+	for _, a := range reg.Assocs {
+		if a.User != "" {
+			t.users++
+		}
+	}
+	root := reg.Assoc(RootAccount, "", "")
+	if root == nil {
+		return nil
+	}
+	top := t.build(root, nil, 0, reg.Tree(), used)
+	t.normalize(top)
+	if p.Classic {
+		t.computeClassic(top, max(1, p.Damp))
+	} else {
+		t.rankFairTree(top)
+	}
+	return t.all
+}
+
+type shareTree struct {
+	all   []*Share
+	users uint32
+}
+
+// build creates the shares of an association and its subtree, and sums their usage.
+func (t *shareTree) build(a *Association, parent *Share, depth int, children map[string][]*Association, used Used) *Share {
+	s := &Share{Assoc: a, Depth: depth, Users: t.users, parent: parent}
+	t.all = append(t.all, s)
+	if a.User != "" {
+		s.Used = *used.Usage(a.Account, a.User, a.Partition, "")
+		return s
+	}
+	next := s
+	if a.Shares == SharesOfParent && parent != nil {
+		next = parent
+	}
+	for _, c := range children[a.Account] {
+		child := t.build(c, next, depth+1, children, used)
+		next.children = append(next.children, child)
+		if c.Shares != SharesOfParent {
+			next.childShares += int64(c.Shares)
+		}
+		s.Used.Add(&child.Used)
+	}
+	return s
+}
+
+// normalize sets the normalized shares and usage fractions as Fair Tree defines them.
+func (t *shareTree) normalize(top *Share) {
+	top.Norm = new(big.Rat)
+	top.Effective = big.NewRat(1, 1)
+	top.Normal = new(big.Rat)
+	all := top.Used.Raw.rat()
+	for _, s := range t.all[1:] {
+		s.Norm = new(big.Rat)
+		switch {
+		case s.Assoc.Shares == SharesOfParent:
+			s.Norm.Set(s.parent.Norm)
+		case s.parent.childShares > 0:
+			s.Norm.SetFrac64(int64(s.Assoc.Shares), s.parent.childShares)
+		}
+		s.Normal = divOrZero(s.Used.Raw.rat(), all)
+		s.Effective = divOrZero(s.Used.Raw.rat(), s.parent.Used.Raw.rat())
+	}
+}
+
+// rat returns s in fixed-point units.
+func (s Spent) rat() *big.Rat {
+	n := new(big.Int).SetUint64(s.Hi)
+	n.Lsh(n, 64).Or(n, new(big.Int).SetUint64(s.Lo))
+	return new(big.Rat).SetInt(n)
+}
+
+// divOrZero returns a/b, or 0 if b is 0.
+func divOrZero(a, b *big.Rat) *big.Rat {
+	if b.Sign() == 0 {
+		return new(big.Rat)
+	}
+	return new(big.Rat).Quo(a, b)
+}
+
+// rankFairTree ranks the users: siblings by LevelFS, and the whole subtree of one account before
+// that of the next.
+func (t *shareTree) rankFairTree(top *Share) {
+	for _, s := range t.all[1:] {
+		if s.Assoc.Shares != SharesOfParent && s.Norm.Sign() == 0 {
+			s.Level = new(big.Rat)
+		} else if s.Assoc.Shares != SharesOfParent && s.Effective.Sign() > 0 {
+			s.Level = new(big.Rat).Quo(s.Norm, s.Effective)
+		}
+	}
+	top.Level = new(big.Rat)
+	r := &ranking{rank: t.users, next: t.users}
+	r.rankSiblings(top.children, false)
+}
+
+// ranking assigns descending ranks. Tied users share a rank, and the next user gets the rank that
+// would apply without the tie.
+type ranking struct{ rank, next uint32 }
+
+// rankSiblings ranks the children of one account. tied means that the account ties with its
+// predecessor, and so does its first user.
+//
+// Slurm's documentation says that the children of tied accounts are merged and ranked together.
+// Slurm 26.05 actually ranks one account after the other, and so does this code, to produce the
+// same numbers.
+func (r *ranking) rankSiblings(list []*Share, tied bool) {
+	list = slices.Clone(list)
+	slices.SortStableFunc(list, func(a, b *Share) int {
+		return cmp.Or(compareLevelFS(b, a), accountsLast(a)-accountsLast(b))
+	})
+	for i, s := range list {
+		if i > 0 {
+			tied = compareLevelFS(list[i-1], s) == 0
+		}
+		if s.Assoc.User == "" {
+			r.rankSiblings(s.children, tied)
+			continue
+		}
+		if !tied {
+			r.rank = r.next
+		}
+		s.Rank = r.rank
+		s.Factor = newFraction(uint64(s.Rank), uint64(s.Users))
+		r.next--
+	}
+}
+
+// accountsLast is a sort key that puts users before accounts.
+func accountsLast(s *Share) int {
+	if s.Assoc.User == "" {
+		return 1
+	}
+	return 0
+}
+
+// newFraction returns a/b, capped at One.
+func newFraction(a, b uint64) Fraction {
+	if a >= b {
+		return One
+	}
+	hi, lo := bits.Mul64(a, uint64(One))
+	q, _ := bits.Div64(hi, lo, b)
+	return Fraction(q)
+}
+
+// compareLevelFS orders shares by LevelFS, treating users with Fairshare=parent as having no
+// usage. The position of an account with Fairshare=parent is irrelevant, because its children are
+// ranked with those of its parent.
+func compareLevelFS(a, b *Share) int {
+	x := a.levelClass()
+	y := b.levelClass()
+	if x != y || x != 0 {
+		return x - y
+	}
+	return a.Level.Cmp(b.Level)
+}
+
+func (s *Share) levelClass() int {
+	switch {
+	case s.Level != nil:
+		return 0
+	case s.Assoc.Shares == SharesOfParent && s.Assoc.User == "":
+		return 1
+	}
+	return 2
+}
+
+// computeClassic applies the classic formula: factor = 2^(-EffectiveUsage / NormShares / damp).
+func (t *shareTree) computeClassic(top *Share, damp uint32) {
+	for _, s := range t.all[1:] {
+		parent := s.parent
+		holder := s
+		switch {
+		case s.Assoc.Shares == SharesOfParent:
+			s.Norm = parent.Norm
+			holder = parent
+		case parent != top:
+			s.Norm = new(big.Rat).Mul(s.Norm, parent.Norm)
+		}
+		switch {
+		case parent == top:
+			s.Effective = s.Normal
+		case holder == parent || parent.childShares == 0:
+			s.Effective = parent.Effective
+		default:
+			rest := new(big.Rat).Sub(parent.Effective, s.Normal)
+			rest.Mul(rest, big.NewRat(int64(s.Assoc.Shares), parent.childShares))
+			s.Effective = rest.Add(rest, s.Normal)
+		}
+		if s.Assoc.User != "" && holder.Norm.Sign() > 0 {
+			x := new(big.Rat).Quo(holder.Effective, holder.Norm)
+			s.Factor = powHalf(x.Quo(x, big.NewRat(int64(damp), 1)))
+		}
+	}
+}
+
+// powHalf returns 2^-x for x >= 0.
+func powHalf(x *big.Rat) Fraction {
+	const digits = 40 // fractional bits
+	n := new(big.Int).Lsh(x.Num(), digits)
+	n.Quo(n, x.Denom())
+	whole := new(big.Int).Rsh(n, digits)
+	if whole.Cmp(big.NewInt(63)) >= 0 {
+		return 0
+	}
+	out := One
+	root := new(big.Int).SetUint64(uint64(One) >> 1) // 1/2, then its square root, and so on
+	for bit := digits - 1; bit >= 0; bit-- {
+		root.Lsh(root, 63)
+		root.Sqrt(root)
+		if n.Bit(bit) != 0 {
+			out = out.Times(Fraction(root.Uint64()))
+		}
+	}
+	return out >> whole.Uint64()
+}

@@ -1,0 +1,370 @@
+package accounting
+
+import (
+	"slices"
+	"strings"
+
+	"muster/partition"
+)
+
+// RootAccount is the name of the account at the top of the account tree.
+const RootAccount = "root"
+
+// DefaultQOS is the name of the QOS that every new cluster starts with.
+const DefaultQOS = "normal"
+
+// Registry holds the accounts, users, associations and QOS that administrators have defined. It is
+// immutable: With returns a modified copy. The lists are sorted by name, associations by account,
+// user and partition.
+type Registry struct {
+	Serial   uint64 // incremented by every change; 0 if never initialized
+	Accounts []*Account
+	Users    []*User
+	Assocs   []*Association
+	QOS      []*QOS
+
+	children map[string][]*Association // see Tree
+	// byAccount holds subslices of Assocs. It is nil until buildIndex has run.
+	byAccount map[string][]*Association
+}
+
+// Account is a node of the account tree (sacctmgr(1), Account). Its parent and its limits are
+// stored in the account association, the one with an empty User.
+type Account struct {
+	Name         string
+	Description  string
+	Organization string
+	// Coordinators are the users who manage the account and its sub-accounts (sacctmgr(1),
+	// Coordinator).
+	Coordinators []string
+
+	UsersCoordinate bool // all members are coordinators too (UsersAreCoords)
+}
+
+// User is a user that may have associations (sacctmgr(1), User).
+type User struct {
+	Name    string
+	Default string // account for jobs that specify none
+	Admin   AdminLevel
+
+	WCKeys       []string // sorted workload characterization keys (sacctmgr(1), WCKeys)
+	DefaultWCKey string   // for jobs that specify none; one of WCKeys, or ""
+}
+
+// AdminLevel is a user's level of administrative privilege (sacctmgr(1), AdminLevel).
+type AdminLevel uint8
+
+// Admin levels, in order of increasing privilege.
+const (
+	AdminNone AdminLevel = iota
+	Operator
+	Administrator
+)
+
+// String returns the level's name as sacctmgr prints it.
+func (l AdminLevel) String() string {
+	return [...]string{"None", "Operator", "Administrator"}[min(l, Administrator)]
+}
+
+// Association binds a user to an account, optionally for a single partition. With an empty User it
+// is the account association, whose settings apply to everything below the account.
+type Association struct {
+	Account   string
+	User      string // "" for an account association
+	Partition string // "" for all partitions
+	Parent    string // parent account of an account association; "" for root
+	Shares    uint32 // Fairshare; may be SharesOfParent
+	Priority  Bound
+	QOS       []string // allowed QOS; a + or - prefix modifies the inherited list
+	Default   string   // QOS for jobs that specify none
+	Limits    Limits
+}
+
+// SharesOfParent is the value of Association.Shares that means Fairshare=parent: the association
+// uses its parent's shares.
+const SharesOfParent uint32 = 0x7fffffff
+
+// QOS is a quality of service (sacctmgr(1), QOS).
+type QOS struct {
+	Name        string
+	Description string
+	Priority    uint32
+	Flags       QOSFlags
+	// UsageFactor, in thousandths, scales the usage charged for jobs in this QOS. Unset means a
+	// factor of 1.
+	UsageFactor Bound
+	// LimitFactor, in thousandths, scales the GrpTRES and MaxTRES limits of associations. Unset or
+	// 0 leaves them unchanged.
+	LimitFactor Bound
+	// UsageThreshold, in millionths, is the fair-share factor that a job needs in order to start
+	// if the EnforceUsageThreshold flag is set.
+	UsageThreshold Bound
+	Limits         Limits
+	// PerUser and PerAccount limit the jobs that a single user or account has in this QOS.
+	PerUser, PerAccount Part
+	MinTRES             Amounts
+	// Preempt lists the QOS whose jobs may be preempted by jobs of this QOS.
+	Preempt     []string
+	PreemptMode partition.PreemptMode // applied when a job of this QOS is preempted
+	// Within allows preempting lower-priority jobs of the same QOS (PreemptMode WITHIN).
+	// ByPriority restricts preemption of other QOS to jobs of lower priority (PRIORITY).
+	Within, ByPriority bool
+	GraceTime          uint32 // seconds between the preemption notice and termination
+	Exempt             Bound  // seconds that a job must run before it can be preempted
+}
+
+// MemberLimits are the limits that a QOS applies to each user or to each account.
+type Part struct {
+	Jobs, Submit Bound
+	TRES         Amounts
+	TRESRunMins  Amounts // TRES-minutes that running jobs have left until their time limits
+	JobsAccrue   Bound   // pending jobs that may accrue age priority at once
+}
+
+// NewRegistry returns the registry of a new cluster: the root account, the root user and the
+// default QOS.
+func Initial() *Registry {
+	reg := &Registry{
+		Serial:   1,
+		Accounts: []*Account{{Name: RootAccount, Description: "default root account", Organization: "root"}},
+		Users:    []*User{{Name: "root", Default: RootAccount, Admin: Administrator}},
+		Assocs: []*Association{
+			{Account: RootAccount, Shares: 1, QOS: []string{DefaultQOS}},
+			{Account: RootAccount, User: "root", Shares: 1},
+		},
+		QOS: []*QOS{{Name: DefaultQOS, Description: "Normal QOS default"}},
+	}
+	reg.buildIndex()
+	return reg
+}
+
+// Account returns the account with the given name, or nil.
+func (r *Registry) Account(name string) *Account { return find(r.Accounts, [3]string{name}) }
+
+// User returns the user with the given name, or nil.
+func (r *Registry) User(name string) *User { return find(r.Users, [3]string{name}) }
+
+// LookupQOS returns the QOS with the given name, or nil.
+func (r *Registry) QOSNamed(name string) *QOS {
+	if name == "" {
+		return nil
+	}
+	return find(r.QOS, [3]string{name})
+}
+
+// Assoc returns the association that matches all three names exactly, or nil.
+func (r *Registry) Assoc(account, user, partition string) *Association {
+	list := r.Assocs
+	if r.byAccount != nil {
+		list = r.byAccount[account]
+		if user == "" && partition == "" { // the account association sorts first
+			list = list[:min(1, len(list))]
+		}
+	}
+	return find(list, [3]string{account, user, partition})
+}
+
+// AssocForJob returns the association that governs a job: the partition-specific one if it exists,
+// otherwise the one for all partitions. It returns nil if there is neither.
+func (r *Registry) Of(account, user, partition string) *Association {
+	if account == "" {
+		return nil
+	}
+	if partition != "" {
+		if a := r.Assoc(account, user, partition); a != nil {
+			return a
+		}
+	}
+	return r.Assoc(account, user, "")
+}
+
+// UserAssocs returns all associations of a user, sorted by account.
+func (r *Registry) OfUser(user string) []*Association {
+	var out []*Association
+	for _, a := range r.Assocs {
+		if a.User == user && user != "" {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// ParentAssoc returns the association that a inherits from, or nil for the root account.
+func (r *Registry) Above(a *Association) *Association {
+	if a.User != "" {
+		return r.Assoc(a.Account, "", "")
+	}
+	if a.Parent == "" {
+		return nil
+	}
+	return r.Assoc(a.Parent, "", "")
+}
+
+// Children returns the associations directly below an account: first its users, then its
+// sub-accounts, each sorted by name. The caller must not modify the result.
+func (r *Registry) Below(account string) []*Association { return r.Tree()[account] }
+
+// Tree returns the Children of every account, keyed by account name.
+func (r *Registry) Tree() map[string][]*Association {
+	if r.children == nil { // not indexed yet
+		return r.buildTree()
+	}
+	return r.children
+}
+
+// buildIndex computes the lookup maps of a new registry from its lists.
+func (r *Registry) buildIndex() {
+	r.children = r.buildTree()
+	r.byAccount = make(map[string][]*Association, len(r.Accounts))
+	first := 0
+	for i, a := range r.Assocs {
+		if i+1 == len(r.Assocs) || r.Assocs[i+1].Account != a.Account {
+			r.byAccount[a.Account] = r.Assocs[first : i+1]
+			first = i + 1
+		}
+	}
+}
+
+func (r *Registry) buildTree() map[string][]*Association {
+	children := map[string][]*Association{}
+	for _, a := range r.Assocs {
+		if a.User != "" {
+			children[a.Account] = append(children[a.Account], a)
+		}
+	}
+	for _, a := range r.Assocs {
+		if a.User == "" && a.Account != RootAccount {
+			children[a.Parent] = append(children[a.Parent], a)
+		}
+	}
+	return children
+}
+
+// IsWithin reports whether account is ancestor itself or one of its descendants.
+func (r *Registry) Within(account, ancestor string) bool {
+	for n := 0; account != "" && n <= len(r.Assocs); n++ {
+		if account == ancestor {
+			return true
+		}
+		a := r.Assoc(account, "", "")
+		if a == nil {
+			return false
+		}
+		account = a.Parent
+	}
+	return false
+}
+
+// Coordinators returns the direct coordinators of an account: those named explicitly and, with
+// UsersAreCoords, all its users.
+func (r *Registry) CoordinatorsOf(a *Account) []string {
+	if !a.UsersCoordinate {
+		return a.Coordinators
+	}
+	all := slices.Clone(a.Coordinators)
+	for _, x := range r.Assocs {
+		if x.Account == a.Name && x.User != "" {
+			all = append(all, x.User)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// IsCoordinator reports whether user is a coordinator of the account or of one of its ancestors.
+func (r *Registry) Coordinates(user, account string) bool {
+	for n := 0; user != "" && account != "" && n <= len(r.Assocs); n++ {
+		if a := r.Account(account); a != nil && slices.Contains(r.CoordinatorsOf(a), user) {
+			return true
+		}
+		own := r.Assoc(account, "", "")
+		if own == nil {
+			return false
+		}
+		account = own.Parent
+	}
+	return false
+}
+
+// CoordinatedAccounts returns the accounts that user coordinates directly, without their
+// sub-accounts.
+func (r *Registry) Coordinated(user string) []*Account {
+	var out []*Account
+	for _, a := range r.Accounts {
+		if slices.Contains(r.CoordinatorsOf(a), user) {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// AllowedQOS returns the sorted names of the QOS that an association may use: its own list, or the
+// inherited list modified by its + and - entries.
+func (r *Registry) Allowed(a *Association) []string {
+	if a == nil {
+		return nil
+	}
+	var list []string
+	if a.inheritsQOS() {
+		list = r.Allowed(r.Above(a))
+	}
+	list = slices.Grow(list, len(a.QOS))
+	for _, q := range a.QOS {
+		name := strings.TrimLeft(q, "+-")
+		list = slices.DeleteFunc(list, func(s string) bool { return s == name })
+		if q[0] != '-' {
+			list = append(list, name)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// DefaultQOSFor returns the QOS for jobs of an association that specify none: the nearest
+// DefaultQOS on the path to the root, else "normal" if that is allowed, else the first allowed
+// QOS.
+func (r *Registry) DefaultOf(a *Association) string {
+	for parent := a; parent != nil; parent = r.Above(parent) {
+		if parent.Default != "" {
+			return parent.Default
+		}
+	}
+	list := r.Allowed(a)
+	switch {
+	case slices.Contains(list, DefaultQOS):
+		return DefaultQOS
+	case len(list) > 0:
+		return list[0]
+	}
+	return ""
+}
+
+// entity is an element of one of the registry's sorted lists.
+type entity interface{ key() [3]string }
+
+func (a *Account) key() [3]string     { return [3]string{a.Name} }
+func (u *User) key() [3]string        { return [3]string{u.Name} }
+func (q *QOS) key() [3]string         { return [3]string{q.Name} }
+func (a *Association) key() [3]string { return [3]string{a.Account, a.User, a.Partition} }
+
+func compareEntities[E entity](a, b E) int { return compareKey(a, b.key()) }
+
+func compareKey[E entity](a E, key [3]string) int {
+	own := a.key()
+	for i := range own {
+		if c := strings.Compare(own[i], key[i]); c != 0 {
+			return c
+		}
+	}
+	return 0
+}
+
+// find returns the entity with the given key, or the zero value. It must not allocate, because the
+// scheduler calls it for every job.
+func find[E entity](list []E, key [3]string) E {
+	if i, ok := slices.BinarySearchFunc(list, key, compareKey[E]); ok {
+		return list[i]
+	}
+	var none E
+	return none
+}

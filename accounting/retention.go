@@ -1,0 +1,142 @@
+package accounting
+
+import (
+	"time"
+
+	"muster/internal/wire"
+	"muster/job"
+)
+
+// Retention holds the purge cutoffs of the job history: records that ended before a cutoff are
+// purged. Each cutoff is the start of a month in UTC, or 0 to keep everything. Cutoffs only
+// advance, because purged data cannot come back.
+type Kept struct {
+	Jobs   job.Time // job records
+	Steps  job.Time // steps of retained jobs
+	Events job.Time // node events, reservation events and audit records
+	Usage  job.Time // usage data for reports
+}
+
+// Code implements wire.Message.
+func (k *Kept) Code(c *wire.Coder) {
+	for i, t := range k.cutoffs() {
+		wire.Int(c, i+1, t)
+	}
+}
+
+func (r *Kept) cutoffs() []*job.Time { return []*job.Time{&r.Jobs, &r.Steps, &r.Events, &r.Usage} }
+
+// Advance moves each cutoff forward to the one in o, if that is later, and reports whether any
+// moved.
+func (r *Kept) Raise(o Kept) bool {
+	mine := r.cutoffs()
+	theirs := o.cutoffs()
+	advanced := false
+	for i := range mine {
+		if *theirs[i] > *mine[i] {
+			*mine[i] = *theirs[i]
+			advanced = true
+		}
+	}
+	return advanced
+}
+
+// PurgesMore reports whether r purges more than before did of the records that ended in [first,
+// last).
+func (r Kept) Reduces(before Kept, first, last job.Time) bool {
+	old := before.cutoffs()
+	now := r.cutoffs()
+	for i := range now {
+		if *now[i] > max(first, *old[i]) && *old[i] < last {
+			return true
+		}
+	}
+	return false
+}
+
+// usageSlack, in milliseconds, keeps usage data for an extra day. Rollups are built from records
+// and are retained from the start of a month in the cluster's time zone, not in UTC.
+const usageSlack = 24 * 3600 * 1000
+
+// UsageStart returns the start of the retained rollups in the given time zone, in Unix seconds, or
+// 0 if all are retained.
+func (r Kept) UsageFrom(zone *time.Location) int64 {
+	if r.Usage == 0 {
+		return 0
+	}
+	y, m, _ := r.Usage.Std().UTC().Date()
+	return time.Date(y, m, 1, 0, 0, 0, 0, zone).Unix()
+}
+
+// Reduce returns the part of rec that is retained. While usage is retained, the reduced record still
+// yields the same rollups. After that only the end time remains, which assigns the record to a
+// month of the ledger.
+func (r Kept) Reduce(rec *Record) Record {
+	end := rec.End()
+	keepUsage := end >= r.Usage-usageSlack
+	switch {
+	case rec.Audit != nil && end < r.Events:
+		return Record{Gone: end}
+	case rec.Correction != nil && end < r.Jobs && !keepUsage:
+		return Record{Gone: end}
+	case rec.Event != nil && end < r.Events:
+		if !keepUsage {
+			return Record{Gone: end}
+		}
+		e := *rec.Event
+		e.Reason = ""
+		e.By = ""
+		e.Nodes = nil
+		return Record{Event: &e}
+	case rec.Used != nil && !keepUsage, rec.Job != nil && end < r.Jobs && !keepUsage:
+		return Record{Gone: end}
+	case rec.Job != nil && end < r.Jobs:
+		return Record{Used: usageOnly(rec.Job)}
+	case rec.Job != nil && end < r.Steps && len(rec.Job.Steps) > 0:
+		return Record{Job: withoutSteps(rec.Job)}
+	}
+	return *rec
+}
+
+// withoutSteps returns a copy of j without steps, with their usage added to that of the batch
+// script.
+func withoutSteps(j *job.Job) *job.Job {
+	out := *j
+	out.Steps = nil
+	for i := range j.Steps {
+		s := &j.Steps[i]
+		if s.ID == job.BatchStep || s.ID == job.ExternStep {
+			continue // already in End.Usage
+		}
+		out.End.Usage.UserUS += s.Usage.UserUS
+		out.End.Usage.SystemUS += s.Usage.SystemUS
+		out.End.Usage.MaxRSSKB = max(out.End.Usage.MaxRSSKB, s.Usage.MaxRSSKB)
+	}
+	return &out
+}
+
+// usageOnly returns the fields of a job record that package rollup needs.
+func usageOnly(j *job.Job) *job.Job {
+	j = withoutSteps(j)
+	out := &job.Job{
+		State:   j.State,
+		Flags:   j.Flags,
+		Account: j.Account,
+		QOS:     j.QOS,
+		Owner:   &job.Owner{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User},
+		Array:   job.Array{Waiting: j.Array.Waiting},
+		Request: &job.Request{WCKey: j.Request.WCKey, Size: job.Size{MinCPUs: j.Request.Size.MinCPUs}},
+		Times:   job.Times{Eligible: j.Times.Eligible, Start: j.Times.Start, End: j.Times.End, Resized: j.Times.Resized},
+		End:     job.Result{Usage: job.Usage{UserUS: j.End.Usage.UserUS, SystemUS: j.End.Usage.SystemUS, MaxRSSKB: j.End.Usage.MaxRSSKB}},
+		Waits:   j.Waits,
+	}
+	if a := j.Alloc; a != nil {
+		held := *a
+		held.Nodes = make([]job.Share, len(a.Nodes))
+		for i := range a.Nodes {
+			held.Nodes[i] = job.Share{Devices: a.Nodes[i].Devices}
+		}
+		out.Alloc = &held
+	}
+	return out
+}
