@@ -1,5 +1,5 @@
-// Package jobcomp writes the line that a job leaves when it has ended, for
-// programs outside: what JobCompType of slurm.conf(5) is for.
+// Package jobcomp formats job completion records for external programs, one line of JSON per
+// finished job. It is Muster's counterpart of JobCompType in slurm.conf(5).
 package jobcomp
 
 import (
@@ -10,10 +10,10 @@ import (
 	"muster/job"
 )
 
-// line are the names and their order. Times are seconds since the epoch, 0 where
-// it has not happened; what could not be measured is 0.
-type line struct {
-	Record      uint64            `json:"record"` // counts the records of the cluster: the same on all controllers
+// completion defines the JSON keys and their order. Times are Unix seconds, or 0 if the event
+// never happened. Values that could not be measured are 0.
+type completion struct {
+	Record      uint64            `json:"record"` // ledger record number; the same on all controllers
 	Cluster     string            `json:"cluster"`
 	JobID       job.ID            `json:"job_id"`
 	ArrayJobID  job.ID            `json:"array_job_id,omitempty"`
@@ -37,62 +37,62 @@ type line struct {
 	Eligible    int64             `json:"eligible"`
 	Start       int64             `json:"start"`
 	End         int64             `json:"end"`
-	Limit       *uint32           `json:"time_limit_min"` // null: none, or not settled when it ended
+	Limit       *uint32           `json:"time_limit_min"` // null if unlimited or not yet determined
 	Nodes       string            `json:"nodes"`
 	NodeCount   int               `json:"node_cnt"`
 	CPUs        uint32            `json:"cpus"`
 	MemoryMB    uint64            `json:"memory_mb"`
 	Gres        map[string]uint64 `json:"gres,omitempty"`
-	CPUSeconds  float64           `json:"cpu_seconds"` // user and system, all steps
-	MaxRSSKB    uint64            `json:"max_rss_kb"`  // the highest of any step
+	CPUSeconds  float64           `json:"cpu_seconds"` // user plus system time of all steps
+	MaxRSSKB    uint64            `json:"max_rss_kb"`  // peak of any step
 	WorkDir     string            `json:"work_dir"`
 	Comment     string            `json:"comment,omitempty"`
 }
 
-// Append writes the line of a job that has ended, with its line break. record is
-// the number of its record in the ledger.
+// Append appends the newline-terminated JSON line of a finished job to dst. record is the job's
+// record number in the ledger.
 func Append(dst []byte, cluster string, record uint64, j *job.Job) ([]byte, error) {
-	l := line{
+	c := completion{
 		Record: record, Cluster: cluster, JobID: j.ID, HetJobID: j.Het.Leader, HetOffset: j.Het.Offset, Restarts: j.Attempt,
 		User: j.Owner.User, UID: j.Owner.UID, Account: j.Account, QOS: j.QOS,
 		State: job.Word(j.State, 0, false), ExitCode: j.End.ExitCode, Signal: j.End.Signal, FailedNode: j.End.FailedNode,
 		Submit: j.Times.Submit.Unix(), Eligible: j.Times.Eligible.Unix(), Start: j.Times.Start.Unix(), End: j.Times.End.Unix(),
 	}
 	if a := &j.Array; a.JobID != 0 {
-		l.ArrayJobID = a.JobID
+		c.ArrayJobID = a.JobID
 		if a.Task != job.NoTask {
-			l.ArrayTaskID = &a.Task
+			c.ArrayTaskID = &a.Task
 		}
 	}
 	if m := j.Times.Limit; m != job.Unlimited && m != 0 {
 		n := uint32(m)
-		l.Limit = &n
+		c.Limit = &n
 	}
-	l.asked(j.Request)
-	l.held(j.Alloc)
-	l.used(j)
-	b, err := json.Marshal(&l)
+	c.setRequest(j.Request)
+	c.setAllocation(j.Alloc)
+	c.setUsage(j)
+	b, err := json.Marshal(&c)
 	if err != nil {
-		return dst, fmt.Errorf("line of job %d: %w", j.ID, err)
+		return dst, fmt.Errorf("encode completion record of job %d: %w", j.ID, err)
 	}
 	return append(append(dst, b...), '\n'), nil
 }
 
-func (l *line) asked(q *job.Request) {
+func (c *completion) setRequest(q *job.Request) {
 	if q == nil {
 		return
 	}
-	l.Name = q.Name
-	l.WCKey = q.WCKey
-	l.Reservation = q.Reservation
-	l.WorkDir = q.Batch.WorkDir
-	l.Comment = q.Comment
+	c.Name = q.Name
+	c.WCKey = q.WCKey
+	c.Reservation = q.Reservation
+	c.WorkDir = q.Batch.WorkDir
+	c.Comment = q.Comment
 	if len(q.Partitions) > 0 {
-		l.Partition = q.Partitions[0]
+		c.Partition = q.Partitions[0]
 	}
 }
 
-func (l *line) held(a *job.Allocation) {
+func (c *completion) setAllocation(a *job.Allocation) {
 	if a == nil {
 		return
 	}
@@ -101,34 +101,34 @@ func (l *line) held(a *job.Allocation) {
 		n := &a.Nodes[i]
 		names = append(names, n.Name)
 		for _, d := range n.Devices {
-			if l.Gres == nil {
-				l.Gres = make(map[string]uint64)
+			if c.Gres == nil {
+				c.Gres = make(map[string]uint64)
 			}
 			name := d.Name
 			if d.Type != "" {
 				name += ":" + d.Type
 			}
-			l.Gres[name] += d.Count
+			c.Gres[name] += d.Count
 		}
 	}
-	l.Nodes = hostlist.Compress(names)
-	l.NodeCount = len(names)
-	l.CPUs = a.CPUs
-	l.MemoryMB = a.MemoryMB
+	c.Nodes = hostlist.Compress(names)
+	c.NodeCount = len(names)
+	c.CPUs = a.CPUs
+	c.MemoryMB = a.MemoryMB
 }
 
-// used adds up what the script and the steps used.
-func (l *line) used(j *job.Job) {
+// setUsage sums the measured usage of the batch script and the steps.
+func (c *completion) setUsage(j *job.Job) {
 	micros := j.End.Usage.UserUS + j.End.Usage.SystemUS
 	peak := j.End.Usage.MaxRSSKB
 	for i := range j.Steps {
 		if j.Steps[i].ID == job.BatchStep {
-			continue // the script's, which End has
+			continue // already in End.Usage
 		}
 		u := &j.Steps[i].Usage
 		micros += u.UserUS + u.SystemUS
 		peak = max(peak, u.MaxRSSKB)
 	}
-	l.CPUSeconds = float64(micros/1000) / 1000
-	l.MaxRSSKB = peak
+	c.CPUSeconds = float64(micros/1000) / 1000
+	c.MaxRSSKB = peak
 }

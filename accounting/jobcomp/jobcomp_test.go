@@ -8,7 +8,7 @@ import (
 	"muster/job"
 )
 
-// TestAppend reads the line back as another program would.
+// TestAppend parses the line as an external consumer would.
 func TestAppend(t *testing.T) {
 	j := &job.Job{
 		ID: 9, State: job.Failed, Attempt: 2, Account: "phys", QOS: "normal", Owner: &job.Owner{User: "alice", UID: 1001},
@@ -27,7 +27,7 @@ func TestAppend(t *testing.T) {
 	}
 	text, ok := strings.CutPrefix(string(b), "before\n")
 	if !ok || strings.Count(text, "\n") != 1 || !strings.HasSuffix(text, "}\n") {
-		t.Fatalf("not one line behind what was there: %q", b)
+		t.Fatalf("want exactly one line after the existing data, got %q", b)
 	}
 	var got map[string]any
 	if err := json.Unmarshal([]byte(text), &got); err != nil {
@@ -47,8 +47,8 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// TestAJobThatNeverRan has nothing but what was asked for, and no limit is null.
-func TestAJobThatNeverRan(t *testing.T) {
+// A job that never ran has only its requested values, and an unlimited time limit is null.
+func TestAppend_JobThatNeverRan(t *testing.T) {
 	j := &job.Job{ID: 1, State: job.Cancelled, Owner: new(job.Owner), Request: &job.Request{Name: "x"}, Times: job.Times{Limit: job.Unlimited}, Array: job.Array{}}
 	b, err := Append(nil, "c", 1, j)
 	if err != nil {
@@ -60,6 +60,6 @@ func TestAJobThatNeverRan(t *testing.T) {
 		}
 	}
 	if strings.Contains(string(b), "array_") || strings.Contains(string(b), "gres") {
-		t.Errorf("has what it has not: %s", b)
+		t.Errorf("unexpected array or GRES fields in %s", b)
 	}
 }

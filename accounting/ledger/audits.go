@@ -12,23 +12,23 @@ import (
 	"muster/job"
 )
 
-// Audits calls f for each change that somebody asked for in [from, to), where 0 is
-// open, oldest first, with its number in the outbox, until f returns false.
+// Audits calls f for each audit record in [from, to), oldest first, with its record number, until
+// f returns false. A bound of 0 is open.
 func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(number uint64, a *accounting.Audit) bool) error {
-	from = max(from, l.kept.Load().Events)
-	for _, s := range l.snapshot() {
+	from = max(from, l.retention.Load().Events)
+	for _, s := range l.currentSegments() {
 		if from != 0 && s.month < from.Std().UTC().Format(monthFormat) {
-			continue // a segment has no records of later months than its own
+			continue // a segment holds no records that end after its month
 		}
-		numbers, err := s.listed(bucketAudit)
+		numbers, err := s.numbersIn(bucketAudit)
 		if err != nil {
 			return err
 		}
-		for part := range slices.Chunk(numbers, chunk) {
+		for part := range slices.Chunk(numbers, readChunk) {
 			if err := ctx.Err(); err != nil {
-				return fmt.Errorf("ledger: reading stopped: %w", err)
+				return fmt.Errorf("ledger: read canceled: %w", err)
 			}
-			records, err := s.records(part)
+			records, err := s.readRecords(part)
 			if err != nil {
 				return err
 			}
@@ -37,7 +37,7 @@ func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(number ui
 				if err != nil {
 					return err
 				}
-				if r.Audit == nil || r.Audit.At < from || to != 0 && r.Audit.At >= to {
+				if a := r.Audit; a == nil || !inRange(a.At, from, to) {
 					continue
 				}
 				if !f(part[i], r.Audit) {
@@ -49,13 +49,16 @@ func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(number ui
 	return nil
 }
 
-// listed are the numbers of a segment's records that a bucket lists.
-func (s *segment) listed(bucket string) ([]uint64, error) {
+// inRange reports whether t is in [from, to). A to of 0 means no upper bound.
+func inRange(t, from, to job.Time) bool { return t >= from && (to == 0 || t < to) }
+
+// numbersIn returns the record numbers listed in one of the segment's index buckets.
+func (s *segment) numbersIn(bucket string) ([]uint64, error) {
 	var out []uint64
 	err := s.view(func(tx *bolt.Tx) error {
 		b := tx.Bucket([]byte(bucket))
 		if b == nil {
-			return nil // it has none
+			return nil // the bucket is created on first use
 		}
 		return b.ForEach(func(k, _ []byte) error {
 			out = append(out, binary.BigEndian.Uint64(k))

@@ -11,14 +11,14 @@ import (
 	"muster/job"
 )
 
-// Changes are kept between the records of jobs, over the end of a month and a restart,
-// and read by time; jobs are read and summed up without them.
+// Audit records interleaved with jobs survive a month boundary and a restart and can be queried by
+// time. Job queries and rollups ignore them.
 func TestAudits(t *testing.T) {
 	dir := t.TempDir()
-	l := open(t, dir)
+	l := openLedger(t, dir)
 	var list []Numbered
 	for i := 1; i <= 120; i++ {
-		r := record(i)
+		r := testRecord(i)
 		if i%10 == 0 {
 			r = Numbered{uint64(i), accounting.Record{Audit: &accounting.Audit{At: december + job.Time(i-60)*1000, User: "admin", Asked: fmt.Sprint(i)}}}
 		}
@@ -30,11 +30,11 @@ func TestAudits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	asked := func(l *Ledger, from, to job.Time) []string {
+	requests := func(l *Ledger, from, to job.Time) []string {
 		var out []string
 		err := l.Audits(context.Background(), from, to, func(n uint64, a *accounting.Audit) bool {
 			if fmt.Sprint(n) != a.Asked {
-				t.Errorf("number %d is %+v", n, a)
+				t.Errorf("record %d: got %+v", n, a)
 			}
 			out = append(out, a.Asked)
 			return len(out) < 12
@@ -46,11 +46,11 @@ func TestAudits(t *testing.T) {
 	}
 	check := func(l *Ledger) {
 		t.Helper()
-		if got := asked(l, 0, 0); len(got) != 12 || got[0] != "10" || got[11] != "120" {
+		if got := requests(l, 0, 0); len(got) != 12 || got[0] != "10" || got[11] != "120" {
 			t.Errorf("all: %v", got)
 		}
-		if got := asked(l, december-10_000, december+10_000); !slices.Equal(got, []string{"50", "60"}) {
-			t.Errorf("over the end of the month: %v", got)
+		if got := requests(l, december-10_000, december+10_000); !slices.Equal(got, []string{"50", "60"}) {
+			t.Errorf("across the month boundary: got %v", got)
 		}
 		jobs := 0
 		if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool {
@@ -63,12 +63,12 @@ func TestAudits(t *testing.T) {
 			t.Error(err)
 		}
 		if more, err := l.Roll(context.Background(), time.UTC); err != nil || more {
-			t.Errorf("sums: more %v, %v", more, err)
+			t.Errorf("RollUp: more %v, err %v", more, err)
 		}
 	}
 	check(l)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	check(open(t, dir))
+	check(openLedger(t, dir))
 }

@@ -14,57 +14,62 @@ import (
 	"muster/job"
 )
 
-// Corrections are records like others, and what they correct stays as it is, so that all
-// replicas keep equal segments. What holds of an attempt now is kept beside the sums, up to
-// the record that these have; later corrections are in memory.
+// Corrections are ordinary records. The records they correct are never rewritten, so that segments
+// stay identical on all replicas. The accumulated correction of each attempt is stored in the
+// rollup file, up to the last record rolled up; newer corrections are held in memory.
 
 const (
-	bucketCorrection = "correction" // of a segment: number of each correction
-	bucketHolds      = "holds"      // beside the sums; job id, SLUID, attempt: holds
-	bucketSummed     = "summed"     // the same: accounting.Corrected, with what the sums have of it
+	// bucketCorrection, in a segment, lists the record numbers of its corrections.
+	bucketCorrection = "correction"
+	// bucketMerged, in the rollup file, maps an attemptKey to a mergedCorrection.
+	bucketMerged = "holds"
+	// bucketSummed, in the rollup file, maps an attemptKey to the accounting.CorrectedFields that
+	// the rollups reflect.
+	bucketSummed = "summed"
 )
 
-// holds is what corrections up to a record say of an attempt.
-type holds struct {
+// mergedCorrection is the combined effect on one attempt of all corrections up to record number
+// Through.
+type mergedCorrection struct {
 	Through uint64
 	accounting.Corrected
 }
 
 // Code implements wire.Message.
-func (h *holds) Code(c *wire.Coder) {
+func (h *mergedCorrection) Code(c *wire.Coder) {
 	c.Uint64(1, &h.Through)
 	wire.Struct(c, 2, &h.Corrected)
 }
 
 func attemptKey(a accounting.Attempt) []byte {
-	return binary.BigEndian.AppendUint32(append(id(a.ID), number(a.SLUID)...), a.Number)
+	return binary.BigEndian.AppendUint32(append(idKey(a.ID), uint64Key(a.SLUID)...), a.Number)
 }
 
-// corrections are those that readers lay over records.
-type corrections struct {
+// correctionCache holds the corrections that are not yet in the rollup file.
+type correctionCache struct {
 	mu     sync.RWMutex
-	kept   bool // some are on disk beside the sums
+	onDisk bool // the rollup file holds corrections too
 	recent []Numbered
-	known  accounting.Corrections // of recent
+	merged accounting.Corrections // recent, merged by attempt
 }
 
-func (c *corrections) add(list []Numbered) {
+func (c *correctionCache) add(list []Numbered) {
 	for _, r := range list {
 		if r.Correction == nil {
 			continue
 		}
 		c.mu.Lock()
-		if c.known == nil {
-			c.known = accounting.Corrections{}
+		if c.merged == nil {
+			c.merged = accounting.Corrections{}
 		}
 		c.recent = append(c.recent, r)
-		c.known.Add(r.Correction)
+		c.merged.Add(r.Correction)
 		c.mu.Unlock()
 	}
 }
 
-// rolled forgets those up to a number, which are on disk now.
-func (c *corrections) rolled(through uint64) {
+// dropThrough forgets the corrections up to a record number, once they are in the rollup file.
+func (c *correctionCache) dropThrough(through uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.recent
@@ -72,33 +77,34 @@ func (c *corrections) rolled(through uint64) {
 		return
 	}
 	c.recent = nil
-	c.known = accounting.Corrections{}
-	c.kept = true
+	c.merged = accounting.Corrections{}
+	c.onDisk = true
 	for _, r := range old {
 		if r.Number > through {
 			c.recent = append(c.recent, r)
-			c.known.Add(r.Correction)
+			c.merged.Add(r.Correction)
 		}
 	}
 }
 
-// of is what recent ones say of an attempt.
-func (c *corrections) of(a accounting.Attempt) (now accounting.Corrected, recent, kept bool) {
+// lookup returns the cached correction of an attempt, whether there is one, and whether the rollup
+// file must be consulted as well.
+func (c *correctionCache) lookup(a accounting.Attempt) (fields accounting.Corrected, found, onDisk bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	now, recent = c.known[a]
-	return now, recent, c.kept
+	fields, found = c.merged[a]
+	return fields, found, c.onDisk
 }
 
-// loadCorrections finds the ones that the file of the sums lacks.
+// loadCorrections caches the corrections that the rollup file does not cover yet.
 func (l *Ledger) loadCorrections() error {
 	var through uint64
 	err := l.rollups.View(func(tx *bolt.Tx) error {
 		meta, err := readRollupMeta(tx)
 		through = meta.Through
-		if b := tx.Bucket([]byte(bucketHolds)); b != nil {
+		if b := tx.Bucket([]byte(bucketMerged)); b != nil {
 			k, _ := b.Cursor().First()
-			l.corrections.kept = k != nil
+			l.corrections.onDisk = k != nil
 		}
 		return err
 	})
@@ -106,10 +112,10 @@ func (l *Ledger) loadCorrections() error {
 		return err
 	}
 	for _, s := range l.segments {
-		if head := s.packed.Load(); s.state().Last <= through || head != nil && !head.Corrects {
+		if header := s.packed.Load(); s.currentMeta().Last <= through || header != nil && !header.Corrects {
 			continue
 		}
-		numbers, err := s.listed(bucketCorrection)
+		numbers, err := s.numbersIn(bucketCorrection)
 		if err != nil {
 			return err
 		}
@@ -117,7 +123,7 @@ func (l *Ledger) loadCorrections() error {
 			if n <= through {
 				continue
 			}
-			list, err := s.records([]uint64{n})
+			list, err := s.readRecords([]uint64{n})
 			if err != nil {
 				return err
 			}
@@ -131,32 +137,32 @@ func (l *Ledger) loadCorrections() error {
 	return nil
 }
 
-// corrected is a job's record as it is to be read.
-func (l *Ledger) corrected(j *job.Job) (*job.Job, error) {
+// applyCorrections returns a job record with all its corrections applied.
+func (l *Ledger) applyCorrections(j *job.Job) (*job.Job, error) {
 	a := accounting.AttemptOf(j)
-	now, recent, kept := l.corrections.of(a) // before the file: what leaves memory is there
-	if kept {
+	fields, found, onDisk := l.corrections.lookup(a) // read the cache first: entries leave it only after they are on disk
+	if onDisk {
 		err := l.rollups.View(func(tx *bolt.Tx) error {
-			before, err := holdsOf(tx, a)
+			before, err := readMergedCorrection(tx, a)
 			if err == nil && before.Through != 0 {
-				now = now.Over(before.Corrected)
-				recent = true
+				fields = fields.Over(before.Corrected)
+				found = true
 			}
 			return err
 		})
 		if err != nil {
-			return nil, fmt.Errorf("ledger: corrections: %w", err)
+			return nil, fmt.Errorf("ledger: read corrections: %w", err)
 		}
 	}
-	if !recent {
+	if !found {
 		return j, nil
 	}
-	return now.Job(j), nil
+	return fields.Job(j), nil
 }
 
-func holdsOf(tx *bolt.Tx, a accounting.Attempt) (holds, error) {
-	var h holds
-	b := tx.Bucket([]byte(bucketHolds))
+func readMergedCorrection(tx *bolt.Tx, a accounting.Attempt) (mergedCorrection, error) {
+	var h mergedCorrection
+	b := tx.Bucket([]byte(bucketMerged))
 	if b == nil {
 		return h, nil
 	}
@@ -166,26 +172,26 @@ func holdsOf(tx *bolt.Tx, a accounting.Attempt) (holds, error) {
 	return h, nil
 }
 
-// putCorrections brings what holds of attempts up to date. Where the sums are made anew, it
-// is further than they are.
+// putCorrections merges corrections into the rollup file. It skips those already merged, which
+// happens when the rollups are rebuilt.
 func putCorrections(tx *bolt.Tx, list []Numbered) error {
 	if len(list) == 0 {
 		return nil
 	}
-	b, err := tx.CreateBucketIfNotExists([]byte(bucketHolds))
+	b, err := tx.CreateBucketIfNotExists([]byte(bucketMerged))
 	if err != nil {
 		return err
 	}
 	for _, r := range list {
 		for _, a := range r.Correction.Of {
-			h, err := holdsOf(tx, a)
+			h, err := readMergedCorrection(tx, a)
 			if err != nil {
 				return err
 			}
 			if h.Through >= r.Number {
 				continue
 			}
-			h = holds{Through: r.Number, Corrected: r.Correction.Over(h.Corrected)}
+			h = mergedCorrection{Through: r.Number, Corrected: r.Correction.Over(h.Corrected)}
 			if err := b.Put(attemptKey(a), wire.Encode(nil, &h)); err != nil {
 				return err
 			}
@@ -194,79 +200,81 @@ func putCorrections(tx *bolt.Tx, list []Numbered) error {
 	return nil
 }
 
-// moves is what corrections of workload keys and resources change in the sums.
-type moves struct {
-	l      *Ledger
+// rollupAdjuster applies corrections of workload keys and TRES to a rollup batch.
+type rollupAdjuster struct {
+	ledger *Ledger
 	batch  *rollup.Batch
-	summed map[accounting.Attempt]accounting.Corrected // as which the sums have an attempt, where it is not as its record
+	// summed holds, for each adjusted attempt, the corrections that the rollups reflect once the
+	// batch is written.
+	summed map[accounting.Attempt]accounting.Corrected
 }
 
-// take brings what the jobs of a correction used up to date.
-func (m *moves) take(c *accounting.Correction) error {
+// apply replaces the usage of the corrected jobs in the batch.
+func (adj *rollupAdjuster) apply(c *accounting.Correction) error {
 	if c.WCKey == nil && len(c.TRES) == 0 {
 		return nil
 	}
-	counts := accounting.Corrected{WCKey: c.WCKey, TRES: c.TRES}
+	relevant := accounting.Corrected{WCKey: c.WCKey, TRES: c.TRES}
 	wanted := map[accounting.Attempt]bool{}
 	var ids []job.ID
 	for _, a := range c.Of {
 		wanted[a] = true
 		ids = append(ids, a.ID)
 	}
-	return m.l.raw(ids, func(j *job.Job) error {
+	return adj.ledger.uncorrectedJobs(ids, func(j *job.Job) error {
 		a := accounting.AttemptOf(j)
 		if !wanted[a] {
 			return nil
 		}
-		was, err := m.of(a)
+		old, err := adj.reflected(a)
 		if err != nil {
 			return err
 		}
-		now := counts.Over(was)
-		m.batch.Replace(was.Job(j), now.Job(j))
-		m.summed[a] = now
+		next := relevant.Over(old)
+		adj.batch.Replace(old.Job(j), next.Job(j))
+		adj.summed[a] = next
 		return nil
 	})
 }
 
-// of is as what the sums have an attempt.
-func (m *moves) of(a accounting.Attempt) (was accounting.Corrected, err error) {
-	if was, ok := m.summed[a]; ok {
-		return was, nil
+// reflected returns the corrections of an attempt that the rollups already reflect.
+func (adj *rollupAdjuster) reflected(a accounting.Attempt) (old accounting.Corrected, err error) {
+	if old, ok := adj.summed[a]; ok {
+		return old, nil
 	}
-	err = m.l.rollups.View(func(tx *bolt.Tx) error {
+	err = adj.ledger.rollups.View(func(tx *bolt.Tx) error {
 		if b := tx.Bucket([]byte(bucketSummed)); b != nil {
 			if v := b.Get(attemptKey(a)); v != nil {
-				return wire.Decode(v, &was)
+				return wire.Decode(v, &old)
 			}
 		}
 		return nil
 	})
-	return was, err
+	return old, err
 }
 
-func (m *moves) put(tx *bolt.Tx) error {
-	if len(m.summed) == 0 {
+func (adj *rollupAdjuster) put(tx *bolt.Tx) error {
+	if len(adj.summed) == 0 {
 		return nil
 	}
 	b, err := tx.CreateBucketIfNotExists([]byte(bucketSummed))
-	for a, now := range m.summed {
-		err = errors.Join(err, b.Put(attemptKey(a), wire.Encode(nil, &now)))
+	for a, fields := range adj.summed {
+		err = errors.Join(err, b.Put(attemptKey(a), wire.Encode(nil, &fields)))
 	}
 	return err
 }
 
-// raw calls f with the records of some jobs as they were written.
-func (l *Ledger) raw(ids []job.ID, f func(*job.Job) error) error {
-	for _, s := range l.snapshot() {
-		if !s.mayHave(ids) {
+// uncorrectedJobs calls f with the records of the given jobs as they were written.
+func (l *Ledger) uncorrectedJobs(ids []job.ID, f func(*job.Job) error) error {
+	for _, s := range l.currentSegments() {
+		if !s.mayContain(ids) {
 			continue
 		}
-		numbers, err := s.numbers(ids)
+		numbers, err := s.findJobs(ids)
 		if err != nil {
 			return err
 		}
-		list, err := s.records(numbers)
+		list, err := s.readRecords(numbers)
 		if err != nil {
 			return err
 		}

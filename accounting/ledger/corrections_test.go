@@ -10,11 +10,11 @@ import (
 	"muster/job"
 )
 
-// What is corrected in the record of a job is read at once and ever after, and what the job
-// used moves to its new workload key in the sums, also when they are made anew.
+// A correction is visible immediately and permanently, and moves the job's usage to its new
+// workload key in the rollups, also after they are rebuilt.
 func TestCorrections(t *testing.T) {
 	dir := t.TempDir()
-	l := open(t, dir)
+	l := openLedger(t, dir)
 	jobs := make([]Numbered, 3)
 	for i := range jobs {
 		n := uint64(i + 1)
@@ -67,10 +67,10 @@ func TestCorrections(t *testing.T) {
 			held += cpu
 		}
 		if p := u.Parts("cpu"); p.Allocated != held {
-			t.Errorf("%s: %d CPU-seconds of the cluster are allocated, its jobs held %d", when, p.Allocated, held)
+			t.Errorf("%s: cluster has %d CPU-seconds allocated, jobs have %d", when, p.Allocated, held)
 		}
 		if got != keys {
-			t.Errorf("%s: sums %q, want %q", when, got, keys)
+			t.Errorf("%s: got rollups %q, want %q", when, got, keys)
 		}
 	}
 	put := func(list ...Numbered) {
@@ -83,22 +83,22 @@ func TestCorrections(t *testing.T) {
 	check("as written", "first/old/0 first/old/0 first/old/0 ", "old=21600 ")
 	code := uint32(49)
 	put(fix(4, accounting.Corrected{Comment: text("second"), Exit: &code}, 0, 1))
-	check("before the sums have it", "second/old/49 second/old/49 first/old/0 ", "")
+	check("before rollup", "second/old/49 second/old/49 first/old/0 ", "")
 	put(fix(5, accounting.Corrected{WCKey: text("new")}, 1), fix(6, accounting.Corrected{Comment: text("")}, 1))
 	check("corrected twice", "second/old/49 /new/49 first/old/0 ", "new=7200 old=14400 ")
 	put(fix(7, accounting.Corrected{WCKey: text("third")}, 0, 1, 2))
 	check("all moved", "second/third/49 /third/49 first/third/0 ", "third=21600 ")
 	put(fix(8, accounting.Corrected{TRES: accounting.Amounts{{Name: "cpu", Count: 5}}}, 0), fix(9, accounting.Corrected{TRES: accounting.Amounts{{Name: "energy", Count: 7}}}, 0))
-	check("of another size", "second/third/49 /third/49 first/third/0 ", "third=14400 third=18000 ")
+	check("TRES corrected", "second/third/49 /third/49 first/third/0 ", "third=14400 third=18000 ")
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	l = open(t, dir)
-	check("opened again", "second/third/49 /third/49 first/third/0 ", "third=14400 third=18000 ")
+	l = openLedger(t, dir)
+	check("reopened", "second/third/49 /third/49 first/third/0 ", "third=14400 third=18000 ")
 	if _, err := l.Roll(context.Background(), time.FixedZone("elsewhere", 3600)); err != nil {
 		t.Fatal(err)
 	}
-	check("sums made anew", "second/third/49 /third/49 first/third/0 ", "third=14400 third=18000 ")
+	check("rollups rebuilt", "second/third/49 /third/49 first/third/0 ", "third=14400 third=18000 ")
 	if err := l.Check(); err != nil {
 		t.Error(err)
 	}

@@ -13,8 +13,9 @@ import (
 	"muster/job"
 )
 
-// A ledger of two years, for the benchmarks below: MUSTER_JOBS says how many jobs
-// (100,000 if it is not set), MUSTER_LARGE_LEDGER where to keep it for the next run.
+// Parameters of the two-year ledger used by the benchmarks below. MUSTER_JOBS sets the number of
+// jobs (default 100,000), and MUSTER_LARGE_LEDGER a directory in which to keep the ledger between
+// runs.
 const (
 	largeUsers    = 1000
 	largeAccounts = 100
@@ -39,7 +40,7 @@ func largeJob(n, of int) Numbered {
 	return Numbered{Number: uint64(n), Record: accounting.Record{Job: j}}
 }
 
-// largeLedger makes the ledger, or goes on where the last run stopped.
+// largeLedger builds the ledger, resuming where a previous run stopped.
 func largeLedger(b *testing.B) (*Ledger, int) {
 	b.Helper()
 	jobs := 100_000
@@ -53,7 +54,7 @@ func largeLedger(b *testing.B) (*Ledger, int) {
 	if dir == "" {
 		dir = filepath.Join(b.TempDir(), "ledger")
 	}
-	l := open(b, dir)
+	l := openLedger(b, dir)
 	begun := time.Now()
 	first := int(l.Last()) + 1
 	for n := first; n <= jobs; {
@@ -69,11 +70,11 @@ func largeLedger(b *testing.B) (*Ledger, int) {
 	return l, int(l.Last())
 }
 
-// BenchmarkLargeLedger reads one user's last day, and one job.
+// BenchmarkLargeLedger queries one user's last day, and a single job.
 func BenchmarkLargeLedger(b *testing.B) {
 	l, jobs := largeLedger(b)
 	var last job.Time
-	if err := l.records(context.Background(), l.Last(), l.Last(), func(_ uint64, r *accounting.Record) { last = r.End() }); err != nil {
+	if err := l.forEachRecord(context.Background(), l.Last(), l.Last(), func(_ uint64, r *accounting.Record) { last = r.End() }); err != nil {
 		b.Fatal(err)
 	}
 	count := func(b *testing.B, from job.Time, ids []job.ID, users []string) {
@@ -93,8 +94,8 @@ func BenchmarkLargeLedger(b *testing.B) {
 	b.Run("one job", func(b *testing.B) { count(b, 0, []job.ID{job.ID(jobs / 3)}, nil) })
 }
 
-// BenchmarkLargeUse sums up what was used in a month.
-func BenchmarkLargeUse(b *testing.B) {
+// BenchmarkLargeUsage computes the usage of one month.
+func BenchmarkLargeUsage(b *testing.B) {
 	l, _ := largeLedger(b)
 	for more := true; more; {
 		var err error
@@ -113,7 +114,8 @@ func BenchmarkLargeUse(b *testing.B) {
 	b.ReportMetric(float64(keys), "keys")
 }
 
-// BenchmarkLargeMonth reads each job of a month, as sreport job sizes does for some nodes.
+// BenchmarkLargeMonth reads every job of a month, as "sreport job sizes" does when filtered by
+// node.
 func BenchmarkLargeMonth(b *testing.B) {
 	l, _ := largeLedger(b)
 	found := 0

@@ -1,14 +1,14 @@
-// Package ledger keeps the records of finished jobs, of what became of nodes and
-// reservations, and of the changes that people asked for, on disk, for as long
-// as the cluster keeps them, with sums over them.
+// Package ledger stores the job history on disk: finished jobs, node and reservation events, audit
+// records and corrections, plus usage rollups over them.
 //
-// Records come from the outbox of the replicated state, numbered without gaps,
-// and go into one bbolt file a month. A record and its number enter in one
-// transaction that is synced to disk, so after a crash the ledger has every
-// record up to some number, each once. All replicas give equal segments: which
-// file a record goes into follows from the records alone. Months that are long over may be
-// packed; they are read like the others, only more slowly. Of what the cluster does not keep
-// any longer (accounting.Kept) the number and the end stay.
+// Records come from the outbox of the replicated state, numbered without gaps, and go into one
+// bbolt file (a segment) per month. A record and its number are written in one synced transaction,
+// so after a crash the ledger holds every record up to some number exactly once. The segment that
+// a record goes into depends only on the records, so all replicas have identical segments.
+//
+// Old segments can be compressed (Pack) and remain readable, only more slowly. Purge reduces
+// records that are past retention (accounting.Retention) to their number and end time. Rollups are
+// kept in a separate file that can be rebuilt from the records (RollUp).
 package ledger
 
 import (
@@ -25,42 +25,41 @@ import (
 	"muster/internal/wire"
 )
 
-// ErrGap is wrapped by the error of an Append that would leave numbers out.
-// The ledger lacks records that it can only get from another replica.
+// ErrGap is wrapped by the error from an Append that would skip record numbers. The missing
+// records can only come from another replica.
 var ErrGap = errors.New("records are missing")
 
-// Numbered is one finished record with its number in the outbox.
+// NumberedRecord is a history record with its outbox number.
 type Numbered struct {
-	Number uint64 // from 1
+	Number uint64 // starts at 1
 	accounting.Record
 }
 
-// Ledger is the finished jobs of one replica. Its methods may be called at the
-// same time from several goroutines.
+// Ledger is the job history of one replica. It is safe for concurrent use.
 type Ledger struct {
-	dir    string
-	kept   atomic.Pointer[accounting.Kept]
-	append sync.Mutex // held by the one that writes
+	dir       string
+	retention atomic.Pointer[accounting.Kept]
+	appendMu  sync.Mutex // serializes Append
 
-	rolling sync.Mutex // held by the one that writes sums
-	rollups *bolt.DB
+	rollupMu sync.Mutex // serializes writes to the rollup file
+	rollups  *bolt.DB
 
-	corrections corrections
+	corrections correctionCache
 
-	mu       sync.RWMutex // guards what follows
-	segments []*segment   // by month; records are added to the last one
+	mu       sync.RWMutex // guards the fields below
+	segments []*segment   // sorted by month; only the last is appended to
 	last     uint64
 }
 
-// Open opens the ledger in a directory, and makes it if there is none. It fails
-// if another process has it open, or if a file is damaged or of a later version.
+// Open opens the ledger in dir, creating it if necessary. It fails if another process has it open,
+// or if a file is damaged or has an unsupported version.
 func Open(dir string) (*Ledger, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)
 	}
 	l := &Ledger{dir: dir}
-	l.kept.Store(&accounting.Kept{})
-	months, packed, err := tidy(dir)
+	l.retention.Store(&accounting.Kept{})
+	months, packed, err := scanDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)
 	}
@@ -80,12 +79,12 @@ func Open(dir string) (*Ledger, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 	if err := l.loadCorrections(); err != nil {
-		return nil, errors.Join(fmt.Errorf("ledger: corrections: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("ledger: load corrections: %w", err), l.Close())
 	}
 	return l, nil
 }
 
-// Close closes the files. Nothing may be called after it.
+// Close closes all files. The ledger must not be used afterwards.
 func (l *Ledger) Close() error {
 	var errs []error
 	for _, s := range l.segments {
@@ -97,26 +96,25 @@ func (l *Ledger) Close() error {
 	return errors.Join(errs...)
 }
 
-// Last is the number of the last record that is safely on disk, 0 if none is.
+// Last returns the number of the last durable record, or 0 if there is none.
 func (l *Ledger) Last() uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.last
 }
 
-// Append adds the records up to the number through, and returns when they are
-// on disk. Records that it has already are passed over, so a batch may be given
-// again after a crash or an error. The records must be in order and have no
-// gaps between Last and through: ErrGap. After an error some first part of the
-// batch may be in; Last says how much.
+// Append writes the records up to number through and returns once they are durable. It skips
+// records that the ledger already has, so a batch may be repeated after a crash or an error. The
+// rest must be consecutive from Last+1 to through, or Append returns ErrGap. After an error a
+// prefix of the batch may have been written; Last shows how much.
 func (l *Ledger) Append(through uint64, records []Numbered) error {
-	l.append.Lock()
-	defer l.append.Unlock()
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
 	last := l.Last()
 	for len(records) > 0 && records[0].Number <= last {
 		records = records[1:]
 	}
-	if err := contiguous(last, through, records); err != nil {
+	if err := checkContiguous(last, through, records); err != nil {
 		return err
 	}
 	for len(records) > 0 {
@@ -125,7 +123,7 @@ func (l *Ledger) Append(through uint64, records []Numbered) error {
 			return err
 		}
 		n := 1
-		for n < len(records) && monthOf(&records[n].Record) <= s.month {
+		for n < len(records) && recordMonth(&records[n].Record) <= s.month {
 			n++
 		}
 		if err := s.append(records[:n]); err != nil {
@@ -140,28 +138,28 @@ func (l *Ledger) Append(through uint64, records []Numbered) error {
 	return nil
 }
 
-func contiguous(last, through uint64, records []Numbered) error {
+func checkContiguous(last, through uint64, records []Numbered) error {
 	next := last + 1
 	for _, r := range records {
 		if r.Number != next {
-			return fmt.Errorf("ledger: record %d comes where %d should: %w", r.Number, next, ErrGap)
+			return fmt.Errorf("ledger: got record %d, expected %d: %w", r.Number, next, ErrGap)
 		}
 		next++
 	}
 	if through >= next {
-		return fmt.Errorf("ledger: records %d to %d were not given: %w", next, through, ErrGap)
+		return fmt.Errorf("ledger: batch lacks records %d to %d: %w", next, through, ErrGap)
 	}
 	if len(records) > 0 && through < next-1 {
-		return fmt.Errorf("ledger: records go up to %d, beyond %d, which was said to be the last", next-1, through)
+		return fmt.Errorf("ledger: batch ends at record %d, beyond its declared last record %d", next-1, through)
 	}
 	return nil
 }
 
-// segmentFor is the last segment, or a new one if the record's month is later.
-// Months never go back: a record that ended in an earlier one and comes late is
-// kept with its neighbours by number.
+// segmentFor returns the last segment, or creates a new one if the record ended in a later month.
+// A late record from an earlier month goes into the last segment, so that each segment holds
+// consecutive numbers.
 func (l *Ledger) segmentFor(r Numbered) (*segment, error) {
-	month := monthOf(&r.Record)
+	month := recordMonth(&r.Record)
 	if n := len(l.segments); n > 0 && month <= l.segments[n-1].month {
 		return l.segments[n-1], nil
 	}
@@ -175,59 +173,59 @@ func (l *Ledger) segmentFor(r Numbered) (*segment, error) {
 	return s, nil
 }
 
-// monthOf is the month in which what a record is about ended, in UTC: 2026-07.
-func monthOf(r *accounting.Record) string { return r.End().Std().UTC().Format(monthFormat) }
+// recordMonth returns the UTC month in which a record ended, such as "2026-07".
+func recordMonth(r *accounting.Record) string { return r.End().Std().UTC().Format(monthFormat) }
 
 const monthFormat = "2006-01"
 
-// Check reads every record again and compares it with the checksums. Its error
-// names the segment that is damaged.
+// Verify rereads every record and compares it with the segment checksums. The error names the
+// damaged segment.
 func (l *Ledger) Check() error {
-	for _, s := range l.snapshot() {
-		if err := s.check(); err != nil {
+	for _, s := range l.currentSegments() {
+		if err := s.verify(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Sum is the checksum of a segment: equal on all replicas that have the same
-// records.
+// Checksum identifies the contents of one segment. Replicas with the same records have the same
+// checksums.
 type Sum struct {
-	Month       string // 2026-07
-	First, Last uint64 // numbers of its records; Last < First: it has none
+	Month       string // such as "2026-07"
+	First, Last uint64 // record numbers; Last < First if the segment is empty
 	Hash        [32]byte
 }
 
-// Sums lists the segments by month.
+// Checksums returns the checksum of each segment, oldest month first.
 func (l *Ledger) Sums() []Sum {
 	var sums []Sum
-	for _, s := range l.snapshot() {
-		m := s.state()
+	for _, s := range l.currentSegments() {
+		m := s.currentMeta()
 		sums = append(sums, Sum{s.month, m.Before + 1, m.Last, m.Hash})
 	}
 	return sums
 }
 
-// snapshot is the list of segments as it is now.
-func (l *Ledger) snapshot() []*segment {
+// currentSegments returns the segment list, safe to use without the lock.
+func (l *Ledger) currentSegments() []*segment {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.segments[:len(l.segments):len(l.segments)]
 }
 
-// Decode reads a record back that Encoded gave.
+// Decode decodes a record from ReadEncoded.
 func Decode(b []byte) (accounting.Record, error) {
 	var r accounting.Record
 	err := wire.Decode(b, &r)
 	if err == nil && !r.Whole() {
-		err = errors.New("it is not about one thing")
+		err = errors.New("exactly one field must be set")
 	}
 	if err != nil {
-		return r, fmt.Errorf("ledger: record: %w", err)
+		return r, fmt.Errorf("ledger: decode record: %w", err)
 	}
 	return r, nil
 }
 
-// lockWait is how long Open waits for another process to let go of a file.
-const lockWait = 2 * time.Second
+// lockTimeout is how long Open waits for another process to release a file.
+const lockTimeout = 2 * time.Second

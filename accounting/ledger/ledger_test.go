@@ -20,11 +20,11 @@ import (
 	"muster/job"
 )
 
-// december is a moment one minute before a new month.
+// december is one minute before the start of December 2026.
 var december = job.TimeOf(time.Date(2026, 11, 30, 23, 59, 0, 0, time.UTC))
 
-// record makes the n-th record: jobs end a second apart, three to an array.
-func record(n int) Numbered {
+// testRecord returns the n-th record. Jobs end one second apart, and every three form an array.
+func testRecord(n int) Numbered {
 	return Numbered{uint64(n), accounting.Record{Job: &job.Job{
 		ID:      job.ID(1000 + n),
 		Array:   job.Array{JobID: job.ID(1000 + n/3*3), Task: uint32(n % 3)},
@@ -35,15 +35,15 @@ func record(n int) Numbered {
 	}}}
 }
 
-func records(from, to int) []Numbered {
+func testRecords(from, to int) []Numbered {
 	var out []Numbered
 	for n := from; n <= to; n++ {
-		out = append(out, record(n))
+		out = append(out, testRecord(n))
 	}
 	return out
 }
 
-func open(t testing.TB, dir string) *Ledger {
+func openLedger(t testing.TB, dir string) *Ledger {
 	t.Helper()
 	l, err := Open(dir)
 	if err != nil {
@@ -57,19 +57,19 @@ func fill(t testing.TB, l *Ledger, from, to, batch int) {
 	t.Helper()
 	for ; from <= to; from += batch {
 		end := min(from+batch-1, to)
-		if err := l.Append(uint64(end), records(from, end)); err != nil {
+		if err := l.Append(uint64(end), testRecords(from, end)); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// read gives the numbers of records, which follow from their ids.
-func read(t testing.TB, l *Ledger, from, to job.Time, ids ...job.ID) []int {
+// readNumbers queries jobs and returns their record numbers, derived from their IDs.
+func readNumbers(t testing.TB, l *Ledger, from, to job.Time, ids ...job.ID) []int {
 	t.Helper()
 	var got []int
 	err := l.Jobs(context.Background(), from, to, ids, nil, func(j *job.Job) bool {
 		n := int(j.ID) - 1000
-		if want := record(n).Job; !reflect.DeepEqual(j, want) {
+		if want := testRecord(n).Job; !reflect.DeepEqual(j, want) {
 			t.Fatalf("record %d: got %+v, want %+v", n, j, want)
 		}
 		got = append(got, n)
@@ -83,27 +83,27 @@ func read(t testing.TB, l *Ledger, from, to job.Time, ids ...job.ID) []int {
 
 func TestReadBack(t *testing.T) {
 	dir := t.TempDir()
-	l := open(t, dir)
+	l := openLedger(t, dir)
 	fill(t, l, 1, 1000, 70)
 	check := func(l *Ledger) {
 		t.Helper()
-		if got := read(t, l, 0, 0); len(got) != 1000 || got[0] != 1 || got[999] != 1000 {
+		if got := readNumbers(t, l, 0, 0); len(got) != 1000 || got[0] != 1 || got[999] != 1000 {
 			t.Errorf("all: %d records", len(got))
 		}
 		// The month changes after record 59.
-		if got := read(t, l, december+58_000, december+62_000); !reflect.DeepEqual(got, []int{58, 59, 60, 61}) {
-			t.Errorf("over the end of the month: %v", got)
+		if got := readNumbers(t, l, december+58_000, december+62_000); !reflect.DeepEqual(got, []int{58, 59, 60, 61}) {
+			t.Errorf("across the month boundary: got %v", got)
 		}
-		if got := read(t, l, december+999_000, 0); !reflect.DeepEqual(got, []int{999, 1000}) {
+		if got := readNumbers(t, l, december+999_000, 0); !reflect.DeepEqual(got, []int{999, 1000}) {
 			t.Errorf("from: %v", got)
 		}
-		if got := read(t, l, 0, december+2000); !reflect.DeepEqual(got, []int{1}) {
+		if got := readNumbers(t, l, 0, december+2000); !reflect.DeepEqual(got, []int{1}) {
 			t.Errorf("to: %v", got)
 		}
-		if got := read(t, l, 0, 0, 1500, 1007, 9999); !reflect.DeepEqual(got, []int{7, 500}) {
+		if got := readNumbers(t, l, 0, 0, 1500, 1007, 9999); !reflect.DeepEqual(got, []int{7, 500}) {
 			t.Errorf("by id: %v", got)
 		}
-		if got := read(t, l, 0, 0, 1060); !reflect.DeepEqual(got, []int{60, 61, 62}) {
+		if got := readNumbers(t, l, 0, 0, 1060); !reflect.DeepEqual(got, []int{60, 61, 62}) {
 			t.Errorf("by array: %v", got)
 		}
 		if err := l.Check(); err != nil {
@@ -114,7 +114,7 @@ func TestReadBack(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	l = open(t, dir)
+	l = openLedger(t, dir)
 	if l.Last() != 1000 {
 		t.Errorf("Last is %d after reopening", l.Last())
 	}
@@ -124,70 +124,70 @@ func TestReadBack(t *testing.T) {
 	}
 }
 
-func TestOrderOfLateRecords(t *testing.T) {
-	l := open(t, t.TempDir())
-	late := []Numbered{record(100), record(5), record(101), record(3)}
+func TestJobs_OrderOfLateRecords(t *testing.T) {
+	l := openLedger(t, t.TempDir())
+	late := []Numbered{testRecord(100), testRecord(5), testRecord(101), testRecord(3)}
 	for i := range late {
 		late[i].Number = uint64(i + 1)
 	}
 	if err := l.Append(4, late); err != nil {
 		t.Fatal(err)
 	}
-	if got := read(t, l, 0, 0); !reflect.DeepEqual(got, []int{3, 5, 100, 101}) {
+	if got := readNumbers(t, l, 0, 0); !reflect.DeepEqual(got, []int{3, 5, 100, 101}) {
 		t.Errorf("by end: %v", got)
 	}
-	if got := read(t, l, 0, 0, 1003, 1005, 1100); !reflect.DeepEqual(got, []int{100, 5, 3}) {
-		// 1003 names an array too: record 3 and 5 are of it.
+	if got := readNumbers(t, l, 0, 0, 1003, 1005, 1100); !reflect.DeepEqual(got, []int{100, 5, 3}) {
+		// 1003 is also the ID of the array that contains records 3 and 5.
 		t.Errorf("by id, in the order of recording: %v", got)
 	}
 }
 
-func TestRequeuedJobHasARecordAnAttempt(t *testing.T) {
-	l := open(t, t.TempDir())
-	again := record(1)
+func TestJobs_OneRecordPerAttempt(t *testing.T) {
+	l := openLedger(t, t.TempDir())
+	again := testRecord(1)
 	again.Number = 2
-	if err := l.Append(2, []Numbered{record(1), again}); err != nil {
+	if err := l.Append(2, []Numbered{testRecord(1), again}); err != nil {
 		t.Fatal(err)
 	}
-	if got := read(t, l, 0, 0, 1001); !reflect.DeepEqual(got, []int{1, 1}) {
+	if got := readNumbers(t, l, 0, 0, 1001); !reflect.DeepEqual(got, []int{1, 1}) {
 		t.Errorf("got %v", got)
 	}
 }
 
-func TestAppendAgainAndGaps(t *testing.T) {
-	l := open(t, t.TempDir())
+func TestAppend_DuplicatesAndGaps(t *testing.T) {
+	l := openLedger(t, t.TempDir())
 	fill(t, l, 1, 100, 100)
-	if err := l.Append(120, records(50, 120)); err != nil {
+	if err := l.Append(120, testRecords(50, 120)); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Append(90, records(80, 90)); err != nil {
-		t.Errorf("a batch given again: %v", err)
+	if err := l.Append(90, testRecords(80, 90)); err != nil {
+		t.Errorf("repeated batch: %v", err)
 	}
 	for _, c := range []struct {
 		through uint64
 		batch   []Numbered
 	}{
-		{130, records(122, 130)},
-		{130, records(121, 129)},
+		{130, testRecords(122, 130)},
+		{130, testRecords(121, 129)},
 		{130, nil},
-		{122, []Numbered{record(121), record(121)}},
+		{122, []Numbered{testRecord(121), testRecord(121)}},
 	} {
 		if err := l.Append(c.through, c.batch); !errors.Is(err, ErrGap) {
 			t.Errorf("through %d: got %v, want ErrGap", c.through, err)
 		}
 	}
-	if err := l.Append(121, records(121, 122)); err == nil {
-		t.Error("a record beyond the last number was taken")
+	if err := l.Append(121, testRecords(121, 122)); err == nil {
+		t.Error("Append accepted a record beyond the declared last number")
 	}
-	if got := read(t, l, 0, 0); len(got) != 120 || l.Last() != 120 {
+	if got := readNumbers(t, l, 0, 0); len(got) != 120 || l.Last() != 120 {
 		t.Errorf("%d records, last %d; want 120", len(got), l.Last())
 	}
 }
 
-// Segments do not depend on how the records were cut into batches.
-func TestSumsAreEqualOnReplicas(t *testing.T) {
-	a := open(t, t.TempDir())
-	b := open(t, t.TempDir())
+// Segment contents must not depend on how records were batched.
+func TestChecksums_IndependentOfBatching(t *testing.T) {
+	a := openLedger(t, t.TempDir())
+	b := openLedger(t, t.TempDir())
 	fill(t, a, 1, 300, 7)
 	fill(t, b, 1, 300, 120)
 	if !reflect.DeepEqual(a.Sums(), b.Sums()) {
@@ -195,15 +195,15 @@ func TestSumsAreEqualOnReplicas(t *testing.T) {
 	}
 	fill(t, b, 301, 301, 1)
 	if reflect.DeepEqual(a.Sums(), b.Sums()) {
-		t.Error("one record more, and the sums are equal")
+		t.Error("checksums are still equal after an extra record")
 	}
 }
 
-// A ledger that is filled from another one's records is equal to it.
-func TestACopyIsEqual(t *testing.T) {
-	const n = 2*encodedRecords + 10 // over the end of the month and of chunks
-	a := open(t, t.TempDir())
-	b := open(t, t.TempDir())
+// A ledger filled from another's encoded records has the same checksums.
+func TestReadEncoded_CopyIsIdentical(t *testing.T) {
+	const n = 2*maxBatchRecords + 10 // crosses a month boundary and batch boundaries
+	a := openLedger(t, t.TempDir())
+	b := openLedger(t, t.TempDir())
 	fill(t, a, 1, n, 5000)
 	fill(t, b, 1, 7, 7)
 	copied := func(through uint64) {
@@ -227,7 +227,7 @@ func TestACopyIsEqual(t *testing.T) {
 	if b.Last() != 100 {
 		t.Errorf("copied through %d, want 100", b.Last())
 	}
-	copied(n + 5) // more than there is
+	copied(n + 5) // beyond the last record
 	if !reflect.DeepEqual(a.Sums(), b.Sums()) {
 		t.Errorf("%x\n%x", a.Sums(), b.Sums())
 	}
@@ -236,12 +236,12 @@ func TestACopyIsEqual(t *testing.T) {
 	}
 	stop := errors.New("enough")
 	if err := a.Encoded(context.Background(), 1, n, func(uint64, [][]byte) error { return stop }); !errors.Is(err, stop) {
-		t.Errorf("got %v, want the error of the function", err)
+		t.Errorf("got %v, want the callback's error", err)
 	}
 }
 
-func TestStopsWhenAsked(t *testing.T) {
-	l := open(t, t.TempDir())
+func TestJobs_StopsEarly(t *testing.T) {
+	l := openLedger(t, t.TempDir())
 	fill(t, l, 1, 600, 600)
 	seen := 0
 	if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool {
@@ -257,22 +257,22 @@ func TestStopsWhenAsked(t *testing.T) {
 		cancel()
 		return true
 	})
-	if !errors.Is(err, context.Canceled) || seen > chunk+59 {
-		t.Errorf("%d records after the end of the context, %v", seen, err)
+	if !errors.Is(err, context.Canceled) || seen > readChunk+59 {
+		t.Errorf("got %d records after cancellation, err %v", seen, err)
 	}
 }
 
-func TestDamageIsFound(t *testing.T) {
+func TestVerify_DetectsCorruption(t *testing.T) {
 	for name, change := range map[string]func(tx *bolt.Tx) error{
 		"changed": func(tx *bolt.Tx) error {
-			return tx.Bucket([]byte(bucketRecord)).Put(number(7), []byte("x"))
+			return tx.Bucket([]byte(bucketRecord)).Put(uint64Key(7), []byte("x"))
 		},
 		"missing": func(tx *bolt.Tx) error {
-			return tx.Bucket([]byte(bucketRecord)).Delete(number(20))
+			return tx.Bucket([]byte(bucketRecord)).Delete(uint64Key(20))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := open(t, t.TempDir())
+			l := openLedger(t, t.TempDir())
 			fill(t, l, 1, 20, 20)
 			if err := l.segments[0].db.Update(change); err != nil {
 				t.Fatal(err)
@@ -281,25 +281,25 @@ func TestDamageIsFound(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 			if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool { return true }); err == nil {
-				t.Error("reading found nothing wrong")
+				t.Error("Jobs succeeded on a damaged segment")
 			}
 		})
 	}
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpen_RejectsInvalidFiles(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "2026-01"+suffix), []byte("not a database"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "2026-01"+segmentSuffix), []byte("not a database"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "2026-01") {
 		t.Errorf("a damaged file: %v", err)
 	}
 	dir = t.TempDir()
-	l := open(t, dir)
+	l := openLedger(t, dir)
 	fill(t, l, 1, 1, 1)
 	if err := l.segments[0].db.Update(func(tx *bolt.Tx) error {
-		return putMeta(tx, &segmentMeta{Version: version + 1})
+		return putMeta(tx, &segmentMeta{Version: segmentVersion + 1})
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -311,9 +311,9 @@ func TestOpenRefuses(t *testing.T) {
 
 func TestHundredThousandRecords(t *testing.T) {
 	const n = 100_000
-	l := open(t, t.TempDir())
+	l := openLedger(t, t.TempDir())
 	fill(t, l, 1, n, 5000)
-	if got := read(t, l, december+90_000_000, december+90_003_000); !reflect.DeepEqual(got, []int{90000, 90001, 90002}) {
+	if got := readNumbers(t, l, december+90_000_000, december+90_003_000); !reflect.DeepEqual(got, []int{90000, 90001, 90002}) {
 		t.Errorf("got %v", got)
 	}
 	count := 0
@@ -334,8 +334,7 @@ func TestHundredThousandRecords(t *testing.T) {
 	}
 }
 
-// A process that is killed while it writes loses nothing that it had reported,
-// and what is there is there once.
+// Killing the writer loses no acknowledged record and duplicates none.
 func TestCrash(t *testing.T) {
 	if dir := os.Getenv("LEDGER_CRASH_DIR"); dir != "" {
 		crashWriter(t, dir)
@@ -355,7 +354,7 @@ func TestCrash(t *testing.T) {
 		reported := 0
 		for range 10 * round {
 			if _, err := fmt.Fscanf(out, "%d\n", &reported); err != nil {
-				t.Fatalf("round %d: the writer said nothing more after %d: %v", round, reported, err)
+				t.Fatalf("round %d: no output from the writer after record %d: %v", round, reported, err)
 			}
 		}
 		if err := cmd.Process.Kill(); err != nil {
@@ -364,11 +363,11 @@ func TestCrash(t *testing.T) {
 		rest, _ := io.ReadAll(out)
 		fmt.Sscan(lastLine(string(rest)), &reported)
 		cmd.Wait()
-		l := open(t, dir)
+		l := openLedger(t, dir)
 		if l.Last() < uint64(reported) {
-			t.Fatalf("round %d: %d were reported, %d are there", round, reported, l.Last())
+			t.Fatalf("round %d: %d records acknowledged, only %d on disk", round, reported, l.Last())
 		}
-		if got := read(t, l, 0, 0); len(got) != int(l.Last()) {
+		if got := readNumbers(t, l, 0, 0); len(got) != int(l.Last()) {
 			t.Fatalf("round %d: %d records, last number %d", round, len(got), l.Last())
 		}
 		if err := l.Check(); err != nil {
@@ -378,19 +377,19 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// lastLine is the last whole line of a text.
+// lastLine returns the last complete line of text.
 func lastLine(text string) string {
 	lines := strings.Split(text, "\n")
 	return lines[max(0, len(lines)-2)]
 }
 
-// crashWriter appends for ever and reports the last number after each batch.
-// Its batches overlap, as those after a crash do.
+// crashWriter appends forever and prints the last record number after each batch. Its batches
+// overlap, as they do after a crash.
 func crashWriter(t *testing.T, dir string) {
-	l := open(t, dir)
+	l := openLedger(t, dir)
 	for {
 		last := int(l.Last())
-		if err := l.Append(uint64(last+11), records(max(1, last-3), last+11)); err != nil {
+		if err := l.Append(uint64(last+11), testRecords(max(1, last-3), last+11)); err != nil {
 			t.Fatal(err)
 		}
 		fmt.Println(l.Last())
@@ -398,19 +397,19 @@ func crashWriter(t *testing.T, dir string) {
 }
 
 func BenchmarkAppend(b *testing.B) {
-	l := open(b, b.TempDir())
+	l := openLedger(b, b.TempDir())
 	const batch = 100
 	for n := 1; b.Loop(); n += batch {
-		if err := l.Append(uint64(n+batch-1), records(n, n+batch-1)); err != nil {
+		if err := l.Append(uint64(n+batch-1), testRecords(n, n+batch-1)); err != nil {
 			b.Fatal(err)
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*batch), "µs/record")
 }
 
-// Reading ahead changes nothing and takes a ledger without records, or with all of them packed, too.
+// Warm changes nothing and works on an empty ledger too.
 func TestWarm(t *testing.T) {
-	l := open(t, t.TempDir())
+	l := openLedger(t, t.TempDir())
 	if err := l.Warm(t.Context()); err != nil {
 		t.Error(err)
 	}

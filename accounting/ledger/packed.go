@@ -21,26 +21,25 @@ import (
 	"muster/job"
 )
 
-// A month that is long over may lie on disk packed: the length of a head, the head, which
-// tells what is in it, and the segment's file compressed (zstd). Who reads such a month
-// has it unpacked for a while.
+// An old segment may be stored packed: a 4-byte header length, a packedHeader, and the bbolt file
+// compressed with zstd. Reading it unpacks a temporary copy.
 const (
-	packedSuffix   = ".packed"
-	unfinishedPack = "packed.new"
-	unpackedDir    = "unpacked"
+	packedSuffix = ".packed"
+	tmpPackFile  = "packed.new"
+	unpackedDir  = "unpacked"
 )
 
-// packedHead is what is known of a packed segment as it lies.
-type packedHead struct {
+// packedHeader summarizes a packed segment, so that queries can skip it without unpacking.
+type packedHeader struct {
 	Meta     segmentMeta
-	FirstEnd job.Time // the earliest end of its jobs; 0: it has no jobs
-	// LowID and HighID bound the ids of its jobs and arrays.
+	FirstEnd job.Time // earliest job end time; 0 if there are no jobs
+	// LowID and HighID bound the job and array IDs in the segment.
 	LowID, HighID job.ID
-	Corrects      bool // it has corrections
+	Corrects      bool
 }
 
 // Code implements wire.Message.
-func (h *packedHead) Code(c *wire.Coder) {
+func (h *packedHeader) Code(c *wire.Coder) {
 	wire.Struct(c, 1, &h.Meta)
 	wire.Int(c, 2, &h.FirstEnd)
 	wire.Uint(c, 3, &h.LowID)
@@ -48,9 +47,9 @@ func (h *packedHead) Code(c *wire.Coder) {
 	c.Bool(5, &h.Corrects)
 }
 
-// headOf reads the head out of a segment's file.
-func headOf(tx *bolt.Tx, meta *segmentMeta) *packedHead {
-	h := &packedHead{Meta: *meta, LowID: 1<<32 - 1, Corrects: tx.Bucket([]byte(bucketCorrection)) != nil}
+// buildHeader computes the packedHeader from an open segment file.
+func buildHeader(tx *bolt.Tx, meta *segmentMeta) *packedHeader {
+	h := &packedHeader{Meta: *meta, LowID: 1<<32 - 1, Corrects: tx.Bucket([]byte(bucketCorrection)) != nil}
 	if k, _ := tx.Bucket([]byte(bucketEnd)).Cursor().First(); k != nil {
 		h.FirstEnd = job.Time(binary.BigEndian.Uint64(k))
 	}
@@ -66,10 +65,10 @@ func headOf(tx *bolt.Tx, meta *segmentMeta) *packedHead {
 	return h
 }
 
-// Pack packs the segments of months before one (2026-07), but never the last one, to
-// which records are added. It takes its time: a quarter of one processor at most.
+// Pack compresses the segments of all months earlier than before (such as "2026-07"), except the
+// last segment, which is still appended to. It throttles itself to a quarter of one CPU.
 func (l *Ledger) Pack(ctx context.Context, before string) error {
-	list := l.snapshot()
+	list := l.currentSegments()
 	for _, s := range list[:max(0, len(list)-1)] {
 		if s.month >= before || s.isPacked() {
 			continue
@@ -81,67 +80,74 @@ func (l *Ledger) Pack(ctx context.Context, before string) error {
 	return nil
 }
 
-// PutAway removes what was unpacked for readers and not read since the call before.
+// EvictUnpacked removes the temporary copies of packed segments that have not been read since the
+// previous call.
 func (l *Ledger) PutAway() error {
 	var errs []error
-	for _, s := range l.snapshot() {
-		if s.isPacked() && !s.read.Swap(false) {
-			errs = append(errs, s.putAway())
+	for _, s := range l.currentSegments() {
+		if s.isPacked() && !s.recentlyRead.Swap(false) {
+			errs = append(errs, s.evict())
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// The following look at the head alone: nobody waits for a month that is just being
-// unpacked for somebody else.
+// The following methods use only the header and take no lock, so a query never waits for an
+// unrelated segment to be unpacked.
 
 func (s *segment) isPacked() bool { return s.packed.Load() != nil }
 
-// lacks tells whether a segment can have no job that ended in [from, to), where 0 is open.
-func (s *segment) lacks(from, to job.Time) bool {
+// canSkip reports whether the segment certainly has no job that ended in [from, to). A bound of 0
+// is open.
+func (s *segment) canSkip(from, to job.Time) bool {
 	if from != 0 && s.month < from.Std().UTC().Format(monthFormat) {
-		return true // it has no records of later months than its own
+		return true // a segment holds no records that end after its month
 	}
-	head := s.packed.Load()
-	return head != nil && (head.FirstEnd == 0 || to != 0 && head.FirstEnd >= to)
+	header := s.packed.Load()
+	if header == nil {
+		return false
+	}
+	return header.FirstEnd == 0 || to != 0 && header.FirstEnd >= to
 }
 
-// mayHave tells whether a segment can have one of some jobs or arrays.
-func (s *segment) mayHave(ids []job.ID) bool {
-	head := s.packed.Load()
-	return head == nil || slices.ContainsFunc(ids, func(id job.ID) bool { return id >= head.LowID && id <= head.HighID })
+// mayContain reports whether the segment might hold one of the job or array IDs.
+func (s *segment) mayContain(ids []job.ID) bool {
+	header := s.packed.Load()
+	return header == nil || slices.ContainsFunc(ids, func(id job.ID) bool { return id >= header.LowID && id <= header.HighID })
 }
 
-// view reads the segment's file. A packed one is unpacked first.
+// view runs f in a read transaction, unpacking the segment first if necessary.
 func (s *segment) view(f func(*bolt.Tx) error) error {
-	s.gate.RLock()
+	s.dbMu.RLock()
 	for s.db == nil {
-		s.gate.RUnlock()
+		s.dbMu.RUnlock()
 		if err := s.unpack(); err != nil {
 			return fmt.Errorf("ledger: unpack month %s: %w", s.month, err)
 		}
-		s.gate.RLock()
+		s.dbMu.RLock()
 	}
-	defer s.gate.RUnlock()
-	s.read.Store(true)
+	defer s.dbMu.RUnlock()
+	s.recentlyRead.Store(true)
 	return s.db.View(f)
 }
 
-func (s *segment) path() string         { return filepath.Join(s.dir, s.month+suffix) }
-func (s *segment) packedPath() string   { return filepath.Join(s.dir, s.month+packedSuffix) }
-func (s *segment) unpackedPath() string { return filepath.Join(s.dir, unpackedDir, s.month+suffix) }
+func (s *segment) path() string       { return filepath.Join(s.dir, s.month+segmentSuffix) }
+func (s *segment) packedPath() string { return filepath.Join(s.dir, s.month+packedSuffix) }
+func (s *segment) unpackedPath() string {
+	return filepath.Join(s.dir, unpackedDir, s.month+segmentSuffix)
+}
 
-// pack writes the packed file and then removes the other one. A crash leaves at least
-// one of them whole.
-func (s *segment) pack(ctx context.Context) error { return s.packFrom(ctx, s.state(), s.view) }
+// pack writes the packed file and then removes the plain one. A crash leaves at least one of them
+// intact.
+func (s *segment) pack(ctx context.Context) error { return s.packFrom(ctx, s.currentMeta(), s.view) }
 
-// packFrom packs what view gives to read, which takes the place of the segment's records.
+// packFrom replaces the segment with a packed copy of the database that view opens.
 func (s *segment) packFrom(ctx context.Context, meta segmentMeta, view func(func(*bolt.Tx) error) error) error {
-	path := filepath.Join(s.dir, unfinishedPack)
-	var head *packedHead
+	path := filepath.Join(s.dir, tmpPackFile)
+	var header *packedHeader
 	err := view(func(tx *bolt.Tx) error {
-		head = headOf(tx, &meta)
-		return writePacked(ctx, path, head, tx)
+		header = buildHeader(tx, &meta)
+		return writePacked(ctx, path, header, tx)
 	})
 	if err == nil {
 		err = os.Rename(path, s.packedPath())
@@ -150,10 +156,10 @@ func (s *segment) packFrom(ctx context.Context, meta segmentMeta, view func(func
 		err = durable.SyncDir(s.dir)
 	}
 	if err != nil {
-		return errors.Join(err, removed(path))
+		return errors.Join(err, removeIfExists(path))
 	}
-	s.gate.Lock()
-	defer s.gate.Unlock()
+	s.dbMu.Lock()
+	defer s.dbMu.Unlock()
 	if s.db != nil {
 		err = s.db.Close()
 		s.db = nil
@@ -161,20 +167,20 @@ func (s *segment) packFrom(ctx context.Context, meta segmentMeta, view func(func
 	s.mu.Lock()
 	s.meta = meta
 	s.mu.Unlock()
-	s.packed.Store(head)
-	return errors.Join(err, removed(s.path()), removed(s.unpackedPath()))
+	s.packed.Store(header)
+	return errors.Join(err, removeIfExists(s.path()), removeIfExists(s.unpackedPath()))
 }
 
-func writePacked(ctx context.Context, path string, head *packedHead, tx *bolt.Tx) error {
+func writePacked(ctx context.Context, path string, header *packedHeader, tx *bolt.Tx) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	b := wire.Encode(nil, head)
+	b := wire.Encode(nil, header)
 	_, err = f.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
 	z, zerr := zstd.NewWriter(f, zstd.WithEncoderConcurrency(1))
 	if err = errors.Join(err, zerr); err == nil {
-		_, err = tx.WriteTo(&leisurely{ctx, z})
+		_, err = tx.WriteTo(&throttledWriter{ctx, z})
 		err = errors.Join(err, z.Close(), ctx.Err())
 	}
 	if err == nil {
@@ -183,25 +189,25 @@ func writePacked(ctx context.Context, path string, head *packedHead, tx *bolt.Tx
 	return errors.Join(err, f.Close())
 }
 
-// leisurely is a writer that rests three times as long as each piece took.
-type leisurely struct {
+// throttledWriter sleeps after each write for three times as long as the write took.
+type throttledWriter struct {
 	ctx context.Context
-	to  io.Writer
+	dst io.Writer
 }
 
-// Write implements io.Writer. It fails when the context has ended.
-func (l *leisurely) Write(b []byte) (int, error) {
+// Write implements io.Writer. It fails once the context is done.
+func (w *throttledWriter) Write(b []byte) (int, error) {
 	start := time.Now()
-	n, err := l.to.Write(b)
+	n, err := w.dst.Write(b)
 	if err != nil {
 		return n, err
 	}
-	return n, rest(l.ctx, start)
+	return n, throttle(w.ctx, start)
 }
 
-// rest waits three times as long as a piece of work took. It fails when the context has
-// ended.
-func rest(ctx context.Context, start time.Time) error {
+// throttle sleeps for three times the time elapsed since start. It returns early with an error if
+// ctx is done.
+func throttle(ctx context.Context, start time.Time) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -210,49 +216,52 @@ func rest(ctx context.Context, start time.Time) error {
 	}
 }
 
-// openPacked reads the head of a packed segment.
+// openPacked opens a packed segment by reading only its header.
 func openPacked(dir, month string) (*segment, error) {
 	s := &segment{dir: dir, month: month}
-	f, head, err := s.openHead()
+	f, header, err := s.openHeader()
 	if err != nil {
 		return nil, fmt.Errorf("ledger %s: %w", s.packedPath(), err)
 	}
-	s.packed.Store(head)
-	s.meta = head.Meta
+	s.packed.Store(header)
+	s.meta = header.Meta
 	return s, f.Close()
 }
 
-// openHead opens the packed file and reads up to the end of its head.
-func (s *segment) openHead() (*os.File, *packedHead, error) {
+// openHeader opens the packed file and reads its header. The file is left positioned at the
+// compressed data.
+func (s *segment) openHeader() (*os.File, *packedHeader, error) {
 	f, err := os.Open(s.packedPath())
 	if err != nil {
 		return nil, nil, err
 	}
-	head := new(packedHead)
+	header := new(packedHeader)
 	var size [4]byte
-	if _, err = io.ReadFull(f, size[:]); err == nil {
-		var b bytes.Buffer
-		if _, err = io.CopyN(&b, f, int64(binary.BigEndian.Uint32(size[:]))); err == nil {
-			err = wire.Decode(b.Bytes(), head)
-		}
+	_, err = io.ReadFull(f, size[:])
+	var b bytes.Buffer
+	if err == nil {
+		_, err = io.CopyN(&b, f, int64(binary.BigEndian.Uint32(size[:])))
 	}
-	if err == nil && head.Meta.Version != version {
-		err = fmt.Errorf("it has version %d, this program reads %d", head.Meta.Version, version)
+	if err == nil {
+		err = wire.Decode(b.Bytes(), header)
+	}
+	if err == nil && header.Meta.Version != segmentVersion {
+		err = fmt.Errorf("unsupported segment version %d, expected %d", header.Meta.Version, segmentVersion)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
-	return f, head, nil
+	return f, header, nil
 }
 
-// unpack makes the segment's file again, beside the packed one.
+// unpack decompresses the segment into a temporary file and opens it.
 func (s *segment) unpack() error {
-	s.gate.Lock()
-	defer s.gate.Unlock()
+	s.dbMu.Lock()
+	defer s.dbMu.Unlock()
 	if s.db != nil {
-		return nil // another reader has done it
+		return nil // another reader was first
 	}
-	in, _, err := s.openHead()
+	in, _, err := s.openHeader()
 	if err != nil {
 		return err
 	}
@@ -270,55 +279,60 @@ func (s *segment) unpack() error {
 		z.Close()
 	}
 	if err = errors.Join(err, out.Close()); err == nil {
-		s.db, err = bolt.Open(s.unpackedPath(), 0o600, &bolt.Options{Timeout: lockWait, ReadOnly: true})
+		s.db, err = bolt.Open(s.unpackedPath(), 0o600, &bolt.Options{Timeout: lockTimeout, ReadOnly: true})
 	}
 	if err != nil {
-		return errors.Join(err, removed(s.unpackedPath()))
+		return errors.Join(err, removeIfExists(s.unpackedPath()))
 	}
 	return nil
 }
 
-// putAway removes the unpacked file.
-func (s *segment) putAway() error {
-	s.gate.Lock()
-	defer s.gate.Unlock()
+// evict closes and removes the unpacked copy.
+func (s *segment) evict() error {
+	s.dbMu.Lock()
+	defer s.dbMu.Unlock()
 	if s.db == nil {
 		return nil
 	}
 	err := s.db.Close()
 	s.db = nil
-	return errors.Join(err, removed(s.unpackedPath()))
+	return errors.Join(err, removeIfExists(s.unpackedPath()))
 }
 
-// close closes the file if it is open.
+// close closes the database if it is open.
 func (s *segment) close() error {
-	s.gate.Lock()
-	defer s.gate.Unlock()
+	s.dbMu.Lock()
+	defer s.dbMu.Unlock()
 	if s.db == nil {
 		return nil
 	}
 	return s.db.Close()
 }
 
-// removed removes a file that need not be there.
-func removed(path string) error {
+// removeIfExists removes a file and ignores a missing one.
+func removeIfExists(path string) error {
 	if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// tidy removes what a crash has left, and lists the segments: their months, and which
-// are packed. Of a month that is there both ways the packed file may go.
-func tidy(dir string) (months []string, packed map[string]bool, err error) {
-	err = errors.Join(removed(filepath.Join(dir, unfinished)), removed(filepath.Join(dir, unfinishedPack)), removed(filepath.Join(dir, unfinishedPurge)), os.RemoveAll(filepath.Join(dir, unpackedDir)))
+// scanDir removes files left over from a crash, and returns the months that have a segment and
+// which of them are packed. If a month exists in both forms, the packed file is removed.
+func scanDir(dir string) (months []string, packed map[string]bool, err error) {
+	err = errors.Join(
+		removeIfExists(filepath.Join(dir, tmpSegmentFile)),
+		removeIfExists(filepath.Join(dir, tmpPackFile)),
+		removeIfExists(filepath.Join(dir, tmpPurgeFile)),
+		os.RemoveAll(filepath.Join(dir, unpackedDir)),
+	)
 	if err != nil {
 		return nil, nil, err
 	}
-	entries, err := os.ReadDir(dir) // sorted by name, so by month, and plain files come first
+	entries, err := os.ReadDir(dir) // sorted by name: by month, plain before packed
 	packed = map[string]bool{}
 	for _, e := range entries {
-		if month, ok := strings.CutSuffix(e.Name(), suffix); ok {
+		if month, ok := strings.CutSuffix(e.Name(), segmentSuffix); ok {
 			months = append(months, month)
 		}
 		month, ok := strings.CutSuffix(e.Name(), packedSuffix)

@@ -15,31 +15,31 @@ import (
 	"muster/job"
 )
 
-const unfinishedPurge = "purge.new"
+const tmpPurgeFile = "purge.new"
 
-// Keep says from which ends on records are kept. What is older is not shown from now on;
-// Purge deletes it.
+// SetRetention sets the retention cutoffs. Queries hide older records immediately; Purge deletes
+// them.
 func (l *Ledger) Keep(k accounting.Kept) {
-	if *l.kept.Load() != k {
-		l.kept.Store(&k)
+	if *l.retention.Load() != k {
+		l.retention.Store(&k)
 	}
 }
 
-// Purge deletes what is not kept any longer, month by month, but never from the last one, to
-// which records are added. What is left of a month is packed. It takes its time, as Pack does.
+// Purge deletes data that is past retention, one segment at a time, and packs the remainder. It
+// never touches the last segment, which is still appended to. Like Pack, it throttles itself.
 func (l *Ledger) Purge(ctx context.Context, zone *time.Location) error {
-	kept := *l.kept.Load()
-	if kept == (accounting.Kept{}) {
+	retention := *l.retention.Load()
+	if retention == (accounting.Kept{}) {
 		return nil
 	}
-	if err := l.trimSums(kept, zone); err != nil {
+	if err := l.trimRollups(retention, zone); err != nil {
 		return err
 	}
-	list := l.snapshot()
+	list := l.currentSegments()
 	for _, s := range list[:max(0, len(list)-1)] {
-		due, err := s.exceeds(kept)
+		due, err := s.needsPurge(retention)
 		if err == nil && due {
-			err = l.purge(ctx, s, kept)
+			err = l.purgeSegment(ctx, s, retention)
 		}
 		if err != nil {
 			return fmt.Errorf("ledger: purge month %s: %w", s.month, err)
@@ -48,59 +48,59 @@ func (l *Ledger) Purge(ctx context.Context, zone *time.Location) error {
 	return nil
 }
 
-// exceeds tells whether a segment can have records of which less is kept than is there.
-func (s *segment) exceeds(k accounting.Kept) (bool, error) {
+// needsPurge reports whether the segment may hold data that is past retention.
+func (s *segment) needsPurge(k accounting.Kept) (bool, error) {
 	begin, err := time.Parse(monthFormat, s.month)
 	if err != nil {
 		return false, err
 	}
-	meta := s.state()
+	meta := s.currentMeta()
 	first := job.Time(begin.UnixMilli())
 	end := job.Time(begin.AddDate(0, 1, 0).UnixMilli())
 	if !k.Reduces(meta.Kept, 0, end) {
-		return false, nil // no need to look into it
+		return false, nil // decided without opening the file
 	}
-	head := s.packed.Load()
-	if head == nil {
+	header := s.packed.Load()
+	if header == nil {
 		err = s.view(func(tx *bolt.Tx) error {
-			head = headOf(tx, &meta)
+			header = buildHeader(tx, &meta)
 			return nil
 		})
 	}
-	if err == nil && head.FirstEnd != 0 {
-		first = min(first, head.FirstEnd)
+	if err == nil && header.FirstEnd != 0 {
+		first = min(first, header.FirstEnd)
 	}
 	return k.Reduces(meta.Kept, first, end), err
 }
 
-// purge writes the segment anew, with what is kept of each record.
-func (l *Ledger) purge(ctx context.Context, s *segment, k accounting.Kept) error {
-	path := filepath.Join(s.dir, unfinishedPurge)
-	if err := removed(path); err != nil {
+// purgeSegment rewrites a segment with only the retained part of each record.
+func (l *Ledger) purgeSegment(ctx context.Context, s *segment, k accounting.Kept) error {
+	path := filepath.Join(s.dir, tmpPurgeFile)
+	if err := removeIfExists(path); err != nil {
 		return err
 	}
-	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockWait, NoSync: true})
+	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout, NoSync: true})
 	if err != nil {
 		return err
 	}
-	old := s.state()
-	meta := segmentMeta{Version: version, Before: old.Before, Last: old.Before, Kept: k}
-	err = layOut(db, &meta)
+	old := s.currentMeta()
+	meta := segmentMeta{Version: segmentVersion, Before: old.Before, Last: old.Before, Kept: k}
+	err = initSegment(db, &meta)
 	for err == nil && meta.Last < old.Last {
 		start := time.Now()
-		if err = l.reduceSome(s, db, &meta, old.Last); err == nil {
-			err = rest(ctx, start)
+		if err = l.reduceBatch(s, db, &meta, old.Last); err == nil {
+			err = throttle(ctx, start)
 		}
 	}
 	if err == nil {
 		err = s.packFrom(ctx, meta, db.View)
 	}
-	return errors.Join(err, db.Close(), removed(path))
+	return errors.Join(err, db.Close(), removeIfExists(path))
 }
 
-// reduceSome puts what is kept of the next records into another file.
-func (l *Ledger) reduceSome(s *segment, db *bolt.DB, meta *segmentMeta, last uint64) error {
-	encoded, err := s.encoded(meta.Last+1, last)
+// reduceBatch copies the retained part of the next batch of records from s to db.
+func (l *Ledger) reduceBatch(s *segment, db *bolt.DB, meta *segmentMeta, last uint64) error {
+	encoded, err := s.readBatch(meta.Last+1, last)
 	if err != nil {
 		return err
 	}
@@ -110,8 +110,9 @@ func (l *Ledger) reduceSome(s *segment, db *bolt.DB, meta *segmentMeta, last uin
 		if err != nil {
 			return err
 		}
-		if r.Job != nil && r.Job.Times.End < meta.Kept.Jobs { // the sums can be made anew of what stays
-			if r.Job, err = l.corrected(r.Job); err != nil {
+		// Apply corrections first, so that rollups can be rebuilt from the reduced record.
+		if r.Job != nil && r.Job.Times.End < meta.Kept.Jobs {
+			if r.Job, err = l.applyCorrections(r.Job); err != nil {
 				return err
 			}
 		}
@@ -120,25 +121,28 @@ func (l *Ledger) reduceSome(s *segment, db *bolt.DB, meta *segmentMeta, last uin
 	return db.Update(func(tx *bolt.Tx) error { return putRecords(tx, meta, list) })
 }
 
-// trimSums deletes the sums and events that are not kept any longer.
-func (l *Ledger) trimSums(k accounting.Kept, zone *time.Location) error {
-	l.rolling.Lock()
-	defer l.rolling.Unlock()
-	if _, err := l.rollupsFor(zone); err != nil {
+// trimRollups deletes rollups, events and day index entries that are past retention.
+func (l *Ledger) trimRollups(k accounting.Kept, zone *time.Location) error {
+	l.rollupMu.Lock()
+	defer l.rollupMu.Unlock()
+	if _, err := l.prepareRollups(zone); err != nil {
 		return err
 	}
 	err := l.rollups.Update(func(tx *bolt.Tx) error {
-		from := number(uint64(k.UsageFrom(zone)))
+		from := uint64Key(uint64(k.UsageFrom(zone)))
 		for _, g := range rollup.Grains() {
-			if err := deleteBefore(tx.Bucket(bucketOf(g)), from); err != nil {
+			if err := deleteBefore(tx.Bucket(grainBucket(g)), from); err != nil {
 				return err
 			}
 		}
-		return errors.Join(deleteBefore(tx.Bucket([]byte(bucketCluster)), from), deleteBefore(tx.Bucket([]byte(bucketEvent)), number(uint64(k.Events))),
-			deleteBefore(tx.Bucket([]byte(bucketAcross)), number(uint64(k.Jobs.Unix()))))
+		return errors.Join(
+			deleteBefore(tx.Bucket([]byte(bucketCluster)), from),
+			deleteBefore(tx.Bucket([]byte(bucketEvent)), uint64Key(uint64(k.Events))),
+			deleteBefore(tx.Bucket([]byte(bucketDayIndex)), uint64Key(uint64(k.Jobs.Unix()))),
+		)
 	})
 	if err != nil {
-		return fmt.Errorf("ledger: delete old sums: %w", err)
+		return fmt.Errorf("ledger: delete expired rollups: %w", err)
 	}
 	return nil
 }

@@ -16,9 +16,9 @@ import (
 
 func month(m time.Month) job.Time { return job.TimeOf(time.Date(2026, m, 1, 0, 0, 0, 0, time.UTC)) }
 
-// What was deleted is gone from lists and still in the sums, also in sums that are made anew
-// and on a replica that has the records from another one. All replicas have the same files,
-// whenever each of them deleted.
+// Purged jobs disappear from queries but remain in the rollups, even in rebuilt ones and on a
+// replica that copied the purged records. All replicas end up with identical segments, regardless
+// of when each one purged.
 func TestPurge(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
@@ -26,8 +26,8 @@ func TestPurge(t *testing.T) {
 	}
 	const begin, end = 1772323200, 1796083200 // March to December 2026
 	for seed := range 6 {
-		list := rapid.Custom(func(t *rapid.T) []Numbered { return history(t, begin, end) }).Example(seed)
-		list = append(list, Numbered{uint64(len(list) + 1), accounting.Record{Audit: &accounting.Audit{At: month(12) + 40*86_400_000}}}) // the last month
+		list := rapid.Custom(func(t *rapid.T) []Numbered { return randomHistory(t, begin, end) }).Example(seed)
+		list = append(list, Numbered{uint64(len(list) + 1), accounting.Record{Audit: &accounting.Audit{At: month(12) + 40*86_400_000}}}) // starts the last segment
 		for i := range list {
 			if j := list[i].Job; j != nil {
 				j.Steps = []job.Step{{ID: 0, Usage: job.Usage{UserUS: 5_000_000, MaxRSSKB: 9000}}}
@@ -37,7 +37,7 @@ func TestPurge(t *testing.T) {
 		if seed%3 == 0 {
 			want.Usage = month(4)
 		}
-		ledgers := []*Ledger{open(t, t.TempDir()), open(t, t.TempDir()), open(t, t.TempDir())}
+		ledgers := []*Ledger{openLedger(t, t.TempDir()), openLedger(t, t.TempDir()), openLedger(t, t.TempDir())}
 		purge := func(l *Ledger, k accounting.Kept) {
 			t.Helper()
 			l.Keep(k)
@@ -80,19 +80,19 @@ func TestPurge(t *testing.T) {
 			if err := l.Check(); err != nil {
 				t.Error(err)
 			}
-			checkKept(t, l, list, want)
+			checkRetained(t, l, list, want)
 			for more := true; more; {
 				if more, err = l.Roll(t.Context(), berlin); err != nil {
 					t.Fatal(err)
 				}
 			}
-			checkUse(t, l, list, berlin, max(begin, want.UsageFrom(berlin)), end)
+			checkUsage(t, l, list, berlin, max(begin, want.UsageFrom(berlin)), end)
 		}
 	}
 }
 
-// checkKept compares what is listed with what is to be.
-func checkKept(t *testing.T, l *Ledger, list []Numbered, k accounting.Kept) {
+// checkRetained verifies that queries return exactly the retained jobs and steps.
+func checkRetained(t *testing.T, l *Ledger, list []Numbered, k accounting.Kept) {
 	t.Helper()
 	var want, got, byID []job.ID
 	ids := []job.ID{}
@@ -125,10 +125,10 @@ func checkKept(t *testing.T, l *Ledger, list []Numbered, k accounting.Kept) {
 	}
 }
 
-// A month of which nothing more is to go is not written again, and neither is the last one.
-func TestPurgeLeavesTheRestAlone(t *testing.T) {
+// Purge rewrites neither an already purged segment nor the last one.
+func TestPurge_SkipsUnaffectedSegments(t *testing.T) {
 	dir := t.TempDir()
-	l := open(t, dir)
+	l := openLedger(t, dir)
 	fill(t, l, 1, 300, 300) // November and December
 	l.Keep(accounting.Kept{Jobs: december + 86_400_000})
 	for range 2 {
@@ -136,8 +136,8 @@ func TestPurgeLeavesTheRestAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		packed := filepath.Join(dir, "2026-11"+packedSuffix)
-		if exists(filepath.Join(dir, "2026-11"+suffix)) || !exists(packed) || !exists(filepath.Join(dir, "2026-12"+suffix)) {
-			t.Fatal("want November packed, and December as it was")
+		if exists(filepath.Join(dir, "2026-11"+segmentSuffix)) || !exists(packed) || !exists(filepath.Join(dir, "2026-12"+segmentSuffix)) {
+			t.Fatal("want November packed and December left plain")
 		}
 		if err := os.Chtimes(packed, time.Unix(1, 0), time.Unix(1, 0)); err != nil {
 			t.Fatal(err)
@@ -147,16 +147,16 @@ func TestPurgeLeavesTheRestAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(filepath.Join(dir, "2026-11"+packedSuffix)); err != nil || info.ModTime().Unix() != 1 {
-		t.Errorf("November was written again: %v %v", info.ModTime(), err)
+		t.Errorf("November was rewritten: %v %v", info.ModTime(), err)
 	}
-	if got := read(t, l, 0, 0); len(got) != 0 {
-		t.Errorf("jobs %v are listed that are not kept", got)
+	if got := readNumbers(t, l, 0, 0); len(got) != 0 {
+		t.Errorf("got jobs %v, which are past retention", got)
 	}
 }
 
-// What became of nodes is told for as long as it is kept, also of a time whose use is not.
+// Node events are reported while they are retained, even if the usage of that period is not.
 func TestEventsOutliveUsage(t *testing.T) {
-	l := open(t, t.TempDir())
+	l := openLedger(t, t.TempDir())
 	e := &accounting.Event{Kind: accounting.NodeDown, Name: "n1", From: month(5), To: month(6), Has: accounting.Amounts{{Name: "cpu", Count: 8}}}
 	if err := l.Append(1, []Numbered{{1, accounting.Record{Event: e}}}); err != nil {
 		t.Fatal(err)
@@ -168,7 +168,7 @@ func TestEventsOutliveUsage(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(u.Events) != 1 || u.Parts("cpu").Reported != 0 {
-			t.Errorf("in the sums: %t; got events %v and, of a time that is not kept, %+v", summed, u.Events, u.Parts("cpu"))
+			t.Errorf("rolled up: %t; got events %v and expired usage %+v", summed, u.Events, u.Parts("cpu"))
 		}
 		if _, err := l.Roll(t.Context(), time.UTC); err != nil {
 			t.Fatal(err)

@@ -13,54 +13,55 @@ import (
 	"muster/job"
 )
 
-// chunk is how many records are read in one transaction. A transaction that
-// stays open while a slow client takes records would hold up the writer.
-const chunk = 256
+// readChunk is the number of records read per transaction. Keeping a transaction open while a slow
+// client consumes records would block the writer.
+const readChunk = 256
 
-// Jobs calls f for each record of a job that ended in [from, to), where 0 is open,
-// the first to end first; or, if ids are given, for each record of a job or an array
-// with one of these ids, whenever it ended, in the order of recording. If users are
-// given, by name or uid, records of others may be left out. It stops when f returns
-// false. A job that was requeued has one record an attempt.
+// Jobs calls f for each job record that ended in [from, to), in order of end time, until f returns
+// false. A bound of 0 is open. If users (names or UIDs) is not empty, other users' jobs may be
+// skipped.
+//
+// If ids is not empty, Jobs instead visits the records with those job or array IDs, whatever their
+// end time, in the order they were recorded. A requeued job has one record per attempt.
 func (l *Ledger) Jobs(ctx context.Context, from, to job.Time, ids []job.ID, users []string, f func(*job.Job) bool) error {
 	if len(ids) > 0 {
-		return l.byID(ctx, ids, f)
+		return l.scanByID(ctx, ids, f)
 	}
-	return l.ended(ctx, from, to, users, l.whole(func(_ uint64, j *job.Job) bool { return f(j) }))
+	return l.scanByEnd(ctx, from, to, users, l.jobVisitor(func(_ uint64, j *job.Job) bool { return f(j) }))
 }
 
-// taker gets a record as it is kept, and tells whether it wants more.
-type taker func(number uint64, record []byte) (more bool, err error)
+// visitor receives an encoded record and reports whether to continue.
+type visitor func(number uint64, record []byte) (more bool, err error)
 
-// whole is a taker for one that wants jobs.
-func (l *Ledger) whole(f func(uint64, *job.Job) bool) taker {
-	kept := *l.kept.Load()
+// jobVisitor adapts f to a visitor that decodes each record and applies retention and corrections.
+func (l *Ledger) jobVisitor(f func(uint64, *job.Job) bool) visitor {
+	retention := *l.retention.Load()
 	return func(n uint64, b []byte) (bool, error) {
 		r, err := Decode(b)
 		if err != nil {
 			return false, err
 		}
-		r = kept.Reduce(&r)
+		r = retention.Reduce(&r)
 		if r.Job == nil {
 			return true, nil
 		}
-		j, err := l.corrected(r.Job)
+		j, err := l.applyCorrections(r.Job)
 		return err == nil && f(n, j), err
 	}
 }
 
-// ended gives the records of jobs that ended in [from, to), in the order of their ends.
-func (l *Ledger) ended(ctx context.Context, from, to job.Time, users []string, f taker) error {
-	from = max(from, l.kept.Load().Jobs)
+// scanByEnd visits the job records that ended in [from, to), in order of end time.
+func (l *Ledger) scanByEnd(ctx context.Context, from, to job.Time, users []string, f visitor) error {
+	from = max(from, l.retention.Load().Jobs)
 	var cursors []*cursor
-	for _, s := range l.snapshot() {
-		if s.lacks(from, to) {
+	for _, s := range l.currentSegments() {
+		if s.canSkip(from, to) {
 			continue
 		}
 		prefixes := [][]byte{nil}
 		var err error
 		if len(users) > 0 {
-			prefixes, err = s.uids(users)
+			prefixes, err = s.userPrefixes(users)
 		} else {
 			err = s.warmFor(ctx, from, to)
 		}
@@ -68,7 +69,7 @@ func (l *Ledger) ended(ctx context.Context, from, to job.Time, users []string, f
 			return err
 		}
 		for _, p := range prefixes {
-			cursors = append(cursors, &cursor{segment: s, prefix: p, next: number(uint64(max(from, 0))), to: to})
+			cursors = append(cursors, &cursor{segment: s, prefix: p, next: uint64Key(uint64(max(from, 0))), to: to})
 		}
 	}
 	for {
@@ -77,38 +78,38 @@ func (l *Ledger) ended(ctx context.Context, from, to job.Time, users []string, f
 			if err := c.fill(ctx); err != nil {
 				return err
 			}
-			if len(c.found) > 0 && (first == nil || bytes.Compare(c.found[0].key, first.found[0].key) < 0) {
+			if len(c.buffered) > 0 && (first == nil || bytes.Compare(c.buffered[0].key, first.buffered[0].key) < 0) {
 				first = c
 			}
 		}
 		if first == nil {
 			return nil
 		}
-		e := first.found[0]
-		first.found = first.found[1:]
+		e := first.buffered[0]
+		first.buffered = first.buffered[1:]
 		if more, err := f(binary.BigEndian.Uint64(e.key[8:]), e.record); err != nil || !more {
 			return err
 		}
 	}
 }
 
-// Most that Encoded reads and gives at once, but always one record.
+// Limits on one batch of ReadEncoded. A batch always holds at least one record.
 const (
-	encodedRecords = 4096
-	encodedBytes   = 1 << 20
+	maxBatchRecords = 4096
+	maxBatchBytes   = 1 << 20
 )
 
-// Encoded calls f with the records numbered from to through that are there, as
-// they are kept, in order and some at a time; first is the number of the first
-// one. An error of f ends it.
+// ReadEncoded calls f with consecutive batches of the encoded records numbered from to through, as
+// far as they exist. first is the number of the batch's first record. An error from f stops the
+// iteration and is returned.
 func (l *Ledger) Encoded(ctx context.Context, from, through uint64, f func(first uint64, records [][]byte) error) error {
 	from = max(from, 1)
-	for _, s := range l.snapshot() {
-		for last := min(through, s.state().Last); from <= last; {
+	for _, s := range l.currentSegments() {
+		for last := min(through, s.currentMeta().Last); from <= last; {
 			if err := ctx.Err(); err != nil {
-				return fmt.Errorf("ledger: reading stopped: %w", err)
+				return fmt.Errorf("ledger: read canceled: %w", err)
 			}
-			records, err := s.encoded(from, last)
+			records, err := s.readBatch(from, last)
 			if err != nil {
 				return err
 			}
@@ -121,19 +122,19 @@ func (l *Ledger) Encoded(ctx context.Context, from, through uint64, f func(first
 	return nil
 }
 
-// encoded reads records from a number on, one at least.
-func (s *segment) encoded(from, last uint64) ([][]byte, error) {
+// readBatch returns at least one encoded record, starting at number from.
+func (s *segment) readBatch(from, last uint64) ([][]byte, error) {
 	var out [][]byte
 	size := 0
 	err := s.view(func(tx *bolt.Tx) error {
 		c := tx.Bucket([]byte(bucketRecord)).Cursor()
-		k, v := c.Seek(number(from))
+		k, v := c.Seek(uint64Key(from))
 		for n := from; n <= last; n++ {
-			if !bytes.Equal(k, number(n)) {
-				return fmt.Errorf("ledger segment %s: record %d is not there", s.month, n)
+			if !bytes.Equal(k, uint64Key(n)) {
+				return fmt.Errorf("ledger segment %s: record %d is missing", s.month, n)
 			}
 			size += len(v)
-			if len(out) > 0 && (size > encodedBytes || len(out) == encodedRecords) {
+			if len(out) > 0 && (size > maxBatchBytes || len(out) == maxBatchRecords) {
 				return nil
 			}
 			out = append(out, bytes.Clone(v))
@@ -144,25 +145,25 @@ func (s *segment) encoded(from, last uint64) ([][]byte, error) {
 	return out, err
 }
 
-// entry is a record with its key in the index by end.
+// entry is an encoded record with its key in the end time index.
 type entry struct{ key, record []byte }
 
-// cursor goes through the records of a segment by their end, a chunk at a time.
+// cursor iterates over a segment's job records by end time, one chunk at a time.
 type cursor struct {
-	segment *segment
-	prefix  []byte // uid; nil: of all users
-	next    []byte // first key not yet read; nil: there is none
-	to      job.Time
-	found   []entry // read, not yet given
+	segment  *segment
+	prefix   []byte // UID; nil for all users
+	next     []byte // first unread key; nil at the end
+	to       job.Time
+	buffered []entry // read but not yet consumed
 }
 
-// fill reads the next chunk if the last one is used up.
+// fill reads the next chunk if the current one is exhausted.
 func (c *cursor) fill(ctx context.Context) error {
-	if len(c.found) > 0 || c.next == nil {
+	if len(c.buffered) > 0 || c.next == nil {
 		return nil
 	}
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("ledger: reading stopped: %w", err)
+		return fmt.Errorf("ledger: read canceled: %w", err)
 	}
 	return c.segment.view(func(tx *bolt.Tx) error {
 		records := tx.Bucket([]byte(bucketRecord))
@@ -178,45 +179,45 @@ func (c *cursor) fill(ctx context.Context) error {
 			if c.to != 0 && job.Time(binary.BigEndian.Uint64(k)) >= c.to {
 				return nil
 			}
-			if len(c.found) == chunk {
+			if len(c.buffered) == readChunk {
 				c.next = bytes.Clone(k)
 				return nil
 			}
 			record := records.Get(k[8:])
 			if record == nil {
-				return fmt.Errorf("ledger segment %s: the index has record %d, which is not there", c.segment.month, binary.BigEndian.Uint64(k[8:]))
+				return fmt.Errorf("ledger segment %s: index refers to missing record %d", c.segment.month, binary.BigEndian.Uint64(k[8:]))
 			}
-			c.found = append(c.found, entry{bytes.Clone(k), bytes.Clone(record)})
+			c.buffered = append(c.buffered, entry{bytes.Clone(k), bytes.Clone(record)})
 		}
 		return nil
 	})
 }
 
-// byID gives the records of jobs and arrays, segment by segment.
-func (l *Ledger) byID(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error {
-	take := l.whole(func(_ uint64, j *job.Job) bool { return f(j) })
-	for _, s := range l.snapshot() {
-		if !s.mayHave(ids) {
+// scanByID visits the records with the given job or array IDs, segment by segment.
+func (l *Ledger) scanByID(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error {
+	visit := l.jobVisitor(func(_ uint64, j *job.Job) bool { return f(j) })
+	for _, s := range l.currentSegments() {
+		if !s.mayContain(ids) {
 			continue
 		}
-		numbers, err := s.numbers(ids)
+		numbers, err := s.findJobs(ids)
 		if err != nil {
 			return err
 		}
-		if more, err := s.give(ctx, numbers, take); err != nil || !more {
+		if more, err := s.visit(ctx, numbers, visit); err != nil || !more {
 			return err
 		}
 	}
 	return nil
 }
 
-// give gives some records, and tells whether more are wanted.
-func (s *segment) give(ctx context.Context, numbers []uint64, f taker) (more bool, err error) {
-	for part := range slices.Chunk(numbers, chunk) {
+// visit passes the records with the given numbers to f and reports whether f wants more.
+func (s *segment) visit(ctx context.Context, numbers []uint64, f visitor) (more bool, err error) {
+	for part := range slices.Chunk(numbers, readChunk) {
 		if err := ctx.Err(); err != nil {
-			return false, fmt.Errorf("ledger: reading stopped: %w", err)
+			return false, fmt.Errorf("ledger: read canceled: %w", err)
 		}
-		records, err := s.records(part)
+		records, err := s.readRecords(part)
 		if err != nil {
 			return false, err
 		}
@@ -229,14 +230,14 @@ func (s *segment) give(ctx context.Context, numbers []uint64, f taker) (more boo
 	return true, nil
 }
 
-// uids finds the uids of users, given by name or uid, as they begin keys.
-func (s *segment) uids(users []string) ([][]byte, error) {
+// userPrefixes resolves user names or UIDs to key prefixes in the user index.
+func (s *segment) userPrefixes(users []string) ([][]byte, error) {
 	var out [][]byte
 	err := s.view(func(tx *bolt.Tx) error {
 		index := tx.Bucket([]byte(bucketName)).Cursor()
 		for _, u := range users {
 			if n, err := strconv.ParseUint(u, 10, 32); err == nil {
-				out = append(out, id(job.ID(n)))
+				out = append(out, idKey(job.ID(n)))
 			}
 			prefix := append([]byte(u), 0)
 			for k, _ := index.Seek(prefix); bytes.HasPrefix(k, prefix); k, _ = index.Next() {
@@ -249,14 +250,14 @@ func (s *segment) uids(users []string) ([][]byte, error) {
 	return slices.CompactFunc(out, bytes.Equal), err
 }
 
-// numbers finds the records of jobs and arrays, each once, in order.
-func (s *segment) numbers(ids []job.ID) ([]uint64, error) {
+// findJobs returns the sorted, distinct record numbers for the given job or array IDs.
+func (s *segment) findJobs(ids []job.ID) ([]uint64, error) {
 	var found []uint64
 	err := s.view(func(tx *bolt.Tx) error {
 		for _, bucket := range []string{bucketJob, bucketArray} {
 			index := tx.Bucket([]byte(bucket)).Cursor()
 			for _, want := range ids {
-				prefix := id(want)
+				prefix := idKey(want)
 				for k, _ := index.Seek(prefix); bytes.HasPrefix(k, prefix); k, _ = index.Next() {
 					found = append(found, binary.BigEndian.Uint64(k[len(prefix):]))
 				}
@@ -268,15 +269,15 @@ func (s *segment) numbers(ids []job.ID) ([]uint64, error) {
 	return slices.Compact(found), err
 }
 
-// records reads records by their numbers.
-func (s *segment) records(numbers []uint64) ([][]byte, error) {
+// readRecords returns the encoded records with the given numbers.
+func (s *segment) readRecords(numbers []uint64) ([][]byte, error) {
 	var out [][]byte
 	err := s.view(func(tx *bolt.Tx) error {
 		b := tx.Bucket([]byte(bucketRecord))
 		for _, n := range numbers {
-			record := b.Get(number(n))
+			record := b.Get(uint64Key(n))
 			if record == nil {
-				return fmt.Errorf("ledger segment %s: the index has record %d, which is not there", s.month, n)
+				return fmt.Errorf("ledger segment %s: index refers to missing record %d", s.month, n)
 			}
 			out = append(out, bytes.Clone(record))
 		}

@@ -19,27 +19,27 @@ import (
 	"muster/job"
 )
 
-// The sums over the records are in a file of their own. They follow from the records
-// up to a number, which is kept with them in the same transaction, and from the time
-// zone. They are no part of the checksums.
+// Rollups live in their own file. They are derived from the time zone and from the records up to a
+// number that is stored in the same transaction. The segment checksums do not cover them.
 const (
 	rollupFile    = "rollup.db"
 	rollupVersion = 4
 
-	bucketCluster = "cluster" // start of an hour: rollup.Cluster
-	bucketEvent   = "event"   // end, number: accounting.Event
+	bucketCluster = "cluster" // start of hour -> rollup.ClusterTotals
+	bucketEvent   = "event"   // end time, record number -> accounting.Event
 )
 
-// bucketOf is the bucket of a grain: start, key: rollup.Sum.
-func bucketOf(g rollup.Grain) []byte {
+// grainBucket returns the bucket for a grain. It maps period start and rollup.Key to a
+// rollup.Totals.
+func grainBucket(g rollup.Grain) []byte {
 	return [][]byte{[]byte("month"), []byte("day"), []byte("hour")}[g]
 }
 
-// rollupMeta says how far the sums go.
+// rollupMeta records what the rollup file was built from.
 type rollupMeta struct {
 	Version uint32
 	Zone    string
-	Through uint64 // number of the last record in the sums
+	Through uint64 // number of the last record rolled up
 }
 
 // Code implements wire.Message.
@@ -50,9 +50,9 @@ func (m *rollupMeta) Code(c *wire.Coder) {
 }
 
 func openRollups(dir string) (*bolt.DB, error) {
-	db, err := bolt.Open(filepath.Join(dir, rollupFile), 0o600, &bolt.Options{Timeout: lockWait})
+	db, err := bolt.Open(filepath.Join(dir, rollupFile), 0o600, &bolt.Options{Timeout: lockTimeout})
 	if err != nil {
-		return nil, fmt.Errorf("ledger: the sums in %s: %w; if the file is damaged, remove it: it is made anew from the records", filepath.Join(dir, rollupFile), err)
+		return nil, fmt.Errorf("ledger: open rollup file %s: %w; if it is damaged, remove it and it will be rebuilt from the records", filepath.Join(dir, rollupFile), err)
 	}
 	return db, nil
 }
@@ -67,23 +67,24 @@ func readRollupMeta(tx *bolt.Tx) (rollupMeta, error) {
 	return m, err
 }
 
-// ErrRolling is wrapped by the error of Use while sums are made from many records.
-var ErrRolling = errors.New("the sums over finished jobs are being made")
+// ErrRollupBehind is wrapped by the error from Usage while too many records are waiting to be
+// rolled up.
+var ErrRolling = errors.New("usage rollups are still being built")
 
 const (
-	// rollRecords is how many records are added to the sums in one transaction.
-	rollRecords = 20_000
-	// rollLag is how many records may be missing in the sums: so many are read one by
-	// one for an answer.
-	rollLag = 100_000
+	// rollupBatchSize is the number of records rolled up per transaction.
+	rollupBatchSize = 20_000
+	// maxRollupLag is how many records the rollups may be behind. Queries read those records
+	// individually.
+	maxRollupLag = 100_000
 )
 
-// Roll adds records that the sums lack, some at a time, and tells whether more are
-// left. If the sums are for another time zone, they are made anew.
+// RollUp adds the next batch of records to the rollups and reports whether more remain. Rollups
+// built for a different time zone are discarded and rebuilt.
 func (l *Ledger) Roll(ctx context.Context, zone *time.Location) (more bool, err error) {
-	l.rolling.Lock()
-	defer l.rolling.Unlock()
-	meta, err := l.rollupsFor(zone)
+	l.rollupMu.Lock()
+	defer l.rollupMu.Unlock()
+	meta, err := l.prepareRollups(zone)
 	if err != nil {
 		return false, err
 	}
@@ -92,42 +93,43 @@ func (l *Ledger) Roll(ctx context.Context, zone *time.Location) (more bool, err 
 		return false, nil
 	}
 	batch := rollup.NewBatch(rollup.Calendar{Zone: zone})
-	kept := *l.kept.Load()
+	retention := *l.retention.Load()
 	events := map[uint64]*accounting.Event{}
-	days := []across(nil)
-	var fixes []Numbered
-	through := min(last, meta.Through+rollRecords)
-	err = l.records(ctx, meta.Through+1, through, func(n uint64, r *accounting.Record) {
+	days := []dayEntry(nil)
+	var corrections []Numbered
+	through := min(last, meta.Through+rollupBatchSize)
+	err = l.forEachRecord(ctx, meta.Through+1, through, func(n uint64, r *accounting.Record) {
 		batch.Add(r)
-		days = append(days, acrossOf(n, r)...)
-		if r.Event != nil && r.Event.To >= kept.Events {
+		days = append(days, dayEntries(n, r)...)
+		if r.Event != nil && r.Event.To >= retention.Events {
 			events[n] = r.Event
 		}
 		if r.Correction != nil {
-			fixes = append(fixes, Numbered{Number: n, Record: *r})
+			corrections = append(corrections, Numbered{Number: n, Record: *r})
 		}
 	})
-	moved := &moves{l: l, batch: batch, summed: map[accounting.Attempt]accounting.Corrected{}}
-	for i := 0; err == nil && i < len(fixes); i++ {
-		err = moved.take(fixes[i].Correction)
+	adjuster := &rollupAdjuster{ledger: l, batch: batch, summed: map[accounting.Attempt]accounting.Corrected{}}
+	for i := 0; err == nil && i < len(corrections); i++ {
+		err = adjuster.apply(corrections[i].Correction)
 	}
 	if err != nil {
 		return false, err
 	}
-	batch.Leave(kept.UsageFrom(zone))
+	batch.Leave(retention.UsageFrom(zone))
 	meta.Through = through
 	err = l.rollups.Update(func(tx *bolt.Tx) error {
-		return errors.Join(putBatch(tx, &meta, batch, events), putAcross(tx, days), putCorrections(tx, fixes), moved.put(tx))
+		return errors.Join(putBatch(tx, &meta, batch, events), putDayEntries(tx, days), putCorrections(tx, corrections), adjuster.put(tx))
 	})
 	if err != nil {
-		return false, fmt.Errorf("ledger: sums through record %d: %w", through, err)
+		return false, fmt.Errorf("ledger: write rollups through record %d: %w", through, err)
 	}
-	l.corrections.rolled(through)
+	l.corrections.dropThrough(through)
 	return through < last, nil
 }
 
-// rollupsFor empties the sums if they are of another version or time zone.
-func (l *Ledger) rollupsFor(zone *time.Location) (meta rollupMeta, err error) {
+// prepareRollups returns the rollup metadata, first resetting the rollups if their version or time
+// zone does not match.
+func (l *Ledger) prepareRollups(zone *time.Location) (meta rollupMeta, err error) {
 	err = l.rollups.View(func(tx *bolt.Tx) error {
 		meta, err = readRollupMeta(tx)
 		return err
@@ -141,7 +143,7 @@ func (l *Ledger) rollupsFor(zone *time.Location) (meta rollupMeta, err error) {
 		if err := tx.DeleteBucket([]byte(bucketSummed)); err != nil && !errors.Is(err, bolt.ErrBucketNotFound) {
 			return err
 		}
-		for _, name := range append([][]byte{[]byte(bucketMeta), []byte(bucketCluster), []byte(bucketEvent), []byte(bucketAcross)}, grainBuckets()...) {
+		for _, name := range append([][]byte{[]byte(bucketMeta), []byte(bucketCluster), []byte(bucketEvent), []byte(bucketDayIndex)}, grainBuckets()...) {
 			if err := tx.DeleteBucket(name); err != nil && !errors.Is(err, bolt.ErrBucketNotFound) {
 				return err
 			}
@@ -152,7 +154,7 @@ func (l *Ledger) rollupsFor(zone *time.Location) (meta rollupMeta, err error) {
 		return putRollupMeta(tx, &want)
 	})
 	if err != nil {
-		return want, fmt.Errorf("ledger: empty the sums: %w", err)
+		return want, fmt.Errorf("ledger: reset rollups: %w", err)
 	}
 	return want, nil
 }
@@ -160,7 +162,7 @@ func (l *Ledger) rollupsFor(zone *time.Location) (meta rollupMeta, err error) {
 func grainBuckets() [][]byte {
 	var out [][]byte
 	for _, g := range rollup.Grains() {
-		out = append(out, bucketOf(g))
+		out = append(out, grainBucket(g))
 	}
 	return out
 }
@@ -169,31 +171,31 @@ func putRollupMeta(tx *bolt.Tx, m *rollupMeta) error {
 	return tx.Bucket([]byte(bucketMeta)).Put([]byte(bucketMeta), wire.Encode(nil, m))
 }
 
-// keyedSum is a sum with its place in the file.
+// keyedSum is a rollup value with its bucket and key.
 type keyedSum struct {
 	grain rollup.Grain
 	key   []byte
 	sum   *rollup.Sum
 }
 
-// inOrder lists sums by their keys. A page of the file that many keys go into is put in
-// order again for each that does not come at its end.
-func inOrder(sums map[rollup.Slot]*rollup.Sum) []keyedSum {
+// sortedSums returns the sums in key order. bbolt shifts a page's contents for every key that is
+// not inserted at its end, so sorted inserts are much faster.
+func sortedSums(sums map[rollup.Slot]*rollup.Sum) []keyedSum {
 	list := make([]keyedSum, 0, len(sums))
 	for slot, sum := range sums {
-		list = append(list, keyedSum{slot.Grain, wire.Encode(number(uint64(slot.Start)), &slot.Key), sum})
+		list = append(list, keyedSum{slot.Grain, wire.Encode(uint64Key(uint64(slot.Start)), &slot.Key), sum})
 	}
 	slices.SortFunc(list, func(a, b keyedSum) int { return cmp.Or(cmp.Compare(a.grain, b.grain), bytes.Compare(a.key, b.key)) })
 	return list
 }
 
-// putBatch adds what was gathered to what is there.
+// putBatch adds a batch and its events to the stored rollups.
 func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uint64]*accounting.Event) error {
-	for _, s := range inOrder(batch.Sums) {
-		b := tx.Bucket(bucketOf(s.grain))
+	for _, s := range sortedSums(batch.Sums) {
+		b := tx.Bucket(grainBucket(s.grain))
 		key := s.key
 		sum := s.sum
-		b.FillPercent = 0.9 // nearly all keys come at the end
+		b.FillPercent = 0.9 // nearly all keys are appended
 		if old := b.Get(key); old != nil {
 			var have rollup.Sum
 			if err := wire.Decode(old, &have); err != nil {
@@ -201,7 +203,7 @@ func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uin
 			}
 			sum.Add(&have)
 		}
-		if sum.Empty() { // all of it is in others now
+		if sum.Empty() { // corrections moved all its usage to other keys
 			if err := b.Delete(key); err != nil {
 				return err
 			}
@@ -213,28 +215,28 @@ func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uin
 	}
 	b := tx.Bucket([]byte(bucketCluster))
 	for start, hour := range batch.Hours {
-		if old := b.Get(number(uint64(start))); old != nil {
+		if old := b.Get(uint64Key(uint64(start))); old != nil {
 			var have rollup.Cluster
 			if err := wire.Decode(old, &have); err != nil {
 				return err
 			}
 			hour.Add(&have)
 		}
-		if err := b.Put(number(uint64(start)), wire.Encode(nil, hour)); err != nil {
+		if err := b.Put(uint64Key(uint64(start)), wire.Encode(nil, hour)); err != nil {
 			return err
 		}
 	}
 	b = tx.Bucket([]byte(bucketEvent))
 	for n, e := range events {
-		if err := b.Put(append(number(uint64(e.To)), number(n)...), wire.Encode(nil, e)); err != nil {
+		if err := b.Put(append(uint64Key(uint64(e.To)), uint64Key(n)...), wire.Encode(nil, e)); err != nil {
 			return err
 		}
 	}
 	return putRollupMeta(tx, meta)
 }
 
-// records calls f with records by their numbers.
-func (l *Ledger) records(ctx context.Context, from, through uint64, f func(n uint64, r *accounting.Record)) error {
+// forEachRecord decodes the records numbered from to through and passes each to f.
+func (l *Ledger) forEachRecord(ctx context.Context, from, through uint64, f func(n uint64, r *accounting.Record)) error {
 	return l.Encoded(ctx, from, through, func(first uint64, list [][]byte) error {
 		for i, b := range list {
 			r, err := Decode(b)
@@ -247,78 +249,77 @@ func (l *Ledger) records(ctx context.Context, from, through uint64, f func(n uin
 	})
 }
 
-// Use sums up what was used between two moments, in seconds since the epoch, from
-// the records up to the number through. The moments are moved outwards to whole hours
-// of the zone.
+// Usage returns the usage between two times in Unix seconds, widened to whole hours in zone.
+// through is the number of the last record included.
 func (l *Ledger) Use(ctx context.Context, zone *time.Location, from, to int64) (u *rollup.Use, through uint64, err error) {
-	kept := *l.kept.Load()
+	retention := *l.retention.Load()
 	last := l.Last()
 	u = rollup.NewUse(rollup.Calendar{Zone: zone}, from, to)
-	u.Begin = max(u.From, kept.UsageFrom(zone))
+	u.Begin = max(u.From, retention.UsageFrom(zone))
 	var meta rollupMeta
 	err = l.rollups.View(func(tx *bolt.Tx) error {
 		if meta, err = readRollupMeta(tx); err != nil {
 			return err
 		}
 		if meta.Zone != zone.String() {
-			meta.Through = 0 // nothing that is there counts
+			meta.Through = 0 // built for another zone, so unusable
 		}
-		if last > meta.Through+rollLag {
-			return fmt.Errorf("%w: %d of %d records are in them", ErrRolling, meta.Through, last)
+		if last > meta.Through+maxRollupLag {
+			return fmt.Errorf("%w: %d of %d records processed", ErrRolling, meta.Through, last)
 		}
 		if meta.Through == 0 {
 			return nil
 		}
-		sums := &sumReader{tx: tx, u: u, of: map[string]*rollup.Sum{}, names: map[string]string{}}
-		sums.coder.Intern = sums.name
-		if err := u.Cover(sums.take); err != nil {
+		sums := &sumReader{tx: tx, report: u, byKey: map[string]*rollup.Sum{}, names: map[string]string{}}
+		sums.coder.Intern = sums.intern
+		if err := u.Cover(sums.addPeriod); err != nil {
 			return err
 		}
-		return errors.Join(takeHours(tx, u), takeEvents(tx, u, kept.Events))
+		return errors.Join(addHours(tx, u), addEvents(tx, u, retention.Events))
 	})
 	if err != nil {
-		return nil, 0, fmt.Errorf("ledger: the sums: %w", err)
+		return nil, 0, fmt.Errorf("ledger: read rollups: %w", err)
 	}
-	err = l.records(ctx, meta.Through+1, last, func(_ uint64, r *accounting.Record) { u.Add(r, 0) })
+	err = l.forEachRecord(ctx, meta.Through+1, last, func(_ uint64, r *accounting.Record) { u.Add(r, 0) })
 	return u, last, err
 }
 
-// sumReader adds sums up. A month that begins on its second day is made of a hundred thousand, so each
-// key is read once, and names are shared.
+// sumReader accumulates stored rollups into a report. A month-long range that starts on the second
+// day covers about 100,000 values, so each key is decoded only once and names are interned.
 type sumReader struct {
-	tx    *bolt.Tx
-	u     *rollup.Use
-	of    map[string]*rollup.Sum // by the key as it is kept
-	names map[string]string
-	coder wire.Coder
-	one   rollup.Sum
+	tx      *bolt.Tx
+	report  *rollup.Use
+	byKey   map[string]*rollup.Sum // by encoded key
+	names   map[string]string
+	coder   wire.Coder
+	scratch rollup.Sum
 }
 
-// take adds those of one hour, day or month.
-func (r *sumReader) take(g rollup.Grain, start int64) error {
-	prefix := number(uint64(start))
-	c := r.tx.Bucket(bucketOf(g)).Cursor()
+// addPeriod adds the rollups of one hour, day or month.
+func (r *sumReader) addPeriod(g rollup.Grain, start int64) error {
+	prefix := uint64Key(uint64(start))
+	c := r.tx.Bucket(grainBucket(g)).Cursor()
 	for k, v := c.Seek(prefix); bytes.HasPrefix(k, prefix); k, v = c.Next() {
 		k = k[len(prefix):]
-		to := r.of[string(k)]
+		to := r.byKey[string(k)]
 		if to == nil {
 			var key rollup.Key
 			if err := wire.Decode(k, &key); err != nil {
 				return err
 			}
-			to = r.u.Of(key)
-			r.of[string(k)] = to
+			to = r.report.Of(key)
+			r.byKey[string(k)] = to
 		}
-		r.one = rollup.Sum{Held: r.one.Held[:0]}
-		if err := r.coder.Next(v, &r.one); err != nil {
+		r.scratch = rollup.Sum{Held: r.scratch.Held[:0]}
+		if err := r.coder.Next(v, &r.scratch); err != nil {
 			return err
 		}
-		r.u.Take(start, to, &r.one)
+		r.report.Take(start, to, &r.scratch)
 	}
 	return nil
 }
 
-func (r *sumReader) name(b []byte) string {
+func (r *sumReader) intern(b []byte) string {
 	name, ok := r.names[string(b)]
 	if !ok {
 		name = string(b)
@@ -327,9 +328,9 @@ func (r *sumReader) name(b []byte) string {
 	return name
 }
 
-func takeHours(tx *bolt.Tx, u *rollup.Use) error {
+func addHours(tx *bolt.Tx, u *rollup.Use) error {
 	c := tx.Bucket([]byte(bucketCluster)).Cursor()
-	for k, v := c.Seek(number(uint64(u.Begin))); k != nil && int64(binary.BigEndian.Uint64(k)) < u.To; k, v = c.Next() {
+	for k, v := c.Seek(uint64Key(uint64(u.Begin))); k != nil && int64(binary.BigEndian.Uint64(k)) < u.To; k, v = c.Next() {
 		var hour rollup.Cluster
 		if err := wire.Decode(v, &hour); err != nil {
 			return err
@@ -339,11 +340,10 @@ func takeHours(tx *bolt.Tx, u *rollup.Use) error {
 	return nil
 }
 
-// takeEvents takes those that are kept, ended within the stretch or later and began before
-// its end.
-func takeEvents(tx *bolt.Tx, u *rollup.Use, kept job.Time) error {
+// addEvents adds the retained events that overlap the report's interval.
+func addEvents(tx *bolt.Tx, u *rollup.Use, cutoff job.Time) error {
 	c := tx.Bucket([]byte(bucketEvent)).Cursor()
-	for k, v := c.Seek(number(uint64(max(u.From*1000, int64(kept))))); k != nil; k, v = c.Next() {
+	for k, v := c.Seek(uint64Key(uint64(max(u.From*1000, int64(cutoff))))); k != nil; k, v = c.Next() {
 		var e accounting.Event
 		if err := wire.Decode(v, &e); err != nil {
 			return err

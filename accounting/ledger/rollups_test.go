@@ -18,10 +18,10 @@ import (
 	"muster/job"
 )
 
-// history makes random records whose jobs cross the ends of hours, days and months
-// and both changes of the clocks of a year. A user comes and goes and an account takes
-// another name half way: what was used stays with the names that the jobs had.
-func history(t *rapid.T, from, to int64) []Numbered {
+// randomHistory generates records whose jobs cross hour, day and month boundaries and both DST
+// changes of a year. One user disappears and an account is renamed halfway; usage must stay with
+// the names that the jobs had.
+func randomHistory(t *rapid.T, from, to int64) []Numbered {
 	var out []Numbered
 	at := func(name string) int64 {
 		edges := []int64{from, 1774746000 /* 2026-03-29 01:00 UTC */, 1792890000 /* 2026-10-25 01:00 UTC */, 1777586400 /* May 1st in Berlin */}
@@ -47,7 +47,7 @@ func history(t *rapid.T, from, to int64) []Numbered {
 			ID: job.ID(n + 1), State: job.Completed, Account: account, QOS: rapid.SampledFrom([]string{"normal", "high"}).Draw(t, "qos"),
 			Owner:   &job.Owner{UID: 7, GID: rapid.Uint32Range(0, 1).Draw(t, "gid"), User: rapid.SampledFrom([]string{"ann", "gone"}).Draw(t, "user")},
 			Request: &job.Request{WCKey: rapid.SampledFrom([]string{"", "w"}).Draw(t, "wckey")},
-			// Milliseconds must not count: times are whole seconds, as in Slurm.
+			// Milliseconds must be ignored: as in Slurm, accounting uses whole seconds.
 			Times: job.Times{Eligible: job.Time(eligible*1000 + 999), Start: job.Time(start*1000 + 1), End: job.Time(end*1000 + 500)},
 			Alloc: &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Billing: 3, Joules: rapid.Uint64Range(0, 1e15).Draw(t, "joules"), Nodes: []job.Share{{Devices: []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 2}}}}},
 		}
@@ -56,11 +56,11 @@ func history(t *rapid.T, from, to int64) []Numbered {
 	return out
 }
 
-// overlap is how many seconds two stretches have in common.
+// overlap returns the number of seconds that [a, b) and [from, to) have in common.
 func overlap(a, b, from, to int64) uint64 { return uint64(max(0, min(b, to)-max(a, from))) }
 
-// brute is what a key held of a resource, straight from the records.
-func brute(list []Numbered, k rollup.Key, resource string, from, to int64) uint64 {
+// bruteForceUsage computes a key's usage of a resource directly from the records.
+func bruteForceUsage(list []Numbered, k rollup.Key, resource string, from, to int64) uint64 {
 	sum := uint64(0)
 	for _, r := range list {
 		if r.Job == nil || rollup.KeyOf(r.Job) != k {
@@ -70,24 +70,25 @@ func brute(list []Numbered, k rollup.Key, resource string, from, to int64) uint6
 		start := r.Job.Times.Start.Unix()
 		end := r.Job.Times.End.Unix()
 		sum += n * overlap(start, end, from, to)
-		if resource == "energy" { // even over the time that it ran
+		if resource == "energy" { // spread evenly over the run time
 			end = max(end, start+1)
-			sum += consumed(r.Job, overlap(start, end, start, to), end-start) - consumed(r.Job, overlap(start, end, start, from), end-start)
+			sum += energyUntil(r.Job, overlap(start, end, start, to), end-start) - energyUntil(r.Job, overlap(start, end, start, from), end-start)
 		}
 	}
 	return sum
 }
 
-// consumed is what a job's nodes consumed in the first seconds of some.
-func consumed(j *job.Job, seconds uint64, of int64) uint64 {
+// energyUntil returns the energy that a job consumed in the first seconds of a run of the given
+// length.
+func energyUntil(j *job.Job, seconds uint64, length int64) uint64 {
 	n := new(big.Int).SetUint64(j.Alloc.Joules)
 	n.Mul(n, new(big.Int).SetUint64(seconds))
-	return n.Div(n, big.NewInt(of)).Uint64()
+	return n.Div(n, big.NewInt(length)).Uint64()
 }
 
-// Sums over any hours equal what the records come to, however the records were cut
-// into batches, with some of them not summed up yet, and after the file was lost.
-func TestUseAgainstRecords(t *testing.T) {
+// Usage over any range of hours matches the records, however they were batched, whether or not all
+// are rolled up, and after the rollup file is lost.
+func TestUsage_MatchesRecords(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +104,7 @@ func TestUseAgainstRecords(t *testing.T) {
 			rt.Fatal(err)
 		}
 		defer func() { l.Close() }()
-		list := history(rt, begin, end)
+		list := randomHistory(rt, begin, end)
 		rolled := rapid.IntRange(0, len(list)).Draw(rt, "summed up")
 		for i := range list {
 			if err := l.Append(list[i].Number, list[i:i+1]); err != nil {
@@ -118,16 +119,16 @@ func TestUseAgainstRecords(t *testing.T) {
 		switch rapid.IntRange(0, 3).Draw(rt, "then") {
 		case 1: // reopened
 			l = reopen(rt, l, dir, false)
-		case 2: // lost
+		case 2: // rollup file lost
 			l = reopen(rt, l, dir, true)
-		case 3: // made for another zone before
+		case 3: // previously built for another zone
 			if _, err := l.Roll(context.Background(), time.UTC); err != nil {
 				rt.Fatal(err)
 			}
 		}
 		from := begin + rapid.Int64Range(0, end-begin).Draw(rt, "from")
 		to := from + rapid.SampledFrom([]int64{1, 3600, 86_400, 2_700_000, 20_000_000}).Draw(rt, "length")
-		checkUse(rt, l, list, berlin, from, to)
+		checkUsage(rt, l, list, berlin, from, to)
 	})
 }
 
@@ -136,14 +137,14 @@ func reopen(t *rapid.T, l *Ledger, dir string, lost bool) *Ledger {
 	if lost {
 		err = errors.Join(err, os.Remove(filepath.Join(dir, rollupFile)))
 	}
-	l, open := Open(dir)
-	if err := errors.Join(err, open); err != nil {
+	l, openErr := Open(dir)
+	if err := errors.Join(err, openErr); err != nil {
 		t.Fatal(err)
 	}
 	return l
 }
 
-func checkUse(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, from, to int64) {
+func checkUsage(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, from, to int64) {
 	u, through, err := l.Use(context.Background(), zone, from, to)
 	if err != nil || through != uint64(len(list)) {
 		t.Fatal(through, err)
@@ -172,20 +173,20 @@ func checkUse(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, from,
 			sum = &rollup.Sum{}
 		}
 		for _, resource := range []string{"cpu", "mem", "node", "billing", "gres/gpu", "gres/gpu:a100", "energy"} {
-			if got, _ := sum.Held.Get(resource); got != brute(list, k, resource, u.From, u.To) {
-				t.Fatalf("%+v held %d of %s, want %d", k, got, resource, brute(list, k, resource, u.From, u.To))
+			if got, _ := sum.Held.Get(resource); got != bruteForceUsage(list, k, resource, u.From, u.To) {
+				t.Fatalf("%+v held %d of %s, want %d", k, got, resource, bruteForceUsage(list, k, resource, u.From, u.To))
 			}
 		}
 		if sum.Done.Jobs != ended[k] {
 			t.Fatalf("%+v: %d jobs ended, want %d", k, sum.Done.Jobs, ended[k])
 		}
 		if sum.Begun+sum.Before != ran[k] {
-			t.Fatalf("%+v: %d jobs began and %d ran already, want %d", k, sum.Begun, sum.Before, ran[k])
+			t.Fatalf("%+v: %d jobs started and %d were already running, want %d in total", k, sum.Begun, sum.Before, ran[k])
 		}
 	}
 	for k := range maps.Keys(u.Sums) {
 		if !keys[k] {
-			t.Fatalf("nobody used %+v", k)
+			t.Fatalf("unexpected key %+v", k)
 		}
 	}
 	var reported, allocated uint64
@@ -199,14 +200,14 @@ func checkUse(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, from,
 	}
 	p := u.Parts("cpu")
 	if p.Allocated != allocated || p.Reported < max(reported, allocated) || p.Allocated+p.Down+p.PlannedDown+p.Idle+p.Planned != p.Reported {
-		t.Fatalf("the cluster: %+v; jobs held %d, nodes had %d", p, allocated, reported)
+		t.Fatalf("cluster utilization %+v; want %d allocated and at least %d reported", p, allocated, reported)
 	}
 }
 
-// Records that are read by user are those of the user, by name or uid, in their order.
-func TestByUser(t *testing.T) {
-	l := open(t, t.TempDir())
-	fill(t, l, 1, 500, 60) // over the end of a month
+// Filtering by user name or UID returns that user's records in order.
+func TestJobs_FilterByUser(t *testing.T) {
+	l := openLedger(t, t.TempDir())
+	fill(t, l, 1, 500, 60) // crosses a month boundary
 	for _, c := range []struct {
 		users []string
 		want  func(uid int) bool

@@ -19,33 +19,32 @@ import (
 )
 
 const (
-	suffix     = ".ledger"
-	unfinished = "segment.new"
-	version    = 2 // of the layout of a segment
+	segmentSuffix  = ".ledger"
+	tmpSegmentFile = "segment.new"
+	segmentVersion = 2 // segment file format
 )
 
-// The buckets of a segment. Numbers in keys are big-endian, so that their order
-// is the order of the numbers.
+// Segment buckets. Numbers in keys are big-endian so that keys sort numerically.
 const (
-	bucketMeta   = "meta"   // "meta": segmentMeta
-	bucketRecord = "record" // number: the record
-	bucketEnd    = "end"    // time of the end, number; of jobs, as are the following
-	bucketJob    = "job"    // job id, number
-	bucketArray  = "array"  // array job id, number
-	bucketUser   = "user"   // uid, time of the end, number
-	bucketName   = "name"   // user name, a zero byte, uid: of those in bucketUser
-	bucketAudit  = "audit"  // number: of changes that somebody asked for; made with the first one
+	bucketMeta   = "meta"   // "meta" -> segmentMeta
+	bucketRecord = "record" // record number -> encoded record
+	bucketEnd    = "end"    // job index: end time, record number
+	bucketJob    = "job"    // job index: job ID, record number
+	bucketArray  = "array"  // job index: array job ID, record number
+	bucketUser   = "user"   // job index: UID, end time, record number
+	bucketName   = "name"   // user name, zero byte, UID for each user in bucketUser
+	bucketAudit  = "audit"  // numbers of audit records; created on first use
 )
 
-// segmentMeta is kept with the records, in the same transaction.
+// segmentMeta is updated in the same transaction as the records.
 type segmentMeta struct {
 	Version uint32
-	Before  uint64 // number before the segment's first
-	Last    uint64 // number of its last record
-	// Hash is a chain over the records in the order of their keys: each link
-	// covers the one before, the key and the record.
+	Before  uint64 // number of the record preceding the segment
+	Last    uint64 // number of the segment's last record
+	// Hash is a hash chain over the records in key order. Each step covers the previous hash, the
+	// key and the record.
 	Hash [32]byte
-	// Kept is what its records were last reduced to.
+	// Retention holds the cutoffs with which the segment was last purged.
 	Kept accounting.Kept
 }
 
@@ -58,8 +57,8 @@ func (m *segmentMeta) Code(c *wire.Coder) {
 	wire.Struct(c, 5, &m.Kept)
 }
 
-// link is the hash with one more record.
-func link(hash [32]byte, key, record []byte) [32]byte {
+// chainHash extends the hash chain by one record.
+func chainHash(hash [32]byte, key, record []byte) [32]byte {
 	h := sha256.New()
 	h.Write(hash[:])
 	h.Write(key)
@@ -67,23 +66,23 @@ func link(hash [32]byte, key, record []byte) [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// segment is the file of one month.
+// segment holds the records of one month.
 type segment struct {
 	dir, month string
 
 	mu   sync.Mutex
-	meta segmentMeta // as on disk
+	meta segmentMeta // mirrors the value on disk
 
-	gate   sync.RWMutex               // guards db; readers hold it while they use that
-	db     *bolt.DB                   // nil: it is packed, and nobody reads it
-	packed atomic.Pointer[packedHead] // nil: it is not packed
-	read   atomic.Bool                // since PutAway
-	warmed atomic.Bool                // its file was read into memory
+	dbMu         sync.RWMutex                 // guards db; readers hold it for the whole transaction
+	db           *bolt.DB                     // nil if packed and not currently unpacked
+	packed       atomic.Pointer[packedHeader] // nil if not packed
+	recentlyRead atomic.Bool                  // read since the last EvictUnpacked
+	warmed       atomic.Bool                  // already loaded into the page cache
 }
 
 func openSegment(dir, month string) (*segment, error) {
-	path := filepath.Join(dir, month+suffix)
-	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockWait})
+	path := filepath.Join(dir, month+segmentSuffix)
+	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout})
 	if err != nil {
 		return nil, fmt.Errorf("ledger %s: %w", path, err)
 	}
@@ -91,13 +90,13 @@ func openSegment(dir, month string) (*segment, error) {
 	err = db.View(func(tx *bolt.Tx) error {
 		b := tx.Bucket([]byte(bucketMeta))
 		if b == nil {
-			return fmt.Errorf("it is no ledger segment")
+			return fmt.Errorf("not a ledger segment")
 		}
 		if err := wire.Decode(b.Get([]byte(bucketMeta)), &s.meta); err != nil {
 			return err
 		}
-		if s.meta.Version != version {
-			return fmt.Errorf("it has version %d, this program reads %d", s.meta.Version, version)
+		if s.meta.Version != segmentVersion {
+			return fmt.Errorf("unsupported segment version %d, expected %d", s.meta.Version, segmentVersion)
 		}
 		return nil
 	})
@@ -108,20 +107,20 @@ func openSegment(dir, month string) (*segment, error) {
 	return s, nil
 }
 
-// createSegment makes an empty file under another name first, so that no crash
-// leaves half a segment.
+// createSegment builds an empty segment under a temporary name and renames it, so that a crash
+// never leaves a partial one.
 func createSegment(dir, month string, before uint64) (*segment, error) {
-	path := filepath.Join(dir, unfinished)
-	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockWait})
+	path := filepath.Join(dir, tmpSegmentFile)
+	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout})
 	if err != nil {
 		return nil, fmt.Errorf("ledger %s: %w", path, err)
 	}
-	err = layOut(db, &segmentMeta{Version: version, Before: before, Last: before})
-	if closing := db.Close(); err == nil {
-		err = closing
+	err = initSegment(db, &segmentMeta{Version: segmentVersion, Before: before, Last: before})
+	if closeErr := db.Close(); err == nil {
+		err = closeErr
 	}
 	if err == nil {
-		err = os.Rename(path, filepath.Join(dir, month+suffix))
+		err = os.Rename(path, filepath.Join(dir, month+segmentSuffix))
 	}
 	if err == nil {
 		err = durable.SyncDir(dir)
@@ -132,8 +131,8 @@ func createSegment(dir, month string, before uint64) (*segment, error) {
 	return openSegment(dir, month)
 }
 
-// layOut makes the buckets of a segment.
-func layOut(db *bolt.DB, meta *segmentMeta) error {
+// initSegment creates the buckets and metadata of a segment.
+func initSegment(db *bolt.DB, meta *segmentMeta) error {
 	return db.Update(func(tx *bolt.Tx) error {
 		for _, name := range []string{bucketMeta, bucketRecord, bucketEnd, bucketJob, bucketArray, bucketUser, bucketName} {
 			if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
@@ -148,16 +147,16 @@ func putMeta(tx *bolt.Tx, m *segmentMeta) error {
 	return tx.Bucket([]byte(bucketMeta)).Put([]byte(bucketMeta), wire.Encode(nil, m))
 }
 
-// state is what the segment holds now.
-func (s *segment) state() segmentMeta {
+// currentMeta returns a copy of the segment's metadata.
+func (s *segment) currentMeta() segmentMeta {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.meta
 }
 
-// append adds records in one transaction.
+// append writes records in one transaction.
 func (s *segment) append(records []Numbered) error {
-	meta := s.state()
+	meta := s.currentMeta()
 	err := s.db.Update(func(tx *bolt.Tx) error { return putRecords(tx, &meta, records) })
 	if err != nil {
 		return fmt.Errorf("ledger segment %s: records %d to %d: %w", s.month, records[0].Number, records[len(records)-1].Number, err)
@@ -168,13 +167,12 @@ func (s *segment) append(records []Numbered) error {
 	return nil
 }
 
-// putRecords puts records behind those that are there, and brings what is known of them up
-// to date.
+// putRecords appends records and updates meta, both in memory and on disk.
 func putRecords(tx *bolt.Tx, meta *segmentMeta, records []Numbered) error {
 	for _, r := range records {
-		key := number(r.Number)
+		key := uint64Key(r.Number)
 		value := wire.Encode(nil, &r.Record)
-		meta.Hash = link(meta.Hash, key, value)
+		meta.Hash = chainHash(meta.Hash, key, value)
 		if err := putRecord(tx, &r.Record, key, value); err != nil {
 			return err
 		}
@@ -183,10 +181,10 @@ func putRecords(tx *bolt.Tx, meta *segmentMeta, records []Numbered) error {
 	return putMeta(tx, meta)
 }
 
-// putRecord puts a record and its entries in the indices.
+// putRecord writes a record and its index entries.
 func putRecord(tx *bolt.Tx, r *accounting.Record, key, value []byte) error {
 	records := tx.Bucket([]byte(bucketRecord))
-	records.FillPercent = 0.95 // keys only ever ascend
+	records.FillPercent = 0.95 // keys are strictly ascending
 	if err := records.Put(key, value); err != nil {
 		return err
 	}
@@ -205,25 +203,25 @@ func putRecord(tx *bolt.Tx, r *accounting.Record, key, value []byte) error {
 	if j == nil {
 		return nil
 	}
-	end := append(number(uint64(j.Times.End)), key...)
+	end := append(uint64Key(uint64(j.Times.End)), key...)
 	if err := tx.Bucket([]byte(bucketEnd)).Put(end, nil); err != nil {
 		return err
 	}
 	if err := putUser(tx, j.Owner, end); err != nil {
 		return err
 	}
-	if err := tx.Bucket([]byte(bucketJob)).Put(append(id(j.ID), key...), nil); err != nil {
+	if err := tx.Bucket([]byte(bucketJob)).Put(append(idKey(j.ID), key...), nil); err != nil {
 		return err
 	}
 	if j.Array.JobID == 0 {
 		return nil
 	}
-	return tx.Bucket([]byte(bucketArray)).Put(append(id(j.Array.JobID), key...), nil)
+	return tx.Bucket([]byte(bucketArray)).Put(append(idKey(j.Array.JobID), key...), nil)
 }
 
-// putUser puts a record into the index of its user.
+// putUser adds a job record to the user index.
 func putUser(tx *bolt.Tx, o *job.Owner, end []byte) error {
-	uid := id(job.ID(o.UID))
+	uid := idKey(job.ID(o.UID))
 	names := tx.Bucket([]byte(bucketName))
 	name := append(append([]byte(o.User), 0), uid...)
 	if k, _ := names.Cursor().Seek(name); !bytes.Equal(k, name) {
@@ -234,14 +232,14 @@ func putUser(tx *bolt.Tx, o *job.Owner, end []byte) error {
 	return tx.Bucket([]byte(bucketUser)).Put(append(uid, end...), nil)
 }
 
-// number writes a number as a key.
-func number(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+// uint64Key encodes a number as a big-endian key.
+func uint64Key(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// id writes a job id as the start of a key.
-func id(n job.ID) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
+// idKey encodes a job ID as a big-endian key prefix.
+func idKey(n job.ID) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
 
-// check compares all records with the checksum.
-func (s *segment) check() error {
+// verify recomputes the hash chain and compares it with the stored one.
+func (s *segment) verify() error {
 	return s.view(func(tx *bolt.Tx) error {
 		var meta segmentMeta
 		if err := wire.Decode(tx.Bucket([]byte(bucketMeta)).Get([]byte(bucketMeta)), &meta); err != nil {
@@ -250,12 +248,12 @@ func (s *segment) check() error {
 		var hash [32]byte
 		count := uint64(0)
 		err := tx.Bucket([]byte(bucketRecord)).ForEach(func(k, v []byte) error {
-			hash = link(hash, k, v)
+			hash = chainHash(hash, k, v)
 			count++
 			return nil
 		})
 		if err == nil && (hash != meta.Hash || count != meta.Last-meta.Before) {
-			err = fmt.Errorf("its records are not what was written: %d of %d, or changed; take the file from another controller", count, meta.Last-meta.Before)
+			err = fmt.Errorf("checksum or record count mismatch (found %d records, expected %d); copy the file from another controller", count, meta.Last-meta.Before)
 		}
 		if err != nil {
 			return fmt.Errorf("ledger segment %s: %w", s.month, err)

@@ -7,87 +7,89 @@ import (
 	"muster/job"
 )
 
-// Slot names a sum.
+// Slot identifies the totals of one key in one period.
 type Slot struct {
 	Grain Grain
 	Start int64
 	Key   Key
 }
 
-// Batch gathers what some records add to the sums.
+// Batch accumulates the contribution of a set of records to the rollups.
 type Batch struct {
 	Calendar Calendar
 	Sums     map[Slot]*Sum
-	Hours    map[int64]*Cluster // by the start of the hour
+	Hours    map[int64]*Cluster // keyed by the start of the hour
 }
 
-// NewBatch is an empty one.
+// NewBatch returns an empty batch.
 func NewBatch(c Calendar) *Batch {
 	return &Batch{Calendar: c, Sums: map[Slot]*Sum{}, Hours: map[int64]*Cluster{}}
 }
 
-// Add takes in a record of the ledger. Each may be added to a set of sums once only.
+// Add adds a ledger record. It is not idempotent: each record must be added to the rollups exactly
+// once.
 func (b *Batch) Add(r *accounting.Record) {
 	if e := r.Event; e != nil {
-		b.each(Hour, e.From.Unix(), e.To.Unix(), func(start int64, seconds uint64) { b.hour(start).event(e, seconds) })
+		b.eachPeriod(Hour, e.From.Unix(), e.To.Unix(), func(start int64, seconds uint64) { b.hourTotals(start).addEvent(e, seconds) })
 		return
 	}
 	j := r.Counted()
 	if j == nil {
-		return // nothing was used
+		return // the record carries no usage
 	}
-	b.wait(j, 0)
+	b.addWait(j, 0)
 	from, to := Runs(j, 0)
 	if from >= to && j.Alloc == nil {
-		return // it never ran
+		return // the job never ran
 	}
 	held := HeldBy(j.Alloc)
 	key := KeyOf(j)
-	consumed := energyOf(j, from, to)
+	consumed := newEnergy(j, from, to)
 	for _, g := range Grains() {
-		b.each(g, from, to, func(start int64, seconds uint64) {
-			sum := b.sum(Slot{g, start, key})
+		b.eachPeriod(g, from, to, func(start int64, seconds uint64) {
+			sum := b.totalsFor(Slot{g, start, key})
 			addAll(&sum.Held, held, seconds)
-			sum.count(start <= from)
+			sum.countAttempt(start <= from)
 		})
-		b.each(g, consumed.from, consumed.to, func(start int64, seconds uint64) {
-			consumed.add(&b.sum(Slot{g, start, key}).Held, start, seconds)
+		b.eachPeriod(g, consumed.from, consumed.to, func(start int64, seconds uint64) {
+			consumed.add(&b.totalsFor(Slot{g, start, key}).Held, start, seconds)
 		})
 		done := &Sum{Done: DoneOf(j)}
-		b.sum(Slot{g, b.Calendar.Start(g, j.Times.End.Unix()), key}).Add(done)
+		b.totalsFor(Slot{g, b.Calendar.Start(g, j.Times.End.Unix()), key}).Add(done)
 	}
-	b.each(Hour, from, to, func(start int64, seconds uint64) { addAll(&b.hour(start).Allocated, held, seconds) })
-	b.each(Hour, consumed.from, consumed.to, func(start int64, seconds uint64) { consumed.add(&b.hour(start).Allocated, start, seconds) })
+	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addAll(&b.hourTotals(start).Allocated, held, seconds) })
+	b.eachPeriod(Hour, consumed.from, consumed.to, func(start int64, seconds uint64) { consumed.add(&b.hourTotals(start).Allocated, start, seconds) })
 }
 
-// Replace adds a job's record and takes out what the record added when it said something else. The
-// sums may wrap around until those are added that have the job.
-func (b *Batch) Replace(was, now *job.Job) {
-	b.Add(&accounting.Record{Job: now})
+// Replace subtracts the contribution of oldJob and adds that of newJob. Counters may wrap around
+// until the batch is merged with the rollups that include oldJob.
+func (b *Batch) Replace(oldJob, newJob *job.Job) {
+	b.Add(&accounting.Record{Job: newJob})
 	old := NewBatch(b.Calendar)
-	old.Add(&accounting.Record{Job: was})
+	old.Add(&accounting.Record{Job: oldJob})
 	for slot, sum := range old.Sums {
-		b.sum(slot).Add(sum.negative())
+		b.totalsFor(slot).Add(sum.negated())
 	}
 	for start, hour := range old.Hours {
-		b.hour(start).Add(hour.negative())
+		b.hourTotals(start).Add(hour.negated())
 	}
 }
 
-// Leave takes out what began before a moment.
+// DropBefore removes the periods that start before the given Unix time.
 func (b *Batch) Leave(before int64) {
 	maps.DeleteFunc(b.Sums, func(s Slot, _ *Sum) bool { return s.Start < before })
 	maps.DeleteFunc(b.Hours, func(start int64, _ *Cluster) bool { return start < before })
 }
 
-// wait adds the time that a job waited to the hours.
-func (b *Batch) wait(j *job.Job, now int64) {
-	from, to, cpus := waits(j, now)
-	b.each(Hour, from, to, func(start int64, seconds uint64) { add(&b.hour(start).Wanted, "cpu", cpus*seconds) })
+// addWait adds a job's wait time to the hourly cluster totals.
+func (b *Batch) addWait(j *job.Job, now int64) {
+	from, to, cpus := waitInterval(j, now)
+	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addTRES(&b.hourTotals(start).Wanted, "cpu", cpus*seconds) })
 }
 
-// each cuts a stretch of time.
-func (b *Batch) each(g Grain, from, to int64, f func(start int64, seconds uint64)) {
+// eachPeriod splits [from, to) at period boundaries and calls f with each period's start and the
+// seconds that fall in it.
+func (b *Batch) eachPeriod(g Grain, from, to int64, f func(start int64, seconds uint64)) {
 	for from < to {
 		start := b.Calendar.Start(g, from)
 		next := min(to, b.Calendar.Next(g, start))
@@ -96,14 +98,14 @@ func (b *Batch) each(g Grain, from, to int64, f func(start int64, seconds uint64
 	}
 }
 
-func (b *Batch) sum(s Slot) *Sum {
+func (b *Batch) totalsFor(s Slot) *Sum {
 	if b.Sums[s] == nil {
 		b.Sums[s] = &Sum{}
 	}
 	return b.Sums[s]
 }
 
-func (b *Batch) hour(start int64) *Cluster {
+func (b *Batch) hourTotals(start int64) *Cluster {
 	if b.Hours[start] == nil {
 		b.Hours[start] = &Cluster{}
 	}

@@ -16,16 +16,16 @@ func zone(t testing.TB, name string) *time.Location {
 	return z
 }
 
-// zones have every oddity: half hours, changes by half an hour (Lord Howe), changes
-// at midnight (Havana, Beirut, Santiago), a day left out (Apia), no changes (UTC).
+// zones covers every oddity: half-hour offsets, half-hour shifts (Lord Howe), shifts at midnight
+// (Havana, Beirut, Santiago), a skipped day (Apia) and no shifts (UTC).
 func zones() []string {
 	return []string{"UTC", "Europe/Berlin", "America/New_York", "Asia/Kolkata", "Asia/Kathmandu", "Australia/Lord_Howe",
 		"America/Havana", "Asia/Beirut", "America/Santiago", "America/Sao_Paulo", "Pacific/Apia", "Africa/Casablanca"}
 }
 
-// Whatever the moment: it is in the stretch that begins at Start and ends at Next,
-// the next one begins there, and finer stretches do not cross the ends of longer ones.
-func TestStretchesFollowEachOther(t *testing.T) {
+// Every instant lies in [Start, Next), consecutive periods are adjacent, and finer periods never
+// cross the boundaries of coarser ones.
+func TestCalendar_PeriodsAreContiguous(t *testing.T) {
 	for _, name := range zones() {
 		c := Calendar{zone(t, name)}
 		t.Run(name, rapid.MakeCheck(func(t *rapid.T) {
@@ -42,12 +42,12 @@ func TestStretchesFollowEachOther(t *testing.T) {
 					t.Fatalf("grain %d: %s is not in %s to %s", g, show(c, at), show(c, start), show(c, next))
 				}
 				if c.Start(g, start) != start || c.Start(g, next) != next || c.Start(g, next-1) != start {
-					t.Fatalf("grain %d: %s to %s: neighbours overlap or leave a gap", g, show(c, start), show(c, next))
+					t.Fatalf("grain %d: %s to %s: adjacent periods overlap or leave a gap", g, show(c, start), show(c, next))
 				}
 				if g > Month {
 					longer := c.Start(g-1, at)
 					if start < longer || next > c.Next(g-1, longer) {
-						t.Fatalf("grain %d: %s to %s crosses the end of a longer one", g, show(c, start), show(c, next))
+						t.Fatalf("grain %d: %s to %s crosses the boundary of a coarser period", g, show(c, start), show(c, next))
 					}
 				}
 			}
@@ -57,7 +57,7 @@ func TestStretchesFollowEachOther(t *testing.T) {
 
 func show(c Calendar, t int64) string { return time.Unix(t, 0).In(c.Zone).Format(time.RFC3339) }
 
-func TestDaysOfChangedClocks(t *testing.T) {
+func TestCalendar_DSTDayLength(t *testing.T) {
 	for _, c := range []struct {
 		zone, day string
 		hours     int64

@@ -8,14 +8,14 @@ import (
 	"muster/job"
 )
 
-// Cluster is what became of the cluster's time in one hour or more, in
+// ClusterTotals holds the cluster's capacity and its use over one or more hours, in
 // resource-seconds.
 type Cluster struct {
-	Reported  accounting.Amounts // of all nodes that had registered
+	Reported  accounting.Amounts // capacity of all registered nodes
 	Allocated accounting.Amounts
 	Down      accounting.Amounts // nodes down or drained
-	Maint     accounting.Amounts // reservations with the flag MAINT
-	Wanted    accounting.Amounts // CPUs of eligible jobs, for as long as they waited
+	Maint     accounting.Amounts // reservations with the MAINT flag
+	Wanted    accounting.Amounts // CPUs requested by eligible pending jobs
 }
 
 // Code implements wire.Message.
@@ -25,81 +25,89 @@ func (u *Cluster) Code(c *wire.Coder) {
 	}
 }
 
-func (u *Cluster) lists() []*accounting.Amounts {
-	return []*accounting.Amounts{&u.Reported, &u.Allocated, &u.Down, &u.Maint, &u.Wanted}
+func (c *Cluster) lists() []*accounting.Amounts {
+	return []*accounting.Amounts{&c.Reported, &c.Allocated, &c.Down, &c.Maint, &c.Wanted}
 }
 
-// Add takes another one in.
-func (u *Cluster) Add(o *Cluster) {
-	mine := u.lists()
-	theirs := o.lists()
-	for i := range mine {
-		addAll(mine[i], *theirs[i], 1)
+// Add adds o to the totals.
+func (c *Cluster) Add(o *Cluster) {
+	dst := c.lists()
+	src := o.lists()
+	for i := range dst {
+		addAll(dst[i], *src[i], 1)
 	}
 }
 
-// negative is what takes it out again when it is added.
-func (u *Cluster) negative() *Cluster {
+// negated returns totals that cancel these when added.
+func (c *Cluster) negated() *Cluster {
 	out := &Cluster{}
 	to := out.lists()
-	for i, l := range u.lists() {
-		*to[i] = negative(*l)
+	for i, l := range c.lists() {
+		*to[i] = negateTRES(*l)
 	}
 	return out
 }
 
-// Parts is what became of one resource's time, in resource-seconds. What nodes that
-// drain still did counts as allocated. Idle and planned are what is left.
+// Utilization breaks down the capacity of one resource, in resource-seconds. Work on draining
+// nodes counts as Allocated. Idle and Planned make up the remainder.
 type Parts struct {
 	Allocated, Down, PlannedDown, Idle, Planned, Reported uint64
-	Over                                                  uint64 // wanted beyond what was idle
+	Over                                                  uint64 // pending demand in excess of the idle capacity
 }
 
-// PartsOf divides one hour (sreport(1), cluster Utilization). The parts add up to
-// Reported: where the sources overlap, as a drained node that still runs jobs, down
-// gives way to allocated.
-func (u *Cluster) PartsOf(resource string) Parts {
+// Utilization breaks down one hour (sreport(1), cluster Utilization). The parts add up to
+// Reported. Where they overlap, as on a drained node that still runs jobs, Allocated takes
+// precedence over Down.
+func (c *Cluster) PartsOf(resource string) Parts {
 	get := func(l accounting.Amounts) uint64 {
 		n, _ := l.Get(resource)
 		return n
 	}
-	p := Parts{Reported: get(u.Reported), Allocated: get(u.Allocated)}
+	p := Parts{Reported: get(c.Reported), Allocated: get(c.Allocated)}
 	left := p.Reported - min(p.Reported, p.Allocated)
-	p.Down = min(left, get(u.Down))
+	p.Down = min(left, get(c.Down))
 	left -= p.Down
-	p.PlannedDown = min(left, get(u.Maint))
+	p.PlannedDown = min(left, get(c.Maint))
 	left -= p.PlannedDown
-	p.Planned = min(left, get(u.Wanted))
-	p.Over = get(u.Wanted) - p.Planned
+	p.Planned = min(left, get(c.Wanted))
+	p.Over = get(c.Wanted) - p.Planned
 	p.Idle = left - p.Planned
 	p.Reported = max(p.Reported, p.Allocated)
 	return p
 }
 
-// Plus is the sum of two stretches.
+// Add returns the field-wise sum of p and o.
 func (p Parts) Plus(o Parts) Parts {
-	return Parts{p.Allocated + o.Allocated, p.Down + o.Down, p.PlannedDown + o.PlannedDown, p.Idle + o.Idle, p.Planned + o.Planned, p.Reported + o.Reported, p.Over + o.Over}
+	return Parts{
+		Allocated:   p.Allocated + o.Allocated,
+		Down:        p.Down + o.Down,
+		PlannedDown: p.PlannedDown + o.PlannedDown,
+		Idle:        p.Idle + o.Idle,
+		Planned:     p.Planned + o.Planned,
+		Reported:    p.Reported + o.Reported,
+		Over:        p.Over + o.Over,
+	}
 }
 
-// event adds an event for some seconds of one hour.
-func (u *Cluster) event(e *accounting.Event, seconds uint64) {
+// addEvent adds the given number of seconds of an event, all within one hour.
+func (c *Cluster) addEvent(e *accounting.Event, seconds uint64) {
 	switch {
 	case e.Kind == accounting.Reserved && e.Maint:
-		addAll(&u.Maint, e.Has, seconds)
+		addAll(&c.Maint, e.Has, seconds)
 	case e.Kind == accounting.Reserved:
 	default:
-		addAll(&u.Reported, e.Has, seconds)
+		addAll(&c.Reported, e.Has, seconds)
 		if e.Kind != accounting.NodeInService {
-			addAll(&u.Down, e.Has, seconds)
+			addAll(&c.Down, e.Has, seconds)
 		}
 	}
 }
 
-// waits is the stretch in which an attempt, or a job that waits, was eligible and
-// did not run, and how many CPUs it wanted.
-func waits(j *job.Job, now int64) (from, to int64, cpus uint64) {
+// waitInterval returns the interval during which a job was eligible but not running, and the
+// number of CPUs it was waiting for.
+func waitInterval(j *job.Job, now int64) (from, to int64, cpus uint64) {
 	if j.Times.Resized != 0 {
-		return 0, 0, 0 // in the record of its first size
+		return 0, 0, 0 // counted in the record of the job's original size
 	}
 	from = j.Times.Eligible.Unix()
 	to = now
@@ -119,8 +127,8 @@ func waits(j *job.Job, now int64) (from, to int64, cpus uint64) {
 	return from, to, cpus
 }
 
-// Runs is the stretch for which an attempt holds or held its allocation, in its present
-// size; from >= to if it never did.
+// RunInterval returns the interval, in Unix seconds, during which an attempt held its allocation
+// at its current size. from >= to if it never ran.
 func Runs(j *job.Job, now int64) (from, to int64) {
 	if j.Alloc == nil || j.State == job.Pending || j.Times.Start == 0 {
 		return 0, 0

@@ -7,7 +7,8 @@ import (
 	"muster/job"
 )
 
-// Audits implements service.Ledger: the ledger, then what is only in the outbox.
+// Audits implements service.Ledger. It reads the ledger first and then the records that are only
+// in the outbox.
 func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(*accounting.Audit) bool) error {
 	snap := l.cfg.Core.Snapshot()
 	last := l.Last()
@@ -17,7 +18,7 @@ func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(*accounti
 	more := true
 	err := l.file.Audits(ctx, from, to, func(number uint64, a *accounting.Audit) bool {
 		if number > last {
-			return false // written meanwhile; it and what follows come from the outbox
+			return false // written since the snapshot; the outbox supplies the rest
 		}
 		more = f(a)
 		return more
@@ -26,7 +27,9 @@ func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(*accounti
 		return err
 	}
 	for _, r := range snap.Outbox(last + 1) {
-		if a := r.Audit; a != nil && a.At >= from && (to == 0 || a.At < to) && !f(a) {
+		a := r.Audit
+		inRange := a != nil && a.At >= from && (to == 0 || a.At < to)
+		if inRange && !f(a) {
 			break
 		}
 	}

@@ -1,6 +1,10 @@
-// Package history keeps what has ended on the disk of each controller: it brings records from
-// the state's outbox into the ledger, sums them up, hands them to a file or a program of the
-// site, and reads outbox and ledger as one.
+// Package history maintains each controller's on-disk job history.
+//
+// Finished jobs and other records first enter the outbox of the replicated state. On every
+// controller, a Ledger copies them to the local ledger, keeps the usage rollups current, fetches
+// records it missed from its peers, writes the job completion file, and answers queries from
+// ledger and outbox combined. On the leader, a Leader also trims the outbox, runs the job
+// completion program and advances the retention cutoffs.
 package history
 
 import (
@@ -20,65 +24,65 @@ import (
 	"muster/state"
 )
 
-// Core is what the records need of the controller.
+// Core is the part of the controller that this package depends on.
 type Core interface {
 	Snapshot() *state.Snapshot
 	Changed(*state.Snapshot) <-chan struct{}
 	Now() job.Time // state time
 }
 
-// Config is what a controller's ledger needs to know.
+// Config holds the dependencies of a Ledger.
 type Config struct {
-	Name   string // of the controller
-	Data   string // its directory
+	Name   string // controller name
+	Data   string // controller's data directory
 	Core   Core
 	Others func() []string // names of the other controllers
 	Client func(name string) (pb.ControllerClient, bool)
-	Ended  func(job.State) // is told of each job whose end comes into the ledger
+	Ended  func(job.State) // called for each finished job written to the ledger
 	Clock  clock.Clock
 	Log    *slog.Logger
 }
 
-// Ledger puts finished jobs from the state's outbox into the ledger of
-// this replica, and reads both as one.
+// Ledger copies records from the state's outbox to this replica's on-disk ledger, and serves
+// queries from both.
 type Ledger struct {
 	cfg  Config
 	file *ledger.Ledger
-	// rollNow has one element when somebody waits for the sums.
+	// rollNow is signaled when a query is waiting for the rollups.
 	rollNow chan struct{}
 
-	mu      sync.Mutex
-	waiting map[chan struct{}]bool
+	mu       sync.Mutex
+	watchers map[chan struct{}]bool
 }
 
 var _ service.Ledger = (*Ledger)(nil)
 
 const (
-	// gatherTime is how long records are gathered for one transaction. Until then they
-	// are safe in the state, and read from there.
-	gatherTime = time.Second
-	// writeMost bounds one transaction.
-	writeMost = 20_000
+	// batchDelay is how long records accumulate before they are written in one transaction. Until
+	// then they are safe in the state and are read from there.
+	batchDelay = time.Second
+	// maxWriteBatch is the maximum number of records per transaction.
+	maxWriteBatch = 20_000
 )
 
-// Open opens the ledger in the controller's directory, or makes it.
+// Open opens or creates the ledger in the controller's data directory.
 func Open(cfg Config) (*Ledger, error) {
 	file, err := ledger.Open(filepath.Join(cfg.Data, "ledger"))
 	if err != nil {
 		return nil, err
 	}
-	return &Ledger{cfg: cfg, file: file, rollNow: make(chan struct{}, 1), waiting: map[chan struct{}]bool{}}, nil
+	return &Ledger{cfg: cfg, file: file, rollNow: make(chan struct{}, 1), watchers: map[chan struct{}]bool{}}, nil
 }
 
-// Close closes the ledger, after all that runs on it has ended.
+// Close closes the ledger. Run and all queries must have returned.
 func (l *Ledger) Close() error { return l.file.Close() }
 
-// Run keeps the ledger until ctx ends. A disk that fails ends it with an error.
+// Run maintains the ledger until ctx is done. It returns an error if the disk fails.
 func (l *Ledger) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var tasks sync.WaitGroup
-	for _, f := range []func(context.Context) error{l.write, l.sumUp, l.putAway, newLines(l).run} {
+	for _, f := range []func(context.Context) error{l.writeLoop, l.rollupLoop, l.maintenanceLoop, newCompletionWriter(l).run} {
 		tasks.Go(func() {
 			if err := f(ctx); err != nil {
 				cancel(err)
@@ -92,30 +96,29 @@ func (l *Ledger) Run(ctx context.Context) error {
 	return nil
 }
 
-// Last is the number of the last record on disk.
+// Last returns the number of the last record on disk.
 func (l *Ledger) Last() uint64 { return l.file.Last() }
 
-// Encoded calls f for the records with some numbers as they are on disk, in parts.
+// ReadEncoded calls f with batches of the encoded records numbered from to through.
 func (l *Ledger) Encoded(ctx context.Context, from, through uint64, f func(first uint64, records [][]byte) error) error {
 	return l.file.Encoded(ctx, from, through, f)
 }
 
-// Watch returns a channel that has an element when last has grown, and has one
-// at once.
+// Watch returns a channel that is signaled once immediately and then whenever Last grows.
 func (l *Ledger) Watch() chan struct{} {
 	ch := make(chan struct{}, 1)
 	ch <- struct{}{}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.waiting[ch] = true
+	l.watchers[ch] = true
 	return ch
 }
 
-// Unwatch ends a watch.
+// Unwatch unregisters a channel returned by Watch.
 func (l *Ledger) Unwatch(ch chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.waiting, ch)
+	delete(l.watchers, ch)
 }
 
 func wake(ch chan struct{}) {
@@ -125,17 +128,17 @@ func wake(ch chan struct{}) {
 	}
 }
 
-func (l *Ledger) tell() {
+func (l *Ledger) notifyWatchers() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for ch := range l.waiting {
+	for ch := range l.watchers {
 		wake(ch)
 	}
 }
 
-// write brings what has ended to disk until ctx ends. A disk that fails stops the controller: it must
-// not take part in a majority that says that records are safe.
-func (l *Ledger) write(ctx context.Context) error {
+// writeLoop copies outbox records to disk until ctx is done. A disk error stops the controller,
+// because it must not be part of a majority that declares records durable.
+func (l *Ledger) writeLoop(ctx context.Context) error {
 	for {
 		snap := l.cfg.Core.Snapshot()
 		l.file.Keep(snap.Kept())
@@ -149,23 +152,23 @@ func (l *Ledger) write(ctx context.Context) error {
 			continue
 		}
 		if l.Missing(snap) > 0 {
-			if err := l.refill(ctx, snap); err != nil {
+			if err := l.catchUp(ctx, snap); err != nil {
 				return err
 			}
-		} else if err := l.append(snap); err != nil {
+		} else if err := l.appendFromOutbox(snap); err != nil {
 			return err
 		}
-		l.tell()
-		if next > l.Last()+writeMost && ctx.Err() == nil {
-			continue // there is enough for another transaction, as while a history is imported
+		l.notifyWatchers()
+		if next > l.Last()+maxWriteBatch && ctx.Err() == nil {
+			continue // a full batch is already waiting, as during an import
 		}
-		if !l.pause(ctx, gatherTime) {
+		if !l.sleep(ctx, batchDelay) {
 			return nil
 		}
 	}
 }
 
-func (l *Ledger) pause(ctx context.Context, d time.Duration) bool {
+func (l *Ledger) sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -174,13 +177,13 @@ func (l *Ledger) pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// append puts what the outbox has and the ledger lacks into one transaction.
-func (l *Ledger) append(snap *state.Snapshot) error {
+// appendFromOutbox writes the next batch of outbox records to the ledger in one transaction.
+func (l *Ledger) appendFromOutbox(snap *state.Snapshot) error {
 	last := l.Last()
 	var list []ledger.Numbered
 	for n, r := range snap.Outbox(last + 1) {
 		list = append(list, ledger.Numbered{Number: n, Record: r})
-		if len(list) == writeMost {
+		if len(list) == maxWriteBatch {
 			break
 		}
 	}
@@ -199,37 +202,39 @@ func (l *Ledger) append(snap *state.Snapshot) error {
 	return nil
 }
 
-// record names one finished attempt.
-type record struct {
+// attemptKey identifies one finished attempt.
+type attemptKey struct {
 	sluid   uint64
 	attempt uint32
 }
 
-// Jobs implements service.Ledger: the ledger, then what is only in the outbox.
+// Jobs implements service.Ledger. It reads the ledger first and then the records that are only in
+// the outbox.
 func (l *Ledger) Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error {
 	wanted := map[job.ID]bool{}
 	for _, id := range ids {
 		wanted[id] = true
 	}
 	return l.read(ctx, func(j *job.Job) bool { return wanted[j.ID] || wanted[j.Array.JobID] },
-		func(give func(uint64, *job.Job) bool) error {
-			return l.file.Jobs(ctx, 0, 0, ids, nil, func(j *job.Job) bool { return give(0, j) })
+		func(yield func(uint64, *job.Job) bool) error {
+			return l.file.Jobs(ctx, 0, 0, ids, nil, func(j *job.Job) bool { return yield(0, j) })
 		},
 		func(_ uint64, j *job.Job) bool { return f(j) })
 }
 
-// During implements service.Ledger, as Jobs does.
+// During implements service.Ledger, reading both ledger and outbox.
 func (l *Ledger) During(ctx context.Context, from, to job.Time, users []string, f func(uint64, *job.Job) bool) error {
-	return l.read(ctx, there(from, to), func(give func(uint64, *job.Job) bool) error { return l.file.During(ctx, from, to, users, give) }, f)
+	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.During(ctx, from, to, users, yield) }, f)
 }
 
-// On implements service.Ledger, as Jobs does.
+// On implements service.Ledger, reading both ledger and outbox.
 func (l *Ledger) On(ctx context.Context, nodes []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
-	return l.read(ctx, there(from, to), func(give func(uint64, *job.Job) bool) error { return l.file.On(ctx, nodes, from, to, give) }, f)
+	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.On(ctx, nodes, from, to, yield) }, f)
 }
 
-// there tells whether a job was there in [from, to); 0: open.
-func there(from, to job.Time) func(*job.Job) bool {
+// overlaps returns a predicate that reports whether a job was pending or running in [from, to). A
+// to of 0 is open.
+func overlaps(from, to job.Time) func(*job.Job) bool {
 	return func(j *job.Job) bool { return j.Times.End >= from && (to == 0 || j.Times.Came() < to) }
 }
 
@@ -238,35 +243,36 @@ func (l *Ledger) Numbered(ctx context.Context, numbers []uint64, f func(uint64, 
 	return l.file.Numbered(ctx, numbers, f)
 }
 
-// read gives what the ledger has, then what is only in the outbox and wanted. A ledger that
-// lacks records says so, rather than leave jobs out of an answer.
-func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, written func(func(uint64, *job.Job) bool) error, f func(uint64, *job.Job) bool) error {
+// read passes f the jobs from readDisk, followed by the outbox jobs that match wanted. If the
+// ledger is missing records it returns an error rather than an incomplete result.
+func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, readDisk func(func(uint64, *job.Job) bool) error, f func(uint64, *job.Job) bool) error {
 	snap := l.cfg.Core.Snapshot()
 	last := l.Last()
 	if n := l.Missing(snap); n > 0 {
 		return l.Behind(n)
 	}
-	var late []*job.Job
-	isLate := map[record]bool{}
-	fixes := snap.Corrections(last + 1)
+	var outboxJobs []*job.Job
+	inOutbox := map[attemptKey]bool{}
+	corrections := snap.Corrections(last + 1)
 	for _, j := range snap.OutboxJobs(last + 1) {
 		if wanted(j) {
-			late = append(late, j)
-			isLate[record{j.SLUID, j.Attempt}] = true
+			outboxJobs = append(outboxJobs, j)
+			inOutbox[attemptKey{j.SLUID, j.Attempt}] = true
 		}
 	}
 	more := true
-	err := written(func(n uint64, j *job.Job) bool {
-		if !isLate[record{j.SLUID, j.Attempt}] { // else written meanwhile: it comes with the late ones
-			more = f(n, fixes.Job(j))
+	err := readDisk(func(n uint64, j *job.Job) bool {
+		// A job written since the snapshot is in both places; report it once, from the outbox.
+		if !inOutbox[attemptKey{j.SLUID, j.Attempt}] {
+			more = f(n, corrections.Job(j))
 		}
 		return more
 	})
-	for _, j := range late {
+	for _, j := range outboxJobs {
 		if err != nil || !more || ctx.Err() != nil {
 			break
 		}
-		more = f(0, fixes.Job(j))
+		more = f(0, corrections.Job(j))
 	}
 	return errors.Join(err, ctx.Err())
 }

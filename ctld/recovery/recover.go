@@ -1,5 +1,6 @@
-// Package recovery brings a cluster back whose controllers cannot: from the one
-// controller that is left, or from a backup.
+// Package recovery implements disaster recovery for a cluster that has permanently lost its
+// quorum. Recover restarts the cluster from one surviving controller, and Restore rebuilds a
+// controller from a backup. Writer and Read define the backup file format.
 package recovery
 
 import (
@@ -16,21 +17,21 @@ import (
 	"muster/ctld/store"
 )
 
-// answerTime is how long another controller may take to take a connection.
-const answerTime = 2 * time.Second
+// dialTimeout bounds each attempt to connect to a controller.
+const dialTimeout = 2 * time.Second
 
-// Recover makes a stopped controller the only one of its cluster, after the loss of
-// the others for good; data is its data directory, file the cluster file. It refuses while
-// another controller of the file answers. It returns the controller's name and the raft
-// index at which its state stands.
+// Recover makes a stopped controller the sole member of its cluster after the others are
+// permanently lost. data is its data directory and file the cluster configuration. Recover refuses
+// to run while any configured controller accepts connections. It returns the controller's name and
+// the Raft index of its state.
 func Recover(ctx context.Context, data string, file *conf.File, log *slog.Logger) (name string, index uint64, err error) {
 	cluster, name, err := store.Owner(data)
 	if err != nil {
 		return "", 0, err
 	}
-	if there := answering(ctx, file, name); len(there) > 0 {
-		return name, 0, fmt.Errorf("controllers answer that would be shut out: %s; stop them, or use muster controllers while they have a majority",
-			strings.Join(there, ", "))
+	if reachable := reachableControllers(ctx, file, name); len(reachable) > 0 {
+		return name, 0, fmt.Errorf("controllers are still running and would be excluded: %s; stop them first, or use \"muster controllers\" if they have a quorum",
+			strings.Join(reachable, ", "))
 	}
 	index, err = store.Recover(store.Config{Cluster: cluster, Name: name, Dir: data, Members: members(file), Log: log})
 	return name, index, err
@@ -56,27 +57,28 @@ func addresses(d conf.Daemon) []string {
 	return out
 }
 
-// answering lists the controllers, this one too, on whose port somebody listens.
-func answering(ctx context.Context, file *conf.File, self string) []string {
-	there := make([]bool, len(file.Controllers))
-	var questions sync.WaitGroup
+// reachableControllers returns the controllers, including this one, whose port accepts
+// connections.
+func reachableControllers(ctx context.Context, file *conf.File, self string) []string {
+	reachable := make([]bool, len(file.Controllers))
+	var wg sync.WaitGroup
 	for i, d := range file.Controllers {
-		questions.Go(func() {
+		wg.Go(func() {
 			for _, a := range addresses(d) {
-				ctx, cancel := context.WithTimeout(ctx, answerTime)
+				ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 				conn, err := new(net.Dialer).DialContext(ctx, "tcp", a)
 				cancel()
 				if err == nil {
 					conn.Close()
-					there[i] = true
+					reachable[i] = true
 				}
 			}
 		})
 	}
-	questions.Wait()
+	wg.Wait()
 	var out []string
 	for i, d := range file.Controllers {
-		if !there[i] {
+		if !reachable[i] {
 			continue
 		}
 		name := d.Name

@@ -20,37 +20,37 @@ import (
 	"muster/state"
 )
 
-// Restored says what a backup became.
+// RestoreResult summarizes a restored backup.
 type Restored struct {
 	Cluster string
-	Index   uint64 // raft index of the backup
-	Jobs    int    // in the state
-	Ended   int    // that ran when the backup was made
-	Records uint64 // of finished jobs, in the ledger
-	Certs   bool   // the backup held the certificate authority
+	Index   uint64 // Raft index of the backup
+	Jobs    int    // jobs in the state
+	Ended   int    // jobs that were running at backup time and were terminated
+	Records uint64 // history records in the ledger
+	Certs   bool   // the backup included the certificate authority
 }
 
-// Restore makes the files of one controller from a backup, in a directory that is not
-// there yet: data, cluster.toml and, if the backup holds the authority, certs. The controller is the
-// only member of its cluster. What ran when the backup was made is ended as on a node
-// that was lost: what may be requeued waits again, the rest is NODE_FAIL. On an error
-// nothing is left.
+// Restore creates a single-controller cluster from a backup in dir, which must not exist. It
+// writes data, cluster.toml and, if the backup includes the certificate authority, certs.
+//
+// Jobs that were running at backup time are treated as if their nodes had failed: they are
+// requeued if allowed, and otherwise end as NODE_FAIL. On error nothing is left behind.
 func Restore(backup io.Reader, dir, name string, log *slog.Logger) (*Restored, error) {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s is there already: a backup is restored into a new directory", dir)
+		return nil, fmt.Errorf("%s already exists; restore the backup into a new directory", dir)
 	}
 	tmp := dir + ".restoring"
 	if err := os.Mkdir(tmp, 0o700); err != nil {
 		return nil, fmt.Errorf("restore into %s: %w", dir, err)
 	}
-	r := &restorer{dir: tmp, name: name, log: log, out: &Restored{}}
-	err := Read(backup, r.take)
+	r := &restorer{dir: tmp, name: name, log: log, result: &Restored{}}
+	err := Read(backup, r.restorePart)
 	if err == nil {
 		err = r.finish()
 	}
 	err = errors.Join(err, r.close())
 	if err == nil {
-		err = os.Chmod(tmp, 0o711) // a controller that is not root passes through it
+		err = os.Chmod(tmp, 0o711) // a non-root controller must be able to traverse it
 	}
 	if err == nil {
 		err = os.Rename(tmp, dir)
@@ -58,67 +58,67 @@ func Restore(backup io.Reader, dir, name string, log *slog.Logger) (*Restored, e
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(tmp))
 	}
-	return r.out, durable.SyncDir(filepath.Dir(dir))
+	return r.result, durable.SyncDir(filepath.Dir(dir))
 }
 
-// restorer takes the parts of a backup one after the other.
+// restorer consumes the parts of a backup in order.
 type restorer struct {
 	dir, name string
 	log       *slog.Logger
-	out       *Restored
+	result    *Restored
 	file      *conf.File
 	ledger    *ledger.Ledger
 	seed      *store.Seed
-	state     *os.File // the snapshot, until it is whole
+	state     *os.File // temporary file that collects the state snapshot
 }
 
-func (r *restorer) data() string { return filepath.Join(r.dir, "data") }
+func (r *restorer) dataDir() string { return filepath.Join(r.dir, "data") }
 
-func (r *restorer) take(p *api.BackupPart) error {
+func (r *restorer) restorePart(p *api.BackupPart) error {
 	if r.file == nil && p.Kind != api.BackupHead {
-		return errors.New("the backup does not begin with what it is of")
+		return errors.New("backup does not begin with a header")
 	}
 	switch p.Kind {
 	case api.BackupHead:
-		return r.head(p)
+		return r.restoreHeader(p)
 	case api.BackupLedger:
-		return r.records(p)
+		return r.restoreRecords(p)
 	case api.BackupBlob:
 		return r.seed.Blob(p.Data)
 	case api.BackupState:
 		_, err := r.state.Write(p.Data)
 		return err
 	case api.BackupFile:
-		return r.certificate(p)
+		return r.restoreCertFile(p)
 	}
-	return fmt.Errorf("the backup has a part %q, which this version does not know", p.Kind)
+	return fmt.Errorf("backup contains unknown part %q; it may be from a newer version", p.Kind)
 }
 
-func (r *restorer) head(p *api.BackupPart) (err error) {
+func (r *restorer) restoreHeader(p *api.BackupPart) (err error) {
 	if r.file, err = conf.ParseAccepted("cluster file of the backup", p.Data); err != nil {
 		return err
 	}
 	d, ok := r.file.Controller(r.name)
 	if !ok {
-		return fmt.Errorf("the cluster file of the backup names no controller %q: give --name one of its [[controller]] names", r.name)
+		return fmt.Errorf("controller %q is not in the backup's cluster file; pass one of its [[controller]] names with --name", r.name)
 	}
-	r.out.Cluster = p.Name
-	r.out.Index = p.First
+	r.result.Cluster = p.Name
+	r.result.Index = p.First
 	if err := os.WriteFile(filepath.Join(r.dir, "cluster.toml"), p.Data, 0o644); err != nil {
 		return err
 	}
 	self := store.Member{Name: d.Name, Address: addresses(d)[0], Votes: true}
-	if r.seed, err = store.NewSeed(store.Config{Cluster: p.Name, Name: r.name, Dir: r.data(), Members: []store.Member{self}, Log: r.log}); err != nil {
+	if r.seed, err = store.NewSeed(store.Config{Cluster: p.Name, Name: r.name, Dir: r.dataDir(), Members: []store.Member{self}, Log: r.log}); err != nil {
 		return err
 	}
-	if r.ledger, err = ledger.Open(filepath.Join(r.data(), "ledger")); err != nil {
+	if r.ledger, err = ledger.Open(filepath.Join(r.dataDir(), "ledger")); err != nil {
 		return err
 	}
 	r.state, err = os.Create(filepath.Join(r.dir, "state"))
 	return err
 }
 
-func (r *restorer) records(p *api.BackupPart) error {
+func (r *restorer) restoreRecords(p *api.BackupPart) error {
 	var list []ledger.Numbered
 	for i, b := range p.List {
 		record, err := ledger.Decode(b.Data)
@@ -130,24 +130,25 @@ func (r *restorer) records(p *api.BackupPart) error {
 	if err := r.ledger.Append(p.First+uint64(len(list))-1, list); err != nil {
 		return err
 	}
-	r.out.Records = r.ledger.Last()
+	r.result.Records = r.ledger.Last()
 	return nil
 }
 
-// certificate takes a file of the authority. Its name is used as a name only.
-func (r *restorer) certificate(p *api.BackupPart) error {
+// restoreCertFile writes one file of the certificate authority. Only its base name is used, to
+// prevent path traversal.
+func (r *restorer) restoreCertFile(p *api.BackupPart) error {
 	certs := filepath.Join(r.dir, "certs")
 	if err := os.MkdirAll(certs, 0o700); err != nil {
 		return err
 	}
-	r.out.Certs = true
+	r.result.Certs = true
 	return os.WriteFile(filepath.Join(certs, filepath.Base(p.Name)), p.Data, 0o600)
 }
 
-// finish makes the state the first of a new cluster, and the controller's own key.
+// finish seeds the new cluster with the restored state and issues the controller's certificate.
 func (r *restorer) finish() error {
 	if r.seed == nil {
-		return errors.New("the backup is empty")
+		return errors.New("backup is empty")
 	}
 	m := state.New()
 	if _, err := r.state.Seek(0, io.SeekStart); err != nil {
@@ -157,18 +158,18 @@ func (r *restorer) finish() error {
 		return err
 	}
 	for j := range m.Snapshot().Jobs() {
-		r.out.Jobs++
+		r.result.Jobs++
 		if j.State.Active() {
-			r.out.Ended++
+			r.result.Ended++
 		}
 	}
-	if err := endAll(m, r.name); err != nil {
+	if err := failAllNodes(m, r.name); err != nil {
 		return err
 	}
 	if err := r.seed.State(m.Snapshot()); err != nil {
 		return err
 	}
-	if !r.out.Certs {
+	if !r.result.Certs {
 		return nil
 	}
 	certs := filepath.Join(r.dir, "certs")
@@ -179,8 +180,9 @@ func (r *restorer) finish() error {
 	return ca.Issue(certs, identity.Controller, r.name, time.Now())
 }
 
-// endAll ends what ran, as on nodes that are lost: what became of it since is not known.
-func endAll(m *state.Machine, host string) error {
+// failAllNodes marks every node down, which ends the running jobs. What happened to them after the
+// backup is unknown.
+func failAllNodes(m *state.Machine, host string) error {
 	c := &state.NodeUnresponsive{Down: true, Reason: "the cluster was restored from a backup"}
 	for n := range m.Snapshot().Nodes() {
 		c.Nodes = append(c.Nodes, job.NodeID(n.ID))

@@ -92,7 +92,7 @@ func bookChangeCases() []bookChangeCase {
 		{uid: 1000, line: "modify cluster test set maxjobs=5", fails: "Access/permission denied"},
 		{line: "modify cluster test set maxjobs=-1 grptres=cpu=-1", text: "Modified cluster"},
 		{line: "modify account phys set parent=bio", text: "phys"},
-		{line: "modify account bio set parent=phys", fails: "is below it or not in the tree"},
+		{line: "modify account bio set parent=phys", fails: "is one of its sub-accounts or is not in the account tree"},
 		{line: "delete account root", fails: "cannot be deleted"},
 		{line: "delete user alice account=phys", fails: "You can not remove the default account of a user\n  C = test            A = phys       U = alice    \n"},
 		{line: "delete user alice account=bio", text: " Deleting user associations...\n  C = test       A = bio        U = alice    \n"},

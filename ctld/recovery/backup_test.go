@@ -17,8 +17,8 @@ import (
 	"muster/internal/wire"
 )
 
-// write makes a backup of parts; with broken it is not ended.
-func write(t rapid.TB, broken bool, parts ...*api.BackupPart) []byte {
+// writeBackup returns a backup of the given parts. If incomplete is set, the checksum is omitted.
+func writeBackup(t rapid.TB, incomplete bool, parts ...*api.BackupPart) []byte {
 	var b bytes.Buffer
 	w, err := NewWriter(&b)
 	for _, p := range parts {
@@ -26,7 +26,7 @@ func write(t rapid.TB, broken bool, parts ...*api.BackupPart) []byte {
 			err = w.Add(wire.Encode(nil, p))
 		}
 	}
-	if err == nil && broken {
+	if err == nil && incomplete {
 		err = w.zip.Close()
 	} else if err == nil {
 		err = w.Close()
@@ -37,16 +37,16 @@ func write(t rapid.TB, broken bool, parts ...*api.BackupPart) []byte {
 	return b.Bytes()
 }
 
-// What is written is read back, and nothing of it is taken for whole when the inside of
-// the file has one bit changed or is cut short anywhere.
-func TestDamagedBackupsAreFound(t *testing.T) {
+// A backup round-trips, and any flipped bit or truncation of its uncompressed contents is
+// detected.
+func TestRead_DetectsCorruption(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var parts []*api.BackupPart
 		for i := range rapid.IntRange(0, 5).Draw(t, "parts") {
 			parts = append(parts, &api.BackupPart{Kind: api.BackupState, First: uint64(i),
 				Data: rapid.SliceOfN(rapid.Byte(), 1, 40).Draw(t, "data")})
 		}
-		file := write(t, false, parts...)
+		file := writeBackup(t, false, parts...)
 		var got []*api.BackupPart
 		keep := func(p *api.BackupPart) error {
 			got = append(got, p)
@@ -75,16 +75,16 @@ func TestDamagedBackupsAreFound(t *testing.T) {
 		}
 		var b bytes.Buffer
 		w := gzip.NewWriter(&b)
-		w.Write(bad) // to memory
+		w.Write(bad) // in memory, cannot fail
 		w.Close()
 		if err := Read(&b, func(*api.BackupPart) error { return nil }); err == nil {
-			t.Fatalf("damage at byte %d of %d was not found", at, len(inside))
+			t.Fatalf("corruption at byte %d of %d was not detected", at, len(inside))
 		}
 	})
 }
 
-// Whatever is wrong with a backup, nothing is left of the restoring.
-func TestRestoringLeavesNothingBehindAnError(t *testing.T) {
+// A failed restore leaves no files behind, whatever is wrong with the backup.
+func TestRestore_CleansUpOnError(t *testing.T) {
 	const file = "name = \"test\"\n[[controller]]\nname = \"c1\"\n[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = \"100M\"\n"
 	head := &api.BackupPart{Kind: api.BackupHead, Name: "test", First: 7, Data: []byte(file)}
 	state := &api.BackupPart{Kind: api.BackupState, Data: []byte("no snapshot")}
@@ -93,15 +93,15 @@ func TestRestoringLeavesNothingBehindAnError(t *testing.T) {
 		as     string
 		want   string
 	}{
-		"not a backup":           {[]byte("hello"), "c1", "no backup"},
-		"empty":                  {write(t, false), "c1", "empty"},
-		"not ended":              {write(t, true, head), "c1", "not ended"},
-		"no head":                {write(t, false, state), "c1", "begin"},
-		"another controller":     {write(t, false, head), "c9", "c9"},
-		"a state that is none":   {write(t, false, head, state), "c1", "snapshot"},
-		"a part of the future":   {write(t, false, head, &api.BackupPart{Kind: "moon"}), "c1", "moon"},
-		"a gap in the ledger":    {write(t, false, head, &api.BackupPart{Kind: api.BackupLedger, First: 9, List: []api.BackupRecord{{Data: []byte("x")}}}), "c1", ""},
-		"a file with a long way": {write(t, true, head, &api.BackupPart{Kind: api.BackupFile, Name: "../../evil", Data: []byte("x")}), "c1", "not ended"},
+		"not a backup":           {[]byte("hello"), "c1", "not a backup"},
+		"empty":                  {writeBackup(t, false), "c1", "empty"},
+		"incomplete":             {writeBackup(t, true, head), "c1", "incomplete"},
+		"no header":              {writeBackup(t, false, state), "c1", "begin"},
+		"unknown controller":     {writeBackup(t, false, head), "c9", "c9"},
+		"invalid state snapshot": {writeBackup(t, false, head, state), "c1", "snapshot"},
+		"unknown part":           {writeBackup(t, false, head, &api.BackupPart{Kind: "moon"}), "c1", "moon"},
+		"a gap in the ledger":    {writeBackup(t, false, head, &api.BackupPart{Kind: api.BackupLedger, First: 9, List: []api.BackupRecord{{Data: []byte("x")}}}), "c1", ""},
+		"path traversal":         {writeBackup(t, true, head, &api.BackupPart{Kind: api.BackupFile, Name: "../../evil", Data: []byte("x")}), "c1", "incomplete"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			parent := t.TempDir()
@@ -119,9 +119,9 @@ func TestRestoringLeavesNothingBehindAnError(t *testing.T) {
 	}
 }
 
-func TestADirectoryThatIsThereIsNotRestoredInto(t *testing.T) {
+func TestRestore_RejectsExistingDirectory(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := Restore(strings.NewReader(""), dir, "c1", slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "there already") {
+	if _, err := Restore(strings.NewReader(""), dir, "c1", slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("error %v", err)
 	}
 }

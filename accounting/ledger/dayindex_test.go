@@ -13,9 +13,9 @@ import (
 	"muster/job"
 )
 
-// Whatever a stretch and whatever is summed up, packed or still to come: of each job that was
-// there in it every record that is kept comes, once.
-func TestDuringAgainstRecords(t *testing.T) {
+// For any interval, JobsDuring returns each retained record of an overlapping job exactly once,
+// whether or not it is rolled up or packed.
+func TestJobsDuring_MatchesRecords(t *testing.T) {
 	const begin, end = 1772323200, 1796083200 // March to December 2026
 	rapid.Check(t, func(rt *rapid.T) {
 		dir, err := os.MkdirTemp(t.TempDir(), "")
@@ -27,7 +27,7 @@ func TestDuringAgainstRecords(t *testing.T) {
 			rt.Fatal(err)
 		}
 		defer l.Close()
-		list := history(rt, begin, end)
+		list := randomHistory(rt, begin, end)
 		rolled := rapid.IntRange(0, len(list)).Draw(rt, "summed up")
 		for i := range list {
 			if err := l.Append(list[i].Number, list[i:i+1]); err != nil {
@@ -88,9 +88,9 @@ func TestDuringAgainstRecords(t *testing.T) {
 	})
 }
 
-// Jobs of a day long ago are found without a look at those that ended since.
-func TestOldDaysAreFoundQuickly(t *testing.T) {
-	l := open(t, t.TempDir())
+// A query for an old day must not scan the jobs that ended since.
+func TestJobsDuring_UsesDayIndex(t *testing.T) {
+	l := openLedger(t, t.TempDir())
 	const jobs, day = 3000, job.Time(daySeconds * 1000)
 	var list []Numbered
 	for n := uint64(1); n <= jobs; n++ { // three a day
@@ -113,13 +113,13 @@ func TestOldDaysAreFoundQuickly(t *testing.T) {
 		t.Fatal(err)
 	}
 	if read < 6 || read > 12 {
-		t.Errorf("%d of %d records were read for a day with six jobs", read, jobs)
+		t.Errorf("read %d of %d records for a day with six jobs", read, jobs)
 	}
 }
 
-// Jobs that were on a node are found by its name, whether there are few names or many.
+// Jobs are found by node name, both below and above maxScannedNames.
 func TestJobsOnNodes(t *testing.T) {
-	l := open(t, t.TempDir())
+	l := openLedger(t, t.TempDir())
 	var list []Numbered
 	for n, nodes := range [][]string{{"n1"}, {"n2"}, {"n3", "n1"}, nil} {
 		j := &job.Job{ID: job.ID(n + 1), State: job.Completed, Owner: &job.Owner{}, Request: &job.Request{}, Times: job.Times{Submit: december, Start: december, End: december + 1000}}
@@ -137,7 +137,7 @@ func TestJobsOnNodes(t *testing.T) {
 	for _, c := range []struct {
 		names []string
 		want  []job.ID
-	}{{[]string{"n1"}, []job.ID{1, 3}}, {[]string{"n2", "n3"}, []job.ID{2, 3}}, {[]string{"n9"}, nil}, {slices.Repeat([]string{"n9"}, mostNames+1), []job.ID{1, 2, 3, 4}}} {
+	}{{[]string{"n1"}, []job.ID{1, 3}}, {[]string{"n2", "n3"}, []job.ID{2, 3}}, {[]string{"n9"}, nil}, {slices.Repeat([]string{"n9"}, maxScannedNames+1), []job.ID{1, 2, 3, 4}}} {
 		var got []job.ID
 		err := l.On(t.Context(), c.names, december, december+9000, func(_ uint64, j *job.Job) bool {
 			got = append(got, j.ID)

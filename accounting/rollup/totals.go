@@ -10,12 +10,12 @@ import (
 	"muster/job"
 )
 
-// Key is whose use a sum is about. Names are those that jobs had when they ran: a
-// user or account that was deleted since keeps its sums.
+// Key is the set of job attributes by which usage is grouped. Names are those in effect when the
+// job ran, so deleted users and accounts keep their usage.
 type Key struct {
 	Account, User, Partition string
 	QOS, WCKey, Reservation  string
-	GID, CPUs                uint32 // of each job
+	GID, CPUs                uint32 // group ID and CPU count of each job
 }
 
 // Code implements wire.Message.
@@ -30,31 +30,31 @@ func (k *Key) Code(c *wire.Coder) {
 	wire.Uint(c, 8, &k.CPUs)
 }
 
-// Compare orders by account, user, then the rest.
+// Compare orders keys by account, then user, then the remaining fields.
 func (k Key) Compare(o Key) int {
 	x := [...]string{k.Account, k.User, k.Partition, k.QOS, k.WCKey, k.Reservation}
 	y := [...]string{o.Account, o.User, o.Partition, o.QOS, o.WCKey, o.Reservation}
 	return cmp.Or(slices.Compare(x[:], y[:]), cmp.Compare(k.GID, o.GID), cmp.Compare(k.CPUs, o.CPUs))
 }
 
-// Sum is what the jobs of a key did in a stretch of time.
+// Totals is the usage of the jobs of one Key in a period.
 type Sum struct {
-	Held accounting.Amounts // resource-seconds by resource, memory in MB-seconds
-	Done Done               // of the attempts that ended in the stretch
-	// Begun and Before count the attempts that ran in the stretch, if only for a second: those that began
-	// in it, and those that ran already. Where the job's size changed, another one begins.
+	Held accounting.Amounts // resource-seconds per TRES; memory in MB-seconds
+	Done Done               // attempts that ended in the period
+	// Started and AlreadyRunning count the attempts that ran for at least a second in the period:
+	// those that started in it and those that started earlier. A resize starts a new attempt.
 	Begun, Before uint64
 }
 
-// Done says what attempts came to, from their starts to their ends.
+// JobStats summarizes finished attempts over their whole lifetime.
 type Done struct {
-	Jobs, Failed     uint64 // attempts; those of them that ended otherwise than as COMPLETED
-	Waited           uint64 // seconds that they were eligible and did not run
+	Jobs, Failed     uint64 // all attempts, and those that did not end as COMPLETED
+	Waited           uint64 // seconds spent eligible but pending
 	Wall             uint64 // seconds from start to end
 	CPUHeld, CPUUsed uint64 // CPU-seconds
-	MemHeld, MemUsed uint64 // MB-seconds; used: as if the highest use had lasted
+	MemHeld, MemUsed uint64 // MB-seconds; MemUsed assumes peak use throughout
 
-	// Of Waited, by what held them (job.Waits); the rest is not known.
+	// Breakdown of Waited by cause (job.Waits). The cause of the remainder is unknown.
 	ForPriority, ForResources, ForUnavailable, ForLimits uint64
 }
 
@@ -78,37 +78,37 @@ func (d *Done) fields() []*uint64 {
 		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits}
 }
 
-// Add takes another sum in.
+// Add adds o to s.
 func (s *Sum) Add(o *Sum) {
 	addAll(&s.Held, o.Held, 1)
-	mine := s.Done.fields()
-	theirs := o.Done.fields()
-	for i := range mine {
-		*mine[i] += *theirs[i]
+	dst := s.Done.fields()
+	src := o.Done.fields()
+	for i := range dst {
+		*dst[i] += *src[i]
 	}
 	s.Begun += o.Begun
 	s.Before += o.Before
 }
 
-// count counts an attempt that runs in the stretch.
-func (s *Sum) count(begun bool) {
-	if begun {
+// countAttempt counts an attempt that ran in the period.
+func (s *Sum) countAttempt(started bool) {
+	if started {
 		s.Begun++
 	} else {
 		s.Before++
 	}
 }
 
-// negative is what takes a sum out again when it is added.
-func (s *Sum) negative() *Sum {
-	out := &Sum{Held: negative(s.Held), Done: s.Done, Begun: -s.Begun, Before: -s.Before}
+// negated returns totals that cancel s when added.
+func (s *Sum) negated() *Sum {
+	out := &Sum{Held: negateTRES(s.Held), Done: s.Done, Begun: -s.Begun, Before: -s.Before}
 	for _, v := range out.Done.fields() {
 		*v = -*v
 	}
 	return out
 }
 
-func negative(l accounting.Amounts) accounting.Amounts {
+func negateTRES(l accounting.Amounts) accounting.Amounts {
 	out := slices.Clone(l)
 	for i := range out {
 		out[i].Count = -out[i].Count
@@ -116,13 +116,16 @@ func negative(l accounting.Amounts) accounting.Amounts {
 	return out
 }
 
-// Empty tells whether there is nothing in a sum.
+// IsZero reports whether all counters are zero.
 func (s *Sum) Empty() bool {
-	return s.Done == Done{} && s.Begun == 0 && s.Before == 0 && !slices.ContainsFunc(s.Held, func(a accounting.Amount) bool { return a.Count != 0 })
+	if s.Done != (Done{}) || s.Begun != 0 || s.Before != 0 {
+		return false
+	}
+	return !slices.ContainsFunc(s.Held, func(a accounting.Amount) bool { return a.Count != 0 })
 }
 
-// add adds to one amount of a list in place.
-func add(l *accounting.Amounts, name string, n uint64) {
+// addTRES adds n to one count of l, in place.
+func addTRES(l *accounting.Amounts, name string, n uint64) {
 	i, ok := slices.BinarySearchFunc(*l, name, func(a accounting.Amount, s string) int { return strings.Compare(a.Name, s) })
 	if !ok {
 		*l = slices.Insert(*l, i, accounting.Amount{Name: name})
@@ -132,36 +135,43 @@ func add(l *accounting.Amounts, name string, n uint64) {
 
 func addAll(l *accounting.Amounts, with accounting.Amounts, seconds uint64) {
 	for _, a := range with {
-		add(l, a.Name, a.Count*seconds)
+		addTRES(l, a.Name, a.Count*seconds)
 	}
 }
 
-// KeyOf is the key of an attempt that has an allocation. A workload key that was the
-// default has a star before it in the record.
+// KeyFor returns the key of an attempt, which must have an allocation. It strips the "*" that
+// marks a default workload key in the record.
 func KeyOf(j *job.Job) Key {
-	return Key{Account: j.Account, User: j.Owner.User, Partition: j.Alloc.Partition, QOS: j.QOS, WCKey: strings.TrimPrefix(j.Request.WCKey, "*"), Reservation: j.Alloc.Reservation,
-		GID: j.Owner.GID, CPUs: j.Alloc.CPUs}
+	return Key{
+		Account:     j.Account,
+		User:        j.Owner.User,
+		Partition:   j.Alloc.Partition,
+		QOS:         j.QOS,
+		WCKey:       strings.TrimPrefix(j.Request.WCKey, "*"),
+		Reservation: j.Alloc.Reservation,
+		GID:         j.Owner.GID,
+		CPUs:        j.Alloc.CPUs,
+	}
 }
 
-// HeldBy is what an attempt holds, by resource.
+// AllocatedTRES returns the resources of an allocation as a TRES list.
 func HeldBy(a *job.Allocation) accounting.Amounts {
 	use := accounting.UseOf(a)
 	held := slices.Clone(use.Others)
-	add(&held, "cpu", use.CPUs)
-	add(&held, "mem", use.MemoryMB)
-	add(&held, "node", use.Nodes)
-	add(&held, "billing", use.Billing)
+	addTRES(&held, "cpu", use.CPUs)
+	addTRES(&held, "mem", use.MemoryMB)
+	addTRES(&held, "node", use.Nodes)
+	addTRES(&held, "billing", use.Billing)
 	return held
 }
 
-// DoneOf is what an attempt that has ended came to. What its script and steps were
-// measured to use counts; an attempt without measurements counts as one that used
-// nothing.
+// StatsFor returns the statistics of one finished attempt. Used CPU time and memory come from the
+// measurements of its script and steps, and are zero if there are none.
 func DoneOf(j *job.Job) Done {
 	d := Done{Jobs: 1}
 	switch {
 	case j.Flags&job.Resizing != 0:
-		d.Jobs = 0 // it went on, smaller
+		d.Jobs = 0 // the job continued at a smaller size
 	case j.State != job.Completed:
 		d.Failed = 1
 	}
@@ -187,16 +197,17 @@ func DoneOf(j *job.Job) Done {
 	return d
 }
 
-// Measured is the CPU time in microseconds of an attempt's script and steps, and the
-// highest memory in MB that one of them used: script and steps are counted in one
-// where the script waits for its steps, as nearly all do.
+// MeasuredUsage returns the total CPU time, in microseconds, of an attempt's script and steps, and
+// the peak memory, in MB, of any one of them. Memory is not summed because nearly all scripts just
+// wait for their steps.
 func Measured(j *job.Job) (cpuUS, memoryMB uint64) {
 	u := &j.End.Usage
-	cpuUS, rss := u.UserUS+u.SystemUS, u.MaxRSSKB
+	cpuUS = u.UserUS + u.SystemUS
+	rss := u.MaxRSSKB
 	for i := range j.Steps {
 		s := &j.Steps[i]
 		if s.ID == job.BatchStep || s.ID == job.ExternStep {
-			continue // in End.Usage
+			continue // already in End.Usage
 		}
 		cpuUS += s.Usage.UserUS + s.Usage.SystemUS
 		rss = max(rss, s.Usage.MaxRSSKB)

@@ -1,0 +1,140 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"time"
+
+	"muster/accounting/ledger"
+	"muster/api"
+	"muster/api/pb"
+	"muster/state"
+)
+
+const (
+	// minFetchBackoff and maxFetchBackoff bound the delay between attempts to fetch missing
+	// records.
+	minFetchBackoff = 100 * time.Millisecond
+	maxFetchBackoff = 10 * time.Second
+	// fetchIdleTimeout is how long a peer may take to send the next chunk.
+	fetchIdleTimeout = 10 * time.Second
+)
+
+// Missing returns the number of records that have left the outbox but are not in this ledger,
+// because the controller was down for a long time or lost its ledger.
+func (l *Ledger) Missing(snap *state.Snapshot) uint64 {
+	first, _ := snap.OutboxRange()
+	if last := l.Last(); first > last+1 {
+		return first - 1 - last
+	}
+	return 0
+}
+
+// CatchingUpError returns the error for queries that arrive while records are missing. Agents
+// respond to it by trying the next controller.
+func (l *Ledger) Behind(missing uint64) error {
+	e := api.Errorf(api.ErrUnavailable, "the ledger of controller %s is catching up: %d finished jobs are missing", l.cfg.Name, missing)
+	e.Hint = "the controller is fetching them from its peers; if no peer has them, restore its ledger directory from a backup"
+	return e
+}
+
+// catchUp fetches the records that precede the outbox from other controllers, retrying until it
+// has them or ctx is done. It returns only local disk errors.
+func (l *Ledger) catchUp(ctx context.Context, snap *state.Snapshot) error {
+	first, _ := snap.OutboxRange()
+	l.cfg.Log.Warn("ledger is missing records; fetching them from other controllers", "from", l.Last()+1, "through", first-1)
+	for backoff := minFetchBackoff; ; backoff = min(2*backoff, maxFetchBackoff) {
+		before := l.Last()
+		peerErr, err := l.fetchThrough(ctx, first-1)
+		switch {
+		case err != nil:
+			return err
+		case peerErr == nil:
+			l.cfg.Log.Info("ledger has caught up", "through", l.Last())
+			return nil
+		case l.Last() > before:
+			backoff = minFetchBackoff
+		}
+		if ctx.Err() == nil {
+			l.cfg.Log.Warn("failed to fetch missing ledger records; will retry", "from", l.Last()+1, "through", first-1, "err", peerErr)
+		}
+		if !l.sleep(ctx, backoff+rand.N(backoff)) {
+			return nil
+		}
+	}
+}
+
+// fetchThrough tries each peer once, in random order, until the ledger reaches record number
+// through. It returns peer errors and local disk errors separately.
+func (l *Ledger) fetchThrough(ctx context.Context, through uint64) (peerErr, diskErr error) {
+	failures := []error{errors.New("no other controller has all missing records")}
+	names := l.cfg.Others()
+	for _, i := range rand.Perm(len(names)) {
+		client, ok := l.cfg.Client(names[i])
+		if !ok {
+			continue // no longer a member
+		}
+		err, diskErr := l.fetch(ctx, client, through)
+		if diskErr != nil || l.Last() >= through {
+			return nil, diskErr
+		}
+		if err != nil {
+			failures = append(failures, fmt.Errorf("controller %s: %w", names[i], err))
+		}
+	}
+	return errors.Join(failures...), nil
+}
+
+// fetch appends the missing records that one peer has.
+func (l *Ledger) fetch(ctx context.Context, client pb.ControllerClient, through uint64) (peerErr, diskErr error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	idle := time.AfterFunc(fetchIdleTimeout, cancel)
+	defer idle.Stop()
+	stream, err := client.Ledger(ctx, &pb.LedgerRequest{From: l.Last() + 1, Through: through})
+	if err != nil {
+		return err, nil
+	}
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil, nil
+		}
+		if err != nil {
+			return err, nil
+		}
+		idle.Stop()
+		list, err := decodeChunk(m)
+		if err != nil {
+			return err, nil
+		}
+		err = l.file.Append(m.First+uint64(len(list))-1, list)
+		if errors.Is(err, ledger.ErrGap) {
+			return err, nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("write records fetched from another controller: %w", err)
+		}
+		l.notifyWatchers()
+		idle.Reset(fetchIdleTimeout)
+	}
+}
+
+// decodeChunk decodes and numbers the records of a chunk.
+func decodeChunk(m *pb.LedgerChunk) ([]ledger.Numbered, error) {
+	if len(m.Records) == 0 {
+		return nil, errors.New("received a ledger chunk without records")
+	}
+	var list []ledger.Numbered
+	for i, b := range m.Records {
+		r, err := ledger.Decode(b)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, ledger.Numbered{Number: m.First + uint64(i), Record: r})
+	}
+	return list, nil
+}

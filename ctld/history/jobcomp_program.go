@@ -1,0 +1,132 @@
+package history
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"muster/accounting/jobcomp"
+	"muster/accounting/ledger"
+	"muster/job"
+	"muster/state"
+)
+
+const (
+	// maxProgramBatch is the maximum number of records per run of the job completion program.
+	maxProgramBatch = 1000
+	// programTimeout is the time limit for one run.
+	programTimeout = time.Minute
+	// minProgramBackoff and maxProgramBackoff bound the delay before a failed run is retried. The
+	// delay doubles with each failure.
+	minProgramBackoff, maxProgramBackoff = time.Second, 5 * time.Minute
+)
+
+// completionProgramLoop feeds finished jobs to the job completion program on its standard input
+// while this controller is the leader. A newly configured program starts with the jobs that end
+// after it was set.
+//
+// The cursor is replicated, so the next leader resumes from it. Delivery is at least once: a job
+// is repeated only if the program fails or leadership is lost before the cursor is committed.
+func (l *Leader) completionProgramLoop(ctx context.Context) {
+	grown := l.ledger.Watch()
+	defer l.ledger.Unwatch(grown)
+	backoff := minProgramBackoff
+	for ctx.Err() == nil {
+		snap := l.ledger.cfg.Core.Snapshot()
+		program := snap.Cluster().Policy.CompletionProgram
+		next := snap.TellNext()
+		switch {
+		case (program == "") != (next == 0):
+			from := uint64(0)
+			if program != "" {
+				last, err := l.ledger.lastRecordBefore(ctx, snap.Configuration().At)
+				if err != nil {
+					l.ledger.cfg.Log.Error("failed to find the start position for the job completion program", "err", err)
+				}
+				from = last + 1
+			}
+			if !l.propose(ctx, "set job completion cursor", &state.SetJobCompCursor{Next: from}) {
+				l.ledger.sleep(ctx, minProgramBackoff)
+			}
+			continue
+		case program != "" && next <= l.ledger.Last():
+			through, err := l.deliverBatch(ctx, program, next)
+			if err == nil && l.propose(ctx, "advance job completion cursor", &state.SetJobCompCursor{Next: through + 1}) {
+				backoff = minProgramBackoff
+				continue
+			}
+			if err != nil && ctx.Err() == nil {
+				l.ledger.cfg.Log.Error("job completion program failed; will retry with the same jobs", "program", program, "backoff", backoff, "err", err)
+			}
+			l.ledger.sleep(ctx, backoff+time.Duration(rand.Int64N(int64(backoff))))
+			backoff = min(2*backoff, maxProgramBackoff)
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-grown:
+		case <-l.ledger.cfg.Core.Changed(snap): // rarely a configuration change, so rate-limit the check
+			l.ledger.sleep(ctx, batchDelay)
+		}
+	}
+}
+
+// deliverBatch runs the program on the records starting at next and returns the number of the last
+// one covered.
+func (l *Leader) deliverBatch(ctx context.Context, program string, next uint64) (through uint64, err error) {
+	var lines []byte
+	through = min(l.ledger.Last(), next+maxProgramBatch-1)
+	cluster := l.ledger.cfg.Core.Snapshot().Cluster().Name
+	err = l.ledger.file.Encoded(ctx, next, through, func(first uint64, records [][]byte) error {
+		for i, b := range records {
+			r, err := ledger.Decode(b)
+			if err != nil {
+				return fmt.Errorf("record %d: %w", first+uint64(i), err)
+			}
+			if r.Job == nil || r.Job.Imported || r.Job.Flags&job.Resizing != 0 {
+				continue
+			}
+			if lines, err = jobcomp.Append(lines, cluster, first+uint64(i), r.Job); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil || len(lines) == 0 {
+		return through, err
+	}
+	return through, runProgram(ctx, program, lines)
+}
+
+// runProgram runs program with lines on its standard input and waits for it. On timeout it kills
+// the whole process group.
+func runProgram(ctx context.Context, program string, lines []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, programTimeout)
+	defer cancel()
+	c := exec.CommandContext(ctx, program)
+	var stderr bytes.Buffer
+	c.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"}
+	c.Dir = "/"
+	c.Stdin = bytes.NewReader(lines)
+	c.Stderr = &headWriter{buf: &stderr}
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
+	c.WaitDelay = time.Second // do not wait for a child that keeps stderr open
+	if err := c.Run(); err != nil {
+		return fmt.Errorf("%w: %s", cmp.Or(ctx.Err(), err), bytes.TrimSpace(stderr.Bytes()))
+	}
+	return nil
+}
+
+// headWriter keeps the first 1000 bytes written to it and discards the rest.
+type headWriter struct{ buf *bytes.Buffer }
+
+func (w *headWriter) Write(b []byte) (int, error) {
+	w.buf.Write(b[:min(len(b), 1000-w.buf.Len())])
+	return len(b), nil
+}

@@ -1,0 +1,29 @@
+package history
+
+import "testing"
+
+func TestTrimmableThrough(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		voters       int
+		own, waiting uint64
+		others       map[string]uint64
+		want         uint64
+	}{
+		{"single controller", 1, 7, 7, nil, 7},
+		{"all connected", 3, 9, 9, map[string]uint64{"c2": 5, "c3": 7}, 5},
+		{"one has not reported yet", 3, 9, 9, map[string]uint64{"c2": 0, "c3": 7}, 0},
+		{"one disconnected, small backlog", 3, 9, 9, map[string]uint64{"c2": 8}, 0},
+		{"one disconnected, large backlog", 3, 30_000, maxOutboxBacklog, map[string]uint64{"c2": 29_000}, 29_000},
+		{"no majority", 3, 30_000, maxOutboxBacklog, nil, 0},
+		{"half is no majority", 4, 30_000, maxOutboxBacklog, map[string]uint64{"c2": 29_000}, 0},
+	} {
+		l := newPeerProgress()
+		for name, n := range c.others {
+			l.Report(name, n)
+		}
+		if got := l.trimmableThrough(c.voters, c.own, c.waiting); got != c.want {
+			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"muster/accounting"
+	"muster/accounting/ledger"
+	"muster/accounting/rollup"
+	"muster/api"
+	"muster/job"
+	"muster/state"
+)
+
+// rollupInterval is how often new records are rolled up. Until then queries read them
+// individually.
+const rollupInterval = 15 * time.Second
+
+// rollupWaitTimeout is how long a query waits for a large rollup backlog, as after an import, and
+// rollupPollInterval is how often it checks.
+const (
+	rollupWaitTimeout  = 30 * time.Second
+	rollupPollInterval = 100 * time.Millisecond
+)
+
+// clusterZone returns the time zone of the rollup periods, falling back to UTC.
+func clusterZone(snap *state.Snapshot) *time.Location {
+	if z, err := time.LoadLocation(snap.Cluster().TimeZone); err == nil {
+		return z
+	}
+	return time.UTC
+}
+
+// rollupLoop warms the page cache and then rolls up new records until ctx is done. As in
+// writeLoop, a disk error stops the controller.
+func (l *Ledger) rollupLoop(ctx context.Context) error {
+	if err := l.file.Warm(ctx); err != nil {
+		return err
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-l.rollNow:
+		case <-l.cfg.Clock.After(rollupInterval):
+		}
+		for more := true; more; {
+			var err error
+			more, err = l.file.Roll(ctx, clusterZone(l.cfg.Core.Snapshot()))
+			if ctx.Err() != nil {
+				return nil
+			}
+			if err != nil {
+				return fmt.Errorf("roll up finished jobs: %w", err)
+			}
+		}
+	}
+}
+
+// diskUsage returns the usage recorded in the on-disk ledger. If the rollups are far behind it
+// waits for up to rollupWaitTimeout.
+func (l *Ledger) diskUsage(ctx context.Context, from, to job.Time) (*rollup.Use, uint64, error) {
+	timeout := l.cfg.Clock.After(rollupWaitTimeout)
+	for {
+		u, through, err := l.file.Use(ctx, clusterZone(l.cfg.Core.Snapshot()), from.Unix(), to.Unix())
+		if !errors.Is(err, ledger.ErrRolling) {
+			return u, through, err
+		}
+		wake(l.rollNow)
+		select {
+		case <-ctx.Done():
+			return nil, 0, ctx.Err()
+		case <-timeout:
+			return nil, 0, err
+		case <-l.cfg.Clock.After(rollupPollInterval):
+		}
+	}
+}
+
+// Use implements service.Ledger. It reads the rollups before taking the state snapshot, so a job
+// that ends in between is counted exactly once.
+func (l *Ledger) Use(ctx context.Context, from, to job.Time) (*rollup.Use, error) {
+	const tries = 4
+	for range tries {
+		u, through, err := l.diskUsage(ctx, from, to)
+		if errors.Is(err, ledger.ErrRolling) {
+			e := api.Errorf(api.ErrUnavailable, "controller %s: %v", l.cfg.Name, err)
+			e.Hint = "try again later, or ask another controller"
+			return nil, e
+		}
+		if err != nil {
+			return nil, err
+		}
+		snap := l.cfg.Core.Snapshot()
+		if n := l.Missing(snap); n > 0 {
+			return nil, l.Behind(n)
+		}
+		if first, _ := snap.OutboxRange(); first > through+1 {
+			continue // records left the outbox after the rollups were read
+		}
+		addLiveUsage(u, snap, through, max(l.cfg.Core.Now(), snap.Now()))
+		return u, nil
+	}
+	return nil, api.Errorf(api.ErrUnavailable, "finished jobs are arriving faster than usage can be read; retry")
+}
+
+// addLiveUsage adds the usage that the ledger lacks: outbox records after through, running and
+// pending jobs, and the current state of nodes and reservations.
+func addLiveUsage(u *rollup.Use, snap *state.Snapshot, through uint64, now job.Time) {
+	at := now.Unix()
+	for _, r := range snap.Outbox(through + 1) {
+		u.Add(&r, at)
+	}
+	for j := range snap.Holding() {
+		u.Add(&accounting.Record{Job: snap.WithSteps(j)}, at)
+	}
+	for j := range snap.Waiting() {
+		u.Add(&accounting.Record{Job: j}, at)
+	}
+	for n := range snap.Nodes() {
+		if e := state.NodeStretch(n, now); e != nil {
+			u.Add(&accounting.Record{Event: e}, at)
+		}
+	}
+	for v := range snap.Reservations() {
+		if e := snap.ReservationStretch(v, now); e != nil {
+			u.Add(&accounting.Record{Event: e}, at)
+		}
+	}
+}
