@@ -1,6 +1,6 @@
 //go:build !cgo
 
-// Command muster-nvml needs cgo: see main.go.
+// Command muster-nvml requires cgo; see main.go. This stub is built without it.
 package main
 
 import (
@@ -9,6 +9,6 @@ import (
 )
 
 func main() {
-	fmt.Fprintln(os.Stderr, "muster-nvml: built without cgo, so it can't speak to NVIDIA's library; build it with a C compiler and CGO_ENABLED=1")
+	fmt.Fprintln(os.Stderr, "muster-nvml: built without cgo, so it cannot load NVIDIA's NVML library; rebuild with a C compiler and CGO_ENABLED=1")
 	os.Exit(1)
 }

@@ -13,12 +13,12 @@ import (
 	"muster/gres/topo"
 )
 
-// list asks for all GPUs. proc is the host's /proc, which names the device files of
-// slices.
-func list(lib nvml.Interface, proc fs.FS) ([]nvml.Device, []topo.NVIDIAGPU, error) {
+// listGPUs returns the handles and descriptions of all GPUs. proc is the host's /proc, which names
+// the device files of MIG instances.
+func listGPUs(lib nvml.Interface, proc fs.FS) ([]nvml.Device, []topo.NVIDIAGPU, error) {
 	n, r := lib.DeviceGetCount()
 	if r != nvml.SUCCESS {
-		return nil, nil, fmt.Errorf("number of GPUs: %v", r)
+		return nil, nil, fmt.Errorf("get GPU count: %v", r)
 	}
 	var devices []nvml.Device
 	var gpus []topo.NVIDIAGPU
@@ -27,7 +27,7 @@ func list(lib nvml.Interface, proc fs.FS) ([]nvml.Device, []topo.NVIDIAGPU, erro
 		if r != nvml.SUCCESS {
 			return nil, nil, fmt.Errorf("GPU %d: %v", i, r)
 		}
-		g, err := describe(d, proc)
+		g, err := describeGPU(d, proc)
 		if err != nil {
 			return nil, nil, fmt.Errorf("GPU %d: %w", i, err)
 		}
@@ -37,35 +37,35 @@ func list(lib nvml.Interface, proc fs.FS) ([]nvml.Device, []topo.NVIDIAGPU, erro
 	return devices, gpus, nil
 }
 
-// describe asks for one GPU.
-func describe(d nvml.Device, proc fs.FS) (g topo.NVIDIAGPU, err error) {
+// describeGPU queries the properties of one GPU.
+func describeGPU(d nvml.Device, proc fs.FS) (g topo.NVIDIAGPU, err error) {
 	pci, r := d.GetPciInfo()
 	if r != nvml.SUCCESS {
-		return g, fmt.Errorf("place on the bus: %v", r)
+		return g, fmt.Errorf("get PCI address: %v", r)
 	}
 	g.Bus = busID(pci)
 	g.UUID, r = d.GetUUID()
 	if r != nvml.SUCCESS {
-		return g, fmt.Errorf("id: %v", r)
+		return g, fmt.Errorf("get UUID: %v", r)
 	}
 	g.Minor, r = d.GetMinorNumber()
 	if r != nvml.SUCCESS {
-		return g, fmt.Errorf("number of the device file: %v", r)
+		return g, fmt.Errorf("get device minor number: %v", r)
 	}
 	g.Model, r = d.GetName()
 	if r != nvml.SUCCESS {
-		return g, fmt.Errorf("model: %v", r)
+		return g, fmt.Errorf("get model name: %v", r)
 	}
-	g.Links = links(d)
-	g.Slices, err = slices(d, g.Minor, proc)
+	g.Links = listNVLinks(d)
+	g.Slices, err = listMIGDevices(d, g.Minor, proc)
 	return g, err
 }
 
-// busID is a place on the bus as sysfs names it.
+// busID formats a PCI address as sysfs does.
 func busID(p nvml.PciInfo) string { return fmt.Sprintf("%04x:%02x:%02x.0", p.Domain, p.Bus, p.Device) }
 
-// links counts the NVLinks that are up, by the device at their other end.
-func links(d nvml.Device) []topo.NVIDIALink {
+// listNVLinks counts the active NVLinks by remote device.
+func listNVLinks(d nvml.Device) []topo.NVIDIALink {
 	var out []topo.NVIDIALink
 	for i := range nvml.NVLINK_MAX_LINKS {
 		if state, r := d.GetNvLinkState(i); r != nvml.SUCCESS || state != nvml.FEATURE_ENABLED {
@@ -91,64 +91,64 @@ func links(d nvml.Device) []topo.NVIDIALink {
 	return out
 }
 
-// slices lists the parts of a GPU that is divided (NVIDIA's MIG user guide).
-func slices(d nvml.Device, minor int, proc fs.FS) ([]topo.NVIDIASlice, error) {
+// listMIGDevices returns the MIG instances of a partitioned GPU (NVIDIA's MIG user guide).
+func listMIGDevices(d nvml.Device, minor int, proc fs.FS) ([]topo.NVIDIASlice, error) {
 	if mode, _, r := d.GetMigMode(); r != nvml.SUCCESS || mode != nvml.DEVICE_MIG_ENABLE {
-		return nil, nil // most models can't be divided, and say so by an error
+		return nil, nil // most models lack MIG and report that as an error
 	}
-	most, r := d.GetMaxMigDeviceCount()
+	maxCount, r := d.GetMaxMigDeviceCount()
 	if r != nvml.SUCCESS {
-		return nil, fmt.Errorf("number of slices: %v", r)
+		return nil, fmt.Errorf("get MIG device count: %v", r)
 	}
 	var out []topo.NVIDIASlice
-	for i := range most {
+	for i := range maxCount {
 		part, r := d.GetMigDeviceHandleByIndex(i)
 		if r == nvml.ERROR_NOT_FOUND || r == nvml.ERROR_INVALID_ARGUMENT {
-			continue // there may be gaps
+			continue // indexes may have gaps
 		}
 		if r != nvml.SUCCESS {
-			return nil, fmt.Errorf("slice %d: %v", i, r)
+			return nil, fmt.Errorf("get MIG device %d: %v", i, r)
 		}
-		s, err := slice(part, minor, proc)
+		s, err := describeMIGDevice(part, minor, proc)
 		if err != nil {
-			return nil, fmt.Errorf("slice %d: %w", i, err)
+			return nil, fmt.Errorf("MIG device %d: %w", i, err)
 		}
 		out = append(out, s)
 	}
 	return out, nil
 }
 
-func slice(part nvml.Device, minor int, proc fs.FS) (s topo.NVIDIASlice, err error) {
+func describeMIGDevice(part nvml.Device, minor int, proc fs.FS) (s topo.NVIDIASlice, err error) {
 	var r nvml.Return
 	s.UUID, r = part.GetUUID()
 	if r != nvml.SUCCESS {
-		return s, fmt.Errorf("id: %v", r)
+		return s, fmt.Errorf("get UUID: %v", r)
 	}
 	name, r := part.GetName()
 	if r != nvml.SUCCESS {
-		return s, fmt.Errorf("name: %v", r)
+		return s, fmt.Errorf("get name: %v", r)
 	}
 	if _, profile, ok := strings.Cut(name, " MIG "); ok { // NVIDIA A100-SXM4-40GB MIG 1g.5gb
 		s.Profile = profile
 	}
 	instance, r := part.GetGpuInstanceId()
 	if r != nvml.SUCCESS {
-		return s, fmt.Errorf("number: %v", r)
+		return s, fmt.Errorf("get GPU instance ID: %v", r)
 	}
-	s.File, err = capability(proc, minor, instance)
+	s.File, err = capabilityFile(proc, minor, instance)
 	return s, err
 }
 
-// capability is the device file that opens a slice.
-func capability(proc fs.FS, minor, instance int) (string, error) {
+// capabilityFile returns the device file that grants access to a MIG instance.
+func capabilityFile(proc fs.FS, minor, instance int) (string, error) {
 	name := fmt.Sprintf("driver/nvidia/capabilities/gpu%d/mig/gi%d/access", minor, instance)
 	text, err := fs.ReadFile(proc, name)
 	if err != nil {
-		return "", fmt.Errorf("device file: %w", err)
+		return "", fmt.Errorf("find capability device file: %w", err)
 	}
 	found := regexp.MustCompile(`(?m)^DeviceFileMinor:\s*(\d+)`).FindSubmatch(text)
 	if found == nil {
-		return "", fmt.Errorf("device file: /proc/%s names none", name)
+		return "", fmt.Errorf("find capability device file: no DeviceFileMinor in /proc/%s", name)
 	}
 	return "/dev/nvidia-caps/nvidia-cap" + string(found[1]), nil
 }

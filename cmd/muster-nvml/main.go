@@ -1,9 +1,10 @@
 //go:build cgo
 
-// Command muster-nvml asks NVIDIA's management library about the GPUs of this host and
-// prints what it says as lines of JSON (gres/topo.NVIDIALine): the GPUs, and then
-// their errors as they come. The node daemon runs it. It is a program of its own since
-// the library needs cgo; where it is missing, devices and links have to be declared.
+// Command muster-nvml queries NVIDIA's management library (NVML) and prints JSON lines
+// (gres/topo.NVIDIALine): first the host's GPUs, then their Xid errors as they occur.
+//
+// noded runs it. It is a separate program because NVML needs cgo. Without it, GPUs and their links
+// must be declared in the configuration.
 package main
 
 import (
@@ -19,7 +20,7 @@ import (
 )
 
 func main() {
-	once := flag.Bool("once", false, "print the GPUs and end")
+	once := flag.Bool("once", false, "print the GPUs and exit")
 	flag.Parse()
 	if err := run(nvml.New(), os.Stdout, *once); err != nil {
 		fmt.Fprintln(os.Stderr, "muster-nvml:", err)
@@ -27,52 +28,52 @@ func main() {
 	}
 }
 
-// run prints the GPUs and, unless once is set, their errors until writing fails: nobody
-// reads any more.
+// run prints the GPUs and then, unless once is set, their errors until a write fails because the
+// reader is gone.
 func run(lib nvml.Interface, out io.Writer, once bool) error {
 	if r := lib.Init(); r != nvml.SUCCESS {
-		return fmt.Errorf("NVIDIA's management library (libnvidia-ml.so.1, of the driver) does not start: %v", r)
+		return fmt.Errorf("initialize NVML (libnvidia-ml.so.1, part of the NVIDIA driver): %v", r)
 	}
 	defer lib.Shutdown()
-	devices, gpus, err := list(lib, os.DirFS("/proc"))
+	devices, gpus, err := listGPUs(lib, os.DirFS("/proc"))
 	if err != nil {
 		return err
 	}
-	print := json.NewEncoder(out)
-	if err := print.Encode(topo.NVIDIALine{GPUs: gpus}); err != nil || once {
+	enc := json.NewEncoder(out)
+	if err := enc.Encode(topo.NVIDIALine{GPUs: gpus}); err != nil || once {
 		return err
 	}
-	return watch(lib, devices, func(e *topo.NVIDIAError) error { return print.Encode(topo.NVIDIALine{Error: e}) })
+	return watchErrors(lib, devices, func(e *topo.NVIDIAError) error { return enc.Encode(topo.NVIDIALine{Error: e}) })
 }
 
-// watch hands errors of GPUs on until that fails.
-func watch(lib nvml.Interface, devices []nvml.Device, tell func(*topo.NVIDIAError) error) error {
+// watchErrors passes Xid errors to report until report or NVML fails.
+func watchErrors(lib nvml.Interface, devices []nvml.Device, report func(*topo.NVIDIAError) error) error {
 	set, r := lib.EventSetCreate()
 	if r != nvml.SUCCESS {
-		return fmt.Errorf("errors of GPUs can't be watched: %v", r)
+		return fmt.Errorf("create GPU event set: %v", r)
 	}
 	defer set.Free()
 	for i, d := range devices {
 		if r := d.RegisterEvents(nvml.EventTypeXidCriticalError, set); r != nvml.SUCCESS && r != nvml.ERROR_NOT_SUPPORTED {
-			return fmt.Errorf("errors of GPU %d can't be watched: %v", i, r)
+			return fmt.Errorf("register for Xid errors of GPU %d: %v", i, r)
 		}
 	}
-	const patience = 5000 // milliseconds; then it is asked again
+	const waitTimeoutMS = 5000 // the wait is simply repeated on timeout
 	for {
-		e, r := set.Wait(patience)
+		e, r := set.Wait(waitTimeoutMS)
 		switch {
 		case r == nvml.ERROR_TIMEOUT:
 			continue
 		case r != nvml.SUCCESS:
-			return fmt.Errorf("wait for errors of GPUs: %v", r)
+			return fmt.Errorf("wait for GPU errors: %v", r)
 		case e.EventType != nvml.EventTypeXidCriticalError:
 			continue
 		}
-		told := &topo.NVIDIAError{XID: e.EventData}
+		xid := &topo.NVIDIAError{XID: e.EventData}
 		if uuid, r := e.Device.GetUUID(); r == nvml.SUCCESS {
-			told.UUID = uuid
+			xid.UUID = uuid
 		}
-		if err := tell(told); err != nil {
+		if err := report(xid); err != nil {
 			return err
 		}
 	}

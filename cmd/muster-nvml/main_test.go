@@ -15,8 +15,9 @@ import (
 	"muster/gres/topo"
 )
 
-// gpu is a device whose links end at switches (true) or at the GPUs on some buses.
-func gpu(minor int, model string, switches int, peers ...uint32) *mock.Device {
+// mockGPU returns a GPU with the given number of links to NVSwitches, plus one link to the GPU on
+// each peer bus.
+func mockGPU(minor int, model string, switches int, peers ...uint32) *mock.Device {
 	return &mock.Device{
 		GetPciInfoFunc: func() (nvml.PciInfo, nvml.Return) {
 			return nvml.PciInfo{Bus: uint32(16 * (minor + 1))}, nvml.SUCCESS
@@ -44,8 +45,8 @@ func gpu(minor int, model string, switches int, peers ...uint32) *mock.Device {
 	}
 }
 
-// library has some devices and tells errors of them, then fails.
-func library(events []nvml.EventData, devices ...*mock.Device) *mock.Interface {
+// mockLibrary returns an NVML with the given devices that delivers events and then fails.
+func mockLibrary(events []nvml.EventData, devices ...*mock.Device) *mock.Interface {
 	set := &mock.EventSet{
 		FreeFunc: func() nvml.Return { return nvml.SUCCESS },
 		WaitFunc: func(uint32) (nvml.EventData, nvml.Return) {
@@ -69,14 +70,14 @@ func library(events []nvml.EventData, devices ...*mock.Device) *mock.Interface {
 	}
 }
 
-func TestGPUsThenErrors(t *testing.T) {
-	a := gpu(0, "NVIDIA A100-SXM4-80GB", 12)
-	b := gpu(1, "NVIDIA V100", 0, 16, 16)
-	lib := library([]nvml.EventData{{}, {Device: b, EventType: nvml.EventTypeXidCriticalError, EventData: 79}}, a, b)
+func TestRun_PrintsGPUsThenErrors(t *testing.T) {
+	a := mockGPU(0, "NVIDIA A100-SXM4-80GB", 12)
+	b := mockGPU(1, "NVIDIA V100", 0, 16, 16)
+	lib := mockLibrary([]nvml.EventData{{}, {Device: b, EventType: nvml.EventTypeXidCriticalError, EventData: 79}}, a, b)
 	var out bytes.Buffer
 	err := run(lib, &out, false)
-	if err == nil || !strings.Contains(err.Error(), "wait for errors") {
-		t.Errorf("a library that fails: %v", err)
+	if err == nil || !strings.Contains(err.Error(), "wait for GPU errors") {
+		t.Errorf("got %v, want the library's failure", err)
 	}
 	want := `{"gpus":[{"bus":"0000:10:00.0","uuid":"GPU-a","minor":0,"model":"NVIDIA A100-SXM4-80GB","links":[{"lanes":12}]},` +
 		`{"bus":"0000:20:00.0","uuid":"GPU-b","minor":1,"model":"NVIDIA V100","links":[{"to":"0000:10:00.0","lanes":2}]}]}
@@ -87,13 +88,13 @@ func TestGPUsThenErrors(t *testing.T) {
 	}
 }
 
-// Nobody reads any more when the node daemon is gone.
-func TestItEndsWithItsReader(t *testing.T) {
-	a := gpu(0, "NVIDIA A100-SXM4-80GB", 0)
-	lib := library([]nvml.EventData{{Device: a, EventType: nvml.EventTypeXidCriticalError, EventData: 79}}, a)
+// The program must exit when noded stops reading its output.
+func TestRun_ExitsWhenReaderCloses(t *testing.T) {
+	a := mockGPU(0, "NVIDIA A100-SXM4-80GB", 0)
+	lib := mockLibrary([]nvml.EventData{{Device: a, EventType: nvml.EventTypeXidCriticalError, EventData: 79}}, a)
 	closed := errors.New("closed")
 	if err := run(lib, &shortPipe{lines: 1, err: closed}, false); !errors.Is(err, closed) {
-		t.Errorf("ended with %v", err)
+		t.Errorf("got %v, want the write error", err)
 	}
 }
 
@@ -110,8 +111,8 @@ func (p *shortPipe) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func TestSlices(t *testing.T) {
-	whole := gpu(3, "NVIDIA A100-SXM4-40GB", 0)
+func TestListGPUs_MIG(t *testing.T) {
+	whole := mockGPU(3, "NVIDIA A100-SXM4-40GB", 0)
 	whole.GetMigModeFunc = func() (int, int, nvml.Return) { return nvml.DEVICE_MIG_ENABLE, 1, nvml.SUCCESS }
 	whole.GetMaxMigDeviceCountFunc = func() (int, nvml.Return) { return 3, nvml.SUCCESS }
 	whole.GetMigDeviceHandleByIndexFunc = func(i int) (nvml.Device, nvml.Return) {
@@ -128,7 +129,7 @@ func TestSlices(t *testing.T) {
 		return &fstest.MapFile{Data: []byte("DeviceFileMinor: " + minor + "\nDeviceFileMode: 292\nDeviceFileModify: 1\n")}
 	}
 	proc := fstest.MapFS{"driver/nvidia/capabilities/gpu3/mig/gi7/access": access("66"), "driver/nvidia/capabilities/gpu3/mig/gi9/access": access("84")}
-	_, gpus, err := list(library(nil, whole), proc)
+	_, gpus, err := listGPUs(mockLibrary(nil, whole), proc)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +137,7 @@ func TestSlices(t *testing.T) {
 	if got := gpus[0].Slices; len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
 		t.Errorf("slices %+v, want %+v", got, want)
 	}
-	if _, _, err := list(library(nil, whole), fstest.MapFS{}); err == nil || !strings.Contains(err.Error(), "gpu3/mig/gi7/access") {
+	if _, _, err := listGPUs(mockLibrary(nil, whole), fstest.MapFS{}); err == nil || !strings.Contains(err.Error(), "gpu3/mig/gi7/access") {
 		t.Errorf("without the driver's files: %v", err)
 	}
 }

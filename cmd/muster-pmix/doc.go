@@ -1,6 +1,7 @@
 //go:build !pmix
 
-// Command muster-pmix needs cgo and the library PMIx: see main.go.
+// Command muster-pmix requires cgo and the PMIx library; see main.go. This stub is built without
+// the pmix tag.
 package main
 
 import (
@@ -9,6 +10,6 @@ import (
 )
 
 func main() {
-	fmt.Fprintln(os.Stderr, "muster-pmix: built without PMIx; make build builds it with that where a C compiler and libpmix-dev are")
+	fmt.Fprintln(os.Stderr, "muster-pmix: built without PMIx support; install a C compiler and libpmix-dev, then run make build")
 	os.Exit(1)
 }

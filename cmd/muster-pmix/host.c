@@ -20,7 +20,7 @@ static pmix_status_t get(const pmix_proc_t *proc, const pmix_info_t info[], size
 	return musterGet((pmix_proc_t *)proc, done, object);
 }
 
-static pmix_status_t end(const pmix_proc_t *proc, void *client, int status, const char message[],
+static pmix_status_t abort_program(const pmix_proc_t *proc, void *client, int status, const char message[],
                          pmix_proc_t procs[], size_t count, pmix_op_cbfunc_t done, void *object)
 {
 	(void)client, (void)message, (void)procs, (void)count;
@@ -31,15 +31,15 @@ static pmix_status_t spawn(const pmix_proc_t *proc, const pmix_info_t info[], si
                            const pmix_app_t apps[], size_t count, pmix_spawn_cbfunc_t done, void *object)
 {
 	(void)proc, (void)info, (void)ninfo, (void)apps, (void)count, (void)done, (void)object;
-	fputs("muster-pmix: error: MPI_Comm_spawn is not supported: give srun all processes of the program\n", stderr);
+	fputs("muster-pmix: error: MPI_Comm_spawn is not supported: launch all processes with srun\n", stderr);
 	return PMIX_ERR_NOT_SUPPORTED;
 }
 
-// musterNames adds what is about names. What is not here the library refuses by itself
-// (PMIX_ERR_NOT_SUPPORTED), or does without us: to greet clients and to let them go.
-pmix_server_module_t musterHost = {.fence_nb = fence, .direct_modex = get, .abort = end, .spawn = spawn};
+// musterHost holds the host callbacks; musterAddNameService adds the rest. The library rejects
+// other operations (PMIX_ERR_NOT_SUPPORTED) or, like client connect and finalize, handles them itself.
+pmix_server_module_t musterHost = {.fence_nb = fence, .direct_modex = get, .abort = abort_program, .spawn = spawn};
 
-void musterAnswer(pmix_modex_cbfunc_t done, pmix_status_t status, void *data, size_t size, void *object)
+void musterReplyModex(pmix_modex_cbfunc_t done, pmix_status_t status, void *data, size_t size, void *object)
 {
 	done(status, data, size, object, free, data);
 }
@@ -51,10 +51,10 @@ void musterDone(pmix_op_cbfunc_t done, void *object)
 
 static void found(pmix_status_t status, char *data, size_t size, void *object)
 {
-	musterFound(status, data, size, (uintptr_t)object);
+	musterModexReady(status, data, size, (uintptr_t)object);
 }
 
-pmix_status_t musterRequest(const char *nspace, pmix_rank_t rank, uintptr_t object)
+pmix_status_t musterRequestModex(const char *nspace, pmix_rank_t rank, uintptr_t object)
 {
 	pmix_proc_t proc;
 	PMIX_LOAD_PROCID(&proc, nspace, rank);

@@ -1,10 +1,12 @@
 //go:build pmix
 
-// Command muster-pmix serves the processes of an MPI program on one node by PMIx, for
-// srun --mpi=pmix. The node's daemon has it started as the user, in the control group of
-// the step and before its tasks, and speaks with it over a descriptor; it tells this node's
-// part of what the nodes exchange, and hears that of the others (api.Meeting). It is a
-// program of its own since the library needs cgo, and since it reads what users send.
+// Command muster-pmix is the PMIx server for the processes of one MPI program on one node, used by
+// srun --mpi=pmix.
+//
+// noded starts it as the job's user, in the step's cgroup and before the tasks, and talks to it
+// over an inherited socket. Through noded it sends this node's share of each collective exchange
+// and receives those of the other nodes. It is a separate program because the PMIx library needs
+// cgo and parses untrusted user input.
 package main
 
 import (
@@ -21,7 +23,7 @@ import (
 	"muster/internal/wire"
 )
 
-// daemonFD is where the node's daemon is (noded/shepherd.WireFD).
+// daemonFD is the file descriptor of the connection to noded (noded/shepherd.WireFD).
 const daemonFD = 3
 
 func main() {
@@ -31,25 +33,24 @@ func main() {
 	}
 }
 
-// run serves until a daemon says that the tasks have ended: that which has started this
-// program, or one after it.
+// run serves until noded reports that the tasks have exited. It survives restarts of noded.
 func run(f *os.File) error {
-	// They are for the tasks, which may want to save what they have before they end.
+	// These signals are meant for the tasks, which may need PMIx to checkpoint before exiting.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)
 	c, err := net.FileConn(f)
 	daemon, ok := c.(*net.UnixConn)
 	if err != nil || !ok {
-		return errors.New("the node's daemon starts this program; it is on no descriptor 3")
+		return errors.New("file descriptor 3 is not a Unix socket; this program must be started by the node daemon")
 	}
 	f.Close()
 	in := fdpass.NewReader(daemon)
 	var start api.PMIxStart
-	if _, err := hear(in, &start); err != nil {
-		return fmt.Errorf("what the node's daemon says first: %w", err)
+	if _, err := readMessage(in, &start); err != nil {
+		return fmt.Errorf("read start message from node daemon: %w", err)
 	}
 	next, err := in.Listener()
 	if err != nil {
-		return fmt.Errorf("where the node's next daemon connects: %w", err)
+		return fmt.Errorf("receive reconnect socket from node daemon: %w", err)
 	}
 	s := newServer(&start)
 	ready, err := s.open()
@@ -58,40 +59,40 @@ func run(f *os.File) error {
 	} else {
 		defer s.close()
 	}
-	b, wrong := api.AppendMessage(nil, api.FrameChunk, ready)
-	if wrong == nil {
-		_, wrong = daemon.Write(b)
+	b, sendErr := api.AppendMessage(nil, api.FrameChunk, ready)
+	if sendErr == nil {
+		_, sendErr = daemon.Write(b)
 	}
-	if err := errors.Join(err, wrong); err != nil {
+	if err := errors.Join(err, sendErr); err != nil {
 		return err
 	}
-	s.line.SpeakTo(daemon)
+	s.conn.SpeakTo(daemon)
 	for !s.serve(in) {
 		daemon.Close()
 		if daemon, err = next.AcceptUnix(); err != nil {
-			return fmt.Errorf("waiting for the node's next daemon: %w", err)
+			return fmt.Errorf("wait for the node daemon to reconnect: %w", err)
 		}
 		in = fdpass.NewReader(daemon)
-		s.line.SpeakTo(daemon)
+		s.conn.SpeakTo(daemon)
 	}
 	return nil
 }
 
-// serve takes what the other nodes have until the tasks have ended, as the daemon says, or
-// the daemon has.
+// serve handles fence results until noded reports that the tasks have exited (ended is true) or
+// the connection fails.
 func (s *server) serve(in io.Reader) (ended bool) {
 	for {
 		var m api.Meeting
-		kind, err := hear(in, &m)
+		kind, err := readMessage(in, &m)
 		if err != nil || kind == api.FrameEnd {
 			return err == nil
 		}
-		s.met(&m)
+		s.handleFenceResult(&m)
 	}
 }
 
-// hear reads a message of the daemon.
-func hear(r io.Reader, m wire.Message) (kind byte, err error) {
+// readMessage reads one message from noded.
+func readMessage(r io.Reader, m wire.Message) (kind byte, err error) {
 	kind, payload, err := api.ReadFrame(r, nil)
 	if err == nil {
 		err = wire.Decode(payload, m)

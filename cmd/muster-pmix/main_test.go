@@ -20,7 +20,7 @@ import (
 	"muster/internal/fdpass"
 )
 
-// The test program is muster-pmix when it is started by that name.
+// The test binary acts as muster-pmix when it is started under that name.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "muster-pmix" {
 		main()
@@ -29,35 +29,35 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// hub brings the nodes of a program together as srun does.
+// hub gathers the fences of a program's nodes, as srun does.
 type hub struct {
-	t    *testing.T
-	mu   sync.Mutex
-	to   []net.Conn
-	here map[string]*api.Meeting
-	came map[string]int
-	said uint64 // answers
+	t       *testing.T
+	mu      sync.Mutex
+	conns   []net.Conn
+	fences  map[string]*api.Meeting
+	arrived map[string]int
+	sent    uint64 // results sent
 }
 
-func (h *hub) meet(m *api.Meeting) {
+func (h *hub) gather(m *api.Meeting) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if m.Name == "" { // it only says what it has had
+	if m.Name == "" { // only an acknowledgment
 		return
 	}
-	all := h.here[m.Name]
+	all := h.fences[m.Name]
 	if all == nil {
 		all = &api.Meeting{Name: m.Name}
-		h.here[m.Name] = all
+		h.fences[m.Name] = all
 	}
 	all.Pairs = append(all.Pairs, m.Pairs...)
-	h.came[m.Name]++
-	if h.came[m.Name] < int(m.Nodes) {
+	h.arrived[m.Name]++
+	if h.arrived[m.Name] < int(m.Nodes) {
 		return
 	}
-	h.said++
-	all.Number = h.said
-	for _, c := range h.to {
+	h.sent++
+	all.Number = h.sent
+	for _, c := range h.conns {
 		b, err := api.AppendMessage(nil, api.FrameChunk, all)
 		if err != nil {
 			h.t.Error(err)
@@ -66,8 +66,8 @@ func (h *hub) meet(m *api.Meeting) {
 	}
 }
 
-// node starts muster-pmix and returns what its processes need.
-func (h *hub) node(start *api.PMIxStart) []api.PMIxTask {
+// startNode starts muster-pmix and returns the environments for its processes.
+func (h *hub) startNode(start *api.PMIxStart) []api.PMIxTask {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		h.t.Fatal(err)
@@ -105,17 +105,17 @@ func (h *hub) node(start *api.PMIxStart) []api.PMIxTask {
 		h.t.Fatal(err)
 	}
 	var ready api.PMIxReady
-	if _, err := hear(ours, &ready); err != nil || ready.Error != "" {
-		h.t.Fatalf("muster-pmix did not begin: %v %s", err, ready.Error)
+	if _, err := readMessage(ours, &ready); err != nil || ready.Error != "" {
+		h.t.Fatalf("muster-pmix failed to start: %v %s", err, ready.Error)
 	}
-	h.to = append(h.to, ours)
+	h.conns = append(h.conns, ours)
 	go func() {
 		for {
 			m := &api.Meeting{}
-			if _, err := hear(ours, m); err != nil {
+			if _, err := readMessage(ours, m); err != nil {
 				return
 			}
-			h.meet(m)
+			h.gather(m)
 		}
 	}()
 	h.t.Cleanup(func() {
@@ -130,16 +130,16 @@ func (h *hub) node(start *api.PMIxStart) []api.PMIxTask {
 	return ready.Tasks
 }
 
-// TestStrangersStayOut: users of a node can reach each other's servers, and the library
-// believes who they say they are. To join a program one has to know its secret.
-func TestStrangersStayOut(t *testing.T) {
+// Any user on a node can reach the server, and the library trusts the identity that clients claim.
+// Joining a program must therefore require its secret.
+func TestJoin_RequiresSecret(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "join")
 	if out, err := exec.Command("sh", "-c", "cc -o "+program+" testdata/join.c $(pkg-config --cflags --libs pmix)").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	h := &hub{t: t, here: map[string]*api.Meeting{}, came: map[string]int{}}
+	h := &hub{t: t, fences: map[string]*api.Meeting{}, arrived: map[string]int{}}
 	world := api.World{Name: "7.0", Secret: "secret", Nodes: []api.WorldNode{{Name: "n1", Ranks: []uint32{0, 1}}}}
-	tasks := h.node(&api.PMIxStart{World: world, Dir: t.TempDir()})
+	tasks := h.startNode(&api.PMIxStart{World: world, Dir: t.TempDir()})
 	for _, c := range []struct {
 		rank int
 		more string
@@ -153,8 +153,8 @@ func TestStrangersStayOut(t *testing.T) {
 	}
 }
 
-// TestOpenMPI: the processes of a program of Open MPI find each other over two nodes, by
-// what is exchanged at once and, with the second setting, by what each asks for.
+// Open MPI processes can communicate across two nodes, both with a full data exchange and with
+// on-demand requests.
 func TestOpenMPI(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "ring")
 	if out, err := exec.Command("mpicc.openmpi", "-o", program, "../../test/mpi/testdata/ring.c").CombinedOutput(); err != nil {
@@ -162,18 +162,18 @@ func TestOpenMPI(t *testing.T) {
 	}
 	for setting, asks := range map[string]bool{"OMPI_MCA_pmix_base_collect_data=1": false, "OMPI_MCA_pmix_base_collect_data=0": true} {
 		t.Run(setting, func(t *testing.T) {
-			h := &hub{t: t, here: map[string]*api.Meeting{}, came: map[string]int{}}
+			h := &hub{t: t, fences: map[string]*api.Meeting{}, arrived: map[string]int{}}
 			world := api.World{Name: "7.0", Nodes: []api.WorldNode{{Name: "n1", Ranks: []uint32{0, 1}}, {Name: "n2", Ranks: []uint32{2, 3}}}}
 			var tasks []api.PMIxTask
 			for here := range world.Nodes {
-				tasks = append(tasks, h.node(&api.PMIxStart{World: world, Here: uint32(here), Dir: t.TempDir()})...)
+				tasks = append(tasks, h.startNode(&api.PMIxStart{World: world, Here: uint32(here), Dir: t.TempDir()})...)
 			}
 			outs := make([]bytes.Buffer, len(tasks))
 			var running sync.WaitGroup
 			for i, task := range tasks {
 				cmd := exec.Command("timeout", "30", program)
 				cmd.Env = append(append(os.Environ(), task.Env...), setting, "OMPI_MCA_btl=self,vader,tcp", "OMPI_MCA_btl_tcp_if_include=lo",
-					"OMPI_MCA_pml=ob1", "OMPI_MCA_mpi_yield_when_idle=1", "SLURM_NODELIST=n[1-2]", "SLURM_JOBID=7", "SLURM_STEPID=0", "SLURM_STEP_ID=0") // it looks for PMIx in steps only
+					"OMPI_MCA_pml=ob1", "OMPI_MCA_mpi_yield_when_idle=1", "SLURM_NODELIST=n[1-2]", "SLURM_JOBID=7", "SLURM_STEPID=0", "SLURM_STEP_ID=0") // Open MPI looks for PMIx only inside a step
 				cmd.Stdout = &outs[i]
 				cmd.Stderr = &outs[i]
 				running.Go(func() { cmd.Run() })
@@ -187,13 +187,13 @@ func TestOpenMPI(t *testing.T) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			asked := 0
-			for name := range h.came {
+			for name := range h.arrived {
 				if strings.HasPrefix(name, "get ") {
 					asked++
 				}
 			}
 			if asks != (asked > 0) {
-				t.Errorf("%d processes were asked for", asked)
+				t.Errorf("got %d on-demand requests", asked)
 			}
 		})
 	}

@@ -6,8 +6,8 @@
 #include "_cgo_export.h"
 #include "names.h"
 
-// A name that somebody publishes is any that is none of the library's own, which say how.
-static int own(const pmix_info_t *info) { return strncmp(info->key, "pmix.", 5) == 0; }
+// Keys that start with "pmix." are directives for the library. All others are names to publish.
+static int is_directive(const pmix_info_t *info) { return strncmp(info->key, "pmix.", 5) == 0; }
 
 static pmix_status_t publish(const pmix_proc_t *proc, const pmix_info_t info[], size_t count,
                              pmix_op_cbfunc_t done, void *object)
@@ -20,16 +20,16 @@ static pmix_status_t publish(const pmix_proc_t *proc, const pmix_info_t info[], 
 		const pmix_value_t *v = &info[i].value;
 		if (PMIX_CHECK_KEY(&info[i], PMIX_PERSISTENCE))
 			once = v->data.persist == PMIX_PERSIST_FIRST_READ;
-		else if (!own(&info[i]) && v->type == PMIX_STRING)
+		else if (!is_directive(&info[i]) && v->type == PMIX_STRING)
 			names[n++] = (musterName){info[i].key, v->data.string, strlen(v->data.string), 1, 0};
-		else if (!own(&info[i]) && v->type == PMIX_BYTE_OBJECT)
+		else if (!is_directive(&info[i]) && v->type == PMIX_BYTE_OBJECT)
 			names[n++] = (musterName){info[i].key, v->data.bo.bytes, v->data.bo.size, 0, 0};
-		else if (!own(&info[i]))
-			n = count + 1; // of another kind, which MPI does not have
+		else if (!is_directive(&info[i]))
+			n = count + 1; // a value type that MPI does not use
 		if (n > count)
 			break;
 	}
-	// An error that is returned the library keeps from the process, which would wait for ever.
+	// Report errors through the callback. The library drops a returned error, and the process would hang.
 	if (!names || n > count)
 		done(PMIX_ERR_NOT_SUPPORTED, object);
 	else
@@ -66,15 +66,15 @@ static pmix_status_t lookup(const pmix_proc_t *proc, char **keys, const pmix_inf
 	return PMIX_SUCCESS;
 }
 
-// Processes that connect wait for each other; that they know each other they are told at their start.
+// Connect and disconnect are plain barriers, because processes learn about each other at startup.
 static pmix_status_t join(const pmix_proc_t procs[], size_t count, const pmix_info_t info[], size_t ninfo,
                           pmix_op_cbfunc_t done, void *object)
 {
 	(void)info, (void)ninfo;
-	return musterJoin((pmix_proc_t *)procs, count, done, object);
+	return musterConnect((pmix_proc_t *)procs, count, done, object);
 }
 
-void musterNames(pmix_server_module_t *host)
+void musterAddNameService(pmix_server_module_t *host)
 {
 	host->publish = publish;
 	host->unpublish = unpublish;
@@ -83,7 +83,7 @@ void musterNames(pmix_server_module_t *host)
 	host->disconnect = join;
 }
 
-void musterTell(pmix_lookup_cbfunc_t done, const char *space, musterName *names, size_t count, void *object)
+void musterReplyLookup(pmix_lookup_cbfunc_t done, const char *space, musterName *names, size_t count, void *object)
 {
 	pmix_pdata_t *data = NULL;
 

@@ -10,7 +10,7 @@ package main
 #include "names.h"
 
 void musterDone(pmix_op_cbfunc_t done, void *object);
-void musterTell(pmix_lookup_cbfunc_t done, const char *space, musterName *names, size_t count, void *object);
+void musterReplyLookup(pmix_lookup_cbfunc_t done, const char *space, musterName *names, size_t count, void *object);
 */
 import "C"
 
@@ -23,43 +23,44 @@ import (
 	"muster/api"
 )
 
-// names are those that processes of the program have published (MPI_Publish_name). Each node
-// knows all: it hears of them in the order in which all nodes do.
-type names struct {
+// nameService holds the names that the program has published (MPI_Publish_name). Every node has a
+// full copy, because all nodes receive the updates in the same order.
+type nameService struct {
 	known   map[string]published
-	lookups []lookup // that wait for one that nobody has published yet
+	lookups []lookup // waiting for a name that is not published yet
 }
 
 type published struct {
-	value string // of text behind textMark
+	value string // prefixed with textMark if it is a string
 	rank  uint32
-	once  bool // it is gone when somebody has found it
+	once  bool // removed after the first lookup
 }
 
-// textMark begins a value that is text for the library, and not bytes.
+// textMark prefixes values that are PMIx strings rather than byte objects.
 const textMark = "\x00t"
 
 type lookup struct {
 	keys []string
-	then func(found []string) // names
+	then func(found []string) // receives the names that were found
 }
 
-// announce tells all nodes something of names. Once this node has heard it, then is called.
-func (s *server) announce(what string, pairs []string, then func()) {
+// broadcast sends a name service message to all nodes and calls then once this node has received
+// it.
+func (s *server) broadcast(kind string, pairs []string, then func()) {
 	s.mu.Lock()
-	s.asked++
-	name := fmt.Sprintf("%s %d.%d", what, s.Here, s.asked)
+	s.requests++
+	name := fmt.Sprintf("%s %d.%d", kind, s.Here, s.requests)
 	s.waiting[name] = func([]string, bool) { then() }
 	s.mu.Unlock()
-	go s.tell(api.Meeting{Name: name, Nodes: 1, Pairs: pairs})
+	go s.send(api.Meeting{Name: name, Nodes: 1, Pairs: pairs})
 }
 
-// hearNames takes what is announced of names.
-func (s *server) hearNames(m *api.Meeting) {
+// applyNameUpdate applies a publish or unpublish message and retries waiting lookups.
+func (s *server) applyNameUpdate(m *api.Meeting) {
 	var rank uint32
 	var once, gone bool
 	if _, err := fmt.Sscanf(m.Name, "publish %d %t %t ", &rank, &once, &gone); err != nil {
-		return // it is something else
+		return // not a name service update
 	}
 	s.mu.Lock()
 	for i := 0; i+1 < len(m.Pairs); i += 2 {
@@ -73,12 +74,13 @@ func (s *server) hearNames(m *api.Meeting) {
 	s.names.lookups = nil
 	s.mu.Unlock()
 	for _, l := range waiting {
-		s.find(l, true)
+		s.resolve(l, true)
 	}
 }
 
-// find answers a question for names, or keeps it until all are known.
-func (s *server) find(l lookup, wait bool) {
+// resolve answers a lookup. If wait is set, it postpones the lookup until all its names are
+// published.
+func (s *server) resolve(l lookup, wait bool) {
 	s.mu.Lock()
 	found := slices.DeleteFunc(slices.Clone(l.keys), func(key string) bool {
 		_, ok := s.names.known[key]
@@ -93,8 +95,8 @@ func (s *server) find(l lookup, wait bool) {
 	l.then(found)
 }
 
-// texts are the strings of an array of C's.
-func texts(list **C.char, count C.size_t) []string {
+// goStrings converts a C array of strings.
+func goStrings(list **C.char, count C.size_t) []string {
 	var out []string
 	for _, p := range unsafe.Slice(list, count) {
 		out = append(out, C.GoString(p))
@@ -112,12 +114,12 @@ func musterPublish(rank C.pmix_rank_t, list *C.musterName, count C.size_t, once 
 		}
 		pairs = append(pairs, C.GoString(n.key), value)
 	}
-	served.announce(fmt.Sprintf("publish %d %t false", uint32(rank), once != 0), pairs, func() { C.musterDone(done, object) })
+	activeServer.broadcast(fmt.Sprintf("publish %d %t false", uint32(rank), once != 0), pairs, func() { C.musterDone(done, object) })
 }
 
 //export musterUnpublish
 func musterUnpublish(rank C.pmix_rank_t, keys **C.char, count C.size_t, done C.pmix_op_cbfunc_t, object unsafe.Pointer) {
-	served.unpublish(uint32(rank), texts(keys, count), func() { C.musterDone(done, object) })
+	activeServer.unpublish(uint32(rank), goStrings(keys, count), func() { C.musterDone(done, object) })
 }
 
 func (s *server) unpublish(rank uint32, keys []string, then func()) {
@@ -125,20 +127,20 @@ func (s *server) unpublish(rank uint32, keys []string, then func()) {
 	for _, key := range keys {
 		pairs = append(pairs, key, "")
 	}
-	s.announce(fmt.Sprintf("publish %d false true", rank), pairs, then)
+	s.broadcast(fmt.Sprintf("publish %d false true", rank), pairs, then)
 }
 
 //export musterLookup
 func musterLookup(keys **C.char, count C.size_t, wait C.int, done C.pmix_lookup_cbfunc_t, object unsafe.Pointer) {
-	s := served
-	l := lookup{keys: texts(keys, count)}
-	l.then = func(found []string) { s.answerNames(found, done, object) }
-	// What was published before is known here once this has come round.
-	s.announce("lookup", nil, func() { s.find(l, wait != 0) })
+	s := activeServer
+	l := lookup{keys: goStrings(keys, count)}
+	l.then = func(found []string) { s.replyLookup(found, done, object) }
+	// Once this broadcast comes back, all earlier publications have arrived too.
+	s.broadcast("lookup", nil, func() { s.resolve(l, wait != 0) })
 }
 
-// answerNames hands what is known of names to the library.
-func (s *server) answerNames(found []string, done C.pmix_lookup_cbfunc_t, object unsafe.Pointer) {
+// replyLookup passes the found names and their values to the library.
+func (s *server) replyLookup(found []string, done C.pmix_lookup_cbfunc_t, object unsafe.Pointer) {
 	list := (*C.musterName)(C.calloc(C.size_t(len(found)+1), C.sizeof_musterName))
 	names := unsafe.Slice(list, len(found))
 	var once []string
@@ -155,8 +157,8 @@ func (s *server) answerNames(found []string, done C.pmix_lookup_cbfunc_t, object
 		}
 	}
 	s.mu.Unlock()
-	space := C.CString(s.space())
-	C.musterTell(done, space, list, C.size_t(len(found)), object)
+	space := C.CString(s.namespace())
+	C.musterReplyLookup(done, space, list, C.size_t(len(found)), object)
 	for _, n := range names {
 		C.free(unsafe.Pointer(n.key))
 		C.free(unsafe.Pointer(n.data))
@@ -168,18 +170,18 @@ func (s *server) answerNames(found []string, done C.pmix_lookup_cbfunc_t, object
 	}
 }
 
-//export musterJoin
-func musterJoin(procs *C.pmix_proc_t, count C.size_t, done C.pmix_op_cbfunc_t, object unsafe.Pointer) C.pmix_status_t {
+//export musterConnect
+func musterConnect(procs *C.pmix_proc_t, count C.size_t, done C.pmix_op_cbfunc_t, object unsafe.Pointer) C.pmix_status_t {
 	var ranks []uint32
 	for _, p := range unsafe.Slice(procs, count) {
-		if C.GoString(&p.nspace[0]) != served.space() {
-			return C.PMIX_ERR_NOT_SUPPORTED // of another program
+		if C.GoString(&p.nspace[0]) != activeServer.namespace() {
+			return C.PMIX_ERR_NOT_SUPPORTED // belongs to another program
 		}
 		ranks = append(ranks, uint32(p.rank))
 	}
 	if slices.Contains(ranks, uint32(C.PMIX_RANK_WILDCARD)) {
 		ranks = nil
 	}
-	served.fence(ranks, "", func([]string, bool) { C.musterDone(done, object) })
+	activeServer.fence(ranks, "", func([]string, bool) { C.musterDone(done, object) })
 	return C.PMIX_SUCCESS
 }

@@ -3,11 +3,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-// musterName is a name that a process has published, with what is found under it.
+// musterName is a published name and its value.
 typedef struct {
 	const char *key;
 	const char *data;
 	size_t size;
-	int text; // else bytes
+	int text; // nonzero for a string, 0 for a byte object
 	uint32_t rank;
 } musterName;

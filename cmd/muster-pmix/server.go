@@ -15,32 +15,38 @@ import (
 	"muster/internal/resend"
 )
 
-// server is the part of one node in a program: it turns what the library asks into
-// meetings of the nodes.
+// server serves one program on one node. It turns the library's callbacks into fences between the
+// nodes.
 type server struct {
 	api.PMIxStart
-	nodeOf map[uint32]int // by rank
+	nodeOf map[uint32]int // rank to node index
 
-	line resend.Conn // to the daemon
+	conn resend.Conn // connection to noded
 
-	mu      sync.Mutex          // of what follows
-	fences  map[string]int      // how many each set of processes has begun
-	asked   int                 // for processes of other nodes
-	waiting map[string]answerer // by the name of the meeting
-	parts   map[string][]string // of meetings that come in several messages
-	names   names
+	mu       sync.Mutex            // guards the fields below
+	fences   map[string]int        // fences started, per set of processes
+	requests int                   // counter for unique request names
+	waiting  map[string]resultFunc // by fence name
+	parts    map[string][]string   // partial results of multi-message fences
+	names    nameService
 }
 
-// maxBrought is how much a node may bring to a meeting, in bytes: it goes in one message.
-const maxBrought = api.MaxFrame / 2
+// maxFenceBytes is the most that a node may contribute to a fence. It must fit in one message.
+const maxFenceBytes = api.MaxFrame / 2
 
-// answerer takes what was brought to a meeting: values alone, in no order; ok is false if
-// it can't take place.
-type answerer func(values []string, ok bool)
+// resultFunc receives the values gathered by a fence, in no particular order. ok is false if the
+// exchange failed.
+type resultFunc func(values []string, ok bool)
 
 func newServer(start *api.PMIxStart) *server {
-	s := &server{PMIxStart: *start, nodeOf: map[uint32]int{}, fences: map[string]int{}, waiting: map[string]answerer{}, parts: map[string][]string{},
-		names: names{known: map[string]published{}}}
+	s := &server{
+		PMIxStart: *start,
+		nodeOf:    map[uint32]int{},
+		fences:    map[string]int{},
+		waiting:   map[string]resultFunc{},
+		parts:     map[string][]string{},
+		names:     nameService{known: map[string]published{}},
+	}
 	for i, n := range s.World.Nodes {
 		for _, rank := range n.Ranks {
 			s.nodeOf[rank] = i
@@ -49,53 +55,55 @@ func newServer(start *api.PMIxStart) *server {
 	return s
 }
 
-// space is the library's name of the program. Who wants to join it has to know it: that is all
-// that keeps other users of the node away, who can reach the library's port and say that they
-// are this one.
-func (s *server) space() string { return s.World.Name + "." + s.World.Secret }
+// namespace returns the program's PMIx namespace. It includes a secret, which is the only
+// protection against other users on the node: they can reach the library's port and claim any
+// identity.
+func (s *server) namespace() string { return s.World.Name + "." + s.World.Secret }
 
-// ranks are those of this node.
+// ranks returns the ranks on this node.
 func (s *server) ranks() []uint32 { return s.World.Nodes[s.Here].Ranks }
 
-// tell has the daemon bring something to a meeting. All nodes hear of each, this one too.
-func (s *server) tell(m api.Meeting) { s.line.Send(m.Name, saying(m)) }
+// send passes a fence contribution to noded. The result is delivered to all nodes, including this
+// one.
+func (s *server) send(m api.Meeting) { s.conn.Send(m.Name, encodeMessage(m)) }
 
-// saying writes down what is for a meeting.
-func saying(m api.Meeting) func(had uint64) []byte {
-	return func(had uint64) []byte {
-		m.Had = had
+// encodeMessage returns a function that encodes m with the current acknowledgment number.
+func encodeMessage(m api.Meeting) func(acked uint64) []byte {
+	return func(acked uint64) []byte {
+		m.Had = acked
 		b, err := api.AppendMessage(nil, api.FrameChunk, &m)
-		if err != nil { // it is never as long: maxBrought
+		if err != nil { // cannot happen: the size is bounded by maxFenceBytes
 			fmt.Fprintln(os.Stderr, "muster-pmix:", err)
 		}
 		return b
 	}
 }
 
-// meet goes to a meeting of so many nodes (api.Meeting) and has then called with what all have brought.
-// The library's thread must not wait for the daemon.
-func (s *server) meet(name string, nodes int, of []uint32, value string, then answerer) {
-	if len(value) > maxBrought {
-		fmt.Fprintf(os.Stderr, "muster-pmix: the processes of node %s have put %d bytes where others read it, more than %d\n", s.World.Nodes[s.Here].Name, len(value), maxBrought)
-		value = "" // who looks for it does not find it, and does not wait either
+// contribute sends value to a fence of the given number of nodes, and registers then for the
+// result. It does not block, because it runs on the library's thread.
+func (s *server) contribute(name string, nodes int, members []uint32, value string, then resultFunc) {
+	if len(value) > maxFenceBytes {
+		fmt.Fprintf(os.Stderr, "muster-pmix: processes on node %s published %d bytes of PMIx data, more than the limit of %d\n", s.World.Nodes[s.Here].Name, len(value), maxFenceBytes)
+		value = "" // readers then fail to find the data instead of hanging
 	}
 	if then != nil {
 		s.mu.Lock()
 		s.waiting[name] = then
 		s.mu.Unlock()
 	}
-	go s.tell(api.Meeting{Name: name, Nodes: uint32(nodes), Of: of, Pairs: []string{"", value}})
+	go s.send(api.Meeting{Name: name, Nodes: uint32(nodes), Of: members, Pairs: []string{"", value}})
 }
 
-// fence brings what the processes of this node have put to those of a set: all, or some.
-func (s *server) fence(ranks []uint32, data string, then answerer) {
-	var of []uint32
+// fence exchanges this node's data with the nodes of the given ranks, or with all nodes if ranks
+// is empty.
+func (s *server) fence(ranks []uint32, data string, then resultFunc) {
+	var members []uint32
 	for _, rank := range ranks {
-		if node := uint32(s.nodeOf[rank]); !slices.Contains(of, node) {
-			of = append(of, node)
+		if node := uint32(s.nodeOf[rank]); !slices.Contains(members, node) {
+			members = append(members, node)
 		}
 	}
-	count := len(of)
+	count := len(members)
 	if len(ranks) == 0 {
 		count = len(s.World.Nodes)
 	}
@@ -106,51 +114,53 @@ func (s *server) fence(ranks []uint32, data string, then answerer) {
 	s.fences[set]++
 	name := fmt.Sprintf("fence %s %d", set, s.fences[set])
 	s.mu.Unlock()
-	s.meet(name, count, of, data, then)
+	s.contribute(name, count, members, data, then)
 }
 
-// get asks the node of a process for what that has put. All nodes hear the question and
-// the answer; programs ask rarely, since a fence gives all to all.
-func (s *server) get(rank uint32, then answerer) {
+// fetchRemoteData requests the data of one process from its node. Request and response go to all
+// nodes, which is acceptable because fences normally distribute all data and such requests are
+// rare.
+func (s *server) fetchRemoteData(rank uint32, then resultFunc) {
 	node, ok := s.nodeOf[rank]
 	if !ok {
 		then(nil, false)
 		return
 	}
 	s.mu.Lock()
-	s.asked++
-	question := fmt.Sprintf("%d.%d", s.Here, s.asked)
-	s.waiting["got "+question] = then
+	s.requests++
+	requestID := fmt.Sprintf("%d.%d", s.Here, s.requests)
+	s.waiting["got "+requestID] = then
 	s.mu.Unlock()
-	s.meet(fmt.Sprintf("get %d %s", rank, question), 1, []uint32{uint32(node)}, "", nil)
+	s.contribute(fmt.Sprintf("get %d %s", rank, requestID), 1, []uint32{uint32(node)}, "", nil)
 }
 
-// met takes what was brought to a meeting.
-func (s *server) met(m *api.Meeting) {
-	name, size := m.Name, 0
+// handleFenceResult deduplicates, processes and acknowledges a message from noded.
+func (s *server) handleFenceResult(m *api.Meeting) {
+	name := m.Name
+	size := 0
 	if m.More {
 		name = ""
 	}
 	for _, text := range m.Pairs {
 		size += len(text)
 	}
-	take, confirm := s.line.Accept(m.Number, name, size)
+	isNew, confirm := s.conn.Accept(m.Number, name, size)
 	if confirm {
-		defer s.line.Confirm(saying(api.Meeting{}))
+		defer s.conn.Confirm(encodeMessage(api.Meeting{}))
 	}
-	if take {
-		s.take(m)
+	if isNew {
+		s.dispatch(m)
 	}
 }
 
-func (s *server) take(m *api.Meeting) {
-	s.hearNames(m)
+func (s *server) dispatch(m *api.Meeting) {
+	s.applyNameUpdate(m)
 	if rest, ok := strings.CutPrefix(m.Name, "get "); ok {
-		word, question, _ := strings.Cut(rest, " ")
+		word, requestID, _ := strings.Cut(rest, " ")
 		rank, err := strconv.ParseUint(word, 10, 32)
 		if node, ok := s.nodeOf[uint32(rank)]; err == nil && ok && node == int(s.Here) {
-			s.request(uint32(rank), func(values []string, ok bool) {
-				s.meet("got "+question, 1, nil, strings.Join(values, ""), nil)
+			s.requestLocalData(uint32(rank), func(values []string, ok bool) {
+				s.contribute("got "+requestID, 1, nil, strings.Join(values, ""), nil)
 			})
 		}
 		return

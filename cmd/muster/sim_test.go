@@ -233,7 +233,7 @@ func TestSimRefuses(t *testing.T) {
 		{[]string{"run", "--trace", file(t, "s.txt", "run=5 -- --nonsense\n")}, "line 1"},
 		{[]string{"replay"}, "no argument"},
 		{[]string{"live", "--from", "/nowhere"}, "nowhere"},
-		{[]string{"live", "--from", trace}, "it is no backup"},
+		{[]string{"live", "--from", trace}, "not a backup file"},
 		{[]string{"live", "--use", "0"}, "--use: 0"},
 		{[]string{"replay", trace}, "replay"},
 		{[]string{"table", "fgd", "--data", t.TempDir(), "--seeds", "-1"}, "--seeds"},

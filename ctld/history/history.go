@@ -222,12 +222,12 @@ func (l *Ledger) Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) 
 		func(_ uint64, j *job.Job) bool { return f(j) })
 }
 
-// During implements service.Ledger, reading both ledger and outbox.
+// JobsDuring implements service.Ledger, reading both ledger and outbox.
 func (l *Ledger) During(ctx context.Context, from, to job.Time, users []string, f func(uint64, *job.Job) bool) error {
 	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.During(ctx, from, to, users, yield) }, f)
 }
 
-// On implements service.Ledger, reading both ledger and outbox.
+// JobsOnNodes implements service.Ledger, reading both ledger and outbox.
 func (l *Ledger) On(ctx context.Context, nodes []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
 	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.On(ctx, nodes, from, to, yield) }, f)
 }
@@ -238,7 +238,7 @@ func overlaps(from, to job.Time) func(*job.Job) bool {
 	return func(j *job.Job) bool { return j.Times.End >= from && (to == 0 || j.Times.Came() < to) }
 }
 
-// Numbered implements service.Ledger.
+// JobsByNumber implements service.Ledger.
 func (l *Ledger) Numbered(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
 	return l.file.Numbered(ctx, numbers, f)
 }

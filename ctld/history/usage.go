@@ -79,7 +79,7 @@ func (l *Ledger) diskUsage(ctx context.Context, from, to job.Time) (*rollup.Use,
 	}
 }
 
-// Use implements service.Ledger. It reads the rollups before taking the state snapshot, so a job
+// Usage implements service.Ledger. It reads the rollups before taking the state snapshot, so a job
 // that ends in between is counted exactly once.
 func (l *Ledger) Use(ctx context.Context, from, to job.Time) (*rollup.Use, error) {
 	const tries = 4

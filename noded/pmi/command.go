@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// A command of version 2.0 is a length of six characters, and then so many bytes of
-// name=value; where ;; stands for a semicolon in a value.
+// A PMI-2 command is a six-character length followed by that many bytes of "name=value;" pairs. A
+// semicolon in a value is escaped as ";;".
 const (
 	lengthSize = 6
 	maxCommand = 64 << 10
 )
 
-// command is one, or an answer: its first pair has the key cmd.
+// command is a PMI-2 request or response. Its first pair has the key "cmd".
 type command []Pair
 
-// value is what a command says under a key; "" if it does not.
+// value returns the value for key, or "" if it is absent.
 func (c command) value(key string) string {
 	for _, p := range c {
 		if p.Key == key {
@@ -29,8 +29,8 @@ func (c command) value(key string) string {
 	return ""
 }
 
-// readCommand reads a command. The error is io.EOF if the process has ended between
-// two.
+// readCommand reads one command. It returns io.EOF if the process closed the connection between
+// commands.
 func readCommand(r io.Reader) (command, error) {
 	var head [lengthSize]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -38,22 +38,22 @@ func readCommand(r io.Reader) (command, error) {
 	}
 	size, err := strconv.ParseUint(strings.TrimRight(string(head[:]), " \x00"), 10, 32)
 	if err != nil || size == 0 || size > maxCommand {
-		return nil, fmt.Errorf("a command has the length %q, want 1 to %d", head[:], maxCommand)
+		return nil, fmt.Errorf("invalid command length %q, want 1 to %d", head[:], maxCommand)
 	}
 	body := make([]byte, size)
 	if _, err := io.ReadFull(r, body); err != nil {
-		return nil, fmt.Errorf("reading a command: %w", errors.Join(err, io.ErrUnexpectedEOF))
+		return nil, fmt.Errorf("read command: %w", errors.Join(err, io.ErrUnexpectedEOF))
 	}
 	return parseCommand(body)
 }
 
-// parseCommand reads what follows the length.
+// parseCommand parses a command without its length prefix.
 func parseCommand(b []byte) (command, error) {
 	var c command
 	for len(b) > 0 {
 		at := bytes.IndexByte(b, '=')
 		if at < 1 || at > maxKey {
-			return nil, fmt.Errorf("%.80q begins no pair of a command", b)
+			return nil, fmt.Errorf("expected key=value at %.80q", b)
 		}
 		p := Pair{Key: string(b[:at])}
 		b = b[at+1:]
@@ -61,7 +61,7 @@ func parseCommand(b []byte) (command, error) {
 		for {
 			end := bytes.IndexByte(b, ';')
 			if end < 0 {
-				return nil, fmt.Errorf("the value of %s has no end", p.Key)
+				return nil, fmt.Errorf("value of %s is not terminated by a semicolon", p.Key)
 			}
 			value = append(value, b[:end]...)
 			b = b[end+1:]
@@ -75,12 +75,12 @@ func parseCommand(b []byte) (command, error) {
 		c = append(c, p)
 	}
 	if len(c) == 0 || c[0].Key != "cmd" {
-		return nil, errors.New("a command does not begin with its name")
+		return nil, errors.New("command does not begin with cmd=")
 	}
 	return c, nil
 }
 
-// encode writes a command with its length.
+// encode returns the command with its length prefix.
 func (c command) encode() []byte {
 	b := bytes.Repeat([]byte{' '}, lengthSize)
 	for _, p := range c {

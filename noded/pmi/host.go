@@ -13,66 +13,65 @@ import (
 	"muster/internal/wire"
 )
 
-// HostWord is the first argument of muster-shepherd when it is to answer the processes of a
-// program on one node (Host).
+// HostCommand is the first argument that makes muster-shepherd run Host.
 const HostWord = "pmi"
 
-// MaxFrame is the longest message between a host and the node's daemon, in bytes: more than
-// maxBrought.
+// MaxFrame is the maximum size in bytes of a message between a host and noded. It must exceed
+// maxFenceBytes.
 const MaxFrame = 16 << 20
 
-// Host answers the processes of one program on one node until they have ended. The node's
-// daemon starts it as their user, like the first of them, and is on descriptor 3. It outlives
-// the daemon: the next one connects to it and hears again what nobody has answered yet.
+// Host serves PMI to the processes of one MPI program on one node until they have exited. noded
+// starts it as the job's user, like the first task, and connects on file descriptor 3. The host
+// survives a restart of noded: the new instance reconnects and unanswered messages are resent.
 func Host() error {
-	// They are for the processes, which may want to save what they have before they end.
+	// These signals are meant for the tasks, which may need PMI to checkpoint before exiting.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)
 	f := os.NewFile(3, "daemon")
 	c, err := net.FileConn(f)
 	f.Close()
 	daemon, ok := c.(*net.UnixConn)
 	if err != nil || !ok {
-		return errors.New("the node's daemon starts this program; it is on no descriptor 3")
+		return errors.New("file descriptor 3 is not a Unix socket; this program must be started by the node daemon")
 	}
 	h := &host{}
 	for {
-		ended, err := h.obey(daemon)
-		if ended || h.next == nil {
+		ended, err := h.serveDaemon(daemon)
+		if ended || h.reconnect == nil {
 			return err
 		}
-		if daemon, err = h.next.AcceptUnix(); err != nil {
-			return fmt.Errorf("waiting for the node's next daemon: %w", err)
+		if daemon, err = h.reconnect.AcceptUnix(); err != nil {
+			return fmt.Errorf("wait for the node daemon to reconnect: %w", err)
 		}
-		h.line.SpeakTo(daemon)
+		h.conn.SpeakTo(daemon)
 	}
 }
 
-// Order is what a host is told by the node's daemon. One field is set.
+// HostRequest is a message from noded to a host. Exactly one field is set.
 type Order struct {
-	Begin *Program // the first; with the socket where the next daemon connects
-	Task  *Task    // with the socket where it connects
-	Met   *Fence   // what all nodes have brought to one
-	End   bool     // all processes have ended
+	Begin *Program // first message; carries the socket on which noded reconnects
+	Task  *Task    // carries the socket on which the task connects
+	Met   *Fence   // data gathered from all nodes
+	End   bool     // all processes have exited
 }
 
-// Program is what a host has to know of its program.
+// Program describes the MPI program that a host serves.
 type Program struct {
 	Name      string
 	Size      uint32
 	Ranks     []uint32 // on this node
 	Component uint32
 	Mapping   string
-	Known     []Pair // what its processes find from the start: it was started by another
+	Known     []Pair // initial key-value pairs, from the program that spawned it
 }
 
-// Task is a process that begins.
+// Task announces a process that is about to start.
 type Task struct{ Rank uint32 }
 
-// Word is what a host tells the node's daemon.
+// HostMessage is a message from a host to noded.
 type Word struct {
 	Meeting *Fence
-	Abort   string // why the program is to end
-	Had     uint64 // Meeting.Number of the last answer that has come
+	Abort   string // if set, the reason to terminate the program
+	Had     uint64 // Fence.Number of the last result received
 }
 
 // Code implements wire.Message.
@@ -118,95 +117,98 @@ func (w *Word) Code(c *wire.Coder) {
 	c.Uint64(3, &w.Had)
 }
 
-// host is the process that Host runs.
+// host is the state of the process that runs Host.
 type host struct {
-	server *Server
-	next   *net.UnixListener // where the next daemon connects
-	line   resend.Conn       // to the daemon
+	server    *Server
+	reconnect *net.UnixListener // socket on which a restarted noded connects
+	conn      resend.Conn       // connection to noded
 }
 
-// obey does what a daemon says until the processes have ended, or the daemon has.
-func (h *host) obey(daemon *net.UnixConn) (ended bool, err error) {
+// serveDaemon handles requests from noded until the processes have exited (ended is true) or the
+// connection fails.
+func (h *host) serveDaemon(daemon *net.UnixConn) (ended bool, err error) {
 	defer daemon.Close()
 	in := fdpass.NewReader(daemon)
 	for {
-		var o Order
-		if err := wire.ReadFrame(in, &o, MaxFrame); err != nil {
-			return false, fmt.Errorf("the node's daemon: %w", err)
+		var req Order
+		if err := wire.ReadFrame(in, &req, MaxFrame); err != nil {
+			return false, fmt.Errorf("read from node daemon: %w", err)
 		}
 		switch {
-		case o.Begin != nil:
-			if h.next, err = in.Listener(); err != nil {
+		case req.Begin != nil:
+			if h.reconnect, err = in.Listener(); err != nil {
 				return false, err
 			}
-			h.begin(o.Begin)
-			h.line.SpeakTo(daemon)
-		case o.Task != nil:
+			h.startServer(req.Begin)
+			h.conn.SpeakTo(daemon)
+		case req.Task != nil:
 			l, err := in.Listener()
 			if err != nil {
 				return false, err
 			}
-			go h.serve(l, int(o.Task.Rank))
-		case o.Met != nil:
-			h.met(o.Met)
-		case o.End:
+			go h.serveTask(l, int(req.Task.Rank))
+		case req.Met != nil:
+			h.handleFenceResult(req.Met)
+		case req.End:
 			return true, nil
 		}
 	}
 }
 
-func (h *host) begin(p *Program) {
+func (h *host) startServer(p *Program) {
 	h.server = &Server{Name: p.Name, Size: int(p.Size), Component: int(p.Component)}
 	for _, rank := range p.Ranks {
 		h.server.Ranks = append(h.server.Ranks, int(rank))
 	}
 	h.server.Learn(append(p.Known, Pair{Key: MappingKey, Value: p.Mapping})...)
 	h.server.Warn = func(text string) { fmt.Fprintln(os.Stderr, "slurmstepd: error:", text) }
-	h.server.Meet = func(m Fence) { h.line.Send(m.Name, saying(Word{Meeting: &m})) }
+	h.server.Meet = func(m Fence) { h.conn.Send(m.Name, encodeMessage(Word{Meeting: &m})) }
 }
 
-// serve answers the process that connects.
-func (h *host) serve(l *net.UnixListener, rank int) {
+// serveTask accepts one task's connection and serves it.
+func (h *host) serveTask(l *net.UnixListener, rank int) {
 	c, err := l.Accept()
 	l.Close()
 	if err != nil {
-		return // it was not started
+		return // the task never started
 	}
 	if err := h.server.Serve(c, rank, nil); errors.Is(err, ErrAborted) {
 		h.abort(err)
-		return // it waits for an answer; if the connection were closed it would go on
+		// Keep the connection open, or the process would continue after the abort.
+		return
 	}
 	c.Close()
 }
 
-// abort has the program end.
-func (h *host) abort(why error) { h.line.Send("", saying(Word{Abort: why.Error()})) }
+// abort asks noded to terminate the program.
+func (h *host) abort(reason error) { h.conn.Send("", encodeMessage(Word{Abort: reason.Error()})) }
 
-// saying writes a word down.
-func saying(w Word) func(had uint64) []byte {
-	return func(had uint64) []byte {
-		w.Had = had
-		return wire.AppendFrame(nil, &w)
+// encodeMessage returns a function that encodes msg with the current acknowledgment number.
+func encodeMessage(msg Word) func(acked uint64) []byte {
+	return func(acked uint64) []byte {
+		msg.Had = acked
+		return wire.AppendFrame(nil, &msg)
 	}
 }
 
-// met takes the answer to a meeting, or a part of it.
-func (h *host) met(m *Fence) {
-	name, size := m.Name, 0
-	if m.More {
-		name = "" // nobody waits for that: it goes on with the last part
+// handleFenceResult processes the result of a fence, or one part of it.
+func (h *host) handleFenceResult(result *Fence) {
+	name := result.Name
+	size := 0
+	if result.More {
+		name = "" // only the last part completes the fence
 	}
-	for _, p := range m.Pairs {
-		size += p.bytes()
+	for _, p := range result.Pairs {
+		size += p.size()
 	}
-	take, confirm := h.line.Accept(m.Number, name, size)
-	if !take {
+	isNew, confirm := h.conn.Accept(result.Number, name, size)
+	if !isNew {
 		return
 	}
-	if err := h.server.Met(name, m.Pairs); err != nil {
+	if err := h.server.Met(name, result.Pairs); err != nil {
 		h.abort(err)
 	}
 	if confirm {
-		h.line.Confirm(saying(Word{}))
+		h.conn.Confirm(encodeMessage(Word{}))
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestLibrary: processes with the library libpmi2 find each other over two nodes.
+// Processes linked against the real libpmi2 can communicate across two nodes.
 func TestLibrary(t *testing.T) {
 	client := filepath.Join(t.TempDir(), "client")
 	if out, err := exec.Command("cc", "-o", client, filepath.Join("testdata", "client.c"), "-lpmi2").CombinedOutput(); err != nil {
@@ -24,7 +24,7 @@ func TestLibrary(t *testing.T) {
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
-	for _, n := range nodes(t) {
+	for _, n := range newServers(t) {
 		for _, rank := range n.Ranks {
 			running.Go(func() {
 				out, err := runClient(n, rank, client, fmt.Sprint(n.Ranks[0]))
@@ -38,7 +38,7 @@ func TestLibrary(t *testing.T) {
 	}
 }
 
-// runClient runs a process as a node does, with a connection as descriptor 3.
+// runClient runs a process as noded does, with the PMI connection on file descriptor 3.
 func runClient(n *Server, rank int, program string, args ...string) (string, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -1,8 +1,11 @@
-// Package pmi answers the processes of an MPI program by the process management
-// interface: who they are, how many, and what the others have put where all can read
-// it. It speaks version 1.1, the wire protocol of MPICH's "simple" client, and version
-// 2.0, that of libpmi2. Each process has a connection of its own, so nobody has to say
-// who it is.
+// Package pmi implements the server side of the Process Management Interface, through which MPI
+// processes learn their rank and size and exchange key-value pairs. It speaks PMI 1.1 (the wire
+// protocol of MPICH's "simple" client) and PMI 2.0 (libpmi2). Each process has its own connection,
+// which identifies it.
+//
+// A Server handles the processes of one program on one node and exchanges data with the other
+// nodes through Fence messages. Host runs a Server in a separate process that survives restarts of
+// noded.
 package pmi
 
 import (
@@ -15,53 +18,54 @@ import (
 	"sync"
 )
 
-// Bounds of what a process may say, and what get_maxes answers (PMI2_MAX_KEYLEN,
-// PMI2_MAX_VALLEN).
+// Length limits for requests, also reported by get_maxes (PMI2_MAX_KEYLEN, PMI2_MAX_VALLEN).
 const (
 	maxName  = 256
 	maxKey   = 64
 	maxValue = 1024
 )
 
-// Fence is what a node has for the others. All nodes come to a meeting of one name; to
-// one that is Alone only this node comes, and all hear at once what it has.
+// Fence is one node's contribution to a collective exchange, or the gathered result. A fence
+// completes when all nodes have contributed under the same name. A Broadcast fence has a single
+// contributor and is delivered to all nodes at once.
 type Fence struct {
 	Name   string
 	Alone  bool
 	Pairs  []Pair
-	More   bool   // of what all have brought, there is another part
-	Number uint64 // of the answer, from 1
+	More   bool   // further parts of the result follow
+	Number uint64 // sequence number of the result, starting at 1
 }
 
-// Server is the part of one node in a program.
+// Server serves the processes of one MPI program on one node.
 type Server struct {
-	Name      string // of the program and its key space
-	Size      int    // processes of the whole program
-	Ranks     []int  // those of this node
-	Component int    // which one the node's processes are of a program that has several, from 0
-	// Meet brings something to a meeting. Met answers it.
+	Name      string // name of the program and its key-value space
+	Size      int    // number of processes in the whole program
+	Ranks     []int  // ranks on this node
+	Component int    // zero-based heterogeneous component of this node's processes
+	// SendFence sends this node's contribution to a fence. The result is delivered through
+	// CompleteFence.
 	Meet func(Fence)
-	// Warn tells the user something; nil: nobody hears it.
+	// Warn shows a message to the user. It may be nil.
 	Warn func(string)
 
-	mu      sync.Mutex
-	known   map[string]string
-	size    int // of known, in bytes
-	put     []Pair
-	putting int             // bytes of put
-	waiting []chan struct{} // at the barrier
-	barrier int             // its number
-	told    int             // meetings of this node alone
-	telling map[string]chan struct{}
-	node    map[string]string        // attributes of this node
-	awaited map[string]chan struct{} // those that a process waits for
+	mu               sync.Mutex
+	kvs              map[string]string
+	kvsBytes         int // bytes in kvs
+	pendingPuts      []Pair
+	pendingBytes     int             // bytes in pendingPuts
+	barrierWaiters   []chan struct{} // processes waiting at the barrier
+	barrier          int             // number of the current barrier
+	broadcasts       int             // broadcasts sent so far
+	broadcastWaiters map[string]chan struct{}
+	nodeAttrs        map[string]string        // node attributes
+	attrWaiters      map[string]chan struct{} // node attributes that processes are waiting for
 }
 
-// MappingKey is where a process finds which ranks share a node.
+// MappingKey is the key under which processes find the mapping of ranks to nodes.
 const MappingKey = "PMI_process_mapping"
 
-// Mapping writes which node each rank is on, as MPICH reads it: blocks of first
-// node, nodes and ranks on each.
+// Mapping formats the node of each rank as MPICH expects it: blocks of (first node, node count,
+// ranks per node).
 func Mapping(nodeOf []int) string {
 	type block struct{ node, nodes, ranks int }
 	var blocks []block
@@ -87,119 +91,120 @@ func Mapping(nodeOf []int) string {
 	return b.String()
 }
 
-// Met is the answer to a meeting: what all nodes have brought. The processes that wait
-// for it go on. One that this node does not wait for, or any more, only tells it something.
-func (s *Server) Met(name string, all []Pair) error {
+// CompleteFence stores the pairs gathered by a fence and releases the processes that wait for it.
+// If none does, it only stores the pairs.
+func (s *Server) Met(name string, pairs []Pair) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.learn(all)
-	if ch := s.telling[name]; ch != nil {
+	err := s.storeLocked(pairs)
+	if ch := s.broadcastWaiters[name]; ch != nil {
 		close(ch)
-		delete(s.telling, name)
+		delete(s.broadcastWaiters, name)
 	}
-	if name == s.atBarrier() && len(s.waiting) == len(s.Ranks) {
-		for _, ch := range s.waiting {
+	if name == s.barrierName() && len(s.barrierWaiters) == len(s.Ranks) {
+		for _, ch := range s.barrierWaiters {
 			close(ch)
 		}
-		s.waiting = nil
+		s.barrierWaiters = nil
 		s.barrier++
 	}
 	return err
 }
 
-// atBarrier is the name of the next barrier.
-func (s *Server) atBarrier() string { return "barrier " + strconv.Itoa(s.barrier) }
+// barrierName returns the fence name of the current barrier.
+func (s *Server) barrierName() string { return "barrier " + strconv.Itoa(s.barrier) }
 
-// tell gives pairs to all nodes. Once the channel is closed this node has them, too, and
-// all that others have told before.
-func (s *Server) tell(pairs ...Pair) <-chan struct{} {
-	_, ch := s.bring("", pairs)
+// broadcast sends pairs to all nodes. Once the returned channel is closed, this node has stored
+// them and all earlier broadcasts of other nodes.
+func (s *Server) broadcast(pairs ...Pair) <-chan struct{} {
+	_, ch := s.broadcastNamed("", pairs)
 	return ch
 }
 
-// bring is tell for a meeting whose name begins so.
-func (s *Server) bring(prefix string, pairs []Pair) (name string, heard <-chan struct{}) {
+// broadcastNamed is broadcast with a prefix for the fence name, which it returns.
+func (s *Server) broadcastNamed(prefix string, pairs []Pair) (name string, done <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.telling == nil {
-		s.telling = map[string]chan struct{}{}
+	if s.broadcastWaiters == nil {
+		s.broadcastWaiters = map[string]chan struct{}{}
 	}
-	s.told++
-	name, ch := fmt.Sprintf("%sof rank %d, %d", prefix, s.Ranks[0], s.told), make(chan struct{})
-	s.telling[name] = ch
+	s.broadcasts++
+	name = fmt.Sprintf("%sof rank %d, %d", prefix, s.Ranks[0], s.broadcasts)
+	ch := make(chan struct{})
+	s.broadcastWaiters[name] = ch
 	go s.Meet(Fence{Name: name, Alone: true, Pairs: pairs})
 	return name, ch
 }
 
-// Learn takes in pairs before the program begins. A value that no process could read
-// is left out.
-func (s *Server) Learn(all ...Pair) {
+// Preload stores pairs before the program starts. It skips values that are too long for a process
+// to read.
+func (s *Server) Learn(pairs ...Pair) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range all {
+	for _, p := range pairs {
 		if len(p.Value) < maxValue {
-			s.learn([]Pair{p})
+			s.storeLocked([]Pair{p})
 		}
 	}
 }
 
-// get is what was put under a key; nil is nothing.
+// get returns the value for key, or nil if it is absent.
 func (s *Server) get(key string) *string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if value, ok := s.known[key]; ok {
+	if value, ok := s.kvs[key]; ok {
 		return &value
 	}
 	return nil
 }
 
-// enter is a process at a barrier, with pairs that nobody may see before the others are
-// there, too.
-func (s *Server) enter(late ...Pair) <-chan struct{} {
+// enterBarrier registers a process at the barrier and returns a channel that is closed when the
+// barrier completes. The extra pairs become visible only then.
+func (s *Server) enterBarrier(extra ...Pair) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.put = append(s.put, late...)
+	s.pendingPuts = append(s.pendingPuts, extra...)
 	ch := make(chan struct{})
-	s.waiting = append(s.waiting, ch)
-	if len(s.waiting) == len(s.Ranks) {
-		go s.Meet(Fence{Name: s.atBarrier(), Pairs: s.put})
-		s.put = nil
-		s.putting = 0
+	s.barrierWaiters = append(s.barrierWaiters, ch)
+	if len(s.barrierWaiters) == len(s.Ranks) {
+		go s.Meet(Fence{Name: s.barrierName(), Pairs: s.pendingPuts})
+		s.pendingPuts = nil
+		s.pendingBytes = 0
 	}
 	return ch
 }
 
-// ErrAborted is the error of a process that has called for the end of the program.
-var ErrAborted = errors.New("it has called for the end of the program")
+// ErrAborted is returned by Serve when a process asks to abort the program.
+var ErrAborted = errors.New("process aborted the MPI program")
 
-// process is the connection of one process.
+// process is the connection of one MPI process.
 type process struct {
-	s      *Server
-	rank   int
-	in     *bufio.Reader
-	out    io.Writer
-	closed <-chan struct{}
-	spent  int // bytes that it has put
+	server    *Server
+	rank      int
+	in        *bufio.Reader
+	out       io.Writer
+	closed    <-chan struct{}
+	usedBytes int // bytes stored by this process so far
 }
 
-// Serve answers one process until it is done; closed ends what it waits for. The first
-// line says which version of the protocol the process speaks.
+// Serve handles one process until it finalizes or disconnects. Closing closed cancels any wait.
+// The process's first line selects the protocol version.
 func (s *Server) Serve(rw io.ReadWriter, rank int, closed <-chan struct{}) error {
-	p := &process{s: s, rank: rank, in: bufio.NewReaderSize(rw, 4096), out: rw, closed: closed}
-	f, err := p.line()
+	p := &process{server: s, rank: rank, in: bufio.NewReaderSize(rw, 4096), out: rw, closed: closed}
+	f, err := p.readFields()
 	if errors.Is(err, io.EOF) {
-		return nil // no MPI program at all
+		return nil // not an MPI program
 	}
 	if err == nil && f["cmd"] != "init" {
-		err = fmt.Errorf("the first word is %q, want init", f["cmd"])
+		err = fmt.Errorf("first command is %q, want init", f["cmd"])
 	}
 	if err != nil {
 		return fmt.Errorf("rank %d: %w", rank, err)
 	}
 	if f["pmi_version"] == "2" {
-		err = p.speak2()
+		err = p.serveV2()
 	} else {
-		err = p.speak1()
+		err = p.serveV1()
 	}
 	if err != nil {
 		return fmt.Errorf("rank %d: %w", rank, err)
@@ -207,27 +212,31 @@ func (s *Server) Serve(rw io.ReadWriter, rank int, closed <-chan struct{}) error
 	return nil
 }
 
-// afford tells whether a pair is no longer than it may be, and the process has not put too much.
-func (p *process) afford(pair Pair) bool {
-	size := pair.bytes()
-	if pair.Key == "" || len(pair.Key) > maxKey || len(pair.Value) > maxValue || p.spent+size > maxPut {
+// chargeQuota charges pair to the process's quota. It returns false if the pair is too long or the
+// quota is exhausted.
+func (p *process) chargeQuota(pair Pair) bool {
+	size := pair.size()
+	wellFormed := pair.Key != "" && len(pair.Key) <= maxKey && len(pair.Value) <= maxValue
+	if !wellFormed || p.usedBytes+size > maxProcessBytes {
 		return false
 	}
-	p.spent += size
+	p.usedBytes += size
 	return true
 }
 
-// keep puts a pair, which the others see after the next barrier; false if it may not.
-func (p *process) keep(pair Pair) bool {
-	if !p.afford(pair) {
+// put stores a pair, which other nodes see after the next barrier. It returns false if a limit is
+// exceeded.
+func (p *process) put(pair Pair) bool {
+	if !p.chargeQuota(pair) {
 		return false
 	}
-	s := p.s
+	s := p.server
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.putting+pair.bytes() > maxBrought || s.learn([]Pair{pair}) != nil {
+	if s.pendingBytes+pair.size() > maxFenceBytes || s.storeLocked([]Pair{pair}) != nil {
 		return false
 	}
-	s.put, s.putting = append(s.put, pair), s.putting+pair.bytes()
+	s.pendingPuts = append(s.pendingPuts, pair)
+	s.pendingBytes += pair.size()
 	return true
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// client is one process of a program.
+// client is a fake MPI process.
 type client struct {
 	t  *testing.T
 	c  net.Conn
@@ -33,25 +33,25 @@ func dial(t *testing.T, s *Server, rank int) *client {
 	return &client{t, a, bufio.NewReader(a)}
 }
 
-func (c *client) say(line string) { fmt.Fprintln(c.c, line) }
+func (c *client) sendLine(line string) { fmt.Fprintln(c.c, line) }
 
-func (c *client) hears(want string) {
+func (c *client) expectLine(want string) {
 	c.t.Helper()
 	got, err := c.in.ReadString('\n')
 	got = strings.TrimSpace(got)
 	if got != want {
-		c.t.Errorf("heard %q (%v), want %q", got, err, want)
+		c.t.Errorf("got %q (%v), want %q", got, err, want)
 	}
 }
 
-// command says a command of version 2.0 and takes the answer.
+// command sends a PMI-2 command and returns the response.
 func (c *client) command(words string) string {
 	c.t.Helper()
 	c.send(words)
-	return c.answer()
+	return c.receive()
 }
 
-// send says a command of version 2.0.
+// send sends a PMI-2 command.
 func (c *client) send(words string) {
 	c.t.Helper()
 	out, err := parseCommand([]byte(words + ";"))
@@ -61,7 +61,7 @@ func (c *client) send(words string) {
 	c.c.Write(out.encode())
 }
 
-func (c *client) answer() string {
+func (c *client) receive() string {
 	c.t.Helper()
 	in, err := readCommand(c.in)
 	if err != nil {
@@ -70,36 +70,37 @@ func (c *client) answer() string {
 	return strings.TrimSpace(string(in.encode()[lengthSize:]))
 }
 
-// nodes are two, the first with two processes of a program, the other with one.
-func nodes(t *testing.T) []*Server {
+// newServers returns the servers of a program on two nodes, with two processes on the first and
+// one on the second.
+func newServers(t *testing.T) []*Server {
 	var mu sync.Mutex
-	all := map[string][]Pair{}
-	here := map[string]int{}
+	pairs := map[string][]Pair{}
+	arrived := map[string]int{}
 	var warned atomic.Int32
 	t.Cleanup(func() {
-		if t.Name() != "TestLibrary" && warned.Load() != 3 { // each process tries once
-			t.Errorf("%d warnings of processes that start others, want 3", warned.Load())
+		if t.Name() != "TestLibrary" && warned.Load() != 3 { // each process has one failing spawn
+			t.Errorf("got %d spawn warnings, want 3", warned.Load())
 		}
 	})
 	nodes := []*Server{{Name: "kvs", Size: 3, Ranks: []int{0, 1}}, {Name: "kvs", Size: 3, Ranks: []int{2}}}
-	meet := func(m Fence) {
+	gather := func(m Fence) {
 		mu.Lock()
 		defer mu.Unlock()
-		if strings.HasPrefix(m.Name, SpawnName) { // as srun answers
+		if strings.HasPrefix(m.Name, SpawnName) { // respond as srun does
 			m.Pairs = []Pair{{SpawnedKey(m.Name), map[string]string{"1": "", "9": "no room"}[m.Pairs[0].Value]}}
 		}
-		all[m.Name] = append(all[m.Name], m.Pairs...)
-		here[m.Name]++
-		if m.Alone || here[m.Name] == len(nodes) {
+		pairs[m.Name] = append(pairs[m.Name], m.Pairs...)
+		arrived[m.Name]++
+		if m.Alone || arrived[m.Name] == len(nodes) {
 			for _, n := range nodes {
-				if err := n.Met(m.Name, all[m.Name]); err != nil {
+				if err := n.Met(m.Name, pairs[m.Name]); err != nil {
 					t.Error(err)
 				}
 			}
 		}
 	}
 	for _, n := range nodes {
-		n.Meet = meet
+		n.Meet = gather
 		n.Warn = func(text string) {
 			if text != errSpawn2 && text != "MPI_Comm_spawn: no room" {
 				t.Error(text)
@@ -111,9 +112,9 @@ func nodes(t *testing.T) []*Server {
 	return nodes
 }
 
-// program is the connections of their processes.
-func program(t *testing.T) (clients []*client) {
-	for _, n := range nodes(t) {
+// connectAll connects a client for each of the program's processes.
+func connectAll(t *testing.T) (clients []*client) {
+	for _, n := range newServers(t) {
 		for _, rank := range n.Ranks {
 			clients = append(clients, dial(t, n, rank))
 		}
@@ -121,59 +122,58 @@ func program(t *testing.T) (clients []*client) {
 	return clients
 }
 
-// TestPairsReachAllNodes: what one node's process puts, one on the other reads
-// after the barrier.
-func TestPairsReachAllNodes(t *testing.T) {
-	clients := program(t)
+// A pair stored on one node can be read on the other after the barrier.
+func TestVersion1_PairsReachAllNodes(t *testing.T) {
+	clients := connectAll(t)
 	for i, c := range clients {
-		c.say("cmd=init pmi_version=1 pmi_subversion=1")
-		c.hears("cmd=response_to_init pmi_version=1 pmi_subversion=1 rc=0")
-		c.say(fmt.Sprintf("cmd=put kvsname=kvs key=P%d value=address of %d", i, i))
-		c.hears("cmd=put_result rc=0 msg=success")
+		c.sendLine("cmd=init pmi_version=1 pmi_subversion=1")
+		c.expectLine("cmd=response_to_init pmi_version=1 pmi_subversion=1 rc=0")
+		c.sendLine(fmt.Sprintf("cmd=put kvsname=kvs key=P%d value=address of %d", i, i))
+		c.expectLine("cmd=put_result rc=0 msg=success")
 	}
-	clients[0].say("cmd=get kvsname=kvs key=P2")
-	clients[0].hears("cmd=get_result rc=-1 msg=key_P2_not_found value=unknown")
+	clients[0].sendLine("cmd=get kvsname=kvs key=P2")
+	clients[0].expectLine("cmd=get_result rc=-1 msg=key_P2_not_found value=unknown")
 	for _, c := range clients {
-		c.say("cmd=barrier_in")
+		c.sendLine("cmd=barrier_in")
 	}
 	for i, c := range clients {
-		c.hears("cmd=barrier_out")
+		c.expectLine("cmd=barrier_out")
 		other := (i + 2) % 3
-		c.say(fmt.Sprintf("cmd=get kvsname=kvs key=P%d", other))
-		c.hears(fmt.Sprintf("cmd=get_result rc=0 msg=success value=address of %d", other))
-		c.say("cmd=put kvsname=another key=x value=y")
-		c.hears("cmd=put_result rc=-1 msg=invalid_key_or_value")
-		c.say("mcmd=spawn\nnprocs=1\nexecname=other\ntotspawns=1\nargcnt=1\narg1=a b=c\nendcmd")
-		c.hears("cmd=spawn_result rc=0")
-		c.say("mcmd=spawn\nnprocs=9\nexecname=other\ntotspawns=1\nendcmd")
-		c.hears("cmd=spawn_result rc=-1 errcodes=-1")
+		c.sendLine(fmt.Sprintf("cmd=get kvsname=kvs key=P%d", other))
+		c.expectLine(fmt.Sprintf("cmd=get_result rc=0 msg=success value=address of %d", other))
+		c.sendLine("cmd=put kvsname=another key=x value=y")
+		c.expectLine("cmd=put_result rc=-1 msg=invalid_key_or_value")
+		c.sendLine("mcmd=spawn\nnprocs=1\nexecname=other\ntotspawns=1\nargcnt=1\narg1=a b=c\nendcmd")
+		c.expectLine("cmd=spawn_result rc=0")
+		c.sendLine("mcmd=spawn\nnprocs=9\nexecname=other\ntotspawns=1\nendcmd")
+		c.expectLine("cmd=spawn_result rc=-1 errcodes=-1")
 	}
 	for i := range clients {
-		for _, x := range []struct{ say, hear string }{
-			{"lookup_name service=sum", "lookup_result rc=-1 info=fail msg=nobody_has_published_it"},
+		for _, x := range []struct{ send, want string }{
+			{"lookup_name service=sum", "lookup_result rc=-1 info=fail msg=name_not_published"},
 			{"publish_name service=sum port=tag#0$host$", "publish_result rc=0 info=ok msg=success"},
 			{"lookup_name service=sum", "lookup_result rc=0 info=ok msg=success port=tag#0$host$"},
 			{"unpublish_name service=sum", "unpublish_result rc=0 info=ok msg=success"},
 		} {
-			// What one has said of a name holds for the next that asks, on whatever node.
-			asker := clients[(i+strings.Count(x.hear, "lookup"))%len(clients)]
-			asker.say("cmd=" + x.say)
-			asker.hears("cmd=" + x.hear)
+			// A change to a name is visible to the next lookup on any node.
+			asker := clients[(i+strings.Count(x.want, "lookup"))%len(clients)]
+			asker.sendLine("cmd=" + x.send)
+			asker.expectLine("cmd=" + x.want)
 		}
 	}
 	for _, c := range clients {
-		c.say("cmd=finalize")
-		c.hears("cmd=finalize_ack")
+		c.sendLine("cmd=finalize")
+		c.expectLine("cmd=finalize_ack")
 	}
 }
 
-// TestVersion2: the same by commands with a length.
+// TestVersion2 covers the same exchange over PMI-2.
 func TestVersion2(t *testing.T) {
-	clients := program(t)
+	clients := connectAll(t)
 	for i, c := range clients {
-		c.say("cmd=init pmi_version=2 pmi_subversion=0")
-		c.hears("cmd=response_to_init rc=0 pmi_version=2 pmi_subversion=0")
-		for _, x := range []struct{ say, hear string }{
+		c.sendLine("cmd=init pmi_version=2 pmi_subversion=0")
+		c.expectLine("cmd=response_to_init rc=0 pmi_version=2 pmi_subversion=0")
+		for _, x := range []struct{ send, want string }{
 			{fmt.Sprintf("cmd=fullinit;pmijobid=kvs;pmirank=%d;threaded=FALSE", i),
 				fmt.Sprintf("cmd=fullinit-response;rc=0;pmi-version=2;pmi-subversion=0;rank=%d;size=3;appnum=0;debugged=FALSE;pmiverbose=FALSE;", i)},
 			{"cmd=job-getid", "cmd=job-getid-response;rc=0;jobid=kvs;"},
@@ -181,28 +181,28 @@ func TestVersion2(t *testing.T) {
 			{"cmd=info-getjobattr;key=universeSize", "cmd=info-getjobattr-response;rc=0;found=TRUE;value=3;"},
 			{"cmd=info-getjobattr;key=other", "cmd=info-getjobattr-response;rc=0;found=FALSE;"},
 			{fmt.Sprintf("cmd=kvs-put;key=P%d;value=of %d;;x=1", i, i), "cmd=kvs-put-response;rc=0;"},
-			{"cmd=kvs-put;key=P;value=" + strings.Repeat("x", maxValue+1), "cmd=kvs-put-response;rc=7;errmsg=the key or the value is too long, or this process or all of its node have put too much;"},
+			{"cmd=kvs-put;key=P;value=" + strings.Repeat("x", maxValue+1), "cmd=kvs-put-response;rc=7;errmsg=key or value too long, or the process or its node has exceeded its quota;"},
 			{"cmd=spawn;ncmds=1", "cmd=spawn-response;rc=-1;errmsg=" + errSpawn2 + ";"},
-			{"cmd=name-lookup;name=x", "cmd=name-lookup-response;rc=-1;errmsg=nobody has published this name;"},
+			{"cmd=name-lookup;name=x", "cmd=name-lookup-response;rc=-1;errmsg=name is not published;"},
 			{fmt.Sprintf("cmd=name-publish;name=of %d;port=p%d", i, i), "cmd=name-publish-response;rc=0;"},
 			{fmt.Sprintf("cmd=name-lookup;name=of %d", i/2), fmt.Sprintf("cmd=name-lookup-response;rc=0;value=p%d;", i/2)},
-			{"cmd=job-connect;jobid=1.1", "cmd=job-connect-response;rc=-1;errmsg=job-connect is not supported: a program is one step;"},
+			{"cmd=job-connect;jobid=1.1", "cmd=job-connect-response;rc=-1;errmsg=job-connect is not supported: an MPI program is confined to one step;"},
 		} {
-			if got := c.command(x.say); got != x.hear {
-				t.Errorf("to %.60s rank %d heard\n%s, want\n%s", x.say, i, got, x.hear)
+			if got := c.command(x.send); got != x.want {
+				t.Errorf("request %.60s from rank %d: got\n%s, want\n%s", x.send, i, got, x.want)
 			}
 		}
 	}
-	// One thread of a process is at the barrier while another asks.
+	// One thread waits at the barrier while another sends a request.
 	clients[0].send("cmd=kvs-fence;thrid=0x1")
 	if got := clients[0].command("cmd=kvs-get;thrid=0x2;key=P2"); got != "cmd=kvs-get-response;thrid=0x2;rc=0;found=FALSE;" {
 		t.Errorf("before the barrier: %s", got)
 	}
-	// An attribute of the node is waited for, and only its own processes see it.
+	// A node attribute can be waited for and is visible only on its node.
 	clients[1].send("cmd=info-getnodeattr;key=segment;wait=TRUE")
 	clients[0].send("cmd=info-putnodeattr;key=segment;value=/dev/shm/1")
 	for i, want := range []string{"cmd=info-putnodeattr-response;rc=0;", "cmd=info-getnodeattr-response;rc=0;found=TRUE;value=/dev/shm/1;"} {
-		if got := clients[i].answer(); got != want {
+		if got := clients[i].receive(); got != want {
 			t.Errorf("attribute of a node: %s, want %s", got, want)
 		}
 	}
@@ -212,7 +212,7 @@ func TestVersion2(t *testing.T) {
 	clients[1].send("cmd=kvs-fence")
 	clients[2].send("cmd=kvs-fence")
 	for i, c := range clients {
-		if got := c.answer(); !strings.HasPrefix(got, "cmd=kvs-fence-response;") {
+		if got := c.receive(); !strings.HasPrefix(got, "cmd=kvs-fence-response;") {
 			t.Errorf("barrier: %s", got)
 		}
 		other := (i + 2) % 3
@@ -224,7 +224,7 @@ func TestVersion2(t *testing.T) {
 		c.send(fmt.Sprintf("cmd=ring;ring-count=1;ring-left=v%d;ring-right=v%d", i, i))
 	}
 	for i, c := range clients {
-		if got, want := c.answer(), fmt.Sprintf("cmd=ring-response;rc=0;ring-count=%d;ring-left=v%d;ring-right=v%d;", i, (i+2)%3, (i+1)%3); got != want {
+		if got, want := c.receive(), fmt.Sprintf("cmd=ring-response;rc=0;ring-count=%d;ring-left=v%d;ring-right=v%d;", i, (i+2)%3, (i+1)%3); got != want {
 			t.Errorf("ring: %s, want %s", got, want)
 		}
 		if got := c.command("cmd=finalize"); got != "cmd=finalize-response;rc=0;" {
@@ -233,10 +233,10 @@ func TestVersion2(t *testing.T) {
 	}
 }
 
-// TestRubbishEndsTheConnection: what is no command is not answered, and costs no memory.
-func TestRubbishEndsTheConnection(t *testing.T) {
+// Malformed input closes the connection without a response or unbounded memory use.
+func TestServe_RejectsMalformedInput(t *testing.T) {
 	const hello2 = "cmd=init pmi_version=2 pmi_subversion=0\n"
-	for _, said := range []string{
+	for _, input := range []string{
 		"rubbish\n", strings.Repeat("x", 10_000), "cmd=put key=a value=b\n", "cmd=init pmi_version=1 pmi_subversion=1\ncmd=unheard of\n",
 		hello2 + "999999cmd=fullinit;", hello2 + "-1    ", hello2 + "4     cmd=", hello2 + "10    cmd=other;", hello2 + "4     x=1;",
 		hello2 + "23    cmd=fullinit;pmirank=7;",
@@ -249,39 +249,39 @@ func TestRubbishEndsTheConnection(t *testing.T) {
 			b.Close()
 		}()
 		go bufio.NewReader(a).WriteTo(new(strings.Builder))
-		a.Write([]byte(said))
+		a.Write([]byte(input))
 		a.Close()
 		if err := <-done; err == nil {
-			t.Errorf("%.60q was taken for a process", said)
+			t.Errorf("Serve accepted %.60q", input)
 		}
 	}
 }
 
-// TestAProcessPutsOnlySoMuch: what a server remembers of one process has an end.
-func TestAProcessPutsOnlySoMuch(t *testing.T) {
+// The data stored per process and per fence is bounded.
+func TestPut_EnforcesQuotas(t *testing.T) {
 	s := &Server{Name: "kvs", Size: 1, Ranks: []int{0}}
-	p := &process{s: s}
+	p := &process{server: s}
 	value := strings.Repeat("x", maxValue)
-	for n := 0; p.keep(Pair{fmt.Sprint(n), value}); n++ {
-		if n > maxPut/maxValue {
-			t.Fatalf("%d pairs of %d bytes were taken", n, maxValue)
+	for n := 0; p.put(Pair{fmt.Sprint(n), value}); n++ {
+		if n > maxProcessBytes/maxValue {
+			t.Fatalf("accepted %d pairs of %d bytes", n, maxValue)
 		}
 	}
-	if s.size > maxPut || s.size < maxPut-2*maxValue {
-		t.Errorf("%d bytes were taken, want nearly %d", s.size, maxPut)
+	if s.kvsBytes > maxProcessBytes || s.kvsBytes < maxProcessBytes-2*maxValue {
+		t.Errorf("accepted %d bytes, want nearly %d", s.kvsBytes, maxProcessBytes)
 	}
-	for range maxBrought / maxPut {
-		p = &process{s: s}
-		for n := 0; p.keep(Pair{fmt.Sprint(n), value}); n++ {
+	for range maxFenceBytes / maxProcessBytes {
+		p = &process{server: s}
+		for n := 0; p.put(Pair{fmt.Sprint(n), value}); n++ {
 		}
 	}
-	if s.putting > maxBrought || s.putting < maxBrought-2*maxValue {
-		t.Errorf("a node brings %d bytes to a meeting, want nearly %d", s.putting, maxBrought)
+	if s.pendingBytes > maxFenceBytes || s.pendingBytes < maxFenceBytes-2*maxValue {
+		t.Errorf("node has %d bytes pending for a fence, want nearly %d", s.pendingBytes, maxFenceBytes)
 	}
 }
 
-// TestAProgramPutsOnlySoMuch: what a server remembers has an end, also of much that is short.
-func TestAProgramPutsOnlySoMuch(t *testing.T) {
+// The store is bounded even for very many small pairs.
+func TestCompleteFence_EnforcesStoreLimit(t *testing.T) {
 	s := &Server{}
 	for n := 0; ; n += 1000 {
 		pairs := make([]Pair, 1000)
@@ -291,8 +291,8 @@ func TestAProgramPutsOnlySoMuch(t *testing.T) {
 		if err := s.Met("", pairs); err != nil {
 			return
 		}
-		if n > maxKnown/pairBytes {
-			t.Fatal("there is no end of what a program may put")
+		if n > maxStoreBytes/pairOverhead {
+			t.Fatal("the key-value store has no size limit")
 		}
 	}
 }
@@ -311,8 +311,7 @@ func TestMapping(t *testing.T) {
 	}
 }
 
-// FuzzCommand: no bytes stop the reader of commands, and what it takes comes out as it
-// went in.
+// FuzzCommand checks that parsing never panics and that accepted commands round-trip.
 func FuzzCommand(f *testing.F) {
 	for _, seed := range []string{"cmd=fullinit;pmijobid=1.0;pmirank=0;threaded=FALSE;", "cmd=kvs-put;key=a;value=x;;y=;", "cmd=;", "=;", "cmd=a;b"} {
 		f.Add([]byte(seed))
@@ -323,7 +322,7 @@ func FuzzCommand(f *testing.F) {
 			return
 		}
 		if got := c.encode()[lengthSize:]; string(got) != string(b) {
-			t.Errorf("%q was read as %v, which is %q", b, c, got)
+			t.Errorf("%q parsed as %v, which encodes as %q", b, c, got)
 		}
 	})
 }

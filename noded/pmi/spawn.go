@@ -6,57 +6,57 @@ import (
 	"strings"
 )
 
-// Keys of what a process says of a program that it wants to have started beside its own.
+// Keys of the pairs that describe a spawn request (MPI_Comm_spawn).
 const (
-	SpawnCount = "count"  // processes
-	SpawnArg   = "arg"    // the program, then its arguments
-	SpawnKnown = "known " // before a key: what its processes find under it
-	SpawnInfo  = "info "  // before a key: how it is to be started
+	SpawnCount = "count"  // number of processes
+	SpawnArg   = "arg"    // the executable, then each argument
+	SpawnKnown = "known " // key prefix: initial pairs for the new processes
+	SpawnInfo  = "info "  // key prefix: MPI_Info launch options
 )
 
-// SpawnName begins the name of a meeting to which one node brings such a program. All hear why it was
-// not started, "" if it was, under SpawnedKey.
+// SpawnPrefix is the name prefix of a broadcast fence that carries a spawn request. The outcome is
+// stored on all nodes under SpawnResultKey.
 const SpawnName = "spawn "
 
-// SpawnedKey is where that is found. No key of a program's own begins so: it would be none for a
-// program in C.
-func SpawnedKey(meeting string) string { return "\x00" + meeting }
+// SpawnResultKey returns the key that holds the outcome of a spawn fence: an error text, or "" on
+// success. The leading NUL cannot collide with a key from a C program.
+func SpawnedKey(fence string) string { return "\x00" + fence }
 
-// spawn has the program started that a command of version 1.1 describes.
-func (p *process) spawn(f map[string]string) (answer string, err error) {
+// spawn handles a PMI 1.1 spawn command.
+func (p *process) spawn(f map[string]string) (response string, err error) {
 	const refused = "cmd=spawn_result rc=-1 errcodes=-1"
 	if f["totspawns"] != "1" {
-		p.s.refuse("MPI_Comm_spawn_multiple is not supported: start one program after the other")
+		p.server.warn("MPI_Comm_spawn_multiple is not supported: spawn the programs one at a time")
 		return refused, nil
 	}
 	pairs := []Pair{{SpawnCount, f["nprocs"]}, {SpawnArg, f["execname"]}}
-	for i := range counted(f["argcnt"]) {
+	for i := range parseCount(f["argcnt"]) {
 		pairs = append(pairs, Pair{SpawnArg, f[fmt.Sprint("arg", i+1)]})
 	}
-	for i := range counted(f["preput_num"]) {
+	for i := range parseCount(f["preput_num"]) {
 		pairs = append(pairs, Pair{SpawnKnown + f[fmt.Sprint("preput_key_", i)], f[fmt.Sprint("preput_val_", i)]})
 	}
-	for i := range counted(f["info_num"]) {
+	for i := range parseCount(f["info_num"]) {
 		pairs = append(pairs, Pair{SpawnInfo + f[fmt.Sprint("info_key_", i)], f[fmt.Sprint("info_val_", i)]})
 	}
-	name, ready := p.s.bring(SpawnName, pairs)
+	name, ready := p.server.broadcastNamed(SpawnName, pairs)
 	if err := p.await(ready); err != nil {
 		return "", err
 	}
-	if why := p.s.get(SpawnedKey(name)); why != nil && *why != "" {
-		p.s.refuse("MPI_Comm_spawn: " + *why)
+	if reason := p.server.get(SpawnedKey(name)); reason != nil && *reason != "" {
+		p.server.warn("MPI_Comm_spawn: " + *reason)
 		return refused, nil
 	}
 	return "cmd=spawn_result rc=0", nil
 }
 
-// maxSpawnWords bounds the arguments, and what is given with them, of a program.
-const maxSpawnWords = 1 << 14
+// maxSpawnArgs bounds the number of arguments, initial pairs and options of a spawn request.
+const maxSpawnArgs = 1 << 14
 
-func counted(text string) int {
+func parseCount(text string) int {
 	n, err := strconv.Atoi(strings.TrimSpace(text))
 	if err != nil || n < 0 {
 		return 0
 	}
-	return min(n, maxSpawnWords)
+	return min(n, maxSpawnArgs)
 }

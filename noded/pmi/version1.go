@@ -7,46 +7,46 @@ import (
 	"strings"
 )
 
-// refuse tells the user why a process starts no others: libraries keep it to themselves.
-func (s *Server) refuse(why string) {
+// warn shows the user why a spawn failed, which MPI libraries do not report.
+func (s *Server) warn(msg string) {
 	if s.Warn != nil {
-		s.Warn(why)
+		s.Warn(msg)
 	}
 }
 
-// speak1 serves a process that speaks version 1.1: lines of name=value words.
-func (p *process) speak1() error {
-	answer := "cmd=response_to_init pmi_version=1 pmi_subversion=1 rc=0"
+// serveV1 serves a PMI 1.1 process. Each request is a line of name=value fields.
+func (p *process) serveV1() error {
+	response := "cmd=response_to_init pmi_version=1 pmi_subversion=1 rc=0"
 	for {
-		if _, err := io.WriteString(p.out, answer+"\n"); err != nil {
+		if _, err := io.WriteString(p.out, response+"\n"); err != nil {
 			return err
 		}
-		if answer == "cmd=finalize_ack" {
+		if response == "cmd=finalize_ack" {
 			return nil
 		}
-		f, err := p.line()
+		f, err := p.readFields()
 		if err != nil {
 			return err
 		}
 		switch f["cmd"] {
 		case "put":
-			answer = "cmd=put_result rc=0 msg=success"
-			if f["kvsname"] != p.s.Name || !p.keep(Pair{f["key"], f["value"]}) {
-				answer = "cmd=put_result rc=-1 msg=invalid_key_or_value"
+			response = "cmd=put_result rc=0 msg=success"
+			if f["kvsname"] != p.server.Name || !p.put(Pair{f["key"], f["value"]}) {
+				response = "cmd=put_result rc=-1 msg=invalid_key_or_value"
 			}
 		case "barrier_in":
-			answer = "cmd=barrier_out"
-			err = p.await(p.s.enter())
+			response = "cmd=barrier_out"
+			err = p.await(p.server.enterBarrier())
 		case "spawn":
-			answer, err = p.spawn(f)
+			response, err = p.spawn(f)
 		case "publish_name", "unpublish_name", "lookup_name":
-			answer, err = p.name(f)
+			response, err = p.handleNameService(f)
 		case "abort":
 			return ErrAborted
 		default:
-			answer = p.simple(f)
-			if answer == "" {
-				err = fmt.Errorf("it says %q, which is not known", f["cmd"])
+			response = p.handleLocal(f)
+			if response == "" {
+				err = fmt.Errorf("unknown command %q", f["cmd"])
 			}
 		}
 		if err != nil {
@@ -55,7 +55,7 @@ func (p *process) speak1() error {
 	}
 }
 
-// await waits until the other nodes have answered.
+// await waits until ch is closed or the connection is shut down.
 func (p *process) await(ch <-chan struct{}) error {
 	select {
 	case <-ch:
@@ -65,43 +65,44 @@ func (p *process) await(ch <-chan struct{}) error {
 	}
 }
 
-// name answers what is said of a name under which others find a port.
-func (p *process) name(f map[string]string) (answer string, err error) {
-	words := strings.TrimSuffix(f["cmd"], "_name")
+// handleNameService handles the publish_name, unpublish_name and lookup_name commands.
+func (p *process) handleNameService(f map[string]string) (response string, err error) {
+	op := strings.TrimSuffix(f["cmd"], "_name")
 	port := f["port"]
-	if words == "unpublish" {
+	if op == "unpublish" {
 		port = ""
 	}
-	if words == "lookup" {
-		if err := p.await(p.s.tell()); err != nil {
+	if op == "lookup" {
+		if err := p.await(p.server.broadcast()); err != nil {
 			return "", err
 		}
-		port = p.s.port(f["service"])
+		port = p.server.lookupPort(f["service"])
 		if port == "" {
-			return "cmd=lookup_result rc=-1 info=fail msg=nobody_has_published_it", nil
+			return "cmd=lookup_result rc=-1 info=fail msg=name_not_published", nil
 		}
 		return "cmd=lookup_result rc=0 info=ok msg=success port=" + port, nil
 	}
 	ready, ok := p.publish(f["service"], port)
 	if !ok {
-		return "cmd=" + words + "_result rc=-1 info=fail msg=too_long", nil
+		return "cmd=" + op + "_result rc=-1 info=fail msg=too_long", nil
 	}
-	return "cmd=" + words + "_result rc=0 info=ok msg=success", p.await(ready)
+	return "cmd=" + op + "_result rc=0 info=ok msg=success", p.await(ready)
 }
 
-// simple answers what needs no other process.
-func (p *process) simple(f map[string]string) string {
+// handleLocal answers the commands that involve no other process. It returns "" for an unknown
+// command.
+func (p *process) handleLocal(f map[string]string) string {
 	switch f["cmd"] {
 	case "get_maxes":
 		return fmt.Sprintf("cmd=maxes kvsname_max=%d keylen_max=%d vallen_max=%d", maxName, maxKey, maxValue)
 	case "get_appnum":
-		return fmt.Sprintf("cmd=appnum appnum=%d", p.s.Component)
+		return fmt.Sprintf("cmd=appnum appnum=%d", p.server.Component)
 	case "get_my_kvsname":
-		return "cmd=my_kvsname kvsname=" + p.s.Name
+		return "cmd=my_kvsname kvsname=" + p.server.Name
 	case "get_universe_size":
-		return fmt.Sprintf("cmd=universe_size size=%d", p.s.Size)
+		return fmt.Sprintf("cmd=universe_size size=%d", p.server.Size)
 	case "get":
-		value := p.s.get(f["key"])
+		value := p.server.get(f["key"])
 		if value == nil {
 			return "cmd=get_result rc=-1 msg=key_" + f["key"] + "_not_found value=unknown"
 		}
@@ -112,9 +113,9 @@ func (p *process) simple(f map[string]string) string {
 	return ""
 }
 
-// line reads a line of name=value words. The last value may hold blanks only where
-// it is that of a put. A command of several lines, which starts processes, has a word in each.
-func (p *process) line() (map[string]string, error) {
+// readFields reads one request of name=value fields. Only a final field named "value" may contain
+// spaces. A multi-line command (mcmd, used for spawn) has one field per line.
+func (p *process) readFields() (map[string]string, error) {
 	f := map[string]string{}
 	for lines := 0; ; lines++ {
 		line, err := p.in.ReadSlice('\n')
@@ -122,13 +123,13 @@ func (p *process) line() (map[string]string, error) {
 			return nil, io.EOF
 		}
 		if err != nil {
-			return nil, fmt.Errorf("reading what it says: %w", err)
+			return nil, fmt.Errorf("read request: %w", err)
 		}
 		text := strings.TrimSpace(string(line))
 		switch {
 		case f["mcmd"] != "" && text != "endcmd":
-			if len(f) > 4*maxSpawnWords {
-				return nil, errors.New("it says too much of a program that is to be started")
+			if len(f) > 4*maxSpawnArgs {
+				return nil, errors.New("spawn request has too many fields")
 			}
 			name, value, _ := strings.Cut(text, "=")
 			f[name] = value
@@ -138,8 +139,8 @@ func (p *process) line() (map[string]string, error) {
 			return f, nil
 		}
 		for text != "" {
-			word, rest, _ := strings.Cut(text, " ")
-			name, value, _ := strings.Cut(word, "=")
+			field, rest, _ := strings.Cut(text, " ")
+			name, value, _ := strings.Cut(field, "=")
 			if name == "value" {
 				_, value, _ = strings.Cut(text, "=")
 				rest = ""

@@ -8,43 +8,42 @@ import (
 	"sync"
 )
 
-// Error numbers of version 2.0 (slurm/pmi2.h).
+// PMI-2 return codes (slurm/pmi2.h) and limits.
 const (
-	failed        = "-1"
-	invalidPair   = "7"
-	invalidInit   = "3"
-	maxPending    = 64 // commands of one process that wait for others
+	rcFailed      = "-1"
+	rcInvalidPair = "7"
+	rcInvalidInit = "3"
+	maxPending    = 64 // blocked commands per process
 	maxAttributes = 4096
 )
 
-// errSpawn2 is what a process hears that wants to start others.
-const errSpawn2 = "MPI_Comm_spawn is not supported for programs that speak PMI-2: give srun all their processes"
+// errSpawn2 is the error message for a spawn request over PMI-2.
+const errSpawn2 = "MPI_Comm_spawn is not supported with PMI-2: launch all processes with srun"
 
-// session2 is a process that speaks version 2.0. Its threads may each have a command
-// under way.
+// session2 is the connection of a PMI-2 process. Each of its threads may have a command in flight.
 type session2 struct {
 	*process
-	writing sync.Mutex
-	pending chan struct{} // one for each command that waits
-	waiting sync.WaitGroup
+	writeMu sync.Mutex
+	pending chan struct{} // semaphore for blocked commands
+	wg      sync.WaitGroup
 }
 
-// speak2 serves a process that speaks version 2.0.
-func (p *process) speak2() error {
+// serveV2 serves a PMI-2 process.
+func (p *process) serveV2() error {
 	if _, err := io.WriteString(p.out, "cmd=response_to_init rc=0 pmi_version=2 pmi_subversion=0\n"); err != nil {
 		return err
 	}
-	q := &session2{process: p, pending: make(chan struct{}, maxPending)}
+	sess := &session2{process: p, pending: make(chan struct{}, maxPending)}
 	ended := make(chan struct{})
-	defer q.waiting.Wait()
+	defer sess.wg.Wait()
 	defer close(ended)
-	q.closed = either(p.closed, ended)
+	sess.closed = anyClosed(p.closed, ended)
 	for {
 		c, err := readCommand(p.in)
 		if err != nil {
 			return err
 		}
-		if err := q.obey(c); err != nil {
+		if err := sess.handle(c); err != nil {
 			return err
 		}
 		if c.value("cmd") == "finalize" {
@@ -53,8 +52,8 @@ func (p *process) speak2() error {
 	}
 }
 
-// either is closed when one of two is; b always is in the end.
-func either(a, b <-chan struct{}) <-chan struct{} {
+// anyClosed returns a channel that is closed when a or b is. b must be closed eventually.
+func anyClosed(a, b <-chan struct{}) <-chan struct{} {
 	out := make(chan struct{})
 	go func() {
 		defer close(out)
@@ -66,110 +65,111 @@ func either(a, b <-chan struct{}) <-chan struct{} {
 	return out
 }
 
-// answer answers a command: by its name, and to the thread that has sent it.
-func (q *session2) answer(c command, rc string, more ...Pair) error {
+// respond sends the response to c, addressed to the thread that sent it.
+func (sess *session2) respond(c command, rc string, more ...Pair) error {
 	out := command{{"cmd", c.value("cmd") + "-response"}}
 	if thread := c.value("thrid"); thread != "" {
 		out = append(out, Pair{"thrid", thread})
 	}
 	out = append(append(out, Pair{"rc", rc}), more...)
-	q.writing.Lock()
-	defer q.writing.Unlock()
-	_, err := q.out.Write(out.encode())
+	sess.writeMu.Lock()
+	defer sess.writeMu.Unlock()
+	_, err := sess.out.Write(out.encode())
 	return err
 }
 
-// later answers a command when ready is closed. The process may say more meanwhile.
-func (q *session2) later(c command, ready <-chan struct{}, rest func() (rc string, more []Pair)) error {
+// respondWhen responds to c once ready is closed. The process may send other commands in the
+// meantime.
+func (sess *session2) respondWhen(c command, ready <-chan struct{}, result func() (rc string, more []Pair)) error {
 	select {
-	case q.pending <- struct{}{}:
+	case sess.pending <- struct{}{}:
 	default:
-		return fmt.Errorf("more than %d of its commands wait", maxPending)
+		return fmt.Errorf("more than %d commands are pending", maxPending)
 	}
-	q.waiting.Go(func() {
-		defer func() { <-q.pending }()
+	sess.wg.Go(func() {
+		defer func() { <-sess.pending }()
 		select {
 		case <-ready:
-			rc, more := rest()
-			q.answer(c, rc, more...) // that it is gone is seen by who reads
-		case <-q.closed:
+			rc, more := result()
+			sess.respond(c, rc, more...) // the read loop detects a closed connection
+		case <-sess.closed:
 		}
 	})
 	return nil
 }
 
-// done is the rest of an answer that says no more than that.
-func done() (rc string, more []Pair) { return "0", nil }
+// success is the result of a command that returns no data.
+func success() (rc string, more []Pair) { return "0", nil }
 
-// found is the answer to a question for a value; nil is none.
-func found(value *string) []Pair {
+// lookupResult returns the response fields for a value, which is nil if not found.
+func lookupResult(value *string) []Pair {
 	if value == nil {
 		return []Pair{{"found", "FALSE"}}
 	}
 	return []Pair{{"found", "TRUE"}, {"value", *value}}
 }
 
-// obey does what a command says.
-func (q *session2) obey(c command) error {
-	s := q.s
+// handle executes one command.
+func (sess *session2) handle(c command) error {
+	s := sess.server
 	key := c.value("key")
 	value := c.value("value")
 	switch name := c.value("cmd"); name {
 	case "fullinit":
-		return q.greet(c)
+		return sess.handleFullInit(c)
 	case "finalize":
-		return q.answer(c, "0")
+		return sess.respond(c, "0")
 	case "abort":
 		if c.value("isworld") == "TRUE" {
 			return fmt.Errorf("%w: %q", ErrAborted, c.value("msg"))
 		}
-		return nil // it ends itself
+		return nil // only this process aborts, and it exits by itself
 	case "job-getid":
-		return q.answer(c, "0", Pair{"jobid", s.Name})
+		return sess.respond(c, "0", Pair{"jobid", s.Name})
 	case "kvs-put":
-		if !q.keep(Pair{key, value}) {
-			return q.answer(c, invalidPair, Pair{"errmsg", "the key or the value is too long, or this process or all of its node have put too much"})
+		if !sess.put(Pair{key, value}) {
+			return sess.respond(c, rcInvalidPair, Pair{"errmsg", "key or value too long, or the process or its node has exceeded its quota"})
 		}
-		return q.answer(c, "0")
+		return sess.respond(c, "0")
 	case "kvs-fence":
-		return q.later(c, s.enter(), done)
+		return sess.respondWhen(c, s.enterBarrier(), success)
 	case "kvs-get":
-		return q.answer(c, "0", found(s.get(key))...)
+		return sess.respond(c, "0", lookupResult(s.get(key))...)
 	case "info-getjobattr":
-		return q.answer(c, "0", found(s.jobAttribute(key))...)
+		return sess.respond(c, "0", lookupResult(s.jobAttribute(key))...)
 	case "info-putnodeattr":
 		if len(key) > maxKey || len(value) > maxValue || !s.setAttribute(key, value) {
-			return q.answer(c, invalidPair, Pair{"errmsg", "the key or the value is too long, or the node has too many attributes"})
+			return sess.respond(c, rcInvalidPair, Pair{"errmsg", "key or value too long, or too many node attributes"})
 		}
-		return q.answer(c, "0")
+		return sess.respond(c, "0")
 	case "info-getnodeattr":
-		return q.nodeAttribute(c, key)
+		return sess.handleGetNodeAttr(c, key)
 	case "ring":
-		return q.ring(c)
+		return sess.handleRing(c)
 	case "spawn":
-		s.refuse(errSpawn2)
-		return q.answer(c, failed, Pair{"errmsg", errSpawn2})
+		s.warn(errSpawn2)
+		return sess.respond(c, rcFailed, Pair{"errmsg", errSpawn2})
 	case "name-publish", "name-unpublish":
-		ready, ok := q.publish(c.value("name"), c.value("port"))
+		ready, ok := sess.publish(c.value("name"), c.value("port"))
 		if !ok {
-			return q.answer(c, invalidPair, Pair{"errmsg", "the name or the port is too long, or this process has put too much"})
+			return sess.respond(c, rcInvalidPair, Pair{"errmsg", "name or port too long, or the process has exceeded its quota"})
 		}
-		return q.later(c, ready, done)
+		return sess.respondWhen(c, ready, success)
 	case "name-lookup":
-		return q.later(c, s.tell(), func() (string, []Pair) {
-			if port := s.port(c.value("name")); port != "" {
+		return sess.respondWhen(c, s.broadcast(), func() (string, []Pair) {
+			if port := s.lookupPort(c.value("name")); port != "" {
 				return "0", []Pair{{"value", port}}
 			}
-			return failed, []Pair{{"errmsg", "nobody has published this name"}}
+			return rcFailed, []Pair{{"errmsg", "name is not published"}}
 		})
 	case "job-connect", "job-disconnect":
-		return q.answer(c, failed, Pair{"errmsg", name + " is not supported: a program is one step"})
+		return sess.respond(c, rcFailed, Pair{"errmsg", name + " is not supported: an MPI program is confined to one step"})
 	default:
-		return fmt.Errorf("it says %.80q, which is not known", name)
+		return fmt.Errorf("unknown command %.80q", name)
 	}
 }
 
-// jobAttribute is what the server itself knows of the program.
+// jobAttribute returns a job attribute that the server provides, or nil.
 func (s *Server) jobAttribute(key string) *string {
 	switch key {
 	case MappingKey:
@@ -181,89 +181,93 @@ func (s *Server) jobAttribute(key string) *string {
 	return nil
 }
 
-// greet answers the first command. A process may say who it is; that has to be true.
-func (q *session2) greet(c command) error {
-	rank := strconv.Itoa(q.rank)
+// handleFullInit answers the first command. If the process states its rank, that must match the
+// connection's.
+func (sess *session2) handleFullInit(c command) error {
+	rank := strconv.Itoa(sess.rank)
 	rc := "0"
-	if said := c.value("pmirank"); said != "" && said != rank {
-		rc = invalidInit
+	if claimed := c.value("pmirank"); claimed != "" && claimed != rank {
+		rc = rcInvalidInit
 	}
-	err := q.answer(c, rc, Pair{"pmi-version", "2"}, Pair{"pmi-subversion", "0"}, Pair{"rank", rank},
-		Pair{"size", strconv.Itoa(q.s.Size)}, Pair{"appnum", strconv.Itoa(q.s.Component)}, Pair{"debugged", "FALSE"}, Pair{"pmiverbose", "FALSE"})
+	err := sess.respond(c, rc, Pair{"pmi-version", "2"}, Pair{"pmi-subversion", "0"}, Pair{"rank", rank},
+		Pair{"size", strconv.Itoa(sess.server.Size)}, Pair{"appnum", strconv.Itoa(sess.server.Component)}, Pair{"debugged", "FALSE"}, Pair{"pmiverbose", "FALSE"})
 	if err == nil && rc != "0" {
-		err = errors.New("it takes itself for another")
+		err = errors.New("process claims a different rank")
 	}
 	return err
 }
 
-// nodeAttribute answers with what a process of this node has put; with wait=TRUE, once
-// one has.
-func (q *session2) nodeAttribute(c command, key string) error {
-	value, set := q.s.attribute(key, c.value("wait") == "TRUE")
+// handleGetNodeAttr returns an attribute set by a process on this node. With wait=TRUE it waits
+// until the attribute is set.
+func (sess *session2) handleGetNodeAttr(c command, key string) error {
+	value, set := sess.server.attribute(key, c.value("wait") == "TRUE")
 	if set == nil {
-		return q.answer(c, "0", found(value)...)
+		return sess.respond(c, "0", lookupResult(value)...)
 	}
-	return q.later(c, set, func() (string, []Pair) {
-		value, _ := q.s.attribute(key, false)
-		return "0", found(value)
+	return sess.respondWhen(c, set, func() (string, []Pair) {
+		value, _ := sess.server.attribute(key, false)
+		return "0", lookupResult(value)
 	})
 }
 
-// setAttribute sets an attribute of this node and wakes who waits for it.
+// setAttribute sets a node attribute and wakes its waiters. It returns false if the node has too
+// many attributes.
 func (s *Server) setAttribute(key, value string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.node == nil {
-		s.node = map[string]string{}
+	if s.nodeAttrs == nil {
+		s.nodeAttrs = map[string]string{}
 	}
-	if _, ok := s.node[key]; !ok && len(s.node) >= maxAttributes {
+	if _, ok := s.nodeAttrs[key]; !ok && len(s.nodeAttrs) >= maxAttributes {
 		return false
 	}
-	s.node[key] = value
-	if set := s.awaited[key]; set != nil {
+	s.nodeAttrs[key] = value
+	if set := s.attrWaiters[key]; set != nil {
 		close(set)
-		delete(s.awaited, key)
+		delete(s.attrWaiters, key)
 	}
 	return true
 }
 
-// attribute is an attribute of this node, nil if there is none; with wait, set is then
-// closed once there is one.
+// attribute returns a node attribute, or nil if it is not set. In that case, if wait is true, set
+// is closed once it is.
 func (s *Server) attribute(key string, wait bool) (value *string, set <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if v, ok := s.node[key]; ok {
+	if v, ok := s.nodeAttrs[key]; ok {
 		return &v, nil
 	}
 	if !wait {
 		return nil, nil
 	}
-	if s.awaited == nil {
-		s.awaited = map[string]chan struct{}{}
+	if s.attrWaiters == nil {
+		s.attrWaiters = map[string]chan struct{}{}
 	}
-	if s.awaited[key] == nil {
-		s.awaited[key] = make(chan struct{})
+	if s.attrWaiters[key] == nil {
+		s.attrWaiters[key] = make(chan struct{})
 	}
-	return nil, s.awaited[key]
+	return nil, s.attrWaiters[key]
 }
 
-// ring tells each process what those before and after it have brought (PMIX_Ring of
+// handleRing gives each process the values of its left and right neighbors (PMIX_Ring in
 // slurm/pmi2.h).
-func (q *session2) ring(c command) error {
+func (sess *session2) handleRing(c command) error {
 	left := c.value("ring-left")
 	right := c.value("ring-right")
 	if len(left) > maxValue || len(right) > maxValue {
-		return q.answer(c, invalidPair, Pair{"errmsg", "the value is too long"})
+		return sess.respond(c, rcInvalidPair, Pair{"errmsg", "value too long"})
 	}
-	// No key of a program's own begins so: it would be none for a program in C.
-	key := func(side string, rank int) string { return "\x00" + side + strconv.Itoa((rank+q.s.Size)%q.s.Size) }
-	here := q.s.enter(Pair{key("left", q.rank), left}, Pair{key("right", q.rank), right})
-	return q.later(c, here, func() (string, []Pair) {
-		out := []Pair{{"ring-count", strconv.Itoa(q.rank)}}
-		if before := q.s.get(key("right", q.rank-1)); before != nil {
+	// The leading NUL cannot collide with a key from a C program.
+	key := func(side string, rank int) string {
+		return "\x00" + side + strconv.Itoa((rank+sess.server.Size)%sess.server.Size)
+	}
+	ready := sess.server.enterBarrier(Pair{key("left", sess.rank), left}, Pair{key("right", sess.rank), right})
+	return sess.respondWhen(c, ready, func() (string, []Pair) {
+		out := []Pair{{"ring-count", strconv.Itoa(sess.rank)}}
+		if before := sess.server.get(key("right", sess.rank-1)); before != nil {
 			out = append(out, Pair{"ring-left", *before})
 		}
-		if after := q.s.get(key("left", q.rank+1)); after != nil {
+		if after := sess.server.get(key("left", sess.rank+1)); after != nil {
 			out = append(out, Pair{"ring-right", *after})
 		}
 		return "0", out

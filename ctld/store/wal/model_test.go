@@ -13,10 +13,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is what a log should hold.
+// model is the expected contents of a log.
 type model map[uint64]raft.Log
 
-// change is what a call makes of what a log holds.
+// change is the effect of one call on the model.
 type change func(model) model
 
 func stored(logs []*raft.Log) change {
@@ -37,7 +37,7 @@ func deleted(from, to uint64) change {
 	}
 }
 
-func (m model) ends() (first, last uint64) {
+func (m model) bounds() (first, last uint64) {
 	if len(m) == 0 {
 		return 0, 0
 	}
@@ -45,16 +45,16 @@ func (m model) ends() (first, last uint64) {
 	return list[0], list[len(list)-1]
 }
 
-// differs says how a log differs from what it should hold, "" if it does not.
-func differs(l raft.LogStore, want model) string {
+// diffLog describes how a log differs from the model, or returns "".
+func diffLog(l raft.LogStore, want model) string {
 	first, err1 := l.FirstIndex()
 	last, err2 := l.LastIndex()
 	if err := errors.Join(err1, err2); err != nil {
 		return err.Error()
 	}
-	wantFirst, wantLast := want.ends()
+	wantFirst, wantLast := want.bounds()
 	if first != wantFirst || last != wantLast {
-		return fmt.Sprintf("it goes from %d to %d, want %d to %d", first, last, wantFirst, wantLast)
+		return fmt.Sprintf("index range is %d to %d, want %d to %d", first, last, wantFirst, wantLast)
 	}
 	low := wantFirst - min(wantFirst, 2)
 	for i := low; i <= wantLast+2; i++ {
@@ -71,25 +71,25 @@ func differs(l raft.LogStore, want model) string {
 	return ""
 }
 
-// sim drives a log and a model at once.
+// sim drives a log and a model in lockstep.
 type sim struct {
 	t    *rapid.T
 	m    *machine
 	log  *Log
 	want model
-	// perhaps is what the log may hold instead after the next crash: changes
-	// whose write was refused, and which may be on disk all the same.
-	perhaps []model
-	term    uint64
+	// alternatives are other states that the log may be in after the next crash, because failed
+	// writes may have reached the disk anyway.
+	alternatives []model
+	term         uint64
 }
 
-// entries makes some that follow the last, with a gap or over what is there.
-func (s *sim) entries(most int) []*raft.Log {
+// entries generates entries that follow the last one, leave a gap, or overwrite existing ones.
+func (s *sim) entries(maxSize int) []*raft.Log {
 	t := s.t
-	_, last := s.want.ends()
+	_, last := s.want.bounds()
 	next := last + 1
 	switch rapid.IntRange(0, 9).Draw(t, "where") {
-	case 0: // as after a snapshot of the leader
+	case 0: // as after installing a snapshot
 		next += rapid.Uint64Range(1, 5).Draw(t, "gap")
 	case 1:
 		next -= min(next-1, rapid.Uint64Range(1, 3).Draw(t, "back"))
@@ -98,7 +98,7 @@ func (s *sim) entries(most int) []*raft.Log {
 	var logs []*raft.Log
 	for i := range rapid.IntRange(1, 3).Draw(t, "entries") {
 		l := &raft.Log{Index: next + uint64(i), Term: s.term, Type: raft.LogType(rapid.IntRange(0, 5).Draw(t, "type")),
-			Data: rapid.SliceOfN(rapid.Byte(), 0, most).Draw(t, "data")}
+			Data: rapid.SliceOfN(rapid.Byte(), 0, maxSize).Draw(t, "data")}
 		if len(l.Data) == 0 {
 			l.Data = nil
 		}
@@ -111,34 +111,34 @@ func (s *sim) entries(most int) []*raft.Log {
 	return logs
 }
 
-// settled takes over what became of a change.
-func (s *sim) settled(err error, c change) {
-	may := append([]model{s.want}, s.perhaps...)
-	for _, m := range may {
-		may = append(may, c(m))
+// observe updates the model with the outcome of a change.
+func (s *sim) observe(err error, c change) {
+	allowed := append([]model{s.want}, s.alternatives...)
+	for _, m := range allowed {
+		allowed = append(allowed, c(m))
 	}
 	switch {
 	case err == nil:
 		s.want = c(s.want)
-		s.perhaps = nil
+		s.alternatives = nil
 	case errors.Is(err, errWrite):
-		s.perhaps = may[1:]
+		s.alternatives = allowed[1:]
 	case errors.Is(err, errPower):
-		s.reboot(may)
+		s.reboot(allowed)
 		return
 	default:
 		s.t.Fatal(err)
 	}
-	if d := differs(s.log, s.want); d != "" {
+	if d := diffLog(s.log, s.want); d != "" {
 		s.t.Fatal(d)
 	}
 }
 
-// reboot opens the log once more; it must hold one of the states given. The power
-// may fail again meanwhile.
-func (s *sim) reboot(may []model) {
+// reboot reopens the log, which must then match one of the given states. Power may fail again
+// during recovery.
+func (s *sim) reboot(allowed []model) {
 	for {
-		l, err := s.m.boot2(s.t)
+		l, err := s.m.bootWithFaults(s.t)
 		if errors.Is(err, errPower) {
 			continue
 		}
@@ -148,26 +148,26 @@ func (s *sim) reboot(may []model) {
 		s.log = l
 		break
 	}
-	var said []string
-	for _, m := range may {
-		d := differs(s.log, m)
+	var diffs []string
+	for _, m := range allowed {
+		d := diffLog(s.log, m)
 		if d == "" {
 			s.want = m
-			s.perhaps = nil
+			s.alternatives = nil
 			return
 		}
-		said = append(said, d)
+		diffs = append(diffs, d)
 	}
-	s.t.Fatalf("after a crash the log holds neither of: %q", said)
+	s.t.Fatalf("after a crash the log matches no allowed state: %q", diffs)
 }
 
-// boot2 boots, and cuts the power now and then in the middle of that.
-func (m *machine) boot2(t *rapid.T) (*Log, error) {
+// bootWithFaults boots and occasionally cuts the power during recovery.
+func (m *machine) bootWithFaults(t *rapid.T) (*Log, error) {
 	*m.power = power{left: -1, refuse: -1}
 	if rapid.IntRange(0, 3).Draw(t, "crash again") == 0 {
-		m.cut(t, 3)
+		m.schedulePowerCut(t, 3)
 	}
-	l := m.log()
+	l := m.newLog()
 	err := l.recover(m.id)
 	if err == nil {
 		m.power.left = -1
@@ -175,69 +175,69 @@ func (m *machine) boot2(t *rapid.T) (*Log, error) {
 	return l, err
 }
 
-// cut lets the power fail in one of the next writes.
-func (m *machine) cut(t *rapid.T, within int) {
+// schedulePowerCut makes the power fail during one of the next writes.
+func (m *machine) schedulePowerCut(t *rapid.T, within int) {
 	m.power.left = rapid.IntRange(1, within).Draw(t, "writes left")
-	m.luck(t)
+	m.drawTornWrite(t)
 }
 
-// luck draws what reaches the disk of a write that fails: any of its sectors.
-func (m *machine) luck(t *rapid.T) {
+// drawTornWrite picks an arbitrary subset of sectors that a failing write persists.
+func (m *machine) drawTornWrite(t *rapid.T) {
 	bits := rapid.Uint64().Draw(t, "sectors")
 	m.power.landed = func(i int) bool { return bits>>(i%64)&1 == 1 }
 	done := rapid.Bool().Draw(t, "applied")
 	m.power.applied = func() bool { return done }
 }
 
-// Whatever is stored and deleted, and wherever power fails, the log holds what a
-// plain map would hold, and of the change under way all or nothing.
-func TestLogIsAMapThatSurvivesCrashes(t *testing.T) {
+// Under any sequence of appends, deletes and power failures, the log matches a plain map, and an
+// interrupted change is applied entirely or not at all.
+func TestLog_MatchesModelAcrossCrashes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := newMachine(headRoom+2048, rapid.Uint64().Draw(t, "id"))
+		m := newMachine(headerPageSize+2048, rapid.Uint64().Draw(t, "id"))
 		l, err := m.boot()
 		if err != nil {
 			t.Fatal(err)
 		}
 		s := &sim{t: t, m: m, log: l, want: model{}}
-		store := func(most int) func(*rapid.T) {
+		store := func(maxSize int) func(*rapid.T) {
 			return func(t *rapid.T) {
 				s.t = t
-				logs := s.entries(most)
-				s.settled(s.log.StoreLogs(logs), stored(logs))
+				logs := s.entries(maxSize)
+				s.observe(s.log.StoreLogs(logs), stored(logs))
 			}
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"store":       store(300),
-			"store much":  store(1500), // some do not fit into a segment
+			"store much":  store(1500), // some exceed a segment
 			"store again": store(20),
 			"delete the end": func(t *rapid.T) {
 				s.t = t
-				_, last := s.want.ends()
+				_, last := s.want.bounds()
 				from := last + 1 - min(last, rapid.Uint64Range(0, 4).Draw(t, "entries"))
-				s.settled(s.log.DeleteRange(from, last), deleted(from, last))
+				s.observe(s.log.DeleteRange(from, last), deleted(from, last))
 			},
 			"delete the start": func(t *rapid.T) {
 				s.t = t
-				first, _ := s.want.ends()
+				first, _ := s.want.bounds()
 				to := first + rapid.Uint64Range(0, 8).Draw(t, "entries")
-				s.settled(s.log.DeleteRange(first, to), deleted(first, to))
+				s.observe(s.log.DeleteRange(first, to), deleted(first, to))
 			},
-			"power fails soon": func(t *rapid.T) { m.cut(t, 6) },
+			"power fails soon": func(t *rapid.T) { m.schedulePowerCut(t, 6) },
 			"a write is refused soon": func(t *rapid.T) {
 				m.power.refuse = rapid.IntRange(0, 5).Draw(t, "writes until")
-				m.luck(t)
+				m.drawTornWrite(t)
 			},
 			"power fails now": func(t *rapid.T) {
 				s.t = t
-				s.reboot(append([]model{s.want}, s.perhaps...))
+				s.reboot(append([]model{s.want}, s.alternatives...))
 			},
 			"close": func(t *rapid.T) {
 				s.t = t
 				err := s.log.Close()
 				if err == nil && len(s.m.store.logs) != len(s.want) {
-					t.Fatalf("after Close the store behind has %d entries of %d", len(s.m.store.logs), len(s.want))
+					t.Fatalf("after Close the backing store has %d of %d entries", len(s.m.store.logs), len(s.want))
 				}
-				s.reboot(append([]model{s.want}, s.perhaps...))
+				s.reboot(append([]model{s.want}, s.alternatives...))
 			},
 		})
 	})

@@ -15,32 +15,31 @@ import (
 	"muster/internal/faults"
 )
 
-// segmentBytes is the size of a segment: some seconds of a busy cluster.
+// segmentBytes is the size of a segment, enough for a few seconds on a busy cluster.
 const segmentBytes = 4 << 20
 
-// headRoom is kept for the header, so that no record shares a page with it.
-const headRoom = 4096
+// headerPageSize is reserved for the segment header, so that no record shares a page with it.
+const headerPageSize = 4096
 
 const headerMagic = 0x4853534d
 
-// headerBytes: magic, checksum of the rest, id, generation, number of the first
-// record, 1 if settled.
+// headerBytes covers magic, checksum, log ID, generation, first record number and the flushed
+// flag.
 const headerBytes = 4 + 4 + 8 + 8 + 8 + 8
 
-// disk is a file of a fixed size. What WriteAt has written when it returns
-// without an error is still there after a power cut.
+// disk is a fixed-size file. Data from a successful WriteAt survives a power failure.
 type disk interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
 }
 
-// header begins a segment.
+// header is stored at the start of a segment.
 type header struct {
-	id         uint64 // of the log
-	generation uint64 // counts the times that a segment was begun
-	first      uint64 // number of its first record
-	settled    bool   // all that was stored before is in the store behind
+	id         uint64 // log ID
+	generation uint64 // incremented on every segment reset
+	first      uint64 // sequence number of the first record
+	flushed    bool   // all earlier entries are in the backing store
 }
 
 func (h header) encode() []byte {
@@ -50,54 +49,54 @@ func (h header) encode() []byte {
 	le.PutUint64(buf[8:], h.id)
 	le.PutUint64(buf[16:], h.generation)
 	le.PutUint64(buf[24:], h.first)
-	if h.settled {
+	if h.flushed {
 		buf[32] = 1
 	}
-	le.PutUint32(buf[4:], sum(h.id, buf[8:]))
+	le.PutUint32(buf[4:], checksum(h.id, buf[8:]))
 	return buf
 }
 
-// readHeader reads a header; false if it is not whole.
+// readHeader decodes a header and reports whether it is intact.
 func readHeader(buf []byte) (header, bool) {
 	le := binary.LittleEndian
 	if len(buf) < headerBytes || le.Uint32(buf) != headerMagic {
 		return header{}, false
 	}
-	h := header{id: le.Uint64(buf[8:]), generation: le.Uint64(buf[16:]), first: le.Uint64(buf[24:]), settled: buf[32] == 1}
-	return h, sum(h.id, buf[8:headerBytes]) == le.Uint32(buf[4:])
+	h := header{id: le.Uint64(buf[8:]), generation: le.Uint64(buf[16:]), first: le.Uint64(buf[24:]), flushed: buf[32] == 1}
+	return h, checksum(h.id, buf[8:headerBytes]) == le.Uint32(buf[4:])
 }
 
-// segment is one of the two files of a log. Its file is written over from the
-// start each time it is begun, so that no write changes more than data.
+// segment is one of the log's two files. It is overwritten in place after each reset, so writes
+// never change file metadata.
 type segment struct {
-	disk disk
-	size int64
-	head header
-	end  int64  // where the next record goes
-	next uint64 // its number
+	disk   disk
+	size   int64
+	header header
+	end    int64  // offset of the next record
+	next   uint64 // sequence number of the next record
 }
 
-// begin empties the segment.
-func (s *segment) begin(h header) error {
+// reset empties the segment by writing a new header.
+func (s *segment) reset(h header) error {
 	if _, err := s.disk.WriteAt(h.encode(), 0); err != nil {
 		return err
 	}
-	s.head = h
-	s.end = headRoom
+	s.header = h
+	s.end = headerPageSize
 	s.next = h.first
 	return nil
 }
 
-// fits tells whether a record of n bytes goes into what is left.
+// fits reports whether a record of n bytes fits in the remaining space.
 func (s *segment) fits(n int) bool { return s.end+int64(n) <= s.size }
 
-// fitsEmpty tells whether a record of n bytes goes into an empty segment.
-func (s *segment) fitsEmpty(n int) bool { return headRoom+int64(n) <= s.size }
+// fitsEmpty reports whether a record of n bytes fits in an empty segment.
+func (s *segment) fitsEmpty(n int) bool { return headerPageSize+int64(n) <= s.size }
 
-// shut lets no record in until the segment is begun again.
-func (s *segment) shut() { s.end = s.size }
+// seal blocks appends until the next reset.
+func (s *segment) seal() { s.end = s.size }
 
-// append writes one record, durably. After an error the next one takes its place.
+// append writes one record durably. After an error, the next record is written at the same offset.
 func (s *segment) append(buf []byte) error {
 	if _, err := s.disk.WriteAt(buf, s.end); err != nil {
 		return err
@@ -107,27 +106,28 @@ func (s *segment) append(buf []byte) error {
 	return nil
 }
 
-// errDamaged: what was stored cannot be read any more.
+// errDamaged means that stored entries can no longer be read. Its text completes a sentence, as in
+// "segment 0 is damaged".
 var errDamaged = errors.New("is damaged")
 
-// load reads a segment's header. valid is false if it is not whole, which a
-// crash while the segment was begun leaves.
+// load reads the whole segment and decodes its header. valid is false if the header is torn, which
+// a crash during reset can cause.
 func (s *segment) load() (data []byte, valid bool, err error) {
 	data = make([]byte, s.size)
 	if _, err := s.disk.ReadAt(data, 0); err != nil {
 		return nil, false, err
 	}
-	s.head, valid = readHeader(data)
+	s.header, valid = readHeader(data)
 	return data, valid, nil
 }
 
-// records reads what the segment holds, and finds its end.
-func (s *segment) records(data []byte) ([]*raft.Log, error) {
+// readRecords returns the segment's entries and sets the append position.
+func (s *segment) readRecords(data []byte) ([]*raft.Log, error) {
 	var logs []*raft.Log
-	s.end = headRoom
-	s.next = s.head.first
+	s.end = headerPageSize
+	s.next = s.header.first
 	for {
-		r, ok := readRecord(data[s.end:], s.head.id, s.head.generation)
+		r, ok := readRecord(data[s.end:], s.header.id, s.header.generation)
 		if !ok || r.number != s.next {
 			break
 		}
@@ -135,50 +135,50 @@ func (s *segment) records(data []byte) ([]*raft.Log, error) {
 		s.end += int64(r.size)
 		s.next++
 	}
-	if s.later(data) {
+	if s.hasRecordPastEnd(data) {
 		return nil, fmt.Errorf("%w at byte %d", errDamaged, s.end)
 	}
 	return logs, nil
 }
 
-// former makes up the header that a segment had before it was begun once more,
-// which a crash cut short: its records are all there yet.
-func (s *segment) former(data []byte, id, generation uint64) {
-	s.head = header{id: id, generation: generation}
-	if r, ok := readRecord(data[headRoom:], id, generation); ok {
-		s.head.first = r.number
+// reconstructHeader restores the header that a segment had before a reset that a crash
+// interrupted. Its old records are still intact.
+func (s *segment) reconstructHeader(data []byte, id, generation uint64) {
+	s.header = header{id: id, generation: generation}
+	if r, ok := readRecord(data[headerPageSize:], id, generation); ok {
+		s.header.first = r.number
 	}
 }
 
-// later tells whether a whole record lies behind the last one that can be read.
-// A crash does not leave that, since each is on disk before the next is written.
-func (s *segment) later(data []byte) bool {
-	for at := s.end; at+headBytes <= int64(len(data)); at += align {
+// hasRecordPastEnd reports whether an intact record follows the last readable one. That indicates
+// corruption rather than a crash, because each record is durable before the next is written.
+func (s *segment) hasRecordPastEnd(data []byte) bool {
+	for at := s.end; at+recordHeaderSize <= int64(len(data)); at += align {
 		if binary.LittleEndian.Uint32(data[at:]) != recordMagic {
 			continue
 		}
-		if r, ok := readRecord(data[at:], s.head.id, s.head.generation); ok && r.number > s.next {
+		if r, ok := readRecord(data[at:], s.header.id, s.header.generation); ok && r.number > s.next {
 			return true
 		}
 	}
 	return false
 }
 
-// slow is a disk whose syncs take 5 ms longer, for tests.
-type slow struct{ disk }
+// slowDisk delays each write by 5 ms, for fault injection.
+type slowDisk struct{ disk }
 
 // WriteAt implements io.WriterAt.
-func (s slow) WriteAt(b []byte, at int64) (int, error) {
+func (s slowDisk) WriteAt(b []byte, at int64) (int, error) {
 	time.Sleep(5 * time.Millisecond)
 	return s.disk.WriteAt(b, at)
 }
 
-// names are the files of a log in its directory.
-func names(dir string) [2]string {
+// segmentPaths returns the paths of the two segment files in dir.
+func segmentPaths(dir string) [2]string {
 	return [2]string{filepath.Join(dir, "tail-0"), filepath.Join(dir, "tail-1")}
 }
 
-// openDisk opens a segment's file. Each write is one to the disk.
+// openDisk opens a segment file for synchronous writes.
 func openDisk(path string) (disk, error) {
 	flags := os.O_RDWR | syscall.O_DSYNC
 	if faults.On(faults.TailNoSync) {
@@ -190,28 +190,28 @@ func openDisk(path string) (disk, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && info.Size() != segmentBytes {
-		err = fmt.Errorf("%s has %d bytes, not %d", path, info.Size(), segmentBytes)
+		err = fmt.Errorf("%s has %d bytes, expected %d", path, info.Size(), segmentBytes)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	if faults.On(faults.SlowSync) {
-		return slow{f}, nil
+		return slowDisk{f}, nil
 	}
 	return f, nil
 }
 
-// createBytes is how much of a new file is written at a time. The kernel keeps what one write
-// brought as one piece if it can, and goes through all of a piece for each later write into it.
-const createBytes = 64 << 10
+// createChunkBytes is the write size for a new file. The kernel caches a large write as one unit
+// where it can, and then walks the whole unit on every later write into it.
+const createChunkBytes = 64 << 10
 
-// create makes a file full of zeros: later writes change no metadata.
-func create(path string) error {
+// createSegmentFile preallocates a zero-filled file, so that later writes change no metadata.
+func createSegmentFile(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	zeros := make([]byte, createBytes)
+	zeros := make([]byte, createChunkBytes)
 	for at := 0; at < segmentBytes && err == nil; at += len(zeros) {
 		_, err = f.Write(zeros)
 	}

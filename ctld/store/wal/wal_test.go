@@ -14,7 +14,7 @@ import (
 	boltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// entry is one of a size.
+// entry returns a log entry with size bytes of data.
 func entry(index uint64, size int) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Data: bytes.Repeat([]byte{byte(index)}, size)}
 }
@@ -33,8 +33,8 @@ func openBolt(t *testing.T, dir string) *boltdb.BoltStore {
 	return b
 }
 
-// A directory holds its log over reopening, with and without a Close before.
-func TestDirectoryHoldsLog(t *testing.T) {
+// The log survives reopening, with or without a prior Close.
+func TestLog_SurvivesReopen(t *testing.T) {
 	for _, closed := range []bool{true, false} {
 		dir := t.TempDir()
 		b := openBolt(t, dir)
@@ -49,12 +49,12 @@ func TestDirectoryHoldsLog(t *testing.T) {
 		if closed {
 			must(t, l.Close())
 		}
-		must(t, l.finish())
+		must(t, l.finishFlush())
 		must(t, b.Close())
 		b = openBolt(t, dir)
 		l, err = Open(dir, b)
 		must(t, err)
-		if d := differs(l, want); d != "" {
+		if d := diffLog(l, want); d != "" {
 			t.Errorf("closed %v: %s", closed, d)
 		}
 		must(t, l.Close())
@@ -62,8 +62,8 @@ func TestDirectoryHoldsLog(t *testing.T) {
 	}
 }
 
-// An entry larger than a segment is stored all the same.
-func TestStoreOfMoreThanASegment(t *testing.T) {
+// An entry larger than a segment can still be stored.
+func TestLog_EntryLargerThanSegment(t *testing.T) {
 	dir := t.TempDir()
 	b := openBolt(t, dir)
 	defer b.Close()
@@ -76,15 +76,15 @@ func TestStoreOfMoreThanASegment(t *testing.T) {
 		must(t, l.StoreLog(e))
 		want[e.Index] = *e
 	}
-	if d := differs(l, want); d != "" {
+	if d := diffLog(l, want); d != "" {
 		t.Error(d)
 	}
 }
 
-// A first start that a crash ended before it was done is done again.
-func TestFirstStartAfterACrash(t *testing.T) {
+// A first start that was interrupted by a crash is repeated.
+func TestOpen_AfterCrashedFirstStart(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.WriteFile(names(dir)[0], []byte("half"), 0o600))
+	must(t, os.WriteFile(segmentPaths(dir)[0], []byte("half"), 0o600))
 	b := openBolt(t, dir)
 	defer b.Close()
 	l, err := Open(dir, b)
@@ -92,19 +92,19 @@ func TestFirstStartAfterACrash(t *testing.T) {
 	must(t, l.Close())
 }
 
-// A log whose segments are gone, short or another log's is refused: they may have
-// held what was acknowledged.
-func TestLostSegmentsAreRefused(t *testing.T) {
+// Missing, truncated or foreign segments are rejected, because they may have held acknowledged
+// entries.
+func TestOpen_RejectsLostSegments(t *testing.T) {
 	other := t.TempDir()
 	b := openBolt(t, other)
 	l, err := Open(other, b)
 	must(t, err)
 	must(t, l.Close())
 	must(t, b.Close())
-	for name, harm := range map[string]func(path string) error{
+	for name, corrupt := range map[string]func(path string) error{
 		"gone":    os.Remove,
 		"short":   func(path string) error { return os.Truncate(path, 100) },
-		"another": func(path string) error { return os.Rename(names(other)[0], path) },
+		"another": func(path string) error { return os.Rename(segmentPaths(other)[0], path) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -113,96 +113,94 @@ func TestLostSegmentsAreRefused(t *testing.T) {
 			l, err := Open(dir, b)
 			must(t, err)
 			must(t, l.Close())
-			must(t, harm(names(dir)[0]))
+			must(t, corrupt(segmentPaths(dir)[0]))
 			if l, err := Open(dir, b); err == nil {
 				l.Close()
-				t.Error("the log was opened")
+				t.Error("Open succeeded, want an error")
 			}
 		})
 	}
 }
 
-// Damage to what was stored is found, wherever it is, and not taken for the end
-// of the log.
-func TestDamageIsFound(t *testing.T) {
+// Corruption anywhere is detected and not mistaken for the end of the log.
+func TestRecover_DetectsCorruption(t *testing.T) {
 	flip := func(disk, at int) func(*machine) {
 		return func(m *machine) { m.disks[disk].data[at] ^= 1 }
 	}
 	for _, c := range []struct {
 		name    string
-		entries int // of 200 bytes; eight fill the first segment
-		harm    func(*machine)
+		entries int // 200 bytes each; eight fill the first segment
+		corrupt func(*machine)
 	}{
-		{"a record before others", 5, flip(0, headRoom+300)},
-		{"the length of a record", 5, flip(0, headRoom+24)},
-		{"the last record of the older segment", 9, flip(0, headRoom+1800)},
-		{"all records of the older segment", 9, func(m *machine) { clear(m.disks[0].data[headRoom:]) }},
+		{"a record before others", 5, flip(0, headerPageSize+300)},
+		{"the length of a record", 5, flip(0, headerPageSize+24)},
+		{"the last record of the older segment", 9, flip(0, headerPageSize+1800)},
+		{"all records of the older segment", 9, func(m *machine) { clear(m.disks[0].data[headerPageSize:]) }},
 		{"both headers", 5, func(m *machine) {
 			flip(0, 20)(m)
 			flip(1, 20)(m)
 		}},
 		{"another log's header", 5, func(m *machine) {
-			copy(m.disks[0].data, header{id: 8, generation: 2, first: 1, settled: true}.encode())
+			copy(m.disks[0].data, header{id: 8, generation: 2, first: 1, flushed: true}.encode())
 		}},
-		{"a record that is not the next", 0, func(m *machine) {
-			copy(m.disks[0].data[headRoom:], appendRecord(nil, 7, 2, 5, []*raft.Log{entry(5, 10)}))
+		{"a record out of sequence", 0, func(m *machine) {
+			copy(m.disks[0].data[headerPageSize:], appendRecord(nil, 7, 2, 5, []*raft.Log{entry(5, 10)}))
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m := newMachine(headRoom+2048, 7)
+			m := newMachine(headerPageSize+2048, 7)
 			l, err := m.boot()
 			must(t, err)
 			for i := range c.entries {
 				must(t, l.StoreLog(entry(uint64(i+1), 200)))
 			}
-			clear(m.store.logs) // what is handed on hides nothing
-			c.harm(m)
+			clear(m.store.logs) // flushed entries must not mask the damage
+			c.corrupt(m)
 			if _, err := m.boot(); err == nil || !strings.Contains(err.Error(), "empty data directory") {
-				t.Errorf("error %v, want one that says what to do", err)
+				t.Errorf("got error %v, want one with recovery instructions", err)
 			}
 		})
 	}
 }
 
-// What a user sends cannot pass for a record: who made it does not know the id.
-func TestARecordInsideARecordIsData(t *testing.T) {
-	m := newMachine(headRoom+2048, 7)
+// User data cannot pass as a record, because its author does not know the log ID.
+func TestRecover_IgnoresForgedRecord(t *testing.T) {
+	m := newMachine(headerPageSize+2048, 7)
 	l, err := m.boot()
 	must(t, err)
-	forged := appendRecord(nil, 0, l.segments[l.now].head.generation, 9, []*raft.Log{entry(99, 10)})
+	forged := appendRecord(nil, 0, l.segments[l.active].header.generation, 9, []*raft.Log{entry(99, 10)})
 	e := entry(1, 0)
-	e.Data = append(bytes.Repeat([]byte{0}, (align-(headBytes+entryBytes)%align)%align), forged...)
+	e.Data = append(bytes.Repeat([]byte{0}, (align-(recordHeaderSize+entryHeaderSize)%align)%align), forged...)
 	must(t, l.StoreLog(e))
-	before := headRoom + recordSize([]*raft.Log{e})
+	before := headerPageSize + recordSize([]*raft.Log{e})
 	must(t, l.StoreLog(entry(2, 10)))
-	clear(m.disks[l.now].data[headRoom:before][:headBytes]) // torn off: the forged one is what a scan meets
+	clear(m.disks[l.active].data[headerPageSize:before][:recordHeaderSize]) // destroy the header so that the scan finds the forged record
 	_, err = m.boot()
 	if err == nil || !strings.Contains(err.Error(), "damaged") {
-		t.Fatalf("error %v: record 2 follows the lost one", err)
+		t.Fatalf("got error %v, want damage: record 2 follows the lost one", err)
 	}
-	binary.LittleEndian.PutUint32(m.disks[l.now].data[before:], 0)
+	binary.LittleEndian.PutUint32(m.disks[l.active].data[before:], 0)
 	l, err = m.boot()
 	must(t, err)
-	if d := differs(l, model{}); d != "" {
+	if d := diffLog(l, model{}); d != "" {
 		t.Error(d)
 	}
 }
 
-// Stores go on while a full segment is handed on, and readers find all entries
-// at any time.
-func TestStoresGoOnWhileASegmentIsHandedOn(t *testing.T) {
-	m := newMachine(headRoom+4096, 7)
+// Appends continue while a full segment is flushed, and readers always find every entry.
+func TestLog_AppendsDuringFlush(t *testing.T) {
+	m := newMachine(headerPageSize+4096, 7)
 	l, err := m.boot()
 	must(t, err)
 	l.spawn = func(f func()) { go f() }
 	m.store.gate = make(chan struct{})
 	var stored uint64
-	for l.handing == nil {
+	for l.flushDone == nil {
 		stored++
 		must(t, l.StoreLog(entry(stored, 200)))
 	}
 	stored++
-	must(t, l.StoreLog(entry(stored, 200))) // the gate is shut
+	must(t, l.StoreLog(entry(stored, 200))) // the flush is blocked
 	close(m.store.gate)
 
 	ends := make(chan struct{})
@@ -215,7 +213,7 @@ func TestStoresGoOnWhileASegmentIsHandedOn(t *testing.T) {
 					return
 				default:
 				}
-				if err := check(l, n%stored+1); err != nil {
+				if err := checkEntry(l, n%stored+1); err != nil {
 					t.Error(err)
 					return
 				}
@@ -229,12 +227,12 @@ func TestStoresGoOnWhileASegmentIsHandedOn(t *testing.T) {
 	readers.Wait()
 	must(t, l.Close())
 	if n := len(m.store.logs); uint64(n) != stored+2000 {
-		t.Errorf("the store behind has %d entries, want %d", n, stored+2000)
+		t.Errorf("backing store has %d entries, want %d", n, stored+2000)
 	}
 }
 
-// check reads one entry and the ends of a log.
-func check(l *Log, index uint64) error {
+// checkEntry reads one entry and the log's first and last index.
+func checkEntry(l *Log, index uint64) error {
 	var e raft.Log
 	if err := l.GetLog(index, &e); err != nil || e.Index != index {
 		return fmt.Errorf("entry %d: %v, %w", index, e.Index, err)

@@ -10,30 +10,29 @@ import (
 	boltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// Disks and a store behind in memory, with a power that can fail in the middle
-// of any write.
+// In-memory disks and backing store, with power that can fail in the middle of any write.
 
 var (
 	errPower = errors.New("the power is off")
 	errWrite = errors.New("the disk refused a write")
 )
 
-// sector is how many bytes reach a disk together. Real ones are larger; a log that
-// survives this one survives those.
+// sector is the number of bytes written atomically. Real sectors are larger, so a log that
+// survives this size survives those too.
 const sector = 16
 
-// power is what all of a machine's disks hang on.
+// power injects faults into all of a machine's disks.
 type power struct {
-	left    int            // writes until it fails; -1: it does not
-	refuse  int            // writes until one is refused; -1: none is
-	landed  func(int) bool // tells which sectors (by number) of a failing write reach the disk
-	applied func() bool    // tells whether a failing transaction was done
+	left    int            // writes until the power fails; -1 for never
+	refuse  int            // writes until one returns an error; -1 for never
+	landed  func(int) bool // reports whether a sector of a failing write is persisted
+	applied func() bool    // reports whether a failing transaction is committed
 }
 
-func steady() *power { return &power{left: -1, refuse: -1} }
+func reliablePower() *power { return &power{left: -1, refuse: -1} }
 
-// take counts one write; its error says that the write does not succeed.
-func (p *power) take() error {
+// countWrite accounts for one write and returns the injected error, if any.
+func (p *power) countWrite() error {
 	switch p.left {
 	case -1:
 	case 0:
@@ -53,7 +52,7 @@ func (p *power) take() error {
 	return nil
 }
 
-// memoryDisk is a disk of one segment.
+// memoryDisk is an in-memory segment file.
 type memoryDisk struct {
 	power *power
 	data  []byte
@@ -63,8 +62,8 @@ func (d *memoryDisk) ReadAt(p []byte, off int64) (int, error) { return copy(p, d
 
 func (d *memoryDisk) WriteAt(p []byte, off int64) (int, error) {
 	before := d.power.left
-	if err := d.power.take(); err != nil {
-		if before == 0 { // it was off already
+	if err := d.power.countWrite(); err != nil {
+		if before == 0 { // power was already off
 			return 0, err
 		}
 		for at := int64(0); at < int64(len(p)); {
@@ -81,26 +80,26 @@ func (d *memoryDisk) WriteAt(p []byte, off int64) (int, error) {
 
 func (d *memoryDisk) Close() error { return nil }
 
-// memoryStore is a store behind: a map, whose changes are transactions.
+// memoryStore is an in-memory transactional backing store.
 type memoryStore struct {
 	raft.StableStore
 	power *power
 	mu    sync.Mutex
 	logs  map[uint64]raft.Log
 	keys  map[string][]byte
-	gate  chan struct{} // if set, each StoreLogs takes an element first
+	gate  chan struct{} // if set, StoreLogs first receives from it
 }
 
 func newMemoryStore(p *power) *memoryStore {
 	return &memoryStore{power: p, logs: map[uint64]raft.Log{}, keys: map[string][]byte{}}
 }
 
-// change is one transaction.
-func (m *memoryStore) change(f func()) error {
+// transact runs f as one transaction.
+func (m *memoryStore) transact(f func()) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := m.power.left
-	err := m.power.take()
+	err := m.power.countWrite()
 	if err == nil || before > 0 && errors.Is(err, errPower) && m.power.applied() {
 		f()
 	}
@@ -113,7 +112,7 @@ func (m *memoryStore) StoreLogs(logs []*raft.Log) error {
 	if m.gate != nil {
 		<-m.gate
 	}
-	return m.change(func() {
+	return m.transact(func() {
 		for _, l := range logs {
 			m.logs[l.Index] = *l
 		}
@@ -121,7 +120,7 @@ func (m *memoryStore) StoreLogs(logs []*raft.Log) error {
 }
 
 func (m *memoryStore) DeleteRange(from, to uint64) error {
-	return m.change(func() { maps.DeleteFunc(m.logs, func(i uint64, _ raft.Log) bool { return from <= i && i <= to }) })
+	return m.transact(func() { maps.DeleteFunc(m.logs, func(i uint64, _ raft.Log) bool { return from <= i && i <= to }) })
 }
 
 func (m *memoryStore) GetLog(index uint64, l *raft.Log) error {
@@ -154,7 +153,7 @@ func (m *memoryStore) LastIndex() (uint64, error) {
 }
 
 func (m *memoryStore) Set(key, value []byte) error {
-	return m.change(func() { m.keys[string(key)] = slices.Clone(value) })
+	return m.transact(func() { m.keys[string(key)] = slices.Clone(value) })
 }
 
 func (m *memoryStore) Get(key []byte) ([]byte, error) {
@@ -167,7 +166,7 @@ func (m *memoryStore) Get(key []byte) ([]byte, error) {
 	return v, nil
 }
 
-// machine is a computer whose log survives its reboots.
+// machine is a simulated host whose disks survive reboots.
 type machine struct {
 	power *power
 	disks [2]*memoryDisk
@@ -175,22 +174,22 @@ type machine struct {
 	id    uint64
 }
 
-// newMachine has segments of so many bytes, formatted.
+// newMachine returns a machine with formatted segments of the given size.
 func newMachine(size int64, id uint64) *machine {
-	p := steady()
+	p := reliablePower()
 	m := &machine{power: p, store: newMemoryStore(p), id: id}
 	for i := range m.disks {
 		m.disks[i] = &memoryDisk{power: p, data: make([]byte, size)}
 	}
-	if err := m.log().format(id); err != nil {
+	if err := m.newLog().format(id); err != nil {
 		panic(err)
 	}
 	return m
 }
 
-// log is a log on the machine's disks that knows nothing yet. What it does at the
-// same time as something else it does at once, so that each run is the same.
-func (m *machine) log() *Log {
+// newLog returns an unrecovered log on the machine's disks. Background flushes run synchronously,
+// so that runs are deterministic.
+func (m *machine) newLog() *Log {
 	var s [2]*segment
 	for i, d := range m.disks {
 		s[i] = &segment{disk: d, size: int64(len(d.data))}
@@ -200,9 +199,9 @@ func (m *machine) log() *Log {
 	return l
 }
 
-// boot switches the power on and opens the log.
+// boot restores power and recovers the log.
 func (m *machine) boot() (*Log, error) {
 	*m.power = power{left: -1, refuse: -1}
-	l := m.log()
+	l := m.newLog()
 	return l, l.recover(m.id)
 }
