@@ -16,19 +16,11 @@ const beatsTime = 100 * time.Millisecond
 type beats struct {
 	ready chan struct{} // has one element when there is something to send
 
-	mu    sync.Mutex
-	takes bool // the leader does; one of an earlier version wants each by itself
-	list  []*pb.Beat
+	mu   sync.Mutex
+	list []*pb.Beat
 }
 
 func newBeats() *beats { return &beats{ready: make(chan struct{}, 1)} }
-
-// open says that the leader takes sums.
-func (b *beats) open() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.takes = true
-}
 
 // add takes a node's message if it is a heartbeat that says no more than that the node
 // is well. False: it has to go by itself.
@@ -39,9 +31,6 @@ func (b *beats) add(node string, m *pb.FromNode) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.takes {
-		return false
-	}
 	if len(b.list) == 0 {
 		time.AfterFunc(beatsTime, b.wake)
 	}

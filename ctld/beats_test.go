@@ -12,10 +12,6 @@ import (
 func TestHeartbeatsAreSummedUp(t *testing.T) {
 	plain := &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: 150, FreeMemoryMb: 1000, Config: 7}}
 	b := newBeats()
-	if b.add("n1", plain) {
-		t.Fatal("a leader that does not know sums would get one")
-	}
-	b.open()
 	if !b.add("n1", plain) || !b.add("n2", plain) {
 		t.Fatal("a plain heartbeat goes by itself")
 	}

@@ -34,7 +34,7 @@ func (s *server) Hashes(ctx context.Context, in *pb.HashesRequest) (*pb.HashesRe
 		return nil, status.Errorf(codes.InvalidArgument, "%d indices asked for, at most %d are answered", len(in.Index), maxMarks)
 	}
 	out := &pb.HashesReply{WallMs: s.c.clock.Now().UnixMilli(), Last: s.c.store.Snapshot().Index(),
-		Lacks: s.c.ledger.Missing(s.c.store.Snapshot()) + s.c.store.Lacks(), Unpacks: true, Fields: state.Fields}
+		Lacks: s.c.ledger.Missing(s.c.store.Snapshot()) + s.c.store.Lacks()}
 	for _, m := range s.c.store.MarksAt(in.Index) {
 		out.Hashes = append(out.Hashes, &pb.StateHash{Index: m.Index, Hash: m.Hash[:]})
 	}

@@ -35,9 +35,6 @@ func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...sta
 		go c.store.Propose(context.WithoutCancel(ctx), e) // the fault: nobody waits for it
 		return state.Result{}, c.store.Snapshot().Index(), nil
 	}
-	if err := c.checkSettingsKnown(ctx, e); err != nil {
-		return state.Result{}, 0, err
-	}
 	result, index, err := c.store.Propose(ctx, e, blobs...)
 	if err == nil && e.Kind == state.KindSubmit && !result.Repeated {
 		c.stats.submitted(len(result.Jobs))

@@ -179,7 +179,7 @@ func (c *Controller) openParts(port *rpc.Listener) (err error) {
 	c.store, err = store.Open(store.Config{
 		Cluster: c.id.Cluster, Name: c.cfg.Name, Dir: c.cfg.Data, Members: c.fileMembers(), Join: c.cfg.Join,
 		Stream: raftPort{Listener: port.Raft(), id: c.id, routes: c.peers.routes}, Timing: c.cfg.Timing, Log: c.log,
-		Lead: c.lead, Restoring: c.cfg.Restoring, Pack: c.peers.unpack, Fields: c.peers.fields, FetchBlob: c.peers.fetchBlob,
+		Lead: c.lead, Restoring: c.cfg.Restoring, FetchBlob: c.peers.fetchBlob,
 	})
 	if err != nil {
 		return errors.Join(err, c.ledger.Close())

@@ -92,7 +92,7 @@ func (c *Controller) relay(ctx context.Context, client pb.ControllerClient) erro
 	})
 	defer c.gate.Use(nil)
 	ended := make(chan error, 1)
-	hearing.Go(func() { ended <- c.hearLeader(stream.Recv, sums) }) // see Relay
+	hearing.Go(func() { ended <- c.hearLeader(stream.Recv) }) // see Relay
 	news := c.ledger.Watch()
 	defer c.ledger.Unwatch(news)
 	for {
@@ -120,15 +120,11 @@ func (c *Controller) relay(ctx context.Context, client pb.ControllerClient) erro
 }
 
 // hearLeader hands out what the leader has for the nodes until the stream ends.
-func (c *Controller) hearLeader(recv func() (*pb.RelayDown, error), sums *beats) error {
+func (c *Controller) hearLeader(recv func() (*pb.RelayDown, error)) error {
 	for {
 		m, err := recv()
 		if err != nil {
 			return err
-		}
-		if m.Beats {
-			sums.open()
-			continue
 		}
 		c.gate.Deliver(m)
 	}

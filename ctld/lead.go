@@ -77,9 +77,6 @@ func (c *Controller) configure(ctx context.Context) error {
 		return nil
 	}
 	e := state.NewEnvelope(&state.Configure{Cluster: c.file.Cluster}, c.daemon(), state.RequestID{})
-	if err := c.awaitSettingsKnown(ctx, e); err != nil {
-		return err
-	}
 	r, index, err := c.store.Propose(ctx, e)
 	if err != nil {
 		return err

@@ -16,7 +16,6 @@ import (
 	"muster/api/rpc"
 	"muster/ctld/store"
 	"muster/job"
-	"muster/state"
 )
 
 // peers are the connections to the other controllers. They change with the members.
@@ -35,8 +34,6 @@ type peer struct {
 	conn          *grpc.ClientConn
 	index         uint64 // that its state stood at
 	lacks         uint64 // what it had yet to fetch
-	unpacks       bool   // it reads compressed entries of the log
-	fields        uint32 // see state.Fields
 }
 
 func newPeers(id *identity.Identity, self string) *peers { return &peers{id: id, self: self} }
@@ -110,28 +107,7 @@ func (p *peers) heard(name string, said *pb.HashesReply) {
 	if o := p.named(name); o != nil {
 		o.index = said.Last
 		o.lacks = said.Lacks
-		o.unpacks = said.Unpacks
-		o.fields = said.Fields
 	}
-}
-
-// unpack tells whether all other controllers are known to read compressed entries of the log.
-// Those of a commit before them do not, and stop at one.
-func (p *peers) unpack() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return !slices.ContainsFunc(p.list, func(o *peer) bool { return !o.unpacks })
-}
-
-// fields is the newest generation of fields that all controllers are known to know (state.Fields).
-func (p *peers) fields() uint32 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	all := uint32(state.Fields)
-	for _, o := range p.list {
-		all = min(all, o.fields)
-	}
-	return all
 }
 
 // lacks is what another controller said that it has yet to fetch from others.

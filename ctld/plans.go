@@ -23,7 +23,7 @@ const (
 )
 
 // Plans implements pb.ControllerServer on the leader.
-func (s *server) Plans(q *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.PlansReply]) error {
+func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.PlansReply]) error {
 	if _, err := onlyController(stream.Context(), "follows the plans"); err != nil {
 		return err
 	}
@@ -36,9 +36,6 @@ func (s *server) Plans(q *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 	var last uint64
 	for {
 		if news := s.c.words.since(last); news.version != last {
-			if !q.Changes {
-				news = s.c.words.since(0)
-			}
 			if err := sendTable(stream, &news); err != nil {
 				return err
 			}
@@ -117,7 +114,7 @@ func (c *Controller) caughtUp() bool {
 
 // hearPlans takes the leader's verdicts and index.
 func (c *Controller) hearPlans(ctx context.Context, client pb.ControllerClient) error {
-	stream, err := client.Plans(ctx, &pb.PlansRequest{Changes: true})
+	stream, err := client.Plans(ctx, &pb.PlansRequest{})
 	if err != nil {
 		return err
 	}

@@ -29,9 +29,6 @@ func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayUp, pb.RelayDown]
 	}
 	l.records.Joined(name)
 	defer l.records.Left(name)
-	if err := stream.Send(&pb.RelayDown{Beats: true}); err != nil {
-		return err
-	}
 	// Nodes bound what is in it: reports wait for acknowledgements, and a message to a node is made
 	// once for each change of the state.
 	out := queue.New[*pb.RelayDown]()

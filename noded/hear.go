@@ -58,7 +58,7 @@ func (n *Node) hello() *pb.Hello {
 		Name: n.cfg.Name, BootId: n.boot, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
 		BootTimeMs: n.inventory().Booted.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Version: version, Found: n.inventory().Message(),
-		Problem: n.problem(), Config: n.goes.config, BriefLaunches: true,
+		Problem: n.problem(), Config: n.goes.config,
 	}
 	h.Running = n.present()
 	return h
@@ -146,11 +146,7 @@ func (n *Node) welcomed(ctx context.Context, w *pb.Welcome) {
 	n.learn(w)
 	n.seeDevices()
 	n.learnScratch(ctx, w.Scratch)
-	if len(w.ControllerRoutes) > 0 {
-		n.link.learn(w.ControllerRoutes)
-	} else { // a leader of an earlier version
-		n.link.learn(w.Controllers)
-	}
+	n.link.learn(w.ControllerRoutes)
 	if w.Config != n.goes.config {
 		n.goes.config = w.Config
 		n.log.Info("the node goes by another configuration", "serial", w.Config)

@@ -141,9 +141,6 @@ func TestProgramsGetTheNodesNumbersOfGPUs(t *testing.T) {
 
 func TestProgramsSeeTheSameOfABriefLaunch(t *testing.T) {
 	s := newSite(t)
-	if !s.hello.BriefLaunches {
-		t.Error("the daemon does not ask for brief launches")
-	}
 	a := &pb.Attempt{Job: 1}
 	p := &pb.Programs{Epilog: "/bin/true"}
 	want := s.node.programEnvironment(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})

@@ -10,12 +10,11 @@
 package pb
 
 import (
-	"reflect"
-	"sync"
-	"unsafe"
-
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/runtime/protoimpl"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -760,8 +759,6 @@ func (x *LedgerChunk) GetRecords() [][]byte {
 
 type PlansRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          uint64                 `protobuf:"varint,1,opt,name=from" json:"from,omitempty"`
-	Changes       bool                   `protobuf:"varint,2,opt,name=changes" json:"changes,omitempty"` // after the first table, only what differs from the one before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -794,20 +791,6 @@ func (x *PlansRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use PlansRequest.ProtoReflect.Descriptor instead.
 func (*PlansRequest) Descriptor() ([]byte, []int) {
 	return file_api_pb_muster_proto_rawDescGZIP(), []int{14}
-}
-
-func (x *PlansRequest) GetFrom() uint64 {
-	if x != nil {
-		return x.From
-	}
-	return 0
-}
-
-func (x *PlansRequest) GetChanges() bool {
-	if x != nil {
-		return x.Changes
-	}
-	return false
 }
 
 // PlansReply also comes without verdicts, so that a follower knows how far the
@@ -1020,8 +1003,6 @@ type HashesReply struct {
 	WallMs        int64                  `protobuf:"varint,2,opt,name=wall_ms,json=wallMs" json:"wall_ms,omitempty"` // what the controller's wall clock shows
 	Last          uint64                 `protobuf:"varint,3,opt,name=last" json:"last,omitempty"`                   // index that its state stands at
 	Lacks         uint64                 `protobuf:"varint,4,opt,name=lacks" json:"lacks,omitempty"`                 // finished jobs, scripts and environments that it has yet to fetch
-	Unpacks       bool                   `protobuf:"varint,5,opt,name=unpacks" json:"unpacks,omitempty"`             // it reads compressed entries of raft's log
-	Fields        uint32                 `protobuf:"varint,6,opt,name=fields" json:"fields,omitempty"`               // newest generation of fields of commands that it knows (state.Fields)
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1080,20 +1061,6 @@ func (x *HashesReply) GetLast() uint64 {
 func (x *HashesReply) GetLacks() uint64 {
 	if x != nil {
 		return x.Lacks
-	}
-	return 0
-}
-
-func (x *HashesReply) GetUnpacks() bool {
-	if x != nil {
-		return x.Unpacks
-	}
-	return false
-}
-
-func (x *HashesReply) GetFields() uint32 {
-	if x != nil {
-		return x.Fields
 	}
 	return 0
 }
@@ -1243,9 +1210,8 @@ type Hello struct {
 	Found         *Inventory             `protobuf:"bytes,12,opt,name=found" json:"found,omitempty"`
 	Running       []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
 	Problem       string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`
-	Config        uint64                 `protobuf:"varint,15,opt,name=config" json:"config,omitempty"`                                    // serial of the configuration that the node goes by; 0: none yet
-	Stream        uint64                 `protobuf:"varint,16,opt,name=stream" json:"stream,omitempty"`                                    // counts the streams that this daemon has opened: the highest is the present one
-	BriefLaunches bool                   `protobuf:"varint,17,opt,name=brief_launches,json=briefLaunches" json:"brief_launches,omitempty"` // the daemon knows Launch.node_count and node_list
+	Config        uint64                 `protobuf:"varint,15,opt,name=config" json:"config,omitempty"` // serial of the configuration that the node goes by; 0: none yet
+	Stream        uint64                 `protobuf:"varint,16,opt,name=stream" json:"stream,omitempty"` // counts the streams that this daemon has opened: the highest is the present one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1390,13 +1356,6 @@ func (x *Hello) GetStream() uint64 {
 		return x.Stream
 	}
 	return 0
-}
-
-func (x *Hello) GetBriefLaunches() bool {
-	if x != nil {
-		return x.BriefLaunches
-	}
-	return false
 }
 
 type Inventory struct {
@@ -2690,7 +2649,6 @@ type Welcome struct {
 	HeartbeatMs  uint32                 `protobuf:"varint,1,opt,name=heartbeat_ms,json=heartbeatMs" json:"heartbeat_ms,omitempty"`
 	KillWaitS    uint32                 `protobuf:"varint,2,opt,name=kill_wait_s,json=killWaitS" json:"kill_wait_s,omitempty"`
 	Cluster      string                 `protobuf:"bytes,3,opt,name=cluster" json:"cluster,omitempty"`
-	Controllers  []string               `protobuf:"bytes,4,rep,name=controllers" json:"controllers,omitempty"` // addresses
 	SamplingS    uint32                 `protobuf:"varint,5,opt,name=sampling_s,json=samplingS" json:"sampling_s,omitempty"`
 	OpenDevices  bool                   `protobuf:"varint,6,opt,name=open_devices,json=openDevices" json:"open_devices,omitempty"`   // jobs may open devices that they were not given
 	Devices      []*Device              `protobuf:"bytes,7,rep,name=devices" json:"devices,omitempty"`                               // what the controllers know the node to have
@@ -2703,7 +2661,7 @@ type Welcome struct {
 	TopologyPattern string   `protobuf:"bytes,12,opt,name=topology_pattern,json=topologyPattern" json:"topology_pattern,omitempty"`
 	NicRoles        []*NIC   `protobuf:"bytes,13,rep,name=nic_roles,json=nicRoles" json:"nic_roles,omitempty"`                          // as the cluster file declares them
 	HugePageSizes   []uint64 `protobuf:"varint,14,rep,packed,name=huge_page_sizes,json=hugePageSizes" json:"huge_page_sizes,omitempty"` // bytes; of these jobs may use only the pages that they were given
-	// For each of controllers all of its addresses, separated by commas, the best first.
+	// For each controller all of its addresses, separated by commas, the best first.
 	ControllerRoutes []string `protobuf:"bytes,15,rep,name=controller_routes,json=controllerRoutes" json:"controller_routes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2758,13 +2716,6 @@ func (x *Welcome) GetCluster() string {
 		return x.Cluster
 	}
 	return ""
-}
-
-func (x *Welcome) GetControllers() []string {
-	if x != nil {
-		return x.Controllers
-	}
-	return nil
 }
 
 func (x *Welcome) GetSamplingS() uint32 {
@@ -4419,7 +4370,6 @@ type RelayUp struct {
 	Message       *FromNode              `protobuf:"bytes,2,opt,name=message" json:"message,omitempty"`
 	Gone          bool                   `protobuf:"varint,3,opt,name=gone" json:"gone,omitempty"`
 	Ledger        uint64                 `protobuf:"varint,4,opt,name=ledger" json:"ledger,omitempty"`
-	From          string                 `protobuf:"bytes,5,opt,name=from" json:"from,omitempty"`
 	Beats         []*Beat                `protobuf:"bytes,6,rep,name=beats" json:"beats,omitempty"` // with no node: heartbeats of many that say no more than this
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4481,13 +4431,6 @@ func (x *RelayUp) GetLedger() uint64 {
 		return x.Ledger
 	}
 	return 0
-}
-
-func (x *RelayUp) GetFrom() string {
-	if x != nil {
-		return x.From
-	}
-	return ""
 }
 
 func (x *RelayUp) GetBeats() []*Beat {
@@ -4566,12 +4509,10 @@ func (x *Beat) GetConfig() uint64 {
 	return 0
 }
 
-// RelayDown with beats set comes first, from a leader that takes RelayUp.beats.
 type RelayDown struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node" json:"node,omitempty"`
 	Message       *ToNode                `protobuf:"bytes,2,opt,name=message" json:"message,omitempty"`
-	Beats         bool                   `protobuf:"varint,3,opt,name=beats" json:"beats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4620,13 +4561,6 @@ func (x *RelayDown) GetMessage() *ToNode {
 	return nil
 }
 
-func (x *RelayDown) GetBeats() bool {
-	if x != nil {
-		return x.Beats
-	}
-	return false
-}
-
 var File_api_pb_muster_proto protoreflect.FileDescriptor
 
 const file_api_pb_muster_proto_rawDesc = "" +
@@ -4673,10 +4607,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\athrough\x18\x02 \x01(\x04R\athrough\"=\n" +
 	"\vLedgerChunk\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x18\n" +
-	"\arecords\x18\x02 \x03(\fR\arecords\"<\n" +
-	"\fPlansRequest\x12\x12\n" +
-	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x18\n" +
-	"\achanges\x18\x02 \x01(\bR\achanges\"}\n" +
+	"\arecords\x18\x02 \x03(\fR\arecords\"\x1a\n" +
+	"\fPlansRequestJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03\"}\n" +
 	"\n" +
 	"PlansReply\x12\x1a\n" +
 	"\bverdicts\x18\x01 \x01(\fR\bverdicts\x12\x12\n" +
@@ -4689,14 +4621,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"IndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"%\n" +
 	"\rHashesRequest\x12\x14\n" +
-	"\x05index\x18\x01 \x03(\x04R\x05index\"\xad\x01\n" +
+	"\x05index\x18\x01 \x03(\x04R\x05index\"\x87\x01\n" +
 	"\vHashesReply\x12)\n" +
 	"\x06hashes\x18\x01 \x03(\v2\x11.muster.StateHashR\x06hashes\x12\x17\n" +
 	"\awall_ms\x18\x02 \x01(\x03R\x06wallMs\x12\x12\n" +
 	"\x04last\x18\x03 \x01(\x04R\x04last\x12\x14\n" +
-	"\x05lacks\x18\x04 \x01(\x04R\x05lacks\x12\x18\n" +
-	"\aunpacks\x18\x05 \x01(\bR\aunpacks\x12\x16\n" +
-	"\x06fields\x18\x06 \x01(\rR\x06fields\"5\n" +
+	"\x05lacks\x18\x04 \x01(\x04R\x05lacksJ\x04\b\x05\x10\x06J\x04\b\x06\x10\a\"5\n" +
 	"\tStateHash\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\"\xe5\x01\n" +
@@ -4706,7 +4636,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x123\n" +
 	"\vsignal_done\x18\x04 \x01(\v2\x12.muster.SignalDoneR\n" +
 	"signalDone\x12&\n" +
-	"\x06answer\x18\x05 \x01(\v2\x0e.muster.AnswerR\x06answer\"\xe6\x03\n" +
+	"\x06answer\x18\x05 \x01(\v2\x0e.muster.AnswerR\x06answer\"\xc5\x03\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -4727,8 +4657,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\arunning\x18\r \x03(\v2\x0f.muster.AttemptR\arunning\x12\x18\n" +
 	"\aproblem\x18\x0e \x01(\tR\aproblem\x12\x16\n" +
 	"\x06config\x18\x0f \x01(\x04R\x06config\x12\x16\n" +
-	"\x06stream\x18\x10 \x01(\x04R\x06stream\x12%\n" +
-	"\x0ebrief_launches\x18\x11 \x01(\bR\rbriefLaunches\"\xc3\x02\n" +
+	"\x06stream\x18\x10 \x01(\x04R\x06streamJ\x04\b\x11\x10\x12\"\xc3\x02\n" +
 	"\tInventory\x12\x16\n" +
 	"\x06boards\x18\x01 \x01(\rR\x06boards\x12\x18\n" +
 	"\asockets\x18\x02 \x01(\rR\asockets\x12(\n" +
@@ -4842,12 +4771,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x14\n" +
-	"\x05local\x18\x04 \x01(\rR\x05local\"\xa0\x04\n" +
+	"\x05local\x18\x04 \x01(\rR\x05local\"\x84\x04\n" +
 	"\aWelcome\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
 	"\vkill_wait_s\x18\x02 \x01(\rR\tkillWaitS\x12\x18\n" +
-	"\acluster\x18\x03 \x01(\tR\acluster\x12 \n" +
-	"\vcontrollers\x18\x04 \x03(\tR\vcontrollers\x12\x1d\n" +
+	"\acluster\x18\x03 \x01(\tR\acluster\x12\x1d\n" +
 	"\n" +
 	"sampling_s\x18\x05 \x01(\rR\tsamplingS\x12!\n" +
 	"\fopen_devices\x18\x06 \x01(\bR\vopenDevices\x12(\n" +
@@ -4860,7 +4788,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\x12(\n" +
 	"\tnic_roles\x18\r \x03(\v2\v.muster.NICR\bnicRoles\x12&\n" +
 	"\x0fhuge_page_sizes\x18\x0e \x03(\x04R\rhugePageSizes\x12+\n" +
-	"\x11controller_routes\x18\x0f \x03(\tR\x10controllerRoutes\"\x86\x03\n" +
+	"\x11controller_routes\x18\x0f \x03(\tR\x10controllerRoutesJ\x04\b\x04\x10\x05\"\x86\x03\n" +
 	"\aDesired\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x12&\n" +
@@ -5007,23 +4935,21 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x19\n" +
 	"\bhas_step\x18\x06 \x01(\bR\ahasStep\x12\x12\n" +
 	"\x04step\x18\a \x01(\rR\x04step\x12\x12\n" +
-	"\x04late\x18\b \x01(\bR\x04late\"\xad\x01\n" +
+	"\x04late\x18\b \x01(\bR\x04late\"\x9f\x01\n" +
 	"\aRelayUp\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\amessage\x18\x02 \x01(\v2\x10.muster.FromNodeR\amessage\x12\x12\n" +
 	"\x04gone\x18\x03 \x01(\bR\x04gone\x12\x16\n" +
-	"\x06ledger\x18\x04 \x01(\x04R\x06ledger\x12\x12\n" +
-	"\x04from\x18\x05 \x01(\tR\x04from\x12\"\n" +
-	"\x05beats\x18\x06 \x03(\v2\f.muster.BeatR\x05beats\"\x81\x01\n" +
+	"\x06ledger\x18\x04 \x01(\x04R\x06ledger\x12\"\n" +
+	"\x05beats\x18\x06 \x03(\v2\f.muster.BeatR\x05beatsJ\x04\b\x05\x10\x06\"\x81\x01\n" +
 	"\x04Beat\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12'\n" +
 	"\x0fload_hundredths\x18\x02 \x01(\rR\x0eloadHundredths\x12$\n" +
 	"\x0efree_memory_mb\x18\x03 \x01(\x04R\ffreeMemoryMb\x12\x16\n" +
-	"\x06config\x18\x04 \x01(\x04R\x06config\"_\n" +
+	"\x06config\x18\x04 \x01(\x04R\x06config\"O\n" +
 	"\tRelayDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12(\n" +
-	"\amessage\x18\x02 \x01(\v2\x0e.muster.ToNodeR\amessage\x12\x14\n" +
-	"\x05beats\x18\x03 \x01(\bR\x05beats2\x9d\x04\n" +
+	"\amessage\x18\x02 \x01(\v2\x0e.muster.ToNodeR\amessageJ\x04\b\x03\x10\x042\x9d\x04\n" +
 	"\n" +
 	"Controller\x120\n" +
 	"\x04Call\x12\x13.muster.CallRequest\x1a\x11.muster.CallReply0\x01\x12/\n" +

@@ -131,7 +131,7 @@ func (l *Link) Receive(m *pb.FromNode) {
 			Name: l.hello.Name, BootId: l.hello.BootId, JournalId: l.hello.JournalId, BootTimeMs: l.hello.BootTimeMs,
 			StartedMs: l.hello.StartedMs, Addresses: l.hello.Addresses, Port: l.hello.Port, HostName: l.hello.HostName,
 			Os: l.hello.Os, Arch: l.hello.Arch, Version: l.hello.Version, Found: l.hello.Found, Running: running,
-			Problem: l.hello.Problem, Config: h.Config, Stream: l.hello.Stream, BriefLaunches: l.hello.BriefLaunches,
+			Problem: l.hello.Problem, Config: h.Config, Stream: l.hello.Stream,
 		}
 		l.hello = again
 	}

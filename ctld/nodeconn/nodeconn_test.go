@@ -37,7 +37,7 @@ func TestTheNextLeaderHearsWhatIsNotCommitted(t *testing.T) {
 
 func TestTheNextLeaderHearsWhatADaemonKnows(t *testing.T) {
 	g := New()
-	link := g.Open(&pb.Hello{Name: "n1", BriefLaunches: true})
+	link := g.Open(&pb.Hello{Name: "n1", Version: "v1"})
 	defer link.Shut()
 	link.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Config: 2}})
 	var hello *pb.Hello
@@ -45,7 +45,7 @@ func TestTheNextLeaderHearsWhatADaemonKnows(t *testing.T) {
 		hello = h
 		return &leader{}
 	})
-	if !hello.GetBriefLaunches() || hello.GetConfig() != 2 {
+	if hello.GetVersion() != "v1" || hello.GetConfig() != 2 {
 		t.Errorf("the node is introduced with %v", hello)
 	}
 }

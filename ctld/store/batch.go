@@ -286,13 +286,9 @@ func (b *batcher) gather() []item {
 func (b *batcher) entry(items []item) []byte {
 	e := state.Entry{Now: b.store.time.now(), Commands: make([]state.Envelope, 0, len(items))}
 	snap := b.store.Snapshot()
-	known := uint32(state.Fields)
-	if b.store.cfg.Fields != nil {
-		known = b.store.cfg.Fields()
-	}
 	seen := map[job.Hash]bool{}
 	for _, it := range items {
-		e.Commands = append(e.Commands, state.LeaveOut(it.env, known))
+		e.Commands = append(e.Commands, it.env)
 		for _, bl := range it.blobs {
 			if !seen[bl.Hash] && snap.Blob(bl.Hash) == 0 {
 				e.Blobs = append(e.Blobs, bl)
@@ -300,7 +296,7 @@ func (b *batcher) entry(items []item) []byte {
 			seen[bl.Hash] = true
 		}
 	}
-	return b.encoder.encode(&e, b.store.cfg.Pack == nil || b.store.cfg.Pack())
+	return b.encoder.encode(&e)
 }
 
 // collect hands the results of entries back, in the order in which they were

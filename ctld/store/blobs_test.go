@@ -122,7 +122,7 @@ func TestBlobsStayInTheirEntry(t *testing.T) {
 		h, data := content(n, size)
 		e.Blobs = append(e.Blobs, state.Blob{Hash: h, Data: data})
 	}
-	entry := new(entryEncoder).encode(e, true)
+	entry := new(entryEncoder).encode(e)
 	put := func() {
 		t.Helper()
 		if err := b.putEntry(entry, e.Blobs); err != nil {

@@ -21,10 +21,10 @@ const (
 // entryEncoder makes the bytes of entries. It keeps its memory and serves one goroutine.
 type entryEncoder struct{ plain, packed []byte }
 
-// encode makes the bytes of an entry, compressed if that is worth it and all may read it.
-func (c *entryEncoder) encode(e *state.Entry, pack bool) []byte {
+// encode makes the bytes of an entry, compressed if that is worth it.
+func (c *entryEncoder) encode(e *state.Entry) []byte {
 	c.plain = e.Encode(c.plain[:0])
-	if len(c.plain) < packFrom || !pack {
+	if len(c.plain) < packFrom {
 		return bytes.Clone(c.plain)
 	}
 	c.packed = s2.Encode(c.packed[:cap(c.packed)], c.plain)

@@ -20,16 +20,13 @@ func TestEntriesComeBack(t *testing.T) {
 		for i := range jobs {
 			e.Blobs = append(e.Blobs, state.Blob{Hash: job.Hash{byte(i + 1)}, Data: append(fmt.Appendf(nil, "OWN=%d\x00", i), environment...)})
 		}
-		b := c.encode(e, true)
+		b := c.encode(e)
 		if want := len(environment) / 2 * (jobs + 1); len(b) > max(want, packFrom) {
 			t.Errorf("%d jobs take %d bytes, want at most %d", jobs, len(b), want)
 		}
-		c.encode(&state.Entry{Now: 6}, true) // the memory of the encoder is not that of the entry
+		c.encode(&state.Entry{Now: 6}) // the memory of the encoder is not that of the entry
 		if got, err := d.decode(b); err != nil || !reflect.DeepEqual(got, e) {
 			t.Errorf("%d jobs: %v, or another entry", jobs, err)
-		}
-		if got, err := state.DecodeEntry(c.encode(e, false)); err != nil || !reflect.DeepEqual(got, e) {
-			t.Errorf("%d jobs: a controller that reads no compressed entries gets one (%v)", jobs, err)
 		}
 	}
 }

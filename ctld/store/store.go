@@ -43,10 +43,6 @@ type Config struct {
 	// Restoring is called before a snapshot is restored, and what it returns after that; nil:
 	// nothing is.
 	Restoring func() (done func())
-	// Pack tells whether all controllers read compressed entries of the log; nil: they do.
-	Pack func() bool
-	// Fields is the newest generation of state's fields that all controllers know (state.LeaveOut); nil: all do.
-	Fields func() uint32
 	// FetchBlob gets a blob from another controller.
 	FetchBlob func(ctx context.Context, h job.Hash) ([]byte, error)
 }

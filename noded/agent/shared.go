@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -18,9 +17,6 @@ import (
 	"muster/api/rpc"
 	"muster/internal/queue"
 )
-
-// unknownFor is how long a controller is not asked for a shared stream again that knows none.
-const unknownFor = time.Minute
 
 // callsAtOnce is how many calls go into one message: gRPC takes and clears 1 MiB for each that has
 // more than 32 KiB.
@@ -41,33 +37,22 @@ type replies interface {
 type lines struct {
 	client pb.ControllerClient
 
-	mu      sync.Mutex
-	last    *line     // nil: there was none
-	unknown time.Time // until then the controller is taken not to know shared streams
+	mu   sync.Mutex
+	last *line // nil: there was none
 }
 
-// get is the stream that is open; nil if the controller knows none.
+// get is the stream that is open.
 func (l *lines) get() (*line, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.last != nil {
-		err := l.last.ended()
-		if err == nil {
-			return l.last, nil
-		}
-		if status.Code(err) == codes.Unimplemented {
-			l.unknown = time.Now().Add(unknownFor)
-		}
-		l.last = nil
-	}
-	if time.Now().Before(l.unknown) {
-		return nil, nil
+	if l.last != nil && l.last.ended() == nil {
+		return l.last, nil
 	}
 	stream, err := l.client.Calls(context.Background()) // ends with the connection
 	if err != nil {
 		return nil, err
 	}
-	l.last = &line{client: l.client, calls: queue.New[*pb.NumberedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
+	l.last = &line{calls: queue.New[*pb.NumberedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
 	go l.last.send(stream)
 	go l.last.receive(stream)
 	return l.last, nil
@@ -75,10 +60,9 @@ func (l *lines) get() (*line, error) {
 
 // line is one shared stream. Its goroutines end with it.
 type line struct {
-	client pb.ControllerClient
-	calls  *queue.Funnel[*pb.NumberedCall]
-	done   chan struct{} // closed at its end
-	err    error         // why it ended; set before
+	calls *queue.Funnel[*pb.NumberedCall]
+	done  chan struct{} // closed at its end
+	err   error         // why it ended; set before
 
 	mu      sync.Mutex
 	number  uint64 // of the last call
@@ -171,9 +155,6 @@ func (a *asked) wait() (replies, error) {
 	case list := <-a.answered:
 		return &whole{list}, nil
 	case <-a.line.done:
-		if status.Code(a.line.err) == codes.Unimplemented {
-			return a.line.client.Call(a.ctx, a.call.Call)
-		}
 		return nil, a.line.err
 	case <-a.ctx.Done():
 		a.line.mu.Lock()

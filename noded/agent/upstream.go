@@ -64,9 +64,7 @@ func (c *controller) call(ctx context.Context, r *pb.CallRequest, method string)
 		if err != nil {
 			return nil, err
 		}
-		if line != nil {
-			return line.ask(ctx, r), nil
-		}
+		return line.ask(ctx, r), nil
 	}
 	return c.client.Call(ctx, r)
 }

@@ -49,7 +49,7 @@ func (n *node) run(ctx context.Context, first int) {
 func (n *node) hello() *pb.Hello {
 	h := &pb.Hello{Name: n.name, BootId: n.name, JournalId: n.name, BootTimeMs: n.started, StartedMs: n.started,
 		Addresses: []string{"127.0.0.1"}, HostName: n.name, Os: "Linux", Arch: "x86_64", Version: "swarm", Config: n.config,
-		BriefLaunches: true, Port: 1, // steps are granted, but nothing serves them
+		Port:  1, // steps are granted, but nothing serves them
 		Found: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: uint32(n.swarm.cpus), ThreadsPerCore: 1, Cpus: uint32(n.swarm.cpus), MemoryMb: memoryMB}}
 	h.Running = n.attempts()
 	return h

@@ -42,8 +42,7 @@ func (p *stepPlan) reservePorts(snap *state.Snapshot, j *job.Job) (busy string, 
 	return "ports " + pool.String() + ": held by other steps on its nodes", nil
 }
 
-// portsOf are the ports that the record of a step has. While the cluster is upgraded it may lack
-// those that were proposed (state.LeaveOut).
+// portsOf are the ports that the record of a step has.
 func portsOf(j *job.Job, id job.StepID) job.Ports {
 	if j != nil {
 		if at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id }); at >= 0 {

@@ -30,11 +30,9 @@ func wideCluster(t *testing.T, count int) (c *cluster, nodes []*fakeNode, names 
 	conf.Partitions = []partition.Partition{all}
 	c.must(&state.Configure{Cluster: conf})
 	d := c.lead(1)
-	for i, name := range names {
+	for _, name := range names {
 		n := &fakeNode{c: c, name: name, box: NewMailbox()}
-		hello := c.hello(name, "boot")
-		hello.BriefLaunches = i%2 == 0
-		n.s = d.Attach(hello, n.box)
+		n.s = d.Attach(c.hello(name, "boot"), n.box)
 		nodes = append(nodes, n)
 	}
 	return c, nodes, names
@@ -53,7 +51,7 @@ func TestALaunchDoesNotGrowWithItsJob(t *testing.T) {
 		switch l := n.launch(id); {
 		case int(l.NodeIndex) != i:
 			t.Fatalf("%s is told that it is node %d", n.name, l.NodeIndex)
-		case l.Batch || !n.s.hello.BriefLaunches:
+		case l.Batch:
 			if len(l.Nodes) != count {
 				t.Fatalf("%s needs the parts of all nodes, and gets %d", n.name, len(l.Nodes))
 			}

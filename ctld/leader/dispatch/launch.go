@@ -69,7 +69,7 @@ func (s *Session) launch(snap *state.Snapshot, n *partition.Node, j *job.Job, i 
 			}
 		}
 	}
-	if whole := s.d.describe(snap, j); l.Batch || !s.hello.BriefLaunches {
+	if whole := s.d.describe(snap, j); l.Batch {
 		whole.addFull(l)
 	} else {
 		whole.addBrief(l)

@@ -3,7 +3,6 @@ package dispatch
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"muster/api/pb"
 	"muster/gres"
@@ -261,10 +260,6 @@ func (s *Session) welcome(snap *state.Snapshot) *pb.Welcome {
 	w := &pb.Welcome{HeartbeatMs: c.Timers.Heartbeat, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
 		ControllerRoutes: s.d.cfg.Controllers, SamplingS: c.Timers.Sampling,
 		OpenDevices: c.Policy.Devices.Open, NicVariables: c.Policy.Devices.NICVariables, Config: snap.Configuration().Serial}
-	for _, all := range w.ControllerRoutes { // for nodes of earlier versions
-		first, _, _ := strings.Cut(all, ",")
-		w.Controllers = append(w.Controllers, first)
-	}
 	if n := snap.Node(s.node); n != nil {
 		w.Scratch = n.Scratch
 		w.TopologyAddress, w.TopologyPattern = c.Network().Address(n.Name)
