@@ -173,7 +173,7 @@ func TestWritingStopsWithoutAMajorityForAState(t *testing.T) {
 		n++
 		r, body := submission(n)
 		_, end = call(t, c1, alice, r, body)
-		return end.Err != nil && strings.Contains(end.Err.Text, "takes no changes")
+		return end.Err != nil && strings.Contains(end.Err.Text, "is not accepting changes")
 	})
 	if end.Err.Kind != api.ErrUnavailable || end.Err.Hint == "" {
 		t.Errorf("refused with %+v, want unavailable and what to do", end.Err)

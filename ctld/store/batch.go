@@ -14,58 +14,58 @@ import (
 	"muster/state"
 )
 
-// Bounds of the batcher.
+// Limits of the batcher.
 const (
-	entryBytes    = 256 << 10 // an entry is closed when it has so much
-	inFlight      = 2         // entries that are committed at the same time
-	queueBytes    = 64 << 20  // of all who wait
-	queueCommands = 65_536    // of all who wait
-	userShare     = 4         // one user may fill at most this part of either
+	targetEntryBytes = 256 << 10 // an entry is closed once it reaches this size
+	maxInFlight      = 2         // entries being committed concurrently
+	maxQueueBytes    = 64 << 20  // over all senders
+	maxQueueCommands = 65_536    // over all senders
+	userShare        = 4         // one user may fill at most 1/userShare of either limit
 )
 
-// Outcome is what became of one proposed command.
+// Outcome is the result of one proposed command.
 type Outcome struct {
 	Result state.Result
-	Index  uint64 // of its entry
-	Err    error  // it was not committed, or nobody knows
+	Index  uint64 // Raft index of the command's entry
+	Err    error  // the command was not committed, or its fate is unknown
 }
 
-// item is one command on its way.
-type item struct {
-	env   state.Envelope
-	blobs []state.Blob
-	size  int
-	gone  *atomic.Bool  // nobody waits any more; nil: it is sent in any case
-	done  func(Outcome) // called once, from the batcher's goroutines: must not block
+// proposal is a command waiting to be committed.
+type proposal struct {
+	env       state.Envelope
+	blobs     []state.Blob
+	size      int
+	abandoned *atomic.Bool  // set when the caller has given up; nil to send regardless
+	done      func(Outcome) // called once from a batcher goroutine; must not block
 }
 
-// flight is one entry between Apply and its result.
-type flight struct {
-	items  []item
+// inflightEntry is a Raft entry that was submitted and awaits its result.
+type inflightEntry struct {
+	items  []proposal
 	future raft.ApplyFuture
 }
 
-// batcher gathers the commands that arrive while earlier entries are in flight
-// into the next entry, and keeps entries apart that follow each other. Users take turns, so that one who sends thousands does
-// not delay another one's single command.
+// batcher combines the commands that arrive while earlier entries are in flight into the next Raft
+// entry, and paces consecutive entries. It serves senders round-robin, so a user with thousands of
+// commands does not delay another user's single one.
 type batcher struct {
-	store   *Store
-	wake    chan struct{}
-	slots   chan struct{}
-	flights chan flight
-	pace    pace // of run
-	encoder entryEncoder
+	store    *Store
+	wake     chan struct{}
+	slots    chan struct{}
+	inflight chan inflightEntry
+	pacer    pacer // used only by run
+	encoder  entryEncoder
 
-	mu       sync.Mutex
-	leads    bool
-	queues   map[sender]*queue
-	turns    []*queue // those that are not empty, in turn
-	bytes    int
-	commands int
+	mu         sync.Mutex
+	isLeader   bool
+	queues     map[sender]*queue
+	roundRobin []*queue // non-empty queues in round-robin order
+	bytes      int
+	commands   int
 }
 
-// sender is whose queue a command waits in: one for each user, and one for the
-// controller's own commands, which are never refused for being many.
+// sender identifies a queue. Each user has one, and the controller has one for its own commands,
+// which is exempt from the queue limits.
 type sender struct {
 	daemon bool
 	uid    uint32
@@ -73,42 +73,42 @@ type sender struct {
 
 type queue struct {
 	from  sender
-	items []item
+	items []proposal
 	bytes int
 }
 
 func newBatcher(s *Store) *batcher {
-	return &batcher{store: s, wake: make(chan struct{}, 1), slots: make(chan struct{}, inFlight),
-		flights: make(chan flight, inFlight), queues: map[sender]*queue{}}
+	return &batcher{store: s, wake: make(chan struct{}, 1), slots: make(chan struct{}, maxInFlight),
+		inflight: make(chan inflightEntry, maxInFlight), queues: map[sender]*queue{}}
 }
 
-// open lets commands in: this controller leads.
+// open starts accepting commands, when this controller becomes leader.
 func (b *batcher) open() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.leads = true
+	b.isLeader = true
 }
 
-// shut refuses what waits and what comes until open is called again.
-func (b *batcher) shut() {
+// close fails all queued commands and rejects new ones until open is called.
+func (b *batcher) close() {
 	b.mu.Lock()
-	b.leads = false
-	var waiting []item
+	b.isLeader = false
+	var waiting []proposal
 	for _, q := range b.queues {
 		waiting = append(waiting, q.items...)
 	}
 	clear(b.queues)
-	b.turns = nil
+	b.roundRobin = nil
 	b.bytes = 0
 	b.commands = 0
 	b.mu.Unlock()
 	for _, it := range waiting {
-		it.done(Outcome{Err: b.store.notLeading()})
+		it.done(Outcome{Err: b.store.notLeaderError()})
 	}
 }
 
-// add queues commands of one sender, all of them or none.
-func (b *batcher) add(items []item) error {
+// add queues commands from one sender, either all or none.
+func (b *batcher) add(items []proposal) error {
 	if len(items) == 0 {
 		return nil
 	}
@@ -125,22 +125,22 @@ func (b *batcher) add(items []item) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.leads {
-		return b.store.notLeading()
+	if !b.isLeader {
+		return b.store.notLeaderError()
 	}
-	if err := b.store.holdError(); err != nil {
+	if err := b.store.blockedError(); err != nil {
 		return err
 	}
 	q := b.queues[from]
 	if q == nil {
 		q = &queue{from: from}
 	}
-	if err := b.room(q, from, len(items), size); err != nil {
+	if err := b.checkCapacity(q, from, len(items), size); err != nil {
 		return err
 	}
 	if len(q.items) == 0 {
 		b.queues[from] = q
-		b.turns = append(b.turns, q)
+		b.roundRobin = append(b.roundRobin, q)
 	}
 	q.items = append(q.items, items...)
 	q.bytes += size
@@ -150,52 +150,52 @@ func (b *batcher) add(items []item) error {
 	return nil
 }
 
-// room refuses a user's command when too much waits. Controllers' own commands
-// are few and bounded by those who make them.
-func (b *batcher) room(q *queue, from sender, n, size int) error {
+// checkCapacity rejects a user's commands if the queue is too full. The controller's own commands
+// are few and are bounded by their producers.
+func (b *batcher) checkCapacity(q *queue, from sender, n, size int) error {
 	switch {
 	case from.daemon:
 		return nil
-	case len(q.items)+n > queueCommands/userShare || q.bytes+size > queueBytes/userShare:
-		return &api.Error{Kind: api.ErrBusy, Text: fmt.Sprintf("too many requests of user %d wait at the controller", from.uid),
-			Hint: "try again in a moment, or submit an array"}
-	case (b.commands+n > queueCommands || b.bytes+size > queueBytes) && !b.modest(q, n, size):
-		return &api.Error{Kind: api.ErrBusy, Text: "too many requests wait at the controller", Hint: "try again in a moment"}
+	case len(q.items)+n > maxQueueCommands/userShare || q.bytes+size > maxQueueBytes/userShare:
+		return &api.Error{Kind: api.ErrBusy, Text: fmt.Sprintf("too many pending requests from user %d at the controller", from.uid),
+			Hint: "retry shortly, or submit a job array"}
+	case (b.commands+n > maxQueueCommands || b.bytes+size > maxQueueBytes) && !b.withinFairShare(q, n, size):
+		return &api.Error{Kind: api.ErrBusy, Text: "too many pending requests at the controller", Hint: "retry shortly"}
 	}
 	return nil
 }
 
-// modest tells whether a user has no more than an equal part of the queue with a further
-// command: those who filled it are refused, not those who come to it.
-func (b *batcher) modest(q *queue, n, size int) bool {
-	users := len(b.turns) + 1
-	return (len(q.items)+n)*users <= queueCommands && (q.bytes+size)*users <= queueBytes
+// withinFairShare reports whether a user would hold at most an equal share of the queue after
+// adding n commands. A full queue thus rejects the users who filled it, not new arrivals.
+func (b *batcher) withinFairShare(q *queue, n, size int) bool {
+	users := len(b.roundRobin) + 1
+	return (len(q.items)+n)*users <= maxQueueCommands && (q.bytes+size)*users <= maxQueueBytes
 }
 
-// run sends entries until ctx ends.
+// run submits entries to Raft until ctx is done.
 func (b *batcher) run(ctx context.Context) {
-	defer close(b.flights)
-	defer b.shut()
+	defer close(b.inflight)
+	defer b.close()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-b.wake:
 		}
-		for b.next(ctx) {
+		for b.sendEntry(ctx) {
 		}
 	}
 }
 
-// next sends one entry. It takes the slot and its turn first, so that what comes
-// while it waits for them goes along.
-func (b *batcher) next(ctx context.Context) bool {
+// sendEntry submits one entry and reports whether it did. It waits for a slot and for the pacer
+// before collecting commands, so that commands arriving meanwhile are included.
+func (b *batcher) sendEntry(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
 		return false
 	case b.slots <- struct{}{}:
 	}
-	if !b.turn(ctx) {
+	if !b.waitForPacer(ctx) {
 		<-b.slots
 		return false
 	}
@@ -204,13 +204,13 @@ func (b *batcher) next(ctx context.Context) bool {
 		<-b.slots
 		return false
 	}
-	b.pace.sent(time.Now(), users(items))
-	b.flights <- flight{items: items, future: b.store.raft.Apply(b.entry(items), 0)}
+	b.pacer.recordSent(time.Now(), countUserCommands(items))
+	b.inflight <- inflightEntry{items: items, future: b.store.raft.Apply(b.encodeEntry(items), 0)}
 	return true
 }
 
-// users counts the commands that users sent.
-func users(items []item) int {
+// countUserCommands returns how many of the proposals came from users.
+func countUserCommands(items []proposal) int {
 	n := 0
 	for i := range items {
 		if (items[i].env.Request != state.RequestID{}) {
@@ -220,60 +220,60 @@ func users(items []item) int {
 	return n
 }
 
-// turn waits until the next entry may go; false if there is none.
-func (b *batcher) turn(ctx context.Context) bool {
+// waitForPacer blocks until the next entry may be sent. It returns false if nothing is queued or
+// ctx is done.
+func (b *batcher) waitForPacer(ctx context.Context) bool {
 	for {
-		any, users := b.waiting()
-		if !any || ctx.Err() != nil {
+		pending, users := b.queued()
+		if !pending || ctx.Err() != nil {
 			return false
 		}
-		d := b.pace.wait(time.Now(), users)
+		d := b.pacer.delay(time.Now(), users)
 		if d == 0 {
 			return true
 		}
 		t := time.NewTimer(d)
 		select {
 		case <-t.C:
-		case <-b.wake: // perhaps a user's command, which goes sooner
+		case <-b.wake: // a user's command may shorten the wait
 		case <-ctx.Done():
 		}
 		t.Stop()
 	}
 }
 
-// waiting tells whether there is something for an entry, and how many users' commands
-// there are.
-func (b *batcher) waiting() (any bool, users int) {
+// queued reports whether any command is queued, and how many are from users.
+func (b *batcher) queued() (pending bool, users int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, q := range b.turns {
+	for _, q := range b.roundRobin {
 		if !q.from.daemon {
 			users += len(q.items)
 		}
 	}
-	return len(b.turns) > 0, users
+	return len(b.roundRobin) > 0, users
 }
 
-// gather takes one command of each sender in turn until the entry is full.
-func (b *batcher) gather() []item {
+// gather takes one command from each sender in turn until the entry is full.
+func (b *batcher) gather() []proposal {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var items []item
-	for size := 0; len(b.turns) > 0 && size < entryBytes; {
-		q := b.turns[0]
-		b.turns = b.turns[1:]
+	var items []proposal
+	for size := 0; len(b.roundRobin) > 0 && size < targetEntryBytes; {
+		q := b.roundRobin[0]
+		b.roundRobin = b.roundRobin[1:]
 		it := q.items[0]
-		q.items[0] = item{}
+		q.items[0] = proposal{}
 		q.items = q.items[1:]
 		q.bytes -= it.size
 		b.bytes -= it.size
 		b.commands--
 		if len(q.items) > 0 {
-			b.turns = append(b.turns, q)
+			b.roundRobin = append(b.roundRobin, q)
 		} else {
 			delete(b.queues, q.from)
 		}
-		if it.gone == nil || !it.gone.Load() {
+		if it.abandoned == nil || !it.abandoned.Load() {
 			items = append(items, it)
 			size += it.size
 		}
@@ -281,9 +281,9 @@ func (b *batcher) gather() []item {
 	return items
 }
 
-// entry makes the bytes of a raft entry. Blobs that the state knows are left
-// out: every replica has them.
-func (b *batcher) entry(items []item) []byte {
+// encodeEntry builds a Raft entry. It omits blobs that the state already references, because every
+// replica has them.
+func (b *batcher) encodeEntry(items []proposal) []byte {
 	e := state.Entry{Now: b.store.time.now(), Commands: make([]state.Envelope, 0, len(items))}
 	snap := b.store.Snapshot()
 	seen := map[job.Hash]bool{}
@@ -299,21 +299,20 @@ func (b *batcher) entry(items []item) []byte {
 	return b.encoder.encode(&e)
 }
 
-// collect hands the results of entries back, in the order in which they were
-// sent, until run has ended.
-func (b *batcher) collect() {
-	for f := range b.flights {
+// deliverResults reports the results of entries in submission order, until run has returned.
+func (b *batcher) deliverResults() {
+	for f := range b.inflight {
 		err := b.await(f.future)
 		<-b.slots
-		deliver(f, b.failure(err))
+		deliver(f, b.commitError(err))
 	}
 }
 
-// await waits for the result of an entry. Raft forgets entries that it had not
-// come to when it was shut down: nobody would ever answer for them.
+// await waits for the result of an entry. It also watches for shutdown, because Raft never
+// resolves the futures of entries that it had not processed by then.
 func (b *batcher) await(f raft.ApplyFuture) error {
 	result := make(chan error, 1)
-	go func() { result <- f.Error() }() // at shutdown it may outlive the store
+	go func() { result <- f.Error() }() // may outlive the store at shutdown
 	select {
 	case err := <-result:
 		return err
@@ -322,19 +321,19 @@ func (b *batcher) await(f raft.ApplyFuture) error {
 	}
 }
 
-// failure is what a proposer is told. After a lost lead the command may still
-// be committed by the next leader: the same request id brings its answer.
-func (b *batcher) failure(err error) error {
+// commitError converts a Raft error for the proposer. After a loss of leadership the next leader
+// may still commit the command; a retry with the same request ID returns its result.
+func (b *batcher) commitError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return &api.Error{Kind: api.ErrUnavailable, Text: fmt.Sprintf("controller %s could not commit: %v", b.store.cfg.Name, err)}
 }
 
-func deliver(f flight, err error) {
-	var a applied
+func deliver(f inflightEntry, err error) {
+	var a applyResult
 	if err == nil {
-		a, _ = f.future.Response().(applied)
+		a, _ = f.future.Response().(applyResult)
 		err = a.err
 	}
 	if err == nil && len(a.results) != len(f.items) {
@@ -349,18 +348,18 @@ func deliver(f flight, err error) {
 	}
 }
 
-// Submit queues one command and returns; done is called with what became of it,
-// from a goroutine that must not be blocked. An error means that it will not be.
+// Submit queues a command without waiting. done receives the outcome on a batcher goroutine and
+// must not block. If Submit returns an error, done is not called.
 func (s *Store) Submit(e state.Envelope, blobs []state.Blob, done func(Outcome)) error {
-	return s.batch.add([]item{{env: e, blobs: blobs, done: done}})
+	return s.batch.add([]proposal{{env: e, blobs: blobs, done: done}})
 }
 
-// Propose commits one command. When ctx ends first, the command may or may not
-// be committed: the same request id brings its answer.
+// Propose commits one command and returns its result and Raft index. If ctx ends first, the
+// command may or may not be committed; a retry with the same request ID returns its result.
 func (s *Store) Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
 	ch := make(chan Outcome, 1)
-	gone := new(atomic.Bool)
-	err := s.batch.add([]item{{env: e, blobs: blobs, gone: gone, done: func(o Outcome) { ch <- o }}})
+	abandoned := new(atomic.Bool)
+	err := s.batch.add([]proposal{{env: e, blobs: blobs, abandoned: abandoned, done: func(o Outcome) { ch <- o }}})
 	if err != nil {
 		return state.Result{}, 0, err
 	}
@@ -368,13 +367,13 @@ func (s *Store) Propose(ctx context.Context, e state.Envelope, blobs ...state.Bl
 	case o := <-ch:
 		return o.Result, o.Index, o.Err
 	case <-ctx.Done():
-		gone.Store(true)
-		return state.Result{}, 0, fmt.Errorf("wait for a commit: %w", ctx.Err())
+		abandoned.Store(true)
+		return state.Result{}, 0, fmt.Errorf("wait for commit: %w", ctx.Err())
 	}
 }
 
-// ProposeAll commits commands of the controller itself, in order and in as few
-// entries as they fit into. The index is that of the last one.
+// ProposeAll commits the controller's own commands in order, in as few entries as possible. It
+// returns their results and the Raft index of the last one.
 func (s *Store) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.Result, uint64, error) {
 	if len(list) == 0 {
 		return nil, 0, nil
@@ -384,9 +383,9 @@ func (s *Store) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.
 		Outcome
 	}
 	ch := make(chan numbered, len(list))
-	items := make([]item, len(list))
+	items := make([]proposal, len(list))
 	for i, e := range list {
-		items[i] = item{env: e, done: func(o Outcome) { ch <- numbered{i, o} }}
+		items[i] = proposal{env: e, done: func(o Outcome) { ch <- numbered{i, o} }}
 	}
 	if err := s.batch.add(items); err != nil {
 		return nil, 0, err
@@ -403,7 +402,7 @@ func (s *Store) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.
 				failed = o.Err
 			}
 		case <-ctx.Done():
-			return nil, 0, fmt.Errorf("wait for a commit: %w", ctx.Err())
+			return nil, 0, fmt.Errorf("wait for commit: %w", ctx.Err())
 		}
 	}
 	return results, index, failed

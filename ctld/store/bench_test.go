@@ -9,12 +9,12 @@ import (
 	"muster/state"
 )
 
-// BenchmarkCommit measures the commit of single commands by so many proposers at
-// a time, with three voters in this process.
+// BenchmarkCommit measures single-command commits with various numbers of concurrent proposers and
+// three in-process voters.
 func BenchmarkCommit(b *testing.B) {
 	for _, proposers := range []int{1, 8, 64} {
 		b.Run(fmt.Sprintf("proposers=%d", proposers), func(b *testing.B) {
-			r := newReplicas(b, 3, Timing{})
+			r := newTestCluster(b, 3, Timing{})
 			r.startAll()
 			r.configure()
 			s := r.leader()

@@ -16,56 +16,57 @@ import (
 	"muster/state"
 )
 
-// blobs keeps scripts and environments, found by their hash, in a few large
-// files (packs): to create a file for each costs half a millisecond on some file
-// systems, to append to one costs a twentieth of it.
+// blobStore holds batch scripts and environments, addressed by hash, in a few large files (packs).
+// On some file systems creating a file per blob costs half a millisecond, and appending a
+// twentieth of that.
 //
-// What is written is not synced at once, since until the next snapshot the raft
-// log has its content too; flush syncs it before a snapshot makes raft forget.
-type blobs struct {
+// Writes are not synced immediately, because the Raft log holds the same data until the next
+// snapshot. flush syncs them before a snapshot lets Raft truncate the log.
+type blobStore struct {
 	dir string
 
-	mu     sync.Mutex
-	packs  map[uint64]*pack
-	last   *pack // the one that is appended to; nil before the first put
-	where  map[job.Hash]place
-	recent map[job.Hash]bool   // written since the last sweep by this process
-	free   map[job.Hash]uint64 // named by no job at the last sweep, and since this raft index
-	cache  blobCache
-	opened opened
+	mu           sync.Mutex
+	packs        map[uint64]*pack
+	last         *pack // the pack being appended to; nil before the first put
+	index        map[job.Hash]location
+	recent       map[job.Hash]bool   // written by this process since the last sweep
+	unreferenced map[job.Hash]uint64 // unreferenced at the last sweep, since this Raft index
+	cache        blobCache
+	lastEntry    decodedEntry
 }
 
-// opened is the raft entry in a pack that was read last: its jobs start one after the other.
-type opened struct {
-	at    place
+// decodedEntry caches the Raft entry last read from a pack, because its jobs tend to start one
+// after another.
+type decodedEntry struct {
+	loc   location
 	entry *state.Entry
 }
 
-// hashOf names a blob: see job.Hash.
-func hashOf(data []byte) (h job.Hash) {
+// hashBlob returns the content address of a blob; see job.Hash.
+func hashBlob(data []byte) (h job.Hash) {
 	sum := sha256.Sum256(data)
 	copy(h[:], sum[:])
 	return h
 }
 
-func openBlobs(dir string) (*blobs, error) {
-	b := &blobs{dir: dir, packs: map[uint64]*pack{}, where: map[job.Hash]place{},
-		recent: map[job.Hash]bool{}, free: map[job.Hash]uint64{}}
+func openBlobs(dir string) (*blobStore, error) {
+	b := &blobStore{dir: dir, packs: map[uint64]*pack{}, index: map[job.Hash]location{},
+		recent: map[job.Hash]bool{}, unreferenced: map[job.Hash]uint64{}}
 	list, err := openPacks(dir)
 	if err != nil {
-		return nil, fmt.Errorf("scripts and environments in %s: %w", dir, err)
+		return nil, fmt.Errorf("open blob store %s: %w", dir, err)
 	}
 	for _, p := range list {
 		b.packs[p.number] = p
 		b.last = p
-		if err := p.scan(b.note); err != nil {
-			return nil, errors.Join(fmt.Errorf("scripts and environments in %s: %w", dir, err), b.close())
+		if err := p.scan(b.setLocation); err != nil {
+			return nil, errors.Join(fmt.Errorf("scan blob store %s: %w", dir, err), b.close())
 		}
 	}
 	return b, nil
 }
 
-func (b *blobs) close() error {
+func (b *blobStore) close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var errs []error
@@ -76,44 +77,45 @@ func (b *blobs) close() error {
 	return errors.Join(errs...)
 }
 
-// put writes blobs; it keeps nothing of them in memory. One that an earlier process wrote is
-// read first: after a power cut it may hold anything.
-func (b *blobs) put(list ...state.Blob) error { return b.putEntry(nil, list) }
+// put writes blobs without caching them. A copy written by an earlier process is verified first,
+// because a power failure may have corrupted it.
+func (b *blobStore) put(list ...state.Blob) error { return b.putEntry(nil, list) }
 
-// putEntry is put for the blobs of a raft entry, whose bytes are written in their place where that
-// is less.
-func (b *blobs) putEntry(entry []byte, list []state.Blob) error {
+// putEntry is like put for the blobs of a Raft entry. It stores the encoded entry instead of the
+// blobs if that is smaller.
+func (b *blobStore) putEntry(entry []byte, list []state.Blob) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var fresh []state.Blob
+	var toWrite []state.Blob
 	for _, x := range list {
-		if at, ok := b.where[x.Hash]; !ok || !b.recent[x.Hash] && !b.intact(at, x.Hash) {
-			fresh = append(fresh, x)
+		at, stored := b.index[x.Hash]
+		if !stored || !b.recent[x.Hash] && !b.isIntact(at, x.Hash) {
+			toWrite = append(toWrite, x)
 		}
 		b.recent[x.Hash] = true
 	}
-	if len(fresh) == 0 {
+	if len(toWrite) == 0 {
 		return nil
 	}
-	if err := b.append(entry, fresh); err != nil {
-		for _, x := range fresh {
+	if err := b.append(entry, toWrite); err != nil {
+		for _, x := range toWrite {
 			delete(b.recent, x.Hash)
 		}
-		return fmt.Errorf("write %d scripts and environments, the first %x: %w", len(fresh), fresh[0].Hash, err)
+		return fmt.Errorf("write %d blobs, starting with %x: %w", len(toWrite), toWrite[0].Hash, err)
 	}
 	return nil
 }
 
-func (b *blobs) intact(at place, h job.Hash) bool {
+func (b *blobStore) isIntact(at location, h job.Hash) bool {
 	_, err := b.read(at, h)
 	return err == nil
 }
 
-// errDamaged: what was written is not there.
-var errDamaged = fmt.Errorf("it is damaged: %w", fs.ErrNotExist)
+// errDamaged means that a stored blob does not match its hash.
+var errDamaged = fmt.Errorf("stored data is corrupt: %w", fs.ErrNotExist)
 
-// read reads a blob from its place and checks it.
-func (b *blobs) read(at place, h job.Hash) ([]byte, error) {
+// read reads a blob and verifies its hash.
+func (b *blobStore) read(at location, h job.Hash) ([]byte, error) {
 	var data []byte
 	var err error
 	if at.blobs == 0 {
@@ -121,16 +123,16 @@ func (b *blobs) read(at place, h job.Hash) ([]byte, error) {
 	} else {
 		data, err = b.readEntry(at, h)
 	}
-	if err == nil && hashOf(data) != h {
+	if err == nil && hashBlob(data) != h {
 		err = errDamaged
 	}
 	return data, err
 }
 
-// readEntry finds a blob in the raft entry at a place.
-func (b *blobs) readEntry(at place, h job.Hash) ([]byte, error) {
-	from := b.opened
-	if from.at != at {
+// readEntry extracts a blob from a stored Raft entry.
+func (b *blobStore) readEntry(at location, h job.Hash) ([]byte, error) {
+	from := b.lastEntry
+	if from.loc != at {
 		data, err := at.read()
 		if err != nil {
 			return nil, err
@@ -139,22 +141,22 @@ func (b *blobs) readEntry(at place, h job.Hash) ([]byte, error) {
 		if err != nil {
 			return nil, errDamaged
 		}
-		from = (opened{at, entry})
-		if at.size <= keptBuffer {
-			b.opened = from
+		from = decodedEntry{at, entry}
+		if at.size <= maxRetainedBuffer {
+			b.lastEntry = from
 		}
 	}
 	for _, x := range from.entry.Blobs {
 		if x.Hash == h {
-			return bytes.Clone(x.Data), nil // without the rest of the entry
+			return bytes.Clone(x.Data), nil // do not retain the whole entry
 		}
 	}
 	return nil, errDamaged
 }
 
-// append writes blobs, which a raft entry has or none (nil), to the last pack, or to a new one if that
-// is full.
-func (b *blobs) append(entry []byte, list []state.Blob) error {
+// append writes blobs to the last pack, starting a new one if that is full. entry is the Raft
+// entry that contains them, or nil.
+func (b *blobStore) append(entry []byte, list []state.Blob) error {
 	if b.last == nil || b.last.size >= packBytes {
 		number := uint64(1)
 		if b.last != nil {
@@ -167,39 +169,39 @@ func (b *blobs) append(entry []byte, list []state.Blob) error {
 		b.packs[number] = p
 		b.last = p
 	}
-	places, err := b.last.append(entry, list)
+	locs, err := b.last.append(entry, list)
 	if err != nil {
 		return err
 	}
 	for i, x := range list {
-		b.note(x.Hash, places[i])
+		b.setLocation(x.Hash, locs[i])
 	}
 	return nil
 }
 
-// note remembers where a blob is.
-func (b *blobs) note(h job.Hash, at place) {
+// setLocation records where a blob is stored.
+func (b *blobStore) setLocation(h job.Hash, at location) {
 	b.drop(h)
-	b.where[h] = at
-	at.pack.live += at.share()
+	b.index[h] = at
+	at.pack.live += at.liveBytes()
 }
 
-// drop forgets where a blob is, if it is anywhere.
-func (b *blobs) drop(h job.Hash) {
-	if at, ok := b.where[h]; ok {
-		at.pack.live -= at.share()
-		delete(b.where, h)
+// drop removes a blob from the index, if present.
+func (b *blobStore) drop(h job.Hash) {
+	if at, ok := b.index[h]; ok {
+		at.pack.live -= at.liveBytes()
+		delete(b.index, h)
 	}
 }
 
-// get reads a blob and checks it. A missing or damaged one is fs.ErrNotExist.
-func (b *blobs) get(h job.Hash) ([]byte, error) {
+// get returns a verified blob. The error for a missing or corrupt blob wraps fs.ErrNotExist.
+func (b *blobStore) get(h job.Hash) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if data := b.cache.get(h); data != nil {
 		return data, nil
 	}
-	at, ok := b.where[h]
+	at, ok := b.index[h]
 	if !ok {
 		return nil, fmt.Errorf("script or environment %x: %w", h, fs.ErrNotExist)
 	}
@@ -211,16 +213,16 @@ func (b *blobs) get(h job.Hash) ([]byte, error) {
 	return data, nil
 }
 
-// has tells whether a blob is here.
-func (b *blobs) has(h job.Hash) bool {
+// has reports whether a blob is in the index.
+func (b *blobStore) has(h job.Hash) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	_, ok := b.where[h]
+	_, ok := b.index[h]
 	return ok
 }
 
-// flush makes all that was written durable. Writers do not wait for it.
-func (b *blobs) flush() error {
+// flush makes all earlier writes durable, without blocking writers.
+func (b *blobStore) flush() error {
 	b.mu.Lock()
 	var dirty []*pack
 	for _, p := range b.packs {
@@ -246,34 +248,35 @@ func (b *blobs) flush() error {
 	return durable.SyncDir(b.dir)
 }
 
-// sweepStretch is how many blobs are looked at before others get their turn.
-const sweepStretch = 256
+// scanBatch is the number of blobs that a scan visits before it releases the lock.
+const scanBatch = 256
 
-// freeEntries is for how many raft entries no job may have named a blob before it is taken
-// away. The leader leaves a blob out of an entry that its state knew when it made the
-// entry; by then at most inFlight entries before that one, and a few of raft's own, were not
-// applied. So an entry that counts on a blob comes soon after the last job that named it,
-// in the log: on a replica that is cut off, or while nothing can be committed, that may be
-// hours.
-const freeEntries = 64
+// gcGraceEntries is the number of Raft entries for which a blob must be unreferenced before it is
+// deleted.
+//
+// The leader omits a blob from an entry if its state references the blob when it builds the entry.
+// At that point at most maxInFlight earlier entries, plus a few of Raft's own, are unapplied. So
+// an entry that relies on a blob comes shortly after the last reference in log order. In wall time
+// that may be hours, on a partitioned replica or while nothing can be committed.
+const gcGraceEntries = 64
 
-// sweep forgets blobs that no job names, by the count in refs as of the last raft index applied, and
-// gives back the space of packs that hold little else. A blob must be found free by two sweeps with
-// freeEntries between them. One sweep runs at a time.
-func (b *blobs) sweep(applied func() uint64, refs func(job.Hash) int) (removed int, err error) {
+// sweep deletes unreferenced blobs and compacts packs that are mostly garbage. refs returns a
+// blob's reference count as of the Raft index that applied returns. A blob is deleted only if two
+// sweeps at least gcGraceEntries apart find it unreferenced. Sweeps must not run concurrently.
+func (b *blobStore) sweep(applied func() uint64, refs func(job.Hash) int) (removed int, err error) {
 	b.mu.Lock()
 	recent := b.recent
-	wasFree := b.free
+	wasFree := b.unreferenced
 	free := map[job.Hash]uint64{}
 	b.recent = map[job.Hash]bool{}
-	b.each(func(h job.Hash, _ place) {
+	b.forEachLocked(func(h job.Hash, _ location) {
 		since, known := wasFree[h]
 		now := applied()
 		switch {
-		case recent[h] || b.recent[h] || refs(h) > 0: // b.recent: written while this sweep runs
+		case recent[h] || b.recent[h] || refs(h) > 0: // b.recent: written during this sweep
 		case !known:
-			free[h] = applied() // refs may be later than now
-		case now < since+freeEntries:
+			free[h] = applied() // refs may have seen a later index than now
+		case now < since+gcGraceEntries:
 			free[h] = since
 		default:
 			b.drop(h)
@@ -281,7 +284,7 @@ func (b *blobs) sweep(applied func() uint64, refs func(job.Hash) int) (removed i
 			removed++
 		}
 	})
-	b.free = free
+	b.unreferenced = free
 	var sparse []*pack
 	for _, p := range b.packs {
 		if p != b.last && p.live*2 < p.size {
@@ -290,24 +293,23 @@ func (b *blobs) sweep(applied func() uint64, refs func(job.Hash) int) (removed i
 	}
 	b.mu.Unlock()
 	for _, p := range sparse {
-		err = errors.Join(err, b.clear(p))
+		err = errors.Join(err, b.compactPack(p))
 	}
 	return removed, err
 }
 
-// each calls f for each blob, with the lock held, as it must be when each is
-// called. After each stretch the lock is free for a moment, so blobs may come
-// meanwhile: such a one may be passed over.
-func (b *blobs) each(f func(h job.Hash, at place)) {
+// forEachLocked calls f for each blob. The caller must hold b.mu. The lock is released briefly
+// after every scanBatch blobs, and blobs added then may be skipped.
+func (b *blobStore) forEachLocked(f func(h job.Hash, at location)) {
 	n := 0
-	for h, at := range b.where { // goes on well after a change: it is made with the lock held
+	for h, at := range b.index { // safe: the map is modified only under the lock
 		n++
-		if n%sweepStretch == 0 {
+		if n%scanBatch == 0 {
 			b.mu.Unlock()
 			runtime.Gosched()
 			b.mu.Lock()
 			var still bool
-			at, still = b.where[h]
+			at, still = b.index[h]
 			if !still {
 				continue
 			}
@@ -316,9 +318,9 @@ func (b *blobs) each(f func(h job.Hash, at place)) {
 	}
 }
 
-// clear moves what is left in a pack to the last one and removes it.
-func (b *blobs) clear(p *pack) error {
-	for _, h := range b.in(p) {
+// compactPack moves the live blobs of p to the last pack and removes p.
+func (b *blobStore) compactPack(p *pack) error {
+	for _, h := range b.hashesIn(p) {
 		if err := b.move(h, p); err != nil {
 			return err
 		}
@@ -335,15 +337,15 @@ func (b *blobs) clear(p *pack) error {
 	return p.remove()
 }
 
-// in lists the blobs in a pack, those of an entry together.
-func (b *blobs) in(p *pack) []job.Hash {
+// hashesIn returns the blobs in a pack by offset, so that those of one entry are adjacent.
+func (b *blobStore) hashesIn(p *pack) []job.Hash {
 	type found struct {
-		job.Hash
+		hash   job.Hash
 		offset int64
 	}
 	var list []found
 	b.mu.Lock()
-	b.each(func(h job.Hash, at place) {
+	b.forEachLocked(func(h job.Hash, at location) {
 		if at.pack == p {
 			list = append(list, found{h, at.offset})
 		}
@@ -352,21 +354,21 @@ func (b *blobs) in(p *pack) []job.Hash {
 	slices.SortFunc(list, func(x, y found) int { return cmp.Compare(x.offset, y.offset) })
 	hashes := make([]job.Hash, len(list))
 	for i, f := range list {
-		hashes[i] = f.Hash
+		hashes[i] = f.hash
 	}
 	return hashes
 }
 
-func (b *blobs) move(h job.Hash, from *pack) error {
+func (b *blobStore) move(h job.Hash, from *pack) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	at, ok := b.where[h]
+	at, ok := b.index[h]
 	if !ok || at.pack != from {
 		return nil
 	}
 	data, err := b.read(at, h)
 	if err != nil {
-		b.drop(h) // it is fetched from another controller when it is asked for
+		b.drop(h) // it will be fetched from a peer on demand
 	}
 	if errors.Is(err, errDamaged) {
 		return nil
@@ -377,7 +379,7 @@ func (b *blobs) move(h job.Hash, from *pack) error {
 	return b.append(nil, []state.Blob{{Hash: h, Data: data}})
 }
 
-// blobCache holds the last blobs used, up to cacheBytes. The oldest go first.
+// blobCache holds recently read blobs, up to cacheBytes, and evicts the oldest first.
 type blobCache struct {
 	data  map[job.Hash][]byte
 	order []job.Hash
@@ -406,7 +408,7 @@ func (c *blobCache) add(h job.Hash, data []byte) {
 	}
 }
 
-// drop empties a blob's place; its turn in the order stays and is passed over.
+// drop removes a blob. Its stale entry in order is skipped during eviction.
 func (c *blobCache) drop(h job.Hash) {
 	c.bytes -= len(c.data[h])
 	delete(c.data, h)

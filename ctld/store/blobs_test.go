@@ -14,13 +14,13 @@ import (
 	"muster/state"
 )
 
-// content is the n-th of a row of different blobs.
-func content(n, size int) (job.Hash, []byte) {
+// testBlob returns the n-th of a series of distinct blobs.
+func testBlob(n, size int) (job.Hash, []byte) {
 	data := bytes.Repeat(fmt.Appendf(nil, "%d,", n), size/2)[:size]
-	return hashOf(data), data
+	return hashBlob(data), data
 }
 
-func openTestBlobs(t *testing.T, dir string) *blobs {
+func openTestBlobs(t *testing.T, dir string) *blobStore {
 	t.Helper()
 	b, err := openBlobs(dir)
 	if err != nil {
@@ -30,42 +30,42 @@ func openTestBlobs(t *testing.T, dir string) *blobs {
 	return b
 }
 
-// uncached forgets what is in memory, so that get reads the file.
-func uncached(b *blobs) *blobs {
+// uncached clears the cache, so that get reads from the file.
+func uncached(b *blobStore) *blobStore {
 	b.cache = blobCache{}
 	return b
 }
 
-func putAll(t *testing.T, b *blobs, from, to, size int) {
+func putAll(t *testing.T, b *blobStore, from, to, size int) {
 	t.Helper()
 	for n := from; n < to; n++ {
-		h, data := content(n, size)
+		h, data := testBlob(n, size)
 		if err := b.put(state.Blob{Hash: h, Data: data}); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func wantAll(t *testing.T, b *blobs, from, to, size int) {
+func wantAll(t *testing.T, b *blobStore, from, to, size int) {
 	t.Helper()
 	for n := from; n < to; n++ {
-		h, data := content(n, size)
+		h, data := testBlob(n, size)
 		if got, err := b.get(h); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("blob %d: %v", n, err)
 		}
 	}
 }
 
-func TestBlobsAreReadBack(t *testing.T) {
+func TestBlobStore_RoundTrip(t *testing.T) {
 	dir := t.TempDir()
 	b := openTestBlobs(t, dir)
 	putAll(t, b, 0, 50, 3000)
-	putAll(t, b, 0, 50, 3000) // again: nothing is written twice
+	putAll(t, b, 0, 50, 3000) // duplicates are not written again
 	if want := int64(50 * (3000 + headerBytes)); b.last.size != want {
 		t.Errorf("the pack has %d bytes, want %d", b.last.size, want)
 	}
 	wantAll(t, uncached(b), 0, 50, 3000)
-	h, _ := content(99, 3000)
+	h, _ := testBlob(99, 3000)
 	if _, err := b.get(h); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a blob that was never put: %v, want fs.ErrNotExist", err)
 	}
@@ -78,12 +78,12 @@ func TestBlobsAreReadBack(t *testing.T) {
 	wantAll(t, uncached(b), 50, 60, 100)
 }
 
-func TestBlobsAfterACrash(t *testing.T) {
+func TestBlobStore_AfterCrash(t *testing.T) {
 	const size = 1000
 	for _, c := range []struct {
 		name  string
 		spoil func(t *testing.T, f *os.File, size int64)
-		whole int // blobs that are still there
+		whole int // blobs that survive
 	}{
 		{"cut off in the last blob", func(t *testing.T, f *os.File, size int64) { truncate(t, f, size-10) }, 9},
 		{"cut off in the last header", func(t *testing.T, f *os.File, end int64) { truncate(t, f, end-size-10) }, 9},
@@ -97,12 +97,12 @@ func TestBlobsAfterACrash(t *testing.T) {
 			b.close()
 			b = openTestBlobs(t, dir)
 			wantAll(t, b, 0, c.whole-1, size)
-			if h, _ := content(9, size); b.has(h) {
+			if h, _ := testBlob(9, size); b.has(h) {
 				if _, err := b.get(h); err == nil {
 					t.Error("the last blob survived: the test proves nothing")
 				}
 			}
-			// The raft log brings them all again.
+			// Replaying the Raft log restores them all.
 			putAll(t, b, 0, 10, size)
 			wantAll(t, uncached(b), 0, 10, size)
 			b.close()
@@ -111,15 +111,15 @@ func TestBlobsAfterACrash(t *testing.T) {
 	}
 }
 
-// Blobs of a raft entry are kept as the entry came, found again after a start and a crash, and moved
-// out of it once most of its pack is free.
-func TestBlobsStayInTheirEntry(t *testing.T) {
+// Blobs stored as part of a Raft entry survive a restart and a crash, and are extracted when their
+// pack is compacted.
+func TestBlobStore_StoresWholeEntries(t *testing.T) {
 	const count, size = 40, 3000
 	dir := t.TempDir()
 	b := openTestBlobs(t, dir)
 	e := &state.Entry{}
 	for n := range count {
-		h, data := content(n, size)
+		h, data := testBlob(n, size)
 		e.Blobs = append(e.Blobs, state.Blob{Hash: h, Data: data})
 	}
 	entry := new(entryEncoder).encode(e)
@@ -130,7 +130,7 @@ func TestBlobsStayInTheirEntry(t *testing.T) {
 		}
 	}
 	put()
-	if want := int64(entryHead + count*hashBytes + len(entry)); b.last.size != want || want >= count*size {
+	if want := int64(entryHeaderBytes + count*hashBytes + len(entry)); b.last.size != want || want >= count*size {
 		t.Errorf("the pack has %d bytes, want %d", b.last.size, want)
 	}
 	wantAll(t, b, 0, count, size)
@@ -140,14 +140,14 @@ func TestBlobsStayInTheirEntry(t *testing.T) {
 	zero(t, b.last.file, b.last.size-int64(len(entry)), len(entry)/2)
 	b.close()
 	b = openTestBlobs(t, dir)
-	if h, _ := content(0, size); !b.has(h) {
-		t.Error("the head of the entry is gone: the test proves nothing")
+	if h, _ := testBlob(0, size); !b.has(h) {
+		t.Error("the entry's header is gone: the test proves nothing")
 	} else if _, err := b.get(h); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a blob of a damaged entry: %v, want fs.ErrNotExist", err)
 	}
-	put() // by the raft log
+	put() // as Raft log replay would
 	wantAll(t, uncached(b), 0, count, size)
-	if err := b.clear(b.last); err != nil {
+	if err := b.compactPack(b.last); err != nil {
 		t.Fatal(err)
 	}
 	wantAll(t, uncached(b), 0, count, size)
@@ -167,7 +167,7 @@ func zero(t *testing.T, f *os.File, at int64, n int) {
 	}
 }
 
-func TestFreedBlobsAndTheirSpaceAreGivenBack(t *testing.T) {
+func TestSweep_ReclaimsSpace(t *testing.T) {
 	const big = packBytes / 8
 	dir := t.TempDir()
 	b := openTestBlobs(t, dir)
@@ -177,7 +177,7 @@ func TestFreedBlobsAndTheirSpaceAreGivenBack(t *testing.T) {
 	}
 	kept := map[job.Hash]bool{}
 	for n := 6; n < 20; n++ {
-		h, _ := content(n, big)
+		h, _ := testBlob(n, big)
 		kept[h] = true
 	}
 	refs := func(h job.Hash) int {
@@ -186,8 +186,8 @@ func TestFreedBlobsAndTheirSpaceAreGivenBack(t *testing.T) {
 		}
 		return 0
 	}
-	for i, want := range []int{0, 0, 6} { // just written; found free once; twice
-		if n, err := b.sweep(at(uint64(i)*freeEntries), refs); err != nil || n != want {
+	for i, want := range []int{0, 0, 6} { // recently written; first seen unreferenced; deleted
+		if n, err := b.sweep(appliedAt(uint64(i)*gcGraceEntries), refs); err != nil || n != want {
 			t.Fatalf("sweep %d removed %d (%v), want %d", i+1, n, err, want)
 		}
 	}
@@ -195,62 +195,61 @@ func TestFreedBlobsAndTheirSpaceAreGivenBack(t *testing.T) {
 		t.Errorf("the first pack, almost empty, is still there: %v", err)
 	}
 	wantAll(t, uncached(b), 6, 20, big)
-	h, data := content(0, big)
+	h, data := testBlob(0, big)
 	if b.has(h) {
-		t.Error("a blob that no job names is still there")
+		t.Error("an unreferenced blob was not removed")
 	}
 	if err := b.put(state.Blob{Hash: h, Data: data}); err != nil {
 		t.Fatal(err)
 	}
-	if n, _ := b.sweep(at(3*freeEntries), refs); n != 0 {
+	if n, _ := b.sweep(appliedAt(3*gcGraceEntries), refs); n != 0 {
 		t.Error("a blob was removed right after it was written")
 	}
 	b.close()
 	wantAll(t, openTestBlobs(t, dir), 6, 20, big)
 }
 
-// The last job that names a script goes, and the next entry, made before that was applied,
-// submits another one and leaves the script out. A replica to which that entry comes
-// hours later still has it.
-func TestASubmitFindsTheScriptThatItCountsOn(t *testing.T) {
+// The last job that references a script is purged, and the next entry, built before that was
+// applied, submits a job with the same script but omits it. A replica that receives this entry
+// hours later must still have the script.
+func TestSweep_HonorsGracePeriod(t *testing.T) {
 	b := openTestBlobs(t, t.TempDir())
 	putAll(t, b, 0, 1, 100)
-	const purged = 1000 // raft index at which no job names it any more
-	nobody := func(job.Hash) int { return 0 }
+	const purged = 1000 // Raft index at which the last reference is dropped
+	noRefs := func(job.Hash) int { return 0 }
 	for range 10 {
-		if n, err := b.sweep(at(purged), nobody); err != nil || n != 0 {
+		if n, err := b.sweep(appliedAt(purged), noRefs); err != nil || n != 0 {
 			t.Fatalf("%d removed (%v) before the next entry", n, err)
 		}
 	}
 	wantAll(t, uncached(b), 0, 1, 100)
-	if n, err := b.sweep(at(purged+freeEntries), nobody); err != nil || n != 1 {
-		t.Errorf("%d removed (%v) when no entry can count on it any more, want 1", n, err)
+	if n, err := b.sweep(appliedAt(purged+gcGraceEntries), noRefs); err != nil || n != 1 {
+		t.Errorf("%d removed (%v) after the grace period, want 1", n, err)
 	}
 }
 
-// Blobs are written while a sweep is on its way, and none of them is lost: not
-// even those that the sweep was about to take away.
-func TestWritersDoNotWaitForASweep(t *testing.T) {
-	const count = 8 * sweepStretch
+// Blobs written during a sweep are never lost, not even those that it was about to delete.
+func TestSweep_ConcurrentWriters(t *testing.T) {
+	const count = 8 * scanBatch
 	b := openTestBlobs(t, t.TempDir())
-	nobody := func(job.Hash) int { return 0 }
+	noRefs := func(job.Hash) int { return 0 }
 	between := false
 	for try := 0; !between && try < 200; try++ {
 		putAll(t, b, 0, count, 20)
-		for i := range uint64(2) { // just written; found free
-			if _, err := b.sweep(at(i*freeEntries), nobody); err != nil {
+		for i := range uint64(2) { // recently written; then seen unreferenced
+			if _, err := b.sweep(appliedAt(i*gcGraceEntries), noRefs); err != nil {
 				t.Fatal(err)
 			}
 		}
 		var once sync.Once
 		var first atomic.Bool
 		done := make(chan error, 1)
-		_, err := b.sweep(at(2*freeEntries), func(job.Hash) int {
+		_, err := b.sweep(appliedAt(2*gcGraceEntries), func(job.Hash) int {
 			once.Do(func() {
 				go func() {
 					var errs []error
 					for n := range count {
-						h, data := content(n, 20)
+						h, data := testBlob(n, 20)
 						errs = append(errs, b.put(state.Blob{Hash: h, Data: data}))
 						first.Store(true)
 					}
@@ -266,9 +265,9 @@ func TestWritersDoNotWaitForASweep(t *testing.T) {
 		wantAll(t, uncached(b), 0, count, 20)
 	}
 	if !between {
-		t.Error("no blob was written before the sweep had come to its end")
+		t.Error("no blob was written during the sweep")
 	}
 }
 
-// at is a replica that has applied entries up to an index.
-func at(index uint64) func() uint64 { return func() uint64 { return index } }
+// appliedAt returns an applied-index function with a fixed value.
+func appliedAt(index uint64) func() uint64 { return func() uint64 { return index } }

@@ -11,21 +11,21 @@ import (
 	"muster/state"
 )
 
-// fsm applies raft's entries to the state machine. Raft calls it from one
-// goroutine; roots and their changes are seen from any.
+// fsm applies Raft entries to the state machine. Raft calls it from a single goroutine; any
+// goroutine may read snapshots and wait for changes.
 type fsm struct {
 	store   *Store
 	machine *state.Machine
 	decoder entryDecoder
-	size    *logSize
-	hashes  ring
+	growth  *logGrowth
+	hashes  hashRing
 
 	mu      sync.Mutex
-	changes chan struct{} // closed and replaced when a root is published
+	changes chan struct{} // closed and replaced when a snapshot is published
 }
 
-// applied is what an entry's future carries back to the batcher.
-type applied struct {
+// applyResult is the response that an entry's future returns to the batcher.
+type applyResult struct {
 	results []state.Result
 	err     error
 }
@@ -33,7 +33,7 @@ type applied struct {
 var _ raft.BatchingFSM = (*fsm)(nil)
 
 func newFSM(s *Store) *fsm {
-	return &fsm{store: s, machine: state.New(), changes: make(chan struct{}), size: newLogSize()}
+	return &fsm{store: s, machine: state.New(), changes: make(chan struct{}), growth: newLogGrowth()}
 }
 
 // ApplyBatch implements raft.BatchingFSM.
@@ -49,21 +49,21 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 // Apply implements raft.FSM.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-func (f *fsm) apply(l *raft.Log) applied {
+func (f *fsm) apply(l *raft.Log) applyResult {
 	if l.Type != raft.LogCommand {
-		return applied{}
+		return applyResult{}
 	}
-	// A replica that could not apply an entry must not apply a later one.
+	// After failing to apply an entry, a replica must not apply any later one.
 	if err := f.store.Err(); err != nil {
-		return applied{err: err}
+		return applyResult{err: err}
 	}
 	results, err := f.applyEntry(l)
 	if err != nil {
-		err = fmt.Errorf("raft entry %d: %w", l.Index, err)
+		err = fmt.Errorf("apply Raft entry %d: %w", l.Index, err)
 		f.store.fail(err)
-		return applied{err: err}
+		return applyResult{err: err}
 	}
-	return applied{results: results}
+	return applyResult{results: results}
 }
 
 func (f *fsm) applyEntry(l *raft.Log) ([]state.Result, error) {
@@ -78,18 +78,18 @@ func (f *fsm) applyEntry(l *raft.Log) ([]state.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.size.add(len(l.Data), len(e.Commands))
-	f.mark(f.hashes.add)
+	f.growth.add(len(l.Data), len(e.Commands))
+	f.recordHash(f.hashes.add)
 	return results, nil
 }
 
-// mark hands the hash of the state as it is now on.
-func (f *fsm) mark(to func(Mark)) {
-	r := f.machine.Snapshot()
-	to(Mark{Index: r.Index(), Hash: r.Hash()})
+// recordHash passes the current index and state hash to record.
+func (f *fsm) recordHash(record func(Mark)) {
+	snap := f.machine.Snapshot()
+	record(Mark{Index: snap.Index(), Hash: snap.Hash()})
 }
 
-// publish wakes all who wait for a new root.
+// publish wakes all goroutines that are waiting for a new snapshot.
 func (f *fsm) publish() {
 	if f.store.Leading() == 0 {
 		f.store.time.follow(f.machine.Snapshot().Now())
@@ -100,13 +100,13 @@ func (f *fsm) publish() {
 	f.changes = make(chan struct{})
 }
 
-// changed is Store.Changed.
-func (f *fsm) changed(r *state.Snapshot) <-chan struct{} {
+// changed implements Store.Changed.
+func (f *fsm) changed(snap *state.Snapshot) <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// The order matters: a root published after this look closes f.changes,
-	// which the lock holds back.
-	if f.machine.Snapshot() != r {
+	// Check under the lock: a snapshot published after this check must take the lock to close
+	// f.changes, so no wakeup is lost.
+	if f.machine.Snapshot() != snap {
 		ready := make(chan struct{})
 		close(ready)
 		return ready
@@ -114,40 +114,41 @@ func (f *fsm) changed(r *state.Snapshot) <-chan struct{} {
 	return f.changes
 }
 
-// Snapshot implements raft.FSM: it keeps a pointer and returns.
+// Snapshot implements raft.FSM. It only captures the immutable state, so it is cheap.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	return &snapshot{fsm: f, snap: f.machine.Snapshot(), size: f.size.mark()}, nil
+	return &fsmSnapshot{fsm: f, snap: f.machine.Snapshot(), covered: f.growth.current()}, nil
 }
 
 // Restore implements raft.FSM.
 func (f *fsm) Restore(r io.ReadCloser) error {
-	f.store.lacks.Store(1) // until it is known which blobs are not here
+	f.store.missingBlobs.Store(1) // until the missing blobs have been counted
 	if before := f.store.cfg.Restoring; before != nil {
 		defer before()()
 	}
-	if err := f.machine.RestoreTogether(r, together); err != nil {
-		return fmt.Errorf("restore a snapshot: %w", err)
+	if err := f.machine.RestoreTogether(r, runParallel); err != nil {
+		return fmt.Errorf("restore Raft snapshot: %w", err)
 	}
-	f.size.reset()
-	f.mark(f.hashes.reset)
+	f.growth.reset()
+	f.recordHash(f.hashes.reset)
 	f.publish()
-	f.size.wakeBlobs()
+	f.growth.signalRestored()
 	return nil
 }
 
-// snapshot is one root on its way to disk.
-type snapshot struct {
-	fsm  *fsm
-	snap *state.Snapshot
-	size mark
+// fsmSnapshot is a state snapshot waiting to be persisted.
+type fsmSnapshot struct {
+	fsm     *fsm
+	snap    *state.Snapshot
+	covered logStats
 }
 
-// snapshotBuffer: raft's file sink writes through; big writes are cheaper.
+// snapshotBuffer is the write buffer size. Raft's file sink writes through, and large writes are
+// cheaper.
 const snapshotBuffer = 1 << 20
 
-// Persist implements raft.FSMSnapshot. Blobs are durable before the snapshot
-// is, since raft then drops the entries that held them.
-func (s *snapshot) Persist(sink raft.SnapshotSink) error {
+// Persist implements raft.FSMSnapshot. It syncs the blobs first, because Raft afterwards drops the
+// entries that contained them.
+func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.fsm.store.blobs.flush(); err != nil {
 		return err
 	}
@@ -161,18 +162,18 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := sink.Close(); err != nil {
 		return err
 	}
-	s.fsm.size.cut(s.size)
+	s.fsm.growth.subtract(s.covered)
 	return nil
 }
 
 // Release implements raft.FSMSnapshot.
-func (s *snapshot) Release() {}
+func (s *fsmSnapshot) Release() {}
 
-// together implements state.ParallelFunc: each task has a goroutine of its own, which ends with it.
-func together(tasks ...func()) {
-	var all sync.WaitGroup
+// runParallel implements state.ParallelFunc with one goroutine per task.
+func runParallel(tasks ...func()) {
+	var wg sync.WaitGroup
 	for _, task := range tasks {
-		all.Go(task)
+		wg.Go(task)
 	}
-	all.Wait()
+	wg.Wait()
 }

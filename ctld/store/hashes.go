@@ -14,37 +14,37 @@ import (
 	"muster/state"
 )
 
-// Mark is the hash of the state after one raft entry. Replicas that applied the
-// same entries have the same.
+// IndexHash is the hash of the state after one Raft entry. It is identical on all replicas that
+// applied the same entries.
 type Mark struct {
 	Index uint64
 	Hash  state.Hash
 }
 
-// ringSize is how many entries back a replica remembers the hash of its state:
-// seconds at the highest rates, hours on a quiet cluster.
+// ringSize is the number of entries for which a replica remembers its state hash: seconds at peak
+// load, hours on a quiet cluster.
 const ringSize = 4096
 
-// ring remembers the hashes of the last entries applied, oldest first. Indices
-// grow but have gaps: not each entry of raft is one of ours.
-type ring struct {
-	mu    sync.Mutex
-	marks [ringSize]Mark
-	next  int // where the next one goes
-	count int
+// hashRing is a ring buffer of the state hashes of the most recent entries. Indexes ascend with
+// gaps, because not every Raft entry is a command entry.
+type hashRing struct {
+	mu     sync.Mutex
+	hashes [ringSize]Mark
+	next   int // next slot to write
+	count  int
 }
 
-// add notes the state after an entry.
-func (r *ring) add(m Mark) {
+// add records the hash after an entry.
+func (r *hashRing) add(m Mark) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.marks[r.next] = m
+	r.hashes[r.next] = m
 	r.next = (r.next + 1) % ringSize
 	r.count = min(r.count+1, ringSize)
 }
 
-// reset forgets all but m: the state was replaced.
-func (r *ring) reset(m Mark) {
+// reset discards everything but m, after the state was replaced.
+func (r *hashRing) reset(m Mark) {
 	r.mu.Lock()
 	r.next = 0
 	r.count = 0
@@ -52,16 +52,17 @@ func (r *ring) reset(m Mark) {
 	r.add(m)
 }
 
-// at is the n-th mark, counted from the oldest. The lock is held.
-func (r *ring) at(n int) Mark { return r.marks[(r.next-r.count+n+ringSize)%ringSize] }
+// at returns the n-th oldest hash. The caller must hold r.mu.
+func (r *hashRing) at(n int) Mark { return r.hashes[(r.next-r.count+n+ringSize)%ringSize] }
 
-// find returns the marks of those of the indices that are remembered.
-func (r *ring) find(indices []uint64) []Mark {
+// find returns the hashes at those of the indexes that are still in the ring.
+func (r *hashRing) find(indices []uint64) []Mark {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []Mark
 	for _, index := range indices {
-		n, end := 0, r.count
+		n := 0
+		end := r.count
 		for n < end {
 			if mid := (n + end) / 2; r.at(mid).Index < index {
 				n = mid + 1
@@ -76,9 +77,9 @@ func (r *ring) find(indices []uint64) []Mark {
 	return out
 }
 
-// sample returns the newest mark and others at growing distances behind it, so
-// that a replica that lags has one of them too. Newest first; at most 14.
-func (r *ring) sample() []Mark {
+// sample returns the newest hash and others at exponentially growing distances, so that a lagging
+// replica is likely to know one of them. It returns at most 14, newest first.
+func (r *hashRing) sample() []Mark {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []Mark
@@ -91,49 +92,48 @@ func (r *ring) sample() []Mark {
 	return out
 }
 
-// Marks is a sample of the hashes of this replica's state, newest first.
+// SampleHashes returns a sample of this replica's recent state hashes, newest first.
 func (s *Store) Marks() []Mark { return s.fsm.hashes.sample() }
 
-// MarksAt finds the hashes that this replica's state had at raft indices, as far
-// as it remembers them.
+// HashesAt returns this replica's state hashes at the given Raft indexes, omitting those it no
+// longer remembers.
 func (s *Store) MarksAt(indices []uint64) []Mark { return s.fsm.hashes.find(indices) }
 
-// Hold refuses all commands with the reason why until it is called with "".
-func (s *Store) Hold(why string) {
-	if why == "" {
-		s.held.Store(nil)
+// BlockWrites rejects all commands with the given reason until it is called with "".
+func (s *Store) Hold(reason string) {
+	if reason == "" {
+		s.blockReason.Store(nil)
 		return
 	}
-	s.held.Store(&why)
+	s.blockReason.Store(&reason)
 }
 
-// Held tells whether commands are refused because of Hold.
-func (s *Store) Held() bool { return s.held.Load() != nil }
+// WritesBlocked reports whether BlockWrites is in effect.
+func (s *Store) Held() bool { return s.blockReason.Load() != nil }
 
-// holdError is the refusal while commands are held; nil if they are not.
-func (s *Store) holdError() error {
-	why := s.held.Load()
-	if why == nil {
+// blockedError returns the error for commands while writes are blocked, or nil.
+func (s *Store) blockedError() error {
+	reason := s.blockReason.Load()
+	if reason == nil {
 		return nil
 	}
-	return &api.Error{Kind: api.ErrUnavailable, Text: fmt.Sprintf("controller %s takes no changes: %s", s.cfg.Name, *why),
-		Hint: "start the controllers that are down, so that a majority shows which state is right"}
+	return &api.Error{Kind: api.ErrUnavailable, Text: fmt.Sprintf("controller %s is not accepting changes: %s", s.cfg.Name, *reason),
+		Hint: "start the controllers that are down, so that a majority can determine the correct state"}
 }
 
-// evidenceGlob names the files that Diverged leaves in the data directory.
+// evidenceGlob matches the files that FailDiverged leaves in the data directory.
 const evidenceGlob = "diverged-*.snapshot"
 
-// Diverged stops this replica, whose state is not that of the majority. The state
-// is kept in a file beside the raft log; while it lies there the replica does not
-// start again.
-func (s *Store) Diverged(why string) {
+// FailDiverged stops this replica because its state differs from the majority's. It saves the
+// state to a file in the data directory, and the replica refuses to start while that file exists.
+func (s *Store) Diverged(reason string) {
 	snap := s.Snapshot()
 	path := filepath.Join(s.cfg.Dir, fmt.Sprintf("diverged-%d.snapshot", snap.Index()))
-	err := fmt.Errorf("the state of controller %s is wrong: %s; it stops, its state at index %d is kept in %s", s.cfg.Name, why, snap.Index(), path)
+	err := fmt.Errorf("state of controller %s has diverged: %s; stopping, state at index %d saved to %s", s.cfg.Name, reason, snap.Index(), path)
 	if werr := writeEvidence(path, snap); werr != nil {
-		err = fmt.Errorf("the state of controller %s is wrong: %s; it stops, but its state could not be kept: %w", s.cfg.Name, why, werr)
+		err = fmt.Errorf("state of controller %s has diverged: %s; stopping, failed to save the state: %w", s.cfg.Name, reason, werr)
 	}
-	s.cfg.Log.Error("this controller's state differs from that of the majority", "index", snap.Index(), "err", err)
+	s.cfg.Log.Error("state diverged from the majority of controllers", "index", snap.Index(), "err", err)
 	s.fail(err)
 }
 
@@ -154,13 +154,12 @@ func writeEvidence(path string, snap *state.Snapshot) error {
 	return durable.SyncDir(filepath.Dir(path))
 }
 
-// refuseDiverged keeps a replica whose state was found wrong from starting with
-// the same log and snapshots.
-func refuseDiverged(dir string) error {
+// checkNotDiverged prevents a diverged replica from restarting with the same log and snapshots.
+func checkNotDiverged(dir string) error {
 	found, err := filepath.Glob(filepath.Join(dir, evidenceGlob))
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	return fmt.Errorf("%s: the state in this data directory was found to differ from that of the other controllers; "+
-		"keep the directory for the report and start with an empty one, which the others fill", found[0])
+	return fmt.Errorf("%s: the state in this data directory diverged from that of the other controllers; "+
+		"keep the directory for a bug report and start with an empty one, which will be filled by replication", found[0])
 }

@@ -10,12 +10,12 @@ func hashAt(index uint64) Mark {
 	return Mark{Index: index, Hash: state.Hash{byte(index), byte(index >> 8)}}
 }
 
-func TestRingRemembersTheLastEntries(t *testing.T) {
-	r := new(ring)
+func TestHashRing_Find(t *testing.T) {
+	r := new(hashRing)
 	if got := r.sample(); len(got) != 0 {
 		t.Fatalf("an empty ring has %v", got)
 	}
-	const last = 3 * (ringSize + 100) // every third index is one of ours
+	const last = 3 * (ringSize + 100) // only every third index is a command entry
 	for i := uint64(3); i <= last; i += 3 {
 		r.add(hashAt(i))
 	}
@@ -36,11 +36,11 @@ func TestRingRemembersTheLastEntries(t *testing.T) {
 	}
 }
 
-func TestRingSampleReachesBack(t *testing.T) {
+func TestHashRing_Sample(t *testing.T) {
 	for count, want := range map[uint64][]uint64{
 		1: {1}, 2: {2, 1}, 3: {3, 2, 1}, 4: {4, 3, 1}, 10: {10, 9, 7, 3, 1},
 	} {
-		r := new(ring)
+		r := new(hashRing)
 		for i := uint64(1); i <= count; i++ {
 			r.add(hashAt(i))
 		}

@@ -9,17 +9,17 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLog carries raft's log lines to slog. Raft's Info lines are our Debug
-// lines: elections are told by the controller itself.
-type raftLog struct {
+// raftLogger adapts slog to Raft's hclog.Logger. Raft's Info level maps to Debug, because the
+// controller logs elections itself.
+type raftLogger struct {
 	log  *slog.Logger
 	args []any
 	name string
 }
 
-var _ hclog.Logger = raftLog{}
+var _ hclog.Logger = raftLogger{}
 
-func (l raftLog) emit(level slog.Level, msg string, args []any) {
+func (l raftLogger) emit(level slog.Level, msg string, args []any) {
 	l.log.Log(context.Background(), level, "raft: "+msg, args...)
 }
 
@@ -36,75 +36,77 @@ func slogLevel(level hclog.Level) slog.Level {
 	}
 }
 
-// Log implements hclog.Logger, like all that follow.
-func (l raftLog) Log(level hclog.Level, msg string, args ...any) { l.emit(slogLevel(level), msg, args) }
+// Log implements hclog.Logger, as do all exported methods below.
+func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
+	l.emit(slogLevel(level), msg, args)
+}
 
-// Trace logs at the finest level.
-func (l raftLog) Trace(msg string, args ...any) { l.Log(hclog.Trace, msg, args...) }
+// Trace logs below slog's debug level.
+func (l raftLogger) Trace(msg string, args ...any) { l.Log(hclog.Trace, msg, args...) }
 
-// Debug logs below our own debug level.
-func (l raftLog) Debug(msg string, args ...any) { l.Log(hclog.Debug, msg, args...) }
+// Debug logs below slog's debug level.
+func (l raftLogger) Debug(msg string, args ...any) { l.Log(hclog.Debug, msg, args...) }
 
-// Info logs at debug level.
-func (l raftLog) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
+// Info logs at slog's debug level.
+func (l raftLogger) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
 
 // Warn logs a warning.
-func (l raftLog) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
+func (l raftLogger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
 
 // Error logs an error.
-func (l raftLog) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
+func (l raftLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 
-func (l raftLog) on(level hclog.Level) bool {
+func (l raftLogger) enabled(level hclog.Level) bool {
 	return l.log.Enabled(context.Background(), slogLevel(level))
 }
 
-// IsTrace tells whether such a line is shown, as the next four do.
-func (l raftLog) IsTrace() bool { return l.on(hclog.Trace) }
+// IsTrace reports whether Trace output is enabled.
+func (l raftLogger) IsTrace() bool { return l.enabled(hclog.Trace) }
 
-// IsDebug is IsTrace for Debug.
-func (l raftLog) IsDebug() bool { return l.on(hclog.Debug) }
+// IsDebug reports whether Debug output is enabled.
+func (l raftLogger) IsDebug() bool { return l.enabled(hclog.Debug) }
 
-// IsInfo is IsTrace for Info.
-func (l raftLog) IsInfo() bool { return l.on(hclog.Info) }
+// IsInfo reports whether Info output is enabled.
+func (l raftLogger) IsInfo() bool { return l.enabled(hclog.Info) }
 
-// IsWarn is IsTrace for Warn.
-func (l raftLog) IsWarn() bool { return l.on(hclog.Warn) }
+// IsWarn reports whether Warn output is enabled.
+func (l raftLogger) IsWarn() bool { return l.enabled(hclog.Warn) }
 
-// IsError is IsTrace for Error.
-func (l raftLog) IsError() bool { return l.on(hclog.Error) }
+// IsError reports whether Error output is enabled.
+func (l raftLogger) IsError() bool { return l.enabled(hclog.Error) }
 
-// ImpliedArgs are what With added.
-func (l raftLog) ImpliedArgs() []any { return l.args }
+// ImpliedArgs returns the attributes added by With.
+func (l raftLogger) ImpliedArgs() []any { return l.args }
 
-// With adds attributes to all lines.
-func (l raftLog) With(args ...any) hclog.Logger {
-	return raftLog{log: l.log.With(args...), args: append(l.args[:len(l.args):len(l.args)], args...), name: l.name}
+// With returns a logger that adds attributes to every line.
+func (l raftLogger) With(args ...any) hclog.Logger {
+	return raftLogger{log: l.log.With(args...), args: append(l.args[:len(l.args):len(l.args)], args...), name: l.name}
 }
 
-// Name is the part of raft that logs.
-func (l raftLog) Name() string { return l.name }
+// Name returns the name of the Raft component that logs.
+func (l raftLogger) Name() string { return l.name }
 
-// Named adds to the name.
-func (l raftLog) Named(name string) hclog.Logger { return l.ResetNamed(l.name + "." + name) }
+// Named returns a logger with name appended to its name.
+func (l raftLogger) Named(name string) hclog.Logger { return l.ResetNamed(l.name + "." + name) }
 
-// ResetNamed sets the name.
-func (l raftLog) ResetNamed(name string) hclog.Logger {
+// ResetNamed returns a logger with the given name.
+func (l raftLogger) ResetNamed(name string) hclog.Logger {
 	l.name = name
 	return l
 }
 
-// SetLevel does nothing: slog's handler decides.
-func (l raftLog) SetLevel(hclog.Level) {}
+// SetLevel does nothing; the slog handler controls the level.
+func (l raftLogger) SetLevel(hclog.Level) {}
 
-// GetLevel says that all levels may be wanted.
-func (l raftLog) GetLevel() hclog.Level { return hclog.Trace }
+// GetLevel returns Trace, leaving the filtering to the slog handler.
+func (l raftLogger) GetLevel() hclog.Level { return hclog.Trace }
 
-// StandardLogger is for packages that know only the standard library's logger.
-func (l raftLog) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
+// StandardLogger returns a standard library logger that logs warnings.
+func (l raftLogger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
 	return slog.NewLogLogger(l.log.Handler(), slog.LevelWarn)
 }
 
-// StandardWriter is where StandardLogger writes.
-func (l raftLog) StandardWriter(o *hclog.StandardLoggerOptions) io.Writer {
+// StandardWriter returns the writer behind StandardLogger.
+func (l raftLogger) StandardWriter(o *hclog.StandardLoggerOptions) io.Writer {
 	return l.StandardLogger(o).Writer()
 }

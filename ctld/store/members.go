@@ -11,28 +11,27 @@ import (
 
 // Member is one controller of the cluster.
 type Member struct {
-	Name    string // raft's server id
-	Address string // host:port of its one port
-	Votes   bool   // false: it follows the log and answers reads, and counts in no majority
+	Name    string // Raft server ID
+	Address string // host:port of the controller's single port
+	Votes   bool   // a non-voter replicates and serves reads but is not part of any quorum
 }
 
-// Members are the controllers by raft's configuration, the last one that this
-// replica has heard of, sorted by name. It is empty on a replica that waits to be
-// added. An address that the cluster file names is the file's, so that a controller
-// may move without a change in raft's log.
+// Members returns the controllers in the latest Raft configuration known to this replica, sorted
+// by name. It is empty on a replica that is waiting to join. Addresses from the cluster file take
+// precedence, so a controller can move without a Raft configuration change.
 func (s *Store) Members() []Member {
 	r := s.running.Load()
 	if r == nil {
 		return nil
 	}
-	return s.overlaid(r.GetConfiguration().Configuration())
+	return s.membersFrom(r.GetConfiguration().Configuration())
 }
 
-func (s *Store) overlaid(c raft.Configuration) []Member {
+func (s *Store) membersFrom(c raft.Configuration) []Member {
 	var out []Member
 	for _, v := range c.Servers {
 		m := Member{Name: string(v.ID), Address: string(v.Address), Votes: v.Suffrage == raft.Voter}
-		if i := memberNamed(s.cfg.Members, m.Name); i >= 0 {
+		if i := memberIndex(s.cfg.Members, m.Name); i >= 0 {
 			m.Address = s.cfg.Members[i].Address
 		}
 		out = append(out, m)
@@ -41,12 +40,12 @@ func (s *Store) overlaid(c raft.Configuration) []Member {
 	return out
 }
 
-func memberNamed(list []Member, name string) int {
+func memberIndex(list []Member, name string) int {
 	return slices.IndexFunc(list, func(m Member) bool { return m.Name == name })
 }
 
-// configuration is a list of members in raft's words.
-func configuration(list []Member) raft.Configuration {
+// raftConfiguration converts members to a Raft configuration.
+func raftConfiguration(list []Member) raft.Configuration {
 	var c raft.Configuration
 	for _, m := range list {
 		v := raft.Server{ID: raft.ServerID(m.Name), Address: raft.ServerAddress(m.Address), Suffrage: raft.Nonvoter}
@@ -58,33 +57,33 @@ func configuration(list []Member) raft.Configuration {
 	return c
 }
 
-// addresses finds a member's address by its name.
-type addresses struct{ s *Store }
+// addressProvider resolves member names to addresses for Raft.
+type addressProvider struct{ store *Store }
 
 // ServerAddr implements raft.ServerAddressProvider.
-func (a addresses) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	known := a.s.cfg.Members
-	i := memberNamed(known, string(id))
+func (a addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	known := a.store.cfg.Members
+	i := memberIndex(known, string(id))
 	if i < 0 {
-		known = a.s.Members()
-		i = memberNamed(known, string(id))
+		known = a.store.Members()
+		i = memberIndex(known, string(id))
 	}
 	if i < 0 {
-		return "", fmt.Errorf("neither the cluster file nor the list of members names controller %q", id)
+		return "", fmt.Errorf("controller %q is neither in the cluster file nor a Raft member", id)
 	}
 	return raft.ServerAddress(known[i].Address), nil
 }
 
-// SetMember adds a controller, or moves it, or gives it a vote or takes it. Only the
-// leader can. It returns when a majority of the voters after the change has it.
+// SetMember adds a controller, changes its address, or promotes or demotes it. It must be called
+// on the leader, and returns once a quorum of the new configuration has the change.
 func (s *Store) SetMember(m Member) error {
 	if m.Name == s.cfg.Name && !m.Votes {
-		return s.mustHandOn()
+		return s.transferFirstError()
 	}
 	id := raft.ServerID(m.Name)
 	address := raft.ServerAddress(m.Address)
 	list := s.Members()
-	i := memberNamed(list, m.Name)
+	i := memberIndex(list, m.Name)
 	var f raft.Future
 	switch {
 	case m.Votes:
@@ -94,52 +93,55 @@ func (s *Store) SetMember(m Member) error {
 	default:
 		f = s.raft.AddNonvoter(id, address, 0, 0)
 	}
-	return s.settled("change controller "+m.Name, f)
+	return s.awaitFuture("change controller "+m.Name, f)
 }
 
-// RemoveMember takes a controller out. Only the leader can, and not itself: it would
-// have to lead without being a member until others have heard of it.
+// RemoveMember removes a controller. It must be called on the leader, which cannot remove itself:
+// it would have to keep leading as a non-member until the others learn of the change.
 func (s *Store) RemoveMember(name string) error {
 	if name == s.cfg.Name {
-		return s.mustHandOn()
+		return s.transferFirstError()
 	}
-	return s.settled("remove controller "+name, s.raft.RemoveServer(raft.ServerID(name), 0, 0))
+	return s.awaitFuture("remove controller "+name, s.raft.RemoveServer(raft.ServerID(name), 0, 0))
 }
 
-func (s *Store) mustHandOn() error {
-	return fmt.Errorf("controller %s leads: muster controllers transfer first", s.cfg.Name)
+func (s *Store) transferFirstError() error {
+	return fmt.Errorf("controller %s is the leader; run \"muster controllers transfer\" first", s.cfg.Name)
 }
 
-// Transfer hands the lead to a voter, or to the one with the longest log if name is "". This
-// controller keeps it if that is its own name.
+// TransferLeadership transfers leadership to the named voter, or to the most up-to-date one if
+// name is "". Naming this controller does nothing.
 func (s *Store) Transfer(name string) error {
 	if name == "" {
-		return s.settled("hand on the lead", s.raft.LeadershipTransfer())
+		return s.awaitFuture("transfer leadership", s.raft.LeadershipTransfer())
 	}
 	list := s.Members()
-	i := memberNamed(list, name)
+	i := memberIndex(list, name)
 	if i < 0 || !list[i].Votes {
-		return fmt.Errorf("controller %s has no vote, so it cannot lead", name)
+		return fmt.Errorf("controller %s is not a voter and cannot become leader", name)
 	}
 	if name == s.cfg.Name {
 		return nil
 	}
-	return s.settled("hand the lead to "+name, s.raft.LeadershipTransferToServer(raft.ServerID(name), raft.ServerAddress(list[i].Address)))
+	return s.awaitFuture("transfer leadership to "+name, s.raft.LeadershipTransferToServer(raft.ServerID(name), raft.ServerAddress(list[i].Address)))
 }
 
-func (s *Store) settled(what string, f raft.Future) error {
+func (s *Store) awaitFuture(op string, f raft.Future) error {
 	err := f.Error()
-	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		return s.notLeading()
+	notLeader := errors.Is(err, raft.ErrNotLeader) ||
+		errors.Is(err, raft.ErrLeadershipLost) ||
+		errors.Is(err, raft.ErrLeadershipTransferInProgress)
+	if notLeader {
+		return s.notLeaderError()
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", what, err)
+		return fmt.Errorf("%s: %w", op, err)
 	}
 	return nil
 }
 
-// voters counts the members that vote.
-func (s *Store) voters() int {
+// countVoters returns the number of voting members.
+func (s *Store) countVoters() int {
 	n := 0
 	for _, m := range s.Members() {
 		if m.Votes {

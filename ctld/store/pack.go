@@ -14,61 +14,61 @@ import (
 	"muster/state"
 )
 
-// packBytes is the size at which a pack is closed and the next one begun.
+// packBytes is the size at which a new pack is started.
 const packBytes = 64 << 20
 
-// A pack holds records, one after the other. One is a blob behind its name,
+// A pack is a sequence of records. A record is either a single blob,
 //
-//	packMagic, length of the blob, hash, the blob
+//	packMagic, blob length, hash, blob
 //
-// or a raft entry as it came, behind the names of blobs in it: the leader has compressed it for all.
+// or a whole Raft entry, as compressed by the leader, with the hashes of its blobs:
 //
-//	entryMagic, length of the entry, count of the hashes, the hashes, the entry
+//	entryMagic, entry length, hash count, hashes, entry
 //
-// Numbers have 4 bytes, big endian.
+// Numbers are 4 bytes, big-endian.
 const (
-	packMagic   uint32 = 0x4d504b31
-	entryMagic  uint32 = 0x4d504b32
-	headerBytes        = 8 + hashBytes // of a blob's record; no entry's is shorter in all
-	entryHead          = 12
-	hashBytes          = 16 // of a job.Hash
+	packMagic        uint32 = 0x4d504b31
+	entryMagic       uint32 = 0x4d504b32
+	headerBytes             = 8 + hashBytes // blob record header; no entry record is shorter
+	entryHeaderBytes        = 12
+	hashBytes               = 16 // size of a job.Hash
 )
 
-// place is where a blob is.
-type place struct {
+// location is the position of a blob in a pack.
+type location struct {
 	pack   *pack
 	offset int64
-	size   uint32 // of what is there
-	blobs  uint32 // 0: it is the blob; else it is an entry, with so many blobs that are found there
+	size   uint32 // size of the stored blob or entry
+	blobs  uint32 // 0 for a plain blob, else the number of blobs in the stored entry
 }
 
-// share is how many bytes of its pack a blob takes.
-func (at place) share() int64 { return int64(at.size / max(1, at.blobs)) }
+// liveBytes returns the blob's share of its record's size.
+func (loc location) liveBytes() int64 { return int64(loc.size / max(1, loc.blobs)) }
 
-// keptBuffer bounds what a pack keeps in memory between two writes.
-const keptBuffer = 1 << 20
+// maxRetainedBuffer is the largest buffer that is kept for reuse.
+const maxRetainedBuffer = 1 << 20
 
-// writeStep is how much of a pack goes to the disk at a time. The sync before a snapshot would
-// have the disk busy with all of a pack otherwise, and changes wait for the disk.
-const writeStep = 1 << 20
+// writebackBytes is how much data accumulates before writeback is started. Otherwise the sync
+// before a snapshot would write a whole pack at once and stall commits.
+const writebackBytes = 1 << 20
 
-// pack is one file of blobs, one after the other, each behind its header.
+// pack is one append-only file of blob records.
 type pack struct {
-	number uint64
-	path   string
-	file   *os.File
-	size   int64 // end of the last whole record
-	live   int64 // bytes of blobs that are in use
-	dirty  bool  // written to since the last sync
-	begun  int64 // up to where the system was told to write to the disk
-	buf    []byte
+	number          uint64
+	path            string
+	file            *os.File
+	size            int64 // end of the last complete record
+	live            int64 // bytes of live blobs
+	dirty           bool  // modified since the last sync
+	writebackOffset int64 // offset up to which writeback was started
+	buf             []byte
 }
 
 func packPath(dir string, number uint64) string {
 	return filepath.Join(dir, fmt.Sprintf("%010d.pack", number))
 }
 
-// openPacks opens all packs of a directory, which it makes if need be, by number.
+// openPacks opens all packs in dir in ascending order, creating dir if necessary.
 func openPacks(dir string) ([]*pack, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func openPacks(dir string) ([]*pack, error) {
 	for _, path := range names {
 		var number uint64
 		if _, err := fmt.Sscanf(filepath.Base(path), "%d.pack", &number); err != nil {
-			return nil, fmt.Errorf("%s is no pack: remove it", path)
+			return nil, fmt.Errorf("%s is not a valid pack file name; remove the file", path)
 		}
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		if err != nil {
@@ -101,16 +101,16 @@ func createPack(dir string, number uint64) (*pack, error) {
 	return &pack{number: number, path: path, file: f, dirty: true}, nil
 }
 
-// scan finds the blobs of a pack. It ends at the first record that is not whole,
-// which a crash left, and the pack goes on from there. What was behind it is in
-// the raft log, or at other controllers.
-func (p *pack) scan(found func(h job.Hash, at place)) error {
+// scan calls found for each blob in the pack. It stops at the first incomplete record, left by a
+// crash, and later appends overwrite it. Anything after it is still in the Raft log or on other
+// controllers.
+func (p *pack) scan(found func(h job.Hash, at location)) error {
 	info, err := p.file.Stat()
 	if err != nil {
 		return err
 	}
 	for {
-		hashes, at, err := p.record(info.Size())
+		hashes, at, err := p.nextRecord(info.Size())
 		if err != nil || len(hashes) == 0 {
 			return err
 		}
@@ -121,23 +121,23 @@ func (p *pack) scan(found func(h job.Hash, at place)) error {
 	}
 }
 
-// record reads the head of the record at the end of what was scanned; there are no hashes if none
-// is whole up to the end of the file.
-func (p *pack) record(end int64) (hashes []job.Hash, at place, err error) {
+// nextRecord reads the header of the record at p.size. It returns no hashes if there is no
+// complete record before end.
+func (p *pack) nextRecord(end int64) (hashes []job.Hash, at location, err error) {
 	var head [headerBytes]byte
 	if _, err := p.file.ReadAt(head[:], p.size); errors.Is(err, io.EOF) {
 		return nil, at, nil
 	} else if err != nil {
 		return nil, at, err
 	}
-	at = place{pack: p, size: binary.BigEndian.Uint32(head[4:])}
+	at = location{pack: p, size: binary.BigEndian.Uint32(head[4:])}
 	names := head[8:]
 	switch binary.BigEndian.Uint32(head[:]) {
 	case packMagic:
 		at.offset = p.size + headerBytes
 	case entryMagic:
 		at.blobs = binary.BigEndian.Uint32(head[8:])
-		at.offset = p.size + entryHead + int64(at.blobs)*hashBytes
+		at.offset = p.size + entryHeaderBytes + int64(at.blobs)*hashBytes
 	default:
 		return nil, at, nil
 	}
@@ -146,7 +146,7 @@ func (p *pack) record(end int64) (hashes []job.Hash, at place, err error) {
 	}
 	if at.blobs > 0 {
 		names = make([]byte, int(at.blobs)*hashBytes)
-		if _, err := p.file.ReadAt(names, p.size+entryHead); err != nil {
+		if _, err := p.file.ReadAt(names, p.size+entryHeaderBytes); err != nil {
 			return nil, at, err
 		}
 	}
@@ -156,9 +156,9 @@ func (p *pack) record(end int64) (hashes []job.Hash, at place, err error) {
 	return hashes, at, nil
 }
 
-// append writes blobs behind the last record, all with one write, and returns where each is. Where
-// that is less, the raft entry that has them is written in their place.
-func (p *pack) append(entry []byte, list []state.Blob) ([]place, error) {
+// append writes blobs with a single write and returns their locations. It stores the Raft entry
+// that contains them instead if that is smaller.
+func (p *pack) append(entry []byte, list []state.Blob) ([]location, error) {
 	size := 0
 	for _, b := range list {
 		size += len(b.Data)
@@ -167,32 +167,32 @@ func (p *pack) append(entry []byte, list []state.Blob) ([]place, error) {
 		return p.appendEntry(entry, list)
 	}
 	records := p.buf[:0]
-	places := make([]place, len(list))
+	locs := make([]location, len(list))
 	for i, b := range list {
 		records = binary.BigEndian.AppendUint32(records, packMagic)
 		records = binary.BigEndian.AppendUint32(records, uint32(len(b.Data)))
 		records = append(records, b.Hash[:]...)
-		places[i] = place{pack: p, offset: p.size + int64(len(records)), size: uint32(len(b.Data))}
+		locs[i] = location{pack: p, offset: p.size + int64(len(records)), size: uint32(len(b.Data))}
 		records = append(records, b.Data...)
 	}
-	return places, p.write(records)
+	return locs, p.write(records)
 }
 
-func (p *pack) appendEntry(entry []byte, list []state.Blob) ([]place, error) {
+func (p *pack) appendEntry(entry []byte, list []state.Blob) ([]location, error) {
 	records := binary.BigEndian.AppendUint32(p.buf[:0], entryMagic)
 	records = binary.BigEndian.AppendUint32(records, uint32(len(entry)))
 	records = binary.BigEndian.AppendUint32(records, uint32(len(list)))
 	for _, b := range list {
 		records = append(records, b.Hash[:]...)
 	}
-	at := place{pack: p, offset: p.size + int64(len(records)), size: uint32(len(entry)), blobs: uint32(len(list))}
-	return slices.Repeat([]place{at}, len(list)), p.write(append(records, entry...))
+	at := location{pack: p, offset: p.size + int64(len(records)), size: uint32(len(entry)), blobs: uint32(len(list))}
+	return slices.Repeat([]location{at}, len(list)), p.write(append(records, entry...))
 }
 
-// write writes records, whose memory is kept for the next ones, behind the last.
+// write appends records to the file and keeps their buffer for reuse.
 func (p *pack) write(records []byte) error {
 	p.buf = records
-	if cap(records) > keptBuffer {
+	if cap(records) > maxRetainedBuffer {
 		p.buf = nil
 	}
 	if _, err := p.file.WriteAt(records, p.size); err != nil {
@@ -200,17 +200,17 @@ func (p *pack) write(records []byte) error {
 	}
 	p.size += int64(len(records))
 	p.dirty = true
-	if p.size-p.begun >= writeStep {
-		durable.Start(p.file, p.begun, p.size-p.begun)
-		p.begun = p.size
+	if p.size-p.writebackOffset >= writebackBytes {
+		durable.Start(p.file, p.writebackOffset, p.size-p.writebackOffset)
+		p.writebackOffset = p.size
 	}
 	return nil
 }
 
-// read reads what is at a place.
-func (at place) read() ([]byte, error) {
-	data := make([]byte, at.size)
-	_, err := at.pack.file.ReadAt(data, at.offset)
+// read returns the bytes stored at the location.
+func (loc location) read() ([]byte, error) {
+	data := make([]byte, loc.size)
+	_, err := loc.pack.file.ReadAt(data, loc.offset)
 	return data, err
 }
 

@@ -6,29 +6,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline is a row of appends to a follower that are sent without waiting for the
-// answers. When an append is refused, raft stops reading the answers; if it is just about to
-// send two more, it waits for good until somebody reads them (net_transport.go of
-// raft 1.8.0): that follower gets no entries any more, and this controller does not stop.
-// So an append that has to wait for longer than any answer may take ends the row, and
-// raft begins another one.
-type pipeline struct {
+// timeoutPipeline works around a deadlock in Raft's append pipeline (net_transport.go in raft
+// 1.8.0). When an append is rejected, Raft stops reading responses. If it is about to send two
+// more, it blocks forever: the follower gets no more entries, and this controller cannot shut
+// down. Closing the pipeline when an append blocks for longer than any response may take makes
+// Raft open a new one.
+type timeoutPipeline struct {
 	raft.AppendPipeline
-	patience time.Duration
+	timeout time.Duration
 }
 
 // AppendEntriesPipeline implements raft.Transport.
-func (n *newcomer) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := n.NetworkTransport.AppendEntriesPipeline(id, target)
+func (t *catchUpTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
 	if err != nil {
 		return nil, err
 	}
-	return pipeline{p, transportTimeout}, nil
+	return timeoutPipeline{p, transportTimeout}, nil
 }
 
 // AppendEntries implements raft.AppendPipeline.
-func (p pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	t := time.AfterFunc(p.patience, func() { p.Close() })
+func (p timeoutPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	t := time.AfterFunc(p.timeout, func() { p.Close() })
 	defer t.Stop()
 	return p.AppendPipeline.AppendEntries(args, resp)
 }

@@ -18,30 +18,31 @@ import (
 )
 
 const (
-	// keptSnapshots: the last, and the one before it in case the last is damaged.
-	keptSnapshots = 2
-	// maxAppend is the most entries in one message to a follower.
+	// retainedSnapshots covers the latest Raft snapshot and a fallback in case it is damaged.
+	retainedSnapshots = 2
+	// maxAppend is the maximum number of entries in one AppendEntries request.
 	maxAppend = 256
-	// cachedEntries stay in memory for the followers, at 256 KiB at most each.
+	// cachedEntries is the number of entries, of up to 256 KiB each, kept in memory for
+	// replication.
 	cachedEntries = 128
-	// transportTimeout bounds one exchange between controllers.
+	// transportTimeout bounds one Raft RPC.
 	transportTimeout = 5 * time.Second
-	// logMap is how much of the address space the log's store has from the start on. Each time
-	// it needs more it copies what is under way.
-	logMap = 1 << 30
+	// logMmapSize is the initial mmap size of the bbolt log store. Each remap copies the data of
+	// the transaction in progress.
+	logMmapSize = 1 << 30
 	// lockTimeout is how long to wait for the log's file lock.
 	lockTimeout = 2 * time.Second
 )
 
 func (s *Store) openRaft() error {
-	log := raftLog{log: s.cfg.Log, name: "raft"}
+	log := raftLogger{log: s.cfg.Log, name: "raft"}
 	snaps, err := s.openLog(log)
 	if err != nil {
 		return err
 	}
 	s.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: s.cfg.Stream, MaxPool: 3, Timeout: transportTimeout, Logger: log,
-		ServerAddressProvider: addresses{s}, MsgpackUseNewTimeFormat: true,
+		ServerAddressProvider: addressProvider{s}, MsgpackUseNewTimeFormat: true,
 	})
 	if err := s.startRaft(snaps, log); err != nil {
 		return errors.Join(err, s.trans.Close(), s.log.Close(), s.bolt.Close())
@@ -49,24 +50,24 @@ func (s *Store) openRaft() error {
 	return nil
 }
 
-// openLog opens raft's log and snapshots.
-func (s *Store) openLog(log raftLog) (raft.SnapshotStore, error) {
+// openLog opens the Raft log and the snapshot store.
+func (s *Store) openLog(log raftLogger) (raft.SnapshotStore, error) {
 	path := filepath.Join(s.cfg.Dir, "raft.db")
 	_, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) { // known before there is a log, so that a crash in between changes nothing
-		if err := writeSynced(filepath.Join(s.cfg.Dir, newcomerFile), nil); err != nil {
+	if errors.Is(err, fs.ErrNotExist) { // write the marker before the log, so a crash in between is harmless
+		if err := writeSynced(filepath.Join(s.cfg.Dir, catchUpFile), nil); err != nil {
 			return nil, err
 		}
-	} else if err := whole(path); err != nil {
+	} else if err := checkNotTruncated(path); err != nil {
 		return nil, err
 	}
 	s.bolt, err = boltdb.New(boltdb.Options{Path: path, MsgpackUseNewTimeFormat: true, NoSync: faults.On(faults.BoltNoSync),
-		BoltOptions: &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: lockTimeout, InitialMmapSize: logMap}})
+		BoltOptions: &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: lockTimeout, InitialMmapSize: logMmapSize}})
 	if errors.Is(err, bbolt.ErrTimeout) {
-		return nil, fmt.Errorf("raft log %s is in use: does controller %s run already?", path, s.cfg.Name)
+		return nil, fmt.Errorf("Raft log %s is locked; is controller %s already running?", path, s.cfg.Name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("raft log %s: %w%s", path, err, wal.Remedy)
+		return nil, fmt.Errorf("open Raft log %s: %w%s", path, err, wal.Remedy)
 	}
 	if s.log, err = wal.Open(s.cfg.Dir, s.bolt); err != nil {
 		return nil, errors.Join(err, s.bolt.Close())
@@ -78,19 +79,19 @@ func (s *Store) openLog(log raftLog) (raft.SnapshotStore, error) {
 	return snaps, nil
 }
 
-// whole refuses a log of which the end is missing: to read there would end this program without
-// a word of what is wrong, and one that is empty would be taken for new. Other errors are found
-// again when it is opened to write.
-func whole(path string) error {
+// checkNotTruncated rejects a truncated log file. Reading past its end would crash the process
+// without explanation, and an empty file would pass for a new log. Other errors are left for the
+// read-write open to report.
+func checkNotTruncated(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
 	if info.Size() == 0 {
-		if _, err := os.Stat(filepath.Join(filepath.Dir(path), newcomerFile)); err == nil {
-			return nil // a first start was broken off
+		if _, err := os.Stat(filepath.Join(filepath.Dir(path), catchUpFile)); err == nil {
+			return nil // an interrupted first start
 		}
-		return fmt.Errorf("raft log %s is empty%s", path, wal.Remedy)
+		return fmt.Errorf("Raft log %s is empty%s", path, wal.Remedy)
 	}
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
 	if err != nil {
@@ -99,46 +100,46 @@ func whole(path string) error {
 	defer db.Close()
 	return db.View(func(tx *bbolt.Tx) error {
 		if tx.Size() > info.Size() {
-			return fmt.Errorf("raft log %s has %d bytes, and had %d%s", path, info.Size(), tx.Size(), wal.Remedy)
+			return fmt.Errorf("Raft log %s is truncated to %d of %d bytes%s", path, info.Size(), tx.Size(), wal.Remedy)
 		}
 		return nil
 	})
 }
 
-func (s *Store) startRaft(snaps raft.SnapshotStore, log raftLog) error {
+func (s *Store) startRaft(snaps raft.SnapshotStore, log raftLogger) error {
 	c := s.raftConfig(log)
-	known, err := raft.HasExistingState(s.log, s.bolt, snaps)
+	hasState, err := raft.HasExistingState(s.log, s.bolt, snaps)
 	if err != nil {
-		return fmt.Errorf("raft log in %s: %w", s.cfg.Dir, err)
+		return fmt.Errorf("read Raft state in %s: %w", s.cfg.Dir, err)
 	}
-	if s.newcomer, err = newNewcomer(s.trans, s.cfg.Dir, !known); err != nil {
+	if s.catchUp, err = newCatchUpTransport(s.trans, s.cfg.Dir, !hasState); err != nil {
 		return err
 	}
-	if !known && !s.cfg.Join {
-		if err := raft.BootstrapCluster(c, s.log, s.bolt, snaps, s.newcomer, configuration(s.cfg.Members)); err != nil {
-			return fmt.Errorf("first start of controller %s: %w", s.cfg.Name, err)
+	if !hasState && !s.cfg.Join {
+		if err := raft.BootstrapCluster(c, s.log, s.bolt, snaps, s.catchUp, raftConfiguration(s.cfg.Members)); err != nil {
+			return fmt.Errorf("bootstrap controller %s: %w", s.cfg.Name, err)
 		}
 	}
 	cached, err := raft.NewLogCache(cachedEntries, s.log)
 	if err != nil {
-		return fmt.Errorf("raft log in %s: %w", s.cfg.Dir, err)
+		return fmt.Errorf("create Raft log cache for %s: %w", s.cfg.Dir, err)
 	}
-	s.raft, err = raft.NewRaft(c, s.fsm, cached, s.bolt, snaps, s.newcomer)
+	s.raft, err = raft.NewRaft(c, s.fsm, cached, s.bolt, snaps, s.catchUp)
 	if err != nil {
-		return fmt.Errorf("start raft in %s: %w", s.cfg.Dir, err)
+		return fmt.Errorf("start Raft in %s: %w", s.cfg.Dir, err)
 	}
 	s.running.Store(s.raft)
-	s.tasks.Go(func() { s.newcomer.run(s.down, s.raft.LastIndex) })
+	s.tasks.Go(func() { s.catchUp.run(s.down, s.raft.LastIndex) })
 	s.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if _, ok := o.Data.(raft.LeaderObservation); ok {
-			wake(s.seen)
+			wake(s.leaderChanged)
 		}
 		return false
 	}))
 	return nil
 }
 
-func (s *Store) raftConfig(log raftLog) *raft.Config {
+func (s *Store) raftConfig(log raftLogger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(s.cfg.Name)
 	c.HeartbeatTimeout = s.cfg.Timing.Heartbeat
@@ -155,7 +156,7 @@ func (s *Store) raftConfig(log raftLog) *raft.Config {
 	return c
 }
 
-// watchLeadership runs Lead while raft says that this controller leads.
+// watchLeadership runs Config.Lead for as long as Raft reports this controller as leader.
 func (s *Store) watchLeadership(ctx context.Context) {
 	end := func() {}
 	defer func() { end() }()
@@ -167,14 +168,14 @@ func (s *Store) watchLeadership(ctx context.Context) {
 			end()
 			end = func() {}
 			if lead {
-				end = s.startLead(ctx)
+				end = s.startLeading(ctx)
 			}
 		}
 	}
 }
 
-// startLead takes up the lead; the function it returns ends it and waits.
-func (s *Store) startLead(ctx context.Context) (end func()) {
+// startLeading runs lead in the background. The returned function stops it and waits for it.
+func (s *Store) startLeading(ctx context.Context) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -182,35 +183,35 @@ func (s *Store) startLead(ctx context.Context) (end func()) {
 		s.lead(ctx)
 	}()
 	return func() {
-		s.leading.Store(0)
+		s.leaderTerm.Store(0)
 		cancel()
-		s.batch.shut()
+		s.batch.close()
 		<-done
-		// It may have been about to open.
-		s.leading.Store(0)
-		s.batch.shut()
+		// lead may have opened the batcher in the meantime.
+		s.leaderTerm.Store(0)
+		s.batch.close()
 	}
 }
 
-// lead waits until all that earlier leaders acknowledged is applied, sets state
-// time and opens the batcher.
+// lead waits until everything that earlier leaders acknowledged is applied, initializes state
+// time, opens the batcher and runs Config.Lead.
 func (s *Store) lead(ctx context.Context) {
 	if err := s.raft.Barrier(0).Error(); err != nil {
-		s.cfg.Log.Warn("lost the lead before it could be taken up", "err", err)
+		s.cfg.Log.Warn("lost leadership before the initial barrier completed", "err", err)
 		return
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	s.newcomer.settle() // this log is the longest of a majority
-	s.time.found(s.Snapshot().Now())
+	s.catchUp.markCaughtUp() // an elected leader's log is the longest of a majority
+	s.time.startLeading(s.Snapshot().Now())
 	term := s.raft.CurrentTerm()
 	s.batch.open()
-	s.leading.Store(term)
-	s.cfg.Log.Info("this controller leads", "term", term, "index", s.Snapshot().Index())
+	s.leaderTerm.Store(term)
+	s.cfg.Log.Info("became leader", "term", term, "index", s.Snapshot().Index())
 	if s.cfg.Lead != nil {
 		s.cfg.Lead(ctx, term)
 	}
 	<-ctx.Done()
-	s.leading.CompareAndSwap(term, 0)
+	s.leaderTerm.CompareAndSwap(term, 0)
 }

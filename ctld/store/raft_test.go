@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A log that was cut short is refused with what to do, before it is read.
-func TestAShortLogIsRefused(t *testing.T) {
+// A truncated log is rejected, with recovery instructions, before it is read.
+func TestCheckNotTruncated(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err == nil {
@@ -29,21 +29,21 @@ func TestAShortLogIsRefused(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := whole(path); err != nil {
-		t.Errorf("a log that is whole: %v", err)
+	if err := checkNotTruncated(path); err != nil {
+		t.Errorf("intact log: %v", err)
 	}
 	for _, size := range []int64{500_000, 0} {
 		if err := os.Truncate(path, size); err != nil {
 			t.Fatal(err)
 		}
-		if err := whole(path); err == nil || !strings.Contains(err.Error(), "muster controllers replace") {
-			t.Errorf("a log of which %d bytes are left: %v", size, err)
+		if err := checkNotTruncated(path); err == nil || !strings.Contains(err.Error(), "muster controllers replace") {
+			t.Errorf("log truncated to %d bytes: %v", size, err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(filepath.Dir(path), newcomerFile), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(filepath.Dir(path), catchUpFile), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := whole(path); err != nil {
-		t.Errorf("an empty one of a first start that was broken off: %v", err)
+	if err := checkNotTruncated(path); err != nil {
+		t.Errorf("empty log from an interrupted first start: %v", err)
 	}
 }

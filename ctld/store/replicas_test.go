@@ -22,41 +22,41 @@ import (
 	"muster/state"
 )
 
-// replicas are the stores of one cluster in this process, over real TLS on
-// loopback and real files.
-type replicas struct {
+// testCluster runs the stores of one cluster in this process, with real TLS over loopback and real
+// files.
+type testCluster struct {
 	t      testing.TB
 	dir    string
 	voters []Member
 	timing Timing
 
-	mu    sync.Mutex // stores fetch blobs from each other
+	mu    sync.Mutex // needed because stores fetch blobs from each other
 	up    map[string]*Store
 	ports map[string]*rpc.Listener
 	ids   map[string]*identity.Identity
 }
 
-// raftOver is raft's stream layer for a store under test.
-type raftOver struct {
+// tlsStreamLayer is the Raft stream layer of a store under test.
+type tlsStreamLayer struct {
 	net.Listener
 	id *identity.Identity
 }
 
 // Dial implements raft.StreamLayer.
-func (r raftOver) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (r tlsStreamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	return rpc.DialRaft(r.id, string(addr), timeout)
 }
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// newReplicas makes certificates and addresses for n controllers.
-func newReplicas(t testing.TB, n int, timing Timing) *replicas {
+// newTestCluster creates certificates and listeners for n controllers.
+func newTestCluster(t testing.TB, n int, timing Timing) *testCluster {
 	t.Helper()
 	a, err := identity.NewAuthority("test", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &replicas{t: t, dir: t.TempDir(), timing: timing, up: map[string]*Store{},
+	r := &testCluster{t: t, dir: t.TempDir(), timing: timing, up: map[string]*Store{},
 		ports: map[string]*rpc.Listener{}, ids: map[string]*identity.Identity{}}
 	for i := range n {
 		name := fmt.Sprintf("c%d", i+1)
@@ -67,7 +67,7 @@ func newReplicas(t testing.TB, n int, timing Timing) *replicas {
 		if r.ids[name], err = identity.Load(certs); err != nil {
 			t.Fatal(err)
 		}
-		if r.ports[name], err = rpc.Listen("127.0.0.1:0", r.ids[name], quiet()); err != nil {
+		if r.ports[name], err = rpc.Listen("127.0.0.1:0", r.ids[name], discardLogger()); err != nil {
 			t.Fatal(err)
 		}
 		r.voters = append(r.voters, Member{Name: name, Address: r.ports[name].Addr().String(), Votes: true})
@@ -86,16 +86,16 @@ func newReplicas(t testing.TB, n int, timing Timing) *replicas {
 }
 
 // start opens a store.
-func (r *replicas) start(name string) *Store {
+func (r *testCluster) start(name string) *Store {
 	r.t.Helper()
 	if r.ports[name] == nil {
 		var err error
-		if r.ports[name], err = rpc.Listen(r.address(name), r.ids[name], quiet()); err != nil {
+		if r.ports[name], err = rpc.Listen(r.address(name), r.ids[name], discardLogger()); err != nil {
 			r.t.Fatal(err)
 		}
 	}
 	s, err := Open(Config{Cluster: "test", Name: name, Dir: filepath.Join(r.dir, name), Members: r.voters,
-		Stream: raftOver{r.ports[name].Raft(), r.ids[name]}, Timing: r.timing, Log: quiet(),
+		Stream: tlsStreamLayer{r.ports[name].Raft(), r.ids[name]}, Timing: r.timing, Log: discardLogger(),
 		FetchBlob: func(_ context.Context, h job.Hash) ([]byte, error) { return r.fetch(name, h) }})
 	if err != nil {
 		r.t.Fatal(err)
@@ -106,13 +106,13 @@ func (r *replicas) start(name string) *Store {
 	return s
 }
 
-func (r *replicas) startAll() {
+func (r *testCluster) startAll() {
 	for _, v := range r.voters {
 		r.start(v.Name)
 	}
 }
 
-func (r *replicas) address(name string) string {
+func (r *testCluster) address(name string) string {
 	for _, v := range r.voters {
 		if v.Name == name {
 			return v.Address
@@ -122,7 +122,7 @@ func (r *replicas) address(name string) string {
 	return ""
 }
 
-func (r *replicas) fetch(self string, h job.Hash) ([]byte, error) {
+func (r *testCluster) fetch(self string, h job.Hash) ([]byte, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, s := range r.up {
@@ -132,12 +132,12 @@ func (r *replicas) fetch(self string, h job.Hash) ([]byte, error) {
 			}
 		}
 	}
-	return nil, errors.New("nobody has it")
+	return nil, errors.New("no replica has the blob")
 }
 
-// stop ends a store without giving its lead away first, as a crash does. (What
-// was not yet on disk is another test's concern: here the process lives on.)
-func (r *replicas) stop(name string) {
+// stop shuts a store down without transferring leadership, like a crash. Unsynced data survives,
+// because the process does; other tests cover that case.
+func (r *testCluster) stop(name string) {
 	r.mu.Lock()
 	s := r.up[name]
 	delete(r.up, name)
@@ -157,8 +157,8 @@ func (r *replicas) stop(name string) {
 	r.ports[name] = nil
 }
 
-// leader waits until one of the stores leads.
-func (r *replicas) leader() *Store {
+// leader waits for a leader and returns it.
+func (r *testCluster) leader() *Store {
 	r.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 		r.mu.Lock()
@@ -174,21 +174,21 @@ func (r *replicas) leader() *Store {
 	return nil
 }
 
-// within is a context that ends with the test's patience.
-func within(t testing.TB) context.Context {
+// testContext returns a context with a 30-second timeout.
+func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// commit proposes to whoever leads until somebody has committed it.
-func (r *replicas) commit(e state.Envelope, blobs ...state.Blob) (state.Result, uint64) {
+// commit proposes a command to the current leader, retrying until it is committed.
+func (r *testCluster) commit(e state.Envelope, blobs ...state.Blob) (state.Result, uint64) {
 	r.t.Helper()
 	var err error
 	for range 1000 {
 		var res state.Result
 		var index uint64
-		if res, index, err = r.leader().Propose(within(r.t), e, blobs...); err == nil {
+		if res, index, err = r.leader().Propose(testContext(r.t), e, blobs...); err == nil {
 			return res, index
 		}
 		time.Sleep(5 * time.Millisecond)
@@ -198,7 +198,7 @@ func (r *replicas) commit(e state.Envelope, blobs ...state.Blob) (state.Result, 
 }
 
 // configure gives the cluster a partition and a node.
-func (r *replicas) configure() {
+func (r *testCluster) configure() {
 	r.t.Helper()
 	c := partition.Cluster{Name: "test", TimeZone: "UTC",
 		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
@@ -209,10 +209,10 @@ func (r *replicas) configure() {
 	}
 }
 
-// submission is a submit of number n, with its own script.
+// submission returns the n-th submit command, with a unique script.
 func submission(n int) (state.Envelope, state.Blob) {
 	script := fmt.Appendf(nil, "#!/bin/sh\necho %d\n%s", n, bytes.Repeat([]byte("# padding\n"), 20))
-	blob := state.Blob{Hash: hashOf(script), Data: script}
+	blob := state.Blob{Hash: hashBlob(script), Data: script}
 	req := state.RequestID{1, byte(n), byte(n >> 8), byte(n >> 16)}
 	return state.NewEnvelope(&state.Submit{Jobs: []state.NewJob{{
 		Owner:    job.Owner{UID: 1000, GID: 1000, User: "user", Group: "user"},
@@ -221,7 +221,7 @@ func submission(n int) (state.Envelope, state.Blob) {
 	}}}, state.Actor{UID: 1000, User: "user"}, req), blob
 }
 
-func (r *replicas) submit(n int) (job.ID, uint64) {
+func (r *testCluster) submit(n int) (job.ID, uint64) {
 	r.t.Helper()
 	e, blob := submission(n)
 	e.FirstTry = r.leader().Now()
@@ -232,8 +232,8 @@ func (r *replicas) submit(n int) (job.ID, uint64) {
 	return res.Jobs[0], index
 }
 
-func TestNothingAcknowledgedIsLostWithTheLeader(t *testing.T) {
-	r := newReplicas(t, 3, Timing{})
+func TestFailover_KeepsAcknowledgedWrites(t *testing.T) {
+	r := newTestCluster(t, 3, Timing{})
 	r.startAll()
 	r.configure()
 	ids := map[job.ID]int{}
@@ -249,7 +249,7 @@ func TestNothingAcknowledgedIsLostWithTheLeader(t *testing.T) {
 		}
 		lost := r.leader().cfg.Name
 		r.stop(lost)
-		snap, err := r.leader().WaitIndex(within(t), index)
+		snap, err := r.leader().WaitIndex(testContext(t), index)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -260,17 +260,17 @@ func TestNothingAcknowledgedIsLostWithTheLeader(t *testing.T) {
 		}
 		r.start(lost)
 	}
-	// The same request again is the same job.
+	// A retried request returns the same job.
 	e, blob := submission(7)
 	e.FirstTry = r.leader().Now()
 	res, _ := r.commit(e, blob)
 	if !res.Repeated || len(res.Jobs) != 1 || ids[res.Jobs[0]] != 7 {
-		t.Errorf("a second try of submit 7 gave %+v", res)
+		t.Errorf("retry of submit 7 returned %+v", res)
 	}
 }
 
-func TestAllControllersAtOnce(t *testing.T) {
-	r := newReplicas(t, 3, Timing{})
+func TestRestartOfAllControllers(t *testing.T) {
+	r := newTestCluster(t, 3, Timing{})
 	r.startAll()
 	r.configure()
 	var ids []job.ID
@@ -294,8 +294,8 @@ func TestAllControllersAtOnce(t *testing.T) {
 	}
 }
 
-func TestSnapshotBringsALateReplicaUpWithItsBlobs(t *testing.T) {
-	r := newReplicas(t, 3, Timing{SnapshotCommands: 50})
+func TestLateReplica_GetsSnapshotAndBlobs(t *testing.T) {
+	r := newTestCluster(t, 3, Timing{SnapshotCommands: 50})
 	for _, name := range []string{"c1", "c2"} {
 		r.start(name)
 	}
@@ -308,7 +308,7 @@ func TestSnapshotBringsALateReplicaUpWithItsBlobs(t *testing.T) {
 		_, index = r.submit(n)
 	}
 	for _, s := range r.up {
-		if _, err := s.WaitIndex(within(t), index); err != nil {
+		if _, err := s.WaitIndex(testContext(t), index); err != nil {
 			t.Fatal(err)
 		}
 		rc := s.raft.ReloadableConfig()
@@ -324,7 +324,7 @@ func TestSnapshotBringsALateReplicaUpWithItsBlobs(t *testing.T) {
 		}
 	}
 	late := r.start("c3")
-	snap, err := late.WaitIndex(within(t), index)
+	snap, err := late.WaitIndex(testContext(t), index)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -332,25 +332,25 @@ func TestSnapshotBringsALateReplicaUpWithItsBlobs(t *testing.T) {
 		t.Errorf("at index %d its state differs from the leader's", snap.Index())
 	}
 	for _, h := range hashes {
-		if _, err := late.Blob(within(t), h); err != nil {
+		if _, err := late.Blob(testContext(t), h); err != nil {
 			t.Errorf("script %x: %v", h, err)
 		}
 	}
-	// What was fetched is kept: the others may go.
+	// Fetched blobs are stored locally, so the peers can be stopped.
 	for _, name := range []string{"c1", "c2"} {
 		r.stop(name)
 	}
 	for _, h := range hashes {
 		if _, err := late.LocalBlob(h); err != nil {
-			t.Errorf("script %x is not kept: %v", h, err)
+			t.Errorf("script %x was not stored locally: %v", h, err)
 		}
 	}
 }
 
-// A controller that lost its disk confirmed entries that only it and the dead
-// leader have. It must not elect the third, which lacks them.
-func TestAWipedReplicaDoesNotVoteBeforeItIsCaughtUp(t *testing.T) {
-	r := newReplicas(t, 3, Timing{})
+// A controller that lost its disk had acknowledged entries that only it and the dead leader had.
+// It must not elect the third controller, which lacks them.
+func TestWipedReplica_WithholdsVoteUntilCaughtUp(t *testing.T) {
+	r := newTestCluster(t, 3, Timing{})
 	r.startAll()
 	r.configure()
 	leader := r.leader().cfg.Name
@@ -375,9 +375,9 @@ func TestAWipedReplicaDoesNotVoteBeforeItIsCaughtUp(t *testing.T) {
 	}
 	r.start(behind)
 	s := r.start(wiped)
-	for deadline := time.Now().Add(20 * time.Second); s.newcomer.refused.Load() < 3; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); s.catchUp.refused.Load() < 3; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s was asked for a vote %d times in 20 s, want 3", wiped, s.newcomer.refused.Load())
+			t.Fatalf("%s was asked for a vote %d times in 20 s, want 3", wiped, s.catchUp.refused.Load())
 		}
 	}
 	if r.up[behind].Leading() != 0 || s.Leading() != 0 {
@@ -389,21 +389,21 @@ func TestAWipedReplicaDoesNotVoteBeforeItIsCaughtUp(t *testing.T) {
 			t.Errorf("job %d is lost", id)
 		}
 	}
-	// Once caught up it is a voter as the others are, also without the old leader.
-	if _, err := s.WaitIndex(within(t), r.leader().Snapshot().Index()); err != nil {
+	// Once caught up it votes normally, even without the old leader.
+	if _, err := s.WaitIndex(testContext(t), r.leader().Snapshot().Index()); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(20 * time.Second); s.newcomer.fresh.Load(); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); s.catchUp.catchingUp.Load(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("still a newcomer 20 s after it was caught up")
+			t.Fatal("still withholding its vote 20 s after catching up")
 		}
 	}
 	r.stop(r.leader().cfg.Name)
 	r.submit(20)
 }
 
-func TestSnapshotAndLogRestoreTheSame(t *testing.T) {
-	r := newReplicas(t, 1, Timing{SnapshotCommands: 1 << 40})
+func TestRestart_RestoresSnapshotAndLog(t *testing.T) {
+	r := newTestCluster(t, 1, Timing{SnapshotCommands: 1 << 40})
 	s := r.start("c1")
 	r.configure()
 	for n := range 40 {
@@ -417,7 +417,7 @@ func TestSnapshotAndLogRestoreTheSame(t *testing.T) {
 	want := s.Snapshot()
 	r.stop("c1")
 	s = r.start("c1")
-	snap, err := s.WaitIndex(within(t), want.Index())
+	snap, err := s.WaitIndex(testContext(t), want.Index())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -433,14 +433,14 @@ func TestSnapshotAndLogRestoreTheSame(t *testing.T) {
 }
 
 func TestLinearizableReads(t *testing.T) {
-	r := newReplicas(t, 3, Timing{})
+	r := newTestCluster(t, 3, Timing{})
 	r.startAll()
 	r.configure()
 	s := r.leader()
 	var readers sync.WaitGroup
 	for range 50 {
 		readers.Go(func() {
-			if err := s.Verify(within(t)); err != nil {
+			if err := s.Verify(testContext(t)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -448,8 +448,8 @@ func TestLinearizableReads(t *testing.T) {
 	readers.Wait()
 	for _, v := range r.voters {
 		if v.Name != s.cfg.Name {
-			if err := r.up[v.Name].Verify(within(t)); err == nil {
-				t.Errorf("%s confirmed a lead that it does not have", v.Name)
+			if err := r.up[v.Name].Verify(testContext(t)); err == nil {
+				t.Errorf("Verify succeeded on follower %s", v.Name)
 			}
 			r.stop(v.Name)
 		}
@@ -462,17 +462,17 @@ func TestLinearizableReads(t *testing.T) {
 		}
 	}
 	if ctx.Err() != nil {
-		t.Error("a leader without followers still confirms its lead")
+		t.Error("Verify still succeeds on a leader without followers")
 	}
 }
 
-func TestAnotherControllersDirectoryIsRefused(t *testing.T) {
-	r := newReplicas(t, 1, Timing{})
+func TestOpen_RejectsForeignDirectory(t *testing.T) {
+	r := newTestCluster(t, 1, Timing{})
 	r.start("c1")
 	r.stop("c1")
-	_, err := Open(Config{Cluster: "other", Name: "c1", Dir: filepath.Join(r.dir, "c1"), Members: r.voters, Log: quiet()})
+	_, err := Open(Config{Cluster: "other", Name: "c1", Dir: filepath.Join(r.dir, "c1"), Members: r.voters, Log: discardLogger()})
 	if err == nil {
-		t.Fatal("another cluster's directory was taken")
+		t.Fatal("Open accepted another cluster's directory")
 	}
 	t.Log(err)
 }

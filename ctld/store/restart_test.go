@@ -11,13 +11,13 @@ import (
 
 const (
 	restartJobs    = 1_000_000
-	restartScripts = 100_000 // ten jobs in a row have the same
+	restartScripts = 100_000 // each shared by ten consecutive jobs
 )
 
-// seedJobs makes a controller's directory with a million waiting jobs in a snapshot.
-func seedJobs(b *testing.B, r *replicas, name string) {
+// seedJobs creates a data directory whose Raft snapshot holds a million pending jobs.
+func seedJobs(b *testing.B, r *testCluster, name string) {
 	b.Helper()
-	seed, err := NewSeed(Config{Cluster: "test", Name: name, Dir: filepath.Join(r.dir, name), Members: r.voters, Log: quiet()})
+	seed, err := NewSeed(Config{Cluster: "test", Name: name, Dir: filepath.Join(r.dir, name), Members: r.voters, Log: discardLogger()})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func seedJobs(b *testing.B, r *replicas, name string) {
 		apply(list...)
 	}
 	if n := m.Snapshot().JobCount(); n != restartJobs {
-		b.Fatalf("%d jobs were made, want %d", n, restartJobs)
+		b.Fatalf("created %d jobs, want %d", n, restartJobs)
 	}
 	if err := seed.State(m.Snapshot()); err != nil {
 		b.Fatal(err)
@@ -53,11 +53,10 @@ func seedJobs(b *testing.B, r *replicas, name string) {
 	}
 }
 
-// BenchmarkRestart is how long a controller with a million jobs takes from its start until
-// it leads, with all of them. It is the only voter, so no election is waited for
-// but its own.
+// BenchmarkRestart measures the time from startup to leadership for a controller with a million
+// jobs. It is the only voter, so it waits only for its own election.
 func BenchmarkRestart(b *testing.B) {
-	r := newReplicas(b, 1, Timing{})
+	r := newTestCluster(b, 1, Timing{})
 	seedJobs(b, r, "c1")
 	b.ResetTimer()
 	for range b.N {

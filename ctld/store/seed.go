@@ -14,21 +14,21 @@ import (
 	"muster/state"
 )
 
-// Seed makes the data directory of a controller from a state that came from elsewhere.
+// Seed builds a controller's data directory from an existing state, such as a backup.
 type Seed struct {
-	s     *Store
+	store *Store
 	snaps raft.SnapshotStore
 }
 
-// seedTerm is raft's term of a state that no log of this cluster led to. Nodes pass over what a
-// leader says whose term is lower than one that they have heard, so it is above all terms of the
-// cluster that was lost, also if that was itself restored.
+// seedTerm returns the Raft term for a seeded state. Nodes ignore a leader whose term is lower
+// than one they have seen, so it must exceed every term of the lost cluster, even if that was
+// itself restored.
 func seedTerm() uint64 { return uint64(time.Now().Unix()) }
 
-// NewSeed begins a new directory, of a cluster with the members of cfg.
+// NewSeed starts a new data directory for a cluster with the members in cfg.
 func NewSeed(cfg Config) (*Seed, error) {
 	cfg.Timing = cfg.Timing.withDefaults()
-	if err := claim(cfg.Dir, owner{Cluster: cfg.Cluster, Name: cfg.Name}); err != nil {
+	if err := claimDir(cfg.Dir, owner{Cluster: cfg.Cluster, Name: cfg.Name}); err != nil {
 		return nil, err
 	}
 	s, snaps, err := openStopped(cfg)
@@ -38,23 +38,23 @@ func NewSeed(cfg Config) (*Seed, error) {
 	return &Seed{s, snaps}, nil
 }
 
-// Blob keeps a script or an environment.
+// AddBlob stores a script or an environment.
 func (s *Seed) Blob(data []byte) error {
-	return s.s.blobs.put(state.Blob{Hash: hashOf(data), Data: data})
+	return s.store.blobs.put(state.Blob{Hash: hashBlob(data), Data: data})
 }
 
-// State makes a root what the controller begins with. The blobs that it names must be
-// there. It returns when all is on disk.
+// SetState durably stores snap as the controller's initial state. The blobs that it references
+// must have been added.
 func (s *Seed) State(snap *state.Snapshot) error {
-	if err := s.s.blobs.flush(); err != nil {
+	if err := s.store.blobs.flush(); err != nil {
 		return err
 	}
 	term := seedTerm()
-	if err := s.s.bolt.SetUint64([]byte("CurrentTerm"), term); err != nil {
-		return fmt.Errorf("raft log in %s: %w", s.s.cfg.Dir, err)
+	if err := s.store.bolt.SetUint64([]byte("CurrentTerm"), term); err != nil {
+		return fmt.Errorf("set Raft term in %s: %w", s.store.cfg.Dir, err)
 	}
-	_, trans := raft.NewInmemTransport("") // it only writes addresses into the snapshot
-	sink, err := s.snaps.Create(raft.SnapshotVersionMax, snap.Index(), term, configuration(s.s.cfg.Members), 1, trans)
+	_, trans := raft.NewInmemTransport("") // only used to encode addresses in the snapshot
+	sink, err := s.snaps.Create(raft.SnapshotVersionMax, snap.Index(), term, raftConfiguration(s.store.cfg.Members), 1, trans)
 	if err != nil {
 		return err
 	}
@@ -69,11 +69,11 @@ func (s *Seed) State(snap *state.Snapshot) error {
 	if err := sink.Close(); err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(s.s.cfg.Dir, newcomerFile)); err != nil {
+	if err := os.Remove(filepath.Join(s.store.cfg.Dir, catchUpFile)); err != nil {
 		return err
 	}
-	return durable.SyncDir(s.s.cfg.Dir)
+	return durable.SyncDir(s.store.cfg.Dir)
 }
 
 // Close closes the files.
-func (s *Seed) Close() error { return s.s.closeStopped() }
+func (s *Seed) Close() error { return s.store.closeStopped() }

@@ -13,53 +13,53 @@ import (
 	"muster/state"
 )
 
-// logSize counts what the log has gained since the last snapshot. Raft itself
-// counts entries only, and one of ours may hold a thousand commands.
-type logSize struct {
+// logGrowth tracks the growth of the log since the last Raft snapshot. Raft counts only entries,
+// but one entry may hold a thousand commands.
+type logGrowth struct {
 	mu       sync.Mutex
-	now      mark
-	grown    chan struct{} // has one element when somebody should look
-	restored chan struct{} // has one element after a restore
+	stats    logStats
+	grown    chan struct{} // signaled when the log has grown
+	restored chan struct{} // signaled after a snapshot restore
 }
 
-// mark is an amount of log.
-type mark struct{ bytes, commands, entries uint64 }
+// logStats measures a span of the log.
+type logStats struct{ bytes, commands, entries uint64 }
 
-func newLogSize() *logSize {
-	return &logSize{grown: make(chan struct{}, 1), restored: make(chan struct{}, 1)}
+func newLogGrowth() *logGrowth {
+	return &logGrowth{grown: make(chan struct{}, 1), restored: make(chan struct{}, 1)}
 }
 
-func (l *logSize) add(bytes, commands int) {
+func (l *logGrowth) add(bytes, commands int) {
 	l.mu.Lock()
-	l.now.bytes += uint64(bytes)
-	l.now.commands += uint64(commands)
-	l.now.entries++
+	l.stats.bytes += uint64(bytes)
+	l.stats.commands += uint64(commands)
+	l.stats.entries++
 	l.mu.Unlock()
 	wake(l.grown)
 }
 
-func (l *logSize) mark() mark {
+func (l *logGrowth) current() logStats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.now
+	return l.stats
 }
 
-// cut takes off what a snapshot covers.
-func (l *logSize) cut(m mark) {
+// subtract removes the part of the log that a Raft snapshot covers.
+func (l *logGrowth) subtract(m logStats) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.now.bytes -= min(m.bytes, l.now.bytes)
-	l.now.commands -= min(m.commands, l.now.commands)
-	l.now.entries -= min(m.entries, l.now.entries)
+	l.stats.bytes -= min(m.bytes, l.stats.bytes)
+	l.stats.commands -= min(m.commands, l.stats.commands)
+	l.stats.entries -= min(m.entries, l.stats.entries)
 }
 
-func (l *logSize) reset() {
+func (l *logGrowth) reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.now = mark{}
+	l.stats = logStats{}
 }
 
-func (l *logSize) wakeBlobs() { wake(l.restored) }
+func (l *logGrowth) signalRestored() { wake(l.restored) }
 
 func wake(ch chan struct{}) {
 	select {
@@ -69,45 +69,45 @@ func wake(ch chan struct{}) {
 }
 
 const (
-	// trailingBytes of log are kept behind a snapshot, so that a follower
-	// that was away for a moment gets entries and no whole snapshot.
+	// trailingBytes of log are retained after a Raft snapshot, so that a briefly disconnected
+	// follower can catch up from the log.
 	trailingBytes = 16 << 20
 	minTrailing   = 64
 	maxTrailing   = 10_240
 )
 
-// trailing turns trailingBytes into a count of entries of the size seen lately.
-func trailing(m mark) uint64 {
+// trailingEntries converts trailingBytes to an entry count, using the recent average entry size.
+func trailingEntries(m logStats) uint64 {
 	if m.entries == 0 || m.bytes == 0 {
 		return maxTrailing
 	}
 	return min(max(trailingBytes*m.entries/m.bytes, minTrailing), maxTrailing)
 }
 
-// takeSnapshots asks raft for a snapshot when the log has grown enough. One that
-// failed is tried again after a while, not at each entry.
-func (s *Store) takeSnapshots(ctx context.Context) {
+// snapshotLoop takes a Raft snapshot whenever the log has grown enough. After a failure it backs
+// off instead of retrying on every entry.
+func (s *Store) snapshotLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.fsm.size.grown:
+		case <-s.fsm.growth.grown:
 		}
-		m := s.fsm.size.mark()
+		m := s.fsm.growth.current()
 		if m.bytes < s.cfg.Timing.SnapshotBytes && m.commands < s.cfg.Timing.SnapshotCommands {
 			continue
 		}
 		if err := s.Compact(); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Error("snapshot failed; it is tried again", "err", err)
-			pause(ctx, 10*time.Second)
+			s.cfg.Log.Error("failed to take Raft snapshot; will retry", "err", err)
+			sleepJittered(ctx, 10*time.Second)
 		}
 	}
 }
 
-// Compact writes the state to disk and cuts the log.
+// Compact takes a Raft snapshot and truncates the log.
 func (s *Store) Compact() error {
 	rc := s.raft.ReloadableConfig()
-	rc.TrailingLogs = trailing(s.fsm.size.mark())
+	rc.TrailingLogs = trailingEntries(s.fsm.growth.current())
 	if err := s.raft.ReloadConfig(rc); err != nil {
 		return err
 	}
@@ -118,47 +118,47 @@ func (s *Store) Compact() error {
 	return err
 }
 
-// sweepEvery is the time between two looks for blobs that no job names.
-const sweepEvery = 10 * time.Minute
+// sweepInterval is the time between garbage collections of blobs.
+const sweepInterval = 10 * time.Minute
 
-// keepBlobs fetches what a restored snapshot names and this replica lacks, and
-// removes what no job names any more.
-func (s *Store) keepBlobs(ctx context.Context) {
-	tick := time.NewTicker(sweepEvery)
+// blobMaintenanceLoop fetches missing blobs after a snapshot restore and periodically deletes
+// unreferenced ones.
+func (s *Store) blobMaintenanceLoop(ctx context.Context) {
+	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.fsm.size.restored:
+		case <-s.fsm.growth.restored:
 			s.fetchMissing(ctx)
 		case <-tick.C:
 			applied := func() uint64 { return s.Snapshot().Index() }
 			refs := func(h job.Hash) int { return s.Snapshot().Blob(h) }
 			if n, err := s.blobs.sweep(applied, refs); err != nil {
-				s.cfg.Log.Warn("old scripts and environments could not be removed", "err", err)
+				s.cfg.Log.Warn("failed to remove unreferenced scripts and environments", "err", err)
 			} else if n > 0 {
-				s.cfg.Log.Debug("removed old scripts and environments", "files", n)
+				s.cfg.Log.Debug("removed unreferenced scripts and environments", "count", n)
 			}
 		}
 	}
 }
 
-// Lacks is how many scripts and environments of jobs this replica has yet to fetch, and one more
-// while it may not vote for the lack of log.
+// CatchUpBacklog returns the number of blobs that this replica still has to fetch, plus one while
+// it withholds its vote because its log is behind.
 func (s *Store) Lacks() uint64 {
-	n := s.lacks.Load()
-	if s.newcomer.fresh.Load() {
+	n := s.missingBlobs.Load()
+	if s.catchUp.catchingUp.Load() {
 		n++
 	}
 	return n
 }
 
-// fetchMissing goes through all jobs once. What no controller has now is fetched
-// when it is asked for.
+// fetchMissing makes one pass over all jobs and fetches their missing blobs. A blob that no
+// controller can supply now is fetched on demand.
 func (s *Store) fetchMissing(ctx context.Context) {
 	if s.cfg.FetchBlob == nil {
-		s.lacks.Store(0)
+		s.missingBlobs.Store(0)
 		return
 	}
 	missing := map[job.Hash]bool{}
@@ -169,39 +169,39 @@ func (s *Store) fetchMissing(ctx context.Context) {
 			}
 		}
 	}
-	s.lacks.Store(uint64(len(missing)))
+	s.missingBlobs.Store(uint64(len(missing)))
 	defer func() {
-		if s.lacks.Load() > 0 && ctx.Err() == nil { // nobody has them now
-			time.AfterFunc(sweepEvery, s.fsm.size.wakeBlobs)
+		if s.missingBlobs.Load() > 0 && ctx.Err() == nil { // no peer has them right now
+			time.AfterFunc(sweepInterval, s.fsm.growth.signalRestored)
 		}
 	}()
 	for h := range missing {
 		for try := 1; try <= 5 && ctx.Err() == nil; try++ {
 			_, err := s.fetch(ctx, h)
 			if err == nil {
-				s.lacks.Add(^uint64(0))
+				s.missingBlobs.Add(^uint64(0))
 				break
 			}
-			s.cfg.Log.Warn("a script or environment is missing here and could not be fetched", "hash", h, "try", try, "err", err)
-			pause(ctx, time.Duration(try)*time.Second)
+			s.cfg.Log.Warn("failed to fetch missing script or environment", "hash", h, "attempt", try, "err", err)
+			sleepJittered(ctx, time.Duration(try)*time.Second)
 		}
 	}
 }
 
-// fetch gets a blob from another controller and keeps it.
+// fetch gets a blob from another controller and stores it.
 func (s *Store) fetch(ctx context.Context, h job.Hash) ([]byte, error) {
 	data, err := s.cfg.FetchBlob(ctx, h)
 	if err != nil {
 		return nil, err
 	}
-	if hashOf(data) != h {
-		return nil, errors.New("another controller sent a blob that does not have the hash asked for")
+	if hashBlob(data) != h {
+		return nil, errors.New("blob from another controller does not match the requested hash")
 	}
 	return data, s.blobs.put(state.Blob{Hash: h, Data: data})
 }
 
-// pause waits for about d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
+// sleepJittered sleeps for between d/2 and 3d/2, or until ctx is done.
+func sleepJittered(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d/2 + rand.N(d))
 	defer t.Stop()
 	select {

@@ -9,97 +9,95 @@ import (
 	"muster/job"
 )
 
-// stateTime is the time that entries carry. On the leader it is the monotonic
-// clock laid on the state time that was found at the election, pulled towards
-// the median of the controllers' wall clocks by at most one part in ten: it never
-// runs backwards and never jumps, whatever is done to the wall clocks.
+// stateTime is the clock that timestamps Raft entries. On the leader it starts from the state time
+// found at election and advances with the monotonic clock, slewed by at most 10% toward the median
+// of the controllers' wall clocks. It never runs backwards or jumps, whatever happens to the wall
+// clocks.
 type stateTime struct {
 	clock clock.Clock
 
 	mu     sync.Mutex
-	last   time.Time     // reading of the clock that ns belongs to
-	ns     time.Duration // state time, since the epoch; 0: never set
-	others map[string]reading
-	before carried
-	told   bool // since the start, by a leader or an election: ns is more than what the log says
+	last   time.Time     // clock reading that corresponds to ns
+	ns     time.Duration // state time since the epoch; 0 if never set
+	peers  map[string]peerClock
+	saved  savedTime
+	synced bool // set by a leader or an election since startup, not just from the log
 }
 
-// reading is what another controller's wall clock showed when ours showed at. What
-// it shows later is reckoned on our monotonic clock, so that a jump of our own
-// wall clock does not move it.
-type reading struct {
-	wall time.Duration // since the epoch
+// peerClock is another controller's wall clock at local time at. It is extrapolated with the local
+// monotonic clock, so a jump of the local wall clock does not affect it.
+type peerClock struct {
+	wall time.Duration // since the Unix epoch
 	at   time.Time
 }
 
-// carried is a state time that an earlier process of this controller had at a
-// moment of the same boot of its machine.
-type carried struct {
-	state time.Duration // 0: none
+// savedTime is the state time that a previous process had at local time at, during the same boot.
+type savedTime struct {
+	state time.Duration // 0 if unknown
 	at    time.Time
 }
 
 const (
-	// pull is the largest share of the time that went by by which state time is
-	// moved towards the wall clocks.
-	pull = 10
-	// startTime is how long a controller may take from its start until it leads, at most.
-	startTime = time.Minute
-	// clockAge is how long the clock of a controller that no longer answers counts.
-	clockAge = time.Hour
+	// slewDivisor limits slewing to 1/slewDivisor of the elapsed time.
+	slewDivisor = 10
+	// maxStartupTime is the longest that a controller takes from startup to leadership.
+	maxStartupTime = time.Minute
+	// maxPeerClockAge is how long the clock of an unresponsive controller is still used.
+	maxPeerClockAge = time.Hour
 )
 
 func newStateTime(c clock.Clock) *stateTime {
-	return &stateTime{clock: c, others: map[string]reading{}}
+	return &stateTime{clock: c, peers: map[string]peerClock{}}
 }
 
-// hear takes what another controller's wall clock showed when ours showed at.
-func (s *stateTime) hear(name string, wall, at time.Time) {
+// observePeerClock records that another controller's wall clock read wall at local time at.
+func (s *stateTime) observePeerClock(name string, wall, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.others[name] = reading{time.Duration(wall.UnixNano()), at}
+	s.peers[name] = peerClock{time.Duration(wall.UnixNano()), at}
 }
 
-// carry takes over the state time t that an earlier process had some time ago.
-func (s *stateTime) carry(t job.Time, ago time.Duration) {
+// restore records that a previous process had state time t the given duration ago.
+func (s *stateTime) restore(t job.Time, ago time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.before = carried{time.Duration(t) * time.Millisecond, s.clock.Now().Add(-ago)}
+	s.saved = savedTime{time.Duration(t) * time.Millisecond, s.clock.Now().Add(-ago)}
 }
 
-// found lays the clock on a state time that was found in the log. A later
-// state time than ours moves it on; an earlier one changes nothing. With none
-// (a cluster's first start) it begins at the wall clocks. If nobody has led since
-// an earlier process of this controller ended, the time that went by since counts, and
-// so does that in which it started if no leader has told it the time. Where its wall clock and
-// that time differ, state time may have been pulled, but not by more than its rate.
-func (s *stateTime) found(t job.Time) {
+// startLeading initializes the clock on election from t, the last state time in the log. It only
+// moves the clock forward. A new cluster (t is 0) starts at the wall clocks.
+//
+// If there was no leader since this controller's previous process exited, the downtime is added.
+// So is this controller's startup time, if it has not heard from a leader. Where that estimate is
+// ahead of the wall clock, state time may have been slewed back, but by no more than the slew rate
+// allows.
+func (s *stateTime) startLeading(t job.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.clock.Now()
 	s.advance(now)
 	at := time.Duration(t) * time.Millisecond
 	if t == 0 && s.ns == 0 {
-		at = s.wall(now)
+		at = s.medianWall(now)
 	}
-	if b := s.before; b.state != 0 && t != 0 {
-		went := b.state + max(0, now.Sub(b.at))
+	if b := s.saved; b.state != 0 && t != 0 {
+		extrapolated := b.state + max(0, now.Sub(b.at))
 		switch {
-		case at <= b.state: // nobody has led since
-			at = went
-		case went-at <= startTime: // others have, and died while this one started
-			at = max(at, min(went, max(s.wall(now), went-now.Sub(b.at)/pull)))
+		case at <= b.state: // no leader since then
+			at = extrapolated
+		case extrapolated-at <= maxStartupTime: // another leader died while this controller was starting
+			at = max(at, min(extrapolated, max(s.medianWall(now), extrapolated-now.Sub(b.at)/slewDivisor)))
 		}
 	}
-	s.before = carried{}
-	s.told = true
+	s.saved = savedTime{}
+	s.synced = true
 	if at > s.ns {
 		s.ns = at
 		s.last = now
 	}
 }
 
-// follow takes over the state time of the leader's last entry.
+// follow adopts the state time of the last applied entry.
 func (s *stateTime) follow(t job.Time) {
 	if t == 0 {
 		return
@@ -110,9 +108,9 @@ func (s *stateTime) follow(t job.Time) {
 	s.last = s.clock.Now()
 }
 
-// heard moves the clock on to the state time that the leader has: its last entry may have
-// been long ago, and this controller away since.
-func (s *stateTime) heard(t job.Time) {
+// syncToLeader advances the clock to the leader's current state time. The last entry may be old,
+// and this controller may have been down since.
+func (s *stateTime) syncToLeader(t job.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.clock.Now()
@@ -121,11 +119,11 @@ func (s *stateTime) heard(t job.Time) {
 		s.ns = at
 		s.last = now
 	}
-	s.before = carried{}
-	s.told = true
+	s.saved = savedTime{}
+	s.synced = true
 }
 
-// now is the present state time, 0 before the first call of found.
+// now returns the current state time, or 0 if it was never set.
 func (s *stateTime) now() job.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,43 +131,42 @@ func (s *stateTime) now() job.Time {
 	return job.Time(s.ns / time.Millisecond)
 }
 
-// known is the present state time if it may be kept for a later process: until a leader was
-// heard, the time since the last entry is missing in it.
-func (s *stateTime) known() (t job.Time, ok bool) {
+// persistable returns the current state time and whether it may be saved for the next process.
+// Before any contact with a leader it lacks the time since the last entry.
+func (s *stateTime) persistable() (t job.Time, ok bool) {
 	t = s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return t, s.told && t != 0
+	return t, s.synced && t != 0
 }
 
-// wallNow is the median of the controllers' wall clocks.
+// wallNow returns the median of the controllers' wall clocks.
 func (s *stateTime) wallNow() job.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return job.Time(s.wall(s.clock.Now()) / time.Millisecond)
+	return job.Time(s.medianWall(s.clock.Now()) / time.Millisecond)
 }
 
 func (s *stateTime) advance(now time.Time) {
 	if s.ns == 0 {
 		return
 	}
-	passed := now.Sub(s.last)
-	if passed <= 0 {
+	elapsed := now.Sub(s.last)
+	if elapsed <= 0 {
 		return
 	}
 	s.last = now
-	s.ns += passed
-	behind := s.wall(now) - s.ns
-	s.ns += min(max(behind, -passed/pull), passed/pull)
+	s.ns += elapsed
+	behind := s.medianWall(now) - s.ns
+	s.ns += min(max(behind, -elapsed/slewDivisor), elapsed/slewDivisor)
 }
 
-// wall is the median of the wall clocks that are known; between two in the middle
-// it is half way.
-func (s *stateTime) wall(now time.Time) time.Duration {
+// medianWall returns the median of the known wall clocks, or the mean of the middle two.
+func (s *stateTime) medianWall(now time.Time) time.Duration {
 	clocks := []time.Duration{time.Duration(now.UnixNano())}
-	for _, r := range s.others {
-		if passed := now.Sub(r.at); passed >= 0 && passed < clockAge {
-			clocks = append(clocks, r.wall+passed)
+	for _, r := range s.peers {
+		if elapsed := now.Sub(r.at); elapsed >= 0 && elapsed < maxPeerClockAge {
+			clocks = append(clocks, r.wall+elapsed)
 		}
 	}
 	slices.Sort(clocks)

@@ -8,26 +8,26 @@ import (
 	"muster/job"
 )
 
-func TestStateTimeBeginsAtTheWallClock(t *testing.T) {
+func TestStateTime_StartsAtWallClock(t *testing.T) {
 	wall := time.UnixMilli(1_800_000_000_000)
 	s := newStateTime(clock.NewFake(wall))
 	if got := s.now(); got != 0 {
 		t.Errorf("before an election it is %d, want 0", got)
 	}
-	s.found(0)
+	s.startLeading(0)
 	if got := s.now(); got != job.TimeOf(wall) {
 		t.Errorf("a new cluster begins at %d, want %d", got, job.TimeOf(wall))
 	}
 }
 
-func TestStateTimeNeverJumpsNorRunsBack(t *testing.T) {
+func TestStateTime_Monotonic(t *testing.T) {
 	const hour = time.Hour
 	for _, c := range []struct {
 		name  string
-		found time.Duration // against the wall clock
-		want  time.Duration // what ten seconds of the clock make of it
+		found time.Duration // offset from the wall clock
+		want  time.Duration // state time that passes in ten seconds
 	}{
-		{"level", 0, 10 * time.Second},
+		{"in sync", 0, 10 * time.Second},
 		{"behind", -hour, 11 * time.Second},
 		{"ahead", hour, 9 * time.Second},
 		{"a little behind", -300 * time.Millisecond, 10*time.Second + 300*time.Millisecond},
@@ -36,7 +36,7 @@ func TestStateTimeNeverJumpsNorRunsBack(t *testing.T) {
 			f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
 			s := newStateTime(f)
 			begin := job.TimeOf(f.Now()).Add(c.found)
-			s.found(begin)
+			s.startLeading(begin)
 			last := s.now()
 			for range 100 {
 				f.Advance(100 * time.Millisecond)
@@ -53,72 +53,72 @@ func TestStateTimeNeverJumpsNorRunsBack(t *testing.T) {
 	}
 }
 
-// A controller that leads right after its start does not go on from the last entry, though
-// others have led while it was away: its own clock went on.
-func TestStateTimeOfALeaderThatWasAway(t *testing.T) {
+// A controller elected right after startup resumes from its own saved clock, not from the last
+// entry, even if others led while it was down.
+func TestStateTime_LeaderAfterRestart(t *testing.T) {
 	const begin = 1_800_000_000_000
 	f := clock.NewFake(time.UnixMilli(begin + 60_000))
 	s := newStateTime(f)
-	s.carry(begin, time.Minute) // what the process before knew
-	s.follow(begin + 40_000)    // the last entry of another leader
-	s.found(begin + 40_000)
+	s.restore(begin, time.Minute) // saved by the previous process
+	s.follow(begin + 40_000)      // another leader's last entry
+	s.startLeading(begin + 40_000)
 	if got := s.now(); got != begin+60_000 {
 		t.Errorf("elected at state time %d, want %d", got, begin+60_000)
 	}
 	s = newStateTime(f)
-	s.carry(begin+50_000, time.Minute) // state time was ahead of the clocks, or this one is behind
+	s.restore(begin+50_000, time.Minute) // state time was ahead of the wall clocks, or this clock is behind
 	s.follow(begin + 55_000)
-	s.found(begin + 55_000)
+	s.startLeading(begin + 55_000)
 	if got, want := s.now(), job.Time(begin+50_000+54_000); got != want {
-		t.Errorf("it is moved to %d, want %d: a minute pulls it back by a tenth of that at most", got, want)
+		t.Errorf("got state time %d, want %d: slewing removes at most a tenth of a minute", got, want)
 	}
 }
 
-// All controllers are killed every two seconds, and led by one whose wall clock is an hour
-// behind each time: state time keeps up, but for what it may be pulled.
-func TestStateTimeWithAWrongClockAndShortLives(t *testing.T) {
+// All controllers are killed every two seconds, and each new leader's wall clock is an hour
+// behind. State time must keep up, apart from slewing.
+func TestStateTime_WrongClockAndFrequentRestarts(t *testing.T) {
 	const begin, life = 1_800_000_000_000, 2 * time.Second
 	f := clock.NewFake(time.UnixMilli(begin).Add(-time.Hour))
 	kept := job.Time(begin)
 	entry := job.Time(begin)
 	for range 100 {
 		s := newStateTime(f)
-		s.carry(kept, life)
+		s.restore(kept, life)
 		s.follow(entry)
-		s.found(entry)
-		entry = s.now() // of this leader's only entry
-		f.Advance(carryFirst)
-		kept, _ = s.known()
+		s.startLeading(entry)
+		entry = s.now() // time of this leader's only entry
+		f.Advance(firstClockSaveInterval)
+		kept, _ = s.persistable()
 		f.Advance(life)
 	}
-	if passed := 100 * (life + carryFirst); entry.Sub(begin) < passed*8/10 {
-		t.Errorf("in %s state time moved by %s", passed, entry.Sub(begin))
+	if elapsed := 100 * (life + firstClockSaveInterval); entry.Sub(begin) < elapsed*8/10 {
+		t.Errorf("in %s state time moved by %s", elapsed, entry.Sub(begin))
 	}
 }
 
-// What is kept for a later process is no time of which the log alone tells.
-func TestOnlyATimeThatWasToldIsKept(t *testing.T) {
+// A state time known only from the log is not saved for the next process.
+func TestStateTime_PersistableOnlyAfterSync(t *testing.T) {
 	s := newStateTime(clock.NewFake(time.UnixMilli(1_800_000_000_000)))
 	s.follow(1000)
-	if _, ok := s.known(); ok {
-		t.Error("the time of an old entry is kept")
+	if _, ok := s.persistable(); ok {
+		t.Error("the time of an old entry is persistable")
 	}
-	s.heard(2000)
-	if got, ok := s.known(); !ok || got != 2000 {
-		t.Errorf("after a leader was heard %d is kept (%v), want 2000", got, ok)
+	s.syncToLeader(2000)
+	if got, ok := s.persistable(); !ok || got != 2000 {
+		t.Errorf("after leader contact: got %d (%v), want 2000", got, ok)
 	}
 }
 
-func TestStateTimeOfALaterLeader(t *testing.T) {
+func TestStateTime_ElectionNeverMovesBack(t *testing.T) {
 	f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
 	s := newStateTime(f)
 	s.follow(1000)
 	f.Advance(time.Second)
-	s.found(1500) // the log's last entry is older than what has passed since
+	s.startLeading(1500) // the last log entry is older than the local clock
 	if got := s.now(); got < 2000 {
 		t.Errorf("elected at state time %d, want at least 2000", got)
 	}
-	s.found(500)
+	s.startLeading(500)
 	if got := s.now(); got < 2000 {
 		t.Errorf("an earlier time moved it back to %d", got)
 	}

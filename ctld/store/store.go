@@ -1,6 +1,10 @@
-// Package store keeps the replicated state of one controller: raft with its log
-// and snapshots, the blobs beside them, and the batcher that gathers commands
-// into raft entries.
+// Package store holds one controller's replica of the cluster state.
+//
+// A Store combines Raft (hashicorp/raft) with its log and snapshots, the state machine from
+// package state, a batcher that packs commands into Raft entries, a blob store for scripts and
+// environments, and the clock that timestamps entries. Writes go through Propose and Submit; reads
+// use Snapshot, preceded by Verify if they must be linearizable. Recover and Seed prepare a data
+// directory offline. See DESIGN.md for an overview.
 package store
 
 import (
@@ -25,44 +29,42 @@ import (
 	"muster/state"
 )
 
-// Config is what a store needs to know.
+// Config configures a Store.
 type Config struct {
 	Cluster string
-	Name    string           // of this controller
-	Dir     string           // data directory, made if it is not there
-	Members []Member         // of a new cluster; of an old one, where they are found
-	Join    bool             // do not begin a new cluster: with an empty directory, wait to be added to one
-	Stream  raft.StreamLayer // carries raft's own connections
+	Name    string           // name of this controller
+	Dir     string           // data directory; created if missing
+	Members []Member         // initial members of a new cluster; later only their addresses are used
+	Join    bool             // with an empty directory, wait to be added instead of bootstrapping
+	Stream  raft.StreamLayer // carries Raft's connections
 	Timing  Timing
 	Log     *slog.Logger
-	Clock   clock.Clock // nil: the system's
-	// Lead runs while this controller leads: from the moment at which all that
-	// earlier leaders acknowledged is applied, until ctx ends. It must return
-	// promptly then.
+	Clock   clock.Clock // nil means the system clock
+	// Lead runs while this controller is the leader. It is called once everything that earlier
+	// leaders acknowledged is applied, and must return promptly when ctx is done.
 	Lead func(ctx context.Context, term uint64)
-	// Restoring is called before a snapshot is restored, and what it returns after that; nil:
-	// nothing is.
+	// OnRestore, if set, is called before a Raft snapshot is restored. The function it returns is
+	// called afterwards.
 	Restoring func() (done func())
-	// FetchBlob gets a blob from another controller.
+	// FetchBlob fetches a blob from another controller.
 	FetchBlob func(ctx context.Context, h job.Hash) ([]byte, error)
 }
 
-// Timing holds raft's timers and the bounds on its log. The zero value of each
-// means its default.
+// Timing holds Raft's timeouts and snapshot thresholds. Zero values select the defaults.
 type Timing struct {
-	Heartbeat time.Duration // silence of the leader after which a follower asks for votes, at random up to twice it
+	Heartbeat time.Duration // a follower starts an election after 1 to 2 times this without contact
 	Election  time.Duration // how long a candidate waits for votes
-	Lease     time.Duration // a leader that reaches no majority for so long steps down; at most Heartbeat
-	// SnapshotBytes and SnapshotCommands bound the log: a snapshot is taken
-	// when the entries since the last one have so much of either.
+	// A leader steps down after this long without a quorum; at most Heartbeat.
+	Lease time.Duration
+	// SnapshotBytes and SnapshotCommands trigger a Raft snapshot when the entries since the last
+	// one reach either amount.
 	SnapshotBytes    uint64
 	SnapshotCommands uint64
 }
 
-// Defaults: a new leader within about a second of the old one's death. A follower
-// refuses its vote as long as it believes in the old leader, so two of them have to
-// lose patience, and a candidate that was refused waits once more. A controller
-// that gets no processor for a third of a second keeps its lead.
+// The defaults elect a new leader within about a second. A follower withholds its vote while it
+// still believes in the old leader, so two followers must time out, and a rejected candidate waits
+// another round. A leader that gets no CPU for a third of a second keeps its leadership.
 const (
 	defaultHeartbeat        = 400 * time.Millisecond
 	defaultElection         = 400 * time.Millisecond
@@ -89,56 +91,64 @@ func (t Timing) withDefaults() Timing {
 	return t
 }
 
-// Store is one replica. Its methods may be called from any goroutine.
+// Store is one replica of the cluster state. It is safe for concurrent use.
 type Store struct {
-	cfg      Config
-	raft     *raft.Raft
-	running  atomic.Pointer[raft.Raft] // raft, for those who may come before it is there
-	bolt     *boltdb.BoltStore         // terms and votes, and the log behind log
-	log      *wal.Log
-	trans    *raft.NetworkTransport
-	newcomer *newcomer // trans, as raft sees it
-	fsm      *fsm
-	blobs    *blobs
-	time     *stateTime
-	batch    *batcher
-	verify   coalesce.Group[struct{}]
-	awake    *awake
-	lacks    atomic.Uint64 // blobs that jobs name and that are not here, as of the last look
-	notify   chan bool     // of leadership, from raft
-	seen     chan struct{} // has one element when another leader was seen
+	cfg           Config
+	raft          *raft.Raft
+	running       atomic.Pointer[raft.Raft] // raft, for callers that may run before it is set
+	bolt          *boltdb.BoltStore         // stable store, and backing store of log
+	log           *wal.Log
+	trans         *raft.NetworkTransport
+	catchUp       *catchUpTransport // wraps trans for Raft
+	fsm           *fsm
+	blobs         *blobStore
+	time          *stateTime
+	batch         *batcher
+	verify        coalesce.Group[struct{}]
+	pauses        *pauseDetector
+	missingBlobs  atomic.Uint64 // referenced blobs not present here, as of the last check
+	notify        chan bool     // leadership changes from Raft
+	leaderChanged chan struct{} // signaled when the known leader changes
 
-	leading atomic.Uint64          // term in which Lead runs, 0: it does not
-	held    atomic.Pointer[string] // why no command is taken; nil: they are
-	stop    context.CancelFunc
-	tasks   sync.WaitGroup
-	failed  chan struct{} // closed when the replica must stop
-	down    chan struct{} // closed when raft has been shut down
-	once    sync.Once
-	err     error // why, set before failed is closed
+	leaderTerm  atomic.Uint64          // term in which Config.Lead is running, or 0
+	blockReason atomic.Pointer[string] // reason for rejecting commands, or nil
+	stop        context.CancelFunc
+	tasks       sync.WaitGroup
+	failed      chan struct{} // closed on a fatal error
+	down        chan struct{} // closed after Raft has shut down
+	failOnce    sync.Once
+	err         error // set before failed is closed
 }
 
-// Open starts a replica. A fresh data directory gets the configuration with all
-// Members; the same on each of them, so it does not matter who is first.
+// Open starts a replica. An empty data directory is bootstrapped with cfg.Members, unless cfg.Join
+// is set. All members bootstrap the same configuration, so their start order does not matter.
 func Open(cfg Config) (*Store, error) {
 	cfg.Timing = cfg.Timing.withDefaults()
 	if cfg.Clock == nil {
 		cfg.Clock = clock.System{}
 	}
-	if err := claim(cfg.Dir, owner{Cluster: cfg.Cluster, Name: cfg.Name}); err != nil {
+	if err := claimDir(cfg.Dir, owner{Cluster: cfg.Cluster, Name: cfg.Name}); err != nil {
 		return nil, err
 	}
-	if err := refuseDiverged(cfg.Dir); err != nil {
+	if err := checkNotDiverged(cfg.Dir); err != nil {
 		return nil, err
 	}
 	files, err := openBlobs(filepath.Join(cfg.Dir, "blobs"))
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, blobs: files, time: newStateTime(cfg.Clock), notify: make(chan bool, 16), awake: newAwake(cfg.Timing.Lease),
-		seen: make(chan struct{}, 1), failed: make(chan struct{}), down: make(chan struct{})}
+	s := &Store{
+		cfg:           cfg,
+		blobs:         files,
+		time:          newStateTime(cfg.Clock),
+		pauses:        newPauseDetector(cfg.Timing.Lease),
+		notify:        make(chan bool, 16),
+		leaderChanged: make(chan struct{}, 1),
+		failed:        make(chan struct{}),
+		down:          make(chan struct{}),
+	}
 	s.fsm = newFSM(s)
-	s.carryTime()
+	s.restoreClock()
 	if err := s.openRaft(); err != nil {
 		return nil, errors.Join(err, files.close())
 	}
@@ -146,21 +156,21 @@ func Open(cfg Config) (*Store, error) {
 	s.stop = cancel
 	s.batch = newBatcher(s)
 	s.tasks.Go(func() { s.batch.run(ctx) })
-	s.tasks.Go(s.batch.collect)
-	s.tasks.Go(func() { s.awake.watch(ctx) })
+	s.tasks.Go(s.batch.deliverResults)
+	s.tasks.Go(func() { s.pauses.run(ctx) })
 	s.tasks.Go(func() { s.watchLeadership(ctx) })
-	s.tasks.Go(func() { s.takeSnapshots(ctx) })
-	s.tasks.Go(func() { s.keepBlobs(ctx) })
-	s.tasks.Go(func() { s.keepTime(ctx) })
+	s.tasks.Go(func() { s.snapshotLoop(ctx) })
+	s.tasks.Go(func() { s.blobMaintenanceLoop(ctx) })
+	s.tasks.Go(func() { s.saveClockLoop(ctx) })
 	return s, nil
 }
 
-// Close gives the lead away, if this controller has it, and stops. Nothing that
-// was acknowledged depends on it.
+// Close transfers leadership, if this controller has it, and stops the replica. Acknowledged
+// changes are durable without it.
 func (s *Store) Close() error {
-	if s.raft.State() == raft.Leader && s.voters() > 1 {
+	if s.raft.State() == raft.Leader && s.countVoters() > 1 {
 		if err := s.raft.LeadershipTransfer().Error(); err != nil {
-			s.cfg.Log.Warn("the lead could not be given away; the others elect a leader by themselves", "err", err)
+			s.cfg.Log.Warn("failed to transfer leadership before shutdown; the other controllers will hold an election", "err", err)
 		}
 	}
 	s.stop()
@@ -170,10 +180,10 @@ func (s *Store) Close() error {
 	return errors.Join(err, s.trans.Close(), s.log.Close(), s.bolt.Close(), s.blobs.close())
 }
 
-// Failed is closed when the replica cannot go on; Err says why.
+// Failed returns a channel that is closed when the replica hits a fatal error; see Err.
 func (s *Store) Failed() <-chan struct{} { return s.failed }
 
-// Err is why Failed was closed.
+// Err returns the fatal error, or nil if there is none.
 func (s *Store) Err() error {
 	select {
 	case <-s.failed:
@@ -184,80 +194,81 @@ func (s *Store) Err() error {
 }
 
 func (s *Store) fail(err error) {
-	s.once.Do(func() {
+	s.failOnce.Do(func() {
 		s.err = err
 		close(s.failed)
 	})
 }
 
-// Snapshot is the last state applied here.
+// Snapshot returns the latest state applied on this replica.
 func (s *Store) Snapshot() *state.Snapshot { return s.fsm.machine.Snapshot() }
 
-// Changed returns a channel that is closed once a root later than r is published.
-func (s *Store) Changed(r *state.Snapshot) <-chan struct{} { return s.fsm.changed(r) }
+// Changed returns a channel that is closed once a snapshot newer than snap is published.
+func (s *Store) Changed(snap *state.Snapshot) <-chan struct{} { return s.fsm.changed(snap) }
 
-// WaitIndex returns a root that includes index, or the error of ctx.
+// WaitIndex waits for a snapshot that includes the given Raft index. It fails when ctx is done.
 func (s *Store) WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, error) {
 	for {
-		r := s.Snapshot()
-		if r.Index() >= index {
-			return r, nil
+		snap := s.Snapshot()
+		if snap.Index() >= index {
+			return snap, nil
 		}
 		select {
-		case <-s.Changed(r):
+		case <-s.Changed(snap):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("controller %s is at index %d, not yet at %d: %w", s.cfg.Name, r.Index(), index, ctx.Err())
+			return nil, fmt.Errorf("controller %s is at index %d, not yet at %d: %w", s.cfg.Name, snap.Index(), index, ctx.Err())
 		}
 	}
 }
 
-// Now is the present state time; on a follower its best guess.
+// Now returns the current state time. On a follower it is an estimate.
 func (s *Store) Now() job.Time { return s.time.now() }
 
-// HearTime takes the leader's present state time on a follower.
-func (s *Store) HearTime(t job.Time) { s.time.heard(t) }
+// ObserveLeaderTime updates a follower with the leader's current state time.
+func (s *Store) HearTime(t job.Time) { s.time.syncToLeader(t) }
 
-// Leading is the term in which this controller leads, with all that was
-// acknowledged before applied; 0 if it does not.
-func (s *Store) Leading() uint64 { return s.leading.Load() }
+// LeaderTerm returns the current term if this controller is the leader and has applied all
+// previously acknowledged entries, and 0 otherwise.
+func (s *Store) Leading() uint64 { return s.leaderTerm.Load() }
 
-// Leader names the controller that leads as far as is known here; "" if none.
+// Leader returns the name of the leader as known to this replica, or "".
 func (s *Store) Leader() string {
 	_, id := s.raft.LeaderWithID()
 	return string(id)
 }
 
-// LeaderSeen has an element when Leader may have changed; one goroutine may wait on it.
-func (s *Store) LeaderSeen() <-chan struct{} { return s.seen }
+// LeaderChanged returns a channel that is signaled when Leader may have changed. Only one
+// goroutine may receive from it.
+func (s *Store) LeaderSeen() <-chan struct{} { return s.leaderChanged }
 
-// Verify returns once a majority has confirmed, after the call, that this
-// controller leads. A root taken after it includes all that was acknowledged
-// before the call: a leader acknowledges only what it has applied.
+// Verify returns nil once a quorum has confirmed, after the call began, that this controller is
+// the leader. A snapshot taken afterwards includes every change acknowledged before the call,
+// because a leader acknowledges only what it has applied.
 func (s *Store) Verify(ctx context.Context) error {
 	if s.Leading() == 0 {
-		return s.notLeading()
+		return s.notLeaderError()
 	}
 	if faults.On(faults.StaleRead) {
 		return nil
 	}
-	if _, err := s.verify.Wait(ctx, s.confirm); err != nil {
-		return fmt.Errorf("confirm the lead of controller %s: %w", s.cfg.Name, err)
+	if _, err := s.verify.Wait(ctx, s.confirmLeadership); err != nil {
+		return fmt.Errorf("verify leadership of controller %s: %w", s.cfg.Name, err)
 	}
 	return nil
 }
 
-// confirm asks the majority. After a sleep its answers may be older than the question
-// (awake): then an entry has to be committed, for which no old answer counts.
-func (s *Store) confirm() (struct{}, error) {
-	if !s.awake.slept() {
-		if err := s.raft.VerifyLeader().Error(); err != nil || !s.awake.slept() {
+// confirmLeadership asks a quorum. After a pause, heartbeat responses may predate the request (see
+// pauseDetector), so it commits a barrier entry instead, which stale responses cannot satisfy.
+func (s *Store) confirmLeadership() (struct{}, error) {
+	if !s.pauses.recentlyPaused() {
+		if err := s.raft.VerifyLeader().Error(); err != nil || !s.pauses.recentlyPaused() {
 			return struct{}{}, err
 		}
 	}
 	return struct{}{}, s.raft.Barrier(0).Error()
 }
 
-// Blob reads a script or environment, from another controller if this one lacks it.
+// Blob returns a script or environment, fetching it from another controller if necessary.
 func (s *Store) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
 	data, err := s.blobs.get(h)
 	if err == nil || s.cfg.FetchBlob == nil {
@@ -266,9 +277,9 @@ func (s *Store) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
 	return s.fetch(ctx, h)
 }
 
-// LocalBlob reads a blob from this controller's own files.
+// LocalBlob returns a blob from this controller's own files.
 func (s *Store) LocalBlob(h job.Hash) ([]byte, error) { return s.blobs.get(h) }
 
-func (s *Store) notLeading() *api.Error {
-	return &api.Error{Kind: api.ErrUnavailable, Text: fmt.Sprintf("controller %s does not lead", s.cfg.Name)}
+func (s *Store) notLeaderError() *api.Error {
+	return &api.Error{Kind: api.ErrUnavailable, Text: fmt.Sprintf("controller %s is not the leader", s.cfg.Name)}
 }

@@ -1,8 +1,9 @@
 // Package wal is a write-ahead log in front of a slower Raft log store. It appends the entries of
 // each call to a file with a single sync, and flushes them to the backing store in large batches.
 //
-// It exists for latency, because every commit waits for a log append: appending one 3 KB entry
-// takes 0.89 ms, against 2.29 ms with raft-boltdb alone (BenchmarkStoreLogs).
+// It exists because every commit waits for a log append, which was measured at 0.89 ms against
+// 2.29 ms for raft-boltdb alone. The figures depend on the disk; BenchmarkStoreLogs compares the
+// two.
 //
 // The log has two fixed-size files, the segments. When the active one is full, appends switch to
 // the other while the full one is flushed in the background. At any time the log's contents are

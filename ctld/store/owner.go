@@ -11,8 +11,8 @@ import (
 	"muster/internal/durable"
 )
 
-// owner is whose a data directory is. It is written once, before anything else
-// is put there.
+// owner identifies the controller that a data directory belongs to. It is written once, before any
+// other file.
 type owner struct {
 	Cluster string `json:"cluster"`
 	Name    string `json:"name"`
@@ -20,17 +20,17 @@ type owner struct {
 
 const ownerFile = "owner.json"
 
-// claim makes dir the data directory of a controller, or checks that it is.
-// Another cluster's or another controller's directory is refused: two replicas
-// must never take turns with one log.
-func claim(dir string, who owner) error {
+// claimDir marks dir as the data directory of a controller, or verifies that it already is. It
+// rejects the directory of another cluster or controller, because two replicas must never share a
+// log.
+func claimDir(dir string, want owner) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("data directory %s: %w", dir, err)
 	}
 	path := filepath.Join(dir, ownerFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		text, err = json.Marshal(who)
+		text, err = json.Marshal(want)
 		if err != nil {
 			return fmt.Errorf("data directory %s: %w", dir, err)
 		}
@@ -43,14 +43,14 @@ func claim(dir string, who owner) error {
 	if err := json.Unmarshal(text, &found); err != nil {
 		return fmt.Errorf("data directory %s: %s is damaged: %w", dir, ownerFile, err)
 	}
-	if found != who {
-		return fmt.Errorf("data directory %s belongs to controller %q of cluster %q, not to %q of %q: give --data another directory",
-			dir, found.Name, found.Cluster, who.Name, who.Cluster)
+	if found != want {
+		return fmt.Errorf("data directory %s belongs to controller %q of cluster %q, not to %q of %q; pass a different directory with --data",
+			dir, found.Name, found.Cluster, want.Name, want.Cluster)
 	}
 	return nil
 }
 
-// Owner tells whose a data directory is: the cluster and the controller's name.
+// Owner returns the cluster and controller that a data directory belongs to.
 func Owner(dir string) (cluster, name string, err error) {
 	text, err := os.ReadFile(filepath.Join(dir, ownerFile))
 	var found owner
@@ -58,12 +58,12 @@ func Owner(dir string) (cluster, name string, err error) {
 		err = json.Unmarshal(text, &found)
 	}
 	if err != nil {
-		return "", "", fmt.Errorf("%s is no controller's data directory: %w", dir, err)
+		return "", "", fmt.Errorf("%s is not a controller data directory: %w", dir, err)
 	}
 	return found.Cluster, found.Name, nil
 }
 
-// writeSynced writes a small file so that it is there, whole, after a power cut.
+// writeSynced writes a small file atomically and durably.
 func writeSynced(path string, data []byte) error {
 	tmp := path + ".new"
 	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

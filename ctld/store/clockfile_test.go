@@ -12,7 +12,7 @@ import (
 	"muster/job"
 )
 
-func TestTheClockFileIsOfOneBoot(t *testing.T) {
+func TestClockFile_ValidForOneBoot(t *testing.T) {
 	dir := t.TempDir()
 	if got, _, err := readClock(dir, "boot"); got != 0 || err != nil {
 		t.Errorf("without a file: %d, %v", got, err)
@@ -30,32 +30,32 @@ func TestTheClockFileIsOfOneBoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := readClock(dir, "boot"); err == nil {
-		t.Error("half a file is no error")
+		t.Error("a truncated file was accepted")
 	}
 }
 
-// A pause of all controllers is in state time when the machine went on, if nobody
-// has led since.
-func TestAPauseOfAllControllersCounts(t *testing.T) {
+// An outage of all controllers counts toward state time if the machine did not reboot and there
+// was no other leader.
+func TestStateTime_CountsOutage(t *testing.T) {
 	const day = 24 * time.Hour
 	wall := time.UnixMilli(1_800_000_000_000)
 	was := job.TimeOf(wall).Add(-day)
 	for _, c := range []struct {
 		name  string
 		carry bool
-		found job.Time // in the log
+		found job.Time // last state time in the log
 		want  job.Time
 	}{
-		{"the machine went on", true, was.Add(-time.Second), job.TimeOf(wall)},
-		{"the machine was booted", false, was.Add(-time.Second), was.Add(-time.Second)},
-		{"another has led since", true, was.Add(time.Hour), was.Add(time.Hour)},
+		{"same boot", true, was.Add(-time.Second), job.TimeOf(wall)},
+		{"after a reboot", false, was.Add(-time.Second), was.Add(-time.Second)},
+		{"another leader since", true, was.Add(time.Hour), was.Add(time.Hour)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newStateTime(clock.NewFake(wall))
 			if c.carry {
-				s.carry(was, day)
+				s.restore(was, day)
 			}
-			s.found(c.found)
+			s.startLeading(c.found)
 			if got := s.now(); got != c.want {
 				t.Errorf("state time is %d, want %d", got, c.want)
 			}
@@ -63,13 +63,12 @@ func TestAPauseOfAllControllersCounts(t *testing.T) {
 	}
 }
 
-// After a boot of all controllers a day later, state time makes the day up in ten,
-// and does not jump meanwhile.
-func TestALongPauseIsMadeUpSlowly(t *testing.T) {
+// After all controllers reboot a day later, state time catches up over ten days without jumping.
+func TestStateTime_CatchesUpBySlewing(t *testing.T) {
 	f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
 	s := newStateTime(f)
 	begin := job.TimeOf(f.Now()).Add(-24 * time.Hour)
-	s.found(begin)
+	s.startLeading(begin)
 	for range 240 {
 		before := s.now()
 		f.Advance(time.Hour)
@@ -82,33 +81,33 @@ func TestALongPauseIsMadeUpSlowly(t *testing.T) {
 	}
 }
 
-func TestStateTimeGoesByTheMedianOfTheClocks(t *testing.T) {
+func TestStateTime_FollowsMedianClock(t *testing.T) {
 	const hour = time.Hour
 	for _, c := range []struct {
 		name   string
-		others map[string]time.Duration // against our clock
-		ago    time.Duration            // when they were heard
-		want   time.Duration            // the median against our clock
+		others map[string]time.Duration // offsets from the local clock
+		ago    time.Duration            // age of the observations
+		want   time.Duration            // offset of the median from the local clock
 	}{
 		{"alone", nil, 0, 0},
 		{"ours is behind", map[string]time.Duration{"c2": hour, "c3": hour}, 0, hour},
 		{"another is wrong", map[string]time.Duration{"c2": 99 * hour, "c3": -time.Second}, 0, 0},
 		{"one of two", map[string]time.Duration{"c2": hour}, 0, hour / 2},
-		{"heard a while ago", map[string]time.Duration{"c2": hour, "c3": hour}, 20 * time.Minute, hour},
-		{"heard too long ago", map[string]time.Duration{"c2": hour, "c3": hour}, 2 * hour, 0},
+		{"older observations", map[string]time.Duration{"c2": hour, "c3": hour}, 20 * time.Minute, hour},
+		{"expired observations", map[string]time.Duration{"c2": hour, "c3": hour}, 2 * hour, 0},
 		{"five", map[string]time.Duration{"c2": hour, "c3": 2 * hour, "c4": -hour, "c5": 3 * hour}, 0, hour},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
 			s := newStateTime(f)
 			for name, d := range c.others {
-				s.hear(name, f.Now().Add(d), f.Now())
+				s.observePeerClock(name, f.Now().Add(d), f.Now())
 			}
 			f.Advance(c.ago)
 			if got := s.wallNow().Sub(job.TimeOf(f.Now())); got != c.want {
 				t.Errorf("the median is %s from our clock, want %s", got, c.want)
 			}
-			s.found(job.TimeOf(f.Now()))
+			s.startLeading(job.TimeOf(f.Now()))
 			before := s.now()
 			f.Advance(10 * time.Second)
 			want := 10*time.Second + min(max(c.want, -time.Second), time.Second)
@@ -119,17 +118,16 @@ func TestStateTimeGoesByTheMedianOfTheClocks(t *testing.T) {
 	}
 }
 
-// Whatever clocks are heard, and whenever, state time never runs back, and moves by
-// nine to eleven tenths of what goes by.
-func TestStateTimeIsSteadyWhateverClocksSay(t *testing.T) {
+// Whatever the peers' clocks say, state time advances by 90% to 110% of the elapsed time.
+func TestStateTime_BoundedSlew(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
 		s := newStateTime(f)
-		s.found(job.TimeOf(f.Now()).Add(time.Duration(rapid.Int64Range(-1e15, 1e15).Draw(t, "found"))))
+		s.startLeading(job.TimeOf(f.Now()).Add(time.Duration(rapid.Int64Range(-1e15, 1e15).Draw(t, "found"))))
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			if rapid.Bool().Draw(t, "hears") {
 				name := rapid.SampledFrom([]string{"c2", "c3"}).Draw(t, "who")
-				s.hear(name, f.Now().Add(time.Duration(rapid.Int64Range(-1e15, 1e15).Draw(t, "clock"))), f.Now())
+				s.observePeerClock(name, f.Now().Add(time.Duration(rapid.Int64Range(-1e15, 1e15).Draw(t, "clock"))), f.Now())
 			}
 			before := s.now()
 			step := time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "passes"))
@@ -142,10 +140,9 @@ func TestStateTimeIsSteadyWhateverClocksSay(t *testing.T) {
 	})
 }
 
-// A store that was stopped for an hour, on a machine that ran on, finds the hour in
-// its state time.
-func TestAStoreFindsThePauseInItsStateTime(t *testing.T) {
-	r := newReplicas(t, 1, Timing{})
+// A store that was stopped for an hour without a reboot includes that hour in its state time.
+func TestStore_RestoresStateTime(t *testing.T) {
+	r := newTestCluster(t, 1, Timing{})
 	r.startAll()
 	r.configure()
 	r.stop("c1")
@@ -163,6 +160,6 @@ func TestAStoreFindsThePauseInItsStateTime(t *testing.T) {
 	}
 	r.start("c1")
 	if got := r.leader().Now().Sub(was); got < time.Hour || got > time.Hour+time.Minute {
-		t.Errorf("state time went on by %s, want an hour", got)
+		t.Errorf("state time advanced by %s, want an hour", got)
 	}
 }

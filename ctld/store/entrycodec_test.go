@@ -10,8 +10,8 @@ import (
 	"muster/state"
 )
 
-// Entries come back as they were, long ones with a fraction of their bytes in the log.
-func TestEntriesComeBack(t *testing.T) {
+// Entries round-trip, and large ones are compressed.
+func TestEntryCodec_RoundTrip(t *testing.T) {
 	var c entryEncoder
 	var d entryDecoder
 	environment := bytes.Repeat([]byte("A=some text that other jobs have, too\x00"), 100)
@@ -21,20 +21,20 @@ func TestEntriesComeBack(t *testing.T) {
 			e.Blobs = append(e.Blobs, state.Blob{Hash: job.Hash{byte(i + 1)}, Data: append(fmt.Appendf(nil, "OWN=%d\x00", i), environment...)})
 		}
 		b := c.encode(e)
-		if want := len(environment) / 2 * (jobs + 1); len(b) > max(want, packFrom) {
+		if want := len(environment) / 2 * (jobs + 1); len(b) > max(want, minCompressBytes) {
 			t.Errorf("%d jobs take %d bytes, want at most %d", jobs, len(b), want)
 		}
-		c.encode(&state.Entry{Now: 6}) // the memory of the encoder is not that of the entry
+		c.encode(&state.Entry{Now: 6}) // reusing the encoder must not corrupt b
 		if got, err := d.decode(b); err != nil || !reflect.DeepEqual(got, e) {
-			t.Errorf("%d jobs: %v, or another entry", jobs, err)
+			t.Errorf("%d jobs: decoded entry differs, err %v", jobs, err)
 		}
 	}
 }
 
-func TestDamagedEntriesAreRefused(t *testing.T) {
-	for _, b := range [][]byte{nil, {packedEntry}, {packedEntry, 5, 1, 2}, {packedEntry, 0xff, 0xff, 0xff, 0xff, 0xff, 1}, {77}} {
+func TestEntryCodec_RejectsCorruptEntries(t *testing.T) {
+	for _, b := range [][]byte{nil, {compressedEntryMarker}, {compressedEntryMarker, 5, 1, 2}, {compressedEntryMarker, 0xff, 0xff, 0xff, 0xff, 0xff, 1}, {77}} {
 		if e, err := new(entryDecoder).decode(b); err == nil {
-			t.Errorf("%x is read as %+v", b, e)
+			t.Errorf("%x decoded as %+v, want an error", b, e)
 		}
 	}
 }

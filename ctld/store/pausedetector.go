@@ -1,0 +1,63 @@
+package store
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"muster/internal/clock"
+)
+
+// pauseDetector detects that this process was recently paused: stopped, starved of CPU, or
+// suspended with its machine.
+//
+// Raft verifies leadership by counting heartbeat responses that arrive after the request. After a
+// pause, old responses may still be buffered although another leader has since been elected.
+// Without a pause no response is that old, because a leader that hears nothing for its lease steps
+// down before the followers time out.
+type pauseDetector struct {
+	maxGap time.Duration // longest gap that is ignored; below the followers' timeout
+	now    func() (time.Duration, error)
+
+	mu            sync.Mutex
+	last          time.Duration // time of the last check
+	distrustUntil time.Duration // responses are distrusted until this time
+}
+
+// distrustPeriod is how long responses are distrusted after a pause. Raft reads its connections
+// continuously, so stale responses are drained well before then.
+const distrustPeriod = 3 * time.Second
+
+func newPauseDetector(lease time.Duration) *pauseDetector {
+	return &pauseDetector{maxGap: lease / 2, now: clock.SinceBoot}
+}
+
+// run checks the clock often enough that only a real pause leaves a gap, until ctx is done.
+func (d *pauseDetector) run(ctx context.Context) {
+	tick := time.NewTicker(d.maxGap / 4)
+	defer tick.Stop()
+	for {
+		d.recentlyPaused()
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// recentlyPaused reports whether the process was paused within distrustPeriod. The first call
+// after a pause detects it. If the clock fails, it returns true.
+func (d *pauseDetector) recentlyPaused() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now, err := d.now()
+	if err != nil {
+		return true
+	}
+	if now-d.last > d.maxGap {
+		d.distrustUntil = now + distrustPeriod
+	}
+	d.last = max(d.last, now)
+	return now < d.distrustUntil
+}
