@@ -2,22 +2,22 @@ package accounting
 
 import "testing"
 
-type accruing map[UsageKey]uint64
+type fakeAccruing map[UsageKey]uint64
 
 // InUse implements InUseSource.
-func (a accruing) Use(h UsageKey) InUse { return InUse{Accruing: a[h]} }
+func (a fakeAccruing) Use(h UsageKey) InUse { return InUse{Accruing: a[h]} }
 
 // QOS limits take precedence over association limits, and the nearest association with a limit
 // over its ancestors.
 func TestAccrueSlots_LimitPrecedence(t *testing.T) {
-	held := accruing{{Kind: HeldByQOS, QOS: "q"}: 3, {Kind: HeldByQOSUser, QOS: "q", User: "u"}: 2,
+	held := fakeAccruing{{Kind: HeldByQOS, QOS: "q"}: 3, {Kind: HeldByQOSUser, QOS: "q", User: "u"}: 2,
 		{Kind: HeldByAssoc, Account: "a", User: "u"}: 2, {Kind: HeldByAccount, Account: "a"}: 6}
 	n := AtMost
 	for _, c := range []struct {
 		name       string
 		qos        QOS
 		user, acct Limits
-		room       uint64
+		slots      uint64
 		limited    bool
 	}{
 		{name: "none"},
@@ -35,8 +35,8 @@ func TestAccrueSlots_LimitPrecedence(t *testing.T) {
 			t.Fatal(err)
 		}
 		req := &LimitRequest{Account: "a", User: "u", QOS: "q"}
-		if room, limited := RulesOf(reg, []string{"limits"}).Accrues(held, req); room != c.room || limited != c.limited {
-			t.Errorf("%s: got %d slots, limited %v; want %d, %v", c.name, room, limited, c.room, c.limited)
+		if slots, limited := RulesOf(reg, []string{"limits"}).Accrues(held, req); slots != c.slots || limited != c.limited {
+			t.Errorf("%s: got %d slots, limited %v; want %d, %v", c.name, slots, limited, c.slots, c.limited)
 		}
 		if _, limited := RulesOf(reg, []string{"associations"}).Accrues(held, req); limited {
 			t.Errorf("%s: limited though limits are not enforced", c.name)

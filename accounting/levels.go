@@ -17,7 +17,7 @@ type levels struct {
 
 // overrides collects the QOS limits that override those of associations.
 type overrides struct {
-	Limits
+	limits       Limits
 	factor       Bound // LimitFactor
 	jobs, submit bool  // a per-user or per-account job or submit limit is set
 	first        *QOS
@@ -98,7 +98,7 @@ func (l *levels) assocLimits(a *Association) Limits {
 		out.MaxTRESMins = nil
 		out.MaxTRESPerNode = nil
 	}
-	out = l.overrides.Limits.mask(out)
+	out = l.overrides.limits.mask(out)
 	if l.overrides.jobs {
 		out.MaxJobs = 0
 	}
@@ -118,17 +118,17 @@ func (o *overrides) add(q *QOS) {
 		o.first = q
 	}
 	l := &q.Limits
-	inherit(&o.GrpJobs, l.GrpJobs)
-	inherit(&o.GrpSubmit, l.GrpSubmit)
-	inherit(&o.MaxWall, l.MaxWall)
-	inherit(&o.GrpWall, l.GrpWall)
+	inherit(&o.limits.GrpJobs, l.GrpJobs)
+	inherit(&o.limits.GrpSubmit, l.GrpSubmit)
+	inherit(&o.limits.MaxWall, l.MaxWall)
+	inherit(&o.limits.GrpWall, l.GrpWall)
 	inherit(&o.factor, q.LimitFactor)
-	o.GrpTRES = o.GrpTRES.withDefaults(l.GrpTRES)
-	o.MaxTRES = o.MaxTRES.withDefaults(l.MaxTRES)
-	o.GrpTRESMins = o.GrpTRESMins.withDefaults(l.GrpTRESMins)
-	o.MaxTRESMins = o.MaxTRESMins.withDefaults(l.MaxTRESMins)
-	o.GrpTRESRunMins = o.GrpTRESRunMins.withDefaults(l.GrpTRESRunMins)
-	o.MaxTRESPerNode = o.MaxTRESPerNode.withDefaults(l.MaxTRESPerNode)
+	o.limits.GrpTRES = o.limits.GrpTRES.withDefaults(l.GrpTRES)
+	o.limits.MaxTRES = o.limits.MaxTRES.withDefaults(l.MaxTRES)
+	o.limits.GrpTRESMins = o.limits.GrpTRESMins.withDefaults(l.GrpTRESMins)
+	o.limits.MaxTRESMins = o.limits.MaxTRESMins.withDefaults(l.MaxTRESMins)
+	o.limits.GrpTRESRunMins = o.limits.GrpTRESRunMins.withDefaults(l.GrpTRESRunMins)
+	o.limits.MaxTRESPerNode = o.limits.MaxTRESPerNode.withDefaults(l.MaxTRESPerNode)
 	o.jobs = o.jobs || q.PerUser.Jobs != 0 || q.PerAccount.Jobs != 0
 	o.submit = o.submit || q.PerUser.Submit != 0 || q.PerAccount.Submit != 0
 }
@@ -138,7 +138,7 @@ func (o *overrides) add(q *QOS) {
 func (o *overrides) maskQOS(q *QOS) *QOS {
 	first := o.first
 	next := *q
-	next.Limits = o.Limits.mask(q.Limits)
+	next.Limits = o.limits.mask(q.Limits)
 	next.PerUser = first.PerUser.mask(q.PerUser)
 	next.PerAccount = first.PerAccount.mask(q.PerAccount)
 	next.MinTRES = q.MinTRES.except(first.MinTRES)

@@ -83,28 +83,28 @@ type Limits struct {
 // FirstRaised returns the name of the first limit that is higher in l than in old, or "" if there
 // is none. Limits that are unset on either side are ignored.
 func (l *Limits) Raises(old *Limits) string {
-	higher := func(a, b Bound) bool { return a != 0 && b != 0 && a > b }
+	isHigher := func(a, b Bound) bool { return a != 0 && b != 0 && a > b }
 	for _, x := range []struct {
-		name     string
-		now, was Bound
+		name      string
+		next, old Bound
 	}{
 		{"GrpJobs", l.GrpJobs, old.GrpJobs}, {"GrpJobsAccrue", l.GrpJobsAccrue, old.GrpJobsAccrue}, {"GrpSubmitJobs", l.GrpSubmit, old.GrpSubmit}, {"GrpWall", l.GrpWall, old.GrpWall},
 		{"MaxJobs", l.MaxJobs, old.MaxJobs}, {"MaxJobsAccrue", l.MaxJobsAccrue, old.MaxJobsAccrue}, {"MinPrioThreshold", l.MinPrio, old.MinPrio},
 		{"MaxSubmitJobs", l.MaxSubmit, old.MaxSubmit}, {"MaxWall", l.MaxWall, old.MaxWall},
 	} {
-		if higher(x.now, x.was) {
+		if isHigher(x.next, x.old) {
 			return x.name
 		}
 	}
 	for _, x := range []struct {
-		name     string
-		now, was Amounts
+		name      string
+		next, old Amounts
 	}{
 		{"GrpTRES", l.GrpTRES, old.GrpTRES}, {"GrpTRESMins", l.GrpTRESMins, old.GrpTRESMins}, {"GrpTRESRunMins", l.GrpTRESRunMins, old.GrpTRESRunMins},
 		{"MaxTRESMins", l.MaxTRESMins, old.MaxTRESMins}, {"MaxTRES", l.MaxTRES, old.MaxTRES}, {"MaxTRESPerNode", l.MaxTRESPerNode, old.MaxTRESPerNode},
 	} {
-		for _, a := range x.now {
-			if n, ok := x.was.Get(a.Name); ok && a.Count > n {
+		for _, a := range x.next {
+			if n, ok := x.old.Get(a.Name); ok && a.Count > n {
 				return x.name + "=" + a.Name
 			}
 		}

@@ -125,7 +125,7 @@ func TestCheckFeasible_IgnoresPastUsage(t *testing.T) {
 
 // Safe limits reserve the remaining use of running jobs: 120 minutes are used, 60 remain, and the
 // job requests 20.
-func TestSafeLimitsCountRunningJobs(t *testing.T) {
+func TestCheckStart_SafeLimitsCountRunningJobs(t *testing.T) {
 	const now = job.Time(1_000_000_000)
 	for _, x := range []struct {
 		enforce string

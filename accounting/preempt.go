@@ -25,24 +25,24 @@ func (q *QOS) MakesRoom(victimQOS string, rule *partition.Preemption) (allowed, 
 // PreemptModeString formats the QOS's PreemptMode as Slurm prints it, for example
 // "within,requeue".
 func (q *QOS) PreemptText() string {
-	var words []string
+	var keywords []string
 	if q.Within {
-		words = append(words, "within")
+		keywords = append(keywords, "within")
 	}
 	if q.ByPriority {
-		words = append(words, "priority")
+		keywords = append(keywords, "priority")
 	}
 	if q.PreemptMode != partition.PreemptUnset {
-		words = append(words, strings.ToLower(q.PreemptMode.String()))
+		keywords = append(keywords, strings.ToLower(q.PreemptMode.String()))
 	}
-	return cmp.Or(strings.Join(words, ","), "cluster")
+	return cmp.Or(strings.Join(keywords, ","), "cluster")
 }
 
 // SetPreemptMode parses a PreemptMode string, ignoring case and keyword order. It returns false if
 // a keyword is unknown.
 func (q *QOS) SetPreempt(text string) bool {
-	word, within, byPriority := partition.SplitPreempt(text)
-	mode, ok := partition.ParsePreemptMode(word)
+	modeName, within, byPriority := partition.SplitPreempt(text)
+	mode, ok := partition.ParsePreemptMode(modeName)
 	if !ok {
 		return false
 	}

@@ -29,12 +29,12 @@ func (r *Kept) cutoffs() []*job.Time { return []*job.Time{&r.Jobs, &r.Steps, &r.
 // Advance moves each cutoff forward to the one in o, if that is later, and reports whether any
 // moved.
 func (r *Kept) Raise(o Kept) bool {
-	mine := r.cutoffs()
-	theirs := o.cutoffs()
+	dst := r.cutoffs()
+	src := o.cutoffs()
 	advanced := false
-	for i := range mine {
-		if *theirs[i] > *mine[i] {
-			*mine[i] = *theirs[i]
+	for i := range dst {
+		if *src[i] > *dst[i] {
+			*dst[i] = *src[i]
 			advanced = true
 		}
 	}

@@ -41,8 +41,8 @@ type proposal struct {
 
 // inflightEntry is a Raft entry that was submitted and awaits its result.
 type inflightEntry struct {
-	items  []proposal
-	future raft.ApplyFuture
+	proposals []proposal
+	future    raft.ApplyFuture
 }
 
 // batcher combines the commands that arrive while earlier entries are in flight into the next Raft
@@ -72,9 +72,9 @@ type sender struct {
 }
 
 type queue struct {
-	from  sender
-	items []proposal
-	bytes int
+	from      sender
+	proposals []proposal
+	bytes     int
 }
 
 func newBatcher(s *Store) *batcher {
@@ -95,33 +95,33 @@ func (b *batcher) close() {
 	b.isLeader = false
 	var waiting []proposal
 	for _, q := range b.queues {
-		waiting = append(waiting, q.items...)
+		waiting = append(waiting, q.proposals...)
 	}
 	clear(b.queues)
 	b.roundRobin = nil
 	b.bytes = 0
 	b.commands = 0
 	b.mu.Unlock()
-	for _, it := range waiting {
-		it.done(Outcome{Err: b.store.notLeaderError()})
+	for _, p := range waiting {
+		p.done(Outcome{Err: b.store.notLeaderError()})
 	}
 }
 
 // add queues commands from one sender, either all or none.
-func (b *batcher) add(items []proposal) error {
-	if len(items) == 0 {
+func (b *batcher) add(proposals []proposal) error {
+	if len(proposals) == 0 {
 		return nil
 	}
-	first := items[0].env
+	first := proposals[0].env
 	from := sender{uid: first.By.UID, daemon: first.Request == state.RequestID{}}
 	size := 0
-	for i := range items {
-		it := &items[i]
-		it.size = len(it.env.Body) + len(it.env.By.User) + len(it.env.By.Host) + 64
-		for _, bl := range it.blobs {
-			it.size += len(bl.Data) + 24
+	for i := range proposals {
+		p := &proposals[i]
+		p.size = len(p.env.Body) + len(p.env.By.User) + len(p.env.By.Host) + 64
+		for _, bl := range p.blobs {
+			p.size += len(bl.Data) + 24
 		}
-		size += it.size
+		size += p.size
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -135,17 +135,17 @@ func (b *batcher) add(items []proposal) error {
 	if q == nil {
 		q = &queue{from: from}
 	}
-	if err := b.checkCapacity(q, from, len(items), size); err != nil {
+	if err := b.checkCapacity(q, from, len(proposals), size); err != nil {
 		return err
 	}
-	if len(q.items) == 0 {
+	if len(q.proposals) == 0 {
 		b.queues[from] = q
 		b.roundRobin = append(b.roundRobin, q)
 	}
-	q.items = append(q.items, items...)
+	q.proposals = append(q.proposals, proposals...)
 	q.bytes += size
 	b.bytes += size
-	b.commands += len(items)
+	b.commands += len(proposals)
 	wake(b.wake)
 	return nil
 }
@@ -156,7 +156,7 @@ func (b *batcher) checkCapacity(q *queue, from sender, n, size int) error {
 	switch {
 	case from.daemon:
 		return nil
-	case len(q.items)+n > maxQueueCommands/userShare || q.bytes+size > maxQueueBytes/userShare:
+	case len(q.proposals)+n > maxQueueCommands/userShare || q.bytes+size > maxQueueBytes/userShare:
 		return &api.Error{Kind: api.ErrBusy, Text: fmt.Sprintf("too many pending requests from user %d at the controller", from.uid),
 			Hint: "retry shortly, or submit a job array"}
 	case (b.commands+n > maxQueueCommands || b.bytes+size > maxQueueBytes) && !b.withinFairShare(q, n, size):
@@ -169,7 +169,7 @@ func (b *batcher) checkCapacity(q *queue, from sender, n, size int) error {
 // adding n commands. A full queue thus rejects the users who filled it, not new arrivals.
 func (b *batcher) withinFairShare(q *queue, n, size int) bool {
 	users := len(b.roundRobin) + 1
-	return (len(q.items)+n)*users <= maxQueueCommands && (q.bytes+size)*users <= maxQueueBytes
+	return (len(q.proposals)+n)*users <= maxQueueCommands && (q.bytes+size)*users <= maxQueueBytes
 }
 
 // run submits entries to Raft until ctx is done.
@@ -199,21 +199,21 @@ func (b *batcher) sendEntry(ctx context.Context) bool {
 		<-b.slots
 		return false
 	}
-	items := b.gather()
-	if len(items) == 0 {
+	proposals := b.gather()
+	if len(proposals) == 0 {
 		<-b.slots
 		return false
 	}
-	b.pacer.recordSent(time.Now(), countUserCommands(items))
-	b.inflight <- inflightEntry{items: items, future: b.store.raft.Apply(b.encodeEntry(items), 0)}
+	b.pacer.recordSent(time.Now(), countUserCommands(proposals))
+	b.inflight <- inflightEntry{proposals: proposals, future: b.store.raft.Apply(b.encodeEntry(proposals), 0)}
 	return true
 }
 
 // countUserCommands returns how many of the proposals came from users.
-func countUserCommands(items []proposal) int {
+func countUserCommands(proposals []proposal) int {
 	n := 0
-	for i := range items {
-		if (items[i].env.Request != state.RequestID{}) {
+	for i := range proposals {
+		if (proposals[i].env.Request != state.RequestID{}) {
 			n++
 		}
 	}
@@ -248,7 +248,7 @@ func (b *batcher) queued() (pending bool, users int) {
 	defer b.mu.Unlock()
 	for _, q := range b.roundRobin {
 		if !q.from.daemon {
-			users += len(q.items)
+			users += len(q.proposals)
 		}
 	}
 	return len(b.roundRobin) > 0, users
@@ -258,38 +258,38 @@ func (b *batcher) queued() (pending bool, users int) {
 func (b *batcher) gather() []proposal {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var items []proposal
+	var proposals []proposal
 	for size := 0; len(b.roundRobin) > 0 && size < targetEntryBytes; {
 		q := b.roundRobin[0]
 		b.roundRobin = b.roundRobin[1:]
-		it := q.items[0]
-		q.items[0] = proposal{}
-		q.items = q.items[1:]
-		q.bytes -= it.size
-		b.bytes -= it.size
+		p := q.proposals[0]
+		q.proposals[0] = proposal{}
+		q.proposals = q.proposals[1:]
+		q.bytes -= p.size
+		b.bytes -= p.size
 		b.commands--
-		if len(q.items) > 0 {
+		if len(q.proposals) > 0 {
 			b.roundRobin = append(b.roundRobin, q)
 		} else {
 			delete(b.queues, q.from)
 		}
-		if it.abandoned == nil || !it.abandoned.Load() {
-			items = append(items, it)
-			size += it.size
+		if p.abandoned == nil || !p.abandoned.Load() {
+			proposals = append(proposals, p)
+			size += p.size
 		}
 	}
-	return items
+	return proposals
 }
 
 // encodeEntry builds a Raft entry. It omits blobs that the state already references, because every
 // replica has them.
-func (b *batcher) encodeEntry(items []proposal) []byte {
-	e := state.Entry{Now: b.store.time.now(), Commands: make([]state.Envelope, 0, len(items))}
+func (b *batcher) encodeEntry(proposals []proposal) []byte {
+	e := state.Entry{Now: b.store.time.now(), Commands: make([]state.Envelope, 0, len(proposals))}
 	snap := b.store.Snapshot()
 	seen := map[job.Hash]bool{}
-	for _, it := range items {
-		e.Commands = append(e.Commands, it.env)
-		for _, bl := range it.blobs {
+	for _, p := range proposals {
+		e.Commands = append(e.Commands, p.env)
+		for _, bl := range p.blobs {
 			if !seen[bl.Hash] && snap.Blob(bl.Hash) == 0 {
 				e.Blobs = append(e.Blobs, bl)
 			}
@@ -336,15 +336,15 @@ func deliver(f inflightEntry, err error) {
 		a, _ = f.future.Response().(applyResult)
 		err = a.err
 	}
-	if err == nil && len(a.results) != len(f.items) {
-		err = fmt.Errorf("raft entry %d has %d results for %d commands", f.future.Index(), len(a.results), len(f.items))
+	if err == nil && len(a.results) != len(f.proposals) {
+		err = fmt.Errorf("raft entry %d has %d results for %d commands", f.future.Index(), len(a.results), len(f.proposals))
 	}
-	for i, it := range f.items {
+	for i, p := range f.proposals {
 		if err != nil {
-			it.done(Outcome{Err: err})
+			p.done(Outcome{Err: err})
 			continue
 		}
-		it.done(Outcome{Result: a.results[i], Index: f.future.Index()})
+		p.done(Outcome{Result: a.results[i], Index: f.future.Index()})
 	}
 }
 
@@ -383,11 +383,11 @@ func (s *Store) ProposeAll(ctx context.Context, list []state.Envelope) ([]state.
 		Outcome
 	}
 	ch := make(chan numbered, len(list))
-	items := make([]proposal, len(list))
+	proposals := make([]proposal, len(list))
 	for i, e := range list {
-		items[i] = proposal{env: e, done: func(o Outcome) { ch <- numbered{i, o} }}
+		proposals[i] = proposal{env: e, done: func(o Outcome) { ch <- numbered{i, o} }}
 	}
-	if err := s.batch.add(items); err != nil {
+	if err := s.batch.add(proposals); err != nil {
 		return nil, 0, err
 	}
 	results := make([]state.Result, len(list))

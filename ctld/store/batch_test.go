@@ -41,8 +41,8 @@ func TestBatcher_RejectsUnlessLeader(t *testing.T) {
 	if len(seen) != 2 || errorKind(seen[0].Err) != api.ErrUnavailable {
 		t.Errorf("after losing leadership: got %v, want two errors", seen)
 	}
-	if items := b.gather(); len(items) != 0 {
-		t.Errorf("%d commands still queued after close", len(items))
+	if proposals := b.gather(); len(proposals) != 0 {
+		t.Errorf("%d commands still queued after close", len(proposals))
 	}
 }
 
@@ -61,21 +61,21 @@ func TestBatcher_RoundRobin(t *testing.T) {
 	if err := b.add([]proposal{testProposal(0, 1000, &seen)}); err != nil {
 		t.Fatal(err)
 	}
-	items := b.gather()
+	proposals := b.gather()
 	for i, uid := range []uint32{1, 2, 0, 1, 1} {
-		if got := items[i].env.By.UID; got != uid {
+		if got := proposals[i].env.By.UID; got != uid {
 			t.Errorf("command %d of the entry is from user %d, want %d", i, got, uid)
 		}
 	}
 	size := 0
-	for _, it := range items {
-		size += it.size
+	for _, p := range proposals {
+		size += p.size
 	}
 	if size < targetEntryBytes || size > targetEntryBytes+2000 {
 		t.Errorf("the entry has %d bytes, want just over %d", size, targetEntryBytes)
 	}
-	for len(items) > 0 {
-		items = b.gather()
+	for len(proposals) > 0 {
+		proposals = b.gather()
 	}
 	if b.bytes != 0 || b.commands != 0 || len(b.queues) != 0 || len(b.roundRobin) != 0 {
 		t.Errorf("an empty queue counts %d bytes, %d commands, %d users", b.bytes, b.commands, len(b.queues))

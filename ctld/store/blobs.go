@@ -88,8 +88,8 @@ func (b *blobStore) putEntry(entry []byte, list []state.Blob) error {
 	defer b.mu.Unlock()
 	var toWrite []state.Blob
 	for _, x := range list {
-		at, stored := b.index[x.Hash]
-		if !stored || !b.recent[x.Hash] && !b.isIntact(at, x.Hash) {
+		loc, stored := b.index[x.Hash]
+		if !stored || !b.recent[x.Hash] && !b.isIntact(loc, x.Hash) {
 			toWrite = append(toWrite, x)
 		}
 		b.recent[x.Hash] = true
@@ -106,8 +106,8 @@ func (b *blobStore) putEntry(entry []byte, list []state.Blob) error {
 	return nil
 }
 
-func (b *blobStore) isIntact(at location, h job.Hash) bool {
-	_, err := b.read(at, h)
+func (b *blobStore) isIntact(loc location, h job.Hash) bool {
+	_, err := b.read(loc, h)
 	return err == nil
 }
 
@@ -115,13 +115,13 @@ func (b *blobStore) isIntact(at location, h job.Hash) bool {
 var errDamaged = fmt.Errorf("stored data is corrupt: %w", fs.ErrNotExist)
 
 // read reads a blob and verifies its hash.
-func (b *blobStore) read(at location, h job.Hash) ([]byte, error) {
+func (b *blobStore) read(loc location, h job.Hash) ([]byte, error) {
 	var data []byte
 	var err error
-	if at.blobs == 0 {
-		data, err = at.read()
+	if loc.blobs == 0 {
+		data, err = loc.read()
 	} else {
-		data, err = b.readEntry(at, h)
+		data, err = b.readEntry(loc, h)
 	}
 	if err == nil && hashBlob(data) != h {
 		err = errDamaged
@@ -130,10 +130,10 @@ func (b *blobStore) read(at location, h job.Hash) ([]byte, error) {
 }
 
 // readEntry extracts a blob from a stored Raft entry.
-func (b *blobStore) readEntry(at location, h job.Hash) ([]byte, error) {
-	from := b.lastEntry
-	if from.loc != at {
-		data, err := at.read()
+func (b *blobStore) readEntry(loc location, h job.Hash) ([]byte, error) {
+	cached := b.lastEntry
+	if cached.loc != loc {
+		data, err := loc.read()
 		if err != nil {
 			return nil, err
 		}
@@ -141,12 +141,12 @@ func (b *blobStore) readEntry(at location, h job.Hash) ([]byte, error) {
 		if err != nil {
 			return nil, errDamaged
 		}
-		from = decodedEntry{at, entry}
-		if at.size <= maxRetainedBuffer {
-			b.lastEntry = from
+		cached = decodedEntry{loc, entry}
+		if loc.size <= maxRetainedBuffer {
+			b.lastEntry = cached
 		}
 	}
-	for _, x := range from.entry.Blobs {
+	for _, x := range cached.entry.Blobs {
 		if x.Hash == h {
 			return bytes.Clone(x.Data), nil // do not retain the whole entry
 		}
@@ -180,16 +180,16 @@ func (b *blobStore) append(entry []byte, list []state.Blob) error {
 }
 
 // setLocation records where a blob is stored.
-func (b *blobStore) setLocation(h job.Hash, at location) {
+func (b *blobStore) setLocation(h job.Hash, loc location) {
 	b.drop(h)
-	b.index[h] = at
-	at.pack.live += at.liveBytes()
+	b.index[h] = loc
+	loc.pack.live += loc.liveBytes()
 }
 
 // drop removes a blob from the index, if present.
 func (b *blobStore) drop(h job.Hash) {
-	if at, ok := b.index[h]; ok {
-		at.pack.live -= at.liveBytes()
+	if loc, ok := b.index[h]; ok {
+		loc.pack.live -= loc.liveBytes()
 		delete(b.index, h)
 	}
 }
@@ -201,11 +201,11 @@ func (b *blobStore) get(h job.Hash) ([]byte, error) {
 	if data := b.cache.get(h); data != nil {
 		return data, nil
 	}
-	at, ok := b.index[h]
+	loc, ok := b.index[h]
 	if !ok {
 		return nil, fmt.Errorf("script or environment %x: %w", h, fs.ErrNotExist)
 	}
-	data, err := b.read(at, h)
+	data, err := b.read(loc, h)
 	if err != nil {
 		return nil, fmt.Errorf("script or environment %x: %w", h, err)
 	}
@@ -300,21 +300,21 @@ func (b *blobStore) sweep(applied func() uint64, refs func(job.Hash) int) (remov
 
 // forEachLocked calls f for each blob. The caller must hold b.mu. The lock is released briefly
 // after every scanBatch blobs, and blobs added then may be skipped.
-func (b *blobStore) forEachLocked(f func(h job.Hash, at location)) {
+func (b *blobStore) forEachLocked(f func(h job.Hash, loc location)) {
 	n := 0
-	for h, at := range b.index { // safe: the map is modified only under the lock
+	for h, loc := range b.index { // safe: the map is modified only under the lock
 		n++
 		if n%scanBatch == 0 {
 			b.mu.Unlock()
 			runtime.Gosched()
 			b.mu.Lock()
 			var still bool
-			at, still = b.index[h]
+			loc, still = b.index[h]
 			if !still {
 				continue
 			}
 		}
-		f(h, at)
+		f(h, loc)
 	}
 }
 
@@ -345,9 +345,9 @@ func (b *blobStore) hashesIn(p *pack) []job.Hash {
 	}
 	var list []found
 	b.mu.Lock()
-	b.forEachLocked(func(h job.Hash, at location) {
-		if at.pack == p {
-			list = append(list, found{h, at.offset})
+	b.forEachLocked(func(h job.Hash, loc location) {
+		if loc.pack == p {
+			list = append(list, found{h, loc.offset})
 		}
 	})
 	b.mu.Unlock()
@@ -362,11 +362,11 @@ func (b *blobStore) hashesIn(p *pack) []job.Hash {
 func (b *blobStore) move(h job.Hash, from *pack) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	at, ok := b.index[h]
-	if !ok || at.pack != from {
+	loc, ok := b.index[h]
+	if !ok || loc.pack != from {
 		return nil
 	}
-	data, err := b.read(at, h)
+	data, err := b.read(loc, h)
 	if err != nil {
 		b.drop(h) // it will be fetched from a peer on demand
 	}

@@ -104,56 +104,56 @@ func createPack(dir string, number uint64) (*pack, error) {
 // scan calls found for each blob in the pack. It stops at the first incomplete record, left by a
 // crash, and later appends overwrite it. Anything after it is still in the Raft log or on other
 // controllers.
-func (p *pack) scan(found func(h job.Hash, at location)) error {
+func (p *pack) scan(found func(h job.Hash, loc location)) error {
 	info, err := p.file.Stat()
 	if err != nil {
 		return err
 	}
 	for {
-		hashes, at, err := p.nextRecord(info.Size())
+		hashes, loc, err := p.nextRecord(info.Size())
 		if err != nil || len(hashes) == 0 {
 			return err
 		}
 		for _, h := range hashes {
-			found(h, at)
+			found(h, loc)
 		}
-		p.size = at.offset + int64(at.size)
+		p.size = loc.offset + int64(loc.size)
 	}
 }
 
 // nextRecord reads the header of the record at p.size. It returns no hashes if there is no
 // complete record before end.
-func (p *pack) nextRecord(end int64) (hashes []job.Hash, at location, err error) {
+func (p *pack) nextRecord(end int64) (hashes []job.Hash, loc location, err error) {
 	var head [headerBytes]byte
 	if _, err := p.file.ReadAt(head[:], p.size); errors.Is(err, io.EOF) {
-		return nil, at, nil
+		return nil, loc, nil
 	} else if err != nil {
-		return nil, at, err
+		return nil, loc, err
 	}
-	at = location{pack: p, size: binary.BigEndian.Uint32(head[4:])}
+	loc = location{pack: p, size: binary.BigEndian.Uint32(head[4:])}
 	names := head[8:]
 	switch binary.BigEndian.Uint32(head[:]) {
 	case packMagic:
-		at.offset = p.size + headerBytes
+		loc.offset = p.size + headerBytes
 	case entryMagic:
-		at.blobs = binary.BigEndian.Uint32(head[8:])
-		at.offset = p.size + entryHeaderBytes + int64(at.blobs)*hashBytes
+		loc.blobs = binary.BigEndian.Uint32(head[8:])
+		loc.offset = p.size + entryHeaderBytes + int64(loc.blobs)*hashBytes
 	default:
-		return nil, at, nil
+		return nil, loc, nil
 	}
-	if at.offset+int64(at.size) > end {
-		return nil, at, nil
+	if loc.offset+int64(loc.size) > end {
+		return nil, loc, nil
 	}
-	if at.blobs > 0 {
-		names = make([]byte, int(at.blobs)*hashBytes)
+	if loc.blobs > 0 {
+		names = make([]byte, int(loc.blobs)*hashBytes)
 		if _, err := p.file.ReadAt(names, p.size+entryHeaderBytes); err != nil {
-			return nil, at, err
+			return nil, loc, err
 		}
 	}
 	for name := range slices.Chunk(names, hashBytes) {
 		hashes = append(hashes, job.Hash(name))
 	}
-	return hashes, at, nil
+	return hashes, loc, nil
 }
 
 // append writes blobs with a single write and returns their locations. It stores the Raft entry
@@ -185,8 +185,8 @@ func (p *pack) appendEntry(entry []byte, list []state.Blob) ([]location, error) 
 	for _, b := range list {
 		records = append(records, b.Hash[:]...)
 	}
-	at := location{pack: p, offset: p.size + int64(len(records)), size: uint32(len(entry)), blobs: uint32(len(list))}
-	return slices.Repeat([]location{at}, len(list)), p.write(append(records, entry...))
+	loc := location{pack: p, offset: p.size + int64(len(records)), size: uint32(len(entry)), blobs: uint32(len(list))}
+	return slices.Repeat([]location{loc}, len(list)), p.write(append(records, entry...))
 }
 
 // write appends records to the file and keeps their buffer for reuse.
