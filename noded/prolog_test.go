@@ -140,9 +140,6 @@ func TestSiteProgramEnv_UsesNodeGPUIndexes(t *testing.T) {
 
 func TestSiteProgramEnv_SameForBriefLaunch(t *testing.T) {
 	s := newTestNode(t)
-	if !s.hello.BriefLaunches {
-		t.Error("the daemon does not ask for brief launches")
-	}
 	a := &pb.Attempt{Job: 1}
 	p := &pb.Programs{Epilog: "/bin/true"}
 	want := s.node.siteProgramEnv(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})

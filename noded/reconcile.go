@@ -58,7 +58,7 @@ func (n *Node) helloMessage() *pb.Hello {
 		Name: n.cfg.Name, BootId: n.bootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
 		BootTimeMs: n.inventory().Booted.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Version: version, Found: n.inventory().Message(),
-		Problem: n.problemSummary(), Config: n.settings.serial, BriefLaunches: true,
+		Problem: n.problemSummary(), Config: n.settings.serial,
 	}
 	h.Running = n.presentAttempts()
 	return h
@@ -147,11 +147,7 @@ func (n *Node) applyWelcome(ctx context.Context, w *pb.Welcome) {
 	n.applyDevices(w)
 	n.checkDevices()
 	n.setScratchBase(ctx, w.Scratch)
-	if len(w.ControllerRoutes) > 0 {
-		n.link.setAddrs(w.ControllerRoutes)
-	} else { // a leader of an earlier version
-		n.link.setAddrs(w.Controllers)
-	}
+	n.link.setAddrs(w.ControllerRoutes)
 	if w.Config != n.settings.serial {
 		n.settings.serial = w.Config
 		n.log.Info("applied new configuration", "serial", w.Config)

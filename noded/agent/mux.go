@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -18,10 +17,6 @@ import (
 	"muster/api/rpc"
 	"muster/internal/queue"
 )
-
-// muxRetryInterval is how long the agent waits before trying a multiplexed stream again on a
-// controller that does not support it.
-const muxRetryInterval = time.Minute
 
 // maxCallsPerMessage bounds the requests batched in one message. gRPC allocates and zeroes 1 MiB
 // for every message larger than 32 KiB.
@@ -42,34 +37,22 @@ type replyStream interface {
 type muxDialer struct {
 	client pb.ControllerClient
 
-	mu               sync.Mutex
-	stream           *muxStream // most recent stream; nil if there is none
-	unsupportedUntil time.Time  // assume no multiplexing support until this time
+	mu     sync.Mutex
+	stream *muxStream // most recent stream; nil if there is none
 }
 
-// get returns the open stream, opening one if needed. It returns nil if the controller does not
-// support multiplexing.
+// get returns the open stream, opening one if needed.
 func (d *muxDialer) get() (*muxStream, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stream != nil {
-		err := d.stream.closedErr()
-		if err == nil {
-			return d.stream, nil
-		}
-		if status.Code(err) == codes.Unimplemented {
-			d.unsupportedUntil = time.Now().Add(muxRetryInterval)
-		}
-		d.stream = nil
-	}
-	if time.Now().Before(d.unsupportedUntil) {
-		return nil, nil
+	if d.stream != nil && d.stream.closedErr() == nil {
+		return d.stream, nil
 	}
 	stream, err := d.client.Calls(context.Background()) // lives as long as the connection
 	if err != nil {
 		return nil, err
 	}
-	d.stream = &muxStream{client: d.client, calls: queue.New[*pb.NumberedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
+	d.stream = &muxStream{calls: queue.New[*pb.NumberedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
 	go d.stream.sendLoop(stream)
 	go d.stream.receiveLoop(stream)
 	return d.stream, nil
@@ -77,10 +60,9 @@ func (d *muxDialer) get() (*muxStream, error) {
 
 // muxStream is one gRPC stream that carries many requests. Its goroutines exit when it ends.
 type muxStream struct {
-	client pb.ControllerClient
-	calls  *queue.Funnel[*pb.NumberedCall]
-	done   chan struct{} // closed when the stream ends
-	err    error         // why it ended; set before done is closed
+	calls *queue.Funnel[*pb.NumberedCall]
+	done  chan struct{} // closed when the stream ends
+	err   error         // why it ended; set before done is closed
 
 	mu      sync.Mutex
 	lastID  uint64 // ID of the last request
@@ -174,9 +156,6 @@ func (c *muxCall) wait() (replyStream, error) {
 	case list := <-c.result:
 		return &bufferedReplies{list}, nil
 	case <-c.stream.done:
-		if status.Code(c.stream.err) == codes.Unimplemented {
-			return c.stream.client.Call(c.ctx, c.call.Call)
-		}
 		return nil, c.stream.err
 	case <-c.ctx.Done():
 		c.stream.mu.Lock()

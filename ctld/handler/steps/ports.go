@@ -43,8 +43,7 @@ func (l *stepLayout) reservePorts(snap *state.Snapshot, j *job.Job) (busy string
 	return "ports " + pool.String() + ": held by other steps on its nodes", nil
 }
 
-// stepPorts returns the ports in a step's record. During a rolling upgrade the record may lack the
-// proposed ports.
+// stepPorts returns the ports in a step's record.
 func stepPorts(j *job.Job, id job.StepID) job.Ports {
 	if j != nil {
 		if at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id }); at >= 0 {

@@ -1,0 +1,216 @@
+package rollup
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"muster/accounting"
+	"muster/internal/wire"
+	"muster/job"
+)
+
+// Key is the set of job attributes by which usage is grouped. Names are those in effect when the
+// job ran, so deleted users and accounts keep their usage.
+type Key struct {
+	Account, User, Partition string
+	QOS, WCKey, Reservation  string
+	GID, CPUs                uint32 // group ID and CPU count of each job
+}
+
+// Code implements wire.Message.
+func (k *Key) Code(c *wire.Coder) {
+	c.String(1, &k.Account)
+	c.String(2, &k.User)
+	c.String(3, &k.Partition)
+	c.String(4, &k.QOS)
+	c.String(5, &k.WCKey)
+	c.String(6, &k.Reservation)
+	wire.Uint(c, 7, &k.GID)
+	wire.Uint(c, 8, &k.CPUs)
+}
+
+// Compare orders keys by account, then user, then the remaining fields.
+func (k Key) Compare(o Key) int {
+	x := [...]string{k.Account, k.User, k.Partition, k.QOS, k.WCKey, k.Reservation}
+	y := [...]string{o.Account, o.User, o.Partition, o.QOS, o.WCKey, o.Reservation}
+	return cmp.Or(slices.Compare(x[:], y[:]), cmp.Compare(k.GID, o.GID), cmp.Compare(k.CPUs, o.CPUs))
+}
+
+// Totals is the usage of the jobs of one Key in a period.
+type Sum struct {
+	Held accounting.Amounts // resource-seconds per TRES; memory in MB-seconds
+	Done Done               // attempts that ended in the period
+	// Started and AlreadyRunning count the attempts that ran for at least a second in the period:
+	// those that started in it and those that started earlier. A resize starts a new attempt.
+	Begun, Before uint64
+}
+
+// JobStats summarizes finished attempts over their whole lifetime.
+type Done struct {
+	Jobs, Failed     uint64 // all attempts, and those that did not end as COMPLETED
+	Waited           uint64 // seconds spent eligible but pending
+	Wall             uint64 // seconds from start to end
+	CPUHeld, CPUUsed uint64 // CPU-seconds
+	MemHeld, MemUsed uint64 // MB-seconds; MemUsed assumes peak use throughout
+
+	// Breakdown of Waited by cause (job.Waits). The cause of the remainder is unknown.
+	ForPriority, ForResources, ForUnavailable, ForLimits uint64
+}
+
+// Code implements wire.Message.
+func (s *Sum) Code(c *wire.Coder) {
+	wire.Slice(c, 1, (*[]accounting.Amount)(&s.Held))
+	wire.Struct(c, 2, &s.Done)
+	c.Uint64(3, &s.Begun)
+	c.Uint64(4, &s.Before)
+}
+
+// Code implements wire.Message.
+func (d *Done) Code(c *wire.Coder) {
+	for i, v := range d.fields() {
+		c.Uint64(i+1, v)
+	}
+}
+
+func (d *Done) fields() []*uint64 {
+	return []*uint64{&d.Jobs, &d.Failed, &d.Waited, &d.Wall, &d.CPUHeld, &d.CPUUsed, &d.MemHeld, &d.MemUsed,
+		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits}
+}
+
+// Add adds o to s.
+func (s *Sum) Add(o *Sum) {
+	addAll(&s.Held, o.Held, 1)
+	dst := s.Done.fields()
+	src := o.Done.fields()
+	for i := range dst {
+		*dst[i] += *src[i]
+	}
+	s.Begun += o.Begun
+	s.Before += o.Before
+}
+
+// countAttempt counts an attempt that ran in the period.
+func (s *Sum) countAttempt(started bool) {
+	if started {
+		s.Begun++
+	} else {
+		s.Before++
+	}
+}
+
+// negated returns totals that cancel s when added.
+func (s *Sum) negated() *Sum {
+	out := &Sum{Held: negateTRES(s.Held), Done: s.Done, Begun: -s.Begun, Before: -s.Before}
+	for _, v := range out.Done.fields() {
+		*v = -*v
+	}
+	return out
+}
+
+func negateTRES(l accounting.Amounts) accounting.Amounts {
+	out := slices.Clone(l)
+	for i := range out {
+		out[i].Count = -out[i].Count
+	}
+	return out
+}
+
+// IsZero reports whether all counters are zero.
+func (s *Sum) Empty() bool {
+	if s.Done != (Done{}) || s.Begun != 0 || s.Before != 0 {
+		return false
+	}
+	return !slices.ContainsFunc(s.Held, func(a accounting.Amount) bool { return a.Count != 0 })
+}
+
+// addTRES adds n to one count of l, in place.
+func addTRES(l *accounting.Amounts, name string, n uint64) {
+	i, ok := slices.BinarySearchFunc(*l, name, func(a accounting.Amount, s string) int { return strings.Compare(a.Name, s) })
+	if !ok {
+		*l = slices.Insert(*l, i, accounting.Amount{Name: name})
+	}
+	(*l)[i].Count += n
+}
+
+func addAll(l *accounting.Amounts, with accounting.Amounts, seconds uint64) {
+	for _, a := range with {
+		addTRES(l, a.Name, a.Count*seconds)
+	}
+}
+
+// KeyFor returns the key of an attempt, which must have an allocation. It strips the "*" that
+// marks a default workload key in the record.
+func KeyOf(j *job.Job) Key {
+	return Key{
+		Account:     j.Account,
+		User:        j.Owner.User,
+		Partition:   j.Alloc.Partition,
+		QOS:         j.QOS,
+		WCKey:       strings.TrimPrefix(j.Request.WCKey, "*"),
+		Reservation: j.Alloc.Reservation,
+		GID:         j.Owner.GID,
+		CPUs:        j.Alloc.CPUs,
+	}
+}
+
+// AllocatedTRES returns the resources of an allocation as a TRES list.
+func HeldBy(a *job.Allocation) accounting.Amounts {
+	use := accounting.UseOf(a)
+	held := slices.Clone(use.Others)
+	addTRES(&held, "cpu", use.CPUs)
+	addTRES(&held, "mem", use.MemoryMB)
+	addTRES(&held, "node", use.Nodes)
+	addTRES(&held, "billing", use.Billing)
+	return held
+}
+
+// StatsFor returns the statistics of one finished attempt. Used CPU time and memory come from the
+// measurements of its script and steps, and are zero if there are none.
+func DoneOf(j *job.Job) Done {
+	d := Done{Jobs: 1}
+	switch {
+	case j.Flags&job.Resizing != 0:
+		d.Jobs = 0 // the job continued at a smaller size
+	case j.State != job.Completed:
+		d.Failed = 1
+	}
+	start, end := Runs(j, 0)
+	if start == 0 || j.Alloc == nil {
+		return d
+	}
+	if eligible := j.Times.Eligible.Unix(); eligible != 0 && j.Times.Resized == 0 {
+		d.Waited = uint64(max(0, start-eligible))
+	}
+	if w := j.Waits; w != nil && j.Times.Resized == 0 {
+		d.ForPriority = uint64(w.Priority)
+		d.ForResources = uint64(w.Resources)
+		d.ForUnavailable = uint64(w.Unavailable)
+		d.ForLimits = uint64(w.Limits)
+	}
+	d.Wall = uint64(max(0, end-start))
+	d.CPUHeld = d.Wall * uint64(j.Alloc.CPUs)
+	d.MemHeld = d.Wall * j.Alloc.MemoryMB
+	cpu, mem := Measured(j)
+	d.CPUUsed = cpu / 1_000_000
+	d.MemUsed = d.Wall * mem
+	return d
+}
+
+// MeasuredUsage returns the total CPU time, in microseconds, of an attempt's script and steps, and
+// the peak memory, in MB, of any one of them. Memory is not summed because nearly all scripts just
+// wait for their steps.
+func Measured(j *job.Job) (cpuUS, memoryMB uint64) {
+	u := &j.End.Usage
+	cpuUS = u.UserUS + u.SystemUS
+	rss := u.MaxRSSKB
+	for i := range j.Steps {
+		s := &j.Steps[i]
+		if s.ID == job.BatchStep || s.ID == job.ExternStep {
+			continue // already in End.Usage
+		}
+		cpuUS += s.Usage.UserUS + s.Usage.SystemUS
+		rss = max(rss, s.Usage.MaxRSSKB)
+	}
+	return cpuUS, (rss + 1023) / 1024
+}

@@ -1,0 +1,82 @@
+package store
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"muster/internal/durable"
+)
+
+// owner identifies the controller that a data directory belongs to. It is written once, before any
+// other file.
+type owner struct {
+	Cluster string `json:"cluster"`
+	Name    string `json:"name"`
+}
+
+const ownerFile = "owner.json"
+
+// claimDir marks dir as the data directory of a controller, or verifies that it already is. It
+// rejects the directory of another cluster or controller, because two replicas must never share a
+// log.
+func claimDir(dir string, want owner) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("data directory %s: %w", dir, err)
+	}
+	path := filepath.Join(dir, ownerFile)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		text, err = json.Marshal(want)
+		if err != nil {
+			return fmt.Errorf("data directory %s: %w", dir, err)
+		}
+		return writeSynced(path, append(text, '\n'))
+	}
+	if err != nil {
+		return fmt.Errorf("data directory %s: %w", dir, err)
+	}
+	var found owner
+	if err := json.Unmarshal(text, &found); err != nil {
+		return fmt.Errorf("data directory %s: %s is damaged: %w", dir, ownerFile, err)
+	}
+	if found != want {
+		return fmt.Errorf("data directory %s belongs to controller %q of cluster %q, not to %q of %q; pass a different directory with --data",
+			dir, found.Name, found.Cluster, want.Name, want.Cluster)
+	}
+	return nil
+}
+
+// Owner returns the cluster and controller that a data directory belongs to.
+func Owner(dir string) (cluster, name string, err error) {
+	text, err := os.ReadFile(filepath.Join(dir, ownerFile))
+	var found owner
+	if err == nil {
+		err = json.Unmarshal(text, &found)
+	}
+	if err != nil {
+		return "", "", fmt.Errorf("%s is not a controller data directory: %w", dir, err)
+	}
+	return found.Cluster, found.Name, nil
+}
+
+// writeSynced writes a small file atomically and durably.
+func writeSynced(path string, data []byte) error {
+	tmp := path + ".new"
+	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = os.Rename(tmp, path)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return durable.SyncDir(filepath.Dir(path))
+}
