@@ -1,7 +1,7 @@
-// Command muster-cmds is all of the Slurm-compatible commands in one program:
-// links named sbatch, squeue, scancel and so on choose which one it is. It
-// speaks frames to the agent of its host and links neither protobuf nor gRPC,
-// so that it starts fast.
+// Command muster-cmds implements all Slurm-compatible commands in one binary. The name of the link
+// it is run through (sbatch, squeue, scancel and so on) selects the command. It talks to the
+// host's agent with the frame protocol of package api and links neither protobuf nor gRPC, so that
+// it starts quickly.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 	"muster/cmd/slurm/submit"
 )
 
-// lookup finds a command by the name it was called by; nil if there is none.
+// lookupCommand returns the command with the given name, or nil if there is none.
 func lookup(name string) func(*cli.Invocation) int {
 	switch name {
 	case "sbatch":
@@ -74,24 +74,25 @@ func main() {
 	os.Exit(run(filepath.Base(os.Args[0]), os.Args[1:]))
 }
 
-// growStack has the runtime give this goroutine a stack of 32 kB at once, while there is hardly anything
-// on it: it would else be copied to one of twice the size four times, each time deeper in calls.
+// growStack makes the runtime grow this goroutine's stack to 32 kB in one step, while the stack is
+// nearly empty. Otherwise it would be doubled and copied four times, each time with more frames on
+// it.
 //
 //go:noinline
 func growStack(n int) byte {
 	if n == 0 {
-		return 0 // the space counts, and is never touched
+		return 0 // only the frame size matters; the array is never touched
 	}
 	var room [20 << 10]byte
 	return room[n] + growStack(n-1)
 }
 
-// run runs one command on the real world and returns its exit code. Called as
-// muster-cmds, the first argument is the command.
+// run runs the named command in the real process environment and returns its exit code. If name is
+// "muster-cmds", the first argument names the command.
 func run(name string, args []string) int {
 	if name == "muster-cmds" {
 		if len(args) == 0 {
-			fmt.Fprintln(os.Stderr, "muster-cmds: call it by a link named after a command, or as: muster-cmds COMMAND [OPTION...]")
+			fmt.Fprintln(os.Stderr, "muster-cmds: run this program through a link named after a command, or as: muster-cmds COMMAND [OPTION...]")
 			return 1
 		}
 		name = args[0]
@@ -99,7 +100,7 @@ func run(name string, args []string) int {
 	}
 	command := lookup(name)
 	if command == nil {
-		fmt.Fprintf(os.Stderr, "muster-cmds: %s is not a command of this program\n", name)
+		fmt.Fprintf(os.Stderr, "muster-cmds: unknown command %s\n", name)
 		return 1
 	}
 	dir, err := workingDir(name)
@@ -113,14 +114,16 @@ func run(name string, args []string) int {
 	}
 	code := command(in)
 	if err := in.Stdout.Flush(); err != nil && code == 0 {
-		fmt.Fprintf(os.Stderr, "%s: error: writing the output: %v\n", name, err)
+		fmt.Fprintf(os.Stderr, "%s: error: write output: %v\n", name, err)
 		code = 1
 	}
 	return code
 }
 
-// workingDir is what the kernel says, as in Slurm: a link in $PWD may lead elsewhere, or nowhere, when
-// and where the job runs. A directory that was removed is an error for the commands that start jobs in it.
+// workingDir returns the working directory as the kernel reports it, as Slurm does. $PWD is not
+// used, because a symbolic link in it may resolve differently when and where the job runs. A
+// deleted directory is an error for sbatch and srun, which start jobs in it; other commands get
+// "/".
 func workingDir(command string) (string, error) {
 	dir, err := syscall.Getwd()
 	switch {

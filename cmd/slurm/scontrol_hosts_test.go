@@ -6,7 +6,7 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// TestHostLists: names come as a word, from standard input or from a file.
+// Host names may come from an argument, standard input or a file.
 func TestHostLists(t *testing.T) {
 	for _, c := range []struct{ word, stdin, want string }{
 		{"b2,b1", "", "b[2,1]\n"}, {"-", "b1\nb2,b3\n", "b[1-3]\n"}, {"-", "", "\n"}, {"/dev/null", "", "\n"},
@@ -18,8 +18,7 @@ func TestHostLists(t *testing.T) {
 	}
 }
 
-// TestOwnFailures: scripts tell srun's own failures from those of their program by a
-// code that they choose.
+// SLURM_EXIT_ERROR lets scripts distinguish failures of srun from those of their program.
 func TestOwnFailures(t *testing.T) {
 	in := &cli.Invocation{Getenv: func(name string) (string, bool) {
 		v, ok := map[string]string{"SLURM_EXIT_ERROR": "9", "SLURM_EXIT_IMMEDIATE": "x"}[name]

@@ -25,6 +25,9 @@ type Flag struct {
 	Note    string // how one that works differs from Slurm's; "" for not at all
 	Lenient bool   // without Arg: a value may stand there all the same, and changes nothing
 	Own     bool   // Slurm has none of that name: it is written whole, and no start of Slurm's becomes ambiguous by it
+
+	ArgName string // placeholder for the value in --help, such as "FILE"
+	Help    string // description for --help; may be empty if Refuse or Note describes the option
 }
 
 // Given is one option as it was given.

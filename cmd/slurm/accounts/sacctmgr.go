@@ -1,4 +1,7 @@
-// Package accounts is what is about accounts: sacctmgr, sreport and sshare.
+// Package accounts implements the accounting commands sacctmgr, sreport and sshare. They fetch
+// tables or usage totals from the controller, filter them on the client and print them with the
+// column code in table.go. The controller validates and applies the changes that sacctmgr
+// requests.
 package accounts
 
 import (
@@ -18,31 +21,72 @@ import (
 	"muster/cmd/slurm/control"
 )
 
-// SacctmgrFlags is the grammar of sacctmgr(1).
+// SacctmgrFlags returns the options of sacctmgr(1), apart from those in TableFlags.
 func SacctmgrFlags() []opt.Flag {
 	return []opt.Flag{
-		{Name: "associations", Short: 's'}, {Name: "immediate", Short: 'i'}, {Name: "quiet", Short: 'Q'}, {Name: "oneliner", Short: 'o', Note: "without effect, as in Slurm"}, {Name: "readonly", Short: 'r'},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "json", Arg: opt.OptionalArg}, {Name: "yaml", Arg: opt.OptionalArg},
+		{Name: "associations", Short: 's', Help: "show the associations of accounts and users, like WithAssoc"},
+		{Name: "immediate", Short: 'i', Help: "commit changes without asking for confirmation"},
+		{Name: "quiet", Short: 'Q', Help: "ignored: changes are always printed"},
+		{Name: "oneliner", Short: 'o', Note: "ignored, as in Slurm"},
+		{Name: "readonly", Short: 'r', Help: "reject commands that make changes"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "json", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpJSON},
+		{Name: "yaml", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
 }
 
-// managerAbsent says what there is instead of a command; "" if that is none of sacctmgr(1).
-func managerAbsent(verb string) string {
-	for name, why := range map[string]string{
-		"clear":       "statistics begin anew with each start of a controller",
-		"reconfigure": "muster conf apply changes the configuration",
-		"shutdown":    "accounting is a part of the controllers, each of which systemctl stops",
-	} {
-		if len(verb) >= 3 && strings.HasPrefix(name, verb) {
-			return why
+// sacctmgrHelp returns all options and subcommands of sacctmgr.
+func sacctmgrHelp() cli.Help {
+	commands := []cli.HelpEntry{
+		{Term: "add ENTITY NAME [FIELD=VALUE...]", Description: "add an account, user, coordinator or QOS (also: create)"},
+		{Term: "archive dump", Description: "do nothing: the controllers archive and purge records automatically"},
+		{Term: "delete ENTITY CONDITION...", Description: "delete accounts, users, coordinators or QOS (also: remove)"},
+		{Term: "dump CLUSTER [file=FILE]", Description: "write all accounts, users and QOS to FILE (default CLUSTER.cfg)"},
+		{Term: "help", Description: "print this help"},
+		{Term: "load FILE [clean] [cluster=NAME]", Description: "load accounts, users and QOS from a file written by dump"},
+		{Term: "modify ENTITY CONDITION... set FIELD=VALUE...", Description: "change accounts, users, QOS, the cluster or finished jobs (also: update)"},
+		{Term: "ping", Description: "show whether each controller is up"},
+		{Term: "rollup", Description: "do nothing: reports are always up to date"},
+		{Term: "show ENTITY [CONDITION...] [format=FIELDS]", Description: "list one of: account, association, cluster, configuration, event, " +
+			"problem, qos, reservation, runawayjobs, stats, transaction, tres, user, wckey (also: list)"},
+		{Term: "version", Description: "print the version"},
+	}
+	for _, c := range unsupportedCommands() {
+		commands = append(commands, cli.HelpEntry{Term: c.name, Description: "not supported: " + c.reason})
+	}
+	return cli.Help{
+		Usage:    "[OPTIONS...] [COMMAND [ARGUMENTS...]]",
+		Summary:  "Show or change accounts, users, associations and QOS. Without a command, read commands from standard input.",
+		Flags:    slices.Concat(SacctmgrFlags(), TableOptionFlags('n', 0)),
+		Sections: []cli.HelpSection{{Title: "Commands", Entries: commands}},
+	}
+}
+
+// unsupportedCommand is a subcommand of Slurm's sacctmgr that Muster rejects.
+type unsupportedCommand struct{ name, reason string }
+
+func unsupportedCommands() []unsupportedCommand {
+	return []unsupportedCommand{
+		{"clear", "statistics are reset whenever a controller starts"},
+		{"reconfigure", "change the configuration with muster conf apply"},
+		{"shutdown", "accounting is part of the controllers; stop each of them with systemctl"},
+	}
+}
+
+// unsupportedReason returns why the subcommand that verb abbreviates is rejected, or "" if verb
+// does not name an unsupported subcommand.
+func unsupportedReason(verb string) string {
+	for _, c := range unsupportedCommands() {
+		if len(verb) >= 3 && strings.HasPrefix(c.name, verb) {
+			return c.reason
 		}
 	}
 	return ""
 }
 
-// Sacctmgr shows and changes accounts: sacctmgr(1).
+// Sacctmgr implements sacctmgr(1), which shows and changes accounts, users, associations and QOS.
 func Sacctmgr(in *cli.Invocation) int {
-	o, rest, code := tableFlags(in, SacctmgrFlags(), 'n', 0)
+	o, rest, code := tableFlags(in, sacctmgrHelp())
 	if code != 0 || o.stop {
 		return code
 	}
@@ -52,7 +96,7 @@ func Sacctmgr(in *cli.Invocation) int {
 	return managerCommand(in, rest, o)
 }
 
-// managerDialogue is sacctmgr without a command.
+// runSacctmgrInteractive runs sacctmgr's interactive mode.
 func managerDialogue(in *cli.Invocation, o *tableOptions) int {
 	return in.Dialogue(func(words []string) int {
 		switch w := strings.ToLower(words[0]); w {
@@ -63,13 +107,13 @@ func managerDialogue(in *cli.Invocation, o *tableOptions) int {
 			delete(o.flags, "quiet")
 			return 0
 		}
-		own := *o // a command may name columns and more for itself
+		own := *o // options such as format= apply to one command only
 		own.flags = maps.Clone(o.flags)
 		return managerCommand(in, words, &own)
 	})
 }
 
-// managerCommand runs one command.
+// runSacctmgrCommand runs one subcommand and returns the exit code.
 func managerCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
 	verb := strings.ToLower(rest[0])
 	is := func(name string, least int) bool { return len(verb) >= least && strings.HasPrefix(name, verb) }
@@ -94,20 +138,20 @@ func managerCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
 	case is("archive", 3):
 		return managerArchive(in, rest[1:])
 	case is("help", 2):
-		cli.PrintFlags(in, "sacctmgr [OPTIONS...] [COMMAND]", slices.Concat(SacctmgrFlags(), TableOptionFlags('n', 0)))
-		return 0
+		return cli.PrintHelp(in, sacctmgrHelp())
 	case is("rollup", 2):
-		return 0 // reports are never behind
+		return 0 // reports are always up to date
 	}
-	if why := managerAbsent(verb); why != "" {
-		in.Errorf("%s is not done by this version: %s", verb, why)
+	if why := unsupportedReason(verb); why != "" {
+		in.Errorf("%s is not supported: %s", verb, why)
 		return 1
 	}
 	fmt.Fprintf(in.Stderr, "invalid keyword: %s\n", rest[0])
 	return 1
 }
 
-// managerEntity is the one that a word means, by its beginning.
+// parseEntity returns the entity that word abbreviates, without its plural "s" (so "tres" becomes
+// "tre"), or "" if there is none.
 func managerEntity(word string) string {
 	word = strings.ToLower(word)
 	if word == "txn" {
@@ -130,7 +174,7 @@ func managerEntity(word string) string {
 	return ""
 }
 
-// managerEntities lists what a change can be about, in the words of Slurm's refusals.
+// changeableEntities returns the list of valid entities for Slurm's error message about verb.
 func managerEntities(verb string) string {
 	if verb == "modify" {
 		return `"Account", "Cluster", "Federation", "Job", "QOS", "Resource" or "User"`
@@ -138,8 +182,8 @@ func managerEntities(verb string) string {
 	return `"Account", "Cluster", "Coordinator", "Federation", "QOS", "Resource", or "User"`
 }
 
-// managerPairs reads the words after an entity: names, and pairs before and after
-// where and set. Words without = are names, or switches such as withassoc.
+// parseArguments parses the arguments after an entity into bare words and the FIELD=VALUE pairs of
+// the "where" and "set" clauses. Bare words are names or keywords such as withassoc.
 func managerPairs(list []string) (names []string, where, set []api.Pair) {
 	into := &where
 	for _, w := range list {
@@ -166,7 +210,8 @@ func managerPairs(list []string) (names []string, where, set []api.Pair) {
 	return names, where, set
 }
 
-// managerChange is sacctmgr add, modify and delete. Without -i it asks first.
+// runChange implements the add, modify and delete subcommands. Without -i it asks for
+// confirmation.
 func managerChange(in *cli.Invocation, verb string, list []string, o *tableOptions) int {
 	if o.has("readonly") {
 		fmt.Fprintln(in.Stderr, "Can't run this command in readonly mode.")
@@ -177,7 +222,7 @@ func managerChange(in *cli.Invocation, verb string, list []string, o *tableOptio
 		req.Entity = managerEntity(list[0])
 	}
 	if req.Entity == "wckey" {
-		req.Entity = "" // they are given to users
+		req.Entity = "" // wckeys are changed through their users
 	}
 	switch {
 	case verb == "modify" && len(list) > 0 && strings.EqualFold(list[0], "job"):
@@ -186,11 +231,11 @@ func managerChange(in *cli.Invocation, verb string, list []string, o *tableOptio
 		fmt.Fprintf(in.Stderr, "No valid entity in %s command\nInput line must include %s\n", verb, managerEntities(verb))
 		return 1
 	case !slices.Contains([]string{"account", "user", "qos", "coordinator", "job"}, req.Entity) && verb+req.Entity != "modifycluster":
-		what := "it keeps accounts, coordinators, users and QOS"
+		what := "only accounts, coordinators, users and QOS can be changed"
 		if req.Entity == "resource" {
-			what = "licences, also those of a server elsewhere, are [[license]] of the cluster file"
+			what = "licenses, including those of a remote server, are defined by [[license]] in cluster.toml"
 		}
-		in.Errorf("%s %s: not done by this version: %s", verb, list[0], what)
+		in.Errorf("%s %s is not supported: %s", verb, list[0], what)
 		return 1
 	}
 	var where []api.Pair
@@ -209,7 +254,8 @@ func managerChange(in *cli.Invocation, verb string, list []string, o *tableOptio
 	return commitChange(in, req, o)
 }
 
-// momentsOf makes seconds of the times between which jobs are meant: they are this host's.
+// resolveJobConditions prepares the conditions of "modify job": it checks and removes the cluster
+// condition, and converts start and end times from this host's time zone to Unix seconds.
 func momentsOf(in *cli.Invocation, req *api.BookChange) error {
 	var where []api.Pair
 	for _, p := range req.Where {
@@ -232,8 +278,8 @@ func momentsOf(in *cli.Invocation, req *api.BookChange) error {
 	return nil
 }
 
-// commitChange sends a change. Without -i the caller is asked when he has seen what
-// would be done.
+// commitChange sends a change and returns the exit code. Without -i it first does a dry run,
+// prints the result and asks for confirmation.
 func commitChange(in *cli.Invocation, req *api.BookChange, o *tableOptions) int {
 	c, err := in.Connect()
 	if err != nil {
@@ -248,7 +294,7 @@ func commitChange(in *cli.Invocation, req *api.BookChange, o *tableOptions) int 
 	fmt.Fprint(in.Stdout, "Would you like to commit changes? (You have 30 seconds to decide)\n(N/y): ")
 	in.Stdout.Flush()
 	answer, _ := bufio.NewReader(in.Stdin).ReadString('\n')
-	if !cli.IsTerminal(os.Stdin) { // the answer was not shown with a line's end
+	if !cli.IsTerminal(os.Stdin) { // no terminal echoed the user's newline
 		fmt.Fprintln(in.Stdout)
 	}
 	answer = strings.TrimSpace(answer)
@@ -261,7 +307,8 @@ func commitChange(in *cli.Invocation, req *api.BookChange, o *tableOptions) int 
 	return code
 }
 
-// sendChange sends a change once; settled tells that there is nothing to be done.
+// sendChange sends a change and, if show is set, prints the controller's description of it.
+// settled reports that there is nothing left to commit.
 func sendChange(in *cli.Invocation, c *api.Client, req *api.BookChange, o *tableOptions, show bool) (code int, settled bool) {
 	var reply api.BookReply
 	_, err := c.Ask(api.MethodBookChange, req, &reply)
@@ -276,7 +323,7 @@ func sendChange(in *cli.Invocation, c *api.Client, req *api.BookChange, o *table
 	if err != nil {
 		return in.LoadFailed(in.Name, err), false
 	}
-	if show { // with --quiet too, as Slurm does
+	if show { // even with --quiet, as in Slurm
 		fmt.Fprint(in.Stdout, reply.Text)
 	}
 	if reply.Nothing {

@@ -7,10 +7,10 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// managerArchive is sacctmgr archive. Each controller packs old months and deletes what is
-// not kept any longer by itself, every some minutes, as the cluster file says: a dump by hand
-// has nothing to add. One that asks for more is refused, since what is deleted once is gone
-// from all controllers.
+// runArchive implements "sacctmgr archive". Every few minutes each controller compresses old
+// months and purges expired records, as configured in cluster.toml, so a manual dump has nothing
+// to do. A dump with options is rejected, because purged records would be gone from all
+// controllers.
 func managerArchive(in *cli.Invocation, list []string) int {
 	what := ""
 	if len(list) > 0 {
@@ -19,12 +19,12 @@ func managerArchive(in *cli.Invocation, list []string) int {
 	switch {
 	case what != "" && strings.HasPrefix("dump", what):
 		if len(list) > 1 {
-			in.Errorf("archive dump: %s: not taken here: the cluster file says when records are packed and for how long they are kept ([limits], archive_after, keep_jobs, keep_steps, keep_events and keep_usage)", list[1])
+			in.Errorf("archive dump: %s is not supported: set when records are archived and purged in cluster.toml ([limits] archive_after, keep_jobs, keep_steps, keep_events and keep_usage)", list[1])
 			return 1
 		}
 		return 0
 	case what != "" && strings.HasPrefix("load", what):
-		in.Errorf("archive load: packed months are read where they lie; muster import brings jobs along that sacct -P of another cluster printed")
+		in.Errorf("archive load is not supported: archived months are read in place; use muster import to load the sacct -P output of another cluster")
 		return 1
 	}
 	fmt.Fprintln(in.Stderr, "No valid entity in archive command\nInput line must include, \"Dump\", or \"load\"")

@@ -12,34 +12,34 @@ import (
 	"muster/job"
 )
 
-// managerShow is sacctmgr show and list.
+// runShow implements "sacctmgr show" and "sacctmgr list".
 func managerShow(in *cli.Invocation, list []string, o *tableOptions) int {
 	entity := ""
 	if len(list) > 0 {
 		entity = managerEntity(list[0])
 	}
-	if entity == "coordinator" { // they are columns of accounts and users
+	if entity == "coordinator" { // coordinators are only a column of accounts and users
 		entity = ""
 	}
 	heads := managerHeads(entity)
 	switch {
 	case o.structured() && entity != "" && !slices.Contains(structuredEntities(), entity):
-		in.Errorf("show %s has no JSON or YAML; use -P", list[0])
+		in.Errorf("show %s does not support JSON or YAML; use -P", list[0])
 		return 1
 	case entity == "configuration":
 		return managerConfiguration(in)
 	case entity == "stat":
 		return managerStats(in)
 	case entity == "runawayjob":
-		// A record here is the job itself: none can be left running in the book
-		// after its job has ended.
+		// The accounting record is the job itself, so no record can stay running after its job has
+		// ended.
 		t, ok, code := in.FetchTable("cluster")
 		if ok {
 			fmt.Fprintln(in.Stdout, "Runaway Jobs: No runaway jobs found on cluster "+clusterOf(t))
 		}
 		return code
 	case heads == nil && entity != "":
-		in.Errorf("show %s: not offered by this version", list[0])
+		in.Errorf("show %s is not supported", list[0])
 		return 1
 	case heads == nil:
 		fmt.Fprintln(in.Stderr, "No valid entity in list command\nInput line must include \"Account\", \"Association\", \"Cluster\", \"Configuration\",\n"+
@@ -65,9 +65,9 @@ func managerShow(in *cli.Invocation, list []string, o *tableOptions) int {
 	return showQuery(in, q, o)
 }
 
-// showQuery fetches what a query is about and prints it.
+// showTable fetches the table for q, filters it and prints it.
 func showQuery(in *cli.Invocation, q *managerQuery, o *tableOptions) int {
-	t := &api.Table{} // of what cannot be here: federations, rented nodes and resources of others
+	t := &api.Table{} // stays empty for federations, cloud instances and remote resources
 	if table := q.table(); table != "" {
 		var ok bool
 		var code int
@@ -106,8 +106,9 @@ func showQuery(in *cli.Invocation, q *managerQuery, o *tableOptions) int {
 	return 0
 }
 
-// usersOf names the users of the accounts that are asked for. Slurm asks first whether that is
-// meant, without associations in the listing, and gives up where nobody can answer.
+// selectAccountUsers restricts q to the users of the requested accounts. For such a listing
+// without associations, Slurm first asks for confirmation and gives up if it is not run
+// interactively.
 func (q *managerQuery) usersOf(in *cli.Invocation) int {
 	t, ok, code := in.FetchTable("assoc")
 	if !ok {
@@ -117,8 +118,10 @@ func (q *managerQuery) usersOf(in *cli.Invocation) int {
 	cli.KeepRows(t, "account", q.accounts)
 	found := []string{""}
 	for _, r := range t.Rows {
-		if r.Values[user] != "" && (len(q.users)+len(q.names) == 0 || slices.Contains(q.users, r.Values[user]) || slices.Contains(q.names, r.Values[user])) {
-			found = append(found, r.Values[user])
+		name := r.Values[user]
+		requested := len(q.users)+len(q.names) == 0 || slices.Contains(q.users, name) || slices.Contains(q.names, name)
+		if name != "" && requested {
+			found = append(found, name)
 		}
 	}
 	q.users = found
@@ -126,7 +129,7 @@ func (q *managerQuery) usersOf(in *cli.Invocation) int {
 	return 0
 }
 
-// columns are those that the options name, or the usual ones.
+// selectColumns returns the columns named by format=, or the default ones.
 func (q *managerQuery) columns(o *tableOptions) ([]head, error) {
 	if o.format != "" {
 		return managerFormat(slices.Concat(q.heads, associationHeads(), namedHeads()), o.format, q.tree)
@@ -141,7 +144,7 @@ func (q *managerQuery) columns(o *tableOptions) ([]head, error) {
 	return q.heads, nil
 }
 
-// managerQuery is what a show asks for.
+// showQuery holds the parsed arguments of "sacctmgr show".
 type managerQuery struct {
 	entity          string
 	heads           []head
@@ -150,22 +153,23 @@ type managerQuery struct {
 	clusters        []string
 	withAssoc, tree bool
 	withCoord       bool
-	own             bool                // limits where they are set, not where they hold
-	orphans         bool                // without the accounts above
-	below           bool                // accounts with all that is in them
-	deleted         bool                // also what was deleted
-	defaults        bool                // only the associations that users have by default
-	partitions      []string            // nil: all
-	conditions      map[string][]string // of events, transactions and workload keys: by column
+	own             bool                // show limits where they are set, without inheritance
+	orphans         bool                // omit parent accounts
+	below           bool                // include all subaccounts
+	deleted         bool                // include deleted records
+	defaults        bool                // only users' default associations
+	partitions      []string            // nil selects all
+	conditions      map[string][]string // accepted values by column name
 	start, end      string
 	allTime         bool
-	open            bool // only what lasts
+	open            bool // only events that have not ended
 	from, to        job.Time
 }
 
-// take reads names, switches and conditions.
+// parse applies the names, keywords and conditions of a show command.
 func (q *managerQuery) take(names []string, where []api.Pair, o *tableOptions) error {
-	for _, n := range names { // what other words mean hangs on it, before and after them
+	// WithAssoc affects the meaning of other arguments wherever it appears, so find it first.
+	for _, n := range names {
 		q.withAssoc = q.withAssoc || len(n) >= 5 && strings.HasPrefix("withassociations", strings.ToLower(n))
 	}
 	for _, n := range names {
@@ -182,7 +186,7 @@ func (q *managerQuery) take(names []string, where []api.Pair, o *tableOptions) e
 			q.deleted = true
 		case strings.HasPrefix(w, "with"), strings.HasPrefix(w, "wo"):
 			return q.unknown(n)
-		case q.entity == "association": // they have numbers only
+		case q.entity == "association": // associations have IDs, not names
 			if err := q.numbers(n); err != nil {
 				return err
 			}
@@ -219,13 +223,14 @@ func (q *managerQuery) take(names []string, where []api.Pair, o *tableOptions) e
 	case q.withAssoc && q.entity == "account":
 		q.heads = accountAssociationHeads()
 	}
-	if q.withCoord && !q.withAssoc && (q.entity == "user" || q.entity == "account") {
+	hasCoordinators := q.entity == "user" || q.entity == "account"
+	if q.withCoord && !q.withAssoc && hasCoordinators {
 		q.heads = append(slices.Clone(q.heads), head{"Coord Accounts", 20, "coord", "coordinators"})
 	}
 	return nil
 }
 
-// unknown refuses a condition in the words of sacctmgr.
+// unknownConditionError returns Slurm's error for an invalid condition.
 func (q *managerQuery) unknown(condition string) error {
 	text := " Unknown condition: " + condition
 	if slices.Contains([]string{"account", "cluster", "qos", "reservation", "tre", "user"}, q.entity) {
@@ -234,7 +239,7 @@ func (q *managerQuery) unknown(condition string) error {
 	return errors.New(text)
 }
 
-// numbers takes the numbers of associations.
+// addAssociationIDs adds a comma-separated list of association IDs as a condition.
 func (q *managerQuery) numbers(list string) error {
 	for _, w := range cli.Words(list) {
 		if _, err := strconv.ParseInt(w, 10, 64); err != nil {
@@ -245,7 +250,8 @@ func (q *managerQuery) numbers(list string) error {
 	return nil
 }
 
-// wordsOrNone splits a list of names; an empty one means what has none.
+// splitOrEmpty splits a list of names. An empty list yields the empty name, which selects rows
+// without a value.
 func wordsOrNone(list string) []string {
 	if words := cli.Words(list); len(words) > 0 {
 		return words
@@ -253,8 +259,8 @@ func wordsOrNone(list string) []string {
 	return []string{""}
 }
 
-// aboutAssociations takes a switch of sacctmgr(1) that is about what is shown of associations;
-// false if it is none.
+// applyAssociationKeyword applies a keyword that controls how associations are listed, such as
+// WOLimits, and reports whether w was one.
 func (q *managerQuery) aboutAssociations(w string) bool {
 	is := func(name string, least int) bool { return len(w) >= least && strings.HasPrefix(name, w) }
 	switch {
@@ -280,7 +286,8 @@ func (q *managerQuery) aboutAssociations(w string) bool {
 	return true
 }
 
-// table is the one to ask the controller for; "" if the listing is always empty.
+// tableName returns the name of the table to fetch from the controller, or "" if the listing is
+// always empty.
 func (q *managerQuery) table() string {
 	switch q.entity {
 	case "account", "user", "association":
@@ -301,7 +308,8 @@ func (q *managerQuery) table() string {
 	return q.entity
 }
 
-// narrow keeps what the conditions mean.
+// filter removes the rows that do not match the query, and sorts or indents the rest as the
+// listing requires.
 func (q *managerQuery) narrow(t *api.Table) {
 	if q.below {
 		q.accounts = withBelow(t, q.accounts)
@@ -309,7 +317,10 @@ func (q *managerQuery) narrow(t *api.Table) {
 	if q.partitions != nil {
 		at := cli.Column(t, "partition")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
-			return len(q.partitions) == 0 && r.Values[at] != "" || len(q.partitions) > 0 && !slices.Contains(q.partitions, r.Values[at])
+			if len(q.partitions) == 0 {
+				return r.Values[at] != ""
+			}
+			return !slices.Contains(q.partitions, r.Values[at])
 		})
 	}
 	if at := cli.Column(t, "parentname"); q.orphans && at >= 0 {
@@ -356,8 +367,8 @@ func (q *managerQuery) narrow(t *api.Table) {
 	}
 }
 
-// narrowRecords keeps the accounts, users, QOS or associations that the conditions mean. Of a
-// list one of its words will do, of an admin level its beginning.
+// filterRecords applies q.conditions to accounts, users, QOS or associations. A QOS list matches
+// if it contains one of the values, and an admin level matches by prefix.
 func (q *managerQuery) narrowRecords(t *api.Table) {
 	for field, values := range q.conditions {
 		values = levels(field, values)
@@ -372,13 +383,17 @@ func (q *managerQuery) narrowRecords(t *api.Table) {
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 			return !slices.ContainsFunc(values, func(v string) bool {
 				v, have := strings.ToLower(v), strings.ToLower(r.Values[at])
-				return field == "qos" && slices.Contains(cli.Words(have), v) || field == "adminlevel" && strings.HasPrefix(have, v)
+				if field == "qos" {
+					return slices.Contains(cli.Words(have), v)
+				}
+				return strings.HasPrefix(have, v)
 			})
 		})
 	}
 }
 
-// levels are the admin levels that words mean, by their first letter; an unknown one is no condition.
+// normalizeAdminLevels maps words to admin levels by their first letter and drops unknown ones. It
+// returns words unchanged unless field is "adminlevel".
 func levels(field string, words []string) []string {
 	if field != "adminlevel" {
 		return words
@@ -397,11 +412,11 @@ func levels(field string, words []string) []string {
 	return out
 }
 
-// withBelow adds to some accounts all that are in them.
+// withSubaccounts returns accounts extended by all their descendants in t.
 func withBelow(t *api.Table, accounts []string) []string {
 	account := cli.Column(t, "account")
 	parent := cli.Column(t, "parentname")
-	for _, r := range t.Rows { // each account comes after the one above it
+	for _, r := range t.Rows { // parents precede their children
 		if slices.Contains(accounts, r.Values[parent]) && !slices.Contains(accounts, r.Values[account]) {
 			accounts = append(accounts, r.Values[account])
 		}
@@ -409,7 +424,7 @@ func withBelow(t *api.Table, accounts []string) []string {
 	return accounts
 }
 
-// indent sets the account names of a tree in by their depth.
+// indentAccounts indents the account names in t by their depth in the tree.
 func indent(t *api.Table) {
 	account := cli.Column(t, "account")
 	depth := cli.Column(t, "depth")

@@ -14,16 +14,17 @@ import (
 	"muster/job"
 )
 
-// managerTimes are the columns that hold moments, with what is shown for none.
+// timeColumns maps the columns that hold timestamps to the text shown for an unset time.
 func managerTimes() map[string]string {
 	return map[string]string{"time": "Unknown", "timestart": "Unknown", "timeend": "Unknown"}
 }
 
-// period reads start= and end= of a listing of what happened. Without a start, events
-// are those since the day before began, as in Slurm, and transactions all.
+// setPeriod parses start= and end= of a history listing. Without a start, events are listed from
+// the beginning of the previous day, as in Slurm, and transactions without limit.
 func (q *managerQuery) period(in *cli.Invocation, start, end string) error {
 	now := in.Now()
-	if q.entity == "event" && start == "" && !q.allTime && !q.open && q.conditions["state"] == nil {
+	overridesPeriod := start != "" || q.allTime || q.open || q.conditions["state"] != nil
+	if q.entity == "event" && !overridesPeriod {
 		q.from = job.TimeOf(time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, now.Location()))
 	}
 	for _, t := range []struct {
@@ -42,7 +43,7 @@ func (q *managerQuery) period(in *cli.Invocation, start, end string) error {
 	return nil
 }
 
-// showUsers writes who took nodes out of service as name(uid).
+// appendUIDs rewrites the user column of an event table as name(uid).
 func showUsers(t *api.Table) {
 	at := cli.Column(t, "user")
 	uids := make(map[string]string)
@@ -57,7 +58,7 @@ func showUsers(t *api.Table) {
 	}
 }
 
-// showTimes writes the moments of a table in this host's zone.
+// formatTimes converts the timestamps in t from Unix seconds to this host's time zone and format.
 func showTimes(in *cli.Invocation, t *api.Table) error {
 	form, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatVariable), in.Now())
 	if err != nil {
@@ -76,8 +77,8 @@ func showTimes(in *cli.Invocation, t *api.Table) error {
 	return nil
 }
 
-// managerConfiguration is sacctmgr show configuration: what of the configuration is
-// about accounting, under Slurm's names.
+// showConfiguration implements "sacctmgr show configuration", which prints the accounting-related
+// settings under Slurm's names.
 func managerConfiguration(in *cli.Invocation) int {
 	var reply api.ConfigReply
 	if code := in.Ask("Error with request", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
@@ -93,8 +94,8 @@ func managerConfiguration(in *cli.Invocation) int {
 	return 0
 }
 
-// managerStats is sacctmgr show stats: the calls of the controller that answers. There
-// is no daemon for accounting alone, nor a rollup that anybody has to wait for.
+// showStats implements "sacctmgr show stats" with the RPC statistics of the controller that
+// responds. There is no separate accounting daemon and no rollup to report on.
 func managerStats(in *cli.Invocation) int {
 	var s api.StatsReply
 	if code := in.Ask("Error with request", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
@@ -118,8 +119,8 @@ func managerStats(in *cli.Invocation) int {
 	return 0
 }
 
-// happened takes a condition on events, transactions, reservations, resources or
-// workload keys; false if it is none.
+// applyEntityCondition applies a condition that is specific to q's entity and reports whether p
+// was one. is reports whether p's name abbreviates the given name.
 func (q *managerQuery) happened(p *api.Pair, is func(name string, least int) bool) bool {
 	type condition struct {
 		name   string
@@ -174,12 +175,14 @@ func putCondition(to map[string][]string, column, values string) map[string][]st
 	return to
 }
 
-// narrowHappened keeps the rows that the conditions mean. Reasons are given in part.
+// filterHistory applies the query to events, transactions, reservations, TRES or wckeys. Reasons
+// and actions match by substring.
 func (q *managerQuery) narrowHappened(t *api.Table) {
 	if len(q.names) > 0 {
 		cli.KeepRows(t, map[string]string{"wckey": "wckey", "reservation": "name", "event": "nodename"}[q.entity], q.names)
 	}
-	if q.entity == "event" && (q.open || q.start == "" && q.conditions["state"] != nil) { // those that last
+	onlyOpen := q.open || q.start == "" && q.conditions["state"] != nil
+	if q.entity == "event" && onlyOpen {
 		end := cli.Column(t, "timeend")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[end] != "" })
 	}
@@ -198,16 +201,15 @@ func (q *managerQuery) narrowHappened(t *api.Table) {
 	}
 }
 
-// singleHeads are limits on one resource, which are parts of a list; each names the list
-// and the resource that it is taken from.
-func singleHeads() []struct {
-	head
-	list, resource string
-} {
-	return []struct {
-		head
-		list, resource string
-	}{
+// singleTRESColumn is a column such as GrpCPUs that shows one resource of a TRES limit.
+type singleTRESColumn struct {
+	column   head
+	list     string // field that holds the TRES list
+	resource string
+}
+
+func singleHeads() []singleTRESColumn {
+	return []singleTRESColumn{
 		{head{"GrpCPUs", 8, "grpcpus", ""}, "grptres", "cpu"}, {head{"GrpNodes", 8, "grpnodes", ""}, "grptres", "node"}, {head{"GrpMem", 8, "grpmemory", ""}, "grptres", "mem"},
 		{head{"GrpCPUMins", 11, "grpcpumins", ""}, "grptresmins", "cpu"}, {head{"GrpCPURunMins", 13, "grpcpurunmins", ""}, "grptresrunmins", "cpu"},
 		{head{"MaxCPUs", 8, "maxcpus", "maxcpusperjob"}, "maxtres", "cpu"}, {head{"MaxNodes", 8, "maxnodes", "maxnodesperjob"}, "maxtres", "node"},
@@ -216,14 +218,14 @@ func singleHeads() []struct {
 	}
 }
 
-// addSingles adds their columns to a table.
+// addSingleTRESColumns adds to t the single-resource columns whose TRES list it has.
 func addSingles(t *api.Table) {
 	for _, s := range singleHeads() {
 		at := cli.Column(t, s.list)
 		if at < 0 {
 			continue
 		}
-		t.Fields = append(t.Fields, s.field)
+		t.Fields = append(t.Fields, s.column.field)
 		for i := range t.Rows {
 			value := ""
 			for _, item := range cli.Words(t.Rows[i].Values[at]) {
@@ -236,7 +238,7 @@ func addSingles(t *api.Table) {
 	}
 }
 
-// addNumbers gives associations and QOS the columns of their numbers.
+// addIDColumns adds the numeric ID columns to a table of associations or QOS.
 func addNumbers(t *api.Table) {
 	account := cli.Column(t, "account")
 	user := cli.Column(t, "user")
@@ -264,7 +266,8 @@ func addNumbers(t *api.Table) {
 	}
 }
 
-// addTexts gives associations the columns of their accounts: description and organization.
+// addAccountDetails adds the description and organization from accounts to a table of
+// associations.
 func addTexts(t, accounts *api.Table) {
 	name := cli.Column(accounts, "account")
 	own := cli.Column(t, "account")

@@ -51,7 +51,7 @@ func TestTables(t *testing.T) {
 	}
 }
 
-// What real Slurm prints for numbers that are too long for their columns.
+// The expected values are Slurm's output for numbers that are too long for their columns.
 func TestNumbersTooLongForTheirColumn(t *testing.T) {
 	for _, c := range []struct {
 		value string
@@ -64,7 +64,7 @@ func TestNumbersTooLongForTheirColumn(t *testing.T) {
 	}
 }
 
-// Switches and conditions of sacctmgr show choose what sacctmgr(1) says.
+// Keywords and conditions of "sacctmgr show" select the rows that sacctmgr(1) describes.
 func TestManagerConditions(t *testing.T) {
 	rows := func(fields string, list ...string) *api.Table {
 		t := &api.Table{Fields: strings.Fields(fields)}

@@ -15,32 +15,32 @@ import (
 	"muster/job"
 )
 
-// report is one of sreport's: how it is made and what it takes.
+// reportSpec describes one kind of sreport report.
 type report struct {
 	title   string
 	heads   []head
-	options string // names it takes besides start, end and format, separated by blanks
-	seconds bool   // the length of the period is in the title
-	rows    func(r *useReport) *api.Table
+	options string                        // space-separated arguments accepted besides start, end and format
+	seconds bool                          // the title shows the length of the period
+	rows    func(r *useReport) *api.Table // nil for job size reports
 }
 
-// useReport is a report being made.
+// usageReport is the state of one report while it is built.
 type useReport struct {
-	*report
+	spec       *report
 	use        api.UseReply
-	zone       *time.Location // of the caller: times are read and shown in it
+	zone       *time.Location // the caller's time zone, for input and output
 	unit       timeUnit
-	tres       []string // of -T, else cpu
-	byTRES     bool     // -T was given
-	cluster    string   // clusters= names it; "" if nothing does
-	words      map[string]string
-	widths     map[string]uint64 // highest number of seconds by the field it is shown in
+	tres       []string          // from -T; cpu by default
+	byTRES     bool              // -T was given
+	cluster    string            // value of clusters=, or ""
+	words      map[string]string // report arguments by full name
+	widths     map[string]uint64 // largest value in seconds per field, to size the columns
 	columns    []head
-	partitions bool                                    // some lines are of associations for one partition
-	proper     func(logins []string) map[string]string // real names; nil: they are left out
+	partitions bool                                    // some rows belong to partition-specific associations
+	proper     func(logins []string) map[string]string // looks up full names; nil omits them
 }
 
-// reportNames are the reports by their kind, in Slurm's words (sreport(1)).
+// reportNames returns the report names of sreport(1) by report type.
 func reportNames() map[string][]string {
 	return map[string][]string{
 		"cluster":     {"AccountUtilizationByUser", "AccountUtilizationByQOS", "UserUtilizationByAccount", "UserUtilizationByWckey", "Utilization", "WCKeyUtilizationByUser"},
@@ -50,12 +50,12 @@ func reportNames() map[string][]string {
 	}
 }
 
-// noReport is a refusal of words that name no report, in Slurm's form.
+// unknownReportError is Slurm's message for arguments that name no report.
 type noReport string
 
 func (e noReport) Error() string { return string(e) }
 
-// reportOf finds a report by its two words, of which the start is enough.
+// findReport returns the report that the first two words, its type and name, abbreviate.
 func reportOf(words []string) (*report, error) {
 	kinds := reportNames()
 	for kind, names := range kinds {
@@ -120,7 +120,7 @@ func utilizationHeads() []head {
 		{"Idle", 8, "idle", ""}, {"Planned", 8, "planned", "reserved"}, {"Reported", 8, "reported", ""}, {"Over Comm", 9, "overcommitted", ""}}
 }
 
-// reportFieldsByName are columns that are there only if format= names them.
+// optionalReportFields lists the columns that are shown only if format= names them.
 const reportFieldsByName = "overcommitted nodes totaltime trescount trestime"
 
 func reservationHeads() []head {
@@ -129,19 +129,56 @@ func reservationHeads() []head {
 		{"Nodes", 15, "nodes", ""}, {"TotalTime", 9, "totaltime", ""}, {"TRES count", 10, "trescount", "count"}, {"TRES Time", 9, "trestime", "cputime"}}
 }
 
-// SreportFlags is the grammar of sreport(1).
+// SreportFlags returns the options of sreport(1), apart from those in TableFlags.
 func SreportFlags() []opt.Flag {
 	return []opt.Flag{
-		{Name: "all_clusters", Short: 'a', Note: cli.OneCluster}, {Name: "cluster", Short: 'M', Arg: opt.RequiredArg}, {Name: "clusters", Short: 'M', Arg: opt.RequiredArg},
-		{Name: "federation", Note: cli.OneCluster}, {Name: "local", Note: cli.OneCluster}, {Name: "quiet", Short: 'Q'}, {Name: "time", Short: 't', Arg: opt.RequiredArg},
-		{Name: "tres", Short: 'T', Arg: opt.RequiredArg}, {Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "all_clusters", Short: 'a', Note: cli.OneCluster},
+		{Name: "cluster", Short: 'M', Arg: opt.RequiredArg, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: opt.RequiredArg, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "federation", Note: cli.OneCluster},
+		{Name: "local", Note: cli.OneCluster},
+		{Name: "quiet", Short: 'Q', Help: "ignored: there are no informational messages"},
+		{Name: "time", Short: 't', Arg: opt.RequiredArg, ArgName: "UNIT", Help: "time unit: Seconds, Minutes (default), Hours, Percent, SecPer, MinPer or HourPer"},
+		{Name: "tres", Short: 'T', Arg: opt.RequiredArg, ArgName: "LIST", Help: "report these TRES, or \"all\" (default: cpu)"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
 	}
 }
 
-// Sreport reports use: sreport(1). What runs counts up to now, and hours that are not
-// over are in it: nothing waits for a roll-up.
+// sreportHelp returns all options, reports and report arguments of sreport.
+func sreportHelp() cli.Help {
+	return cli.Help{
+		Usage:   "[OPTIONS...] [TYPE REPORT [ARGUMENTS...]]",
+		Summary: "Report resource usage from the job history. Without a report, read commands from standard input.",
+		Flags:   slices.Concat(SreportFlags(), TableOptionFlags('n', 0)),
+		Sections: []cli.HelpSection{
+			{Title: "Reports", Entries: []cli.HelpEntry{
+				{Term: "cluster AccountUtilizationByQOS", Description: "usage of each account, by QOS"},
+				{Term: "cluster AccountUtilizationByUser", Description: "usage of each account and its users"},
+				{Term: "cluster UserUtilizationByAccount", Description: "usage of each user in each account, highest first"},
+				{Term: "cluster UserUtilizationByWckey", Description: "usage of each user with each wckey, highest first"},
+				{Term: "cluster Utilization", Description: "allocated, down, idle and planned time of the cluster"},
+				{Term: "cluster WCKeyUtilizationByUser", Description: "usage of each wckey and its users"},
+				{Term: "job SizesByAccount", Description: "usage by job size, for each account"},
+				{Term: "job SizesByAccountAndWCKey", Description: "usage by job size, for each account and wckey"},
+				{Term: "job SizesByWCKey", Description: "usage by job size, for each wckey"},
+				{Term: "reservation Utilization", Description: "allocated and idle time of each reservation"},
+				{Term: "user TopUsage", Description: "the users with the highest usage (10, or topcount=N)"},
+			}},
+			{Title: "Common report arguments", Entries: []cli.HelpEntry{
+				{Term: "start=TIME", Description: "start of the period (default: yesterday 00:00)"},
+				{Term: "end=TIME", Description: "end of the period (default: today 00:00)"},
+				{Term: "format=FIELDS", Description: "same as --format"},
+				{Term: "accounts=LIST", Description: "only these accounts, in reports that show accounts"},
+				{Term: "users=LIST", Description: "only these users, in user and job reports"},
+			}},
+		},
+	}
+}
+
+// Sreport implements sreport(1), which reports resource usage. Running jobs count up to the
+// present and the current hour is included, because no rollup is needed.
 func Sreport(in *cli.Invocation) int {
-	o, rest, code := tableFlags(in, SreportFlags(), 'n', 0)
+	o, rest, code := tableFlags(in, sreportHelp())
 	if code != 0 || o.stop {
 		return code
 	}
@@ -157,7 +194,7 @@ func Sreport(in *cli.Invocation) int {
 	return reportCommand(in, rest, o)
 }
 
-// reportDialogue is sreport without a report: it reads its commands.
+// runSreportInteractive runs sreport's interactive mode.
 func reportDialogue(in *cli.Invocation, o *tableOptions) int {
 	return in.Dialogue(func(words []string) int {
 		w := strings.ToLower(words[0])
@@ -171,14 +208,14 @@ func reportDialogue(in *cli.Invocation, o *tableOptions) int {
 		case len(w) >= 4 && strings.HasPrefix("version", w):
 			cli.PrintVersion(in)
 		default:
-			own := *o // a command may name columns for itself
+			own := *o // format= applies to one command only
 			return reportCommand(in, words, &own)
 		}
 		return 0
 	})
 }
 
-// reportCommand makes one report.
+// runReport builds and prints one report and returns the exit code.
 func reportCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
 	rep, err := reportOf(rest)
 	var none noReport
@@ -190,7 +227,7 @@ func reportCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	r := &useReport{report: rep, words: map[string]string{}, widths: map[string]uint64{}}
+	r := &useReport{spec: rep, words: map[string]string{}, widths: map[string]uint64{}}
 	from, to, err := r.read(in, rest[2:], o)
 	if err != nil {
 		in.Errorf("%v", err)
@@ -218,7 +255,8 @@ func reportCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
 	return printReport(in, r, rep.rows(r), o)
 }
 
-// read reads options and the words after the report's name.
+// parseArgs applies the options and the arguments after the report name, and returns the report's
+// period.
 func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (from, to time.Time, err error) {
 	now := in.Now()
 	r.zone = now.Location()
@@ -226,7 +264,7 @@ func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (fr
 	from = time.Date(y, m, d-1, 0, 0, 0, 0, now.Location())
 	to = time.Date(y, m, d, 0, 0, 0, 0, now.Location())
 	var unknown error
-	if r.unit, unknown = timeUnitOf(o.flags["time"]); unknown != nil { // minutes then, as in Slurm
+	if r.unit, unknown = timeUnitOf(o.flags["time"]); unknown != nil { // fall back to minutes, as Slurm does
 		fmt.Fprintln(in.Stderr, unknown)
 		r.unit, _ = timeUnitOf("")
 	}
@@ -248,18 +286,18 @@ func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (fr
 			to, err = slurm.ParseTime(value, now, slurm.Past)
 		case key != "" && valued && strings.HasPrefix("clusters", key):
 			r.cluster = value
-		case key != "" && !valued && strings.HasPrefix("all_clusters", key): // there is one
+		case key != "" && !valued && strings.HasPrefix("all_clusters", key): // there is only one cluster
 		case key != "" && valued && strings.HasPrefix("format", key):
 			o.format = value
 		default:
-			i := slices.IndexFunc(strings.Fields(r.options), func(name string) bool { return key != "" && strings.HasPrefix(name, key) })
+			i := slices.IndexFunc(strings.Fields(r.spec.options), func(name string) bool { return key != "" && strings.HasPrefix(name, key) })
 			if i < 0 {
 				err = fmt.Errorf("Unknown condition: %s", w)
 				break
 			}
-			name := strings.Fields(r.options)[i]
+			name := strings.Fields(r.spec.options)[i]
 			if n, bad := strconv.Atoi(value); name == "topcount" && (bad != nil || n == 0) {
-				err = fmt.Errorf("Invalid topcount %q: give a number of users from 1 up, or -1 for all", value)
+				err = fmt.Errorf("Invalid topcount %q: give a positive number of users, or -1 for all", value)
 				break
 			}
 			r.words[name] = value
@@ -272,15 +310,14 @@ func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (fr
 		to = now
 	}
 	if to.Sub(from) < time.Hour {
-		to = from.Add(time.Hour) // as in Slurm, whatever the end is
+		to = from.Add(time.Hour) // the period is at least an hour, as in Slurm
 	}
 	return from, to, nil
 }
 
-// chooseTRES keeps the resources of -T that there are, all of them for the word all; false if
-// none is left.
+// selectTRES drops the unknown resources from -T and expands "all". It reports whether any remain.
 func (r *useReport) chooseTRES() bool {
-	known := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"} // as sacctmgr show tres has them
+	known := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"} // in the order of "sacctmgr show tres"
 	for i := range r.use.Parts {
 		if name := r.use.Parts[i].Resource; !slices.Contains(known, name) && !strings.Contains(name, ":") {
 			known = append(known, name)
@@ -293,7 +330,7 @@ func (r *useReport) chooseTRES() bool {
 	return len(r.tres) > 0
 }
 
-// printReport prints the head lines and the table.
+// printReport prints the title and the table and returns the exit code.
 func printReport(in *cli.Invocation, r *useReport, t *api.Table, o *tableOptions) int {
 	chosen := r.columnHeads(o.format == "")
 	if o.format != "" {
@@ -318,10 +355,10 @@ func reportTitle(in *cli.Invocation, r *useReport, second string) {
 	const layout = "2006-01-02T15:04:05"
 	rule := strings.Repeat("-", 80)
 	length := ""
-	if r.seconds {
+	if r.spec.seconds {
 		length = fmt.Sprintf(" (%d secs)", (r.use.To-r.use.From)/1000)
 	}
-	title := r.title
+	title := r.spec.title
 	if n := r.words["topcount"]; strings.HasPrefix(n, "-") {
 		title = strings.Replace(title, "10", "ALL", 1)
 	} else if n != "" {
@@ -331,54 +368,59 @@ func reportTitle(in *cli.Invocation, r *useReport, second string) {
 		(r.use.To - 1000).Std().In(r.zone).Format(layout), length, second, rule)
 }
 
-// what is what the second head line says is reported.
+// resourceLabel returns "CPU" or "TRES" for the "Usage reported in" line.
 func (r *useReport) what() string {
-	if r.byTRES || r.title == "Reservation Utilization" {
+	if r.byTRES || r.spec.title == "Reservation Utilization" {
 		return "TRES"
 	}
 	return "CPU"
 }
 
-// columnHeads are the columns as wide as their highest number makes them.
+// sizedColumns returns the report's columns, each wide enough for its largest value. With
+// defaultsOnly it omits those that appear only if format= names them.
 func (r *useReport) columnHeads(standard bool) []head {
-	heads := slices.Clone(r.heads)
+	heads := slices.Clone(r.spec.heads)
+	isReservation := r.spec.title == "Reservation Utilization"
 	if standard {
 		heads = slices.DeleteFunc(heads, func(h head) bool { return slices.Contains(strings.Fields(reportFieldsByName), h.field) })
 	}
 	if standard && (!r.partitions || r.byTRES) {
 		heads = slices.DeleteFunc(heads, func(h head) bool { return h.field == "partition" })
 	}
-	if r.byTRES && r.title != "Reservation Utilization" {
+	if r.byTRES && !isReservation {
 		at := slices.IndexFunc(heads, func(h head) bool { return h.field == "used" || h.field == "allocated" })
 		if at >= 0 {
 			heads = slices.Insert(heads, at, head{"TRES Name", 14, "tresname", ""})
 		}
-		if standard { // energy is a resource of its own then
+		if standard { // with -T, energy is a row like any other TRES
 			heads = slices.DeleteFunc(heads, func(h head) bool { return h.field == "energy" })
 		}
 	}
+	showsAmountAndPercent := r.unit.percent && r.unit.per > 0
 	_, tree := r.words["tree"]
 	for i := range heads {
 		h := &heads[i]
 		switch {
 		case h.field == "account" && tree:
 			h.width = -20
-		case slices.Contains([]string{"used", "energy", "allocated", "down", "planneddown", "idle", "planned", "reported"}, h.field) && r.title != "Reservation Utilization":
+		case slices.Contains([]string{"used", "energy", "allocated", "down", "planneddown", "idle", "planned", "reported"}, h.field) && !isReservation:
 			h.width = r.unit.width(r.widths[h.field])
-		case r.unit.percent && r.unit.per > 0 && (h.field == "allocated" || h.field == "idle"):
+		case showsAmountAndPercent && (h.field == "allocated" || h.field == "idle"):
 			h.width = 29
 		}
 	}
 	return heads
 }
 
-// amount writes seconds of a field, a part of a whole.
+// formatAmount formats seconds, out of total, in the report's unit and records the field's largest
+// value.
 func (r *useReport) amount(field string, seconds, whole uint64) string {
 	r.widths[field] = max(r.widths[field], seconds)
 	return r.unit.text(seconds, whole)
 }
 
-// parts finds what became of a resource's time.
+// breakdown returns how a resource's time divides into allocated, down, idle and so on. It is all
+// zero for an unknown resource.
 func (r *useReport) parts(resource string) *api.UseParts {
 	for i := range r.use.Parts {
 		if r.use.Parts[i].Resource == resource {
@@ -388,14 +430,14 @@ func (r *useReport) parts(resource string) *api.UseParts {
 	return &api.UseParts{Resource: resource}
 }
 
-// timeUnit is how -t wants time written.
+// timeUnit is the output unit selected with -t.
 type timeUnit struct {
-	per     float64 // seconds of one unit; 0: only the part of the whole
+	per     float64 // seconds per unit; 0 shows only the percentage
 	percent bool
 	name    string
 }
 
-// timeUnitOf reads -t (sreport(1)).
+// parseTimeUnit parses the value of -t. The empty string means minutes.
 func timeUnitOf(word string) (timeUnit, error) {
 	units := []struct {
 		word  string
@@ -420,7 +462,7 @@ func timeUnitOf(word string) (timeUnit, error) {
 
 func (u timeUnit) words() string { return u.name }
 
-// text writes seconds, rounded to the nearest unit.
+// format formats seconds rounded to the nearest unit, as a percentage of total, or both.
 func (u timeUnit) text(seconds, whole uint64) string {
 	part := fmt.Sprintf("%.2f%%", float64(seconds)/float64(max(1, whole))*100)
 	switch {
@@ -432,7 +474,7 @@ func (u timeUnit) text(seconds, whole uint64) string {
 	return strconv.FormatFloat(float64(seconds)/u.per, 'f', 0, 64)
 }
 
-// width is how wide a column has to be for a number of seconds, as Slurm has it.
+// width returns the column width that Slurm uses for values up to seconds.
 func (u timeUnit) width(seconds uint64) int {
 	width := 8
 	for order := uint64(100_000_000); seconds >= order && width < 19; order *= 10 {

@@ -14,19 +14,22 @@ import (
 	"muster/internal/hostlist"
 )
 
-// line is what somebody used.
+// usageRow is the usage of one combination of account, user, wckey, QOS and partition.
 type line struct {
 	account, user, wckey, qos string
-	partition                 string            // of the association, where it is for one
+	partition                 string            // set only for a partition-specific association
 	used                      map[string]uint64 // seconds by resource
 }
 
-// lines sums rows up by what key leaves of them; only rows that the words choose.
+// aggregate sums the usage records that pass the report's filters, grouped by key. It drops groups
+// without usage and sorts the rest by name.
 func (r *useReport) lines(key func(*api.UseRow) line) []*line {
 	sums := map[[5]string]*line{}
 	for i := range r.use.Rows {
 		row := &r.use.Rows[i]
-		if !r.chosenAccount(row.Account) || !r.chosen("users", row.User) || !r.chosen("wckeys", row.WCKey) || !r.chosen("qoslevel", row.QOS) {
+		selected := r.chosenAccount(row.Account) && r.chosen("users", row.User) &&
+			r.chosen("wckeys", row.WCKey) && r.chosen("qoslevel", row.QOS)
+		if !selected {
 			continue
 		}
 		k := key(row)
@@ -42,21 +45,28 @@ func (r *useReport) lines(key func(*api.UseRow) line) []*line {
 	list := slices.Collect(maps.Values(sums))
 	list = slices.DeleteFunc(list, func(l *line) bool { return !slices.ContainsFunc(r.tres, func(n string) bool { return l.used[n] > 0 }) })
 	slices.SortFunc(list, func(a, b *line) int {
-		return cmp.Or(strings.Compare(a.account, b.account), strings.Compare(a.user, b.user), strings.Compare(a.wckey, b.wckey), strings.Compare(a.qos, b.qos), strings.Compare(a.partition, b.partition))
+		return cmp.Or(
+			strings.Compare(a.account, b.account),
+			strings.Compare(a.user, b.user),
+			strings.Compare(a.wckey, b.wckey),
+			strings.Compare(a.qos, b.qos),
+			strings.Compare(a.partition, b.partition),
+		)
 	})
 	return list
 }
 
-// chosen tells whether a word such as users= lets a name in.
+// isSelected reports whether name passes a filter argument such as users=. It is true if the
+// argument was not given.
 func (r *useReport) chosen(word, name string) bool {
 	list, ok := r.words[word]
 	return !ok || slices.ContainsFunc(cli.Words(list), func(w string) bool { return strings.EqualFold(w, name) })
 }
 
-// chosenAccount tells whether accounts= lets an account in. Reports of the tree have all
-// that is below the accounts named.
+// isAccountSelected reports whether an account passes accounts=. Reports that follow the account
+// tree also include all subaccounts.
 func (r *useReport) chosenAccount(name string) bool {
-	if !strings.HasPrefix(r.title, "Cluster/Account/") {
+	if !strings.HasPrefix(r.spec.title, "Cluster/Account/") {
 		return r.chosen("accounts", name)
 	}
 	for up := name; up != ""; up = r.parent(up) {
@@ -67,7 +77,7 @@ func (r *useReport) chosenAccount(name string) bool {
 	return false
 }
 
-// parent is the account above another one; "" for root and for one that is gone.
+// parent returns an account's parent, or "" for root and for a deleted account.
 func (r *useReport) parent(name string) string {
 	at := slices.IndexFunc(r.use.Accounts, func(a api.UseAccount) bool { return a.Name == name })
 	if at < 0 {
@@ -76,12 +86,12 @@ func (r *useReport) parent(name string) string {
 	return r.use.Accounts[at].Parent
 }
 
-// bySize orders by use of the first resource, highest first.
+// sortByUsage sorts by usage of the first resource, highest first.
 func (r *useReport) bySize(list []*line) {
 	slices.SortStableFunc(list, func(a, b *line) int { return cmp.Compare(b.used[r.tres[0]], a.used[r.tres[0]]) })
 }
 
-// table writes lines, one for each resource.
+// table converts rows to a table with one line per row and resource.
 func (r *useReport) table(list []*line) *api.Table {
 	t := &api.Table{Fields: []string{"cluster", "account", "login", "proper", "wckey", "qos", "partition", "tresname", "used", "energy"}}
 	names := map[string]string{}
@@ -103,8 +113,8 @@ func (r *useReport) table(list []*line) *api.Table {
 	return t
 }
 
-// byAccount is the tree of accounts with the sums of all that is below, each account
-// before its users and then the accounts in it. Accounts that are gone come last.
+// byAccount builds AccountUtilizationByUser. Each account has a total that includes its
+// subaccounts, followed by its users and then its subaccounts. Deleted accounts come last.
 func (r *useReport) byAccount() *api.Table {
 	list := r.lines(func(row *api.UseRow) line { return line{account: row.Account, user: row.User} })
 	tree := r.tree(list)
@@ -126,7 +136,8 @@ func (r *useReport) byAccount() *api.Table {
 	return r.table(out)
 }
 
-// byQOS has for each account the sum of what was used in it and below it, by QOS.
+// byQOS builds AccountUtilizationByQOS: the usage of each account, including its subaccounts, per
+// QOS.
 func (r *useReport) byQOS() *api.Table {
 	list := r.lines(func(row *api.UseRow) line { return line{account: row.Account, qos: row.QOS} })
 	tree := r.tree(list)
@@ -142,12 +153,12 @@ func (r *useReport) byQOS() *api.Table {
 	return r.table(out)
 }
 
-// accountTree is where accounts are, for reports that follow the tree.
+// accountTree is the account hierarchy for reports that follow it.
 type accountTree struct {
 	parent map[string]string
 	depth  map[string]int
-	order  []string // each after the one above it; those that are in no tree come last
-	shown  bool     // by indenting
+	order  []string // parents before children; accounts outside the tree last
+	shown  bool     // show the hierarchy by indentation
 }
 
 func (r *useReport) tree(list []*line) *accountTree {
@@ -156,7 +167,7 @@ func (r *useReport) tree(list []*line) *accountTree {
 	for _, a := range r.use.Accounts {
 		t.parent[a.Name] = a.Parent
 		t.depth[a.Name] = 1
-		if r.chosenAccount(a.Parent) { // below one that is not listed it is not indented, as in Slurm
+		if r.chosenAccount(a.Parent) { // no indentation below an unlisted parent, as in Slurm
 			t.depth[a.Name] += t.depth[a.Parent]
 		}
 		t.order = append(t.order, a.Name)
@@ -169,7 +180,8 @@ func (r *useReport) tree(list []*line) *accountTree {
 	return t
 }
 
-// sums adds lines up for their accounts and all above those, apart for each key.
+// sums adds each row to its account and all ancestors. The result holds seconds by account, key
+// and resource.
 func (t *accountTree) sums(list []*line, key func(*line) string) map[string]map[string]map[string]uint64 {
 	out := map[string]map[string]map[string]uint64{}
 	for _, l := range list {
@@ -191,7 +203,7 @@ func (t *accountTree) sums(list []*line, key func(*line) string) map[string]map[
 	return out
 }
 
-// label is an account's name, indented by its depth and some more.
+// label returns an account's name, indented by its depth plus extra if the tree is shown.
 func (t *accountTree) label(name string, more int) string {
 	if !t.shown {
 		return name
@@ -207,17 +219,17 @@ func (r *useReport) byUser() *api.Table {
 
 func (r *useReport) byUserKey() *api.Table {
 	list := r.lines(func(row *api.UseRow) line { return line{user: row.User, wckey: row.WCKey} })
-	list = slices.DeleteFunc(list, func(l *line) bool { return l.wckey == "" }) // jobs without one
+	list = slices.DeleteFunc(list, func(l *line) bool { return l.wckey == "" }) // jobs without a wckey
 	r.bySize(list)
 	return r.table(list)
 }
 
-// byKey has a line for each wckey, then its users.
+// byWCKey builds WCKeyUtilizationByUser: a total for each wckey, followed by its users.
 func (r *useReport) byKey() *api.Table {
 	var out []*line
 	for _, sum := range r.lines(func(row *api.UseRow) line { return line{wckey: row.WCKey} }) {
 		if sum.wckey == "" {
-			continue // jobs without one
+			continue // jobs without a wckey
 		}
 		out = append(out, sum)
 		for _, l := range r.lines(func(row *api.UseRow) line { return line{user: row.User, wckey: row.WCKey} }) {
@@ -229,7 +241,7 @@ func (r *useReport) byKey() *api.Table {
 	return r.table(out)
 }
 
-// top lists the users with the highest use.
+// topUsers builds TopUsage: the users with the highest usage.
 func (r *useReport) top() *api.Table {
 	partitioned := map[api.UsePartition]bool{}
 	for _, p := range r.use.Partitioned {
@@ -253,7 +265,7 @@ func (r *useReport) top() *api.Table {
 	}
 	most := 10
 	if n := r.words["topcount"]; n != "" {
-		most, _ = strconv.Atoi(n) // checked when the words were read
+		most, _ = strconv.Atoi(n) // validated by parseArgs
 	}
 	if most < 0 {
 		most = len(list)
@@ -261,7 +273,7 @@ func (r *useReport) top() *api.Table {
 	return r.table(list[:min(most, len(list))])
 }
 
-// nameAccounts lists the accounts of users whose lines were put together.
+// listUserAccounts sets the account of each per-user total to a list of all the user's accounts.
 func (r *useReport) nameAccounts(list []*line) {
 	for _, l := range list {
 		var names []string
@@ -279,7 +291,7 @@ func (r *useReport) utilization() *api.Table {
 	for _, resource := range r.tres {
 		p := r.parts(resource)
 		if p.Reported == 0 || strings.HasPrefix(resource, "license/") {
-			continue // how many licences there were is not recorded
+			continue // past license counts are not recorded
 		}
 		values := []string{r.use.Cluster, resource}
 		for i, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported, p.Over} {
@@ -290,8 +302,8 @@ func (r *useReport) utilization() *api.Table {
 	return t
 }
 
-// reservations has a line for each resource of each stretch in which a reservation held as it
-// was. Neither it nor what was used in it is cut to the period.
+// reservations builds the reservation report: one row per resource for each interval in which a
+// reservation was unchanged. Neither the interval nor its usage is clipped to the report's period.
 func (r *useReport) reservations() *api.Table {
 	t := &api.Table{Fields: []string{"cluster", "name", "start", "end", "tresname", "allocated", "idle", "nodes", "totaltime", "trescount", "trestime"}}
 	slices.SortStableFunc(r.use.Events, func(a, b api.UseEvent) int {
@@ -318,7 +330,8 @@ func (r *useReport) reservations() *api.Table {
 	return t
 }
 
-// onNodes tells whether one of the nodes that nodes= names is among some.
+// overlapsSelectedNodes reports whether names includes a node from nodes=. It is true if that
+// argument was not given.
 func (r *useReport) onNodes(names []string) bool {
 	wanted, ok := r.words["nodes"]
 	if !ok {
@@ -328,7 +341,8 @@ func (r *useReport) onNodes(names []string) bool {
 	return err == nil && slices.ContainsFunc(list, func(n string) bool { return slices.Contains(names, n) })
 }
 
-// sizeLimits are the first sizes of the columns of Job Sizes after the first one.
+// parseSizeBounds parses grouping= into the lower bounds, in CPUs, of all job size columns but the
+// first.
 func sizeLimits(grouping string) ([]uint32, error) {
 	if grouping == "" {
 		return []uint32{50, 250, 500, 1000}, nil
@@ -336,7 +350,8 @@ func sizeLimits(grouping string) ([]uint32, error) {
 	var out []uint32
 	for _, w := range cli.Words(grouping) {
 		n, err := strconv.ParseUint(w, 10, 32)
-		if err != nil || n == 0 || len(out) > 0 && uint32(n) <= out[len(out)-1] {
+		ascending := len(out) == 0 || uint32(n) > out[len(out)-1]
+		if err != nil || n == 0 || !ascending {
 			return nil, fmt.Errorf("grouping=%s: want ascending numbers of CPUs, such as 50,250", grouping)
 		}
 		out = append(out, uint32(n))

@@ -15,7 +15,7 @@ import (
 	"muster/job"
 )
 
-// sizes reports jobs by the number of their CPUs: sreport(1), job SizesByAccount.
+// runSizeReport prints one of the job size reports of sreport(1), which group jobs by CPU count.
 func sizes(in *cli.Invocation, r *useReport, from, to time.Time, o *tableOptions) int {
 	groups, err := sizeGroupsOf(r.words["grouping"])
 	if err != nil {
@@ -53,7 +53,7 @@ func sizes(in *cli.Invocation, r *useReport, from, to time.Time, o *tableOptions
 	if r.byTRES {
 		second = "TRES type is " + o.flags["tres"] + "\n" + second
 	}
-	heads := slices.Concat([]head{{"Cluster", 9, "cluster", ""}}, r.heads, groups.heads())
+	heads := slices.Concat([]head{{"Cluster", 9, "cluster", ""}}, r.spec.heads, groups.heads())
 	if o.format != "" {
 		if heads, err = chooseHeads(heads, o.format); err != nil {
 			in.Errorf("%v", err)
@@ -68,14 +68,14 @@ func sizes(in *cli.Invocation, r *useReport, from, to time.Time, o *tableOptions
 	return 0
 }
 
-// sizeGroups are the columns, by number of CPUs.
+// sizeGroups defines the job size columns of a report.
 type sizeGroups struct {
-	bounds []uint32 // the first sizes of the columns after the first one; with each, the size of each
-	each   bool     // a column for each size that there is
-	unit   string   // as the columns name it; jobs are told apart by their CPUs all the same
+	bounds []uint32 // lower bounds of all columns but the first; if individual, the exact sizes
+	each   bool     // one column per distinct job size
+	unit   string   // for column titles; jobs are always grouped by CPU count
 }
 
-// sizeGroupsOf reads grouping=.
+// parseSizeGroups parses the value of grouping=.
 func sizeGroupsOf(text string) (*sizeGroups, error) {
 	if text != "" && strings.HasPrefix("individual", strings.ToLower(text)) {
 		return &sizeGroups{each: true}, nil
@@ -84,7 +84,7 @@ func sizeGroupsOf(text string) (*sizeGroups, error) {
 	return &sizeGroups{bounds: bounds}, err
 }
 
-// find makes a column for each size, if that is wanted.
+// collectSizes creates a column for each distinct job size if grouping=individual was given.
 func (g *sizeGroups) find(sizes []api.UseSize) {
 	if !g.each {
 		return
@@ -103,7 +103,7 @@ func (g *sizeGroups) columns() int {
 	return len(g.bounds) + 1
 }
 
-// of is the column of a size.
+// columnIndex returns the column for a job with the given CPU count.
 func (g *sizeGroups) of(cpus uint32) int {
 	return sort.Search(g.columns()-1, func(i int) bool { return cpus < g.bounds[i] || g.each && cpus == g.bounds[i] })
 }
@@ -125,11 +125,12 @@ func (g *sizeGroups) heads() []head {
 	return append(heads, head{"Total Count", 11, "total", ""}, head{"% of cluster", 12, "part", ""})
 }
 
-// sizeCondition is which jobs the words choose that the answer does not tell apart.
+// controllerFilter returns the job filters that the controller must apply, because its response is
+// not broken down by them.
 func (r *useReport) sizeCondition() (only api.UseOnly, err error) {
 	only.Partitions = cli.Words(r.words["partitions"])
 	for _, w := range cli.Words(r.words["gid"]) {
-		n, err := strconv.ParseUint(w, 10, 32) // a group that is gone has a number only
+		n, err := strconv.ParseUint(w, 10, 32) // a deleted group can only be given by ID
 		gid := uint32(n)
 		if err != nil {
 			if gid, err = cli.GroupNumber(w); err != nil {
@@ -141,7 +142,7 @@ func (r *useReport) sizeCondition() (only api.UseOnly, err error) {
 	for _, w := range cli.Words(r.words["jobs"]) {
 		n, err := strconv.ParseUint(w, 10, 32)
 		if err != nil || n == 0 {
-			return only, fmt.Errorf("jobs=%s: want numbers of jobs with commas between them", r.words["jobs"])
+			return only, fmt.Errorf("jobs=%s: want a comma-separated list of job IDs", r.words["jobs"])
 		}
 		only.Jobs = append(only.Jobs, api.JobRef{ID: job.ID(n)})
 	}
@@ -153,8 +154,7 @@ func (r *useReport) sizeCondition() (only api.UseOnly, err error) {
 	return only, nil
 }
 
-// sizeTable has a line for each account, or for those right below the root unless
-// flatview is asked for.
+// sizeTable builds the table of a job size report, with the rows that sizeRowLabels assigns.
 func (r *useReport) sizeTable(groups *sizeGroups) *api.Table {
 	_, flat := r.words["flatview"]
 	_, count := r.words["printjobcount"]
@@ -180,7 +180,7 @@ func (r *useReport) sizeTable(groups *sizeGroups) *api.Table {
 			sums[account][at] += amount
 		}
 	}
-	t := &api.Table{Fields: []string{"cluster", r.heads[0].field}}
+	t := &api.Table{Fields: []string{"cluster", r.spec.heads[0].field}}
 	for i := range groups.columns() {
 		t.Fields = append(t.Fields, fmt.Sprint("size", i))
 	}
@@ -190,7 +190,7 @@ func (r *useReport) sizeTable(groups *sizeGroups) *api.Table {
 		total := uint64(0)
 		for _, n := range sums[account] {
 			row = append(row, r.unit.text(n, whole))
-			total = total + n
+			total += n
 		}
 		row = append(row, r.unit.text(total, whole), timeUnit{percent: true}.text(total, whole))
 		t.Rows = append(t.Rows, api.TableRow{Values: row})
@@ -198,16 +198,16 @@ func (r *useReport) sizeTable(groups *sizeGroups) *api.Table {
 	return t
 }
 
-// sizeLines are the lines that a job of an account counts in: without flatview those
-// of the accounts asked for, root if none are, with all that is below them. Reports by
-// workload key leave out jobs without one.
+// sizeRowLabels returns the rows that usage s counts toward. Without flatview these are the
+// requested accounts (root by default), each including its subaccounts. Reports by wckey omit jobs
+// without one.
 func (r *useReport) sizeLines(s *api.UseSize, flat bool) []string {
 	key := s.WCKey
-	byKey := strings.Contains(r.options, "wckeys")
+	byKey := strings.Contains(r.spec.options, "wckeys")
 	switch {
 	case byKey && (key == "" || !r.chosen("wckeys", key)):
 		return nil
-	case r.heads[0].field == "wckey":
+	case r.spec.heads[0].field == "wckey":
 		return []string{key}
 	}
 	lines := r.sizeAccounts(s.Account, flat)
@@ -240,7 +240,11 @@ func (r *useReport) sizeAccounts(account string, flat bool) []string {
 	}
 	var out []string
 	for name := account; name != ""; name = parent[name] {
-		if slices.Contains(tops, name) && !below || below && slices.Contains(tops, parent[name]) {
+		match := name
+		if below {
+			match = parent[name]
+		}
+		if slices.Contains(tops, match) {
 			out = append(out, name)
 		}
 	}

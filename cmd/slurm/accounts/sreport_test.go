@@ -14,8 +14,8 @@ import (
 	"muster/job"
 )
 
-// recordedUse is what lay behind output that Slurm 26.05 printed: 18 CPU-hours of two
-// users, in a tree of accounts, on nodes that were down for a part of four hours.
+// recordedUsage returns the usage behind reports recorded from Slurm 26.05: 18 CPU-hours of two
+// users in an account tree, on nodes that were down for part of a four-hour period.
 func recordedUse() api.UseReply {
 	cpu := func(minutes uint64) []api.UseAmount { return []api.UseAmount{{Name: "cpu", Seconds: minutes * 60}} }
 	from := job.TimeOf(time.Date(2026, 11, 30, 20, 0, 0, 0, time.UTC))
@@ -37,13 +37,13 @@ func recordedUse() api.UseReply {
 	}
 }
 
-// reported is what a report prints of recordedUse, the head lines left out.
+// renderReport returns the output of an sreport command line for recordedUsage.
 func reported(t *testing.T, line string) string {
 	t.Helper()
 	var out, errs bytes.Buffer
 	in := &cli.Invocation{Name: "sreport", Args: strings.Fields(line), Stdout: bufio.NewWriter(&out), Stderr: &errs, Now: func() time.Time { return time.Now().UTC() },
 		Getenv: func(string) (string, bool) { return "", false }}
-	o, rest, code := tableFlags(in, SreportFlags(), 'n', 0)
+	o, rest, code := tableFlags(in, sreportHelp())
 	if code != 0 {
 		t.Fatalf("%s: %s", line, errs.String())
 	}
@@ -51,7 +51,7 @@ func reported(t *testing.T, line string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &useReport{report: rep, words: map[string]string{}, widths: map[string]uint64{}, use: recordedUse()}
+	r := &useReport{spec: rep, words: map[string]string{}, widths: map[string]uint64{}, use: recordedUse()}
 	if _, _, err := r.read(in, rest[2:], o); err != nil {
 		t.Fatal(err)
 	}
@@ -62,10 +62,10 @@ func reported(t *testing.T, line string) string {
 	return out.String()
 }
 
-// The form of reports. The default AccountUtilizationByUser, TopUsage and
-// utilization by hours are what Slurm printed of the same use; the others have its
-// columns, and numbers that follow from these (Slurm's sample of the tree by hours
-// is 22.76% and 7 where this use, known in whole minutes only, gives 22.75% and 6).
+// The default AccountUtilizationByUser, TopUsage and the utilization in hours are Slurm's output
+// for the same usage. The other cases use Slurm's columns with numbers derived from these. (For
+// the tree in hours Slurm printed 22.76% and 7; this usage is known only in whole minutes and
+// gives 22.75% and 6.)
 func TestReportsInTheFormOfSlurm(t *testing.T) {
 	for line, want := range map[string][]string{
 		"cluster AccountUtilizationByUser": {
@@ -112,7 +112,7 @@ func TestReportsInTheFormOfSlurm(t *testing.T) {
 		"-P -n cluster AccountUtilizationByQOS": {"peer|root|a|300|0", "peer|root|b|90|0", "peer|root|normal|694|0", "peer|chem|a|300|0", "peer|chem|b|90|0",
 			"peer|physics|normal|694|0", "peer|optics|normal|694|0"},
 		"-n cluster AccountUtilizationByQOS tree accounts=physics all_clusters format=account,qos,used": {"physics                    normal      694 ", " optics                    normal      694 "},
-		// What Slurm 22.05.8 printed of a reservation that had been made shorter and still ran.
+		// Output of Slurm 22.05.8 for a reservation that had been shortened and was still active.
 		"-t hourper reservation utilization names=runs,short": {
 			"--------------------------------------------------------------------------------",
 			"Reservation Utilization 2026-11-30T20:00:00 - 2026-11-30T23:59:59",
@@ -132,9 +132,9 @@ func TestReportsInTheFormOfSlurm(t *testing.T) {
 	}
 }
 
-// Where users have associations for one partition, TopUsage has a line and a column for them.
+// TopUsage has a row and a column for partition-specific associations, if there are any.
 func TestTopUsageByPartition(t *testing.T) {
-	r := &useReport{report: newReport("user TopUsage"), words: map[string]string{}, widths: map[string]uint64{}, tres: []string{"cpu"}, unit: timeUnit{per: 1}}
+	r := &useReport{spec: newReport("user TopUsage"), words: map[string]string{}, widths: map[string]uint64{}, tres: []string{"cpu"}, unit: timeUnit{per: 1}}
 	row := func(partition string, seconds uint64) api.UseRow {
 		return api.UseRow{Account: "lab", User: "ann", Partition: partition, Held: []api.UseAmount{{Name: "cpu", Seconds: seconds}}}
 	}
@@ -157,7 +157,6 @@ func TestTopUsageByPartition(t *testing.T) {
 	}
 }
 
-// Jobs are put into columns by their CPUs; the sums of accounts have all below them.
 func TestWordsOfReports(t *testing.T) {
 	for word, want := range map[string]string{
 		"topcount=3":   "",
@@ -172,7 +171,7 @@ func TestWordsOfReports(t *testing.T) {
 			t.Fatal(err)
 		}
 		in := &cli.Invocation{Name: "sreport", Now: time.Now}
-		r := &useReport{report: rep, words: map[string]string{}, widths: map[string]uint64{}}
+		r := &useReport{spec: rep, words: map[string]string{}, widths: map[string]uint64{}}
 		_, _, err = r.read(in, []string{word}, &tableOptions{})
 		if got := fmt.Sprint(err); want == "" && err != nil || want != "" && !strings.Contains(got, want) {
 			t.Errorf("%s: %v, want %q", word, err, want)
@@ -180,6 +179,7 @@ func TestWordsOfReports(t *testing.T) {
 	}
 }
 
+// Jobs are grouped into columns by CPU count, and an account's totals include its subaccounts.
 func TestSizesOfJobs(t *testing.T) {
 	use := recordedUse()
 	use.Sizes = []api.UseSize{{Account: "chem", CPUs: 49, Jobs: 1, Held: 49 * 600}, {Account: "chem", CPUs: 50, Jobs: 1, Held: 50 * 120}, {Account: "optics", CPUs: 1000, Jobs: 1, Held: 1000 * 60}}
@@ -195,7 +195,7 @@ func TestSizesOfJobs(t *testing.T) {
 		{map[string]string{"grouping": "indiv"}, []string{"peer|root|490|100|1000|1590|100.00%"}},
 		{map[string]string{"printjobcount": ""}, []string{"peer|root|1|1|0|0|1|3|100.00%"}},
 	} {
-		r := &useReport{report: newReport("job SizesByAccount"), use: use, words: c.words, unit: timeUnit{per: 60}}
+		r := &useReport{spec: newReport("job SizesByAccount"), use: use, words: c.words, unit: timeUnit{per: 60}}
 		if _, ok := c.words["printjobcount"]; ok {
 			r.unit.per = 1
 		}
@@ -214,7 +214,7 @@ func TestSizesOfJobs(t *testing.T) {
 	}
 }
 
-// Real names stand in their column, and unknown users have none.
+// Full names appear in the Proper Name column, which is empty for unknown users.
 func TestProperNames(t *testing.T) {
 	names := cli.ProperNames([]string{"root", "", "no-such-user", "root"})
 	if _, known := names["root"]; !known {
@@ -223,7 +223,7 @@ func TestProperNames(t *testing.T) {
 	if _, known := names["no-such-user"]; known {
 		t.Errorf("%v has a user that this host does not know", names)
 	}
-	r := &useReport{report: newReport("cluster UserUtilizationByAccount"), use: recordedUse(), tres: []string{"cpu"}, unit: timeUnit{per: 60}, widths: map[string]uint64{},
+	r := &useReport{spec: newReport("cluster UserUtilizationByAccount"), use: recordedUse(), tres: []string{"cpu"}, unit: timeUnit{per: 60}, widths: map[string]uint64{},
 		proper: func([]string) map[string]string { return map[string]string{"bob": "Bob Builder"} }}
 	for _, row := range r.byUser().Rows {
 		if want := map[string]string{"bob": "Bob Builder"}[row.Values[2]]; row.Values[3] != want {

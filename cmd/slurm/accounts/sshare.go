@@ -12,17 +12,25 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// SshareFlags is the grammar of sshare(1).
+// SshareFlags returns the options of sshare(1), apart from those in TableFlags.
 func SshareFlags() []opt.Flag {
 	return []opt.Flag{
-		{Name: "accounts", Short: 'A', Arg: opt.RequiredArg}, {Name: "all", Short: 'a'}, {Name: "clusters", Short: 'M', Arg: opt.RequiredArg},
-		{Name: "long", Short: 'l'}, {Name: "partition", Short: 'm'},
-		{Name: "users", Short: 'u', Arg: opt.RequiredArg}, {Name: "Users", Short: 'U'}, {Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "noheader", Short: 'n'},
-		{Name: "json", Arg: opt.OptionalArg}, {Name: "yaml", Arg: opt.OptionalArg}, {Name: "helpformat", Short: 'e'},
+		{Name: "accounts", Short: 'A', Arg: opt.RequiredArg, ArgName: "LIST", Help: "show only these accounts"},
+		{Name: "all", Short: 'a', Help: "show all users, not only yourself"},
+		{Name: "clusters", Short: 'M', Arg: opt.RequiredArg, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "long", Short: 'l', Help: "also show normalized usage, level fair share and TRES minutes"},
+		{Name: "partition", Short: 'm', Help: "also show the partition of each association"},
+		{Name: "users", Short: 'u', Arg: opt.RequiredArg, ArgName: "LIST", Help: "show these users instead of yourself"},
+		{Name: "Users", Short: 'U', Help: "show only users, without the account rows"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
+		{Name: "json", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpJSON},
+		{Name: "yaml", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpYAML},
+		{Name: "helpformat", Short: 'e', Help: "list the fields for --format"},
 	}
 }
 
-// shareHeads are the columns of sshare(1).
+// shareColumns returns all columns of sshare(1).
 func shareHeads() []head {
 	return []head{
 		{"Account", -20, "account", ""}, {"User", 10, "user", ""}, {"Partition", 12, "partition", ""}, {"RawShares", 10, "rawshares", ""}, {"NormShares", 11, "normshares", ""},
@@ -31,9 +39,14 @@ func shareHeads() []head {
 	}
 }
 
-// Sshare shows fair shares and what they follow from: sshare(1).
+// Sshare implements sshare(1), which shows fair shares and the usage they are computed from.
 func Sshare(in *cli.Invocation) int {
-	o, _, code := tableFlags(in, SshareFlags(), 'h', 'o') // words behind the options mean nothing, as in Slurm
+	// Extra arguments are ignored, as in Slurm.
+	o, _, code := tableFlags(in, cli.Help{
+		Usage:   "[OPTIONS...]",
+		Summary: "Show the shares, usage and fair-share factors of accounts and users.",
+		Flags:   slices.Concat(SshareFlags(), TableOptionFlags('h', 'o')),
+	})
 	if code != 0 || o.stop {
 		return code
 	}
@@ -52,7 +65,7 @@ func Sshare(in *cli.Invocation) int {
 			return !o.has("partition")
 		case "normusage", "grptresmins", "tresrunmins":
 			return !o.has("long")
-		case "levelfs": // no row has one with the classic rule
+		case "levelfs": // empty with the classic fair-share algorithm
 			at := cli.Column(t, h.field)
 			return !o.has("long") || !slices.ContainsFunc(t.Rows, func(r api.TableRow) bool { return r.Values[at] != "" })
 		}
@@ -79,7 +92,7 @@ func Sshare(in *cli.Invocation) int {
 	return 0
 }
 
-// listShareHeads names the columns of sshare, four in a line.
+// printShareFields prints the column names for --helpformat, four per line.
 func listShareHeads(in *cli.Invocation) {
 	var names []string
 	for _, h := range shareHeads() {
@@ -94,8 +107,8 @@ func listShareHeads(in *cli.Invocation) {
 	}
 }
 
-// chooseShares keeps what is asked for: without -a or -u the accounts and the
-// caller's own associations.
+// filterShares applies the row filters. Without -a or -u it keeps the accounts and the caller's
+// own associations.
 func chooseShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
 	users := cli.Words(o.flags["users"])
 	if len(users) == 0 && !o.has("all") {
@@ -107,7 +120,10 @@ func chooseShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
 	accounts := cli.Words(o.flags["accounts"])
 	t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 		name := r.Values[at]
-		return name != "" && len(users) > 0 && !slices.Contains(users, name) || name == "" && o.has("Users")
+		if name == "" {
+			return o.has("Users")
+		}
+		return len(users) > 0 && !slices.Contains(users, name)
 	})
 	cli.KeepRows(t, "account", accounts)
 }

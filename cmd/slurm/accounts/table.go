@@ -12,25 +12,25 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// head is one column of a listing around accounts.
+// column is one output column of sacctmgr, sreport or sshare.
 type head struct {
-	name  string // as it is printed above
-	width int    // negative: set left
-	field string // of the table that the controller sends; "" if this cluster keeps none
-	also  string // other names by which a format may choose it, separated by blanks
+	name  string // header text
+	width int    // negative means left-aligned
+	field string // field in the controller's table; "" if Muster has no such data
+	also  string // space-separated alternative names for a format
 }
 
-// is tells whether a format's word means the column.
+// matches reports whether a name in a format selects the column.
 func (h *head) is(word string) bool {
 	word = strings.ToLower(word)
 	return word == h.field || strings.EqualFold(strings.ReplaceAll(h.name, " ", ""), word) || slices.Contains(strings.Fields(h.also), word)
 }
 
-// widest is the widest that a column may be made.
+// maxColumnWidth is the largest width that a format can request.
 const widest = 1 << 16
 
-// chooseHeads takes the columns that a format names, in its order, with the widths
-// that it may give (name%20, name%-20). The error is Slurm's.
+// parseFormat returns the columns that format selects, in its order and with its widths (name%20,
+// name%-20). An unknown name yields Slurm's error message.
 func chooseHeads(heads []head, format string) ([]head, error) {
 	var out []head
 	for _, word := range cli.Words(format) {
@@ -46,7 +46,7 @@ func chooseHeads(heads []head, format string) ([]head, error) {
 		}
 		h := heads[at]
 		if sized {
-			if n, err := strconv.Atoi(width); err == nil && n != 0 { // else its usual width
+			if n, err := strconv.Atoi(width); err == nil && n != 0 { // otherwise keep the default width
 				h.width = max(-widest, min(n, widest))
 			}
 		}
@@ -55,21 +55,21 @@ func chooseHeads(heads []head, format string) ([]head, error) {
 	return out, nil
 }
 
-// tableOptions are the options that all commands around accounts have.
+// tableOptions is the parsed command line of sacctmgr, sreport or sshare.
 type tableOptions struct {
 	noHeader, after, between bool
 	format                   string
-	stop                     bool // help or version was printed
-	flags                    map[string]string
+	stop                     bool              // the command must exit, for example after --help
+	flags                    map[string]string // values of the command-specific options, by name
 }
 
-// has tells whether a switch was given.
+// has reports whether the named option was given.
 func (o *tableOptions) has(name string) bool {
 	_, ok := o.flags[name]
 	return ok
 }
 
-// printTable prints rows under their heads.
+// printTable prints the given columns of t, with a header unless --noheader was given.
 func printTable(in *cli.Invocation, heads []head, t *api.Table, o *tableOptions) {
 	at := make([]int, len(heads))
 	for i, h := range heads {
@@ -108,7 +108,7 @@ func printHeads(in *cli.Invocation, heads []head, o *tableOptions) {
 	}
 }
 
-// printRow prints one record; what is too long for its column ends in a plus sign.
+// printRow prints one row. A text that is too long for its column is truncated and ends in "+".
 func printRow(in *cli.Invocation, heads []head, values []string, o *tableOptions) {
 	switch {
 	case o.after:
@@ -133,8 +133,8 @@ func printRow(in *cli.Invocation, heads []head, values []string, o *tableOptions
 	fmt.Fprintln(in.Stdout)
 }
 
-// exponent writes a number that is too long for its column as Slurm does: with an
-// exponent, and as many digits as make it fit.
+// formatScientific rewrites a number that is too long for its column in scientific notation with
+// as many digits as fit, as Slurm does.
 func exponent(v string, width int) string {
 	x, err := strconv.ParseFloat(v, 64)
 	if err != nil {
@@ -147,24 +147,30 @@ func exponent(v string, width int) string {
 	return fmt.Sprintf("%.*e", digits, x)
 }
 
-// TableOptionFlags are the options that all commands around accounts have. The letters are those
-// of noheader and format; the latter is 0 where a command has format= among its words.
+// TableFlags returns the options that sacctmgr, sreport and sshare share. noHeader and format are
+// the short options for --noheader and --format; format is 0 for a command that takes format= as
+// an argument.
 func TableOptionFlags(noHeader, format byte) []opt.Flag {
-	help := opt.Flag{Name: "help"}
+	help := opt.Flag{Name: "help", Help: cli.HelpHelp}
 	if noHeader != 'h' {
 		help.Short = 'h'
 	}
 	return []opt.Flag{
-		help, {Name: "usage"}, {Name: "version", Short: 'V'}, {Name: "parsable", Short: 'p'}, {Name: "parsable2", Short: 'P'},
-		{Name: "noheader", Short: noHeader}, {Name: "format", Short: format, Arg: opt.RequiredArg},
+		help,
+		{Name: "usage", Help: "same as --help"},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
+		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
+		{Name: "noheader", Short: noHeader, Help: cli.HelpNoHeader},
+		{Name: "format", Short: format, Arg: opt.RequiredArg, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[%WIDTH]"},
 	}
 }
 
-// tableFlags reads the options that all commands around accounts have; what else
-// is given must be among flags.
-func tableFlags(in *cli.Invocation, flags []opt.Flag, noHeader, format byte) (o *tableOptions, rest []string, code int) {
-	flags = append(flags, TableOptionFlags(noHeader, format)...)
-	given, rest, ok, code := in.Options(flags, 1)
+// parseTableOptions parses the command line against help.Flags, which must include TableFlags, and
+// handles --help and --version. The command must exit with code if that is nonzero or o.stop is
+// set.
+func tableFlags(in *cli.Invocation, help cli.Help) (o *tableOptions, rest []string, code int) {
+	given, rest, ok, code := in.Options(help.Flags, 1)
 	if !ok {
 		return &tableOptions{stop: true}, nil, code
 	}
@@ -172,7 +178,7 @@ func tableFlags(in *cli.Invocation, flags []opt.Flag, noHeader, format byte) (o 
 	for i := range given {
 		switch g := &given[i]; g.Flag.Name {
 		case "help", "usage":
-			cli.PrintFlags(in, in.Name+" [OPTIONS...]", flags)
+			cli.PrintHelp(in, help)
 			o.stop = true
 		case "version":
 			cli.PrintVersion(in)

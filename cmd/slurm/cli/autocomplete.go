@@ -7,7 +7,7 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// autocompletion is START where the one word of the command line is --autocomplete=START.
+// autocompletePattern returns PATTERN and true if the only argument is --autocomplete=PATTERN.
 func (in *Invocation) autocompletion() (start string, asked bool) {
 	if len(in.Args) != 1 {
 		return "", false
@@ -15,9 +15,10 @@ func (in *Invocation) autocompletion() (start string, asked bool) {
 	return strings.CutPrefix(in.Args[0], "--autocomplete=")
 }
 
-// autocompletes answers --autocomplete=START, by which Slurm's completion for bash
-// (slurm_completion.sh) asks a command for its options: those that contain START, a line each,
-// with = where a value follows. It returns false where something else is asked.
+// printCompletions handles --autocomplete=PATTERN, which Slurm's bash completion
+// (slurm_completion.sh) uses to list a command's options. It prints each option that contains
+// PATTERN on its own line, followed by "=" if it takes a value. It reports whether completion was
+// requested.
 func (in *Invocation) autocompletes(flags []opt.Flag) bool {
 	start, asked := in.autocompletion()
 	if !asked {
@@ -31,7 +32,7 @@ func (in *Invocation) autocompletes(flags []opt.Flag) bool {
 			fmt.Fprintln(in.Stdout, letter)
 		}
 		name := "--" + f.Name
-		if f.Name == "" || start == "-" || !strings.Contains(name, start) { // after a single dash letters are meant
+		if f.Name == "" || start == "-" || !strings.Contains(name, start) { // a single dash completes only short options
 			continue
 		}
 		if f.Arg != opt.NoArg {
@@ -44,7 +45,8 @@ func (in *Invocation) autocompletes(flags []opt.Flag) bool {
 	return true
 }
 
-// OfJobs is a command that takes options of jobs, the site's own among them.
+// WithJobCompletion wraps sbatch, srun or salloc so that --autocomplete lists the job options of
+// p, including those defined by the site.
 func OfJobs(p opt.Program, command func(*Invocation) int) func(*Invocation) int {
 	return func(in *Invocation) int {
 		if _, asked := in.autocompletion(); !asked {

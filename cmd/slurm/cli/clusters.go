@@ -8,22 +8,22 @@ import (
 	"muster/api/slurm"
 )
 
-// ClusterChoice is what -M (--clusters) or SLURM_CLUSTERS names. There is one
-// cluster here: its own name and "all" mean it.
+// ClusterSelection holds the clusters named by -M (--clusters) or SLURM_CLUSTERS. Muster has only
+// one cluster, which is selected by its name or by "all".
 type ClusterChoice struct {
-	list string // names separated by commas; "": the one here, without being named
+	list string // comma-separated names; empty selects the local cluster
 }
 
-// SetClusters takes the value of the option.
+// Set stores the value of the --clusters option.
 func (c *ClusterChoice) SetClusters(list string) { c.list = list }
 
-// FromEnv takes the default that the environment gives.
+// SetFromEnv sets the selection from SLURM_CLUSTERS.
 func (c *ClusterChoice) FromEnv(in *Invocation) {
 	c.list = in.Env("SLURM_CLUSTERS")
 }
 
-// Check complains of each cluster that is not the one that answered, own, and tells
-// whether that was among those named.
+// Check reports whether the selection includes the cluster named local. It prints an error for
+// every other name, and a fatal message if it returns false.
 func (c *ClusterChoice) Check(in *Invocation, own string) bool {
 	found := c.list == ""
 	for _, name := range Words(c.list) {
@@ -40,15 +40,17 @@ func (c *ClusterChoice) Check(in *Invocation, own string) bool {
 	return found
 }
 
-// Head prints the line that names the cluster above a table of its own.
+// PrintHeader prints the "CLUSTER: name" line that precedes a table when clusters were selected
+// explicitly.
 func (c *ClusterChoice) Head(in *Invocation, own string) {
 	if c.list != "" {
 		fmt.Fprintf(in.Stdout, "CLUSTER: %s\n", own)
 	}
 }
 
-// Reach asks for the cluster's name where a command that changes something was
-// told one, and checks it. The exit code is 0 if it is right.
+// Verify fetches the cluster's name and checks the selection against it, for commands that must
+// know before they act. It returns the exit code, 0 if the selection is valid. No RPC is sent for
+// an empty selection or "all".
 func (c *ClusterChoice) Reach(in *Invocation) int {
 	if c.list == "" || strings.EqualFold(c.list, "all") {
 		return 0
@@ -63,8 +65,7 @@ func (c *ClusterChoice) Reach(in *Invocation) int {
 	return 0
 }
 
-// OwnCluster checks a list of clusters (-M): there is only the one here. The exit
-// code is 0 if all names mean it.
+// VerifyClusters checks a --clusters value with ClusterSelection.Verify and returns the exit code.
 func (in *Invocation) OwnCluster(list string) int {
 	var c ClusterChoice
 	c.SetClusters(list)

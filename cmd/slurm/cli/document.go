@@ -8,8 +8,9 @@ import (
 	"muster/api/slurm/dataparser"
 )
 
-// Document prints one JSON or YAML document: what fill writes, then the part that
-// all documents have.
+// PrintDocument prints one JSON or YAML document: the content written by fill, followed by the
+// metadata, errors and warnings that every document has. It returns exit code 1 if errors is not
+// empty or writing fails.
 func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill func(*dataparser.Writer)) int {
 	w := dataparser.NewWriter(in.Stdout, yaml)
 	if in.Env("SLURM_JSON") == "compact" {
@@ -22,7 +23,7 @@ func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill 
 	}
 	dataparser.Meta(w, cluster, who, ownGroup(), append([]string{in.Name}, in.Args...), errors, in.warnings)
 	if err := w.Close(); err != nil {
-		in.Errorf("writing the output: %v", err)
+		in.Errorf("write output: %v", err)
 		return 1
 	}
 	if len(errors) > 0 {
@@ -31,7 +32,8 @@ func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill 
 	return 0
 }
 
-// ownGroup names the group of this process, by its number if the host has no name for it.
+// currentGroupName returns the name of this process's group, or its numeric ID if the host has no
+// name for it.
 func ownGroup() string {
 	gid := strconv.Itoa(os.Getgid())
 	if g, err := user.LookupGroupId(gid); err == nil {

@@ -8,17 +8,17 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// maxScript is the longest script that sbatch reads; the cluster's own limit is
-// checked by the controller.
+// maxScriptSize is the size in bytes of the largest script that sbatch reads. The controller
+// enforces the cluster's configured limit.
 const maxScript = 4 << 20
 
-// ReadBounded reads a script or a list of hosts whole; what names it in errors. It is an
-// error if there is more than the longest script.
+// ReadBounded reads all of r, such as a script or a host list, and fails if it exceeds 4 MiB.
+// label names the input in error messages and starts with a capital letter.
 func ReadBounded(r io.Reader, what string) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, maxScript+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("reading %s: %w", strings.ToLower(what[:1])+what[1:], err)
+		return nil, fmt.Errorf("read %s: %w", strings.ToLower(what[:1])+what[1:], err)
 	case len(data) > maxScript:
 		return nil, &opt.ScriptError{Lines: []string{fmt.Sprintf("%s is too big: more than %d bytes.", what, maxScript)}, Code: 1}
 	}

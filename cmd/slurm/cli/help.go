@@ -1,32 +1,151 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"muster/api"
 	"muster/api/slurm/opt"
 )
 
-// PrintOptions is --help of a command that takes job options.
-func PrintOptions(in *Invocation, p opt.Program) int {
-	fmt.Fprintf(in.Stdout, "Usage: %s [OPTIONS...] executable [args...]\n\n", in.Name)
-	for _, o := range opt.OptionHelp(p) {
-		fmt.Fprintf(in.Stdout, "%s %s\n", flagText(o.Flag), o.Help)
+// Values of opt.Flag.Help for options that several commands have.
+const (
+	HelpHelp      = "print this help and exit"
+	HelpUsage     = "print a brief usage message and exit"
+	HelpVersion   = "print the version and exit"
+	HelpClusters  = "cluster to use; only this cluster's name and \"all\" are valid"
+	HelpJSON      = "print JSON; PARSER is a data_parser version, or \"list\" to list them"
+	HelpYAML      = "print YAML; PARSER is as for --json"
+	HelpNoConvert = "do not convert sizes to larger units"
+	HelpNoHeader  = "do not print a header"
+	HelpParsable  = "separate fields with |, with a trailing |"
+	HelpParsable2 = "separate fields with |, without a trailing |"
+	HelpSort      = "sort by these comma-separated format letters; prefix one with - to reverse"
+)
+
+// Layout of --help and --usage, in columns.
+const (
+	lineWidth    = 80
+	maxTermWidth = 30 // a longer term gets a line of its own
+)
+
+// Help is the content of a command's --help output.
+type Help struct {
+	Usage    string // synopsis, without the command name
+	Summary  string // one sentence on what the command does
+	Flags    []opt.Flag
+	Sections []HelpSection // printed after the options
+}
+
+// HelpSection is a titled two-column list, such as a command's subcommands.
+type HelpSection struct {
+	Title   string
+	Entries []HelpEntry
+}
+
+// HelpEntry is one option or subcommand with its description.
+type HelpEntry struct {
+	Term, Description string
+}
+
+// PrintHelp prints the output of --help, with the options sorted by name, and returns exit code 0.
+func PrintHelp(in *Invocation, h Help) int {
+	fmt.Fprintf(in.Stdout, "Usage: %s %s\n\n", in.Name, h.Usage)
+	for _, line := range wrap(h.Summary, lineWidth) {
+		fmt.Fprintln(in.Stdout, line)
+	}
+	flags := slices.Clone(h.Flags)
+	slices.SortStableFunc(flags, func(a, b opt.Flag) int { return strings.Compare(sortKey(a), sortKey(b)) })
+	options := HelpSection{Title: "Options"}
+	for _, f := range flags {
+		options.Entries = append(options.Entries, HelpEntry{Term: flagSyntax(f), Description: Describe(f)})
+	}
+	printSection(in, options)
+	for _, s := range h.Sections {
+		printSection(in, s)
 	}
 	return 0
 }
 
-// PrintUsage is --usage of a command: its options without their meaning, in lines of 80 columns.
+// PrintJobHelp is PrintHelp for sbatch, srun and salloc, whose options come from package opt.
+func PrintJobHelp(in *Invocation, p opt.Program, usage, summary string) int {
+	return PrintHelp(in, Help{Usage: usage, Summary: summary, Flags: JobFlags(p)})
+}
+
+// JobFlags returns the options of sbatch, srun or salloc with their descriptions.
+func JobFlags(p opt.Program) []opt.Flag {
+	var flags []opt.Flag
+	for _, o := range opt.OptionHelp(p) {
+		f := o.Flag
+		f.Help = o.Help
+		f.Note = "" // these notes are too long for --help; the compatibility page has them
+		flags = append(flags, f)
+	}
+	return flags
+}
+
+// Describe returns the description of an option for --help: why it is not supported, or what it
+// does and how that differs from Slurm.
+func Describe(f opt.Flag) string {
+	switch {
+	case f.Refuse != "":
+		return "not supported: " + f.Refuse
+	case f.Help != "" && f.Note != "":
+		return f.Help + "; " + f.Note
+	}
+	return cmp.Or(f.Help, f.Note)
+}
+
+// printSection prints a title and its entries in two aligned columns.
+func printSection(in *Invocation, s HelpSection) {
+	width := 0
+	for _, e := range s.Entries {
+		width = max(width, min(len(e.Term), maxTermWidth))
+	}
+	fmt.Fprintf(in.Stdout, "\n%s:\n", s.Title)
+	for _, e := range s.Entries {
+		term := e.Term
+		if len(term) > width {
+			fmt.Fprintf(in.Stdout, "  %s\n", term)
+			term = ""
+		}
+		for _, line := range wrap(e.Description, lineWidth-width-4) {
+			fmt.Fprintf(in.Stdout, "  %-*s  %s\n", width, term, line)
+			term = ""
+		}
+	}
+}
+
+// wrap breaks text at spaces into at least one line. A line exceeds width only if one word does.
+func wrap(text string, width int) []string {
+	var lines []string
+	line := ""
+	for word := range strings.FieldsSeq(text) {
+		switch {
+		case line == "":
+			line = word
+		case len(line)+1+len(word) > width:
+			lines = append(lines, line)
+			line = word
+		default:
+			line += " " + word
+		}
+	}
+	return append(lines, line)
+}
+
+// PrintUsage prints the output of --usage: all options without descriptions, followed by operands.
 func PrintUsage(in *Invocation, operands string, flags []opt.Flag) {
 	line := "Usage: " + in.Name
 	indent := strings.Repeat(" ", len(line))
 	words := make([]string, 0, len(flags)+1)
 	for _, f := range flags {
-		words = append(words, "[--"+f.Name+valueText(f)+"]")
+		words = append(words, "["+mainSyntax(f)+"]")
 	}
 	for _, word := range append(words, operands) {
-		if len(line)+1+len(word) > 80 {
+		if len(line)+1+len(word) > lineWidth {
 			fmt.Fprintln(in.Stdout, line)
 			line = indent
 		}
@@ -37,16 +156,45 @@ func PrintUsage(in *Invocation, operands string, flags []opt.Flag) {
 	fmt.Fprintln(in.Stdout, line)
 }
 
-// JobFlags are the options of a command that takes job options.
-func JobFlags(p opt.Program) []opt.Flag {
-	var flags []opt.Flag
-	for _, o := range opt.OptionHelp(p) {
-		flags = append(flags, o.Flag)
-	}
-	return flags
+// sortKey returns the key by which --help sorts an option.
+func sortKey(f opt.Flag) string {
+	return strings.ToLower(cmp.Or(f.Name, string(f.Short)))
 }
 
-// ListGres prints the kinds of devices that nodes have, as --gres takes them.
+// isShortOnly reports whether an option has no long name, or one that merely repeats its letter.
+func isShortOnly(f opt.Flag) bool {
+	return f.Name == "" || f.Name == string(f.Short)
+}
+
+// flagSyntax returns all forms of an option, such as "-o, --format=FIELDS".
+func flagSyntax(f opt.Flag) string {
+	switch {
+	case isShortOnly(f):
+		return mainSyntax(f)
+	case f.Short == 0:
+		return "    " + mainSyntax(f)
+	}
+	return "-" + string(f.Short) + ", " + mainSyntax(f)
+}
+
+// mainSyntax returns the long form of an option with its placeholder, or the short form if it has
+// no long one.
+func mainSyntax(f opt.Flag) string {
+	name, separator := "--"+f.Name, "="
+	if isShortOnly(f) {
+		name, separator = "-"+string(f.Short), " "
+	}
+	value := separator + cmp.Or(f.ArgName, "VALUE")
+	switch f.Arg {
+	case opt.RequiredArg:
+		return name + value
+	case opt.OptionalArg:
+		return name + "[" + value + "]"
+	}
+	return name
+}
+
+// ListGres prints the cluster's GRES types in the syntax of --gres and returns the exit code.
 func (in *Invocation) ListGres() int {
 	var reply api.ConfigReply
 	if code := in.Ask("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
@@ -61,32 +209,4 @@ func (in *Invocation) ListGres() int {
 		}
 	}
 	return 0
-}
-
-// PrintFlags is --help of a command with options of its own.
-func PrintFlags(in *Invocation, usage string, flags []opt.Flag) {
-	fmt.Fprintf(in.Stdout, "Usage: %s\n\n", usage)
-	for _, f := range flags {
-		fmt.Fprintln(in.Stdout, flagText(f))
-	}
-}
-
-// flagText is one option as help shows it.
-func flagText(f opt.Flag) string {
-	short := "    "
-	if f.Short != 0 {
-		short = fmt.Sprintf("-%c, ", f.Short)
-	}
-	return fmt.Sprintf("  %s--%-30s", short, f.Name+valueText(f))
-}
-
-// valueText is what follows the name of an option that takes a value.
-func valueText(f opt.Flag) string {
-	switch f.Arg {
-	case opt.RequiredArg:
-		return "=value"
-	case opt.OptionalArg:
-		return "[=value]"
-	}
-	return ""
 }

@@ -1,5 +1,9 @@
-// Package cli is what all of Slurm's commands share: one call with all that it may touch
-// of the world, its options, its questions to the cluster, and tables and documents as answers.
+// Package cli holds the code shared by the Slurm-compatible commands.
+//
+// Each command is a function that takes an Invocation and returns an exit code. The Invocation
+// carries the arguments, standard streams, environment, clock and cluster connection, so that
+// tests can replace them. Its methods parse options, send RPCs, and print errors and JSON or YAML
+// documents in Slurm's formats. Help describes a command's --help output.
 package cli
 
 import (
@@ -12,9 +16,9 @@ import (
 	"muster/api"
 )
 
-// Invocation is one call of a command: all that it may touch of the world.
+// Invocation is one run of a command, with its arguments and its access to the outside world.
 type Invocation struct {
-	Name    string // sbatch, squeue, …
+	Name    string // command name, such as "sbatch"
 	Args    []string
 	Stdin   io.Reader
 	Stdout  *bufio.Writer // flushed by main
@@ -23,23 +27,24 @@ type Invocation struct {
 	Getenv  func(string) (string, bool)
 	Dir     string // working directory
 	UID     uint32
-	Now     func() time.Time // in the user's zone
+	Now     func() time.Time // current time in the user's time zone
 	Connect func() (*api.Client, error)
 
-	warnings []string // for the document that it writes
+	warnings []string // included in JSON and YAML output
 }
 
-// Env is the value of a variable, "" if it is not set.
+// Env returns the value of an environment variable, or "" if it is not set.
 func (in *Invocation) Env(name string) string {
 	s, _ := in.Getenv(name)
 	return s
 }
 
-// Failure is the exit code of a command that fails by itself, in contrast to what it
-// runs: 1, or what the user put into SLURM_EXIT_ERROR to tell them apart (srun(1)).
+// ErrorExitCode returns the exit code for a failure of the command itself, as opposed to the
+// program it runs: SLURM_EXIT_ERROR if set, otherwise 1. See srun(1).
 func (in *Invocation) Failure() int { return in.exitCode("SLURM_EXIT_ERROR", 1) }
 
-// ImmediateFailure is that of --immediate where nothing is free.
+// ImmediateExitCode returns the exit code for --immediate when no resources are free:
+// SLURM_EXIT_IMMEDIATE if set, otherwise ErrorExitCode.
 func (in *Invocation) ImmediateFailure() int {
 	return in.exitCode("SLURM_EXIT_IMMEDIATE", in.Failure())
 }
@@ -51,7 +56,7 @@ func (in *Invocation) exitCode(variable string, otherwise int) int {
 	return otherwise
 }
 
-// Errorf prints a line as Slurm's commands print their errors.
+// Errorf prints a "COMMAND: error: ..." line to standard error, as Slurm's commands do.
 func (in *Invocation) Errorf(format string, args ...any) {
 	fmt.Fprintf(in.Stderr, in.Name+": error: "+format+"\n", args...)
 }

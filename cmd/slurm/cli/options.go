@@ -13,8 +13,9 @@ import (
 	"muster/job"
 )
 
-// Options reads a command line by a table of options. It prints what is wrong, or which
-// option the table refuses, and returns the exit code; ok is false then.
+// ParseOptions parses the command line against flags and returns the options and the remaining
+// arguments. If ok is false, the command must exit with status exit: a usage error (status
+// usageCode), an unsupported option or a completion list has been printed.
 func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, rest []string, ok bool, exit int) {
 	if in.autocompletes(flags) {
 		return nil, nil, false, 0
@@ -22,7 +23,7 @@ func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, re
 	given, rest, err := opt.Getopt(in.Args, flags, false)
 	if err != nil {
 		fmt.Fprintf(in.Stderr, "%s: %v\n", in.Name, err)
-		if in.Name != "sacct" && in.Name != "sstat" { // these two leave it at that
+		if in.Name != "sacct" && in.Name != "sstat" { // Slurm's sacct and sstat print no such hint
 			fmt.Fprintf(in.Stderr, "Try \"%s --help\" for more information\n", in.Name)
 		}
 		return nil, nil, false, code
@@ -41,9 +42,10 @@ func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, re
 	return given, rest, true, 0
 }
 
-// parser looks at the value of --json or --yaml, which picks one of the forms that the
-// documents have had, and flags: v0.0.45+fast. Here they have the newest form: it has all keys of
-// the older ones that Slurm 26.05 still offers, and says so where one of those is asked for.
+// checkDataParser validates the value of --json or --yaml, which selects a data_parser version and
+// flags, as in "v0.0.45+fast". Output always uses the newest version, whose keys include those of
+// the older versions that Slurm 26.05 still offers; asking for an older one adds a warning to the
+// document. If stop is true, the command must exit with code.
 func (in *Invocation) parser(value string) (code int, stop bool) {
 	older := []string{"v0.0.42", "v0.0.43", "v0.0.44"}
 	const newest = "v0.0.45"
@@ -58,24 +60,25 @@ func (in *Invocation) parser(value string) (code int, stop bool) {
 	case "", newest, "latest":
 	default:
 		if !slices.Contains(older, name) {
-			in.Errorf("There is no data_parser plugin %q: leave it out, or use %s", value, newest)
+			in.Errorf("Unknown data_parser plugin %q: omit it or use %s", value, newest)
 			return 1, true
 		}
-		in.warnings = append(in.warnings, "the keys are those of data_parser/"+newest+", which has all of "+name)
+		in.warnings = append(in.warnings, "output uses data_parser/"+newest+", which includes all keys of "+name)
 	}
 	for flag := range strings.SplitSeq(flags, "+") {
 		switch strings.ToLower(flag) {
-		case "", "fast", "prefer_refs", "minimize_refs": // they change nothing in what is printed
+		case "", "fast", "prefer_refs", "minimize_refs": // these do not affect the output
 		default:
-			in.Errorf("The flag %q of data_parser is not supported: leave it out", flag)
+			in.Errorf("The data_parser flag %q is not supported: omit it", flag)
 			return 1, true
 		}
 	}
 	return 0, false
 }
 
-// WithVariables puts the options before those given that input variables stand for:
-// a prefix and the option's name. The exit code is not 0 if the table refuses one.
+// PrependEnvOptions returns given preceded by the options that are set through environment
+// variables. Only the options in names are considered; an option's variable is prefix plus its
+// upper-case name. The exit code is nonzero if a variable selects an unsupported option.
 func (in *Invocation) WithVariables(prefix string, flags []opt.Flag, given []opt.Given, names ...string) ([]opt.Given, int) {
 	var out []opt.Given
 	for i := range flags {
@@ -94,7 +97,8 @@ func (in *Invocation) WithVariables(prefix string, flags []opt.Flag, given []opt
 	return append(out, given...), 0
 }
 
-// ShownLength has the index lists of arrays cut where SLURM_BITSTR_LEN says (squeue(1)).
+// ApplyBitstrLen sets the length at which the task ID lists of job arrays are truncated, from
+// SLURM_BITSTR_LEN. See squeue(1).
 func (in *Invocation) ShownLength(jobs []api.JobRecord) {
 	n, err := strconv.Atoi(in.Env("SLURM_BITSTR_LEN"))
 	if err != nil || n < 0 {
@@ -108,13 +112,14 @@ func (in *Invocation) ShownLength(jobs []api.JobRecord) {
 	}
 }
 
-// What options that several commands have differ in.
+// Values of opt.Flag.Note for options that several commands accept and ignore.
 const (
-	OneCluster = "without effect: there is one cluster"
-	Wordy      = "taken, and no more is said"
+	OneCluster = "ignored: there is only one cluster"
+	Wordy      = "ignored: there is no verbose output"
 )
 
-// Context makes what texts depend on besides the record.
+// FormatContext returns the context for formatting records: the current time, the user's time
+// format, the cluster name and whether to convert units.
 func (in *Invocation) Context(now job.Time, cluster string, keepUnits bool) *format.Context {
 	times, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatVariable), in.Now())
 	if err != nil {
@@ -127,15 +132,15 @@ func (in *Invocation) Context(now job.Time, cluster string, keepUnits bool) *for
 	return x
 }
 
-// UnknownFields prints a line for each field that a format names and that does
-// not exist, as Slurm does; the listing goes on.
+// ReportUnknownFields prints an error for each unknown field name in a format string. As in Slurm,
+// the listing continues.
 func (in *Invocation) UnknownFields(kind string, names []string) {
 	for _, n := range names {
 		in.Errorf("Invalid %s format specification: %s", kind, n)
 	}
 }
 
-// Words splits a list at commas; empty parts are left out.
+// SplitList splits a comma-separated list and drops empty elements.
 func Words(list string) []string {
 	var out []string
 	for w := range strings.SplitSeq(list, ",") {
@@ -146,7 +151,7 @@ func Words(list string) []string {
 	return out
 }
 
-// SplitRefs splits job ids at commas that are not in brackets.
+// SplitJobIDs splits a list of job IDs at the commas outside square brackets.
 func SplitRefs(list string) []string {
 	var out []string
 	depth, start := 0, 0
@@ -166,8 +171,8 @@ func SplitRefs(list string) []string {
 	return out
 }
 
-// SplitWords splits a line at blanks. Single quotes keep blanks, a backslash keeps the
-// next character; double quotes mean nothing (srun(1), --multi-prog).
+// SplitWords splits a line at spaces and tabs. Single quotes preserve spaces and a backslash
+// escapes the next character; double quotes are not special. See --multi-prog in srun(1).
 func SplitWords(line string) []string {
 	var out []string
 	var word []byte

@@ -9,12 +9,13 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// optionsTimeout bounds the question for the site's own options: it is asked to tell a
-// mistyped option from one of those, also where no controller answers.
+// siteOptionsTimeout bounds the RPC that fetches site-defined options. Every mistyped option
+// triggers that RPC, so it must not hang when no controller responds.
 const optionsTimeout = 3 * time.Second
 
-// WithSite reads options, and if there is one that Slurm has not, again with those of the
-// site's own ([[option]] in the cluster file). So the others cost no question.
+// WithSiteOptions calls parse. If parse fails on an unrecognized long option, it adds the
+// site-defined options ([[option]] in cluster.toml) to input and calls parse again. Command lines
+// with only standard options therefore cost no extra RPC.
 func (in *Invocation) WithSite(input *opt.Input, read func() error) error {
 	err := read()
 	var usage *opt.UsageError
@@ -30,7 +31,7 @@ func (in *Invocation) WithSite(input *opt.Input, read func() error) error {
 	return read()
 }
 
-// siteOptions asks for the site's own options; there are none if nobody answers.
+// fetchSiteOptions returns the site-defined options, or nil if the cluster does not respond.
 func (in *Invocation) siteOptions() []api.SiteOption {
 	client, err := in.Connect()
 	if err != nil {

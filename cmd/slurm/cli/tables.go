@@ -8,7 +8,8 @@ import (
 	"muster/job"
 )
 
-// FetchTable asks for a table, of what happened in a period if one is given; ok is false, with the exit code, if it can't be had.
+// FetchTable fetches the accounting table for entity. The optional period is a start and an end
+// time. On failure it prints the error and returns ok == false and the exit code.
 func (in *Invocation) FetchTable(entity string, period ...job.Time) (t *api.Table, ok bool, code int) {
 	q := &api.TableQuery{Entity: entity}
 	if len(period) == 2 {
@@ -18,7 +19,8 @@ func (in *Invocation) FetchTable(entity string, period ...job.Time) (t *api.Tabl
 	return in.TableOf(q)
 }
 
-// TableOf asks for a table.
+// QueryTable fetches the accounting table that q describes. On failure it prints the error and
+// returns ok == false and the exit code.
 func (in *Invocation) TableOf(q *api.TableQuery) (t *api.Table, ok bool, code int) {
 	c, err := in.Connect()
 	if err != nil {
@@ -32,10 +34,11 @@ func (in *Invocation) TableOf(q *api.TableQuery) (t *api.Table, ok bool, code in
 	return t, true, 0
 }
 
-// Column is the place of a column in a table, -1 if it has none.
+// ColumnIndex returns the index of field in t, or -1 if t has no such column.
 func Column(t *api.Table, field string) int { return slices.Index(t.Fields, field) }
 
-// KeepRows drops the rows whose value of a field is none of some; no values keep all.
+// FilterRows keeps the rows of t whose field equals one of values, ignoring case. It keeps all
+// rows if values is empty or t has no such column.
 func KeepRows(t *api.Table, field string, values []string) {
 	at := Column(t, field)
 	if len(values) == 0 || at < 0 {

@@ -13,14 +13,14 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// UserExists tells whether the host knows a user, by name or number.
+// UserExists reports whether the host knows a user by that name or numeric ID.
 func UserExists(name string) bool { return known("passwd", name) }
 
-// GroupExists is UserExists for a group.
+// GroupExists reports whether the host knows a group by that name or numeric ID.
 func GroupExists(name string) bool { return known("group", name) }
 
-// known looks an entry up by name or number, at first in the host's own file: that spares the
-// start of a program for most.
+// entryExists reports whether database ("passwd" or "group") has an entry with that name or
+// numeric ID. It checks the file in /etc first, which usually avoids running getent.
 func known(database, name string) bool {
 	data, _ := os.ReadFile("/etc/" + database)
 	for line := range strings.Lines(string(data)) {
@@ -31,7 +31,8 @@ func known(database, name string) bool {
 	return exec.Command("getent", database, "--", name).Run() == nil
 }
 
-// NameOf is the name of an entry of passwd or group, or the number itself if the host has none.
+// LookupName returns the name for a numeric ID in database ("passwd" or "group"), or the ID itself
+// if the host has no such entry.
 func NameOf(database, number string) string {
 	line, err := exec.Command("getent", database, "--", number).Output()
 	if name, _, ok := strings.Cut(string(line), ":"); ok && err == nil {
@@ -40,13 +41,13 @@ func NameOf(database, number string) string {
 	return number
 }
 
-// Account is what the host knows of a user.
+// User is a user's passwd entry on this host.
 type Account struct {
 	Name, Home string
 	UID, gid   uint32
 }
 
-// LookupAccount finds a user by name or number, own if name is empty.
+// LookupUser finds a user by name or numeric ID. An empty name selects defaultUID.
 func LookupAccount(name string, own uint32) (*Account, error) {
 	if name == "" {
 		name = strconv.FormatUint(uint64(own), 10)
@@ -58,17 +59,17 @@ func LookupAccount(name string, own uint32) (*Account, error) {
 	}
 	uid, err := strconv.ParseUint(f[2], 10, 32)
 	if err != nil {
-		return nil, fmt.Errorf("the entry of user %s has no number: %w", name, err)
+		return nil, fmt.Errorf("parse UID of user %s: %w", name, err)
 	}
 	gid, err := strconv.ParseUint(f[3], 10, 32)
 	if err != nil {
-		return nil, fmt.Errorf("the entry of user %s has no group: %w", name, err)
+		return nil, fmt.Errorf("parse GID of user %s: %w", name, err)
 	}
 	return &Account{Name: f[0], Home: f[5], UID: uint32(uid), gid: uint32(gid)}, nil
 }
 
-// BecomeAsked is become for a user and a group as --uid and --gid name them; "": as
-// it is.
+// SwitchUserByName calls SwitchUser for the values of --uid and --gid. It does nothing if both are
+// empty; an empty user keeps the current user.
 func (in *Invocation) BecomeAsked(user, group string) error {
 	if user == "" && group == "" {
 		return nil
@@ -89,7 +90,7 @@ func (in *Invocation) BecomeAsked(user, group string) error {
 	return in.Become(who)
 }
 
-// GroupNumber is the gid of a group that this host knows, by name or number.
+// LookupGID returns the ID of the group with that name or numeric ID on this host.
 func GroupNumber(group string) (uint32, error) {
 	line, err := exec.Command("getent", "group", "--", group).Output()
 	if f := strings.Split(string(line), ":"); err == nil && len(f) > 2 {
@@ -99,46 +100,46 @@ func GroupNumber(group string) (uint32, error) {
 	return 0, fmt.Errorf("Invalid group id: %s", group)
 }
 
-// groupsOf are the numbers of all groups that a user is in.
+// lookupGroupIDs returns the IDs of all groups that user belongs to.
 func groupsOf(user string) ([]int, error) {
 	if user == "" {
 		return nil, nil
 	}
 	out, err := exec.Command("id", "-G", "--", user).Output()
 	if err != nil {
-		return nil, fmt.Errorf("groups of user %s: %w", user, err)
+		return nil, fmt.Errorf("list groups of user %s: %w", user, err)
 	}
 	var groups []int
 	for word := range strings.FieldsSeq(string(out)) {
 		gid, err := strconv.Atoi(word)
 		if err != nil {
-			return nil, fmt.Errorf("groups of user %s: %w", user, err)
+			return nil, fmt.Errorf("parse groups of user %s: %w", user, err)
 		}
 		groups = append(groups, gid)
 	}
 	return groups, nil
 }
 
-// Become makes the rest of the command that of another user, for good: the agent
-// and the files that are opened then see that user. Only root may.
+// SwitchUser permanently changes the process's user and groups to those of u, so that the agent
+// and the file system see that user from then on. Only root may call it.
 func (in *Invocation) Become(who *Account) error {
 	if in.UID != 0 {
-		return fmt.Errorf("only root may act for user %s", who.Name)
+		return fmt.Errorf("only root may act as user %s", who.Name)
 	}
 	groups, err := groupsOf(who.Name)
 	if err != nil {
 		return err
 	}
 	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(who.gid)), syscall.Setuid(int(who.UID))); err != nil {
-		return fmt.Errorf("becoming user %s: %w", who.Name, err)
+		return fmt.Errorf("switch to user %s: %w", who.Name, err)
 	}
 	in.UID = who.UID
 	return nil
 }
 
-// ProperNames are the real names of users as this host knows them: what stands before the
-// first comma in the comment of their entries. Most hosts have them in a file, which is read once;
-// the name service is asked for the others, which takes longer.
+// FullNames maps login names to full names, taken from the GECOS field up to its first comma. It
+// reads /etc/passwd once and asks the slower name service only for the remaining logins. It
+// reorders and overwrites logins.
 func ProperNames(logins []string) map[string]string {
 	names := map[string]string{}
 	take := func(entries []byte) {
@@ -156,7 +157,7 @@ func ProperNames(logins []string) map[string]string {
 		return n == "" || known
 	})
 	for some := range slices.Chunk(logins, 1000) {
-		// It fails, too, where one of them is unknown, and prints the others.
+		// getent fails if any name is unknown, but still prints the others.
 		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, some...)...).Output()
 		take(out)
 	}

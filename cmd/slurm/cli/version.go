@@ -4,14 +4,14 @@ import (
 	"fmt"
 )
 
-// slurmVersion is the Slurm whose command language this is; tools look for
-// "slurm NN.NN". ownVersion is ours.
+// slurmVersion is the Slurm release that the commands are compatible with; tools look for "slurm
+// NN.NN" in the output of --version. musterVersion is Muster's own version.
 const (
 	slurmVersion = "26.05.3"
 	ownVersion   = "0.1.0"
 )
 
-// PrintVersion is what every command prints for --version.
+// PrintVersion prints the output of --version and returns exit code 0.
 func PrintVersion(in *Invocation) int {
 	fmt.Fprintf(in.Stdout, "slurm %s-muster-%s\n", slurmVersion, ownVersion)
 	return 0

@@ -1,4 +1,4 @@
-// Package clitest is for tests of the commands.
+// Package clitest provides helpers for testing the Slurm-compatible commands.
 package clitest
 
 import (
@@ -8,7 +8,8 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// Printed is what a function prints.
+// CaptureOutput calls f with a minimal Invocation and returns what it wrote to standard output and
+// standard error.
 func Printed(f func(*cli.Invocation)) string {
 	var b bytes.Buffer
 	in := &cli.Invocation{Name: "test", Stdout: bufio.NewWriter(&b), Stderr: &b}

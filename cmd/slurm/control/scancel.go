@@ -15,40 +15,58 @@ import (
 	"muster/job"
 )
 
-// ScancelFlags is the grammar of scancel(1).
+// ScancelFlags returns the options of scancel(1).
 func ScancelFlags() []opt.Flag {
+	const required = opt.RequiredArg
 	return []opt.Flag{
-		{Name: "account", Short: 'A', Arg: opt.RequiredArg}, {Name: "admin-comment", Arg: opt.RequiredArg, Refuse: "set it with scontrol update job ID AdminComment=TEXT"},
-		{Name: "batch", Short: 'b'}, {Name: "ctld", Note: "what is done always"}, {Name: "cron", Short: 'c', Note: "needed always for jobs of scrontab, as in Slurm with ScronParameters=explicit_scancel"}, {Name: "full", Short: 'f'}, {Name: "help"},
-		{Name: "hurry", Short: 'H', Note: "without effect: there are no burst buffers"}, {Name: "interactive", Short: 'i'}, {Name: "cluster", Short: 'M', Arg: opt.RequiredArg},
-		{Name: "clusters", Short: 'M', Arg: opt.RequiredArg}, {Name: "jobname", Short: 'n', Arg: opt.RequiredArg}, {Name: "me"},
-		{Name: "name", Short: 'n', Arg: opt.RequiredArg}, {Name: "nodelist", Short: 'w', Arg: opt.RequiredArg},
-		{Name: "partition", Short: 'p', Arg: opt.RequiredArg}, {Name: "qos", Short: 'q', Arg: opt.RequiredArg}, {Name: "quiet", Short: 'Q'},
-		{Name: "reservation", Short: 'R', Arg: opt.RequiredArg}, {Name: "sibling", Arg: opt.RequiredArg, Refuse: "there is no federation here; use -M or nothing"},
-		{Name: "signal", Short: 's', Arg: opt.RequiredArg}, {Name: "state", Short: 't', Arg: opt.RequiredArg}, {Name: "usage"},
-		{Name: "user", Short: 'u', Arg: opt.RequiredArg}, {Name: "verbose", Short: 'v'}, {Name: "version", Short: 'V'},
-		{Name: "wckey", Arg: opt.RequiredArg},
+		{Name: "account", Short: 'A', Arg: required, ArgName: "ACCOUNT", Help: "act only on jobs of this account"},
+		{Name: "admin-comment", Arg: required, ArgName: "TEXT", Refuse: "set it with scontrol update job ID AdminComment=TEXT"},
+		{Name: "batch", Short: 'b', Help: "signal only the batch script, not the other steps"},
+		{Name: "ctld", Note: "ignored: requests always go through the controller"},
+		{Name: "cron", Short: 'c', Help: "also cancel jobs created by scrontab", Note: "always required for those jobs, as in Slurm with ScronParameters=explicit_scancel"},
+		{Name: "full", Short: 'f', Help: "signal the batch script and its children as well as the other steps"},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "hurry", Short: 'H', Note: "ignored: there are no burst buffers"},
+		{Name: "interactive", Short: 'i', Help: "ask for confirmation for each job"},
+		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "jobname", Short: 'n', Arg: required, ArgName: "NAME", Help: "same as --name"},
+		{Name: "me", Help: "act only on your own jobs"},
+		{Name: "name", Short: 'n', Arg: required, ArgName: "NAME", Help: "act only on jobs with this name"},
+		{Name: "nodelist", Short: 'w', Arg: required, ArgName: "NODES", Help: "act only on jobs on any of these nodes"},
+		{Name: "partition", Short: 'p', Arg: required, ArgName: "PARTITION", Help: "act only on jobs in this partition"},
+		{Name: "qos", Short: 'q', Arg: required, ArgName: "QOS", Help: "act only on jobs with this QOS"},
+		{Name: "quiet", Short: 'Q', Help: "do not report steps that have already finished"},
+		{Name: "reservation", Short: 'R', Arg: required, ArgName: "NAME", Help: "act only on jobs in this reservation"},
+		{Name: "sibling", Arg: required, ArgName: "CLUSTER", Refuse: "there is no federation; use -M or omit the option"},
+		{Name: "signal", Short: 's', Arg: required, ArgName: "SIGNAL", Help: "send this signal, by name or number, instead of canceling"},
+		{Name: "state", Short: 't', Arg: required, ArgName: "STATE", Help: "act only on jobs in this state: PENDING, RUNNING or SUSPENDED"},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "user", Short: 'u', Arg: required, ArgName: "USER", Help: "act only on jobs of this user"},
+		{Name: "verbose", Short: 'v', Help: "report each job or step that is canceled or signaled"},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "wckey", Arg: required, ArgName: "WCKEY", Help: "act only on jobs with this workload characterization key"},
 	}
 }
 
-// scancelVariables: the input variables that stand for options with a value.
+// scancelVariables maps environment variables to the options whose values they provide.
 var scancelVariables = []struct{ variable, option string }{
 	{"SCANCEL_ACCOUNT", "account"}, {"SCANCEL_NAME", "name"}, {"SCANCEL_PARTITION", "partition"}, {"SCANCEL_QOS", "qos"},
 	{"SCANCEL_STATE", "state"}, {"SCANCEL_USER", "user"}, {"SCANCEL_WCKEY", "wckey"},
 }
 
-// scancelOptions is what the options came to.
+// scancelOptions is the parsed command line of scancel.
 type scancelOptions struct {
-	cli.ClusterChoice
+	clusters    cli.ClusterChoice
 	request     api.CancelRequest
-	state       string // --state, as it is named
+	state       string // full name of the --state value
 	interactive bool
 	quiet       bool
 	verbose     int
-	done        bool // an option such as --help has been answered
+	done        bool // --help or --version was handled; nothing else to do
 }
 
-// Scancel cancels or signals jobs: scancel(1).
+// Scancel implements scancel(1), which cancels or signals jobs and steps.
 func Scancel(in *cli.Invocation) int {
 	o, code := readScancel(in)
 	if o == nil || o.done {
@@ -64,7 +82,7 @@ func Scancel(in *cli.Invocation) int {
 		return 1
 	}
 	defer client.Close()
-	if code := o.Reach(in); code != 0 {
+	if code := o.clusters.Reach(in); code != 0 {
 		return code
 	}
 	if o.interactive {
@@ -84,15 +102,15 @@ func Scancel(in *cli.Invocation) int {
 	return reportCancelled(in, o, &reply)
 }
 
-// readScancel reads environment and command line; nil options come with an exit
-// code.
+// parseScancelArgs parses the command line and the environment. If it returns nil, the command
+// must exit with the returned code.
 func readScancel(in *cli.Invocation) (*scancelOptions, int) {
 	given, jobs, ok, code := in.Options(ScancelFlags(), 1)
 	if !ok {
 		return nil, code
 	}
 	o := &scancelOptions{}
-	o.FromEnv(in)
+	o.clusters.FromEnv(in)
 	o.request.Jobs = nil
 	seen := make(map[string]bool)
 	for _, g := range given {
@@ -102,7 +120,7 @@ func readScancel(in *cli.Invocation) (*scancelOptions, int) {
 		}
 	}
 	for _, v := range scancelVariables {
-		if value, ok := in.Getenv(v.variable); ok && value != "" && !seen[v.option] && !o.done {
+		if value := in.Env(v.variable); value != "" && !seen[v.option] && !o.done {
 			if code, ok := o.set(in, v.option, value); !ok {
 				return nil, code
 			}
@@ -122,8 +140,8 @@ func readScancel(in *cli.Invocation) (*scancelOptions, int) {
 	return o, 0
 }
 
-// switches takes the variables over that stand for options without a value: true
-// or T, false or F. SCANCEL_CRON counts by being there.
+// applyBoolVariables applies the environment variables for options without a value. They may be
+// "true", "T", "false" or "F"; SCANCEL_CRON only has to be set.
 func (o *scancelOptions) switches(in *cli.Invocation) {
 	verbose := false
 	for _, v := range []struct {
@@ -147,10 +165,10 @@ func (o *scancelOptions) switches(in *cli.Invocation) {
 	}
 }
 
-// set takes one option over; false with an exit code if its value is wrong.
+// applyOption applies one option. It returns an exit code and false if the value is invalid.
 func (o *scancelOptions) set(in *cli.Invocation, name, value string) (int, bool) {
 	r := &o.request
-	one := func(field *[]string) { *field = []string{value} } // never a list, as in Slurm
+	one := func(field *[]string) { *field = []string{value} } // the value is not split at commas, as in Slurm
 	switch name {
 	case "account":
 		one(&r.Accounts)
@@ -171,7 +189,7 @@ func (o *scancelOptions) set(in *cli.Invocation, name, value string) (int, bool)
 	case "wckey":
 		one(&r.WCKeys)
 	case "cluster", "clusters":
-		o.SetClusters(value)
+		o.clusters.SetClusters(value)
 	case "me":
 		r.Users = append(r.Users, strconv.FormatUint(uint64(in.UID), 10))
 	case "nodelist":
@@ -202,10 +220,14 @@ func (o *scancelOptions) set(in *cli.Invocation, name, value string) (int, bool)
 		o.quiet = true
 	case "verbose":
 		o.verbose++
-	case "ctld", "hurry": // the controller does the work always; there are no burst buffers to hurry
+	case "ctld", "hurry": // ignored
 	case "help", "usage":
 		o.done = true
-		cli.PrintFlags(in, "scancel [OPTIONS] [job_id[_array_id][.step_id]]", ScancelFlags())
+		cli.PrintHelp(in, cli.Help{
+			Usage:   "[OPTIONS...] [job_id[_array_id][.step_id]...]",
+			Summary: "Cancel or signal jobs, array tasks or steps.",
+			Flags:   ScancelFlags(),
+		})
 	case "version":
 		o.done = true
 		cli.PrintVersion(in)
@@ -216,8 +238,8 @@ func (o *scancelOptions) set(in *cli.Invocation, name, value string) (int, bool)
 	return 0, true
 }
 
-// setState reads --state. Any state may be named; jobs that wait, run or are
-// suspended are the ones that can be cancelled.
+// setState parses --state. Any state is accepted, but only pending, running and suspended jobs can
+// be canceled.
 func (o *scancelOptions) setState(in *cli.Invocation, value string) (int, bool) {
 	var set slurm.JobStates
 	if !set.Add(value) {
@@ -225,7 +247,7 @@ func (o *scancelOptions) setState(in *cli.Invocation, value string) (int, bool) 
 		return 1, false
 	}
 	o.state = strings.ToUpper(value)
-	o.request.States = []job.State{job.Completed} // none of those in question, if no other is named
+	o.request.States = []job.State{job.Completed} // matches no cancelable job, unless replaced below
 	for st := job.Pending; st <= job.OutOfMemory; st++ {
 		if set.States&(1<<st) != 0 {
 			o.request.States = []job.State{st}
@@ -235,7 +257,7 @@ func (o *scancelOptions) setState(in *cli.Invocation, value string) (int, bool) 
 	return 0, true
 }
 
-// filters lists the selectors in the words in which scancel names them.
+// describeFilters returns the job filters as they appear in Slurm's "No active jobs" message.
 func (o *scancelOptions) filters() string {
 	r := &o.request
 	var text strings.Builder
@@ -258,7 +280,7 @@ func (o *scancelOptions) filters() string {
 	return text.String()
 }
 
-// selects tells whether the request names any job or selector.
+// hasSelection reports whether the request names a job or has a filter.
 func selects(r *api.CancelRequest) bool {
 	for _, l := range [][]string{r.Jobs, r.Users, r.Names, r.Partitions, r.Accounts, r.QOS, r.Reservations, r.WCKeys, r.Nodes} {
 		if len(l) > 0 {
@@ -268,8 +290,8 @@ func selects(r *api.CancelRequest) bool {
 	return len(r.States) > 0
 }
 
-// afterDot is what names the step; steps without a number, such as batch, cannot
-// be cancelled by themselves.
+// stepPart returns the step of a JOB.STEP reference, or "". Only numbered steps can be canceled
+// individually, not for example the batch step.
 func afterDot(id string) string {
 	_, step, _ := strings.Cut(id, ".")
 	return step
@@ -277,17 +299,18 @@ func afterDot(id string) string {
 
 func notDigit(r rune) bool { return r < '0' || r > '9' }
 
-// bareRange tells of a list of array tasks that is not in brackets, which scancel
-// takes for a mistake (and scontrol does not).
+// hasUnbracketedRange reports whether id lists array tasks without square brackets, which scancel
+// rejects although scontrol accepts it.
 func bareRange(id string) bool {
 	_, tasks, ok := strings.Cut(id, "_")
 	tasks, _, _ = strings.Cut(tasks, ".")
 	bracketed := strings.HasPrefix(tasks, "[") && strings.HasSuffix(tasks, "]")
-	return ok && tasks != "*" && !bracketed && strings.ContainsFunc(tasks, notDigit)
+	isTaskList := tasks != "*" && strings.ContainsFunc(tasks, notDigit)
+	return ok && isTaskList && !bracketed
 }
 
-// splitJobs splits a list of job names at commas outside brackets and checks
-// each.
+// splitJobIDs splits a list of job IDs at commas outside square brackets and reports whether all
+// are valid.
 func splitJobs(text string) ([]string, bool) {
 	ids := slurm.SplitOutside(strings.Trim(text, ","), ',')
 	for _, id := range ids {
@@ -298,8 +321,7 @@ func splitJobs(text string) ([]string, bool) {
 	return ids, true
 }
 
-// confirm asks for each job that the request means and leaves those that were
-// agreed to.
+// confirmJobs prompts for each job that r selects and rewrites r to name only the confirmed jobs.
 func confirm(in *cli.Invocation, client *api.Client, r *api.CancelRequest) error {
 	list := *r
 	list.List = true
@@ -328,7 +350,7 @@ func confirm(in *cli.Invocation, client *api.Client, r *api.CancelRequest) error
 	return nil
 }
 
-// The low bytes of Slurm's error numbers for refusals, which scancel ends with.
+// Exit codes of scancel: the low bytes of the corresponding Slurm error numbers.
 const (
 	exitDenied   = 210
 	exitWholeHet = 60
@@ -337,18 +359,19 @@ const (
 	exitNoStep   = 225
 )
 
-// reportCancelled prints what could not be done; its exit code is scancel's.
+// reportCancelResults prints the outcome for each job and returns scancel's exit code.
 func reportCancelled(in *cli.Invocation, o *scancelOptions, reply *api.CancelReply) int {
 	code := 0
 	if text := o.filters(); len(reply.Jobs) == 0 && text != "" && o.verbose > 0 {
 		in.Errorf("No active jobs match ALL job filters, including: %s", text)
 	}
 	for _, j := range reply.Jobs {
+		unknownBatchJob := o.request.Batch && !j.Known
 		switch {
 		case j.Step && (j.Finished || j.Failure != ""):
 			code = max(code, 1)
 			name := j.Job
-			if j.Failure == slurm.TextFinished { // the job is there, its step is not
+			if j.Failure == slurm.TextFinished { // the job exists but the step does not
 				o.say(in, name)
 				name, _, _ = strings.Cut(name, ".")
 				code = exitNoStep
@@ -370,7 +393,7 @@ func reportCancelled(in *cli.Invocation, o *scancelOptions, reply *api.CancelRep
 			default:
 				code = 1
 			}
-		case j.Finished && (o.verbose > 0 || o.request.Batch && !j.Known):
+		case j.Finished && (o.verbose > 0 || unknownBatchJob):
 			o.say(in, j.Job)
 			text := slurm.TextFinished
 			if !j.Known {
@@ -385,8 +408,8 @@ func reportCancelled(in *cli.Invocation, o *scancelOptions, reply *api.CancelRep
 	return code
 }
 
-// failedBatch is 1 for --batch, which Slurm asks of the job itself and so finds out
-// that there is none; without it scancel is content with a job that is not there.
+// unknownJobExitCode returns the exit code for a job that does not exist: 1 with --batch, for
+// which Slurm looks up the job, and otherwise 0.
 func failedBatch(o *scancelOptions) int {
 	if o.request.Batch {
 		return 1
@@ -394,7 +417,7 @@ func failedBatch(o *scancelOptions) int {
 	return 0
 }
 
-// say tells with --verbose what is done to a job.
+// logAction prints what is done to a job or step, if --verbose is set.
 func (o *scancelOptions) say(in *cli.Invocation, name string) {
 	switch {
 	case o.verbose == 0 || o.quiet:

@@ -8,7 +8,6 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// Variables that stand for switches of scancel.
 func TestScancelSwitches(t *testing.T) {
 	for value, want := range map[string]bool{"true": true, "T": true, "false": false, "f": false, "maybe": false} {
 		var errs strings.Builder
@@ -18,7 +17,7 @@ func TestScancelSwitches(t *testing.T) {
 		o := &scancelOptions{}
 		o.switches(in)
 		if o.request.Full != want || o.request.Batch || !o.request.Cron || (errs.Len() > 0) != (value == "maybe") {
-			t.Errorf("%q: %+v, said %q", value, o.request, errs.String())
+			t.Errorf("%q: request %+v, stderr %q", value, o.request, errs.String())
 		}
 	}
 }

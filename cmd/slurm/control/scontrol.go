@@ -1,34 +1,51 @@
-// Package control looks into the cluster and changes it: scontrol, scancel, strigger and sdiag.
+// Package control implements the commands that inspect and change the running cluster: scontrol,
+// scancel, sdiag and strigger. scontrol is driven by two tables: Subcommands, and Entities for
+// "scontrol show".
 package control
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
-// ScontrolFlags is the grammar of scontrol(1).
+// ScontrolFlags returns the options of scontrol(1).
 func ScontrolFlags() []opt.Flag {
+	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
-		{Name: "all", Short: 'a'}, {Name: "cluster", Short: 'M', Arg: opt.RequiredArg}, {Name: "clusters", Short: 'M', Arg: opt.RequiredArg},
-		{Name: "details", Short: 'd'}, {Name: "federation", Note: cli.OneCluster}, {Name: "future", Short: 'F'}, {Name: "help", Short: 'h'}, {Name: "hide", Note: "what is done without --all"},
-		{Name: "json", Arg: opt.OptionalArg}, {Name: "local", Note: cli.OneCluster}, {Name: "oneliner", Short: 'o'}, {Name: "quiet", Short: 'Q'}, {Name: "sibling", Note: cli.OneCluster},
-		{Name: "uid", Short: 'u', Arg: opt.RequiredArg, Note: "for root only, who becomes that user"}, {Name: "usage"}, {Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
-		{Name: "yaml", Arg: opt.OptionalArg},
+		{Name: "all", Short: 'a', Help: "include hidden partitions"},
+		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "details", Short: 'd', Help: "show more details of jobs and nodes"},
+		{Name: "federation", Note: cli.OneCluster},
+		{Name: "future", Short: 'F', Help: "include nodes in state FUTURE"},
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "hide", Note: "ignored: hidden partitions are omitted unless --all is given"},
+		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
+		{Name: "local", Note: cli.OneCluster},
+		{Name: "oneliner", Short: 'o', Help: "print each record on one line"},
+		{Name: "quiet", Short: 'Q', Help: "do not report jobs that were not found or not changed"},
+		{Name: "sibling", Note: cli.OneCluster},
+		{Name: "uid", Short: 'u', Arg: required, ArgName: "USER", Help: "act as USER", Note: "only root may use it, and scontrol then runs as that user"},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
 }
 
-// ScontrolOptions is what the options came to.
+// ScontrolOptions holds the global options of scontrol. In interactive mode, keywords change them
+// between commands.
 type ScontrolOptions struct {
-	cli.ClusterChoice
+	clusters                              cli.ClusterChoice
 	all, details, future, oneliner, quiet bool
 	json, yaml                            bool
 }
 
-// Scontrol shows and changes everything: scontrol(1).
+// Scontrol implements scontrol(1), which shows and changes jobs, nodes, partitions, reservations
+// and the configuration.
 func Scontrol(in *cli.Invocation) int {
 	var flagWords []string
 	in.Args, flagWords = debugFlagWords(in.Args)
@@ -40,12 +57,11 @@ func Scontrol(in *cli.Invocation) int {
 	o := &ScontrolOptions{}
 	_, o.all = in.Getenv("SCONTROL_ALL")
 	_, o.future = in.Getenv("SCONTROL_FUTURE")
-	o.FromEnv(in)
+	o.clusters.FromEnv(in)
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "help", "usage":
-			cli.PrintFlags(in, "scontrol [OPTIONS...] COMMAND [ARGUMENTS...]", ScontrolFlags())
-			return 0
+			return scontrolHelp(in, o, nil)
 		case "version":
 			return cli.PrintVersion(in)
 		case "uid":
@@ -54,7 +70,7 @@ func Scontrol(in *cli.Invocation) int {
 				return 1
 			}
 		case "cluster", "clusters":
-			o.SetClusters(g.Value)
+			o.clusters.SetClusters(g.Value)
 		default:
 			o.set(g.Flag.Name)
 		}
@@ -65,26 +81,30 @@ func Scontrol(in *cli.Invocation) int {
 	return scontrolOnline(in, o, words)
 }
 
-// scontrolOnline runs one command. Some words switch options on and off for those that follow
-// in a dialogue; alone they do nothing.
+// runScontrolLine runs one command line. A keyword such as "details" only sets an option for later
+// commands in interactive mode.
 func scontrolOnline(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	if o.say(words) {
-		return o.Reach(in)
+		return o.clusters.Reach(in)
 	}
 	if !offline(words) {
-		if code := o.Reach(in); code != 0 {
+		if code := o.clusters.Reach(in); code != 0 {
 			return code
 		}
 	}
 	return scontrolCommand(in, o, words)
 }
 
-// offline tells whether a command works without a controller.
+// worksOffline reports whether a command needs no controller: version, errnumstr and the host list
+// conversions.
 func offline(words []string) bool {
-	return words[0] == "version" || strings.HasPrefix(strings.ToLower(words[0]), "er") || len(words) > 1 && strings.HasPrefix(strings.ToLower(words[1]), "host")
+	if words[0] == "version" || strings.HasPrefix(strings.ToLower(words[0]), "er") {
+		return true
+	}
+	return len(words) > 1 && strings.HasPrefix(strings.ToLower(words[1]), "host")
 }
 
-// set takes one option over.
+// enable turns on the named boolean option and ignores any other name.
 func (o *ScontrolOptions) set(name string) {
 	switch name {
 	case "all":
@@ -104,63 +124,126 @@ func (o *ScontrolOptions) set(name string) {
 	}
 }
 
-// Verb is one command of scontrol: it may be cut to min bytes and takes from
-// least to most words (most < 0: any number).
+// Subcommand is one subcommand of scontrol.
 type Verb struct {
-	Name        string
-	min         int
-	least, most int
-	run         func(in *cli.Invocation, o *ScontrolOptions, words []string) int // nil: it has no meaning here
-	Note        string                                                           // what to do then; else how it differs from Slurm's
+	Name  string
+	min   int                                                              // length of the shortest accepted abbreviation
+	least int                                                              // minimum number of arguments
+	most  int                                                              // maximum number of arguments, or anyArgs
+	run   func(in *cli.Invocation, o *ScontrolOptions, words []string) int // nil if unsupported
+
+	args string // synopsis of the arguments, for --help
+	help string // description, for --help
+	Note string // how it differs from Slurm or, if unsupported, what to do instead
 }
 
-// Refused tells whether a command has no meaning here.
+// anyArgs as Subcommand.maxArgs allows any number of arguments.
+const anyArgs = -1
+
+// IsUnsupported reports whether Muster rejects the subcommand.
 func (v *Verb) Refused() bool { return v.run == nil }
 
-// Verbs lists the commands in the order in which scontrol looks them up.
+// Subcommands returns all subcommands of scontrol in the order in which abbreviations are matched.
 func Verbs() []Verb {
-	return slices.Concat([]Verb{
-		{"create", 2, 1, -1, scontrolCreate, ""},
-		{"delete", 1, 1, -1, scontrolDelete, ""},
-		{"hold", 4, 1, -1, jobVerb("hold"), ""},
-		{"holdu", 5, 1, -1, jobVerb("uhold"), ""},
-		{"uhold", 5, 1, -1, jobVerb("uhold"), ""},
-		{"release", 3, 1, -1, jobVerb("release"), ""},
-		{"requeue", 3, 1, -1, jobVerb("requeue"), ""},
-		{"reconfigure", 3, 0, 0, scontrolReconfigure, ""},
-		{"requeuehold", 11, 1, -1, jobVerb("requeuehold"), ""},
-		{"resume", 3, 1, -1, jobVerb("resume"), ""},
-		{"suspend", 2, 1, -1, jobVerb("suspend"), ""},
-		{"token", 5, 0, -1, scontrolToken, ""},
-		{"top", 3, 1, 1, jobVerb("top"), "for users if priority.user_top is set; refused for a job whose priority was set by hand, and where priorities are too low to tell the jobs apart"},
-		{"update", 1, 1, -1, scontrolUpdate, ""},
-		{"version", 4, 0, 0, func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return cli.PrintVersion(in) }, ""},
-		{"wait_job", 2, 1, 1, scontrolWaitJob, ""},
-		{"write", 5, 1, 3, scontrolWrite, ""},
-	}, showingVerbs(), daemonVerbs(), absentVerbs())
-}
-
-// absentVerbs are the commands that have no meaning here.
-func absentVerbs() []Verb {
-	const power = "nodes are not switched on and off here; use the tools of the node"
 	return []Verb{
-		{"fsdampeningfactor", 2, 1, 1, nil, "set fair_share_damping in cluster.toml"},
-		{"getent", 6, 0, 1, nil, "users are looked up by the name service of each node; use getent there"},
-		{"power", 2, 0, -1, nil, power},
-		{"shutdown", 8, 0, -1, nil, "stop the daemons with the service manager of their host"},
+		// Changes to jobs, nodes, partitions and reservations.
+		{Name: "create", min: 2, least: 1, most: anyArgs, run: scontrolCreate,
+			args: "SPECIFICATION", help: "create a reservation, a partition or nodes"},
+		{Name: "delete", min: 1, least: 1, most: anyArgs, run: scontrolDelete,
+			args: "ENTITY=NAME", help: "delete a reservation, a partition or nodes"},
+		{Name: "hold", min: 4, least: 1, most: anyArgs, run: jobVerb("hold"),
+			args: "JOBS", help: "keep pending jobs from starting"},
+		{Name: "holdu", min: 5, least: 1, most: anyArgs, run: jobVerb("uhold"),
+			args: "JOBS", help: "same as uhold"},
+		{Name: "uhold", min: 5, least: 1, most: anyArgs, run: jobVerb("uhold"),
+			args: "JOBS", help: "hold jobs so that their owner may release them"},
+		{Name: "release", min: 3, least: 1, most: anyArgs, run: jobVerb("release"),
+			args: "JOBS", help: "release held jobs"},
+		{Name: "requeue", min: 3, least: 1, most: anyArgs, run: jobVerb("requeue"),
+			args: "[Incomplete] JOBS", help: "return batch jobs to the queue"},
+		{Name: "reconfigure", min: 3, run: scontrolReconfigure,
+			help: "apply this host's cluster.toml to the cluster"},
+		{Name: "requeuehold", min: 11, least: 1, most: anyArgs, run: jobVerb("requeuehold"),
+			args: "[Incomplete] [State=SpecialExit] JOBS", help: "return batch jobs to the queue and hold them"},
+		{Name: "resume", min: 3, least: 1, most: anyArgs, run: jobVerb("resume"),
+			args: "JOBS", help: "resume suspended jobs"},
+		{Name: "suspend", min: 2, least: 1, most: anyArgs, run: jobVerb("suspend"),
+			args: "JOBS", help: "suspend running jobs"},
+		{Name: "token", min: 5, most: anyArgs, run: scontrolToken,
+			args: "[lifespan=SECONDS]", help: "print an authentication token for the calling user"},
+		{Name: "top", min: 3, least: 1, most: 1, run: jobVerb("top"),
+			args: "JOBS", help: "move jobs ahead of their owner's other pending jobs",
+			Note: "available to users if priority.user_top is set; rejected for a job whose priority was set manually, and if the priorities are too low to order the jobs"},
+		{Name: "update", min: 1, least: 1, most: anyArgs, run: scontrolUpdate,
+			args: "SPECIFICATION", help: "change a job, step, node, partition or reservation, as in JobId=12 TimeLimit=30"},
+		{Name: "version", min: 4, run: func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return cli.PrintVersion(in) },
+			help: "print the version"},
+		{Name: "wait_job", min: 2, least: 1, most: 1, run: scontrolWaitJob,
+			args: "JOB", help: "wait until a job is running"},
+		{Name: "write", min: 5, least: 1, most: 3, run: scontrolWrite,
+			args: "batch_script JOB [FILE]", help: "save a job's batch script to FILE (default slurm-JOB.sh; - for standard output)"},
+
+		// Queries.
+		{Name: "completing", min: 3, run: func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return completing(in) },
+			help: "list jobs in state COMPLETING"},
+		{Name: "errnumstr", min: 2, most: anyArgs, run: scontrolErrorText,
+			args: "NUMBER", help: "print the message for a Slurm error number"},
+		{Name: "errnostr", min: 6, most: anyArgs, run: scontrolErrorText,
+			args: "NUMBER", help: "same as errnumstr"},
+		{Name: "getaddrs", min: 8, least: 1, most: 1, run: scontrolAddresses,
+			args: "NODES", help: "print the network addresses of nodes"},
+		{Name: "help", min: 2, run: scontrolHelp,
+			help: "print this help"},
+		{Name: "ping", min: 3, run: func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return Ping(in, o, "Slurmctld") },
+			help: "show whether each controller is up"},
+		{Name: "show", min: 3, least: 1, most: anyArgs, run: show,
+			args: "ENTITY [ID]", help: "show one of the entities listed below"},
+
+		// Daemons and the processes on a node.
+		{Name: "cancel_reboot", min: 3, least: 1, most: 1, run: scontrolCancelReboot,
+			args: "NODES", help: "cancel a pending reboot"},
+		{Name: "listjobs", min: 5, most: 1, run: scontrolListJobs,
+			args: "[NODE]", help: "list the jobs on a node (default: this host)"},
+		{Name: "listpids", min: 5, most: 2, run: scontrolListPIDs,
+			args: "[JOB[.STEP] [NODE]]", help: "list the processes of jobs on a node (default: this host)"},
+		{Name: "liststeps", min: 5, most: 1, run: scontrolListSteps,
+			args: "[NODE]", help: "list the steps on a node (default: this host)"},
+		{Name: "notify", min: 1, least: 2, most: anyArgs, run: scontrolNotify,
+			args: "JOB MESSAGE", help: "send a message to a running job"},
+		{Name: "pidinfo", min: 3, least: 1, most: 1, run: scontrolPIDInfo,
+			args: "PID", help: "show the job and end time of a process on this host"},
+		{Name: "reboot_nodes", min: 3, most: 6, run: scontrolReboot,
+			args: "[ASAP] [nextstate=DOWN|RESUME] [reason=TEXT] ALL|NODES", help: "reboot nodes once they are idle"},
+		{Name: "schedloglevel", min: 3, least: 1, most: 1, run: scontrolSchedLogLevel,
+			args: "LEVEL", help: "always fails: there is no separate scheduler log",
+			Note: "there is no scheduler log to enable, as in Slurm without SlurmSchedLogFile"},
+		{Name: "setdebug", min: 2, least: 1, most: 2, run: scontrolSetDebug,
+			args: "LEVEL [nodes=NODES]", help: "set the log level of the controllers, or of the daemons on NODES"},
+		{Name: "setdebugflags", min: 9, least: 1, most: anyArgs, run: scontrolDebugFlags,
+			args: "+FLAG|-FLAG...", help: "ignored: use setdebug",
+			Note: "ignored with a warning: a daemon has a single log level, which setdebug sets"},
+		{Name: "takeover", min: 8, most: 1, run: scontrolTakeover,
+			args: "[INDEX]", help: "transfer leadership to a backup controller (default: the first)"},
+
+		// Unsupported.
+		{Name: "fsdampeningfactor", min: 2, least: 1, most: 1, Note: "set fair_share_damping in cluster.toml"},
+		{Name: "getent", min: 6, most: 1, Note: "each node looks up users with its own name service; run getent there"},
+		{Name: "power", min: 2, most: anyArgs, Note: "Muster does not power nodes up or down; use the node's own tools"},
+		{Name: "shutdown", min: 8, most: anyArgs, Note: "stop the daemons with their host's service manager"},
 	}
 }
 
-// scontrolCommand finds and runs a command.
+// runSubcommand looks up the subcommand words[0], checks the number of arguments and runs it.
 func scontrolCommand(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	tag := words[0]
 	words = words[1:]
+	isEdit := func(name string) bool { return name == "update" || name == "delete" || name == "create" }
 	v, ok := findVerb(tag)
 	switch {
 	case !ok:
 		fmt.Fprintf(in.Stderr, "invalid keyword: %s\n", tag)
 		return 1
-	case len(words) < v.least && (v.Name == "update" || v.Name == "delete" || v.Name == "create"):
+	case len(words) < v.least && isEdit(v.Name):
 		fmt.Fprintf(in.Stderr, "too few arguments for %s keyword\n", tag)
 		return 1
 	case len(words) < v.least && (v.Name == "pidinfo" || v.Name == "cancel_reboot"):
@@ -174,13 +257,14 @@ func scontrolCommand(in *cli.Invocation, o *ScontrolOptions, words []string) int
 		return 1
 	}
 	if v.Refused() {
-		fmt.Fprintf(in.Stderr, "scontrol: %s has no meaning here: %s\n", v.Name, v.Note)
+		fmt.Fprintf(in.Stderr, "scontrol: %s is not supported: %s\n", v.Name, v.Note)
 		return 1
 	}
 	return v.run(in, o, words)
 }
 
-// findVerb finds a command by its name, before it looks for an abbreviation.
+// findSubcommand returns the subcommand with exactly that name or, failing that, the first one
+// that it abbreviates.
 func findVerb(tag string) (Verb, bool) {
 	all := Verbs()
 	for _, v := range all {

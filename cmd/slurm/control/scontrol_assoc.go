@@ -10,10 +10,11 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// managerFilter is what scontrol show assoc_mgr is to show.
+// assocMgrFilter selects the records that "scontrol show assoc_mgr" prints.
 type managerFilter struct{ accounts, users, qos, kinds []string }
 
-// readManagerFilter reads users=, accounts=, qos= and flags=.
+// parseAssocMgrFilter parses the users=, accounts=, qos= and flags= arguments. It prints an error
+// if one is invalid.
 func readManagerFilter(in *cli.Invocation, words []string) (f managerFilter, ok bool) {
 	for _, w := range words {
 		name, value, _ := strings.Cut(w, "=")
@@ -47,7 +48,8 @@ func readManagerFilter(in *cli.Invocation, words []string) (f managerFilter, ok 
 	return f, true
 }
 
-// shows tells whether a record is wanted: kind, account, user and QOS come first.
+// matches reports whether a row passes the filter. Its first four values are the kind, account,
+// user and QOS.
 func (f *managerFilter) shows(record []string) bool {
 	in := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
 	switch record[0] {
@@ -59,7 +61,7 @@ func (f *managerFilter) shows(record []string) bool {
 	return in(f.kinds, "qos") && in(f.qos, record[3])
 }
 
-// showManager is scontrol show assoc_mgr [users=] [accounts=] [qos=] [flags=].
+// showAssocMgr implements "scontrol show assoc_mgr [users=] [accounts=] [qos=] [flags=]".
 func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	f, ok := readManagerFilter(in, words)
 	if !ok {
@@ -97,11 +99,11 @@ func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	return 0
 }
 
-// showAllOf is showManager without a filter.
+// showAssocMgrUnfiltered adapts showAssocMgr to the signature of Entity.Show.
 func showAllOf(in *cli.Invocation, o *ScontrolOptions, _ string) int { return showManager(in, o, nil) }
 
-// userNumbers puts the number that this host has for a user behind each name, in
-// place of "()"; 4294967294 for a user that it does not know.
+// uidReplacer returns a replacer that turns "name()" into "name(uid)" using this host's user
+// database. Unknown users get 4294967294.
 func userNumbers(table *api.Table) *strings.Replacer {
 	var names []string
 	for _, r := range table.Rows {
@@ -111,7 +113,7 @@ func userNumbers(table *api.Table) *strings.Replacer {
 	}
 	var pairs []string
 	if len(names) > 0 {
-		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, names...)...).Output() // it fails if one is not known
+		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, names...)...).Output() // fails if any user is unknown, but prints the others
 		for line := range strings.Lines(string(out)) {
 			if f := strings.Split(line, ":"); len(f) > 2 {
 				pairs = append(pairs, f[0]+"()", f[0]+"("+f[2]+")")

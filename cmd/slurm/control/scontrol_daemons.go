@@ -17,24 +17,8 @@ import (
 	"muster/job"
 )
 
-// daemonVerbs are the commands about what runs on a node, and about daemons.
-func daemonVerbs() []Verb {
-	return []Verb{
-		{"cancel_reboot", 3, 1, 1, scontrolCancelReboot, ""},
-		{"listjobs", 5, 0, 1, scontrolListJobs, ""},
-		{"listpids", 5, 0, 2, scontrolListPIDs, ""},
-		{"liststeps", 5, 0, 1, scontrolListSteps, ""},
-		{"notify", 1, 2, -1, scontrolNotify, ""},
-		{"pidinfo", 3, 1, 1, scontrolPIDInfo, ""},
-		{"reboot_nodes", 3, 0, 6, scontrolReboot, ""},
-		{"schedloglevel", 3, 1, 1, scontrolSchedLogLevel, "there is no log of the scheduler to switch on, as in Slurm without SlurmSchedLogFile"},
-		{"setdebug", 2, 1, 2, scontrolSetDebug, ""},
-		{"setdebugflags", 9, 1, -1, scontrolDebugFlags, "warned of and without effect: setdebug sets the one level of all that a daemon logs"},
-		{"takeover", 8, 0, 1, scontrolTakeover, ""},
-	}
-}
-
-// nodeHere is the name of the node that this host is, if it is one.
+// localNodeName returns this host's node name: SLURMD_NODENAME if set, otherwise the short host
+// name.
 func nodeHere(in *cli.Invocation) (string, error) {
 	if node := in.Env("SLURMD_NODENAME"); node != "" {
 		return node, nil
@@ -44,7 +28,7 @@ func nodeHere(in *cli.Invocation) (string, error) {
 	return host, err
 }
 
-// nodeSteps asks a node, by default this host, what runs there.
+// fetchNodeSteps returns the steps running on node, or on this host if node is empty.
 func nodeSteps(in *cli.Invocation, node string) ([]api.NodeStep, error) {
 	if node == "" {
 		var err error
@@ -57,8 +41,8 @@ func nodeSteps(in *cli.Invocation, node string) ([]api.NodeStep, error) {
 	return reply.Steps, err
 }
 
-// stepsHere are the steps on a node that was named or on this host; on a host that is no
-// node, such as a login node, those of all nodes.
+// stepsToList returns the steps on the node named in args, or on this host. On a host that is not
+// a node, such as a login node, it returns the running steps of the whole cluster.
 func stepsHere(in *cli.Invocation, words []string) ([]api.NodeStep, error) {
 	steps, err := nodeSteps(in, firstWord(words))
 	var refused *api.Error
@@ -80,7 +64,7 @@ func stepsHere(in *cli.Invocation, words []string) ([]api.NodeStep, error) {
 	return steps, nil
 }
 
-// noSteps says that nothing runs on a node, or why that is not known.
+// reportNoSteps prints err, or the given message if err is nil, and returns exit code 1.
 func noSteps(in *cli.Invocation, err error, none string) int {
 	if err != nil {
 		in.Errorf("%s", cli.CallText(err))
@@ -90,7 +74,7 @@ func noSteps(in *cli.Invocation, err error, none string) int {
 	return 1
 }
 
-// listed prints what was asked of a node as a document, if that is wanted.
+// printListDocument prints a JSON or YAML document with a single list of the given name.
 func listed(in *cli.Invocation, o *ScontrolOptions, name string, write func(*dataparser.Writer)) int {
 	return in.Document(o.yaml, "", nil, func(w *dataparser.Writer) { w.List(name, func() { write(w) }) })
 }
@@ -102,7 +86,8 @@ func firstWord(words []string) string {
 	return words[0]
 }
 
-// showDaemon is scontrol show slurmd: what the daemon of this node has found there.
+// showSlurmd implements "scontrol show slurmd", which shows the resources and steps of this host's
+// node.
 func showDaemon(in *cli.Invocation, _ *ScontrolOptions, _ string) int {
 	node, err := nodeHere(in)
 	var steps []api.NodeStep
@@ -174,7 +159,7 @@ func scontrolListSteps(in *cli.Invocation, o *ScontrolOptions, words []string) i
 	return 0
 }
 
-// scontrolListPIDs lists the processes of all jobs on a node, of one, or of one step.
+// scontrolListPIDs lists the processes of all jobs, one job or one step on a node.
 func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	all := len(words) == 0 || strings.HasPrefix(words[0], "*")
 	var wanted slurm.JobName
@@ -190,12 +175,15 @@ func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, words []string) in
 		node = words[1]
 	}
 	steps, err := nodeSteps(in, node)
-	if err != nil || all && len(steps) == 0 && !o.json && !o.yaml {
+	structured := o.json || o.yaml
+	nothingToList := all && len(steps) == 0 && !structured
+	if err != nil || nothingToList {
 		return noSteps(in, err, "No job steps exist on this node.")
 	}
 	var found []api.NodeStep
 	for _, s := range steps {
-		if all || s.Job == wanted.ID && (!wanted.HasStep || s.Step == wanted.Step) {
+		stepMatches := !wanted.HasStep || s.Step == wanted.Step
+		if all || s.Job == wanted.ID && stepMatches {
 			found = append(found, s)
 		}
 	}
@@ -210,7 +198,7 @@ func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, words []string) in
 		}
 		return 1
 	}
-	if o.json || o.yaml {
+	if structured {
 		return listed(in, o, "pids", func(w *dataparser.Writer) { writeProcesses(w, found) })
 	}
 	fmt.Fprintf(in.Stdout, "%-8s %-8s %-8s %-7s %-8s\n", "PID", "JOBID", "STEPID", "LOCALID", "GLOBALID")
@@ -241,7 +229,7 @@ func writeProcesses(w *dataparser.Writer, steps []api.NodeStep) {
 	}
 }
 
-// scontrolPIDInfo says which job a process of this host is of, and when that ends.
+// scontrolPIDInfo prints the job that a process on this host belongs to and when that job ends.
 func scontrolPIDInfo(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	pid, _ := strconv.ParseUint(words[0], 10, 32)
 	steps, err := nodeSteps(in, "")
@@ -252,7 +240,7 @@ func scontrolPIDInfo(in *cli.Invocation, o *ScontrolOptions, words []string) int
 			}
 			now := in.Now()
 			end := "Unknown"
-			left := int64(1<<31 - 1) // as good as for ever
+			left := int64(1<<31 - 1) // no time limit
 			if s.End != 0 {
 				at := time.UnixMilli(int64(s.End)).In(now.Location())
 				end = at.Format("Mon Jan 02 15:04:05 2006")
@@ -268,7 +256,7 @@ func scontrolPIDInfo(in *cli.Invocation, o *ScontrolOptions, words []string) int
 	return noSteps(in, err, "Failed to locate job for requested pid")
 }
 
-// scontrolNotify sends a text to who looks at a job.
+// scontrolNotify sends a message to a running job.
 func scontrolNotify(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	ids, ok := scontrolJobs(words[0])
 	if !ok {
@@ -286,7 +274,7 @@ func scontrolNotify(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 	return min(1, len(reply.Failures))
 }
 
-// scontrolSetDebug changes what the controllers, or the daemons of some nodes, log.
+// scontrolSetDebug sets the log level of the controllers, or of the daemons on the given nodes.
 func scontrolSetDebug(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 	level, ok := slurm.ParseLogLevel(words[0])
 	if !ok {
@@ -309,8 +297,8 @@ func scontrolSetDebug(in *cli.Invocation, _ *ScontrolOptions, words []string) in
 	return changeSaying(in, "slurm_set_debug_level error:", api.MethodLogLevel, request, &api.ChangeReply{})
 }
 
-// scontrolTakeover gives the lead to another controller: the INDEX-th of those that scontrol
-// ping calls backup, by default the first.
+// scontrolTakeover transfers leadership to another controller: the INDEX-th that "scontrol ping"
+// lists as backup, by default the first.
 func scontrolTakeover(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 	index := 1
 	if len(words) > 0 {

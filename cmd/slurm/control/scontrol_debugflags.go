@@ -9,7 +9,7 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// debugFlags are the subsystems of slurm.conf(5), DebugFlags.
+// debugFlags returns the valid values of DebugFlags in slurm.conf(5).
 func debugFlags() []string {
 	return strings.Fields(`accrue agent auditrpcs audittls backfill backfillmap burstbuffer cgroup conmgr cpu_bind cpufrequency
 		data dbd_agent dependency elasticsearch energy federation gres hetjob gang glob_silence jobaccountgather jobcomp license
@@ -17,8 +17,8 @@ func debugFlags() []string {
 		selecttype steps switch thread tls tracejobs triggers`)
 }
 
-// scontrolDebugFlags is scontrol setdebugflags: it checks the flags as Slurm does. The daemons
-// here have one level for all that they log.
+// scontrolDebugFlags implements "scontrol setdebugflags". It validates the flags as Slurm does and
+// then only warns, because Muster's daemons have a single log level.
 func scontrolDebugFlags(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 	for i, w := range words {
 		key, _, _ := strings.Cut(strings.ToLower(w), "=")
@@ -41,11 +41,12 @@ func scontrolDebugFlags(in *cli.Invocation, _ *ScontrolOptions, words []string) 
 		fmt.Fprintln(in.Stderr, "slurm_set_debug_flags error:Permission denied")
 		return 1
 	}
-	fmt.Fprintln(in.Stderr, "scontrol: warning: debug flags have no effect here: daemons have one level for all that they log, which setdebug sets")
+	fmt.Fprintln(in.Stderr, "scontrol: warning: debug flags have no effect: each daemon has a single log level, which setdebug sets")
 	return 0
 }
 
-// debugFlagWords parts the arguments where setdebugflags begins: -backfill behind it is no option.
+// splitAtSetDebugFlags splits args before "setdebugflags", so that its arguments, such as
+// -backfill, are not parsed as options.
 func debugFlagWords(args []string) (before, words []string) {
 	i := slices.IndexFunc(args, func(a string) bool { return abbreviates(a, "setdebugflags", len("setdebugf")) })
 	if i < 0 {
@@ -54,8 +55,9 @@ func debugFlagWords(args []string) (before, words []string) {
 	return args[:i], args[i:]
 }
 
-// scontrolSchedLogLevel is scontrol schedloglevel. As in Slurm without a SlurmSchedLogFile there is
-// no log of the scheduler to switch on; muster why tells what it did with a job.
+// scontrolSchedLogLevel implements "scontrol schedloglevel". It always fails, as in Slurm without
+// SlurmSchedLogFile: there is no scheduler log, and "muster why" explains scheduling decisions
+// instead.
 func scontrolSchedLogLevel(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 	switch w := strings.ToLower(words[0]); {
 	case !slices.Contains([]string{"0", "1", "disable", "enable"}, w):

@@ -9,36 +9,37 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
+// writeJobs prints jobs as JSON or YAML.
 func writeJobs(in *cli.Invocation, yaml bool, list *api.JobList) int {
 	return in.Document(yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.JobsOf(w, list) })
 }
 
-// writeNodes prints scontrol show node --json.
+// writeNodes prints nodes as JSON or YAML.
 func writeNodes(in *cli.Invocation, yaml bool, list *api.NodeList) int {
 	return in.Document(yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Nodes(w, list) })
 }
 
-// writePartitions prints scontrol show partition --json.
+// writePartitions prints partitions as JSON or YAML.
 func writePartitions(in *cli.Invocation, yaml bool, x *format.Context, list *api.PartitionList) int {
 	return in.Document(yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Partitions(w, x.Now, list) })
 }
 
-// writeReservations prints scontrol show reservation --json.
+// writeReservations prints reservations as JSON or YAML.
 func writeReservations(in *cli.Invocation, yaml bool, list *api.ReservationList) int {
 	return in.Document(yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Reservations(w, list) })
 }
 
-// writeLicenses prints scontrol show licenses --json.
+// writeLicenses prints licenses as JSON or YAML.
 func writeLicenses(in *cli.Invocation, yaml bool, list *api.LicenseList) int {
 	return in.Document(yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Licenses(w, list) })
 }
 
-// writeConfig prints scontrol show config --json.
+// writeConfig prints the configuration as JSON or YAML.
 func writeConfig(in *cli.Invocation, yaml bool, c *api.ConfigReply) int {
 	return in.Document(yaml, c.Cluster, nil, func(w *dataparser.Writer) { dataparser.Config(w, c) })
 }
 
-// writePing prints scontrol ping --json.
+// writePing prints the result of a ping as JSON or YAML.
 func writePing(in *cli.Invocation, yaml bool, p *api.PingReply, took time.Duration, err error) int {
 	var errors []string
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"muster/internal/hostlist"
 )
 
-// hostNames is scontrol show hostnames; without a list it is the job's own.
+// showHostnames implements "scontrol show hostnames". Without a list it expands the node list of
+// the current job.
 func hostNames(in *cli.Invocation, list string) int {
 	if list == "" {
 		list = in.Env("SLURM_JOB_NODELIST")
@@ -26,10 +27,10 @@ func hostNames(in *cli.Invocation, list string) int {
 	for _, n := range names {
 		fmt.Fprintln(in.Stdout, n)
 	}
-	return 0 // whatever was wrong with the list, as in Slurm
+	return 0 // even for an invalid list, as in Slurm
 }
 
-// expandHosts expands a host list; a failure is printed.
+// expandHosts expands a host list. On failure it prints an error and returns a nonzero exit code.
 func expandHosts(in *cli.Invocation, list string) (names []string, code int) {
 	if list == "" {
 		in.Errorf("host list is empty")
@@ -43,7 +44,7 @@ func expandHosts(in *cli.Invocation, list string) (names []string, code int) {
 	return names, 0
 }
 
-// readNames reads a file of names; - is standard input.
+// readHostFile reads a file of host names; "-" means standard input.
 func readNames(in *cli.Invocation, file string) ([]byte, error) {
 	if file == "-" {
 		return cli.ReadBounded(in.Stdin, "Host list from STDIN")
@@ -51,8 +52,8 @@ func readNames(in *cli.Invocation, file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// hostList is scontrol show hostlist and hostlistsorted; a word with a slash is a
-// file of names, - is standard input.
+// showHostlist implements "scontrol show hostlist" and "hostlistsorted". If list contains a slash
+// it names a file of host names; "-" means standard input.
 func hostList(in *cli.Invocation, list string, sorted bool) int {
 	if list == "" {
 		fmt.Fprintln(in.Stderr, "invalid encode argument")
@@ -81,7 +82,7 @@ func hostList(in *cli.Invocation, list string, sorted bool) int {
 	return 0
 }
 
-// showAliases is scontrol show aliases: the nodes of a host.
+// showAliases implements "scontrol show aliases", which lists the node names of a host.
 func showAliases(in *cli.Invocation, host string) int {
 	if host == "" {
 		host, _ = os.Hostname()
@@ -100,7 +101,7 @@ func showAliases(in *cli.Invocation, host string) int {
 	return 0
 }
 
-// scontrolAddresses is scontrol getaddrs: where the controllers reach nodes.
+// scontrolAddresses implements "scontrol getaddrs", which prints the addresses of nodes.
 func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 	names, err := hostlist.Expand(words[0])
 	if err != nil {
@@ -121,7 +122,8 @@ func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, words []string) i
 		}
 		n := &list.Nodes[i]
 		address := cmp.Or(n.Address, n.Name)
-		if strings.Contains(address, ":") { // package net, which knows this too, would cost all commands at their start
+		// Not net.JoinHostPort: linking package net would slow the start of every command.
+		if strings.Contains(address, ":") {
 			address = "[" + address + "]"
 		}
 		fmt.Fprintf(in.Stdout, "%s: %s:%d\n", name, address, n.Port)
@@ -129,7 +131,7 @@ func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, words []string) i
 	return code
 }
 
-// scontrolErrorText is scontrol errnumstr: what the number of an error means.
+// scontrolErrorText implements "scontrol errnumstr", which prints the message for an error number.
 func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 	if len(words) != 1 {
 		fmt.Fprintln(in.Stderr, "one arguments required for keyword:errnumstr")
@@ -144,14 +146,30 @@ func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, words []string) i
 	return 0
 }
 
-// scontrolHelp is scontrol help: the options, and the commands that there are.
+// scontrolHelp prints the options and subcommands of scontrol and the entities of "scontrol show".
 func scontrolHelp(in *cli.Invocation, _ *ScontrolOptions, _ []string) int {
-	cli.PrintFlags(in, "scontrol [OPTIONS...] COMMAND [ARGUMENTS...]", ScontrolFlags())
-	fmt.Fprintln(in.Stdout, "\nCommands:")
+	commands := cli.HelpSection{Title: "Commands"}
 	for _, v := range Verbs() {
-		if !v.Refused() {
-			fmt.Fprintln(in.Stdout, "  "+v.Name)
+		entry := cli.HelpEntry{Term: strings.TrimSpace(v.Name + " " + v.args), Description: v.help}
+		if v.Refused() {
+			entry.Description = "not supported: " + v.Note
 		}
+		commands.Entries = append(commands.Entries, entry)
 	}
-	return 0
+	slices.SortFunc(commands.Entries, func(a, b cli.HelpEntry) int { return strings.Compare(a.Term, b.Term) })
+
+	entities := cli.HelpSection{Title: "Entities for show"}
+	for _, e := range Entities() {
+		entry := cli.HelpEntry{Term: strings.TrimSpace(e.Name + " " + e.args), Description: cmp.Or(e.help, e.Why)}
+		if e.Show == nil {
+			entry.Description = "not supported: " + e.Why
+		}
+		entities.Entries = append(entities.Entries, entry)
+	}
+	return cli.PrintHelp(in, cli.Help{
+		Usage:    "[OPTIONS...] [COMMAND [ARGUMENTS...]]",
+		Summary:  "Show or change jobs, nodes, partitions, reservations and the configuration. Without a command, read commands from standard input.",
+		Flags:    ScontrolFlags(),
+		Sections: []cli.HelpSection{commands, entities},
+	})
 }

@@ -11,8 +11,8 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// numberBits is how many bits the number may have that a field of scontrol update JobId= holds;
-// 0 if it holds none.
+// jobFieldBits returns the size in bits of a numeric field of "scontrol update JobId=", or 0 if
+// the field is not numeric.
 func numberBits(field string) int {
 	switch field {
 	case "CPUsPerTask", "Requeue", "ReqSockets", "ReqCores", "TasksPerNode", "ReqThreads", "MinCPUsNode":
@@ -25,8 +25,9 @@ func numberBits(field string) int {
 	return 0
 }
 
-// checkJobField looks at the value of a field as scontrol itself does, before
-// anything is sent, and says what is wrong with it. typed is the name as typed.
+// checkJobField validates and normalizes the value of a job field on the client, as Slurm's
+// scontrol does. It prints an error and returns false if the value is invalid. typed is the field
+// name as the user typed it.
 func checkJobField(in *cli.Invocation, p *api.Pair, typed string) bool {
 	switch {
 	case p.Op != "" && p.Name == "AdminComment":
@@ -74,7 +75,8 @@ func checkJobField(in *cli.Invocation, p *api.Pair, typed string) bool {
 	return true
 }
 
-// checkTimeLimit reads a limit, also TimeLimit=+5 and TimeLimit+=5.
+// checkTimeLimit validates a time limit. It accepts relative changes as TimeLimit=+5 or
+// TimeLimit+=5 and normalizes them to the latter.
 func checkTimeLimit(in *cli.Invocation, p *api.Pair) bool {
 	if rest := strings.TrimLeft(p.Value, "+-"); rest != p.Value {
 		if p.Op != "" || len(p.Value)-len(rest) > 1 {
@@ -91,7 +93,8 @@ func checkTimeLimit(in *cli.Invocation, p *api.Pair) bool {
 	return true
 }
 
-// resolveUser makes a user id of a name.
+// resolveUser replaces a user name in p with its numeric ID. It prints an error and returns false
+// if the user is unknown.
 func resolveUser(in *cli.Invocation, p *api.Pair) bool {
 	if _, err := strconv.ParseUint(p.Value, 10, 32); err == nil {
 		return true
@@ -105,7 +108,7 @@ func resolveUser(in *cli.Invocation, p *api.Pair) bool {
 	return true
 }
 
-// countRange reads N or N-M.
+// parseCountRange parses N or N-M.
 func countRange(s string) (low, high uint64, ok bool) {
 	first, second, ranged := strings.Cut(s, "-")
 	low, err := strconv.ParseUint(first, 10, 31)

@@ -13,7 +13,8 @@ import (
 	"muster/job"
 )
 
-// jobVerb makes a command that acts on jobs: hold, release, requeue, suspend, …
+// jobAction returns the implementation of a subcommand that acts on a list of jobs, such as hold,
+// release, requeue or suspend.
 func jobVerb(name string) func(*cli.Invocation, *ScontrolOptions, []string) int {
 	return func(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 		request := &api.ControlRequest{Verb: name}
@@ -58,10 +59,11 @@ func jobVerb(name string) func(*cli.Invocation, *ScontrolOptions, []string) int 
 	}
 }
 
-// holds tells whether a command holds or releases jobs.
+// isHoldOrRelease reports whether verb holds or releases jobs.
 func holds(verb string) bool { return verb == "hold" || verb == "uhold" || verb == "release" }
 
-// jobsByName reads name=NAME and jobname=NAME, which hold and release take.
+// parseJobNameSelector parses name=NAME or jobname=NAME, which hold and release accept in place of
+// a job ID.
 func jobsByName(verb, word string) (string, bool) {
 	for _, prefix := range []string{"name=", "jobname="} {
 		if name, ok := cutFold(word, prefix); ok && holds(verb) {
@@ -71,7 +73,7 @@ func jobsByName(verb, word string) (string, bool) {
 	return "", false
 }
 
-// cutFold is strings.CutPrefix without regard to case.
+// cutPrefixFold is like strings.CutPrefix but ignores case.
 func cutFold(s, prefix string) (string, bool) {
 	if len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix) {
 		return s[len(prefix):], true
@@ -79,7 +81,7 @@ func cutFold(s, prefix string) (string, bool) {
 	return s, false
 }
 
-// scontrolJobs reads a word that names jobs: 12,13_[1-3] or jobid=12.
+// parseJobList parses an argument that names jobs, such as "12,13_[1-3]" or "jobid=12".
 func scontrolJobs(word string) ([]string, bool) {
 	for _, prefix := range []string{"jobid=", "job="} {
 		if rest, ok := cutFold(word, prefix); ok {
@@ -92,7 +94,7 @@ func scontrolJobs(word string) ([]string, bool) {
 	return splitJobs(word)
 }
 
-// noSuchJobs prints what scontrol says of names that are no jobs.
+// reportInvalidJobs prints Slurm's error for each invalid job ID and returns exit code 1.
 func noSuchJobs(in *cli.Invocation, o *ScontrolOptions, names []string) int {
 	if !o.quiet {
 		for _, n := range names {
@@ -102,13 +104,13 @@ func noSuchJobs(in *cli.Invocation, o *ScontrolOptions, names []string) int {
 	return 1
 }
 
-// change makes a call that changes something; an error of the whole call is
-// printed.
+// sendChange sends an RPC that changes state and returns the exit code. It prints an error if the
+// RPC fails as a whole; failures of single targets are in reply.
 func change(in *cli.Invocation, o *ScontrolOptions, method string, request message, reply message) int {
 	return changeSaying(in, "", method, request, reply)
 }
 
-// changeSaying is change with words before the cluster's error.
+// sendChangeWithPrefix is like sendChange but prints prefix before an error from the controller.
 func changeSaying(in *cli.Invocation, prefix, method string, request message, reply message) int {
 	client, err := in.Connect()
 	if err != nil {
@@ -123,7 +125,7 @@ func changeSaying(in *cli.Invocation, prefix, method string, request message, re
 			return 1
 		}
 		text, note, noted := strings.Cut(e.Text, "\nNote, ")
-		if noted { // Slurm has it on the other stream
+		if noted { // Slurm prints the note to standard output
 			fmt.Fprintln(in.Stdout, "Note, "+note)
 		}
 		fmt.Fprintln(in.Stderr, prefix+text)
@@ -135,7 +137,8 @@ func changeSaying(in *cli.Invocation, prefix, method string, request message, re
 	return 0
 }
 
-// reportFailures prints which targets were not changed.
+// reportFailures prints the controller's output and the targets that were not changed. It returns
+// exit code 1 if there are any.
 func reportFailures(in *cli.Invocation, o *ScontrolOptions, reply *api.ChangeReply) int {
 	if reply.Output != "" {
 		fmt.Fprintln(in.Stdout, reply.Output)
@@ -160,12 +163,12 @@ func reportFailures(in *cli.Invocation, o *ScontrolOptions, reply *api.ChangeRep
 	return 1
 }
 
-// scontrolWaitJob waits until the nodes of a job can be used: until it runs. It
-// fails if the job is over by then.
+// scontrolWaitJob waits until a job is running, so that its nodes can be used. It fails if the job
+// has already ended by then.
 func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 	ids, ok := scontrolJobs(words[0])
 	if !ok || len(ids) != 1 {
-		fmt.Fprintf(in.Stderr, "Invalid job_id %s", words[0]) // without an end of line, as Slurm
+		fmt.Fprintf(in.Stderr, "Invalid job_id %s", words[0]) // no newline, as in Slurm
 		return 1
 	}
 	name, err := slurm.ParseJobName(ids[0])
@@ -196,7 +199,8 @@ func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, words []string) int
 	return 0
 }
 
-// scontrolWrite is write batch_script ID [FILE]: the script as it was submitted.
+// scontrolWrite implements "scontrol write batch_script ID [FILE]", which saves a job's script as
+// it was submitted.
 func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	if !abbreviates(words[0], "batch_script", 1) {
 		fmt.Fprintf(in.Stderr, "invalid write argument:%s\n", words[0])
@@ -225,7 +229,7 @@ func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 		file = words[2]
 	}
 	if file == "-" {
-		in.Stdout.Write(reply.Data) // an error shows when main flushes
+		in.Stdout.Write(reply.Data) // a write error is reported when main flushes
 		if len(reply.Data) > 0 && reply.Data[len(reply.Data)-1] != '\n' {
 			fmt.Fprintln(in.Stdout)
 		}
@@ -239,7 +243,8 @@ func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	return 0
 }
 
-// abbreviates tells whether word is name, cut to min bytes or more.
+// abbreviates reports whether word is a case-insensitive prefix of name with at least minLen
+// bytes.
 func abbreviates(word, name string, min int) bool {
 	return len(word) >= min && len(word) <= len(name) && strings.EqualFold(word, name[:len(word)])
 }

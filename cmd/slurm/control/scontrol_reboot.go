@@ -9,7 +9,7 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// scontrolReboot has nodes boot anew once no job is on them.
+// scontrolReboot requests that nodes reboot once they have no jobs.
 func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	request := &api.UpdateRequest{Action: "reboot"}
 	add := func(name, value string) { request.Pairs = append(request.Pairs, api.Pair{Name: name, Value: value}) }
@@ -26,7 +26,7 @@ func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 		case strings.EqualFold(w, "ASAP"), strings.EqualFold(w, "FORCE"):
 			add(strings.ToUpper(w), "")
 		case pair && name == "action":
-			return fail("Action=%s is not supported: nodes have one program that boots them, [programs] reboot of cluster.toml", value)
+			return fail("Action=%s is not supported: nodes always reboot with the program set as [programs] reboot in cluster.toml", value)
 		case pair && name == "reason" && value == "":
 			return fail("missing reason")
 		case pair && name == "reason" && twice:
@@ -60,13 +60,13 @@ func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 	if code := change(in, o, methodOf(slurm.UpdateNode), request, &reply); code != 0 {
 		return code
 	}
-	for _, f := range reply.Failures { // nodes that are to boot already
+	for _, f := range reply.Failures { // nodes that already have a reboot pending
 		in.Errorf("%s", f.Text)
 	}
 	return 0
 }
 
-// scontrolCancelReboot takes requests back that nodes have not been told of.
+// scontrolCancelReboot withdraws reboot requests that have not been sent to the nodes yet.
 func scontrolCancelReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	return sendUpdate(in, o, "update", slurm.UpdateNode, []api.Pair{{Name: "NodeName", Value: words[0]}, {Name: "State", Value: "CANCEL_REBOOT"}})
 }

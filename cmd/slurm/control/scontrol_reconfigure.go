@@ -10,15 +10,15 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// scontrolReconfigure makes the cluster file of this host the configuration. Running
-// jobs that have no place in it are a cause to refuse; muster conf apply can force them.
+// scontrolReconfigure applies this host's cluster.toml. The controller rejects a configuration
+// that running jobs do not fit into; "muster conf apply" can force it.
 func scontrolReconfigure(in *cli.Invocation, _ *ScontrolOptions, _ []string) int {
 	path := cmp.Or(os.Getenv(api.ConfVariable), api.DefaultConf)
 	text, err := os.ReadFile(path)
 	if err != nil {
-		hint := "act on a host that has the cluster file, or name it in " + api.ConfVariable
+		hint := "run this on a host that has cluster.toml, or set its path in " + api.ConfVariable
 		if errors.Is(err, os.ErrPermission) {
-			hint = "act as a user who may read it"
+			hint = "run this as a user who may read the file"
 		}
 		fmt.Fprintf(in.Stderr, "scontrol: %v: %s\n", err, hint)
 		return 1

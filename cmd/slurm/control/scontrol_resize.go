@@ -11,7 +11,7 @@ import (
 	"muster/cmd/slurm/steps"
 )
 
-// resizes tells whether an update changes which nodes a job has.
+// resizedJobs returns the JobId value of an update and whether the update changes the job's nodes.
 func resizes(pairs []api.Pair) (jobs string, yes bool) {
 	for _, p := range pairs {
 		switch p.Name {
@@ -24,8 +24,9 @@ func resizes(pairs []api.Pair) (jobs string, yes bool) {
 	return jobs, yes
 }
 
-// newSize writes two scripts into the working directory that bring the variables of a shell
-// within a running job up to its new size, as scontrol(1) says of NumNodes.
+// writeResizeScripts writes an sh and a csh script to the working directory that update a shell's
+// Slurm variables after a running job was resized. See NumNodes in scontrol(1). It does nothing
+// outside a job.
 func newSize(in *cli.Invocation, id string) int {
 	if _, within := in.Getenv("SLURM_JOB_ID"); !within {
 		return 0
@@ -41,7 +42,7 @@ func newSize(in *cli.Invocation, id string) int {
 	defer client.Close()
 	r, err := (&steps.StepCommand{In: in, Client: client}).LookUpRef(refs[0])
 	if err != nil || !r.State.Active() {
-		return 0 // it waits: it has no variables yet
+		return 0 // a pending job has no variables yet
 	}
 	a := &steps.Allocation{ID: r.ID, Record: r, Components: []*api.JobRecord{r}}
 	now := map[string]string{}

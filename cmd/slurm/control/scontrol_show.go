@@ -14,28 +14,19 @@ import (
 	"muster/job"
 )
 
-// showingVerbs are the commands of scontrol that change nothing.
-func showingVerbs() []Verb {
-	return []Verb{
-		{"completing", 3, 0, 0, func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return completing(in) }, ""},
-		{"errnumstr", 2, 0, -1, scontrolErrorText, ""},
-		{"errnostr", 6, 0, -1, scontrolErrorText, ""},
-		{"getaddrs", 8, 1, 1, scontrolAddresses, ""},
-		{"help", 2, 0, 0, scontrolHelp, ""},
-		{"ping", 3, 0, 0, func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return Ping(in, o, "Slurmctld") }, ""},
-		{"show", 3, 1, -1, func(in *cli.Invocation, o *ScontrolOptions, words []string) int { return show(in, o, words) }, ""},
-	}
-}
-
-// Entity is a thing that scontrol show knows; its name may be cut to least bytes.
+// Entity is a kind of object that "scontrol show" can display.
 type Entity struct {
 	Name  string
-	least int
-	Show  func(in *cli.Invocation, o *ScontrolOptions, id string) int // nil: there is none here
-	Why   string                                                      // and what to use instead, or what is different
+	least int                                                         // length of the shortest accepted abbreviation
+	Show  func(in *cli.Invocation, o *ScontrolOptions, id string) int // nil if unsupported
+
+	args string // synopsis of the arguments, for --help
+	help string // description, for --help; Note is shown if it is empty
+	Why  string // how it differs from Slurm or, if unsupported, what to do instead
 }
 
-// Entities lists them in the order in which show looks them up.
+// Entities returns all entities of "scontrol show" in the order in which abbreviations are
+// matched.
 func Entities() []Entity {
 	says := func(text string) func(*cli.Invocation, *ScontrolOptions, string) int {
 		return func(in *cli.Invocation, _ *ScontrolOptions, _ string) int {
@@ -46,31 +37,46 @@ func Entities() []Entity {
 	const noBuffers = "prints nothing: there are no burst buffers"
 	none := func(*cli.Invocation, *ScontrolOptions, string) int { return 0 }
 	return []Entity{
-		{"aliases", 2, func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showAliases(in, id) }, ""},
-		{"assoc_mgr", 2, showAllOf, ""},
-		{"bbstat", 3, none, noBuffers},
-		{"burstbuffer", 2, none, noBuffers},
-		{"config", 1, func(in *cli.Invocation, o *ScontrolOptions, _ string) int { return showConfig(in, o) }, ""},
-		{"daemons", 1, says("slurmctld slurmd"), ""},
-		{"dwstat", 2, none, noBuffers},
-		{"federation", 1, none, "prints nothing: there is no federation"},
-		{"hostnames", 5, func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostNames(in, id) }, ""},
-		{"hostlistsorted", 9, func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostList(in, id, true) }, ""},
-		{"hostlist", 5, func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostList(in, id, false) }, ""},
-		{"jobs", 1, showJobs, ""},
-		{"licenses", 2, showLicenses, ""},
-		{"nodes", 1, showNodes, ""},
-		{"partitions", 1, showPartitions, ""},
-		{"reservations", 1, showReservations, ""},
-		{"slurmd", 2, showDaemon, "without the daemon's process, log file and level"},
-		{"steps", 2, showSteps, ""},
-		{"topology", 1, none, "LinkSpeed is always 1, and aggregated blocks are listed where the cluster file names block_sizes"}, // showTopology
-		{"topoconf", 5, nil, "the cluster file has the network: muster conf history prints it"},
+		{Name: "aliases", least: 2, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showAliases(in, id) },
+			args: "[HOST]", help: "the node names of a host"},
+		{Name: "assoc_mgr", least: 2, Show: showAllOf,
+			args: "[users=|accounts=|qos=|flags=...]", help: "current limits and usage of users, associations and QOS"},
+		{Name: "bbstat", least: 3, Show: none, Why: noBuffers},
+		{Name: "burstbuffer", least: 2, Show: none, Why: noBuffers},
+		{Name: "config", least: 1, Show: func(in *cli.Invocation, o *ScontrolOptions, _ string) int { return showConfig(in, o) },
+			help: "the configuration, under Slurm's parameter names"},
+		{Name: "daemons", least: 1, Show: says("slurmctld slurmd"),
+			help: "the names of Slurm's daemons"},
+		{Name: "dwstat", least: 2, Show: none, Why: noBuffers},
+		{Name: "federation", least: 1, Show: none, Why: "prints nothing: there is no federation"},
+		{Name: "hostnames", least: 5, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostNames(in, id) },
+			args: "[HOSTLIST]", help: "one host name per line (default: the current job's nodes)"},
+		{Name: "hostlistsorted", least: 9, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostList(in, id, true) },
+			args: "NAMES|FILE", help: "like hostlist, but sorted"},
+		{Name: "hostlist", least: 5, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostList(in, id, false) },
+			args: "NAMES|FILE", help: "host names compressed to a list such as n[1-4]"},
+		{Name: "jobs", least: 1, Show: showJobs,
+			args: "[JOBS]", help: "details of jobs"},
+		{Name: "licenses", least: 2, Show: showLicenses,
+			args: "[NAMES]", help: "licenses and their usage"},
+		{Name: "nodes", least: 1, Show: showNodes,
+			args: "[NODES]", help: "details of nodes"},
+		{Name: "partitions", least: 1, Show: showPartitions,
+			args: "[NAMES]", help: "details of partitions"},
+		{Name: "reservations", least: 1, Show: showReservations,
+			args: "[NAMES]", help: "details of reservations"},
+		{Name: "slurmd", least: 2, Show: showDaemon,
+			help: "the status of this host's node daemon", Why: "omits the daemon's process ID, log file and log level"},
+		{Name: "steps", least: 2, Show: showSteps,
+			args: "[JOB[.STEP]]", help: "details of running steps"},
+		{Name: "topology", least: 1, Show: none, // show calls showTopology directly
+			args: "[NAME] [unit=NAME] [node=NODES]", help: "the switches or blocks of the network",
+			Why: "LinkSpeed is always 1, and aggregated blocks are listed if cluster.toml sets block_sizes"},
+		{Name: "topoconf", least: 5, Why: "the topology is part of cluster.toml, which muster conf history prints"},
 	}
 }
 
-// findEntity finds what show is asked for by a start of its name; nil if it is
-// nothing that it knows.
+// findEntity returns the entity that word names or abbreviates, or nil.
 func findEntity(word string) *Entity {
 	word = strings.ToLower(word)
 	for _, e := range Entities() {
@@ -81,14 +87,14 @@ func findEntity(word string) *Entity {
 	return nil
 }
 
-// show is scontrol show ENTITY [ID]; the two may be joined by =.
+// show implements "scontrol show ENTITY [ID]" and "scontrol show ENTITY=ID".
 func show(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	word, id, _ := strings.Cut(args[0], "=")
 	if len(args) > 1 {
 		id = args[1]
 	}
 	e := findEntity(word)
-	if e == nil { // jobid=, nodename=
+	if e == nil { // accept forms such as jobid= and nodename=
 		e = findEntity(strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(word), "id"), "name"))
 	}
 	switch {
@@ -109,13 +115,13 @@ func show(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		fmt.Fprintf(in.Stderr, "invalid entity:%s for keyword:show\n", args[0])
 		return 1
 	case e.Show == nil:
-		fmt.Fprintf(in.Stderr, "scontrol: show %s: this cluster has nothing of that kind: %s\n", e.Name, e.Why)
+		fmt.Fprintf(in.Stderr, "scontrol: show %s is not supported: %s\n", e.Name, e.Why)
 		return 1
 	}
 	return e.Show(in, o, id)
 }
 
-// showJobs is scontrol show job.
+// showJobs implements "scontrol show job".
 func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	q := &api.JobQuery{Fields: api.JobAll &^ api.JobSteps, AnyState: true}
 	for _, w := range cli.SplitRefs(id) {
@@ -152,7 +158,7 @@ func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	return 0
 }
 
-// showNodes is scontrol show node.
+// showNodes implements "scontrol show node".
 func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var names []string
 	if id != "" {
@@ -182,7 +188,8 @@ func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	return notFound(in, "Node", names, have)
 }
 
-// notFound says which of the names asked for there are not.
+// reportNotFound prints a message for each name that is missing from found. It returns exit code 1
+// if there are any.
 func notFound(in *cli.Invocation, what string, names []string, found map[string]bool) int {
 	code := 0
 	for _, n := range names {
@@ -194,7 +201,7 @@ func notFound(in *cli.Invocation, what string, names []string, found map[string]
 	return code
 }
 
-// showPartitions is scontrol show partition.
+// showPartitions implements "scontrol show partition".
 func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.PartitionList
 	if code := in.Ask("slurm_load_partitions", api.MethodPartitions, &api.PartitionQuery{Names: cli.Words(id)}, &list); code != 0 {
@@ -216,7 +223,7 @@ func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	return notFound(in, "Partition", cli.Words(id), found)
 }
 
-// showReservations is scontrol show reservation.
+// showReservations implements "scontrol show reservation".
 func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.ReservationList
 	if code := in.Ask("slurm_load_reservations", api.MethodReservations, &api.NameQuery{Names: cli.Words(id)}, &list); code != 0 {
@@ -237,7 +244,7 @@ func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	return notFound(in, "Reservation", cli.Words(id), found)
 }
 
-// showLicenses is scontrol show licenses.
+// showLicenses implements "scontrol show licenses".
 func showLicenses(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.LicenseList
 	if code := in.Ask("slurm_load_licenses", api.MethodLicenses, &api.NameQuery{Names: cli.Words(id)}, &list); code != 0 {
@@ -263,7 +270,7 @@ func showLicenses(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	return 0
 }
 
-// showConfig is scontrol show config.
+// showConfig implements "scontrol show config".
 func showConfig(in *cli.Invocation, o *ScontrolOptions) int {
 	var reply api.ConfigReply
 	if code := in.Ask("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
@@ -276,7 +283,7 @@ func showConfig(in *cli.Invocation, o *ScontrolOptions) int {
 	return Ping(in, &ScontrolOptions{}, "Slurmctld")
 }
 
-// showSteps is scontrol show step.
+// showSteps implements "scontrol show step".
 func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	q := &api.JobQuery{Fields: api.JobSteps | api.JobAllocated | api.JobRequest | api.JobEnding, States: 1<<job.Running | 1<<job.Suspended}
 	step := job.StepID(0)
@@ -320,7 +327,8 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	return 0
 }
 
-// Ping is scontrol ping: one line a controller, the leader first as the primary.
+// Ping implements "scontrol ping". It prints one line per controller, starting with the leader as
+// "primary", under the daemon name service. The exit code is 0 if any controller is up.
 func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	var reply api.PingReply
 	begun := in.Now()
@@ -361,7 +369,7 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	return code
 }
 
-// completing lists jobs that still clean up.
+// showCompleting lists the jobs in state COMPLETING.
 func completing(in *cli.Invocation) int {
 	var list api.JobList
 	if code := in.Ask("slurm_load_jobs", api.MethodJobs, &api.JobQuery{Flags: job.Completing}, &list); code != 0 {

@@ -8,8 +8,8 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// updateStep gives a running step another time limit, or where only its job is named all of that:
-// scontrol update StepId=J.S TimeLimit=T.
+// updateStep implements "scontrol update StepId=JOB[.STEP] TimeLimit=T". Without a step number it
+// changes the time limit of all running steps of the job.
 func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 	var request api.StepLimitRequest
 	changes := false
@@ -17,7 +17,8 @@ func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 		switch {
 		case abbreviates(p.Name, "StepId", 4):
 			refs, err := slurm.ParseJobRefs(p.Value)
-			if err != nil || len(refs) != 1 || refs[0].HasTask || refs[0].HasHet {
+			isPlainRef := err == nil && len(refs) == 1 && !refs[0].HasTask && !refs[0].HasHet
+			if !isPlainRef {
 				fmt.Fprintf(in.Stderr, "Invalid StepID parameter: %s=%s\nRequest aborted\n", p.Name, p.Value)
 				return 1
 			}

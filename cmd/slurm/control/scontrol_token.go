@@ -10,7 +10,8 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// scontrolToken prints a token that speaks for the user elsewhere: scontrol(1), token.
+// scontrolToken implements "scontrol token", which prints a token that authenticates the calling
+// user on other hosts.
 func scontrolToken(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 	var q api.UserTokenRequest
 	for _, w := range words {
@@ -19,12 +20,12 @@ func scontrolToken(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 		case "lifespan":
 			n, err := strconv.ParseUint(value, 10, 31)
 			if err != nil || n == 0 {
-				fmt.Fprintf(in.Stderr, "scontrol: error: lifespan=%s: want a number of seconds up to %d; tokens without end are not made\n", value, math.MaxInt32)
+				fmt.Fprintf(in.Stderr, "scontrol: error: lifespan=%s: want a number of seconds up to %d; tokens that never expire are not supported\n", value, math.MaxInt32)
 				return 1
 			}
 			q.Lifetime = uint32(n)
 		case "username":
-			fmt.Fprintf(in.Stderr, "scontrol: error: a token is made for who asks: run scontrol token as %s, for example with runuser\n", value)
+			fmt.Fprintf(in.Stderr, "scontrol: error: tokens are issued only for the calling user: run scontrol token as %s, for example with runuser\n", value)
 			return 1
 		default:
 			fmt.Fprintf(in.Stderr, "Invalid option: `%s`\n", w)

@@ -11,14 +11,14 @@ import (
 	"muster/internal/hostlist"
 )
 
-// networkChoice is what scontrol show topology is asked for; empty for all of the default
-// topology.
+// topologyFilter holds the arguments of "scontrol show topology". The zero value selects the whole
+// default topology.
 type networkChoice struct {
 	topology, unit string
 	nodes          []string
 }
 
-// chooseNetwork reads [TOPOLOGY] [unit=NAME] [node=NAMES].
+// parseTopologyFilter parses the arguments [TOPOLOGY] [unit=NAME] [node=NAMES].
 func chooseNetwork(args []string) (c networkChoice, err error) {
 	for _, arg := range args {
 		key, value, pair := strings.Cut(arg, "=")
@@ -41,7 +41,8 @@ func chooseNetwork(args []string) (c networkChoice, err error) {
 	return c, nil
 }
 
-// has tells whether a switch or block is asked for.
+// matches reports whether a switch or block passes the filter. It must contain all the given
+// nodes.
 func (c *networkChoice) has(u *api.NetworkUnit) bool {
 	if u.Topology != c.topology || c.unit != "" && u.Name != c.unit {
 		return false
@@ -50,7 +51,8 @@ func (c *networkChoice) has(u *api.NetworkUnit) bool {
 	return err == nil && !slices.ContainsFunc(c.nodes, func(n string) bool { return !slices.Contains(below, n) })
 }
 
-// unitLine is the line of a switch or block; index counts those of its topology.
+// formatUnit returns the output line for a switch or block. index is its position within its
+// topology.
 func unitLine(u *api.NetworkUnit, index int) string {
 	if u.Block {
 		kind := "BlockName"
@@ -66,7 +68,7 @@ func unitLine(u *api.NetworkUnit, index int) string {
 	return line
 }
 
-// showTopology is scontrol show topology. A flat network has nothing to show.
+// showTopology implements "scontrol show topology". It prints nothing for a flat network.
 func showTopology(in *cli.Invocation, args []string) int {
 	c, err := chooseNetwork(args)
 	if err != nil {
@@ -80,7 +82,7 @@ func showTopology(in *cli.Invocation, args []string) int {
 	if c.topology == "" {
 		c.topology = list.Network[0].Topology
 		if slices.ContainsFunc(list.Network, func(u api.NetworkUnit) bool { return u.Topology == "default" }) {
-			c.topology = "default" // the name that the cluster file gives one without
+			c.topology = "default" // the name of an unnamed topology in cluster.toml
 		}
 	}
 	found := false
@@ -101,7 +103,7 @@ func showTopology(in *cli.Invocation, args []string) int {
 		fmt.Fprintln(in.Stdout, line)
 	}
 	if !found {
-		in.Errorf("Topology information contains nothing of topology %s that was asked for", c.topology)
+		in.Errorf("Topology %s has no switch or block that matches the request", c.topology)
 	}
 	return 0
 }

@@ -6,7 +6,7 @@ import (
 	"muster/api"
 )
 
-// TestTopologyLines: the lines of Slurm's manual, for what is asked for.
+// The expected lines follow the format in scontrol(1).
 func TestTopologyLines(t *testing.T) {
 	units := []api.NetworkUnit{
 		{Topology: "default", Name: "s1", Nodes: "n[1-2]"}, {Topology: "default", Name: "top", Level: 1, Nodes: "n[1-4]", Switches: "s[1-2]"},
@@ -34,7 +34,7 @@ func TestTopologyLines(t *testing.T) {
 	}
 	for _, args := range [][]string{{"a", "b"}, {"x=1"}, {"node=n["}} {
 		if _, err := chooseNetwork(args); err == nil {
-			t.Errorf("%v is taken", args)
+			t.Errorf("parseTopologyFilter(%v) succeeded, want an error", args)
 		}
 	}
 }

@@ -12,10 +12,11 @@ import (
 	"muster/internal/wire"
 )
 
-// message is what a call carries.
+// message is the body of an RPC request or response.
 type message = wire.Message
 
-// entityOf finds what an update is about by the first word that names one.
+// findUpdateEntity returns the kind of object that an update changes, taken from the first field
+// that identifies one. It returns 0 if there is none.
 func entityOf(pairs []api.Pair) slurm.Entity {
 	for _, p := range pairs {
 		switch {
@@ -32,7 +33,7 @@ func entityOf(pairs []api.Pair) slurm.Entity {
 	return 0
 }
 
-// methodOf is the call that changes an entity.
+// updateMethod returns the RPC method that changes objects of kind e.
 func methodOf(e slurm.Entity) string {
 	switch e {
 	case slurm.UpdateNode:
@@ -45,12 +46,12 @@ func methodOf(e slurm.Entity) string {
 	return api.MethodUpdateJob
 }
 
-// splitPair splits Name=value, Name+=value and Name-=value.
+// splitPair parses Name=value, Name+=value or Name-=value. A word without "=" gets the Op "!".
 func splitPair(word string) api.Pair {
 	name, value, ok := strings.Cut(word, "=")
 	p := api.Pair{Name: name, Value: value}
 	if !ok {
-		p.Op = "!" // no =
+		p.Op = "!"
 		return p
 	}
 	if n := len(name); n > 0 && (name[n-1] == '+' || name[n-1] == '-') {
@@ -60,8 +61,9 @@ func splitPair(word string) api.Pair {
 	return p
 }
 
-// joinedPairs takes a word without = and the next word for a field and its value,
-// as scontrol does for jobs: update job 12 name x. Two fields need no value.
+// joinSeparateValues combines a word without "=" and the following word into a field and its
+// value, as Slurm's scontrol does for jobs: "update job 12 name x". ResetAccrueTime and Nice need
+// no value.
 func joinedPairs(pairs []api.Pair) []api.Pair {
 	var out []api.Pair
 	for i := 0; i < len(pairs); i++ {
@@ -99,7 +101,7 @@ func scontrolUpdate(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 	if entity == slurm.UpdateJob {
 		pairs = joinedPairs(pairs)
 	}
-	// A first word such as "node" may stand before the pairs.
+	// A bare entity name, such as "node", may precede the fields.
 	if entity == 0 && pairs[0].Op == "!" {
 		entity = entityWord(pairs[0].Name)
 		if entity != 0 {
@@ -114,8 +116,8 @@ func scontrolUpdate(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 	return sendUpdate(in, o, "update", entity, pairs)
 }
 
-// updateOther is an update of what is no record: the daemons' log, steps, and what Slurm
-// excludes from the switching off of nodes.
+// updateOther handles updates of the log level, of steps and of the power-saving exclusions (which
+// it rejects). done is false if pairs contain none of these.
 func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code int, done bool) {
 	for _, p := range pairs {
 		switch {
@@ -125,14 +127,15 @@ func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code
 			return updateStep(in, o, pairs), true
 		case abbreviates(p.Name, "SuspendExcNodes", 11), abbreviates(p.Name, "SuspendExcParts", 11), abbreviates(p.Name, "SuspendExcStates", 11):
 			refuseField(in, 0, p, "")
-			fmt.Fprintln(in.Stderr, "scontrol: nodes are not switched on and off here")
+			fmt.Fprintln(in.Stderr, "scontrol: Muster does not power nodes up or down")
 			return 1, true
 		}
 	}
 	return 0, false
 }
 
-// entityWord reads job, node, partition or reservation.
+// parseEntityName parses an abbreviation of job, node, partition or reservation. It returns 0 for
+// anything else.
 func entityWord(word string) slurm.Entity {
 	switch {
 	case abbreviates(word, "job", 1):
@@ -147,8 +150,8 @@ func entityWord(word string) slurm.Entity {
 	return 0
 }
 
-// scontrolCreate creates a reservation, a partition or nodes. What nodes are made of is
-// named as in slurm.conf(5), and looked at by the controller.
+// scontrolCreate creates a reservation, a partition or nodes. Node attributes use the names of
+// slurm.conf(5) and are validated by the controller.
 func scontrolCreate(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	pairs := make([]api.Pair, 0, len(words))
 	entity := slurm.Entity(0)
@@ -201,14 +204,15 @@ func scontrolDelete(in *cli.Invocation, _ *ScontrolOptions, words []string) int 
 	return 1
 }
 
-// sendDelete asks to delete what pair names; said are the words before a refusal.
+// sendDelete deletes the object that pair, a Name=value string, identifies. errorPrefix precedes
+// an error from the controller.
 func sendDelete(in *cli.Invocation, said string, entity slurm.Entity, pair string) int {
 	request := &api.UpdateRequest{Action: "delete", Pairs: []api.Pair{splitPair(pair)}}
 	return changeSaying(in, said+": ", methodOf(entity), request, &api.ChangeReply{})
 }
 
-// sendUpdate checks the names of the fields, resolves times in the user's zone
-// and makes the call.
+// sendUpdate validates the fields, resolves times in the user's time zone, sends the update and
+// returns the exit code.
 func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity slurm.Entity, pairs []api.Pair) int {
 	request := &api.UpdateRequest{Action: action}
 	for _, p := range pairs {
@@ -223,7 +227,7 @@ func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity sl
 	if action == "create" && !creates(in, entity, request.Pairs) {
 		return 1
 	}
-	if action == "update" && len(request.Pairs) == 1 { // the name alone
+	if action == "update" && len(request.Pairs) == 1 { // only the object's name was given
 		switch entity {
 		case slurm.UpdateNode:
 			fmt.Fprintln(in.Stderr, "No changes specified")
@@ -238,14 +242,15 @@ func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity sl
 		return code
 	}
 	code := reportFailures(in, o, &reply)
-	if jobs, yes := resizes(request.Pairs); yes && code == 0 && entity == slurm.UpdateJob && action == "update" {
+	jobWasUpdated := code == 0 && entity == slurm.UpdateJob && action == "update"
+	if jobs, yes := resizes(request.Pairs); yes && jobWasUpdated {
 		return newSize(in, jobs)
 	}
 	return code
 }
 
-// creates tells whether what is needed to make something is given, and says what
-// is not.
+// checkRequiredFields reports whether pairs contain the fields needed to create an object, and
+// prints an error if not.
 func creates(in *cli.Invocation, entity slurm.Entity, pairs []api.Pair) bool {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(pairs, func(p api.Pair) bool { return slices.Contains(names, p.Name) })
@@ -263,8 +268,8 @@ func creates(in *cli.Invocation, entity slurm.Entity, pairs []api.Pair) bool {
 	return false
 }
 
-// resolvePair finds the full name of a field, looks at its value, and makes moments
-// absolute. use is false for a field that is passed over.
+// resolvePair expands a field's abbreviated name, validates its value and converts a time to Unix
+// seconds. use is false if the field is to be skipped; ok is false if an error was printed.
 func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.Pair) (_ api.Pair, use, ok bool) {
 	name, isTime, ok := slurm.FindUpdateField(entity, p.Name)
 	done := "update"
@@ -293,7 +298,8 @@ func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.P
 	if entity == slurm.UpdateJob && !checkJobField(in, &p, typed) {
 		return p, false, false
 	}
-	if !isTime || p.Value == "" || entity == slurm.UpdateJob && p.Value == "0" {
+	isUnset := p.Value == "" || entity == slurm.UpdateJob && p.Value == "0"
+	if !isTime || isUnset {
 		return p, true, true
 	}
 	t, err := slurm.ParseTime(p.Value, in.Now(), slurm.Future)
@@ -302,7 +308,7 @@ func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.P
 			fmt.Fprintln(in.Stderr, err)
 		}
 		if entity == slurm.UpdateJob {
-			return p, false, true // as if it were not there
+			return p, false, true // skip the field
 		}
 		in.Errorf("Invalid %s time %s=%s.  No reservation %s.", strings.ToLower(strings.TrimSuffix(p.Name, "Time")), typed, p.Value, done)
 		if done == "update" && err != nil {
@@ -314,7 +320,8 @@ func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.P
 	return p, true, true
 }
 
-// refuseField says that a field cannot be set, and what to do if it is one that Slurm has.
+// reportUnsupportedField prints that a field cannot be set, with a hint if Slurm supports it. done
+// is the verb for the reservation message, "created" or "update".
 func refuseField(in *cli.Invocation, entity slurm.Entity, p api.Pair, done string) {
 	const unsupported = "Update of this parameter is not supported: %s=%s\n"
 	switch entity {
@@ -331,8 +338,8 @@ func refuseField(in *cli.Invocation, entity slurm.Entity, p api.Pair, done strin
 	}
 }
 
-// knownNames tells whether the users or groups that a reservation names exist on this
-// host. In a change, Users=+ann means Users+=ann.
+// checkUsersAndGroups reports whether the users or groups in a reservation field exist on this
+// host, and replaces numeric IDs with names. In an update, Users=+ann means Users+=ann.
 func knownNames(in *cli.Invocation, action string, p *api.Pair) bool {
 	if p.Name != "Users" && p.Name != "Groups" {
 		return true
@@ -362,7 +369,8 @@ func knownNames(in *cli.Invocation, action string, p *api.Pair) bool {
 	return true
 }
 
-// withoutNumbers writes the users or groups of a list by name, which is what the controller compares.
+// resolveIDs replaces the numeric user or group IDs in a list with names, because the controller
+// compares names.
 func withoutNumbers(list, database string) string {
 	words := strings.Split(list, ",")
 	for i, w := range words {

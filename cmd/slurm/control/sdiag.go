@@ -14,34 +14,44 @@ import (
 	"muster/job"
 )
 
-// SdiagTime is how sdiag writes moments.
+// SdiagTimeLayout is the time layout in the output of sdiag.
 const SdiagTime = "Mon Jan 02 15:04:05 2006"
 
-// SdiagFlags is the grammar of sdiag(1).
+// SdiagFlags returns the options of sdiag(1).
 func SdiagFlags() []opt.Flag {
 	return []opt.Flag{
-		{Name: "all", Short: 'a'}, {Name: "cluster", Short: 'M', Arg: opt.RequiredArg}, {Name: "clusters", Short: 'M', Arg: opt.RequiredArg}, {Name: "help", Short: 'h'},
-		{Name: "json", Arg: opt.OptionalArg}, {Name: "no-trunc", Note: "what is done always"}, {Name: "reset", Short: 'r'}, {Name: "sort-by-id", Short: 'i'},
-		{Name: "sort-by-time", Short: 't'}, {Name: "sort-by-time2", Short: 'T'}, {Name: "usage"}, {Name: "version", Short: 'V'},
-		{Name: "yaml", Arg: opt.OptionalArg},
+		{Name: "all", Short: 'a', Help: "show the statistics (the default)"},
+		{Name: "cluster", Short: 'M', Arg: opt.RequiredArg, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: opt.RequiredArg, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "json", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpJSON},
+		{Name: "no-trunc", Note: "ignored: output is never truncated"},
+		{Name: "reset", Short: 'r', Help: "reset the statistics"},
+		{Name: "sort-by-id", Short: 'i', Help: "sort RPC statistics by message type and user ID"},
+		{Name: "sort-by-time", Short: 't', Help: "sort RPC statistics by total time"},
+		{Name: "sort-by-time2", Short: 'T', Help: "sort RPC statistics by average time"},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "yaml", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
 }
 
-// Sdiag shows the counters of the controller that answers: sdiag(1).
+// Sdiag implements sdiag(1), which shows the statistics of the controller that responds.
 func Sdiag(in *cli.Invocation) int {
 	given, _, ok, code := in.Options(SdiagFlags(), 1)
 	if !ok {
 		return code
 	}
-	structured := false
-	yaml := false
-	reset := false
-	order := ""
+	var structured, yaml, reset bool
+	var order string
 	for i := range given {
 		switch given[i].Flag.Name {
 		case "help", "usage":
-			fmt.Fprintln(in.Stdout, "Usage: sdiag [--json|--yaml]")
-			return 0
+			return cli.PrintHelp(in, cli.Help{
+				Usage:   "[OPTIONS...]",
+				Summary: "Show the controller's job, scheduler and RPC statistics.",
+				Flags:   SdiagFlags(),
+			})
 		case "version":
 			return cli.PrintVersion(in)
 		case "cluster", "clusters":
@@ -71,16 +81,17 @@ func Sdiag(in *cli.Invocation) int {
 	return 0
 }
 
-// resetStats begins the counters anew.
+// resetStats implements --reset.
 func resetStats(in *cli.Invocation) int {
 	if code := changeSaying(in, "slurm_reset_statistics: ", api.MethodResetStats, &api.NameQuery{}, &api.ChangeReply{}); code != 0 {
-		return 255 // as Slurm's
+		return 255 // as in Slurm
 	}
 	fmt.Fprintln(in.Stdout, "Reset scheduling statistics")
 	return 0
 }
 
-// callers are the counts by user in the form of those by message.
+// userStatsAsRPCs converts per-user statistics to the type of the per-message ones, so that both
+// sort and print alike.
 func callers(users []api.StatsUser) []slurm.RPC {
 	var out []slurm.RPC
 	for _, u := range users {
@@ -89,7 +100,8 @@ func callers(users []api.StatsUser) []slurm.RPC {
 	return out
 }
 
-// sortCalls puts counts in the order of an option; without one the most frequent stay first.
+// sortRPCStats sorts by the named sort option. Without one it keeps the order, most frequent
+// first.
 func sortCalls(calls []slurm.RPC, option string) {
 	slices.SortStableFunc(calls, func(a, b slurm.RPC) int {
 		switch option {
@@ -104,7 +116,7 @@ func sortCalls(calls []slurm.RPC, option string) {
 	})
 }
 
-// Mean is sum over count, 0 if there were none.
+// Mean returns sum divided by count, or 0 if count is 0.
 func Mean(sum, count uint64) uint64 {
 	if count == 0 {
 		return 0
@@ -112,8 +124,8 @@ func Mean(sum, count uint64) uint64 {
 	return sum / count
 }
 
-// printStats prints the counters with Slurm's labels. One pass of the planner both
-// schedules and backfills, so both parts count the same cycles.
+// printStats prints the statistics with Slurm's labels. One scheduling cycle both schedules and
+// backfills, so the two sections report the same cycles.
 func printStats(in *cli.Invocation, s *api.StatsReply, order string) {
 	stars := "*******************************************************"
 	at := func(t job.Time) string { return moment(in, t) }
@@ -143,12 +155,12 @@ func printStats(in *cli.Invocation, s *api.StatsReply, order string) {
 	p("\nPending RPC statistics\n\tNo pending RPCs")
 }
 
-// moment is a time as sdiag writes it.
+// formatSdiagTime formats t as a date followed by Unix seconds in parentheses.
 func moment(in *cli.Invocation, t job.Time) string {
 	return fmt.Sprintf("%s (%d)", time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(SdiagTime), t.Unix())
 }
 
-// printCycles prints the counters of the scheduler.
+// printCycles prints the scheduler statistics.
 func printCycles(in *cli.Invocation, s *api.StatsReply) {
 	c := &s.Cycles
 	depth := Mean(c.DepthSum, c.Count)

@@ -4,18 +4,18 @@ import (
 	"fmt"
 	"strings"
 
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
 
-// helpTexts are what squeue and sinfo tell of themselves.
+// helpTexts holds the output of the help options that squeue and sinfo share.
 type helpTexts struct {
-	letters, names []byte // of fields, for -o and -O
-	states         string // separated by commas
-	flags          []opt.Flag
+	letters, names []byte // format fields for -o and -O
+	states         string // comma-separated state names
+	command        cli.Help
 }
 
-// printHelp prints the one that an option asks for: --help and its like.
+// printHelp prints the text for a help option such as --help, --usage or --helpformat and returns
+// the exit code.
 func printHelp(in *cli.Invocation, option string, h *helpTexts) int {
 	switch option {
 	case "version":
@@ -27,9 +27,9 @@ func printHelp(in *cli.Invocation, option string, h *helpTexts) int {
 	case "helpstate":
 		fmt.Fprintln(in.Stdout, strings.ReplaceAll(h.states, ",", "\n"))
 	case "usage":
-		cli.PrintUsage(in, "", h.flags)
+		cli.PrintUsage(in, "", h.command.Flags)
 	default:
-		cli.PrintFlags(in, in.Name+" [OPTIONS...]", h.flags)
+		cli.PrintHelp(in, h.command)
 	}
 	return 0
 }

@@ -18,7 +18,7 @@ import (
 	"muster/job"
 )
 
-// The formats of sacct (sacct(1)).
+// Built-in formats, from sacct(1).
 const (
 	sacctDefault = "jobid,jobname,partition,account,alloccpus,state,exitcode"
 	sacctBrief   = "jobid,state,exitcode"
@@ -30,50 +30,98 @@ const (
 		"tresusageoutmaxn,tresusageoutmaxt,tresusageoutave,tresusageouttot"
 )
 
-// acctOptions is a command line of sacct.
+// sacctOptions is the parsed command line of sacct.
 type acctOptions struct {
-	cli.ClusterChoice
-	acctChoice
+	clusters       cli.ClusterChoice
+	filter         acctChoice
 	query          api.AcctQuery
 	fields         string
 	table          format.AcctTable
 	allUsers       bool
 	usersGiven     bool
-	strangers      []string // users of --user whom this host does not know
+	strangers      []string // names from --user that this host does not know
 	allocations    bool
 	noHeader       bool
 	arrays         bool
 	unit           slurm.Unit
 	start, end     string
-	steps          []api.JobRef // named with a step: only these are listed
+	steps          []api.JobRef // --jobs entries that name a step; only these steps are listed
 	script, envVar bool
-	long, chosen   bool // --long; --format
+	long, chosen   bool // --long, --format
 	verbose        bool
 	states         []string
 	json, yaml     bool
 	help           string
 }
 
-// SacctFlags is the grammar of sacct(1).
+// SacctFlags returns the options of sacct(1).
 func SacctFlags() []opt.Flag {
-	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
-		{Name: "accounts", Short: 'A', Arg: r}, {Name: "allusers", Short: 'a', Arg: n}, {Name: "allclusters", Short: 'L', Arg: n, Note: cli.OneCluster}, {Name: "allocations", Short: 'X', Arg: n}, {Short: 't', Arg: n},
-		{Name: "array", Arg: n}, {Name: "associations", Short: 'x', Arg: r}, {Name: "batch-script", Short: 'B', Arg: n}, {Name: "brief", Short: 'b', Arg: n},
-		{Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r}, {Name: "completion", Short: 'c', Arg: n, Refuse: "there is one record of jobs; leave it out"}, {Name: "constraints", Short: 'C', Arg: r}, {Name: "delimiter", Arg: r}, {Name: "duplicates", Short: 'D', Arg: n},
-		{Name: "endtime", Short: 'E', Arg: r}, {Name: "env-vars", Arg: n}, {Name: "expand-patterns", Arg: n}, {Name: "federation", Arg: n, Note: cli.OneCluster}, {Name: "fields", Short: 'o', Arg: r},
-		{Name: "file", Short: 'f', Arg: r, Refuse: "there is no file of completed jobs; leave it out"}, {Name: "flags", Short: 'F', Arg: r, Note: "one planner starts all jobs: each has SchedMain and StartReceived"}, {Name: "format", Short: 'o', Arg: r}, {Name: "gid", Short: 'g', Arg: r}, {Name: "group", Short: 'g', Arg: r},
-		{Name: "help", Short: 'h', Arg: n}, {Name: "help-fields", Short: 'e', Arg: n}, {Name: "helpformat", Short: 'e', Arg: n}, {Name: "helpreason", Arg: n}, {Name: "helpstate", Arg: n}, {Name: "jobs", Short: 'j', Arg: r}, {Name: "json", Arg: o}, {Name: "local", Arg: n, Note: cli.OneCluster},
-		{Name: "long", Short: 'l', Arg: n}, {Name: "name", Arg: r}, {Name: "ncpus", Short: 'I', Arg: r}, {Name: "nnodes", Short: 'i', Arg: r}, {Name: "noconvert", Arg: n}, {Name: "nodelist", Short: 'N', Arg: r},
-		{Name: "noheader", Short: 'n', Arg: n}, {Name: "parsable", Short: 'p', Arg: n}, {Name: "parsable2", Short: 'P', Arg: n}, {Name: "partition", Short: 'r', Arg: r},
-		{Name: "qos", Short: 'q', Arg: r}, {Name: "reason", Short: 'R', Arg: r}, {Name: "starttime", Short: 'S', Arg: r}, {Name: "state", Short: 's', Arg: r},
-		{Name: "timelimit-max", Short: 'K', Arg: r}, {Name: "timelimit-min", Short: 'k', Arg: r}, {Name: "truncate", Short: 'T', Arg: n}, {Name: "uid", Short: 'u', Arg: r}, {Name: "user", Short: 'u', Arg: r}, {Name: "units", Arg: r},
-		{Name: "usage", Short: 'U', Arg: n}, {Name: "use-local-uid", Arg: n, Note: "what is done always: users are known by number"}, {Name: "verbose", Short: 'v', Arg: n}, {Name: "version", Short: 'V', Arg: n},
-		{Name: "wckeys", Short: 'W', Arg: r}, {Name: "whole-hetjob", Arg: o}, {Name: "yaml", Arg: o},
+		{Name: "accounts", Short: 'A', Arg: required, ArgName: "LIST", Help: "show only jobs of these accounts"},
+		{Name: "allusers", Short: 'a', Help: "show the jobs of all users, not only your own"},
+		{Name: "allclusters", Short: 'L', Note: cli.OneCluster},
+		{Name: "allocations", Short: 'X', Help: "show only jobs, not their steps"},
+		{Short: 't', Help: "same as --allocations"},
+		{Name: "array", Help: "show each pending array task on its own line"},
+		{Name: "associations", Short: 'x', Arg: required, ArgName: "IDS", Help: "show only jobs charged to these associations"},
+		{Name: "batch-script", Short: 'B', Help: "print the batch scripts of the jobs given with --jobs"},
+		{Name: "brief", Short: 'b', Help: "show only job ID, state and exit code"},
+		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "completion", Short: 'c', Refuse: "there is only one job history; omit the option"},
+		{Name: "constraints", Short: 'C', Arg: required, ArgName: "LIST", Help: "show only jobs that requested one of these constraints"},
+		{Name: "delimiter", Arg: required, ArgName: "STRING", Help: "field separator for --parsable and --parsable2 (default |)"},
+		{Name: "duplicates", Short: 'D', Help: "show every record of a requeued or resized job, not only the last"},
+		{Name: "endtime", Short: 'E', Arg: required, ArgName: "TIME", Help: "end of the time window (default: now)"},
+		{Name: "env-vars", Help: "print the environment of the batch jobs given with --jobs"},
+		{Name: "expand-patterns", Help: "expand patterns such as %j in input and output file names"},
+		{Name: "federation", Note: cli.OneCluster},
+		{Name: "fields", Short: 'o', Arg: required, ArgName: "FIELDS", Help: "same as --format"},
+		{Name: "file", Short: 'f', Arg: required, ArgName: "FILE", Refuse: "there is no job completion file; omit the option"},
+		{Name: "flags", Short: 'F', Arg: required, ArgName: "LIST", Help: "show only jobs with one of these scheduling flags", Note: "one scheduler starts all jobs, so every started job has SchedMain and StartReceived"},
+		{Name: "format", Short: 'o', Arg: required, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[%WIDTH]"},
+		{Name: "gid", Short: 'g', Arg: required, ArgName: "LIST", Help: "same as --group"},
+		{Name: "group", Short: 'g', Arg: required, ArgName: "LIST", Help: "show only jobs of these groups, by name or ID"},
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "help-fields", Short: 'e', Help: "same as --helpformat"},
+		{Name: "helpformat", Short: 'e', Help: "list the fields for --format"},
+		{Name: "helpreason", Help: "list the reasons for --reason"},
+		{Name: "helpstate", Help: "list the states for --state"},
+		{Name: "jobs", Short: 'j', Arg: required, ArgName: "JOB[.STEP],...", Help: "show only these jobs or steps"},
+		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
+		{Name: "local", Note: cli.OneCluster},
+		{Name: "long", Short: 'l', Help: "show many more fields, including resource usage"},
+		{Name: "name", Arg: required, ArgName: "LIST", Help: "show only jobs with these names"},
+		{Name: "ncpus", Short: 'I', Arg: required, ArgName: "MIN[-MAX]", Help: "show only jobs with this many CPUs"},
+		{Name: "nnodes", Short: 'i', Arg: required, ArgName: "MIN[-MAX]", Help: "show only jobs with this many nodes"},
+		{Name: "noconvert", Help: cli.HelpNoConvert},
+		{Name: "nodelist", Short: 'N', Arg: required, ArgName: "NODES", Help: "show only jobs that ran on any of these nodes"},
+		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
+		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
+		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
+		{Name: "partition", Short: 'r', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
+		{Name: "qos", Short: 'q', Arg: required, ArgName: "LIST", Help: "show only jobs with one of these QOS"},
+		{Name: "reason", Short: 'R', Arg: required, ArgName: "LIST", Help: "show only jobs whose last pending reason is one of these"},
+		{Name: "starttime", Short: 'S', Arg: required, ArgName: "TIME", Help: "start of the time window (default: midnight; unlimited with --jobs; now with --state)"},
+		{Name: "state", Short: 's', Arg: required, ArgName: "LIST", Help: "show only jobs that were in one of these states during the time window"},
+		{Name: "timelimit-max", Short: 'K', Arg: required, ArgName: "TIME", Help: "upper end of the range that starts at --timelimit-min"},
+		{Name: "timelimit-min", Short: 'k', Arg: required, ArgName: "TIME", Help: "show only jobs with this time limit, or with --timelimit-max a limit in that range"},
+		{Name: "truncate", Short: 'T', Help: "clip start and end times to the time window"},
+		{Name: "uid", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
+		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
+		{Name: "units", Arg: required, ArgName: "K|M|G|T|P", Help: "show sizes in this unit"},
+		{Name: "usage", Short: 'U', Help: cli.HelpUsage},
+		{Name: "use-local-uid", Note: "ignored: users are always identified by numeric ID"},
+		{Name: "verbose", Short: 'v', Help: "print the selected states and time window to standard error"},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "wckeys", Short: 'W', Arg: required, ArgName: "LIST", Help: "show only jobs with these workload characterization keys"},
+		{Name: "whole-hetjob", Arg: optional, ArgName: "yes|no", Help: "show all components of a heterogeneous job, or only those given with --jobs"},
+		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
 }
 
-// Sacct lists jobs that have ended, run or wait: sacct(1).
+// Sacct implements sacct(1), which lists finished, running and pending jobs from the job history.
 func Sacct(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SacctFlags(), 1)
 	if !ok {
@@ -102,15 +150,15 @@ func Sacct(in *cli.Invocation) int {
 	return o.list(in)
 }
 
-// fatal prints an error as sacct does before it ends.
+// fatalf prints a "fatal:" message in Slurm's style and returns exit code 1 and stop == true.
 func fatal(in *cli.Invocation, format string, args ...any) (int, bool) {
 	fmt.Fprintf(in.Stderr, in.Name+": fatal: "+format+"\n", args...)
 	return 1, true
 }
 
-// take acts on one option.
+// applyOption applies one option. If stop is true, the command must exit with code.
 func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
-	if taken, code, stop := o.acctChoice.take(in, g); taken {
+	if taken, code, stop := o.filter.take(in, g); taken {
 		return code, stop
 	}
 	q := &o.query
@@ -121,12 +169,12 @@ func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 		f.Accounts = append(f.Accounts, cli.Words(v)...)
 	case "allusers":
 		o.allUsers = true
-	case "allocations", "": // -t is an old letter for it
+	case "allocations", "": // -t is an old alias
 		o.allocations = true
 	case "array":
 		o.arrays = true
 	case "cluster", "clusters":
-		o.SetClusters(v)
+		o.clusters.SetClusters(v)
 	case "batch-script":
 		o.script = true
 	case "env-vars":
@@ -137,7 +185,7 @@ func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 		o.long = true
 	case "format", "fields":
 		o.chosen = true
-		o.fields = o.fields + "," + v
+		o.fields += "," + v
 	case "delimiter":
 		o.table.Delimiter = v
 	case "duplicates":
@@ -196,13 +244,13 @@ func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	case "verbose":
 		o.verbose = true
 	}
-	return 0, false // federation, local and so on change nothing with one cluster
+	return 0, false // --federation, --local and the like are ignored
 }
 
 func (o *acctOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 	for _, w := range cli.SplitRefs(list) {
 		refs, err := slurm.ParseJobRefs(w)
-		if err != nil || refs[0].SLUID != 0 { // accounting finds jobs by their ids
+		if err != nil || refs[0].SLUID != 0 { // the job history is not indexed by SLUID
 			return fatal(in, "Bad job/step specified: %s", w)
 		}
 		for _, r := range refs {
@@ -227,8 +275,8 @@ func (o *acctOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 		o.states = append(o.states, stateWord(w))
 	}
 	f := &o.query.Filter
-	f.States = f.States | set.States
-	f.Flags = f.Flags | set.Flags
+	f.States |= set.States
+	f.Flags |= set.Flags
 	o.query.ByState = f.States != 0 || f.Flags != 0
 	return 0, false
 }
@@ -258,7 +306,8 @@ func (o *acctOptions) setUnits(in *cli.Invocation, v string) (int, bool) {
 	return 0, false
 }
 
-// setRange reads a count or a range of counts.
+// setRange parses a count or a MIN-MAX range into low and high. resource names the counted
+// resource in errors.
 func (o *acctOptions) setRange(in *cli.Invocation, v, what string, low, high *uint32) (int, bool) {
 	a, b, ranged := strings.Cut(v, "-")
 	n, ok := countOf(a)
@@ -280,7 +329,7 @@ func (o *acctOptions) setRange(in *cli.Invocation, v, what string, low, high *ui
 	return 0, false
 }
 
-// countOf reads a number that may end in k or m, steps of 1024.
+// parseCount parses a number with an optional suffix k (1024) or m (1024*1024).
 func countOf(text string) (uint64, bool) {
 	digits := strings.TrimRight(text, "kKmM")
 	n, err := strconv.ParseUint(digits, 10, 31)
@@ -296,7 +345,8 @@ func countOf(text string) (uint64, bool) {
 	return n, true
 }
 
-// finish fills in what was not given: the window, the user, the fields.
+// applyDefaults validates the combination of options and fills in the default time window, user
+// and fields.
 func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 	q := &o.query
 	if code, stop := o.checkTogether(in); stop {
@@ -319,22 +369,22 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 		}
 		*t.to = job.TimeOf(at)
 	}
-	o.nameJobs(q.Filter.Jobs)
+	o.filter.nameJobs(q.Filter.Jobs)
 	named := len(q.Filter.Jobs) > 0
 	switch {
 	case o.start == "" && named:
-		q.From = 0 // job ids alone mean all of their time
+		q.From = 0 // job IDs without a start time select the jobs' whole history
 	case o.start == "" && q.ByState:
-		q.From = job.TimeOf(now.Truncate(time.Second)) // states alone mean jobs that are in them now
+		q.From = job.TimeOf(now.Truncate(time.Second)) // states without a start time select the current state
 	}
 	if o.end == "" && q.ByState && q.From != 0 {
-		q.To = q.From // or at the start that is given
+		q.To = q.From // states without an end time select the state at the start time
 	}
-	o.windowStarts = q.From
-	o.windowEnds = q.To
+	o.filter.windowStarts = q.From
+	o.filter.windowEnds = q.To
 	second := job.TimeOf(now.Truncate(time.Second))
 	end := cmp.Or(q.To, second)
-	if end == q.From || end == second { // the end does not count, but for these
+	if end == q.From || end == second { // the end is exclusive, except in these two cases
 		end = end.Add(time.Second)
 	}
 	if q.To != 0 {
@@ -347,10 +397,11 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 		o.sayWindow(in, q.From, end)
 	}
 	q.Filter.AnyState = !q.ByState
+	namesSubject := o.usersGiven || named || len(q.Filter.Nodes) > 0
 	switch {
 	case o.allUsers:
 		q.Filter.Users = nil
-	case !o.usersGiven && !named && len(q.Filter.Nodes) == 0 && in.UID != 0:
+	case !namesSubject && in.UID != 0:
 		q.Filter.Users = []string{strconv.Itoa(int(in.UID))}
 	}
 	if o.long {
@@ -371,7 +422,7 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 	return 0, false
 }
 
-// list prints the jobs.
+// list fetches and prints the jobs and returns the exit code.
 func (o *acctOptions) list(in *cli.Invocation) int {
 	list, code := o.load(in)
 	if code != 0 {
@@ -383,9 +434,9 @@ func (o *acctOptions) list(in *cli.Invocation) int {
 	in.ShownLength(list.Jobs)
 	x := in.Context(list.Now, list.Cluster, false)
 	x.Unit = o.unit
-	x.Expand = o.expandPaths
-	if o.truncate {
-		x.Now = min(list.Now, cmp.Or(o.windowEnds, list.Now))
+	x.Expand = o.filter.expandPaths
+	if o.filter.truncate {
+		x.Now = min(list.Now, cmp.Or(o.filter.windowEnds, list.Now))
 		x.Until = x.Now
 	}
 	var buf []byte
@@ -412,7 +463,8 @@ func (o *acctOptions) list(in *cli.Invocation) int {
 	return 0
 }
 
-// load asks for the jobs.
+// fetchJobs fetches the jobs and applies the client-side filter. A nonzero exit code means that an
+// error was printed.
 func (o *acctOptions) load(in *cli.Invocation) (*api.JobList, int) {
 	c, err := in.Connect()
 	if err != nil {
@@ -429,15 +481,15 @@ func (o *acctOptions) load(in *cli.Invocation) (*api.JobList, int) {
 	if err := cli.Read(c, api.MethodAccounting, &o.query, list); err != nil {
 		return nil, in.LoadFailed("slurmdb_jobs_get", err)
 	}
-	if !o.Check(in, list.Cluster) {
+	if !o.clusters.Check(in, list.Cluster) {
 		return nil, 1
 	}
-	o.choose(list)
+	o.filter.choose(list)
 	return list, 0
 }
 
-// rows are the lines of one job: itself and its steps, or the steps that were
-// named.
+// rows returns the output rows for one job: the job and its steps, or only the steps named with
+// --jobs.
 func (o *acctOptions) rows(r *api.JobRecord) []format.AcctRow {
 	whole := len(o.steps) == 0 || o.allocations || o.namedWhole(r)
 	var rows []format.AcctRow
@@ -455,7 +507,8 @@ func (o *acctOptions) rows(r *api.JobRecord) []format.AcctRow {
 	return rows
 }
 
-// onNodes tells whether a step was on one of the nodes that were named, if any were.
+// ranOnSelectedNodes reports whether a step ran on one of the nodes given with --nodelist. It is
+// true if no nodes were given.
 func (o *acctOptions) onNodes(r *api.JobRecord, s *job.Step) bool {
 	nodes := o.query.Filter.Nodes
 	return len(nodes) == 0 || len(s.Nodes) == 0 || slices.ContainsFunc(r.Alloc.Nodes, func(n job.Share) bool {
@@ -463,7 +516,7 @@ func (o *acctOptions) onNodes(r *api.JobRecord, s *job.Step) bool {
 	})
 }
 
-// namedWhole tells whether a job was named without a step.
+// selectsWholeJob reports whether --jobs names the job without a step.
 func (o *acctOptions) namedWhole(r *api.JobRecord) bool {
 	for i := range o.query.Filter.Jobs {
 		if ref := &o.query.Filter.Jobs[i]; !ref.HasStep && refers(ref, r) {
@@ -482,7 +535,7 @@ func (o *acctOptions) namedStep(r *api.JobRecord, step job.StepID) bool {
 	return false
 }
 
-// refers tells whether a reference means a job.
+// matchesJob reports whether a job reference from the command line refers to r.
 func refers(ref *api.JobRef, r *api.JobRecord) bool {
 	switch {
 	case ref.HasTask:

@@ -11,12 +11,14 @@ import (
 )
 
 func seffFlags() []opt.Flag {
-	const n = opt.NoArg
-	return []opt.Flag{{Name: "help", Short: 'h', Arg: n}, {Name: "version", Short: 'v', Arg: n}}
+	return []opt.Flag{
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "version", Short: 'v', Help: cli.HelpVersion},
+	}
 }
 
-// Seff shows what one job used of what it had. Exit codes are those of Slurm's
-// contributed program: 1 for a wrong call, 2 for a job that is not there.
+// Seff implements seff, which shows how much of its allocation a job used. The exit codes are
+// those of Slurm's contributed script: 1 for a usage error and 2 for an unknown job.
 func Seff(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(seffFlags(), 1)
 	if !ok {
@@ -28,12 +30,16 @@ func Seff(in *cli.Invocation) int {
 		}
 	}
 	if len(given) > 0 || len(rest) != 1 {
-		cli.PrintFlags(in, "seff [OPTIONS] job", seffFlags())
+		cli.PrintHelp(in, cli.Help{
+			Usage:   "[OPTIONS...] job",
+			Summary: "Show the CPU and memory efficiency of a job.",
+			Flags:   seffFlags(),
+		})
 		return 1
 	}
 	refs, err := slurm.ParseJobRefs(rest[0])
 	if err != nil || len(refs) != 1 || refs[0].HasStep {
-		in.Errorf("%s is no job id: give one job, or one task of an array as 12_3", rest[0])
+		in.Errorf("%s is not a job ID: give one job, or one array task such as 12_3", rest[0])
 		return 1
 	}
 	c, err := in.Connect()
@@ -46,7 +52,7 @@ func Seff(in *cli.Invocation) int {
 	if err := cli.Read(c, api.MethodAccounting, query, &list); err != nil {
 		return in.LoadFailed("slurmdb_jobs_get", err)
 	}
-	for i := len(list.Jobs) - 1; i >= 0; i-- { // the last attempt comes last
+	for i := len(list.Jobs) - 1; i >= 0; i-- { // the latest attempt is last in the list
 		if r := &list.Jobs[i]; refers(&refs[0], r) {
 			in.Stdout.Write(format.AppendEfficiency(nil, r, list.Cluster, list.Now))
 			return 0

@@ -14,7 +14,7 @@ import (
 	"muster/internal/hostlist"
 )
 
-// The formats of sinfo (sinfo(1)); width 0 becomes the widest text.
+// Built-in formats, from sinfo(1). A width of 0 fits the widest value.
 const (
 	sinfoDefault   = "partition:9 ,available:.5 ,time:.10 ,nodes:.6 ,statecompact:.6 ,nodelist:0"
 	sinfoLong      = "partition:9 ,available:.5 ,time:.10 ,size:.10 ,root:.4 ,oversubscribe:.8 ,groups:.10 ,nodes:.6 ,statelong:.11 ,reservation:.11 ,nodelist:0"
@@ -25,15 +25,15 @@ const (
 	sinfoReasonsL  = "reason:20 ,userlong:12 ,timestamp:19 ,statecompact:6 ,nodelist:0"
 )
 
-// nodeOptions is a command line of sinfo.
+// sinfoOptions is the parsed command line of sinfo.
 type nodeOptions struct {
-	cli.ClusterChoice
+	clusters         cli.ClusterChoice
 	format, long     string
 	sort             string
 	nodes            []string
 	partitions       []string
-	all              bool // hidden partitions too
-	future           bool // nodes in state FUTURE too
+	all              bool // include hidden partitions
+	future           bool // include nodes in state FUTURE
 	states           format.NodeStateSet
 	byNode           bool
 	longTable        bool
@@ -49,31 +49,56 @@ type nodeOptions struct {
 	help             string
 }
 
-// SinfoFlags is the grammar of sinfo(1).
+// SinfoFlags returns the options of sinfo(1).
 func SinfoFlags() []opt.Flag {
-	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
-		{Name: "all", Short: 'a', Arg: n}, {Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r}, {Name: "dead", Short: 'd', Arg: n},
-		{Name: "exact", Short: 'e', Arg: n}, {Name: "federation", Arg: n, Note: cli.OneCluster}, {Name: "Format", Short: 'O', Arg: r}, {Name: "format", Short: 'o', Arg: r},
-		{Name: "future", Short: 'F', Arg: n}, {Name: "help", Arg: n}, {Name: "helpformat", Arg: n}, {Name: "helpFormat", Arg: n}, {Name: "helpstate", Arg: n}, {Name: "hide", Arg: n},
-		{Name: "iterate", Short: 'i', Arg: r}, {Name: "json", Arg: o}, {Name: "list-reasons", Short: 'R', Arg: n}, {Name: "local", Arg: n, Note: cli.OneCluster}, {Name: "long", Short: 'l', Arg: n},
-		{Name: "Node", Short: 'N', Arg: n}, {Name: "noconvert", Arg: n}, {Name: "nodes", Short: 'n', Arg: r}, {Name: "noheader", Short: 'h', Arg: n},
-		{Name: "partition", Short: 'p', Arg: r}, {Name: "reservation", Short: 'T', Arg: n}, {Name: "responding", Short: 'r', Arg: n}, {Name: "sort", Short: 'S', Arg: r},
-		{Name: "states", Short: 't', Arg: r}, {Name: "summarize", Short: 's', Arg: n}, {Name: "usage", Arg: n}, {Name: "verbose", Short: 'v', Arg: n, Note: cli.Wordy},
-		{Name: "version", Short: 'V', Arg: n}, {Name: "yaml", Arg: o},
+		{Name: "all", Short: 'a', Help: "include hidden partitions"},
+		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "dead", Short: 'd', Help: "show only nodes that are not responding"},
+		{Name: "exact", Short: 'e', Help: "group nodes only if their configurations are identical"},
+		{Name: "federation", Note: cli.OneCluster},
+		{Name: "Format", Short: 'O', Arg: required, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[:[.]WIDTH]"},
+		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%P %.6D %N\""},
+		{Name: "future", Short: 'F', Help: "include nodes in state FUTURE"},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "helpformat", Help: "list the letters for --format"},
+		{Name: "helpFormat", Help: "list the fields for --Format"},
+		{Name: "helpstate", Help: "list the states for --states"},
+		{Name: "hide", Help: "omit hidden partitions (the default)"},
+		{Name: "iterate", Short: 'i', Arg: required, ArgName: "SECONDS", Help: "repeat the listing at this interval"},
+		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
+		{Name: "list-reasons", Short: 'R', Help: "show why nodes are down or drained"},
+		{Name: "local", Note: cli.OneCluster},
+		{Name: "long", Short: 'l', Help: "show more fields"},
+		{Name: "Node", Short: 'N', Help: "show one line per node and partition"},
+		{Name: "noconvert", Help: cli.HelpNoConvert},
+		{Name: "nodes", Short: 'n', Arg: required, ArgName: "NODES", Help: "show only these nodes"},
+		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
+		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only these partitions"},
+		{Name: "reservation", Short: 'T', Help: "show reservations instead of nodes"},
+		{Name: "responding", Short: 'r', Help: "show only nodes that are responding"},
+		{Name: "sort", Short: 'S', Arg: required, ArgName: "KEYS", Help: cli.HelpSort},
+		{Name: "states", Short: 't', Arg: required, ArgName: "LIST", Help: "show only nodes in any of these states, or in all of them if joined by &"},
+		{Name: "summarize", Short: 's', Help: "show one line per partition, with node counts by state"},
+		{Name: "usage", Help: cli.HelpUsage},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
 }
 
-// Sinfo lists partitions and nodes: sinfo(1).
+// Sinfo implements sinfo(1), which lists partitions and nodes.
 func Sinfo(in *cli.Invocation) int {
-	given, _, ok, code := in.Options(SinfoFlags(), 1) // words behind the options mean nothing, as in Slurm
+	given, _, ok, code := in.Options(SinfoFlags(), 1) // extra arguments are ignored, as in Slurm
 	if !ok {
 		return code
 	}
 	o := &nodeOptions{sort: in.Env("SINFO_SORT"), partitions: cli.Words(in.Env("SINFO_PARTITION"))}
 	_, o.all = in.Getenv("SINFO_ALL")
 	_, o.future = in.Getenv("SINFO_FUTURE")
-	o.FromEnv(in)
+	o.clusters.FromEnv(in)
 	for i := range given {
 		if code, stop := o.take(in, &given[i]); stop {
 			return code
@@ -95,7 +120,7 @@ func Sinfo(in *cli.Invocation) int {
 	}
 }
 
-// take acts on one option.
+// applyOption applies one option. If stop is true, the command must exit with code.
 func (o *nodeOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
 	v := g.Value
 	switch g.Flag.Name {
@@ -156,9 +181,9 @@ func (o *nodeOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	case "summarize":
 		o.summary = true
 	case "cluster", "clusters":
-		o.SetClusters(v)
+		o.clusters.SetClusters(v)
 	}
-	return 0, false // local, federation and verbose change nothing here
+	return 0, false // --local, --federation and --verbose are ignored
 }
 
 func (o *nodeOptions) setStates(in *cli.Invocation, list string) (int, bool) {
@@ -177,10 +202,16 @@ func (o *nodeOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 
 func (o *nodeOptions) printHelp(in *cli.Invocation) int {
 	f := format.NodeFields()
-	return printHelp(in, o.help, &helpTexts{format.HelpLetters(f), format.HelpNames(f), format.NodeStateNames, SinfoFlags()})
+	return printHelp(in, o.help, &helpTexts{
+		letters: format.HelpLetters(f),
+		names:   format.HelpNames(f),
+		states:  format.NodeStateNames,
+		command: cli.Help{Usage: "[OPTIONS...]", Summary: "Show the state of partitions and nodes.", Flags: SinfoFlags()},
+	})
 }
 
-// formatText is the format that is meant, and whether it is one of -O.
+// selectedFormat returns the format to use and whether it lists field names (-O) rather than
+// %-letters (-o).
 func (o *nodeOptions) formatText(in *cli.Invocation) (text string, names bool) {
 	switch {
 	case o.long != "":
@@ -207,9 +238,10 @@ func (o *nodeOptions) formatText(in *cli.Invocation) (text string, names bool) {
 	return sinfoDefault, true
 }
 
-// list prints the nodes once.
+// list prints the listing once and returns the exit code.
 func (o *nodeOptions) list(in *cli.Invocation) int {
-	if !o.noHeader && !o.json && !o.yaml && (o.interval > 0 || o.longTable) {
+	hasHeader := !o.noHeader && !o.json && !o.yaml
+	if hasHeader && (o.interval > 0 || o.longTable) {
 		in.Stdout.Write(append(in.Now().AppendFormat(nil, "Mon Jan 02 15:04:05 2006"), '\n'))
 	}
 	if o.reservations {
@@ -224,7 +256,7 @@ func (o *nodeOptions) list(in *cli.Invocation) int {
 	if err := cli.Read(c, api.MethodNodes, &api.NodeQuery{WithUse: true, WithFrag: o.asksFragments(in)}, &list); err != nil {
 		return in.LoadFailed("slurm_load_partitions", err)
 	}
-	if !o.Check(in, list.Cluster) {
+	if !o.clusters.Check(in, list.Cluster) {
 		return 1
 	}
 	if o.json || o.yaml {
@@ -240,7 +272,7 @@ func (o *nodeOptions) list(in *cli.Invocation) int {
 	o.widen(in, t, x, lines)
 	var buf []byte
 	if !o.noHeader {
-		o.Head(in, list.Cluster)
+		o.clusters.Head(in, list.Cluster)
 		buf = t.AppendHead(buf)
 	}
 	for _, g := range lines {
@@ -250,8 +282,8 @@ func (o *nodeOptions) list(in *cli.Invocation) int {
 	return 0
 }
 
-// asksFragments tells whether the field GresFrag is shown, which costs a look at
-// the queue.
+// showsGresFrag reports whether the format includes the GresFrag field, which requires the
+// controller to scan the job queue.
 func (o *nodeOptions) asksFragments(in *cli.Invocation) bool {
 	text, names := o.formatText(in)
 	return names && strings.Contains(strings.ToLower(text), "gresfrag")
@@ -275,7 +307,7 @@ func (o *nodeOptions) table(in *cli.Invocation) *format.Table[format.NodeGroup] 
 	return &t
 }
 
-// groups chooses the nodes and puts them on lines.
+// groupNodes filters the nodes and groups them into output lines.
 func (o *nodeOptions) groups(in *cli.Invocation, list *api.NodeList, t *format.Table[format.NodeGroup]) []*format.NodeGroup {
 	g := format.Grouping{ByNode: o.byNode, NoPartition: o.reasons, Exact: o.exact}
 	for i := range t.Columns {
@@ -286,7 +318,9 @@ func (o *nodeOptions) groups(in *cli.Invocation, list *api.NodeList, t *format.T
 	var parts []*api.PartitionRecord
 	for i := range list.Partitions {
 		p := &list.Partitions[i]
-		if len(o.partitions) > 0 && !slices.Contains(o.partitions, p.Name) || p.Hidden && !o.all && in.UID != 0 {
+		excluded := len(o.partitions) > 0 && !slices.Contains(o.partitions, p.Name)
+		hidden := p.Hidden && !o.all && in.UID != 0
+		if excluded || hidden {
 			continue
 		}
 		parts = append(parts, p)
@@ -296,24 +330,33 @@ func (o *nodeOptions) groups(in *cli.Invocation, list *api.NodeList, t *format.T
 		chosen[n] = true
 	}
 	return g.Groups(parts, list.Nodes, func(n *api.NodeRecord) bool {
-		silent := n.Flags&api.NodeNoResponse != 0
-		return (len(chosen) == 0 || chosen[n.Name]) &&
-			(o.future || n.Base != api.NodeFuture) &&
-			(!o.dead || silent) && (!o.responding || !silent) &&
-			(o.states.Empty() || o.states.Has(n.Base, n.Flags)) &&
-			(!o.reasons || n.Reason != "")
+		unresponsive := n.Flags&api.NodeNoResponse != 0
+		switch {
+		case len(chosen) > 0 && !chosen[n.Name],
+			!o.future && n.Base == api.NodeFuture,
+			o.dead && !unresponsive,
+			o.responding && unresponsive,
+			!o.states.Empty() && !o.states.Has(n.Base, n.Flags),
+			o.reasons && n.Reason == "":
+			return false
+		}
+		return true
 	})
 }
 
-// widen gives the columns of the built-in formats that depend on what is in them
-// their width, as sinfo does: partition and node list.
+// fitColumnWidths widens the partition and node list columns of the built-in formats to fit their
+// contents, as Slurm's sinfo does.
 func (o *nodeOptions) widen(in *cli.Invocation, t *format.Table[format.NodeGroup], x *format.Context, lines []*format.NodeGroup) {
 	if _, names := o.formatText(in); !names || o.long != "" {
 		return
 	}
 	for i := range t.Columns {
 		c := &t.Columns[i]
-		if c.Field == nil || c.Field.Name != "Partition" && (c.Field.Name != "NodeList" || !o.byNode) {
+		if c.Field == nil {
+			continue
+		}
+		fitsContent := c.Field.Name == "Partition" || c.Field.Name == "NodeList" && o.byNode
+		if !fitsContent {
 			continue
 		}
 		width := max(c.Width, len(c.Field.Head))
@@ -324,7 +367,7 @@ func (o *nodeOptions) widen(in *cli.Invocation, t *format.Table[format.NodeGroup
 	}
 }
 
-// listReservations is sinfo --reservation.
+// listReservations implements --reservation.
 func (o *nodeOptions) listReservations(in *cli.Invocation) int {
 	c, err := in.Connect()
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// Nodes in state FUTURE are shown to those who ask for them.
+// Nodes in state FUTURE are listed only with --future.
 func TestFutureNodes(t *testing.T) {
 	list := &api.NodeList{
 		Partitions: []api.PartitionRecord{{Name: "p", NodeNames: []string{"n1", "n2"}}},

@@ -16,15 +16,14 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// PrioColumn is one of sprio's columns: the letter of -o, the default width, its
-// head, and its place in the controller's tables.
+// PriorityColumn is one output column of sprio.
 type PrioColumn struct {
-	Letter byte
+	Letter byte // format letter for -o
 	head   string
-	field  string
+	field  string // field name in the controller's table
 }
 
-// PrioColumns are all of sprio's columns.
+// PriorityColumns returns all columns of sprio.
 func PrioColumns() []PrioColumn {
 	return []PrioColumn{
 		{'i', "JOBID", "jobid"}, {'r', "PARTITION", "partition"}, {'u', "USER", "user"}, {'o', "ACCOUNT", "account"}, {'Y', "PRIORITY", "priority"}, {'S', "SITE", "site"},
@@ -35,7 +34,7 @@ func PrioColumns() []PrioColumn {
 	}
 }
 
-// value is the column's text in a row, "" where the table has nothing of it.
+// value returns the column's text for row r, or "" if t lacks the field.
 func (c PrioColumn) value(t *api.Table, r api.TableRow) string {
 	at := cli.Column(t, c.field)
 	if at < 0 {
@@ -54,6 +53,7 @@ func (c PrioColumn) value(t *api.Table, r api.TableRow) string {
 	return strconv.FormatFloat(float64(n)/math.MaxUint32, 'f', 14, 64)
 }
 
+// Built-in formats of sprio.
 const (
 	prioWeights = "%.15i %9r %.10Y %.10S"
 	prioNorm    = "%.15i %9r %10y"
@@ -61,33 +61,47 @@ const (
 	prioLong    = "%.15i %9r %.8u %.8o %.10Y %.10S %.10A %.10B %.10F %.10J %.10P %.10n %.10Q %.11N %.20T"
 )
 
-// SprioFlags is the grammar of sprio(1).
+// SprioFlags returns the options of sprio(1).
 func SprioFlags() []opt.Flag {
-	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
-		{Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r}, {Name: "federation", Note: cli.OneCluster}, {Name: "format", Short: 'o', Arg: r}, {Name: "help"},
-		{Name: "helpformat"}, {Name: "jobs", Short: 'j', Arg: o}, {Name: "local", Note: cli.OneCluster}, {Name: "long", Short: 'l', Arg: n}, {Name: "noheader", Short: 'h'},
-		{Name: "norm", Short: 'n', Arg: n}, {Name: "partition", Short: 'p', Arg: r}, {Name: "sibling", Note: cli.OneCluster}, {Name: "sort", Short: 'S', Arg: r}, {Name: "usage"},
-		{Name: "user", Short: 'u', Arg: r}, {Name: "users", Short: 'u', Arg: r}, {Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
-		{Name: "weights", Short: 'w', Arg: n},
+		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "federation", Note: cli.OneCluster},
+		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%.15i %.10Y\""},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "helpformat", Help: "list the letters for --format"},
+		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs"},
+		{Name: "local", Note: cli.OneCluster},
+		{Name: "long", Short: 'l', Help: "show all priority factors, the user and the account"},
+		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
+		{Name: "norm", Short: 'n', Help: "show normalized factors instead of weighted ones"},
+		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
+		{Name: "sibling", Note: cli.OneCluster},
+		{Name: "sort", Short: 'S', Arg: required, ArgName: "KEYS", Help: cli.HelpSort},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
+		{Name: "users", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "weights", Short: 'w', Help: "show the configured weight of each factor instead of jobs"},
 	}
 }
 
-// prioOptions is a command line of sprio.
+// sprioOptions is the parsed command line of sprio.
 type prioOptions struct {
-	cli.ClusterChoice
+	clusters                      cli.ClusterChoice
 	format, sort                  string
 	jobs, users, partitions       []string
 	long, norm, weights, noHeader bool
-	jobsApart                     bool   // -j without a value: it may be the next word
-	help                          string // what to print instead
+	jobsApart                     bool   // -j had no value, so the next argument may be the job list
+	help                          string // name of the help option given, if any
 }
 
-// take acts on one option.
 func (o *prioOptions) take(g *opt.Given) {
 	switch g.Flag.Name {
 	case "cluster", "clusters":
-		o.SetClusters(g.Value)
+		o.clusters.SetClusters(g.Value)
 	case "format":
 		o.format = g.Value
 	case "help", "usage", "version", "helpformat":
@@ -112,14 +126,14 @@ func (o *prioOptions) take(g *opt.Given) {
 	}
 }
 
-// Sprio shows what the priorities of waiting jobs are made of: sprio(1).
+// Sprio implements sprio(1), which shows the factors that make up the priority of pending jobs.
 func Sprio(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SprioFlags(), 1)
 	if !ok {
 		return code
 	}
 	o := &prioOptions{format: in.Env("SPRIO_FORMAT"), sort: "i"}
-	o.FromEnv(in)
+	o.clusters.FromEnv(in)
 	for i := range given {
 		o.take(&given[i])
 	}
@@ -144,8 +158,11 @@ func Sprio(in *cli.Invocation) int {
 	}
 	switch o.help {
 	case "help", "usage":
-		cli.PrintFlags(in, "sprio [OPTIONS]", SprioFlags())
-		return 0
+		return cli.PrintHelp(in, cli.Help{
+			Usage:   "[OPTIONS...]",
+			Summary: "Show the factors that make up the priority of pending jobs.",
+			Flags:   SprioFlags(),
+		})
 	case "helpformat":
 		for _, c := range PrioColumns() {
 			fmt.Fprintf(in.Stdout, "%%%c ", c.Letter)
@@ -155,13 +172,13 @@ func Sprio(in *cli.Invocation) int {
 	case "version":
 		return cli.PrintVersion(in)
 	}
-	if code := o.Reach(in); code != 0 {
+	if code := o.clusters.Reach(in); code != 0 {
 		return code
 	}
 	return o.list(in)
 }
 
-// list prints the weights, or the jobs that wait.
+// list prints the factor weights or the pending jobs and returns the exit code.
 func (o *prioOptions) list(in *cli.Invocation) int {
 	weights, ok, code := in.FetchTable("weight")
 	if !ok {
@@ -206,7 +223,7 @@ func (o *prioOptions) list(in *cli.Invocation) int {
 	return printPriorities(in, text, t, o.noHeader)
 }
 
-// userNames puts names in the place of numbers of users.
+// resolveUserNames returns users with numeric IDs replaced by login names.
 func userNames(users []string) []string {
 	out := make([]string, len(users))
 	for i, u := range users {
@@ -218,7 +235,7 @@ func userNames(users []string) []string {
 	return out
 }
 
-// usedFactors are the columns of the factors that have a weight.
+// weightedFactorFormat returns the format string for the factors that have a nonzero weight.
 func usedFactors(weights *api.Table, norm bool) string {
 	var b strings.Builder
 	for _, f := range []struct{ field, plain, norm string }{
@@ -236,11 +253,11 @@ func usedFactors(weights *api.Table, norm bool) string {
 	return b.String()
 }
 
-// sortPriorities orders by letters of the format, each with a sign in front if it
-// likes; ok is false, with the letter, for one that there is not.
+// sortPriorities sorts t by a comma-separated list of format letters, each with an optional + or -
+// prefix. For an unknown letter it returns that letter and false.
 func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 	keys := cli.Words(order)
-	for i := len(keys) - 1; i >= 0; i-- { // stable, so that the last one is sorted by first
+	for i := len(keys) - 1; i >= 0; i-- { // stable sorts, from the least significant key to the most
 		key := strings.TrimLeft(keys[i], "+-")
 		at := slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return key == string(c.Letter) })
 		if at < 0 {
@@ -259,8 +276,8 @@ func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 	return 0, true
 }
 
-// compareParts compares texts that may be numbers, or the number of a job with
-// that of a task.
+// compareValues compares two column values: numerically if they are numbers or array task IDs such
+// as 12_3, otherwise as strings.
 func compareParts(a, b string) int {
 	for {
 		x, restA, _ := strings.Cut(a, "_")
@@ -278,18 +295,18 @@ func compareParts(a, b string) int {
 	}
 }
 
-// printPriorities prints the rows by a format such as "%.15i %9r".
+// printPriorities prints the rows of t in a format such as "%.15i %9r".
 func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader bool) int {
 	type piece struct {
-		text  string // before the column
-		width int    // negative: set left
+		text  string // literal text before the column
+		width int    // negative means left-aligned
 		col   PrioColumn
 	}
 	var pieces []piece
 	tail := ""
 	for rest := text; rest != ""; {
 		before, after, found := strings.Cut(rest, "%")
-		before = tail + before // what stood before letters that there are not
+		before = tail + before // keep the text that preceded an unknown letter
 		tail = ""
 		if !found {
 			tail = before
@@ -309,7 +326,7 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		if after != "" {
 			at = slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return c.Letter == after[0] })
 		}
-		if at < 0 { // passed over, as in Slurm
+		if at < 0 { // skip the unknown letter, as Slurm does
 			in.Errorf("Invalid job format specification: %.1s", after)
 			tail = before
 			rest = after[min(1, len(after)):]

@@ -22,7 +22,7 @@ func TestPriorityFormat(t *testing.T) {
 	weights := &api.Table{Fields: []string{"age", "qos"}, Rows: []api.TableRow{{Values: []string{"0", "7"}}}}
 	heavy := &api.Table{Fields: []string{"qos", "tres"}, Rows: []api.TableRow{{Values: []string{"0", "cpu=1000"}}}}
 	if got := usedFactors(heavy, false) + usedFactors(heavy, true); got != " %.20T %20t" {
-		t.Errorf("weights of resources: %q", got)
+		t.Errorf("format for TRES weights: got %q", got)
 	}
 	if got := usedFactors(weights, false) + usedFactors(weights, true); got != " %.10Q %10q" {
 		t.Errorf("got %q", got)

@@ -1,4 +1,7 @@
-// Package listing shows jobs, steps and nodes: squeue, sinfo, sacct, sstat, sprio and seff.
+// Package listing implements the read-only commands that list jobs, steps and nodes: squeue,
+// sinfo, sacct, sstat, sprio and seff. Each parses its command line into a query, fetches records
+// from the controller, filters them further, and prints them with package format or as JSON or
+// YAML.
 package listing
 
 import (
@@ -16,7 +19,7 @@ import (
 	"muster/job"
 )
 
-// The formats of squeue (squeue(1)).
+// Built-in formats, from squeue(1).
 const (
 	squeueDefault = "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
 	squeueLong    = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R"
@@ -25,59 +28,95 @@ const (
 	squeueStates  = "%.18i %.2t"
 )
 
-// queueOptions is a command line of squeue.
+// squeueOptions is the parsed command line of squeue.
 type queueOptions struct {
-	cli.ClusterChoice
+	clusters   cli.ClusterChoice
 	query      api.JobQuery
-	noJobs     bool // the list of jobs that was given last is empty
-	noStates   bool // the same of states
-	noUser     bool // users were given, and none of them exists
+	noJobs     bool // the last --jobs list was empty
+	noStates   bool // the last --states list was empty
+	noUser     bool // users were given, but none of them exists
 	format     string
 	long       string
 	sort       string
-	arrays     bool // one line for each waiting task
+	arrays     bool // one line per pending array task
 	noHeader   bool
 	longTable  bool
 	start      bool
 	steps      bool
 	priority   bool
 	keepUnits  bool
-	expand     bool // file patterns are filled in
+	expand     bool // expand file name patterns
 	onlyState  bool
 	interval   time.Duration
 	json, yaml bool
-	help       string // what to print instead of jobs
-	over       int64  // seconds, 0: not asked for
-	under      int64
+	help       string // name of the help option given, if any
+	over       int64  // --running-over in seconds; 0 if not given
+	under      int64  // --running-under in seconds; 0 if not given
 	formatSet  bool
 	jobsGiven  bool
 }
 
-// hiddenJobs is how --all and --hide of squeue differ.
-const hiddenJobs = "without effect: jobs of hidden partitions are listed always"
+// noteHiddenJobs describes how --all and --hide differ from Slurm.
+const hiddenJobs = "ignored: jobs in hidden partitions are always listed"
 
-// SqueueFlags is the grammar of squeue.
+// SqueueFlags returns the options of squeue(1).
 func SqueueFlags() []opt.Flag {
-	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
-		{Name: "account", Short: 'A', Arg: r}, {Name: "accounts", Short: 'A', Arg: r}, {Name: "all", Short: 'a', Arg: n, Note: hiddenJobs}, {Name: "array", Short: 'r', Arg: n},
-		{Name: "array-unique", Arg: n}, {Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r},
-		{Name: "expand-patterns", Arg: n}, {Name: "federation", Arg: n, Note: cli.OneCluster}, {Name: "Format", Short: 'O', Arg: r},
-		{Name: "format", Short: 'o', Arg: r}, {Name: "help", Arg: n}, {Name: "helpformat", Arg: n}, {Name: "helpFormat", Arg: n},
-		{Name: "helpstate", Arg: n}, {Name: "hide", Arg: n, Note: hiddenJobs}, {Name: "iterate", Short: 'i', Arg: r}, {Name: "jobs", Short: 'j', Arg: o},
-		{Name: "json", Arg: o}, {Name: "licenses", Short: 'L', Arg: r}, {Name: "local", Arg: n, Note: cli.OneCluster}, {Name: "long", Short: 'l', Arg: n},
-		{Name: "me", Arg: n}, {Name: "name", Short: 'n', Arg: r}, {Name: "noconvert", Arg: n}, {Name: "node", Short: 'w', Arg: r},
-		{Name: "nodes", Short: 'w', Arg: r}, {Name: "nodelist", Short: 'w', Arg: r}, {Name: "noheader", Short: 'h', Arg: n},
-		{Name: "notme", Arg: n}, {Name: "only-job-state", Arg: n}, {Name: "partition", Short: 'p', Arg: r}, {Name: "partitions", Short: 'p', Arg: r},
-		{Name: "priority", Short: 'P', Arg: n}, {Name: "qos", Short: 'q', Arg: r}, {Name: "reservation", Short: 'R', Arg: r},
-		{Name: "running-over", Arg: r}, {Name: "running-under", Arg: r}, {Name: "sibling", Arg: n, Note: cli.OneCluster}, {Name: "sort", Short: 'S', Arg: r},
-		{Name: "start", Arg: n}, {Name: "steps", Short: 's', Arg: o}, {Name: "states", Short: 't', Arg: r}, {Name: "usage", Arg: n},
-		{Name: "user", Short: 'u', Arg: r}, {Name: "users", Short: 'u', Arg: r}, {Name: "verbose", Short: 'v', Arg: n, Note: cli.Wordy},
-		{Name: "version", Short: 'V', Arg: n}, {Name: "yaml", Arg: o}, {Short: 'U', Arg: r},
+		{Name: "account", Short: 'A', Arg: required, ArgName: "LIST", Help: "show only jobs of these accounts"},
+		{Name: "accounts", Short: 'A', Arg: required, ArgName: "LIST", Help: "same as --account"},
+		{Name: "all", Short: 'a', Note: hiddenJobs},
+		{Name: "array", Short: 'r', Help: "show each pending array task on its own line"},
+		{Name: "array-unique", Help: "same as --array"},
+		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "expand-patterns", Help: "expand patterns such as %j in input and output file names"},
+		{Name: "federation", Note: cli.OneCluster},
+		{Name: "Format", Short: 'O', Arg: required, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[:[.]WIDTH]"},
+		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%.18i %.8j %R\""},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "helpformat", Help: "list the letters for --format"},
+		{Name: "helpFormat", Help: "list the fields for --Format"},
+		{Name: "helpstate", Help: "list the states for --states"},
+		{Name: "hide", Note: hiddenJobs},
+		{Name: "iterate", Short: 'i', Arg: required, ArgName: "SECONDS", Help: "repeat the listing at this interval"},
+		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs"},
+		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
+		{Name: "licenses", Short: 'L', Arg: required, ArgName: "LIST", Help: "show only jobs that request one of these licenses"},
+		{Name: "local", Note: cli.OneCluster},
+		{Name: "long", Short: 'l', Help: "show full state names and time limits"},
+		{Name: "me", Help: "show only your own jobs"},
+		{Name: "name", Short: 'n', Arg: required, ArgName: "LIST", Help: "show only jobs with these names"},
+		{Name: "noconvert", Help: cli.HelpNoConvert},
+		{Name: "node", Short: 'w', Arg: required, ArgName: "NODES", Help: "same as --nodelist"},
+		{Name: "nodes", Short: 'w', Arg: required, ArgName: "NODES", Help: "same as --nodelist"},
+		{Name: "nodelist", Short: 'w', Arg: required, ArgName: "NODES", Help: "show only jobs on any of these nodes"},
+		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
+		{Name: "notme", Help: "show only jobs of other users"},
+		{Name: "only-job-state", Help: "fetch only job IDs and states; allows no filter but --jobs and --states"},
+		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
+		{Name: "partitions", Short: 'p', Arg: required, ArgName: "LIST", Help: "same as --partition"},
+		{Name: "priority", Short: 'P', Help: "show a job pending in several partitions once per partition"},
+		{Name: "qos", Short: 'q', Arg: required, ArgName: "LIST", Help: "show only jobs with one of these QOS"},
+		{Name: "reservation", Short: 'R', Arg: required, ArgName: "LIST", Help: "show only jobs in these reservations"},
+		{Name: "running-over", Arg: required, ArgName: "TIME", Help: "show only jobs that have run for longer than TIME"},
+		{Name: "running-under", Arg: required, ArgName: "TIME", Help: "show only running jobs that have run for less than TIME"},
+		{Name: "sibling", Note: cli.OneCluster},
+		{Name: "sort", Short: 'S', Arg: required, ArgName: "KEYS", Help: cli.HelpSort},
+		{Name: "start", Help: "show the expected start time and nodes of pending jobs"},
+		{Name: "steps", Short: 's', Arg: optional, ArgName: "JOB.STEP,...", Help: "show running steps instead of jobs, optionally only these"},
+		{Name: "states", Short: 't', Arg: required, ArgName: "LIST", Help: "show only jobs in these states, or \"all\" (default: jobs that have not finished)"},
+		{Name: "usage", Help: cli.HelpUsage},
+		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
+		{Name: "users", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
+		{Short: 'U', Arg: required, ArgName: "LIST", Help: "same as --account"},
 	}
 }
 
-// Squeue lists jobs: squeue(1).
+// Squeue implements squeue(1), which lists the jobs in the queue.
 func Squeue(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SqueueFlags(), 1)
 	if !ok {
@@ -111,22 +150,21 @@ func Squeue(in *cli.Invocation) int {
 	}
 }
 
-// fail prints an error and says that the command ends with code 1.
+// failf prints an error and returns exit code 1 and stop == true.
 func fail(in *cli.Invocation, format string, args ...any) (code int, stop bool) {
 	in.Errorf(format, args...)
 	return 1, true
 }
 
-// fromEnvironment takes the defaults that the environment gives before the
-// command line is read.
+// applyEnvironment sets the defaults from environment variables that options may override.
 func (o *queueOptions) fromEnvironment(in *cli.Invocation) {
 	_, o.arrays = in.Getenv("SQUEUE_ARRAY")
 	_, o.priority = in.Getenv("SQUEUE_PRIORITY")
 	o.sort = in.Env("SQUEUE_SORT")
-	o.FromEnv(in)
+	o.clusters.FromEnv(in)
 }
 
-// take acts on one option.
+// applyOption applies one option. If stop is true, the command must exit with code.
 func (o *queueOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
 	q := &o.query
 	v := g.Value
@@ -207,9 +245,10 @@ func (o *queueOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bo
 	case "running-over", "running-under":
 		return o.setRunning(in, name, v)
 	case "cluster", "clusters":
-		o.SetClusters(v)
+		o.clusters.SetClusters(v)
 	}
-	return 0, false // all, hide, local, federation, sibling, verbose change nothing here
+	// --all, --hide, --local, --federation, --sibling and --verbose are ignored.
+	return 0, false
 }
 
 func (o *queueOptions) setFormat(in *cli.Invocation, name, v string) (int, bool) {
@@ -230,7 +269,7 @@ func (o *queueOptions) setFormat(in *cli.Invocation, name, v string) (int, bool)
 
 func (o *queueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 	o.query.Jobs = nil
-	o.noJobs = list == "" // a variable that is empty does not mean all jobs
+	o.noJobs = list == "" // an empty shell variable must not select all jobs
 	for _, w := range cli.SplitRefs(list) {
 		refs, err := slurm.ParseJobRefs(w)
 		if err != nil {
@@ -238,7 +277,7 @@ func (o *queueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 		}
 		for i := range refs {
 			if r := &refs[i]; !r.HasStep {
-				// who asks for one component sees all, as in Slurm
+				// As in Slurm, naming one component selects the whole heterogeneous job.
 				r.HasHet = false
 				r.Offset = 0
 			}
@@ -248,7 +287,7 @@ func (o *queueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 	return 0, false
 }
 
-// setSteps takes a list of steps, which all have to name one.
+// setSteps adds a list of JOB.STEP references to the query.
 func (o *queueOptions) setSteps(in *cli.Invocation, list string) (int, bool) {
 	for _, w := range cli.SplitRefs(list) {
 		refs, err := slurm.ParseJobRefs(w)
@@ -312,17 +351,26 @@ func (o *queueOptions) setRunning(in *cli.Invocation, name, v string) (int, bool
 	return 0, false
 }
 
-// finish fills in what was not given.
+// hasAttributeFilter reports whether the options select anything but jobs by ID or state.
+func (o *queueOptions) hasAttributeFilter() bool {
+	q := &o.query
+	filters := len(q.Users) + len(q.Names) + len(q.Partitions) + len(q.Accounts) +
+		len(q.QOS) + len(q.Nodes) + len(q.Reservations) + len(q.Licenses)
+	return o.steps || o.noUser || filters > 0
+}
+
+// applyDefaults validates the combination of options, consumes the remaining arguments and fills
+// in defaults.
 func (o *queueOptions) finish(in *cli.Invocation, rest []string) (int, bool) {
 	if o.longTable && o.format != "" {
 		fmt.Fprintf(in.Stderr, "%s: fatal: Options -o(--format) and -l(--long) are mutually exclusive. Please remove one and retry.\n", in.Name)
 		return 1, true
 	}
-	if q := &o.query; o.onlyState && (o.steps || o.noUser || len(q.Users)+len(q.Names)+len(q.Partitions)+len(q.Accounts)+len(q.QOS)+len(q.Nodes)+len(q.Reservations)+len(q.Licenses) > 0) {
+	if o.onlyState && o.hasAttributeFilter() {
 		fmt.Fprintf(in.Stderr, "%s: fatal: Option --only-job-state only works alone, with -j (--jobs) and/or -t (--states) parameters, parameters for cluster/federation selection, and the printing options.\n", in.Name)
 		return 1, true
 	}
-	// The values of -j and -s may stand apart; those of -j come first.
+	// The values of -j and -s may be separate arguments; that of -j comes first.
 	for _, apart := range []struct {
 		given bool
 		set   func(*cli.Invocation, string) (int, bool)
@@ -375,5 +423,10 @@ func (o *queueOptions) finish(in *cli.Invocation, rest []string) (int, bool) {
 
 func (o *queueOptions) printHelp(in *cli.Invocation) int {
 	f := format.JobFields()
-	return printHelp(in, o.help, &helpTexts{format.HelpLetters(f), format.HelpNames(f), slurm.JobStateWords, SqueueFlags()})
+	return printHelp(in, o.help, &helpTexts{
+		letters: format.HelpLetters(f),
+		names:   format.HelpNames(f),
+		states:  slurm.JobStateWords,
+		command: cli.Help{Usage: "[OPTIONS...]", Summary: "Show the jobs in the queue, or their steps.", Flags: SqueueFlags()},
+	})
 }

@@ -14,7 +14,7 @@ import (
 	"muster/job"
 )
 
-// table is the format that was asked for, and the default one otherwise.
+// table returns the output table for the requested format, or for the default one.
 func (o *queueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
 	fields := format.JobFields()
 	if o.long != "" {
@@ -39,7 +39,7 @@ func (o *queueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
 	return t
 }
 
-// list prints the jobs once.
+// list prints the listing once and returns the exit code.
 func (o *queueOptions) list(in *cli.Invocation) int {
 	if o.json || o.yaml {
 		return o.structured(in)
@@ -68,7 +68,7 @@ func (o *queueOptions) list(in *cli.Invocation) int {
 	jobs := o.choose(list, x)
 	less.Sort(jobs, x)
 	if !o.noHeader {
-		o.Head(in, list.Cluster)
+		o.clusters.Head(in, list.Cluster)
 	}
 	var buf []byte
 	if (o.longTable || o.interval > 0) && !o.noHeader {
@@ -88,7 +88,7 @@ func (o *queueOptions) list(in *cli.Invocation) int {
 	return 0
 }
 
-// load asks for the jobs.
+// fetchJobs fetches and decodes the jobs. A nonzero exit code means that an error was printed.
 func (o *queueOptions) load(in *cli.Invocation) (*api.JobList, int) {
 	chunks, code := o.ask(in)
 	if code != 0 {
@@ -101,14 +101,15 @@ func (o *queueOptions) load(in *cli.Invocation) (*api.JobList, int) {
 			return nil, in.LoadFailed("slurm_load_jobs", err)
 		}
 	}
-	if !o.Check(in, list.Cluster) {
+	if !o.clusters.Check(in, list.Cluster) {
 		return nil, 1
 	}
 	in.ShownLength(list.Jobs)
 	return list, 0
 }
 
-// ask asks for the jobs and returns the answer as it came: one api.JobList or more.
+// fetchChunks fetches the jobs and returns the response as one or more encoded api.JobList
+// messages.
 func (o *queueOptions) ask(in *cli.Invocation) ([][]byte, int) {
 	if o.noUser || o.noJobs || o.noStates {
 		return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0
@@ -120,38 +121,46 @@ func (o *queueOptions) ask(in *cli.Invocation) ([][]byte, int) {
 	defer c.Close()
 	chunks, err := cli.ReadChunks(c, api.MethodJobs, &o.query)
 	var refused *api.Error
-	if errors.As(err, &refused) && strings.HasPrefix(refused.Text, api.InvalidNode) {
+	isRefusal := errors.As(err, &refused)
+	switch {
+	case err == nil:
+		return chunks, 0
+	case isRefusal && strings.HasPrefix(refused.Text, api.InvalidNode):
 		in.Errorf("%s", refused.Text)
 		return nil, 1
-	} else if err != nil && refused != nil && refused.Kind == api.ErrNotFound && o.steps && o.query.Jobs[0].HasStep {
-		return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0 // an unknown step is none
-	} else if err != nil {
-		return nil, in.LoadFailed("slurm_load_jobs", err)
+	case isRefusal && refused.Kind == api.ErrNotFound:
+		if o.steps && o.query.Jobs[0].HasStep {
+			// An unknown step yields an empty listing, not an error.
+			return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0
+		}
 	}
-	return chunks, 0
+	return nil, in.LoadFailed("slurm_load_jobs", err)
 }
 
-// namesStep tells whether a step is one of those that --steps names, if it names any.
+// selectsStep reports whether --steps names the step. It is true if no steps were named.
 func (o *queueOptions) namesStep(r *api.JobRecord, id job.StepID) bool {
 	named := false
 	for i := range o.query.Jobs {
 		ref := &o.query.Jobs[i]
 		named = named || ref.HasStep
-		if ref.HasStep && ref.Step == id && (ref.ID == r.ID || ref.ID == r.Array.JobID || ref.ID == r.Het.Leader) {
+		sameJob := ref.ID == r.ID || ref.ID == r.Array.JobID || ref.ID == r.Het.Leader
+		if ref.HasStep && ref.Step == id && sameJob {
 			return true
 		}
 	}
 	return !named
 }
 
-// choose applies what only the client knows: running times, and how arrays and
-// jobs of several partitions are shown.
+// selectRows applies the client-side filters on run time, and splits or joins arrays and
+// multi-partition jobs into one record per output line.
 func (o *queueOptions) choose(list *api.JobList, x *format.Context) []*api.JobRecord {
 	jobs := make([]*api.JobRecord, 0, len(list.Jobs))
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		run := format.RunSeconds(r, x.Now)
-		if o.over > 0 && run <= o.over || o.under > 0 && (run >= o.under || r.State != job.Running) {
+		tooShort := o.over > 0 && run <= o.over
+		notUnder := o.under > 0 && (run >= o.under || r.State != job.Running)
+		if tooShort || notUnder {
 			continue
 		}
 		jobs = append(jobs, r)
@@ -167,7 +176,7 @@ func (o *queueOptions) choose(list *api.JobList, x *format.Context) []*api.JobRe
 	return jobs
 }
 
-// listSteps is squeue --steps: running steps by partition and id.
+// listSteps implements --steps: it lists running steps, sorted by partition and ID.
 func (o *queueOptions) listSteps(in *cli.Invocation) int {
 	fields := format.StepFields()
 	f := o.format
@@ -208,7 +217,7 @@ func (o *queueOptions) listSteps(in *cli.Invocation) int {
 	}
 	for _, r := range jobs {
 		steps := slices.Clone(format.Steps(r))
-		slices.SortFunc(steps, func(a, b job.Step) int { return cmp.Compare(a.ID, b.ID) }) // the batch script last
+		slices.SortFunc(steps, func(a, b job.Step) int { return cmp.Compare(a.ID, b.ID) }) // the batch step sorts last
 		for _, s := range steps {
 			if s.End == 0 && o.namesStep(r, s.ID) {
 				buf = t.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s})

@@ -15,7 +15,7 @@ import (
 	"muster/job"
 )
 
-// sstatDefault are the fields that sstat shows by itself.
+// sstatDefault is the default field list of sstat.
 const sstatDefault = "JobID,AllocTRES,MaxVMSize,MaxVMSizeNode,MaxVMSizeTask,AveVMSize,MaxRSS,MaxRSSNode,MaxRSSTask,AveRSS," +
 	"MaxPages,MaxPagesNode,MaxPagesTask,AvePages,MinCPU,MinCPUNode,MinCPUTask,AveCPU,NTasks," +
 	"AveCPUFreq,ReqCPUFreqMin,ReqCPUFreqMax,ReqCPUFreqGov,ConsumedEnergy," +
@@ -23,24 +23,34 @@ const sstatDefault = "JobID,AllocTRES,MaxVMSize,MaxVMSizeNode,MaxVMSizeTask,AveV
 	"TRESUsageInAve,TRESUsageInMax,TRESUsageInMaxNode,TRESUsageInMaxTask,TRESUsageInMin,TRESUsageInMinNode,TRESUsageInMinTask,TRESUsageInTot," +
 	"TRESUsageOutAve,TRESUsageOutMax,TRESUsageOutMaxNode,TRESUsageOutMaxTask,TRESUsageOutMin,TRESUsageOutMinNode,TRESUsageOutMinTask,TRESUsageOutTot"
 
-// SstatFlags is the grammar of sstat(1).
+// SstatFlags returns the options of sstat(1).
 func SstatFlags() []opt.Flag {
-	const r, n = opt.RequiredArg, opt.NoArg
+	const required = opt.RequiredArg
 	return []opt.Flag{
-		{Name: "allsteps", Short: 'a', Arg: n}, {Name: "fields", Arg: r}, {Name: "format", Short: 'o', Arg: r}, {Name: "help", Short: 'h', Arg: n},
-		{Name: "helpformat", Short: 'e', Arg: n}, {Name: "jobs", Short: 'j', Arg: r}, {Name: "noheader", Short: 'n', Arg: n},
-		{Name: "parsable", Short: 'p', Arg: n}, {Name: "parsable2", Short: 'P', Arg: n}, {Name: "usage", Arg: n}, {Name: "verbose", Short: 'v', Arg: n, Note: cli.Wordy},
-		{Name: "version", Short: 'V', Arg: n}, {Name: "noconvert", Arg: n}, {Name: "pidformat", Short: 'i', Arg: n},
+		{Name: "allsteps", Short: 'a', Help: "show all running steps of each job, not only the first"},
+		{Name: "fields", Arg: required, ArgName: "FIELDS", Help: "same as --format"},
+		{Name: "format", Short: 'o', Arg: required, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[%WIDTH]"},
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "helpformat", Short: 'e', Help: "list the fields for --format"},
+		{Name: "jobs", Short: 'j', Arg: required, ArgName: "JOB[.STEP],...", Help: "jobs or steps to show"},
+		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
+		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
+		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "noconvert", Help: cli.HelpNoConvert},
+		{Name: "pidformat", Short: 'i', Help: "show the nodes and process IDs of each step"},
 	}
 }
 
-// statOptions says which steps sstat shows, and how.
+// sstatOptions is the parsed command line of sstat.
 type statOptions struct {
 	jobs                     string
 	noHeader, all, keepUnits bool
 }
 
-// Sstat shows what running steps use: sstat(1).
+// Sstat implements sstat(1), which shows the resource usage of running steps.
 func Sstat(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SstatFlags(), 1)
 	if !ok {
@@ -71,8 +81,11 @@ func Sstat(in *cli.Invocation) int {
 			in.Stdout.Write(format.StepUseHelp())
 			return 0
 		case "help", "usage":
-			cli.PrintFlags(in, "sstat [OPTIONS...] -j job[.step]", SstatFlags())
-			return 0
+			return cli.PrintHelp(in, cli.Help{
+				Usage:   "[OPTIONS...] -j job[.step]",
+				Summary: "Show the resource usage of running job steps.",
+				Flags:   SstatFlags(),
+			})
 		case "version":
 			return cli.PrintVersion(in)
 		}
@@ -89,8 +102,8 @@ func Sstat(in *cli.Invocation) int {
 	return statSteps(in, &table, &o)
 }
 
-// statSteps prints the running steps of some jobs. Without a step's number it
-// is the step that began first, unless all are asked for.
+// printStepUsage prints the usage of the selected running steps. For a job named without a step it
+// prints the step that started first, or all steps with --allsteps.
 func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int {
 	q := &api.JobQuery{Fields: api.JobAll &^ api.JobPlanned, AnyState: true}
 	for _, word := range strings.Split(o.jobs, ",") {
@@ -112,7 +125,7 @@ func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int 
 	if !o.noHeader {
 		buf = table.AppendHead(buf)
 	}
-	shown := make(map[int]bool) // by number in the query
+	shown := make(map[int]bool) // by index in q.Jobs
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		for _, s := range format.Steps(r) {
@@ -133,13 +146,13 @@ func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int 
 	in.Stdout.Write(buf)
 	for n := range q.Jobs {
 		if !shown[n] {
-			in.Errorf("%s", noStep(&q.Jobs[n], list.Jobs)) // Slurm ends with 0, too
+			in.Errorf("%s", noStep(&q.Jobs[n], list.Jobs)) // Slurm exits with 0 here as well
 		}
 	}
 	return 0
 }
 
-// noStep says why there is nothing to show for what was named.
+// noStepMessage returns Slurm's message for a reference that matches no running step.
 func noStep(ref *api.JobRef, jobs []api.JobRecord) string {
 	switch {
 	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return refers(ref, &r) }):
@@ -150,7 +163,8 @@ func noStep(ref *api.JobRef, jobs []api.JobRecord) string {
 	return fmt.Sprintf("No steps running for JobId=%d", ref.ID)
 }
 
-// liveUse asks the nodes what a running step uses; nil if they don't say.
+// fetchStepUsage asks the nodes for the current usage of a running step. It returns nil if they do
+// not respond.
 func liveUse(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse {
 	client, err := in.Connect()
 	if err != nil {
@@ -160,7 +174,7 @@ func liveUse(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse
 	start := &api.StepStart{Programs: []api.Program{{Args: []string{"sstat"}}}, Stat: true}
 	request := &api.StepRequest{Job: r.ID, Attach: true, Step: s.ID}
 	if _, err := client.Ask(api.MethodStep, request, &start.StepReply); err != nil {
-		return nil // it has just ended, or is another user's
+		return nil // the step has just ended or belongs to another user
 	}
 	var g api.Grant
 	if wire.Decode(start.Grant, &g) != nil {
@@ -184,7 +198,8 @@ func liveUse(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse
 	}
 }
 
-// wantsStep tells whether a step is one of those that were named.
+// isStepSelected reports whether refs select the step. A reference without a step selects regular
+// steps, and with all also special steps such as batch.
 func wantsStep(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) bool {
 	for i := range refs {
 		if !refers(&refs[i], r) {
@@ -200,7 +215,7 @@ func wantsStep(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) boo
 	return false
 }
 
-// namesStep tells whether a step of the job was named.
+// hasStepRef reports whether refs name a specific step of the job.
 func namesStep(refs []api.JobRef, r *api.JobRecord) bool {
 	for i := range refs {
 		if refs[i].HasStep && refers(&refs[i], r) {

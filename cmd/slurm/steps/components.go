@@ -12,10 +12,10 @@ import (
 	"muster/job"
 )
 
-// readComponents reads the command line of srun or salloc: options and program,
-// and with words ":" those of further components (srun(1), heterogeneous jobs).
-// Options that are not of one component hold for the later ones, too. With an error
-// about an option comes the component that has it.
+// parseStepCommand parses the command line of srun or salloc: options and a program, followed by
+// further heterogeneous job components after each ":" (see srun(1)). Options that are not
+// per-component carry over to later components. For an invalid option value it returns the
+// affected component along with the error.
 func readComponents(in *cli.Invocation, p opt.Program) (*StepCommand, error) {
 	input := &opt.Input{Program: p, Now: in.Now(), Dir: in.Dir, UID: in.UID, InJob: jobOfEnvironment(in) != "", ReadFile: os.ReadFile}
 	var first *StepCommand
@@ -59,8 +59,8 @@ func readWords(in *cli.Invocation, input *opt.Input) (*StepCommand, error) {
 	return first, nil
 }
 
-// cutComponent cuts a component's program at the next ":". The command of salloc
-// is that of all its components, and may have such a word itself.
+// cutComponent splits words at the next ":" into this component's program and the remaining
+// components. salloc has one command for all components, which may itself contain a ":".
 func cutComponent(words []string, p opt.Program) (args, rest []string, more bool) {
 	at := slices.Index(words, ":")
 	if at < 0 || p == opt.Salloc && at > 0 {
@@ -69,8 +69,8 @@ func cutComponent(words []string, p opt.Program) (args, rest []string, more bool
 	return words[:at], words[at+1:], true
 }
 
-// sharePrograms: a component without a program runs that of the next one; the
-// command of salloc stands in the last.
+// inheritPrograms gives each component without a program that of the next component. salloc's
+// command is given with the last one.
 func (c *StepCommand) sharePrograms() {
 	all := c.components()
 	for i := len(all) - 2; i >= 0; i-- {
@@ -80,19 +80,20 @@ func (c *StepCommand) sharePrograms() {
 	}
 }
 
-// components are all of the command line, this one first.
+// components returns all components of the command line, starting with c.
 func (c *StepCommand) components() []*StepCommand {
 	return append([]*StepCommand{c}, c.more...)
 }
 
-// group is one step of several that run as one application.
+// hetGroup assigns a command to one heterogeneous job component. The steps of all groups run as
+// one application.
 type group struct {
 	command *StepCommand
-	offset  uint32 // of the component in its heterogeneous job
+	offset  uint32 // index of the component in its heterogeneous job
 }
 
-// groups says which component of the job runs which command: those that
-// --het-group names, else the first command in the first component, and so on.
+// assignGroups assigns the commands to the job's components: to those that --het-group names, or
+// else the first command to the first component and so on. The result is sorted by offset.
 func (c *StepCommand) groups() ([]group, error) {
 	var out []group
 	for i, one := range c.components() {
@@ -120,8 +121,8 @@ func (c *StepCommand) groups() ([]group, error) {
 	return out, nil
 }
 
-// onOwnNodes makes a component of a step in a job that is not heterogeneous: it
-// gets nodes that no earlier component has.
+// useDisjointNodes sets up a component of a step in a job that is not heterogeneous, so that it
+// avoids the nodes in used.
 func (c *StepCommand) onOwnNodes(r *api.JobRecord, used []string) error {
 	o := *c.o
 	c.o = &o
@@ -142,8 +143,8 @@ func (c *StepCommand) onOwnNodes(r *api.JobRecord, used []string) error {
 	return nil
 }
 
-// hetEnvironment is what an allocation's environment says of the components of a
-// heterogeneous job.
+// hetEnvironment returns the component data for the environment of a heterogeneous job's
+// allocation.
 func hetEnvironment(records []*api.JobRecord) env.HetJob {
 	h := env.HetJob{Size: uint32(len(records))}
 	for _, r := range records {
@@ -157,7 +158,7 @@ func hetEnvironment(records []*api.JobRecord) env.HetJob {
 	return h
 }
 
-// jobOf is the id that a heterogeneous job is known by: its leader's.
+// leaderID returns the ID of r's heterogeneous job leader, or r's own ID for a regular job.
 func jobOf(r *api.JobRecord) job.ID {
 	if r.Het.Leader != 0 {
 		return r.Het.Leader

@@ -13,8 +13,8 @@ import (
 	"muster/api"
 )
 
-// mpiTypes is what --mpi=list prints. PMIx needs the program muster-pmix on the nodes; it is
-// left out on a host that is one, by its other programs, and lacks that.
+// mpiTypes returns the output of --mpi=list. PMIx needs muster-pmix on the nodes, so it is omitted
+// if this host looks like a node (it has muster-shepherd) but lacks that program.
 func mpiTypes() string {
 	text := "MPI plugin types are...\n\tnone\n\tpmi2\n"
 	self, err := os.Executable()
@@ -29,44 +29,45 @@ func mpiTypes() string {
 	return text + "\tpmix\n"
 }
 
-// program is an MPI program, of one step or several. Its nodes meet through srun.
+// application is the program that one srun runs, as one step or as one step per heterogeneous job
+// component. For an MPI program, srun is the rendezvous point of the PMI fences between its nodes.
 type program struct {
-	count    int // steps
+	count    int // number of steps
 	nodes    uint32
-	mu       sync.Mutex          // of what follows
-	steps    []*stepIO           // that run
-	meetings map[string]*meeting // to which not all have come
-	answers  []*api.StepInput    // those that not all nodes have, for when a connection is lost
-	number   uint64              // of the last answer
-	had      map[uint32]uint64   // by node, the last answer that it has
-	met      bool                // its processes have spoken: it is one of MPI indeed
+	mu       sync.Mutex          // guards the fields below
+	steps    []*stepIO           // steps that have been launched
+	meetings map[string]*meeting // incomplete fences, by name
+	answers  []*api.StepInput    // results not yet acknowledged by all nodes, for resending
+	number   uint64              // sequence number of the last result
+	had      map[uint32]uint64   // last result acknowledged, by node
+	met      bool                // a fence was seen, so this is an MPI program
 	aborted  bool
-	spawns   map[string]bool // meetings with programs that are being started
-	children []*exec.Cmd     // the sruns of those
-	living   int             // of them
-	code     int             // the highest exit code of them
-	waiting  sync.WaitGroup  // for them
+	spawns   map[string]bool // names of the spawn requests seen
+	children []*exec.Cmd     // srun processes of spawned programs
+	living   int             // number of children still running
+	code     int             // highest exit code of the children
+	waiting  sync.WaitGroup  // waits for the children
 
-	status    int       // the highest exit status of a task, signals aside
-	countdown sync.Once // of --wait
+	status    int       // highest exit status of a task, ignoring signals
+	countdown sync.Once // starts the --wait timer
 }
 
-// meeting is what has been brought to one so far.
+// pendingFence collects the contributions to one PMI fence.
 type meeting struct {
-	*api.Meeting          // as the first has said it, with the pairs of all
-	come         []uint32 // nodes that were there
+	merged *api.Meeting // the first node's message, with the key-value pairs of all nodes
+	come   []uint32     // nodes that have reached the fence
 }
 
-// full tells whether nobody is waited for any more.
+// isComplete reports whether all expected nodes have reached the fence.
 func (p *program) full(g *meeting) bool {
-	want := int(g.Nodes)
+	want := int(g.merged.Nodes)
 	if want == 0 {
 		want = int(p.nodes)
 	}
 	return len(g.come) >= want
 }
 
-// newProgram joins steps, one for each component, to one program.
+// newApplication combines the steps, one per component, into an application.
 func newProgram(steps ...*stepIO) *program {
 	p := &program{count: len(steps), meetings: map[string]*meeting{}, had: map[uint32]uint64{}, spawns: map[string]bool{}}
 	for _, s := range steps {
@@ -76,10 +77,12 @@ func newProgram(steps ...*stepIO) *program {
 	return p
 }
 
-// single tells whether the program is one step.
+// isSingleStep reports whether the application consists of one step. It is true for a nil
+// application.
 func (p *program) single() bool { return p == nil || p.count == 1 }
 
-// join adds a step that runs now.
+// addStep registers a step that has been launched, and aborts it if the application was already
+// aborted.
 func (p *program) join(s *stepIO) {
 	if p == nil {
 		return
@@ -94,7 +97,7 @@ func (p *program) join(s *stepIO) {
 	}
 }
 
-// repeat gives a step the answers again that a node may lack: one that has them takes no notice.
+// resendResults sends the unacknowledged fence results to a step again. Nodes ignore duplicates.
 func (p *program) repeat(s *stepIO) {
 	if p == nil {
 		return
@@ -106,9 +109,10 @@ func (p *program) repeat(s *stepIO) {
 	}
 }
 
-// meet takes what a node brings to a meeting, and when enough have come gives all of it to
-// all nodes. All hear of meetings in the same order. What comes a second time is from a node
-// whose daemon was started anew.
+// handleFence records a node's contribution to a fence and, once the fence is complete, sends the
+// merged result to all nodes. All nodes receive results in the same order. Duplicate
+// contributions, which a restarted noded sends, are ignored. Abort and spawn requests arrive the
+// same way.
 func (p *program) meet(node uint32, m *api.Meeting) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -125,21 +129,22 @@ func (p *program) meet(node uint32, m *api.Meeting) {
 		g := p.meetings[m.Name]
 		switch {
 		case g == nil:
-			g = &meeting{Meeting: m}
+			g = &meeting{merged: m}
 			p.meetings[m.Name] = g
 		case slices.Contains(g.come, node):
 			return
 		default:
-			g.Pairs = append(g.Pairs, m.Pairs...)
+			g.merged.Pairs = append(g.merged.Pairs, m.Pairs...)
 		}
 		g.come = append(g.come, node)
 		if p.full(g) {
-			p.answer(g)
+			p.answer(g.merged)
 		}
 	}
 }
 
-// left notes that all processes of a node have ended: it needs no answers any more.
+// nodeDone records that all processes on a node have exited, so that it needs no more fence
+// results.
 func (p *program) left(node uint32) {
 	if p == nil {
 		return
@@ -149,8 +154,8 @@ func (p *program) left(node uint32) {
 	p.has(node, math.MaxUint64)
 }
 
-// has notes the last answer that a node has, and forgets those that all have; the caller
-// holds the lock.
+// acknowledge records the last result that a node has received and discards the results that all
+// nodes have. The caller must hold the lock.
 func (p *program) has(node uint32, number uint64) {
 	if number <= p.had[node] {
 		return
@@ -166,12 +171,13 @@ func (p *program) has(node uint32, number uint64) {
 	p.answers = slices.Clone(p.answers[max(0, len(p.answers)-int(p.number-least)):])
 }
 
-// answered tells whether a meeting is over that not all nodes have heard of.
+// hasPendingResult reports whether the named fence is complete but not yet acknowledged by all
+// nodes.
 func (p *program) answered(name string) bool {
 	return slices.ContainsFunc(p.answers, func(a *api.StepInput) bool { return a.Meeting.Name == name })
 }
 
-// abort ends the program and says why; the caller holds the lock.
+// abort prints reason and terminates the application. The caller must hold the lock.
 func (p *program) abort(why string) {
 	if !p.aborted {
 		p.steps[0].c.In.Errorf("%s", why)
@@ -179,8 +185,9 @@ func (p *program) abort(why string) {
 	p.terminate((*stepIO).abort)
 }
 
-// answer gives all nodes what was brought to a meeting.
-func (p *program) answer(g *meeting) {
+// broadcastResult sends the result of a fence to all nodes, in several messages if necessary. The
+// caller must hold the lock.
+func (p *program) answer(g *api.Meeting) {
 	delete(p.meetings, g.Name)
 	for more := true; more; {
 		var part []string
@@ -195,7 +202,7 @@ func (p *program) answer(g *meeting) {
 	}
 }
 
-// cutPairs cuts off as many pairs as go into one message, at least one.
+// cutPairs splits off as many key-value pairs as fit in one message, and at least one.
 func cutPairs(pairs []string) (part, rest []string) {
 	size := 0
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -207,7 +214,7 @@ func cutPairs(pairs []string) (part, rest []string) {
 	return pairs, nil
 }
 
-// mpi is how the tasks find each other: by --mpi, or as the site has it; "" for not at all.
+// mpiType returns the step's MPI plugin type, from --mpi or the cluster's default, or "" for none.
 func (s *stepIO) mpi() string {
 	if mpi := cmp.Or(s.c.o.Step.MPI, s.grant.MPI); mpi != "none" {
 		return mpi
@@ -215,8 +222,8 @@ func (s *stepIO) mpi() string {
 	return ""
 }
 
-// shareMPI: the --mpi of one component, the last that has it, is that of all. It tells
-// whether one has.
+// shareMPI applies the MPI type of the last component that has one to all components, and reports
+// whether there is one.
 func shareMPI(steps []*stepIO) bool {
 	mpi, kill := "", ""
 	for _, s := range steps {
@@ -237,7 +244,7 @@ func shareMPI(steps []*stepIO) bool {
 	return true
 }
 
-// world says where the processes of several steps are, numbered through.
+// buildWorld returns the layout of all steps' tasks, with ranks numbered across the steps.
 func world(steps []*stepIO) *api.World {
 	w := &api.World{Name: steps[0].id()[len("StepId="):], Secret: steps[0].start.Secret()}
 	for i, s := range steps {

@@ -20,8 +20,8 @@ import (
 	"muster/job"
 )
 
-// Salloc gets an allocation, runs a command beside it and gives it back:
-// salloc(1).
+// Salloc implements salloc(1), which obtains an allocation, runs a command on the local host and
+// then releases the allocation.
 func Salloc(in *cli.Invocation) int {
 	c, code := newStepCommand(in, opt.Salloc)
 	if c == nil {
@@ -63,17 +63,18 @@ func Salloc(in *cli.Invocation) int {
 	return c.beside(a)
 }
 
-// ring rings the bell of a terminal: if it was asked for, or if the allocation
-// let wait for more than ten seconds (salloc(1), --bell).
+// ringBell rings the terminal bell if --bell was given or the allocation took more than ten
+// seconds. See salloc(1).
 func (c *StepCommand) ring(waited time.Duration) {
 	run := &c.o.Step
-	if !run.NoBell && (run.Bell || waited > 10*time.Second) && cli.IsTerminal(os.Stdout) {
-		fmt.Fprint(os.Stdout, "\a") // c.in.stdout takes control characters out
+	wanted := !run.NoBell && (run.Bell || waited > 10*time.Second)
+	if wanted && cli.IsTerminal(os.Stdout) {
+		fmt.Fprint(os.Stdout, "\a") // c.In.Stdout would replace the control character
 	}
 }
 
-// ReasonOf is the system's reason for an error, as the C library writes it: with
-// a capital letter.
+// Strerror returns the message of the system error in err, capitalized as strerror(3) does. For
+// other errors it returns err.Error().
 func ReasonOf(err error) string {
 	var why syscall.Errno
 	if !errors.As(err, &why) {
@@ -83,11 +84,12 @@ func ReasonOf(err error) string {
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// beside runs the command where salloc stands, until it ends.
+// runLocalCommand runs salloc's command on this host, releases the allocation when it exits and
+// returns the exit code.
 func (c *StepCommand) beside(a *Allocation) int {
 	in := c.In
 	cmd := exec.Command(c.args[0], c.args[1:]...)
-	if errors.Is(cmd.Err, exec.ErrDot) { // the user's own PATH names this directory
+	if errors.Is(cmd.Err, exec.ErrDot) { // allow it: the user put this directory in PATH
 		cmd.Err = nil
 	}
 	cmd.Env = append(a.Environment(in.Environ), submit.ToldByOptions(c.o)...)
@@ -113,12 +115,12 @@ func (c *StepCommand) beside(a *Allocation) int {
 	go func() {
 		for sig := range signals {
 			switch sig {
-			case syscall.SIGINT, syscall.SIGQUIT: // the terminal sends them to the command itself
+			case syscall.SIGINT, syscall.SIGQUIT: // the terminal delivers these to the command directly
 			case syscall.SIGHUP:
 				cmd.Process.Signal(sig)
 				close(hungUp)
 				return
-			default: // the allocation is given back, which watchEnd sees
+			default: // release the allocation; watchAllocation notices
 				c.revoke(a.ID)
 			}
 		}
@@ -126,7 +128,7 @@ func (c *StepCommand) beside(a *Allocation) int {
 	var err error
 	select {
 	case err = <-ended:
-	case <-hungUp: // salloc(1), SIGNALS: the command is not waited for
+	case <-hungUp: // do not wait for the command; see SIGNALS in salloc(1)
 		over.Store(true)
 		c.relinquish(a.ID, 0, uint8(syscall.SIGHUP))
 		return 0
@@ -138,7 +140,7 @@ func (c *StepCommand) beside(a *Allocation) int {
 		sig = uint8(status.Signal())
 		code = 1
 		if slices.Contains([]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGKILL}, status.Signal()) {
-			code = 0 // its user sent it, most likely
+			code = 0 // most likely sent by the user
 		}
 	}
 	over.Store(true)
@@ -153,26 +155,27 @@ func (c *StepCommand) beside(a *Allocation) int {
 	return code
 }
 
-// watchEnd says when the allocation has ended by itself: at its time limit, by scancel,
-// or with a node. The command goes on unless --kill-command names a signal for it.
+// watchAllocation prints the job's notices and reports when the allocation ends from outside: by
+// time limit, scancel or node failure. The command keeps running unless --kill-command names a
+// signal for it.
 func (c *StepCommand) watchEnd(id job.ID, p *os.Process, revoked, over *atomic.Bool) {
 	notices := func(chunk []byte) error {
 		var reply api.WaitReply
 		if err := wire.Decode(chunk, &reply); err == nil && reply.Notice != "" {
-			fmt.Fprintf(&cli.Visible{To: c.In.Stderr}, "salloc: %s\n", reply.Notice) // another user may have written it
+			fmt.Fprintf(&cli.Visible{To: c.In.Stderr}, "salloc: %s\n", reply.Notice) // the text may come from another user
 		}
 		return nil
 	}
 	body := wire.Encode(nil, &api.WaitRequest{Job: id, Notices: true})
 	_, err := c.Client.Do(&api.Call{Method: api.MethodWaitJob, Body: body}, notices)
-	for errors.Is(err, api.ErrBroken) { // after a notice; the client has waited by then
+	for errors.Is(err, api.ErrBroken) { // the stream broke after a notice; the client has already backed off
 		_, err = c.Client.Do(&api.Call{Method: api.MethodWaitJob, Body: body}, notices)
 	}
 	if err != nil {
-		return // the connection is closed when the command has ended
+		return // the connection is closed once the command has exited
 	}
 	if over.Load() {
-		return // given back by salloc itself
+		return // salloc released the allocation itself
 	}
 	revoked.Store(true)
 	fmt.Fprintf(c.In.Stderr, "salloc: Job allocation %d has been revoked.\n", id)
@@ -180,13 +183,14 @@ func (c *StepCommand) watchEnd(id job.ID, p *os.Process, revoked, over *atomic.B
 		p.Signal(syscall.Signal(s))
 		return
 	}
-	// A program that a shell runs on the terminal is told; the shell stays, as salloc(1) says.
+	// Hang up the shell's foreground job but leave the shell itself running, as salloc(1)
+	// specifies.
 	if group, own := foreground(), syscall.Getpgrp(); group > 0 && group != own && group != p.Pid {
 		syscall.Kill(-group, syscall.SIGHUP)
 	}
 }
 
-// relinquish gives the allocation back.
+// relinquish releases the allocation and records the command's exit code or signal.
 func (c *StepCommand) relinquish(id job.ID, code uint32, sig uint8) {
 	c.note("Relinquishing job allocation %d", id)
 	client, err := c.In.Connect()
@@ -201,7 +205,7 @@ func (c *StepCommand) relinquish(id job.ID, code uint32, sig uint8) {
 	}
 }
 
-// execFailure is what salloc says of a command that it cannot run.
+// execFailureMessage returns salloc's message for a command that cannot be started.
 func execFailure(command string, err error) string {
 	if errors.Is(err, exec.ErrNotFound) {
 		return fmt.Sprintf("_fork_command: Unable to find command \"%s\"", command)

@@ -15,18 +15,26 @@ import (
 	"muster/job"
 )
 
-// SattachFlags is the grammar of sattach(1).
+// SattachFlags returns the options of sattach(1).
 func SattachFlags() []opt.Flag {
-	const r, n = opt.RequiredArg, opt.NoArg
+	const required = opt.RequiredArg
 	return []opt.Flag{
-		{Name: "error-filter", Arg: r}, {Name: "help", Short: 'h', Arg: n}, {Name: "input-filter", Arg: r, Refuse: "the input of a step stays with its srun"}, {Name: "label", Short: 'l', Arg: n},
-		{Name: "layout", Arg: n, Note: "with --distribution=arbitrary it numbers the tasks node by node"}, {Name: "output-filter", Arg: r}, {Name: "pty", Arg: n, Refuse: "a terminal belongs to one srun"}, {Name: "quiet", Short: 'Q', Arg: n},
-		{Name: "usage", Short: 'u', Arg: n}, {Name: "verbose", Short: 'v', Arg: n, Note: cli.Wordy}, {Name: "version", Short: 'V', Arg: n},
+		{Name: "error-filter", Arg: required, ArgName: "TASK", Help: "show only the standard error of this task"},
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "input-filter", Arg: required, ArgName: "TASK", Refuse: "a step's input stays with its srun"},
+		{Name: "label", Short: 'l', Help: "prefix each line with its task number"},
+		{Name: "layout", Help: "print which tasks run on which node, and exit", Note: "with --distribution=arbitrary, tasks are numbered node by node"},
+		{Name: "output-filter", Arg: required, ArgName: "TASK", Help: "show only the output of this task, and only its standard error unless --error-filter is given"},
+		{Name: "pty", Refuse: "a step's terminal stays with its srun"},
+		{Name: "quiet", Short: 'Q', Help: "ignored"},
+		{Name: "usage", Short: 'u', Help: "same as --help"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
 
-// Sattach shows the output of a running step, beginning with its last lines: sattach(1). The step's
-// input stays that of its srun.
+// Sattach implements sattach(1), which shows the output of a running step, starting with its most
+// recent lines. The step's input stays with its srun.
 func Sattach(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SattachFlags(), 1)
 	if !ok {
@@ -73,20 +81,20 @@ func Sattach(in *cli.Invocation) int {
 	s.only = o.only
 	code = s.run()
 	if s.ended < s.grant.Tasks {
-		fmt.Fprintf(in.Stderr, "sattach: the step has ended, or this end of it is lost: %d of %d tasks were seen to end\n", s.ended, s.grant.Tasks)
+		fmt.Fprintf(in.Stderr, "sattach: the step has ended or the connection to it was lost: %d of %d tasks were seen to exit\n", s.ended, s.grant.Tasks)
 	}
 	return code
 }
 
-// sattachOptions are those that say what is shown.
+// sattachOptions holds the options that select what sattach shows.
 type sattachOptions struct {
-	only   [2]int64 // the task whose output, and whose error output, is shown; -1: all
-	layout bool     // of the step, and nothing else
+	only   [2]int64 // task whose stdout and stderr are shown; -1 means all
+	layout bool     // print only the step's layout
 }
 
-// take reads the options. ended says that one of them was all that was wanted, or wrong.
+// apply applies the options. If stop is true, the command must exit with code.
 func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Given) (ended bool, code int) {
-	both := true // the error output is that of the same task
+	both := true // --output-filter also filters stderr unless --error-filter is given
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "output-filter", "error-filter":
@@ -106,8 +114,11 @@ func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Gi
 		case "layout":
 			o.layout = true
 		case "help", "usage":
-			cli.PrintFlags(in, "sattach [options] <jobid.stepid>", SattachFlags())
-			return true, 0
+			return true, cli.PrintHelp(in, cli.Help{
+				Usage:   "[OPTIONS...] job_id.step_id",
+				Summary: "Attach to a running job step and show its output.",
+				Flags:   SattachFlags(),
+			})
 		case "version":
 			return true, cli.PrintVersion(in)
 		}
@@ -118,17 +129,17 @@ func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Gi
 	return false, 0
 }
 
-// badStep is an error after which sattach says how it is called.
+// usageError is an error after which sattach prints its usage line.
 type badStep string
 
 func (e badStep) Error() string { return string(e) }
 
-// unreadableStep is a word that can't name a step, with the reason.
+// stepSyntaxError is an argument that is not a valid step ID, followed by the reason.
 type unreadableStep string
 
 func (e unreadableStep) Error() string { return string(e) }
 
-// whyUnreadable says what is wrong with a word that should be JOB.STEP.
+// diagnoseStepID returns Slurm's explanation of why word is not a valid JOB.STEP.
 func whyUnreadable(word string) unreadableStep {
 	id, step, _ := strings.Cut(word, ".")
 	id, task, array := strings.Cut(id, "_")
@@ -144,7 +155,8 @@ func whyUnreadable(word string) unreadableStep {
 	return unreadableStep(word + ": " + reason)
 }
 
-// askToLook gets the grant to look at a step. A task of an array and a component have ids of their own.
+// requestAttach obtains the grant to attach to a step. Array tasks and heterogeneous job
+// components are first resolved to their own job IDs.
 func (s *stepIO) askToLook(ref *api.JobRef) error {
 	request := &api.StepRequest{Job: ref.ID, Attach: true, Step: ref.Step}
 	if ref.HasTask || ref.HasHet || ref.SLUID != 0 {
@@ -161,7 +173,7 @@ func (s *stepIO) askToLook(ref *api.JobRef) error {
 	return err
 }
 
-// attachTo is the step that the words name.
+// parseStepArg parses sattach's single JOB.STEP argument.
 func attachTo(words []string) (*api.JobRef, error) {
 	if len(words) != 1 {
 		return nil, badStep("too many parameters")
@@ -178,7 +190,7 @@ func attachTo(words []string) (*api.JobRef, error) {
 	return &refs[0], nil
 }
 
-// printLayout says which tasks of a step are on which node.
+// printLayout prints which tasks of a step run on which node.
 func printLayout(in *cli.Invocation, g *api.Grant) {
 	names := make([]string, len(g.Nodes))
 	for i := range g.Nodes {

@@ -18,11 +18,15 @@ import (
 	"muster/job"
 )
 
-// sbcastScript puts standard input into a file, first under another name, so
-// that nobody sees half of it. Its arguments are name, whether a file may be
-// replaced, mode, time of change (or nothing), the name in a directory, and anything if
-// the name ends in that of the node. With a seventh, the file is a library of that name of the
-// program that was copied before, or makeDirectory.
+// sbcastScript runs on each node and writes its standard input to a file. It writes under a
+// temporary name and renames, so that no partial file is visible. Its arguments are:
+//   - $1: the destination
+//   - $2: "force" to replace an existing file
+//   - $3: the file mode
+//   - $4: the modification time in Unix seconds, or empty
+//   - $5: the file name to use if the destination is a directory
+//   - $6: if not empty, the node name is appended to the destination
+//   - $7: if set, the name of a library of the program copied before, or makeDirectory
 const sbcastScript = `set -e
 to=$1
 if [ -n "$6" ]; then to="$to$SLURMD_NODENAME"; fi
@@ -47,34 +51,40 @@ if [ -n "$4" ]; then touch -d "@$4" "$part"; fi
 mv -f "$part" "$to"
 trap - EXIT`
 
-// SbcastFlags is the grammar of sbcast(1).
+// SbcastFlags returns the options of sbcast(1).
 func SbcastFlags() []opt.Flag {
-	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
-		{Name: "compress", Short: 'C', Arg: o, Note: "without effect on what arrives: the file is sent as it is"},
-		{Name: "exclude", Arg: r},
-		{Name: "fanout", Short: 'F', Arg: r}, {Name: "treewidth", Arg: r},
-		{Name: "no-allocation", Short: 'Z', Arg: n, Refuse: "files are sent within a job"},
-		{Name: "nodelist", Short: 'w', Arg: r}, {Name: "force", Short: 'f', Arg: n},
-		{Name: "help", Arg: n}, {Name: "jobid", Short: 'j', Arg: r}, {Name: "preserve", Short: 'p', Arg: n},
-		{Name: "size", Short: 's', Arg: r, Note: "without effect: blocks have their own size"},
-		{Name: "send-libs", Arg: o},
-		{Name: "timeout", Short: 't', Arg: r, Note: "without effect: a lost node is known by its connection"},
-		{Name: "usage", Arg: n}, {Name: "verbose", Short: 'v', Arg: n}, {Name: "version", Short: 'V', Arg: n},
+		{Name: "compress", Short: 'C', Arg: optional, ArgName: "LIBRARY", Note: "ignored: the file is sent uncompressed"},
+		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + systemDirs + ")"},
+		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Help: "same as --treewidth"},
+		{Name: "treewidth", Arg: required, ArgName: "N", Help: "fan-out of the tree in which nodes forward the file"},
+		{Name: "no-allocation", Short: 'Z', Refuse: "files can be sent only within a job"},
+		{Name: "nodelist", Short: 'w', Arg: required, ArgName: "NODES", Help: "copy only to these nodes of the job"},
+		{Name: "force", Short: 'f', Help: "replace an existing destination file"},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "jobid", Short: 'j', Arg: required, ArgName: "JOB[.STEP]", Help: "copy to the nodes of this job or step (default: the current job)"},
+		{Name: "preserve", Short: 'p', Help: "preserve the mode and modification time of the source file"},
+		{Name: "size", Short: 's', Arg: required, ArgName: "SIZE", Note: "ignored: the block size is fixed"},
+		{Name: "send-libs", Arg: optional, ArgName: "yes|no", Help: "also copy the program's shared libraries, to DEST_libs"},
+		{Name: "timeout", Short: 't', Arg: required, ArgName: "SECONDS", Note: "ignored: a failed node is detected through its connection"},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "verbose", Short: 'v', Help: "print the parameters of the transfer"},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
 
-// broadcast is one call of sbcast.
+// sbcastCommand is one run of sbcast.
 type broadcast struct {
 	c                        *StepCommand
-	nodes                    []string // all of the job, if none is named
+	nodes                    []string // empty means all nodes of the job
 	force, preserve, verbose bool
-	libraries                bool   // are sent, too
-	exclude                  string // as libraries() has it
+	libraries                bool   // --send-libs
+	exclude                  string // --exclude; see sharedLibraries
 }
 
-// Sbcast copies a file to all nodes of an allocation: sbcast(1). It goes the way
-// of srun's input.
+// Sbcast implements sbcast(1), which copies a file to the nodes of an allocation. The file travels
+// the same way as srun's standard input.
 func Sbcast(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SbcastFlags(), 1)
 	if !ok {
@@ -114,7 +124,7 @@ func Sbcast(in *cli.Invocation) int {
 	return 0
 }
 
-// take reads an option; stop says that the command is over.
+// applyOption applies one option. If stop is true, the command must exit with code.
 func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
 	in := b.c.In
 	run := &b.c.o.Step
@@ -150,15 +160,18 @@ func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
 	case "jobid":
 		run.JobID = g.Value
 	case "help", "usage":
-		cli.PrintFlags(in, "sbcast [-fjpv] SOURCE DEST", SbcastFlags())
-		return 0, true
+		return cli.PrintHelp(in, cli.Help{
+			Usage:   "[OPTIONS...] SOURCE DEST",
+			Summary: "Copy a file to the nodes allocated to a job.",
+			Flags:   SbcastFlags(),
+		}), true
 	case "version":
 		return cli.PrintVersion(in), true
 	}
 	return 0, false
 }
 
-// send copies a file to the nodes of a job.
+// send copies source to dest on the nodes in request and returns the exit code.
 func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
 	in := b.c.In
 	f, err := os.Open(source)
@@ -199,8 +212,8 @@ func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
 	return 0
 }
 
-// targets are the hidden steps that receive the file: one for each component of a heterogeneous
-// job, unless --jobid names a component or a step.
+// targets returns the requests for the hidden steps that receive the file: one per component of a
+// heterogeneous job, unless --jobid names a component or a step.
 func (b *broadcast) targets(id job.ID) ([]*api.StepRequest, error) {
 	if err := b.c.connect(); err != nil {
 		return nil, err
@@ -213,7 +226,7 @@ func (b *broadcast) targets(id job.ID) ([]*api.StepRequest, error) {
 	switch {
 	case err != nil && strings.HasSuffix(err.Error(), slurm.TextNoSuchJob):
 		return nil, fmt.Errorf("Failed to load JobId=%d: '%s'", id, slurm.TextNoSuchJob)
-	case err != nil: // the step will be refused, with the reason
+	case err != nil: // the step request will fail and report the reason
 	case ref.HasStep && len(b.nodes) == 0:
 		nodes, err := b.c.nodesOfStep(id, ref.Step)
 		return []*api.StepRequest{copyStep(id, nodes)}, err
@@ -223,7 +236,8 @@ func (b *broadcast) targets(id job.ID) ([]*api.StepRequest, error) {
 	return []*api.StepRequest{copyStep(id, b.nodes)}, nil
 }
 
-// componentTargets covers each node of a heterogeneous job once, or each of --nodelist.
+// componentTargets returns step requests that cover each node of a heterogeneous job, or each node
+// in --nodelist, exactly once.
 func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, err error) {
 	covered := map[string]bool{}
 	for _, id := range ids {
@@ -244,18 +258,19 @@ func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, 
 	}
 	for _, name := range b.nodes {
 		if !covered[name] {
-			return nil, fmt.Errorf("node %s is not one of the job's: take it out of --nodelist", name)
+			return nil, fmt.Errorf("node %s is not allocated to the job: remove it from --nodelist", name)
 		}
 	}
 	return targets, nil
 }
 
-// copyStep asks for a hidden task on each of some nodes of a job; without names, on all.
+// newCopyRequest returns the request for a hidden step with one task on each of the given nodes,
+// or on all nodes of the job if there are none.
 func copyStep(id job.ID, nodes []string) *api.StepRequest {
 	return &api.StepRequest{Job: id, Name: "sbcast", TasksPerNode: 1, Nodes: nodes, Relative: -1, Overlap: true, Hidden: true}
 }
 
-// nodesOfStep names the nodes of a running step.
+// stepNodes returns the names of the nodes of a running step.
 func (c *StepCommand) nodesOfStep(id job.ID, step job.StepID) (names []string, err error) {
 	var reply api.StepReply
 	var grant api.Grant
@@ -271,7 +286,8 @@ func (c *StepCommand) nodesOfStep(id job.ID, step job.StepID) (names []string, e
 	return names, nil
 }
 
-// runHidden runs a step that is no step of the job's own.
+// runHidden runs c.args as a hidden step, which does not appear among the job's steps, and returns
+// the exit code.
 func (c *StepCommand) runHidden(request *api.StepRequest) int {
 	in := c.In
 	if err := c.connect(); err != nil {
@@ -283,7 +299,7 @@ func (c *StepCommand) runHidden(request *api.StepRequest) int {
 	if _, err := c.Client.Ask(api.MethodStep, request, &s.start.StepReply); err != nil {
 		text := strings.TrimSpace(err.Error())
 		if text == slurm.TextDenied {
-			text = slurm.TextInvalidUser // as Slurm calls it here
+			text = slurm.TextInvalidUser // Slurm's message in this case
 		}
 		in.Errorf("Slurm job %d lookup error: %s", request.Job, text)
 		return 255

@@ -1,5 +1,3 @@
-// Package steps runs programs on the nodes of a job, with all their input and output: srun,
-// salloc, sattach and sbcast.
 package steps
 
 import (
@@ -24,7 +22,8 @@ import (
 	"muster/job"
 )
 
-// Srun runs tasks in an allocation, which it asks for if it is in none: srun(1).
+// Srun implements srun(1), which runs tasks as a job step. Outside a job it first obtains an
+// allocation.
 func Srun(in *cli.Invocation) int {
 	c, code := newStepCommand(in, opt.Srun)
 	if c == nil {
@@ -36,7 +35,7 @@ func Srun(in *cli.Invocation) int {
 	}
 	if text := bindHelp(&c.o.Step); text != "" {
 		fmt.Fprint(in.Stdout, text)
-		return 1 // as Slurm
+		return 1 // as in Slurm
 	}
 	if c.o.Client.TestOnly && c.o.Step.JobID != "" {
 		return c.testJob()
@@ -64,9 +63,13 @@ func Srun(in *cli.Invocation) int {
 	if c.o.Step.Async && !c.isAsync() {
 		return c.runAsync(id)
 	}
-	if _, het := in.Getenv("SLURM_HET_SIZE"); het && id != 0 && c.o.Step.HetGroup == "" && c.o.Step.JobID == "" &&
-		len(c.more) == 0 && in.Env("SLURM_JOB_NODELIST") == "" {
-		c.o.Step.HetGroup = "0" // salloc's surroundings tell of each component by itself
+	_, inHetJob := in.Getenv("SLURM_HET_SIZE")
+	choseComponent := c.o.Step.HetGroup != "" || c.o.Step.JobID != "" || len(c.more) > 0
+	if inHetJob && id != 0 && !choseComponent {
+		// The environment of salloc has only per-component variables; default to the first component.
+		if in.Env("SLURM_JOB_NODELIST") == "" {
+			c.o.Step.HetGroup = "0"
+		}
 	}
 	several := len(c.more) > 0 || c.o.Step.HetGroup != ""
 	switch {
@@ -81,8 +84,8 @@ func Srun(in *cli.Invocation) int {
 	return c.runStep(id, c.surroundings(id))
 }
 
-// surroundings is the environment with the variables of the job, which are not there if
-// srun was called from outside of it.
+// jobEnvironment returns srun's environment, extended by the job's variables if srun was started
+// outside the job.
 func (c *StepCommand) surroundings(id job.ID) []string {
 	environ := c.In.Environ
 	if variable(environ, "SLURM_JOB_NODELIST") != "" || c.connect() != nil {
@@ -90,37 +93,38 @@ func (c *StepCommand) surroundings(id job.ID) []string {
 	}
 	r, err := c.lookUp(id)
 	if err != nil {
-		return environ // the step will be refused, with the reason
+		return environ // the step request will fail and report the reason
 	}
-	r.Name = "" // tasks see that of the step, as in Slurm
+	r.Name = "" // tasks see the step's name, as in Slurm
 	environ = (&Allocation{ID: id, Record: r}).Environment(environ)
-	if b := r.Array.Bounds; b != nil { // what an array has as a whole, as in Slurm; the job's id tells which task it is
+	// As in Slurm, set only the variables of the array as a whole; the job ID identifies the task.
+	if b := r.Array.Bounds; b != nil {
 		environ = append(environ, fmt.Sprintf("SLURM_ARRAY_TASK_COUNT=%d", b.Count), fmt.Sprintf("SLURM_ARRAY_TASK_MIN=%d", b.Min),
 			fmt.Sprintf("SLURM_ARRAY_TASK_MAX=%d", b.Max), fmt.Sprintf("SLURM_ARRAY_TASK_STEP=%d", b.Step))
 	}
 	return environ
 }
 
-// StepCommand is one call of srun or salloc.
+// StepCommand is one run of srun or salloc, or one heterogeneous job component of it.
 type StepCommand struct {
 	In       *cli.Invocation
 	o        *opt.Options
 	args     []string // the program and its arguments
 	Client   *api.Client
-	more     []*StepCommand // components after this one
-	number   job.StepID     // of the step, with numbered: that of its other components
+	more     []*StepCommand // the components after this one
+	number   job.StepID     // step ID shared with the other components, if hasStepID
 	numbered bool
-	told     []string // notes of the controller about the allocation
-	// allocated: the job that the step runs in was asked for by this command.
+	told     []string // controller messages about the allocation
+	// allocated is set if this command requested the allocation that the step runs in.
 	allocated bool
-	launched  *program // nil until there is a step
+	launched  *program // nil until a step exists
 
-	terminalTaken bool     // --pty has given srun's terminal to an earlier component
-	programLines  []string // of the file of --multi-prog
+	terminalTaken bool     // an earlier component has srun's terminal (--pty)
+	programLines  []string // lines of the --multi-prog file
 }
 
-// newStepCommand reads the command line; nil with an exit code if there is
-// nothing more to do.
+// newStepCommand parses and validates the command line. If it returns nil, the command must exit
+// with the returned code.
 func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 	s := &submit.Submission{In: in}
 	c, err := readComponents(in, p)
@@ -129,7 +133,12 @@ func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 	}
 	switch act := &c.o.Client; {
 	case act.Help:
-		return nil, cli.PrintOptions(in, p)
+		if p == opt.Salloc {
+			return nil, cli.PrintJobHelp(in, p, "[OPTIONS...] [command [args...]]",
+				"Obtain a job allocation, run a command (by default a shell) and release the allocation when it exits.")
+		}
+		return nil, cli.PrintJobHelp(in, p, "[OPTIONS...] executable [args...]",
+			"Run parallel tasks as a step of the current job, or in a new allocation.")
 	case act.Usage:
 		cli.PrintUsage(in, "[command [args...]]", cli.JobFlags(p))
 		return nil, 0
@@ -143,13 +152,13 @@ func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 		s.Warnings = append(s.Warnings, one.o.Warnings...)
 	}
 	if c.isAsync() {
-		s.Warnings = nil // the srun that began this one has said them
+		s.Warnings = nil // the parent srun has already printed them
 	}
-	s.Warn(c.o.Client.Quiet && p != opt.Srun) // srun says them with --quiet, too
+	s.Warn(c.o.Client.Quiet && p != opt.Srun) // srun prints warnings even with --quiet
 	return c, 0
 }
 
-// currentJob is the allocation that srun is in, or is told to use; 0 if none.
+// currentJob returns the job given with --jobid or in the environment, or 0 if there is none.
 func (c *StepCommand) currentJob() (job.ID, error) {
 	text := c.o.Step.JobID
 	if text == "" {
@@ -176,9 +185,9 @@ func (c *StepCommand) currentJob() (job.ID, error) {
 	return r.ID, nil
 }
 
-// failTest is fail for a command that may only have tested whether a job would be
-// taken: there the cluster's reasons have a line of another form, also those that
-// are known without asking it.
+// reportOptionError prints an option error and returns the exit code. With --test-only, a
+// rejection that Slurm's controller would make is printed as "allocation failure", even though it
+// was detected locally.
 func failTest(s *submit.Submission, err error, testOnly bool) int {
 	var option *opt.OptionError
 	errors.As(err, &option)
@@ -192,7 +201,7 @@ func failTest(s *submit.Submission, err error, testOnly bool) int {
 	return option.Code
 }
 
-// jobOfEnvironment is the allocation that the environment names; "" if none.
+// jobIDFromEnv returns the job ID in the environment, or "".
 func jobOfEnvironment(in *cli.Invocation) string {
 	if id := in.Env("SLURM_JOB_ID"); id != "" {
 		return id
@@ -200,7 +209,7 @@ func jobOfEnvironment(in *cli.Invocation) string {
 	return in.Env("SLURM_JOBID")
 }
 
-// connect connects to the agent, once.
+// connect connects to the agent, unless c is already connected.
 func (c *StepCommand) connect() error {
 	if c.Client != nil {
 		return nil
@@ -213,18 +222,20 @@ func (c *StepCommand) connect() error {
 	return nil
 }
 
-// stepRequest is what the options ask of a step.
+// stepRequest builds the request for a step in job id from the options.
 func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	q := &c.o.Job
 	run := &c.o.Step
-	// Of nodes that srun has alone, a step of a given number of tasks takes only the CPUs for these.
+	// On exclusively allocated nodes, a step with a given task count takes only the CPUs for those
+	// tasks.
 	exclusive := c.o.WasSet("exclusive") == opt.FromCommandLine && q.Place.Sharing != job.ShareDefault && !run.ShareNodes
 	counted := c.o.TaskCount || q.Size.TasksPerNode > 0 || c.o.WasSet("cpus-per-task") != opt.Unset
+	exactByExclusive := exclusive && (!c.allocated || counted)
 	r := &api.StepRequest{
 		Job: id, Name: q.Name, MinNodes: q.Size.MinNodes, MaxNodes: q.Size.MaxNodes,
 		CPUsPerTask: uint32(q.Size.CPUsPerTask), TasksPerNode: uint32(q.Size.TasksPerNode), Nodes: q.Place.Nodes,
 		Exclude: q.Place.Exclude, Relative: run.Relative, Memory: q.Memory, Gres: q.Gres, Dist: q.Place.Dist,
-		Exact:   run.Exact || exclusive && (!c.allocated || counted),
+		Exact:   run.Exact || exactByExclusive,
 		Overlap: run.Overlap, Overcommit: q.Size.Overcommit, Immediate: run.Immediate >= 0,
 		Step: c.number, Numbered: c.numbered, PID: uint32(os.Getpid()), Ports: run.Ports,
 		Line:  submit.SubmitLine(c.In.Name, c.In.Args),
@@ -236,7 +247,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	if !c.allocated && c.o.WasSet("time") != opt.Unset {
 		r.Limit = q.Timing.Limit
 	}
-	if run.Launcher { // what it is to use is its own affair
+	if run.Launcher { // an external launcher manages resources itself
 		r.CPUsPerTask = 0
 		r.TasksPerNode = 0
 		r.Memory = job.Memory{}
@@ -247,13 +258,14 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		r.Gres.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
 	}
 	if n := q.Size.TasksPerGPU; n > 0 && r.Gres.Bind == "" {
-		r.Gres.Bind = "single:" + strconv.Itoa(int(n)) // srun(1), --ntasks-per-gpu
+		r.Gres.Bind = "single:" + strconv.Itoa(int(n)) // see --ntasks-per-gpu in srun(1)
 	}
 	if c.o.TaskCount {
 		r.Tasks = q.Size.Tasks
 	}
-	// A job that only says how many CPUs a task needs has as many tasks as fit.
-	r.Fill = !c.o.TaskCount && (!c.allocated || exclusive) && !run.Launcher && c.o.WasSet("cpus-per-task") != opt.Unset
+	// If only the CPUs per task are given, run as many tasks as fit.
+	onlyCPUsPerTask := !c.o.TaskCount && c.o.WasSet("cpus-per-task") != opt.Unset
+	r.Fill = onlyCPUsPerTask && !run.Launcher && (!c.allocated || exclusive)
 	r.GPUsOfJob = c.o.WasSet("gpus") == opt.FromEnvironment
 	r.NoDevices = !c.allocated && c.noDevices()
 	if !c.allocated {
@@ -267,7 +279,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	}
 	c.fitTasksPerNode(r)
 	if c.o.WasSet("ntasks-per-node") == opt.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
-		r.TasksPerNode = 0 // of the job; the count given here wins
+		r.TasksPerNode = 0 // inherited from the job; the explicit task count wins
 	}
 	if c.o.WasSet("cpus-per-task") == opt.FromCommandLine && c.o.WasSet("exact") == opt.Unset {
 		r.Exact = true // srun(1): -c implies --exact
@@ -275,20 +287,22 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	return r
 }
 
-// shownFile is the pattern of a file of the tasks, as the record of the step has it: with its
-// directory, unless it is a word such as none or the number of a task.
+// recordedPath returns an I/O file pattern as the step record shows it: as an absolute path,
+// unless it is a keyword such as "none" or a task number.
 func (c *StepCommand) shownFile(pattern string) string {
 	_, task := opt.TaskNumber(pattern)
-	if meansAll(pattern) || task || pattern == "none" || filepath.IsAbs(pattern) {
+	isKeyword := meansAll(pattern) || pattern == "none"
+	if isKeyword || task || filepath.IsAbs(pattern) {
 		return pattern
 	}
 	return filepath.Join(cmp.Or(c.o.Job.Batch.WorkDir, c.In.Dir), pattern)
 }
 
-// noDevices tells whether an option says that a step is to have none: --gres=none, --gpus=0.
+// requestsNoGRES reports whether the command line asks for a step without GRES, as with
+// --gres=none or --gpus=0.
 func (c *StepCommand) noDevices() bool {
 	if c.o.WasSet("gres") == opt.FromCommandLine && c.o.Job.Gres.NodeText == "" {
-		return true // whatever the environment says of the job's GPUs
+		return true // overrides the job's GPUs in the environment
 	}
 	for _, name := range []string{"gres", "gpus", "gpus-per-node"} {
 		if c.o.WasSet(name) == opt.FromCommandLine {
@@ -302,8 +316,9 @@ func (c *StepCommand) noDevices() bool {
 	return false
 }
 
-// fitTasksPerNode settles what --ntasks-per-node means beside the number of tasks that
-// the job has: with a number of nodes it gives another one, else it gives way.
+// reconcileTasksPerNode resolves conflicts between --ntasks-per-node and the task count. Together
+// with a node count it replaces a task count inherited from the job; otherwise it is dropped, with
+// a warning, if the tasks would not fit.
 func (c *StepCommand) fitTasksPerNode(r *api.StepRequest) {
 	if r.TasksPerNode == 0 {
 		return
@@ -319,7 +334,7 @@ func (c *StepCommand) fitTasksPerNode(r *api.StepRequest) {
 	}
 }
 
-// allocateAndRun gets an allocation, runs the step in it and gives it back.
+// allocateAndRun obtains an allocation, runs the step in it and releases it.
 func (c *StepCommand) allocateAndRun() int {
 	if c.o.Client.TestOnly {
 		return c.test()
@@ -328,7 +343,7 @@ func (c *StepCommand) allocateAndRun() int {
 	if a == nil {
 		return code
 	}
-	// the tasks are told what these came to
+	// The tasks' environment shows the values derived from these options instead.
 	a.Record.Request.Place.Hint = ""
 	a.Record.Request.Size.TasksPerGPU = 0
 	env := append(a.Environment(c.In.Environ), submit.ToldByOptions(c.o)...)
@@ -356,13 +371,13 @@ func (c *StepCommand) allocateAndRun() int {
 	return code
 }
 
-// leaveToJob takes away from a step's options what the allocation was made by.
+// clearJobOptions removes from the step's options those that only shaped the allocation.
 func (c *StepCommand) leaveToJob() {
 	q := &c.o.Job
 	q.Memory = job.Memory{}
 	q.Gres = job.GresRequest{PerTask: q.Gres.PerTask, Bind: q.Gres.Bind, Flags: q.Gres.Flags}
 	q.Place.Exclude = nil
-	if q.Place.Dist != "arbitrary" { // there the list says where each task goes
+	if q.Place.Dist != "arbitrary" { // with arbitrary, the node list places each task
 		q.Place.Nodes = nil
 	}
 	q.Size.MaxNodes = 0
@@ -372,14 +387,13 @@ func (c *StepCommand) leaveToJob() {
 	}
 }
 
-// alreadyEnded tells whether an allocation was not ended because it was over.
+// isAlreadyEnded reports whether err means that the allocation had already ended.
 func alreadyEnded(err error) bool {
 	var e *api.Error
 	return errors.As(err, &e) && (e.Kind == api.ErrState || e.Kind == api.ErrNotFound)
 }
 
-// runStep creates a step and runs its tasks; the exit code is the highest of
-// theirs.
+// runStep creates a step, runs its tasks and returns their highest exit code.
 func (c *StepCommand) runStep(id job.ID, environ []string) int {
 	if !c.fitsNodes(environ) {
 		return c.In.Failure()
@@ -396,7 +410,7 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 	}
 	if err == nil && c.isAsync() {
 		err = s.detach()
-		environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { // the tasks may call srun
+		environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { // the tasks may run srun themselves
 			return strings.HasPrefix(entry, asyncVariable+"=")
 		})
 	}
@@ -410,8 +424,9 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 	return s.program.outcome(s.runAround(environ, s.run))
 }
 
-// fitsNodes tells whether the allocation that srun is in has as many nodes as are asked for, without
-// those that are excluded. The number is also that of the allocation, in its environment.
+// checkNodeCount reports whether the current allocation has enough nodes for the step, not
+// counting excluded ones, and prints an error if not. A node count inherited from the environment
+// is checked only if nodes are excluded.
 func (c *StepCommand) fitsNodes(environ []string) bool {
 	has, err := strconv.Atoi(variable(environ, "SLURM_JOB_NUM_NODES"))
 	if err != nil || c.o.Step.JobID != "" {
@@ -447,8 +462,8 @@ func (c *StepCommand) fitsNodes(environ []string) bool {
 	return false
 }
 
-// beginStep gets a step from the controllers; nil if there is none. It belongs to
-// the connection, which the caller closes.
+// createStep obtains a step from the controller, or prints the error and returns nil. The step
+// belongs to the connection c.Client, which the caller must close.
 func (c *StepCommand) beginStep(id job.ID) *stepIO {
 	if err := c.connect(); err != nil {
 		c.In.Errorf("%v", err)
@@ -463,7 +478,7 @@ func (c *StepCommand) beginStep(id job.ID) *stepIO {
 	return s
 }
 
-// begin asks for the step.
+// obtainGrant requests the step and decodes the controller's grant.
 func (s *stepIO) begin(id job.ID) error {
 	request := s.c.stepRequest(id)
 	s.noDevices = request.NoDevices
@@ -474,12 +489,12 @@ func (s *stepIO) begin(id job.ID) error {
 		return err
 	}
 	if err := wire.Decode(s.start.Grant, s.grant); err != nil {
-		return fmt.Errorf("grant of the step: %w", err)
+		return fmt.Errorf("decode step grant: %w", err)
 	}
 	if request.Ports != 0 && s.grant.Ports.Count == 0 {
-		return errors.New("no ports were reserved; try again when all controllers are of a version that knows --resv-ports")
+		return errors.New("no ports were reserved; retry when all controllers run a version that supports --resv-ports")
 	}
-	if s.c.o.Step.MultiProg && s.grant.Tasks != request.Tasks { // the layout has settled their number
+	if s.c.o.Step.MultiProg && s.grant.Tasks != request.Tasks { // the layout determined the task count
 		if err := s.programs(s.grant.Tasks); err != nil {
 			return badPrograms{err}
 		}
@@ -487,17 +502,19 @@ func (s *stepIO) begin(id job.ID) error {
 	return nil
 }
 
-// patience is how long srun waits for room in its job before it says so (Slurm 26.05: the
-// controller's time limit, and some seconds).
+// stepWaitWarningDelay is how long srun waits for resources within its job before it prints a
+// message. Slurm 26.05 waits for the controller's timeout plus a few seconds.
 const patience = 2 * time.Minute
 
-// ask gets the step. Where it has to wait long for others of the job, srun says so.
+// requestStep requests the step. If other steps hold the resources, it waits unless --immediate
+// forbids that, and reports a long wait.
 func (s *stepIO) ask(request *api.StepRequest) error {
 	patient := !request.Immediate || s.c.o.Step.Immediate > 1
 	request.Immediate = true
 	_, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply)
 	var busy *api.Error
-	if !patient || !errors.As(err, &busy) || busy.Kind != api.ErrState || busy.Text != slurm.TextNodesBusy {
+	nodesBusy := errors.As(err, &busy) && busy.Kind == api.ErrState && busy.Text == slurm.TextNodesBusy
+	if !patient || !nodesBusy {
 		return err
 	}
 	if !s.c.o.Client.Quiet {
@@ -519,7 +536,8 @@ func (s *stepIO) ask(request *api.StepRequest) error {
 	return nil
 }
 
-// awaitStep waits for the step's resources; it returns busy when the time of --immediate is over.
+// waitForResources waits until the step is granted. It returns busy if the time given with
+// --immediate expires first.
 func (s *stepIO) awaitStep(request *api.StepRequest, busy error) error {
 	var limit <-chan time.Time
 	if seconds := s.c.o.Step.Immediate; seconds > 0 {
@@ -535,12 +553,12 @@ func (s *stepIO) awaitStep(request *api.StepRequest, busy error) error {
 	case err := <-done:
 		return err
 	case <-limit:
-		s.c.Client = api.New(client.Socket()) // the call keeps its connection until srun exits
+		s.c.Client = api.New(client.Socket()) // the pending RPC holds its connection until srun exits
 		return busy
 	}
 }
 
-// stepRefused prints why there is no step.
+// reportStepError prints why the step could not be created and returns the exit code.
 func (c *StepCommand) stepRefused(id job.ID, err error) int {
 	var programs badPrograms
 	if errors.As(err, &programs) {
@@ -568,7 +586,7 @@ func (c *StepCommand) stepRefused(id job.ID, err error) int {
 	return 1
 }
 
-// fatal prints an error that ends the command, and is its exit code.
+// fatalf prints a "fatal:" message in Slurm's style and returns exit code 1.
 func fatal(in *cli.Invocation, format string, args ...any) int {
 	fmt.Fprintf(in.Stderr, in.Name+": fatal: "+format+"\n", args...)
 	return 1

@@ -13,18 +13,18 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// TestStepOfOwnAllocation: what the allocation was asked for with is the step's.
+// A step in srun's own allocation gets the resources that the allocation was requested with.
 func TestStepOfOwnAllocation(t *testing.T) {
 	in := &cli.Invocation{Name: "srun", Args: []string{"--gres=gpu:1", "-c2", "true"}, Stderr: &bytes.Buffer{}, Getenv: func(string) (string, bool) { return "", false }, Dir: "/", Now: time.Now}
 	command, _ := newStepCommand(in, opt.Srun)
 	command.allocated = true
 	command.leaveToJob()
 	if r := command.stepRequest(7); r.NoDevices || r.Fill {
-		t.Errorf("the step has no devices, or as many tasks as fit: %+v", r)
+		t.Errorf("NoDevices or Fill is set, want neither: %+v", r)
 	}
 }
 
-// TestOptionsOfAllComponents: what is worked out of the options of the first component is worked out of the others', too.
+// The options of every component are finalized, not only those of the first.
 func TestOptionsOfAllComponents(t *testing.T) {
 	in := &cli.Invocation{Name: "salloc", Args: strings.Fields("--mem=100 : --mem=50 -w n3 true"), Stderr: &bytes.Buffer{}, Getenv: func(string) (string, bool) { return "", false }, Dir: "/", Now: time.Now}
 	command, _ := newStepCommand(in, opt.Salloc)
@@ -34,8 +34,8 @@ func TestOptionsOfAllComponents(t *testing.T) {
 	}
 }
 
-// TestStepsOfABatchJob: what srun asks for in a batch script, by the variables of the
-// job and its own options, as srun of 26.05 does.
+// Inside a batch script, srun combines the job's variables with its own options as Slurm 26.05
+// does.
 func TestStepsOfABatchJob(t *testing.T) {
 	shaped := map[string]string{"SLURM_JOB_ID": "7", "SLURM_NTASKS": "8", "SLURM_JOB_NUM_NODES": "2", "SLURM_NTASKS_PER_NODE": "4"}
 	wide := map[string]string{"SLURM_JOB_ID": "7", "SLURM_JOB_NUM_NODES": "2", "SLURM_CPUS_PER_TASK": "2"}
@@ -43,15 +43,15 @@ func TestStepsOfABatchJob(t *testing.T) {
 		job           map[string]string
 		options, want string
 	}{
-		{shaped, "", "8 tasks, 4 a node"},
-		{shaped, "-N1", "0 tasks, 4 a node"},
-		{shaped, "-N2 --ntasks-per-node=1", "0 tasks, 1 a node"},
-		{shaped, "--ntasks-per-node=1", "8 tasks, 0 a node, said"},
-		{shaped, "-N1 -n1", "1 tasks, 4 a node"},
-		{shaped, "--gres=none", "8 tasks, 4 a node, no devices"},
-		{map[string]string{"SLURM_JOB_ID": "7", "SLURM_GPUS": "2"}, "--gres=none", "0 tasks, 0 a node, no devices"},
-		{wide, "", "0 tasks, 0 a node, as many as fit"},
-		{wide, "-n1", "1 tasks, 0 a node, said"}, // that the job has more nodes,
+		{shaped, "", "8 tasks, 4 per node"},
+		{shaped, "-N1", "0 tasks, 4 per node"},
+		{shaped, "-N2 --ntasks-per-node=1", "0 tasks, 1 per node"},
+		{shaped, "--ntasks-per-node=1", "8 tasks, 0 per node, warning"},
+		{shaped, "-N1 -n1", "1 tasks, 4 per node"},
+		{shaped, "--gres=none", "8 tasks, 4 per node, no GRES"},
+		{map[string]string{"SLURM_JOB_ID": "7", "SLURM_GPUS": "2"}, "--gres=none", "0 tasks, 0 per node, no GRES"},
+		{wide, "", "0 tasks, 0 per node, as many as fit"},
+		{wide, "-n1", "1 tasks, 0 per node, warning"}, // the job has more nodes than tasks
 	} {
 		var said bytes.Buffer
 		getenv := func(name string) (string, bool) {
@@ -64,11 +64,11 @@ func TestStepsOfABatchJob(t *testing.T) {
 			t.Fatalf("srun %s: exit code %d: %s", c.options, code, said.String())
 		}
 		r := command.stepRequest(7)
-		got := fmt.Sprintf("%d tasks, %d a node", r.Tasks, r.TasksPerNode)
+		got := fmt.Sprintf("%d tasks, %d per node", r.Tasks, r.TasksPerNode)
 		for _, f := range []struct {
 			is   bool
 			text string
-		}{{said.Len() > 0, ", said"}, {r.Fill, ", as many as fit"}, {r.NoDevices, ", no devices"}} {
+		}{{said.Len() > 0, ", warning"}, {r.Fill, ", as many as fit"}, {r.NoDevices, ", no GRES"}} {
 			if f.is {
 				got += f.text
 			}
@@ -109,7 +109,7 @@ func TestExitLine(t *testing.T) {
 	}
 }
 
-// TestNoInput: where srun has no input its tasks open /dev/null themselves, and nothing is sent to them.
+// If srun's input is /dev/null, the tasks open it themselves and no input is forwarded.
 func TestNoInput(t *testing.T) {
 	null, err := os.Open(os.DevNull)
 	if err != nil {

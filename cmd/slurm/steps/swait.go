@@ -13,21 +13,26 @@ import (
 	"muster/job"
 )
 
-// SwaitFlags is the grammar of swait(1).
+// SwaitFlags returns the options of swait(1).
 func SwaitFlags() []opt.Flag {
 	return []opt.Flag{
-		{Name: "help", Short: 'h'}, {Name: "quiet", Short: 'Q'}, {Name: "timeout", Arg: opt.RequiredArg}, {Name: "usage"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "quiet", Short: 'Q', Help: "ignored: swait prints only errors"},
+		{Name: "timeout", Arg: opt.RequiredArg, ArgName: "SECONDS", Help: "exit with code 1 after this time (default: wait indefinitely)"},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
 
-// The exit codes of swait.
+// Exit codes of swait.
 const (
 	swaitTimedOut = 1
 	swaitFailed   = 2
 )
 
-// Swait waits until no step of a job runs, those of srun --async too: swait(1).
+// Swait implements swait(1), which waits until a job has no running steps, including those of srun
+// --async.
 func Swait(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SwaitFlags(), swaitFailed)
 	if !ok {
@@ -41,8 +46,11 @@ func Swait(in *cli.Invocation) int {
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "help", "usage":
-			cli.PrintFlags(in, "swait [OPTIONS...] [JOB[_TASK]]", SwaitFlags())
-			return 0
+			return cli.PrintHelp(in, cli.Help{
+				Usage:   "[OPTIONS...] [JOB[_TASK]]",
+				Summary: "Wait until all steps of a job, by default the current one, have finished.",
+				Flags:   SwaitFlags(),
+			})
 		case "version":
 			return cli.PrintVersion(in)
 		case "timeout":
@@ -54,11 +62,11 @@ func Swait(in *cli.Invocation) int {
 		}
 	}
 	if len(rest) > 1 {
-		return fail("too many words: one job at most can be waited for")
+		return fail("too many arguments: give at most one job")
 	}
 	name := cmp.Or(append(rest, in.Env("SLURM_JOB_SLUID"), in.Env("SLURM_JOB_ID"))...)
 	if name == "" {
-		return fail("no job is named, and SLURM_JOB_ID is not set")
+		return fail("no job given, and SLURM_JOB_ID is not set")
 	}
 	client, err := in.Connect()
 	if err != nil {
@@ -72,10 +80,11 @@ func Swait(in *cli.Invocation) int {
 	return stepsOver(in, client, id, timeout)
 }
 
-// stepsOver waits until no step of a job runs, and at most for a time unless that is 0.
+// waitForSteps waits until the job has no running steps and returns the exit code. A timeout of 0
+// means no limit.
 func stepsOver(in *cli.Invocation, client *api.Client, id job.ID, timeout time.Duration) int {
 	done := make(chan error, 1)
-	go func() { // ends with the command
+	go func() { // on timeout, this ends when the process exits
 		_, err := client.Ask(api.MethodWaitJob, &api.WaitRequest{Job: id, Steps: true}, &api.WaitReply{})
 		done <- err
 	}()
@@ -96,16 +105,17 @@ func stepsOver(in *cli.Invocation, client *api.Client, id job.ID, timeout time.D
 	}
 }
 
-// runningJob is the job, or the task of an array, that a name means. It must run.
+// lookupRunningJob returns the ID of the job or array task that name refers to, and fails if it is
+// not running.
 func runningJob(client *api.Client, name string) (job.ID, error) {
 	refs, err := slurm.ParseJobRefs(name)
 	switch {
 	case err != nil || refs[0].HasStep:
-		return 0, fmt.Errorf("%s is no job id", name)
+		return 0, fmt.Errorf("%s is not a job ID", name)
 	case refs[0].HasHet:
-		return 0, fmt.Errorf("%s: components of heterogeneous jobs have numbers of their own: name one of these", name)
+		return 0, fmt.Errorf("%s: give the heterogeneous job component's own job ID", name)
 	case len(refs) > 1:
-		return 0, fmt.Errorf("%s: name one task of the array", name)
+		return 0, fmt.Errorf("%s: give a single array task", name)
 	}
 	var list api.JobList
 	if err := cli.Read(client, api.MethodJobs, &api.JobQuery{Jobs: refs, AnyState: true}, &list); err != nil {
@@ -115,11 +125,11 @@ func runningJob(client *api.Client, name string) (job.ID, error) {
 	case len(list.Jobs) == 0:
 		return 0, fmt.Errorf("cannot load JobId=%s: Invalid job id specified", name)
 	case len(list.Jobs) > 1:
-		return 0, fmt.Errorf("JobId=%s has several parts: name one task, as %s_1", name, name)
+		return 0, fmt.Errorf("JobId=%s matches several jobs: give a single task, such as %s_1", name, name)
 	case list.Jobs[0].State == job.Pending:
-		return 0, fmt.Errorf("JobId=%s has not begun", name)
+		return 0, fmt.Errorf("JobId=%s has not started", name)
 	case !list.Jobs[0].State.Active():
-		return 0, fmt.Errorf("JobId=%s is over", name)
+		return 0, fmt.Errorf("JobId=%s has already ended", name)
 	}
 	return list.Jobs[0].ID, nil
 }

@@ -14,8 +14,8 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// rawTerminal hands the terminal of srun to the task's: keys go there as they
-// are. restore undoes it.
+// makeTerminalRaw puts srun's terminal into raw mode, so that keystrokes reach the task's terminal
+// unchanged. restore undoes that.
 func (s *stepIO) rawTerminal() (restore func()) {
 	if rows, columns, ok := windowSize(0); ok {
 		s.start.Rows = rows
@@ -44,8 +44,8 @@ func (s *stepIO) rawTerminal() (restore func()) {
 	}
 }
 
-// ownTerminal tells whether srun reads a terminal; without one the task of --pty gets none
-// either, and output without carriage returns, as in Slurm.
+// checkTerminal reports whether srun's standard input is a terminal. If not, it prints Slurm's
+// messages, and the --pty task runs without a terminal and without carriage returns in its output.
 func ownTerminal(in *cli.Invocation) bool {
 	if cli.IsTerminal(os.Stdin) {
 		return true
@@ -55,8 +55,8 @@ func ownTerminal(in *cli.Invocation) bool {
 	return false
 }
 
-// rawLines is for what srun itself has to say on a terminal that is raw: there a new line begins
-// below the end of the last.
+// crlfWriter translates LF to CRLF while the terminal is in raw mode, so that srun's own messages
+// start at the left margin.
 type rawLines struct {
 	to  io.Writer
 	raw atomic.Bool
@@ -74,11 +74,12 @@ func (w *rawLines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// backgroundPause is how long srun waits to see whether it is in the foreground again.
+// foregroundPollInterval is how often a background srun checks whether it is in the foreground
+// again.
 const backgroundPause = 200 * time.Millisecond
 
-// keyboard is a terminal as input. In the background srun gets none of it and goes on, where
-// reading would stop it: several may run there, and come back.
+// terminalReader reads from a terminal. While srun is in the background, Read waits instead of
+// failing or stopping the process, so that several sruns can run there and be brought back.
 type keyboard struct{ terminal *os.File }
 
 // Read implements io.Reader.
@@ -88,28 +89,29 @@ func (k keyboard) Read(b []byte) (int, error) {
 		if !errors.Is(err, syscall.EIO) || wrong > 0 {
 			return n, err
 		}
-		// It may have come to the foreground just now; the next time that is no excuse.
+		// srun may have just returned to the foreground, so tolerate one EIO there.
 		if !k.elsewhere() {
 			wrong++
 		}
 	}
 }
 
-// elsewhere tells whether the terminal is there for another job of the user's shell.
+// isBackground reports whether another process group is in the terminal's foreground.
 func (k keyboard) elsewhere() bool {
 	var front int32
 	errno := cli.TerminalCall(int(k.terminal.Fd()), syscall.TIOCGPGRP, unsafe.Pointer(&front))
 	return errno == 0 && int(front) != syscall.Getpgrp()
 }
 
-// windowSize is the size of a terminal.
+// terminalSize returns the size of the terminal fd; ok is false if it is unknown.
 func windowSize(fd int) (rows, columns uint16, ok bool) {
 	var size struct{ rows, columns, x, y uint16 }
 	errno := cli.TerminalCall(fd, syscall.TIOCGWINSZ, unsafe.Pointer(&size))
 	return size.rows, size.columns, errno == 0 && size.rows > 0
 }
 
-// foreground is the process group that reads the terminal, 0 if standard input is none.
+// foregroundGroup returns the terminal's foreground process group, or 0 if standard input is not a
+// terminal.
 func foreground() int {
 	var group int32
 	if cli.TerminalCall(0, syscall.TIOCGPGRP, unsafe.Pointer(&group)) != 0 {

@@ -1,4 +1,6 @@
-// Package submit takes jobs from users to the cluster: sbatch and scrontab.
+// Package submit implements sbatch and scrontab, the commands that submit batch jobs. Submission
+// carries one job from the command line to the controller; srun and salloc reuse it to report
+// errors and warnings.
 package submit
 
 import (
@@ -18,7 +20,7 @@ import (
 	"muster/job"
 )
 
-// Sbatch submits a batch job: sbatch(1).
+// Sbatch implements sbatch(1), which submits a batch job.
 func Sbatch(in *cli.Invocation) int {
 	s := &Submission{In: in, input: &opt.Input{
 		Program: opt.Sbatch, Now: in.Now(), Dir: in.Dir, UID: in.UID, ReadFile: os.ReadFile,
@@ -28,7 +30,7 @@ func Sbatch(in *cli.Invocation) int {
 	}
 	switch act := &s.first.Client; {
 	case act.Help:
-		return cli.PrintOptions(in, opt.Sbatch)
+		return cli.PrintJobHelp(in, opt.Sbatch, "[OPTIONS...] [script [args...]]", "Submit a batch script, read from a file or from standard input.")
 	case act.Usage:
 		cli.PrintUsage(in, "script [args...]", cli.JobFlags(opt.Sbatch))
 		return 0
@@ -48,22 +50,23 @@ func Sbatch(in *cli.Invocation) int {
 	return s.submit(request)
 }
 
-// Submission is one call of sbatch on its way to the controller.
+// Submission holds the state of one job submission, from parsing the command line to printing the
+// controller's response.
 type Submission struct {
 	In       *cli.Invocation
 	input    *opt.Input
-	cli      [][]opt.Given // by component
-	args     []string      // script and its arguments
-	first    *opt.Options  // environment and command line alone: what sbatch itself acts on
+	cli      [][]opt.Given // command-line options, per heterogeneous job component
+	args     []string      // the script and its arguments
+	first    *opt.Options  // options that sbatch needs before it reads the script
 	script   []byte
-	name     string // of the script, for messages
-	jobs     []*opt.Options
+	name     string         // script name, for messages
+	jobs     []*opt.Options // final options, per component
 	Warnings []string
-	noted    []string // see Notes
+	noted    []string // controller messages that were already printed
 }
 
-// readCommandLine splits the words at ":" into components and reads the options
-// of each.
+// parseCommandLine splits the arguments at ":" into heterogeneous job components and parses the
+// options of each.
 func (s *Submission) readCommandLine() error {
 	flags := s.input.Flags()
 	rest := s.In.Args
@@ -76,13 +79,13 @@ func (s *Submission) readCommandLine() error {
 		}
 		s.cli = append(s.cli, given)
 		if len(left) == 0 || left[0] != ":" {
-			s.args = slices.Clone(left) // the command line itself is recorded as it was typed
+			s.args = slices.Clone(left) // In.Args must stay as typed: it is recorded with the job
 			break
 		}
 		rest = left[1:]
 	}
 	for _, given := range s.cli {
-		try := opt.NewOptions(s.input) // a bad value is said before the script is looked for
+		try := opt.NewOptions(s.input) // report invalid values before looking for the script
 		for _, g := range given {
 			o := try
 			switch g.Flag.Name {
@@ -106,7 +109,7 @@ func (s *Submission) readCommandLine() error {
 	return nil
 }
 
-// readScript reads the script from its file, from --wrap or from stdin.
+// readScript reads the script from its file, from --wrap or from standard input.
 func (s *Submission) readScript() error {
 	switch {
 	case s.first.Client.Wrapped:
@@ -129,7 +132,7 @@ func (s *Submission) readScript() error {
 		}
 		defer f.Close()
 		data, err := cli.ReadBounded(f, "Script "+s.args[0])
-		if err != nil && !errors.Is(err, syscall.EISDIR) { // a directory is an empty script
+		if err != nil && !errors.Is(err, syscall.EISDIR) { // a directory counts as an empty script
 			return err
 		}
 		s.script = data
@@ -138,8 +141,8 @@ func (s *Submission) readScript() error {
 	return opt.CheckScript(s.script)
 }
 
-// openedName is the name of a script that can't be opened, as Slurm says it: where it
-// was found, if it was looked for.
+// scriptNameForError returns the name under which Slurm reports a script that cannot be opened:
+// the resolved path if the search found a file, otherwise the name as typed.
 func (s *Submission) openedName(path string) string {
 	name := s.args[0]
 	if _, err := os.Stat(path); err != nil || strings.HasPrefix(name, ".") {
@@ -148,9 +151,9 @@ func (s *Submission) openedName(path string) string {
 	return path
 }
 
-// recordedName is the name of the script that the job's record shows: with its
-// directory, which is that of --chdir if the command line has one, as typed if
-// it is not there or begins with a dot.
+// scriptNameForRecord returns the script name to store in the job record. That is the full path,
+// resolved against --chdir if the command line has it. The name stays as typed if it starts with a
+// dot or does not exist in that directory.
 func (s *Submission) recordedName(name, path string) string {
 	if strings.HasPrefix(name, ".") {
 		return name
@@ -173,8 +176,8 @@ func (s *Submission) recordedName(name, path string) string {
 	return name
 }
 
-// findScript looks for a script named without a slash in the working directory,
-// then in PATH.
+// findScript returns the path of a script. A name without a slash is searched in the working
+// directory and then in PATH.
 func (s *Submission) findScript(name string) string {
 	local := name
 	if !filepath.IsAbs(name) {
@@ -192,15 +195,15 @@ func (s *Submission) findScript(name string) string {
 	return local
 }
 
-// readable tells whether a plain file can be read by this user.
+// isReadableFile reports whether path is a regular file that this user can read.
 func readable(path string) bool {
 	st, err := os.Stat(path)
 	return err == nil && st.Mode().IsRegular() && syscall.Access(path, 4) == nil
 }
 
-// readComponents sets the options of every component: directives, then
-// environment, then command line. Options that are not reset for each component
-// are taken over by the later ones.
+// resolveComponents computes the options of every heterogeneous job component from #SBATCH
+// directives, the environment and the command line, in increasing precedence. Options that are not
+// per-component carry over to later components.
 func (s *Submission) readComponents() error {
 	directives := &opt.Directives{Components: [][]opt.Given{nil}}
 	if !s.first.Client.Wrapped {
@@ -223,9 +226,11 @@ func (s *Submission) readComponents() error {
 	return nil
 }
 
-// component sets and checks the options of component n.
+// resolveComponent applies and validates the options of component n.
 func (s *Submission) component(o *opt.Options, directives [][]opt.Given, n int) error {
-	if len(s.cli) > 1 { // Slurm reads the command line twice: what is not of one component alone begins with its last value
+	// Slurm parses the command line twice, so an option that is not per-component starts out with
+	// its last value.
+	if len(s.cli) > 1 {
 		if err := s.applyAll(o, s.cli, len(s.cli), opt.FromCommandLine); err != nil {
 			return err
 		}
@@ -236,7 +241,8 @@ func (s *Submission) component(o *opt.Options, directives [][]opt.Given, n int) 
 	if err := o.ApplyEnvironment(s.In.Getenv); err != nil {
 		return err
 	}
-	// The options of the last component on the command line are those of all further ones that the script has.
+	// If the script has more components than the command line, the options of the command line's
+	// last component apply to the rest.
 	n = min(n, len(s.cli)-1)
 	if n >= 0 {
 		if err := o.Apply(s.cli[n], opt.FromCommandLine); err != nil {
@@ -246,7 +252,8 @@ func (s *Submission) component(o *opt.Options, directives [][]opt.Given, n int) 
 	return o.Finish()
 }
 
-// applyAll sets the options of component n after what it takes over.
+// applyWithInherited applies the options of component n, preceded by those it inherits from
+// earlier components.
 func (s *Submission) applyAll(o *opt.Options, components [][]opt.Given, n int, from opt.Source) error {
 	for i, given := range components {
 		if i > n {
@@ -262,8 +269,8 @@ func (s *Submission) applyAll(o *opt.Options, components [][]opt.Given, n int, f
 	return nil
 }
 
-// Warn prints what was noticed on the way, with quiet only what Slurm calls an
-// error.
+// FlushWarnings prints and clears the collected warnings. With quiet it prints only those that
+// Slurm reports as errors.
 func (s *Submission) Warn(quiet bool) {
 	for _, w := range s.Warnings {
 		if !quiet || strings.HasPrefix(w, "error: ") {
@@ -273,7 +280,7 @@ func (s *Submission) Warn(quiet bool) {
 	s.Warnings = nil
 }
 
-// Fail prints an error as Slurm does and returns its exit code.
+// Fail prints pending warnings and err as Slurm does, and returns the exit code.
 func (s *Submission) Fail(err error) int {
 	s.Warn(s.first != nil && s.first.Client.Quiet)
 	var usage *opt.UsageError
@@ -318,7 +325,7 @@ func (s *Submission) Fail(err error) int {
 	return 1
 }
 
-// submit sends the request and prints the answer.
+// submit sends the request, prints the response and returns the exit code.
 func (s *Submission) submit(request *api.SubmitRequest) int {
 	in := s.In
 	act := s.jobs[0].Client
@@ -327,7 +334,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	if err := in.BecomeAsked(act.User, act.Group); err != nil {
 		return s.Fail(err)
 	}
-	client, err := in.Connect() // the end of this process closes it: that is cheaper, and the id is printed sooner
+	client, err := in.Connect() // not closed: leaving that to process exit is cheaper and prints the job ID sooner
 	if err != nil {
 		in.Errorf("Batch job submission failed: %v", err)
 		return 1
@@ -349,7 +356,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		return 0
 	}
 	if len(reply.Jobs) == 0 {
-		in.Errorf("Batch job submission failed: the controller gave no job id")
+		in.Errorf("Batch job submission failed: the controller returned no job ID")
 		return 1
 	}
 	s.report(&reply, quiet)
@@ -360,7 +367,8 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	return 0
 }
 
-// Notes prints what the controller has to say of a submission, unless an earlier reply has said it.
+// PrintMessages prints the controller's messages about a submission, except those already printed
+// for an earlier response.
 func (s *Submission) Notes(reply *api.SubmitReply) {
 	for _, m := range reply.Messages {
 		if !slices.Contains(s.noted, m) {
@@ -370,7 +378,7 @@ func (s *Submission) Notes(reply *api.SubmitReply) {
 	s.noted = append(s.noted, reply.Messages...)
 }
 
-// CouldStart prints the answer to --test-only.
+// PrintTestResult prints the expected start of a job for --test-only.
 func (s *Submission) CouldStart(request *api.SubmitRequest, reply *api.SubmitReply) {
 	t := reply.Test
 	where := ""
@@ -381,8 +389,8 @@ func (s *Submission) CouldStart(request *api.SubmitRequest, reply *api.SubmitRep
 		t.Start.Std().In(s.In.Now().Location()).Format("2006-01-02T15:04:05"), where, t.CPUs, t.Nodes, t.Partition)
 }
 
-// componentsCouldStart prints the answer to --test-only for a heterogeneous job: when the last
-// component could start, and where all of them could, each by itself, as in Slurm.
+// testComponents implements --test-only for a heterogeneous job. As in Slurm, it tests each
+// component separately and prints the latest start time and the union of the nodes.
 func (s *Submission) componentsCouldStart(client *api.Client, request *api.SubmitRequest) int {
 	var all api.TestResult
 	var nodes []string
@@ -402,7 +410,7 @@ func (s *Submission) componentsCouldStart(client *api.Client, request *api.Submi
 		nodes = append(nodes, names...)
 		all.Job = max(all.Job, t.Job)
 		all.Start = max(all.Start, t.Start)
-		all.CPUs = all.CPUs + t.CPUs
+		all.CPUs += t.CPUs
 	}
 	hostlist.Sort(nodes)
 	fmt.Fprintf(s.In.Stderr, "%s: Job %d to start at %s using %d processors on %s\n", s.In.Name, all.Job,
@@ -410,13 +418,13 @@ func (s *Submission) componentsCouldStart(client *api.Client, request *api.Submi
 	return 0
 }
 
-// report prints the id of the new job.
+// printJobID prints the ID of the submitted job.
 func (s *Submission) report(reply *api.SubmitReply, quiet bool) {
 	cluster := ""
 	if s.jobs[0].Job.Cluster != "" {
 		cluster = reply.Cluster
 	}
-	id := strconv.FormatUint(uint64(reply.Jobs[0]), 10) // the first use of fmt costs more than all else here
+	id := strconv.FormatUint(uint64(reply.Jobs[0]), 10) // avoids fmt, whose first use costs more than the rest of this function
 	switch {
 	case quiet:
 	case s.jobs[0].Client.Parsable && cluster != "":
@@ -430,8 +438,8 @@ func (s *Submission) report(reply *api.SubmitReply, quiet bool) {
 	}
 }
 
-// Refused prints why the cluster did not take the job. All lines of the text but
-// the last explain; the last is Slurm's message.
+// ReportRejection prints why the controller rejected the job and returns the exit code. The last
+// line of the error text is Slurm's message; earlier lines explain it.
 func (s *Submission) Refused(err error, testOnly bool) int {
 	var e *api.Error
 	if !errors.As(err, &e) {
@@ -440,7 +448,7 @@ func (s *Submission) Refused(err error, testOnly bool) int {
 	}
 	lines := strings.Split(e.Text, "\n")
 	last := len(lines) - 1
-	if testOnly && strings.HasSuffix(lines[0], "can not be satisfied") { // Slurm says this of jobs alone
+	if testOnly && strings.HasSuffix(lines[0], "can not be satisfied") { // Slurm prints this only for real submissions
 		lines = lines[last:]
 		last = 0
 	}
@@ -461,8 +469,8 @@ func (s *Submission) Refused(err error, testOnly bool) int {
 	return s.In.Failure()
 }
 
-// waitForJob waits for the end of a job; the exit code is the highest of its
-// tasks, 1 if one was killed.
+// waitForJob waits until a job ends and returns the highest exit code of its array tasks, or 1 if
+// one was killed by a signal.
 func waitForJob(in *cli.Invocation, client *api.Client, id job.ID) int {
 	var reply api.WaitReply
 	if _, err := client.Ask(api.MethodWaitJob, &api.WaitRequest{Job: id}, &reply); err != nil {
@@ -476,8 +484,7 @@ func waitForJob(in *cli.Invocation, client *api.Client, id job.ID) int {
 	return exitOf(&reply)
 }
 
-// exitOf is the exit code of a command that waited for a job: the job's own, 1 if a
-// signal ended it.
+// jobExitCode returns the exit code of a finished job, or 1 if a signal ended it.
 func exitOf(reply *api.WaitReply) int {
 	if reply.Exit == 0 && reply.Signal != 0 {
 		return 1

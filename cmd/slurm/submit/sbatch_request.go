@@ -18,7 +18,7 @@ import (
 	"muster/internal/startlimit"
 )
 
-// request makes the message to the controller out of the options.
+// buildRequest builds the submit request from the resolved options.
 func (s *Submission) request() (*api.SubmitRequest, error) {
 	leader := s.jobs[0]
 	env, userEnv, err := s.environment(leader)
@@ -28,7 +28,7 @@ func (s *Submission) request() (*api.SubmitRequest, error) {
 	r := &api.SubmitRequest{Script: s.script, Environment: env, TestOnly: leader.Client.TestOnly}
 	host, err := os.Hostname()
 	if err != nil {
-		return nil, fmt.Errorf("reading the host's name: %w", err)
+		return nil, fmt.Errorf("get host name: %w", err)
 	}
 	for i, o := range s.jobs {
 		o.Job.Batch.GetUserEnv = o.Job.Batch.GetUserEnv || userEnv
@@ -45,7 +45,8 @@ func (s *Submission) request() (*api.SubmitRequest, error) {
 	return r, nil
 }
 
-// fill adds what follows from the call itself.
+// fillFromInvocation completes a component's request with values taken from this invocation, such
+// as the default name, directories, umask and resource limits.
 func (s *Submission) fill(o *opt.Options, host string, leader bool) error {
 	r := &o.Job
 	b := &r.Batch
@@ -79,7 +80,8 @@ func (s *Submission) fill(o *opt.Options, host string, leader bool) error {
 	return err
 }
 
-// environment is what the job gets of ours, by --export and --export-file.
+// jobEnvironment returns the job's environment according to --export and --export-file. userEnv
+// reports whether the user's login environment must be loaded as well.
 func (s *Submission) environment(o *opt.Options) (env []byte, userEnv bool, err error) {
 	export, err := slurm.ParseExport(o.Job.Batch.Export)
 	if err != nil {
@@ -95,7 +97,7 @@ func (s *Submission) environment(o *opt.Options) (env []byte, userEnv bool, err 
 	}
 	env = slurm.JoinEnvironment(env, ToldByOptions(o)...)
 	if all, more, _ := strings.Cut(o.Job.Batch.Export, ","); strings.EqualFold(all, "ALL") && more != "" {
-		env = slurm.JoinEnvironment(env, "SLURM_GET_USER_ENV=1") // Slurm says so, though nothing is missing
+		env = slurm.JoinEnvironment(env, "SLURM_GET_USER_ENV=1") // Slurm sets this even though everything is exported
 	}
 	if len(s.jobs) > 1 {
 		env = s.componentRequests(env)
@@ -103,10 +105,11 @@ func (s *Submission) environment(o *opt.Options) (env []byte, userEnv bool, err 
 	return env, export.UserEnv, nil
 }
 
-// ToldByOptions are variables of a job that its record does not have.
+// OptionVariables returns the job's environment variables that follow from options and cannot be
+// derived from the job record.
 func ToldByOptions(o *opt.Options) []string {
 	out := slices.Clone(o.ExtraEnv)
-	if o.WasSet("gpus-per-node") != opt.Unset { // the node can't tell it from --gres
+	if o.WasSet("gpus-per-node") != opt.Unset { // the node cannot distinguish it from --gres
 		out = append(out, "SLURM_GPUS_PER_NODE="+env.GPUText(o.Job.Gres.PerNode))
 	}
 	if o.Step.KillOnOOM {
@@ -118,7 +121,8 @@ func ToldByOptions(o *opt.Options) []string {
 	return out
 }
 
-// componentRequests adds what the components of a heterogeneous job ask for.
+// appendComponentVariables appends the variables that describe each component of a heterogeneous
+// job.
 func (s *Submission) componentRequests(vars []byte) []byte {
 	for i, o := range s.jobs {
 		vars = slurm.JoinEnvironment(vars, env.ComponentRequest(i, &o.Job)...)
@@ -131,8 +135,8 @@ func (s *Submission) componentRequests(vars []byte) []byte {
 	return vars
 }
 
-// readExportFile reads NUL separated variables from a file or, named by its
-// number, an open file descriptor.
+// readExportFile reads NUL-separated variables from a file, or from an open file descriptor if
+// name is a number.
 func readExportFile(name string) ([]byte, error) {
 	f, err := openExportFile(name)
 	if err != nil {
@@ -165,25 +169,27 @@ func openExportFile(name string) (*os.File, error) {
 	return os.Open(name)
 }
 
-// Umask is the file mode creation mask for what the command starts: that of SLURM_UMASK, else its own.
+// Umask returns the file mode creation mask for the job: SLURM_UMASK if set, otherwise that of
+// this process.
 func Umask(in *cli.Invocation) uint32 {
 	if text, ok := in.Getenv("SLURM_UMASK"); ok {
-		mask, _ := strconv.ParseUint(text, 8, 9) // what cannot be read is 0, as in Slurm
+		mask, _ := strconv.ParseUint(text, 8, 9) // an invalid value means 0, as in Slurm
 		return uint32(mask)
 	}
 	return processUmask()
 }
 
-// processUmask is the mask of this process, which can only be read by setting it.
+// processUmask returns this process's umask. It can only be read by setting it, so it is briefly
+// 0.
 func processUmask() uint32 {
 	old := syscall.Umask(0)
 	syscall.Umask(old)
 	return uint32(old)
 }
 
-// SoftLimit reads a soft resource limit; the kernel's infinity is ^uint64(0).
+// SoftLimit returns the soft value of a resource limit; ^uint64(0) means unlimited.
 func SoftLimit(number int) (uint64, error) {
-	if number == syscall.RLIMIT_NOFILE { // the runtime has raised it
+	if number == syscall.RLIMIT_NOFILE { // the Go runtime raises this limit at startup
 		if n, known := startlimit.OpenFiles(); known {
 			return n, nil
 		}
@@ -195,8 +201,8 @@ func SoftLimit(number int) (uint64, error) {
 	return l.Cur, nil
 }
 
-// SubmitLine is the command line as it is recorded with the job: words joined by
-// blanks.
+// SubmitLine returns the command line as recorded with the job: the arguments joined by spaces,
+// truncated to 4096 bytes.
 func SubmitLine(name string, args []string) string {
 	line := name + " " + strings.Join(args, " ")
 	return strings.TrimRight(line[:min(len(line), 4096)], " ")

@@ -16,34 +16,40 @@ import (
 	"muster/job"
 )
 
-// newCrontab is what the editor shows to a user who has no crontab yet.
-const newCrontab = `# Recurring jobs. A line is an entry, a variable (NAME=value), a comment or blank.
-# Times are in the zone of the cluster. Options of sbatch for the next entry stand
+// crontabTemplate is the initial editor content for a user who has no crontab yet.
+const newCrontab = `# Recurring jobs. Each line is an entry, a variable (NAME=value), a comment or blank.
+# Times are in the cluster's time zone. Give sbatch options for the next entry
 # in lines such as
 #SCRON --time=10
-# An entry that runs every day at 5:
-# 0 5 * * * /path/of/a/script
+# An entry that runs every day at 05:00:
+# 0 5 * * * /path/to/script
 #
 # minute hour day-of-month month day-of-week command
 `
 
-// ScrontabFlags is the grammar of scrontab(1).
+// ScrontabFlags returns the options of scrontab(1).
 func ScrontabFlags() []opt.Flag {
 	return []opt.Flag{
-		{Name: "e", Short: 'e'}, {Name: "help"}, {Name: "l", Short: 'l'}, {Name: "r", Short: 'r'},
-		{Name: "u", Short: 'u', Arg: opt.RequiredArg, Note: "for root only, who becomes that user"}, {Name: "usage"}, {Name: "v", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
+		{Name: "e", Short: 'e', Help: "edit the crontab with $VISUAL or $EDITOR"},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "l", Short: 'l', Help: "print the crontab"},
+		{Name: "r", Short: 'r', Help: "remove the crontab"},
+		{Name: "u", Short: 'u', Arg: opt.RequiredArg, ArgName: "USER", Help: "act on the crontab of USER", Note: "only root may use it, and scrontab then runs as that user"},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "v", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
 
-// scrontabOptions is a command line of scrontab.
+// scrontabOptions is the parsed command line of scrontab.
 type scrontabOptions struct {
 	edit, list, remove bool
 	user, help         string
-	file               string // "-": standard input
+	file               string // "-" means standard input
 }
 
-// Scrontab lists, replaces, edits and removes the recurring jobs of a user:
-// scrontab(1).
+// Scrontab implements scrontab(1), which lists, replaces, edits and removes a user's recurring
+// jobs.
 func Scrontab(in *cli.Invocation) int {
 	o, code := readScrontab(in)
 	switch {
@@ -52,8 +58,11 @@ func Scrontab(in *cli.Invocation) int {
 	case o.help == "version":
 		return cli.PrintVersion(in)
 	case o.help != "":
-		cli.PrintFlags(in, "scrontab [-u user] [file | -e | -l | -r]", ScrontabFlags())
-		return 0
+		return cli.PrintHelp(in, cli.Help{
+			Usage:   "[-u user] [file | -e | -l | -r]",
+			Summary: "List, edit, replace or remove a user's table of recurring jobs.",
+			Flags:   ScrontabFlags(),
+		})
 	}
 	who, err := cli.LookupAccount(o.user, in.UID)
 	if err == nil && who.UID != in.UID {
@@ -81,7 +90,8 @@ func Scrontab(in *cli.Invocation) int {
 	return code
 }
 
-// readScrontab reads the command line; nil options come with an exit code.
+// parseScrontabArgs parses the command line. If it returns nil, the command must exit with the
+// returned code.
 func readScrontab(in *cli.Invocation) (*scrontabOptions, int) {
 	given, rest, ok, code := in.Options(ScrontabFlags(), 1)
 	if !ok {
@@ -117,7 +127,7 @@ func readScrontab(in *cli.Invocation) (*scrontabOptions, int) {
 	return o, 0
 }
 
-// terminal tells whether somebody sits at an input.
+// isCharDevice reports whether r is a character device, such as a terminal.
 func terminal(r io.Reader) bool {
 	f, ok := r.(*os.File)
 	if !ok {
@@ -141,13 +151,13 @@ func readCrontabFile(in *cli.Invocation, name string) (string, error) {
 	return string(data), err
 }
 
-// crontabCommand is one call of scrontab for a user.
+// crontabCommand is one run of scrontab on behalf of a user.
 type crontabCommand struct {
 	in  *cli.Invocation
 	who *cli.Account
 }
 
-// show asks for the user's crontab, "" if there is none.
+// fetch returns the user's crontab ("" if there is none) and an exit code.
 func (c *crontabCommand) show() (string, int) {
 	var reply api.CrontabReply
 	code := c.in.Ask("slurm_request_crontab", api.MethodCrontab, &api.NameQuery{}, &reply)
@@ -167,7 +177,7 @@ func (c *crontabCommand) list() int {
 	return 0
 }
 
-// edit lets the user change the crontab until it is right or given up.
+// edit runs the editor on the crontab until the result is valid or the user gives up.
 func (c *crontabCommand) edit() int {
 	text, code := c.show()
 	if code != 0 {
@@ -199,7 +209,7 @@ func (c *crontabCommand) edit() int {
 	}
 }
 
-// askAgain asks whether to go on editing; ok is false at the end of the input.
+// promptRetry asks whether to edit again. ok is false at the end of the input.
 func (c *crontabCommand) askAgain(answers *lineReader) (again, ok bool) {
 	for {
 		fmt.Fprint(c.in.Stdout, "The failed line(s) is commented out with #BAD:\nDo you want to retry the edit? (y/n) ")
@@ -217,8 +227,8 @@ func (c *crontabCommand) askAgain(answers *lineReader) (again, ok bool) {
 	}
 }
 
-// lineReader reads lines byte by byte, so that an editor that is run in between
-// finds the rest of the input.
+// lineReader reads lines without buffering, so that an editor started between two reads sees the
+// rest of the input.
 type lineReader struct{ r io.Reader }
 
 func (l *lineReader) line() (string, error) {
@@ -236,7 +246,7 @@ func (l *lineReader) line() (string, error) {
 	}
 }
 
-// runEditor lets $VISUAL or $EDITOR change a text.
+// runEditor opens text in $VISUAL, $EDITOR or vi and returns the edited text.
 func (c *crontabCommand) runEditor(text string) (string, error) {
 	dir := c.in.Env("TMPDIR")
 	if dir == "" {
@@ -273,8 +283,8 @@ func (c *crontabCommand) runEditor(text string) (string, error) {
 	return string(data), nil
 }
 
-// install puts a crontab in the place of the user's. bad are the lines that are
-// wrong, if the exit code says that it failed because of some.
+// install replaces the user's crontab with text. If it fails because of invalid lines, bad
+// identifies them.
 func (c *crontabCommand) install(text string) (bad *opt.CronError, code int) {
 	entries, err := opt.ParseCrontab(text)
 	if err == nil {
@@ -292,12 +302,12 @@ func (c *crontabCommand) install(text string) (bad *opt.CronError, code int) {
 	return bad, 1
 }
 
-// request makes the message to the controller.
+// buildRequest builds the request that installs a crontab.
 func (c *crontabCommand) request(text string, entries []opt.CronEntry) (*api.CrontabRequest, error) {
 	r := &api.CrontabRequest{Text: text, Environment: slurm.JoinEnvironment(nil, "SLURM_GET_USER_ENV=1")}
 	host, err := os.Hostname()
 	if err != nil {
-		return nil, fmt.Errorf("reading the host's name: %w", err)
+		return nil, fmt.Errorf("get host name: %w", err)
 	}
 	for i := range entries {
 		e := &entries[i]
@@ -312,7 +322,7 @@ func (c *crontabCommand) request(text string, entries []opt.CronEntry) (*api.Cro
 	return r, nil
 }
 
-// job makes the job of one entry.
+// buildJob builds the job for one crontab entry.
 func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, error) {
 	in := c.in
 	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.who.Home, UID: in.UID, ReadFile: os.ReadFile}
@@ -356,7 +366,8 @@ func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, err
 	return j, nil
 }
 
-// send sends a request that is about some entries and prints what came of it.
+// send sends r and prints the outcome. If the controller rejects one of the entries, bad
+// identifies its lines.
 func (c *crontabCommand) send(r *api.CrontabRequest, entries []opt.CronEntry) (bad *opt.CronError, code int) {
 	var reply api.CrontabResult
 	if code := c.call(r, &reply); code != 0 {
@@ -373,7 +384,7 @@ func (c *crontabCommand) send(r *api.CrontabRequest, entries []opt.CronEntry) (b
 	return nil, 0
 }
 
-// set sends a request without entries.
+// sendWithoutEntries sends a request that has no entries and returns the exit code.
 func (c *crontabCommand) set(r *api.CrontabRequest) int {
 	_, code := c.send(r, nil)
 	return code

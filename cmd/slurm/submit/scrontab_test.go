@@ -11,7 +11,6 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// The message that a crontab becomes.
 func TestCrontabRequest(t *testing.T) {
 	text := "A=/bin\n#SCRON -J named -o out -n 2\n@daily $A/true x\n0 5 * * * /bin/date -u\n"
 	entries, err := opt.ParseCrontab(text)
@@ -36,7 +35,7 @@ func TestCrontabRequest(t *testing.T) {
 	}
 }
 
-// The editor gets the text in a file of its own, which is gone afterwards.
+// The editor gets the text in a temporary file, which is removed afterwards.
 func TestEditor(t *testing.T) {
 	dir := t.TempDir()
 	editor := filepath.Join(dir, "ed")
@@ -54,10 +53,10 @@ func TestEditor(t *testing.T) {
 		t.Errorf("%q, %v; the editor saw %q", got, err, seen)
 	}
 	if left, _ := filepath.Glob(dir + "/scrontab-*"); len(left) > 0 {
-		t.Errorf("left behind: %q", left)
+		t.Errorf("temporary files left behind: %q", left)
 	}
 	env["VISUAL"] = "false"
 	if _, err := c.runEditor("x"); err == nil {
-		t.Error("an editor that fails is taken")
+		t.Error("runEditor succeeded although the editor failed")
 	}
 }

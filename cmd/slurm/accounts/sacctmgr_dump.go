@@ -1,0 +1,129 @@
+package accounts
+
+import (
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+
+	"muster/api"
+	"muster/cmd/slurm/cli"
+)
+
+// maxDumpFileSize is the size in bytes of the largest file that "sacctmgr load" accepts. The file
+// must fit in one message.
+const maxTreeFile = api.MaxFrame - 64<<10
+
+// dumpFileHeader is the comment at the top of a dump file.
+const treeFileHead = `# The accounts, users and QOS of a cluster, written by sacctmgr dump and read by sacctmgr load.
+# Each line is KIND - 'NAME', followed by colon-separated options. Omitted options keep their current or default values.
+# QOS lines come first, then the Cluster line. Parent - 'ACCOUNT' sets the parent account of the lines that follow.
+# Account - 'NAME' creates an account, and User - 'NAME' adds a user to the parent account.
+`
+
+// parseDumpArgs splits the arguments of dump and load into file=, cluster= and the rest.
+func fileWords(list []string) (file, cluster string, others []string) {
+	for _, w := range list {
+		key, value, ok := strings.Cut(w, "=")
+		value = strings.Trim(value, `"'`)
+		key = strings.ToLower(key)
+		switch {
+		case ok && strings.HasPrefix("file", key):
+			file = value
+		case ok && len(key) > 1 && strings.HasPrefix("clusters", key):
+			cluster = value
+		default:
+			others = append(others, w)
+		}
+	}
+	return file, cluster, others
+}
+
+// runDump implements "sacctmgr dump", which writes all accounts, users and QOS to a file.
+func managerDump(in *cli.Invocation, list []string) int {
+	file, cluster, others := fileWords(list)
+	if cluster == "" && len(others) > 0 {
+		cluster = others[0]
+		others = others[1:]
+	}
+	switch {
+	case len(others) > 0:
+		fmt.Fprintf(in.Stderr, " Unknown option: %s\n", others[0])
+		return 1
+	case cluster == "":
+		fmt.Fprintln(in.Stderr, " We need a cluster to dump.")
+		return 1
+	}
+	if code := in.OwnCluster(cluster); code != 0 {
+		return code
+	}
+	t, ok, code := in.FetchTable("dump")
+	if !ok {
+		return code
+	}
+	if file == "" {
+		file = "./" + cluster + ".cfg"
+		fmt.Fprintf(in.Stdout, " No filename given, using %s.\n", file)
+	}
+	var text strings.Builder
+	text.WriteString(treeFileHead)
+	for i := range t.Rows {
+		text.WriteString(t.Rows[i].Values[0] + "\n")
+	}
+	if err := os.WriteFile(file, []byte(text.String()), 0o666); err != nil {
+		in.Errorf("the dump is incomplete: %v", err)
+		return 1
+	}
+	return 0
+}
+
+// runLoad implements "sacctmgr load".
+func managerLoad(in *cli.Invocation, list []string, o *tableOptions) int {
+	if o.has("readonly") {
+		in.Errorf("Can't run this command in readonly mode.")
+		return 1
+	}
+	file, cluster, others := fileWords(list)
+	req := &api.BookChange{Verb: "load", Entity: "tree"}
+	if cluster != "" {
+		req.Names = []string{"cluster=" + strings.ToLower(cluster)}
+	}
+	for _, w := range others {
+		switch {
+		case strings.EqualFold(w, "clean"):
+			req.Names = append(req.Names, "clean")
+		case file == "":
+			file = w
+		default:
+			fmt.Fprintf(in.Stderr, " Unknown option: %s\n", w)
+			return 1
+		}
+	}
+	if file == "" {
+		fmt.Fprintln(in.Stderr, " No filename given, specify one with file=''")
+		return 1
+	}
+	var err error
+	if req.Text, err = readTreeFile(file); err != nil {
+		fmt.Fprintf(in.Stderr, " Unable to read %q: %v\n", file, err)
+		return 1
+	}
+	return commitChange(in, req, o)
+}
+
+func readTreeFile(name string) (string, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		if e, ok := err.(*fs.PathError); ok {
+			err = e.Err
+		}
+		return "", err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, maxTreeFile+1))
+	if err == nil && len(b) > maxTreeFile {
+		err = fmt.Errorf("file is larger than %d bytes", maxTreeFile)
+	}
+	return string(b), err
+}

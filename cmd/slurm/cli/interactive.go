@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+)
+
+// RunInteractive implements the interactive mode of scontrol(1) and sacctmgr(1). It reads one
+// command per line and passes it to run, until end of input, "quit" or "exit". "!!" repeats the
+// previous command. Input that does not come from a terminal is echoed after the prompt, and
+// commands that ask for confirmation read from the same input. The exit code is 1 if any command
+// failed.
+func (in *Invocation) Dialogue(run func(words []string) int) int {
+	typed := IsTerminal(os.Stdin)
+	lines := bufio.NewReader(in.Stdin)
+	in.Stdin = lines
+	code, last := 0, ""
+	for {
+		fmt.Fprint(in.Stdout, in.Name+": ")
+		if err := in.Stdout.Flush(); err != nil {
+			in.Errorf("write output: %v", err)
+			return 1
+		}
+		text, err := lines.ReadString('\n')
+		if err != nil && text == "" {
+			fmt.Fprintln(in.Stdout)
+			if err != io.EOF {
+				in.Errorf("read command: %v", err)
+				return 1
+			}
+			return code
+		}
+		line := strings.TrimSpace(text)
+		if !typed {
+			fmt.Fprintln(in.Stdout, line)
+			in.Stdout.Flush()
+		}
+		if line == "!!" {
+			line = last
+		}
+		words := SplitWords(line)
+		if len(words) == 0 {
+			continue
+		}
+		last = line
+		switch w := strings.ToLower(words[0]); {
+		case w != "quit" && w != "exit" && w != `\q`:
+			code = max(code, run(words))
+		case len(words) == 1:
+			return code
+		default:
+			fmt.Fprintf(in.Stderr, "too many arguments for keyword:%s\n", words[0])
+			return 1
+		}
+	}
+}

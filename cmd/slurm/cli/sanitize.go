@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"io"
+	"os"
+)
+
+// SanitizeIfTerminal returns a SanitizingWriter for f if f is a terminal, and f itself otherwise.
+// Job names, comments and command lines come from other users, and an escape sequence in them
+// could alter what the reader sees or, on some terminals, inject input.
+func Shown(f *os.File) io.Writer {
+	if !IsTerminal(f) {
+		return f
+	}
+	return &Visible{To: f}
+}
+
+// SanitizingWriter replaces control characters other than newline and tab with question marks.
+type Visible struct {
+	To   io.Writer
+	lead bool // the previous byte was 0xc2, which may start a C1 control character
+}
+
+// Write implements io.Writer.
+func (v *Visible) Write(b []byte) (int, error) {
+	out := make([]byte, len(b))
+	for i, c := range b {
+		switch {
+		case c < ' ' && c != '\n' && c != '\t', c == 0x7f:
+			c = '?'
+		case v.lead && c >= 0x80 && c < 0xa0: // U+0080 to U+009F
+			c = 0xbf // 0xc2 0xbf is an inverted question mark
+		}
+		v.lead = b[i] == 0xc2
+		out[i] = c
+	}
+	return v.To.Write(out)
+}

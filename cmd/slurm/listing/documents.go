@@ -1,0 +1,66 @@
+package listing
+
+import (
+	"strconv"
+
+	"muster/api"
+	"muster/api/slurm/dataparser"
+	"muster/api/slurm/format"
+	"muster/cmd/slurm/cli"
+	"muster/internal/wire"
+)
+
+// printDocument prints the jobs as JSON or YAML.
+func (o *queueOptions) structured(in *cli.Invocation) int {
+	o.query.Fields = api.JobAll &^ api.JobSteps
+	chunks, code := o.ask(in)
+	if code != 0 {
+		return code
+	}
+	var first api.JobList
+	err := wire.Decode(chunks[0], &first)
+	if err == nil && !o.clusters.Check(in, first.Cluster) {
+		return 1
+	}
+	part := func(i int) (*api.JobList, error) {
+		if i == 0 {
+			return &first, err
+		}
+		list := &api.JobList{}
+		list.Grow(1, o.query.Fields)
+		return list, wire.Decode(chunks[i], list)
+	}
+	code = in.Document(o.yaml, first.Cluster, nil, func(w *dataparser.Writer) { err = dataparser.Jobs(w, len(chunks), part) })
+	if err != nil {
+		return in.LoadFailed("slurm_load_jobs", err)
+	}
+	return code
+}
+
+// printDocument prints the nodes as JSON or YAML, grouped like the lines of sinfo's default table.
+func (o *nodeOptions) structured(in *cli.Invocation, list *api.NodeList) int {
+	t := format.Names("partition,available,time,statelong", format.NodeFields())
+	lines := o.groups(in, list, &t)
+	if bad, ok := format.SortGroups(lines, o.sort, o.byNode); !ok {
+		in.Errorf("Invalid sort specification: %c", bad)
+		return 1
+	}
+	return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.NodeGroups(w, lines) })
+}
+
+// printDocument prints accounting records as JSON or YAML.
+func (o *acctOptions) structured(in *cli.Invocation, list *api.JobList) int {
+	return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) {
+		names := map[uint32]string{}
+		w.UserName = func(uid uint32) string {
+			if _, ok := names[uid]; !ok {
+				names[uid] = strconv.FormatUint(uint64(uid), 10)
+				if a, err := cli.LookupAccount("", uid); err == nil {
+					names[uid] = a.Name
+				}
+			}
+			return names[uid]
+		}
+		dataparser.Accounting(w, list)
+	})
+}

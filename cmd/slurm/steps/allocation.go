@@ -1,0 +1,400 @@
+package steps
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/api/slurm/env"
+	"muster/api/slurm/format"
+	"muster/cmd/slurm/submit"
+	"muster/internal/wire"
+	"muster/job"
+)
+
+// Allocation is a job allocation granted to salloc or srun.
+type Allocation struct {
+	ID         job.ID
+	Record     *api.JobRecord
+	Components []*api.JobRecord // all heterogeneous job components, starting with Record
+	cluster    string
+}
+
+// allocate requests an allocation and waits until it is granted. The allocation lasts as long as
+// c.Client stays connected. On failure it prints the error and returns nil and an exit code.
+func (c *StepCommand) allocate() (*Allocation, int) {
+	in := c.In
+	request, err := c.allocationRequest()
+	if err == nil {
+		err = c.connect()
+	}
+	if err != nil {
+		in.Errorf("%v", err)
+		return nil, 1
+	}
+	var reply api.SubmitReply
+	if _, err := c.Client.Ask(api.MethodAllocate, request, &reply); err != nil {
+		return nil, c.allocationRefused(err)
+	}
+	if len(reply.Jobs) == 0 {
+		in.Errorf("Unable to allocate resources: the controller returned no job ID")
+		return nil, 1
+	}
+	c.told = reply.Messages
+	for _, m := range reply.Messages {
+		if !request.AtOnce { // with AtOnce, the reason is reported as the error instead
+			fmt.Fprintf(in.Stderr, "%s: %s\n", in.Name, m)
+		}
+	}
+	id := reply.Jobs[0]
+	if code, ok := c.await(id); !ok {
+		return nil, code
+	}
+	a := &Allocation{ID: id, cluster: reply.Cluster}
+	for _, id := range reply.Jobs {
+		r, err := c.lookUp(id)
+		if err != nil {
+			in.Errorf("Unable to look up job %d: %v", id, err)
+			return nil, 1
+		}
+		a.Components = append(a.Components, r)
+	}
+	a.Record = a.Components[0]
+	return a, 0
+}
+
+// runTestOnly implements --test-only: it prints when and where the job could start, without
+// allocating anything.
+func (c *StepCommand) test() int {
+	in := c.In
+	request, err := c.allocationRequest()
+	if err == nil {
+		err = c.connect()
+	}
+	if err != nil {
+		in.Errorf("%v", err)
+		return 1
+	}
+	defer c.Client.Close()
+	request.TestOnly = true
+	request.Script = []byte("#!/bin/sh\n")
+	s := &submit.Submission{In: in}
+	for i := range request.Jobs { // test each component separately, as Slurm does
+		one := *request
+		one.Jobs = request.Jobs[i : i+1]
+		var reply api.SubmitReply
+		if _, err := c.Client.Ask(api.MethodSubmit, &one, &reply); err != nil {
+			return s.Refused(err, true)
+		}
+		if !c.o.Client.Quiet {
+			s.Notes(&reply)
+			s.CouldStart(&one, &reply)
+		}
+	}
+	return 0
+}
+
+// testPendingJob implements --test-only with --jobid: it prints when and where a pending job could
+// start.
+func (c *StepCommand) testJob() int {
+	in := c.In
+	id, err := c.currentJob()
+	if err == nil {
+		err = c.connect()
+	}
+	if err != nil {
+		return fatal(in, "%v", err)
+	}
+	defer c.Client.Close()
+	s := &submit.Submission{In: in}
+	r, err := c.find(api.JobRef{ID: id})
+	switch {
+	case err != nil:
+		return s.Refused(&api.Error{Text: slurm.TextNoSuchJob}, true)
+	case r.State != job.Pending:
+		return s.Refused(&api.Error{Text: "Requested operation is presently disabled", Hint: "the job is no longer pending"}, true)
+	}
+	request := &api.SubmitRequest{TestOnly: true, Script: []byte("#!/bin/sh\n"), Jobs: []api.SubmitJob{{Request: *r.Request}}}
+	var reply api.SubmitReply
+	if _, err := c.Client.Ask(api.MethodSubmit, request, &reply); err != nil {
+		return s.Refused(err, true)
+	}
+	// Prefer the job's own planned start: the test copy would queue behind it.
+	if r.Times.Planned != 0 && r.SchedNodes != "" {
+		reply.Test.Start = r.Times.Planned
+		reply.Test.Nodes = r.SchedNodes
+		reply.Messages = nil
+	}
+	reply.Test.Job = id
+	if !c.o.Client.Quiet {
+		s.Notes(&reply)
+		s.CouldStart(request, &reply)
+	}
+	return 0
+}
+
+// allocationRequest builds the submit request from the options of all components.
+func (c *StepCommand) allocationRequest() (*api.SubmitRequest, error) {
+	host, err := os.Hostname()
+	if err != nil {
+		return nil, fmt.Errorf("get host name: %w", err)
+	}
+	out := &api.SubmitRequest{Keep: c.o.Step.NoShell, AtOnce: c.o.Step.Immediate == 0 || c.o.Step.Immediate == 1}
+	for _, one := range c.components() {
+		if one.o.Job.Name == "" {
+			one.o.Job.Name = c.o.Job.Name
+		}
+		out.Jobs = append(out.Jobs, one.submitJob(host))
+	}
+	return out, nil
+}
+
+// componentJob builds the job for this component, submitted from host.
+func (c *StepCommand) submitJob(host string) api.SubmitJob {
+	o := c.o
+	r := &o.Job
+	if r.Name == "" {
+		r.Name = "interactive"
+		if len(c.args) > 0 {
+			r.Name = filepath.Base(c.args[0])
+		}
+	}
+	q := *r
+	q.Batch = job.Batch{WorkDir: r.Batch.WorkDir, SubmitDir: c.In.Dir, SubmitHost: host, Umask: submit.Umask(c.In)}
+	if q.Batch.WorkDir == "" {
+		q.Batch.WorkDir = c.In.Dir
+	}
+	if len(c.args) > 0 && !c.o.Step.NoShell {
+		q.Batch.Command = c.args[0]
+	}
+	q.SubmitLine = submit.SubmitLine(c.In.Name, c.In.Args)
+	j := api.SubmitJob{Request: q, Dependency: o.Dependency, Hold: o.Hold, Requeue: job.No}
+	if o.Priority != nil {
+		j.HasPriority = true
+		j.Priority = *o.Priority
+	}
+	return j
+}
+
+// reportAllocationError prints why the allocation was rejected and returns the exit code.
+func (c *StepCommand) allocationRefused(err error) int {
+	var e *api.Error
+	if !errors.As(err, &e) {
+		c.In.Errorf("Unable to allocate resources: %v", err)
+		return 1
+	}
+	lines := strings.Split(e.Text, "\n")
+	for _, line := range lines[:len(lines)-1] {
+		c.In.Errorf("%s", line)
+	}
+	if last := lines[len(lines)-1]; strings.HasPrefix(last, "Invalid generic resource") || strings.HasPrefix(last, "'") {
+		c.In.Errorf("%s", last)
+	} else {
+		c.In.Errorf("%s: %s", c.refusal(), last)
+	}
+	if e.Hint != "" {
+		fmt.Fprintf(c.In.Stderr, "%s: %s\n", c.In.Name, e.Hint)
+	}
+	return c.In.Failure()
+}
+
+// rejectionPrefix returns the start of Slurm's message for a rejected job, which differs between
+// salloc and srun.
+func (c *StepCommand) refusal() string {
+	if c.In.Name == "salloc" {
+		return "Job submit/allocate failed"
+	}
+	return "Unable to allocate resources"
+}
+
+// readyResult is the outcome of waiting for a job to start.
+type granted struct {
+	reply api.ReadyReply
+	err   error
+}
+
+// waitForStart waits until the job starts, --immediate expires or a signal arrives. Like Slurm, it
+// prints that the job is queued if that takes more than a second. If the job did not start, it
+// returns an exit code and false.
+func (c *StepCommand) await(id job.ID) (int, bool) {
+	in := c.In
+	done := make(chan granted, 1)
+	client := c.Client
+	go func() {
+		var g granted
+		_, g.err = client.Ask(api.MethodReady, &api.ReadyRequest{Job: id}, &g.reply)
+		done <- g
+	}()
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	defer signal.Stop(signals)
+	queued := time.After(time.Second)
+	var limit <-chan time.Time
+	if s := c.o.Step.Immediate; s >= 0 {
+		limit = time.After(max(time.Second, time.Duration(s)*time.Second))
+		if s <= 1 {
+			queued = nil
+		}
+	}
+	said := false
+	if c.o.Hold {
+		c.note("Job is in held state, pending scheduler release")
+		c.queued(id)
+		said = true
+		queued = nil
+	}
+	for {
+		select {
+		case g := <-done:
+			return c.started(id, g, said)
+		case <-queued:
+			if r := c.holds(id); r != nil {
+				if text := refusalOf(r); text != "" && !slices.Contains(c.told, text) {
+					c.note("%s", text)
+				}
+			}
+			c.queued(id)
+			said = true
+		case <-limit:
+			return c.impossible(id), false
+		case <-signals:
+			c.revoke(id)
+			if in.Name == "salloc" {
+				c.note("Job aborted due to signal")
+				fmt.Fprintf(in.Stderr, "salloc: Job allocation %d has been revoked.\n", id)
+			} else {
+				fmt.Fprintf(in.Stderr, "srun: Force Terminated JobId=%d\nsrun: Job allocation %d has been revoked\n", id, id)
+			}
+			return 1, false
+		}
+	}
+}
+
+// reportStart prints the outcome of waiting. If there is no allocation, it returns an exit code
+// and false. announced is whether the job was reported as queued.
+func (c *StepCommand) started(id job.ID, g granted, said bool) (int, bool) {
+	in := c.In
+	switch {
+	case g.err != nil:
+		in.Errorf("Unable to allocate resources: %v", g.err)
+		return 1, false
+	case !g.reply.Known || g.reply.State.Ended():
+		if g.reply.Detail != "" {
+			in.Errorf("%s", g.reply.Detail)
+		} else if g.reply.State == job.Deadline {
+			in.Errorf("job %d can no longer finish before its deadline; give a later --deadline, or a shorter --time or --time-min", id)
+		}
+		if in.Name == "salloc" {
+			c.note("Job allocation %d has been revoked.", id)
+		}
+		if g.reply.State == job.Cancelled {
+			c.note("Job has been cancelled")
+		}
+		in.Errorf("%s: Job/step already completing or completed", c.refusal())
+		return in.Failure(), false
+	}
+	if said {
+		c.note("job %d has been allocated resources", id)
+	}
+	return 0, true
+}
+
+// reportQueued prints that the job is waiting for resources.
+func (c *StepCommand) queued(id job.ID) {
+	if c.In.Name == "salloc" {
+		c.note("Pending job allocation %d", id)
+	}
+	c.note("job %d queued and waiting for resources", id)
+}
+
+// infof prints a progress message to standard error, unless --quiet was given.
+func (c *StepCommand) note(text string, args ...any) {
+	if !c.o.Client.Quiet {
+		fmt.Fprintf(c.In.Stderr, c.In.Name+": "+text+"\n", args...)
+	}
+}
+
+// revoke ends an allocation. It uses a new connection, because c.Client may be blocked in an RPC.
+func (c *StepCommand) revoke(id job.ID) {
+	client, err := c.In.Connect()
+	if err != nil {
+		return // the agent ends the job when our connection closes
+	}
+	defer client.Close()
+	var reply api.ChangeReply
+	if _, err := client.Ask(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &reply); err != nil && !alreadyEnded(err) {
+		c.In.Errorf("Unable to end job %d: %v", id, err)
+	}
+}
+
+// lookupAllocation returns the record of a job that has an allocation. The read reflects all
+// earlier writes.
+func (c *StepCommand) lookUp(id job.ID) (*api.JobRecord, error) {
+	return c.LookUpRef(api.JobRef{ID: id})
+}
+
+// LookupAllocationByRef returns the record of a job, array task or heterogeneous job component,
+// and fails if it has no allocation.
+func (c *StepCommand) LookUpRef(ref api.JobRef) (*api.JobRecord, error) {
+	r, err := c.find(ref)
+	if err == nil && r.Alloc == nil {
+		return nil, fmt.Errorf("job %d has no allocation", ref.ID)
+	}
+	return r, err
+}
+
+// lookupJob returns the record of a job in any state.
+func (c *StepCommand) find(ref api.JobRef) (*api.JobRecord, error) {
+	q := &api.JobQuery{Jobs: []api.JobRef{ref}, Fields: api.JobRequest | api.JobAllocated | api.JobPlanned, AnyState: true}
+	call := api.Call{Method: api.MethodJobs, Body: wire.Encode(nil, q), Read: api.ReadLinearizable}
+	chunks, _, err := c.Client.All(&call)
+	if err != nil {
+		return nil, err
+	}
+	var list api.JobList
+	for _, b := range chunks {
+		if err := wire.Decode(b, &list); err != nil {
+			return nil, err
+		}
+	}
+	resolvedByController := ref.HasHet || ref.HasTask || ref.SLUID != 0
+	for i := range list.Jobs {
+		if r := &list.Jobs[i]; (resolvedByController || r.ID == ref.ID) && r.Request != nil {
+			return r, nil
+		}
+	}
+	return nil, errors.New(slurm.TextNoSuchJob)
+}
+
+// Environment returns base with the job's SLURM_* variables set.
+func (a *Allocation) Environment(base []string) []string {
+	r := a.Record
+	j := &env.BatchJob{
+		ID: r.ID, ArrayTask: job.NoTask, SLUID: string(format.AppendSLUID(nil, r.SLUID)), Cluster: a.cluster, Name: r.Name,
+		Partition: r.Partition, Account: r.Account, QOS: r.QOS, Reservation: r.Reservation, Licenses: r.Request.Licenses,
+		User: r.Owner.User, UID: r.Owner.UID, GID: r.Owner.GID, Group: r.Owner.Group, Request: r.Request,
+		Start: r.Times.Start, End: r.Times.LimitEnd,
+	}
+	if len(a.Components) > 1 {
+		j.Het = hetEnvironment(a.Components)
+	}
+	for i := range r.Alloc.Nodes {
+		n := &r.Alloc.Nodes[i]
+		j.Nodes = append(j.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
+	}
+	if len(r.Alloc.Nodes) > 0 {
+		j.CPUs = r.Alloc.Nodes[0].CPUs
+		j.MemoryMB = r.Alloc.Nodes[0].MemoryMB
+		j.Whole = r.Alloc.Nodes[0].Whole
+		j.Cores = r.Alloc.Nodes[0].Cores.Len()
+	}
+	return env.AllocationEnv(j, base)
+}

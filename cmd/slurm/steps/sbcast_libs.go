@@ -1,0 +1,109 @@
+package steps
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"muster/api"
+)
+
+// defaultExcludedDirs lists the directories whose libraries every node is assumed to have. They
+// are not copied unless the user gives another list. See BcastExclude in slurm.conf(5).
+const systemDirs = "/lib,/usr/lib,/lib64,/usr/lib64"
+
+// makeDirectory, passed to sbcastScript as the library name, makes it create the library
+// directory.
+const makeDirectory = "/"
+
+// sharedLibraries returns the shared libraries that program is linked with, except those in
+// excluded directories. exclude is a comma-separated list of absolute paths, "NONE", or "" for
+// defaultExcludedDirs. Scripts and static programs have no libraries.
+func libraries(program, exclude string) ([]string, error) {
+	var without []string
+	if exclude == "" {
+		exclude = systemDirs
+	}
+	if !strings.EqualFold(exclude, "NONE") {
+		without = strings.Split(exclude, ",")
+	}
+	for _, dir := range without {
+		if !filepath.IsAbs(dir) {
+			return nil, fmt.Errorf("Excluded library directory %q is not an absolute path", dir)
+		}
+	}
+	program, err := filepath.Abs(program)
+	if err != nil {
+		return nil, err
+	}
+	out, err := exec.Command("ldd", program).Output()
+	var failed *exec.ExitError
+	if errors.As(err, &failed) {
+		return nil, nil // ldd fails for a file that is not dynamically linked
+	}
+	if err != nil {
+		return nil, fmt.Errorf("Unable to list the libraries of %s: %w", program, err)
+	}
+	return linked(string(out), without)
+}
+
+// parseLddOutput returns the library paths in the output of ldd(1), whose lines have the form
+// "name => path (address)". It omits libraries under the excluded directories.
+func linked(text string, without []string) ([]string, error) {
+	var out []string
+	for line := range strings.Lines(text) {
+		name, at, found := strings.Cut(strings.TrimSpace(line), " => ")
+		if !found {
+			continue // the vDSO or the dynamic loader
+		}
+		if at == "not found" {
+			return nil, fmt.Errorf("Library %s was not found on this host: add its directory to LD_LIBRARY_PATH", name)
+		}
+		path, _, _ := strings.Cut(at, " (")
+		excluded := slices.ContainsFunc(without, func(dir string) bool {
+			return strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
+		})
+		if filepath.IsAbs(path) && !excluded {
+			out = append(out, path)
+		}
+	}
+	return out, nil
+}
+
+// sendLibraries copies the shared libraries of program to the directory dest+"_libs" on the nodes
+// in request. dest is where the program itself was copied.
+func (c *StepCommand) sendLibraries(request *api.StepRequest, program, dest, exclude string, force bool) error {
+	files, err := libraries(program, exclude)
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	keep := "keep"
+	if force {
+		keep = "force"
+	}
+	for i, name := range append([]string{makeDirectory}, files...) {
+		from := os.DevNull
+		if i > 0 {
+			// The directory was just created or accepted, so its files may be replaced.
+			from = name
+			keep = "force"
+		}
+		f, err := os.Open(from)
+		if err != nil {
+			return err
+		}
+		c.In.Stdin = f
+		c.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, keep, "0700", "", filepath.Base(program), "", filepath.Base(name)}
+		again := *request
+		code := c.runHidden(&again)
+		f.Close()
+		if code != 0 {
+			return fmt.Errorf("Unable to copy the libraries of %s to the nodes", program)
+		}
+	}
+	return nil
+}

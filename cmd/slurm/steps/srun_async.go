@@ -1,0 +1,99 @@
+package steps
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+
+	"muster/api/slurm/opt"
+	"muster/job"
+)
+
+// asyncVariable marks the background srun that runs an asynchronous step. Its parent waits on file
+// descriptor 3 for the step ID.
+const asyncVariable = "MUSTER_SRUN_ASYNC"
+
+// runAsync implements --async of srun(1). It starts a detached background srun that stays with the
+// step, and returns once the step has been created.
+func (c *StepCommand) runAsync(id job.ID) int {
+	in := c.In
+	switch {
+	case id == 0:
+		in.Errorf("--async is only valid for steps submitted within an existing job allocation.")
+		return 1
+	case c.o.Step.Terminal || c.o.Step.Immediate >= 0:
+		in.Errorf("--async is mutually exclusive with --pty and --immediate")
+		return 1
+	case len(c.more) > 0 || c.o.Step.HetGroup != "":
+		in.Errorf("--async is not supported with several components: start a separate step for each")
+		return 1
+	}
+	self, err := os.Executable()
+	r, w, perr := os.Pipe()
+	if err == nil {
+		err = perr
+	}
+	if err != nil {
+		in.Errorf("%v", err)
+		return 1
+	}
+	cmd := exec.Command(self, in.Args...)
+	cmd.Args[0] = in.Name
+	cmd.Stderr = os.Stderr
+	cmd.ExtraFiles = []*os.File{w}
+	cmd.Env = append(in.Environ[:len(in.Environ):len(in.Environ)], asyncVariable+"=1")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		in.Errorf("%v", err)
+		return 1
+	}
+	w.Close()
+	step, err := bufio.NewReader(r).ReadString('\n')
+	if err != nil { // the child has printed the error
+		cmd.Wait()
+		return 1
+	}
+	switch {
+	case c.o.Client.Quiet:
+	case c.o.Client.Parsable:
+		io.WriteString(in.Stdout, step)
+	default:
+		fmt.Fprintf(in.Stdout, "Submitted step %s", step)
+	}
+	return 0
+}
+
+// isAsyncChild reports whether this is the background srun of an asynchronous step.
+func (c *StepCommand) isAsync() bool { return c.o.Step.Async && c.In.Env(asyncVariable) != "" }
+
+// detach sends the step ID to the parent srun and redirects the standard streams to /dev/null. The
+// tasks' output goes to files.
+func (s *stepIO) detach() error {
+	b := &s.c.o.Job.Batch
+	if _, one := opt.TaskNumber(b.Stdin); b.Stdin == "" || strings.EqualFold(b.Stdin, "all") || one {
+		b.Stdin = os.DevNull
+	}
+	if b.Stdout == "" {
+		b.Stdout = "slurm-%J.out"
+	}
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer null.Close()
+	told := os.NewFile(3, "waiting srun")
+	defer told.Close()
+	if _, err := fmt.Fprintf(told, "%d.%d\n", s.grant.Job, s.grant.Step); err != nil {
+		return fmt.Errorf("send step ID to the parent srun: %w", err)
+	}
+	for fd := range 3 {
+		if err := syscall.Dup3(int(null.Fd()), fd, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,292 @@
+package steps
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+
+	"muster/api"
+	"muster/api/slurm/opt"
+	"muster/internal/hostlist"
+	"muster/job"
+)
+
+// parseHetGroups parses the value of --het-group, such as "0,2-3", into sorted, distinct component
+// offsets.
+func hetGroups(text string) ([]uint32, error) {
+	names, err := hostlist.Expand("[" + text + "]")
+	if err != nil {
+		return nil, fmt.Errorf("Invalid --het-group value %q: %w", text, err)
+	}
+	var out []uint32
+	for _, name := range names {
+		n, err := strconv.ParseUint(name, 10, 16)
+		if err != nil {
+			return nil, fmt.Errorf("Invalid --het-group value %q: %q is not a component number", text, name)
+		}
+		out = append(out, uint32(n))
+	}
+	slices.Sort(out)
+	return slices.Compact(out), nil
+}
+
+// runHetGroups runs programs in several components of a heterogeneous job as one application, with
+// ranks numbered across the components. Each step belongs to its component's job. It returns the
+// highest exit code.
+func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
+	steps, err := c.beginGroups(leader)
+	defer func() {
+		for _, s := range steps {
+			s.c.Client.Close()
+		}
+	}()
+	if err != nil {
+		if err != errSaid {
+			c.In.Errorf("%v", err)
+		}
+		return 1
+	}
+	var tasks, nodes uint32
+	for _, s := range steps {
+		s.start.Before = tasks
+		s.start.NodesBefore = nodes
+		s.start.Leader = leader
+		tasks += s.grant.Tasks
+		nodes += uint32(len(s.grant.Nodes))
+	}
+	c.launched = newProgram(steps...)
+	spreadOver(steps)
+	var whole *api.World
+	if shareMPI(steps) {
+		whole = world(steps)
+	}
+	for _, s := range steps {
+		s.start.All = tasks
+		s.start.AllNodes = nodes
+		s.start.World = whole
+		s.c.terminalTaken = slices.ContainsFunc(steps, func(o *stepIO) bool { return o.start.Terminal })
+		var err error
+		if s.c.o.Step.Bcast {
+			err = s.broadcast()
+		}
+		if err == nil {
+			err = s.prepare(environ)
+		}
+		if err != nil {
+			c.In.Errorf("%v", err)
+			return 1
+		}
+	}
+	if len(steps) == 1 {
+		return steps[0].runAround(environ, steps[0].run)
+	}
+	return steps[0].runAround(environ, func() int { return runTogether(steps) })
+}
+
+// hetLayout describes the nodes of an application across all heterogeneous job components. As in
+// Slurm, the environment of every task lists all of them.
+type spread struct {
+	nodes       []string
+	tasks, cpus []uint32 // per node: the application's tasks and the job's CPUs
+}
+
+// shareLayout gives each step the combined layout of all steps, if the job is heterogeneous.
+func spreadOver(steps []*stepIO) {
+	var all spread
+	for _, s := range steps {
+		if s.record.Het.Leader == 0 {
+			return
+		}
+		for _, n := range s.grant.Nodes {
+			all.nodes = append(all.nodes, n.Name)
+			all.tasks = append(all.tasks, uint32(len(n.Tasks)))
+			for i := range s.record.Alloc.Nodes {
+				if a := &s.record.Alloc.Nodes[i]; a.Name == n.Name {
+					all.cpus = append(all.cpus, a.CPUs)
+				}
+			}
+		}
+	}
+	for _, s := range steps {
+		s.spread = &all
+	}
+}
+
+// errReported marks an error that has already been printed.
+var errSaid = errors.New("error already reported")
+
+// createGroupSteps creates one step per group; in a heterogeneous job they share a step ID. On
+// error it also returns the steps created so far.
+func (c *StepCommand) beginGroups(leader job.ID) (steps []*stepIO, err error) {
+	groups, err := c.groups()
+	if err != nil {
+		return nil, err
+	}
+	var used []string
+	for _, g := range groups {
+		one := *g.command
+		one.Client = nil
+		r, err := one.component(leader, g.offset, used, len(c.more) > 0)
+		if err != nil {
+			return steps, err
+		}
+		id := r.ID
+		if len(steps) > 0 && id != leader {
+			one.number = steps[0].grant.Step
+			one.numbered = true
+		}
+		s := one.beginStep(id)
+		if s == nil {
+			return steps, errSaid
+		}
+		s.record = r
+		steps = append(steps, s)
+		for _, n := range s.grant.Nodes {
+			used = append(used, n.Name)
+		}
+	}
+	return steps, nil
+}
+
+// resolveComponent returns the job record of a component and sizes the step to it, unless the
+// command line gives a size. If several commands run in a job that is not heterogeneous, each gets
+// nodes that are not in used.
+func (c *StepCommand) component(leader job.ID, group uint32, used []string, several bool) (*api.JobRecord, error) {
+	if err := c.connect(); err != nil {
+		return nil, err
+	}
+	r, err := c.LookUpRef(api.JobRef{ID: leader, Offset: group, HasHet: true})
+	if err != nil {
+		r, err = c.LookUpRef(api.JobRef{ID: leader})
+		isRegularJob := err == nil && r.Het.Leader == 0
+		if isRegularJob && several && c.o.Step.HetGroup == "" {
+			return r, c.onOwnNodes(r, used)
+		}
+		if err == nil && r.Het.Leader != 0 {
+			return nil, fmt.Errorf("Requested het-group offset exceeds highest hetjob index (%d > %d)", group, len(r.Het.IDs)-1)
+		}
+		if err != nil || group != 0 {
+			return nil, fmt.Errorf("Attempt to run a job step with het group value of %d, which job %d does not have", group, leader)
+		}
+	}
+	c.fitTo(r)
+	return r, nil
+}
+
+// sizeToComponent replaces the node and task counts inherited from the environment, which describe
+// the first component, with those of component r.
+func (c *StepCommand) fitTo(r *api.JobRecord) {
+	o := *c.o
+	c.o = &o
+	if o.WasSet("ntasks") != opt.FromCommandLine {
+		o.TaskCount = false
+		o.Job.Size.Tasks = 0
+		for i := range r.Alloc.Nodes {
+			o.Job.Size.Tasks += r.Alloc.Nodes[i].Tasks
+		}
+		if s := &r.Request.Size; s.Tasks == 0 && s.TasksPerNode == 0 && s.TasksPerGPU == 0 {
+			o.Job.Size.Tasks = uint32(len(r.Alloc.Nodes)) // one task per node, even if a whole node could hold more
+		}
+		o.TaskCount = o.Job.Size.Tasks > 0
+	}
+	if o.WasSet("nodes") != opt.FromCommandLine {
+		o.Job.Size.MinNodes = 0
+		o.Job.Size.MaxNodes = 0
+		if o.WasSet("ntasks") != opt.FromCommandLine {
+			o.Job.Size.MinNodes = uint32(len(r.Alloc.Nodes))
+			o.Job.Size.MaxNodes = o.Job.Size.MinNodes
+		}
+	}
+	if o.WasSet("ntasks-per-node") != opt.FromCommandLine {
+		o.Job.Size.TasksPerNode = 0
+	}
+	if o.WasSet("cpus-per-task") != opt.FromCommandLine {
+		o.Job.Size.CPUsPerTask = r.Request.Size.CPUsPerTask
+	}
+	if r.Het.Offset > 0 && !c.allocated {
+		c.inheritFrom(r.Request)
+	}
+}
+
+// inheritResources replaces the GRES and memory inherited from the batch script's environment,
+// which describe the first component, with those of the step's own component. A step that requests
+// none gets all of its job's.
+func (c *StepCommand) inheritFrom(own *job.Request) {
+	typed := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return c.o.WasSet(name) == opt.FromCommandLine })
+	}
+	q := &c.o.Job
+	if !typed("gpus", "ntasks-per-gpu") {
+		q.Gres.PerJob = nil
+		q.Size.TasksPerGPU = own.Size.TasksPerGPU
+	}
+	if !typed("gres", "gpus-per-node") {
+		q.Gres.PerNode = nil
+	}
+	if !typed("gpus-per-task", "tres-per-task") {
+		q.Gres.PerTask = nil
+		if !typed("gpus", "gres", "gpus-per-node") {
+			q.Gres.PerTask = own.Gres.PerTask
+		}
+	}
+	if !typed("gpu-bind", "tres-bind", "gpus-per-task", "tres-per-task") {
+		q.Gres.Bind = own.Gres.Bind
+	}
+	if !typed("cpus-per-gpu") {
+		q.Gres.CPUsPerGPU = 0
+	}
+	if !typed("mem", "mem-per-cpu", "mem-per-gpu") && q.Memory != (job.Memory{}) {
+		q.Memory = own.Memory
+	}
+}
+
+// runConcurrently runs the steps at the same time and returns their highest exit code. srun's
+// standard input is copied to all that read it.
+func runTogether(steps []*stepIO) int {
+	codes := make([]int, len(steps))
+	var shared []*io.PipeWriter
+	var source io.Reader
+	var running sync.WaitGroup
+	for i, s := range steps {
+		var in *io.PipeReader
+		if _, typed := s.input.(keyboard); typed || s.input == io.Reader(os.Stdin) {
+			source = s.input
+			var w *io.PipeWriter
+			in, w = io.Pipe()
+			s.input = in
+			shared = append(shared, w)
+		}
+		running.Go(func() {
+			codes[i] = s.run()
+			if in != nil {
+				in.Close() // unblocks copyToAll
+			}
+		})
+	}
+	if len(shared) > 0 {
+		go copyToAll(shared, source)
+	}
+	running.Wait()
+	return slices.Max(codes)
+}
+
+// copyToAll copies from to every pipe that is still open, and closes them at the end of the input.
+func copyToAll(to []*io.PipeWriter, from io.Reader) {
+	buf := make([]byte, 32<<10)
+	for {
+		n, err := from.Read(buf)
+		for _, w := range to {
+			w.Write(buf[:n]) // fails harmlessly once the step has ended
+		}
+		if err != nil {
+			break
+		}
+	}
+	for _, w := range to {
+		w.Close()
+	}
+}

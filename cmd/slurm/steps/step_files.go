@@ -1,0 +1,221 @@
+package steps
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"muster/api"
+	"muster/api/slurm/env"
+	"muster/api/slurm/opt"
+	"muster/cmd/slurm/cli"
+)
+
+// openInput sets up the tasks' standard input from the value of -i: srun's own input, a file that
+// srun reads, or a per-task file that the node opens.
+func (s *stepIO) openInput(value string) error {
+	s.start.Feed = api.FeedAll
+	if s.start.Terminal {
+		s.start.Feed = 0
+	}
+	if value == "" && s.c.terminalTaken {
+		value = os.DevNull
+	}
+	if task, ok := s.namedTask(value); ok && task == elsewhere {
+		value = os.DevNull
+	} else if ok {
+		s.start.Feed = int32(task)
+		value = ""
+	}
+	switch {
+	case meansAll(value):
+		f, ok := s.c.In.Stdin.(*os.File)
+		if ok && !s.start.Terminal && isNull(f) {
+			s.start.Stdin = os.DevNull // common in scripts; spares the nodes waiting for EOF
+			break
+		}
+		s.input = s.c.In.Stdin
+		if ok && cli.IsTerminal(f) {
+			signal.Ignore(syscall.SIGTTIN) // it would stop an srun that runs in the background
+			s.input = keyboard{f}
+		}
+	case opt.TaskFile(value):
+		s.start.Stdin = value
+	case value == "/dev/null":
+		s.start.Stdin = value
+	default:
+		f, err := os.Open(s.file(value))
+		if err != nil {
+			return fmt.Errorf("Could not open stdin file: %s", ReasonOf(err))
+		}
+		s.input = f
+	}
+	return nil
+}
+
+// isAllTasks reports whether a value of -i, -o or -e connects all tasks to srun's own stream.
+func meansAll(value string) bool {
+	return value == "" || value == "-" || strings.EqualFold(value, "all")
+}
+
+// otherComponent stands for a task of another heterogeneous job component. It matches no task of
+// this step.
+const elsewhere = math.MaxInt64
+
+// parseTaskRank parses a value of -i, -o or -e that names a task by its rank across all
+// components. It returns the task's index in this step, or otherComponent.
+func (s *stepIO) namedTask(value string) (task int64, ok bool) {
+	rank, ok := opt.TaskNumber(value)
+	if !ok || rank >= max(s.grant.Tasks, s.start.All) {
+		return 0, false
+	}
+	if rank < s.start.Before || rank >= s.start.Before+s.grant.Tasks {
+		return elsewhere, true
+	}
+	return int64(rank - s.start.Before), true
+}
+
+// isDevNull reports whether f is /dev/null.
+func isNull(f *os.File) bool {
+	const null = 1<<8 | 3 // major 1, minor 3 on Linux
+	info, err := f.Stat()
+	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
+		return false
+	}
+	st, ok := info.Sys().(*syscall.Stat_t)
+	return ok && st.Rdev == null
+}
+
+// openOutputs sets up the tasks' output from the values of -o and -e: srun's own streams, a file
+// that srun writes, or per-task files that the nodes write. Without -e, standard error follows
+// standard output into a file.
+func (s *stepIO) openOutputs(stdout, stderr string) error {
+	s.only = [2]int64{-1, -1}
+	if s.start.Terminal && stdout == "" && stderr == "" { // only task 0 is shown; see --pty in srun(1)
+		s.only = [2]int64{0, 0}
+	} else if s.c.terminalTaken && stdout == "" && stderr == "" {
+		s.only = [2]int64{elsewhere, elsewhere}
+	}
+	s.out = os.Stdout
+	s.err = os.Stderr
+	s.start.RelayStderr = stderr != ""
+	for i, value := range []string{stdout, stderr} {
+		if task, ok := s.namedTask(value); ok {
+			s.only[i] = task
+			continue
+		}
+		if meansAll(value) {
+			if i == 1 && stderr == "" && s.out != io.Writer(os.Stdout) {
+				s.err = s.out
+			}
+			continue
+		}
+		if opt.TaskFile(value) {
+			if s.c.o.Step.Label {
+				s.labelled[i] = value
+				if i == 0 && stderr == "" {
+					s.labelled[1] = value
+				}
+				continue
+			}
+			if i == 0 {
+				s.start.Stdout = value
+			} else {
+				s.start.Stderr = value
+			}
+			continue
+		}
+		f, err := s.create(s.file(value))
+		if err != nil {
+			return fmt.Errorf("Could not open %s file: %s", []string{"stdout", "stderr"}[i], ReasonOf(err))
+		}
+		if i == 0 {
+			s.out = f
+		} else {
+			s.err = f
+		}
+	}
+	return s.createLabelled()
+}
+
+// createLabeledFiles creates the per-task or per-node files that srun writes itself, even for
+// tasks that print nothing. All components thus truncate their files before any of them runs.
+func (s *stepIO) createLabelled() error {
+	for task := range s.grant.Tasks {
+		for _, stderr := range []bool{false, true} {
+			if _, err := s.outputOf(partKey{task, stderr}); err != nil {
+				return fmt.Errorf("Could not open output file: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// createFile opens a file for output and creates its directory if needed, as for a batch job.
+func (s *stepIO) create(name string) (*os.File, error) {
+	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
+	if !s.start.Append {
+		flags |= os.O_TRUNC
+	}
+	f, err := os.OpenFile(name, flags, 0o666)
+	if errors.Is(err, os.ErrNotExist) {
+		os.MkdirAll(filepath.Dir(name), 0o777) // a failure shows up in the next call
+		f, err = os.OpenFile(name, flags, 0o666)
+	}
+	return f, err
+}
+
+// writerFor returns the destination of a task's output stream.
+func (s *stepIO) outputOf(k partKey) (io.Writer, error) {
+	at, w := 0, s.out
+	if k.error {
+		at = 1
+		w = s.err
+	}
+	if s.labelled[at] == "" {
+		return w, nil
+	}
+	name := s.fileOf(s.labelled[at], k.task)
+	if f := s.files[name]; f != nil {
+		return f, nil
+	}
+	f, err := s.create(name)
+	if err == nil {
+		if s.files == nil {
+			s.files = map[string]*os.File{}
+		}
+		s.files[name] = f
+	}
+	return f, err
+}
+
+// expandPath expands the pattern of a file that srun opens once for all tasks.
+func (s *stepIO) file(pattern string) string { return s.fileOf(pattern, 0) }
+
+// expandTaskPath expands a file name pattern for one task and makes it absolute.
+func (s *stepIO) fileOf(pattern string, task uint32) string {
+	names := &env.Names{
+		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.Before + task,
+		User: cmp.Or(variable(s.environ, "SLURM_JOB_USER"), s.c.In.Env("USER")), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: variable(s.environ, "SLURM_JOB_SLUID"),
+	}
+	for i := range s.grant.Nodes {
+		if n := &s.grant.Nodes[i]; slices.Contains(n.Tasks, task) {
+			names.Node = n.Name
+			names.NodeIndex = s.start.NodesBefore + uint32(i)
+		}
+	}
+	name := env.ExpandPattern(pattern, names)
+	if !filepath.IsAbs(name) {
+		name = filepath.Join(s.start.Dir, name)
+	}
+	return name
+}

@@ -1,0 +1,155 @@
+package steps
+
+import (
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"muster/api"
+)
+
+// watchSignals forwards signals to the tasks until stop is called; see SIGNALS AND ESCAPE
+// SEQUENCES in srun(1). The first SIGINT prints the tasks' state. A second one within a second is
+// sent to the tasks, which get a moment to exit.
+func (s *stepIO) watchSignals() (stop func()) {
+	if s.grant.Attach { // signals end sattach, not the step it is attached to
+		return func() {}
+	}
+	ch := make(chan os.Signal, 16)
+	signal.Notify(ch, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP,
+		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGCONT)
+	if s.start.Terminal {
+		signal.Notify(ch, syscall.SIGWINCH)
+	}
+	signal.Ignore(syscall.SIGPIPE, syscall.SIGALRM)
+	done := make(chan struct{})
+	last := s.program.single() && !s.first
+	go func() {
+		var interrupts []time.Time
+		for {
+			select {
+			case sig := <-ch:
+				number := sig.(syscall.Signal)
+				if number == syscall.SIGINT {
+					interrupts = append(interrupts, time.Now())
+					s.interrupted(interrupts)
+					continue
+				}
+				s.signalled(number)
+			case <-done:
+				if last {
+					dieOf(ch)
+				}
+				return
+			}
+		}
+	}()
+	return func() {
+		if !last {
+			signal.Stop(ch)
+		}
+		close(done)
+	}
+}
+
+// exitOnSignal exits on the next fatal signal, imitating the default action. Restoring that action
+// with signal.Stop would cost a tenth of a short step's run time, because it makes one thread wait
+// for another eight times.
+func dieOf(ch <-chan os.Signal) {
+	for sig := range ch {
+		if number := sig.(syscall.Signal); number != syscall.SIGCONT && number != syscall.SIGWINCH {
+			os.Exit(128 + int(number))
+		}
+	}
+}
+
+// signalGracePeriod is how long tasks get to exit on a signal that reached them at the same time
+// as srun.
+const signalTime = 200 * time.Millisecond
+
+func (s *stepIO) signalled(number syscall.Signal) {
+	if slices.Contains(s.c.o.Step.Ignore, uint8(number)) {
+		return
+	}
+	switch number {
+	case syscall.SIGCONT:
+		s.say("got SIGCONT") // the tasks get their own SIGCONT when the job is resumed
+	case syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP:
+		if number == syscall.SIGQUIT {
+			s.say("Quit")
+		}
+		s.force()
+	case syscall.SIGWINCH:
+		if rows, columns, ok := windowSize(0); ok && s.start.Terminal {
+			s.send(&api.StepInput{Rows: rows, Columns: columns})
+		}
+	default:
+		s.send(&api.StepInput{Signal: uint8(number)})
+	}
+}
+
+// handleInterrupt handles a SIGINT according to how many arrived in a row, each within a second of
+// the previous one. at holds the times of all SIGINTs so far.
+func (s *stepIO) interrupted(at []time.Time) {
+	if slices.Contains(s.c.o.Step.Ignore, uint8(syscall.SIGINT)) {
+		return
+	}
+	quick := 1
+	for i := len(at) - 1; i > 0 && at[i].Sub(at[i-1]) < time.Second; i-- {
+		quick++
+	}
+	switch run := &s.c.o.Step; {
+	case quick > 2:
+		s.say("forcing job termination")
+		s.abort()
+	case quick == 1 && !run.NoStatus && !run.Quit:
+		s.say("interrupt (one more within 1 sec to abort)")
+		s.sayTasks()
+	default:
+		s.say("sending Ctrl-C to %s", s.id())
+		s.send(&api.StepInput{Signal: uint8(syscall.SIGINT)})
+		if quick == 2 || run.Quit {
+			s.force()
+		}
+	}
+}
+
+// forceTerminate aborts the step after signalGracePeriod. The tasks have already been signaled, by
+// srun or because the whole job is ending, and keep their own exit status if they exit in that
+// time.
+func (s *stepIO) force() {
+	time.AfterFunc(s.abortWait(), s.giveUp)
+	s.say("forcing job termination")
+	s.aborted()
+	time.AfterFunc(signalTime, s.abort)
+}
+
+// abortTimeout returns how long srun waits for an aborted step.
+func (s *stepIO) abortWait() time.Duration { return time.Duration(s.grant.KillWait+2) * time.Second }
+
+// exitAfterTimeout exits an srun that is still running after abortTimeout, for example because its
+// output is not being read.
+func (s *stepIO) giveUp() {
+	const code = 128 + int(syscall.SIGKILL)
+	time.AfterFunc(time.Second, func() { os.Exit(code) }) // writing to stderr may block as well
+	fmt.Fprintln(os.Stderr, s.c.In.Name+": error: Timed out waiting for job step to complete; output that was not read is lost")
+	os.Exit(code)
+}
+
+// outOfMemory is the pseudo-signal that a node reports for a task killed by the OOM killer.
+const outOfMemory = 125
+
+// signalText returns the description of a signal as strsignal(3) words it.
+func signalText(n uint8) string {
+	if n == outOfMemory {
+		return "Out Of Memory"
+	}
+	text := syscall.Signal(n).String()
+	if text == "" {
+		return fmt.Sprintf("Signal %d", n)
+	}
+	return string(text[0]&^0x20) + text[1:]
+}
