@@ -23,7 +23,7 @@ import (
 const compatibilityPage = "../../docs/compatibility.md"
 
 // entry is one option, field or other name that a command accepts, with its support status.
-type entry struct{ name, short, verdict string }
+type entry struct{ name, short, status string }
 
 // surface lists everything that a command accepts, grouped by kind: option, letter, field, verb,
 // entity and so on.
@@ -44,7 +44,7 @@ func (s *surface) add(kind string, e entry) {
 const supported = "supported"
 
 // formatStatus returns the text for the Status column.
-func verdict(refuse, note string) string {
+func formatStatus(refuse, note string) string {
 	switch {
 	case refuse != "":
 		return "not supported: " + refuse
@@ -55,13 +55,13 @@ func verdict(refuse, note string) string {
 }
 
 // newSurface returns a command's surface with its options filled in.
-func surfaceOf(command string, flags []opt.Flag) *surface {
+func newSurface(command string, flags []opt.Flag) *surface {
 	s := &surface{command: command, entries: map[string][]entry{}}
 	for _, f := range flags {
 		if f.Name == "" {
 			continue
 		}
-		e := entry{name: f.Name, verdict: verdict(f.Refuse, f.Note)}
+		e := entry{name: f.Name, status: formatStatus(f.Refuse, f.Note)}
 		if f.Short != 0 {
 			e.short = "-" + string(f.Short)
 		}
@@ -71,15 +71,15 @@ func surfaceOf(command string, flags []opt.Flag) *surface {
 }
 
 // newJobSurface returns the surface of sbatch, srun or salloc.
-func jobOptions(command string, p opt.Program) *surface {
-	s := surfaceOf(command, nil)
+func newJobSurface(command string, p opt.Program) *surface {
+	s := newSurface(command, nil)
 	for _, o := range opt.OptionHelp(p) {
-		e := entry{name: o.Name, verdict: verdict(o.Refuse, o.Note)}
+		e := entry{name: o.Name, status: formatStatus(o.Refuse, o.Note)}
 		if o.Short != 0 {
 			e.short = "-" + string(o.Short)
 		}
 		for _, r := range o.Never {
-			e.verdict += fmt.Sprintf("; `%s` is not supported: %s", r.Value, r.Instead)
+			e.status += fmt.Sprintf("; `%s` is not supported: %s", r.Value, r.Instead)
 		}
 		s.add("option", e)
 	}
@@ -90,81 +90,81 @@ func jobOptions(command string, p opt.Program) *surface {
 func addFields[R any](s *surface, fields []format.Field[R]) {
 	for _, f := range fields {
 		if f.Letter != 0 && !slices.ContainsFunc(s.entries["letter"], func(e entry) bool { return e.name == string(f.Letter) }) {
-			s.add("letter", entry{name: string(f.Letter), verdict: verdict("", f.Note)})
+			s.add("letter", entry{name: string(f.Letter), status: formatStatus("", f.Note)})
 		}
 		if f.Name != "" && !slices.ContainsFunc(s.entries["field"], func(e entry) bool { return strings.EqualFold(e.name, f.Name) }) {
-			s.add("field", entry{name: f.Name, verdict: verdict("", f.Note)})
+			s.add("field", entry{name: f.Name, status: formatStatus("", f.Note)})
 		}
 	}
 }
 
 func addAcctFields(s *surface) {
 	for _, f := range format.AcctFields() {
-		s.add("field", entry{name: f.Name, verdict: verdict("", format.AcctNote(f.Name))})
+		s.add("field", entry{name: f.Name, status: formatStatus("", format.AcctNote(f.Name))})
 	}
 }
 
 // surfaces returns the surfaces of all commands, built from the tables that the commands
 // themselves use.
 func surfaces() []*surface {
-	squeue := surfaceOf("squeue", listing.SqueueFlags())
-	sinfo := surfaceOf("sinfo", listing.SinfoFlags())
+	squeue := newSurface("squeue", listing.SqueueFlags())
+	sinfo := newSurface("sinfo", listing.SinfoFlags())
 	addFields(squeue, format.JobFields())
 	addFields(squeue, format.StepFields())
 	addFields(sinfo, format.NodeFields())
-	sinfo.add("field", entry{name: "All", verdict: verdict("", "list the fields by name; --helpFormat shows them")})
-	sacct := surfaceOf("sacct", listing.SacctFlags())
-	sstat := surfaceOf("sstat", listing.SstatFlags())
+	sinfo.add("field", entry{name: "All", status: formatStatus("", "list the fields by name; --helpFormat shows them")})
+	sacct := newSurface("sacct", listing.SacctFlags())
+	sstat := newSurface("sstat", listing.SstatFlags())
 	addAcctFields(sacct)
 	addAcctFields(sstat)
-	sstat.add("field", entry{name: "Pids", verdict: verdict("`Invalid field requested`: the processes of steps are not listed", "")})
-	sprio := surfaceOf("sprio", listing.SprioFlags())
+	sstat.add("field", entry{name: "Pids", status: formatStatus("`Invalid field requested`: the processes of steps are not listed", "")})
+	sprio := newSurface("sprio", listing.SprioFlags())
 	for _, c := range listing.PrioColumns() {
-		sprio.add("letter", entry{name: string(c.Letter), verdict: supported})
+		sprio.add("letter", entry{name: string(c.Letter), status: supported})
 	}
-	scontrol := surfaceOf("scontrol", control.ScontrolFlags())
+	scontrol := newSurface("scontrol", control.ScontrolFlags())
 	for _, v := range control.Verbs() {
-		e := entry{name: v.Name, verdict: verdict("", v.Note)}
+		e := entry{name: v.Name, status: formatStatus("", v.Note)}
 		if v.Refused() {
-			e.verdict = verdict(v.Note, "")
+			e.status = formatStatus(v.Note, "")
 		}
 		scontrol.add("verb", e)
 	}
-	for _, e := range updated() {
+	for _, e := range updateKinds() {
 		for _, name := range slurm.UpdateFieldNames(e.entity) {
-			scontrol.add(e.kind, entry{name: name, verdict: supported})
+			scontrol.add(e.kind, entry{name: name, status: supported})
 		}
 		for _, f := range slurm.RefusedFields(e.entity) {
-			scontrol.add(e.kind, entry{name: f.Name, verdict: verdict(f.Instead, "")})
+			scontrol.add(e.kind, entry{name: f.Name, status: formatStatus(f.Instead, "")})
 		}
 	}
 	for _, e := range control.Entities() {
-		said := verdict(e.Why, "")
+		status := formatStatus(e.Why, "")
 		if e.Show != nil {
-			said = verdict("", e.Why)
+			status = formatStatus("", e.Why)
 		}
-		scontrol.add("entity", entry{name: e.Name, verdict: said})
+		scontrol.add("entity", entry{name: e.Name, status: status})
 	}
 	return []*surface{
-		jobOptions("sbatch", opt.Sbatch),
-		jobOptions("srun", opt.Srun),
-		jobOptions("salloc", opt.Salloc),
+		newJobSurface("sbatch", opt.Sbatch),
+		newJobSurface("srun", opt.Srun),
+		newJobSurface("salloc", opt.Salloc),
 		squeue,
 		sinfo,
-		surfaceOf("scancel", control.ScancelFlags()),
+		newSurface("scancel", control.ScancelFlags()),
 		scontrol,
 		sacct,
 		sprio,
-		surfaceOf("sdiag", control.SdiagFlags()),
-		surfaceOf("sshare", slices.Concat(accounts.SshareFlags(), accounts.TableOptionFlags('h', 'o'))),
-		surfaceOf("sreport", slices.Concat(accounts.SreportFlags(), accounts.TableOptionFlags('n', 0))),
-		surfaceOf("sacctmgr", slices.Concat(accounts.SacctmgrFlags(), accounts.TableOptionFlags('n', 0))),
-		surfaceOf("sattach", steps.SattachFlags()),
-		surfaceOf("swait", steps.SwaitFlags()),
-		surfaceOf("sbcast", steps.SbcastFlags()),
+		newSurface("sdiag", control.SdiagFlags()),
+		newSurface("sshare", slices.Concat(accounts.SshareFlags(), accounts.TableOptionFlags('h', 'o'))),
+		newSurface("sreport", slices.Concat(accounts.SreportFlags(), accounts.TableOptionFlags('n', 0))),
+		newSurface("sacctmgr", slices.Concat(accounts.SacctmgrFlags(), accounts.TableOptionFlags('n', 0))),
+		newSurface("sattach", steps.SattachFlags()),
+		newSurface("swait", steps.SwaitFlags()),
+		newSurface("sbcast", steps.SbcastFlags()),
 		sstat,
-		surfaceOf("scrontab", submit.ScrontabFlags()),
-		surfaceOf("strigger", control.StriggerFlags()),
+		newSurface("scrontab", submit.ScrontabFlags()),
+		newSurface("strigger", control.StriggerFlags()),
 	}
 }
 
@@ -174,7 +174,7 @@ type updateKind struct {
 	entity slurm.Entity
 }
 
-func updated() []updateKind {
+func updateKinds() []updateKind {
 	return []updateKind{
 		{"jobfield", slurm.UpdateJob},
 		{"nodefield", slurm.UpdateNode},
@@ -184,7 +184,7 @@ func updated() []updateKind {
 }
 
 // ignoredVariables maps documented input variables that the commands do not read to the reason.
-func unread() map[string]string {
+func ignoredVariables() map[string]string {
 	const (
 		config = "ignored: the commands read no configuration file"
 		fanout = "ignored: PMI in the tasks talks to the daemon on their node"
@@ -213,10 +213,10 @@ func unread() map[string]string {
 func (s *surface) addVariables(t *testing.T, sources string) {
 	t.Helper()
 	p := map[string]opt.Program{"sbatch": opt.Sbatch, "srun": opt.Srun, "salloc": opt.Salloc}[s.command]
-	of := map[string]string{}
+	optionStatus := map[string]string{}
 	for _, o := range opt.OptionHelp(p) {
 		for _, v := range o.Variables(p) {
-			of[v] = verdict(o.Refuse, o.Note)
+			optionStatus[v] = formatStatus(o.Refuse, o.Note)
 		}
 	}
 	for _, d := range documented(t, s.command) {
@@ -225,30 +225,30 @@ func (s *surface) addVariables(t *testing.T, sources string) {
 			continue
 		}
 		prefix, rest, _ := strings.Cut(name, "_")
-		says := of[name]
-		if note := unread()[name]; says == "" && note != "" {
-			says = verdict("", note)
+		status := optionStatus[name]
+		if note := ignoredVariables()[name]; status == "" && note != "" {
+			status = formatStatus("", note)
 		}
 		for _, e := range s.entries["option"] {
-			if says == "" && p == 0 && e.name == strings.ToLower(strings.ReplaceAll(rest, "_", "-")) {
-				says = e.verdict
+			if status == "" && p == 0 && e.name == strings.ToLower(strings.ReplaceAll(rest, "_", "-")) {
+				status = e.status
 			}
 		}
-		if says == "" {
-			says = supported
+		if status == "" {
+			status = supported
 		}
 		read := strings.Contains(sources, `"`+name+`"`) || strings.Contains(sources, `"`+rest+`"`) ||
 			strings.Contains(sources, `("`+prefix+`_", `) && strings.Contains(sources, `"`+strings.ToLower(strings.ReplaceAll(rest, "_", "-"))+`"`)
-		if says == supported && of[name] == "" && !read {
+		if status == supported && optionStatus[name] == "" && !read {
 			t.Errorf("%s: nothing reads %s", s.command, name)
 		}
-		s.add("variable", entry{name: name, verdict: says})
+		s.add("variable", entry{name: name, status: status})
 	}
 }
 
 // unsetReason returns why jobs lack a documented output variable, or "" if they have it.
-func unset(name string) string {
-	for prefix, why := range map[string]string{
+func unsetReason(name string) string {
+	for prefix, reason := range map[string]string{
 		"SLURM_CONTAINER":   "not set: --container is not supported",
 		"SBATCH_MEM_BIND":   "set as SLURM_MEM_BIND, as in Slurm 26.05",
 		"SLURM_GPU_BIND":    "set as SLURM_TRES_BIND, as in Slurm 26.05",
@@ -256,7 +256,7 @@ func unset(name string) string {
 		"SLURM_OOMKILLSTEP": "set as SLURM_OOM_KILL_STEP, as in Slurm 26.05",
 	} {
 		if strings.HasPrefix(name, prefix) {
-			return why
+			return reason
 		}
 	}
 	return ""
@@ -271,11 +271,11 @@ func (s *surface) addOutputs(t *testing.T, sources string) {
 		if !ok {
 			continue
 		}
-		why := unset(name)
-		if why == "" && !strings.Contains(sources, `"`+name) {
+		reason := unsetReason(name)
+		if reason == "" && !strings.Contains(sources, `"`+name) {
 			t.Errorf("%s: nothing sets %s", s.command, name)
 		}
-		s.add("output", entry{name: name, verdict: verdict("", why)})
+		s.add("output", entry{name: name, status: formatStatus("", reason)})
 	}
 }
 
@@ -315,7 +315,7 @@ func documented(t *testing.T, command string) []string {
 
 // matches reports whether a documented name refers to this entry. The man page abbreviates some of
 // scontrol's names.
-func (e *entry) is(kind, name string) bool {
+func (e *entry) matches(kind, name string) bool {
 	if kind == "option" || kind == "letter" {
 		return e.name == name
 	}
@@ -323,7 +323,7 @@ func (e *entry) is(kind, name string) bool {
 }
 
 // renderPage returns the content of the compatibility page.
-func page(t *testing.T, all []*surface) string {
+func renderPage(t *testing.T, all []*surface) string {
 	var b strings.Builder
 	b.WriteString(readPagePart(t, "intro.md"))
 	headings := map[string]string{
@@ -357,11 +357,11 @@ func page(t *testing.T, all []*surface) string {
 				mark := ""
 				if !slices.ContainsFunc(known, func(d string) bool {
 					k, n, _ := strings.Cut(d, "=")
-					return k == kind && e.is(kind, n)
+					return k == kind && e.matches(kind, n)
 				}) {
 					mark = " +"
 				}
-				fmt.Fprintf(&b, "| `%s`%s | %s |\n", name, mark, e.verdict)
+				fmt.Fprintf(&b, "| `%s`%s | %s |\n", name, mark, e.status)
 			}
 		}
 	}
@@ -408,12 +408,12 @@ func TestCompatibility(t *testing.T) {
 		s.addOutputs(t, jobs)
 		for _, d := range documented(t, s.command) {
 			kind, name, _ := strings.Cut(d, "=")
-			if !slices.ContainsFunc(s.entries[kind], func(e entry) bool { return e.is(kind, name) }) {
+			if !slices.ContainsFunc(s.entries[kind], func(e entry) bool { return e.matches(kind, name) }) {
 				t.Errorf("%s: the documented %s %s is missing from the command's tables", s.command, kind, name)
 			}
 		}
 	}
-	want := page(t, all)
+	want := renderPage(t, all)
 	if os.Getenv("MUSTER_GENERATE") != "" {
 		if err := os.WriteFile(compatibilityPage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -426,7 +426,7 @@ func TestCompatibility(t *testing.T) {
 }
 
 // Every unsupported option fails with its reason and exit code 1, before any RPC is sent.
-func TestRefusedOptions(t *testing.T) {
+func TestUnsupportedOptionsAreRejected(t *testing.T) {
 	for command, flags := range map[string][]opt.Flag{
 		"sacct":    listing.SacctFlags(),
 		"sacctmgr": accounts.SacctmgrFlags(),
@@ -450,7 +450,7 @@ func TestRefusedOptions(t *testing.T) {
 			if f.Arg == opt.RequiredArg {
 				word += "=1"
 			}
-			code, stdout, stderr := runHere(t, t.TempDir(), "", command, word)
+			code, stdout, stderr := runOffline(t, t.TempDir(), "", command, word)
 			want := fmt.Sprintf("%s: error: Option --%s is not supported: %s\n", command, f.Name, f.Refuse)
 			if code != 1 || stdout != "" || stderr != want {
 				t.Errorf("%s %s: exit %d, stdout %q, stderr %q; want %q", command, word, code, stdout, stderr, want)

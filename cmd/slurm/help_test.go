@@ -24,7 +24,7 @@ func TestHelp_DescribesEveryEntry(t *testing.T) {
 	described := regexp.MustCompile(`^ +\S+(?: \S+)*(?: {2,}|\n {8,})\S`)
 	for _, command := range allCommands() {
 		t.Run(command, func(t *testing.T) {
-			_, help, stderr := runHere(t, "/", "", command, "--help")
+			_, help, stderr := runOffline(t, "/", "", command, "--help")
 			paragraphs := strings.Split(help, "\n\n")
 			if stderr != "" || len(paragraphs) < 3 {
 				t.Fatalf("want a usage line, a summary and options; got stdout %q, stderr %q", help, stderr)
@@ -55,7 +55,7 @@ func TestHelp_ListsSubcommands(t *testing.T) {
 		want["scontrol"] = append(want["scontrol"], v.Name)
 	}
 	for command, subcommands := range want {
-		_, help, _ := runHere(t, "/", "", command, "--help")
+		_, help, _ := runOffline(t, "/", "", command, "--help")
 		for _, name := range subcommands {
 			if !strings.Contains(help, "\n  "+name+" ") {
 				t.Errorf("%s --help does not list %q", command, name)

@@ -23,7 +23,7 @@ import (
 )
 
 // lookupCommand returns the command with the given name, or nil if there is none.
-func lookup(name string) func(*cli.Invocation) int {
+func lookupCommand(name string) func(*cli.Invocation) int {
 	switch name {
 	case "sbatch":
 		return cli.OfJobs(opt.Sbatch, submit.Sbatch)
@@ -83,8 +83,8 @@ func growStack(n int) byte {
 	if n == 0 {
 		return 0 // only the frame size matters; the array is never touched
 	}
-	var room [20 << 10]byte
-	return room[n] + growStack(n-1)
+	var frame [20 << 10]byte
+	return frame[n] + growStack(n-1)
 }
 
 // run runs the named command in the real process environment and returns its exit code. If name is
@@ -98,7 +98,7 @@ func run(name string, args []string) int {
 		name = args[0]
 		args = args[1:]
 	}
-	command := lookup(name)
+	command := lookupCommand(name)
 	if command == nil {
 		fmt.Fprintf(os.Stderr, "muster-cmds: unknown command %s\n", name)
 		return 1

@@ -19,7 +19,7 @@ import (
 var errNoAgent = errors.New("no agent in this test")
 
 // runOffline runs a command in dir without a cluster.
-func runHere(t *testing.T, dir, stdin string, args ...string) (code int, stdout, stderr string) {
+func runOffline(t *testing.T, dir, stdin string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	in := &cli.Invocation{
@@ -27,19 +27,19 @@ func runHere(t *testing.T, dir, stdin string, args ...string) (code int, stdout,
 		Environ: []string{"A=1"}, Getenv: func(string) (string, bool) { return "", false }, Dir: dir, UID: 1000,
 		Now: time.Now, Connect: func() (*api.Client, error) { return nil, errNoAgent },
 	}
-	code = lookup(args[0])(in)
+	code = lookupCommand(args[0])(in)
 	in.Stdout.Flush()
 	return code, out.String(), errs.String()
 }
 
 // --hint=help lists the hints and submits nothing, on the command line or in a script.
-func TestHelpOfAnOption(t *testing.T) {
+func TestHintHelp(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "job.sh"), []byte("#!/bin/sh\n#SBATCH --hint=help\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"sbatch", "--hint=help", "--wrap=true"}, {"sbatch", "job.sh"}, {"srun", "--hint=help", "true"}, {"salloc", "--hint=help"}} {
-		code, stdout, stderr := runHere(t, dir, "", args...)
+		code, stdout, stderr := runOffline(t, dir, "", args...)
 		if code != 1 || stderr != "" || !strings.Contains(stdout, "nomultithread") {
 			t.Errorf("%v: exit %d, stdout %q, stderr %q", args, code, stdout, stderr)
 		}
@@ -47,7 +47,7 @@ func TestHelpOfAnOption(t *testing.T) {
 }
 
 // Errors detected before any RPC is sent use Slurm's messages and exit codes.
-func TestRefusals(t *testing.T) {
+func TestClientSideErrors(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"ok.sh": "#!/bin/sh\n", "noshebang.sh": "echo\n", "empty.sh": "", "dos.sh": "#!/bin/sh\r\n",
@@ -113,7 +113,7 @@ func TestRefusals(t *testing.T) {
 		"scontrol update jobid=28 bogus=1":   {1, "Update of this parameter is not supported: bogus=1\nRequest aborted\n"},
 		"scontrol update jobid=28 timelimit": {1, "Invalid input: timelimit\nRequest aborted\n"},
 	} {
-		code, out, got := runHere(t, dir, "", strings.Fields(line)...)
+		code, out, got := runOffline(t, dir, "", strings.Fields(line)...)
 		if code != want.code || got != want.text || out != "" {
 			t.Errorf("%s\ngot  %d %q %q\nwant %d %q", line, code, out, got, want.code, want.text)
 		}
@@ -123,14 +123,14 @@ func TestRefusals(t *testing.T) {
 // Tools look for "slurm NN.NN" in the output of --version.
 func TestVersion(t *testing.T) {
 	for _, command := range []string{"sbatch", "scancel", "scontrol"} {
-		if code, out, _ := runHere(t, "/", "", command, "--version"); code != 0 || !strings.HasPrefix(out, "slurm 26.05.3") {
+		if code, out, _ := runOffline(t, "/", "", command, "--version"); code != 0 || !strings.HasPrefix(out, "slurm 26.05.3") {
 			t.Errorf("%s: %d %q", command, code, out)
 		}
 	}
 }
 
 // The commands start quickly only as long as they do not link large packages.
-func TestLean(t *testing.T) {
+func TestNoHeavyDependencies(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps", ".").Output()
 	if err != nil {
 		t.Skipf("go list: %v", err)
@@ -152,14 +152,14 @@ func TestAutocomplete(t *testing.T) {
 		{"sacct", "--json", "--json=\n--json\n"}, {"scancel", "--inter", "--interactive\n"}, {"squeue", "-S", "-S\n"}, {"sinfo", "", ""},
 		{"sacctmgr", "parsable", "--parsable\n--parsable2\n"}, {"scontrol", "--one", "--oneliner\n"}, {"sshare", "-l", "-l\n--long\n"},
 	} {
-		code, stdout, stderr := runHere(t, t.TempDir(), "", c.command, "--autocomplete="+c.start)
+		code, stdout, stderr := runOffline(t, t.TempDir(), "", c.command, "--autocomplete="+c.start)
 		if code != 0 || stdout != c.want || stderr != "" {
 			t.Errorf("%s --autocomplete=%s: exit %d, %q, %q; want %q", c.command, c.start, code, stdout, stderr, c.want)
 		}
 	}
 }
 
-func TestWorkingDirIsTheKernels(t *testing.T) {
+func TestWorkingDir_ResolvesSymlinks(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	link := filepath.Join(t.TempDir(), "latest")
 	if err := errors.Join(err, os.Symlink(dir, link)); err != nil {

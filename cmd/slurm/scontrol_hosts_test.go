@@ -7,11 +7,11 @@ import (
 )
 
 // Host names may come from an argument, standard input or a file.
-func TestHostLists(t *testing.T) {
+func TestScontrol_ShowHostlist(t *testing.T) {
 	for _, c := range []struct{ word, stdin, want string }{
 		{"b2,b1", "", "b[2,1]\n"}, {"-", "b1\nb2,b3\n", "b[1-3]\n"}, {"-", "", "\n"}, {"/dev/null", "", "\n"},
 	} {
-		code, stdout, stderr := runHere(t, "/", c.stdin, "scontrol", "show", "hostlist", c.word)
+		code, stdout, stderr := runOffline(t, "/", c.stdin, "scontrol", "show", "hostlist", c.word)
 		if code != 0 || stdout != c.want || stderr != "" {
 			t.Errorf("%s: exit %d, %q %q, want %q", c.word, code, stdout, stderr, c.want)
 		}
@@ -19,7 +19,7 @@ func TestHostLists(t *testing.T) {
 }
 
 // SLURM_EXIT_ERROR lets scripts distinguish failures of srun from those of their program.
-func TestOwnFailures(t *testing.T) {
+func TestExitCodeVariables(t *testing.T) {
 	in := &cli.Invocation{Getenv: func(name string) (string, bool) {
 		v, ok := map[string]string{"SLURM_EXIT_ERROR": "9", "SLURM_EXIT_IMMEDIATE": "x"}[name]
 		return v, ok

@@ -3,7 +3,7 @@ package main
 import "testing"
 
 // Subcommands that need no controller must respond as in Slurm 26.05.3.
-func TestWordsOfScontrol(t *testing.T) {
+func TestScontrol_OfflineSubcommands(t *testing.T) {
 	const usage = "Usage: setdebugflags {+|-}NAME [{+|-}NAME] [nodes=<NODES>]\n"
 	for _, c := range []struct {
 		words          []string
@@ -27,7 +27,7 @@ func TestWordsOfScontrol(t *testing.T) {
 		{words: []string{"details"}},
 		{words: []string{"quit"}},
 	} {
-		code, stdout, stderr := runHere(t, "/", "", append([]string{"scontrol"}, c.words...)...)
+		code, stdout, stderr := runOffline(t, "/", "", append([]string{"scontrol"}, c.words...)...)
 		if code != c.code || stdout != c.stdout || stderr != c.stderr {
 			t.Errorf("%v: exit %d, %q, %q; want %d, %q, %q", c.words, code, stdout, stderr, c.code, c.stdout, c.stderr)
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // scrontab reports these errors before it contacts the cluster.
-func TestScrontabRefusals(t *testing.T) {
+func TestScrontab_ClientSideErrors(t *testing.T) {
 	dir := t.TempDir()
 	bad := filepath.Join(dir, "bad")
 	if err := os.WriteFile(bad, []byte("#SCRON --nosuch\n@daily true\n"), 0o600); err != nil {
@@ -29,7 +29,7 @@ func TestScrontabRefusals(t *testing.T) {
 		{[]string{"-"}, "#SCRON script\n@daily true\n", "There are errors in your crontab.\n", "Invalid option found in #SCRON line: script"},
 		{[]string{"-"}, "#SCRON -t never\n@daily true\n", "There are errors in your crontab.\n", "Invalid --time specification"},
 	} {
-		code, stdout, stderr := runHere(t, dir, c.stdin, append([]string{"scrontab"}, c.args...)...)
+		code, stdout, stderr := runOffline(t, dir, c.stdin, append([]string{"scrontab"}, c.args...)...)
 		if code != 1 || stdout != c.stdout || !strings.Contains(stderr, c.stderr) {
 			t.Errorf("scrontab %q: exit %d, %q, %q; want %q and %q", c.args, code, stdout, stderr, c.stdout, c.stderr)
 		}

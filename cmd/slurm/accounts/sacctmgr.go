@@ -86,18 +86,18 @@ func unsupportedReason(verb string) string {
 
 // Sacctmgr implements sacctmgr(1), which shows and changes accounts, users, associations and QOS.
 func Sacctmgr(in *cli.Invocation) int {
-	o, rest, code := tableFlags(in, sacctmgrHelp())
+	o, rest, code := parseTableOptions(in, sacctmgrHelp())
 	if code != 0 || o.stop {
 		return code
 	}
 	if len(rest) == 0 {
-		return managerDialogue(in, o)
+		return runSacctmgrInteractive(in, o)
 	}
-	return managerCommand(in, rest, o)
+	return runSacctmgrCommand(in, rest, o)
 }
 
 // runSacctmgrInteractive runs sacctmgr's interactive mode.
-func managerDialogue(in *cli.Invocation, o *tableOptions) int {
+func runSacctmgrInteractive(in *cli.Invocation, o *tableOptions) int {
 	return in.Dialogue(func(words []string) int {
 		switch w := strings.ToLower(words[0]); w {
 		case "associations", "readonly", "quiet":
@@ -107,43 +107,43 @@ func managerDialogue(in *cli.Invocation, o *tableOptions) int {
 			delete(o.flags, "quiet")
 			return 0
 		}
-		own := *o // options such as format= apply to one command only
-		own.flags = maps.Clone(o.flags)
-		return managerCommand(in, words, &own)
+		local := *o // options such as format= apply to one command only
+		local.flags = maps.Clone(o.flags)
+		return runSacctmgrCommand(in, words, &local)
 	})
 }
 
 // runSacctmgrCommand runs one subcommand and returns the exit code.
-func managerCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
+func runSacctmgrCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
 	verb := strings.ToLower(rest[0])
-	is := func(name string, least int) bool { return len(verb) >= least && strings.HasPrefix(name, verb) }
+	is := func(name string, minLen int) bool { return len(verb) >= minLen && strings.HasPrefix(name, verb) }
 	switch {
 	case is("show", 2), is("list", 2):
-		return managerShow(in, rest[1:], o)
+		return runShow(in, rest[1:], o)
 	case is("add", 2), is("create", 2):
-		return managerChange(in, "add", rest[1:], o)
+		return runChange(in, "add", rest[1:], o)
 	case is("modify", 1), is("update", 1):
-		return managerChange(in, "modify", rest[1:], o)
+		return runChange(in, "modify", rest[1:], o)
 	case is("delete", 2), is("remove", 3):
-		return managerChange(in, "delete", rest[1:], o)
+		return runChange(in, "delete", rest[1:], o)
 	case is("dump", 2):
-		return managerDump(in, rest[1:])
+		return runDump(in, rest[1:])
 	case is("load", 2):
-		return managerLoad(in, rest[1:], o)
+		return runLoad(in, rest[1:], o)
 	case is("ping", 4):
 		return control.Ping(in, &control.ScontrolOptions{}, "slurmdbd")
 	case is("version", 4):
 		cli.PrintVersion(in)
 		return 0
 	case is("archive", 3):
-		return managerArchive(in, rest[1:])
+		return runArchive(in, rest[1:])
 	case is("help", 2):
 		return cli.PrintHelp(in, sacctmgrHelp())
 	case is("rollup", 2):
 		return 0 // reports are always up to date
 	}
-	if why := unsupportedReason(verb); why != "" {
-		in.Errorf("%s is not supported: %s", verb, why)
+	if reason := unsupportedReason(verb); reason != "" {
+		in.Errorf("%s is not supported: %s", verb, reason)
 		return 1
 	}
 	fmt.Fprintf(in.Stderr, "invalid keyword: %s\n", rest[0])
@@ -152,19 +152,19 @@ func managerCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
 
 // parseEntity returns the entity that word abbreviates, without its plural "s" (so "tres" becomes
 // "tre"), or "" if there is none.
-func managerEntity(word string) string {
+func parseEntity(word string) string {
 	word = strings.ToLower(word)
 	if word == "txn" {
 		return "transaction"
 	}
 	for _, e := range []struct {
-		name  string
-		least int
+		name   string
+		minLen int
 	}{
 		{"accounts", 2}, {"associations", 2}, {"clusters", 2}, {"configuration", 2}, {"coordinators", 2}, {"events", 1}, {"federations", 1}, {"instances", 1}, {"problems", 1}, {"qos", 1},
 		{"resources", 4}, {"reservations", 4}, {"runawayjobs", 2}, {"stats", 2}, {"transactions", 2}, {"tres", 4}, {"users", 1}, {"wckeys", 1},
 	} {
-		if len(word) >= e.least && strings.HasPrefix(e.name, word) {
+		if len(word) >= e.minLen && strings.HasPrefix(e.name, word) {
 			return strings.TrimSuffix(e.name, "s")
 		}
 		if word == "qos" {
@@ -175,7 +175,7 @@ func managerEntity(word string) string {
 }
 
 // changeableEntities returns the list of valid entities for Slurm's error message about verb.
-func managerEntities(verb string) string {
+func changeableEntities(verb string) string {
 	if verb == "modify" {
 		return `"Account", "Cluster", "Federation", "Job", "QOS", "Resource" or "User"`
 	}
@@ -184,7 +184,7 @@ func managerEntities(verb string) string {
 
 // parseArguments parses the arguments after an entity into bare words and the FIELD=VALUE pairs of
 // the "where" and "set" clauses. Bare words are names or keywords such as withassoc.
-func managerPairs(list []string) (names []string, where, set []api.Pair) {
+func parseArguments(list []string) (names []string, where, set []api.Pair) {
 	into := &where
 	for _, w := range list {
 		switch strings.ToLower(w) {
@@ -212,14 +212,14 @@ func managerPairs(list []string) (names []string, where, set []api.Pair) {
 
 // runChange implements the add, modify and delete subcommands. Without -i it asks for
 // confirmation.
-func managerChange(in *cli.Invocation, verb string, list []string, o *tableOptions) int {
+func runChange(in *cli.Invocation, verb string, list []string, o *tableOptions) int {
 	if o.has("readonly") {
 		fmt.Fprintln(in.Stderr, "Can't run this command in readonly mode.")
 		return 1
 	}
 	req := &api.BookChange{Verb: verb}
 	if len(list) > 0 {
-		req.Entity = managerEntity(list[0])
+		req.Entity = parseEntity(list[0])
 	}
 	if req.Entity == "wckey" {
 		req.Entity = "" // wckeys are changed through their users
@@ -228,25 +228,25 @@ func managerChange(in *cli.Invocation, verb string, list []string, o *tableOptio
 	case verb == "modify" && len(list) > 0 && strings.EqualFold(list[0], "job"):
 		req.Entity = "job"
 	case req.Entity == "", verb == "modify" && req.Entity == "coordinator":
-		fmt.Fprintf(in.Stderr, "No valid entity in %s command\nInput line must include %s\n", verb, managerEntities(verb))
+		fmt.Fprintf(in.Stderr, "No valid entity in %s command\nInput line must include %s\n", verb, changeableEntities(verb))
 		return 1
 	case !slices.Contains([]string{"account", "user", "qos", "coordinator", "job"}, req.Entity) && verb+req.Entity != "modifycluster":
-		what := "only accounts, coordinators, users and QOS can be changed"
+		reason := "only accounts, coordinators, users and QOS can be changed"
 		if req.Entity == "resource" {
-			what = "licenses, including those of a remote server, are defined by [[license]] in cluster.toml"
+			reason = "licenses, including those of a remote server, are defined by [[license]] in cluster.toml"
 		}
-		in.Errorf("%s %s is not supported: %s", verb, list[0], what)
+		in.Errorf("%s %s is not supported: %s", verb, list[0], reason)
 		return 1
 	}
 	var where []api.Pair
-	req.Names, where, req.Set = managerPairs(list[1:])
+	req.Names, where, req.Set = parseArguments(list[1:])
 	if verb == "add" {
 		req.Set = append(where, req.Set...)
 	} else {
 		req.Where = where
 	}
 	if req.Entity == "job" {
-		if err := momentsOf(in, req); err != nil {
+		if err := resolveJobConditions(in, req); err != nil {
 			fmt.Fprintln(in.Stderr, err)
 			return 1
 		}
@@ -256,7 +256,7 @@ func managerChange(in *cli.Invocation, verb string, list []string, o *tableOptio
 
 // resolveJobConditions prepares the conditions of "modify job": it checks and removes the cluster
 // condition, and converts start and end times from this host's time zone to Unix seconds.
-func momentsOf(in *cli.Invocation, req *api.BookChange) error {
+func resolveJobConditions(in *cli.Invocation, req *api.BookChange) error {
 	var where []api.Pair
 	for _, p := range req.Where {
 		if len(p.Name) > 1 && strings.HasPrefix("clusters", p.Name) {

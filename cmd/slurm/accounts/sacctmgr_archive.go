@@ -11,19 +11,19 @@ import (
 // months and purges expired records, as configured in cluster.toml, so a manual dump has nothing
 // to do. A dump with options is rejected, because purged records would be gone from all
 // controllers.
-func managerArchive(in *cli.Invocation, list []string) int {
-	what := ""
+func runArchive(in *cli.Invocation, list []string) int {
+	action := ""
 	if len(list) > 0 {
-		what = strings.ToLower(list[0])
+		action = strings.ToLower(list[0])
 	}
 	switch {
-	case what != "" && strings.HasPrefix("dump", what):
+	case action != "" && strings.HasPrefix("dump", action):
 		if len(list) > 1 {
 			in.Errorf("archive dump: %s is not supported: set when records are archived and purged in cluster.toml ([limits] archive_after, keep_jobs, keep_steps, keep_events and keep_usage)", list[1])
 			return 1
 		}
 		return 0
-	case what != "" && strings.HasPrefix("load", what):
+	case action != "" && strings.HasPrefix("load", action):
 		in.Errorf("archive load is not supported: archived months are read in place; use muster import to load the sacct -P output of another cluster")
 		return 1
 	}

@@ -12,10 +12,10 @@ func structuredEntities() []string {
 }
 
 // isStructured reports whether --json or --yaml was given.
-func (o *tableOptions) structured() bool { return o.has("json") || o.has("yaml") }
+func (o *tableOptions) isStructured() bool { return o.has("json") || o.has("yaml") }
 
 // showDocument implements "sacctmgr show" with --json or --yaml.
-func managerTree(in *cli.Invocation, q *managerQuery, yaml bool) int {
+func showDocument(in *cli.Invocation, q *showQuery, yaml bool) int {
 	withAssoc := q.withAssoc
 	q.withAssoc = false
 	q.tree = false
@@ -28,16 +28,16 @@ func managerTree(in *cli.Invocation, q *managerQuery, yaml bool) int {
 		{&b.Accounts, "account", false}, {&b.Users, "user", false}, {&b.Assocs, "assoc", withAssoc}, {&b.Clusters, "cluster", false},
 		{&b.QOS, "qos", false}, {&b.TRES, "tres", true}, {&b.WCKeys, "wckey", false},
 	} {
-		own := want.entity == q.table()
-		if !own && !want.needed {
+		isListed := want.entity == q.tableName()
+		if !isListed && !want.needed {
 			continue
 		}
 		t, ok, code := in.FetchTable(want.entity)
 		if !ok {
 			return code
 		}
-		if own {
-			q.narrow(t)
+		if isListed {
+			q.filter(t)
 		}
 		*want.to = t
 	}
@@ -45,11 +45,11 @@ func managerTree(in *cli.Invocation, q *managerQuery, yaml bool) int {
 	if !ok {
 		return code
 	}
-	return in.Document(yaml, clusterOf(cluster), nil, func(w *dataparser.Writer) { b.Write(w, q.entity) })
+	return in.Document(yaml, clusterName(cluster), nil, func(w *dataparser.Writer) { b.Write(w, q.entity) })
 }
 
 // clusterName returns the cluster named in the first row of t, or "".
-func clusterOf(t *api.Table) string {
+func clusterName(t *api.Table) string {
 	if at := cli.Column(t, "cluster"); at >= 0 && len(t.Rows) > 0 {
 		return t.Rows[0].Values[at]
 	}

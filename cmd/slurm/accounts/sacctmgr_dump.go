@@ -13,17 +13,17 @@ import (
 
 // maxDumpFileSize is the size in bytes of the largest file that "sacctmgr load" accepts. The file
 // must fit in one message.
-const maxTreeFile = api.MaxFrame - 64<<10
+const maxDumpFileSize = api.MaxFrame - 64<<10
 
 // dumpFileHeader is the comment at the top of a dump file.
-const treeFileHead = `# The accounts, users and QOS of a cluster, written by sacctmgr dump and read by sacctmgr load.
+const dumpFileHeader = `# The accounts, users and QOS of a cluster, written by sacctmgr dump and read by sacctmgr load.
 # Each line is KIND - 'NAME', followed by colon-separated options. Omitted options keep their current or default values.
 # QOS lines come first, then the Cluster line. Parent - 'ACCOUNT' sets the parent account of the lines that follow.
 # Account - 'NAME' creates an account, and User - 'NAME' adds a user to the parent account.
 `
 
 // parseDumpArgs splits the arguments of dump and load into file=, cluster= and the rest.
-func fileWords(list []string) (file, cluster string, others []string) {
+func parseDumpArgs(list []string) (file, cluster string, others []string) {
 	for _, w := range list {
 		key, value, ok := strings.Cut(w, "=")
 		value = strings.Trim(value, `"'`)
@@ -41,8 +41,8 @@ func fileWords(list []string) (file, cluster string, others []string) {
 }
 
 // runDump implements "sacctmgr dump", which writes all accounts, users and QOS to a file.
-func managerDump(in *cli.Invocation, list []string) int {
-	file, cluster, others := fileWords(list)
+func runDump(in *cli.Invocation, list []string) int {
+	file, cluster, others := parseDumpArgs(list)
 	if cluster == "" && len(others) > 0 {
 		cluster = others[0]
 		others = others[1:]
@@ -67,7 +67,7 @@ func managerDump(in *cli.Invocation, list []string) int {
 		fmt.Fprintf(in.Stdout, " No filename given, using %s.\n", file)
 	}
 	var text strings.Builder
-	text.WriteString(treeFileHead)
+	text.WriteString(dumpFileHeader)
 	for i := range t.Rows {
 		text.WriteString(t.Rows[i].Values[0] + "\n")
 	}
@@ -79,12 +79,12 @@ func managerDump(in *cli.Invocation, list []string) int {
 }
 
 // runLoad implements "sacctmgr load".
-func managerLoad(in *cli.Invocation, list []string, o *tableOptions) int {
+func runLoad(in *cli.Invocation, list []string, o *tableOptions) int {
 	if o.has("readonly") {
 		in.Errorf("Can't run this command in readonly mode.")
 		return 1
 	}
-	file, cluster, others := fileWords(list)
+	file, cluster, others := parseDumpArgs(list)
 	req := &api.BookChange{Verb: "load", Entity: "tree"}
 	if cluster != "" {
 		req.Names = []string{"cluster=" + strings.ToLower(cluster)}
@@ -105,14 +105,14 @@ func managerLoad(in *cli.Invocation, list []string, o *tableOptions) int {
 		return 1
 	}
 	var err error
-	if req.Text, err = readTreeFile(file); err != nil {
+	if req.Text, err = readDumpFile(file); err != nil {
 		fmt.Fprintf(in.Stderr, " Unable to read %q: %v\n", file, err)
 		return 1
 	}
 	return commitChange(in, req, o)
 }
 
-func readTreeFile(name string) (string, error) {
+func readDumpFile(name string) (string, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		if e, ok := err.(*fs.PathError); ok {
@@ -121,9 +121,9 @@ func readTreeFile(name string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxTreeFile+1))
-	if err == nil && len(b) > maxTreeFile {
-		err = fmt.Errorf("file is larger than %d bytes", maxTreeFile)
+	b, err := io.ReadAll(io.LimitReader(f, maxDumpFileSize+1))
+	if err == nil && len(b) > maxDumpFileSize {
+		err = fmt.Errorf("file is larger than %d bytes", maxDumpFileSize)
 	}
 	return string(b), err
 }

@@ -11,14 +11,14 @@ import (
 
 // formatField is a column that format= of "sacctmgr show" can select. A name selects the first
 // field in formatFields that it matches, as in sacctmgr(1) of Slurm 26.05.
-type managerField struct {
-	head  string
-	width int
-	names string // space-separated NAME/N, where N is the shortest abbreviation
+type formatField struct {
+	header string
+	width  int
+	names  string // space-separated NAME/N, where N is the shortest abbreviation
 }
 
-func managerFields() []managerField {
-	return []managerField{
+func formatFields() []formatField {
+	return []formatField{
 		{"Account", 10, "account/3 acct/4"}, {"ActionRaw", 10, "actionraw/7"}, {"Action", 20, "action/4"}, {"Actor", 10, "actor/4"}, {"Admin", 9, "adminlevel/2"}, {"Allowed", 8, "allowed/2"}, {"Assocs", 10, "associations/2"},
 		{"Class", 9, "classification/3"}, {"Cluster Nodes", 20, "clusternodes/8"}, {"Cluster", 10, "clusters/2"}, {"Coord Accounts", 20, "coordinators/3"}, {"Comment", 20, "comment/3"},
 		{"ControlHost", 15, "controlhost/8"}, {"ControlPort", 12, "controlport/8"}, {"Count", 6, "count/3"},
@@ -49,10 +49,10 @@ func managerFields() []managerField {
 }
 
 // matches reports whether a lower-case word names or abbreviates the field.
-func (f *managerField) means(word string) bool {
+func (f *formatField) matches(word string) bool {
 	return slices.ContainsFunc(strings.Fields(f.names), func(entry string) bool {
-		name, least, _ := strings.Cut(entry, "/")
-		n, _ := strconv.Atoi(least)
+		name, minLen, _ := strings.Cut(entry, "/")
+		n, _ := strconv.Atoi(minLen)
 		return strings.HasPrefix(name, word) && len(word) >= min(n, len(name))
 	})
 }
@@ -60,23 +60,23 @@ func (f *managerField) means(word string) bool {
 // parseSacctmgrFormat returns the columns that format selects, in its order and with its widths.
 // available lists the columns that the listing can fill; others stay empty, as in Slurm. In a tree
 // listing, Account is left-aligned unless it has an explicit width.
-func managerFormat(heads []head, format string, tree bool) ([]head, error) {
-	fields := managerFields()
-	var out []head
+func parseSacctmgrFormat(available []column, format string, tree bool) ([]column, error) {
+	fields := formatFields()
+	var out []column
 	for _, word := range cli.Words(format) {
-		name, width, sized := strings.Cut(word, "%")
-		at := slices.IndexFunc(fields, func(f managerField) bool { return f.means(strings.ToLower(name)) })
+		name, width, hasWidth := strings.Cut(word, "%")
+		at := slices.IndexFunc(fields, func(f formatField) bool { return f.matches(strings.ToLower(name)) })
 		if at < 0 {
 			return nil, fmt.Errorf("Unknown field '%s'", name)
 		}
-		h := head{name: fields[at].head, width: fields[at].width}
-		if k := slices.IndexFunc(heads, func(x head) bool { return x.name == h.name || x.name == "WCKey" && h.name == "WCKeys" }); k >= 0 {
-			h.field = heads[k].field
+		h := column{name: fields[at].header, width: fields[at].width}
+		if k := slices.IndexFunc(available, func(x column) bool { return x.name == h.name || x.name == "WCKey" && h.name == "WCKeys" }); k >= 0 {
+			h.field = available[k].field
 		}
 		switch {
-		case sized:
+		case hasWidth:
 			if n, err := strconv.Atoi(width); err == nil && n != 0 { // otherwise keep the default width
-				h.width = max(-widest, min(n, widest))
+				h.width = max(-maxColumnWidth, min(n, maxColumnWidth))
 			}
 		case tree && h.name == "Account":
 			h.width = -20

@@ -13,103 +13,103 @@ import (
 )
 
 // runShow implements "sacctmgr show" and "sacctmgr list".
-func managerShow(in *cli.Invocation, list []string, o *tableOptions) int {
+func runShow(in *cli.Invocation, list []string, o *tableOptions) int {
 	entity := ""
 	if len(list) > 0 {
-		entity = managerEntity(list[0])
+		entity = parseEntity(list[0])
 	}
 	if entity == "coordinator" { // coordinators are only a column of accounts and users
 		entity = ""
 	}
-	heads := managerHeads(entity)
+	columns := defaultColumns(entity)
 	switch {
-	case o.structured() && entity != "" && !slices.Contains(structuredEntities(), entity):
+	case o.isStructured() && entity != "" && !slices.Contains(structuredEntities(), entity):
 		in.Errorf("show %s does not support JSON or YAML; use -P", list[0])
 		return 1
 	case entity == "configuration":
-		return managerConfiguration(in)
+		return showConfiguration(in)
 	case entity == "stat":
-		return managerStats(in)
+		return showStats(in)
 	case entity == "runawayjob":
 		// The accounting record is the job itself, so no record can stay running after its job has
 		// ended.
 		t, ok, code := in.FetchTable("cluster")
 		if ok {
-			fmt.Fprintln(in.Stdout, "Runaway Jobs: No runaway jobs found on cluster "+clusterOf(t))
+			fmt.Fprintln(in.Stdout, "Runaway Jobs: No runaway jobs found on cluster "+clusterName(t))
 		}
 		return code
-	case heads == nil && entity != "":
+	case columns == nil && entity != "":
 		in.Errorf("show %s is not supported", list[0])
 		return 1
-	case heads == nil:
+	case columns == nil:
 		fmt.Fprintln(in.Stderr, "No valid entity in list command\nInput line must include \"Account\", \"Association\", \"Cluster\", \"Configuration\",\n"+
 			"\"Event\", \"Federation\", \"Problem\", \"QOS\", \"Resource\", \"Reservation\",\n\"RunAwayJobs\", \"Stats\", \"Transaction\", \"TRES\", \"User\", or \"WCKey\"")
 		return 1
 	}
-	q := &managerQuery{entity: entity, heads: heads, withAssoc: o.has("associations")}
-	names, where, _ := managerPairs(list[1:])
-	err := q.take(names, where, o)
+	q := &showQuery{entity: entity, columns: columns, withAssoc: o.has("associations")}
+	names, where, _ := parseArguments(list[1:])
+	err := q.parse(names, where, o)
 	if err == nil {
 		if code := in.OwnCluster(strings.Join(q.clusters, ",")); code != 0 {
 			return code
 		}
-		err = q.period(in, q.start, q.end)
+		err = q.setPeriod(in, q.start, q.end)
 	}
 	if err != nil {
 		fmt.Fprintln(in.Stderr, err)
 		return 1
 	}
-	if o.structured() {
-		return managerTree(in, q, o.has("yaml"))
+	if o.isStructured() {
+		return showDocument(in, q, o.has("yaml"))
 	}
-	return showQuery(in, q, o)
+	return showTable(in, q, o)
 }
 
 // showTable fetches the table for q, filters it and prints it.
-func showQuery(in *cli.Invocation, q *managerQuery, o *tableOptions) int {
+func showTable(in *cli.Invocation, q *showQuery, o *tableOptions) int {
 	t := &api.Table{} // stays empty for federations, cloud instances and remote resources
-	if table := q.table(); table != "" {
+	if table := q.tableName(); table != "" {
 		var ok bool
 		var code int
-		t, ok, code = in.TableOf(&api.TableQuery{Entity: table, From: q.from, To: q.to, Deleted: q.deleted})
+		t, ok, code = in.TableOf(&api.TableQuery{Entity: table, From: q.from, To: q.to, Deleted: q.withDeleted})
 		if !ok {
 			return code
 		}
 	}
-	addNumbers(t)
+	addIDColumns(t)
 	if q.entity == "user" && !q.withAssoc && len(q.accounts) > 0 {
-		if code := q.usersOf(in); code != 0 {
+		if code := q.selectAccountUsers(in); code != 0 {
 			return code
 		}
 	}
-	q.narrow(t)
-	addSingles(t)
+	q.filter(t)
+	addSingleTRESColumns(t)
 	if q.withAssoc && q.entity == "account" {
 		accounts, ok, code := in.FetchTable("account")
 		if !ok {
 			return code
 		}
-		addTexts(t, accounts)
+		addAccountDetails(t, accounts)
 	}
 	if q.entity == "event" {
-		showUsers(t)
+		appendUIDs(t)
 	}
-	if err := showTimes(in, t); err != nil {
+	if err := formatTimes(in, t); err != nil {
 		in.Errorf("%v", err)
 	}
-	chosen, err := q.columns(o)
+	selected, err := q.selectColumns(o)
 	if err != nil {
 		fmt.Fprintln(in.Stderr, err)
 		return 1
 	}
-	printTable(in, chosen, t, o)
+	printTable(in, selected, t, o)
 	return 0
 }
 
 // selectAccountUsers restricts q to the users of the requested accounts. For such a listing
 // without associations, Slurm first asks for confirmation and gives up if it is not run
 // interactively.
-func (q *managerQuery) usersOf(in *cli.Invocation) int {
+func (q *showQuery) selectAccountUsers(in *cli.Invocation) int {
 	t, ok, code := in.FetchTable("assoc")
 	if !ok {
 		return code
@@ -130,44 +130,44 @@ func (q *managerQuery) usersOf(in *cli.Invocation) int {
 }
 
 // selectColumns returns the columns named by format=, or the default ones.
-func (q *managerQuery) columns(o *tableOptions) ([]head, error) {
+func (q *showQuery) selectColumns(o *tableOptions) ([]column, error) {
 	if o.format != "" {
-		return managerFormat(slices.Concat(q.heads, associationHeads(), namedHeads()), o.format, q.tree)
+		return parseSacctmgrFormat(slices.Concat(q.columns, associationColumns(), optionalColumns()), o.format, q.tree)
 	}
 	if q.tree {
-		for i := range q.heads {
-			if q.heads[i].field == "account" {
-				q.heads[i].width = -20
+		for i := range q.columns {
+			if q.columns[i].field == "account" {
+				q.columns[i].width = -20
 			}
 		}
 	}
-	return q.heads, nil
+	return q.columns, nil
 }
 
-// showQuery holds the parsed arguments of "sacctmgr show".
-type managerQuery struct {
+// showTable holds the parsed arguments of "sacctmgr show".
+type showQuery struct {
 	entity          string
-	heads           []head
+	columns         []column
 	names           []string
 	users, accounts []string
 	clusters        []string
 	withAssoc, tree bool
 	withCoord       bool
-	own             bool                // show limits where they are set, without inheritance
-	orphans         bool                // omit parent accounts
-	below           bool                // include all subaccounts
-	deleted         bool                // include deleted records
-	defaults        bool                // only users' default associations
+	ownLimits       bool                // show limits where they are set, without inheritance
+	withoutParents  bool                // omit parent accounts
+	withSubaccounts bool                // include all subaccounts
+	withDeleted     bool                // include deleted records
+	onlyDefaults    bool                // only users' default associations
 	partitions      []string            // nil selects all
 	conditions      map[string][]string // accepted values by column name
 	start, end      string
 	allTime         bool
-	open            bool // only events that have not ended
+	onlyOpen        bool // only events that have not ended
 	from, to        job.Time
 }
 
 // parse applies the names, keywords and conditions of a show command.
-func (q *managerQuery) take(names []string, where []api.Pair, o *tableOptions) error {
+func (q *showQuery) parse(names []string, where []api.Pair, o *tableOptions) error {
 	// WithAssoc affects the meaning of other arguments wherever it appears, so find it first.
 	for _, n := range names {
 		q.withAssoc = q.withAssoc || len(n) >= 5 && strings.HasPrefix("withassociations", strings.ToLower(n))
@@ -181,13 +181,13 @@ func (q *managerQuery) take(names []string, where []api.Pair, o *tableOptions) e
 			q.withCoord = true
 		case q.entity == "event" && len(w) >= 5 && strings.HasPrefix("all_time", w):
 			q.allTime = true
-		case q.aboutAssociations(w):
+		case q.applyAssociationKeyword(w):
 		case len(w) >= 5 && strings.HasPrefix("withdeleted", w):
-			q.deleted = true
+			q.withDeleted = true
 		case strings.HasPrefix(w, "with"), strings.HasPrefix(w, "wo"):
-			return q.unknown(n)
+			return q.unknownConditionError(n)
 		case q.entity == "association": // associations have IDs, not names
-			if err := q.numbers(n); err != nil {
+			if err := q.addAssociationIDs(n); err != nil {
 				return err
 			}
 		default:
@@ -195,43 +195,43 @@ func (q *managerQuery) take(names []string, where []api.Pair, o *tableOptions) e
 		}
 	}
 	for _, p := range where {
-		is := func(name string, least int) bool {
+		is := func(name string, minLen int) bool {
 			w := strings.TrimSuffix(p.Name, "s")
-			return len(w) >= least && strings.HasPrefix(name, w)
+			return len(w) >= minLen && strings.HasPrefix(name, w)
 		}
 		switch {
 		case is("format", 1):
 			o.format = p.Value
-		case q.happened(&p, is):
+		case q.applyEntityCondition(&p, is):
 		case is("partition", 4) && (q.entity == "association" || q.withAssoc):
 			q.partitions = append([]string{}, cli.Words(strings.Trim(p.Value, `"'`))...)
 		case is("name", 1):
 			q.names = append(q.names, cli.Words(p.Value)...)
 		case is("user", 1):
-			q.users = append(q.users, wordsOrNone(p.Value)...)
+			q.users = append(q.users, splitOrEmpty(p.Value)...)
 		case is("account", 1):
 			q.accounts = append(q.accounts, cli.Words(p.Value)...)
 		case is("cluster", 1):
 			q.clusters = append(q.clusters, cli.Words(p.Value)...)
 		default:
-			return q.unknown(p.Name + "=" + p.Value)
+			return q.unknownConditionError(p.Name + "=" + p.Value)
 		}
 	}
 	switch {
 	case q.withAssoc && q.entity == "user":
-		q.heads = userAssociationHeads()
+		q.columns = userAssociationColumns()
 	case q.withAssoc && q.entity == "account":
-		q.heads = accountAssociationHeads()
+		q.columns = accountAssociationColumns()
 	}
 	hasCoordinators := q.entity == "user" || q.entity == "account"
 	if q.withCoord && !q.withAssoc && hasCoordinators {
-		q.heads = append(slices.Clone(q.heads), head{"Coord Accounts", 20, "coord", "coordinators"})
+		q.columns = append(slices.Clone(q.columns), column{"Coord Accounts", 20, "coord", "coordinators"})
 	}
 	return nil
 }
 
 // unknownConditionError returns Slurm's error for an invalid condition.
-func (q *managerQuery) unknown(condition string) error {
+func (q *showQuery) unknownConditionError(condition string) error {
 	text := " Unknown condition: " + condition
 	if slices.Contains([]string{"account", "cluster", "qos", "reservation", "tre", "user"}, q.entity) {
 		text += "\n Use keyword 'set' to modify value"
@@ -240,19 +240,19 @@ func (q *managerQuery) unknown(condition string) error {
 }
 
 // addAssociationIDs adds a comma-separated list of association IDs as a condition.
-func (q *managerQuery) numbers(list string) error {
+func (q *showQuery) addAssociationIDs(list string) error {
 	for _, w := range cli.Words(list) {
 		if _, err := strconv.ParseInt(w, 10, 64); err != nil {
 			return fmt.Errorf("sacctmgr: error: Invalid value for AssocId (%s)", w)
 		}
 	}
-	q.conditions = putCondition(q.conditions, "id", list)
+	q.conditions = addCondition(q.conditions, "id", list)
 	return nil
 }
 
 // splitOrEmpty splits a list of names. An empty list yields the empty name, which selects rows
 // without a value.
-func wordsOrNone(list string) []string {
+func splitOrEmpty(list string) []string {
 	if words := cli.Words(list); len(words) > 0 {
 		return words
 	}
@@ -261,25 +261,25 @@ func wordsOrNone(list string) []string {
 
 // applyAssociationKeyword applies a keyword that controls how associations are listed, such as
 // WOLimits, and reports whether w was one.
-func (q *managerQuery) aboutAssociations(w string) bool {
-	is := func(name string, least int) bool { return len(w) >= least && strings.HasPrefix(name, w) }
+func (q *showQuery) applyAssociationKeyword(w string) bool {
+	is := func(name string, minLen int) bool { return len(w) >= minLen && strings.HasPrefix(name, w) }
 	switch {
 	case q.entity != "association" && !q.withAssoc:
 		return false
 	case is("wopinfo", 4):
-		q.own = true
-		q.orphans = true
+		q.ownLimits = true
+		q.withoutParents = true
 	case is("woplimits", 4), is("wolimits", 3):
-		q.own = true
+		q.ownLimits = true
 		if q.entity == "association" {
-			q.heads = q.heads[:4]
+			q.columns = q.columns[:4]
 		}
 	case is("withrawqoslevel", 5):
-		q.own = true
+		q.ownLimits = true
 	case is("withsubaccounts", 5):
-		q.below = true
+		q.withSubaccounts = true
 	case is("onlydefaults", 4):
-		q.defaults = true
+		q.onlyDefaults = true
 	default:
 		return false
 	}
@@ -288,12 +288,12 @@ func (q *managerQuery) aboutAssociations(w string) bool {
 
 // tableName returns the name of the table to fetch from the controller, or "" if the listing is
 // always empty.
-func (q *managerQuery) table() string {
+func (q *showQuery) tableName() string {
 	switch q.entity {
 	case "account", "user", "association":
 		switch {
 		case q.entity != "association" && !q.withAssoc:
-		case q.own:
+		case q.ownLimits:
 			return "ownassoc"
 		default:
 			return "assoc"
@@ -310,9 +310,9 @@ func (q *managerQuery) table() string {
 
 // filter removes the rows that do not match the query, and sorts or indents the rest as the
 // listing requires.
-func (q *managerQuery) narrow(t *api.Table) {
-	if q.below {
-		q.accounts = withBelow(t, q.accounts)
+func (q *showQuery) filter(t *api.Table) {
+	if q.withSubaccounts {
+		q.accounts = withSubaccounts(t, q.accounts)
 	}
 	if q.partitions != nil {
 		at := cli.Column(t, "partition")
@@ -323,18 +323,18 @@ func (q *managerQuery) narrow(t *api.Table) {
 			return !slices.Contains(q.partitions, r.Values[at])
 		})
 	}
-	if at := cli.Column(t, "parentname"); q.orphans && at >= 0 {
+	if at := cli.Column(t, "parentname"); q.withoutParents && at >= 0 {
 		for i := range t.Rows {
 			t.Rows[i].Values[at] = ""
 		}
 	}
-	if q.defaults {
+	if q.onlyDefaults {
 		account := cli.Column(t, "account")
 		def := cli.Column(t, "defaccount")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[account] != r.Values[def] })
 	}
 	if slices.Contains([]string{"account", "user", "qos", "association"}, q.entity) {
-		q.narrowRecords(t)
+		q.filterRecords(t)
 	}
 	switch q.entity {
 	case "account":
@@ -354,7 +354,7 @@ func (q *managerQuery) narrow(t *api.Table) {
 	case "cluster":
 		cli.KeepRows(t, "cluster", q.names)
 	case "event", "transaction", "wckey", "reservation", "tre":
-		q.narrowHappened(t)
+		q.filterHistory(t)
 	case "problem":
 		cli.KeepRows(t, "account", q.accounts)
 		cli.KeepRows(t, "user", q.users)
@@ -362,16 +362,16 @@ func (q *managerQuery) narrow(t *api.Table) {
 		cli.KeepRows(t, "user", q.users)
 		cli.KeepRows(t, "account", q.accounts)
 		if q.tree {
-			indent(t)
+			indentAccounts(t)
 		}
 	}
 }
 
 // filterRecords applies q.conditions to accounts, users, QOS or associations. A QOS list matches
 // if it contains one of the values, and an admin level matches by prefix.
-func (q *managerQuery) narrowRecords(t *api.Table) {
+func (q *showQuery) filterRecords(t *api.Table) {
 	for field, values := range q.conditions {
-		values = levels(field, values)
+		values = normalizeAdminLevels(field, values)
 		if len(values) == 0 {
 			continue
 		}
@@ -394,7 +394,7 @@ func (q *managerQuery) narrowRecords(t *api.Table) {
 
 // normalizeAdminLevels maps words to admin levels by their first letter and drops unknown ones. It
 // returns words unchanged unless field is "adminlevel".
-func levels(field string, words []string) []string {
+func normalizeAdminLevels(field string, words []string) []string {
 	if field != "adminlevel" {
 		return words
 	}
@@ -413,7 +413,7 @@ func levels(field string, words []string) []string {
 }
 
 // withSubaccounts returns accounts extended by all their descendants in t.
-func withBelow(t *api.Table, accounts []string) []string {
+func withSubaccounts(t *api.Table, accounts []string) []string {
 	account := cli.Column(t, "account")
 	parent := cli.Column(t, "parentname")
 	for _, r := range t.Rows { // parents precede their children
@@ -425,7 +425,7 @@ func withBelow(t *api.Table, accounts []string) []string {
 }
 
 // indentAccounts indents the account names in t by their depth in the tree.
-func indent(t *api.Table) {
+func indentAccounts(t *api.Table) {
 	account := cli.Column(t, "account")
 	depth := cli.Column(t, "depth")
 	depths := make([]int, len(t.Rows))

@@ -15,15 +15,15 @@ import (
 )
 
 // timeColumns maps the columns that hold timestamps to the text shown for an unset time.
-func managerTimes() map[string]string {
+func timeColumns() map[string]string {
 	return map[string]string{"time": "Unknown", "timestart": "Unknown", "timeend": "Unknown"}
 }
 
 // setPeriod parses start= and end= of a history listing. Without a start, events are listed from
 // the beginning of the previous day, as in Slurm, and transactions without limit.
-func (q *managerQuery) period(in *cli.Invocation, start, end string) error {
+func (q *showQuery) setPeriod(in *cli.Invocation, start, end string) error {
 	now := in.Now()
-	overridesPeriod := start != "" || q.allTime || q.open || q.conditions["state"] != nil
+	overridesPeriod := start != "" || q.allTime || q.onlyOpen || q.conditions["state"] != nil
 	if q.entity == "event" && !overridesPeriod {
 		q.from = job.TimeOf(time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, now.Location()))
 	}
@@ -44,7 +44,7 @@ func (q *managerQuery) period(in *cli.Invocation, start, end string) error {
 }
 
 // appendUIDs rewrites the user column of an event table as name(uid).
-func showUsers(t *api.Table) {
+func appendUIDs(t *api.Table) {
 	at := cli.Column(t, "user")
 	uids := make(map[string]string)
 	for i := range t.Rows {
@@ -59,19 +59,19 @@ func showUsers(t *api.Table) {
 }
 
 // formatTimes converts the timestamps in t from Unix seconds to this host's time zone and format.
-func showTimes(in *cli.Invocation, t *api.Table) error {
-	form, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatVariable), in.Now())
+func formatTimes(in *cli.Invocation, t *api.Table) error {
+	timeFormat, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatVariable), in.Now())
 	if err != nil {
 		return err
 	}
 	for at, field := range t.Fields {
-		none, ok := managerTimes()[field]
+		unsetText, ok := timeColumns()[field]
 		if !ok {
 			continue
 		}
 		for i := range t.Rows {
 			s, _ := strconv.ParseInt(t.Rows[i].Values[at], 10, 64)
-			t.Rows[i].Values[at] = string(form.Append(nil, job.Time(s*1000), none))
+			t.Rows[i].Values[at] = string(timeFormat.Append(nil, job.Time(s*1000), unsetText))
 		}
 	}
 	return nil
@@ -79,15 +79,15 @@ func showTimes(in *cli.Invocation, t *api.Table) error {
 
 // showConfiguration implements "sacctmgr show configuration", which prints the accounting-related
 // settings under Slurm's names.
-func managerConfiguration(in *cli.Invocation) int {
+func showConfiguration(in *cli.Invocation) int {
 	var reply api.ConfigReply
 	if code := in.Ask("Error with request", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
 		return code
 	}
 	fmt.Fprintf(in.Stdout, "Configuration data as of %s\n", cli.ISOTime(reply.Now, in.Now()))
 	for _, p := range reply.Pairs {
-		about := []string{"Accounting", "ClusterName", "Priority", "PrivateData", "SLURM_VERSION", "TrackWCKey"}
-		if slices.ContainsFunc(about, func(s string) bool { return strings.HasPrefix(p.Key, s) }) {
+		prefixes := []string{"Accounting", "ClusterName", "Priority", "PrivateData", "SLURM_VERSION", "TrackWCKey"}
+		if slices.ContainsFunc(prefixes, func(s string) bool { return strings.HasPrefix(p.Key, s) }) {
 			fmt.Fprintf(in.Stdout, "%-22s = %s\n", p.Key, p.Value)
 		}
 	}
@@ -96,16 +96,16 @@ func managerConfiguration(in *cli.Invocation) int {
 
 // showStats implements "sacctmgr show stats" with the RPC statistics of the controller that
 // responds. There is no separate accounting daemon and no rollup to report on.
-func managerStats(in *cli.Invocation) int {
+func showStats(in *cli.Invocation) int {
 	var s api.StatsReply
 	if code := in.Ask("Error with request", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
 		return code
 	}
 	stars := strings.Repeat("*", 67)
-	at := func(t job.Time) string {
+	formatTime := func(t job.Time) string {
 		return fmt.Sprintf("%s (%d)", time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(control.SdiagTime), t.Unix())
 	}
-	fmt.Fprintf(in.Stdout, "%s\nsacctmgr show stats output at %s\nData since                    %s\nAll statistics are in microseconds\n%s\n\n", stars, at(s.Now), at(s.Started), stars)
+	fmt.Fprintf(in.Stdout, "%s\nsacctmgr show stats output at %s\nData since                    %s\nAll statistics are in microseconds\n%s\n\n", stars, formatTime(s.Now), formatTime(s.Started), stars)
 	fmt.Fprintln(in.Stdout, "Remote Procedure Call statistics by message type")
 	for _, c := range slurm.RPCs(s.Calls) {
 		if c.Accounting() {
@@ -121,10 +121,10 @@ func managerStats(in *cli.Invocation) int {
 
 // applyEntityCondition applies a condition that is specific to q's entity and reports whether p
 // was one. is reports whether p's name abbreviates the given name.
-func (q *managerQuery) happened(p *api.Pair, is func(name string, least int) bool) bool {
+func (q *showQuery) applyEntityCondition(p *api.Pair, is func(name string, minLen int) bool) bool {
 	type condition struct {
 		name   string
-		least  int
+		minLen int
 		column string
 	}
 	columns := map[string][]condition{
@@ -141,10 +141,10 @@ func (q *managerQuery) happened(p *api.Pair, is func(name string, least int) boo
 	if q.entity == "event" {
 		switch {
 		case is("condflag", 5) && strings.EqualFold(p.Value, "open"):
-			q.open = true
+			q.onlyOpen = true
 			return true
 		case is("event", 2):
-			q.conditions = putCondition(q.conditions, "event", p.Value)
+			q.conditions = addCondition(q.conditions, "event", p.Value)
 			return true
 		}
 	}
@@ -159,15 +159,15 @@ func (q *managerQuery) happened(p *api.Pair, is func(name string, least int) boo
 		}
 	}
 	for _, c := range columns {
-		if is(c.name, c.least) {
-			q.conditions = putCondition(q.conditions, c.column, p.Value)
+		if is(c.name, c.minLen) {
+			q.conditions = addCondition(q.conditions, c.column, p.Value)
 			return true
 		}
 	}
 	return false
 }
 
-func putCondition(to map[string][]string, column, values string) map[string][]string {
+func addCondition(to map[string][]string, column, values string) map[string][]string {
 	if to == nil {
 		to = map[string][]string{}
 	}
@@ -177,11 +177,11 @@ func putCondition(to map[string][]string, column, values string) map[string][]st
 
 // filterHistory applies the query to events, transactions, reservations, TRES or wckeys. Reasons
 // and actions match by substring.
-func (q *managerQuery) narrowHappened(t *api.Table) {
+func (q *showQuery) filterHistory(t *api.Table) {
 	if len(q.names) > 0 {
 		cli.KeepRows(t, map[string]string{"wckey": "wckey", "reservation": "name", "event": "nodename"}[q.entity], q.names)
 	}
-	onlyOpen := q.open || q.start == "" && q.conditions["state"] != nil
+	onlyOpen := q.onlyOpen || q.start == "" && q.conditions["state"] != nil
 	if q.entity == "event" && onlyOpen {
 		end := cli.Column(t, "timeend")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[end] != "" })
@@ -194,8 +194,8 @@ func (q *managerQuery) narrowHappened(t *api.Table) {
 		at := cli.Column(t, field)
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 			return !slices.ContainsFunc(values, func(v string) bool {
-				plain := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
-				return strings.Contains(plain(r.Values[at]), plain(v))
+				normalize := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
+				return strings.Contains(normalize(r.Values[at]), normalize(v))
 			})
 		})
 	}
@@ -203,24 +203,24 @@ func (q *managerQuery) narrowHappened(t *api.Table) {
 
 // singleTRESColumn is a column such as GrpCPUs that shows one resource of a TRES limit.
 type singleTRESColumn struct {
-	column   head
+	column   column
 	list     string // field that holds the TRES list
 	resource string
 }
 
-func singleHeads() []singleTRESColumn {
+func singleTRESColumns() []singleTRESColumn {
 	return []singleTRESColumn{
-		{head{"GrpCPUs", 8, "grpcpus", ""}, "grptres", "cpu"}, {head{"GrpNodes", 8, "grpnodes", ""}, "grptres", "node"}, {head{"GrpMem", 8, "grpmemory", ""}, "grptres", "mem"},
-		{head{"GrpCPUMins", 11, "grpcpumins", ""}, "grptresmins", "cpu"}, {head{"GrpCPURunMins", 13, "grpcpurunmins", ""}, "grptresrunmins", "cpu"},
-		{head{"MaxCPUs", 8, "maxcpus", "maxcpusperjob"}, "maxtres", "cpu"}, {head{"MaxNodes", 8, "maxnodes", "maxnodesperjob"}, "maxtres", "node"},
-		{head{"MaxCPUMins", 11, "maxcpumins", "maxcpuminsperjob"}, "maxtresmins", "cpu"},
-		{head{"MaxCPUsPU", 9, "maxcpuspu", "maxcpusperuser"}, "maxtrespu", "cpu"}, {head{"MaxNodesPU", 10, "maxnodespu", "maxnodesperuser"}, "maxtrespu", "node"},
+		{column{"GrpCPUs", 8, "grpcpus", ""}, "grptres", "cpu"}, {column{"GrpNodes", 8, "grpnodes", ""}, "grptres", "node"}, {column{"GrpMem", 8, "grpmemory", ""}, "grptres", "mem"},
+		{column{"GrpCPUMins", 11, "grpcpumins", ""}, "grptresmins", "cpu"}, {column{"GrpCPURunMins", 13, "grpcpurunmins", ""}, "grptresrunmins", "cpu"},
+		{column{"MaxCPUs", 8, "maxcpus", "maxcpusperjob"}, "maxtres", "cpu"}, {column{"MaxNodes", 8, "maxnodes", "maxnodesperjob"}, "maxtres", "node"},
+		{column{"MaxCPUMins", 11, "maxcpumins", "maxcpuminsperjob"}, "maxtresmins", "cpu"},
+		{column{"MaxCPUsPU", 9, "maxcpuspu", "maxcpusperuser"}, "maxtrespu", "cpu"}, {column{"MaxNodesPU", 10, "maxnodespu", "maxnodesperuser"}, "maxtrespu", "node"},
 	}
 }
 
 // addSingleTRESColumns adds to t the single-resource columns whose TRES list it has.
-func addSingles(t *api.Table) {
-	for _, s := range singleHeads() {
+func addSingleTRESColumns(t *api.Table) {
+	for _, s := range singleTRESColumns() {
 		at := cli.Column(t, s.list)
 		if at < 0 {
 			continue
@@ -239,7 +239,7 @@ func addSingles(t *api.Table) {
 }
 
 // addIDColumns adds the numeric ID columns to a table of associations or QOS.
-func addNumbers(t *api.Table) {
+func addIDColumns(t *api.Table) {
 	account := cli.Column(t, "account")
 	user := cli.Column(t, "user")
 	partition := cli.Column(t, "partition")
@@ -268,10 +268,10 @@ func addNumbers(t *api.Table) {
 
 // addAccountDetails adds the description and organization from accounts to a table of
 // associations.
-func addTexts(t, accounts *api.Table) {
+func addAccountDetails(t, accounts *api.Table) {
 	name := cli.Column(accounts, "account")
-	own := cli.Column(t, "account")
-	if name < 0 || own < 0 {
+	account := cli.Column(t, "account")
+	if name < 0 || account < 0 {
 		return
 	}
 	for _, field := range []string{"descr", "org"} {
@@ -285,7 +285,7 @@ func addTexts(t, accounts *api.Table) {
 		}
 		t.Fields = append(t.Fields, field)
 		for i := range t.Rows {
-			t.Rows[i].Values = append(t.Rows[i].Values, texts[t.Rows[i].Values[own]])
+			t.Rows[i].Values = append(t.Rows[i].Values, texts[t.Rows[i].Values[account]])
 		}
 	}
 }

@@ -10,20 +10,20 @@ import (
 	"muster/cmd/slurm/clitest"
 )
 
-func TestManagerWords(t *testing.T) {
-	names, where, set := managerPairs([]string{"bob", "where", "Account=a", "set", "MaxJobs=1", "qos+=x,y", "Description=\"two words\""})
+func TestParseArgumentsAndEntity(t *testing.T) {
+	names, where, set := parseArguments([]string{"bob", "where", "Account=a", "set", "MaxJobs=1", "qos+=x,y", "Description=\"two words\""})
 	if !reflect.DeepEqual(names, []string{"bob"}) || !reflect.DeepEqual(where, []api.Pair{{Name: "account", Value: "a"}}) ||
 		!reflect.DeepEqual(set, []api.Pair{{Name: "maxjobs", Value: "1"}, {Name: "qos", Op: "+", Value: "x,y"}, {Name: "description", Value: "two words"}}) {
 		t.Errorf("got %v, %v, %v", names, where, set)
 	}
 	for word, want := range map[string]string{"assoc": "association", "acc": "account", "users": "user", "QOS": "qos", "clusters": "cluster", "tres": "tre", "nothing": "", "runaway": "runawayjob"} {
-		if got := managerEntity(word); got != want {
+		if got := parseEntity(word); got != want {
 			t.Errorf("%s: got %q, want %q", word, got, want)
 		}
 	}
 }
 
-func TestTables(t *testing.T) {
+func TestPrintTable(t *testing.T) {
 	table := &api.Table{Fields: []string{"user", "adminlevel", "defaccount"}, Rows: []api.TableRow{{Values: []string{"root", "Administrator", "root"}}}}
 	for _, c := range []struct {
 		format string
@@ -31,41 +31,41 @@ func TestTables(t *testing.T) {
 		want   string
 	}{
 		{"", tableOptions{}, "      User   Def Acct     Admin \n---------- ---------- --------- \n      root       root Administ+ \n"},
-		{"", tableOptions{between: true}, "User|Def Acct|Admin\nroot|root|Administrator\n"},
-		{"", tableOptions{after: true, noHeader: true}, "root|root|Administrator|\n"},
+		{"", tableOptions{parsable2: true}, "User|Def Acct|Admin\nroot|root|Administrator\n"},
+		{"", tableOptions{parsable: true, noHeader: true}, "root|root|Administrator|\n"},
 		{"admin%14,name%-6", tableOptions{}, "         Admin User   \n-------------- ------ \n Administrator root   \n"},
 	} {
-		heads := managerHeads("user")
+		columns := defaultColumns("user")
 		if c.format != "" {
 			var err error
-			if heads, err = chooseHeads(heads, c.format); err != nil {
+			if columns, err = parseFormat(columns, c.format); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got := clitest.Printed(func(in *cli.Invocation) { printTable(in, heads, table, &c.o) }); got != c.want {
+		if got := clitest.Printed(func(in *cli.Invocation) { printTable(in, columns, table, &c.o) }); got != c.want {
 			t.Errorf("%q: got\n%s\nwant\n%s", c.format, got, c.want)
 		}
 	}
-	if _, err := chooseHeads(managerHeads("user"), "user,nosuch"); err == nil || err.Error() != "Unknown field 'nosuch'" {
+	if _, err := parseFormat(defaultColumns("user"), "user,nosuch"); err == nil || err.Error() != "Unknown field 'nosuch'" {
 		t.Errorf("got %v", err)
 	}
 }
 
 // The expected values are Slurm's output for numbers that are too long for their columns.
-func TestNumbersTooLongForTheirColumn(t *testing.T) {
+func TestFormatScientific(t *testing.T) {
 	for _, c := range []struct {
 		value string
 		width int
 		want  string
 	}{{"12345.678900", 10, "1.2346e+04"}, {"1234567890.123456", 10, "1.2346e+09"}} {
-		if got := exponent(c.value, c.width); got != c.want {
+		if got := formatScientific(c.value, c.width); got != c.want {
 			t.Errorf("%s in %d: got %s, want %s", c.value, c.width, got, c.want)
 		}
 	}
 }
 
 // Keywords and conditions of "sacctmgr show" select the rows that sacctmgr(1) describes.
-func TestManagerConditions(t *testing.T) {
+func TestShowQuery_Filter(t *testing.T) {
 	rows := func(fields string, list ...string) *api.Table {
 		t := &api.Table{Fields: strings.Fields(fields)}
 		for _, r := range list {
@@ -91,10 +91,10 @@ func TestManagerConditions(t *testing.T) {
 		{"account woplimits", "", ""},
 	} {
 		words := strings.Fields(c.line)
-		names, where, _ := managerPairs(words[1:])
-		entity := managerEntity(words[0])
-		q := &managerQuery{entity: entity, heads: managerHeads(entity)}
-		if err := q.take(names, where, &tableOptions{}); err != nil {
+		names, where, _ := parseArguments(words[1:])
+		entity := parseEntity(words[0])
+		q := &showQuery{entity: entity, columns: defaultColumns(entity)}
+		if err := q.parse(names, where, &tableOptions{}); err != nil {
 			if c.want != "" {
 				t.Errorf("%s: %v", c.line, err)
 			}
@@ -104,13 +104,13 @@ func TestManagerConditions(t *testing.T) {
 		if entity != "event" {
 			table = rows("account user partition parentname defaccount n", tree...)
 		}
-		q.narrow(table)
+		q.filter(table)
 		var got []string
 		for _, r := range table.Rows {
 			got = append(got, r.Values[len(r.Values)-1])
 		}
-		if q.table() != c.table || strings.Join(got, " ") != c.want {
-			t.Errorf("%s: %q of %s, want %q of %s", c.line, got, q.table(), c.want, c.table)
+		if q.tableName() != c.table || strings.Join(got, " ") != c.want {
+			t.Errorf("%s: %q of %s, want %q of %s", c.line, got, q.tableName(), c.want, c.table)
 		}
 	}
 }

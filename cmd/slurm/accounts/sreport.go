@@ -16,28 +16,28 @@ import (
 )
 
 // reportSpec describes one kind of sreport report.
-type report struct {
-	title   string
-	heads   []head
-	options string                        // space-separated arguments accepted besides start, end and format
-	seconds bool                          // the title shows the length of the period
-	rows    func(r *useReport) *api.Table // nil for job size reports
+type reportSpec struct {
+	title         string
+	columns       []column
+	options       string                          // space-separated arguments accepted besides start, end and format
+	showsDuration bool                            // the title shows the length of the period
+	rows          func(r *usageReport) *api.Table // nil for job size reports
 }
 
 // usageReport is the state of one report while it is built.
-type useReport struct {
-	spec       *report
-	use        api.UseReply
-	zone       *time.Location // the caller's time zone, for input and output
-	unit       timeUnit
-	tres       []string          // from -T; cpu by default
-	byTRES     bool              // -T was given
-	cluster    string            // value of clusters=, or ""
-	words      map[string]string // report arguments by full name
-	widths     map[string]uint64 // largest value in seconds per field, to size the columns
-	columns    []head
-	partitions bool                                    // some rows belong to partition-specific associations
-	proper     func(logins []string) map[string]string // looks up full names; nil omits them
+type usageReport struct {
+	spec          *reportSpec
+	usage         api.UseReply
+	zone          *time.Location // the caller's time zone, for input and output
+	unit          timeUnit
+	tres          []string          // from -T; cpu by default
+	byTRES        bool              // -T was given
+	cluster       string            // value of clusters=, or ""
+	args          map[string]string // report arguments by full name
+	maxSeconds    map[string]uint64 // largest value in seconds per field, to size the columns
+	columns       []column
+	hasPartitions bool                                    // some rows belong to partition-specific associations
+	fullNames     func(logins []string) map[string]string // looks up full names; nil omits them
 }
 
 // reportNames returns the report names of sreport(1) by report type.
@@ -51,80 +51,80 @@ func reportNames() map[string][]string {
 }
 
 // unknownReportError is Slurm's message for arguments that name no report.
-type noReport string
+type unknownReportError string
 
-func (e noReport) Error() string { return string(e) }
+func (e unknownReportError) Error() string { return string(e) }
 
 // findReport returns the report that the first two words, its type and name, abbreviate.
-func reportOf(words []string) (*report, error) {
+func findReport(words []string) (*reportSpec, error) {
 	kinds := reportNames()
 	for kind, names := range kinds {
 		if words[0] == "" || !strings.HasPrefix(kind, strings.ToLower(words[0])) {
 			continue
 		}
 		if len(words) < 2 {
-			return nil, noReport("too few arguments for keyword:" + words[0])
+			return nil, unknownReportError("too few arguments for keyword:" + words[0])
 		}
 		if long := map[string]string{"aq": "AccountUtilizationByQOS", "ua": "UserUtilizationByAccount", "uw": "UserUtilizationByWckey"}[strings.ToLower(words[1])]; long != "" && kind == "cluster" {
-			return newReport(kind + " " + long), nil
+			return newReportSpec(kind + " " + long), nil
 		}
 		for _, name := range names {
 			if strings.HasPrefix(strings.ToLower(name), strings.ToLower(words[1])) {
-				return newReport(kind + " " + name), nil
+				return newReportSpec(kind + " " + name), nil
 			}
 		}
 		known := "\"" + names[len(names)-1] + "\""
 		if len(names) > 1 {
 			known = "\"" + strings.Join(names[:len(names)-1], "\", \"") + "\", and " + known
 		}
-		return nil, noReport(fmt.Sprintf("Not valid report %s\nValid %s reports are, %s", words[1], kind, known))
+		return nil, unknownReportError(fmt.Sprintf("Not valid report %s\nValid %s reports are, %s", words[1], kind, known))
 	}
-	return nil, noReport("invalid keyword: " + words[0])
+	return nil, unknownReportError("invalid keyword: " + words[0])
 }
 
-func newReport(name string) *report {
-	user := head{"Login", 9, "login", ""}
-	account := head{"Account", 15, "account", "accounts"}
-	cluster := head{"Cluster", 9, "cluster", ""}
-	proper := head{"Proper Name", 15, "proper", ""}
-	used := head{"Used", 10, "used", ""}
-	energy := head{"Energy", 10, "energy", ""}
-	wckey := head{"WCKey", 15, "wckey", ""}
+func newReportSpec(name string) *reportSpec {
+	user := column{"Login", 9, "login", ""}
+	account := column{"Account", 15, "account", "accounts"}
+	cluster := column{"Cluster", 9, "cluster", ""}
+	proper := column{"Proper Name", 15, "proper", ""}
+	used := column{"Used", 10, "used", ""}
+	energy := column{"Energy", 10, "energy", ""}
+	wckey := column{"WCKey", 15, "wckey", ""}
 	switch name {
 	case "cluster AccountUtilizationByUser":
-		return &report{"Cluster/Account/User Utilization", []head{cluster, account, user, proper, used, energy}, "accounts users tree", true, (*useReport).byAccount}
+		return &reportSpec{"Cluster/Account/User Utilization", []column{cluster, account, user, proper, used, energy}, "accounts users tree", true, (*usageReport).byAccount}
 	case "cluster AccountUtilizationByQOS":
-		return &report{"Cluster/Account/QOS Utilization", []head{cluster, account, {"QOS", 12, "qos", ""}, used, energy}, "accounts qoslevel tree", true, (*useReport).byQOS}
+		return &reportSpec{"Cluster/Account/QOS Utilization", []column{cluster, account, {"QOS", 12, "qos", ""}, used, energy}, "accounts qoslevel tree", true, (*usageReport).byQOS}
 	case "cluster UserUtilizationByAccount":
-		return &report{"Cluster/User/Account Utilization", []head{cluster, user, proper, account, used, energy}, "accounts users", true, (*useReport).byUser}
+		return &reportSpec{"Cluster/User/Account Utilization", []column{cluster, user, proper, account, used, energy}, "accounts users", true, (*usageReport).byUser}
 	case "cluster UserUtilizationByWckey":
-		return &report{"Cluster/User/WCKey Utilization", []head{cluster, user, proper, wckey, used}, "users wckeys", true, (*useReport).byUserKey}
+		return &reportSpec{"Cluster/User/WCKey Utilization", []column{cluster, user, proper, wckey, used}, "users wckeys", true, (*usageReport).byUserWCKey}
 	case "cluster WCKeyUtilizationByUser":
-		return &report{"Cluster/WCKey/User Utilization", []head{cluster, wckey, user, proper, used}, "users wckeys", true, (*useReport).byKey}
+		return &reportSpec{"Cluster/WCKey/User Utilization", []column{cluster, wckey, user, proper, used}, "users wckeys", true, (*usageReport).byWCKey}
 	case "cluster Utilization":
-		return &report{"Cluster Utilization", utilizationHeads(), "", false, (*useReport).utilization}
+		return &reportSpec{"Cluster Utilization", utilizationColumns(), "", false, (*usageReport).utilization}
 	case "job SizesByAccount":
-		return &report{"Job Sizes", []head{{"Account", 9, "account", ""}}, "accounts acctasparent flatview gid grouping jobs nodes partitions printjobcount users", true, nil}
+		return &reportSpec{"Job Sizes", []column{{"Account", 9, "account", ""}}, "accounts acctasparent flatview gid grouping jobs nodes partitions printjobcount users", true, nil}
 	case "job SizesByAccountAndWCKey":
-		return &report{"Job Sizes", []head{{"Account", 9, "account", ""}}, "accounts acctasparent flatview gid grouping jobs nodes partitions printjobcount users wckeys", true, nil}
+		return &reportSpec{"Job Sizes", []column{{"Account", 9, "account", ""}}, "accounts acctasparent flatview gid grouping jobs nodes partitions printjobcount users wckeys", true, nil}
 	case "job SizesByWCKey":
-		return &report{"Job Sizes by Wckey", []head{{"Wckey", 9, "wckey", ""}}, "gid grouping jobs nodes partitions printjobcount users wckeys", true, nil}
+		return &reportSpec{"Job Sizes by Wckey", []column{{"Wckey", 9, "wckey", ""}}, "gid grouping jobs nodes partitions printjobcount users wckeys", true, nil}
 	case "reservation Utilization":
-		return &report{"Reservation Utilization", reservationHeads(), "names nodes", false, (*useReport).reservations}
+		return &reportSpec{"Reservation Utilization", reservationColumns(), "names nodes", false, (*usageReport).reservations}
 	}
-	return &report{"Top 10 Users", []head{cluster, user, proper, account, {"Partition", 15, "partition", ""}, used, energy}, "accounts users group topcount", true, (*useReport).top}
+	return &reportSpec{"Top 10 Users", []column{cluster, user, proper, account, {"Partition", 15, "partition", ""}, used, energy}, "accounts users group topcount", true, (*usageReport).topUsers}
 }
 
-func utilizationHeads() []head {
-	return []head{{"Cluster", 9, "cluster", ""}, {"Allocated", 8, "allocated", ""}, {"Down", 8, "down", ""}, {"PLND Down", 8, "planneddown", "plnddown"},
+func utilizationColumns() []column {
+	return []column{{"Cluster", 9, "cluster", ""}, {"Allocated", 8, "allocated", ""}, {"Down", 8, "down", ""}, {"PLND Down", 8, "planneddown", "plnddown"},
 		{"Idle", 8, "idle", ""}, {"Planned", 8, "planned", "reserved"}, {"Reported", 8, "reported", ""}, {"Over Comm", 9, "overcommitted", ""}}
 }
 
 // optionalReportFields lists the columns that are shown only if format= names them.
-const reportFieldsByName = "overcommitted nodes totaltime trescount trestime"
+const optionalReportFields = "overcommitted nodes totaltime trescount trestime"
 
-func reservationHeads() []head {
-	return []head{{"Cluster", 9, "cluster", ""}, {"Name", 9, "name", ""}, {"Start", 19, "start", ""}, {"End", 19, "end", ""}, {"TRES Name", 14, "tresname", ""},
+func reservationColumns() []column {
+	return []column{{"Cluster", 9, "cluster", ""}, {"Name", 9, "name", ""}, {"Start", 19, "start", ""}, {"End", 19, "end", ""}, {"TRES Name", 14, "tresname", ""},
 		{"Allocated", 20, "allocated", ""}, {"Idle", 20, "idle", ""},
 		{"Nodes", 15, "nodes", ""}, {"TotalTime", 9, "totaltime", ""}, {"TRES count", 10, "trescount", "count"}, {"TRES Time", 9, "trestime", "cputime"}}
 }
@@ -178,7 +178,7 @@ func sreportHelp() cli.Help {
 // Sreport implements sreport(1), which reports resource usage. Running jobs count up to the
 // present and the current hour is included, because no rollup is needed.
 func Sreport(in *cli.Invocation) int {
-	o, rest, code := tableFlags(in, sreportHelp())
+	o, rest, code := parseTableOptions(in, sreportHelp())
 	if code != 0 || o.stop {
 		return code
 	}
@@ -189,46 +189,46 @@ func Sreport(in *cli.Invocation) int {
 		return code
 	}
 	if len(rest) == 0 {
-		return reportDialogue(in, o)
+		return runSreportInteractive(in, o)
 	}
-	return reportCommand(in, rest, o)
+	return runReport(in, rest, o)
 }
 
 // runSreportInteractive runs sreport's interactive mode.
-func reportDialogue(in *cli.Invocation, o *tableOptions) int {
+func runSreportInteractive(in *cli.Invocation, o *tableOptions) int {
 	return in.Dialogue(func(words []string) int {
 		w := strings.ToLower(words[0])
 		switch {
 		case w == "parsable", w == "parsable2", w == "nonparsable":
-			o.after = w == "parsable"
-			o.between = w == "parsable2"
+			o.parsable = w == "parsable"
+			o.parsable2 = w == "parsable2"
 		case len(w) >= 3 && strings.HasPrefix("time", w) && len(words) > 1:
 			o.flags["time"] = words[1]
 		case w == "quiet", w == "verbose", w == "local":
 		case len(w) >= 4 && strings.HasPrefix("version", w):
 			cli.PrintVersion(in)
 		default:
-			own := *o // format= applies to one command only
-			return reportCommand(in, words, &own)
+			local := *o // format= applies to one command only
+			return runReport(in, words, &local)
 		}
 		return 0
 	})
 }
 
 // runReport builds and prints one report and returns the exit code.
-func reportCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
-	rep, err := reportOf(rest)
-	var none noReport
-	if errors.As(err, &none) {
-		fmt.Fprintln(in.Stderr, none)
+func runReport(in *cli.Invocation, rest []string, o *tableOptions) int {
+	spec, err := findReport(rest)
+	var unknown unknownReportError
+	if errors.As(err, &unknown) {
+		fmt.Fprintln(in.Stderr, unknown)
 		return 1
 	}
 	if err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
-	r := &useReport{spec: rep, words: map[string]string{}, widths: map[string]uint64{}}
-	from, to, err := r.read(in, rest[2:], o)
+	r := &usageReport{spec: spec, args: map[string]string{}, maxSeconds: map[string]uint64{}}
+	from, to, err := r.parseArgs(in, rest[2:], o)
 	if err != nil {
 		in.Errorf("%v", err)
 		return 1
@@ -236,37 +236,37 @@ func reportCommand(in *cli.Invocation, rest []string, o *tableOptions) int {
 	if code := in.OwnCluster(r.cluster); code != 0 {
 		return code
 	}
-	if rep.rows == nil {
-		return sizes(in, r, from, to, o)
+	if spec.rows == nil {
+		return runSizeReport(in, r, from, to, o)
 	}
 	c, err := in.Connect()
 	if err != nil {
 		return in.LoadFailed(in.Name, err)
 	}
 	defer c.Close()
-	if err := cli.Read(c, api.MethodUse, &api.UseQuery{From: job.TimeOf(from), To: job.TimeOf(to), Reserved: rep.title == "Reservation Utilization"}, &r.use); err != nil {
+	if err := cli.Read(c, api.MethodUse, &api.UseQuery{From: job.TimeOf(from), To: job.TimeOf(to), Reserved: spec.title == "Reservation Utilization"}, &r.usage); err != nil {
 		return in.LoadFailed(in.Name, err)
 	}
-	if !r.chooseTRES() {
+	if !r.selectTRES() {
 		fmt.Fprintln(in.Stderr, "sreport: fatal: No valid TRES given")
 		return 1
 	}
-	r.proper = cli.ProperNames
-	return printReport(in, r, rep.rows(r), o)
+	r.fullNames = cli.ProperNames
+	return printReport(in, r, spec.rows(r), o)
 }
 
 // parseArgs applies the options and the arguments after the report name, and returns the report's
 // period.
-func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (from, to time.Time, err error) {
+func (r *usageReport) parseArgs(in *cli.Invocation, list []string, o *tableOptions) (from, to time.Time, err error) {
 	now := in.Now()
 	r.zone = now.Location()
 	y, m, d := now.Date()
 	from = time.Date(y, m, d-1, 0, 0, 0, 0, now.Location())
 	to = time.Date(y, m, d, 0, 0, 0, 0, now.Location())
 	var unknown error
-	if r.unit, unknown = timeUnitOf(o.flags["time"]); unknown != nil { // fall back to minutes, as Slurm does
+	if r.unit, unknown = parseTimeUnit(o.flags["time"]); unknown != nil { // fall back to minutes, as Slurm does
 		fmt.Fprintln(in.Stderr, unknown)
-		r.unit, _ = timeUnitOf("")
+		r.unit, _ = parseTimeUnit("")
 	}
 	r.byTRES = o.has("tres")
 	r.tres = []string{"cpu"}
@@ -274,20 +274,20 @@ func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (fr
 		r.tres = cli.Words(strings.ToLower(o.flags["tres"]))
 	}
 	for _, w := range list {
-		key, value, valued := strings.Cut(w, "=")
+		key, value, hasValue := strings.Cut(w, "=")
 		key = strings.ToLower(key)
-		if key == "acct" && valued {
+		if key == "acct" && hasValue {
 			key = "accounts"
 		}
 		switch {
-		case key != "" && valued && strings.HasPrefix("start", key):
+		case key != "" && hasValue && strings.HasPrefix("start", key):
 			from, err = slurm.ParseTime(value, now, slurm.Past)
-		case key != "" && valued && strings.HasPrefix("end", key):
+		case key != "" && hasValue && strings.HasPrefix("end", key):
 			to, err = slurm.ParseTime(value, now, slurm.Past)
-		case key != "" && valued && strings.HasPrefix("clusters", key):
+		case key != "" && hasValue && strings.HasPrefix("clusters", key):
 			r.cluster = value
-		case key != "" && !valued && strings.HasPrefix("all_clusters", key): // there is only one cluster
-		case key != "" && valued && strings.HasPrefix("format", key):
+		case key != "" && !hasValue && strings.HasPrefix("all_clusters", key): // there is only one cluster
+		case key != "" && hasValue && strings.HasPrefix("format", key):
 			o.format = value
 		default:
 			i := slices.IndexFunc(strings.Fields(r.spec.options), func(name string) bool { return key != "" && strings.HasPrefix(name, key) })
@@ -300,7 +300,7 @@ func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (fr
 				err = fmt.Errorf("Invalid topcount %q: give a positive number of users, or -1 for all", value)
 				break
 			}
-			r.words[name] = value
+			r.args[name] = value
 		}
 		if err != nil {
 			return from, to, err
@@ -316,10 +316,10 @@ func (r *useReport) read(in *cli.Invocation, list []string, o *tableOptions) (fr
 }
 
 // selectTRES drops the unknown resources from -T and expands "all". It reports whether any remain.
-func (r *useReport) chooseTRES() bool {
+func (r *usageReport) selectTRES() bool {
 	known := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"} // in the order of "sacctmgr show tres"
-	for i := range r.use.Parts {
-		if name := r.use.Parts[i].Resource; !slices.Contains(known, name) && !strings.Contains(name, ":") {
+	for i := range r.usage.Parts {
+		if name := r.usage.Parts[i].Resource; !slices.Contains(known, name) && !strings.Contains(name, ":") {
 			known = append(known, name)
 		}
 	}
@@ -331,45 +331,45 @@ func (r *useReport) chooseTRES() bool {
 }
 
 // printReport prints the title and the table and returns the exit code.
-func printReport(in *cli.Invocation, r *useReport, t *api.Table, o *tableOptions) int {
-	chosen := r.columnHeads(o.format == "")
+func printReport(in *cli.Invocation, r *usageReport, t *api.Table, o *tableOptions) int {
+	selected := r.sizedColumns(o.format == "")
 	if o.format != "" {
 		var err error
-		if chosen, err = chooseHeads(chosen, o.format); err != nil {
+		if selected, err = parseFormat(selected, o.format); err != nil {
 			fmt.Fprintf(in.Stderr, " %s\n", strings.TrimSpace(err.Error()))
 			return 1
 		}
 	}
 	if !o.noHeader {
-		what := r.what() + " "
-		if r.unit.per == 0 {
-			what = ""
+		label := r.resourceLabel() + " "
+		if r.unit.seconds == 0 {
+			label = ""
 		}
-		reportTitle(in, r, "Usage reported in "+what+r.unit.words())
+		printReportTitle(in, r, "Usage reported in "+label+r.unit.label())
 	}
-	printTable(in, chosen, t, o)
+	printTable(in, selected, t, o)
 	return 0
 }
 
-func reportTitle(in *cli.Invocation, r *useReport, second string) {
+func printReportTitle(in *cli.Invocation, r *usageReport, subtitle string) {
 	const layout = "2006-01-02T15:04:05"
 	rule := strings.Repeat("-", 80)
 	length := ""
-	if r.spec.seconds {
-		length = fmt.Sprintf(" (%d secs)", (r.use.To-r.use.From)/1000)
+	if r.spec.showsDuration {
+		length = fmt.Sprintf(" (%d secs)", (r.usage.To-r.usage.From)/1000)
 	}
 	title := r.spec.title
-	if n := r.words["topcount"]; strings.HasPrefix(n, "-") {
+	if n := r.args["topcount"]; strings.HasPrefix(n, "-") {
 		title = strings.Replace(title, "10", "ALL", 1)
 	} else if n != "" {
 		title = strings.Replace(title, "10", n, 1)
 	}
-	fmt.Fprintf(in.Stdout, "%s\n%s %s - %s%s\n%s\n%s\n", rule, title, r.use.From.Std().In(r.zone).Format(layout),
-		(r.use.To - 1000).Std().In(r.zone).Format(layout), length, second, rule)
+	fmt.Fprintf(in.Stdout, "%s\n%s %s - %s%s\n%s\n%s\n", rule, title, r.usage.From.Std().In(r.zone).Format(layout),
+		(r.usage.To - 1000).Std().In(r.zone).Format(layout), length, subtitle, rule)
 }
 
 // resourceLabel returns "CPU" or "TRES" for the "Usage reported in" line.
-func (r *useReport) what() string {
+func (r *usageReport) resourceLabel() string {
 	if r.byTRES || r.spec.title == "Reservation Utilization" {
 		return "TRES"
 	}
@@ -378,53 +378,53 @@ func (r *useReport) what() string {
 
 // sizedColumns returns the report's columns, each wide enough for its largest value. With
 // defaultsOnly it omits those that appear only if format= names them.
-func (r *useReport) columnHeads(standard bool) []head {
-	heads := slices.Clone(r.spec.heads)
+func (r *usageReport) sizedColumns(defaultsOnly bool) []column {
+	columns := slices.Clone(r.spec.columns)
 	isReservation := r.spec.title == "Reservation Utilization"
-	if standard {
-		heads = slices.DeleteFunc(heads, func(h head) bool { return slices.Contains(strings.Fields(reportFieldsByName), h.field) })
+	if defaultsOnly {
+		columns = slices.DeleteFunc(columns, func(h column) bool { return slices.Contains(strings.Fields(optionalReportFields), h.field) })
 	}
-	if standard && (!r.partitions || r.byTRES) {
-		heads = slices.DeleteFunc(heads, func(h head) bool { return h.field == "partition" })
+	if defaultsOnly && (!r.hasPartitions || r.byTRES) {
+		columns = slices.DeleteFunc(columns, func(h column) bool { return h.field == "partition" })
 	}
 	if r.byTRES && !isReservation {
-		at := slices.IndexFunc(heads, func(h head) bool { return h.field == "used" || h.field == "allocated" })
+		at := slices.IndexFunc(columns, func(h column) bool { return h.field == "used" || h.field == "allocated" })
 		if at >= 0 {
-			heads = slices.Insert(heads, at, head{"TRES Name", 14, "tresname", ""})
+			columns = slices.Insert(columns, at, column{"TRES Name", 14, "tresname", ""})
 		}
-		if standard { // with -T, energy is a row like any other TRES
-			heads = slices.DeleteFunc(heads, func(h head) bool { return h.field == "energy" })
+		if defaultsOnly { // with -T, energy is a row like any other TRES
+			columns = slices.DeleteFunc(columns, func(h column) bool { return h.field == "energy" })
 		}
 	}
-	showsAmountAndPercent := r.unit.percent && r.unit.per > 0
-	_, tree := r.words["tree"]
-	for i := range heads {
-		h := &heads[i]
+	showsAmountAndPercent := r.unit.percent && r.unit.seconds > 0
+	_, tree := r.args["tree"]
+	for i := range columns {
+		h := &columns[i]
 		switch {
 		case h.field == "account" && tree:
 			h.width = -20
 		case slices.Contains([]string{"used", "energy", "allocated", "down", "planneddown", "idle", "planned", "reported"}, h.field) && !isReservation:
-			h.width = r.unit.width(r.widths[h.field])
+			h.width = r.unit.width(r.maxSeconds[h.field])
 		case showsAmountAndPercent && (h.field == "allocated" || h.field == "idle"):
 			h.width = 29
 		}
 	}
-	return heads
+	return columns
 }
 
 // formatAmount formats seconds, out of total, in the report's unit and records the field's largest
 // value.
-func (r *useReport) amount(field string, seconds, whole uint64) string {
-	r.widths[field] = max(r.widths[field], seconds)
-	return r.unit.text(seconds, whole)
+func (r *usageReport) formatAmount(field string, seconds, total uint64) string {
+	r.maxSeconds[field] = max(r.maxSeconds[field], seconds)
+	return r.unit.format(seconds, total)
 }
 
 // breakdown returns how a resource's time divides into allocated, down, idle and so on. It is all
 // zero for an unknown resource.
-func (r *useReport) parts(resource string) *api.UseParts {
-	for i := range r.use.Parts {
-		if r.use.Parts[i].Resource == resource {
-			return &r.use.Parts[i]
+func (r *usageReport) breakdown(resource string) *api.UseParts {
+	for i := range r.usage.Parts {
+		if r.usage.Parts[i].Resource == resource {
+			return &r.usage.Parts[i]
 		}
 	}
 	return &api.UseParts{Resource: resource}
@@ -432,17 +432,17 @@ func (r *useReport) parts(resource string) *api.UseParts {
 
 // timeUnit is the output unit selected with -t.
 type timeUnit struct {
-	per     float64 // seconds per unit; 0 shows only the percentage
+	seconds float64 // seconds per unit; 0 shows only the percentage
 	percent bool
 	name    string
 }
 
 // parseTimeUnit parses the value of -t. The empty string means minutes.
-func timeUnitOf(word string) (timeUnit, error) {
+func parseTimeUnit(word string) (timeUnit, error) {
 	units := []struct {
-		word  string
-		least int
-		unit  timeUnit
+		word   string
+		minLen int
+		unit   timeUnit
 	}{
 		{"secper", 6, timeUnit{1, true, "Seconds/Percentage of Total"}}, {"minper", 6, timeUnit{60, true, "Minutes/Percentage of Total"}},
 		{"hourper", 6, timeUnit{3600, true, "Hours/Percentage of Total"}}, {"seconds", 1, timeUnit{1, false, "Seconds"}},
@@ -453,25 +453,25 @@ func timeUnitOf(word string) (timeUnit, error) {
 	}
 	word = strings.ToLower(word)
 	for _, u := range units {
-		if len(word) >= u.least && strings.HasPrefix(u.word, word) {
+		if len(word) >= u.minLen && strings.HasPrefix(u.word, word) {
 			return u.unit, nil
 		}
 	}
 	return timeUnit{}, fmt.Errorf("unknown time format %s", word)
 }
 
-func (u timeUnit) words() string { return u.name }
+func (u timeUnit) label() string { return u.name }
 
 // format formats seconds rounded to the nearest unit, as a percentage of total, or both.
-func (u timeUnit) text(seconds, whole uint64) string {
-	part := fmt.Sprintf("%.2f%%", float64(seconds)/float64(max(1, whole))*100)
+func (u timeUnit) format(seconds, total uint64) string {
+	percentage := fmt.Sprintf("%.2f%%", float64(seconds)/float64(max(1, total))*100)
 	switch {
-	case u.per == 0:
-		return part
+	case u.seconds == 0:
+		return percentage
 	case u.percent:
-		return fmt.Sprintf("%.0f(%s)", float64(seconds)/u.per, part)
+		return fmt.Sprintf("%.0f(%s)", float64(seconds)/u.seconds, percentage)
 	}
-	return strconv.FormatFloat(float64(seconds)/u.per, 'f', 0, 64)
+	return strconv.FormatFloat(float64(seconds)/u.seconds, 'f', 0, 64)
 }
 
 // width returns the column width that Slurm uses for values up to seconds.
@@ -480,7 +480,7 @@ func (u timeUnit) width(seconds uint64) int {
 	for order := uint64(100_000_000); seconds >= order && width < 19; order *= 10 {
 		width++
 	}
-	if u.percent && u.per > 0 {
+	if u.percent && u.seconds > 0 {
 		width += 9
 	}
 	return width

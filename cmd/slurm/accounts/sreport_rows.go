@@ -15,7 +15,7 @@ import (
 )
 
 // usageRow is the usage of one combination of account, user, wckey, QOS and partition.
-type line struct {
+type usageRow struct {
 	account, user, wckey, qos string
 	partition                 string            // set only for a partition-specific association
 	used                      map[string]uint64 // seconds by resource
@@ -23,12 +23,12 @@ type line struct {
 
 // aggregate sums the usage records that pass the report's filters, grouped by key. It drops groups
 // without usage and sorts the rest by name.
-func (r *useReport) lines(key func(*api.UseRow) line) []*line {
-	sums := map[[5]string]*line{}
-	for i := range r.use.Rows {
-		row := &r.use.Rows[i]
-		selected := r.chosenAccount(row.Account) && r.chosen("users", row.User) &&
-			r.chosen("wckeys", row.WCKey) && r.chosen("qoslevel", row.QOS)
+func (r *usageReport) aggregate(key func(*api.UseRow) usageRow) []*usageRow {
+	sums := map[[5]string]*usageRow{}
+	for i := range r.usage.Rows {
+		row := &r.usage.Rows[i]
+		selected := r.isAccountSelected(row.Account) && r.isSelected("users", row.User) &&
+			r.isSelected("wckeys", row.WCKey) && r.isSelected("qoslevel", row.QOS)
 		if !selected {
 			continue
 		}
@@ -43,8 +43,10 @@ func (r *useReport) lines(key func(*api.UseRow) line) []*line {
 		}
 	}
 	list := slices.Collect(maps.Values(sums))
-	list = slices.DeleteFunc(list, func(l *line) bool { return !slices.ContainsFunc(r.tres, func(n string) bool { return l.used[n] > 0 }) })
-	slices.SortFunc(list, func(a, b *line) int {
+	list = slices.DeleteFunc(list, func(l *usageRow) bool {
+		return !slices.ContainsFunc(r.tres, func(n string) bool { return l.used[n] > 0 })
+	})
+	slices.SortFunc(list, func(a, b *usageRow) int {
 		return cmp.Or(
 			strings.Compare(a.account, b.account),
 			strings.Compare(a.user, b.user),
@@ -58,19 +60,19 @@ func (r *useReport) lines(key func(*api.UseRow) line) []*line {
 
 // isSelected reports whether name passes a filter argument such as users=. It is true if the
 // argument was not given.
-func (r *useReport) chosen(word, name string) bool {
-	list, ok := r.words[word]
+func (r *usageReport) isSelected(word, name string) bool {
+	list, ok := r.args[word]
 	return !ok || slices.ContainsFunc(cli.Words(list), func(w string) bool { return strings.EqualFold(w, name) })
 }
 
 // isAccountSelected reports whether an account passes accounts=. Reports that follow the account
 // tree also include all subaccounts.
-func (r *useReport) chosenAccount(name string) bool {
+func (r *usageReport) isAccountSelected(name string) bool {
 	if !strings.HasPrefix(r.spec.title, "Cluster/Account/") {
-		return r.chosen("accounts", name)
+		return r.isSelected("accounts", name)
 	}
 	for up := name; up != ""; up = r.parent(up) {
-		if r.chosen("accounts", up) {
+		if r.isSelected("accounts", up) {
 			return true
 		}
 	}
@@ -78,36 +80,36 @@ func (r *useReport) chosenAccount(name string) bool {
 }
 
 // parent returns an account's parent, or "" for root and for a deleted account.
-func (r *useReport) parent(name string) string {
-	at := slices.IndexFunc(r.use.Accounts, func(a api.UseAccount) bool { return a.Name == name })
+func (r *usageReport) parent(name string) string {
+	at := slices.IndexFunc(r.usage.Accounts, func(a api.UseAccount) bool { return a.Name == name })
 	if at < 0 {
 		return ""
 	}
-	return r.use.Accounts[at].Parent
+	return r.usage.Accounts[at].Parent
 }
 
 // sortByUsage sorts by usage of the first resource, highest first.
-func (r *useReport) bySize(list []*line) {
-	slices.SortStableFunc(list, func(a, b *line) int { return cmp.Compare(b.used[r.tres[0]], a.used[r.tres[0]]) })
+func (r *usageReport) sortByUsage(list []*usageRow) {
+	slices.SortStableFunc(list, func(a, b *usageRow) int { return cmp.Compare(b.used[r.tres[0]], a.used[r.tres[0]]) })
 }
 
 // table converts rows to a table with one line per row and resource.
-func (r *useReport) table(list []*line) *api.Table {
+func (r *usageReport) table(list []*usageRow) *api.Table {
 	t := &api.Table{Fields: []string{"cluster", "account", "login", "proper", "wckey", "qos", "partition", "tresname", "used", "energy"}}
 	names := map[string]string{}
-	if r.proper != nil {
+	if r.fullNames != nil {
 		var logins []string
 		for _, l := range list {
 			logins = append(logins, l.user)
 		}
-		names = r.proper(logins)
+		names = r.fullNames(logins)
 	}
-	energy := r.parts("energy").Reported
+	energy := r.breakdown("energy").Reported
 	for _, l := range list {
 		for _, resource := range r.tres {
-			whole := r.parts(resource).Reported
-			t.Rows = append(t.Rows, api.TableRow{Values: []string{r.use.Cluster, l.account, l.user, names[l.user], l.wckey, l.qos, l.partition, resource,
-				r.amount("used", l.used[resource], whole), r.amount("energy", l.used["energy"], energy)}})
+			total := r.breakdown(resource).Reported
+			t.Rows = append(t.Rows, api.TableRow{Values: []string{r.usage.Cluster, l.account, l.user, names[l.user], l.wckey, l.qos, l.partition, resource,
+				r.formatAmount("used", l.used[resource], total), r.formatAmount("energy", l.used["energy"], energy)}})
 		}
 	}
 	return t
@@ -115,21 +117,21 @@ func (r *useReport) table(list []*line) *api.Table {
 
 // byAccount builds AccountUtilizationByUser. Each account has a total that includes its
 // subaccounts, followed by its users and then its subaccounts. Deleted accounts come last.
-func (r *useReport) byAccount() *api.Table {
-	list := r.lines(func(row *api.UseRow) line { return line{account: row.Account, user: row.User} })
+func (r *usageReport) byAccount() *api.Table {
+	list := r.aggregate(func(row *api.UseRow) usageRow { return usageRow{account: row.Account, user: row.User} })
 	tree := r.tree(list)
-	sums := tree.sums(list, func(*line) string { return "" })
-	var out []*line
+	sums := tree.sums(list, func(*usageRow) string { return "" })
+	var out []*usageRow
 	for _, name := range tree.order {
 		if sums[name] == nil {
 			continue
 		}
-		if _, users := r.words["users"]; !users && r.chosenAccount(name) {
-			out = append(out, &line{account: tree.label(name, 0), used: sums[name][""]})
+		if _, users := r.args["users"]; !users && r.isAccountSelected(name) {
+			out = append(out, &usageRow{account: tree.label(name, 0), used: sums[name][""]})
 		}
 		for _, l := range list {
 			if l.account == name && l.user != "" {
-				out = append(out, &line{account: tree.label(name, 1), user: l.user, used: l.used})
+				out = append(out, &usageRow{account: tree.label(name, 1), user: l.user, used: l.used})
 			}
 		}
 	}
@@ -138,15 +140,15 @@ func (r *useReport) byAccount() *api.Table {
 
 // byQOS builds AccountUtilizationByQOS: the usage of each account, including its subaccounts, per
 // QOS.
-func (r *useReport) byQOS() *api.Table {
-	list := r.lines(func(row *api.UseRow) line { return line{account: row.Account, qos: row.QOS} })
+func (r *usageReport) byQOS() *api.Table {
+	list := r.aggregate(func(row *api.UseRow) usageRow { return usageRow{account: row.Account, qos: row.QOS} })
 	tree := r.tree(list)
-	sums := tree.sums(list, func(l *line) string { return l.qos })
-	var out []*line
+	sums := tree.sums(list, func(l *usageRow) string { return l.qos })
+	var out []*usageRow
 	for _, name := range tree.order {
 		for _, qos := range slices.Sorted(maps.Keys(sums[name])) {
-			if r.chosenAccount(name) {
-				out = append(out, &line{account: tree.label(name, 0), qos: qos, used: sums[name][qos]})
+			if r.isAccountSelected(name) {
+				out = append(out, &usageRow{account: tree.label(name, 0), qos: qos, used: sums[name][qos]})
 			}
 		}
 	}
@@ -155,19 +157,19 @@ func (r *useReport) byQOS() *api.Table {
 
 // accountTree is the account hierarchy for reports that follow it.
 type accountTree struct {
-	parent map[string]string
-	depth  map[string]int
-	order  []string // parents before children; accounts outside the tree last
-	shown  bool     // show the hierarchy by indentation
+	parent   map[string]string
+	depth    map[string]int
+	order    []string // parents before children; accounts outside the tree last
+	indented bool     // show the hierarchy by indentation
 }
 
-func (r *useReport) tree(list []*line) *accountTree {
+func (r *usageReport) tree(list []*usageRow) *accountTree {
 	t := &accountTree{parent: map[string]string{}, depth: map[string]int{}}
-	_, t.shown = r.words["tree"]
-	for _, a := range r.use.Accounts {
+	_, t.indented = r.args["tree"]
+	for _, a := range r.usage.Accounts {
 		t.parent[a.Name] = a.Parent
 		t.depth[a.Name] = 1
-		if r.chosenAccount(a.Parent) { // no indentation below an unlisted parent, as in Slurm
+		if r.isAccountSelected(a.Parent) { // no indentation below an unlisted parent, as in Slurm
 			t.depth[a.Name] += t.depth[a.Parent]
 		}
 		t.order = append(t.order, a.Name)
@@ -182,7 +184,7 @@ func (r *useReport) tree(list []*line) *accountTree {
 
 // sums adds each row to its account and all ancestors. The result holds seconds by account, key
 // and resource.
-func (t *accountTree) sums(list []*line, key func(*line) string) map[string]map[string]map[string]uint64 {
+func (t *accountTree) sums(list []*usageRow, key func(*usageRow) string) map[string]map[string]map[string]uint64 {
 	out := map[string]map[string]map[string]uint64{}
 	for _, l := range list {
 		for name := l.account; ; name = t.parent[name] {
@@ -204,35 +206,35 @@ func (t *accountTree) sums(list []*line, key func(*line) string) map[string]map[
 }
 
 // label returns an account's name, indented by its depth plus extra if the tree is shown.
-func (t *accountTree) label(name string, more int) string {
-	if !t.shown {
+func (t *accountTree) label(name string, extra int) string {
+	if !t.indented {
 		return name
 	}
-	return strings.Repeat(" ", max(0, t.depth[name]-1+more)) + name
+	return strings.Repeat(" ", max(0, t.depth[name]-1+extra)) + name
 }
 
-func (r *useReport) byUser() *api.Table {
-	list := r.lines(func(row *api.UseRow) line { return line{account: row.Account, user: row.User} })
-	r.bySize(list)
+func (r *usageReport) byUser() *api.Table {
+	list := r.aggregate(func(row *api.UseRow) usageRow { return usageRow{account: row.Account, user: row.User} })
+	r.sortByUsage(list)
 	return r.table(list)
 }
 
-func (r *useReport) byUserKey() *api.Table {
-	list := r.lines(func(row *api.UseRow) line { return line{user: row.User, wckey: row.WCKey} })
-	list = slices.DeleteFunc(list, func(l *line) bool { return l.wckey == "" }) // jobs without a wckey
-	r.bySize(list)
+func (r *usageReport) byUserWCKey() *api.Table {
+	list := r.aggregate(func(row *api.UseRow) usageRow { return usageRow{user: row.User, wckey: row.WCKey} })
+	list = slices.DeleteFunc(list, func(l *usageRow) bool { return l.wckey == "" }) // jobs without a wckey
+	r.sortByUsage(list)
 	return r.table(list)
 }
 
 // byWCKey builds WCKeyUtilizationByUser: a total for each wckey, followed by its users.
-func (r *useReport) byKey() *api.Table {
-	var out []*line
-	for _, sum := range r.lines(func(row *api.UseRow) line { return line{wckey: row.WCKey} }) {
+func (r *usageReport) byWCKey() *api.Table {
+	var out []*usageRow
+	for _, sum := range r.aggregate(func(row *api.UseRow) usageRow { return usageRow{wckey: row.WCKey} }) {
 		if sum.wckey == "" {
 			continue // jobs without a wckey
 		}
 		out = append(out, sum)
-		for _, l := range r.lines(func(row *api.UseRow) line { return line{user: row.User, wckey: row.WCKey} }) {
+		for _, l := range r.aggregate(func(row *api.UseRow) usageRow { return usageRow{user: row.User, wckey: row.WCKey} }) {
 			if l.wckey == sum.wckey {
 				out = append(out, l)
 			}
@@ -242,43 +244,43 @@ func (r *useReport) byKey() *api.Table {
 }
 
 // topUsers builds TopUsage: the users with the highest usage.
-func (r *useReport) top() *api.Table {
+func (r *usageReport) topUsers() *api.Table {
 	partitioned := map[api.UsePartition]bool{}
-	for _, p := range r.use.Partitioned {
+	for _, p := range r.usage.Partitioned {
 		partitioned[p] = true
 	}
-	_, group := r.words["group"]
-	list := r.lines(func(row *api.UseRow) line {
+	_, group := r.args["group"]
+	list := r.aggregate(func(row *api.UseRow) usageRow {
 		if group {
-			return line{user: row.User}
+			return usageRow{user: row.User}
 		}
-		of := api.UsePartition{Account: row.Account, User: row.User, Partition: row.Partition}
-		if !partitioned[of] {
-			of.Partition = ""
+		assoc := api.UsePartition{Account: row.Account, User: row.User, Partition: row.Partition}
+		if !partitioned[assoc] {
+			assoc.Partition = ""
 		}
-		return line{account: row.Account, user: row.User, partition: of.Partition}
+		return usageRow{account: row.Account, user: row.User, partition: assoc.Partition}
 	})
-	r.partitions = slices.ContainsFunc(list, func(l *line) bool { return l.partition != "" })
-	r.bySize(list)
+	r.hasPartitions = slices.ContainsFunc(list, func(l *usageRow) bool { return l.partition != "" })
+	r.sortByUsage(list)
 	if group {
-		r.nameAccounts(list)
+		r.listUserAccounts(list)
 	}
-	most := 10
-	if n := r.words["topcount"]; n != "" {
-		most, _ = strconv.Atoi(n) // validated by parseArgs
+	limit := 10
+	if n := r.args["topcount"]; n != "" {
+		limit, _ = strconv.Atoi(n) // validated by parseArgs
 	}
-	if most < 0 {
-		most = len(list)
+	if limit < 0 {
+		limit = len(list)
 	}
-	return r.table(list[:min(most, len(list))])
+	return r.table(list[:min(limit, len(list))])
 }
 
 // listUserAccounts sets the account of each per-user total to a list of all the user's accounts.
-func (r *useReport) nameAccounts(list []*line) {
+func (r *usageReport) listUserAccounts(list []*usageRow) {
 	for _, l := range list {
 		var names []string
-		for i := range r.use.Rows {
-			if row := &r.use.Rows[i]; row.User == l.user && !slices.Contains(names, row.Account) {
+		for i := range r.usage.Rows {
+			if row := &r.usage.Rows[i]; row.User == l.user && !slices.Contains(names, row.Account) {
 				names = append(names, row.Account)
 			}
 		}
@@ -286,16 +288,16 @@ func (r *useReport) nameAccounts(list []*line) {
 	}
 }
 
-func (r *useReport) utilization() *api.Table {
+func (r *usageReport) utilization() *api.Table {
 	t := &api.Table{Fields: []string{"cluster", "tresname", "allocated", "down", "planneddown", "idle", "planned", "reported", "overcommitted"}}
 	for _, resource := range r.tres {
-		p := r.parts(resource)
+		p := r.breakdown(resource)
 		if p.Reported == 0 || strings.HasPrefix(resource, "license/") {
 			continue // past license counts are not recorded
 		}
-		values := []string{r.use.Cluster, resource}
+		values := []string{r.usage.Cluster, resource}
 		for i, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported, p.Over} {
-			values = append(values, r.amount(t.Fields[i+2], n, p.Reported))
+			values = append(values, r.formatAmount(t.Fields[i+2], n, p.Reported))
 		}
 		t.Rows = append(t.Rows, api.TableRow{Values: values})
 	}
@@ -304,14 +306,14 @@ func (r *useReport) utilization() *api.Table {
 
 // reservations builds the reservation report: one row per resource for each interval in which a
 // reservation was unchanged. Neither the interval nor its usage is clipped to the report's period.
-func (r *useReport) reservations() *api.Table {
+func (r *usageReport) reservations() *api.Table {
 	t := &api.Table{Fields: []string{"cluster", "name", "start", "end", "tresname", "allocated", "idle", "nodes", "totaltime", "trescount", "trestime"}}
-	slices.SortStableFunc(r.use.Events, func(a, b api.UseEvent) int {
+	slices.SortStableFunc(r.usage.Events, func(a, b api.UseEvent) int {
 		return cmp.Or(cmp.Compare(a.From.Unix(), b.From.Unix()), cmp.Compare(a.Name, b.Name))
 	})
-	for i := range r.use.Events {
-		e := &r.use.Events[i]
-		if e.Kind != "RESERVED" || !r.chosen("names", e.Name) || !r.onNodes(e.Nodes) {
+	for i := range r.usage.Events {
+		e := &r.usage.Events[i]
+		if e.Kind != "RESERVED" || !r.isSelected("names", e.Name) || !r.overlapsSelectedNodes(e.Nodes) {
 			continue
 		}
 		seconds := uint64(e.To.Unix() - e.From.Unix())
@@ -319,12 +321,12 @@ func (r *useReport) reservations() *api.Table {
 			if r.byTRES && !slices.Contains(r.tres, a.Name) {
 				continue
 			}
-			whole := a.Seconds * seconds
+			total := a.Seconds * seconds
 			held := e.Held[k].Seconds
 			const layout = "2006-01-02T15:04:05"
-			t.Rows = append(t.Rows, api.TableRow{Values: []string{r.use.Cluster, e.Name, e.From.Std().In(r.zone).Format(layout), e.To.Std().In(r.zone).Format(layout),
-				a.Name, r.unit.text(held, whole), r.unit.text(whole-min(held, whole), whole), hostlist.Compress(e.Nodes),
-				string(slurm.AppendSpan(nil, int64(seconds))), strconv.FormatUint(a.Seconds, 10), string(slurm.AppendSpan(nil, int64(whole)))}})
+			t.Rows = append(t.Rows, api.TableRow{Values: []string{r.usage.Cluster, e.Name, e.From.Std().In(r.zone).Format(layout), e.To.Std().In(r.zone).Format(layout),
+				a.Name, r.unit.format(held, total), r.unit.format(total-min(held, total), total), hostlist.Compress(e.Nodes),
+				string(slurm.AppendSpan(nil, int64(seconds))), strconv.FormatUint(a.Seconds, 10), string(slurm.AppendSpan(nil, int64(total)))}})
 		}
 	}
 	return t
@@ -332,8 +334,8 @@ func (r *useReport) reservations() *api.Table {
 
 // overlapsSelectedNodes reports whether names includes a node from nodes=. It is true if that
 // argument was not given.
-func (r *useReport) onNodes(names []string) bool {
-	wanted, ok := r.words["nodes"]
+func (r *usageReport) overlapsSelectedNodes(names []string) bool {
+	wanted, ok := r.args["nodes"]
 	if !ok {
 		return true
 	}
@@ -343,7 +345,7 @@ func (r *useReport) onNodes(names []string) bool {
 
 // parseSizeBounds parses grouping= into the lower bounds, in CPUs, of all job size columns but the
 // first.
-func sizeLimits(grouping string) ([]uint32, error) {
+func parseSizeBounds(grouping string) ([]uint32, error) {
 	if grouping == "" {
 		return []uint32{50, 250, 500, 1000}, nil
 	}

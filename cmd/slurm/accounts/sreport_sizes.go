@@ -16,13 +16,13 @@ import (
 )
 
 // runSizeReport prints one of the job size reports of sreport(1), which group jobs by CPU count.
-func sizes(in *cli.Invocation, r *useReport, from, to time.Time, o *tableOptions) int {
-	groups, err := sizeGroupsOf(r.words["grouping"])
+func runSizeReport(in *cli.Invocation, r *usageReport, from, to time.Time, o *tableOptions) int {
+	groups, err := parseSizeGroups(r.args["grouping"])
 	if err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
-	only, err := r.sizeCondition()
+	filter, err := r.controllerFilter()
 	if err != nil {
 		in.Errorf("%v", err)
 		return 1
@@ -32,8 +32,8 @@ func sizes(in *cli.Invocation, r *useReport, from, to time.Time, o *tableOptions
 		return 1
 	}
 	groups.unit = "CPUs"
-	only.Resource = r.tres[0]
-	if only.Resource != "cpu" {
+	filter.Resource = r.tres[0]
+	if filter.Resource != "cpu" {
 		groups.unit = "TRES"
 	}
 	c, err := in.Connect()
@@ -41,52 +41,52 @@ func sizes(in *cli.Invocation, r *useReport, from, to time.Time, o *tableOptions
 		return in.LoadFailed(in.Name, err)
 	}
 	defer c.Close()
-	if err := cli.Read(c, api.MethodUse, &api.UseQuery{From: job.TimeOf(from), To: job.TimeOf(to), Sizes: true, Only: only}, &r.use); err != nil {
+	if err := cli.Read(c, api.MethodUse, &api.UseQuery{From: job.TimeOf(from), To: job.TimeOf(to), Sizes: true, Only: filter}, &r.usage); err != nil {
 		return in.LoadFailed(in.Name, err)
 	}
-	groups.find(r.use.Sizes)
-	second := "Time reported in " + r.unit.words()
-	if _, count := r.words["printjobcount"]; count {
-		second = "Units are in number of jobs ran"
-		r.unit = timeUnit{per: 1}
+	groups.collectSizes(r.usage.Sizes)
+	subtitle := "Time reported in " + r.unit.label()
+	if _, count := r.args["printjobcount"]; count {
+		subtitle = "Units are in number of jobs ran"
+		r.unit = timeUnit{seconds: 1}
 	}
 	if r.byTRES {
-		second = "TRES type is " + o.flags["tres"] + "\n" + second
+		subtitle = "TRES type is " + o.flags["tres"] + "\n" + subtitle
 	}
-	heads := slices.Concat([]head{{"Cluster", 9, "cluster", ""}}, r.spec.heads, groups.heads())
+	columns := slices.Concat([]column{{"Cluster", 9, "cluster", ""}}, r.spec.columns, groups.columns())
 	if o.format != "" {
-		if heads, err = chooseHeads(heads, o.format); err != nil {
+		if columns, err = parseFormat(columns, o.format); err != nil {
 			in.Errorf("%v", err)
 			return 1
 		}
 	}
 	t := r.sizeTable(groups)
 	if !o.noHeader {
-		reportTitle(in, r, second)
+		printReportTitle(in, r, subtitle)
 	}
-	printTable(in, heads, t, o)
+	printTable(in, columns, t, o)
 	return 0
 }
 
 // sizeGroups defines the job size columns of a report.
 type sizeGroups struct {
-	bounds []uint32 // lower bounds of all columns but the first; if individual, the exact sizes
-	each   bool     // one column per distinct job size
-	unit   string   // for column titles; jobs are always grouped by CPU count
+	bounds     []uint32 // lower bounds of all columns but the first; if individual, the exact sizes
+	individual bool     // one column per distinct job size
+	unit       string   // for column titles; jobs are always grouped by CPU count
 }
 
 // parseSizeGroups parses the value of grouping=.
-func sizeGroupsOf(text string) (*sizeGroups, error) {
+func parseSizeGroups(text string) (*sizeGroups, error) {
 	if text != "" && strings.HasPrefix("individual", strings.ToLower(text)) {
-		return &sizeGroups{each: true}, nil
+		return &sizeGroups{individual: true}, nil
 	}
-	bounds, err := sizeLimits(text)
+	bounds, err := parseSizeBounds(text)
 	return &sizeGroups{bounds: bounds}, err
 }
 
 // collectSizes creates a column for each distinct job size if grouping=individual was given.
-func (g *sizeGroups) find(sizes []api.UseSize) {
-	if !g.each {
+func (g *sizeGroups) collectSizes(sizes []api.UseSize) {
+	if !g.individual {
 		return
 	}
 	for i := range sizes {
@@ -96,103 +96,103 @@ func (g *sizeGroups) find(sizes []api.UseSize) {
 	g.bounds = slices.Compact(g.bounds)
 }
 
-func (g *sizeGroups) columns() int {
-	if g.each {
+func (g *sizeGroups) numColumns() int {
+	if g.individual {
 		return len(g.bounds)
 	}
 	return len(g.bounds) + 1
 }
 
 // columnIndex returns the column for a job with the given CPU count.
-func (g *sizeGroups) of(cpus uint32) int {
-	return sort.Search(g.columns()-1, func(i int) bool { return cpus < g.bounds[i] || g.each && cpus == g.bounds[i] })
+func (g *sizeGroups) columnIndex(cpus uint32) int {
+	return sort.Search(g.numColumns()-1, func(i int) bool { return cpus < g.bounds[i] || g.individual && cpus == g.bounds[i] })
 }
 
-func (g *sizeGroups) heads() []head {
-	var heads []head
+func (g *sizeGroups) columns() []column {
+	var columns []column
 	last := uint32(0)
 	for i, n := range g.bounds {
 		name := fmt.Sprintf("%d-%d %s", last, n-1, g.unit)
-		if g.each {
+		if g.individual {
 			name = fmt.Sprintf("%d %s", n, g.unit)
 		}
-		heads = append(heads, head{name, 13, fmt.Sprint("size", i), ""})
+		columns = append(columns, column{name, 13, fmt.Sprint("size", i), ""})
 		last = n
 	}
-	if !g.each {
-		heads = append(heads, head{fmt.Sprintf(">= %d %s", last, g.unit), 13, fmt.Sprint("size", len(g.bounds)), ""})
+	if !g.individual {
+		columns = append(columns, column{fmt.Sprintf(">= %d %s", last, g.unit), 13, fmt.Sprint("size", len(g.bounds)), ""})
 	}
-	return append(heads, head{"Total Count", 11, "total", ""}, head{"% of cluster", 12, "part", ""})
+	return append(columns, column{"Total Count", 11, "total", ""}, column{"% of cluster", 12, "part", ""})
 }
 
 // controllerFilter returns the job filters that the controller must apply, because its response is
 // not broken down by them.
-func (r *useReport) sizeCondition() (only api.UseOnly, err error) {
-	only.Partitions = cli.Words(r.words["partitions"])
-	for _, w := range cli.Words(r.words["gid"]) {
+func (r *usageReport) controllerFilter() (filter api.UseOnly, err error) {
+	filter.Partitions = cli.Words(r.args["partitions"])
+	for _, w := range cli.Words(r.args["gid"]) {
 		n, err := strconv.ParseUint(w, 10, 32) // a deleted group can only be given by ID
 		gid := uint32(n)
 		if err != nil {
 			if gid, err = cli.GroupNumber(w); err != nil {
-				return only, err
+				return filter, err
 			}
 		}
-		only.GIDs = append(only.GIDs, gid)
+		filter.GIDs = append(filter.GIDs, gid)
 	}
-	for _, w := range cli.Words(r.words["jobs"]) {
+	for _, w := range cli.Words(r.args["jobs"]) {
 		n, err := strconv.ParseUint(w, 10, 32)
 		if err != nil || n == 0 {
-			return only, fmt.Errorf("jobs=%s: want a comma-separated list of job IDs", r.words["jobs"])
+			return filter, fmt.Errorf("jobs=%s: want a comma-separated list of job IDs", r.args["jobs"])
 		}
-		only.Jobs = append(only.Jobs, api.JobRef{ID: job.ID(n)})
+		filter.Jobs = append(filter.Jobs, api.JobRef{ID: job.ID(n)})
 	}
-	if list := r.words["nodes"]; list != "" {
-		if only.Nodes, err = hostlist.Expand(list); err != nil {
-			return only, fmt.Errorf("nodes=%s: %w", list, err)
+	if list := r.args["nodes"]; list != "" {
+		if filter.Nodes, err = hostlist.Expand(list); err != nil {
+			return filter, fmt.Errorf("nodes=%s: %w", list, err)
 		}
 	}
-	return only, nil
+	return filter, nil
 }
 
 // sizeTable builds the table of a job size report, with the rows that sizeRowLabels assigns.
-func (r *useReport) sizeTable(groups *sizeGroups) *api.Table {
-	_, flat := r.words["flatview"]
-	_, count := r.words["printjobcount"]
+func (r *usageReport) sizeTable(groups *sizeGroups) *api.Table {
+	_, flat := r.args["flatview"]
+	_, count := r.args["printjobcount"]
 	sums := map[string][]uint64{}
-	whole := uint64(0)
-	for i := range r.use.Sizes {
-		s := &r.use.Sizes[i]
-		if !r.chosen("users", s.User) {
+	grandTotal := uint64(0)
+	for i := range r.usage.Sizes {
+		s := &r.usage.Sizes[i]
+		if !r.isSelected("users", s.User) {
 			continue
 		}
 		amount := s.Held
 		if count {
 			amount = s.Jobs
 		}
-		at := groups.of(s.CPUs)
-		for k, account := range r.sizeLines(s, flat) {
+		at := groups.columnIndex(s.CPUs)
+		for k, account := range r.sizeRowLabels(s, flat) {
 			if k == 0 {
-				whole += amount
+				grandTotal += amount
 			}
 			if sums[account] == nil {
-				sums[account] = make([]uint64, groups.columns())
+				sums[account] = make([]uint64, groups.numColumns())
 			}
 			sums[account][at] += amount
 		}
 	}
-	t := &api.Table{Fields: []string{"cluster", r.spec.heads[0].field}}
-	for i := range groups.columns() {
+	t := &api.Table{Fields: []string{"cluster", r.spec.columns[0].field}}
+	for i := range groups.numColumns() {
 		t.Fields = append(t.Fields, fmt.Sprint("size", i))
 	}
 	t.Fields = append(t.Fields, "total", "part")
 	for _, account := range slices.Sorted(maps.Keys(sums)) {
-		row := []string{r.use.Cluster, account}
+		row := []string{r.usage.Cluster, account}
 		total := uint64(0)
 		for _, n := range sums[account] {
-			row = append(row, r.unit.text(n, whole))
+			row = append(row, r.unit.format(n, grandTotal))
 			total += n
 		}
-		row = append(row, r.unit.text(total, whole), timeUnit{percent: true}.text(total, whole))
+		row = append(row, r.unit.format(total, grandTotal), timeUnit{percent: true}.format(total, grandTotal))
 		t.Rows = append(t.Rows, api.TableRow{Values: row})
 	}
 	return t
@@ -201,47 +201,47 @@ func (r *useReport) sizeTable(groups *sizeGroups) *api.Table {
 // sizeRowLabels returns the rows that usage s counts toward. Without flatview these are the
 // requested accounts (root by default), each including its subaccounts. Reports by wckey omit jobs
 // without one.
-func (r *useReport) sizeLines(s *api.UseSize, flat bool) []string {
+func (r *usageReport) sizeRowLabels(s *api.UseSize, flat bool) []string {
 	key := s.WCKey
 	byKey := strings.Contains(r.spec.options, "wckeys")
 	switch {
-	case byKey && (key == "" || !r.chosen("wckeys", key)):
+	case byKey && (key == "" || !r.isSelected("wckeys", key)):
 		return nil
-	case r.spec.heads[0].field == "wckey":
+	case r.spec.columns[0].field == "wckey":
 		return []string{key}
 	}
-	lines := r.sizeAccounts(s.Account, flat)
-	for i := range lines {
+	labels := r.sizeAccounts(s.Account, flat)
+	for i := range labels {
 		if byKey {
-			lines[i] += ":" + key
+			labels[i] += ":" + key
 		}
 	}
-	return lines
+	return labels
 }
 
-func (r *useReport) sizeAccounts(account string, flat bool) []string {
+func (r *usageReport) sizeAccounts(account string, flat bool) []string {
 	if flat {
-		if r.chosen("accounts", account) {
+		if r.isSelected("accounts", account) {
 			return []string{account}
 		}
 		return nil
 	}
-	tops := cli.Words(r.words["accounts"])
-	_, below := r.words["acctasparent"]
+	tops := cli.Words(r.args["accounts"])
+	_, asParent := r.args["acctasparent"]
 	if len(tops) == 0 {
 		tops = []string{"root"}
-		if !below {
+		if !asParent {
 			return tops
 		}
 	}
 	parent := map[string]string{}
-	for _, a := range r.use.Accounts {
+	for _, a := range r.usage.Accounts {
 		parent[a.Name] = a.Parent
 	}
 	var out []string
 	for name := account; name != ""; name = parent[name] {
 		match := name
-		if below {
+		if asParent {
 			match = parent[name]
 		}
 		if slices.Contains(tops, match) {

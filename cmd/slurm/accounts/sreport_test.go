@@ -16,7 +16,7 @@ import (
 
 // recordedUsage returns the usage behind reports recorded from Slurm 26.05: 18 CPU-hours of two
 // users in an account tree, on nodes that were down for part of a four-hour period.
-func recordedUse() api.UseReply {
+func recordedUsage() api.UseReply {
 	cpu := func(minutes uint64) []api.UseAmount { return []api.UseAmount{{Name: "cpu", Seconds: minutes * 60}} }
 	from := job.TimeOf(time.Date(2026, 11, 30, 20, 0, 0, 0, time.UTC))
 	return api.UseReply{
@@ -38,21 +38,21 @@ func recordedUse() api.UseReply {
 }
 
 // renderReport returns the output of an sreport command line for recordedUsage.
-func reported(t *testing.T, line string) string {
+func renderReport(t *testing.T, line string) string {
 	t.Helper()
 	var out, errs bytes.Buffer
 	in := &cli.Invocation{Name: "sreport", Args: strings.Fields(line), Stdout: bufio.NewWriter(&out), Stderr: &errs, Now: func() time.Time { return time.Now().UTC() },
 		Getenv: func(string) (string, bool) { return "", false }}
-	o, rest, code := tableFlags(in, sreportHelp())
+	o, rest, code := parseTableOptions(in, sreportHelp())
 	if code != 0 {
 		t.Fatalf("%s: %s", line, errs.String())
 	}
-	rep, err := reportOf(rest)
+	rep, err := findReport(rest)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &useReport{spec: rep, words: map[string]string{}, widths: map[string]uint64{}, use: recordedUse()}
-	if _, _, err := r.read(in, rest[2:], o); err != nil {
+	r := &usageReport{spec: rep, args: map[string]string{}, maxSeconds: map[string]uint64{}, usage: recordedUsage()}
+	if _, _, err := r.parseArgs(in, rest[2:], o); err != nil {
 		t.Fatal(err)
 	}
 	if code := printReport(in, r, rep.rows(r), o); code != 0 {
@@ -66,7 +66,7 @@ func reported(t *testing.T, line string) string {
 // for the same usage. The other cases use Slurm's columns with numbers derived from these. (For
 // the tree in hours Slurm printed 22.76% and 7; this usage is known only in whole minutes and
 // gives 22.75% and 6.)
-func TestReportsInTheFormOfSlurm(t *testing.T) {
+func TestReports_MatchSlurm(t *testing.T) {
 	for line, want := range map[string][]string{
 		"cluster AccountUtilizationByUser": {
 			"--------------------------------------------------------------------------------",
@@ -125,7 +125,7 @@ func TestReportsInTheFormOfSlurm(t *testing.T) {
 		},
 		"-P -n -t seconds reserv util nodes=n0[1-2] format=name,nodes,totaltime,trescount,trestime,allocated": {"runs|n02|00:30:00|8|04:00:00|744", "short|n01|00:02:00|8|00:16:00|124"},
 	} {
-		got := strings.Split(strings.TrimSuffix(reported(t, line), "\n"), "\n")
+		got := strings.Split(strings.TrimSuffix(renderReport(t, line), "\n"), "\n")
 		if !slices.Equal(got, want) {
 			t.Errorf("sreport %s:\n%s\nwant\n%s", line, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
@@ -134,30 +134,30 @@ func TestReportsInTheFormOfSlurm(t *testing.T) {
 
 // TopUsage has a row and a column for partition-specific associations, if there are any.
 func TestTopUsageByPartition(t *testing.T) {
-	r := &useReport{spec: newReport("user TopUsage"), words: map[string]string{}, widths: map[string]uint64{}, tres: []string{"cpu"}, unit: timeUnit{per: 1}}
+	r := &usageReport{spec: newReportSpec("user TopUsage"), args: map[string]string{}, maxSeconds: map[string]uint64{}, tres: []string{"cpu"}, unit: timeUnit{seconds: 1}}
 	row := func(partition string, seconds uint64) api.UseRow {
 		return api.UseRow{Account: "lab", User: "ann", Partition: partition, Held: []api.UseAmount{{Name: "cpu", Seconds: seconds}}}
 	}
-	r.use.Rows = []api.UseRow{row("gpu", 60), row("main", 120), row("short", 120)}
+	r.usage.Rows = []api.UseRow{row("gpu", 60), row("main", 120), row("short", 120)}
 	for _, of := range []string{"", "gpu"} {
 		want := []string{"300"}
 		if of != "" {
-			r.use.Partitioned = []api.UsePartition{{Account: "lab", User: "ann", Partition: of}}
+			r.usage.Partitioned = []api.UsePartition{{Account: "lab", User: "ann", Partition: of}}
 			want = []string{"240", "gpu 60"}
 		}
-		table := r.top()
+		table := r.topUsers()
 		got := []string(nil)
 		for _, l := range table.Rows {
 			got = append(got, strings.TrimSpace(l.Values[slices.Index(table.Fields, "partition")]+" "+l.Values[slices.Index(table.Fields, "used")]))
 		}
-		shown := slices.ContainsFunc(r.columnHeads(true), func(h head) bool { return h.field == "partition" })
+		shown := slices.ContainsFunc(r.sizedColumns(true), func(h column) bool { return h.field == "partition" })
 		if !slices.Equal(got, want) || shown != (of != "") {
 			t.Errorf("with an association for %q: %q, want %q; the column is shown: %t", of, got, want, shown)
 		}
 	}
 }
 
-func TestWordsOfReports(t *testing.T) {
+func TestReportArguments(t *testing.T) {
 	for word, want := range map[string]string{
 		"topcount=3":   "",
 		"topcount=0":   "Invalid topcount",
@@ -166,13 +166,13 @@ func TestWordsOfReports(t *testing.T) {
 		"topcount=":    "Invalid topcount",
 		"bottom=3":     "Unknown condition: bottom=3",
 	} {
-		rep, err := reportOf([]string{"user", "top"})
+		rep, err := findReport([]string{"user", "top"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		in := &cli.Invocation{Name: "sreport", Now: time.Now}
-		r := &useReport{spec: rep, words: map[string]string{}, widths: map[string]uint64{}}
-		_, _, err = r.read(in, []string{word}, &tableOptions{})
+		r := &usageReport{spec: rep, args: map[string]string{}, maxSeconds: map[string]uint64{}}
+		_, _, err = r.parseArgs(in, []string{word}, &tableOptions{})
 		if got := fmt.Sprint(err); want == "" && err != nil || want != "" && !strings.Contains(got, want) {
 			t.Errorf("%s: %v, want %q", word, err, want)
 		}
@@ -180,8 +180,8 @@ func TestWordsOfReports(t *testing.T) {
 }
 
 // Jobs are grouped into columns by CPU count, and an account's totals include its subaccounts.
-func TestSizesOfJobs(t *testing.T) {
-	use := recordedUse()
+func TestJobSizeReport(t *testing.T) {
+	use := recordedUsage()
 	use.Sizes = []api.UseSize{{Account: "chem", CPUs: 49, Jobs: 1, Held: 49 * 600}, {Account: "chem", CPUs: 50, Jobs: 1, Held: 50 * 120}, {Account: "optics", CPUs: 1000, Jobs: 1, Held: 1000 * 60}}
 	for _, c := range []struct {
 		words map[string]string
@@ -195,16 +195,16 @@ func TestSizesOfJobs(t *testing.T) {
 		{map[string]string{"grouping": "indiv"}, []string{"peer|root|490|100|1000|1590|100.00%"}},
 		{map[string]string{"printjobcount": ""}, []string{"peer|root|1|1|0|0|1|3|100.00%"}},
 	} {
-		r := &useReport{spec: newReport("job SizesByAccount"), use: use, words: c.words, unit: timeUnit{per: 60}}
+		r := &usageReport{spec: newReportSpec("job SizesByAccount"), usage: use, args: c.words, unit: timeUnit{seconds: 60}}
 		if _, ok := c.words["printjobcount"]; ok {
-			r.unit.per = 1
+			r.unit.seconds = 1
 		}
 		var got []string
-		groups, err := sizeGroupsOf(c.words["grouping"])
+		groups, err := parseSizeGroups(c.words["grouping"])
 		if err != nil {
 			t.Fatal(err)
 		}
-		groups.find(use.Sizes)
+		groups.collectSizes(use.Sizes)
 		for _, row := range r.sizeTable(groups).Rows {
 			got = append(got, strings.Join(row.Values, "|"))
 		}
@@ -215,7 +215,7 @@ func TestSizesOfJobs(t *testing.T) {
 }
 
 // Full names appear in the Proper Name column, which is empty for unknown users.
-func TestProperNames(t *testing.T) {
+func TestFullNames(t *testing.T) {
 	names := cli.ProperNames([]string{"root", "", "no-such-user", "root"})
 	if _, known := names["root"]; !known {
 		t.Errorf("%v lacks root", names)
@@ -223,8 +223,8 @@ func TestProperNames(t *testing.T) {
 	if _, known := names["no-such-user"]; known {
 		t.Errorf("%v has a user that this host does not know", names)
 	}
-	r := &useReport{spec: newReport("cluster UserUtilizationByAccount"), use: recordedUse(), tres: []string{"cpu"}, unit: timeUnit{per: 60}, widths: map[string]uint64{},
-		proper: func([]string) map[string]string { return map[string]string{"bob": "Bob Builder"} }}
+	r := &usageReport{spec: newReportSpec("cluster UserUtilizationByAccount"), usage: recordedUsage(), tres: []string{"cpu"}, unit: timeUnit{seconds: 60}, maxSeconds: map[string]uint64{},
+		fullNames: func([]string) map[string]string { return map[string]string{"bob": "Bob Builder"} }}
 	for _, row := range r.byUser().Rows {
 		if want := map[string]string{"bob": "Bob Builder"}[row.Values[2]]; row.Values[3] != want {
 			t.Errorf("%v: real name %q, want %q", row.Values, row.Values[3], want)

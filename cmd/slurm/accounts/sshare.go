@@ -31,8 +31,8 @@ func SshareFlags() []opt.Flag {
 }
 
 // shareColumns returns all columns of sshare(1).
-func shareHeads() []head {
-	return []head{
+func shareColumns() []column {
+	return []column{
 		{"Account", -20, "account", ""}, {"User", 10, "user", ""}, {"Partition", 12, "partition", ""}, {"RawShares", 10, "rawshares", ""}, {"NormShares", 11, "normshares", ""},
 		{"RawUsage", 11, "rawusage", ""}, {"NormUsage", 11, "normusage", ""}, {"EffectvUsage", 13, "effectvusage", ""}, {"FairShare", 10, "fairshare", ""}, {"LevelFS", 10, "levelfs", ""},
 		{"GrpTRESMins", 30, "grptresmins", ""}, {"TRESRunMins", 30, "tresrunmins", ""}, {"Cluster", 10, "cluster", ""}, {"GrpTRESRaw", 30, "grptresraw", ""}, {"ID", 6, "id", ""},
@@ -42,7 +42,7 @@ func shareHeads() []head {
 // Sshare implements sshare(1), which shows fair shares and the usage they are computed from.
 func Sshare(in *cli.Invocation) int {
 	// Extra arguments are ignored, as in Slurm.
-	o, _, code := tableFlags(in, cli.Help{
+	o, _, code := parseTableOptions(in, cli.Help{
 		Usage:   "[OPTIONS...]",
 		Summary: "Show the shares, usage and fair-share factors of accounts and users.",
 		Flags:   slices.Concat(SshareFlags(), TableOptionFlags('h', 'o')),
@@ -51,15 +51,15 @@ func Sshare(in *cli.Invocation) int {
 		return code
 	}
 	if o.has("helpformat") {
-		listShareHeads(in)
+		printShareFields(in)
 		return 0
 	}
 	t, ok, code := in.FetchTable("share")
 	if !ok {
 		return code
 	}
-	heads := shareHeads()
-	chosen := slices.DeleteFunc(slices.Clone(heads), func(h head) bool {
+	columns := shareColumns()
+	selected := slices.DeleteFunc(slices.Clone(columns), func(h column) bool {
 		switch h.field {
 		case "partition":
 			return !o.has("partition")
@@ -73,7 +73,7 @@ func Sshare(in *cli.Invocation) int {
 	})
 	if o.format != "" {
 		var err error
-		if chosen, err = chooseHeads(heads, o.format); err != nil {
+		if selected, err = parseFormat(columns, o.format); err != nil {
 			text := strings.TrimSpace(err.Error())
 			if name, ok := strings.CutPrefix(text, "Unknown field '"); ok {
 				text = "Invalid field requested: \"" + strings.TrimSuffix(name, "'") + "\""
@@ -82,20 +82,20 @@ func Sshare(in *cli.Invocation) int {
 			return 1
 		}
 	}
-	addNumbers(t)
-	chooseShares(in, t, o)
-	if o.structured() {
-		return in.Document(o.has("yaml"), clusterOf(t), nil, func(w *dataparser.Writer) { dataparser.Shares(w, t) })
+	addIDColumns(t)
+	filterShares(in, t, o)
+	if o.isStructured() {
+		return in.Document(o.has("yaml"), clusterName(t), nil, func(w *dataparser.Writer) { dataparser.Shares(w, t) })
 	}
-	indent(t)
-	printTable(in, chosen, t, o)
+	indentAccounts(t)
+	printTable(in, selected, t, o)
 	return 0
 }
 
 // printShareFields prints the column names for --helpformat, four per line.
-func listShareHeads(in *cli.Invocation) {
+func printShareFields(in *cli.Invocation) {
 	var names []string
-	for _, h := range shareHeads() {
+	for _, h := range shareColumns() {
 		names = append(names, h.name)
 	}
 	slices.Sort(names)
@@ -109,7 +109,7 @@ func listShareHeads(in *cli.Invocation) {
 
 // filterShares applies the row filters. Without -a or -u it keeps the accounts and the caller's
 // own associations.
-func chooseShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
+func filterShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
 	users := cli.Words(o.flags["users"])
 	if len(users) == 0 && !o.has("all") {
 		if u, err := user.LookupId(fmt.Sprint(in.UID)); err == nil {

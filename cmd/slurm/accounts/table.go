@@ -13,41 +13,41 @@ import (
 )
 
 // column is one output column of sacctmgr, sreport or sshare.
-type head struct {
-	name  string // header text
-	width int    // negative means left-aligned
-	field string // field in the controller's table; "" if Muster has no such data
-	also  string // space-separated alternative names for a format
+type column struct {
+	name    string // header text
+	width   int    // negative means left-aligned
+	field   string // field in the controller's table; "" if Muster has no such data
+	aliases string // space-separated alternative names for a format
 }
 
 // matches reports whether a name in a format selects the column.
-func (h *head) is(word string) bool {
+func (c *column) matches(word string) bool {
 	word = strings.ToLower(word)
-	return word == h.field || strings.EqualFold(strings.ReplaceAll(h.name, " ", ""), word) || slices.Contains(strings.Fields(h.also), word)
+	return word == c.field || strings.EqualFold(strings.ReplaceAll(c.name, " ", ""), word) || slices.Contains(strings.Fields(c.aliases), word)
 }
 
 // maxColumnWidth is the largest width that a format can request.
-const widest = 1 << 16
+const maxColumnWidth = 1 << 16
 
 // parseFormat returns the columns that format selects, in its order and with its widths (name%20,
 // name%-20). An unknown name yields Slurm's error message.
-func chooseHeads(heads []head, format string) ([]head, error) {
-	var out []head
+func parseFormat(columns []column, format string) ([]column, error) {
+	var out []column
 	for _, word := range cli.Words(format) {
-		name, width, sized := strings.Cut(word, "%")
-		at := slices.IndexFunc(heads, func(h head) bool { return h.is(name) })
+		name, width, hasWidth := strings.Cut(word, "%")
+		at := slices.IndexFunc(columns, func(h column) bool { return h.matches(name) })
 		if at < 0 && len(name) >= 4 {
-			at = slices.IndexFunc(heads, func(h head) bool {
+			at = slices.IndexFunc(columns, func(h column) bool {
 				return strings.HasPrefix(strings.ToLower(strings.ReplaceAll(h.name, " ", "")), strings.ToLower(name))
 			})
 		}
 		if at < 0 {
 			return nil, fmt.Errorf("Unknown field '%s'", name)
 		}
-		h := heads[at]
-		if sized {
+		h := columns[at]
+		if hasWidth {
 			if n, err := strconv.Atoi(width); err == nil && n != 0 { // otherwise keep the default width
-				h.width = max(-widest, min(n, widest))
+				h.width = max(-maxColumnWidth, min(n, maxColumnWidth))
 			}
 		}
 		out = append(out, h)
@@ -57,10 +57,10 @@ func chooseHeads(heads []head, format string) ([]head, error) {
 
 // tableOptions is the parsed command line of sacctmgr, sreport or sshare.
 type tableOptions struct {
-	noHeader, after, between bool
-	format                   string
-	stop                     bool              // the command must exit, for example after --help
-	flags                    map[string]string // values of the command-specific options, by name
+	noHeader, parsable, parsable2 bool
+	format                        string
+	stop                          bool              // the command must exit, for example after --help
+	flags                         map[string]string // values of the command-specific options, by name
 }
 
 // has reports whether the named option was given.
@@ -70,38 +70,38 @@ func (o *tableOptions) has(name string) bool {
 }
 
 // printTable prints the given columns of t, with a header unless --noheader was given.
-func printTable(in *cli.Invocation, heads []head, t *api.Table, o *tableOptions) {
-	at := make([]int, len(heads))
-	for i, h := range heads {
+func printTable(in *cli.Invocation, columns []column, t *api.Table, o *tableOptions) {
+	at := make([]int, len(columns))
+	for i, h := range columns {
 		at[i] = slices.Index(t.Fields, h.field)
 	}
 	if !o.noHeader {
-		printHeads(in, heads, o)
+		printHeader(in, columns, o)
 	}
 	for _, r := range t.Rows {
-		values := make([]string, len(heads))
-		for i := range heads {
+		values := make([]string, len(columns))
+		for i := range columns {
 			if at[i] >= 0 && at[i] < len(r.Values) {
 				values[i] = r.Values[at[i]]
 			}
 		}
-		printRow(in, heads, values, o)
+		printRow(in, columns, values, o)
 	}
 }
 
-func printHeads(in *cli.Invocation, heads []head, o *tableOptions) {
-	names := make([]string, len(heads))
+func printHeader(in *cli.Invocation, columns []column, o *tableOptions) {
+	names := make([]string, len(columns))
 	var line, rule strings.Builder
-	for i, h := range heads {
+	for i, h := range columns {
 		names[i] = h.name
 		w := max(h.width, -h.width)
 		fmt.Fprintf(&line, "%*.*s ", h.width, w, h.name)
 		rule.WriteString(strings.Repeat("-", w) + " ")
 	}
 	switch {
-	case o.after:
+	case o.parsable:
 		fmt.Fprintln(in.Stdout, strings.Join(names, "|")+"|")
-	case o.between:
+	case o.parsable2:
 		fmt.Fprintln(in.Stdout, strings.Join(names, "|"))
 	default:
 		fmt.Fprintf(in.Stdout, "%s\n%s\n", line.String(), rule.String())
@@ -109,22 +109,22 @@ func printHeads(in *cli.Invocation, heads []head, o *tableOptions) {
 }
 
 // printRow prints one row. A text that is too long for its column is truncated and ends in "+".
-func printRow(in *cli.Invocation, heads []head, values []string, o *tableOptions) {
+func printRow(in *cli.Invocation, columns []column, values []string, o *tableOptions) {
 	switch {
-	case o.after:
+	case o.parsable:
 		fmt.Fprintln(in.Stdout, strings.Join(values, "|")+"|")
 		return
-	case o.between:
+	case o.parsable2:
 		fmt.Fprintln(in.Stdout, strings.Join(values, "|"))
 		return
 	}
-	for i, h := range heads {
+	for i, h := range columns {
 		w := max(h.width, -h.width)
 		v := values[i]
 		switch {
 		case len(v) <= w, h.field == "rawusage" || h.field == "rawshares":
 		case slices.Contains([]string{"normshares", "normusage", "effectvusage", "fairshare", "levelfs"}, h.field):
-			v = exponent(v, w)
+			v = formatScientific(v, w)
 		default:
 			v = v[:w-1] + "+"
 		}
@@ -135,7 +135,7 @@ func printRow(in *cli.Invocation, heads []head, values []string, o *tableOptions
 
 // formatScientific rewrites a number that is too long for its column in scientific notation with
 // as many digits as fit, as Slurm does.
-func exponent(v string, width int) string {
+func formatScientific(v string, width int) string {
 	x, err := strconv.ParseFloat(v, 64)
 	if err != nil {
 		return v
@@ -169,7 +169,7 @@ func TableOptionFlags(noHeader, format byte) []opt.Flag {
 // parseTableOptions parses the command line against help.Flags, which must include TableFlags, and
 // handles --help and --version. The command must exit with code if that is nonzero or o.stop is
 // set.
-func tableFlags(in *cli.Invocation, help cli.Help) (o *tableOptions, rest []string, code int) {
+func parseTableOptions(in *cli.Invocation, help cli.Help) (o *tableOptions, rest []string, code int) {
 	given, rest, ok, code := in.Options(help.Flags, 1)
 	if !ok {
 		return &tableOptions{stop: true}, nil, code
@@ -184,9 +184,9 @@ func tableFlags(in *cli.Invocation, help cli.Help) (o *tableOptions, rest []stri
 			cli.PrintVersion(in)
 			o.stop = true
 		case "parsable":
-			o.after = true
+			o.parsable = true
 		case "parsable2":
-			o.between = true
+			o.parsable2 = true
 		case "noheader":
 			o.noHeader = true
 		case "format":

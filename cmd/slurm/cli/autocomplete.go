@@ -8,7 +8,7 @@ import (
 )
 
 // autocompletePattern returns PATTERN and true if the only argument is --autocomplete=PATTERN.
-func (in *Invocation) autocompletion() (start string, asked bool) {
+func (in *Invocation) autocompletePattern() (pattern string, requested bool) {
 	if len(in.Args) != 1 {
 		return "", false
 	}
@@ -19,20 +19,20 @@ func (in *Invocation) autocompletion() (start string, asked bool) {
 // (slurm_completion.sh) uses to list a command's options. It prints each option that contains
 // PATTERN on its own line, followed by "=" if it takes a value. It reports whether completion was
 // requested.
-func (in *Invocation) autocompletes(flags []opt.Flag) bool {
-	start, asked := in.autocompletion()
-	if !asked {
+func (in *Invocation) printCompletions(flags []opt.Flag) bool {
+	pattern, requested := in.autocompletePattern()
+	if !requested {
 		return false
 	}
 	for _, f := range flags {
-		if f.Refuse != "" || start == "" {
+		if f.Refuse != "" || pattern == "" {
 			continue
 		}
-		if letter := "-" + string(f.Short); f.Short != 0 && strings.Contains(letter, start) {
+		if letter := "-" + string(f.Short); f.Short != 0 && strings.Contains(letter, pattern) {
 			fmt.Fprintln(in.Stdout, letter)
 		}
 		name := "--" + f.Name
-		if f.Name == "" || start == "-" || !strings.Contains(name, start) { // a single dash completes only short options
+		if f.Name == "" || pattern == "-" || !strings.Contains(name, pattern) { // a single dash completes only short options
 			continue
 		}
 		if f.Arg != opt.NoArg {
@@ -49,14 +49,14 @@ func (in *Invocation) autocompletes(flags []opt.Flag) bool {
 // p, including those defined by the site.
 func OfJobs(p opt.Program, command func(*Invocation) int) func(*Invocation) int {
 	return func(in *Invocation) int {
-		if _, asked := in.autocompletion(); !asked {
+		if _, requested := in.autocompletePattern(); !requested {
 			return command(in)
 		}
 		flags := opt.Flags(p)
-		for _, o := range in.siteOptions() {
+		for _, o := range in.fetchSiteOptions() {
 			flags = append(flags, opt.SiteFlag(o.Name, o.Value))
 		}
-		in.autocompletes(flags)
+		in.printCompletions(flags)
 		return 0
 	}
 }

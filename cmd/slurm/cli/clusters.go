@@ -24,10 +24,10 @@ func (c *ClusterChoice) FromEnv(in *Invocation) {
 
 // Check reports whether the selection includes the cluster named local. It prints an error for
 // every other name, and a fatal message if it returns false.
-func (c *ClusterChoice) Check(in *Invocation, own string) bool {
+func (c *ClusterChoice) Check(in *Invocation, local string) bool {
 	found := c.list == ""
 	for _, name := range Words(c.list) {
-		if strings.EqualFold(name, "all") || strings.EqualFold(name, own) {
+		if strings.EqualFold(name, "all") || strings.EqualFold(name, local) {
 			found = true
 		} else {
 			in.Errorf("No cluster '%s' known by database.", name)
@@ -42,9 +42,9 @@ func (c *ClusterChoice) Check(in *Invocation, own string) bool {
 
 // PrintHeader prints the "CLUSTER: name" line that precedes a table when clusters were selected
 // explicitly.
-func (c *ClusterChoice) Head(in *Invocation, own string) {
+func (c *ClusterChoice) Head(in *Invocation, local string) {
 	if c.list != "" {
-		fmt.Fprintf(in.Stdout, "CLUSTER: %s\n", own)
+		fmt.Fprintf(in.Stdout, "CLUSTER: %s\n", local)
 	}
 }
 

@@ -17,11 +17,11 @@ func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill 
 		w.Tighten()
 	}
 	fill(w)
-	who := in.Env("USER")
-	if who == "" {
-		who = strconv.Itoa(int(in.UID))
+	userName := in.Env("USER")
+	if userName == "" {
+		userName = strconv.Itoa(int(in.UID))
 	}
-	dataparser.Meta(w, cluster, who, ownGroup(), append([]string{in.Name}, in.Args...), errors, in.warnings)
+	dataparser.Meta(w, cluster, userName, currentGroupName(), append([]string{in.Name}, in.Args...), errors, in.warnings)
 	if err := w.Close(); err != nil {
 		in.Errorf("write output: %v", err)
 		return 1
@@ -34,7 +34,7 @@ func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill 
 
 // currentGroupName returns the name of this process's group, or its numeric ID if the host has no
 // name for it.
-func ownGroup() string {
+func currentGroupName() string {
 	gid := strconv.Itoa(os.Getgid())
 	if g, err := user.LookupGroupId(gid); err == nil {
 		return g.Name

@@ -14,7 +14,7 @@ import (
 // commands that ask for confirmation read from the same input. The exit code is 1 if any command
 // failed.
 func (in *Invocation) Dialogue(run func(words []string) int) int {
-	typed := IsTerminal(os.Stdin)
+	isTerminal := IsTerminal(os.Stdin)
 	lines := bufio.NewReader(in.Stdin)
 	in.Stdin = lines
 	code, last := 0, ""
@@ -34,7 +34,7 @@ func (in *Invocation) Dialogue(run func(words []string) int) int {
 			return code
 		}
 		line := strings.TrimSpace(text)
-		if !typed {
+		if !isTerminal {
 			fmt.Fprintln(in.Stdout, line)
 			in.Stdout.Flush()
 		}

@@ -41,19 +41,19 @@ func (in *Invocation) Env(name string) string {
 
 // ErrorExitCode returns the exit code for a failure of the command itself, as opposed to the
 // program it runs: SLURM_EXIT_ERROR if set, otherwise 1. See srun(1).
-func (in *Invocation) Failure() int { return in.exitCode("SLURM_EXIT_ERROR", 1) }
+func (in *Invocation) Failure() int { return in.exitCodeFromEnv("SLURM_EXIT_ERROR", 1) }
 
 // ImmediateExitCode returns the exit code for --immediate when no resources are free:
 // SLURM_EXIT_IMMEDIATE if set, otherwise ErrorExitCode.
 func (in *Invocation) ImmediateFailure() int {
-	return in.exitCode("SLURM_EXIT_IMMEDIATE", in.Failure())
+	return in.exitCodeFromEnv("SLURM_EXIT_IMMEDIATE", in.Failure())
 }
 
-func (in *Invocation) exitCode(variable string, otherwise int) int {
+func (in *Invocation) exitCodeFromEnv(variable string, fallback int) int {
 	if n, err := strconv.ParseUint(in.Env(variable), 10, 8); err == nil && n > 0 {
 		return int(n)
 	}
-	return otherwise
+	return fallback
 }
 
 // Errorf prints a "COMMAND: error: ..." line to standard error, as Slurm's commands do.

@@ -17,7 +17,7 @@ import (
 // arguments. If ok is false, the command must exit with status exit: a usage error (status
 // usageCode), an unsupported option or a completion list has been printed.
 func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, rest []string, ok bool, exit int) {
-	if in.autocompletes(flags) {
+	if in.printCompletions(flags) {
 		return nil, nil, false, 0
 	}
 	given, rest, err := opt.Getopt(in.Args, flags, false)
@@ -34,7 +34,7 @@ func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, re
 			return nil, nil, false, 1
 		}
 		if name := given[i].Flag.Name; name == "json" || name == "yaml" {
-			if code, stop := in.parser(given[i].Value); stop {
+			if code, stop := in.checkDataParser(given[i].Value); stop {
 				return nil, nil, false, code
 			}
 		}
@@ -46,15 +46,15 @@ func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, re
 // flags, as in "v0.0.45+fast". Output always uses the newest version, whose keys include those of
 // the older versions that Slurm 26.05 still offers; asking for an older one adds a warning to the
 // document. If stop is true, the command must exit with code.
-func (in *Invocation) parser(value string) (code int, stop bool) {
+func (in *Invocation) checkDataParser(value string) (code int, stop bool) {
 	older := []string{"v0.0.42", "v0.0.43", "v0.0.44"}
 	const newest = "v0.0.45"
 	name, flags, _ := strings.Cut(strings.TrimPrefix(value, "data_parser/"), "+")
 	switch name {
 	case "list":
 		fmt.Fprintln(in.Stderr, "Possible data_parser plugins:")
-		for _, form := range append(older, newest) {
-			fmt.Fprintln(in.Stdout, "data_parser/"+form)
+		for _, version := range append(older, newest) {
+			fmt.Fprintln(in.Stdout, "data_parser/"+version)
 		}
 		return 0, true
 	case "", newest, "latest":
@@ -154,14 +154,14 @@ func Words(list string) []string {
 // SplitJobIDs splits a list of job IDs at the commas outside square brackets.
 func SplitRefs(list string) []string {
 	var out []string
-	depth, start := 0, 0
+	depth, pattern := 0, 0
 	for i := 0; i <= len(list); i++ {
 		switch {
 		case i == len(list) || list[i] == ',' && depth == 0:
-			if i > start {
-				out = append(out, list[start:i])
+			if i > pattern {
+				out = append(out, list[pattern:i])
 			}
-			start = i + 1
+			pattern = i + 1
 		case list[i] == '[':
 			depth++
 		case list[i] == ']':
@@ -176,28 +176,28 @@ func SplitRefs(list string) []string {
 func SplitWords(line string) []string {
 	var out []string
 	var word []byte
-	quoted, in := false, false
+	quoted, inWord := false, false
 	for i := 0; i < len(line); i++ {
 		switch ch := line[i]; {
 		case ch == '\'':
 			quoted = !quoted
-			in = true
+			inWord = true
 		case ch == '\\' && !quoted && i+1 < len(line):
 			i++
 			word = append(word, line[i])
-			in = true
+			inWord = true
 		case !quoted && (ch == ' ' || ch == '\t'):
-			if in {
+			if inWord {
 				out = append(out, string(word))
 			}
 			word = word[:0]
-			in = false
+			inWord = false
 		default:
 			word = append(word, ch)
-			in = true
+			inWord = true
 		}
 	}
-	if in {
+	if inWord {
 		out = append(out, string(word))
 	}
 	return out

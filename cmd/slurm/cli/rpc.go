@@ -10,19 +10,19 @@ import (
 
 // ReportRPCError prints a failed RPC the way Slurm's commands do and returns the exit code.
 // operation is the Slurm API function that the message names, such as "slurm_load_jobs".
-func (in *Invocation) LoadFailed(what string, err error) int {
+func (in *Invocation) LoadFailed(operation string, err error) int {
 	var refused *api.Error
-	var none *api.NoAgentError
+	var noAgent *api.NoAgentError
 	switch {
-	case errors.As(err, &none):
-		fmt.Fprintf(in.Stderr, "%s error: Unable to contact slurm controller (connect failure)\n%s: %v\n", what, in.Name, none)
+	case errors.As(err, &noAgent):
+		fmt.Fprintf(in.Stderr, "%s error: Unable to contact slurm controller (connect failure)\n%s: %v\n", operation, in.Name, noAgent)
 	case errors.As(err, &refused):
-		fmt.Fprintf(in.Stderr, "%s error: %s\n", what, refused.Text)
+		fmt.Fprintf(in.Stderr, "%s error: %s\n", operation, refused.Text)
 		if refused.Hint != "" {
 			fmt.Fprintf(in.Stderr, "%s: %s\n", in.Name, refused.Hint)
 		}
 	default:
-		fmt.Fprintf(in.Stderr, "%s error: Unable to contact slurm controller (connect failure)\n%s: %v\n", what, in.Name, err)
+		fmt.Fprintf(in.Stderr, "%s error: Unable to contact slurm controller (connect failure)\n%s: %v\n", operation, in.Name, err)
 	}
 	return 1
 }
@@ -69,9 +69,9 @@ func CallText(err error) string {
 
 // FetchOrReport calls Fetch and reports a failure with ReportRPCError. It returns the exit code, 0
 // on success.
-func (in *Invocation) Ask(what, method string, query, reply wire.Message) int {
+func (in *Invocation) Ask(operation, method string, query, reply wire.Message) int {
 	if err := in.Fetch(method, query, reply); err != nil {
-		return in.LoadFailed(what, err)
+		return in.LoadFailed(operation, err)
 	}
 	return 0
 }

@@ -17,22 +17,22 @@ func Shown(f *os.File) io.Writer {
 
 // SanitizingWriter replaces control characters other than newline and tab with question marks.
 type Visible struct {
-	To   io.Writer
-	lead bool // the previous byte was 0xc2, which may start a C1 control character
+	To      io.Writer
+	afterC2 bool // the previous byte was 0xc2, which may start a C1 control character
 }
 
 // Write implements io.Writer.
-func (v *Visible) Write(b []byte) (int, error) {
+func (w *Visible) Write(b []byte) (int, error) {
 	out := make([]byte, len(b))
 	for i, c := range b {
 		switch {
 		case c < ' ' && c != '\n' && c != '\t', c == 0x7f:
 			c = '?'
-		case v.lead && c >= 0x80 && c < 0xa0: // U+0080 to U+009F
+		case w.afterC2 && c >= 0x80 && c < 0xa0: // U+0080 to U+009F
 			c = 0xbf // 0xc2 0xbf is an inverted question mark
 		}
-		v.lead = b[i] == 0xc2
+		w.afterC2 = b[i] == 0xc2
 		out[i] = c
 	}
-	return v.To.Write(out)
+	return w.To.Write(out)
 }

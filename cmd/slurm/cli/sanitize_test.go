@@ -8,7 +8,7 @@ import (
 )
 
 // Text from another user must not be able to control the reader's terminal.
-func TestTerminalsGetNoControlCharacters(t *testing.T) {
+func TestSanitizingWriter_ReplacesControlCharacters(t *testing.T) {
 	var b bytes.Buffer
 	v := &Visible{To: &b}
 	for _, part := range []string{"a\x1b[31mb\tc\n", "d\x07\r\x7f é \xc2", "\x9b1m", " \u00a0ß"} {
@@ -21,7 +21,7 @@ func TestTerminalsGetNoControlCharacters(t *testing.T) {
 	}
 }
 
-func TestFilesGetEachByte(t *testing.T) {
+func TestSanitizeIfTerminal_LeavesFilesAlone(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)

@@ -11,34 +11,34 @@ import (
 
 // siteOptionsTimeout bounds the RPC that fetches site-defined options. Every mistyped option
 // triggers that RPC, so it must not hang when no controller responds.
-const optionsTimeout = 3 * time.Second
+const siteOptionsTimeout = 3 * time.Second
 
 // WithSiteOptions calls parse. If parse fails on an unrecognized long option, it adds the
 // site-defined options ([[option]] in cluster.toml) to input and calls parse again. Command lines
 // with only standard options therefore cost no extra RPC.
-func (in *Invocation) WithSite(input *opt.Input, read func() error) error {
-	err := read()
+func (in *Invocation) WithSite(input *opt.Input, parse func() error) error {
+	err := parse()
 	var usage *opt.UsageError
 	if len(input.Site) > 0 || !errors.As(err, &usage) || !strings.HasPrefix(usage.Text, "unrecognized option '--") {
 		return err
 	}
-	for _, o := range in.siteOptions() {
+	for _, o := range in.fetchSiteOptions() {
 		input.Site = append(input.Site, opt.SiteFlag(o.Name, o.Value))
 	}
 	if len(input.Site) == 0 {
 		return err
 	}
-	return read()
+	return parse()
 }
 
 // fetchSiteOptions returns the site-defined options, or nil if the cluster does not respond.
-func (in *Invocation) siteOptions() []api.SiteOption {
+func (in *Invocation) fetchSiteOptions() []api.SiteOption {
 	client, err := in.Connect()
 	if err != nil {
 		return nil
 	}
 	defer client.Close()
-	client.SetTimeout(optionsTimeout)
+	client.SetTimeout(siteOptionsTimeout)
 	var reply api.ConfigReply
 	if _, err := client.Ask(api.MethodConfig, &api.NameQuery{}, &reply); err != nil {
 		return nil

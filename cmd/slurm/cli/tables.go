@@ -40,11 +40,11 @@ func Column(t *api.Table, field string) int { return slices.Index(t.Fields, fiel
 // FilterRows keeps the rows of t whose field equals one of values, ignoring case. It keeps all
 // rows if values is empty or t has no such column.
 func KeepRows(t *api.Table, field string, values []string) {
-	at := Column(t, field)
-	if len(values) == 0 || at < 0 {
+	col := Column(t, field)
+	if len(values) == 0 || col < 0 {
 		return
 	}
 	t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
-		return !slices.ContainsFunc(values, func(v string) bool { return strings.EqualFold(v, r.Values[at]) })
+		return !slices.ContainsFunc(values, func(v string) bool { return strings.EqualFold(v, r.Values[col]) })
 	})
 }

@@ -14,14 +14,14 @@ import (
 )
 
 // UserExists reports whether the host knows a user by that name or numeric ID.
-func UserExists(name string) bool { return known("passwd", name) }
+func UserExists(name string) bool { return entryExists("passwd", name) }
 
 // GroupExists reports whether the host knows a group by that name or numeric ID.
-func GroupExists(name string) bool { return known("group", name) }
+func GroupExists(name string) bool { return entryExists("group", name) }
 
 // entryExists reports whether database ("passwd" or "group") has an entry with that name or
 // numeric ID. It checks the file in /etc first, which usually avoids running getent.
-func known(database, name string) bool {
+func entryExists(database, name string) bool {
 	data, _ := os.ReadFile("/etc/" + database)
 	for line := range strings.Lines(string(data)) {
 		if f := strings.SplitN(line, ":", 4); len(f) == 4 && (f[0] == name || f[2] == name) {
@@ -48,9 +48,9 @@ type Account struct {
 }
 
 // LookupUser finds a user by name or numeric ID. An empty name selects defaultUID.
-func LookupAccount(name string, own uint32) (*Account, error) {
+func LookupAccount(name string, defaultUID uint32) (*Account, error) {
 	if name == "" {
-		name = strconv.FormatUint(uint64(own), 10)
+		name = strconv.FormatUint(uint64(defaultUID), 10)
 	}
 	line, err := exec.Command("getent", "passwd", "--", name).Output()
 	f := strings.Split(strings.TrimSpace(string(line)), ":")
@@ -74,20 +74,20 @@ func (in *Invocation) BecomeAsked(user, group string) error {
 	if user == "" && group == "" {
 		return nil
 	}
-	who := &Account{UID: in.UID, gid: uint32(os.Getgid())}
+	u := &Account{UID: in.UID, gid: uint32(os.Getgid())}
 	if user != "" {
 		var err error
-		if who, err = LookupAccount(user, 0); err != nil {
+		if u, err = LookupAccount(user, 0); err != nil {
 			return &opt.OptionError{Text: "Invalid --uid specification", Code: 255}
 		}
 	}
 	if group != "" {
 		var err error
-		if who.gid, err = GroupNumber(group); err != nil {
+		if u.gid, err = GroupNumber(group); err != nil {
 			return &opt.OptionError{Text: "Invalid --gid specification", Code: 255}
 		}
 	}
-	return in.Become(who)
+	return in.Become(u)
 }
 
 // LookupGID returns the ID of the group with that name or numeric ID on this host.
@@ -101,7 +101,7 @@ func GroupNumber(group string) (uint32, error) {
 }
 
 // lookupGroupIDs returns the IDs of all groups that user belongs to.
-func groupsOf(user string) ([]int, error) {
+func lookupGroupIDs(user string) ([]int, error) {
 	if user == "" {
 		return nil, nil
 	}
@@ -122,18 +122,18 @@ func groupsOf(user string) ([]int, error) {
 
 // SwitchUser permanently changes the process's user and groups to those of u, so that the agent
 // and the file system see that user from then on. Only root may call it.
-func (in *Invocation) Become(who *Account) error {
+func (in *Invocation) Become(u *Account) error {
 	if in.UID != 0 {
-		return fmt.Errorf("only root may act as user %s", who.Name)
+		return fmt.Errorf("only root may act as user %s", u.Name)
 	}
-	groups, err := groupsOf(who.Name)
+	groups, err := lookupGroupIDs(u.Name)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(who.gid)), syscall.Setuid(int(who.UID))); err != nil {
-		return fmt.Errorf("switch to user %s: %w", who.Name, err)
+	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(u.gid)), syscall.Setuid(int(u.UID))); err != nil {
+		return fmt.Errorf("switch to user %s: %w", u.Name, err)
 	}
-	in.UID = who.UID
+	in.UID = u.UID
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (in *Invocation) Become(who *Account) error {
 // reorders and overwrites logins.
 func ProperNames(logins []string) map[string]string {
 	names := map[string]string{}
-	take := func(entries []byte) {
+	addEntries := func(entries []byte) {
 		for line := range strings.Lines(string(entries)) {
 			if f := strings.Split(line, ":"); len(f) >= 7 {
 				names[f[0]], _, _ = strings.Cut(f[4], ",")
@@ -150,16 +150,16 @@ func ProperNames(logins []string) map[string]string {
 		}
 	}
 	file, _ := os.ReadFile("/etc/passwd")
-	take(file)
+	addEntries(file)
 	slices.Sort(logins)
 	logins = slices.DeleteFunc(slices.Compact(logins), func(n string) bool {
 		_, known := names[n]
 		return n == "" || known
 	})
-	for some := range slices.Chunk(logins, 1000) {
+	for batch := range slices.Chunk(logins, 1000) {
 		// getent fails if any name is unknown, but still prints the others.
-		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, some...)...).Output()
-		take(out)
+		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, batch...)...).Output()
+		addEntries(out)
 	}
 	return names
 }

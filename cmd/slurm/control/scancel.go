@@ -68,11 +68,11 @@ type scancelOptions struct {
 
 // Scancel implements scancel(1), which cancels or signals jobs and steps.
 func Scancel(in *cli.Invocation) int {
-	o, code := readScancel(in)
+	o, code := parseScancelArgs(in)
 	if o == nil || o.done {
 		return code
 	}
-	if !selects(&o.request) {
+	if !hasSelection(&o.request) {
 		in.Errorf("No job identification provided")
 		return 1
 	}
@@ -86,7 +86,7 @@ func Scancel(in *cli.Invocation) int {
 		return code
 	}
 	if o.interactive {
-		if err := confirm(in, client, &o.request); err != nil {
+		if err := confirmJobs(in, client, &o.request); err != nil {
 			in.Errorf("%v", err)
 			return 1
 		}
@@ -99,12 +99,12 @@ func Scancel(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	return reportCancelled(in, o, &reply)
+	return reportCancelResults(in, o, &reply)
 }
 
 // parseScancelArgs parses the command line and the environment. If it returns nil, the command
 // must exit with the returned code.
-func readScancel(in *cli.Invocation) (*scancelOptions, int) {
+func parseScancelArgs(in *cli.Invocation) (*scancelOptions, int) {
 	given, jobs, ok, code := in.Options(ScancelFlags(), 1)
 	if !ok {
 		return nil, code
@@ -115,22 +115,22 @@ func readScancel(in *cli.Invocation) (*scancelOptions, int) {
 	seen := make(map[string]bool)
 	for _, g := range given {
 		seen[g.Flag.Name] = true
-		if code, ok := o.set(in, g.Flag.Name, g.Value); !ok {
+		if code, ok := o.applyOption(in, g.Flag.Name, g.Value); !ok {
 			return nil, code
 		}
 	}
 	for _, v := range scancelVariables {
 		if value := in.Env(v.variable); value != "" && !seen[v.option] && !o.done {
-			if code, ok := o.set(in, v.option, value); !ok {
+			if code, ok := o.applyOption(in, v.option, value); !ok {
 				return nil, code
 			}
 		}
 	}
-	o.switches(in)
+	o.applyBoolVariables(in)
 	for _, j := range jobs {
 		for id := range strings.FieldsFuncSeq(j, func(r rune) bool { return r == ' ' || r == '\t' }) {
-			ids, ok := splitJobs(id)
-			if !ok || strings.ContainsFunc(afterDot(id), notDigit) || slices.ContainsFunc(ids, bareRange) {
+			ids, ok := splitJobIDs(id)
+			if !ok || strings.ContainsFunc(stepPart(id), isNotDigit) || slices.ContainsFunc(ids, hasUnbracketedRange) {
 				in.Errorf("Invalid job id %s", id)
 				return nil, 1
 			}
@@ -142,7 +142,7 @@ func readScancel(in *cli.Invocation) (*scancelOptions, int) {
 
 // applyBoolVariables applies the environment variables for options without a value. They may be
 // "true", "T", "false" or "F"; SCANCEL_CRON only has to be set.
-func (o *scancelOptions) switches(in *cli.Invocation) {
+func (o *scancelOptions) applyBoolVariables(in *cli.Invocation) {
 	verbose := false
 	for _, v := range []struct {
 		variable string
@@ -166,28 +166,28 @@ func (o *scancelOptions) switches(in *cli.Invocation) {
 }
 
 // applyOption applies one option. It returns an exit code and false if the value is invalid.
-func (o *scancelOptions) set(in *cli.Invocation, name, value string) (int, bool) {
+func (o *scancelOptions) applyOption(in *cli.Invocation, name, value string) (int, bool) {
 	r := &o.request
-	one := func(field *[]string) { *field = []string{value} } // the value is not split at commas, as in Slurm
+	setSingle := func(field *[]string) { *field = []string{value} } // the value is not split at commas, as in Slurm
 	switch name {
 	case "account":
-		one(&r.Accounts)
+		setSingle(&r.Accounts)
 	case "name", "jobname":
-		one(&r.Names)
+		setSingle(&r.Names)
 	case "partition":
-		one(&r.Partitions)
+		setSingle(&r.Partitions)
 	case "qos":
-		one(&r.QOS)
+		setSingle(&r.QOS)
 	case "reservation":
-		one(&r.Reservations)
+		setSingle(&r.Reservations)
 	case "user":
 		if !cli.UserExists(value) {
 			in.Errorf("Invalid user name: %s", value)
 			return 1, false
 		}
-		one(&r.Users)
+		setSingle(&r.Users)
 	case "wckey":
-		one(&r.WCKeys)
+		setSingle(&r.WCKeys)
 	case "cluster", "clusters":
 		o.clusters.SetClusters(value)
 	case "me":
@@ -258,7 +258,7 @@ func (o *scancelOptions) setState(in *cli.Invocation, value string) (int, bool) 
 }
 
 // describeFilters returns the job filters as they appear in Slurm's "No active jobs" message.
-func (o *scancelOptions) filters() string {
+func (o *scancelOptions) describeFilters() string {
 	r := &o.request
 	var text strings.Builder
 	add := func(name string, list []string) {
@@ -281,7 +281,7 @@ func (o *scancelOptions) filters() string {
 }
 
 // hasSelection reports whether the request names a job or has a filter.
-func selects(r *api.CancelRequest) bool {
+func hasSelection(r *api.CancelRequest) bool {
 	for _, l := range [][]string{r.Jobs, r.Users, r.Names, r.Partitions, r.Accounts, r.QOS, r.Reservations, r.WCKeys, r.Nodes} {
 		if len(l) > 0 {
 			return true
@@ -292,26 +292,26 @@ func selects(r *api.CancelRequest) bool {
 
 // stepPart returns the step of a JOB.STEP reference, or "". Only numbered steps can be canceled
 // individually, not for example the batch step.
-func afterDot(id string) string {
+func stepPart(id string) string {
 	_, step, _ := strings.Cut(id, ".")
 	return step
 }
 
-func notDigit(r rune) bool { return r < '0' || r > '9' }
+func isNotDigit(r rune) bool { return r < '0' || r > '9' }
 
 // hasUnbracketedRange reports whether id lists array tasks without square brackets, which scancel
 // rejects although scontrol accepts it.
-func bareRange(id string) bool {
+func hasUnbracketedRange(id string) bool {
 	_, tasks, ok := strings.Cut(id, "_")
 	tasks, _, _ = strings.Cut(tasks, ".")
 	bracketed := strings.HasPrefix(tasks, "[") && strings.HasSuffix(tasks, "]")
-	isTaskList := tasks != "*" && strings.ContainsFunc(tasks, notDigit)
+	isTaskList := tasks != "*" && strings.ContainsFunc(tasks, isNotDigit)
 	return ok && isTaskList && !bracketed
 }
 
 // splitJobIDs splits a list of job IDs at commas outside square brackets and reports whether all
 // are valid.
-func splitJobs(text string) ([]string, bool) {
+func splitJobIDs(text string) ([]string, bool) {
 	ids := slurm.SplitOutside(strings.Trim(text, ","), ',')
 	for _, id := range ids {
 		if _, err := slurm.ParseJobName(id); err != nil {
@@ -322,7 +322,7 @@ func splitJobs(text string) ([]string, bool) {
 }
 
 // confirmJobs prompts for each job that r selects and rewrites r to name only the confirmed jobs.
-func confirm(in *cli.Invocation, client *api.Client, r *api.CancelRequest) error {
+func confirmJobs(in *cli.Invocation, client *api.Client, r *api.CancelRequest) error {
 	list := *r
 	list.List = true
 	var reply api.CancelReply
@@ -352,17 +352,17 @@ func confirm(in *cli.Invocation, client *api.Client, r *api.CancelRequest) error
 
 // Exit codes of scancel: the low bytes of the corresponding Slurm error numbers.
 const (
-	exitDenied   = 210
-	exitWholeHet = 60
-	exitNotHet   = 58
-	exitNotNow   = 228
-	exitNoStep   = 225
+	exitDenied          = 210
+	exitWholeHet        = 60
+	exitNotHet          = 58
+	exitTransitionState = 228
+	exitNoStep          = 225
 )
 
 // reportCancelResults prints the outcome for each job and returns scancel's exit code.
-func reportCancelled(in *cli.Invocation, o *scancelOptions, reply *api.CancelReply) int {
+func reportCancelResults(in *cli.Invocation, o *scancelOptions, reply *api.CancelReply) int {
 	code := 0
-	if text := o.filters(); len(reply.Jobs) == 0 && text != "" && o.verbose > 0 {
+	if text := o.describeFilters(); len(reply.Jobs) == 0 && text != "" && o.verbose > 0 {
 		in.Errorf("No active jobs match ALL job filters, including: %s", text)
 	}
 	for _, j := range reply.Jobs {
@@ -372,7 +372,7 @@ func reportCancelled(in *cli.Invocation, o *scancelOptions, reply *api.CancelRep
 			code = max(code, 1)
 			name := j.Job
 			if j.Failure == slurm.TextFinished { // the job exists but the step does not
-				o.say(in, name)
+				o.logAction(in, name)
 				name, _, _ = strings.Cut(name, ".")
 				code = exitNoStep
 			}
@@ -389,20 +389,20 @@ func reportCancelled(in *cli.Invocation, o *scancelOptions, reply *api.CancelRep
 			case slurm.TextNotHet:
 				code = exitNotHet
 			case slurm.TextTransition:
-				code = exitNotNow
+				code = exitTransitionState
 			default:
 				code = 1
 			}
 		case j.Finished && (o.verbose > 0 || unknownBatchJob):
-			o.say(in, j.Job)
+			o.logAction(in, j.Job)
 			text := slurm.TextFinished
 			if !j.Known {
 				text = slurm.TextNoSuchJob
-				code = max(code, failedBatch(o))
+				code = max(code, unknownJobExitCode(o))
 			}
 			in.Errorf("Kill job error on job id %s: %s", j.Job, text)
 		default:
-			o.say(in, j.Job)
+			o.logAction(in, j.Job)
 		}
 	}
 	return code
@@ -410,7 +410,7 @@ func reportCancelled(in *cli.Invocation, o *scancelOptions, reply *api.CancelRep
 
 // unknownJobExitCode returns the exit code for a job that does not exist: 1 with --batch, for
 // which Slurm looks up the job, and otherwise 0.
-func failedBatch(o *scancelOptions) int {
+func unknownJobExitCode(o *scancelOptions) int {
 	if o.request.Batch {
 		return 1
 	}
@@ -418,12 +418,12 @@ func failedBatch(o *scancelOptions) int {
 }
 
 // logAction prints what is done to a job or step, if --verbose is set.
-func (o *scancelOptions) say(in *cli.Invocation, name string) {
+func (o *scancelOptions) logAction(in *cli.Invocation, name string) {
 	switch {
 	case o.verbose == 0 || o.quiet:
 	case o.request.Signal != 0:
 		fmt.Fprintf(in.Stderr, "scancel: Signal %d to job %s\n", o.request.Signal, name)
-	case afterDot(name) != "":
+	case stepPart(name) != "":
 		fmt.Fprintf(in.Stderr, "scancel: Terminating step %s\n", name)
 	default:
 		fmt.Fprintf(in.Stderr, "scancel: Terminating job %s\n", name)

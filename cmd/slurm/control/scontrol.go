@@ -47,13 +47,13 @@ type ScontrolOptions struct {
 // Scontrol implements scontrol(1), which shows and changes jobs, nodes, partitions, reservations
 // and the configuration.
 func Scontrol(in *cli.Invocation) int {
-	var flagWords []string
-	in.Args, flagWords = debugFlagWords(in.Args)
-	given, words, ok, code := in.Options(ScontrolFlags(), 1)
+	var debugFlagArgs []string
+	in.Args, debugFlagArgs = splitAtSetDebugFlags(in.Args)
+	given, args, ok, code := in.Options(ScontrolFlags(), 1)
 	if !ok {
 		return code
 	}
-	words = append(words, flagWords...)
+	args = append(args, debugFlagArgs...)
 	o := &ScontrolOptions{}
 	_, o.all = in.Getenv("SCONTROL_ALL")
 	_, o.future = in.Getenv("SCONTROL_FUTURE")
@@ -72,40 +72,40 @@ func Scontrol(in *cli.Invocation) int {
 		case "cluster", "clusters":
 			o.clusters.SetClusters(g.Value)
 		default:
-			o.set(g.Flag.Name)
+			o.enable(g.Flag.Name)
 		}
 	}
-	if len(words) == 0 {
-		return scontrolDialogue(in, o)
+	if len(args) == 0 {
+		return runScontrolInteractive(in, o)
 	}
-	return scontrolOnline(in, o, words)
+	return runScontrolLine(in, o, args)
 }
 
 // runScontrolLine runs one command line. A keyword such as "details" only sets an option for later
 // commands in interactive mode.
-func scontrolOnline(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	if o.say(words) {
+func runScontrolLine(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	if o.applyKeyword(args) {
 		return o.clusters.Reach(in)
 	}
-	if !offline(words) {
+	if !worksOffline(args) {
 		if code := o.clusters.Reach(in); code != 0 {
 			return code
 		}
 	}
-	return scontrolCommand(in, o, words)
+	return runSubcommand(in, o, args)
 }
 
 // worksOffline reports whether a command needs no controller: version, errnumstr and the host list
 // conversions.
-func offline(words []string) bool {
-	if words[0] == "version" || strings.HasPrefix(strings.ToLower(words[0]), "er") {
+func worksOffline(args []string) bool {
+	if args[0] == "version" || strings.HasPrefix(strings.ToLower(args[0]), "er") {
 		return true
 	}
-	return len(words) > 1 && strings.HasPrefix(strings.ToLower(words[1]), "host")
+	return len(args) > 1 && strings.HasPrefix(strings.ToLower(args[1]), "host")
 }
 
 // enable turns on the named boolean option and ignores any other name.
-func (o *ScontrolOptions) set(name string) {
+func (o *ScontrolOptions) enable(name string) {
 	switch name {
 	case "all":
 		o.all = true
@@ -126,11 +126,11 @@ func (o *ScontrolOptions) set(name string) {
 
 // Subcommand is one subcommand of scontrol.
 type Verb struct {
-	Name  string
-	min   int                                                              // length of the shortest accepted abbreviation
-	least int                                                              // minimum number of arguments
-	most  int                                                              // maximum number of arguments, or anyArgs
-	run   func(in *cli.Invocation, o *ScontrolOptions, words []string) int // nil if unsupported
+	Name      string
+	minAbbrev int                                                             // length of the shortest accepted abbreviation
+	minArgs   int                                                             // minimum number of arguments
+	maxArgs   int                                                             // maximum number of arguments, or anyArgs
+	run       func(in *cli.Invocation, o *ScontrolOptions, args []string) int // nil if unsupported
 
 	args string // synopsis of the arguments, for --help
 	help string // description, for --help
@@ -141,140 +141,140 @@ type Verb struct {
 const anyArgs = -1
 
 // IsUnsupported reports whether Muster rejects the subcommand.
-func (v *Verb) Refused() bool { return v.run == nil }
+func (c *Verb) Refused() bool { return c.run == nil }
 
 // Subcommands returns all subcommands of scontrol in the order in which abbreviations are matched.
 func Verbs() []Verb {
 	return []Verb{
 		// Changes to jobs, nodes, partitions and reservations.
-		{Name: "create", min: 2, least: 1, most: anyArgs, run: scontrolCreate,
+		{Name: "create", minAbbrev: 2, minArgs: 1, maxArgs: anyArgs, run: scontrolCreate,
 			args: "SPECIFICATION", help: "create a reservation, a partition or nodes"},
-		{Name: "delete", min: 1, least: 1, most: anyArgs, run: scontrolDelete,
+		{Name: "delete", minAbbrev: 1, minArgs: 1, maxArgs: anyArgs, run: scontrolDelete,
 			args: "ENTITY=NAME", help: "delete a reservation, a partition or nodes"},
-		{Name: "hold", min: 4, least: 1, most: anyArgs, run: jobVerb("hold"),
+		{Name: "hold", minAbbrev: 4, minArgs: 1, maxArgs: anyArgs, run: jobAction("hold"),
 			args: "JOBS", help: "keep pending jobs from starting"},
-		{Name: "holdu", min: 5, least: 1, most: anyArgs, run: jobVerb("uhold"),
+		{Name: "holdu", minAbbrev: 5, minArgs: 1, maxArgs: anyArgs, run: jobAction("uhold"),
 			args: "JOBS", help: "same as uhold"},
-		{Name: "uhold", min: 5, least: 1, most: anyArgs, run: jobVerb("uhold"),
+		{Name: "uhold", minAbbrev: 5, minArgs: 1, maxArgs: anyArgs, run: jobAction("uhold"),
 			args: "JOBS", help: "hold jobs so that their owner may release them"},
-		{Name: "release", min: 3, least: 1, most: anyArgs, run: jobVerb("release"),
+		{Name: "release", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: jobAction("release"),
 			args: "JOBS", help: "release held jobs"},
-		{Name: "requeue", min: 3, least: 1, most: anyArgs, run: jobVerb("requeue"),
+		{Name: "requeue", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: jobAction("requeue"),
 			args: "[Incomplete] JOBS", help: "return batch jobs to the queue"},
-		{Name: "reconfigure", min: 3, run: scontrolReconfigure,
+		{Name: "reconfigure", minAbbrev: 3, run: scontrolReconfigure,
 			help: "apply this host's cluster.toml to the cluster"},
-		{Name: "requeuehold", min: 11, least: 1, most: anyArgs, run: jobVerb("requeuehold"),
+		{Name: "requeuehold", minAbbrev: 11, minArgs: 1, maxArgs: anyArgs, run: jobAction("requeuehold"),
 			args: "[Incomplete] [State=SpecialExit] JOBS", help: "return batch jobs to the queue and hold them"},
-		{Name: "resume", min: 3, least: 1, most: anyArgs, run: jobVerb("resume"),
+		{Name: "resume", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: jobAction("resume"),
 			args: "JOBS", help: "resume suspended jobs"},
-		{Name: "suspend", min: 2, least: 1, most: anyArgs, run: jobVerb("suspend"),
+		{Name: "suspend", minAbbrev: 2, minArgs: 1, maxArgs: anyArgs, run: jobAction("suspend"),
 			args: "JOBS", help: "suspend running jobs"},
-		{Name: "token", min: 5, most: anyArgs, run: scontrolToken,
+		{Name: "token", minAbbrev: 5, maxArgs: anyArgs, run: scontrolToken,
 			args: "[lifespan=SECONDS]", help: "print an authentication token for the calling user"},
-		{Name: "top", min: 3, least: 1, most: 1, run: jobVerb("top"),
+		{Name: "top", minAbbrev: 3, minArgs: 1, maxArgs: 1, run: jobAction("top"),
 			args: "JOBS", help: "move jobs ahead of their owner's other pending jobs",
 			Note: "available to users if priority.user_top is set; rejected for a job whose priority was set manually, and if the priorities are too low to order the jobs"},
-		{Name: "update", min: 1, least: 1, most: anyArgs, run: scontrolUpdate,
+		{Name: "update", minAbbrev: 1, minArgs: 1, maxArgs: anyArgs, run: scontrolUpdate,
 			args: "SPECIFICATION", help: "change a job, step, node, partition or reservation, as in JobId=12 TimeLimit=30"},
-		{Name: "version", min: 4, run: func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return cli.PrintVersion(in) },
+		{Name: "version", minAbbrev: 4, run: func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return cli.PrintVersion(in) },
 			help: "print the version"},
-		{Name: "wait_job", min: 2, least: 1, most: 1, run: scontrolWaitJob,
+		{Name: "wait_job", minAbbrev: 2, minArgs: 1, maxArgs: 1, run: scontrolWaitJob,
 			args: "JOB", help: "wait until a job is running"},
-		{Name: "write", min: 5, least: 1, most: 3, run: scontrolWrite,
+		{Name: "write", minAbbrev: 5, minArgs: 1, maxArgs: 3, run: scontrolWrite,
 			args: "batch_script JOB [FILE]", help: "save a job's batch script to FILE (default slurm-JOB.sh; - for standard output)"},
 
 		// Queries.
-		{Name: "completing", min: 3, run: func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return completing(in) },
+		{Name: "completing", minAbbrev: 3, run: func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return showCompleting(in) },
 			help: "list jobs in state COMPLETING"},
-		{Name: "errnumstr", min: 2, most: anyArgs, run: scontrolErrorText,
+		{Name: "errnumstr", minAbbrev: 2, maxArgs: anyArgs, run: scontrolErrorText,
 			args: "NUMBER", help: "print the message for a Slurm error number"},
-		{Name: "errnostr", min: 6, most: anyArgs, run: scontrolErrorText,
+		{Name: "errnostr", minAbbrev: 6, maxArgs: anyArgs, run: scontrolErrorText,
 			args: "NUMBER", help: "same as errnumstr"},
-		{Name: "getaddrs", min: 8, least: 1, most: 1, run: scontrolAddresses,
+		{Name: "getaddrs", minAbbrev: 8, minArgs: 1, maxArgs: 1, run: scontrolAddresses,
 			args: "NODES", help: "print the network addresses of nodes"},
-		{Name: "help", min: 2, run: scontrolHelp,
+		{Name: "help", minAbbrev: 2, run: scontrolHelp,
 			help: "print this help"},
-		{Name: "ping", min: 3, run: func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return Ping(in, o, "Slurmctld") },
+		{Name: "ping", minAbbrev: 3, run: func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return Ping(in, o, "Slurmctld") },
 			help: "show whether each controller is up"},
-		{Name: "show", min: 3, least: 1, most: anyArgs, run: show,
+		{Name: "show", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: show,
 			args: "ENTITY [ID]", help: "show one of the entities listed below"},
 
 		// Daemons and the processes on a node.
-		{Name: "cancel_reboot", min: 3, least: 1, most: 1, run: scontrolCancelReboot,
+		{Name: "cancel_reboot", minAbbrev: 3, minArgs: 1, maxArgs: 1, run: scontrolCancelReboot,
 			args: "NODES", help: "cancel a pending reboot"},
-		{Name: "listjobs", min: 5, most: 1, run: scontrolListJobs,
+		{Name: "listjobs", minAbbrev: 5, maxArgs: 1, run: scontrolListJobs,
 			args: "[NODE]", help: "list the jobs on a node (default: this host)"},
-		{Name: "listpids", min: 5, most: 2, run: scontrolListPIDs,
+		{Name: "listpids", minAbbrev: 5, maxArgs: 2, run: scontrolListPIDs,
 			args: "[JOB[.STEP] [NODE]]", help: "list the processes of jobs on a node (default: this host)"},
-		{Name: "liststeps", min: 5, most: 1, run: scontrolListSteps,
+		{Name: "liststeps", minAbbrev: 5, maxArgs: 1, run: scontrolListSteps,
 			args: "[NODE]", help: "list the steps on a node (default: this host)"},
-		{Name: "notify", min: 1, least: 2, most: anyArgs, run: scontrolNotify,
+		{Name: "notify", minAbbrev: 1, minArgs: 2, maxArgs: anyArgs, run: scontrolNotify,
 			args: "JOB MESSAGE", help: "send a message to a running job"},
-		{Name: "pidinfo", min: 3, least: 1, most: 1, run: scontrolPIDInfo,
+		{Name: "pidinfo", minAbbrev: 3, minArgs: 1, maxArgs: 1, run: scontrolPIDInfo,
 			args: "PID", help: "show the job and end time of a process on this host"},
-		{Name: "reboot_nodes", min: 3, most: 6, run: scontrolReboot,
+		{Name: "reboot_nodes", minAbbrev: 3, maxArgs: 6, run: scontrolReboot,
 			args: "[ASAP] [nextstate=DOWN|RESUME] [reason=TEXT] ALL|NODES", help: "reboot nodes once they are idle"},
-		{Name: "schedloglevel", min: 3, least: 1, most: 1, run: scontrolSchedLogLevel,
+		{Name: "schedloglevel", minAbbrev: 3, minArgs: 1, maxArgs: 1, run: scontrolSchedLogLevel,
 			args: "LEVEL", help: "always fails: there is no separate scheduler log",
 			Note: "there is no scheduler log to enable, as in Slurm without SlurmSchedLogFile"},
-		{Name: "setdebug", min: 2, least: 1, most: 2, run: scontrolSetDebug,
+		{Name: "setdebug", minAbbrev: 2, minArgs: 1, maxArgs: 2, run: scontrolSetDebug,
 			args: "LEVEL [nodes=NODES]", help: "set the log level of the controllers, or of the daemons on NODES"},
-		{Name: "setdebugflags", min: 9, least: 1, most: anyArgs, run: scontrolDebugFlags,
+		{Name: "setdebugflags", minAbbrev: 9, minArgs: 1, maxArgs: anyArgs, run: scontrolDebugFlags,
 			args: "+FLAG|-FLAG...", help: "ignored: use setdebug",
 			Note: "ignored with a warning: a daemon has a single log level, which setdebug sets"},
-		{Name: "takeover", min: 8, most: 1, run: scontrolTakeover,
+		{Name: "takeover", minAbbrev: 8, maxArgs: 1, run: scontrolTakeover,
 			args: "[INDEX]", help: "transfer leadership to a backup controller (default: the first)"},
 
 		// Unsupported.
-		{Name: "fsdampeningfactor", min: 2, least: 1, most: 1, Note: "set fair_share_damping in cluster.toml"},
-		{Name: "getent", min: 6, most: 1, Note: "each node looks up users with its own name service; run getent there"},
-		{Name: "power", min: 2, most: anyArgs, Note: "Muster does not power nodes up or down; use the node's own tools"},
-		{Name: "shutdown", min: 8, most: anyArgs, Note: "stop the daemons with their host's service manager"},
+		{Name: "fsdampeningfactor", minAbbrev: 2, minArgs: 1, maxArgs: 1, Note: "set fair_share_damping in cluster.toml"},
+		{Name: "getent", minAbbrev: 6, maxArgs: 1, Note: "each node looks up users with its own name service; run getent there"},
+		{Name: "power", minAbbrev: 2, maxArgs: anyArgs, Note: "Muster does not power nodes up or down; use the node's own tools"},
+		{Name: "shutdown", minAbbrev: 8, maxArgs: anyArgs, Note: "stop the daemons with their host's service manager"},
 	}
 }
 
-// runSubcommand looks up the subcommand words[0], checks the number of arguments and runs it.
-func scontrolCommand(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	tag := words[0]
-	words = words[1:]
+// runSubcommand looks up the subcommand args[0], checks the number of arguments and runs it.
+func runSubcommand(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	keyword := args[0]
+	args = args[1:]
 	isEdit := func(name string) bool { return name == "update" || name == "delete" || name == "create" }
-	v, ok := findVerb(tag)
+	c, ok := findSubcommand(keyword)
 	switch {
 	case !ok:
-		fmt.Fprintf(in.Stderr, "invalid keyword: %s\n", tag)
+		fmt.Fprintf(in.Stderr, "invalid keyword: %s\n", keyword)
 		return 1
-	case len(words) < v.least && isEdit(v.Name):
-		fmt.Fprintf(in.Stderr, "too few arguments for %s keyword\n", tag)
+	case len(args) < c.minArgs && isEdit(c.Name):
+		fmt.Fprintf(in.Stderr, "too few arguments for %s keyword\n", keyword)
 		return 1
-	case len(words) < v.least && (v.Name == "pidinfo" || v.Name == "cancel_reboot"):
-		fmt.Fprintf(in.Stderr, "missing argument for keyword:%s\n", tag)
+	case len(args) < c.minArgs && (c.Name == "pidinfo" || c.Name == "cancel_reboot"):
+		fmt.Fprintf(in.Stderr, "missing argument for keyword:%s\n", keyword)
 		return 1
-	case len(words) < v.least:
-		fmt.Fprintf(in.Stderr, "too few arguments for keyword:%s\n", tag)
+	case len(args) < c.minArgs:
+		fmt.Fprintf(in.Stderr, "too few arguments for keyword:%s\n", keyword)
 		return 1
-	case v.most >= 0 && len(words) > v.most:
-		fmt.Fprintf(in.Stderr, "too many arguments for keyword:%s\n", tag)
-		return 1
-	}
-	if v.Refused() {
-		fmt.Fprintf(in.Stderr, "scontrol: %s is not supported: %s\n", v.Name, v.Note)
+	case c.maxArgs >= 0 && len(args) > c.maxArgs:
+		fmt.Fprintf(in.Stderr, "too many arguments for keyword:%s\n", keyword)
 		return 1
 	}
-	return v.run(in, o, words)
+	if c.Refused() {
+		fmt.Fprintf(in.Stderr, "scontrol: %s is not supported: %s\n", c.Name, c.Note)
+		return 1
+	}
+	return c.run(in, o, args)
 }
 
 // findSubcommand returns the subcommand with exactly that name or, failing that, the first one
 // that it abbreviates.
-func findVerb(tag string) (Verb, bool) {
+func findSubcommand(keyword string) (Verb, bool) {
 	all := Verbs()
-	for _, v := range all {
-		if strings.EqualFold(tag, v.Name) {
-			return v, true
+	for _, c := range all {
+		if strings.EqualFold(keyword, c.Name) {
+			return c, true
 		}
 	}
-	for _, v := range all {
-		if len(tag) >= v.min && len(tag) < len(v.Name) && strings.EqualFold(tag, v.Name[:len(tag)]) {
-			return v, true
+	for _, c := range all {
+		if len(keyword) >= c.minAbbrev && len(keyword) < len(c.Name) && strings.EqualFold(keyword, c.Name[:len(keyword)]) {
+			return c, true
 		}
 	}
 	return Verb{}, false

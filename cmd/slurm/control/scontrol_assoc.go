@@ -11,12 +11,12 @@ import (
 )
 
 // assocMgrFilter selects the records that "scontrol show assoc_mgr" prints.
-type managerFilter struct{ accounts, users, qos, kinds []string }
+type assocMgrFilter struct{ accounts, users, qos, kinds []string }
 
 // parseAssocMgrFilter parses the users=, accounts=, qos= and flags= arguments. It prints an error
 // if one is invalid.
-func readManagerFilter(in *cli.Invocation, words []string) (f managerFilter, ok bool) {
-	for _, w := range words {
+func parseAssocMgrFilter(in *cli.Invocation, args []string) (f assocMgrFilter, ok bool) {
+	for _, w := range args {
 		name, value, _ := strings.Cut(w, "=")
 		if value == "" {
 			fmt.Fprintf(in.Stderr, "No value given for option %s\n", w)
@@ -50,20 +50,20 @@ func readManagerFilter(in *cli.Invocation, words []string) (f managerFilter, ok 
 
 // matches reports whether a row passes the filter. Its first four values are the kind, account,
 // user and QOS.
-func (f *managerFilter) shows(record []string) bool {
-	in := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
+func (f *assocMgrFilter) matches(record []string) bool {
+	allows := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
 	switch record[0] {
 	case "users":
-		return in(f.kinds, "users") && in(f.users, record[2])
+		return allows(f.kinds, "users") && allows(f.users, record[2])
 	case "assoc":
-		return in(f.kinds, "assoc") && in(f.accounts, record[1]) && in(f.users, record[2])
+		return allows(f.kinds, "assoc") && allows(f.accounts, record[1]) && allows(f.users, record[2])
 	}
-	return in(f.kinds, "qos") && in(f.qos, record[3])
+	return allows(f.kinds, "qos") && allows(f.qos, record[3])
 }
 
 // showAssocMgr implements "scontrol show assoc_mgr [users=] [accounts=] [qos=] [flags=]".
-func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	f, ok := readManagerFilter(in, words)
+func showAssocMgr(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	f, ok := parseAssocMgrFilter(in, args)
 	if !ok {
 		return 1
 	}
@@ -71,8 +71,8 @@ func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	if !ok {
 		return code
 	}
-	table.Rows = slices.DeleteFunc(table.Rows, func(r api.TableRow) bool { return !f.shows(r.Values) })
-	numbers := userNumbers(table)
+	table.Rows = slices.DeleteFunc(table.Rows, func(r api.TableRow) bool { return !f.matches(r.Values) })
+	uids := uidReplacer(table)
 	fmt.Fprintln(in.Stdout, "Current Association Manager state")
 	gap, join := "\n", "\n    "
 	if o.oneliner {
@@ -91,7 +91,7 @@ func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 		}
 		switch {
 		case records != nil:
-			fmt.Fprintf(in.Stdout, "%s%s\n%s%s\n", gap, section.title, gap, numbers.Replace(strings.Join(records, "\n")))
+			fmt.Fprintf(in.Stdout, "%s%s\n%s%s\n", gap, section.title, gap, uids.Replace(strings.Join(records, "\n")))
 		case f.kinds == nil || slices.Contains(f.kinds, section.kind):
 			fmt.Fprintf(in.Stdout, "%s%s\n%s", gap, section.none, gap)
 		}
@@ -100,11 +100,13 @@ func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 }
 
 // showAssocMgrUnfiltered adapts showAssocMgr to the signature of Entity.Show.
-func showAllOf(in *cli.Invocation, o *ScontrolOptions, _ string) int { return showManager(in, o, nil) }
+func showAssocMgrUnfiltered(in *cli.Invocation, o *ScontrolOptions, _ string) int {
+	return showAssocMgr(in, o, nil)
+}
 
 // uidReplacer returns a replacer that turns "name()" into "name(uid)" using this host's user
 // database. Unknown users get 4294967294.
-func userNumbers(table *api.Table) *strings.Replacer {
+func uidReplacer(table *api.Table) *strings.Replacer {
 	var names []string
 	for _, r := range table.Rows {
 		if r.Values[2] != "" && !slices.Contains(names, r.Values[2]) {

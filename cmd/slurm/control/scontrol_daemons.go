@@ -19,7 +19,7 @@ import (
 
 // localNodeName returns this host's node name: SLURMD_NODENAME if set, otherwise the short host
 // name.
-func nodeHere(in *cli.Invocation) (string, error) {
+func localNodeName(in *cli.Invocation) (string, error) {
 	if node := in.Env("SLURMD_NODENAME"); node != "" {
 		return node, nil
 	}
@@ -29,10 +29,10 @@ func nodeHere(in *cli.Invocation) (string, error) {
 }
 
 // fetchNodeSteps returns the steps running on node, or on this host if node is empty.
-func nodeSteps(in *cli.Invocation, node string) ([]api.NodeStep, error) {
+func fetchNodeSteps(in *cli.Invocation, node string) ([]api.NodeStep, error) {
 	if node == "" {
 		var err error
-		if node, err = nodeHere(in); err != nil {
+		if node, err = localNodeName(in); err != nil {
 			return nil, err
 		}
 	}
@@ -43,10 +43,10 @@ func nodeSteps(in *cli.Invocation, node string) ([]api.NodeStep, error) {
 
 // stepsToList returns the steps on the node named in args, or on this host. On a host that is not
 // a node, such as a login node, it returns the running steps of the whole cluster.
-func stepsHere(in *cli.Invocation, words []string) ([]api.NodeStep, error) {
-	steps, err := nodeSteps(in, firstWord(words))
+func stepsToList(in *cli.Invocation, args []string) ([]api.NodeStep, error) {
+	steps, err := fetchNodeSteps(in, firstArg(args))
 	var refused *api.Error
-	if len(words) > 0 || !errors.As(err, &refused) || refused.Kind != api.ErrNotFound {
+	if len(args) > 0 || !errors.As(err, &refused) || refused.Kind != api.ErrNotFound {
 		return steps, err
 	}
 	q := &api.JobQuery{Fields: api.JobSteps | api.JobAllocated | api.JobRequest | api.JobEnding, States: 1<<job.Running | 1<<job.Suspended}
@@ -65,34 +65,34 @@ func stepsHere(in *cli.Invocation, words []string) ([]api.NodeStep, error) {
 }
 
 // reportNoSteps prints err, or the given message if err is nil, and returns exit code 1.
-func noSteps(in *cli.Invocation, err error, none string) int {
+func reportNoSteps(in *cli.Invocation, err error, text string) int {
 	if err != nil {
 		in.Errorf("%s", cli.CallText(err))
 	} else {
-		fmt.Fprintln(in.Stderr, none)
+		fmt.Fprintln(in.Stderr, text)
 	}
 	return 1
 }
 
 // printListDocument prints a JSON or YAML document with a single list of the given name.
-func listed(in *cli.Invocation, o *ScontrolOptions, name string, write func(*dataparser.Writer)) int {
+func printListDocument(in *cli.Invocation, o *ScontrolOptions, name string, write func(*dataparser.Writer)) int {
 	return in.Document(o.yaml, "", nil, func(w *dataparser.Writer) { w.List(name, func() { write(w) }) })
 }
 
-func firstWord(words []string) string {
-	if len(words) == 0 {
+func firstArg(args []string) string {
+	if len(args) == 0 {
 		return ""
 	}
-	return words[0]
+	return args[0]
 }
 
 // showSlurmd implements "scontrol show slurmd", which shows the resources and steps of this host's
 // node.
-func showDaemon(in *cli.Invocation, _ *ScontrolOptions, _ string) int {
-	node, err := nodeHere(in)
+func showSlurmd(in *cli.Invocation, _ *ScontrolOptions, _ string) int {
+	node, err := localNodeName(in)
 	var steps []api.NodeStep
 	if err == nil {
-		steps, err = nodeSteps(in, node)
+		steps, err = fetchNodeSteps(in, node)
 	}
 	var list api.NodeList
 	if err == nil {
@@ -106,14 +106,14 @@ func showDaemon(in *cli.Invocation, _ *ScontrolOptions, _ string) int {
 	return 0
 }
 
-const noStepd = "No slurmstepd's found on this node"
+const textNoStepd = "No slurmstepd's found on this node"
 
 // scontrolListJobs lists the jobs on a node.
-func scontrolListJobs(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	steps, err := stepsHere(in, words)
+func scontrolListJobs(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	steps, err := stepsToList(in, args)
 	structured := o.json || o.yaml
 	if err != nil || len(steps) == 0 && !structured {
-		return noSteps(in, err, noStepd)
+		return reportNoSteps(in, err, textNoStepd)
 	}
 	var ids []job.ID
 	for _, s := range steps {
@@ -122,7 +122,7 @@ func scontrolListJobs(in *cli.Invocation, o *ScontrolOptions, words []string) in
 		}
 	}
 	if structured {
-		return listed(in, o, "jobs", func(w *dataparser.Writer) {
+		return printListDocument(in, o, "jobs", func(w *dataparser.Writer) {
 			for _, id := range ids {
 				w.Map("", func() { w.Int("job_id", int64(id)) })
 			}
@@ -136,14 +136,14 @@ func scontrolListJobs(in *cli.Invocation, o *ScontrolOptions, words []string) in
 }
 
 // scontrolListSteps lists the steps on a node.
-func scontrolListSteps(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	steps, err := stepsHere(in, words)
+func scontrolListSteps(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	steps, err := stepsToList(in, args)
 	structured := o.json || o.yaml
 	if err != nil || len(steps) == 0 && !structured {
-		return noSteps(in, err, noStepd)
+		return reportNoSteps(in, err, textNoStepd)
 	}
 	if structured {
-		return listed(in, o, "steps", func(w *dataparser.Writer) {
+		return printListDocument(in, o, "steps", func(w *dataparser.Writer) {
 			for _, s := range steps {
 				w.Map("", func() {
 					w.Int("job_id", int64(s.Job))
@@ -160,25 +160,25 @@ func scontrolListSteps(in *cli.Invocation, o *ScontrolOptions, words []string) i
 }
 
 // scontrolListPIDs lists the processes of all jobs, one job or one step on a node.
-func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	all := len(words) == 0 || strings.HasPrefix(words[0], "*")
+func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	all := len(args) == 0 || strings.HasPrefix(args[0], "*")
 	var wanted slurm.JobName
 	if !all {
 		var err error
-		if wanted, err = slurm.ParseJobName(words[0]); err != nil {
-			fmt.Fprintf(in.Stderr, "\"%s\" does not look like a jobid\n", words[0])
+		if wanted, err = slurm.ParseJobName(args[0]); err != nil {
+			fmt.Fprintf(in.Stderr, "\"%s\" does not look like a jobid\n", args[0])
 			return 1
 		}
 	}
 	node := ""
-	if len(words) > 1 {
-		node = words[1]
+	if len(args) > 1 {
+		node = args[1]
 	}
-	steps, err := nodeSteps(in, node)
+	steps, err := fetchNodeSteps(in, node)
 	structured := o.json || o.yaml
 	nothingToList := all && len(steps) == 0 && !structured
 	if err != nil || nothingToList {
-		return noSteps(in, err, "No job steps exist on this node.")
+		return reportNoSteps(in, err, "No job steps exist on this node.")
 	}
 	var found []api.NodeStep
 	for _, s := range steps {
@@ -199,7 +199,7 @@ func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, words []string) in
 		return 1
 	}
 	if structured {
-		return listed(in, o, "pids", func(w *dataparser.Writer) { writeProcesses(w, found) })
+		return printListDocument(in, o, "pids", func(w *dataparser.Writer) { writeProcesses(w, found) })
 	}
 	fmt.Fprintf(in.Stdout, "%-8s %-8s %-8s %-7s %-8s\n", "PID", "JOBID", "STEPID", "LOCALID", "GLOBALID")
 	for _, s := range found {
@@ -230,9 +230,9 @@ func writeProcesses(w *dataparser.Writer, steps []api.NodeStep) {
 }
 
 // scontrolPIDInfo prints the job that a process on this host belongs to and when that job ends.
-func scontrolPIDInfo(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	pid, _ := strconv.ParseUint(words[0], 10, 32)
-	steps, err := nodeSteps(in, "")
+func scontrolPIDInfo(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	pid, _ := strconv.ParseUint(args[0], 10, 32)
+	steps, err := fetchNodeSteps(in, "")
 	for _, s := range steps {
 		for _, p := range s.Processes {
 			if p.PID != uint32(pid) {
@@ -240,32 +240,32 @@ func scontrolPIDInfo(in *cli.Invocation, o *ScontrolOptions, words []string) int
 			}
 			now := in.Now()
 			end := "Unknown"
-			left := int64(1<<31 - 1) // no time limit
+			remaining := int64(1<<31 - 1) // no time limit
 			if s.End != 0 {
 				at := time.UnixMilli(int64(s.End)).In(now.Location())
 				end = at.Format("Mon Jan 02 15:04:05 2006")
-				left = max(0, int64(at.Sub(now)/time.Second))
+				remaining = max(0, int64(at.Sub(now)/time.Second))
 			}
-			fmt.Fprintf(in.Stdout, "Slurm JobId=%d.%s ends at %s\nJob remaining time is %d seconds\n", s.Job, slurm.StepName(s.Step), end, left)
+			fmt.Fprintf(in.Stdout, "Slurm JobId=%d.%s ends at %s\nJob remaining time is %d seconds\n", s.Job, slurm.StepName(s.Step), end, remaining)
 			return 0
 		}
 	}
 	if o.quiet {
 		return 1
 	}
-	return noSteps(in, err, "Failed to locate job for requested pid")
+	return reportNoSteps(in, err, "Failed to locate job for requested pid")
 }
 
 // scontrolNotify sends a message to a running job.
-func scontrolNotify(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	ids, ok := scontrolJobs(words[0])
+func scontrolNotify(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	ids, ok := parseJobList(args[0])
 	if !ok {
-		fmt.Fprintf(in.Stderr, "Invalid job_id %s\n", words[0])
+		fmt.Fprintf(in.Stderr, "Invalid job_id %s\n", args[0])
 		return 1
 	}
 	var reply api.ChangeReply
-	request := &api.ControlRequest{Verb: "notify", Jobs: ids, Text: strings.Join(words[1:], " ")}
-	if code := changeSaying(in, "job notify failure: ", api.MethodControlJob, request, &reply); code != 0 {
+	request := &api.ControlRequest{Verb: "notify", Jobs: ids, Text: strings.Join(args[1:], " ")}
+	if code := sendChangeWithPrefix(in, "job notify failure: ", api.MethodControlJob, request, &reply); code != 0 {
 		return code
 	}
 	for _, f := range reply.Failures {
@@ -275,17 +275,17 @@ func scontrolNotify(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 }
 
 // scontrolSetDebug sets the log level of the controllers, or of the daemons on the given nodes.
-func scontrolSetDebug(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	level, ok := slurm.ParseLogLevel(words[0])
+func scontrolSetDebug(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	level, ok := slurm.ParseLogLevel(args[0])
 	if !ok {
-		fmt.Fprintf(in.Stderr, "invalid debug level: %s\n", words[0])
+		fmt.Fprintf(in.Stderr, "invalid debug level: %s\n", args[0])
 		return 1
 	}
 	request := &api.LogLevelRequest{Level: level}
-	if len(words) > 1 {
-		list, named := cutFold(words[1], "nodes=")
+	if len(args) > 1 {
+		list, named := cutPrefixFold(args[1], "nodes=")
 		if !named {
-			fmt.Fprintf(in.Stderr, "Invalid option: %s\n", words[1])
+			fmt.Fprintf(in.Stderr, "Invalid option: %s\n", args[1])
 			return 1
 		}
 		var err error
@@ -294,21 +294,21 @@ func scontrolSetDebug(in *cli.Invocation, _ *ScontrolOptions, words []string) in
 			return 1
 		}
 	}
-	return changeSaying(in, "slurm_set_debug_level error:", api.MethodLogLevel, request, &api.ChangeReply{})
+	return sendChangeWithPrefix(in, "slurm_set_debug_level error:", api.MethodLogLevel, request, &api.ChangeReply{})
 }
 
 // scontrolTakeover transfers leadership to another controller: the INDEX-th that "scontrol ping"
 // lists as backup, by default the first.
-func scontrolTakeover(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
+func scontrolTakeover(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
 	index := 1
-	if len(words) > 0 {
+	if len(args) > 0 {
 		var err error
-		if index, err = strconv.Atoi(words[0]); err != nil || index < 1 {
+		if index, err = strconv.Atoi(args[0]); err != nil || index < 1 {
 			fmt.Fprintf(in.Stderr, "takeover: invalid backup controller index (%d)\n", index)
 			return 1
 		}
 	}
-	asked := index
+	requested := index
 	var reply api.PingReply
 	if code := in.Ask("slurm_takeover", api.MethodPing, &api.NameQuery{}, &reply); code != 0 {
 		return code
@@ -319,9 +319,9 @@ func scontrolTakeover(in *cli.Invocation, _ *ScontrolOptions, words []string) in
 		}
 		index--
 		if index == 0 {
-			return changeSaying(in, "slurm_takeover error: ", api.MethodControllers, &api.ControllersRequest{Verb: api.VerbTransfer, Name: c.Name}, &api.ChangeReply{})
+			return sendChangeWithPrefix(in, "slurm_takeover error: ", api.MethodControllers, &api.ControllersRequest{Verb: api.VerbTransfer, Name: c.Name}, &api.ChangeReply{})
 		}
 	}
-	fmt.Fprintf(in.Stderr, "takeover: invalid backup controller index (%d)\n", asked)
+	fmt.Fprintf(in.Stderr, "takeover: invalid backup controller index (%d)\n", requested)
 	return 1
 }

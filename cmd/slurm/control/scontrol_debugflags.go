@@ -19,10 +19,10 @@ func debugFlags() []string {
 
 // scontrolDebugFlags implements "scontrol setdebugflags". It validates the flags as Slurm does and
 // then only warns, because Muster's daemons have a single log level.
-func scontrolDebugFlags(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	for i, w := range words {
+func scontrolDebugFlags(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	for i, w := range args {
 		key, _, _ := strings.Cut(strings.ToLower(w), "=")
-		if i == len(words)-1 && (key == "node" || key == "nodes") {
+		if i == len(args)-1 && (key == "node" || key == "nodes") {
 			break
 		}
 		if w == "" || w[0] != '+' && w[0] != '-' {
@@ -47,7 +47,7 @@ func scontrolDebugFlags(in *cli.Invocation, _ *ScontrolOptions, words []string) 
 
 // splitAtSetDebugFlags splits args before "setdebugflags", so that its arguments, such as
 // -backfill, are not parsed as options.
-func debugFlagWords(args []string) (before, words []string) {
+func splitAtSetDebugFlags(args []string) (before, rest []string) {
 	i := slices.IndexFunc(args, func(a string) bool { return abbreviates(a, "setdebugflags", len("setdebugf")) })
 	if i < 0 {
 		return args, nil
@@ -58,10 +58,10 @@ func debugFlagWords(args []string) (before, words []string) {
 // scontrolSchedLogLevel implements "scontrol schedloglevel". It always fails, as in Slurm without
 // SlurmSchedLogFile: there is no scheduler log, and "muster why" explains scheduling decisions
 // instead.
-func scontrolSchedLogLevel(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	switch w := strings.ToLower(words[0]); {
+func scontrolSchedLogLevel(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	switch w := strings.ToLower(args[0]); {
 	case !slices.Contains([]string{"0", "1", "disable", "enable"}, w):
-		fmt.Fprintf(in.Stderr, "invalid schedlog level: %s\n", words[0])
+		fmt.Fprintf(in.Stderr, "invalid schedlog level: %s\n", args[0])
 	case in.UID != 0:
 		fmt.Fprintln(in.Stderr, "slurm_set_schedlog_level error:Permission denied")
 	default:

@@ -40,10 +40,10 @@ func writeConfig(in *cli.Invocation, yaml bool, c *api.ConfigReply) int {
 }
 
 // writePing prints the result of a ping as JSON or YAML.
-func writePing(in *cli.Invocation, yaml bool, p *api.PingReply, took time.Duration, err error) int {
+func writePing(in *cli.Invocation, yaml bool, p *api.PingReply, latency time.Duration, err error) int {
 	var errors []string
 	if err != nil {
 		errors = append(errors, err.Error())
 	}
-	return in.Document(yaml, p.Cluster, errors, func(w *dataparser.Writer) { dataparser.Ping(w, p, took.Microseconds()) })
+	return in.Document(yaml, p.Cluster, errors, func(w *dataparser.Writer) { dataparser.Ping(w, p, latency.Microseconds()) })
 }

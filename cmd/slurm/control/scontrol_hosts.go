@@ -16,7 +16,7 @@ import (
 
 // showHostnames implements "scontrol show hostnames". Without a list it expands the node list of
 // the current job.
-func hostNames(in *cli.Invocation, list string) int {
+func showHostnames(in *cli.Invocation, list string) int {
 	if list == "" {
 		list = in.Env("SLURM_JOB_NODELIST")
 		if list == "" {
@@ -45,7 +45,7 @@ func expandHosts(in *cli.Invocation, list string) (names []string, code int) {
 }
 
 // readHostFile reads a file of host names; "-" means standard input.
-func readNames(in *cli.Invocation, file string) ([]byte, error) {
+func readHostFile(in *cli.Invocation, file string) ([]byte, error) {
 	if file == "-" {
 		return cli.ReadBounded(in.Stdin, "Host list from STDIN")
 	}
@@ -54,13 +54,13 @@ func readNames(in *cli.Invocation, file string) ([]byte, error) {
 
 // showHostlist implements "scontrol show hostlist" and "hostlistsorted". If list contains a slash
 // it names a file of host names; "-" means standard input.
-func hostList(in *cli.Invocation, list string, sorted bool) int {
+func showHostlist(in *cli.Invocation, list string, sorted bool) int {
 	if list == "" {
 		fmt.Fprintln(in.Stderr, "invalid encode argument")
 		return 1
 	}
 	if list == "-" || strings.Contains(list, "/") {
-		data, err := readNames(in, list)
+		data, err := readHostFile(in, list)
 		if err != nil {
 			fmt.Fprintf(in.Stderr, "unable to read %s: %v\n", list, err)
 			return 1
@@ -102,10 +102,10 @@ func showAliases(in *cli.Invocation, host string) int {
 }
 
 // scontrolAddresses implements "scontrol getaddrs", which prints the addresses of nodes.
-func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	names, err := hostlist.Expand(words[0])
+func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	names, err := hostlist.Expand(args[0])
 	if err != nil {
-		in.Errorf("Invalid node list %s: %v", words[0], err)
+		in.Errorf("Invalid node list %s: %v", args[0], err)
 		return 1
 	}
 	var list api.NodeList
@@ -132,12 +132,12 @@ func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, words []string) i
 }
 
 // scontrolErrorText implements "scontrol errnumstr", which prints the message for an error number.
-func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	if len(words) != 1 {
+func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	if len(args) != 1 {
 		fmt.Fprintln(in.Stderr, "one arguments required for keyword:errnumstr")
 		return 1
 	}
-	number, err := strconv.Atoi(words[0])
+	number, err := strconv.Atoi(args[0])
 	if err != nil {
 		fmt.Fprintln(in.Stderr, "numeric arguments required for keyword:errnumstr")
 		return 1
@@ -149,10 +149,10 @@ func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, words []string) i
 // scontrolHelp prints the options and subcommands of scontrol and the entities of "scontrol show".
 func scontrolHelp(in *cli.Invocation, _ *ScontrolOptions, _ []string) int {
 	commands := cli.HelpSection{Title: "Commands"}
-	for _, v := range Verbs() {
-		entry := cli.HelpEntry{Term: strings.TrimSpace(v.Name + " " + v.args), Description: v.help}
-		if v.Refused() {
-			entry.Description = "not supported: " + v.Note
+	for _, c := range Verbs() {
+		entry := cli.HelpEntry{Term: strings.TrimSpace(c.Name + " " + c.args), Description: c.help}
+		if c.Refused() {
+			entry.Description = "not supported: " + c.Note
 		}
 		commands.Entries = append(commands.Entries, entry)
 	}

@@ -7,20 +7,20 @@ import (
 )
 
 // runScontrolInteractive runs scontrol's interactive mode.
-func scontrolDialogue(in *cli.Invocation, o *ScontrolOptions) int {
-	return in.Dialogue(func(words []string) int { return scontrolOnline(in, o, words) })
+func runScontrolInteractive(in *cli.Invocation, o *ScontrolOptions) int {
+	return in.Dialogue(func(args []string) int { return runScontrolLine(in, o, args) })
 }
 
 // applyKeyword applies a command line that only sets an option, such as "details", and reports
 // whether it was one.
-func (o *ScontrolOptions) say(words []string) bool {
-	switch w := strings.ToLower(words[0]); {
-	case w == "cluster" && len(words) <= 2: // without a name, select the local cluster again
-		o.clusters.SetClusters(strings.Join(words[1:], ""))
-	case len(words) > 1:
+func (o *ScontrolOptions) applyKeyword(args []string) bool {
+	switch w := strings.ToLower(args[0]); {
+	case w == "cluster" && len(args) <= 2: // without a name, select the local cluster again
+		o.clusters.SetClusters(strings.Join(args[1:], ""))
+	case len(args) > 1:
 		return false
 	case w == "all", w == "details", w == "oneliner", w == "quiet":
-		o.set(w)
+		o.enable(w)
 	case w == "hide":
 		o.all = false
 	case w == "verbose":

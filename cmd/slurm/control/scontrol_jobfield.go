@@ -13,7 +13,7 @@ import (
 
 // jobFieldBits returns the size in bits of a numeric field of "scontrol update JobId=", or 0 if
 // the field is not numeric.
-func numberBits(field string) int {
+func jobFieldBits(field string) int {
 	switch field {
 	case "CPUsPerTask", "Requeue", "ReqSockets", "ReqCores", "TasksPerNode", "ReqThreads", "MinCPUsNode":
 		return 16
@@ -37,7 +37,7 @@ func checkJobField(in *cli.Invocation, p *api.Pair, typed string) bool {
 		in.Errorf("Option %s%s=%s does not accept [+|-]= syntax", typed, p.Op, p.Value)
 		return false
 	}
-	if bits := numberBits(p.Name); bits != 0 {
+	if bits := jobFieldBits(p.Name); bits != 0 {
 		if _, err := strconv.ParseUint(p.Value, 10, bits); err != nil {
 			in.Errorf("Invalid %s value: %s", p.Name, p.Value)
 			return false
@@ -53,7 +53,7 @@ func checkJobField(in *cli.Invocation, p *api.Pair, typed string) bool {
 			return false
 		}
 	case "NumCPUs":
-		if low, high, ok := countRange(p.Value); !ok || low == 0 || high < low {
+		if low, high, ok := parseCountRange(p.Value); !ok || low == 0 || high < low {
 			in.Errorf("Invalid NumCPUs value: %s", p.Value)
 			return false
 		}
@@ -63,7 +63,7 @@ func checkJobField(in *cli.Invocation, p *api.Pair, typed string) bool {
 			return false
 		}
 	case "Reboot":
-		if word, ok := completeWord(yesOrNo, p.Value); ok {
+		if word, ok := expandKeyword(yesOrNo, p.Value); ok {
 			p.Value = word
 		} else if _, err := strconv.ParseUint(p.Value, 10, 16); err != nil {
 			in.Errorf("Invalid reboot value: %s", p.Value)
@@ -109,7 +109,7 @@ func resolveUser(in *cli.Invocation, p *api.Pair) bool {
 }
 
 // parseCountRange parses N or N-M.
-func countRange(s string) (low, high uint64, ok bool) {
+func parseCountRange(s string) (low, high uint64, ok bool) {
 	first, second, ranged := strings.Cut(s, "-")
 	low, err := strconv.ParseUint(first, 10, 31)
 	if err != nil {

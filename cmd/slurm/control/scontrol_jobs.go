@@ -15,11 +15,11 @@ import (
 
 // jobAction returns the implementation of a subcommand that acts on a list of jobs, such as hold,
 // release, requeue or suspend.
-func jobVerb(name string) func(*cli.Invocation, *ScontrolOptions, []string) int {
-	return func(in *cli.Invocation, o *ScontrolOptions, words []string) int {
+func jobAction(name string) func(*cli.Invocation, *ScontrolOptions, []string) int {
+	return func(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		request := &api.ControlRequest{Verb: name}
-		for _, w := range words {
-			if state, ok := cutFold(w, "state="); ok && name == "requeuehold" {
+		for _, w := range args {
+			if state, ok := cutPrefixFold(w, "state="); ok && name == "requeuehold" {
 				if !strings.EqualFold(state, "SpecialExit") {
 					fmt.Fprintf(in.Stderr, "invalid state: %s, use State=SpecialExit\n", state)
 					return 1
@@ -31,14 +31,14 @@ func jobVerb(name string) func(*cli.Invocation, *ScontrolOptions, []string) int 
 				request.Incomplete = true
 				continue
 			}
-			if ids, ok := jobsByName(name, w); ok {
+			if ids, ok := parseJobNameSelector(name, w); ok {
 				request.Jobs = append(request.Jobs, ids)
 				continue
 			}
-			ids, ok := scontrolJobs(w)
+			ids, ok := parseJobList(w)
 			if !ok {
-				code := noSuchJobs(in, o, []string{w})
-				if holds(name) && !o.quiet {
+				code := reportInvalidJobs(in, o, []string{w})
+				if isHoldOrRelease(name) && !o.quiet {
 					fmt.Fprintf(in.Stderr, "slurm_suspend error:%s\n", slurm.TextNoSuchJob)
 				}
 				return code
@@ -46,11 +46,11 @@ func jobVerb(name string) func(*cli.Invocation, *ScontrolOptions, []string) int 
 			request.Jobs = append(request.Jobs, ids...)
 		}
 		var reply api.ChangeReply
-		if code := change(in, o, api.MethodControlJob, request, &reply); code != 0 {
+		if code := sendChange(in, o, api.MethodControlJob, request, &reply); code != 0 {
 			return code
 		}
 		code := reportFailures(in, o, &reply)
-		if code != 0 && holds(name) && !o.quiet {
+		if code != 0 && isHoldOrRelease(name) && !o.quiet {
 			if last := reply.Failures[len(reply.Failures)-1]; !last.Listed {
 				fmt.Fprintf(in.Stderr, "slurm_suspend error:%s\n", last.Text)
 			}
@@ -60,13 +60,13 @@ func jobVerb(name string) func(*cli.Invocation, *ScontrolOptions, []string) int 
 }
 
 // isHoldOrRelease reports whether verb holds or releases jobs.
-func holds(verb string) bool { return verb == "hold" || verb == "uhold" || verb == "release" }
+func isHoldOrRelease(verb string) bool { return verb == "hold" || verb == "uhold" || verb == "release" }
 
 // parseJobNameSelector parses name=NAME or jobname=NAME, which hold and release accept in place of
 // a job ID.
-func jobsByName(verb, word string) (string, bool) {
+func parseJobNameSelector(verb, word string) (string, bool) {
 	for _, prefix := range []string{"name=", "jobname="} {
-		if name, ok := cutFold(word, prefix); ok && holds(verb) {
+		if name, ok := cutPrefixFold(word, prefix); ok && isHoldOrRelease(verb) {
 			return "name=" + name, true
 		}
 	}
@@ -74,7 +74,7 @@ func jobsByName(verb, word string) (string, bool) {
 }
 
 // cutPrefixFold is like strings.CutPrefix but ignores case.
-func cutFold(s, prefix string) (string, bool) {
+func cutPrefixFold(s, prefix string) (string, bool) {
 	if len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix) {
 		return s[len(prefix):], true
 	}
@@ -82,20 +82,20 @@ func cutFold(s, prefix string) (string, bool) {
 }
 
 // parseJobList parses an argument that names jobs, such as "12,13_[1-3]" or "jobid=12".
-func scontrolJobs(word string) ([]string, bool) {
+func parseJobList(word string) ([]string, bool) {
 	for _, prefix := range []string{"jobid=", "job="} {
-		if rest, ok := cutFold(word, prefix); ok {
+		if rest, ok := cutPrefixFold(word, prefix); ok {
 			word = rest
 		}
 	}
 	if word == "" {
 		return nil, false
 	}
-	return splitJobs(word)
+	return splitJobIDs(word)
 }
 
 // reportInvalidJobs prints Slurm's error for each invalid job ID and returns exit code 1.
-func noSuchJobs(in *cli.Invocation, o *ScontrolOptions, names []string) int {
+func reportInvalidJobs(in *cli.Invocation, o *ScontrolOptions, names []string) int {
 	if !o.quiet {
 		for _, n := range names {
 			fmt.Fprintf(in.Stderr, "%s for job %s\n", slurm.TextNoSuchJob, n)
@@ -106,12 +106,12 @@ func noSuchJobs(in *cli.Invocation, o *ScontrolOptions, names []string) int {
 
 // sendChange sends an RPC that changes state and returns the exit code. It prints an error if the
 // RPC fails as a whole; failures of single targets are in reply.
-func change(in *cli.Invocation, o *ScontrolOptions, method string, request message, reply message) int {
-	return changeSaying(in, "", method, request, reply)
+func sendChange(in *cli.Invocation, o *ScontrolOptions, method string, request message, reply message) int {
+	return sendChangeWithPrefix(in, "", method, request, reply)
 }
 
 // sendChangeWithPrefix is like sendChange but prints prefix before an error from the controller.
-func changeSaying(in *cli.Invocation, prefix, method string, request message, reply message) int {
+func sendChangeWithPrefix(in *cli.Invocation, prefix, method string, request message, reply message) int {
 	client, err := in.Connect()
 	if err != nil {
 		in.Errorf("%v", err)
@@ -124,8 +124,8 @@ func changeSaying(in *cli.Invocation, prefix, method string, request message, re
 			in.Errorf("%v", err)
 			return 1
 		}
-		text, note, noted := strings.Cut(e.Text, "\nNote, ")
-		if noted { // Slurm prints the note to standard output
+		text, note, hasNote := strings.Cut(e.Text, "\nNote, ")
+		if hasNote { // Slurm prints the note to standard output
 			fmt.Fprintln(in.Stdout, "Note, "+note)
 		}
 		fmt.Fprintln(in.Stderr, prefix+text)
@@ -165,10 +165,10 @@ func reportFailures(in *cli.Invocation, o *ScontrolOptions, reply *api.ChangeRep
 
 // scontrolWaitJob waits until a job is running, so that its nodes can be used. It fails if the job
 // has already ended by then.
-func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	ids, ok := scontrolJobs(words[0])
+func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	ids, ok := parseJobList(args[0])
 	if !ok || len(ids) != 1 {
-		fmt.Fprintf(in.Stderr, "Invalid job_id %s", words[0]) // no newline, as in Slurm
+		fmt.Fprintf(in.Stderr, "Invalid job_id %s", args[0]) // no newline, as in Slurm
 		return 1
 	}
 	name, err := slurm.ParseJobName(ids[0])
@@ -201,18 +201,18 @@ func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, words []string) int
 
 // scontrolWrite implements "scontrol write batch_script ID [FILE]", which saves a job's script as
 // it was submitted.
-func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	if !abbreviates(words[0], "batch_script", 1) {
-		fmt.Fprintf(in.Stderr, "invalid write argument:%s\n", words[0])
+func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	if !abbreviates(args[0], "batch_script", 1) {
+		fmt.Fprintf(in.Stderr, "invalid write argument:%s\n", args[0])
 		return 1
 	}
-	if len(words) < 2 {
+	if len(args) < 2 {
 		fmt.Fprintln(in.Stderr, "too few arguments for keyword:write")
 		return 1
 	}
-	refs, err := slurm.ParseJobRefs(words[1])
+	refs, err := slurm.ParseJobRefs(args[1])
 	if err != nil || len(refs) == 0 {
-		return noSuchJobs(in, o, words[1:2])
+		return reportInvalidJobs(in, o, args[1:2])
 	}
 	var reply api.ScriptReply
 	client, err := in.Connect()
@@ -224,9 +224,9 @@ func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 		fmt.Fprintf(in.Stderr, "job script retrieval failed: %s\n", cli.CallText(err))
 		return 0 // as in Slurm
 	}
-	file := fmt.Sprintf("slurm-%s.sh", words[1])
-	if len(words) > 2 {
-		file = words[2]
+	file := fmt.Sprintf("slurm-%s.sh", args[1])
+	if len(args) > 2 {
+		file = args[2]
 	}
 	if file == "-" {
 		in.Stdout.Write(reply.Data) // a write error is reported when main flushes
@@ -239,12 +239,12 @@ func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 		fmt.Fprintf(in.Stderr, "failed to open file `%s`: %s\n", file, steps.ReasonOf(err))
 		return 1
 	}
-	fmt.Fprintf(in.Stdout, "batch script for job %s written to %s\n", words[1], file)
+	fmt.Fprintf(in.Stdout, "batch script for job %s written to %s\n", args[1], file)
 	return 0
 }
 
 // abbreviates reports whether word is a case-insensitive prefix of name with at least minLen
 // bytes.
-func abbreviates(word, name string, min int) bool {
-	return len(word) >= min && len(word) <= len(name) && strings.EqualFold(word, name[:len(word)])
+func abbreviates(word, name string, minLen int) bool {
+	return len(word) >= minLen && len(word) <= len(name) && strings.EqualFold(word, name[:len(word)])
 }

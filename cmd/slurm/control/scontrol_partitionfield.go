@@ -11,7 +11,7 @@ import (
 
 // partitionFieldBits returns the size in bits of a numeric field of "scontrol update
 // PartitionName=" and whether it accepts UNLIMITED. bits is 0 if the field is not numeric.
-func partitionNumber(field string) (bits int, unlimited bool) {
+func partitionFieldBits(field string) (bits int, unlimited bool) {
 	switch field {
 	case "Priority", "PriorityJobFactor", "PriorityTier":
 		return 16, false
@@ -28,7 +28,7 @@ func partitionNumber(field string) (bits int, unlimited bool) {
 // partitionFieldChoices returns the keywords that a field accepts, in the order in which
 // abbreviations are matched, and how Slurm's error message lists them. It returns nil for a field
 // that does not take a keyword.
-func partitionWords(field string) (words []string, said string) {
+func partitionFieldChoices(field string) (choices []string, choicesText string) {
 	switch field {
 	case "Default", "DisableRootJobs", "Hidden", "LLN", "RootOnly", "ExclusiveUser", "ReqResv":
 		return yesOrNo, "YES and NO"
@@ -49,18 +49,18 @@ var yesOrNo = []string{"NO", "YES"}
 // invalid. typed is the field name as the user typed it.
 func checkPartitionField(in *cli.Invocation, p *api.Pair, typed string) bool {
 	unlimited := strings.EqualFold(p.Value, "UNLIMITED") || strings.EqualFold(p.Value, "INFINITE")
-	if bits, mayBe := partitionNumber(p.Name); bits != 0 {
-		if _, err := strconv.ParseUint(p.Value, 10, bits); err != nil && !(mayBe && unlimited) {
+	if bits, allowsUnlimited := partitionFieldBits(p.Name); bits != 0 {
+		if _, err := strconv.ParseUint(p.Value, 10, bits); err != nil && !(allowsUnlimited && unlimited) {
 			in.Errorf("Invalid %s value: %s", p.Name, p.Value)
 			return false
 		}
 		return true
 	}
-	if words, said := partitionWords(p.Name); words != nil {
-		word, ok := completeWord(words, p.Value)
+	if choices, choicesText := partitionFieldChoices(p.Name); choices != nil {
+		word, ok := expandKeyword(choices, p.Value)
 		if !ok {
 			in.Errorf("Invalid input: %s=%s", typed, p.Value)
-			in.Errorf("Acceptable %s values are %s", p.Name, said)
+			in.Errorf("Acceptable %s values are %s", p.Name, choicesText)
 		}
 		p.Value = word
 		return ok
@@ -94,11 +94,11 @@ func checkPartitionField(in *cli.Invocation, p *api.Pair, typed string) bool {
 
 // expandKeyword replaces the part of value before any colon with the first keyword that it
 // abbreviates. It returns value and false if none matches.
-func completeWord(words []string, value string) (string, bool) {
-	head, rest, counted := strings.Cut(strings.ToUpper(value), ":")
-	for _, w := range words {
+func expandKeyword(choices []string, value string) (string, bool) {
+	head, rest, hasCount := strings.Cut(strings.ToUpper(value), ":")
+	for _, w := range choices {
 		if head != "" && strings.HasPrefix(w, head) {
-			if counted {
+			if hasCount {
 				w += ":" + rest
 			}
 			return w, true

@@ -9,7 +9,7 @@ import (
 )
 
 // checkPartitionField prints Slurm's errors for invalid values and expands abbreviated ones.
-func TestPartitionFields(t *testing.T) {
+func TestCheckPartitionField(t *testing.T) {
 	tests := []struct{ name, value, sent, said string }{
 		{"State", "dow", "DOWN", ""},
 		{"State", "bogus", "bogus", "scontrol: error: Invalid input: st=bogus\nscontrol: error: Acceptable State values are UP, DOWN, DRAIN and INACTIVE\n"},

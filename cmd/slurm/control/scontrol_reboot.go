@@ -10,7 +10,7 @@ import (
 )
 
 // scontrolReboot requests that nodes reboot once they have no jobs.
-func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int {
+func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	request := &api.UpdateRequest{Action: "reboot"}
 	add := func(name, value string) { request.Pairs = append(request.Pairs, api.Pair{Name: name, Value: value}) }
 	fail := func(format string, args ...any) int {
@@ -18,10 +18,10 @@ func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 		return 1
 	}
 	given := map[string]bool{}
-	for _, w := range words {
+	for _, w := range args {
 		name, value, pair := strings.Cut(w, "=")
 		name = strings.ToLower(name)
-		twice := given[name]
+		duplicate := given[name]
 		switch {
 		case strings.EqualFold(w, "ASAP"), strings.EqualFold(w, "FORCE"):
 			add(strings.ToUpper(w), "")
@@ -29,7 +29,7 @@ func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 			return fail("Action=%s is not supported: nodes always reboot with the program set as [programs] reboot in cluster.toml", value)
 		case pair && name == "reason" && value == "":
 			return fail("missing reason")
-		case pair && name == "reason" && twice:
+		case pair && name == "reason" && duplicate:
 			return fail("multiple reasons specified")
 		case pair && name == "reason":
 			add("Reason", value)
@@ -57,7 +57,7 @@ func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 		return fail("Missing node list. Specify ALL|<NodeList>")
 	}
 	var reply api.ChangeReply
-	if code := change(in, o, methodOf(slurm.UpdateNode), request, &reply); code != 0 {
+	if code := sendChange(in, o, updateMethod(slurm.UpdateNode), request, &reply); code != 0 {
 		return code
 	}
 	for _, f := range reply.Failures { // nodes that already have a reboot pending
@@ -67,6 +67,6 @@ func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int 
 }
 
 // scontrolCancelReboot withdraws reboot requests that have not been sent to the nodes yet.
-func scontrolCancelReboot(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	return sendUpdate(in, o, "update", slurm.UpdateNode, []api.Pair{{Name: "NodeName", Value: words[0]}, {Name: "State", Value: "CANCEL_REBOOT"}})
+func scontrolCancelReboot(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	return sendUpdate(in, o, "update", slurm.UpdateNode, []api.Pair{{Name: "NodeName", Value: args[0]}, {Name: "State", Value: "CANCEL_REBOOT"}})
 }

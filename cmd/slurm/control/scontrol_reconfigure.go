@@ -24,7 +24,7 @@ func scontrolReconfigure(in *cli.Invocation, _ *ScontrolOptions, _ []string) int
 		return 1
 	}
 	var reply api.ConfigureReply
-	code := changeSaying(in, "slurm_reconfigure error: ", api.MethodConfigure, &api.ConfigureRequest{Name: path, Source: string(text), Commit: true}, &reply)
+	code := sendChangeWithPrefix(in, "slurm_reconfigure error: ", api.MethodConfigure, &api.ConfigureRequest{Name: path, Source: string(text), Commit: true}, &reply)
 	for _, line := range reply.Warnings {
 		fmt.Fprintln(in.Stderr, line)
 	}

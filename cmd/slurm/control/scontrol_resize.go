@@ -12,23 +12,23 @@ import (
 )
 
 // resizedJobs returns the JobId value of an update and whether the update changes the job's nodes.
-func resizes(pairs []api.Pair) (jobs string, yes bool) {
+func resizedJobs(pairs []api.Pair) (jobs string, resized bool) {
 	for _, p := range pairs {
 		switch p.Name {
 		case "JobId":
 			jobs = p.Value
 		case "NumNodes", "ReqNodeList":
-			yes = true
+			resized = true
 		}
 	}
-	return jobs, yes
+	return jobs, resized
 }
 
 // writeResizeScripts writes an sh and a csh script to the working directory that update a shell's
 // Slurm variables after a running job was resized. See NumNodes in scontrol(1). It does nothing
 // outside a job.
-func newSize(in *cli.Invocation, id string) int {
-	if _, within := in.Getenv("SLURM_JOB_ID"); !within {
+func writeResizeScripts(in *cli.Invocation, id string) int {
+	if _, inJob := in.Getenv("SLURM_JOB_ID"); !inJob {
 		return 0
 	}
 	refs, err := slurm.ParseJobRefs(id)
@@ -45,16 +45,16 @@ func newSize(in *cli.Invocation, id string) int {
 		return 0 // a pending job has no variables yet
 	}
 	a := &steps.Allocation{ID: r.ID, Record: r, Components: []*api.JobRecord{r}}
-	now := map[string]string{}
+	current := map[string]string{}
 	for _, e := range a.Environment(nil) {
 		name, value, _ := strings.Cut(e, "=")
-		now[name] = value
+		current[name] = value
 	}
 	var sh, csh strings.Builder
 	for _, name := range []string{"SLURM_NODELIST", "SLURM_JOB_NODELIST", "SLURM_NNODES", "SLURM_JOB_NUM_NODES", "SLURM_JOB_CPUS_PER_NODE"} {
 		if _, has := in.Getenv(name); has {
-			fmt.Fprintf(&sh, "export %s=%q\n", name, now[name])
-			fmt.Fprintf(&csh, "setenv %s %q\n", name, now[name])
+			fmt.Fprintf(&sh, "export %s=%q\n", name, current[name])
+			fmt.Fprintf(&csh, "setenv %s %q\n", name, current[name])
 		}
 	}
 	if _, has := in.Getenv("SLURM_TASKS_PER_NODE"); has {

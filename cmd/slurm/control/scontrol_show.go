@@ -16,9 +16,9 @@ import (
 
 // Entity is a kind of object that "scontrol show" can display.
 type Entity struct {
-	Name  string
-	least int                                                         // length of the shortest accepted abbreviation
-	Show  func(in *cli.Invocation, o *ScontrolOptions, id string) int // nil if unsupported
+	Name      string
+	minAbbrev int                                                         // length of the shortest accepted abbreviation
+	Show      func(in *cli.Invocation, o *ScontrolOptions, id string) int // nil if unsupported
 
 	args string // synopsis of the arguments, for --help
 	help string // description, for --help; Note is shown if it is empty
@@ -28,51 +28,51 @@ type Entity struct {
 // Entities returns all entities of "scontrol show" in the order in which abbreviations are
 // matched.
 func Entities() []Entity {
-	says := func(text string) func(*cli.Invocation, *ScontrolOptions, string) int {
+	printText := func(text string) func(*cli.Invocation, *ScontrolOptions, string) int {
 		return func(in *cli.Invocation, _ *ScontrolOptions, _ string) int {
 			fmt.Fprintln(in.Stdout, text)
 			return 0
 		}
 	}
 	const noBuffers = "prints nothing: there are no burst buffers"
-	none := func(*cli.Invocation, *ScontrolOptions, string) int { return 0 }
+	printNothing := func(*cli.Invocation, *ScontrolOptions, string) int { return 0 }
 	return []Entity{
-		{Name: "aliases", least: 2, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showAliases(in, id) },
+		{Name: "aliases", minAbbrev: 2, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showAliases(in, id) },
 			args: "[HOST]", help: "the node names of a host"},
-		{Name: "assoc_mgr", least: 2, Show: showAllOf,
+		{Name: "assoc_mgr", minAbbrev: 2, Show: showAssocMgrUnfiltered,
 			args: "[users=|accounts=|qos=|flags=...]", help: "current limits and usage of users, associations and QOS"},
-		{Name: "bbstat", least: 3, Show: none, Why: noBuffers},
-		{Name: "burstbuffer", least: 2, Show: none, Why: noBuffers},
-		{Name: "config", least: 1, Show: func(in *cli.Invocation, o *ScontrolOptions, _ string) int { return showConfig(in, o) },
+		{Name: "bbstat", minAbbrev: 3, Show: printNothing, Why: noBuffers},
+		{Name: "burstbuffer", minAbbrev: 2, Show: printNothing, Why: noBuffers},
+		{Name: "config", minAbbrev: 1, Show: func(in *cli.Invocation, o *ScontrolOptions, _ string) int { return showConfig(in, o) },
 			help: "the configuration, under Slurm's parameter names"},
-		{Name: "daemons", least: 1, Show: says("slurmctld slurmd"),
+		{Name: "daemons", minAbbrev: 1, Show: printText("slurmctld slurmd"),
 			help: "the names of Slurm's daemons"},
-		{Name: "dwstat", least: 2, Show: none, Why: noBuffers},
-		{Name: "federation", least: 1, Show: none, Why: "prints nothing: there is no federation"},
-		{Name: "hostnames", least: 5, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostNames(in, id) },
+		{Name: "dwstat", minAbbrev: 2, Show: printNothing, Why: noBuffers},
+		{Name: "federation", minAbbrev: 1, Show: printNothing, Why: "prints nothing: there is no federation"},
+		{Name: "hostnames", minAbbrev: 5, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showHostnames(in, id) },
 			args: "[HOSTLIST]", help: "one host name per line (default: the current job's nodes)"},
-		{Name: "hostlistsorted", least: 9, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostList(in, id, true) },
+		{Name: "hostlistsorted", minAbbrev: 9, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showHostlist(in, id, true) },
 			args: "NAMES|FILE", help: "like hostlist, but sorted"},
-		{Name: "hostlist", least: 5, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return hostList(in, id, false) },
+		{Name: "hostlist", minAbbrev: 5, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showHostlist(in, id, false) },
 			args: "NAMES|FILE", help: "host names compressed to a list such as n[1-4]"},
-		{Name: "jobs", least: 1, Show: showJobs,
+		{Name: "jobs", minAbbrev: 1, Show: showJobs,
 			args: "[JOBS]", help: "details of jobs"},
-		{Name: "licenses", least: 2, Show: showLicenses,
+		{Name: "licenses", minAbbrev: 2, Show: showLicenses,
 			args: "[NAMES]", help: "licenses and their usage"},
-		{Name: "nodes", least: 1, Show: showNodes,
+		{Name: "nodes", minAbbrev: 1, Show: showNodes,
 			args: "[NODES]", help: "details of nodes"},
-		{Name: "partitions", least: 1, Show: showPartitions,
+		{Name: "partitions", minAbbrev: 1, Show: showPartitions,
 			args: "[NAMES]", help: "details of partitions"},
-		{Name: "reservations", least: 1, Show: showReservations,
+		{Name: "reservations", minAbbrev: 1, Show: showReservations,
 			args: "[NAMES]", help: "details of reservations"},
-		{Name: "slurmd", least: 2, Show: showDaemon,
+		{Name: "slurmd", minAbbrev: 2, Show: showSlurmd,
 			help: "the status of this host's node daemon", Why: "omits the daemon's process ID, log file and log level"},
-		{Name: "steps", least: 2, Show: showSteps,
+		{Name: "steps", minAbbrev: 2, Show: showSteps,
 			args: "[JOB[.STEP]]", help: "details of running steps"},
-		{Name: "topology", least: 1, Show: none, // show calls showTopology directly
+		{Name: "topology", minAbbrev: 1, Show: printNothing, // show calls showTopology directly
 			args: "[NAME] [unit=NAME] [node=NODES]", help: "the switches or blocks of the network",
 			Why: "LinkSpeed is always 1, and aggregated blocks are listed if cluster.toml sets block_sizes"},
-		{Name: "topoconf", least: 5, Why: "the topology is part of cluster.toml, which muster conf history prints"},
+		{Name: "topoconf", minAbbrev: 5, Why: "the topology is part of cluster.toml, which muster conf history prints"},
 	}
 }
 
@@ -80,7 +80,7 @@ func Entities() []Entity {
 func findEntity(word string) *Entity {
 	word = strings.ToLower(word)
 	for _, e := range Entities() {
-		if len(word) >= e.least && strings.HasPrefix(e.Name, word) {
+		if len(word) >= e.minAbbrev && strings.HasPrefix(e.Name, word) {
 			return &e
 		}
 	}
@@ -99,7 +99,7 @@ func show(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	}
 	switch {
 	case e != nil && e.Name == "assoc_mgr":
-		return showManager(in, o, args[1:])
+		return showAssocMgr(in, o, args[1:])
 	case e != nil && e.Name == "topology":
 		return showTopology(in, args[1:])
 	}
@@ -185,16 +185,16 @@ func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		have[n.Name] = true
 		in.Stdout.Write(format.AppendNode(nil, x, n, o.oneliner, o.details))
 	}
-	return notFound(in, "Node", names, have)
+	return reportNotFound(in, "Node", names, have)
 }
 
 // reportNotFound prints a message for each name that is missing from found. It returns exit code 1
 // if there are any.
-func notFound(in *cli.Invocation, what string, names []string, found map[string]bool) int {
+func reportNotFound(in *cli.Invocation, kind string, names []string, found map[string]bool) int {
 	code := 0
 	for _, n := range names {
 		if !found[n] {
-			fmt.Fprintf(in.Stdout, "%s %s not found\n", what, n)
+			fmt.Fprintf(in.Stdout, "%s %s not found\n", kind, n)
 			code = 1
 		}
 	}
@@ -220,7 +220,7 @@ func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		found[p.Name] = true
 		in.Stdout.Write(format.AppendPartition(nil, x, p, o.oneliner))
 	}
-	return notFound(in, "Partition", cli.Words(id), found)
+	return reportNotFound(in, "Partition", cli.Words(id), found)
 }
 
 // showReservations implements "scontrol show reservation".
@@ -241,7 +241,7 @@ func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	if id == "" && len(list.Reservations) == 0 {
 		fmt.Fprintln(in.Stdout, "No reservations in the system")
 	}
-	return notFound(in, "Reservation", cli.Words(id), found)
+	return reportNotFound(in, "Reservation", cli.Words(id), found)
 }
 
 // showLicenses implements "scontrol show licenses".
@@ -331,19 +331,19 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 // "primary", under the daemon name service. The exit code is 0 if any controller is up.
 func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	var reply api.PingReply
-	begun := in.Now()
+	start := in.Now()
 	c, err := in.Connect()
 	if err == nil {
 		defer c.Close()
 		_, err = c.Ask(api.MethodPing, &api.NameQuery{}, &reply)
 	}
 	if o.json || o.yaml {
-		return writePing(in, o.yaml, &reply, in.Now().Sub(begun), err)
+		return writePing(in, o.yaml, &reply, in.Now().Sub(start), err)
 	}
 	if err != nil {
 		fmt.Fprintf(in.Stdout, "%s(primary) at unknown is DOWN\n", service)
-		var none *api.NoAgentError
-		if errors.As(err, &none) {
+		var noAgent *api.NoAgentError
+		if errors.As(err, &noAgent) {
 			in.Errorf("%v", err)
 		}
 		return 1
@@ -354,15 +354,15 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 			if ctl.Leader != leader {
 				continue
 			}
-			word, name := "DOWN", ctl.Name
+			status, name := "DOWN", ctl.Name
 			if ctl.Up {
-				word = "UP"
+				status = "UP"
 				code = 0
 			}
 			if name == "" {
 				name = ctl.Address
 			}
-			fmt.Fprintf(in.Stdout, "%s(%s) at %s is %s\n", service, role, name, word)
+			fmt.Fprintf(in.Stdout, "%s(%s) at %s is %s\n", service, role, name, status)
 			role = "backup"
 		}
 	}
@@ -370,7 +370,7 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 }
 
 // showCompleting lists the jobs in state COMPLETING.
-func completing(in *cli.Invocation) int {
+func showCompleting(in *cli.Invocation) int {
 	var list api.JobList
 	if code := in.Ask("slurm_load_jobs", api.MethodJobs, &api.JobQuery{Flags: job.Completing}, &list); code != 0 {
 		return code

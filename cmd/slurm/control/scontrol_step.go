@@ -38,7 +38,7 @@ func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 			request.Change = p.Op
 			changes = true
 		default:
-			refuseField(in, 0, p, "")
+			reportUnsupportedField(in, 0, p, "")
 			return 1
 		}
 	}
@@ -46,5 +46,5 @@ func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 		fmt.Fprintln(in.Stderr, "No changes specified")
 		return 1
 	}
-	return change(in, o, api.MethodLimit, &request, &api.ChangeReply{})
+	return sendChange(in, o, api.MethodLimit, &request, &api.ChangeReply{})
 }

@@ -12,9 +12,9 @@ import (
 
 // scontrolToken implements "scontrol token", which prints a token that authenticates the calling
 // user on other hosts.
-func scontrolToken(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
+func scontrolToken(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
 	var q api.UserTokenRequest
-	for _, w := range words {
+	for _, w := range args {
 		name, value, _ := strings.Cut(w, "=")
 		switch strings.ToLower(name) {
 		case "lifespan":
@@ -33,7 +33,7 @@ func scontrolToken(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
 		}
 	}
 	var reply api.UserTokenReply
-	if code := changeSaying(in, "slurm_fetch_token error: ", api.MethodUserToken, &q, &reply); code != 0 {
+	if code := sendChangeWithPrefix(in, "slurm_fetch_token error: ", api.MethodUserToken, &q, &reply); code != 0 {
 		return code
 	}
 	fmt.Fprintf(in.Stdout, "SLURM_JWT=%s\n", reply.Token)

@@ -13,47 +13,47 @@ import (
 
 // topologyFilter holds the arguments of "scontrol show topology". The zero value selects the whole
 // default topology.
-type networkChoice struct {
+type topologyFilter struct {
 	topology, unit string
 	nodes          []string
 }
 
 // parseTopologyFilter parses the arguments [TOPOLOGY] [unit=NAME] [node=NAMES].
-func chooseNetwork(args []string) (c networkChoice, err error) {
+func parseTopologyFilter(args []string) (f topologyFilter, err error) {
 	for _, arg := range args {
 		key, value, pair := strings.Cut(arg, "=")
-		is := func(word string) bool { return key != "" && strings.HasPrefix(word, strings.ToLower(key)) }
+		keyIs := func(word string) bool { return key != "" && strings.HasPrefix(word, strings.ToLower(key)) }
 		switch {
-		case !pair && c.topology != "":
-			return c, fmt.Errorf("Too many arguments (%s), the topology name (%s) is already defined", arg, c.topology)
+		case !pair && f.topology != "":
+			return f, fmt.Errorf("Too many arguments (%s), the topology name (%s) is already defined", arg, f.topology)
 		case !pair:
-			c.topology = arg
-		case is("nodes"):
-			if c.nodes, err = hostlist.Expand(value); err != nil {
-				return c, err
+			f.topology = arg
+		case keyIs("nodes"):
+			if f.nodes, err = hostlist.Expand(value); err != nil {
+				return f, err
 			}
-		case is("switch"), is("block"), is("ring"), is("unit"):
-			c.unit = value
+		case keyIs("switch"), keyIs("block"), keyIs("ring"), keyIs("unit"):
+			f.unit = value
 		default:
-			return c, fmt.Errorf("Unknown argument %s", arg)
+			return f, fmt.Errorf("Unknown argument %s", arg)
 		}
 	}
-	return c, nil
+	return f, nil
 }
 
 // matches reports whether a switch or block passes the filter. It must contain all the given
 // nodes.
-func (c *networkChoice) has(u *api.NetworkUnit) bool {
-	if u.Topology != c.topology || c.unit != "" && u.Name != c.unit {
+func (f *topologyFilter) matches(u *api.NetworkUnit) bool {
+	if u.Topology != f.topology || f.unit != "" && u.Name != f.unit {
 		return false
 	}
-	below, err := hostlist.Expand(u.Nodes)
-	return err == nil && !slices.ContainsFunc(c.nodes, func(n string) bool { return !slices.Contains(below, n) })
+	members, err := hostlist.Expand(u.Nodes)
+	return err == nil && !slices.ContainsFunc(f.nodes, func(n string) bool { return !slices.Contains(members, n) })
 }
 
 // formatUnit returns the output line for a switch or block. index is its position within its
 // topology.
-func unitLine(u *api.NetworkUnit, index int) string {
+func formatUnit(u *api.NetworkUnit, index int) string {
 	if u.Block {
 		kind := "BlockName"
 		if u.Level > 0 {
@@ -70,7 +70,7 @@ func unitLine(u *api.NetworkUnit, index int) string {
 
 // showTopology implements "scontrol show topology". It prints nothing for a flat network.
 func showTopology(in *cli.Invocation, args []string) int {
-	c, err := chooseNetwork(args)
+	filter, err := parseTopologyFilter(args)
 	if err != nil {
 		fmt.Fprintln(in.Stderr, err)
 		return 1
@@ -79,31 +79,31 @@ func showTopology(in *cli.Invocation, args []string) int {
 	if code := in.Ask("slurm_load_topo", api.MethodPartitions, &api.PartitionQuery{Network: true}, &list); code != 0 || len(list.Network) == 0 {
 		return code
 	}
-	if c.topology == "" {
-		c.topology = list.Network[0].Topology
+	if filter.topology == "" {
+		filter.topology = list.Network[0].Topology
 		if slices.ContainsFunc(list.Network, func(u api.NetworkUnit) bool { return u.Topology == "default" }) {
-			c.topology = "default" // the name of an unnamed topology in cluster.toml
+			filter.topology = "default" // the name of an unnamed topology in cluster.toml
 		}
 	}
 	found := false
 	index := -1
 	for i := range list.Network {
 		u := &list.Network[i]
-		if u.Topology == c.topology {
+		if u.Topology == filter.topology {
 			index++
 		}
-		if !c.has(u) {
+		if !filter.matches(u) {
 			continue
 		}
 		found = true
-		line := unitLine(u, index)
+		line := formatUnit(u, index)
 		if n, err := strconv.Atoi(in.Env("SLURM_TOPO_LEN")); err == nil && n >= 0 {
 			line = line[:min(n, len(line))]
 		}
 		fmt.Fprintln(in.Stdout, line)
 	}
 	if !found {
-		in.Errorf("Topology %s has no switch or block that matches the request", c.topology)
+		in.Errorf("Topology %s has no switch or block that matches the request", filter.topology)
 	}
 	return 0
 }

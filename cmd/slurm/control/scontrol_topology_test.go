@@ -7,7 +7,7 @@ import (
 )
 
 // The expected lines follow the format in scontrol(1).
-func TestTopologyLines(t *testing.T) {
+func TestShowTopology_Lines(t *testing.T) {
 	units := []api.NetworkUnit{
 		{Topology: "default", Name: "s1", Nodes: "n[1-2]"}, {Topology: "default", Name: "top", Level: 1, Nodes: "n[1-4]", Switches: "s[1-2]"},
 		{Topology: "racks", Name: "b1", Block: true, Nodes: "n[1-2]", Size: 2},
@@ -21,11 +21,11 @@ func TestTopologyLines(t *testing.T) {
 		{[]string{"default"}, s1 + top}, {[]string{"default", "switch=top"}, top}, {[]string{"default", "node=n1"}, s1 + top}, {[]string{"default", "nodes=n1,n3"}, top},
 		{[]string{"racks", "block=b1"}, "BlockName=b1 BlockIndex=0 Nodes=n[1-2] BlockSize=2\n"}, {[]string{"racks", "node=n4"}, "AggregatedBlock=b[1-2] BlockIndex=0 Nodes=n[1-4] BlockSize=4\n"}, {[]string{"racks", "unit=s1"}, ""},
 	} {
-		choice, err := chooseNetwork(c.args)
+		filter, err := parseTopologyFilter(c.args)
 		got := ""
 		for i := range units {
-			if choice.has(&units[i]) {
-				got += unitLine(&units[i], 0) + "\n"
+			if filter.matches(&units[i]) {
+				got += formatUnit(&units[i], 0) + "\n"
 			}
 		}
 		if err != nil || got != c.want {
@@ -33,7 +33,7 @@ func TestTopologyLines(t *testing.T) {
 		}
 	}
 	for _, args := range [][]string{{"a", "b"}, {"x=1"}, {"node=n["}} {
-		if _, err := chooseNetwork(args); err == nil {
+		if _, err := parseTopologyFilter(args); err == nil {
 			t.Errorf("parseTopologyFilter(%v) succeeded, want an error", args)
 		}
 	}

@@ -17,7 +17,7 @@ type message = wire.Message
 
 // findUpdateEntity returns the kind of object that an update changes, taken from the first field
 // that identifies one. It returns 0 if there is none.
-func entityOf(pairs []api.Pair) slurm.Entity {
+func findUpdateEntity(pairs []api.Pair) slurm.Entity {
 	for _, p := range pairs {
 		switch {
 		case abbreviates(p.Name, "NodeName", 2):
@@ -34,7 +34,7 @@ func entityOf(pairs []api.Pair) slurm.Entity {
 }
 
 // updateMethod returns the RPC method that changes objects of kind e.
-func methodOf(e slurm.Entity) string {
+func updateMethod(e slurm.Entity) string {
 	switch e {
 	case slurm.UpdateNode:
 		return api.MethodUpdateNode
@@ -64,7 +64,7 @@ func splitPair(word string) api.Pair {
 // joinSeparateValues combines a word without "=" and the following word into a field and its
 // value, as Slurm's scontrol does for jobs: "update job 12 name x". ResetAccrueTime and Nice need
 // no value.
-func joinedPairs(pairs []api.Pair) []api.Pair {
+func joinSeparateValues(pairs []api.Pair) []api.Pair {
 	var out []api.Pair
 	for i := 0; i < len(pairs); i++ {
 		p := pairs[i]
@@ -87,23 +87,23 @@ func joinedPairs(pairs []api.Pair) []api.Pair {
 }
 
 // scontrolUpdate changes a job, node, partition or reservation.
-func scontrolUpdate(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	pairs := make([]api.Pair, len(words))
-	for i, w := range words {
+func scontrolUpdate(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	pairs := make([]api.Pair, len(args))
+	for i, w := range args {
 		pairs[i] = splitPair(w)
 	}
-	entity := entityOf(joinedPairs(pairs))
+	entity := findUpdateEntity(joinSeparateValues(pairs))
 	if entity == 0 {
 		if code, done := updateOther(in, o, pairs); done {
 			return code
 		}
 	}
 	if entity == slurm.UpdateJob {
-		pairs = joinedPairs(pairs)
+		pairs = joinSeparateValues(pairs)
 	}
 	// A bare entity name, such as "node", may precede the fields.
 	if entity == 0 && pairs[0].Op == "!" {
-		entity = entityWord(pairs[0].Name)
+		entity = parseEntityName(pairs[0].Name)
 		if entity != 0 {
 			pairs = pairs[1:]
 		}
@@ -126,7 +126,7 @@ func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code
 		case abbreviates(p.Name, "StepId", 4):
 			return updateStep(in, o, pairs), true
 		case abbreviates(p.Name, "SuspendExcNodes", 11), abbreviates(p.Name, "SuspendExcParts", 11), abbreviates(p.Name, "SuspendExcStates", 11):
-			refuseField(in, 0, p, "")
+			reportUnsupportedField(in, 0, p, "")
 			fmt.Fprintln(in.Stderr, "scontrol: Muster does not power nodes up or down")
 			return 1, true
 		}
@@ -136,7 +136,7 @@ func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code
 
 // parseEntityName parses an abbreviation of job, node, partition or reservation. It returns 0 for
 // anything else.
-func entityWord(word string) slurm.Entity {
+func parseEntityName(word string) slurm.Entity {
 	switch {
 	case abbreviates(word, "job", 1):
 		return slurm.UpdateJob
@@ -152,63 +152,63 @@ func entityWord(word string) slurm.Entity {
 
 // scontrolCreate creates a reservation, a partition or nodes. Node attributes use the names of
 // slurm.conf(5) and are validated by the controller.
-func scontrolCreate(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	pairs := make([]api.Pair, 0, len(words))
+func scontrolCreate(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	pairs := make([]api.Pair, 0, len(args))
 	entity := slurm.Entity(0)
-	for i, w := range words {
+	for i, w := range args {
 		p := splitPair(w)
 		if i == 0 && p.Op == "!" {
-			entity = entityWord(p.Name)
+			entity = parseEntityName(p.Name)
 			continue
 		}
 		pairs = append(pairs, p)
 	}
 	if entity == 0 {
-		entity = entityOf(pairs)
+		entity = findUpdateEntity(pairs)
 	}
 	switch entity {
 	case slurm.UpdateReservation, slurm.UpdatePartition:
 		return sendUpdate(in, o, "create", entity, pairs)
 	case slurm.UpdateNode:
-		return changeSaying(in, "", api.MethodUpdateNode, &api.UpdateRequest{Action: "create", Pairs: pairs}, &api.ChangeReply{})
+		return sendChangeWithPrefix(in, "", api.MethodUpdateNode, &api.UpdateRequest{Action: "create", Pairs: pairs}, &api.ChangeReply{})
 	}
-	in.Errorf("Invalid creation entity: %s", words[0])
+	in.Errorf("Invalid creation entity: %s", args[0])
 	return 1
 }
 
 // scontrolDelete deletes a reservation, a partition or nodes.
-func scontrolDelete(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	if len(words) == 2 && entityWord(words[0]) == slurm.UpdateReservation && !strings.Contains(words[1], "=") {
-		return sendDelete(in, "delete_reservation "+words[0], slurm.UpdateReservation, "ReservationName="+words[1])
+func scontrolDelete(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	if len(args) == 2 && parseEntityName(args[0]) == slurm.UpdateReservation && !strings.Contains(args[1], "=") {
+		return sendDelete(in, "delete_reservation "+args[0], slurm.UpdateReservation, "ReservationName="+args[1])
 	}
-	if len(words) == 2 && entityWord(words[0]) == slurm.UpdatePartition && !strings.Contains(words[1], "=") {
-		return sendDelete(in, "delete_partition "+words[0], slurm.UpdatePartition, "PartitionName="+words[1])
+	if len(args) == 2 && parseEntityName(args[0]) == slurm.UpdatePartition && !strings.Contains(args[1], "=") {
+		return sendDelete(in, "delete_partition "+args[0], slurm.UpdatePartition, "PartitionName="+args[1])
 	}
-	p := splitPair(words[len(words)-1])
-	if len(words) == 2 && entityWord(words[0]) == slurm.UpdateNode && p.Op == "!" {
-		p = api.Pair{Name: "NodeName", Value: words[1]}
+	p := splitPair(args[len(args)-1])
+	if len(args) == 2 && parseEntityName(args[0]) == slurm.UpdateNode && p.Op == "!" {
+		p = api.Pair{Name: "NodeName", Value: args[1]}
 	}
 	switch {
 	case p.Op == "" && abbreviates(p.Name, "ReservationName", 3):
-		return sendDelete(in, "delete_reservation "+words[len(words)-1], slurm.UpdateReservation, "ReservationName="+p.Value)
+		return sendDelete(in, "delete_reservation "+args[len(args)-1], slurm.UpdateReservation, "ReservationName="+p.Value)
 	case p.Op == "" && abbreviates(p.Name, "PartitionName", 1):
-		return sendDelete(in, "delete_partition "+words[len(words)-1], slurm.UpdatePartition, "PartitionName="+p.Value)
+		return sendDelete(in, "delete_partition "+args[len(args)-1], slurm.UpdatePartition, "PartitionName="+p.Value)
 	case abbreviates(p.Name, "NodeName", 1):
-		return changeSaying(in, "", api.MethodUpdateNode, &api.UpdateRequest{Action: "delete", Pairs: []api.Pair{{Name: "NodeName", Value: p.Value}}}, &api.ChangeReply{})
+		return sendChangeWithPrefix(in, "", api.MethodUpdateNode, &api.UpdateRequest{Action: "delete", Pairs: []api.Pair{{Name: "NodeName", Value: p.Value}}}, &api.ChangeReply{})
 	}
-	if len(words) == 1 && p.Op == "!" || len(words) > 2 {
+	if len(args) == 1 && p.Op == "!" || len(args) > 2 {
 		in.Errorf("Proper format is 'delete <ENTITY>=<ID>' or 'delete <ENTITY> <ID>'")
 		return 1
 	}
-	fmt.Fprintf(in.Stderr, "Invalid deletion entity: %s\n", words[0])
+	fmt.Fprintf(in.Stderr, "Invalid deletion entity: %s\n", args[0])
 	return 1
 }
 
 // sendDelete deletes the object that pair, a Name=value string, identifies. errorPrefix precedes
 // an error from the controller.
-func sendDelete(in *cli.Invocation, said string, entity slurm.Entity, pair string) int {
+func sendDelete(in *cli.Invocation, errorPrefix string, entity slurm.Entity, pair string) int {
 	request := &api.UpdateRequest{Action: "delete", Pairs: []api.Pair{splitPair(pair)}}
-	return changeSaying(in, said+": ", methodOf(entity), request, &api.ChangeReply{})
+	return sendChangeWithPrefix(in, errorPrefix+": ", updateMethod(entity), request, &api.ChangeReply{})
 }
 
 // sendUpdate validates the fields, resolves times in the user's time zone, sends the update and
@@ -224,7 +224,7 @@ func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity sl
 			request.Pairs = append(request.Pairs, resolved)
 		}
 	}
-	if action == "create" && !creates(in, entity, request.Pairs) {
+	if action == "create" && !checkRequiredFields(in, entity, request.Pairs) {
 		return 1
 	}
 	if action == "update" && len(request.Pairs) == 1 { // only the object's name was given
@@ -238,20 +238,20 @@ func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity sl
 		}
 	}
 	var reply api.ChangeReply
-	if code := change(in, o, methodOf(entity), request, &reply); code != 0 {
+	if code := sendChange(in, o, updateMethod(entity), request, &reply); code != 0 {
 		return code
 	}
 	code := reportFailures(in, o, &reply)
 	jobWasUpdated := code == 0 && entity == slurm.UpdateJob && action == "update"
-	if jobs, yes := resizes(request.Pairs); yes && jobWasUpdated {
-		return newSize(in, jobs)
+	if jobs, resized := resizedJobs(request.Pairs); resized && jobWasUpdated {
+		return writeResizeScripts(in, jobs)
 	}
 	return code
 }
 
 // checkRequiredFields reports whether pairs contain the fields needed to create an object, and
 // prints an error if not.
-func creates(in *cli.Invocation, entity slurm.Entity, pairs []api.Pair) bool {
+func checkRequiredFields(in *cli.Invocation, entity slurm.Entity, pairs []api.Pair) bool {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(pairs, func(p api.Pair) bool { return slices.Contains(names, p.Name) })
 	}
@@ -284,12 +284,12 @@ func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.P
 		fmt.Fprintf(in.Stderr, "Invalid input: %s\nRequest aborted\n", p.Name)
 		return p, false, false
 	case !ok:
-		refuseField(in, entity, p, done)
+		reportUnsupportedField(in, entity, p, done)
 		return p, false, false
 	}
 	typed := p.Name
 	p.Name = name
-	if entity == slurm.UpdateReservation && !knownNames(in, action, &p) {
+	if entity == slurm.UpdateReservation && !checkUsersAndGroups(in, action, &p) {
 		return p, false, false
 	}
 	if entity == slurm.UpdatePartition && !checkPartitionField(in, &p, typed) {
@@ -322,7 +322,7 @@ func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.P
 
 // reportUnsupportedField prints that a field cannot be set, with a hint if Slurm supports it. done
 // is the verb for the reservation message, "created" or "update".
-func refuseField(in *cli.Invocation, entity slurm.Entity, p api.Pair, done string) {
+func reportUnsupportedField(in *cli.Invocation, entity slurm.Entity, p api.Pair, done string) {
 	const unsupported = "Update of this parameter is not supported: %s=%s\n"
 	switch entity {
 	case slurm.UpdateReservation:
@@ -340,7 +340,7 @@ func refuseField(in *cli.Invocation, entity slurm.Entity, p api.Pair, done strin
 
 // checkUsersAndGroups reports whether the users or groups in a reservation field exist on this
 // host, and replaces numeric IDs with names. In an update, Users=+ann means Users+=ann.
-func knownNames(in *cli.Invocation, action string, p *api.Pair) bool {
+func checkUsersAndGroups(in *cli.Invocation, action string, p *api.Pair) bool {
 	if p.Name != "Users" && p.Name != "Groups" {
 		return true
 	}
@@ -365,19 +365,19 @@ func knownNames(in *cli.Invocation, action string, p *api.Pair) bool {
 			return false
 		}
 	}
-	p.Value = withoutNumbers(p.Value, map[string]string{"Users": "passwd", "Groups": "group"}[p.Name])
+	p.Value = resolveIDs(p.Value, map[string]string{"Users": "passwd", "Groups": "group"}[p.Name])
 	return true
 }
 
 // resolveIDs replaces the numeric user or group IDs in a list with names, because the controller
 // compares names.
-func withoutNumbers(list, database string) string {
-	words := strings.Split(list, ",")
-	for i, w := range words {
+func resolveIDs(list, database string) string {
+	items := strings.Split(list, ",")
+	for i, w := range items {
 		name := strings.TrimLeft(w, "+-")
 		if _, err := strconv.ParseUint(name, 10, 32); err == nil {
-			words[i] = w[:len(w)-len(name)] + cli.NameOf(database, name)
+			items[i] = w[:len(w)-len(name)] + cli.NameOf(database, name)
 		}
 	}
-	return strings.Join(words, ",")
+	return strings.Join(items, ",")
 }

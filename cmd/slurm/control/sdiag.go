@@ -83,7 +83,7 @@ func Sdiag(in *cli.Invocation) int {
 
 // resetStats implements --reset.
 func resetStats(in *cli.Invocation) int {
-	if code := changeSaying(in, "slurm_reset_statistics: ", api.MethodResetStats, &api.NameQuery{}, &api.ChangeReply{}); code != 0 {
+	if code := sendChangeWithPrefix(in, "slurm_reset_statistics: ", api.MethodResetStats, &api.NameQuery{}, &api.ChangeReply{}); code != 0 {
 		return 255 // as in Slurm
 	}
 	fmt.Fprintln(in.Stdout, "Reset scheduling statistics")
@@ -92,7 +92,7 @@ func resetStats(in *cli.Invocation) int {
 
 // userStatsAsRPCs converts per-user statistics to the type of the per-message ones, so that both
 // sort and print alike.
-func callers(users []api.StatsUser) []slurm.RPC {
+func userStatsAsRPCs(users []api.StatsUser) []slurm.RPC {
 	var out []slurm.RPC
 	for _, u := range users {
 		out = append(out, slurm.RPC{Type: u.UID, Name: u.User, Count: u.Count, Time: u.Sum})
@@ -102,7 +102,7 @@ func callers(users []api.StatsUser) []slurm.RPC {
 
 // sortRPCStats sorts by the named sort option. Without one it keeps the order, most frequent
 // first.
-func sortCalls(calls []slurm.RPC, option string) {
+func sortRPCStats(calls []slurm.RPC, option string) {
 	slices.SortStableFunc(calls, func(a, b slurm.RPC) int {
 		switch option {
 		case "sort-by-id":
@@ -128,20 +128,20 @@ func Mean(sum, count uint64) uint64 {
 // backfills, so the two sections report the same cycles.
 func printStats(in *cli.Invocation, s *api.StatsReply, order string) {
 	stars := "*******************************************************"
-	at := func(t job.Time) string { return moment(in, t) }
+	formatTime := func(t job.Time) string { return formatSdiagTime(in, t) }
 	p := func(format string, args ...any) { fmt.Fprintf(in.Stdout, format+"\n", args...) }
-	p("%s\nsdiag output at %s\nData since      %s\n%s", stars, at(s.Now), at(s.Started), stars)
+	p("%s\nsdiag output at %s\nData since      %s\n%s", stars, formatTime(s.Now), formatTime(s.Started), stars)
 	p("Server thread count:  %d\nRPC queue enabled:    0\nAgent queue size:     0\nAgent count:          0\nAgent thread count:   0\nDBD Agent queue size: 0\n", s.Threads)
 	j := &s.Jobs
 	p("Jobs submitted: %d\nJobs started:   %d\nJobs completed: %d\nJobs canceled:  %d\nJobs failed:    %d\n", j.Submitted, j.Started, j.Completed, j.Cancelled, j.Failed)
-	p("Job states ts:  %s\nJobs pending:   %d\nJobs running:   %d\n", at(s.Now), j.Pending, j.Running)
+	p("Job states ts:  %s\nJobs pending:   %d\nJobs running:   %d\n", formatTime(s.Now), j.Pending, j.Running)
 	printCycles(in, s)
 	p("Latency for 1000 calls to gettimeofday(): 0 microseconds\n")
 	p("Remote Procedure Call statistics by message type")
 	rpcs := slurm.RPCs(s.Calls)
-	users := callers(s.Users)
-	sortCalls(rpcs, order)
-	sortCalls(users, order)
+	users := userStatsAsRPCs(s.Users)
+	sortRPCStats(rpcs, order)
+	sortRPCStats(users, order)
 	for _, c := range rpcs {
 		p("\t%-40s(%5d) count:%-6d ave_time:%-6d total_time:%d", c.Name, c.Type, c.Count, c.Mean(), c.Time)
 	}
@@ -156,7 +156,7 @@ func printStats(in *cli.Invocation, s *api.StatsReply, order string) {
 }
 
 // formatSdiagTime formats t as a date followed by Unix seconds in parentheses.
-func moment(in *cli.Invocation, t job.Time) string {
+func formatSdiagTime(in *cli.Invocation, t job.Time) string {
 	return fmt.Sprintf("%s (%d)", time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(SdiagTime), t.Unix())
 }
 
@@ -187,7 +187,7 @@ func printCycles(in *cli.Invocation, s *api.StatsReply) {
 	line("Total cycles: ", c.Count)
 	when := "N/A"
 	if s.LastCycle != 0 {
-		when = moment(in, s.LastCycle)
+		when = formatSdiagTime(in, s.LastCycle)
 	}
 	title("\tLast cycle when: " + when)
 	line("Last cycle: ", c.Last)

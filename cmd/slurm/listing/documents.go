@@ -11,9 +11,9 @@ import (
 )
 
 // printDocument prints the jobs as JSON or YAML.
-func (o *queueOptions) structured(in *cli.Invocation) int {
+func (o *squeueOptions) printDocument(in *cli.Invocation) int {
 	o.query.Fields = api.JobAll &^ api.JobSteps
-	chunks, code := o.ask(in)
+	chunks, code := o.fetchChunks(in)
 	if code != 0 {
 		return code
 	}
@@ -22,7 +22,7 @@ func (o *queueOptions) structured(in *cli.Invocation) int {
 	if err == nil && !o.clusters.Check(in, first.Cluster) {
 		return 1
 	}
-	part := func(i int) (*api.JobList, error) {
+	decodeChunk := func(i int) (*api.JobList, error) {
 		if i == 0 {
 			return &first, err
 		}
@@ -30,7 +30,7 @@ func (o *queueOptions) structured(in *cli.Invocation) int {
 		list.Grow(1, o.query.Fields)
 		return list, wire.Decode(chunks[i], list)
 	}
-	code = in.Document(o.yaml, first.Cluster, nil, func(w *dataparser.Writer) { err = dataparser.Jobs(w, len(chunks), part) })
+	code = in.Document(o.yaml, first.Cluster, nil, func(w *dataparser.Writer) { err = dataparser.Jobs(w, len(chunks), decodeChunk) })
 	if err != nil {
 		return in.LoadFailed("slurm_load_jobs", err)
 	}
@@ -38,9 +38,9 @@ func (o *queueOptions) structured(in *cli.Invocation) int {
 }
 
 // printDocument prints the nodes as JSON or YAML, grouped like the lines of sinfo's default table.
-func (o *nodeOptions) structured(in *cli.Invocation, list *api.NodeList) int {
+func (o *sinfoOptions) printDocument(in *cli.Invocation, list *api.NodeList) int {
 	t := format.Names("partition,available,time,statelong", format.NodeFields())
-	lines := o.groups(in, list, &t)
+	lines := o.groupNodes(in, list, &t)
 	if bad, ok := format.SortGroups(lines, o.sort, o.byNode); !ok {
 		in.Errorf("Invalid sort specification: %c", bad)
 		return 1
@@ -49,7 +49,7 @@ func (o *nodeOptions) structured(in *cli.Invocation, list *api.NodeList) int {
 }
 
 // printDocument prints accounting records as JSON or YAML.
-func (o *acctOptions) structured(in *cli.Invocation, list *api.JobList) int {
+func (o *sacctOptions) printDocument(in *cli.Invocation, list *api.JobList) int {
 	return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) {
 		names := map[uint32]string{}
 		w.UserName = func(uid uint32) string {

@@ -31,27 +31,27 @@ const (
 )
 
 // sacctOptions is the parsed command line of sacct.
-type acctOptions struct {
-	clusters       cli.ClusterChoice
-	filter         acctChoice
-	query          api.AcctQuery
-	fields         string
-	table          format.AcctTable
-	allUsers       bool
-	usersGiven     bool
-	strangers      []string // names from --user that this host does not know
-	allocations    bool
-	noHeader       bool
-	arrays         bool
-	unit           slurm.Unit
-	start, end     string
-	steps          []api.JobRef // --jobs entries that name a step; only these steps are listed
-	script, envVar bool
-	long, chosen   bool // --long, --format
-	verbose        bool
-	states         []string
-	json, yaml     bool
-	help           string
+type sacctOptions struct {
+	clusters          cli.ClusterChoice
+	filter            sacctFilter
+	query             api.AcctQuery
+	fields            string
+	table             format.AcctTable
+	allUsers          bool
+	usersGiven        bool
+	unknownUsers      []string // names from --user that this host does not know
+	allocations       bool
+	noHeader          bool
+	arrays            bool
+	unit              slurm.Unit
+	start, end        string
+	steps             []api.JobRef // --jobs entries that name a step; only these steps are listed
+	script, envVars   bool
+	long, formatGiven bool // --long, --format
+	verbose           bool
+	states            []string
+	json, yaml        bool
+	help              string
 }
 
 // SacctFlags returns the options of sacct(1).
@@ -127,10 +127,10 @@ func Sacct(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	o := &acctOptions{unit: slurm.Exact, table: format.AcctTable{Delimiter: "|"}}
+	o := &sacctOptions{unit: slurm.Exact, table: format.AcctTable{Delimiter: "|"}}
 	o.query.Filter.Fields = api.JobAll &^ api.JobPlanned
 	for i := range given {
-		if code, stop := o.take(in, &given[i]); stop {
+		if code, stop := o.applyOption(in, &given[i]); stop {
 			return code
 		}
 	}
@@ -141,24 +141,24 @@ func Sacct(in *cli.Invocation) int {
 		}
 		return 1
 	}
-	if code, stop := o.finish(in); stop {
+	if code, stop := o.applyDefaults(in); stop {
 		return code
 	}
-	if o.script || o.envVar {
+	if o.script || o.envVars {
 		return o.printScripts(in)
 	}
 	return o.list(in)
 }
 
 // fatalf prints a "fatal:" message in Slurm's style and returns exit code 1 and stop == true.
-func fatal(in *cli.Invocation, format string, args ...any) (int, bool) {
+func fatalf(in *cli.Invocation, format string, args ...any) (int, bool) {
 	fmt.Fprintf(in.Stderr, in.Name+": fatal: "+format+"\n", args...)
 	return 1, true
 }
 
 // applyOption applies one option. If stop is true, the command must exit with code.
-func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
-	if taken, code, stop := o.filter.take(in, g); taken {
+func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
+	if handled, code, stop := o.filter.applyOption(in, g); handled {
 		return code, stop
 	}
 	q := &o.query
@@ -178,13 +178,13 @@ func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	case "batch-script":
 		o.script = true
 	case "env-vars":
-		o.envVar = true
+		o.envVars = true
 	case "brief":
 		o.fields += "," + sacctBrief
 	case "long":
 		o.long = true
 	case "format", "fields":
-		o.chosen = true
+		o.formatGiven = true
 		o.fields += "," + v
 	case "delimiter":
 		o.table.Delimiter = v
@@ -197,7 +197,7 @@ func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	case "gid", "group":
 		for _, w := range cli.Words(v) {
 			if !cli.GroupExists(w) {
-				return fail(in, "Invalid group id: %s", w)
+				return failf(in, "Invalid group id: %s", w)
 			}
 			q.Groups = append(q.Groups, w)
 		}
@@ -220,7 +220,7 @@ func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	case "nodelist":
 		names, err := hostlist.Expand(v)
 		if err != nil {
-			return fatal(in, "Invalid node list %s", v)
+			return fatalf(in, "Invalid node list %s", v)
 		}
 		f.Nodes = names
 	case "noheader":
@@ -247,11 +247,11 @@ func (o *acctOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	return 0, false // --federation, --local and the like are ignored
 }
 
-func (o *acctOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
+func (o *sacctOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 	for _, w := range cli.SplitRefs(list) {
 		refs, err := slurm.ParseJobRefs(w)
 		if err != nil || refs[0].SLUID != 0 { // the job history is not indexed by SLUID
-			return fatal(in, "Bad job/step specified: %s", w)
+			return fatalf(in, "Bad job/step specified: %s", w)
 		}
 		for _, r := range refs {
 			if r.HasStep {
@@ -263,16 +263,16 @@ func (o *acctOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 	return 0, false
 }
 
-func (o *acctOptions) setStates(in *cli.Invocation, list string) (int, bool) {
+func (o *sacctOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	var set slurm.JobStates
 	for _, w := range cli.Words(list) {
 		if !set.Add(w) {
-			return fatal(in, "unrecognized job state value '%s'", w)
+			return fatalf(in, "unrecognized job state value '%s'", w)
 		}
-		if unaccounted(w) {
-			return fatal(in, "job state %s is not supported / accounted", w)
+		if isTransientState(w) {
+			return fatalf(in, "job state %s is not supported / accounted", w)
 		}
-		o.states = append(o.states, stateWord(w))
+		o.states = append(o.states, longStateName(w))
 	}
 	f := &o.query.Filter
 	f.States |= set.States
@@ -281,7 +281,7 @@ func (o *acctOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	return 0, false
 }
 
-func (o *acctOptions) setUsers(list string) {
+func (o *sacctOptions) setUsers(list string) {
 	if list == "-1" {
 		o.allUsers = true
 		return
@@ -289,18 +289,18 @@ func (o *acctOptions) setUsers(list string) {
 	o.allUsers = false
 	for _, u := range cli.Words(list) {
 		if !cli.UserExists(u) {
-			o.strangers = append(o.strangers, u)
+			o.unknownUsers = append(o.unknownUsers, u)
 		}
 		o.query.Filter.Users = append(o.query.Filter.Users, u)
 	}
 	o.usersGiven = true
 }
 
-func (o *acctOptions) setUnits(in *cli.Invocation, v string) (int, bool) {
+func (o *sacctOptions) setUnits(in *cli.Invocation, v string) (int, bool) {
 	i := strings.Index("KMGTP", strings.ToUpper(v))
 	if len(v) != 1 || i < 0 {
 		in.Errorf("Invalid unit type '%s'. Possible options are 'KMGTP'", v)
-		return fatal(in, "Invalid unit type")
+		return fatalf(in, "Invalid unit type")
 	}
 	o.unit = slurm.Kilo + slurm.Unit(i)
 	return 0, false
@@ -308,12 +308,12 @@ func (o *acctOptions) setUnits(in *cli.Invocation, v string) (int, bool) {
 
 // setRange parses a count or a MIN-MAX range into low and high. resource names the counted
 // resource in errors.
-func (o *acctOptions) setRange(in *cli.Invocation, v, what string, low, high *uint32) (int, bool) {
+func (o *sacctOptions) setRange(in *cli.Invocation, v, resource string, low, high *uint32) (int, bool) {
 	a, b, ranged := strings.Cut(v, "-")
-	n, ok := countOf(a)
+	n, ok := parseCount(a)
 	m := n
 	if ranged && ok {
-		m, ok = countOf(b)
+		m, ok = parseCount(b)
 		ok = ok && m > 0
 	}
 	switch {
@@ -321,16 +321,16 @@ func (o *acctOptions) setRange(in *cli.Invocation, v, what string, low, high *ui
 		n = 1
 		m = math.MaxInt32
 	case !ok:
-		return fail(in, "Invalid numeric value \"%s\" for requested %s range.", v, what)
+		return failf(in, "Invalid numeric value \"%s\" for requested %s range.", v, resource)
 	case max(n, m) > math.MaxInt32:
-		return fail(in, "Numeric argument (%d) too large for requested %s range.", max(n, m), what)
+		return failf(in, "Numeric argument (%d) too large for requested %s range.", max(n, m), resource)
 	}
 	*low, *high = uint32(n), uint32(m)
 	return 0, false
 }
 
 // parseCount parses a number with an optional suffix k (1024) or m (1024*1024).
-func countOf(text string) (uint64, bool) {
+func parseCount(text string) (uint64, bool) {
 	digits := strings.TrimRight(text, "kKmM")
 	n, err := strconv.ParseUint(digits, 10, 31)
 	if err != nil || len(text) > len(digits)+1 {
@@ -347,9 +347,9 @@ func countOf(text string) (uint64, bool) {
 
 // applyDefaults validates the combination of options and fills in the default time window, user
 // and fields.
-func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
+func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 	q := &o.query
-	if code, stop := o.checkTogether(in); stop {
+	if code, stop := o.checkConflicts(in); stop {
 		return code, stop
 	}
 	now := in.Now()
@@ -369,10 +369,10 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 		}
 		*t.to = job.TimeOf(at)
 	}
-	o.filter.nameJobs(q.Filter.Jobs)
-	named := len(q.Filter.Jobs) > 0
+	o.filter.setJobs(q.Filter.Jobs)
+	hasJobs := len(q.Filter.Jobs) > 0
 	switch {
-	case o.start == "" && named:
+	case o.start == "" && hasJobs:
 		q.From = 0 // job IDs without a start time select the jobs' whole history
 	case o.start == "" && q.ByState:
 		q.From = job.TimeOf(now.Truncate(time.Second)) // states without a start time select the current state
@@ -380,8 +380,8 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 	if o.end == "" && q.ByState && q.From != 0 {
 		q.To = q.From // states without an end time select the state at the start time
 	}
-	o.filter.windowStarts = q.From
-	o.filter.windowEnds = q.To
+	o.filter.windowStart = q.From
+	o.filter.windowEnd = q.To
 	second := job.TimeOf(now.Truncate(time.Second))
 	end := cmp.Or(q.To, second)
 	if end == q.From || end == second { // the end is exclusive, except in these two cases
@@ -391,17 +391,17 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 		q.To = end
 	}
 	if end < q.From {
-		return fail(in, "Start time (%s) requested is after end time (%s).", cli.ISOTime(q.From, now), cli.ISOTime(end, now))
+		return failf(in, "Start time (%s) requested is after end time (%s).", cli.ISOTime(q.From, now), cli.ISOTime(end, now))
 	}
 	if o.verbose {
-		o.sayWindow(in, q.From, end)
+		o.printWindow(in, q.From, end)
 	}
 	q.Filter.AnyState = !q.ByState
-	namesSubject := o.usersGiven || named || len(q.Filter.Nodes) > 0
+	hasSelection := o.usersGiven || hasJobs || len(q.Filter.Nodes) > 0
 	switch {
 	case o.allUsers:
 		q.Filter.Users = nil
-	case !namesSubject && in.UID != 0:
+	case !hasSelection && in.UID != 0:
 		q.Filter.Users = []string{strconv.Itoa(int(in.UID))}
 	}
 	if o.long {
@@ -416,27 +416,27 @@ func (o *acctOptions) finish(in *cli.Invocation) (int, bool) {
 	}
 	columns, err := format.AcctColumns(fields)
 	if err != nil {
-		return fail(in, "%v", err)
+		return failf(in, "%v", err)
 	}
 	o.table.Columns = columns
 	return 0, false
 }
 
 // list fetches and prints the jobs and returns the exit code.
-func (o *acctOptions) list(in *cli.Invocation) int {
-	list, code := o.load(in)
+func (o *sacctOptions) list(in *cli.Invocation) int {
+	list, code := o.fetchJobs(in)
 	if code != 0 {
 		return code
 	}
 	if o.json || o.yaml {
-		return o.structured(in, list)
+		return o.printDocument(in, list)
 	}
 	in.ShownLength(list.Jobs)
 	x := in.Context(list.Now, list.Cluster, false)
 	x.Unit = o.unit
 	x.Expand = o.filter.expandPaths
 	if o.filter.truncate {
-		x.Now = min(list.Now, cmp.Or(o.filter.windowEnds, list.Now))
+		x.Now = min(list.Now, cmp.Or(o.filter.windowEnd, list.Now))
 		x.Until = x.Now
 	}
 	var buf []byte
@@ -465,13 +465,13 @@ func (o *acctOptions) list(in *cli.Invocation) int {
 
 // fetchJobs fetches the jobs and applies the client-side filter. A nonzero exit code means that an
 // error was printed.
-func (o *acctOptions) load(in *cli.Invocation) (*api.JobList, int) {
+func (o *sacctOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
 	c, err := in.Connect()
 	if err != nil {
 		return nil, in.LoadFailed("slurmdb_jobs_get", err)
 	}
 	defer c.Close()
-	if code := o.checkStrangers(in); code != 0 {
+	if code := o.checkUnknownUsers(in); code != 0 {
 		return nil, code
 	}
 	if code := o.checkQOS(in); code != 0 {
@@ -484,14 +484,14 @@ func (o *acctOptions) load(in *cli.Invocation) (*api.JobList, int) {
 	if !o.clusters.Check(in, list.Cluster) {
 		return nil, 1
 	}
-	o.filter.choose(list)
+	o.filter.apply(list)
 	return list, 0
 }
 
 // rows returns the output rows for one job: the job and its steps, or only the steps named with
 // --jobs.
-func (o *acctOptions) rows(r *api.JobRecord) []format.AcctRow {
-	whole := len(o.steps) == 0 || o.allocations || o.namedWhole(r)
+func (o *sacctOptions) rows(r *api.JobRecord) []format.AcctRow {
+	whole := len(o.steps) == 0 || o.allocations || o.selectsWholeJob(r)
 	var rows []format.AcctRow
 	if whole {
 		rows = append(rows, format.AcctRow{Job: r})
@@ -500,7 +500,7 @@ func (o *acctOptions) rows(r *api.JobRecord) []format.AcctRow {
 		return rows
 	}
 	for _, s := range format.Steps(r) {
-		if (whole || o.namedStep(r, s.ID)) && o.onNodes(r, &s) {
+		if (whole || o.selectsStep(r, s.ID)) && o.ranOnSelectedNodes(r, &s) {
 			rows = append(rows, format.AcctRow{Job: r, Step: &s})
 		}
 	}
@@ -509,7 +509,7 @@ func (o *acctOptions) rows(r *api.JobRecord) []format.AcctRow {
 
 // ranOnSelectedNodes reports whether a step ran on one of the nodes given with --nodelist. It is
 // true if no nodes were given.
-func (o *acctOptions) onNodes(r *api.JobRecord, s *job.Step) bool {
+func (o *sacctOptions) ranOnSelectedNodes(r *api.JobRecord, s *job.Step) bool {
 	nodes := o.query.Filter.Nodes
 	return len(nodes) == 0 || len(s.Nodes) == 0 || slices.ContainsFunc(r.Alloc.Nodes, func(n job.Share) bool {
 		return slices.Contains(s.Nodes, n.Node) && slices.Contains(nodes, n.Name)
@@ -517,18 +517,18 @@ func (o *acctOptions) onNodes(r *api.JobRecord, s *job.Step) bool {
 }
 
 // selectsWholeJob reports whether --jobs names the job without a step.
-func (o *acctOptions) namedWhole(r *api.JobRecord) bool {
+func (o *sacctOptions) selectsWholeJob(r *api.JobRecord) bool {
 	for i := range o.query.Filter.Jobs {
-		if ref := &o.query.Filter.Jobs[i]; !ref.HasStep && refers(ref, r) {
+		if ref := &o.query.Filter.Jobs[i]; !ref.HasStep && matchesJob(ref, r) {
 			return true
 		}
 	}
 	return false
 }
 
-func (o *acctOptions) namedStep(r *api.JobRecord, step job.StepID) bool {
+func (o *sacctOptions) selectsStep(r *api.JobRecord, step job.StepID) bool {
 	for i := range o.steps {
-		if ref := &o.steps[i]; ref.Step == step && refers(ref, r) {
+		if ref := &o.steps[i]; ref.Step == step && matchesJob(ref, r) {
 			return true
 		}
 	}
@@ -536,7 +536,7 @@ func (o *acctOptions) namedStep(r *api.JobRecord, step job.StepID) bool {
 }
 
 // matchesJob reports whether a job reference from the command line refers to r.
-func refers(ref *api.JobRef, r *api.JobRecord) bool {
+func matchesJob(ref *api.JobRef, r *api.JobRecord) bool {
 	switch {
 	case ref.HasTask:
 		return r.Array.JobID == ref.ID && r.Array.Task == ref.Task && r.Array.Waiting == ""

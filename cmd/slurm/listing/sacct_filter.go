@@ -15,73 +15,73 @@ import (
 
 // sacctFilter holds the selections that sacct applies on the client, because the job history has
 // no index for them.
-type acctChoice struct {
-	constraints  []string // --constraints: the job requested one of these
-	reasons      []string // --reason: the job's last pending reason is one of these
-	flags        []string // --flags: the job has one of these scheduling flags
-	associations []string // --associations: the job was charged to one of these IDs
-	limit, upTo  job.Minutes
-	limitGiven   bool
-	upToGiven    bool
-	truncate     bool    // --truncate: clip times to the time window
-	expandPaths  bool    // --expand-patterns
-	wholeHet     job.Tri // --whole-hetjob: whether one component selects all
-	named        []api.JobRef
-	windowStarts job.Time
-	windowEnds   job.Time
+type sacctFilter struct {
+	constraints        []string // --constraints: the job requested one of these
+	reasons            []string // --reason: the job's last pending reason is one of these
+	flags              []string // --flags: the job has one of these scheduling flags
+	associations       []string // --associations: the job was charged to one of these IDs
+	minLimit, maxLimit job.Minutes
+	hasMinLimit        bool
+	hasMaxLimit        bool
+	truncate           bool    // --truncate: clip times to the time window
+	expandPaths        bool    // --expand-patterns
+	wholeHet           job.Tri // --whole-hetjob: whether one component selects all
+	jobs               []api.JobRef
+	windowStart        job.Time
+	windowEnd          job.Time
 }
 
 // applyOption applies g if it is a filter option and reports that in handled. If stop is true, the
 // value was invalid and the command must exit with code.
-func (a *acctChoice) take(in *cli.Invocation, g *opt.Given) (taken bool, code int, stop bool) {
+func (sf *sacctFilter) applyOption(in *cli.Invocation, g *opt.Given) (handled bool, code int, stop bool) {
 	switch g.Flag.Name {
 	case "constraints":
-		a.constraints = append(a.constraints, cli.Words(g.Value)...)
+		sf.constraints = append(sf.constraints, cli.Words(g.Value)...)
 	case "associations":
-		a.associations = append(a.associations, cli.Words(g.Value)...)
+		sf.associations = append(sf.associations, cli.Words(g.Value)...)
 	case "reason":
 		for _, w := range cli.Words(g.Value) {
 			if !job.IsReason(w) {
-				code, stop = fatal(in, "unrecognized job reason value '%s'", w)
+				code, stop = fatalf(in, "unrecognized job reason value '%s'", w)
 				return true, code, stop
 			}
-			a.reasons = append(a.reasons, w)
+			sf.reasons = append(sf.reasons, w)
 		}
 	case "flags":
 		for _, w := range cli.Words(g.Value) {
-			if !slices.ContainsFunc(acctFlags(), func(f string) bool { return strings.EqualFold(f, w) }) {
-				code, stop = fail(in, "str_2_job_flags: Invalid job flag %s", w)
+			if !slices.ContainsFunc(jobFlagNames(), func(f string) bool { return strings.EqualFold(f, w) }) {
+				code, stop = failf(in, "str_2_job_flags: Invalid job flag %s", w)
 				return true, code, stop
 			}
-			a.flags = append(a.flags, strings.ToLower(w))
+			sf.flags = append(sf.flags, strings.ToLower(w))
 		}
 	case "timelimit-min", "timelimit-max":
 		m, err := slurm.ParseTimeLimit(g.Value)
 		if err != nil || m == 0 || strings.Trim(g.Value, "0:") == "" { // elsewhere a zero time means unlimited
-			code, stop = fatal(in, "Invalid time limit specification")
+			code, stop = fatalf(in, "Invalid time limit specification")
 			return true, code, stop
 		}
 		if g.Flag.Name == "timelimit-min" {
-			a.limit = m
-			a.limitGiven = true
+			sf.minLimit = m
+			sf.hasMinLimit = true
 		} else {
-			a.upTo = m
-			a.upToGiven = true
+			sf.maxLimit = m
+			sf.hasMaxLimit = true
 		}
 	case "whole-hetjob":
 		switch strings.ToLower(g.Value) {
 		case "", "yes", "y":
-			a.wholeHet = job.Yes
+			sf.wholeHet = job.Yes
 		case "no", "n":
-			a.wholeHet = job.No
+			sf.wholeHet = job.No
 		default:
-			code, stop = fail(in, "Invalid --whole-hetjob value \"%s\". Valid values: [yes|no].", g.Value)
+			code, stop = failf(in, "Invalid --whole-hetjob value \"%s\". Valid values: [yes|no].", g.Value)
 			return true, code, stop
 		}
 	case "truncate":
-		a.truncate = true
+		sf.truncate = true
 	case "expand-patterns":
-		a.expandPaths = true
+		sf.expandPaths = true
 	default:
 		return false, 0, false
 	}
@@ -89,40 +89,40 @@ func (a *acctChoice) take(in *cli.Invocation, g *opt.Given) (taken bool, code in
 }
 
 // jobFlagNames returns the valid values of --flags.
-func acctFlags() []string {
+func jobFlagNames() []string {
 	return []string{"None", "SchedSubmit", "SchedMain", "SchedBackfill", "StartReceived"}
 }
 
 // matchesFlags reports whether a job has one of the flags given with --flags.
-func (a *acctChoice) handled(r *api.JobRecord) bool {
-	had := strings.Split(strings.ToLower(format.AcctFlags(r)), ",")
-	if len(a.flags) == 1 && a.flags[0] == "none" {
-		return had[0] == ""
+func (sf *sacctFilter) matchesFlags(r *api.JobRecord) bool {
+	jobFlags := strings.Split(strings.ToLower(format.AcctFlags(r)), ",")
+	if len(sf.flags) == 1 && sf.flags[0] == "none" {
+		return jobFlags[0] == ""
 	}
-	return slices.ContainsFunc(a.flags, func(f string) bool { return slices.Contains(had, f) })
+	return slices.ContainsFunc(sf.flags, func(f string) bool { return slices.Contains(jobFlags, f) })
 }
 
 // matches reports whether a job passes the filter. --timelimit-min without --timelimit-max selects
 // exactly that limit.
-func (a *acctChoice) keeps(r *api.JobRecord) bool {
-	hasLimitRange := a.limitGiven && a.upToGiven
+func (sf *sacctFilter) matches(r *api.JobRecord) bool {
+	hasLimitRange := sf.hasMinLimit && sf.hasMaxLimit
 	limit := r.Times.Limit
 	switch {
-	case len(a.associations) > 0 && !slices.Contains(a.associations, strconv.FormatInt(slurm.AssociationNumber(r.Account, r.Owner.User, ""), 10)):
+	case len(sf.associations) > 0 && !slices.Contains(sf.associations, strconv.FormatInt(slurm.AssociationNumber(r.Account, r.Owner.User, ""), 10)):
 		return false
-	case a.flags != nil && !a.handled(r):
+	case sf.flags != nil && !sf.matchesFlags(r):
 		return false
-	case a.limitGiven && !a.upToGiven && limit != a.limit:
+	case sf.hasMinLimit && !sf.hasMaxLimit && limit != sf.minLimit:
 		return false
-	case hasLimitRange && (limit < a.limit || limit > a.upTo):
+	case hasLimitRange && (limit < sf.minLimit || limit > sf.maxLimit):
 		return false
-	case a.constraints != nil && (r.Request == nil || !slices.Contains(a.constraints, r.Request.Place.Constraint)):
+	case sf.constraints != nil && (r.Request == nil || !slices.Contains(sf.constraints, r.Request.Place.Constraint)):
 		return false
-	case a.reasons != nil && !slices.ContainsFunc(a.reasons, func(w string) bool { return strings.EqualFold(w, format.AcctReason(r)) }):
+	case sf.reasons != nil && !slices.ContainsFunc(sf.reasons, func(w string) bool { return strings.EqualFold(w, format.AcctReason(r)) }):
 		return false
 	}
-	onlyNamedComponents := a.wholeHet == job.No && r.Het.Leader != 0 && len(a.named) > 0
-	return !onlyNamedComponents || slices.ContainsFunc(a.named, func(ref api.JobRef) bool {
+	onlyNamedComponents := sf.wholeHet == job.No && r.Het.Leader != 0 && len(sf.jobs) > 0
+	return !onlyNamedComponents || slices.ContainsFunc(sf.jobs, func(ref api.JobRef) bool {
 		if ref.HasHet {
 			return ref.ID == r.Het.Leader && ref.Offset == r.Het.Offset
 		}
@@ -132,33 +132,33 @@ func (a *acctChoice) keeps(r *api.JobRecord) bool {
 
 // setJobs records the jobs given with --jobs. With --whole-hetjob=yes it changes refs in place to
 // select all components.
-func (a *acctChoice) nameJobs(refs []api.JobRef) {
+func (sf *sacctFilter) setJobs(refs []api.JobRef) {
 	for i := range refs {
-		if a.wholeHet == job.Yes {
+		if sf.wholeHet == job.Yes {
 			refs[i].HasHet, refs[i].Offset = false, 0
 		}
 	}
-	a.named = refs
+	sf.jobs = refs
 }
 
 // clipToWindow implements --truncate by clipping a job's start and end to the time window.
-func (a *acctChoice) cut(r *api.JobRecord) {
-	if !a.truncate {
+func (sf *sacctFilter) clipToWindow(r *api.JobRecord) {
+	if !sf.truncate {
 		return
 	}
 	t := &r.Times
-	if t.Start != 0 && t.Start < a.windowStarts {
-		t.Start = a.windowStarts
+	if t.Start != 0 && t.Start < sf.windowStart {
+		t.Start = sf.windowStart
 	}
-	if a.windowEnds != 0 && t.End > a.windowEnds {
-		t.End = a.windowEnds
+	if sf.windowEnd != 0 && t.End > sf.windowEnd {
+		t.End = sf.windowEnd
 	}
 }
 
 // apply removes the jobs that do not match from list and clips the times of the rest.
-func (a *acctChoice) choose(list *api.JobList) {
-	list.Jobs = slices.DeleteFunc(list.Jobs, func(r api.JobRecord) bool { return !a.keeps(&r) })
+func (sf *sacctFilter) apply(list *api.JobList) {
+	list.Jobs = slices.DeleteFunc(list.Jobs, func(r api.JobRecord) bool { return !sf.matches(&r) })
 	for i := range list.Jobs {
-		a.cut(&list.Jobs[i])
+		sf.clipToWindow(&list.Jobs[i])
 	}
 }

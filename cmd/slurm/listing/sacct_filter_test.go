@@ -10,17 +10,17 @@ import (
 )
 
 // sacct --flags selects jobs by their scheduling flags.
-func TestAcctFlags(t *testing.T) {
+func TestSacctFilter_Flags(t *testing.T) {
 	started := &api.JobRecord{State: job.Completed, Times: job.Times{Start: 1}}
-	waiting := &api.JobRecord{State: job.Pending}
+	pending := &api.JobRecord{State: job.Pending}
 	for list, want := range map[string][2]bool{
 		"SchedMain": {true, false}, "schedbackfill": {}, "SchedBackfill,StartReceived": {true, false}, "None": {false, true},
 	} {
-		var a acctChoice
-		if taken, code, stop := a.take(&cli.Invocation{}, &opt.Given{Flag: &opt.Flag{Name: "flags"}, Value: list}); !taken || stop {
-			t.Errorf("%s: handled %v, exit code %d", list, taken, code)
+		var a sacctFilter
+		if handled, code, stop := a.applyOption(&cli.Invocation{}, &opt.Given{Flag: &opt.Flag{Name: "flags"}, Value: list}); !handled || stop {
+			t.Errorf("%s: handled %v, exit code %d", list, handled, code)
 		}
-		if got := [2]bool{a.keeps(started), a.keeps(waiting)}; got != want {
+		if got := [2]bool{a.matches(started), a.matches(pending)}; got != want {
 			t.Errorf("--flags=%s matches [started, pending] = %v, want %v", list, got, want)
 		}
 	}

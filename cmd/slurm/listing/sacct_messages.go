@@ -15,22 +15,22 @@ import (
 )
 
 // checkConflicts rejects invalid combinations of options.
-func (o *acctOptions) checkTogether(in *cli.Invocation) (code int, stop bool) {
+func (o *sacctOptions) checkConflicts(in *cli.Invocation) (code int, stop bool) {
 	const script, environment = "job scripts", "job environment"
-	what := ""
+	requested := ""
 	if o.script {
-		what = script
+		requested = script
 	}
-	if o.envVar {
-		what = environment
+	if o.envVars {
+		requested = environment
 	}
 	switch {
-	case what != "" && len(o.query.Filter.Jobs) == 0:
-		return fatal(in, "When requesting %s you must also request specific jobs with the '-j' option.", what)
-	case o.script && o.envVar:
-		return fatal(in, "Options --batch-script and --env-vars are mutually exclusive")
-	case o.long && o.chosen:
-		return fatal(in, "Options -o(--format) and -l(--long) are mutually exclusive. Please remove one and retry.")
+	case requested != "" && len(o.query.Filter.Jobs) == 0:
+		return fatalf(in, "When requesting %s you must also request specific jobs with the '-j' option.", requested)
+	case o.script && o.envVars:
+		return fatalf(in, "Options --batch-script and --env-vars are mutually exclusive")
+	case o.long && o.formatGiven:
+		return fatalf(in, "Options -o(--format) and -l(--long) are mutually exclusive. Please remove one and retry.")
 	}
 	return 0, false
 }
@@ -38,20 +38,20 @@ func (o *acctOptions) checkTogether(in *cli.Invocation) (code int, stop bool) {
 // checkUnknownUsers rejects users that neither this host nor the accounting registry knows. The
 // registry is consulted because jobs outlive their users' logins, and users in an imported history
 // may never have had a login here.
-func (o *acctOptions) checkStrangers(in *cli.Invocation) int {
-	if len(o.strangers) == 0 {
+func (o *sacctOptions) checkUnknownUsers(in *cli.Invocation) int {
+	if len(o.unknownUsers) == 0 {
 		return 0
 	}
 	t, ok, code := in.FetchTable("user")
 	if !ok {
 		return code
 	}
-	at := cli.Column(t, "user")
+	col := cli.Column(t, "user")
 	known := map[string]bool{}
 	for _, r := range t.Rows {
-		known[r.Values[at]] = true
+		known[r.Values[col]] = true
 	}
-	for _, name := range o.strangers {
+	for _, name := range o.unknownUsers {
 		if !known[name] {
 			in.Errorf("Invalid user id: %s", name)
 			return 1
@@ -61,7 +61,7 @@ func (o *acctOptions) checkStrangers(in *cli.Invocation) int {
 }
 
 // checkQOS rejects unknown names in --qos and returns the exit code.
-func (o *acctOptions) checkQOS(in *cli.Invocation) int {
+func (o *sacctOptions) checkQOS(in *cli.Invocation) int {
 	if len(o.query.Filter.QOS) == 0 {
 		return 0
 	}
@@ -69,10 +69,10 @@ func (o *acctOptions) checkQOS(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	at := cli.Column(t, "name")
+	col := cli.Column(t, "name")
 	var known []string
 	for _, r := range t.Rows {
-		known = append(known, r.Values[at])
+		known = append(known, r.Values[col])
 	}
 	for _, name := range o.query.Filter.QOS {
 		if !slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, name) }) {
@@ -86,14 +86,14 @@ func (o *acctOptions) checkQOS(in *cli.Invocation) int {
 
 // isTransientState reports whether word names a state flag that exists only while a job is in the
 // queue and is not recorded in the job history.
-func unaccounted(word string) bool {
+func isTransientState(word string) bool {
 	var s slurm.JobStates
 	s.Add(word)
 	return s.States == 0 && s.Flags&^(job.Requeued|job.Resizing) != 0
 }
 
 // longStateName returns the full name for a job state or its abbreviation.
-func stateWord(word string) string {
+func longStateName(word string) string {
 	var s slurm.JobStates
 	s.Add(word)
 	for st := job.Pending; st <= job.OutOfMemory; st++ {
@@ -105,20 +105,20 @@ func stateWord(word string) string {
 }
 
 // printWindow prints the selected states and time window, for --verbose.
-func (o *acctOptions) sayWindow(in *cli.Invocation, from, to job.Time) {
+func (o *sacctOptions) printWindow(in *cli.Invocation, from, to job.Time) {
 	const layout = "Mon Jan 02 15:04:05 2006"
-	at := func(t job.Time) string { return time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(layout) }
-	begins, states := "Epoch 0", "Eligible"
+	formatTime := func(t job.Time) string { return time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(layout) }
+	start, states := "Epoch 0", "Eligible"
 	if from != 0 {
-		begins = at(from)
+		start = formatTime(from)
 	}
 	if len(o.states) > 0 {
 		states = strings.Join(o.states, ",")
 	}
-	fmt.Fprintf(in.Stderr, "sacct: Jobs %s in the time window from %s to %s\n", states, begins, at(to))
+	fmt.Fprintf(in.Stderr, "sacct: Jobs %s in the time window from %s to %s\n", states, start, formatTime(to))
 }
 
-func (o *acctOptions) printHelp(in *cli.Invocation) int {
+func (o *sacctOptions) printHelp(in *cli.Invocation) int {
 	switch o.help {
 	case "version":
 		return cli.PrintVersion(in)
@@ -159,8 +159,8 @@ func printColumns(in *cli.Invocation, words []string, columns, width int) {
 }
 
 // printScripts implements --batch-script and --env-vars.
-func (o *acctOptions) printScripts(in *cli.Invocation) int {
-	list, code := o.load(in)
+func (o *sacctOptions) printScripts(in *cli.Invocation) int {
+	list, code := o.fetchJobs(in)
 	if code != 0 {
 		return code
 	}
@@ -172,14 +172,14 @@ func (o *acctOptions) printScripts(in *cli.Invocation) int {
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		title := fmt.Sprintf("Batch Script for %s", format.AppendJobID(nil, r))
-		if o.envVar {
+		if o.envVars {
 			title = fmt.Sprintf("Environment used for %s (must be batch to display)", format.AppendJobID(nil, r))
 		}
 		if !o.noHeader {
 			fmt.Fprintf(in.Stdout, "%s\n%s\n", title, strings.Repeat("-", 80))
 		}
 		var reply api.ScriptReply
-		_, err := c.Ask(api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: r.ID}, Environment: o.envVar}, &reply)
+		_, err := c.Ask(api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: r.ID}, Environment: o.envVars}, &reply)
 		switch {
 		case err != nil:
 			fmt.Fprintln(in.Stdout, "NONE")
@@ -187,7 +187,7 @@ func (o *acctOptions) printScripts(in *cli.Invocation) int {
 				in.Errorf("job %s: %v", format.AppendJobID(nil, r), err)
 				code = 1
 			}
-		case o.envVar:
+		case o.envVars:
 			fmt.Fprint(in.Stdout, strings.ReplaceAll(string(reply.Data), "\x00", "\n"))
 		default:
 			in.Stdout.Write(reply.Data)

@@ -53,7 +53,7 @@ func Seff(in *cli.Invocation) int {
 		return in.LoadFailed("slurmdb_jobs_get", err)
 	}
 	for i := len(list.Jobs) - 1; i >= 0; i-- { // the latest attempt is last in the list
-		if r := &list.Jobs[i]; refers(&refs[0], r) {
+		if r := &list.Jobs[i]; matchesJob(&refs[0], r) {
 			in.Stdout.Write(format.AppendEfficiency(nil, r, list.Cluster, list.Now))
 			return 0
 		}

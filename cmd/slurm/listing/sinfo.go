@@ -16,37 +16,37 @@ import (
 
 // Built-in formats, from sinfo(1). A width of 0 fits the widest value.
 const (
-	sinfoDefault   = "partition:9 ,available:.5 ,time:.10 ,nodes:.6 ,statecompact:.6 ,nodelist:0"
-	sinfoLong      = "partition:9 ,available:.5 ,time:.10 ,size:.10 ,root:.4 ,oversubscribe:.8 ,groups:.10 ,nodes:.6 ,statelong:.11 ,reservation:.11 ,nodelist:0"
-	sinfoSummary   = "partition:9 ,available:.5 ,time:.10 ,nodeaiot:.16 ,nodelist:0"
-	sinfoNodes     = "nodelist:9 ,nodes:.6 ,partition:.9 ,statecompact:6"
-	sinfoNodesLong = "nodelist:9 ,nodes:.6 ,partition:.9 ,statelong:.11 ,cpus:4 ,socketcorethread:.8 ,memory:.6 ,disk:.8 ,weight:.6 ,features:.8 ,reason:20"
-	sinfoReasons   = "reason:20 ,user:9 ,timestamp:19 ,nodelist:0"
-	sinfoReasonsL  = "reason:20 ,userlong:12 ,timestamp:19 ,statecompact:6 ,nodelist:0"
+	sinfoDefault     = "partition:9 ,available:.5 ,time:.10 ,nodes:.6 ,statecompact:.6 ,nodelist:0"
+	sinfoLong        = "partition:9 ,available:.5 ,time:.10 ,size:.10 ,root:.4 ,oversubscribe:.8 ,groups:.10 ,nodes:.6 ,statelong:.11 ,reservation:.11 ,nodelist:0"
+	sinfoSummary     = "partition:9 ,available:.5 ,time:.10 ,nodeaiot:.16 ,nodelist:0"
+	sinfoNodes       = "nodelist:9 ,nodes:.6 ,partition:.9 ,statecompact:6"
+	sinfoNodesLong   = "nodelist:9 ,nodes:.6 ,partition:.9 ,statelong:.11 ,cpus:4 ,socketcorethread:.8 ,memory:.6 ,disk:.8 ,weight:.6 ,features:.8 ,reason:20"
+	sinfoReasons     = "reason:20 ,user:9 ,timestamp:19 ,nodelist:0"
+	sinfoReasonsLong = "reason:20 ,userlong:12 ,timestamp:19 ,statecompact:6 ,nodelist:0"
 )
 
 // sinfoOptions is the parsed command line of sinfo.
-type nodeOptions struct {
-	clusters         cli.ClusterChoice
-	format, long     string
-	sort             string
-	nodes            []string
-	partitions       []string
-	all              bool // include hidden partitions
-	future           bool // include nodes in state FUTURE
-	states           format.NodeStateSet
-	byNode           bool
-	longTable        bool
-	summary          bool
-	reasons          bool
-	reservations     bool
-	dead, responding bool
-	exact            bool
-	noHeader         bool
-	keepUnits        bool
-	json, yaml       bool
-	interval         time.Duration
-	help             string
+type sinfoOptions struct {
+	clusters          cli.ClusterChoice
+	format, fieldList string
+	sort              string
+	nodes             []string
+	partitions        []string
+	all               bool // include hidden partitions
+	future            bool // include nodes in state FUTURE
+	states            format.NodeStateSet
+	byNode            bool
+	longTable         bool
+	summary           bool
+	reasons           bool
+	reservations      bool
+	dead, responding  bool
+	exact             bool
+	noHeader          bool
+	keepUnits         bool
+	json, yaml        bool
+	interval          time.Duration
+	help              string
 }
 
 // SinfoFlags returns the options of sinfo(1).
@@ -95,12 +95,12 @@ func Sinfo(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	o := &nodeOptions{sort: in.Env("SINFO_SORT"), partitions: cli.Words(in.Env("SINFO_PARTITION"))}
+	o := &sinfoOptions{sort: in.Env("SINFO_SORT"), partitions: cli.Words(in.Env("SINFO_PARTITION"))}
 	_, o.all = in.Getenv("SINFO_ALL")
 	_, o.future = in.Getenv("SINFO_FUTURE")
 	o.clusters.FromEnv(in)
 	for i := range given {
-		if code, stop := o.take(in, &given[i]); stop {
+		if code, stop := o.applyOption(in, &given[i]); stop {
 			return code
 		}
 	}
@@ -121,7 +121,7 @@ func Sinfo(in *cli.Invocation) int {
 }
 
 // applyOption applies one option. If stop is true, the command must exit with code.
-func (o *nodeOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
+func (o *sinfoOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
 	v := g.Value
 	switch g.Flag.Name {
 	case "all":
@@ -135,17 +135,17 @@ func (o *nodeOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	case "exact":
 		o.exact = true
 	case "Format":
-		o.long = v
+		o.fieldList = v
 		o.format = ""
 	case "format":
 		o.format = v
-		o.long = ""
+		o.fieldList = ""
 	case "help", "usage", "version", "helpformat", "helpFormat", "helpstate":
 		o.help = g.Flag.Name
 	case "iterate":
 		n, err := strconv.Atoi(v)
 		if err != nil || n <= 0 {
-			return fail(in, "Error: invalid entry for --iterate=%s", v)
+			return failf(in, "Error: invalid entry for --iterate=%s", v)
 		}
 		o.interval = time.Duration(n) * time.Second
 	case "future":
@@ -164,7 +164,7 @@ func (o *nodeOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	case "nodes":
 		names, err := hostlist.Expand(v)
 		if err != nil {
-			return fail(in, "'%s' invalid entry for --nodes", v)
+			return failf(in, "'%s' invalid entry for --nodes", v)
 		}
 		o.nodes = names
 	case "noheader":
@@ -186,7 +186,7 @@ func (o *nodeOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop boo
 	return 0, false // --local, --federation and --verbose are ignored
 }
 
-func (o *nodeOptions) setStates(in *cli.Invocation, list string) (int, bool) {
+func (o *sinfoOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	o.states = format.NodeStateSet{All: strings.ContainsAny(list, "&+")}
 	if strings.EqualFold(list, "all") {
 		return 0, false
@@ -194,13 +194,13 @@ func (o *nodeOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	for _, w := range strings.FieldsFunc(list, func(r rune) bool { return strings.ContainsRune(",&+", r) }) {
 		if !o.states.Add(w) {
 			in.Errorf("Bad state string: \"%s\"", w)
-			return fail(in, "valid states: %s", format.NodeStateNames)
+			return failf(in, "valid states: %s", format.NodeStateNames)
 		}
 	}
 	return 0, false
 }
 
-func (o *nodeOptions) printHelp(in *cli.Invocation) int {
+func (o *sinfoOptions) printHelp(in *cli.Invocation) int {
 	f := format.NodeFields()
 	return printHelp(in, o.help, &helpTexts{
 		letters: format.HelpLetters(f),
@@ -212,10 +212,10 @@ func (o *nodeOptions) printHelp(in *cli.Invocation) int {
 
 // selectedFormat returns the format to use and whether it lists field names (-O) rather than
 // %-letters (-o).
-func (o *nodeOptions) formatText(in *cli.Invocation) (text string, names bool) {
+func (o *sinfoOptions) selectedFormat(in *cli.Invocation) (text string, names bool) {
 	switch {
-	case o.long != "":
-		return o.long, true
+	case o.fieldList != "":
+		return o.fieldList, true
 	case o.format != "":
 		return o.format, false
 	case o.summary:
@@ -225,7 +225,7 @@ func (o *nodeOptions) formatText(in *cli.Invocation) (text string, names bool) {
 	case o.byNode:
 		return sinfoNodes, true
 	case o.reasons && o.longTable:
-		return sinfoReasonsL, true
+		return sinfoReasonsLong, true
 	case o.reasons:
 		return sinfoReasons, true
 	}
@@ -239,7 +239,7 @@ func (o *nodeOptions) formatText(in *cli.Invocation) (text string, names bool) {
 }
 
 // list prints the listing once and returns the exit code.
-func (o *nodeOptions) list(in *cli.Invocation) int {
+func (o *sinfoOptions) list(in *cli.Invocation) int {
 	hasHeader := !o.noHeader && !o.json && !o.yaml
 	if hasHeader && (o.interval > 0 || o.longTable) {
 		in.Stdout.Write(append(in.Now().AppendFormat(nil, "Mon Jan 02 15:04:05 2006"), '\n'))
@@ -253,23 +253,23 @@ func (o *nodeOptions) list(in *cli.Invocation) int {
 	}
 	defer c.Close()
 	var list api.NodeList
-	if err := cli.Read(c, api.MethodNodes, &api.NodeQuery{WithUse: true, WithFrag: o.asksFragments(in)}, &list); err != nil {
+	if err := cli.Read(c, api.MethodNodes, &api.NodeQuery{WithUse: true, WithFrag: o.showsGresFrag(in)}, &list); err != nil {
 		return in.LoadFailed("slurm_load_partitions", err)
 	}
 	if !o.clusters.Check(in, list.Cluster) {
 		return 1
 	}
 	if o.json || o.yaml {
-		return o.structured(in, &list)
+		return o.printDocument(in, &list)
 	}
 	t := o.table(in)
-	lines := o.groups(in, &list, t)
+	lines := o.groupNodes(in, &list, t)
 	if bad, ok := format.SortGroups(lines, o.sort, o.byNode); !ok {
 		in.Errorf("Invalid sort specification: %c", bad)
 		return 1
 	}
 	x := in.Context(list.Now, list.Cluster, o.keepUnits)
-	o.widen(in, t, x, lines)
+	o.fitColumnWidths(in, t, x, lines)
 	var buf []byte
 	if !o.noHeader {
 		o.clusters.Head(in, list.Cluster)
@@ -284,13 +284,13 @@ func (o *nodeOptions) list(in *cli.Invocation) int {
 
 // showsGresFrag reports whether the format includes the GresFrag field, which requires the
 // controller to scan the job queue.
-func (o *nodeOptions) asksFragments(in *cli.Invocation) bool {
-	text, names := o.formatText(in)
+func (o *sinfoOptions) showsGresFrag(in *cli.Invocation) bool {
+	text, names := o.selectedFormat(in)
 	return names && strings.Contains(strings.ToLower(text), "gresfrag")
 }
 
-func (o *nodeOptions) table(in *cli.Invocation) *format.Table[format.NodeGroup] {
-	text, names := o.formatText(in)
+func (o *sinfoOptions) table(in *cli.Invocation) *format.Table[format.NodeGroup] {
+	text, names := o.selectedFormat(in)
 	var t format.Table[format.NodeGroup]
 	if names {
 		t = format.Names(text, format.NodeFields())
@@ -308,7 +308,7 @@ func (o *nodeOptions) table(in *cli.Invocation) *format.Table[format.NodeGroup] 
 }
 
 // groupNodes filters the nodes and groups them into output lines.
-func (o *nodeOptions) groups(in *cli.Invocation, list *api.NodeList, t *format.Table[format.NodeGroup]) []*format.NodeGroup {
+func (o *sinfoOptions) groupNodes(in *cli.Invocation, list *api.NodeList, t *format.Table[format.NodeGroup]) []*format.NodeGroup {
 	g := format.Grouping{ByNode: o.byNode, NoPartition: o.reasons, Exact: o.exact}
 	for i := range t.Columns {
 		if f := t.Columns[i].Field; f != nil {
@@ -325,14 +325,14 @@ func (o *nodeOptions) groups(in *cli.Invocation, list *api.NodeList, t *format.T
 		}
 		parts = append(parts, p)
 	}
-	chosen := map[string]bool{}
+	selected := map[string]bool{}
 	for _, n := range o.nodes {
-		chosen[n] = true
+		selected[n] = true
 	}
 	return g.Groups(parts, list.Nodes, func(n *api.NodeRecord) bool {
 		unresponsive := n.Flags&api.NodeNoResponse != 0
 		switch {
-		case len(chosen) > 0 && !chosen[n.Name],
+		case len(selected) > 0 && !selected[n.Name],
 			!o.future && n.Base == api.NodeFuture,
 			o.dead && !unresponsive,
 			o.responding && unresponsive,
@@ -346,8 +346,8 @@ func (o *nodeOptions) groups(in *cli.Invocation, list *api.NodeList, t *format.T
 
 // fitColumnWidths widens the partition and node list columns of the built-in formats to fit their
 // contents, as Slurm's sinfo does.
-func (o *nodeOptions) widen(in *cli.Invocation, t *format.Table[format.NodeGroup], x *format.Context, lines []*format.NodeGroup) {
-	if _, names := o.formatText(in); !names || o.long != "" {
+func (o *sinfoOptions) fitColumnWidths(in *cli.Invocation, t *format.Table[format.NodeGroup], x *format.Context, lines []*format.NodeGroup) {
+	if _, names := o.selectedFormat(in); !names || o.fieldList != "" {
 		return
 	}
 	for i := range t.Columns {
@@ -368,7 +368,7 @@ func (o *nodeOptions) widen(in *cli.Invocation, t *format.Table[format.NodeGroup
 }
 
 // listReservations implements --reservation.
-func (o *nodeOptions) listReservations(in *cli.Invocation) int {
+func (o *sinfoOptions) listReservations(in *cli.Invocation) int {
 	c, err := in.Connect()
 	if err != nil {
 		return in.LoadFailed("slurm_load_reservations", err)

@@ -9,15 +9,15 @@ import (
 )
 
 // Nodes in state FUTURE are listed only with --future.
-func TestFutureNodes(t *testing.T) {
+func TestSinfo_FutureNodes(t *testing.T) {
 	list := &api.NodeList{
 		Partitions: []api.PartitionRecord{{Name: "p", NodeNames: []string{"n1", "n2"}}},
 		Nodes:      []api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeFuture}},
 	}
 	for _, future := range []bool{false, true} {
-		o := &nodeOptions{byNode: true, future: future}
+		o := &sinfoOptions{byNode: true, future: future}
 		table := format.Letters("%N", format.NodeFields())
-		if n := len(o.groups(&cli.Invocation{UID: 1000}, list, &table)); n != 1 && !future || n != 2 && future {
+		if n := len(o.groupNodes(&cli.Invocation{UID: 1000}, list, &table)); n != 1 && !future || n != 2 && future {
 			t.Errorf("future %v: %d lines", future, n)
 		}
 	}

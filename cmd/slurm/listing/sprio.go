@@ -19,7 +19,7 @@ import (
 // PriorityColumn is one output column of sprio.
 type PrioColumn struct {
 	Letter byte // format letter for -o
-	head   string
+	header string
 	field  string // field name in the controller's table
 }
 
@@ -36,14 +36,14 @@ func PrioColumns() []PrioColumn {
 
 // value returns the column's text for row r, or "" if t lacks the field.
 func (c PrioColumn) value(t *api.Table, r api.TableRow) string {
-	at := cli.Column(t, c.field)
-	if at < 0 {
+	col := cli.Column(t, c.field)
+	if col < 0 {
 		return ""
 	}
 	if c.Letter != 'y' && c.Letter != 's' {
-		return r.Values[at]
+		return r.Values[col]
 	}
-	n, err := strconv.ParseUint(r.Values[at], 10, 64)
+	n, err := strconv.ParseUint(r.Values[col], 10, 64)
 	switch {
 	case err != nil:
 		return ""
@@ -55,10 +55,10 @@ func (c PrioColumn) value(t *api.Table, r api.TableRow) string {
 
 // Built-in formats of sprio.
 const (
-	prioWeights = "%.15i %9r %.10Y %.10S"
-	prioNorm    = "%.15i %9r %10y"
-	prioNormed  = "%.15i %9r %.8u %.8o %10y %10a %10b %10f %10j %10p %10n %10q %20t"
-	prioLong    = "%.15i %9r %.8u %.8o %.10Y %.10S %.10A %.10B %.10F %.10J %.10P %.10n %.10Q %.11N %.20T"
+	sprioWeighted       = "%.15i %9r %.10Y %.10S"
+	sprioNormalized     = "%.15i %9r %10y"
+	sprioLongNormalized = "%.15i %9r %.8u %.8o %10y %10a %10b %10f %10j %10p %10n %10q %20t"
+	sprioLong           = "%.15i %9r %.8u %.8o %.10Y %.10S %.10A %.10B %.10F %.10J %.10P %.10n %.10Q %.11N %.20T"
 )
 
 // SprioFlags returns the options of sprio(1).
@@ -89,16 +89,16 @@ func SprioFlags() []opt.Flag {
 }
 
 // sprioOptions is the parsed command line of sprio.
-type prioOptions struct {
+type sprioOptions struct {
 	clusters                      cli.ClusterChoice
 	format, sort                  string
 	jobs, users, partitions       []string
 	long, norm, weights, noHeader bool
-	jobsApart                     bool   // -j had no value, so the next argument may be the job list
+	jobsInNextArg                 bool   // -j had no value, so the next argument may be the job list
 	help                          string // name of the help option given, if any
 }
 
-func (o *prioOptions) take(g *opt.Given) {
+func (o *sprioOptions) applyOption(g *opt.Given) {
 	switch g.Flag.Name {
 	case "cluster", "clusters":
 		o.clusters.SetClusters(g.Value)
@@ -108,7 +108,7 @@ func (o *prioOptions) take(g *opt.Given) {
 		o.help = g.Flag.Name
 	case "jobs":
 		o.jobs = cli.Words(g.Value)
-		o.jobsApart = !g.HasValue
+		o.jobsInNextArg = !g.HasValue
 	case "long":
 		o.long = true
 	case "noheader":
@@ -132,12 +132,12 @@ func Sprio(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	o := &prioOptions{format: in.Env("SPRIO_FORMAT"), sort: "i"}
+	o := &sprioOptions{format: in.Env("SPRIO_FORMAT"), sort: "i"}
 	o.clusters.FromEnv(in)
 	for i := range given {
-		o.take(&given[i])
+		o.applyOption(&given[i])
 	}
-	if o.jobsApart && len(rest) > 0 {
+	if o.jobsInNextArg && len(rest) > 0 {
 		o.jobs = cli.Words(rest[0])
 		rest = rest[1:]
 	}
@@ -179,7 +179,7 @@ func Sprio(in *cli.Invocation) int {
 }
 
 // list prints the factor weights or the pending jobs and returns the exit code.
-func (o *prioOptions) list(in *cli.Invocation) int {
+func (o *sprioOptions) list(in *cli.Invocation) int {
 	weights, ok, code := in.FetchTable("weight")
 	if !ok {
 		return code
@@ -188,11 +188,11 @@ func (o *prioOptions) list(in *cli.Invocation) int {
 	switch {
 	case text != "":
 	case o.long && o.norm:
-		text = prioNormed
+		text = sprioLongNormalized
 	case o.long:
-		text = prioLong
+		text = sprioLong
 	default:
-		text = map[bool]string{false: prioWeights, true: prioNorm}[o.norm] + usedFactors(weights, o.norm)
+		text = map[bool]string{false: sprioWeighted, true: sprioNormalized}[o.norm] + weightedFactorFormat(weights, o.norm)
 		if len(o.users) > 0 {
 			text = strings.Replace(text, "%9r", "%9r %.8u", 1)
 		}
@@ -213,7 +213,7 @@ func (o *prioOptions) list(in *cli.Invocation) int {
 			return 0
 		}
 		cli.KeepRows(t, "jobid", o.jobs)
-		cli.KeepRows(t, "user", userNames(o.users))
+		cli.KeepRows(t, "user", resolveUserNames(o.users))
 		cli.KeepRows(t, "partition", o.partitions)
 		if bad, ok := sortPriorities(t, o.sort); !ok {
 			in.Errorf("Invalid sort specification: %c", bad)
@@ -224,7 +224,7 @@ func (o *prioOptions) list(in *cli.Invocation) int {
 }
 
 // resolveUserNames returns users with numeric IDs replaced by login names.
-func userNames(users []string) []string {
+func resolveUserNames(users []string) []string {
 	out := make([]string, len(users))
 	for i, u := range users {
 		out[i] = u
@@ -236,18 +236,18 @@ func userNames(users []string) []string {
 }
 
 // weightedFactorFormat returns the format string for the factors that have a nonzero weight.
-func usedFactors(weights *api.Table, norm bool) string {
+func weightedFactorFormat(weights *api.Table, norm bool) string {
 	var b strings.Builder
 	for _, f := range []struct{ field, plain, norm string }{
 		{"age", "A", "a"}, {"assoc", "B", "b"}, {"fairshare", "F", "f"}, {"jobsize", "J", "j"}, {"partitionprio", "P", "p"}, {"qos", "Q", "q"},
 	} {
-		at := cli.Column(weights, f.field)
-		if len(weights.Rows) == 0 || at < 0 || weights.Rows[0].Values[at] == "0" {
+		col := cli.Column(weights, f.field)
+		if len(weights.Rows) == 0 || col < 0 || weights.Rows[0].Values[col] == "0" {
 			continue
 		}
 		b.WriteString(map[bool]string{false: " %.10" + f.plain, true: " %10" + f.norm}[norm])
 	}
-	if at := cli.Column(weights, "tres"); len(weights.Rows) > 0 && at >= 0 && weights.Rows[0].Values[at] != "" {
+	if col := cli.Column(weights, "tres"); len(weights.Rows) > 0 && col >= 0 && weights.Rows[0].Values[col] != "" {
 		b.WriteString(map[bool]string{false: " %.20T", true: " %20t"}[norm])
 	}
 	return b.String()
@@ -259,15 +259,15 @@ func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 	keys := cli.Words(order)
 	for i := len(keys) - 1; i >= 0; i-- { // stable sorts, from the least significant key to the most
 		key := strings.TrimLeft(keys[i], "+-")
-		at := slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return key == string(c.Letter) })
-		if at < 0 {
+		col := slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return key == string(c.Letter) })
+		if col < 0 {
 			return (key + "?")[0], false
 		}
-		c := PrioColumns()[at]
-		down := strings.HasPrefix(keys[i], "-")
+		c := PrioColumns()[col]
+		descending := strings.HasPrefix(keys[i], "-")
 		slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int {
-			n := compareParts(c.value(t, a), c.value(t, b))
-			if down {
+			n := compareValues(c.value(t, a), c.value(t, b))
+			if descending {
 				return -n
 			}
 			return n
@@ -278,7 +278,7 @@ func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 
 // compareValues compares two column values: numerically if they are numbers or array task IDs such
 // as 12_3, otherwise as strings.
-func compareParts(a, b string) int {
+func compareValues(a, b string) int {
 	for {
 		x, restA, _ := strings.Cut(a, "_")
 		y, restB, _ := strings.Cut(b, "_")
@@ -322,11 +322,11 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		p.width, _ = strconv.Atoi(after[:digits])
 		p.width = min(p.width, 4096)
 		after = after[digits:]
-		at := -1
+		index := -1
 		if after != "" {
-			at = slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return c.Letter == after[0] })
+			index = slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return c.Letter == after[0] })
 		}
-		if at < 0 { // skip the unknown letter, as Slurm does
+		if index < 0 { // skip the unknown letter, as Slurm does
 			in.Errorf("Invalid job format specification: %.1s", after)
 			tail = before
 			rest = after[min(1, len(after)):]
@@ -335,11 +335,11 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		if !right {
 			p.width = -p.width
 		}
-		p.col = PrioColumns()[at]
+		p.col = PrioColumns()[index]
 		rest = after[1:]
 		pieces = append(pieces, p)
 	}
-	line := func(value func(PrioColumn) string) {
+	printLine := func(value func(PrioColumn) string) {
 		for _, p := range pieces {
 			v := value(p.col)
 			if w := max(p.width, -p.width); w > 0 && len(v) > w {
@@ -350,10 +350,10 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		fmt.Fprintln(in.Stdout, tail)
 	}
 	if !noHeader {
-		line(func(c PrioColumn) string { return c.head })
+		printLine(func(c PrioColumn) string { return c.header })
 	}
 	for _, r := range t.Rows {
-		line(func(c PrioColumn) string { return c.value(t, r) })
+		printLine(func(c PrioColumn) string { return c.value(t, r) })
 	}
 	return 0
 }

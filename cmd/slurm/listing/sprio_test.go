@@ -21,10 +21,10 @@ func TestPriorityFormat(t *testing.T) {
 	}
 	weights := &api.Table{Fields: []string{"age", "qos"}, Rows: []api.TableRow{{Values: []string{"0", "7"}}}}
 	heavy := &api.Table{Fields: []string{"qos", "tres"}, Rows: []api.TableRow{{Values: []string{"0", "cpu=1000"}}}}
-	if got := usedFactors(heavy, false) + usedFactors(heavy, true); got != " %.20T %20t" {
+	if got := weightedFactorFormat(heavy, false) + weightedFactorFormat(heavy, true); got != " %.20T %20t" {
 		t.Errorf("format for TRES weights: got %q", got)
 	}
-	if got := usedFactors(weights, false) + usedFactors(weights, true); got != " %.10Q %10q" {
+	if got := weightedFactorFormat(weights, false) + weightedFactorFormat(weights, true); got != " %.10Q %10q" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -29,35 +29,35 @@ const (
 )
 
 // squeueOptions is the parsed command line of squeue.
-type queueOptions struct {
-	clusters   cli.ClusterChoice
-	query      api.JobQuery
-	noJobs     bool // the last --jobs list was empty
-	noStates   bool // the last --states list was empty
-	noUser     bool // users were given, but none of them exists
-	format     string
-	long       string
-	sort       string
-	arrays     bool // one line per pending array task
-	noHeader   bool
-	longTable  bool
-	start      bool
-	steps      bool
-	priority   bool
-	keepUnits  bool
-	expand     bool // expand file name patterns
-	onlyState  bool
-	interval   time.Duration
-	json, yaml bool
-	help       string // name of the help option given, if any
-	over       int64  // --running-over in seconds; 0 if not given
-	under      int64  // --running-under in seconds; 0 if not given
-	formatSet  bool
-	jobsGiven  bool
+type squeueOptions struct {
+	clusters     cli.ClusterChoice
+	query        api.JobQuery
+	noJobs       bool // the last --jobs list was empty
+	noStates     bool // the last --states list was empty
+	noUser       bool // users were given, but none of them exists
+	format       string
+	fieldList    string
+	sort         string
+	arrays       bool // one line per pending array task
+	noHeader     bool
+	longTable    bool
+	start        bool
+	steps        bool
+	priority     bool
+	keepUnits    bool
+	expand       bool // expand file name patterns
+	onlyState    bool
+	interval     time.Duration
+	json, yaml   bool
+	help         string // name of the help option given, if any
+	runningOver  int64  // --running-over in seconds; 0 if not given
+	runningUnder int64  // --running-under in seconds; 0 if not given
+	formatSet    bool
+	jobsGiven    bool
 }
 
 // noteHiddenJobs describes how --all and --hide differ from Slurm.
-const hiddenJobs = "ignored: jobs in hidden partitions are always listed"
+const noteHiddenJobs = "ignored: jobs in hidden partitions are always listed"
 
 // SqueueFlags returns the options of squeue(1).
 func SqueueFlags() []opt.Flag {
@@ -65,7 +65,7 @@ func SqueueFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "account", Short: 'A', Arg: required, ArgName: "LIST", Help: "show only jobs of these accounts"},
 		{Name: "accounts", Short: 'A', Arg: required, ArgName: "LIST", Help: "same as --account"},
-		{Name: "all", Short: 'a', Note: hiddenJobs},
+		{Name: "all", Short: 'a', Note: noteHiddenJobs},
 		{Name: "array", Short: 'r', Help: "show each pending array task on its own line"},
 		{Name: "array-unique", Help: "same as --array"},
 		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
@@ -78,7 +78,7 @@ func SqueueFlags() []opt.Flag {
 		{Name: "helpformat", Help: "list the letters for --format"},
 		{Name: "helpFormat", Help: "list the fields for --Format"},
 		{Name: "helpstate", Help: "list the states for --states"},
-		{Name: "hide", Note: hiddenJobs},
+		{Name: "hide", Note: noteHiddenJobs},
 		{Name: "iterate", Short: 'i', Arg: required, ArgName: "SECONDS", Help: "repeat the listing at this interval"},
 		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs"},
 		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
@@ -122,14 +122,14 @@ func Squeue(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	o := &queueOptions{}
-	o.fromEnvironment(in)
+	o := &squeueOptions{}
+	o.applyEnvironment(in)
 	for i := range given {
-		if code, stop := o.take(in, &given[i]); stop {
+		if code, stop := o.applyOption(in, &given[i]); stop {
 			return code
 		}
 	}
-	if code, stop := o.finish(in, rest); stop {
+	if code, stop := o.applyDefaults(in, rest); stop {
 		return code
 	}
 	switch {
@@ -151,13 +151,13 @@ func Squeue(in *cli.Invocation) int {
 }
 
 // failf prints an error and returns exit code 1 and stop == true.
-func fail(in *cli.Invocation, format string, args ...any) (code int, stop bool) {
+func failf(in *cli.Invocation, format string, args ...any) (code int, stop bool) {
 	in.Errorf(format, args...)
 	return 1, true
 }
 
 // applyEnvironment sets the defaults from environment variables that options may override.
-func (o *queueOptions) fromEnvironment(in *cli.Invocation) {
+func (o *squeueOptions) applyEnvironment(in *cli.Invocation) {
 	_, o.arrays = in.Getenv("SQUEUE_ARRAY")
 	_, o.priority = in.Getenv("SQUEUE_PRIORITY")
 	o.sort = in.Env("SQUEUE_SORT")
@@ -165,7 +165,7 @@ func (o *queueOptions) fromEnvironment(in *cli.Invocation) {
 }
 
 // applyOption applies one option. If stop is true, the command must exit with code.
-func (o *queueOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
+func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
 	q := &o.query
 	v := g.Value
 	switch name := g.Flag.Name; name {
@@ -180,7 +180,7 @@ func (o *queueOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bo
 	case "iterate":
 		n, err := strconv.Atoi(v)
 		if err != nil || n <= 0 {
-			return fail(in, "--iterate=%s\n", v)
+			return failf(in, "--iterate=%s\n", v)
 		}
 		o.interval = time.Duration(n) * time.Second
 	case "jobs":
@@ -209,7 +209,7 @@ func (o *queueOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bo
 	case "node", "nodes", "nodelist":
 		names, err := hostlist.Expand(v)
 		if err != nil {
-			return fail(in, "'%s' invalid entry for --nodelist", v)
+			return failf(in, "'%s' invalid entry for --nodelist", v)
 		}
 		q.Nodes = names
 	case "noheader":
@@ -251,29 +251,29 @@ func (o *queueOptions) take(in *cli.Invocation, g *opt.Given) (code int, stop bo
 	return 0, false
 }
 
-func (o *queueOptions) setFormat(in *cli.Invocation, name, v string) (int, bool) {
+func (o *squeueOptions) setFormat(in *cli.Invocation, name, v string) (int, bool) {
 	if name == "format" {
-		if o.long != "" {
-			return fail(in, "-o (--format) is incompatible with -O (--Format)")
+		if o.fieldList != "" {
+			return failf(in, "-o (--format) is incompatible with -O (--Format)")
 		}
 		o.format = v
 	} else {
 		if o.format != "" {
-			return fail(in, "-O (--Format) is incompatible with -o (--format)")
+			return failf(in, "-O (--Format) is incompatible with -o (--format)")
 		}
-		o.long = v
+		o.fieldList = v
 	}
 	o.formatSet = true
 	return 0, false
 }
 
-func (o *queueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
+func (o *squeueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 	o.query.Jobs = nil
 	o.noJobs = list == "" // an empty shell variable must not select all jobs
 	for _, w := range cli.SplitRefs(list) {
 		refs, err := slurm.ParseJobRefs(w)
 		if err != nil {
-			return fail(in, "%v", err)
+			return failf(in, "%v", err)
 		}
 		for i := range refs {
 			if r := &refs[i]; !r.HasStep {
@@ -288,21 +288,21 @@ func (o *queueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 }
 
 // setSteps adds a list of JOB.STEP references to the query.
-func (o *queueOptions) setSteps(in *cli.Invocation, list string) (int, bool) {
+func (o *squeueOptions) setSteps(in *cli.Invocation, list string) (int, bool) {
 	for _, w := range cli.SplitRefs(list) {
 		refs, err := slurm.ParseJobRefs(w)
 		switch {
 		case !strings.Contains(w, "."):
-			return fail(in, "Invalid job_step id: %s.??", w)
+			return failf(in, "Invalid job_step id: %s.??", w)
 		case err != nil:
-			return fail(in, "Invalid job_step id: %s", w)
+			return failf(in, "Invalid job_step id: %s", w)
 		}
 		o.query.Jobs = append(o.query.Jobs, refs...)
 	}
 	return 0, false
 }
 
-func (o *queueOptions) setStates(in *cli.Invocation, list string) (int, bool) {
+func (o *squeueOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	o.noStates = list == ""
 	o.query.States = 0
 	o.query.Flags = 0
@@ -314,7 +314,7 @@ func (o *queueOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	for _, w := range cli.Words(list) {
 		if !set.Add(w) {
 			in.Errorf("Invalid job state specified: %s", w)
-			return fail(in, "Valid job states include: %s\n", slurm.JobStateWords)
+			return failf(in, "Valid job states include: %s\n", slurm.JobStateWords)
 		}
 	}
 	o.query.States = set.States
@@ -323,7 +323,7 @@ func (o *queueOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	return 0, false
 }
 
-func (o *queueOptions) setUsers(in *cli.Invocation, list string) {
+func (o *squeueOptions) setUsers(in *cli.Invocation, list string) {
 	o.query.Users = nil
 	o.query.NotUser = false
 	o.noUser = false
@@ -337,22 +337,22 @@ func (o *queueOptions) setUsers(in *cli.Invocation, list string) {
 	o.noUser = len(o.query.Users) == 0
 }
 
-func (o *queueOptions) setRunning(in *cli.Invocation, name, v string) (int, bool) {
+func (o *squeueOptions) setRunning(in *cli.Invocation, name, v string) (int, bool) {
 	s, err := slurm.ParseSeconds(v)
 	if err != nil || s <= 0 {
 		fmt.Fprintf(in.Stderr, "%s: fatal: Invalid time limit specification\n", in.Name)
 		return 1, true
 	}
 	if name == "running-over" {
-		o.over = s
+		o.runningOver = s
 	} else {
-		o.under = s
+		o.runningUnder = s
 	}
 	return 0, false
 }
 
 // hasAttributeFilter reports whether the options select anything but jobs by ID or state.
-func (o *queueOptions) hasAttributeFilter() bool {
+func (o *squeueOptions) hasAttributeFilter() bool {
 	q := &o.query
 	filters := len(q.Users) + len(q.Names) + len(q.Partitions) + len(q.Accounts) +
 		len(q.QOS) + len(q.Nodes) + len(q.Reservations) + len(q.Licenses)
@@ -361,7 +361,7 @@ func (o *queueOptions) hasAttributeFilter() bool {
 
 // applyDefaults validates the combination of options, consumes the remaining arguments and fills
 // in defaults.
-func (o *queueOptions) finish(in *cli.Invocation, rest []string) (int, bool) {
+func (o *squeueOptions) applyDefaults(in *cli.Invocation, rest []string) (int, bool) {
 	if o.longTable && o.format != "" {
 		fmt.Fprintf(in.Stderr, "%s: fatal: Options -o(--format) and -l(--long) are mutually exclusive. Please remove one and retry.\n", in.Name)
 		return 1, true
@@ -371,14 +371,14 @@ func (o *queueOptions) finish(in *cli.Invocation, rest []string) (int, bool) {
 		return 1, true
 	}
 	// The values of -j and -s may be separate arguments; that of -j comes first.
-	for _, apart := range []struct {
+	for _, option := range []struct {
 		given bool
 		set   func(*cli.Invocation, string) (int, bool)
 	}{{o.jobsGiven, o.setJobs}, {o.steps, o.setSteps}} {
-		if !apart.given || len(rest) == 0 {
+		if !option.given || len(rest) == 0 {
 			continue
 		}
-		if code, stop := apart.set(in, rest[0]); stop {
+		if code, stop := option.set(in, rest[0]); stop {
 			return code, stop
 		}
 		rest = rest[1:]
@@ -391,7 +391,7 @@ func (o *queueOptions) finish(in *cli.Invocation, rest []string) (int, bool) {
 	if !o.formatSet {
 		o.format = in.Env("SQUEUE_FORMAT")
 		if o.format == "" {
-			o.long = in.Env("SQUEUE_FORMAT2")
+			o.fieldList = in.Env("SQUEUE_FORMAT2")
 		}
 	}
 	q := &o.query
@@ -421,7 +421,7 @@ func (o *queueOptions) finish(in *cli.Invocation, rest []string) (int, bool) {
 	return 0, false
 }
 
-func (o *queueOptions) printHelp(in *cli.Invocation) int {
+func (o *squeueOptions) printHelp(in *cli.Invocation) int {
 	f := format.JobFields()
 	return printHelp(in, o.help, &helpTexts{
 		letters: format.HelpLetters(f),

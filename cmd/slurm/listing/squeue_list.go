@@ -15,10 +15,10 @@ import (
 )
 
 // table returns the output table for the requested format, or for the default one.
-func (o *queueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
+func (o *squeueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
 	fields := format.JobFields()
-	if o.long != "" {
-		t := format.Names(o.long, fields)
+	if o.fieldList != "" {
+		t := format.Names(o.fieldList, fields)
 		in.UnknownFields("job", t.Unknown)
 		return t
 	}
@@ -40,9 +40,9 @@ func (o *queueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
 }
 
 // list prints the listing once and returns the exit code.
-func (o *queueOptions) list(in *cli.Invocation) int {
+func (o *squeueOptions) list(in *cli.Invocation) int {
 	if o.json || o.yaml {
-		return o.structured(in)
+		return o.printDocument(in)
 	}
 	t := o.table(in)
 	o.query.Fields = api.JobFields(t.Needs())
@@ -52,20 +52,20 @@ func (o *queueOptions) list(in *cli.Invocation) int {
 	}
 	less, err := format.JobOrder(order)
 	if err != nil {
-		code, _ := fail(in, "%v", err)
+		code, _ := failf(in, "%v", err)
 		return code
 	}
 	o.query.Fields |= api.JobFields(less.Needs)
 	if o.priority {
 		o.query.Fields |= api.JobRanked
 	}
-	list, code := o.load(in)
+	list, code := o.fetchJobs(in)
 	if code != 0 {
 		return code
 	}
 	x := in.Context(list.Now, list.Cluster, o.keepUnits)
 	x.Expand = o.expand
-	jobs := o.choose(list, x)
+	jobs := o.selectRows(list, x)
 	less.Sort(jobs, x)
 	if !o.noHeader {
 		o.clusters.Head(in, list.Cluster)
@@ -89,8 +89,8 @@ func (o *queueOptions) list(in *cli.Invocation) int {
 }
 
 // fetchJobs fetches and decodes the jobs. A nonzero exit code means that an error was printed.
-func (o *queueOptions) load(in *cli.Invocation) (*api.JobList, int) {
-	chunks, code := o.ask(in)
+func (o *squeueOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
+	chunks, code := o.fetchChunks(in)
 	if code != 0 {
 		return nil, code
 	}
@@ -110,7 +110,7 @@ func (o *queueOptions) load(in *cli.Invocation) (*api.JobList, int) {
 
 // fetchChunks fetches the jobs and returns the response as one or more encoded api.JobList
 // messages.
-func (o *queueOptions) ask(in *cli.Invocation) ([][]byte, int) {
+func (o *squeueOptions) fetchChunks(in *cli.Invocation) ([][]byte, int) {
 	if o.noUser || o.noJobs || o.noStates {
 		return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0
 	}
@@ -138,7 +138,7 @@ func (o *queueOptions) ask(in *cli.Invocation) ([][]byte, int) {
 }
 
 // selectsStep reports whether --steps names the step. It is true if no steps were named.
-func (o *queueOptions) namesStep(r *api.JobRecord, id job.StepID) bool {
+func (o *squeueOptions) selectsStep(r *api.JobRecord, id job.StepID) bool {
 	named := false
 	for i := range o.query.Jobs {
 		ref := &o.query.Jobs[i]
@@ -153,13 +153,13 @@ func (o *queueOptions) namesStep(r *api.JobRecord, id job.StepID) bool {
 
 // selectRows applies the client-side filters on run time, and splits or joins arrays and
 // multi-partition jobs into one record per output line.
-func (o *queueOptions) choose(list *api.JobList, x *format.Context) []*api.JobRecord {
+func (o *squeueOptions) selectRows(list *api.JobList, x *format.Context) []*api.JobRecord {
 	jobs := make([]*api.JobRecord, 0, len(list.Jobs))
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		run := format.RunSeconds(r, x.Now)
-		tooShort := o.over > 0 && run <= o.over
-		notUnder := o.under > 0 && (run >= o.under || r.State != job.Running)
+		tooShort := o.runningOver > 0 && run <= o.runningOver
+		notUnder := o.runningUnder > 0 && (run >= o.runningUnder || r.State != job.Running)
 		if tooShort || notUnder {
 			continue
 		}
@@ -177,39 +177,39 @@ func (o *queueOptions) choose(list *api.JobList, x *format.Context) []*api.JobRe
 }
 
 // listSteps implements --steps: it lists running steps, sorted by partition and ID.
-func (o *queueOptions) listSteps(in *cli.Invocation) int {
+func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 	fields := format.StepFields()
 	f := o.format
 	if f == "" {
 		f = squeueSteps
 	}
 	t := format.Letters(f, fields)
-	if o.long != "" {
-		t = format.Names(o.long, fields)
+	if o.fieldList != "" {
+		t = format.Names(o.fieldList, fields)
 	}
 	in.UnknownFields("job step", t.Unknown)
 	order, err := format.JobOrder("P,i")
 	if err != nil {
-		code, _ := fail(in, "%v", err)
+		code, _ := failf(in, "%v", err)
 		return code
 	}
 	o.query.Fields = api.JobSteps | api.JobAllocated | api.JobRequest | api.JobEnding
 	o.query.States = 1<<job.Running | 1<<job.Suspended
 	o.query.Flags = 0
 	o.query.AnyState = false
-	list, code := o.load(in)
+	list, code := o.fetchJobs(in)
 	if code != 0 {
 		return code
 	}
 	x := in.Context(list.Now, list.Cluster, o.keepUnits)
-	jobs := o.choose(list, x)
+	jobs := o.selectRows(list, x)
 	order.Sort(jobs, x)
 	if o.json || o.yaml {
-		chosen := &api.JobList{Now: list.Now, Cluster: list.Cluster}
+		selected := &api.JobList{Now: list.Now, Cluster: list.Cluster}
 		for _, r := range jobs {
-			chosen.Jobs = append(chosen.Jobs, *r)
+			selected.Jobs = append(selected.Jobs, *r)
 		}
-		return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Steps(w, chosen, func(*job.Step) bool { return true }) })
+		return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Steps(w, selected, func(*job.Step) bool { return true }) })
 	}
 	var buf []byte
 	if !o.noHeader {
@@ -219,7 +219,7 @@ func (o *queueOptions) listSteps(in *cli.Invocation) int {
 		steps := slices.Clone(format.Steps(r))
 		slices.SortFunc(steps, func(a, b job.Step) int { return cmp.Compare(a.ID, b.ID) }) // the batch step sorts last
 		for _, s := range steps {
-			if s.End == 0 && o.namesStep(r, s.ID) {
+			if s.End == 0 && o.selectsStep(r, s.ID) {
 				buf = t.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s})
 			}
 		}

@@ -45,7 +45,7 @@ func SstatFlags() []opt.Flag {
 }
 
 // sstatOptions is the parsed command line of sstat.
-type statOptions struct {
+type sstatOptions struct {
 	jobs                     string
 	noHeader, all, keepUnits bool
 }
@@ -58,7 +58,7 @@ func Sstat(in *cli.Invocation) int {
 	}
 	table := format.AcctTable{Delimiter: "|"}
 	fields := sstatDefault
-	o := statOptions{jobs: strings.Join(rest, ",")}
+	o := sstatOptions{jobs: strings.Join(rest, ",")}
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "format", "fields":
@@ -99,17 +99,17 @@ func Sstat(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	return statSteps(in, &table, &o)
+	return printStepUsage(in, &table, &o)
 }
 
 // printStepUsage prints the usage of the selected running steps. For a job named without a step it
 // prints the step that started first, or all steps with --allsteps.
-func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int {
+func printStepUsage(in *cli.Invocation, table *format.AcctTable, o *sstatOptions) int {
 	q := &api.JobQuery{Fields: api.JobAll &^ api.JobPlanned, AnyState: true}
 	for _, word := range strings.Split(o.jobs, ",") {
 		refs, err := slurm.ParseJobRefs(word)
 		if err != nil {
-			code, _ := fatal(in, "Bad job/step specified: %s", word)
+			code, _ := fatalf(in, "Bad job/step specified: %s", word)
 			return code
 		}
 		q.Jobs = append(q.Jobs, refs...)
@@ -129,16 +129,16 @@ func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int 
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		for _, s := range format.Steps(r) {
-			if !s.Active() || !wantsStep(q.Jobs, r, s.ID, o.all) {
+			if !s.Active() || !isStepSelected(q.Jobs, r, s.ID, o.all) {
 				continue
 			}
-			buf = table.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s, Tasks: liveUse(in, r, &s)})
+			buf = table.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s, Tasks: fetchStepUsage(in, r, &s)})
 			for n := range q.Jobs {
-				if ref := &q.Jobs[n]; refers(ref, r) && (!ref.HasStep || ref.Step == s.ID) {
+				if ref := &q.Jobs[n]; matchesJob(ref, r) && (!ref.HasStep || ref.Step == s.ID) {
 					shown[n] = true
 				}
 			}
-			if !o.all && !namesStep(q.Jobs, r) {
+			if !o.all && !hasStepRef(q.Jobs, r) {
 				break
 			}
 		}
@@ -146,16 +146,16 @@ func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int 
 	in.Stdout.Write(buf)
 	for n := range q.Jobs {
 		if !shown[n] {
-			in.Errorf("%s", noStep(&q.Jobs[n], list.Jobs)) // Slurm exits with 0 here as well
+			in.Errorf("%s", noStepMessage(&q.Jobs[n], list.Jobs)) // Slurm exits with 0 here as well
 		}
 	}
 	return 0
 }
 
 // noStepMessage returns Slurm's message for a reference that matches no running step.
-func noStep(ref *api.JobRef, jobs []api.JobRecord) string {
+func noStepMessage(ref *api.JobRef, jobs []api.JobRecord) string {
 	switch {
-	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return refers(ref, &r) }):
+	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return matchesJob(ref, &r) }):
 		return fmt.Sprintf("couldn't get steps for JobId=%d", ref.ID)
 	case ref.HasStep:
 		return fmt.Sprintf("StepId=%d.%s not found running.", ref.ID, slurm.StepName(ref.Step))
@@ -165,7 +165,7 @@ func noStep(ref *api.JobRef, jobs []api.JobRecord) string {
 
 // fetchStepUsage asks the nodes for the current usage of a running step. It returns nil if they do
 // not respond.
-func liveUse(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse {
+func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse {
 	client, err := in.Connect()
 	if err != nil {
 		return nil
@@ -200,9 +200,9 @@ func liveUse(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse
 
 // isStepSelected reports whether refs select the step. A reference without a step selects regular
 // steps, and with all also special steps such as batch.
-func wantsStep(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) bool {
+func isStepSelected(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) bool {
 	for i := range refs {
-		if !refers(&refs[i], r) {
+		if !matchesJob(&refs[i], r) {
 			continue
 		}
 		switch {
@@ -216,9 +216,9 @@ func wantsStep(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) boo
 }
 
 // hasStepRef reports whether refs name a specific step of the job.
-func namesStep(refs []api.JobRef, r *api.JobRecord) bool {
+func hasStepRef(refs []api.JobRef, r *api.JobRecord) bool {
 	for i := range refs {
-		if refs[i].HasStep && refers(&refs[i], r) {
+		if refs[i].HasStep && matchesJob(&refs[i], r) {
 			return true
 		}
 	}

@@ -42,25 +42,25 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 	}
 	var reply api.SubmitReply
 	if _, err := c.Client.Ask(api.MethodAllocate, request, &reply); err != nil {
-		return nil, c.allocationRefused(err)
+		return nil, c.reportAllocationError(err)
 	}
 	if len(reply.Jobs) == 0 {
 		in.Errorf("Unable to allocate resources: the controller returned no job ID")
 		return nil, 1
 	}
-	c.told = reply.Messages
+	c.messages = reply.Messages
 	for _, m := range reply.Messages {
 		if !request.AtOnce { // with AtOnce, the reason is reported as the error instead
 			fmt.Fprintf(in.Stderr, "%s: %s\n", in.Name, m)
 		}
 	}
 	id := reply.Jobs[0]
-	if code, ok := c.await(id); !ok {
+	if code, ok := c.waitForStart(id); !ok {
 		return nil, code
 	}
 	a := &Allocation{ID: id, cluster: reply.Cluster}
 	for _, id := range reply.Jobs {
-		r, err := c.lookUp(id)
+		r, err := c.lookupAllocation(id)
 		if err != nil {
 			in.Errorf("Unable to look up job %d: %v", id, err)
 			return nil, 1
@@ -73,7 +73,7 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 
 // runTestOnly implements --test-only: it prints when and where the job could start, without
 // allocating anything.
-func (c *StepCommand) test() int {
+func (c *StepCommand) runTestOnly() int {
 	in := c.In
 	request, err := c.allocationRequest()
 	if err == nil {
@@ -88,15 +88,15 @@ func (c *StepCommand) test() int {
 	request.Script = []byte("#!/bin/sh\n")
 	s := &submit.Submission{In: in}
 	for i := range request.Jobs { // test each component separately, as Slurm does
-		one := *request
-		one.Jobs = request.Jobs[i : i+1]
+		single := *request
+		single.Jobs = request.Jobs[i : i+1]
 		var reply api.SubmitReply
-		if _, err := c.Client.Ask(api.MethodSubmit, &one, &reply); err != nil {
+		if _, err := c.Client.Ask(api.MethodSubmit, &single, &reply); err != nil {
 			return s.Refused(err, true)
 		}
-		if !c.o.Client.Quiet {
+		if !c.opts.Client.Quiet {
 			s.Notes(&reply)
-			s.CouldStart(&one, &reply)
+			s.CouldStart(&single, &reply)
 		}
 	}
 	return 0
@@ -104,18 +104,18 @@ func (c *StepCommand) test() int {
 
 // testPendingJob implements --test-only with --jobid: it prints when and where a pending job could
 // start.
-func (c *StepCommand) testJob() int {
+func (c *StepCommand) testPendingJob() int {
 	in := c.In
 	id, err := c.currentJob()
 	if err == nil {
 		err = c.connect()
 	}
 	if err != nil {
-		return fatal(in, "%v", err)
+		return fatalf(in, "%v", err)
 	}
 	defer c.Client.Close()
 	s := &submit.Submission{In: in}
-	r, err := c.find(api.JobRef{ID: id})
+	r, err := c.lookupJob(api.JobRef{ID: id})
 	switch {
 	case err != nil:
 		return s.Refused(&api.Error{Text: slurm.TextNoSuchJob}, true)
@@ -134,7 +134,7 @@ func (c *StepCommand) testJob() int {
 		reply.Messages = nil
 	}
 	reply.Test.Job = id
-	if !c.o.Client.Quiet {
+	if !c.opts.Client.Quiet {
 		s.Notes(&reply)
 		s.CouldStart(request, &reply)
 	}
@@ -147,19 +147,19 @@ func (c *StepCommand) allocationRequest() (*api.SubmitRequest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("get host name: %w", err)
 	}
-	out := &api.SubmitRequest{Keep: c.o.Step.NoShell, AtOnce: c.o.Step.Immediate == 0 || c.o.Step.Immediate == 1}
-	for _, one := range c.components() {
-		if one.o.Job.Name == "" {
-			one.o.Job.Name = c.o.Job.Name
+	out := &api.SubmitRequest{Keep: c.opts.Step.NoShell, AtOnce: c.opts.Step.Immediate == 0 || c.opts.Step.Immediate == 1}
+	for _, component := range c.components() {
+		if component.opts.Job.Name == "" {
+			component.opts.Job.Name = c.opts.Job.Name
 		}
-		out.Jobs = append(out.Jobs, one.submitJob(host))
+		out.Jobs = append(out.Jobs, component.componentJob(host))
 	}
 	return out, nil
 }
 
 // componentJob builds the job for this component, submitted from host.
-func (c *StepCommand) submitJob(host string) api.SubmitJob {
-	o := c.o
+func (c *StepCommand) componentJob(host string) api.SubmitJob {
+	o := c.opts
 	r := &o.Job
 	if r.Name == "" {
 		r.Name = "interactive"
@@ -172,7 +172,7 @@ func (c *StepCommand) submitJob(host string) api.SubmitJob {
 	if q.Batch.WorkDir == "" {
 		q.Batch.WorkDir = c.In.Dir
 	}
-	if len(c.args) > 0 && !c.o.Step.NoShell {
+	if len(c.args) > 0 && !c.opts.Step.NoShell {
 		q.Batch.Command = c.args[0]
 	}
 	q.SubmitLine = submit.SubmitLine(c.In.Name, c.In.Args)
@@ -185,7 +185,7 @@ func (c *StepCommand) submitJob(host string) api.SubmitJob {
 }
 
 // reportAllocationError prints why the allocation was rejected and returns the exit code.
-func (c *StepCommand) allocationRefused(err error) int {
+func (c *StepCommand) reportAllocationError(err error) int {
 	var e *api.Error
 	if !errors.As(err, &e) {
 		c.In.Errorf("Unable to allocate resources: %v", err)
@@ -198,7 +198,7 @@ func (c *StepCommand) allocationRefused(err error) int {
 	if last := lines[len(lines)-1]; strings.HasPrefix(last, "Invalid generic resource") || strings.HasPrefix(last, "'") {
 		c.In.Errorf("%s", last)
 	} else {
-		c.In.Errorf("%s: %s", c.refusal(), last)
+		c.In.Errorf("%s: %s", c.rejectionPrefix(), last)
 	}
 	if e.Hint != "" {
 		fmt.Fprintf(c.In.Stderr, "%s: %s\n", c.In.Name, e.Hint)
@@ -208,7 +208,7 @@ func (c *StepCommand) allocationRefused(err error) int {
 
 // rejectionPrefix returns the start of Slurm's message for a rejected job, which differs between
 // salloc and srun.
-func (c *StepCommand) refusal() string {
+func (c *StepCommand) rejectionPrefix() string {
 	if c.In.Name == "salloc" {
 		return "Job submit/allocate failed"
 	}
@@ -216,7 +216,7 @@ func (c *StepCommand) refusal() string {
 }
 
 // readyResult is the outcome of waiting for a job to start.
-type granted struct {
+type readyResult struct {
 	reply api.ReadyReply
 	err   error
 }
@@ -224,51 +224,51 @@ type granted struct {
 // waitForStart waits until the job starts, --immediate expires or a signal arrives. Like Slurm, it
 // prints that the job is queued if that takes more than a second. If the job did not start, it
 // returns an exit code and false.
-func (c *StepCommand) await(id job.ID) (int, bool) {
+func (c *StepCommand) waitForStart(id job.ID) (int, bool) {
 	in := c.In
-	done := make(chan granted, 1)
+	done := make(chan readyResult, 1)
 	client := c.Client
 	go func() {
-		var g granted
-		_, g.err = client.Ask(api.MethodReady, &api.ReadyRequest{Job: id}, &g.reply)
-		done <- g
+		var result readyResult
+		_, result.err = client.Ask(api.MethodReady, &api.ReadyRequest{Job: id}, &result.reply)
+		done <- result
 	}()
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	queued := time.After(time.Second)
 	var limit <-chan time.Time
-	if s := c.o.Step.Immediate; s >= 0 {
+	if s := c.opts.Step.Immediate; s >= 0 {
 		limit = time.After(max(time.Second, time.Duration(s)*time.Second))
 		if s <= 1 {
 			queued = nil
 		}
 	}
-	said := false
-	if c.o.Hold {
-		c.note("Job is in held state, pending scheduler release")
-		c.queued(id)
-		said = true
+	announced := false
+	if c.opts.Hold {
+		c.infof("Job is in held state, pending scheduler release")
+		c.reportQueued(id)
+		announced = true
 		queued = nil
 	}
 	for {
 		select {
-		case g := <-done:
-			return c.started(id, g, said)
+		case result := <-done:
+			return c.reportStart(id, result, announced)
 		case <-queued:
-			if r := c.holds(id); r != nil {
-				if text := refusalOf(r); text != "" && !slices.Contains(c.told, text) {
-					c.note("%s", text)
+			if r := c.fetchPendingJob(id); r != nil {
+				if text := pendingMessage(r); text != "" && !slices.Contains(c.messages, text) {
+					c.infof("%s", text)
 				}
 			}
-			c.queued(id)
-			said = true
+			c.reportQueued(id)
+			announced = true
 		case <-limit:
-			return c.impossible(id), false
+			return c.failImmediate(id), false
 		case <-signals:
 			c.revoke(id)
 			if in.Name == "salloc" {
-				c.note("Job aborted due to signal")
+				c.infof("Job aborted due to signal")
 				fmt.Fprintf(in.Stderr, "salloc: Job allocation %d has been revoked.\n", id)
 			} else {
 				fmt.Fprintf(in.Stderr, "srun: Force Terminated JobId=%d\nsrun: Job allocation %d has been revoked\n", id, id)
@@ -280,44 +280,44 @@ func (c *StepCommand) await(id job.ID) (int, bool) {
 
 // reportStart prints the outcome of waiting. If there is no allocation, it returns an exit code
 // and false. announced is whether the job was reported as queued.
-func (c *StepCommand) started(id job.ID, g granted, said bool) (int, bool) {
+func (c *StepCommand) reportStart(id job.ID, result readyResult, announced bool) (int, bool) {
 	in := c.In
 	switch {
-	case g.err != nil:
-		in.Errorf("Unable to allocate resources: %v", g.err)
+	case result.err != nil:
+		in.Errorf("Unable to allocate resources: %v", result.err)
 		return 1, false
-	case !g.reply.Known || g.reply.State.Ended():
-		if g.reply.Detail != "" {
-			in.Errorf("%s", g.reply.Detail)
-		} else if g.reply.State == job.Deadline {
+	case !result.reply.Known || result.reply.State.Ended():
+		if result.reply.Detail != "" {
+			in.Errorf("%s", result.reply.Detail)
+		} else if result.reply.State == job.Deadline {
 			in.Errorf("job %d can no longer finish before its deadline; give a later --deadline, or a shorter --time or --time-min", id)
 		}
 		if in.Name == "salloc" {
-			c.note("Job allocation %d has been revoked.", id)
+			c.infof("Job allocation %d has been revoked.", id)
 		}
-		if g.reply.State == job.Cancelled {
-			c.note("Job has been cancelled")
+		if result.reply.State == job.Cancelled {
+			c.infof("Job has been cancelled")
 		}
-		in.Errorf("%s: Job/step already completing or completed", c.refusal())
+		in.Errorf("%s: Job/step already completing or completed", c.rejectionPrefix())
 		return in.Failure(), false
 	}
-	if said {
-		c.note("job %d has been allocated resources", id)
+	if announced {
+		c.infof("job %d has been allocated resources", id)
 	}
 	return 0, true
 }
 
 // reportQueued prints that the job is waiting for resources.
-func (c *StepCommand) queued(id job.ID) {
+func (c *StepCommand) reportQueued(id job.ID) {
 	if c.In.Name == "salloc" {
-		c.note("Pending job allocation %d", id)
+		c.infof("Pending job allocation %d", id)
 	}
-	c.note("job %d queued and waiting for resources", id)
+	c.infof("job %d queued and waiting for resources", id)
 }
 
 // infof prints a progress message to standard error, unless --quiet was given.
-func (c *StepCommand) note(text string, args ...any) {
-	if !c.o.Client.Quiet {
+func (c *StepCommand) infof(text string, args ...any) {
+	if !c.opts.Client.Quiet {
 		fmt.Fprintf(c.In.Stderr, c.In.Name+": "+text+"\n", args...)
 	}
 }
@@ -330,21 +330,21 @@ func (c *StepCommand) revoke(id job.ID) {
 	}
 	defer client.Close()
 	var reply api.ChangeReply
-	if _, err := client.Ask(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &reply); err != nil && !alreadyEnded(err) {
+	if _, err := client.Ask(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &reply); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", id, err)
 	}
 }
 
 // lookupAllocation returns the record of a job that has an allocation. The read reflects all
 // earlier writes.
-func (c *StepCommand) lookUp(id job.ID) (*api.JobRecord, error) {
+func (c *StepCommand) lookupAllocation(id job.ID) (*api.JobRecord, error) {
 	return c.LookUpRef(api.JobRef{ID: id})
 }
 
 // LookupAllocationByRef returns the record of a job, array task or heterogeneous job component,
 // and fails if it has no allocation.
 func (c *StepCommand) LookUpRef(ref api.JobRef) (*api.JobRecord, error) {
-	r, err := c.find(ref)
+	r, err := c.lookupJob(ref)
 	if err == nil && r.Alloc == nil {
 		return nil, fmt.Errorf("job %d has no allocation", ref.ID)
 	}
@@ -352,7 +352,7 @@ func (c *StepCommand) LookUpRef(ref api.JobRef) (*api.JobRecord, error) {
 }
 
 // lookupJob returns the record of a job in any state.
-func (c *StepCommand) find(ref api.JobRef) (*api.JobRecord, error) {
+func (c *StepCommand) lookupJob(ref api.JobRef) (*api.JobRecord, error) {
 	q := &api.JobQuery{Jobs: []api.JobRef{ref}, Fields: api.JobRequest | api.JobAllocated | api.JobPlanned, AnyState: true}
 	call := api.Call{Method: api.MethodJobs, Body: wire.Encode(nil, q), Read: api.ReadLinearizable}
 	chunks, _, err := c.Client.All(&call)

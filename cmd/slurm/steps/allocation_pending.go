@@ -16,7 +16,7 @@ const textBusy = "Requested nodes are busy"
 
 // fetchPendingJob returns the job's record, for its pending reason, or nil if it cannot be
 // fetched.
-func (c *StepCommand) holds(id job.ID) *api.JobRecord {
+func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
 	client, err := c.In.Connect() // c.Client is busy waiting for the start
 	if err != nil {
 		return nil
@@ -42,7 +42,7 @@ func (c *StepCommand) holds(id job.ID) *api.JobRecord {
 
 // pendingMessage returns Slurm's message for a job's pending reason, or "" if Slurm only reports
 // that the job is queued.
-func refusalOf(r *api.JobRecord) string {
+func pendingMessage(r *api.JobRecord) string {
 	switch r.Reason {
 	case job.ReasonLicenses:
 		return "Licenses currently unavailable"
@@ -60,9 +60,9 @@ func refusalOf(r *api.JobRecord) string {
 }
 
 // immediateMessage returns Slurm's error for a job that could not start at once with --immediate.
-func refusalAtOnce(r *api.JobRecord) string {
+func immediateMessage(r *api.JobRecord) string {
 	word := r.Reason.String()
-	switch text := refusalOf(r); {
+	switch text := pendingMessage(r); {
 	case text != "":
 		return text
 	case r.Reason == job.ReasonBeginTime, r.Reason == job.ReasonDependency:
@@ -75,22 +75,22 @@ func refusalAtOnce(r *api.JobRecord) string {
 
 // failImmediate revokes an allocation that was not granted within the time of --immediate, prints
 // the reason and returns the exit code.
-func (c *StepCommand) impossible(id job.ID) int {
-	text, doing := textBusy, "Unable to allocate resources"
-	switch r := c.holds(id); {
-	case c.o.Step.Immediate > 1 && c.In.Name == "salloc":
+func (c *StepCommand) failImmediate(id job.ID) int {
+	text, prefix := textBusy, "Unable to allocate resources"
+	switch r := c.fetchPendingJob(id); {
+	case c.opts.Step.Immediate > 1 && c.In.Name == "salloc":
 		text = "Connection timed out"
-	case c.o.Step.Immediate > 1 || r == nil:
+	case c.opts.Step.Immediate > 1 || r == nil:
 	default:
-		text = refusalAtOnce(r)
+		text = immediateMessage(r)
 		if text != textBusy {
-			doing = c.refusal()
+			prefix = c.rejectionPrefix()
 		}
 	}
 	c.revoke(id)
-	c.In.Errorf("%s: %s", doing, text)
+	c.In.Errorf("%s: %s", prefix, text)
 	if c.In.Name == "salloc" {
-		c.note("Job allocation %d has been revoked.", id)
+		c.infof("Job allocation %d has been revoked.", id)
 	}
 	return c.In.ImmediateFailure()
 }

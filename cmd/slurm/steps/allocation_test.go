@@ -11,13 +11,13 @@ import (
 )
 
 // If a job misses its deadline while pending, the error names the deadline as the cause.
-func TestAMissedDeadlineIsNamed(t *testing.T) {
-	var said strings.Builder
-	c := &StepCommand{In: &cli.Invocation{Name: "srun", Stderr: &said, Getenv: os.LookupEnv}, o: &opt.Options{}}
-	var g granted
+func TestReportStart_NamesMissedDeadline(t *testing.T) {
+	var stderr strings.Builder
+	c := &StepCommand{In: &cli.Invocation{Name: "srun", Stderr: &stderr, Getenv: os.LookupEnv}, opts: &opt.Options{}}
+	var g readyResult
 	g.reply.Known = true
 	g.reply.State = job.Deadline
-	if _, ok := c.started(7, g, true); ok || !strings.Contains(said.String(), "--deadline") {
-		t.Errorf("reportStart() = %v with stderr %q, want false and a mention of --deadline", ok, said.String())
+	if _, ok := c.reportStart(7, g, true); ok || !strings.Contains(stderr.String(), "--deadline") {
+		t.Errorf("reportStart() = %v with stderr %q, want false and a mention of --deadline", ok, stderr.String())
 	}
 }

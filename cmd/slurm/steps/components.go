@@ -16,17 +16,17 @@ import (
 // further heterogeneous job components after each ":" (see srun(1)). Options that are not
 // per-component carry over to later components. For an invalid option value it returns the
 // affected component along with the error.
-func readComponents(in *cli.Invocation, p opt.Program) (*StepCommand, error) {
-	input := &opt.Input{Program: p, Now: in.Now(), Dir: in.Dir, UID: in.UID, InJob: jobOfEnvironment(in) != "", ReadFile: os.ReadFile}
+func parseStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, error) {
+	input := &opt.Input{Program: p, Now: in.Now(), Dir: in.Dir, UID: in.UID, InJob: jobIDFromEnv(in) != "", ReadFile: os.ReadFile}
 	var first *StepCommand
 	err := in.WithSite(input, func() (err error) {
-		first, err = readWords(in, input)
+		first, err = parseComponents(in, input)
 		return err
 	})
 	return first, err
 }
 
-func readWords(in *cli.Invocation, input *opt.Input) (*StepCommand, error) {
+func parseComponents(in *cli.Invocation, input *opt.Input) (*StepCommand, error) {
 	p := input.Program
 	var first *StepCommand
 	var sticky []opt.Given
@@ -36,26 +36,26 @@ func readWords(in *cli.Invocation, input *opt.Input) (*StepCommand, error) {
 			return nil, err
 		}
 		more := false
-		c := &StepCommand{In: in, o: opt.NewOptions(input)}
+		c := &StepCommand{In: in, opts: opt.NewOptions(input)}
 		c.args, words, more = cutComponent(rest, p)
-		if err := c.o.ApplyEnvironment(in.Getenv); err != nil {
+		if err := c.opts.ApplyEnvironment(in.Getenv); err != nil {
 			return nil, err
 		}
-		if err := c.o.Apply(slices.Concat(sticky, given), opt.FromCommandLine); err != nil {
-			c.o.Client.TestOnly = slices.ContainsFunc(given, func(g opt.Given) bool { return g.Flag.Name == "test-only" })
+		if err := c.opts.Apply(slices.Concat(sticky, given), opt.FromCommandLine); err != nil {
+			c.opts.Client.TestOnly = slices.ContainsFunc(given, func(g opt.Given) bool { return g.Flag.Name == "test-only" })
 			return c, err
 		}
 		sticky = append(sticky, opt.Sticky(given)...)
 		if first == nil {
 			first = c
 		} else {
-			first.more = append(first.more, c)
+			first.others = append(first.others, c)
 		}
 		if !more {
 			break
 		}
 	}
-	first.sharePrograms()
+	first.inheritPrograms()
 	return first, nil
 }
 
@@ -71,7 +71,7 @@ func cutComponent(words []string, p opt.Program) (args, rest []string, more bool
 
 // inheritPrograms gives each component without a program that of the next component. salloc's
 // command is given with the last one.
-func (c *StepCommand) sharePrograms() {
+func (c *StepCommand) inheritPrograms() {
 	all := c.components()
 	for i := len(all) - 2; i >= 0; i-- {
 		if len(all[i].args) == 0 {
@@ -82,40 +82,40 @@ func (c *StepCommand) sharePrograms() {
 
 // components returns all components of the command line, starting with c.
 func (c *StepCommand) components() []*StepCommand {
-	return append([]*StepCommand{c}, c.more...)
+	return append([]*StepCommand{c}, c.others...)
 }
 
 // hetGroup assigns a command to one heterogeneous job component. The steps of all groups run as
 // one application.
-type group struct {
+type hetGroup struct {
 	command *StepCommand
 	offset  uint32 // index of the component in its heterogeneous job
 }
 
 // assignGroups assigns the commands to the job's components: to those that --het-group names, or
 // else the first command to the first component and so on. The result is sorted by offset.
-func (c *StepCommand) groups() ([]group, error) {
-	var out []group
-	for i, one := range c.components() {
+func (c *StepCommand) assignGroups() ([]hetGroup, error) {
+	var out []hetGroup
+	for i, component := range c.components() {
 		list := []uint32{uint32(i)}
-		if text := one.o.Step.HetGroup; text != "" {
+		if text := component.opts.Step.HetGroup; text != "" {
 			var err error
-			if list, err = hetGroups(text); err != nil {
+			if list, err = parseHetGroups(text); err != nil {
 				return nil, err
 			}
 		}
 		for _, g := range list {
-			if slices.ContainsFunc(out, func(o group) bool { return o.offset == g }) {
+			if slices.ContainsFunc(out, func(o hetGroup) bool { return o.offset == g }) {
 				return nil, fmt.Errorf("Duplicate het groups in single srun not supported")
 			}
-			out = append(out, group{one, g})
+			out = append(out, hetGroup{component, g})
 		}
 	}
 	if len(out) == 0 {
 		return nil, fmt.Errorf("--het-group names no component")
 	}
-	slices.SortStableFunc(out, func(a, b group) int { return int(a.offset) - int(b.offset) })
-	if len(out) > 1 && slices.ContainsFunc(out, func(g group) bool { return g.command.o.Step.MultiProg }) {
+	slices.SortStableFunc(out, func(a, b hetGroup) int { return int(a.offset) - int(b.offset) })
+	if len(out) > 1 && slices.ContainsFunc(out, func(g hetGroup) bool { return g.command.opts.Step.MultiProg }) {
 		return nil, fmt.Errorf("--multi-prog option not supported with multiple het groups")
 	}
 	return out, nil
@@ -123,9 +123,9 @@ func (c *StepCommand) groups() ([]group, error) {
 
 // useDisjointNodes sets up a component of a step in a job that is not heterogeneous, so that it
 // avoids the nodes in used.
-func (c *StepCommand) onOwnNodes(r *api.JobRecord, used []string) error {
-	o := *c.o
-	c.o = &o
+func (c *StepCommand) useDisjointNodes(r *api.JobRecord, used []string) error {
+	o := *c.opts
+	c.opts = &o
 	if o.WasSet("ntasks") != opt.FromCommandLine {
 		o.TaskCount = false
 		o.Job.Size.Tasks = 0
@@ -148,18 +148,18 @@ func (c *StepCommand) onOwnNodes(r *api.JobRecord, used []string) error {
 func hetEnvironment(records []*api.JobRecord) env.HetJob {
 	h := env.HetJob{Size: uint32(len(records))}
 	for _, r := range records {
-		one := env.HetComponent{ID: r.ID, Name: r.Name, Account: r.Account, Partition: r.Partition, QOS: r.QOS, Request: r.Request}
+		component := env.HetComponent{ID: r.ID, Name: r.Name, Account: r.Account, Partition: r.Partition, QOS: r.QOS, Request: r.Request}
 		for i := range r.Alloc.Nodes {
 			n := &r.Alloc.Nodes[i]
-			one.Nodes = append(one.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
+			component.Nodes = append(component.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
 		}
-		h.Components = append(h.Components, one)
+		h.Components = append(h.Components, component)
 	}
 	return h
 }
 
 // leaderID returns the ID of r's heterogeneous job leader, or r's own ID for a regular job.
-func jobOf(r *api.JobRecord) job.ID {
+func leaderID(r *api.JobRecord) job.ID {
 	if r.Het.Leader != 0 {
 		return r.Het.Leader
 	}

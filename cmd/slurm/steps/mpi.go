@@ -20,9 +20,9 @@ func mpiTypes() string {
 	self, err := os.Executable()
 	if err == nil {
 		dir := filepath.Dir(self)
-		_, node := os.Stat(filepath.Join(dir, "muster-shepherd"))
-		_, lacks := os.Stat(filepath.Join(dir, "muster-pmix"))
-		if node == nil && lacks != nil {
+		_, shepherdErr := os.Stat(filepath.Join(dir, "muster-shepherd"))
+		_, pmixErr := os.Stat(filepath.Join(dir, "muster-pmix"))
+		if shepherdErr == nil && pmixErr != nil {
 			return text
 		}
 	}
@@ -31,81 +31,81 @@ func mpiTypes() string {
 
 // application is the program that one srun runs, as one step or as one step per heterogeneous job
 // component. For an MPI program, srun is the rendezvous point of the PMI fences between its nodes.
-type program struct {
-	count    int // number of steps
-	nodes    uint32
-	mu       sync.Mutex          // guards the fields below
-	steps    []*stepIO           // steps that have been launched
-	meetings map[string]*meeting // incomplete fences, by name
-	answers  []*api.StepInput    // results not yet acknowledged by all nodes, for resending
-	number   uint64              // sequence number of the last result
-	had      map[uint32]uint64   // last result acknowledged, by node
-	met      bool                // a fence was seen, so this is an MPI program
-	aborted  bool
-	spawns   map[string]bool // names of the spawn requests seen
-	children []*exec.Cmd     // srun processes of spawned programs
-	living   int             // number of children still running
-	code     int             // highest exit code of the children
-	waiting  sync.WaitGroup  // waits for the children
+type application struct {
+	numSteps      int // number of steps
+	nodes         uint32
+	mu            sync.Mutex               // guards the fields below
+	steps         []*stepRunner            // steps that have been launched
+	fences        map[string]*pendingFence // incomplete fences, by name
+	results       []*api.StepInput         // results not yet acknowledged by all nodes, for resending
+	lastSeq       uint64                   // sequence number of the last result
+	acked         map[uint32]uint64        // last result acknowledged, by node
+	isMPI         bool                     // a fence was seen, so this is an MPI program
+	aborted       bool
+	spawns        map[string]bool // names of the spawn requests seen
+	children      []*exec.Cmd     // srun processes of spawned programs
+	numRunning    int             // number of children still running
+	childExitCode int             // highest exit code of the children
+	childrenDone  sync.WaitGroup  // waits for the children
 
-	status    int       // highest exit status of a task, ignoring signals
-	countdown sync.Once // starts the --wait timer
+	maxStatus int       // highest exit status of a task, ignoring signals
+	waitTimer sync.Once // starts the --wait timer
 }
 
 // pendingFence collects the contributions to one PMI fence.
-type meeting struct {
-	merged *api.Meeting // the first node's message, with the key-value pairs of all nodes
-	come   []uint32     // nodes that have reached the fence
+type pendingFence struct {
+	merged  *api.Meeting // the first node's message, with the key-value pairs of all nodes
+	arrived []uint32     // nodes that have reached the fence
 }
 
 // isComplete reports whether all expected nodes have reached the fence.
-func (p *program) full(g *meeting) bool {
-	want := int(g.merged.Nodes)
+func (app *application) isComplete(f *pendingFence) bool {
+	want := int(f.merged.Nodes)
 	if want == 0 {
-		want = int(p.nodes)
+		want = int(app.nodes)
 	}
-	return len(g.come) >= want
+	return len(f.arrived) >= want
 }
 
 // newApplication combines the steps, one per component, into an application.
-func newProgram(steps ...*stepIO) *program {
-	p := &program{count: len(steps), meetings: map[string]*meeting{}, had: map[uint32]uint64{}, spawns: map[string]bool{}}
+func newApplication(steps ...*stepRunner) *application {
+	app := &application{numSteps: len(steps), fences: map[string]*pendingFence{}, acked: map[uint32]uint64{}, spawns: map[string]bool{}}
 	for _, s := range steps {
-		s.program = p
-		p.nodes += uint32(len(s.grant.Nodes))
+		s.app = app
+		app.nodes += uint32(len(s.grant.Nodes))
 	}
-	return p
+	return app
 }
 
 // isSingleStep reports whether the application consists of one step. It is true for a nil
 // application.
-func (p *program) single() bool { return p == nil || p.count == 1 }
+func (app *application) isSingleStep() bool { return app == nil || app.numSteps == 1 }
 
 // addStep registers a step that has been launched, and aborts it if the application was already
 // aborted.
-func (p *program) join(s *stepIO) {
-	if p == nil {
+func (app *application) addStep(s *stepRunner) {
+	if app == nil {
 		return
 	}
-	p.mu.Lock()
-	p.steps = append(p.steps, s)
-	aborted := p.aborted
-	p.mu.Unlock()
-	p.repeat(s)
+	app.mu.Lock()
+	app.steps = append(app.steps, s)
+	aborted := app.aborted
+	app.mu.Unlock()
+	app.resendResults(s)
 	if aborted {
 		s.abort()
 	}
 }
 
 // resendResults sends the unacknowledged fence results to a step again. Nodes ignore duplicates.
-func (p *program) repeat(s *stepIO) {
-	if p == nil {
+func (app *application) resendResults(s *stepRunner) {
+	if app == nil {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, a := range p.answers {
-		s.send(a)
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	for _, result := range app.results {
+		s.send(result)
 	}
 }
 
@@ -113,92 +113,92 @@ func (p *program) repeat(s *stepIO) {
 // merged result to all nodes. All nodes receive results in the same order. Duplicate
 // contributions, which a restarted noded sends, are ignored. Abort and spawn requests arrive the
 // same way.
-func (p *program) meet(node uint32, m *api.Meeting) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.has(node, m.Had)
+func (app *application) handleFence(node uint32, m *api.Meeting) {
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	app.acknowledge(node, m.Had)
 	switch {
 	case m.Abort != "":
-		p.abort(m.Abort)
-	case m.Name == "", p.answered(m.Name), p.spawns[m.Name]:
-	case strings.HasPrefix(m.Name, spawnName):
-		p.spawns[m.Name] = true
-		go p.spawn(m)
+		app.abort(m.Abort)
+	case m.Name == "", app.hasPendingResult(m.Name), app.spawns[m.Name]:
+	case strings.HasPrefix(m.Name, spawnPrefix):
+		app.spawns[m.Name] = true
+		go app.spawn(m)
 	default:
-		p.met = true
-		g := p.meetings[m.Name]
+		app.isMPI = true
+		f := app.fences[m.Name]
 		switch {
-		case g == nil:
-			g = &meeting{merged: m}
-			p.meetings[m.Name] = g
-		case slices.Contains(g.come, node):
+		case f == nil:
+			f = &pendingFence{merged: m}
+			app.fences[m.Name] = f
+		case slices.Contains(f.arrived, node):
 			return
 		default:
-			g.merged.Pairs = append(g.merged.Pairs, m.Pairs...)
+			f.merged.Pairs = append(f.merged.Pairs, m.Pairs...)
 		}
-		g.come = append(g.come, node)
-		if p.full(g) {
-			p.answer(g.merged)
+		f.arrived = append(f.arrived, node)
+		if app.isComplete(f) {
+			app.broadcastResult(f.merged)
 		}
 	}
 }
 
 // nodeDone records that all processes on a node have exited, so that it needs no more fence
 // results.
-func (p *program) left(node uint32) {
-	if p == nil {
+func (app *application) nodeDone(node uint32) {
+	if app == nil {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.has(node, math.MaxUint64)
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	app.acknowledge(node, math.MaxUint64)
 }
 
 // acknowledge records the last result that a node has received and discards the results that all
 // nodes have. The caller must hold the lock.
-func (p *program) has(node uint32, number uint64) {
-	if number <= p.had[node] {
+func (app *application) acknowledge(node uint32, seq uint64) {
+	if seq <= app.acked[node] {
 		return
 	}
-	p.had[node] = number
-	if len(p.had) < int(p.nodes) {
+	app.acked[node] = seq
+	if len(app.acked) < int(app.nodes) {
 		return
 	}
-	least := p.number
-	for _, n := range p.had {
-		least = min(least, n)
+	minAcked := app.lastSeq
+	for _, n := range app.acked {
+		minAcked = min(minAcked, n)
 	}
-	p.answers = slices.Clone(p.answers[max(0, len(p.answers)-int(p.number-least)):])
+	app.results = slices.Clone(app.results[max(0, len(app.results)-int(app.lastSeq-minAcked)):])
 }
 
 // hasPendingResult reports whether the named fence is complete but not yet acknowledged by all
 // nodes.
-func (p *program) answered(name string) bool {
-	return slices.ContainsFunc(p.answers, func(a *api.StepInput) bool { return a.Meeting.Name == name })
+func (app *application) hasPendingResult(name string) bool {
+	return slices.ContainsFunc(app.results, func(a *api.StepInput) bool { return a.Meeting.Name == name })
 }
 
 // abort prints reason and terminates the application. The caller must hold the lock.
-func (p *program) abort(why string) {
-	if !p.aborted {
-		p.steps[0].c.In.Errorf("%s", why)
+func (app *application) abort(reason string) {
+	if !app.aborted {
+		app.steps[0].cmd.In.Errorf("%s", reason)
 	}
-	p.terminate((*stepIO).abort)
+	app.terminate((*stepRunner).abort)
 }
 
 // broadcastResult sends the result of a fence to all nodes, in several messages if necessary. The
 // caller must hold the lock.
-func (p *program) answer(g *api.Meeting) {
-	delete(p.meetings, g.Name)
+func (app *application) broadcastResult(m *api.Meeting) {
+	delete(app.fences, m.Name)
 	for more := true; more; {
 		var part []string
-		part, g.Pairs = cutPairs(g.Pairs)
-		more = len(g.Pairs) > 0
-		p.number++
-		answer := &api.StepInput{Meeting: &api.Meeting{Name: g.Name, Pairs: part, More: more, Number: p.number}}
-		for _, s := range p.steps {
-			s.send(answer)
+		part, m.Pairs = cutPairs(m.Pairs)
+		more = len(m.Pairs) > 0
+		app.lastSeq++
+		result := &api.StepInput{Meeting: &api.Meeting{Name: m.Name, Pairs: part, More: more, Number: app.lastSeq}}
+		for _, s := range app.steps {
+			s.send(result)
 		}
-		p.answers = append(p.answers, answer)
+		app.results = append(app.results, result)
 	}
 }
 
@@ -215,8 +215,8 @@ func cutPairs(pairs []string) (part, rest []string) {
 }
 
 // mpiType returns the step's MPI plugin type, from --mpi or the cluster's default, or "" for none.
-func (s *stepIO) mpi() string {
-	if mpi := cmp.Or(s.c.o.Step.MPI, s.grant.MPI); mpi != "none" {
+func (s *stepRunner) mpiType() string {
+	if mpi := cmp.Or(s.cmd.opts.Step.MPI, s.grant.MPI); mpi != "none" {
 		return mpi
 	}
 	return ""
@@ -224,36 +224,36 @@ func (s *stepIO) mpi() string {
 
 // shareMPI applies the MPI type of the last component that has one to all components, and reports
 // whether there is one.
-func shareMPI(steps []*stepIO) bool {
+func shareMPI(steps []*stepRunner) bool {
 	mpi, kill := "", ""
 	for _, s := range steps {
-		if one := s.mpi(); one != "" {
-			mpi = one
-			kill = s.c.o.Step.KillOnBad
+		if stepMPI := s.mpiType(); stepMPI != "" {
+			mpi = stepMPI
+			kill = s.cmd.opts.Step.KillOnBad
 		}
 	}
 	if mpi == "" {
 		return false
 	}
 	for _, s := range steps {
-		o := *s.c.o
+		o := *s.cmd.opts
 		o.Step.MPI = mpi
 		o.Step.KillOnBad = cmp.Or(o.Step.KillOnBad, kill)
-		s.c.o = &o
+		s.cmd.opts = &o
 	}
 	return true
 }
 
 // buildWorld returns the layout of all steps' tasks, with ranks numbered across the steps.
-func world(steps []*stepIO) *api.World {
-	w := &api.World{Name: steps[0].id()[len("StepId="):], Secret: steps[0].start.Secret()}
+func buildWorld(steps []*stepRunner) *api.World {
+	w := &api.World{Name: steps[0].label()[len("StepId="):], Secret: steps[0].start.Secret()}
 	for i, s := range steps {
 		for _, n := range s.grant.Nodes {
-			one := api.WorldNode{Name: n.Name, Component: uint32(i)}
+			node := api.WorldNode{Name: n.Name, Component: uint32(i)}
 			for _, rank := range n.Tasks {
-				one.Ranks = append(one.Ranks, s.start.Before+rank)
+				node.Ranks = append(node.Ranks, s.start.Before+rank)
 			}
-			w.Nodes = append(w.Nodes, one)
+			w.Nodes = append(w.Nodes, node)
 		}
 	}
 	return w

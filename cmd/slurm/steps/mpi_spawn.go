@@ -14,73 +14,73 @@ import (
 // Message name prefix and keys of the spawn requests that noded/pmi sends when an MPI process
 // starts another program.
 const (
-	spawnName  = "spawn "
-	spawnCount = "count"
-	spawnArg   = "arg"
-	spawnKnown = "known "
-	spawnInfo  = "info "
+	spawnPrefix = "spawn "
+	spawnCount  = "count"
+	spawnArg    = "arg"
+	spawnPreset = "known "
+	spawnInfo   = "info "
 )
 
 // presetVariable passes the initial PMI key-value pairs, one key=value per line, to the srun of a
 // spawned program.
-const knownVariable = "MUSTER_MPI_KNOWN"
+const presetVariable = "MUSTER_MPI_KNOWN"
 
 // maxSpawned limits the number of spawned programs that run at once. Each needs an srun on this
 // host, so the nodes could otherwise overload it.
-const maxLiving = 64
+const maxSpawned = 64
 
 // spawn starts a program in the same allocation with a separate srun, and sends the nodes the
 // error text, which is empty on success.
-func (p *program) spawn(m *api.Meeting) {
-	cmd, err := p.startChild(m.Pairs)
-	why := ""
+func (app *application) spawn(m *api.Meeting) {
+	cmd, err := app.startChild(m.Pairs)
+	errText := ""
 	if err != nil {
-		why = err.Error()
+		errText = err.Error()
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	app.mu.Lock()
+	defer app.mu.Unlock()
 	if err == nil {
-		p.children = append(p.children, cmd)
-		p.waiting.Go(func() { p.awaitChild(cmd) })
-		if p.aborted {
-			p.endChildren()
+		app.children = append(app.children, cmd)
+		app.childrenDone.Go(func() { app.waitForChild(cmd) })
+		if app.aborted {
+			app.terminateChildren()
 		}
 	}
-	p.answer(&api.Meeting{Name: m.Name, Pairs: []string{"\x00" + m.Name, why}})
+	app.broadcastResult(&api.Meeting{Name: m.Name, Pairs: []string{"\x00" + m.Name, errText}})
 }
 
 // startChild starts the srun for a spawn request, unless maxSpawned are already running.
-func (p *program) startChild(pairs []string) (*exec.Cmd, error) {
-	p.mu.Lock()
-	first := p.steps[0]
-	full := p.living >= maxLiving
+func (app *application) startChild(pairs []string) (*exec.Cmd, error) {
+	app.mu.Lock()
+	first := app.steps[0]
+	full := app.numRunning >= maxSpawned
 	if !full {
-		p.living++
+		app.numRunning++
 	}
-	p.mu.Unlock()
+	app.mu.Unlock()
 	if full {
-		return nil, fmt.Errorf("too many spawned programs: %d are already running", maxLiving)
+		return nil, fmt.Errorf("too many spawned programs: %d are already running", maxSpawned)
 	}
-	cmd, err := first.spawned(pairs)
+	cmd, err := first.spawnCommand(pairs)
 	if err == nil {
 		err = cmd.Start()
 	}
 	if err != nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.living--
+		app.mu.Lock()
+		defer app.mu.Unlock()
+		app.numRunning--
 	}
 	return cmd, err
 }
 
 // spawnCommand returns the srun command for the spawn request in pairs.
-func (s *stepIO) spawned(pairs []string) (*exec.Cmd, error) {
+func (s *stepRunner) spawnCommand(pairs []string) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("locate srun executable: %w", err)
 	}
 	options := []string{"srun", fmt.Sprintf("--jobid=%d", s.grant.Job), "--overlap", "--overcommit", "--mpi=pmi2", "--input=none", "--quiet"}
-	var args, known []string
+	var args, preset []string
 	for i := 0; i+1 < len(pairs); i += 2 {
 		key := pairs[i]
 		value := pairs[i+1]
@@ -89,8 +89,8 @@ func (s *stepIO) spawned(pairs []string) (*exec.Cmd, error) {
 			options = append(options, "--ntasks="+value)
 		case key == spawnArg:
 			args = append(args, value)
-		case strings.HasPrefix(key, spawnKnown):
-			known = append(known, key[len(spawnKnown):]+"="+value)
+		case strings.HasPrefix(key, spawnPreset):
+			preset = append(preset, key[len(spawnPreset):]+"="+value)
 		case key == spawnInfo+"host":
 			options = append(options, "--nodelist="+value)
 		case key == spawnInfo+"wdir", key == spawnInfo+"wd":
@@ -99,7 +99,7 @@ func (s *stepIO) spawned(pairs []string) (*exec.Cmd, error) {
 	}
 	cmd := exec.Command(self)
 	cmd.Args = append(append(options, "--"), args...)
-	cmd.Env = append(slices.Clip(s.environ), knownVariable+"="+strings.Join(known, "\n"))
+	cmd.Env = append(slices.Clip(s.environ), presetVariable+"="+strings.Join(preset, "\n"))
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} // the spawned program ends with this srun
@@ -108,43 +108,43 @@ func (s *stepIO) spawned(pairs []string) (*exec.Cmd, error) {
 
 // waitForChild waits for a spawned program. If that fails, it aborts the application, which may be
 // waiting for it.
-func (p *program) awaitChild(cmd *exec.Cmd) {
+func (app *application) waitForChild(cmd *exec.Cmd) {
 	err := cmd.Wait()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.living--
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	app.numRunning--
 	if err == nil {
 		return
 	}
-	p.code = max(p.code, cmd.ProcessState.ExitCode(), 1)
-	p.terminate((*stepIO).abort)
+	app.childExitCode = max(app.childExitCode, cmd.ProcessState.ExitCode(), 1)
+	app.terminate((*stepRunner).abort)
 }
 
 // terminateChildren sends SIGTERM to all spawned programs. The caller must hold the lock.
-func (p *program) endChildren() {
-	for _, cmd := range p.children {
+func (app *application) terminateChildren() {
+	for _, cmd := range app.children {
 		cmd.Process.Signal(syscall.SIGTERM) // harmless if it has already exited
 	}
 }
 
 // finalExitCode waits for the spawned programs, terminating them first if code is nonzero, and
 // returns the highest of code and their exit codes.
-func (p *program) outcome(code int) int {
+func (app *application) finalExitCode(code int) int {
 	if code != 0 {
-		p.mu.Lock()
-		p.endChildren()
-		p.mu.Unlock()
+		app.mu.Lock()
+		app.terminateChildren()
+		app.mu.Unlock()
 	}
-	p.waiting.Wait()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return max(code, p.code)
+	app.childrenDone.Wait()
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	return max(code, app.childExitCode)
 }
 
 // cutPresetPairs removes presetVariable from environ and returns its key-value pairs.
-func known(environ []string) (pairs, rest []string) {
+func cutPresetPairs(environ []string) (pairs, rest []string) {
 	for _, entry := range environ {
-		text, ok := strings.CutPrefix(entry, knownVariable+"=")
+		text, ok := strings.CutPrefix(entry, presetVariable+"=")
 		if !ok {
 			rest = append(rest, entry)
 			continue

@@ -5,12 +5,12 @@ import (
 )
 
 // Spawn requests from the nodes must not be able to overload srun's host.
-func TestFewProgramsAreStartedAtATime(t *testing.T) {
-	p := &program{steps: []*stepIO{{}}, living: maxLiving}
+func TestStartChild_LimitsSpawnedPrograms(t *testing.T) {
+	p := &application{steps: []*stepRunner{{}}, numRunning: maxSpawned}
 	if _, err := p.startChild([]string{spawnArg, "true"}); err == nil {
-		t.Errorf("startChild succeeded with %d programs already running", maxLiving)
+		t.Errorf("startChild succeeded with %d programs already running", maxSpawned)
 	}
-	if p.living != maxLiving {
-		t.Errorf("running children = %d, want %d", p.living, maxLiving)
+	if p.numRunning != maxSpawned {
+		t.Errorf("running children = %d, want %d", p.numRunning, maxSpawned)
 	}
 }

@@ -33,41 +33,41 @@ func Salloc(in *cli.Invocation) int {
 			c.args[0] = "/bin/sh"
 		}
 	}
-	if c.o.Job.Name == "" {
-		c.o.Job.Name = "interactive"
-		if c.o.Step.NoShell {
-			c.o.Job.Name = "no-shell"
+	if c.opts.Job.Name == "" {
+		c.opts.Job.Name = "interactive"
+		if c.opts.Step.NoShell {
+			c.opts.Job.Name = "no-shell"
 		}
 	}
-	if d := c.o.Job.Batch.WorkDir; d != "" {
+	if d := c.opts.Job.Batch.WorkDir; d != "" {
 		if err := os.Chdir(d); err != nil {
 			in.Errorf("chdir(%s): %s", d, ReasonOf(err))
 			return 1
 		}
 	}
-	asked := time.Now()
+	requestedAt := time.Now()
 	a, code := c.allocate()
 	if a == nil {
 		return code
 	}
 	holder := c.Client
 	defer holder.Close()
-	c.note("Granted job allocation %d", a.ID)
+	c.infof("Granted job allocation %d", a.ID)
 	for _, r := range a.Components {
-		c.note("Nodes %s are ready for job", r.Nodes)
+		c.infof("Nodes %s are ready for job", r.Nodes)
 	}
-	c.ring(time.Since(asked))
-	if c.o.Step.NoShell {
+	c.ringBell(time.Since(requestedAt))
+	if c.opts.Step.NoShell {
 		return 0
 	}
-	return c.beside(a)
+	return c.runLocalCommand(a)
 }
 
 // ringBell rings the terminal bell if --bell was given or the allocation took more than ten
 // seconds. See salloc(1).
-func (c *StepCommand) ring(waited time.Duration) {
-	run := &c.o.Step
-	wanted := !run.NoBell && (run.Bell || waited > 10*time.Second)
+func (c *StepCommand) ringBell(waited time.Duration) {
+	stepOpts := &c.opts.Step
+	wanted := !stepOpts.NoBell && (stepOpts.Bell || waited > 10*time.Second)
 	if wanted && cli.IsTerminal(os.Stdout) {
 		fmt.Fprint(os.Stdout, "\a") // c.In.Stdout would replace the control character
 	}
@@ -76,39 +76,39 @@ func (c *StepCommand) ring(waited time.Duration) {
 // Strerror returns the message of the system error in err, capitalized as strerror(3) does. For
 // other errors it returns err.Error().
 func ReasonOf(err error) string {
-	var why syscall.Errno
-	if !errors.As(err, &why) {
+	var errno syscall.Errno
+	if !errors.As(err, &errno) {
 		return err.Error()
 	}
-	text := why.Error()
+	text := errno.Error()
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
 // runLocalCommand runs salloc's command on this host, releases the allocation when it exits and
 // returns the exit code.
-func (c *StepCommand) beside(a *Allocation) int {
+func (c *StepCommand) runLocalCommand(a *Allocation) int {
 	in := c.In
 	cmd := exec.Command(c.args[0], c.args[1:]...)
 	if errors.Is(cmd.Err, exec.ErrDot) { // allow it: the user put this directory in PATH
 		cmd.Err = nil
 	}
-	cmd.Env = append(a.Environment(in.Environ), submit.ToldByOptions(c.o)...)
+	cmd.Env = append(a.Environment(in.Environ), submit.ToldByOptions(c.opts)...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
-	if d := c.o.Job.Batch.WorkDir; d != "" {
+	if d := c.opts.Job.Batch.WorkDir; d != "" {
 		cmd.Dir = d
 	}
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	defer signal.Stop(signals)
 	if err := cmd.Start(); err != nil {
-		in.Errorf("%s", execFailure(c.args[0], err))
+		in.Errorf("%s", execFailureMessage(c.args[0], err))
 		c.relinquish(a.ID, 1, 0)
 		return 1
 	}
-	var revoked, over atomic.Bool
-	go c.watchEnd(a.ID, cmd.Process, &revoked, &over)
+	var revoked, released atomic.Bool
+	go c.watchAllocation(a.ID, cmd.Process, &revoked, &released)
 	ended := make(chan error, 1)
 	hungUp := make(chan struct{})
 	go func() { ended <- cmd.Wait() }()
@@ -129,7 +129,7 @@ func (c *StepCommand) beside(a *Allocation) int {
 	select {
 	case err = <-ended:
 	case <-hungUp: // do not wait for the command; see SIGNALS in salloc(1)
-		over.Store(true)
+		released.Store(true)
 		c.relinquish(a.ID, 0, uint8(syscall.SIGHUP))
 		return 0
 	}
@@ -143,7 +143,7 @@ func (c *StepCommand) beside(a *Allocation) int {
 			code = 0 // most likely sent by the user
 		}
 	}
-	over.Store(true)
+	released.Store(true)
 	if revoked.Load() {
 		return code
 	}
@@ -158,7 +158,7 @@ func (c *StepCommand) beside(a *Allocation) int {
 // watchAllocation prints the job's notices and reports when the allocation ends from outside: by
 // time limit, scancel or node failure. The command keeps running unless --kill-command names a
 // signal for it.
-func (c *StepCommand) watchEnd(id job.ID, p *os.Process, revoked, over *atomic.Bool) {
+func (c *StepCommand) watchAllocation(id job.ID, p *os.Process, revoked, released *atomic.Bool) {
 	notices := func(chunk []byte) error {
 		var reply api.WaitReply
 		if err := wire.Decode(chunk, &reply); err == nil && reply.Notice != "" {
@@ -174,25 +174,25 @@ func (c *StepCommand) watchEnd(id job.ID, p *os.Process, revoked, over *atomic.B
 	if err != nil {
 		return // the connection is closed once the command has exited
 	}
-	if over.Load() {
+	if released.Load() {
 		return // salloc released the allocation itself
 	}
 	revoked.Store(true)
 	fmt.Fprintf(c.In.Stderr, "salloc: Job allocation %d has been revoked.\n", id)
-	if s := c.o.Step.KillCommand; s != 0 {
+	if s := c.opts.Step.KillCommand; s != 0 {
 		p.Signal(syscall.Signal(s))
 		return
 	}
 	// Hang up the shell's foreground job but leave the shell itself running, as salloc(1)
 	// specifies.
-	if group, own := foreground(), syscall.Getpgrp(); group > 0 && group != own && group != p.Pid {
+	if group, own := foregroundGroup(), syscall.Getpgrp(); group > 0 && group != own && group != p.Pid {
 		syscall.Kill(-group, syscall.SIGHUP)
 	}
 }
 
 // relinquish releases the allocation and records the command's exit code or signal.
 func (c *StepCommand) relinquish(id job.ID, code uint32, sig uint8) {
-	c.note("Relinquishing job allocation %d", id)
+	c.infof("Relinquishing job allocation %d", id)
 	client, err := c.In.Connect()
 	if err != nil {
 		c.In.Errorf("Unable to clean up job allocation %d: %v", id, err)
@@ -200,13 +200,13 @@ func (c *StepCommand) relinquish(id job.ID, code uint32, sig uint8) {
 	}
 	defer client.Close()
 	var reply api.ChangeReply
-	if _, err := client.Ask(api.MethodComplete, &api.CompleteRequest{Job: id, ExitCode: code, Signal: sig}, &reply); err != nil && !alreadyEnded(err) {
+	if _, err := client.Ask(api.MethodComplete, &api.CompleteRequest{Job: id, ExitCode: code, Signal: sig}, &reply); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to clean up job allocation %d: %v", id, err)
 	}
 }
 
 // execFailureMessage returns salloc's message for a command that cannot be started.
-func execFailure(command string, err error) string {
+func execFailureMessage(command string, err error) string {
 	if errors.Is(err, exec.ErrNotFound) {
 		return fmt.Sprintf("_fork_command: Unable to find command \"%s\"", command)
 	}

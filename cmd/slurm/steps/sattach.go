@@ -40,28 +40,28 @@ func Sattach(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	c := &StepCommand{In: in, o: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
-	o := sattachOptions{only: [2]int64{-1, -1}}
-	if ended, code := o.take(in, c, given); ended {
+	c := &StepCommand{In: in, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
+	o := sattachOptions{taskFilter: [2]int64{-1, -1}}
+	if stop, code := o.apply(in, c, given); stop {
 		return code
 	}
-	ref, err := attachTo(rest)
+	ref, err := parseStepArg(rest)
 	if err == nil {
 		err = c.connect()
 	}
-	if bad, ok := err.(unreadableStep); ok {
-		return fatal(in, "Bad job/step specified: %s", bad)
+	if bad, ok := err.(stepSyntaxError); ok {
+		return fatalf(in, "Bad job/step specified: %s", bad)
 	}
 	if err != nil {
 		in.Errorf("%v", err)
-		if _, ok := err.(badStep); ok {
+		if _, ok := err.(usageError); ok {
 			fmt.Fprintln(in.Stdout, "Usage: sattach [options] <jobid.stepid>")
 		}
 		return 1
 	}
 	defer c.Client.Close()
-	s := &stepIO{c: c, start: &api.StepStart{Programs: []api.Program{{Args: []string{"sattach"}}}}, grant: &api.Grant{}}
-	if err := s.askToLook(ref); err != nil {
+	s := &stepRunner{cmd: c, start: &api.StepStart{Programs: []api.Program{{Args: []string{"sattach"}}}}, grant: &api.Grant{}}
+	if err := s.requestAttach(ref); err != nil {
 		in.Errorf("Could not get job step info: %v", err)
 		return 1
 	}
@@ -78,23 +78,23 @@ func Sattach(in *cli.Invocation) int {
 	}
 	s.start.Stdin = "/dev/null"
 	s.start.Env = nil
-	s.only = o.only
+	s.taskFilter = o.taskFilter
 	code = s.run()
-	if s.ended < s.grant.Tasks {
-		fmt.Fprintf(in.Stderr, "sattach: the step has ended or the connection to it was lost: %d of %d tasks were seen to exit\n", s.ended, s.grant.Tasks)
+	if s.numExited < s.grant.Tasks {
+		fmt.Fprintf(in.Stderr, "sattach: the step has ended or the connection to it was lost: %d of %d tasks were seen to exit\n", s.numExited, s.grant.Tasks)
 	}
 	return code
 }
 
 // sattachOptions holds the options that select what sattach shows.
 type sattachOptions struct {
-	only   [2]int64 // task whose stdout and stderr are shown; -1 means all
-	layout bool     // print only the step's layout
+	taskFilter [2]int64 // task whose stdout and stderr are shown; -1 means all
+	layout     bool     // print only the step's layout
 }
 
 // apply applies the options. If stop is true, the command must exit with code.
-func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Given) (ended bool, code int) {
-	both := true // --output-filter also filters stderr unless --error-filter is given
+func (o *sattachOptions) apply(in *cli.Invocation, c *StepCommand, given []opt.Given) (stop bool, code int) {
+	sameTask := true // --output-filter also filters stderr unless --error-filter is given
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "output-filter", "error-filter":
@@ -104,13 +104,13 @@ func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Gi
 				return true, 1
 			}
 			if g.Flag.Name == "output-filter" {
-				o.only[0] = int64(n)
+				o.taskFilter[0] = int64(n)
 			} else {
-				o.only[1] = int64(n)
-				both = false
+				o.taskFilter[1] = int64(n)
+				sameTask = false
 			}
 		case "label":
-			c.o.Step.Label = true
+			c.opts.Step.Label = true
 		case "layout":
 			o.layout = true
 		case "help", "usage":
@@ -123,24 +123,24 @@ func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Gi
 			return true, cli.PrintVersion(in)
 		}
 	}
-	if both {
-		o.only[1] = o.only[0]
+	if sameTask {
+		o.taskFilter[1] = o.taskFilter[0]
 	}
 	return false, 0
 }
 
 // usageError is an error after which sattach prints its usage line.
-type badStep string
+type usageError string
 
-func (e badStep) Error() string { return string(e) }
+func (e usageError) Error() string { return string(e) }
 
 // stepSyntaxError is an argument that is not a valid step ID, followed by the reason.
-type unreadableStep string
+type stepSyntaxError string
 
-func (e unreadableStep) Error() string { return string(e) }
+func (e stepSyntaxError) Error() string { return string(e) }
 
 // diagnoseStepID returns Slurm's explanation of why word is not a valid JOB.STEP.
-func whyUnreadable(word string) unreadableStep {
+func diagnoseStepID(word string) stepSyntaxError {
 	id, step, _ := strings.Cut(word, ".")
 	id, task, array := strings.Cut(id, "_")
 	_, badTask := strconv.ParseUint(task, 10, 32)
@@ -152,38 +152,38 @@ func whyUnreadable(word string) unreadableStep {
 	} else if step == "" {
 		reason = "StepID must not be an empty string"
 	}
-	return unreadableStep(word + ": " + reason)
+	return stepSyntaxError(word + ": " + reason)
 }
 
 // requestAttach obtains the grant to attach to a step. Array tasks and heterogeneous job
 // components are first resolved to their own job IDs.
-func (s *stepIO) askToLook(ref *api.JobRef) error {
+func (s *stepRunner) requestAttach(ref *api.JobRef) error {
 	request := &api.StepRequest{Job: ref.ID, Attach: true, Step: ref.Step}
 	if ref.HasTask || ref.HasHet || ref.SLUID != 0 {
-		ofJob := *ref
-		ofJob.Step = 0
-		ofJob.HasStep = false
-		r, err := s.c.find(ofJob)
+		jobRef := *ref
+		jobRef.Step = 0
+		jobRef.HasStep = false
+		r, err := s.cmd.lookupJob(jobRef)
 		if err != nil {
 			return err
 		}
 		request.Job = r.ID
 	}
-	_, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply)
+	_, err := s.cmd.Client.Ask(api.MethodStep, request, &s.start.StepReply)
 	return err
 }
 
 // parseStepArg parses sattach's single JOB.STEP argument.
-func attachTo(words []string) (*api.JobRef, error) {
+func parseStepArg(words []string) (*api.JobRef, error) {
 	if len(words) != 1 {
-		return nil, badStep("too many parameters")
+		return nil, usageError("too many parameters")
 	}
 	refs, err := slurm.ParseJobRefs(words[0])
 	switch {
 	case err != nil:
-		return nil, whyUnreadable(words[0])
+		return nil, diagnoseStepID(words[0])
 	case len(refs) != 1 || !refs[0].HasStep:
-		return nil, badStep("Failed to parse stepid from command line options")
+		return nil, usageError("Failed to parse stepid from command line options")
 	case refs[0].Step >= job.InteractiveStep:
 		return nil, errors.New("Cannot be used with extern or batch steps")
 	}

@@ -56,7 +56,7 @@ func SbcastFlags() []opt.Flag {
 	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
 		{Name: "compress", Short: 'C', Arg: optional, ArgName: "LIBRARY", Note: "ignored: the file is sent uncompressed"},
-		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + systemDirs + ")"},
+		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + defaultExcludedDirs + ")"},
 		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Help: "same as --treewidth"},
 		{Name: "treewidth", Arg: required, ArgName: "N", Help: "fan-out of the tree in which nodes forward the file"},
 		{Name: "no-allocation", Short: 'Z', Refuse: "files can be sent only within a job"},
@@ -75,11 +75,11 @@ func SbcastFlags() []opt.Flag {
 }
 
 // sbcastCommand is one run of sbcast.
-type broadcast struct {
+type sbcastCommand struct {
 	c                        *StepCommand
 	nodes                    []string // empty means all nodes of the job
 	force, preserve, verbose bool
-	libraries                bool   // --send-libs
+	sendLibs                 bool   // --send-libs
 	exclude                  string // --exclude; see sharedLibraries
 }
 
@@ -94,9 +94,9 @@ func Sbcast(in *cli.Invocation) int {
 	if code != 0 {
 		return code
 	}
-	b := &broadcast{c: &StepCommand{In: in, o: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}}
+	b := &sbcastCommand{c: &StepCommand{In: in, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}}
 	for i := range given {
-		if code, stop := b.take(&given[i]); stop {
+		if code, stop := b.applyOption(&given[i]); stop {
 			return code
 		}
 	}
@@ -125,9 +125,9 @@ func Sbcast(in *cli.Invocation) int {
 }
 
 // applyOption applies one option. If stop is true, the command must exit with code.
-func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
+func (b *sbcastCommand) applyOption(g *opt.Given) (code int, stop bool) {
 	in := b.c.In
-	run := &b.c.o.Step
+	stepOpts := &b.c.opts.Step
 	switch g.Flag.Name {
 	case "force":
 		b.force = true
@@ -139,10 +139,10 @@ func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
 			in.Errorf("Invalid --%s value: %s", g.Flag.Name, g.Value)
 			return 1, true
 		}
-		run.TreeWidth = uint32(width)
+		stepOpts.TreeWidth = uint32(width)
 	case "send-libs":
 		var ok bool
-		b.libraries, ok = opt.YesOrNo(g.Value)
+		b.sendLibs, ok = opt.YesOrNo(g.Value)
 		if !ok {
 			in.Errorf("Invalid --send-libs value: %s", g.Value)
 			return 1, true
@@ -158,7 +158,7 @@ func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
 	case "verbose":
 		b.verbose = true
 	case "jobid":
-		run.JobID = g.Value
+		stepOpts.JobID = g.Value
 	case "help", "usage":
 		return cli.PrintHelp(in, cli.Help{
 			Usage:   "[OPTIONS...] SOURCE DEST",
@@ -172,7 +172,7 @@ func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
 }
 
 // send copies source to dest on the nodes in request and returns the exit code.
-func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
+func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int {
 	in := b.c.In
 	f, err := os.Open(source)
 	if err != nil {
@@ -187,22 +187,22 @@ func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
 	}
 	mode := st.Mode().Perm()
 	stamp := ""
-	keep := "keep"
+	overwrite := "keep"
 	if b.preserve {
 		stamp = strconv.FormatInt(st.ModTime().Unix(), 10)
 	} else {
 		mode &= 0o700 | 0o077&^os.FileMode(submit.Umask(in))
 	}
 	if b.force {
-		keep = "force"
+		overwrite = "force"
 	}
-	b.c.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, keep, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
+	b.c.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, overwrite, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
 	in.Stdin = f
 	if b.verbose {
 		fmt.Fprintf(in.Stderr, "sbcast: force      = %t\nsbcast: preserve   = %t\nsbcast: source     = %s\nsbcast: dest       = %s\n", b.force, b.preserve, source, dest)
 		fmt.Fprintf(in.Stderr, "sbcast: modes      = %04o\nsbcast: mtime      = %s\nsbcast: size       = %d\nsbcast: jobid      = %d\n", mode, st.ModTime().Format("2006-01-02T15:04:05"), st.Size(), request.Job)
 	}
-	if code := b.c.runHidden(request); code != 0 || !b.libraries {
+	if code := b.c.runHidden(request); code != 0 || !b.sendLibs {
 		return code
 	}
 	if err := b.c.sendLibraries(request, source, dest, b.exclude, b.force); err != nil {
@@ -214,34 +214,34 @@ func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
 
 // targets returns the requests for the hidden steps that receive the file: one per component of a
 // heterogeneous job, unless --jobid names a component or a step.
-func (b *broadcast) targets(id job.ID) ([]*api.StepRequest, error) {
+func (b *sbcastCommand) targets(id job.ID) ([]*api.StepRequest, error) {
 	if err := b.c.connect(); err != nil {
 		return nil, err
 	}
 	var ref api.JobRef
-	if refs, err := slurm.ParseJobRefs(b.c.o.Step.JobID); err == nil && len(refs) == 1 {
+	if refs, err := slurm.ParseJobRefs(b.c.opts.Step.JobID); err == nil && len(refs) == 1 {
 		ref = refs[0]
 	}
-	r, err := b.c.lookUp(id)
+	r, err := b.c.lookupAllocation(id)
 	switch {
 	case err != nil && strings.HasSuffix(err.Error(), slurm.TextNoSuchJob):
 		return nil, fmt.Errorf("Failed to load JobId=%d: '%s'", id, slurm.TextNoSuchJob)
 	case err != nil: // the step request will fail and report the reason
 	case ref.HasStep && len(b.nodes) == 0:
-		nodes, err := b.c.nodesOfStep(id, ref.Step)
-		return []*api.StepRequest{copyStep(id, nodes)}, err
+		nodes, err := b.c.stepNodes(id, ref.Step)
+		return []*api.StepRequest{newCopyRequest(id, nodes)}, err
 	case r.Het.Leader == id && !ref.HasHet:
 		return b.componentTargets(r.Het.IDs)
 	}
-	return []*api.StepRequest{copyStep(id, b.nodes)}, nil
+	return []*api.StepRequest{newCopyRequest(id, b.nodes)}, nil
 }
 
 // componentTargets returns step requests that cover each node of a heterogeneous job, or each node
 // in --nodelist, exactly once.
-func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, err error) {
+func (b *sbcastCommand) componentTargets(ids []job.ID) (targets []*api.StepRequest, err error) {
 	covered := map[string]bool{}
 	for _, id := range ids {
-		r, err := b.c.lookUp(id)
+		r, err := b.c.lookupAllocation(id)
 		if err != nil {
 			return nil, err
 		}
@@ -253,7 +253,7 @@ func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, 
 			}
 		}
 		if len(nodes) > 0 {
-			targets = append(targets, copyStep(id, nodes))
+			targets = append(targets, newCopyRequest(id, nodes))
 		}
 	}
 	for _, name := range b.nodes {
@@ -266,12 +266,12 @@ func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, 
 
 // newCopyRequest returns the request for a hidden step with one task on each of the given nodes,
 // or on all nodes of the job if there are none.
-func copyStep(id job.ID, nodes []string) *api.StepRequest {
+func newCopyRequest(id job.ID, nodes []string) *api.StepRequest {
 	return &api.StepRequest{Job: id, Name: "sbcast", TasksPerNode: 1, Nodes: nodes, Relative: -1, Overlap: true, Hidden: true}
 }
 
 // stepNodes returns the names of the nodes of a running step.
-func (c *StepCommand) nodesOfStep(id job.ID, step job.StepID) (names []string, err error) {
+func (c *StepCommand) stepNodes(id job.ID, step job.StepID) (names []string, err error) {
 	var reply api.StepReply
 	var grant api.Grant
 	if _, err = c.Client.Ask(api.MethodStep, &api.StepRequest{Job: id, Attach: true, Step: step}, &reply); err == nil {
@@ -295,7 +295,7 @@ func (c *StepCommand) runHidden(request *api.StepRequest) int {
 		return 1
 	}
 	defer c.Client.Close()
-	s := &stepIO{c: c, start: &api.StepStart{Programs: []api.Program{{Args: c.args}}}, grant: &api.Grant{}, first: true}
+	s := &stepRunner{cmd: c, start: &api.StepStart{Programs: []api.Program{{Args: c.args}}}, grant: &api.Grant{}, mayHaveSuccessor: true}
 	if _, err := c.Client.Ask(api.MethodStep, request, &s.start.StepReply); err != nil {
 		text := strings.TrimSpace(err.Error())
 		if text == slurm.TextDenied {

@@ -14,7 +14,7 @@ import (
 
 // defaultExcludedDirs lists the directories whose libraries every node is assumed to have. They
 // are not copied unless the user gives another list. See BcastExclude in slurm.conf(5).
-const systemDirs = "/lib,/usr/lib,/lib64,/usr/lib64"
+const defaultExcludedDirs = "/lib,/usr/lib,/lib64,/usr/lib64"
 
 // makeDirectory, passed to sbcastScript as the library name, makes it create the library
 // directory.
@@ -23,15 +23,15 @@ const makeDirectory = "/"
 // sharedLibraries returns the shared libraries that program is linked with, except those in
 // excluded directories. exclude is a comma-separated list of absolute paths, "NONE", or "" for
 // defaultExcludedDirs. Scripts and static programs have no libraries.
-func libraries(program, exclude string) ([]string, error) {
-	var without []string
+func sharedLibraries(program, exclude string) ([]string, error) {
+	var excludedDirs []string
 	if exclude == "" {
-		exclude = systemDirs
+		exclude = defaultExcludedDirs
 	}
 	if !strings.EqualFold(exclude, "NONE") {
-		without = strings.Split(exclude, ",")
+		excludedDirs = strings.Split(exclude, ",")
 	}
-	for _, dir := range without {
+	for _, dir := range excludedDirs {
 		if !filepath.IsAbs(dir) {
 			return nil, fmt.Errorf("Excluded library directory %q is not an absolute path", dir)
 		}
@@ -48,23 +48,23 @@ func libraries(program, exclude string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("Unable to list the libraries of %s: %w", program, err)
 	}
-	return linked(string(out), without)
+	return parseLddOutput(string(out), excludedDirs)
 }
 
 // parseLddOutput returns the library paths in the output of ldd(1), whose lines have the form
 // "name => path (address)". It omits libraries under the excluded directories.
-func linked(text string, without []string) ([]string, error) {
+func parseLddOutput(text string, excludedDirs []string) ([]string, error) {
 	var out []string
 	for line := range strings.Lines(text) {
-		name, at, found := strings.Cut(strings.TrimSpace(line), " => ")
+		name, location, found := strings.Cut(strings.TrimSpace(line), " => ")
 		if !found {
 			continue // the vDSO or the dynamic loader
 		}
-		if at == "not found" {
+		if location == "not found" {
 			return nil, fmt.Errorf("Library %s was not found on this host: add its directory to LD_LIBRARY_PATH", name)
 		}
-		path, _, _ := strings.Cut(at, " (")
-		excluded := slices.ContainsFunc(without, func(dir string) bool {
+		path, _, _ := strings.Cut(location, " (")
+		excluded := slices.ContainsFunc(excludedDirs, func(dir string) bool {
 			return strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
 		})
 		if filepath.IsAbs(path) && !excluded {
@@ -77,29 +77,29 @@ func linked(text string, without []string) ([]string, error) {
 // sendLibraries copies the shared libraries of program to the directory dest+"_libs" on the nodes
 // in request. dest is where the program itself was copied.
 func (c *StepCommand) sendLibraries(request *api.StepRequest, program, dest, exclude string, force bool) error {
-	files, err := libraries(program, exclude)
+	files, err := sharedLibraries(program, exclude)
 	if err != nil || len(files) == 0 {
 		return err
 	}
-	keep := "keep"
+	overwrite := "keep"
 	if force {
-		keep = "force"
+		overwrite = "force"
 	}
 	for i, name := range append([]string{makeDirectory}, files...) {
 		from := os.DevNull
 		if i > 0 {
 			// The directory was just created or accepted, so its files may be replaced.
 			from = name
-			keep = "force"
+			overwrite = "force"
 		}
 		f, err := os.Open(from)
 		if err != nil {
 			return err
 		}
 		c.In.Stdin = f
-		c.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, keep, "0700", "", filepath.Base(program), "", filepath.Base(name)}
-		again := *request
-		code := c.runHidden(&again)
+		c.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, overwrite, "0700", "", filepath.Base(program), "", filepath.Base(name)}
+		requestCopy := *request
+		code := c.runHidden(&requestCopy)
 		f.Close()
 		if code != 0 {
 			return fmt.Errorf("Unable to copy the libraries of %s to the nodes", program)

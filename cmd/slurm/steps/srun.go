@@ -29,69 +29,69 @@ func Srun(in *cli.Invocation) int {
 	if c == nil {
 		return code
 	}
-	if c.o.Step.MPI == "list" {
+	if c.opts.Step.MPI == "list" {
 		fmt.Fprint(in.Stdout, mpiTypes())
 		return 0
 	}
-	if text := bindHelp(&c.o.Step); text != "" {
+	if text := bindHelp(&c.opts.Step); text != "" {
 		fmt.Fprint(in.Stdout, text)
 		return 1 // as in Slurm
 	}
-	if c.o.Client.TestOnly && c.o.Step.JobID != "" {
-		return c.testJob()
+	if c.opts.Client.TestOnly && c.opts.Step.JobID != "" {
+		return c.testPendingJob()
 	}
 	if len(c.args) == 0 {
-		return fatal(in, "No command given to execute.")
+		return fatalf(in, "No command given to execute.")
 	}
-	if _, test := in.Getenv("SLURM_TEST_EXEC"); test && !c.o.Step.MultiProg {
+	if _, test := in.Getenv("SLURM_TEST_EXEC"); test && !c.opts.Step.MultiProg {
 		if _, err := exec.LookPath(c.args[0]); err != nil {
 			in.Errorf("%v", err)
 			return in.Failure()
 		}
 	}
-	if err := c.readPrograms(); err != nil {
+	if err := c.loadMultiProg(); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
 	id, err := c.currentJob()
 	if err != nil {
-		return fatal(in, "%v", err)
+		return fatalf(in, "%v", err)
 	}
-	if id == 0 && c.o.WasSet("relative") != opt.Unset {
-		return fatal(in, "--relative option invalid for job allocation request")
+	if id == 0 && c.opts.WasSet("relative") != opt.Unset {
+		return fatalf(in, "--relative option invalid for job allocation request")
 	}
-	if c.o.Step.Async && !c.isAsync() {
+	if c.opts.Step.Async && !c.isAsyncChild() {
 		return c.runAsync(id)
 	}
 	_, inHetJob := in.Getenv("SLURM_HET_SIZE")
-	choseComponent := c.o.Step.HetGroup != "" || c.o.Step.JobID != "" || len(c.more) > 0
+	choseComponent := c.opts.Step.HetGroup != "" || c.opts.Step.JobID != "" || len(c.others) > 0
 	if inHetJob && id != 0 && !choseComponent {
 		// The environment of salloc has only per-component variables; default to the first component.
 		if in.Env("SLURM_JOB_NODELIST") == "" {
-			c.o.Step.HetGroup = "0"
+			c.opts.Step.HetGroup = "0"
 		}
 	}
-	several := len(c.more) > 0 || c.o.Step.HetGroup != ""
+	several := len(c.others) > 0 || c.opts.Step.HetGroup != ""
 	switch {
-	case id == 0 && c.o.Step.HetGroup != "":
+	case id == 0 && c.opts.Step.HetGroup != "":
 		in.Errorf("--het-group expected to be used within an HetJob allocation")
 		return in.Failure()
 	case id == 0:
 		return c.allocateAndRun()
 	case several:
-		return c.runGroups(id, in.Environ)
+		return c.runHetGroups(id, in.Environ)
 	}
-	return c.runStep(id, c.surroundings(id))
+	return c.runStep(id, c.jobEnvironment(id))
 }
 
 // jobEnvironment returns srun's environment, extended by the job's variables if srun was started
 // outside the job.
-func (c *StepCommand) surroundings(id job.ID) []string {
+func (c *StepCommand) jobEnvironment(id job.ID) []string {
 	environ := c.In.Environ
-	if variable(environ, "SLURM_JOB_NODELIST") != "" || c.connect() != nil {
+	if getenv(environ, "SLURM_JOB_NODELIST") != "" || c.connect() != nil {
 		return environ
 	}
-	r, err := c.lookUp(id)
+	r, err := c.lookupAllocation(id)
 	if err != nil {
 		return environ // the step request will fail and report the reason
 	}
@@ -107,62 +107,62 @@ func (c *StepCommand) surroundings(id job.ID) []string {
 
 // StepCommand is one run of srun or salloc, or one heterogeneous job component of it.
 type StepCommand struct {
-	In       *cli.Invocation
-	o        *opt.Options
-	args     []string // the program and its arguments
-	Client   *api.Client
-	more     []*StepCommand // the components after this one
-	number   job.StepID     // step ID shared with the other components, if hasStepID
-	numbered bool
-	told     []string // controller messages about the allocation
+	In        *cli.Invocation
+	opts      *opt.Options
+	args      []string // the program and its arguments
+	Client    *api.Client
+	others    []*StepCommand // the components after this one
+	stepID    job.StepID     // step ID shared with the other components, if hasStepID
+	hasStepID bool
+	messages  []string // controller messages about the allocation
 	// allocated is set if this command requested the allocation that the step runs in.
 	allocated bool
-	launched  *program // nil until a step exists
+	app       *application // nil until a step exists
 
-	terminalTaken bool     // an earlier component has srun's terminal (--pty)
-	programLines  []string // lines of the --multi-prog file
+	terminalTaken  bool     // an earlier component has srun's terminal (--pty)
+	multiProgLines []string // lines of the --multi-prog file
 }
 
 // newStepCommand parses and validates the command line. If it returns nil, the command must exit
 // with the returned code.
 func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 	s := &submit.Submission{In: in}
-	c, err := readComponents(in, p)
+	c, err := parseStepCommand(in, p)
 	if err != nil {
-		return nil, failTest(s, err, c != nil && c.o.Client.TestOnly)
+		return nil, reportOptionError(s, err, c != nil && c.opts.Client.TestOnly)
 	}
-	switch act := &c.o.Client; {
-	case act.Help:
+	switch clientOpts := &c.opts.Client; {
+	case clientOpts.Help:
 		if p == opt.Salloc {
 			return nil, cli.PrintJobHelp(in, p, "[OPTIONS...] [command [args...]]",
 				"Obtain a job allocation, run a command (by default a shell) and release the allocation when it exits.")
 		}
 		return nil, cli.PrintJobHelp(in, p, "[OPTIONS...] executable [args...]",
 			"Run parallel tasks as a step of the current job, or in a new allocation.")
-	case act.Usage:
+	case clientOpts.Usage:
 		cli.PrintUsage(in, "[command [args...]]", cli.JobFlags(p))
 		return nil, 0
-	case act.Version:
+	case clientOpts.Version:
 		return nil, cli.PrintVersion(in)
 	}
-	for _, one := range c.components() {
-		if err := one.o.Finish(); err != nil {
-			return nil, failTest(s, err, c.o.Client.TestOnly)
+	for _, component := range c.components() {
+		if err := component.opts.Finish(); err != nil {
+			return nil, reportOptionError(s, err, c.opts.Client.TestOnly)
 		}
-		s.Warnings = append(s.Warnings, one.o.Warnings...)
+		s.Warnings = append(s.Warnings, component.opts.Warnings...)
 	}
-	if c.isAsync() {
+	if c.isAsyncChild() {
 		s.Warnings = nil // the parent srun has already printed them
 	}
-	s.Warn(c.o.Client.Quiet && p != opt.Srun) // srun prints warnings even with --quiet
+	s.Warn(c.opts.Client.Quiet && p != opt.Srun) // srun prints warnings even with --quiet
 	return c, 0
 }
 
 // currentJob returns the job given with --jobid or in the environment, or 0 if there is none.
 func (c *StepCommand) currentJob() (job.ID, error) {
-	text := c.o.Step.JobID
+	text := c.opts.Step.JobID
 	if text == "" {
-		text = jobOfEnvironment(c.In)
+		text = jobIDFromEnv(c.In)
 	}
 	if text == "" {
 		return 0, nil
@@ -178,7 +178,7 @@ func (c *StepCommand) currentJob() (job.ID, error) {
 	if err := c.connect(); err != nil {
 		return 0, err
 	}
-	r, err := c.find(ref)
+	r, err := c.lookupJob(ref)
 	if err != nil {
 		return 0, fmt.Errorf("Unable to confirm allocation for job %s: %w", text, err)
 	}
@@ -188,7 +188,7 @@ func (c *StepCommand) currentJob() (job.ID, error) {
 // reportOptionError prints an option error and returns the exit code. With --test-only, a
 // rejection that Slurm's controller would make is printed as "allocation failure", even though it
 // was detected locally.
-func failTest(s *submit.Submission, err error, testOnly bool) int {
+func reportOptionError(s *submit.Submission, err error, testOnly bool) int {
 	var option *opt.OptionError
 	errors.As(err, &option)
 	switch {
@@ -202,7 +202,7 @@ func failTest(s *submit.Submission, err error, testOnly bool) int {
 }
 
 // jobIDFromEnv returns the job ID in the environment, or "".
-func jobOfEnvironment(in *cli.Invocation) string {
+func jobIDFromEnv(in *cli.Invocation) string {
 	if id := in.Env("SLURM_JOB_ID"); id != "" {
 		return id
 	}
@@ -224,64 +224,64 @@ func (c *StepCommand) connect() error {
 
 // stepRequest builds the request for a step in job id from the options.
 func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
-	q := &c.o.Job
-	run := &c.o.Step
+	q := &c.opts.Job
+	stepOpts := &c.opts.Step
 	// On exclusively allocated nodes, a step with a given task count takes only the CPUs for those
 	// tasks.
-	exclusive := c.o.WasSet("exclusive") == opt.FromCommandLine && q.Place.Sharing != job.ShareDefault && !run.ShareNodes
-	counted := c.o.TaskCount || q.Size.TasksPerNode > 0 || c.o.WasSet("cpus-per-task") != opt.Unset
+	exclusive := c.opts.WasSet("exclusive") == opt.FromCommandLine && q.Place.Sharing != job.ShareDefault && !stepOpts.ShareNodes
+	counted := c.opts.TaskCount || q.Size.TasksPerNode > 0 || c.opts.WasSet("cpus-per-task") != opt.Unset
 	exactByExclusive := exclusive && (!c.allocated || counted)
 	r := &api.StepRequest{
 		Job: id, Name: q.Name, MinNodes: q.Size.MinNodes, MaxNodes: q.Size.MaxNodes,
 		CPUsPerTask: uint32(q.Size.CPUsPerTask), TasksPerNode: uint32(q.Size.TasksPerNode), Nodes: q.Place.Nodes,
-		Exclude: q.Place.Exclude, Relative: run.Relative, Memory: q.Memory, Gres: q.Gres, Dist: q.Place.Dist,
-		Exact:   run.Exact || exactByExclusive,
-		Overlap: run.Overlap, Overcommit: q.Size.Overcommit, Immediate: run.Immediate >= 0,
-		Step: c.number, Numbered: c.numbered, PID: uint32(os.Getpid()), Ports: run.Ports,
+		Exclude: q.Place.Exclude, Relative: stepOpts.Relative, Memory: q.Memory, Gres: q.Gres, Dist: q.Place.Dist,
+		Exact:   stepOpts.Exact || exactByExclusive,
+		Overlap: stepOpts.Overlap, Overcommit: q.Size.Overcommit, Immediate: stepOpts.Immediate >= 0,
+		Step: c.stepID, Numbered: c.hasStepID, PID: uint32(os.Getpid()), Ports: stepOpts.Ports,
 		Line:  submit.SubmitLine(c.In.Name, c.In.Args),
-		Stdin: c.shownFile(q.Batch.Stdin), Stdout: c.shownFile(q.Batch.Stdout), Stderr: c.shownFile(q.Batch.Stderr),
+		Stdin: c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
 	}
 	if host, err := os.Hostname(); err == nil {
 		r.Host, _, _ = strings.Cut(host, ".")
 	}
-	if !c.allocated && c.o.WasSet("time") != opt.Unset {
+	if !c.allocated && c.opts.WasSet("time") != opt.Unset {
 		r.Limit = q.Timing.Limit
 	}
-	if run.Launcher { // an external launcher manages resources itself
+	if stepOpts.Launcher { // an external launcher manages resources itself
 		r.CPUsPerTask = 0
 		r.TasksPerNode = 0
 		r.Memory = job.Memory{}
 		r.Gres = job.GresRequest{}
 		r.Exact = false
 	}
-	if c.o.WasSet("cpus-per-gpu") == opt.FromEnvironment && !r.Exact {
+	if c.opts.WasSet("cpus-per-gpu") == opt.FromEnvironment && !r.Exact {
 		r.Gres.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
 	}
 	if n := q.Size.TasksPerGPU; n > 0 && r.Gres.Bind == "" {
 		r.Gres.Bind = "single:" + strconv.Itoa(int(n)) // see --ntasks-per-gpu in srun(1)
 	}
-	if c.o.TaskCount {
+	if c.opts.TaskCount {
 		r.Tasks = q.Size.Tasks
 	}
 	// If only the CPUs per task are given, run as many tasks as fit.
-	onlyCPUsPerTask := !c.o.TaskCount && c.o.WasSet("cpus-per-task") != opt.Unset
-	r.Fill = onlyCPUsPerTask && !run.Launcher && (!c.allocated || exclusive)
-	r.GPUsOfJob = c.o.WasSet("gpus") == opt.FromEnvironment
-	r.NoDevices = !c.allocated && c.noDevices()
+	onlyCPUsPerTask := !c.opts.TaskCount && c.opts.WasSet("cpus-per-task") != opt.Unset
+	r.Fill = onlyCPUsPerTask && !stepOpts.Launcher && (!c.allocated || exclusive)
+	r.GPUsOfJob = c.opts.WasSet("gpus") == opt.FromEnvironment
+	r.NoDevices = !c.allocated && c.requestsNoGRES()
 	if !c.allocated {
 		r.Constraint = q.Place.Constraint
-		if c.o.WasSet("ntasks-per-gpu") == opt.FromCommandLine {
+		if c.opts.WasSet("ntasks-per-gpu") == opt.FromCommandLine {
 			r.TasksPerGPU = q.Size.TasksPerGPU
 		}
 	}
-	if r.Name == "" || c.o.WasSet("job-name") != opt.FromCommandLine {
+	if r.Name == "" || c.opts.WasSet("job-name") != opt.FromCommandLine {
 		r.Name = filepath.Base(c.args[0])
 	}
-	c.fitTasksPerNode(r)
-	if c.o.WasSet("ntasks-per-node") == opt.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
+	c.reconcileTasksPerNode(r)
+	if c.opts.WasSet("ntasks-per-node") == opt.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
 		r.TasksPerNode = 0 // inherited from the job; the explicit task count wins
 	}
-	if c.o.WasSet("cpus-per-task") == opt.FromCommandLine && c.o.WasSet("exact") == opt.Unset {
+	if c.opts.WasSet("cpus-per-task") == opt.FromCommandLine && c.opts.WasSet("exact") == opt.Unset {
 		r.Exact = true // srun(1): -c implies --exact
 	}
 	return r
@@ -289,25 +289,25 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 
 // recordedPath returns an I/O file pattern as the step record shows it: as an absolute path,
 // unless it is a keyword such as "none" or a task number.
-func (c *StepCommand) shownFile(pattern string) string {
+func (c *StepCommand) recordedPath(pattern string) string {
 	_, task := opt.TaskNumber(pattern)
-	isKeyword := meansAll(pattern) || pattern == "none"
+	isKeyword := isAllTasks(pattern) || pattern == "none"
 	if isKeyword || task || filepath.IsAbs(pattern) {
 		return pattern
 	}
-	return filepath.Join(cmp.Or(c.o.Job.Batch.WorkDir, c.In.Dir), pattern)
+	return filepath.Join(cmp.Or(c.opts.Job.Batch.WorkDir, c.In.Dir), pattern)
 }
 
 // requestsNoGRES reports whether the command line asks for a step without GRES, as with
 // --gres=none or --gpus=0.
-func (c *StepCommand) noDevices() bool {
-	if c.o.WasSet("gres") == opt.FromCommandLine && c.o.Job.Gres.NodeText == "" {
+func (c *StepCommand) requestsNoGRES() bool {
+	if c.opts.WasSet("gres") == opt.FromCommandLine && c.opts.Job.Gres.NodeText == "" {
 		return true // overrides the job's GPUs in the environment
 	}
 	for _, name := range []string{"gres", "gpus", "gpus-per-node"} {
-		if c.o.WasSet(name) == opt.FromCommandLine {
+		if c.opts.WasSet(name) == opt.FromCommandLine {
 			wanted := uint64(0)
-			for _, item := range slices.Concat(c.o.Job.Gres.PerNode, c.o.Job.Gres.PerJob) {
+			for _, item := range slices.Concat(c.opts.Job.Gres.PerNode, c.opts.Job.Gres.PerJob) {
 				wanted += item.Count
 			}
 			return wanted == 0
@@ -319,11 +319,11 @@ func (c *StepCommand) noDevices() bool {
 // reconcileTasksPerNode resolves conflicts between --ntasks-per-node and the task count. Together
 // with a node count it replaces a task count inherited from the job; otherwise it is dropped, with
 // a warning, if the tasks would not fit.
-func (c *StepCommand) fitTasksPerNode(r *api.StepRequest) {
+func (c *StepCommand) reconcileTasksPerNode(r *api.StepRequest) {
 	if r.TasksPerNode == 0 {
 		return
 	}
-	if c.o.WasSet("ntasks") == opt.FromEnvironment && c.o.WasSet("nodes") != opt.FromEnvironment {
+	if c.opts.WasSet("ntasks") == opt.FromEnvironment && c.opts.WasSet("nodes") != opt.FromEnvironment {
 		r.Tasks = 0
 		return
 	}
@@ -336,8 +336,8 @@ func (c *StepCommand) fitTasksPerNode(r *api.StepRequest) {
 
 // allocateAndRun obtains an allocation, runs the step in it and releases it.
 func (c *StepCommand) allocateAndRun() int {
-	if c.o.Client.TestOnly {
-		return c.test()
+	if c.opts.Client.TestOnly {
+		return c.runTestOnly()
 	}
 	a, code := c.allocate()
 	if a == nil {
@@ -346,34 +346,34 @@ func (c *StepCommand) allocateAndRun() int {
 	// The tasks' environment shows the values derived from these options instead.
 	a.Record.Request.Place.Hint = ""
 	a.Record.Request.Size.TasksPerGPU = 0
-	env := append(a.Environment(c.In.Environ), submit.ToldByOptions(c.o)...)
+	env := append(a.Environment(c.In.Environ), submit.ToldByOptions(c.opts)...)
 	holder := c.Client // the allocation lasts as long as this connection
 	defer holder.Close()
 	c.Client = nil
 	c.allocated = true
-	for _, one := range c.components() {
-		one.leaveToJob()
+	for _, component := range c.components() {
+		component.clearJobOptions()
 	}
-	if len(c.more) > 0 {
-		code = c.runGroups(a.ID, env)
+	if len(c.others) > 0 {
+		code = c.runHetGroups(a.ID, env)
 	} else {
 		code = c.runStep(a.ID, env)
 	}
-	reply := api.CompleteRequest{Job: a.ID, ExitCode: uint32(code)}
-	if code > 128 && !c.launched.exitedWith(code) {
-		reply.ExitCode = 0
-		reply.Signal = uint8(code - 128)
+	request := api.CompleteRequest{Job: a.ID, ExitCode: uint32(code)}
+	if code > 128 && !c.app.exitedWith(code) {
+		request.ExitCode = 0
+		request.Signal = uint8(code - 128)
 	}
 	var done api.ChangeReply
-	if _, err := holder.Ask(api.MethodComplete, &reply, &done); err != nil && !alreadyEnded(err) {
+	if _, err := holder.Ask(api.MethodComplete, &request, &done); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", a.ID, err)
 	}
 	return code
 }
 
 // clearJobOptions removes from the step's options those that only shaped the allocation.
-func (c *StepCommand) leaveToJob() {
-	q := &c.o.Job
+func (c *StepCommand) clearJobOptions() {
+	q := &c.opts.Job
 	q.Memory = job.Memory{}
 	q.Gres = job.GresRequest{PerTask: q.Gres.PerTask, Bind: q.Gres.Bind, Flags: q.Gres.Flags}
 	q.Place.Exclude = nil
@@ -388,27 +388,27 @@ func (c *StepCommand) leaveToJob() {
 }
 
 // isAlreadyEnded reports whether err means that the allocation had already ended.
-func alreadyEnded(err error) bool {
+func isAlreadyEnded(err error) bool {
 	var e *api.Error
 	return errors.As(err, &e) && (e.Kind == api.ErrState || e.Kind == api.ErrNotFound)
 }
 
 // runStep creates a step, runs its tasks and returns their highest exit code.
 func (c *StepCommand) runStep(id job.ID, environ []string) int {
-	if !c.fitsNodes(environ) {
+	if !c.checkNodeCount(environ) {
 		return c.In.Failure()
 	}
-	s := c.beginStep(id)
+	s := c.createStep(id)
 	if s == nil {
 		return 1
 	}
 	defer c.Client.Close()
-	c.launched = newProgram(s)
+	c.app = newApplication(s)
 	var err error
-	if c.o.Step.Bcast {
-		err = s.broadcast()
+	if c.opts.Step.Bcast {
+		err = s.broadcastProgram()
 	}
-	if err == nil && c.isAsync() {
+	if err == nil && c.isAsyncChild() {
 		err = s.detach()
 		environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { // the tasks may run srun themselves
 			return strings.HasPrefix(entry, asyncVariable+"=")
@@ -421,42 +421,42 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 		c.In.Errorf("%v", err)
 		return 1
 	}
-	return s.program.outcome(s.runAround(environ, s.run))
+	return s.app.finalExitCode(s.runWithHooks(environ, s.run))
 }
 
 // checkNodeCount reports whether the current allocation has enough nodes for the step, not
 // counting excluded ones, and prints an error if not. A node count inherited from the environment
 // is checked only if nodes are excluded.
-func (c *StepCommand) fitsNodes(environ []string) bool {
-	has, err := strconv.Atoi(variable(environ, "SLURM_JOB_NUM_NODES"))
-	if err != nil || c.o.Step.JobID != "" {
+func (c *StepCommand) checkNodeCount(environ []string) bool {
+	allocated, err := strconv.Atoi(getenv(environ, "SLURM_JOB_NUM_NODES"))
+	if err != nil || c.opts.Step.JobID != "" {
 		return true
 	}
-	out := 0
-	if list, err := hostlist.Expand(variable(environ, "SLURM_JOB_NODELIST")); err == nil {
+	excluded := 0
+	if list, err := hostlist.Expand(getenv(environ, "SLURM_JOB_NODELIST")); err == nil {
 		for _, name := range list {
-			if slices.Contains(c.o.Job.Place.Exclude, name) {
-				out++
+			if slices.Contains(c.opts.Job.Place.Exclude, name) {
+				excluded++
 			}
 		}
 	}
-	least := int(c.o.Job.Size.MinNodes)
-	if first := int(c.o.Step.Relative); first >= 0 && len(c.o.Job.Place.Nodes)+len(c.o.Job.Place.Exclude) > 0 {
+	minNodes := int(c.opts.Job.Size.MinNodes)
+	if first := int(c.opts.Step.Relative); first >= 0 && len(c.opts.Job.Place.Nodes)+len(c.opts.Job.Place.Exclude) > 0 {
 		c.In.Errorf("-r,--relative not allowed with -w,--nodelist or -x,--exclude.")
 		return false
-	} else if first > 0 && c.o.WasSet("nodes") == opt.FromCommandLine && first+least > has {
-		c.In.Errorf("--relative and --nodes option incompatible with count of allocated nodes (%d+%d>%d)", first, least, has)
+	} else if first > 0 && c.opts.WasSet("nodes") == opt.FromCommandLine && first+minNodes > allocated {
+		c.In.Errorf("--relative and --nodes option incompatible with count of allocated nodes (%d+%d>%d)", first, minNodes, allocated)
 		return false
 	}
-	if out == has {
+	if excluded == allocated {
 		c.In.Errorf("Hostlist is empty!  Can't run job.")
 		return false
 	}
-	if least <= has-out || out == 0 && c.o.WasSet("nodes") != opt.FromCommandLine {
+	if minNodes <= allocated-excluded || excluded == 0 && c.opts.WasSet("nodes") != opt.FromCommandLine {
 		return true
 	}
-	c.In.Errorf("Only allocated %d nodes asked for %d", has-out, least)
-	if out > 0 {
+	c.In.Errorf("Only allocated %d nodes asked for %d", allocated-excluded, minNodes)
+	if excluded > 0 {
 		c.In.Errorf("Are required nodes explicitly excluded?")
 	}
 	return false
@@ -464,14 +464,14 @@ func (c *StepCommand) fitsNodes(environ []string) bool {
 
 // createStep obtains a step from the controller, or prints the error and returns nil. The step
 // belongs to the connection c.Client, which the caller must close.
-func (c *StepCommand) beginStep(id job.ID) *stepIO {
+func (c *StepCommand) createStep(id job.ID) *stepRunner {
 	if err := c.connect(); err != nil {
 		c.In.Errorf("%v", err)
 		return nil
 	}
-	s := &stepIO{c: c, start: &api.StepStart{}, grant: &api.Grant{}}
-	if err := s.begin(id); err != nil {
-		c.stepRefused(id, err)
+	s := &stepRunner{cmd: c, start: &api.StepStart{}, grant: &api.Grant{}}
+	if err := s.obtainGrant(id); err != nil {
+		c.reportStepError(id, err)
 		c.Client.Close()
 		return nil
 	}
@@ -479,13 +479,13 @@ func (c *StepCommand) beginStep(id job.ID) *stepIO {
 }
 
 // obtainGrant requests the step and decodes the controller's grant.
-func (s *stepIO) begin(id job.ID) error {
-	request := s.c.stepRequest(id)
-	s.noDevices = request.NoDevices
-	if err := s.programs(request.Tasks); err != nil {
-		return badPrograms{err}
+func (s *stepRunner) obtainGrant(id job.ID) error {
+	request := s.cmd.stepRequest(id)
+	s.noGRES = request.NoDevices
+	if err := s.assignPrograms(request.Tasks); err != nil {
+		return multiProgError{err}
 	}
-	if err := s.ask(request); err != nil {
+	if err := s.requestStep(request); err != nil {
 		return err
 	}
 	if err := wire.Decode(s.start.Grant, s.grant); err != nil {
@@ -494,9 +494,9 @@ func (s *stepIO) begin(id job.ID) error {
 	if request.Ports != 0 && s.grant.Ports.Count == 0 {
 		return errors.New("no ports were reserved; retry when all controllers run a version that supports --resv-ports")
 	}
-	if s.c.o.Step.MultiProg && s.grant.Tasks != request.Tasks { // the layout determined the task count
-		if err := s.programs(s.grant.Tasks); err != nil {
-			return badPrograms{err}
+	if s.cmd.opts.Step.MultiProg && s.grant.Tasks != request.Tasks { // the layout determined the task count
+		if err := s.assignPrograms(s.grant.Tasks); err != nil {
+			return multiProgError{err}
 		}
 	}
 	return nil
@@ -504,47 +504,47 @@ func (s *stepIO) begin(id job.ID) error {
 
 // stepWaitWarningDelay is how long srun waits for resources within its job before it prints a
 // message. Slurm 26.05 waits for the controller's timeout plus a few seconds.
-const patience = 2 * time.Minute
+const stepWaitWarningDelay = 2 * time.Minute
 
 // requestStep requests the step. If other steps hold the resources, it waits unless --immediate
 // forbids that, and reports a long wait.
-func (s *stepIO) ask(request *api.StepRequest) error {
-	patient := !request.Immediate || s.c.o.Step.Immediate > 1
+func (s *stepRunner) requestStep(request *api.StepRequest) error {
+	mayWait := !request.Immediate || s.cmd.opts.Step.Immediate > 1
 	request.Immediate = true
-	_, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply)
+	_, err := s.cmd.Client.Ask(api.MethodStep, request, &s.start.StepReply)
 	var busy *api.Error
 	nodesBusy := errors.As(err, &busy) && busy.Kind == api.ErrState && busy.Text == slurm.TextNodesBusy
-	if !patient || !nodesBusy {
+	if !mayWait || !nodesBusy {
 		return err
 	}
-	if !s.c.o.Client.Quiet {
-		defer time.AfterFunc(patience, func() {
-			s.say("Job %d step creation temporarily disabled, retrying (%s)", request.Job, busy.Text)
+	if !s.cmd.opts.Client.Quiet {
+		defer time.AfterFunc(stepWaitWarningDelay, func() {
+			s.infof("Job %d step creation temporarily disabled, retrying (%s)", request.Job, busy.Text)
 			if busy.Hint != "" {
-				s.say("%s", busy.Hint)
+				s.infof("%s", busy.Hint)
 			}
 		}).Stop()
 	}
 	request.Immediate = false
-	if err := s.awaitStep(request, busy); err != nil {
+	if err := s.waitForResources(request, busy); err != nil {
 		return err
 	}
 	var g api.Grant
-	if wire.Decode(s.start.Grant, &g) == nil && !s.c.o.Client.Quiet {
-		s.say("Step created for StepId=%d.%d", g.Job, g.Step)
+	if wire.Decode(s.start.Grant, &g) == nil && !s.cmd.opts.Client.Quiet {
+		s.infof("Step created for StepId=%d.%d", g.Job, g.Step)
 	}
 	return nil
 }
 
 // waitForResources waits until the step is granted. It returns busy if the time given with
 // --immediate expires first.
-func (s *stepIO) awaitStep(request *api.StepRequest, busy error) error {
+func (s *stepRunner) waitForResources(request *api.StepRequest, busy error) error {
 	var limit <-chan time.Time
-	if seconds := s.c.o.Step.Immediate; seconds > 0 {
+	if seconds := s.cmd.opts.Step.Immediate; seconds > 0 {
 		limit = time.After(time.Duration(seconds) * time.Second)
 	}
 	done := make(chan error, 1)
-	client := s.c.Client
+	client := s.cmd.Client
 	go func() {
 		_, err := client.Ask(api.MethodStep, request, &s.start.StepReply)
 		done <- err
@@ -553,15 +553,15 @@ func (s *stepIO) awaitStep(request *api.StepRequest, busy error) error {
 	case err := <-done:
 		return err
 	case <-limit:
-		s.c.Client = api.New(client.Socket()) // the pending RPC holds its connection until srun exits
+		s.cmd.Client = api.New(client.Socket()) // the pending RPC holds its connection until srun exits
 		return busy
 	}
 }
 
 // reportStepError prints why the step could not be created and returns the exit code.
-func (c *StepCommand) stepRefused(id job.ID, err error) int {
-	var programs badPrograms
-	if errors.As(err, &programs) {
+func (c *StepCommand) reportStepError(id job.ID, err error) int {
+	var multiProg multiProgError
+	if errors.As(err, &multiProg) {
 		c.In.Errorf("%v", err)
 		return 1
 	}
@@ -587,7 +587,7 @@ func (c *StepCommand) stepRefused(id job.ID, err error) int {
 }
 
 // fatalf prints a "fatal:" message in Slurm's style and returns exit code 1.
-func fatal(in *cli.Invocation, format string, args ...any) int {
+func fatalf(in *cli.Invocation, format string, args ...any) int {
 	fmt.Fprintf(in.Stderr, in.Name+": fatal: "+format+"\n", args...)
 	return 1
 }

@@ -25,10 +25,10 @@ func (c *StepCommand) runAsync(id job.ID) int {
 	case id == 0:
 		in.Errorf("--async is only valid for steps submitted within an existing job allocation.")
 		return 1
-	case c.o.Step.Terminal || c.o.Step.Immediate >= 0:
+	case c.opts.Step.Terminal || c.opts.Step.Immediate >= 0:
 		in.Errorf("--async is mutually exclusive with --pty and --immediate")
 		return 1
-	case len(c.more) > 0 || c.o.Step.HetGroup != "":
+	case len(c.others) > 0 || c.opts.Step.HetGroup != "":
 		in.Errorf("--async is not supported with several components: start a separate step for each")
 		return 1
 	}
@@ -58,8 +58,8 @@ func (c *StepCommand) runAsync(id job.ID) int {
 		return 1
 	}
 	switch {
-	case c.o.Client.Quiet:
-	case c.o.Client.Parsable:
+	case c.opts.Client.Quiet:
+	case c.opts.Client.Parsable:
 		io.WriteString(in.Stdout, step)
 	default:
 		fmt.Fprintf(in.Stdout, "Submitted step %s", step)
@@ -68,13 +68,13 @@ func (c *StepCommand) runAsync(id job.ID) int {
 }
 
 // isAsyncChild reports whether this is the background srun of an asynchronous step.
-func (c *StepCommand) isAsync() bool { return c.o.Step.Async && c.In.Env(asyncVariable) != "" }
+func (c *StepCommand) isAsyncChild() bool { return c.opts.Step.Async && c.In.Env(asyncVariable) != "" }
 
 // detach sends the step ID to the parent srun and redirects the standard streams to /dev/null. The
 // tasks' output goes to files.
-func (s *stepIO) detach() error {
-	b := &s.c.o.Job.Batch
-	if _, one := opt.TaskNumber(b.Stdin); b.Stdin == "" || strings.EqualFold(b.Stdin, "all") || one {
+func (s *stepRunner) detach() error {
+	b := &s.cmd.opts.Job.Batch
+	if _, isTask := opt.TaskNumber(b.Stdin); b.Stdin == "" || strings.EqualFold(b.Stdin, "all") || isTask {
 		b.Stdin = os.DevNull
 	}
 	if b.Stdout == "" {
@@ -85,9 +85,9 @@ func (s *stepIO) detach() error {
 		return err
 	}
 	defer null.Close()
-	told := os.NewFile(3, "waiting srun")
-	defer told.Close()
-	if _, err := fmt.Fprintf(told, "%d.%d\n", s.grant.Job, s.grant.Step); err != nil {
+	parent := os.NewFile(3, "waiting srun")
+	defer parent.Close()
+	if _, err := fmt.Fprintf(parent, "%d.%d\n", s.grant.Job, s.grant.Step); err != nil {
 		return fmt.Errorf("send step ID to the parent srun: %w", err)
 	}
 	for fd := range 3 {

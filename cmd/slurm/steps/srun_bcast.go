@@ -14,10 +14,10 @@ import (
 // broadcastProgram implements --bcast of srun(1): it copies the step's program to its nodes and
 // makes the tasks run the copy. A destination that ends in "/" is a directory, in which each node
 // uses its own file name.
-func (s *stepIO) broadcast() error {
-	in := s.c.In
+func (s *stepRunner) broadcastProgram() error {
+	in := s.cmd.In
 	program := &s.start.Programs[0]
-	if s.c.o.Step.MultiProg {
+	if s.cmd.opts.Step.MultiProg {
 		return fmt.Errorf("--bcast is not supported with --multi-prog: copy the programs with sbcast")
 	}
 	source, err := exec.LookPath(program.Args[0])
@@ -29,13 +29,13 @@ func (s *stepIO) broadcast() error {
 		return fmt.Errorf("Can't open `%s`: %w", source, err)
 	}
 	defer f.Close()
-	to := s.c.o.Step.BcastTo
+	to := s.cmd.opts.Step.BcastTo
 	if to == "" {
 		to = "./"
 	}
 	if !filepath.IsAbs(to) {
 		dir := in.Dir
-		if d := s.c.o.Job.Batch.WorkDir; d != "" {
+		if d := s.cmd.opts.Job.Batch.WorkDir; d != "" {
 			dir = d
 		}
 		slash := strings.HasSuffix(to, "/")
@@ -44,7 +44,7 @@ func (s *stepIO) broadcast() error {
 			to += "/"
 		}
 	}
-	send := &StepCommand{In: &cli.Invocation{}, o: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
+	send := &StepCommand{In: &cli.Invocation{}, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
 	*send.In = *in
 	send.In.Stdin = f
 	target := to
@@ -52,7 +52,7 @@ func (s *stepIO) broadcast() error {
 		target += fmt.Sprintf("slurm_bcast_%d.%d_", s.grant.Job, s.grant.Step)
 	}
 	send.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", target, "force", "0700", "", filepath.Base(source), strings.TrimPrefix(target, to)}
-	request := copyStep(s.grant.Job, nil)
+	request := newCopyRequest(s.grant.Job, nil)
 	for _, n := range s.grant.Nodes {
 		request.Nodes = append(request.Nodes, n.Name)
 	}
@@ -60,13 +60,13 @@ func (s *stepIO) broadcast() error {
 		return fmt.Errorf("Unable to copy %s to the nodes", source)
 	}
 	program.Args = append([]string{to}, program.Args[1:]...)
-	if !s.c.o.Step.SendLibs {
+	if !s.cmd.opts.Step.SendLibs {
 		return nil
 	}
-	beside := strings.TrimSuffix(target, "_") // the same name on all nodes, for LD_LIBRARY_PATH
-	if err := send.sendLibraries(request, source, beside, s.c.o.Step.BcastExclude, true); err != nil {
+	libBase := strings.TrimSuffix(target, "_") // the same name on all nodes, for LD_LIBRARY_PATH
+	if err := send.sendLibraries(request, source, libBase, s.cmd.opts.Step.BcastExclude, true); err != nil {
 		return err
 	}
-	s.libraries = beside + "_libs"
+	s.libraryDir = libBase + "_libs"
 	return nil
 }

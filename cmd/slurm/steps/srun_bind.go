@@ -3,9 +3,9 @@ package steps
 import "muster/api/slurm/opt"
 
 // bindHelp returns the text for --cpu-bind=help or --mem-bind=help, or "" if neither was given.
-func bindHelp(run *opt.StepOptions) string {
+func bindHelp(stepOpts *opt.StepOptions) string {
 	switch {
-	case run.CPUBind != nil && run.CPUBind.Kind == "help":
+	case stepOpts.CPUBind != nil && stepOpts.CPUBind.Kind == "help":
 		return `--cpu-bind=TYPE[,TYPE...]: bind each task to CPUs of the step
     quiet, verbose      do not report, or report, each task's binding
     none                do not bind: tasks may use all CPUs of the step
@@ -17,7 +17,7 @@ func bindHelp(run *opt.StepOptions) string {
     map_ldom:N,..., mask_ldom:M,...
                         like map_cpu and mask_cpu, but with NUMA nodes
 `
-	case run.MemBind != nil && run.MemBind.Kind == "help":
+	case stepOpts.MemBind != nil && stepOpts.MemBind.Kind == "help":
 		return `--mem-bind=TYPE[,TYPE...]: bind each task's memory to NUMA nodes
     quiet, verbose      do not report, or report, each task's binding
     none, local         use memory near the CPU that first touches it

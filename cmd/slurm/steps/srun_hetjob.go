@@ -17,7 +17,7 @@ import (
 
 // parseHetGroups parses the value of --het-group, such as "0,2-3", into sorted, distinct component
 // offsets.
-func hetGroups(text string) ([]uint32, error) {
+func parseHetGroups(text string) ([]uint32, error) {
 	names, err := hostlist.Expand("[" + text + "]")
 	if err != nil {
 		return nil, fmt.Errorf("Invalid --het-group value %q: %w", text, err)
@@ -37,15 +37,15 @@ func hetGroups(text string) ([]uint32, error) {
 // runHetGroups runs programs in several components of a heterogeneous job as one application, with
 // ranks numbered across the components. Each step belongs to its component's job. It returns the
 // highest exit code.
-func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
-	steps, err := c.beginGroups(leader)
+func (c *StepCommand) runHetGroups(leader job.ID, environ []string) int {
+	steps, err := c.createGroupSteps(leader)
 	defer func() {
 		for _, s := range steps {
-			s.c.Client.Close()
+			s.cmd.Client.Close()
 		}
 	}()
 	if err != nil {
-		if err != errSaid {
+		if err != errReported {
 			c.In.Errorf("%v", err)
 		}
 		return 1
@@ -58,20 +58,20 @@ func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
 		tasks += s.grant.Tasks
 		nodes += uint32(len(s.grant.Nodes))
 	}
-	c.launched = newProgram(steps...)
-	spreadOver(steps)
-	var whole *api.World
+	c.app = newApplication(steps...)
+	shareLayout(steps)
+	var world *api.World
 	if shareMPI(steps) {
-		whole = world(steps)
+		world = buildWorld(steps)
 	}
 	for _, s := range steps {
 		s.start.All = tasks
 		s.start.AllNodes = nodes
-		s.start.World = whole
-		s.c.terminalTaken = slices.ContainsFunc(steps, func(o *stepIO) bool { return o.start.Terminal })
+		s.start.World = world
+		s.cmd.terminalTaken = slices.ContainsFunc(steps, func(o *stepRunner) bool { return o.start.Terminal })
 		var err error
-		if s.c.o.Step.Bcast {
-			err = s.broadcast()
+		if s.cmd.opts.Step.Bcast {
+			err = s.broadcastProgram()
 		}
 		if err == nil {
 			err = s.prepare(environ)
@@ -82,21 +82,21 @@ func (c *StepCommand) runGroups(leader job.ID, environ []string) int {
 		}
 	}
 	if len(steps) == 1 {
-		return steps[0].runAround(environ, steps[0].run)
+		return steps[0].runWithHooks(environ, steps[0].run)
 	}
-	return steps[0].runAround(environ, func() int { return runTogether(steps) })
+	return steps[0].runWithHooks(environ, func() int { return runConcurrently(steps) })
 }
 
 // hetLayout describes the nodes of an application across all heterogeneous job components. As in
 // Slurm, the environment of every task lists all of them.
-type spread struct {
+type hetLayout struct {
 	nodes       []string
 	tasks, cpus []uint32 // per node: the application's tasks and the job's CPUs
 }
 
 // shareLayout gives each step the combined layout of all steps, if the job is heterogeneous.
-func spreadOver(steps []*stepIO) {
-	var all spread
+func shareLayout(steps []*stepRunner) {
+	var all hetLayout
 	for _, s := range steps {
 		if s.record.Het.Leader == 0 {
 			return
@@ -112,36 +112,36 @@ func spreadOver(steps []*stepIO) {
 		}
 	}
 	for _, s := range steps {
-		s.spread = &all
+		s.layout = &all
 	}
 }
 
 // errReported marks an error that has already been printed.
-var errSaid = errors.New("error already reported")
+var errReported = errors.New("error already reported")
 
 // createGroupSteps creates one step per group; in a heterogeneous job they share a step ID. On
 // error it also returns the steps created so far.
-func (c *StepCommand) beginGroups(leader job.ID) (steps []*stepIO, err error) {
-	groups, err := c.groups()
+func (c *StepCommand) createGroupSteps(leader job.ID) (steps []*stepRunner, err error) {
+	groups, err := c.assignGroups()
 	if err != nil {
 		return nil, err
 	}
 	var used []string
 	for _, g := range groups {
-		one := *g.command
-		one.Client = nil
-		r, err := one.component(leader, g.offset, used, len(c.more) > 0)
+		component := *g.command
+		component.Client = nil
+		r, err := component.resolveComponent(leader, g.offset, used, len(c.others) > 0)
 		if err != nil {
 			return steps, err
 		}
 		id := r.ID
 		if len(steps) > 0 && id != leader {
-			one.number = steps[0].grant.Step
-			one.numbered = true
+			component.stepID = steps[0].grant.Step
+			component.hasStepID = true
 		}
-		s := one.beginStep(id)
+		s := component.createStep(id)
 		if s == nil {
-			return steps, errSaid
+			return steps, errReported
 		}
 		s.record = r
 		steps = append(steps, s)
@@ -155,7 +155,7 @@ func (c *StepCommand) beginGroups(leader job.ID) (steps []*stepIO, err error) {
 // resolveComponent returns the job record of a component and sizes the step to it, unless the
 // command line gives a size. If several commands run in a job that is not heterogeneous, each gets
 // nodes that are not in used.
-func (c *StepCommand) component(leader job.ID, group uint32, used []string, several bool) (*api.JobRecord, error) {
+func (c *StepCommand) resolveComponent(leader job.ID, group uint32, used []string, several bool) (*api.JobRecord, error) {
 	if err := c.connect(); err != nil {
 		return nil, err
 	}
@@ -163,8 +163,8 @@ func (c *StepCommand) component(leader job.ID, group uint32, used []string, seve
 	if err != nil {
 		r, err = c.LookUpRef(api.JobRef{ID: leader})
 		isRegularJob := err == nil && r.Het.Leader == 0
-		if isRegularJob && several && c.o.Step.HetGroup == "" {
-			return r, c.onOwnNodes(r, used)
+		if isRegularJob && several && c.opts.Step.HetGroup == "" {
+			return r, c.useDisjointNodes(r, used)
 		}
 		if err == nil && r.Het.Leader != 0 {
 			return nil, fmt.Errorf("Requested het-group offset exceeds highest hetjob index (%d > %d)", group, len(r.Het.IDs)-1)
@@ -173,15 +173,15 @@ func (c *StepCommand) component(leader job.ID, group uint32, used []string, seve
 			return nil, fmt.Errorf("Attempt to run a job step with het group value of %d, which job %d does not have", group, leader)
 		}
 	}
-	c.fitTo(r)
+	c.sizeToComponent(r)
 	return r, nil
 }
 
 // sizeToComponent replaces the node and task counts inherited from the environment, which describe
 // the first component, with those of component r.
-func (c *StepCommand) fitTo(r *api.JobRecord) {
-	o := *c.o
-	c.o = &o
+func (c *StepCommand) sizeToComponent(r *api.JobRecord) {
+	o := *c.opts
+	c.opts = &o
 	if o.WasSet("ntasks") != opt.FromCommandLine {
 		o.TaskCount = false
 		o.Job.Size.Tasks = 0
@@ -208,52 +208,52 @@ func (c *StepCommand) fitTo(r *api.JobRecord) {
 		o.Job.Size.CPUsPerTask = r.Request.Size.CPUsPerTask
 	}
 	if r.Het.Offset > 0 && !c.allocated {
-		c.inheritFrom(r.Request)
+		c.inheritResources(r.Request)
 	}
 }
 
 // inheritResources replaces the GRES and memory inherited from the batch script's environment,
 // which describe the first component, with those of the step's own component. A step that requests
 // none gets all of its job's.
-func (c *StepCommand) inheritFrom(own *job.Request) {
-	typed := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return c.o.WasSet(name) == opt.FromCommandLine })
+func (c *StepCommand) inheritResources(component *job.Request) {
+	onCommandLine := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return c.opts.WasSet(name) == opt.FromCommandLine })
 	}
-	q := &c.o.Job
-	if !typed("gpus", "ntasks-per-gpu") {
+	q := &c.opts.Job
+	if !onCommandLine("gpus", "ntasks-per-gpu") {
 		q.Gres.PerJob = nil
-		q.Size.TasksPerGPU = own.Size.TasksPerGPU
+		q.Size.TasksPerGPU = component.Size.TasksPerGPU
 	}
-	if !typed("gres", "gpus-per-node") {
+	if !onCommandLine("gres", "gpus-per-node") {
 		q.Gres.PerNode = nil
 	}
-	if !typed("gpus-per-task", "tres-per-task") {
+	if !onCommandLine("gpus-per-task", "tres-per-task") {
 		q.Gres.PerTask = nil
-		if !typed("gpus", "gres", "gpus-per-node") {
-			q.Gres.PerTask = own.Gres.PerTask
+		if !onCommandLine("gpus", "gres", "gpus-per-node") {
+			q.Gres.PerTask = component.Gres.PerTask
 		}
 	}
-	if !typed("gpu-bind", "tres-bind", "gpus-per-task", "tres-per-task") {
-		q.Gres.Bind = own.Gres.Bind
+	if !onCommandLine("gpu-bind", "tres-bind", "gpus-per-task", "tres-per-task") {
+		q.Gres.Bind = component.Gres.Bind
 	}
-	if !typed("cpus-per-gpu") {
+	if !onCommandLine("cpus-per-gpu") {
 		q.Gres.CPUsPerGPU = 0
 	}
-	if !typed("mem", "mem-per-cpu", "mem-per-gpu") && q.Memory != (job.Memory{}) {
-		q.Memory = own.Memory
+	if !onCommandLine("mem", "mem-per-cpu", "mem-per-gpu") && q.Memory != (job.Memory{}) {
+		q.Memory = component.Memory
 	}
 }
 
 // runConcurrently runs the steps at the same time and returns their highest exit code. srun's
 // standard input is copied to all that read it.
-func runTogether(steps []*stepIO) int {
+func runConcurrently(steps []*stepRunner) int {
 	codes := make([]int, len(steps))
 	var shared []*io.PipeWriter
 	var source io.Reader
 	var running sync.WaitGroup
 	for i, s := range steps {
 		var in *io.PipeReader
-		if _, typed := s.input.(keyboard); typed || s.input == io.Reader(os.Stdin) {
+		if _, isTerminal := s.input.(terminalReader); isTerminal || s.input == io.Reader(os.Stdin) {
 			source = s.input
 			var w *io.PipeWriter
 			in, w = io.Pipe()

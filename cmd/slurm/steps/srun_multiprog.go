@@ -16,16 +16,16 @@ import (
 )
 
 // multiProgError is an error in the --multi-prog file, as opposed to a rejection of the step.
-type badPrograms struct{ err error }
+type multiProgError struct{ err error }
 
-func (e badPrograms) Error() string { return e.err.Error() }
+func (e multiProgError) Error() string { return e.err.Error() }
 
 // resolveProgram returns the path by which the tasks start a program. As in Slurm, a name that
 // starts with a dot, or that exists in the working directory but not in PATH, becomes an absolute
 // path.
-func (c *StepCommand) program(name string) string {
+func (c *StepCommand) resolveProgram(name string) string {
 	dir := c.In.Dir
-	if d := c.o.Job.Batch.WorkDir; d != "" {
+	if d := c.opts.Job.Batch.WorkDir; d != "" {
 		dir = d
 	}
 	file := dir + "/" + name
@@ -33,7 +33,7 @@ func (c *StepCommand) program(name string) string {
 		return file
 	}
 	st, err := os.Stat(file)
-	isLocalProgram := err == nil && st.Mode().IsRegular() && syscall.Access(file, mayRun) == nil
+	isLocalProgram := err == nil && st.Mode().IsRegular() && syscall.Access(file, accessExecute) == nil
 	if filepath.IsAbs(name) || !isLocalProgram {
 		return name
 	}
@@ -45,36 +45,36 @@ func (c *StepCommand) program(name string) string {
 
 // assignPrograms sets the program of each task: from the --multi-prog file, or else from the
 // command line.
-func (s *stepIO) programs(tasks uint32) error {
-	if !s.c.o.Step.MultiProg {
-		args := slices.Clone(s.c.args)
-		args[0] = s.c.program(args[0])
+func (s *stepRunner) assignPrograms(tasks uint32) error {
+	if !s.cmd.opts.Step.MultiProg {
+		args := slices.Clone(s.cmd.args)
+		args[0] = s.cmd.resolveProgram(args[0])
 		s.start.Programs = []api.Program{{Args: args}}
 		return nil
 	}
 	s.start.Programs = nil
 	named := map[uint32]bool{}
-	all := false // a "*" line was seen
-	for n, line := range s.c.programLines {
+	sawWildcard := false // a "*" line was seen
+	for n, line := range s.cmd.multiProgLines {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
 		}
-		invalid := fmt.Errorf("Line %d of configuration file %s invalid", n+1, s.c.args[0])
+		invalid := fmt.Errorf("Line %d of configuration file %s invalid", n+1, s.cmd.args[0])
 		words := cli.SplitWords(line)
 		if len(words) < 2 {
 			return invalid
 		}
-		ranks, err := rankList(words[0], tasks, named)
-		if all {
+		ranks, err := parseRanks(words[0], tasks, named)
+		if sawWildcard {
 			err = errors.New("Task range specification with asterisk must be last")
 		}
 		if err != nil {
-			return fmt.Errorf("%w\n%s: error: %w", err, s.c.In.Name, invalid)
+			return fmt.Errorf("%w\n%s: error: %w", err, s.cmd.In.Name, invalid)
 		}
-		args := append(words[1:], s.c.args[1:]...)
-		all = words[0] == "*"
-		if all { // for "*", a task's offset equals its rank
+		args := append(words[1:], s.cmd.args[1:]...)
+		sawWildcard = words[0] == "*"
+		if sawWildcard { // for "*", a task's offset equals its rank
 			for i := range args {
 				args[i] = strings.ReplaceAll(args[i], "%o", "%t")
 			}
@@ -83,14 +83,14 @@ func (s *stepIO) programs(tasks uint32) error {
 	}
 	for i := range max(1, tasks) {
 		if !named[i] {
-			return fmt.Errorf("Configuration file %s invalid, no record for task id %d", s.c.args[0], i)
+			return fmt.Errorf("Configuration file %s invalid, no record for task id %d", s.cmd.args[0], i)
 		}
 	}
 	return nil
 }
 
 // readMultiProgLines reads a --multi-prog file and joins lines that end in a backslash.
-func programLines(name string) ([]string, error) {
+func readMultiProgLines(name string) ([]string, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
 		return nil, fmt.Errorf("Could not open multi_prog config file %s", name)
@@ -100,23 +100,23 @@ func programLines(name string) ([]string, error) {
 
 // loadMultiProg reads the --multi-prog file. Without an explicit task count, the count is the
 // number of tasks that the file names, or more if the requested nodes imply more.
-func (c *StepCommand) readPrograms() (err error) {
-	if !c.o.Step.MultiProg {
+func (c *StepCommand) loadMultiProg() (err error) {
+	if !c.opts.Step.MultiProg {
 		return nil
 	}
-	if c.programLines, err = programLines(c.args[0]); err != nil || c.o.TaskCount {
+	if c.multiProgLines, err = readMultiProgLines(c.args[0]); err != nil || c.opts.TaskCount {
 		return err
 	}
-	size := &c.o.Job.Size
-	if named := namedTasks(c.programLines); named > 1 {
-		c.o.TaskCount = true
+	size := &c.opts.Job.Size
+	if named := countNamedTasks(c.multiProgLines); named > 1 {
+		c.opts.TaskCount = true
 		size.Tasks = max(named, max(1, size.MinNodes)*max(1, uint32(size.TasksPerNode)))
 	}
 	return nil
 }
 
 // countNamedTasks returns one more than the highest rank in the lines of a --multi-prog file.
-func namedTasks(lines []string) (count uint32) {
+func countNamedTasks(lines []string) (count uint32) {
 	for _, line := range lines {
 		words := strings.Fields(line)
 		if len(words) == 0 || words[0][0] == '#' {
@@ -133,7 +133,7 @@ func namedTasks(lines []string) (count uint32) {
 
 // parseRanks parses the ranks of a --multi-prog line, such as "0,2-3", or "*" for all remaining
 // ones, and marks them in named.
-func rankList(text string, tasks uint32, named map[uint32]bool) ([]uint32, error) {
+func parseRanks(text string, tasks uint32, named map[uint32]bool) ([]uint32, error) {
 	var out []uint32
 	tasks = max(1, tasks)
 	if text == "*" {

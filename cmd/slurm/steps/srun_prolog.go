@@ -16,27 +16,27 @@ import (
 
 // Modes for access(2).
 const (
-	mayRead = 4 // R_OK
-	mayRun  = 1 // X_OK
+	accessRead    = 4 // R_OK
+	accessExecute = 1 // X_OK
 )
 
 // runHook runs a prolog or epilog program on srun's host as the calling user, with the step's
 // command line as its arguments (see srun(1)), and returns its exit code. It returns 0 if path is
 // empty or "none", or if the program is not accessible, which is only reported.
-func (s *stepIO) around(path, context string, environ []string) int {
+func (s *stepRunner) runHook(path, context string, environ []string) int {
 	if path == "" || strings.EqualFold(path, "none") {
 		return 0
 	}
-	in := s.c.In
+	in := s.cmd.In
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(in.Dir, path)
 	}
-	if err := syscall.Access(path, mayRead|mayRun); err != nil {
+	if err := syscall.Access(path, accessRead|accessExecute); err != nil {
 		text := err.Error()
 		fmt.Fprintf(in.Stderr, "%s: Access denied for %s: %s\n", in.Name, path, strings.ToUpper(text[:1])+text[1:])
 		return 0
 	}
-	cmd := exec.Command(path, s.c.args...)
+	cmd := exec.Command(path, s.cmd.args...)
 	cmd.Dir = in.Dir
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
@@ -46,13 +46,13 @@ func (s *stepIO) around(path, context string, environ []string) int {
 		"SLURM_SCRIPT_CONTEXT=" + context,
 	}))
 	err := cmd.Run()
-	var ended *exec.ExitError
+	var exitErr *exec.ExitError
 	switch {
 	case err == nil:
 		return 0
-	case errors.As(err, &ended) && ended.Exited():
-		return ended.ExitCode()
-	case errors.As(err, &ended):
+	case errors.As(err, &exitErr) && exitErr.Exited():
+		return exitErr.ExitCode()
+	case errors.As(err, &exitErr):
 		in.Errorf("script did not exit normally")
 		return 1
 	}
@@ -63,16 +63,16 @@ func (s *stepIO) around(path, context string, environ []string) int {
 // runWithHooks calls tasks between the prolog and the epilog, which come from --prolog and
 // --epilog or the cluster's configuration. If the prolog fails, no task starts. The epilog always
 // runs and does not affect the exit code.
-func (s *stepIO) runAround(environ []string, tasks func() int) int {
-	run := &s.c.o.Step
+func (s *stepRunner) runWithHooks(environ []string, tasks func() int) int {
+	stepOpts := &s.cmd.opts.Step
 	code := 1
-	if rc := s.around(cmp.Or(run.Prolog, s.grant.Prolog), "prolog_srun", environ); rc != 0 {
-		s.c.In.Errorf("srun prolog failed rc = %d. Aborting step.", rc)
+	if rc := s.runHook(cmp.Or(stepOpts.Prolog, s.grant.Prolog), "prolog_srun", environ); rc != 0 {
+		s.cmd.In.Errorf("srun prolog failed rc = %d. Aborting step.", rc)
 	} else {
 		code = tasks()
 	}
-	if rc := s.around(cmp.Or(run.Epilog, s.grant.Epilog), "epilog_srun", environ); rc != 0 {
-		s.c.In.Errorf("srun epilog failed status=%d", rc)
+	if rc := s.runHook(cmp.Or(stepOpts.Epilog, s.grant.Epilog), "epilog_srun", environ); rc != 0 {
+		s.cmd.In.Errorf("srun epilog failed status=%d", rc)
 	}
 	return code
 }

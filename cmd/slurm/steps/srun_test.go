@@ -14,21 +14,21 @@ import (
 )
 
 // A step in srun's own allocation gets the resources that the allocation was requested with.
-func TestStepOfOwnAllocation(t *testing.T) {
+func TestStepRequest_InOwnAllocation(t *testing.T) {
 	in := &cli.Invocation{Name: "srun", Args: []string{"--gres=gpu:1", "-c2", "true"}, Stderr: &bytes.Buffer{}, Getenv: func(string) (string, bool) { return "", false }, Dir: "/", Now: time.Now}
 	command, _ := newStepCommand(in, opt.Srun)
 	command.allocated = true
-	command.leaveToJob()
+	command.clearJobOptions()
 	if r := command.stepRequest(7); r.NoDevices || r.Fill {
 		t.Errorf("NoDevices or Fill is set, want neither: %+v", r)
 	}
 }
 
 // The options of every component are finalized, not only those of the first.
-func TestOptionsOfAllComponents(t *testing.T) {
+func TestNewStepCommand_FinishesAllComponents(t *testing.T) {
 	in := &cli.Invocation{Name: "salloc", Args: strings.Fields("--mem=100 : --mem=50 -w n3 true"), Stderr: &bytes.Buffer{}, Getenv: func(string) (string, bool) { return "", false }, Dir: "/", Now: time.Now}
 	command, _ := newStepCommand(in, opt.Salloc)
-	second := &command.more[0].o.Job
+	second := &command.others[0].opts.Job
 	if second.Memory.MB != 50 || len(second.Place.Nodes) != 1 {
 		t.Errorf("the second component asks for %d MB on %v", second.Memory.MB, second.Place.Nodes)
 	}
@@ -36,7 +36,7 @@ func TestOptionsOfAllComponents(t *testing.T) {
 
 // Inside a batch script, srun combines the job's variables with its own options as Slurm 26.05
 // does.
-func TestStepsOfABatchJob(t *testing.T) {
+func TestStepRequest_InBatchJob(t *testing.T) {
 	shaped := map[string]string{"SLURM_JOB_ID": "7", "SLURM_NTASKS": "8", "SLURM_JOB_NUM_NODES": "2", "SLURM_NTASKS_PER_NODE": "4"}
 	wide := map[string]string{"SLURM_JOB_ID": "7", "SLURM_JOB_NUM_NODES": "2", "SLURM_CPUS_PER_TASK": "2"}
 	for _, c := range []struct {
@@ -53,22 +53,22 @@ func TestStepsOfABatchJob(t *testing.T) {
 		{wide, "", "0 tasks, 0 per node, as many as fit"},
 		{wide, "-n1", "1 tasks, 0 per node, warning"}, // the job has more nodes than tasks
 	} {
-		var said bytes.Buffer
+		var stderr bytes.Buffer
 		getenv := func(name string) (string, bool) {
 			v, ok := c.job[name]
 			return v, ok
 		}
-		in := &cli.Invocation{Name: "srun", Args: append(strings.Fields(c.options), "true"), Stderr: &said, Getenv: getenv, Dir: "/", Now: time.Now}
+		in := &cli.Invocation{Name: "srun", Args: append(strings.Fields(c.options), "true"), Stderr: &stderr, Getenv: getenv, Dir: "/", Now: time.Now}
 		command, code := newStepCommand(in, opt.Srun)
 		if command == nil {
-			t.Fatalf("srun %s: exit code %d: %s", c.options, code, said.String())
+			t.Fatalf("srun %s: exit code %d: %s", c.options, code, stderr.String())
 		}
 		r := command.stepRequest(7)
 		got := fmt.Sprintf("%d tasks, %d per node", r.Tasks, r.TasksPerNode)
 		for _, f := range []struct {
 			is   bool
 			text string
-		}{{said.Len() > 0, ", warning"}, {r.Fill, ", as many as fit"}, {r.NoDevices, ", no GRES"}} {
+		}{{stderr.Len() > 0, ", warning"}, {r.Fill, ", as many as fit"}, {r.NoDevices, ", no GRES"}} {
 			if f.is {
 				got += f.text
 			}
@@ -79,12 +79,12 @@ func TestStepsOfABatchJob(t *testing.T) {
 	}
 }
 
-func TestHetGroups(t *testing.T) {
+func TestParseHetGroups(t *testing.T) {
 	for text, want := range map[string]string{
 		"0": "[0]", "0,1": "[0 1]", "2,0-1": "[0 1 2]", "1,1": "[1]", "x": "error", "": "error", "1-": "error", "70000": "error",
 	} {
 		got := "error"
-		if list, err := hetGroups(text); err == nil {
+		if list, err := parseHetGroups(text); err == nil {
 			got = fmt.Sprint(list)
 		}
 		if got != want {
@@ -110,7 +110,7 @@ func TestExitLine(t *testing.T) {
 }
 
 // If srun's input is /dev/null, the tasks open it themselves and no input is forwarded.
-func TestNoInput(t *testing.T) {
+func TestOpenInput_DevNull(t *testing.T) {
 	null, err := os.Open(os.DevNull)
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestNoInput(t *testing.T) {
 		terminal bool
 		want     string
 	}{{null, false, os.DevNull}, {null, true, ""}, {other, false, ""}} {
-		s := &stepIO{c: &StepCommand{In: &cli.Invocation{Stdin: c.stdin}}, start: &api.StepStart{Terminal: c.terminal}, grant: &api.Grant{Tasks: 1}}
+		s := &stepRunner{cmd: &StepCommand{In: &cli.Invocation{Stdin: c.stdin}}, start: &api.StepStart{Terminal: c.terminal}, grant: &api.Grant{Tasks: 1}}
 		if err := s.openInput(""); err != nil || s.start.Stdin != c.want || (s.input == nil) != (c.want != "") {
 			t.Errorf("%s, terminal %v: the tasks open %q, srun reads %v (%v)", c.stdin.Name(), c.terminal, s.start.Stdin, s.input, err)
 		}

@@ -13,8 +13,8 @@ import (
 
 // placementVariables returns the variables that describe how the step's tasks are distributed and
 // bound. See OUTPUT ENVIRONMENT VARIABLES in srun(1).
-func (c *StepCommand) placement(tasks uint32, nodes int) []string {
-	o := c.o
+func (c *StepCommand) placementVariables(tasks uint32, nodes int) []string {
+	o := c.opts
 	var set []string
 	given := env.Distribution(o.Job.Place.Dist)
 	switch {
@@ -69,7 +69,7 @@ func (c *StepCommand) placement(tasks uint32, nodes int) []string {
 	if o.Step.MPI != "" {
 		set = append(set, "SLURM_MPI_TYPE="+o.Step.MPI)
 	}
-	return append(set, "SRUN_DEBUG="+strconv.Itoa(c.loudness()))
+	return append(set, "SRUN_DEBUG="+strconv.Itoa(c.debugLevel()))
 }
 
 // impliedBind returns the CPU binding implied by the options for task and thread counts (see
@@ -89,7 +89,7 @@ func impliedBind(q *job.Request) *slurm.CPUBind {
 }
 
 // getenv returns the last value of name in environ, or "".
-func variable(environ []string, name string) string {
+func getenv(environ []string, name string) string {
 	value := ""
 	for _, entry := range environ {
 		if rest, ok := strings.CutPrefix(entry, name+"="); ok {
@@ -101,9 +101,9 @@ func variable(environ []string, name string) string {
 
 // debugLevel returns the value of SRUN_DEBUG. The default, 3, shows errors and informational
 // messages.
-func (c *StepCommand) loudness() int {
-	if c.o.Client.Quiet {
+func (c *StepCommand) debugLevel() int {
+	if c.opts.Client.Quiet {
 		return 2
 	}
-	return 3 + c.o.Client.Verbose
+	return 3 + c.opts.Client.Verbose
 }

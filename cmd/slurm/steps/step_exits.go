@@ -12,11 +12,11 @@ import (
 
 // exitBatchDelay is how long srun waits for more tasks on a node to exit the same way, so that
 // they share one message.
-const exitPause = 25 * time.Millisecond
+const exitBatchDelay = 25 * time.Millisecond
 
 // exitReporter batches task exit messages. Tasks on one node that exit the same way at about the
 // same time share a line. It is safe for concurrent use.
-type exitLines struct {
+type exitReporter struct {
 	mu      sync.Mutex
 	lines   []exitLine
 	timer   *time.Timer
@@ -32,12 +32,12 @@ type exitLine struct {
 }
 
 // add queues an exit message. With verbose, flush also prints the raw exit notifications.
-func (e *exitLines) add(in *cli.Invocation, line exitLine, verbose bool) {
+func (e *exitReporter) add(in *cli.Invocation, line exitLine, verbose bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.verbose = verbose
 	if e.timer == nil {
-		e.timer = time.AfterFunc(exitPause, func() { e.flush(in) })
+		e.timer = time.AfterFunc(exitBatchDelay, func() { e.flush(in) })
 	}
 	for i := range e.lines {
 		if l := &e.lines[i]; l.node == line.node && l.text == line.text && l.step == line.step {
@@ -49,7 +49,7 @@ func (e *exitLines) add(in *cli.Invocation, line exitLine, verbose bool) {
 }
 
 // flush prints the queued messages.
-func (e *exitLines) flush(in *cli.Invocation) {
+func (e *exitReporter) flush(in *cli.Invocation) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for i := range e.lines {
@@ -84,5 +84,5 @@ func (l *exitLine) String() string {
 	if text == "" {
 		text = "Completed"
 	}
-	return l.node + ": " + taskList(l.tasks) + ": " + text
+	return l.node + ": " + formatTasks(l.tasks) + ": " + text
 }

@@ -22,38 +22,38 @@ import (
 
 // openInput sets up the tasks' standard input from the value of -i: srun's own input, a file that
 // srun reads, or a per-task file that the node opens.
-func (s *stepIO) openInput(value string) error {
+func (s *stepRunner) openInput(value string) error {
 	s.start.Feed = api.FeedAll
 	if s.start.Terminal {
 		s.start.Feed = 0
 	}
-	if value == "" && s.c.terminalTaken {
+	if value == "" && s.cmd.terminalTaken {
 		value = os.DevNull
 	}
-	if task, ok := s.namedTask(value); ok && task == elsewhere {
+	if task, ok := s.parseTaskRank(value); ok && task == otherComponent {
 		value = os.DevNull
 	} else if ok {
 		s.start.Feed = int32(task)
 		value = ""
 	}
 	switch {
-	case meansAll(value):
-		f, ok := s.c.In.Stdin.(*os.File)
-		if ok && !s.start.Terminal && isNull(f) {
+	case isAllTasks(value):
+		f, ok := s.cmd.In.Stdin.(*os.File)
+		if ok && !s.start.Terminal && isDevNull(f) {
 			s.start.Stdin = os.DevNull // common in scripts; spares the nodes waiting for EOF
 			break
 		}
-		s.input = s.c.In.Stdin
+		s.input = s.cmd.In.Stdin
 		if ok && cli.IsTerminal(f) {
 			signal.Ignore(syscall.SIGTTIN) // it would stop an srun that runs in the background
-			s.input = keyboard{f}
+			s.input = terminalReader{f}
 		}
 	case opt.TaskFile(value):
 		s.start.Stdin = value
 	case value == "/dev/null":
 		s.start.Stdin = value
 	default:
-		f, err := os.Open(s.file(value))
+		f, err := os.Open(s.expandPath(value))
 		if err != nil {
 			return fmt.Errorf("Could not open stdin file: %s", ReasonOf(err))
 		}
@@ -63,29 +63,29 @@ func (s *stepIO) openInput(value string) error {
 }
 
 // isAllTasks reports whether a value of -i, -o or -e connects all tasks to srun's own stream.
-func meansAll(value string) bool {
+func isAllTasks(value string) bool {
 	return value == "" || value == "-" || strings.EqualFold(value, "all")
 }
 
 // otherComponent stands for a task of another heterogeneous job component. It matches no task of
 // this step.
-const elsewhere = math.MaxInt64
+const otherComponent = math.MaxInt64
 
 // parseTaskRank parses a value of -i, -o or -e that names a task by its rank across all
 // components. It returns the task's index in this step, or otherComponent.
-func (s *stepIO) namedTask(value string) (task int64, ok bool) {
+func (s *stepRunner) parseTaskRank(value string) (task int64, ok bool) {
 	rank, ok := opt.TaskNumber(value)
 	if !ok || rank >= max(s.grant.Tasks, s.start.All) {
 		return 0, false
 	}
 	if rank < s.start.Before || rank >= s.start.Before+s.grant.Tasks {
-		return elsewhere, true
+		return otherComponent, true
 	}
 	return int64(rank - s.start.Before), true
 }
 
 // isDevNull reports whether f is /dev/null.
-func isNull(f *os.File) bool {
+func isDevNull(f *os.File) bool {
 	const null = 1<<8 | 3 // major 1, minor 3 on Linux
 	info, err := f.Stat()
 	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
@@ -98,32 +98,32 @@ func isNull(f *os.File) bool {
 // openOutputs sets up the tasks' output from the values of -o and -e: srun's own streams, a file
 // that srun writes, or per-task files that the nodes write. Without -e, standard error follows
 // standard output into a file.
-func (s *stepIO) openOutputs(stdout, stderr string) error {
-	s.only = [2]int64{-1, -1}
+func (s *stepRunner) openOutputs(stdout, stderr string) error {
+	s.taskFilter = [2]int64{-1, -1}
 	if s.start.Terminal && stdout == "" && stderr == "" { // only task 0 is shown; see --pty in srun(1)
-		s.only = [2]int64{0, 0}
-	} else if s.c.terminalTaken && stdout == "" && stderr == "" {
-		s.only = [2]int64{elsewhere, elsewhere}
+		s.taskFilter = [2]int64{0, 0}
+	} else if s.cmd.terminalTaken && stdout == "" && stderr == "" {
+		s.taskFilter = [2]int64{otherComponent, otherComponent}
 	}
-	s.out = os.Stdout
-	s.err = os.Stderr
+	s.stdout = os.Stdout
+	s.stderr = os.Stderr
 	s.start.RelayStderr = stderr != ""
 	for i, value := range []string{stdout, stderr} {
-		if task, ok := s.namedTask(value); ok {
-			s.only[i] = task
+		if task, ok := s.parseTaskRank(value); ok {
+			s.taskFilter[i] = task
 			continue
 		}
-		if meansAll(value) {
-			if i == 1 && stderr == "" && s.out != io.Writer(os.Stdout) {
-				s.err = s.out
+		if isAllTasks(value) {
+			if i == 1 && stderr == "" && s.stdout != io.Writer(os.Stdout) {
+				s.stderr = s.stdout
 			}
 			continue
 		}
 		if opt.TaskFile(value) {
-			if s.c.o.Step.Label {
-				s.labelled[i] = value
+			if s.cmd.opts.Step.Label {
+				s.labeled[i] = value
 				if i == 0 && stderr == "" {
-					s.labelled[1] = value
+					s.labeled[1] = value
 				}
 				continue
 			}
@@ -134,25 +134,25 @@ func (s *stepIO) openOutputs(stdout, stderr string) error {
 			}
 			continue
 		}
-		f, err := s.create(s.file(value))
+		f, err := s.createFile(s.expandPath(value))
 		if err != nil {
 			return fmt.Errorf("Could not open %s file: %s", []string{"stdout", "stderr"}[i], ReasonOf(err))
 		}
 		if i == 0 {
-			s.out = f
+			s.stdout = f
 		} else {
-			s.err = f
+			s.stderr = f
 		}
 	}
-	return s.createLabelled()
+	return s.createLabeledFiles()
 }
 
 // createLabeledFiles creates the per-task or per-node files that srun writes itself, even for
 // tasks that print nothing. All components thus truncate their files before any of them runs.
-func (s *stepIO) createLabelled() error {
+func (s *stepRunner) createLabeledFiles() error {
 	for task := range s.grant.Tasks {
 		for _, stderr := range []bool{false, true} {
-			if _, err := s.outputOf(partKey{task, stderr}); err != nil {
+			if _, err := s.writerFor(streamKey{task, stderr}); err != nil {
 				return fmt.Errorf("Could not open output file: %w", err)
 			}
 		}
@@ -161,7 +161,7 @@ func (s *stepIO) createLabelled() error {
 }
 
 // createFile opens a file for output and creates its directory if needed, as for a batch job.
-func (s *stepIO) create(name string) (*os.File, error) {
+func (s *stepRunner) createFile(name string) (*os.File, error) {
 	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
 	if !s.start.Append {
 		flags |= os.O_TRUNC
@@ -175,20 +175,20 @@ func (s *stepIO) create(name string) (*os.File, error) {
 }
 
 // writerFor returns the destination of a task's output stream.
-func (s *stepIO) outputOf(k partKey) (io.Writer, error) {
-	at, w := 0, s.out
-	if k.error {
-		at = 1
-		w = s.err
+func (s *stepRunner) writerFor(k streamKey) (io.Writer, error) {
+	stream, w := 0, s.stdout
+	if k.stderr {
+		stream = 1
+		w = s.stderr
 	}
-	if s.labelled[at] == "" {
+	if s.labeled[stream] == "" {
 		return w, nil
 	}
-	name := s.fileOf(s.labelled[at], k.task)
+	name := s.expandTaskPath(s.labeled[stream], k.task)
 	if f := s.files[name]; f != nil {
 		return f, nil
 	}
-	f, err := s.create(name)
+	f, err := s.createFile(name)
 	if err == nil {
 		if s.files == nil {
 			s.files = map[string]*os.File{}
@@ -199,13 +199,13 @@ func (s *stepIO) outputOf(k partKey) (io.Writer, error) {
 }
 
 // expandPath expands the pattern of a file that srun opens once for all tasks.
-func (s *stepIO) file(pattern string) string { return s.fileOf(pattern, 0) }
+func (s *stepRunner) expandPath(pattern string) string { return s.expandTaskPath(pattern, 0) }
 
 // expandTaskPath expands a file name pattern for one task and makes it absolute.
-func (s *stepIO) fileOf(pattern string, task uint32) string {
+func (s *stepRunner) expandTaskPath(pattern string, task uint32) string {
 	names := &env.Names{
 		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.Before + task,
-		User: cmp.Or(variable(s.environ, "SLURM_JOB_USER"), s.c.In.Env("USER")), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: variable(s.environ, "SLURM_JOB_SLUID"),
+		User: cmp.Or(getenv(s.environ, "SLURM_JOB_USER"), s.cmd.In.Env("USER")), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: getenv(s.environ, "SLURM_JOB_SLUID"),
 	}
 	for i := range s.grant.Nodes {
 		if n := &s.grant.Nodes[i]; slices.Contains(n.Tasks, task) {

@@ -9,22 +9,22 @@ import (
 
 // handleOutput prints a task's output in whole lines, so that the lines of different tasks do not
 // interleave.
-func (s *stepIO) write(o *api.Output) {
-	k := partKey{o.Task, o.Error}
+func (s *stepRunner) handleOutput(o *api.Output) {
+	k := streamKey{o.Task, o.Error}
 	if o.EOF {
-		s.flush(k)
+		s.flushPartialLine(k)
 		return
 	}
-	data := s.fresh(k, o)
-	at := 0
+	data := s.dropDuplicate(k, o)
+	stream := 0
 	if o.Error {
-		at = 1
+		stream = 1
 	}
-	if s.only[at] >= 0 && s.only[at] != int64(o.Task) {
+	if s.taskFilter[stream] >= 0 && s.taskFilter[stream] != int64(o.Task) {
 		return
 	}
-	if !s.c.o.Step.Label {
-		s.lines(k, data)
+	if !s.cmd.opts.Step.Label {
+		s.writeLines(k, data)
 		return
 	}
 	for {
@@ -32,73 +32,73 @@ func (s *stepIO) write(o *api.Output) {
 		if end < 0 {
 			break
 		}
-		s.line(k, append(s.parts[k], data[:end+1]...))
-		s.parts[k] = s.parts[k][:0]
+		s.writeLabeled(k, append(s.partial[k], data[:end+1]...))
+		s.partial[k] = s.partial[k][:0]
 		data = data[end+1:]
 	}
-	s.parts[k] = append(s.parts[k], data...)
-	if len(s.parts[k]) > 1<<20 { // too long to keep buffering: print it without a newline
-		s.line(k, s.parts[k])
-		s.parts[k] = nil
+	s.partial[k] = append(s.partial[k], data...)
+	if len(s.partial[k]) > 1<<20 { // too long to keep buffering: print it without a newline
+		s.writeLabeled(k, s.partial[k])
+		s.partial[k] = nil
 	}
 }
 
 // maxPartialLine is the length in bytes at which an incomplete line is printed anyway, as in
 // Slurm.
-const mostUnended = 1024
+const maxPartialLine = 1024
 
 // writeLines prints the complete lines of a stream and buffers the rest. With --unbuffered or a
 // pseudo-terminal it prints everything at once.
-func (s *stepIO) lines(k partKey, data []byte) {
-	if kept := s.parts[k]; len(kept) > 0 {
-		data = append(kept, data...)
+func (s *stepRunner) writeLines(k streamKey, data []byte) {
+	if buffered := s.partial[k]; len(buffered) > 0 {
+		data = append(buffered, data...)
 	}
 	end := bytes.LastIndexByte(data, '\n') + 1
-	if len(data)-end >= mostUnended || s.c.o.Step.Unbuffered || s.start.Terminal {
+	if len(data)-end >= maxPartialLine || s.cmd.opts.Step.Unbuffered || s.start.Terminal {
 		end = len(data)
 	}
-	s.raw(k, data[:end])
-	s.parts[k] = append(s.parts[k][:0], data[end:]...)
+	s.writeRaw(k, data[:end])
+	s.partial[k] = append(s.partial[k][:0], data[end:]...)
 }
 
 // flushPartialLine prints the incomplete last line of a stream that has ended.
-func (s *stepIO) flush(k partKey) {
-	rest := s.parts[k]
-	delete(s.parts, k)
-	if len(rest) > 0 && s.c.o.Step.Label {
-		s.line(k, append(rest, '\n'))
+func (s *stepRunner) flushPartialLine(k streamKey) {
+	rest := s.partial[k]
+	delete(s.partial, k)
+	if len(rest) > 0 && s.cmd.opts.Step.Label {
+		s.writeLabeled(k, append(rest, '\n'))
 		return
 	}
-	s.raw(k, rest)
+	s.writeRaw(k, rest)
 }
 
 // dropDuplicate returns the part of o's data that was not received before. After noded is killed
 // and restarted, it resends all unacknowledged output.
-func (s *stepIO) fresh(k partKey, o *api.Output) []byte {
+func (s *stepRunner) dropDuplicate(k streamKey, o *api.Output) []byte {
 	if o.End == 0 {
 		return o.Data
 	}
-	rest := min(uint64(len(o.Data)), o.End-min(o.End, s.had[k]))
-	s.had[k] = max(s.had[k], o.End)
+	rest := min(uint64(len(o.Data)), o.End-min(o.End, s.received[k]))
+	s.received[k] = max(s.received[k], o.End)
 	return o.Data[uint64(len(o.Data))-rest:]
 }
 
 // writeLabeled prints a line prefixed with its task's rank.
-func (s *stepIO) line(k partKey, text []byte) {
-	s.raw(k, fmt.Appendf(nil, "%*d: %s", s.width, s.start.Before+k.task, text))
+func (s *stepRunner) writeLabeled(k streamKey, text []byte) {
+	s.writeRaw(k, fmt.Appendf(nil, "%*d: %s", s.labelWidth, s.start.Before+k.task, text))
 }
 
-func (s *stepIO) raw(k partKey, data []byte) {
+func (s *stepRunner) writeRaw(k streamKey, data []byte) {
 	if len(data) == 0 {
 		return
 	}
-	w, err := s.outputOf(k)
+	w, err := s.writerFor(k)
 	if err == nil {
 		_, err = w.Write(data)
 	}
-	if err != nil && !s.ending.Load() {
-		s.c.In.Errorf("write output: %v", err)
-		s.code = max(s.code, 1)
+	if err != nil && !s.terminating.Load() {
+		s.cmd.In.Errorf("write output: %v", err)
+		s.exitCode = max(s.exitCode, 1)
 		s.abort()
 	}
 }

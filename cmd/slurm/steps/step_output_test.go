@@ -11,13 +11,13 @@ import (
 
 // As in Slurm 26.05.3, srun prints whole lines, the remainder when a task exits, and overlong
 // lines early. With -u it prints output as it arrives.
-func TestLinesOfTasksStayWhole(t *testing.T) {
-	long := strings.Repeat("x", mostUnended)
+func TestHandleOutput_KeepsLinesWhole(t *testing.T) {
+	long := strings.Repeat("x", maxPartialLine)
 	for _, c := range []struct {
-		name   string
-		run    opt.StepOptions
-		pieces []string // each starts with its task's rank; a rank alone means EOF
-		want   string
+		name     string
+		stepOpts opt.StepOptions
+		pieces   []string // each starts with its task's rank; a rank alone means EOF
+		want     string
 	}{
 		{"whole lines", opt.StepOptions{}, []string{"0a", "1b", "0c\nd", "1e\n"}, "ac\nbe\n"},
 		{"remainder at EOF", opt.StepOptions{}, []string{"0a\nb", "1c", "0", "1"}, "a\nbc"},
@@ -26,14 +26,14 @@ func TestLinesOfTasksStayWhole(t *testing.T) {
 		{"with labels", opt.StepOptions{Label: true}, []string{"0a", "1b\n", "0c\n"}, "1: b\n0: ac\n"},
 	} {
 		var out bytes.Buffer
-		s := &stepIO{c: &StepCommand{o: &opt.Options{Step: c.run}}, start: &api.StepStart{}, out: &out, err: &out,
-			only: [2]int64{-1, -1}, parts: map[partKey][]byte{}, had: map[partKey]uint64{}, width: 1}
+		s := &stepRunner{cmd: &StepCommand{opts: &opt.Options{Step: c.stepOpts}}, start: &api.StepStart{}, stdout: &out, stderr: &out,
+			taskFilter: [2]int64{-1, -1}, partial: map[streamKey][]byte{}, received: map[streamKey]uint64{}, labelWidth: 1}
 		for _, p := range c.pieces {
 			task := uint32(p[0] - '0')
 			if len(p) == 1 {
-				s.write(&api.Output{Task: task, EOF: true})
+				s.handleOutput(&api.Output{Task: task, EOF: true})
 			} else {
-				s.write(&api.Output{Task: task, Data: []byte(p[1:])})
+				s.handleOutput(&api.Output{Task: task, Data: []byte(p[1:])})
 			}
 		}
 		if out.String() != c.want {

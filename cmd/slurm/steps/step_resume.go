@@ -12,63 +12,63 @@ import (
 
 // reconnectTimeout is how long srun tries to reconnect to its step after losing the connection.
 // The tasks keep running meanwhile.
-const backTime = time.Minute
+const reconnectTimeout = time.Minute
 
 // resumeState is the state that srun needs to resume its step over a new connection.
-type resumption struct {
-	nodes       []api.NodeResume
-	widened     []bool             // per node: it accepted the wide input window, or is done
-	unconfirmed []int              // per node: bytes of events since the last acknowledgment
-	end         api.StepEndRequest // summary of the tasks that have exited
-	since       time.Time          // when the connection was lost; zero while connected
+type resumeState struct {
+	nodes   []api.NodeResume
+	widened []bool             // per node: it accepted the wide input window, or is done
+	unacked []int              // per node: bytes of events since the last acknowledgment
+	end     api.StepEndRequest // summary of the tasks that have exited
+	lostAt  time.Time          // when the connection was lost; zero while connected
 }
 
 // inputBuffer holds standard input that was sent but not yet consumed by all nodes, so that it can
 // be resent.
-type sentInput struct {
+type inputBuffer struct {
 	mu      sync.Mutex
-	from    uint64 // stream offset of data[0]
+	offset  uint64 // stream offset of data[0]
 	data    []byte // a slice of backing
-	room    []byte
-	ended   bool
+	backing []byte
+	eof     bool
 	widen   bool // the wide window was requested
 	warning sync.Once
 }
 
 // add appends a chunk. Existing data is moved only when the end of the backing array is reached.
-func (in *sentInput) add(piece []byte) {
-	whole := len(in.data) + len(piece)
-	if cap(in.data) < whole {
-		to := in.room[:0]
-		if cap(to) < whole+whole/4 {
-			to = make([]byte, 0, max(2*whole, 2*api.InputWindow))
+func (b *inputBuffer) add(chunk []byte) {
+	size := len(b.data) + len(chunk)
+	if cap(b.data) < size {
+		to := b.backing[:0]
+		if cap(to) < size+size/4 {
+			to = make([]byte, 0, max(2*size, 2*api.InputWindow))
 		}
-		in.room = append(to, in.data...)
-		in.data = in.room
+		b.backing = append(to, b.data...)
+		b.data = b.backing
 	}
-	in.data = append(in.data, piece...)
+	b.data = append(b.data, chunk...)
 }
 
 // drop discards the data before stream offset end.
-func (in *sentInput) drop(end uint64) {
-	if end > in.from {
-		in.data = in.data[end-in.from:]
-		in.from = end
+func (b *inputBuffer) drop(end uint64) {
+	if end > b.offset {
+		b.data = b.data[end-b.offset:]
+		b.offset = end
 	}
 }
 
 // recordEvent records a node's progress from e and sends an acknowledgment when one is due.
-func (s *stepIO) received(e *api.StepEvent) {
-	s.back.since = time.Time{}
+func (s *stepRunner) recordEvent(e *api.StepEvent) {
+	s.resume.lostAt = time.Time{}
 	s.mu.Lock()
-	n := &s.back.nodes[e.Node]
+	n := &s.resume.nodes[e.Node]
 	n.Got = max(n.Got, e.Number)
 	n.Taken = max(n.Taken, e.Taken)
 	n.Done = n.Done || e.Done || e.Lost != ""
 	got := n.Got
-	s.back.widened[e.Node] = s.back.widened[e.Node] || e.Widened || n.Done
+	s.resume.widened[e.Node] = s.resume.widened[e.Node] || e.Widened || n.Done
 	s.mu.Unlock()
-	if s.back.confirmDue(e) {
+	if s.resume.isAckDue(e) {
 		s.send(&api.StepInput{Node: e.Node, Got: got})
 	}
 }
@@ -76,7 +76,7 @@ func (s *stepIO) received(e *api.StepEvent) {
 // isAckDue counts an event and reports whether its node should get an acknowledgment now. The node
 // buffers events of every kind until they are acknowledged, and stops sending output while it
 // holds too many.
-func (b *resumption) confirmDue(e *api.StepEvent) bool {
+func (r *resumeState) isAckDue(e *api.StepEvent) bool {
 	size := 64
 	switch {
 	case e.Number == 0, e.Done, e.Lost != "": // the agent acknowledges a node's last event
@@ -88,50 +88,50 @@ func (b *resumption) confirmDue(e *api.StepEvent) bool {
 			size += len(text)
 		}
 	}
-	at := &b.unconfirmed[e.Node]
-	*at += size + len(e.Notice)
-	if *at <= api.ConfirmBytes {
+	unacked := &r.unacked[e.Node]
+	*unacked += size + len(e.Notice)
+	if *unacked <= api.ConfirmBytes {
 		return false
 	}
-	*at = 0
+	*unacked = 0
 	return true
 }
 
 // reconnect resumes the step over a new connection after err. It returns false if err is not a
 // connection error, if this is sattach, or once reconnectTimeout has passed.
-func (s *stepIO) comeBack(err error) bool {
+func (s *stepRunner) reconnect(err error) bool {
 	var refused *api.Error
 	if s.grant.Attach || errors.As(err, &refused) {
 		return false
 	}
-	if s.back.since.IsZero() {
-		s.back.since = time.Now()
+	if s.resume.lostAt.IsZero() {
+		s.resume.lostAt = time.Now()
 	}
-	for pause := 50 * time.Millisecond; time.Since(s.back.since) < backTime; pause = min(2*pause, time.Second) {
-		time.Sleep(pause)
-		client, err := s.c.In.Connect()
+	for backoff := 50 * time.Millisecond; time.Since(s.resume.lostAt) < reconnectTimeout; backoff = min(2*backoff, time.Second) {
+		time.Sleep(backoff)
+		client, err := s.cmd.In.Connect()
 		if err != nil {
 			continue
 		}
 		s.mu.Lock()
-		back := &api.StepResume{Nodes: s.back.nodes, End: s.back.end}
-		for rank := range s.over {
-			back.Over = append(back.Over, rank)
+		resume := &api.StepResume{Nodes: s.resume.nodes, End: s.resume.end}
+		for rank := range s.exited {
+			resume.Over = append(resume.Over, rank)
 		}
 		start := *s.start
-		start.Resume = back
+		start.Resume = resume
 		stream, err := client.Run(&start)
 		s.mu.Unlock()
 		if err != nil {
 			client.Close()
 			continue
 		}
-		s.c.Client.Close()
-		s.c.Client = client
-		s.sending.Lock()
+		s.cmd.Client.Close()
+		s.cmd.Client = client
+		s.sendMu.Lock()
 		s.stream = stream
-		s.sending.Unlock()
-		if s.ending.Load() {
+		s.sendMu.Unlock()
+		if s.terminating.Load() {
 			s.send(&api.StepInput{Signal: 9})
 		}
 		return true
@@ -141,41 +141,41 @@ func (s *stepIO) comeBack(err error) bool {
 
 // send sends a message to the nodes. A message lost with the connection is not an error:
 // everything that matters is resent after reconnecting.
-func (s *stepIO) send(in *api.StepInput) {
-	s.sending.Lock()
-	defer s.sending.Unlock()
+func (s *stepRunner) send(in *api.StepInput) {
+	s.sendMu.Lock()
+	defer s.sendMu.Unlock()
 	s.stream.Send(in) // the event loop notices a lost connection
 }
 
 // maxInputChunk is the largest number of input bytes in one message.
-const inputPiece = 32 << 10
+const maxInputChunk = 32 << 10
 
 // forwardInput sends srun's standard input to the tasks, no faster than they consume it.
-func (s *stepIO) feed() {
-	in := &s.input0
-	buf := make([]byte, inputPiece)
+func (s *stepRunner) forwardInput() {
+	in := &s.inputBuf
+	buf := make([]byte, maxInputChunk)
 	for s.input != nil {
 		n, err := s.input.Read(buf)
 		if n > 0 {
 			in.mu.Lock()
 			in.add(buf[:n])
-			s.send(&api.StepInput{Data: buf[:n], From: in.from + uint64(len(in.data)-n)})
+			s.send(&api.StepInput{Data: buf[:n], From: in.offset + uint64(len(in.data)-n)})
 			in.mu.Unlock()
 		}
 		if err != nil && err != io.EOF && s.grant.Hidden { // a partial copy must not look complete
-			s.c.In.Errorf("read the file to copy: %v", err)
+			s.cmd.In.Errorf("read the file to copy: %v", err)
 			s.send(&api.StepInput{Signal: 9})
 			return
 		}
 		if err != nil {
 			break
 		}
-		s.awaitWindow()
+		s.waitForWindow()
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.ended = true
-	s.send(&api.StepInput{EOF: true, From: in.from + uint64(len(in.data))})
+	in.eof = true
+	s.send(&api.StepInput{EOF: true, From: in.offset + uint64(len(in.data))})
 }
 
 // How long input may stall before srun requests the wide window, and before it warns.
@@ -186,20 +186,20 @@ const (
 
 // waitForWindow blocks until more input may be sent. Often only one of several tasks reads the
 // input while the others wait for it; after a stall, the nodes are therefore asked to buffer more.
-func (s *stepIO) awaitWindow() {
+func (s *stepRunner) waitForWindow() {
 	shared := s.start.Feed == api.FeedAll && max(s.grant.Tasks, s.start.All) > 1 && !s.grant.Hidden
-	for s.dropTaken() > s.windowSize() {
+	for s.dropConsumedInput() > s.inputWindow() {
 		if !shared {
-			<-s.window
+			<-s.inputProgress
 			continue
 		}
-		if s.progressWithin(widenAfter) {
+		if s.waitForProgress(widenAfter) {
 			continue
 		}
-		s.askToWiden()
-		if !s.progressWithin(warnAfter) {
-			s.input0.warning.Do(func() {
-				s.say("warning: standard input is held up by a task that does not read it; if it is for one task, use --input=TASK")
+		s.requestWideWindow()
+		if !s.waitForProgress(warnAfter) {
+			s.inputBuf.warning.Do(func() {
+				s.infof("warning: standard input is held up by a task that does not read it; if it is for one task, use --input=TASK")
 			})
 		}
 	}
@@ -207,9 +207,9 @@ func (s *stepIO) awaitWindow() {
 
 // waitForProgress waits for a node to report input progress, and returns false if none does within
 // limit.
-func (s *stepIO) progressWithin(limit time.Duration) bool {
+func (s *stepRunner) waitForProgress(limit time.Duration) bool {
 	select {
-	case <-s.window:
+	case <-s.inputProgress:
 		return true
 	case <-time.After(limit):
 		return false
@@ -217,60 +217,60 @@ func (s *stepIO) progressWithin(limit time.Duration) bool {
 }
 
 // inputWindow returns how many bytes of input may be in flight.
-func (s *stepIO) windowSize() int {
+func (s *stepRunner) inputWindow() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if slices.Contains(s.back.widened, false) {
+	if slices.Contains(s.resume.widened, false) {
 		return api.InputWindow
 	}
 	return api.WideInputWindow
 }
 
-func (s *stepIO) askToWiden() {
-	s.input0.mu.Lock()
-	defer s.input0.mu.Unlock()
-	s.input0.widen = true
+func (s *stepRunner) requestWideWindow() {
+	s.inputBuf.mu.Lock()
+	defer s.inputBuf.mu.Unlock()
+	s.inputBuf.widen = true
 	s.send(&api.StepInput{Widen: true})
 }
 
 // resendInput resends the buffered input, which a node may have lost.
-func (s *stepIO) sendAgain() {
-	s.dropTaken()
-	in := &s.input0
+func (s *stepRunner) resendInput() {
+	s.dropConsumedInput()
+	in := &s.inputBuf
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	from := in.from
-	for piece := range slices.Chunk(in.data, inputPiece) {
-		s.send(&api.StepInput{Data: piece, From: from, Widen: in.widen})
-		from += uint64(len(piece))
+	from := in.offset
+	for chunk := range slices.Chunk(in.data, maxInputChunk) {
+		s.send(&api.StepInput{Data: chunk, From: from, Widen: in.widen})
+		from += uint64(len(chunk))
 	}
-	if in.ended || in.widen {
-		s.send(&api.StepInput{From: from, EOF: in.ended, Widen: in.widen})
+	if in.eof || in.widen {
+		s.send(&api.StepInput{From: from, EOF: in.eof, Widen: in.widen})
 	}
 }
 
 // dropConsumedInput discards the input that all nodes have consumed and returns the number of
 // bytes left.
-func (s *stepIO) dropTaken() int {
-	in := &s.input0
+func (s *stepRunner) dropConsumedInput() int {
+	in := &s.inputBuf
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	end := in.from + uint64(len(in.data))
-	least := end
+	end := in.offset + uint64(len(in.data))
+	consumed := end
 	s.mu.Lock()
-	for i := range s.back.nodes {
-		if n := &s.back.nodes[i]; !n.Done {
-			least = min(least, n.Taken)
+	for i := range s.resume.nodes {
+		if n := &s.resume.nodes[i]; !n.Done {
+			consumed = min(consumed, n.Taken)
 		}
 	}
 	s.mu.Unlock()
-	in.drop(least)
+	in.drop(consumed)
 	return len(in.data)
 }
 
-func (s *stepIO) wakeFeed() {
+func (s *stepRunner) signalInputProgress() {
 	select {
-	case s.window <- struct{}{}:
+	case s.inputProgress <- struct{}{}:
 	default:
 	}
 }

@@ -10,9 +10,9 @@ import (
 
 // Unconsumed input stays available for resending, and the buffer's size is bounded by the input
 // window.
-func TestInputIsKept(t *testing.T) {
+func TestInputBuffer_KeepsUnconsumedInput(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	var in sentInput
+	var in inputBuffer
 	var all []byte
 	for range 2000 {
 		piece := make([]byte, r.IntN(32<<10))
@@ -22,22 +22,22 @@ func TestInputIsKept(t *testing.T) {
 		in.add(piece)
 		all = append(all, piece...)
 		for len(in.data) > api.InputWindow {
-			in.drop(in.from + uint64(r.IntN(len(in.data)+1)))
+			in.drop(in.offset + uint64(r.IntN(len(in.data)+1)))
 		}
-		if !bytes.Equal(in.data, all[in.from:]) {
-			t.Fatalf("after %d bytes, the buffer does not match the input from offset %d", len(all), in.from)
+		if !bytes.Equal(in.data, all[in.offset:]) {
+			t.Fatalf("after %d bytes, the buffer does not match the input from offset %d", len(all), in.offset)
 		}
 	}
-	if cap(in.room) > 3*api.InputWindow {
-		t.Errorf("buffer capacity is %d bytes for at most %d in flight", cap(in.room), api.InputWindow+32<<10)
+	if cap(in.backing) > 3*api.InputWindow {
+		t.Errorf("buffer capacity is %d bytes for at most %d in flight", cap(in.backing), api.InputWindow+32<<10)
 	}
 }
 
 // A step that reads a lot and writes nothing must not fill its node's event buffer, or its first
 // output would block forever.
-func TestProgressOfInputIsConfirmed(t *testing.T) {
-	b := resumption{unconfirmed: make([]int, 1)}
-	for n := uint64(1); !b.confirmDue(&api.StepEvent{Number: n, Taken: n}); n++ {
+func TestIsAckDue_CountsInputProgress(t *testing.T) {
+	b := resumeState{unacked: make([]int, 1)}
+	for n := uint64(1); !b.isAckDue(&api.StepEvent{Number: n, Taken: n}); n++ {
 		if n > api.ConfirmBytes/16 {
 			t.Fatalf("%d events were not acknowledged", n)
 		}

@@ -14,7 +14,7 @@ import (
 // watchSignals forwards signals to the tasks until stop is called; see SIGNALS AND ESCAPE
 // SEQUENCES in srun(1). The first SIGINT prints the tasks' state. A second one within a second is
 // sent to the tasks, which get a moment to exit.
-func (s *stepIO) watchSignals() (stop func()) {
+func (s *stepRunner) watchSignals() (stop func()) {
 	if s.grant.Attach { // signals end sattach, not the step it is attached to
 		return func() {}
 	}
@@ -26,7 +26,7 @@ func (s *stepIO) watchSignals() (stop func()) {
 	}
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGALRM)
 	done := make(chan struct{})
-	last := s.program.single() && !s.first
+	isLastStep := s.app.isSingleStep() && !s.mayHaveSuccessor
 	go func() {
 		var interrupts []time.Time
 		for {
@@ -35,20 +35,20 @@ func (s *stepIO) watchSignals() (stop func()) {
 				number := sig.(syscall.Signal)
 				if number == syscall.SIGINT {
 					interrupts = append(interrupts, time.Now())
-					s.interrupted(interrupts)
+					s.handleInterrupt(interrupts)
 					continue
 				}
-				s.signalled(number)
+				s.handleSignal(number)
 			case <-done:
-				if last {
-					dieOf(ch)
+				if isLastStep {
+					exitOnSignal(ch)
 				}
 				return
 			}
 		}
 	}()
 	return func() {
-		if !last {
+		if !isLastStep {
 			signal.Stop(ch)
 		}
 		close(done)
@@ -58,7 +58,7 @@ func (s *stepIO) watchSignals() (stop func()) {
 // exitOnSignal exits on the next fatal signal, imitating the default action. Restoring that action
 // with signal.Stop would cost a tenth of a short step's run time, because it makes one thread wait
 // for another eight times.
-func dieOf(ch <-chan os.Signal) {
+func exitOnSignal(ch <-chan os.Signal) {
 	for sig := range ch {
 		if number := sig.(syscall.Signal); number != syscall.SIGCONT && number != syscall.SIGWINCH {
 			os.Exit(128 + int(number))
@@ -68,22 +68,22 @@ func dieOf(ch <-chan os.Signal) {
 
 // signalGracePeriod is how long tasks get to exit on a signal that reached them at the same time
 // as srun.
-const signalTime = 200 * time.Millisecond
+const signalGracePeriod = 200 * time.Millisecond
 
-func (s *stepIO) signalled(number syscall.Signal) {
-	if slices.Contains(s.c.o.Step.Ignore, uint8(number)) {
+func (s *stepRunner) handleSignal(number syscall.Signal) {
+	if slices.Contains(s.cmd.opts.Step.Ignore, uint8(number)) {
 		return
 	}
 	switch number {
 	case syscall.SIGCONT:
-		s.say("got SIGCONT") // the tasks get their own SIGCONT when the job is resumed
+		s.infof("got SIGCONT") // the tasks get their own SIGCONT when the job is resumed
 	case syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP:
 		if number == syscall.SIGQUIT {
-			s.say("Quit")
+			s.infof("Quit")
 		}
-		s.force()
+		s.forceTerminate()
 	case syscall.SIGWINCH:
-		if rows, columns, ok := windowSize(0); ok && s.start.Terminal {
+		if rows, columns, ok := terminalSize(0); ok && s.start.Terminal {
 			s.send(&api.StepInput{Rows: rows, Columns: columns})
 		}
 	default:
@@ -93,26 +93,26 @@ func (s *stepIO) signalled(number syscall.Signal) {
 
 // handleInterrupt handles a SIGINT according to how many arrived in a row, each within a second of
 // the previous one. at holds the times of all SIGINTs so far.
-func (s *stepIO) interrupted(at []time.Time) {
-	if slices.Contains(s.c.o.Step.Ignore, uint8(syscall.SIGINT)) {
+func (s *stepRunner) handleInterrupt(at []time.Time) {
+	if slices.Contains(s.cmd.opts.Step.Ignore, uint8(syscall.SIGINT)) {
 		return
 	}
-	quick := 1
+	inARow := 1
 	for i := len(at) - 1; i > 0 && at[i].Sub(at[i-1]) < time.Second; i-- {
-		quick++
+		inARow++
 	}
-	switch run := &s.c.o.Step; {
-	case quick > 2:
-		s.say("forcing job termination")
+	switch stepOpts := &s.cmd.opts.Step; {
+	case inARow > 2:
+		s.infof("forcing job termination")
 		s.abort()
-	case quick == 1 && !run.NoStatus && !run.Quit:
-		s.say("interrupt (one more within 1 sec to abort)")
-		s.sayTasks()
+	case inARow == 1 && !stepOpts.NoStatus && !stepOpts.Quit:
+		s.infof("interrupt (one more within 1 sec to abort)")
+		s.printTaskStates()
 	default:
-		s.say("sending Ctrl-C to %s", s.id())
+		s.infof("sending Ctrl-C to %s", s.label())
 		s.send(&api.StepInput{Signal: uint8(syscall.SIGINT)})
-		if quick == 2 || run.Quit {
-			s.force()
+		if inARow == 2 || stepOpts.Quit {
+			s.forceTerminate()
 		}
 	}
 }
@@ -120,22 +120,24 @@ func (s *stepIO) interrupted(at []time.Time) {
 // forceTerminate aborts the step after signalGracePeriod. The tasks have already been signaled, by
 // srun or because the whole job is ending, and keep their own exit status if they exit in that
 // time.
-func (s *stepIO) force() {
-	time.AfterFunc(s.abortWait(), s.giveUp)
-	s.say("forcing job termination")
-	s.aborted()
-	time.AfterFunc(signalTime, s.abort)
+func (s *stepRunner) forceTerminate() {
+	time.AfterFunc(s.abortTimeout(), s.exitAfterTimeout)
+	s.infof("forcing job termination")
+	s.reportAbort()
+	time.AfterFunc(signalGracePeriod, s.abort)
 }
 
 // abortTimeout returns how long srun waits for an aborted step.
-func (s *stepIO) abortWait() time.Duration { return time.Duration(s.grant.KillWait+2) * time.Second }
+func (s *stepRunner) abortTimeout() time.Duration {
+	return time.Duration(s.grant.KillWait+2) * time.Second
+}
 
 // exitAfterTimeout exits an srun that is still running after abortTimeout, for example because its
 // output is not being read.
-func (s *stepIO) giveUp() {
+func (s *stepRunner) exitAfterTimeout() {
 	const code = 128 + int(syscall.SIGKILL)
 	time.AfterFunc(time.Second, func() { os.Exit(code) }) // writing to stderr may block as well
-	fmt.Fprintln(os.Stderr, s.c.In.Name+": error: Timed out waiting for job step to complete; output that was not read is lost")
+	fmt.Fprintln(os.Stderr, s.cmd.In.Name+": error: Timed out waiting for job step to complete; output that was not read is lost")
 	os.Exit(code)
 }
 

@@ -73,24 +73,24 @@ func Swait(in *cli.Invocation) int {
 		return fail("%v", err)
 	}
 	defer client.Close()
-	id, err := runningJob(client, name)
+	id, err := lookupRunningJob(client, name)
 	if err != nil {
 		return fail("%v", err)
 	}
-	return stepsOver(in, client, id, timeout)
+	return waitForSteps(in, client, id, timeout)
 }
 
 // waitForSteps waits until the job has no running steps and returns the exit code. A timeout of 0
 // means no limit.
-func stepsOver(in *cli.Invocation, client *api.Client, id job.ID, timeout time.Duration) int {
+func waitForSteps(in *cli.Invocation, client *api.Client, id job.ID, timeout time.Duration) int {
 	done := make(chan error, 1)
 	go func() { // on timeout, this ends when the process exits
 		_, err := client.Ask(api.MethodWaitJob, &api.WaitRequest{Job: id, Steps: true}, &api.WaitReply{})
 		done <- err
 	}()
-	var late <-chan time.Time
+	var expired <-chan time.Time
 	if timeout > 0 {
-		late = time.After(timeout)
+		expired = time.After(timeout)
 	}
 	select {
 	case err := <-done:
@@ -99,7 +99,7 @@ func stepsOver(in *cli.Invocation, client *api.Client, id job.ID, timeout time.D
 			return swaitFailed
 		}
 		return 0
-	case <-late:
+	case <-expired:
 		in.Errorf("timed out after %d seconds", timeout/time.Second)
 		return swaitTimedOut
 	}
@@ -107,7 +107,7 @@ func stepsOver(in *cli.Invocation, client *api.Client, id job.ID, timeout time.D
 
 // lookupRunningJob returns the ID of the job or array task that name refers to, and fails if it is
 // not running.
-func runningJob(client *api.Client, name string) (job.ID, error) {
+func lookupRunningJob(client *api.Client, name string) (job.ID, error) {
 	refs, err := slurm.ParseJobRefs(name)
 	switch {
 	case err != nil || refs[0].HasStep:

@@ -16,8 +16,8 @@ import (
 
 // makeTerminalRaw puts srun's terminal into raw mode, so that keystrokes reach the task's terminal
 // unchanged. restore undoes that.
-func (s *stepIO) rawTerminal() (restore func()) {
-	if rows, columns, ok := windowSize(0); ok {
+func (s *stepRunner) makeTerminalRaw() (restore func()) {
+	if rows, columns, ok := terminalSize(0); ok {
 		s.start.Rows = rows
 		s.start.Columns = columns
 	}
@@ -32,21 +32,21 @@ func (s *stepIO) rawTerminal() (restore func()) {
 	raw.Cflag = raw.Cflag&^(syscall.CSIZE|syscall.PARENB) | syscall.CS8
 	raw.Cc[syscall.VMIN], raw.Cc[syscall.VTIME] = 1, 0
 	cli.TerminalCall(0, syscall.TCSETS, unsafe.Pointer(&raw))
-	own := &rawLines{to: s.c.In.Stderr}
+	stderr := &crlfWriter{to: s.cmd.In.Stderr}
 	if cli.IsTerminal(os.Stderr) {
-		own.raw.Store(true)
-		s.c.In.Stderr = own
-		s.err = own
+		stderr.raw.Store(true)
+		s.cmd.In.Stderr = stderr
+		s.stderr = stderr
 	}
 	return func() {
-		own.raw.Store(false)
+		stderr.raw.Store(false)
 		cli.TerminalCall(0, syscall.TCSETS, unsafe.Pointer(&old))
 	}
 }
 
 // checkTerminal reports whether srun's standard input is a terminal. If not, it prints Slurm's
 // messages, and the --pty task runs without a terminal and without carriage returns in its output.
-func ownTerminal(in *cli.Invocation) bool {
+func checkTerminal(in *cli.Invocation) bool {
 	if cli.IsTerminal(os.Stdin) {
 		return true
 	}
@@ -57,13 +57,13 @@ func ownTerminal(in *cli.Invocation) bool {
 
 // crlfWriter translates LF to CRLF while the terminal is in raw mode, so that srun's own messages
 // start at the left margin.
-type rawLines struct {
+type crlfWriter struct {
 	to  io.Writer
 	raw atomic.Bool
 }
 
 // Write implements io.Writer.
-func (w *rawLines) Write(b []byte) (int, error) {
+func (w *crlfWriter) Write(b []byte) (int, error) {
 	text := b
 	if w.raw.Load() {
 		text = bytes.ReplaceAll(b, []byte("\n"), []byte("\r\n"))
@@ -76,35 +76,35 @@ func (w *rawLines) Write(b []byte) (int, error) {
 
 // foregroundPollInterval is how often a background srun checks whether it is in the foreground
 // again.
-const backgroundPause = 200 * time.Millisecond
+const foregroundPollInterval = 200 * time.Millisecond
 
 // terminalReader reads from a terminal. While srun is in the background, Read waits instead of
 // failing or stopping the process, so that several sruns can run there and be brought back.
-type keyboard struct{ terminal *os.File }
+type terminalReader struct{ terminal *os.File }
 
 // Read implements io.Reader.
-func (k keyboard) Read(b []byte) (int, error) {
-	for wrong := 0; ; time.Sleep(backgroundPause) {
-		n, err := k.terminal.Read(b)
-		if !errors.Is(err, syscall.EIO) || wrong > 0 {
+func (r terminalReader) Read(b []byte) (int, error) {
+	for failures := 0; ; time.Sleep(foregroundPollInterval) {
+		n, err := r.terminal.Read(b)
+		if !errors.Is(err, syscall.EIO) || failures > 0 {
 			return n, err
 		}
 		// srun may have just returned to the foreground, so tolerate one EIO there.
-		if !k.elsewhere() {
-			wrong++
+		if !r.isBackground() {
+			failures++
 		}
 	}
 }
 
 // isBackground reports whether another process group is in the terminal's foreground.
-func (k keyboard) elsewhere() bool {
-	var front int32
-	errno := cli.TerminalCall(int(k.terminal.Fd()), syscall.TIOCGPGRP, unsafe.Pointer(&front))
-	return errno == 0 && int(front) != syscall.Getpgrp()
+func (r terminalReader) isBackground() bool {
+	var group int32
+	errno := cli.TerminalCall(int(r.terminal.Fd()), syscall.TIOCGPGRP, unsafe.Pointer(&group))
+	return errno == 0 && int(group) != syscall.Getpgrp()
 }
 
 // terminalSize returns the size of the terminal fd; ok is false if it is unknown.
-func windowSize(fd int) (rows, columns uint16, ok bool) {
+func terminalSize(fd int) (rows, columns uint16, ok bool) {
 	var size struct{ rows, columns, x, y uint16 }
 	errno := cli.TerminalCall(fd, syscall.TIOCGWINSZ, unsafe.Pointer(&size))
 	return size.rows, size.columns, errno == 0 && size.rows > 0
@@ -112,7 +112,7 @@ func windowSize(fd int) (rows, columns uint16, ok bool) {
 
 // foregroundGroup returns the terminal's foreground process group, or 0 if standard input is not a
 // terminal.
-func foreground() int {
+func foregroundGroup() int {
 	var group int32
 	if cli.TerminalCall(0, syscall.TIOCGPGRP, unsafe.Pointer(&group)) != 0 {
 		return 0

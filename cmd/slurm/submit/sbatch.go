@@ -25,25 +25,25 @@ func Sbatch(in *cli.Invocation) int {
 	s := &Submission{In: in, input: &opt.Input{
 		Program: opt.Sbatch, Now: in.Now(), Dir: in.Dir, UID: in.UID, ReadFile: os.ReadFile,
 	}}
-	if err := in.WithSite(s.input, s.readCommandLine); err != nil {
+	if err := in.WithSite(s.input, s.parseCommandLine); err != nil {
 		return s.Fail(err)
 	}
-	switch act := &s.first.Client; {
-	case act.Help:
+	switch clientOpts := &s.early.Client; {
+	case clientOpts.Help:
 		return cli.PrintJobHelp(in, opt.Sbatch, "[OPTIONS...] [script [args...]]", "Submit a batch script, read from a file or from standard input.")
-	case act.Usage:
+	case clientOpts.Usage:
 		cli.PrintUsage(in, "script [args...]", cli.JobFlags(opt.Sbatch))
 		return 0
-	case act.Version:
+	case clientOpts.Version:
 		return cli.PrintVersion(in)
 	}
 	if err := s.readScript(); err != nil {
 		return s.Fail(err)
 	}
-	if err := in.WithSite(s.input, s.readComponents); err != nil {
+	if err := in.WithSite(s.input, s.resolveComponents); err != nil {
 		return s.Fail(err)
 	}
-	request, err := s.request()
+	request, err := s.buildRequest()
 	if err != nil {
 		return s.Fail(err)
 	}
@@ -53,57 +53,57 @@ func Sbatch(in *cli.Invocation) int {
 // Submission holds the state of one job submission, from parsing the command line to printing the
 // controller's response.
 type Submission struct {
-	In       *cli.Invocation
-	input    *opt.Input
-	cli      [][]opt.Given // command-line options, per heterogeneous job component
-	args     []string      // the script and its arguments
-	first    *opt.Options  // options that sbatch needs before it reads the script
-	script   []byte
-	name     string         // script name, for messages
-	jobs     []*opt.Options // final options, per component
-	Warnings []string
-	noted    []string // controller messages that were already printed
+	In         *cli.Invocation
+	input      *opt.Input
+	cmdline    [][]opt.Given // command-line options, per heterogeneous job component
+	args       []string      // the script and its arguments
+	early      *opt.Options  // options that sbatch needs before it reads the script
+	script     []byte
+	scriptName string         // script name, for messages
+	jobs       []*opt.Options // final options, per component
+	Warnings   []string
+	printed    []string // controller messages that were already printed
 }
 
 // parseCommandLine splits the arguments at ":" into heterogeneous job components and parses the
 // options of each.
-func (s *Submission) readCommandLine() error {
+func (s *Submission) parseCommandLine() error {
 	flags := s.input.Flags()
 	rest := s.In.Args
-	s.cli = nil
-	s.first = opt.NewOptions(s.input)
+	s.cmdline = nil
+	s.early = opt.NewOptions(s.input)
 	for {
-		given, left, err := opt.Getopt(rest, flags, true)
+		given, remaining, err := opt.Getopt(rest, flags, true)
 		if err != nil {
 			return err
 		}
-		s.cli = append(s.cli, given)
-		if len(left) == 0 || left[0] != ":" {
-			s.args = slices.Clone(left) // In.Args must stay as typed: it is recorded with the job
+		s.cmdline = append(s.cmdline, given)
+		if len(remaining) == 0 || remaining[0] != ":" {
+			s.args = slices.Clone(remaining) // In.Args must stay as typed: it is recorded with the job
 			break
 		}
-		rest = left[1:]
+		rest = remaining[1:]
 	}
-	for _, given := range s.cli {
-		try := opt.NewOptions(s.input) // report invalid values before looking for the script
+	for _, given := range s.cmdline {
+		scratch := opt.NewOptions(s.input) // report invalid values before looking for the script
 		for _, g := range given {
-			o := try
+			o := scratch
 			switch g.Flag.Name {
 			case "help", "usage", "version", "wrap", "quiet", "verbose", "ignore-pbs", "parsable":
-				o = s.first
+				o = s.early
 			}
 			if err := o.Apply([]opt.Given{g}, opt.FromCommandLine); err != nil {
 				return err
 			}
-			if s.first.Client.Help || s.first.Client.Usage || s.first.Client.Version {
+			if s.early.Client.Help || s.early.Client.Usage || s.early.Client.Version {
 				return nil
 			}
 		}
 	}
 	if v, ok := s.In.Getenv("SBATCH_IGNORE_PBS"); ok && v != "0" {
-		s.first.Client.IgnorePBS = true
+		s.early.Client.IgnorePBS = true
 	}
-	if s.first.Client.Wrapped && len(s.args) > 0 {
+	if s.early.Client.Wrapped && len(s.args) > 0 {
 		return &opt.OptionError{Text: "Script arguments not permitted with --wrap option", Code: 1}
 	}
 	return nil
@@ -112,12 +112,12 @@ func (s *Submission) readCommandLine() error {
 // readScript reads the script from its file, from --wrap or from standard input.
 func (s *Submission) readScript() error {
 	switch {
-	case s.first.Client.Wrapped:
-		s.name = "wrap"
-		s.script = []byte("#!/bin/sh\n# This script was created by sbatch --wrap.\n\n" + s.first.Client.Wrap + "\n")
+	case s.early.Client.Wrapped:
+		s.scriptName = "wrap"
+		s.script = []byte("#!/bin/sh\n# This script was created by sbatch --wrap.\n\n" + s.early.Client.Wrap + "\n")
 		return nil
 	case len(s.args) == 0:
-		s.name = "stdin"
+		s.scriptName = "stdin"
 		data, err := cli.ReadBounded(s.In.Stdin, "Script from STDIN")
 		if err != nil {
 			return err
@@ -125,10 +125,10 @@ func (s *Submission) readScript() error {
 		s.script = data
 	default:
 		path := s.findScript(s.args[0])
-		s.name = filepath.Base(path)
+		s.scriptName = filepath.Base(path)
 		f, err := os.Open(path)
 		if err != nil {
-			return &opt.ScriptError{Lines: []string{"Unable to open file " + s.openedName(path)}, Code: 1}
+			return &opt.ScriptError{Lines: []string{"Unable to open file " + s.scriptNameForError(path)}, Code: 1}
 		}
 		defer f.Close()
 		data, err := cli.ReadBounded(f, "Script "+s.args[0])
@@ -136,14 +136,14 @@ func (s *Submission) readScript() error {
 			return err
 		}
 		s.script = data
-		s.args[0] = s.recordedName(s.args[0], path)
+		s.args[0] = s.scriptNameForRecord(s.args[0], path)
 	}
 	return opt.CheckScript(s.script)
 }
 
 // scriptNameForError returns the name under which Slurm reports a script that cannot be opened:
 // the resolved path if the search found a file, otherwise the name as typed.
-func (s *Submission) openedName(path string) string {
+func (s *Submission) scriptNameForError(path string) string {
 	name := s.args[0]
 	if _, err := os.Stat(path); err != nil || strings.HasPrefix(name, ".") {
 		return name
@@ -154,15 +154,15 @@ func (s *Submission) openedName(path string) string {
 // scriptNameForRecord returns the script name to store in the job record. That is the full path,
 // resolved against --chdir if the command line has it. The name stays as typed if it starts with a
 // dot or does not exist in that directory.
-func (s *Submission) recordedName(name, path string) string {
+func (s *Submission) scriptNameForRecord(name, path string) string {
 	if strings.HasPrefix(name, ".") {
 		return name
 	}
-	if filepath.IsAbs(name) || !strings.Contains(name, "/") && !readable(filepath.Join(s.In.Dir, name)) {
+	if filepath.IsAbs(name) || !strings.Contains(name, "/") && !isReadableFile(filepath.Join(s.In.Dir, name)) {
 		return path
 	}
 	dir := s.In.Dir
-	for _, g := range s.cli[0] {
+	for _, g := range s.cmdline[0] {
 		if g.Flag.Name == "chdir" {
 			dir = g.Value
 			if !filepath.IsAbs(dir) {
@@ -170,7 +170,7 @@ func (s *Submission) recordedName(name, path string) string {
 			}
 		}
 	}
-	if full := dir + "/" + name; readable(full) {
+	if full := dir + "/" + name; isReadableFile(full) {
 		return full
 	}
 	return name
@@ -183,12 +183,12 @@ func (s *Submission) findScript(name string) string {
 	if !filepath.IsAbs(name) {
 		local = filepath.Join(s.In.Dir, name)
 	}
-	if strings.Contains(name, "/") || readable(local) {
+	if strings.Contains(name, "/") || isReadableFile(local) {
 		return local
 	}
 	path, _ := s.In.Getenv("PATH")
 	for dir := range strings.SplitSeq(path, ":") {
-		if p := filepath.Join(dir, name); dir != "" && readable(p) {
+		if p := filepath.Join(dir, name); dir != "" && isReadableFile(p) {
 			return p
 		}
 	}
@@ -196,7 +196,7 @@ func (s *Submission) findScript(name string) string {
 }
 
 // isReadableFile reports whether path is a regular file that this user can read.
-func readable(path string) bool {
+func isReadableFile(path string) bool {
 	st, err := os.Stat(path)
 	return err == nil && st.Mode().IsRegular() && syscall.Access(path, 4) == nil
 }
@@ -204,19 +204,19 @@ func readable(path string) bool {
 // resolveComponents computes the options of every heterogeneous job component from #SBATCH
 // directives, the environment and the command line, in increasing precedence. Options that are not
 // per-component carry over to later components.
-func (s *Submission) readComponents() error {
+func (s *Submission) resolveComponents() error {
 	directives := &opt.Directives{Components: [][]opt.Given{nil}}
-	if !s.first.Client.Wrapped {
-		d, err := opt.ReadDirectives(s.script, s.name, s.first.Client.IgnorePBS, s.input.Site...)
+	if !s.early.Client.Wrapped {
+		d, err := opt.ReadDirectives(s.script, s.scriptName, s.early.Client.IgnorePBS, s.input.Site...)
 		if err != nil {
 			return err
 		}
 		directives = d
 	}
 	s.Warnings = append(s.Warnings, directives.Warnings...)
-	for i := range max(len(directives.Components), len(s.cli)) {
+	for i := range max(len(directives.Components), len(s.cmdline)) {
 		o := opt.NewOptions(s.input)
-		err := s.component(o, directives.Components, i)
+		err := s.resolveComponent(o, directives.Components, i)
 		s.Warnings = append(s.Warnings, o.Warnings...)
 		if err != nil {
 			return err
@@ -227,15 +227,15 @@ func (s *Submission) readComponents() error {
 }
 
 // resolveComponent applies and validates the options of component n.
-func (s *Submission) component(o *opt.Options, directives [][]opt.Given, n int) error {
+func (s *Submission) resolveComponent(o *opt.Options, directives [][]opt.Given, n int) error {
 	// Slurm parses the command line twice, so an option that is not per-component starts out with
 	// its last value.
-	if len(s.cli) > 1 {
-		if err := s.applyAll(o, s.cli, len(s.cli), opt.FromCommandLine); err != nil {
+	if len(s.cmdline) > 1 {
+		if err := s.applyWithInherited(o, s.cmdline, len(s.cmdline), opt.FromCommandLine); err != nil {
 			return err
 		}
 	}
-	if err := s.applyAll(o, directives, n, opt.FromDirective); err != nil {
+	if err := s.applyWithInherited(o, directives, n, opt.FromDirective); err != nil {
 		return err
 	}
 	if err := o.ApplyEnvironment(s.In.Getenv); err != nil {
@@ -243,9 +243,9 @@ func (s *Submission) component(o *opt.Options, directives [][]opt.Given, n int) 
 	}
 	// If the script has more components than the command line, the options of the command line's
 	// last component apply to the rest.
-	n = min(n, len(s.cli)-1)
+	n = min(n, len(s.cmdline)-1)
 	if n >= 0 {
-		if err := o.Apply(s.cli[n], opt.FromCommandLine); err != nil {
+		if err := o.Apply(s.cmdline[n], opt.FromCommandLine); err != nil {
 			return err
 		}
 	}
@@ -254,7 +254,7 @@ func (s *Submission) component(o *opt.Options, directives [][]opt.Given, n int) 
 
 // applyWithInherited applies the options of component n, preceded by those it inherits from
 // earlier components.
-func (s *Submission) applyAll(o *opt.Options, components [][]opt.Given, n int, from opt.Source) error {
+func (s *Submission) applyWithInherited(o *opt.Options, components [][]opt.Given, n int, from opt.Source) error {
 	for i, given := range components {
 		if i > n {
 			break
@@ -282,7 +282,7 @@ func (s *Submission) Warn(quiet bool) {
 
 // Fail prints pending warnings and err as Slurm does, and returns the exit code.
 func (s *Submission) Fail(err error) int {
-	s.Warn(s.first != nil && s.first.Client.Quiet)
+	s.Warn(s.early != nil && s.early.Client.Quiet)
 	var usage *opt.UsageError
 	var script *opt.ScriptError
 	var option *opt.OptionError
@@ -328,10 +328,10 @@ func (s *Submission) Fail(err error) int {
 // submit sends the request, prints the response and returns the exit code.
 func (s *Submission) submit(request *api.SubmitRequest) int {
 	in := s.In
-	act := s.jobs[0].Client
-	quiet := s.first.Client.Quiet || act.Quiet
+	clientOpts := s.jobs[0].Client
+	quiet := s.early.Client.Quiet || clientOpts.Quiet
 	s.Warn(quiet)
-	if err := in.BecomeAsked(act.User, act.Group); err != nil {
+	if err := in.BecomeAsked(clientOpts.User, clientOpts.Group); err != nil {
 		return s.Fail(err)
 	}
 	client, err := in.Connect() // not closed: leaving that to process exit is cheaper and prints the job ID sooner
@@ -350,7 +350,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	case request.TestOnly && quiet:
 		return 0
 	case request.TestOnly && len(request.Jobs) > 1:
-		return s.componentsCouldStart(client, request)
+		return s.testComponents(client, request)
 	case request.TestOnly:
 		s.CouldStart(request, &reply)
 		return 0
@@ -359,8 +359,8 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		in.Errorf("Batch job submission failed: the controller returned no job ID")
 		return 1
 	}
-	s.report(&reply, quiet)
-	if act.Wait {
+	s.printJobID(&reply, quiet)
+	if clientOpts.Wait {
 		in.Stdout.Flush()
 		return waitForJob(in, client, reply.Jobs[0])
 	}
@@ -371,34 +371,34 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 // for an earlier response.
 func (s *Submission) Notes(reply *api.SubmitReply) {
 	for _, m := range reply.Messages {
-		if !slices.Contains(s.noted, m) {
+		if !slices.Contains(s.printed, m) {
 			fmt.Fprintf(s.In.Stderr, "%s: %s\n", s.In.Name, m)
 		}
 	}
-	s.noted = append(s.noted, reply.Messages...)
+	s.printed = append(s.printed, reply.Messages...)
 }
 
 // PrintTestResult prints the expected start of a job for --test-only.
 func (s *Submission) CouldStart(request *api.SubmitRequest, reply *api.SubmitReply) {
 	t := reply.Test
-	where := ""
+	onCluster := ""
 	if request.Jobs[0].Request.Cluster != "" {
-		where = "on cluster " + reply.Cluster + " "
+		onCluster = "on cluster " + reply.Cluster + " "
 	}
 	fmt.Fprintf(s.In.Stderr, "%s: Job %d to start at %s %sa using %d processors on nodes %s in partition %s\n", s.In.Name, t.Job,
-		t.Start.Std().In(s.In.Now().Location()).Format("2006-01-02T15:04:05"), where, t.CPUs, t.Nodes, t.Partition)
+		t.Start.Std().In(s.In.Now().Location()).Format("2006-01-02T15:04:05"), onCluster, t.CPUs, t.Nodes, t.Partition)
 }
 
 // testComponents implements --test-only for a heterogeneous job. As in Slurm, it tests each
 // component separately and prints the latest start time and the union of the nodes.
-func (s *Submission) componentsCouldStart(client *api.Client, request *api.SubmitRequest) int {
-	var all api.TestResult
+func (s *Submission) testComponents(client *api.Client, request *api.SubmitRequest) int {
+	var combined api.TestResult
 	var nodes []string
 	for i := range request.Jobs {
-		one := *request
-		one.Jobs = request.Jobs[i : i+1]
+		single := *request
+		single.Jobs = request.Jobs[i : i+1]
 		var reply api.SubmitReply
-		if _, err := client.Ask(api.MethodSubmit, &one, &reply); err != nil {
+		if _, err := client.Ask(api.MethodSubmit, &single, &reply); err != nil {
 			return s.Refused(err, true)
 		}
 		s.Notes(&reply)
@@ -408,18 +408,18 @@ func (s *Submission) componentsCouldStart(client *api.Client, request *api.Submi
 			return s.Fail(err)
 		}
 		nodes = append(nodes, names...)
-		all.Job = max(all.Job, t.Job)
-		all.Start = max(all.Start, t.Start)
-		all.CPUs += t.CPUs
+		combined.Job = max(combined.Job, t.Job)
+		combined.Start = max(combined.Start, t.Start)
+		combined.CPUs += t.CPUs
 	}
 	hostlist.Sort(nodes)
-	fmt.Fprintf(s.In.Stderr, "%s: Job %d to start at %s using %d processors on %s\n", s.In.Name, all.Job,
-		all.Start.Std().In(s.In.Now().Location()).Format("2006-01-02T15:04:05"), all.CPUs, hostlist.Compress(slices.Compact(nodes)))
+	fmt.Fprintf(s.In.Stderr, "%s: Job %d to start at %s using %d processors on %s\n", s.In.Name, combined.Job,
+		combined.Start.Std().In(s.In.Now().Location()).Format("2006-01-02T15:04:05"), combined.CPUs, hostlist.Compress(slices.Compact(nodes)))
 	return 0
 }
 
 // printJobID prints the ID of the submitted job.
-func (s *Submission) report(reply *api.SubmitReply, quiet bool) {
+func (s *Submission) printJobID(reply *api.SubmitReply, quiet bool) {
 	cluster := ""
 	if s.jobs[0].Job.Cluster != "" {
 		cluster = reply.Cluster
@@ -481,11 +481,11 @@ func waitForJob(in *cli.Invocation, client *api.Client, id job.ID) int {
 		in.Errorf("Job %d no longer found and exit code not found", id)
 		return 0
 	}
-	return exitOf(&reply)
+	return jobExitCode(&reply)
 }
 
 // jobExitCode returns the exit code of a finished job, or 1 if a signal ended it.
-func exitOf(reply *api.WaitReply) int {
+func jobExitCode(reply *api.WaitReply) int {
 	if reply.Exit == 0 && reply.Signal != 0 {
 		return 1
 	}

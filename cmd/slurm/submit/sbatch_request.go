@@ -19,9 +19,9 @@ import (
 )
 
 // buildRequest builds the submit request from the resolved options.
-func (s *Submission) request() (*api.SubmitRequest, error) {
+func (s *Submission) buildRequest() (*api.SubmitRequest, error) {
 	leader := s.jobs[0]
-	env, userEnv, err := s.environment(leader)
+	env, userEnv, err := s.jobEnvironment(leader)
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func (s *Submission) request() (*api.SubmitRequest, error) {
 	}
 	for i, o := range s.jobs {
 		o.Job.Batch.GetUserEnv = o.Job.Batch.GetUserEnv || userEnv
-		if err := s.fill(o, host, i == 0); err != nil {
+		if err := s.fillFromInvocation(o, host, i == 0); err != nil {
 			return nil, err
 		}
 		j := api.SubmitJob{Request: o.Job, Array: o.Array, Dependency: o.Dependency, Hold: o.Hold, Requeue: o.RequeueChosen()}
@@ -47,12 +47,12 @@ func (s *Submission) request() (*api.SubmitRequest, error) {
 
 // fillFromInvocation completes a component's request with values taken from this invocation, such
 // as the default name, directories, umask and resource limits.
-func (s *Submission) fill(o *opt.Options, host string, leader bool) error {
+func (s *Submission) fillFromInvocation(o *opt.Options, host string, leader bool) error {
 	r := &o.Job
 	b := &r.Batch
 	if r.Name == "" {
 		switch {
-		case s.first.Client.Wrapped:
+		case s.early.Client.Wrapped:
 			r.Name = "wrap"
 		case len(s.args) > 0:
 			r.Name = filepath.Base(s.args[0])
@@ -82,7 +82,7 @@ func (s *Submission) fill(o *opt.Options, host string, leader bool) error {
 
 // jobEnvironment returns the job's environment according to --export and --export-file. userEnv
 // reports whether the user's login environment must be loaded as well.
-func (s *Submission) environment(o *opt.Options) (env []byte, userEnv bool, err error) {
+func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, err error) {
 	export, err := slurm.ParseExport(o.Job.Batch.Export)
 	if err != nil {
 		return nil, false, err
@@ -100,7 +100,7 @@ func (s *Submission) environment(o *opt.Options) (env []byte, userEnv bool, err 
 		env = slurm.JoinEnvironment(env, "SLURM_GET_USER_ENV=1") // Slurm sets this even though everything is exported
 	}
 	if len(s.jobs) > 1 {
-		env = s.componentRequests(env)
+		env = s.appendComponentVariables(env)
 	}
 	return env, export.UserEnv, nil
 }
@@ -123,7 +123,7 @@ func ToldByOptions(o *opt.Options) []string {
 
 // appendComponentVariables appends the variables that describe each component of a heterogeneous
 // job.
-func (s *Submission) componentRequests(vars []byte) []byte {
+func (s *Submission) appendComponentVariables(vars []byte) []byte {
 	for i, o := range s.jobs {
 		vars = slurm.JoinEnvironment(vars, env.ComponentRequest(i, &o.Job)...)
 		if n := o.Job.Size.Tasks; n > 0 && o.WasSet("ntasks") != opt.Unset {

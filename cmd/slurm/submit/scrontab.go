@@ -17,7 +17,7 @@ import (
 )
 
 // crontabTemplate is the initial editor content for a user who has no crontab yet.
-const newCrontab = `# Recurring jobs. Each line is an entry, a variable (NAME=value), a comment or blank.
+const crontabTemplate = `# Recurring jobs. Each line is an entry, a variable (NAME=value), a comment or blank.
 # Times are in the cluster's time zone. Give sbatch options for the next entry
 # in lines such as
 #SCRON --time=10
@@ -51,7 +51,7 @@ type scrontabOptions struct {
 // Scrontab implements scrontab(1), which lists, replaces, edits and removes a user's recurring
 // jobs.
 func Scrontab(in *cli.Invocation) int {
-	o, code := readScrontab(in)
+	o, code := parseScrontabArgs(in)
 	switch {
 	case o == nil:
 		return code
@@ -64,18 +64,18 @@ func Scrontab(in *cli.Invocation) int {
 			Flags:   ScrontabFlags(),
 		})
 	}
-	who, err := cli.LookupAccount(o.user, in.UID)
-	if err == nil && who.UID != in.UID {
-		err = in.Become(who)
+	user, err := cli.LookupAccount(o.user, in.UID)
+	if err == nil && user.UID != in.UID {
+		err = in.Become(user)
 	}
 	if err != nil {
 		fmt.Fprintf(in.Stderr, "scrontab: fatal: %v\n", err)
 		return 1
 	}
-	c := &crontabCommand{in: in, who: who}
+	c := &crontabCommand{in: in, user: user}
 	switch {
 	case o.remove:
-		return c.set(&api.CrontabRequest{})
+		return c.sendWithoutEntries(&api.CrontabRequest{})
 	case o.list:
 		return c.list()
 	case o.edit:
@@ -92,7 +92,7 @@ func Scrontab(in *cli.Invocation) int {
 
 // parseScrontabArgs parses the command line. If it returns nil, the command must exit with the
 // returned code.
-func readScrontab(in *cli.Invocation) (*scrontabOptions, int) {
+func parseScrontabArgs(in *cli.Invocation) (*scrontabOptions, int) {
 	given, rest, ok, code := in.Options(ScrontabFlags(), 1)
 	if !ok {
 		return nil, code
@@ -112,23 +112,23 @@ func readScrontab(in *cli.Invocation) (*scrontabOptions, int) {
 			o.help = g.Flag.Name
 		}
 	}
-	chosen := o.edit || o.list || o.remove
+	hasAction := o.edit || o.list || o.remove
 	switch {
-	case len(rest) > 1 || chosen && len(rest) > 0:
+	case len(rest) > 1 || hasAction && len(rest) > 0:
 		fmt.Fprintln(in.Stderr, "Usage: scrontab [-u user] [file | -e | -l | -r]")
 		return nil, 1
 	case len(rest) == 1:
 		o.file = rest[0]
-	case !chosen && terminal(in.Stdin):
+	case !hasAction && isCharDevice(in.Stdin):
 		o.edit = true
-	case !chosen:
+	case !hasAction:
 		o.file = "-"
 	}
 	return o, 0
 }
 
 // isCharDevice reports whether r is a character device, such as a terminal.
-func terminal(r io.Reader) bool {
+func isCharDevice(r io.Reader) bool {
 	f, ok := r.(*os.File)
 	if !ok {
 		return false
@@ -153,24 +153,24 @@ func readCrontabFile(in *cli.Invocation, name string) (string, error) {
 
 // crontabCommand is one run of scrontab on behalf of a user.
 type crontabCommand struct {
-	in  *cli.Invocation
-	who *cli.Account
+	in   *cli.Invocation
+	user *cli.Account
 }
 
 // fetch returns the user's crontab ("" if there is none) and an exit code.
-func (c *crontabCommand) show() (string, int) {
+func (c *crontabCommand) fetch() (string, int) {
 	var reply api.CrontabReply
 	code := c.in.Ask("slurm_request_crontab", api.MethodCrontab, &api.NameQuery{}, &reply)
 	return reply.Text, code
 }
 
 func (c *crontabCommand) list() int {
-	text, code := c.show()
+	text, code := c.fetch()
 	if code != 0 {
 		return code
 	}
 	if text == "" {
-		fmt.Fprintf(c.in.Stdout, "no crontab for %s\n", c.who.Name)
+		fmt.Fprintf(c.in.Stdout, "no crontab for %s\n", c.user.Name)
 		return 1
 	}
 	fmt.Fprint(c.in.Stdout, text)
@@ -179,12 +179,12 @@ func (c *crontabCommand) list() int {
 
 // edit runs the editor on the crontab until the result is valid or the user gives up.
 func (c *crontabCommand) edit() int {
-	text, code := c.show()
+	text, code := c.fetch()
 	if code != 0 {
 		return code
 	}
 	if text == "" {
-		text = newCrontab
+		text = crontabTemplate
 	}
 	answers := &lineReader{r: c.in.Stdin}
 	for {
@@ -201,8 +201,8 @@ func (c *crontabCommand) edit() int {
 		if code == 0 || bad == nil {
 			return code
 		}
-		again, ok := c.askAgain(answers)
-		if !ok || !again {
+		retry, ok := c.promptRetry(answers)
+		if !ok || !retry {
 			return 0
 		}
 		text = opt.MarkLines(edited, "#BAD: ", bad.First, bad.Last)
@@ -210,11 +210,11 @@ func (c *crontabCommand) edit() int {
 }
 
 // promptRetry asks whether to edit again. ok is false at the end of the input.
-func (c *crontabCommand) askAgain(answers *lineReader) (again, ok bool) {
+func (c *crontabCommand) promptRetry(answers *lineReader) (retry, ok bool) {
 	for {
 		fmt.Fprint(c.in.Stdout, "The failed line(s) is commented out with #BAD:\nDo you want to retry the edit? (y/n) ")
 		c.in.Stdout.Flush()
-		line, err := answers.line()
+		line, err := answers.readLine()
 		switch strings.ToLower(strings.TrimSpace(line)) {
 		case "y":
 			return true, true
@@ -231,7 +231,7 @@ func (c *crontabCommand) askAgain(answers *lineReader) (again, ok bool) {
 // rest of the input.
 type lineReader struct{ r io.Reader }
 
-func (l *lineReader) line() (string, error) {
+func (l *lineReader) readLine() (string, error) {
 	var out []byte
 	b := make([]byte, 1)
 	for {
@@ -289,7 +289,7 @@ func (c *crontabCommand) install(text string) (bad *opt.CronError, code int) {
 	entries, err := opt.ParseCrontab(text)
 	if err == nil {
 		var request *api.CrontabRequest
-		if request, err = c.request(text, entries); err == nil {
+		if request, err = c.buildRequest(text, entries); err == nil {
 			return c.send(request, entries)
 		}
 	}
@@ -303,7 +303,7 @@ func (c *crontabCommand) install(text string) (bad *opt.CronError, code int) {
 }
 
 // buildRequest builds the request that installs a crontab.
-func (c *crontabCommand) request(text string, entries []opt.CronEntry) (*api.CrontabRequest, error) {
+func (c *crontabCommand) buildRequest(text string, entries []opt.CronEntry) (*api.CrontabRequest, error) {
 	r := &api.CrontabRequest{Text: text, Environment: slurm.JoinEnvironment(nil, "SLURM_GET_USER_ENV=1")}
 	host, err := os.Hostname()
 	if err != nil {
@@ -311,7 +311,7 @@ func (c *crontabCommand) request(text string, entries []opt.CronEntry) (*api.Cro
 	}
 	for i := range entries {
 		e := &entries[i]
-		j, err := c.job(e, host)
+		j, err := c.buildJob(e, host)
 		if err != nil {
 			return nil, &opt.CronError{First: e.First, Last: e.Last, Text: err.Error()}
 		}
@@ -323,9 +323,9 @@ func (c *crontabCommand) request(text string, entries []opt.CronEntry) (*api.Cro
 }
 
 // buildJob builds the job for one crontab entry.
-func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, error) {
+func (c *crontabCommand) buildJob(e *opt.CronEntry, host string) (*api.SubmitJob, error) {
 	in := c.in
-	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.who.Home, UID: in.UID, ReadFile: os.ReadFile}
+	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.user.Home, UID: in.UID, ReadFile: os.ReadFile}
 	o := opt.NewOptions(input)
 	var given []opt.Given
 	var rest []string
@@ -351,7 +351,7 @@ func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, err
 		o.Job.Name = name
 	}
 	if b.WorkDir == "" {
-		b.WorkDir = c.who.Home
+		b.WorkDir = c.user.Home
 	}
 	b.GetUserEnv = true
 	b.SubmitDir = b.WorkDir
@@ -370,7 +370,7 @@ func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, err
 // identifies its lines.
 func (c *crontabCommand) send(r *api.CrontabRequest, entries []opt.CronEntry) (bad *opt.CronError, code int) {
 	var reply api.CrontabResult
-	if code := c.call(r, &reply); code != 0 {
+	if code := c.callSetCrontab(r, &reply); code != 0 {
 		return nil, code
 	}
 	if reply.Failure != "" && int(reply.Failed) < len(entries) {
@@ -385,12 +385,12 @@ func (c *crontabCommand) send(r *api.CrontabRequest, entries []opt.CronEntry) (b
 }
 
 // sendWithoutEntries sends a request that has no entries and returns the exit code.
-func (c *crontabCommand) set(r *api.CrontabRequest) int {
+func (c *crontabCommand) sendWithoutEntries(r *api.CrontabRequest) int {
 	_, code := c.send(r, nil)
 	return code
 }
 
-func (c *crontabCommand) call(r *api.CrontabRequest, reply *api.CrontabResult) int {
+func (c *crontabCommand) callSetCrontab(r *api.CrontabRequest, reply *api.CrontabResult) int {
 	client, err := c.in.Connect()
 	if err != nil {
 		c.in.Errorf("%v", err)

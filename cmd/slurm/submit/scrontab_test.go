@@ -17,8 +17,8 @@ func TestCrontabRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crontabCommand{in: &cli.Invocation{Name: "scrontab", Args: []string{"-"}, Now: time.Now, UID: 1000}, who: &cli.Account{Name: "anna", Home: "/home/anna"}}
-	r, err := c.request(text, entries)
+	c := &crontabCommand{in: &cli.Invocation{Name: "scrontab", Args: []string{"-"}, Now: time.Now, UID: 1000}, user: &cli.Account{Name: "anna", Home: "/home/anna"}}
+	r, err := c.buildRequest(text, entries)
 	if err != nil || len(r.Entries) != 2 || r.Text != text || string(r.Environment) != "SLURM_GET_USER_ENV=1" {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -36,7 +36,7 @@ func TestCrontabRequest(t *testing.T) {
 }
 
 // The editor gets the text in a temporary file, which is removed afterwards.
-func TestEditor(t *testing.T) {
+func TestRunEditor(t *testing.T) {
 	dir := t.TempDir()
 	editor := filepath.Join(dir, "ed")
 	if err := os.WriteFile(editor, []byte("#!/bin/sh\ncat \"$1\" >"+dir+"/seen\necho \"$1\" >"+dir+"/name\necho changed >\"$1\"\n"), 0o755); err != nil {
