@@ -23,7 +23,7 @@ func TestScrontab_ClientSideErrors(t *testing.T) {
 		{[]string{"-e", "a"}, "", "", "Usage: scrontab"},
 		{[]string{"/nosuch"}, "", "", "scrontab: fatal: failed to open /nosuch\n"},
 		{[]string{"-u", "nosuchuser", "-l"}, "", "", "scrontab: fatal: Could not find user nosuchuser\n"},
-		{[]string{"-"}, "x\n", "scrontab: error: line 1: neither", "scrontab: error: line 1: neither"},
+		{[]string{"-"}, "x\n", "There are errors in your crontab.\n", "scrontab: error: line 1: neither"},
 		{nil, "@daily true\n* * * *\n", "There are errors in your crontab.\n", "scrontab: error: line 2: "},
 		{[]string{bad}, "", "There are errors in your crontab.\n", "scrontab: error: line 2: unrecognized option '--nosuch'"},
 		{[]string{"-"}, "#SCRON script\n@daily true\n", "There are errors in your crontab.\n", "Invalid option found in #SCRON line: script"},

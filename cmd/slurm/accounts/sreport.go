@@ -30,12 +30,11 @@ type usageReport struct {
 	usage         api.UseReply
 	zone          *time.Location // the caller's time zone, for input and output
 	unit          timeUnit
-	tres          []string          // from -T; cpu by default
-	byTRES        bool              // -T was given
-	cluster       string            // value of clusters=, or ""
-	args          map[string]string // report arguments by full name
-	maxSeconds    map[string]uint64 // largest value in seconds per field, to size the columns
-	columns       []column
+	tres          []string                                // from -T; cpu by default
+	byTRES        bool                                    // -T was given
+	cluster       string                                  // value of clusters=, or ""
+	args          map[string]string                       // report arguments by full name
+	maxSeconds    map[string]uint64                       // largest value in seconds per field, to size the columns
 	hasPartitions bool                                    // some rows belong to partition-specific associations
 	fullNames     func(logins []string) map[string]string // looks up full names; nil omits them
 }

@@ -10,7 +10,7 @@ import (
 
 // checkPartitionField prints Slurm's errors for invalid values and expands abbreviated ones.
 func TestCheckPartitionField(t *testing.T) {
-	tests := []struct{ name, value, sent, said string }{
+	tests := []struct{ name, value, sent, stderr string }{
 		{"State", "dow", "DOWN", ""},
 		{"State", "bogus", "bogus", "scontrol: error: Invalid input: st=bogus\nscontrol: error: Acceptable State values are UP, DOWN, DRAIN and INACTIVE\n"},
 		{"OverSubscribe", "force:4", "FORCE:4", ""},
@@ -25,12 +25,12 @@ func TestCheckPartitionField(t *testing.T) {
 		{"PreemptMode", "bogus", "bogus", "scontrol: error: Invalid input: st=bogus\n"},
 	}
 	for _, x := range tests {
-		var said bytes.Buffer
-		in := &cli.Invocation{Name: "scontrol", Stderr: &said}
+		var stderr bytes.Buffer
+		in := &cli.Invocation{Name: "scontrol", Stderr: &stderr}
 		p := api.Pair{Name: x.name, Value: x.value}
 		ok := checkPartitionField(in, &p, "st")
-		if ok != (x.said == "") || said.String() != x.said || p.Value != x.sent {
-			t.Errorf("%s=%s: %v, %q, value %q", x.name, x.value, ok, said.String(), p.Value)
+		if ok != (x.stderr == "") || stderr.String() != x.stderr || p.Value != x.sent {
+			t.Errorf("%s=%s: %v, %q, value %q", x.name, x.value, ok, stderr.String(), p.Value)
 		}
 	}
 }

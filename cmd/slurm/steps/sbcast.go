@@ -76,7 +76,7 @@ func SbcastFlags() []opt.Flag {
 
 // sbcastCommand is one run of sbcast.
 type sbcastCommand struct {
-	c                        *StepCommand
+	cmd                      *StepCommand
 	nodes                    []string // empty means all nodes of the job
 	force, preserve, verbose bool
 	sendLibs                 bool   // --send-libs
@@ -94,7 +94,7 @@ func Sbcast(in *cli.Invocation) int {
 	if code != 0 {
 		return code
 	}
-	b := &sbcastCommand{c: &StepCommand{In: in, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}}
+	b := &sbcastCommand{cmd: &StepCommand{In: in, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}}
 	for i := range given {
 		if code, stop := b.applyOption(&given[i]); stop {
 			return code
@@ -104,7 +104,7 @@ func Sbcast(in *cli.Invocation) int {
 		fmt.Fprintf(in.Stderr, "Need two file names, have %d names\nTry \"sbcast --help\" for more information\n", len(rest))
 		return 1
 	}
-	id, err := b.c.currentJob()
+	id, err := b.cmd.currentJob()
 	var targets []*api.StepRequest
 	if err == nil && id != 0 {
 		targets, err = b.targets(id)
@@ -126,8 +126,8 @@ func Sbcast(in *cli.Invocation) int {
 
 // applyOption applies one option. If stop is true, the command must exit with code.
 func (b *sbcastCommand) applyOption(g *opt.Given) (code int, stop bool) {
-	in := b.c.In
-	stepOpts := &b.c.opts.Step
+	in := b.cmd.In
+	stepOpts := &b.cmd.opts.Step
 	switch g.Flag.Name {
 	case "force":
 		b.force = true
@@ -173,7 +173,7 @@ func (b *sbcastCommand) applyOption(g *opt.Given) (code int, stop bool) {
 
 // send copies source to dest on the nodes in request and returns the exit code.
 func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int {
-	in := b.c.In
+	in := b.cmd.In
 	f, err := os.Open(source)
 	if err != nil {
 		in.Errorf("Can't open `%s`: %s", source, ReasonOf(err))
@@ -196,16 +196,16 @@ func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int 
 	if b.force {
 		overwrite = "force"
 	}
-	b.c.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, overwrite, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
+	b.cmd.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, overwrite, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
 	in.Stdin = f
 	if b.verbose {
 		fmt.Fprintf(in.Stderr, "sbcast: force      = %t\nsbcast: preserve   = %t\nsbcast: source     = %s\nsbcast: dest       = %s\n", b.force, b.preserve, source, dest)
 		fmt.Fprintf(in.Stderr, "sbcast: modes      = %04o\nsbcast: mtime      = %s\nsbcast: size       = %d\nsbcast: jobid      = %d\n", mode, st.ModTime().Format("2006-01-02T15:04:05"), st.Size(), request.Job)
 	}
-	if code := b.c.runHidden(request); code != 0 || !b.sendLibs {
+	if code := b.cmd.runHidden(request); code != 0 || !b.sendLibs {
 		return code
 	}
-	if err := b.c.sendLibraries(request, source, dest, b.exclude, b.force); err != nil {
+	if err := b.cmd.sendLibraries(request, source, dest, b.exclude, b.force); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
@@ -215,20 +215,20 @@ func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int 
 // targets returns the requests for the hidden steps that receive the file: one per component of a
 // heterogeneous job, unless --jobid names a component or a step.
 func (b *sbcastCommand) targets(id job.ID) ([]*api.StepRequest, error) {
-	if err := b.c.connect(); err != nil {
+	if err := b.cmd.connect(); err != nil {
 		return nil, err
 	}
 	var ref api.JobRef
-	if refs, err := slurm.ParseJobRefs(b.c.opts.Step.JobID); err == nil && len(refs) == 1 {
+	if refs, err := slurm.ParseJobRefs(b.cmd.opts.Step.JobID); err == nil && len(refs) == 1 {
 		ref = refs[0]
 	}
-	r, err := b.c.lookupAllocation(id)
+	r, err := b.cmd.lookupAllocation(id)
 	switch {
 	case err != nil && strings.HasSuffix(err.Error(), slurm.TextNoSuchJob):
 		return nil, fmt.Errorf("Failed to load JobId=%d: '%s'", id, slurm.TextNoSuchJob)
 	case err != nil: // the step request will fail and report the reason
 	case ref.HasStep && len(b.nodes) == 0:
-		nodes, err := b.c.stepNodes(id, ref.Step)
+		nodes, err := b.cmd.stepNodes(id, ref.Step)
 		return []*api.StepRequest{newCopyRequest(id, nodes)}, err
 	case r.Het.Leader == id && !ref.HasHet:
 		return b.componentTargets(r.Het.IDs)
@@ -241,7 +241,7 @@ func (b *sbcastCommand) targets(id job.ID) ([]*api.StepRequest, error) {
 func (b *sbcastCommand) componentTargets(ids []job.ID) (targets []*api.StepRequest, err error) {
 	covered := map[string]bool{}
 	for _, id := range ids {
-		r, err := b.c.lookupAllocation(id)
+		r, err := b.cmd.lookupAllocation(id)
 		if err != nil {
 			return nil, err
 		}
