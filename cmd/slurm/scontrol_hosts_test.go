@@ -6,21 +6,20 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// TestHostLists: names come as a word, from standard input or from a file.
-func TestHostLists(t *testing.T) {
+// Host names may come from an argument, standard input or a file.
+func TestScontrol_ShowHostlist(t *testing.T) {
 	for _, c := range []struct{ word, stdin, want string }{
 		{"b2,b1", "", "b[2,1]\n"}, {"-", "b1\nb2,b3\n", "b[1-3]\n"}, {"-", "", "\n"}, {"/dev/null", "", "\n"},
 	} {
-		code, stdout, stderr := runHere(t, "/", c.stdin, "scontrol", "show", "hostlist", c.word)
+		code, stdout, stderr := runOffline(t, "/", c.stdin, "scontrol", "show", "hostlist", c.word)
 		if code != 0 || stdout != c.want || stderr != "" {
 			t.Errorf("%s: exit %d, %q %q, want %q", c.word, code, stdout, stderr, c.want)
 		}
 	}
 }
 
-// TestOwnFailures: scripts tell srun's own failures from those of their program by a
-// code that they choose.
-func TestOwnFailures(t *testing.T) {
+// SLURM_EXIT_ERROR lets scripts distinguish failures of srun from those of their program.
+func TestExitCodeVariables(t *testing.T) {
 	in := &cli.Invocation{Getenv: func(name string) (string, bool) {
 		v, ok := map[string]string{"SLURM_EXIT_ERROR": "9", "SLURM_EXIT_IMMEDIATE": "x"}[name]
 		return v, ok

@@ -14,16 +14,17 @@ import (
 	"muster/job"
 )
 
-// managerTimes are the columns that hold moments, with what is shown for none.
-func managerTimes() map[string]string {
+// timeColumns maps the columns that hold timestamps to the text shown for an unset time.
+func timeColumns() map[string]string {
 	return map[string]string{"time": "Unknown", "timestart": "Unknown", "timeend": "Unknown"}
 }
 
-// period reads start= and end= of a listing of what happened. Without a start, events
-// are those since the day before began, as in Slurm, and transactions all.
-func (q *managerQuery) period(in *cli.Invocation, start, end string) error {
+// setPeriod parses start= and end= of a history listing. Without a start, events are listed from
+// the beginning of the previous day, as in Slurm, and transactions without limit.
+func (q *showQuery) setPeriod(in *cli.Invocation, start, end string) error {
 	now := in.Now()
-	if q.entity == "event" && start == "" && !q.allTime && !q.open && q.conditions["state"] == nil {
+	overridesPeriod := start != "" || q.allTime || q.onlyOpen || q.conditions["state"] != nil
+	if q.entity == "event" && !overridesPeriod {
 		q.from = job.TimeOf(time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, now.Location()))
 	}
 	for _, t := range []struct {
@@ -42,8 +43,8 @@ func (q *managerQuery) period(in *cli.Invocation, start, end string) error {
 	return nil
 }
 
-// showUsers writes who took nodes out of service as name(uid).
-func showUsers(t *api.Table) {
+// appendUIDs rewrites the user column of an event table as name(uid).
+func appendUIDs(t *api.Table) {
 	at := cli.Column(t, "user")
 	uids := make(map[string]string)
 	for i := range t.Rows {
@@ -57,54 +58,54 @@ func showUsers(t *api.Table) {
 	}
 }
 
-// showTimes writes the moments of a table in this host's zone.
-func showTimes(in *cli.Invocation, t *api.Table) error {
-	form, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatVariable), in.Now())
+// formatTimes converts the timestamps in t from Unix seconds to this host's time zone and format.
+func formatTimes(in *cli.Invocation, t *api.Table) error {
+	timeFormat, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatVariable), in.Now())
 	if err != nil {
 		return err
 	}
 	for at, field := range t.Fields {
-		none, ok := managerTimes()[field]
+		unsetText, ok := timeColumns()[field]
 		if !ok {
 			continue
 		}
 		for i := range t.Rows {
 			s, _ := strconv.ParseInt(t.Rows[i].Values[at], 10, 64)
-			t.Rows[i].Values[at] = string(form.Append(nil, job.Time(s*1000), none))
+			t.Rows[i].Values[at] = string(timeFormat.Append(nil, job.Time(s*1000), unsetText))
 		}
 	}
 	return nil
 }
 
-// managerConfiguration is sacctmgr show configuration: what of the configuration is
-// about accounting, under Slurm's names.
-func managerConfiguration(in *cli.Invocation) int {
+// showConfiguration implements "sacctmgr show configuration", which prints the accounting-related
+// settings under Slurm's names.
+func showConfiguration(in *cli.Invocation) int {
 	var reply api.ConfigReply
 	if code := in.Ask("Error with request", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
 		return code
 	}
 	fmt.Fprintf(in.Stdout, "Configuration data as of %s\n", cli.ISOTime(reply.Now, in.Now()))
 	for _, p := range reply.Pairs {
-		about := []string{"Accounting", "ClusterName", "Priority", "PrivateData", "SLURM_VERSION", "TrackWCKey"}
-		if slices.ContainsFunc(about, func(s string) bool { return strings.HasPrefix(p.Key, s) }) {
+		prefixes := []string{"Accounting", "ClusterName", "Priority", "PrivateData", "SLURM_VERSION", "TrackWCKey"}
+		if slices.ContainsFunc(prefixes, func(s string) bool { return strings.HasPrefix(p.Key, s) }) {
 			fmt.Fprintf(in.Stdout, "%-22s = %s\n", p.Key, p.Value)
 		}
 	}
 	return 0
 }
 
-// managerStats is sacctmgr show stats: the calls of the controller that answers. There
-// is no daemon for accounting alone, nor a rollup that anybody has to wait for.
-func managerStats(in *cli.Invocation) int {
+// showStats implements "sacctmgr show stats" with the RPC statistics of the controller that
+// responds. There is no separate accounting daemon and no rollup to report on.
+func showStats(in *cli.Invocation) int {
 	var s api.StatsReply
 	if code := in.Ask("Error with request", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
 		return code
 	}
 	stars := strings.Repeat("*", 67)
-	at := func(t job.Time) string {
+	formatTime := func(t job.Time) string {
 		return fmt.Sprintf("%s (%d)", time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(control.SdiagTime), t.Unix())
 	}
-	fmt.Fprintf(in.Stdout, "%s\nsacctmgr show stats output at %s\nData since                    %s\nAll statistics are in microseconds\n%s\n\n", stars, at(s.Now), at(s.Started), stars)
+	fmt.Fprintf(in.Stdout, "%s\nsacctmgr show stats output at %s\nData since                    %s\nAll statistics are in microseconds\n%s\n\n", stars, formatTime(s.Now), formatTime(s.Started), stars)
 	fmt.Fprintln(in.Stdout, "Remote Procedure Call statistics by message type")
 	for _, c := range slurm.RPCs(s.Calls) {
 		if c.Accounting() {
@@ -118,12 +119,12 @@ func managerStats(in *cli.Invocation) int {
 	return 0
 }
 
-// happened takes a condition on events, transactions, reservations, resources or
-// workload keys; false if it is none.
-func (q *managerQuery) happened(p *api.Pair, is func(name string, least int) bool) bool {
+// applyEntityCondition applies a condition that is specific to q's entity and reports whether p
+// was one. is reports whether p's name abbreviates the given name.
+func (q *showQuery) applyEntityCondition(p *api.Pair, is func(name string, minLen int) bool) bool {
 	type condition struct {
 		name   string
-		least  int
+		minLen int
 		column string
 	}
 	columns := map[string][]condition{
@@ -140,10 +141,10 @@ func (q *managerQuery) happened(p *api.Pair, is func(name string, least int) boo
 	if q.entity == "event" {
 		switch {
 		case is("condflag", 5) && strings.EqualFold(p.Value, "open"):
-			q.open = true
+			q.onlyOpen = true
 			return true
 		case is("event", 2):
-			q.conditions = putCondition(q.conditions, "event", p.Value)
+			q.conditions = addCondition(q.conditions, "event", p.Value)
 			return true
 		}
 	}
@@ -158,15 +159,15 @@ func (q *managerQuery) happened(p *api.Pair, is func(name string, least int) boo
 		}
 	}
 	for _, c := range columns {
-		if is(c.name, c.least) {
-			q.conditions = putCondition(q.conditions, c.column, p.Value)
+		if is(c.name, c.minLen) {
+			q.conditions = addCondition(q.conditions, c.column, p.Value)
 			return true
 		}
 	}
 	return false
 }
 
-func putCondition(to map[string][]string, column, values string) map[string][]string {
+func addCondition(to map[string][]string, column, values string) map[string][]string {
 	if to == nil {
 		to = map[string][]string{}
 	}
@@ -174,12 +175,14 @@ func putCondition(to map[string][]string, column, values string) map[string][]st
 	return to
 }
 
-// narrowHappened keeps the rows that the conditions mean. Reasons are given in part.
-func (q *managerQuery) narrowHappened(t *api.Table) {
+// filterHistory applies the query to events, transactions, reservations, TRES or wckeys. Reasons
+// and actions match by substring.
+func (q *showQuery) filterHistory(t *api.Table) {
 	if len(q.names) > 0 {
 		cli.KeepRows(t, map[string]string{"wckey": "wckey", "reservation": "name", "event": "nodename"}[q.entity], q.names)
 	}
-	if q.entity == "event" && (q.open || q.start == "" && q.conditions["state"] != nil) { // those that last
+	onlyOpen := q.onlyOpen || q.start == "" && q.conditions["state"] != nil
+	if q.entity == "event" && onlyOpen {
 		end := cli.Column(t, "timeend")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[end] != "" })
 	}
@@ -191,39 +194,38 @@ func (q *managerQuery) narrowHappened(t *api.Table) {
 		at := cli.Column(t, field)
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 			return !slices.ContainsFunc(values, func(v string) bool {
-				plain := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
-				return strings.Contains(plain(r.Values[at]), plain(v))
+				normalize := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
+				return strings.Contains(normalize(r.Values[at]), normalize(v))
 			})
 		})
 	}
 }
 
-// singleHeads are limits on one resource, which are parts of a list; each names the list
-// and the resource that it is taken from.
-func singleHeads() []struct {
-	head
-	list, resource string
-} {
-	return []struct {
-		head
-		list, resource string
-	}{
-		{head{"GrpCPUs", 8, "grpcpus", ""}, "grptres", "cpu"}, {head{"GrpNodes", 8, "grpnodes", ""}, "grptres", "node"}, {head{"GrpMem", 8, "grpmemory", ""}, "grptres", "mem"},
-		{head{"GrpCPUMins", 11, "grpcpumins", ""}, "grptresmins", "cpu"}, {head{"GrpCPURunMins", 13, "grpcpurunmins", ""}, "grptresrunmins", "cpu"},
-		{head{"MaxCPUs", 8, "maxcpus", "maxcpusperjob"}, "maxtres", "cpu"}, {head{"MaxNodes", 8, "maxnodes", "maxnodesperjob"}, "maxtres", "node"},
-		{head{"MaxCPUMins", 11, "maxcpumins", "maxcpuminsperjob"}, "maxtresmins", "cpu"},
-		{head{"MaxCPUsPU", 9, "maxcpuspu", "maxcpusperuser"}, "maxtrespu", "cpu"}, {head{"MaxNodesPU", 10, "maxnodespu", "maxnodesperuser"}, "maxtrespu", "node"},
+// singleTRESColumn is a column such as GrpCPUs that shows one resource of a TRES limit.
+type singleTRESColumn struct {
+	column   column
+	list     string // field that holds the TRES list
+	resource string
+}
+
+func singleTRESColumns() []singleTRESColumn {
+	return []singleTRESColumn{
+		{column{"GrpCPUs", 8, "grpcpus", ""}, "grptres", "cpu"}, {column{"GrpNodes", 8, "grpnodes", ""}, "grptres", "node"}, {column{"GrpMem", 8, "grpmemory", ""}, "grptres", "mem"},
+		{column{"GrpCPUMins", 11, "grpcpumins", ""}, "grptresmins", "cpu"}, {column{"GrpCPURunMins", 13, "grpcpurunmins", ""}, "grptresrunmins", "cpu"},
+		{column{"MaxCPUs", 8, "maxcpus", "maxcpusperjob"}, "maxtres", "cpu"}, {column{"MaxNodes", 8, "maxnodes", "maxnodesperjob"}, "maxtres", "node"},
+		{column{"MaxCPUMins", 11, "maxcpumins", "maxcpuminsperjob"}, "maxtresmins", "cpu"},
+		{column{"MaxCPUsPU", 9, "maxcpuspu", "maxcpusperuser"}, "maxtrespu", "cpu"}, {column{"MaxNodesPU", 10, "maxnodespu", "maxnodesperuser"}, "maxtrespu", "node"},
 	}
 }
 
-// addSingles adds their columns to a table.
-func addSingles(t *api.Table) {
-	for _, s := range singleHeads() {
+// addSingleTRESColumns adds to t the single-resource columns whose TRES list it has.
+func addSingleTRESColumns(t *api.Table) {
+	for _, s := range singleTRESColumns() {
 		at := cli.Column(t, s.list)
 		if at < 0 {
 			continue
 		}
-		t.Fields = append(t.Fields, s.field)
+		t.Fields = append(t.Fields, s.column.field)
 		for i := range t.Rows {
 			value := ""
 			for _, item := range cli.Words(t.Rows[i].Values[at]) {
@@ -236,8 +238,8 @@ func addSingles(t *api.Table) {
 	}
 }
 
-// addNumbers gives associations and QOS the columns of their numbers.
-func addNumbers(t *api.Table) {
+// addIDColumns adds the numeric ID columns to a table of associations or QOS.
+func addIDColumns(t *api.Table) {
 	account := cli.Column(t, "account")
 	user := cli.Column(t, "user")
 	partition := cli.Column(t, "partition")
@@ -264,11 +266,12 @@ func addNumbers(t *api.Table) {
 	}
 }
 
-// addTexts gives associations the columns of their accounts: description and organization.
-func addTexts(t, accounts *api.Table) {
+// addAccountDetails adds the description and organization from accounts to a table of
+// associations.
+func addAccountDetails(t, accounts *api.Table) {
 	name := cli.Column(accounts, "account")
-	own := cli.Column(t, "account")
-	if name < 0 || own < 0 {
+	account := cli.Column(t, "account")
+	if name < 0 || account < 0 {
 		return
 	}
 	for _, field := range []string{"descr", "org"} {
@@ -282,7 +285,7 @@ func addTexts(t, accounts *api.Table) {
 		}
 		t.Fields = append(t.Fields, field)
 		for i := range t.Rows {
-			t.Rows[i].Values = append(t.Rows[i].Values, texts[t.Rows[i].Values[own]])
+			t.Rows[i].Values = append(t.Rows[i].Values, texts[t.Rows[i].Values[account]])
 		}
 	}
 }

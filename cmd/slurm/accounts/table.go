@@ -12,42 +12,42 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// head is one column of a listing around accounts.
-type head struct {
-	name  string // as it is printed above
-	width int    // negative: set left
-	field string // of the table that the controller sends; "" if this cluster keeps none
-	also  string // other names by which a format may choose it, separated by blanks
+// column is one output column of sacctmgr, sreport or sshare.
+type column struct {
+	name    string // header text
+	width   int    // negative means left-aligned
+	field   string // field in the controller's table; "" if Muster has no such data
+	aliases string // space-separated alternative names for a format
 }
 
-// is tells whether a format's word means the column.
-func (h *head) is(word string) bool {
+// matches reports whether a name in a format selects the column.
+func (c *column) matches(word string) bool {
 	word = strings.ToLower(word)
-	return word == h.field || strings.EqualFold(strings.ReplaceAll(h.name, " ", ""), word) || slices.Contains(strings.Fields(h.also), word)
+	return word == c.field || strings.EqualFold(strings.ReplaceAll(c.name, " ", ""), word) || slices.Contains(strings.Fields(c.aliases), word)
 }
 
-// widest is the widest that a column may be made.
-const widest = 1 << 16
+// maxColumnWidth is the largest width that a format can request.
+const maxColumnWidth = 1 << 16
 
-// chooseHeads takes the columns that a format names, in its order, with the widths
-// that it may give (name%20, name%-20). The error is Slurm's.
-func chooseHeads(heads []head, format string) ([]head, error) {
-	var out []head
+// parseFormat returns the columns that format selects, in its order and with its widths (name%20,
+// name%-20). An unknown name yields Slurm's error message.
+func parseFormat(columns []column, format string) ([]column, error) {
+	var out []column
 	for _, word := range cli.Words(format) {
-		name, width, sized := strings.Cut(word, "%")
-		at := slices.IndexFunc(heads, func(h head) bool { return h.is(name) })
+		name, width, hasWidth := strings.Cut(word, "%")
+		at := slices.IndexFunc(columns, func(h column) bool { return h.matches(name) })
 		if at < 0 && len(name) >= 4 {
-			at = slices.IndexFunc(heads, func(h head) bool {
+			at = slices.IndexFunc(columns, func(h column) bool {
 				return strings.HasPrefix(strings.ToLower(strings.ReplaceAll(h.name, " ", "")), strings.ToLower(name))
 			})
 		}
 		if at < 0 {
 			return nil, fmt.Errorf("Unknown field '%s'", name)
 		}
-		h := heads[at]
-		if sized {
-			if n, err := strconv.Atoi(width); err == nil && n != 0 { // else its usual width
-				h.width = max(-widest, min(n, widest))
+		h := columns[at]
+		if hasWidth {
+			if n, err := strconv.Atoi(width); err == nil && n != 0 { // otherwise keep the default width
+				h.width = max(-maxColumnWidth, min(n, maxColumnWidth))
 			}
 		}
 		out = append(out, h)
@@ -55,76 +55,76 @@ func chooseHeads(heads []head, format string) ([]head, error) {
 	return out, nil
 }
 
-// tableOptions are the options that all commands around accounts have.
+// tableOptions is the parsed command line of sacctmgr, sreport or sshare.
 type tableOptions struct {
-	noHeader, after, between bool
-	format                   string
-	stop                     bool // help or version was printed
-	flags                    map[string]string
+	noHeader, parsable, parsable2 bool
+	format                        string
+	stop                          bool              // the command must exit, for example after --help
+	flags                         map[string]string // values of the command-specific options, by name
 }
 
-// has tells whether a switch was given.
+// has reports whether the named option was given.
 func (o *tableOptions) has(name string) bool {
 	_, ok := o.flags[name]
 	return ok
 }
 
-// printTable prints rows under their heads.
-func printTable(in *cli.Invocation, heads []head, t *api.Table, o *tableOptions) {
-	at := make([]int, len(heads))
-	for i, h := range heads {
+// printTable prints the given columns of t, with a header unless --noheader was given.
+func printTable(in *cli.Invocation, columns []column, t *api.Table, o *tableOptions) {
+	at := make([]int, len(columns))
+	for i, h := range columns {
 		at[i] = slices.Index(t.Fields, h.field)
 	}
 	if !o.noHeader {
-		printHeads(in, heads, o)
+		printHeader(in, columns, o)
 	}
 	for _, r := range t.Rows {
-		values := make([]string, len(heads))
-		for i := range heads {
+		values := make([]string, len(columns))
+		for i := range columns {
 			if at[i] >= 0 && at[i] < len(r.Values) {
 				values[i] = r.Values[at[i]]
 			}
 		}
-		printRow(in, heads, values, o)
+		printRow(in, columns, values, o)
 	}
 }
 
-func printHeads(in *cli.Invocation, heads []head, o *tableOptions) {
-	names := make([]string, len(heads))
+func printHeader(in *cli.Invocation, columns []column, o *tableOptions) {
+	names := make([]string, len(columns))
 	var line, rule strings.Builder
-	for i, h := range heads {
+	for i, h := range columns {
 		names[i] = h.name
 		w := max(h.width, -h.width)
 		fmt.Fprintf(&line, "%*.*s ", h.width, w, h.name)
 		rule.WriteString(strings.Repeat("-", w) + " ")
 	}
 	switch {
-	case o.after:
+	case o.parsable:
 		fmt.Fprintln(in.Stdout, strings.Join(names, "|")+"|")
-	case o.between:
+	case o.parsable2:
 		fmt.Fprintln(in.Stdout, strings.Join(names, "|"))
 	default:
 		fmt.Fprintf(in.Stdout, "%s\n%s\n", line.String(), rule.String())
 	}
 }
 
-// printRow prints one record; what is too long for its column ends in a plus sign.
-func printRow(in *cli.Invocation, heads []head, values []string, o *tableOptions) {
+// printRow prints one row. A text that is too long for its column is truncated and ends in "+".
+func printRow(in *cli.Invocation, columns []column, values []string, o *tableOptions) {
 	switch {
-	case o.after:
+	case o.parsable:
 		fmt.Fprintln(in.Stdout, strings.Join(values, "|")+"|")
 		return
-	case o.between:
+	case o.parsable2:
 		fmt.Fprintln(in.Stdout, strings.Join(values, "|"))
 		return
 	}
-	for i, h := range heads {
+	for i, h := range columns {
 		w := max(h.width, -h.width)
 		v := values[i]
 		switch {
 		case len(v) <= w, h.field == "rawusage" || h.field == "rawshares":
 		case slices.Contains([]string{"normshares", "normusage", "effectvusage", "fairshare", "levelfs"}, h.field):
-			v = exponent(v, w)
+			v = formatScientific(v, w)
 		default:
 			v = v[:w-1] + "+"
 		}
@@ -133,9 +133,9 @@ func printRow(in *cli.Invocation, heads []head, values []string, o *tableOptions
 	fmt.Fprintln(in.Stdout)
 }
 
-// exponent writes a number that is too long for its column as Slurm does: with an
-// exponent, and as many digits as make it fit.
-func exponent(v string, width int) string {
+// formatScientific rewrites a number that is too long for its column in scientific notation with
+// as many digits as fit, as Slurm does.
+func formatScientific(v string, width int) string {
 	x, err := strconv.ParseFloat(v, 64)
 	if err != nil {
 		return v
@@ -147,24 +147,30 @@ func exponent(v string, width int) string {
 	return fmt.Sprintf("%.*e", digits, x)
 }
 
-// TableOptionFlags are the options that all commands around accounts have. The letters are those
-// of noheader and format; the latter is 0 where a command has format= among its words.
+// TableFlags returns the options that sacctmgr, sreport and sshare share. noHeader and format are
+// the short options for --noheader and --format; format is 0 for a command that takes format= as
+// an argument.
 func TableOptionFlags(noHeader, format byte) []opt.Flag {
-	help := opt.Flag{Name: "help"}
+	help := opt.Flag{Name: "help", Help: cli.HelpHelp}
 	if noHeader != 'h' {
 		help.Short = 'h'
 	}
 	return []opt.Flag{
-		help, {Name: "usage"}, {Name: "version", Short: 'V'}, {Name: "parsable", Short: 'p'}, {Name: "parsable2", Short: 'P'},
-		{Name: "noheader", Short: noHeader}, {Name: "format", Short: format, Arg: opt.RequiredArg},
+		help,
+		{Name: "usage", Help: "same as --help"},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
+		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
+		{Name: "noheader", Short: noHeader, Help: cli.HelpNoHeader},
+		{Name: "format", Short: format, Arg: opt.RequiredArg, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[%WIDTH]"},
 	}
 }
 
-// tableFlags reads the options that all commands around accounts have; what else
-// is given must be among flags.
-func tableFlags(in *cli.Invocation, flags []opt.Flag, noHeader, format byte) (o *tableOptions, rest []string, code int) {
-	flags = append(flags, TableOptionFlags(noHeader, format)...)
-	given, rest, ok, code := in.Options(flags, 1)
+// parseTableOptions parses the command line against help.Flags, which must include TableFlags, and
+// handles --help and --version. The command must exit with code if that is nonzero or o.stop is
+// set.
+func parseTableOptions(in *cli.Invocation, help cli.Help) (o *tableOptions, rest []string, code int) {
+	given, rest, ok, code := in.Options(help.Flags, 1)
 	if !ok {
 		return &tableOptions{stop: true}, nil, code
 	}
@@ -172,15 +178,15 @@ func tableFlags(in *cli.Invocation, flags []opt.Flag, noHeader, format byte) (o 
 	for i := range given {
 		switch g := &given[i]; g.Flag.Name {
 		case "help", "usage":
-			cli.PrintFlags(in, in.Name+" [OPTIONS...]", flags)
+			cli.PrintHelp(in, help)
 			o.stop = true
 		case "version":
 			cli.PrintVersion(in)
 			o.stop = true
 		case "parsable":
-			o.after = true
+			o.parsable = true
 		case "parsable2":
-			o.between = true
+			o.parsable2 = true
 		case "noheader":
 			o.noHeader = true
 		case "format":

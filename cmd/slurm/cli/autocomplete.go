@@ -7,31 +7,32 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// autocompletion is START where the one word of the command line is --autocomplete=START.
-func (in *Invocation) autocompletion() (start string, asked bool) {
+// autocompletePattern returns PATTERN and true if the only argument is --autocomplete=PATTERN.
+func (in *Invocation) autocompletePattern() (pattern string, requested bool) {
 	if len(in.Args) != 1 {
 		return "", false
 	}
 	return strings.CutPrefix(in.Args[0], "--autocomplete=")
 }
 
-// autocompletes answers --autocomplete=START, by which Slurm's completion for bash
-// (slurm_completion.sh) asks a command for its options: those that contain START, a line each,
-// with = where a value follows. It returns false where something else is asked.
-func (in *Invocation) autocompletes(flags []opt.Flag) bool {
-	start, asked := in.autocompletion()
-	if !asked {
+// printCompletions handles --autocomplete=PATTERN, which Slurm's bash completion
+// (slurm_completion.sh) uses to list a command's options. It prints each option that contains
+// PATTERN on its own line, followed by "=" if it takes a value. It reports whether completion was
+// requested.
+func (in *Invocation) printCompletions(flags []opt.Flag) bool {
+	pattern, requested := in.autocompletePattern()
+	if !requested {
 		return false
 	}
 	for _, f := range flags {
-		if f.Refuse != "" || start == "" {
+		if f.Refuse != "" || pattern == "" {
 			continue
 		}
-		if letter := "-" + string(f.Short); f.Short != 0 && strings.Contains(letter, start) {
+		if letter := "-" + string(f.Short); f.Short != 0 && strings.Contains(letter, pattern) {
 			fmt.Fprintln(in.Stdout, letter)
 		}
 		name := "--" + f.Name
-		if f.Name == "" || start == "-" || !strings.Contains(name, start) { // after a single dash letters are meant
+		if f.Name == "" || pattern == "-" || !strings.Contains(name, pattern) { // a single dash completes only short options
 			continue
 		}
 		if f.Arg != opt.NoArg {
@@ -44,17 +45,18 @@ func (in *Invocation) autocompletes(flags []opt.Flag) bool {
 	return true
 }
 
-// OfJobs is a command that takes options of jobs, the site's own among them.
+// WithJobCompletion wraps sbatch, srun or salloc so that --autocomplete lists the job options of
+// p, including those defined by the site.
 func OfJobs(p opt.Program, command func(*Invocation) int) func(*Invocation) int {
 	return func(in *Invocation) int {
-		if _, asked := in.autocompletion(); !asked {
+		if _, requested := in.autocompletePattern(); !requested {
 			return command(in)
 		}
 		flags := opt.Flags(p)
-		for _, o := range in.siteOptions() {
+		for _, o := range in.fetchSiteOptions() {
 			flags = append(flags, opt.SiteFlag(o.Name, o.Value))
 		}
-		in.autocompletes(flags)
+		in.printCompletions(flags)
 		return 0
 	}
 }

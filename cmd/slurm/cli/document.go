@@ -8,21 +8,22 @@ import (
 	"muster/api/slurm/dataparser"
 )
 
-// Document prints one JSON or YAML document: what fill writes, then the part that
-// all documents have.
+// PrintDocument prints one JSON or YAML document: the content written by fill, followed by the
+// metadata, errors and warnings that every document has. It returns exit code 1 if errors is not
+// empty or writing fails.
 func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill func(*dataparser.Writer)) int {
 	w := dataparser.NewWriter(in.Stdout, yaml)
 	if in.Env("SLURM_JSON") == "compact" {
 		w.Tighten()
 	}
 	fill(w)
-	who := in.Env("USER")
-	if who == "" {
-		who = strconv.Itoa(int(in.UID))
+	userName := in.Env("USER")
+	if userName == "" {
+		userName = strconv.Itoa(int(in.UID))
 	}
-	dataparser.Meta(w, cluster, who, ownGroup(), append([]string{in.Name}, in.Args...), errors, in.warnings)
+	dataparser.Meta(w, cluster, userName, currentGroupName(), append([]string{in.Name}, in.Args...), errors, in.warnings)
 	if err := w.Close(); err != nil {
-		in.Errorf("writing the output: %v", err)
+		in.Errorf("write output: %v", err)
 		return 1
 	}
 	if len(errors) > 0 {
@@ -31,8 +32,9 @@ func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill 
 	return 0
 }
 
-// ownGroup names the group of this process, by its number if the host has no name for it.
-func ownGroup() string {
+// currentGroupName returns the name of this process's group, or its numeric ID if the host has no
+// name for it.
+func currentGroupName() string {
 	gid := strconv.Itoa(os.Getgid())
 	if g, err := user.LookupGroupId(gid); err == nil {
 		return g.Name

@@ -10,12 +10,13 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// managerFilter is what scontrol show assoc_mgr is to show.
-type managerFilter struct{ accounts, users, qos, kinds []string }
+// assocMgrFilter selects the records that "scontrol show assoc_mgr" prints.
+type assocMgrFilter struct{ accounts, users, qos, kinds []string }
 
-// readManagerFilter reads users=, accounts=, qos= and flags=.
-func readManagerFilter(in *cli.Invocation, words []string) (f managerFilter, ok bool) {
-	for _, w := range words {
+// parseAssocMgrFilter parses the users=, accounts=, qos= and flags= arguments. It prints an error
+// if one is invalid.
+func parseAssocMgrFilter(in *cli.Invocation, args []string) (f assocMgrFilter, ok bool) {
+	for _, w := range args {
 		name, value, _ := strings.Cut(w, "=")
 		if value == "" {
 			fmt.Fprintf(in.Stderr, "No value given for option %s\n", w)
@@ -47,21 +48,22 @@ func readManagerFilter(in *cli.Invocation, words []string) (f managerFilter, ok 
 	return f, true
 }
 
-// shows tells whether a record is wanted: kind, account, user and QOS come first.
-func (f *managerFilter) shows(record []string) bool {
-	in := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
+// matches reports whether a row passes the filter. Its first four values are the kind, account,
+// user and QOS.
+func (f *assocMgrFilter) matches(record []string) bool {
+	allows := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
 	switch record[0] {
 	case "users":
-		return in(f.kinds, "users") && in(f.users, record[2])
+		return allows(f.kinds, "users") && allows(f.users, record[2])
 	case "assoc":
-		return in(f.kinds, "assoc") && in(f.accounts, record[1]) && in(f.users, record[2])
+		return allows(f.kinds, "assoc") && allows(f.accounts, record[1]) && allows(f.users, record[2])
 	}
-	return in(f.kinds, "qos") && in(f.qos, record[3])
+	return allows(f.kinds, "qos") && allows(f.qos, record[3])
 }
 
-// showManager is scontrol show assoc_mgr [users=] [accounts=] [qos=] [flags=].
-func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
-	f, ok := readManagerFilter(in, words)
+// showAssocMgr implements "scontrol show assoc_mgr [users=] [accounts=] [qos=] [flags=]".
+func showAssocMgr(in *cli.Invocation, o *ScontrolOptions, args []string) int {
+	f, ok := parseAssocMgrFilter(in, args)
 	if !ok {
 		return 1
 	}
@@ -69,8 +71,8 @@ func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	if !ok {
 		return code
 	}
-	table.Rows = slices.DeleteFunc(table.Rows, func(r api.TableRow) bool { return !f.shows(r.Values) })
-	numbers := userNumbers(table)
+	table.Rows = slices.DeleteFunc(table.Rows, func(r api.TableRow) bool { return !f.matches(r.Values) })
+	uids := uidReplacer(table)
 	fmt.Fprintln(in.Stdout, "Current Association Manager state")
 	gap, join := "\n", "\n    "
 	if o.oneliner {
@@ -89,7 +91,7 @@ func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 		}
 		switch {
 		case records != nil:
-			fmt.Fprintf(in.Stdout, "%s%s\n%s%s\n", gap, section.title, gap, numbers.Replace(strings.Join(records, "\n")))
+			fmt.Fprintf(in.Stdout, "%s%s\n%s%s\n", gap, section.title, gap, uids.Replace(strings.Join(records, "\n")))
 		case f.kinds == nil || slices.Contains(f.kinds, section.kind):
 			fmt.Fprintf(in.Stdout, "%s%s\n%s", gap, section.none, gap)
 		}
@@ -97,12 +99,14 @@ func showManager(in *cli.Invocation, o *ScontrolOptions, words []string) int {
 	return 0
 }
 
-// showAllOf is showManager without a filter.
-func showAllOf(in *cli.Invocation, o *ScontrolOptions, _ string) int { return showManager(in, o, nil) }
+// showAssocMgrUnfiltered adapts showAssocMgr to the signature of Entity.Show.
+func showAssocMgrUnfiltered(in *cli.Invocation, o *ScontrolOptions, _ string) int {
+	return showAssocMgr(in, o, nil)
+}
 
-// userNumbers puts the number that this host has for a user behind each name, in
-// place of "()"; 4294967294 for a user that it does not know.
-func userNumbers(table *api.Table) *strings.Replacer {
+// uidReplacer returns a replacer that turns "name()" into "name(uid)" using this host's user
+// database. Unknown users get 4294967294.
+func uidReplacer(table *api.Table) *strings.Replacer {
 	var names []string
 	for _, r := range table.Rows {
 		if r.Values[2] != "" && !slices.Contains(names, r.Values[2]) {
@@ -111,7 +115,7 @@ func userNumbers(table *api.Table) *strings.Replacer {
 	}
 	var pairs []string
 	if len(names) > 0 {
-		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, names...)...).Output() // it fails if one is not known
+		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, names...)...).Output() // fails if any user is unknown, but prints the others
 		for line := range strings.Lines(string(out)) {
 			if f := strings.Split(line, ":"); len(f) > 2 {
 				pairs = append(pairs, f[0]+"()", f[0]+"("+f[2]+")")

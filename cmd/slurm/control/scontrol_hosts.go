@@ -14,8 +14,9 @@ import (
 	"muster/internal/hostlist"
 )
 
-// hostNames is scontrol show hostnames; without a list it is the job's own.
-func hostNames(in *cli.Invocation, list string) int {
+// showHostnames implements "scontrol show hostnames". Without a list it expands the node list of
+// the current job.
+func showHostnames(in *cli.Invocation, list string) int {
 	if list == "" {
 		list = in.Env("SLURM_JOB_NODELIST")
 		if list == "" {
@@ -26,10 +27,10 @@ func hostNames(in *cli.Invocation, list string) int {
 	for _, n := range names {
 		fmt.Fprintln(in.Stdout, n)
 	}
-	return 0 // whatever was wrong with the list, as in Slurm
+	return 0 // even for an invalid list, as in Slurm
 }
 
-// expandHosts expands a host list; a failure is printed.
+// expandHosts expands a host list. On failure it prints an error and returns a nonzero exit code.
 func expandHosts(in *cli.Invocation, list string) (names []string, code int) {
 	if list == "" {
 		in.Errorf("host list is empty")
@@ -43,23 +44,23 @@ func expandHosts(in *cli.Invocation, list string) (names []string, code int) {
 	return names, 0
 }
 
-// readNames reads a file of names; - is standard input.
-func readNames(in *cli.Invocation, file string) ([]byte, error) {
+// readHostFile reads a file of host names; "-" means standard input.
+func readHostFile(in *cli.Invocation, file string) ([]byte, error) {
 	if file == "-" {
 		return cli.ReadBounded(in.Stdin, "Host list from STDIN")
 	}
 	return os.ReadFile(file)
 }
 
-// hostList is scontrol show hostlist and hostlistsorted; a word with a slash is a
-// file of names, - is standard input.
-func hostList(in *cli.Invocation, list string, sorted bool) int {
+// showHostlist implements "scontrol show hostlist" and "hostlistsorted". If list contains a slash
+// it names a file of host names; "-" means standard input.
+func showHostlist(in *cli.Invocation, list string, sorted bool) int {
 	if list == "" {
 		fmt.Fprintln(in.Stderr, "invalid encode argument")
 		return 1
 	}
 	if list == "-" || strings.Contains(list, "/") {
-		data, err := readNames(in, list)
+		data, err := readHostFile(in, list)
 		if err != nil {
 			fmt.Fprintf(in.Stderr, "unable to read %s: %v\n", list, err)
 			return 1
@@ -81,7 +82,7 @@ func hostList(in *cli.Invocation, list string, sorted bool) int {
 	return 0
 }
 
-// showAliases is scontrol show aliases: the nodes of a host.
+// showAliases implements "scontrol show aliases", which lists the node names of a host.
 func showAliases(in *cli.Invocation, host string) int {
 	if host == "" {
 		host, _ = os.Hostname()
@@ -100,11 +101,11 @@ func showAliases(in *cli.Invocation, host string) int {
 	return 0
 }
 
-// scontrolAddresses is scontrol getaddrs: where the controllers reach nodes.
-func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	names, err := hostlist.Expand(words[0])
+// scontrolAddresses implements "scontrol getaddrs", which prints the addresses of nodes.
+func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	names, err := hostlist.Expand(args[0])
 	if err != nil {
-		in.Errorf("Invalid node list %s: %v", words[0], err)
+		in.Errorf("Invalid node list %s: %v", args[0], err)
 		return 1
 	}
 	var list api.NodeList
@@ -121,7 +122,8 @@ func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, words []string) i
 		}
 		n := &list.Nodes[i]
 		address := cmp.Or(n.Address, n.Name)
-		if strings.Contains(address, ":") { // package net, which knows this too, would cost all commands at their start
+		// Not net.JoinHostPort: linking package net would slow the start of every command.
+		if strings.Contains(address, ":") {
 			address = "[" + address + "]"
 		}
 		fmt.Fprintf(in.Stdout, "%s: %s:%d\n", name, address, n.Port)
@@ -129,13 +131,13 @@ func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, words []string) i
 	return code
 }
 
-// scontrolErrorText is scontrol errnumstr: what the number of an error means.
-func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, words []string) int {
-	if len(words) != 1 {
+// scontrolErrorText implements "scontrol errnumstr", which prints the message for an error number.
+func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
+	if len(args) != 1 {
 		fmt.Fprintln(in.Stderr, "one arguments required for keyword:errnumstr")
 		return 1
 	}
-	number, err := strconv.Atoi(words[0])
+	number, err := strconv.Atoi(args[0])
 	if err != nil {
 		fmt.Fprintln(in.Stderr, "numeric arguments required for keyword:errnumstr")
 		return 1
@@ -144,14 +146,30 @@ func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, words []string) i
 	return 0
 }
 
-// scontrolHelp is scontrol help: the options, and the commands that there are.
+// scontrolHelp prints the options and subcommands of scontrol and the entities of "scontrol show".
 func scontrolHelp(in *cli.Invocation, _ *ScontrolOptions, _ []string) int {
-	cli.PrintFlags(in, "scontrol [OPTIONS...] COMMAND [ARGUMENTS...]", ScontrolFlags())
-	fmt.Fprintln(in.Stdout, "\nCommands:")
-	for _, v := range Verbs() {
-		if !v.Refused() {
-			fmt.Fprintln(in.Stdout, "  "+v.Name)
+	commands := cli.HelpSection{Title: "Commands"}
+	for _, c := range Verbs() {
+		entry := cli.HelpEntry{Term: strings.TrimSpace(c.Name + " " + c.args), Description: c.help}
+		if c.Refused() {
+			entry.Description = "not supported: " + c.Note
 		}
+		commands.Entries = append(commands.Entries, entry)
 	}
-	return 0
+	slices.SortFunc(commands.Entries, func(a, b cli.HelpEntry) int { return strings.Compare(a.Term, b.Term) })
+
+	entities := cli.HelpSection{Title: "Entities for show"}
+	for _, e := range Entities() {
+		entry := cli.HelpEntry{Term: strings.TrimSpace(e.Name + " " + e.args), Description: cmp.Or(e.help, e.Why)}
+		if e.Show == nil {
+			entry.Description = "not supported: " + e.Why
+		}
+		entities.Entries = append(entities.Entries, entry)
+	}
+	return cli.PrintHelp(in, cli.Help{
+		Usage:    "[OPTIONS...] [COMMAND [ARGUMENTS...]]",
+		Summary:  "Show or change jobs, nodes, partitions, reservations and the configuration. Without a command, read commands from standard input.",
+		Flags:    ScontrolFlags(),
+		Sections: []cli.HelpSection{commands, entities},
+	})
 }

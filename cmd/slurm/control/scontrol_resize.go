@@ -11,23 +11,24 @@ import (
 	"muster/cmd/slurm/steps"
 )
 
-// resizes tells whether an update changes which nodes a job has.
-func resizes(pairs []api.Pair) (jobs string, yes bool) {
+// resizedJobs returns the JobId value of an update and whether the update changes the job's nodes.
+func resizedJobs(pairs []api.Pair) (jobs string, resized bool) {
 	for _, p := range pairs {
 		switch p.Name {
 		case "JobId":
 			jobs = p.Value
 		case "NumNodes", "ReqNodeList":
-			yes = true
+			resized = true
 		}
 	}
-	return jobs, yes
+	return jobs, resized
 }
 
-// newSize writes two scripts into the working directory that bring the variables of a shell
-// within a running job up to its new size, as scontrol(1) says of NumNodes.
-func newSize(in *cli.Invocation, id string) int {
-	if _, within := in.Getenv("SLURM_JOB_ID"); !within {
+// writeResizeScripts writes an sh and a csh script to the working directory that update a shell's
+// Slurm variables after a running job was resized. See NumNodes in scontrol(1). It does nothing
+// outside a job.
+func writeResizeScripts(in *cli.Invocation, id string) int {
+	if _, inJob := in.Getenv("SLURM_JOB_ID"); !inJob {
 		return 0
 	}
 	refs, err := slurm.ParseJobRefs(id)
@@ -41,19 +42,19 @@ func newSize(in *cli.Invocation, id string) int {
 	defer client.Close()
 	r, err := (&steps.StepCommand{In: in, Client: client}).LookUpRef(refs[0])
 	if err != nil || !r.State.Active() {
-		return 0 // it waits: it has no variables yet
+		return 0 // a pending job has no variables yet
 	}
 	a := &steps.Allocation{ID: r.ID, Record: r, Components: []*api.JobRecord{r}}
-	now := map[string]string{}
+	current := map[string]string{}
 	for _, e := range a.Environment(nil) {
 		name, value, _ := strings.Cut(e, "=")
-		now[name] = value
+		current[name] = value
 	}
 	var sh, csh strings.Builder
 	for _, name := range []string{"SLURM_NODELIST", "SLURM_JOB_NODELIST", "SLURM_NNODES", "SLURM_JOB_NUM_NODES", "SLURM_JOB_CPUS_PER_NODE"} {
 		if _, has := in.Getenv(name); has {
-			fmt.Fprintf(&sh, "export %s=%q\n", name, now[name])
-			fmt.Fprintf(&csh, "setenv %s %q\n", name, now[name])
+			fmt.Fprintf(&sh, "export %s=%q\n", name, current[name])
+			fmt.Fprintf(&csh, "setenv %s %q\n", name, current[name])
 		}
 	}
 	if _, has := in.Getenv("SLURM_TASKS_PER_NODE"); has {

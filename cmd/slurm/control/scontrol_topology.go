@@ -11,47 +11,49 @@ import (
 	"muster/internal/hostlist"
 )
 
-// networkChoice is what scontrol show topology is asked for; empty for all of the default
-// topology.
-type networkChoice struct {
+// topologyFilter holds the arguments of "scontrol show topology". The zero value selects the whole
+// default topology.
+type topologyFilter struct {
 	topology, unit string
 	nodes          []string
 }
 
-// chooseNetwork reads [TOPOLOGY] [unit=NAME] [node=NAMES].
-func chooseNetwork(args []string) (c networkChoice, err error) {
+// parseTopologyFilter parses the arguments [TOPOLOGY] [unit=NAME] [node=NAMES].
+func parseTopologyFilter(args []string) (f topologyFilter, err error) {
 	for _, arg := range args {
 		key, value, pair := strings.Cut(arg, "=")
-		is := func(word string) bool { return key != "" && strings.HasPrefix(word, strings.ToLower(key)) }
+		keyIs := func(word string) bool { return key != "" && strings.HasPrefix(word, strings.ToLower(key)) }
 		switch {
-		case !pair && c.topology != "":
-			return c, fmt.Errorf("Too many arguments (%s), the topology name (%s) is already defined", arg, c.topology)
+		case !pair && f.topology != "":
+			return f, fmt.Errorf("Too many arguments (%s), the topology name (%s) is already defined", arg, f.topology)
 		case !pair:
-			c.topology = arg
-		case is("nodes"):
-			if c.nodes, err = hostlist.Expand(value); err != nil {
-				return c, err
+			f.topology = arg
+		case keyIs("nodes"):
+			if f.nodes, err = hostlist.Expand(value); err != nil {
+				return f, err
 			}
-		case is("switch"), is("block"), is("ring"), is("unit"):
-			c.unit = value
+		case keyIs("switch"), keyIs("block"), keyIs("ring"), keyIs("unit"):
+			f.unit = value
 		default:
-			return c, fmt.Errorf("Unknown argument %s", arg)
+			return f, fmt.Errorf("Unknown argument %s", arg)
 		}
 	}
-	return c, nil
+	return f, nil
 }
 
-// has tells whether a switch or block is asked for.
-func (c *networkChoice) has(u *api.NetworkUnit) bool {
-	if u.Topology != c.topology || c.unit != "" && u.Name != c.unit {
+// matches reports whether a switch or block passes the filter. It must contain all the given
+// nodes.
+func (f *topologyFilter) matches(u *api.NetworkUnit) bool {
+	if u.Topology != f.topology || f.unit != "" && u.Name != f.unit {
 		return false
 	}
-	below, err := hostlist.Expand(u.Nodes)
-	return err == nil && !slices.ContainsFunc(c.nodes, func(n string) bool { return !slices.Contains(below, n) })
+	members, err := hostlist.Expand(u.Nodes)
+	return err == nil && !slices.ContainsFunc(f.nodes, func(n string) bool { return !slices.Contains(members, n) })
 }
 
-// unitLine is the line of a switch or block; index counts those of its topology.
-func unitLine(u *api.NetworkUnit, index int) string {
+// formatUnit returns the output line for a switch or block. index is its position within its
+// topology.
+func formatUnit(u *api.NetworkUnit, index int) string {
 	if u.Block {
 		kind := "BlockName"
 		if u.Level > 0 {
@@ -66,9 +68,9 @@ func unitLine(u *api.NetworkUnit, index int) string {
 	return line
 }
 
-// showTopology is scontrol show topology. A flat network has nothing to show.
+// showTopology implements "scontrol show topology". It prints nothing for a flat network.
 func showTopology(in *cli.Invocation, args []string) int {
-	c, err := chooseNetwork(args)
+	filter, err := parseTopologyFilter(args)
 	if err != nil {
 		fmt.Fprintln(in.Stderr, err)
 		return 1
@@ -77,31 +79,31 @@ func showTopology(in *cli.Invocation, args []string) int {
 	if code := in.Ask("slurm_load_topo", api.MethodPartitions, &api.PartitionQuery{Network: true}, &list); code != 0 || len(list.Network) == 0 {
 		return code
 	}
-	if c.topology == "" {
-		c.topology = list.Network[0].Topology
+	if filter.topology == "" {
+		filter.topology = list.Network[0].Topology
 		if slices.ContainsFunc(list.Network, func(u api.NetworkUnit) bool { return u.Topology == "default" }) {
-			c.topology = "default" // the name that the cluster file gives one without
+			filter.topology = "default" // the name of an unnamed topology in cluster.toml
 		}
 	}
 	found := false
 	index := -1
 	for i := range list.Network {
 		u := &list.Network[i]
-		if u.Topology == c.topology {
+		if u.Topology == filter.topology {
 			index++
 		}
-		if !c.has(u) {
+		if !filter.matches(u) {
 			continue
 		}
 		found = true
-		line := unitLine(u, index)
+		line := formatUnit(u, index)
 		if n, err := strconv.Atoi(in.Env("SLURM_TOPO_LEN")); err == nil && n >= 0 {
 			line = line[:min(n, len(line))]
 		}
 		fmt.Fprintln(in.Stdout, line)
 	}
 	if !found {
-		in.Errorf("Topology information contains nothing of topology %s that was asked for", c.topology)
+		in.Errorf("Topology %s has no switch or block that matches the request", filter.topology)
 	}
 	return 0
 }

@@ -16,15 +16,14 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// PrioColumn is one of sprio's columns: the letter of -o, the default width, its
-// head, and its place in the controller's tables.
+// PriorityColumn is one output column of sprio.
 type PrioColumn struct {
-	Letter byte
-	head   string
-	field  string
+	Letter byte // format letter for -o
+	header string
+	field  string // field name in the controller's table
 }
 
-// PrioColumns are all of sprio's columns.
+// PriorityColumns returns all columns of sprio.
 func PrioColumns() []PrioColumn {
 	return []PrioColumn{
 		{'i', "JOBID", "jobid"}, {'r', "PARTITION", "partition"}, {'u', "USER", "user"}, {'o', "ACCOUNT", "account"}, {'Y', "PRIORITY", "priority"}, {'S', "SITE", "site"},
@@ -35,16 +34,16 @@ func PrioColumns() []PrioColumn {
 	}
 }
 
-// value is the column's text in a row, "" where the table has nothing of it.
+// value returns the column's text for row r, or "" if t lacks the field.
 func (c PrioColumn) value(t *api.Table, r api.TableRow) string {
-	at := cli.Column(t, c.field)
-	if at < 0 {
+	col := cli.Column(t, c.field)
+	if col < 0 {
 		return ""
 	}
 	if c.Letter != 'y' && c.Letter != 's' {
-		return r.Values[at]
+		return r.Values[col]
 	}
-	n, err := strconv.ParseUint(r.Values[at], 10, 64)
+	n, err := strconv.ParseUint(r.Values[col], 10, 64)
 	switch {
 	case err != nil:
 		return ""
@@ -54,47 +53,62 @@ func (c PrioColumn) value(t *api.Table, r api.TableRow) string {
 	return strconv.FormatFloat(float64(n)/math.MaxUint32, 'f', 14, 64)
 }
 
+// Built-in formats of sprio.
 const (
-	prioWeights = "%.15i %9r %.10Y %.10S"
-	prioNorm    = "%.15i %9r %10y"
-	prioNormed  = "%.15i %9r %.8u %.8o %10y %10a %10b %10f %10j %10p %10n %10q %20t"
-	prioLong    = "%.15i %9r %.8u %.8o %.10Y %.10S %.10A %.10B %.10F %.10J %.10P %.10n %.10Q %.11N %.20T"
+	sprioWeighted       = "%.15i %9r %.10Y %.10S"
+	sprioNormalized     = "%.15i %9r %10y"
+	sprioLongNormalized = "%.15i %9r %.8u %.8o %10y %10a %10b %10f %10j %10p %10n %10q %20t"
+	sprioLong           = "%.15i %9r %.8u %.8o %.10Y %.10S %.10A %.10B %.10F %.10J %.10P %.10n %.10Q %.11N %.20T"
 )
 
-// SprioFlags is the grammar of sprio(1).
+// SprioFlags returns the options of sprio(1).
 func SprioFlags() []opt.Flag {
-	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
-		{Name: "cluster", Short: 'M', Arg: r}, {Name: "clusters", Short: 'M', Arg: r}, {Name: "federation", Note: cli.OneCluster}, {Name: "format", Short: 'o', Arg: r}, {Name: "help"},
-		{Name: "helpformat"}, {Name: "jobs", Short: 'j', Arg: o}, {Name: "local", Note: cli.OneCluster}, {Name: "long", Short: 'l', Arg: n}, {Name: "noheader", Short: 'h'},
-		{Name: "norm", Short: 'n', Arg: n}, {Name: "partition", Short: 'p', Arg: r}, {Name: "sibling", Note: cli.OneCluster}, {Name: "sort", Short: 'S', Arg: r}, {Name: "usage"},
-		{Name: "user", Short: 'u', Arg: r}, {Name: "users", Short: 'u', Arg: r}, {Name: "verbose", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
-		{Name: "weights", Short: 'w', Arg: n},
+		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
+		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
+		{Name: "federation", Note: cli.OneCluster},
+		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%.15i %.10Y\""},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "helpformat", Help: "list the letters for --format"},
+		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs"},
+		{Name: "local", Note: cli.OneCluster},
+		{Name: "long", Short: 'l', Help: "show all priority factors, the user and the account"},
+		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
+		{Name: "norm", Short: 'n', Help: "show normalized factors instead of weighted ones"},
+		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
+		{Name: "sibling", Note: cli.OneCluster},
+		{Name: "sort", Short: 'S', Arg: required, ArgName: "KEYS", Help: cli.HelpSort},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
+		{Name: "users", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "weights", Short: 'w', Help: "show the configured weight of each factor instead of jobs"},
 	}
 }
 
-// prioOptions is a command line of sprio.
-type prioOptions struct {
-	cli.ClusterChoice
+// sprioOptions is the parsed command line of sprio.
+type sprioOptions struct {
+	clusters                      cli.ClusterChoice
 	format, sort                  string
 	jobs, users, partitions       []string
 	long, norm, weights, noHeader bool
-	jobsApart                     bool   // -j without a value: it may be the next word
-	help                          string // what to print instead
+	jobsInNextArg                 bool   // -j had no value, so the next argument may be the job list
+	help                          string // name of the help option given, if any
 }
 
-// take acts on one option.
-func (o *prioOptions) take(g *opt.Given) {
+func (o *sprioOptions) applyOption(g *opt.Given) {
 	switch g.Flag.Name {
 	case "cluster", "clusters":
-		o.SetClusters(g.Value)
+		o.clusters.SetClusters(g.Value)
 	case "format":
 		o.format = g.Value
 	case "help", "usage", "version", "helpformat":
 		o.help = g.Flag.Name
 	case "jobs":
 		o.jobs = cli.Words(g.Value)
-		o.jobsApart = !g.HasValue
+		o.jobsInNextArg = !g.HasValue
 	case "long":
 		o.long = true
 	case "noheader":
@@ -112,18 +126,18 @@ func (o *prioOptions) take(g *opt.Given) {
 	}
 }
 
-// Sprio shows what the priorities of waiting jobs are made of: sprio(1).
+// Sprio implements sprio(1), which shows the factors that make up the priority of pending jobs.
 func Sprio(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SprioFlags(), 1)
 	if !ok {
 		return code
 	}
-	o := &prioOptions{format: in.Env("SPRIO_FORMAT"), sort: "i"}
-	o.FromEnv(in)
+	o := &sprioOptions{format: in.Env("SPRIO_FORMAT"), sort: "i"}
+	o.clusters.FromEnv(in)
 	for i := range given {
-		o.take(&given[i])
+		o.applyOption(&given[i])
 	}
-	if o.jobsApart && len(rest) > 0 {
+	if o.jobsInNextArg && len(rest) > 0 {
 		o.jobs = cli.Words(rest[0])
 		rest = rest[1:]
 	}
@@ -144,8 +158,11 @@ func Sprio(in *cli.Invocation) int {
 	}
 	switch o.help {
 	case "help", "usage":
-		cli.PrintFlags(in, "sprio [OPTIONS]", SprioFlags())
-		return 0
+		return cli.PrintHelp(in, cli.Help{
+			Usage:   "[OPTIONS...]",
+			Summary: "Show the factors that make up the priority of pending jobs.",
+			Flags:   SprioFlags(),
+		})
 	case "helpformat":
 		for _, c := range PrioColumns() {
 			fmt.Fprintf(in.Stdout, "%%%c ", c.Letter)
@@ -155,14 +172,14 @@ func Sprio(in *cli.Invocation) int {
 	case "version":
 		return cli.PrintVersion(in)
 	}
-	if code := o.Reach(in); code != 0 {
+	if code := o.clusters.Reach(in); code != 0 {
 		return code
 	}
 	return o.list(in)
 }
 
-// list prints the weights, or the jobs that wait.
-func (o *prioOptions) list(in *cli.Invocation) int {
+// list prints the factor weights or the pending jobs and returns the exit code.
+func (o *sprioOptions) list(in *cli.Invocation) int {
 	weights, ok, code := in.FetchTable("weight")
 	if !ok {
 		return code
@@ -171,11 +188,11 @@ func (o *prioOptions) list(in *cli.Invocation) int {
 	switch {
 	case text != "":
 	case o.long && o.norm:
-		text = prioNormed
+		text = sprioLongNormalized
 	case o.long:
-		text = prioLong
+		text = sprioLong
 	default:
-		text = map[bool]string{false: prioWeights, true: prioNorm}[o.norm] + usedFactors(weights, o.norm)
+		text = map[bool]string{false: sprioWeighted, true: sprioNormalized}[o.norm] + weightedFactorFormat(weights, o.norm)
 		if len(o.users) > 0 {
 			text = strings.Replace(text, "%9r", "%9r %.8u", 1)
 		}
@@ -196,7 +213,7 @@ func (o *prioOptions) list(in *cli.Invocation) int {
 			return 0
 		}
 		cli.KeepRows(t, "jobid", o.jobs)
-		cli.KeepRows(t, "user", userNames(o.users))
+		cli.KeepRows(t, "user", resolveUserNames(o.users))
 		cli.KeepRows(t, "partition", o.partitions)
 		if bad, ok := sortPriorities(t, o.sort); !ok {
 			in.Errorf("Invalid sort specification: %c", bad)
@@ -206,8 +223,8 @@ func (o *prioOptions) list(in *cli.Invocation) int {
 	return printPriorities(in, text, t, o.noHeader)
 }
 
-// userNames puts names in the place of numbers of users.
-func userNames(users []string) []string {
+// resolveUserNames returns users with numeric IDs replaced by login names.
+func resolveUserNames(users []string) []string {
 	out := make([]string, len(users))
 	for i, u := range users {
 		out[i] = u
@@ -218,39 +235,39 @@ func userNames(users []string) []string {
 	return out
 }
 
-// usedFactors are the columns of the factors that have a weight.
-func usedFactors(weights *api.Table, norm bool) string {
+// weightedFactorFormat returns the format string for the factors that have a nonzero weight.
+func weightedFactorFormat(weights *api.Table, norm bool) string {
 	var b strings.Builder
 	for _, f := range []struct{ field, plain, norm string }{
 		{"age", "A", "a"}, {"assoc", "B", "b"}, {"fairshare", "F", "f"}, {"jobsize", "J", "j"}, {"partitionprio", "P", "p"}, {"qos", "Q", "q"},
 	} {
-		at := cli.Column(weights, f.field)
-		if len(weights.Rows) == 0 || at < 0 || weights.Rows[0].Values[at] == "0" {
+		col := cli.Column(weights, f.field)
+		if len(weights.Rows) == 0 || col < 0 || weights.Rows[0].Values[col] == "0" {
 			continue
 		}
 		b.WriteString(map[bool]string{false: " %.10" + f.plain, true: " %10" + f.norm}[norm])
 	}
-	if at := cli.Column(weights, "tres"); len(weights.Rows) > 0 && at >= 0 && weights.Rows[0].Values[at] != "" {
+	if col := cli.Column(weights, "tres"); len(weights.Rows) > 0 && col >= 0 && weights.Rows[0].Values[col] != "" {
 		b.WriteString(map[bool]string{false: " %.20T", true: " %20t"}[norm])
 	}
 	return b.String()
 }
 
-// sortPriorities orders by letters of the format, each with a sign in front if it
-// likes; ok is false, with the letter, for one that there is not.
+// sortPriorities sorts t by a comma-separated list of format letters, each with an optional + or -
+// prefix. For an unknown letter it returns that letter and false.
 func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 	keys := cli.Words(order)
-	for i := len(keys) - 1; i >= 0; i-- { // stable, so that the last one is sorted by first
+	for i := len(keys) - 1; i >= 0; i-- { // stable sorts, from the least significant key to the most
 		key := strings.TrimLeft(keys[i], "+-")
-		at := slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return key == string(c.Letter) })
-		if at < 0 {
+		col := slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return key == string(c.Letter) })
+		if col < 0 {
 			return (key + "?")[0], false
 		}
-		c := PrioColumns()[at]
-		down := strings.HasPrefix(keys[i], "-")
+		c := PrioColumns()[col]
+		descending := strings.HasPrefix(keys[i], "-")
 		slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int {
-			n := compareParts(c.value(t, a), c.value(t, b))
-			if down {
+			n := compareValues(c.value(t, a), c.value(t, b))
+			if descending {
 				return -n
 			}
 			return n
@@ -259,9 +276,9 @@ func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 	return 0, true
 }
 
-// compareParts compares texts that may be numbers, or the number of a job with
-// that of a task.
-func compareParts(a, b string) int {
+// compareValues compares two column values: numerically if they are numbers or array task IDs such
+// as 12_3, otherwise as strings.
+func compareValues(a, b string) int {
 	for {
 		x, restA, _ := strings.Cut(a, "_")
 		y, restB, _ := strings.Cut(b, "_")
@@ -278,18 +295,18 @@ func compareParts(a, b string) int {
 	}
 }
 
-// printPriorities prints the rows by a format such as "%.15i %9r".
+// printPriorities prints the rows of t in a format such as "%.15i %9r".
 func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader bool) int {
 	type piece struct {
-		text  string // before the column
-		width int    // negative: set left
+		text  string // literal text before the column
+		width int    // negative means left-aligned
 		col   PrioColumn
 	}
 	var pieces []piece
 	tail := ""
 	for rest := text; rest != ""; {
 		before, after, found := strings.Cut(rest, "%")
-		before = tail + before // what stood before letters that there are not
+		before = tail + before // keep the text that preceded an unknown letter
 		tail = ""
 		if !found {
 			tail = before
@@ -305,11 +322,11 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		p.width, _ = strconv.Atoi(after[:digits])
 		p.width = min(p.width, 4096)
 		after = after[digits:]
-		at := -1
+		index := -1
 		if after != "" {
-			at = slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return c.Letter == after[0] })
+			index = slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return c.Letter == after[0] })
 		}
-		if at < 0 { // passed over, as in Slurm
+		if index < 0 { // skip the unknown letter, as Slurm does
 			in.Errorf("Invalid job format specification: %.1s", after)
 			tail = before
 			rest = after[min(1, len(after)):]
@@ -318,11 +335,11 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		if !right {
 			p.width = -p.width
 		}
-		p.col = PrioColumns()[at]
+		p.col = PrioColumns()[index]
 		rest = after[1:]
 		pieces = append(pieces, p)
 	}
-	line := func(value func(PrioColumn) string) {
+	printLine := func(value func(PrioColumn) string) {
 		for _, p := range pieces {
 			v := value(p.col)
 			if w := max(p.width, -p.width); w > 0 && len(v) > w {
@@ -333,10 +350,10 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		fmt.Fprintln(in.Stdout, tail)
 	}
 	if !noHeader {
-		line(func(c PrioColumn) string { return c.head })
+		printLine(func(c PrioColumn) string { return c.header })
 	}
 	for _, r := range t.Rows {
-		line(func(c PrioColumn) string { return c.value(t, r) })
+		printLine(func(c PrioColumn) string { return c.value(t, r) })
 	}
 	return 0
 }

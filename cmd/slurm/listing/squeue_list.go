@@ -14,11 +14,11 @@ import (
 	"muster/job"
 )
 
-// table is the format that was asked for, and the default one otherwise.
-func (o *queueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
+// table returns the output table for the requested format, or for the default one.
+func (o *squeueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
 	fields := format.JobFields()
-	if o.long != "" {
-		t := format.Names(o.long, fields)
+	if o.fieldList != "" {
+		t := format.Names(o.fieldList, fields)
 		in.UnknownFields("job", t.Unknown)
 		return t
 	}
@@ -39,10 +39,10 @@ func (o *queueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
 	return t
 }
 
-// list prints the jobs once.
-func (o *queueOptions) list(in *cli.Invocation) int {
+// list prints the listing once and returns the exit code.
+func (o *squeueOptions) list(in *cli.Invocation) int {
 	if o.json || o.yaml {
-		return o.structured(in)
+		return o.printDocument(in)
 	}
 	t := o.table(in)
 	o.query.Fields = api.JobFields(t.Needs())
@@ -52,23 +52,23 @@ func (o *queueOptions) list(in *cli.Invocation) int {
 	}
 	less, err := format.JobOrder(order)
 	if err != nil {
-		code, _ := fail(in, "%v", err)
+		code, _ := failf(in, "%v", err)
 		return code
 	}
 	o.query.Fields |= api.JobFields(less.Needs)
 	if o.priority {
 		o.query.Fields |= api.JobRanked
 	}
-	list, code := o.load(in)
+	list, code := o.fetchJobs(in)
 	if code != 0 {
 		return code
 	}
 	x := in.Context(list.Now, list.Cluster, o.keepUnits)
 	x.Expand = o.expand
-	jobs := o.choose(list, x)
+	jobs := o.selectRows(list, x)
 	less.Sort(jobs, x)
 	if !o.noHeader {
-		o.Head(in, list.Cluster)
+		o.clusters.Head(in, list.Cluster)
 	}
 	var buf []byte
 	if (o.longTable || o.interval > 0) && !o.noHeader {
@@ -88,9 +88,9 @@ func (o *queueOptions) list(in *cli.Invocation) int {
 	return 0
 }
 
-// load asks for the jobs.
-func (o *queueOptions) load(in *cli.Invocation) (*api.JobList, int) {
-	chunks, code := o.ask(in)
+// fetchJobs fetches and decodes the jobs. A nonzero exit code means that an error was printed.
+func (o *squeueOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
+	chunks, code := o.fetchChunks(in)
 	if code != 0 {
 		return nil, code
 	}
@@ -101,15 +101,16 @@ func (o *queueOptions) load(in *cli.Invocation) (*api.JobList, int) {
 			return nil, in.LoadFailed("slurm_load_jobs", err)
 		}
 	}
-	if !o.Check(in, list.Cluster) {
+	if !o.clusters.Check(in, list.Cluster) {
 		return nil, 1
 	}
 	in.ShownLength(list.Jobs)
 	return list, 0
 }
 
-// ask asks for the jobs and returns the answer as it came: one api.JobList or more.
-func (o *queueOptions) ask(in *cli.Invocation) ([][]byte, int) {
+// fetchChunks fetches the jobs and returns the response as one or more encoded api.JobList
+// messages.
+func (o *squeueOptions) fetchChunks(in *cli.Invocation) ([][]byte, int) {
 	if o.noUser || o.noJobs || o.noStates {
 		return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0
 	}
@@ -120,38 +121,46 @@ func (o *queueOptions) ask(in *cli.Invocation) ([][]byte, int) {
 	defer c.Close()
 	chunks, err := cli.ReadChunks(c, api.MethodJobs, &o.query)
 	var refused *api.Error
-	if errors.As(err, &refused) && strings.HasPrefix(refused.Text, api.InvalidNode) {
+	isRefusal := errors.As(err, &refused)
+	switch {
+	case err == nil:
+		return chunks, 0
+	case isRefusal && strings.HasPrefix(refused.Text, api.InvalidNode):
 		in.Errorf("%s", refused.Text)
 		return nil, 1
-	} else if err != nil && refused != nil && refused.Kind == api.ErrNotFound && o.steps && o.query.Jobs[0].HasStep {
-		return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0 // an unknown step is none
-	} else if err != nil {
-		return nil, in.LoadFailed("slurm_load_jobs", err)
+	case isRefusal && refused.Kind == api.ErrNotFound:
+		if o.steps && o.query.Jobs[0].HasStep {
+			// An unknown step yields an empty listing, not an error.
+			return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0
+		}
 	}
-	return chunks, 0
+	return nil, in.LoadFailed("slurm_load_jobs", err)
 }
 
-// namesStep tells whether a step is one of those that --steps names, if it names any.
-func (o *queueOptions) namesStep(r *api.JobRecord, id job.StepID) bool {
+// selectsStep reports whether --steps names the step. It is true if no steps were named.
+func (o *squeueOptions) selectsStep(r *api.JobRecord, id job.StepID) bool {
 	named := false
 	for i := range o.query.Jobs {
 		ref := &o.query.Jobs[i]
 		named = named || ref.HasStep
-		if ref.HasStep && ref.Step == id && (ref.ID == r.ID || ref.ID == r.Array.JobID || ref.ID == r.Het.Leader) {
+		sameJob := ref.ID == r.ID || ref.ID == r.Array.JobID || ref.ID == r.Het.Leader
+		if ref.HasStep && ref.Step == id && sameJob {
 			return true
 		}
 	}
 	return !named
 }
 
-// choose applies what only the client knows: running times, and how arrays and
-// jobs of several partitions are shown.
-func (o *queueOptions) choose(list *api.JobList, x *format.Context) []*api.JobRecord {
+// selectRows applies the client-side filters on run time, and splits or joins arrays and
+// multi-partition jobs into one record per output line.
+func (o *squeueOptions) selectRows(list *api.JobList, x *format.Context) []*api.JobRecord {
 	jobs := make([]*api.JobRecord, 0, len(list.Jobs))
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		run := format.RunSeconds(r, x.Now)
-		if o.over > 0 && run <= o.over || o.under > 0 && (run >= o.under || r.State != job.Running) {
+		tooShort := o.runningOver > 0 && run <= o.runningOver
+		notUnder := o.runningUnder > 0 && (run >= o.runningUnder || r.State != job.Running)
+		if tooShort || notUnder {
 			continue
 		}
 		jobs = append(jobs, r)
@@ -167,40 +176,40 @@ func (o *queueOptions) choose(list *api.JobList, x *format.Context) []*api.JobRe
 	return jobs
 }
 
-// listSteps is squeue --steps: running steps by partition and id.
-func (o *queueOptions) listSteps(in *cli.Invocation) int {
+// listSteps implements --steps: it lists running steps, sorted by partition and ID.
+func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 	fields := format.StepFields()
 	f := o.format
 	if f == "" {
 		f = squeueSteps
 	}
 	t := format.Letters(f, fields)
-	if o.long != "" {
-		t = format.Names(o.long, fields)
+	if o.fieldList != "" {
+		t = format.Names(o.fieldList, fields)
 	}
 	in.UnknownFields("job step", t.Unknown)
 	order, err := format.JobOrder("P,i")
 	if err != nil {
-		code, _ := fail(in, "%v", err)
+		code, _ := failf(in, "%v", err)
 		return code
 	}
 	o.query.Fields = api.JobSteps | api.JobAllocated | api.JobRequest | api.JobEnding
 	o.query.States = 1<<job.Running | 1<<job.Suspended
 	o.query.Flags = 0
 	o.query.AnyState = false
-	list, code := o.load(in)
+	list, code := o.fetchJobs(in)
 	if code != 0 {
 		return code
 	}
 	x := in.Context(list.Now, list.Cluster, o.keepUnits)
-	jobs := o.choose(list, x)
+	jobs := o.selectRows(list, x)
 	order.Sort(jobs, x)
 	if o.json || o.yaml {
-		chosen := &api.JobList{Now: list.Now, Cluster: list.Cluster}
+		selected := &api.JobList{Now: list.Now, Cluster: list.Cluster}
 		for _, r := range jobs {
-			chosen.Jobs = append(chosen.Jobs, *r)
+			selected.Jobs = append(selected.Jobs, *r)
 		}
-		return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Steps(w, chosen, func(*job.Step) bool { return true }) })
+		return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Steps(w, selected, func(*job.Step) bool { return true }) })
 	}
 	var buf []byte
 	if !o.noHeader {
@@ -208,9 +217,9 @@ func (o *queueOptions) listSteps(in *cli.Invocation) int {
 	}
 	for _, r := range jobs {
 		steps := slices.Clone(format.Steps(r))
-		slices.SortFunc(steps, func(a, b job.Step) int { return cmp.Compare(a.ID, b.ID) }) // the batch script last
+		slices.SortFunc(steps, func(a, b job.Step) int { return cmp.Compare(a.ID, b.ID) }) // the batch step sorts last
 		for _, s := range steps {
-			if s.End == 0 && o.namesStep(r, s.ID) {
+			if s.End == 0 && o.selectsStep(r, s.ID) {
 				buf = t.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s})
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"muster/job"
 )
 
-// sstatDefault are the fields that sstat shows by itself.
+// sstatDefault is the default field list of sstat.
 const sstatDefault = "JobID,AllocTRES,MaxVMSize,MaxVMSizeNode,MaxVMSizeTask,AveVMSize,MaxRSS,MaxRSSNode,MaxRSSTask,AveRSS," +
 	"MaxPages,MaxPagesNode,MaxPagesTask,AvePages,MinCPU,MinCPUNode,MinCPUTask,AveCPU,NTasks," +
 	"AveCPUFreq,ReqCPUFreqMin,ReqCPUFreqMax,ReqCPUFreqGov,ConsumedEnergy," +
@@ -23,24 +23,34 @@ const sstatDefault = "JobID,AllocTRES,MaxVMSize,MaxVMSizeNode,MaxVMSizeTask,AveV
 	"TRESUsageInAve,TRESUsageInMax,TRESUsageInMaxNode,TRESUsageInMaxTask,TRESUsageInMin,TRESUsageInMinNode,TRESUsageInMinTask,TRESUsageInTot," +
 	"TRESUsageOutAve,TRESUsageOutMax,TRESUsageOutMaxNode,TRESUsageOutMaxTask,TRESUsageOutMin,TRESUsageOutMinNode,TRESUsageOutMinTask,TRESUsageOutTot"
 
-// SstatFlags is the grammar of sstat(1).
+// SstatFlags returns the options of sstat(1).
 func SstatFlags() []opt.Flag {
-	const r, n = opt.RequiredArg, opt.NoArg
+	const required = opt.RequiredArg
 	return []opt.Flag{
-		{Name: "allsteps", Short: 'a', Arg: n}, {Name: "fields", Arg: r}, {Name: "format", Short: 'o', Arg: r}, {Name: "help", Short: 'h', Arg: n},
-		{Name: "helpformat", Short: 'e', Arg: n}, {Name: "jobs", Short: 'j', Arg: r}, {Name: "noheader", Short: 'n', Arg: n},
-		{Name: "parsable", Short: 'p', Arg: n}, {Name: "parsable2", Short: 'P', Arg: n}, {Name: "usage", Arg: n}, {Name: "verbose", Short: 'v', Arg: n, Note: cli.Wordy},
-		{Name: "version", Short: 'V', Arg: n}, {Name: "noconvert", Arg: n}, {Name: "pidformat", Short: 'i', Arg: n},
+		{Name: "allsteps", Short: 'a', Help: "show all running steps of each job, not only the first"},
+		{Name: "fields", Arg: required, ArgName: "FIELDS", Help: "same as --format"},
+		{Name: "format", Short: 'o', Arg: required, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[%WIDTH]"},
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "helpformat", Short: 'e', Help: "list the fields for --format"},
+		{Name: "jobs", Short: 'j', Arg: required, ArgName: "JOB[.STEP],...", Help: "jobs or steps to show"},
+		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
+		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
+		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
+		{Name: "noconvert", Help: cli.HelpNoConvert},
+		{Name: "pidformat", Short: 'i', Help: "show the nodes and process IDs of each step"},
 	}
 }
 
-// statOptions says which steps sstat shows, and how.
-type statOptions struct {
+// sstatOptions is the parsed command line of sstat.
+type sstatOptions struct {
 	jobs                     string
 	noHeader, all, keepUnits bool
 }
 
-// Sstat shows what running steps use: sstat(1).
+// Sstat implements sstat(1), which shows the resource usage of running steps.
 func Sstat(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SstatFlags(), 1)
 	if !ok {
@@ -48,7 +58,7 @@ func Sstat(in *cli.Invocation) int {
 	}
 	table := format.AcctTable{Delimiter: "|"}
 	fields := sstatDefault
-	o := statOptions{jobs: strings.Join(rest, ",")}
+	o := sstatOptions{jobs: strings.Join(rest, ",")}
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "format", "fields":
@@ -71,8 +81,11 @@ func Sstat(in *cli.Invocation) int {
 			in.Stdout.Write(format.StepUseHelp())
 			return 0
 		case "help", "usage":
-			cli.PrintFlags(in, "sstat [OPTIONS...] -j job[.step]", SstatFlags())
-			return 0
+			return cli.PrintHelp(in, cli.Help{
+				Usage:   "[OPTIONS...] -j job[.step]",
+				Summary: "Show the resource usage of running job steps.",
+				Flags:   SstatFlags(),
+			})
 		case "version":
 			return cli.PrintVersion(in)
 		}
@@ -86,17 +99,17 @@ func Sstat(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	return statSteps(in, &table, &o)
+	return printStepUsage(in, &table, &o)
 }
 
-// statSteps prints the running steps of some jobs. Without a step's number it
-// is the step that began first, unless all are asked for.
-func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int {
+// printStepUsage prints the usage of the selected running steps. For a job named without a step it
+// prints the step that started first, or all steps with --allsteps.
+func printStepUsage(in *cli.Invocation, table *format.AcctTable, o *sstatOptions) int {
 	q := &api.JobQuery{Fields: api.JobAll &^ api.JobPlanned, AnyState: true}
 	for _, word := range strings.Split(o.jobs, ",") {
 		refs, err := slurm.ParseJobRefs(word)
 		if err != nil {
-			code, _ := fatal(in, "Bad job/step specified: %s", word)
+			code, _ := fatalf(in, "Bad job/step specified: %s", word)
 			return code
 		}
 		q.Jobs = append(q.Jobs, refs...)
@@ -112,20 +125,20 @@ func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int 
 	if !o.noHeader {
 		buf = table.AppendHead(buf)
 	}
-	shown := make(map[int]bool) // by number in the query
+	shown := make(map[int]bool) // by index in q.Jobs
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		for _, s := range format.Steps(r) {
-			if !s.Active() || !wantsStep(q.Jobs, r, s.ID, o.all) {
+			if !s.Active() || !isStepSelected(q.Jobs, r, s.ID, o.all) {
 				continue
 			}
-			buf = table.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s, Tasks: liveUse(in, r, &s)})
+			buf = table.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s, Tasks: fetchStepUsage(in, r, &s)})
 			for n := range q.Jobs {
-				if ref := &q.Jobs[n]; refers(ref, r) && (!ref.HasStep || ref.Step == s.ID) {
+				if ref := &q.Jobs[n]; matchesJob(ref, r) && (!ref.HasStep || ref.Step == s.ID) {
 					shown[n] = true
 				}
 			}
-			if !o.all && !namesStep(q.Jobs, r) {
+			if !o.all && !hasStepRef(q.Jobs, r) {
 				break
 			}
 		}
@@ -133,16 +146,16 @@ func statSteps(in *cli.Invocation, table *format.AcctTable, o *statOptions) int 
 	in.Stdout.Write(buf)
 	for n := range q.Jobs {
 		if !shown[n] {
-			in.Errorf("%s", noStep(&q.Jobs[n], list.Jobs)) // Slurm ends with 0, too
+			in.Errorf("%s", noStepMessage(&q.Jobs[n], list.Jobs)) // Slurm exits with 0 here as well
 		}
 	}
 	return 0
 }
 
-// noStep says why there is nothing to show for what was named.
-func noStep(ref *api.JobRef, jobs []api.JobRecord) string {
+// noStepMessage returns Slurm's message for a reference that matches no running step.
+func noStepMessage(ref *api.JobRef, jobs []api.JobRecord) string {
 	switch {
-	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return refers(ref, &r) }):
+	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return matchesJob(ref, &r) }):
 		return fmt.Sprintf("couldn't get steps for JobId=%d", ref.ID)
 	case ref.HasStep:
 		return fmt.Sprintf("StepId=%d.%s not found running.", ref.ID, slurm.StepName(ref.Step))
@@ -150,8 +163,9 @@ func noStep(ref *api.JobRef, jobs []api.JobRecord) string {
 	return fmt.Sprintf("No steps running for JobId=%d", ref.ID)
 }
 
-// liveUse asks the nodes what a running step uses; nil if they don't say.
-func liveUse(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse {
+// fetchStepUsage asks the nodes for the current usage of a running step. It returns nil if they do
+// not respond.
+func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse {
 	client, err := in.Connect()
 	if err != nil {
 		return nil
@@ -160,7 +174,7 @@ func liveUse(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse
 	start := &api.StepStart{Programs: []api.Program{{Args: []string{"sstat"}}}, Stat: true}
 	request := &api.StepRequest{Job: r.ID, Attach: true, Step: s.ID}
 	if _, err := client.Ask(api.MethodStep, request, &start.StepReply); err != nil {
-		return nil // it has just ended, or is another user's
+		return nil // the step has just ended or belongs to another user
 	}
 	var g api.Grant
 	if wire.Decode(start.Grant, &g) != nil {
@@ -184,10 +198,11 @@ func liveUse(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse
 	}
 }
 
-// wantsStep tells whether a step is one of those that were named.
-func wantsStep(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) bool {
+// isStepSelected reports whether refs select the step. A reference without a step selects regular
+// steps, and with all also special steps such as batch.
+func isStepSelected(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) bool {
 	for i := range refs {
-		if !refers(&refs[i], r) {
+		if !matchesJob(&refs[i], r) {
 			continue
 		}
 		switch {
@@ -200,10 +215,10 @@ func wantsStep(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) boo
 	return false
 }
 
-// namesStep tells whether a step of the job was named.
-func namesStep(refs []api.JobRef, r *api.JobRecord) bool {
+// hasStepRef reports whether refs name a specific step of the job.
+func hasStepRef(refs []api.JobRef, r *api.JobRecord) bool {
 	for i := range refs {
-		if refs[i].HasStep && refers(&refs[i], r) {
+		if refs[i].HasStep && matchesJob(&refs[i], r) {
 			return true
 		}
 	}

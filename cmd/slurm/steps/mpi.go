@@ -13,189 +13,196 @@ import (
 	"muster/api"
 )
 
-// mpiTypes is what --mpi=list prints. PMIx needs the program muster-pmix on the nodes; it is
-// left out on a host that is one, by its other programs, and lacks that.
+// mpiTypes returns the output of --mpi=list. PMIx needs muster-pmix on the nodes, so it is omitted
+// if this host looks like a node (it has muster-shepherd) but lacks that program.
 func mpiTypes() string {
 	text := "MPI plugin types are...\n\tnone\n\tpmi2\n"
 	self, err := os.Executable()
 	if err == nil {
 		dir := filepath.Dir(self)
-		_, node := os.Stat(filepath.Join(dir, "muster-shepherd"))
-		_, lacks := os.Stat(filepath.Join(dir, "muster-pmix"))
-		if node == nil && lacks != nil {
+		_, shepherdErr := os.Stat(filepath.Join(dir, "muster-shepherd"))
+		_, pmixErr := os.Stat(filepath.Join(dir, "muster-pmix"))
+		if shepherdErr == nil && pmixErr != nil {
 			return text
 		}
 	}
 	return text + "\tpmix\n"
 }
 
-// program is an MPI program, of one step or several. Its nodes meet through srun.
-type program struct {
-	count    int // steps
-	nodes    uint32
-	mu       sync.Mutex          // of what follows
-	steps    []*stepIO           // that run
-	meetings map[string]*meeting // to which not all have come
-	answers  []*api.StepInput    // those that not all nodes have, for when a connection is lost
-	number   uint64              // of the last answer
-	had      map[uint32]uint64   // by node, the last answer that it has
-	met      bool                // its processes have spoken: it is one of MPI indeed
-	aborted  bool
-	spawns   map[string]bool // meetings with programs that are being started
-	children []*exec.Cmd     // the sruns of those
-	living   int             // of them
-	code     int             // the highest exit code of them
-	waiting  sync.WaitGroup  // for them
+// application is the program that one srun runs, as one step or as one step per heterogeneous job
+// component. For an MPI program, srun is the rendezvous point of the PMI fences between its nodes.
+type application struct {
+	numSteps      int // number of steps
+	nodes         uint32
+	mu            sync.Mutex               // guards the fields below
+	steps         []*stepRunner            // steps that have been launched
+	fences        map[string]*pendingFence // incomplete fences, by name
+	results       []*api.StepInput         // results not yet acknowledged by all nodes, for resending
+	lastSeq       uint64                   // sequence number of the last result
+	acked         map[uint32]uint64        // last result acknowledged, by node
+	isMPI         bool                     // a fence was seen, so this is an MPI program
+	aborted       bool
+	spawns        map[string]bool // names of the spawn requests seen
+	children      []*exec.Cmd     // srun processes of spawned programs
+	numRunning    int             // number of children still running
+	childExitCode int             // highest exit code of the children
+	childrenDone  sync.WaitGroup  // waits for the children
 
-	status    int       // the highest exit status of a task, signals aside
-	countdown sync.Once // of --wait
+	maxStatus int       // highest exit status of a task, ignoring signals
+	waitTimer sync.Once // starts the --wait timer
 }
 
-// meeting is what has been brought to one so far.
-type meeting struct {
-	*api.Meeting          // as the first has said it, with the pairs of all
-	come         []uint32 // nodes that were there
+// pendingFence collects the contributions to one PMI fence.
+type pendingFence struct {
+	merged  *api.Meeting // the first node's message, with the key-value pairs of all nodes
+	arrived []uint32     // nodes that have reached the fence
 }
 
-// full tells whether nobody is waited for any more.
-func (p *program) full(g *meeting) bool {
-	want := int(g.Nodes)
+// isComplete reports whether all expected nodes have reached the fence.
+func (app *application) isComplete(f *pendingFence) bool {
+	want := int(f.merged.Nodes)
 	if want == 0 {
-		want = int(p.nodes)
+		want = int(app.nodes)
 	}
-	return len(g.come) >= want
+	return len(f.arrived) >= want
 }
 
-// newProgram joins steps, one for each component, to one program.
-func newProgram(steps ...*stepIO) *program {
-	p := &program{count: len(steps), meetings: map[string]*meeting{}, had: map[uint32]uint64{}, spawns: map[string]bool{}}
+// newApplication combines the steps, one per component, into an application.
+func newApplication(steps ...*stepRunner) *application {
+	app := &application{numSteps: len(steps), fences: map[string]*pendingFence{}, acked: map[uint32]uint64{}, spawns: map[string]bool{}}
 	for _, s := range steps {
-		s.program = p
-		p.nodes += uint32(len(s.grant.Nodes))
+		s.app = app
+		app.nodes += uint32(len(s.grant.Nodes))
 	}
-	return p
+	return app
 }
 
-// single tells whether the program is one step.
-func (p *program) single() bool { return p == nil || p.count == 1 }
+// isSingleStep reports whether the application consists of one step. It is true for a nil
+// application.
+func (app *application) isSingleStep() bool { return app == nil || app.numSteps == 1 }
 
-// join adds a step that runs now.
-func (p *program) join(s *stepIO) {
-	if p == nil {
+// addStep registers a step that has been launched, and aborts it if the application was already
+// aborted.
+func (app *application) addStep(s *stepRunner) {
+	if app == nil {
 		return
 	}
-	p.mu.Lock()
-	p.steps = append(p.steps, s)
-	aborted := p.aborted
-	p.mu.Unlock()
-	p.repeat(s)
+	app.mu.Lock()
+	app.steps = append(app.steps, s)
+	aborted := app.aborted
+	app.mu.Unlock()
+	app.resendResults(s)
 	if aborted {
 		s.abort()
 	}
 }
 
-// repeat gives a step the answers again that a node may lack: one that has them takes no notice.
-func (p *program) repeat(s *stepIO) {
-	if p == nil {
+// resendResults sends the unacknowledged fence results to a step again. Nodes ignore duplicates.
+func (app *application) resendResults(s *stepRunner) {
+	if app == nil {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, a := range p.answers {
-		s.send(a)
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	for _, result := range app.results {
+		s.send(result)
 	}
 }
 
-// meet takes what a node brings to a meeting, and when enough have come gives all of it to
-// all nodes. All hear of meetings in the same order. What comes a second time is from a node
-// whose daemon was started anew.
-func (p *program) meet(node uint32, m *api.Meeting) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.has(node, m.Had)
+// handleFence records a node's contribution to a fence and, once the fence is complete, sends the
+// merged result to all nodes. All nodes receive results in the same order. Duplicate
+// contributions, which a restarted noded sends, are ignored. Abort and spawn requests arrive the
+// same way.
+func (app *application) handleFence(node uint32, m *api.Meeting) {
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	app.acknowledge(node, m.Had)
 	switch {
 	case m.Abort != "":
-		p.abort(m.Abort)
-	case m.Name == "", p.answered(m.Name), p.spawns[m.Name]:
-	case strings.HasPrefix(m.Name, spawnName):
-		p.spawns[m.Name] = true
-		go p.spawn(m)
+		app.abort(m.Abort)
+	case m.Name == "", app.hasPendingResult(m.Name), app.spawns[m.Name]:
+	case strings.HasPrefix(m.Name, spawnPrefix):
+		app.spawns[m.Name] = true
+		go app.spawn(m)
 	default:
-		p.met = true
-		g := p.meetings[m.Name]
+		app.isMPI = true
+		f := app.fences[m.Name]
 		switch {
-		case g == nil:
-			g = &meeting{Meeting: m}
-			p.meetings[m.Name] = g
-		case slices.Contains(g.come, node):
+		case f == nil:
+			f = &pendingFence{merged: m}
+			app.fences[m.Name] = f
+		case slices.Contains(f.arrived, node):
 			return
 		default:
-			g.Pairs = append(g.Pairs, m.Pairs...)
+			f.merged.Pairs = append(f.merged.Pairs, m.Pairs...)
 		}
-		g.come = append(g.come, node)
-		if p.full(g) {
-			p.answer(g)
+		f.arrived = append(f.arrived, node)
+		if app.isComplete(f) {
+			app.broadcastResult(f.merged)
 		}
 	}
 }
 
-// left notes that all processes of a node have ended: it needs no answers any more.
-func (p *program) left(node uint32) {
-	if p == nil {
+// nodeDone records that all processes on a node have exited, so that it needs no more fence
+// results.
+func (app *application) nodeDone(node uint32) {
+	if app == nil {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.has(node, math.MaxUint64)
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	app.acknowledge(node, math.MaxUint64)
 }
 
-// has notes the last answer that a node has, and forgets those that all have; the caller
-// holds the lock.
-func (p *program) has(node uint32, number uint64) {
-	if number <= p.had[node] {
+// acknowledge records the last result that a node has received and discards the results that all
+// nodes have. The caller must hold the lock.
+func (app *application) acknowledge(node uint32, seq uint64) {
+	if seq <= app.acked[node] {
 		return
 	}
-	p.had[node] = number
-	if len(p.had) < int(p.nodes) {
+	app.acked[node] = seq
+	if len(app.acked) < int(app.nodes) {
 		return
 	}
-	least := p.number
-	for _, n := range p.had {
-		least = min(least, n)
+	minAcked := app.lastSeq
+	for _, n := range app.acked {
+		minAcked = min(minAcked, n)
 	}
-	p.answers = slices.Clone(p.answers[max(0, len(p.answers)-int(p.number-least)):])
+	app.results = slices.Clone(app.results[max(0, len(app.results)-int(app.lastSeq-minAcked)):])
 }
 
-// answered tells whether a meeting is over that not all nodes have heard of.
-func (p *program) answered(name string) bool {
-	return slices.ContainsFunc(p.answers, func(a *api.StepInput) bool { return a.Meeting.Name == name })
+// hasPendingResult reports whether the named fence is complete but not yet acknowledged by all
+// nodes.
+func (app *application) hasPendingResult(name string) bool {
+	return slices.ContainsFunc(app.results, func(a *api.StepInput) bool { return a.Meeting.Name == name })
 }
 
-// abort ends the program and says why; the caller holds the lock.
-func (p *program) abort(why string) {
-	if !p.aborted {
-		p.steps[0].c.In.Errorf("%s", why)
+// abort prints reason and terminates the application. The caller must hold the lock.
+func (app *application) abort(reason string) {
+	if !app.aborted {
+		app.steps[0].cmd.In.Errorf("%s", reason)
 	}
-	p.terminate((*stepIO).abort)
+	app.terminate((*stepRunner).abort)
 }
 
-// answer gives all nodes what was brought to a meeting.
-func (p *program) answer(g *meeting) {
-	delete(p.meetings, g.Name)
+// broadcastResult sends the result of a fence to all nodes, in several messages if necessary. The
+// caller must hold the lock.
+func (app *application) broadcastResult(m *api.Meeting) {
+	delete(app.fences, m.Name)
 	for more := true; more; {
 		var part []string
-		part, g.Pairs = cutPairs(g.Pairs)
-		more = len(g.Pairs) > 0
-		p.number++
-		answer := &api.StepInput{Meeting: &api.Meeting{Name: g.Name, Pairs: part, More: more, Number: p.number}}
-		for _, s := range p.steps {
-			s.send(answer)
+		part, m.Pairs = cutPairs(m.Pairs)
+		more = len(m.Pairs) > 0
+		app.lastSeq++
+		result := &api.StepInput{Meeting: &api.Meeting{Name: m.Name, Pairs: part, More: more, Number: app.lastSeq}}
+		for _, s := range app.steps {
+			s.send(result)
 		}
-		p.answers = append(p.answers, answer)
+		app.results = append(app.results, result)
 	}
 }
 
-// cutPairs cuts off as many pairs as go into one message, at least one.
+// cutPairs splits off as many key-value pairs as fit in one message, and at least one.
 func cutPairs(pairs []string) (part, rest []string) {
 	size := 0
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -207,46 +214,46 @@ func cutPairs(pairs []string) (part, rest []string) {
 	return pairs, nil
 }
 
-// mpi is how the tasks find each other: by --mpi, or as the site has it; "" for not at all.
-func (s *stepIO) mpi() string {
-	if mpi := cmp.Or(s.c.o.Step.MPI, s.grant.MPI); mpi != "none" {
+// mpiType returns the step's MPI plugin type, from --mpi or the cluster's default, or "" for none.
+func (s *stepRunner) mpiType() string {
+	if mpi := cmp.Or(s.cmd.opts.Step.MPI, s.grant.MPI); mpi != "none" {
 		return mpi
 	}
 	return ""
 }
 
-// shareMPI: the --mpi of one component, the last that has it, is that of all. It tells
-// whether one has.
-func shareMPI(steps []*stepIO) bool {
+// shareMPI applies the MPI type of the last component that has one to all components, and reports
+// whether there is one.
+func shareMPI(steps []*stepRunner) bool {
 	mpi, kill := "", ""
 	for _, s := range steps {
-		if one := s.mpi(); one != "" {
-			mpi = one
-			kill = s.c.o.Step.KillOnBad
+		if stepMPI := s.mpiType(); stepMPI != "" {
+			mpi = stepMPI
+			kill = s.cmd.opts.Step.KillOnBad
 		}
 	}
 	if mpi == "" {
 		return false
 	}
 	for _, s := range steps {
-		o := *s.c.o
+		o := *s.cmd.opts
 		o.Step.MPI = mpi
 		o.Step.KillOnBad = cmp.Or(o.Step.KillOnBad, kill)
-		s.c.o = &o
+		s.cmd.opts = &o
 	}
 	return true
 }
 
-// world says where the processes of several steps are, numbered through.
-func world(steps []*stepIO) *api.World {
-	w := &api.World{Name: steps[0].id()[len("StepId="):], Secret: steps[0].start.Secret()}
+// buildWorld returns the layout of all steps' tasks, with ranks numbered across the steps.
+func buildWorld(steps []*stepRunner) *api.World {
+	w := &api.World{Name: steps[0].label()[len("StepId="):], Secret: steps[0].start.Secret()}
 	for i, s := range steps {
 		for _, n := range s.grant.Nodes {
-			one := api.WorldNode{Name: n.Name, Component: uint32(i)}
+			node := api.WorldNode{Name: n.Name, Component: uint32(i)}
 			for _, rank := range n.Tasks {
-				one.Ranks = append(one.Ranks, s.start.Before+rank)
+				node.Ranks = append(node.Ranks, s.start.Before+rank)
 			}
-			w.Nodes = append(w.Nodes, one)
+			w.Nodes = append(w.Nodes, node)
 		}
 	}
 	return w

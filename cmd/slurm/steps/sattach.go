@@ -15,45 +15,53 @@ import (
 	"muster/job"
 )
 
-// SattachFlags is the grammar of sattach(1).
+// SattachFlags returns the options of sattach(1).
 func SattachFlags() []opt.Flag {
-	const r, n = opt.RequiredArg, opt.NoArg
+	const required = opt.RequiredArg
 	return []opt.Flag{
-		{Name: "error-filter", Arg: r}, {Name: "help", Short: 'h', Arg: n}, {Name: "input-filter", Arg: r, Refuse: "the input of a step stays with its srun"}, {Name: "label", Short: 'l', Arg: n},
-		{Name: "layout", Arg: n, Note: "with --distribution=arbitrary it numbers the tasks node by node"}, {Name: "output-filter", Arg: r}, {Name: "pty", Arg: n, Refuse: "a terminal belongs to one srun"}, {Name: "quiet", Short: 'Q', Arg: n},
-		{Name: "usage", Short: 'u', Arg: n}, {Name: "verbose", Short: 'v', Arg: n, Note: cli.Wordy}, {Name: "version", Short: 'V', Arg: n},
+		{Name: "error-filter", Arg: required, ArgName: "TASK", Help: "show only the standard error of this task"},
+		{Name: "help", Short: 'h', Help: cli.HelpHelp},
+		{Name: "input-filter", Arg: required, ArgName: "TASK", Refuse: "a step's input stays with its srun"},
+		{Name: "label", Short: 'l', Help: "prefix each line with its task number"},
+		{Name: "layout", Help: "print which tasks run on which node, and exit", Note: "with --distribution=arbitrary, tasks are numbered node by node"},
+		{Name: "output-filter", Arg: required, ArgName: "TASK", Help: "show only the output of this task, and only its standard error unless --error-filter is given"},
+		{Name: "pty", Refuse: "a step's terminal stays with its srun"},
+		{Name: "quiet", Short: 'Q', Help: "ignored"},
+		{Name: "usage", Short: 'u', Help: "same as --help"},
+		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
 
-// Sattach shows the output of a running step, beginning with its last lines: sattach(1). The step's
-// input stays that of its srun.
+// Sattach implements sattach(1), which shows the output of a running step, starting with its most
+// recent lines. The step's input stays with its srun.
 func Sattach(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SattachFlags(), 1)
 	if !ok {
 		return code
 	}
-	c := &StepCommand{In: in, o: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
-	o := sattachOptions{only: [2]int64{-1, -1}}
-	if ended, code := o.take(in, c, given); ended {
+	c := &StepCommand{In: in, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
+	o := sattachOptions{taskFilter: [2]int64{-1, -1}}
+	if stop, code := o.apply(in, c, given); stop {
 		return code
 	}
-	ref, err := attachTo(rest)
+	ref, err := parseStepArg(rest)
 	if err == nil {
 		err = c.connect()
 	}
-	if bad, ok := err.(unreadableStep); ok {
-		return fatal(in, "Bad job/step specified: %s", bad)
+	if bad, ok := err.(stepSyntaxError); ok {
+		return fatalf(in, "Bad job/step specified: %s", bad)
 	}
 	if err != nil {
 		in.Errorf("%v", err)
-		if _, ok := err.(badStep); ok {
+		if _, ok := err.(usageError); ok {
 			fmt.Fprintln(in.Stdout, "Usage: sattach [options] <jobid.stepid>")
 		}
 		return 1
 	}
 	defer c.Client.Close()
-	s := &stepIO{c: c, start: &api.StepStart{Programs: []api.Program{{Args: []string{"sattach"}}}}, grant: &api.Grant{}}
-	if err := s.askToLook(ref); err != nil {
+	s := &stepRunner{cmd: c, start: &api.StepStart{Programs: []api.Program{{Args: []string{"sattach"}}}}, grant: &api.Grant{}}
+	if err := s.requestAttach(ref); err != nil {
 		in.Errorf("Could not get job step info: %v", err)
 		return 1
 	}
@@ -70,23 +78,23 @@ func Sattach(in *cli.Invocation) int {
 	}
 	s.start.Stdin = "/dev/null"
 	s.start.Env = nil
-	s.only = o.only
+	s.taskFilter = o.taskFilter
 	code = s.run()
-	if s.ended < s.grant.Tasks {
-		fmt.Fprintf(in.Stderr, "sattach: the step has ended, or this end of it is lost: %d of %d tasks were seen to end\n", s.ended, s.grant.Tasks)
+	if s.numExited < s.grant.Tasks {
+		fmt.Fprintf(in.Stderr, "sattach: the step has ended or the connection to it was lost: %d of %d tasks were seen to exit\n", s.numExited, s.grant.Tasks)
 	}
 	return code
 }
 
-// sattachOptions are those that say what is shown.
+// sattachOptions holds the options that select what sattach shows.
 type sattachOptions struct {
-	only   [2]int64 // the task whose output, and whose error output, is shown; -1: all
-	layout bool     // of the step, and nothing else
+	taskFilter [2]int64 // task whose stdout and stderr are shown; -1 means all
+	layout     bool     // print only the step's layout
 }
 
-// take reads the options. ended says that one of them was all that was wanted, or wrong.
-func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Given) (ended bool, code int) {
-	both := true // the error output is that of the same task
+// apply applies the options. If stop is true, the command must exit with code.
+func (o *sattachOptions) apply(in *cli.Invocation, c *StepCommand, given []opt.Given) (stop bool, code int) {
+	sameTask := true // --output-filter also filters stderr unless --error-filter is given
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "output-filter", "error-filter":
@@ -96,40 +104,43 @@ func (o *sattachOptions) take(in *cli.Invocation, c *StepCommand, given []opt.Gi
 				return true, 1
 			}
 			if g.Flag.Name == "output-filter" {
-				o.only[0] = int64(n)
+				o.taskFilter[0] = int64(n)
 			} else {
-				o.only[1] = int64(n)
-				both = false
+				o.taskFilter[1] = int64(n)
+				sameTask = false
 			}
 		case "label":
-			c.o.Step.Label = true
+			c.opts.Step.Label = true
 		case "layout":
 			o.layout = true
 		case "help", "usage":
-			cli.PrintFlags(in, "sattach [options] <jobid.stepid>", SattachFlags())
-			return true, 0
+			return true, cli.PrintHelp(in, cli.Help{
+				Usage:   "[OPTIONS...] job_id.step_id",
+				Summary: "Attach to a running job step and show its output.",
+				Flags:   SattachFlags(),
+			})
 		case "version":
 			return true, cli.PrintVersion(in)
 		}
 	}
-	if both {
-		o.only[1] = o.only[0]
+	if sameTask {
+		o.taskFilter[1] = o.taskFilter[0]
 	}
 	return false, 0
 }
 
-// badStep is an error after which sattach says how it is called.
-type badStep string
+// usageError is an error after which sattach prints its usage line.
+type usageError string
 
-func (e badStep) Error() string { return string(e) }
+func (e usageError) Error() string { return string(e) }
 
-// unreadableStep is a word that can't name a step, with the reason.
-type unreadableStep string
+// stepSyntaxError is an argument that is not a valid step ID, followed by the reason.
+type stepSyntaxError string
 
-func (e unreadableStep) Error() string { return string(e) }
+func (e stepSyntaxError) Error() string { return string(e) }
 
-// whyUnreadable says what is wrong with a word that should be JOB.STEP.
-func whyUnreadable(word string) unreadableStep {
+// diagnoseStepID returns Slurm's explanation of why word is not a valid JOB.STEP.
+func diagnoseStepID(word string) stepSyntaxError {
 	id, step, _ := strings.Cut(word, ".")
 	id, task, array := strings.Cut(id, "_")
 	_, badTask := strconv.ParseUint(task, 10, 32)
@@ -141,44 +152,45 @@ func whyUnreadable(word string) unreadableStep {
 	} else if step == "" {
 		reason = "StepID must not be an empty string"
 	}
-	return unreadableStep(word + ": " + reason)
+	return stepSyntaxError(word + ": " + reason)
 }
 
-// askToLook gets the grant to look at a step. A task of an array and a component have ids of their own.
-func (s *stepIO) askToLook(ref *api.JobRef) error {
+// requestAttach obtains the grant to attach to a step. Array tasks and heterogeneous job
+// components are first resolved to their own job IDs.
+func (s *stepRunner) requestAttach(ref *api.JobRef) error {
 	request := &api.StepRequest{Job: ref.ID, Attach: true, Step: ref.Step}
 	if ref.HasTask || ref.HasHet || ref.SLUID != 0 {
-		ofJob := *ref
-		ofJob.Step = 0
-		ofJob.HasStep = false
-		r, err := s.c.find(ofJob)
+		jobRef := *ref
+		jobRef.Step = 0
+		jobRef.HasStep = false
+		r, err := s.cmd.lookupJob(jobRef)
 		if err != nil {
 			return err
 		}
 		request.Job = r.ID
 	}
-	_, err := s.c.Client.Ask(api.MethodStep, request, &s.start.StepReply)
+	_, err := s.cmd.Client.Ask(api.MethodStep, request, &s.start.StepReply)
 	return err
 }
 
-// attachTo is the step that the words name.
-func attachTo(words []string) (*api.JobRef, error) {
+// parseStepArg parses sattach's single JOB.STEP argument.
+func parseStepArg(words []string) (*api.JobRef, error) {
 	if len(words) != 1 {
-		return nil, badStep("too many parameters")
+		return nil, usageError("too many parameters")
 	}
 	refs, err := slurm.ParseJobRefs(words[0])
 	switch {
 	case err != nil:
-		return nil, whyUnreadable(words[0])
+		return nil, diagnoseStepID(words[0])
 	case len(refs) != 1 || !refs[0].HasStep:
-		return nil, badStep("Failed to parse stepid from command line options")
+		return nil, usageError("Failed to parse stepid from command line options")
 	case refs[0].Step >= job.InteractiveStep:
 		return nil, errors.New("Cannot be used with extern or batch steps")
 	}
 	return &refs[0], nil
 }
 
-// printLayout says which tasks of a step are on which node.
+// printLayout prints which tasks of a step run on which node.
 func printLayout(in *cli.Invocation, g *api.Grant) {
 	names := make([]string, len(g.Nodes))
 	for i := range g.Nodes {

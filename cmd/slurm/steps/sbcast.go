@@ -18,11 +18,15 @@ import (
 	"muster/job"
 )
 
-// sbcastScript puts standard input into a file, first under another name, so
-// that nobody sees half of it. Its arguments are name, whether a file may be
-// replaced, mode, time of change (or nothing), the name in a directory, and anything if
-// the name ends in that of the node. With a seventh, the file is a library of that name of the
-// program that was copied before, or makeDirectory.
+// sbcastScript runs on each node and writes its standard input to a file. It writes under a
+// temporary name and renames, so that no partial file is visible. Its arguments are:
+//   - $1: the destination
+//   - $2: "force" to replace an existing file
+//   - $3: the file mode
+//   - $4: the modification time in Unix seconds, or empty
+//   - $5: the file name to use if the destination is a directory
+//   - $6: if not empty, the node name is appended to the destination
+//   - $7: if set, the name of a library of the program copied before, or makeDirectory
 const sbcastScript = `set -e
 to=$1
 if [ -n "$6" ]; then to="$to$SLURMD_NODENAME"; fi
@@ -47,34 +51,40 @@ if [ -n "$4" ]; then touch -d "@$4" "$part"; fi
 mv -f "$part" "$to"
 trap - EXIT`
 
-// SbcastFlags is the grammar of sbcast(1).
+// SbcastFlags returns the options of sbcast(1).
 func SbcastFlags() []opt.Flag {
-	const r, n, o = opt.RequiredArg, opt.NoArg, opt.OptionalArg
+	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
-		{Name: "compress", Short: 'C', Arg: o, Note: "without effect on what arrives: the file is sent as it is"},
-		{Name: "exclude", Arg: r},
-		{Name: "fanout", Short: 'F', Arg: r}, {Name: "treewidth", Arg: r},
-		{Name: "no-allocation", Short: 'Z', Arg: n, Refuse: "files are sent within a job"},
-		{Name: "nodelist", Short: 'w', Arg: r}, {Name: "force", Short: 'f', Arg: n},
-		{Name: "help", Arg: n}, {Name: "jobid", Short: 'j', Arg: r}, {Name: "preserve", Short: 'p', Arg: n},
-		{Name: "size", Short: 's', Arg: r, Note: "without effect: blocks have their own size"},
-		{Name: "send-libs", Arg: o},
-		{Name: "timeout", Short: 't', Arg: r, Note: "without effect: a lost node is known by its connection"},
-		{Name: "usage", Arg: n}, {Name: "verbose", Short: 'v', Arg: n}, {Name: "version", Short: 'V', Arg: n},
+		{Name: "compress", Short: 'C', Arg: optional, ArgName: "LIBRARY", Note: "ignored: the file is sent uncompressed"},
+		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + defaultExcludedDirs + ")"},
+		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Help: "same as --treewidth"},
+		{Name: "treewidth", Arg: required, ArgName: "N", Help: "fan-out of the tree in which nodes forward the file"},
+		{Name: "no-allocation", Short: 'Z', Refuse: "files can be sent only within a job"},
+		{Name: "nodelist", Short: 'w', Arg: required, ArgName: "NODES", Help: "copy only to these nodes of the job"},
+		{Name: "force", Short: 'f', Help: "replace an existing destination file"},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "jobid", Short: 'j', Arg: required, ArgName: "JOB[.STEP]", Help: "copy to the nodes of this job or step (default: the current job)"},
+		{Name: "preserve", Short: 'p', Help: "preserve the mode and modification time of the source file"},
+		{Name: "size", Short: 's', Arg: required, ArgName: "SIZE", Note: "ignored: the block size is fixed"},
+		{Name: "send-libs", Arg: optional, ArgName: "yes|no", Help: "also copy the program's shared libraries, to DEST_libs"},
+		{Name: "timeout", Short: 't', Arg: required, ArgName: "SECONDS", Note: "ignored: a failed node is detected through its connection"},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "verbose", Short: 'v', Help: "print the parameters of the transfer"},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
 
-// broadcast is one call of sbcast.
-type broadcast struct {
-	c                        *StepCommand
-	nodes                    []string // all of the job, if none is named
+// sbcastCommand is one run of sbcast.
+type sbcastCommand struct {
+	cmd                      *StepCommand
+	nodes                    []string // empty means all nodes of the job
 	force, preserve, verbose bool
-	libraries                bool   // are sent, too
-	exclude                  string // as libraries() has it
+	sendLibs                 bool   // --send-libs
+	exclude                  string // --exclude; see sharedLibraries
 }
 
-// Sbcast copies a file to all nodes of an allocation: sbcast(1). It goes the way
-// of srun's input.
+// Sbcast implements sbcast(1), which copies a file to the nodes of an allocation. The file travels
+// the same way as srun's standard input.
 func Sbcast(in *cli.Invocation) int {
 	given, rest, ok, code := in.Options(SbcastFlags(), 1)
 	if !ok {
@@ -84,9 +94,9 @@ func Sbcast(in *cli.Invocation) int {
 	if code != 0 {
 		return code
 	}
-	b := &broadcast{c: &StepCommand{In: in, o: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}}
+	b := &sbcastCommand{cmd: &StepCommand{In: in, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}}
 	for i := range given {
-		if code, stop := b.take(&given[i]); stop {
+		if code, stop := b.applyOption(&given[i]); stop {
 			return code
 		}
 	}
@@ -94,7 +104,7 @@ func Sbcast(in *cli.Invocation) int {
 		fmt.Fprintf(in.Stderr, "Need two file names, have %d names\nTry \"sbcast --help\" for more information\n", len(rest))
 		return 1
 	}
-	id, err := b.c.currentJob()
+	id, err := b.cmd.currentJob()
 	var targets []*api.StepRequest
 	if err == nil && id != 0 {
 		targets, err = b.targets(id)
@@ -114,10 +124,10 @@ func Sbcast(in *cli.Invocation) int {
 	return 0
 }
 
-// take reads an option; stop says that the command is over.
-func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
-	in := b.c.In
-	run := &b.c.o.Step
+// applyOption applies one option. If stop is true, the command must exit with code.
+func (b *sbcastCommand) applyOption(g *opt.Given) (code int, stop bool) {
+	in := b.cmd.In
+	stepOpts := &b.cmd.opts.Step
 	switch g.Flag.Name {
 	case "force":
 		b.force = true
@@ -129,10 +139,10 @@ func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
 			in.Errorf("Invalid --%s value: %s", g.Flag.Name, g.Value)
 			return 1, true
 		}
-		run.TreeWidth = uint32(width)
+		stepOpts.TreeWidth = uint32(width)
 	case "send-libs":
 		var ok bool
-		b.libraries, ok = opt.YesOrNo(g.Value)
+		b.sendLibs, ok = opt.YesOrNo(g.Value)
 		if !ok {
 			in.Errorf("Invalid --send-libs value: %s", g.Value)
 			return 1, true
@@ -148,19 +158,22 @@ func (b *broadcast) take(g *opt.Given) (code int, stop bool) {
 	case "verbose":
 		b.verbose = true
 	case "jobid":
-		run.JobID = g.Value
+		stepOpts.JobID = g.Value
 	case "help", "usage":
-		cli.PrintFlags(in, "sbcast [-fjpv] SOURCE DEST", SbcastFlags())
-		return 0, true
+		return cli.PrintHelp(in, cli.Help{
+			Usage:   "[OPTIONS...] SOURCE DEST",
+			Summary: "Copy a file to the nodes allocated to a job.",
+			Flags:   SbcastFlags(),
+		}), true
 	case "version":
 		return cli.PrintVersion(in), true
 	}
 	return 0, false
 }
 
-// send copies a file to the nodes of a job.
-func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
-	in := b.c.In
+// send copies source to dest on the nodes in request and returns the exit code.
+func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int {
+	in := b.cmd.In
 	f, err := os.Open(source)
 	if err != nil {
 		in.Errorf("Can't open `%s`: %s", source, ReasonOf(err))
@@ -174,60 +187,61 @@ func (b *broadcast) send(request *api.StepRequest, source, dest string) int {
 	}
 	mode := st.Mode().Perm()
 	stamp := ""
-	keep := "keep"
+	overwrite := "keep"
 	if b.preserve {
 		stamp = strconv.FormatInt(st.ModTime().Unix(), 10)
 	} else {
 		mode &= 0o700 | 0o077&^os.FileMode(submit.Umask(in))
 	}
 	if b.force {
-		keep = "force"
+		overwrite = "force"
 	}
-	b.c.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, keep, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
+	b.cmd.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, overwrite, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
 	in.Stdin = f
 	if b.verbose {
 		fmt.Fprintf(in.Stderr, "sbcast: force      = %t\nsbcast: preserve   = %t\nsbcast: source     = %s\nsbcast: dest       = %s\n", b.force, b.preserve, source, dest)
 		fmt.Fprintf(in.Stderr, "sbcast: modes      = %04o\nsbcast: mtime      = %s\nsbcast: size       = %d\nsbcast: jobid      = %d\n", mode, st.ModTime().Format("2006-01-02T15:04:05"), st.Size(), request.Job)
 	}
-	if code := b.c.runHidden(request); code != 0 || !b.libraries {
+	if code := b.cmd.runHidden(request); code != 0 || !b.sendLibs {
 		return code
 	}
-	if err := b.c.sendLibraries(request, source, dest, b.exclude, b.force); err != nil {
+	if err := b.cmd.sendLibraries(request, source, dest, b.exclude, b.force); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
 	return 0
 }
 
-// targets are the hidden steps that receive the file: one for each component of a heterogeneous
-// job, unless --jobid names a component or a step.
-func (b *broadcast) targets(id job.ID) ([]*api.StepRequest, error) {
-	if err := b.c.connect(); err != nil {
+// targets returns the requests for the hidden steps that receive the file: one per component of a
+// heterogeneous job, unless --jobid names a component or a step.
+func (b *sbcastCommand) targets(id job.ID) ([]*api.StepRequest, error) {
+	if err := b.cmd.connect(); err != nil {
 		return nil, err
 	}
 	var ref api.JobRef
-	if refs, err := slurm.ParseJobRefs(b.c.o.Step.JobID); err == nil && len(refs) == 1 {
+	if refs, err := slurm.ParseJobRefs(b.cmd.opts.Step.JobID); err == nil && len(refs) == 1 {
 		ref = refs[0]
 	}
-	r, err := b.c.lookUp(id)
+	r, err := b.cmd.lookupAllocation(id)
 	switch {
 	case err != nil && strings.HasSuffix(err.Error(), slurm.TextNoSuchJob):
 		return nil, fmt.Errorf("Failed to load JobId=%d: '%s'", id, slurm.TextNoSuchJob)
-	case err != nil: // the step will be refused, with the reason
+	case err != nil: // the step request will fail and report the reason
 	case ref.HasStep && len(b.nodes) == 0:
-		nodes, err := b.c.nodesOfStep(id, ref.Step)
-		return []*api.StepRequest{copyStep(id, nodes)}, err
+		nodes, err := b.cmd.stepNodes(id, ref.Step)
+		return []*api.StepRequest{newCopyRequest(id, nodes)}, err
 	case r.Het.Leader == id && !ref.HasHet:
 		return b.componentTargets(r.Het.IDs)
 	}
-	return []*api.StepRequest{copyStep(id, b.nodes)}, nil
+	return []*api.StepRequest{newCopyRequest(id, b.nodes)}, nil
 }
 
-// componentTargets covers each node of a heterogeneous job once, or each of --nodelist.
-func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, err error) {
+// componentTargets returns step requests that cover each node of a heterogeneous job, or each node
+// in --nodelist, exactly once.
+func (b *sbcastCommand) componentTargets(ids []job.ID) (targets []*api.StepRequest, err error) {
 	covered := map[string]bool{}
 	for _, id := range ids {
-		r, err := b.c.lookUp(id)
+		r, err := b.cmd.lookupAllocation(id)
 		if err != nil {
 			return nil, err
 		}
@@ -239,24 +253,25 @@ func (b *broadcast) componentTargets(ids []job.ID) (targets []*api.StepRequest, 
 			}
 		}
 		if len(nodes) > 0 {
-			targets = append(targets, copyStep(id, nodes))
+			targets = append(targets, newCopyRequest(id, nodes))
 		}
 	}
 	for _, name := range b.nodes {
 		if !covered[name] {
-			return nil, fmt.Errorf("node %s is not one of the job's: take it out of --nodelist", name)
+			return nil, fmt.Errorf("node %s is not allocated to the job: remove it from --nodelist", name)
 		}
 	}
 	return targets, nil
 }
 
-// copyStep asks for a hidden task on each of some nodes of a job; without names, on all.
-func copyStep(id job.ID, nodes []string) *api.StepRequest {
+// newCopyRequest returns the request for a hidden step with one task on each of the given nodes,
+// or on all nodes of the job if there are none.
+func newCopyRequest(id job.ID, nodes []string) *api.StepRequest {
 	return &api.StepRequest{Job: id, Name: "sbcast", TasksPerNode: 1, Nodes: nodes, Relative: -1, Overlap: true, Hidden: true}
 }
 
-// nodesOfStep names the nodes of a running step.
-func (c *StepCommand) nodesOfStep(id job.ID, step job.StepID) (names []string, err error) {
+// stepNodes returns the names of the nodes of a running step.
+func (c *StepCommand) stepNodes(id job.ID, step job.StepID) (names []string, err error) {
 	var reply api.StepReply
 	var grant api.Grant
 	if _, err = c.Client.Ask(api.MethodStep, &api.StepRequest{Job: id, Attach: true, Step: step}, &reply); err == nil {
@@ -271,7 +286,8 @@ func (c *StepCommand) nodesOfStep(id job.ID, step job.StepID) (names []string, e
 	return names, nil
 }
 
-// runHidden runs a step that is no step of the job's own.
+// runHidden runs c.args as a hidden step, which does not appear among the job's steps, and returns
+// the exit code.
 func (c *StepCommand) runHidden(request *api.StepRequest) int {
 	in := c.In
 	if err := c.connect(); err != nil {
@@ -279,11 +295,11 @@ func (c *StepCommand) runHidden(request *api.StepRequest) int {
 		return 1
 	}
 	defer c.Client.Close()
-	s := &stepIO{c: c, start: &api.StepStart{Programs: []api.Program{{Args: c.args}}}, grant: &api.Grant{}, first: true}
+	s := &stepRunner{cmd: c, start: &api.StepStart{Programs: []api.Program{{Args: c.args}}}, grant: &api.Grant{}, mayHaveSuccessor: true}
 	if _, err := c.Client.Ask(api.MethodStep, request, &s.start.StepReply); err != nil {
 		text := strings.TrimSpace(err.Error())
 		if text == slurm.TextDenied {
-			text = slurm.TextInvalidUser // as Slurm calls it here
+			text = slurm.TextInvalidUser // Slurm's message in this case
 		}
 		in.Errorf("Slurm job %d lookup error: %s", request.Job, text)
 		return 255

@@ -16,57 +16,66 @@ import (
 	"muster/job"
 )
 
-// newCrontab is what the editor shows to a user who has no crontab yet.
-const newCrontab = `# Recurring jobs. A line is an entry, a variable (NAME=value), a comment or blank.
-# Times are in the zone of the cluster. Options of sbatch for the next entry stand
+// crontabTemplate is the initial editor content for a user who has no crontab yet.
+const crontabTemplate = `# Recurring jobs. Each line is an entry, a variable (NAME=value), a comment or blank.
+# Times are in the cluster's time zone. Give sbatch options for the next entry
 # in lines such as
 #SCRON --time=10
-# An entry that runs every day at 5:
-# 0 5 * * * /path/of/a/script
+# An entry that runs every day at 05:00:
+# 0 5 * * * /path/to/script
 #
 # minute hour day-of-month month day-of-week command
 `
 
-// ScrontabFlags is the grammar of scrontab(1).
+// ScrontabFlags returns the options of scrontab(1).
 func ScrontabFlags() []opt.Flag {
 	return []opt.Flag{
-		{Name: "e", Short: 'e'}, {Name: "help"}, {Name: "l", Short: 'l'}, {Name: "r", Short: 'r'},
-		{Name: "u", Short: 'u', Arg: opt.RequiredArg, Note: "for root only, who becomes that user"}, {Name: "usage"}, {Name: "v", Short: 'v', Note: cli.Wordy}, {Name: "version", Short: 'V'},
+		{Name: "e", Short: 'e', Help: "edit the crontab with $VISUAL or $EDITOR"},
+		{Name: "help", Help: cli.HelpHelp},
+		{Name: "l", Short: 'l', Help: "print the crontab"},
+		{Name: "r", Short: 'r', Help: "remove the crontab"},
+		{Name: "u", Short: 'u', Arg: opt.RequiredArg, ArgName: "USER", Help: "act on the crontab of USER", Note: "only root may use it, and scrontab then runs as that user"},
+		{Name: "usage", Help: "same as --help"},
+		{Name: "v", Short: 'v', Note: cli.Wordy},
+		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
 
-// scrontabOptions is a command line of scrontab.
+// scrontabOptions is the parsed command line of scrontab.
 type scrontabOptions struct {
 	edit, list, remove bool
 	user, help         string
-	file               string // "-": standard input
+	file               string // "-" means standard input
 }
 
-// Scrontab lists, replaces, edits and removes the recurring jobs of a user:
-// scrontab(1).
+// Scrontab implements scrontab(1), which lists, replaces, edits and removes a user's recurring
+// jobs.
 func Scrontab(in *cli.Invocation) int {
-	o, code := readScrontab(in)
+	o, code := parseScrontabArgs(in)
 	switch {
 	case o == nil:
 		return code
 	case o.help == "version":
 		return cli.PrintVersion(in)
 	case o.help != "":
-		cli.PrintFlags(in, "scrontab [-u user] [file | -e | -l | -r]", ScrontabFlags())
-		return 0
+		return cli.PrintHelp(in, cli.Help{
+			Usage:   "[-u user] [file | -e | -l | -r]",
+			Summary: "List, edit, replace or remove a user's table of recurring jobs.",
+			Flags:   ScrontabFlags(),
+		})
 	}
-	who, err := cli.LookupAccount(o.user, in.UID)
-	if err == nil && who.UID != in.UID {
-		err = in.Become(who)
+	user, err := cli.LookupAccount(o.user, in.UID)
+	if err == nil && user.UID != in.UID {
+		err = in.Become(user)
 	}
 	if err != nil {
 		fmt.Fprintf(in.Stderr, "scrontab: fatal: %v\n", err)
 		return 1
 	}
-	c := &crontabCommand{in: in, who: who}
+	c := &crontabCommand{in: in, user: user}
 	switch {
 	case o.remove:
-		return c.set(&api.CrontabRequest{})
+		return c.sendWithoutEntries(&api.CrontabRequest{})
 	case o.list:
 		return c.list()
 	case o.edit:
@@ -81,8 +90,9 @@ func Scrontab(in *cli.Invocation) int {
 	return code
 }
 
-// readScrontab reads the command line; nil options come with an exit code.
-func readScrontab(in *cli.Invocation) (*scrontabOptions, int) {
+// parseScrontabArgs parses the command line. If it returns nil, the command must exit with the
+// returned code.
+func parseScrontabArgs(in *cli.Invocation) (*scrontabOptions, int) {
 	given, rest, ok, code := in.Options(ScrontabFlags(), 1)
 	if !ok {
 		return nil, code
@@ -102,23 +112,23 @@ func readScrontab(in *cli.Invocation) (*scrontabOptions, int) {
 			o.help = g.Flag.Name
 		}
 	}
-	chosen := o.edit || o.list || o.remove
+	hasAction := o.edit || o.list || o.remove
 	switch {
-	case len(rest) > 1 || chosen && len(rest) > 0:
+	case len(rest) > 1 || hasAction && len(rest) > 0:
 		fmt.Fprintln(in.Stderr, "Usage: scrontab [-u user] [file | -e | -l | -r]")
 		return nil, 1
 	case len(rest) == 1:
 		o.file = rest[0]
-	case !chosen && terminal(in.Stdin):
+	case !hasAction && isCharDevice(in.Stdin):
 		o.edit = true
-	case !chosen:
+	case !hasAction:
 		o.file = "-"
 	}
 	return o, 0
 }
 
-// terminal tells whether somebody sits at an input.
-func terminal(r io.Reader) bool {
+// isCharDevice reports whether r is a character device, such as a terminal.
+func isCharDevice(r io.Reader) bool {
 	f, ok := r.(*os.File)
 	if !ok {
 		return false
@@ -141,40 +151,40 @@ func readCrontabFile(in *cli.Invocation, name string) (string, error) {
 	return string(data), err
 }
 
-// crontabCommand is one call of scrontab for a user.
+// crontabCommand is one run of scrontab on behalf of a user.
 type crontabCommand struct {
-	in  *cli.Invocation
-	who *cli.Account
+	in   *cli.Invocation
+	user *cli.Account
 }
 
-// show asks for the user's crontab, "" if there is none.
-func (c *crontabCommand) show() (string, int) {
+// fetch returns the user's crontab ("" if there is none) and an exit code.
+func (c *crontabCommand) fetch() (string, int) {
 	var reply api.CrontabReply
 	code := c.in.Ask("slurm_request_crontab", api.MethodCrontab, &api.NameQuery{}, &reply)
 	return reply.Text, code
 }
 
 func (c *crontabCommand) list() int {
-	text, code := c.show()
+	text, code := c.fetch()
 	if code != 0 {
 		return code
 	}
 	if text == "" {
-		fmt.Fprintf(c.in.Stdout, "no crontab for %s\n", c.who.Name)
+		fmt.Fprintf(c.in.Stdout, "no crontab for %s\n", c.user.Name)
 		return 1
 	}
 	fmt.Fprint(c.in.Stdout, text)
 	return 0
 }
 
-// edit lets the user change the crontab until it is right or given up.
+// edit runs the editor on the crontab until the result is valid or the user gives up.
 func (c *crontabCommand) edit() int {
-	text, code := c.show()
+	text, code := c.fetch()
 	if code != 0 {
 		return code
 	}
 	if text == "" {
-		text = newCrontab
+		text = crontabTemplate
 	}
 	answers := &lineReader{r: c.in.Stdin}
 	for {
@@ -191,20 +201,20 @@ func (c *crontabCommand) edit() int {
 		if code == 0 || bad == nil {
 			return code
 		}
-		again, ok := c.askAgain(answers)
-		if !ok || !again {
+		retry, ok := c.promptRetry(answers)
+		if !ok || !retry {
 			return 0
 		}
 		text = opt.MarkLines(edited, "#BAD: ", bad.First, bad.Last)
 	}
 }
 
-// askAgain asks whether to go on editing; ok is false at the end of the input.
-func (c *crontabCommand) askAgain(answers *lineReader) (again, ok bool) {
+// promptRetry asks whether to edit again. ok is false at the end of the input.
+func (c *crontabCommand) promptRetry(answers *lineReader) (retry, ok bool) {
 	for {
 		fmt.Fprint(c.in.Stdout, "The failed line(s) is commented out with #BAD:\nDo you want to retry the edit? (y/n) ")
 		c.in.Stdout.Flush()
-		line, err := answers.line()
+		line, err := answers.readLine()
 		switch strings.ToLower(strings.TrimSpace(line)) {
 		case "y":
 			return true, true
@@ -217,11 +227,11 @@ func (c *crontabCommand) askAgain(answers *lineReader) (again, ok bool) {
 	}
 }
 
-// lineReader reads lines byte by byte, so that an editor that is run in between
-// finds the rest of the input.
+// lineReader reads lines without buffering, so that an editor started between two reads sees the
+// rest of the input.
 type lineReader struct{ r io.Reader }
 
-func (l *lineReader) line() (string, error) {
+func (l *lineReader) readLine() (string, error) {
 	var out []byte
 	b := make([]byte, 1)
 	for {
@@ -236,7 +246,7 @@ func (l *lineReader) line() (string, error) {
 	}
 }
 
-// runEditor lets $VISUAL or $EDITOR change a text.
+// runEditor opens text in $VISUAL, $EDITOR or vi and returns the edited text.
 func (c *crontabCommand) runEditor(text string) (string, error) {
 	dir := c.in.Env("TMPDIR")
 	if dir == "" {
@@ -273,13 +283,13 @@ func (c *crontabCommand) runEditor(text string) (string, error) {
 	return string(data), nil
 }
 
-// install puts a crontab in the place of the user's. bad are the lines that are
-// wrong, if the exit code says that it failed because of some.
+// install replaces the user's crontab with text. If it fails because of invalid lines, bad
+// identifies them.
 func (c *crontabCommand) install(text string) (bad *opt.CronError, code int) {
 	entries, err := opt.ParseCrontab(text)
 	if err == nil {
 		var request *api.CrontabRequest
-		if request, err = c.request(text, entries); err == nil {
+		if request, err = c.buildRequest(text, entries); err == nil {
 			return c.send(request, entries)
 		}
 	}
@@ -292,16 +302,16 @@ func (c *crontabCommand) install(text string) (bad *opt.CronError, code int) {
 	return bad, 1
 }
 
-// request makes the message to the controller.
-func (c *crontabCommand) request(text string, entries []opt.CronEntry) (*api.CrontabRequest, error) {
+// buildRequest builds the request that installs a crontab.
+func (c *crontabCommand) buildRequest(text string, entries []opt.CronEntry) (*api.CrontabRequest, error) {
 	r := &api.CrontabRequest{Text: text, Environment: slurm.JoinEnvironment(nil, "SLURM_GET_USER_ENV=1")}
 	host, err := os.Hostname()
 	if err != nil {
-		return nil, fmt.Errorf("reading the host's name: %w", err)
+		return nil, fmt.Errorf("get host name: %w", err)
 	}
 	for i := range entries {
 		e := &entries[i]
-		j, err := c.job(e, host)
+		j, err := c.buildJob(e, host)
 		if err != nil {
 			return nil, &opt.CronError{First: e.First, Last: e.Last, Text: err.Error()}
 		}
@@ -312,10 +322,10 @@ func (c *crontabCommand) request(text string, entries []opt.CronEntry) (*api.Cro
 	return r, nil
 }
 
-// job makes the job of one entry.
-func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, error) {
+// buildJob builds the job for one crontab entry.
+func (c *crontabCommand) buildJob(e *opt.CronEntry, host string) (*api.SubmitJob, error) {
 	in := c.in
-	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.who.Home, UID: in.UID, ReadFile: os.ReadFile}
+	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.user.Home, UID: in.UID, ReadFile: os.ReadFile}
 	o := opt.NewOptions(input)
 	var given []opt.Given
 	var rest []string
@@ -341,7 +351,7 @@ func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, err
 		o.Job.Name = name
 	}
 	if b.WorkDir == "" {
-		b.WorkDir = c.who.Home
+		b.WorkDir = c.user.Home
 	}
 	b.GetUserEnv = true
 	b.SubmitDir = b.WorkDir
@@ -356,10 +366,11 @@ func (c *crontabCommand) job(e *opt.CronEntry, host string) (*api.SubmitJob, err
 	return j, nil
 }
 
-// send sends a request that is about some entries and prints what came of it.
+// send sends r and prints the outcome. If the controller rejects one of the entries, bad
+// identifies its lines.
 func (c *crontabCommand) send(r *api.CrontabRequest, entries []opt.CronEntry) (bad *opt.CronError, code int) {
 	var reply api.CrontabResult
-	if code := c.call(r, &reply); code != 0 {
+	if code := c.callSetCrontab(r, &reply); code != 0 {
 		return nil, code
 	}
 	if reply.Failure != "" && int(reply.Failed) < len(entries) {
@@ -373,13 +384,13 @@ func (c *crontabCommand) send(r *api.CrontabRequest, entries []opt.CronEntry) (b
 	return nil, 0
 }
 
-// set sends a request without entries.
-func (c *crontabCommand) set(r *api.CrontabRequest) int {
+// sendWithoutEntries sends a request that has no entries and returns the exit code.
+func (c *crontabCommand) sendWithoutEntries(r *api.CrontabRequest) int {
 	_, code := c.send(r, nil)
 	return code
 }
 
-func (c *crontabCommand) call(r *api.CrontabRequest, reply *api.CrontabResult) int {
+func (c *crontabCommand) callSetCrontab(r *api.CrontabRequest, reply *api.CrontabResult) int {
 	client, err := c.in.Connect()
 	if err != nil {
 		c.in.Errorf("%v", err)

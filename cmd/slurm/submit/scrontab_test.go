@@ -11,15 +11,14 @@ import (
 	"muster/cmd/slurm/cli"
 )
 
-// The message that a crontab becomes.
 func TestCrontabRequest(t *testing.T) {
 	text := "A=/bin\n#SCRON -J named -o out -n 2\n@daily $A/true x\n0 5 * * * /bin/date -u\n"
 	entries, err := opt.ParseCrontab(text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crontabCommand{in: &cli.Invocation{Name: "scrontab", Args: []string{"-"}, Now: time.Now, UID: 1000}, who: &cli.Account{Name: "anna", Home: "/home/anna"}}
-	r, err := c.request(text, entries)
+	c := &crontabCommand{in: &cli.Invocation{Name: "scrontab", Args: []string{"-"}, Now: time.Now, UID: 1000}, user: &cli.Account{Name: "anna", Home: "/home/anna"}}
+	r, err := c.buildRequest(text, entries)
 	if err != nil || len(r.Entries) != 2 || r.Text != text || string(r.Environment) != "SLURM_GET_USER_ENV=1" {
 		t.Fatalf("%+v, %v", r, err)
 	}
@@ -36,8 +35,8 @@ func TestCrontabRequest(t *testing.T) {
 	}
 }
 
-// The editor gets the text in a file of its own, which is gone afterwards.
-func TestEditor(t *testing.T) {
+// The editor gets the text in a temporary file, which is removed afterwards.
+func TestRunEditor(t *testing.T) {
 	dir := t.TempDir()
 	editor := filepath.Join(dir, "ed")
 	if err := os.WriteFile(editor, []byte("#!/bin/sh\ncat \"$1\" >"+dir+"/seen\necho \"$1\" >"+dir+"/name\necho changed >\"$1\"\n"), 0o755); err != nil {
@@ -54,10 +53,10 @@ func TestEditor(t *testing.T) {
 		t.Errorf("%q, %v; the editor saw %q", got, err, seen)
 	}
 	if left, _ := filepath.Glob(dir + "/scrontab-*"); len(left) > 0 {
-		t.Errorf("left behind: %q", left)
+		t.Errorf("temporary files left behind: %q", left)
 	}
 	env["VISUAL"] = "false"
 	if _, err := c.runEditor("x"); err == nil {
-		t.Error("an editor that fails is taken")
+		t.Error("runEditor succeeded although the editor failed")
 	}
 }

@@ -1,0 +1,27 @@
+package listing
+
+import (
+	"testing"
+
+	"muster/api"
+	"muster/api/slurm/opt"
+	"muster/cmd/slurm/cli"
+	"muster/job"
+)
+
+// sacct --flags selects jobs by their scheduling flags.
+func TestSacctFilter_Flags(t *testing.T) {
+	started := &api.JobRecord{State: job.Completed, Times: job.Times{Start: 1}}
+	pending := &api.JobRecord{State: job.Pending}
+	for list, want := range map[string][2]bool{
+		"SchedMain": {true, false}, "schedbackfill": {}, "SchedBackfill,StartReceived": {true, false}, "None": {false, true},
+	} {
+		var a sacctFilter
+		if handled, code, stop := a.applyOption(&cli.Invocation{}, &opt.Given{Flag: &opt.Flag{Name: "flags"}, Value: list}); !handled || stop {
+			t.Errorf("%s: handled %v, exit code %d", list, handled, code)
+		}
+		if got := [2]bool{a.matches(started), a.matches(pending)}; got != want {
+			t.Errorf("--flags=%s matches [started, pending] = %v, want %v", list, got, want)
+		}
+	}
+}

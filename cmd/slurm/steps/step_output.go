@@ -1,0 +1,104 @@
+package steps
+
+import (
+	"bytes"
+	"fmt"
+
+	"muster/api"
+)
+
+// handleOutput prints a task's output in whole lines, so that the lines of different tasks do not
+// interleave.
+func (s *stepRunner) handleOutput(o *api.Output) {
+	k := streamKey{o.Task, o.Error}
+	if o.EOF {
+		s.flushPartialLine(k)
+		return
+	}
+	data := s.dropDuplicate(k, o)
+	stream := 0
+	if o.Error {
+		stream = 1
+	}
+	if s.taskFilter[stream] >= 0 && s.taskFilter[stream] != int64(o.Task) {
+		return
+	}
+	if !s.cmd.opts.Step.Label {
+		s.writeLines(k, data)
+		return
+	}
+	for {
+		end := bytes.IndexByte(data, '\n')
+		if end < 0 {
+			break
+		}
+		s.writeLabeled(k, append(s.partial[k], data[:end+1]...))
+		s.partial[k] = s.partial[k][:0]
+		data = data[end+1:]
+	}
+	s.partial[k] = append(s.partial[k], data...)
+	if len(s.partial[k]) > 1<<20 { // too long to keep buffering: print it without a newline
+		s.writeLabeled(k, s.partial[k])
+		s.partial[k] = nil
+	}
+}
+
+// maxPartialLine is the length in bytes at which an incomplete line is printed anyway, as in
+// Slurm.
+const maxPartialLine = 1024
+
+// writeLines prints the complete lines of a stream and buffers the rest. With --unbuffered or a
+// pseudo-terminal it prints everything at once.
+func (s *stepRunner) writeLines(k streamKey, data []byte) {
+	if buffered := s.partial[k]; len(buffered) > 0 {
+		data = append(buffered, data...)
+	}
+	end := bytes.LastIndexByte(data, '\n') + 1
+	if len(data)-end >= maxPartialLine || s.cmd.opts.Step.Unbuffered || s.start.Terminal {
+		end = len(data)
+	}
+	s.writeRaw(k, data[:end])
+	s.partial[k] = append(s.partial[k][:0], data[end:]...)
+}
+
+// flushPartialLine prints the incomplete last line of a stream that has ended.
+func (s *stepRunner) flushPartialLine(k streamKey) {
+	rest := s.partial[k]
+	delete(s.partial, k)
+	if len(rest) > 0 && s.cmd.opts.Step.Label {
+		s.writeLabeled(k, append(rest, '\n'))
+		return
+	}
+	s.writeRaw(k, rest)
+}
+
+// dropDuplicate returns the part of o's data that was not received before. After noded is killed
+// and restarted, it resends all unacknowledged output.
+func (s *stepRunner) dropDuplicate(k streamKey, o *api.Output) []byte {
+	if o.End == 0 {
+		return o.Data
+	}
+	rest := min(uint64(len(o.Data)), o.End-min(o.End, s.received[k]))
+	s.received[k] = max(s.received[k], o.End)
+	return o.Data[uint64(len(o.Data))-rest:]
+}
+
+// writeLabeled prints a line prefixed with its task's rank.
+func (s *stepRunner) writeLabeled(k streamKey, text []byte) {
+	s.writeRaw(k, fmt.Appendf(nil, "%*d: %s", s.labelWidth, s.start.Before+k.task, text))
+}
+
+func (s *stepRunner) writeRaw(k streamKey, data []byte) {
+	if len(data) == 0 {
+		return
+	}
+	w, err := s.writerFor(k)
+	if err == nil {
+		_, err = w.Write(data)
+	}
+	if err != nil && !s.terminating.Load() {
+		s.cmd.In.Errorf("write output: %v", err)
+		s.exitCode = max(s.exitCode, 1)
+		s.abort()
+	}
+}
