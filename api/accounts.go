@@ -5,22 +5,22 @@ import (
 	"muster/job"
 )
 
-// Calls about who may use what.
+// RPC methods for accounts, users, associations and QOS.
 const (
-	MethodBookChange = "book.change" // BookChange, BookReply: sacctmgr add, modify, delete
+	MethodBookChange = "book.change" // AccountingChange, AccountingChangeReply: sacctmgr add, modify, delete
 	MethodBookList   = "book.list"   // TableQuery, Table: sacctmgr show, sshare, sprio
 )
 
-// BookChange is one change by sacctmgr(1), as it was typed but for the case of
-// its words.
+// AccountingChange is one sacctmgr(1) command that changes the registry. It holds the arguments as
+// typed, except for their letter case.
 type BookChange struct {
 	Verb   string // add, modify, delete, load
-	Entity string // account, user, qos, coordinator; tree of a load
+	Entity string // account, user, qos or coordinator; "tree" for load
 	Names  []string
 	Where  []Pair
 	Set    []Pair
-	Commit bool   // else it is only told what would be done
-	Text   string // of load: the file
+	Commit bool   // false for a dry run
+	Text   string // contents of the file, for load
 }
 
 // Code implements wire.Message.
@@ -34,11 +34,11 @@ func (b *BookChange) Code(w *wire.Coder) {
 	w.String(7, &b.Text)
 }
 
-// BookReply is what sacctmgr prints of a change.
+// AccountingChangeReply holds the output of an AccountingChange for sacctmgr to print.
 type BookReply struct {
 	Text    string // standard output
-	Nothing bool   // nothing was to be done: the exit code is 1
-	Settled bool   // nothing was to be done, and that is a success
+	Nothing bool   // nothing was changed, and sacctmgr exits with 1
+	Settled bool   // nothing needed changing, which counts as success
 }
 
 // Code implements wire.Message.
@@ -48,12 +48,15 @@ func (b *BookReply) Code(w *wire.Coder) {
 	w.Bool(3, &b.Settled)
 }
 
-// TableQuery asks for a table of texts.
+// TableQuery requests a Table of accounting data.
 type TableQuery struct {
-	Entity string // account, user, assoc, ownassoc (with limits where they are set alone), qos, cluster, tres, dump, share, priority, weight, wckey, transaction, event, reservation
-	// From and To bound what happened; 0: open.
+	// Entity selects the table: account, user, assoc, ownassoc (associations without inherited
+	// limits), qos, cluster, tres, dump, share, priority, weight, wckey, transaction, event or
+	// reservation.
+	Entity string
+	// From and To limit the time range of historical records; 0 leaves that end open.
 	From, To job.Time
-	Deleted  bool // with accounts, users, associations or QOS that were deleted
+	Deleted  bool // include deleted accounts, users, associations or QOS
 }
 
 // Code implements wire.Message.
@@ -64,9 +67,9 @@ func (q *TableQuery) Code(w *wire.Coder) {
 	w.Bool(4, &q.Deleted)
 }
 
-// Table is a list of records by columns, all of them texts as Slurm prints them.
+// Table is a list of records whose values are already formatted as Slurm prints them.
 type Table struct {
-	Fields []string // names of the columns, in lower case
+	Fields []string // column names, in lower case
 	Rows   []TableRow
 }
 
@@ -76,11 +79,11 @@ func (t *Table) Code(w *wire.Coder) {
 	wire.Slice(w, 2, &t.Rows)
 }
 
-// TableRow is one record.
+// TableRow is one record of a Table, with one value per column.
 type TableRow struct{ Values []string }
 
 // Code implements wire.Message.
 func (t *TableRow) Code(w *wire.Coder) {
-	// An empty value has to stay in its place, which a list of texts gives.
+	// wire.Texts keeps empty values, so the columns stay aligned.
 	wire.Texts(w, 1, &t.Values)
 }

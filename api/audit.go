@@ -5,16 +5,16 @@ import (
 	"muster/job"
 )
 
-// MethodAudit lists the changes that people asked for. Only operators and
-// administrators may ask, and not from a compute node.
-const MethodAudit = "audit.list" // AuditQuery, AuditList in each chunk: muster audit
+// MethodAudit lists the audit log of changes that users requested. Only operators and
+// administrators may call it, and not from a compute node.
+const MethodAudit = "audit.list" // AuditQuery; one AuditList per chunk: muster audit
 
-// AuditQuery names the changes that are wanted; what is empty does not narrow them.
+// AuditQuery filters the audit log. An empty field matches everything.
 type AuditQuery struct {
-	From, To job.Time // To is not in it
-	User     string   // who asked: a name or uid
-	Job      string   // 12 with all tasks of an array, or 12_3
-	Node     string   // a node's name
+	From, To job.Time // To is exclusive
+	User     string   // name or UID of the requesting user
+	Job      string   // "12" (including all tasks of an array) or "12_3"
+	Node     string   // node name
 }
 
 // Code implements wire.Message.
@@ -26,9 +26,9 @@ func (q *AuditQuery) Code(w *wire.Coder) {
 	w.String(5, &q.Node)
 }
 
-// AuditList is some of the changes, oldest first.
+// AuditList is one chunk of audit records, oldest first.
 type AuditList struct {
-	Zone    string // time zone of the cluster, IANA name
+	Zone    string // the cluster's IANA time zone
 	Records []AuditRecord
 }
 
@@ -38,15 +38,16 @@ func (l *AuditList) Code(w *wire.Coder) {
 	wire.Slice(w, 2, &l.Records)
 }
 
-// AuditRecord is one change: who asked for what, from where and when (state time).
+// AuditRecord describes one change: who requested it, from which host, and when. At is the time of
+// the replicated state.
 type AuditRecord struct {
 	At    job.Time
 	UID   uint32
 	User  string
 	Host  string
-	Asked string // the request in words
+	Asked string // human-readable summary of the request
 	Parts []AuditPart
-	Left  uint32 // parts that were too many to record
+	Left  uint32 // number of parts left out because there were too many
 }
 
 // Code implements wire.Message.
@@ -60,14 +61,16 @@ func (a *AuditRecord) Code(w *wire.Coder) {
 	wire.Uint(w, 7, &a.Left)
 }
 
-// AuditPart is some objects of one kind in which the same was changed.
+// AuditPart describes the same set of changes made to one or more objects of one kind.
 type AuditPart struct {
-	Kind    string // job, node, partition, reservation, account, user, association, qos, configuration, controller, token, certificate
-	Objects string // a host list
+	// Kind is job, node, partition, reservation, account, user, association, qos, configuration,
+	// controller, token or certificate.
+	Kind    string
+	Objects string // object names in hostlist syntax
 	Count   uint32
-	Cut     bool // Objects ends early
+	Cut     bool // Objects is incomplete
 	Changes []AuditChange
-	Left    uint32 // changes that were too many to record
+	Left    uint32 // number of changes left out because there were too many
 }
 
 // Code implements wire.Message.
@@ -80,7 +83,7 @@ func (p *AuditPart) Code(w *wire.Coder) {
 	wire.Uint(w, 6, &p.Left)
 }
 
-// AuditChange is one value before and after; "" is none.
+// AuditChange holds a field's value before and after a change; "" means unset.
 type AuditChange struct{ Field, Before, After string }
 
 // Code implements wire.Message.

@@ -2,17 +2,17 @@ package api
 
 import "muster/internal/wire"
 
-// The kinds of parts of a backup, in the order in which they come.
+// Kinds of BackupPart, in the order in which they appear in a backup.
 const (
-	BackupHead   = "head"   // First: raft index of the state; Name: cluster; Data: the cluster file in force
-	BackupLedger = "ledger" // List: consecutive records of finished jobs; First: number of the first
-	BackupBlob   = "blob"   // Data: a script or an environment
-	BackupState  = "state"  // Data: the next bytes of the snapshot of the state
-	BackupFile   = "file"   // Name, Data: a file of the certificate authority; added by muster backup
-	BackupEnd    = "end"    // Data: SHA-256 of all parts before; added by muster backup
+	BackupHead   = "head"   // First: Raft index; Name: cluster; Data: current cluster.toml
+	BackupLedger = "ledger" // List: consecutive job records; First: number of the first
+	BackupBlob   = "blob"   // Data: a job script or environment
+	BackupState  = "state"  // Data: the next bytes of the serialized snapshot
+	BackupFile   = "file"   // Name, Data: a CA file; added by muster backup
+	BackupEnd    = "end"    // Data: SHA-256 of all earlier parts; added by muster backup
 )
 
-// BackupPart is one part of a backup.
+// BackupPart is one element of a backup stream. Kind determines which other fields are set.
 type BackupPart struct {
 	Kind  string
 	Name  string
@@ -30,7 +30,7 @@ func (p *BackupPart) Code(w *wire.Coder) {
 	wire.Slice(w, 5, &p.List)
 }
 
-// BackupRecord is one record of the ledger, as the ledger keeps it.
+// BackupRecord is one ledger record in its on-disk encoding.
 type BackupRecord struct{ Data []byte }
 
 // Code implements wire.Message.

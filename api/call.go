@@ -1,9 +1,3 @@
-// Package api is the wire: what clients, agents, nodes and controllers say to
-// each other, versions, dialling and identity.
-//
-// Clients speak length-prefixed frames to the agent's unix socket (frame.go);
-// agents, nodes and controllers speak gRPC with mutual TLS (pb). A client's call
-// passes through the agent to a controller unchanged: only the caller is added.
 package api
 
 import (
@@ -14,32 +8,31 @@ import (
 	"muster/internal/wire"
 )
 
-// Call is one request of a client. Body is the wire coded request message of
-// the method.
+// Call is one RPC request from a client. Body holds the wire-encoded request message of Method.
 type Call struct {
 	Method    string
 	Body      []byte
-	RequestID [16]byte // of a change: the same for all tries of it
-	FirstTry  int64    // of a change: milliseconds since the epoch, client's clock
+	RequestID [16]byte // identifies a write; the same for all of its retries
+	FirstTry  int64    // when a write was first sent: Unix milliseconds, client's clock
 	Read      ReadLevel
-	MinIndex  uint64 // the answer must include this index
-	Version   uint32 // of the client, see Version
-	AgeMS     uint64 // of a change: how long ago the first try was when this one was sent
-	Token     string // of a user (MethodUserToken), in whose name the call is made; "": the caller's own
+	MinIndex  uint64 // the response must reflect at least this Raft index
+	Version   uint32 // the client's protocol version
+	AgeMS     uint64 // milliseconds between a write's first try and this one
+	Token     string // user token (MethodUserToken) to act under; "" for the caller
 }
 
-// Version is the protocol version of this build, with one line for each change.
+// Version is the protocol version of this build. Add a line here for each change:
 //
-//	1  2026-12-01  first
+//	1  2026-12-01  first version
 const Version = 1
 
-// ReadLevel says how fresh an answer must be.
+// ReadLevel selects the consistency of a read.
 type ReadLevel uint8
 
-// The read levels.
+// Read consistency levels.
 const (
-	ReadLocal        ReadLevel = iota // what the controller has, at least MinIndex
-	ReadLinearizable                  // includes all that was acknowledged before the call
+	ReadLocal        ReadLevel = iota // the controller's local state, at MinIndex or later
+	ReadLinearizable                  // reflects every write acknowledged before the call
 )
 
 // Code implements wire.Message.
@@ -55,21 +48,20 @@ func (c *Call) Code(w *wire.Coder) {
 	w.String(9, &c.Token)
 }
 
-// Caller is who a call comes from: the kernel's word and the name service's,
-// filled in by the agent. A controller believes it as far as the agent's role
-// goes.
+// Caller identifies the user behind an RPC. The agent fills it in from the socket's peer
+// credentials and the name service. A controller trusts it only as far as the agent's role allows.
 type Caller struct {
 	UID, GID uint32
 	User     string
 	Group    string
 	Groups   []uint32
-	Host     string // the agent's host
+	Host     string // host name of the agent
 	PID      int32
-	// GroupNames are the groups of the user by the name service, nil if it does not
-	// say; Groups are those of the calling process.
+	// GroupNames lists the user's groups according to the name service, or is nil if they are
+	// unknown. Groups, in contrast, holds the group IDs of the calling process.
 	GroupNames []string
-	// Plain: a compute node says who it is. Controllers set it; such a caller has no
-	// right but over what is the user's own.
+	// Unprivileged is set by the controller when the identity comes from a compute node. Such a
+	// caller may act only on the user's own objects.
 	Plain bool
 }
 
@@ -86,13 +78,13 @@ func (c *Caller) Code(w *wire.Coder) {
 	w.Bool(9, &c.Plain)
 }
 
-// End closes the answer to a call, after any number of chunks.
+// End terminates the response to a Call. It follows the last chunk, if there is any.
 type End struct {
 	Err   *Error
-	Index uint64 // raft index that the answer was made from, or that the change got
-	AgeMS uint64 // how old a local read may be
-	// Leader is the leader's address if another controller than the one that was
-	// asked had to answer. The agent goes there next time.
+	Index uint64 // Raft index that a read reflects or a write was committed at
+	AgeMS uint64 // maximum staleness of a local read, in milliseconds
+	// Leader is the leader's address if the controller had to forward the call. The agent sends
+	// its next call there.
 	Leader string
 }
 
@@ -104,10 +96,11 @@ func (e *End) Code(w *wire.Coder) {
 	w.String(4, &e.Leader)
 }
 
-// Error is a refusal or failure that the client shows. Text is Slurm's text
-// where programs read it (without the "command: error:" part), Hint one line of
-// ours that says what to do. Output is what the command prints to its standard output
-// before it, where Slurm's command has said something by then.
+// Error is an RPC failure in the form that the client prints.
+//
+// Text is Slurm's wording wherever programs parse it, without the "command: error:" prefix. Hint
+// is one additional line that tells the user what to do. Output is printed to standard output
+// before the error, for cases in which Slurm's command has already printed something.
 type Error struct {
 	Kind   ErrorKind
 	Text   string
@@ -126,63 +119,63 @@ func (e *Error) Code(w *wire.Coder) {
 // Error implements error.
 func (e *Error) Error() string { return cmp.Or(e.Text, e.Output) }
 
-// ErrorKind tells programs what kind of error it is.
+// ErrorKind classifies an Error for programs.
 type ErrorKind uint16
 
-// The kinds of error.
+// Error kinds.
 const (
 	ErrInternal    ErrorKind = iota + 1
-	ErrInvalid               // the request is wrong
-	ErrDenied                // not allowed
-	ErrNotFound              // no such thing
-	ErrState                 // not in this state
-	ErrBusy                  // queue full, try again
-	ErrUnavailable           // no leader, no controller: try again
-	ErrTooOld                // a try older than the request memory
+	ErrInvalid               // the request is invalid
+	ErrDenied                // permission denied
+	ErrNotFound              // the object does not exist
+	ErrState                 // not possible in the object's current state
+	ErrBusy                  // a queue is full; retry
+	ErrUnavailable           // no leader or no reachable controller; retry
+	ErrTooOld                // a retry arrived after the deduplication window
 	ErrUnknownCall           // the controller does not know the method
 )
 
-// Errorf makes an Error.
+// Errorf returns an Error of kind k with a formatted Text.
 func Errorf(k ErrorKind, format string, args ...any) *Error {
 	return &Error{Kind: k, Text: fmt.Sprintf(format, args...)}
 }
 
-// Invalid refuses a request that is wrong, in Slurm's words.
+// Invalid returns an ErrInvalid error. The text should be Slurm's.
 func Invalid(text string) error { return &Error{Kind: ErrInvalid, Text: text} }
 
-// InvalidFor is Invalid with a reason of our own as the hint.
-func InvalidFor(text string, why error) error {
-	return &Error{Kind: ErrInvalid, Text: text, Hint: strings.TrimPrefix(why.Error(), text+": ")}
+// InvalidWithHint is like Invalid and uses the message of cause as the hint.
+func InvalidFor(text string, cause error) error {
+	return &Error{Kind: ErrInvalid, Text: text, Hint: strings.TrimPrefix(cause.Error(), text+": ")}
 }
 
-// Denied refuses what the caller has no right to, in Slurm's words.
+// Denied returns an ErrDenied error. The text should be Slurm's.
 func Denied(text string) error { return &Error{Kind: ErrDenied, Text: text} }
 
-// Retry tells whether the same call may be tried again with the same request id.
+// IsRetryable reports whether the call may be retried with the same request ID.
 func (e *Error) Retry() bool { return e.Kind == ErrBusy || e.Kind == ErrUnavailable }
 
-// Frame kinds on the agent's socket. A frame is a 4-byte big-endian length, one
-// byte of kind, and the payload; the length counts kind and payload.
+// Frame kinds on the agent's socket. A frame consists of a 4-byte big-endian length, one kind byte
+// and the payload. The length covers the kind byte and the payload.
 const (
 	FrameCall  byte = 1 // client to agent: Call
-	FrameChunk byte = 2 // agent to client: a part of the answer
+	FrameChunk byte = 2 // agent to client: one chunk of the response
 	FrameEnd   byte = 3 // agent to client: End
-	FrameInput byte = 4 // client to agent: more input of a streaming call
-	FrameAlive byte = 5 // agent to client: the answer is being made
+	FrameInput byte = 4 // client to agent: further input for a streaming call
+	FrameAlive byte = 5 // agent to client: keepalive while the response is pending
 )
 
-// MaxFrame is the longest frame that is accepted.
+// MaxFrame is the maximum length of a frame, in bytes.
 const MaxFrame = 16 << 20
 
-// The methods of calls, with their messages. Reads answer in chunks of a list
-// message; changes answer with one chunk.
+// RPC methods, each with its request and response messages. A read responds with a list message
+// split into chunks; a write responds with a single chunk.
 const (
 	MethodPing         = "ping"             // PingReply
 	MethodSubmit       = "job.submit"       // SubmitRequest, SubmitReply
 	MethodCancel       = "job.cancel"       // CancelRequest, CancelReply
 	MethodUpdateJob    = "job.update"       // UpdateRequest, ChangeReply
 	MethodControlJob   = "job.control"      // ControlRequest (hold, release, requeue, suspend, …), ChangeReply
-	MethodWaitJob      = "job.wait"         // WaitRequest, WaitReply: answers when the job has ended
+	MethodWaitJob      = "job.wait"         // WaitRequest, WaitReply: blocks until the job ends
 	MethodJobs         = "job.list"         // JobQuery, JobList
 	MethodScript       = "job.script"       // ScriptRequest, ScriptReply
 	MethodNodes        = "node.list"        // NodeQuery, NodeList
@@ -196,9 +189,9 @@ const (
 	MethodConfigure    = "config.apply"       // ConfigureRequest, ConfigureReply
 	MethodConfigs      = "config.history"     // ConfigsRequest, ConfigsReply
 	MethodControllers  = "controllers.change" // ControllersRequest
-	MethodBackup       = "backup"             // nothing, BackupPart in each chunk
+	MethodBackup       = "backup"             // no request; one BackupPart per chunk
 	MethodAccounting   = "acct.jobs"          // AcctQuery, AcctList
 	MethodStats        = "stats"              // StatsReply
-	MethodResetStats   = "stats.reset"        // nothing, ChangeReply: sdiag --reset
+	MethodResetStats   = "stats.reset"        // no request; ChangeReply (sdiag --reset)
 	MethodWhy          = "job.why"            // WhyRequest, WhyReply
 )

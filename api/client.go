@@ -14,28 +14,28 @@ import (
 	"muster/internal/wire"
 )
 
-// The environment of a client.
+// Environment variables that configure a Client, and their defaults.
 const (
-	// SocketVariable names the agent's socket; DefaultSocket is used without it.
+	// SocketEnv names the variable that overrides DefaultSocket.
 	SocketVariable = "MUSTER_SOCKET"
-	// TokenVariable has the token of a user in whose name calls are made, as Slurm's
-	// commands take it.
+	// TokenEnv names the variable that holds a user token. As with Slurm's commands, calls are
+	// then made on behalf of the token's user.
 	TokenVariable = "SLURM_JWT"
-	// TimeoutVariable is how many seconds a call is tried for in all.
+	// TimeoutEnv names the variable that sets the total timeout of a call, retries included, in
+	// seconds.
 	TimeoutVariable = "MUSTER_TIMEOUT"
-	// DefaultSocket is where the agent of a host listens.
+	// DefaultSocket is the path on which a host's agent listens.
 	DefaultSocket = "/run/muster/agent.sock"
 )
 
-// How long a call is tried for in all if TimeoutVariable does not say: a change
-// must survive the loss of all controllers for a while, whoever only looks is
-// told sooner.
+// Default total timeouts of a call, retries included. A write must survive a brief outage of all
+// controllers, whereas a read should fail sooner.
 const (
-	changeTimeout = 60 * time.Second
-	ReadTimeout   = 20 * time.Second
+	writeTimeout = 60 * time.Second
+	ReadTimeout  = 20 * time.Second
 )
 
-// NoAgentError says that no agent answers on the socket.
+// NoAgentError indicates that the client could not connect to the agent's socket.
 type NoAgentError struct {
 	Socket string
 	Err    error
@@ -43,30 +43,30 @@ type NoAgentError struct {
 
 // Error implements error.
 func (e *NoAgentError) Error() string {
-	return fmt.Sprintf("no agent answers on %s (%v): start musterd noded on this host, or set %s to the socket of a running agent",
+	return fmt.Sprintf("cannot connect to the agent at %s (%v): start musterd noded on this host, or set %s to the socket of a running agent",
 		e.Socket, e.Err, SocketVariable)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the underlying connection error.
 func (e *NoAgentError) Unwrap() error { return e.Err }
 
-// ErrBroken is wrapped by the error of a call whose answer broke off after a part
-// of it had been handed over; the caller may begin again from the start.
-var ErrBroken = errors.New("the answer broke off")
+// ErrInterrupted is wrapped by the error of a call that failed after part of its response had been
+// delivered. The caller may discard that part and repeat the call.
+var ErrBroken = errors.New("response interrupted")
 
-// Client talks to the agent of this host. It carries one call at a time and is
-// not safe for use by several goroutines.
+// Client makes RPCs through the agent on this host. It handles one call at a time and is not safe
+// for concurrent use.
 type Client struct {
 	path    string
 	token   string
-	timeout time.Duration // 0: by the kind of call
+	timeout time.Duration // 0 selects the method's default
 	conn    *socket
 	in      *bufio.Reader
 	out     []byte
 }
 
-// Connect returns a client of the agent that the environment names. It is
-// connected, so that a host without an agent is told at once.
+// Connect returns a Client configured from the environment. It connects immediately, so that a
+// missing agent is reported at once as a *NoAgentError.
 func Connect() (*Client, error) {
 	path := os.Getenv(SocketVariable)
 	if path == "" {
@@ -81,24 +81,24 @@ func Connect() (*Client, error) {
 		}
 		c.timeout = time.Duration(n) * time.Second
 	}
-	err := c.dial(time.Now().Add(c.total(MethodPing)))
-	// An agent that is being started again refuses for a moment: Do tries on.
+	err := c.dial(time.Now().Add(c.timeoutFor(MethodPing)))
+	// A restarting agent refuses connections for a moment; Do will retry.
 	if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 		return nil, &NoAgentError{Socket: path, Err: err}
 	}
 	return c, nil
 }
 
-// New returns a client of the agent at path, not yet connected.
+// New returns a Client for the agent socket at path. It connects on first use.
 func New(path string) *Client { return &Client{path: path} }
 
-// SetTimeout sets how long each call is tried for in all.
+// SetTimeout sets the total timeout of each call, retries included.
 func (c *Client) SetTimeout(d time.Duration) { c.timeout = d }
 
-// Socket is the path of the agent's socket.
+// Socket returns the path of the agent's socket.
 func (c *Client) Socket() string { return c.path }
 
-// Close ends the connection.
+// Close closes the connection. A later call opens a new one.
 func (c *Client) Close() error {
 	if c.conn == nil {
 		return nil
@@ -109,63 +109,62 @@ func (c *Client) Close() error {
 	return err
 }
 
-// Do makes a call and hands each chunk of the answer to onChunk, which must not
-// keep it. It sets the call's version and, if the caller did not, its request
-// id and time of first try.
+// Do sends call and passes each response chunk to onChunk, which must not retain it. Do sets the
+// call's Version, and its RequestID and FirstTry unless they are already set.
 //
-// A lost connection, a controller that is not there and a full queue are tried
-// again, with the same request id, so a change is done once however often it was
-// tried; onChunk sees the chunks of one try only: a call that breaks after the
-// first of them fails with ErrBroken. The error is an *Error if the cluster
-// refused the call, and a *NoAgentError if nobody was there to ask.
+// Do retries after a lost connection, an unavailable controller or a full queue. Retries carry the
+// same request ID, so a write is applied only once. onChunk sees the chunks of a single try: if
+// the call fails after the first chunk, Do returns an error wrapping ErrInterrupted. The error is
+// an *Error if the cluster rejected the call and a *NoAgentError if the agent could not be
+// reached.
 func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 	c.prepare(call)
-	deadline := time.Now().Add(c.total(call.Method))
-	var said *End // by the agent, on the last try that it answered
+	deadline := time.Now().Add(c.timeoutFor(call.Method))
+	var lastEnd *End // from the most recent try that the agent answered
 	for try := 0; ; try++ {
-		begun := time.Now()
-		end, handed, err := c.once(call, onChunk, deadline)
+		start := time.Now()
+		end, delivered, err := c.tryOnce(call, onChunk, deadline)
 		if err == nil {
 			return end, nil
 		}
 		if end != nil {
-			said = end
-		} else if said != nil && !handed && errors.Is(err, os.ErrDeadlineExceeded) {
-			return said, said.Err // this try was too short for the agent to say the same again
+			lastEnd = end
+		} else if lastEnd != nil && !delivered && errors.Is(err, os.ErrDeadlineExceeded) {
+			return lastEnd, lastEnd.Err // this try was too short for the agent to repeat its error
 		}
-		if Lasts(call.Method) && time.Since(begun) > ReadTimeout {
-			// it worked until now
+		if Lasts(call.Method) && time.Since(start) > ReadTimeout {
+			// The call was healthy until now, so it gets a fresh timeout.
 			try = 0
-			deadline = time.Now().Add(c.total(call.Method))
+			deadline = time.Now().Add(c.timeoutFor(call.Method))
 		}
-		if handed && retry(err) && !errors.Is(err, ErrBroken) {
+		if delivered && isRetryable(err) && !errors.Is(err, ErrBroken) {
 			err = fmt.Errorf("%w: %w", ErrBroken, err)
 		}
-		if handed || !retry(err) || !pause(try, deadline) {
+		if delivered || !isRetryable(err) || !backoff(try, deadline) {
 			return end, err
 		}
 	}
 }
 
-// All makes a call and returns all chunks of the answer; it begins again when an
-// answer breaks off. It is for reads whose answer is wanted whole.
+// ReadAll sends call and returns all response chunks, starting over if the response is
+// interrupted. Use it for reads that need the complete response.
 func (c *Client) All(call *Call) ([][]byte, *End, error) {
-	deadline := time.Now().Add(c.total(call.Method))
+	deadline := time.Now().Add(c.timeoutFor(call.Method))
 	for try := 0; ; try++ {
 		var chunks [][]byte
 		end, err := c.Do(call, func(b []byte) error {
 			chunks = append(chunks, append([]byte(nil), b...))
 			return nil
 		})
-		if errors.Is(err, ErrBroken) && pause(try, deadline) {
+		if errors.Is(err, ErrBroken) && backoff(try, deadline) {
 			continue
 		}
 		return chunks, end, err
 	}
 }
 
-// Ask makes a call with one message, or none (nil), and decodes the answer into reply. Each chunk
-// is a message of its own; the lists of several are joined.
+// Invoke calls method with request, which may be nil, and decodes the response into reply. Each
+// chunk is a complete message; the lists of successive chunks are concatenated.
 func (c *Client) Ask(method string, request, reply wire.Message) (*End, error) {
 	call := &Call{Method: method}
 	if request != nil {
@@ -177,13 +176,13 @@ func (c *Client) Ask(method string, request, reply wire.Message) (*End, error) {
 	}
 	for _, b := range chunks {
 		if err := wire.Decode(b, reply); err != nil {
-			return end, fmt.Errorf("answer to %s: %w", method, err)
+			return end, fmt.Errorf("decode response to %s: %w", method, err)
 		}
 	}
 	return end, nil
 }
 
-// prepare fills in what every call carries.
+// prepare fills in the fields that every call carries.
 func (c *Client) prepare(call *Call) {
 	call.Version = Version
 	call.Token = c.token
@@ -195,9 +194,9 @@ func (c *Client) prepare(call *Call) {
 	}
 }
 
-// NewRequestID returns an id that no other request has. It comes from the
-// runtime's ChaCha8 generator, which the kernel seeds at each start of a program:
-// crypto/rand's self-tests would be a tenth of a client's whole life.
+// NewRequestID returns a random, unique request ID. It uses the runtime's ChaCha8 generator, which
+// is seeded by the kernel at program start, because the self-tests of crypto/rand would take a
+// tenth of a client's total run time.
 func NewRequestID() (id [16]byte) {
 	for i := range 2 {
 		v := rand.Uint64()
@@ -208,60 +207,63 @@ func NewRequestID() (id [16]byte) {
 	return id
 }
 
-// once makes one try. handed tells whether onChunk was called.
-func (c *Client) once(call *Call, onChunk func([]byte) error, deadline time.Time) (end *End, handed bool, err error) {
+// tryOnce sends call once, connecting first if necessary. delivered reports whether onChunk was
+// called.
+func (c *Client) tryOnce(call *Call, onChunk func([]byte) error, deadline time.Time) (end *End, delivered bool, err error) {
 	if c.conn == nil {
 		if err := c.dial(deadline); err != nil {
 			return nil, false, &NoAgentError{Socket: c.path, Err: err}
 		}
 	}
-	end, handed, err = c.exchange(call, onChunk, deadline)
+	end, delivered, err = c.exchange(call, onChunk, deadline)
 	if err != nil {
-		c.Close() // what is left of a broken answer must not meet the next call
-		return nil, handed, err
+		c.Close() // the next call must not read the rest of this response
+		return nil, delivered, err
 	}
 	if end.Err != nil {
-		return end, handed, end.Err
+		return end, delivered, end.Err
 	}
-	return end, handed, nil
+	return end, delivered, nil
 }
 
+// exchange writes call and reads frames until the End. The boolean reports whether onChunk was
+// called.
 func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.Time) (*End, bool, error) {
 	var err error
 	call.AgeMS = uint64(max(0, time.Now().UnixMilli()-call.FirstTry))
 	if c.out, err = AppendMessage(c.out[:0], FrameCall, call); err != nil {
 		return nil, false, fmt.Errorf("%s: %w", call.Method, err)
 	}
-	c.conn.read = patience(call.Method, deadline)
+	c.conn.readTimeout = idleTimeout(call.Method, deadline)
 	if _, err := c.conn.Write(c.out); err != nil {
-		return nil, false, lost(err)
+		return nil, false, newConnLostError(err)
 	}
-	handed := false
+	delivered := false
 	var buf []byte
 	for {
 		kind, payload, err := ReadFrame(c.in, buf)
 		if err != nil {
-			if handed {
+			if delivered {
 				err = fmt.Errorf("%w: %v", ErrBroken, err)
 			}
-			return nil, handed, lost(err)
+			return nil, delivered, newConnLostError(err)
 		}
 		buf = payload
 		switch kind {
 		case FrameChunk:
-			handed = true
+			delivered = true
 			if err := onChunk(payload); err != nil {
-				return nil, handed, err
+				return nil, delivered, err
 			}
 		case FrameAlive:
 		case FrameEnd:
 			end := new(End)
 			if err := wire.Decode(payload, end); err != nil {
-				return nil, handed, fmt.Errorf("end of the answer to %s: %w", call.Method, err)
+				return nil, delivered, fmt.Errorf("decode end of response to %s: %w", call.Method, err)
 			}
-			return end, handed, nil
+			return end, delivered, nil
 		default:
-			return nil, handed, fmt.Errorf("answer to %s: %w: kind %d", call.Method, ErrFrame, kind)
+			return nil, delivered, fmt.Errorf("read response to %s: %w: kind %d", call.Method, ErrFrame, kind)
 		}
 	}
 }
@@ -275,17 +277,18 @@ func (c *Client) dial(deadline time.Time) error {
 	return nil
 }
 
-func (c *Client) total(method string) time.Duration {
+// timeoutFor returns the total timeout of a call to method, retries included.
+func (c *Client) timeoutFor(method string) time.Duration {
 	switch {
 	case c.timeout != 0:
 		return c.timeout
 	case Reads(method):
 		return ReadTimeout
 	}
-	return changeTimeout
+	return writeTimeout
 }
 
-// Reads tells whether a method only looks.
+// IsReadOnly reports whether method leaves the cluster's state unchanged.
 func Reads(method string) bool {
 	switch method {
 	case MethodPing, MethodWaitJob, MethodJobs, MethodScript, MethodNodes, MethodPartitions, MethodReservations,
@@ -295,8 +298,8 @@ func Reads(method string) bool {
 	return false
 }
 
-// Lasts tells whether a method answers only when a job has started or ended, which
-// may take weeks.
+// IsLongPoll reports whether method responds only once a job has started or ended, which may take
+// weeks.
 func Lasts(method string) bool {
 	switch method {
 	case MethodWaitJob, MethodReady, MethodStep, MethodRun:
@@ -305,8 +308,8 @@ func Lasts(method string) bool {
 	return false
 }
 
-// Steps tells whether a method is for jobs that a command on a host of the cluster
-// runs: the agent there looks after them.
+// IsInteractive reports whether method serves a job that a command such as srun or salloc runs
+// from a cluster host. The agent on that host tracks such jobs.
 func Steps(method string) bool {
 	switch method {
 	case MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodRun:
@@ -315,9 +318,9 @@ func Steps(method string) bool {
 	return false
 }
 
-// patience is how long a silent agent is waited for; 0 is for ever. The agent gives up first, so that its
-// own word on what was wrong arrives.
-func patience(method string, deadline time.Time) time.Duration {
+// idleTimeout returns how long to wait for the next frame from the agent; 0 means forever. It
+// extends past deadline so that the agent gives up first and its more specific error arrives.
+func idleTimeout(method string, deadline time.Time) time.Duration {
 	if Lasts(method) {
 		return 0
 	}
@@ -325,37 +328,38 @@ func patience(method string, deadline time.Time) time.Duration {
 	return left + min(left, 5*time.Second) + time.Second
 }
 
-// lostError is a connection that broke: the call may be tried on another one.
-type lostError struct{ err error }
+// connLostError indicates a broken connection. The call may be retried on a new one.
+type connLostError struct{ err error }
 
-func (e *lostError) Error() string { return "connection to the agent lost: " + e.err.Error() }
-func (e *lostError) Unwrap() error { return e.err }
+func (e *connLostError) Error() string { return "connection to the agent lost: " + e.err.Error() }
+func (e *connLostError) Unwrap() error { return e.err }
 
-func lost(err error) error {
+func newConnLostError(err error) error {
 	if errors.Is(err, io.EOF) {
-		err = errors.New("it closed the connection")
+		err = errors.New("closed by the agent")
 	}
-	return &lostError{err}
+	return &connLostError{err}
 }
 
-func retry(err error) bool {
-	var refused *Error
-	var broken *lostError
-	var absent *NoAgentError
+// isRetryable reports whether a call that failed with err may be tried again.
+func isRetryable(err error) bool {
+	var rpcErr *Error
+	var connErr *connLostError
+	var noAgent *NoAgentError
 	switch {
-	case errors.As(err, &refused):
-		return refused.Retry()
-	case errors.As(err, &absent):
+	case errors.As(err, &rpcErr):
+		return rpcErr.Retry()
+	case errors.As(err, &noAgent):
 		return !errors.Is(err, syscall.ENOENT) && !errors.Is(err, syscall.EACCES)
 	case errors.Is(err, ErrFrame), errors.Is(err, os.ErrDeadlineExceeded):
 		return false
 	}
-	return errors.As(err, &broken)
+	return errors.As(err, &connErr)
 }
 
-// pause waits before try number n+1, longer each time and never exactly as long
-// as another client; false if there is no time left for it.
-func pause(n int, deadline time.Time) bool {
+// backoff sleeps before retry n+1, with exponential backoff and jitter. It returns false without
+// sleeping if the delay would pass deadline.
+func backoff(n int, deadline time.Time) bool {
 	d := 10 * time.Millisecond << min(n, 6)
 	d += time.Duration(rand.Int64N(int64(d)))
 	if time.Until(deadline) < d {

@@ -15,8 +15,9 @@ import (
 	"muster/internal/wire"
 )
 
-// fakeAgent answers each call with what answer writes; it ends with the test.
-func fakeAgent(t *testing.T, answer func(n int, call *Call, w io.Writer) (hangUp bool)) string {
+// fakeAgent serves a unix socket until the test ends and returns its path. It calls respond for
+// the nth call, counting from 1.
+func fakeAgent(t *testing.T, respond func(n int, call *Call, w io.Writer) (hangUp bool)) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "a.sock")
 	l, err := net.Listen("unix", path)
@@ -41,7 +42,7 @@ func fakeAgent(t *testing.T, answer func(n int, call *Call, w io.Writer) (hangUp
 					t.Errorf("call: %v", err)
 				}
 				n++
-				if answer(n, call, conn) {
+				if respond(n, call, conn) {
 					break
 				}
 			}
@@ -51,17 +52,17 @@ func fakeAgent(t *testing.T, answer func(n int, call *Call, w io.Writer) (hangUp
 	return path
 }
 
-func end(t *testing.T, w io.Writer, e *End) {
+func writeEnd(t *testing.T, w io.Writer, e *End) {
 	if err := WriteFrame(w, FrameEnd, wire.Encode(nil, e)); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestOneConnectionCarriesSeveralCalls(t *testing.T) {
+func TestClient_ReusesConnection(t *testing.T) {
 	path := fakeAgent(t, func(n int, call *Call, w io.Writer) bool {
 		WriteFrame(w, FrameChunk, call.Body)
 		WriteFrame(w, FrameChunk, bytes.Repeat([]byte{byte(n)}, 100000))
-		end(t, w, &End{Index: uint64(n)})
+		writeEnd(t, w, &End{Index: uint64(n)})
 		return false
 	})
 	c := New(path)
@@ -77,7 +78,7 @@ func TestOneConnectionCarriesSeveralCalls(t *testing.T) {
 	}
 }
 
-func TestChangeIsTriedAgainUnderOneRequestID(t *testing.T) {
+func TestClient_RetriesWithSameRequestID(t *testing.T) {
 	var ids [][16]byte
 	var firsts []int64
 	path := fakeAgent(t, func(n int, call *Call, w io.Writer) bool {
@@ -87,11 +88,11 @@ func TestChangeIsTriedAgainUnderOneRequestID(t *testing.T) {
 		case 1:
 			return true // the connection breaks
 		case 2:
-			end(t, w, &End{Err: Errorf(ErrUnavailable, "no leader")})
+			writeEnd(t, w, &End{Err: Errorf(ErrUnavailable, "no leader")})
 		case 3:
-			end(t, w, &End{Err: Errorf(ErrBusy, "queue full")})
+			writeEnd(t, w, &End{Err: Errorf(ErrBusy, "queue full")})
 		default:
-			end(t, w, &End{Index: 7})
+			writeEnd(t, w, &End{Index: 7})
 		}
 		return false
 	})
@@ -106,26 +107,26 @@ func TestChangeIsTriedAgainUnderOneRequestID(t *testing.T) {
 	}
 	for i := range ids {
 		if ids[i] != ids[0] || firsts[i] != firsts[0] || ids[i] == ([16]byte{}) {
-			t.Errorf("try %d has id %x of %d, the first %x of %d", i, ids[i], firsts[i], ids[0], firsts[0])
+			t.Errorf("try %d has ID %x and FirstTry %d, want %x and %d", i, ids[i], firsts[i], ids[0], firsts[0])
 		}
 	}
 	if NewRequestID() == NewRequestID() {
-		t.Error("two request ids are the same")
+		t.Error("NewRequestID returned the same ID twice")
 	}
 }
 
-func TestRefusalIsNotTriedAgain(t *testing.T) {
+func TestClient_DoesNotRetryRejection(t *testing.T) {
 	tries := 0
 	path := fakeAgent(t, func(n int, call *Call, w io.Writer) bool {
 		tries = n
-		end(t, w, &End{Err: &Error{Kind: ErrInvalid, Text: "Invalid job id specified", Hint: "see squeue"}})
+		writeEnd(t, w, &End{Err: &Error{Kind: ErrInvalid, Text: "Invalid job id specified", Hint: "see squeue"}})
 		return false
 	})
 	c := New(path)
 	defer c.Close()
 	_, err := c.Do(&Call{Method: MethodCancel}, nil)
-	var refused *Error
-	if !errors.As(err, &refused) || refused.Kind != ErrInvalid || refused.Hint != "see squeue" {
+	var rpcErr *Error
+	if !errors.As(err, &rpcErr) || rpcErr.Kind != ErrInvalid || rpcErr.Hint != "see squeue" {
 		t.Errorf("got %v", err)
 	}
 	if tries != 1 {
@@ -133,26 +134,27 @@ func TestRefusalIsNotTriedAgain(t *testing.T) {
 	}
 }
 
-func TestTriesEnd(t *testing.T) {
+func TestClient_StopsRetryingAtTimeout(t *testing.T) {
 	path := fakeAgent(t, func(n int, call *Call, w io.Writer) bool {
-		end(t, w, &End{Err: Errorf(ErrUnavailable, "no leader")})
+		writeEnd(t, w, &End{Err: Errorf(ErrUnavailable, "no leader")})
 		return false
 	})
 	c := New(path)
 	defer c.Close()
 	c.SetTimeout(200 * time.Millisecond)
 	_, err := c.Do(&Call{Method: MethodSubmit}, nil)
-	var refused *Error
-	if !errors.As(err, &refused) || refused.Kind != ErrUnavailable {
+	var rpcErr *Error
+	if !errors.As(err, &rpcErr) || rpcErr.Kind != ErrUnavailable {
 		t.Errorf("got %v", err)
 	}
 }
 
-// The last try may be too short for an agent that looks for a controller as long as it can.
-func TestTheAgentsWordOutlastsAShortLastTry(t *testing.T) {
+// The last try may time out while the agent is still looking for a controller. The client must
+// then report the agent's earlier error.
+func TestClient_KeepsAgentErrorAfterTimeout(t *testing.T) {
 	path := fakeAgent(t, func(n int, _ *Call, w io.Writer) bool {
 		if n == 1 {
-			end(t, w, &End{Err: &Error{Kind: ErrUnavailable, Text: "no controller answers"}})
+			writeEnd(t, w, &End{Err: &Error{Kind: ErrUnavailable, Text: "no controller answers"}})
 		}
 		return false
 	})
@@ -160,17 +162,17 @@ func TestTheAgentsWordOutlastsAShortLastTry(t *testing.T) {
 	defer c.Close()
 	c.SetTimeout(200 * time.Millisecond)
 	if _, err := c.Ask(MethodPing, nil, nil); err == nil || err.Error() != "no controller answers" {
-		t.Errorf("the client says %v", err)
+		t.Errorf("got %v, want the agent's error", err)
 	}
 }
 
-func TestBrokenAnswer(t *testing.T) {
+func TestClient_InterruptedResponse(t *testing.T) {
 	path := fakeAgent(t, func(n int, call *Call, w io.Writer) bool {
 		WriteFrame(w, FrameChunk, []byte{byte(n)})
 		if n < 3 {
 			return true
 		}
-		end(t, w, &End{})
+		writeEnd(t, w, &End{})
 		return false
 	})
 	c := New(path)
@@ -180,21 +182,21 @@ func TestBrokenAnswer(t *testing.T) {
 	}
 	chunks, _, err := c.All(&Call{Method: MethodJobs})
 	if err != nil || len(chunks) != 1 || chunks[0][0] != 3 {
-		t.Errorf("All: got %v, %v: want the third answer alone", chunks, err)
+		t.Errorf("ReadAll: got %v, %v; want only the third response", chunks, err)
 	}
 }
 
-func TestNoAgentIsToldAtOnceWithTheRemedy(t *testing.T) {
+func TestConnect_ReportsMissingAgent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "none.sock")
 	t.Setenv(SocketVariable, path)
 	_, err := Connect()
-	var absent *NoAgentError
-	if !errors.As(err, &absent) || !errors.Is(err, os.ErrNotExist) {
+	var noAgent *NoAgentError
+	if !errors.As(err, &noAgent) || !errors.Is(err, os.ErrNotExist) {
 		t.Fatalf("got %v", err)
 	}
 	for _, want := range []string{path, "musterd noded", SocketVariable} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q does not name %s", err, want)
+			t.Errorf("error %q does not mention %s", err, want)
 		}
 	}
 	t.Setenv(TimeoutVariable, "soon")
@@ -205,7 +207,7 @@ func TestNoAgentIsToldAtOnceWithTheRemedy(t *testing.T) {
 
 func TestFrames(t *testing.T) {
 	var b bytes.Buffer
-	long := bytes.Repeat([]byte("x"), 3*frameStep+17)
+	long := bytes.Repeat([]byte("x"), 3*frameAllocStep+17)
 	for _, p := range [][]byte{nil, []byte("short"), long} {
 		if err := WriteFrame(&b, FrameChunk, p); err != nil {
 			t.Fatal(err)
@@ -226,10 +228,10 @@ func TestFrames(t *testing.T) {
 		in   []byte
 		want error
 	}{
-		"cut in the head":    {whole[:3], io.ErrUnexpectedEOF},
-		"cut in the payload": {whole[5:12], io.ErrUnexpectedEOF},
-		"no kind":            {[]byte{0, 0, 0, 0, 1}, ErrFrame},
-		"too long":           {[]byte{255, 255, 255, 255, 1}, ErrFrame},
+		"truncated header":  {whole[:3], io.ErrUnexpectedEOF},
+		"truncated payload": {whole[5:12], io.ErrUnexpectedEOF},
+		"no kind":           {[]byte{0, 0, 0, 0, 1}, ErrFrame},
+		"too long":          {[]byte{255, 255, 255, 255, 1}, ErrFrame},
 	} {
 		if _, _, err := ReadFrame(bytes.NewReader(c.in), nil); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
@@ -243,18 +245,18 @@ func TestFrames(t *testing.T) {
 	}
 }
 
-// FuzzReadFrame holds that no input makes a reader fail in another way than by
-// an error, or keep more memory than what arrived.
+// FuzzReadFrame checks that ReadFrame never panics and does not allocate much more memory than the
+// input's size.
 func FuzzReadFrame(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 2, 1, 7})
 	f.Add([]byte{0, 255, 0, 0, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, p, err := ReadFrame(bytes.NewReader(b), nil)
-		if err == nil && len(p) != len(b)-frameHead && len(p)+frameHead > len(b) {
-			t.Errorf("%d bytes out of %d", len(p), len(b))
+		if err == nil && len(p) != len(b)-frameHeaderSize && len(p)+frameHeaderSize > len(b) {
+			t.Errorf("got a payload of %d bytes from %d bytes of input", len(p), len(b))
 		}
-		if cap(p) > len(b)+frameStep {
-			t.Errorf("%d bytes kept for %d", cap(p), len(b))
+		if cap(p) > len(b)+frameAllocStep {
+			t.Errorf("allocated %d bytes for %d bytes of input", cap(p), len(b))
 		}
 	})
 }

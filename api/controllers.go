@@ -2,21 +2,21 @@ package api
 
 import "muster/internal/wire"
 
-// The verbs of a ControllersRequest.
+// Verbs of a ControllersRequest.
 const (
-	VerbAdd      = "add"      // as a member without a vote
-	VerbPromote  = "promote"  // gets a vote; refused until it has caught up
-	VerbDemote   = "demote"   // loses its vote
-	VerbRemove   = "remove"   // is no member any more
-	VerbTransfer = "transfer" // leads; without a name, any voter other than the present leader
+	VerbAdd      = "add"      // add a non-voting member
+	VerbPromote  = "promote"  // make a voter; rejected until it has caught up
+	VerbDemote   = "demote"   // make a non-voter
+	VerbRemove   = "remove"   // remove from the Raft group
+	VerbTransfer = "transfer" // transfer leadership; without a name, to any other voter
 )
 
-// ControllersRequest changes who the controllers are, one step at a time.
+// ControllersRequest makes one change to the membership or leadership of the controllers.
 type ControllersRequest struct {
 	Verb    string
 	Name    string
-	Address string // VerbAdd: host:port
-	Force   bool   // also where fewer than half of the voters left would answer
+	Address string // host:port, for VerbAdd
+	Force   bool   // proceed even if the remaining voters would lack a quorum
 }
 
 // Code implements wire.Message.

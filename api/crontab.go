@@ -5,24 +5,24 @@ import (
 	"muster/job"
 )
 
-// The calls of scrontab. Both are about the caller's own crontab.
+// RPC methods of scrontab. Both operate on the caller's own crontab.
 const (
 	MethodCrontab    = "crontab.show" // NameQuery, CrontabReply
 	MethodSetCrontab = "crontab.set"  // CrontabRequest, CrontabResult
 )
 
-// CrontabReply is a user's crontab; Text is empty if there is none.
+// CrontabReply holds a user's crontab. Text is empty if there is none.
 type CrontabReply struct{ Text string }
 
 // Code implements wire.Message.
 func (r *CrontabReply) Code(w *wire.Coder) { w.String(1, &r.Text) }
 
-// CrontabRequest puts a crontab in the place of the caller's; an empty text removes
-// it. The entries are those of the text, in its order.
+// CrontabRequest replaces the caller's crontab; an empty Text removes it. Entries holds the parsed
+// entries of Text, in order.
 type CrontabRequest struct {
 	Text        string
 	Entries     []CrontabEntry
-	Environment []byte // of all entries, as in SubmitRequest
+	Environment []byte // shared by all entries; encoded as in SubmitRequest
 }
 
 // Code implements wire.Message.
@@ -46,13 +46,13 @@ func (e *CrontabEntry) Code(w *wire.Coder) {
 	wire.Struct(w, 3, &e.Job)
 }
 
-// CrontabResult has one job for each entry; or Failure, which is Slurm's text, and
-// the entry that it is about, and nothing was changed.
+// CrontabResult holds one job ID per entry. If an entry was rejected, Failure holds Slurm's error
+// text instead and nothing was changed.
 type CrontabResult struct {
 	Jobs     []job.ID
 	Messages []string // lines for the user's stderr
 	Failure  string
-	Failed   uint32 // place of the entry
+	Failed   uint32 // index of the rejected entry
 }
 
 // Code implements wire.Message.

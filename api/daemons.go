@@ -5,33 +5,33 @@ import (
 	"muster/job"
 )
 
-// Calls that are about the daemons themselves.
+// RPC methods that inspect or control the daemons themselves.
 const (
-	MethodNodeSteps   = "node.steps"   // NodeStepsRequest, NodeStepsReply: scontrol listpids and alike
+	MethodNodeSteps   = "node.steps"   // NodeStepsRequest, NodeStepsReply: scontrol listpids and similar
 	MethodLogLevel    = "log.level"    // LogLevelRequest, ChangeReply: scontrol setdebug
-	MethodOwnLogLevel = "log.level.of" // LogLevelRequest, ChangeReply: of the controller that is asked alone
+	MethodOwnLogLevel = "log.level.of" // like MethodLogLevel, for the called controller only
 	MethodLogs        = "log.job"      // LogsRequest, LogsReply: muster logs
-	MethodOwnLogs     = "log.job.of"   // the same, of the controller that is asked alone
+	MethodOwnLogs     = "log.job.of"   // like MethodLogs, for the called controller only
 )
 
-// NodeStepsRequest asks a node what runs there.
+// NodeStepsRequest asks a node which steps are running on it.
 type NodeStepsRequest struct{ Node string }
 
 // Code implements wire.Message.
 func (r *NodeStepsRequest) Code(w *wire.Coder) { w.String(1, &r.Node) }
 
-// NodeStepsReply lists the steps on a node, by job and step.
+// NodeStepsReply lists the steps on a node, sorted by job and step.
 type NodeStepsReply struct{ Steps []NodeStep }
 
 // Code implements wire.Message.
 func (r *NodeStepsReply) Code(w *wire.Coder) { wire.Slice(w, 1, &r.Steps) }
 
-// NodeStep is a step on one node. A job's script is one, too (job.BatchStep).
+// NodeStep is a step running on one node. The batch script counts as a step (job.BatchStep).
 type NodeStep struct {
 	Job       job.ID
 	Step      job.StepID
 	UID       uint32
-	End       job.Time // when the job's time limit ends it; 0: never
+	End       job.Time // when the job's time limit expires; 0 if it has none
 	Processes []Process
 }
 
@@ -47,9 +47,9 @@ func (s *NodeStep) Code(w *wire.Coder) {
 // Process is one process of a step.
 type Process struct {
 	PID    uint32
-	IsTask bool   // a task itself, not what it started
-	Rank   uint32 // of a task
-	Local  uint32 // number of a task among those of its node
+	IsTask bool   // the task itself rather than one of its descendants
+	Rank   uint32 // the task's global rank
+	Local  uint32 // the task's index on its node
 }
 
 // Code implements wire.Message.
@@ -60,10 +60,10 @@ func (p *Process) Code(w *wire.Coder) {
 	wire.Uint(w, 4, &p.Local)
 }
 
-// LogLevelRequest changes what daemons log, until they are started again.
+// LogLevelRequest sets the log level of daemons until they restart.
 type LogLevelRequest struct {
-	Level int32    // as log/slog numbers them
-	Nodes []string // those of these nodes; none: the controllers
+	Level int32    // a log/slog level
+	Nodes []string // nodes to change; empty for the controllers
 }
 
 // Code implements wire.Message.
@@ -72,10 +72,10 @@ func (r *LogLevelRequest) Code(w *wire.Coder) {
 	wire.Texts(w, 2, &r.Nodes)
 }
 
-// LogsRequest asks for the lines of daemons' logs that name a job.
+// LogsRequest requests the daemon log lines that mention a job.
 type LogsRequest struct {
 	Job   job.ID
-	Nodes []string // whose daemons are asked besides the controllers
+	Nodes []string // nodes to query in addition to the controllers
 }
 
 // Code implements wire.Message.
@@ -84,10 +84,10 @@ func (r *LogsRequest) Code(w *wire.Coder) {
 	wire.Texts(w, 2, &r.Nodes)
 }
 
-// LogsReply has the lines, oldest first, as far as daemons remember them.
+// LogsReply holds the matching lines that the daemons still have buffered, oldest first.
 type LogsReply struct {
 	Lines  []LogLine
-	Silent []string // daemons that did not answer
+	Silent []string // daemons that did not respond
 	Zone   string   // the cluster's time zone
 }
 
@@ -100,7 +100,7 @@ func (r *LogsReply) Code(w *wire.Coder) {
 
 // LogLine is one line of a daemon's log.
 type LogLine struct {
-	At   job.Time // by the clock of its host
+	At   job.Time // by the clock of the daemon's host
 	From string   // name of the controller or node
 	Text string
 }

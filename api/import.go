@@ -5,25 +5,25 @@ import (
 	"muster/job"
 )
 
-// MethodImport takes over jobs that ended under another workload manager. Only
-// administrators may ask, and not from a compute node.
+// MethodImport imports the history of jobs that ran under another workload manager. Only
+// administrators may call it, and not from a compute node.
 const MethodImport = "history.import" // ImportRequest, ImportReply: muster import
 
-// MaxImport is the most jobs that one ImportRequest may bring, and MaxImportBytes how
-// long it may be: it becomes one entry of the log.
+// Limits on one ImportRequest, which becomes a single Raft log entry: the number of jobs and the
+// encoded size in bytes.
 const (
 	MaxImport      = 256
 	MaxImportBytes = 256 << 10
 )
 
-// ImportRequest is a part of a history. A job that is there already, by its id and the
-// times of its submission and start, is passed over, so a part may be sent again.
+// ImportRequest carries one batch of job history. It is idempotent: a job whose ID, submit time
+// and start time are already recorded is skipped.
 type ImportRequest struct {
-	Name   string // of the file, for the record; "" of all parts but the first
+	Name   string // file name for the audit log; set in the first batch only
 	Jobs   []job.Job
-	Charge bool // count what they used for fair shares
-	// Events say when nodes were in and out of service. One that is there already, by what
-	// it is about and its times, is passed over.
+	Charge bool // count the jobs' usage toward fair share
+	// Events records when nodes were in and out of service. An event whose subject and times are
+	// already recorded is skipped.
 	Events []UseEvent
 }
 
@@ -35,11 +35,11 @@ func (q *ImportRequest) Code(w *wire.Coder) {
 	wire.Slice(w, 4, &q.Events)
 }
 
-// ImportReply says what became of the jobs and events of a part.
+// ImportReply counts the outcomes for the jobs and events of one batch.
 type ImportReply struct {
 	Taken uint32
-	Known uint32 // were there already
-	Old   uint32 // were over before what the cluster keeps (limits.keep_jobs and keep_events)
+	Known uint32 // already recorded
+	Old   uint32 // past retention (limits.keep_jobs and keep_events)
 }
 
 // Code implements wire.Message.

@@ -5,35 +5,35 @@ import (
 	"muster/job"
 )
 
-// The calls about who is let into the cluster.
+// RPC methods that control admission to the cluster.
 const (
 	MethodTokens = "tokens.change"   // TokenRequest, TokenReply
-	MethodRevoke = "identity.revoke" // RevokeRequest, TokenReply without content
-	// MethodUserToken makes a token that speaks for the caller.
+	MethodRevoke = "identity.revoke" // RevokeRequest, empty TokenReply
+	// MethodUserToken issues a token that authenticates as the caller.
 	MethodUserToken = "user.token" // UserTokenRequest, UserTokenReply
-	// MethodJoin is what a controller makes of a host that shows a token. No agent may
-	// call it.
+	// MethodJoin is the call that a controller makes internally for a host that presents a join
+	// token. Agents may not call it.
 	MethodJoin = "identity.join" // JoinRequest, JoinReply
 )
 
-// JoinFrame is the kind of the two frames of a host that joins: its JoinRequest, and
-// the JoinReply or, with its error, JoinRefused.
+// Frame kinds of the join exchange. The host sends its JoinRequest in a JoinFrame. The controller
+// responds with a JoinReply in a JoinFrame or with an Error in a JoinRefused frame.
 const (
 	JoinFrame   byte = 1
-	JoinRefused byte = 2 // an Error
+	JoinRefused byte = 2
 )
 
-// MaxJoinFrame bounds the frames of a host that joins, in bytes.
+// MaxJoinFrame is the maximum length of a frame in the join exchange, in bytes.
 const MaxJoinFrame = 16 << 10
 
-// JoinRequest asks for a certificate. Request is the same for all tries of one join.
+// JoinRequest requests a daemon certificate in exchange for a join token.
 type JoinRequest struct {
-	ID          uint64 // of the token
+	ID          uint64 // ID of the join token
 	Secret      []byte
-	Name        string // that the host wants to have
-	Certificate []byte // PKCS #10, DER
-	Request     []byte // 16 random bytes
-	From        string // address that the controller sees; what the host says is not looked at
+	Name        string // name that the host wants in its certificate
+	Certificate []byte // certificate request (PKCS #10, DER)
+	Request     []byte // 16 random bytes; the same for all retries
+	From        string // set by the controller; the host's value is ignored
 }
 
 // Code implements wire.Message.
@@ -46,15 +46,15 @@ func (r *JoinRequest) Code(w *wire.Coder) {
 	w.String(6, &r.From)
 }
 
-// JoinReply is a certificate with what a daemon needs beside it.
+// JoinReply holds the new certificate and the settings that a daemon needs to start.
 type JoinReply struct {
 	Certificate []byte // DER
 	Role        string
 	Cluster     string
-	Controllers []string // their addresses
-	Port        uint16   // on which the cluster file has a compute node listen; 0: any
-	Bind        string   // at which address; "": all
-	DataDir     string   // of a compute node
+	Controllers []string // controller addresses
+	Port        uint16   // a compute node's port from cluster.toml; 0 for any
+	Bind        string   // address to listen on; "" for all
+	DataDir     string   // a compute node's data directory
 }
 
 // Code implements wire.Message.
@@ -68,7 +68,7 @@ func (r *JoinReply) Code(w *wire.Coder) {
 	w.String(7, &r.DataDir)
 }
 
-// TokenRequest makes, lists or drops tokens.
+// TokenRequest creates, lists or drops join tokens.
 type TokenRequest struct {
 	Verb     string // create, list, drop
 	Role     string
@@ -90,8 +90,7 @@ func (r *TokenRequest) Code(w *wire.Coder) {
 	w.Uint64(7, &r.ID)
 }
 
-// TokenReply has the token that was made, in the form that people pass on, or all
-// that there are.
+// TokenReply holds either a newly created join token in text form or the list of all tokens.
 type TokenReply struct {
 	Token  string
 	Tokens []TokenRecord
@@ -105,7 +104,7 @@ func (r *TokenReply) Code(w *wire.Coder) {
 	w.String(3, &r.Zone)
 }
 
-// TokenRecord is a token without its secret.
+// TokenRecord describes a join token without its secret.
 type TokenRecord struct {
 	ID            uint64
 	Role          string
@@ -129,7 +128,7 @@ func (r *TokenRecord) Code(w *wire.Coder) {
 	w.String(9, &r.By)
 }
 
-// RevokeRequest has the certificates refused that a daemon has had so far.
+// RevokeRequest revokes all certificates issued so far to one daemon.
 type RevokeRequest struct {
 	Role, Name string
 }
@@ -140,19 +139,18 @@ func (r *RevokeRequest) Code(w *wire.Coder) {
 	w.String(2, &r.Name)
 }
 
-// UserTokenRequest asks for a token that speaks for the caller.
+// UserTokenRequest requests a token that authenticates as the caller.
 type UserTokenRequest struct {
-	Lifetime uint32 // seconds; 0 is DefaultUserToken
+	Lifetime uint32 // seconds; 0 means DefaultUserTokenLifetime
 }
 
-// DefaultUserToken is how long a user's token is good for if nothing else is asked for,
-// in seconds, as in Slurm.
+// DefaultUserTokenLifetime is the default lifetime of a user token in seconds, as in Slurm.
 const DefaultUserToken = 1800
 
 // Code implements wire.Message.
 func (r *UserTokenRequest) Code(w *wire.Coder) { wire.Uint(w, 1, &r.Lifetime) }
 
-// UserTokenReply is the token.
+// UserTokenReply holds the issued user token.
 type UserTokenReply struct{ Token string }
 
 // Code implements wire.Message.

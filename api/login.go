@@ -5,11 +5,12 @@ import (
 	"muster/job"
 )
 
-// AdoptRequest asks the agent of a node for the job that a user's login belongs to.
+// AdoptRequest asks a node's agent for the job that a user's login session belongs to.
 type AdoptRequest struct {
-	UID uint32 // of the user; others than the caller only for root
-	PID uint32 // process that is put into the job, with all that it starts; 0: none; only for root
-	Job job.ID // 0: the newest
+	UID uint32 // only root may name a user other than the caller
+	// Process to move into the job, with its future children; 0 for none; root only.
+	PID uint32
+	Job job.ID // 0 selects the user's newest job
 }
 
 // Code implements wire.Message.
@@ -19,10 +20,10 @@ func (r *AdoptRequest) Code(w *wire.Coder) {
 	wire.Uint(w, 3, &r.Job)
 }
 
-// AdoptReply names the job.
+// AdoptReply identifies the job that the login session belongs to.
 type AdoptReply struct {
 	Job  job.ID
-	Node string // that the agent is on
+	Node string // name of the agent's node
 }
 
 // Code implements wire.Message.

@@ -2,20 +2,20 @@ package api
 
 import "muster/internal/wire"
 
-// World is an MPI program: where its processes are.
+// World describes where the processes of an MPI program run.
 type World struct {
-	Name  string // of the first step: JOB.STEP
+	Name  string // JOB.STEP of the first step
 	Nodes []WorldNode
-	// Secret is known to the program's user and nodes only (StepReply.Secret).
+	// Secret is known only to the program's user and nodes. See StepReply.Secret.
 	Secret string
 }
 
-// WorldNode is the part of one node in a World. A node comes once for each component of
-// the step that runs on it.
+// WorldNode is one node's share of a World. A node appears once for each step component that runs
+// on it.
 type WorldNode struct {
 	Name      string
 	Ranks     []uint32
-	Component uint32 // of a heterogeneous step, from 0
+	Component uint32 // index of the heterogeneous step component, from 0
 }
 
 // Code implements wire.Message.
@@ -32,19 +32,21 @@ func (n *WorldNode) Code(w *wire.Coder) {
 	wire.Uint(w, 3, &n.Component)
 }
 
-// Meeting is how the nodes of an MPI program tell each other something: each sends what
-// it has, and when enough have come to the meeting of that name srun gives what all have
-// to all nodes.
+// Fence is a message of a collective key-value exchange among the nodes of an MPI program. Each
+// node sends its pairs to srun. Once all participants of the named fence have arrived, srun sends
+// the combined pairs to every node.
 type Meeting struct {
-	Pairs []string // keys and values in turns
+	Pairs []string // alternating keys and values
 	Name  string
-	Nodes uint32   // how many nodes come; 0: all
-	Of    []uint32 // which nodes these are, by their place in World; empty: all, or only this one
-	Abort string   // instead of a meeting: why the program is to end
-	More  bool     // of what srun answers, another message has the next part
+	Nodes uint32 // number of participating nodes; 0 for all
+	// The participants' indexes in World; empty for all, or for the sender alone.
+	Of    []uint32
+	Abort string // if set, this is a request to abort the program, with the reason
+	More  bool   // srun's response continues in another message
 
-	// Number counts what srun answers, from 1. Had is the number of the last answer that has come
-	// to a node: what not all have srun keeps, and says it again where a connection was lost.
+	// Seq numbers srun's responses, starting at 1. Ack is the Seq of the last response that a node
+	// has received. srun retains a response until all nodes have acknowledged it, and resends it
+	// after a lost connection.
 	Number uint64
 	Had    uint64
 }
@@ -61,12 +63,12 @@ func (m *Meeting) Code(w *wire.Coder) {
 	w.Uint64(8, &m.Had)
 }
 
-// PMIxStart is what a node's daemon first tells the program muster-pmix. After it come
-// what the nodes bring to meetings, and an empty FrameEnd when the tasks have ended.
+// PMIxStart is the first message from noded to the muster-pmix helper. It is followed by Fence
+// messages with the other nodes' data, and by an empty FrameEnd once the tasks have exited.
 type PMIxStart struct {
 	World World
-	Here  uint32 // number of the node in World
-	Dir   string // for files of the program's processes here; the daemon removes it
+	Here  uint32 // this node's index in World
+	Dir   string // directory for the local processes' files; noded removes it
 }
 
 // Code implements wire.Message.
@@ -76,10 +78,10 @@ func (s *PMIxStart) Code(w *wire.Coder) {
 	w.String(3, &s.Dir)
 }
 
-// PMIxReady is the answer to PMIxStart. After it comes what this node brings to meetings.
+// PMIxReady is the response to PMIxStart. It is followed by this node's Fence messages.
 type PMIxReady struct {
-	Tasks []PMIxTask // as they are in World
-	Error string     // instead: why it does not begin
+	Tasks []PMIxTask // in the order of World
+	Error string     // if set, the reason why the server failed to start
 }
 
 // Code implements wire.Message.
@@ -88,7 +90,7 @@ func (r *PMIxReady) Code(w *wire.Coder) {
 	w.String(2, &r.Error)
 }
 
-// PMIxTask is what a process needs to find its server.
+// PMIxTask holds the environment variables that a task needs to find its PMIx server.
 type PMIxTask struct{ Env []string }
 
 // Code implements wire.Message.

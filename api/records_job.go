@@ -6,8 +6,8 @@ import (
 	"muster/job"
 )
 
-// JobRecord is one job as readers see it. The base part is always there; the
-// parts behind pointers come when the query's Fields ask for them.
+// JobRecord is the read-only view of a job. The base fields are always set; the others only if the
+// query's JobFields select them.
 type JobRecord struct {
 	ID          job.ID
 	Array       JobArray
@@ -16,14 +16,14 @@ type JobRecord struct {
 	Flags       job.Flag
 	Name        string
 	Owner       JobOwner
-	Partition   string // a list while it waits
+	Partition   string // may be a comma-separated list while the job is pending
 	Account     string
 	QOS         string
 	Reservation string
 	Reason      job.Reason
-	Waited      job.Reason // that held it last before it started; others ahead of it and a lack of room do not count
-	Detail      string     // takes the place of the reason's word, if set
-	Nodes       string     // host list of what it holds or held
+	Waited      job.Reason // last pending reason before the start, ignoring Priority and Resources
+	Detail      string     // if set, shown instead of the name of Reason
+	Nodes       string     // hostlist of the current or past allocation
 	BatchHost   string
 	Count       JobCount
 	Memory      JobMemory
@@ -33,61 +33,61 @@ type JobRecord struct {
 	SLUID       uint64
 	Held        job.Hold
 	Request     *job.Request
-	Deps        string // as squeue %E prints it
+	Deps        string // dependencies as printed by squeue %E
 	Alloc       *job.Allocation
 	Steps       []job.Step
 	Asked, Used Resources
 	SchedNodes  string
 	End         *job.Result
-	Preemptable job.Time  // from when a job that has started may be preempted, with JobRequest; 0: never
-	Preempted   job.Time  // when it was told to make room; 0: it was not
-	Ranks       []JobRank // in each partition of Partition
+	Preemptable job.Time  // when a started job becomes preemptable; 0 for never; needs JobRequest
+	Preempted   job.Time  // when the job was selected for preemption; 0 if it was not
+	Ranks       []JobRank // one for each partition in Partition
 }
 
-// JobRank is how far ahead a job stands in one partition.
+// JobRank is a job's priority tier and priority in one partition.
 type JobRank struct{ Tier, Priority uint32 }
 
-// JobArray is a record's place in an array.
+// JobArray describes how a JobRecord relates to a job array.
 type JobArray struct {
-	JobID   job.ID // 0: no array
-	Task    uint32 // of a started task; meaningless if Waiting is set
-	Waiting string // index list of the tasks not started, without the throttle
+	JobID   job.ID // 0 if the job is not part of an array
+	Task    uint32 // index of a started task; meaningless if Pending is set
+	Waiting string // indexes of the tasks not yet started, without the throttle
 	Limit   uint32
-	Bounds  *job.ArrayBounds // of a started task, with the fields of JobRequest
-	Length  int              // how much of Waiting a reader wants to see; 0: 64 bytes, below 0: all
+	Bounds  *job.ArrayBounds // set for a started task if JobRequest is selected
+	Length  int              // bytes of Pending to display; 0 means 64, negative means all
 }
 
-// JobHet is a record's place in a heterogeneous job.
+// JobHet describes how a JobRecord relates to a heterogeneous job.
 type JobHet struct {
-	Leader job.ID // 0: none
+	Leader job.ID // 0 if the job is not heterogeneous
 	Offset uint32
 	IDs    []job.ID
 }
 
-// JobOwner is who a job runs as.
+// JobOwner is the user and group that a job runs as.
 type JobOwner struct {
 	User, Group string
 	UID, GID    uint32
 }
 
-// JobCount holds the sizes of what a job holds, or would hold at least.
+// JobCount holds the size of a job's allocation or, before it starts, its minimum size.
 type JobCount struct {
 	Nodes, MaxNodes, CPUs, Tasks uint32
 }
 
-// JobMemory is the memory limit after all defaults.
+// JobMemory is a memory limit with all defaults applied.
 type JobMemory struct {
 	Per job.MemoryUnit
 	MB  uint64
 }
 
-// Resources is a set of trackable resources; memory in MB of 2^20 bytes.
+// Resources is a set of trackable resources (TRES). Memory is in units of 2^20 bytes.
 type Resources struct {
 	CPUs, Nodes       uint32
 	MemoryMB, Billing uint64
 	Gres              []gres.Item
 	Licenses          []job.License
-	Joules            uint64 // consumed by its nodes
+	Joules            uint64 // energy consumed by the job's nodes
 }
 
 // Code implements wire.Message.

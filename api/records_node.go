@@ -6,12 +6,12 @@ import (
 	"muster/job"
 )
 
-// NodeQuery asks for node records; empty lists are all.
+// NodeQuery selects node records. An empty list matches all nodes.
 type NodeQuery struct {
-	Names      []string // expanded
+	Names      []string // individual names, not hostlist expressions
 	Partitions []string
-	WithUse    bool // jobs' shares per node: Gres in use
-	WithFrag   bool // fragmentation of the nodes' GPUs
+	WithUse    bool // include the GRES that jobs hold on each node
+	WithFrag   bool // include GPU fragmentation
 }
 
 // Code implements wire.Message.
@@ -22,8 +22,8 @@ func (q *NodeQuery) Code(w *wire.Coder) {
 	w.Bool(4, &q.WithFrag)
 }
 
-// NodeList is one chunk of the answer: all partitions come with the first one,
-// since nodes are shown by partition.
+// NodeList is one chunk of the response to a NodeQuery. The first chunk carries all partitions,
+// because nodes are displayed by partition.
 type NodeList struct {
 	Now        job.Time
 	Cluster    string
@@ -39,11 +39,11 @@ func (l *NodeList) Code(w *wire.Coder) {
 	wire.Slice(w, 4, &l.Partitions)
 }
 
-// NodeBase is the base state of a node as Slurm shows it: unlike the stored one
-// it tells what the jobs on it make of it.
+// NodeBase is a node's base state as Slurm displays it. Unlike the stored state, it reflects the
+// jobs running on the node.
 type NodeBase uint8
 
-// The base states of a node.
+// Base states of a node.
 const (
 	NodeUnknown NodeBase = iota
 	NodeDown
@@ -53,11 +53,11 @@ const (
 	NodeFuture
 )
 
-// NodeFlag adds to a node's state. The numbers are those of partition.NodeFlag,
-// then what follows from jobs, reservations and plans.
+// NodeFlag is a set of flags that qualify a node's base state. The low bits equal those of
+// partition.NodeFlag; the high bits are derived from jobs, reservations and the scheduler's plan.
 type NodeFlag uint32
 
-// The flags of a node.
+// Node state flags.
 const (
 	NodeDrain NodeFlag = 1 << iota
 	NodeFail
@@ -73,13 +73,13 @@ const (
 	NodeReserved   NodeFlag = 1 << 18
 )
 
-// NodeRecord is one node as readers see it. Memory and disk in MB.
+// NodeRecord is the read-only view of a node. Memory and disk sizes are in MB.
 type NodeRecord struct {
 	Name        string
 	Base        NodeBase
 	Flags       NodeFlag
 	Shape       NodeShape
-	Found       NodeShape // what the node reported
+	Found       NodeShape // hardware that the node reported
 	Used        Resources
 	Load        uint32 // hundredths
 	FreeMemory  uint64
@@ -106,21 +106,23 @@ type NodeRecord struct {
 	LastSeen    job.Time
 	Reservation string
 	GresUsed    GresUse
-	// With NodeQuery.WithFrag, in thousandths of a GPU: what is free of the node's
-	// GPUs, and how much of it the next job is expected not to be able to use.
+	// FreeGPU is the node's free GPU capacity, and FragGPU the part of it that the next job is
+	// expected to be unable to use. Both are in thousandths of a GPU and set only with
+	// NodeQuery.WithFrag.
 	FreeGPU, FragGPU uint64
-	// The user that has the node alone (--exclusive=user); "" for none.
+	// Owner is the user who has exclusive use of the node (--exclusive=user), or "".
 	Owner    string
 	OwnerUID uint32
 }
 
-// GresUse is what jobs hold of a node's devices.
+// GresUsage describes the GRES that jobs hold on a node.
 type GresUse struct {
-	Counts  []gres.Item // by kind
-	Details []string    // for each of NodeRecord.Gres which are held (gres.Inventory.UsedDetail), or empty
+	Counts []gres.Item // per GRES kind
+	// Allocated indexes for each entry of NodeRecord.Gres (gres.Inventory.UsedDetail), or empty.
+	Details []string
 }
 
-// NodeShape is a node's size.
+// NodeShape describes a node's hardware: CPU topology, memory and temporary disk.
 type NodeShape struct {
 	Boards, Sockets, CoresPerSocket, ThreadsPerCore uint16
 	CPUs                                            uint32
@@ -183,10 +185,10 @@ func (s *NodeShape) Code(w *wire.Coder) {
 	w.Uint64(9, &s.MemSpecMB)
 }
 
-// PartitionQuery asks for partitions; no names are all.
+// PartitionQuery selects partitions by name. An empty list selects all.
 type PartitionQuery struct {
 	Names []string
-	// Network asks for the topologies, and for no partitions.
+	// Topology requests the network topologies instead of partitions.
 	Network bool
 }
 
@@ -196,11 +198,11 @@ func (q *PartitionQuery) Code(w *wire.Coder) {
 	w.Bool(2, &q.Network)
 }
 
-// PartitionList is the answer to a PartitionQuery.
+// PartitionList is the response to a PartitionQuery.
 type PartitionList struct {
 	Cluster    string
 	Partitions []PartitionRecord
-	Network    []NetworkUnit // of all topologies
+	Network    []NetworkUnit // units of all topologies
 }
 
 // Code implements wire.Message.
@@ -210,14 +212,14 @@ func (l *PartitionList) Code(w *wire.Coder) {
 	wire.Slice(w, 3, &l.Network)
 }
 
-// NetworkUnit is a switch or a block of a topology, or a group of blocks.
+// TopologyUnit is a switch, a block or a group of blocks in a network topology.
 type NetworkUnit struct {
 	Topology, Name string
 	Block          bool
-	Level          uint32 // 0 where nodes hang on it
-	Nodes          string // host list of all below it
-	Switches       string // host list of those directly below it
-	Size           uint32 // of a block: its nodes, or how many the enforced block sizes say
+	Level          uint32 // 0 for a leaf, to which nodes attach directly
+	Nodes          string // hostlist of all nodes below the unit
+	Switches       string // hostlist of the direct child switches
+	Size           uint32 // a block's node count, or its enforced block size
 }
 
 // Code implements wire.Message.
@@ -231,11 +233,11 @@ func (u *NetworkUnit) Code(w *wire.Coder) {
 	wire.Uint(w, 7, &u.Size)
 }
 
-// PartitionRecord is one partition as readers see it.
+// PartitionRecord is the read-only view of a partition.
 type PartitionRecord struct {
 	Name          string
-	Nodes         string // host list
-	NodeList      string // as written in the cluster file
+	Nodes         string // hostlist
+	NodeList      string // as written in cluster.toml
 	Total         Resources
 	Default       bool
 	State         string // UP, DOWN, DRAIN, INACTIVE
@@ -263,7 +265,7 @@ type PartitionRecord struct {
 	PreemptMode   string
 	GraceTime     uint32
 	Alternate     string
-	NodeNames     []string // only in a NodeList
+	NodeNames     []string // set only in a NodeList response
 	Billing       string   // TRESBillingWeights
 }
 

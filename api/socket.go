@@ -6,31 +6,31 @@ import (
 	"time"
 )
 
-// socket is a connected unix socket that waits in the runtime's poller: while a
-// thread sleeps in a system call of its own, another one of the runtime looks every
-// 20 µs whether it has woken, which was a tenth of what a command cost. Package net
-// is not needed for that, and would take longer to start.
+// socket is a connected unix socket that waits in the Go runtime's poller. Blocking system calls
+// are avoided because the runtime checks every 20 µs whether one has returned, which took a tenth
+// of a command's CPU time. Package net is avoided because it would slow down startup.
 type socket struct {
-	file        *os.File
-	read, write time.Duration // bound the wait for each; 0 is for ever
+	file                      *os.File
+	readTimeout, writeTimeout time.Duration // per operation; 0 means no timeout
 }
 
-// dialSocket connects; wait bounds the connecting and each later write.
-func dialSocket(path string, wait time.Duration) (*socket, error) {
+// dialSocket connects to the unix socket at path. timeout applies to connecting and to each later
+// write.
+func dialSocket(path string, timeout time.Duration) (*socket, error) {
 	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
 	}
-	if err := connect(fd, path, wait); err != nil {
+	if err := connect(fd, path, timeout); err != nil {
 		syscall.Close(fd)
 		return nil, err
 	}
-	return &socket{file: os.NewFile(uintptr(fd), path), write: wait}, nil
+	return &socket{file: os.NewFile(uintptr(fd), path), writeTimeout: timeout}, nil
 }
 
-// connect connects within a time and leaves the socket as the poller wants it.
-func connect(fd int, path string, wait time.Duration) error {
-	tv := syscall.NsecToTimeval(int64(wait))
+// connect connects fd to path within timeout and makes it non-blocking for the poller.
+func connect(fd int, path string, timeout time.Duration) error {
+	tv := syscall.NsecToTimeval(int64(timeout))
 	if err := syscall.SetsockoptTimeval(fd, syscall.SOL_SOCKET, syscall.SO_SNDTIMEO, &tv); err != nil {
 		return os.NewSyscallError("setsockopt", err)
 	}
@@ -45,17 +45,17 @@ func connect(fd int, path string, wait time.Duration) error {
 	}
 }
 
-// Read implements io.Reader; a wait that was too long gives os.ErrDeadlineExceeded.
+// Read implements io.Reader. It returns os.ErrDeadlineExceeded on timeout.
 func (s *socket) Read(b []byte) (int, error) {
-	if err := s.file.SetReadDeadline(after(s.read)); err != nil {
+	if err := s.file.SetReadDeadline(deadlineAfter(s.readTimeout)); err != nil {
 		return 0, err
 	}
 	return s.file.Read(b)
 }
 
-// Write implements io.Writer, with the same error.
+// Write implements io.Writer. It returns os.ErrDeadlineExceeded on timeout.
 func (s *socket) Write(b []byte) (int, error) {
-	if err := s.file.SetWriteDeadline(after(s.write)); err != nil {
+	if err := s.file.SetWriteDeadline(deadlineAfter(s.writeTimeout)); err != nil {
 		return 0, err
 	}
 	return s.file.Write(b)
@@ -64,8 +64,8 @@ func (s *socket) Write(b []byte) (int, error) {
 // Close closes the socket.
 func (s *socket) Close() error { return s.file.Close() }
 
-// after is the moment after d; none for 0.
-func after(d time.Duration) time.Time {
+// deadlineAfter returns the time d from now, or the zero time (no deadline) if d is 0.
+func deadlineAfter(d time.Duration) time.Time {
 	if d == 0 {
 		return time.Time{}
 	}

@@ -11,27 +11,27 @@ import (
 	"muster/job"
 )
 
-// The calls of srun and salloc. job.allocate is job.submit for a job without a
-// script: the agent ends it when the connection that asked for it ends.
+// RPC methods of srun and salloc. MethodAllocate submits a job without a script; the agent ends
+// that job when the requesting connection closes.
 const (
 	MethodAllocate = "job.allocate" // SubmitRequest, SubmitReply
-	MethodReady    = "job.ready"    // ReadyRequest, ReadyReply: answers when the job waits no longer
+	MethodReady    = "job.ready"    // ReadyRequest, ReadyReply: blocks while the job is pending
 	MethodComplete = "job.complete" // CompleteRequest, ChangeReply
-	MethodStep     = "step.create"  // StepRequest, StepReply: answers when the step has its resources
+	MethodStep     = "step.create"  // StepRequest, StepReply: blocks until the step has resources
 	MethodStepEnd  = "step.end"     // StepEndRequest, ChangeReply
 	MethodLimit    = "step.limit"   // StepLimitRequest, ChangeReply
-	MethodAdopt    = "login.adopt"  // AdoptRequest, AdoptReply. The agent's own
-	MethodRun      = "step.run"     // StepStart, then StepInput frames; answers with StepEvents. The agent's own
+	MethodAdopt    = "login.adopt"  // AdoptRequest, AdoptReply: served by the agent
+	MethodRun      = "step.run"     // StepStart, then StepInput frames; StepEvents: served by the agent
 )
 
-// ReadyRequest waits until a job has started or ended.
+// ReadyRequest blocks until a job has started or ended.
 type ReadyRequest struct{ Job job.ID }
 
 // Code implements wire.Message.
 func (r *ReadyRequest) Code(w *wire.Coder) { wire.Uint(w, 1, &r.Job) }
 
-// ReadyReply says what became of a waiting job. Reason and Detail are those of
-// its end.
+// ReadyReply holds the state of a job that is no longer pending. Reason and Detail explain why it
+// ended, if it has.
 type ReadyReply struct {
 	Known   bool
 	State   job.State
@@ -49,7 +49,7 @@ func (r *ReadyReply) Code(w *wire.Coder) {
 	w.String(5, &r.Detail)
 }
 
-// CompleteRequest ends an allocation with the outcome of what used it.
+// CompleteRequest releases an allocation and records the exit status of the command that used it.
 type CompleteRequest struct {
 	Job      job.ID
 	ExitCode uint32
@@ -63,7 +63,7 @@ func (r *CompleteRequest) Code(w *wire.Coder) {
 	wire.Uint(w, 3, &r.Signal)
 }
 
-// StepRequest asks for a step of a running job. What is zero is left to the job.
+// StepRequest creates a step in a running job. Zero fields default to the job's values.
 type StepRequest struct {
 	Job          job.ID
 	Name         string
@@ -72,36 +72,38 @@ type StepRequest struct {
 	MaxNodes     uint32
 	CPUsPerTask  uint32
 	TasksPerNode uint32
-	Nodes        []string // only these of the job's nodes
+	Nodes        []string // restricts the step to these of the job's nodes
 	Exclude      []string
-	Relative     int32 // number of the first node, -1: not given
+	Relative     int32 // index of the first node (--relative); -1 if not given
 	Memory       job.Memory
 	Gres         job.GresRequest
 	Dist         string
-	Exact        bool // only as many CPUs as the tasks need
-	Overlap      bool // share what it gets with other steps
+	Exact        bool // allocate only the CPUs that the tasks need
+	Overlap      bool // share resources with other steps
 	Overcommit   bool
-	Immediate    bool // refuse instead of waiting
-	Hidden       bool // no step of its own in the records: sbcast
-	Attach       bool // no step at all: look at the output of Step
+	Immediate    bool // fail instead of waiting for resources
+	Hidden       bool // keep the step out of the records (sbcast)
+	Attach       bool // create no step; attach to the output of Step
 	Step         job.StepID
-	Numbered     bool // the step gets the number Step: that of the components before it
-	Fill         bool // without a number of tasks: as many as the CPUs of the nodes are for
-	NoDevices    bool // --gres=none: none of the job's devices
+	Numbered     bool // use Step as the ID, which earlier components already have
+	Fill         bool // without Tasks, run as many tasks as the nodes' CPUs allow
+	NoDevices    bool // --gres=none: use none of the job's GRES
 	Limit        job.Minutes
-	Host         string // of srun
+	Host         string // host on which srun runs
 	PID          uint32
 	Line         string // the command line as typed
-	Constraint   string // features that its nodes must have
-	TasksPerGPU  uint16 // --ntasks-per-gpu: at least so many tasks for each GPU that the job has on its nodes
-	Stdin        string // the files of its tasks, as patterns; "": srun's own
-	Stdout       string
-	Stderr       string
-	GPUsOfJob    bool  // Gres.PerJob is from the environment, not from the command line
-	Ports        int32 // how many to reserve, or PortsByTasks
+	Constraint   string // required node features
+	// --ntasks-per-gpu: minimum tasks for each of the job's GPUs on the step's nodes.
+	TasksPerGPU uint16
+	Stdin       string // file name patterns for the tasks' I/O; "" uses srun's
+	Stdout      string
+	Stderr      string
+	GPUsOfJob   bool  // Gres.PerJob came from the environment, not the command line
+	Ports       int32 // number of ports to reserve, or PortsByTasks
 }
 
-// PortsByTasks asks for one port more than the most tasks on a node: --resv-ports without a count.
+// PortsByTasks is the value of StepRequest.Ports for --resv-ports without a count. It reserves one
+// port more than the largest number of tasks on a node.
 const PortsByTasks = -1
 
 // Code implements wire.Message.
@@ -142,13 +144,14 @@ func (r *StepRequest) Code(w *wire.Coder) {
 	wire.Int(w, 34, &r.Ports)
 }
 
-// StepLimitRequest gives a running step another time limit, or with All those of its job.
+// StepLimitRequest changes the time limit of a running step or, with All, of every step of the
+// job.
 type StepLimitRequest struct {
 	Job    job.ID
 	Step   job.StepID
 	All    bool
 	Limit  job.Minutes
-	Change string // "+" and "-": by so much
+	Change string // "+" or "-" to adjust the limit by Limit; "" to set it
 }
 
 // Code implements wire.Message.
@@ -160,8 +163,8 @@ func (r *StepLimitRequest) Code(w *wire.Coder) {
 	w.String(5, &r.Change)
 }
 
-// StepReply is a step that may be launched, as a Grant in the bytes that a
-// controller signed.
+// StepReply authorizes the launch of a step. Grant holds an encoded Grant, exactly as a controller
+// signed it.
 type StepReply struct {
 	Grant       []byte
 	Signature   []byte
@@ -175,30 +178,30 @@ func (r *StepReply) Code(w *wire.Coder) {
 	w.Bytes(3, &r.Certificate)
 }
 
-// Secret is a part of the signature, which nobody can guess and only who may launch the step
-// has.
+// Secret returns the end of the signature in hexadecimal. It cannot be guessed and is known only
+// to those who may launch the step.
 func (r *StepReply) Secret() string {
 	return fmt.Sprintf("%x", r.Signature[max(0, len(r.Signature)-16):])
 }
 
-// Grant is the capability of a step: who may run how many tasks of which job
-// where. Nodes believe it by its signature.
+// Grant is the credential for a step: it states which user may run how many tasks of which job on
+// which nodes. Nodes accept it because a controller has signed it.
 type Grant struct {
 	Cluster  string
 	Job      job.ID
 	Attempt  uint32
 	Step     job.StepID
 	UID      uint32
-	Expires  job.Time // when it can no longer be used to launch
-	Tasks    uint32   // of all nodes
+	Expires  job.Time // deadline for launching with this grant
+	Tasks    uint32   // total over all nodes
 	Nodes    []GrantNode
 	Hidden   bool
-	Attach   bool      // only to look at the output of the step
-	GPUBind  string    // --gpu-bind; "": by GrantNode.PerTask
+	Attach   bool      // permits only attaching to the step's output
+	GPUBind  string    // --gpu-bind; "" binds according to GrantNode.PerTask
 	KillWait uint32    // seconds between SIGTERM and SIGKILL
-	Prolog   string    // the site's program that srun runs before the step; "" for none
-	Epilog   string    // the same after it
-	MPI      string    // where srun has no --mpi; "" for none
+	Prolog   string    // site program that srun runs before the step; "" for none
+	Epilog   string    // site program that srun runs after the step; "" for none
+	MPI      string    // default for --mpi; "" for none
 	Ports    job.Ports // reserved for the step
 }
 
@@ -222,20 +225,20 @@ func (g *Grant) Code(w *wire.Coder) {
 	wire.Struct(w, 16, &g.Ports)
 }
 
-// GrantNode is the part of a step on one node.
+// GrantNode is one node's share of a step.
 type GrantNode struct {
 	Name      string
-	Address   string   // host:port of its daemon
+	Address   string   // host:port of the node's noded
 	Tasks     []uint32 // ranks
 	CPUs      uint32
 	MemoryMB  uint64
 	Devices   []job.DeviceShare
-	PerTask   []job.DeviceShare // how many of them each task gets; empty: all
-	Cores     *bitset.Set       // of the node; nil: those of the job
-	Preferred []string          // host:port pairs of the cluster file, which are tried before Address
+	PerTask   []job.DeviceShare // GRES for each task; empty gives every task all of Devices
+	Cores     *bitset.Set       // cores on the node; nil means the job's cores
+	Preferred []string          // host:port pairs from cluster.toml, tried before Address
 }
 
-// Route is all addresses of the node, separated by commas, the best first.
+// Route returns all of the node's addresses, comma-separated, in order of preference.
 func (n *GrantNode) Route() string {
 	return strings.Join(append(slices.Clip(n.Preferred), n.Address), ",")
 }
@@ -261,7 +264,7 @@ type StepEndRequest struct {
 	ExitCode uint32
 	Signal   uint8
 	Usage    job.Usage
-	Ranges   []job.UseRange // of what its tasks used; Node is the number in the grant
+	Ranges   []job.UseRange // ranges of task usage; Node is an index into Grant.Nodes
 }
 
 // Code implements wire.Message.
@@ -275,7 +278,7 @@ func (r *StepEndRequest) Code(w *wire.Coder) {
 	wire.Slice(w, 7, &r.Ranges)
 }
 
-// Add adds the end of a task, on a node of the grant, to that of its step.
+// Add merges one task's exit status and usage into r. node is an index into Grant.Nodes.
 func (r *StepEndRequest) Add(node uint32, e *TaskExit) {
 	r.Ranges = job.AddTask(r.Ranges, node, e.Task, &e.Usage)
 	u := &e.Usage
@@ -291,74 +294,76 @@ func (r *StepEndRequest) Add(node uint32, e *TaskExit) {
 	r.Signal = max(r.Signal, e.Signal)
 }
 
-// StepStart launches the tasks of a grant.
+// StepStart launches the tasks that a Grant authorizes.
 type StepStart struct {
 	StepReply
 	Programs  []Program
-	Env       []byte // NUL separated NAME=value; the nodes add what differs by task
+	Env       []byte // NUL-separated NAME=value; nodes add the per-task variables
 	Dir       string
 	Umask     uint32
 	Limits    []job.Limit
-	Stdin     string // file pattern that each task's node opens; "": what srun sends
-	Stdout    string // file pattern, "": to srun
-	Stderr    string // file pattern, "": to srun, or where Stdout goes if that is set
-	Append    bool   // keep what output files hold
-	Feed      int32  // rank that gets srun's input, or FeedAll, FeedNone
-	JobName   string // for file patterns
+	Stdin     string // file name pattern, opened on each node; "" reads from srun
+	Stdout    string // file name pattern; "" forwards to srun
+	Stderr    string // file name pattern; "" follows Stdout
+	Append    bool   // append to output files instead of truncating them
+	Feed      int32  // rank that receives srun's input, or StdinAll or StdinNone
+	JobName   string // for file name patterns
 	ArrayJob  job.ID
 	ArrayTask uint32
-	Terminal  bool // task 0 gets a terminal of its own
+	Terminal  bool // run task 0 in a pseudo terminal
 	Rows      uint16
 	Columns   uint16
-	Before    uint32 // tasks of the components before this one of a heterogeneous step
-	All       uint32 // tasks of all components; 0: the step has only one
+	Before    uint32 // tasks in the earlier components of a heterogeneous step
+	All       uint32 // tasks in all components; 0 if the step has only one
 
-	NodesBefore uint32 // nodes of the components before this one
-	AllNodes    uint32 // nodes of all components
-	Leader      job.ID // what the tasks are told as their job's id; 0: its own
+	NodesBefore uint32 // nodes in the earlier components
+	AllNodes    uint32 // nodes in all components
+	Leader      job.ID // job ID shown to the tasks; 0 for the job's own
 
-	CPUBind     string // of --cpu-bind, as SLURM_CPU_BIND has it; "": automatic
-	Dist        string // of --distribution
-	MPI         string // pmi2 or pmix, of --mpi; "": none
-	CPUsPerTask uint32 // 0: one
-	OneThread   bool   // tasks use one thread of each core
+	CPUBind     string // --cpu-bind in SLURM_CPU_BIND syntax; "" for automatic
+	Dist        string // --distribution
+	MPI         string // --mpi: pmi2 or pmix; "" for none
+	CPUsPerTask uint32 // 0 means 1
+	OneThread   bool   // use only one thread of each core
 
-	TaskProlog string // program before each task, as its user; "" for none
-	TaskEpilog string // the same after it
+	TaskProlog string // program run as the user before each task; "" for none
+	TaskEpilog string // program run as the user after each task; "" for none
 
-	// World is the MPI program that the step is a part of; nil: the step is all of it.
+	// World is the MPI program that the step is part of, or nil if the step is the whole program.
 	World *World
 
-	// Resume: the step runs, and its srun comes back to it.
+	// Resume is set when srun reconnects to a step that is already running.
 	Resume *StepResume
 
-	// Stat: only say what the tasks use now. The grant is one to look.
+	// Stat requests only the tasks' current resource usage. The grant is then an attach grant.
 	Stat bool
-	// Width is how many nodes are reached at once, the others through them; 0: as many as are
-	// good, DirectNodes: all.
+	// Fanout is the number of nodes contacted directly; they relay to the others. 0 selects a
+	// suitable default, and DirectNodes contacts all of them.
 	Width uint32
 
 	MemBind string // --mem-bind
 	TaskOptions
 
-	// Known are keys and values in turns that the processes of an MPI program find, which was started by
-	// another (MPI_Comm_spawn).
+	// InitialPairs holds alternating keys and values that are published to the processes of an MPI
+	// program started by MPI_Comm_spawn.
 	Known []string
 }
 
-// TaskOptions say how a node sets up each task of a step.
+// TaskOptions control how a node sets up each task of a step.
 type TaskOptions struct {
-	// ShareDevices: each task can open all devices of the step, not only those that it is bound to.
+	// ShareDevices lets each task open all of the step's devices, not only those it is bound to.
 	ShareDevices bool
-	// RelayStderr: standard error goes to srun even though Stdout names a file.
+	// RelayStderr forwards standard error to srun even though Stdout names a file.
 	RelayStderr bool
-	// Unbuffered: standard output that goes to srun is a pseudo terminal (--unbuffered).
+	// Unbuffered makes standard output a pseudo terminal when it is forwarded to srun
+	// (--unbuffered).
 	Unbuffered bool
-	// WaitForChildren: a task ends with its last descendant; with KillOnBadExit, at once if it fails.
+	// WaitForChildren makes a task last until its last descendant exits. With KillOnBadExit, a
+	// failed task ends immediately instead.
 	WaitForChildren, KillOnBadExit bool
 }
 
-// Who gets srun's standard input.
+// Special values of StepStart.StdinRank.
 const (
 	FeedAll  int32 = -1
 	FeedNone int32 = -2
@@ -408,34 +413,34 @@ func (s *StepStart) Code(w *wire.Coder) {
 	w.Bool(42, &s.KillOnBadExit)
 }
 
-// DirectNodes is a StepStart.Width with which no node is reached through another.
+// DirectNodes is the StepStart.Fanout that disables relaying: every node is contacted directly.
 const DirectNodes = 1<<32 - 1
 
-// ConfirmBytes is how much output srun takes before it tells the nodes what it has.
+// OutputAckBytes is the amount of output that srun receives between acknowledgments to the nodes.
 const ConfirmBytes = 256 << 10
 
-// How many bytes of input srun may send beyond what all tasks have: at first, and when every node has
-// agreed to more (StepInput.Widen).
+// Flow control windows for standard input: how many bytes srun may send beyond those that all
+// tasks have consumed. The wide window applies once every node has agreed to it (StepInput.Widen).
 const (
 	InputWindow     = 256 << 10
 	WideInputWindow = 64 << 20
 )
 
-// GotAll says that a node's last word on a step has come (StepInput.Got).
+// AckAll is the StepInput.Ack that acknowledges a node's final event for a step.
 const GotAll = math.MaxUint64
 
-// StepResume is what srun has of a step when it comes back after a lost connection. To
-// one node only Got and Taken of that node count.
+// StepResume is the progress that srun reports when it reconnects to a step. An individual node
+// reads only Ack and InputConsumed.
 type StepResume struct {
-	Nodes []NodeResume   // by number in the grant
-	Over  []uint32       // tasks whose ends are known
-	End   StepEndRequest // of those, summed up
+	Nodes []NodeResume   // indexed like Grant.Nodes
+	Over  []uint32       // tasks whose exit srun has received
+	End   StepEndRequest // combined exit status and usage of those tasks
 
-	Got   uint64 // number of the last event of this node
-	Taken uint64 // bytes of input that this node has taken
+	Got   uint64 // sequence number of the last event received from this node
+	Taken uint64 // bytes of input that this node has consumed
 }
 
-// NodeResume is what srun has of one node.
+// NodeResume is srun's progress with one node. The fields match those of StepResume and StepEvent.
 type NodeResume struct {
 	Got   uint64
 	Taken uint64
@@ -458,10 +463,11 @@ func (r *NodeResume) Code(w *wire.Coder) {
 	w.Bool(3, &r.Done)
 }
 
-// Program is what some tasks run. With one program, Ranks is empty: all.
+// Program is the command that a set of tasks runs. If the step has a single program, Ranks is
+// empty and all tasks run it.
 type Program struct {
 	Ranks []uint32
-	Args  []string // with the program; %t and %o are replaced where Ranks is set
+	Args  []string // argv; %t and %o are expanded if Ranks is set
 }
 
 // Code implements wire.Message.
@@ -470,26 +476,26 @@ func (p *Program) Code(w *wire.Coder) {
 	wire.Texts(w, 2, &p.Args)
 }
 
-// StepInput is something from srun for the tasks.
+// StepInput is a message from srun to the nodes of a step.
 type StepInput struct {
 	Data    []byte
-	EOF     bool  // after Data
-	Signal  uint8 // for all tasks
+	EOF     bool  // standard input ends after Data
+	Signal  uint8 // signal to send to all tasks
 	Rows    uint16
 	Columns uint16
-	Ends    uint8    // why Signal ends the step: the output says so
-	Meeting *Meeting // of the nodes of an MPI program
-	From    uint64   // how much input came before Data
-	Node    uint32   // with Got: which node is meant
-	Got     uint64   // srun has the events of Node up to this one
-	Leave   bool     // srun is gone for good: the tasks are to end
-	Widen   bool     // input is stalled: srun asks for WideInputWindow
+	Ends    uint8    // why Signal terminates the step; reported in its output
+	Meeting *Meeting // MPI key-value exchange
+	From    uint64   // offset of Data in the input stream
+	Node    uint32   // index of the node that Ack refers to
+	Got     uint64   // srun has received Node's events up to this sequence number
+	Leave   bool     // srun has exited; terminate the tasks
+	Widen   bool     // input is stalled; srun requests WideInputWindow
 }
 
-// Why srun ends a step.
+// Values of StepInput.EndReason.
 const (
-	EndsKilled  = 1 + iota // the user, srun or a lost node
-	EndsFailure            // a task failed, with --kill-on-bad-exit
+	EndsKilled  = 1 + iota // by the user, by srun, or because a node was lost
+	EndsFailure            // a task failed and --kill-on-bad-exit is set
 )
 
 // Code implements wire.Message.
@@ -508,22 +514,22 @@ func (i *StepInput) Code(w *wire.Coder) {
 	w.Bool(12, &i.Widen)
 }
 
-// StepEvent is something from a node for srun. Exactly one part is set.
+// StepEvent is a message from a node to srun. It carries exactly one kind of event.
 type StepEvent struct {
-	Node    uint32 // number in the grant
+	Node    uint32 // index into Grant.Nodes
 	Output  *Output
 	Started *TaskStarted
 	Exit    *TaskExit
-	Taken   uint64   // bytes of input that the tasks of the node have taken, in all
-	Lost    string   // the node does not answer any more, and why; its tasks are lost
-	Done    bool     // nothing more comes from this node
-	Meeting *Meeting // of the nodes of an MPI program
-	Ending  bool     // the step is being ended, by its job or by scancel
+	Taken   uint64   // total bytes of input that the node's tasks have consumed
+	Lost    string   // why the node is unreachable; its tasks are lost
+	Done    bool     // this is the node's last event
+	Meeting *Meeting // MPI key-value exchange
+	Ending  bool     // the step is being terminated with its job or by scancel
 	Use     []TaskUse
-	Notice  string // for the user who looks at the job (scontrol notify)
-	Number  uint64 // counts the events of a node; 0: not one of those
-	Again   bool   // the node was reached anew: input that it has not taken is to come again
-	Widened bool   // the node has room for WideInputWindow
+	Notice  string // message for the job's user (scontrol notify)
+	Number  uint64 // per-node sequence number; 0 for an unsequenced event
+	Again   bool   // the node was reconnected; resend its unconsumed input
+	Widened bool   // the node accepts WideInputWindow
 }
 
 // Code implements wire.Message.
@@ -544,7 +550,7 @@ func (e *StepEvent) Code(w *wire.Coder) {
 	w.Bool(14, &e.Widened)
 }
 
-// TaskUse is what a running task uses now: its processes together.
+// TaskUsage is the current resource usage of a running task, summed over its processes.
 type TaskUse struct {
 	Task  uint32
 	PIDs  []uint32
@@ -558,13 +564,14 @@ func (u *TaskUse) Code(w *wire.Coder) {
 	wire.Struct(w, 3, &u.Usage)
 }
 
-// Output is a piece of what a task wrote.
+// Output is a piece of a task's standard output or standard error.
 type Output struct {
 	Task  uint32
-	Error bool // on its standard error
+	Error bool // Data is from standard error
 	Data  []byte
-	// End is how much the task has written to the stream with this; 0 for what a node has to
-	// say itself. A node's daemon that was started anew sends again what srun may not have.
+	// End is the stream offset just past Data, or 0 for a message from the node itself. A
+	// restarted noded resends output that srun may have missed, so srun uses End to drop
+	// duplicates.
 	End uint64
 	// EOF marks the end of a stream whose last line has no newline. The task's exit may come before it.
 	EOF bool
@@ -579,7 +586,7 @@ func (o *Output) Code(w *wire.Coder) {
 	w.Bool(5, &o.EOF)
 }
 
-// TaskStarted says that a task runs.
+// TaskStarted reports that a task has been launched.
 type TaskStarted struct {
 	Task uint32
 	PID  int32
@@ -591,7 +598,7 @@ func (t *TaskStarted) Code(w *wire.Coder) {
 	wire.Int(w, 2, &t.PID)
 }
 
-// TaskExit is how a task ended. Failure is set if it never ran.
+// TaskExit reports how a task ended. Failure is set if it could not be launched.
 type TaskExit struct {
 	Task    uint32
 	Status  uint32 // exit code

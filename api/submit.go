@@ -5,15 +5,15 @@ import (
 	"muster/job"
 )
 
-// SubmitRequest asks for one batch job, one array, or the components of a
-// heterogeneous job. Script and Environment are sent once for all components.
+// SubmitRequest submits a batch job, a job array, or the components of a heterogeneous job. Script
+// and Environment are shared by all components.
 type SubmitRequest struct {
 	Jobs        []SubmitJob
-	Script      []byte // the script, byte for byte
-	Environment []byte // NUL separated NAME=value
-	TestOnly    bool   // only say when and where it could start
-	Keep        bool   // of job.allocate: the allocation outlives the connection
-	AtOnce      bool   // of job.allocate: who asks does not wait for more than a second (--immediate)
+	Script      []byte // the batch script, unmodified
+	Environment []byte // NUL-separated NAME=value
+	TestOnly    bool   // only estimate when and where the job would start
+	Keep        bool   // MethodAllocate: the allocation outlives the connection
+	AtOnce      bool   // MethodAllocate: the caller waits at most a second (--immediate)
 }
 
 // Code implements wire.Message.
@@ -26,9 +26,8 @@ func (r *SubmitRequest) Code(w *wire.Coder) {
 	w.Bool(6, &r.AtOnce)
 }
 
-// SubmitJob is one component of a submit. Times in it are absolute: the client
-// resolves them in the user's zone. Hashes, owner and priority are worked out
-// by the controller.
+// SubmitJob is one component of a submission. Its times are absolute; the client resolves them in
+// the user's time zone. The controller fills in the hashes, owner and priority.
 type SubmitJob struct {
 	Request     job.Request
 	Array       string // --array as given
@@ -50,12 +49,12 @@ func (j *SubmitJob) Code(w *wire.Coder) {
 	wire.Uint(w, 7, &j.Requeue)
 }
 
-// SubmitReply is the answer. Messages are lines for the user's stderr.
+// SubmitReply is the response to a SubmitRequest. Messages are lines for the user's stderr.
 type SubmitReply struct {
 	Jobs     []job.ID // one for each component
 	Messages []string
 	Cluster  string
-	Test     TestResult // with TestOnly
+	Test     TestResult // set for a TestOnly request
 }
 
 // Code implements wire.Message.
@@ -66,12 +65,12 @@ func (r *SubmitReply) Code(w *wire.Coder) {
 	wire.Struct(w, 4, &r.Test)
 }
 
-// TestResult says where and when a job could start.
+// TestResult is the estimate of where and when a job would start.
 type TestResult struct {
 	Job       job.ID
 	Start     job.Time
 	CPUs      uint32
-	Nodes     string // compressed
+	Nodes     string // hostlist
 	Partition string
 }
 
@@ -84,11 +83,11 @@ func (r *TestResult) Code(w *wire.Coder) {
 	w.String(5, &r.Partition)
 }
 
-// CancelRequest is scancel's: jobs by name, narrowed by the selectors. With no
-// Jobs, the selectors choose among all jobs.
+// CancelRequest cancels or signals jobs for scancel. The other selectors filter Jobs or, if Jobs
+// is empty, all jobs.
 type CancelRequest struct {
 	Jobs         []string // 12, 12_3, 12_[1-3,7], 12+1, 12.0
-	Users        []string // names or uids
+	Users        []string // names or UIDs
 	Names        []string
 	Partitions   []string
 	Accounts     []string
@@ -97,11 +96,11 @@ type CancelRequest struct {
 	WCKeys       []string
 	Nodes        []string
 	States       []job.State // pending, running, suspended
-	Signal       uint8       // 0: end the jobs
-	Batch        bool        // only the batch shell
-	Full         bool        // the batch shell and all steps
-	List         bool        // change nothing, only say which jobs are meant
-	Cron         bool        // jobs of crontabs, too
+	Signal       uint8       // 0 cancels the jobs
+	Batch        bool        // signal only the batch shell
+	Full         bool        // signal the batch shell and all steps
+	List         bool        // only list the matching jobs
+	Cron         bool        // include scrontab jobs
 }
 
 // Code implements wire.Message.
@@ -123,22 +122,22 @@ func (r *CancelRequest) Code(w *wire.Coder) {
 	w.Bool(15, &r.Cron)
 }
 
-// CancelReply says what was done for each job that was meant.
+// CancelReply holds the outcome for each selected job.
 type CancelReply struct{ Jobs []CancelResult }
 
 // Code implements wire.Message.
 func (r *CancelReply) Code(w *wire.Coder) { wire.Slice(w, 1, &r.Jobs) }
 
-// CancelResult is one job that was meant. Failure is Slurm's text, "" if it was
-// cancelled or signalled.
+// CancelResult is the outcome for one selected job. Failure is Slurm's error text, or "" if the
+// job was canceled or signaled.
 type CancelResult struct {
-	Job       string // as scancel names it: 12, 12_3, 12_[1-3]
+	Job       string // as scancel prints it: 12, 12_3, 12_[1-3]
 	Name      string
 	Partition string
 	Failure   string
-	Finished  bool // it had ended already
-	Known     bool // there is such a job
-	Step      bool // a step of it is meant
+	Finished  bool // the job had already ended
+	Known     bool // the job exists
+	Step      bool // the target is a step of the job
 }
 
 // Code implements wire.Message.
@@ -152,9 +151,9 @@ func (r *CancelResult) Code(w *wire.Coder) {
 	w.Bool(7, &r.Step)
 }
 
-// UpdateRequest is scontrol's update, create and delete of a job, node,
-// partition or reservation: the words as typed. Times in it are absolute: the
-// client has replaced them by seconds since the epoch.
+// UpdateRequest is an scontrol update, create or delete command for a job, node, partition or
+// reservation. Pairs holds the arguments as typed, except that the client has converted times to
+// Unix seconds.
 type UpdateRequest struct {
 	Action string // update, create, delete
 	Pairs  []Pair
@@ -166,7 +165,7 @@ func (r *UpdateRequest) Code(w *wire.Coder) {
 	wire.Slice(w, 2, &r.Pairs)
 }
 
-// Pair is one Name=Value. Op is "", "+" or "-" for =, += and -=.
+// Pair is one Name=Value argument. Op is "", "+" or "-" for =, += and -=.
 type Pair struct{ Name, Op, Value string }
 
 // Code implements wire.Message.
@@ -176,14 +175,14 @@ func (p *Pair) Code(w *wire.Coder) {
 	w.String(3, &p.Value)
 }
 
-// ControlRequest is one of scontrol's verbs on jobs: hold, uhold, release,
-// requeue, requeuehold, suspend, resume, top.
+// ControlRequest applies an scontrol command to jobs: hold, uhold, release, requeue, requeuehold,
+// suspend, resume or top.
 type ControlRequest struct {
 	Verb    string
 	Jobs    []string
 	Special bool   // requeuehold State=SpecialExit
-	Text    string // of notify
-	// Incomplete: requeue and requeuehold pass over jobs that do not run.
+	Text    string // message for notify
+	// Incomplete makes requeue and requeuehold skip jobs that are not running.
 	Incomplete bool
 }
 
@@ -196,7 +195,7 @@ func (r *ControlRequest) Code(w *wire.Coder) {
 	w.Bool(5, &r.Incomplete)
 }
 
-// ChangeReply says what became of a change. Without Failures all went well.
+// ChangeReply is the outcome of a write. The write fully succeeded if Failures is empty.
 type ChangeReply struct {
 	Failures []Failure
 	Output   string // a line for stdout
@@ -208,12 +207,12 @@ func (r *ChangeReply) Code(w *wire.Coder) {
 	w.String(2, &r.Output)
 }
 
-// Failure is one target that was not changed; Text is Slurm's.
+// Failure names a target that could not be changed, with Slurm's error text.
 type Failure struct {
 	Target, Text string
-	// Listed: the target is of an array, whose tasks Slurm answers for one by one.
+	// PerTask marks a target in a job array, for which Slurm reports each task separately.
 	Listed bool
-	// Own: scontrol says it as an error of its own, since the request made no sense.
+	// UsageError marks a nonsensical request, which scontrol reports as its own error.
 	Own bool
 }
 
@@ -225,13 +224,13 @@ func (f *Failure) Code(w *wire.Coder) {
 	w.Bool(4, &f.Own)
 }
 
-// WaitRequest waits for the end of a job, an array or a heterogeneous job, or,
-// with Start, until it runs or has ended; with Steps, until none of its steps runs.
+// WaitRequest blocks until a job, array or heterogeneous job ends. With Start it returns as soon
+// as the job is running or has ended; with Steps, once none of its steps is running.
 type WaitRequest struct {
 	Job     job.ID
 	Start   bool
 	Steps   bool
-	Notices bool // answer also with texts for who looks at the job, as they come
+	Notices bool // also stream messages for the job's user as they arrive
 }
 
 // Code implements wire.Message.
@@ -242,14 +241,14 @@ func (r *WaitRequest) Code(w *wire.Coder) {
 	w.Bool(4, &r.Steps)
 }
 
-// WaitReply is the highest exit code of all tasks; Signal is set if the script
-// was killed.
+// WaitReply holds the highest exit code of all tasks. Signal is set if the script was killed.
 type WaitReply struct {
 	Exit   uint32
 	Signal uint8
-	Known  bool // false: no such job
+	Known  bool // false if there is no such job
 	State  job.State
-	// Notice is a text for the user who looks at the job. A reply with one is not the last.
+	// Notice is a message for the job's user. A reply that carries one is followed by another
+	// reply.
 	Notice string
 }
 

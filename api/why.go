@@ -5,24 +5,23 @@ import (
 	"muster/job"
 )
 
-// WhyRequest asks what holds a waiting job (muster why).
+// WhyRequest asks why a job is pending (muster why).
 type WhyRequest struct{ Job JobRef }
 
 // Code implements wire.Message.
 func (r *WhyRequest) Code(w *wire.Coder) { wire.Struct(w, 1, &r.Job) }
 
-// WhyReply is all that the planner can say of a job. Times are 0 where there is
-// none.
+// WhyReply is the scheduler's explanation for a pending job. Unknown times are 0.
 type WhyReply struct {
-	Job     string // as squeue names it
+	Job     string // job ID as squeue prints it
 	State   job.State
-	Reasons []WhyReason // the binding one first
-	Ahead   uint32      // jobs before it in order
+	Reasons []WhyReason // the decisive reason comes first
+	Ahead   uint32      // number of jobs ahead in the queue
 	Planned job.Time
-	Nodes   string      // where it is planned, as a host list
-	Before  []WhyBefore // jobs ahead that take nodes it could use
-	Sooner  []WhyChange // changes with each of which it would start sooner
-	Zone    string      // time zone of the cluster, IANA name
+	Nodes   string      // hostlist of the planned nodes
+	Before  []WhyBefore // jobs ahead that take nodes this job could use
+	Sooner  []WhyChange // changes that would each let the job start sooner
+	Zone    string      // the cluster's IANA time zone
 }
 
 // Code implements wire.Message.
@@ -38,7 +37,7 @@ func (r *WhyReply) Code(w *wire.Coder) {
 	w.String(9, &r.Zone)
 }
 
-// WhyReason is one constraint that holds the job.
+// WhyReason is one constraint that keeps a job pending.
 type WhyReason struct {
 	Reason job.Reason
 	Detail string
@@ -50,7 +49,7 @@ func (r *WhyReason) Code(w *wire.Coder) {
 	w.String(2, &r.Detail)
 }
 
-// WhyBefore is a job that comes first on some of the nodes.
+// WhyBlocker is a job that is scheduled first on some of the nodes that the pending job could use.
 type WhyBefore struct {
 	Job   job.ID
 	Start job.Time
@@ -64,7 +63,7 @@ func (b *WhyBefore) Code(w *wire.Coder) {
 	wire.Uint(w, 3, &b.Nodes)
 }
 
-// WhyChange is a change of the request and when the job would start with it.
+// WhySuggestion is a change to a job's request and the start time that it would give.
 type WhyChange struct {
 	What  string
 	Start job.Time

@@ -121,7 +121,7 @@ func TestJoining(t *testing.T) {
 		{"another name", cs.token(leader.cfg.Name, many), "n3", "not for"},
 		{"no node of the cluster", cs.token(leader.cfg.Name, api.TokenRequest{Role: "compute", Names: "n9"}), "n9", "names no node"},
 		{"another subnet", cs.token(leader.cfg.Name, elsewhere), "n1", "not for hosts at 127.0.0.1"},
-		{"another cluster's authority", &stranger, "n1", "no controller of the cluster"},
+		{"another cluster's authority", &stranger, "n1", "not a controller of the cluster"},
 	} {
 		if _, err := cs.joined(c.token, follower, c.name); err == nil || !strings.Contains(err.Error(), c.why) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.why)

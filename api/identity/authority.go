@@ -17,30 +17,29 @@ import (
 	"time"
 )
 
-// Validity of what an authority makes. A daemon gets a new certificate by joining
-// again.
+// Certificate validity periods. A daemon renews its certificate by joining again.
 const (
 	authorityYears = 30
 	daemonYears    = 10
-	clockSkew      = time.Hour // a host may lag this far behind and still accept
+	clockSkew      = time.Hour // backdating of certificates, for hosts whose clock is behind
 )
 
-// Authority signs the certificates of one cluster.
+// Authority is a cluster's certificate authority (CA).
 type Authority struct {
 	cluster string
 	cert    *x509.Certificate
 	key     *ecdsa.PrivateKey
 }
 
-// NewAuthority makes the authority of a new cluster. The name has letters,
-// digits, '.', '_' and '-'.
+// NewAuthority creates the CA of a new cluster. The cluster name may contain letters, digits, '.',
+// '_' and '-'.
 func NewAuthority(cluster string, now time.Time) (*Authority, error) {
-	if err := (Peer{Cluster: cluster, Role: Controller, Name: "x"}).check(); err != nil {
+	if err := (Peer{Cluster: cluster, Role: Controller, Name: "x"}).validate(); err != nil {
 		return nil, err
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("key of the authority: %w", err)
+		return nil, fmt.Errorf("generate CA key: %w", err)
 	}
 	template, err := newTemplate(pkix.Name{Organization: []string{cluster}, CommonName: cluster + " authority"}, now, authorityYears)
 	if err != nil {
@@ -52,15 +51,15 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("certificate of the authority: %w", err)
+		return nil, fmt.Errorf("create CA certificate: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	return &Authority{cluster: cluster, cert: cert, key: key}, err
 }
 
-// LoadAuthority reads ca.pem and ca-key.pem of a directory.
+// LoadAuthority reads a CA from ca.pem and ca-key.pem in dir.
 func LoadAuthority(dir string) (*Authority, error) {
-	if err := private(filepath.Join(dir, fileCAKey)); err != nil {
+	if err := checkKeyPermissions(filepath.Join(dir, fileCAKey)); err != nil {
 		return nil, err
 	}
 	der, err := readPEM(filepath.Join(dir, fileCA), "CERTIFICATE")
@@ -80,15 +79,15 @@ func LoadAuthority(dir string) (*Authority, error) {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, fileCAKey), err)
 	}
 	if !key.PublicKey.Equal(cert.PublicKey) || len(cert.Subject.Organization) != 1 {
-		return nil, fmt.Errorf("%s: key and certificate of the authority do not belong together", dir)
+		return nil, fmt.Errorf("%s: CA key does not match the CA certificate", dir)
 	}
 	return &Authority{cluster: cert.Subject.Organization[0], cert: cert, key: key}, nil
 }
 
-// Cluster is the name of the cluster.
+// Cluster returns the cluster's name.
 func (a *Authority) Cluster() string { return a.cluster }
 
-// Save writes ca.pem and ca-key.pem into a directory of a controller.
+// Save writes ca.pem and ca-key.pem to dir. Only controllers should hold these files together.
 func (a *Authority) Save(dir string) error {
 	der, err := x509.MarshalECPrivateKey(a.key)
 	if err != nil {
@@ -99,8 +98,8 @@ func (a *Authority) Save(dir string) error {
 		writePEM(filepath.Join(dir, fileCAKey), "EC PRIVATE KEY", der, 0o600))
 }
 
-// Issue makes a key and a certificate for a daemon and writes ca.pem, cert.pem
-// and key.pem into dir, which it makes if need be.
+// Issue generates a key and certificate for a daemon and writes ca.pem, cert.pem and key.pem to
+// dir, creating dir if necessary.
 func (a *Authority) Issue(dir string, role Role, name string, now time.Time) error {
 	key, request, err := NewRequest()
 	if err != nil {
@@ -113,32 +112,32 @@ func (a *Authority) Issue(dir string, role Role, name string, now time.Time) err
 	return Write(dir, a.cert.Raw, cert, key)
 }
 
-// NewRequest makes a key and the request to certify it (PKCS #10, DER). Whom the
-// certificate is for is not in it: that is the authority's to say.
+// NewCertificateRequest generates a private key and a certificate request for it (PKCS #10, DER).
+// The request has no subject; the CA assigns the role and name.
 func NewRequest() (*ecdsa.PrivateKey, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("key of a daemon: %w", err)
+		return nil, nil, fmt.Errorf("generate daemon key: %w", err)
 	}
 	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	return key, request, err
 }
 
-// Certify makes the certificate (DER) of a daemon whose key is in a request.
+// Certify returns a DER certificate for the key in request, with the given role and name.
 func (a *Authority) Certify(request []byte, role Role, name string, now time.Time) ([]byte, error) {
 	peer := Peer{Cluster: a.cluster, Role: role, Name: name}
-	if err := peer.check(); err != nil {
+	if err := peer.validate(); err != nil {
 		return nil, err
 	}
 	csr, err := x509.ParseCertificateRequest(request)
 	if err != nil {
-		return nil, fmt.Errorf("request of %s: %w", peer, err)
+		return nil, fmt.Errorf("parse certificate request from %s: %w", peer, err)
 	}
 	if err := csr.CheckSignature(); err != nil {
-		return nil, fmt.Errorf("request of %s: it does not hold the key that it names: %w", peer, err)
+		return nil, fmt.Errorf("certificate request from %s has an invalid signature: %w", peer, err)
 	}
 	if key, ok := csr.PublicKey.(*ecdsa.PublicKey); !ok || key.Curve != elliptic.P256() {
-		return nil, fmt.Errorf("request of %s: want a key of the curve P-256", peer)
+		return nil, fmt.Errorf("certificate request from %s: want an ECDSA P-256 key", peer)
 	}
 	subject := pkix.Name{Organization: []string{a.cluster}, OrganizationalUnit: []string{string(role)}, CommonName: name,
 		SerialNumber: strconv.FormatInt(now.UnixMilli(), 10)}
@@ -154,16 +153,16 @@ func (a *Authority) Certify(request []byte, role Role, name string, now time.Tim
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, a.cert, csr.PublicKey, a.key)
 	if err != nil {
-		return nil, fmt.Errorf("certificate of %s: %w", peer, err)
+		return nil, fmt.Errorf("create certificate for %s: %w", peer, err)
 	}
 	return cert, nil
 }
 
-// Certificate is the authority's own certificate (DER).
+// Certificate returns the CA certificate in DER form.
 func (a *Authority) Certificate() []byte { return a.cert.Raw }
 
-// IssuedAt is when a certificate was made, in milliseconds since 1970: what
-// revocation goes by. It is 0 for one that does not say.
+// IssuedAt returns when a certificate was issued, in Unix milliseconds, or 0 if the certificate
+// does not record it. Revocations are compared against this time.
 func IssuedAt(c *x509.Certificate) int64 {
 	ms, err := strconv.ParseInt(c.Subject.SerialNumber, 10, 64)
 	if err != nil {
@@ -172,15 +171,15 @@ func IssuedAt(c *x509.Certificate) int64 {
 	return ms
 }
 
-// Write puts the files of a daemon's certificate into dir, which it makes if need
-// be. Each is written aside and renamed, the certificate last, so that a daemon that
-// starts meanwhile finds the old ones or the new ones, or says what does not fit.
+// Write stores a daemon's CA certificate, certificate and key in dir, creating dir if necessary.
+// Each file is replaced atomically and the certificate last, so a daemon that starts concurrently
+// sees the old set or the new set, or reports a mismatch.
 func Write(dir string, authority, cert []byte, key *ecdsa.PrivateKey) error {
 	der, err := x509.MarshalECPrivateKey(key)
 	if err != nil {
 		return err
 	}
-	// A controller that is not root has to pass through the directories above.
+	// A controller that does not run as root must be able to traverse the parent directories.
 	if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Clean(dir)), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
@@ -193,7 +192,7 @@ func Write(dir string, authority, cert []byte, key *ecdsa.PrivateKey) error {
 func newTemplate(subject pkix.Name, now time.Time, years int) (*x509.Certificate, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
-		return nil, fmt.Errorf("serial number: %w", err)
+		return nil, fmt.Errorf("generate serial number: %w", err)
 	}
 	return &x509.Certificate{
 		SerialNumber: serial, Subject: subject,
@@ -205,7 +204,7 @@ func writePEM(path, kind string, der []byte, mode os.FileMode) error {
 	return writeFile(path, mode, func(f *os.File) error { return pem.Encode(f, &pem.Block{Type: kind, Bytes: der}) })
 }
 
-// writeFile writes a file aside and renames it.
+// writeFile replaces path atomically by writing a temporary file and renaming it.
 func writeFile(path string, mode os.FileMode, write func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
@@ -228,7 +227,7 @@ func readPEM(path, kind string) ([]byte, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != kind {
-		return nil, fmt.Errorf("%s: no %s in it", path, kind)
+		return nil, fmt.Errorf("%s contains no %s block", path, kind)
 	}
 	return block.Bytes, nil
 }

@@ -1,6 +1,9 @@
-// Package identity says who is at the other end between daemons: certificates
-// with a role and a name, signed by the cluster's own authority, and the TLS
-// configurations that check them.
+// Package identity authenticates Muster's daemons to each other.
+//
+// Each cluster has its own certificate Authority. It issues every daemon a certificate that names
+// a Peer: a cluster, a Role and a name. An Identity holds a daemon's own certificate, builds the
+// TLS configurations that verify peers, tracks revocations, and signs and verifies messages and
+// user tokens. A new host obtains its first certificate with a join Token.
 package identity
 
 import (
@@ -17,36 +20,36 @@ import (
 	"sync/atomic"
 )
 
-// Role is what a daemon may be for others.
+// Role determines what other daemons trust a daemon to do.
 type Role string
 
-// The roles.
+// Daemon roles.
 const (
 	Controller Role = "controller" // votes, signs, and may forward any call
-	Compute    Role = "compute"    // runs jobs; its word counts for itself only
-	Login      Role = "login"      // forwards the calls of its users
-	Remote     Role = "remote"     // forwards calls that carry a user's token, and no others
+	Compute    Role = "compute"    // runs jobs; trusted only about itself
+	Login      Role = "login"      // forwards its users' calls
+	Remote     Role = "remote"     // forwards only calls that carry a user token
 )
 
-// Peer is who a certificate speaks for.
+// Peer is the daemon that a certificate identifies.
 type Peer struct {
 	Cluster string
 	Role    Role
 	Name    string
 }
 
-// String is the form that stands in the certificate.
+// String returns the URI that appears in the certificate: muster://CLUSTER/ROLE/NAME.
 func (p Peer) String() string { return p.uri().String() }
 
 func (p Peer) uri() *url.URL {
 	return &url.URL{Scheme: "muster", Host: p.Cluster, Path: "/" + string(p.Role) + "/" + p.Name}
 }
 
-// check refuses what could not be told apart again from its written form.
-func (p Peer) check() error {
-	for what, s := range map[string]string{"cluster": p.Cluster, "name": p.Name} {
-		if s == "" || len(s) > 255 || strings.ContainsFunc(s, notInNames) {
-			return fmt.Errorf("%s %q: want 1 to 255 letters, digits, '.', '_' or '-'", what, s)
+// validate rejects unknown roles and names that could not be parsed back from the URI.
+func (p Peer) validate() error {
+	for field, s := range map[string]string{"cluster": p.Cluster, "name": p.Name} {
+		if s == "" || len(s) > 255 || strings.ContainsFunc(s, isInvalidNameRune) {
+			return fmt.Errorf("%s %q: want 1 to 255 letters, digits, '.', '_' or '-'", field, s)
 		}
 	}
 	if !slices.Contains([]Role{Controller, Compute, Login, Remote}, p.Role) {
@@ -55,133 +58,137 @@ func (p Peer) check() error {
 	return nil
 }
 
-func notInNames(r rune) bool {
-	letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-	return !letter && r != '.' && r != '_' && r != '-'
+func isInvalidNameRune(r rune) bool {
+	isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+	isDigit := r >= '0' && r <= '9'
+	return !isLetter && !isDigit && !strings.ContainsRune("._-", r)
 }
 
-// ErrRefused is wrapped by every error about the certificate of the other end.
+// ErrRefused is wrapped by every error that rejects a peer's certificate.
 var ErrRefused = errors.New("peer refused")
 
-// PeerOf reads who a certificate speaks for.
+// PeerFromCertificate returns the peer that c identifies. It does not verify c.
 func PeerOf(c *x509.Certificate) (Peer, error) {
 	if len(c.URIs) != 1 || c.URIs[0].Scheme != "muster" {
-		return Peer{}, fmt.Errorf("%w: its certificate (%s) names no role in a Muster cluster", ErrRefused, c.Subject)
+		return Peer{}, fmt.Errorf("%w: certificate (%s) has no Muster cluster role", ErrRefused, c.Subject)
 	}
 	u := c.URIs[0]
 	role, name, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 	p := Peer{Cluster: u.Host, Role: Role(role), Name: name}
-	if err := p.check(); err != nil {
-		return Peer{}, fmt.Errorf("%w: its certificate says %s: %v", ErrRefused, u, err)
+	if err := p.validate(); err != nil {
+		return Peer{}, fmt.Errorf("%w: certificate has invalid identity %s: %v", ErrRefused, u, err)
 	}
 	return p, nil
 }
 
-// The files of a certificate directory.
+// File names in a certificate directory.
 const (
-	fileCA    = "ca.pem"     // the authority's certificate
-	fileCAKey = "ca-key.pem" // its key, on controllers only
+	fileCA    = "ca.pem"     // CA certificate
+	fileCAKey = "ca-key.pem" // CA private key; on controllers only
 	fileCert  = "cert.pem"   // the daemon's certificate
-	fileKey   = "key.pem"    // its key
+	fileKey   = "key.pem"    // the daemon's private key
 )
 
-// Identity is a daemon's own certificate with the authority it trusts.
+// Identity holds a daemon's certificate and private key and the CA that it trusts. The embedded
+// Peer is the daemon itself.
 type Identity struct {
 	Peer
-	pair      tls.Certificate
-	pool      *x509.CertPool
-	authority []byte // its certificate, DER
-	revoked   atomic.Pointer[func(Peer, int64) bool]
-	told      revocations // that a controller told this host
-	signed    atomic.Pointer[signer]
+	pair        tls.Certificate
+	pool        *x509.CertPool
+	authority   []byte // CA certificate, DER
+	isRevoked   atomic.Pointer[func(Peer, int64) bool]
+	revocations revocations // received from controllers
+	lastSigner  atomic.Pointer[cachedSigner]
 }
 
-// Load reads ca.pem, cert.pem and key.pem of a directory.
+// Load reads a daemon's identity from ca.pem, cert.pem and key.pem in dir, along with any stored
+// revocations.
 func Load(dir string) (*Identity, error) {
 	ca, err := os.ReadFile(filepath.Join(dir, fileCA))
 	if err != nil {
-		return nil, fmt.Errorf("authority of the cluster: %w", err)
+		return nil, fmt.Errorf("read cluster CA certificate: %w", err)
 	}
-	if err := private(filepath.Join(dir, fileKey)); err != nil {
+	if err := checkKeyPermissions(filepath.Join(dir, fileKey)); err != nil {
 		return nil, err
 	}
 	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, fileCert), filepath.Join(dir, fileKey))
 	if err != nil {
-		return nil, fmt.Errorf("certificate of this daemon in %s: %w", dir, err)
+		return nil, fmt.Errorf("load daemon certificate from %s: %w", dir, err)
 	}
-	id, err := build(ca, pair, dir)
+	id, err := newIdentity(ca, pair, dir)
 	if err != nil {
 		return nil, err
 	}
-	id.told.dir = dir
+	id.revocations.dir = dir
 	list, err := readRevocations(dir)
 	if err != nil {
 		return nil, err
 	}
 	if list != nil {
-		id.refuse(list)
+		id.enforceRevocations(list)
 	}
 	return id, nil
 }
 
-func build(ca []byte, pair tls.Certificate, dir string) (*Identity, error) {
+func newIdentity(ca []byte, pair tls.Certificate, dir string) (*Identity, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(ca) {
-		return nil, fmt.Errorf("%s: no certificate in it", filepath.Join(dir, fileCA))
+		return nil, fmt.Errorf("%s contains no certificate", filepath.Join(dir, fileCA))
 	}
 	peer, err := PeerOf(pair.Leaf)
 	if err != nil {
-		return nil, fmt.Errorf("certificate of this daemon in %s: %w", dir, err)
+		return nil, fmt.Errorf("load daemon certificate from %s: %w", dir, err)
 	}
 	block, _ := pem.Decode(ca)
 	return &Identity{Peer: peer, pair: pair, pool: pool, authority: block.Bytes}, nil
 }
 
-// Revoke has certificates refused of which the function says so, given whom they
-// speak for and when they were made (IssuedAt).
-func (i *Identity) Revoke(revoked func(who Peer, issuedMS int64) bool) { i.revoked.Store(&revoked) }
+// SetRevocationCheck installs the function that reports whether a certificate is revoked, given
+// its peer and its issue time (see IssuedAt).
+func (i *Identity) Revoke(revoked func(peer Peer, issuedMS int64) bool) { i.isRevoked.Store(&revoked) }
 
-// private refuses a key that others on the host can read.
-func private(path string) error {
+// checkKeyPermissions returns an error if the key file is accessible to other users.
+func checkKeyPermissions(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
-		return fmt.Errorf("key: %w", err)
+		return fmt.Errorf("check private key: %w", err)
 	}
 	if info.Mode().Perm()&0o077 != 0 {
-		return fmt.Errorf("key %s may be read by others (mode %04o): set it to 0600", path, info.Mode().Perm())
+		return fmt.Errorf("private key %s is accessible to other users (mode %04o): set its mode to 0600", path, info.Mode().Perm())
 	}
 	return nil
 }
 
-// Server is the configuration of a listener that lets in peers of this cluster
-// with one of the roles. protocols are the ALPN names it speaks.
+// ServerConfig returns the TLS configuration for a listener that accepts peers of this cluster
+// with one of the given roles. protocols lists the supported ALPN names.
 func (i *Identity) Server(protocols []string, roles ...Role) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{i.pair},
-		ClientAuth:             tls.RequireAnyClientCert, // verified below, by our own rules
+		ClientAuth:             tls.RequireAnyClientCert, // verified by VerifyConnection
 		NextProtos:             protocols,
 		VerifyConnection:       i.verifier(x509.ExtKeyUsageClientAuth, roles),
 		SessionTicketsDisabled: true,
 	}
 }
 
-// Client is the configuration for dialling a peer of this cluster with one of the
-// roles. The address that was dialled does not matter, the certificate does:
+// ClientConfig returns the TLS configuration for dialing a peer of this cluster with one of the
+// given roles. The peer is identified by its certificate alone, not by the dialed address, because
 // addresses change and have several forms.
 func (i *Identity) Client(protocols []string, roles ...Role) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		Certificates:       []tls.Certificate{i.pair},
-		InsecureSkipVerify: true, // host names only: the chain is verified below
+		InsecureSkipVerify: true, // skips host name checks; VerifyConnection checks the chain
 		NextProtos:         protocols,
 		VerifyConnection:   i.verifier(x509.ExtKeyUsageServerAuth, roles),
 	}
 }
 
-// ToNode is the configuration for dialling the compute node of a name. Its certificate is one
-// for clients, so that it can never pass as a controller, nor as another node: what users
-// send to their steps is not for root of any node that takes its address.
+// NodeClientConfig returns the TLS configuration for dialing the named compute node. A node has
+// only a client certificate, so it can never pose as a controller. The name is checked too, so
+// that root on a node that takes over another's address cannot read what users send to their
+// steps.
 func (i *Identity) ToNode(protocols []string, name string) *tls.Config {
 	c := i.Client(protocols)
 	compute := i.verifier(x509.ExtKeyUsageClientAuth, []Role{Compute})
@@ -190,61 +197,62 @@ func (i *Identity) ToNode(protocols []string, name string) *tls.Config {
 			return err
 		}
 		if peer, err := StatePeer(s); err != nil || peer.Name != name {
-			return fmt.Errorf("%w: %s is at the address of node %s", ErrRefused, peer, name)
+			return fmt.Errorf("%w: found %s at the address of node %s", ErrRefused, peer, name)
 		}
 		return nil
 	}
 	return c
 }
 
-// verifier checks chain, use, cluster and role of the other end.
-func (i *Identity) verifier(use x509.ExtKeyUsage, roles []Role) func(tls.ConnectionState) error {
+// verifier returns a tls.Config.VerifyConnection callback that applies verifyCertificate to the
+// peer.
+func (i *Identity) verifier(usage x509.ExtKeyUsage, roles []Role) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
-			return fmt.Errorf("%w: it has no certificate", ErrRefused)
+			return fmt.Errorf("%w: no certificate presented", ErrRefused)
 		}
-		return i.check(s.PeerCertificates[0], use, roles)
+		return i.verifyCertificate(s.PeerCertificates[0], usage, roles)
 	}
 }
 
-// check checks chain, use, cluster and role of a certificate.
-func (i *Identity) check(leaf *x509.Certificate, use x509.ExtKeyUsage, roles []Role) error {
-	if err := i.issued(leaf, use); err != nil {
+// verifyCertificate checks a certificate's chain, key usage, cluster, revocation status and role.
+func (i *Identity) verifyCertificate(leaf *x509.Certificate, usage x509.ExtKeyUsage, roles []Role) error {
+	if err := i.verifyChain(leaf, usage); err != nil {
 		return err
 	}
-	return i.may(leaf, roles)
+	return i.authorize(leaf, roles)
 }
 
-// issued checks that the authority has made a certificate, for that use.
-func (i *Identity) issued(leaf *x509.Certificate, use x509.ExtKeyUsage) error {
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: i.pool, KeyUsages: []x509.ExtKeyUsage{use}}); err != nil {
+// verifyChain checks that the cluster's CA issued leaf for the given key usage.
+func (i *Identity) verifyChain(leaf *x509.Certificate, usage x509.ExtKeyUsage) error {
+	if _, err := leaf.Verify(x509.VerifyOptions{Roots: i.pool, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
 		return fmt.Errorf("%w: %v", ErrRefused, err)
 	}
 	return nil
 }
 
-// may checks that a certificate counts now, in this cluster, and is that of a role.
-func (i *Identity) may(leaf *x509.Certificate, roles []Role) error {
+// authorize checks that leaf belongs to this cluster, is not revoked and has one of the roles.
+func (i *Identity) authorize(leaf *x509.Certificate, roles []Role) error {
 	peer, err := PeerOf(leaf)
 	if err != nil {
 		return err
 	}
 	if peer.Cluster != i.Cluster {
-		return fmt.Errorf("%w: %s is of another cluster than %s", ErrRefused, peer, i.Cluster)
+		return fmt.Errorf("%w: %s does not belong to cluster %s", ErrRefused, peer, i.Cluster)
 	}
 	if err := i.Trusts(peer, IssuedAt(leaf)); err != nil {
 		return err
 	}
 	if !slices.Contains(roles, peer.Role) {
-		return fmt.Errorf("%w: %s may not do this, only %v", ErrRefused, peer, roles)
+		return fmt.Errorf("%w: %s has the wrong role, want one of %v", ErrRefused, peer, roles)
 	}
 	return nil
 }
 
-// StatePeer is who is at the other end of a connection whose handshake is done.
+// PeerFromConnection returns the peer of a connection that has completed its handshake.
 func StatePeer(s tls.ConnectionState) (Peer, error) {
 	if len(s.PeerCertificates) == 0 {
-		return Peer{}, fmt.Errorf("%w: it has no certificate", ErrRefused)
+		return Peer{}, fmt.Errorf("%w: no certificate presented", ErrRefused)
 	}
 	return PeerOf(s.PeerCertificates[0])
 }

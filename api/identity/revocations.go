@@ -12,28 +12,28 @@ import (
 	"sync"
 )
 
-// fileRevoked is in a certificate directory: a line for each daemon whose certificates no
-// longer count, with its role, its name and up to when, in milliseconds since 1970. A
-// host needs it from its start on, before a controller has told it anything.
+// fileRevoked is the revocation list in a certificate directory. Each line holds a daemon's role,
+// its name and Revocation.Through. It is stored on disk because a host needs it at startup, before
+// it has heard from a controller.
 const fileRevoked = "revoked"
 
-// Revocation refuses the certificates of a daemon that were made up to a moment.
+// Revocation revokes all certificates issued to one daemon up to a point in time.
 type Revocation struct {
 	Role    Role
 	Name    string
-	Through int64 // IssuedAt of the last that is refused
+	Through int64 // latest revoked IssuedAt, in Unix milliseconds
 }
 
-// revocations are what a host without the state knows.
+// revocations is the revocation list of a host that has no copy of the replicated state.
 type revocations struct {
 	dir  string
 	mu   sync.Mutex
-	list map[string]int64 // through, by role and name
+	list map[string]int64 // Revocation.Through by revocationKey
 }
 
 func revocationKey(role Role, name string) string { return string(role) + " " + name }
 
-// readRevocations reads the file of a directory; there may be none.
+// readRevocations reads the revocation list in dir. It returns nil if there is none.
 func readRevocations(dir string) (map[string]int64, error) {
 	path := filepath.Join(dir, fileRevoked)
 	text, err := os.ReadFile(path)
@@ -49,17 +49,17 @@ func readRevocations(dir string) (map[string]int64, error) {
 		var name string
 		var through int64
 		if _, err := fmt.Sscanf(line, "%s %s %d", &role, &name, &through); err != nil {
-			return nil, fmt.Errorf("%s: %q is no revocation: delete the file, and a controller tells them anew", path, line)
+			return nil, fmt.Errorf("%s: invalid revocation %q: delete the file; a controller will send the list again", path, line)
 		}
 		list[revocationKey(role, name)] = through
 	}
 	return list, nil
 }
 
-// Refuse has certificates refused from now on, in addition to those that are, also after
-// the daemon was started again. An error says that the last is not so.
-func (i *Identity) Refuse(more []Revocation) error {
-	r := &i.told
+// AddRevocations adds to the list of revoked certificates and saves the list so that it survives a
+// restart. If saving fails, it returns an error but the revocations still take effect.
+func (i *Identity) Refuse(added []Revocation) error {
+	r := &i.revocations
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	list := maps.Clone(r.list)
@@ -67,7 +67,7 @@ func (i *Identity) Refuse(more []Revocation) error {
 	if list == nil {
 		list = map[string]int64{}
 	}
-	for _, x := range more {
+	for _, x := range added {
 		key := revocationKey(x.Role, x.Name)
 		if through, known := list[key]; !known || through < x.Through {
 			list[key] = x.Through
@@ -77,7 +77,7 @@ func (i *Identity) Refuse(more []Revocation) error {
 	if !changed {
 		return nil
 	}
-	i.refuse(list)
+	i.enforceRevocations(list)
 	var text strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(list)) {
 		fmt.Fprintf(&text, "%s %d\n", key, list[key])
@@ -88,20 +88,21 @@ func (i *Identity) Refuse(more []Revocation) error {
 	})
 }
 
-// refuse puts a list in force, which must not be changed after.
-func (i *Identity) refuse(list map[string]int64) {
-	i.told.list = list
-	i.Revoke(func(who Peer, issuedMS int64) bool {
-		through, ok := list[revocationKey(who.Role, who.Name)]
+// enforceRevocations makes list the active revocation list. The caller must not modify it
+// afterward.
+func (i *Identity) enforceRevocations(list map[string]int64) {
+	i.revocations.list = list
+	i.Revoke(func(peer Peer, issuedMS int64) bool {
+		through, ok := list[revocationKey(peer.Role, peer.Name)]
 		return ok && issuedMS <= through
 	})
 }
 
-// Trusts tells whether a certificate that was let in before still counts, given whom it
-// speaks for and when it was made (IssuedAt).
-func (i *Identity) Trusts(who Peer, issuedMS int64) error {
-	if revoked := i.revoked.Load(); revoked != nil && (*revoked)(who, issuedMS) {
-		return fmt.Errorf("%w: the certificate of %s is revoked; it has to join again", ErrRefused, who)
+// CheckRevocation returns an error wrapping ErrRefused if the certificate issued to peer at
+// issuedMS (see IssuedAt) has been revoked. Use it to recheck established connections.
+func (i *Identity) Trusts(peer Peer, issuedMS int64) error {
+	if revoked := i.isRevoked.Load(); revoked != nil && (*revoked)(peer, issuedMS) {
+		return fmt.Errorf("%w: the certificate of %s is revoked; the host must join again", ErrRefused, peer)
 	}
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-func TestRevocationsAreKnownAfterAStart(t *testing.T) {
-	a := authority(t, "ours")
+func TestRevocations_SurviveRestart(t *testing.T) {
+	a := newTestAuthority(t, "ours")
 	now := time.Now()
 	dir := filepath.Join(t.TempDir(), "certs")
 	if err := a.Issue(dir, Compute, "n1", now); err != nil {
@@ -34,7 +34,7 @@ func TestRevocationsAreKnownAfterAStart(t *testing.T) {
 		trusted bool
 	}{{Login, "front", 5, false}, {Login, "front", 6, true}, {Compute, "front", 5, true}, {Compute, "n2", 7, false}, {Compute, "n2", 8, true}} {
 		if err := id.Trusts(Peer{Cluster: "ours", Role: c.role, Name: c.name}, c.issued); (err == nil) != c.trusted {
-			t.Errorf("%s %s of %d: %v", c.role, c.name, c.issued, err)
+			t.Errorf("%s %s issued at %d: got %v, want trusted = %t", c.role, c.name, c.issued, err, c.trusted)
 		}
 	}
 }

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// TestSignatures: only what a controller of this cluster signed, as it signed it.
-func TestSignatures(t *testing.T) {
+// Verify accepts only an unmodified message signed by a controller of the same cluster.
+func TestVerify_RejectsForgeries(t *testing.T) {
 	now := time.Now()
-	ours := authority(t, "ours")
-	theirs := authority(t, "theirs")
+	ours := newTestAuthority(t, "ours")
+	theirs := newTestAuthority(t, "theirs")
 	node := issue(t, ours, Compute, "n1", now)
 	controller := issue(t, ours, Controller, "c1", now)
 	message := []byte("step 5.0 may run on n1")
@@ -27,19 +27,19 @@ func TestSignatures(t *testing.T) {
 	}
 	otherSignature, otherCertificate := sign(issue(t, theirs, Controller, "c1", now))
 	nodeSignature, nodeCertificate := sign(node)
-	bent := bytes.Clone(signature)
-	bent[len(bent)-1] ^= 1
+	corrupted := bytes.Clone(signature)
+	corrupted[len(corrupted)-1] ^= 1
 	for name, x := range map[string]struct{ message, signature, certificate []byte }{
-		"another message":     {[]byte("step 5.0 may run on n2"), signature, certificate},
-		"a changed signature": {message, bent, certificate},
-		"no signature":        {message, nil, certificate},
-		"no certificate":      {message, signature, nil},
-		"of a node":           {message, nodeSignature, nodeCertificate},
-		"of another cluster":  {message, otherSignature, otherCertificate},
-		"another's signature": {message, nodeSignature, certificate},
+		"another message":           {[]byte("step 5.0 may run on n2"), signature, certificate},
+		"a changed signature":       {message, corrupted, certificate},
+		"no signature":              {message, nil, certificate},
+		"no certificate":            {message, signature, nil},
+		"signed by a node":          {message, nodeSignature, nodeCertificate},
+		"signed by another cluster": {message, otherSignature, otherCertificate},
+		"mismatched certificate":    {message, nodeSignature, certificate},
 	} {
 		if node.Verify(x.message, x.signature, x.certificate, Controller) == nil {
-			t.Errorf("%s was believed", name)
+			t.Errorf("%s: Verify succeeded, want an error", name)
 		}
 	}
 }

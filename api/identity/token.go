@@ -11,20 +11,20 @@ import (
 	"strings"
 )
 
-// Token is what a host shows to get a certificate of the cluster, and what it knows
-// the cluster by: it has nothing else yet.
+// Token is a join token. A new host presents it to obtain a certificate, and uses it to
+// authenticate the cluster, about which it knows nothing else yet.
 type Token struct {
-	ID        [8]byte  // names the token, and is no secret
-	Secret    [20]byte // only its hash is kept by the cluster
-	Authority [32]byte // Fingerprint of the cluster's authority
+	ID        [8]byte  // public identifier
+	Secret    [20]byte // the cluster stores only its hash
+	Authority [32]byte // fingerprint of the cluster's CA
 }
 
-// tokenHead is how a written token begins.
-const tokenHead = "muster1-"
+// tokenPrefix starts the text form of every join token.
+const tokenPrefix = "muster1-"
 
-var tokenText = base32.StdEncoding.WithPadding(base32.NoPadding)
+var tokenEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
-// NewToken makes a token of the cluster of an identity.
+// NewToken generates a random join token for i's cluster.
 func (i *Identity) NewToken() (*Token, error) {
 	t := new(Token)
 	if _, err := rand.Read(t.ID[:]); err != nil {
@@ -41,39 +41,39 @@ func (i *Identity) NewToken() (*Token, error) {
 	return t, nil
 }
 
-// fingerprint names an authority by its key.
+// fingerprint returns the SHA-256 hash of a CA's public key.
 func fingerprint(ca *x509.Certificate) [32]byte { return sha256.Sum256(ca.RawSubjectPublicKeyInfo) }
 
-// String is the token as people pass it on, 104 characters.
+// String returns the token's 104-character text form.
 func (t *Token) String() string {
-	all := append(append(append([]byte(nil), t.ID[:]...), t.Secret[:]...), t.Authority[:]...)
-	return tokenHead + strings.ToLower(tokenText.EncodeToString(all))
+	raw := append(append(append([]byte(nil), t.ID[:]...), t.Secret[:]...), t.Authority[:]...)
+	return tokenPrefix + strings.ToLower(tokenEncoding.EncodeToString(raw))
 }
 
-var errToken = errors.New("that is no join token: want the whole line that `muster token create` printed, which begins with " + tokenHead)
+var errInvalidToken = errors.New("invalid join token: want the whole line printed by `muster token create`, starting with " + tokenPrefix)
 
-// ParseToken reads what String wrote.
+// ParseToken parses the text form that Token.String returns. Surrounding white space is ignored.
 func ParseToken(text string) (*Token, error) {
-	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenHead)
-	all, err := tokenText.DecodeString(strings.ToUpper(rest))
+	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
+	raw, err := tokenEncoding.DecodeString(strings.ToUpper(rest))
 	t := new(Token)
-	if !ok || err != nil || len(all) != len(t.ID)+len(t.Secret)+len(t.Authority) {
-		return nil, errToken
+	if !ok || err != nil || len(raw) != len(t.ID)+len(t.Secret)+len(t.Authority) {
+		return nil, errInvalidToken
 	}
-	n := copy(t.ID[:], all)
-	n += copy(t.Secret[:], all[n:])
-	copy(t.Authority[:], all[n:])
+	n := copy(t.ID[:], raw)
+	n += copy(t.Secret[:], raw[n:])
+	copy(t.Authority[:], raw[n:])
 	if t.String() != strings.TrimSpace(text) {
-		return nil, errToken // not as String writes it
+		return nil, errInvalidToken // not in canonical form
 	}
 	return t, nil
 }
 
-// HashSecret is what the cluster keeps of a token's secret.
+// HashSecret returns the hash of a token's secret, which is all that the cluster stores.
 func HashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 
-// ToStrangers is the configuration for hosts that have no certificate yet. They are
-// told the authority, and see whether their token names it.
+// JoinServerConfig returns the TLS configuration for serving hosts that have no certificate yet.
+// It includes the CA certificate in the chain so that they can compare it with their token.
 func (i *Identity) ToStrangers(protocol string) *tls.Config {
 	pair := i.pair
 	pair.Certificate = append(append([][]byte(nil), pair.Certificate...), i.authority)
@@ -85,13 +85,12 @@ func (i *Identity) ToStrangers(protocol string) *tls.Config {
 	}
 }
 
-// AsStranger is the configuration for dialling a controller with a token in place of a
-// certificate. authority is filled in with the certificate (DER) of the cluster's
-// authority when the handshake is done.
+// JoinClientConfig returns the TLS configuration for dialing a controller with a join token
+// instead of a certificate. The handshake stores the cluster's DER CA certificate in *authority.
 func (t *Token) AsStranger(protocol string, authority *[]byte) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		InsecureSkipVerify: true, // by the token's fingerprint, below
+		InsecureSkipVerify: true, // VerifyConnection checks the token's fingerprint instead
 		NextProtos:         []string{protocol},
 		VerifyConnection: func(s tls.ConnectionState) error {
 			for _, ca := range s.PeerCertificates[1:] {
@@ -99,15 +98,15 @@ func (t *Token) AsStranger(protocol string, authority *[]byte) *tls.Config {
 					continue
 				}
 				*authority = ca.Raw
-				return controllerOf(ca, s.PeerCertificates[0])
+				return verifyController(ca, s.PeerCertificates[0])
 			}
-			return fmt.Errorf("%w: that is no controller of the cluster that the token is of", ErrRefused)
+			return fmt.Errorf("%w: server is not a controller of the cluster that issued the token", ErrRefused)
 		},
 	}
 }
 
-// controllerOf refuses a certificate that an authority did not make for a controller.
-func controllerOf(ca, leaf *x509.Certificate) error {
+// verifyController checks that ca issued leaf to a controller.
+func verifyController(ca, leaf *x509.Certificate) error {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca)
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}); err != nil {
@@ -118,7 +117,7 @@ func controllerOf(ca, leaf *x509.Certificate) error {
 		return err
 	}
 	if peer.Role != Controller {
-		return fmt.Errorf("%w: %s is no controller", ErrRefused, peer)
+		return fmt.Errorf("%w: %s is not a controller", ErrRefused, peer)
 	}
 	return nil
 }

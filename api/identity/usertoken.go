@@ -11,48 +11,48 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// User is whom a user token stands for: what the name service of the host said where
-// the token was asked for.
+// User is the user that a user token authenticates, as resolved by the name service of the host on
+// which the token was requested.
 type User struct {
 	UID        uint32   `json:"uid"`
 	GID        uint32   `json:"gid"`
-	Name       string   `json:"sun"` // as in Slurm's tokens (jwt.html)
+	Name       string   `json:"sun"` // the claim name in Slurm's tokens (jwt.html)
 	Group      string   `json:"group"`
 	Groups     []uint32 `json:"groups,omitempty"`
 	GroupNames []string `json:"group_names,omitempty"`
 }
 
-// userClaims is what a user token says. IssuedMS is iat, which has seconds, to the
-// millisecond: a revocation holds for what was made before it.
+// userClaims is the payload of a user token. IssuedMS repeats the iat claim with millisecond
+// precision, because a revocation applies to the tokens issued before it.
 type userClaims struct {
 	User
 	IssuedMS int64 `json:"iat_ms"`
 	jwt.RegisteredClaims
 }
 
-// tokenSkew is by how much the clocks of two controllers may differ.
+// tokenSkew is the tolerated clock difference between controllers.
 const tokenSkew = time.Minute
 
-// UserToken makes a JSON Web Token that speaks for a user until it runs out. It is
-// signed with this controller's key, and its certificate goes with it (x5c, RFC 7515),
-// so that every controller can check it and no secret is shared.
-func (i *Identity) UserToken(u User, now time.Time, life time.Duration) (string, error) {
+// IssueUserToken returns a JSON Web Token that authenticates as u for the given lifetime. It is
+// signed with this controller's key and embeds the certificate (x5c, RFC 7515), so any controller
+// can verify it without a shared secret.
+func (i *Identity) UserToken(u User, now time.Time, lifetime time.Duration) (string, error) {
 	t := jwt.NewWithClaims(jwt.SigningMethodES256, userClaims{u, now.UnixMilli(), jwt.RegisteredClaims{
-		Issuer: i.Cluster, IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(life)),
+		Issuer: i.Cluster, IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(lifetime)),
 	}})
 	t.Header["x5c"] = []string{base64.StdEncoding.EncodeToString(i.pair.Leaf.Raw)}
 	text, err := t.SignedString(i.pair.PrivateKey)
 	if err != nil {
-		return "", fmt.Errorf("sign a user token: %w", err)
+		return "", fmt.Errorf("sign user token: %w", err)
 	}
 	return text, nil
 }
 
-// ReadUserToken checks a token that UserToken of some controller of this cluster made,
-// and tells whom it stands for and when it was made, in milliseconds since the epoch.
+// VerifyUserToken verifies a token issued by any controller of this cluster. It returns the
+// token's user and its issue time in Unix milliseconds.
 func (i *Identity) ReadUserToken(text string, now time.Time) (User, int64, error) {
 	var c userClaims
-	_, err := jwt.ParseWithClaims(text, &c, i.signerOf, jwt.WithValidMethods([]string{jwt.SigningMethodES256.Alg()}),
+	_, err := jwt.ParseWithClaims(text, &c, i.tokenSigningKey, jwt.WithValidMethods([]string{jwt.SigningMethodES256.Alg()}),
 		jwt.WithIssuer(i.Cluster), jwt.WithExpirationRequired(), jwt.WithIssuedAt(), jwt.WithLeeway(tokenSkew),
 		jwt.WithTimeFunc(func() time.Time { return now }))
 	if err != nil {
@@ -61,11 +61,11 @@ func (i *Identity) ReadUserToken(text string, now time.Time) (User, int64, error
 	return c.User, c.IssuedMS, nil
 }
 
-// signerOf is the key of the controller that a token says it is from.
-func (i *Identity) signerOf(t *jwt.Token) (any, error) {
+// tokenSigningKey verifies the controller certificate embedded in t and returns its public key.
+func (i *Identity) tokenSigningKey(t *jwt.Token) (any, error) {
 	chain, _ := t.Header["x5c"].([]any)
 	if len(chain) != 1 {
-		return nil, errors.New("it does not name one certificate")
+		return nil, errors.New("x5c header must contain exactly one certificate")
 	}
 	text, _ := chain[0].(string)
 	der, err := base64.StdEncoding.DecodeString(text)
@@ -76,12 +76,12 @@ func (i *Identity) signerOf(t *jwt.Token) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := i.check(leaf, x509.ExtKeyUsageServerAuth, []Role{Controller}); err != nil {
+	if err := i.verifyCertificate(leaf, x509.ExtKeyUsageServerAuth, []Role{Controller}); err != nil {
 		return nil, err
 	}
 	key, ok := leaf.PublicKey.(*ecdsa.PublicKey)
 	if !ok {
-		return nil, errors.New("its certificate has another kind of key")
+		return nil, errors.New("x5c certificate does not have an ECDSA key")
 	}
 	return key, nil
 }

@@ -14,7 +14,7 @@ func FuzzCountFields(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m := new(pb.FromNode)
 		count := countFields(b, m.ProtoReflect().Descriptor())
-		proto.Unmarshal(b, m) // what it has made before an error counts, too
+		proto.Unmarshal(b, m) // elements decoded before an error count too
 		if n := len(m.GetHello().GetRunning()); count < min(n, maxFields) {
 			t.Errorf("%d fields counted, %d elements decoded", count, n)
 		}

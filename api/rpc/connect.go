@@ -9,26 +9,26 @@ import (
 	"time"
 )
 
-// headStart is how long an address may be silent before the next one is tried beside it (RFC 8305).
-const headStart = 250 * time.Millisecond
+// fallbackDelay is how long to wait for one address before also trying the next (RFC 8305).
+const fallbackDelay = 250 * time.Millisecond
 
-// connect opens a TCP connection to a daemon. addrs are its host:port pairs, separated by commas,
-// the best first. The error has that of each.
+// connect opens a TCP connection to a daemon. addrs lists its host:port pairs, comma-separated, in
+// order of preference. If all of them fail, the error joins their errors.
 func connect(ctx context.Context, addrs string) (net.Conn, error) {
-	first, rest, several := strings.Cut(addrs, ",")
+	first, rest, hasFallback := strings.Cut(addrs, ",")
 	var dialer net.Dialer
-	if !several {
+	if !hasFallback {
 		return dialer.DialContext(ctx, "tcp", first)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	alone, giveUp := context.WithTimeout(ctx, headStart)
-	var other net.Conn
-	var otherErr error
-	var others sync.WaitGroup
-	others.Go(func() {
-		<-alone.Done()
-		if other, otherErr = connect(ctx, rest); otherErr == nil {
+	delay, skipDelay := context.WithTimeout(ctx, fallbackDelay)
+	var fallback net.Conn
+	var fallbackErr error
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		<-delay.Done()
+		if fallback, fallbackErr = connect(ctx, rest); fallbackErr == nil {
 			cancel()
 		}
 	})
@@ -36,15 +36,15 @@ func connect(ctx context.Context, addrs string) (net.Conn, error) {
 	if err == nil {
 		cancel()
 	}
-	giveUp()
-	others.Wait()
+	skipDelay()
+	wg.Wait()
 	switch {
-	case err != nil && otherErr != nil:
-		return nil, errors.Join(err, otherErr)
+	case err != nil && fallbackErr != nil:
+		return nil, errors.Join(err, fallbackErr)
 	case err != nil:
-		return other, nil
-	case otherErr == nil:
-		other.Close()
+		return fallback, nil
+	case fallbackErr == nil:
+		fallback.Close()
 	}
 	return conn, nil
 }

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// silentAddress answers nobody: its queue of connections is full.
-func silentAddress(t *testing.T) string {
+// unresponsiveAddress returns an address on which connecting hangs, because its accept queue is
+// full.
+func unresponsiveAddress(t *testing.T) string {
 	l := tcpPort(t)
 	raw, err := l.SyscallConn()
 	if err != nil {
@@ -34,11 +35,11 @@ func tcpPort(t *testing.T) *net.TCPListener {
 	return l
 }
 
-func TestTheFirstAddressThatAnswersIsTaken(t *testing.T) {
+func TestConnect_UsesFirstReachableAddress(t *testing.T) {
 	const refusing = "127.0.0.1:1"
 	best := tcpPort(t).Addr().String()
 	worse := tcpPort(t).Addr().String()
-	for _, list := range [][]string{{best, worse}, {refusing, silentAddress(t), best, worse}} {
+	for _, list := range [][]string{{best, worse}, {refusing, unresponsiveAddress(t), best, worse}} {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		conn, err := connect(ctx, strings.Join(list, ","))
 		cancel()
@@ -48,6 +49,6 @@ func TestTheFirstAddressThatAnswersIsTaken(t *testing.T) {
 		conn.Close()
 	}
 	if _, err := connect(t.Context(), refusing+",127.0.0.2:1"); err == nil || strings.Count(err.Error(), "refused") != 2 {
-		t.Errorf("none answers: %v", err)
+		t.Errorf("all addresses refuse: got %v, want both errors", err)
 	}
 }

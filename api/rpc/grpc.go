@@ -18,89 +18,92 @@ import (
 	"muster/api/identity"
 )
 
-// maxMessage is the longest message between daemons: a client's longest frame
-// with its caller, and room to spare.
-const maxMessage = 2 * api.MaxFrame
+// maxMessageSize is the largest message between daemons. It leaves ample room for a client's
+// largest frame plus its Caller.
+const maxMessageSize = 2 * api.MaxFrame
 
-// A peer that vanished without a word (power, network) is noticed after
-// pingAfter + pingWait; one that was killed resets its connections at once.
+// Keepalive settings. A peer that disappears silently, after a power or network failure, is
+// detected after keepaliveInterval + keepaliveTimeout. A killed process resets its connections at
+// once.
 const (
-	pingAfter = 10 * time.Second
-	pingWait  = 10 * time.Second
+	keepaliveInterval = 10 * time.Second
+	keepaliveTimeout  = 10 * time.Second
 )
 
-// connectTime is how long a client waits for a controller's port, handshake included.
-const connectTime = 3 * time.Second
+// connectTimeout limits connecting to a controller, including the TLS handshake.
+const connectTimeout = 3 * time.Second
 
-// readBuffer is what a server keeps for each connection. A node's messages are short, and
-// thousands of nodes are connected.
-const readBuffer = 4 << 10
+// readBufferSize is a server's read buffer per connection. It is small because node messages are
+// short and thousands of nodes are connected.
+const readBufferSize = 4 << 10
 
-// How much a server takes that nobody has read yet, of a stream and at once on a connection.
-// Without that gRPC lets each stream have up to 16 MiB.
+// Server flow control windows: the unread bytes allowed per stream and per connection. By default,
+// gRPC lets each stream buffer up to 16 MiB.
 const (
 	streamWindow = 128 << 10
 	connWindow   = 1 << 20
 )
 
-// The same of a client, whose answers may be long. With windows that gRPC finds by itself a client
-// would answer each message with a ping: as much work again for both sides where messages are short.
+// Client flow control windows, which are larger because responses can be long. With gRPC's dynamic
+// windows a client answers each message with a ping, which doubles the work of both sides for
+// short messages.
 const (
 	clientStreamWindow = 1 << 20
 	clientConnWindow   = 4 << 20
 )
 
-// streamWorkers are goroutines that serve one call after the other. One of its own for each call
-// has to grow its stack first, by several copies. Streams that last keep theirs.
+// streamWorkers is the number of goroutines reused across calls. A new goroutine per call would
+// first have to grow its stack, copying it several times. A long-lived stream keeps its worker.
 const streamWorkers = 64
 
-// NewServer makes a gRPC server for the connections of a Listener. Handlers ask
-// PeerFrom who calls. A peer whose certificate is revoked while it is connected is refused
-// with the next that it says.
-func NewServer(more ...grpc.ServerOption) *grpc.Server {
+// NewServer returns a gRPC server for connections accepted by a Listener. Handlers get the caller
+// from PeerFromContext. If a connected peer's certificate is revoked, its next message is
+// rejected.
+func NewServer(opts ...grpc.ServerOption) *grpc.Server {
 	return grpc.NewServer(append([]grpc.ServerOption{
-		grpc.Creds(greeted{}),
+		grpc.Creds(listenerCredentials{}),
 		grpc.ForceServerCodecV2(newBoundedCodec()),
-		grpc.MaxRecvMsgSize(maxMessage),
-		grpc.MaxSendMsgSize(maxMessage),
-		grpc.StreamInterceptor(guardStream(newBurdens())),
-		grpc.UnaryInterceptor(guardUnary),
-		grpc.ReadBufferSize(readBuffer),
+		grpc.MaxRecvMsgSize(maxMessageSize),
+		grpc.MaxSendMsgSize(maxMessageSize),
+		grpc.StreamInterceptor(newStreamInterceptor(newQuotaTable())),
+		grpc.UnaryInterceptor(interceptUnary),
+		grpc.ReadBufferSize(readBufferSize),
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.NumStreamWorkers(streamWorkers),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingWait}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingAfter / 2, PermitWithoutStream: true}),
-	}, more...)...)
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveInterval / 2, PermitWithoutStream: true}),
+	}, opts...)...)
 }
 
-// Dial makes a connection to a controller at addr: host:port, or several separated by commas, the
-// best first, as for all that dial here. It returns at once; the
-// connection is made in the background and made again whenever it is lost.
-func Dial(id *identity.Identity, addr string, more ...grpc.DialOption) (*grpc.ClientConn, error) {
-	return dial(id, addr, id.Client([]string{protoGRPC}, identity.Controller), more...)
+// Dial returns a connection to the controller at addr. As everywhere in this package, addr is a
+// host:port pair or a comma-separated list of them in order of preference. Dial does not block; it
+// connects in the background and reconnects whenever the connection is lost.
+func Dial(id *identity.Identity, addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	return dial(id, addr, id.Client([]string{protoGRPC}, identity.Controller), opts...)
 }
 
-func dial(id *identity.Identity, addr string, config *tls.Config, more ...grpc.DialOption) (*grpc.ClientConn, error) {
+func dial(id *identity.Identity, addr string, config *tls.Config, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 	first, _, _ := strings.Cut(addr, ",")
 	return grpc.NewClient("passthrough:///"+url.PathEscape(first), append([]grpc.DialOption{
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return connect(ctx, addr) }),
-		grpc.WithTransportCredentials(watching{credentials.NewTLS(config), id}),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
+		grpc.WithTransportCredentials(revocableCredentials{credentials.NewTLS(config), id}),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageSize), grpc.MaxCallSendMsgSize(maxMessageSize)),
 		grpc.WithStaticStreamWindowSize(clientStreamWindow),
 		grpc.WithStaticConnWindowSize(clientConnWindow),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingWait, PermitWithoutStream: true}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout, PermitWithoutStream: true}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.3, MaxDelay: time.Second},
-			MinConnectTimeout: connectTime,
+			MinConnectTimeout: connectTimeout,
 		}),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithIdleTimeout(0),
-	}, more...)...)
+	}, opts...)...)
 }
 
-// PeerFrom is who made the call that a handler of NewServer's is in.
+// PeerFromContext returns the authenticated caller of a handler that runs in a server from
+// NewServer.
 func PeerFrom(ctx context.Context) (identity.Peer, bool) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -110,55 +113,59 @@ func PeerFrom(ctx context.Context) (identity.Peer, bool) {
 	return info.peer, ok
 }
 
-// WithPeer returns a context in which PeerFrom says who: for tests of handlers.
+// WithPeer returns a context for which PeerFromContext returns who. It is meant for handler tests.
 func WithPeer(ctx context.Context, who identity.Peer) context.Context {
 	return peer.NewContext(ctx, &peer.Peer{AuthInfo: authInfo{peer: who}})
 }
 
+// authInfo is the identity of an accepted connection, as stored in gRPC's peer information.
 type authInfo struct {
 	credentials.CommonAuthInfo
 	peer   identity.Peer
-	issued int64              // identity.IssuedAt of its certificate
-	self   *identity.Identity // who let it in; nil in tests of handlers
+	issued int64              // identity.IssuedAt of the peer's certificate
+	self   *identity.Identity // the server's identity; nil in handler tests
 }
 
 // AuthType implements credentials.AuthInfo.
 func (authInfo) AuthType() string { return "muster" }
 
-// greeted are the credentials of a server whose Listener has already shaken
-// hands: they only read who it was.
-type greeted struct{}
+// listenerCredentials are server credentials for connections whose TLS handshake the Listener has
+// already completed. They only extract the peer's identity.
+type listenerCredentials struct{}
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (greeted) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (listenerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	t, ok := conn.(*tls.Conn)
 	if !ok {
 		return nil, nil, errNoTLS
 	}
-	g, ok := t.NetConn().(*guest)
+	inbound, ok := t.NetConn().(*inboundConn)
 	if !ok {
 		return nil, nil, errNoTLS
 	}
-	who, err := identity.StatePeer(t.ConnectionState())
+	remote, err := identity.StatePeer(t.ConnectionState())
 	if err != nil {
 		return nil, nil, err
 	}
 	common := credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}
-	return conn, authInfo{CommonAuthInfo: common, peer: who, issued: identity.IssuedAt(t.ConnectionState().PeerCertificates[0]), self: g.self}, nil
+	issued := identity.IssuedAt(t.ConnectionState().PeerCertificates[0])
+	return conn, authInfo{CommonAuthInfo: common, peer: remote, issued: issued, self: inbound.self}, nil
 }
 
-// ClientHandshake implements credentials.TransportCredentials; it is not for clients.
-func (greeted) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
+// ClientHandshake implements credentials.TransportCredentials. It always fails, since these
+// credentials are for servers.
+func (listenerCredentials) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errNoTLS
 }
 
 // Info implements credentials.TransportCredentials.
-func (greeted) Info() credentials.ProtocolInfo {
+func (listenerCredentials) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
 // Clone implements credentials.TransportCredentials.
-func (g greeted) Clone() credentials.TransportCredentials { return g }
+func (c listenerCredentials) Clone() credentials.TransportCredentials { return c }
 
-// OverrideServerName implements credentials.TransportCredentials; names do not matter here.
-func (greeted) OverrideServerName(string) error { return nil }
+// OverrideServerName implements credentials.TransportCredentials. It does nothing, since server
+// names are not used.
+func (listenerCredentials) OverrideServerName(string) error { return nil }

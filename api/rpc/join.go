@@ -12,19 +12,21 @@ import (
 	"muster/internal/wire"
 )
 
-// joinTime is how long one controller may take to answer a host that joins.
-const joinTime = 20 * time.Second
+// joinTimeout limits a join attempt with one controller.
+const joinTimeout = 20 * time.Second
 
-// Join asks the controller at addr for a certificate with a token in place of one. ID
-// and Secret of the request are the token's. It returns the certificate (DER) of the
-// authority that the token names, too. A refusal is an *api.Error, or wraps
-// identity.ErrRefused if the other end is no controller of the token's cluster.
-func Join(ctx context.Context, token *identity.Token, addr string, q api.JoinRequest) (*api.JoinReply, []byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinTime)
+// Join requests a certificate from the controller at addr, authenticating with token. It fills in
+// the request's ID and Secret from the token, and returns the reply and the DER certificate of the
+// token's CA.
+//
+// The error is an *api.Error if the controller rejects the request. It wraps identity.ErrRefused
+// if the server is not a controller of the token's cluster.
+func Join(ctx context.Context, token *identity.Token, addr string, req api.JoinRequest) (*api.JoinReply, []byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	q.ID = binary.BigEndian.Uint64(token.ID[:])
-	q.Secret = token.Secret[:]
-	frame, err := api.AppendMessage(nil, api.JoinFrame, &q)
+	req.ID = binary.BigEndian.Uint64(token.ID[:])
+	req.Secret = token.Secret[:]
+	frame, err := api.AppendMessage(nil, api.JoinFrame, &req)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -35,8 +37,8 @@ func Join(ctx context.Context, token *identity.Token, addr string, q api.JoinReq
 		return nil, nil, err
 	}
 	defer conn.Close()
-	end, _ := ctx.Deadline()
-	if err := conn.SetDeadline(end); err != nil {
+	deadline, _ := ctx.Deadline()
+	if err := conn.SetDeadline(deadline); err != nil {
 		return nil, nil, err
 	}
 	if _, err := conn.Write(frame); err != nil {

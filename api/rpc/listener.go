@@ -1,5 +1,10 @@
-// Package rpc carries gRPC and raft between daemons over one TLS port that knows
-// who is at the other end.
+// Package rpc is the transport between Muster's daemons. It multiplexes gRPC, Raft and the join
+// protocol on a single mutually authenticated TLS port.
+//
+// A Listener completes the TLS handshake and routes each connection by its ALPN protocol.
+// NewServer serves the gRPC connections. Dial, DialNode, DialRaft and Join are the client sides.
+// The package also protects a server from its peers: it limits concurrent handshakes, applies
+// per-host quotas, and drops connections whose certificate has been revoked.
 package rpc
 
 import (
@@ -16,43 +21,43 @@ import (
 	"muster/api/identity"
 )
 
-// The protocols of the port, by their ALPN names.
+// ALPN names of the protocols on the port.
 const (
 	protoRaft = "muster-raft" // between controllers only
 	protoGRPC = "h2"
-	protoJoin = "muster-join" // of hosts that have no certificate yet
+	protoJoin = "muster-join" // for hosts that have no certificate yet
 )
 
-// Bounds of the port against hosts that connect and say nothing.
+// Limits that protect against clients that connect and then stay idle.
 const (
-	handshakeTime = 10 * time.Second
-	handshakesMax = 4096
+	handshakeTimeout = 10 * time.Second
+	maxHandshakes    = 4096
 )
 
-// hostConnections is how many connections one host needs at most, with those that are dead and not
-// known to be. Each takes a descriptor, which raft's log needs, too.
-const hostConnections = 128
+// maxHostConnections limits the connections from one host, allowing for dead ones that have not
+// been detected yet. Each uses a file descriptor, and the Raft log needs descriptors too.
+const maxHostConnections = 128
 
-// Listener is the port of a controller: it shakes hands, and hands each
-// connection to raft or to gRPC.
+// Listener is a daemon's TLS port. It completes the handshake of each connection and passes the
+// connection to the Raft, gRPC or join listener.
 type Listener struct {
-	id         *identity.Identity
-	inner      net.Listener
-	config     *tls.Config
-	log        *slog.Logger
-	turns      turns
-	greeting   crowd // in their handshake, by address
-	hosts      crowd // after it, by certificate
-	raft, grpc *side
-	join       *side
-	stop       context.CancelFunc
-	done       sync.WaitGroup
+	id          *identity.Identity
+	inner       net.Listener
+	config      *tls.Config
+	log         *slog.Logger
+	slots       handshakeSlots
+	handshaking connSet // connections in their handshake, by IP address
+	established connSet // established connections, by certificate
+	raft, grpc  *protoListener
+	join        *protoListener
+	stop        context.CancelFunc
+	done        sync.WaitGroup
 }
 
-// Listen opens the port of a controller at addr (host:port).
+// Listen opens a controller's port at addr (host:port).
 func Listen(addr string, id *identity.Identity, log *slog.Logger) (*Listener, error) {
 	if id.Role != identity.Controller {
-		return nil, fmt.Errorf("listen on %s: the certificate is that of %s, want one of a controller", addr, id)
+		return nil, fmt.Errorf("listen on %s: certificate belongs to %s, want a controller certificate", addr, id)
 	}
 	inner, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -60,20 +65,21 @@ func Listen(addr string, id *identity.Identity, log *slog.Logger) (*Listener, er
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Listener{
-		id: id, inner: inner, log: log, stop: stop, turns: newTurns(),
+		id: id, inner: inner, log: log, stop: stop, slots: newHandshakeSlots(),
 		config: id.Server([]string{protoGRPC, protoRaft}, identity.Controller, identity.Compute, identity.Login, identity.Remote),
-		raft:   newSide(ctx, inner.Addr()), grpc: newSide(ctx, inner.Addr()), join: newSide(ctx, inner.Addr()),
+		raft:   newProtoListener(ctx, inner.Addr()), grpc: newProtoListener(ctx, inner.Addr()), join: newProtoListener(ctx, inner.Addr()),
 	}
-	strangers := id.ToStrangers(protoJoin)
+	joinConfig := id.ToStrangers(protoJoin)
 	l.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if slices.Equal(hello.SupportedProtos, []string{protoRaft}) {
-			return nil, nil // there are few, and the lead hangs on them
+			// Raft skips the queue: it has few connections, and leadership depends on them.
+			return nil, nil
 		}
-		if err := hello.Conn.(*guest).enter(hello.Context()); err != nil {
+		if err := hello.Conn.(*inboundConn).acquireSlot(hello.Context()); err != nil {
 			return nil, err
 		}
 		if slices.Equal(hello.SupportedProtos, []string{protoJoin}) {
-			return strangers, nil
+			return joinConfig, nil
 		}
 		return nil, nil
 	}
@@ -81,20 +87,20 @@ func Listen(addr string, id *identity.Identity, log *slog.Logger) (*Listener, er
 	return l, nil
 }
 
-// Addr is the address that the port listens on.
+// Addr returns the address that the port listens on.
 func (l *Listener) Addr() net.Addr { return l.inner.Addr() }
 
-// Raft gives the connections of other controllers' raft.
+// Raft returns the listener for Raft connections from other controllers.
 func (l *Listener) Raft() net.Listener { return l.raft }
 
-// GRPC gives the connections for a server made by NewServer.
+// GRPC returns the listener to pass to a server from NewServer.
 func (l *Listener) GRPC() net.Listener { return l.grpc }
 
-// Join gives the connections of hosts that have no certificate and want one.
+// Join returns the listener for hosts that are requesting their first certificate.
 func (l *Listener) Join() net.Listener { return l.join }
 
-// Close closes the port and waits for the handshakes under way. Connections that
-// were handed on stay with their owners.
+// Close closes the port and waits for handshakes in progress. Connections that were already
+// accepted stay open.
 func (l *Listener) Close() error {
 	l.stop()
 	err := l.inner.Close()
@@ -103,92 +109,93 @@ func (l *Listener) Close() error {
 }
 
 func (l *Listener) accept(ctx context.Context) {
-	slots := make(chan struct{}, handshakesMax)
+	pending := make(chan struct{}, maxHandshakes)
 	for {
 		conn, err := l.inner.Accept()
 		if err != nil {
 			if ctx.Err() != nil {
 				return
 			}
-			l.log.Warn("accept a connection", "err", err)
-			select { // out of descriptors, most likely: do not spin
+			l.log.Warn("failed to accept connection", "err", err)
+			select { // probably out of file descriptors; avoid spinning
 			case <-time.After(50 * time.Millisecond):
 				continue
 			case <-ctx.Done():
 				return
 			}
 		}
-		if len(slots) == cap(slots) {
-			l.greeting.evict(hostConnections)
+		if len(pending) == cap(pending) {
+			l.handshaking.evict(maxHostConnections)
 		}
 		select {
-		case slots <- struct{}{}:
+		case pending <- struct{}{}:
 		case <-ctx.Done():
 			conn.Close()
 			return
 		}
 		l.done.Go(func() {
-			defer func() { <-slots }()
-			l.greet(ctx, conn)
+			defer func() { <-pending }()
+			l.handshake(ctx, conn)
 		})
 	}
 }
 
-// greet shakes hands and hands the connection on.
-func (l *Listener) greet(ctx context.Context, raw net.Conn) {
-	g := &guest{Conn: raw, self: l.id, turns: l.turns, came: time.Now()}
-	conn := tls.Server(g, l.config)
-	within, cancel := context.WithTimeout(ctx, handshakeTime)
+// handshake completes the TLS handshake and routes the connection by its ALPN protocol.
+func (l *Listener) handshake(ctx context.Context, raw net.Conn) {
+	inbound := &inboundConn{Conn: raw, self: l.id, slots: l.slots, acceptedAt: time.Now()}
+	conn := tls.Server(inbound, l.config)
+	handshakeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	address, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
-	shaken, _ := l.greeting.add(address, raw, handshakesMax)
-	err := conn.HandshakeContext(within)
-	shaken()
-	g.leave()
-	if errors.Is(err, errCrowded) {
-		l.log.Debug("connection refused", "from", raw.RemoteAddr().String(), "err", err)
+	untrack, _ := l.handshaking.add(address, raw, maxHandshakes)
+	err := conn.HandshakeContext(handshakeCtx)
+	untrack()
+	inbound.releaseSlot()
+	if errors.Is(err, errOverloaded) {
+		l.log.Debug("rejected connection", "from", raw.RemoteAddr().String(), "err", err)
 		raw.Close()
 		return
 	}
 	if err != nil {
-		l.log.Warn("connection refused", "from", raw.RemoteAddr().String(), "err", err)
+		l.log.Warn("rejected connection", "from", raw.RemoteAddr().String(), "err", err)
 		raw.Close()
 		return
 	}
 	if conn.ConnectionState().NegotiatedProtocol == protoJoin {
-		l.join.hand(ctx, conn)
+		l.join.deliver(ctx, conn)
 		return
 	}
 	peer, err := identity.StatePeer(conn.ConnectionState())
 	if err != nil {
-		l.log.Warn("connection refused", "from", raw.RemoteAddr().String(), "err", err)
+		l.log.Warn("rejected connection", "from", raw.RemoteAddr().String(), "err", err)
 		conn.Close()
 		return
 	}
 	switch proto := conn.ConnectionState().NegotiatedProtocol; {
-	case !l.count(g, peer):
-		l.log.Warn("connection refused: the host has too many", "from", address, "peer", peer.String())
+	case !l.trackConnection(inbound, peer):
+		l.log.Warn("rejected connection: too many connections from this host", "from", address, "peer", peer.String())
 		conn.Close()
 	case proto == protoGRPC:
-		l.grpc.hand(ctx, conn)
+		l.grpc.deliver(ctx, conn)
 	case proto == protoRaft && peer.Role == identity.Controller:
-		l.raft.hand(ctx, &watched{conn, l.id, peer, identity.IssuedAt(conn.ConnectionState().PeerCertificates[0])})
+		l.raft.deliver(ctx, &revocableConn{conn, l.id, peer, identity.IssuedAt(conn.ConnectionState().PeerCertificates[0])})
 	default:
-		l.log.Warn("connection refused", "from", raw.RemoteAddr().String(), "peer", peer.String(), "protocol", proto)
+		l.log.Warn("rejected connection: protocol not allowed", "from", raw.RemoteAddr().String(), "peer", peer.String(), "protocol", proto)
 		conn.Close()
 	}
 }
 
-// count counts a connection until it is closed; false if its host has too many.
-func (l *Listener) count(g *guest, who identity.Peer) (ok bool) {
-	if who.Role == identity.Controller {
+// trackConnection counts c against its host's limit until it is closed. It returns false if the
+// host is already at the limit.
+func (l *Listener) trackConnection(c *inboundConn, peer identity.Peer) (ok bool) {
+	if peer.Role == identity.Controller {
 		return true
 	}
-	g.closed, ok = l.hosts.add(who.String(), g, hostConnections)
+	c.onClose, ok = l.established.add(peer.String(), c, maxHostConnections)
 	return ok
 }
 
-// DialRaft connects to another controller's raft.
+// DialRaft opens a Raft connection to the controller at addr.
 func DialRaft(id *identity.Identity, addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -201,49 +208,50 @@ func DialRaft(id *identity.Identity, addr string, timeout time.Duration) (net.Co
 		raw.Close()
 		return nil, err
 	}
-	return watch(conn, id, conn.ConnectionState())
+	return newRevocableConn(conn, id, conn.ConnectionState())
 }
 
-// side is one of the listeners behind the port.
-type side struct {
+// protoListener is the net.Listener for one of the protocols that share the port.
+type protoListener struct {
 	ctx   context.Context
 	close context.CancelFunc
 	addr  net.Addr
 	conns chan net.Conn
 }
 
-func newSide(ctx context.Context, addr net.Addr) *side {
+func newProtoListener(ctx context.Context, addr net.Addr) *protoListener {
 	ctx, cancel := context.WithCancel(ctx)
-	return &side{ctx: ctx, close: cancel, addr: addr, conns: make(chan net.Conn)}
+	return &protoListener{ctx: ctx, close: cancel, addr: addr, conns: make(chan net.Conn)}
 }
 
-func (s *side) hand(ctx context.Context, conn net.Conn) {
+// deliver passes conn to Accept, or closes it if it is not accepted in time.
+func (p *protoListener) deliver(ctx context.Context, conn net.Conn) {
 	select {
-	case s.conns <- conn:
-	case <-s.ctx.Done():
+	case p.conns <- conn:
+	case <-p.ctx.Done():
 		conn.Close()
-	case <-time.After(handshakeTime): // nobody serves this side
+	case <-time.After(handshakeTimeout): // no server is accepting this protocol
 		conn.Close()
 	}
 }
 
 // Accept implements net.Listener.
-func (s *side) Accept() (net.Conn, error) {
+func (p *protoListener) Accept() (net.Conn, error) {
 	select {
-	case conn := <-s.conns:
+	case conn := <-p.conns:
 		return conn, nil
-	case <-s.ctx.Done():
+	case <-p.ctx.Done():
 		return nil, net.ErrClosed
 	}
 }
 
-// Close implements net.Listener: only this side ends.
-func (s *side) Close() error {
-	s.close()
+// Close implements net.Listener. The port's other protocols stay open.
+func (p *protoListener) Close() error {
+	p.close()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (s *side) Addr() net.Addr { return s.addr }
+func (p *protoListener) Addr() net.Addr { return p.addr }
 
-var errNoTLS = errors.New("rpc: the connection did not come through a Listener")
+var errNoTLS = errors.New("rpc: connection was not accepted by a Listener")

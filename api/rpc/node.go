@@ -11,12 +11,12 @@ import (
 	"muster/api/identity"
 )
 
-// ListenNode opens the port of a node at addr (host:port, port 0 for any free
-// one). Agents of all hosts may connect; what they may do there is not a
-// question of who they are but of the grant that they bring.
+// ListenNode opens a compute node's port at addr (host:port; port 0 picks a free one). The agent
+// of any cluster host may connect. What it may do depends on the step grant that it presents, not
+// on its identity.
 func ListenNode(addr string, id *identity.Identity, log *slog.Logger) (*Listener, error) {
 	if id.Role != identity.Compute {
-		return nil, fmt.Errorf("listen on %s: the certificate is that of %s, want one of a compute node", addr, id)
+		return nil, fmt.Errorf("listen on %s: certificate belongs to %s, want a compute node certificate", addr, id)
 	}
 	inner, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -26,13 +26,13 @@ func ListenNode(addr string, id *identity.Identity, log *slog.Logger) (*Listener
 	l := &Listener{
 		id: id, inner: inner, log: log, stop: stop,
 		config: id.Server([]string{protoGRPC}, identity.Controller, identity.Compute, identity.Login),
-		raft:   newSide(ctx, inner.Addr()), grpc: newSide(ctx, inner.Addr()),
+		raft:   newProtoListener(ctx, inner.Addr()), grpc: newProtoListener(ctx, inner.Addr()),
 	}
 	l.done.Go(func() { l.accept(ctx) })
 	return l, nil
 }
 
-// DialNode makes a connection to the node of a name at addr.
+// DialNode returns a connection to the named compute node at addr.
 func DialNode(id *identity.Identity, name, addr string) (*grpc.ClientConn, error) {
 	return dial(id, addr, id.ToNode([]string{protoGRPC}, name))
 }

@@ -20,7 +20,7 @@ import (
 	"muster/api/pb"
 )
 
-// echo answers each call with the name of who called.
+// echo responds to each call with the caller's identity and then the request body.
 type echo struct {
 	pb.UnimplementedControllerServer
 }
@@ -49,7 +49,7 @@ func issue(t *testing.T, a *identity.Authority, role identity.Role, name string)
 	return id
 }
 
-func authority(t *testing.T) *identity.Authority {
+func newTestAuthority(t *testing.T) *identity.Authority {
 	t.Helper()
 	a, err := identity.NewAuthority("test", time.Now())
 	if err != nil {
@@ -58,21 +58,21 @@ func authority(t *testing.T) *identity.Authority {
 	return a
 }
 
-// serve starts the port of a controller with gRPC behind it.
+// serve starts a controller port with an echo server.
 func serve(t *testing.T, a *identity.Authority) *Listener {
 	t.Helper()
 	return serveWith(t, a, echo{})
 }
 
-// serveWith is serve with other answers.
-func serveWith(t *testing.T, a *identity.Authority, answers pb.ControllerServer) *Listener {
+// serveWith starts a controller port with the given gRPC service.
+func serveWith(t *testing.T, a *identity.Authority, service pb.ControllerServer) *Listener {
 	t.Helper()
 	l, err := Listen("127.0.0.1:0", issue(t, a, identity.Controller, "c1"), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	server := NewServer()
-	pb.RegisterControllerServer(server, answers)
+	pb.RegisterControllerServer(server, service)
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(l.GRPC()) }()
 	t.Cleanup(func() {
@@ -83,7 +83,7 @@ func serveWith(t *testing.T, a *identity.Authority, answers pb.ControllerServer)
 	return l
 }
 
-// call returns all chunks of an answer.
+// call makes one RPC and returns all response chunks.
 func call(id *identity.Identity, addr string, body []byte) ([]string, error) {
 	conn, err := Dial(id, addr)
 	if err != nil {
@@ -106,8 +106,8 @@ func call(id *identity.Identity, addr string, body []byte) ([]string, error) {
 	return chunks, err
 }
 
-func TestGRPCKnowsWhoCalls(t *testing.T) {
-	a := authority(t)
+func TestServer_IdentifiesCaller(t *testing.T) {
+	a := newTestAuthority(t)
 	l := serve(t, a)
 	for _, role := range []identity.Role{identity.Controller, identity.Compute, identity.Login} {
 		big := strings.Repeat("x", 15<<20)
@@ -120,13 +120,13 @@ func TestGRPCKnowsWhoCalls(t *testing.T) {
 			t.Errorf("%s: %d chunks, the first %.60q", role, len(got), got[0])
 		}
 	}
-	if _, err := call(issue(t, authority(t), identity.Controller, "c2"), l.Addr().String(), nil); err == nil {
+	if _, err := call(issue(t, newTestAuthority(t), identity.Controller, "c2"), l.Addr().String(), nil); err == nil {
 		t.Error("another cluster's controller was served")
 	}
 }
 
-func TestRaftIsForControllers(t *testing.T) {
-	a := authority(t)
+func TestListener_RaftRequiresController(t *testing.T) {
+	a := newTestAuthority(t)
 	l := serve(t, a)
 	addr := l.Addr().String()
 	conn, err := DialRaft(issue(t, a, identity.Controller, "c2"), addr, 10*time.Second)
@@ -152,24 +152,24 @@ func TestRaftIsForControllers(t *testing.T) {
 			continue
 		}
 		if n, err := conn.Read(b); err == nil {
-			t.Errorf("%s: raft let it in and said %q", role, b[:n])
+			t.Errorf("%s: Raft accepted the connection and sent %q", role, b[:n])
 		}
 		conn.Close()
 	}
 	if len(l.raft.conns) != 0 {
-		t.Error("a connection that was refused waits for raft")
+		t.Error("rejected connection is queued for Raft")
 	}
 }
 
-func TestStrangersAreRefusedAndTheRestServed(t *testing.T) {
-	a := authority(t)
+func TestListener_RejectsUnauthenticatedClients(t *testing.T) {
+	a := newTestAuthority(t)
 	l := serve(t, a)
 	addr := l.Addr().String()
-	mute, err := net.Dial("tcp", addr) // says nothing, must not hold up the others
+	idle, err := net.Dial("tcp", addr) // an idle client must not block the others
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer mute.Close()
+	defer idle.Close()
 	plain, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -186,18 +186,18 @@ func TestStrangersAreRefusedAndTheRestServed(t *testing.T) {
 		bare.Close()
 	}
 	if _, err := call(issue(t, a, identity.Login, "login"), addr, nil); err != nil {
-		t.Errorf("after strangers: %v", err)
+		t.Errorf("call after unauthenticated clients: %v", err)
 	}
 }
 
-func TestOnlyAControllerListens(t *testing.T) {
-	a := authority(t)
+func TestListen_RequiresControllerCertificate(t *testing.T) {
+	a := newTestAuthority(t)
 	l, err := Listen("127.0.0.1:0", issue(t, a, identity.Compute, "n1"), slog.New(slog.DiscardHandler))
 	if err == nil {
 		l.Close()
-		t.Fatal("a compute node opened the port of a controller")
+		t.Fatal("Listen succeeded with a compute node certificate")
 	}
 	if !strings.Contains(err.Error(), "muster://test/compute/n1") {
-		t.Errorf("%v does not say whose certificate it is", err)
+		t.Errorf("error %v does not name the certificate's owner", err)
 	}
 }

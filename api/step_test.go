@@ -6,7 +6,8 @@ import (
 	"muster/internal/wire"
 )
 
-// FuzzStepMessages: what daemons that run as root read from srun and from the helpers of MPI.
+// FuzzStepMessages fuzzes the messages that daemons running as root decode from srun and the MPI
+// helpers.
 func FuzzStepMessages(f *testing.F) {
 	f.Add(wire.Encode(nil, &StepStart{Resume: &StepResume{Over: []uint32{1}}}))
 	f.Add(wire.Encode(nil, &StepEvent{Exit: &TaskExit{Task: 1}}))

@@ -5,15 +5,16 @@ import (
 	"muster/job"
 )
 
-// MethodUse asks what was used in a period, and what became of the cluster's time.
-const MethodUse = "acct.use" // UseQuery, UseReply: sreport, muster report
+// MethodUsage reports resource usage and cluster utilization for a period.
+const MethodUse = "acct.use" // UsageQuery, UsageReply: sreport, muster report
 
-// UseQuery names the period. It is moved outwards to whole hours of the cluster's zone.
+// UsageQuery selects the reporting period, which is widened to whole hours in the cluster's time
+// zone.
 type UseQuery struct {
 	From, To job.Time
-	Sizes    bool // also what jobs held by their number of CPUs
+	Sizes    bool // also break usage down by the jobs' CPU count
 	Only     UseOnly
-	Reserved bool // reservations have what their jobs held, and the ends that are planned
+	Reserved bool // include the usage and planned end of each reservation
 }
 
 // Code implements wire.Message.
@@ -25,14 +26,14 @@ func (q *UseQuery) Code(w *wire.Coder) {
 	wire.Struct(w, 5, &q.Only)
 }
 
-// UseOnly narrows the jobs that Sizes counts; a list that is empty takes all. Jobs and Nodes take longer:
-// records are read for them.
+// UsageFilter restricts the jobs counted in UsageReply.Sizes. An empty list matches all jobs.
+// Filtering by Jobs or Nodes is slower because it reads individual job records.
 type UseOnly struct {
-	Jobs       []JobRef // by id; arrays and heterogeneous jobs, too
+	Jobs       []JobRef // by ID; arrays and heterogeneous jobs are allowed
 	Partitions []string
 	GIDs       []uint32
 	Nodes      []string
-	Resource   string // what UseSize.Held is of
+	Resource   string // the TRES that UsageBySize.Allocated measures
 }
 
 // Code implements wire.Message.
@@ -44,14 +45,14 @@ func (o *UseOnly) Code(w *wire.Coder) {
 	w.String(5, &o.Resource)
 }
 
-// UseReply is what was used. What lasts counts up to Now.
+// UsageReply holds the usage of a period. Running jobs and open events are counted up to Now.
 type UseReply struct {
 	Now, From, To job.Time
 	Cluster, Zone string
-	Rows          []UseRow   // by account, user, then the rest
-	Parts         []UseParts // by resource
+	Rows          []UseRow   // sorted by account, user, then the other keys
+	Parts         []UseParts // one for each resource
 	Events        []UseEvent
-	Accounts      []UseAccount // the tree as it is now, each after the one above it
+	Accounts      []UseAccount // the current account tree, parents before children
 	Prices        []UsePrice
 	Currency      string
 	Sizes         []UseSize
@@ -75,7 +76,7 @@ func (r *UseReply) Code(w *wire.Coder) {
 	wire.Slice(w, 13, &r.Partitioned)
 }
 
-// UsePartition names a user's association that is for one partition.
+// UsagePartition identifies a user association that is specific to one partition.
 type UsePartition struct{ Account, User, Partition string }
 
 // Code implements wire.Message.
@@ -85,12 +86,12 @@ func (p *UsePartition) Code(w *wire.Coder) {
 	w.String(3, &p.Partition)
 }
 
-// UseSize is what the jobs of one user in an account held that had some number of CPUs.
+// UsageBySize is the usage of one user's jobs with a given CPU count in one account.
 type UseSize struct {
 	Account, User, WCKey string
 	CPUs                 uint32
-	Jobs                 uint64 // that ran in the period, if only for a part of it
-	Held                 uint64 // resource-seconds of UseOnly.Resource
+	Jobs                 uint64 // jobs that ran during any part of the period
+	Held                 uint64 // resource-seconds of UsageFilter.Resource
 }
 
 // Code implements wire.Message.
@@ -103,7 +104,8 @@ func (s *UseSize) Code(w *wire.Coder) {
 	w.Uint64(6, &s.Held)
 }
 
-// UsePrice is what an hour of a resource costs (partition.Price).
+// UsagePrice is the hourly price of a resource, in millionths of the currency unit
+// (partition.Price).
 type UsePrice struct {
 	Resource   string
 	Millionths uint64
@@ -115,10 +117,11 @@ func (p *UsePrice) Code(w *wire.Coder) {
 	w.Uint64(2, &p.Millionths)
 }
 
-// UseRow is what the jobs of one key held and did.
+// UsageRow is the usage of the jobs that share an account, user, partition, QOS, WCKey and
+// reservation.
 type UseRow struct {
 	Account, User, Partition, QOS, WCKey, Reservation string
-	Held                                              []UseAmount // resource-seconds, memory in MB-seconds
+	Held                                              []UseAmount // resource-seconds; memory in MB-seconds
 	Done                                              UseDone
 }
 
@@ -131,7 +134,7 @@ func (r *UseRow) Code(w *wire.Coder) {
 	wire.Struct(w, 8, &r.Done)
 }
 
-// Get is how much was held of a resource.
+// Get returns the allocated resource-seconds of the named resource, or 0.
 func (r *UseRow) Get(resource string) uint64 {
 	for i := range r.Held {
 		if r.Held[i].Name == resource {
@@ -141,7 +144,7 @@ func (r *UseRow) Get(resource string) uint64 {
 	return 0
 }
 
-// UseAmount is a number of resource-seconds.
+// UsageAmount is a number of resource-seconds of one TRES.
 type UseAmount struct {
 	Name    string // cpu, mem, node, billing, gres/NAME, gres/NAME:TYPE, license/NAME
 	Seconds uint64
@@ -153,11 +156,11 @@ func (a *UseAmount) Code(w *wire.Coder) {
 	w.Uint64(2, &a.Seconds)
 }
 
-// UseDone is about the attempts that ended in the period, from their starts on:
-// CPU-seconds and MB-seconds that they held and used, seconds that they waited and ran.
+// UsageTotals sums up the job attempts that ended in the period, over their whole run time:
+// CPU-seconds and MB-seconds allocated and used, and seconds spent pending and running.
 type UseDone struct {
 	Jobs, Failed, Waited, Wall, CPUHeld, CPUUsed, MemHeld, MemUsed uint64
-	// Of Waited, by what held the jobs; the rest is not known.
+	// These split Waited by pending reason. The reason for the remainder is unknown.
 	ForPriority, ForResources, ForUnavailable, ForLimits uint64
 }
 
@@ -173,16 +176,17 @@ func (d *UseDone) Code(w *wire.Coder) {
 	}
 }
 
-// Add takes another one in.
+// Add adds the counters of o to d.
 func (d *UseDone) Add(o *UseDone) {
-	mine := d.fields()
-	theirs := o.fields()
-	for i := range mine {
-		*mine[i] += *theirs[i]
+	dst := d.fields()
+	src := o.fields()
+	for i := range dst {
+		*dst[i] += *src[i]
 	}
 }
 
-// UseParts is what became of one resource's time, in resource-seconds.
+// Utilization splits one resource's time into the categories of sreport cluster utilization, in
+// resource-seconds.
 type UseParts struct {
 	Resource                                                    string
 	Allocated, Down, PlannedDown, Idle, Planned, Reported, Over uint64
@@ -196,14 +200,15 @@ func (p *UseParts) Code(w *wire.Coder) {
 	}
 }
 
-// UseEvent is a stretch in which a node was in one condition or a reservation held.
+// UsageEvent is an interval during which a node was in one state or a reservation was active.
 type UseEvent struct {
 	Kind             string // UP, DOWN, DRAIN, RESERVED
 	Name, Reason, By string
 	From, To         job.Time
-	Has              []UseAmount // counts, not seconds
+	Has              []UseAmount // resource counts, not seconds
 	Nodes            []string
-	Held             []UseAmount // with UseQuery.Reserved: of each that it has, what its jobs held since From
+	// With UsageQuery.Reserved: the usage of each resource by the reservation's jobs since From.
+	Held []UseAmount
 }
 
 // Code implements wire.Message.
@@ -219,7 +224,7 @@ func (e *UseEvent) Code(w *wire.Coder) {
 	wire.Slice(w, 9, &e.Held)
 }
 
-// UseAccount is an account in the tree.
+// UsageAccount is an account and its parent in the account tree.
 type UseAccount struct{ Name, Parent string }
 
 // Code implements wire.Message.

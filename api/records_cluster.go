@@ -6,7 +6,7 @@ import (
 	"muster/job"
 )
 
-// PingReply says which controllers there are, as the answering one sees them.
+// PingReply lists the controllers as seen by the responding one.
 type PingReply struct {
 	Cluster     string
 	Controllers []ControllerRecord
@@ -18,12 +18,12 @@ func (p *PingReply) Code(w *wire.Coder) {
 	wire.Slice(w, 2, &p.Controllers)
 }
 
-// ControllerRecord is one controller.
+// ControllerRecord is the status of one controller.
 type ControllerRecord struct {
 	Name, Address string
 	Leader, Up    bool
 	Votes         bool
-	Index         uint64 // that its state stood at when it was last heard of
+	Index         uint64 // its last known applied Raft index
 }
 
 // Code implements wire.Message.
@@ -36,20 +36,20 @@ func (c *ControllerRecord) Code(w *wire.Coder) {
 	w.Uint64(6, &c.Index)
 }
 
-// ConfigReply is the configuration in force as pairs of Slurm's names and
-// values, in Slurm's order (scontrol show config).
+// ConfigReply is the current configuration for scontrol show config. Pairs uses Slurm's parameter
+// names, values and order.
 type ConfigReply struct {
 	Now     job.Time
 	Cluster string
 	Pairs   []ConfigPair
-	Source  string // the text of the cluster file
+	Source  string // text of cluster.toml
 	Options []SiteOption
 }
 
-// SiteOption is an option of the site's own for sbatch, salloc and srun.
+// SiteOption is a site-defined option of sbatch, salloc and srun.
 type SiteOption struct {
 	Name, Help string
-	Value      bool // it takes one
+	Value      bool // the option takes a value
 }
 
 // Code implements wire.Message.
@@ -68,7 +68,7 @@ func (c *ConfigReply) Code(w *wire.Coder) {
 	wire.Slice(w, 5, &c.Options)
 }
 
-// ConfigPair is one setting.
+// ConfigPair is one configuration parameter and its value.
 type ConfigPair struct{ Key, Value string }
 
 // Code implements wire.Message.
@@ -77,11 +77,11 @@ func (p *ConfigPair) Code(w *wire.Coder) {
 	w.String(2, &p.Value)
 }
 
-// ScriptRequest asks for what a job's submit carried; only its owner and root
-// get it.
+// ScriptRequest requests the script or environment that a job was submitted with. Only the job's
+// owner and root may read them.
 type ScriptRequest struct {
 	Job         JobRef
-	Environment bool // the environment instead of the script
+	Environment bool // return the environment instead of the script
 }
 
 // Code implements wire.Message.
@@ -90,7 +90,7 @@ func (r *ScriptRequest) Code(w *wire.Coder) {
 	w.Bool(2, &r.Environment)
 }
 
-// ScriptReply is the script, or the environment as NUL separated NAME=value.
+// ScriptReply holds a job's script, or its environment as NUL-separated NAME=value entries.
 type ScriptReply struct {
 	ID   job.ID
 	Data []byte
@@ -102,13 +102,13 @@ func (r *ScriptReply) Code(w *wire.Coder) {
 	w.Bytes(2, &r.Data)
 }
 
-// NameQuery asks for reservations or licences; no names are all.
+// NameQuery selects reservations or licenses by name. An empty list selects all.
 type NameQuery struct{ Names []string }
 
 // Code implements wire.Message.
 func (q *NameQuery) Code(w *wire.Coder) { wire.Texts(w, 1, &q.Names) }
 
-// ReservationList is the answer to a query for reservations.
+// ReservationList is the response to MethodReservations.
 type ReservationList struct {
 	Now          job.Time
 	Cluster      string
@@ -122,7 +122,7 @@ func (l *ReservationList) Code(w *wire.Coder) {
 	wire.Slice(w, 3, &l.Reservations)
 }
 
-// ReservationRecord is one reservation.
+// ReservationRecord is the read-only view of a reservation.
 type ReservationRecord struct {
 	Name       string
 	Start, End job.Time
@@ -140,12 +140,12 @@ type ReservationRecord struct {
 	Groups     []string
 	QOS        []string
 	Gres       []gres.Item
-	Parts      []NodeCores // of one that has no whole nodes
+	Parts      []NodeCores // set if the reservation has cores rather than whole nodes
 
-	MaxStartDelay uint32 // seconds; 0: none
+	MaxStartDelay uint32 // seconds; 0 for none
 }
 
-// NodeCores are cores of one node, as a list of numbers.
+// NodeCores lists core numbers on one node.
 type NodeCores struct{ Node, Cores string }
 
 // Code implements wire.Message.
@@ -177,7 +177,7 @@ func (r *ReservationRecord) Code(w *wire.Coder) {
 	wire.Uint(w, 19, &r.MaxStartDelay)
 }
 
-// LicenseList is the answer to a query for licences.
+// LicenseList is the response to MethodLicenses.
 type LicenseList struct {
 	Cluster  string
 	Licenses []LicenseRecord
@@ -189,11 +189,11 @@ func (l *LicenseList) Code(w *wire.Coder) {
 	wire.Slice(w, 2, &l.Licenses)
 }
 
-// LicenseRecord is one kind of licence with what is in use.
+// LicenseRecord holds the total and used counts of one license.
 type LicenseRecord struct {
 	Name        string
 	Total, Used uint32
-	Reserved    uint32 // by reservations that are active
+	Reserved    uint32 // held by active reservations
 }
 
 // Code implements wire.Message.
@@ -204,8 +204,7 @@ func (l *LicenseRecord) Code(w *wire.Coder) {
 	wire.Uint(w, 4, &l.Reserved)
 }
 
-// StatsReply holds the counters of the controller that answers; times in
-// microseconds.
+// StatsReply holds the responding controller's counters for sdiag. Durations are in microseconds.
 type StatsReply struct {
 	Now, Started job.Time
 	Jobs         StatsJobs
@@ -214,7 +213,7 @@ type StatsReply struct {
 	Calls        []StatsCall
 	Threads      int
 	Users        []StatsUser
-	LastCycle    job.Time // when the scheduler last ended a cycle; 0: not yet
+	LastCycle    job.Time // end of the last scheduling cycle; 0 before the first
 }
 
 // Code implements wire.Message.
@@ -230,7 +229,8 @@ func (s *StatsReply) Code(w *wire.Coder) {
 	wire.Int(w, 9, &s.LastCycle)
 }
 
-// StatsJobs counts jobs: since the controller's start, and now.
+// StatsJobs counts job events since the controller started, and the jobs that are currently
+// pending and running.
 type StatsJobs struct {
 	Submitted, Started, Completed, Cancelled, Failed uint64
 	Pending, Running                                 uint64
@@ -247,7 +247,7 @@ func (s *StatsJobs) Code(w *wire.Coder) {
 	w.Uint64(7, &s.Running)
 }
 
-// StatsCycles counts scheduling cycles.
+// StatsCycles holds statistics about scheduling cycles.
 type StatsCycles struct {
 	Count, Last, Max, Sum         uint64
 	QueueLen, LastDepth, DepthSum uint64
@@ -264,7 +264,7 @@ func (s *StatsCycles) Code(w *wire.Coder) {
 	w.Uint64(7, &s.DepthSum)
 }
 
-// StatsCall counts the calls of one method.
+// StatsCall holds the number and total duration of the calls to one RPC method.
 type StatsCall struct {
 	Method     string
 	Count, Sum uint64
@@ -277,11 +277,11 @@ func (s *StatsCall) Code(w *wire.Coder) {
 	w.Uint64(3, &s.Sum)
 }
 
-// StatsUser counts the calls of one user.
+// StatsUser holds the number and total duration of one user's RPCs.
 type StatsUser struct {
 	UID        uint32
 	User       string
-	Count, Sum uint64 // Sum in microseconds
+	Count, Sum uint64 // Sum is in microseconds
 }
 
 // Code implements wire.Message.
@@ -292,5 +292,5 @@ func (s *StatsUser) Code(w *wire.Coder) {
 	w.Uint64(4, &s.Sum)
 }
 
-// SlurmVersion is the version of Slurm whose commands this build speaks like.
+// SlurmVersion is the Slurm release whose commands this build is compatible with.
 const SlurmVersion = "26.05.3"

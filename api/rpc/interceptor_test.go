@@ -14,11 +14,10 @@ import (
 	"muster/api/pb"
 )
 
-// A node that was told that a login host's certificate is revoked lets it in no more,
-// and serves nothing on the connection that it had; nor does a login host speak to a
-// revoked node.
-func TestNodesRefuseRevokedHosts(t *testing.T) {
-	a := authority(t)
+// Once a node knows that a login host's certificate is revoked, it rejects the host's new and
+// existing connections. Likewise, a login host does not talk to a revoked node.
+func TestNode_RejectsRevokedHosts(t *testing.T) {
+	a := newTestAuthority(t)
 	node := issue(t, a, identity.Compute, "n1")
 	login := issue(t, a, identity.Login, "login")
 	l, err := ListenNode("127.0.0.1:0", node, slog.New(slog.DiscardHandler))
@@ -34,7 +33,7 @@ func TestNodesRefuseRevokedHosts(t *testing.T) {
 		l.Close()
 		<-done
 	})
-	ask := func(conn *grpc.ClientConn) error {
+	invoke := func(conn *grpc.ClientConn) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		stream, err := pb.NewControllerClient(conn).Call(ctx, &pb.CallRequest{})
@@ -52,7 +51,7 @@ func TestNodesRefuseRevokedHosts(t *testing.T) {
 		return conn
 	}
 	old := dial(login)
-	if err := ask(old); err != nil {
+	if err := invoke(old); err != nil {
 		t.Fatal(err)
 	}
 	revoke := func(by *identity.Identity, role identity.Role, name string) {
@@ -61,12 +60,12 @@ func TestNodesRefuseRevokedHosts(t *testing.T) {
 		}
 	}
 	revoke(node, identity.Login, "login")
-	if ask(old) == nil || ask(dial(login)) == nil {
-		t.Error("a revoked login host is served")
+	if invoke(old) == nil || invoke(dial(login)) == nil {
+		t.Error("revoked login host was served")
 	}
-	time.Sleep(2 * time.Millisecond) // certificates are told apart by the millisecond
+	time.Sleep(2 * time.Millisecond) // issue times have millisecond resolution
 	again := issue(t, a, identity.Login, "login")
-	if err := ask(dial(again)); err != nil {
+	if err := invoke(dial(again)); err != nil {
 		t.Errorf("with a new certificate: %v", err)
 	}
 	other, err := DialNode(again, "n2", l.Addr().String())
@@ -74,42 +73,43 @@ func TestNodesRefuseRevokedHosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	if ask(other) == nil {
-		t.Error("a login host takes a node for another")
+	if invoke(other) == nil {
+		t.Error("login host accepted node n1 as n2")
 	}
 	revoke(again, identity.Compute, "n1")
-	if ask(dial(again)) == nil {
-		t.Error("a login host speaks to a revoked node")
+	if invoke(dial(again)) == nil {
+		t.Error("login host called a revoked node")
 	}
 }
 
-// What one host has under way is bounded, whoever has its key; the others are served.
-func TestAHostIsBounded(t *testing.T) {
-	b := newBurdens()
+// One host's in-flight requests are limited, even if its key is stolen, and other hosts are still
+// served.
+func TestQuota_LimitsBytesPerHost(t *testing.T) {
+	b := newQuotaTable()
 	n1 := identity.Peer{Role: identity.Compute, Name: "n1"}
 	n2 := identity.Peer{Role: identity.Compute, Name: "n2"}
-	long := &pb.CallRequest{Call: make([]byte, maxMessage-100)}
+	long := &pb.CallRequest{Call: make([]byte, maxMessageSize-100)}
 	call := func(who identity.Peer) (end func(), err error) {
-		h, err := b.enter(who)
+		h, err := b.openStream(who)
 		if err != nil {
 			return nil, err
 		}
-		bytes, err := b.first(t.Context(), who, h, func(m any) error {
+		bytes, err := b.readFirstMessage(t.Context(), who, h, func(m any) error {
 			m.(*pb.CallRequest).Call = long.Call
 			return nil
 		}, &pb.CallRequest{})
-		return func() { b.leave(who, h, bytes) }, err
+		return func() { b.closeStream(who, h, bytes) }, err
 	}
 	var ends []func()
-	for len(ends) < 2*hostBytes/maxMessage {
+	for len(ends) < 2*maxHostBytes/maxMessageSize {
 		end, err := call(n1)
 		ends = append(ends, end)
 		if err != nil {
 			break
 		}
 	}
-	if held := len(ends) - 1; held != hostBytes/(maxMessage-100) {
-		t.Errorf("%d of the longest calls of a host are held, want %d MB", held, hostBytes>>20)
+	if held := len(ends) - 1; held != maxHostBytes/(maxMessageSize-100) {
+		t.Errorf("host has %d maximum-size calls in flight, want a total of %d MB", held, maxHostBytes>>20)
 	}
 	end, err := call(n2)
 	if err != nil {
@@ -118,32 +118,32 @@ func TestAHostIsBounded(t *testing.T) {
 	for _, end := range append(ends, end) {
 		end()
 	}
-	if len(b.all) != 0 {
-		t.Errorf("%d hosts are remembered that have nothing under way", len(b.all))
+	if len(b.hosts) != 0 {
+		t.Errorf("%d idle hosts still have a quota entry, want 0", len(b.hosts))
 	}
 }
 
-// scold refuses all calls.
-type scold struct {
+// denyingServer treats every call as forbidden.
+type denyingServer struct {
 	pb.UnimplementedControllerServer
 }
 
-func (scold) Call(_ *pb.CallRequest, stream grpc.ServerStreamingServer[pb.CallReply]) error {
+func (denyingServer) Call(_ *pb.CallRequest, stream grpc.ServerStreamingServer[pb.CallReply]) error {
 	Refuse(stream.Context())
 	return stream.Send(&pb.CallReply{})
 }
 
-// A host that makes one call after the other which it may not make is served so many a second.
-func TestRefusedCallsAreSlow(t *testing.T) {
-	a := authority(t)
-	l := serveWith(t, a, scold{})
+// Forbidden calls from one host are answered at a limited rate.
+func TestThrottleDenial_LimitsRate(t *testing.T) {
+	a := newTestAuthority(t)
+	l := serveWith(t, a, denyingServer{})
 	conn, err := Dial(issue(t, a, identity.Compute, "n1"), l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	const calls = 200
-	begun := time.Now()
+	start := time.Now()
 	var callers sync.WaitGroup
 	for range calls {
 		callers.Go(func() {
@@ -157,15 +157,15 @@ func TestRefusedCallsAreSlow(t *testing.T) {
 		})
 	}
 	callers.Wait()
-	if took, want := time.Since(begun), (calls-1)*refusedWait; took < want {
-		t.Errorf("%d refused calls took %s, want %s at least", calls, took, want)
+	if took, want := time.Since(start), (calls-1)*denialInterval; took < want {
+		t.Errorf("%d denied calls took %s, want at least %s", calls, took, want)
 	}
 }
 
-// Raft hears no more of a controller whose certificate is revoked, also on a connection that
-// it had, and a host that was told of it leaves that controller.
-func TestRevokedControllersAreLeft(t *testing.T) {
-	a := authority(t)
+// Raft stops receiving from a revoked controller, even on an existing connection, and a host that
+// learns of the revocation stops using that controller.
+func TestRevocation_DisconnectsController(t *testing.T) {
+	a := newTestAuthority(t)
 	l := serve(t, a)
 	stolen := issue(t, a, identity.Controller, "c2")
 	login := issue(t, a, identity.Login, "login")
@@ -188,14 +188,14 @@ func TestRevokedControllersAreLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := served.Read(make([]byte, 6)); n != 0 || !errors.Is(err, identity.ErrRefused) {
-		t.Errorf("raft hears %d bytes of a revoked controller, %v", n, err)
+		t.Errorf("read from revoked controller: got %d bytes, %v; want 0, ErrRefused", n, err)
 	}
 	conn, err := Dial(login, l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	ask := func() error {
+	invoke := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		stream, err := pb.NewControllerClient(conn).Call(ctx, &pb.CallRequest{})
@@ -204,11 +204,11 @@ func TestRevokedControllersAreLeft(t *testing.T) {
 		}
 		return err
 	}
-	if err := ask(); err != nil {
+	if err := invoke(); err != nil {
 		t.Fatal(err)
 	}
 	revoke(login, "c1")
-	if ask() == nil || ask() == nil {
-		t.Error("a host speaks with a revoked controller")
+	if invoke() == nil || invoke() == nil {
+		t.Error("host called a revoked controller")
 	}
 }

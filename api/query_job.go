@@ -7,33 +7,33 @@ import (
 	"muster/job"
 )
 
-// JobFields says which parts of a job record a reader needs, beyond the base
-// part that is always sent. A controller leaves the other parts out.
+// JobFields selects the optional parts of a JobRecord. The controller always sends the base fields
+// and omits the parts that are not selected.
 type JobFields uint32
 
-// The parts of a job record.
+// Optional parts of a JobRecord, with the fields that each one fills.
 const (
 	JobRequest   JobFields = 1 << iota // Request, Deps, SchedEval
 	JobAllocated                       // Alloc
 	JobSteps                           // Steps
-	JobResources                       // Asked and Held
+	JobResources                       // Requested and Used
 	JobPlanned                         // SchedNodes and the planned start
 	JobEnding                          // End
-	JobRanked                          // Ranks; not a part of JobAll
+	JobRanked                          // Ranks; not included in JobAll
 	JobAll       = JobRequest | JobAllocated | JobSteps | JobResources | JobPlanned | JobEnding
 )
 
-// JobRef names what squeue -j, scontrol show job and sacct -j may name: a job, a
-// whole array, one task of it, or a component of a heterogeneous job.
+// JobRef is a job reference as accepted by squeue -j, scontrol show job and sacct -j: a job, a
+// whole array, an array task, a heterogeneous job component, or a step.
 type JobRef struct {
 	ID      job.ID
 	Task    uint32
-	HasTask bool // ID_Task
+	HasTask bool // the reference has the form ID_Task
 	Offset  uint32
-	HasHet  bool // ID+Offset
+	HasHet  bool // the reference has the form ID+Offset
 	Step    job.StepID
 	HasStep bool
-	SLUID   uint64 // in place of ID, if not 0
+	SLUID   uint64 // used instead of ID if not 0
 }
 
 // Code implements wire.Message.
@@ -48,25 +48,25 @@ func (r *JobRef) Code(w *wire.Coder) {
 	w.Uint64(8, &r.SLUID)
 }
 
-// JobQuery asks for job records. Every list that is not empty narrows; the
-// members of one list are alternatives.
+// JobQuery selects job records. A job must match at least one element of every non-empty list.
 type JobQuery struct {
 	Fields       JobFields
 	Jobs         []JobRef
-	Users        []string // names or numeric uids
-	NotUser      bool     // all but Users
+	Users        []string // names or numeric UIDs
+	NotUser      bool     // invert the Users filter
 	Names        []string
 	Accounts     []string
 	Partitions   []string
 	QOS          []string
 	Reservations []string
 	Licenses     []string
-	Nodes        []string // jobs that hold one of them
-	States       uint32   // bit 1<<job.State
-	Flags        job.Flag // jobs that have one of these
-	AnyState     bool     // States and Flags do not narrow
-	OnlyState    bool     // only ids and states are needed
-	Plain        bool     // a job of which a flag is shown in place of its state is in none of States
+	Nodes        []string // matches jobs allocated any of these nodes
+	States       uint32   // bit mask of 1<<job.State
+	Flags        job.Flag // matches jobs with any of these flags
+	AnyState     bool     // ignore States and Flags
+	OnlyState    bool     // only job IDs and states are needed
+	// A job whose displayed state is a flag, such as COMPLETING, does not match States.
+	Plain bool
 }
 
 // Code implements wire.Message.
@@ -89,16 +89,16 @@ func (q *JobQuery) Code(w *wire.Coder) {
 	w.Bool(16, &q.Plain)
 }
 
-// JobList is one chunk of the answer to a JobQuery or an AcctQuery.
+// JobList is one chunk of the response to a JobQuery or an AcctQuery.
 type JobList struct {
-	Now     job.Time // state time of the answer: running times count up to it
+	Now     job.Time // time of the snapshot; elapsed times are measured up to it
 	Cluster string
-	Zone    string // time zone of the cluster, IANA name
+	Zone    string // the cluster's IANA time zone
 	Jobs    []JobRecord
 }
 
-// ChunkRecords is how many job records with these fields go into one chunk at most. Those
-// with their requests are large, as JSON some 8 kB each, and a reader makes text of a
+// RecordsPerChunk returns the maximum number of job records with the given fields in one chunk.
+// Records that include the request are large, about 8 kB each as JSON, and clients format one
 // chunk at a time.
 func ChunkRecords(fields JobFields) int {
 	if fields&JobRequest != 0 {
@@ -107,13 +107,13 @@ func ChunkRecords(fields JobFields) int {
 	return 256
 }
 
-// Grow makes room for an answer of that many chunks, so that reading it copies no
-// record twice.
+// Grow preallocates l.Jobs for a response of the given number of chunks, so that decoding never
+// has to move records.
 func (l *JobList) Grow(chunks int, fields JobFields) {
 	l.Jobs = slices.Grow(l.Jobs, chunks*ChunkRecords(fields))
 }
 
-// InvalidNode begins the text of the error that a query by an unknown node gets.
+// InvalidNode is the prefix of the error text for a query that names an unknown node.
 const InvalidNode = "Invalid node name "
 
 // Code implements wire.Message.
@@ -124,12 +124,12 @@ func (l *JobList) Code(w *wire.Coder) {
 	wire.Slice(w, 4, &l.Jobs)
 }
 
-// AcctQuery asks for finished, running and waiting jobs as sacct shows them. A
-// job that was requeued has one record for each attempt with Duplicates.
+// AcctQuery selects finished, running and pending jobs for sacct. With Duplicates, a requeued job
+// has one record per attempt.
 type AcctQuery struct {
 	Filter     JobQuery
-	From, To   job.Time // jobs that were there in [From, To); 0: open
-	ByState    bool     // Filter.States must have held in the window
+	From, To   job.Time // jobs that existed during [From, To); 0 leaves an end open
+	ByState    bool     // Filter.States must have applied within the time window
 	Duplicates bool
 	Groups     []string
 	MinNodes   uint32
