@@ -342,15 +342,7 @@ type StepStart struct {
 	Width uint32
 
 	MemBind string // --mem-bind
-	TaskOptions
 
-	// InitialPairs holds alternating keys and values that are published to the processes of an MPI
-	// program started by MPI_Comm_spawn.
-	Known []string
-}
-
-// TaskOptions control how a node sets up each task of a step.
-type TaskOptions struct {
 	// ShareDevices lets each task open all of the step's devices, not only those it is bound to.
 	ShareDevices bool
 	// RelayStderr forwards standard error to srun even though Stdout names a file.
@@ -361,6 +353,10 @@ type TaskOptions struct {
 	// WaitForChildren makes a task last until its last descendant exits. With KillOnBadExit, a
 	// failed task ends immediately instead.
 	WaitForChildren, KillOnBadExit bool
+
+	// InitialPairs holds alternating keys and values that are published to the processes of an MPI
+	// program started by MPI_Comm_spawn.
+	Known []string
 }
 
 // Special values of StepStart.StdinRank.

@@ -7,20 +7,21 @@ import (
 	"strings"
 )
 
-// Device is a device of a node that a process can open.
+// Device is a GPU or other accelerator on a node that a process can open.
 type Device struct {
 	Name, Type string
-	Index      int    // the node's number
-	UUID       string // "" if it has none
-	ByUUID     bool   // Index is not the library's number, since it counts slices, too
-	File       string
-	Variables  string // that tell programs which devices to use, separated by commas; "": the usual ones
-	Given      bool   // the process is to use it
+	Index      int    // index on the node
+	UUID       string // "" if unknown
+	// Index differs from the vendor library's numbering, because it also counts MIG instances.
+	ByUUID    bool
+	File      string
+	Variables string // comma-separated variables that select it; "" for the defaults
+	Given     bool   // the process should use this device
 }
 
-// variables are the names by which each maker's library is told which devices to
-// use (CUDA C++ Programming Guide, "CUDA Environment Variables"; ROCm, "GPU
-// isolation techniques"; Level Zero; CANN; CNRT).
+// variables returns the environment variables that tell the vendor's library which devices to use
+// (CUDA C++ Programming Guide, "CUDA Environment Variables"; ROCm, "GPU isolation techniques";
+// Level Zero; CANN; CNRT).
 func (d *Device) variables() []string {
 	switch {
 	case d.Variables != "":
@@ -37,8 +38,8 @@ func (d *Device) variables() []string {
 	return nil
 }
 
-// NamesDevices tells whether a variable is one by which a maker's library is told which
-// devices to use.
+// IsVisibleDevicesVar reports whether variable selects devices for a vendor library, like
+// CUDA_VISIBLE_DEVICES.
 func NamesDevices(variable string) bool {
 	for _, kind := range []string{"gpu", "npu", "mlu", "dcu"} {
 		if d := (Device{Name: kind}); slices.Contains(d.variables(), variable) {
@@ -48,14 +49,15 @@ func NamesDevices(variable string) bool {
 	return false
 }
 
-// migPrefix begins the id of a slice of an NVIDIA GPU, which has no number that
-// CUDA takes.
+// migPrefix starts the UUID of an NVIDIA MIG instance. CUDA cannot select those by index.
 const migPrefix = "MIG-"
 
-// VisibleDevices are NAME=value for the devices given to a process, of those that
-// it can open. With constrained it can open no others, and libraries number what
-// they find from 0, in the order of the device files; else the values are the
-// node's numbers. Slices of NVIDIA's GPUs are named by their ids.
+// VisibleDevices returns the NAME=value entries, such as CUDA_VISIBLE_DEVICES, that select the
+// assigned devices among those that a process can open.
+//
+// If constrained is true, the process can open no other devices, so libraries number them from 0
+// in device file order. Otherwise the node's indexes are used. NVIDIA MIG instances are always
+// named by UUID.
 func VisibleDevices(open []Device, constrained bool) []string {
 	open = slices.Clone(open)
 	slices.SortStableFunc(open, func(a, b Device) int {
@@ -76,7 +78,8 @@ func VisibleDevices(open []Device, constrained bool) []string {
 				continue
 			}
 			id := strconv.Itoa(number)
-			if strings.HasPrefix(d.UUID, migPrefix) || d.ByUUID && d.UUID != "" && !constrained {
+			needsUUID := d.ByUUID && d.UUID != "" && !constrained
+			if needsUUID || strings.HasPrefix(d.UUID, migPrefix) {
 				id = d.UUID
 			}
 			if lists[name] == nil {

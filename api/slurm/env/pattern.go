@@ -8,32 +8,32 @@ import (
 	"muster/job"
 )
 
-// Names fills in the patterns of a file name (sbatch(1), filename pattern).
-// Node and Rank are 0 for a batch script.
+// PatternValues holds the values to substitute in a file name pattern (sbatch(1), "filename
+// pattern"). NodeIndex and Rank are 0 for a batch script.
 type Names struct {
 	Job       job.ID
-	ArrayJob  job.ID // 0: no array; %A is Job then
-	ArrayTask uint32 // job.NoTask for no array
-	Name      string // of the job
+	ArrayJob  job.ID // 0 if not an array task, in which case %A is Job
+	ArrayTask uint32 // job.NoTask if not an array task
+	Name      string // job name
 	User      string
-	Node      string // short name of the node
+	Node      string // short node name
 	NodeIndex uint32
 	Rank      uint32
 	Restarts  uint32
 	SLUID     string
-	Step      string // batch, or the number of the step
+	Step      string // "batch" or the step number
 }
 
-// maxPad is the widest that a number is padded.
+// maxPad is the maximum width to which a number is zero-padded.
 const maxPad = 10
 
-// maxExpanded is where the expansion of a pattern stops: no file has so long a name (PATH_MAX), and
-// each %x would add the job's name once more.
+// maxExpanded is the length at which expansion stops. It exceeds any valid path (PATH_MAX) and
+// keeps a pattern with many %x from producing a huge string.
 const maxExpanded = 2 * 4096
 
-// ExpandPattern replaces the patterns of a file name. A backslash anywhere
-// switches all replacements off; it is removed.
-func ExpandPattern(pattern string, n *Names) string {
+// ExpandPattern expands the % sequences in a file name. If the pattern contains a backslash,
+// nothing is expanded and the backslashes are removed.
+func ExpandPattern(pattern string, values *Names) string {
 	if strings.IndexByte(pattern, '\\') >= 0 {
 		return strings.ReplaceAll(pattern, "\\", "")
 	}
@@ -54,11 +54,11 @@ func ExpandPattern(pattern string, n *Names) string {
 			end++
 		}
 		if end == len(pattern) {
-			break // Slurm drops a last % without a letter
+			break // Slurm drops a trailing % that has no letter
 		}
 		var ok bool
-		b, ok = n.expand(b, pattern[end], width)
-		if !ok { // not a pattern: it stays as it is
+		b, ok = values.expand(b, pattern[end], width)
+		if !ok { // unknown sequences are kept verbatim
 			b = append(b, pattern[i:end+1]...)
 		}
 		i = end + 1
@@ -66,54 +66,54 @@ func ExpandPattern(pattern string, n *Names) string {
 	return string(b)
 }
 
-// expand appends what stands for one letter; false if it is no pattern.
-func (n *Names) expand(b []byte, letter byte, width int) ([]byte, bool) {
-	array := n.ArrayJob
+// expand appends the value for one pattern letter. It returns false if the letter is unknown.
+func (v *Names) expand(b []byte, letter byte, width int) ([]byte, bool) {
+	array := v.ArrayJob
 	if array == 0 {
-		array = n.Job
+		array = v.Job
 	}
 	switch letter {
 	case '%':
 		return append(b, '%'), true
 	case 'A':
-		return pad(b, uint64(array), width), true
+		return appendPadded(b, uint64(array), width), true
 	case 'a':
-		return pad(b, uint64(n.ArrayTask), width), true
+		return appendPadded(b, uint64(v.ArrayTask), width), true
 	case 'b':
-		return pad(b, uint64(n.ArrayTask%10), width), true
+		return appendPadded(b, uint64(v.ArrayTask%10), width), true
 	case 'J':
-		b = pad(b, uint64(n.Job), width)
-		if _, ok := slurm.ParseDigits(n.Step); ok {
-			b = append(append(b, '.'), n.Step...)
+		b = appendPadded(b, uint64(v.Job), width)
+		if _, ok := slurm.ParseDigits(v.Step); ok {
+			b = append(append(b, '.'), v.Step...)
 		}
 		return b, true
 	case 'j':
-		return pad(b, uint64(n.Job), width), true
+		return appendPadded(b, uint64(v.Job), width), true
 	case 'N':
-		return append(b, n.Node...), true
+		return append(b, v.Node...), true
 	case 'n':
-		return pad(b, uint64(n.NodeIndex), width), true
+		return appendPadded(b, uint64(v.NodeIndex), width), true
 	case 'r':
-		return pad(b, uint64(n.Restarts), width), true
+		return appendPadded(b, uint64(v.Restarts), width), true
 	case 'S':
-		return append(b, n.SLUID...), true
+		return append(b, v.SLUID...), true
 	case 's':
-		if s, ok := slurm.ParseDigits(n.Step); ok {
-			return pad(b, uint64(s), width), true
+		if s, ok := slurm.ParseDigits(v.Step); ok {
+			return appendPadded(b, uint64(s), width), true
 		}
-		return append(b, n.Step...), true
+		return append(b, v.Step...), true
 	case 't':
-		return pad(b, uint64(n.Rank), width), true
+		return appendPadded(b, uint64(v.Rank), width), true
 	case 'u':
-		return append(b, n.User...), true
+		return append(b, v.User...), true
 	case 'x':
-		return append(b, n.Name...), true
+		return append(b, v.Name...), true
 	}
 	return b, false
 }
 
-// pad appends n with zeros in front up to width.
-func pad(b []byte, n uint64, width int) []byte {
+// appendPadded appends n, zero-padded to width.
+func appendPadded(b []byte, n uint64, width int) []byte {
 	s := strconv.FormatUint(n, 10)
 	for range width - len(s) {
 		b = append(b, '0')

@@ -7,9 +7,9 @@ import (
 	"muster/job"
 )
 
-func TestExpandedPatternsAreBounded(t *testing.T) {
+func TestExpandPattern_LimitsLength(t *testing.T) {
 	if n := len(ExpandPattern(strings.Repeat("%x", 2000), &Names{Name: strings.Repeat("x", 1000)})); n > 16<<10 {
-		t.Errorf("a name of %d bytes", n)
+		t.Errorf("expanded name has %d bytes, want at most 16 KiB", n)
 	}
 }
 

@@ -7,32 +7,32 @@ import (
 	"muster/internal/crontime"
 )
 
-// CronEntry is one entry of a crontab (scrontab(1)): its times, its command with
-// the crontab's variables put in, and the options of the #SCRON lines above it.
+// CronEntry is one entry of a crontab (scrontab(1)): its schedule, its command with variables
+// expanded, and the options from the #SCRON lines above it.
 type CronEntry struct {
 	Spec, Command string
-	Options       []string // words of the #SCRON lines, without quotes
-	Script        string   // the batch script that runs it
-	First, Last   int      // its lines, from 0 on, with those of #SCRON
+	Options       []string // arguments from the #SCRON lines, unquoted
+	Script        string   // generated batch script
+	First, Last   int      // zero-based line range, including the #SCRON lines
 }
 
-// CronError is a crontab with lines that cannot be read.
+// CronError reports invalid lines in a crontab.
 type CronError struct {
-	First, Last int // lines, from 0 on
+	First, Last int // zero-based line range
 	Text        string
 }
 
-// Error names the line, from 1 on, and what is wrong.
+// Error returns the message with its one-based line number.
 func (e *CronError) Error() string { return fmt.Sprintf("line %d: %s", e.Last+1, e.Text) }
 
-// mostEntries bounds a crontab.
-const mostEntries = 1000
+// maxCronEntries is the maximum number of entries in a crontab.
+const maxCronEntries = 1000
 
-// ParseCrontab reads a crontab. Variables are set by NAME=value lines and count from
-// there on; $NAME is replaced in commands only.
+// ParseCrontab parses a crontab. A NAME=value line sets a variable for the lines after it; $NAME
+// is expanded only in commands. The error is a *CronError.
 func ParseCrontab(text string) ([]CronEntry, error) {
 	var entries []CronEntry
-	var variables [][2]string // in the order in which they are put in
+	var variables [][2]string // name and value, in order of definition
 	entry := CronEntry{}
 	first := -1
 	for n, line := range strings.Split(text, "\n") {
@@ -54,19 +54,19 @@ func ParseCrontab(text string) ([]CronEntry, error) {
 		case trimmed[0] == '#':
 			continue
 		}
-		if name, value, ok := cronVariable(trimmed); ok {
+		if name, value, ok := parseCronVariable(trimmed); ok {
 			variables = setVariable(variables, name, value)
 			continue
 		}
 		spec, command, ok := crontime.Cut(trimmed)
 		if !ok {
-			return nil, &CronError{max(first, n), n, "neither an entry (five fields and a command) nor a variable (NAME=value)"}
+			return nil, &CronError{max(first, n), n, "neither an entry (five time fields and a command) nor a variable (NAME=value)"}
 		}
 		if _, err := crontime.Parse(spec); err != nil {
 			return nil, &CronError{n, n, err.Error()}
 		}
 		entry.Spec = spec
-		entry.Command = expand(command, variables)
+		entry.Command = expandVariables(command, variables)
 		entry.First = n
 		entry.Last = n
 		if first >= 0 {
@@ -75,8 +75,8 @@ func ParseCrontab(text string) ([]CronEntry, error) {
 		entry.Script = "#!/bin/sh\n# This job was submitted through scrontab\n" + entry.Script +
 			fmt.Sprintf("# crontab time request was: '%s'\n%s\n", entry.Spec, entry.Command)
 		entries = append(entries, entry)
-		if len(entries) > mostEntries {
-			return nil, &CronError{n, n, fmt.Sprintf("a crontab has at most %d entries", mostEntries)}
+		if len(entries) > maxCronEntries {
+			return nil, &CronError{n, n, fmt.Sprintf("a crontab has at most %d entries", maxCronEntries)}
 		}
 		entry = CronEntry{}
 		first = -1
@@ -84,13 +84,14 @@ func ParseCrontab(text string) ([]CronEntry, error) {
 	return entries, nil
 }
 
-// cronVariable reads NAME=value, with blanks around the sign and quotes around the
-// value if somebody likes.
-func cronVariable(line string) (name, value string, ok bool) {
+// parseCronVariable parses a NAME=value line. Blanks around the equals sign and quotes around the
+// value are optional.
+func parseCronVariable(line string) (name, value string, ok bool) {
 	name, value, ok = strings.Cut(line, "=")
 	name = strings.TrimRight(name, " \t")
 	value = strings.TrimLeft(value, " \t")
-	if !ok || name == "" || value == "" || strings.ContainsFunc(name, func(r rune) bool { return !nameRune(r) }) {
+	isValidName := name != "" && !strings.ContainsFunc(name, func(r rune) bool { return !isNameRune(r) })
+	if !ok || !isValidName || value == "" {
 		return "", "", false
 	}
 	if q := value[0]; q == '\'' || q == '"' {
@@ -103,7 +104,7 @@ func cronVariable(line string) (name, value string, ok bool) {
 	return name, value, true
 }
 
-func nameRune(r rune) bool {
+func isNameRune(r rune) bool {
 	return r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
 }
 
@@ -117,8 +118,9 @@ func setVariable(list [][2]string, name, value string) [][2]string {
 	return append(out, [2]string{name, value})
 }
 
-// expand puts variables in where $NAME stands; a name that is not set stays.
-func expand(command string, variables [][2]string) string {
+// expandVariables replaces each $NAME in command with its value. Undefined names are left as they
+// are.
+func expandVariables(command string, variables [][2]string) string {
 	var b strings.Builder
 	for {
 		before, after, found := strings.Cut(command, "$")
@@ -127,7 +129,7 @@ func expand(command string, variables [][2]string) string {
 			return b.String()
 		}
 		n := 0
-		for n < len(after) && nameRune(rune(after[n])) {
+		for n < len(after) && isNameRune(rune(after[n])) {
 			n++
 		}
 		value := "$" + after[:n]
@@ -141,8 +143,8 @@ func expand(command string, variables [][2]string) string {
 	}
 }
 
-// MarkLines puts a mark before lines of a crontab, from 0 on: what is commented out
-// because it is wrong, or because its job was cancelled.
+// PrefixLines prepends mark to the non-empty lines first through last (zero-based) of a crontab.
+// It is used to comment out entries that are invalid or whose job was canceled.
 func MarkLines(text, mark string, first, last int) string {
 	lines := strings.Split(text, "\n")
 	for n := max(first, 0); n <= last && n < len(lines); n++ {

@@ -40,7 +40,7 @@ DIR=/elsewhere
 	}
 }
 
-func TestParseCrontabRefuses(t *testing.T) {
+func TestParseCrontab_Errors(t *testing.T) {
 	for text, want := range map[string]string{
 		"nonsense":                    "line 1: neither",
 		"\n* * * * *":                 "line 2: neither",
@@ -48,7 +48,7 @@ func TestParseCrontabRefuses(t *testing.T) {
 		"99 * * * * run":              "line 1: minute",
 		"#SCRON --comment='x\n@daily": "line 1: #SCRON: Unmatched",
 		"X='a":                        "line 1: neither",
-		strings.Repeat("@daily x\n", mostEntries+1): "line 1001: a crontab has at most",
+		strings.Repeat("@daily x\n", maxCronEntries+1): "line 1001: a crontab has at most",
 	} {
 		_, err := ParseCrontab(text)
 		var bad *CronError
@@ -58,7 +58,7 @@ func TestParseCrontabRefuses(t *testing.T) {
 	}
 }
 
-func TestMarkLines(t *testing.T) {
+func TestPrefixLines(t *testing.T) {
 	text := "a\nb\n\nc\n"
 	for _, c := range []struct {
 		first, last int

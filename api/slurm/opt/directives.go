@@ -8,20 +8,20 @@ import (
 	"muster/api/slurm"
 )
 
-// ScriptError is a batch script that is refused. Lines are printed one by one
-// after "sbatch: error: ".
+// ScriptError reports an invalid batch script. sbatch prints each of Lines after "sbatch: error: "
+// and exits with Code.
 type ScriptError struct {
 	Lines []string
 	Code  int
 }
 
-// Error joins the lines.
+// Error returns the lines joined by newlines.
 func (e *ScriptError) Error() string { return strings.Join(e.Lines, "\n") }
 
 func scriptError(lines ...string) error { return &ScriptError{lines, 1} }
 
-// CheckScript refuses what is no batch script, in Slurm's words: an empty file,
-// one without an interpreter, one with DOS line ends, one with NUL bytes.
+// CheckScript returns a *ScriptError with Slurm's text if script is empty, lacks a #! line, or
+// contains NUL bytes or DOS line endings.
 func CheckScript(script []byte) error {
 	switch {
 	case len(script) == 0:
@@ -39,22 +39,22 @@ func CheckScript(script []byte) error {
 	return nil
 }
 
-// Directives are the options that a script names for each component of the job;
-// there is always at least one component.
+// Directives holds the options in a batch script, grouped by heterogeneous job component. There is
+// always at least one component.
 type Directives struct {
 	Components [][]Given
 	Warnings   []string
 }
 
-// ReadDirectives reads the #SBATCH lines of a script up to its first command,
-// and the #PBS and #BSUB lines unless ignorePBS is set. site are options of the site's
-// own. An unknown option is an error that stops the submission.
+// ReadDirectives parses the #SBATCH lines that precede a script's first command and, unless
+// ignorePBS is set, its #PBS and #BSUB lines. name is the script's name for error messages, and
+// site lists the site-defined options. An unknown option is an error.
 func ReadDirectives(script []byte, name string, ignorePBS bool, site ...Flag) (*Directives, error) {
 	r := &directiveReader{file: name, words: [][]string{nil}}
 	number := 0
 	for line := range bytes.Lines(script) {
 		number++
-		more, err := r.line(strings.TrimRight(string(line), "\n"), number)
+		more, err := r.readLine(strings.TrimRight(string(line), "\n"), number)
 		if err != nil {
 			return nil, err
 		}
@@ -87,15 +87,15 @@ func ReadDirectives(script []byte, name string, ignorePBS bool, site ...Flag) (*
 	return d, nil
 }
 
-// directiveReader gathers the words of the directives, by component.
+// directiveReader collects the arguments of the #SBATCH lines, by component.
 type directiveReader struct {
 	file     string
 	words    [][]string
 	warnings []string
 }
 
-// line reads one line; false ends the reading at the first command.
-func (r *directiveReader) line(line string, number int) (bool, error) {
+// readLine processes one script line. It returns false at the first command, where directives end.
+func (r *directiveReader) readLine(line string, number int) (bool, error) {
 	rest, ok := strings.CutPrefix(line, "#SBATCH")
 	if !ok {
 		rest, ok = strings.CutPrefix(line, "#SLURM")
@@ -108,7 +108,7 @@ func (r *directiveReader) line(line string, number int) (bool, error) {
 		return text == "" || text[0] == '#', nil
 	}
 	text := strings.TrimLeft(rest, " \t\r\v\f")
-	if after, word := separatorWord(text); word != "" {
+	if after, word := cutSeparator(text); word != "" {
 		if word == "packjob" {
 			r.warnings = append(r.warnings, `warning: The "packjob" component separator is deprecated. Please use "hetjob" instead.`)
 		}
@@ -124,9 +124,9 @@ func (r *directiveReader) line(line string, number int) (bool, error) {
 	return true, nil
 }
 
-// separatorWord finds the word by which a directive starts the next component, and
-// what follows it; "" if there is none.
-func separatorWord(text string) (rest, word string) {
+// cutSeparator cuts a leading "hetjob" or "packjob", which starts the next component. word is ""
+// if there is none.
+func cutSeparator(text string) (rest, word string) {
 	for _, word := range []string{"hetjob", "packjob"} {
 		if rest, ok := slurm.CutPrefixFold(text, word); ok && (rest == "" || strings.ContainsRune(" \t\r", rune(rest[0]))) {
 			return rest, word
@@ -135,9 +135,9 @@ func separatorWord(text string) (rest, word string) {
 	return text, ""
 }
 
-// splitDirective splits the text of a directive into words: quotes group, a
-// backslash keeps the next byte, # starts a comment. No variable is expanded.
-func splitDirective(text, place string) ([]string, error) {
+// splitDirective splits a directive into arguments. Quotes group, a backslash escapes the next
+// byte, and # starts a comment. Variables are not expanded. location prefixes error messages.
+func splitDirective(text, location string) ([]string, error) {
 	var words []string
 	for {
 		whole := text
@@ -146,13 +146,13 @@ func splitDirective(text, place string) ([]string, error) {
 			return words, nil
 		}
 		if text[0] == ':' {
-			return nil, exclude("%s: Unexpected `:` in [%s]", place, whole)
+			return nil, fatalf("%s: Unexpected `:` in [%s]", location, whole)
 		}
-		word, rest, quote := directiveWord(text)
+		word, rest, quote := scanWord(text)
 		if quote != 0 {
-			return nil, exclude("%s: Unmatched `%c` in [%s]", place, quote, whole)
+			return nil, fatalf("%s: Unmatched `%c` in [%s]", location, quote, whole)
 		}
-		if word == "" { // a bare "" ends the line, as it does in Slurm
+		if word == "" { // a bare "" ends the line, as in Slurm
 			return words, nil
 		}
 		words = append(words, word)
@@ -160,10 +160,9 @@ func splitDirective(text, place string) ([]string, error) {
 	}
 }
 
-// directiveWord reads one word; quote is the quote that was not closed. A
-// backslash before a blank keeps the blank, before any other byte it is dropped
-// and the byte is kept.
-func directiveWord(text string) (word, rest string, quote byte) {
+// scanWord scans one argument from text. quote is the unmatched quote character, or 0. A backslash
+// is dropped and the byte after it is taken literally.
+func scanWord(text string) (word, rest string, quote byte) {
 	var b []byte
 	i := 0
 	for ; i < len(text); i++ {

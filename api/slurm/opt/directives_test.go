@@ -11,8 +11,8 @@ import (
 	"muster/job"
 )
 
-// noon is the present of the tests: a Monday, in a zone that is not UTC.
-func noon(t testing.TB) time.Time {
+// testNow returns the tests' current time: a Monday in a zone other than UTC.
+func testNow(t testing.TB) time.Time {
 	t.Helper()
 	zone, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
@@ -21,7 +21,7 @@ func noon(t testing.TB) time.Time {
 	return time.Date(2026, 11, 30, 22, 24, 17, 0, zone)
 }
 
-// readJob reads a script as sbatch does and gives the options of its components.
+// readJob parses a script like sbatch and returns the options of each component.
 func readJob(t testing.TB, script string) ([]*Options, error) {
 	t.Helper()
 	if err := CheckScript([]byte(script)); err != nil {
@@ -31,7 +31,7 @@ func readJob(t testing.TB, script string) ([]*Options, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &Input{Program: Sbatch, Now: noon(t), Dir: "/data/run", UID: 1000,
+	in := &Input{Program: Sbatch, Now: testNow(t), Dir: "/data/run", UID: 1000,
 		ReadFile: func(name string) ([]byte, error) { return nil, fmt.Errorf("no file %s", name) }}
 	var out []*Options
 	for i := range d.Components {
@@ -52,8 +52,7 @@ func readJob(t testing.TB, script string) ([]*Options, error) {
 	return out, nil
 }
 
-// describe writes what the table below compares: what was asked for, or the lines
-// of the refusal.
+// describe summarizes the requested jobs, or the error, for comparison with the test tables.
 func describe(jobs []*Options, err error) string {
 	var script *ScriptError
 	var option *OptionError
@@ -106,11 +105,10 @@ func describe(jobs []*Options, err error) string {
 	return strings.Join(parts, " ")
 }
 
-// TestDirectiveForms has the odd forms of directives that are found in the wild
-// with what real Slurm makes of each.
+// TestDirectiveForms checks unusual directives found in real scripts against Slurm's behavior.
 func TestDirectiveForms(t *testing.T) {
 	const unix = "REJECTED: Batch script contains DOS line breaks (\\r\\n);instead of expected UNIX line breaks (\\n)."
-	directives(t, []directive{
+	runDirectiveTests(t, []directiveTest{
 		{"no space after #SBATCH", "#SBATCH--job-name=zz", "JobName=zz"},
 		{"tab after #SBATCH", "#SBATCH\t-J zz", "JobName=zz"},
 		{"indented directive", " #SBATCH -J zz", ""},
@@ -153,9 +151,9 @@ func TestDirectiveForms(t *testing.T) {
 	})
 }
 
-// TestDirectiveValues has values of options with what real Slurm makes of each.
+// TestDirectiveValues checks option values against Slurm's behavior.
 func TestDirectiveValues(t *testing.T) {
-	directives(t, []directive{
+	runDirectiveTests(t, []directiveTest{
 		{"time 90", "#SBATCH --time=90", "TimeLimit=0-01:30"},
 		{"time 30:00", "#SBATCH --time=30:00", "TimeLimit=0-00:30"},
 		{"time 0-0:30:00", "#SBATCH --time=0-0:30:00", "TimeLimit=0-00:30"},
@@ -170,7 +168,7 @@ func TestDirectiveValues(t *testing.T) {
 		{"time with fraction", "#SBATCH --time=2-00:00:00.5", "REJECTED: Invalid --time specification"},
 		{"time 1h", "#SBATCH --time=1h", "REJECTED: Invalid --time specification"},
 		{"mem 0", "#SBATCH --mem=0", "Mem=1/0"},
-		{"a kind of login, as older versions took it", "#SBATCH --get-user-env=10L -n2", "Tasks=2"},
+		{"legacy get-user-env value", "#SBATCH --get-user-env=10L -n2", "Tasks=2"},
 		{"mem 2G", "#SBATCH --mem=2G", "Mem=1/2048"},
 		{"mem 2gb", "#SBATCH --mem=2gb", "Mem=1/2048"},
 		{"mem 500M", "#SBATCH --mem=500M", "Mem=1/500"},
@@ -188,10 +186,10 @@ func TestDirectiveValues(t *testing.T) {
 		{"fewer tasks than nodes", "#SBATCH -N3-4 -n2", "Tasks=2 Nodes=2-2"},
 		{"gres", "#SBATCH --gres=gpu:1,nvme:10", "Gres=gpu:1,nvme:10"},
 		{"gres with type", "#SBATCH --gres=gpu:a100:2", "Gres=gpu:a100:2"},
-		{"devices by task, no tasks", "#SBATCH --gpus-per-task=1", "REJECTED: Failed to validate job spec. --gpus-per-task or --tres-per-task used without either --gpus or -n/--ntasks is not allowed.; Invalid generic resource (gres) specification"},
-		{"devices by task make tasks", "#SBATCH --gpus-per-task=2 --gpus=6", "Tasks=3"},
-		{"devices by task, odd", "#SBATCH --gpus-per-task=4 --gpus=6", "REJECTED: Failed to validate job spec, --gpus not multiple of --gpus-per-task; Invalid generic resource (gres) specification"},
-		{"devices by task, other tasks", "#SBATCH --gpus-per-task=2 --gpus=6 -n2", "REJECTED: Failed to validate job spec. Based on --gpus and --gpus-per-task number of requested tasks differ from -n/--ntasks.; Invalid generic resource (gres) specification"},
+		{"GPUs per task without tasks", "#SBATCH --gpus-per-task=1", "REJECTED: Failed to validate job spec. --gpus-per-task or --tres-per-task used without either --gpus or -n/--ntasks is not allowed.; Invalid generic resource (gres) specification"},
+		{"GPUs per task determine tasks", "#SBATCH --gpus-per-task=2 --gpus=6", "Tasks=3"},
+		{"GPUs per task not a divisor", "#SBATCH --gpus-per-task=4 --gpus=6", "REJECTED: Failed to validate job spec, --gpus not multiple of --gpus-per-task; Invalid generic resource (gres) specification"},
+		{"GPUs per task conflict with tasks", "#SBATCH --gpus-per-task=2 --gpus=6 -n2", "REJECTED: Failed to validate job spec. Based on --gpus and --gpus-per-task number of requested tasks differ from -n/--ntasks.; Invalid generic resource (gres) specification"},
 		{"bad gres", "#SBATCH --gres=gpu:a:b:c", "REJECTED: Invalid generic resource (gres) specification"},
 		{"signal", "#SBATCH --signal=USR1@90", "Signal=USR1@90"},
 		{"signal to the shell", "#SBATCH --signal=B:USR1@120", "Signal=B:USR1@120"},
@@ -214,15 +212,15 @@ func TestDirectiveValues(t *testing.T) {
 		{"exclusive oversubscribe", "#SBATCH --exclusive -s", "REJECTED: --exclusive and --oversubscribe options are mutually exclusive"},
 		{"hetjob", "#SBATCH -J a -t 5\n#SBATCH hetjob\n#SBATCH -J b -n 2", "JobName=a TimeLimit=0-00:05 JobName=b TimeLimit=0-00:05 Tasks=2"},
 		{"hetjob resets sizes", "#SBATCH -n 3\n#SBATCH hetjob\n#SBATCH -J b", "Tasks=3 JobName=b"},
-		{"unsupported option", "#SBATCH --bb=x", "REJECTED: Option --bb is not supported: there are no burst buffers here"},
+		{"unsupported option", "#SBATCH --bb=x", "REJECTED: Option --bb is not supported: Muster has no burst buffers"},
 		{"variables are not expanded", "#SBATCH -J $USER --comment=`id`", "JobName=$USER Comment=`id`"},
 	})
 }
 
-// directive is a script's directives, and the job they make.
-type directive struct{ name, script, want string }
+// directiveTest is a script's directives and the expected description of the job.
+type directiveTest struct{ name, script, want string }
 
-func directives(t *testing.T, tests []directive) {
+func runDirectiveTests(t *testing.T, tests []directiveTest) {
 	t.Helper()
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -261,7 +259,7 @@ func FuzzDirectives(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		jobs, err := readJob(t, "#!/bin/sh\n"+text)
 		if err == nil && len(jobs) == 0 {
-			t.Fatal("neither a job nor an error")
+			t.Fatal("got no job and no error")
 		}
 	})
 }

@@ -5,47 +5,54 @@ import (
 	"strings"
 )
 
-// Arg says whether an option takes a value.
+// Arg specifies whether an option takes a value.
 type Arg uint8
 
-// The kinds of value.
+// Kinds of option argument, as in getopt_long(3).
 const (
 	NoArg       Arg = iota
 	RequiredArg     // --name=value or --name value, -x value or -xvalue
 	OptionalArg     // --name or --name=value, -x or -xvalue
 )
 
-// Flag is one option of a command: what the grammar must know of it, and whether
-// it is Slurm's own meaning that it has here.
+// Flag describes one command-line option: its syntax, its help, and how it compares with Slurm's.
 type Flag struct {
-	Name    string // without dashes; "" if there is only a letter
-	Short   byte   // 0 if there is only a name
-	Arg     Arg
-	Refuse  string // why it is refused and what to use instead; "" for one that works
-	Note    string // how one that works differs from Slurm's; "" for not at all
-	Lenient bool   // without Arg: a value may stand there all the same, and changes nothing
-	Own     bool   // Slurm has none of that name: it is written whole, and no start of Slurm's becomes ambiguous by it
+	Name  string // long name without dashes; "" if there is only a letter
+	Short byte   // 0 if there is only a long name
+	Arg   Arg
+
+	Refuse  string // why the option is rejected and what to use instead; "" if it is supported
+	Note    string // how a supported option differs from Slurm's; "" if it does not
+	Lenient bool   // with NoArg, accept and ignore a value
+
+	// Extension marks an option that Slurm does not have. It cannot be abbreviated, so it never
+	// makes an abbreviation of a Slurm option ambiguous.
+	Own bool
+
+	ArgName string // placeholder for the value in --help, such as "FILE"
+	Help    string // description for --help; may be empty if Unsupported or Note describes the option
 }
 
-// Given is one option as it was given.
+// ParsedFlag is one occurrence of an option, with its value.
 type Given struct {
 	Flag     *Flag
 	Value    string
 	HasValue bool
 }
 
-// UsageError is a command line or directive that the grammar refuses; the text
-// is glibc's, which programs read.
+// UsageError is a syntax error in a command line or directive. The text matches glibc's, because
+// programs parse it.
 type UsageError struct{ Text string }
 
-// Error is the line without the command's name.
+// Error returns the message without the command name.
 func (e *UsageError) Error() string { return e.Text }
 
-// Getopt splits a command line as getopt_long(3) does when it stops at the first
-// word that is no option: short options bundled or with their value attached,
-// long ones cut to any unambiguous start. It returns the options in order and
-// the words that are left. With inOrder false, options may also stand between
-// other words, as glibc does by default.
+// Getopt parses args like getopt_long(3). Short options may be bundled or have their value
+// attached, and long options may be abbreviated to any unambiguous prefix. It returns the options
+// in order and the remaining arguments.
+//
+// If inOrder is true, parsing stops at the first non-option argument. Otherwise options and other
+// arguments may be mixed, which is glibc's default.
 func Getopt(args []string, flags []Flag, inOrder bool) (given []Given, rest []string, err error) {
 	for i := 0; i < len(args); i++ {
 		a := args[i]
@@ -58,14 +65,14 @@ func Getopt(args []string, flags []Flag, inOrder bool) (given []Given, rest []st
 			}
 			rest = append(rest, a)
 		case a[1] == '-':
-			g, used, err := longOption(args[i:], flags)
+			g, used, err := parseLongOption(args[i:], flags)
 			if err != nil {
 				return nil, nil, err
 			}
 			given = append(given, g)
 			i += used - 1
 		default:
-			more, used, err := shortOptions(args[i:], flags)
+			more, used, err := parseShortOptions(args[i:], flags)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -76,8 +83,9 @@ func Getopt(args []string, flags []Flag, inOrder bool) (given []Given, rest []st
 	return given, rest, nil
 }
 
-// longOption reads --name[=value]; used counts the words that it took.
-func longOption(args []string, flags []Flag) (Given, int, error) {
+// parseLongOption parses --name[=value] at args[0]. It also returns the number of arguments
+// consumed.
+func parseLongOption(args []string, flags []Flag) (Given, int, error) {
 	name, value, hasValue := strings.Cut(args[0][2:], "=")
 	f, err := findLong(args[0], name, flags)
 	if err != nil {
@@ -95,9 +103,10 @@ func longOption(args []string, flags []Flag) (Given, int, error) {
 	return Given{f, value, hasValue}, 1, nil
 }
 
-// findLong finds the flag that name is, or is the only start of.
+// findLong returns the flag with the given name, or the only flag of which name is a prefix. word
+// is the full argument, for error messages.
 func findLong(word, name string, flags []Flag) (*Flag, error) {
-	var starts []*Flag
+	var matches []*Flag
 	for i := range flags {
 		f := &flags[i]
 		if f.Name == "" || !strings.HasPrefix(f.Name, name) {
@@ -107,24 +116,24 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 			return f, nil
 		}
 		if !f.Own {
-			starts = append(starts, f)
+			matches = append(matches, f)
 		}
 	}
 	switch {
-	case len(starts) == 0:
+	case len(matches) == 0:
 		return nil, &UsageError{fmt.Sprintf("unrecognized option '%s'", word)}
-	case len(starts) == 1:
-		return starts[0], nil
+	case len(matches) == 1:
+		return matches[0], nil
 	}
 	var names []string
-	for _, f := range starts {
+	for _, f := range matches {
 		names = append(names, " '--"+f.Name+"'")
 	}
 	return nil, &UsageError{fmt.Sprintf("option '%s' is ambiguous; possibilities:%s", word, strings.Join(names, ""))}
 }
 
-// shortOptions reads -abc, where the last may take a value.
-func shortOptions(args []string, flags []Flag) (given []Given, used int, err error) {
+// parseShortOptions parses a bundle such as -abc at args[0]. The last option may take a value.
+func parseShortOptions(args []string, flags []Flag) (given []Given, used int, err error) {
 	word := args[0]
 	for i := 1; i < len(word); i++ {
 		f := findShort(word[i], flags)

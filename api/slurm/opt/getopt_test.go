@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestGetopt compares with what getopt_long(3) does.
+// TestGetopt checks Getopt against the behavior of getopt_long(3).
 func TestGetopt(t *testing.T) {
 	flags := Flags(Sbatch)
 	tests := []struct{ line, want string }{
@@ -48,42 +48,41 @@ func TestGetopt(t *testing.T) {
 	}
 	_, rest, err := Getopt([]string{"12", "-H", "13"}, flags, false)
 	if err != nil || fmt.Sprint(rest) != "[12 13]" {
-		t.Errorf("options between words: %v, %v", rest, err)
+		t.Errorf("options mixed with arguments: got %v, %v", rest, err)
 	}
 }
 
-// TestOwnOptions: options that Slurm has not are written whole, so that a start of Slurm's
-// means what it does there.
-func TestOwnOptions(t *testing.T) {
+// Extensions cannot be abbreviated, so abbreviations mean the same as in Slurm.
+func TestGetopt_ExtensionsCannotBeAbbreviated(t *testing.T) {
 	given, _, err := Getopt([]string{"--st", "--stage-in=a"}, Flags(Sbatch), true)
 	if err != nil || len(given) != 2 || given[0].Flag.Name != "stepmgr" || given[1].Flag.Name != "stage-in" {
 		t.Errorf("got %v, %v", given, err)
 	}
 	if _, _, err := Getopt([]string{"--stage-i=a"}, Flags(Sbatch), true); err == nil {
-		t.Error("the start of an option that Slurm has not was taken")
+		t.Error("abbreviated extension option was accepted")
 	}
 }
 
-// TestOptionTable: each option is either there or refused with what to do.
+// Every option has help and is either implemented or rejected with an explanation.
 func TestOptionTable(t *testing.T) {
 	documented := 0
 	for _, p := range []Program{Sbatch, Salloc, Srun} {
 		checkOptions(t, p, &documented)
 	}
-	// The 115 of sbatch(1) in 26.05, and --cluster, --tasks-per-node and
-	// --ntasks-per-tres, which its program takes, too; Muster's own are --stage-in and --stage-out.
+	// sbatch(1) of 26.05 documents 115 options. Slurm also accepts --cluster, --tasks-per-node and
+	// --ntasks-per-tres, and Muster adds --stage-in and --stage-out.
 	if documented != 120 {
-		t.Errorf("the table has %d options of sbatch, want 120", documented)
+		t.Errorf("got %d sbatch options, want 120", documented)
 	}
 }
 
-// checkOptions checks the options of one program.
+// checkOptions checks one command's options and adds those of sbatch to *documented.
 func checkOptions(t *testing.T, p Program, documented *int) {
 	names := make(map[string]bool)
 	shorts := make(map[byte]string)
 	for _, o := range OptionHelp(p) {
 		if names[o.Name] {
-			t.Errorf("--%s is there twice", o.Name)
+			t.Errorf("--%s is defined twice", o.Name)
 		}
 		names[o.Name] = true
 		if o.Short != 0 && shorts[o.Short] != "" {
@@ -91,7 +90,7 @@ func checkOptions(t *testing.T, p Program, documented *int) {
 		}
 		shorts[o.Short] = o.Name
 		if (o.Set == nil) != (o.Refuse != "") || o.Help == "" {
-			t.Errorf("--%s needs either a setter or a refusal, and a line of help", o.Name)
+			t.Errorf("--%s needs help text and exactly one of a setter and an unsupported reason", o.Name)
 		}
 		if p == Sbatch {
 			*documented++
@@ -99,15 +98,15 @@ func checkOptions(t *testing.T, p Program, documented *int) {
 	}
 }
 
-// TestStepOfSizedJob: a batch script's environment says twice what each task gets.
-// srun takes that; only two options of one command line exclude each other.
-func TestStepOfSizedJob(t *testing.T) {
+// A batch script's environment repeats the per-task resources in two variables, which srun must
+// accept. The options conflict only if both are on the command line.
+func TestFinish_StepInheritsPerTaskResources(t *testing.T) {
 	vars := map[string]string{"SLURM_CPUS_PER_TASK": "2", "SLURM_TRES_PER_TASK": "cpu=2,gres/gpu=1", "SLURM_GPUS_PER_TASK": "1", "SLURM_NTASKS": "3"}
 	for line, want := range map[string]string{
 		"": "2 <nil>", "-c4": "4 <nil>", "--tres-per-task=cpu=3": "3 <nil>",
 		"-c4 --tres-per-task=cpu=3": "3 You can not have --tres-per-task=cpu= and --cpus-per-task please use one or the other",
 	} {
-		o := NewOptions(&Input{Program: Srun, Now: noon(t), Dir: "/", InJob: true})
+		o := NewOptions(&Input{Program: Srun, Now: testNow(t), Dir: "/", InJob: true})
 		if err := o.ApplyEnvironment(func(name string) (string, bool) {
 			v, ok := vars[name]
 			return v, ok
@@ -127,10 +126,9 @@ func TestStepOfSizedJob(t *testing.T) {
 	}
 }
 
-// TestEnvironmentOptions: what input variables stand for, and that they are
-// between script and command line.
-func TestEnvironmentOptions(t *testing.T) {
-	in := &Input{Program: Sbatch, Now: noon(t), Dir: "/data/run"}
+// Input variables override script directives and are overridden by the command line.
+func TestApplyEnvironment_Precedence(t *testing.T) {
+	in := &Input{Program: Sbatch, Now: testNow(t), Dir: "/data/run"}
 	vars := map[string]string{
 		"SBATCH_PARTITION": "short", "SBATCH_TIMELIMIT": "3", "SBATCH_JOB_NAME": "envname", "SBATCH_NO_REQUEUE": "1", "SBATCH_WAIT": "",
 		"SBATCH_OVERCOMMIT": "0", "SLURM_HINT": "multithread", "SBATCH_HINT": "nomultithread", "SBATCH_EXCLUSIVE": "", "SBATCH_MEM_PER_CPU": "100",

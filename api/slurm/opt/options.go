@@ -1,11 +1,8 @@
 package opt
 
 import (
-	"errors"
 	"fmt"
-	"iter"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,10 +10,10 @@ import (
 	"muster/job"
 )
 
-// Program is a set of the commands that read job options.
+// Program is a set of job submission commands.
 type Program uint8
 
-// The commands that read job options.
+// Job submission commands.
 const (
 	Sbatch Program = 1 << iota
 	Salloc
@@ -24,10 +21,10 @@ const (
 	allPrograms = Sbatch | Salloc | Srun
 )
 
-// Source says where an option was set; a later one wins.
+// Source identifies where an option was set. Higher values take precedence.
 type Source uint8
 
-// Where options are set.
+// Option sources, in increasing order of precedence.
 const (
 	Unset Source = iota
 	FromDirective
@@ -35,42 +32,42 @@ const (
 	FromCommandLine
 )
 
-// Input is what option values are read against.
+// Input is the context in which option values are interpreted.
 type Input struct {
 	Program  Program
-	Now      time.Time // in the user's zone
+	Now      time.Time // in the user's time zone
 	Dir      string    // working directory of the command
 	UID      uint32
-	InJob    bool                              // srun in an allocation: the options are those of a step
+	InJob    bool                              // srun runs in an allocation, so the options describe a step
 	ReadFile func(name string) ([]byte, error) // for --nodefile and --export-file
-	Site     []Flag                            // options of the site's own
+	Site     []Flag                            // site-defined options
 }
 
-// Options is what the options of one job component came to.
+// Options accumulates the parsed options of one job component.
 type Options struct {
 	Job        job.Request
 	Array      string // --array, as given
 	Dependency string // --dependency, as given
 	Hold       bool
 	Priority   *uint32
-	TaskCount  bool // --ntasks was given
+	TaskCount  bool // the task count was given or has been derived
 	NodeFile   string
 	Client     ClientOptions
-	Step       StepOptions // srun's and salloc's own
+	Step       StepOptions // options specific to srun and salloc
 	Warnings   []string    // for stderr
-	ExtraEnv   []string    // NAME=value for the job's environment, of options that nodes do nothing about
+	ExtraEnv   []string    // NAME=value entries for the job, from ignored options
 
 	in                 *Input
 	set                map[string]Source
-	from               Source                // of the option that is being read
-	memory             map[string]job.Memory // of the three memory options
-	gresGPU            bool                  // --gres names gpu
-	perGPU             uint64                // MB for each GPU, if memory is asked for so
-	jobLayout          string                // the node of each task, in a job with --distribution=arbitrary
-	taskCPUs, taskGPUs bool                  // --tres-per-task names cpu, gres/gpu
+	from               Source                // source of the option being applied
+	memory             map[string]job.Memory // values of the three memory options, by option name
+	gresGPU            bool                  // --gres includes gpu
+	memPerGPU          uint64                // MB per GPU, if --mem-per-gpu is in effect
+	arbitraryNodes     string                // each task's node, in a job with --distribution=arbitrary
+	taskCPUs, taskGPUs bool                  // --tres-per-task includes cpu and gres/gpu, respectively
 }
 
-// ClientOptions is what only the command itself acts on.
+// ClientOptions holds the options that affect only the submitting command.
 type ClientOptions struct {
 	Wrap       string
 	Wrapped    bool
@@ -85,49 +82,25 @@ type ClientOptions struct {
 	Version    bool
 	ExportFile string
 	Propagate  string
-	User       string // whose job it is to be, if root submits it
+	User       string // --uid: the user for whom root submits the job
 	Group      string
 }
 
-// HelpError is an option that asks for its own help, such as --hint=help: in place of
-// a job there is a text. Slurm's exit code is 1.
-type HelpError struct {
-	Text  string
-	Kinds bool // also the kinds of devices that the cluster has; it is no failure then
-}
-
-// Error is the text.
-func (e *HelpError) Error() string { return e.Text }
-
-// OptionError is a value that an option does not take.
-type OptionError struct {
-	Before  string // a line printed as it is, before the message
-	Hint    string // what to do, printed after the message
-	Explain string // messages printed before the one of Text, a line each
-	Text    string // Slurm's text
-	Refused string // the reason that --test-only of srun gives, if the cluster would be asked for it
-	Fatal   bool   // the parser ends the program: the line says fatal in place of error
-	Code    int    // exit code: 1 where Slurm's number parser ends the program, else 255
-}
-
-// Error is Slurm's text.
-func (e *OptionError) Error() string {
-	if e.Explain != "" {
-		return e.Explain + "; " + e.Text
-	}
-	return e.Text
-}
-
-// NewOptions returns the options of a component before any is set.
+// NewOptions returns the Options of a component with no option set.
 func NewOptions(in *Input) *Options {
-	return &Options{in: in, Step: StepOptions{Relative: -1, Immediate: -1}, set: make(map[string]Source), memory: make(map[string]job.Memory)}
+	return &Options{
+		in:     in,
+		Step:   StepOptions{Relative: -1, Immediate: -1},
+		set:    make(map[string]Source),
+		memory: make(map[string]job.Memory),
+	}
 }
 
-// WasSet tells where an option was set last, by its long name.
+// SetFrom returns where the option with the given long name was last set, or Unset.
 func (o *Options) WasSet(name string) Source { return o.set[name] }
 
-// Apply sets the options in order. Options that only the early pass of Slurm
-// reads count from the command line and the environment alone.
+// Apply sets the given options in order. Options that Slurm reads before the script (Option.Early)
+// are skipped if they come from a directive.
 func (o *Options) Apply(given []Given, from Source) error {
 	for _, g := range given {
 		opt := lookupOption(g.Flag.Name, o.in.Program)
@@ -149,7 +122,7 @@ func (o *Options) Apply(given []Given, from Source) error {
 }
 
 func (o *Options) apply(opt *Option, value string, from Source) error {
-	if err := opt.refusal(value, o.in.UID); err != nil {
+	if err := opt.checkAllowed(value, o.in.UID); err != nil {
 		return err
 	}
 	o.from = from
@@ -163,9 +136,9 @@ func (o *Options) apply(opt *Option, value string, from Source) error {
 	return nil
 }
 
-// refusal is the error of an option or a value that the table refuses, nil if it
-// takes it.
-func (opt *Option) refusal(value string, uid uint32) error {
+// checkAllowed returns an error if the option or the value is unsupported, or if the option is
+// reserved for root and uid is not 0.
+func (opt *Option) checkAllowed(value string, uid uint32) error {
 	switch {
 	case opt.Root && uid != 0:
 		return &OptionError{Text: "--" + opt.Name + " only permitted by root user", Code: 255}
@@ -182,59 +155,8 @@ func (opt *Option) refusal(value string, uid uint32) error {
 	return nil
 }
 
-// ApplyEnvironment sets the options that input variables stand for (sbatch(1),
-// INPUT ENVIRONMENT VARIABLES).
-func (o *Options) ApplyEnvironment(lookup func(string) (string, bool)) error {
-	o.jobLayout, _ = lookup("SLURM_ARBITRARY_NODELIST")
-	for opt := range optionsOf(o.in.Program) {
-		for _, name := range opt.Variables(o.in.Program) {
-			value, ok := lookup(name)
-			if !ok || opt.Arg == NoArg && !envFlag(value) {
-				continue
-			}
-			if opt.Name == "distribution" && value == "plane" {
-				if size, ok := lookup("SLURM_DIST_PLANESIZE"); ok {
-					value += "=" + size
-				}
-			}
-			if opt.Name == "switches" { // how long to wait for them has a variable of its own
-				if _, err := number("switches", value, 0, 1<<31-1); err != nil {
-					return err
-				}
-			}
-			if err := o.apply(opt, value, FromEnvironment); err != nil {
-				return err
-			}
-		}
-	}
-	prefix := map[Program]string{Sbatch: "SBATCH_", Salloc: "SALLOC_", Srun: "SLURM_"}[o.in.Program]
-	if wait, ok := lookup(prefix + "WAIT4SWITCH"); ok && o.set["switches"] == FromEnvironment {
-		return setSwitches(o, fmt.Sprintf("%d@%s", o.Job.Place.Switches, wait))
-	}
-	return nil
-}
-
-// envFlag tells whether the value of a variable sets an option without value:
-// empty, yes, or a number other than 0.
-func envFlag(value string) bool {
-	if value == "" || strings.EqualFold(value, "yes") {
-		return true
-	}
-	n, ok := slurm.ParseDigits(strings.TrimPrefix(value, "-"))
-	return ok && n != 0
-}
-
-// Flags is the grammar of one command's options.
-func Flags(p Program) []Flag {
-	flags := make([]Flag, 0, len(optionTable()))
-	for o := range optionsOf(p) {
-		flags = append(flags, o.Flag)
-	}
-	return flags
-}
-
-// Sticky keeps the options that hold for all later components of a
-// heterogeneous job, too.
+// Inherited returns the options in given that also apply to the later components of a
+// heterogeneous job.
 func Sticky(given []Given) []Given {
 	var out []Given
 	for _, g := range given {
@@ -245,68 +167,65 @@ func Sticky(given []Given) []Given {
 	return out
 }
 
-func lookupOption(name string, p Program) *Option {
-	for o := range optionsOf(p) {
-		if o.Name == name {
-			return o
-		}
-	}
-	return nil
+// StepOptions holds the values of the options that only srun and salloc have.
+type StepOptions struct {
+	Label      bool
+	Unbuffered bool
+	Exact      bool
+	Overlap    bool
+	MultiProg  bool
+	Terminal   bool // --pty
+	Async      bool
+	HetGroup   string
+	MPI        string
+	JobID      string // --jobid
+	TreeWidth  uint32 // see api.StepStart.Fanout
+	Relative   int32  // -1 if not given
+	Immediate  int32  // seconds; -1 if not given, 0 for no wait
+	Ports      int32  // see api.StepRequest.Ports
+	Launcher   bool   // --external-launcher
+	ShareNodes bool   // --exclusive=allocation: the job has whole nodes, but steps may share CPUs
+	KeepCounts bool   // --preserve-env
+
+	KillOnBad    string // --kill-on-bad-exit: "" if not given, "0" for no, anything else for yes
+	KillOnOOM    bool   // --oom-kill-step
+	WaitChildren bool   // --wait-for-children
+	Wait         uint32 // seconds to wait after the first task exits; 0 means forever
+
+	NoStatus bool    // --disable-status
+	Quit     bool    // --quit-on-interrupt
+	Ignore   []uint8 // --ignore-signals
+
+	Bcast        bool   // --bcast
+	BcastTo      string // destination of the executable; "" for the working directory
+	SendLibs     bool   // with Bcast, also copy the shared libraries
+	BcastExclude string // directories to skip libraries from, or NONE; "" for the system's
+
+	Prolog     string // runs on srun's host before the step; "" or "none" for none
+	Epilog     string // runs on srun's host after the step
+	TaskProlog string // runs before each task; "" for none
+	TaskEpilog string // runs after each task
+
+	CPUBind *slurm.CPUBind // nil if not given
+	MemBind *slurm.MemBind // nil if not given
+
+	// Options of salloc.
+	NoShell      bool  // --no-shell
+	KillCommand  uint8 // signal for the command if its allocation is revoked; 0 for none
+	Bell, NoBell bool
 }
 
-// optionsOf yields the options that some of the programs have.
-func optionsOf(p Program) iter.Seq[*Option] {
-	return func(yield func(*Option) bool) {
-		for _, o := range optionTable() {
-			if o.For&p != 0 && !yield(o) {
-				return
-			}
-		}
-		if p == Sbatch {
-			return
-		}
-		steps := stepTable()
-		for i := range steps {
-			if steps[i].For&p != 0 && !yield(&steps[i]) {
-				return
-			}
-		}
+// warnOnce adds a warning for stderr unless it has already been added.
+func (o *Options) warnOnce(text string) {
+	if !slices.Contains(o.Warnings, text) {
+		o.Warnings = append(o.Warnings, text)
 	}
 }
 
-// refuse makes the error of a value that an option does not take.
-func refuse(option string) error {
-	return &OptionError{Text: "Invalid --" + option + " specification", Code: 255}
-}
-
-// number reads the value of an option that counts something, as Slurm does: a
-// wrong one ends the program with 1.
-func number(option, value string, min, max int64) (int64, error) {
-	plain := strings.TrimPrefix(strings.TrimLeft(value, slurm.Blanks), "+") // as strtol(3) reads it
-	n, err := strconv.ParseInt(plain, 10, 64)
-	ok := plain != "" && (err == nil || errors.Is(err, strconv.ErrRange)) && slurm.AllDigits(plain)
-	switch {
-	case ok && n > max:
-		return 0, &OptionError{Text: fmt.Sprintf("Numeric argument (%d) too large for --%s.", n, option), Code: 1}
-	case !ok || n < min:
-		return 0, &OptionError{Text: fmt.Sprintf("Invalid numeric value \"%s\" for --%s.", value, option), Code: 1}
+// warnIgnored warns that an option has no effect. It is silent if a step inherited the option from
+// its job's environment, because the user was warned at submission.
+func (o *Options) warnIgnored(name, reason string) {
+	if o.from != FromEnvironment || !o.in.InJob {
+		o.warnOnce("warning: --" + name + " has no effect here: " + reason)
 	}
-	return n, nil
-}
-
-// OptionHelp lists the options of a command with a line on each.
-func OptionHelp(p Program) []Option {
-	var out []Option
-	for o := range optionsOf(p) {
-		line := *o
-		switch {
-		case line.Refuse != "":
-			line.Help = "not supported: " + line.Refuse
-		case line.Idle != "":
-			line.Help = "without effect: " + line.Idle
-			line.Note = "warned of and without effect: " + line.Idle
-		}
-		out = append(out, line)
-	}
-	return out
 }

@@ -8,28 +8,28 @@ import (
 	"muster/job"
 )
 
-// OptionVariable is the variable in which a job, its steps and the site's programs find
-// what an option of the site's own was given: MUSTER_OPTION_IMAGE for --image.
+// SiteVariable returns the name of the environment variable that passes a site-defined option's
+// value to the job, its steps and the site's hooks, such as MUSTER_OPTION_IMAGE for --image.
 func OptionVariable(name string) string {
 	return slurm.SiteOptionPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
-// SiteFlag is the grammar of an option of the site's own.
-func SiteFlag(name string, value bool) Flag {
+// SiteFlag returns the Flag for a site-defined option.
+func SiteFlag(name string, takesValue bool) Flag {
 	f := Flag{Name: name, Own: true}
-	if value {
+	if takesValue {
 		f.Arg = RequiredArg
 	}
 	return f
 }
 
-// IsJobOption tells whether Slurm's commands for jobs have an option of that name.
+// IsJobOption reports whether sbatch, salloc or srun has a built-in option with the given name.
 func IsJobOption(name string) bool { return lookupOption(name, allPrograms) != nil }
 
-// Flags is the grammar of the command's options, with those of the site.
+// Flags returns the command's options, including the site-defined ones.
 func (in *Input) Flags() []Flag { return append(Flags(in.Program), in.Site...) }
 
-// setSite sets an option of the site's own; one without a value is 1.
+// setSite stores a site-defined option. An option that takes no value is stored as "1".
 func (o *Options) setSite(g Given) {
 	value := g.Value
 	if g.Flag.Arg == NoArg {

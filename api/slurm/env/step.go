@@ -9,8 +9,8 @@ import (
 	"muster/job"
 )
 
-// StepExport narrows the environment of srun for its tasks (srun(1), --export).
-// The variables of the job, in contrast to those of a new job, stay.
+// FilterForStep applies --export to srun's environment and returns the tasks' environment
+// (srun(1), --export). Unlike for a new job, the current job's SLURM variables are kept.
 func StepExport(e slurm.Export, environ []string) []string {
 	if e.All && len(e.Named) == 0 {
 		return environ
@@ -38,7 +38,7 @@ func StepExport(e slurm.Export, environ []string) []string {
 	return out
 }
 
-// SetEnvironment sets variables in an environment and joins it with NULs.
+// Merge returns environ with the NAME=value entries in set applied, joined by NUL bytes.
 func SetEnvironment(environ, set []string) []byte {
 	e := newEnviron(environ)
 	for _, entry := range set {
@@ -48,32 +48,32 @@ func SetEnvironment(environ, set []string) []byte {
 	return slurm.JoinEnvironment(nil, e.entries...)
 }
 
-// AllocationEnv is the environment of what runs beside an allocation, on the
-// host of salloc or srun: the job's variables without those of a node.
+// ForAllocation returns the environment of a command that runs on the host of salloc or srun: base
+// plus the job's variables, without the node-specific ones.
 func AllocationEnv(j *BatchJob, base []string) []string {
 	e := newEnviron(base)
 	if j.Het.Size > 0 {
-		j.hetAllocation(e)
+		j.setHetAllocation(e)
 		return e.entries
 	}
 	for _, entry := range BatchEnv(j, nil) {
 		name, value, _ := strings.Cut(entry, "=")
-		if !ofNode(name) && (name != "SLURM_MEM_PER_CPU" || j.Request.Memory.Per == job.MemoryPerCPU) {
+		if !isBatchOnly(name) && (name != "SLURM_MEM_PER_CPU" || j.Request.Memory.Per == job.MemoryPerCPU) {
 			e.set(name, value)
 		}
 	}
 	return e.entries
 }
 
-// hetAllocation: of a heterogeneous job nearly all is said by component, so that nothing of the first is taken
-// for that of another.
-func (j *BatchJob) hetAllocation(e *environ) {
-	e.number("SLURM_JOB_ID", uint64(j.ID))
-	e.some("SLURM_CLUSTER_NAME", j.Cluster)
+// setHetAllocation sets the variables for a heterogeneous allocation. Nearly all of them are per
+// component, so that the first component's values are not mistaken for another's.
+func (j *BatchJob) setHetAllocation(e *environ) {
+	e.setUint("SLURM_JOB_ID", uint64(j.ID))
+	e.setNonEmpty("SLURM_CLUSTER_NAME", j.Cluster)
 	e.set("SLURM_SUBMIT_DIR", j.Request.Batch.SubmitDir)
 	e.set("SLURM_SUBMIT_HOST", j.Request.Batch.SubmitHost)
-	j.het(e)
-	all := uint64(0)
+	j.setHet(e)
+	totalTasks := uint64(0)
 	for i := range j.Het.Components {
 		c := &j.Het.Components[i]
 		tasks := uint64(0)
@@ -82,14 +82,14 @@ func (j *BatchJob) hetAllocation(e *environ) {
 			names[k] = n.Name
 			tasks += uint64(max(1, n.Tasks))
 		}
-		all += tasks
+		totalTasks += tasks
 		for _, group := range []string{"_HET_GROUP_", "_PACK_GROUP_"} {
 			suffix := group + strconv.Itoa(i)
-			e.number("SLURM_JOBID"+suffix, uint64(c.ID))
-			e.number("SLURM_NNODES"+suffix, uint64(len(c.Nodes)))
+			e.setUint("SLURM_JOBID"+suffix, uint64(c.ID))
+			e.setUint("SLURM_NNODES"+suffix, uint64(len(c.Nodes)))
 			e.set("SLURM_NODELIST"+suffix, hostlist.Compress(names))
-			e.number("SLURM_NTASKS"+suffix, tasks)
-			e.number("SLURM_NPROCS"+suffix, tasks)
+			e.setUint("SLURM_NTASKS"+suffix, tasks)
+			e.setUint("SLURM_NPROCS"+suffix, tasks)
 		}
 		if c.Request != nil {
 			for _, entry := range ComponentRequest(i, c.Request) {
@@ -98,17 +98,18 @@ func (j *BatchJob) hetAllocation(e *environ) {
 			}
 		}
 	}
-	e.number("SLURM_NTASKS", all)
-	e.number("SLURM_NPROCS", all)
+	e.setUint("SLURM_NTASKS", totalTasks)
+	e.setUint("SLURM_NPROCS", totalTasks)
 }
 
-// ofNode tells whether a variable of a batch script describes its node or itself.
-func ofNode(name string) bool {
+// isBatchOnly reports whether a variable describes the batch script or its node rather than the
+// job.
+func isBatchOnly(name string) bool {
 	switch name {
 	case "SLURM_PROCID", "SLURM_LOCALID", "SLURM_GTIDS", "SLURM_NODEID", "SLURM_STEP_ID", "SLURM_STEPID", "SLURMD_NODENAME",
 		"HOSTNAME", "ENVIRONMENT", "SLURM_PRIO_PROCESS", "SLURM_CPUS_ON_NODE", "TMPDIR", "SLURM_TOPOLOGY_ADDR",
 		"SLURM_TOPOLOGY_ADDR_PATTERN", "SLURM_OOM_KILL_STEP", "SLURM_GPUS_ON_NODE",
-		"SLURM_JOB_EXCLUSIVE", "SLURM_JOB_OVERSUBSCRIBE": // these two only scripts are told
+		"SLURM_JOB_EXCLUSIVE", "SLURM_JOB_OVERSUBSCRIBE": // Slurm sets these two only for scripts
 		return true
 	}
 	return false

@@ -1,3 +1,9 @@
+// Package env builds the environment that Slurm gives a job: the SLURM_* variables, the variables
+// that select GPUs, and the expansion of file name patterns such as %j.
+//
+// ForBatchScript and ForAllocation derive the variables from a Job. FilterForStep applies srun's
+// --export, VisibleDevices computes CUDA_VISIBLE_DEVICES and its equivalents, and ExpandPattern
+// expands the names of I/O files. Names and values follow Slurm 26.05.
 package env
 
 import (
@@ -11,12 +17,11 @@ import (
 	"muster/job"
 )
 
-// BatchJob is what the environment of a batch script is made from (sbatch(1),
-// OUTPUT ENVIRONMENT VARIABLES). Job tells which attempt runs where; Nodes are
-// all of its nodes in rank order.
+// Job holds everything that a job's environment is derived from (sbatch(1), OUTPUT ENVIRONMENT
+// VARIABLES). Nodes lists all of the job's nodes in rank order.
 type BatchJob struct {
 	ID          job.ID
-	ArrayJob    job.ID // 0: no array
+	ArrayJob    job.ID // 0 if the job is not an array task
 	ArrayTask   uint32
 	Bounds      job.ArrayBounds
 	Het         HetJob
@@ -34,82 +39,83 @@ type BatchJob struct {
 	Group       string
 	Request     *job.Request
 	Nodes       []NodeTasks
-	Node        string // this node
-	// Address is where this node is in the network, and AddressPattern what its parts are.
+	Node        string // name of the local node
+	// Address is the local node's position in the network topology, and AddressPattern names the
+	// kinds of its elements.
 	Address, AddressPattern string
 	NodeIndex               uint32
-	CPUs                    uint32 // of this node
-	Cores                   int    // that these are on; 0: not known
-	MemoryMB                uint64 // of this node
+	CPUs                    uint32 // allocated on the local node
+	Cores                   int    // number of cores that those CPUs are on; 0 if unknown
+	MemoryMB                uint64 // allocated on the local node
 	Devices                 []DeviceIDs
-	Visible                 []string // NAME=value of devices and cards, see VisibleDevices
-	Whole                   bool     // nodes of its own
-	Start, End              job.Time // End 0: no limit
-	TempDir                 string   // TMPDIR if the user has none; "" is /tmp
+	Visible                 []string // NAME=value entries for devices; see VisibleDevices
+	Whole                   bool     // the job has its nodes exclusively
+	Start, End              job.Time // End is 0 if there is no time limit
+	TempDir                 string   // TMPDIR if the user has not set one; "" means /tmp
 }
 
-// NodeTasks is one node of a job.
+// NodeTasks is the number of CPUs and tasks that a job has on one node.
 type NodeTasks struct {
 	Name        string
 	CPUs, Tasks uint32
 }
 
-// DeviceIDs are the devices of one kind that the job holds on this node.
+// DeviceIDs identifies the GRES of one kind that a job holds on the local node.
 type DeviceIDs struct {
 	Name  string
 	Count uint64
-	Index *bitset.Set // nil for a kind without device files
+	Index *bitset.Set // nil for a GRES without device files
 }
 
-// HetJob is the place of a job in a heterogeneous job; Size 0: none.
+// HetJob describes the heterogeneous job that a job belongs to. Size is 0 if there is none.
 type HetJob struct {
 	Size       uint32
-	Components []HetComponent // all, in order; may be empty where they are not known
+	Components []HetComponent // all components in order, or empty if unknown
 }
 
-// HetComponent is what the leader's environment says of one component.
+// HetComponent describes one component for the environment of a heterogeneous job's leader.
 type HetComponent struct {
 	ID                            job.ID
 	Name, Account, Partition, QOS string
 	Nodes                         []NodeTasks
-	Request                       *job.Request // nil: what it asked for is in the environment already (ComponentRequest)
-	MemoryPerCPU                  uint64       // MB of the cluster's default, if that applied
+	Request                       *job.Request // nil if HetComponentVars has already been added to the environment
+	MemoryPerCPU                  uint64       // the cluster's default in MB, if it applied
 }
 
-// BatchEnv is the environment of a batch script: the variables that the user
-// passed on, then ours, which win. base is NAME=value entries.
+// ForBatchScript returns the environment of a batch script as NAME=value entries: the user's
+// variables in base, overridden by the job's own.
 func BatchEnv(j *BatchJob, base []string) []string {
 	e := newEnviron(base)
-	j.identity(e)
-	j.shape(e)
-	j.times(e)
-	j.request(e)
-	j.memory(e)
-	j.devices(e)
-	j.array(e)
-	j.het(e)
+	j.setIdentity(e)
+	j.setLayout(e)
+	j.setTimes(e)
+	j.setRequest(e)
+	j.setMemory(e)
+	j.setDevices(e)
+	j.setArray(e)
+	j.setHet(e)
 	return e.entries
 }
 
-// identity: who and where.
-func (j *BatchJob) identity(e *environ) {
+// setIdentity sets the variables that identify the job, its owner and the local node.
+func (j *BatchJob) setIdentity(e *environ) {
 	id := strconv.FormatUint(uint64(j.ID), 10)
 	e.set("SLURM_JOB_ID", id)
 	e.set("SLURM_JOBID", id)
 	e.set("SLURM_JOB_NAME", j.Name)
 	e.set("SLURM_JOB_SLUID", j.SLUID)
-	e.some("SLURM_CLUSTER_NAME", j.Cluster)
+	e.setNonEmpty("SLURM_CLUSTER_NAME", j.Cluster)
 	e.set("SLURM_JOB_PARTITION", j.Partition)
 	e.set("SLURM_JOB_USER", j.User)
-	e.number("SLURM_JOB_UID", uint64(j.UID))
-	e.number("SLURM_JOB_GID", uint64(j.GID))
-	e.some("SLURM_JOB_GROUP", j.Group)
-	e.some("SLURM_JOB_ACCOUNT", j.Account)
-	e.some("SLURM_JOB_QOS", j.QOS)
-	e.some("SLURM_JOB_RESERVATION", j.Reservation)
-	e.some("SLURM_JOB_LICENSES", j.Licenses)
+	e.setUint("SLURM_JOB_UID", uint64(j.UID))
+	e.setUint("SLURM_JOB_GID", uint64(j.GID))
+	e.setNonEmpty("SLURM_JOB_GROUP", j.Group)
+	e.setNonEmpty("SLURM_JOB_ACCOUNT", j.Account)
+	e.setNonEmpty("SLURM_JOB_QOS", j.QOS)
+	e.setNonEmpty("SLURM_JOB_RESERVATION", j.Reservation)
+	e.setNonEmpty("SLURM_JOB_LICENSES", j.Licenses)
 	if j.Restarts > 0 {
-		e.number("SLURM_RESTART_COUNT", uint64(j.Restarts))
+		e.setUint("SLURM_RESTART_COUNT", uint64(j.Restarts))
 	}
 	b := &j.Request.Batch
 	e.set("SLURM_SUBMIT_DIR", b.SubmitDir)
@@ -130,7 +136,7 @@ func (j *BatchJob) identity(e *environ) {
 	e.set("HOSTNAME", j.Node)
 	e.set("ENVIRONMENT", "BATCH")
 	e.set("SLURM_PRIO_PROCESS", "0")
-	if _, given := e.at["SLURM_OOM_KILL_STEP"]; !given {
+	if _, given := e.index["SLURM_OOM_KILL_STEP"]; !given {
 		e.set("SLURM_OOM_KILL_STEP", "0")
 	}
 	e.set("SLURM_JOB_OVERSUBSCRIBE", yesNo(j.Request.Place.Sharing == job.Oversubscribe))
@@ -144,7 +150,7 @@ func (j *BatchJob) identity(e *environ) {
 	e.set("SLURM_JOB_EXCLUSIVE", exclusive)
 	e.set("SLURM_TOPOLOGY_ADDR", j.Address)
 	e.set("SLURM_TOPOLOGY_ADDR_PATTERN", j.AddressPattern)
-	if _, ok := e.at["TMPDIR"]; !ok {
+	if _, ok := e.index["TMPDIR"]; !ok {
 		dir := j.TempDir
 		if dir == "" {
 			dir = "/tmp"
@@ -160,9 +166,9 @@ func yesNo(b bool) string {
 	return "NO"
 }
 
-// shownTasks is how many tasks SLURM_TASKS_PER_NODE shows of a node. Where the job
-// asked for CPUs by other means than tasks, as many tasks as these CPUs are for.
-func (j *BatchJob) shownTasks(n *NodeTasks) uint32 {
+// displayedTasks returns a node's entry in SLURM_TASKS_PER_NODE. If the job requested CPUs without
+// a task count, this is the number of tasks that fit on those CPUs.
+func (j *BatchJob) displayedTasks(n *NodeTasks) uint32 {
 	s := &j.Request.Size
 	if s.Tasks+uint32(s.TasksPerNode)+uint32(s.TasksPerGPU) == 0 && (s.MinCPUsPerNode > 0 || j.Request.Gres.CPUsPerGPU > 0) {
 		return max(1, n.CPUs/uint32(max(1, s.CPUsPerTask)))
@@ -170,8 +176,8 @@ func (j *BatchJob) shownTasks(n *NodeTasks) uint32 {
 	return max(1, n.Tasks)
 }
 
-// shape: nodes, tasks and CPUs. The script is task 0 of node 0.
-func (j *BatchJob) shape(e *environ) {
+// setLayout sets the node, task and CPU variables. The script counts as task 0.
+func (j *BatchJob) setLayout(e *environ) {
 	nodes := strconv.Itoa(len(j.Nodes))
 	names := make([]string, len(j.Nodes))
 	cpus := make([]uint32, len(j.Nodes))
@@ -179,7 +185,7 @@ func (j *BatchJob) shape(e *environ) {
 	for i, n := range j.Nodes {
 		names[i] = n.Name
 		cpus[i] = n.CPUs
-		tasks[i] = j.shownTasks(&n)
+		tasks[i] = j.displayedTasks(&n)
 	}
 	list := hostlist.Compress(names)
 	e.set("SLURM_JOB_NODELIST", list)
@@ -188,12 +194,12 @@ func (j *BatchJob) shape(e *environ) {
 	e.set("SLURM_NNODES", nodes)
 	e.set("SLURM_JOB_CPUS_PER_NODE", CompressCounts(cpus))
 	e.set("SLURM_TASKS_PER_NODE", CompressCounts(tasks))
-	e.number("SLURM_CPUS_ON_NODE", uint64(j.CPUs))
+	e.setUint("SLURM_CPUS_ON_NODE", uint64(j.CPUs))
 	for _, name := range []string{"SLURM_PROCID", "SLURM_LOCALID", "SLURM_GTIDS"} {
 		e.set(name, "0")
 	}
-	e.number("SLURM_NODEID", uint64(j.NodeIndex))
-	e.set("SLURM_STEP_ID", "-5") // what Slurm says in a batch script
+	e.setUint("SLURM_NODEID", uint64(j.NodeIndex))
+	e.set("SLURM_STEP_ID", "-5") // Slurm's step ID for a batch script
 	e.set("SLURM_STEPID", "-5")
 	s := &j.Request.Size
 	total := uint64(s.Tasks)
@@ -206,12 +212,12 @@ func (j *BatchJob) shape(e *environ) {
 		}
 	}
 	if total > 0 {
-		e.number("SLURM_NTASKS", total)
-		e.number("SLURM_NPROCS", total)
+		e.setUint("SLURM_NTASKS", total)
+		e.setUint("SLURM_NPROCS", total)
 	}
 }
 
-// CompressCounts writes counts as SLURM_TASKS_PER_NODE does: 2(x3),1.
+// CompressCounts formats counts with run-length encoding, as in SLURM_TASKS_PER_NODE: 2(x3),1.
 func CompressCounts(counts []uint32) string {
 	var b []byte
 	for i := 0; i < len(counts); {
@@ -231,26 +237,27 @@ func CompressCounts(counts []uint32) string {
 	return string(b)
 }
 
-// farFuture is the end that Slurm gives a job without a limit: a year from its
-// start.
-const farFuture = 365 * 24 * 3600
+// unlimitedSeconds is the run time, one year, that Slurm assumes for the end time of a job without
+// a time limit.
+const unlimitedSeconds = 365 * 24 * 3600
 
-func (j *BatchJob) times(e *environ) {
-	e.number("SLURM_JOB_START_TIME", uint64(j.Start.Unix()))
+func (j *BatchJob) setTimes(e *environ) {
+	e.setUint("SLURM_JOB_START_TIME", uint64(j.Start.Unix()))
 	end := j.End.Unix()
 	if j.End == 0 {
-		end = j.Start.Unix() + farFuture
+		end = j.Start.Unix() + unlimitedSeconds
 	}
-	e.number("SLURM_JOB_END_TIME", uint64(end))
+	e.setUint("SLURM_JOB_END_TIME", uint64(end))
 }
 
-// request: variables that repeat options, set only if the option was given.
-func (j *BatchJob) request(e *environ) {
+// setRequest sets the variables that echo the job's options. Each is set only if its option was
+// given.
+func (j *BatchJob) setRequest(e *environ) {
 	r := j.Request
 	s := &r.Size
 	g := &r.Gres
 	cpusPerTask := s.CPUsPerTask
-	if j.Het.Size > 0 { // there Slurm says it by component only
+	if j.Het.Size > 0 { // Slurm sets this only per component
 		cpusPerTask = 0
 	}
 	for _, c := range []struct {
@@ -262,19 +269,19 @@ func (j *BatchJob) request(e *environ) {
 		{"SLURM_THREADS_PER_CORE", s.ThreadsPerCore}, {"SLURM_CPUS_PER_GPU", g.CPUsPerGPU},
 	} {
 		if c.value > 0 {
-			e.number(c.name, uint64(c.value))
+			e.setUint(c.name, uint64(c.value))
 		}
 	}
-	e.some("SLURM_GPUS", GPUText(g.PerJob))
-	e.some("SLURM_GPUS_PER_SOCKET", GPUText(g.PerSocket))
-	e.some("SLURM_GPUS_PER_TASK", GPUText(g.PerTask)) // sbatch(1) has it, where Slurm 26.05.3 leaves it out
+	e.setNonEmpty("SLURM_GPUS", GPUText(g.PerJob))
+	e.setNonEmpty("SLURM_GPUS_PER_SOCKET", GPUText(g.PerSocket))
+	e.setNonEmpty("SLURM_GPUS_PER_TASK", GPUText(g.PerTask)) // documented in sbatch(1), although Slurm 26.05.3 omits it
 	switch gpus := g.PerTask.Count("gpu"); {
 	case g.Bind != "":
 		e.set("SLURM_TRES_BIND", "gres/gpu:"+g.Bind)
 	case gpus > 0:
 		e.set("SLURM_TRES_BIND", "gres/gpu:per_task:"+strconv.FormatUint(gpus, 10))
 	}
-	e.some("SLURM_TRES_PER_TASK", r.PerTaskText())
+	e.setNonEmpty("SLURM_TRES_PER_TASK", r.PerTaskText())
 	if s.Overcommit {
 		e.set("SLURM_OVERCOMMIT", "1")
 	}
@@ -285,17 +292,17 @@ func (j *BatchJob) request(e *environ) {
 	if r.Place.Dist == "arbitrary" {
 		e.set("SLURM_ARBITRARY_NODELIST", strings.Join(r.Place.Nodes, ","))
 	}
-	e.some("SLURM_HINT", r.Place.Hint)
+	e.setNonEmpty("SLURM_HINT", r.Place.Hint)
 	for _, s := range r.Options {
 		e.set(opt.OptionVariable(s.Name), s.Value)
 	}
 	if r.Place.Segment > 0 {
-		e.number("SLURM_JOB_SEGMENT_SIZE", uint64(r.Place.Segment))
+		e.setUint("SLURM_JOB_SEGMENT_SIZE", uint64(r.Place.Segment))
 	}
 }
 
-// Distribution are the variables that tell of --distribution. A * in it is what Slurm takes
-// in its place: block over nodes, cyclic over sockets and cores.
+// DistributionVars returns the NAME=value entries for a --distribution value. A * is replaced by
+// Slurm's default: block across nodes, cyclic across sockets and cores.
 func Distribution(dist string) []string {
 	if size, ok := strings.CutPrefix(dist, "plane="); ok {
 		return []string{"SLURM_DISTRIBUTION=plane", "SLURM_DIST_PLANESIZE=" + size}
@@ -320,7 +327,7 @@ func Distribution(dist string) []string {
 	return []string{"SLURM_DISTRIBUTION=" + text}
 }
 
-// GPUText writes the GPUs of a list as --gpus could be given.
+// FormatGPUs formats the GPU items of spec in the syntax of --gpus.
 func GPUText(spec gres.Spec) string {
 	var parts []string
 	for _, item := range spec {
@@ -336,24 +343,25 @@ func GPUText(spec gres.Spec) string {
 	return strings.Join(parts, ",")
 }
 
-// memory: what was asked for, or what the default came to.
-func (j *BatchJob) memory(e *environ) {
+// setMemory sets the variable for the requested memory, or for the default that was applied.
+func (j *BatchJob) setMemory(e *environ) {
 	m := j.Request.Memory
 	switch {
-	case m.Per == job.MemoryPerNode && m.MB == 0: // all of the node's, for which Slurm has no variable
+	case m.Per == job.MemoryPerNode && m.MB == 0: // all of the node's memory; Slurm sets no variable
 	case m.Per == job.MemoryPerNode:
-		e.number("SLURM_MEM_PER_NODE", m.MB)
+		e.setUint("SLURM_MEM_PER_NODE", m.MB)
 	case m.Per == job.MemoryPerCPU:
-		e.number("SLURM_MEM_PER_CPU", m.MB)
+		e.setUint("SLURM_MEM_PER_CPU", m.MB)
 	case m.Per == job.MemoryPerGPU:
-		e.number("SLURM_MEM_PER_GPU", m.MB)
+		e.setUint("SLURM_MEM_PER_GPU", m.MB)
 	case j.MemoryMB > 0 && j.CPUs > 0:
-		e.number("SLURM_MEM_PER_CPU", j.MemoryMB/uint64(j.Request.UsableCPUs(j.CPUs, j.Cores)))
+		e.setUint("SLURM_MEM_PER_CPU", j.MemoryMB/uint64(j.Request.UsableCPUs(j.CPUs, j.Cores)))
 	}
 }
 
-// devices: those of the node, by the node's numbers in Slurm's own variables.
-func (j *BatchJob) devices(e *environ) {
+// setDevices sets the variables for the local node's GRES. The SLURM_* variables use the node's
+// own device indexes.
+func (j *BatchJob) setDevices(e *environ) {
 	var ids []string
 	var count uint64
 	for _, d := range j.Devices {
@@ -364,7 +372,7 @@ func (j *BatchJob) devices(e *environ) {
 				ids = append(ids, strconv.Itoa(i))
 			}
 		case "shard":
-			e.number("SLURM_SHARDS_ON_NODE", d.Count)
+			e.setUint("SLURM_SHARDS_ON_NODE", d.Count)
 		}
 	}
 	for _, v := range j.Visible {
@@ -374,33 +382,33 @@ func (j *BatchJob) devices(e *environ) {
 	if count == 0 {
 		return
 	}
-	e.number("SLURM_GPUS_ON_NODE", count)
+	e.setUint("SLURM_GPUS_ON_NODE", count)
 	if len(ids) == 0 {
 		return
 	}
 	e.set("SLURM_JOB_GPUS", strings.Join(ids, ","))
 }
 
-func (j *BatchJob) array(e *environ) {
+func (j *BatchJob) setArray(e *environ) {
 	if j.ArrayJob == 0 {
 		return
 	}
-	e.number("SLURM_ARRAY_JOB_ID", uint64(j.ArrayJob))
-	e.number("SLURM_ARRAY_TASK_ID", uint64(j.ArrayTask))
-	e.number("SLURM_ARRAY_TASK_COUNT", uint64(j.Bounds.Count))
-	e.number("SLURM_ARRAY_TASK_MIN", uint64(j.Bounds.Min))
-	e.number("SLURM_ARRAY_TASK_MAX", uint64(j.Bounds.Max))
-	e.number("SLURM_ARRAY_TASK_STEP", uint64(j.Bounds.Step))
+	e.setUint("SLURM_ARRAY_JOB_ID", uint64(j.ArrayJob))
+	e.setUint("SLURM_ARRAY_TASK_ID", uint64(j.ArrayTask))
+	e.setUint("SLURM_ARRAY_TASK_COUNT", uint64(j.Bounds.Count))
+	e.setUint("SLURM_ARRAY_TASK_MIN", uint64(j.Bounds.Min))
+	e.setUint("SLURM_ARRAY_TASK_MAX", uint64(j.Bounds.Max))
+	e.setUint("SLURM_ARRAY_TASK_STEP", uint64(j.Bounds.Step))
 }
 
-// het: one set of variables for each component, under Slurm's present and its
-// old name.
-func (j *BatchJob) het(e *environ) {
+// setHet sets the per-component variables of a heterogeneous job, with both Slurm's current suffix
+// (HET_GROUP) and its legacy one (PACK_GROUP).
+func (j *BatchJob) setHet(e *environ) {
 	if j.Het.Size == 0 {
 		return
 	}
-	e.number("SLURM_HET_SIZE", uint64(j.Het.Size))
-	e.number("SLURM_PACK_SIZE", uint64(j.Het.Size))
+	e.setUint("SLURM_HET_SIZE", uint64(j.Het.Size))
+	e.setUint("SLURM_PACK_SIZE", uint64(j.Het.Size))
 	for i, c := range j.Het.Components {
 		names := make([]string, len(c.Nodes))
 		cpus := make([]uint32, len(c.Nodes))
@@ -412,28 +420,29 @@ func (j *BatchJob) het(e *environ) {
 		}
 		for _, group := range []string{"_HET_GROUP_", "_PACK_GROUP_"} {
 			suffix := group + strconv.Itoa(i)
-			e.number("SLURM_JOB_ID"+suffix, uint64(c.ID))
+			e.setUint("SLURM_JOB_ID"+suffix, uint64(c.ID))
 			e.set("SLURM_JOB_NAME"+suffix, c.Name)
-			e.some("SLURM_JOB_ACCOUNT"+suffix, c.Account)
+			e.setNonEmpty("SLURM_JOB_ACCOUNT"+suffix, c.Account)
 			e.set("SLURM_JOB_PARTITION"+suffix, c.Partition)
-			e.some("SLURM_JOB_QOS"+suffix, c.QOS)
-			e.number("SLURM_JOB_NUM_NODES"+suffix, uint64(len(c.Nodes)))
+			e.setNonEmpty("SLURM_JOB_QOS"+suffix, c.QOS)
+			e.setUint("SLURM_JOB_NUM_NODES"+suffix, uint64(len(c.Nodes)))
 			e.set("SLURM_JOB_NODELIST"+suffix, hostlist.Compress(names))
 			e.set("SLURM_JOB_CPUS_PER_NODE"+suffix, CompressCounts(cpus))
 			e.set("SLURM_TASKS_PER_NODE"+suffix, CompressCounts(tasks))
 			if c.MemoryPerCPU > 0 {
-				e.number("SLURM_MEM_PER_CPU"+suffix, c.MemoryPerCPU)
+				e.setUint("SLURM_MEM_PER_CPU"+suffix, c.MemoryPerCPU)
 			}
 		}
 	}
 }
 
-// ComponentRequest is what a component of a heterogeneous job asked for, as variables with its number, NAME=value.
+// HetComponentVars returns NAME=value entries that echo the request of a heterogeneous job
+// component. Each name ends in the component's number.
 func ComponentRequest(number int, r *job.Request) []string {
 	e := newEnviron(nil)
 	j := &BatchJob{Request: r}
-	j.request(e)
-	j.memory(e)
+	j.setRequest(e)
+	j.setMemory(e)
 	var out []string
 	for _, entry := range e.entries {
 		name, value, _ := strings.Cut(entry, "=")
@@ -443,41 +452,3 @@ func ComponentRequest(number int, r *job.Request) []string {
 	}
 	return out
 }
-
-// environ is a list of NAME=value in which a name stands once.
-type environ struct {
-	entries []string
-	at      map[string]int
-}
-
-func newEnviron(base []string) *environ {
-	const more = 64 // variables of a job, about
-	e := &environ{entries: make([]string, 0, len(base)+more), at: make(map[string]int, len(base)+more)}
-	for _, entry := range base {
-		if name, _, ok := strings.Cut(entry, "="); ok && name != "" {
-			e.put(name, entry)
-		}
-	}
-	return e
-}
-
-func (e *environ) set(name, value string) { e.put(name, name+"="+value) }
-
-// put sets a variable to an entry for it.
-func (e *environ) put(name, entry string) {
-	if i, ok := e.at[name]; ok {
-		e.entries[i] = entry
-		return
-	}
-	e.at[name] = len(e.entries)
-	e.entries = append(e.entries, entry)
-}
-
-// some sets a variable unless the value is empty.
-func (e *environ) some(name, value string) {
-	if value != "" {
-		e.set(name, value)
-	}
-}
-
-func (e *environ) number(name string, n uint64) { e.set(name, strconv.FormatUint(n, 10)) }

@@ -8,12 +8,12 @@ import (
 	"muster/api/slurm"
 )
 
-// foreignWindow is how many lines that are no comments are looked through for
-// directives of other batch systems.
-const foreignWindow = 100
+// maxForeignScanLines is the number of non-comment lines after which the search for #PBS and #BSUB
+// directives stops.
+const maxForeignScanLines = 100
 
-// foreignDirectives translates the #PBS and #BSUB lines of a script (sbatch(1),
-// --ignore-pbs); they win over #SBATCH lines, as in Slurm.
+// foreignDirectives translates a script's #PBS and #BSUB lines into sbatch options (sbatch(1),
+// --ignore-pbs). As in Slurm, they override #SBATCH lines.
 func foreignDirectives(script []byte) ([]Given, error) {
 	if !bytes.Contains(script, []byte("#PBS")) && !bytes.Contains(script, []byte("#BSUB")) {
 		return nil, nil
@@ -36,7 +36,7 @@ func foreignDirectives(script []byte) ([]Given, error) {
 			bsub = append(bsub, words...)
 		} else if !strings.HasPrefix(text, "#") {
 			commands++
-			if commands > foreignWindow {
+			if commands > maxForeignScanLines {
 				break
 			}
 		}
@@ -49,7 +49,8 @@ func foreignDirectives(script []byte) ([]Given, error) {
 	return append(out, more...), err
 }
 
-// translate parses words by another system's grammar and maps each option.
+// translate parses words according to the getopt(3) option string flags and converts each result
+// with option.
 func translate(words []string, flags string, option func(byte, string) ([]Given, error)) ([]Given, error) {
 	var table []Flag
 	for i := 0; i < len(flags); i++ {
@@ -78,47 +79,46 @@ func translate(words []string, flags string, option func(byte, string) ([]Given,
 	return out, nil
 }
 
-// give makes an option of our own table.
-func give(name, value string) []Given {
+// sbatchOption returns the named sbatch option with the given value, as a one-element list.
+func sbatchOption(name, value string) []Given {
 	o := lookupOption(name, Sbatch)
 	return []Given{{Flag: &o.Flag, Value: value, HasValue: value != ""}}
 }
 
-// The letters of qsub's and bsub's options; a colon follows those with a value.
+// getopt(3) option strings of qsub and bsub. A colon marks an option that takes a value.
 const (
 	pbsFlags  = "a:A:c:C:d:e:hIj:J:k:l:m:M:N:o:p:q:r:S:t:u:v:VW:w:z"
 	bsubFlags = "c:e:J:m:M:n:o:q:W:x"
 )
 
-// pbsSame maps qsub's letters that mean what one of our options means. (Maps of a
-// package are made at each start of each command, arrays are not.)
-var pbsSame = [256]string{
+// pbsEquivalents maps qsub options to the sbatch options with the same meaning. It is an array
+// because a package-level map would be built at every command startup.
+var pbsEquivalents = [256]string{
 	'a': "begin", 'A': "account", 'e': "error", 'o': "output", 'w': "chdir", 'd': "chdir", 'J': "array", 't': "array",
 	'M': "mail-user", 'N': "job-name", 'p': "nice", 'q': "partition", 'v': "export",
 }
 
-// pbsOption translates one option of qsub. Letters without a counterpart have no
-// effect, as in Slurm.
+// pbsOption translates one qsub option. As in Slurm, options without an equivalent are ignored.
 func pbsOption(letter byte, value string) ([]Given, error) {
-	if name := pbsSame[letter]; name != "" {
-		return give(name, value), nil
+	if name := pbsEquivalents[letter]; name != "" {
+		return sbatchOption(name, value), nil
 	}
 	switch letter {
 	case 'h':
-		return give("hold", ""), nil
+		return sbatchOption("hold", ""), nil
 	case 'l':
 		return pbsResources(value)
 	case 'm':
-		return give("mail-type", pbsMail(value)), nil
+		return sbatchOption("mail-type", pbsMail(value)), nil
 	case 'W':
 		if dep, ok := slurm.CutPrefixFold(value, "depend="); ok {
-			return give("dependency", dep), nil
+			return sbatchOption("dependency", dep), nil
 		}
 	}
 	return nil, nil
 }
 
-// pbsMail translates the letters of qsub -m.
+// pbsMail translates the argument of qsub -m into a --mail-type list.
 func pbsMail(letters string) string {
 	var words []string
 	for _, c := range letters {
@@ -137,8 +137,8 @@ func pbsMail(letters string) string {
 	return strings.Join(words, ",")
 }
 
-// pbsName is our option for a name of qsub -l; "" if there is none.
-func pbsName(name string) string {
+// pbsResourceOption returns the sbatch option for a qsub -l resource name, or "" if there is none.
+func pbsResourceOption(name string) string {
 	switch name {
 	case "walltime", "cput", "pcput":
 		return "time"
@@ -158,7 +158,7 @@ func pbsName(name string) string {
 	return ""
 }
 
-// pbsResources translates qsub -l: walltime=1:00,nodes=2:ppn=4 and select=2:ncpus=8.
+// pbsResources translates a qsub -l list, such as walltime=1:00,nodes=2:ppn=4 or select=2:ncpus=8.
 func pbsResources(list string) ([]Given, error) {
 	var out []Given
 	for part := range strings.SplitSeq(list, ",") {
@@ -169,58 +169,58 @@ func pbsResources(list string) ([]Given, error) {
 				all = append(all, name)
 				part = rest
 			}
-			out = append(out, give("nodelist", strings.Join(all, ","))...)
+			out = append(out, sbatchOption("nodelist", strings.Join(all, ","))...)
 		}
 		for i, item := range strings.Split(part, ":") {
 			if strings.HasPrefix(part, "walltime=") || strings.HasPrefix(part, "cput=") || strings.HasPrefix(part, "pcput=") {
 				if i > 0 {
-					break // the colons are those of a time
+					break // these colons belong to a time value
 				}
 				item = part
 			}
 			key, value, ok := strings.Cut(item, "=")
-			switch name := pbsName(key); {
+			switch name := pbsResourceOption(key); {
 			case !ok:
 			case key == "nodes":
 				out = append(out, pbsNodes(value)...)
 			case key == "ppn":
-				out = append(out, give("ntasks-per-node", value)...)
+				out = append(out, sbatchOption("ntasks-per-node", value)...)
 			case key == "accelerator" && strings.EqualFold(value, "true"):
-				out = append(out, give("gpus-per-node", "1")...)
+				out = append(out, sbatchOption("gpus-per-node", "1")...)
 			case key == "naccelerators":
-				out = append(out, give("gpus-per-node", value)...)
+				out = append(out, sbatchOption("gpus-per-node", value)...)
 			case name != "":
-				out = append(out, give(name, value)...)
+				out = append(out, sbatchOption(name, value)...)
 			}
 		}
 	}
 	return out, nil
 }
 
-// pbsNodes translates the value of nodes=: a count or a name.
+// pbsNodes translates the value of nodes=, which is a count or a node name.
 func pbsNodes(value string) []Given {
 	if _, ok := slurm.ParseDigits(value); ok {
-		return give("nodes", value)
+		return sbatchOption("nodes", value)
 	}
-	return give("nodelist", value)
+	return sbatchOption("nodelist", value)
 }
 
-// bsubSame maps bsub's letters.
-var bsubSame = [256]string{'c': "chdir", 'e': "error", 'J': "job-name", 'o': "output", 'q': "partition", 'W': "time"}
+// bsubEquivalents maps bsub options to the sbatch options with the same meaning.
+var bsubEquivalents = [256]string{'c': "chdir", 'e': "error", 'J': "job-name", 'o': "output", 'q': "partition", 'W': "time"}
 
-// bsubOption translates one option of bsub.
+// bsubOption translates one bsub option.
 func bsubOption(letter byte, value string) ([]Given, error) {
-	if name := bsubSame[letter]; name != "" {
-		return give(name, value), nil
+	if name := bsubEquivalents[letter]; name != "" {
+		return sbatchOption(name, value), nil
 	}
 	switch letter {
 	case 'm':
-		return give("nodelist", strings.ReplaceAll(value, " ", ",")), nil
+		return sbatchOption("nodelist", strings.ReplaceAll(value, " ", ",")), nil
 	case 'M':
 		if slurm.AllDigits(value) {
 			value += "K" // LSF's default unit
 		}
-		return give("mem-per-cpu", value), nil
+		return sbatchOption("mem-per-cpu", value), nil
 	case 'n':
 		if _, max, ok := strings.Cut(value, ","); ok {
 			value = max
@@ -228,9 +228,9 @@ func bsubOption(letter byte, value string) ([]Given, error) {
 		if value == "" {
 			return nil, scriptError(fmt.Sprintf("#BSUB -n format not correct given: '%s'", value))
 		}
-		return give("ntasks", value), nil
+		return sbatchOption("ntasks", value), nil
 	case 'x':
-		return give("exclusive", ""), nil
+		return sbatchOption("exclusive", ""), nil
 	}
 	return nil, nil
 }

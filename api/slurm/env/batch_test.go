@@ -10,7 +10,7 @@ import (
 	"muster/job"
 )
 
-// batchJob is the array job of the samples: two nodes, four tasks, two GPUs a node.
+// batchJob returns a sample array task with two nodes, four tasks and two GPUs per node.
 func batchJob() *BatchJob {
 	return &BatchJob{
 		ID: 1, ArrayJob: 1, ArrayTask: 4, Bounds: job.ArrayBounds{Count: 2, Min: 3, Max: 4, Step: 1}, SLUID: "s2EHM8QDK31800",
@@ -26,9 +26,9 @@ func batchJob() *BatchJob {
 	}
 }
 
-// TestBatchEnv compares with the environment that real Slurm 26.05 gave the same
-// job, without what is particular to its installation.
-func TestBatchEnv(t *testing.T) {
+// TestForBatchScript compares the result with the environment that Slurm 26.05 gave the same job,
+// minus installation-specific variables.
+func TestForBatchScript(t *testing.T) {
 	want := strings.Fields(`CUDA_VISIBLE_DEVICES=0,1 ENVIRONMENT=BATCH GPU_DEVICE_ORDINAL=0,1 HOSTNAME=n03 SLURMD_NODENAME=n03
 SLURM_ARRAY_JOB_ID=1 SLURM_ARRAY_TASK_COUNT=2 SLURM_ARRAY_TASK_ID=4 SLURM_ARRAY_TASK_MAX=4 SLURM_ARRAY_TASK_MIN=3
 SLURM_ARRAY_TASK_STEP=1 SLURM_CLUSTER_NAME=peer SLURM_CPUS_ON_NODE=6 SLURM_CPUS_PER_TASK=2 SLURM_GPUS_ON_NODE=2 SLURM_GTIDS=0
@@ -51,23 +51,23 @@ SLURM_TRES_PER_TASK=cpu=2 TMPDIR=/tmp`)
 	}
 	for _, v := range got {
 		if !slices.Contains(want, v) {
-			t.Errorf("too much: %s", v)
+			t.Errorf("unexpected %s", v)
 		}
 	}
 }
 
-func TestDefaultMemoryIsOfUsableThreads(t *testing.T) {
+func TestForBatchScript_DefaultMemoryCountsUsableThreads(t *testing.T) {
 	j := batchJob()
 	j.CPUs = 4
 	j.Cores = 2
 	j.MemoryMB = 200
 	j.Request = &job.Request{Place: job.Placement{Hint: "nomultithread"}}
 	if env := BatchEnv(j, nil); !slices.Contains(env, "SLURM_MEM_PER_CPU=100") {
-		t.Errorf("not 100 MB a CPU: %q", env)
+		t.Errorf("got %q, want SLURM_MEM_PER_CPU=100", env)
 	}
 }
 
-func TestBatchEnvOfSimpleJob(t *testing.T) {
+func TestForBatchScript_SimpleJob(t *testing.T) {
 	j := batchJob()
 	j.ArrayJob = 0
 	j.Devices = nil
@@ -102,7 +102,7 @@ func TestBatchEnvOfSimpleJob(t *testing.T) {
 	}
 }
 
-func TestBatchEnvOfGPUFamily(t *testing.T) {
+func TestForBatchScript_GPUOptions(t *testing.T) {
 	j := batchJob()
 	j.Request = &job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 64}, Gres: job.GresRequest{
 		PerJob: gres.Spec{{Name: "gpu", Count: 2}}, PerTask: gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}, CPUsPerGPU: 2}}
@@ -122,7 +122,7 @@ func TestCompressCounts(t *testing.T) {
 	}
 }
 
-func TestBatchEnvOfHetJob(t *testing.T) {
+func TestForBatchScript_HetJob(t *testing.T) {
 	j := batchJob()
 	j.Het = HetJob{Size: 2, Components: []HetComponent{
 		{ID: 4, Name: "geo", Account: "optics", Partition: "main", QOS: "normal", Nodes: []NodeTasks{{"n04", 2, 2}}},
@@ -139,9 +139,9 @@ func TestBatchEnvOfHetJob(t *testing.T) {
 	}
 }
 
-// TestAllocationEnvOfHetJob: what 26.05 gives a shell in such an allocation. Nothing of the first component is said
-// as if it held for all.
-func TestAllocationEnvOfHetJob(t *testing.T) {
+// The result matches what Slurm 26.05 gives a shell in a heterogeneous allocation. The first
+// component's values must not appear without a suffix.
+func TestForAllocation_HetJob(t *testing.T) {
 	j := batchJob()
 	j.Het = HetJob{Size: 2, Components: []HetComponent{
 		{ID: 4, Partition: "main", Nodes: []NodeTasks{{"n04", 4, 2}}, Request: &job.Request{Size: job.Size{CPUsPerTask: 2}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 100}}},
@@ -160,7 +160,7 @@ func TestAllocationEnvOfHetJob(t *testing.T) {
 	for _, v := range env {
 		switch name, _, _ := strings.Cut(v, "="); name {
 		case "SLURM_JOB_NODELIST", "SLURM_MEM_PER_NODE", "SLURM_CPUS_PER_TASK", "SLURM_TASKS_PER_NODE", "SLURM_JOB_NUM_NODES":
-			t.Errorf("%s is said of all components", v)
+			t.Errorf("%s is set without a component suffix", v)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"muster/api/slurm"
 )
 
-// setCPUBind checks and keeps the value of --cpu-bind.
+// setCPUBind validates and stores --cpu-bind.
 func setCPUBind(o *Options, v string) error {
 	b, err := slurm.ParseCPUBind(v)
 	if err != nil {
@@ -20,7 +20,7 @@ func setCPUBind(o *Options, v string) error {
 	return nil
 }
 
-// setMemBind checks and keeps the value of --mem-bind.
+// setMemBind validates and stores --mem-bind.
 func setMemBind(o *Options, v string) error {
 	if v == "" {
 		return &OptionError{Text: "unrecognized --mem-bind argument \"\"", Code: 255}

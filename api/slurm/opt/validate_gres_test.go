@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestDeviceCounts: counts of devices that do not go together are refused with
-// Slurm's text; those that do make each other.
-func TestDeviceCounts(t *testing.T) {
+// Inconsistent GRES counts are rejected with Slurm's text. Consistent ones determine the missing
+// counts.
+func TestGresCounts(t *testing.T) {
 	const last = "; Invalid generic resource (gres) specification"
 	for _, test := range []struct{ options, want string }{
 		{"--mem-per-gpu=100", "REJECTED: Requested mem_per_tres=gres/gpu:100 but did not request any GPU." + last},
@@ -41,7 +41,6 @@ func TestDeviceCounts(t *testing.T) {
 	}
 }
 
-// TestGPUBind: the words of --gpu-bind.
 func TestGPUBind(t *testing.T) {
 	for text, good := range map[string]bool{
 		"closest": true, "none": true, "single:1": true, "verbose,closest": true, "map_gpu:0,1": true, "per_task:1": true, "CLOSEST": true,
@@ -49,7 +48,7 @@ func TestGPUBind(t *testing.T) {
 	} {
 		o := NewOptions(&Input{Program: Sbatch})
 		if err := setGPUBind(o, text); (err == nil) != good || good && o.Job.Gres.Bind != text {
-			t.Errorf("%q: %v, kept %q", text, err, o.Job.Gres.Bind)
+			t.Errorf("setGPUBind(%q): error %v, stored %q", text, err, o.Job.Gres.Bind)
 		}
 	}
 }

@@ -1,0 +1,65 @@
+package opt
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"muster/api/slurm"
+)
+
+// maxValueLength is the maximum length of a free-text option value, in bytes.
+const maxValueLength = 64 << 10
+
+// stringSetter returns a setter that stores the value unchanged in the given field.
+func stringSetter(field func(*Options) *string) func(*Options, string) error {
+	return func(o *Options, v string) error {
+		if len(v) > maxValueLength {
+			return errValueTooLong()
+		}
+		*field(o) = v
+		return nil
+	}
+}
+
+func errValueTooLong() error {
+	return &OptionError{Text: "An option value is longer than 65536 bytes", Code: 1}
+}
+
+// uint16Setter returns a setter for a count from 1 to 65533. name is the option's name for error
+// messages.
+func uint16Setter(name string, field func(*Options) *uint16) func(*Options, string) error {
+	return func(o *Options, v string) error {
+		n, err := parseNumber(name, v, 1, math.MaxUint16-2)
+		if err == nil {
+			*field(o) = uint16(n)
+		}
+		return err
+	}
+}
+
+// parseNumber parses a numeric option value in the range min to max. As in Slurm, an invalid value
+// gives exit code 1.
+func parseNumber(option, value string, min, max int64) (int64, error) {
+	digits := strings.TrimPrefix(strings.TrimLeft(value, slurm.Blanks), "+") // strtol(3) allows leading blanks and a plus sign
+	n, err := strconv.ParseInt(digits, 10, 64)
+	parsed := err == nil || errors.Is(err, strconv.ErrRange)
+	ok := parsed && digits != "" && slurm.AllDigits(digits)
+	switch {
+	case ok && n > max:
+		return 0, &OptionError{Text: fmt.Sprintf("Numeric argument (%d) too large for --%s.", n, option), Code: 1}
+	case !ok || n < min:
+		return 0, &OptionError{Text: fmt.Sprintf("Invalid numeric value \"%s\" for --%s.", value, option), Code: 1}
+	}
+	return n, nil
+}
+
+// validateNumber returns a setter that checks a numeric value and then discards it.
+func validateNumber(option string, min, max int64) func(*Options, string) error {
+	return func(_ *Options, v string) error {
+		_, err := parseNumber(option, v, min, max)
+		return err
+	}
+}

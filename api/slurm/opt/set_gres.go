@@ -1,0 +1,194 @@
+package opt
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/api/slurm"
+	"muster/gres"
+)
+
+// errGres returns Slurm's error for an invalid GRES specification.
+func errGres() error {
+	return &OptionError{Text: gres.ErrorText, Code: 1}
+}
+
+// replaceGres replaces the items of *field that have the given name with spec. An empty name
+// replaces all items.
+func replaceGres(field *gres.Spec, spec gres.Spec, name string) {
+	var kept gres.Spec
+	for _, item := range *field {
+		if name != "" && item.Name != name {
+			kept = append(kept, item)
+		}
+	}
+	*field = append(kept, spec...)
+}
+
+func setGres(o *Options, v string) error {
+	if v == "help" || v == "list" {
+		return &HelpError{Text: "Valid gres options are:\n", Kinds: true}
+	}
+	v = strings.TrimSuffix(v, ",")
+	spec, err := gres.ParseSpec(strings.ReplaceAll(v, "=", ":"))
+	if err != nil {
+		return errGres()
+	}
+	replaceGres(&o.Job.Gres.PerNode, spec, "")
+	o.Job.Gres.NodeText = ""
+	if v != "" && !strings.EqualFold(v, "none") {
+		o.Job.Gres.NodeText = withGresPrefix(v)
+	}
+	o.gresGPU = false
+	for _, item := range spec {
+		o.gresGPU = o.gresGPU || item.Name == "gpu"
+	}
+	return nil
+}
+
+// withGresPrefix formats a --gres list as Slurm displays it, with "gres/" before each item.
+func withGresPrefix(v string) string {
+	items := strings.Split(v, ",")
+	for i, item := range items {
+		items[i] = "gres/" + strings.TrimPrefix(item, "gres/")
+	}
+	return strings.Join(items, ",")
+}
+
+func replaceGPUs(field *gres.Spec, v string) error {
+	spec, err := gres.ParseCounts("gpu", v)
+	if err != nil {
+		return errGres()
+	}
+	replaceGres(field, spec, "gpu")
+	return nil
+}
+
+func setGPUsPerNode(o *Options, v string) error {
+	o.Job.Gres.NodeText = "" // the text must now be rebuilt to include the other --gres items
+	return replaceGPUs(&o.Job.Gres.PerNode, v)
+}
+
+func setGPUs(o *Options, v string) error { return replaceGPUs(&o.Job.Gres.PerJob, v) }
+
+func setGPUsPerSocket(o *Options, v string) error { return replaceGPUs(&o.Job.Gres.PerSocket, v) }
+
+func setGPUsPerTask(o *Options, v string) error { return replaceGPUs(&o.Job.Gres.PerTask, v) }
+
+func setGPUBind(o *Options, v string) error {
+	if _, ok := gres.ParseBinding(v); !ok {
+		return &OptionError{Text: "Invalid --gpu-bind argument: " + v, Code: 255}
+	}
+	o.Job.Gres.Bind = v
+	return nil
+}
+
+func setTRESBind(o *Options, v string) error {
+	if v == "" {
+		o.Job.Gres.Bind = ""
+		return nil
+	}
+	if !strings.HasPrefix(v, "gres/") {
+		return o.submitError(slurm.TextTRES)
+	}
+	bind, ok := strings.CutPrefix(v, "gres/gpu:")
+	if _, known := gres.ParseBinding(bind); !ok || !known {
+		return &OptionError{Text: "Invalid --tres-bind argument: " + v, Code: 255}
+	}
+	o.Job.Gres.Bind = bind
+	return nil
+}
+
+// setTRESPerTask parses --tres-per-task, a list of cpu=N and gres/name[:type]=N.
+func setTRESPerTask(o *Options, v string) error {
+	var devices []string
+	counted := false
+	for part := range strings.SplitSeq(v, ",") {
+		if part == "" {
+			continue
+		}
+		name, value, ok := strings.Cut(part, "=")
+		if !ok {
+			name, value, ok = strings.Cut(part, ":")
+		}
+		switch {
+		case strings.EqualFold(name, "cpu") && ok:
+			n, err := parseNumber("tres-per-task", value, 1, math.MaxUint16-2)
+			if err != nil {
+				n, _ := strconv.ParseInt(value, 10, 32)
+				return &OptionError{Text: fmt.Sprintf("Invalid --tres-per-task=cpu=%d", n), Fatal: true, Code: 1}
+			}
+			if !counted { // the first cpu entry in a list wins
+				o.Job.Size.CPUsPerTask = uint16(n)
+				o.taskCPUs = true
+				counted = true
+			}
+		case strings.HasPrefix(strings.ToLower(part), "gres/"):
+			devices = append(devices, part)
+			o.taskGPUs = o.taskGPUs || gresName(part) == "gpu"
+		default:
+			if slices.Contains([]string{"mem", "node", "billing", "energy", "vmem", "pages"}, strings.ToLower(name)) {
+				return &OptionError{Text: "Invalid TRES for --tres-per-task: " + name, Fatal: true, Code: 1}
+			}
+			return o.submitError(slurm.TextTRES)
+		}
+	}
+	spec, err := gres.ParseSpec(strings.ReplaceAll(strings.Join(devices, ","), "=", ":"))
+	if err != nil {
+		return errGres()
+	}
+	o.Job.Gres.TaskText = v
+	if len(spec) > 0 || !o.isExplicit("gpus-per-task") {
+		replaceGres(&o.Job.Gres.PerTask, spec, "")
+	}
+	return nil
+}
+
+// gresName returns the name from gres/name[:type]=N.
+func gresName(part string) string {
+	name := part[len("gres/"):]
+	if i := strings.IndexAny(name, ":="); i >= 0 {
+		name = name[:i]
+	}
+	return name
+}
+
+// allowTaskSharing is the --gres-flags value that lets tasks open devices they are not bound to.
+const allowTaskSharing = "allow-task-sharing"
+
+// AllowsTaskSharing reports whether a --gres-flags list contains allow-task-sharing.
+func SharesDevices(flags string) bool {
+	return slices.ContainsFunc(strings.Split(flags, ","), func(word string) bool { return strings.EqualFold(word, allowTaskSharing) })
+}
+
+// setGresFlags validates and stores --gres-flags.
+func setGresFlags(o *Options, v string) error {
+	var seen [2]bool
+	if sharing := "multiple-tasks-per-sharing"; strings.Contains(o.Job.Gres.Flags, sharing) && !strings.Contains(v, sharing) {
+		v = strings.TrimPrefix(v+","+sharing, ",") // a repeated option replaces all flags but this one
+	}
+	for word := range strings.SplitSeq(v, ",") {
+		switch strings.ToLower(word) {
+		case "":
+		case "disable-binding":
+			seen[0] = true
+		case "enforce-binding":
+			seen[1] = true
+		case "multiple-tasks-per-sharing":
+		case allowTaskSharing:
+			if o.in.Program != Srun {
+				return &OptionError{Text: "--gres-flags=allow-task-sharing is only used with srun.", Code: 255}
+			}
+		default:
+			return &OptionError{Text: "Invalid --gres-flags specification: " + word, Code: 255}
+		}
+	}
+	if seen[0] && seen[1] {
+		return &OptionError{Text: "Invalid --gres-flags combo: disable-binding and enforce-binding are mutually exclusive.", Code: 255}
+	}
+	o.Job.Gres.Flags = v
+	return nil
+}

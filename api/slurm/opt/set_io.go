@@ -1,0 +1,108 @@
+package opt
+
+import (
+	"math"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"muster/api/slurm"
+	"muster/job"
+)
+
+func setChdir(o *Options, v string) error {
+	if !filepath.IsAbs(v) {
+		v = o.in.Dir + "/" + v // not cleaned, to match Slurm
+	}
+	o.Job.Batch.WorkDir = v
+	return nil
+}
+
+func setStdin(o *Options, v string) error { return setFile(&o.Job.Batch.Stdin, v) }
+
+func setStdout(o *Options, v string) error { return setFile(&o.Job.Batch.Stdout, v) }
+
+func setStderr(o *Options, v string) error { return setFile(&o.Job.Batch.Stderr, v) }
+
+// setFile stores an I/O file name. As in Slurm, "none" means /dev/null.
+func setFile(field *string, v string) error {
+	if len(v) > 4095 {
+		return &OptionError{Text: "A file name is longer than 4095 bytes", Code: 1}
+	}
+	if strings.EqualFold(v, "none") {
+		v = "/dev/null"
+	}
+	*field = v
+	return nil
+}
+
+func setOpenMode(o *Options, v string) error {
+	switch low := strings.ToLower(v); {
+	case v == "":
+		return invalidValue("open-mode")
+	case strings.HasPrefix("append", low):
+		o.Job.Batch.Append = job.Yes
+	case strings.HasPrefix("truncate", low):
+		o.Job.Batch.Append = job.No
+	default:
+		return invalidValue("open-mode")
+	}
+	return nil
+}
+
+func setPropagate(o *Options, v string) error {
+	if v == "" {
+		v = "ALL"
+	}
+	if _, err := slurm.PropagatedLimits(v); err != nil {
+		return &OptionError{Explain: err.Error(), Text: "--propagate=" + v + " is not valid.", Code: 1}
+	}
+	o.Client.Propagate = v
+	return nil
+}
+
+func setWaitAll(o *Options, v string) error {
+	n, err := parseNumber("wait-all-nodes", v, 0, math.MaxInt32)
+	if err != nil {
+		return err
+	}
+	if n > 1 {
+		return invalidValue("wait-all-nodes")
+	}
+	o.Job.Batch.WaitAll = n == 1
+	return nil
+}
+
+func setWrap(o *Options, v string) error {
+	o.Client.Wrap = v
+	o.Client.Wrapped = true
+	return nil
+}
+
+// IsPerTaskPattern reports whether a file name pattern expands to a different file for each task
+// or node. Such files are opened by the nodes rather than by srun.
+func TaskFile(pattern string) bool {
+	if strings.IndexByte(pattern, '\\') >= 0 {
+		return false
+	}
+	for i := 0; i+1 < len(pattern); i++ {
+		if pattern[i] != '%' {
+			continue
+		}
+		i++
+		for i < len(pattern) && pattern[i] >= '0' && pattern[i] <= '9' {
+			i++
+		}
+		if i < len(pattern) && strings.IndexByte("tnN", pattern[i]) >= 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// ParseTaskNumber parses the value of --input, --output or --error as a task number. It returns
+// false for any other value.
+func TaskNumber(value string) (uint32, bool) {
+	n, err := strconv.ParseUint(value, 10, 31)
+	return uint32(n), err == nil && value[0] != '+'
+}

@@ -1,0 +1,125 @@
+package opt
+
+import (
+	"math"
+	"strings"
+
+	"muster/api/slurm"
+	"muster/job"
+)
+
+// nodeListField and excludeField return storage for an unexpanded node list. Finish expands it.
+func nodeListField(o *Options) *string { return unexpandedList(&o.Job.Place.Nodes) }
+
+func excludeField(o *Options) *string { return unexpandedList(&o.Job.Place.Exclude) }
+
+func unexpandedList(list *[]string) *string {
+	*list = []string{""}
+	return &(*list)[0]
+}
+
+// setConstraint stores the feature expression, converting the legacy "," operator to "&".
+func setConstraint(o *Options, v string) error {
+	if len(v) > maxValueLength {
+		return errValueTooLong()
+	}
+	o.Job.Place.Constraint = strings.ReplaceAll(v, ",", "&")
+	return nil
+}
+
+func setPartition(o *Options, v string) error {
+	o.Job.Partitions = nil
+	for p := range strings.SplitSeq(v, ",") {
+		if p != "" {
+			o.Job.Partitions = append(o.Job.Partitions, p)
+		}
+	}
+	return nil
+}
+
+func setDelayBoot(_ *Options, v string) error {
+	if _, err := slurm.ParseTimeLimit(v); err != nil {
+		return invalidValue("delay-boot")
+	}
+	return nil
+}
+
+func setExclusive(o *Options, v string) error {
+	o.Step.ShareNodes = strings.EqualFold(v, "allocation")
+	switch strings.ToLower(v) {
+	case "", "exclusive", "allocation":
+		o.Job.Place.Sharing = job.Exclusive
+	case "oversubscribe":
+		o.Job.Place.Sharing = job.Oversubscribe
+	case "user":
+		o.Job.Place.Sharing = job.ExclusiveUser
+	case "topo":
+		o.Job.Place.Sharing = job.ExclusiveTopo
+	default:
+		return invalidValue("exclusive")
+	}
+	return nil
+}
+
+// setDistribution validates and stores the task distribution (sbatch(1), -m).
+func setDistribution(o *Options, v string) error {
+	low := strings.ToLower(v)
+	if n, ok := slurm.CutPrefixFold(low, "plane"); ok {
+		size, has := strings.CutPrefix(n, "=")
+		if k, ok := slurm.ParseDigits(size); !has || !ok || k < 1 {
+			return &OptionError{Explain: "Invalid plane size or size not specified", Text: "Invalid --distribution specification", Code: 255}
+		}
+		o.Job.Place.Dist = low
+		return nil
+	}
+	levels, packing, hasPacking := strings.Cut(low, ",")
+	if hasPacking && packing != "pack" && packing != "nopack" {
+		return invalidValue("distribution")
+	}
+	for i, level := range strings.Split(levels, ":") {
+		switch {
+		case level == "*", level == "block", level == "cyclic":
+		case i == 0 && !hasPacking && (level == "pack" || level == "nopack"): // without a comma
+		case i > 0 && level == "fcyclic":
+		case i == 0 && level == "arbitrary":
+		default:
+			return invalidValue("distribution")
+		}
+		if i > 2 {
+			return invalidValue("distribution")
+		}
+	}
+	o.Job.Place.Dist = low
+	return nil
+}
+
+// setSegment parses --segment, a number of nodes.
+func setSegment(o *Options, v string) error {
+	n := int64(0) // an empty value means no segments, like 0
+	if v != "" {
+		var err error
+		if n, err = parseNumber("segment", v, 0, math.MaxUint16-2); err != nil {
+			return invalidValue("segment")
+		}
+	}
+	o.Job.Place.Segment = uint32(n)
+	return nil
+}
+
+// setSwitches parses --switches=count[@time].
+func setSwitches(o *Options, v string) error {
+	n, wait, hasWait := strings.Cut(v, "@")
+	c, err := parseNumber("switches", n, 1, math.MaxInt32-1)
+	if err != nil {
+		return err
+	}
+	o.Job.Place.Switches = uint32(c)
+	if hasWait {
+		s, err := slurm.ParseSeconds(wait)
+		if err != nil || s > math.MaxUint32 {
+			return invalidValue("switches")
+		}
+		o.Job.Place.SwitchWait = uint32(s)
+	}
+	return nil
+}

@@ -1,0 +1,66 @@
+package opt
+
+import (
+	"path"
+	"path/filepath"
+	"strings"
+
+	"muster/job"
+)
+
+// Staging is a Muster extension. It copies files between a job's scratch directory on its nodes
+// and permanent storage.
+
+// setStageIn parses the sources to copy into the scratch directory: files, directories, or
+// anything else that the site's copy program understands.
+func setStageIn(o *Options, v string) error {
+	list, err := splitStagingList("stage-in", v)
+	o.Job.Stage.In = list
+	return err
+}
+
+// setStageOut parses a list of NAME[:DEST], where NAME is relative to the scratch directory. DEST
+// defaults to the job's working directory.
+func setStageOut(o *Options, v string) error {
+	list, err := splitStagingList("stage-out", v)
+	o.Job.Stage.Out = nil
+	for _, item := range list {
+		name, to, _ := strings.Cut(item, ":")
+		if !filepath.IsLocal(name) {
+			return &OptionError{Text: "--stage-out: " + name + ": want a path inside the job's scratch directory ($MUSTER_SCRATCH)", Code: 1}
+		}
+		o.Job.Stage.Out = append(o.Job.Stage.Out, job.Copy{From: path.Clean(name), To: to})
+	}
+	return err
+}
+
+// splitStagingList splits a comma-separated list and validates its items.
+func splitStagingList(option, v string) ([]string, error) {
+	if len(v) > maxValueLength {
+		return nil, errValueTooLong()
+	}
+	list := strings.Split(v, ",")
+	for _, item := range list {
+		if item == "" || item[0] == '-' { // the copy program would treat it as an option
+			return nil, &OptionError{Text: "--" + option + ": " + v + ": want a comma-separated list of paths", Code: 1}
+		}
+	}
+	return list, nil
+}
+
+// ResolveStaging makes the staging sources and destinations of r absolute. Those with a colon in
+// their first path element, such as host:path, are left for the copy program to interpret.
+func ResolveStaging(r *job.Request) {
+	absolute := func(p string) string {
+		if first, _, _ := strings.Cut(p, "/"); path.IsAbs(p) || strings.Contains(first, ":") {
+			return p
+		}
+		return path.Join(r.Batch.WorkDir, p)
+	}
+	for i, p := range r.Stage.In {
+		r.Stage.In[i] = absolute(p)
+	}
+	for i := range r.Stage.Out {
+		r.Stage.Out[i].To = absolute(r.Stage.Out[i].To)
+	}
+}

@@ -1,0 +1,61 @@
+package opt
+
+import "muster/job"
+
+// reasonSegmentPlacement explains why the options that control segment placement are ignored.
+const reasonSegmentPlacement = "a job's segments are always placed as close together as possible"
+
+// appendPlacementOptions appends the options that control where a job runs: partitions, nodes,
+// features, topology and sharing.
+func appendPlacementOptions(table []Option) []Option {
+	return append(table,
+		unsupported("batch", 0, RequiredArg, "request node features with --constraint", "SBATCH_BATCH").only(Sbatch),
+		unsupported("cluster", 0, RequiredArg, "submit the job from a host of that cluster"),
+		unsupported("cluster-constraint", 0, RequiredArg, "Muster has no cluster federation", "SBATCH_CLUSTER_CONSTRAINT"),
+		withValue("clusters", 'M', "NAME", "cluster to submit to; must be the local cluster",
+			stringSetter(func(o *Options) *string { return &o.Job.Cluster }), "SBATCH_CLUSTERS", "SLURM_CLUSTERS"),
+		ignored("consolidate-segments", NoArg, reasonSegmentPlacement,
+			noVariables, "SBATCH_CONSOLIDATE_SEGMENTS").perComponent(),
+		withValue("constraint", 'C', "FEATURES", "use only nodes that have these features",
+			setConstraint, "SBATCH_CONSTRAINT").perComponent(),
+		flag("contiguous", 0, "require a contiguous range of nodes",
+			func(o *Options) { o.Job.Place.Contiguous = true }).perComponent(),
+		withValue("delay-boot", 0, "MINUTES", "delay before rebooting nodes for the job (ignored)",
+			setDelayBoot, "SBATCH_DELAY_BOOT").
+			differs("ignored: nodes that must reboot for a job do so immediately"),
+		withValue("distribution", 'm', "TYPE", "distribute tasks over nodes: block, cyclic, plane=SIZE or arbitrary",
+			setDistribution, "SBATCH_DISTRIBUTION").perComponent(),
+		withValue("exclude", 'x', "NODES", "do not use these nodes",
+			stringSetter(excludeField)),
+		withOptionalValue("exclusive", 0, "user|topo", "allocate whole nodes and do not share them with other jobs",
+			setExclusive, "SBATCH_EXCLUSIVE").perComponent().
+			rejectValues("use --exclusive without a value", "mcs").
+			differs("with =user, a job starts only on idle nodes or next to the same user's other =user jobs; "+
+				"=topo requires a partition with a topology"),
+		ignored("mcs-label", RequiredArg, "Muster has no MCS labels", noVariables),
+		withValue("nodefile", 'F', "FILE", "like --nodelist, but read the node names from a file",
+			stringSetter(func(o *Options) *string { return &o.NodeFile })).perComponent(),
+		withValue("nodelist", 'w', "NODES", "run on these nodes, e.g. n[1-4,7]",
+			stringSetter(nodeListField)).perComponent(),
+		flag("oversubscribe", 's', "allow the job to share its cores with other jobs",
+			func(o *Options) { o.Job.Place.Sharing = job.Oversubscribe }).perComponent(),
+		withValue("partition", 'p', "LIST", "partition to run in, or a comma-separated list of alternatives",
+			setPartition, "SBATCH_PARTITION").perComponent(),
+		withValue("prefer", 0, "FEATURES", "prefer nodes that have these features, without requiring them",
+			stringSetter(func(o *Options) *string { return &o.Job.Place.Prefer })).perComponent(),
+		flag("reboot", 0, "reboot the allocated nodes before the job starts (administrators only)",
+			func(o *Options) { o.Job.Reboot = true }),
+		withValue("reservation", 0, "LIST", "run in one of these reservations",
+			stringSetter(func(o *Options) *string { return &o.Job.Reservation }), "SBATCH_RESERVATION"),
+		unsupported("resv-ports", 0, OptionalArg, "ports are reserved per step; use srun --resv-ports").
+			only(Sbatch|Salloc).perComponent(),
+		withValue("segment", 0, "SIZE", "allocate nodes in groups of this size, each within one topology block",
+			setSegment, "SBATCH_SEGMENT_SIZE").perComponent(),
+		flag("spread-job", 0, "spread the job over as many nodes as possible",
+			func(o *Options) { o.Job.Place.Spread = true }, "SBATCH_SPREAD_JOB").perComponent(),
+		ignored("spread-segments", NoArg, reasonSegmentPlacement,
+			noVariables, "SBATCH_SPREAD_SEGMENTS").perComponent(),
+		withValue("switches", 0, "COUNT[@TIME]", "use at most COUNT leaf switches, waiting up to TIME for such nodes",
+			setSwitches, "SBATCH_REQ_SWITCH").perComponent(),
+	)
+}

@@ -1,0 +1,61 @@
+package opt
+
+// noteNoSpecialization is the compatibility note of --core-spec and --thread-spec.
+const noteNoSpecialization = "ignored with a warning, as in Slurm with AllowSpecResourcesUsage=no"
+
+// appendSizeOptions appends the options that size a job: nodes, tasks, CPUs and memory.
+func appendSizeOptions(table []Option) []Option {
+	return append(table,
+		withValue("core-spec", 'S', "COUNT", "cores per node to reserve for the system (ignored)",
+			setCoreSpec, "SBATCH_CORE_SPEC").perComponent().
+			differs(noteNoSpecialization),
+		withValue("cores-per-socket", 0, "COUNT", "use only nodes with at least this many cores per socket",
+			uint16Setter("cores-per-socket", func(o *Options) *uint16 { return &o.Job.Size.CoresPerSocket })).perComponent(),
+		withValue("cpus-per-gpu", 0, "COUNT", "number of CPUs per allocated GPU",
+			uint16Setter("cpus-per-gpu", func(o *Options) *uint16 { return &o.Job.Gres.CPUsPerGPU }), "SBATCH_CPUS_PER_GPU").perComponent(),
+		withValue("cpus-per-task", 'c', "COUNT", "number of CPUs per task",
+			uint16Setter("cpus-per-task", func(o *Options) *uint16 { return &o.Job.Size.CPUsPerTask })).perComponent(),
+		withValue("extra-node-info", 'B', "S[:C[:T]]", "minimum sockets per node, cores per socket and threads per core",
+			setNodeInfo).perComponent(),
+		withValue("hint", 0, "TYPE", "bind tasks for compute_bound, memory_bound, multithread or nomultithread work",
+			setHint, "SLURM_HINT", "SBATCH_HINT").perComponent(),
+		withValue("mem", 0, "SIZE", "memory per node, in MB or with a K, M, G or T suffix; 0 requests all of it",
+			memorySetter("mem"), "SBATCH_MEM_PER_NODE"),
+		withValue("mem-per-cpu", 0, "SIZE", "memory per allocated CPU",
+			memorySetter("mem-per-cpu"), "SBATCH_MEM_PER_CPU").perComponent(),
+		withValue("mem-per-gpu", 0, "SIZE", "memory per allocated GPU",
+			memorySetter("mem-per-gpu"), "SBATCH_MEM_PER_GPU").perComponent(),
+		unsupported("mem-update", 0, RequiredArg, "the memory limit of a running job cannot be changed"),
+		withValue("mincpus", 0, "COUNT", "minimum number of CPUs per node",
+			uint16Setter("mincpus", func(o *Options) *uint16 { return &o.Job.Size.MinCPUsPerNode })).perComponent(),
+		withValue("nodes", 'N', "COUNT", "number of nodes: N, a range MIN-MAX, or a list of allowed counts",
+			setNodes).perComponent(),
+		withValue("ntasks", 'n', "COUNT", "number of tasks",
+			setTasks).perComponent(),
+		withValue("ntasks-per-core", 0, "COUNT", "maximum number of tasks per core",
+			uint16Setter("ntasks-per-core", func(o *Options) *uint16 { return &o.Job.Size.TasksPerCore })).perComponent(),
+		withValue("ntasks-per-gpu", 0, "COUNT", "number of tasks per GPU",
+			uint16Setter("ntasks-per-gpu", func(o *Options) *uint16 { return &o.Job.Size.TasksPerGPU })).perComponent(),
+		withValue("ntasks-per-node", 0, "COUNT", "number of tasks per node",
+			uint16Setter("ntasks-per-node", func(o *Options) *uint16 { return &o.Job.Size.TasksPerNode })).perComponent(),
+		withValue("ntasks-per-socket", 0, "COUNT", "maximum number of tasks per socket",
+			uint16Setter("ntasks-per-socket", func(o *Options) *uint16 { return &o.Job.Size.TasksPerSocket })).perComponent(),
+		unsupported("ntasks-per-tres", 0, RequiredArg, "use --ntasks-per-gpu").perComponent(),
+		flag("overcommit", 'O', "allocate one CPU per node and let all of the node's tasks share it",
+			func(o *Options) { o.Job.Size.Overcommit = true }, "SBATCH_OVERCOMMIT").perComponent(),
+		withValue("sockets-per-node", 0, "COUNT", "use only nodes with at least this many sockets",
+			uint16Setter("sockets-per-node", func(o *Options) *uint16 { return &o.Job.Size.SocketsPerNode })).perComponent(),
+		withValue("tasks-per-node", 0, "COUNT", "same as --ntasks-per-node",
+			uint16Setter("ntasks-per-node", func(o *Options) *uint16 { return &o.Job.Size.TasksPerNode })).perComponent().
+			aliasOf("ntasks-per-node"),
+		withValue("thread-spec", 0, "COUNT", "threads per node to reserve for the system (ignored)",
+			setThreadSpec, "SBATCH_THREAD_SPEC").perComponent().
+			differs(noteNoSpecialization),
+		withValue("threads-per-core", 0, "COUNT", "number of hardware threads to use per core",
+			uint16Setter("threads-per-core", func(o *Options) *uint16 { return &o.Job.Size.ThreadsPerCore }), "SBATCH_THREADS_PER_CORE").perComponent(),
+		withValue("tmp", 0, "SIZE", "minimum temporary disk space per node",
+			setTmp).perComponent(),
+		flag("use-min-nodes", 0, "prefer the smallest node count in the --nodes range",
+			func(o *Options) { o.Job.Place.MinimalN = true }, "SBATCH_USE_MIN_NODES").perComponent(),
+	)
+}
