@@ -8,42 +8,41 @@ import (
 	"muster/job"
 )
 
-// MaxArrayIndex is the highest index that any array may have, whatever the
-// cluster's MaxArraySize.
+// MaxArrayIndex is the highest possible array index, regardless of the cluster's MaxArraySize.
 const MaxArrayIndex = 4_000_000
 
-// ErrArray is Slurm's answer to any index list that it does not take.
-var ErrArray = errors.New("Invalid job array specification") //lint:ignore ST1005 programs read the text
+// ErrArray is Slurm's error for an invalid array index list.
+var ErrArray = errors.New("Invalid job array specification") //lint:ignore ST1005 Slurm's text
 
-// Array is an index list as --array gives it.
+// Array is a parsed --array index list.
 type Array struct {
 	Tasks  *bitset.Set
-	Limit  uint32 // most tasks at once, 0: no throttle
+	Limit  uint32 // maximum number of tasks running at once; 0 for no limit
 	Bounds job.ArrayBounds
 
-	work int64 // indices named so far, repeats counted
+	work int64 // indexes listed so far, including duplicates
 }
 
-// maxArrayWork bounds the indices of one list with repeats, so that a long list
-// of long ranges is not worked through.
+// maxArrayWork limits the number of indexes in a list, including duplicates, so that parsing many
+// long ranges cannot take too long.
 const maxArrayWork = 2 * (MaxArrayIndex + 1)
 
-// ParseArray reads an index list: numbers and ranges a-b[:step], separated by
-// commas, with %N for a throttle after any of them. Parts without text are passed
-// over. Indices must be below max. Every error is ErrArray.
+// ParseArray parses an index list: comma-separated numbers and ranges a-b[:step], any of which may
+// be followed by a throttle %N. Empty items are skipped. Indexes must be less than max. The error
+// is always ErrArray.
 func ParseArray(text string, max int) (*Array, error) {
 	max = min(max, MaxArrayIndex+1)
 	a := &Array{Tasks: new(bitset.Set)}
 	_, throttle, hasThrottle := strings.Cut(text, "%")
 	if hasThrottle {
-		n, _ := ParseDigits(leadingDigits(throttle)) // what is no number sets none
+		n, _ := ParseDigits(leadingDigits(throttle)) // a non-numeric throttle means no limit
 		a.Limit = uint32(n)
 	}
 	list := strings.TrimPrefix(strings.TrimLeft(text, Blanks), "[")
 	if strings.HasPrefix(list, "%") {
-		list = "0" + list // what Slurm makes of a bare throttle
+		list = "0" + list // Slurm treats a bare throttle as index 0
 	}
-	named := false
+	hasIndex := false
 	for part := range strings.SplitSeq(list, ",") {
 		if part == "" {
 			continue
@@ -52,16 +51,16 @@ func ParseArray(text string, max int) (*Array, error) {
 		if err := a.add(strings.TrimSuffix(part, "]"), max); err != nil {
 			return nil, err
 		}
-		named = true
+		hasIndex = true
 	}
-	if !named {
+	if !hasIndex {
 		return nil, ErrArray
 	}
-	a.bounds(text)
+	a.setBounds(text)
 	return a, nil
 }
 
-// leadingDigits is the number that a text begins with.
+// leadingDigits returns the decimal digits at the start of s.
 func leadingDigits(s string) string {
 	i := 0
 	for i < len(s) && s[i] >= '0' && s[i] <= '9' {
@@ -70,7 +69,7 @@ func leadingDigits(s string) string {
 	return s[:i]
 }
 
-// add reads one number or range.
+// add parses one index or range and adds it to a.Tasks.
 func (a *Array) add(part string, max int) error {
 	span, stepText, hasStep := strings.Cut(part, ":")
 	loText, hiText, isRange := strings.Cut(span, "-")
@@ -107,9 +106,9 @@ func (a *Array) add(part string, max int) error {
 	return nil
 }
 
-// bounds works out what the SLURM_ARRAY_TASK_* variables say. The step is that of
-// the first range written with one, whatever else the list has.
-func (a *Array) bounds(text string) {
+// setBounds computes the values of the SLURM_ARRAY_TASK_* variables. The step is taken from the
+// first range that has one, regardless of the rest of the list.
+func (a *Array) setBounds(text string) {
 	a.Bounds = job.ArrayBounds{Count: uint32(a.Tasks.Len()), Min: uint32(a.Tasks.Next(0)), Max: uint32(a.Tasks.Max()), Step: 1}
 	if _, step, ok := strings.Cut(text, ":"); ok {
 		n, _ := ParseDigits(leadingDigits(step))

@@ -8,8 +8,8 @@ import (
 	"muster/internal/hostlist"
 )
 
-// allocated is how many bytes f allocates in all.
-func allocated(f func()) uint64 {
+// allocatedBytes returns the total number of bytes that f allocates.
+func allocatedBytes(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
@@ -17,19 +17,19 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// Short texts that stand for much cost little memory, whether they are taken or not.
-func TestShortTextsCostLittle(t *testing.T) {
-	const most = 8 << 20
-	for what, f := range map[string]func() error{
+// Short inputs that describe huge ranges must use little memory, whether they are valid or not.
+func TestParse_BoundsMemory(t *testing.T) {
+	const limit = 8 << 20
+	for name, f := range map[string]func() error{
 		"an array": func() error {
 			_, err := ParseArray("0-4000000", 4_000_001)
 			return err
 		},
-		"an array of steps": func() error {
+		"array with steps": func() error {
 			_, err := ParseArray("0-4000000:2,1-3999999:2", 4_000_001)
 			return err
 		},
-		"an array over the cap": func() error {
+		"array over the limit": func() error {
 			_, err := ParseArray("0-999999999999", 1_000_001)
 			return err
 		},
@@ -37,11 +37,11 @@ func TestShortTextsCostLittle(t *testing.T) {
 			_, err := hostlist.Expand("n[0-999999999]")
 			return err
 		},
-		"a host list of ranges": func() error {
+		"hostlist with several ranges": func() error {
 			_, err := hostlist.Expand("n[0-99999][0-99999][0-99999]")
 			return err
 		},
-		"a host list of zeros": func() error {
+		"hostlist with leading zeros": func() error {
 			_, err := hostlist.Expand("n[0000000000000000000000-0000000000000000009999999]")
 			return err
 		},
@@ -75,8 +75,8 @@ func TestShortTextsCostLittle(t *testing.T) {
 		},
 	} {
 		var err error
-		if n := allocated(func() { err = f() }); n > most {
-			t.Errorf("%s: %d bytes were allocated (error: %v)", what, n, err)
+		if n := allocatedBytes(func() { err = f() }); n > limit {
+			t.Errorf("%s: allocated %d bytes, want at most 8 MiB (error: %v)", name, n, err)
 		}
 	}
 }

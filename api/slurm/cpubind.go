@@ -7,19 +7,22 @@ import (
 	"strings"
 )
 
-// CPUBind is the value of --cpu-bind (srun(1)).
+// CPUBind is a parsed --cpu-bind value (srun(1)).
 type CPUBind struct {
-	Verbose bool     // each task says what it is bound to
-	Kind    string   // "": automatic; none, threads, cores, sockets, ldoms, rank_ldom, or one with a list
-	List    []string // of map_cpu, mask_cpu, map_ldom and mask_ldom, repetitions written out
-	text    string   // the list as it was given
+	Verbose bool // each task prints its binding
+	// Kind is none, threads, cores, sockets, ldoms, rank_ldom, a kind that takes a List, or "" for
+	// automatic binding.
+	Kind string
+	List []string // for map_cpu, mask_cpu, map_ldom and mask_ldom; repetitions expanded
+	text string   // the list as given
 }
 
-// maxBindList bounds the list of a binding, repetitions written out.
+// maxBindList is the maximum length of a binding list after expanding repetitions.
 const maxBindList = 1 << 16
 
-// bindKind finds a kind without a list by any of its names; "" if there is none.
-func bindKind(name string) string {
+// canonicalBindKind returns the canonical name of a binding kind that takes no list, or "" if name
+// is not one.
+func canonicalBindKind(name string) string {
 	switch name {
 	case "no", "none":
 		return "none"
@@ -37,17 +40,17 @@ func bindKind(name string) string {
 	return ""
 }
 
-// bindLists are the kinds with a list, and the base of its numbers.
-var bindLists = map[string]int{"map_cpu": 10, "mask_cpu": 16, "map_ldom": 10, "mask_ldom": 16}
+// cpuBindListBases maps each binding kind that takes a list to the numeric base of its items.
+var cpuBindListBases = map[string]int{"map_cpu": 10, "mask_cpu": 16, "map_ldom": 10, "mask_ldom": 16}
 
-// ParseCPUBind reads the value of --cpu-bind or of SLURM_CPU_BIND.
+// ParseCPUBind parses the value of --cpu-bind or SLURM_CPU_BIND.
 func ParseCPUBind(value string) (CPUBind, error) {
 	var b CPUBind
-	bad := errors.New("unrecognized --cpu-bind argument \"" + value + "\"")
+	errInvalid := errors.New("unrecognized --cpu-bind argument \"" + value + "\"")
 	words := strings.Split(value, ",")
 	for i, w := range words {
 		low := strings.ToLower(w)
-		if kind := bindKind(low); kind != "" {
+		if kind := canonicalBindKind(low); kind != "" {
 			b.Kind = kind
 			continue
 		}
@@ -55,7 +58,7 @@ func ParseCPUBind(value string) (CPUBind, error) {
 		case "help":
 			b.Kind = low
 			return b, nil
-		case "rank": // obsolete, and without effect
+		case "rank": // obsolete and ignored
 			continue
 		case "q", "quiet":
 			b.Verbose = false
@@ -67,24 +70,24 @@ func ParseCPUBind(value string) (CPUBind, error) {
 			continue
 		}
 		kind, first, _ := strings.Cut(low, ":")
-		base, ok := bindLists[kind]
+		base, ok := cpuBindListBases[kind]
 		if !ok {
-			return b, bad
+			return b, errInvalid
 		}
-		// All that follows belongs to the list.
+		// The list extends to the end of the value.
 		b.Kind = kind
 		b.text = strings.Join(append([]string{first}, words[i+1:]...), ",")
-		b.List, ok = bindList(b.text, base)
+		b.List, ok = expandBindList(b.text, base)
 		if !ok {
-			return b, bad
+			return b, errInvalid
 		}
 		return b, nil
 	}
 	return b, nil
 }
 
-// bindList writes out a list such as 0*4,0x3.
-func bindList(text string, base int) ([]string, bool) {
+// expandBindList validates a list such as 0*4,0x3 and expands its repetitions.
+func expandBindList(text string, base int) ([]string, bool) {
 	var out []string
 	for _, item := range strings.Split(text, ",") {
 		value, times, repeated := strings.Cut(item, "*")
@@ -95,7 +98,7 @@ func bindList(text string, base int) ([]string, bool) {
 				return nil, false
 			}
 		}
-		if !bindNumber(value, base) || len(out)+n > maxBindList {
+		if !isBindNumber(value, base) || len(out)+n > maxBindList {
 			return nil, false
 		}
 		out = append(out, slices.Repeat([]string{value}, n)...)
@@ -103,46 +106,52 @@ func bindList(text string, base int) ([]string, bool) {
 	return out, true
 }
 
-// bindNumber tells whether an item is a CPU's number, or with base 16 a mask.
-func bindNumber(value string, base int) bool {
-	digits, hex := strings.CutPrefix(strings.ToLower(value), "0x")
-	if digits == "" || len(digits) > 2048 || base == 10 && len(digits) > 6 {
+// isBindNumber reports whether value is a valid ID (base 10) or mask (base 16).
+func isBindNumber(value string, base int) bool {
+	digits, hasHexPrefix := strings.CutPrefix(strings.ToLower(value), "0x")
+	maxDigits := 2048
+	if base == 10 {
+		maxDigits = 6
+	}
+	if digits == "" || len(digits) > maxDigits {
 		return false
 	}
+	allowHex := base != 10 || hasHexPrefix
 	for _, r := range digits {
-		decimal := r >= '0' && r <= '9'
-		if !decimal && (base == 10 && !hex || r < 'a' || r > 'f') {
+		isDecimal := r >= '0' && r <= '9'
+		isHex := allowHex && r >= 'a' && r <= 'f'
+		if !isDecimal && !isHex {
 			return false
 		}
 	}
 	return true
 }
 
-// Type is the kind as SLURM_CPU_BIND_TYPE has it.
+// Type returns the value of SLURM_CPU_BIND_TYPE.
 func (b *CPUBind) Type() string {
-	if _, list := bindLists[b.Kind]; list {
+	if _, list := cpuBindListBases[b.Kind]; list {
 		return b.Kind + ":"
 	}
 	return b.Kind
 }
 
-// String is the value of SLURM_CPU_BIND.
+// String returns the value of SLURM_CPU_BIND.
 func (b *CPUBind) String() string {
 	if t := b.Type(); t != "" {
-		return b.loudness() + "," + t + b.text
+		return b.verbosity() + "," + t + b.text
 	}
-	return b.loudness()
+	return b.verbosity()
 }
 
-func (b *CPUBind) loudness() string {
+func (b *CPUBind) verbosity() string {
 	if b.Verbose {
 		return "verbose"
 	}
 	return "quiet"
 }
 
-// Variables are those that tasks have when --cpu-bind was given.
+// Variables returns the NAME=value entries that tasks get when --cpu-bind is given.
 func (b *CPUBind) Variables() []string {
 	return []string{"SLURM_CPU_BIND=" + b.String(), "SLURM_CPU_BIND_LIST=" + b.text, "SLURM_CPU_BIND_TYPE=" + b.Type(),
-		"SLURM_CPU_BIND_VERBOSE=" + b.loudness()}
+		"SLURM_CPU_BIND_VERBOSE=" + b.verbosity()}
 }

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestCPUBind: what the variables say, as srun 26.05 sets them; "" is a refusal.
+// The expected values are the SLURM_CPU_BIND* variables as srun 26.05 sets them; "" means an
+// error.
 func TestCPUBind(t *testing.T) {
 	for value, want := range map[string]string{
 		"cores":               "quiet,cores||cores|quiet",

@@ -8,17 +8,18 @@ import (
 	"muster/job"
 )
 
-// ErrDependency is Slurm's answer to a dependency that it does not take.
-var ErrDependency = errors.New("Job dependency problem") //lint:ignore ST1005 programs read the text
+// ErrDependency is Slurm's error for an invalid dependency.
+var ErrDependency = errors.New("Job dependency problem") //lint:ignore ST1005 Slurm's text
 
-// ErrExpand is its answer to expand:, which needs jobs that can change size.
-var ErrExpand = errors.New("Requested operation not supported on this system") //lint:ignore ST1005 programs read the text
+// ErrExpand is Slurm's error for the dependency type expand, which requires resizable jobs.
+var ErrExpand = errors.New("Requested operation not supported on this system") //lint:ignore ST1005 Slurm's text
 
-// maxDependencies bounds one list.
+// maxDependencies is the maximum number of conditions in a dependency list.
 const maxDependencies = 4096
 
-// dependWords: the words before the colon, longest first where one starts another.
-var dependWords = []struct {
+// dependencyTypes maps dependency type names to kinds. A name precedes any other that is a prefix
+// of it.
+var dependencyTypes = []struct {
 	word string
 	kind job.DependKind
 }{
@@ -26,17 +27,17 @@ var dependWords = []struct {
 	{"afterok", job.DependAfterOK}, {"afterburstbuffer", job.DependAfterBurstBuffer}, {"after", job.DependAfter},
 }
 
-// ParseDependency reads a list as --dependency takes it (sbatch(1)):
-// type:id[_task][+minutes][:id…] and singleton, joined by all commas (all of
-// them) or all question marks (one is enough). A bare id means afterany. An
-// empty text or 0 is no dependency. Whether the jobs exist is not asked.
+// ParseDependency parses the value of --dependency (sbatch(1)). Conditions have the form
+// type:id[_task][+minutes][:id...] or singleton. They are separated either by commas, if all must
+// hold, or by question marks, if any one suffices (anyOf). A bare ID means afterany, and "" or "0"
+// means no dependency. It does not check that the jobs exist.
 func ParseDependency(text string) (list []job.Dependency, anyOf bool, err error) {
 	if text == "" || text == "0" {
 		return nil, false, nil
 	}
 	separator := ","
 	if strings.Contains(text, "?") {
-		if strings.Contains(outsideBrackets(text), ",") {
+		if strings.Contains(stripBrackets(text), ",") {
 			return nil, false, ErrDependency
 		}
 		separator = "?"
@@ -53,10 +54,10 @@ func ParseDependency(text string) (list []job.Dependency, anyOf bool, err error)
 	return list, anyOf, nil
 }
 
-// appendDependency reads what stands between two separators.
+// appendDependency parses one item of a dependency list and appends its conditions to list.
 func appendDependency(list []job.Dependency, part string) ([]job.Dependency, error) {
 	if rest, ok := CutPrefixFold(part, "singleton"); ok {
-		state, rest, ok := dependState(rest)
+		state, rest, ok := cutDependencyState(rest)
 		if !ok || rest != "" {
 			return nil, ErrDependency
 		}
@@ -71,7 +72,7 @@ func appendDependency(list []job.Dependency, part string) ([]job.Dependency, err
 			return nil, ErrExpand
 		}
 		kind = 0
-		for _, d := range dependWords {
+		for _, d := range dependencyTypes {
 			if strings.EqualFold(word, d.word) {
 				kind = d.kind
 			}
@@ -90,9 +91,10 @@ func appendDependency(list []job.Dependency, part string) ([]job.Dependency, err
 	return list, nil
 }
 
-// appendTarget reads one id[_task][+minutes][(state)].
+// appendTarget parses one id[_task][+minutes][(state)] and appends a condition for each job or
+// task that it names.
 func appendTarget(list []job.Dependency, kind job.DependKind, text string) ([]job.Dependency, bool) {
-	state, tail, ok := dependState(text)
+	state, tail, ok := cutDependencyState(text)
 	if !ok {
 		return nil, false
 	}
@@ -129,9 +131,9 @@ func appendTarget(list []job.Dependency, kind job.DependKind, text string) ([]jo
 	return list, true
 }
 
-// dependState cuts off the (state) that squeue prints after each condition;
-// only failed is taken over, the rest is found out anew.
-func dependState(text string) (job.DependState, string, bool) {
+// cutDependencyState removes the "(state)" suffix that squeue prints after a condition. Only
+// "failed" is preserved; other states are evaluated again.
+func cutDependencyState(text string) (job.DependState, string, bool) {
 	head, tail, has := strings.Cut(text, "(")
 	if !has {
 		return job.Unfulfilled, text, true
@@ -146,8 +148,8 @@ func dependState(text string) (job.DependState, string, bool) {
 	return job.Unfulfilled, head, true
 }
 
-// outsideBrackets is text without what stands in brackets.
-func outsideBrackets(text string) string {
+// stripBrackets returns text with all bracketed sections removed.
+func stripBrackets(text string) string {
 	var b strings.Builder
 	depth := 0
 	for _, c := range text {
@@ -165,7 +167,7 @@ func outsideBrackets(text string) string {
 	return b.String()
 }
 
-// SplitOutside splits text at sep where it does not stand in brackets.
+// SplitOutsideBrackets splits text at each sep that is not inside square brackets.
 func SplitOutside(text string, sep byte) []string {
 	var out []string
 	depth, start := 0, 0
@@ -185,9 +187,9 @@ func SplitOutside(text string, sep byte) []string {
 	return append(out, text[start:])
 }
 
-// FormatDependency writes conditions as scontrol and squeue print them:
-// afterok:12(unfulfilled). isArray tells whether an id is an array, whose ids
-// end in _*; nil for never.
+// FormatDependency formats conditions as scontrol and squeue print them, such as
+// afterok:12(unfulfilled). isArray reports whether an ID is a job array, which is printed with the
+// suffix _*; it may be nil.
 func FormatDependency(list []job.Dependency, anyOf bool, isArray func(job.ID) bool) string {
 	var b []byte
 	for i, d := range list {
@@ -197,7 +199,7 @@ func FormatDependency(list []job.Dependency, anyOf bool, isArray func(job.ID) bo
 		if d.Kind == job.DependSingleton {
 			b = append(b, "singleton"...)
 		} else {
-			for _, w := range dependWords {
+			for _, w := range dependencyTypes {
 				if w.kind == d.Kind {
 					b = append(b, w.word...)
 				}

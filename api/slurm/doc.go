@@ -1,5 +1,11 @@
-// Package slurm holds Slurm's outward forms: the option table, the getopt
-// grammar, directives, the written forms of times, sizes, arrays and
-// dependencies, the SLURM_* variables and file name patterns. It knows no
-// socket and no daemon.
+// Package slurm parses and formats values in Slurm's syntax: times, time limits, sizes, node
+// counts, job IDs, array indexes, dependencies, signals, CPU and memory bindings, and mail types.
+// It also holds Slurm's error texts and the field names of scontrol update. Commands and the
+// controller share it, and it performs no I/O.
+//
+// Parse functions accept what Slurm 26.05 accepts. Append and Format functions produce Slurm's
+// exact output, because programs parse it.
+//
+// The subpackages build on it: opt parses job options, env builds a job's environment, format and
+// dataparser produce text and JSON or YAML output, and sacctfile reads the output of sacct.
 package slurm

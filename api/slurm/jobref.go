@@ -7,24 +7,23 @@ import (
 	"muster/job"
 )
 
-// maxRefs bounds how many tasks one reference such as 12_[0-999] may name.
+// maxRefs is the maximum number of tasks that one reference, such as 12_[0-999], may expand to.
 const maxRefs = 1 << 16
 
-// ParseJobRefs reads what squeue -j, scontrol show job and sacct -j may name: a
-// job's name as ParseJobName reads it. An index list gives one reference for
-// each task.
+// ParseJobRefs parses a job argument of squeue -j, scontrol show job or sacct -j, in the syntax of
+// ParseJobSpec. An index list yields one reference per task.
 func ParseJobRefs(text string) ([]api.JobRef, error) {
-	bad := fmt.Errorf("Invalid job id: %s", text) //lint:ignore ST1005 Slurm's text
+	errInvalid := fmt.Errorf("Invalid job id: %s", text) //lint:ignore ST1005 Slurm's text
 	n, err := ParseJobName(text)
 	if err != nil || n.Tasks != nil && n.HasHet {
-		return nil, bad
+		return nil, errInvalid
 	}
 	ref := api.JobRef{ID: n.ID, SLUID: n.SLUID, Offset: n.Offset, HasHet: n.HasHet, Step: n.Step, HasStep: n.HasStep}
 	if n.Tasks == nil {
 		return []api.JobRef{ref}, nil
 	}
 	if n.Tasks.Len() > maxRefs {
-		return nil, bad
+		return nil, errInvalid
 	}
 	var refs []api.JobRef
 	for i := range n.Tasks.All {
@@ -35,7 +34,7 @@ func ParseJobRefs(text string) ([]api.JobRef, error) {
 	return refs, nil
 }
 
-// StepName is the part of a step's name after the dot.
+// StepName returns the part of a step's ID after the dot, such as "0" or "batch".
 func StepName(s job.StepID) string {
 	switch s {
 	case job.BatchStep:

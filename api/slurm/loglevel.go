@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// logWords are the levels of SlurmctldDebug by number (slurm.conf(5)), with that of log/slog
-// for each, which the commands do not link. Those that say no more here still keep
-// their own word.
-var logWords = [...]struct {
+// logLevels lists the SlurmctldDebug levels by number (slurm.conf(5)), each with its log/slog
+// level. The slog levels are literals because the commands do not link that package. Levels that
+// log no more than their neighbor still get a distinct value, so that their name is preserved.
+var logLevels = [...]struct {
 	word  string
 	level int32
 }{
@@ -16,12 +16,13 @@ var logWords = [...]struct {
 	{"debug", -4}, {"debug2", -5}, {"debug3", -6}, {"debug4", -7}, {"debug5", -8},
 }
 
-// ParseLogLevel reads a level by its word or its number, 0 to 9.
+// ParseLogLevel returns the log/slog level for a Slurm log level, given by name or as a number
+// from 0 to 9.
 func ParseLogLevel(s string) (int32, bool) {
-	if n, err := strconv.ParseUint(s, 10, 8); err == nil && int(n) < len(logWords) {
-		return logWords[n].level, true
+	if n, err := strconv.ParseUint(s, 10, 8); err == nil && int(n) < len(logLevels) {
+		return logLevels[n].level, true
 	}
-	for _, w := range logWords {
+	for _, w := range logLevels {
 		if strings.EqualFold(s, w.word) {
 			return w.level, true
 		}
@@ -29,12 +30,12 @@ func ParseLogLevel(s string) (int32, bool) {
 	return 0, false
 }
 
-// LogWord is Slurm's word for a level: the first that says no less.
+// LogLevelName returns the name of the least verbose Slurm log level that includes slog level l.
 func LogWord(l int32) string {
-	for _, w := range logWords {
+	for _, w := range logLevels {
 		if w.level <= l {
 			return w.word
 		}
 	}
-	return logWords[len(logWords)-1].word
+	return logLevels[len(logLevels)-1].word
 }

@@ -10,11 +10,11 @@ import (
 	"muster/job"
 )
 
-// mailAll is what ALL stands for (sbatch(1), --mail-type).
+// mailAll is the set of events selected by --mail-type=ALL (sbatch(1)).
 const mailAll = job.MailInvalidDepend | job.MailBegin | job.MailEnd | job.MailFail | job.MailRequeue | job.MailStageOut
 
-// mailWords: the words of the bits, in the order of scontrol's MailType=.
-var mailWords = []struct {
+// mailTypes lists the names of the mail events, in the order of scontrol's MailType field.
+var mailTypes = []struct {
 	word string
 	bit  uint32
 }{
@@ -23,8 +23,8 @@ var mailWords = []struct {
 	{"TIME_LIMIT_80", job.MailTimeLimit80}, {"TIME_LIMIT_90", job.MailTimeLimit90}, {"TIME_LIMIT", job.MailTimeLimit},
 }
 
-// ParseMailTypes reads --mail-type: words separated by commas. Like Slurm it
-// passes over words that it does not know as long as it knows one.
+// ParseMailTypes parses the comma-separated value of --mail-type into a bit mask. Like Slurm, it
+// ignores unknown names as long as at least one is valid.
 func ParseMailTypes(text string) (uint32, error) {
 	var types uint32
 	for word := range strings.SplitSeq(text, ",") {
@@ -34,7 +34,7 @@ func ParseMailTypes(text string) (uint32, error) {
 		case strings.EqualFold(word, "ALL"):
 			types |= mailAll
 		}
-		for _, m := range mailWords {
+		for _, m := range mailTypes {
 			if strings.EqualFold(word, m.word) {
 				types |= m.bit
 			}
@@ -46,10 +46,10 @@ func ParseMailTypes(text string) (uint32, error) {
 	return types, nil
 }
 
-// FormatMailTypes writes mail types as scontrol prints them.
+// FormatMailTypes formats a mail event mask as scontrol prints it.
 func FormatMailTypes(types uint32) string {
 	var out []string
-	for _, m := range mailWords {
+	for _, m := range mailTypes {
 		if types&m.bit != 0 {
 			out = append(out, m.word)
 		}
@@ -60,7 +60,7 @@ func FormatMailTypes(types uint32) string {
 	return strings.Join(out, ",")
 }
 
-// MailEventText is an event as subjects and SLURM_JOB_MAIL_TYPE have it.
+// MailEventText returns the event's name as used in mail subjects and SLURM_JOB_MAIL_TYPE.
 func MailEventText(event uint32) string {
 	switch event {
 	case job.MailInvalidDepend:
@@ -85,10 +85,10 @@ func MailEventText(event uint32) string {
 	return "unknown"
 }
 
-// MailSubject is the subject line that Slurm's mail about an event has. Bytes that
-// would end the line are written as question marks.
+// MailSubject returns Slurm's subject line for a mail event. Control characters in the job name
+// are replaced with question marks.
 func MailSubject(e *job.MailEvent) string {
-	what := MailEventText(e.Event)
+	event := MailEventText(e.Event)
 	name := strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f {
 			return '?'
@@ -97,14 +97,14 @@ func MailSubject(e *job.MailEvent) string {
 	}, e.Name)
 	switch {
 	case e.Summary:
-		return fmt.Sprintf("Slurm Array Summary Job_id=%d_* (%d) Name=%s %s%s", e.Array, e.Job, name, what, mailSummary(e))
+		return fmt.Sprintf("Slurm Array Summary Job_id=%d_* (%d) Name=%s %s%s", e.Array, e.Job, name, event, mailSummary(e))
 	case e.Array != 0 && e.Task != job.NoTask:
-		return fmt.Sprintf("Slurm Array Task Job_id=%d_%d (%d) Name=%s %s%s%s", e.Array, e.Task, e.Job, name, what, mailTime(e), mailEnd(e))
+		return fmt.Sprintf("Slurm Array Task Job_id=%d_%d (%d) Name=%s %s%s%s", e.Array, e.Task, e.Job, name, event, mailTime(e), mailEnd(e))
 	}
-	return fmt.Sprintf("Slurm Job_id=%d Name=%s %s%s%s", e.Job, name, what, mailTime(e), mailEnd(e))
+	return fmt.Sprintf("Slurm Job_id=%d Name=%s %s%s%s", e.Job, name, event, mailTime(e), mailEnd(e))
 }
 
-// mailTime is how long the job waited or ran.
+// mailTime returns the part of a subject that gives the job's queued time or run time.
 func mailTime(e *job.MailEvent) string {
 	switch {
 	case !e.Timed:
@@ -115,10 +115,11 @@ func mailTime(e *job.MailEvent) string {
 	return ", Run time " + MailSpan(e)
 }
 
-// MailSpan is that time as [D-]HH:MM:SS.
+// MailDuration formats the event's queued time or run time as [D-]HH:MM:SS.
 func MailSpan(e *job.MailEvent) string { return string(AppendSpan(nil, int64(e.Seconds))) }
 
-// mailEnd is how a job ended; exit codes are said only of one that no signal ended.
+// mailEnd returns the part of a subject that tells how a job ended. The exit code is omitted if
+// the job was killed by a signal.
 func mailEnd(e *job.MailEvent) string {
 	switch {
 	case e.Event != job.MailEnd && e.Event != job.MailFail:
@@ -129,7 +130,7 @@ func mailEnd(e *job.MailEvent) string {
 	return fmt.Sprintf(", %s, ExitCode %d", e.State, e.High/256)
 }
 
-// mailSummary is how the tasks of an array ended.
+// mailSummary returns the part of a subject that tells how the tasks of an array ended.
 func mailSummary(e *job.MailEvent) string {
 	if e.Event != job.MailEnd && e.Event != job.MailFail {
 		return ""
@@ -153,26 +154,27 @@ func mailSummary(e *job.MailEvent) string {
 	return text
 }
 
-// ValidMailUser tells whether a text may be handed to a mail program as who gets a
-// mail: names and addresses with commas between them, each of which begins with a letter or
-// digit. Mail programs take others for options, for files to write to (/x, +x) and for
-// commands to run (|x), which they would do as the controller's user. Empty is valid: it is
-// the job's user.
+// ValidMailUser reports whether text is safe to pass to a mail program as the recipient. It must
+// be a comma-separated list of names or addresses that each start with a letter, digit or
+// underscore. Mail programs treat other arguments as options, files to write (/x, +x) or commands
+// to run (|x), and would do so as the controller's user. The empty string is valid and means the
+// job's user.
 func ValidMailUser(text string) bool {
 	if text == "" {
 		return true
 	}
-	for one := range strings.SplitSeq(text, ",") {
-		first, _ := utf8.DecodeRuneInString(one)
-		if !letterOrDigit(first) && first != '_' || strings.ContainsFunc(one, func(r rune) bool {
-			return !letterOrDigit(r) && !strings.ContainsRune("@._+-=%'", r)
-		}) {
+	for recipient := range strings.SplitSeq(text, ",") {
+		first, _ := utf8.DecodeRuneInString(recipient)
+		if !isLetterOrDigit(first) && first != '_' {
+			return false
+		}
+		if strings.ContainsFunc(recipient, func(r rune) bool { return !isLetterOrDigit(r) && !strings.ContainsRune("@._+-=%'", r) }) {
 			return false
 		}
 	}
 	return len(text) <= 1024
 }
 
-func letterOrDigit(r rune) bool {
+func isLetterOrDigit(r rune) bool {
 	return r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsDigit(r))
 }

@@ -6,7 +6,7 @@ import (
 	"muster/job"
 )
 
-// The subjects that Slurm 26.05 writes.
+// The expected subjects are those of Slurm 26.05.
 func TestMailSubject(t *testing.T) {
 	plain := job.MailEvent{Job: 7, Task: job.NoTask, Name: "sim"}
 	with := func(f func(*job.MailEvent)) job.MailEvent {
@@ -112,7 +112,7 @@ func TestMailSubject(t *testing.T) {
 			e.Seconds = 4
 			e.State = job.Completed
 		}),
-		"Slurm Job_id=7 Name=sim Ended, CANCELLED, ExitCode 9": with(func(e *job.MailEvent) { // what is left of an array with mails for each task
+		"Slurm Job_id=7 Name=sim Ended, CANCELLED, ExitCode 9": with(func(e *job.MailEvent) { // the unstarted remainder of an array with per-task mail
 			e.Array = 7
 			e.Event = job.MailEnd
 			e.State = job.Cancelled

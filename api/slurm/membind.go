@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// MemBind is the value of --mem-bind (srun(1)).
+// MemBind is a parsed --mem-bind value (srun(1)).
 type MemBind struct {
-	Verbose bool     // each task says what it is bound to
-	Prefer  bool     // other NUMA nodes are used, too, when those are full
-	Kind    string   // "": not said; none, local, rank, map_mem or mask_mem
-	List    []string // of the last two, repetitions written out
-	text    string   // the list as it was given
+	Verbose bool     // each task prints its binding
+	Prefer  bool     // fall back to other NUMA nodes when the bound ones are full
+	Kind    string   // none, local, rank, map_mem or mask_mem; "" if not given
+	List    []string // for map_mem and mask_mem; repetitions expanded
+	text    string   // the list as given
 }
 
-// memLists are the kinds with a list, and the base of its numbers.
-var memLists = map[string]int{"map_mem": 10, "mask_mem": 16}
+// memBindListBases maps each binding kind that takes a list to the numeric base of its items.
+var memBindListBases = map[string]int{"map_mem": 10, "mask_mem": 16}
 
-// ParseMemBind reads the value of --mem-bind or of SLURM_MEM_BIND.
+// ParseMemBind parses the value of --mem-bind or SLURM_MEM_BIND.
 func ParseMemBind(value string) (MemBind, error) {
 	var b MemBind
-	bad := errors.New("unrecognized --mem-bind argument \"" + value + "\"")
+	errInvalid := errors.New("unrecognized --mem-bind argument \"" + value + "\"")
 	words := strings.Split(strings.ToLower(value), ",")
 	for i, w := range words {
 		switch w {
@@ -37,18 +37,18 @@ func ParseMemBind(value string) (MemBind, error) {
 			return b, nil
 		case "local", "rank":
 			b.Kind = w
-		case "", "sort", "nosort": // what to sort are the free pages of some old processors
+		case "", "sort", "nosort": // sorting free pages matters only on some old processors
 		default:
 			kind, first, _ := strings.Cut(w, ":")
-			base, ok := memLists[kind]
+			base, ok := memBindListBases[kind]
 			if !ok {
-				return b, bad
+				return b, errInvalid
 			}
 			b.Kind = kind
 			b.text = strings.Join(append([]string{first}, words[i+1:]...), ",")
-			b.List, ok = bindList(b.text, base)
+			b.List, ok = expandBindList(b.text, base)
 			if !ok {
-				return b, bad
+				return b, errInvalid
 			}
 			return b, nil
 		}
@@ -56,9 +56,9 @@ func ParseMemBind(value string) (MemBind, error) {
 	return b, nil
 }
 
-// String is the value of SLURM_MEM_BIND.
+// String returns the value of SLURM_MEM_BIND.
 func (b *MemBind) String() string {
-	words := []string{b.loudness()}
+	words := []string{b.verbosity()}
 	if b.Prefer {
 		words = append(words, "prefer")
 	}
@@ -68,24 +68,24 @@ func (b *MemBind) String() string {
 	return strings.Join(words, ",")
 }
 
-// Type is the kind as SLURM_MEM_BIND_TYPE has it.
+// Type returns the value of SLURM_MEM_BIND_TYPE.
 func (b *MemBind) Type() string {
-	if _, list := memLists[b.Kind]; list {
+	if _, list := memBindListBases[b.Kind]; list {
 		return b.Kind + ":"
 	}
 	return b.Kind
 }
 
-func (b *MemBind) loudness() string {
+func (b *MemBind) verbosity() string {
 	if b.Verbose {
 		return "verbose"
 	}
 	return "quiet"
 }
 
-// Variables are those that tasks have when --mem-bind was given.
+// Variables returns the NAME=value entries that tasks get when --mem-bind is given.
 func (b *MemBind) Variables() []string {
-	set := []string{"SLURM_MEM_BIND=" + b.String(), "SLURM_MEM_BIND_LIST=" + b.text, "SLURM_MEM_BIND_TYPE=" + b.Type(), "SLURM_MEM_BIND_VERBOSE=" + b.loudness()}
+	set := []string{"SLURM_MEM_BIND=" + b.String(), "SLURM_MEM_BIND_LIST=" + b.text, "SLURM_MEM_BIND_TYPE=" + b.Type(), "SLURM_MEM_BIND_VERBOSE=" + b.verbosity()}
 	if b.Prefer {
 		set = append(set, "SLURM_MEM_BIND_PREFER=prefer")
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestMemBind: what the variables say; "" is a refusal.
+// The expected values are the SLURM_MEM_BIND* variables; "" means an error.
 func TestMemBind(t *testing.T) {
 	for value, want := range map[string]string{
 		"local":              "quiet,local||local|quiet",
@@ -26,7 +26,7 @@ func TestMemBind(t *testing.T) {
 				got = append(got, v)
 			}
 			if again, err := ParseMemBind(b.String()); err != nil || again.String() != b.String() {
-				t.Errorf("--mem-bind=%s: %q is read as %q, %v", value, b.String(), again.String(), err)
+				t.Errorf("--mem-bind=%s: round trip of %q gave %q, %v", value, b.String(), again.String(), err)
 			}
 		}
 		if s := strings.Join(got, "|"); s != want {

@@ -5,21 +5,21 @@ import (
 	"strings"
 )
 
-// maxMegabytes bounds a size: 1 EiB, far from the overflow of sums.
+// maxMegabytes is the largest accepted size, 1 EiB, which keeps sums of sizes far from overflow.
 const maxMegabytes = 1 << 40
 
-// ParseMegabytes reads a size as --mem and --tmp take it: a number of MB of
-// 2^20 bytes, or one with the suffix K, M, G or T in either case, optionally
-// followed by B. Kilobytes are rounded up.
+// ParseMegabytes parses a size as for --mem and --tmp and returns it in units of 2^20 bytes. The
+// number may have a case-insensitive suffix K, M (the default), G or T, optionally followed by B.
+// Kilobytes are rounded up.
 func ParseMegabytes(text string) (uint64, error) {
 	text = strings.TrimLeft(text, Blanks)
 	i := 0
 	for i < len(text) && text[i] >= '0' && text[i] <= '9' {
 		i++
 	}
-	bad := fmt.Errorf("size %q: use a whole number with K, M, G or T", text)
+	errInvalid := fmt.Errorf("invalid size %q: use a whole number with an optional K, M, G or T suffix", text)
 	if i == 0 || i > 18 {
-		return 0, bad
+		return 0, errInvalid
 	}
 	var n uint64
 	for _, c := range []byte(text[:i]) {
@@ -39,10 +39,10 @@ func ParseMegabytes(text string) (uint64, error) {
 	case "T":
 		factor = 1 << 20
 	default:
-		return 0, bad
+		return 0, errInvalid
 	}
 	if n > maxMegabytes/factor {
-		return 0, fmt.Errorf("size %q is more than %d MB", text, uint64(maxMegabytes))
+		return 0, fmt.Errorf("size %q exceeds the maximum of %d MB", text, uint64(maxMegabytes))
 	}
 	return n * factor, nil
 }

@@ -8,27 +8,27 @@ import (
 	"muster/internal/bitset"
 )
 
-// MaxNodes bounds every node count.
+// MaxNodes is the largest accepted node count.
 const MaxNodes = 1 << 20
 
-// maxNodeSizes bounds the counts of a list such as 1-7:2 (Slurm's limit).
+// maxNodeSizes is Slurm's exclusive upper bound for the counts in a list such as 1-7:2.
 const maxNodeSizes = 0x1ffff
 
-// NodeCount is what --nodes asks for.
+// NodeCount is a parsed --nodes value.
 type NodeCount struct {
 	Min, Max uint32
-	Sizes    []uint32 // exact counts, ascending; nil: any from Min to Max
+	Sizes    []uint32 // allowed counts, ascending; nil allows any from Min to Max
 }
 
-// ParseNodeCount reads --nodes: N, MIN-MAX, or a list of sizes such as 2,4 or
-// 1-7:2 (sbatch(1)). The error text is Slurm's.
+// ParseNodeCount parses --nodes: N, MIN-MAX, or a list of sizes such as 2,4 or 1-7:2 (sbatch(1)).
+// The error text is Slurm's.
 func ParseNodeCount(text string) (NodeCount, error) {
 	text = strings.TrimRight(strings.ReplaceAll(text, " ", ""), ",")
 	if strings.Contains(text, ",") || strings.Contains(text, ":") && strings.Contains(text, "-") {
-		return nodeSizes(text)
+		return parseNodeSizes(text)
 	}
 	loText, hiText, isRange := strings.Cut(text, "-")
-	lo, ok := count(loText)
+	lo, ok := parseCount(loText)
 	if !ok {
 		if !isRange || loText == "" {
 			loText = text
@@ -38,24 +38,24 @@ func ParseNodeCount(text string) (NodeCount, error) {
 	hi := lo
 	if isRange {
 		if hiText == "" {
-			return NodeCount{}, fmt.Errorf("Maximum node count -1 is less than minimum node count %d", lo) //lint:ignore ST1005 programs read the text
+			return NodeCount{}, fmt.Errorf("Maximum node count -1 is less than minimum node count %d", lo) //lint:ignore ST1005 Slurm's text
 		}
-		hi, ok = count(hiText)
+		hi, ok = parseCount(hiText)
 		if !ok {
 			return NodeCount{}, fmt.Errorf("\"%s\" is not a valid node count", hiText)
 		}
 	}
 	if hi != 0 && hi < lo {
-		return NodeCount{}, fmt.Errorf("Maximum node count %d is less than minimum node count %d", hi, lo) //lint:ignore ST1005 programs read the text
+		return NodeCount{}, fmt.Errorf("Maximum node count %d is less than minimum node count %d", hi, lo) //lint:ignore ST1005 Slurm's text
 	}
 	return NodeCount{Min: lo, Max: hi}, nil
 }
 
-// nodeSizes reads a list of exact sizes.
-func nodeSizes(text string) (NodeCount, error) {
+// parseNodeSizes parses a list of allowed node counts.
+func parseNodeSizes(text string) (NodeCount, error) {
 	set := new(bitset.Set)
 	for part := range strings.SplitSeq(text, ",") {
-		bad := fmt.Errorf("\"%s\" is not a valid node count", part)
+		errInvalid := fmt.Errorf("\"%s\" is not a valid node count", part)
 		span, stepText, _ := strings.Cut(part, ":")
 		loText, hiText, isRange := strings.Cut(span, "-")
 		lo, ok := ParseDigits(loText)
@@ -67,8 +67,9 @@ func nodeSizes(text string) (NodeCount, error) {
 		if ok && stepText != "" {
 			step, ok = ParseDigits(stepText)
 		}
-		if !ok || step < 1 || hi < lo || lo < 1 || hi >= maxNodeSizes {
-			return NodeCount{}, bad
+		inRange := 1 <= lo && lo <= hi && hi < maxNodeSizes
+		if !ok || step < 1 || !inRange {
+			return NodeCount{}, errInvalid
 		}
 		for n := lo; n <= hi; n += step {
 			set.Add(int(n))
@@ -82,8 +83,8 @@ func nodeSizes(text string) (NodeCount, error) {
 	return c, nil
 }
 
-// count reads a number with an optional k or m, as node and CPU counts may have.
-func count(text string) (uint32, bool) {
+// parseCount parses a count of at most MaxNodes with an optional suffix k (1024) or m (1024^2).
+func parseCount(text string) (uint32, bool) {
 	factor := int64(1)
 	if n := len(text); n > 1 {
 		switch text[n-1] {

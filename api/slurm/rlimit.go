@@ -7,8 +7,8 @@ import (
 	"muster/job"
 )
 
-// limitNumbers: the resource limits that --propagate knows, with Linux's numbers.
-var limitNumbers = []struct {
+// rlimits lists the resource limits that --propagate accepts, with their Linux numbers.
+var rlimits = []struct {
 	name   string
 	number int
 }{
@@ -16,9 +16,9 @@ var limitNumbers = []struct {
 	{"MEMLOCK", 8}, {"AS", 9},
 }
 
-// LimitNumber is Linux's number of a resource limit named as in --propagate.
+// LimitNumber returns the Linux number of a resource limit, given its name in --propagate.
 func LimitNumber(name string) (int, bool) {
-	for _, l := range limitNumbers {
+	for _, l := range rlimits {
 		if l.name == name {
 			return l.number, true
 		}
@@ -26,12 +26,12 @@ func LimitNumber(name string) (int, bool) {
 	return 0, false
 }
 
-// PropagatedLimits lists the limits that --propagate asks for: all with ALL or
-// an empty text, none with NONE.
+// PropagatedLimits returns the names of the limits that a --propagate value selects. ALL or ""
+// selects all of them, and NONE selects none.
 func PropagatedLimits(text string) ([]string, error) {
-	out := make([]string, 0, len(limitNumbers))
+	out := make([]string, 0, len(rlimits))
 	if text == "" || text == "ALL" {
-		for _, l := range limitNumbers {
+		for _, l := range rlimits {
 			out = append(out, l.name)
 		}
 		return out, nil
@@ -42,21 +42,21 @@ func PropagatedLimits(text string) ([]string, error) {
 	for word := range strings.SplitSeq(text, ",") {
 		word = strings.TrimPrefix(word, "RLIMIT_")
 		if _, ok := LimitNumber(word); !ok {
-			return nil, fmt.Errorf("Bad rlimit name: %s", word) //lint:ignore ST1005 programs read the text
+			return nil, fmt.Errorf("Bad rlimit name: %s", word) //lint:ignore ST1005 Slurm's text
 		}
 		out = append(out, word)
 	}
 	return out, nil
 }
 
-// ReadLimits reads the soft limits of this process that are to be propagated.
+// ReadLimits returns the named soft limits of this process, calling get for each.
 func ReadLimits(names []string, get func(number int) (uint64, error)) ([]job.Limit, error) {
 	out := make([]job.Limit, 0, len(names))
 	for _, name := range names {
 		n, _ := LimitNumber(name)
 		v, err := get(n)
 		if err != nil {
-			return nil, fmt.Errorf("reading resource limit %s: %w", name, err)
+			return nil, fmt.Errorf("read resource limit %s: %w", name, err)
 		}
 		out = append(out, job.Limit{Name: name, Value: v})
 	}

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Blanks are what numbers may have before them, as strtol(3) passes over them.
+// Blanks is the set of characters that may precede a number, which strtol(3) skips.
 const Blanks = " \t"
 
-// ParseLongDigits reads a decimal number of at most 18 digits.
+// ParseLongDigits parses an unsigned decimal number of at most 18 digits.
 func ParseLongDigits(s string) (int64, bool) {
 	if s == "" || len(s) > 18 || !AllDigits(s) {
 		return 0, false
@@ -17,8 +17,8 @@ func ParseLongDigits(s string) (int64, bool) {
 	return n, err == nil
 }
 
-// ParseDigits reads a decimal number of at most nine digits, so that no sum of a few
-// of them can overflow.
+// ParseDigits parses an unsigned decimal number of at most nine digits. The limit ensures that
+// sums of a few such numbers cannot overflow.
 func ParseDigits(s string) (int64, bool) {
 	if s == "" || len(s) > 9 {
 		return 0, false
@@ -33,6 +33,7 @@ func ParseDigits(s string) (int64, bool) {
 	return n, true
 }
 
+// AllDigits reports whether s contains only decimal digits. It returns true for "".
 func AllDigits(s string) bool {
 	for i := range len(s) {
 		if s[i] < '0' || s[i] > '9' {
@@ -42,7 +43,7 @@ func AllDigits(s string) bool {
 	return true
 }
 
-// CutPrefixFold is strings.CutPrefix without regard to case.
+// CutPrefixFold is like strings.CutPrefix but ignores case.
 func CutPrefixFold(s, prefix string) (string, bool) {
 	if len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix) {
 		return s[len(prefix):], true

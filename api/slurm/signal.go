@@ -9,7 +9,7 @@ import (
 	"muster/job"
 )
 
-// signalNumbers: the names that Slurm's commands know, with Linux's numbers.
+// signalNumbers lists the signal names that Slurm's commands accept, with their Linux numbers.
 var signalNumbers = []struct {
 	name   string
 	number uint8
@@ -19,8 +19,8 @@ var signalNumbers = []struct {
 	{"TTIN", 21}, {"TTOU", 22}, {"XCPU", 24},
 }
 
-// ParseSignalName reads a signal's number or name, with or without SIG, in
-// either case.
+// ParseSignalName parses a signal number from 1 to 64 or a case-insensitive name, with or without
+// the SIG prefix.
 func ParseSignalName(text string) (uint8, bool) {
 	text = strings.TrimSpace(text)
 	if n, ok := ParseDigits(text); ok {
@@ -37,8 +37,8 @@ func ParseSignalName(text string) (uint8, bool) {
 	return 0, false
 }
 
-// ParseAnySignal is ParseSignalName for scancel, which takes any number up to 255: nobody gets
-// one that the system does not have.
+// ParseAnySignal is like ParseSignalName but accepts any number up to 255, as scancel does. A
+// signal that the system lacks is never delivered.
 func ParseAnySignal(text string) (uint8, bool) {
 	if n, ok := ParseDigits(strings.TrimSpace(text)); ok && n <= math.MaxUint8 {
 		return uint8(n), n > 0
@@ -46,7 +46,8 @@ func ParseAnySignal(text string) (uint8, bool) {
 	return ParseSignalName(text)
 }
 
-// SignalName is the name of a signal without SIG, its number if it has none.
+// SignalName returns a signal's name without the SIG prefix, or its number if it has no known
+// name.
 func SignalName(n uint8) string {
 	for _, s := range signalNumbers {
 		if s.number == n {
@@ -56,22 +57,22 @@ func SignalName(n uint8) string {
 	return strconv.Itoa(int(n))
 }
 
-// ParseSignal reads --signal: [{R|B}:]signal[@seconds]; 60 s without @.
+// ParseSignal parses --signal: [{R|B}:]signal[@seconds]. seconds defaults to 60.
 func ParseSignal(text string) (job.Signal, error) {
-	bad := errors.New("use [{R|B}:]signal[@seconds] with at most 65535 seconds")
+	errInvalid := errors.New("use [{R|B}:]signal[@seconds] with at most 65535 seconds")
 	s := job.Signal{Before: 60}
 	if flags, rest, ok := strings.Cut(text, ":"); ok {
 		for _, f := range strings.ToUpper(flags) {
 			switch f {
 			case 'B':
 				if s.Shell {
-					return job.Signal{}, bad
+					return job.Signal{}, errInvalid
 				}
 				s.Shell = true
 			case 'R':
 				s.Resv = true
 			default:
-				return job.Signal{}, bad
+				return job.Signal{}, errInvalid
 			}
 		}
 		text = rest
@@ -79,20 +80,20 @@ func ParseSignal(text string) (job.Signal, error) {
 	name, before, hasTime := strings.Cut(text, "@")
 	n, ok := ParseSignalName(name)
 	if !ok {
-		return job.Signal{}, bad
+		return job.Signal{}, errInvalid
 	}
 	s.Number = n
 	if hasTime {
 		t, ok := ParseDigits(before)
 		if !ok || t > 0xffff {
-			return job.Signal{}, bad
+			return job.Signal{}, errInvalid
 		}
 		s.Before = uint16(t)
 	}
 	return s, nil
 }
 
-// FormatSignal writes a --signal as it could be given.
+// FormatSignal formats s in the syntax of --signal. It returns "" if no signal is set.
 func FormatSignal(s job.Signal) string {
 	if s.Number == 0 {
 		return ""

@@ -8,21 +8,20 @@ import (
 	"muster/job"
 )
 
-// errTimeLimit is what ParseTimeLimit and ParseSeconds return; the caller names
-// the option.
-var errTimeLimit = errors.New("not a time: use minutes, minutes:seconds, hours:minutes:seconds, days-hours[:minutes[:seconds]] or UNLIMITED")
+// errTimeLimit is the error of ParseTimeLimit and ParseSeconds. The caller adds the option's name.
+var errTimeLimit = errors.New("invalid time: use minutes, minutes:seconds, hours:minutes:seconds, days-hours[:minutes[:seconds]] or UNLIMITED")
 
-// forever is what ParseSeconds gives for UNLIMITED.
-const forever = math.MaxInt64
+// unlimitedSeconds is the result of ParseSeconds for UNLIMITED.
+const unlimitedSeconds = math.MaxInt64
 
-// ParseTimeLimit reads a time limit as --time takes it (sbatch(1)): rounded up
-// to whole minutes; 0, -1, INFINITE and UNLIMITED are job.Unlimited.
+// ParseTimeLimit parses a time limit as for --time (sbatch(1)), rounding up to whole minutes. 0,
+// -1, INFINITE and UNLIMITED give job.Unlimited.
 func ParseTimeLimit(text string) (job.Minutes, error) {
 	s, err := ParseSeconds(text)
 	switch {
 	case err != nil:
 		return 0, err
-	case s == forever || s == 0:
+	case s == unlimitedSeconds || s == 0:
 		return job.Unlimited, nil
 	}
 	m := (s + 59) / 60
@@ -32,12 +31,12 @@ func ParseTimeLimit(text string) (job.Minutes, error) {
 	return job.Minutes(m), nil
 }
 
-// ParseSeconds reads a span of time in the forms of --time, in seconds;
-// math.MaxInt64 stands for UNLIMITED.
+// ParseSeconds parses a duration in the syntax of --time and returns it in seconds, or
+// math.MaxInt64 for UNLIMITED.
 func ParseSeconds(text string) (int64, error) {
 	switch strings.ToUpper(text) {
 	case "-1", "INFINITE", "UNLIMITED":
-		return forever, nil
+		return unlimitedSeconds, nil
 	}
 	days, clock, hasDays := strings.Cut(text, "-")
 	if !hasDays {

@@ -165,7 +165,7 @@ func (o *Options) expandNodeLists() error {
 		}
 		names, err := o.readNodeFile(o.NodeFile)
 		if err == nil && len(names) == 0 {
-			err = errors.New("Hostlist is empty!") //lint:ignore ST1005 programs read the text
+			err = errors.New("Hostlist is empty!") //lint:ignore ST1005 Slurm's text
 		}
 		if err != nil {
 			return &OptionError{Explain: err.Error(), Text: "Invalid --nodefile node file", Code: 255}

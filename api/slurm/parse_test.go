@@ -74,7 +74,7 @@ func TestParseTime(t *testing.T) {
 	}
 	for _, text := range []string{"25:00", "2030-13-01", "yesterdayish", "now+5parsecs", "now+", "now*3", "12:60", "1:2:3", "13:00pm", "2030-1", "99", "uts12"} {
 		if at, err := ParseTime(text, now, Future); err == nil {
-			t.Errorf("%q was read as %v", text, at)
+			t.Errorf("ParseTime(%q) = %v, want an error", text, at)
 		}
 	}
 	if at, err := ParseTime("23:00", now, Past); err != nil || at.Day() != 30 {
@@ -84,7 +84,7 @@ func TestParseTime(t *testing.T) {
 		t.Errorf("12/25 in the past: %v, %v", at, err)
 	}
 	var e *TimeError
-	for text, pos := range map[string]int{ // as Slurm 22.05.8 stopped
+	for text, pos := range map[string]int{ // error positions of Slurm 22.05.8
 		"elevenses1": 10, "10:99": 3, "now+5x": 4, "now+": 3, "2027-01-01T10": 13, "2027-01-01T10:00:99": 17, "2027-13-01": 5,
 		"12/40/27": 3, "1/1/1/1": 5, "13:00pm": 5, "now+1month": 4, "0:61": 2, "13/01/27": 0, "2027-01-01Tx": 11,
 	} {
@@ -149,7 +149,7 @@ func TestParseDependency(t *testing.T) {
 	}
 }
 
-func TestParseJobName(t *testing.T) {
+func TestParseJobSpec(t *testing.T) {
 	for text, want := range map[string]JobName{
 		"12": {ID: 12}, "12_*": {ID: 12}, "12+1": {ID: 12, Offset: 1, HasHet: true}, "12.0": {ID: 12, HasStep: true},
 		"12.batch": {ID: 12, Step: job.BatchStep, HasStep: true}, "4294967293": {ID: 4294967293}, "s000000000002F": {SLUID: 79},
@@ -228,7 +228,7 @@ func FuzzValues(f *testing.F) {
 		if list, anyOf, err := ParseDependency(s); err == nil {
 			again, _, err := ParseDependency(FormatDependency(list, anyOf, nil))
 			if err != nil || len(again) != len(list) {
-				t.Errorf("dependency %q does not survive being written", s)
+				t.Errorf("dependency %q does not survive a round trip", s)
 			}
 		}
 		if c, err := ParseNodeCount(s); err == nil && c.Max != 0 && c.Max < c.Min {
@@ -239,7 +239,7 @@ func FuzzValues(f *testing.F) {
 		}
 		if sig, err := ParseSignal(s); err == nil {
 			if again, err := ParseSignal(FormatSignal(sig)); err != nil || again != sig {
-				t.Errorf("signal %q does not survive being written", s)
+				t.Errorf("signal %q does not survive a round trip", s)
 			}
 		}
 		ParseJobName(s)

@@ -8,27 +8,27 @@ import (
 	"muster/job"
 )
 
-// JobName is a job as commands name it: 12, 12_3, 12_[1-3,7], 12_*, 12+1, 12.0, or by
-// its SLUID.
+// JobSpec identifies jobs or a step on a command line: 12, 12_3, 12_[1-3,7], 12_*, 12+1, 12.0, or
+// a SLUID.
 type JobName struct {
 	ID      job.ID
-	SLUID   uint64      // in place of ID, if not 0
-	Tasks   *bitset.Set // array indices; nil: the whole job or array
+	SLUID   uint64      // used instead of ID if not 0
+	Tasks   *bitset.Set // array indexes; nil for the whole job or array
 	Offset  uint32      // component of a heterogeneous job
 	HasHet  bool
 	Step    job.StepID
 	HasStep bool
 }
 
-// ParseJobName reads a job's name.
+// ParseJobSpec parses a job ID in any of the forms of JobSpec. The error text is Slurm's.
 func ParseJobName(text string) (JobName, error) {
-	bad := fmt.Errorf("Invalid job id %s", text) //lint:ignore ST1005 programs read the text
+	errInvalid := fmt.Errorf("Invalid job id %s", text) //lint:ignore ST1005 Slurm's text
 	var n JobName
 	head, step, hasStep := strings.Cut(text, ".")
 	if hasStep {
 		n.Step, n.HasStep = parseStep(step)
 		if !n.HasStep {
-			return JobName{}, bad
+			return JobName{}, errInvalid
 		}
 	}
 	n.SLUID = parseSLUID(head)
@@ -37,15 +37,15 @@ func ParseJobName(text string) (JobName, error) {
 	}
 	head, tasks, hasTasks := strings.Cut(head, "_")
 	head, offset, hasHet := strings.Cut(head, "+")
-	id, ok := jobNumber(head)
+	id, ok := parseJobID(head)
 	if !ok {
-		return JobName{}, bad
+		return JobName{}, errInvalid
 	}
 	n.ID = id
 	if hasHet {
 		o, ok := ParseDigits(offset)
 		if !ok {
-			return JobName{}, bad
+			return JobName{}, errInvalid
 		}
 		n.Offset = uint32(o)
 		n.HasHet = true
@@ -53,17 +53,17 @@ func ParseJobName(text string) (JobName, error) {
 	if hasTasks && tasks != "*" {
 		a, err := ParseArray(tasks, MaxArrayIndex+1)
 		if err != nil || tasks == "" {
-			return JobName{}, bad
+			return JobName{}, errInvalid
 		}
 		n.Tasks = a.Tasks
 	}
 	return n, nil
 }
 
-// SLUIDDigits are the digits of a SLUID, which is an s and 13 of them.
+// SLUIDDigits is the base-32 alphabet of a SLUID, which is written as "s" followed by 13 digits.
 const SLUIDDigits = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 
-// parseSLUID reads a SLUID; 0 for what is none.
+// parseSLUID returns the SLUID in text, or 0 if text is not one.
 func parseSLUID(text string) uint64 {
 	digits, ok := strings.CutPrefix(text, "s")
 	if !ok || len(digits) != 13 {
@@ -80,8 +80,8 @@ func parseSLUID(text string) uint64 {
 	return n
 }
 
-// jobNumber reads a job id: 1 up to 2^32-3.
-func jobNumber(text string) (job.ID, bool) {
+// parseJobID parses a job ID from 1 to 2^32-3.
+func parseJobID(text string) (job.ID, bool) {
 	if text == "" || len(text) > 10 || !AllDigits(text) {
 		return 0, false
 	}

@@ -6,16 +6,15 @@ import (
 	"strings"
 )
 
-// Export is what --export asks for.
+// Export is a parsed --export value.
 type Export struct {
-	All     bool     // the whole environment of the command
+	All     bool     // export the command's whole environment
 	Named   []string // NAME or NAME=value
-	UserEnv bool     // the node loads the user's login environment first
+	UserEnv bool     // the node first loads the user's login environment
 }
 
-// ParseExport reads --export (sbatch(1)): ALL, NONE, NIL, or a list of names
-// and NAME=value that may begin with ALL. Commas between quotes belong to the
-// value.
+// ParseExport parses --export (sbatch(1)): ALL, NONE, NIL, or a list of NAME and NAME=value items
+// that may include ALL. Quoted commas are part of the value.
 func ParseExport(text string) (Export, error) {
 	switch strings.ToUpper(text) {
 	case "", "ALL":
@@ -34,7 +33,7 @@ func ParseExport(text string) (Export, error) {
 			e.All = true
 			e.UserEnv = false
 		case name == "" || strings.ContainsAny(name, "\x00\n"):
-			return Export{}, fmt.Errorf("--export: %q is no variable, use NAME or NAME=value", part)
+			return Export{}, fmt.Errorf("--export: invalid variable %q; use NAME or NAME=value", part)
 		default:
 			e.Named = append(e.Named, part)
 		}
@@ -42,7 +41,7 @@ func ParseExport(text string) (Export, error) {
 	return e, nil
 }
 
-// splitQuoted splits at commas outside quotes. The quotes stay, as in Slurm.
+// splitQuoted splits text at unquoted commas. As in Slurm, the quotes are kept.
 func splitQuoted(text string) []string {
 	var out []string
 	var b []byte
@@ -65,10 +64,9 @@ func splitQuoted(text string) []string {
 	return append(out, string(b))
 }
 
-// Environment makes the environment of a job out of that of the command:
-// NUL separated NAME=value. SLURM_ variables are always passed on, except those
-// that describe the job in which the command itself may run: the new job gets
-// its own.
+// Environment selects a new job's environment from the submitting command's and returns it as
+// NUL-separated NAME=value entries. SLURM_ variables are always exported, except those that
+// describe an enclosing job, since the new job gets its own.
 func (e Export) Environment(environ []string) []byte {
 	named := make(map[string]string, len(e.Named))
 	for _, n := range e.Named {
@@ -88,10 +86,12 @@ func (e Export) Environment(environ []string) []byte {
 		name, _, ok := strings.Cut(entry, "=")
 		value, wanted := named[name]
 		switch {
-		case !ok || name == "" || OfJob(name) || name == "SLURM_JWT" && !wanted:
-			continue // a token goes to a job only if it is named
+		case !ok || name == "" || OfJob(name):
+			continue
+		case name == "SLURM_JWT" && !wanted:
+			continue // a token is exported only if it is named explicitly
 		case wanted && value != "":
-			continue // given with a value of its own
+			continue // overridden by an explicit value
 		case wanted, e.All, strings.HasPrefix(name, "SLURM_"):
 			b = appendVariable(b, entry)
 		}
@@ -111,7 +111,7 @@ func appendVariable(b []byte, entry string) []byte {
 	return append(b, entry...)
 }
 
-// JoinEnvironment adds variables to a NUL separated environment.
+// JoinEnvironment appends NAME=value entries to a NUL-separated environment.
 func JoinEnvironment(env []byte, more ...string) []byte {
 	for _, m := range more {
 		env = appendVariable(env, m)
@@ -119,7 +119,7 @@ func JoinEnvironment(env []byte, more ...string) []byte {
 	return env
 }
 
-// SplitEnvironment lists the variables of a NUL separated environment.
+// SplitEnvironment returns the entries of a NUL-separated environment.
 func SplitEnvironment(env []byte) []string {
 	out := make([]string, 0, bytes.Count(env, []byte{0})+1)
 	for part := range strings.SplitSeq(string(env), "\x00") {
@@ -130,14 +130,14 @@ func SplitEnvironment(env []byte) []string {
 	return out
 }
 
-// ofJobPrefixes and ofJobNames: the variables that describe one job.
+// Prefixes and names of the variables that describe one particular job.
 var (
-	ofJobPrefixes = []string{
+	jobVariablePrefixes = []string{
 		"SLURM_JOB_", "SLURM_STEP_", "SLURM_ARRAY_", "SLURM_HET_", "SLURMD_", "SLURM_TASK", "SLURM_RLIMIT_",
 		"SLURM_TOPOLOGY_", "SLURM_NTASKS", "SLURM_CPUS_", "SLURM_MEM_PER_", "SLURM_GPUS", "SLURM_TRES_PER_",
 		"SLURM_SUBMIT_",
 	}
-	ofJobNames = []string{
+	jobVariableNames = []string{
 		"SLURM_JOBID", "SLURM_STEPID", "SLURM_NODELIST", "SLURM_NNODES", "SLURM_NPROCS", "SLURM_PROCID", "SLURM_LOCALID",
 		"SLURM_NODEID", "SLURM_GTIDS", "SLURM_RESTART_COUNT", "SLURM_UMASK", "SLURM_PRIO_PROCESS", "SLURM_CLUSTER_NAME",
 		"SLURM_DIST_PLANESIZE", "SLURM_LAUNCH_NODE_IPADDR",
@@ -149,17 +149,18 @@ var (
 // SiteOptionPrefix starts the name of the environment variable of each site-defined option.
 const SiteOptionPrefix = "MUSTER_OPTION_"
 
-// OfJob tells whether a variable describes one job and is set anew for each.
+// IsJobVariable reports whether the named variable describes one particular job and must not be
+// inherited by another.
 func OfJob(name string) bool {
 	if !strings.HasPrefix(name, "SLURM") {
 		return strings.HasPrefix(name, SiteOptionPrefix)
 	}
-	for _, n := range ofJobNames {
+	for _, n := range jobVariableNames {
 		if n == name {
 			return true
 		}
 	}
-	for _, p := range ofJobPrefixes {
+	for _, p := range jobVariablePrefixes {
 		if strings.HasPrefix(name, p) {
 			return true
 		}

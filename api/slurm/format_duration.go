@@ -6,11 +6,11 @@ import (
 	"muster/job"
 )
 
-// yearSeconds bounds what squeue takes for a span of time.
+// yearSeconds is the longest duration that squeue considers valid.
 const yearSeconds = 365 * 86400
 
-// AppendShortSpan writes seconds as squeue and sinfo do: M:SS, H:MM:SS,
-// D-HH:MM:SS; a negative span, or one of more than a year, is INVALID.
+// AppendShortDuration appends s seconds as squeue and sinfo print them: M:SS, H:MM:SS or
+// D-HH:MM:SS. A negative duration or one over a year is printed as INVALID.
 func AppendShortSpan(dst []byte, s int64) []byte {
 	if s < 0 || s > yearSeconds {
 		return append(dst, "INVALID"...)
@@ -21,18 +21,18 @@ func AppendShortSpan(dst []byte, s int64) []byte {
 	switch {
 	case d > 0:
 		dst = append(strconv.AppendInt(dst, d, 10), '-')
-		dst = append(appendTwo(dst, h), ':')
-		dst = appendTwo(dst, m)
+		dst = append(appendTwoDigits(dst, h), ':')
+		dst = appendTwoDigits(dst, m)
 	case h > 0:
 		dst = append(strconv.AppendInt(dst, h, 10), ':')
-		dst = appendTwo(dst, m)
+		dst = appendTwoDigits(dst, m)
 	default:
 		dst = strconv.AppendInt(dst, m, 10)
 	}
-	return appendTwo(append(dst, ':'), s%60)
+	return appendTwoDigits(append(dst, ':'), s%60)
 }
 
-// AppendSpan writes seconds as scontrol and sacct do: HH:MM:SS or D-HH:MM:SS.
+// AppendDuration appends s seconds as scontrol and sacct print them: HH:MM:SS or D-HH:MM:SS.
 func AppendSpan(dst []byte, s int64) []byte {
 	if s < 0 {
 		return append(dst, "INVALID"...)
@@ -40,12 +40,12 @@ func AppendSpan(dst []byte, s int64) []byte {
 	if d := s / 86400; d > 0 {
 		dst = append(strconv.AppendInt(dst, d, 10), '-')
 	}
-	dst = append(appendTwo(dst, s/3600%24), ':')
-	dst = append(appendTwo(dst, s/60%60), ':')
-	return appendTwo(dst, s%60)
+	dst = append(appendTwoDigits(dst, s/3600%24), ':')
+	dst = append(appendTwoDigits(dst, s/60%60), ':')
+	return appendTwoDigits(dst, s%60)
 }
 
-// AppendShortLimit writes a time limit as squeue does.
+// AppendShortLimit appends a time limit as squeue prints it.
 func AppendShortLimit(dst []byte, m job.Minutes) []byte {
 	switch m {
 	case job.Unlimited:
@@ -56,7 +56,7 @@ func AppendShortLimit(dst []byte, m job.Minutes) []byte {
 	return AppendShortSpan(dst, int64(m)*60)
 }
 
-// AppendLimit writes a time limit as scontrol and sacct do.
+// AppendLimit appends a time limit as scontrol and sacct print it.
 func AppendLimit(dst []byte, m job.Minutes) []byte {
 	if m == job.Unlimited {
 		return append(dst, "UNLIMITED"...)
@@ -64,20 +64,20 @@ func AppendLimit(dst []byte, m job.Minutes) []byte {
 	return AppendSpan(dst, int64(m)*60)
 }
 
-// AppendCPUTime writes processor time as sacct's TotalCPU and its like do: with
-// milliseconds below an hour (MM:SS.mmm), without from there on.
+// AppendCPUTime appends us microseconds as in sacct's TotalCPU: MM:SS.mmm below one hour, and
+// without milliseconds otherwise.
 func AppendCPUTime(dst []byte, us uint64) []byte {
 	s := int64(us / 1e6)
 	ms := int64(us / 1000 % 1000)
 	if s >= 3600 || s == 0 && ms == 0 {
 		return AppendSpan(dst, s)
 	}
-	dst = append(appendTwo(dst, s/60), ':')
-	dst = append(appendTwo(dst, s%60), '.')
-	return appendTwo(append(dst, '0'+byte(ms/100)), ms%100)
+	dst = append(appendTwoDigits(dst, s/60), ':')
+	dst = append(appendTwoDigits(dst, s%60), '.')
+	return appendTwoDigits(append(dst, '0'+byte(ms/100)), ms%100)
 }
 
-func appendTwo(dst []byte, n int64) []byte {
+func appendTwoDigits(dst []byte, n int64) []byte {
 	if n < 100 {
 		return append(dst, '0'+byte(n/10), '0'+byte(n%10))
 	}

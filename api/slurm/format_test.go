@@ -10,7 +10,7 @@ import (
 	"muster/job"
 )
 
-// The values are those that Slurm 26.05 printed for the same numbers.
+// The expected values are those that Slurm 26.05 printed for the same numbers.
 func TestAppendSize(t *testing.T) {
 	for _, c := range []struct {
 		n      uint64
@@ -43,7 +43,7 @@ func TestAppendThousands(t *testing.T) {
 	}
 }
 
-func TestSpans(t *testing.T) {
+func TestAppendDuration(t *testing.T) {
 	for _, c := range []struct {
 		s           int64
 		short, long string
@@ -65,7 +65,7 @@ func TestSpans(t *testing.T) {
 		}
 	}
 	if got := string(AppendShortLimit(nil, job.Unlimited)); got != "UNLIMITED" {
-		t.Errorf("unlimited is %q", got)
+		t.Errorf("AppendShortLimit(Unlimited) = %q, want UNLIMITED", got)
 	}
 }
 
@@ -91,10 +91,10 @@ func TestTimeFormat(t *testing.T) {
 	}
 	f, err := NewTimeFormat("nonsense", now)
 	if err == nil {
-		t.Error("a format without % was taken")
+		t.Error("a format without % was accepted")
 	}
 	if got := string(f.Append(nil, 0, "N/A")); got != "N/A" {
-		t.Errorf("no time is %q", got)
+		t.Errorf("zero time: got %q, want N/A", got)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestJobRefs(t *testing.T) {
 	}
 	for _, bad := range []string{"", "abc", "0", "1_", "1+", "1_x", "-1", "99999999999", "1_[0-4000000]"} {
 		if refs, err := ParseJobRefs(bad); err == nil {
-			t.Errorf("%q was taken as %d references", bad, len(refs))
+			t.Errorf("ParseJobRefs(%q) returned %d references, want an error", bad, len(refs))
 		}
 	}
 }
@@ -133,7 +133,7 @@ func TestJobStates(t *testing.T) {
 	var s JobStates
 	for _, w := range []string{"pd", "RUNNING", "Oom", "completing", "SE", "expediting"} {
 		if !s.Add(w) {
-			t.Errorf("%s was refused", w)
+			t.Errorf("Add(%q) = false, want true", w)
 		}
 	}
 	if s.States != 1<<job.Pending|1<<job.Running|1<<job.OutOfMemory || s.Flags != job.Completing|job.SpecialExit {
@@ -141,12 +141,12 @@ func TestJobStates(t *testing.T) {
 	}
 	for _, w := range []string{"", "BOGUS", "?", "pending,"} {
 		if s.Add(w) {
-			t.Errorf("%q was taken", w)
+			t.Errorf("Add(%q) = true, want false", w)
 		}
 	}
 }
 
-// TestFormatTasks: long lists of indices that are equally far apart are written short.
+// Long, evenly spaced index lists are abbreviated.
 func TestFormatTasks(t *testing.T) {
 	for list, want := range map[string]string{
 		"1-59:2": "1-59:2", "0-15:4": "0,4,8,12", "0-12:2": "0-12:2", "0-10:2": "0,2,4,6,8,10", "1-40": "1-40", "0-40:5,41": "0,5,10,15,20,25,30,35,40-41", "7": "7",

@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// QOSNumber and AssociationNumber stand for the numbers that Slurm's database gives to its
-// records, from 1 to 2³¹: the same names always have the same number. The number of an
-// account has neither user nor partition in it, and the QOS normal is 1, as in each Slurm.
+// QOSID returns a stand-in for the ID that Slurm's database would give a QOS. As in every Slurm
+// installation, the QOS "normal" has ID 1.
 func QOSNumber(name string) int64 {
 	if name == "normal" {
 		return 1
@@ -15,12 +14,14 @@ func QOSNumber(name string) int64 {
 	return RecordNumber("qos", name)
 }
 
-// AssociationNumber: see QOSNumber.
+// AssociationID returns a stand-in for the database ID of an association. For an account's own
+// association, user and partition are empty.
 func AssociationNumber(account, user, partition string) int64 {
 	return RecordNumber("association", account, user, partition)
 }
 
-// RecordNumber is the number of a record of some other kind.
+// RecordID returns a stand-in for the ID of a Slurm database record, from 1 to 2^31. It is a hash,
+// so the same kind and names always give the same ID.
 func RecordNumber(kind string, names ...string) int64 {
 	h := fnv.New32a()
 	h.Write([]byte(kind + "/" + strings.Join(names, "/")))

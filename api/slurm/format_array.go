@@ -6,8 +6,8 @@ import (
 	"muster/internal/bitset"
 )
 
-// FormatTasks writes the indices of an array as squeue shows them: like FormatIndices,
-// but a long list of indices that are equally far apart as first-last:step.
+// FormatTasks formats array indexes as squeue does. It is like FormatIndices, but writes a long,
+// evenly spaced list as first-last:step.
 func FormatTasks(s *bitset.Set) string {
 	first := s.Next(0)
 	last := s.Max()
@@ -26,7 +26,7 @@ func FormatTasks(s *bitset.Set) string {
 	return strconv.Itoa(first) + "-" + strconv.Itoa(last) + ":" + strconv.Itoa(step)
 }
 
-// FormatIndices writes the members of a set as Slurm writes index lists: 1-3,5.
+// FormatIndices formats a set as a Slurm index list, such as 1-3,5.
 func FormatIndices(s *bitset.Set) string {
 	var dst []byte
 	for i := s.Next(0); i >= 0; {

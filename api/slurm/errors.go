@@ -1,6 +1,6 @@
 package slurm
 
-// The texts of Slurm's errors that programs read.
+// Slurm's error texts. Programs parse them, so they must not change.
 const (
 	TextDenied       = "Access/permission denied"
 	TextGroup        = "User's group not permitted to use this partition"
@@ -12,9 +12,9 @@ const (
 	TextNodesBusy    = "Requested nodes are busy"
 	TextPending      = "Job is pending execution"
 	TextFinished     = "Job/step already completing or completed"
-	TextEnded        = "Job has already finished" // of a change, a hold or a release
+	TextEnded        = "Job has already finished" // for an update, hold or release
 	TextNotPending   = "Job is no longer pending execution"
-	TextExternStep   = "Requested operation requires extern step" // memory of a running job
+	TextExternStep   = "Requested operation requires extern step" // for changing a running job's memory
 	TextHeld         = "Job is in held state, pending scheduler release"
 	TextPriority     = "Changes to job priority are not persistent, change nice instead"
 	TextTime         = "Invalid time specified"
@@ -23,7 +23,7 @@ const (
 	TextBatchOnly    = "Only batch jobs are accepted or processed"
 	TextDisabled     = "Requested operation is presently disabled"
 	TextNodeConfig   = "Requested node configuration is not available"
-	// TextPolicy refuses a job that a limit keeps out of the queue.
+	// TextPolicy is the error for a job that an accounting limit prevents from being queued.
 	TextPolicy         = "Job violates accounting/QOS policy (job submit limit, user's size and/or time limits)"
 	TextPartition      = "Invalid partition name specified"
 	TextNodeName       = "Invalid node name specified"
@@ -51,7 +51,7 @@ const (
 	TextTRES           = "Invalid Trackable RESource (TRES) specification"
 )
 
-// TextCluster is Slurm's refusal of a list of clusters (-M) of which none is known.
+// TextCluster returns Slurm's error for a cluster list (-M) in which no cluster is known.
 func TextCluster(list string) string {
 	return "'" + list + "' can't be reached now, or it is an invalid entry for --cluster.  Use 'sacctmgr list clusters' to see available clusters."
 }

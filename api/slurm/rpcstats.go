@@ -8,28 +8,30 @@ import (
 	"muster/api"
 )
 
-// RPC is how often Slurm's message of one type came, as sdiag(1) counts them.
+// RPC holds the statistics of one Slurm message type, as sdiag(1) reports them.
 type RPC struct {
-	Type  uint32 // Slurm's number; 0 for calls that Slurm has no message for
-	Name  string // REQUEST_JOB_INFO and its like; the call's own name where Type is 0
+	Type  uint32 // Slurm's message number; 0 if Slurm has no equivalent
+	Name  string // such as REQUEST_JOB_INFO; Muster's method name if Type is 0
 	Count uint64
-	Time  uint64 // microseconds in all
+	Time  uint64 // total, in microseconds
 }
 
-// Mean is the average time in microseconds, 0 if there were none.
+// Mean returns the average duration in microseconds, or 0 if there were no calls.
 func (r *RPC) Mean() uint64 { return r.Time / max(1, r.Count) }
 
-// Accounting tells whether the message is one to Slurm's accounting daemon.
+// IsAccounting reports whether Slurm would send the message to its accounting daemon, slurmdbd.
 func (r *RPC) Accounting() bool { return strings.HasPrefix(r.Name, "DBD_") }
 
-type message struct {
+// messageType is a Slurm RPC message type.
+type messageType struct {
 	number uint32
 	name   string
 }
 
-// messages are Slurm's for our calls: those that its commands send for the same thing.
-func messages() map[string]message {
-	return map[string]message{
+// messageTypes maps Muster's RPC methods to the messages that Slurm's commands send for the same
+// purpose.
+func messageTypes() map[string]messageType {
+	return map[string]messageType{
 		api.MethodPing:         {1008, "REQUEST_PING"},
 		api.MethodConfigure:    {1003, "REQUEST_RECONFIGURE"},
 		api.MethodLogLevel:     {1010, "REQUEST_SET_DEBUG_LEVEL"},
@@ -67,14 +69,14 @@ func messages() map[string]message {
 	}
 }
 
-// RPCs counts calls by Slurm's types of messages, the most frequent first.
+// RPCs aggregates call statistics by Slurm message type, most frequent first.
 func RPCs(calls []api.StatsCall) []RPC {
-	table := messages()
+	table := messageTypes()
 	var out []RPC
 	for _, c := range calls {
 		m, ok := table[c.Method]
 		if !ok {
-			m = message{name: c.Method}
+			m = messageType{name: c.Method}
 		}
 		i := slices.IndexFunc(out, func(r RPC) bool { return r.Name == m.name })
 		if i < 0 {

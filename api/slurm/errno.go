@@ -6,8 +6,9 @@ import (
 	"syscall"
 )
 
-// ErrorText is the text for the number of an error (scontrol errnumstr): those below 1000 are
-// the system's, the others Slurm's (slurm_errno.h), of which those are here that a cluster of ours says.
+// ErrorText returns the message for an error number (scontrol errnumstr). Numbers below 1000 are
+// system errors. The others are Slurm's (slurm_errno.h), of which only those that Muster can
+// report are known.
 func ErrorText(number int) string {
 	switch text, ok := errorTexts()[number]; {
 	case ok:
@@ -19,7 +20,7 @@ func ErrorText(number int) string {
 	if rest, unknown := strings.CutPrefix(text, "errno "); unknown {
 		return "Unknown error " + rest
 	}
-	return strings.ToUpper(text[:1]) + text[1:] // Go writes them small
+	return strings.ToUpper(text[:1]) + text[1:] // strerror(3) capitalizes this, unlike Go
 }
 
 func errorTexts() map[int]string {

@@ -8,28 +8,26 @@ import (
 	"muster/job"
 )
 
-// TimeFormatVariable names the environment variable with the format of times.
+// TimeFormatEnv names the environment variable that selects the format of timestamps.
 const TimeFormatVariable = "SLURM_TIME_FORMAT"
 
-// isoLayout is how Slurm writes a moment unless it is told otherwise.
+// isoLayout is Slurm's default timestamp format.
 const isoLayout = "2006-01-02T15:04:05"
 
-// maxTimeFormat is the longest format that Slurm takes.
+// maxTimeFormat is the maximum length of a format that Slurm accepts.
 const maxTimeFormat = 31
 
-// TimeFormat writes moments for people: local time, in the form that
-// SLURM_TIME_FORMAT asks for (squeue(1)).
+// TimeFormat formats timestamps in local time according to SLURM_TIME_FORMAT (squeue(1)).
 type TimeFormat struct {
 	zone     *time.Location
-	format   string // strftime(3); "" is ISO
+	format   string // strftime(3) format; "" for ISO 8601
 	relative bool
 	now      time.Time
 }
 
-// NewTimeFormat makes the format that text, the variable's value, asks for:
-// "" or "standard", "relative", or a format of strftime(3). The error is for
-// any other word; the format is then the standard one. now is what relative
-// times are relative to; its zone is used.
+// NewTimeFormat returns the format for a value of SLURM_TIME_FORMAT: "" or "standard", "relative",
+// or a strftime(3) format. For any other value it returns the standard format together with an
+// error. now provides the time zone and the reference for relative times.
 func NewTimeFormat(text string, now time.Time) (*TimeFormat, error) {
 	f := &TimeFormat{zone: now.Location(), now: now}
 	switch {
@@ -44,7 +42,7 @@ func NewTimeFormat(text string, now time.Time) (*TimeFormat, error) {
 	return f, nil
 }
 
-// Append writes t, or none if it is not set.
+// Append appends t, or the placeholder none if t is 0.
 func (f *TimeFormat) Append(dst []byte, t job.Time, none string) []byte {
 	if t == 0 {
 		return append(dst, none...)
@@ -59,8 +57,8 @@ func (f *TimeFormat) Append(dst []byte, t job.Time, none string) []byte {
 	return at.AppendFormat(dst, isoLayout)
 }
 
-// appendRelative leaves out what is clear from today's date: 14:05 today, Tomorr
-// or Ystday with the time, the week day within a week, then the date.
+// appendRelative appends a time relative to today: only the time for today, "Tomorr" or "Ystday"
+// for the adjacent days, the weekday within the coming week, and otherwise the date.
 func (f *TimeFormat) appendRelative(dst []byte, at time.Time) []byte {
 	days := dayNumber(at) - dayNumber(f.now)
 	switch {
@@ -78,14 +76,14 @@ func (f *TimeFormat) appendRelative(dst []byte, at time.Time) []byte {
 	return at.AppendFormat(dst, "Mon 15:04")
 }
 
-// dayNumber counts days of the calendar.
+// dayNumber returns the number of t's calendar day, counted from the Unix epoch.
 func dayNumber(t time.Time) int {
 	y, m, d := t.Date()
 	return int(time.Date(y, m, d, 0, 0, 0, 0, time.UTC).Unix() / 86400)
 }
 
-// AppendStrftime writes t by a format of strftime(3) in the C locale. A
-// conversion that it does not know is written as it stands.
+// AppendStrftime appends t according to a strftime(3) format in the C locale. Unknown conversions
+// are copied verbatim.
 func AppendStrftime(dst []byte, format string, t time.Time) []byte {
 	for i := 0; i < len(format); i++ {
 		if format[i] != '%' || i+1 == len(format) {
@@ -102,7 +100,7 @@ func AppendStrftime(dst []byte, format string, t time.Time) []byte {
 	return dst
 }
 
-// goLayout is the layout of package time for a conversion, "" if there is none.
+// goLayout returns the time package layout for a strftime conversion, or "" if there is none.
 func goLayout(c byte) string {
 	switch c {
 	case 'a':
@@ -157,7 +155,7 @@ func goLayout(c byte) string {
 	return ""
 }
 
-// appendConversion writes the conversions that are no layout.
+// appendConversion appends a strftime conversion that has no time package layout.
 func appendConversion(dst []byte, c byte, t time.Time) []byte {
 	year, week := t.ISOWeek()
 	switch c {

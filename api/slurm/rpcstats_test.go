@@ -6,7 +6,7 @@ import (
 	"muster/api"
 )
 
-// Calls that Slurm has one message for are counted together, the others under their own name.
+// Methods that map to the same Slurm message are summed; the others keep their own name.
 func TestRPCs(t *testing.T) {
 	got := RPCs([]api.StatsCall{
 		{Method: api.MethodUpdateJob, Count: 1, Sum: 10}, {Method: api.MethodWhy, Count: 2, Sum: 8}, {Method: api.MethodControlJob, Count: 3, Sum: 30},

@@ -2,13 +2,13 @@ package slurm
 
 import "strconv"
 
-// unitLetters are the suffixes of sizes, from plain numbers up.
+// unitLetters holds the size suffixes, indexed by Unit.
 const unitLetters = "\x00KMGTP"
 
-// Unit is the unit that a number is in, and the one it is written in.
+// Unit is a size unit or, if negative, a rule for choosing the output unit.
 type Unit int8
 
-// The units of sizes, steps of 1024.
+// Size units, in steps of 1024, and rules for choosing one.
 const (
 	Plain Unit = iota
 	Kilo
@@ -16,18 +16,18 @@ const (
 	Giga
 	Tera
 	Peta
-	Exact Unit = -1 // the largest in which the number keeps its value (halves count as exact)
-	Short Unit = -2 // the largest that leaves at least 1
-	Keep  Unit = -3 // the one that it is in
+	Exact Unit = -1 // the largest unit that loses no precision; halves count as exact
+	Short Unit = -2 // the largest unit in which the value is at least 1
+	Keep  Unit = -3 // the input unit
 )
 
-// AppendSize writes n, counted in units of in, as Slurm writes sizes: in the
-// unit to, with two decimals if it is not whole. 0 has no suffix.
+// AppendSize appends the size n, given in unit in, converted to unit to. Like Slurm, it prints two
+// decimals for a fractional value and no suffix for 0.
 func AppendSize(dst []byte, n uint64, in, to Unit) []byte {
 	if n == 0 {
 		return append(dst, '0')
 	}
-	// num/den is the value in the unit that is reached so far.
+	// The value in unit in is num / 2^shift.
 	num := n
 	shift := uint(0)
 	switch {
@@ -56,7 +56,7 @@ func AppendSize(dst []byte, n uint64, in, to Unit) []byte {
 	return dst
 }
 
-// appendShifted writes n/2^shift: whole, or rounded to two decimals.
+// appendShifted appends n / 2^shift, with two decimals unless it is a whole number.
 func appendShifted(dst []byte, n uint64, shift uint) []byte {
 	whole := n >> shift
 	rest := n & (1<<shift - 1)
@@ -68,24 +68,25 @@ func appendShifted(dst []byte, n uint64, shift uint) []byte {
 		hundredths = rest >> (shift - 7) * 100 >> 7
 	}
 	if hundredths >= 100 {
-		whole = whole + 1
+		whole++
 		hundredths = 0
 	}
 	dst = append(strconv.AppendUint(dst, whole, 10), '.')
 	return append(dst, '0'+byte(hundredths/10), '0'+byte(hundredths%10))
 }
 
-// Size is AppendSize as a string, in the largest exact unit.
+// FormatSize formats the size n, given in unit in, in the largest exact unit.
 func Size(n uint64, in Unit) string { return string(AppendSize(nil, n, in, Exact)) }
 
-// AppendThousands writes a number as Slurm writes energy: in the unit to, with 1000 of one in the
-// next, and two decimals if it is not whole. With Exact it is the largest that leaves at least 1.
+// AppendThousands appends n as Slurm prints energy: in unit to, with steps of 1000, and with two
+// decimals for a fractional value. Exact selects the largest unit in which the value is at least
+// 1.
 func AppendThousands(dst []byte, n uint64, to Unit) []byte {
 	in := Plain
 	size := uint64(1)
 	for in < Peta && (in < to || to == Exact && n/size >= 1000) {
-		in = in + 1
-		size = size * 1000
+		in++
+		size *= 1000
 	}
 	if n%size == 0 {
 		dst = strconv.AppendUint(dst, n/size, 10)

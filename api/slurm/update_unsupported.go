@@ -1,0 +1,77 @@
+package slurm
+
+import "strings"
+
+// UnsupportedField is a field of Slurm's scontrol update that cannot be set in Muster.
+type RefusedField struct {
+	Name    string
+	Instead string // why not, or what to do instead
+}
+
+// UnsupportedFields returns the unsupported scontrol update fields of an entity.
+func RefusedFields(e Entity) []RefusedField {
+	const (
+		federation = "Muster has no cluster federation"
+		binding    = "bind tasks with srun --cpu-bind"
+		cloud      = "Muster does not power nodes up or down"
+		address    = "each node reports its own addresses"
+	)
+	switch e {
+	case UpdateJob:
+		return []RefusedField{
+			{"Clusters", federation},
+			{"ClusterFeatures", federation},
+			{"DelayBoot", "nodes that must reboot for a job do so immediately"},
+			{"MCSLabel", "Muster has no MCS labels; use --exclusive=user to keep users' jobs apart"},
+		}
+	case UpdateNode:
+		return []RefusedField{
+			{"NodeAddr", address},
+			{"NodeHostname", address},
+			{"CertToken", "a node gets its certificate with muster join"},
+			{"CpuBind", binding},
+			{"Gres", "set a node's GRES in cluster.toml"},
+			{"InstanceId", cloud},
+			{"InstanceType", cloud},
+			{"ResumeAfter", "set State=RESUME when the node should accept jobs again"},
+			{"Topology", "set a node's position with [[switch]] or [[block]] in cluster.toml"},
+		}
+	case UpdatePartition:
+		return []RefusedField{
+			{"AllocNodes", "host certificates determine where jobs can be submitted from"},
+			{"CpuBind", binding},
+			{"ExclusiveTopo", "a partition cannot give its jobs exclusive use of a part of the network"},
+			{"JobDefaults", "set job defaults in the job submit script (submit.program in cluster.toml)"},
+			{"MaxCPUsPerSocket", "use MaxCPUsPerNode"},
+			{"OverTimeLimit", "timers.over_time_limit in cluster.toml applies to all partitions"},
+			{"PowerDownOnIdle", cloud},
+			{"Topology", "set the partition's topology in cluster.toml"},
+		}
+	case UpdateReservation:
+		return []RefusedField{
+			{"AllowedPartitions", "use PartitionName to choose the partition that the nodes come from"},
+			{"BurstBuffer", "Muster has no burst buffers"},
+		}
+	}
+	return nil
+}
+
+// UnsupportedFieldHint explains why the named Slurm field cannot be set. It returns "" if name is
+// not one of UnsupportedFields.
+func InsteadOfField(e Entity, name string) string {
+	for _, f := range RefusedFields(e) {
+		if strings.EqualFold(f.Name, name) {
+			return f.Instead
+		}
+	}
+	return ""
+}
+
+// UpdateFieldNames returns the names of the fields of an entity that can be set.
+func UpdateFieldNames(e Entity) []string {
+	names := make([]string, 0, len(updateFields[e]))
+	for _, f := range updateFields[e] {
+		names = append(names, f.name)
+	}
+	return names
+}
