@@ -22,29 +22,29 @@ func testContext(t *testing.T) *Context {
 	return &Context{Now: job.TimeOf(testNow), Times: times, Unit: slurm.Exact, Cluster: "test"}
 }
 
-func moments(minutes int) job.Time {
+func minutesFromNow(minutes int) job.Time {
 	return job.TimeOf(testNow.Add(time.Duration(minutes) * time.Minute))
 }
 
-// held is a waiting job that its user holds.
-func held() *api.JobRecord {
+// heldJob returns a pending job held by its user.
+func heldJob() *api.JobRecord {
 	return &api.JobRecord{
 		ID: 61, State: job.Pending, Name: "longjobname", Owner: api.JobOwner{User: "alice", Group: "users", UID: 1001, GID: 100},
 		Partition: "debug", Account: "phys", QOS: "normal", Reason: job.ReasonJobHeldUser, Held: job.HeldByUser,
 		Count: api.JobCount{Nodes: 1, MaxNodes: 2, CPUs: 6, Tasks: 2}, Memory: api.JobMemory{Per: job.MemoryPerCPU, MB: 100},
-		Times:   job.Times{Submit: moments(-10), Limit: 9},
+		Times:   job.Times{Submit: minutesFromNow(-10), Limit: 9},
 		Request: &job.Request{Comment: "URL", Size: job.Size{CPUsPerTask: 3, Tasks: 2}, Requeue: true, Batch: job.Batch{WorkDir: "/home/alice", Command: "/home/alice/a.sh", SubmitHost: "login"}, SubmitLine: "sbatch a.sh"},
 		Asked:   api.Resources{CPUs: 6, MemoryMB: 600, Nodes: 1, Billing: 6},
 	}
 }
 
-// running is a task of an array that runs on two nodes.
-func running() *api.JobRecord {
+// runningJob returns an array task running on two nodes.
+func runningJob() *api.JobRecord {
 	return &api.JobRecord{
 		ID: 9, Array: api.JobArray{JobID: 7, Task: 3, Limit: 2}, State: job.Running, Name: "env", Priority: 10152,
 		Owner: api.JobOwner{User: "bob", Group: "users", UID: 1002, GID: 100}, Partition: "gpu", Account: "bio", QOS: "normal", Nodes: "n[03-04]", BatchHost: "n03",
 		Count: api.JobCount{Nodes: 2, MaxNodes: 2, CPUs: 4, Tasks: 4}, Memory: api.JobMemory{Per: job.MemoryPerNode, MB: 1024},
-		Times: job.Times{Submit: moments(-70), Eligible: moments(-70), Start: moments(-65), End: moments(55), Limit: 120},
+		Times: job.Times{Submit: minutesFromNow(-70), Eligible: minutesFromNow(-70), Start: minutesFromNow(-65), End: minutesFromNow(55), Limit: 120},
 		Request: &job.Request{Size: job.Size{Tasks: 4}, Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}},
 			Batch: job.Batch{WorkDir: "/home/bob", Stdout: "out.%A_%a"}},
 		Asked: api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, Gres: []gres.Item{{Name: "gpu", Count: 4}}},
@@ -54,7 +54,7 @@ func running() *api.JobRecord {
 	}
 }
 
-func rows(t *testing.T, table Table[api.JobRecord], jobs ...*api.JobRecord) string {
+func formatRows(t *testing.T, table Table[api.JobRecord], jobs ...*api.JobRecord) string {
 	t.Helper()
 	out := table.AppendHead(nil)
 	for _, r := range jobs {
@@ -63,7 +63,7 @@ func rows(t *testing.T, table Table[api.JobRecord], jobs ...*api.JobRecord) stri
 	return string(out)
 }
 
-// The lines are laid out as real squeue lays out the same values.
+// The expected output is that of Slurm's squeue for the same values.
 func TestSqueueLetters(t *testing.T) {
 	fields := JobFields()
 	for _, c := range []struct{ format, want string }{
@@ -79,7 +79,7 @@ func TestSqueueLetters(t *testing.T) {
 			"7 3 0.00000236369669 2026-12-01T10:55:00 2026-12-01T12:55:00 gres/gpu:2\n"},
 		{"%(", "%(\n%(\n%(\n"},
 	} {
-		if got := rows(t, Letters(c.format, fields), held(), running()); got != c.want {
+		if got := formatRows(t, Letters(c.format, fields), heldJob(), runningJob()); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.format, got, c.want)
 		}
 	}
@@ -96,7 +96,7 @@ func TestSqueueNames(t *testing.T) {
 		{"jobid:|,state:<>,nodelist:.9;", "JOBID|STATE<> NODELIST;\n61|PENDING<>         ;\n9|RUNNING<> n[03-04];\n"},
 		{"tres-alloc:60", "TRES_ALLOC                                                  \ncpu=6,mem=600M,node=1,billing=6                             \ncpu=4,mem=2G,node=2,billing=4,gres/gpu=4                    \n"},
 	} {
-		if got := rows(t, Names(c.format, fields), held(), running()); got != c.want {
+		if got := formatRows(t, Names(c.format, fields), heldJob(), runningJob()); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.format, got, c.want)
 		}
 	}
@@ -104,7 +104,7 @@ func TestSqueueNames(t *testing.T) {
 		t.Errorf("unknown names are %q", bad)
 	}
 	if n := Letters("%.18i %.9P %j %u %t %M %D %R", fields); n.Needs() != 0 {
-		t.Errorf("the default format needs more than the base part: %b", n.Needs())
+		t.Errorf("default format needs optional record parts %b, want none", n.Needs())
 	}
 }
 
@@ -121,10 +121,10 @@ func TestOrderAndArrays(t *testing.T) {
 		}
 		return strings.Join(s, " ")
 	}
-	if got := ids(SplitArrays([]*api.JobRecord{running(), rest})); got != "7_3 7_1 7_2 7_5" {
+	if got := ids(SplitArrays([]*api.JobRecord{runningJob(), rest})); got != "7_3 7_1 7_2 7_5" {
 		t.Errorf("split: %s", got)
 	}
-	joined := JoinArrays([]*api.JobRecord{running(), rest, &single})
+	joined := JoinArrays([]*api.JobRecord{runningJob(), rest, &single})
 	if got := ids(joined); got != "7_3 7_[1-2,4-5%2]" {
 		t.Errorf("joined: %s", got)
 	}
@@ -136,29 +136,29 @@ func TestOrderAndArrays(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		jobs := []*api.JobRecord{running(), held()}
+		jobs := []*api.JobRecord{runningJob(), heldJob()}
 		o.Sort(jobs, testContext(t))
 		if got := ids(jobs); got != want {
 			t.Errorf("-S %s: %s, want %s", order, got, want)
 		}
 	}
-	later := held()
+	later := heldJob()
 	later.ID++
-	jobs := []*api.JobRecord{held(), later}
+	jobs := []*api.JobRecord{heldJob(), later}
 	if o, _ := JobOrder(""); o != nil {
 		o.Sort(jobs, testContext(t))
 	}
 	if got := ids(jobs); got != "62 61" {
-		t.Errorf("held jobs that are alike: %s", got)
+		t.Errorf("equal held jobs: got %s, want 62 61", got)
 	}
 	if _, err := JobOrder("i,?"); err == nil || err.Error() != "Invalid sort specification: ?" {
-		t.Errorf("error is %v", err)
+		t.Errorf("got error %v, want an invalid sort specification", err)
 	}
 }
 
-// What a job does not have is (null), as a program that splits at blanks expects it.
+// Missing values are printed as (null), which programs that split at blanks rely on.
 func TestShowJobWithoutAccount(t *testing.T) {
-	r := running()
+	r := runningJob()
 	r.Account = ""
 	r.QOS = ""
 	if got := string(AppendJob(nil, testContext(t), r, true, false)); !strings.Contains(got, " Account=(null) QOS=(null) ") {
@@ -166,7 +166,7 @@ func TestShowJobWithoutAccount(t *testing.T) {
 	}
 }
 
-func TestLongIndexListIsCut(t *testing.T) {
+func TestPendingTasks_Truncates(t *testing.T) {
 	r := &api.JobRecord{Array: api.JobArray{JobID: 1, Waiting: strings.Repeat("10,", 40) + "10"}}
 	got := WaitingList(r, false)
 	if len(got) > 64 || !strings.HasSuffix(got, ",...") {
@@ -179,7 +179,7 @@ func TestLongIndexListIsCut(t *testing.T) {
 
 func TestShowJob(t *testing.T) {
 	x := testContext(t)
-	got := string(AppendJob(nil, x, running(), false, true))
+	got := string(AppendJob(nil, x, runningJob(), false, true))
 	for _, line := range []string{
 		"JobId=9 ArrayJobId=7 ArrayTaskId=3 ArrayTaskThrottle=2 JobName=env\n",
 		"\n   UserId=bob(1002) GroupId=users(100) MCS_label=N/A\n   Priority=10152 Nice=0 Account=bio QOS=normal\n   JobState=RUNNING Reason=None Dependency=(null)\n",
@@ -190,10 +190,10 @@ func TestShowJob(t *testing.T) {
 		"\n   StdErr=\n   StdIn=/dev/null\n   StdOut=/home/bob/out.7_3\n   TresPerNode=gres/gpu:2\n\n",
 	} {
 		if !strings.Contains(got, line) {
-			t.Errorf("lacks %q in\n%s", line, got)
+			t.Errorf("missing %q in\n%s", line, got)
 		}
 	}
-	one := string(AppendJob(nil, x, held(), true, false))
+	one := string(AppendJob(nil, x, heldJob(), true, false))
 	if strings.Count(one, "\n") != 1 || !strings.Contains(one, " NumNodes=1-2 NumCPUs=6 NumTasks=2 CPUs/Task=3 ") || !strings.Contains(one, " MinCPUsNode=3 MinMemoryCPU=100M ") || !strings.Contains(one, " TresPerTask=cpu=3\n") {
 		t.Errorf("one line: %s", one)
 	}
@@ -205,11 +205,11 @@ func TestSacctTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	table := &AcctTable{Columns: columns, Delimiter: "|"}
-	r := running()
+	r := runningJob()
 	r.Array = api.JobArray{}
 	r.Name = "interactive"
 	r.State = job.Cancelled
-	r.Times.End = moments(-5)
+	r.Times.End = minutesFromNow(-5)
 	r.End.By = 1001
 	r.End.ByUser = true
 	r.End.Signal = 15
@@ -230,7 +230,7 @@ func TestSacctTable(t *testing.T) {
 	}
 	table.Columns, _ = AcctColumns("jobid%3,exitcode%5")
 	if string(table.AppendHead(nil)) != "Job ExitC \n--- ----- \n" {
-		t.Errorf("names that are too long: got %q", table.AppendHead(nil))
+		t.Errorf("truncated headers: got %q", table.AppendHead(nil))
 	}
 	table.Columns, _ = AcctColumns("JobID,State%30,TotalCPU,MaxRSS,Elapsed,ReqMem,AllocTRES,NodeList")
 	table.Parsable = DelimiterBetween
@@ -241,26 +241,26 @@ func TestSacctTable(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 	if _, err := AcctColumns("jobid,nosuchfield"); err == nil || err.Error() != `Invalid field requested: "nosuchfield"` {
-		t.Errorf("error is %v", err)
+		t.Errorf("got error %v, want an invalid field", err)
 	}
 	names := map[string]bool{}
 	for _, f := range AcctFields() {
 		if names[f.Name] {
-			t.Errorf("%s is there twice", f.Name)
+			t.Errorf("%s is defined twice", f.Name)
 		}
 		names[f.Name] = true
 	}
 	if len(names) != 123 {
-		t.Errorf("%d fields", len(names))
+		t.Errorf("got %d fields, want 123", len(names))
 	}
 }
 
-// sinfo's lines: partitions as configured, nodes of one state together.
+// sinfo lists partitions in configuration order and groups nodes by state.
 func TestSinfo(t *testing.T) {
 	shape := api.NodeShape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}
 	nodes := []api.NodeRecord{
 		{Name: "n1", Base: api.NodeIdle, Shape: shape, Features: []string{"fast"}}, {Name: "n2", Base: api.NodeMixed, Shape: shape, Used: api.Resources{CPUs: 3}, Features: []string{"fast"}},
-		{Name: "n3", Base: api.NodeIdle, Flags: api.NodeDrain, Shape: shape, Reason: "bad disk", ReasonBy: "root", ReasonAt: moments(-1)},
+		{Name: "n3", Base: api.NodeIdle, Flags: api.NodeDrain, Shape: shape, Reason: "bad disk", ReasonBy: "root", ReasonAt: minutesFromNow(-1)},
 		{Name: "n4", Base: api.NodeIdle, Shape: shape},
 	}
 	debug := &api.PartitionRecord{Name: "debug", Default: true, State: "UP", MaxTime: 1440, NodeNames: []string{"n1", "n2", "n3", "n4"}}
@@ -274,7 +274,7 @@ func TestSinfo(t *testing.T) {
 		}
 		lines := g.Groups([]*api.PartitionRecord{debug, down}, nodes, keep)
 		if bad, ok := SortGroups(lines, "", byNode); !ok {
-			t.Fatalf("%c is no sort letter", bad)
+			t.Fatalf("%c is not a sort letter", bad)
 		}
 		var out []byte
 		for _, l := range lines {
@@ -325,21 +325,20 @@ func TestNodeStates(t *testing.T) {
 	}
 	var s NodeStateSet
 	if !s.Add("drained") || !s.Add("ALLOC") || s.Add("BOGUS") {
-		t.Error("states are read wrongly")
+		t.Error("Add accepted or rejected the wrong state names")
 	}
 	if !s.Has(api.NodeIdle, api.NodeDrain) || !s.Has(api.NodeMixed, api.NodeDrain) || !s.Has(api.NodeAllocated, 0) || s.Has(api.NodeIdle, 0) {
-		t.Error("the set has the wrong nodes")
+		t.Error("filter drained,alloc matches the wrong nodes")
 	}
 	var idle NodeStateSet
 	idle.Add("idle")
 	if !idle.Has(api.NodeIdle, api.NodeDrain) || !idle.Has(api.NodeIdle, 0) || idle.Has(api.NodeMixed, 0) || idle.Has(api.NodeDown, 0) {
-		t.Error("the set of idle nodes has the wrong ones: those that are drained count, as in sinfo of 26.05")
+		t.Error("filter idle matches the wrong nodes; it must include drained nodes, as in sinfo 26.05")
 	}
 }
 
-// TestSacctExitOfWhatTheControllerEnded has the values that Slurm 26.05.3 shows
-// for such jobs.
-func TestSacctExitOfWhatTheControllerEnded(t *testing.T) {
+// The expected values are those that Slurm 26.05.3 shows for jobs that end in these ways.
+func TestSacct_ExitStatus(t *testing.T) {
 	columns, err := AcctColumns("State,ExitCode")
 	if err != nil {
 		t.Fatal(err)
@@ -355,14 +354,14 @@ func TestSacctExitOfWhatTheControllerEnded(t *testing.T) {
 		{"limit", job.Timeout, 0, 15, "TIMEOUT|0:0\n", "CANCELLED|0:15\n", "ExitCode=0:15"},
 		{"limit, trapped", job.Timeout, 7, 0, "TIMEOUT|0:0\n", "FAILED|7:0\n", "ExitCode=7:0"},
 		{"scancel", job.Cancelled, 0, 15, "CANCELLED by 0|0:0\n", "CANCELLED|0:15\n", "ExitCode=0:15"},
-		{"limit, ended well", job.Timeout, 0, 0, "TIMEOUT|0:0\n", "COMPLETED|0:0\n", "ExitCode=0:0"},
-		{"own end", job.Failed, 7, 0, "FAILED|7:0\n", "FAILED|7:0\n", "ExitCode=7:0"},
-		{"own signal", job.Failed, 0, 11, "FAILED|0:11\n", "CANCELLED|0:11\n", "ExitCode=0:11"},
+		{"limit, exit 0", job.Timeout, 0, 0, "TIMEOUT|0:0\n", "COMPLETED|0:0\n", "ExitCode=0:0"},
+		{"exit code", job.Failed, 7, 0, "FAILED|7:0\n", "FAILED|7:0\n", "ExitCode=7:0"},
+		{"signal", job.Failed, 0, 11, "FAILED|0:11\n", "CANCELLED|0:11\n", "ExitCode=0:11"},
 		{"memory", job.OutOfMemory, 0, 125, "OUT_OF_MEMORY|0:125\n", "OUT_OF_MEMORY|0:125\n", "ExitCode=0:125"},
 	} {
-		r := running()
+		r := runningJob()
 		r.State = c.state
-		r.Times.End = moments(-5)
+		r.Times.End = minutesFromNow(-5)
 		r.End.ExitCode = c.code
 		r.End.Signal = c.signal
 		r.End.ByUser = c.state == job.Cancelled
@@ -376,20 +375,20 @@ func TestSacctExitOfWhatTheControllerEnded(t *testing.T) {
 			t.Errorf("%s: scontrol shows %s, want %s", c.name, got, c.scontrol)
 		}
 	}
-	r := running()
+	r := runningJob()
 	r.State = job.Cancelled
 	r.Flags = job.Requeued
 	r.End.ByUser = true
 	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); got != "REQUEUED|0:0\n" {
-		t.Errorf("an attempt that was requeued: %q", got)
+		t.Errorf("requeued attempt: got %q, want REQUEUED", got)
 	}
 	r.State = job.Preempted
 	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); got != "PREEMPTED|0:0\n" {
-		t.Errorf("an attempt that was preempted and requeued: %q", got)
+		t.Errorf("preempted and requeued attempt: got %q, want PREEMPTED", got)
 	}
 }
 
-func TestFragOfALine(t *testing.T) {
+func TestAppendFrag(t *testing.T) {
 	node := func(frag, free uint64) *api.NodeRecord { return &api.NodeRecord{FragGPU: frag, FreeGPU: free} }
 	cases := []struct {
 		nodes []*api.NodeRecord

@@ -7,8 +7,7 @@ import (
 	"muster/job"
 )
 
-// FuzzFormats holds that no format, however odd, makes a line longer than its
-// widths and texts say, nor ends the program.
+// FuzzFormats checks that no format causes a panic or a line longer than its widths allow.
 func FuzzFormats(f *testing.F) {
 	for _, s := range []string{"%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", "%all", "%", "%%", "%.i", "%99999999999i|", "JobID:.20x,Name:,State", "a:99999999999", "jobid%-30,state%5", "ALL", "%5P*"} {
 		f.Add(s)
@@ -18,15 +17,15 @@ func FuzzFormats(f *testing.F) {
 		f.Fatal(err)
 	}
 	x := &Context{Now: job.TimeOf(testNow), Times: times}
-	r := held()
+	r := heldJob()
 	f.Fuzz(func(t *testing.T, s string) {
 		if len(s) > 1000 {
 			return
 		}
-		most := len(s)*(maxWidth+4096) + 4096
+		limit := len(s)*(maxWidth+4096) + 4096
 		for _, table := range []Table[NodeGroup]{Letters(s, NodeFields()), Names(s, NodeFields())} {
-			if got := len(table.AppendHead(nil)); got > most {
-				t.Errorf("%q: a head of %d bytes", s, got)
+			if got := len(table.AppendHead(nil)); got > limit {
+				t.Errorf("%q: header has %d bytes", s, got)
 			}
 		}
 		jobs := Names(s, JobFields())
@@ -40,8 +39,8 @@ func FuzzFormats(f *testing.F) {
 			return
 		}
 		table := AcctTable{Columns: columns, Delimiter: "|"}
-		if got := len(table.AppendHead(nil)); got > 2*most*len(AcctFields()) {
-			t.Errorf("%q: a head of %d bytes", s, got)
+		if got := len(table.AppendHead(nil)); got > 2*limit*len(AcctFields()) {
+			t.Errorf("%q: header has %d bytes", s, got)
 		}
 		for _, c := range columns {
 			c.Text(nil, x, &AcctRow{Job: r})

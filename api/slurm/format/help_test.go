@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// The letters of squeue, in the order in which Slurm 26.05 lists them: by the
-// names of their fields.
+// Slurm 26.05 lists squeue's letters in the order of their fields' names.
 func TestHelpLetters(t *testing.T) {
 	const want = "%a %F %K %B %o %k %O %I %X %E %e %x %f %G %g %i %A %W %c %m %d %j %y %N %C %D %h %P %p %Q %q %r %R %n %v %Y %z %s %H %S %T %t %V %J %L %l %M %U %u %w %Z"
 	if got := strings.Join(strings.Fields(string(HelpLetters(JobFields()))), " "); got != want {
@@ -14,14 +13,14 @@ func TestHelpLetters(t *testing.T) {
 	}
 }
 
-// sacct's list is what clients pass back to --format, all names of it.
-func TestAcctHelpNamesWork(t *testing.T) {
+// Clients pass every name from sacct --helpformat back to --format.
+func TestAcctHelp_NamesAreAccepted(t *testing.T) {
 	names := strings.Fields(string(AcctHelp()))
 	columns, err := AcctColumns(strings.Join(names, ","))
 	if err != nil || len(columns) != len(names) || len(names) < 100 {
 		t.Errorf("%d names give %d columns: %v", len(names), len(columns), err)
 	}
 	if text := strings.Join(names, " "); !strings.Contains(text, " ReqTRES Reservation ReservationId ReqReservation Restarts ") {
-		t.Errorf("the order of the reservation's fields: %s", text)
+		t.Errorf("reservation fields are out of order: %s", text)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"muster/api"
 )
 
-// NodeState is the word that sinfo shows for a node's state (%T), or the short
-// one (%t); both in lower case, with a sign behind for what else is the matter.
+// NodeState returns a node's state as sinfo shows it, in long (%T) or compact (%t) form. The name
+// is in lower case and may have a suffix, such as * for an unresponsive node.
 func NodeState(base api.NodeBase, f api.NodeFlag, compact bool) string {
 	word := func(long, short string) string {
 		if compact {
@@ -15,47 +15,48 @@ func NodeState(base api.NodeBase, f api.NodeFlag, compact bool) string {
 		}
 		return long
 	}
-	silent := ""
+	noResponse := ""
 	if f&api.NodeNoResponse != 0 {
-		silent = "*"
+		noResponse = "*"
 	}
+	isMaint := f&api.NodeMaint != 0 && f&api.NodeDrain == 0
 	busy := base == api.NodeAllocated || base == api.NodeMixed
 	switch {
 	case f&api.NodeInvalid != 0:
 		return "inval"
-	case f&api.NodeMaint != 0 && f&api.NodeDrain == 0 && !busy && base != api.NodeDown:
-		return "maint" + silent
+	case isMaint && !busy && base != api.NodeDown:
+		return "maint" + noResponse
 	case f&api.NodeRebootIssued != 0 && !busy:
 		return word("reboot^", "boot^")
 	case f&api.NodeReboot != 0 && !busy:
-		return word("reboot", "boot") + silent
+		return word("reboot", "boot") + noResponse
 	case f&api.NodeDrain != 0:
 		if busy || f&api.NodeCompleting != 0 {
-			return word("draining", "drng") + sign(f)
+			return word("draining", "drng") + stateSuffix(f)
 		}
-		return word("drained", "drain") + sign(f)
+		return word("drained", "drain") + stateSuffix(f)
 	case f&api.NodeFail != 0:
 		if busy || f&api.NodeCompleting != 0 {
-			return word("failing", "failg") + silent
+			return word("failing", "failg") + noResponse
 		}
-		return "fail" + silent
+		return "fail" + noResponse
 	case base == api.NodeDown:
-		return "down" + sign(f)
+		return "down" + stateSuffix(f)
 	case base == api.NodeAllocated:
-		s := sign(f)
+		s := stateSuffix(f)
 		if s == "" && f&api.NodeCompleting != 0 {
 			s = "+"
 		}
 		return word("allocated", "alloc") + s
 	case f&api.NodeCompleting != 0:
-		return word("completing", "comp") + sign(f)
+		return word("completing", "comp") + stateSuffix(f)
 	}
-	return quietState(base, f, word)
+	return availableState(base, f, word)
 }
 
-// quietState is the word for a node that is neither wholly in use nor in trouble.
-func quietState(base api.NodeBase, f api.NodeFlag, word func(long, short string) string) string {
-	s := sign(f)
+// availableState is NodeState for a node that is neither fully allocated nor out of service.
+func availableState(base api.NodeBase, f api.NodeFlag, word func(long, short string) string) string {
+	s := stateSuffix(f)
 	switch base {
 	case api.NodeIdle:
 		switch {
@@ -78,8 +79,8 @@ func quietState(base api.NodeBase, f api.NodeFlag, word func(long, short string)
 	return word("unknown", "unk") + s
 }
 
-// sign is the sign behind the word of a state.
-func sign(f api.NodeFlag) string {
+// stateSuffix returns the symbol that sinfo appends to a state name for the given flags.
+func stateSuffix(f api.NodeFlag) string {
 	switch {
 	case f&api.NodeMaint != 0:
 		return "$"
@@ -93,12 +94,13 @@ func sign(f api.NodeFlag) string {
 	return ""
 }
 
-// baseWords are the base states as scontrol shows them.
-var baseWords = [...]string{"UNKNOWN", "DOWN", "IDLE", "ALLOCATED", "MIXED", "FUTURE"}
+// baseStateNames holds the base states as scontrol shows them.
+var baseStateNames = [...]string{"UNKNOWN", "DOWN", "IDLE", "ALLOCATED", "MIXED", "FUTURE"}
 
-// NodeStateWords lists base state and flags as scontrol and JSON show them.
+// NodeStateNameList returns the names of a node's base state and flags, as in scontrol and JSON
+// output.
 func NodeStateWords(base api.NodeBase, f api.NodeFlag) []string {
-	words := []string{baseWords[min(int(base), len(baseWords)-1)]}
+	words := []string{baseStateNames[min(int(base), len(baseStateNames)-1)]}
 	for _, x := range []struct {
 		flag api.NodeFlag
 		word string
@@ -114,56 +116,56 @@ func NodeStateWords(base api.NodeBase, f api.NodeFlag) []string {
 	return words
 }
 
-// NodeStateSet is a set of states that sinfo -t asks for.
+// NodeStateSet is the state filter of sinfo -t.
 type NodeStateSet struct {
-	All  bool // every state asked for must hold (joined by &)
-	asks []stateAsk
+	All     bool // a node must match every state (joined by &)
+	filters []stateFilter
 }
 
-// stateAsk is one state: any of the bases (none: any base), all of the flags.
-type stateAsk struct {
-	not    bool
-	bases  []api.NodeBase
-	flags  api.NodeFlag
-	absent bool // a state that no node is in here
+// stateFilter matches one state. A node must have all of the flags and, unless bases is empty, one
+// of the bases.
+type stateFilter struct {
+	negated bool
+	bases   []api.NodeBase
+	flags   api.NodeFlag
+	never   bool // a Slurm state that never occurs in Muster
 }
 
-// stateNames are the words of sinfo -t, with their short forms.
-const stateNames = "unknown,down,idle,allocated,mixed,future,drain,drained,draining,no_respond,reserved,planned,blocked,cloud,completing," +
+// NodeStateNames lists the states that sinfo -t accepts. sinfo prints it after an invalid one.
+const NodeStateNames = "unknown,down,idle,allocated,mixed,future,drain,drained,draining,no_respond,reserved,planned,blocked,cloud,completing," +
 	"powering_down,powered_down,power_down,powering_up,power_up,inval,fail,maint,reboot,reboot^,external,dynamic_future,dynamic_norm"
 
-// NodeStateNames is the list that sinfo gives with an unknown state.
-const NodeStateNames = stateNames
-
-// Add takes a state by its word, or a start of it, in any case; ~ or ! before it
-// turns it round. It tells whether the word is one.
+// Add adds the state with the given name or prefix, ignoring case. A leading ~ or ! negates it.
+// Add reports whether the name is valid.
 func (s *NodeStateSet) Add(word string) bool {
-	a := stateAsk{}
+	a := stateFilter{}
 	if word != "" && (word[0] == '~' || word[0] == '!') {
-		a.not = true
+		a.negated = true
 		word = word[1:]
 	}
 	if word == "" {
 		return false
 	}
-	short := map[string]string{"alloc": "allocated", "comp": "completing", "drng": "draining", "plnd": "planned", "resv": "reserved", "unk": "unknown", "futr": "future", "inval_reg": "inval",
-		"reboot_issued": "reboot^", "reboot_requested": "reboot"}
+	short := map[string]string{
+		"alloc": "allocated", "comp": "completing", "drng": "draining", "plnd": "planned", "resv": "reserved",
+		"unk": "unknown", "futr": "future", "inval_reg": "inval", "reboot_issued": "reboot^", "reboot_requested": "reboot",
+	}
 	word = strings.ToLower(word)
 	if long, ok := short[word]; ok {
 		word = long
 	}
-	for _, name := range strings.Split(stateNames, ",") {
+	for _, name := range strings.Split(NodeStateNames, ",") {
 		if strings.HasPrefix(name, word) {
 			a.set(name)
-			s.asks = append(s.asks, a)
+			s.filters = append(s.filters, a)
 			return true
 		}
 	}
 	return false
 }
 
-// set fills in what a state means.
-func (a *stateAsk) set(name string) {
+// set makes the filter match the named state.
+func (a *stateFilter) set(name string) {
 	busy := []api.NodeBase{api.NodeAllocated, api.NodeMixed}
 	switch name {
 	case "unknown":
@@ -205,18 +207,18 @@ func (a *stateAsk) set(name string) {
 	case "reboot^":
 		a.flags = api.NodeRebootIssued
 	default:
-		a.absent = true
+		a.never = true
 	}
 }
 
-// Empty tells whether no state was asked for.
-func (s *NodeStateSet) Empty() bool { return len(s.asks) == 0 }
+// Empty reports whether no state has been added.
+func (s *NodeStateSet) Empty() bool { return len(s.filters) == 0 }
 
-// Has tells whether a node is in the set.
+// Has reports whether a node with the given state matches the filter.
 func (s *NodeStateSet) Has(base api.NodeBase, f api.NodeFlag) bool {
-	for i := range s.asks {
-		a := &s.asks[i]
-		in := a.matches(base, f) != a.not
+	for i := range s.filters {
+		a := &s.filters[i]
+		in := a.matches(base, f) != a.negated
 		if in != s.All {
 			return in
 		}
@@ -224,16 +226,17 @@ func (s *NodeStateSet) Has(base api.NodeBase, f api.NodeFlag) bool {
 	return s.All
 }
 
-func (a *stateAsk) matches(base api.NodeBase, f api.NodeFlag) bool {
-	if a.absent || f&a.flags != a.flags {
+func (a *stateFilter) matches(base api.NodeBase, f api.NodeFlag) bool {
+	if a.never || f&a.flags != a.flags {
 		return false
 	}
 	if len(a.bases) == 0 {
 		return true
 	}
 	for _, b := range a.bases {
-		// What is drained counts by what it is besides; allocated is any node with a job.
-		if b == base || b == api.NodeAllocated && base == api.NodeMixed && a.flags == 0 {
+		// A drained node still matches its base state, and "allocated" matches any node with a job.
+		isPartlyAllocated := b == api.NodeAllocated && base == api.NodeMixed && a.flags == 0
+		if b == base || isPartlyAllocated {
 			return true
 		}
 	}

@@ -1,6 +1,10 @@
-// Package format reads the format languages of Slurm's listing commands (-o with
-// letters, -O and sacct's --format with names) and writes records by them, byte
-// for byte as Slurm does.
+// Package format renders jobs, steps, nodes, partitions and reservations as text, byte for byte
+// like Slurm's commands.
+//
+// squeue and sinfo describe their output with a Table of Field values, parsed from -o by
+// ParseLetterFormat or from -O by ParseNameFormat. sacct and sstat use an AcctTable. The Append
+// functions, such as AppendJob, produce the Key=value records of scontrol show. Files are named
+// after the command that they serve; to add a column, add it to that command's field list.
 package format
 
 import (
@@ -14,46 +18,49 @@ import (
 	"muster/job"
 )
 
-// Context is what texts depend on besides the record.
+// Context holds the settings, other than the record itself, that affect formatting.
 type Context struct {
-	Now     job.Time // running times count up to it
+	Now     job.Time // elapsed times are measured up to this time
 	Times   *slurm.TimeFormat
-	Unit    slurm.Unit // unit of memory sizes: slurm.Exact, or slurm.Keep for --noconvert
+	Unit    slurm.Unit // for memory sizes: slurm.AutoExact, or slurm.KeepUnit for --noconvert
 	Cluster string
-	Expand  bool     // fill in the patterns of the files' names
-	Until   job.Time // what ended later, or has not, is shown as if it ended then (sacct -T); 0: not so
+	Expand  bool     // expand the patterns in file names
+	Until   job.Time // if not 0, later or missing end times are shown as this (sacct -T)
 }
 
-// Field is one thing that a listing can show of a record.
+// Field is one column that a listing can show for records of type R.
 type Field[R any] struct {
-	Name   string // for -O, in any case
-	Letter byte   // for -o; 0: none
+	Name   string // for -O; case-insensitive
+	Letter byte   // for -o; 0 if there is none
 	Head   string
-	Over   bool            // set right, it may be wider than its column
-	Heavy  bool            // and so may its head
-	Star   bool            // a star at the end stays when the text is cut
-	Hidden bool            // an old name that --helpformat leaves out
-	Needs  uint32          // parts of the record that the text is made from
-	Note   string          // how it differs from Slurm's; "" for not at all
-	Cut    func(r *R) bool // of a field that may be over: whether this text is cut all the same; nil: never
-	Text   func(dst []byte, x *Context, r *R) []byte
+	Over   bool   // a right-aligned value may exceed the column width
+	Heavy  bool   // a right-aligned header may exceed the column width
+	Star   bool   // a trailing * survives truncation
+	Hidden bool   // a legacy name that --helpformat omits
+	Needs  uint32 // optional record parts that the field reads
+	Note   string // how the field differs from Slurm's; "" if it does not
+
+	// ForceTruncate, if set, reports whether to truncate the value for r despite Overflow.
+	Cut func(r *R) bool
+	// Text appends the field's value for r.
+	Text func(dst []byte, x *Context, r *R) []byte
 }
 
-// Column is one field in a format, or fixed text.
+// Column is one field of a format, or literal text.
 type Column[R any] struct {
-	Field  *Field[R] // nil: only Suffix
-	Width  int       // 0: as wide as the text
+	Field  *Field[R] // nil if the column is only Suffix
+	Width  int       // 0 means no padding or truncation
 	Right  bool
-	Suffix string // text that follows
+	Suffix string // literal text after the value
 }
 
-// Table is a format: its columns in order.
+// Table is a parsed output format.
 type Table[R any] struct {
 	Columns []Column[R]
-	Unknown []string // letters and names that the table of fields lacks
+	Unknown []string // letters or names that matched no field
 }
 
-// Needs are the parts of a record that any of the columns shows.
+// Needs returns the optional record parts that the table's columns read.
 func (t *Table[R]) Needs() (n uint32) {
 	for i := range t.Columns {
 		if f := t.Columns[i].Field; f != nil {
@@ -63,35 +70,36 @@ func (t *Table[R]) Needs() (n uint32) {
 	return n
 }
 
-// AppendHead writes the line of heads, with its line end.
+// AppendHeader appends the header line, including the newline.
 func (t *Table[R]) AppendHead(dst []byte) []byte {
 	for i := range t.Columns {
 		c := &t.Columns[i]
 		if c.Field != nil {
-			at := len(dst)
+			start := len(dst)
 			dst = append(dst, c.Field.Head...)
-			dst = fit(dst, at, c.Width, c.Right, c.Field.Heavy)
+			dst = fit(dst, start, c.Width, c.Right, c.Field.Heavy)
 		}
 		dst = append(dst, c.Suffix...)
 	}
 	return append(dst, '\n')
 }
 
-// AppendRow writes one record, with its line end.
+// AppendRow appends the line for one record, including the newline.
 func (t *Table[R]) AppendRow(dst []byte, x *Context, r *R) []byte {
 	for i := range t.Columns {
 		c := &t.Columns[i]
 		if c.Field != nil {
-			at := len(dst)
+			start := len(dst)
 			dst = c.Field.Text(dst, x, r)
-			level(dst[at:])
-			if !c.Right && 0 < c.Width && c.Width < len(null) && string(dst[at:]) == null {
-				dst = dst[:at] // the C library writes nothing where the word does not fit
+			replaceNewlines(dst[start:])
+			tooNarrowForNull := !c.Right && 0 < c.Width && c.Width < len(null)
+			if tooNarrowForNull && string(dst[start:]) == null {
+				dst = dst[:start] // glibc's printf prints nothing if "(null)" does not fit
 			}
-			starred := c.Field.Star && len(dst) > at && dst[len(dst)-1] == '*'
-			dst = fit(dst, at, c.Width, c.Right, c.Field.Over && (c.Field.Cut == nil || !c.Field.Cut(r)))
-			if starred && c.Width > 0 && len(dst) == at+c.Width {
-				keepStar(dst[at:])
+			starred := c.Field.Star && len(dst) > start && dst[len(dst)-1] == '*'
+			dst = fit(dst, start, c.Width, c.Right, c.Field.Over && (c.Field.Cut == nil || !c.Field.Cut(r)))
+			if starred && c.Width > 0 && len(dst) == start+c.Width {
+				keepStar(dst[start:])
 			}
 		}
 		dst = append(dst, c.Suffix...)
@@ -99,26 +107,25 @@ func (t *Table[R]) AppendRow(dst []byte, x *Context, r *R) []byte {
 	return append(dst, '\n')
 }
 
-// level makes blanks of the line breaks in a text that stands in a line: comments and command
-// lines of users have some, and what follows would pass for a record of its own.
-func level(text []byte) {
+// replaceNewlines replaces the newlines in text with spaces. Users' comments and command lines may
+// contain newlines, and the text after one would look like a separate record.
+func replaceNewlines(text []byte) {
 	for i := bytes.IndexByte(text, '\n'); i >= 0; i = bytes.IndexByte(text, '\n') {
 		text[i] = ' '
 		text = text[i+1:]
 	}
 }
 
-// fit cuts and fills what dst holds from at on to the width, in bytes as Slurm
-// does. A text set right keeps its first bytes when it is cut; one that may be
-// over is then not cut at all.
-func fit(dst []byte, at, width int, right, over bool) []byte {
+// fit truncates or pads dst[start:] to width, counting bytes as Slurm does. Truncation keeps the
+// first bytes. A right-aligned value is not truncated if overflow is set.
+func fit(dst []byte, start, width int, right, overflow bool) []byte {
 	if width <= 0 {
 		return dst
 	}
-	n := len(dst) - at
+	n := len(dst) - start
 	switch {
-	case n > width && !(right && over):
-		return dst[:at+width]
+	case n > width && !(right && overflow):
+		return dst[:start+width]
 	case n >= width:
 		return dst
 	}
@@ -126,29 +133,28 @@ func fit(dst []byte, at, width int, right, over bool) []byte {
 		dst = append(dst, ' ')
 	}
 	if right {
-		copy(dst[at+width-n:], dst[at:at+n])
-		for i := at; i < at+width-n; i++ {
+		copy(dst[start+width-n:], dst[start:start+n])
+		for i := start; i < start+width-n; i++ {
 			dst[i] = ' '
 		}
 	}
 	return dst
 }
 
-// keepStar puts the star back that was cut off a text, as Slurm marks the default
-// partition however narrow the column is.
+// keepStar restores a trailing * that was truncated. Slurm marks the default partition no matter
+// how narrow the column is.
 func keepStar(text []byte) {
 	if !bytes.Contains(text, []byte{'*'}) {
 		text[len(text)-1] = '*'
 	}
 }
 
-// maxWidth bounds a column's width, so that a format costs no memory.
+// maxWidth is the maximum column width. It limits the memory that a format can consume.
 const maxWidth = 1 << 16
 
-// Letters reads a format of -o: literal text and %[.][width]letter. What follows
-// a letter up to the next % is printed after it. "%all" is all letters, with
-// bars between. A letter that is not known stands for itself in each line, and
-// is listed in Unknown.
+// ParseLetterFormat parses a -o format, which consists of literal text and %[.][width]letter
+// specifiers. "%all" selects all letters, separated by bars. A specifier with an unknown letter is
+// printed literally in every row, and the letter is listed in Unknown.
 func Letters[R any](format string, fields []Field[R]) Table[R] {
 	if strings.EqualFold(format, "%all") {
 		return allLetters(fields)
@@ -164,8 +170,8 @@ func Letters[R any](format string, fields []Field[R]) Table[R] {
 		if token == "" {
 			continue
 		}
-		c, letter := column[R](token)
-		c.Field = byLetter(fields, letter)
+		c, letter := parseLetterColumn[R](token)
+		c.Field = fieldByLetter(fields, letter)
 		if c.Field == nil {
 			c = Column[R]{Suffix: "%" + token}
 			t.Unknown = append(t.Unknown, string(letter))
@@ -175,8 +181,8 @@ func Letters[R any](format string, fields []Field[R]) Table[R] {
 	return t
 }
 
-// column reads [.][width]letter and the text behind it.
-func column[R any](token string) (c Column[R], letter byte) {
+// parseLetterColumn parses [.][width]letter and the literal text after it.
+func parseLetterColumn[R any](token string) (c Column[R], letter byte) {
 	i := 0
 	if token[i] == '.' {
 		c.Right = true
@@ -192,7 +198,7 @@ func column[R any](token string) (c Column[R], letter byte) {
 	return c, token[i]
 }
 
-func byLetter[R any](fields []Field[R], letter byte) *Field[R] {
+func fieldByLetter[R any](fields []Field[R], letter byte) *Field[R] {
 	for i := range fields {
 		if fields[i].Letter == letter {
 			return &fields[i]
@@ -201,10 +207,10 @@ func byLetter[R any](fields []Field[R], letter byte) *Field[R] {
 	return nil
 }
 
-// allLetters is %all.
+// allLetters returns the table for "%all".
 func allLetters[R any](fields []Field[R]) (t Table[R]) {
 	for _, c := range []byte("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") {
-		f := byLetter(fields, c)
+		f := fieldByLetter(fields, c)
 		if f == nil {
 			continue
 		}
@@ -216,13 +222,12 @@ func allLetters[R any](fields []Field[R]) (t Table[R]) {
 	return t
 }
 
-// defaultWidth is the width of a field of -O that names none.
+// defaultWidth is the width of a -O field without a size.
 const defaultWidth = 20
 
-// Names reads a format of -O: names separated by commas, each with an optional
-// :[.][width][suffix]. Without the colon a field is 20 wide; with one and no
-// width it is as wide as its text. A name that is not known prints nothing, and
-// is listed in Unknown.
+// ParseNameFormat parses a -O format: comma-separated field names, each optionally followed by
+// :[.][width][suffix]. Without the colon, a field is 20 columns wide; with a colon but no width,
+// it is not padded. An unknown name prints nothing and is listed in Unknown.
 func Names[R any](format string, fields []Field[R]) Table[R] {
 	var t Table[R]
 	for token := range strings.SplitSeq(format, ",") {
@@ -232,7 +237,7 @@ func Names[R any](format string, fields []Field[R]) Table[R] {
 		name, size, has := strings.Cut(token, ":")
 		c := Column[R]{Width: defaultWidth}
 		if has {
-			c = sized[R](size)
+			c = parseColumnSize[R](size)
 		}
 		c.Field = ByName(fields, name)
 		if c.Field == nil {
@@ -244,8 +249,8 @@ func Names[R any](format string, fields []Field[R]) Table[R] {
 	return t
 }
 
-// sized reads [.][width][suffix].
-func sized[R any](text string) (c Column[R]) {
+// parseColumnSize parses [.][width][suffix].
+func parseColumnSize[R any](text string) (c Column[R]) {
 	if rest, ok := strings.CutPrefix(text, "."); ok {
 		c.Right = true
 		text = rest
@@ -261,7 +266,7 @@ func sized[R any](text string) (c Column[R]) {
 	return c
 }
 
-// ByName finds a field by its name in any case, nil if there is none.
+// FieldByName returns the field with the given name, ignoring case, or nil.
 func ByName[R any](fields []Field[R], name string) *Field[R] {
 	for i := range fields {
 		if fields[i].Name != "" && strings.EqualFold(fields[i].Name, name) {
@@ -271,11 +276,11 @@ func ByName[R any](fields []Field[R], name string) *Field[R] {
 	return nil
 }
 
-// HelpLetters lists the letters of -o as --helpformat does.
+// HelpLetters returns the list of -o letters that --helpformat prints.
 func HelpLetters[R any](fields []Field[R]) []byte {
 	var dst []byte
 	n := 0
-	for _, f := range inNameOrder(fields) {
+	for _, f := range sortByName(fields) {
 		if f.Letter == 0 || f.Hidden {
 			continue
 		}
@@ -289,19 +294,19 @@ func HelpLetters[R any](fields []Field[R]) []byte {
 	return append(dst, '\n')
 }
 
-// inNameOrder sorts fields by the letters of their names.
-func inNameOrder[R any](fields []Field[R]) []Field[R] {
+// sortByName returns the fields sorted by name, ignoring case, hyphens and underscores.
+func sortByName[R any](fields []Field[R]) []Field[R] {
 	key := func(name string) string { return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(name)) }
 	sorted := slices.Clone(fields)
 	slices.SortStableFunc(sorted, func(a, b Field[R]) int { return strings.Compare(key(a.Name), key(b.Name)) })
 	return sorted
 }
 
-// HelpNames lists the names of -O as --helpFormat does.
+// HelpNames returns the list of -O names that --helpFormat prints.
 func HelpNames[R any](fields []Field[R]) []byte {
 	var dst []byte
 	n := 0
-	for _, f := range inNameOrder(fields) {
+	for _, f := range sortByName(fields) {
 		if f.Name == "" || f.Hidden {
 			continue
 		}

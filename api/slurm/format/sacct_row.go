@@ -9,16 +9,19 @@ import (
 	"muster/job"
 )
 
-// AcctRow is one line of sacct: a job, or one of its steps.
+// AcctRow is one row of sacct output: a job or one of its steps.
 type AcctRow struct {
 	Job  *api.JobRecord
-	Step *job.Step // nil: the job itself
-	// Tasks are what those of a running step use now; nil: not known.
+	Step *job.Step // nil for the job's own row
+	// Tasks holds the current usage of a running step's tasks, or nil if it is unknown.
 	Tasks []TaskUse
 }
 
-// Steps are the steps of a job as sacct shows them. The batch script's own is
-// made from the job's result if it is not kept as a step.
+// requeueFlags are the state flags of a job that is being requeued.
+const requeueFlags = job.Requeued | job.RequeueHold | job.SpecialExit
+
+// Steps returns a job's steps as sacct shows them. If the batch step is not stored, it is
+// synthesized from the job's result.
 func Steps(r *api.JobRecord) []job.Step {
 	started := r.Alloc != nil && r.Times.Start != 0 && r.State != job.Pending
 	if !started || request(r).Interactive || r.Het.Offset > 0 {
@@ -32,11 +35,12 @@ func Steps(r *api.JobRecord) []job.Step {
 	return append([]job.Step{batchStep(r)}, r.Steps...)
 }
 
-// batchStep is the step of the batch script.
+// batchStep synthesizes the step of a job's batch script.
 func batchStep(r *api.JobRecord) job.Step {
 	s := job.Step{ID: job.BatchStep, Name: "batch", Start: r.Times.Start, Tasks: 1, State: r.State}
 	if !r.State.Active() {
-		s.End, s.Suspended = r.Times.End, r.Times.Suspended()
+		s.End = r.Times.End
+		s.Suspended = r.Times.Suspended()
 	}
 	if r.End != nil {
 		s.ExitCode = r.End.ExitCode
@@ -46,11 +50,11 @@ func batchStep(r *api.JobRecord) job.Step {
 	switch {
 	case r.State == job.NodeFail:
 		s.State = job.Cancelled
-	case r.Flags&job.Completing != 0 && s.Signal == 0 && s.ExitCode == 0: // nothing is known of it yet
+	case r.Flags&job.Completing != 0 && s.Signal == 0 && s.ExitCode == 0: // no exit status has been reported yet
 	case r.State.ByController() && s.Signal == 0 && s.ExitCode != 0:
 		s.State = job.Failed
 	case s.Signal == 0 && (r.State == job.Cancelled || r.State == job.Timeout):
-		s.State = job.Completed // it took the signal and ended well
+		s.State = job.Completed // it handled the signal and exited with 0
 	case r.State.ByController() || r.State == job.Failed && s.Signal != 0:
 		s.State = job.Cancelled
 	}
@@ -66,7 +70,7 @@ func batchStep(r *api.JobRecord) job.Step {
 	return s
 }
 
-// elapsed is how long a row's job or step ran, in seconds.
+// elapsed returns the run time of the row's job or step, in seconds.
 func (a *AcctRow) elapsed(now job.Time) int64 {
 	if a.Step == nil {
 		return RunSeconds(a.Job, now)
@@ -74,7 +78,7 @@ func (a *AcctRow) elapsed(now job.Time) int64 {
 	return StepSeconds(a.Job, a.Step, now)
 }
 
-// StepSeconds is how long a step ran, or has run by now, suspended time left out.
+// StepSeconds returns a step's run time up to its end or now, excluding time spent suspended.
 func StepSeconds(r *api.JobRecord, s *job.Step, now job.Time) int64 {
 	end, suspended := s.End, s.Suspended
 	switch {
@@ -90,7 +94,7 @@ func StepSeconds(r *api.JobRecord, s *job.Step, now job.Time) int64 {
 	return max(0, end.Unix()-s.Start.Unix()-int64(suspended)/1000)
 }
 
-// end is when it ended; 0: it has not.
+// end returns when the row's job or step ended, or 0 if it has not.
 func (a *AcctRow) end() job.Time {
 	switch {
 	case a.Step != nil:
@@ -101,7 +105,7 @@ func (a *AcctRow) end() job.Time {
 	return a.Job.Times.End
 }
 
-// cpus is how many CPUs it holds or held.
+// cpus returns the number of CPUs allocated to the row's job or step.
 func (a *AcctRow) cpus() uint32 {
 	switch {
 	case a.Step != nil:
@@ -112,15 +116,15 @@ func (a *AcctRow) cpus() uint32 {
 	return a.Job.Alloc.CPUs
 }
 
-// nodes are its nodes as a host list.
+// nodes returns the nodes of the row's job or step as a hostlist.
 func (a *AcctRow) nodes() string {
 	if a.Step == nil {
-		return appendText(a.Job.Nodes, "None assigned")
+		return orDefault(a.Job.Nodes, "None assigned")
 	}
 	return NodeNames(StepNodes(a.Job, a.Step))
 }
 
-// StepNodes are the names of a step's nodes, in its order.
+// StepNodes returns the names of a step's nodes, in the step's order.
 func StepNodes(r *api.JobRecord, s *job.Step) []string {
 	if r.Alloc == nil {
 		return nil
@@ -134,7 +138,7 @@ func StepNodes(r *api.JobRecord, s *job.Step) []string {
 	return names
 }
 
-// nodeCount is the number of its nodes; of a job that waits, the least asked for.
+// nodeCount returns the row's node count. For a pending job, this is the minimum requested.
 func (a *AcctRow) nodeCount() uint32 {
 	if a.Step != nil {
 		return uint32(len(a.Step.Nodes))
@@ -142,11 +146,12 @@ func (a *AcctRow) nodeCount() uint32 {
 	return a.Job.Count.Nodes
 }
 
-// state is the word of its state; a cancelled job says by whom.
+// state returns the row's State field, which names the canceling user if there is one.
 func (a *AcctRow) state() string {
 	r := a.Job
 	if s := a.Step; s != nil {
-		if s.ID == job.BatchStep && r.State == s.State && r.State == job.Cancelled && r.Flags&job.Completing != 0 && r.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
+		isCompletingRequeue := r.State == job.Cancelled && r.Flags&job.Completing != 0 && r.Flags&requeueFlags != 0
+		if s.ID == job.BatchStep && s.State == job.Cancelled && isCompletingRequeue {
 			return "REQUEUED"
 		}
 		if s.State == job.Cancelled && s.ByUser {
@@ -155,7 +160,7 @@ func (a *AcctRow) state() string {
 		return s.State.String()
 	}
 	switch {
-	case r.State == job.Cancelled && r.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0:
+	case r.State == job.Cancelled && r.Flags&requeueFlags != 0:
 		return "REQUEUED"
 	case r.State == job.Cancelled && r.End != nil && r.End.ByUser:
 		return cancelledBy(r.End.By)
@@ -169,7 +174,7 @@ func (a *AcctRow) state() string {
 
 func cancelledBy(uid uint32) string { return "CANCELLED by " + strconv.FormatUint(uint64(uid), 10) }
 
-// usage is what it used: of a job, the sum over its steps.
+// usage returns a step's resource usage or, for a job, the CPU time summed over its steps.
 func (a *AcctRow) usage() job.Usage {
 	if a.Step != nil {
 		return a.Step.Usage
@@ -182,8 +187,8 @@ func (a *AcctRow) usage() job.Usage {
 	return sum
 }
 
-// held is what it holds or held, as trackable resources.
-func (a *AcctRow) held() api.Resources {
+// allocated returns the TRES allocated to the row's job or step.
+func (a *AcctRow) allocated() api.Resources {
 	if a.Step == nil {
 		return a.Job.Used
 	}
@@ -192,19 +197,19 @@ func (a *AcctRow) held() api.Resources {
 		found := false
 		for i := range r.Gres {
 			if r.Gres[i].Name == d.Name {
-				r.Gres[i].Count = r.Gres[i].Count + d.Count
+				r.Gres[i].Count += d.Count
 				found = true
 			}
 		}
 		if !found {
-			r.Gres = append(r.Gres, item(d.Name, d.Count))
+			r.Gres = append(r.Gres, gresItem(d.Name, d.Count))
 		}
 	}
 	return r
 }
 
-// appendID writes the name of a row's job or step; raw uses the job's own number
-// also for tasks and components.
+// appendID appends the ID of the row's job or step. With raw, array tasks and heterogeneous
+// components use their own job ID.
 func (a *AcctRow) appendID(dst []byte, raw bool) []byte {
 	if raw {
 		dst = appendUint(dst, a.Job.ID)
@@ -217,16 +222,9 @@ func (a *AcctRow) appendID(dst []byte, raw bool) []byte {
 	return append(append(dst, '.'), slurm.StepName(a.Step.ID)...)
 }
 
-func appendText(s, instead string) string {
-	if s == "" {
-		return instead
-	}
-	return s
-}
-
-// appendEnergy writes what the nodes of a job consumed, in joules and thousands of them. Nothing
-// is known of steps, which have 0 as in Slurm without a plug-in, nor of jobs that ran where it
-// is not measured.
+// appendEnergy appends the energy that a job's nodes consumed, in joules with a decimal unit
+// suffix. Steps show 0, as in Slurm without an energy plugin. The field is blank for a job that
+// ran on nodes without energy measurement.
 func appendEnergy(dst []byte, a *AcctRow, unit slurm.Unit) []byte {
 	n := a.Job.Used.Joules
 	switch {

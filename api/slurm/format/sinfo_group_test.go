@@ -6,9 +6,9 @@ import (
 	"muster/api"
 )
 
-// A partition whose nodes are all filtered out has a line only where lines name
-// partitions (sinfo -n NODE -o '%t %E' is what node health checks read).
-func TestEmptyPartitions(t *testing.T) {
+// A partition whose nodes are all filtered out gets a row only if the format includes the
+// partition name. Node health checks rely on this when they run sinfo -n NODE -o '%t %E'.
+func TestGroups_EmptyPartitions(t *testing.T) {
 	nodes := []api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeIdle}}
 	parts := []*api.PartitionRecord{{Name: "a", NodeNames: []string{"n1"}}, {Name: "b", NodeNames: []string{"n2"}}}
 	for format, want := range map[string]int{"%t %E": 1, "%P %t": 2, "%R": 2} {

@@ -8,10 +8,9 @@ import (
 	"muster/job"
 )
 
-// AppendEfficiency writes what a job used of what it had, as seff of Slurm's
-// contributed programs words it: CPU time against the time of its CPUs, and the
-// memory that the tasks of its largest step had against what it was given. now is the time
-// until which a job that has not ended has run.
+// AppendEfficiency appends a job's efficiency report in the format of Slurm's seff. It compares
+// the CPU time used with the CPU time allocated, and the memory used by the largest step with the
+// memory allocated. A job that is still running is measured up to now.
 func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time) []byte {
 	dst = fmt.Appendf(dst, "Job ID: %d\n", r.ID)
 	if r.Array.JobID != 0 && r.Array.Waiting == "" {
@@ -34,11 +33,11 @@ func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time
 	if r.State == job.Pending {
 		return append(dst, "Efficiency not available for jobs in the PENDING state.\n"...)
 	}
-	return appendUsed(dst, r, cpus, nodes, uint64(RunSeconds(r, now)))
+	return appendUtilization(dst, r, cpus, nodes, uint64(RunSeconds(r, now)))
 }
 
-// appendUsed writes the part of a job that has run, for wall seconds.
-func appendUsed(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) []byte {
+// appendUtilization appends the CPU and memory lines for a job that has run for wall seconds.
+func appendUtilization(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) []byte {
 	var micros, peakKB uint64
 	var largest StepUse
 	for _, s := range Steps(r) {
@@ -50,30 +49,30 @@ func appendUsed(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) []byte {
 	}
 	used := (micros + 500_000) / 1_000_000
 	dst = fmt.Appendf(dst, "CPU Utilized: %s\nCPU Efficiency: %.2f%% of %s core-walltime\nJob Wall-clock time: %s\n",
-		span(used), percent(used, wall*cpus), span(wall*cpus), span(wall))
+		formatDuration(used), percent(used, wall*cpus), formatDuration(wall*cpus), formatDuration(wall))
 	memoryKB := r.Used.MemoryMB * 1024
 	share := r.Used.MemoryMB * 1024 / nodes
-	of := "node"
+	shareUnit := "node"
 	if r.Memory.Per == job.MemoryPerCPU {
 		share = memoryKB / cpus
-		of = "core"
+		shareUnit = "core"
 	}
 	dst = fmt.Appendf(dst, "Memory Utilized: %s\nMemory Efficiency: %.2f%% of %s (%s/%s)\n",
-		kilobytes(peakKB), percent(peakKB, memoryKB), kilobytes(memoryKB), kilobytes(share), of)
+		formatKilobytes(peakKB), percent(peakKB, memoryKB), formatKilobytes(memoryKB), formatKilobytes(share), shareUnit)
 	if peakKB > 0 {
-		if most, mean := largest.Ranges[job.UseMemory].Max, largest.Mean(job.UseMemory); most > mean {
-			dst = fmt.Appendf(dst, "The task which had the largest memory consumption differs by %.2f%% from the average task max memory consumption\n", percent(most, mean))
+		if peak, mean := largest.Ranges[job.UseMemory].Max, largest.Mean(job.UseMemory); peak > mean {
+			dst = fmt.Appendf(dst, "The task which had the largest memory consumption differs by %.2f%% from the average task max memory consumption\n", percent(peak, mean))
 		}
 	}
 	if r.State == job.Running {
-		dst = append(dst, "WARNING: Efficiency statistics can only be obtained after the job has ended: what it uses is recorded then.\n"...)
+		dst = append(dst, "WARNING: Efficiency statistics can only be obtained after the job has ended, when its usage is recorded.\n"...)
 	}
 	return dst
 }
 
-func span(seconds uint64) string { return string(slurm.AppendSpan(nil, int64(seconds))) }
+func formatDuration(seconds uint64) string { return string(slurm.AppendSpan(nil, int64(seconds))) }
 
-// percent is part of whole in hundredths; 0 of nothing.
+// percent returns part as a percentage of whole, or 0 if whole is 0.
 func percent(part, whole uint64) float64 {
 	if whole == 0 {
 		return 0
@@ -81,17 +80,16 @@ func percent(part, whole uint64) float64 {
 	return float64(part) / float64(whole) * 100
 }
 
-// kilobytes writes a size with two digits and the largest unit that leaves it at
-// 1 or more.
-func kilobytes(kb uint64) string {
+// formatKilobytes formats a size with two decimals, in the largest unit in which it is at least 1.
+func formatKilobytes(kb uint64) string {
 	if kb == 0 {
 		return "0.00 MB"
 	}
 	size := float64(kb)
 	unit := 0
 	for size >= 1024 && unit < len("KMGTPE")-1 {
-		size = size / 1024
-		unit = unit + 1
+		size /= 1024
+		unit++
 	}
 	return fmt.Sprintf("%.2f %cB", size, "KMGTPE"[unit])
 }

@@ -6,8 +6,16 @@ import (
 	"muster/api"
 )
 
-// The star of the default partition stays, however narrow its column is.
-func TestStarIsKept(t *testing.T) {
+func TestPartitionState(t *testing.T) {
+	for state, want := range map[string]string{"UP": "up", "DOWN": "down", "DRAIN": "drain", "INACTIVE": "inactive"} {
+		if got := PartitionWord(state); got != want {
+			t.Errorf("%s: %q, want %q", state, got, want)
+		}
+	}
+}
+
+// The * of the default partition is kept, no matter how narrow the column is.
+func TestSinfo_KeepsDefaultPartitionStar(t *testing.T) {
 	g := &NodeGroup{Part: &api.PartitionRecord{Name: "debug", Default: true}}
 	for format, want := range map[string]string{
 		"%P|": "debug*|", "%5P|": "debu*|", "%.5P|": "debu*|", "%1P|": "*|", "%6P|": "debug*|", "%8P|": "debug*  |", "%.8P|": "  debug*|", "%3R|": "deb|",
@@ -20,6 +28,6 @@ func TestStarIsKept(t *testing.T) {
 	g.Part.Default = false
 	table := Letters("%4P|", NodeFields())
 	if got := string(table.AppendRow(nil, testContext(t), g)); got != "debu|\n" {
-		t.Errorf("another partition: %q", got)
+		t.Errorf("non-default partition: got %q", got)
 	}
 }

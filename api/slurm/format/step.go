@@ -9,55 +9,56 @@ import (
 	"muster/job"
 )
 
-// AppendStep writes one running step as scontrol show step does.
+// AppendStep appends one running step in the format of scontrol show step.
 func AppendStep(dst []byte, x *Context, a *AcctRow, oneLine bool) []byte {
-	w := newRecord(dst, oneLine)
+	w := newRecordWriter(dst, oneLine)
 	s := a.Step
-	w.first("StepId", string(a.appendID(nil, false))).and("UserId", decimal(a.Job.Owner.UID)).and("StartTime", moment(x, s.Start, "Unknown")).and("TimeLimit", string(slurm.AppendLimit(nil, stepLimit(s))))
-	w.next("State", s.State.String()).and("Partition", a.Job.Partition).and("NodeList", orNull(a.nodes()))
-	w.next("Nodes", decimal(a.nodeCount())).and("CPUs", stepCPUs(s)).and("Tasks", decimal(s.Tasks)).and("Name", s.Name).and("Network", null)
+	w.pair("StepId", string(a.appendID(nil, false))).add("UserId", decimal(a.Job.Owner.UID)).
+		add("StartTime", formatTime(x, s.Start, "Unknown")).add("TimeLimit", string(slurm.AppendLimit(nil, stepLimit(s))))
+	w.newLine("State", s.State.String()).add("Partition", a.Job.Partition).add("NodeList", orNull(a.nodes()))
+	w.newLine("Nodes", decimal(a.nodeCount())).add("CPUs", stepCPUs(s)).add("Tasks", decimal(s.Tasks)).add("Name", s.Name).add("Network", null)
 	tres := null
 	if s.ID < job.InteractiveStep {
-		held := a.held()
-		tres = string(slurm.AppendTRES(nil, &held, x.Unit))
+		allocated := a.allocated()
+		tres = string(slurm.AppendTRES(nil, &allocated, x.Unit))
 	}
-	w.next("TRES", tres)
-	w.next("ResvPorts", orNull(s.Ports.String()))
-	w.next("CPUFreqReq", "Default")
+	w.newLine("TRES", tres)
+	w.newLine("ResvPorts", orNull(s.Ports.String()))
+	w.newLine("CPUFreqReq", "Default")
 	if s.ID < job.InteractiveStep {
-		w.and("Dist", StepDist(s))
+		w.add("Dist", StepDist(s))
 	}
-	w.next("SrunHost:Pid", orNull(s.Host)+":"+decimal(s.PID))
+	w.newLine("SrunHost:Pid", orNull(s.Host)+":"+decimal(s.PID))
 	for _, f := range [][2]string{{"StdIn", a.stdin(true)}, {"StdErr", a.stderr(true)}, {"StdOut", a.stdout(true)}} {
 		if f[1] != "" {
-			w.next(f[0], f[1])
+			w.newLine(f[0], f[1])
 		}
 	}
 	return w.end()
 }
 
-// stdin, stdout and stderr are the files of a step's tasks, with what is the same for all of them
-// filled in if expand is set; "" for those of its srun.
+// stdin, stdout and stderr return the I/O files of a step's tasks, or "" for streams connected to
+// srun. If expand is set, patterns are expanded.
 func (a *AcctRow) stdin(expand bool) string  { return StepFile(a.Job, a.Step, a.Step.Stdin, expand) }
 func (a *AcctRow) stdout(expand bool) string { return StepFile(a.Job, a.Step, a.Step.Stdout, expand) }
 func (a *AcctRow) stderr(expand bool) string { return StepFile(a.Job, a.Step, a.Step.Stderr, expand) }
 
-// StepFile is one of the files of a step, with the patterns of its name filled in if expand is set.
+// StepFile returns the file name pattern of a step, expanded if expand is set.
 func StepFile(r *api.JobRecord, s *job.Step, pattern string, expand bool) string {
 	if !expand || pattern == "" {
 		return pattern
 	}
-	n := names(r)
+	n := patternValues(r)
 	n.Step = slurm.StepName(s.ID)
 	return env.ExpandPattern(pattern, n)
 }
 
-// StepDist is how the tasks of a step are dealt out to its nodes.
+// StepDist returns the name of the distribution of a step's tasks over its nodes.
 func StepDist(s *job.Step) string {
 	word, _, _ := strings.Cut(s.Dist, ":")
 	word, _, _ = strings.Cut(word, "=")
 	switch {
-	case word == "" && int(s.Tasks) <= len(s.Nodes): // each has one
+	case word == "" && int(s.Tasks) <= len(s.Nodes): // at most one task per node
 		return "Cyclic"
 	case word == "":
 		return "Block"
@@ -65,7 +66,7 @@ func StepDist(s *job.Step) string {
 	return strings.ToUpper(word[:1]) + word[1:]
 }
 
-// stepLimit is how long a step may run by itself.
+// stepLimit returns a step's own time limit, or job.Unlimited if it has none.
 func stepLimit(s *job.Step) job.Minutes {
 	if s.Limit == 0 {
 		return job.Unlimited
@@ -73,7 +74,7 @@ func stepLimit(s *job.Step) job.Minutes {
 	return s.Limit
 }
 
-// stepCPUs is a step's CPUs; Slurm gives none for the batch script.
+// stepCPUs formats a step's CPU count. Slurm shows 0 for the batch step and other special steps.
 func stepCPUs(s *job.Step) string {
 	if s.ID >= job.InteractiveStep {
 		return "0"
@@ -81,7 +82,7 @@ func stepCPUs(s *job.Step) string {
 	return decimal(s.CPUs)
 }
 
-// StepFields are the fields of squeue --steps.
+// StepFields returns the output fields of squeue --steps.
 func StepFields() []Field[AcctRow] {
 	text := func(get func(*AcctRow) string) func([]byte, *Context, *AcctRow) []byte {
 		return func(dst []byte, _ *Context, a *AcctRow) []byte { return append(dst, get(a)...) }
@@ -93,7 +94,7 @@ func StepFields() []Field[AcctRow] {
 			}
 			return decimal(a.Job.Array.JobID)
 		})},
-		{Name: "CPUFreq", Head: "CPU_FREQ", Note: "always n/a: frequencies are left to the node", Text: text(func(*AcctRow) string { return "n/a-n/a:n/a" })},
+		{Name: "CPUFreq", Head: "CPU_FREQ", Note: "always n/a: Muster does not change CPU frequencies", Text: text(func(*AcctRow) string { return "n/a-n/a:n/a" })},
 		{Name: "JobId", Head: "JOBID", Text: text(func(a *AcctRow) string { return decimal(a.Job.ID) })},
 		{Name: "Nodes", Letter: 'N', Head: "NODELIST", Over: true, Heavy: true, Text: text((*AcctRow).nodes)},
 		{Name: "NumCPUs", Head: "CPUS", Text: text(func(a *AcctRow) string { return decimal(a.Step.CPUs) })},
@@ -108,7 +109,7 @@ func StepFields() []Field[AcctRow] {
 		{Name: "StdIn", Head: "STDIN", Text: text(func(a *AcctRow) string { return a.stdin(false) })},
 		{Name: "StdOut", Head: "STDOUT", Text: text(func(a *AcctRow) string { return a.stdout(false) })},
 		{Name: "StepId", Letter: 'i', Head: "STEPID", Text: func(dst []byte, _ *Context, a *AcctRow) []byte {
-			if a.Job.Het.Leader != 0 { // steps are named by the component's own id
+			if a.Job.Het.Leader != 0 { // steps use the component's own job ID
 				return append(append(appendUint(dst, a.Job.ID), '.'), slurm.StepName(a.Step.ID)...)
 			}
 			return a.appendID(dst, false)

@@ -9,8 +9,8 @@ import (
 	"muster/job"
 )
 
-// AppendDaemon writes what a node's daemon found on its machine, and the steps that run there, as
-// scontrol show slurmd does.
+// AppendDaemon appends a node's detected hardware and running steps in the format of scontrol show
+// slurmd.
 func AppendDaemon(dst []byte, x *Context, n *api.NodeRecord, steps []api.NodeStep) []byte {
 	var active []string
 	for _, s := range steps {
@@ -22,7 +22,7 @@ func AppendDaemon(dst []byte, x *Context, n *api.NodeRecord, steps []api.NodeSte
 	}
 	f := &n.Found
 	for _, line := range [][2]string{
-		{"Active Steps", appendText(strings.Join(active, ", "), "NONE")},
+		{"Active Steps", orDefault(strings.Join(active, ", "), "NONE")},
 		{"Actual CPUs", decimal(f.CPUs)},
 		{"Actual Boards", decimal(max(f.Boards, 1))},
 		{"Actual sockets", decimal(f.Sockets)},
@@ -30,9 +30,9 @@ func AppendDaemon(dst []byte, x *Context, n *api.NodeRecord, steps []api.NodeSte
 		{"Actual threads per core", decimal(f.ThreadsPerCore)},
 		{"Actual real memory", decimal(f.MemoryMB) + " MB"},
 		{"Actual temp disk space", decimal(f.TmpDiskMB) + " MB"},
-		{"Boot time", moment(x, n.Started, "Unknown")}, // of the daemon
+		{"Boot time", formatTime(x, n.Started, "Unknown")}, // the daemon's start time
 		{"Hostname", n.Name},
-		{"Last slurmctld msg time", moment(x, n.LastSeen, "NONE")},
+		{"Last slurmctld msg time", formatTime(x, n.LastSeen, "NONE")},
 		{"Version", n.Version},
 	} {
 		dst = fmt.Appendf(dst, "%-24s = %s\n", line[0], line[1])

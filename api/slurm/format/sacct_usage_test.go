@@ -9,8 +9,8 @@ import (
 	"muster/job"
 )
 
-// What tasks used is shown by the most, the least, the mean and the sum, as Slurm 26.05 does.
-func TestUseOfTasks(t *testing.T) {
+// Task usage is shown as maximum, minimum, average and total, as in Slurm 26.05.
+func TestSacct_TaskUsage(t *testing.T) {
 	step := job.Step{ID: 0, Tasks: 2, Nodes: []job.NodeID{1, 2}, State: job.Completed, Start: 1000, End: 3000}
 	for i, u := range []job.Usage{{UserUS: 61e6, MaxRSSKB: 1024, ReadKB: 1536}, {UserUS: 1e6, MaxRSSKB: 3072, ReadKB: 512, WrittenKB: 2048}} {
 		step.Ranges = job.AddTask(step.Ranges, uint32(i), uint32(i), &u)
@@ -29,6 +29,6 @@ func TestUseOfTasks(t *testing.T) {
 		t.Errorf("got  %swant %s", got, want)
 	}
 	if got := string(table.AppendRow(nil, &Context{Unit: slurm.Exact}, &AcctRow{Job: r})); strings.Trim(got, "|\n") != "" {
-		t.Errorf("a job's own row: %s", got)
+		t.Errorf("job row: got %s, want empty fields", got)
 	}
 }

@@ -7,33 +7,33 @@ import (
 	"strings"
 )
 
-// AcctTable is a format of sacct.
+// AcctTable formats the rows of sacct and sstat.
 type AcctTable struct {
 	Columns   []AcctField
 	Parsable  Parsable
 	Delimiter string
 }
 
-// Parsable says how columns are put apart.
+// Parsable selects how the columns of an AcctTable are separated.
 type Parsable uint8
 
-// The kinds of table: padded columns, a delimiter after each (-p), or between
-// them (-P).
+// Table styles: padded columns, a delimiter after every column (-p), or a delimiter between
+// columns (-P).
 const (
 	Padded Parsable = iota
 	DelimiterAfter
 	DelimiterBetween
 )
 
-// AcctColumns reads what sacct --format takes: names separated by commas, each
-// with an optional %[-]width; a name may be cut short. "ALL" is all of them.
-// The error has Slurm's text.
-func AcctColumns(format string) ([]AcctField, error) { return columnsOf(AcctFields(), format) }
+// ParseAcctColumns parses the value of sacct --format: comma-separated field names, each
+// optionally abbreviated and followed by %[-]width. "ALL" selects every field. The error text is
+// Slurm's.
+func AcctColumns(format string) ([]AcctField, error) { return parseColumns(AcctFields(), format) }
 
-// StepUseColumns is AcctColumns for sstat.
-func StepUseColumns(format string) ([]AcctField, error) { return columnsOf(stepUseFields(), format) }
+// ParseSstatColumns is like ParseAcctColumns for the fields of sstat.
+func StepUseColumns(format string) ([]AcctField, error) { return parseColumns(sstatFields(), format) }
 
-func columnsOf(fields []AcctField, format string) ([]AcctField, error) {
+func parseColumns(fields []AcctField, format string) ([]AcctField, error) {
 	var columns []AcctField
 	for entry := range strings.SplitSeq(format, ",") {
 		entry = strings.TrimLeft(entry, " \t\n")
@@ -47,7 +47,7 @@ func columnsOf(fields []AcctField, format string) ([]AcctField, error) {
 		}
 		i := slices.IndexFunc(fields, func(f AcctField) bool { return strings.EqualFold(f.Name, name) })
 		if i < 0 && name != "" {
-			i = shortName(fields, name)
+			i = findByPrefix(fields, name)
 		}
 		if given := strings.ToLower(name); i < 0 && (given == "allocgres" || given == "reqgres") {
 			return nil, fmt.Errorf("%s has been removed, please use %sTRES", name, name[:len(name)-len("GRES")]) //lint:ignore ST1005 Slurm's text
@@ -57,7 +57,7 @@ func columnsOf(fields []AcctField, format string) ([]AcctField, error) {
 		}
 		f := fields[i]
 		if sized {
-			if n, err := strconv.Atoi(size); err == nil { // else its usual width
+			if n, err := strconv.Atoi(size); err == nil { // an invalid width is ignored
 				f.Width = max(-maxWidth, min(n, maxWidth))
 			}
 		}
@@ -66,21 +66,22 @@ func columnsOf(fields []AcctField, format string) ([]AcctField, error) {
 	return columns, nil
 }
 
-// shortName finds the first field, by name, that begins with name.
-func shortName(fields []AcctField, name string) int {
+// findByPrefix returns the index of the alphabetically first field whose name starts with name, or
+// -1.
+func findByPrefix(fields []AcctField, name string) int {
 	best := -1
 	for i := range fields {
 		f := &fields[i]
-		if len(f.Name) > len(name) && strings.EqualFold(f.Name[:len(name)], name) &&
-			(best < 0 || strings.ToLower(f.Name) < strings.ToLower(fields[best].Name)) {
+		hasPrefix := len(f.Name) > len(name) && strings.EqualFold(f.Name[:len(name)], name)
+		if hasPrefix && (best < 0 || strings.ToLower(f.Name) < strings.ToLower(fields[best].Name)) {
 			best = i
 		}
 	}
 	return best
 }
 
-// sortedFields are fields by name, as --helpformat and ALL have them; there one
-// stands behind its kin.
+// sortedFields returns the fields in the order of --helpformat and ALL: alphabetical, except that
+// ReqReservation follows the other reservation fields.
 func sortedFields(fields []AcctField) []AcctField {
 	key := func(f *AcctField) string {
 		if f.Name == "ReqReservation" {
@@ -93,13 +94,13 @@ func sortedFields(fields []AcctField) []AcctField {
 	return sorted
 }
 
-// AcctHelp lists the names of sacct's fields as --helpformat does.
+// AcctHelp returns the output of sacct --helpformat.
 func AcctHelp() []byte { return acctHelp(AcctFields()) }
 
-// StepUseHelp lists the fields that sstat has: what running steps use (sstat(1)).
-func StepUseHelp() []byte { return acctHelp(stepUseFields()) }
+// SstatHelp returns the output of sstat --helpformat (sstat(1)).
+func StepUseHelp() []byte { return acctHelp(sstatFields()) }
 
-func stepUseFields() []AcctField {
+func sstatFields() []AcctField {
 	fields := slices.DeleteFunc(AcctFields(), func(f AcctField) bool {
 		for _, prefix := range []string{"Ave", "ConsumedEnergy", "Max", "Min", "ReqCPUFreq", "TRESUsage"} {
 			if strings.HasPrefix(f.Name, prefix) {
@@ -110,7 +111,7 @@ func stepUseFields() []AcctField {
 	})
 	for i := range fields {
 		if fields[i].Name == "NodeList" {
-			fields[i].Name = "Nodelist" // as sstat writes it
+			fields[i].Name = "Nodelist" // sstat's spelling
 		}
 	}
 	return append(fields, AcctField{"Pids", 20, true, appendPIDs})
@@ -131,16 +132,17 @@ func acctHelp(fields []AcctField) []byte {
 	return append(dst, '\n')
 }
 
-// AppendHead writes the line of names and, in a padded table, the dashes below.
+// AppendHeader appends the line of column names and, in a padded table, the line of dashes below
+// it.
 func (t *AcctTable) AppendHead(dst []byte) []byte {
 	for i := range t.Columns {
-		at := len(dst)
+		start := len(dst)
 		name := t.Columns[i].Name
 		if width := abs(t.Columns[i].Width); t.Parsable == Padded && width > 0 {
 			name = name[:min(len(name), width)]
 		}
 		dst = append(dst, name...)
-		dst = t.finish(dst, at, i, false)
+		dst = t.finishColumn(dst, start, i, false)
 	}
 	dst = append(dst, '\n')
 	if t.Parsable != Padded {
@@ -153,19 +155,19 @@ func (t *AcctTable) AppendHead(dst []byte) []byte {
 	return append(dst, '\n')
 }
 
-// AppendRow writes one job or step.
+// AppendRow appends the line for one job or step.
 func (t *AcctTable) AppendRow(dst []byte, x *Context, a *AcctRow) []byte {
 	for i := range t.Columns {
-		at := len(dst)
+		start := len(dst)
 		dst = t.Columns[i].Text(dst, x, a)
-		level(dst[at:])
-		dst = t.finish(dst, at, i, t.Columns[i].Cut)
+		replaceNewlines(dst[start:])
+		dst = t.finishColumn(dst, start, i, t.Columns[i].Cut)
 	}
 	return append(dst, '\n')
 }
 
-// finish pads or delimits the column that begins at.
-func (t *AcctTable) finish(dst []byte, at, i int, cut bool) []byte {
+// finishColumn pads or delimits column i, whose value is dst[start:].
+func (t *AcctTable) finishColumn(dst []byte, start, i int, truncate bool) []byte {
 	switch {
 	case t.Parsable == DelimiterAfter, t.Parsable == DelimiterBetween && i < len(t.Columns)-1:
 		return append(dst, t.Delimiter...)
@@ -173,15 +175,8 @@ func (t *AcctTable) finish(dst []byte, at, i int, cut bool) []byte {
 		return dst
 	}
 	width := abs(t.Columns[i].Width)
-	if cut && len(dst)-at > width && width > 0 {
-		dst = append(dst[:at+width-1], '+')
+	if truncate && len(dst)-start > width && width > 0 {
+		dst = append(dst[:start+width-1], '+')
 	}
-	return append(fit(dst, at, width, t.Columns[i].Width > 0, true), ' ')
-}
-
-func abs(n int) int {
-	if n < 0 {
-		return -n
-	}
-	return n
+	return append(fit(dst, start, width, t.Columns[i].Width > 0, true), ' ')
 }

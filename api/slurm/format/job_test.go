@@ -12,26 +12,26 @@ import (
 
 func TestEndTime(t *testing.T) {
 	const start, limit, end = job.Time(1_000_000), job.Minutes(10), job.Time(1_200_000)
-	for _, one := range []struct {
+	for _, tt := range []struct {
 		name  string
 		state job.State
 		times job.Times
 		want  job.Time
 	}{
-		{"waiting without a plan", job.Pending, job.Times{Limit: limit}, 0},
-		{"waiting with a plan", job.Pending, job.Times{Planned: start, Limit: limit}, start.Add(limit.Duration())},
+		{"pending without a planned start", job.Pending, job.Times{Limit: limit}, 0},
+		{"pending with a planned start", job.Pending, job.Times{Planned: start, Limit: limit}, start.Add(limit.Duration())},
 		{"running", job.Running, job.Times{Start: start, LimitEnd: start.Add(limit.Duration())}, start.Add(limit.Duration())},
 		{"running without a limit", job.Running, job.Times{Start: start}, 0},
 		{"ended", job.Completed, job.Times{Start: start, LimitEnd: start.Add(limit.Duration()), End: end}, end},
 	} {
-		if got := EndTime(&api.JobRecord{State: one.state, Times: one.times}); got != one.want {
-			t.Errorf("%s: ends at %d, want %d", one.name, got, one.want)
+		if got := EndTime(&api.JobRecord{State: tt.state, Times: tt.times}); got != tt.want {
+			t.Errorf("%s: EndTime = %d, want %d", tt.name, got, tt.want)
 		}
 	}
 }
 
-// A comment with a line break in it makes no record of its own, which would be forged.
-func TestCommentsForgeNoRecords(t *testing.T) {
+// A newline in a comment must not let a user forge a record.
+func TestNewlinesCannotForgeRecords(t *testing.T) {
 	const comment = "a\n99|alice|COMPLETED"
 	r := &api.JobRecord{ID: 7, Request: &job.Request{Comment: comment}}
 	columns, err := AcctColumns("jobid,comment")
@@ -39,18 +39,18 @@ func TestCommentsForgeNoRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	queue := Letters("%i|%k", JobFields())
-	for what, got := range map[string][]byte{
+	for command, got := range map[string][]byte{
 		"sacct":             (&AcctTable{Columns: columns, Delimiter: "|", Parsable: DelimiterBetween}).AppendRow(nil, testContext(t), &AcctRow{Job: r}),
 		"squeue":            queue.AppendRow(nil, testContext(t), r),
 		"scontrol show job": AppendJob(nil, testContext(t), r, true, false),
 	} {
 		if strings.Count(string(got), "\n") != 1 || !strings.Contains(string(got), "a 99|alice|COMPLETED") {
-			t.Errorf("%s: %q, want one line with the comment", what, got)
+			t.Errorf("%s: %q, want one line with the comment", command, got)
 		}
 	}
 }
 
-func TestTextsOfGPUJobs(t *testing.T) {
+func TestSqueue_GPUFields(t *testing.T) {
 	r := &api.JobRecord{Memory: api.JobMemory{Per: job.MemoryPerGPU, MB: 70}, Request: &job.Request{Gres: job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}}
 	table := Names("MinMemory:|,tres-bind:|,StdOut:|", JobFields())
 	if got, want := string(table.AppendRow(nil, &Context{Unit: slurm.Exact}, r)), "70M|gres/gpu:per_task:2|slurm-%j.out|\n"; got != want {

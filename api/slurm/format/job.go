@@ -12,22 +12,7 @@ import (
 	"muster/job"
 )
 
-// null is what Slurm prints for a text that is not set.
-const null = "(null)"
-
-// appendOr writes s, or instead if it is empty.
-func appendOr(dst []byte, s, instead string) []byte {
-	if s == "" {
-		s = instead
-	}
-	return append(dst, s...)
-}
-
-func appendUint[T ~uint8 | ~uint16 | ~uint32 | ~uint64](dst []byte, n T) []byte {
-	return strconv.AppendUint(dst, uint64(n), 10)
-}
-
-// request is the request of a record, an empty one if it was not sent.
+// requestField returns a record's request, or an empty one if the query did not select it.
 func request(r *api.JobRecord) *job.Request {
 	if r.Request == nil {
 		return new(job.Request)
@@ -35,14 +20,14 @@ func request(r *api.JobRecord) *job.Request {
 	return r.Request
 }
 
-// listLength is how much of an array's index list is shown if the reader does not say.
-const listLength = 64
+// defaultTaskListLength is the default number of bytes shown of an array's index list.
+const defaultTaskListLength = 64
 
-// WaitingList is the index list of an array's tasks not started with its
-// throttle, cut to the length that the record has for it unless whole is set.
+// PendingTasks formats the indexes of an array's pending tasks, followed by its throttle. Unless
+// whole is set, the list is truncated according to r.Array.Length.
 func WaitingList(r *api.JobRecord, whole bool) string {
 	s := r.Array.Waiting
-	if length := cmp.Or(r.Array.Length, listLength); length > 0 && len(s) >= length && !whole {
+	if length := cmp.Or(r.Array.Length, defaultTaskListLength); length > 0 && len(s) >= length && !whole {
 		s = s[:max(length-4, 0)] + "..."
 	}
 	if r.Array.Limit != 0 {
@@ -51,7 +36,7 @@ func WaitingList(r *api.JobRecord, whole bool) string {
 	return s
 }
 
-// AppendJobID writes a job's name: 12, 12_3, 12_[4-9%2] or 12+1.
+// AppendJobID appends a job's ID as users see it: 12, 12_3, 12_[4-9%2] or 12+1.
 func AppendJobID(dst []byte, r *api.JobRecord) []byte {
 	switch {
 	case r.Array.Waiting != "":
@@ -65,17 +50,17 @@ func AppendJobID(dst []byte, r *api.JobRecord) []byte {
 	return appendUint(dst, r.ID)
 }
 
-// lost tells of a job that nothing was heard from at its end: its node failed, or it never ran
-// before its deadline. Slurm gives it the code 1, which scontrol and squeue take for a signal
-// and sacct for an exit code.
-func lost(r *api.JobRecord) bool {
+// hasNoExitStatus reports whether a job ended without reporting a status, because its node failed
+// or its deadline passed before it started. Slurm gives such a job status 1, which scontrol and
+// squeue show as a signal and sacct as an exit code.
+func hasNoExitStatus(r *api.JobRecord) bool {
 	return r.State == job.NodeFail || r.State == job.Deadline && r.Times.Start == 0
 }
 
-// ShownExit is the exit code that scontrol and squeue show of a job.
+// ShownExit returns a job's exit status as scontrol and squeue show it.
 func ShownExit(r *api.JobRecord) (code uint32, signal uint8) {
 	switch {
-	case lost(r):
+	case hasNoExitStatus(r):
 		return 0, 1
 	case r.End == nil:
 		return 0, 0
@@ -83,19 +68,20 @@ func ShownExit(r *api.JobRecord) (code uint32, signal uint8) {
 	return r.End.ExitCode, r.End.Signal
 }
 
-// longestID is how much squeue shows of a job's name, in bytes, unless SLURM_BITSTR_LEN is set.
-const longestID = 31
+// maxJobIDLength is the number of bytes that squeue shows of a job ID unless SLURM_BITSTR_LEN is
+// set.
+const maxJobIDLength = 31
 
 func appendShownID(dst []byte, _ *Context, r *api.JobRecord) []byte {
 	start := len(dst)
 	dst = AppendJobID(dst, r)
 	if r.Array.Length == 0 {
-		dst = dst[:min(len(dst), start+longestID)]
+		dst = dst[:min(len(dst), start+maxJobIDLength)]
 	}
 	return dst
 }
 
-// Reason is the word or text for why a job waits or how it ended.
+// Reason returns the text that explains why a job is pending or how it ended.
 func Reason(r *api.JobRecord) string {
 	if r.Detail != "" {
 		return r.Detail
@@ -103,8 +89,8 @@ func Reason(r *api.JobRecord) string {
 	return r.Reason.String()
 }
 
-// AcctReason is the reason that accounting has: what held the job last, others ahead of it and a
-// lack of room left out (sacct(1), Reason).
+// AcctReason returns sacct's Reason field: for a job that has started, its last pending reason
+// other than Priority and Resources (sacct(1), Reason).
 func AcctReason(r *api.JobRecord) string {
 	if r.State == job.Pending {
 		return Reason(r)
@@ -112,7 +98,7 @@ func AcctReason(r *api.JobRecord) string {
 	return r.Waited.String()
 }
 
-// showsReason tells whether NODELIST(REASON) is the reason.
+// showsReason reports whether the NODELIST(REASON) column shows the reason rather than the nodes.
 func showsReason(r *api.JobRecord) bool {
 	if r.Flags&job.Completing != 0 {
 		return false
@@ -124,7 +110,7 @@ func showsReason(r *api.JobRecord) bool {
 	return r.Flags&job.StageOut != 0
 }
 
-// RunSeconds is how long a job ran, or has run by now, suspended time left out.
+// RunSeconds returns a job's run time up to its end or now, excluding time spent suspended.
 func RunSeconds(r *api.JobRecord, now job.Time) int64 {
 	t := &r.Times
 	if t.Start == 0 || r.State == job.Pending {
@@ -143,18 +129,18 @@ func RunSeconds(r *api.JobRecord, now job.Time) int64 {
 	return end.Unix() - t.Start.Unix()
 }
 
-// StartTime is the start, or the planned one of a job that waits.
+// StartTime returns a job's start time, or its expected start time if it is pending.
 func StartTime(r *api.JobRecord) job.Time {
 	if r.State == job.Pending {
 		return max(r.Times.Planned, beginTime(r))
 	}
 	if r.Times.Start == 0 && r.State.Ended() {
-		return r.Times.End // it never ran
+		return r.Times.End // the job never ran
 	}
 	return r.Times.Start
 }
 
-// beginTime is the time before which a waiting job does not start.
+// beginTime returns the --begin time that defers a pending job, or 0.
 func beginTime(r *api.JobRecord) job.Time {
 	if q := r.Request; q != nil && q.Timing.Begin > r.Times.Submit && r.Times.Eligible == q.Timing.Begin {
 		return r.Times.Eligible
@@ -165,7 +151,8 @@ func beginTime(r *api.JobRecord) job.Time {
 	return 0
 }
 
-// EndTime is the end, or the latest one of a job that has not ended.
+// EndTime returns when a job ended or, if it has not, when its time limit would expire. It returns
+// 0 if that is unknown.
 func EndTime(r *api.JobRecord) job.Time {
 	switch {
 	case r.State != job.Pending && r.Times.End != 0:
@@ -180,23 +167,7 @@ func EndTime(r *api.JobRecord) job.Time {
 	return start.Add(r.Times.Limit.Duration())
 }
 
-// AppendStar writes a count, or * if none was asked for.
-func AppendStar(dst []byte, n uint16) []byte {
-	if n == 0 {
-		return append(dst, '*')
-	}
-	return appendUint(dst, n)
-}
-
-// appendNA writes a count, or N/A if none was asked for.
-func appendNA(dst []byte, n uint16) []byte {
-	if n == 0 {
-		return append(dst, "N/A"...)
-	}
-	return appendUint(dst, n)
-}
-
-// OverSubscribe is the word for who else may be on the job's cores.
+// OverSubscribe returns the value of a job's OverSubscribe field: whether it may share cores.
 func OverSubscribe(q *job.Request) string {
 	if q.Place.Sharing == job.Oversubscribe {
 		return "YES"
@@ -204,7 +175,7 @@ func OverSubscribe(q *job.Request) string {
 	return "NO"
 }
 
-// Exclusive is the word for who else may be on the job's nodes.
+// Exclusive returns the value of a job's Exclusive field: with whom it may share nodes.
 func Exclusive(q *job.Request) string {
 	switch q.Place.Sharing {
 	case job.Exclusive:
@@ -219,7 +190,7 @@ func Exclusive(q *job.Request) string {
 	return "NO"
 }
 
-// MinCPUs is the least number of CPUs on each node.
+// MinCPUs returns the minimum number of CPUs that a request needs on each node.
 func MinCPUs(q *job.Request) uint32 {
 	s := &q.Size
 	perNode := uint32(max(s.CPUsPerTask, 1))
@@ -229,7 +200,7 @@ func MinCPUs(q *job.Request) uint32 {
 	return max(uint32(s.MinCPUsPerNode), perNode)
 }
 
-// NodeNames writes names of nodes as a host list in their order by number.
+// NodeNames sorts node names numerically and formats them as a hostlist.
 func NodeNames(names []string) string {
 	if len(names) == 0 {
 		return ""
@@ -239,7 +210,7 @@ func NodeNames(names []string) string {
 	return hostlist.Compress(sorted)
 }
 
-// AppendSLUID writes a SLUID: s and 13 digits to base 32.
+// AppendSLUID appends a SLUID as "s" followed by 13 base-32 digits.
 func AppendSLUID(dst []byte, id uint64) []byte {
 	dst = append(dst, 's')
 	for shift := 60; shift >= 0; shift -= 5 {
@@ -248,18 +219,18 @@ func AppendSLUID(dst []byte, id uint64) []byte {
 	return dst
 }
 
-// AppendExit writes code:signal.
+// AppendExit appends an exit status as code:signal.
 func AppendExit(dst []byte, code uint32, signal uint8) []byte {
 	return appendUint(append(appendUint(dst, code), ':'), signal)
 }
 
-// appendPriority writes a priority as a fraction of 2^32-1, with 14 decimals.
+// appendPriority appends a priority as a fraction of 2^32-1, with 14 decimals.
 func appendPriority(dst []byte, p uint32) []byte {
 	return strconv.AppendFloat(dst, float64(p)/float64(1<<32-1), 'f', 14, 64)
 }
 
-// names fills in file name patterns.
-func names(r *api.JobRecord) *env.Names {
+// patternValues returns the values for expanding the file name patterns of a job's batch script.
+func patternValues(r *api.JobRecord) *env.Names {
 	n := &env.Names{
 		Job: r.ID, ArrayTask: job.NoTask, Name: r.Name, User: r.Owner.User, Node: r.BatchHost,
 		Restarts: r.Attempt, SLUID: string(AppendSLUID(nil, r.SLUID)), Step: "batch",
@@ -273,8 +244,8 @@ func names(r *api.JobRecord) *env.Names {
 	return n
 }
 
-// StdinPath, StdoutPath and StderrPath are where the batch script's streams go,
-// with patterns filled in if expand is set; "" if there is no script.
+// StdinPath returns the path of a batch script's standard input, or "" if the job has no script.
+// If expand is set, patterns such as %j are expanded.
 func StdinPath(r *api.JobRecord, expand bool) string {
 	q := request(r)
 	if q.Interactive {
@@ -283,40 +254,40 @@ func StdinPath(r *api.JobRecord, expand bool) string {
 	if q.Batch.Stdin == "" {
 		return "/dev/null"
 	}
-	return path(r, q.Batch.Stdin, expand)
+	return resolvePath(r, q.Batch.Stdin, expand)
 }
 
-// StdoutPath is the file that the batch script writes to; see StdinPath.
+// StdoutPath is like StdinPath for standard output.
 func StdoutPath(r *api.JobRecord, expand bool) string {
 	q := request(r)
 	switch {
 	case q.Interactive:
 		return ""
 	case q.Batch.Stdout != "":
-		return path(r, q.Batch.Stdout, expand)
+		return resolvePath(r, q.Batch.Stdout, expand)
 	}
 	name := "slurm-%j.out"
 	if r.Array.JobID != 0 {
 		name = "slurm-%A_%a.out"
 	}
 	if !expand {
-		return name // Slurm keeps no directory with the default
+		return name // Slurm stores the default name without a directory
 	}
-	return path(r, name, true)
+	return resolvePath(r, name, true)
 }
 
-// StderrPath is the file for errors, "" if it is that of the output.
+// StderrPath is like StdinPath for standard error. It returns "" if errors go to standard output.
 func StderrPath(r *api.JobRecord, expand bool) string {
 	q := request(r)
 	if q.Batch.Stderr == "" || q.Interactive {
 		return ""
 	}
-	return path(r, q.Batch.Stderr, expand)
+	return resolvePath(r, q.Batch.Stderr, expand)
 }
 
-func path(r *api.JobRecord, name string, expand bool) string {
+func resolvePath(r *api.JobRecord, name string, expand bool) string {
 	if expand {
-		name = env.ExpandPattern(name, names(r))
+		name = env.ExpandPattern(name, patternValues(r))
 	}
 	if !strings.HasPrefix(name, "/") {
 		name = strings.TrimSuffix(request(r).Batch.WorkDir, "/") + "/" + name
@@ -324,9 +295,10 @@ func path(r *api.JobRecord, name string, expand bool) string {
 	return name
 }
 
-// restarts is how often a job was put back into the queue, also while its nodes still clean up.
-func restarts(r *api.JobRecord) uint32 {
-	if r.State.Ended() && r.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
+// restartCount returns how many times a job has been requeued, including a requeue whose cleanup
+// is still in progress.
+func restartCount(r *api.JobRecord) uint32 {
+	if r.State.Ended() && r.Flags&requeueFlags != 0 {
 		return r.Attempt + 1
 	}
 	return r.Attempt

@@ -1,0 +1,414 @@
+package format
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/job"
+)
+
+// AcctField is one output field of sacct.
+type AcctField struct {
+	Name  string
+	Width int  // negative for left-aligned
+	Cut   bool // truncate an overlong value and end it with +
+	Text  func(dst []byte, x *Context, a *AcctRow) []byte
+}
+
+// acctFormatter appends the value of one sacct field.
+type acctFormatter = func(dst []byte, x *Context, a *AcctRow) []byte
+
+// acctPath returns a formatter for the path of an I/O file, taken from the job or the step.
+func acctPath(jobPath func(r *api.JobRecord, expand bool) string, stepPath func(a *AcctRow, expand bool) string) acctFormatter {
+	return func(dst []byte, x *Context, a *AcctRow) []byte {
+		if a.Step != nil {
+			return append(dst, stepPath(a, x.Expand)...)
+		}
+		return append(dst, jobPath(a.Job, x.Expand)...)
+	}
+}
+
+// jobOnly returns a formatter for a job's value that is blank in step rows.
+func jobOnly(get func(*api.JobRecord) string) acctFormatter {
+	return func(dst []byte, _ *Context, a *AcctRow) []byte {
+		if a.Step != nil {
+			return dst
+		}
+		return append(dst, get(a.Job)...)
+	}
+}
+
+// jobAndSteps returns a formatter for a job's value that is repeated in step rows.
+func jobAndSteps(get func(*api.JobRecord) string) acctFormatter {
+	return func(dst []byte, _ *Context, a *AcctRow) []byte { return append(dst, get(a.Job)...) }
+}
+
+// requestOnly returns a formatter for a value of the job's request that is blank in step rows.
+func requestOnly(get func(*job.Request) string) acctFormatter {
+	return jobOnly(func(r *api.JobRecord) string { return get(request(r)) })
+}
+
+// stepOnly returns a formatter for a step's value that is blank in job rows.
+func stepOnly(put func(dst []byte, x *Context, s *job.Step) []byte) acctFormatter {
+	return func(dst []byte, x *Context, a *AcctRow) []byte {
+		if a.Step == nil {
+			return dst
+		}
+		return put(dst, x, a.Step)
+	}
+}
+
+// AcctFields returns all fields of sacct.
+func AcctFields() []AcctField {
+	var all []AcctField
+	for _, part := range [][]AcctField{acctIdentityFields(), acctTimeFields(), acctResourceFields(), acctCPUFields(), acctTaskFields(), acctTRESUsageFields(), acctConstantFields(), acctEmptyFields()} {
+		all = append(all, part...)
+	}
+	return all
+}
+
+// acctIdentityFields returns the sacct fields for a job's identity, owner and state.
+func acctIdentityFields() []AcctField {
+	return []AcctField{
+		{"Account", 10, true, jobAndSteps(func(r *api.JobRecord) string { return r.Account })},
+		{"AdminComment", 15, true, requestOnly(func(q *job.Request) string { return q.AdminComment })},
+		{"AssocID", 7, false, jobAndSteps(func(r *api.JobRecord) string { return strconv.FormatInt(associationID(r), 10) })},
+		{"Cluster", 10, true, func(dst []byte, x *Context, _ *AcctRow) []byte { return append(dst, x.Cluster...) }},
+		{"Comment", 14, true, requestOnly(func(q *job.Request) string { return q.Comment })},
+		{"Constraints", 19, true, requestOnly(func(q *job.Request) string { return q.Place.Constraint })},
+		{"DBIndex", -21, false, jobAndSteps(func(r *api.JobRecord) string { return decimal(r.SLUID) })},
+		{"DerivedExitCode", 15, true, jobOnly(func(r *api.JobRecord) string {
+			if r.End == nil {
+				return "0:0"
+			}
+			return string(AppendExit(nil, r.End.Derived, r.End.DerivedSig))
+		})},
+		{"Exclusive", 14, true, requestOnly(Exclusive)},
+		{"ExitCode", 8, true, appendAcctExit},
+		{"Extra", 14, true, requestOnly(func(q *job.Request) string { return q.Extra })},
+		{"FailedNode", 8, true, jobOnly(func(r *api.JobRecord) string {
+			if r.End == nil {
+				return ""
+			}
+			return r.End.FailedNode
+		})},
+		{"GID", 6, false, jobOnly(func(r *api.JobRecord) string { return decimal(r.Owner.GID) })},
+		{"Group", 9, true, jobOnly(func(r *api.JobRecord) string { return r.Owner.Group })},
+		{"JobID", -12, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return a.appendID(dst, false) }},
+		{"JobIDRaw", -12, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return a.appendID(dst, true) }},
+		{"JobName", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
+			if a.Step != nil {
+				return append(dst, a.Step.Name...)
+			}
+			return append(dst, a.Job.Name...)
+		}},
+		{"SystemComment", 15, true, jobOnly(SystemComment)},
+		{"OriginalSLUID", 14, true, jobAndSteps(func(r *api.JobRecord) string { return string(AppendSLUID(nil, r.SLUID)) })},
+		{"OverSubscribe", 14, true, requestOnly(OverSubscribe)},
+		{"Partition", 10, true, jobOnly(func(r *api.JobRecord) string { return r.Partition })},
+		{"Priority", 10, false, jobOnly(func(r *api.JobRecord) string { return decimal(r.Priority) })},
+		{"QOS", 10, true, jobOnly(func(r *api.JobRecord) string { return r.QOS })},
+		{"QOSRAW", 6, false, jobOnly(func(r *api.JobRecord) string { return strconv.FormatInt(slurm.QOSNumber(r.QOS), 10) })},
+		{"QOSREQ", 10, true, requestOnly(func(q *job.Request) string { return q.QOS })},
+		{"Reason", 22, true, jobOnly(AcctReason)},
+		{"Reservation", 20, true, jobOnly(func(r *api.JobRecord) string {
+			if r.State == job.Pending {
+				return ""
+			}
+			return r.Reservation
+		})},
+		{"ReqReservation", 20, true, requestOnly(func(q *job.Request) string { return q.Reservation })},
+		{"Restarts", 8, false, jobOnly(func(r *api.JobRecord) string { return decimal(r.Attempt) })},
+		{"SLUID", 14, true, jobAndSteps(func(r *api.JobRecord) string { return string(AppendSLUID(nil, r.SLUID)) })},
+		{"State", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return append(dst, a.state()...) }},
+		{"StdErr", 20, true, acctPath(StderrPath, (*AcctRow).stderr)},
+		{"StdIn", 20, true, acctPath(StdinPath, (*AcctRow).stdin)},
+		{"StdOut", 20, true, acctPath(StdoutPath, (*AcctRow).stdout)},
+		{"SubmitLine", 20, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
+			if a.Step != nil {
+				return append(dst, a.Step.Line...)
+			}
+			return append(dst, request(a.Job).SubmitLine...)
+		}},
+		{"UID", 6, false, jobOnly(func(r *api.JobRecord) string { return decimal(r.Owner.UID) })},
+		{"User", 9, true, jobOnly(func(r *api.JobRecord) string { return r.Owner.User })},
+		{"WCKey", 10, true, requestOnly(func(q *job.Request) string { return q.WCKey })},
+		{"WorkDir", 20, true, requestOnly(func(q *job.Request) string { return q.Batch.WorkDir })},
+	}
+}
+
+// associationID returns the ID of the association that a job is charged to.
+func associationID(r *api.JobRecord) int64 {
+	return slurm.AssociationNumber(r.Account, r.Owner.User, "")
+}
+
+func appendAcctExit(dst []byte, _ *Context, a *AcctRow) []byte {
+	switch {
+	case a.Step != nil && a.Step.ID == job.BatchStep && a.Job.State == job.NodeFail:
+		return dst // the failed node never reported an exit status
+	case a.Step != nil:
+		return AppendExit(dst, a.Step.ExitCode, a.Step.Signal)
+	}
+	code, signal := AcctExit(a.Job)
+	return AppendExit(dst, code, signal)
+}
+
+// AcctExit returns a job's exit status as sacct shows it. When Slurm's controller terminates a
+// job, it writes the record before the script has exited, so the status stays 0. The batch step
+// and scontrol show the script's real status.
+func AcctExit(r *api.JobRecord) (code uint32, signal uint8) {
+	if hasNoExitStatus(r) {
+		return 1, 0
+	}
+	if r.End == nil || r.State.ByController() {
+		return 0, 0
+	}
+	return r.End.ExitCode, r.End.Signal
+}
+
+// acctTimeFields returns the sacct fields for timestamps and durations.
+func acctTimeFields() []AcctField {
+	timestamp := func(get func(*AcctRow) job.Time) acctFormatter {
+		return func(dst []byte, x *Context, a *AcctRow) []byte { return x.Times.Append(dst, get(a), "Unknown") }
+	}
+	stepOrJobTime := func(step func(*job.Step) job.Time, ofJob func(*api.JobRecord) job.Time) acctFormatter {
+		return timestamp(func(a *AcctRow) job.Time {
+			if a.Step != nil {
+				return step(a.Step)
+			}
+			return ofJob(a.Job)
+		})
+	}
+	stepStart := func(s *job.Step) job.Time { return s.Start }
+	started := stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time {
+		if r.State == job.Pending {
+			return 0
+		}
+		return r.Times.Start
+	})
+	return []AcctField{
+		{"CPUTime", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
+			return slurm.AppendSpan(dst, a.elapsed(x.Now)*int64(a.cpus()))
+		}},
+		{"CPUTimeRAW", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
+			return strconv.AppendInt(dst, a.elapsed(x.Now)*int64(a.cpus()), 10)
+		}},
+		{"Elapsed", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return slurm.AppendSpan(dst, a.elapsed(x.Now)) }},
+		{"ElapsedRaw", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return strconv.AppendInt(dst, a.elapsed(x.Now), 10) }},
+		{"Eligible", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Times.Eligible })},
+		{"End", 19, false, func(dst []byte, x *Context, a *AcctRow) []byte {
+			end := a.end()
+			if x.Until != 0 && (end == 0 || end > x.Until) {
+				end = x.Until
+			}
+			return x.Times.Append(dst, end, "Unknown")
+		}},
+		{"Planned", 10, false, plannedFormatter(1)},
+		{"PlannedCPU", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
+			return plannedFormatter(int64(a.Job.Count.CPUs))(dst, x, a)
+		}},
+		{"PlannedCPURAW", 13, false, func(dst []byte, x *Context, a *AcctRow) []byte {
+			if a.Step != nil {
+				return dst
+			}
+			return strconv.AppendInt(dst, plannedSeconds(a.Job, x.Now)*int64(a.Job.Count.CPUs), 10)
+		}},
+		{"Start", 19, false, func(dst []byte, x *Context, a *AcctRow) []byte {
+			if a.Step == nil && a.Job.Times.Start == 0 && a.Job.State.Ended() {
+				return append(dst, "None"...) // the job never started
+			}
+			return started(dst, x, a)
+		}},
+		{"Submit", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Times.Submit })},
+		{"Suspended", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
+			return slurm.AppendSpan(dst, suspendedSeconds(a, x.Now))
+		}},
+		{"Timelimit", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
+			if a.Step != nil || a.Job.Times.Limit == 0 {
+				return dst
+			}
+			return slurm.AppendLimit(dst, a.Job.Times.Limit)
+		}},
+		{"TimelimitRaw", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
+			switch {
+			case a.Step != nil:
+				return dst
+			case a.Job.Times.Limit == job.Unlimited:
+				return append(dst, "UNLIMITED"...)
+			}
+			return appendUint(dst, a.Job.Times.Limit)
+		}},
+	}
+}
+
+// plannedSeconds returns how long a job was eligible to run before it started, ended or reached
+// now.
+func plannedSeconds(r *api.JobRecord, now job.Time) int64 {
+	from, to := r.Times.Eligible, r.Times.Start
+	if from == 0 {
+		return 0
+	}
+	if to == 0 || r.State == job.Pending {
+		to = now
+		if r.State.Ended() {
+			to = r.Times.End
+		}
+	}
+	return max(0, to.Unix()-from.Unix())
+}
+
+// plannedFormatter returns a formatter for a job's plannedSeconds multiplied by factor.
+func plannedFormatter(factor int64) acctFormatter {
+	return func(dst []byte, x *Context, a *AcctRow) []byte {
+		if a.Step != nil {
+			return dst
+		}
+		return slurm.AppendSpan(dst, plannedSeconds(a.Job, x.Now)*factor)
+	}
+}
+
+// suspendedSeconds returns the total time that a job was suspended, or 0 for a step.
+func suspendedSeconds(a *AcctRow, now job.Time) int64 {
+	t := &a.Job.Times
+	if a.Step != nil || t.Suspend == 0 || t.Start == 0 {
+		return 0
+	}
+	end := now
+	if a.Job.State.Ended() {
+		end = t.End
+	}
+	return max(0, end.Unix()-t.Start.Unix()-RunSeconds(a.Job, now))
+}
+
+// acctResourceFields returns the sacct fields for requested and allocated resources.
+func acctResourceFields() []AcctField {
+	cpus := func(dst []byte, _ *Context, a *AcctRow) []byte { return appendUint(dst, a.cpus()) }
+	return []AcctField{
+		{"AllocCPUS", 10, false, cpus},
+		{"AllocNodes", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
+			if a.Step == nil && a.Job.State == job.Pending {
+				return append(dst, '0')
+			}
+			return appendUint(dst, a.nodeCount())
+		}},
+		{"AllocTRES", 10, true, func(dst []byte, x *Context, a *AcctRow) []byte {
+			allocated := a.allocated()
+			return slurm.AppendSortedTRES(dst, &allocated, x.Unit)
+		}},
+		{"ConsumedEnergy", 14, true, func(dst []byte, x *Context, a *AcctRow) []byte { return appendEnergy(dst, a, x.Unit) }},
+		{"ConsumedEnergyRaw", 17, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return appendEnergy(dst, a, slurm.Keep) }},
+		{"Layout", 9, true, stepOnly(func(dst []byte, _ *Context, s *job.Step) []byte {
+			if s.ID >= job.InteractiveStep {
+				return append(dst, "Unknown"...)
+			}
+			return append(dst, "Block"...)
+		})},
+		{"Licenses", 10, true, requestOnly(func(q *job.Request) string { return q.Licenses })},
+		{"NCPUS", 10, false, cpus},
+		{"NNodes", 8, false, func(dst []byte, _ *Context, a *AcctRow) []byte { return appendUint(dst, a.nodeCount()) }},
+		{"NodeList", 15, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return append(dst, a.nodes()...) }},
+		{"NTasks", 8, false, stepOnly(func(dst []byte, _ *Context, s *job.Step) []byte { return appendUint(dst, s.Tasks) })},
+		{"ReqCPUS", 8, false, func(dst []byte, _ *Context, a *AcctRow) []byte {
+			if a.Step != nil {
+				return appendUint(dst, a.Step.CPUs)
+			}
+			return appendUint(dst, a.Job.Asked.CPUs)
+		}},
+		{"ReqMem", 10, true, func(dst []byte, x *Context, a *AcctRow) []byte {
+			if a.Step != nil {
+				return dst
+			}
+			return slurm.AppendSize(dst, a.Job.Asked.MemoryMB, slurm.Mega, x.Unit)
+		}},
+		{"ReqNodes", 8, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
+			if a.Step != nil {
+				return appendUint(dst, a.nodeCount())
+			}
+			return appendUint(dst, a.Job.Asked.Nodes)
+		}},
+		{"ReqTRES", 10, true, func(dst []byte, x *Context, a *AcctRow) []byte {
+			if a.Step != nil {
+				return dst
+			}
+			return slurm.AppendSortedTRES(dst, &a.Job.Asked, x.Unit)
+		}},
+		{"SegmentSize", 11, false, requestOnly(func(q *job.Request) string {
+			if q.Place.Segment == 0 {
+				return ""
+			}
+			return decimal(q.Place.Segment)
+		})},
+	}
+}
+
+// acctCPUFields returns the sacct fields for consumed CPU time.
+func acctCPUFields() []AcctField {
+	cpu := func(get func(*job.Usage) uint64) acctFormatter {
+		return func(dst []byte, _ *Context, a *AcctRow) []byte {
+			u := a.usage()
+			return slurm.AppendCPUTime(dst, get(&u))
+		}
+	}
+	return []AcctField{
+		{"SystemCPU", 10, true, cpu(func(u *job.Usage) uint64 { return u.SystemUS })},
+		{"TotalCPU", 10, true, cpu(func(u *job.Usage) uint64 { return u.UserUS + u.SystemUS })},
+		{"UserCPU", 10, true, cpu(func(u *job.Usage) uint64 { return u.UserUS })},
+	}
+}
+
+// AcctFlags returns the value of sacct's Flags field. It is the same for all started jobs, because
+// Muster has a single scheduler.
+func AcctFlags(r *api.JobRecord) string {
+	if r.State == job.Pending || r.Times.Start == 0 {
+		return ""
+	}
+	return "SchedMain,StartReceived"
+}
+
+// acctConstantFields returns the sacct fields whose value never varies.
+func acctConstantFields() []AcctField {
+	always := func(jobValue, stepValue string) acctFormatter {
+		return func(dst []byte, _ *Context, a *AcctRow) []byte {
+			if a.Step != nil {
+				return append(dst, stepValue...)
+			}
+			return append(dst, jobValue...)
+		}
+	}
+	freq := always("Unknown", "0")
+	return []AcctField{
+		{"AveCPUFreq", 10, true, always("", "0")},
+		{"Flags", 19, true, jobOnly(AcctFlags)},
+		{"ReqCPUFreq", 10, true, freq}, {"ReqCPUFreqGov", 13, true, freq}, {"ReqCPUFreqMax", 13, true, freq}, {"ReqCPUFreqMin", 13, true, freq},
+		{"WCKeyID", 10, true, always("0", "")},
+	}
+}
+
+// acctEmptyFields returns the sacct fields for features that Muster lacks. They are empty, as in
+// Slurm without the corresponding plugin.
+func acctEmptyFields() []AcctField {
+	empty := func(dst []byte, _ *Context, _ *AcctRow) []byte { return dst }
+	return []AcctField{
+		{"BlockID", 16, true, empty},
+		{"Container", 19, true, empty},
+		{"McsLabel", 12, true, empty},
+		{"ReservationId", 8, true, empty},
+	}
+}
+
+// AcctNote returns how the named sacct field differs from Slurm's, or "" if it does not.
+func AcctNote(name string) string {
+	named := func(f AcctField) bool { return f.Name == name }
+	switch {
+	case strings.HasPrefix(name, "ConsumedEnergy"):
+		return "the energy that the job's nodes consumed during the job, from their CPU energy counters; 0 for steps"
+	case slices.ContainsFunc(acctEmptyFields(), named):
+		return "always empty: Muster does not measure or does not have this"
+	case slices.ContainsFunc(acctConstantFields(), named):
+		return "always the value that Slurm shows without plugins: Muster does not measure this"
+	}
+	return ""
+}

@@ -1,0 +1,246 @@
+package format
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/gres"
+	"muster/job"
+)
+
+// AppendNode appends one node in the format of scontrol show node.
+func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool) []byte {
+	w := newRecordWriter(dst, oneLine)
+	s := &n.Shape
+	load, free := "N/A", "N/A"
+	if n.HasLive {
+		load = string(appendHundredths(nil, uint64(n.Load)))
+		free = decimal(n.FreeMemory)
+	}
+	w.pair("NodeName", n.Name)
+	if n.Arch != "" {
+		w.add("Arch", n.Arch)
+	}
+	w.add("CoresPerSocket", decimal(s.CoresPerSocket)+" ")
+	effective := s.CPUs - min(s.CPUs, uint32(s.CoreSpec)*uint32(max(s.ThreadsPerCore, 1)))
+	w.newLine("CPUAlloc", decimal(n.Used.CPUs)).add("CPUEfctv", decimal(effective)).add("CPUTot", decimal(s.CPUs)).add("CPULoad", load)
+	w.newLine("AvailableFeatures", orNull(strings.Join(n.Features, ",")))
+	w.newLine("ActiveFeatures", orNull(strings.Join(ActiveFeatures(n), ",")))
+	w.newLine("Gres", orNull(NodeGres(n)))
+	if details {
+		w.newLine("GresDrain", "N/A")
+		if len(n.Gres) > 0 {
+			w.newLine("GresUsed", NodeGresUsed(n))
+		}
+	}
+	host := orDefault(n.HostName, n.Name)
+	w.newLine("NodeAddr", orDefault(n.Address, host)).add("NodeHostName", host)
+	if n.Port != 0 {
+		w.add("Port", decimal(n.Port))
+	}
+	if n.Version != "" {
+		w.add("Version", n.Version)
+	}
+	if n.OS != "" {
+		w.newLine("OS", n.OS)
+	}
+	w.newLine("RealMemory", decimal(s.MemoryMB)).add("AllocMem", decimal(n.Used.MemoryMB)).add("FreeMem", free).
+		add("Sockets", decimal(s.Sockets)).add("Boards", decimal(max(s.Boards, 1)))
+	if s.CoreSpec != 0 {
+		w.newLine("CoreSpecCount", decimal(s.CoreSpec))
+	}
+	if s.MemSpecMB != 0 {
+		w.newLine("MemSpecLimit", decimal(s.MemSpecMB))
+	}
+	owner := "N/A"
+	if n.Owner != "" {
+		owner = n.Owner + "(" + decimal(n.OwnerUID) + ")"
+	}
+	w.newLine("State", strings.Join(NodeStateWords(n.Base, n.Flags), "+")).add("ThreadsPerCore", decimal(s.ThreadsPerCore)).add("TmpDisk", decimal(s.TmpDiskMB)).
+		add("Weight", decimal(n.Weight)).add("Owner", owner).add("MCS_label", "N/A")
+	if len(n.Partitions) > 0 {
+		w.newLine("Partitions", strings.Join(n.Partitions, ",")+" ")
+	}
+	w.newLine("BootTime", formatTime(x, n.BootTime, "None")).add("SlurmdStartTime", formatTime(x, n.Started, "None"))
+	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", "INFINITE")
+	all := api.Resources{CPUs: effective, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), Gres: sumGresByName(n.Gres)}
+	used := n.Used
+	used.Billing = 0
+	w.newLine("CfgTRES", string(slurm.AppendTRES(nil, &all, x.Unit)))
+	w.newLine("AllocTRES", string(slurm.AppendTRES(nil, &used, x.Unit)))
+	w.newLine("CurrentWatts", "0").add("AveWatts", "0")
+	writeNodeNotes(w, x, n)
+	return w.end()
+}
+
+// writeNodeNotes writes a node's comment, extra text, reason and reservation, if set.
+func writeNodeNotes(w *recordWriter, x *Context, n *api.NodeRecord) {
+	if n.Comment != "" {
+		w.newLine("Comment", n.Comment)
+	}
+	if n.Extra != "" {
+		w.newLine("Extra", n.Extra)
+	}
+	if n.Reason != "" {
+		w.newLine("Reason", n.Reason+" ["+orDefault(n.ReasonBy, "root")+"@"+formatTime(x, n.ReasonAt, "Unknown")+"]")
+	}
+	if n.Reservation != "" {
+		w.newLine("ReservationName", n.Reservation)
+	}
+}
+
+// sumGresByName sums GRES counts by name, ignoring their types.
+func sumGresByName(items []gres.Item) []gres.Item {
+	var out []gres.Item
+	for _, it := range items {
+		found := false
+		for i := range out {
+			if out[i].Name == it.Name {
+				out[i].Count += it.Count
+				found = true
+			}
+		}
+		if !found {
+			out = append(out, gresItem(it.Name, it.Count))
+		}
+	}
+	return out
+}
+
+// AppendPartition appends one partition in the format of scontrol show partition.
+func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine bool) []byte {
+	w := newRecordWriter(dst, oneLine)
+	w.pair("PartitionName", p.Name)
+	w.newLine("AllowGroups", joinOrDefault(p.AllowGroups, "ALL"))
+	if len(p.DenyAccounts) > 0 {
+		w.add("DenyAccounts", strings.Join(p.DenyAccounts, ","))
+	} else {
+		w.add("AllowAccounts", joinOrDefault(p.AllowAccounts, "ALL"))
+	}
+	if len(p.DenyQOS) > 0 {
+		w.add("DenyQos", strings.Join(p.DenyQOS, ","))
+	} else {
+		w.add("AllowQos", joinOrDefault(p.AllowQOS, "ALL"))
+	}
+	w.newLine("AllocNodes", "ALL").add("Default", yesNo(p.Default)).add("QoS", orDefault(p.QOS, "N/A"))
+	if p.Alternate != "" {
+		w.newLine("Alternate", p.Alternate)
+	}
+	def := "NONE"
+	if p.DefaultTime != 0 {
+		def = string(slurm.AppendLimit(nil, p.DefaultTime))
+	}
+	maxTime := p.MaxTime
+	if maxTime == 0 {
+		maxTime = job.Unlimited
+	}
+	exclusive := "NO"
+	sharing := orDefault(p.OverSubscribe, "NO")
+	switch p.OverSubscribe {
+	case "EXCLUSIVE":
+		// Slurm 26.05 shows this in the Exclusive field.
+		exclusive = "NODE"
+		sharing = "NO"
+	case "USER":
+		exclusive = "USER"
+		sharing = "NO"
+	}
+	w.newLine("DefaultTime", def).add("DisableRootJobs", yesNo(p.DisableRoot)).add("Exclusive", exclusive).
+		add("GraceTime", decimal(p.GraceTime)).add("Hidden", yesNo(p.Hidden))
+	w.newLine("MaxNodes", formatLimit(p.MaxNodes)).add("MaxTime", string(slurm.AppendLimit(nil, maxTime))).add("MinNodes", decimal(p.MinNodes)).add("LLN", yesNo(p.LLN)).
+		add("MaxCPUsPerNode", formatLimit(p.MaxCPUsNode)).add("MaxCPUsPerSocket", "UNLIMITED")
+	if strings.EqualFold(p.NodeList, "ALL") {
+		w.newLine("NodeSets", "ALL")
+	}
+	w.newLine("Nodes", orNull(p.Nodes))
+	w.newLine("PriorityJobFactor", decimal(p.JobFactor)).add("PriorityTier", decimal(p.PriorityTier)).add("RootOnly", yesNo(p.RootOnly)).add("ReqResv", yesNo(p.ReqResv)).
+		add("OverSubscribe", sharing)
+	w.newLine("OverTimeLimit", "NONE").add("PreemptMode", orDefault(strings.ToUpper(p.PreemptMode), "OFF"))
+	w.newLine("State", p.State).add("TotalCPUs", decimal(p.Total.CPUs)).add("TotalNodes", decimal(p.Total.Nodes)).add("SelectTypeParameters", "NONE")
+	w.newLine("JobDefaults", null)
+	defKey, defMem := memoryPair("DefMem", p.DefMemory)
+	maxKey, maxMem := memoryPair("MaxMem", p.MaxMemory)
+	w.newLine(defKey, defMem).add(maxKey, maxMem)
+	w.newLine("TRES", orNull(string(slurm.AppendTRES(nil, &p.Total, x.Unit))))
+	if p.Billing != "" {
+		w.newLine("TRESBillingWeights", p.Billing)
+	}
+	return w.end()
+}
+
+// memoryPair returns the key and value for a memory default or limit. The key gets the suffix
+// PerCPU or PerNode.
+func memoryPair(key string, m api.JobMemory) (string, string) {
+	switch {
+	case m.Per == job.MemoryPerCPU && m.MB != 0:
+		return key + "PerCPU", decimal(m.MB)
+	case m.MB == 0:
+		return key + "PerNode", "UNLIMITED"
+	}
+	return key + "PerNode", decimal(m.MB)
+}
+
+// AppendReservation appends one reservation in the format of scontrol show reservation.
+func AppendReservation(dst []byte, x *Context, r *api.ReservationRecord, oneLine bool) []byte {
+	w := newRecordWriter(dst, oneLine)
+	w.pair("ReservationName", r.Name).add("StartTime", formatTime(x, r.Start, "Unknown")).add("EndTime", formatTime(x, r.End, "Unknown")).
+		add("Duration", string(slurm.AppendSpan(nil, int64(r.End.Sub(r.Start)/time.Second))))
+	w.newLine("Nodes", orNull(r.Nodes)).add("NodeCnt", decimal(r.NodeCount)).add("CoreCnt", decimal(r.Cores)).add("Features", orNull(r.Features)).
+		add("PartitionName", orNull(r.Partition)).add("Flags", strings.Join(r.Flags, ","))
+	for _, p := range r.Parts {
+		w.newLine("  NodeName", p.Node).add("CoreIDs", p.Cores)
+	}
+	tres := api.Resources{CPUs: r.CPUs, Gres: r.Gres}
+	w.newLine("TRES", orNull(string(slurm.AppendTRES(nil, &tres, x.Unit))))
+	w.newLine("AllowedPartitions", null).add("QOS", joinOrDefault(r.QOS, null))
+	w.newLine("Users", joinOrDefault(r.Users, null)).add("Groups", joinOrDefault(r.Groups, null)).add("Accounts", joinOrDefault(r.Accounts, null)).add("Licenses", orNull(Licenses(r.Licenses))).
+		add("State", ReservationState(x, r)).add("BurstBuffer", null)
+	delay := null
+	if r.MaxStartDelay > 0 {
+		delay = string(slurm.AppendSpan(nil, int64(r.MaxStartDelay)))
+	}
+	w.newLine("MaxStartDelay", delay)
+	if r.Comment != "" {
+		w.newLine("Comment", r.Comment)
+	}
+	return w.end()
+}
+
+// AppendLicense appends one license in the format of scontrol show licenses.
+func AppendLicense(dst []byte, l *api.LicenseRecord, oneLine bool) []byte {
+	line := "\n    "
+	if oneLine {
+		line = " "
+	}
+	w := &recordWriter{dst, line}
+	w.pair("LicenseName", l.Name)
+	w.newLine("Total", decimal(l.Total)).add("Used", decimal(l.Used)).add("Free", decimal(l.Total-min(l.Used, l.Total))).add("Reserved", decimal(l.Reserved)).add("Remote", "no")
+	return append(w.dst, '\n')
+}
+
+// AppendConfig appends the configuration in the format of scontrol show config.
+func AppendConfig(dst []byte, x *Context, c *api.ConfigReply) []byte {
+	dst = append(dst, "Configuration data as of "...)
+	dst = append(x.Times.Append(dst, x.Now, "Unknown"), '\n')
+	for _, p := range c.Pairs {
+		value := p.Value
+		if p.Key == "BOOT_TIME" {
+			if n, err := strconv.ParseInt(value, 10, 64); err == nil {
+				value = formatTime(x, job.Time(n*1000), "Unknown")
+			}
+		}
+		start := len(dst)
+		dst = append(dst, p.Key...)
+		if len(p.Key) < configKeyWidth {
+			dst = fit(dst, start, configKeyWidth, false, false)
+		}
+		dst = append(append(append(dst, " = "...), value...), '\n')
+	}
+	return append(dst, '\n')
+}
+
+// configKeyWidth is the width of the parameter name column of scontrol show config.
+const configKeyWidth = 23
