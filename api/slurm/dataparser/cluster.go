@@ -11,12 +11,12 @@ import (
 	"muster/job"
 )
 
-func num[N ~uint8 | ~uint16 | ~uint32 | ~uint64](n N) string {
+func decimal[N ~uint8 | ~uint16 | ~uint32 | ~uint64](n N) string {
 	return strconv.FormatUint(uint64(n), 10)
 }
 
-// Meta writes what follows the records in each document: who asked with which
-// command, and the lists of errors and warnings.
+// WriteMeta writes the trailer of every document: the metadata about the client and its command,
+// and the lists of errors and warnings.
 func Meta(w *Writer, cluster, user, group string, command, errors, warnings []string) {
 	major, rest, _ := strings.Cut(api.SlurmVersion, ".")
 	minor, micro, _ := strings.Cut(rest, ".")
@@ -63,7 +63,7 @@ func Meta(w *Writer, cluster, user, group string, command, errors, warnings []st
 	})
 }
 
-// Nodes writes nodes as scontrol show node --json does.
+// WriteNodes writes nodes in the format of scontrol show node --json.
 func Nodes(w *Writer, list *api.NodeList) {
 	w.List("nodes", func() {
 		for i := range list.Nodes {
@@ -113,7 +113,7 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Text("name", n.Name)
 	w.Texts("next_state_after_reboot", []string{"INVALID"})
 	w.Text("address", n.Address)
-	w.Text("hostname", textOr(n.HostName, n.Name))
+	w.Text("hostname", orDefault(n.HostName, n.Name))
 	w.Texts("state", format.NodeStateWords(n.Base, n.Flags))
 	w.Text("operating_system", n.OS)
 	w.Text("owner", n.Owner)
@@ -121,12 +121,6 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Int("port", int64(n.Port))
 	w.Int("real_memory", int64(s.MemoryMB))
 	w.Int("res_cores_per_gpu", 0)
-	nodeNotes(w, n)
-}
-
-// nodeNotes writes comment up to the end.
-func nodeNotes(w *Writer, n *api.NodeRecord) {
-	s := &n.Shape
 	w.Text("comment", n.Comment)
 	w.Text("reason", n.Reason)
 	w.Set("reason_changed_at", n.ReasonAt.Unix())
@@ -154,7 +148,7 @@ func nodeNotes(w *Writer, n *api.NodeRecord) {
 	w.Text("version", n.Version)
 }
 
-// Partitions writes partitions as scontrol show partition --json does.
+// WritePartitions writes partitions in the format of scontrol show partition --json.
 func Partitions(w *Writer, now job.Time, list *api.PartitionList) {
 	w.List("partitions", func() {
 		for i := range list.Partitions {
@@ -193,8 +187,8 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		w.Int("total", int64(p.Total.CPUs))
 	})
 	w.Map("defaults", func() {
-		memory(w, p.DefMemory)
-		limit(w, "time", p.DefaultTime)
+		writeMemoryLimit(w, p.DefMemory)
+		writeTimeLimit(w, "time", p.DefaultTime)
 		w.Text("job", "")
 	})
 	w.Texts("flags", partitionFlags(p))
@@ -207,11 +201,11 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 			exclusive = "USER"
 		}
 		w.Text("exclusive", exclusive)
-		w.Text("oversubscribe", textOr(p.OverSubscribe, "NO"))
+		w.Text("oversubscribe", orDefault(p.OverSubscribe, "NO"))
 		w.Texts("state", []string{p.State})
 	})
 	w.Int("grace_time", int64(p.GraceTime))
-	partitionLimits(w, p)
+	writePartitionLimits(w, p)
 	w.Text("name", p.Name)
 	sets := ""
 	if strings.EqualFold(p.NodeList, "ALL") {
@@ -231,34 +225,34 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 	w.Number("suspend_time", false, false, 0)
 }
 
-func partitionLimits(w *Writer, p *api.PartitionRecord) {
-	endless := func(k string, n uint32) { w.Number(k, n != 0, n == 0, int64(n)) }
+func writePartitionLimits(w *Writer, p *api.PartitionRecord) {
+	writeMax := func(k string, n uint32) { w.Number(k, n != 0, n == 0, int64(n)) }
 	w.Map("maximums", func() {
-		endless("cpus_per_node", p.MaxCPUsNode)
-		endless("cpus_per_socket", 0)
-		memory(w, p.MaxMemory)
-		endless("nodes", p.MaxNodes)
+		writeMax("cpus_per_node", p.MaxCPUsNode)
+		writeMax("cpus_per_socket", 0)
+		writeMemoryLimit(w, p.MaxMemory)
+		writeMax("nodes", p.MaxNodes)
 		w.Int("shares", 0)
 		w.Map("oversubscribe", func() {
 			w.Int("jobs", 0)
 			w.List("flags", func() {})
 		})
 		if p.MaxTime == 0 {
-			limit(w, "time", job.Unlimited)
+			writeTimeLimit(w, "time", job.Unlimited)
 		} else {
-			limit(w, "time", p.MaxTime)
+			writeTimeLimit(w, "time", p.MaxTime)
 		}
 		w.Number("over_time_limit", false, false, 0)
 	})
 	w.Map("minimums", func() { w.Int("nodes", int64(p.MinNodes)) })
 }
 
-// memory writes a default or limit of memory.
-func memory(w *Writer, m api.JobMemory) {
+// writeMemoryLimit writes a partition's default or maximum memory.
+func writeMemoryLimit(w *Writer, m api.JobMemory) {
 	perCPU := m.Per == job.MemoryPerCPU
-	w.Int("memory_per_cpu", pick(perCPU, m.MB))
-	w.Number("partition_memory_per_cpu", perCPU, false, pick(perCPU, m.MB))
-	w.Number("partition_memory_per_node", !perCPU, false, pick(!perCPU, m.MB))
+	w.Int("memory_per_cpu", valueIf(perCPU, m.MB))
+	w.Number("partition_memory_per_cpu", perCPU, false, valueIf(perCPU, m.MB))
+	w.Number("partition_memory_per_node", !perCPU, false, valueIf(!perCPU, m.MB))
 }
 
 func partitionFlags(p *api.PartitionRecord) []string {
@@ -274,7 +268,7 @@ func partitionFlags(p *api.PartitionRecord) []string {
 	return flags
 }
 
-// Reservations writes reservations as scontrol show reservation --json does.
+// WriteReservations writes reservations in the format of scontrol show reservation --json.
 func Reservations(w *Writer, list *api.ReservationList) {
 	w.List("reservations", func() {
 		for i := range list.Reservations {
@@ -305,7 +299,7 @@ func Reservations(w *Writer, list *api.ReservationList) {
 	w.Set("last_update", list.Now.Unix())
 }
 
-// Licenses writes licences as scontrol show licenses --json does.
+// WriteLicenses writes licenses in the format of scontrol show licenses --json.
 func Licenses(w *Writer, list *api.LicenseList) {
 	w.List("licenses", func() {
 		for _, l := range list.Licenses {
@@ -325,12 +319,13 @@ func Licenses(w *Writer, list *api.LicenseList) {
 	})
 }
 
-// Ping writes the controllers as scontrol ping --json does.
+// WritePing writes the controllers' status in the format of scontrol ping --json. micros is the
+// round-trip time in microseconds.
 func Ping(w *Writer, p *api.PingReply, micros int64) {
 	w.List("pings", func() {
 		for _, c := range p.Controllers {
 			w.Map("", func() {
-				w.Text("hostname", textOr(c.Name, c.Address))
+				w.Text("hostname", orDefault(c.Name, c.Address))
 				w.Bool("responding", c.Up)
 				w.Int("latency", micros)
 				w.Bool("primary", c.Leader)
@@ -340,13 +335,14 @@ func Ping(w *Writer, p *api.PingReply, micros int64) {
 	})
 }
 
-// reservationFlags parts the flags from the seconds of PURGE_COMP, which are 0 without it.
+// reservationFlags returns the flag names without values, and the duration of PURGE_COMP in
+// seconds, or 0 if it is not set.
 func reservationFlags(shown []string) (flags []string, purge int64) {
 	for _, f := range shown {
-		name, span, timed := strings.Cut(f, "=")
+		name, duration, timed := strings.Cut(f, "=")
 		flags = append(flags, name)
 		if timed {
-			purge, _ = slurm.ParseSeconds(span) // the controller has read it before
+			purge, _ = slurm.ParseSeconds(duration) // the controller has already validated it
 		}
 	}
 	return flags, purge

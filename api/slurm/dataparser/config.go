@@ -7,10 +7,10 @@ import (
 	"muster/api"
 )
 
-// configKeys are the keys of scontrol show config --json, in Slurm's order. The
-// last letter tells what the value is: # a number, ? a truth value, * a list of
-// texts, ! a number that may be missing; none: a text. What has no counterpart here
-// has the value that Slurm shows for a thing that is not set.
+// configKeys lists the keys of scontrol show config --json in Slurm's order. A suffix gives the
+// value's type: # is an integer, ? a boolean, * a list of strings and ! an optional number; no
+// suffix means a string. Parameters without a Muster equivalent get the value that Slurm shows
+// when they are unset.
 const configKeys = `
 AccountingStorageTRES* AccountingStorageBackupHost AccountingStorageEnforce* AccountingStorageExternalHost
 AccountingStorageHost AccountingStorageParameters* AccountingStoragePort# AccountingStorageType
@@ -50,7 +50,7 @@ TopologyParam* TopologyPlugin TreeWidth# UnkillableStepProgram UnkillableStepTim
 VSizeFactor# WaitTime# X11Parameters*
 `
 
-// Config writes the configuration as scontrol show config --json does.
+// WriteConfig writes the configuration in the format of scontrol show config --json.
 func Config(w *Writer, c *api.ConfigReply) {
 	values := make(map[string]string, len(c.Pairs))
 	for _, p := range c.Pairs {
@@ -79,7 +79,7 @@ func Config(w *Writer, c *api.ConfigReply) {
 	})
 }
 
-// writeSetting writes one setting, of which value is the text form.
+// writeSetting writes one parameter. kind is its suffix in configKeys, and value its text form.
 func writeSetting(w *Writer, name, kind, value string) {
 	switch {
 	case name == "controllers":
@@ -98,7 +98,7 @@ func writeSetting(w *Writer, name, kind, value string) {
 	case kind == "?":
 		w.Bool(name, value == "1" || strings.EqualFold(value, "yes"))
 	case kind == "*":
-		w.Texts(name, listed(value))
+		w.Texts(name, splitConfigList(value))
 	case kind == "!":
 		n, err := strconv.ParseInt(value, 10, 64)
 		w.Number(name, err == nil, value == "UNLIMITED" || value == "INFINITE", n)
@@ -107,9 +107,9 @@ func writeSetting(w *Writer, name, kind, value string) {
 	}
 }
 
-// writeControllers writes the controllers, given as name(address),….
+// writeControllers writes the controllers from a comma-separated list of name(address).
 func writeControllers(w *Writer, list string) {
-	for _, c := range listed(strings.TrimPrefix(list, ",")) {
+	for _, c := range splitConfigList(strings.TrimPrefix(list, ",")) {
 		name, address, _ := strings.Cut(strings.TrimSuffix(c, ")"), "(")
 		w.Map("", func() {
 			w.Text("address", address)
@@ -118,15 +118,15 @@ func writeControllers(w *Writer, list string) {
 	}
 }
 
-// listed splits a list at commas; "none" is an empty one.
-func listed(value string) []string {
+// splitConfigList splits a comma-separated value. "none" is the empty list.
+func splitConfigList(value string) []string {
 	if value == "" || value == "none" {
 		return nil
 	}
 	return strings.Split(value, ",")
 }
 
-// leadingNumber is the number at the start of a text such as "5 sec", or 0.
+// leadingNumber returns the number at the start of a value such as "5 sec", or 0.
 func leadingNumber(value string) int64 {
 	digits, _, _ := strings.Cut(value, " ")
 	n, err := strconv.ParseInt(digits, 10, 64)

@@ -41,8 +41,7 @@ func document(t *testing.T, yaml bool, fill func(*Writer)) string {
 	return text.String()
 }
 
-// Every document is JSON that a strict reader takes, with the names that clients
-// look for.
+// Every document is valid JSON and has the top-level keys that clients look for.
 func TestDocumentsParse(t *testing.T) {
 	jobs := testJobs()
 	node := api.NodeRecord{Name: "n1", Base: api.NodeIdle, Flags: api.NodeDrain, Shape: api.NodeShape{CPUs: 8, MemoryMB: 4000}, Partitions: []string{"debug"}}
@@ -72,7 +71,7 @@ func TestDocumentsParse(t *testing.T) {
 		}
 		for _, want := range []string{key, "meta", "errors", "warnings"} {
 			if _, ok := d[want]; !ok {
-				t.Errorf("%s: no %s", key, want)
+				t.Errorf("%s: missing key %s", key, want)
 			}
 		}
 	}
@@ -112,7 +111,7 @@ func TestJobValues(t *testing.T) {
 	if d.Jobs[1].Tasks != "1-3" || d.Meta.Plugin.Parser != "data_parser/v0.0.45" {
 		t.Errorf("got %+v, %+v", d.Jobs[1], d.Meta)
 	}
-	// The layout is Slurm's, which people look at with line tools.
+	// The layout must match Slurm's, because people process it with line-based tools.
 	if !strings.HasPrefix(text, "{\n  \"jobs\": [\n    {\n      \"account\": \"bio\",\n      \"accrue_time\": {\n        \"set\": true,\n        \"infinite\": false,\n") ||
 		!strings.HasSuffix(text, "  \"errors\": [\n  ],\n  \"warnings\": [\n  ]\n}\n") {
 		t.Errorf("layout:\n%s", text)
@@ -148,26 +147,25 @@ func TestYAML(t *testing.T) {
 		"\n!!str errors: !!seq []\n!!str warnings: !!seq []\n...\n",
 	} {
 		if !strings.Contains(text, want) {
-			t.Errorf("lacks %q in\n%s", want, text)
+			t.Errorf("missing %q in\n%s", want, text)
 		}
 	}
 }
 
-// TestManyParts: parts that are written at the same time come out in order, as one list,
-// up to the first that cannot be read.
-func TestManyParts(t *testing.T) {
-	const parts, each = 40, 3
+// Parts that are formatted concurrently come out in order as one list, up to the first that fails.
+func TestWriteJobs_OrdersParts(t *testing.T) {
+	const parts, jobsPerPart = 40, 3
 	for _, yaml := range []bool{false, true} {
 		for _, bad := range []int{parts, 7} {
 			var text strings.Builder
 			w := NewWriter(&text, yaml)
 			err := Jobs(w, parts, func(i int) (*api.JobList, error) {
-				list := &api.JobList{Jobs: make([]api.JobRecord, each)}
+				list := &api.JobList{Jobs: make([]api.JobRecord, jobsPerPart)}
 				for k := range list.Jobs {
-					list.Jobs[k].ID = job.ID(1000 + i*each + k)
+					list.Jobs[k].ID = job.ID(1000 + i*jobsPerPart + k)
 				}
 				if i == bad {
-					return nil, errors.New("torn")
+					return nil, errors.New("corrupt chunk")
 				}
 				return list, nil
 			})
@@ -175,7 +173,7 @@ func TestManyParts(t *testing.T) {
 				t.Errorf("yaml %v: %v", yaml, err)
 			}
 			var want []string
-			for id := range bad * each {
+			for id := range bad * jobsPerPart {
 				want = append(want, strconv.Itoa(1000+id))
 			}
 			got := regexp.MustCompile(`"?job_id"?: (?:!!int )?(\d+)`).FindAllStringSubmatch(text.String(), -1)
@@ -183,18 +181,18 @@ func TestManyParts(t *testing.T) {
 				t.Errorf("yaml %v: jobs %v, want %v", yaml, got, want)
 			}
 			if !yaml && !json.Valid([]byte(text.String())) {
-				t.Errorf("no JSON:\n%.400s", text.String())
+				t.Errorf("invalid JSON:\n%.400s", text.String())
 			}
 		}
 	}
 }
 
-func TestTheTimeOfPurgeCompIsNoPartOfTheFlag(t *testing.T) {
+func TestWriteReservations_SplitsPurgeComp(t *testing.T) {
 	list := &api.ReservationList{Reservations: []api.ReservationRecord{{Flags: []string{"PURGE_COMP=00:05:00"}}}}
 	text := strings.Join(strings.Fields(document(t, false, func(w *Writer) { Reservations(w, list) })), "")
 	for _, want := range []string{`"flags":["PURGE_COMP"]`, `"purge_completed":{"time":{"set":true,"infinite":false,"number":300}}`} {
 		if !strings.Contains(text, want) {
-			t.Errorf("%s is not in %s", want, text)
+			t.Errorf("missing %s in %s", want, text)
 		}
 	}
 }

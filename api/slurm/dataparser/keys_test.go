@@ -17,9 +17,9 @@ import (
 	"muster/job"
 )
 
-// The files in testdata/keys say which keys Slurm 26.05's documents have and of
-// what kind their values are, one path a line. What is written here has the same.
-func TestKeysAreSlurms(t *testing.T) {
+// The files in testdata/keys list the key paths and value types in Slurm 26.05's documents, one
+// per line. Our documents must match them.
+func TestKeysMatchSlurm(t *testing.T) {
 	jobs := fullJobs()
 	node := fullNode()
 	part := fullPartition()
@@ -40,15 +40,15 @@ func TestKeysAreSlurms(t *testing.T) {
 		"statistics": func(w *Writer) {
 			Stats(w, &api.StatsReply{Calls: []api.StatsCall{{Method: "job.list", Count: 2, Sum: 5}}, Users: []api.StatsUser{{User: "bob"}}})
 		},
-		"accounts":     func(w *Writer) { fullBook().Write(w, "account") },
-		"associations": func(w *Writer) { fullBook().Write(w, "association") },
-		"clusters":     func(w *Writer) { fullBook().Write(w, "cluster") },
-		"qos":          func(w *Writer) { fullBook().Write(w, "qos") },
-		"tres":         func(w *Writer) { fullBook().Write(w, "tre") },
-		"users":        func(w *Writer) { fullBook().Write(w, "user") },
-		"wckeys":       func(w *Writer) { fullBook().Write(w, "wckey") },
+		"accounts":     func(w *Writer) { fullTables().Write(w, "account") },
+		"associations": func(w *Writer) { fullTables().Write(w, "association") },
+		"clusters":     func(w *Writer) { fullTables().Write(w, "cluster") },
+		"qos":          func(w *Writer) { fullTables().Write(w, "qos") },
+		"tres":         func(w *Writer) { fullTables().Write(w, "tre") },
+		"users":        func(w *Writer) { fullTables().Write(w, "user") },
+		"wckeys":       func(w *Writer) { fullTables().Write(w, "wckey") },
 		"shares": func(w *Writer) {
-			Shares(w, tableOf("account physics", "user alice", "tresseconds cpu=60", "tresrunseconds cpu=9", "grptresmins cpu=5", "normshares 0.5"))
+			Shares(w, newTable("account physics", "user alice", "tresseconds cpu=60", "tresrunseconds cpu=9", "grptresmins cpu=5", "normshares 0.5"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -62,14 +62,14 @@ func TestKeysAreSlurms(t *testing.T) {
 	}
 }
 
-// compareKeys compares the paths of a document, or those that all documents
-// share, with the file of that name.
+// compareKeys compares the key paths of document d with testdata/keys/NAME.txt. shared selects the
+// keys common to all documents instead of the specific ones.
 func compareKeys(t *testing.T, name string, d map[string]any, shared bool) {
 	t.Helper()
 	got := map[string]string{}
 	for _, k := range slices.Sorted(maps.Keys(d)) {
 		if common := k == "meta" || k == "errors" || k == "warnings"; common == shared {
-			collect(got, k, d[k])
+			collectTypes(got, k, d[k])
 		}
 	}
 	text, err := os.ReadFile(filepath.Join("testdata", "keys", name+".txt"))
@@ -91,24 +91,24 @@ func compareKeys(t *testing.T, name string, d map[string]any, shared bool) {
 	}
 	for path := range got {
 		if _, ok := want[path]; !ok && !strings.HasSuffix(path, "[]") {
-			t.Errorf("%s: %s is not a key of Slurm's", name, path)
+			t.Errorf("%s: Slurm has no key %s", name, path)
 		}
 	}
 }
 
-// collect notes the kinds of all values by path.
-func collect(into map[string]string, path string, value any) {
+// collectTypes records the type of every value under its key path.
+func collectTypes(into map[string]string, path string, value any) {
 	kind := fmt.Sprintf("%T", value)
 	switch v := value.(type) {
 	case map[string]any:
 		kind = "map"
 		for k, x := range v {
-			collect(into, path+"."+k, x)
+			collectTypes(into, path+"."+k, x)
 		}
 	case []any:
 		kind = "list"
 		for _, x := range v {
-			collect(into, path+"[]", x)
+			collectTypes(into, path+"[]", x)
 		}
 	case nil:
 		kind = "null"
@@ -120,7 +120,7 @@ func collect(into map[string]string, path string, value any) {
 	into[path] = kind
 }
 
-// fullJobs is a running job of which everything is known, with a step.
+// fullJobs returns a list whose first job is running, has a step, and has all optional parts set.
 func fullJobs() *api.JobList {
 	list := testJobs()
 	r := &list.Jobs[0]
@@ -132,8 +132,8 @@ func fullJobs() *api.JobList {
 	return list
 }
 
-// tableOf has one row, of fields and their values.
-func tableOf(pairs ...string) *api.Table {
+// newTable returns a one-row table from "column value" pairs.
+func newTable(pairs ...string) *api.Table {
 	t := &api.Table{Rows: make([]api.TableRow, 1)}
 	for _, p := range pairs {
 		name, value, _ := strings.Cut(p, " ")
@@ -143,17 +143,17 @@ func tableOf(pairs ...string) *api.Table {
 	return t
 }
 
-// fullBook has something in every list.
-func fullBook() *Book {
+// fullTables returns tables that give every list in the output an element.
+func fullTables() *Book {
 	var amounts []string
 	for name := range strings.FieldsSeq("grptres grptresmins grptresrunmins maxtres maxtresmins maxtrespernode maxtrespu maxtrespa maxtresrunminspa maxtresrunminspu mintres tres") {
 		amounts = append(amounts, name+" cpu=4,gres/gpu=1")
 	}
 	return &Book{
-		Accounts: tableOf("account physics", "coord bob"), Users: tableOf("user alice", "adminlevel None", "coord physics"), WCKeys: tableOf("wckey w"),
-		Assocs:   tableOf(append(amounts, "account physics", "user alice", "qos normal,high", "maxwall 1-00:00:00")...),
-		Clusters: tableOf(append(amounts, "cluster c")...), TRES: tableOf("type cpu", "id 1"),
-		QOS: tableOf(append(amounts, "name normal", "flags DenyOnLimit", "preempt low", "preemptmode cluster", "usagefactor 1.000000")...),
+		Accounts: newTable("account physics", "coord bob"), Users: newTable("user alice", "adminlevel None", "coord physics"), WCKeys: newTable("wckey w"),
+		Assocs:   newTable(append(amounts, "account physics", "user alice", "qos normal,high", "maxwall 1-00:00:00")...),
+		Clusters: newTable(append(amounts, "cluster c")...), TRES: newTable("type cpu", "id 1"),
+		QOS: newTable(append(amounts, "name normal", "flags DenyOnLimit", "preempt low", "preemptmode cluster", "usagefactor 1.000000")...),
 	}
 }
 
@@ -166,7 +166,7 @@ func fullPartition() api.PartitionRecord {
 	return api.PartitionRecord{Name: "debug", State: "UP", MaxTime: job.Unlimited, Default: true}
 }
 
-// fullConfig is a configuration in which every list has an element.
+// fullConfig returns a configuration in which every list has an element.
 func fullConfig() *api.ConfigReply {
 	c := &api.ConfigReply{Pairs: []api.ConfigPair{{Key: "SlurmctldHost[0]", Value: "c1(10.0.0.1)"}}}
 	for key := range strings.FieldsSeq(configKeys) {

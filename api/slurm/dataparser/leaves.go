@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// leaf is a value with its place in a record: the names of the maps that it is in, with
-// slashes between them, as Slurm's parsers give them.
+// leaf is a value with its position in a record. As in Slurm's parser tables, path lists the
+// enclosing objects and the key, separated by slashes.
 type leaf struct {
 	path  string
 	write func(w *Writer, key string)
 }
 
-// writeLeaves writes values in the maps that their paths name. A map stands where its
-// first value does.
+// writeLeaves writes the values, nested according to their paths. Each object is placed where its
+// first value appears in list.
 func writeLeaves(w *Writer, list []leaf) {
 	for len(list) > 0 {
 		name, _, inner := strings.Cut(list[0].path, "/")

@@ -7,25 +7,25 @@ import (
 	"muster/api/slurm/format"
 )
 
-// NodeGroups writes the lines of sinfo as sinfo --json does.
+// WriteNodeGroups writes the rows of sinfo in the format of sinfo --json.
 func NodeGroups(w *Writer, lines []*format.NodeGroup) {
 	w.List("sinfo", func() {
 		for _, g := range lines {
-			w.Map("", func() { nodeGroup(w, g) })
+			w.Map("", func() { writeNodeGroup(w, g) })
 		}
 	})
 }
 
-// span writes the least and the greatest of a number.
-func span(w *Writer, k string, g *format.NodeGroup, get func(*api.NodeRecord) uint64) {
-	low, high := extent(g, get)
+// writeRange writes the minimum and maximum of a value among a group's nodes.
+func writeRange(w *Writer, k string, g *format.NodeGroup, get func(*api.NodeRecord) uint64) {
+	low, high := valueRange(g, get)
 	w.Map(k, func() {
 		w.Int("minimum", int64(low))
 		w.Int("maximum", int64(high))
 	})
 }
 
-func extent(g *format.NodeGroup, get func(*api.NodeRecord) uint64) (low, high uint64) {
+func valueRange(g *format.NodeGroup, get func(*api.NodeRecord) uint64) (low, high uint64) {
 	for i, n := range g.Nodes {
 		v := get(n)
 		if i == 0 || v < low {
@@ -36,7 +36,7 @@ func extent(g *format.NodeGroup, get func(*api.NodeRecord) uint64) (low, high ui
 	return low, high
 }
 
-func nodeGroup(w *Writer, g *format.NodeGroup) {
+func writeNodeGroup(w *Writer, g *format.NodeGroup) {
 	first := &api.NodeRecord{}
 	if len(g.Nodes) > 0 {
 		first = g.Nodes[0]
@@ -57,7 +57,7 @@ func nodeGroup(w *Writer, g *format.NodeGroup) {
 			}
 		})
 	})
-	groupSizes(w, g, &c)
+	writeGroupSizes(w, g, &c)
 	w.Map("features", func() {
 		w.Text("total", strings.Join(first.Features, ","))
 		w.Text("active", strings.Join(format.ActiveFeatures(first), ","))
@@ -86,28 +86,28 @@ func nodeGroup(w *Writer, g *format.NodeGroup) {
 	})
 }
 
-// groupSizes writes cpus up to weight.
-func groupSizes(w *Writer, g *format.NodeGroup, c *format.Counts) {
+// writeGroupSizes writes a group's CPU, memory, disk and weight figures.
+func writeGroupSizes(w *Writer, g *format.NodeGroup, c *format.Counts) {
 	w.Map("cpus", func() {
 		w.Int("allocated", int64(c.CPUs))
 		w.Int("idle", int64(c.IdleCPUs))
 		w.Int("other", int64(c.OtherCPUs))
 		w.Int("total", int64(c.AllCPUs))
-		low, high := extent(g, func(n *api.NodeRecord) uint64 { return uint64(n.Shape.CPUs) })
+		low, high := valueRange(g, func(n *api.NodeRecord) uint64 { return uint64(n.Shape.CPUs) })
 		w.Int("minimum", int64(low))
 		w.Int("maximum", int64(high))
-		span(w, "load", g, func(n *api.NodeRecord) uint64 { return uint64(n.Load) })
+		writeRange(w, "load", g, func(n *api.NodeRecord) uint64 { return uint64(n.Load) })
 		w.Map("per_node", func() { w.Number("max", false, true, 0) })
 	})
-	span(w, "sockets", g, func(n *api.NodeRecord) uint64 { return uint64(n.Shape.Sockets) })
-	span(w, "cores", g, func(n *api.NodeRecord) uint64 { return uint64(n.Shape.CoresPerSocket) })
-	span(w, "threads", g, func(n *api.NodeRecord) uint64 { return uint64(n.Shape.ThreadsPerCore) })
-	span(w, "disk", g, func(n *api.NodeRecord) uint64 { return n.Shape.TmpDiskMB })
+	writeRange(w, "sockets", g, func(n *api.NodeRecord) uint64 { return uint64(n.Shape.Sockets) })
+	writeRange(w, "cores", g, func(n *api.NodeRecord) uint64 { return uint64(n.Shape.CoresPerSocket) })
+	writeRange(w, "threads", g, func(n *api.NodeRecord) uint64 { return uint64(n.Shape.ThreadsPerCore) })
+	writeRange(w, "disk", g, func(n *api.NodeRecord) uint64 { return n.Shape.TmpDiskMB })
 	w.Map("memory", func() {
-		low, high := extent(g, func(n *api.NodeRecord) uint64 { return n.Shape.MemoryMB })
+		low, high := valueRange(g, func(n *api.NodeRecord) uint64 { return n.Shape.MemoryMB })
 		w.Int("minimum", int64(low))
 		w.Int("maximum", int64(high))
-		low, high = extent(g, func(n *api.NodeRecord) uint64 { return n.FreeMemory })
+		low, high = valueRange(g, func(n *api.NodeRecord) uint64 { return n.FreeMemory })
 		w.Map("free", func() {
 			w.Set("minimum", int64(low))
 			w.Set("maximum", int64(high))
@@ -118,5 +118,5 @@ func groupSizes(w *Writer, g *format.NodeGroup, c *format.Counts) {
 		}
 		w.Int("allocated", int64(used))
 	})
-	span(w, "weight", g, func(n *api.NodeRecord) uint64 { return uint64(n.Weight) })
+	writeRange(w, "weight", g, func(n *api.NodeRecord) uint64 { return uint64(n.Weight) })
 }

@@ -9,8 +9,8 @@ import (
 	"muster/job"
 )
 
-// Steps writes running steps as scontrol show step --json does; wanted chooses
-// them.
+// WriteSteps writes the running steps for which wanted returns true, in the format of scontrol
+// show step --json.
 func Steps(w *Writer, list *api.JobList, wanted func(*job.Step) bool) {
 	w.List("steps", func() {
 		for i := range list.Jobs {
@@ -25,7 +25,7 @@ func Steps(w *Writer, list *api.JobList, wanted func(*job.Step) bool) {
 	w.Set("last_update", list.Now.Unix())
 }
 
-// noTask is what Slurm shows of a job that is in no array.
+// noTask is the task ID that Slurm shows for a job that is not in an array.
 const noTask = 0xffff_fffe
 
 func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
@@ -48,13 +48,13 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 			}
 		})
 	})
-	own := s.ID < job.InteractiveStep // not the batch script or the like
-	stepResources(w, s, own)
+	isRegular := s.ID < job.InteractiveStep // not the batch, extern or interactive step
+	writeStepTRES(w, s, isRegular)
 	w.Text("name", s.Name)
 	w.Text("network", "")
 	w.Text("nodes", format.NodeNames(format.StepNodes(r, s)))
 	cpus := int64(0)
-	if own {
+	if isRegular {
 		cpus = int64(s.CPUs)
 	}
 	w.Int("number_cpus", cpus)
@@ -73,38 +73,38 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 	w.Texts("state", job.Words(s.State, 0))
 	w.Text("sluid", string(format.AppendSLUID(nil, r.SLUID)))
 	w.Text("id", string(format.AppendJobID(nil, r))+"."+slurm.StepName(s.ID))
-	stepFiles(w, r, s)
+	writeStepFiles(w, r, s)
 	w.Text("submit_line", s.Line)
 	dist := "Unknown"
-	if own {
+	if isRegular {
 		dist = format.StepDist(s)
 	}
 	w.Map("task", func() { w.Text("distribution", dist) })
 	w.Text("user", r.Owner.User)
 }
 
-// stepFiles writes where the streams of a step's tasks go, as typed and with patterns filled in.
-func stepFiles(w *Writer, r *api.JobRecord, s *job.Step) {
+// writeStepFiles writes a step's I/O file names, both as given and with patterns expanded.
+func writeStepFiles(w *Writer, r *api.JobRecord, s *job.Step) {
 	for _, f := range [][2]string{{"stderr", s.Stderr}, {"stdin", s.Stdin}, {"stdout", s.Stdout}} {
 		w.Text(f[0], f[1])
 		w.Text(f[0]+"_expanded", format.StepFile(r, s, f[1], true))
 	}
 }
 
-func stepResources(w *Writer, s *job.Step, own bool) {
+func writeStepTRES(w *Writer, s *job.Step, isRegular bool) {
 	w.Map("tres", func() {
 		w.Map("per", func() {
 			for _, k := range []string{"cpu", "memory", "step", "node", "socket", "task"} {
 				w.Text(k, "")
 			}
 		})
-		held := ""
-		if own {
-			r := stepHeld(s)
+		allocated := ""
+		if isRegular {
+			r := stepAllocation(s)
 			r.MemoryMB = cmp.Or(r.MemoryMB, slurm.MemoryUnasked)
-			held = string(slurm.AppendTRES(nil, &r, slurm.Exact))
+			allocated = string(slurm.AppendTRES(nil, &r, slurm.Exact))
 		}
-		w.Text("allocation", held)
+		w.Text("allocation", allocated)
 		w.Text("binding", "")
 		w.Text("frequency", "")
 	})

@@ -1,5 +1,9 @@
-// Package dataparser writes records as JSON and YAML with the names and shapes of
-// Slurm's data_parser/v0.0.45.
+// Package dataparser produces the --json and --yaml output of Slurm's commands, with the keys, key
+// order and layout of Slurm's data_parser/v0.0.45 plugin.
+//
+// A command creates a Writer, calls one of the Write functions, such as WriteJobs or WriteNodes,
+// and finishes with WriteMeta and Close. The Writer is hand-written because the output must match
+// Slurm's byte for byte.
 package dataparser
 
 import (
@@ -8,25 +12,25 @@ import (
 	"unicode/utf8"
 )
 
-// Writer writes one document, value by value: JSON as Slurm lays it out, or YAML
-// with the tags that Slurm gives.
+// Writer streams one document, value by value, as JSON in Slurm's layout or as YAML with Slurm's
+// tags. Its methods take the key k of the value; inside a list, k is "".
 type Writer struct {
-	// UserName names a user by number; nil: numbers stand for them.
+	// UserName returns the name for a UID. If it is nil, the UID is printed instead.
 	UserName func(uid uint32) string
 
-	out   io.Writer // nil: the text is only gathered
-	err   error
-	buf   []byte
-	yaml  bool
-	depth int
-	empty bool // nothing was written yet in the innermost map or list
-	tight bool // JSON without blanks and new lines
+	out     io.Writer // nil if the output is only buffered
+	err     error
+	buf     []byte
+	yaml    bool
+	depth   int
+	empty   bool // the innermost map or list has no element yet
+	compact bool // JSON without white space
 }
 
-// flushAt is how much text is gathered before it is written.
-const flushAt = 64 << 10
+// flushThreshold is the buffer size in bytes above which output is flushed.
+const flushThreshold = 64 << 10
 
-// NewWriter makes a writer of JSON or, with yaml, of YAML to out.
+// NewWriter returns a Writer that writes JSON, or YAML if yaml is set, to out.
 func NewWriter(out io.Writer, yaml bool) *Writer {
 	w := &Writer{out: out, yaml: yaml}
 	if yaml {
@@ -39,23 +43,24 @@ func NewWriter(out io.Writer, yaml bool) *Writer {
 	return w
 }
 
-// Tighten leaves blanks and new lines out of JSON (squeue(1), SLURM_JSON). YAML needs its own.
-func (w *Writer) Tighten() { w.tight = !w.yaml }
+// Compact omits all white space from JSON output (squeue(1), SLURM_JSON). It has no effect on
+// YAML.
+func (w *Writer) Tighten() { w.compact = !w.yaml }
 
-// Close ends the document. The error is the first that writing met.
+// Close ends the document, flushes it, and returns the first write error.
 func (w *Writer) Close() error {
 	if w.yaml {
 		w.buf = append(w.buf, "...\n\n"...)
 	} else {
 		w.depth = 0
-		w.line()
+		w.newline()
 		w.buf = append(w.buf, "}\n"...)
 	}
 	w.flush()
 	return w.err
 }
 
-// flush writes what was gathered.
+// flush writes the buffered output.
 func (w *Writer) flush() {
 	if w.out == nil {
 		return
@@ -66,19 +71,21 @@ func (w *Writer) flush() {
 	w.buf = w.buf[:0]
 }
 
-// newLine is a line's end and the indentation of the next.
-const newLine = "\n                                                                "
+// newlineAndIndent is a newline followed by the maximum indentation.
+const newlineAndIndent = "\n                                                                "
 
-// line begins a new line of JSON.
-func (w *Writer) line() {
-	if !w.tight {
-		w.buf = append(w.buf, lineAt(w.depth)...)
+// newline starts a new, indented line of JSON.
+func (w *Writer) newline() {
+	if !w.compact {
+		w.buf = append(w.buf, indentedNewline(w.depth)...)
 	}
 }
 
-func lineAt(depth int) string { return newLine[:min(1+2*depth, len(newLine))] }
+func indentedNewline(depth int) string {
+	return newlineAndIndent[:min(1+2*depth, len(newlineAndIndent))]
+}
 
-// key begins a pair; an empty key begins an element of a list.
+// key starts a key-value pair or, if k is empty, a list element.
 func (w *Writer) key(k string) {
 	if w.yaml {
 		w.yamlKey(k)
@@ -88,12 +95,12 @@ func (w *Writer) key(k string) {
 		w.buf = append(w.buf, ',')
 	}
 	w.empty = false
-	w.line()
+	w.newline()
 	if k != "" {
 		w.buf = append(w.buf, '"')
 		w.buf = append(w.buf, k...)
 		w.buf = append(w.buf, `": `...)
-		if w.tight {
+		if w.compact {
 			w.buf = w.buf[:len(w.buf)-1]
 		}
 	}
@@ -112,7 +119,7 @@ func (w *Writer) yamlKey(k string) {
 	w.buf = append(append(w.buf, k...), ": "...)
 }
 
-// open begins a map or list.
+// open starts a map or list. tag is its YAML tag and mark its JSON bracket.
 func (w *Writer) open(k, tag string, mark byte) {
 	w.key(k)
 	if w.yaml {
@@ -120,46 +127,46 @@ func (w *Writer) open(k, tag string, mark byte) {
 	} else {
 		w.buf = append(w.buf, mark)
 	}
-	if !w.yaml || mark == '{' { // elements of a YAML list stand below its key
+	if !w.yaml || mark == '{' { // YAML list elements are not indented relative to their key
 		w.depth++
 	}
 	w.empty = true
 }
 
-// close ends a map or list.
+// close ends a map or list. none is its YAML notation when empty.
 func (w *Writer) close(mark byte, none string) {
 	if !w.yaml || mark == '}' {
 		w.depth--
 	}
 	if w.yaml {
-		if w.empty { // put the sign for nothing behind the tag
+		if w.empty { // put {} or [] on the tag's line
 			w.buf = append(w.buf[:len(w.buf)-1], none...)
 		}
 	} else {
-		w.line()
+		w.newline()
 		w.buf = append(w.buf, mark)
 	}
 	w.empty = false
 }
 
-// Map writes a map; fill writes its pairs.
+// Map writes a map. fill writes its key-value pairs.
 func (w *Writer) Map(k string, fill func()) {
 	w.open(k, "!!map", '{')
 	fill()
 	w.close('}', " {}\n")
-	if len(w.buf) > flushAt {
+	if len(w.buf) > flushThreshold {
 		w.flush()
 	}
 }
 
-// List writes a list; fill writes its elements, each with an empty key.
+// List writes a list. fill writes its elements, each with an empty key.
 func (w *Writer) List(k string, fill func()) {
 	w.open(k, "!!seq", '[')
 	fill()
 	w.close(']', " []\n")
 }
 
-// Texts writes a list of texts.
+// Strings writes a list of strings.
 func (w *Writer) Texts(k string, list []string) {
 	w.List(k, func() {
 		for _, s := range list {
@@ -168,7 +175,7 @@ func (w *Writer) Texts(k string, list []string) {
 	})
 }
 
-// Text writes a text.
+// String writes a string.
 func (w *Writer) Text(k, s string) {
 	w.key(k)
 	if w.yaml {
@@ -183,7 +190,7 @@ func (w *Writer) Text(k, s string) {
 	w.buf = appendJSON(w.buf, s)
 }
 
-// Int writes a whole number.
+// Int writes an integer.
 func (w *Writer) Int(k string, n int64) {
 	w.key(k)
 	if w.yaml {
@@ -193,7 +200,7 @@ func (w *Writer) Int(k string, n int64) {
 	w.buf = strconv.AppendInt(w.buf, n, 10)
 }
 
-// Float writes a whole number as one with a fraction, as Slurm does for some.
+// Float writes an integer as a floating-point number, as Slurm does for some keys.
 func (w *Writer) Float(k string, n int64) {
 	w.key(k)
 	if w.yaml {
@@ -203,7 +210,7 @@ func (w *Writer) Float(k string, n int64) {
 	w.buf = append(strconv.AppendInt(w.buf, n, 10), ".0"...)
 }
 
-// Decimal writes a number that is given as digits with a fraction.
+// Decimal writes a floating-point number that is already formatted as digits.
 func (w *Writer) Decimal(k, digits string) {
 	w.key(k)
 	if w.yaml {
@@ -213,7 +220,7 @@ func (w *Writer) Decimal(k, digits string) {
 	w.buf = append(w.buf, digits...)
 }
 
-// Bool writes a truth value.
+// Bool writes a boolean.
 func (w *Writer) Bool(k string, b bool) {
 	w.key(k)
 	if w.yaml {
@@ -223,7 +230,7 @@ func (w *Writer) Bool(k string, b bool) {
 	w.buf = strconv.AppendBool(w.buf, b)
 }
 
-// Null writes that there is no value.
+// Null writes null.
 func (w *Writer) Null(k string) {
 	w.key(k)
 	if w.yaml {
@@ -233,18 +240,18 @@ func (w *Writer) Null(k string) {
 	w.buf = append(w.buf, "null"...)
 }
 
-// Number writes Slurm's map for a number that may be missing or endless.
+// Number writes Slurm's {set, infinite, number} object for a number that may be unset or infinite.
 func (w *Writer) Number(k string, set, infinite bool, n int64) {
-	if !w.yaml && !w.tight { // a third of what squeue --json writes
+	if !w.yaml && !w.compact { // fast path: these objects are a third of squeue --json
 		w.key(k)
-		line := lineAt(w.depth + 1)
+		line := indentedNewline(w.depth + 1)
 		b := append(append(append(w.buf, '{'), line...), `"set": `...)
 		b = append(strconv.AppendBool(b, set), ',')
 		b = append(append(b, line...), `"infinite": `...)
 		b = append(strconv.AppendBool(b, infinite), ',')
 		b = append(append(b, line...), `"number": `...)
 		w.buf = strconv.AppendInt(b, n, 10)
-		w.line()
+		w.newline()
 		w.buf = append(w.buf, '}')
 		return
 	}
@@ -255,26 +262,26 @@ func (w *Writer) Number(k string, set, infinite bool, n int64) {
 	})
 }
 
-// Set writes a number that is there.
+// SetNumber writes a Number that is set and finite.
 func (w *Writer) Set(k string, n int64) { w.Number(k, true, false, n) }
 
-// SetIf writes a number that is there unless it is 0.
+// NonZeroNumber writes a Number that is unset if n is 0.
 func (w *Writer) SetIf(k string, n int64) { w.Number(k, n != 0, false, n) }
 
-const hex = "0123456789abcdef"
+const hexDigits = "0123456789abcdef"
 
-// plain tells whether a byte stands for itself in a text of JSON.
-func plain(c byte) bool { return c >= 0x20 && c < 0x7f && c != '"' && c != '\\' && c != '/' }
+// isJSONSafe reports whether c can appear unescaped in a JSON string.
+func isJSONSafe(c byte) bool { return c >= 0x20 && c < 0x7f && c != '"' && c != '\\' && c != '/' }
 
-// appendJSON writes a text in quotes with what JSON wants escaped, and slashes as
-// Slurm does. Bytes that are no UTF-8 become the replacement character.
+// appendJSON appends s as a JSON string. Like Slurm, it also escapes slashes. Invalid UTF-8
+// becomes the replacement character.
 func appendJSON(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	for i := 0; i < len(s); {
 		c := s[i]
-		if plain(c) {
+		if isJSONSafe(c) {
 			from := i
-			for i++; i < len(s) && plain(s[i]); i++ {
+			for i++; i < len(s) && isJSONSafe(s[i]); i++ {
 			}
 			dst = append(dst, s[from:i]...)
 			continue
@@ -289,7 +296,7 @@ func appendJSON(dst []byte, s string) []byte {
 		case c == '\r':
 			dst = append(dst, '\\', 'r')
 		case c < 0x20 || c == 0x7f:
-			dst = append(dst, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
+			dst = append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
 		default:
 			r, n := utf8.DecodeRuneInString(s[i:])
 			dst = utf8.AppendRune(dst, r)
@@ -301,20 +308,31 @@ func appendJSON(dst []byte, s string) []byte {
 	return append(dst, '"')
 }
 
-// appendYAML writes a text plainly where nothing in it has a meaning to YAML, and
-// quoted as JSON, which YAML reads too, otherwise.
+// appendYAML appends s as a plain YAML scalar if that is safe, and otherwise as a JSON string,
+// which is also valid YAML.
 func appendYAML(dst []byte, s string) []byte {
 	for i := 0; i < len(s); i++ {
-		c := s[i]
-		safe := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '_' || c == '.' || c == '/' ||
-			i > 0 && (c == '-' || c == '=' || c == ' ' || c == '+' || c == '(' || c == ')' || c == ';') && i < len(s)-1 ||
-			c == '-' && (i > 0 || len(s) > 2 && s[1] == '-')
-		if c == ',' && i > 0 && i < len(s)-1 && s[i+1] != ' ' {
-			safe = true
-		}
-		if !safe {
+		if !isYAMLSafe(s, i) {
 			return appendJSON(dst, s)
 		}
 	}
 	return append(dst, s...)
+}
+
+// isYAMLSafe reports whether s[i] has no special meaning at its position in a plain YAML scalar.
+func isYAMLSafe(s string, i int) bool {
+	c := s[i]
+	isInterior := i > 0 && i < len(s)-1
+	switch c {
+	case '_', '.', '/':
+		return true
+	case '=', ' ', '+', '(', ')', ';':
+		return isInterior
+	case ',':
+		return isInterior && s[i+1] != ' '
+	case '-':
+		return i > 0 || len(s) > 2 && s[1] == '-'
+	}
+	isLetter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+	return isLetter || c >= '0' && c <= '9'
 }

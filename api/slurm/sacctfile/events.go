@@ -13,17 +13,19 @@ import (
 	"muster/job"
 )
 
-// IsEvents tells whether a first line is one of sacctmgr show event.
-func IsEvents(head string) bool {
-	names := strings.Split(strings.ToLower(strings.TrimSpace(head)), "|")
+// IsEvents reports whether header is the first line of the output of sacctmgr show event.
+func IsEvents(header string) bool {
+	names := strings.Split(strings.ToLower(strings.TrimSpace(header)), "|")
 	return slices.Contains(names, "nodename") && slices.Contains(names, "timestart")
 }
 
-// Events reads what sacctmgr --parsable2 show event printed: when nodes were down or drained.
-// With a column TRES it also says what else was in service, from the lines about the whole
-// cluster; the last of these, which has no end, counts until a moment. Nodes that are still
-// out of service are left out; lasting is how many.
-func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEvent, lasting int, err error) {
+// ParseEvents parses the output of sacctmgr --parsable2 show event and returns the intervals
+// during which nodes were down or drained.
+//
+// If there is a TRES column, it also returns the resources that were in service over time, derived
+// from the cluster-wide events. The last of those has no end time and is closed at until. Nodes
+// that are still out of service are omitted and counted in ongoing.
+func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEvent, ongoing int, err error) {
 	t := &Table{delimiter: "|", columns: map[string]int{}, zone: zone}
 	changes := map[job.Time]map[string]int64{}
 	change := func(at job.Time, has []api.UseAmount, sign int64) {
@@ -44,7 +46,7 @@ func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEve
 			}
 			continue
 		}
-		e, err := t.event(in.Text())
+		e, err := t.parseEvent(in.Text())
 		if err != nil {
 			return nil, 0, fmt.Errorf("line %d: %w", number, err)
 		}
@@ -57,7 +59,7 @@ func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEve
 				e.To = until
 			}
 		case e.To == 0:
-			lasting++
+			ongoing++
 			e.To = until
 		default:
 			list = append(list, *e)
@@ -67,13 +69,13 @@ func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEve
 			change(e.To, e.Has, -sign)
 		}
 	}
-	return append(list, inService(cluster, changes)...), lasting, in.Err()
+	return append(list, inServiceEvents(cluster, changes)...), ongoing, in.Err()
 }
 
-// event reads one line. Of one about the whole cluster the name is empty, and By is the
-// cluster's.
-func (t *Table) event(line string) (*api.UseEvent, error) {
-	r, err := t.row(line)
+// parseEvent parses one line. For a cluster-wide event, Name is empty and By holds the cluster's
+// name.
+func (t *Table) parseEvent(line string) (*api.UseEvent, error) {
+	r, err := t.splitRow(line)
 	if err != nil {
 		return nil, err
 	}
@@ -85,10 +87,10 @@ func (t *Table) event(line string) (*api.UseEvent, error) {
 	if e.Name == "" {
 		e.By = r.get("cluster")
 	}
-	if e.From, err = r.moment("timestart"); err != nil {
+	if e.From, err = r.parseTime("timestart"); err != nil {
 		return nil, err
 	}
-	if e.To, err = r.moment("timeend"); err != nil {
+	if e.To, err = r.parseTime("timeend"); err != nil {
 		return nil, err
 	}
 	for item := range strings.SplitSeq(r.get("tres"), ",") {
@@ -96,31 +98,31 @@ func (t *Table) event(line string) (*api.UseEvent, error) {
 		var n uint64
 		switch name {
 		case "", "billing", "energy", "vmem", "pages", "fs/disk":
-			continue // no resource of a node
+			continue // not a node resource
 		case "mem":
-			n, err = size(count, 20)
+			n, err = parseSize(count, 20)
 		default:
 			n, err = strconv.ParseUint(count, 10, 40)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%q is no list of resources", r.get("tres"))
+			return nil, fmt.Errorf("invalid TRES list %q", r.get("tres"))
 		}
 		e.Has = append(e.Has, api.UseAmount{Name: name, Seconds: n})
 	}
 	return e, nil
 }
 
-// inService gives the stretches in which the same was in service, from what was added and
-// taken away at each moment.
-func inService(cluster string, changes map[job.Time]map[string]int64) []api.UseEvent {
-	var moments []job.Time
+// inServiceEvents converts the resource changes at each point in time into UP events, one for each
+// interval with constant resources.
+func inServiceEvents(cluster string, changes map[job.Time]map[string]int64) []api.UseEvent {
+	var times []job.Time
 	for at := range changes {
-		moments = append(moments, at)
+		times = append(times, at)
 	}
-	slices.Sort(moments)
+	slices.Sort(times)
 	var out []api.UseEvent
 	has := map[string]int64{}
-	for i, at := range moments {
+	for i, at := range times {
 		for name, n := range changes[at] {
 			has[name] += n
 		}
@@ -130,11 +132,11 @@ func inService(cluster string, changes map[job.Time]map[string]int64) []api.UseE
 				e.Has = append(e.Has, api.UseAmount{Name: name, Seconds: uint64(n)})
 			}
 		}
-		if len(e.Has) == 0 || i+1 == len(moments) {
+		if len(e.Has) == 0 || i+1 == len(times) {
 			continue
 		}
 		slices.SortFunc(e.Has, func(a, b api.UseAmount) int { return strings.Compare(a.Name, b.Name) })
-		e.To = moments[i+1]
+		e.To = times[i+1]
 		out = append(out, e)
 	}
 	return out

@@ -12,65 +12,66 @@ import (
 	"muster/job"
 )
 
-// foreignNode is the first number of a node that was another cluster's: it names nodes
-// within the record only. Numbers of this cluster's nodes are far below.
-const foreignNode job.NodeID = 1 << 31
+// firstForeignNode is the first ID given to the nodes of an imported job. These IDs are meaningful
+// only within that job's record, and are far above those of the local cluster's nodes.
+const firstForeignNode job.NodeID = 1 << 31
 
-// maxNodes bounds a node list, so that a line of text costs no memory.
+// maxNodes limits the length of a node list, so that a short line cannot consume much memory.
 const maxNodes = 1 << 17
 
-// ErrRunning is wrapped by the error of Job for one that had not ended.
-var ErrRunning = errors.New("it had not ended")
+// ErrRunning is returned by Table.ParseJob for a job that had not ended when the file was written.
+var ErrRunning = errors.New("job has not ended")
 
-// Job makes a record of the lines of a job: its own, and those of its steps.
+// ParseJob builds a job record from the job's line followed by the lines of its steps.
 func (t *Table) Job(lines []string) (*job.Job, error) {
-	r, err := t.row(lines[0])
+	r, err := t.splitRow(lines[0])
 	if err != nil {
 		return nil, err
 	}
-	b := &builder{row: r, job: &job.Job{Owner: &job.Owner{}, Request: &job.Request{}}}
-	for _, part := range []func() error{b.identity, b.state, b.times, b.request, b.allocation} {
+	b := &jobBuilder{row: r, job: &job.Job{Owner: &job.Owner{}, Request: &job.Request{}}}
+	for _, part := range []func() error{b.parseIdentity, b.parseResult, b.parseTimes, b.parseRequest, b.parseAllocation} {
 		if err := part(); err != nil {
 			return nil, err
 		}
 	}
 	for _, line := range lines[1:] {
-		s, err := t.row(line)
+		s, err := t.splitRow(line)
 		if err != nil {
 			return nil, err
 		}
-		if err := b.step(&s); err != nil {
+		if err := b.addStep(&s); err != nil {
 			return nil, err
 		}
 	}
-	return b.job, b.usage(len(lines) > 1)
+	return b.job, b.setScriptUsage(len(lines) > 1)
 }
 
-// builder makes one record.
-type builder struct {
+// jobBuilder builds one job record. The embedded row is the job's own line.
+type jobBuilder struct {
 	row
 	job   *job.Job
 	nodes map[string]job.NodeID
 }
 
-func (r *row) number(name string, most uint64) (uint64, error) {
+// parseUint parses the named column as a number of at most limit. An empty or missing column is 0.
+func (r *row) parseUint(name string, limit uint64) (uint64, error) {
 	text := r.get(name)
 	if text == "" {
 		return 0, nil
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || n > most {
-		return 0, fmt.Errorf("%s is %q, which is no number up to %d", name, text, most)
+	if err != nil || n > limit {
+		return 0, fmt.Errorf("invalid %s %q: want a number up to %d", name, text, limit)
 	}
 	return n, nil
 }
 
-// identity reads ids and names. JobID is 7, 7_3 or 7_[3-5] of an array, 7+1 of a
-// heterogeneous job.
-func (b *builder) identity() error {
-	raw, err := b.number("jobidraw", 1<<32-1)
+// parseIdentity parses a job's IDs, owner, account and QOS. JobID has the form 7, 7_3 or 7_[3-5]
+// for arrays, or 7+1 for a heterogeneous job component.
+func (b *jobBuilder) parseIdentity() error {
+	raw, err := b.parseUint("jobidraw", 1<<32-1)
 	if err != nil || raw == 0 {
-		return fmt.Errorf("JobIDRaw is %q, which is no id", b.get("jobidraw"))
+		return fmt.Errorf("invalid JobIDRaw %q", b.get("jobidraw"))
 	}
 	j := b.job
 	j.ID = job.ID(raw)
@@ -82,26 +83,26 @@ func (b *builder) identity() error {
 	}
 	lead, err := strconv.ParseUint(leader, 10, 32)
 	if err != nil {
-		return fmt.Errorf("JobID is %q, which is no id", text)
+		return fmt.Errorf("invalid JobID %q", text)
 	}
 	switch {
 	case isTask:
 		j.Array.JobID = job.ID(lead)
-		if err := b.task(rest); err != nil {
+		if err := b.parseArrayTasks(rest); err != nil {
 			return err
 		}
 	case rest != "":
 		n, err := strconv.ParseUint(rest, 10, 16)
 		if err != nil {
-			return fmt.Errorf("JobID is %q, which is no id", text)
+			return fmt.Errorf("invalid JobID %q", text)
 		}
 		j.Het = job.Het{Leader: job.ID(lead), Offset: uint32(n)}
 	}
-	uid, err := b.number("uid", 1<<32-1)
+	uid, err := b.parseUint("uid", 1<<32-1)
 	if err != nil {
 		return err
 	}
-	gid, err := b.number("gid", 1<<32-1)
+	gid, err := b.parseUint("gid", 1<<32-1)
 	if err != nil {
 		return err
 	}
@@ -111,8 +112,8 @@ func (b *builder) identity() error {
 	return nil
 }
 
-// task reads the index of a task, or those of a part of an array that never started.
-func (b *builder) task(text string) error {
+// parseArrayTasks parses an array task's index, or the index list of tasks that never started.
+func (b *jobBuilder) parseArrayTasks(text string) error {
 	if n, err := strconv.ParseUint(text, 10, 22); err == nil {
 		b.job.Array.Task = uint32(n)
 		return nil
@@ -126,15 +127,15 @@ func (b *builder) task(text string) error {
 		}
 		to, step, _ := strings.Cut(to, ":")
 		first, err := strconv.ParseUint(from, 10, 22)
-		last, bad := strconv.ParseUint(to, 10, 22)
-		by := uint64(1)
+		last, lastErr := strconv.ParseUint(to, 10, 22)
+		stride := uint64(1)
 		if step != "" && err == nil {
-			by, err = strconv.ParseUint(step, 10, 22)
+			stride, err = strconv.ParseUint(step, 10, 22)
 		}
-		if err != nil || bad != nil || by == 0 {
-			return fmt.Errorf("JobID is %q: these are no indices of tasks", b.get("jobid"))
+		if err != nil || lastErr != nil || stride == 0 {
+			return fmt.Errorf("invalid array indexes in JobID %q", b.get("jobid"))
 		}
-		for i := first; i <= last; i += by {
+		for i := first; i <= last; i += stride {
 			set.Add(int(i))
 		}
 	}
@@ -142,11 +143,11 @@ func (b *builder) task(text string) error {
 	return nil
 }
 
-// state reads how it ended.
-func (b *builder) state() error {
+// parseResult parses a job's final state and exit status.
+func (b *jobBuilder) parseResult() error {
 	j := b.job
 	var err error
-	if j.State, j.Flags, err = stateOf(b.get("state")); err != nil {
+	if j.State, j.Flags, err = parseState(b.get("state")); err != nil {
 		return err
 	}
 	if !j.State.Ended() {
@@ -155,20 +156,20 @@ func (b *builder) state() error {
 	if _, by, ok := strings.Cut(b.get("state"), " by "); ok {
 		uid, err := strconv.ParseUint(by, 10, 32)
 		if err != nil {
-			return fmt.Errorf("State is %q", b.get("state"))
+			return fmt.Errorf("invalid user ID in State %q", b.get("state"))
 		}
 		j.End.By = uint32(uid)
 		j.End.ByUser = true
 	}
-	if j.End.ExitCode, j.End.Signal, err = exit(b.get("exitcode")); err != nil {
+	if j.End.ExitCode, j.End.Signal, err = parseExitCode(b.get("exitcode")); err != nil {
 		return err
 	}
-	j.End.Derived, j.End.DerivedSig, err = exit(b.get("derivedexitcode"))
+	j.End.Derived, j.End.DerivedSig, err = parseExitCode(b.get("derivedexitcode"))
 	j.End.FailedNode = b.get("failednode")
 	return err
 }
 
-func stateOf(text string) (job.State, job.Flag, error) {
+func parseState(text string) (job.State, job.Flag, error) {
 	word, _, _ := strings.Cut(text, " ")
 	switch word {
 	case "REQUEUED":
@@ -181,10 +182,10 @@ func stateOf(text string) (job.State, job.Flag, error) {
 			return s, 0, nil
 		}
 	}
-	return 0, 0, fmt.Errorf("State is %q, which is none that jobs end in", text)
+	return 0, 0, fmt.Errorf("invalid State %q", text)
 }
 
-func (b *builder) times() error {
+func (b *jobBuilder) parseTimes() error {
 	j := b.job
 	t := &b.job.Times
 	for _, m := range []struct {
@@ -192,7 +193,7 @@ func (b *builder) times() error {
 		to   *job.Time
 	}{{"submit", &t.Submit}, {"eligible", &t.Eligible}, {"start", &t.Start}, {"end", &t.End}} {
 		var err error
-		if *m.to, err = b.moment(m.name); err != nil {
+		if *m.to, err = b.parseTime(m.name); err != nil {
 			return err
 		}
 	}
@@ -203,11 +204,11 @@ func (b *builder) times() error {
 	default:
 		n, err := strconv.ParseUint(limit, 10, 31)
 		if err != nil {
-			return fmt.Errorf("TimelimitRaw is %q", limit)
+			return fmt.Errorf("invalid TimelimitRaw %q", limit)
 		}
 		t.Limit = job.Minutes(n)
 	}
-	pause, err := span(b.get("suspended"))
+	pause, err := parseMicroseconds(b.get("suspended"))
 	if err != nil {
 		return err
 	}
@@ -215,13 +216,13 @@ func (b *builder) times() error {
 		t.Suspend = t.End
 		t.PreSusp = max(0, t.End-t.Start-job.Time(pause/1000))
 	}
-	restarts, err := b.number("restarts", 1<<31)
+	restarts, err := b.parseUint("restarts", 1<<31)
 	j.Attempt = uint32(restarts)
 	return err
 }
 
-// request reads what was asked for.
-func (b *builder) request() error {
+// parseRequest parses the columns that describe a job's request.
+func (b *jobBuilder) parseRequest() error {
 	q := b.job.Request
 	q.Name = b.get("jobname")
 	q.Account = b.job.Account
@@ -236,32 +237,32 @@ func (b *builder) request() error {
 	q.Licenses = b.get("licenses")
 	q.Reservation = b.get("reqreservation")
 	q.Partitions = strings.Split(b.get("partition"), ",")
-	priority, err := b.number("priority", 1<<32-1)
+	priority, err := b.parseUint("priority", 1<<32-1)
 	if err != nil {
 		return err
 	}
 	b.job.Priority = uint32(priority)
-	if last := reasonOf(b.get("reason")); last != job.ReasonNone {
+	if last := parseReason(b.get("reason")); last != job.ReasonNone {
 		b.job.Waits = &job.Waits{Last: last}
 	}
-	asked, err := parseTRES(b.get("reqtres"))
+	requested, err := parseTRES(b.get("reqtres"))
 	if err != nil {
 		return err
 	}
-	q.Size = job.Size{MinCPUs: asked.cpus, MinNodes: asked.nodes}
-	switch mb := asked.memoryMB; {
+	q.Size = job.Size{MinCPUs: requested.cpus, MinNodes: requested.nodes}
+	switch mb := requested.memoryMB; {
 	case mb == 0:
-	case asked.cpus > 0 && mb%uint64(asked.cpus) == 0:
-		q.Memory = job.Memory{Per: job.MemoryPerCPU, MB: mb / uint64(asked.cpus)}
+	case requested.cpus > 0 && mb%uint64(requested.cpus) == 0:
+		q.Memory = job.Memory{Per: job.MemoryPerCPU, MB: mb / uint64(requested.cpus)}
 	default:
-		q.Memory = job.Memory{Per: job.MemoryPerNode, MB: mb / uint64(max(1, asked.nodes))}
+		q.Memory = job.Memory{Per: job.MemoryPerNode, MB: mb / uint64(max(1, requested.nodes))}
 	}
-	q.Gres.PerJob = asked.devices
+	q.Gres.PerJob = requested.devices
 	return nil
 }
 
-// reasonOf is the last reason for which the job waited.
-func reasonOf(word string) job.Reason {
+// parseReason returns the pending reason with the given name, or ReasonNone if it is unknown.
+func parseReason(word string) job.Reason {
 	if word == "" || word == "None" {
 		return job.ReasonNone
 	}
@@ -273,10 +274,10 @@ func reasonOf(word string) job.Reason {
 	return job.ReasonNone
 }
 
-// allocation reads what it held. How that was divided among the nodes is not in the
-// file: it is taken as even.
-func (b *builder) allocation() error {
-	held, err := parseTRES(b.get("alloctres"))
+// parseAllocation parses a job's allocation. The file does not say how the resources were divided
+// among the nodes, so they are divided evenly.
+func (b *jobBuilder) parseAllocation() error {
+	allocated, err := parseTRES(b.get("alloctres"))
 	if err != nil {
 		return err
 	}
@@ -286,21 +287,21 @@ func (b *builder) allocation() error {
 	}
 	names, err := hostlist.Expand(list)
 	if err != nil || len(names) == 0 || len(names) > maxNodes {
-		return fmt.Errorf("NodeList is %.60q, which is no list of nodes", list)
+		return fmt.Errorf("invalid NodeList %.60q", list)
 	}
 	a := &job.Allocation{
-		Partition: b.get("partition"), Reservation: b.get("reservation"), CPUs: held.cpus, MemoryMB: held.memoryMB,
-		Billing: held.billing, Licenses: held.licenses, BatchNode: foreignNode, Nodes: make([]job.Share, len(names)),
+		Partition: b.get("partition"), Reservation: b.get("reservation"), CPUs: allocated.cpus, MemoryMB: allocated.memoryMB,
+		Billing: allocated.billing, Licenses: allocated.licenses, BatchNode: firstForeignNode, Nodes: make([]job.Share, len(names)),
 	}
 	b.nodes = make(map[string]job.NodeID, len(names))
 	for i, name := range names {
 		n := uint64(len(names))
 		s := &a.Nodes[i]
-		*s = job.Share{Node: foreignNode + job.NodeID(i), Name: name, Released: true,
-			CPUs: uint32(part(uint64(held.cpus), n, i)), MemoryMB: part(held.memoryMB, n, i)}
+		*s = job.Share{Node: firstForeignNode + job.NodeID(i), Name: name, Released: true,
+			CPUs: uint32(evenShare(uint64(allocated.cpus), n, i)), MemoryMB: evenShare(allocated.memoryMB, n, i)}
 		b.nodes[name] = s.Node
-		for _, d := range held.devices {
-			if count := part(d.Count, n, i); count > 0 {
+		for _, d := range allocated.devices {
+			if count := evenShare(d.Count, n, i); count > 0 {
 				s.Devices = append(s.Devices, job.DeviceShare{Name: d.Name, Type: d.Type, Count: count})
 			}
 		}
@@ -309,16 +310,17 @@ func (b *builder) allocation() error {
 	return nil
 }
 
-// part is the share of number i of n; those at the front have what is left over.
-func part(all, n uint64, i int) uint64 {
-	if uint64(i) < all%n {
-		return all/n + 1
+// evenShare returns share i when total is divided into n shares. The first shares get the
+// remainder.
+func evenShare(total, n uint64, i int) uint64 {
+	if uint64(i) < total%n {
+		return total/n + 1
 	}
-	return all / n
+	return total / n
 }
 
-// devicesOf are all devices of a list as one share.
-func devicesOf(list gres.Spec) []job.DeviceShare {
+// toDeviceShares converts a GRES list to device shares.
+func toDeviceShares(list gres.Spec) []job.DeviceShare {
 	var out []job.DeviceShare
 	for _, d := range list {
 		out = append(out, job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count})

@@ -12,27 +12,27 @@ import (
 	"muster/job"
 )
 
-const head = "JobID|JobIDRaw|User|UID|Account|Partition|State|Submit|Start|End|AllocTRES|NodeList|ExitCode|Suspended|TotalCPU|UserCPU|MaxRSS|JobName"
+const testHeader = "JobID|JobIDRaw|User|UID|Account|Partition|State|Submit|Start|End|AllocTRES|NodeList|ExitCode|Suspended|TotalCPU|UserCPU|MaxRSS|JobName"
 
-func table(t *testing.T) *Table {
+func newTestTable(t *testing.T) *Table {
 	t.Helper()
 	z, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)
 	}
-	tab, err := Open(head+"\n", z)
+	tab, err := Open(testHeader+"\n", z)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return tab
 }
 
-func TestJob(t *testing.T) {
+func TestParseJob(t *testing.T) {
 	lines := []string{
 		"7_3|12|ann|1001|phys|main|CANCELLED by 0|2026-07-01T12:00:00|2026-07-01T12:01:00|2026-07-01T12:11:00|billing=9,cpu=5,gres/gpu:a100=2,gres/gpu=2,mem=7.50G,node=2|n[1-2]|1:9|00:01:00||||x",
 		"7_3.batch|12.batch|||phys||CANCELLED|2026-07-01T12:01:00|2026-07-01T12:01:00|2026-07-01T12:11:00|cpu=3,mem=4G,node=1|n2|0:15|||00:01.500|2048K|batch",
 	}
-	j, err := table(t).Job(lines)
+	j, err := newTestTable(t).Job(lines)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,38 +48,38 @@ func TestJob(t *testing.T) {
 	case j.Times.Start.Std().UTC().Format(time.DateTime) != "2026-07-01 10:01:00":
 		t.Errorf("start %s", j.Times.Start.Std().UTC())
 	case j.Times.End-j.Times.Suspend+j.Times.PreSusp != 9*60*1000:
-		t.Errorf("ran %+v", j.Times)
+		t.Errorf("wrong run time: %+v", j.Times)
 	case a.CPUs != 5 || a.MemoryMB != 7680 || a.Billing != 9 || len(a.Nodes) != 2 || a.Nodes[0].CPUs+a.Nodes[1].CPUs != 5:
-		t.Errorf("held %+v", a)
+		t.Errorf("wrong allocation: %+v", a)
 	case a.Nodes[0].Devices[0] != (job.DeviceShare{Name: "gpu", Type: "a100", Count: 1}):
 		t.Errorf("devices %+v", a.Nodes[0].Devices)
 	}
 }
 
-func TestWhatCannotBeRead(t *testing.T) {
+func TestParseJob_Errors(t *testing.T) {
 	good := "7|7|ann|1001|phys|main|COMPLETED|2026-07-01T12:00:00|2026-07-01T12:01:00|2026-07-01T12:11:00|cpu=5,node=1|n1|0:0||||1K|x"
-	if _, err := table(t).Job([]string{good}); err != nil {
+	if _, err := newTestTable(t).Job([]string{good}); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range [][3]string{
-		{"|x", "|x|y", "delimiter"}, {"COMPLETED", "DONE", "State"}, {"n1", "n[1", "NodeList"}, {"cpu=5", "cpu=five", "resources"},
+		{"|x", "|x|y", "delimiter"}, {"COMPLETED", "DONE", "State"}, {"n1", "n[1", "NodeList"}, {"cpu=5", "cpu=five", "TRES list"},
 		{"|1001|", "|-1|", "uid"}, {"2026-07-01T12:11:00", "yesterday", "end"}, {"1K", "1X", "size"}, {"7|7|", "7|seven|", "JobIDRaw"},
 	} {
-		if _, err := table(t).Job([]string{strings.Replace(good, c[0], c[1], 1)}); err == nil || !strings.Contains(err.Error(), c[2]) {
+		if _, err := newTestTable(t).Job([]string{strings.Replace(good, c[0], c[1], 1)}); err == nil || !strings.Contains(err.Error(), c[2]) {
 			t.Errorf("%s: %v", c[1], err)
 		}
 	}
-	if _, err := table(t).Job([]string{strings.Replace(good, "COMPLETED", "RUNNING", 1)}); !errors.Is(err, ErrRunning) {
-		t.Errorf("a running job: %v", err)
+	if _, err := newTestTable(t).Job([]string{strings.Replace(good, "COMPLETED", "RUNNING", 1)}); !errors.Is(err, ErrRunning) {
+		t.Errorf("running job: got %v, want ErrRunning", err)
 	}
 	for _, h := range []string{"", "JobID JobIDRaw", "JobID|State", "no header|at all"} {
 		if _, err := Open(h, time.UTC); err == nil {
-			t.Errorf("%q was taken for a header", h)
+			t.Errorf("%q was accepted as a header", h)
 		}
 	}
 }
 
-func TestResources(t *testing.T) {
+func TestParseTRES(t *testing.T) {
 	got, err := parseTRES("billing=1,cpu=2,energy=5,gres/gpu=3,gres/gpu:a=1,license/x=2,mem=1.50T,node=1")
 	if err != nil {
 		t.Fatal(err)
@@ -89,11 +89,11 @@ func TestResources(t *testing.T) {
 	}
 }
 
-// Whatever a file has in it, it gives a record or an error.
+// Any input gives a valid record or an error.
 func FuzzJob(f *testing.F) {
 	f.Add("7_[1-3,9%2]|7|ann|1001|phys|main|CANCELLED by 0|1|2|3|cpu=5,mem=1.5G,node=1|n[1-3]|0:0|1-01:01:01|||1K|x")
 	f.Fuzz(func(t *testing.T, line string) {
-		tab, err := Open(head, time.UTC)
+		tab, err := Open(testHeader, time.UTC)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,11 +103,11 @@ func FuzzJob(f *testing.F) {
 	})
 }
 
-// What was in service is what the cluster had less the nodes that were out of service.
-func TestEvents(t *testing.T) {
+// The resources in service are the cluster's minus those of the nodes that are out of service.
+func TestParseEvents(t *testing.T) {
 	head := "Cluster|NodeName|TimeStart|TimeEnd|State|Reason|User|TRES"
 	if !IsEvents(head+"\n") || IsEvents("JobID|JobIDRaw|State") {
-		t.Error("the kinds of file are confused")
+		t.Error("IsEvents confuses event files with job files")
 	}
 	text := strings.Join([]string{head,
 		"old||1000|5000||Cluster Registered TRES||billing=8,cpu=8,mem=1000M,node=2",
@@ -115,9 +115,9 @@ func TestEvents(t *testing.T) {
 		"old|n1|2000|3000|DOWN*|Not responding|slurm(64030)|cpu=4,mem=500M,node=1",
 		"old|n2|4000|6000|IDLE+DRAIN|disk|root(0)|cpu=4,node=1",
 		"old|n3|7000|Unknown|DRAINED|gone|root(0)|cpu=4,node=1"}, "\n")
-	list, lasting, err := Events(strings.NewReader(text), time.UTC, 9_000_000)
-	if err != nil || lasting != 1 {
-		t.Fatal(lasting, err)
+	list, ongoing, err := Events(strings.NewReader(text), time.UTC, 9_000_000)
+	if err != nil || ongoing != 1 {
+		t.Fatal(ongoing, err)
 	}
 	var got []string
 	for _, e := range list {
@@ -135,6 +135,6 @@ func TestEvents(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	if _, _, err := Events(strings.NewReader(head+"\nold|n1|soon|2|DOWN|||"), time.UTC, 1); err == nil {
-		t.Error("a time that is none was taken")
+		t.Error("an invalid time was accepted")
 	}
 }

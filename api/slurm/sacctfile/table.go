@@ -1,5 +1,8 @@
-// Package sacctfile reads what sacct -P of Slurm has printed, so that a site brings
-// its history along.
+// Package sacctfile parses the output of Slurm's sacct --parsable2 and sacctmgr show event, so
+// that a site can import its job history into Muster.
+//
+// ParseHeader turns a file's first line into a Table, whose ParseJob method converts the lines of
+// one job and its steps into a job.Job. ParseEvents reads node events.
 package sacctfile
 
 import (
@@ -8,68 +11,68 @@ import (
 	"time"
 )
 
-// Table is the first line of a file: which column is where, and what is between them.
+// Table describes the layout of a sacct file: its delimiter, its columns and its time zone.
 type Table struct {
 	delimiter string
-	columns   map[string]int // by name in lower case
+	columns   map[string]int // column index by lower-case name
 	count     int
 	zone      *time.Location
 }
 
-// needed are the columns without which a record could not be kept.
-func needed() []string {
+// requiredColumns returns the columns without which a job record cannot be built.
+func requiredColumns() []string {
 	return []string{"JobID", "JobIDRaw", "User", "UID", "Account", "Partition", "State", "Submit", "Start", "End", "AllocTRES", "NodeList"}
 }
 
-// Open reads the first line. Between the columns may be whatever sacct --delimiter was
-// told. Times are meant in zone, unless they are seconds since the epoch
+// ParseHeader parses a file's header line and detects the delimiter, which may be any value of
+// sacct --delimiter. Times are interpreted in zone unless they are Unix seconds
 // (SLURM_TIME_FORMAT=%s).
-func Open(head string, zone *time.Location) (*Table, error) {
-	head = strings.TrimSuffix(strings.TrimSuffix(head, "\n"), "\r")
-	letter := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
-	other := func(r rune) bool { return !letter(r) }
+func Open(header string, zone *time.Location) (*Table, error) {
+	header = strings.TrimSuffix(strings.TrimSuffix(header, "\n"), "\r")
+	isLetter := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
+	isNotLetter := func(r rune) bool { return !isLetter(r) }
 	t := &Table{columns: map[string]int{}, zone: zone}
-	if from := strings.IndexFunc(head, other); from > 0 {
-		t.delimiter = head[from:]
-		if to := strings.IndexFunc(t.delimiter, letter); to > 0 {
+	if from := strings.IndexFunc(header, isNotLetter); from > 0 {
+		t.delimiter = header[from:]
+		if to := strings.IndexFunc(t.delimiter, isLetter); to > 0 {
 			t.delimiter = t.delimiter[:to]
 		}
 	}
 	if t.delimiter == "" || strings.TrimSpace(t.delimiter) == "" && t.delimiter != "\t" {
-		return nil, fmt.Errorf("the first line has no names of columns with a delimiter between them; it has to come from sacct --parsable2 with a header")
+		return nil, fmt.Errorf("the first line is not a header of delimited column names; create the file with sacct --parsable2 and keep the header")
 	}
-	names := strings.Split(head, t.delimiter)
+	names := strings.Split(header, t.delimiter)
 	t.count = len(names)
 	for i, n := range names {
 		t.columns[strings.ToLower(n)] = i
 	}
 	var missing []string
-	for _, n := range needed() {
+	for _, n := range requiredColumns() {
 		if _, ok := t.columns[strings.ToLower(n)]; !ok {
 			missing = append(missing, n)
 		}
 	}
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("the columns %s are missing; print them all with sacct --format=ALL", strings.Join(missing, ","))
+		return nil, fmt.Errorf("missing columns %s; create the file with sacct --format=ALL", strings.Join(missing, ","))
 	}
 	return t, nil
 }
 
-// row is one line.
+// row is one line of a file, split into columns.
 type row struct {
 	*Table
 	values []string
 }
 
-func (t *Table) row(line string) (row, error) {
+func (t *Table) splitRow(line string) (row, error) {
 	r := row{t, strings.Split(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"), t.delimiter)}
 	if len(r.values) != t.count {
-		return r, fmt.Errorf("it has %d columns, the first line %d: a value has the delimiter or a line break in it; print the file with another one, as --delimiter=$'\\x1f'", len(r.values), t.count)
+		return r, fmt.Errorf("line has %d columns but the header has %d: a value contains the delimiter or a newline; create the file with another delimiter, such as --delimiter=$'\\x1f'", len(r.values), t.count)
 	}
 	return r, nil
 }
 
-// get is the value of a column; "" if the file lacks it.
+// get returns the value of the column with the given lower-case name, or "" if the file lacks it.
 func (r *row) get(name string) string {
 	if i, ok := r.columns[name]; ok {
 		return r.values[i]
@@ -77,16 +80,16 @@ func (r *row) get(name string) string {
 	return ""
 }
 
-// IsStep tells whether a line is about a step.
+// IsStep reports whether line describes a step rather than a job.
 func (t *Table) IsStep(line string) bool {
-	r, err := t.row(line)
+	r, err := t.splitRow(line)
 	return err == nil && strings.Contains(r.get("jobidraw"), ".")
 }
 
-// JobOf is the job that a line belongs to: steps come after their job, with its
-// JobIDRaw before the dot. "" is for a line that cannot be read.
+// JobID returns the raw ID of the job that line belongs to, or "" if the line is malformed. A
+// job's steps follow it in the file and have its ID before the dot.
 func (t *Table) JobOf(line string) string {
-	r, err := t.row(line)
+	r, err := t.splitRow(line)
 	if err != nil {
 		return ""
 	}

@@ -10,8 +10,8 @@ import (
 	"muster/job"
 )
 
-// moment reads a time; 0 for what has not happened.
-func (r *row) moment(name string) (job.Time, error) {
+// parseTime parses the named column as a time. It returns 0 for an event that has not happened.
+func (r *row) parseTime(name string) (job.Time, error) {
 	text := r.get(name)
 	switch text {
 	case "", "None", "Unknown", "0":
@@ -22,18 +22,17 @@ func (r *row) moment(name string) (job.Time, error) {
 	}
 	t, err := time.ParseInLocation("2006-01-02T15:04:05", text, r.zone)
 	if err != nil || t.Unix() <= 0 {
-		return 0, fmt.Errorf("%s is %q, which is no time of sacct", name, text)
+		return 0, fmt.Errorf("invalid %s time %q", name, text)
 	}
 	return job.TimeOf(t), nil
 }
 
-// span reads days, hours, minutes and seconds in microseconds: 1-02:03:04, 02:03:04 or
-// 00:01.016.
-func span(text string) (uint64, error) {
+// parseMicroseconds parses a duration such as 1-02:03:04, 02:03:04 or 00:01.016 into microseconds.
+func parseMicroseconds(text string) (uint64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	bad := fmt.Errorf("%q is no span of time", text)
+	errInvalid := fmt.Errorf("invalid duration %q", text)
 	days, clock, ok := strings.Cut(text, "-")
 	if !ok {
 		days = "0"
@@ -43,26 +42,26 @@ func span(text string) (uint64, error) {
 	d, err := strconv.ParseUint(days, 10, 20)
 	fields := strings.Split(clock, ":")
 	if err != nil || len(fields) > 3 || len(part) > 6 {
-		return 0, bad
+		return 0, errInvalid
 	}
 	seconds := uint64(0)
 	for _, f := range fields {
 		n, err := strconv.ParseUint(f, 10, 20)
 		if err != nil {
-			return 0, bad
+			return 0, errInvalid
 		}
 		seconds = seconds*60 + n
 	}
 	micros, err := strconv.ParseUint((part + "000000")[:6], 10, 20)
 	if err != nil {
-		return 0, bad
+		return 0, errInvalid
 	}
 	return (d*86400+seconds)*1_000_000 + micros, nil
 }
 
-// size reads a size as sacct prints it, 1500M or 62.50G, in units of 2^shift bytes; a
-// number without a suffix counts in these.
-func size(text string, shift int) (uint64, error) {
+// parseSize parses a size such as 1500M or 62.50G into units of 2^shift bytes. A number without a
+// suffix is already in that unit.
+func parseSize(text string, shift int) (uint64, error) {
 	if text == "" {
 		return 0, nil
 	}
@@ -75,11 +74,11 @@ func size(text string, shift int) (uint64, error) {
 	part = (part + "000")[:3]
 	n, err := strconv.ParseUint(whole+part, 10, 53)
 	if err != nil || n>>50 != 0 {
-		return 0, fmt.Errorf("%q is no size", text)
+		return 0, fmt.Errorf("invalid size %q", text)
 	}
 	for ; unit > shift; unit -= 10 {
 		if n>>53 != 0 {
-			return 0, fmt.Errorf("%q is too large", text)
+			return 0, fmt.Errorf("size %q is too large", text)
 		}
 		n <<= 10
 	}
@@ -89,16 +88,17 @@ func size(text string, shift int) (uint64, error) {
 	return (n + 500) / 1000, nil
 }
 
-// tres is a list of trackable resources.
+// tres is a parsed list of trackable resources.
 type tres struct {
 	cpus, nodes       uint32
 	memoryMB, billing uint64
-	devices           gres.Spec // by type where the list has types
+	devices           gres.Spec // split by type if the list has types
 	licenses          []job.License
 }
 
-// parseTRES reads billing=4,cpu=4,gres/gpu=4,gres/gpu:a100=4,license/x=1,mem=2000M,node=2.
-// What is of no use later, such as energy, is left out.
+// parseTRES parses a list such as
+// billing=4,cpu=4,gres/gpu=4,gres/gpu:a100=4,license/x=1,mem=2000M,node=2. Resources that are not
+// needed, such as energy, are dropped.
 func parseTRES(text string) (tres, error) {
 	var t tres
 	for item := range strings.SplitSeq(text, ",") {
@@ -107,7 +107,7 @@ func parseTRES(text string) (tres, error) {
 			continue
 		}
 		if name == "mem" {
-			mb, err := size(count, 20)
+			mb, err := parseSize(count, 20)
 			if err != nil {
 				return t, err
 			}
@@ -116,7 +116,7 @@ func parseTRES(text string) (tres, error) {
 		}
 		n, err := strconv.ParseUint(count, 10, 40)
 		if !ok || err != nil {
-			return t, fmt.Errorf("%q is no list of resources", text)
+			return t, fmt.Errorf("invalid TRES list %q", text)
 		}
 		family, kind, _ := strings.Cut(name, "/")
 		switch family {
@@ -133,12 +133,13 @@ func parseTRES(text string) (tres, error) {
 			t.devices = append(t.devices, gres.Item{Name: device, Type: model, Count: n})
 		}
 	}
-	t.devices = byType(t.devices)
+	t.devices = subtractTyped(t.devices)
 	return t, nil
 }
 
-// byType leaves out counts over all types where those by type add up to them.
-func byType(list gres.Spec) gres.Spec {
+// subtractTyped reduces each untyped GRES count by the typed counts that it includes, and drops it
+// if nothing remains.
+func subtractTyped(list gres.Spec) gres.Spec {
 	typed := map[string]uint64{}
 	for _, d := range list {
 		if d.Type != "" {
@@ -158,19 +159,19 @@ func byType(list gres.Spec) gres.Spec {
 	return out
 }
 
-// exit reads CODE:SIGNAL.
-func exit(text string) (code uint32, signal uint8, err error) {
+// parseExitCode parses CODE:SIGNAL.
+func parseExitCode(text string) (code uint32, signal uint8, err error) {
 	if text == "" {
 		return 0, 0, nil
 	}
 	a, b, _ := strings.Cut(text, ":")
 	n, err := strconv.ParseUint(a, 10, 32)
 	if err != nil {
-		return 0, 0, fmt.Errorf("%q is no exit code", text)
+		return 0, 0, fmt.Errorf("invalid exit code %q", text)
 	}
 	s, err := strconv.ParseUint(b, 10, 8)
 	if err != nil {
-		return 0, 0, fmt.Errorf("%q is no exit code", text)
+		return 0, 0, fmt.Errorf("invalid exit code %q", text)
 	}
 	return uint32(n), uint8(s), nil
 }

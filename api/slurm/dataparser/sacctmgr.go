@@ -9,14 +9,14 @@ import (
 	"muster/api/slurm"
 )
 
-// Book is what sacctmgr show --json is made from: the tables of the same names that
-// sacctmgr show prints. Those that are not asked for are nil.
+// AccountingTables holds the data for sacctmgr show --json: the same tables that the text output
+// is printed from. Tables that were not requested are nil.
 type Book struct {
 	Accounts, Users, Assocs, Clusters, QOS, TRES, WCKeys *api.Table
 }
 
-// Write writes the listing of one kind: account, user, association, cluster, qos, tre or
-// wckey; false if it has no such form.
+// Write writes the list of one entity kind: account, user, association, cluster, qos, tre or
+// wckey. It returns false for any other kind.
 func (b *Book) Write(w *Writer, kind string) bool {
 	list := func(name string, t *api.Table, row func(w *Writer, r record)) bool {
 		w.List(name, func() {
@@ -28,15 +28,15 @@ func (b *Book) Write(w *Writer, kind string) bool {
 	}
 	switch kind {
 	case "account":
-		return list("accounts", b.Accounts, b.account)
+		return list("accounts", b.Accounts, b.writeAccount)
 	case "user":
-		return list("users", b.Users, b.user)
+		return list("users", b.Users, b.writeUser)
 	case "association":
-		return list("associations", b.Assocs, b.association)
+		return list("associations", b.Assocs, b.writeAssociation)
 	case "cluster":
-		return list("clusters", b.Clusters, b.cluster)
+		return list("clusters", b.Clusters, b.writeCluster)
 	case "qos":
-		return list("qos", b.QOS, b.qos)
+		return list("qos", b.QOS, b.writeQOS)
 	case "tre":
 		return list("TRES", b.TRES, func(w *Writer, r record) { writeTRES(w, r["type"], r["name"], r["id"], "0") })
 	case "wckey":
@@ -52,7 +52,7 @@ func (b *Book) Write(w *Writer, kind string) bool {
 	return false
 }
 
-// record is a row of a table by its fields.
+// record is one table row, keyed by column name.
 type record map[string]string
 
 func records(t *api.Table) func(yield func(record) bool) {
@@ -69,26 +69,26 @@ func records(t *api.Table) func(yield func(record) bool) {
 	}
 }
 
-func texts(list string) []string {
+func splitList(list string) []string {
 	if list == "" {
 		return nil
 	}
 	return strings.Split(list, ",")
 }
 
-func (b *Book) account(w *Writer, r record) {
-	b.associations(w, "account", r["account"])
-	coordinators(w, r["coord"])
+func (b *Book) writeAccount(w *Writer, r record) {
+	b.writeAssociations(w, "account", r["account"])
+	writeCoordinators(w, r["coord"])
 	w.Text("description", r["descr"])
 	w.Text("name", r["account"])
 	w.Text("organization", r["org"])
 	w.List("flags", func() {})
 }
 
-func (b *Book) user(w *Writer, r record) {
+func (b *Book) writeUser(w *Writer, r record) {
 	w.Texts("administrator_level", []string{r["adminlevel"]})
-	b.associations(w, "user", r["user"])
-	coordinators(w, r["coord"])
+	b.writeAssociations(w, "user", r["user"])
+	writeCoordinators(w, r["coord"])
 	w.Map("default", func() {
 		w.Int("qos", 0)
 		w.Text("account", r["defaccount"])
@@ -100,9 +100,9 @@ func (b *Book) user(w *Writer, r record) {
 	w.List("wckeys", func() {})
 }
 
-func coordinators(w *Writer, list string) {
+func writeCoordinators(w *Writer, list string) {
 	w.List("coordinators", func() {
-		for _, name := range texts(list) {
+		for _, name := range splitList(list) {
 			w.Map("", func() {
 				w.Text("name", name)
 				w.Bool("direct", true)
@@ -111,22 +111,23 @@ func coordinators(w *Writer, list string) {
 	})
 }
 
-// associations lists those whose user or account is the one given, if they were asked for.
-func (b *Book) associations(w *Writer, field, name string) {
+// writeAssociations writes the associations whose field ("user" or "account") equals name. The
+// list is empty if b.Assocs was not requested.
+func (b *Book) writeAssociations(w *Writer, field, name string) {
 	w.List("associations", func() {
 		if b.Assocs == nil {
 			return
 		}
 		for r := range records(b.Assocs) {
 			if r[field] == name {
-				w.Map("", func() { b.brief(w, r) })
+				w.Map("", func() { b.writeAssociationRef(w, r) })
 			}
 		}
 	})
 }
 
-// brief names an association.
-func (b *Book) brief(w *Writer, r record) {
+// writeAssociationRef writes the keys that identify an association.
+func (b *Book) writeAssociationRef(w *Writer, r record) {
 	w.Text("account", r["account"])
 	w.Text("cluster", r["cluster"])
 	w.Text("partition", r["partition"])
@@ -134,48 +135,48 @@ func (b *Book) brief(w *Writer, r record) {
 	w.Int("id", slurm.AssociationNumber(r["account"], r["user"], r["partition"]))
 }
 
-func (b *Book) cluster(w *Writer, r record) {
+func (b *Book) writeCluster(w *Writer, r record) {
 	w.Map("controller", func() {
 		w.Text("host", r["controlhost"])
-		w.Int("port", whole(r["controlport"]))
+		w.Int("port", parseIntOrZero(r["controlport"]))
 	})
 	w.Texts("flags", nil)
 	w.Text("name", r["cluster"])
 	w.Text("nodes", r["nodes"])
 	w.Map("associations", func() {
-		w.Map("root", func() { b.brief(w, record{"account": "root", "cluster": r["cluster"]}) })
+		w.Map("root", func() { b.writeAssociationRef(w, record{"account": "root", "cluster": r["cluster"]}) })
 	})
 	w.Int("rpc_version", 0)
-	b.amounts(r["tres"])(w, "tres")
+	b.tresValue(r["tres"])(w, "tres")
 }
 
 func writeTRES(w *Writer, kind, name, id, count string) {
 	w.Text("type", kind)
 	w.Text("name", name)
-	w.Int("id", whole(id))
-	w.Int("count", whole(count))
+	w.Int("id", parseIntOrZero(id))
+	w.Int("count", parseIntOrZero(count))
 }
 
-// whole reads a whole number; 0 if there is none.
-func whole(s string) int64 {
+// parseIntOrZero parses an integer, returning 0 if s is not one.
+func parseIntOrZero(s string) int64 {
 	n, _ := strconv.ParseInt(s, 10, 64)
 	return n
 }
 
-// seconds reads a time as 1-02:03:04.
-func seconds(s string) int64 {
+// parseSeconds converts a duration such as 1-02:03:04 to seconds.
+func parseSeconds(s string) int64 {
 	n, _ := slurm.ParseSeconds(s)
 	return int64(n)
 }
 
-// The following make values of texts as tables have them; an empty one is no limit.
+// The following functions turn table cells into leaf writers. An empty cell means no limit.
 
-func count(s string) func(*Writer, string) {
+func countValue(s string) func(*Writer, string) {
 	n, err := strconv.ParseInt(s, 10, 64)
 	return func(w *Writer, key string) { w.Number(key, err == nil, err != nil, n) }
 }
 
-func ratio(s string) func(*Writer, string) {
+func floatValue(s string) func(*Writer, string) {
 	return func(w *Writer, key string) {
 		w.Map(key, func() {
 			w.Bool("set", s != "" && s != "inf")
@@ -185,25 +186,27 @@ func ratio(s string) func(*Writer, string) {
 	}
 }
 
-// lasting is a time in seconds or minutes.
-func lasting(s string, unit int64) func(*Writer, string) {
+// durationValue writes a duration as a number of units, where unit is in seconds.
+func durationValue(s string, unit int64) func(*Writer, string) {
 	if s == "" {
-		return count("")
+		return countValue("")
 	}
-	return func(w *Writer, key string) { w.Set(key, seconds(s)/unit) }
+	return func(w *Writer, key string) { w.Set(key, parseSeconds(s)/unit) }
 }
 
-func text(s string) func(*Writer, string) { return func(w *Writer, key string) { w.Text(key, s) } }
+func stringValue(s string) func(*Writer, string) {
+	return func(w *Writer, key string) { w.Text(key, s) }
+}
 
-func list(all []string) func(*Writer, string) {
+func listValue(all []string) func(*Writer, string) {
 	return func(w *Writer, key string) { w.Texts(key, all) }
 }
 
-// amounts are resources with their numbers: cpu=4,gres/gpu=1.
-func (b *Book) amounts(s string) func(*Writer, string) {
+// tresValue writes a TRES list such as cpu=4,gres/gpu=1, adding each TRES's ID.
+func (b *Book) tresValue(s string) func(*Writer, string) {
 	return func(w *Writer, key string) {
 		w.List(key, func() {
-			for _, item := range texts(s) {
+			for _, item := range splitList(s) {
 				full, n, _ := strings.Cut(item, "=")
 				kind, name, _ := strings.Cut(full, "/")
 				id := ""

@@ -8,7 +8,7 @@ import (
 	"muster/api/slurm"
 )
 
-// Stats writes the counters as sdiag --json does.
+// WriteStats writes the controller's counters in the format of sdiag --json.
 func Stats(w *Writer, s *api.StatsReply) {
 	c := &s.Cycles
 	mean := func(sum uint64) int64 {
@@ -34,7 +34,7 @@ func Stats(w *Writer, s *api.StatsReply) {
 		w.Int("schedule_cycle_mean_depth", mean(c.DepthSum))
 		w.Int("schedule_cycle_per_minute", int64(c.Count)/max(1, int64(s.Now.Sub(s.Started)/time.Minute)))
 		w.Int("schedule_cycle_depth", int64(c.DepthSum))
-		counts(w, "schedule_exit", "end_job_queue default_queue_depth max_job_start max_rpc_cnt max_sched_time licenses", c.Count)
+		writeExitCounts(w, "schedule_exit", "end_job_queue default_queue_depth max_job_start max_rpc_cnt max_sched_time licenses", c.Count)
 		w.Int("schedule_queue_length", int64(c.QueueLen))
 		w.Int("jobs_submitted", int64(s.Jobs.Submitted))
 		w.Int("jobs_started", int64(s.Jobs.Started))
@@ -46,7 +46,7 @@ func Stats(w *Writer, s *api.StatsReply) {
 		w.Set("job_states_ts", s.Now.Unix())
 		w.Int("bf_backfilled_jobs", int64(s.Backfilled))
 		w.Int("bf_last_backfilled_jobs", int64(s.Backfilled))
-		backfill(w, s)
+		writeBackfillStats(w, s)
 		w.List("rpcs_by_message_type", func() {
 			for _, call := range slurm.RPCs(s.Calls) {
 				w.Map("", func() {
@@ -77,9 +77,9 @@ func Stats(w *Writer, s *api.StatsReply) {
 	})
 }
 
-// backfill writes the counters of backfilling. One pass of the planner does both,
-// so they are those of all cycles.
-func backfill(w *Writer, s *api.StatsReply) {
+// writeBackfillStats writes the backfill counters. Every scheduling cycle includes backfill, so
+// they equal those of the main scheduler.
+func writeBackfillStats(w *Writer, s *api.StatsReply) {
 	c := &s.Cycles
 	mean := func(sum uint64) int64 { return int64(sum / max(1, c.Count)) }
 	w.Int("bf_backfilled_het_jobs", 0)
@@ -90,7 +90,7 @@ func backfill(w *Writer, s *api.StatsReply) {
 	w.Int("bf_cycle_sum", int64(c.Sum))
 	w.Int("bf_cycle_last", int64(c.Last))
 	w.Int("bf_cycle_max", int64(c.Max))
-	counts(w, "bf_exit", "end_job_queue bf_max_job_start bf_max_job_test bf_max_time bf_node_space_size state_changed", c.Count)
+	writeExitCounts(w, "bf_exit", "end_job_queue bf_max_job_start bf_max_job_test bf_max_time bf_node_space_size state_changed", c.Count)
 	w.Int("bf_last_depth", int64(c.LastDepth))
 	w.Int("bf_last_depth_try", int64(c.LastDepth))
 	w.Int("bf_depth_sum", int64(c.DepthSum))
@@ -105,9 +105,9 @@ func backfill(w *Writer, s *api.StatsReply) {
 	w.Bool("bf_active", false)
 }
 
-// counts writes a map of counters of which the first is n and the others, which
-// count what does not happen here, are 0.
-func counts(w *Writer, name, keys string, n uint64) {
+// writeExitCounts writes an object with one counter for each space-separated key. The first is n;
+// the others count events that never occur in Muster and are 0.
+func writeExitCounts(w *Writer, name, keys string, n uint64) {
 	w.Map(name, func() {
 		for i, k := range strings.Fields(keys) {
 			if i > 0 {

@@ -8,17 +8,17 @@ import (
 	"muster/job"
 )
 
-// Accounting writes jobs as sacct --json does.
+// WriteAccounting writes jobs in the format of sacct --json.
 func Accounting(w *Writer, list *api.JobList) {
 	w.List("jobs", func() {
 		for i := range list.Jobs {
-			w.Map("", func() { acctJob(w, list, &list.Jobs[i]) })
+			w.Map("", func() { writeAcctJob(w, list, &list.Jobs[i]) })
 		}
 	})
 }
 
-// acctJob writes one job, in Slurm's order of names.
-func acctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
+// writeAcctJob writes one job, with the keys in Slurm's order.
+func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	q := r.Request
 	if q == nil {
 		q = new(job.Request)
@@ -27,12 +27,12 @@ func acctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	if end == nil {
 		end = new(job.Result)
 	}
-	acctHead(w, list, r, q)
-	exitCode(w, "derived_exit_code", r.State, end.Derived, end.DerivedSig)
-	acctTimes(w, list, r)
+	writeAcctIdentity(w, list, r, q)
+	writeExitCode(w, "derived_exit_code", end.Derived, end.DerivedSig)
+	writeAcctTimes(w, list, r)
 	w.Text("exclusive", format.Exclusive(q))
 	code, signal := format.AcctExit(r)
-	exitCode(w, "exit_code", r.State, code, signal)
+	writeExitCode(w, "exit_code", code, signal)
 	w.Text("extra", q.Extra)
 	w.Text("failed_node", end.FailedNode)
 	w.List("flags", func() {
@@ -49,15 +49,15 @@ func acctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	w.Text("name", r.Name)
 	w.Text("licenses", q.Licenses)
 	w.Map("mcs", func() { w.Text("label", "") })
-	w.Text("nodes", textOr(r.Nodes, "None assigned"))
+	w.Text("nodes", orDefault(r.Nodes, "None assigned"))
 	w.Text("oversubscribe", format.OverSubscribe(q))
 	w.Text("partition", r.Partition)
 	w.Bool("hold", r.Held != job.NotHeld)
 	w.Set("priority", int64(r.Priority))
 	w.Text("qos", r.QOS)
 	w.Text("qosreq", q.QOS)
-	acctRequired(w, r)
-	w.Text("kill_request_user", killer(w, end.By, end.ByUser))
+	writeAcctRequired(w, r)
+	w.Text("kill_request_user", killRequestUser(w, end.By, end.ByUser))
 	w.Int("restart_cnt", int64(max(1, r.Attempt)-1))
 	w.Map("reservation", func() {
 		w.Int("id", 0)
@@ -67,20 +67,20 @@ func acctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	w.Text("script", "")
 	w.Int("segment_size", int64(q.Place.Segment))
 	w.Text("original_sluid", string(format.AppendSLUID(nil, r.SLUID)))
-	acctFiles(w, r)
+	writeAcctFiles(w, r)
 	w.Map("state", func() {
 		w.Texts("current", job.Words(r.State, r.Flags))
 		w.Text("reason", format.AcctReason(r))
 	})
 	w.List("steps", func() {
 		for _, s := range format.Steps(r) {
-			w.Map("", func() { acctStep(w, list, r, &s) })
+			w.Map("", func() { writeAcctStep(w, list, r, &s) })
 		}
 	})
 	w.Text("submit_line", q.SubmitLine)
 	w.Map("tres", func() {
-		resources(w, "allocated", &r.Used)
-		resources(w, "requested", &r.Asked)
+		writeResources(w, "allocated", &r.Used)
+		writeResources(w, "requested", &r.Asked)
 	})
 	w.Text("used_gres", "")
 	w.Text("user", r.Owner.User)
@@ -91,17 +91,20 @@ func acctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	w.Text("working_directory", q.Batch.WorkDir)
 }
 
-func killer(w *Writer, uid uint32, known bool) string {
+// killRequestUser returns the name of the user who canceled a job or step, or "" if known is
+// false.
+func killRequestUser(w *Writer, uid uint32, known bool) string {
 	if !known {
 		return ""
 	}
 	if w.UserName != nil {
 		return w.UserName(uid)
 	}
-	return num(uid)
+	return decimal(uid)
 }
 
-func acctHead(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Request) {
+// writeAcctIdentity writes a job's account, array, association and other identifying keys.
+func writeAcctIdentity(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Request) {
 	w.Text("account", r.Account)
 	w.Map("comment", func() {
 		w.Text("administrator", q.AdminComment)
@@ -135,15 +138,15 @@ func acctHead(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Request) {
 	w.Text("sluid", string(format.AppendSLUID(nil, r.SLUID)))
 }
 
-// cpuTime writes processor time.
-func cpuTime(w *Writer, k string, us uint64) {
+// writeCPUTime writes us microseconds of CPU time as seconds and microseconds.
+func writeCPUTime(w *Writer, k string, us uint64) {
 	w.Map(k, func() {
 		w.Int("seconds", int64(us/1e6))
 		w.Int("microseconds", int64(us%1e6))
 	})
 }
 
-func acctTimes(w *Writer, list *api.JobList, r *api.JobRecord) {
+func writeAcctTimes(w *Writer, list *api.JobList, r *api.JobRecord) {
 	var u job.Usage
 	for _, s := range format.Steps(r) {
 		u.UserUS += s.Usage.UserUS
@@ -165,23 +168,23 @@ func acctTimes(w *Writer, list *api.JobList, r *api.JobRecord) {
 		w.Int("start", start.Unix())
 		w.Int("submission", t.Submit.Unix())
 		w.Int("suspended", 0)
-		cpuTime(w, "system", u.SystemUS)
-		limit(w, "limit", t.Limit)
-		cpuTime(w, "total", u.UserUS+u.SystemUS)
-		cpuTime(w, "user", u.UserUS)
+		writeCPUTime(w, "system", u.SystemUS)
+		writeTimeLimit(w, "limit", t.Limit)
+		writeCPUTime(w, "total", u.UserUS+u.SystemUS)
+		writeCPUTime(w, "user", u.UserUS)
 	})
 }
 
-func acctRequired(w *Writer, r *api.JobRecord) {
+func writeAcctRequired(w *Writer, r *api.JobRecord) {
 	perCPU := r.Memory.Per == job.MemoryPerCPU
 	w.Map("required", func() {
 		w.Int("CPUs", int64(r.Asked.CPUs))
-		w.Number("memory_per_cpu", perCPU, false, pick(perCPU, r.Memory.MB))
-		w.Number("memory_per_node", !perCPU, false, pick(!perCPU, r.Memory.MB))
+		w.Number("memory_per_cpu", perCPU, false, valueIf(perCPU, r.Memory.MB))
+		w.Number("memory_per_node", !perCPU, false, valueIf(!perCPU, r.Memory.MB))
 	})
 }
 
-func acctFiles(w *Writer, r *api.JobRecord) {
+func writeAcctFiles(w *Writer, r *api.JobRecord) {
 	w.Text("stdin_expanded", format.StdinPath(r, true))
 	w.Text("stdout_expanded", format.StdoutPath(r, true))
 	w.Text("stderr_expanded", format.StderrPath(r, true))
@@ -190,9 +193,9 @@ func acctFiles(w *Writer, r *api.JobRecord) {
 	w.Text("stdin", format.StdinPath(r, false))
 }
 
-// resources writes trackable resources one by one, with Slurm's numbers.
-func resources(w *Writer, k string, r *api.Resources) {
-	one := func(kind, name string, id, n int64) {
+// writeResources writes a list of TRES, with Slurm's TRES IDs.
+func writeResources(w *Writer, k string, r *api.Resources) {
+	writeItem := func(kind, name string, id, n int64) {
 		w.Map("", func() {
 			w.Text("type", kind)
 			w.Text("name", name)
@@ -204,34 +207,34 @@ func resources(w *Writer, k string, r *api.Resources) {
 		if r.CPUs == 0 {
 			return
 		}
-		one("cpu", "", 1, int64(r.CPUs))
-		one("mem", "", 2, int64(r.MemoryMB))
+		writeItem("cpu", "", 1, int64(r.CPUs))
+		writeItem("mem", "", 2, int64(r.MemoryMB))
 		if r.Joules != 0 {
-			one("energy", "", 3, int64(r.Joules))
+			writeItem("energy", "", 3, int64(r.Joules))
 		}
-		one("node", "", 4, int64(r.Nodes))
+		writeItem("node", "", 4, int64(r.Nodes))
 		if r.Billing != 0 {
-			one("billing", "", 5, int64(r.Billing))
+			writeItem("billing", "", 5, int64(r.Billing))
 		}
 		for i, g := range r.Gres {
-			one("gres", g.Name, int64(1001+i), int64(g.Count))
+			writeItem("gres", g.Name, int64(1001+i), int64(g.Count))
 		}
 	})
 }
 
-// acctStep writes one step.
-func acctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
+// writeAcctStep writes one step in the format of sacct --json.
+func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 	w.Map("time", func() {
 		w.Int("elapsed", format.StepSeconds(r, s, list.Now))
 		w.Set("end", s.End.Unix())
 		w.Set("start", s.Start.Unix())
 		w.Int("suspended", 0)
-		cpuTime(w, "system", s.Usage.SystemUS)
+		writeCPUTime(w, "system", s.Usage.SystemUS)
 		w.Number("limit", false, true, 0)
-		cpuTime(w, "total", s.Usage.SystemUS+s.Usage.UserUS)
-		cpuTime(w, "user", s.Usage.UserUS)
+		writeCPUTime(w, "total", s.Usage.SystemUS+s.Usage.UserUS)
+		writeCPUTime(w, "user", s.Usage.UserUS)
 	})
-	exitCode(w, "exit_code", s.State, s.ExitCode, s.Signal)
+	writeExitCode(w, "exit_code", s.ExitCode, s.Signal)
 	names := format.StepNodes(r, s)
 	w.Map("nodes", func() {
 		w.Int("count", int64(len(names)))
@@ -246,7 +249,7 @@ func acctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 		})
 		w.Text("governor", "0")
 	})
-	w.Text("kill_request_user", killer(w, s.By, s.ByUser && s.State == job.Cancelled))
+	w.Text("kill_request_user", killRequestUser(w, s.By, s.ByUser && s.State == job.Cancelled))
 	w.Texts("state", job.Words(s.State, 0))
 	w.Map("statistics", func() {
 		w.Map("CPU", func() { w.Int("actual_frequency", 0) })
@@ -255,64 +258,70 @@ func acctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 	w.Map("step", func() {
 		w.Text("id", string(format.AppendJobID(nil, r))+"."+slurm.StepName(s.ID))
 		w.Text("name", s.Name)
-		stepFiles(w, r, s)
+		writeStepFiles(w, r, s)
 	})
 	w.Text("submit_line", s.Line)
 	w.Map("task", func() { w.Text("distribution", "Unknown") })
-	held := stepHeld(s)
+	allocated := stepAllocation(s)
 	w.Map("tres", func() {
-		writeConsumed(w, r, s)
-		resources(w, "allocated", &held)
+		writeStepUsage(w, r, s)
+		writeResources(w, "allocated", &allocated)
 	})
 }
 
-// stepHeld is what a step holds.
-func stepHeld(s *job.Step) api.Resources {
-	held := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Nodes: uint32(len(s.Nodes))}
+// stepAllocation returns the resources allocated to a step.
+func stepAllocation(s *job.Step) api.Resources {
+	allocated := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Nodes: uint32(len(s.Nodes))}
 	for _, d := range s.Devices {
-		held.Gres = append(held.Gres, gres.Item{Name: d.Name, Count: d.Count})
+		allocated.Gres = append(allocated.Gres, gres.Item{Name: d.Name, Count: d.Count})
 	}
-	return held
+	return allocated
 }
 
-// writeConsumed writes what the tasks of a step took in and put out, as sacct --json does: the most, the
-// least, the mean and the sum.
-func writeConsumed(w *Writer, r *api.JobRecord, s *job.Step) {
-	use := format.UseOfStep(r, s)
+// writeStepUsage writes the maximum, minimum, average and total usage of a step's tasks. Slurm
+// calls the input metrics "requested" and the output metrics "consumed".
+func writeStepUsage(w *Writer, r *api.JobRecord, s *job.Step) {
+	usage := format.UseOfStep(r, s)
 	w.Map("requested", func() {
-		writeUse(w, &use, []useFigure{{"cpu", "", 1, job.UseCPU}, {"mem", "", 2, job.UseMemory}, {"fs", "disk", 6, job.UseRead}, {"vmem", "", 7, job.UseVirtual}, {"pages", "", 8, job.UsePages}})
+		writeUsageStats(w, &usage, []tresMetric{
+			{"cpu", "", 1, job.UseCPU},
+			{"mem", "", 2, job.UseMemory},
+			{"fs", "disk", 6, job.UseRead},
+			{"vmem", "", 7, job.UseVirtual},
+			{"pages", "", 8, job.UsePages},
+		})
 	})
-	w.Map("consumed", func() { writeUse(w, &use, []useFigure{{"fs", "disk", 6, job.UseWritten}}) })
+	w.Map("consumed", func() { writeUsageStats(w, &usage, []tresMetric{{"fs", "disk", 6, job.UseWritten}}) })
 }
 
-// useFigure is a measure of use under the name and number of its resource.
-type useFigure struct {
+// tresMetric maps a usage metric to its TRES type, name and ID.
+type tresMetric struct {
 	kind, name string
 	id         int64
-	measure    int
+	metric     int
 }
 
-func writeUse(w *Writer, use *format.StepUse, figures []useFigure) {
-	for _, of := range []string{"max", "min", "average", "total"} {
-		w.List(of, func() {
-			for _, f := range figures {
-				if use.Ranges == nil || use.Ranges[f.measure].Max == 0 {
+func writeUsageStats(w *Writer, usage *format.StepUse, metrics []tresMetric) {
+	for _, stat := range []string{"max", "min", "average", "total"} {
+		w.List(stat, func() {
+			for _, f := range metrics {
+				if usage.Ranges == nil || usage.Ranges[f.metric].Max == 0 {
 					continue
 				}
-				r := &use.Ranges[f.measure]
+				r := &usage.Ranges[f.metric]
 				w.Map("", func() {
 					w.Text("type", f.kind)
 					w.Text("name", f.name)
 					w.Int("id", f.id)
-					switch of {
+					switch stat {
 					case "max":
-						whose(w, f.measure, r.Max, r.MaxTask, use.Node(r.MaxNode))
+						writeExtreme(w, f.metric, r.Max, r.MaxTask, usage.Node(r.MaxNode))
 					case "min":
-						whose(w, f.measure, r.Min, r.MinTask, use.Node(r.MinNode))
+						writeExtreme(w, f.metric, r.Min, r.MinTask, usage.Node(r.MinNode))
 					case "average":
-						w.Int("count", useCount(f.measure, use.Mean(f.measure)))
+						w.Int("count", toAccountingUnits(f.metric, usage.Mean(f.metric)))
 					default:
-						w.Int("count", useCount(f.measure, r.Total))
+						w.Int("count", toAccountingUnits(f.metric, r.Total))
 					}
 				})
 			}
@@ -320,16 +329,17 @@ func writeUse(w *Writer, use *format.StepUse, figures []useFigure) {
 	}
 }
 
-// whose writes an end of a range with the task that it belongs to.
-func whose(w *Writer, measure int, n uint64, task uint32, node string) {
-	w.Int("count", useCount(measure, n))
+// writeExtreme writes a minimum or maximum with the task and node that reached it.
+func writeExtreme(w *Writer, metric int, n uint64, task uint32, node string) {
+	w.Int("count", toAccountingUnits(metric, n))
 	w.Int("task", int64(task))
 	w.Text("node", node)
 }
 
-// useCount is a figure in the units of accounting: milliseconds, bytes, faults.
-func useCount(measure int, n uint64) int64 {
-	switch measure {
+// toAccountingUnits converts a metric to the units of Slurm's accounting: milliseconds, bytes or
+// page faults.
+func toAccountingUnits(metric int, n uint64) int64 {
+	switch metric {
 	case job.UseCPU:
 		return int64(n / 1000)
 	case job.UsePages:

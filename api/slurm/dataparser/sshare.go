@@ -7,19 +7,19 @@ import (
 	"muster/api/slurm"
 )
 
-// Shares writes fair shares as sshare --json does, from the table that sshare prints.
+// WriteShares writes the fair share table t in the format of sshare --json.
 func Shares(w *Writer, t *api.Table) {
 	w.Map("shares", func() {
 		w.List("shares", func() {
 			for r := range records(t) {
-				w.Map("", func() { shareRecord(w, r) })
+				w.Map("", func() { writeShare(w, r) })
 			}
 		})
 		w.Int("total_shares", 0)
 	})
 }
 
-func shareRecord(w *Writer, r record) {
+func writeShare(w *Writer, r record) {
 	name := r["account"]
 	parent := r["parentname"]
 	kind := "ASSOCIATION"
@@ -33,13 +33,13 @@ func shareRecord(w *Writer, r record) {
 	w.Text("name", name)
 	w.Text("parent", parent)
 	w.Text("partition", r["partition"])
-	ratio(r["normshares"])(w, "shares_normalized")
+	floatValue(r["normshares"])(w, "shares_normalized")
 	raw := r["rawshares"]
-	w.Number("shares", raw != "" && raw != "parent", raw == "parent", whole(raw))
+	w.Number("shares", raw != "" && raw != "parent", raw == "parent", parseIntOrZero(raw))
 	w.Map("tres", func() {
-		each := func(key, amounts string, value func(n string)) {
+		writeList := func(key, amounts string, value func(n string)) {
 			w.List(key, func() {
-				for _, item := range texts(amounts) {
+				for _, item := range splitList(amounts) {
 					name, n, _ := strings.Cut(item, "=")
 					w.Map("", func() {
 						w.Text("name", name)
@@ -49,26 +49,26 @@ func shareRecord(w *Writer, r record) {
 			})
 		}
 		limits := "," + r["grptresmins"]
-		each("run_seconds", r["tresrunseconds"], func(n string) { count(n)(w, "value") })
+		writeList("run_seconds", r["tresrunseconds"], func(n string) { countValue(n)(w, "value") })
 		w.List("group_minutes", func() {
-			for _, item := range texts(r["tresseconds"]) {
+			for _, item := range splitList(r["tresseconds"]) {
 				name, _, _ := strings.Cut(item, "=")
 				_, limit, _ := strings.Cut(limits, ","+name+"=")
 				limit, _, _ = strings.Cut(limit, ",")
 				w.Map("", func() {
 					w.Text("name", name)
-					count(limit)(w, "value")
+					countValue(limit)(w, "value")
 				})
 			}
 		})
-		each("usage", r["tresseconds"], func(n string) { w.Decimal("value", n+".0") })
+		writeList("usage", r["tresseconds"], func(n string) { w.Decimal("value", n+".0") })
 	})
-	ratio(r["effectvusage"])(w, "effective_usage")
-	ratio(r["normusage"])(w, "usage_normalized")
-	w.Int("usage", whole(r["rawusage"]))
+	floatValue(r["effectvusage"])(w, "effective_usage")
+	floatValue(r["normusage"])(w, "usage_normalized")
+	w.Int("usage", parseIntOrZero(r["rawusage"]))
 	w.Map("fairshare", func() {
-		ratio(r["fairshare"])(w, "factor")
-		ratio(r["levelfs"])(w, "level")
+		floatValue(r["fairshare"])(w, "factor")
+		floatValue(r["levelfs"])(w, "level")
 	})
 	w.Texts("type", []string{kind})
 }
