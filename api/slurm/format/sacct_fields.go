@@ -63,11 +63,16 @@ func stepOnly(put func(dst []byte, x *Context, s *job.Step) []byte) acctFormatte
 
 // AcctFields returns all fields of sacct.
 func AcctFields() []AcctField {
-	var all []AcctField
-	for _, part := range [][]AcctField{acctIdentityFields(), acctTimeFields(), acctResourceFields(), acctCPUFields(), acctTaskFields(), acctTRESUsageFields(), acctConstantFields(), acctEmptyFields()} {
-		all = append(all, part...)
-	}
-	return all
+	return slices.Concat(
+		acctIdentityFields(),
+		acctTimeFields(),
+		acctResourceFields(),
+		acctCPUFields(),
+		acctTaskFields(),
+		acctTRESUsageFields(),
+		acctConstantFields(),
+		acctEmptyFields(),
+	)
 }
 
 // acctIdentityFields returns the sacct fields for a job's identity, owner and state.
