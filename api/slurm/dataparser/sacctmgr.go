@@ -1,0 +1,222 @@
+package dataparser
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"muster/api"
+	"muster/api/slurm"
+)
+
+// AccountingTables holds the data for sacctmgr show --json: the same tables that the text output
+// is printed from. Tables that were not requested are nil.
+type Book struct {
+	Accounts, Users, Assocs, Clusters, QOS, TRES, WCKeys *api.Table
+}
+
+// Write writes the list of one entity kind: account, user, association, cluster, qos, tre or
+// wckey. It returns false for any other kind.
+func (b *Book) Write(w *Writer, kind string) bool {
+	list := func(name string, t *api.Table, row func(w *Writer, r record)) bool {
+		w.List(name, func() {
+			for r := range records(t) {
+				w.Map("", func() { row(w, r) })
+			}
+		})
+		return true
+	}
+	switch kind {
+	case "account":
+		return list("accounts", b.Accounts, b.writeAccount)
+	case "user":
+		return list("users", b.Users, b.writeUser)
+	case "association":
+		return list("associations", b.Assocs, b.writeAssociation)
+	case "cluster":
+		return list("clusters", b.Clusters, b.writeCluster)
+	case "qos":
+		return list("qos", b.QOS, b.writeQOS)
+	case "tre":
+		return list("TRES", b.TRES, func(w *Writer, r record) { writeTRES(w, r["type"], r["name"], r["id"], "0") })
+	case "wckey":
+		return list("wckeys", b.WCKeys, func(w *Writer, r record) {
+			w.List("accounting", func() {})
+			w.Text("cluster", r["cluster"])
+			w.Int("id", slurm.RecordNumber("wckey", r["wckey"], r["user"]))
+			w.Text("name", r["wckey"])
+			w.Text("user", r["user"])
+			w.List("flags", func() {})
+		})
+	}
+	return false
+}
+
+// record is one table row, keyed by column name.
+type record map[string]string
+
+func records(t *api.Table) func(yield func(record) bool) {
+	return func(yield func(record) bool) {
+		for i := range t.Rows {
+			r := record{}
+			for n, field := range t.Fields {
+				r[field] = t.Rows[i].Values[n]
+			}
+			if !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+func splitList(list string) []string {
+	if list == "" {
+		return nil
+	}
+	return strings.Split(list, ",")
+}
+
+func (b *Book) writeAccount(w *Writer, r record) {
+	b.writeAssociations(w, "account", r["account"])
+	writeCoordinators(w, r["coord"])
+	w.Text("description", r["descr"])
+	w.Text("name", r["account"])
+	w.Text("organization", r["org"])
+	w.List("flags", func() {})
+}
+
+func (b *Book) writeUser(w *Writer, r record) {
+	w.Texts("administrator_level", []string{r["adminlevel"]})
+	b.writeAssociations(w, "user", r["user"])
+	writeCoordinators(w, r["coord"])
+	w.Map("default", func() {
+		w.Int("qos", 0)
+		w.Text("account", r["defaccount"])
+		w.Text("wckey", r["defwckey"])
+	})
+	w.Texts("flags", []string{"NONE"})
+	w.Text("name", r["user"])
+	w.Text("old_name", "")
+	w.List("wckeys", func() {})
+}
+
+func writeCoordinators(w *Writer, list string) {
+	w.List("coordinators", func() {
+		for _, name := range splitList(list) {
+			w.Map("", func() {
+				w.Text("name", name)
+				w.Bool("direct", true)
+			})
+		}
+	})
+}
+
+// writeAssociations writes the associations whose field ("user" or "account") equals name. The
+// list is empty if b.Assocs was not requested.
+func (b *Book) writeAssociations(w *Writer, field, name string) {
+	w.List("associations", func() {
+		if b.Assocs == nil {
+			return
+		}
+		for r := range records(b.Assocs) {
+			if r[field] == name {
+				w.Map("", func() { b.writeAssociationRef(w, r) })
+			}
+		}
+	})
+}
+
+// writeAssociationRef writes the keys that identify an association.
+func (b *Book) writeAssociationRef(w *Writer, r record) {
+	w.Text("account", r["account"])
+	w.Text("cluster", r["cluster"])
+	w.Text("partition", r["partition"])
+	w.Text("user", r["user"])
+	w.Int("id", slurm.AssociationNumber(r["account"], r["user"], r["partition"]))
+}
+
+func (b *Book) writeCluster(w *Writer, r record) {
+	w.Map("controller", func() {
+		w.Text("host", r["controlhost"])
+		w.Int("port", parseIntOrZero(r["controlport"]))
+	})
+	w.Texts("flags", nil)
+	w.Text("name", r["cluster"])
+	w.Text("nodes", r["nodes"])
+	w.Map("associations", func() {
+		w.Map("root", func() { b.writeAssociationRef(w, record{"account": "root", "cluster": r["cluster"]}) })
+	})
+	w.Int("rpc_version", 0)
+	b.tresValue(r["tres"])(w, "tres")
+}
+
+func writeTRES(w *Writer, kind, name, id, count string) {
+	w.Text("type", kind)
+	w.Text("name", name)
+	w.Int("id", parseIntOrZero(id))
+	w.Int("count", parseIntOrZero(count))
+}
+
+// parseIntOrZero parses an integer, returning 0 if s is not one.
+func parseIntOrZero(s string) int64 {
+	n, _ := strconv.ParseInt(s, 10, 64)
+	return n
+}
+
+// parseSeconds converts a duration such as 1-02:03:04 to seconds.
+func parseSeconds(s string) int64 {
+	n, _ := slurm.ParseSeconds(s)
+	return int64(n)
+}
+
+// The following functions turn table cells into leaf writers. An empty cell means no limit.
+
+func countValue(s string) func(*Writer, string) {
+	n, err := strconv.ParseInt(s, 10, 64)
+	return func(w *Writer, key string) { w.Number(key, err == nil, err != nil, n) }
+}
+
+func floatValue(s string) func(*Writer, string) {
+	return func(w *Writer, key string) {
+		w.Map(key, func() {
+			w.Bool("set", s != "" && s != "inf")
+			w.Bool("infinite", s == "" || s == "inf")
+			w.Decimal("number", strings.Replace(cmp.Or(s, "0.0"), "inf", "0.0", 1))
+		})
+	}
+}
+
+// durationValue writes a duration as a number of units, where unit is in seconds.
+func durationValue(s string, unit int64) func(*Writer, string) {
+	if s == "" {
+		return countValue("")
+	}
+	return func(w *Writer, key string) { w.Set(key, parseSeconds(s)/unit) }
+}
+
+func stringValue(s string) func(*Writer, string) {
+	return func(w *Writer, key string) { w.Text(key, s) }
+}
+
+func listValue(all []string) func(*Writer, string) {
+	return func(w *Writer, key string) { w.Texts(key, all) }
+}
+
+// tresValue writes a TRES list such as cpu=4,gres/gpu=1, adding each TRES's ID.
+func (b *Book) tresValue(s string) func(*Writer, string) {
+	return func(w *Writer, key string) {
+		w.List(key, func() {
+			for _, item := range splitList(s) {
+				full, n, _ := strings.Cut(item, "=")
+				kind, name, _ := strings.Cut(full, "/")
+				id := ""
+				for r := range records(b.TRES) {
+					if r["type"] == kind && r["name"] == name {
+						id = r["id"]
+					}
+				}
+				w.Map("", func() { writeTRES(w, kind, name, id, n) })
+			}
+		})
+	}
+}

@@ -1,0 +1,116 @@
+package env
+
+import (
+	"strconv"
+	"strings"
+
+	"muster/api/slurm"
+	"muster/internal/hostlist"
+	"muster/job"
+)
+
+// FilterForStep applies --export to srun's environment and returns the tasks' environment
+// (srun(1), --export). Unlike for a new job, the current job's SLURM variables are kept.
+func StepExport(e slurm.Export, environ []string) []string {
+	if e.All && len(e.Named) == 0 {
+		return environ
+	}
+	named := map[string]string{}
+	for _, n := range e.Named {
+		name, _, _ := strings.Cut(n, "=")
+		named[name] = n
+	}
+	var out []string
+	for _, entry := range environ {
+		name, _, _ := strings.Cut(entry, "=")
+		given, wanted := named[name]
+		switch {
+		case wanted && strings.Contains(given, "="):
+		case wanted, e.All, strings.HasPrefix(name, "SLURM"):
+			out = append(out, entry)
+		}
+	}
+	for _, n := range e.Named {
+		if strings.Contains(n, "=") {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+// Merge returns environ with the NAME=value entries in set applied, joined by NUL bytes.
+func SetEnvironment(environ, set []string) []byte {
+	e := newEnviron(environ)
+	for _, entry := range set {
+		name, value, _ := strings.Cut(entry, "=")
+		e.set(name, value)
+	}
+	return slurm.JoinEnvironment(nil, e.entries...)
+}
+
+// ForAllocation returns the environment of a command that runs on the host of salloc or srun: base
+// plus the job's variables, without the node-specific ones.
+func AllocationEnv(j *BatchJob, base []string) []string {
+	e := newEnviron(base)
+	if j.Het.Size > 0 {
+		j.setHetAllocation(e)
+		return e.entries
+	}
+	for _, entry := range BatchEnv(j, nil) {
+		name, value, _ := strings.Cut(entry, "=")
+		if !isBatchOnly(name) && (name != "SLURM_MEM_PER_CPU" || j.Request.Memory.Per == job.MemoryPerCPU) {
+			e.set(name, value)
+		}
+	}
+	return e.entries
+}
+
+// setHetAllocation sets the variables for a heterogeneous allocation. Nearly all of them are per
+// component, so that the first component's values are not mistaken for another's.
+func (j *BatchJob) setHetAllocation(e *environ) {
+	e.setUint("SLURM_JOB_ID", uint64(j.ID))
+	e.setNonEmpty("SLURM_CLUSTER_NAME", j.Cluster)
+	e.set("SLURM_SUBMIT_DIR", j.Request.Batch.SubmitDir)
+	e.set("SLURM_SUBMIT_HOST", j.Request.Batch.SubmitHost)
+	j.setHet(e)
+	totalTasks := uint64(0)
+	for i := range j.Het.Components {
+		c := &j.Het.Components[i]
+		tasks := uint64(0)
+		names := make([]string, len(c.Nodes))
+		for k, n := range c.Nodes {
+			names[k] = n.Name
+			tasks += uint64(max(1, n.Tasks))
+		}
+		totalTasks += tasks
+		for _, group := range []string{"_HET_GROUP_", "_PACK_GROUP_"} {
+			suffix := group + strconv.Itoa(i)
+			e.setUint("SLURM_JOBID"+suffix, uint64(c.ID))
+			e.setUint("SLURM_NNODES"+suffix, uint64(len(c.Nodes)))
+			e.set("SLURM_NODELIST"+suffix, hostlist.Compress(names))
+			e.setUint("SLURM_NTASKS"+suffix, tasks)
+			e.setUint("SLURM_NPROCS"+suffix, tasks)
+		}
+		if c.Request != nil {
+			for _, entry := range ComponentRequest(i, c.Request) {
+				name, value, _ := strings.Cut(entry, "=")
+				e.set(name, value)
+			}
+		}
+	}
+	e.setUint("SLURM_NTASKS", totalTasks)
+	e.setUint("SLURM_NPROCS", totalTasks)
+}
+
+// isBatchOnly reports whether a variable describes the batch script or its node rather than the
+// job.
+func isBatchOnly(name string) bool {
+	switch name {
+	case "SLURM_PROCID", "SLURM_LOCALID", "SLURM_GTIDS", "SLURM_NODEID", "SLURM_STEP_ID", "SLURM_STEPID", "SLURMD_NODENAME",
+		"HOSTNAME", "ENVIRONMENT", "SLURM_PRIO_PROCESS", "SLURM_CPUS_ON_NODE", "TMPDIR", "SLURM_TOPOLOGY_ADDR",
+		"SLURM_TOPOLOGY_ADDR_PATTERN", "SLURM_OOM_KILL_STEP", "SLURM_GPUS_ON_NODE",
+		"SLURM_JOB_EXCLUSIVE", "SLURM_JOB_OVERSUBSCRIBE": // Slurm sets these two only for scripts
+		return true
+	}
+	return false
+}

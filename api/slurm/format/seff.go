@@ -1,0 +1,95 @@
+package format
+
+import (
+	"fmt"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/job"
+)
+
+// AppendEfficiency appends a job's efficiency report in the format of Slurm's seff. It compares
+// the CPU time used with the CPU time allocated, and the memory used by the largest step with the
+// memory allocated. A job that is still running is measured up to now.
+func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time) []byte {
+	dst = fmt.Appendf(dst, "Job ID: %d\n", r.ID)
+	if r.Array.JobID != 0 && r.Array.Waiting == "" {
+		dst = fmt.Appendf(dst, "Array Job ID: %d_%d\n", r.Array.JobID, r.Array.Task)
+	}
+	dst = fmt.Appendf(dst, "Cluster: %s\nUser/Group: %s/%s\n", cluster, r.Owner.User, r.Owner.Group)
+	state := job.Word(r.State, r.Flags, false)
+	if r.State.Ended() && r.End != nil {
+		dst = fmt.Appendf(dst, "State: %s (exit code %d)\n", state, r.End.ExitCode)
+	} else {
+		dst = fmt.Appendf(dst, "State: %s\n", state)
+	}
+	cpus := max(1, uint64(r.Used.CPUs))
+	nodes := max(1, uint64(r.Used.Nodes))
+	if cpus == 1 {
+		dst = append(dst, "Cores: 1\n"...)
+	} else {
+		dst = fmt.Appendf(dst, "Nodes: %d\nCores per node: %d\n", nodes, cpus/nodes)
+	}
+	if r.State == job.Pending {
+		return append(dst, "Efficiency not available for jobs in the PENDING state.\n"...)
+	}
+	return appendUtilization(dst, r, cpus, nodes, uint64(RunSeconds(r, now)))
+}
+
+// appendUtilization appends the CPU and memory lines for a job that has run for wall seconds.
+func appendUtilization(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) []byte {
+	var micros, peakKB uint64
+	var largest StepUse
+	for _, s := range Steps(r) {
+		micros += s.Usage.UserUS + s.Usage.SystemUS
+		if use := UseOfStep(r, &s); use.Ranges != nil && use.Ranges[job.UseMemory].Total > peakKB {
+			peakKB = use.Ranges[job.UseMemory].Total
+			largest = use
+		}
+	}
+	used := (micros + 500_000) / 1_000_000
+	dst = fmt.Appendf(dst, "CPU Utilized: %s\nCPU Efficiency: %.2f%% of %s core-walltime\nJob Wall-clock time: %s\n",
+		formatDuration(used), percent(used, wall*cpus), formatDuration(wall*cpus), formatDuration(wall))
+	memoryKB := r.Used.MemoryMB * 1024
+	share := r.Used.MemoryMB * 1024 / nodes
+	shareUnit := "node"
+	if r.Memory.Per == job.MemoryPerCPU {
+		share = memoryKB / cpus
+		shareUnit = "core"
+	}
+	dst = fmt.Appendf(dst, "Memory Utilized: %s\nMemory Efficiency: %.2f%% of %s (%s/%s)\n",
+		formatKilobytes(peakKB), percent(peakKB, memoryKB), formatKilobytes(memoryKB), formatKilobytes(share), shareUnit)
+	if peakKB > 0 {
+		if peak, mean := largest.Ranges[job.UseMemory].Max, largest.Mean(job.UseMemory); peak > mean {
+			dst = fmt.Appendf(dst, "The task which had the largest memory consumption differs by %.2f%% from the average task max memory consumption\n", percent(peak, mean))
+		}
+	}
+	if r.State == job.Running {
+		dst = append(dst, "WARNING: Efficiency statistics can only be obtained after the job has ended, when its usage is recorded.\n"...)
+	}
+	return dst
+}
+
+func formatDuration(seconds uint64) string { return string(slurm.AppendSpan(nil, int64(seconds))) }
+
+// percent returns part as a percentage of whole, or 0 if whole is 0.
+func percent(part, whole uint64) float64 {
+	if whole == 0 {
+		return 0
+	}
+	return float64(part) / float64(whole) * 100
+}
+
+// formatKilobytes formats a size with two decimals, in the largest unit in which it is at least 1.
+func formatKilobytes(kb uint64) string {
+	if kb == 0 {
+		return "0.00 MB"
+	}
+	size := float64(kb)
+	unit := 0
+	for size >= 1024 && unit < len("KMGTPE")-1 {
+		size /= 1024
+		unit++
+	}
+	return fmt.Sprintf("%.2f %cB", size, "KMGTPE"[unit])
+}

@@ -1,0 +1,130 @@
+package format
+
+import (
+	"strings"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/api/slurm/env"
+	"muster/job"
+)
+
+// AppendStep appends one running step in the format of scontrol show step.
+func AppendStep(dst []byte, x *Context, a *AcctRow, oneLine bool) []byte {
+	w := newRecordWriter(dst, oneLine)
+	s := a.Step
+	w.pair("StepId", string(a.appendID(nil, false))).add("UserId", decimal(a.Job.Owner.UID)).
+		add("StartTime", formatTime(x, s.Start, "Unknown")).add("TimeLimit", string(slurm.AppendLimit(nil, stepLimit(s))))
+	w.newLine("State", s.State.String()).add("Partition", a.Job.Partition).add("NodeList", orNull(a.nodes()))
+	w.newLine("Nodes", decimal(a.nodeCount())).add("CPUs", stepCPUs(s)).add("Tasks", decimal(s.Tasks)).add("Name", s.Name).add("Network", null)
+	tres := null
+	if s.ID < job.InteractiveStep {
+		allocated := a.allocated()
+		tres = string(slurm.AppendTRES(nil, &allocated, x.Unit))
+	}
+	w.newLine("TRES", tres)
+	w.newLine("ResvPorts", orNull(s.Ports.String()))
+	w.newLine("CPUFreqReq", "Default")
+	if s.ID < job.InteractiveStep {
+		w.add("Dist", StepDist(s))
+	}
+	w.newLine("SrunHost:Pid", orNull(s.Host)+":"+decimal(s.PID))
+	for _, f := range [][2]string{{"StdIn", a.stdin(true)}, {"StdErr", a.stderr(true)}, {"StdOut", a.stdout(true)}} {
+		if f[1] != "" {
+			w.newLine(f[0], f[1])
+		}
+	}
+	return w.end()
+}
+
+// stdin, stdout and stderr return the I/O files of a step's tasks, or "" for streams connected to
+// srun. If expand is set, patterns are expanded.
+func (a *AcctRow) stdin(expand bool) string  { return StepFile(a.Job, a.Step, a.Step.Stdin, expand) }
+func (a *AcctRow) stdout(expand bool) string { return StepFile(a.Job, a.Step, a.Step.Stdout, expand) }
+func (a *AcctRow) stderr(expand bool) string { return StepFile(a.Job, a.Step, a.Step.Stderr, expand) }
+
+// StepFile returns the file name pattern of a step, expanded if expand is set.
+func StepFile(r *api.JobRecord, s *job.Step, pattern string, expand bool) string {
+	if !expand || pattern == "" {
+		return pattern
+	}
+	n := patternValues(r)
+	n.Step = slurm.StepName(s.ID)
+	return env.ExpandPattern(pattern, n)
+}
+
+// StepDist returns the name of the distribution of a step's tasks over its nodes.
+func StepDist(s *job.Step) string {
+	word, _, _ := strings.Cut(s.Dist, ":")
+	word, _, _ = strings.Cut(word, "=")
+	switch {
+	case word == "" && int(s.Tasks) <= len(s.Nodes): // at most one task per node
+		return "Cyclic"
+	case word == "":
+		return "Block"
+	}
+	return strings.ToUpper(word[:1]) + word[1:]
+}
+
+// stepLimit returns a step's own time limit, or job.Unlimited if it has none.
+func stepLimit(s *job.Step) job.Minutes {
+	if s.Limit == 0 {
+		return job.Unlimited
+	}
+	return s.Limit
+}
+
+// stepCPUs formats a step's CPU count. Slurm shows 0 for the batch step and other special steps.
+func stepCPUs(s *job.Step) string {
+	if s.ID >= job.InteractiveStep {
+		return "0"
+	}
+	return decimal(s.CPUs)
+}
+
+// StepFields returns the output fields of squeue --steps.
+func StepFields() []Field[AcctRow] {
+	text := func(get func(*AcctRow) string) func([]byte, *Context, *AcctRow) []byte {
+		return func(dst []byte, _ *Context, a *AcctRow) []byte { return append(dst, get(a)...) }
+	}
+	return []Field[AcctRow]{
+		{Name: "ArrayJobId", Head: "ARRAY_JOB_ID", Text: text(func(a *AcctRow) string {
+			if a.Job.Array.JobID == 0 {
+				return decimal(a.Job.ID)
+			}
+			return decimal(a.Job.Array.JobID)
+		})},
+		{Name: "CPUFreq", Head: "CPU_FREQ", Note: "always n/a: Muster does not change CPU frequencies", Text: text(func(*AcctRow) string { return "n/a-n/a:n/a" })},
+		{Name: "JobId", Head: "JOBID", Text: text(func(a *AcctRow) string { return decimal(a.Job.ID) })},
+		{Name: "Nodes", Letter: 'N', Head: "NODELIST", Over: true, Heavy: true, Text: text((*AcctRow).nodes)},
+		{Name: "NumCPUs", Head: "CPUS", Text: text(func(a *AcctRow) string { return decimal(a.Step.CPUs) })},
+		{Name: "NumTasks", Letter: 'A', Head: "TASKS", Text: text(func(a *AcctRow) string { return decimal(a.Step.Tasks) })},
+		{Name: "Partition", Letter: 'P', Head: "PARTITION", Text: text(func(a *AcctRow) string { return a.Job.Partition })},
+		{Name: "ResvPort", Head: "RESERVED_PORTS", Text: text(func(a *AcctRow) string { return orNull(a.Step.Ports.String()) })},
+		{Name: "ResvPorts", Head: "RESERVED_PORTS", Hidden: true, Text: text(func(a *AcctRow) string { return orNull(a.Step.Ports.String()) })},
+		{Name: "StartTime", Letter: 'S', Head: "START_TIME", Text: func(dst []byte, x *Context, a *AcctRow) []byte {
+			return x.Times.Append(dst, a.Step.Start, "N/A")
+		}},
+		{Name: "StdErr", Head: "STDERR", Text: text(func(a *AcctRow) string { return a.stderr(false) })},
+		{Name: "StdIn", Head: "STDIN", Text: text(func(a *AcctRow) string { return a.stdin(false) })},
+		{Name: "StdOut", Head: "STDOUT", Text: text(func(a *AcctRow) string { return a.stdout(false) })},
+		{Name: "StepId", Letter: 'i', Head: "STEPID", Text: func(dst []byte, _ *Context, a *AcctRow) []byte {
+			if a.Job.Het.Leader != 0 { // steps use the component's own job ID
+				return append(append(appendUint(dst, a.Job.ID), '.'), slurm.StepName(a.Step.ID)...)
+			}
+			return a.appendID(dst, false)
+		}},
+		{Name: "StepName", Letter: 'j', Head: "NAME", Text: text(func(a *AcctRow) string { return a.Step.Name })},
+		{Name: "StepState", Head: "STATE", Text: text(func(a *AcctRow) string { return a.Step.State.String() })},
+		{Name: "TimeLimit", Letter: 'l', Head: "TIME_LIMIT", Text: func(dst []byte, _ *Context, a *AcctRow) []byte {
+			return slurm.AppendShortLimit(dst, stepLimit(a.Step))
+		}},
+		{Name: "TimeUsed", Letter: 'M', Head: "TIME", Over: true, Text: func(dst []byte, x *Context, a *AcctRow) []byte {
+			return slurm.AppendShortSpan(dst, a.elapsed(x.Now))
+		}},
+		{Name: "tres-per-job", Letter: 'b', Head: "TRES_PER_JOB", Text: text(func(*AcctRow) string { return null })},
+		{Name: "tres-per-step", Head: "TRES_PER_STEP", Note: "always (null)", Text: text(func(*AcctRow) string { return null })},
+		{Name: "UserId", Letter: 'U', Head: "USER", Text: text(func(a *AcctRow) string { return decimal(a.Job.Owner.UID) })},
+		{Name: "UserName", Letter: 'u', Head: "USER", Text: text(func(a *AcctRow) string { return a.Job.Owner.User })},
+	}
+}

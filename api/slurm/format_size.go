@@ -1,0 +1,101 @@
+package slurm
+
+import "strconv"
+
+// unitLetters holds the size suffixes, indexed by Unit.
+const unitLetters = "\x00KMGTP"
+
+// Unit is a size unit or, if negative, a rule for choosing the output unit.
+type Unit int8
+
+// Size units, in steps of 1024, and rules for choosing one.
+const (
+	Plain Unit = iota
+	Kilo
+	Mega
+	Giga
+	Tera
+	Peta
+	Exact Unit = -1 // the largest unit that loses no precision; halves count as exact
+	Short Unit = -2 // the largest unit in which the value is at least 1
+	Keep  Unit = -3 // the input unit
+)
+
+// AppendSize appends the size n, given in unit in, converted to unit to. Like Slurm, it prints two
+// decimals for a fractional value and no suffix for 0.
+func AppendSize(dst []byte, n uint64, in, to Unit) []byte {
+	if n == 0 {
+		return append(dst, '0')
+	}
+	// The value in unit in is num / 2^shift.
+	num := n
+	shift := uint(0)
+	switch {
+	case to == Exact:
+		for num>>shift >= 1024 && (num>>shift)%512 == 0 && in < Peta {
+			shift += 10
+			in++
+		}
+	case to == Short:
+		for num>>shift >= 1024 && in < Peta {
+			shift += 10
+			in++
+		}
+	case to >= Plain && to < in:
+		for ; in > to; in-- {
+			num <<= 10
+		}
+	case to > in:
+		shift = 10 * uint(to-in)
+		in = to
+	}
+	dst = appendShifted(dst, num, shift)
+	if in > Plain {
+		dst = append(dst, unitLetters[in])
+	}
+	return dst
+}
+
+// appendShifted appends n / 2^shift, with two decimals unless it is a whole number.
+func appendShifted(dst []byte, n uint64, shift uint) []byte {
+	whole := n >> shift
+	rest := n & (1<<shift - 1)
+	if rest == 0 {
+		return strconv.AppendUint(dst, whole, 10)
+	}
+	hundredths := (rest*100 + 1<<(shift-1)) >> shift
+	if shift > 50 { // rest*100 could overflow
+		hundredths = rest >> (shift - 7) * 100 >> 7
+	}
+	if hundredths >= 100 {
+		whole++
+		hundredths = 0
+	}
+	dst = append(strconv.AppendUint(dst, whole, 10), '.')
+	return append(dst, '0'+byte(hundredths/10), '0'+byte(hundredths%10))
+}
+
+// FormatSize formats the size n, given in unit in, in the largest exact unit.
+func Size(n uint64, in Unit) string { return string(AppendSize(nil, n, in, Exact)) }
+
+// AppendThousands appends n as Slurm prints energy: in unit to, with steps of 1000, and with two
+// decimals for a fractional value. Exact selects the largest unit in which the value is at least
+// 1.
+func AppendThousands(dst []byte, n uint64, to Unit) []byte {
+	in := Plain
+	size := uint64(1)
+	for in < Peta && (in < to || to == Exact && n/size >= 1000) {
+		in++
+		size *= 1000
+	}
+	if n%size == 0 {
+		dst = strconv.AppendUint(dst, n/size, 10)
+	} else {
+		hundredths := (n + size/200) / (size / 100)
+		dst = append(strconv.AppendUint(dst, hundredths/100, 10), '.', '0'+byte(hundredths/10%10), '0'+byte(hundredths%10))
+	}
+	if in > Plain && n > 0 {
+		dst = append(dst, unitLetters[in])
+	}
+	return dst
+}
